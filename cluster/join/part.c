@@ -9,6 +9,7 @@
 #include "ctl/cmd.h"
 #include "main/clustering.h"
 #include "session/session.h"
+#include "stream/far.h"
 #include "base/ban.h"
 
 static bool has_copies, has_standbys;  /* the settings                          */
@@ -96,11 +97,13 @@ static void stop(bool is_replaced)
 	mk_workers_call(mk_join_post_end, NULL);
 }
 
+static bool is_at_rest(void) { return mk_far_is_at_rest() && mk_lanes_are_at_rest(); }
+
 static const struct mk_table *const tables[] = { &mk_number_table, &mk_ended_table, NULL };
 static const struct mk_clustering part = { .tables = tables, .open = open_node, .start = start,
 	.await = mk_node_await, .was_handed_on = mk_join_was_handed_on,
 	.leave = mk_node_leave, .stop = stop, .renew = mk_node_renew,
-	.is_at_rest = mk_lanes_are_at_rest, .lend = mk_node_lend, .inherit = mk_node_inherit };
+	.is_at_rest = is_at_rest, .lend = mk_node_lend, .inherit = mk_node_inherit };
 
 __attribute__((constructor)) static void offer(void)
 {

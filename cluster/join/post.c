@@ -198,6 +198,32 @@ static const char *address(const struct mk_away *node)
 	return mk_join_address(node != NULL ? peer_of(node) : MK_NODE_HERE);
 }
 
+static void pack_peer(int peer, struct mk_pack *p)
+{
+	char name[MK_NODE_NAME_MAX + 1];
+
+	mk_node_name(peer, name);
+	mk_pack_str(p, mk_strz(name));
+}
+
+static int unpack_peer(struct mk_unpack *u)
+{
+	int peer = mk_node_expect(mk_unpack_str(u));
+
+	if (peer < 0)
+		mk_unpack_fail(u);
+	return peer;
+}
+
+static void pack_node(const struct mk_away *node, struct mk_pack *p) { pack_peer(peer_of(node), p); }
+
+static struct mk_away *unpack_node(struct mk_unpack *u)
+{
+	int peer = unpack_peer(u);
+
+	return peer >= 0 ? &ways[peer].away : NULL;
+}
+
 static bool on_far(int peer, const struct mk_frame *f)
 {
 	struct mk_fields b = mk_fields_of(f->body);
@@ -268,9 +294,10 @@ void mk_join_post_begin(void)
 {
 	static const struct mk_lane_ops lanes = { .heard = on_frame, .taken = on_taken, .lost = on_lost,
 		.dropped = parcel_free, .cut = cut, .broken = mk_node_lane_lost,
-		.refused = mk_node_lane_refused };
+		.refused = mk_node_lane_refused, .pack_peer = pack_peer, .unpack_peer = unpack_peer };
 	static const struct mk_far_ops far = { .find = mk_join_find, .settled = mk_join_settled,
-		.say = say, .address = address };
+		.say = say, .address = address, .pack_node = pack_node, .unpack_node = unpack_node,
+		.pack_words = mk_lanes_pack, .unpack_words = mk_lanes_unpack };
 
 	for (int k = 0; k < MK_NODES_MAX; k++)
 		ways[k] = (struct way){ { take }, k };

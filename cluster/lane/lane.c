@@ -31,6 +31,7 @@ enum {
 #define QUEUE_MAX (64u << 20)          /* bytes that wait for one peer          */
 #define LINK_WAIT 10000                /* ms without a link, while something waits */
 #define KEEP_AGAIN 100                 /* ms until the journal is tried again   */
+#define SEQ_GAP   (1u << 24)           /* a process may still say frames after it has handed over */
 #define LAST_WORDS 100                 /* ms to read what a lost node had taken, and said */
 
 struct said {
@@ -61,6 +62,7 @@ struct mouth {
 	uint64_t seq;
 	struct mk_wtimer patience;
 	bool is_lost;                  /* the node is, but its last words may still be in link */
+	bool is_inherited;             /* and has had no link since             */
 	struct mk_trips trips;
 	struct mk_trips unfinished;    /* of a lost one: awaited, so it may come back */
 	bool has_unfinished;
@@ -187,7 +189,7 @@ static void give_back(struct mouth *m)
 	struct mk_list *n, lost;
 	struct mk_trips trips;
 	uint64_t taken = m->taken;
-	bool is_cut = false;
+	bool is_cut = m->is_inherited;
 
 	if (m->is_lost)
 		loss_is_over(m->peer);
@@ -203,7 +205,7 @@ static void give_back(struct mouth *m)
 	m->bytes = 0;
 	m->seq = m->taken = 0;
 	m->life++;
-	m->is_lost = m->has_unfinished = false;
+	m->is_lost = m->has_unfinished = m->is_inherited = false;
 	while ((n = mk_list_pop(&lost)) != NULL) {
 		struct said *s = MK_CONTAINER(n, struct said, node);
 
@@ -228,7 +230,7 @@ static void too_long(struct mk_wtimer *t)
 /* There is no link: another one may come soon. */
 static void be_patient(struct mouth *m)
 {
-	if (!mk_list_empty(&m->said) && !mk_wtimer_is_running(&m->patience))
+	if ((!mk_list_empty(&m->said) || m->is_inherited) && !mk_wtimer_is_running(&m->patience))
 		mk_wtimer_start(&m->patience, LINK_WAIT, too_long);
 }
 
@@ -279,17 +281,27 @@ static struct mouth *mouth_of(int peer)
 
 bool mk_lane_is_full(int peer) { return mouth_of(peer)->bytes > QUEUE_MAX; }
 
+/* For a frame of n bytes. */
+static struct said *said_add(struct mouth *m, uint64_t seq, size_t n)
+{
+	struct said *s = mk_alloc(sizeof *s + n);
+
+	s->seq = seq;
+	s->n = n;
+	mk_list_push(&m->said, &s->node);
+	m->bytes += n;
+	return s;
+}
+
 void mk_lane_say(int peer, uint8_t type, struct mk_str body, void *keeper, bool is_awaited)
 {
 	struct mouth *m = mouth_of(peer);
-	struct said *s = mk_alloc(sizeof *s + MK_FRAME_HEAD + body.n);
+	struct said *s = said_add(m, ++m->seq, MK_FRAME_HEAD + body.n);
 
-	*s = (struct said){ .seq = ++m->seq, .keeper = keeper, .is_awaited = is_awaited,
-		.n = MK_FRAME_HEAD + body.n };
+	s->keeper = keeper;
+	s->is_awaited = is_awaited;
 	mk_frame_head(s->frame, &(struct mk_frame){ .type = type, .seq = m->seq, .body = body });
 	memcpy(s->frame + MK_FRAME_HEAD, body.p, body.n);
-	mk_list_push(&m->said, &s->node);
-	m->bytes += s->n;
 	if (m->link == NULL)
 		be_patient(m);
 	else if (MK_LIKELY(!is_given_up(peer)))
@@ -355,6 +367,8 @@ static void hear_answers(struct mk_worker *w, void *arg)
 			mk_conn_read(&m->link->conn);
 		*(bool *)arg &= mk_list_empty(&m->said);
 	}
+	for (const struct ear *e = ears; e != NULL; e = e->next)
+		*(bool *)arg &= mk_list_empty(&e->unkept);
 	/* What waited may have been said just now. */
 	*(bool *)arg &= !holds;
 }
@@ -706,6 +720,7 @@ static void begin_speaking(struct mouth *m, struct link *l)
 	if (m->link != NULL)
 		link_end(m->link);
 	mk_wtimer_stop(&m->patience);
+	m->is_inherited = false;
 	m->link = l;
 	l->mouth = m;
 	mk_conn_start(&l->conn);
@@ -719,6 +734,22 @@ static void begin_speaking(struct mouth *m, struct link *l)
 	}
 }
 
+static struct ear *ear_new(int peer, unsigned worker)
+{
+	struct ear *e = mk_alloc(sizeof *e);
+
+	e->peer = peer;
+	e->worker = worker;
+	e->ack.run = say_ack;
+	e->sync.run = is_synced;
+	e->commits.again = is_done;
+	mk_list_init(&e->unkept);
+	mk_passing_init(&e->passing, &e->ack);
+	e->next = ears;
+	ears = e;
+	return e;
+}
+
 static void begin_hearing(int peer, unsigned worker, struct link *l)
 {
 	struct ear *e = ear_of(peer, worker);
@@ -727,18 +758,8 @@ static void begin_hearing(int peer, unsigned worker, struct link *l)
 		ear_drop(e);
 		e = NULL;
 	}
-	if (e == NULL) {
-		e = mk_alloc(sizeof *e);
-		e->peer = peer;
-		e->worker = worker;
-		e->ack.run = say_ack;
-		e->sync.run = is_synced;
-		e->commits.again = is_done;
-		mk_list_init(&e->unkept);
-		mk_passing_init(&e->passing, &e->ack);
-		e->next = ears;
-		ears = e;
-	}
+	if (e == NULL)
+		e = ear_new(peer, worker);
 	if (e->link != NULL)
 		link_end(e->link);
 	e->link = l;
@@ -771,6 +792,76 @@ void mk_lane_link(int peer, unsigned worker, bool is_ours, int fd, void *tls)
 	tell(is_ours ? worker : worker % mk_worker_count, on_link, (struct news){ .peer = peer,
 		.worker = worker, .is_ours = is_ours, .fd = fd, .tls = tls });
 }
+
+/* ---- to another process, and from there --------------------------------------------- */
+
+enum packed { END, MOUTH, EAR };
+
+/* What is said and not taken, packing has caused. What has a keeper is in the journal. */
+static void mouth_pack(const struct mouth *m, struct mk_pack *p)
+{
+	mk_pack_int(p, (int64_t)m->life);
+	mk_pack_int(p, (int64_t)m->seq);
+	MK_LIST_EACH(n, &m->said) {
+		const struct said *s = MK_CONTAINER(n, struct said, node);
+
+		if (s->keeper != NULL)
+			continue;
+		mk_pack_str(p, (struct mk_str){ s->frame, s->n });
+		mk_pack_int(p, (int64_t)s->seq);
+	}
+	mk_pack_str(p, MK_STR_NONE);
+}
+
+static void mouth_unpack(struct mouth *m, struct mk_unpack *u)
+{
+	m->life = (uint64_t)mk_unpack_int(u, 0, INT64_MAX);
+	m->seq = (uint64_t)mk_unpack_int(u, 0, INT64_MAX) + SEQ_GAP;
+	for (struct mk_str frame = mk_unpack_str(u); frame.p != NULL; frame = mk_unpack_str(u))
+		memcpy(said_add(m, (uint64_t)mk_unpack_int(u, 0, INT64_MAX), frame.n)->frame, frame.p,
+			frame.n);
+	/* If the peer has gone meanwhile, nobody else tells. */
+	m->is_inherited = true;
+	be_patient(m);
+}
+
+void mk_lanes_pack(struct mk_pack *p)
+{
+	for (int k = 0; k < MK_NODES_MAX; k++) {
+		if (mouths[k] == NULL)
+			continue;
+		mk_pack_int(p, MOUTH);
+		ops.pack_peer(k, p);
+		mouth_pack(mouths[k], p);
+	}
+	for (const struct ear *e = ears; e != NULL; e = e->next) {
+		mk_pack_int(p, EAR);
+		ops.pack_peer(e->peer, p);
+		mk_pack_int(p, e->worker);
+		mk_pack_int(p, (int64_t)e->life);
+		mk_pack_int(p, (int64_t)e->seq);
+	}
+	mk_pack_int(p, END);
+}
+
+void mk_lanes_unpack(struct mk_unpack *u)
+{
+	enum packed what;
+	struct ear *e;
+	int peer;
+
+	while ((what = (enum packed)mk_unpack_int(u, END, EAR)) != END && (peer = ops.unpack_peer(u)) >= 0) {
+		if (what == MOUTH) {
+			mouth_unpack(mouth_of(peer), u);
+			continue;
+		}
+		e = ear_new(peer, (unsigned)mk_unpack_int(u, 0, UINT16_MAX));
+		e->life = (uint64_t)mk_unpack_int(u, INT64_MIN, INT64_MAX);
+		e->seq = e->synced = (uint64_t)mk_unpack_int(u, INT64_MIN, INT64_MAX);
+	}
+}
+
+/* ---- the end ------------------------------------------------------------------- */
 
 void mk_lanes_close(struct mk_worker *w, void *arg)
 {

@@ -8,6 +8,7 @@
 #ifndef MK_CLUSTER_LANE_LANE_H
 #define MK_CLUSTER_LANE_LANE_H
 
+#include <meerkat/pack.h>
 #include "cluster/wire/frame.h"
 #include "session/commit.h"
 #include "session/parcel.h"
@@ -27,6 +28,9 @@ struct mk_lane_ops {
 	void (*cut)(int peer);
 	/* The link for this worker's words broke. */
 	void (*broken)(int peer, unsigned worker);
+	/* A peer, for another process. Below 0: u has failed. */
+	void (*pack_peer)(int peer, struct mk_pack *p);
+	int  (*unpack_peer)(struct mk_unpack *u);
 };
 /* Before there are workers. */
 void mk_lanes_init(const struct mk_lane_ops *ops);
@@ -57,9 +61,13 @@ void mk_lane_track(int peer, const struct mk_parcel *p);
 struct mk_away *mk_lane_wait(uint64_t entity, unsigned hops, int peer);
 /* So much waits for that peer that nothing should be added which can be refused. */
 bool mk_lane_is_full(int peer);
-/* Whether all that was said has been taken and seen to. It reads the answers itself, as workers are hushed.
- * Main thread. */
+/* Whether all that was said has been taken and seen to, and the journal has all that was heard. It reads the
+ * answers itself, as workers are hushed. Main thread. */
 bool mk_lanes_are_at_rest(void);
+/* Where this worker stands with all peers, at rest. The worker of the same number in the next process goes
+ * on from there: so peers repeat nothing that was heard, and nothing is cut. */
+void mk_lanes_pack(struct mk_pack *p);
+void mk_lanes_unpack(struct mk_unpack *u);
 /* In heard: the frame is a stanza, whose sender waits until all is done for it: its tickets. s:
  * sealed, awaited, not routed yet. */
 void mk_lane_await(struct mk_stanza *s);

@@ -832,6 +832,21 @@ void mk_node_keep(uint64_t account)
 	node.open.v[node.open.n++] = account;
 }
 
+int mk_node_expect(struct mk_str name)
+{
+	int k = 0;
+
+	if (name.n == 0 || name.n > MK_NODE_NAME_MAX)
+		return MK_NODE_NONE;
+	pthread_mutex_lock(&node.lock);
+	while (k < MK_NODES_MAX && node.peer[k].name[0] != '\0' && !mk_str_eqz(name, node.peer[k].name))
+		k++;
+	if (k < MK_NODES_MAX)
+		memcpy(node.peer[k].name, name.p, name.n);
+	pthread_mutex_unlock(&node.lock);
+	return k < MK_NODES_MAX ? k : MK_NODE_NONE;
+}
+
 static void keep_open(void)
 {
 	for (size_t k = 0; k < node.open.n; k++)

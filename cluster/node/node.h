@@ -69,6 +69,8 @@ uint64_t mk_node_lend(char text[MK_NODE_IDENTITY], int *fd_out);
 void mk_node_inherit(uint64_t epoch, const char *text, int fd);
 /* The same: this is open here already. */
 void mk_node_keep(uint64_t account);
+/* The same, on any thread: the peer that a node of this name will be, or MK_NODE_NONE. */
+int  mk_node_expect(struct mk_str name);
 /* In peer_goes: this node opens an account of that peer, without asking. */
 void mk_node_adopt(uint64_t account);
 bool mk_node_is_running(void);

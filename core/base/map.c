@@ -3,7 +3,7 @@
  *
  * Chains in a power-of-two table: doubled when it holds one per slot, halved
  * at an eighth. A map belongs to one thread at a time; the hash key is made
- * before main() and only read afterwards.
+ * before there are threads, and only read afterwards.
  */
 #include <string.h>
 #include <meerkat/types.h>
@@ -18,6 +18,9 @@ __attribute__((constructor)) static void hash_key_make(void)
 {
 	mk_random(hash_key, sizeof(hash_key));
 }
+
+void mk_hash_key_get(uint64_t out[2]) { memcpy(out, hash_key, sizeof(hash_key)); }
+void mk_hash_key_set(const uint64_t key[2]) { memcpy(hash_key, key, sizeof(hash_key)); }
 
 static inline uint64_t rotl(uint64_t x, int n)
 {

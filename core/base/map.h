@@ -25,6 +25,9 @@ struct mk_map {
 
 /* Keyed by a secret of this process. Same bytes, same value, until it ends. */
 uint64_t mk_hash_bytes(const void *p, size_t n);
+/* That secret, for a process that takes over: it sets it before it hashes anything. */
+void mk_hash_key_get(uint64_t out[2]);
+void mk_hash_key_set(const uint64_t key[2]);
 /* The same by a key that others have, too, on machines of the same byte order. */
 uint64_t mk_hash_keyed(const uint64_t key[2], const void *p, size_t n);
 

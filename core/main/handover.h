@@ -25,9 +25,14 @@ enum mk_word {
 	MK_WORD_ENTITIES,              /* number: of records in a file (moving.c)  */
 	MK_WORD_YOURS,
 	MK_WORD_TAKEN,
-	/* Before READY: this program can go on as the same node of a cluster. From the old one: who that is
-	 * (clustering.h): number: its epoch; text; the socket where it listens. */
+	/* Before READY: this program can go on as the same node of a cluster; number: its workers, or 0.
+	 * From the old one: who that is (clustering.h): number: its epoch; text; the socket where it
+	 * listens. */
 	MK_WORD_NODE,
+	/* The old one's first word. text: the key of its hashes, two numbers in hexadecimal. With it each
+	 * account has the same worker as before, which is where other nodes look for their clients. */
+	MK_WORD_KEY,
+	MK_WORD_FAR,                   /* as ENTITIES: what a worker has with other nodes */
 };
 
 #define MK_WORD_FDS 200                /* with one word; the kernel allows 253  */

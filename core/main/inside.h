@@ -97,8 +97,10 @@ int  mk_takeover_first_fd(void);       /* readable: it has ended; -1: it is this
 
 struct mk_said;
 /* The old side, when nothing is under way: all goes to who is at the other end. Everything stays as it
- * is here, too. How many there are, or -MK_ECLOSED: the other side doesn't take it. */
-int64_t mk_moving_give(int to);
+ * is here, too. with_far: also clients who are shared with other nodes (stream/far.h). How many entities
+ * there are, or -MK_E...: the other side doesn't have them. */
+int64_t mk_moving_give(int to, bool with_far);
+void mk_moving_take_back(void);        /* nothing came of it                    */
 /* The new side. Takes what belongs to it out of what the old one says. */
 void mk_moving_hear(const struct mk_said *said);
 /* The journal is open: what it holds waits for those who have it in their queues. */

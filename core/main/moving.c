@@ -4,6 +4,8 @@
  * Each worker of the old server writes records into a file in memory, and the sockets are sent along.
  * Both sides work on all of their workers, which are hushed. Until the new one serves, it reads nothing
  * from a socket and writes nothing to it, so the old one can go on with them.
+ *
+ * In a cluster, each worker writes one more file with a single record: what it has with other nodes.
  */
 #include "main/inside.h"
 
@@ -18,6 +20,7 @@
 #include "route/route.h"
 #include "session/pack.h"
 #include "store/journal.h"
+#include "stream/far.h"
 #include "xml/moved.h"
 #include "base/ban.h"
 
@@ -28,6 +31,8 @@ struct head { uint32_t bytes_n, fds_n; };
 
 /* Of one worker. */
 struct load {
+	enum mk_word word;             /* ENTITIES or FAR                       */
+	bool with_far;
 	struct mk_pack *pack;
 	int file;
 	off_t end;                     /* of what is written there              */
@@ -82,8 +87,25 @@ static void pack_mine(struct mk_worker *w, void *arg)
 	if (l->file < 0)
 		return;
 	l->pack = mk_pack_new(true);
-	mk_entities_each(w, pack_one, l);
+	l->pack->with_far = l->with_far;
+	if (l->word == MK_WORD_ENTITIES) {
+		mk_entities_each(w, pack_one, l);
+	} else {
+		mk_far_pack(l->pack);
+		l->n = write_record(l);
+		add_fds(l);
+	}
 	mk_pack_free(&l->pack);
+}
+
+static struct load *pack_all(enum mk_word word, bool with_far)
+{
+	struct load *loads = mk_alloc(mk_worker_count * sizeof *loads);
+
+	for (unsigned i = 0; i < mk_worker_count; i++)
+		loads[i] = (struct load){ .word = word, .with_far = with_far };
+	mk_workers_call_together(pack_mine, loads);
+	return loads;
 }
 
 /* Who is in a room would not notice that it is gone: if one can't go along, all clients have to come
@@ -111,39 +133,68 @@ static int give(const struct load *l, int to)
 {
 	int r = 0;
 
+	/* Without it, guests would go on whom their nodes have given up. */
+	if (l->word == MK_WORD_FAR && l->n == 0)
+		return -MK_EIO;
 	for (size_t i = 0; r == 0 && i < l->fds_n; i += MK_WORD_FDS)
 		r = mk_say(to, MK_WORD_SOCKETS, 0, NULL, l->fds + i,
 			(unsigned)(l->fds_n - i < MK_WORD_FDS ? l->fds_n - i : MK_WORD_FDS));
-	return r < 0 || l->file < 0 ? r : mk_say(to, MK_WORD_ENTITIES, l->n, NULL, &l->file, 1);
+	return r < 0 || l->file < 0 ? r : mk_say(to, l->word, l->n, NULL, &l->file, 1);
 }
 
-int64_t mk_moving_give(int to)
+/* Frees loads, which may be NULL. r: how it went so far. */
+static int give_all(struct load *loads, int to, int r, struct load *sum)
 {
-	struct load *loads = mk_alloc(mk_worker_count * sizeof *loads), all = { 0 };
-	const char *plugin = NULL;
-	int r = 0;
-
-	mk_workers_call(look_for_all_rooms, &plugin);
-	if (plugin != NULL)
-		mk_log(NULL, MK_WARN, "a plugin can't take its rooms to the new program: all clients have to "
-			"connect again", "plugin=%s", plugin);
-	else
-		mk_workers_call_together(pack_mine, loads);
-	for (unsigned i = 0; i < mk_worker_count && plugin == NULL; i++) {
+	for (unsigned i = 0; loads != NULL && i < mk_worker_count; i++) {
 		if (r == 0)
 			r = give(&loads[i], to);
-		all.n += loads[i].n;
-		all.fds_n += loads[i].fds_n;
-		all.left_out += loads[i].left_out;
+		sum->n += loads[i].word == MK_WORD_ENTITIES ? loads[i].n : 0;
+		sum->fds_n += loads[i].fds_n;
+		sum->left_out += loads[i].left_out;
 		mk_free(loads[i].fds);
 		if (loads[i].file >= 0)
 			close(loads[i].file);
 	}
 	mk_free(loads);
+	return r;
+}
+
+int64_t mk_moving_give(int to, bool with_far)
+{
+	struct load *entities = NULL, *far = NULL, all = { 0 };
+	const char *plugin = NULL;
+	int r;
+
+	mk_workers_call(look_for_all_rooms, &plugin);
+	if (plugin != NULL) {
+		mk_log(NULL, MK_WARN, "a plugin can't take its rooms to the new program: all clients have to "
+			"connect again", "plugin=%s", plugin);
+	} else {
+		entities = pack_all(MK_WORD_ENTITIES, with_far);
+		/* It is packed last, as a guest that is packed may still say something. */
+		far = with_far ? pack_all(MK_WORD_FAR, true) : NULL;
+	}
+	r = give_all(far, to, 0, &all);
+	r = give_all(entities, to, r, &all);
 	mk_log(NULL, MK_NOTICE, "accounts and rooms go to the new program", "entities=%lld "
 		"connections=%zu left_out=%lld", (long long)all.n, all.fds_n, (long long)all.left_out);
 	return r < 0 ? r : all.n;
 }
+
+static bool keep_one(struct mk_entity *e, void *arg)
+{
+	(void)arg;
+	mk_entity_stays_here(e);
+	return true;
+}
+
+static void keep_mine(struct mk_worker *w, void *arg)
+{
+	mk_entities_each(w, keep_one, arg);
+	mk_far_stays_here();
+}
+
+void mk_moving_take_back(void) { mk_workers_call(keep_mine, NULL); }
 
 /* ---- the new side ------------------------------------------------------------------------- */
 
@@ -151,6 +202,7 @@ struct record { struct mk_str bytes; int *fds; uint32_t fds_n; struct mk_worker 
 /* What one worker of the old side had. */
 struct part {
 	int file;                      /* -1: only sockets have come so far     */
+	bool is_far;                   /* those come first, by their workers    */
 	int64_t n;                     /* records                               */
 	int *fds;
 	size_t fds_n;
@@ -177,8 +229,9 @@ void mk_moving_hear(const struct mk_said *said)
 {
 	struct part *part;
 
-	if (said->word == MK_WORD_ENTITIES && said->fds_n == 1) {
+	if ((said->word == MK_WORD_ENTITIES || said->word == MK_WORD_FAR) && said->fds_n == 1) {
 		part = coming();
+		part->is_far = said->word == MK_WORD_FAR;
 		part->file = said->fds[0];
 		part->n = said->number;
 	} else if (said->word == MK_WORD_SOCKETS) {
@@ -203,7 +256,7 @@ static void find_records(struct part *part)
 		if (h.bytes_n > (size_t)(end - p) || h.fds_n > (size_t)(fds_end - fds))
 			break;
 		*r = (struct record){ { p, h.bytes_n }, fds, h.fds_n, NULL };
-		r->home = mk_packed_home(r->bytes);
+		r->home = part->is_far ? mk_self : mk_packed_home(r->bytes);
 		if (r->home == NULL)   /* it will find out why                  */
 			r->home = mk_worker(0);
 		p += h.bytes_n;
@@ -233,13 +286,19 @@ static void open_parts(struct mk_worker *w, void *arg)
 	}
 }
 
+static int unpack(const struct part *part, const struct record *r)
+{
+	return part->is_far ? mk_far_unpack(r->bytes, r->fds, r->fds_n)
+	                    : mk_entity_unpack(r->bytes, r->fds, r->fds_n);
+}
+
 static void unpack_mine(struct mk_worker *w, void *arg)
 {
 	(void)arg;
 	for (unsigned k = 0; k < came.n; k++)
 		for (int64_t i = 0; i < came.parts[k].n; i++) {
 			struct record *r = &came.parts[k].records[i];
-			if (r->home == w && mk_entity_unpack(r->bytes, r->fds, r->fds_n) < 0)
+			if (r->home == w && unpack(&came.parts[k], r) < 0)
 				came.damaged++;
 		}
 }
@@ -281,6 +340,7 @@ void mk_moving_take(void)
 static void serve(struct mk_worker *w, void *arg)
 {
 	(void)w, (void)arg;
+	mk_far_go_on();
 	mk_entities_go_on();
 }
 

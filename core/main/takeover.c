@@ -13,10 +13,12 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "base/map.h"
 #include "loop/worker.h"
 #include "main/clustering.h"
 #include "main/handover.h"
 #include "net/listen.h"
+#include "stream/far.h"
 #include "base/ban.h"
 
 #define YOURS_MS 60000                 /* the old one is long dead then         */
@@ -25,6 +27,21 @@
 static int old = -1;                   /* the old server                        */
 static pid_t first;                    /* 0: this process                       */
 static int first_fd = -1;              /* readable when that has ended          */
+
+/* It waits since before this process began, unless the old program is too old to say it. */
+static void hear_key(void)
+{
+	struct mk_said *said = mk_alloc(sizeof *said);
+	uint64_t key[2];
+	char *end;
+
+	if (mk_hear(old, 0, said) == 0 && said->word == MK_WORD_KEY) {
+		key[0] = strtoull(said->text, &end, 16);
+		key[1] = strtoull(end, NULL, 16);
+		mk_hash_key_set(key);
+	}
+	mk_free(said);
+}
 
 void mk_takeover_find_order(void)
 {
@@ -38,6 +55,7 @@ void mk_takeover_find_order(void)
 	fcntl(old, F_SETFD, FD_CLOEXEC);
 	unsetenv(MK_TAKEOVER_ORDER);
 	first_fd = (int)syscall(SYS_pidfd_open, first, 0);     /* -1: an old kernel */
+	hear_key();
 }
 
 bool mk_takeover_is_due(void) { return old >= 0; }
@@ -47,7 +65,7 @@ int mk_takeover_first_fd(void) { return first_fd; }
 int mk_takeover_begin(struct mk_diag *d)
 {
 	struct mk_said *said = mk_alloc(sizeof *said);
-	int r = mk_say(old, MK_WORD_NODE, 0, NULL, NULL, 0);
+	int r = mk_say(old, MK_WORD_NODE, mk_far != NULL ? mk_worker_count : 0, NULL, NULL, 0);
 
 	if (r == 0)
 		r = mk_say(old, MK_WORD_READY, MK_HANDOVER_VERSION, MK_VERSION, NULL, 0);

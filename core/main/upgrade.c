@@ -8,6 +8,7 @@
 #include "main/inside.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <poll.h>
 #include <signal.h>
 #include <spawn.h>
@@ -18,6 +19,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "base/map.h"
 #include "ctl/ctl.h"
 #include "loop/worker.h"
 #include "main/clustering.h"
@@ -46,6 +48,7 @@ static struct {
 	bool has_begun;                /* to hand over: all is at rest          */
 	bool is_over;                  /* the new one serves                    */
 	bool goes_on_as_node;          /* it can, and will                      */
+	int64_t workers;               /* as many as it has, if it told         */
 } upgrade = { .fd = -1, .answer_to = -1 };
 static struct mk_said said;            /* too big for a stack                   */
 
@@ -108,6 +111,16 @@ static int may_begin(struct mk_diag *d)
 	return 0;
 }
 
+static void say_key(int fd)
+{
+	uint64_t key[2];
+	char text[40];
+
+	mk_hash_key_get(key);
+	snprintf(text, sizeof text, "%" PRIx64 " %" PRIx64, key[0], key[1]);
+	mk_say(fd, MK_WORD_KEY, 0, text, NULL, 0);
+}
+
 struct order { int answer_to; int64_t wait_ms; struct mk_diag *d; int r; };
 
 static void begin(void *arg)
@@ -121,6 +134,7 @@ static void begin(void *arg)
 		mk_diag_add(o->d, "no file descriptor is left");
 		return;
 	}
+	say_key(pair[0]);
 	o->r = spawn(pair[1], o->d);
 	close(pair[1]);
 	if (o->r < 0) {
@@ -129,6 +143,7 @@ static void begin(void *arg)
 	}
 	upgrade.fd = pair[0];
 	upgrade.goes_on_as_node = false;
+	upgrade.workers = 0;
 	upgrade.answer_to = o->answer_to;
 	upgrade.until = mk_now_usec() + o->wait_ms * 1000;
 	mk_log(NULL, MK_NOTICE, "an upgrade begins", "program=%s pid=%d", mk_program_path(),
@@ -191,6 +206,7 @@ static void take_back(void)
 
 	if (mk_journal_is_frozen() && mk_journal_take_back() < 0)
 		mk_log(NULL, MK_ERROR, "not all stanzas of the journal could be written anew", NULL);
+	mk_moving_take_back();
 	mk_workers_hush(false);
 	mk_calls_accept();
 	mk_app.ctl = mk_ctl_start(mk_app.config->control_socket, &d) == 0;
@@ -292,7 +308,8 @@ static int64_t give_accounts(void)
 		epoch = mk_clustering->lend(text, &fd);
 		mk_say(upgrade.fd, MK_WORD_NODE, (int64_t)epoch, text, &fd, 1);
 	}
-	return mk_moving_give(upgrade.fd);
+	return mk_moving_give(upgrade.fd, mk_app.config->cluster.name != NULL &&
+		upgrade.workers == mk_worker_count);
 }
 
 /* Why it could not be done, or NULL. */
@@ -358,12 +375,14 @@ bool mk_upgrade_look(void)
 		return false;
 	switch (mk_hear(upgrade.fd, 0, &said)) {
 	case 0:
-		if (said.word == MK_WORD_READY)
+		if (said.word == MK_WORD_READY) {
 			on_ready();
-		else if (said.word == MK_WORD_NODE)
+		} else if (said.word == MK_WORD_NODE) {
 			upgrade.goes_on_as_node = true;
-		else if (said.word == MK_WORD_FAILED)
+			upgrade.workers = said.number;
+		} else if (said.word == MK_WORD_FAILED) {
 			give_up(said.text);
+		}
 		break;
 	case -MK_EAGAIN:
 		if (mk_now_usec() >= upgrade.until)

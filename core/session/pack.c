@@ -6,8 +6,6 @@
  */
 #include "session/pack.h"
 
-#include <unistd.h>
-
 #include "domain/claim.h"
 #include "loop/worker.h"
 #include "session/busy.h"
@@ -407,9 +405,7 @@ int mk_entity_unpack(struct mk_str bytes, int *fds, uint32_t fds_n)
 		}
 		mk_entity_unkeep(e);
 	}
-	for (uint32_t k = 0; k < fds_n; k++)
-		if (fds[k] >= 0)
-			close(fds[k]);
+	mk_unpack_close(&u);
 	mk_jid_unref(&bare);
 	return r;
 }

@@ -6,7 +6,11 @@
 #include "stream/far.h"
 
 #include "loop/worker.h"
+#include "xml/pack.h"
 #include "base/ban.h"
+
+#define VERSION 1
+#define ID_GAP  (1u << 20)             /* the old process may still give out some ids */
 
 const struct mk_far_ops *mk_far;
 
@@ -30,13 +34,15 @@ static struct mk_far_end *find(uint32_t id)
 
 static bool is_front(uint32_t id) { return id & 1; }
 
+void mk_far_put_back(struct mk_far_end *e) { mk_map_insert(&ends, &e->node, hash_of(e->id)); }
+
 void mk_far_add(struct mk_far_end *e, struct mk_away *away, bool front)
 {
 	do
 		e->id = (last_id += 2) | front;
 	while (find(e->id) != NULL);
 	e->away = away;
-	mk_map_insert(&ends, &e->node, hash_of(e->id));
+	mk_far_put_back(e);
 }
 
 void mk_far_remove(struct mk_far_end *e) { mk_map_remove(&ends, &e->node); }
@@ -47,6 +53,12 @@ void mk_far_say(struct mk_far_end *e, enum mk_far_kind kind, uint64_t n, struct 
 
 	e->said += text.n;
 	mk_far->say(e->away, &w);
+}
+
+/* To a front or guest whose other side is not there. */
+static void say_lost(struct mk_away *node, struct mk_far_place to)
+{
+	mk_far->say(node, &(struct mk_far_word){ MK_FAR_END, to.worker, to.id, 1, MK_STR_NONE });
 }
 
 /* ---- to the right worker --------------------------------------------------------- */
@@ -71,8 +83,7 @@ static void hear(struct mk_away *from, const struct mk_far_word *w, const struct
 	if (e == NULL || e->away != from) {
 		/* It has ended meanwhile. A guest hears of that here, as nobody could tell it before. */
 		if (w->kind == MK_FAR_TAKEN)
-			mk_far->say(from, &(struct mk_far_word){ MK_FAR_END, (uint16_t)(w->n >> 32),
-				(uint32_t)w->n, 1, MK_STR_NONE });
+			say_lost(from, (struct mk_far_place){ (uint16_t)(w->n >> 32), (uint32_t)w->n });
 		return;
 	}
 	if (is_front(w->id))
@@ -146,6 +157,117 @@ bool mk_far_redirect(struct mk_stream *st, const struct mk_away *node)
 	return address != NULL;
 }
 
+/* ---- to another process, and from there --------------------------------------------- */
+
+/* All that the old process had, also those that could not go along. */
+static _Thread_local struct { struct mk_far_end *v; uint32_t n; } listed;
+
+void mk_far_end_pack(const struct mk_far_end *e, struct mk_pack *p)
+{
+	mk_pack_int(p, mk_self->index);
+	mk_pack_int(p, e->id);
+	mk_far->pack_node(e->away, p);
+	mk_pack_int(p, e->other.worker);
+	mk_pack_int(p, e->other.id);
+	mk_pack_int(p, (int64_t)e->said);
+	mk_pack_int(p, (int64_t)e->heard);
+}
+
+void mk_far_end_unpack(struct mk_far_end *e, struct mk_unpack *u)
+{
+	/* Words for it come to the worker that it had. */
+	mk_unpack_int(u, mk_self->index, mk_self->index);
+	e->id = (uint32_t)mk_unpack_int(u, 0, UINT32_MAX);
+	e->away = mk_far->unpack_node(u);
+	e->other.worker = (uint16_t)mk_unpack_int(u, 0, UINT16_MAX);
+	e->other.id = (uint32_t)mk_unpack_int(u, 0, UINT32_MAX);
+	e->said = (uint64_t)mk_unpack_int(u, 0, INT64_MAX);
+	e->heard = (uint64_t)mk_unpack_int(u, 0, INT64_MAX);
+	if (find(e->id) != NULL)
+		mk_unpack_fail(u);
+}
+
+/* A part for each: who it is, and then all of a front that can go along. */
+static bool pack_one(struct mk_map_node *n, void *arg)
+{
+	struct mk_far_end *e = MK_CONTAINER(n, struct mk_far_end, node);
+	struct mk_pack *p = arg;
+	size_t part = mk_pack_part(p), front;
+	uint32_t fds_n = p->fds_n;
+
+	/* The guest of a front that is not taken yet hears of the end when it answers. */
+	if (!is_front(e->id) || mk_front_is_taken(e))
+		mk_far_end_pack(e, p);
+	front = p->n;
+	e->is_packed = is_front(e->id) && mk_front_is_taken(e) && mk_front_pack(e, p) == 0;
+	if (!e->is_packed) {
+		p->n = front;
+		p->fds_n = fds_n;
+	}
+	mk_pack_part_end(p, part);
+	return true;
+}
+
+void mk_far_pack(struct mk_pack *p)
+{
+	size_t part;
+
+	mk_pack_int(p, VERSION);
+	mk_pack_int(p, last_id);
+	part = mk_pack_part(p);
+	mk_far->pack_words(p);
+	mk_pack_part_end(p, part);
+	mk_pack_int(p, ends.count);
+	mk_map_each(&ends, pack_one, p);
+}
+
+static bool stay(struct mk_map_node *n, void *arg)
+{
+	(void)arg;
+	MK_CONTAINER(n, struct mk_far_end, node)->is_packed = false;
+	return true;
+}
+
+void mk_far_stays_here(void) { mk_map_each(&ends, stay, NULL); }
+
+int mk_far_unpack(struct mk_str bytes, int *fds, uint32_t fds_n)
+{
+	struct mk_unpack u = { .p = bytes.p, .end = bytes.p + bytes.n, .fds = fds, .fds_n = fds_n }, part;
+	uint32_t n;
+
+	mk_unpack_int(&u, 1, VERSION);
+	last_id = (uint32_t)mk_unpack_int(&u, 0, UINT32_MAX) + ID_GAP;
+	part = mk_unpack_part(&u);
+	mk_far->unpack_words(&part);
+	u.has_failed |= part.has_failed;
+	n = mk_unpack_count(&u);
+	listed.v = mk_alloc((n + 1) * sizeof *listed.v);
+	for (; n > 0 && !u.has_failed; n--) {
+		part = mk_unpack_part(&u);
+		mk_far_end_unpack(&listed.v[listed.n], &part);
+		listed.n += !part.has_failed;
+		if (!mk_unpack_is_at_end(&part))
+			mk_front_unpack(&listed.v[listed.n - 1], &part);
+	}
+	mk_unpack_close(&u);
+	return u.has_failed ? -MK_EINVAL : 0;
+}
+
+void mk_far_go_on(void)
+{
+	for (uint32_t k = 0; k < listed.n; k++) {
+		struct mk_far_end *e = find(listed.v[k].id);
+
+		if (e == NULL)
+			say_lost(listed.v[k].away, listed.v[k].other);
+		else if (is_front(e->id))
+			mk_front_go_on(e);
+	}
+	mk_free(listed.v);
+	listed.v = NULL;
+	listed.n = 0;
+}
+
 /* ---- the end --------------------------------------------------------------------- */
 
 struct some { const struct mk_away *away; uint32_t id[256]; unsigned n; };
@@ -155,7 +277,7 @@ static bool add(struct mk_map_node *n, void *arg)
 	const struct mk_far_end *e = MK_CONTAINER(n, struct mk_far_end, node);
 	struct some *s = arg;
 
-	if (s->away == NULL ? is_front(e->id) : e->away == s->away)
+	if (s->away == NULL ? is_front(e->id) && !e->is_packed : e->away == s->away)
 		s->id[s->n++] = e->id;
 	return s->n < sizeof s->id / sizeof s->id[0];
 }

@@ -6,6 +6,7 @@
  */
 #include "stream/far.h"
 
+#include <meerkat/pack.h>
 #include "loop/worker.h"
 #include "base/ban.h"
 
@@ -201,4 +202,59 @@ void mk_front_lost(struct mk_far_end *e, const char *condition)
 	f->is_told |= condition == NULL;
 	if (condition == NULL || !mk_far_redirect(f->pace.stream, e->away))
 		mk_stream_fail(f->pace.stream, condition != NULL ? condition : "system-shutdown", NULL);
+}
+
+/* ---- to another process, and from there --------------------------------------------- */
+
+bool mk_front_is_taken(const struct mk_far_end *e)
+{
+	return MK_CONTAINER(e, const struct front, end)->is_taken;
+}
+
+int mk_front_pack(struct mk_far_end *e, struct mk_pack *p)
+{
+	const struct front *f = front_at(e);
+
+	mk_pack_jid(p, f->pace.stream->jid);
+	mk_pack_int(p, (int64_t)f->used);
+	mk_pack_int(p, (int64_t)f->took);
+	mk_pack_int(p, f->is_slow);
+	return mk_stream_pack_connection(f->pace.stream, p);
+}
+
+void mk_front_unpack(const struct mk_far_end *e, struct mk_unpack *u)
+{
+	struct mk_jid *account = mk_unpack_jid(u);
+	struct mk_domain *domain = account != NULL ? mk_domain_of(account) : NULL;
+	struct front *f = mk_alloc(sizeof *f);
+	struct mk_stream *st;
+
+	f->used = (uint64_t)mk_unpack_int(u, 0, (int64_t)e->said);
+	f->took = (uint64_t)mk_unpack_int(u, INT64_MIN, INT64_MAX);
+	f->is_slow = mk_unpack_int(u, 0, 1);
+	st = domain != NULL ? mk_stream_unpack_connection(u) : NULL;
+	if (st == NULL) {
+		mk_jid_unref(&account);
+		mk_free(f);
+		return;
+	}
+	st->jid = account;
+	st->domain = domain;
+	f->pace.stream = st;
+	f->look.run = look;
+	f->is_taken = true;
+	f->end = *e;
+	mk_far_put_back(&f->end);
+	mk_stream_become_front(st, &f->pace);
+	mk_stream_block(st);
+}
+
+void mk_front_go_on(struct mk_far_end *e)
+{
+	struct front *f = front_at(e);
+
+	mk_conn_start(f->pace.stream->conn);
+	mk_worker_at_turn_end(&f->look);
+	if (e->said - f->used < WINDOW)
+		mk_stream_unblock_soon(f->pace.stream);
 }

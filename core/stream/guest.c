@@ -6,6 +6,7 @@
  */
 #include "stream/far.h"
 
+#include <meerkat/pack.h>
 #include "loop/worker.h"
 #include "base/ban.h"
 
@@ -160,18 +161,32 @@ static int64_t number(const struct mk_elem *e, const char *name, int64_t otherwi
 	return text != NULL && mk_parse_int(mk_strz(text), -1, INT64_MAX, &n) == 0 ? n : otherwise;
 }
 
-/* The listener that it came to is the other node's: here only its shaper counts. A reference. */
-static struct mk_acceptor *acceptor_of(const struct mk_elem *e)
+/* The listener that it came to is the other node's: here only its shaper counts. rate below 0: it has
+ * none. A reference. */
+static struct mk_acceptor *acceptor_new(bool is_direct, int64_t rate, int64_t burst)
 {
 	struct mk_acceptor *c = mk_alloc(sizeof *c);
 
 	atomic_init(&c->refs, 1);
-	c->tls_mode = mk_elem_attr(e, "direct") != NULL ? MK_TLS_DIRECT : MK_TLS_NONE;
+	c->tls_mode = is_direct ? MK_TLS_DIRECT : MK_TLS_NONE;
 	c->plain_without_tls = true;
-	c->is_shaped = mk_elem_attr(e, "rate") != NULL;
-	c->shaper.stanza_rate = number(e, "rate", 0);
-	c->shaper.stanza_burst = number(e, "burst", 0);
+	c->is_shaped = rate >= 0;
+	c->shaper.stanza_rate = rate >= 0 ? rate : 0;
+	c->shaper.stanza_burst = burst;
 	return c;
+}
+
+/* A guest without a stream yet, and its link. */
+static struct mk_link *link_new(const struct mk_addr *peer, bool is_encrypted, int64_t keepalive_ms)
+{
+	struct mk_link *l = mk_apart_link(peer, is_encrypted);
+	struct guest *g = mk_alloc(sizeof *g);
+
+	mk_list_init(&g->kept);
+	l->framing = &framing;
+	l->data = g;
+	l->keepalive_ms = keepalive_ms;
+	return l;
 }
 
 static struct mk_addr address_of(const struct mk_elem *e)
@@ -185,6 +200,7 @@ static struct mk_addr address_of(const struct mk_elem *e)
 }
 
 /* What came with OPEN, while it is asked whose home it is. */
+static _Atomic uint32_t coming_n;
 struct coming {
 	struct mk_away *node;
 	struct mk_far_place front;
@@ -192,6 +208,8 @@ struct coming {
 	struct mk_arena *arena;
 	const struct mk_elem *client;  /* NULL: it can't be read                */
 };
+
+bool mk_far_is_at_rest(void) { return atomic_load(&coming_n) == 0; }
 
 static void refuse(const struct coming *c)
 {
@@ -202,17 +220,14 @@ static void refuse(const struct coming *c)
 static void begin(const struct coming *c, struct mk_domain *domain)
 {
 	struct mk_addr peer = address_of(c->client);
-	struct mk_acceptor *acceptor = acceptor_of(c->client);
-	struct guest *g = mk_alloc(sizeof *g);
-	struct mk_link *l;
+	struct mk_acceptor *acceptor = acceptor_new(mk_elem_attr(c->client, "direct") != NULL,
+		number(c->client, "rate", -1), number(c->client, "burst", 0));
+	struct mk_link *l = link_new(&peer, mk_elem_attr(c->client, "secure") != NULL,
+		number(c->client, "keepalive", -1));
+	struct guest *g = l->data;
 
-	mk_list_init(&g->kept);
 	g->end.other = c->front;
 	mk_far_add(&g->end, c->node, false);
-	l = mk_apart_link(&peer, mk_elem_attr(c->client, "secure") != NULL);
-	l->framing = &framing;
-	l->data = g;
-	l->keepalive_ms = number(c->client, "keepalive", -1);
 	g->stream = mk_stream_new_guest(l, acceptor, c->account, domain);
 	mk_acceptor_unref(&acceptor);
 	if (mk_elem_attr(c->client, "framed") == NULL)
@@ -239,6 +254,7 @@ static void found(void *arg, struct mk_away *node)
 	mk_jid_unref(&c->account);
 	mk_arena_free(&c->arena);
 	mk_free(c);
+	atomic_fetch_sub(&coming_n, 1);
 }
 
 void mk_guest_open(struct mk_away *node, const struct mk_far_word *w, const struct mk_jid *account)
@@ -251,5 +267,77 @@ void mk_guest_open(struct mk_away *node, const struct mk_far_word *w, const stru
 	if (mk_elem_read(c->arena, (struct mk_str){ xml, w->text.n - (size_t)(xml - w->text.p) },
 	                 &e) == 0)
 		c->client = e;
+	atomic_fetch_add(&coming_n, 1);
 	mk_far->find(account, found, c);
+}
+
+/* ---- to another process, and from there --------------------------------------------- */
+
+bool mk_stream_is_guest(const struct mk_stream *st)
+{
+	return st->link != NULL && st->link->framing == &framing;
+}
+
+void mk_guest_pack(const struct mk_stream *st, struct mk_pack *p)
+{
+	const struct guest *g = st->link->data;
+	const struct mk_acceptor *c = st->acceptor;
+
+	mk_far_end_pack(&g->end, p);
+	mk_pack_int(p, mk_stream_is_encrypted(st));
+	mk_pack_int(p, st->link->keepalive_ms);
+	mk_pack_int(p, c->tls_mode == MK_TLS_DIRECT);
+	mk_pack_int(p, c->is_shaped ? c->shaper.stanza_rate : -1);
+	mk_pack_int(p, c->shaper.stanza_burst);
+	mk_stream_pack_client(st, p);
+	mk_pack_int(p, (int64_t)g->told);
+	mk_pack_int(p, (int64_t)g->took);
+	mk_pack_int(p, g->is_slow);
+	mk_pack_int(p, g->is_asked);
+	MK_LIST_EACH(n, &g->kept) {
+		const struct message *m = MK_CONTAINER(n, struct message, node);
+		mk_pack_str(p, (struct mk_str){ m->text, m->n });
+	}
+	mk_pack_str(p, MK_STR_NONE);
+}
+
+static struct mk_acceptor *unpack_acceptor(struct mk_unpack *u)
+{
+	bool is_direct = mk_unpack_int(u, 0, 1);
+	int64_t rate = mk_unpack_int(u, -1, INT64_MAX);
+
+	return acceptor_new(is_direct, rate, mk_unpack_int(u, -1, INT64_MAX));
+}
+
+struct mk_stream *mk_guest_unpack(struct mk_unpack *u)
+{
+	static const struct mk_addr unknown;
+	struct mk_far_end end = { 0 };
+	struct mk_link *l;
+	struct guest *g;
+	bool is_encrypted;
+
+	mk_far_end_unpack(&end, u);
+	is_encrypted = mk_unpack_int(u, 0, 1);
+	if (!mk_unpack_ok(u))
+		return NULL;
+	l = link_new(&unknown, is_encrypted, mk_unpack_int(u, -1, INT64_MAX / 1000));
+	g = l->data;
+	g->end = end;
+	mk_far_put_back(&g->end);
+	g->stream = mk_stream_came_over(l);
+	g->stream->acceptor = unpack_acceptor(u);
+	mk_stream_unpack_client(g->stream, u);
+	l->peer = g->stream->peer;
+	g->told = (uint64_t)mk_unpack_int(u, 0, (int64_t)end.heard);
+	g->took = (uint64_t)mk_unpack_int(u, 0, (int64_t)end.said);
+	g->is_slow = mk_unpack_int(u, 0, 1);
+	g->is_asked = mk_unpack_int(u, 0, 1);
+	for (struct mk_str text = mk_unpack_str(u); text.p != NULL; text = mk_unpack_str(u))
+		keep(g, text);
+	if (mk_unpack_ok(u))
+		return g->stream;
+	g->stream->flags |= MK_ST_LOST;
+	mk_stream_shut(g->stream, MK_CLOSE_LOST);
+	return NULL;
 }

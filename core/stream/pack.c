@@ -3,6 +3,9 @@
  *
  * The socket goes along, with the keys of TLS 1.3, what was read and not handled, and what the
  * client has not taken yet. A stream that came is not served before all others are there.
+ *
+ * A client who is shared with another node has only one half here (far.h): a front is packed with its
+ * connection, and a guest with its session.
  */
 #include "stream/stream.h"
 
@@ -11,12 +14,13 @@
 #include "base/metric.h"
 #include "loop/worker.h"
 #include "net/limit.h"
+#include "stream/far.h"
 #include "xml/pack.h"
 #include "base/ban.h"
 
-#define VERSION 1
+enum form { CONNECTED = 1, GUEST };    /* the first number of a stream          */
 /* What is true of the client, and not of what is going on. */
-#define LASTING (MK_ST_HEADER_SENT | MK_ST_SASL2 | MK_ST_SECRET)
+#define LASTING (MK_ST_HEADER_SENT | MK_ST_SASL2 | MK_ST_SECRET | MK_ST_BYTES)
 
 static void pack_told(const struct mk_stream *st, struct mk_pack *p)
 {
@@ -43,23 +47,34 @@ static struct mk_str plugin_of(const struct mk_link *l)
 	return l != NULL && l->inst != NULL ? mk_strz(l->inst->module->plugin->name) : MK_STR_NONE;
 }
 
-/* What the client has told, and how it is connected. */
-static int pack_all(struct mk_stream *st, const struct mk_stream_links *links, struct mk_pack *p)
+void mk_stream_pack_client(const struct mk_stream *st, struct mk_pack *p)
 {
 	const struct mk_partial *left = st->partial;
-	int r;
 
-	mk_pack_int(p, VERSION);
-	mk_pack_fd(p, st->conn->watch.fd);
-	mk_pack_str(p, plugin_of(st->link));
-	mk_pack_str(p, mk_strz(st->acceptor->name));
-	mk_pack_int(p, atomic_load(&st->acceptor->port));
 	mk_pack_str(p, (struct mk_str){ (const char *)&st->peer.ip, sizeof st->peer.ip });
 	mk_pack_int(p, st->peer.port);
 	mk_pack_int(p, st->flags & LASTING);
 	mk_pack_usec(p, st->last_in);
 	pack_told(st, p);
 	mk_pack_str(p, left != NULL ? (struct mk_str){ left->buf.p, left->buf.n } : MK_STR_NONE);
+}
+
+int mk_stream_pack_connection(struct mk_stream *st, struct mk_pack *p)
+{
+	const struct mk_stream_links *links = NULL;
+	struct mk_inst *inst;
+	int r;
+
+	if (st->busy != 0 || (st->flags & MK_ST_PEER_CLOSED))
+		return -MK_EPERM;
+	if (st->link != NULL && (st->link->is_apart ||
+	    (links = links_of(plugin_of(st->link), &inst)) == NULL))
+		return -MK_EPERM;
+	mk_pack_fd(p, st->conn->watch.fd);
+	mk_pack_str(p, plugin_of(st->link));
+	mk_pack_str(p, mk_strz(st->acceptor->name));
+	mk_pack_int(p, atomic_load(&st->acceptor->port));
+	mk_stream_pack_client(st, p);
 	r = mk_conn_pack(st->conn, p);
 	if (r < 0 || links == NULL)
 		return r;
@@ -69,18 +84,18 @@ static int pack_all(struct mk_stream *st, const struct mk_stream_links *links, s
 
 int mk_stream_pack(struct mk_stream *st, struct mk_pack *p)
 {
-	const struct mk_stream_links *links = NULL;
-	struct mk_inst *inst;
-
 	if (st->busy != 0 || st->login != NULL || (st->flags & MK_ST_RESUMED))
 		return -MK_EAGAIN;
-	if (st->phase != MK_PHASE_BOUND || (st->flags & (MK_ST_PEER_CLOSED | MK_ST_BYTES)))
-		return -MK_EPERM;
-	if (st->link != NULL && (st->link->is_apart ||
-	    (links = links_of(plugin_of(st->link), &inst)) == NULL))
+	if (st->phase != MK_PHASE_BOUND || (st->flags & MK_ST_PEER_CLOSED))
 		return -MK_EPERM;
 	mk_stream_let_all_out(st);
-	return pack_all(st, links, p);
+	if (p->with_far && mk_stream_is_guest(st)) {
+		mk_pack_int(p, GUEST);
+		mk_guest_pack(st, p);
+		return 0;
+	}
+	mk_pack_int(p, CONNECTED);
+	return mk_stream_pack_connection(st, p);
 }
 
 static void unpack_peer(struct mk_stream *st, struct mk_unpack *u)
@@ -120,31 +135,49 @@ static void unpack_input(struct mk_stream *st, struct mk_unpack *u)
 	mk_scan_init_at(&st->partial->scan, true);
 }
 
+void mk_stream_unpack_client(struct mk_stream *st, struct mk_unpack *u)
+{
+	unpack_peer(st, u);
+	st->flags = (uint16_t)(mk_unpack_int(u, 0, UINT16_MAX) & LASTING);
+	st->last_in = mk_unpack_usec(u);
+	unpack_told(st, u);
+	unpack_input(st, u);
+}
+
+static struct mk_stream *came(struct mk_stream *st, struct mk_conn *c)
+{
+	st->magic = MK_STREAM_MAGIC;
+	st->phase = MK_PHASE_BOUND;
+	st->conn = c;
+	mk_metric_bump(mk_stream_metrics.open, 1);
+	return st;
+}
+
+struct mk_stream *mk_stream_came_over(struct mk_link *l)
+{
+	l->stream = came(mk_alloc(sizeof *l->stream), &l->conn);
+	l->stream->link = l;
+	return l->stream;
+}
+
 /* With a connection of its own, or that of a new link. */
 static struct mk_stream *stream_on(int fd, const struct mk_stream_links *links, struct mk_inst *i)
 {
 	static const struct mk_addr unknown;
-	struct mk_stream *st;
 	struct mk_tcp_stream *t;
+	struct mk_link *l;
 
 	if (links == NULL) {
 		t = mk_alloc(sizeof *t);
-		st = &t->st;
-		st->conn = &t->conn;
-		mk_conn_init(st->conn, fd, &mk_stream_conn_ops, (uint32_t)mk_limits()->out_bytes);
-	} else {
-		st = mk_alloc(sizeof *st);
-		st->link = mk_alloc(sizeof *st->link);
-		st->conn = &st->link->conn;
-		mk_link_init(st->link, fd, &unknown);
-		st->link->stream = st;
-		st->link->inst = i;
-		st->link->ops = links->ops;
-		st->link->framing = links->framing;
+		mk_conn_init(&t->conn, fd, &mk_stream_conn_ops, (uint32_t)mk_limits()->out_bytes);
+		return came(&t->st, &t->conn);
 	}
-	st->magic = MK_STREAM_MAGIC;
-	st->phase = MK_PHASE_BOUND;
-	return st;
+	l = mk_alloc(sizeof *l);
+	mk_link_init(l, fd, &unknown);
+	l->inst = i;
+	l->ops = links->ops;
+	l->framing = links->framing;
+	return mk_stream_came_over(l);
 }
 
 /* Also of one that can't be read: its end is told to the plugin. */
@@ -164,30 +197,22 @@ static void unpack_all(struct mk_stream *st, const struct mk_stream_links *links
 	struct mk_str name = mk_unpack_str(u);
 
 	st->acceptor = mk_acceptor_for(name, (uint16_t)mk_unpack_int(u, 0, UINT16_MAX));
-	unpack_peer(st, u);
+	mk_stream_unpack_client(st, u);
 	mk_limit_enter(&st->peer, 0, 0, mk_self->now);
-	mk_metric_bump(mk_stream_metrics.open, 1);
-	st->flags = (uint16_t)(mk_unpack_int(u, 0, UINT16_MAX) & LASTING);
-	st->last_in = mk_unpack_usec(u);
-	unpack_told(st, u);
-	unpack_input(st, u);
 	mk_conn_unpack(st->conn, u);
 	if (links != NULL)
 		unpack_link(st, links, u);
 }
 
-struct mk_stream *mk_stream_unpack(struct mk_session *s, struct mk_unpack *u)
+struct mk_stream *mk_stream_unpack_connection(struct mk_unpack *u)
 {
 	const struct mk_stream_links *links = NULL;
 	struct mk_inst *inst = NULL;
 	struct mk_stream *st;
 	struct mk_config_shaper r;
-	struct mk_str plugin;
-	int fd = -1;
+	int fd = mk_unpack_fd(u);
+	struct mk_str plugin = mk_unpack_str(u);
 
-	if (mk_unpack_int(u, 1, VERSION) == VERSION)
-		fd = mk_unpack_fd(u);
-	plugin = mk_unpack_str(u);
 	if (fd >= 0 && plugin.p != NULL && (links = links_of(plugin, &inst)) == NULL) {
 		close(fd);
 		return NULL;
@@ -204,6 +229,16 @@ struct mk_stream *mk_stream_unpack(struct mk_session *s, struct mk_unpack *u)
 	r = mk_acceptor_rates(st->acceptor);
 	if (r.byte_rate != 0)
 		mk_conn_limit(st->conn, (uint32_t)r.byte_rate, (uint32_t)r.byte_burst);
+	return st;
+}
+
+struct mk_stream *mk_stream_unpack(struct mk_session *s, struct mk_unpack *u)
+{
+	enum form form = (enum form)mk_unpack_int(u, CONNECTED, mk_far != NULL ? GUEST : CONNECTED);
+	struct mk_stream *st = form == GUEST ? mk_guest_unpack(u) : mk_stream_unpack_connection(u);
+
+	if (st == NULL)
+		return NULL;
 	st->domain = s->entity->domain;
 	st->jid = mk_jid_ref(s->entity->jid);
 	st->session = mk_session_ref(s);
@@ -214,7 +249,9 @@ struct mk_stream *mk_stream_unpack(struct mk_session *s, struct mk_unpack *u)
 void mk_stream_go_on(struct mk_stream *st)
 {
 	mk_stream_pace(st);
-	mk_conn_start(st->conn);
-	mk_conn_flush(st->conn);
+	if (!mk_stream_is_guest(st)) {
+		mk_conn_start(st->conn);
+		mk_conn_flush(st->conn);
+	}
 	mk_stream_unblock_soon(st);
 }

@@ -347,6 +347,13 @@ void mk_stream_say_end(struct mk_stream *st);
 int  mk_stream_pack(struct mk_stream *st, struct mk_pack *p);
 struct mk_stream *mk_stream_unpack(struct mk_session *s, struct mk_unpack *u);
 void mk_stream_go_on(struct mk_stream *st);
+/* Their parts, for fronts and guests: what is known of the client; that and its connection. */
+void mk_stream_pack_client(const struct mk_stream *st, struct mk_pack *p);
+void mk_stream_unpack_client(struct mk_stream *st, struct mk_unpack *u);
+int  mk_stream_pack_connection(struct mk_stream *st, struct mk_pack *p);
+struct mk_stream *mk_stream_unpack_connection(struct mk_unpack *u);    /* or NULL */
+/* A bound one over l, of which nothing else is set. */
+struct mk_stream *mk_stream_came_over(struct mk_link *l);
 
 /* sasl.c */
 /* Features are added as text, here and in bind.c: each login gets them twice. */

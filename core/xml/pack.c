@@ -6,6 +6,8 @@
  */
 #include "xml/pack.h"
 
+#include <unistd.h>
+
 #include "base/assert.h"
 #include "xml/moved.h"
 #include "base/ban.h"
@@ -292,4 +294,11 @@ int mk_unpack_fd(struct mk_unpack *u)
 	if (fd < 0)
 		u->has_failed = true;
 	return fd;
+}
+
+void mk_unpack_close(const struct mk_unpack *u)
+{
+	for (uint32_t k = 0; k < u->fds_n; k++)
+		if (u->fds[k] >= 0)
+			close(u->fds[k]);
 }

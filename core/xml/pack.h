@@ -16,6 +16,7 @@ struct mk_pack {
 	int *fds;                      /* borrowed                              */
 	uint32_t fds_n, fds_size;
 	bool with_streams;             /* for another process of this machine   */
+	bool with_far;                 /* which goes on with other nodes' clients */
 	bool is_copy;                  /* of sessions that go on here           */
 };
 struct mk_unpack {
@@ -47,5 +48,7 @@ static inline bool mk_unpack_is_at_end(const struct mk_unpack *u)
 void mk_pack_fd(struct mk_pack *p, int fd);
 /* The caller's now; -1: there is none, and u has failed. */
 int  mk_unpack_fd(struct mk_unpack *u);
+/* Closes those that nobody has taken. */
+void mk_unpack_close(const struct mk_unpack *u);
 
 #endif
