@@ -283,6 +283,8 @@ static void notify(struct mk_session *s, uint16_t hook)
 	mk_event_run(&ev, dispatch_of(s));
 }
 
+void mk_session_is_resumed(struct mk_session *s) { notify(s, MK_HOOK_session_resumed); }
+
 void mk_session_leaves(struct mk_session *s)
 {
 	if (s->flags & MK_SES_OPEN)

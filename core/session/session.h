@@ -143,6 +143,8 @@ void mk_session_bind(struct mk_stream *st, const struct mk_jid *bare, struct mk_
 	void (*done)(struct mk_stream *st, struct mk_session *s, int err));
 /* Its client has closed the stream: session_leaving. */
 void mk_session_leaves(struct mk_session *s);
+/* It has a new stream, which has said so: session_resumed. */
+void mk_session_is_resumed(struct mk_session *s);
 /* The stream is gone: session_lost, and unless kept session_close. by_client:
  * it said goodbye. */
 void mk_session_stream_gone(struct mk_session *s, enum mk_close_reason why);

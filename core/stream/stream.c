@@ -508,12 +508,6 @@ int mk_stream_attach(struct mk_stream *st, struct mk_session *s)
 	return 0;
 }
 
-static void resumed_then(struct mk_event *e, enum mk_verdict v)
-{
-	(void)e;
-	(void)v;
-}
-
 void mk_stream_after_handler(struct mk_stream *st)
 {
 	struct mk_session *s = st->session;
@@ -521,10 +515,7 @@ void mk_stream_after_handler(struct mk_stream *st)
 	if (!(st->flags & MK_ST_RESUMED) || s == NULL)
 		return;
 	st->flags &= (uint16_t)~MK_ST_RESUMED;
-	struct mk_event ev;
-	mk_event_init(&ev, MK_HOOK_session_resumed, resumed_then, NULL);
-	ev.ses = (struct mk_ev_session){ s, s->entity, 0 };
-	mk_event_run(&ev, mk_dispatch(s->entity->domain->type));
+	mk_session_is_resumed(s);
 }
 
 static void closed(struct mk_stream *st, enum mk_conn_close why)

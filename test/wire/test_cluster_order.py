@@ -8,23 +8,17 @@ import time
 
 import pytest
 
-from mk.nodes import Nodes, until_sees
+from mk.nodes import until_sees
 from mk.process import freeze, thaw
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from test_cluster_chat import body, where  # noqa: E402
-from test_cluster_plugins import ask, tell, with_plugin  # noqa: E402
+from test_cluster_plugins import ask, nodes_with_plugin, tell  # noqa: E402
 
 
 @pytest.fixture(scope="module")
 def nodes():
-    n = Nodes(3, {"host_types": {"people": {"plugins": {"nodes": {}}}}, "server": {"workers": 1}})
-    for s in n.servers:
-        with_plugin(s)
-    n.start()
-    n.agree()
-    yield n
-    n.close()
+    yield from nodes_with_plugin(workers=1)
 
 
 @pytest.fixture

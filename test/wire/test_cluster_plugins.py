@@ -19,15 +19,20 @@ def with_plugin(server):
     return server
 
 
-@pytest.fixture(scope="module")
-def nodes():
-    n = Nodes(3, changes=CHANGES)
+def nodes_with_plugin(workers):
+    """For a fixture."""
+    n = Nodes(3, changes=dict(CHANGES, server={"workers": workers}))
     for s in n.servers:
         with_plugin(s)
     n.start()
     n.agree()
     yield n
     n.close()
+
+
+@pytest.fixture(scope="module")
+def nodes():
+    yield from nodes_with_plugin(workers=2)
 
 
 def request(c, kind, name, said="", **attributes):
