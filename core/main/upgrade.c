@@ -33,7 +33,7 @@
 #include "stream/stream.h"
 #include "base/ban.h"
 
-#define HUSH_MS  200                   /* clients wait so long for others' requests */
+#define HUSH_MS  200                   /* clients wait so long in the first attempt */
 #define REST_MS  10000                 /* for all attempts to come to rest      */
 #define ASK_MS   1000                  /* for answers of other nodes, and to them */
 #define TAKE_MS  10000                 /* for the new one to take over,         */
@@ -267,16 +267,19 @@ static void end_questions(mk_usec until)
 	mk_iq_give_up();
 }
 
-/* Something long may be under way. Then all others are served for a while, before the next attempt. */
+/* Something long may be under way. Then all others are served for a while, before the next attempt, which
+ * is longer: a busy database needs its time for the last rows. */
 static bool come_to_rest(void)
 {
-	mk_usec begin = mk_now_usec(), end = begin + REST_MS * INT64_C(1000);
+	mk_usec begin = mk_now_usec(), end = begin + REST_MS * INT64_C(1000), hush = 0;
 
 	do {
 		mk_usec until;
 		end_questions(begin + ASK_MS * INT64_C(1000));
-		until = mk_now_usec() + HUSH_MS * INT64_C(1000);
+		hush += HUSH_MS * INT64_C(1000);
+		until = mk_now_usec() + hush;
 		while (mk_now_usec() < until) {
+			mk_append_hurry();
 			if (is_at_rest())
 				return true;
 			poll(NULL, 0, 1);

@@ -395,6 +395,29 @@ bool mk_append_is_past(const struct mk_append_point *p)
 	return true;
 }
 
+/* Under the lock: the writer does not wait for more rows than these. */
+static void want(struct mk_store_backend *b, uint64_t mark)
+{
+	if (b->append_wanted < mark)
+		b->append_wanted = mark;
+	if (b->append_waiting) {
+		b->append_waiting = false;
+		pthread_cond_signal(&b->append_wake);
+	}
+}
+
+void mk_append_hurry(void)
+{
+	for (unsigned k = 0; k < mk_store_backend_count(); k++) {
+		struct mk_store_backend *b = mk_store_backend_at(k);
+
+		pthread_mutex_lock(&b->append_lock);
+		if (b->append_last > b->append_taken)
+			want(b, b->append_last);
+		pthread_mutex_unlock(&b->append_lock);
+	}
+}
+
 enum mk_store_status mk_append_flush(void)
 {
 	enum mk_store_status worst = MK_STORE_OK;
@@ -425,12 +448,7 @@ static enum mk_store_status backend_wait(struct mk_store_backend *b, uint64_t ma
 			pthread_mutex_unlock(&b->append_lock);
 			return MK_STORE_RETRY;
 		}
-		if (b->append_wanted < mark)
-			b->append_wanted = mark;
-		if (b->append_waiting) {
-			b->append_waiting = false;
-			pthread_cond_signal(&b->append_wake);
-		}
+		want(b, mark);
 		deadline(&slice, WAIT_SLICE);
 		pthread_cond_timedwait(&b->append_written, &b->append_lock, &slice);
 	}

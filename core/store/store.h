@@ -73,6 +73,8 @@ void mk_append_point(struct mk_append_point *out);
 bool mk_append_is_past(const struct mk_append_point *p);
 /* Waits until what is queued now is written, at most 10 s for each backend. Any thread that may block. */
 enum mk_store_status mk_append_flush(void);
+/* What is queued now is written without waiting for more. Any thread. */
+void mk_append_hurry(void);
 /* Queued for all backends: rows, and memory. */
 unsigned mk_append_queued(void);
 int64_t mk_append_queued_bytes(void);
