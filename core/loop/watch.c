@@ -26,19 +26,40 @@ void mk_poll_fini(struct mk_poll *p)
 	p->fd = -1;
 }
 
-int mk_watch_set(struct mk_watch *w, unsigned wants)
+static bool is_by_edge(const struct mk_watch *w, unsigned wants)
 {
-	struct mk_poll *p = &mk_self->poll;
-	struct epoll_event e = { .data.ptr = w };
-	int op = wants == 0 ? EPOLL_CTL_DEL : w->wants == 0 ? EPOLL_CTL_ADD : EPOLL_CTL_MOD;
+	return w->ops->reads_all && wants == MK_WATCH_IN;
+}
 
-	if (wants == w->wants)
-		return 0;
+static int control(struct mk_watch *w, int op, unsigned wants)
+{
+	struct epoll_event e = { .data.ptr = w };
+
 	if (wants & MK_WATCH_IN)
 		e.events |= EPOLLIN;
 	if (wants & MK_WATCH_OUT)
 		e.events |= EPOLLOUT;
-	if (epoll_ctl(p->fd, op, w->fd, &e) < 0) {
+	if (is_by_edge(w, wants))
+		e.events |= EPOLLET | EPOLLRDHUP;
+	return epoll_ctl(mk_self->poll.fd, op, w->fd, &e);
+}
+
+/* A change makes the kernel look at the descriptor, and put it behind those that are ready. */
+void mk_watch_again(struct mk_watch *w)
+{
+	int r = is_by_edge(w, w->wants) ? control(w, EPOLL_CTL_MOD, w->wants) : 0;
+
+	mk_assert(r == 0);
+}
+
+int mk_watch_set(struct mk_watch *w, unsigned wants)
+{
+	struct mk_poll *p = &mk_self->poll;
+	int op = wants == 0 ? EPOLL_CTL_DEL : w->wants == 0 ? EPOLL_CTL_ADD : EPOLL_CTL_MOD;
+
+	if (wants == w->wants)
+		return 0;
+	if (control(w, op, wants) < 0) {
 		mk_assert(op == EPOLL_CTL_ADD && (errno == ENOMEM || errno == ENOSPC));
 		return -MK_EIO;
 	}
@@ -68,7 +89,10 @@ static unsigned events_of(const struct mk_watch *w, uint32_t got)
 		events |= MK_WATCH_IN;
 	if (got & (EPOLLOUT | EPOLLERR | EPOLLHUP))
 		events |= MK_WATCH_OUT;
-	return events & w->wants;
+	events &= w->wants;
+	if (events != 0 && (got & (EPOLLRDHUP | EPOLLERR | EPOLLHUP)))
+		events |= MK_WATCH_END;
+	return events;
 }
 
 void mk_poll_keep_last(struct mk_poll *p)

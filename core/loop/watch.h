@@ -13,7 +13,8 @@
 #include <sys/epoll.h>
 
 struct mk_watch;
-enum mk_watch_events { MK_WATCH_IN = 1, MK_WATCH_OUT = 2 };
+/* END comes with others, and is not asked for: behind the input there is the peer's end, or an error. */
+enum mk_watch_events { MK_WATCH_IN = 1, MK_WATCH_OUT = 2, MK_WATCH_END = 4 };
 struct mk_watch_ops {
 	/* Some of what is wanted came. An error or the peer's end is all of it.
 	 * May stop any watch, and free what it is part of. */
@@ -24,6 +25,9 @@ struct mk_watch_ops {
 	void (*soon)(struct mk_watch *w, unsigned step);
 	/* It is being closed: heard until the process ends (mk_poll_keep_last). NULL: never. */
 	bool (*is_last)(const struct mk_watch *w);
+	/* event() reads all that has come, or else calls mk_watch_again. So the kernel need not look at the
+	 * descriptor once more in the next turn. Only for stream sockets. */
+	bool reads_all;
 };
 struct mk_watch {
 	const struct mk_watch_ops *ops;
@@ -47,9 +51,11 @@ static inline void mk_watch_init(struct mk_watch *w, int fd, const struct mk_wat
  * already brought. To be called so before fd is closed. 0; -MK_EIO when it was 0
  * before and the kernel has no memory or watches left (epoll_ctl(2)). */
 int  mk_watch_set(struct mk_watch *w, unsigned wants);
+/* event() runs again if input is left. */
+void mk_watch_again(struct mk_watch *w);
 
 /* A worker's. */
-#define MK_WATCH_BATCH 16              /* events in one turn                */
+#define MK_WATCH_BATCH 32              /* events in one turn                */
 struct mk_poll {
 	int fd;
 	unsigned at, n;                /* of got: at work, how many             */

@@ -398,6 +398,7 @@ static size_t receive(struct mk_conn *c, char *p, size_t room)
 	do
 		r = recv(c->watch.fd, p, room, 0);
 	while (r < 0 && errno == EINTR);
+	c->has_read_all = r < (ssize_t)room;
 	if (r > 0) {
 		c->has_spoken = true;
 		if (in != NULL)
@@ -659,6 +660,8 @@ static bool drained(struct mk_conn *c)
 	/* TCP throws away what it would have copied (tcp(7)); other sockets, as in
 	 * tests, do not know that, and sanitizers neither. */
 	r = recv(c->watch.fd, mk_self->read_buf, MK_READ_BUF, MSG_TRUNC);
+	if (r > 0 || (r < 0 && errno == EINTR))
+		mk_watch_again(&c->watch);
 	return r == 0 || (r < 0 && errno != EAGAIN && errno != EINTR);
 }
 
@@ -880,9 +883,12 @@ static void on_event_now(struct mk_conn *c, unsigned what)
 		return;
 	}
 	is_late = (what & MK_WATCH_IN) && !wants_input(c);
+	c->has_read_all = false;
 	if ((what & MK_WATCH_IN) && !is_late)
 		read_in(c);
 	settle_after(c, is_late);
+	if ((what & MK_WATCH_IN) && (!c->has_read_all || (what & MK_WATCH_END)))
+		mk_watch_again(&c->watch);
 }
 
 static void on_event(struct mk_watch *w, unsigned what)
@@ -912,7 +918,7 @@ static bool is_last(const struct mk_watch *w)
 {
 	return MK_CONTAINER((struct mk_watch *)w, struct mk_conn, watch)->flags & CLOSING;
 }
-static const struct mk_watch_ops watch_ops = { on_event, on_soon, is_last };
+static const struct mk_watch_ops watch_ops = { on_event, on_soon, is_last, .reads_all = true };
 
 static void on_timer(struct mk_wtimer *t)
 {

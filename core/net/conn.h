@@ -77,6 +77,7 @@ struct mk_conn {
 	bool has_spoken;               /* since output was last queued          */
 	bool may_wait : 1;             /* mk_conn_may_wait                      */
 	bool is_in_backlog : 1;        /* flush is (loop/worker.h)              */
+	bool has_read_all : 1;         /* the last recv left nothing            */
 	struct mk_conn_extra *extra;   /* NULL mostly                           */
 };
 
