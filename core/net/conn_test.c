@@ -588,6 +588,59 @@ static void test_a_pause_holds_data_back(void **state)
 	end_free(e);
 }
 
+/* The kernel tells of input only once. */
+static void test_input_for_several_turns_is_all_read(void **state)
+{
+	struct end *e = end_new(0, false);
+	char *p = pattern(5000);
+
+	(void)state;
+	mk_net_limits(60000, 1000, 10000);
+	peer_send(e, p, 5000);
+	until(got_n(e) == 5000);
+	mk_net_limits(60000, MK_READ_BUF, 10000);
+	end_free(e);
+	mk_free(p);
+}
+
+static void do_send_and_end(struct end *e, const void *arg)
+{
+	(void)arg;
+	peer_send(e, "abc", 3);
+	shutdown(e->peer, SHUT_WR);
+}
+
+/* The worker is busy with that, so both come as one event. */
+static void test_an_end_right_behind_input_is_seen(void **state)
+{
+	struct end *e = end_new(0, false);
+
+	(void)state;
+	on_worker(0, e, do_send_and_end, NULL);
+	until(read_int(e, &e->closed) == 1);
+	assert_int_equal(got_n(e), 3);
+	end_free(e);
+}
+
+static void do_send_much_and_close(struct end *e, const void *arg)
+{
+	peer_send(e, arg, 2 * MK_READ_BUF + 1);
+	shutdown(e->peer, SHUT_WR);
+	mk_conn_close(&e->conn, 10 * DEADLINE_MS, on_done);
+}
+
+static void test_closing_reads_up_to_the_peers_end(void **state)
+{
+	struct end *e = end_new(0, false);
+	char *p = pattern(2 * MK_READ_BUF + 1);
+
+	(void)state;
+	on_worker(0, e, do_send_much_and_close, p);
+	until(read_int(e, &e->done) == 1);
+	end_free(e);
+	mk_free(p);
+}
+
 static void do_shape(struct end *e, const void *arg)
 {
 	(void)arg;
@@ -1117,6 +1170,9 @@ int main(void)
 		cmocka_unit_test(test_the_peers_end_leaves_room_for_an_answer),
 		cmocka_unit_test(test_close_within_a_callback),
 		cmocka_unit_test(test_a_pause_holds_data_back),
+		cmocka_unit_test(test_input_for_several_turns_is_all_read),
+		cmocka_unit_test(test_an_end_right_behind_input_is_seen),
+		cmocka_unit_test(test_closing_reads_up_to_the_peers_end),
 		cmocka_unit_test(test_a_shaped_reader_takes_its_time),
 		cmocka_unit_test(test_a_move_takes_unread_bytes_along),
 		cmocka_unit_test(test_a_move_with_output_waiting),
