@@ -61,6 +61,8 @@ BuildRequires:  wslay-devel
 %endif
 
 Requires:       firewalld-filesystem
+# A node of a cluster loads it at run time, so no tool finds it.
+Requires:       libevent >= 2.1
 Requires:       logrotate
 %{?systemd_requires}
 Recommends:     ca-certificates

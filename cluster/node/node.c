@@ -936,7 +936,8 @@ int mk_node_start(const struct mk_node_events *ev, struct mk_diag *d)
 	node.pool = mk_pool_new("cluster", 2, NULL, NULL, NULL);
 	r = mk_sockets_new(node.pass, node.pool, &node.sockets);
 	if (r < 0) {
-		mk_diag_add(d, "the cluster's thread can't be prepared: %s", mk_strerror(-r));
+		mk_diag_add(d, "the cluster's thread can't be prepared: %s", r == -MK_ENOENT ?
+			"the library libevent_core 2.1 is not installed" : mk_strerror(-r));
 		return r;
 	}
 	mk_sockets_slow(node.sockets, node.patience);

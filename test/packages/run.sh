@@ -10,6 +10,7 @@
 #   older  instead of them, the new packages under an older version, which takes a moment
 #   use    on a bare Debian: install the old ones, chat, load a plugin, upgrade under the chat, purge
 #   first  on a bare Debian: seconds from apt install to the first chat, with the new packages
+#   nodes  on a bare Debian: three nodes by the README's lines, and a room whose node is killed
 #   boot   the same as `use` and `first` on a Debian that systemd has booted; needs systemd-nspawn
 #   same   builds twice as for a release, in other folders and settings: not a byte differs
 #   rpm    the packages for Fedora, as far as Debian's rpm can: built quickly, and read by rpmlint
@@ -169,6 +170,24 @@ step_downloaded() {
 step_first_login() {
 	ip link set lo up
 	chroot "$here/root" /src/test/packages/first.sh
+}
+
+step_nodes() {
+	make_root
+	unshare --mount --pid --fork --kill-child "$run" three_machines
+}
+
+step_three_machines() {
+	local wanted
+	copy_root
+	wanted=$(chroot "$here/root" sh -c 'echo /packages/new/meerkat_*.deb /packages/new/meerkat-pgsql_*.deb')
+	wanted+=' postgresql openssh-server iproute2'
+	# shellcheck disable=SC2086 # a list
+	{
+		chroot "$here/root" apt-get install -qq --download-only --no-install-recommends $wanted
+		unshare --net sh -ec 'ip link set lo up; exec chroot "$@"' sh "$here/root" \
+			/src/test/packages/nodes.sh $wanted
+	}
 }
 
 step_booted() {

@@ -19,6 +19,7 @@ python3 test/packages/chat.py chat.example sh -ec '
 	[ -d /run/systemd/system ] || meerkatctl upgrade
 	[ "$(server)" != "$old" ]'
 dpkg --verify meerkat
+ldconfig -p | grep -q libevent_core-   # a node of a cluster loads it
 
 if [ ! -d /run/systemd/system ]; then
 	meerkatctl stop
