@@ -253,7 +253,7 @@ void mk_front_go_on(struct mk_far_end *e)
 {
 	struct front *f = front_at(e);
 
-	mk_conn_start(f->pace.stream->conn);
+	mk_stream_start_connection(f->pace.stream);
 	mk_worker_at_turn_end(&f->look);
 	if (e->said - f->used < WINDOW)
 		mk_stream_unblock_soon(f->pace.stream);

@@ -18,7 +18,7 @@
 #include "xml/pack.h"
 #include "base/ban.h"
 
-enum form { CONNECTED = 1, GUEST };    /* the first number of a stream          */
+enum form { CONNECTED = 1, GUEST, APART };     /* the first number of a stream  */
 /* What is true of the client, and not of what is going on. */
 #define LASTING (MK_ST_HEADER_SENT | MK_ST_SASL2 | MK_ST_SECRET | MK_ST_BYTES)
 
@@ -47,6 +47,8 @@ static struct mk_str plugin_of(const struct mk_link *l)
 	return l != NULL && l->inst != NULL ? mk_strz(l->inst->module->plugin->name) : MK_STR_NONE;
 }
 
+static bool is_apart(const struct mk_stream *st) { return st->link != NULL && st->link->is_apart; }
+
 void mk_stream_pack_client(const struct mk_stream *st, struct mk_pack *p)
 {
 	const struct mk_partial *left = st->partial;
@@ -67,15 +69,19 @@ int mk_stream_pack_connection(struct mk_stream *st, struct mk_pack *p)
 
 	if (st->busy != 0 || (st->flags & MK_ST_PEER_CLOSED))
 		return -MK_EPERM;
-	if (st->link != NULL && (st->link->is_apart ||
-	    (links = links_of(plugin_of(st->link), &inst)) == NULL))
+	if (st->link != NULL && ((links = links_of(plugin_of(st->link), &inst)) == NULL ||
+	    is_apart(st) != (links->ops == NULL)))
 		return -MK_EPERM;
-	mk_pack_fd(p, st->conn->watch.fd);
+	mk_pack_int(p, is_apart(st) ? APART : CONNECTED);
+	if (is_apart(st))
+		mk_pack_int(p, mk_stream_is_encrypted(st));
+	else
+		mk_pack_fd(p, st->conn->watch.fd);
 	mk_pack_str(p, plugin_of(st->link));
 	mk_pack_str(p, mk_strz(st->acceptor->name));
 	mk_pack_int(p, atomic_load(&st->acceptor->port));
 	mk_stream_pack_client(st, p);
-	r = mk_conn_pack(st->conn, p);
+	r = is_apart(st) ? 0 : mk_conn_pack(st->conn, p);
 	if (r < 0 || links == NULL)
 		return r;
 	mk_pack_int(p, st->link->keepalive_ms);
@@ -94,7 +100,6 @@ int mk_stream_pack(struct mk_stream *st, struct mk_pack *p)
 		mk_guest_pack(st, p);
 		return 0;
 	}
-	mk_pack_int(p, CONNECTED);
 	return mk_stream_pack_connection(st, p);
 }
 
@@ -160,8 +165,9 @@ struct mk_stream *mk_stream_came_over(struct mk_link *l)
 	return l->stream;
 }
 
-/* With a connection of its own, or that of a new link. */
-static struct mk_stream *stream_on(int fd, const struct mk_stream_links *links, struct mk_inst *i)
+/* With a connection of its own, or that of a new link; fd -1: with none. */
+static struct mk_stream *stream_on(int fd, bool is_encrypted, const struct mk_stream_links *links,
+	struct mk_inst *i)
 {
 	static const struct mk_addr unknown;
 	struct mk_tcp_stream *t;
@@ -172,8 +178,12 @@ static struct mk_stream *stream_on(int fd, const struct mk_stream_links *links, 
 		mk_conn_init(&t->conn, fd, &mk_stream_conn_ops, (uint32_t)mk_limits()->out_bytes);
 		return came(&t->st, &t->conn);
 	}
-	l = mk_alloc(sizeof *l);
-	mk_link_init(l, fd, &unknown);
+	if (fd < 0) {
+		l = mk_apart_link(&unknown, is_encrypted);
+	} else {
+		l = mk_alloc(sizeof *l);
+		mk_link_init(l, fd, &unknown);
+	}
 	l->inst = i;
 	l->ops = links->ops;
 	l->framing = links->framing;
@@ -199,27 +209,29 @@ static void unpack_all(struct mk_stream *st, const struct mk_stream_links *links
 	st->acceptor = mk_acceptor_for(name, (uint16_t)mk_unpack_int(u, 0, UINT16_MAX));
 	mk_stream_unpack_client(st, u);
 	mk_limit_enter(&st->peer, 0, 0, mk_self->now);
-	mk_conn_unpack(st->conn, u);
+	if (!is_apart(st))
+		mk_conn_unpack(st->conn, u);
 	if (links != NULL)
 		unpack_link(st, links, u);
 }
 
-struct mk_stream *mk_stream_unpack_connection(struct mk_unpack *u)
+static struct mk_stream *unpack_connection(enum form form, struct mk_unpack *u)
 {
-	const struct mk_stream_links *links = NULL;
+	const bool is_encrypted = form == APART && mk_unpack_int(u, 0, 1);
+	const int fd = form == CONNECTED ? mk_unpack_fd(u) : -1;
+	struct mk_str plugin = mk_unpack_str(u);
 	struct mk_inst *inst = NULL;
+	const struct mk_stream_links *links = plugin.p != NULL ? links_of(plugin, &inst) : NULL;
 	struct mk_stream *st;
 	struct mk_config_shaper r;
-	int fd = mk_unpack_fd(u);
-	struct mk_str plugin = mk_unpack_str(u);
 
-	if (fd >= 0 && plugin.p != NULL && (links = links_of(plugin, &inst)) == NULL) {
-		close(fd);
+	if (!mk_unpack_ok(u) || form == GUEST || (plugin.p != NULL && links == NULL) ||
+	    (form == APART) != (links != NULL && links->ops == NULL)) {
+		if (fd >= 0)
+			close(fd);
 		return NULL;
 	}
-	if (fd < 0)
-		return NULL;
-	st = stream_on(fd, links, inst);
+	st = stream_on(fd, is_encrypted, links, inst);
 	unpack_all(st, links, u);
 	if (!mk_unpack_ok(u)) {
 		mk_conn_fail(st->conn, MK_CONN_ERROR);
@@ -227,15 +239,23 @@ struct mk_stream *mk_stream_unpack_connection(struct mk_unpack *u)
 		return NULL;
 	}
 	r = mk_acceptor_rates(st->acceptor);
-	if (r.byte_rate != 0)
+	if (r.byte_rate != 0 && form == CONNECTED)
 		mk_conn_limit(st->conn, (uint32_t)r.byte_rate, (uint32_t)r.byte_burst);
 	return st;
 }
 
+static enum form unpack_form(struct mk_unpack *u) { return (enum form)mk_unpack_int(u, CONNECTED, APART); }
+
+struct mk_stream *mk_stream_unpack_connection(struct mk_unpack *u)
+{
+	return unpack_connection(unpack_form(u), u);
+}
+
 struct mk_stream *mk_stream_unpack(struct mk_session *s, struct mk_unpack *u)
 {
-	enum form form = (enum form)mk_unpack_int(u, CONNECTED, mk_far != NULL ? GUEST : CONNECTED);
-	struct mk_stream *st = form == GUEST ? mk_guest_unpack(u) : mk_stream_unpack_connection(u);
+	enum form form = unpack_form(u);
+	struct mk_stream *st = form == GUEST && mk_far != NULL ? mk_guest_unpack(u)
+	                                                       : unpack_connection(form, u);
 
 	if (st == NULL)
 		return NULL;
@@ -246,12 +266,19 @@ struct mk_stream *mk_stream_unpack(struct mk_session *s, struct mk_unpack *u)
 	return st;
 }
 
+void mk_stream_start_connection(struct mk_stream *st)
+{
+	if (is_apart(st)) {
+		mk_apart_used(st->link);
+		return;
+	}
+	mk_conn_start(st->conn);
+	mk_conn_flush(st->conn);
+}
+
 void mk_stream_go_on(struct mk_stream *st)
 {
 	mk_stream_pace(st);
-	if (!mk_stream_is_guest(st)) {
-		mk_conn_start(st->conn);
-		mk_conn_flush(st->conn);
-	}
+	mk_stream_start_connection(st);
 	mk_stream_unblock_soon(st);
 }

@@ -352,6 +352,7 @@ void mk_stream_pack_client(const struct mk_stream *st, struct mk_pack *p);
 void mk_stream_unpack_client(struct mk_stream *st, struct mk_unpack *u);
 int  mk_stream_pack_connection(struct mk_stream *st, struct mk_pack *p);
 struct mk_stream *mk_stream_unpack_connection(struct mk_unpack *u);    /* or NULL */
+void mk_stream_start_connection(struct mk_stream *st);
 /* A bound one over l, of which nothing else is set. */
 struct mk_stream *mk_stream_came_over(struct mk_link *l);
 

@@ -51,6 +51,8 @@ void answer_unref(struct answer **ap)
 		mk_free(a);
 }
 
+struct mk_str answer_text(const struct answer *a) { return (struct mk_str){ a->bytes + a->type_n, a->n }; }
+
 static void send(struct mk_inst *i, void *data)
 {
 	struct request *r = data;
@@ -62,7 +64,7 @@ static void send(struct mk_inst *i, void *data)
 	r->http->set(r->req, "Content-Type", a->bytes);
 	/* What others wrote must never run as a page of this address. */
 	r->http->set(r->req, "Content-Security-Policy", "sandbox");
-	r->http->write(r->req, (struct mk_str){ a->bytes + a->type_n, a->n });
+	r->http->write(r->req, answer_text(a));
 	answer_unref(&a);
 	r->http->answer(r->req);
 }
@@ -146,6 +148,15 @@ struct kept *session_kept(struct session *s, int64_t rid)
 	return k->answer != NULL && k->rid == rid ? k : NULL;
 }
 
+void session_keep(struct session *s, int64_t rid, mk_usec at, struct answer *a)
+{
+	struct kept *k = &s->kept[rid % (HOLD_MAX + 1)];
+
+	if (k->answer != NULL)
+		answer_unref(&k->answer);
+	*k = (struct kept){ rid, at, a };
+}
+
 struct request *session_respond(struct session *s, bool with_payload, bool ends)
 {
 	struct request *r = next_held(s);
@@ -174,12 +185,8 @@ struct request *session_respond(struct session *s, bool with_payload, bool ends)
 		s->says_stream = false;
 		s->polled = 0;
 	}
-	if (!ends && r->body.pause < 0) {
-		struct kept *k = &s->kept[r->body.rid % (HOLD_MAX + 1)];
-		if (k->answer != NULL)
-			answer_unref(&k->answer);
-		*k = (struct kept){ r->body.rid, s->answered, answer_ref(a) };
-	}
+	if (!ends && r->body.pause < 0)
+		session_keep(s, r->body.rid, s->answered, answer_ref(a));
 	r->answer = a;
 	return r;
 }

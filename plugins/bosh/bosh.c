@@ -112,7 +112,9 @@ static int start(struct mk_inst *i)
 		.rel = "urn:xmpp:alt-connections:xbosh", .scheme = "https" };
 	o->routes = (struct mk_http_routes){ sizeof o->routes, 1, sizeof o->route, &o->route };
 	mk_inst_set_data(i, o);
-	r = mk_service_offer(i, "http-routes", 1, &o->routes);
+	r = mk_service_offer(i, MK_STREAM_LINKS, 1, &session_links);
+	if (r == 0)
+		r = mk_service_offer(i, "http-routes", 1, &o->routes);
 	if (r < 0) {
 		mk_free(o->path);
 		mk_free(o);

@@ -49,6 +49,7 @@ struct answer *answer_new(int status, const char *type, struct mk_str head, stru
 	struct mk_str tail);
 struct answer *answer_ref(struct answer *a);
 void answer_unref(struct answer **a);
+struct mk_str answer_text(const struct answer *a);
 /* Takes r and a; soon. */
 void answer_give(struct mk_inst *i, struct request *r, struct answer *a);
 /* r has its answer. The next request of its connection may come from within. */
@@ -66,5 +67,7 @@ void session_refuse(struct mk_inst *i, struct request *r, const char *condition,
 /* When the plugin stops: those that waited to tell their clients why they ended. */
 void sessions_free(void);
 void sessions_init(void);
+/* pack.c */
+extern const struct mk_stream_links session_links;
 
 #endif

@@ -248,8 +248,8 @@ static void on_leaves(struct mk_link *l)
 
 static void on_arrived(struct mk_link *l) { session_stays(mk_link_data(l)); }
 
-static const struct mk_framing framing = {
-	.size = sizeof framing, .write = on_write, .resume = on_resume, .end = on_end,
+const struct mk_framing session_framing = {
+	.size = sizeof session_framing, .write = on_write, .resume = on_resume, .end = on_end,
 	.unsent = on_unsent, .flush = on_flush, .leaves = on_leaves, .arrived = on_arrived
 };
 
@@ -277,17 +277,24 @@ static uint8_t minor_of(const char *ver)
 	return (uint8_t)n;
 }
 
-static struct session *session_new(struct mk_inst *i, const struct request *r)
+struct session *session_new(struct mk_inst *i, const struct mk_link *l)
 {
-	const struct settings *c = mk_inst_conf(i);
-	const struct body *b = &r->body;
 	struct session *s = mk_alloc(sizeof *s);
 
 	s->inst = i;
 	s->worker = mk_worker_here();
 	s->came_end = &s->came;
 	s->held_end = &s->held;
-	s->is_encrypted = mk_link_is_encrypted(r->http->link(r->req));
+	s->is_encrypted = mk_link_is_encrypted(l);
+	return s;
+}
+
+static struct session *session_asked_for(struct mk_inst *i, const struct request *r)
+{
+	const struct settings *c = mk_inst_conf(i);
+	const struct body *b = &r->body;
+	struct session *s = session_new(i, r->http->link(r->req));
+
 	s->is_legacy = b->ver == NULL;
 	s->minor = b->ver != NULL ? minor_of(b->ver) : 0;
 	s->has_acks = b->ack == 1;
@@ -321,8 +328,8 @@ void session_begin(struct mk_inst *i, struct request *r)
 		session_refuse(i, r, r->body.to == NULL ? "improper-addressing" : "host-unknown", is_legacy);
 		return;
 	}
-	s = session_new(i, r);
-	err = mk_stream_apart(r->http->link(r->req), i, s, &framing, &conf, &s->stream);
+	s = session_asked_for(i, r);
+	err = mk_stream_apart(r->http->link(r->req), i, s, &session_framing, &conf, &s->stream);
 	if (err < 0) {
 		session_free(s);
 		session_refuse(i, r, err == -MK_ELIMIT ? "policy-violation" : "system-shutdown",

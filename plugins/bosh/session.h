@@ -58,6 +58,9 @@ struct session {
 
 /* ---- session.c ---- */
 
+extern const struct mk_framing session_framing;
+/* On this worker, and encrypted if l is. Nothing else is set. */
+struct session *session_new(struct mk_inst *i, const struct mk_link *l);
 void session_free(struct session *s);
 /* A function of its worker that looked at it (busy++) is through; may free it. */
 void session_leave(struct session *s);
@@ -101,5 +104,7 @@ struct request *session_respond(struct session *s, bool with_payload, bool ends)
 void session_refuse_all(struct session *s, struct request *r, const char *condition);
 /* The answer that the request with this rid got, or NULL. */
 struct kept *session_kept(struct session *s, int64_t rid);
+/* Takes a, in the place of an older one. */
+void session_keep(struct session *s, int64_t rid, mk_usec at, struct answer *a);
 
 #endif

@@ -7,6 +7,7 @@ import time
 import pytest
 
 from mk import NS, child, name
+from mk.bosh import BoshClient
 from mk.muc import Room, bodies
 from mk.nodes import Nodes
 from mk.process import freeze
@@ -18,6 +19,8 @@ def nodes():
     n = Nodes(3, {"host_types": {"people": {"plugins": {"mam": {}, "muc": {"message_rate": 0}}}}})
     for s in n.servers:
         s.add_websocket(plain=True)
+        s.bosh_port = s.ws_port
+        s.config["host_types"]["people"]["plugins"]["bosh"] = {}
     n.start().agree()
     yield n
     n.close()
@@ -162,6 +165,23 @@ def test_half_a_stanza_and_counts_go_along(nodes, connect, sm):
     second.send("o</body></message>")
     assert [body(first), body(first)] == ["one", "two"]
     assert second.h(2) == 2
+
+
+def test_a_second_device_over_bosh_keeps_its_session(nodes, connect):
+    first = connect(nodes[1].account(), server=nodes[1])
+    with BoshClient(nodes[2], first.account) as second:
+        second.login()
+        for k in (1, 2):
+            second.away()
+            second.message(first.jid, "before %d" % k)
+            assert body(first) == "before %d" % k
+            upgrade(nodes[k])
+            if k == 2:
+                second.repeat()
+            first.message(second.jid, "after %d" % k)
+            assert body(second) == "after %d" % k
+        second.message(first.jid, "last")
+        assert body(first) == "last"
 
 
 def test_the_home_hears_of_a_connection_that_can_not_go_along(nodes, connect):

@@ -7,6 +7,7 @@ import ssl
 import pytest
 
 from mk import NS, child, name, text, to_str
+from mk.bosh import BoshClient, post, read, wrapper
 from mk.muc import Stage, delay, error, nick
 from mk.sm import failed
 from mk.ws import WsClient
@@ -61,6 +62,56 @@ def test_a_page_in_a_browser_stays_connected(make_server, connect):
             c.message(bob.jid, "from the page")
             bob.message(c.jid, "x" * 70000)
             assert bodies(bob, 1) == ["from the page"] and bodies(c, 1) == ["x" * 70000]
+
+
+@pytest.fixture
+def over_bosh(make_server):
+    """A client that has logged in over TLS, and has no request open."""
+    s = make_server(start=False)
+    s.bosh_port, s.plain_port = s.add_http(tls="direct"), s.add_http()
+    s.config["host_types"]["people"]["plugins"]["bosh"] = {}
+    s.start()
+    with BoshClient(s, s.account("alice")) as c:
+        c.secure = True
+        c.login().away()
+        yield c
+
+
+def test_a_session_over_bosh_goes_on(over_bosh, connect):
+    """XEP-0124 14.3: its requests come again. One was handled before, and is not handled twice."""
+    c, s = over_bosh, over_bosh.server
+    bob = connect(s.account("bob"), server=s)
+    for k in range(2):
+        c.message(bob.jid, "before %d" % k)
+        assert bodies(bob, 1) == ["before %d" % k]
+        upgrade(s)
+        bob.message(c.jid, "meanwhile %d" % k)
+        c.repeat()
+        assert bodies(c, 1) == ["meanwhile %d" % k]
+        c.away()
+    c.message(bob.jid, "after")
+    assert bodies(bob, 1) == ["after"]
+    assert online(s) == {c.jid, bob.jid}
+    c.close()
+    assert online(s) == {bob.jid}
+
+
+def test_bosh_keeps_answers_and_what_waits(over_bosh, connect):
+    """The client has missed an answer (14.3), and a message waits for its next request."""
+    c, s = over_bosh, over_bosh.server
+    bob = connect(s.account("bob"), server=s)
+    c.post()
+    bob.message(c.jid, "answered")
+    assert c.waiting[0][1].answer().status == 200
+    bob.message(c.jid, "waits")
+    bob.settle(c.bare)
+    upgrade(s)
+    c.repeat()
+    assert bodies(c, 2) == ["answered", "waits"]
+    # 19.1: what began with TLS goes on with it.
+    in_clear = read(post(s.plain_port, wrapper(rid=c.rid + 1, sid=c.sid)))
+    assert in_clear.get("condition") == "item-not-found"
+    c.ping()
 
 
 def test_who_is_online_stays_so(s, connect):

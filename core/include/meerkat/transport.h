@@ -269,7 +269,7 @@ MK_API struct mk_stream *mk_stream_over(struct mk_link *l, const struct mk_frami
 struct mk_stream_links {
 	uint32_t size;
 	const struct mk_framing *framing;      /* of all its streams                */
-	const struct mk_link_ops *ops;         /* of their links                    */
+	const struct mk_link_ops *ops;         /* of their links; since 1.59 NULL: they are apart */
 	/* What link data holds. -MK_EPERM: this one can't go. */
 	int (*pack)(struct mk_link *l, struct mk_pack *p);
 	/* Link data for l, which carries st; never NULL, also if u has failed: framing->end follows

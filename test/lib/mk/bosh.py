@@ -73,16 +73,30 @@ class BoshMixin:
         self.answers = []        # every <body/> that came
         return self
 
+    def connection(self):
+        return self.free.pop() if self.free else Http(
+            self.bosh_port, self.server.cafile if self.secure else None, "meerkat.test")
+
     def post(self, content="", rid=None, **attrs):
         """A request of the session; returns its rid."""
         if rid is None:
             self.rid += 1
             rid = self.rid
-        h = self.free.pop() if self.free else Http(
-            self.bosh_port, self.server.cafile if self.secure else None, "meerkat.test")
-        h.send(request(wrapper(content, rid=rid, sid=self.sid, **attrs), self.path))
+        h = self.connection()
+        h.last = request(wrapper(content, rid=rid, sid=self.sid, **attrs), self.path)
+        h.send(h.last)
         self.waiting.append((rid, h))
         return rid
+
+    def repeat(self):
+        """All connections are lost: the open requests go again (XEP-0124 14.3)."""
+        again = [(rid, h.last) for rid, h in self.waiting]
+        self.kill()
+        for rid, sent in again:
+            h = self.connection()
+            h.last = sent
+            h.send(sent)
+            self.waiting.append((rid, h))
 
     def take(self, timeout=TIMEOUT):
         """The <body/> that answers the oldest request."""
