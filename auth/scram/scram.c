@@ -13,6 +13,15 @@
 
 enum { M_LOGINS, M_BOUND, M_FAILED, M_MALFORMED, M_DOWNGRADED };
 
+struct settings { bool downgrade_protection; };
+static const struct mk_conf_item items[] = {
+	MK_CONF_B(struct settings, downgrade_protection, "yes",
+		"The server signs its list of mechanisms (XEP-0474). Some old clients, as those with "
+		"Strophe.js 1.6, can't log in by SCRAM then."),
+	{ 0 }
+};
+static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct settings, items);
+
 enum phase { WANTS_FIRST, WANTS_KEYS, WANTS_FINAL };
 struct exchange {
 	uint8_t phase, hash;
@@ -273,6 +282,7 @@ static int expect_binding(struct mk_sasl *x, struct exchange *e, const struct fi
 static enum mk_sasl_result first(struct mk_inst *i, struct mk_sasl *x, struct exchange *e,
 	struct mk_str data)
 {
+	const struct settings *settings = mk_inst_conf(i);
 	struct mk_arena *a = mk_sasl_arena(x);
 	struct mk_jid *user = NULL;
 	struct mk_str offer;
@@ -304,7 +314,7 @@ static enum mk_sasl_result first(struct mk_inst *i, struct mk_sasl *x, struct ex
 	e->user = mk_arena_strdup(a, mk_jid_full(user));
 	e->bare = f.bare;
 	e->nonce = f.nonce;
-	offer = mk_sasl_offer_string(x);
+	offer = settings->downgrade_protection ? mk_sasl_offer_string(x) : MK_STR_NONE;
 	if (offer.n != 0) {
 		mk_hash_digest(e->hash, offer.p, offer.n, digest);
 		e->offer = encoded(a, digest, mk_hash_len(e->hash));
@@ -478,5 +488,6 @@ MK_PLUGIN(scram, "scram",
 	.summary = "SCRAM-SHA-1 to -512, with and without channel binding (RFC 5802, RFC 7677)",
 	.license = "BSD-2-Clause",
 	.flags = MK_PLUGIN_PER_TYPE,
+	.conf = &schema,
 	.metrics = metrics,
 	.start = start)

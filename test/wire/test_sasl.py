@@ -522,6 +522,15 @@ def test_downgrade_protection(c):
         assert h == downgrade_hash("sha256", c2.mechanisms, c2.bindings)
 
 
+def test_downgrade_protection_can_be_left_out(make_server, connect):
+    """For clients that refuse attributes which they don't know."""
+    s = make_server({"host_types": {"people": {"plugins": {"scram": {"downgrade_protection": False}}}}})
+    c = connect(server=s)
+    c.account = s.account()
+    c.start()
+    assert sorted(c.scram().server_attributes) == ["i", "r", "s"]
+
+
 def test_password_change(server, connect):
     a = server.account()
     connect(a)
