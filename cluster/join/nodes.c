@@ -214,5 +214,6 @@ void mk_join_nodes_begin(void)
 
 	mk_nodes = &ops;
 	mk_claims_begin();
+	mk_flush_begin();
 	mk_every_is_ours = is_ours;
 }

@@ -13,7 +13,6 @@
 #include <stdio.h>
 #include <unistd.h>
 #include <meerkat/log.h>
-#include "base/thread.h"
 #include "loop/job.h"
 #include "loop/worker.h"
 #include "route/nodes.h"
@@ -28,104 +27,30 @@
 
 struct told { char node[MK_CLUSTER_NAME]; int err; json_t *answer; };
 
-/* Two use it: the job, which may give up first, and a worker. */
-struct question {
-	struct mk_msg msg;
-	struct mk_jid *about;
-	char *text;
-	pthread_mutex_t lock;
-	pthread_cond_t changed;
-	bool is_answered, is_left;
-	size_t n;
-	struct reply { char node[MK_CLUSTER_NAME]; int err; char *text; } *reply;
-};
-
-static void question_free(struct question *q)
-{
-	for (size_t k = 0; k < q->n; k++)
-		mk_free(q->reply[k].text);
-	mk_free(q->reply);
-	mk_free(q->text);
-	mk_jid_unref(&q->about);
-	pthread_cond_destroy(&q->changed);
-	pthread_mutex_destroy(&q->lock);
-	mk_free(q);
-}
-
-static void answered(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *data)
-{
-	struct question *q = data;
-	bool is_left;
-
-	(void)i;
-	pthread_mutex_lock(&q->lock);
-	q->reply = mk_alloc((n + 1) * sizeof *q->reply);
-	for (q->n = 0; q->n < n; q->n++) {
-		struct reply *r = &q->reply[q->n];
-
-		mk_cluster_name(replies[q->n].node, r->node);
-		r->err = replies[q->n].err;
-		if (r->err == 0)
-			r->text = mk_strndup(replies[q->n].bytes.p, replies[q->n].bytes.n);
-	}
-	q->is_answered = true;
-	is_left = q->is_left;
-	pthread_cond_signal(&q->changed);
-	pthread_mutex_unlock(&q->lock);
-	if (is_left)
-		question_free(q);
-}
-
-static void ask(struct mk_msg *m)
-{
-	struct question *q = MK_CONTAINER(m, struct question, msg);
-
-	mk_cluster_ask(NULL, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg), .version = 1,
-		.name = "command", .node = q->about != NULL ? MK_CLUSTER_HOME : MK_CLUSTER_ALL,
-		.about = q->about, .bytes = mk_strz(q->text) }, q->about != NULL ? LIMIT_HOME : LIMIT_ALL,
-		answered, q);
-}
-
 /* What nodes answer; free_told. about: its home is asked; NULL: all are. */
 static struct told *ask_nodes(const char *command, const json_t *args, const struct mk_jid *about,
 	size_t *n_out)
 {
-	struct question *q = mk_alloc(sizeof *q);
 	json_t *o = json_pack("{s:s, s:O}", "command", command, "args", args);
 	char *text = json_dumps(o, JSON_COMPACT);
-	mk_usec until = mk_now_usec() + (about != NULL ? LIMIT_HOME : LIMIT_ALL) * INT64_C(2000);
-	struct told *t = NULL;
+	const struct mk_cluster_msg m = { .size = sizeof m, .version = 1, .name = "command",
+		.node = about != NULL ? MK_CLUSTER_HOME : MK_CLUSTER_ALL, .about = about,
+		.bytes = mk_strz(text) };
+	struct mk_node_replies r = mk_nodes_ask(&m, about != NULL ? LIMIT_HOME : LIMIT_ALL);
+	struct told *t = mk_alloc((r.n + 1) * sizeof *t);
 
-	q->text = mk_strdup(text);
-	q->about = about != NULL ? mk_jid_to_bare(about) : NULL;
 	free(text);
 	json_decref(o);
-	pthread_mutex_init(&q->lock, NULL);
-	pthread_cond_init(&q->changed, NULL);
-	q->msg.fn = ask;
-	mk_worker_post(mk_worker(0), &q->msg);
-	pthread_mutex_lock(&q->lock);
-	while (!q->is_answered && mk_cond_wait(&q->changed, &q->lock, until))
-		;
-	*n_out = 0;
-	q->is_left = true;
-	if (!q->is_answered) {
-		pthread_mutex_unlock(&q->lock);
-		return NULL;
+	for (size_t k = 0; k < r.n; k++) {
+		memcpy(t[k].node, r.v[k].node, sizeof t[k].node);
+		t[k].err = r.v[k].err;
+		if (r.v[k].text != NULL)
+			t[k].answer = json_loads(r.v[k].text, JSON_REJECT_DUPLICATES, NULL);
+		if (t[k].err == 0 && !json_is_object(t[k].answer))
+			t[k].err = -MK_EINVAL;
 	}
-	pthread_mutex_unlock(&q->lock);
-	t = mk_alloc((q->n + 1) * sizeof *t);
-	for (; *n_out < q->n; (*n_out)++) {
-		struct told *x = &t[*n_out];
-		const struct reply *r = &q->reply[*n_out];
-
-		memcpy(x->node, r->node, sizeof x->node);
-		x->err = r->err;
-		x->answer = r->text != NULL ? json_loads(r->text, JSON_REJECT_DUPLICATES, NULL) : NULL;
-		if (x->err == 0 && !json_is_object(x->answer))
-			x->err = -MK_EINVAL;
-	}
-	question_free(q);
+	*n_out = r.n;
+	mk_node_replies_fini(&r);
 	return t;
 }
 

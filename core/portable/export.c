@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "store/store.h"
 #include "base/ban.h"
 
 #define OUT_BYTES (64u << 10)
@@ -220,6 +221,7 @@ int mk_portable_export(struct mk_store *st, int fd, const struct mk_portable_con
 		mk_domain_each(add_domain, &all);
 		qsort(all.v, all.n, sizeof *all.v, by_name);
 	}
+	mk_append_flush_all(NULL);     /* what was said a moment ago, too       */
 	MK_BUF_LIT(&x.out, "<?xml version='1.0' encoding='UTF-8'?>\n<server-data xmlns='" NS_PIE "'>\n");
 	for (size_t k = 0; k < all.n && r == 0 && goes_on(&x); k++) {
 		r = write_domain(&x, all.v[k]);

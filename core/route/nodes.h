@@ -63,6 +63,17 @@ void mk_message_arrived(struct mk_node_word *s, const struct mk_jid *about, unsi
 
 /* route/claims.c. Main thread, as mk_nodes is set. */
 void mk_claims_begin(void);
+/* route/flush.c. Likewise. */
+void mk_flush_begin(void);
+void mk_flush_worker_fini(void);
+
+/* route/wait.c */
+struct mk_node_reply { char node[MK_CLUSTER_NAME]; int err; char *text; };     /* text: NULL with err */
+struct mk_node_replies { struct mk_node_reply *v; size_t n; };
+/* mk_cluster_ask of the core, for a thread that may block. The home worker of m->about asks, so the question
+ * follows what that one has told. No replies: the server is stopping. */
+struct mk_node_replies mk_nodes_ask(const struct mk_cluster_msg *m, int64_t limit_ms);
+void mk_node_replies_fini(struct mk_node_replies *r);
 
 /* How many questions between nodes have no answer yet: this one's, and those that it was asked. Any
  * thread. */

@@ -434,6 +434,16 @@ enum mk_store_status mk_append_flush(void)
 	return worst;
 }
 
+bool (*mk_append_flush_nodes)(const struct mk_jid *about);
+
+enum mk_store_status mk_append_flush_all(const struct mk_jid *about)
+{
+	enum mk_store_status s = mk_append_flush();
+
+	return s != MK_STORE_OK || mk_append_flush_nodes == NULL || mk_append_flush_nodes(about) ? s
+		: MK_STORE_RETRY;
+}
+
 static enum mk_store_status backend_wait(struct mk_store_backend *b, uint64_t mark)
 {
 	mk_usec until = mk_now_usec() + WAIT_MAX * INT64_C(1000);

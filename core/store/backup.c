@@ -239,7 +239,7 @@ int mk_backup_write(int fd, const struct mk_backup_conf *c, struct mk_backup_sum
 		r = put_head(&w);
 	if (r == 0)
 		r = put_files(&w);
-	if (r == 0 && mk_append_flush() != MK_STORE_OK) {
+	if (r == 0 && mk_append_flush_all(NULL) != MK_STORE_OK) {
 		mk_diag_add(d, "storage does not accept the rows that wait to be written");
 		r = -MK_EIO;
 	}

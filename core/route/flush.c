@@ -1,0 +1,91 @@
+/*
+ * route/flush.c - all nodes write the rows that wait there
+ *
+ * Write-behind keeps rows on the node that made them. Who erases or exports an account or a domain has
+ * to wait for those of all nodes. Workers answer, and no job: so nodes can't wait for each other.
+ */
+#include "route/nodes.h"
+
+#include "loop/worker.h"
+#include "store/store.h"
+#include "base/ban.h"
+
+#define LIMIT_MS 10000
+#define LOOK_MS  5
+
+struct flush {
+	struct mk_list node;
+	struct mk_wtimer timer;
+	struct mk_cluster_question *question;
+	struct mk_append_point rows;
+	mk_usec until;
+};
+static _Thread_local struct mk_list waiting;
+
+static void answer(struct flush *f, int err)
+{
+	mk_list_remove(&f->node);
+	mk_wtimer_stop(&f->timer);
+	mk_cluster_answer(&f->question, err, MK_STR_NONE);
+	mk_free(f);
+}
+
+static void look(struct mk_wtimer *t)
+{
+	struct flush *f = MK_CONTAINER(t, struct flush, timer);
+
+	if (mk_append_is_past(&f->rows))
+		answer(f, 0);
+	else if (mk_self->now >= f->until)
+		answer(f, -MK_ETIMEOUT);
+	else
+		mk_wtimer_start(t, LOOK_MS, look);
+}
+
+static void on_flush(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+	struct mk_cluster_question *q)
+{
+	struct flush *f;
+
+	(void)i, (void)m, (void)e;
+	if (q == NULL)
+		return;
+	if (waiting.next == NULL)
+		mk_list_init(&waiting);
+	f = mk_alloc(sizeof *f);
+	f->question = q;
+	f->until = mk_self->now + LIMIT_MS * INT64_C(1000);
+	mk_list_push(&waiting, &f->node);
+	mk_append_point(&f->rows);
+	mk_append_hurry();
+	look(&f->timer);
+}
+
+/* A node that is lost, or of an older version, is not waited for. */
+static bool flush_nodes(const struct mk_jid *about)
+{
+	const struct mk_cluster_msg m = { .size = sizeof m, .version = 1, .name = "flush",
+		.node = MK_CLUSTER_ALL, .about = about };
+	struct mk_node_replies r;
+	bool is_done = true;
+
+	if (mk_worker_count == 0)
+		return true;
+	r = mk_nodes_ask(&m, LIMIT_MS);
+	for (size_t k = 0; k < r.n; k++)
+		is_done &= r.v[k].err != -MK_ETIMEOUT;
+	mk_node_replies_fini(&r);
+	return is_done;
+}
+
+void mk_flush_begin(void)
+{
+	mk_cluster_handle(NULL, "flush", 1, on_flush);
+	mk_append_flush_nodes = flush_nodes;
+}
+
+void mk_flush_worker_fini(void)
+{
+	while (waiting.next != NULL && !mk_list_empty(&waiting))
+		answer(MK_CONTAINER(mk_list_first(&waiting), struct flush, node), -MK_ECLOSED);
+}

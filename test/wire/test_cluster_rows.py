@@ -1,0 +1,57 @@
+"""Rows wait for the database on the node that made them. Whoever erases or exports them may be on another."""
+
+import pytest
+
+from mk import child, name
+from mk.nodes import Nodes
+
+
+@pytest.fixture(scope="module")
+def nodes():
+    n = Nodes(2, {"storage": {"append_wait": "1s"}, "host_types": {"people": {"plugins": {"mam": {}}}}})
+    n.start().agree()
+    yield n
+    n.close()
+
+
+def say(sender, recipient, words):
+    sender.message(recipient.jid, words)
+    return recipient.until(lambda e: name(e) == "message")
+
+
+def archive_is_empty(c):
+    answer = c.iq("get", "<metadata xmlns='urn:xmpp:mam:2'/>")
+    return len(child(answer, "metadata", "urn:xmpp:mam:2")) == 0
+
+
+def test_an_account_that_is_removed_leaves_no_message(nodes, connect):
+    account = nodes[0].account()
+    alice, bob = connect(account, server=nodes[1]), connect(nodes[0].account(), server=nodes[1])
+    say(alice, bob, "a secret")
+    nodes[0].ctl("account", "unregister", account.jid)
+    nodes[0].ctl("account", "register", account.jid, account.password)
+    assert not archive_is_empty(bob)
+    assert archive_is_empty(connect(account, server=nodes[1]))
+
+
+def test_a_domain_that_is_removed_leaves_no_message(nodes, connect):
+    domain = "short.meerkat.test"
+    nodes[0].ctl("domain", "add", domain, "people")
+    user = next(u for u in ("user%d" % k for k in range(100))
+                if nodes[0].ctl("cluster", "where", u + "@" + domain).stdout.strip() == nodes[1].name)
+    away = nodes[0].account(user, domain)
+    bob = connect(nodes[0].account(), server=nodes[1])
+    bob.message(away.jid, "a secret")
+    bob.settle(away.jid)
+    nodes[0].ctl("domain", "remove", domain)
+    nodes[0].ctl("domain", "add", domain, "people")
+    assert "a secret" not in nodes[1].ctl("storage", "export", away.jid).stdout
+
+
+def test_an_export_has_the_last_message(nodes, connect, tmp_path):
+    alice, bob = (connect(nodes[0].account(), server=nodes[1]) for _ in range(2))
+    say(alice, bob, "just now")
+    assert "just now" in nodes[0].ctl("storage", "export", alice.bare).stdout
+    say(alice, bob, "and now")
+    nodes[0].ctl("account", "export", tmp_path / "alice.xml", alice.bare)
+    assert "and now" in (tmp_path / "alice.xml").read_text()
