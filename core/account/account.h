@@ -34,7 +34,7 @@ void mk_account_forget_all(void);
 
 /* What other nodes have to hear of an account. They tell each other these numbers. */
 enum mk_account_event { MK_ACCOUNT_CHANGED = 1, MK_ACCOUNT_ENDS, MK_ACCOUNT_SUSPENDED,
-	MK_ACCOUNT_RESUMED };
+	MK_ACCOUNT_RESUMED, MK_ACCOUNT_REMOVED };
 struct mk_account_news {
 	uint8_t kind;                  /* enum mk_account_event                 */
 	const struct mk_jid *user;

@@ -140,6 +140,7 @@ int mk_account_remove_saying(struct mk_store *st, const struct mk_jid *user,
 		mk_stanza_seal(last);
 	noted = mk_ended_note(st, user, "not-authorized", NULL);
 	mk_account_end_all(user, "not-authorized", NULL, last);
+	mk_account_removed(user);
 	tell_plugins(d, MK_HOOK_account_removed, st, user);
 	erased = mk_store_erase_user(st, user, &rows);
 	if (r == 0)

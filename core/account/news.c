@@ -82,6 +82,35 @@ void mk_account_changed(const struct mk_jid *user)
 	tell(&(struct mk_account_news){ .kind = MK_ACCOUNT_CHANGED, .user = user });
 }
 
+/* Its home worker. */
+static void plugins_forget(const struct mk_jid *user)
+{
+	const struct mk_dispatch *d = mk_dispatch_of_domain(mk_jid_domain(user));
+	const struct mk_chain *c = d != NULL ? &d->chain[MK_HOOK_account_removed][0] : NULL;
+	const struct mk_ev_account ev = { user };
+
+	for (uint32_t k = 0; c != NULL && k < c->n; k++)
+		if (c->h[k].run == MK_INLINE)
+			((mk_account_removed_fn *)c->h[k].fn)(c->h[k].inst, &ev);
+}
+
+static void removed_here(struct mk_worker *w, void *arg)
+{
+	const struct mk_account_news *n = arg;
+
+	if (mk_home_of(n->user) == w)
+		plugins_forget(n->user);
+}
+
+void mk_account_removed(const struct mk_jid *user)
+{
+	struct mk_account_news n = { .kind = MK_ACCOUNT_REMOVED, .user = user };
+
+	if (mk_worker_count != 0)
+		mk_workers_call(removed_here, &n);
+	tell(&n);
+}
+
 void mk_account_told(const struct mk_account_news *n)
 {
 	switch (n->kind) {
@@ -96,6 +125,9 @@ void mk_account_told(const struct mk_account_news *n)
 		break;
 	case MK_ACCOUNT_RESUMED:
 		mk_suspended_forget(n->user);
+		break;
+	case MK_ACCOUNT_REMOVED:
+		plugins_forget(n->user);
 		break;
 	}
 }

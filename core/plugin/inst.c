@@ -70,8 +70,7 @@ int mk_hook_add(struct mk_inst *i, uint16_t hook, int prio, uint32_t match,
 
 	if (!mk_inst_may_register(i) || hook == 0 || hook >= MK_HOOK_COUNT || fn == NULL ||
 	    (match & MK_M_ALL) == 0 || (run == MK_STORED && !(may_store & 1u << hook)) ||
-	    (run == MK_INLINE &&
-	     (hook == MK_HOOK_account_removed || hook == MK_HOOK_password_changed)))
+	    (run == MK_INLINE && hook == MK_HOOK_password_changed))
 		return -MK_EINVAL;
 	struct mk_reg_hook *r = mk_alloc(sizeof *r);
 	r->hook = hook;

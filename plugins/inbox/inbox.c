@@ -265,9 +265,9 @@ static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 	return MK_NEXT;
 }
 
-static void on_removed(struct mk_inst *i, const struct mk_ev_account *ev, struct mk_store *st)
+static void on_removed(struct mk_inst *i, const struct mk_ev_account *ev)
 {
-	(void)i, (void)ev, (void)st;
+	(void)i, (void)ev;
 	news_forget();
 }
 
@@ -361,7 +361,7 @@ static int start(struct mk_inst *i)
 	if ((r = mk_on_stanza_in(i, MK_PRIO_LAST + 1, MK_M_MESSAGE, on_in)) < 0 ||
 	    (r = mk_on_stanza_recovered(i, MK_PRIO_COPY + 1, MK_M_MESSAGE, on_in)) < 0 ||
 	    (r = mk_on_stanza_deliver(i, MK_PRIO_COPY + 1, MK_M_MESSAGE, on_deliver)) < 0 ||
-	    (r = mk_on_account_removed_stored(i, MK_PRIO_COPY, on_removed)) < 0 ||
+	    (r = mk_on_account_removed(i, MK_PRIO_COPY, on_removed)) < 0 ||
 	    (r = start_requests(i)) < 0 || (r = mk_service_offer(i, "inbox", 1, &svc)) < 0 ||
 	    (r = mk_service_offer(i, "room-watch", 1, &watch)) < 0 ||
 	    (r = mk_cluster_handle(i, "archive", 1, on_look)) < 0 ||

@@ -51,9 +51,8 @@ static void on_close(struct mk_inst *i, const struct mk_ev_session *ev)
 		gone_add(i, mk_entity_jid(ev->entity), MK_STR_NONE, ev->reason == MK_CLOSE_KICKED);
 }
 
-static void on_removed(struct mk_inst *i, const struct mk_ev_account *ev, struct mk_store *st)
+static void on_removed(struct mk_inst *i, const struct mk_ev_account *ev)
 {
-	(void)st;
 	gone_forget(i, ev->jid);
 }
 
@@ -264,7 +263,7 @@ static int start(struct mk_inst *i)
 	    (r = mk_iq_handle(i, &iqs[0])) < 0 || (r = mk_iq_handle(i, &iqs[1])) < 0 ||
 	    (r = mk_on_stanza_in(i, MK_PRIO_COPY, MK_M_PRESENCE, on_in)) < 0 ||
 	    (r = mk_on_session_close(i, MK_PRIO_COPY, on_close)) < 0 ||
-	    (r = mk_on_account_removed_stored(i, MK_PRIO_COPY, on_removed)) < 0 ||
+	    (r = mk_on_account_removed(i, MK_PRIO_COPY, on_removed)) < 0 ||
 	    (r = mk_on_stanza_deliver(i, MK_PRIO_GUARD + 10, MK_M_IQ, on_deliver)) < 0 ||
 	    (r = mk_service_offer(i, "portable", 1, &portable)) < 0 ||
 	    (r = mk_disco_feature(i, MK_DISCO_HOST | MK_DISCO_ACCOUNT, NS)) < 0) {

@@ -233,12 +233,12 @@ static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 	return waits_was_delivered(ev) ? MK_DROP : on_message(i, ev, false);
 }
 
-static void on_removed(struct mk_inst *i, const struct mk_ev_account *ev, struct mk_store *st)
+static void on_removed(struct mk_inst *i, const struct mk_ev_account *ev)
 {
-	(void)st;
+	(void)i;
 	days_forget();
 	count_forget();
-	prefs_forget_soon(i, ev->jid);
+	prefs_forget(mk_entity_find(ev->jid), ev->jid);
 }
 
 /* ---- life -------------------------------------------------------------------------------- */
@@ -319,7 +319,7 @@ static int start(struct mk_inst *i)
 	if ((r = mk_on_stanza_in(i, MK_PRIO_LAST, MK_M_MESSAGE, on_in)) < 0 ||
 	    (r = mk_on_stanza_recovered(i, MK_PRIO_COPY, MK_M_MESSAGE, on_in)) < 0 ||
 	    (r = mk_on_stanza_deliver(i, MK_PRIO_COPY, MK_M_MESSAGE, on_deliver)) < 0 ||
-	    (r = mk_on_account_removed_stored(i, MK_PRIO_COPY, on_removed)) < 0 ||
+	    (r = mk_on_account_removed(i, MK_PRIO_COPY, on_removed)) < 0 ||
 	    (r = start_requests(i)) < 0 || (r = start_features(i)) < 0 ||
 	    (r = bound_start(i)) < 0 || (r = prefs_start(i)) < 0 || (r = portable_start(i)) < 0 ||
 	    (r = mk_service_offer(i, "archive", 1, &svc)) < 0 ||

@@ -121,11 +121,10 @@ void keep_fewer(const struct mk_jid *account)
 		o->until = 0;
 }
 
-void keep_account_removed(struct mk_inst *i, const struct mk_ev_account *ev, struct mk_store *st)
+void keep_account_removed(struct mk_inst *i, const struct mk_ev_account *ev)
 {
 	(void)i;
 	(void)ev;
-	(void)st;
 	atomic_fetch_add(&epoch, 1);
 }
 

@@ -636,7 +636,7 @@ static int start(struct mk_inst *i)
 	    (r = mk_on_session_close(i, MK_PRIO_ROUTE, on_close)) < 0 ||
 	    (r = mk_on_stanza_deliver(i, MK_PRIO_ROUTE - 10, MK_M_MESSAGE, on_message)) < 0)
 		return r;
-	if ((r = mk_on_account_removed_stored(i, MK_PRIO_COPY, keep_account_removed)) < 0)
+	if ((r = mk_on_account_removed(i, MK_PRIO_COPY, keep_account_removed)) < 0)
 		return r;
 	if ((r = portable_start(i)) < 0 || (r = split_start(i)) < 0)
 		return r;

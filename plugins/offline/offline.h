@@ -34,7 +34,7 @@ void deliver_again(struct mk_inst *i, struct mk_entity *e);
 /* Handlers: of a message that nobody took, and of one that must not overtake a delivery. */
 enum mk_verdict keep_failed(struct mk_inst *i, struct mk_ev_stanza *ev);
 enum mk_verdict keep_behind(struct mk_inst *i, struct mk_ev_stanza *ev);
-void keep_account_removed(struct mk_inst *i, const struct mk_ev_account *ev, struct mk_store *st);
+void keep_account_removed(struct mk_inst *i, const struct mk_ev_account *ev);
 
 /* Many messages of one account: made from what mk_offline_svc.store gets, then started. */
 struct batch;

@@ -8,7 +8,8 @@ from mk.nodes import Nodes
 
 @pytest.fixture(scope="module")
 def nodes():
-    n = Nodes(2, {"storage": {"append_wait": "1s"}, "host_types": {"people": {"plugins": {"mam": {}}}}})
+    n = Nodes(2, {"storage": {"append_wait": "1s"},
+                  "host_types": {"people": {"plugins": {"mam": {}, "inbox": {}, "last": {}}}}})
     n.start().agree()
     yield n
     n.close()
@@ -17,6 +18,12 @@ def nodes():
 def say(sender, recipient, words):
     sender.message(recipient.jid, words)
     return recipient.until(lambda e: name(e) == "message")
+
+
+def user_at(server, domain):
+    """A name whose messages that node stores while it is away."""
+    return next(u for u in ("away%d" % k for k in range(100))
+                if server.ctl("cluster", "where", u + "@" + domain).stdout.strip() == server.name)
 
 
 def archive_is_empty(c):
@@ -37,9 +44,7 @@ def test_an_account_that_is_removed_leaves_no_message(nodes, connect):
 def test_a_domain_that_is_removed_leaves_no_message(nodes, connect):
     domain = "short.meerkat.test"
     nodes[0].ctl("domain", "add", domain, "people")
-    user = next(u for u in ("user%d" % k for k in range(100))
-                if nodes[0].ctl("cluster", "where", u + "@" + domain).stdout.strip() == nodes[1].name)
-    away = nodes[0].account(user, domain)
+    away = nodes[0].account(user_at(nodes[1], domain), domain)
     bob = connect(nodes[0].account(), server=nodes[1])
     bob.message(away.jid, "a secret")
     bob.settle(away.jid)
@@ -55,3 +60,15 @@ def test_an_export_has_the_last_message(nodes, connect, tmp_path):
     say(alice, bob, "and now")
     nodes[0].ctl("account", "export", tmp_path / "alice.xml", alice.bare)
     assert "and now" in (tmp_path / "alice.xml").read_text()
+
+
+def test_no_node_stores_for_an_account_that_is_removed(nodes, connect):
+    """Plugins of the other node have just looked the account up, and remember it."""
+    away = nodes[0].account(user_at(nodes[1], nodes[0].domain))
+    bob = connect(nodes[0].account(), server=nodes[1])
+    bob.message(away.jid, "before")
+    bob.settle(away.jid)
+    nodes[0].ctl("account", "unregister", away.jid)
+    bob.message(away.jid, "after")
+    bob.settle(away.jid)
+    assert nodes[1].ctl("storage", "export", away.jid).stdout == "nothing is stored\n"

@@ -121,7 +121,7 @@
  *  1.56 hook session_leaving.
  *  1.57 mk_link_will_judge, mk_link_go, mk_xmlstream_imply_headers; mk_http.next_on.
  *  1.58 mk_stream_location.
- *  1.59 mk_stream_links for streams that are apart.
+ *  1.59 mk_stream_links for streams that are apart; inline handlers of account_removed.
  */
 #ifndef MK_ABI_H
 #define MK_ABI_H

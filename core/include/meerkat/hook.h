@@ -129,7 +129,9 @@ struct mk_ev_account { const struct mk_jid *jid; };
  *  session_resumed a stream was attached
  *  session_durable see mk_session_want_durable
  *  account_removed an account was unregistered (its tables are erased by the
- *                  core); stored only
+ *                  core). A stored handler runs once, on the node that removes it. Since
+ *                  1.59 an inline one runs before that, and on each node, on the account's
+ *                  worker: for what a plugin has in memory
  *  stanza_recovered at start, for each stanza that the journal hands back and that
  *                  came from an account here, before it is routed again (and
  *                  stanza_deliver runs); the sender's home and host type, session
