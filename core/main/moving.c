@@ -133,7 +133,7 @@ static int give(const struct load *l, int to)
 {
 	int r = 0;
 
-	/* Without it, guests would go on whom their nodes have given up. */
+	/* Without it, other nodes would end their fronts, and the guests here would stay. */
 	if (l->word == MK_WORD_FAR && l->n == 0)
 		return -MK_EIO;
 	for (size_t i = 0; r == 0 && i < l->fds_n; i += MK_WORD_FDS)

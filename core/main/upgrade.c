@@ -33,7 +33,8 @@
 #include "stream/stream.h"
 #include "base/ban.h"
 
-#define HUSH_MS  200                   /* clients wait so long in the first attempt */
+#define HUSH_MS  200                   /* clients wait so long in the first attempt, */
+#define HUSH_MAX 1000                  /* and so long in later ones             */
 #define REST_MS  10000                 /* for all attempts to come to rest      */
 #define ASK_MS   1000                  /* for answers of other nodes, and to them */
 #define TAKE_MS  10000                 /* for the new one to take over,         */
@@ -271,13 +272,14 @@ static void end_questions(mk_usec until)
  * is longer: a busy database needs its time for the last rows. */
 static bool come_to_rest(void)
 {
-	mk_usec begin = mk_now_usec(), end = begin + REST_MS * INT64_C(1000), hush = 0;
+	mk_usec begin = mk_now_usec(), end = begin + REST_MS * INT64_C(1000);
+	int64_t hush_ms = 0;
 
 	do {
 		mk_usec until;
 		end_questions(begin + ASK_MS * INT64_C(1000));
-		hush += HUSH_MS * INT64_C(1000);
-		until = mk_now_usec() + hush;
+		hush_ms += hush_ms < HUSH_MAX ? HUSH_MS : 0;
+		until = mk_now_usec() + hush_ms * 1000;
 		while (mk_now_usec() < until) {
 			mk_append_hurry();
 			if (is_at_rest())

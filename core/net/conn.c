@@ -918,7 +918,8 @@ static bool is_last(const struct mk_watch *w)
 {
 	return MK_CONTAINER((struct mk_watch *)w, struct mk_conn, watch)->flags & CLOSING;
 }
-static const struct mk_watch_ops watch_ops = { on_event, on_soon, is_last, .reads_all = true };
+static const struct mk_watch_ops watch_ops = { .event = on_event, .soon = on_soon, .is_last = is_last,
+	.reads_all = true };
 
 static void on_timer(struct mk_wtimer *t)
 {
