@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from mk import NS, child, name
+from mk import child, name
 from mk.bosh import BoshClient
 from mk.muc import Room, bodies
 from mk.nodes import Nodes
@@ -190,10 +190,7 @@ def test_the_home_hears_of_a_connection_that_can_not_go_along(nodes, connect):
     second.account = first.account
     second.connect()
     second.open()
-    second.send("<starttls xmlns='%s'/>" % NS.TLS)
-    second.expect("proceed", NS.TLS)
-    second.tls(maximum=ssl.TLSVersion.TLSv1_2)
-    second.open()
+    second.starttls(maximum=ssl.TLSVersion.TLSv1_2)
     second.scram()
     second.bind()
     second.available()
