@@ -9,11 +9,12 @@
 #include <meerkat/auth.h>
 #include <meerkat/plugin.h>
 
+#include "settings.h"
+
 #define MESSAGE_MAX 4096       /* bytes of a client's message               */
 
 enum { M_LOGINS, M_BOUND, M_FAILED, M_MALFORMED, M_DOWNGRADED };
 
-struct settings { bool downgrade_protection; };
 static const struct mk_conf_item items[] = {
 	MK_CONF_B(struct settings, downgrade_protection, "yes",
 		"The server signs its list of mechanisms (XEP-0474). Some old clients, as those with "

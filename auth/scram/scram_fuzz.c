@@ -6,8 +6,12 @@
  */
 #include <assert.h>
 #include "../fake.h"
+#include "settings.h"
 
 mk_plugin_entry_fn mk_plugin_entry_scram;
+
+static const struct settings settings = { .downgrade_protection = true };
+const void *mk_inst_conf(const struct mk_inst *i) { (void)i; return &settings; }
 
 static struct fake_user users[] = {
 	{ "user@example.org", "secret", "0123456789ab", 12, 1, true },

@@ -11,8 +11,12 @@
 #include <cmocka.h>
 
 #include "../fake.h"
+#include "settings.h"
 
 mk_plugin_entry_fn mk_plugin_entry_scram;
+
+static const struct settings settings = { .downgrade_protection = true };
+const void *mk_inst_conf(const struct mk_inst *i) { (void)i; return &settings; }
 
 static const char *token;              /* NULL: the real one                    */
 void __real_mk_token(char *out, size_t out_size, size_t bytes);
