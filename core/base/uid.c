@@ -207,11 +207,6 @@ void mk_uid_seen(int64_t uid)
 	if (uid < 0 || uid >> 22 > LAST_MS)
 		return;
 	number = uid >> 22 << 12 | (uid & 4095);
-	/* Within a millisecond, the ids of a higher node are all above ours. So ours go on in the next one,
-	 * but never further from the clock than that. */
-	if (uid >> 22 >= last >> 12 && uid > uid_of(number) &&
-	    uid >> 22 <= now_ms() + atomic_load_explicit(&state->ahead_ms, memory_order_relaxed))
-		number = ((uid >> 22) + 1) << 12 | secret_bits(11, last);
 	while (number > last && !atomic_compare_exchange_weak(&state->last, &last, number))
 		;
 }

@@ -53,33 +53,6 @@ static void test_numbers_can_not_be_foreseen(void **state)
 	assert_true(begins >= 18);
 }
 
-/* Bits 12 to 21 are the node. */
-static void test_an_answer_is_above_the_question_of_a_higher_node(void **state)
-{
-	(void)state;
-	for (int i = 0; i < 20; i++) {
-		int64_t question;
-
-		while (mk_uid_wall_ms(mk_uid()) > mk_wall_ms())
-			usleep(500);
-		question = mk_uid_at(mk_wall_ms()) | 5 << 12;
-		mk_uid_seen(question);
-		assert_true(mk_uid() > question);
-	}
-}
-
-static void test_other_nodes_do_not_drive_numbers_away_from_the_clock(void **state)
-{
-	int64_t uid = mk_uid();
-
-	(void)state;
-	for (int i = 0; i < 100; i++) {
-		mk_uid_seen(uid | 5 << 12);
-		uid = mk_uid();
-	}
-	assert_true(mk_uid_wall_ms(uid) <= mk_wall_ms() + 2);
-}
-
 enum { UIDS = 20000, UID_THREADS = 4 };
 
 static void *make_uids(void *arg)
@@ -296,8 +269,6 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_numbers_can_not_be_foreseen),
-		cmocka_unit_test(test_an_answer_is_above_the_question_of_a_higher_node),
-		cmocka_unit_test(test_other_nodes_do_not_drive_numbers_away_from_the_clock),
 		cmocka_unit_test(test_numbers_are_unique_and_grow),
 		cmocka_unit_test_setup_teardown(test_a_clock_that_was_behind_and_is_put_right,
 			setup, teardown),
