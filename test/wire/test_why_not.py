@@ -76,9 +76,11 @@ def test_who_only_looks_whether_the_port_is_open_is_not_logged(make_server):
     assert "127.0.0.1" not in s.log()
 
 
-def test_a_domain_that_is_not_served(server, connect):
+def test_a_domain_that_is_not_served(make_server, connect):
+    """On a server of its own: the log has room for 100 such lines in 10 s."""
+    server = make_server()
     before = failures(server, "stream", "host-unknown")
-    c = connect(domain="exmaple.org")
+    c = connect(server=server, domain="exmaple.org")
     c.connect()
     c.open(features=False)
     c.expect_stream_error("host-unknown")

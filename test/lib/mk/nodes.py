@@ -150,6 +150,11 @@ def one_or_all(prepare, changes=None):
         made.close()
 
 
+def next_millisecond():
+    """Ids that two nodes make within one millisecond are in the order of the nodes, and not of time."""
+    time.sleep(0.002)
+
+
 def states(server):
     """What a node thinks of all: {"a": "here", "b": "alive"}."""
     return {row["node"]: row["state"] for row in server.ctl_json("cluster", "status")}
