@@ -70,11 +70,11 @@ void mk_account_changed(const struct mk_jid *user);
 /* Ends its sessions and logins; see struct mk_account_news. Any thread but a worker. */
 void mk_account_end_all(const struct mk_jid *user, const char *condition, const char *text,
 	struct mk_stanza *last);
-/* Runs the inline handlers of account_removed: here before it returns, and soon on other nodes. Jobs only. */
-void mk_account_removed(const struct mk_jid *user);
 /* The same of n users, on this node only. */
 void mk_account_end_here(struct mk_jid *const *user, size_t n, const char *condition, const char *text,
 	struct mk_stanza *last);
+/* Runs the inline handlers of account_removed: here before it returns, and soon on other nodes. Jobs only. */
+void mk_account_removed(const struct mk_jid *user);
 /* suspend.c: on all nodes */
 void mk_suspended_end(const struct mk_jid *user);
 /* The same, and its opposite, on this one. Whether it was not suspended before. */

@@ -200,7 +200,6 @@ static struct mk_addr address_of(const struct mk_elem *e)
 }
 
 /* What came with OPEN, while it is asked whose home it is. */
-static _Atomic uint32_t coming_n;
 struct coming {
 	struct mk_away *node;
 	struct mk_far_place front;
@@ -208,6 +207,8 @@ struct coming {
 	struct mk_arena *arena;
 	const struct mk_elem *client;  /* NULL: it can't be read                */
 };
+
+static _Atomic uint32_t coming_n;
 
 bool mk_far_is_at_rest(void) { return atomic_load(&coming_n) == 0; }
 
