@@ -6,6 +6,7 @@
  * a replay of the journal would do. Then it tells the next process of this node, which leaves them
  * out of its own replay.
  *
+ * A copy has a key: what a room sends to each of its members has one uid, so the addresses count, too.
  * Copies and their ends may come over the links of different workers, so an end can be first.
  */
 #include "cluster/join/join.h"
@@ -26,7 +27,8 @@
 #define LAST_WORDS 200                 /* ms in which a lost node may still be heard */
 #define AT_ONCE 100                    /* routed in a turn                      */
 #define ENDS_MAX 65536u                /* without their copies                  */
-#define TOLD_MAX 8192u                 /* ids in a frame                        */
+#define KEYS_SINCE 2                   /* the minor version                     */
+#define TOLD_MAX 8192u                 /* keys in a frame                       */
 
 /* ---- this node's ------------------------------------------------------------------ */
 
@@ -35,21 +37,42 @@ static _Atomic uint64_t life;          /* of its copies: grows with each new par
 static void (*retire)(const struct mk_stanza_record *r);       /* the journal's */
 static _Thread_local struct { struct mk_buf text, ends; struct mk_task tell; } here;
 
+static uint64_t address_hash(const struct mk_jid *j)
+{
+	return j != NULL ? mk_node_hash(mk_strz(mk_jid_full(j))) : 0;
+}
+
+/* The same in the next process of this node. Never 0, and no uid. */
+static uint64_t key_of(const struct mk_stanza *s)
+{
+	return ((uint64_t)mk_stanza_uid(s) + address_hash(s->from) + 2 * address_hash(s->to)) |
+	       UINT64_C(1) << 63;
+}
+
 static void copy(struct mk_stanza *s)
 {
 	int to = atomic_load_explicit(&partner, memory_order_relaxed);
+	uint64_t none = 0, key;
+	bool has_keys;
 
 	while (s != NULL && s->journal == NULL)
 		s = s->original;
 	if (to < 0 || mk_self == NULL || s == NULL || s->match != MK_M_MESSAGE || mk_lane_is_full(to) ||
-	    atomic_exchange(&s->is_copied, true))
+	    atomic_load(&s->copy_key) != 0)
+		return;
+	has_keys = mk_node_knows(to, KEYS_SINCE);
+	key = has_keys ? key_of(s) : (uint64_t)mk_stanza_uid(s);
+	if (!atomic_compare_exchange_strong(&s->copy_key, &none, key))
 		return;
 	mk_buf_clear(&here.text);
 	mk_field_add_u64(&here.text, atomic_load(&life));
+	if (has_keys)
+		mk_field_add_u64(&here.text, key);
 	mk_field_add_u64(&here.text, (uint64_t)mk_stanza_uid(s));
 	mk_field_add_u64(&here.text, (uint64_t)s->time_ms);
 	mk_stanza_render_alone(&here.text, s, NULL);
-	mk_lane_say(to, MK_JOIN_COPY, (struct mk_str){ here.text.p, here.text.n }, NULL, false);
+	mk_lane_say(to, has_keys ? MK_JOIN_COPY : MK_JOIN_COPY_BY_UID,
+		(struct mk_str){ here.text.p, here.text.n }, NULL, false);
 }
 
 static void tell_ends(struct mk_task *t)
@@ -62,22 +85,22 @@ static void tell_ends(struct mk_task *t)
 	mk_buf_clear(&here.ends);
 }
 
-static void note_end(int64_t uid)
+static void note_end(uint64_t key)
 {
 	if (here.ends.n == 0)
 		mk_field_add_u64(&here.ends, atomic_load(&life));
-	mk_field_add_u64(&here.ends, (uint64_t)uid);
+	mk_field_add_u64(&here.ends, key);
 	here.tell.run = tell_ends;
 	mk_worker_at_turn_end(&here.tell);
 }
 
-struct end { struct mk_msg msg; int64_t uid; };
+struct end { struct mk_msg msg; uint64_t key; };
 
 static void end_of_job(struct mk_msg *m)
 {
 	struct end *e = MK_CONTAINER(m, struct end, msg);
 
-	note_end(e->uid);
+	note_end(e->key);
 	mk_free(e);
 }
 
@@ -87,12 +110,12 @@ static void on_retired(const struct mk_stanza_record *r)
 	struct end *e;
 
 	/* What this node leaves behind as it stops is the partner's. */
-	if (MK_UNLIKELY(r->is_copied) && !mk_journal_is_frozen()) {
+	if (MK_UNLIKELY(r->copy_key != 0) && !mk_journal_is_frozen()) {
 		if (mk_self != NULL) {
-			note_end(r->uid);
+			note_end(r->copy_key);
 		} else {
 			e = mk_alloc(sizeof *e);
-			*e = (struct end){ { NULL, end_of_job }, r->uid };
+			*e = (struct end){ { NULL, end_of_job }, r->copy_key };
 			mk_worker_post(mk_worker(0), &e->msg);
 		}
 	}
@@ -127,24 +150,26 @@ static void choose_partner(void)
 
 struct copied {
 	struct mk_map_node node;
+	uint64_t key;
 	int64_t uid, time_ms;
-	size_t n;                      /* 0: only its end has come              */
+	int32_t open;                  /* copies less ends; never 0. A node may hold a message twice */
+	size_t n;                      /* 0: only ends have come                */
 	char xml[];
 };
 static struct shelf {
 	pthread_mutex_t lock;
 	uint64_t life;
 	uint32_t ends;
-	struct mk_map by_uid;
-	struct mk_buf handed_on;       /* ids, for the next process of that node */
+	struct mk_map by_key;
+	struct mk_buf handed_on;       /* keys, for the next process of that node */
 } shelves[MK_NODES_MAX];
 
-static bool uid_eq(const struct mk_map_node *n, const void *key, size_t key_n)
+static bool key_eq(const struct mk_map_node *n, const void *key, size_t key_n)
 {
-	return memcmp(&MK_CONTAINER(n, struct copied, node)->uid, key, key_n) == 0;
+	return memcmp(&MK_CONTAINER(n, struct copied, node)->key, key, key_n) == 0;
 }
 
-static uint64_t hash_of(int64_t uid) { return (uint64_t)uid * UINT64_C(0x9e3779b97f4a7c15) >> 20; }
+static uint64_t hash_of(uint64_t key) { return key * UINT64_C(0x9e3779b97f4a7c15) >> 20; }
 
 static void count(int change)
 {
@@ -152,76 +177,81 @@ static void count(int change)
 		"copy here.", MK_GAUGE, NULL), change);
 }
 
-/* May be NULL. */
-static void forget(struct copied *c)
+static void forget(struct shelf *s, struct copied *c)
 {
-	if (c != NULL && c->n != 0)
+	mk_map_remove(&s->by_key, &c->node);
+	if (c->n != 0)
 		count(-1);
+	else
+		s->ends--;
 	mk_free(c);
 }
 
 static bool free_one(struct mk_map_node *n, void *shelf)
 {
-	mk_map_remove(&((struct shelf *)shelf)->by_uid, n);
-	forget(MK_CONTAINER(n, struct copied, node));
+	forget(shelf, MK_CONTAINER(n, struct copied, node));
 	return true;
-}
-
-static void clear(struct shelf *s)
-{
-	mk_map_each(&s->by_uid, free_one, s);
-	s->ends = 0;
 }
 
 /* Locked. False: it belongs to copies that are forgotten. */
 static bool is_of_this_life(struct shelf *s, uint64_t of)
 {
 	if (of > s->life) {
-		clear(s);
+		mk_map_each(&s->by_key, free_one, s);
 		s->life = of;
 	}
 	return of == s->life;
 }
 
-/* The one that was there, taken out, or NULL. */
-static struct copied *take(struct shelf *s, int64_t uid)
+/* One copy more with this key, or one end. False: the shelf has neither. */
+static bool note(struct shelf *s, uint64_t key, int change)
 {
-	struct mk_map_node *n = mk_map_find(&s->by_uid, hash_of(uid), &uid, sizeof uid);
+	struct mk_map_node *n = mk_map_find(&s->by_key, hash_of(key), &key, sizeof key);
+	struct copied *c;
 
-	if (n != NULL)
-		mk_map_remove(&s->by_uid, n);
-	return n != NULL ? MK_CONTAINER(n, struct copied, node) : NULL;
+	if (n == NULL)
+		return false;
+	c = MK_CONTAINER(n, struct copied, node);
+	c->open += change;
+	if (c->open == 0)
+		forget(s, c);
+	return true;
 }
 
-static void add(struct shelf *s, int64_t uid, int64_t time_ms, struct mk_str xml)
+/* Without xml it is an end. */
+static struct copied *add(struct shelf *s, uint64_t key, struct mk_str xml)
 {
 	struct copied *c = mk_alloc(sizeof *c + xml.n);
 
-	c->uid = uid;
-	c->time_ms = time_ms;
+	c->key = key;
+	c->open = xml.n != 0 ? 1 : -1;
 	c->n = xml.n;
-	if (xml.n != 0)
-		memcpy(c->xml, xml.p, xml.n);
-	mk_map_insert(&s->by_uid, &c->node, hash_of(uid));
-	if (xml.n != 0)
-		count(1);
+	mk_map_insert(&s->by_key, &c->node, hash_of(key));
+	if (xml.n == 0) {
+		s->ends++;
+		return c;
+	}
+	memcpy(c->xml, xml.p, xml.n);
+	count(1);
+	return c;
 }
 
-static void on_copy(struct shelf *s, struct mk_str body)
+static bool on_copy(struct shelf *s, const struct mk_frame *f)
 {
-	struct mk_fields b = mk_fields_of(body);
-	uint64_t of = mk_field_u64(&b);
-	int64_t uid = (int64_t)mk_field_u64(&b), time_ms = (int64_t)mk_field_u64(&b);
+	struct mk_fields b = mk_fields_of(f->body);
+	uint64_t of = mk_field_u64(&b), key = mk_field_u64(&b);
+	uint64_t uid = f->type == MK_JOIN_COPY ? mk_field_u64(&b) : key, time_ms = mk_field_u64(&b);
+	struct mk_str xml = mk_field_bytes(&b, (size_t)(b.end - b.p));
 	struct copied *c;
 
-	if (!is_of_this_life(s, of))
-		return;
-	c = take(s, uid);
-	if (c != NULL)
-		s->ends -= c->n == 0;
-	else
-		add(s, uid, time_ms, (struct mk_str){ body.p + 24, body.n - 24 });
-	forget(c);
+	if (xml.n == 0)
+		return false;
+	if (is_of_this_life(s, of) && !note(s, key, 1)) {
+		c = add(s, key, xml);
+		c->uid = (int64_t)uid;
+		c->time_ms = (int64_t)time_ms;
+	}
+	return true;
 }
 
 static void on_ends(struct shelf *s, struct mk_str body)
@@ -231,13 +261,10 @@ static void on_ends(struct shelf *s, struct mk_str body)
 	if (!is_of_this_life(s, mk_field_u64(&b)))
 		return;
 	for (size_t k = 1; k < body.n / 8; k++) {
-		int64_t uid = (int64_t)mk_field_u64(&b);
-		struct copied *c = take(s, uid);
-		if (c == NULL && s->ends < ENDS_MAX) {
-			add(s, uid, 0, MK_STR_NONE);
-			s->ends++;
-		}
-		forget(c);
+		uint64_t key = mk_field_u64(&b);
+
+		if (!note(s, key, -1) && s->ends < ENDS_MAX)
+			add(s, key, MK_STR_NONE);
 	}
 }
 
@@ -303,15 +330,15 @@ static void inherit(int peer)
 	struct legacy *l = mk_alloc(sizeof *l);
 
 	pthread_mutex_lock(&s->lock);
-	l->v = mk_alloc((s->by_uid.count + 1) * sizeof(struct copied *));
-	mk_map_each(&s->by_uid, note_one, l);
-	mk_map_fini(&s->by_uid);
-	mk_map_init(&s->by_uid, uid_eq);
+	l->v = mk_alloc((s->by_key.count + 1) * sizeof(struct copied *));
+	mk_map_each(&s->by_key, note_one, l);
+	mk_map_fini(&s->by_key);
+	mk_map_init(&s->by_key, key_eq);
 	s->ends = 0;
 	s->life = 0;
 	qsort(l->v, l->n, sizeof *l->v, by_uid);
 	for (size_t k = 0; k < l->n; k++)
-		mk_field_add_u64(&s->handed_on, (uint64_t)l->v[k]->uid);
+		mk_field_add_u64(&s->handed_on, l->v[k]->key);
 	pthread_mutex_unlock(&s->lock);
 	if (l->n > 0)
 		mk_log(NULL, MK_NOTICE, "messages that a lost node had not delivered are sent from here",
@@ -353,38 +380,43 @@ static void tell_handed_on(struct mk_msg *m)
 {
 	struct return_of *r = MK_CONTAINER(m, struct return_of, msg);
 	struct shelf *s = &shelves[r->peer];
-	struct mk_buf ids;
+	struct mk_buf keys;
 
 	pthread_mutex_lock(&s->lock);
-	ids = s->handed_on;
+	keys = s->handed_on;
 	s->handed_on = (struct mk_buf){ 0 };
 	pthread_mutex_unlock(&s->lock);
-	for (size_t at = 0; at < ids.n; at += TOLD_MAX * 8)
-		mk_lane_say(r->peer, MK_JOIN_HANDED_ON, (struct mk_str){ ids.p + at,
-			ids.n - at < TOLD_MAX * 8 ? ids.n - at : TOLD_MAX * 8 }, NULL, false);
-	mk_buf_free(&ids);
+	for (size_t at = 0; at < keys.n; at += TOLD_MAX * 8)
+		mk_lane_say(r->peer, MK_JOIN_HANDED_ON, (struct mk_str){ keys.p + at,
+			keys.n - at < TOLD_MAX * 8 ? keys.n - at : TOLD_MAX * 8 }, NULL, false);
+	mk_buf_free(&keys);
 	mk_free(r);
 }
 
 /* ---- this node is back -------------------------------------------------------------- */
 
 /* Before this process was there, others have handed these on. */
-static struct { pthread_mutex_t lock; struct mk_buf ids; bool is_sorted; } done =
+static struct { pthread_mutex_t lock; struct mk_buf keys; bool is_sorted; } done =
 	{ .lock = PTHREAD_MUTEX_INITIALIZER };
 
 /* Any order will do. */
 static int by_bytes(const void *a, const void *b) { return memcmp(a, b, 8); }
 
-bool mk_join_was_handed_on(int64_t uid)
+static bool is_done(uint64_t key)
 {
-	uint64_t wanted = htole64((uint64_t)uid);
+	key = htole64(key);
+	return done.keys.n != 0 && bsearch(&key, done.keys.p, done.keys.n / 8, 8, by_bytes) != NULL;
+}
+
+bool mk_join_was_handed_on(const struct mk_stanza *s)
+{
 	bool is_found;
 
 	pthread_mutex_lock(&done.lock);
-	if (!done.is_sorted && done.ids.n != 0)
-		qsort(done.ids.p, done.ids.n / 8, 8, by_bytes);
+	if (!done.is_sorted && done.keys.n != 0)
+		qsort(done.keys.p, done.keys.n / 8, 8, by_bytes);
 	done.is_sorted = true;
-	is_found = done.ids.n != 0 && bsearch(&wanted, done.ids.p, done.ids.n / 8, 8, by_bytes) != NULL;
+	is_found = is_done(key_of(s)) || is_done((uint64_t)mk_stanza_uid(s));
 	pthread_mutex_unlock(&done.lock);
 	return is_found;
 }
@@ -394,23 +426,24 @@ bool mk_join_was_handed_on(int64_t uid)
 bool mk_join_copies_heard(int peer, const struct mk_frame *f)
 {
 	struct shelf *s = &shelves[peer];
+	bool is_copy = f->type == MK_JOIN_COPY || f->type == MK_JOIN_COPY_BY_UID, is_good = true;
 
-	if (f->type == MK_JOIN_COPY ? f->body.n <= 24 : f->body.n == 0 || f->body.n % 8 != 0)
+	if (!is_copy && (f->body.n == 0 || f->body.n % 8 != 0))
 		return false;
 	if (f->type == MK_JOIN_HANDED_ON) {
 		pthread_mutex_lock(&done.lock);
-		mk_buf_add(&done.ids, f->body.p, f->body.n);
+		mk_buf_add(&done.keys, f->body.p, f->body.n);
 		done.is_sorted = false;
 		pthread_mutex_unlock(&done.lock);
 		return true;
 	}
 	pthread_mutex_lock(&s->lock);
-	if (f->type == MK_JOIN_COPY)
-		on_copy(s, f->body);
+	if (is_copy)
+		is_good = on_copy(s, f);
 	else
 		on_ends(s, f->body);
 	pthread_mutex_unlock(&s->lock);
-	return true;
+	return is_good;
 }
 
 void mk_join_copies_peer_is(int peer, bool up)
@@ -438,7 +471,7 @@ void mk_join_copies_begin(void)
 {
 	for (int k = 0; k < MK_NODES_MAX; k++) {
 		pthread_mutex_init(&shelves[k].lock, NULL);
-		mk_map_init(&shelves[k].by_uid, uid_eq);
+		mk_map_init(&shelves[k].by_key, key_eq);
 	}
 	retire = mk_stanza_retire;
 	if (retire == NULL)            /* there is no journal                   */

@@ -42,12 +42,13 @@ void mk_join_peer_is(int peer, bool up);       /* control thread                
 void mk_join_moved(void);                      /* control thread                */
 
 /* copies.c */
-enum { MK_JOIN_COPY = 51, MK_JOIN_COPY_ENDS, MK_JOIN_HANDED_ON };      /* types of their frames */
+/* The types of their frames. Minor version 1 knows a copy by its uid alone. */
+enum { MK_JOIN_COPY_BY_UID = 51, MK_JOIN_COPY_ENDS, MK_JOIN_HANDED_ON, MK_JOIN_COPY };
 void mk_join_copies_begin(void);       /* the journal is open                   */
 void mk_join_copies_end(void);         /* of this worker                        */
 bool mk_join_copies_heard(int peer, const struct mk_frame *f);
 void mk_join_copies_peer_is(int peer, bool up);        /* control thread; after mk_join_peer_is */
-bool mk_join_was_handed_on(int64_t uid);
+bool mk_join_was_handed_on(const struct mk_stanza *s);
 
 /* standby.c */
 void mk_join_standby_begin(void);

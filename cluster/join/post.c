@@ -249,7 +249,7 @@ static bool on_frame(int peer, const struct mk_frame *f)
 		return mk_join_news(f);
 	if (f->type == MK_JOIN_MESSAGE)
 		return mk_join_message_heard(peer, f);
-	if (f->type >= MK_JOIN_COPY && f->type <= MK_JOIN_HANDED_ON)
+	if (f->type >= MK_JOIN_COPY_BY_UID && f->type <= MK_JOIN_COPY)
 		return mk_join_copies_heard(peer, f);
 	return !(f->flags & MK_FRAME_CRITICAL);
 }

@@ -39,6 +39,7 @@ struct mk_lanes {
 	struct mk_lanes_conf conf;
 	struct want *want[MK_NODES_MAX];       /* of each worker; NULL: never up */
 	char name[MK_NODES_MAX][MK_NODE_NAME_MAX + 1];
+	uint32_t minor[MK_NODES_MAX];
 	struct mk_list greeting;
 	struct mk_control in, out;             /* too large for a stack       */
 };
@@ -149,7 +150,7 @@ static void on_hello(struct lane *x)
 	}
 	l->out.type = MK_CONTROL_HELLO_ACK;
 	l->out.refusal = MK_REFUSED_NOT;
-	l->out.minor = in->minor_max < MK_WIRE_MINOR ? in->minor_max : MK_WIRE_MINOR;
+	l->out.minor = l->minor[x->peer] = in->minor_max < MK_WIRE_MINOR ? in->minor_max : MK_WIRE_MINOR;
 	l->out.who = mk_mesh_self(l->conf.mesh);
 	l->out.known_epoch = 0;
 	mk_control_write(&x->out, &l->out);
@@ -163,11 +164,15 @@ static void on_hello_ack(struct lane *x)
 
 	if (l->in.refusal != MK_REFUSED_NOT || !is_understood(l->in.minor, l->in.minor) ||
 	    !mk_str_eqz(l->in.who.name, l->name[x->peer]) ||
-	    !mk_env_names(l->conf.env, x->pipe, l->in.who.name))
+	    !mk_env_names(l->conf.env, x->pipe, l->in.who.name)) {
 		end(x);
-	else
-		x->is_greeted = true;
+		return;
+	}
+	l->minor[x->peer] = l->in.minor;
+	x->is_greeted = true;
 }
+
+uint32_t mk_lanes_minor(const struct mk_lanes *l, int peer) { return l->minor[peer]; }
 
 static void read_greeting(struct lane *x)
 {

@@ -31,5 +31,7 @@ void mk_lanes_free(struct mk_lanes **l);
 void mk_lanes_up(struct mk_lanes *l, int peer, const char *name);
 void mk_lanes_down(struct mk_lanes *l, int peer);
 void mk_lanes_lost(struct mk_lanes *l, int peer, unsigned worker);
+/* The minor version that the last greeting with this peer agreed on. */
+uint32_t mk_lanes_minor(const struct mk_lanes *l, int peer);
 
 #endif

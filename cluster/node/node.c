@@ -75,6 +75,7 @@ static struct {
 	pthread_t thread;
 	_Atomic bool is_over, is_replaced;
 	_Atomic(struct mk_homes *) homes;
+	_Atomic uint32_t minor[MK_NODES_MAX];  /* 0: there has been no lane */
 	pthread_mutex_t lock;                  /* the two below             */
 	struct peer peer[MK_NODES_MAX];        /* written by the control thread */
 	bool is_running;                       /* takes what is posted      */
@@ -511,8 +512,16 @@ static bool on_lane(void *arg, int peer, unsigned worker, bool is_ours, struct m
 	(void)arg;
 	if (fd < 0)
 		return false;
+	atomic_store(&node.minor[peer], mk_lanes_minor(node.lanes, peer));
 	node.events->lane(peer, worker, is_ours, fd, tls);
 	return true;
+}
+
+bool mk_node_knows(int peer, uint32_t minor)
+{
+	uint32_t known = atomic_load_explicit(&node.minor[peer], memory_order_relaxed);
+
+	return known == 0 || known >= minor;
 }
 
 /* ---- nodes that don't reach each other ---------------------------------------------- */

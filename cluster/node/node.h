@@ -77,6 +77,9 @@ bool mk_node_is_running(void);
 /* What is open nowhere belongs to other nodes from now on. Any thread. */
 void mk_node_retire(void);
 
+/* Whether the peer reads frames of this minor version; yes before there is a lane. Any thread. */
+bool mk_node_knows(int peer, uint32_t minor);
+
 /* The same on all nodes; below 2^56. Any thread. */
 uint64_t mk_node_fingerprint(const struct mk_jid *bare);
 uint64_t mk_node_hash(struct mk_str text);     /* the same of any text      */

@@ -129,7 +129,7 @@ static void replay_one(void *arg, struct mk_stanza *s)
 {
 	uint64_t *n = arg;
 
-	if (!is_node || !mk_clustering->was_handed_on(mk_stanza_uid(s))) {
+	if (!is_node || !mk_clustering->was_handed_on(s)) {
 		(*n)++;
 		mk_stanza_seal(s);
 		mk_recover(s);

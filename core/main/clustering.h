@@ -19,7 +19,7 @@ struct mk_clustering {
 	/* Until this node knows where all accounts are, or has looked for others long enough. */
 	void (*await)(void);
 	/* Another node has sent it on, while this one was away: the journal's replay leaves it out. */
-	bool (*was_handed_on)(int64_t uid);
+	bool (*was_handed_on)(const struct mk_stanza *s);
 	void (*leave)(void);                   /* other nodes go on with what is open here */
 	/* Workers still run; also after a failure. is_replaced: another process goes on as this node, so the
 	 * others hear nothing. */

@@ -54,7 +54,7 @@ void mk_pin_drop(struct mk_pin **pin)
 
 void mk_stanza_leave_record(struct mk_stanza *s)
 {
-	struct mk_stanza_record record = { s->journal, s->uid, s->is_copied };
+	struct mk_stanza_record record = { s->journal, s->copy_key };
 	struct mk_pin *pin = s->pin;
 
 	if (pin == NULL) {

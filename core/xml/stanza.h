@@ -41,12 +41,12 @@ struct mk_stanza {
 	int64_t time_ms;
 	int64_t uid;                   /* 0 = nobody asked yet; atomic          */
 	void *journal;                 /* store/journal.c: where it stands      */
+	_Atomic uint64_t copy_key;     /* of one in the journal: by which another node has it, or 0 */
 	struct mk_stanza *original;    /* ref of a shallow copy, or NULL        */
 	_Atomic uint32_t tickets;      /* of an original: what must be over before
 	                                * its sender hears that it was taken    */
 	_Atomic uint8_t awaited;       /* enum mk_awaited; set before there is a
 	                                * ticket                                */
-	_Atomic bool is_copied;        /* of one in the journal: another node has it, too */
 	uint16_t awaiter;              /* the worker (+ 1) that waits for it instead of its
 	                                * sender's home; 0: that one            */
 	_Atomic(struct mk_shared *) wire; /* rendering without name and 'to'    */

@@ -4,6 +4,7 @@ import time
 
 import pytest
 
+from mk.light import Light
 from mk.nodes import Nodes, until_sees
 from mk.process import freeze, thaw
 from mk.xml import child, name
@@ -28,11 +29,12 @@ def until_given_back(nodes, user):
         assert time.monotonic() < deadline
 
 
-def copies(server):
-    """Messages that wait on other nodes, and have a copy here."""
-    text = server.ctl("metrics").stdout
-    return sum(int(line.split()[1]) for line in text.splitlines()
-               if line.startswith("meerkat_cluster_copies "))
+def until_copies(nodes, wanted):
+    """Until so many messages that wait on other nodes have a copy on these."""
+    deadline = time.monotonic() + 60
+    while sum(int(line.split()[1]) for s in nodes for line in s.ctl("metrics").stdout.splitlines()
+              if line.startswith("meerkat_cluster_copies ")) != wanted:
+        assert time.monotonic() < deadline
 
 
 def body(c, **kw):
@@ -200,9 +202,7 @@ def test_what_a_killed_node_had_not_delivered_comes_at_once(sm, connect):
             x.message(c.jid, "from " + x.server.name)
             x.h(at_least=before + 1)
         assert {body(c), body(c)} == {"from a", "from c"}
-        deadline = time.monotonic() + 60
-        while copies(n[0]) + copies(n[1]) < 2:
-            assert time.monotonic() < deadline
+        until_copies(n[:2], 2)
         n[2].kill()
         back = connect(c.account, server=n[1], presence="")
         assert {body(back), body(back)} == {"from a", "from c"}
@@ -211,5 +211,39 @@ def test_what_a_killed_node_had_not_delivered_comes_at_once(sm, connect):
         until_sees(n[0], c="alive")
         n.agree()
         back.expect_nothing()
+    finally:
+        n.close()
+
+
+@pytest.mark.parametrize("count", [2, 3])
+def test_each_member_gets_what_a_killed_node_had_not_delivered(sm, connect, count):
+    """MUC Light: the messages to all members have one id. One more member has acknowledged his."""
+    n = Nodes(3, {"host_types": {"people": {"plugins": {"muc-light": {}}}}}).start()
+    try:
+        n.agree()
+        owner = sm(n[0].account(), server=n[0]).login(presence="")
+        members = [sm(n[0].account(), server=n[2]).login(presence="") for _ in range(count + 1)]
+        quick, *slow = members
+        room = Light(n[0], n[0].account, connect).room(owner, *members)
+        for c in members:
+            c.enable()
+            c.answers = False
+        owner.enable()
+        room.say(owner, "to all")
+        assert body(owner) == "to all"
+        owner.h(at_least=1)
+        owner.ack()
+        assert {body(c) for c in members} == {"to all"}
+        quick.ack()
+        quick.h()
+        until_copies(n[:2], count)
+        n[2].kill()
+        back = [connect(c.account, server=n[1], presence="") for c in slow]
+        assert {body(c) for c in back} == {"to all"}
+        n[2].start()
+        until_sees(n[0], c="alive")
+        n.agree()
+        for c in back:
+            c.expect_nothing()
     finally:
         n.close()

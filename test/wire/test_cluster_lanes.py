@@ -8,8 +8,8 @@ import pytest
 
 from mk import name, text
 from mk.database import KIND
-from mk.member import (ACK, BEGIN, COPY, COPY_ENDS, CRITICAL, FAR, HANDED_ON, HELLO, MESSAGE, NEWS, STANZA,
-                       Lane, frame, number, string, u64)
+from mk.member import (ACK, BEGIN, COPY, COPY_BY_UID, COPY_ENDS, CRITICAL, FAR, HANDED_ON, HELLO, MESSAGE,
+                       NEWS, STANZA, Lane, frame, number, string, u64)
 from mk.nodes import Nodes, states
 
 pytestmark = pytest.mark.skipif(KIND != "pgsql", reason="reads the cluster's id with psql")
@@ -70,7 +70,9 @@ def news(kind=1, user="a@meerkat.test", last=""):
 
 
 WHOLE = {"stanza": (STANZA, stanza()), "stream": (FAR, far(3)), "news": (NEWS, news()),
-         "message": (MESSAGE, message()), "copy": (COPY, 3 * u64(1) + b"x"),
+         "message": (MESSAGE, message()), "copy": (COPY, 4 * u64(1) + b"x"),
+         "copy of an older node": (COPY_BY_UID, 3 * u64(1) + b"x"),
+         "stanza with a clock": (STANZA, stanza() + number(1) + number(8) + u64(2 ** 64 - 1)),
          "end of a copy": (COPY_ENDS, 2 * u64(1)), "handed on": (HANDED_ON, u64(1))}
 BAD = {
     **{"cut " + what: BEGUN + frame(kind, body[:-1], 1) for what, (kind, body) in WHOLE.items()},

@@ -12,8 +12,8 @@ from typing import Any, Optional, Tuple
 
 from .client import TIMEOUT
 
-HELLO, HELLO_ACK, STANZA, ACK, BEGIN, FAR, NEWS, MESSAGE, COPY, COPY_ENDS, HANDED_ON = (
-    1, 2, 32, 33, 34, 48, 49, 50, 51, 52, 53)
+HELLO, HELLO_ACK, STANZA, ACK, BEGIN, FAR, NEWS, MESSAGE, COPY_BY_UID, COPY_ENDS, HANDED_ON, COPY = (
+    1, 2, 32, 33, 34, 48, 49, 50, 51, 52, 53, 54)
 CRITICAL = 1
 
 
