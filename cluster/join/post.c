@@ -6,6 +6,7 @@
  */
 #include "cluster/join/join.h"
 
+#include "base/uid.h"
 #include "cluster/lane/lane.h"
 #include "cluster/lane/order.h"
 #include "cluster/wire/control.h"
@@ -20,6 +21,7 @@
 
 enum { STANZA = 32, FAR = 48 };
 enum { KEPT = 1, RENAMED = 2, REPLAYED = 4 };
+enum { TAG_CLOCK = 1 };
 
 static struct way { struct mk_away away; int peer; } ways[MK_NODES_MAX];
 static _Thread_local struct mk_buf body;
@@ -92,6 +94,8 @@ static void take(struct mk_away *a, struct mk_parcel *p)
 	mk_field_add_u64(&body, 0);
 	mk_stanza_render_alone(&body, s, NULL);
 	memcpy(body.p + at, &(uint64_t){ htole64(body.n - at - 8) }, 8);
+	if (s->match & MK_M_MESSAGE)
+		mk_field_add_tagged(&body, TAG_CLOCK, (uint64_t)mk_uid_clock());
 	mk_lane_say(peer_of(a), STANZA, (struct mk_str){ body.p, body.n }, p, awaited != MK_AWAITED_NOT);
 	mk_lane_track(peer_of(a), p);
 }
@@ -122,6 +126,7 @@ static bool on_stanza(const struct mk_frame *f)
 	unsigned hops = (unsigned)mk_field_int(&b, UINT8_MAX - 1);
 	int64_t uid = (int64_t)mk_field_u64(&b), time_ms = (int64_t)mk_field_int(&b, INT64_MAX);
 	struct mk_str to_text = mk_field_str(&b, 3071), xml = mk_field_bytes(&b, mk_field_u64(&b));
+	int64_t clock_ms = (int64_t)(mk_field_tagged(&b, TAG_CLOCK) & INT64_MAX);
 	struct mk_stanza *s = NULL;
 	struct mk_jid *to = NULL;
 	bool is_good;
@@ -135,7 +140,10 @@ static bool on_stanza(const struct mk_frame *f)
 	if (is_good) {
 		s->uid = uid;
 		s->time_ms = time_ms;
-		mk_uid_seen(uid);
+		if (s->match & MK_M_MESSAGE)
+			mk_uid_heard(uid, clock_ms);
+		else
+			mk_uid_seen(uid);
 		mk_stanza_seal(s);
 		if (flags & KEPT)
 			mk_lane_keep(s);

@@ -62,6 +62,16 @@ struct mk_str mk_field_str(struct mk_fields *f, size_t max)
 	return mk_field_bytes(f, mk_field_int(f, max));
 }
 
+uint64_t mk_field_tagged(struct mk_fields *f, uint8_t tag)
+{
+	if (f->p == f->end || *f->p != tag)
+		return 0;
+	f->p++;
+	if (mk_field_int(f, 8) != 8)
+		spoil(f);
+	return mk_field_u64(f);
+}
+
 int mk_fields_end(struct mk_fields *f)
 {
 	while (f->p < f->end) {
@@ -89,4 +99,11 @@ void mk_field_add_str(struct mk_buf *b, struct mk_str s)
 	mk_field_add_int(b, s.n);
 	if (s.n > 0)
 		mk_buf_add(b, s.p, s.n);
+}
+
+void mk_field_add_tagged(struct mk_buf *b, uint8_t tag, uint64_t v)
+{
+	mk_field_add_int(b, tag);
+	mk_field_add_int(b, sizeof(v));
+	mk_field_add_u64(b, v);
 }

@@ -30,11 +30,15 @@ uint64_t mk_field_u64(struct mk_fields *f);
 struct mk_str mk_field_bytes(struct mk_fields *f, size_t n);
 /* A length of at most max, and so many bytes. */
 struct mk_str mk_field_str(struct mk_fields *f, size_t max);
+/* Of the fields that older nodes skip, the number with this tag, if it comes next; else 0. */
+uint64_t mk_field_tagged(struct mk_fields *f, uint8_t tag);
 /* Skips the fields that only newer nodes know; 0, or -MK_EINVAL if anything was wrong. */
 int mk_fields_end(struct mk_fields *f);
 
 void mk_field_add_int(struct mk_buf *b, uint64_t v);
 void mk_field_add_u64(struct mk_buf *b, uint64_t v);
 void mk_field_add_str(struct mk_buf *b, struct mk_str s);
+/* At the end of a body; tag is below 128. */
+void mk_field_add_tagged(struct mk_buf *b, uint8_t tag, uint64_t v);
 
 #endif

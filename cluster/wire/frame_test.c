@@ -69,6 +69,29 @@ static void test_fields_of_newer_nodes_are_skipped(void **state)
 	assert_int_equal(mk_fields_end(&f), -MK_EINVAL);
 }
 
+static void test_a_field_that_older_nodes_do_not_send(void **state)
+{
+	struct mk_buf b = { 0 };
+	struct mk_fields f = mk_fields_of(BYTES(""));
+
+	(void)state;
+	assert_int_equal(mk_field_tagged(&f, 1), 0);
+	assert_int_equal(mk_fields_end(&f), 0);
+
+	mk_field_add_tagged(&b, 2, 77);
+	f = mk_fields_of((struct mk_str){ b.p, b.n });
+	assert_int_equal(mk_field_tagged(&f, 1), 0);
+	assert_int_equal(mk_field_tagged(&f, 2), 77);
+	assert_int_equal(mk_fields_end(&f), 0);
+	f = mk_fields_of((struct mk_str){ b.p, b.n });
+	assert_int_equal(mk_fields_end(&f), 0);                /* as they read it   */
+	mk_buf_free(&b);
+
+	f = mk_fields_of(BYTES("\x01\x02hi" "\x03\x04" "abcd"));
+	assert_int_equal(mk_field_tagged(&f, 1), 0);
+	assert_int_equal(mk_fields_end(&f), -MK_EINVAL);
+}
+
 static void test_a_head_is_where_others_look_for_it(void **state)
 {
 	static const struct mk_str bytes = BYTES("\x03\0\0\0" "\x05" "\x01" "\x02\x01"
@@ -104,6 +127,7 @@ int main(void)
 		cmocka_unit_test(test_numbers_have_one_form),
 		cmocka_unit_test(test_a_reader_stays_bad_after_a_mistake),
 		cmocka_unit_test(test_fields_of_newer_nodes_are_skipped),
+		cmocka_unit_test(test_a_field_that_older_nodes_do_not_send),
 		cmocka_unit_test(test_a_head_is_where_others_look_for_it),
 	};
 

@@ -13,6 +13,9 @@
  * the clock, and the list of eras tells when an id was really made. If the clock is put
  * right during such an era, it was the clock that had been wrong: the era is corrected.
  *
+ * Within a millisecond, all ids of a node are above those of the nodes with lower numbers. So a node
+ * that gets a message from a higher one goes on in the next millisecond: the answer sorts behind it.
+ *
  * Any thread. Only changing the list of eras takes a lock.
  */
 #include <fcntl.h>
@@ -35,6 +38,10 @@
 /* The file may be so much older than the last id when the machine itself stopped: the
  * kernel writes changed pages to the disk after about half of that. */
 #define STALE_MS (60 * 1000)
+
+/* Answers take ids at most so far beyond the clocks. More than a thousand in a second, each to the
+ * one before, would take them further and further. */
+#define BORROW_MS 20
 
 /* A server that was down for less than this goes on with the era it had. */
 #define GAP_MS   (60 * 60 * 1000)
@@ -209,6 +216,34 @@ void mk_uid_seen(int64_t uid)
 	number = uid >> 22 << 12 | (uid & 4095);
 	while (number > last && !atomic_compare_exchange_weak(&state->last, &last, number))
 		;
+}
+
+/* The latest clock that another node has told of, less half of the time since boot. So it goes on at half
+ * speed, and a clock that was put right is soon forgotten. */
+static _Atomic int64_t told_ms = INT64_MIN;
+
+static int64_t half_time_ms(void) { return mk_now_usec() / 2000; }
+
+int64_t mk_uid_clock(void)
+{
+	int64_t own = now_ms() + atomic_load_explicit(&state->ahead_ms, memory_order_relaxed) + EPOCH_MS;
+	int64_t told = atomic_load_explicit(&told_ms, memory_order_relaxed) + half_time_ms();
+
+	return told > own ? told : own;
+}
+
+void mk_uid_heard(int64_t uid, int64_t clock_ms)
+{
+	int64_t ms = mk_uid_wall_ms(uid), was = atomic_load_explicit(&told_ms, memory_order_relaxed), told;
+
+	if (uid < 0 || uid >> 22 > LAST_MS)
+		return;
+	told = (clock_ms < ms ? clock_ms : ms) - half_time_ms();
+	while (told > was && !atomic_compare_exchange_weak(&told_ms, &was, told))
+		;
+	mk_uid_seen(uid);
+	if (uid > uid_of(atomic_load(&state->last)) && ms < mk_uid_clock() + BORROW_MS)
+		mk_uid_seen(mk_uid_at(ms + 1) | secret_bits(11, uid));
 }
 
 int64_t mk_uid_wall_ms(int64_t uid)

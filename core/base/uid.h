@@ -8,6 +8,14 @@
 
 /* This node's number in the cluster, below 1024. Before the first mk_uid. */
 void mk_uid_set_node(unsigned node);
+/* The latest time (ms since 1970) that a clock gives to ids, here or on a node that has told. */
+int64_t mk_uid_clock(void);
+/*
+ * A message with this id came from another node, whose mk_uid_clock was clock_ms (0: unknown). New ids
+ * will be above it, unless answers have taken ids 20 ms beyond the clocks: then those in its millisecond
+ * may be below. Any thread.
+ */
+void mk_uid_heard(int64_t uid, int64_t clock_ms);
 /*
  * Ids go on from the last one that the file at path remembers, and from after_wall_ms (ms
  * since 1970, or 0), whatever the clock says now. From then on the file keeps the last id,

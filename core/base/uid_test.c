@@ -237,6 +237,58 @@ static void test_numbers_are_above_those_that_were_seen(void **state)
 	process(0, is_right);
 }
 
+/* An id of node 5, in the millisecond of uid. This process is node 0. */
+static int64_t of_a_higher_node(int64_t uid) { return uid | 5 << 12; }
+
+static void answers(void)
+{
+	mk_uid_set_node(0);
+	mk_uid_seen(mk_uid_at(right_now() + 3000));
+	for (int i = 0; i < 10; i++) {
+		int64_t question = of_a_higher_node(mk_uid());
+
+		mk_uid_heard(question, i == 0 ? mk_uid_wall_ms(question) : 0);
+		NEED(mk_uid() > question);
+	}
+}
+
+static void test_an_answer_is_above_the_question_of_a_node_whose_clock_is_ahead(void **state)
+{
+	(void)state;
+	process(0, answers);
+}
+
+static void answers_without_end(void)
+{
+	mk_uid_set_node(0);
+	for (int i = 0; i < 100000; i++)
+		mk_uid_heard(of_a_higher_node(mk_uid()), mk_uid_clock());
+	NEED(mk_uid_wall_ms(mk_uid()) < right_now() + 1000);
+}
+
+static void test_answers_do_not_drive_numbers_away_from_the_clock(void **state)
+{
+	(void)state;
+	process(0, answers_without_end);
+}
+
+static void hears_of_a_clock(void)
+{
+	int64_t told = right_now() + 100;
+
+	mk_uid_heard(mk_uid_at(told), INT64_MAX);
+	NEED(mk_uid_clock() >= told && is_about(mk_uid_clock(), told));
+	usleep(250 * 1000);
+	told = mk_uid_clock();
+	NEED(told <= right_now());
+}
+
+static void test_a_clock_that_was_told_of_is_forgotten(void **state)
+{
+	(void)state;
+	process(0, hears_of_a_clock);
+}
+
 static void test_a_file_that_is_none(void **state)
 {
 	FILE *f = fopen(path, "w");
@@ -277,6 +329,12 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_a_clock_that_says_nonsense_uses_up_no_numbers,
 			setup, teardown),
 		cmocka_unit_test_setup_teardown(test_numbers_are_above_those_that_were_seen,
+			setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			test_an_answer_is_above_the_question_of_a_node_whose_clock_is_ahead, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_answers_do_not_drive_numbers_away_from_the_clock,
+			setup, teardown),
+		cmocka_unit_test_setup_teardown(test_a_clock_that_was_told_of_is_forgotten,
 			setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_file_that_is_none, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_numbers_follow_what_else_is_known,

@@ -3,7 +3,8 @@
  *
  * Who stays hears of all that has changed, with the versions before and after, so that clients see
  * what they have missed. Who comes or goes only hears of himself. A message to each is stored until
- * he takes it, like one from a person.
+ * he takes it, like one from a person. All notices of a change have one uid, so whoever answers his own
+ * does that behind all of them, on any node.
  */
 #include "light.h"
 
@@ -29,14 +30,22 @@ void tell_affs(struct mk_elem *e, const struct affs *l)
 		tell_aff(e, &l->v[k]);
 }
 
-/* From the room, to somebody; with <x xmlns/>, to be filled in, then <body/>. */
-static struct mk_stanza *notice(const struct mk_jid *room, const struct mk_jid *to, const char *id,
-	const char *xmlns, struct mk_elem **x)
-{
-	struct mk_stanza *s = mk_stanza_new(MK_MESSAGE, "groupchat", room, to);
+/* What the notices of one change share. */
+struct change {
+	const struct mk_jid *room;
+	const char *id;                /* of the request, or NULL               */
+	int64_t uid;
+};
 
-	if (id != NULL)
-		mk_stanza_set_id(s, id);
+/* From the room, to somebody; with <x xmlns/>, to be filled in, then <body/>. */
+static struct mk_stanza *notice(const struct change *c, const struct mk_jid *to, const char *xmlns,
+	struct mk_elem **x)
+{
+	struct mk_stanza *s = mk_stanza_new(MK_MESSAGE, "groupchat", c->room, to);
+
+	mk_stanza_set_uid(s, c->uid);
+	if (c->id != NULL)
+		mk_stanza_set_id(s, c->id);
 	*x = mk_elem_add(mk_stanza_root(s), "x", xmlns);
 	return s;
 }
@@ -48,6 +57,7 @@ static void archive_notice(struct mk_inst *i, const struct mk_jid *room, const s
 
 	if (mk_stanza_from_elem(mk_stanza_elem(s), &copy) < 0)
 		return;
+	mk_stanza_set_uid(copy, mk_stanza_uid(s));
 	mk_elem_add(mk_stanza_root(copy), "body", NULL);
 	archive_said(i, NULL, room, copy, NULL);
 	mk_stanza_unref(&copy);
@@ -60,13 +70,13 @@ static void notice_send(struct mk_inst *i, struct mk_stanza **s, const struct af
 }
 
 /* To a, of himself. version 0: he is not in the room any longer. */
-static void tell_one(struct mk_inst *i, const struct mk_jid *room, const struct occupant *a, int64_t version,
-	const char *id, bool is_destroyed)
+static void tell_one(struct mk_inst *i, const struct change *c, const struct occupant *a, int64_t version,
+	bool is_destroyed)
 {
 	struct occupant gone = *a;
 	struct affs only = { &gone, 1, 1 };
 	struct mk_elem *x;
-	struct mk_stanza *s = notice(room, a->jid, id, NS_AFFS, &x);
+	struct mk_stanza *s = notice(c, a->jid, NS_AFFS, &x);
 
 	if (version != 0)
 		tell_version(x, "version", version);
@@ -78,11 +88,12 @@ static void tell_one(struct mk_inst *i, const struct mk_jid *room, const struct 
 	notice_send(i, &s, &only);
 }
 
-static void tell_config(struct mk_inst *i, const struct wish *w, const struct outcome *o, const char *id)
+static void tell_config(struct mk_inst *i, const struct change *c, const struct wish *w,
+	const struct outcome *o)
 {
 	const struct affs *all = &o->after->occupants;
 	struct mk_elem *x;
-	struct mk_stanza *s = notice(w->room, all->v[0].jid, id, NS_CONFIG, &x), *once;
+	struct mk_stanza *s = notice(c, all->v[0].jid, NS_CONFIG, &x), *once;
 
 	tell_version(x, "prev-version", o->before->version);
 	tell_version(x, "version", o->after->version);
@@ -91,12 +102,12 @@ static void tell_config(struct mk_inst *i, const struct wish *w, const struct ou
 	     e != NULL; e = mk_elem_next(e))
 		mk_elem_add_text(x, mk_elem_name(e), NULL, mk_elem_text(e));
 	mk_stanza_unref(&once);
-	archive_notice(i, w->room, s);
+	archive_notice(i, c->room, s);
 	notice_send(i, &s, all);
 }
 
 /* To who was there before, and stays. */
-static void tell_changes(struct mk_inst *i, const struct wish *w, const struct outcome *o, const char *id)
+static void tell_changes(struct mk_inst *i, const struct change *c, const struct outcome *o)
 {
 	static const struct affs nobody = { 0 };
 	const struct affs *after = o->after != NULL ? &o->after->occupants : &nobody;
@@ -108,7 +119,7 @@ static void tell_changes(struct mk_inst *i, const struct wish *w, const struct o
 		if (o->before != NULL && affs_find(&o->before->occupants, after->v[k].jid) != NULL)
 			affs_add(&staying, after->v[k].jid, AFF_MEMBER, 0);
 	if (staying.n != 0) {
-		s = notice(w->room, staying.v[0].jid, id, NS_AFFS, &x);
+		s = notice(c, staying.v[0].jid, NS_AFFS, &x);
 		tell_version(x, "prev-version", o->before->version);
 		tell_version(x, "version", o->after->version);
 		tell_affs(x, &o->changes);
@@ -118,38 +129,39 @@ static void tell_changes(struct mk_inst *i, const struct wish *w, const struct o
 }
 
 /* The archive has all who came, went or are something else, and the version that began so. */
-static void archive_changes(struct mk_inst *i, const struct wish *w, const struct outcome *o, const char *id)
+static void archive_changes(struct mk_inst *i, const struct change *c, const struct outcome *o)
 {
 	struct mk_elem *x;
-	struct mk_stanza *s = notice(w->room, o->changes.v[0].jid, id, NS_AFFS, &x);
+	struct mk_stanza *s = notice(c, o->changes.v[0].jid, NS_AFFS, &x);
 
 	tell_version(x, "version", o->after->version);
 	tell_affs(x, &o->changes);
-	archive_notice(i, w->room, s);
+	archive_notice(i, c->room, s);
 	mk_stanza_unref(&s);
 }
 
 void tell_change(struct mk_inst *i, const struct wish *w, const struct outcome *o, const char *id)
 {
+	const struct change c = { w->room, id, mk_uid() };
 	int64_t version = 0;
 
 	if (w->what == CONFIGURE) {
-		tell_config(i, w, o, id);
+		tell_config(i, &c, w, o);
 		return;
 	}
 	if (w->what == DESTROY) {
 		for (uint32_t k = 0; k < o->before->occupants.n; k++)
-			tell_one(i, w->room, &o->before->occupants.v[k], 0, id, true);
+			tell_one(i, &c, &o->before->occupants.v[k], 0, true);
 		return;
 	}
 	if (o->after != NULL) {
 		version = o->after->version;
-		archive_changes(i, w, o, id);
+		archive_changes(i, &c, o);
 	}
 	for (uint32_t k = 0; k < o->changes.n; k++) {
 		const struct occupant *a = &o->changes.v[k];
 		if (a->is == AFF_NONE || a->was == AFF_NONE)
-			tell_one(i, w->room, a, a->is == AFF_NONE ? 0 : version, id, false);
+			tell_one(i, &c, a, a->is == AFF_NONE ? 0 : version, false);
 	}
-	tell_changes(i, w, o, id);
+	tell_changes(i, &c, o);
 }

@@ -9,7 +9,7 @@ import mk
 from mk import certs, child, name
 from mk.client import StreamError, Timeout
 from mk.component import Component, answer, forwarded, listen
-from mk.nodes import Nodes, next_millisecond, until_sees
+from mk.nodes import Nodes, until_ids_are_later, until_sees
 
 IRC, MANAGER, LATEST, TWIN = ("%s.%s" % (x, mk.server.DOMAIN) for x in ("irc", "manager", "latest", "twin"))
 MOOD = "urn:test:mood"
@@ -147,7 +147,7 @@ def test_a_component_is_connected_to_one_node_only(nodes):
         both[0].recv(0.5)
     both[0].kill()
     old = on(0, LATEST).login("x")
-    next_millisecond()
+    until_ids_are_later()
     new = on(1, LATEST).login("x")
     old.expect_stream_error("conflict")
     new.kill()

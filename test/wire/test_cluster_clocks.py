@@ -1,5 +1,6 @@
 """Clocks of nodes that differ, or jump, lose no session and no message."""
 
+import itertools
 import os
 import signal
 import sys
@@ -7,6 +8,7 @@ import sys
 import pytest
 
 from mk import name, text
+from mk.light import Light
 from mk.muc import Room, bodies
 from mk.nodes import Nodes, states
 
@@ -31,8 +33,8 @@ def nodes():
     made = []
 
     def start(offsets, **cluster):
-        n = Nodes(3, {"cluster": cluster,
-                      "host_types": {"people": {"plugins": {"mam": {}, "muc": {"message_rate": 0}}}}})
+        plugins = {"mam": {}, "muc": {"message_rate": 0}, "muc-light": {}}
+        n = Nodes(3, {"cluster": cluster, "host_types": {"people": {"plugins": plugins}}})
         made.append(n)
         if n[0].sanitized:
             pytest.skip("a sanitizer wants to be loaded before libfaketime")
@@ -84,6 +86,67 @@ def test_people_talk_while_clocks_jump(nodes, sm):
         assert name(sm(c.account, server=n[k - 1]).authenticate().resume_of(c)) == "resumed"
     for s in n:
         assert "a node can't be reached" not in s.log() and "unreachable" not in states(s).values()
+
+
+def each_ahead(n):
+    """One node after the other gets a clock that is ahead of all others by seconds. Then all ids
+    have its time, and whatever the others make falls into a millisecond that it has used."""
+    for k, s in enumerate(n):
+        set_clock(s, "+%d" % (3 * k + 3))
+        yield s
+
+
+def test_an_answer_is_archived_behind_its_question(nodes, connect):
+    """cluster/join/README.md: ids"""
+    n = nodes(["+0"] * 3)
+    people = [connect(n[0].account(), server=s, presence="") for s in n]
+    said = []
+    for _ in each_ahead(n):
+        for one, other in itertools.permutations(people, 2):
+            for a, b in (one, other), (other, one):
+                said.append(("word %d" % len(said), a, b))
+                a.message(b.jid, said[-1][0])
+                b.until(is_chat)
+    for one, other in itertools.permutations(people, 2):
+        theirs = [word for word, *between in said if {one, other} == set(between)]
+        assert [word for word in query(one).bodies if word in theirs] == theirs
+
+
+def test_an_answer_in_a_room_is_archived_behind_its_question(nodes, connect):
+    n = nodes(["+0"] * 3)
+    people = [connect(n[0].account(), server=s, presence="") for s in n]
+    room, said = Room("answers@conference." + n[0].domain), []
+    for k, c in enumerate(people):
+        c.nick = "nick%d" % k
+    room.create(people[0], persistentroom=1)
+    for c in people[1:]:
+        room.enter(c)
+    room.settled(*people)
+    for _ in each_ahead(n):
+        for speaker in people + people[::-1]:
+            said.append("word %d" % len(said))
+            room.say(speaker, said[-1])
+            for c in people:
+                c.until(is_chat)
+    assert query(people[0], to=room.jid).bodies == said
+
+
+def test_a_member_hears_of_a_room_before_what_is_said_there(nodes, connect):
+    """MUC Light: both wait for him, and have ids of two nodes."""
+    n = nodes(["+0"] * 3)
+    light = Light(n[0], n[0].account, connect)
+    owners = [connect(n[0].account(), server=s, presence="") for s in n]
+    members, rooms = [n[0].account() for _ in range(3)], []
+    for _ in each_ahead(n):
+        for owner in 3 * owners:
+            rooms.append(light.room(owner, *members))
+            rooms[-1].say(owner, "welcome")
+            owner.until(lambda e: text(e, "body") == "welcome")
+    for member in members:
+        c = connect(member, server=n[0], presence="")
+        got = [c.expect("message", type_="groupchat") for _ in 2 * rooms]
+        for room in rooms:
+            assert [bool(text(m, "body")) for m in got if m.get("from").startswith(room.jid)] == [False, True]
 
 
 @pytest.mark.parametrize("session_copies", [False, True])

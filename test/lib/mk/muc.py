@@ -12,7 +12,6 @@ was sent to it later (Room.settled).
 import itertools
 
 from .client import _ids
-from .nodes import next_millisecond
 from .xml import NS, child, children, element, esc, messages, name, text, to_str
 
 _names = itertools.count(1)
@@ -333,8 +332,6 @@ class Room:
         for _ in range(2):
             for k, c in enumerate(clients):
                 got[k] += [e for e in c.settle(self.jid) if self.is_mine(e)]
-        if any("cluster" in getattr(c.server, "config", ()) for c in clients):
-            next_millisecond()
         return got
 
     def got(self, c):

@@ -150,9 +150,10 @@ def one_or_all(prepare, changes=None):
         made.close()
 
 
-def next_millisecond():
-    """Ids that two nodes make within one millisecond are in the order of the nodes, and not of time."""
-    time.sleep(0.002)
+def until_ids_are_later():
+    """For what happens on two nodes with no message between them. Ids are ahead of the clock by 20 ms at
+    most, and those of one millisecond are in the order of the nodes."""
+    time.sleep(0.025)
 
 
 def states(server):
