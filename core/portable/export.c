@@ -221,7 +221,10 @@ int mk_portable_export(struct mk_store *st, int fd, const struct mk_portable_con
 		mk_domain_each(add_domain, &all);
 		qsort(all.v, all.n, sizeof *all.v, by_name);
 	}
-	mk_append_flush_all(NULL);     /* what was said a moment ago, too       */
+	/* What was said a moment ago, too. The export goes on without that: it may be the way out of a
+	 * database that is full. */
+	if (mk_append_flush_all(NULL) != MK_STORE_OK)
+		c->row(c->arg, "the newest messages", 1, "left out: storage has not accepted them", NULL);
 	MK_BUF_LIT(&x.out, "<?xml version='1.0' encoding='UTF-8'?>\n<server-data xmlns='" NS_PIE "'>\n");
 	for (size_t k = 0; k < all.n && r == 0 && goes_on(&x); k++) {
 		r = write_domain(&x, all.v[k]);

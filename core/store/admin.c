@@ -218,8 +218,10 @@ int mk_store_export(struct mk_store *st, const struct mk_jid *user,
 	struct work w = { .st = st, .domain = mk_jid_domain(user), .user = mk_jid_local(user),
 		.bare = mk_jid_bare(user), .fn = fn, .arg = arg };
 
+	/* What was said a moment ago is the user's, too. */
+	if (mk_append_flush_all(user) != MK_STORE_OK)
+		return -MK_EAGAIN;
 	struct mk_arena callers = pages_begin(st);
-	mk_append_flush_all(user);     /* what was said a moment ago is the user's, too */
 	mk_tables_each(export_table, &w);
 	pages_end(st, callers);
 	return w.result;

@@ -86,7 +86,8 @@ int64_t mk_append_queued_bytes(void);
 /* ---- over the declarations: administration --------------------------------- */
 
 /* fn gets each row of tables owned by user (secret ones left out), which lives
- * until fn returns; non-zero from fn ends it and is returned. -MK_EIO. */
+ * until fn returns; non-zero from fn ends it and is returned. -MK_EIO; -MK_EAGAIN: rows
+ * wait to be written, and storage does not accept them. */
 int mk_store_export(struct mk_store *st, const struct mk_jid *user,
 	int (*fn)(void *arg, const struct mk_table *t, const struct mk_row *row), void *arg);
 int mk_store_erase_user(struct mk_store *st, const struct mk_jid *user, uint64_t *rows_out);

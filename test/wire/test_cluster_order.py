@@ -121,6 +121,20 @@ def test_the_first_one_was_passed_on(nodes, sender, stall, connect):
     assert [body(c), body(c)] == ["1", "2"]
 
 
+def test_a_node_that_stays_stuck_holds_nothing_up_for_ever(nodes, sender, stall, connect):
+    """After 15 s the second one goes on, and is counted. The first one still comes."""
+    user = nodes[0].account(*registered_at(nodes, "b"))
+    go_on = stall(nodes[1])
+    say(sender, user, "1")
+    c = connect(user, server=nodes[2], presence="")
+    until_at(nodes, user, "c")
+    say(sender, user, "2")
+    assert body(c, timeout=60) == "2"
+    assert "meerkat_cluster_unordered_total 1\n" in nodes[0].ctl("metrics").stdout
+    go_on()
+    assert body(c) == "1"
+
+
 def test_what_an_account_sends_to_itself_goes_to_its_home(nodes, sender, connect):
     user = nodes[0].account()
     c = connect(user, server=nodes[1], presence="")

@@ -1,18 +1,24 @@
 """Rows wait for the database on the node that made them. Whoever erases or exports them may be on another."""
 
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 
-from mk import child, name
+from mk import child, database, name
 from mk.nodes import Nodes
 
 
 @pytest.fixture(scope="module")
 def nodes():
+    """The second one reaches the database through nodes.proxy."""
     n = Nodes(2, {"storage": {"append_wait": "1s"},
                   "host_types": {"people": {"plugins": {"mam": {}, "inbox": {}, "last": {}}}}})
+    n.proxy = database.Proxy(n.db)
+    n[1].config["storage"]["backends"][database.KIND].update(n.db.settings_for(n.schema, host=n.proxy.host))
     n.start().agree()
     yield n
     n.close()
+    n.proxy.close()
 
 
 def say(sender, recipient, words):
@@ -72,3 +78,35 @@ def test_no_node_stores_for_an_account_that_is_removed(nodes, connect):
     bob.message(away.jid, "after")
     bob.settle(away.jid)
     assert nodes[1].ctl("storage", "export", away.jid).stdout == "nothing is stored\n"
+
+
+def test_a_backup_has_the_last_message(nodes, connect, make_server, tmp_path):
+    alice, bob = (connect(nodes[0].account(), server=nodes[1]) for _ in range(2))
+    say(alice, bob, "just now")
+    nodes[0].ctl("backup", tmp_path / "backup")
+    other = make_server({"host_types": nodes[0].config["host_types"]})
+    other.ctl("restore", tmp_path / "backup", "--force")
+    assert "just now" in other.ctl("storage", "export", alice.bare).stdout
+
+
+def test_a_node_that_can_not_write_its_rows_is_not_passed_over(nodes, connect, tmp_path):
+    """Accounts are still exported, as that may be their way out of a database that takes nothing."""
+    alice, bob = (connect(nodes[0].account(), server=nodes[1]) for _ in range(2))
+    say(alice, bob, "written")
+    assert "written" in nodes[0].ctl("storage", "export", alice.bare).stdout
+    nodes.proxy.refuse = True
+    nodes.proxy.cut()
+    try:
+        say(alice, bob, "waiting")
+        commands = [("storage", "export", alice.bare), ("backup", tmp_path / "backup"),
+                    ("storage", "erase", nodes[0].account().jid),
+                    ("account", "export", tmp_path / "alice.xml", alice.bare)]
+        with ThreadPoolExecutor(len(commands)) as pool:
+            export, backup, erasure, accounts = pool.map(lambda words: nodes[0].ctl(*words, check=False), commands)
+    finally:
+        nodes.proxy.refuse = False
+    assert erasure.returncode != 0
+    for p in export, backup:
+        assert p.returncode != 0 and "storage does not accept the rows that wait" in p.stderr, p
+    assert accounts.returncode == 0 and "left out: storage has not accepted them" in accounts.stdout
+    assert "written" in (tmp_path / "alice.xml").read_text()

@@ -117,6 +117,8 @@ COMMAND_FOR(MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT, MK_CMD_HERE, storage_export,
 	int r = mk_store_export(st, mk_cmd_arg_jid(c, "jid"), export_row, c);
 
 	UNUSED;
+	if (r == -MK_EAGAIN)
+		return mk_cmd_fail(c, r, "storage does not accept the rows that wait to be written");
 	if (r >= 0 && c->rows == NULL)
 		mk_cmd_none(c, "nothing is stored");
 	return r < 0 ? mk_cmd_fail(c, r, "storage does not answer") : 0;
