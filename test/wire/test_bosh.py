@@ -1,7 +1,6 @@
 """XMPP over BOSH: the examples of XEP-0124 and XEP-0206, and who breaks their rules."""
 
 import contextlib
-import hashlib
 import json
 import pathlib
 import re
@@ -11,7 +10,7 @@ import pytest
 
 import mk
 from mk import NS, child, name, text
-from mk.bosh import BOSH, XBOSH, BoshClient, BoshSmClient, post, read, request, wrapper
+from mk.bosh import BOSH, XBOSH, BoshClient, BoshSmClient, keys, post, read, request, wrapper
 from mk.client import TIMEOUT
 from mk.http import Http
 from mk.nodes import one_or_all
@@ -391,13 +390,6 @@ def test_14_3_an_answer_that_is_not_kept_any_more(c, server):
 
 
 # ---- 15: keys ------------------------------------------------------------------------
-
-def keys(seed, n):
-    k = [seed]
-    for _ in range(n):
-        k.append(hashlib.sha1(k[-1].encode()).hexdigest())
-    return k[1:]
-
 
 def test_15_key_sequence(bosh, server):
     old, new = keys("seed", 3), keys("another", 3)

@@ -102,7 +102,7 @@ def test_a_node_that_can_not_write_its_rows_is_not_passed_over(nodes, connect, t
                     ("storage", "erase", nodes[0].account().jid),
                     ("account", "export", tmp_path / "alice.xml", alice.bare)]
         with ThreadPoolExecutor(len(commands)) as pool:
-            export, backup, erasure, accounts = pool.map(lambda words: nodes[0].ctl(*words, check=False), commands)
+            export, backup, erasure, accounts = pool.map(lambda c: nodes[0].ctl(*c, check=False), commands)
     finally:
         nodes.proxy.refuse = False
     assert erasure.returncode != 0

@@ -7,7 +7,7 @@ import ssl
 import pytest
 
 from mk import NS, child, name, text, to_str
-from mk.bosh import BoshClient, post, read, wrapper
+from mk.bosh import BoshClient, keys, post, read, wrapper
 from mk.muc import Stage, delay, error, nick
 from mk.sm import failed
 from mk.ws import WsClient
@@ -112,6 +112,35 @@ def test_bosh_keeps_answers_and_what_waits(over_bosh, connect):
     in_clear = read(post(s.plain_port, wrapper(rid=c.rid + 1, sid=c.sid)))
     assert in_clear.get("condition") == "item-not-found"
     c.ping()
+
+
+class WithKeys(BoshClient):
+    """Asks for acknowledgements (XEP-0124 9.1), and gives each request the next key (15)."""
+
+    secure = True
+
+    def open(self, *args, **kw):
+        if self.sid is None:
+            self.keys = keys("seed", 100)
+            kw.update(ack=1, newkey=self.keys.pop())
+        return super().open(*args, **kw)
+
+    def post(self, *args, **attrs):
+        return super().post(*args, key=self.keys.pop() if self.sid else None, **attrs)
+
+
+def test_bosh_keeps_its_key_and_acknowledges(over_bosh):
+    s = over_bosh.server
+    with WithKeys(s, s.account()) as c:
+        c.login().away()
+        upgrade(s)
+        c.repeat()
+        c.post()
+        last = c.post()
+        assert c.take().get("ack") == str(last)
+        c.keys.append("0" * 40)
+        c.post()
+        assert "item-not-found" in [c.take().get("condition") for _ in list(c.waiting)]
 
 
 def test_who_is_online_stays_so(s, connect):

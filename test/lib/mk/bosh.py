@@ -1,6 +1,7 @@
 """A client over BOSH (XEP-0124, XEP-0206): each request is there to be seen, and answers are
 read strictly, in the order of their requests."""
 
+import hashlib
 import random
 import time
 import xml.etree.ElementTree as ET
@@ -45,6 +46,14 @@ def post(port, text, cafile=None, **headers):
     with Http(port, cafile, "meerkat.test") as h:
         h.send(request(text, **headers))
         return h.answer()
+
+
+def keys(seed: str, n: int) -> list[str]:
+    """A key sequence (XEP-0124 15.3); a client uses it from its end."""
+    k = [seed]
+    for _ in range(n):
+        k.append(hashlib.sha1(k[-1].encode()).hexdigest())
+    return k[1:]
 
 
 class Reader:
