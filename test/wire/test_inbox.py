@@ -10,6 +10,7 @@ import pytest
 
 import mk
 from mk import child, children, name, text
+from mk.nodes import until_ids_are_later
 
 INBOX = "erlang-solutions.com:xmpp:inbox:0"
 CONVERSATION = INBOX + "#conversation"
@@ -335,8 +336,7 @@ def busy(alice, new):
     people = [new() for _ in range(3)]
     for n, p in enumerate(people):
         say(p, alice, "from %d" % n)
-        said = time.time()
-        until(lambda: time.time() > said + 0.002)      # times have milliseconds
+        until_ids_are_later()
     return alice, people, [e.stamp for e in entries(alice, order="asc")]
 
 
