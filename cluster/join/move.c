@@ -6,7 +6,7 @@
  * 2. The next home gets what was packed, and holds the entity: stanzas and logins wait there.
  * 3. This node gives it back. A plugin that keeps a room here tells the new home what it knows.
  * 4. Others may not know that yet. What still comes here follows, until each worker of each node has said
- *    that it sends no more. Then the new home puts all in order, and goes on.
+ *    that it sends no more, and all has arrived. Then the new home puts all in order, and goes on.
  */
 #include "cluster/join/join.h"
 
@@ -145,13 +145,20 @@ static void goes_on(struct mk_inst *i, const struct mk_cluster_reply *r, size_t 
 	l->since = mk_now_usec();
 }
 
+/* What has followed may still be on a detour: the new home sends it back as long as it does not know that it
+ * is the home, and later ones wait there for it (lane/order.h). */
+static bool has_all_arrived(const struct leaver *l)
+{
+	return l->marks >= l->wanted && !mk_order_is_under_way(l->account);
+}
+
 static void send_after(struct mk_wtimer *t)
 {
 	struct leaver *l = MK_CONTAINER(t, struct leaver, timer);
 	mk_usec age = mk_now_usec() - l->since;
 
 	mk_entity_forward(l->entity);
-	if (l->is_known && !l->is_told && (l->marks >= l->wanted || age > MARKS_IN)) {
+	if (l->is_known && !l->is_told && (has_all_arrived(l) || age > MARKS_IN)) {
 		l->is_told = true;
 		ask(l, l->to, ALL, name_of(l), goes_on);
 	}

@@ -189,3 +189,9 @@ modules_test_nodes_so_SOURCES = test/plugins/nodes.c
 modules_test_nodes_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS)
 modules_test_nodes_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_test_nodes_so_LDFLAGS = $(PLUGIN_LINK)
+
+TEST_MODULES += modules-test/sluggish.so
+modules_test_sluggish_so_SOURCES = test/plugins/sluggish.c
+modules_test_sluggish_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS) -D_GNU_SOURCE
+modules_test_sluggish_so_CFLAGS = $(PLUGIN_CFLAGS)
+modules_test_sluggish_so_LDFLAGS = $(PLUGIN_LINK)

@@ -1,5 +1,6 @@
 """A node gives everything to the others before it is stopped (meerkatctl cluster drain)."""
 
+import os
 import threading
 import time
 
@@ -11,10 +12,16 @@ from mk.nodes import Nodes, until_sees
 
 
 @pytest.fixture
-def nodes():
-    """The third one is about to go."""
-    n = Nodes(3, {"host_types": {"people": {"plugins": {"mam": {}, "muc": {"message_rate": 0}}}}}).start()
-    n.agree()
+def nodes(request):
+    """The third one is about to go. All may be "sluggish" (test/plugins/sluggish.c)."""
+    n = Nodes(3, {"host_types": {"people": {"plugins": {"mam": {}, "muc": {"message_rate": 0}}}}})
+    if getattr(request, "param", None) == "sluggish":
+        if n[0].sanitized:
+            n.close()
+            pytest.skip("a sanitizer wants to be loaded first")
+        for s in n:
+            s.env = {"LD_PRELOAD": os.path.join(s.build, "modules-test", "sluggish.so")}
+    n.start().agree()
     yield n
     n.close()
 
@@ -140,8 +147,10 @@ def test_a_room_moves_while_people_talk(nodes, connect):
     assert where(nodes[0], room.jid) in ("a", "b")
 
 
+@pytest.mark.parametrize("nodes", ["quick", "sluggish"], indirect=True)
 def test_a_ledger_of_a_drain(nodes, sm):
-    """Somebody writes without a pause to clients of the node: each gets everything, once and in order."""
+    """Somebody writes without a pause to clients of the node: each gets everything, once and in order.
+    Sluggish nodes send messages back and forth, while they disagree on where an account is."""
     third = nodes[2]
     speaker = sm(nodes[0].account(), server=nodes[0]).login(presence="")
     speaker.enable()
