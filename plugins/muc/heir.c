@@ -470,6 +470,19 @@ static void seat_missing(struct node *n, void *arg)
 		absent_look_at(arg, s, MK_CLUSTER_ALL);
 }
 
+/* The lost home has not sent it to who has entered here since, or whom it could not reach. */
+static void tell_the_rest(struct room *r, int64_t id)
+{
+	struct message *m = history_find(r, id, 0);
+
+	for (uint32_t k = 0; m != NULL && k < r->seats_n; k++) {
+		const struct copied_client *known = copy_client(r->telling->before, r->seats[k]->jid);
+
+		if (known == NULL || known->is_absent)
+			seat_send(r->seats[k], history_late(r, m));
+	}
+}
+
 /* What the lost home had still said, but was heard only now. */
 static void inherit_late(struct room *r, struct mk_str text)
 {
@@ -478,8 +491,13 @@ static void inherit_late(struct room *r, struct mk_str text)
 	copy_read(r->telling->before, text);
 	copy_read(&late, text);
 	table_each(&late.clients, seat_missing, r);
-	for (const struct copied_message *m = late.kept.oldest; m != NULL; m = m->next)
-		inherit_message(r, m, history_find(r, m->id, 0) == NULL);
+	for (const struct copied_message *m = late.kept.oldest; m != NULL; m = m->next) {
+		bool is_new = history_find(r, m->id, 0) == NULL;
+
+		inherit_message(r, m, is_new);
+		if (is_new)
+			tell_the_rest(r, m->id);
+	}
 	for (const struct copied_message *m = late.loose.oldest; m != NULL; m = m->next)
 		inherit_message(r, m, false);
 	copy_clear(&late);

@@ -225,15 +225,29 @@ def test_a_room_that_two_nodes_had_is_one_again(nodes, third, person):
     assert delay(got[-1]) is not None
     assert [(nick(p), p.get("type")) for p in presences(got)] == [("late", None)]
     everybody = [witch, other, stopped, late]
-    deadline = time.monotonic() + 30
-    while True:                        # until all nodes send to the same room
-        try:
-            room.said(stopped, "All again.", *everybody[:2], late)
-            break
-        except Timeout:
-            assert time.monotonic() < deadline
+    room.said(stopped, "All again.", witch, other, late)
     for c in everybody:
         room.said(c, "Here is " + c.nick, *[x for x in everybody if x is not c])
+
+
+def test_who_entered_meanwhile_gets_what_the_old_home_says_as_it_wakes(nodes, third, person):
+    """The old home does not know him, and still adds to the copy from which the other node goes on."""
+    room = room_at(third)
+    witch, stopped = person("witch", 0), person("stopped", 2)
+    room.create(witch)
+    room.enter(stopped)
+    room.settled(witch, stopped)
+    freeze(third.pid)
+    try:
+        until_sees(nodes[0], c="unreachable")
+        until_sees(nodes[1], c="unreachable")
+        late = person("late", 1)
+        room.join(late)
+        room.say(stopped, "I am awake.")
+    finally:
+        thaw(third.pid)
+    for c in stopped, witch, late:
+        c.until(lambda e: text(e, "body") == "I am awake.")
 
 
 # ---- what was said is neither lost nor doubled -------------------------------------------
