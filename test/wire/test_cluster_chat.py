@@ -5,7 +5,7 @@ import time
 import pytest
 
 from mk.light import Light
-from mk.nodes import Nodes, until_sees
+from mk.nodes import Nodes, until_home, until_sees, where
 from mk.process import freeze, thaw
 from mk.xml import child, name
 
@@ -16,10 +16,6 @@ def nodes():
     n.agree()
     yield n
     n.close()
-
-
-def where(server, jid):
-    return server.ctl("cluster", "where", str(jid)).stdout.strip()
 
 
 def until_given_back(nodes, user):
@@ -45,7 +41,7 @@ def test_who_logs_in_is_at_home_there(nodes, connect):
     for k in range(3):
         user = nodes[0].account()
         connect(user, server=nodes[k])
-        assert where(nodes[(k + 1) % 3], user.jid) == nodes[k].name
+        until_home(nodes[(k + 1) % 3], user.jid, nodes[k].name)
 
 
 def test_messages_between_nodes_come_in_order(nodes, connect):
@@ -145,14 +141,16 @@ def test_an_account_that_two_nodes_have_gets_one_home_again(connect):
         for c in others:
             c.expect_stream_error("reset")
         back = connect(user, "back", server=n[0], presence="")
-        assert where(n[0], user.jid) == where(n[1], user.jid) == "b"
+        for s in n:
+            until_home(s, user.jid, "b")
         connect(friend, server=n[0], presence="").message(user.jid, "to all")
         assert [body(c) for c in (first, back)] == ["to all"] * 2
         # The other node has given it up: when all are gone, it belongs to its registrar.
         first.close()
         back.close()
         until_given_back(n, user)
-        assert where(n[0], user.jid) == where(n[1], user.jid) == "b"
+        for s in n:
+            until_home(s, user.jid, "b")
     finally:
         n.close()
 

@@ -8,7 +8,7 @@ import pytest
 
 from mk import NS, StreamClosed, child, element, name, ns
 from mk.muc import Room, bodies
-from mk.nodes import Nodes, until_sees
+from mk.nodes import Nodes, until_home, until_sees, where
 
 
 @pytest.fixture
@@ -30,10 +30,6 @@ def body(el):
     return child(el, "body").text
 
 
-def where(server, jid):
-    return server.ctl("cluster", "where", str(jid)).stdout.strip()
-
-
 def test_sessions_go_on_elsewhere(nodes, sm, connect):
     """XEP-0198 5: a client resumes its session on another node, and nobody sees it leave. What it had not
     acknowledged, and what came meanwhile, is there."""
@@ -49,13 +45,13 @@ def test_sessions_go_on_elsewhere(nodes, sm, connect):
     c.handled -= 1                     # as if the client had not got it
     # Of another who can't resume, others see the end.
     plain = connect(nodes[0].account(), server=third, presence="")
-    assert where(nodes[0], c.account.jid) == "c"
+    until_home(nodes[0], c.account.jid, "c")
 
     row, = third.ctl_json("cluster", "drain")
     assert (row["accounts"], row["lost_sessions"]) == (1, 0)
     c.expect_stream_error("system-shutdown")
     plain.expect_stream_error("system-shutdown")
-    assert where(nodes[0], c.account.jid) in ("a", "b")
+    until_home(nodes[0], c.account.jid, "a", "b")
     friend.message(c.jid, "two")
     friend.message(c.account.jid, "three")
     friend.settle(c.account.jid)
@@ -93,7 +89,7 @@ def test_clients_are_sent_to_the_node_of_their_account(sm):
         for c, tls in people:
             told = child(c.expect_stream_error("see-other-host").element, "see-other-host", NS.STREAMS).text
             to, = (s for s in nodes[:2] if address(s.name, tls) == told)
-            assert where(to, c.account.jid) == to.name
+            until_home(to, c.account.jid, to.name)
             assert name(sm(c.account, server=to).authenticate().resume_of(c)) == "resumed"
     finally:
         nodes.close()
@@ -144,7 +140,7 @@ def test_a_room_moves_while_people_talk(nodes, connect):
             assert sorted(bodies(got)) == ["%s-%d" % (p.nick, count) for p in people]
         count += 1
     draining.join()
-    assert where(nodes[0], room.jid) in ("a", "b")
+    until_home(nodes[0], room.jid, "a", "b")
 
 
 @pytest.mark.parametrize("nodes", ["quick", "sluggish"], indirect=True)

@@ -4,15 +4,14 @@ one is stuck on a node that is not the recipient's home, and the second one coul
 import contextlib
 import os
 import sys
-import time
 
 import pytest
 
-from mk.nodes import until_sees
+from mk.nodes import until_home, until_sees, where
 from mk.process import freeze, thaw
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from test_cluster_chat import body, where  # noqa: E402
+from test_cluster_chat import body  # noqa: E402
 from test_cluster_plugins import ask, nodes_with_plugin, tell  # noqa: E402
 
 
@@ -67,9 +66,8 @@ def registered_at(nodes, node, count=1):
 
 
 def until_at(nodes, user, node):
-    deadline = time.monotonic() + 60
-    while any(where(s, user.jid) != node for s in nodes.servers):
-        assert time.monotonic() < deadline
+    for s in nodes.servers:
+        until_home(s, user.jid, node)
 
 
 def say(sender, user, text):

@@ -7,7 +7,7 @@ from xml.sax.saxutils import quoteattr
 
 import pytest
 
-from mk.nodes import Nodes, until_sees
+from mk.nodes import Nodes, until_sees, where
 from mk.process import freeze, thaw
 from mk.xml import children
 
@@ -51,16 +51,12 @@ def tell(c, name, said="", **attributes):
     assert request(c, "set", name, said, **attributes).get("type") == "result"
 
 
-def where(server, jid):
-    return server.ctl("cluster", "where", str(jid)).stdout.strip()
-
-
 def notes(client, to="ALL", **wanted):
     """Until the notes of these nodes end so."""
     deadline = time.monotonic() + 60
     while True:
         got = ask(client, "notes", to=to)
-        if all(got[node].endswith(end) for node, end in wanted.items()):
+        if all(str(got.get(node)).endswith(end) for node, end in wanted.items()):
             return got
         assert time.monotonic() < deadline, got
 

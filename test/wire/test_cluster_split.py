@@ -7,7 +7,7 @@ import pytest
 
 from mk import NS, child, name, ns, text
 from mk.muc import Room, bodies
-from mk.nodes import Nodes, until_sees
+from mk.nodes import Nodes, until_sees, where
 from mk.split import Machines
 
 
@@ -26,10 +26,6 @@ def world():
     finally:
         nodes.close()
         machines.close()
-
-
-def where(server, jid):
-    return server.ctl("cluster", "where", str(jid)).stdout.strip()
 
 
 def take(c, count):

@@ -9,7 +9,7 @@ import pytest
 from mk import child, name
 from mk.bosh import BoshClient
 from mk.muc import Room, bodies
-from mk.nodes import Nodes
+from mk.nodes import Nodes, until_home, where
 from mk.process import freeze
 from mk.ws import WsClient
 
@@ -41,10 +41,6 @@ def upgrade(s):
     assert s.ctl_json("status")[0]["pid"] != before
 
 
-def where(server, jid):
-    return server.ctl("cluster", "where", str(jid)).stdout.strip()
-
-
 def body(c):
     return child(c.until(lambda e: name(e) == "message"), "body").text
 
@@ -54,7 +50,7 @@ def devices(connect, home, other):
     account = home.account()
     first = connect(account, "first", server=home, presence="")
     second = connect(account, "second", server=other, presence="")
-    assert where(other, first.bare) == home.name
+    until_home(other, first.bare, home.name)
     return first, second
 
 
@@ -85,7 +81,7 @@ def test_clients_stay_connected(nodes, connect):
     print("%d messages each way; the longest wait was %.3f s" % (count, longest))
     for s, n in zip(nodes.servers, logs):
         assert "can't be reached" not in s.log()[n:] and "has left" not in s.log()[n:]
-        assert where(s, here.jid.split("/")[0]) == "c"
+        until_home(s, here.jid.split("/")[0], "c")
     # Who has gone is given back.
     here.close()
     connect(here.account, server=nodes[1]).ping()
@@ -109,7 +105,7 @@ def test_rooms_stay(nodes, connect):
         for other in people:
             el = other.until(room.is_mine)
             assert bodies([el]) == [c.nick]
-    assert where(nodes[0], room.jid) == "c"
+    until_home(nodes[0], room.jid, "c")
     late = connect(nodes[0].account(), server=nodes[1], presence="")
     late.nick = "late"
     assert sorted(room.join(late).nicks) == ["witch 0", "witch 1", "witch 2"]

@@ -156,6 +156,18 @@ def until_ids_are_later():
     time.sleep(0.025)
 
 
+def where(server: Server, jid: object) -> str:
+    """The node that is the home of an account or a room, as far as this one knows."""
+    return server.ctl("cluster", "where", str(jid)).stdout.strip()
+
+
+def until_home(server: Server, jid: object, *names: str) -> None:
+    """Until this node has heard that one of these is the home."""
+    deadline = time.monotonic() + 60
+    while (home := where(server, jid)) not in names:
+        assert time.monotonic() < deadline, home
+
+
 def states(server):
     """What a node thinks of all: {"a": "here", "b": "alive"}."""
     return {row["node"]: row["state"] for row in server.ctl_json("cluster", "status")}
