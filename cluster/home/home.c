@@ -15,6 +15,7 @@
 #define MS         INT64_C(1000)
 #define CALM       (500 * MS)          /* a new process has found all others then */
 #define CALM_SOON  (50 * MS)           /* the same, if it knows how many there are */
+#define MISSING    (3000 * MS)         /* then it goes on without some of those */
 #define AGAIN      (50 * MS)           /* until a claim without an answer is made again */
 #define UNANSWERED (4000 * MS)         /* more than SETTLE: the registrar won't answer */
 #define INSIST     (1000 * MS)         /* then any node that is ready has to answer */
@@ -690,7 +691,7 @@ static void get_ready(struct mk_homes *h, mk_usec now)
 			return;
 		others += h->peer[k].is_visible;
 	}
-	if (now - h->calm < CALM && (h->conf.others == 0 || others < h->conf.others))
+	if (h->conf.others == 0 ? now - h->calm < CALM : others < h->conf.others && now - h->began < MISSING)
 		return;
 	change_readiness(h, true);
 }

@@ -139,8 +139,8 @@ static void link_nodes(int a, int b, enum mk_member_state state)
 	meet(b, a, state);
 }
 
-/* The last node may be an old one. */
-static void begin(bool has_old_one)
+/* The last node may be an old one. others: as in mk_homes_conf. */
+static void make_nodes(bool has_old_one, int others)
 {
 	for (int k = 0; k < NODES; k++) {
 		struct node *n = &node[k];
@@ -151,8 +151,13 @@ static void begin(bool has_old_one)
 			.remembered = 4096, .arg = n, .send = share_to });
 		n->homes = mk_homes_new(&(struct mk_homes_conf){ .env = &env, .directory = n->directory,
 			.share = n->share, .name = name, .clock = 1000, .arg = n, .send = send_to,
-			.answered = on_answered, .settle = on_settle, .lost = on_lost });
+			.answered = on_answered, .settle = on_settle, .lost = on_lost, .others = others });
 	}
+}
+
+static void begin(bool has_old_one)
+{
+	make_nodes(has_old_one, 0);
 	for (int k = 0; k < NODES; k++)
 		link_nodes(k, (k + 1) % NODES, MK_MEMBER_ALIVE);
 	pass(1000 * MS);
@@ -356,6 +361,23 @@ static void test_an_older_version_is_no_registrar(void **state)
 	end();
 }
 
+static void test_after_an_upgrade_a_node_waits_for_those_that_were_there(void **state)
+{
+	(void)state;
+	make_nodes(false, 2);
+	link_nodes(0, 1, MK_MEMBER_ALIVE);
+	pass(1000 * MS);
+	assert_false(mk_homes_is_ready(node[0].homes));
+	link_nodes(0, 2, MK_MEMBER_ALIVE);
+	pass(100 * MS);
+	assert_true(mk_homes_is_ready(node[0].homes));
+	/* This one never meets the third. */
+	assert_false(mk_homes_is_ready(node[1].homes));
+	pass(2000 * MS);
+	assert_true(mk_homes_is_ready(node[1].homes));
+	end();
+}
+
 static void test_nonsense_of_a_node_does_no_harm(void **state)
 {
 	static struct mk_control c;
@@ -437,6 +459,7 @@ int main(void)
 		cmocka_unit_test(test_who_had_it_first_keeps_it),
 		cmocka_unit_test(test_claims_of_one_node_share_an_answer),
 		cmocka_unit_test(test_an_older_version_is_no_registrar),
+		cmocka_unit_test(test_after_an_upgrade_a_node_waits_for_those_that_were_there),
 		cmocka_unit_test(test_nonsense_of_a_node_does_no_harm),
 		cmocka_unit_test(test_any_thread_may_look_while_nodes_come_and_go),
 	};
