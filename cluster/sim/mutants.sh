@@ -79,7 +79,8 @@ mutant home/home.c 'a registrar forgets whom it let have an account' \
 mutant home/home.c 'a new registrar does not wait for what the last one granted' \
 	'if (!h->is_ready || insists)' 'if (true)'
 mutant home/home.c 'a new process decides before it knows what the others have' \
-	'if (now - h->calm < CALM && (h->conf.others == 0 || others < h->conf.others))' 'if (0)'
+	'if (h->conf.others == 0 ? now - h->calm < CALM : others < h->conf.others && now - h->began < MISSING)' \
+	'if (0)'
 mutant home/home.c 'an account is granted, though another node has got it meanwhile' \
 	'if (!is_registrar(h, g->account, g->insists) || find(h, g->account, g->peer, &p)) {' 'if (false) {'
 mutant home/home.c 'two nodes keep one account' \
