@@ -1,14 +1,12 @@
 """Messages keep their order (RFC 6120 10.1) when the way to their recipient changes. In each test, the first
 one is stuck on a node that is not the recipient's home, and the second one could go straight there."""
 
-import contextlib
 import os
 import sys
 
 import pytest
 
-from mk.nodes import until_home, until_sees, where
-from mk.process import freeze, thaw
+from mk.nodes import until_home, where
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from test_cluster_chat import body  # noqa: E402
@@ -39,19 +37,6 @@ def stall(sender, tmp_path):
     yield stall
     for gate in gates:
         gate.touch()
-
-
-@contextlib.contextmanager
-def lost(nodes, node):
-    freeze(node.pid)
-    try:
-        for s in nodes.servers:
-            if s is not node:
-                until_sees(s, **{node.name: "unreachable"})
-        yield
-    finally:
-        thaw(node.pid)
-    nodes.meet()
 
 
 def home_of(nodes, user):
@@ -93,8 +78,9 @@ def test_the_recipients_node_is_back(nodes, sender, stall, connect):
     c = connect(user, server=nodes[2], presence="")
     until_at(nodes, user, "c")
     go_on = stall(nodes[1])
-    with lost(nodes, nodes[2]):
+    with nodes.lost(nodes[2]):
         say(sender, user, "1")
+    nodes.meet()
     until_at(nodes, user, "c")
     say(sender, user, "2")
     ask(sender, "say", to="c")
@@ -106,9 +92,10 @@ def test_the_first_one_was_passed_on(nodes, sender, stall, connect):
     """b has taken it, and given it to c, where it is stuck."""
     names = registered_at(nodes, "c", 30)
     b_goes_on = stall(nodes[1])
-    with lost(nodes, nodes[2]):
+    with nodes.lost(nodes[2]):
         user = nodes[0].account(next(x for x in names if home_of(nodes, x) == "b"))
         say(sender, user, "1")
+    nodes.meet()
     until_at(nodes, user, "c")
     c_goes_on = stall(nodes[2])
     b_goes_on()

@@ -12,8 +12,7 @@ import pytest
 from mk import NS, StreamClosed, Timeout, child, element, name, ns, text, to_str
 from mk.database import KIND
 from mk.muc import Room, bodies, codes, delay, is_subject, nick, presences
-from mk.nodes import Nodes, until_sees
-from mk.process import freeze, thaw
+from mk.nodes import Nodes, until_sees, where
 
 _numbers = itertools.count(1)
 GRACE = "15s"                          # for clients of a lost node
@@ -43,7 +42,7 @@ def room_at(server):
     """The address of a room that will be at home there."""
     while True:
         room = Room("cave%d@conference.%s" % (next(_numbers), server.domain))
-        if server.ctl("cluster", "where", room.jid).stdout.strip() == server.name:
+        if where(server, room.jid) == server.name:
             return room
 
 
@@ -212,15 +211,10 @@ def test_a_room_that_two_nodes_had_is_one_again(nodes, third, person):
     room.create(witch)
     room.enter(other, stopped)
     room.settled(witch, other, stopped)
-    freeze(third.pid)
-    try:
-        until_sees(nodes[0], c="unreachable")
-        until_sees(nodes[1], c="unreachable")
+    with nodes.lost(third):
         room.said(witch, "Is anybody there?", other)
         late = person("late", 1)
         assert sorted(room.join(late).nicks) == ["other", "stopped", "witch"]
-    finally:
-        thaw(third.pid)
     got = heard(room, stopped, "Is anybody there?")
     assert delay(got[-1]) is not None
     assert [(nick(p), p.get("type")) for p in presences(got)] == [("late", None)]
@@ -237,15 +231,10 @@ def test_who_entered_meanwhile_gets_what_the_old_home_says_as_it_wakes(nodes, th
     room.create(witch)
     room.enter(stopped)
     room.settled(witch, stopped)
-    freeze(third.pid)
-    try:
-        until_sees(nodes[0], c="unreachable")
-        until_sees(nodes[1], c="unreachable")
+    with nodes.lost(third):
         late = person("late", 1)
         room.join(late)
         room.say(stopped, "I am awake.")
-    finally:
-        thaw(third.pid)
     for c in stopped, witch, late:
         c.until(lambda e: text(e, "body") == "I am awake.")
 

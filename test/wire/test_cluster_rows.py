@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from mk import child, database, name
-from mk.nodes import Nodes
+from mk.nodes import Nodes, where
 
 
 @pytest.fixture(scope="module")
@@ -29,7 +29,7 @@ def say(sender, recipient, words):
 def user_at(server, domain):
     """A name whose messages that node stores while it is away."""
     return next(u for u in ("away%d" % k for k in range(100))
-                if server.ctl("cluster", "where", u + "@" + domain).stdout.strip() == server.name)
+                if where(server, u + "@" + domain) == server.name)
 
 
 def archive_is_empty(c):

@@ -8,9 +8,11 @@ import shutil
 import subprocess
 import tempfile
 import time
+from collections.abc import Iterator
 
 from . import database
 from .database import KIND
+from .process import freeze, thaw
 from .server import Server, merge
 
 _schemas = itertools.count(1)
@@ -103,6 +105,18 @@ class Nodes:
         for s in self.servers:
             until_sees(s, **{n: "alive" for n in names - {s.name}})
 
+    @contextlib.contextmanager
+    def lost(self, node: Server) -> Iterator[None]:
+        """Meanwhile that node stands still, and all others take it for lost."""
+        freeze(node.pid)
+        try:
+            for s in self.servers:
+                if s is not node:
+                    until_sees(s, **{node.name: "unreachable"})
+            yield
+        finally:
+            thaw(node.pid)
+
     def agree(self):
         """Until each has a say in where an account is at home: new ones listen for a while."""
         deadline = time.monotonic() + 60
@@ -116,7 +130,7 @@ class Nodes:
         """Nodes that are home to none of many accounts, as that one sees it."""
         missing = {s.name for s in self.servers}
         for k in range(100):
-            missing.discard(server.ctl("cluster", "where", "user%d@meerkat.test" % k).stdout.strip())
+            missing.discard(where(server, "user%d@meerkat.test" % k))
             if not missing:
                 break
         return missing
