@@ -329,8 +329,10 @@ static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev)
 		tell(i, known, ev->to, ev->stanza, NULL, 1);
 	else if (push_is_stopped(ev->stanza, &node))
 		stop_node(i, ev, node);
-	/* A room writes to the account of a member who is not there: that is for us alone. */
-	return mk_stanza_type(ev->stanza) == MK_TYPE_GROUPCHAT && mk_jid_is_bare(ev->to) ? MK_DONE : MK_NEXT;
+	/* A remote room writes to an absent member's account only to wake the devices. MUC Light rooms
+	 * address all messages to accounts, and those must be delivered. */
+	return mk_stanza_type(ev->stanza) == MK_TYPE_GROUPCHAT && mk_jid_is_bare(ev->to) &&
+	       !mk_claim_writes_to_accounts(ev->from) ? MK_DONE : MK_NEXT;
 }
 
 /* What went to a client that is gone without having said that it came. */
