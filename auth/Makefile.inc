@@ -1,12 +1,9 @@
 # SASL mechanisms and credential sources, each a plugin.
 EXTRA_DIST += auth/README.md
 
-include auth/checker/Makefile.inc
-include auth/formats/Makefile.inc
 include auth/anonymous/Makefile.inc
 include auth/auth-token/Makefile.inc
 include auth/certificates/Makefile.inc
-include auth/directory/Makefile.inc
 include auth/external/Makefile.inc
 include auth/fast/Makefile.inc
 include auth/http-users/Makefile.inc

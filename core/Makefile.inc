@@ -37,5 +37,5 @@ include core/conf/Makefile.inc
 include core/domain/Makefile.inc
 include core/ctl/Makefile.inc
 include core/main/Makefile.inc
-include core/convert/Makefile.inc
+include core/tools/convert/Makefile.inc
 EXTRA_DIST += core/README.md

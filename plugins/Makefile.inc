@@ -1,13 +1,13 @@
 # Features, each a plugin.
 EXTRA_DIST += plugins/README.md plugins/JOBS.md
 
+include plugins/lib/Makefile.inc
 include plugins/adhoc/Makefile.inc
 include plugins/admin/Makefile.inc
 include plugins/amp/Makefile.inc
 include plugins/announce/Makefile.inc
 include plugins/antispam/Makefile.inc
 include plugins/api-token/Makefile.inc
-include plugins/ask/Makefile.inc
 include plugins/avatar/Makefile.inc
 include plugins/bookmarks/Makefile.inc
 include plugins/blocking/Makefile.inc
@@ -41,8 +41,6 @@ include plugins/message/Makefile.inc
 include plugins/muc/Makefile.inc
 include plugins/muc-light/Makefile.inc
 include plugins/names/Makefile.inc
-include plugins/code/Makefile.inc
-include plugins/news/Makefile.inc
 include plugins/offline/Makefile.inc
 include plugins/otel/Makefile.inc
 include plugins/ping/Makefile.inc

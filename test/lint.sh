@@ -74,19 +74,22 @@ rule 'XML parser options that resolve or load (S-01)' "$(places \
 	'\bXML_PARSE_(NOENT|DTDLOAD|DTDATTR|DTDVALID|XINCLUDE|HUGE)\b' "${code[@]}")"
 
 # Include lines hold strings, so not through places().
-# What a folder builds its own plugin of is that plugin's; what several use stands in a folder without one.
-rule 'plugins, auth and storage include <meerkat/...>, a library, their own folder, or one that is no plugin' "$(
-	for f in "${plugins[@]}"; do
-		grep -HnE '^\s*#\s*include\s+"' "$f" | while IFS=: read -r file line text; do
-			name=${text#*\"} name=${name%\"*}
-			folder=$(dirname "$(dirname "$file")/$name")
-			{ [ -e "$(dirname "$file")/$name" ] &&
-				{ [[ $name != */* ]] || ! grep -qs '^plugin_PROGRAMS' "$folder/Makefile.inc"; }; } ||
-				echo "  $file:$line: $text"
-		done
-	done)"
-rule 'libcurl is used by plugins/ask/ and core/ctl/ alone' "$(
-	grep -nE '#\s*include\s+<curl' "${all[@]}" /dev/null | grep -vE '^(plugins/ask|core/ctl)/' | sed 's/^/  /')"
+# Storage backends may also include storage/sql/, and tests the headers of the core that they are linked with.
+mapfile -t modules < <(select_files '^(plugins|auth|storage)/' | grep -vE '^storage/(suite/|.*_(test|fuzz|suite|server)\.c$)')
+rule 'a plugin includes more than <meerkat/...>, libraries, its own folder and plugins/lib/' "$(
+	perl -ne '
+		if (my ($name) = /^\s*#\s*include\s+(?|"([^"]+)"|<([^>]*\.\.[^>]*)>)/) {
+			my ($own) = $ARGV =~ m{^([^/]+/[^/]+/)};
+			my $path = $ARGV =~ s{[^/]+$}{$name}r;
+			1 while $path =~ s{[^/.]+/\.\./}{};
+			my $allowed = -e $path && (index($path, $own) == 0 || $path =~ m{^plugins/lib/}
+				|| $own =~ m{^storage/} && $path =~ m{^storage/sql/});
+			$allowed ||= $ARGV =~ /_(test|fuzz)\.c$/ && $name !~ /\.\./ && -e "core/$name";
+			print "  $ARGV:$.: $_" unless $allowed;
+		}
+		close ARGV if eof;' "${modules[@]}")"
+rule 'libcurl is used by plugins/lib/http-client/ and core/ctl/ alone' "$(
+	grep -nE '#\s*include\s+<curl' "${all[@]}" /dev/null | grep -vE '^(plugins/lib/http-client|core/ctl)/' | sed 's/^/  /')"
 rule 'public headers include only each other and libc' "$(
 	for f in core/include/meerkat/*.h; do
 		grep -HnE '^\s*#\s*include\s+("|<(libxml|gnutls|event|sqlite|libpq|yaml|jansson|stringprep))' "$f" | sed 's/^/  /'
@@ -129,7 +132,7 @@ rule 'lines longer than 110 columns' "$(
 	done)"
 rule 'a folder named util, common, misc or helpers' "$(
 	printf '%s\n' "${all[@]}" | grep -E '(^|/)(util|utils|common|misc|helpers)/' | sed 's/^/  /')"
-for folder in core/*/ plugins/*/ auth/*/ storage/*/; do
+for folder in core/*/ core/tools/*/ plugins/*/ plugins/lib/*/ auth/*/ storage/*/; do
 	case $folder in core/include/ | '*'*) continue ;; esac
 	[ -d "$folder" ] || continue
 	[ -n "$(ls "$folder"*.c 2>/dev/null)" ] || continue

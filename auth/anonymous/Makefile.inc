@@ -8,7 +8,7 @@ EXTRA_DIST += auth/anonymous/README.md
 
 if HAVE_CMOCKA
 check_PROGRAMS += auth/anonymous/anonymous_test
-auth_anonymous_anonymous_test_SOURCES = auth/anonymous/anonymous.c auth/anonymous/anonymous_test.c auth/fake.h
+auth_anonymous_anonymous_test_SOURCES = auth/anonymous/anonymous.c auth/anonymous/anonymous_test.c plugins/lib/sasl-mock/fake.h
 auth_anonymous_anonymous_test_CPPFLAGS = $(TEST_CPPFLAGS)
 auth_anonymous_anonymous_test_CFLAGS = $(TEST_CFLAGS)
 auth_anonymous_anonymous_test_LDADD = $(TEST_LIBS)

@@ -3,7 +3,7 @@ EXTRA_DIST += auth/http-users/README.md
 
 if HAVE_CURL
 plugin_PROGRAMS += modules/http-users.so
-modules_http_users_so_SOURCES = auth/http-users/http-users.c $(formats_scram) $(ask_service)
+modules_http_users_so_SOURCES = auth/http-users/http-users.c $(credentials_scram) $(http_client_service)
 modules_http_users_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
 modules_http_users_so_CFLAGS = $(PLUGIN_CFLAGS) $(CURL_CFLAGS)
 modules_http_users_so_LDFLAGS = $(PLUGIN_LINK)

@@ -8,9 +8,9 @@
 #include <meerkat/auth.h>
 #include <meerkat/plugin.h>
 
-#include "../../plugins/ask/service.h"
-#include "../../plugins/ask/url.h"
-#include "../formats/scram.h"
+#include "../../plugins/lib/http-client/service.h"
+#include "../../plugins/lib/http-client/url.h"
+#include "../../plugins/lib/credentials/scram.h"
 
 #define ANSWER_MAX 32768               /* bytes: some certificates      */
 

@@ -5,7 +5,7 @@ EXTRA_DIST += auth/jwt/README.md auth/jwt/token_fuzz.seeds
 
 if HAVE_CURL
 plugin_PROGRAMS += modules/jwt.so
-modules_jwt_so_SOURCES = auth/jwt/jwt.c $(jwt_token) $(formats_claims) $(ask_service)
+modules_jwt_so_SOURCES = auth/jwt/jwt.c $(jwt_token) $(credentials_claims) $(http_client_service)
 modules_jwt_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
 modules_jwt_so_CFLAGS = $(PLUGIN_CFLAGS) $(GNUTLS_CFLAGS) $(CURL_CFLAGS)
 modules_jwt_so_LDFLAGS = $(PLUGIN_LINK)
@@ -21,7 +21,7 @@ auth_jwt_token_test_LDADD = $(TEST_LIBS) $(GNUTLS_LIBS)
 endif
 
 fuzz_programs += auth/jwt/token_fuzz
-auth_jwt_token_fuzz_SOURCES = $(jwt_token) $(formats_claims) auth/jwt/token_fuzz.c
+auth_jwt_token_fuzz_SOURCES = $(jwt_token) $(credentials_claims) auth/jwt/token_fuzz.c
 auth_jwt_token_fuzz_CPPFLAGS = $(TEST_CPPFLAGS)
 auth_jwt_token_fuzz_CFLAGS = $(CORE_CFLAGS) $(GNUTLS_CFLAGS)
 auth_jwt_token_fuzz_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)

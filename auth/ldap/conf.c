@@ -5,7 +5,7 @@
  * put into them.
  */
 #include "conf.h"
-#include "../directory/template.h"
+#include "../../plugins/lib/ldap-client/template.h"
 #include <meerkat/auth.h>
 
 #define STR(f, dflt, doc) MK_CONF_STR(struct conf, f, dflt, doc)

@@ -4,7 +4,7 @@
 #ifndef LDAP_CONF_H
 #define LDAP_CONF_H
 
-#include "../directory/dir.h"
+#include "../../plugins/lib/ldap-client/dir.h"
 
 enum ldap_method { BY_SEARCH, BY_BIND };
 enum ldap_scope { SUBTREE, ONE_LEVEL };

@@ -13,9 +13,9 @@
 
 #include "captured.h"
 #include "conf.h"
-#include "../directory/dir.h"
-#include "../directory/name.h"
-#include "../directory/template.h"
+#include "../../plugins/lib/ldap-client/dir.h"
+#include "../../plugins/lib/ldap-client/name.h"
+#include "../../plugins/lib/ldap-client/template.h"
 #include "who.h"
 
 #define SWEEP_MOST INT64_C(3600000)        /* ms between two sweeps             */

@@ -9,7 +9,7 @@
 #include <meerkat/plugin.h>
 #include <ldap.h>
 
-#include "../directory/template.h"
+#include "../../plugins/lib/ldap-client/template.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
 

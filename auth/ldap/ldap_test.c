@@ -11,8 +11,8 @@
 
 #include "captured.h"
 #include "conf.h"
-#include "../directory/name.h"
-#include "../directory/template.h"
+#include "../../plugins/lib/ldap-client/name.h"
+#include "../../plugins/lib/ldap-client/template.h"
 
 /* ---- the core's side ----------------------------------------------------------- */
 

@@ -9,8 +9,8 @@
 
 #include <strings.h>
 
-#include "../directory/name.h"
-#include "../directory/template.h"
+#include "../../plugins/lib/ldap-client/name.h"
+#include "../../plugins/lib/ldap-client/template.h"
 
 #define GROUPS_MAX 1000        /* looked at for one user                    */
 

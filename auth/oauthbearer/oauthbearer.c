@@ -7,9 +7,9 @@
 #include <meerkat/auth.h>
 #include <meerkat/plugin.h>
 
-#include "../../plugins/ask/service.h"
-#include "../../plugins/ask/url.h"
-#include "../formats/claims.h"
+#include "../../plugins/lib/http-client/service.h"
+#include "../../plugins/lib/http-client/url.h"
+#include "../../plugins/lib/credentials/claims.h"
 #include "message.h"
 
 #define ANSWER_MAX 65536

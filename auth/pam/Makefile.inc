@@ -1,6 +1,6 @@
 # The plugin needs no library. Its helper, which is a service of its own, needs libpam.
 plugin_PROGRAMS += modules/pam.so
-modules_pam_so_SOURCES = auth/pam/pam.c $(checker_sources)
+modules_pam_so_SOURCES = auth/pam/pam.c $(auth_helper_sources)
 modules_pam_so_CPPFLAGS = $(PLUGIN_CPPFLAGS) -D_GNU_SOURCE
 modules_pam_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_pam_so_LDFLAGS = $(PLUGIN_LINK)

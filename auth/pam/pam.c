@@ -7,7 +7,7 @@
 #include <meerkat/auth.h>
 #include <meerkat/plugin.h>
 
-#include "../checker/source.h"
+#include "../../plugins/lib/auth-helper/source.h"
 
 struct conf { const char *socket; int64_t connections, timeout, remember; };
 
@@ -35,7 +35,7 @@ static enum mk_auth_answer exists(struct mk_inst *i, struct mk_store *st, const 
 {
 	const struct pool_conf p = how(i);
 
-	return checker_exists(i, st, &p, user);
+	return auth_helper_exists(i, st, &p, user);
 }
 
 /* As typed alone: a second attempt would count as one, where users are locked out. */
@@ -45,7 +45,7 @@ static enum mk_auth_answer plain(struct mk_inst *i, struct mk_store *st, const s
 	const struct pool_conf p = how(i);
 
 	(void)prepared;
-	return checker_plain(i, st, &p, user, typed, MK_STR_NONE,
+	return auth_helper_plain(i, st, &p, user, typed, MK_STR_NONE,
 		((const struct conf *)mk_inst_conf(i))->remember);
 }
 
@@ -55,9 +55,9 @@ static unsigned threads(struct mk_inst *i)
 }
 
 static const struct mk_source source = { .size = sizeof source, .name = "pam", .exists = exists,
-	.plain_typed = plain, .has_scram = checker_has_scram, .threads = threads };
+	.plain_typed = plain, .has_scram = auth_helper_has_scram, .threads = threads };
 
-static int start(struct mk_inst *i) { return checker_start(i, &source); }
+static int start(struct mk_inst *i) { return auth_helper_start(i, &source); }
 
 MK_PLUGIN(pam, "pam",
 	.version = "1.0",
@@ -65,6 +65,6 @@ MK_PLUGIN(pam, "pam",
 	.license = "BSD-2-Clause",
 	.flags = MK_PLUGIN_PER_TYPE,
 	.conf = &schema,
-	.metrics = checker_metrics,
+	.metrics = auth_helper_metrics,
 	.start = start,
-	.stop = checker_stop)
+	.stop = auth_helper_stop)

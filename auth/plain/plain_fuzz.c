@@ -2,7 +2,7 @@
  * plain_fuzz.c - a message; nobody logs in without the password
  */
 #include <assert.h>
-#include "../fake.h"
+#include "../../plugins/lib/sasl-mock/fake.h"
 
 mk_plugin_entry_fn mk_plugin_entry_plain;
 

@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <cmocka.h>
 
-#include "../fake.h"
+#include "../../plugins/lib/sasl-mock/fake.h"
 
 mk_plugin_entry_fn mk_plugin_entry_plain;
 

@@ -13,7 +13,7 @@
 
 #include <sasl/sasl.h>
 
-#include "../../plugins/ask/away.h"
+#include "../../plugins/lib/http-client/away.h"
 #include "saslauthd.h"
 
 enum users { EVERYBODY, EXISTING };

@@ -8,7 +8,7 @@ EXTRA_DIST += auth/scram/README.md auth/scram/scram_fuzz.c auth/scram/scram_fuzz
 
 if HAVE_CMOCKA
 check_PROGRAMS += auth/scram/scram_test
-auth_scram_scram_test_SOURCES = auth/scram/scram.c auth/scram/scram_test.c auth/fake.h
+auth_scram_scram_test_SOURCES = auth/scram/scram.c auth/scram/scram_test.c plugins/lib/sasl-mock/fake.h
 auth_scram_scram_test_CPPFLAGS = $(TEST_CPPFLAGS)
 auth_scram_scram_test_CFLAGS = $(TEST_CFLAGS)
 auth_scram_scram_test_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=mk_token
@@ -16,7 +16,7 @@ auth_scram_scram_test_LDADD = $(TEST_LIBS)
 endif
 
 fuzz_programs += auth/scram/scram_fuzz
-auth_scram_scram_fuzz_SOURCES = auth/scram/scram.c auth/scram/scram_fuzz.c auth/fake.h
+auth_scram_scram_fuzz_SOURCES = auth/scram/scram.c auth/scram/scram_fuzz.c plugins/lib/sasl-mock/fake.h
 auth_scram_scram_fuzz_CPPFLAGS = $(TEST_CPPFLAGS)
 auth_scram_scram_fuzz_CFLAGS = $(CORE_CFLAGS)
 auth_scram_scram_fuzz_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)

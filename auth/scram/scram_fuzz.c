@@ -5,7 +5,7 @@
  * Nobody may ever log in without the password, whatever comes.
  */
 #include <assert.h>
-#include "../fake.h"
+#include "../../plugins/lib/sasl-mock/fake.h"
 #include "settings.h"
 
 mk_plugin_entry_fn mk_plugin_entry_scram;

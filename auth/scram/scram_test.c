@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <cmocka.h>
 
-#include "../fake.h"
+#include "../../plugins/lib/sasl-mock/fake.h"
 #include "settings.h"
 
 mk_plugin_entry_fn mk_plugin_entry_scram;

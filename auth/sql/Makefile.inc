@@ -1,19 +1,19 @@
 # Without libpq, libmariadb, libcrypt or libargon2 it does what it can without them.
-sql_stored = auth/sql/stored.c auth/sql/stored.h $(formats_scram)
+sql_stored = auth/sql/stored.c auth/sql/stored.h $(credentials_scram)
 sql_flags =
 sql_libs = $(SQLITE_LIBS) -lpthread
 EXTRA_DIST += auth/sql/README.md auth/sql/pgsql.c
 
 plugin_PROGRAMS += modules/sql.so
 modules_sql_so_SOURCES = auth/sql/sql.c auth/sql/db.h auth/sql/sqlite.c auth/sql/query.c auth/sql/query.h \
-	$(sql_stored) $(ask_away)
+	$(sql_stored) $(http_client_away)
 if HAVE_PGSQL
 modules_sql_so_SOURCES += auth/sql/pgsql.c
 sql_flags += -DSQL_PGSQL $(PGSQL_CFLAGS)
 sql_libs += $(PGSQL_LIBS)
 endif
 if HAVE_MYSQL
-modules_sql_so_SOURCES += auth/sql/mysql.c storage/sql/mariadb.c storage/sql/mariadb.h
+modules_sql_so_SOURCES += auth/sql/mysql.c plugins/lib/mariadb/mariadb.c plugins/lib/mariadb/mariadb.h
 sql_flags += -DSQL_MYSQL $(MYSQL_CFLAGS)
 sql_libs += $(MYSQL_LIBS)
 endif

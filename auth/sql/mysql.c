@@ -7,7 +7,7 @@
 
 #include <mysqld_error.h>
 
-#include "../../storage/sql/mariadb.h"
+#include "../../plugins/lib/mariadb/mariadb.h"
 
 struct db { MYSQL *h; };
 

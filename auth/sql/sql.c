@@ -11,8 +11,8 @@
 #include <meerkat/auth.h>
 #include <meerkat/plugin.h>
 
-#include "../../plugins/ask/away.h"
-#include "../formats/scram.h"
+#include "../../plugins/lib/http-client/away.h"
+#include "../../plugins/lib/credentials/scram.h"
 #include "db.h"
 #include "query.h"
 #include "stored.h"

@@ -12,7 +12,7 @@
 #include <argon2.h>
 #endif
 
-#include "../formats/scram.h"
+#include "../../plugins/lib/credentials/scram.h"
 
 #define DJANGO_ITERATIONS 600000       /* as Django 4.2 makes them          */
 #define SCRAM_ITERATIONS 10000

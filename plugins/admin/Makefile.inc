@@ -1,5 +1,5 @@
 plugin_PROGRAMS += modules/admin.so
-modules_admin_so_SOURCES = $(code) plugins/admin/admin.c plugins/admin/admin.h plugins/admin/any.c \
+modules_admin_so_SOURCES = $(totp_sources) plugins/admin/admin.c plugins/admin/admin.h plugins/admin/any.c \
 	plugins/admin/code.c plugins/admin/password.c
 modules_admin_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
 modules_admin_so_CFLAGS = $(PLUGIN_CFLAGS)

@@ -9,7 +9,7 @@
 
 #include <pthread.h>
 
-#include "../code/code.h"
+#include "../lib/totp/totp.h"
 
 #define CALLS 256                      /* sessions that have given a code; the oldest goes */
 
@@ -46,7 +46,7 @@ enum mk_auth_answer admin_code(struct mk_inst *i, struct mk_store *st, struct mk
 	if (has != MK_AUTH_YES)
 		return has == MK_AUTH_UNKNOWN ? MK_AUTH_YES : has;
 	return code == NULL ? MK_AUTH_UNKNOWN
-		: code_check(a, secret, mk_jid_full(who), code, grant_out) ? MK_AUTH_YES : MK_AUTH_NO;
+		: totp_check(a, secret, mk_jid_full(who), code, grant_out) ? MK_AUTH_YES : MK_AUTH_NO;
 }
 
 /* ---- sessions that have given a code --------------------------------------------------------- */
@@ -148,7 +148,7 @@ static int run_make(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *who = mk_cmd_arg_jid(c, "jid");
 	struct mk_arena *a = mk_store_arena(st);
-	const char *secret = code_new(a);
+	const char *secret = totp_new(a);
 	const struct mk_value row[] = { mk_text(mk_jid_domain(who)), mk_text(mk_jid_local(who)),
 		mk_textz(secret) };
 	char *name;

@@ -245,7 +245,7 @@ static const struct mk_http_route route[] = {
 	ROUTE("messages"), ROUTE("messages/"), ROUTE("rooms"), ROUTE("rooms/"), ROUTE("contacts"),
 	ROUTE("contacts/"),
 	{ .methods = MK_HTTP_GET, .name = "client-api", .path = "/api/sse", .auth = MK_HTTP_ACCOUNT,
-	  .fn = events_open, .stream = &news_stream },
+	  .fn = events_open, .stream = &sse_stream },
 };
 static const struct mk_http_routes routes = MK_HTTP_ROUTES(route);
 
@@ -255,7 +255,7 @@ static int start(struct mk_inst *i)
 
 	if (r == 0)
 		r = ask_start(i);
-	return r < 0 ? r : news_start(i);
+	return r < 0 ? r : sse_start(i);
 }
 
 static void stop(struct mk_inst *i)
@@ -269,4 +269,4 @@ static const char *const needs[] = { "http", "?api-token", NULL };
 MK_PLUGIN(client_api, "client-api", .flags = MK_PLUGIN_GLOBAL, .version = "1.0",
 	.summary = "Messages, rooms and contacts over HTTP, for apps.", .license = "BSD-2-Clause",
 	.needs = needs, .conf = &schema, .check = check, .start = start, .stop = stop,
-	.worker_stop = news_worker_stop)
+	.worker_stop = sse_worker_stop)

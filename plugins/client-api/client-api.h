@@ -7,12 +7,12 @@
  * messages.c    messages to and from people
  * rooms.c       rooms of MUC Light
  * contacts.c    the account's contacts
- * events.c      messages as events; the streams are in news/
+ * events.c      messages as events; the streams are in lib/sse/
  */
 #ifndef CLIENT_API_H
 #define CLIENT_API_H
 
-#include "../news/news.h"
+#include "../lib/sse/sse.h"
 
 #define NS_LIGHT "urn:xmpp:muclight:0"
 #define PAGE      50                   /* messages, unless told; and at most    */

@@ -3,7 +3,7 @@
  */
 #include "client-api.h"
 
-static struct mk_str event_of(const struct news_form *f, struct mk_arena *a, const struct mk_elem *m,
+static struct mk_str event_of(const struct sse_form *f, struct mk_arena *a, const struct mk_elem *m,
 	int64_t id, bool is_kept)
 {
 	bool is_room = mk_streq(mk_elem_attr(m, "type"), "groupchat");
@@ -20,7 +20,7 @@ static struct mk_str event_of(const struct news_form *f, struct mk_arena *a, con
 	mk_json_put(o, "timestamp", mk_json_new_int(mk_uid_time(id) * 1000));
 	data = mk_json_write(a, o);
 	mk_json_free(&o);
-	return news_event(a, is_kept ? id : 0, is_room ? "room.message" : "message", data);
+	return sse_event(a, is_kept ? id : 0, is_room ? "room.message" : "message", data);
 }
 
 static void refuse(const struct mk_http *h, struct mk_http_req *r, int status, const char *why)
@@ -33,14 +33,14 @@ static void refuse(const struct mk_http *h, struct mk_http_req *r, int status, c
 
 void events_open(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
 {
-	static struct news_form form = { .event = event_of };
+	static struct sse_form form = { .event = event_of };
 	const struct mk_jid *me = h->account(r);
 	struct mk_inst *giver;
 
 	if (me == NULL || h->asker(r)->commands != NULL)
 		refuse(h, r, 403, "Only an account can do that, with its password or a token of its own");
-	else if (news_archive(i, me, &giver) == NULL)
+	else if (sse_archive(i, me, &giver) == NULL)
 		refuse(h, r, 501, "This server has no archive");
 	else
-		news_open(i, h, r, me, &form);
+		sse_open(i, h, r, me, &form);
 }

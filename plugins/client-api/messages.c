@@ -55,7 +55,7 @@ static void read_archive(struct mk_inst *i, struct mk_store *st, void *data)
 {
 	struct listing *l = data;
 	struct mk_inst *giver;
-	const struct mk_archive_svc *svc = news_archive(i, l->ask->me, &giver);
+	const struct mk_archive_svc *svc = sse_archive(i, l->ask->me, &giver);
 	struct step *s = mk_arena_alloc(mk_store_arena(st), sizeof *s);
 	int n = READ;
 

@@ -3,7 +3,7 @@ EXTRA_DIST += plugins/events-sns/README.md
 
 if HAVE_S3
 plugin_PROGRAMS += modules/events-sns.so
-modules_events_sns_so_SOURCES = plugins/events-sns/events-sns.c $(ask_tell)
+modules_events_sns_so_SOURCES = plugins/events-sns/events-sns.c $(http_client_tell)
 modules_events_sns_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
 modules_events_sns_so_CFLAGS = $(PLUGIN_CFLAGS) $(S3_CFLAGS)
 modules_events_sns_so_LDFLAGS = $(PLUGIN_LINK)

@@ -5,8 +5,8 @@
  */
 #include <meerkat/svc/events.h>
 
-#include "../ask/tell.h"
-#include "../ask/url.h"
+#include "../lib/http-client/tell.h"
+#include "../lib/http-client/url.h"
 
 struct settings {
 	const char *url, *region, *account, *key, *secret, *trusted;

@@ -6,7 +6,7 @@
 
 #include <meerkat/svc/events.h>
 
-#include "../ask/web.h"
+#include "../lib/http-client/web.h"
 
 struct settings {
 	const char *url, *secret, *trusted;

@@ -5,8 +5,8 @@
  */
 #include "events.h"
 
-#include "../ask/tell.h"
-#include "../ask/url.h"
+#include "../lib/http-client/tell.h"
+#include "../lib/http-client/url.h"
 
 const char *post_wrong_url(const char *url)
 {

@@ -7,8 +7,8 @@
  */
 #include <meerkat/plugin.h>
 
-#include "../ask/service.h"
-#include "../ask/url.h"
+#include "../lib/http-client/service.h"
+#include "../lib/http-client/url.h"
 
 #define ANSWER_MAX (64 * 1024)
 

@@ -14,7 +14,7 @@ plugins/graphql/texts.c: $(graphql_schema:%=$(srcdir)/plugins/graphql/schema/%.g
 	>$@.new && mv $@.new $@
 
 plugin_PROGRAMS += modules/graphql.so
-modules_graphql_so_SOURCES = $(graphql_language) $(news) plugins/graphql/ask.c plugins/graphql/events.c \
+modules_graphql_so_SOURCES = $(graphql_language) $(sse_sources) plugins/graphql/ask.c plugins/graphql/events.c \
 	plugins/graphql/graphql.c \
 	plugins/graphql/graphql.h plugins/graphql/json.c plugins/graphql/json.h plugins/graphql/meta.c \
 	plugins/graphql/metrics.c plugins/graphql/metrics.h plugins/graphql/run.c plugins/graphql/shape.c \

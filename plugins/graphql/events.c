@@ -8,10 +8,10 @@
  * copied from the document, which goes before the stream does.
  */
 #include "graphql.h"
-#include "../news/news.h"
+#include "../lib/sse/sse.h"
 
 struct form {
-	struct news_form news;
+	struct sse_form sse;
 	struct mk_arena *arena;        /* this is in it                         */
 	const char *group, *as;        /* "stanza", "subscribeForMessages"      */
 	struct field { struct field *next; const char *as, *name; } *fields;
@@ -58,13 +58,13 @@ struct mk_str form_event(const struct form *f, struct mk_arena *a, int64_t id, f
 	o = in("data", in(f->group, in(f->as, o)));
 	text = mk_json_write(a, o);
 	mk_json_free(&o);
-	return news_event(a, id, NULL, text);
+	return sse_event(a, id, NULL, text);
 }
 
-static struct mk_str event_of(const struct news_form *news, struct mk_arena *a, const struct mk_elem *m,
+static struct mk_str event_of(const struct sse_form *sse, struct mk_arena *a, const struct mk_elem *m,
 	int64_t id, bool is_kept)
 {
-	return form_event((const struct form *)news, a, is_kept ? id : 0, value, &(struct message){ m, id });
+	return form_event((const struct form *)sse, a, is_kept ? id : 0, value, &(struct message){ m, id });
 }
 
 void form_free(struct form **f)
@@ -75,9 +75,9 @@ void form_free(struct form **f)
 	mk_arena_free(&a);
 }
 
-static void news_form_free(struct news_form *news)
+static void sse_form_free(struct sse_form *sse)
 {
-	struct form *f = (struct form *)news;
+	struct form *f = (struct form *)sse;
 
 	form_free(&f);
 }
@@ -89,8 +89,8 @@ static struct form *form_new(struct run *x)
 	struct chosen *c = x->first->chosen;
 	struct field **to = &f->fields;
 
-	f->news.event = event_of;
-	f->news.free = news_form_free;
+	f->sse.event = event_of;
+	f->sse.free = sse_form_free;
 	f->arena = a;
 	f->group = mk_arena_strdup(a, x->first->group->as);
 	f->as = mk_arena_strdup(a, c->as);
@@ -137,7 +137,7 @@ bool events_check(struct run *x)
 		x->is_refused = true;
 	} else if (!is_of_traffic(c)) {
 		j = whose(x);
-		if (j == NULL || news_archive(x->inst, j, &giver) == NULL)
+		if (j == NULL || sse_archive(x->inst, j, &giver) == NULL)
 			x->r.problem = (struct problem){ "deps_not_loaded",
 				"Some of the required modules are not loaded", NULL };
 		mk_jid_unref(&j);
@@ -155,6 +155,6 @@ void events_begin(struct run *x)
 		return;
 	}
 	j = whose(x);
-	news_open(x->inst, x->http, x->req, j, &form_new(x)->news);
+	sse_open(x->inst, x->http, x->req, j, &form_new(x)->sse);
 	mk_jid_unref(&j);
 }

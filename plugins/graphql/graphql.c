@@ -10,7 +10,7 @@
  */
 #include "graphql.h"
 #include "json.h"
-#include "../news/news.h"
+#include "../lib/sse/sse.h"
 
 #include <strings.h>
 
@@ -280,13 +280,13 @@ static void stream_for_users(struct mk_inst *i, const struct mk_http *h, struct 
 static void on_taken(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
 {
 	if (!traffic_taken(*h->own(r)))
-		news_stream.sent(i, h, r);
+		sse_stream.sent(i, h, r);
 }
 
 static void on_lost(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
 {
 	if (!traffic_lost(*h->own(r)))
-		news_stream.lost(i, h, r);
+		sse_stream.lost(i, h, r);
 }
 static const struct mk_http_stream stream = { sizeof stream, NULL, on_taken, on_lost };
 
@@ -307,7 +307,7 @@ static int start(struct mk_inst *i)
 	if (r == 0)
 		r = ask_start(i);
 	if (r == 0)
-		r = news_start(i);
+		r = sse_start(i);
 	if (r == 0 && ((const struct settings *)mk_inst_conf(i))->traffic)
 		r = traffic_start(i);
 	return r < 0 ? r : mk_service_offer(i, "http-routes", 1, &routes);
@@ -323,7 +323,7 @@ static void stop(struct mk_inst *i)
 static void worker_stop(struct mk_inst *i)
 {
 	traffic_worker_stop();
-	news_worker_stop(i);
+	sse_worker_stop(i);
 }
 
 static const char *const needs[] = { "http", "?api-token", NULL };

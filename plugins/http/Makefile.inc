@@ -1,4 +1,4 @@
-http_sources = $(code) plugins/http/conn.c plugins/http/http.c plugins/http/http.h \
+http_sources = $(totp_sources) plugins/http/conn.c plugins/http/http.c plugins/http/http.h \
 	plugins/http/parse.c plugins/http/parse.h plugins/http/request.c plugins/http/routes.c \
 	plugins/http/who.c
 

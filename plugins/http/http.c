@@ -9,7 +9,7 @@
 
 #include <meerkat/server.h>
 
-#include "../code/code.h"
+#include "../lib/totp/totp.h"
 
 #define ITEM(f, ctype, kind, dflt, range, doc) \
 	MK_CONF_FIELD(struct settings, f, ctype, kind, MK_CONF_RELOAD, dflt, range, doc)
@@ -64,7 +64,7 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 	if (s->admin_code != NULL) {
 		struct mk_arena *a = mk_arena_new();
 
-		if (s->admin_user == NULL || code_key(a, s->admin_code).n == 0) {
+		if (s->admin_user == NULL || totp_key(a, s->admin_code).n == 0) {
 			mk_conf_refuse(v, d, "admin_code", s->admin_user == NULL ? "there is no admin_user"
 				: "expected 16 or more letters A to Z and digits 2 to 7 (base32)");
 			r = -MK_EINVAL;

@@ -10,7 +10,7 @@
 #include <meerkat/svc/logins.h>
 #include <strings.h>
 
-#include "../code/code.h"
+#include "../lib/totp/totp.h"
 
 static bool same_secret(struct mk_str a, const char *b)
 {
@@ -117,7 +117,7 @@ static enum mk_auth_answer look_for_code(const struct settings *s, struct mk_htt
 	if (s->admin_code == NULL)
 		return MK_AUTH_YES;
 	r->lacks_code = code == NULL;
-	if (code == NULL || !code_check(r->arena, s->admin_code, s->admin_user, code, &grant))
+	if (code == NULL || !totp_check(r->arena, s->admin_code, s->admin_user, code, &grant))
 		return MK_AUTH_NO;
 	if (grant != NULL)
 		http_functions.set(r, "Meerkat-Grant", grant);

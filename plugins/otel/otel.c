@@ -6,8 +6,8 @@
  */
 #include "otel.h"
 
-#include "../ask/url.h"
-#include "../ask/web.h"
+#include "../lib/http-client/url.h"
+#include "../lib/http-client/web.h"
 
 static const struct mk_conf_item items[] = {
 	MK_CONF_FIELD(struct settings, url, const char *, MK_CONF_STRING, MK_CONF_RELOAD | MK_CONF_REQUIRED,

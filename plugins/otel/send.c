@@ -8,7 +8,7 @@
 
 #include <stdlib.h>
 
-#include "../ask/web.h"
+#include "../lib/http-client/web.h"
 
 #define GATHER_MS  1000
 #define SPANS_MAX  2048                /* of a worker, in a request             */

@@ -3,7 +3,7 @@ EXTRA_DIST += plugins/posh/README.md
 
 if HAVE_CURL
 plugin_PROGRAMS += modules/posh.so
-modules_posh_so_SOURCES = plugins/posh/document.c plugins/posh/posh.c plugins/posh/posh.h $(ask_web)
+modules_posh_so_SOURCES = plugins/posh/document.c plugins/posh/posh.c plugins/posh/posh.h $(http_client_web)
 modules_posh_so_CPPFLAGS = $(PLUGIN_CPPFLAGS) -D_GNU_SOURCE
 modules_posh_so_CFLAGS = $(PLUGIN_CFLAGS) $(CURL_CFLAGS)
 modules_posh_so_LDFLAGS = $(PLUGIN_LINK)

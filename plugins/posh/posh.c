@@ -9,8 +9,8 @@
 #include <pthread.h>
 #include <search.h>
 
-#include "../ask/url.h"
-#include "../ask/web.h"
+#include "../lib/http-client/url.h"
+#include "../lib/http-client/web.h"
 
 #define THREADS 4
 #define REDIRECTS_MAX 5                /* RFC 7711 10: at most 10            */

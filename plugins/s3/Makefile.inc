@@ -3,7 +3,7 @@ EXTRA_DIST += plugins/s3/README.md plugins/s3/s3.c
 
 if HAVE_S3
 plugin_PROGRAMS += modules/s3.so
-modules_s3_so_SOURCES = plugins/s3/s3.c $(ask_web)
+modules_s3_so_SOURCES = plugins/s3/s3.c $(http_client_web)
 modules_s3_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
 modules_s3_so_CFLAGS = $(PLUGIN_CFLAGS) $(S3_CFLAGS)
 modules_s3_so_LDFLAGS = $(PLUGIN_LINK)

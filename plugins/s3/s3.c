@@ -6,7 +6,7 @@
  */
 #include <meerkat/svc/files.h>
 
-#include "../ask/web.h"
+#include "../lib/http-client/web.h"
 
 #define LIST_MAX 100                   /* entries at once                   */
 #define TEXT_MAX (256u << 10)          /* bytes of such a list              */

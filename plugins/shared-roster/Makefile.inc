@@ -5,7 +5,7 @@ if HAVE_LDAP
 plugin_PROGRAMS += modules/shared-roster.so
 modules_shared_roster_so_SOURCES = plugins/shared-roster/people.c plugins/shared-roster/people.h \
 	plugins/shared-roster/read.c plugins/shared-roster/read.h plugins/shared-roster/shared-roster.c \
-	$(directory_sources)
+	$(ldap_client_sources)
 modules_shared_roster_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
 modules_shared_roster_so_CFLAGS = $(PLUGIN_CFLAGS) $(LDAP_CFLAGS)
 modules_shared_roster_so_LDFLAGS = $(PLUGIN_LINK)

@@ -6,8 +6,8 @@
  */
 #include "read.h"
 
-#include "../../auth/directory/name.h"
-#include "../../auth/directory/template.h"
+#include "../lib/ldap-client/name.h"
+#include "../lib/ldap-client/template.h"
 
 #define MEMBERS_MAX 8                  /* attributes                            */
 

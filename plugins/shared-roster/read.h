@@ -4,7 +4,7 @@
 #ifndef SHARED_ROSTER_READ_H
 #define SHARED_ROSTER_READ_H
 
-#include "../../auth/directory/dir.h"
+#include "../lib/ldap-client/dir.h"
 #include "people.h"
 
 struct conf {

@@ -6,7 +6,7 @@
 #ifndef WEBPUSH_POST_H
 #define WEBPUSH_POST_H
 
-#include "../ask/web.h"
+#include "../lib/http-client/web.h"
 
 struct post {
 	const char *url, *authorization;

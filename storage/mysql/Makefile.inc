@@ -1,6 +1,6 @@
 mysql_sources = storage/mysql/conn.c storage/mysql/dialect.c storage/mysql/inner.h storage/mysql/mysql.c \
 	storage/mysql/ops.c storage/mysql/parts.c storage/mysql/schema.c \
-	storage/sql/mariadb.c storage/sql/mariadb.h \
+	plugins/lib/mariadb/mariadb.c plugins/lib/mariadb/mariadb.h \
 	storage/sql/call.c storage/sql/call.h storage/sql/months.c storage/sql/months.h \
 	storage/sql/sql.c storage/sql/sql.h storage/sql/ops.h storage/sql/trips.c storage/sql/trips.h
 

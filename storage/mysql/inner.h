@@ -13,7 +13,7 @@
 #include <meerkat/backend.h>
 
 #include "../sql/call.h"
-#include "../sql/mariadb.h"
+#include "../../plugins/lib/mariadb/mariadb.h"
 #include "../sql/ops.h"
 #include "../sql/trips.h"
 

@@ -199,14 +199,14 @@ def test_passwords_in_clear_text_are_good_for_scram(service, serve, attempt):
 
 
 def test_scram_keys_of_a_mongooseim(service, serve, attempt):
-    """The example of its documentation, password "misio"; then accounts that it could read."""
-    misio = Account("misio", DOMAIN, "misio")
-    s = service(Account("misio", DOMAIN, "==SCRAM==,tmi5IE+9pceRV/jkPLFHEaVY33c=,"
-                        "MiWNa8T3dniVDwmh77ufJ41fpAQ=,inKXODlSY5y5SCsLxibi0w==,4096"))
+    """A record in its older format, for the password "burrow"; new accounts get the newer format."""
+    flower = Account("flower", DOMAIN, "burrow")
+    s = service(Account("flower", DOMAIN, "==SCRAM==,1uz4qu+KQUugwskB1Xc4HOe5reA=,"
+                        "SnUp1KDnibrCiYe3JelmuG2gAPg=,XCvryMKj9aaB6qUuK4AQSw==,4096"))
     server = serve(s, passwords="scram")
     for mechanism in "SCRAM-SHA-1", "PLAIN":
-        assert attempt(server, misio, mechanism) is None
-        assert attempt(server, misio, mechanism, password="wrong") == "not-authorized"
+        assert attempt(server, flower, mechanism) is None
+        assert attempt(server, flower, mechanism, password="wrong") == "not-authorized"
     new = server.account()
     assert s.users[new.user].startswith("==MULTI_SCRAM==,10000,===SHA1===")
     for mechanism in "SCRAM-SHA-512", "SCRAM-SHA-1", "PLAIN":

@@ -1,0 +1,60 @@
+/*
+ * convert/main.c - meerkat-convert: what another server has left, as XEP-0227 on standard output
+ */
+#include <errno.h>
+#include <stdio.h>
+#include <signal.h>
+#include <sys/stat.h>
+
+#include "tools/convert/convert.h"
+#include "base/ban.h"
+
+static const char usage[] =
+	"usage: meerkat-convert PATH [DOMAIN]\n"
+	"       meerkat-convert --config FILE\n"
+	"Writes the accounts of another server to standard output, as XML (XEP-0227) that\n"
+	"'meerkatctl account import -' reads. 'meerkatctl import PATH' does both. PATH is one of these:\n"
+	"  Prosody's data folder, such as /var/lib/prosody\n"
+	"  a file or a folder that 'ejabberdctl export_piefxis' has written, or another server\n"
+	"  a file that Openfire's plugin \"User Import/Export\" has written. DOMAIN tells whose accounts it\n"
+	"    has\n"
+	"  - for a file on standard input\n"
+	"  a file that 'ejabberdctl dump' has written\n"
+	"  postgresql://... or mysql://..., the database of an ejabberd or a MongooseIM. DOMAIN tells whose\n"
+	"    accounts it has, if the database does not\n"
+	"Files may be compressed.\n"
+	"--config makes a meerkat.yml of an ejabberd.yml or a mongooseim.toml.\n";
+
+int main(int argc, char **argv)
+{
+	struct stat st = { 0 };
+
+	if (argc < 2 || argc > 3 || strcmp(argv[1], "--help") == 0 || strcmp(argv[1], "-h") == 0) {
+		fputs(usage, argc == 2 ? stdout : stderr);
+		return argc == 2 ? 0 : 2;
+	}
+	if (strcmp(argv[1], "--version") == 0) {
+		puts("meerkat-convert " MK_VERSION);
+		return 0;
+	}
+	if (strcmp(argv[1], "--config") == 0 && argc == 3) {
+		convert_config(argv[2]);
+		return 0;
+	}
+	signal(SIGPIPE, SIG_IGN);
+	out_begin();
+	if (strstr(argv[1], "://") != NULL) {
+		convert_sql(argv[1], argv[2]);
+		out_end();
+		return 0;
+	}
+	if (strcmp(argv[1], "-") != 0 && stat(argv[1], &st) < 0)
+		fail("%s: %s", argv[1], strerror(errno));
+	if (strcmp(argv[1], "-") == 0 || !S_ISDIR(st.st_mode)) {
+		if (!convert_dump(argv[1]))
+			convert_document(argv[1], argv[2]);
+	} else if (!convert_documents(argv[1]) && !convert_prosody(argv[1]))
+		fail("%s has neither documents of XEP-0227 nor accounts of Prosody", argv[1]);
+	out_end();
+	return 0;
+}

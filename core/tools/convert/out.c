@@ -1,0 +1,148 @@
+/*
+ * convert/out.c - the document that is written, and what was left out of it
+ */
+#include "tools/convert/convert.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/ban.h"
+
+#define OUT_BYTES (64u << 10)
+
+static struct mk_buf text;
+static char *host;                     /* whose start tag is written            */
+
+void fail(const char *fmt, ...)
+{
+	struct mk_buf why = { 0 };
+	va_list ap;
+
+	va_start(ap, fmt);
+	mk_buf_vprintf(&why, fmt, ap);
+	va_end(ap);
+	fprintf(stderr, "meerkat-convert: %s\n", mk_buf_z(&why));
+	mk_buf_free(&why);
+	exit(1);
+}
+
+bool name_ok(const char *z)
+{
+	if (z == NULL || !(isalpha((unsigned char)*z) || *z == '_' || (unsigned char)*z >= 0x80))
+		return false;
+	for (; *z != '\0'; z++)
+		if (!isalnum((unsigned char)*z) && strchr("_-.", *z) == NULL && (unsigned char)*z < 0x80)
+			return false;
+	return true;
+}
+
+static void write_all(void)
+{
+	for (size_t at = 0; at < text.n; ) {
+		ssize_t n = write(STDOUT_FILENO, text.p + at, text.n - at);
+		/* Who reads it has said why it does not any longer. */
+		if (n < 0 && errno == EPIPE)
+			exit(1);
+		if (n < 0 && errno != EINTR)
+			fail("can't write: %s", strerror(errno));
+		at += n > 0 ? (size_t)n : 0;
+	}
+	mk_buf_clear(&text);
+}
+
+static bool flush(struct mk_portable *p)
+{
+	(void)p;
+	if (text.n >= OUT_BYTES)
+		write_all();
+	return true;
+}
+
+static struct mk_portable portable = { .out = &text, .ns = { NS_PIE }, .flush = flush };
+struct mk_portable *out = &portable;
+
+void out_begin(void)
+{
+	MK_BUF_LIT(&text, "<?xml version='1.0' encoding='UTF-8'?>\n<server-data xmlns='" NS_PIE "'>\n");
+}
+
+static void host_end(void)
+{
+	if (host != NULL)
+		MK_BUF_LIT(&text, "</host>\n");
+	mk_free(host);
+	host = NULL;
+}
+
+void out_host(const char *jid)
+{
+	if (mk_streq(host, jid))
+		return;
+	host_end();
+	host = mk_strdup(jid);
+	MK_BUF_LIT(&text, "<host jid='");
+	mk_escape_attr(&text, jid, strlen(jid));
+	MK_BUF_LIT(&text, "'>\n");
+}
+
+void out_user(const struct mk_elem *tag)
+{
+	if (host == NULL)
+		fail("the account %s has no domain: convert the file that leads to it",
+			mk_elem_attr(tag, "name"));
+	portable.arena = mk_arena_new();
+	mk_portable_open(&portable, tag);
+}
+
+void out_user_end(void)
+{
+	mk_portable_close(&portable);
+	MK_BUF_LIT(&text, "\n");
+	mk_arena_free(&portable.arena);
+}
+
+void put_result(struct mk_arena *a, const char *id, int64_t wall_ms, struct mk_elem *message)
+{
+	struct mk_elem *result = mk_elem_new(a, "result", "urn:xmpp:mam:2");
+	struct mk_elem *forwarded = mk_elem_add(result, "forwarded", "urn:xmpp:forward:0");
+
+	mk_elem_set(result, "id", id);
+	mk_delay_add(forwarded, MK_STR_NONE, wall_ms);
+	mk_elem_adopt(forwarded, message);
+	mk_portable_put(out, result);
+}
+
+/* ---- what was left out ------------------------------------------------------------------------ */
+
+static struct reason { struct reason *next; char *why; unsigned long n; } *reasons;
+
+void out_left(const char *why)
+{
+	struct reason **r = &reasons;
+
+	while (*r != NULL && strcmp((*r)->why, why) != 0)
+		r = &(*r)->next;
+	if (*r == NULL) {
+		*r = mk_alloc(sizeof **r);
+		(*r)->why = mk_strdup(why);
+	}
+	(*r)->n++;
+}
+
+void out_end(void)
+{
+	host_end();
+	MK_BUF_LIT(&text, "</server-data>\n");
+	write_all();
+	mk_buf_free(&text);
+	for (struct reason *r = reasons, *next; r != NULL; r = next) {
+		next = r->next;
+		fprintf(stderr, "left out: %lu %s\n", r->n, r->why);
+		mk_free(r->why);
+		mk_free(r);
+	}
+	reasons = NULL;
+}

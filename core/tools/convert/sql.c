@@ -1,0 +1,306 @@
+/*
+ * convert/sql.c - the database of an ejabberd or a MongooseIM, in PostgreSQL, MariaDB or MySQL
+ *
+ * psql or mariadb give each table in the order of domains and users (rows.c). The columns tell whose
+ * database it is.
+ */
+#include "tools/convert/convert.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/ban.h"
+
+/* What the two say differently: formats, for an expression. */
+struct dialect {
+	const char *ordered;           /* as strcmp() orders them               */
+	const char *local, *host;      /* of an address                         */
+	const char *joined;            /* of many rows, with bytes 1 between    */
+	const char *list;              /* the same as what a list has           */
+	const char *hex, *nothing, *schema;
+};
+static const struct dialect pgsql = {
+	.ordered = "(%s) COLLATE \"C\"", .local = "split_part(%s, '@', 1)", .host = "split_part(%s, '@', 2)",
+	.joined = "string_agg(%s, chr(1))", .list = "string_agg(%s, ',')", .hex = "encode(%s, 'hex')",
+	.nothing = "''::text", .schema = "ANY (current_schemas(false))",
+};
+static const struct dialect mysql = {
+	.ordered = "CONVERT(%s USING utf8mb4) COLLATE utf8mb4_bin", .local = "SUBSTRING_INDEX(%s, '@', 1)",
+	.host = "SUBSTRING_INDEX(%s, '@', -1)", .joined = "GROUP_CONCAT(%s SEPARATOR '\x01')",
+	.list = "GROUP_CONCAT(%s SEPARATOR ',')", .hex = "HEX(%s)", .nothing = "''", .schema = "DATABASE()",
+};
+
+static const struct dialect *sql;
+static const char *database[24];       /* the program and its arguments, before the query */
+static unsigned words;
+static struct mk_arena *forever;
+static const char *columns;            /* "TABLE.COLUMN" in lines               */
+static const char *server;             /* the column with the domain, or NULL   */
+static const char *host_of_x;          /* that of the table x in a query        */
+
+/* An expression as a format of the dialect has it. */
+static const char *as(const char *format, const char *expression)
+{
+	struct mk_buf b = { 0 };
+	const char *at = strstr(format, "%s"), *s;
+
+	mk_buf_printf(&b, "%.*s%s%s", (int)(at - format), format, expression, at + 2);
+	s = mk_arena_strdup(forever, mk_buf_z(&b));
+	mk_buf_free(&b);
+	return s;
+}
+
+/* ---- where it is ------------------------------------------------------------------------------ */
+
+static void use_mysql(const char *uri)
+{
+	/* mysql://USER[:PASSWORD]@HOST[:PORT]/DATABASE[?socket=PATH] */
+	char *rest = mk_arena_strdup(forever, strstr(uri, "://") + 3), *path = strchr(rest, '/'), *at, *more;
+	const char *options = "SET SESSION net_write_timeout = 31536000, group_concat_max_len = 16777216";
+
+	if (path == NULL || path[1] == '\0' || path[1] == '?')
+		fail("%s names no database: mysql://USER@HOST/DATABASE", uri);
+	*path++ = '\0';
+	more = strchr(path, '?');
+	if (more != NULL)
+		*more++ = '\0';
+	sql = &mysql;
+	database[words++] = "mariadb";
+	database[words++] = "--quick";
+	database[words++] = "--batch";
+	database[words++] = "--skip-column-names";
+	database[words++] = "--default-character-set=utf8mb4";
+	/* A table may wait for hours until it is its turn. */
+	database[words++] = mk_arena_printf(forever, "--init-command=%s", options);
+	at = strrchr(rest, '@');
+	if (at != NULL) {
+		char *password = strchr(rest, ':');
+		*at = '\0';
+		if (password != NULL && password < at) {
+			*password++ = '\0';
+			/* Not on the command line, which others see. */
+			setenv("MYSQL_PWD", uri_decoded(password), 1);
+		}
+		if (*rest != '\0')
+			database[words++] = mk_arena_printf(forever, "--user=%s", uri_decoded(rest));
+		rest = at + 1;
+	}
+	at = strrchr(rest, ':');
+	if (at != NULL && strchr(at, ']') == NULL) {
+		*at = '\0';
+		database[words++] = mk_arena_printf(forever, "--port=%s", at + 1);
+	}
+	if (more != NULL && strncmp(more, "socket=", 7) == 0)
+		database[words++] = mk_arena_printf(forever, "--socket=%s", uri_decoded(more + 7));
+	else if (*rest != '\0')
+		database[words++] = mk_arena_printf(forever, "--host=%s", rest);
+	database[words++] = uri_decoded(path);
+	database[words++] = "--execute";
+}
+
+static void use_pgsql(const char *uri)
+{
+	sql = &pgsql;
+	setenv("PGCLIENTENCODING", "UTF8", 1);
+	for (const char *const *w = (const char *const []){ "psql", "-X", "-q", "-v", "ON_ERROR_STOP=1", "-d",
+		uri, "-c", NULL }; *w != NULL; w++)
+		database[words++] = *w;
+}
+
+/* ---- tables ----------------------------------------------------------------------------------- */
+
+static void query(struct rows *r, const char *select)
+{
+	database[words] = sql == &pgsql ? mk_arena_printf(forever, "COPY (%s) TO STDOUT", select) : select;
+	database[words + 1] = NULL;
+	rows_run(r, database, "the database can't be read", NULL);
+}
+
+static bool has(const char *column)
+{
+	size_t n = strlen(column);
+
+	for (const char *p = columns + 1; (p = strstr(p, column)) != NULL; p += n)
+		if (p[-1] == '\n' && p[n] == '\n')
+			return true;
+	return false;
+}
+
+/* values of what `from` names, in the order of host and user, and then of order (or NULL). */
+static void rows_from(struct rows *r, const char *host, const char *user, const char *values,
+	const char *from, const char *order)
+{
+	query(r, mk_arena_printf(forever, "SELECT %s, %s, %s FROM %s ORDER BY %s, %s%s%s", host, user, values,
+		from, as(sql->ordered, host), as(sql->ordered, user), order != NULL ? ", " : "",
+		order != NULL ? order : ""));
+}
+
+/* Those of a table x with a column `username`, if there is one. */
+static void table_open(struct rows *r, const char *table, const char *values, const char *order)
+{
+	if (has(mk_arena_printf(forever, "%s.username", table)))
+		rows_from(r, host_of_x, "x.username", values, mk_arena_printf(forever, "%s x", table), order);
+}
+
+static bool is_empty(const char *table)
+{
+	struct rows r = { 0 };
+	bool is;
+
+	query(&r, mk_arena_printf(forever, "SELECT '', '', count(*) FROM %s", table));
+	is = strcmp(r.col[2], "0") == 0;
+	while (!r.is_over)
+		rows_next(&r);
+	return is;
+}
+
+/* " AND o.server = x.server", where there is such a column. */
+static const char *same_server(const char *other)
+{
+	return server != NULL ? mk_arena_printf(forever, " AND %s.%s = x.%s", other, server, server) : "";
+}
+
+/* ---- whose database it is --------------------------------------------------------------------- */
+
+static void look(void)
+{
+	struct rows r = { 0 };
+	struct mk_buf all = { 0 };
+
+	query(&r, mk_arena_printf(forever, "SELECT '', '', concat(table_name, '.', column_name) "
+		"FROM information_schema.columns WHERE table_schema = %s", sql->schema));
+	mk_buf_addc(&all, '\n');
+	for (; !r.is_over; rows_next(&r))
+		mk_buf_printf(&all, "%s\n", r.col[2]);
+	columns = mk_arena_strdup(forever, mk_buf_z(&all));
+	mk_buf_free(&all);
+}
+
+/* Personal nodes, whose owner is a bare address; and their items. */
+static void nodes_open(const char *owner, const char *name, const char *table, const char *options,
+	const char *items_table, const char *order)
+{
+	const char *host = as(sql->host, owner), *user = as(sql->local, owner);
+
+	rows_from(&tables.nodes, host, user, mk_arena_printf(forever, "%s, %s", name, options),
+		mk_arena_printf(forever, "%s WHERE %s LIKE '%%@%%'", table, owner), NULL);
+	rows_from(&tables.items, host, user, mk_arena_printf(forever, "%s, i.itemid, i.payload", name),
+		mk_arena_printf(forever, "%s WHERE %s LIKE '%%@%%'", items_table, owner),
+		mk_arena_printf(forever, "%s, %s", as(sql->ordered, name), order));
+}
+
+static void open_ejabberd(void)
+{
+	table_open(&tables.users, "users", "x.password, x.serverkey, x.salt, x.iterationcount", NULL);
+	table_open(&tables.offline, "spool", "x.xml, ''", "x.seq");
+	table_open(&tables.prefs, "archive_prefs", "'', x.def, x.always, x.never", NULL);
+	/* Rooms are there by their whole address. */
+	if (has("archive.username")) {
+		rows_from(&tables.archive, host_of_x, "x.username", "x.timestamp, x.xml",
+			"archive x WHERE x.username NOT LIKE '%@%'", "x.timestamp, x.id");
+		rows_from(&tables.said, as(sql->host, "x.username"), as(sql->local, "x.username"),
+			"x.timestamp, x.xml, x.nick, x.peer", "archive x WHERE x.username LIKE '%@%'",
+			"x.timestamp, x.id");
+	}
+	if (has("muc_room.opts"))
+		rows_from(&tables.rooms, "x.host", "x.name", "x.opts", "muc_room x", NULL);
+	if (has("pubsub_node.host"))
+		nodes_open("x.host", "x.node", "pubsub_node x", mk_arena_printf(forever,
+			"(SELECT concat('[', %s, ']') FROM pubsub_node_option o WHERE o.nodeid = x.nodeid)",
+			as(sql->list, "concat('{', o.name, ',', o.val, '}')")),
+			"pubsub_item i JOIN pubsub_node x ON i.nodeid = x.nodeid", "i.modification");
+}
+
+/* Newer versions have tables of other names for them, and may keep the old ones. */
+static void open_newer_nodes(void)
+{
+	rows_from(&tables.nodes, "x.service_domain", "x.service_user",
+		"x.node_id, concat('{\"access_model\": \"', x.access_model, "
+		"'\", \"max_items\": ', coalesce(x.max_items, 1), '}')",
+		"pubsub_node x WHERE x.service_user <> ''", NULL);
+	rows_from(&tables.items, "x.service_domain", "x.service_user", "x.node_id, x.item_id, x.payload",
+		"pubsub_item x WHERE x.service_user <> ''", mk_arena_printf(forever, "%s, x.published_at",
+			as(sql->ordered, "x.node_id")));
+}
+
+static void open_mongooseim(void)
+{
+	table_open(&tables.users, "users", "x.password, coalesce(x.pass_details, '')", NULL);
+	table_open(&tables.offline, "offline_message", "x.packet, x.timestamp", "x.id");
+	if (has("mam_server_user.user_name")) {
+		rows_from(&tables.archive, "u.server", "u.user_name", mk_arena_printf(forever,
+			"x.id, %s, x.direction, x.remote_bare_jid", as(sql->hex, "x.message")),
+			"mam_message x JOIN mam_server_user u ON u.id = x.user_id", "x.id");
+		rows_from(&tables.prefs, "u.server", "u.user_name", "x.remote_jid, x.behaviour",
+			"mam_config x JOIN mam_server_user u ON u.id = x.user_id", NULL);
+	}
+	if (has("mam_muc_message.nick_name"))
+		rows_from(&tables.said, "u.server", "u.user_name", mk_arena_printf(forever,
+			"x.id, %s, x.nick_name, ''", as(sql->hex, "x.message")),
+			"mam_muc_message x JOIN mam_server_user u ON u.id = x.room_id", "x.id");
+	if (has("muc_rooms.options")) {
+		rows_from(&tables.rooms, "x.muc_host", "x.room_name", "x.options", "muc_rooms x", NULL);
+		rows_from(&tables.people, "x.muc_host", "x.room_name",
+			"concat(a.luser, '@', a.lserver), a.aff",
+			"muc_rooms x JOIN muc_room_aff a ON a.room_id = x.id", NULL);
+	}
+	if (has("muc_light_rooms.luser")) {
+		rows_from(&tables.light, "x.lserver", "x.luser", "x.version", "muc_light_rooms x", NULL);
+		rows_from(&tables.light_people, "x.lserver", "x.luser",
+			"concat(a.luser, '@', a.lserver), a.aff",
+			"muc_light_rooms x JOIN muc_light_occupants a ON a.room_id = x.id", NULL);
+		rows_from(&tables.light_settings, "x.lserver", "x.luser", "a.opt, a.val",
+			"muc_light_rooms x JOIN muc_light_config a ON a.room_id = x.id", NULL);
+	}
+	if (has("pubsub_node.service_user") && !is_empty("pubsub_node"))
+		open_newer_nodes();
+	else if (has("pubsub_nodes.p_key"))
+		nodes_open("x.p_key", "x.name", "pubsub_nodes x", "x.options",
+			"pubsub_items i JOIN pubsub_nodes x ON i.nidx = x.nidx", "i.modified_at");
+}
+
+/* A boolean, which each database writes in its own way. */
+#define FLAG(column) "CASE WHEN " column " THEN 't' ELSE 'f' END"
+
+static void open_common(void)
+{
+	table_open(&tables.roster, "rosterusers", mk_arena_printf(forever, "x.jid, x.nick, x.subscription, "
+		"x.ask, coalesce((SELECT %s FROM rostergroups g WHERE g.username = x.username "
+		"AND g.jid = x.jid%s), '')", as(sql->joined, "g.grp"), same_server("g")), NULL);
+	table_open(&tables.vcards, "vcard", "x.vcard", NULL);
+	table_open(&tables.private_data, "private_storage", "x.data", NULL);
+	if (has("privacy_list_data.id"))
+		rows_from(&tables.lists, host_of_x, "x.username", mk_arena_printf(forever, "x.name, d.t, "
+			"d.value, d.action, d.ord, " FLAG("d.match_all") ", " FLAG("d.match_iq") ", "
+			FLAG("d.match_message") ", " FLAG("d.match_presence_in") ", "
+			FLAG("d.match_presence_out") ", coalesce((SELECT p.name FROM privacy_default_list p "
+			"WHERE p.username = x.username%s), '')", same_server("p")),
+			"privacy_list x JOIN privacy_list_data d ON d.id = x.id", "x.name, d.ord");
+}
+
+void convert_sql(const char *uri, const char *domain)
+{
+	forever = mk_arena_new();
+	if (strncmp(uri, "postgres", 8) == 0)
+		use_pgsql(uri);
+	else
+		use_mysql(uri);
+	look();
+	tables_begin();
+	tables.is_mongooseim = has("users.pass_details");
+	server = tables.is_mongooseim ? "server" : has("users.server_host") ? "server_host" : NULL;
+	if (!has("users.username"))
+		fail("this database has no table of an ejabberd or a MongooseIM");
+	if (server == NULL && domain == NULL)
+		fail("this database does not tell whose accounts it has: name the domain behind it");
+	if (domain != NULL)
+		rows_domain = strchr(domain, '@') != NULL ? strchr(domain, '@') + 1 : domain;
+	host_of_x = server != NULL ? mk_arena_printf(forever, "x.%s", server) : sql->nothing;
+	if (tables.is_mongooseim)
+		open_mongooseim();
+	else
+		open_ejabberd();
+	open_common();
+	tables_convert();
+	mk_arena_free(&forever);
+}

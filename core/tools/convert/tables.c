@@ -1,0 +1,510 @@
+/*
+ * convert/tables.c - accounts and rooms whose parts stand in tables, as with ejabberd and MongooseIM
+ *
+ * All tables are read side by side, in the order of domains and users (rows.c). Who gives them opens those
+ * that there are, with the columns that stand here.
+ */
+#include "tools/convert/convert.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/ban.h"
+
+#define NS_MAM    "urn:xmpp:mam:2"
+#define NS_PUBSUB "http://jabber.org/protocol/pubsub"
+#define NS_LIGHT  "urn:xmpp:muclight:0"
+
+struct tables tables;
+
+static struct mk_elem *parsed(struct mk_arena *a, const char *xml)
+{
+	struct mk_elem *e = NULL;
+
+	if (mk_elem_read(a, mk_strz(xml), &e) < 0)
+		out_left("stored elements that are no XML");
+	return e;
+}
+
+/* Stanzas are stored as they stand in a client's stream. */
+static struct mk_elem *parsed_stanza(struct mk_arena *a, const char *xml)
+{
+	struct mk_elem *e = parsed(a, xml);
+
+	if (e == NULL || *mk_elem_xmlns(e) != '\0')
+		return e;
+	/* With the namespace that its children without one have, too. */
+	xml += strcspn(xml, "<") + 1;
+	int name = (int)strcspn(xml, " />\t\r\n");
+	return parsed(a, mk_arena_printf(a, "<%.*s xmlns='jabber:client'%s", name, xml, xml + name));
+}
+
+/* ---- passwords -------------------------------------------------------------------------------- */
+
+static void put_keys(struct mk_arena *a, const char *mechanism, const char *rounds, struct mk_str salt,
+	struct mk_str stored, struct mk_str server_key)
+{
+	struct mk_elem *e = mk_elem_new(a, "scram-credentials", NS_SCRAM);
+
+	mk_elem_set(e, "mechanism", mechanism);
+	mk_elem_add_text(e, "iter-count", NULL, mk_strz(rounds));
+	mk_elem_add_text(e, "salt", NULL, salt);
+	mk_elem_add_text(e, "server-key", NULL, server_key);
+	mk_elem_add_text(e, "stored-key", NULL, stored);
+	mk_portable_put(out, e);
+}
+
+/* ejabberd: "sha256:KEY" or KEY, whose length tells the hash as well. */
+static void put_ejabberd_keys(struct mk_arena *a, const struct rows *r)
+{
+	const char *key = strrchr(r->col[2], ':') != NULL ? strrchr(r->col[2], ':') + 1 : r->col[2];
+	size_t n = strlen(key);
+
+	put_keys(a, n <= 28 ? "SCRAM-SHA-1" : n <= 44 ? "SCRAM-SHA-256" : "SCRAM-SHA-512", r->col[5],
+		mk_strz(r->col[4]), mk_strz(key), mk_strz(r->col[3]));
+}
+
+/* MongooseIM: "==MULTI_SCRAM==,ITERATIONS,===SHA1===SALT|STORED|SERVER,..." or
+ * "==SCRAM==,STORED,SERVER,SALT,ITERATIONS". */
+static void put_mongooseim_keys(struct mk_arena *a, char *details)
+{
+	static const char *const hashes[][2] = { { "===SHA1===", "SCRAM-SHA-1" },
+		{ "==SHA224==", "SCRAM-SHA-224" }, { "==SHA256==", "SCRAM-SHA-256" },
+		{ "==SHA384==", "SCRAM-SHA-384" }, { "==SHA512==", "SCRAM-SHA-512" } };
+	char *part[8], *rest = details;
+	int n = 0;
+
+	while (n < 8 && (part[n] = strsep(&rest, ",")) != NULL)
+		n++;
+	if (n == 5 && strcmp(part[0], "==SCRAM==") == 0)
+		put_keys(a, "SCRAM-SHA-1", part[4], mk_strz(part[3]), mk_strz(part[1]), mk_strz(part[2]));
+	for (int k = 2; k < n && strcmp(part[0], "==MULTI_SCRAM==") == 0; k++)
+		for (size_t h = 0; h < sizeof hashes / sizeof *hashes; h++) {
+			char *keys = part[k] + 10, *salt, *stored;
+			if (strncmp(part[k], hashes[h][0], 10) != 0)
+				continue;
+			salt = strsep(&keys, "|");
+			stored = keys != NULL ? strsep(&keys, "|") : NULL;
+			if (keys != NULL)
+				put_keys(a, hashes[h][1], part[1], mk_strz(salt), mk_strz(stored),
+					mk_strz(keys));
+		}
+}
+
+/* ---- parts ------------------------------------------------------------------------------------ */
+
+static void put_roster(struct mk_arena *a, const char *host, const char *name)
+{
+	struct mk_elem *query = mk_elem_new(a, "query", "jabber:iq:roster"),
+		*requests = mk_elem_new(a, "r", "");
+
+	for (; rows_of(&tables.roster, host, name); rows_next(&tables.roster)) {
+		char **c = tables.roster.col, *groups = c[6], *group;
+		const char *state = *c[4] == 'B' ? "both" : *c[4] == 'T' ? "to" : *c[4] == 'F'
+			? "from" : "none";
+		if (*c[5] == 'I' || *c[5] == 'B') {
+			struct mk_elem *e = mk_elem_add(requests, "presence", "jabber:client");
+			mk_elem_set(e, "type", "subscribe");
+			mk_elem_set(e, "from", c[2]);
+			if (*c[5] == 'I' && *c[4] == 'N')
+				continue;
+		}
+		struct mk_elem *item = mk_elem_add(query, "item", NULL);
+		mk_elem_set(item, "jid", c[2]);
+		mk_elem_set(item, "name", c[3]);
+		mk_elem_set(item, "subscription", state);
+		if (*c[5] == 'O' || *c[5] == 'B' || *c[5] == 'S')
+			mk_elem_set(item, "ask", "subscribe");
+		while (*c[6] != '\0' && (group = strsep(&groups, "\x01")) != NULL)
+			mk_elem_add_text(item, "group", NULL, mk_strz(group));
+	}
+	if (mk_elem_first(query) != NULL)
+		mk_portable_put(out, query);
+	for (const struct mk_elem *e = mk_elem_first(requests); e != NULL; e = mk_elem_next(e))
+		mk_portable_put(out, e);
+}
+
+static void put_private(struct mk_arena *a, const char *host, const char *name)
+{
+	struct mk_elem *query = mk_elem_new(a, "query", "jabber:iq:private"), *e;
+
+	for (; rows_of(&tables.private_data, host, name); rows_next(&tables.private_data))
+		if ((e = parsed(a, tables.private_data.col[2])) != NULL)
+			mk_elem_adopt(query, e);
+	if (mk_elem_first(query) != NULL)
+		mk_portable_put(out, query);
+}
+
+static void put_lists(struct mk_arena *a, const char *host, const char *name)
+{
+	static const char *const kinds[] = { "iq", "message", "presence-in", "presence-out" };
+	struct mk_elem *query = mk_elem_new(a, "query", "jabber:iq:privacy"), *list = NULL;
+	const char *dflt = "";
+
+	for (; rows_of(&tables.lists, host, name); rows_next(&tables.lists)) {
+		char **c = tables.lists.col;
+		if (list == NULL || !mk_streq(mk_elem_attr(list, "name"), c[2])) {
+			list = mk_elem_add(query, "list", NULL);
+			mk_elem_set(list, "name", c[2]);
+			dflt = mk_arena_strdup(a, c[12]);
+		}
+		struct mk_elem *item = mk_elem_add(list, "item", NULL);
+		if (*c[3] != 'n') {
+			mk_elem_set(item, "type", *c[3] == 'j' ? "jid" : *c[3] == 'g' ? "group"
+				: "subscription");
+			mk_elem_set(item, "value", c[4]);
+		}
+		mk_elem_set(item, "action", *c[5] == 'a' ? "allow" : "deny");
+		mk_elem_set(item, "order", c[6]);
+		for (int k = 0; k < 4 && *c[7] != 't'; k++)
+			if (*c[8 + k] == 't')
+				mk_elem_add(item, kinds[k], NULL);
+	}
+	if (*dflt != '\0')
+		mk_elem_set(mk_elem_add(query, "default", NULL), "name", dflt);
+	if (list != NULL)
+		mk_portable_put(out, query);
+}
+
+/* ---- messages --------------------------------------------------------------------------------- */
+
+static int64_t number_of(const char *text) { return strtoll(text, NULL, 10); }
+
+/* MongooseIM's archives have terms or XML, here as hexadecimal digits. */
+static struct mk_elem *decoded(struct mk_arena *a, const char *hex)
+{
+	size_t n = strlen(hex) / 2;
+	char *bytes = mk_arena_alloc(a, n + 1);
+	struct mk_elem *e;
+
+	for (size_t k = 0; k < n; k++) {
+		const char *digits = "0123456789abcdef", *high = strchr(digits, hex[2 * k] | 0x20),
+			*low = strchr(digits, hex[2 * k + 1] | 0x20);
+		bytes[k] = high != NULL && low != NULL ? (char)((high - digits) << 4 | (low - digits)) : 0;
+	}
+	if (n == 0 || (unsigned char)bytes[0] != 131)
+		return parsed_stanza(a, bytes);
+	e = term_elem(a, term_decode(a, bytes, n), NULL, "jabber:client");
+	if (e == NULL)
+		out_left("archived messages in a form that is not known");
+	return e;
+}
+
+/* An address may be told by what it has other than the archive's: "", "user", "domain:user"
+ * (mod_mam_utils:jid_to_opt_binary). */
+static const char *whole_jid(struct mk_arena *a, const char *jid, const char *host, const char *name)
+{
+	const char *colon = strchr(jid, ':');
+
+	return strchr(jid, '@') != NULL ? jid : *jid == '\0' ? mk_arena_printf(a, "%s@%s", name, host)
+		: colon == NULL ? mk_arena_printf(a, "%s@%s", jid, host)
+		: colon[1] == '\0' ? mk_arena_strndup(a, jid, (size_t)(colon - jid))
+		: mk_arena_printf(a, "%s@%.*s", colon + 1, (int)(colon - jid), jid);
+}
+
+static void put_waiting(const char *host, const char *name)
+{
+	struct mk_arena *a = mk_arena_new();
+	bool is_open = false;
+	int64_t there;
+
+	for (struct rows *r = &tables.offline; rows_of(r, host, name); rows_next(r)) {
+		struct mk_elem *e = parsed_stanza(a, r->col[2]);
+		if (e == NULL)
+			continue;
+		if (mk_delay_find(e, MK_STR_NONE, &there) < 0 && number_of(r->col[3]) > 0)
+			mk_delay_add(e, MK_STR_NONE, number_of(r->col[3]) / 1000);
+		if (!is_open)
+			mk_portable_open(out, mk_elem_new(a, "offline-messages", NS_PIE));
+		is_open = true;
+		mk_portable_put(out, e);
+	}
+	if (is_open)
+		mk_portable_close(out);
+	mk_arena_free(&a);
+}
+
+/* Times are microseconds; MongooseIM's ids have one in front of eight other bits. */
+static int64_t ms_of(const char *id)
+{
+	return tables.is_mongooseim ? (number_of(id) >> 8) / 1000 : number_of(id) / 1000;
+}
+
+static struct mk_elem *said(struct mk_arena *a, const struct rows *r)
+{
+	return tables.is_mongooseim ? decoded(a, r->col[3]) : parsed_stanza(a, r->col[3]);
+}
+
+static void put_archive(const char *host, const char *name)
+{
+	struct mk_arena *a = mk_arena_new();
+	bool is_open = false;
+
+	for (struct rows *r = &tables.archive; rows_of(r, host, name); rows_next(r)) {
+		struct mk_arena *row = mk_arena_new();
+		struct mk_elem *e = said(row, r);
+		const char *other = mk_streq(r->col[4], "I") ? "from" : "to";
+		if (e != NULL && *r->col[4] != '\0' && mk_elem_attr(e, other) == NULL)
+			mk_elem_set(e, other, whole_jid(row, r->col[5], host, name));
+		if (e != NULL && !is_open)
+			mk_portable_open(out, mk_elem_new(a, "archive", NS_PIE "#mam"));
+		is_open = is_open || e != NULL;
+		if (e != NULL)
+			put_result(row, r->col[2], ms_of(r->col[2]), e);
+		mk_arena_free(&row);
+	}
+	if (is_open)
+		mk_portable_close(out);
+	mk_arena_free(&a);
+}
+
+/* ejabberd has a row with two lists of addresses, MongooseIM one for each address. */
+static void put_prefs(struct mk_arena *a, const char *host, const char *name)
+{
+	struct mk_elem *e = mk_elem_new(a, "prefs", NS_MAM), *list[] = { mk_elem_add(e, "always", NULL),
+		mk_elem_add(e, "never", NULL) };
+
+	for (struct rows *r = &tables.prefs; rows_of(r, host, name); rows_next(r)) {
+		char **c = r->col;
+		if (tables.is_mongooseim && *c[2] != '\0') {
+			mk_elem_add_text(list[*c[3] == 'N'], "jid", NULL, mk_strz(c[2]));
+			continue;
+		}
+		mk_elem_set(e, "default", *c[3] == 'A' || *c[3] == 'a' ? "always"
+			: *c[3] == 'N' || *c[3] == 'n' ? "never" : "roster");
+		for (int k = 0; k < 2 && !tables.is_mongooseim; k++) {
+			const struct term *t = term_at(term_options(a, c[4 + k]), 0);
+			for (; t != NULL; t = t->next)
+				mk_elem_add_text(list[k], "jid", NULL, mk_strz(term_jid(a, t)));
+		}
+	}
+	if (mk_elem_attr(e, "default") == NULL &&
+	    (mk_elem_first(list[0]) != NULL || mk_elem_first(list[1]) != NULL))
+		mk_elem_set(e, "default", "roster");
+	if (mk_elem_attr(e, "default") != NULL)
+		mk_portable_put(out, e);
+}
+
+/* ---- personal nodes --------------------------------------------------------------------------- */
+
+static void put_configs(struct mk_arena *a, const char *host, const char *name)
+{
+	struct mk_elem *all = mk_elem_new(a, "pubsub", NS_PUBSUB "#owner");
+	/* Those that XEP-0060 has, too. */
+	static const char *const known[] = { "access_model", "deliver_notifications", "deliver_payloads",
+		"max_items", "notification_type", "notify_config", "notify_delete", "notify_retract",
+		"persist_items", "presence_based_delivery", "publish_model", "purge_offline",
+		"send_last_published_item", "title", "type", "roster_groups_allowed", "itemreply" };
+
+	for (struct rows *r = &tables.nodes; rows_of(r, host, name); rows_next(r)) {
+		struct mk_elem *e = mk_elem_add(all, "configure", NULL);
+		struct mk_elem *form = mk_form_add(e, "form", NS_PUBSUB "#node_config");
+		const struct term *options = term_options(a, r->col[3]);
+		mk_elem_set(e, "node", r->col[2]);
+		for (size_t k = 0; k < sizeof known / sizeof *known; k++) {
+			const char *text = term_text(a, term_get(options, known[k]));
+			if (*text != '\0')
+				mk_form_add_field(form, mk_arena_printf(a, "pubsub#%s", known[k]), NULL, NULL,
+					strcmp(text, "true") == 0 ? "1" : strcmp(text, "false") == 0 ? "0"
+					: strcmp(text, "infinity") == 0 ? "max" : text);
+		}
+	}
+	if (mk_elem_first(all) != NULL)
+		mk_portable_put(out, all);
+}
+
+static void put_items(struct mk_arena *a, const char *host, const char *name)
+{
+	struct mk_elem *of = NULL;
+	bool is_open = false;
+
+	for (struct rows *r = &tables.items; rows_of(r, host, name); rows_next(r)) {
+		if (!is_open)
+			mk_portable_open(out, mk_elem_new(a, "pubsub", NS_PUBSUB));
+		is_open = true;
+		if (of == NULL || !mk_streq(mk_elem_attr(of, "node"), r->col[2])) {
+			if (of != NULL)
+				mk_portable_close(out);
+			of = mk_elem_new(a, "items", NS_PUBSUB);
+			mk_elem_set(of, "node", r->col[2]);
+			mk_portable_open(out, of);
+		}
+		struct mk_arena *row = mk_arena_new();
+		struct mk_elem *item = mk_elem_new(row, "item", NS_PUBSUB);
+		struct mk_elem *payload = *r->col[4] != '\0' ? parsed(row, r->col[4]) : NULL;
+		mk_elem_set(item, "id", r->col[3]);
+		if (payload != NULL)
+			mk_elem_adopt(item, payload);
+		mk_portable_put(out, item);
+		mk_arena_free(&row);
+	}
+	if (is_open) {
+		mk_portable_close(out);
+		mk_portable_close(out);
+	}
+}
+
+/* ---- rooms ------------------------------------------------------------------------------------- */
+
+/* MongooseIM's, by their numbers. */
+static const char *affiliation(const char *number)
+{
+	static const char *const names[] = { "none", "owner", "member", "admin", "outcast" };
+	int64_t n = number_of(number);
+
+	return names[n >= 0 && n < (int64_t)(sizeof names / sizeof *names) ? n : 0];
+}
+
+/* {{User, Server, Resource}, Affiliation}, or {..., {Affiliation, Reason}} */
+static void put_person(struct mk_arena *a, const struct term *t)
+{
+	const struct term *is = term_at(t, 1), *reason = NULL;
+
+	if (is != NULL && is->type == TERM_TUPLE) {
+		reason = term_at(is, 1);
+		is = term_at(is, 0);
+	}
+	room_person(term_jid(a, term_at(t, 0)), term_text(a, is), NULL, term_text(a, reason));
+}
+
+static void put_options(struct mk_arena *a, const struct term *options)
+{
+	/* Newer versions have texts in many languages: {text, Language, Text}. */
+	const struct term *subject = term_get(options, "subject");
+	const struct term *author = term_get(options, "subject_author");
+
+	for (const struct term *pair = term_at(options, 0); pair != NULL; pair = pair->next) {
+		const char *name = term_text(a, term_at(pair, 0));
+		const struct term *value = term_at(pair, 1);
+		if (strcmp(name, "affiliations") == 0)
+			for (const struct term *t = term_at(value, 0); t != NULL; t = t->next)
+				put_person(a, t);
+		else if (value != NULL && value->type == TERM_LIST)
+			for (const struct term *t = term_at(value, 0); t != NULL; t = t->next)
+				room_option(name, term_text(a, t));
+		else if (value != NULL)
+			room_option(name, term_text(a, value));
+	}
+	while (subject != NULL && subject->type == TERM_LIST && subject->first != NULL)
+		subject = subject->first;
+	if (subject != NULL && subject->type == TERM_TUPLE)
+		subject = term_at(subject, 2);
+	room_subject(term_text(a, subject), term_text(a, author != NULL && author->type == TERM_TUPLE
+		? term_at(author, 0) : author), 0);
+}
+
+static void put_said(const char *host, const char *name)
+{
+	for (struct rows *r = &tables.said; rows_of(r, host, name); rows_next(r)) {
+		struct mk_arena *row = mk_arena_new();
+		struct mk_elem *e = said(row, r);
+		if (e != NULL)
+			room_said(r->col[2], ms_of(r->col[2]), r->col[4], r->col[5], e);
+		mk_arena_free(&row);
+	}
+}
+
+static void put_room(void)
+{
+	struct mk_arena *a = mk_arena_new();
+	const char *host = mk_arena_strdup(a, tables.rooms.col[0]);
+	const char *name = mk_arena_strdup(a, tables.rooms.col[1]);
+
+	out_host(host);
+	room_begin(mk_arena_printf(a, "%s@%s", name, host));
+	put_options(a, term_options(a, tables.rooms.col[2]));
+	for (struct rows *r = &tables.people; rows_of(r, host, name); rows_next(r))
+		room_person(r->col[2], affiliation(r->col[3]), NULL, NULL);
+	put_said(host, name);
+	room_end();
+	rows_next(&tables.rooms);
+	mk_arena_free(&a);
+}
+
+/* MUC Light: its people and settings are the request that would create it. */
+static void put_light_room(void)
+{
+	struct mk_arena *a = mk_arena_new();
+	const char *host = mk_arena_strdup(a, tables.light.col[0]);
+	const char *name = mk_arena_strdup(a, tables.light.col[1]);
+	struct mk_elem *query = mk_elem_new(a, "query", NS_LIGHT "#create");
+	struct mk_elem *settings = mk_elem_add(query, "configuration", NULL);
+	struct mk_elem *people = mk_elem_add(query, "occupants", NULL);
+
+	for (struct rows *r = &tables.light_settings; rows_of(r, host, name); rows_next(r))
+		if (name_ok(r->col[2]))
+			mk_elem_add_text(settings, r->col[2], NULL, mk_strz(r->col[3]));
+	for (struct rows *r = &tables.light_people; rows_of(r, host, name); rows_next(r))
+		mk_elem_set(mk_elem_add_text(people, "user", NULL, mk_strz(r->col[2])), "affiliation",
+			*r->col[3] == '1' ? "owner" : "member");
+	out_host(host);
+	room_begin(mk_arena_printf(a, "%s@%s", name, host));
+	mk_portable_put(out, query);
+	put_said(host, name);
+	room_end();
+	rows_next(&tables.light);
+	mk_arena_free(&a);
+}
+
+/* ---- all of it --------------------------------------------------------------------------------- */
+
+/* All rows of users that belong to the one where it stands. */
+static void put_user(void)
+{
+	struct mk_arena *a = mk_arena_new();
+	struct rows *users = &tables.users;
+	const char *host = mk_arena_strdup(a, users->col[0]), *name = mk_arena_strdup(a, users->col[1]);
+	struct mk_elem *tag = mk_elem_new(a, "user", NS_PIE), *vcard;
+	bool is_plain = *users->col[3] == '\0' && (tables.is_mongooseim || *users->col[4] == '\0');
+
+	mk_elem_set(tag, "name", name);
+	if (is_plain && *users->col[2] != '\0')
+		mk_elem_set(tag, "password", users->col[2]);
+	out_host(host);
+	out_user(tag);
+	for (; !users->is_over && rows_compare(users, host, name) == 0; rows_next(users))
+		if (!is_plain && tables.is_mongooseim)
+			put_mongooseim_keys(a, users->col[3]);
+		else if (!is_plain)
+			put_ejabberd_keys(a, users);
+	put_roster(a, host, name);
+	for (; rows_of(&tables.vcards, host, name); rows_next(&tables.vcards))
+		if ((vcard = parsed(a, tables.vcards.col[2])) != NULL)
+			mk_portable_put(out, vcard);
+	put_private(a, host, name);
+	put_lists(a, host, name);
+	put_waiting(host, name);
+	put_prefs(a, host, name);
+	put_archive(host, name);
+	put_configs(a, host, name);
+	put_items(a, host, name);
+	out_user_end();
+	mk_arena_free(&a);
+}
+
+void tables_begin(void)
+{
+	struct rows *all = (struct rows *)&tables.users;
+
+	/* Unless there is such a table. */
+	for (size_t k = 0; k < TABLES; k++)
+		all[k].is_over = true;
+}
+
+void tables_convert(void)
+{
+	struct rows *all = (struct rows *)&tables.users;
+
+	while (!tables.users.is_over)
+		put_user();
+	while (!tables.rooms.is_over || !tables.light.is_over)
+		if (tables.light.is_over || (!tables.rooms.is_over &&
+		    rows_compare(&tables.rooms, tables.light.col[0], tables.light.col[1]) <= 0))
+			put_room();
+		else
+			put_light_room();
+	/* What is left is of users and rooms that are no more. */
+	for (size_t k = 0; k < TABLES; k++)
+		while (!all[k].is_over)
+			rows_next(&all[k]);
+}

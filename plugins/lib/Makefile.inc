@@ -1,0 +1,9 @@
+# Source files that several plugins are compiled with.
+EXTRA_DIST += plugins/lib/README.md plugins/lib/mariadb/README.md plugins/lib/sasl-mock/README.md
+
+include plugins/lib/auth-helper/Makefile.inc
+include plugins/lib/credentials/Makefile.inc
+include plugins/lib/http-client/Makefile.inc
+include plugins/lib/ldap-client/Makefile.inc
+include plugins/lib/sse/Makefile.inc
+include plugins/lib/totp/Makefile.inc

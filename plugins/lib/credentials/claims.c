@@ -1,0 +1,64 @@
+/*
+ * credentials/claims.c - what a token says of itself and its user
+ */
+#include "claims.h"
+
+/* A time in seconds, perhaps with a fraction (RFC 7519 2), as ms; false: it is none. */
+static bool time_of(const struct mk_json *j, int64_t *ms_out)
+{
+	double s = mk_json_real(j, -1);
+
+	if (!(s >= 0 && s < 1e12))
+		return false;
+	*ms_out = (int64_t)(s * 1000);
+	return true;
+}
+
+/* A text, or a list of which one is it. */
+static bool names(const struct mk_json *j, const char *who)
+{
+	if (mk_streq(mk_json_text(j, NULL), who))
+		return true;
+	for (size_t i = 0; mk_json_type_of(j) == MK_JSON_ARRAY && i < mk_json_count(j); i++)
+		if (mk_streq(mk_json_text(mk_json_at(j, i), NULL), who))
+			return true;
+	return false;
+}
+
+const char *claims_fault(const struct mk_json *claims, const struct claims_rules *r, int64_t now_ms,
+	int64_t *left_ms_out)
+{
+	const struct mk_json *exp = mk_json_get(claims, "exp"), *nbf = mk_json_get(claims, "nbf"),
+		*iat = mk_json_get(claims, "iat");
+	int64_t t;
+
+	*left_ms_out = INT64_MAX;
+	if (exp != NULL) {
+		if (!time_of(exp, &t) || t + r->leeway_ms <= now_ms)
+			return "it has expired";
+		*left_ms_out = t + r->leeway_ms - now_ms;
+	}
+	if (nbf != NULL && (!time_of(nbf, &t) || t - r->leeway_ms > now_ms))
+		return "it is not valid yet";
+	if (iat != NULL && (!time_of(iat, &t) || t - r->leeway_ms > now_ms))
+		return "it was issued in the future";
+	if (r->issuer != NULL && !mk_streq(mk_json_text(mk_json_get(claims, "iss"), NULL), r->issuer))
+		return "it has another issuer";
+	if (r->audience != NULL && !names(mk_json_get(claims, "aud"), r->audience))
+		return "it is for another audience";
+	return NULL;
+}
+
+struct mk_jid *claims_user(const struct mk_json *claims, const char *key, struct mk_str domain)
+{
+	struct mk_str name = mk_strz(mk_json_text(mk_json_get(claims, key), ""));
+	struct mk_jid *j = NULL;
+	int r = memchr(name.p, '@', name.n) != NULL ? mk_jid_parse(name, &j)
+	                                            : mk_jid_make(name, domain, MK_STR_NONE, &j);
+
+	if (r == 0 && mk_jid_is_bare(j) && mk_jid_local(j).n != 0 && mk_str_eq(mk_jid_domain(j), domain))
+		return j;
+	if (r == 0)
+		mk_jid_unref(&j);
+	return NULL;
+}

@@ -1,0 +1,128 @@
+/*
+ * credentials/scram.c - SCRAM keys as the text that MongooseIM writes
+ *
+ * ==MULTI_SCRAM==,ITERATIONS,===SHA1===SALT|STORED KEY|SERVER KEY,==SHA224==... and, of old versions,
+ * ==SCRAM==,STORED KEY,SERVER KEY,SALT,ITERATIONS for SHA-1. All but the number is base64.
+ */
+#include "scram.h"
+
+#define HEAD_SHA1 "==SCRAM==,"
+#define HEAD_MANY "==MULTI_SCRAM==,"
+#define MARK_N 10
+static const char marks[][MARK_N + 1] = { [MK_SHA1] = "===SHA1===", [MK_SHA224] = "==SHA224==",
+	[MK_SHA256] = "==SHA256==", [MK_SHA384] = "==SHA384==", [MK_SHA512] = "==SHA512==" };
+
+void scram_derive(const struct mk_jid *user, enum mk_hash h, struct mk_str password, unsigned iterations,
+	struct mk_scram_keys *out)
+{
+	struct mk_str whose = mk_jid_bare(user);
+	uint8_t key[32], salt[32];
+
+	mk_server_key(mk_hash_name(h), key);
+	mk_hmac(MK_SHA256, key, sizeof key, whose.p, whose.n, salt);
+	mk_scram_derive(h, password, salt, 16, iterations, out);
+	explicit_bzero(key, sizeof key);
+}
+
+/* ---- writing ---------------------------------------------------------------------------- */
+
+static const char *encoded(struct mk_arena *a, const void *p, size_t n)
+{
+	char *b = mk_arena_alloc(a, 4 * ((n + 2) / 3) + 1);
+
+	mk_base64_encode(b, p, n);
+	return b;
+}
+
+struct mk_str scram_write(struct mk_arena *a, uint32_t hashes, unsigned iterations, struct mk_str password)
+{
+	uint8_t packed[MK_SCRAM_KEYS_MAX];
+	struct mk_str all = { (const char *)packed,
+		mk_scram_keys_make(hashes, iterations, password, packed) };
+	const char *text = mk_arena_printf(a, HEAD_MANY "%u", iterations);
+	struct mk_scram_keys k;
+
+	for (enum mk_hash h = MK_SHA1; h < MK_HASH_LAST_; h++)
+		if (mk_scram_keys_find(all, h, &k) > 0)
+			text = mk_arena_printf(a, "%s,%s%s|%s|%s", text, marks[h],
+				encoded(a, k.salt, k.salt_n), encoded(a, k.stored_key, mk_hash_len(h)),
+				encoded(a, k.server_key, mk_hash_len(h)));
+	explicit_bzero(&k, sizeof k);
+	explicit_bzero(packed, sizeof packed);
+	return mk_strz(text);
+}
+
+/* ---- reading ---------------------------------------------------------------------------- */
+
+static struct mk_str next(struct mk_str *left, char end)
+{
+	const char *at = left->n != 0 ? memchr(left->p, end, left->n) : NULL;
+	size_t n = at != NULL ? (size_t)(at - left->p) : left->n;
+	struct mk_str field = { left->p, n };
+
+	*left = at != NULL ? (struct mk_str){ at + 1, left->n - n - 1 } : MK_STR_NONE;
+	return field;
+}
+
+static bool skip(struct mk_str *s, const char *head)
+{
+	size_t n = strlen(head);
+
+	if (s->n < n || memcmp(s->p, head, n) != 0)
+		return false;
+	*s = (struct mk_str){ s->p + n, s->n - n };
+	return true;
+}
+
+/* How many bytes, of which there may be room; -MK_EINVAL. */
+static int decode(struct mk_arena *a, struct mk_str text, uint8_t *out, size_t room)
+{
+	uint8_t *b = mk_arena_alloc(a, 3 * (text.n / 4) + 4);
+	int n = mk_base64_decode(b, text.p, text.n);
+
+	if (n < 0 || (size_t)n > room)
+		return -MK_EINVAL;
+	memcpy(out, b, (size_t)n);
+	return n;
+}
+
+static int fill(struct mk_arena *a, enum mk_hash h, struct mk_str iterations, struct mk_str salt,
+	struct mk_str stored, struct mk_str server, struct mk_scram_keys *out)
+{
+	int len = (int)mk_hash_len(h), salt_n;
+	int64_t times;
+
+	*out = (struct mk_scram_keys){ .hash = (uint8_t)h };
+	salt_n = decode(a, salt, out->salt, sizeof out->salt);
+	if (salt_n <= 0 || mk_parse_int(iterations, 1, UINT32_MAX, &times) < 0 ||
+	    decode(a, stored, out->stored_key, sizeof out->stored_key) != len ||
+	    decode(a, server, out->server_key, sizeof out->server_key) != len)
+		return -MK_EINVAL;
+	out->salt_n = (uint8_t)salt_n;
+	out->iterations = (uint32_t)times;
+	return 1;
+}
+
+int scram_read(struct mk_arena *a, struct mk_str text, enum mk_hash want, struct mk_scram_keys *out)
+{
+	struct mk_str iterations, part, salt, stored, server;
+
+	if (skip(&text, HEAD_SHA1)) {
+		stored = next(&text, ',');
+		server = next(&text, ',');
+		salt = next(&text, ',');
+		return want == MK_SHA1 ? fill(a, want, text, salt, stored, server, out) : 0;
+	}
+	if (!skip(&text, HEAD_MANY))
+		return -MK_EINVAL;
+	iterations = next(&text, ',');
+	while (text.n != 0) {
+		part = next(&text, ',');
+		if (!skip(&part, marks[want]))
+			continue;
+		salt = next(&part, '|');
+		stored = next(&part, '|');
+		return fill(a, want, iterations, salt, stored, part, out);
+	}
+	return 0;
+}

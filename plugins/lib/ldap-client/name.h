@@ -1,0 +1,25 @@
+/*
+ * ldap-client/name.h - how a name in the directory and a localpart become each other
+ *
+ * An address can't hold some characters of a directory's names, which are escaped there
+ * (XEP-0106), and folds others that a directory tells apart.
+ */
+#ifndef LDAP_CLIENT_NAME_H
+#define LDAP_CLIENT_NAME_H
+
+#include <meerkat/plugin.h>
+
+/* What a directory calls the user of this localpart; arena memory, or local itself. */
+struct mk_str name_of_local(struct mk_arena *a, struct mk_str local);
+/* The user of this domain whom the directory calls name; -MK_EJID: no address can be his. */
+int name_to_jid(struct mk_str name, struct mk_str domain, struct mk_jid **out);
+
+/*
+ * A localpart holds "ss" where its user may have written "ß", and "σ" for "ς" (RFC 3454
+ * B.2); directories fold neither. The spellings that a name may have there: itself, then
+ * others, at most NAME_SPELLINGS.
+ */
+#define NAME_SPELLINGS 8
+unsigned name_spellings(struct mk_arena *a, struct mk_str name, struct mk_str out[NAME_SPELLINGS]);
+
+#endif

@@ -1,0 +1,67 @@
+/*
+ * ldap-client/settings.c - whether the settings of servers can work
+ *
+ * Asks no server.
+ */
+#include "dir.h"
+
+static bool refuse(const struct mk_conf_view *v, struct mk_diag *d, const char *url, const char *why)
+{
+	mk_conf_refuse(v, d, "servers", "'%.100s' %s", url, why);
+	return false;
+}
+
+bool dir_is_dn(const char *text, unsigned parts)
+{
+	LDAPDN dn = NULL;
+	unsigned n = 0;
+
+	if (ldap_str2dn(text, &dn, LDAP_DN_FORMAT_LDAPV3) != LDAP_SUCCESS || dn == NULL)
+		return false;
+	while (dn[n] != NULL)
+		n++;
+	ldap_dnfree(dn);
+	return n >= parts;
+}
+
+static bool server_ok(const struct mk_conf_view *v, struct mk_diag *d, const char *url)
+{
+	LDAPURLDesc *u = NULL;
+	bool ok = true;
+
+	if (ldap_url_parse(url, &u) != LDAP_URL_SUCCESS)
+		return refuse(v, d, url, "is no address like ldaps://ldap.example.org");
+	bool is_local = strcmp(u->lud_scheme, "ldapi") == 0;
+	if (!is_local && strcmp(u->lud_scheme, "ldap") != 0 && strcmp(u->lud_scheme, "ldaps") != 0)
+		ok = refuse(v, d, url, "is neither ldap://, ldaps:// nor ldapi://");
+	else if (!is_local && (u->lud_host == NULL || *u->lud_host == '\0'))
+		ok = refuse(v, d, url, "names no host");
+	else if (u->lud_port < 0 || u->lud_port > 65535)
+		ok = refuse(v, d, url, "has an impossible port");
+	else if (u->lud_attrs != NULL || u->lud_exts != NULL || strchr(url, '?') != NULL ||
+	         (u->lud_dn != NULL && *u->lud_dn != '\0'))
+		ok = refuse(v, d, url, "has more than scheme, host and port");
+	ldap_free_urldesc(u);
+	return ok;
+}
+
+static bool is_empty(const char *z) { return z == NULL || *z == '\0'; }
+
+bool dir_conf_check(const struct mk_conf_view *v, struct mk_diag *d, const struct dir_conf *c)
+{
+	bool ok = c->servers.n > 0 && c->servers.n <= DIR_SERVERS_MAX;
+
+	if (!ok)
+		mk_conf_refuse(v, d, "servers", "from 1 to %d are possible", DIR_SERVERS_MAX);
+	for (uint32_t i = 0; i < c->servers.n; i++)
+		ok &= server_ok(v, d, c->servers.v[i]);
+	if (!is_empty(c->bind_dn) && !dir_is_dn(c->bind_dn, 1)) {
+		mk_conf_refuse(v, d, "bind_dn", "'%.100s' is no DN", c->bind_dn);
+		ok = false;
+	}
+	if (is_empty(c->bind_dn) != is_empty(c->bind_password)) {
+		mk_conf_refuse(v, d, "bind_dn", "bind_dn and bind_password must be set together");
+		ok = false;
+	}
+	return ok;
+}

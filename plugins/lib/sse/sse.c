@@ -1,0 +1,466 @@
+/*
+ * sse/sse.c - streams of events (Server-Sent Events), for messages that an account gets
+ *
+ * What a stream tells is what the archive has behind its last event. So whoever comes back with
+ * Last-Event-ID misses nothing, and there is one way for old and new messages. The account's home only
+ * says that something came, and its id: a message can come later than one with a higher id.
+ */
+#include "sse.h"
+
+#include <pthread.h>
+
+#define STEP     50                    /* entries that are read at once         */
+#define SEEN     (2 * STEP)            /* events that are not told again        */
+#define LATE     16
+#define PLACES   4096
+
+struct stream {
+	struct stream *next;           /* in its place                          */
+	struct mk_inst *inst;
+	const struct mk_http *http;
+	struct mk_http_req *req;
+	struct mk_jid *me;
+	struct sse_form *form;        /* ref                                   */
+	struct mk_timer *timer;
+	uint64_t number;
+	unsigned worker;
+	int64_t last;                  /* the highest id that was told          */
+	struct told { int64_t id[SEEN]; uint32_t next; } *told;        /* NULL: nothing yet */
+	int64_t late[LATE];            /* lower ids than the last one, that came since */
+	uint32_t late_n;
+	bool is_heard;                 /* by the account's home                 */
+	bool has_news, reads, is_full, is_lost;
+};
+
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+static struct stream *places[PLACES];
+static _Atomic uint64_t numbers;
+
+static struct stream **place_of(const struct mk_jid *j) { return &places[mk_jid_hash(j) % PLACES]; }
+
+/* ---- what events look like ----------------------------------------------------------------- */
+
+static struct sse_form *form_ref(struct sse_form *f)
+{
+	atomic_fetch_add(&f->refs, 1);
+	return f;
+}
+
+static void form_unref(struct sse_form *f)
+{
+	if (atomic_fetch_sub(&f->refs, 1) == 1 && f->free != NULL)
+		f->free(f);
+}
+
+struct mk_str sse_event(struct mk_arena *a, int64_t id, const char *name, struct mk_str data)
+{
+	const char *number = id != 0 ? mk_arena_printf(a, "id: %lld\n", (long long)id) : "";
+	const char *event = name != NULL ? mk_arena_printf(a, "event: %s\n", name) : "";
+
+	return mk_strz(mk_arena_printf(a, "%s%sdata: %.*s\n\n", number, event, (int)data.n, data.p));
+}
+
+/* ---- the archive ------------------------------------------------------------------------------ */
+
+static bool take_first(struct mk_inst *giver, const void *fns, void *arg)
+{
+	const void **found = arg;
+
+	found[0] = fns;
+	found[1] = giver;
+	return false;
+}
+
+const struct mk_archive_svc *sse_archive(struct mk_inst *i, const struct mk_jid *account,
+	struct mk_inst **inst_out)
+{
+	const void *found[2] = { NULL, NULL };
+	const struct mk_archive_svc *svc;
+
+	mk_service_each(i, mk_jid_domain(account), "archive", 1, take_first, found);
+	svc = found[0];
+	*inst_out = (struct mk_inst *)(uintptr_t)found[1];
+	return svc != NULL && svc->size > offsetof(struct mk_archive_svc, range) ? svc : NULL;
+}
+
+/* ---- reading the archive, in a job ------------------------------------------------------------- */
+
+struct reading {
+	struct mk_inst *inst;
+	struct mk_jid *me;
+	struct sse_form *form;        /* ref                                   */
+	uint64_t number;
+	int64_t from, last;            /* when it began, and now                */
+	int64_t late[LATE], seen[SEEN];
+	uint32_t late_n;
+	char *text;                    /* events                                */
+	size_t n, cap;
+	int64_t told[STEP + LATE];
+	uint32_t told_n;
+	int err;                       /* or how many were read behind last     */
+};
+
+static void add(struct reading *x, const char *p, size_t n)
+{
+	if (x->cap - x->n < n) {
+		x->cap = 2 * x->cap + n;
+		x->text = mk_realloc(x->text, x->cap);
+	}
+	memcpy(x->text + x->n, p, n);
+	x->n += n;
+}
+
+static bool was_told(const struct reading *x, int64_t id)
+{
+	for (size_t k = 0; k < SEEN; k++)
+		if (x->seen[k] == id)
+			return true;
+	return false;
+}
+
+/* What the account's own clients have sent is in the archive, too. */
+static bool is_for(const struct mk_jid *me, const struct mk_elem *m)
+{
+	const char *to = mk_elem_attr(m, "to");
+
+	return mk_streq(mk_elem_attr(m, "type"), "groupchat") ||
+		(to != NULL && mk_str_eq((struct mk_str){ to, strcspn(to, "/") }, mk_jid_bare(me)));
+}
+
+static void add_event(void *arg, const struct mk_archive_entry *e)
+{
+	struct reading *x = arg;
+	struct mk_arena *a;
+	struct mk_str text;
+
+	if (e->id > x->last)
+		x->last = e->id;
+	if (e->message == NULL || was_told(x, e->id) || !is_for(x->me, e->message))
+		return;
+	a = mk_arena_new();
+	text = x->form->event(x->form, a, e->message, e->id, true);
+	if (text.n != 0) {
+		add(x, text.p, text.n);
+		x->told[x->told_n++] = e->id;
+	}
+	mk_arena_free(&a);
+}
+
+static void read_news(struct mk_inst *i, struct mk_store *st, void *data)
+{
+	struct reading *x = data;
+	struct mk_inst *giver;
+	const struct mk_archive_svc *svc = sse_archive(i, x->me, &giver);
+	int64_t after = x->last;
+	struct mk_archive_entry e;
+
+	x->err = svc == NULL ? -MK_ENOENT : 0;
+	for (uint32_t k = 0; k < x->late_n && svc != NULL; k++)
+		if (svc->get(giver, st, x->me, x->late[k], &e) == 0)
+			add_event(x, &e);
+	if (svc != NULL)
+		x->err = svc->range(giver, st, x->me, &(struct mk_archive_range){
+			.size = sizeof(struct mk_archive_range), .after = after, .limit = STEP,
+			.is_forward = true }, add_event, x);
+}
+
+/* ---- streams: on the worker of their connection ---------------------------------------------------- */
+
+static void finish(struct stream *s)
+{
+	struct stream **at = place_of(s->me);
+
+	pthread_mutex_lock(&lock);
+	while (*at != s)
+		at = &(*at)->next;
+	*at = s->next;
+	pthread_mutex_unlock(&lock);
+	mk_timer_stop(&s->timer);
+	s->http->answer(s->req);
+	mk_jid_unref(&s->me);
+	form_unref(s->form);
+	mk_free(s->told);
+	mk_free(s);
+}
+
+static void note_told(struct stream *s, int64_t id)
+{
+	if (s->told == NULL)
+		s->told = mk_alloc(sizeof *s->told);
+	s->told->id[s->told->next++ % SEEN] = id;
+}
+
+/* On this worker; it may have ended. */
+static struct stream *find(const struct mk_jid *me, uint64_t number)
+{
+	struct stream *s;
+
+	pthread_mutex_lock(&lock);
+	for (s = *place_of(me); s != NULL && s->number != number; s = s->next)
+		;
+	pthread_mutex_unlock(&lock);
+	return s;
+}
+
+static void go_on(struct stream *s);
+
+static void on_read(struct mk_inst *i, void *data)
+{
+	struct reading *x = data;
+	struct stream *s = find(x->me, x->number);
+
+	(void)i;
+	if (s != NULL) {
+		s->reads = false;
+		/* Else too many came late meanwhile (note_late). */
+		if (s->last == x->from)
+			s->last = x->last;
+		for (uint32_t k = 0; k < x->told_n; k++)
+			note_told(s, x->told[k]);
+		/* After a failure the next beat tries again. */
+		s->has_news |= x->err == STEP;
+		if (x->n != 0 && !s->is_lost)
+			s->is_full = !s->http->send(s->req, (struct mk_str){ x->text, x->n });
+		go_on(s);
+	}
+	mk_free(x->text);
+	form_unref(x->form);
+	mk_jid_unref(&x->me);
+	mk_free(x);
+}
+
+static void go_on(struct stream *s)
+{
+	struct reading *x;
+
+	if (s->reads)
+		return;
+	if (s->is_lost) {
+		finish(s);
+		return;
+	}
+	if (!s->has_news || s->is_full)
+		return;
+	s->has_news = false;
+	s->reads = true;
+	x = mk_alloc(sizeof *x);
+	x->inst = s->inst;
+	x->me = mk_jid_ref(s->me);
+	x->form = form_ref(s->form);
+	x->number = s->number;
+	x->from = x->last = s->last;
+	x->late_n = s->late_n;
+	memcpy(x->late, s->late, sizeof x->late);
+	if (s->told != NULL)
+		memcpy(x->seen, s->told->id, sizeof x->seen);
+	s->late_n = 0;
+	mk_job(s->inst, read_news, on_read, x);
+}
+
+struct asked { struct mk_jid *me; uint64_t number; };
+
+/* From now on the home tells. What came before that is in the archive. */
+static void on_heard(struct mk_inst *i, const struct mk_cluster_reply *reply, size_t n, void *data)
+{
+	struct asked *x = data;
+	struct stream *s = reply != NULL && n != 0 && reply->err == 0 ? find(x->me, x->number) : NULL;
+	char node[MK_CLUSTER_NAME];
+
+	(void)i;
+	/* A home that was lost has told nobody. */
+	mk_cluster_name(MK_CLUSTER_HERE, node);
+	if (s != NULL && (!s->is_heard || node[0] != '\0')) {
+		s->is_heard = true;
+		s->has_news = true;
+		go_on(s);
+	}
+	mk_jid_unref(&x->me);
+	mk_free(x);
+}
+
+static void ask_home(const struct stream *s)
+{
+	struct asked *x = mk_alloc(sizeof *x);
+
+	*x = (struct asked){ mk_jid_ref(s->me), s->number };
+	mk_cluster_ask(s->inst, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg),
+		.version = 1, .name = "watch", .node = MK_CLUSTER_HOME, .about = s->me }, SSE_BEAT_MS,
+		on_heard, x);
+}
+
+static void beat(struct mk_inst *i, void *data)
+{
+	struct stream *s = data;
+
+	s->timer = mk_timer_start(i, SSE_BEAT_MS, beat, s);
+	if (!s->is_full && !s->is_lost)
+		s->is_full = !s->http->send(s->req, MK_STR(":\n\n"));
+	ask_home(s);
+	go_on(s);
+}
+
+struct notice { struct mk_jid *me; uint64_t number; int64_t id; char *text; };
+
+static bool tells(const struct stream *s, int64_t id)
+{
+	for (size_t k = 0; k < SEEN && s->told != NULL; k++)
+		if (s->told->id[k] == id)
+			return true;
+	return false;
+}
+
+/* What the archive does not have. */
+static void tell_now(struct stream *s, const struct notice *n)
+{
+	struct mk_arena *a = mk_turn_arena();
+	struct mk_elem *m;
+
+	if (mk_elem_read(a, mk_strz(n->text), &m) < 0 || tells(s, n->id))
+		return;
+	s->is_full = !s->http->send(s->req, s->form->event(s->form, a, m, n->id, false));
+	note_told(s, n->id);
+}
+
+static void note_late(struct stream *s, int64_t id)
+{
+	if (tells(s, id))
+		return;
+	s->late[s->late_n++] = id;
+	if (s->late_n < LATE)
+		return;
+	/* Too many: all is read again from there on. */
+	while (s->late_n > 0)
+		if (s->late[--s->late_n] <= s->last)
+			s->last = s->late[s->late_n] - 1;
+}
+
+static void hear(struct mk_inst *i, void *data)
+{
+	struct notice *n = data;
+	struct stream *s = find(n->me, n->number);
+
+	(void)i;
+	if (s != NULL) {
+		if (n->text != NULL && !s->is_lost)
+			tell_now(s, n);
+		else if (n->id <= s->last)
+			note_late(s, n->id);
+		s->has_news = true;
+		go_on(s);
+	}
+	mk_jid_unref(&n->me);
+	mk_free(n->text);
+	mk_free(n);
+}
+
+static void on_notice(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+	struct mk_cluster_question *q)
+{
+	int64_t id;
+
+	(void)e, (void)q;
+	if (m->bytes.n < sizeof id)
+		return;
+	memcpy(&id, m->bytes.p, sizeof id);
+	pthread_mutex_lock(&lock);
+	for (const struct stream *s = *place_of(m->about); s != NULL; s = s->next) {
+		struct notice *n;
+
+		if (!mk_jid_eq(s->me, m->about))
+			continue;
+		n = mk_alloc(sizeof *n);
+		*n = (struct notice){ mk_jid_ref(s->me), s->number, id, m->bytes.n > sizeof id
+			? mk_strndup(m->bytes.p + sizeof id, m->bytes.n - sizeof id) : NULL };
+		mk_worker_ask(i, s->worker, hear, n);
+	}
+	pthread_mutex_unlock(&lock);
+}
+
+/* The client went while the plugin still looked whether it may hear. */
+static struct stream lost_early;
+
+/* ---- for who has a route ------------------------------------------------------------------------------- */
+
+void sse_open(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r, const struct mk_jid *me,
+	struct sse_form *form)
+{
+	const char *last = h->header(r, "Last-Event-ID");
+	struct stream *s, **at = place_of(me);
+
+	form_ref(form);
+	if (*h->own(r) == &lost_early) {
+		form_unref(form);
+		h->answer(r);
+		return;
+	}
+	s = mk_alloc(sizeof *s);
+	*s = (struct stream){ .inst = i, .http = h, .req = r, .me = mk_jid_to_bare(me), .form = form,
+		.number = atomic_fetch_add(&numbers, 1), .worker = mk_worker_here(), .last = mk_uid() };
+	if (last != NULL)
+		s->has_news = mk_parse_int(mk_strz(last), 1, INT64_MAX, &s->last) == 0;
+	*h->own(r) = s;
+	pthread_mutex_lock(&lock);
+	s->next = *at;
+	*at = s;
+	pthread_mutex_unlock(&lock);
+	h->set(r, "Content-Type", "text/event-stream");
+	h->set(r, "Cache-Control", "no-store");
+	h->set(r, "X-Accel-Buffering", "no");
+	h->begin(r, -1);
+	/* So that the client knows at once that it is heard. */
+	s->is_full = !h->send(r, MK_STR(":\n\n"));
+	s->timer = mk_timer_start(i, SSE_BEAT_MS, beat, s);
+	ask_home(s);
+	go_on(s);
+}
+
+static void on_taken(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
+{
+	struct stream *s = *h->own(r);
+
+	(void)i;
+	if (s == NULL || s == &lost_early)
+		return;
+	s->is_full = false;
+	go_on(s);
+}
+
+static void on_lost(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
+{
+	struct stream *s = *h->own(r);
+
+	(void)i;
+	if (s == NULL)
+		*h->own(r) = &lost_early;
+	if (s == NULL || s == &lost_early)
+		return;
+	s->is_lost = true;
+	go_on(s);
+}
+
+const struct mk_http_stream sse_stream = { sizeof sse_stream, NULL, on_taken, on_lost };
+
+int sse_start(struct mk_inst *i)
+{
+	int r = mk_cluster_handle(i, "news", 1, on_notice);
+
+	return r < 0 ? r : watch_start(i);
+}
+
+/* Its streams end; clients come back. */
+void sse_worker_stop(struct mk_inst *i)
+{
+	struct stream *s;
+
+	(void)i;
+	do {
+		pthread_mutex_lock(&lock);
+		s = NULL;
+		for (size_t k = 0; k < PLACES && s == NULL; k++)
+			for (s = places[k]; s != NULL && s->worker != mk_worker_here(); s = s->next)
+				;
+		pthread_mutex_unlock(&lock);
+		if (s != NULL)
+			finish(s);
+	} while (s != NULL);
+}

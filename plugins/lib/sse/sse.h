@@ -1,0 +1,51 @@
+/*
+ * sse/sse.h - streams of what an account gets, for plugins that tell it over HTTP
+ *
+ * The plugin has a route (svc/http.h) with `sse_stream`. Its handler decides who may hear, and calls
+ * sse_open; the rest is done here.
+ */
+#ifndef SSE_SSE_H
+#define SSE_SSE_H
+
+#include <meerkat/svc/archive.h>
+#include <meerkat/svc/http.h>
+#include <stdatomic.h>
+
+#define SSE_BEAT_MS 30000             /* a comment, so that both sides know that the other one is there */
+
+/* What the events of a stream look like. Counted; never changes. */
+struct sse_form {
+	/*
+	 * The event (sse_event) for a message that the account got, in a; n 0: there is none. is_kept: the
+	 * archive has it under this id, so that the client can go on behind it. Any thread.
+	 */
+	struct mk_str (*event)(const struct sse_form *f, struct mk_arena *a, const struct mk_elem *message,
+		int64_t id, bool is_kept);
+	void (*free)(struct sse_form *f);     /* nobody has it any more; or NULL */
+	_Atomic uint32_t refs;         /* begins with 0                         */
+};
+/* As text: id 0, name NULL: without one. */
+struct mk_str sse_event(struct mk_arena *a, int64_t id, const char *name, struct mk_str data);
+
+/* From start(), stop() and worker_stop(). */
+int  sse_start(struct mk_inst *i);
+void sse_worker_stop(struct mk_inst *i);
+void watch_stop(void);
+/*
+ * From the route's handler, or later: begins the answer to r. It tells what the account me, which has an
+ * archive, gets from now on, or since the event that the client names. Takes form, unless others have it,
+ * too.
+ */
+void sse_open(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r, const struct mk_jid *me,
+	struct sse_form *form);
+extern const struct mk_http_stream sse_stream;
+
+/* The archive of the account's host type, or NULL. Any thread. */
+const struct mk_archive_svc *sse_archive(struct mk_inst *i, const struct mk_jid *account,
+	struct mk_inst **inst_out);
+
+/* ---- watch.c, for sse.c ---- */
+
+int watch_start(struct mk_inst *i);
+
+#endif
