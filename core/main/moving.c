@@ -108,27 +108,6 @@ static struct load *pack_all(enum mk_word word, bool with_far)
 	return loads;
 }
 
-/* Who is in a room would not notice that it is gone: if one can't go along, all clients have to come
- * back. arg gets the name of its plugin. */
-static bool look_for_rooms(struct mk_entity *e, void *arg)
-{
-	const struct mk_module *m;
-
-	for (uint32_t k = 0; e->domain != NULL && k < mk_slot_count(MK_SLOT_ENTITY); k++) {
-		if (!mk_slot_keeps(k) || mk_slots_peek(e->slots, k) == NULL ||
-		    mk_slot_packing(MK_SLOT_ENTITY, k, &m) != NULL)
-			continue;
-		*(const char **)arg = m->plugin->name;
-		return false;
-	}
-	return true;
-}
-
-static void look_for_all_rooms(struct mk_worker *w, void *arg)
-{
-	mk_entities_each(w, look_for_rooms, arg);
-}
-
 static int give(const struct load *l, int to)
 {
 	int r = 0;
@@ -161,19 +140,11 @@ static int give_all(struct load *loads, int to, int r, struct load *sum)
 
 int64_t mk_moving_give(int to, bool with_far)
 {
-	struct load *entities = NULL, *far = NULL, all = { 0 };
-	const char *plugin = NULL;
+	struct load *entities = pack_all(MK_WORD_ENTITIES, with_far), all = { 0 };
+	/* It is packed last, as a guest that is packed may still say something. */
+	struct load *far = with_far ? pack_all(MK_WORD_FAR, true) : NULL;
 	int r;
 
-	mk_workers_call(look_for_all_rooms, &plugin);
-	if (plugin != NULL) {
-		mk_log(NULL, MK_WARN, "a plugin can't take its rooms to the new program: all clients have to "
-			"connect again", "plugin=%s", plugin);
-	} else {
-		entities = pack_all(MK_WORD_ENTITIES, with_far);
-		/* It is packed last, as a guest that is packed may still say something. */
-		far = with_far ? pack_all(MK_WORD_FAR, true) : NULL;
-	}
 	r = give_all(far, to, 0, &all);
 	r = give_all(entities, to, r, &all);
 	mk_log(NULL, MK_NOTICE, "accounts and rooms go to the new program", "entities=%lld "

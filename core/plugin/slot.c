@@ -33,7 +33,7 @@ static bool is_older(const struct mk_slot *s)
 int mk_slot_register(struct mk_module *m, const struct mk_slot *s, uint32_t *slot_out)
 {
 	bool keeps = (s->scope & MK_SLOT_KEEPS) != 0;
-	uint32_t scope = s->scope & ~(uint32_t)MK_SLOT_KEEPS;
+	uint32_t scope = s->scope & ~(uint32_t)(MK_SLOT_KEEPS | MK_SLOT_REBUILT);
 
 	if (scope < MK_SLOT_SESSION || scope > MK_SLOT_WORKER || s->bytes == 0 ||
 	    (keeps && scope != MK_SLOT_ENTITY))

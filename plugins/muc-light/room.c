@@ -74,8 +74,8 @@ static void place_fini(void *data)
 
 int rooms_load(struct mk_module *m)
 {
-	static const struct mk_slot slot = { .size = sizeof slot, .scope = MK_SLOT_ENTITY | MK_SLOT_KEEPS,
-		.bytes = sizeof(struct place), .fini = place_fini };
+	static const struct mk_slot slot = { .size = sizeof slot, .bytes = sizeof(struct place),
+		.scope = MK_SLOT_ENTITY | MK_SLOT_KEEPS | MK_SLOT_REBUILT, .fini = place_fini };
 
 	return mk_slot_register(m, &slot, &place_slot);
 }

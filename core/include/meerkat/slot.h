@@ -16,6 +16,10 @@ enum mk_slot_scope {
 	                                * of what has no sessions (a room). The core
 	                                * clears it when the domain is disabled or
 	                                * removed                               */
+	MK_SLOT_REBUILT = 0x200,       /* with any scope (since 1.60): the slot needs
+	                                * no pack, because the plugin rebuilds it on
+	                                * demand, as it does a cache. `meerkatd --check`
+	                                * reports a slot that has neither       */
 };
 /* Memory is made, zeroed, when it is first asked for; a session without it
  * pays a pointer at most. */
@@ -25,7 +29,8 @@ struct mk_slot {
 	/*
 	 * Since 1.31: how the data goes to another process with its session or entity (meerkat/pack.h).
 	 * pack NULL: it does not, and there the slot is as if nobody had asked for it. That is right
-	 * for what is read anew when it is needed, such as a copy of stored rows.
+	 * for what is read anew when it is needed, such as a copy of stored rows: say so with
+	 * MK_SLOT_REBUILT.
 	 *
 	 * Both run on the owner's home worker; s is NULL for an entity's slot. pack changes nothing,
 	 * as the session may stay after all. It returns 0, or -MK_EAGAIN: a job is at work, and it
@@ -33,6 +38,11 @@ struct mk_slot {
 	 * version that was packed. All sessions of e exist by then, with their presence, but none is
 	 * served yet: nothing may be sent. No hook has run for them. It returns 0, or an error, after
 	 * which the slot is cleared and the session ends.
+	 *
+	 * Since 1.60 a worker's slot can be packed for an upgrade, too. Then e and s are NULL, i is any
+	 * instance of the plugin, and pack must return 0. unpack runs on the worker with the same number,
+	 * which is home to the same accounts. If the number of workers changes, every new worker unpacks
+	 * what each old one wrote, so unpack has to add to data.
 	 */
 	const char *name;              /* of the slot, unique in the plugin     */
 	uint32_t version;              /* of what pack writes: 1, 2 ...         */

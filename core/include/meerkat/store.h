@@ -35,6 +35,23 @@ enum mk_table_flag {
 	 * lets the old go. No column may be UNIQUE.                               */
 	MK_TABLE_TIME = 4,
 };
+/* Since 1.60: whether a column can hold the address of an account, alone or within a text, and what
+ * the removal of that account does with the row. */
+enum mk_address_use {
+	MK_ADDRESS_NONE = 1,           /* it holds none                         */
+	MK_ADDRESS_ERASED,             /* the row is erased or changed: by the core (OWNED, user), or by
+	                                * the plugin (meerkat/removal.h)        */
+	MK_ADDRESS_HOME,               /* likewise, and only accounts of the row's own domain occur. For
+	                                * mk_table.user this spares the search in other domains */
+	MK_ADDRESS_KEPT,               /* the row stays, for example as somebody else's data */
+};
+struct mk_address {
+	const char *columns;           /* names, separated by spaces            */
+	uint32_t use;                  /* enum mk_address_use                   */
+	const char *why;               /* KEPT: the reason, for operators       */
+};
+/* For mk_table.addresses, in C at file scope. */
+#define MK_ADDRESSES(...) ((const struct mk_address[]){ __VA_ARGS__, { NULL, 0, NULL } })
 struct mk_value;
 struct mk_table_link;
 struct mk_table {
@@ -47,9 +64,16 @@ struct mk_table {
 	/*
 	 * Since 1.1, of a table that is not OWNED and whose partition is the domain:
 	 * an INDEX column of TEXT that holds a bare JID, or NULL. Rows that have a
-	 * user of the same domain there are exported and erased with the user.
+	 * user of the same domain there are exported and erased with the user. Since 1.60
+	 * the rows of all other domains are erased, too.
 	 */
 	const char *user;
+	/*
+	 * Since 1.60: covers each TEXT and BLOB column but the domain, the user of an OWNED table, and
+	 * `user` above; ends with columns == NULL. It is not stored, so a change needs no new version.
+	 * `meerkatctl storage addresses` lists the columns, also those that are not declared.
+	 */
+	const struct mk_address *addresses;
 };
 /*
  * Rows of an OWNED table that lead to another row of the same table, in which what they
