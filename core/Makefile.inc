@@ -8,6 +8,8 @@ pkginclude_HEADERS += core/include/meerkat/abi.h core/include/meerkat/auth.h \
 	core/include/meerkat/slot.h core/include/meerkat/stanza.h core/include/meerkat/store.h \
 	core/include/meerkat/step.h core/include/meerkat/transport.h core/include/meerkat/types.h core/include/meerkat/xml.h \
 	core/include/meerkat/xmlstream.h
+pkginclude_HEADERS += core/include/meerkat/backoff.h core/include/meerkat/hash.h \
+	core/include/meerkat/list.h core/include/meerkat/map.h
 pkgincludesvcdir = $(pkgincludedir)/svc
 pkgincludesvc_HEADERS = core/include/meerkat/svc/adhoc.h core/include/meerkat/svc/archive.h \
 	core/include/meerkat/svc/blocking.h core/include/meerkat/svc/caps.h \

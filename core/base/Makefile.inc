@@ -1,6 +1,6 @@
 libcore_a_SOURCES += \
 	core/base/alloc.c core/base/arena.c core/base/arena.h core/base/assert.c \
-	core/base/assert.h core/base/ban.h core/base/buf.c core/base/buf.h core/base/clock.h core/base/crash.c \
+	core/base/assert.h core/base/backoff.c core/base/ban.h core/base/buf.c core/base/buf.h core/base/clock.h core/base/crash.c \
 	core/base/crash.h core/base/file.c core/base/file.h core/base/guard.c core/base/guard.h core/base/list.h \
 	core/base/log.c core/base/log.h core/base/map.c core/base/map.h core/base/metric.c \
 	core/base/metric.h core/base/metric_text.c core/base/probe.h core/base/random.c core/base/rate.c core/base/recent.c \
@@ -10,7 +10,8 @@ EXTRA_DIST += core/base/README.md
 
 if HAVE_CMOCKA
 check_PROGRAMS += core/base/arena_test core/base/file_test core/base/log_test core/base/map_test \
-	core/base/metric_test core/base/rate_test core/base/recent_test core/base/text_test core/base/uid_test
+	core/base/metric_test core/base/rate_test core/base/recent_test core/base/text_test core/base/uid_test \
+	core/base/backoff_test core/base/list_test
 core_base_arena_test_SOURCES = core/base/arena_test.c
 core_base_arena_test_CPPFLAGS = $(TEST_CPPFLAGS)
 core_base_arena_test_CFLAGS = $(TEST_CFLAGS)
@@ -48,4 +49,13 @@ core_base_uid_test_CPPFLAGS = $(TEST_CPPFLAGS)
 core_base_uid_test_CFLAGS = $(TEST_CFLAGS)
 core_base_uid_test_LDADD = $(TEST_LIBS)
 core_base_uid_test_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=mk_wall_ms
+core_base_list_test_SOURCES = core/base/list_test.c
+core_base_list_test_CPPFLAGS = $(TEST_CPPFLAGS)
+core_base_list_test_CFLAGS = $(TEST_CFLAGS)
+core_base_list_test_LDADD = $(TEST_LIBS)
+core_base_backoff_test_SOURCES = core/base/backoff_test.c
+core_base_backoff_test_CPPFLAGS = $(TEST_CPPFLAGS)
+core_base_backoff_test_CFLAGS = $(TEST_CFLAGS)
+core_base_backoff_test_LDADD = $(TEST_LIBS)
+core_base_backoff_test_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=mk_now_usec
 endif

@@ -6,6 +6,8 @@
 #ifndef MK_BASE_ASSERT_H
 #define MK_BASE_ASSERT_H
 
+#include <meerkat/list.h>              /* MK_CONTAINER                      */
+
 _Noreturn void mk_assert_failed(const char *what, const char *file, int line);
 
 #define mk_assert(c) \
@@ -13,8 +15,6 @@ _Noreturn void mk_assert_failed(const char *what, const char *file, int line);
 /* The handle is alive and of its kind: each starts with uint32_t magic. */
 #define MK_CHECK(o, m) mk_assert((o) != NULL && (o)->magic == (m))
 
-#define MK_CONTAINER(ptr, type, member) \
-	((type *)((char *)(ptr) - offsetof(type, member)))
 #define MK_LIKELY(c)   __builtin_expect(!!(c), 1)
 #define MK_UNLIKELY(c) __builtin_expect(!!(c), 0)
 

@@ -68,6 +68,29 @@ __attribute__((always_inline)) static inline uint64_t sip(const uint64_t key[2],
 uint64_t mk_hash_bytes(const void *p, size_t n) { return sip(hash_key, p, n); }
 uint64_t mk_hash_keyed(const uint64_t key[2], const void *p, size_t n) { return sip(key, p, n); }
 
+static bool item_eq(const struct mk_map_node *n, const void *key, size_t key_n)
+{
+	return mk_str_eq(MK_CONTAINER(n, const struct mk_map_item, node)->key,
+		(struct mk_str){ key, key_n });
+}
+
+struct mk_map_item *mk_map_get(const struct mk_map *m, struct mk_str key)
+{
+	struct mk_map_node *n;
+
+	if (m->count == 0)
+		return NULL;
+	n = mk_map_find(m, mk_hash_bytes(key.p, key.n), key.p, key.n);
+	return n != NULL ? MK_CONTAINER(n, struct mk_map_item, node) : NULL;
+}
+
+void mk_map_add(struct mk_map *m, struct mk_map_item *item, struct mk_str key)
+{
+	m->eq = item_eq;
+	item->key = key;
+	mk_map_insert(m, &item->node, mk_hash_bytes(key.p, key.n));
+}
+
 void mk_map_init(struct mk_map *m, mk_map_eq_fn *eq)
 {
 	m->slot = NULL;

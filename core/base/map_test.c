@@ -175,9 +175,43 @@ static void test_the_hash_depends_on_every_byte_and_the_length(void **state)
 	assert_true(mk_hash_bytes(NULL, 0) == h[0]);
 }
 
+static void test_a_zeroed_map_takes_items(void **state)
+{
+	struct word { int number; struct mk_map_item item; } a = { .number = 1 }, b = { .number = 2 }, empty = { .number = 3 };
+	struct mk_map m = { 0 };
+
+	(void)state;
+	assert_null(mk_map_get(&m, MK_STR("a")));
+	mk_map_add(&m, &a.item, MK_STR("a"));
+	mk_map_add(&m, &b.item, MK_STR("a\0b"));
+	mk_map_add(&m, &empty.item, MK_STR_NONE);
+	assert_ptr_equal(MK_MAP_GET(&m, MK_STR("a"), struct word, item), &a);
+	assert_ptr_equal(MK_MAP_GET(&m, MK_STR("a\0b"), struct word, item), &b);
+	assert_ptr_equal(MK_MAP_GET(&m, MK_STR(""), struct word, item), &empty);
+	mk_map_remove(&m, &a.item.node);
+	assert_null(MK_MAP_GET(&m, MK_STR("a"), struct word, item));
+	assert_int_equal(m.count, 2);
+	mk_map_fini(&m);
+}
+
+/* Databases and other nodes hold these values. */
+static void test_fnv_has_the_published_values(void **state)
+{
+	(void)state;
+	assert_int_equal(mk_fnv64(MK_FNV64_INIT, MK_STR_NONE), MK_FNV64_INIT);
+	assert_int_equal(mk_fnv64(MK_FNV64_INIT, MK_STR("a")), UINT64_C(0xaf63dc4c8601ec8c));
+	assert_int_equal(mk_fnv64(mk_fnv64(MK_FNV64_INIT, MK_STR("foo")), MK_STR("bar")),
+		UINT64_C(0x85944171f73967e8));
+	assert_int_equal(mk_fnv32(MK_FNV32_INIT, MK_STR("a")), 0xe40c292c);
+	assert_int_equal(mk_fnv32(MK_FNV32_INIT, MK_STR("foobar")), 0xbf9cf968);
+	assert_int_equal(mk_fnv64(MK_FNV64_INIT, MK_STR("\xff")), mk_fnv64_step(MK_FNV64_INIT, 255));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_a_zeroed_map_takes_items),
+		cmocka_unit_test(test_fnv_has_the_published_values),
 		cmocka_unit_test(test_it_grows_finds_and_shrinks),
 		cmocka_unit_test(test_equal_hashes_are_told_apart),
 		cmocka_unit_test(test_each_may_remove_what_it_is_given),
