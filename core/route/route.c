@@ -309,7 +309,9 @@ static void recover_then(struct mk_event *e, enum mk_verdict v)
 
 	(void)v;
 	p->stanza = e->ev.stanza;
-	mk_redeliver(p->stanza, e->ev.to);
+	/* The room has its own records of a groupchat message; this one was kept only for the handlers. */
+	if (p->stanza->type != MK_TYPE_GROUPCHAT)
+		mk_redeliver(p->stanza, e->ev.to);
 	mk_parcel_free(p);
 }
 
@@ -363,6 +365,11 @@ bool mk_ev_is_redelivery(const struct mk_ev_stanza *ev)
 	       !(ev->stanza->flags & MK_STANZA_REPLAYED);
 }
 
+bool mk_ev_is_replay(const struct mk_ev_stanza *ev)
+{
+	return (ev->stanza->flags & MK_STANZA_REPLAYED) != 0;
+}
+
 /* ---- delivery ------------------------------------------------------------------------ */
 
 /* The open session that to names, of e (or NULL), which is the entity of to. */
@@ -374,6 +381,14 @@ static struct mk_session *full_match(const struct mk_entity *e, const struct mk_
 	return s != NULL && mk_session_is_open(s) ? s : NULL;
 }
 
+/* p's stanza was delivered or stored. A redelivery was reported when it first arrived. */
+static inline void accepted(const struct mk_event *e, const struct mk_parcel *p, const struct mk_domain *d)
+{
+	if (p->stanza->match == MK_M_MESSAGE && d != NULL &&
+	    (p->kind != &redeliveries || (p->stanza->flags & MK_STANZA_REPLAYED)))
+		mk_accepted(e, p->to, mk_dispatch(d->type));
+}
+
 static void failed_then(struct mk_event *e, enum mk_verdict v)
 {
 	struct mk_parcel *p = e->arg;
@@ -383,6 +398,8 @@ static void failed_then(struct mk_event *e, enum mk_verdict v)
 		mk_bounce_event(e, p->to);
 	else if (v == MK_NEXT && !e->taken)
 		mk_bounce_from(p->stanza, p->to, MK_ERR_SERVICE_UNAVAILABLE, NULL);
+	else if (v != MK_DROP)
+		accepted(e, p, domain_of(p));
 	mk_parcel_free(p);
 }
 
@@ -431,6 +448,8 @@ static void deliver_then(struct mk_event *e, enum mk_verdict v)
 	p->stanza = e->ev.stanza;
 	if (v == MK_FAIL)
 		mk_bounce_event(e, p->to);
+	else if (v == MK_DONE || (v == MK_NEXT && taken))
+		accepted(e, p, d);
 	if (v != MK_NEXT || taken || d == NULL) {
 		mk_parcel_free(p);
 		return;
@@ -444,6 +463,7 @@ static void deliver_then(struct mk_event *e, enum mk_verdict v)
 	ses = full_match(entity, p->to);
 	if (ses != NULL) {
 		mk_session_deliver(ses, p->stanza, p->to);
+		accepted(e, p, d);
 		mk_parcel_free(p);
 	} else if (p->stanza->match == MK_M_MESSAGE) {
 		failed(p, d, entity);
@@ -476,6 +496,11 @@ static void deliver(struct mk_parcel *p, struct mk_entity *e)
 		/* A resource of the server's own (RFC 6120 10.5.2). */
 		if (s->match == MK_M_MESSAGE)
 			mk_bounce_from(s, p->to, MK_ERR_SERVICE_UNAVAILABLE, NULL);
+		mk_parcel_free(p);
+		return;
+	}
+	/* The answer to a request of the server is not for the user, so the user's guards don't apply. */
+	if (s->match == MK_M_ANSWER && mk_iq_answered(s)) {
 		mk_parcel_free(p);
 		return;
 	}

@@ -31,6 +31,8 @@ void mk_route(struct mk_stanza **s, const struct mk_jid *to);
 /* What the journal handed back at start (sealed; borrowed): stanza_recovered at its
  * sender's home, if that is an account here, then it is routed again. */
 void mk_recover(struct mk_stanza *s);
+/* accepted.c: runs message_accepted for the message of `done`, an event whose chain has ended. */
+void mk_accepted(const struct mk_event *done, const struct mk_jid *to, const struct mk_dispatch *d);
 /* Answers s (borrowed) with an error if it may be answered. */
 void mk_bounce(struct mk_stanza *s, uint16_t error, const char *text);
 

@@ -159,15 +159,22 @@ static void keeping_synced(struct mk_task *task)
 
 struct mk_stanza *mk_ev_keep(const struct mk_ev_stanza *ev, struct mk_stanza *s)
 {
-	enum mk_awaited awaited = (enum mk_awaited)ev->stanza->awaited;
+	enum mk_awaited awaited = ev != NULL ? (enum mk_awaited)ev->stanza->awaited : MK_AWAITED_NOT;
 	struct mk_tables *t = mk_tables();
 	struct keeping *k;
 	int64_t position;
 
 	mk_stanza_seal(s);
-	if (awaited == MK_AWAITED_NOT || awaited == MK_AWAITED_ROWS || !mk_journal_is_open())
+	if (ev == NULL) {
+		mk_journal_write(s);
+		return s;
+	}
+	if (awaited == MK_AWAITED_NOT || !mk_journal_is_open())
 		return ev->stanza;
 	position = mk_journal_write(s);
+	/* The sender waits for the rows. The record covers work that has no row yet (mk_append_late). */
+	if (awaited == MK_AWAITED_ROWS)
+		return ev->stanza;
 	if (position < 0) {
 		/* The rows must do then. */
 		for (struct mk_stanza *o = ev->stanza; o != NULL; o = o->original)

@@ -20,9 +20,10 @@ typedef enum mk_verdict stored_filter_fn(struct mk_inst *, void *, struct mk_sto
 typedef void stored_notify_fn(struct mk_inst *, const void *, struct mk_store *);
 
 enum {
-	STANZAS = 1 << MK_EVENT_CLAIM | 1 << MK_HOOK_stanza_in | 1 << MK_HOOK_stanza_deliver |
+	STANZA_FILTERS = 1 << MK_EVENT_CLAIM | 1 << MK_HOOK_stanza_in | 1 << MK_HOOK_stanza_deliver |
 		1 << MK_HOOK_stanza_out | 1 << MK_HOOK_stanza_failed | 1 << MK_HOOK_stanza_recovered,
-	FILTERS = STANZAS | 1 << MK_HOOK_session_lost,
+	STANZAS = STANZA_FILTERS | 1 << MK_HOOK_message_accepted,
+	FILTERS = STANZA_FILTERS | 1 << MK_HOOK_session_lost,
 };
 
 static inline bool is_filter(const struct mk_event *e) { return FILTERS >> e->hook & 1; }

@@ -531,6 +531,14 @@ void mk_session_in_answered(struct mk_session *ses)
 		ses->acks->in_count++;
 }
 
+/* A groupchat message is not storable. It still needs a journal record if a handler of stanza_in has
+ * appended a row for it or holds it: stanza_recovered must repeat that work after a crash. */
+static bool is_held_groupchat(const struct mk_stanza *s)
+{
+	return s->type == MK_TYPE_GROUPCHAT && (atomic_load_explicit(&s->pin, memory_order_relaxed) != NULL ||
+	       atomic_load_explicit(&s->refs, memory_order_relaxed) > 1);
+}
+
 static void in_then(struct mk_event *e, enum mk_verdict v)
 {
 	struct mk_session *ses = e->ev.session;
@@ -538,7 +546,7 @@ static void in_then(struct mk_event *e, enum mk_verdict v)
 
 	if (v == MK_NEXT) {
 		mk_stanza_seal(s);
-		if ((ses->flags & MK_SES_ACKS) && (s->flags & MK_STANZA_STORABLE)) {
+		if ((ses->flags & MK_SES_ACKS) && ((s->flags & MK_STANZA_STORABLE) || is_held_groupchat(s))) {
 			int64_t pos = mk_journal_is_open() ? mk_journal_write(s) : 0;
 			if (pos > 0) {
 				ses->acks->last_pos = pos;

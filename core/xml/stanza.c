@@ -548,6 +548,14 @@ struct mk_stanza *mk_stanza_edit(struct mk_stanza **sp)
 	return s;
 }
 
+struct mk_stanza *mk_stanza_derive(struct mk_stanza *s)
+{
+	struct mk_stanza *copy = mk_stanza_ref(s);
+
+	mk_assert(s->flags & MK_STANZA_SEALED);
+	return mk_stanza_edit(&copy);
+}
+
 /* ---- errors ------------------------------------------------------------------------- */
 
 struct mk_stanza *mk_stanza_error(const struct mk_stanza *s, uint16_t error, const char *text)

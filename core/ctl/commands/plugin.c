@@ -148,7 +148,7 @@ static int do_hooks(struct mk_cmd *c, struct mk_diag *d)
 	static const char *const hooks[MK_HOOK_COUNT] = { "", "stanza_in", "stanza_deliver",
 		"stanza_out", "stanza_failed", "session_open", "session_close", "session_lost",
 		"session_resumed", "session_durable", "account_removed", "stanza_recovered",
-		"password_changed", "session_leaving" };
+		"password_changed", "session_leaving", "message_accepted" };
 	static const char *const bits[MK_MATCH_BITS] = { "message", "presence", "subscription",
 		"probe", "iq", "answer", "error" };
 	const char *type = mk_cmd_arg(c, "type");

@@ -8,7 +8,8 @@
 
 MK_BEGIN_DECLS
 
-/* Lower runs earlier. Same number: by plugin name, never by load order. */
+/* Lower runs earlier. Same number: by plugin name, never by load order. plugins/HOOKS.md lists the
+ * handlers of the shipped plugins in their order. */
 enum mk_prio {
 	MK_PRIO_GUARD   = 100,         /* limits, blocking (XEP-0191)           */
 	MK_PRIO_REWRITE = 300,         /* ids, origins (XEP-0359)               */
@@ -84,6 +85,9 @@ MK_API bool mk_ev_is_taken(const struct mk_ev_stanza *ev);
  * take it (mk_redeliver); it is as the chain left it then. Not for what comes from
  * the journal at start, which is as its sender's chain left it. */
 MK_API bool mk_ev_is_redelivery(const struct mk_ev_stanza *ev);
+/* Since 1.60: the stanza comes from the journal, after a restart. Its sender's session is gone, so an
+ * error would reach nobody. */
+MK_API bool mk_ev_is_replay(const struct mk_ev_stanza *ev);
 /*
  * Since 1.9, for the handler of a claim (claim.h) that gets a message whose sender is to
  * hear that the server has taken it (XEP-0198). The sender hears that when the handler is
@@ -94,6 +98,7 @@ MK_API bool mk_ev_is_redelivery(const struct mk_ev_stanza *ev);
  * sent to its 'to', which must be set.
  * Returns, borrowed, the stanza to pass to mk_append (as ev->stanza) with rows of the same
  * content: they hold it until they are written.
+ * Since 1.60 ev may be NULL: s is written to the journal, and nobody waits for the disk.
  */
 MK_API struct mk_stanza *mk_ev_keep(const struct mk_ev_stanza *ev, struct mk_stanza *s);
 
@@ -138,11 +143,19 @@ struct mk_ev_account { const struct mk_jid *jid; };
  *                  NULL. It passed stanza_in before the crash: whoever appended
  *                  rows for it there appends them again, as they may not have been
  *                  durable; their keys make them once. Inline, or by mk_ev_job; a
- *                  verdict other than MK_NEXT only ends the chain.
+ *                  verdict other than MK_NEXT only ends the chain. Since 1.60 also for a
+ *                  groupchat message that a handler of stanza_in appended a row for, or
+ *                  still held; that one is not routed again.
  *  password_changed since 1.42: an account has another password, by whatever way that goes
  *                  through this server; stored only
  *  session_leaving since 1.56: the client has closed its stream, and the server has not
  *                  yet: the last moment to write to it. session_close follows
+ *  message_accepted since 1.60: a message for a local account has passed all guards and was
+ *                  delivered or stored: stanza_deliver or stanza_failed took it, or ended
+ *                  with MK_DONE. For plugins that only observe; inline only, no edits. It runs
+ *                  once per message: not for a redelivery, and once for a private message
+ *                  that a room sends to several clients. After a crash it runs again for
+ *                  what the journal hands back. The recipient's home; session is NULL
  */
 #define MK_HOOKS(FILTER, NOTIFY)                                           \
 	FILTER(1, stanza_in,       struct mk_ev_stanza)                        \
@@ -157,8 +170,9 @@ struct mk_ev_account { const struct mk_jid *jid; };
 	NOTIFY(10, account_removed, struct mk_ev_account)                      \
 	FILTER(11, stanza_recovered, struct mk_ev_stanza)                      \
 	NOTIFY(12, password_changed, struct mk_ev_account)                     \
-	NOTIFY(13, session_leaving, struct mk_ev_session)
-#define MK_HOOK_COUNT 14       /* ids start at 1                           */
+	NOTIFY(13, session_leaving, struct mk_ev_session)                      \
+	NOTIFY(14, message_accepted, struct mk_ev_stanza)
+#define MK_HOOK_COUNT 15       /* ids start at 1                           */
 
 typedef void mk_any_fn(void);
 /*
@@ -221,6 +235,12 @@ MK_API enum mk_verdict mk_ev_job_then(struct mk_ev_stanza *ev, mk_ev_work_fn *wo
 	               mk_##name##_stored_fn *fn)                              \
 	{ return mk_hook_add(i, n, prio, MK_M_ALL, (mk_any_fn *)fn, MK_STORED); }
 MK_HOOKS(MK_HOOK_FILTER, MK_HOOK_NOTIFY)
+
+/* Since 1.60: mk_on_message_accepted with MK_M_SKIPS. */
+static inline int mk_on_message_accepted_skips(struct mk_inst *i, int prio, mk_message_accepted_fn *fn)
+{
+	return mk_hook_add(i, 14, prio, MK_M_MESSAGE | MK_M_SKIPS, (mk_any_fn *)fn, MK_INLINE);
+}
 
 MK_END_DECLS
 #endif

@@ -71,6 +71,10 @@ MK_API void mk_stanza_set_uid(struct mk_stanza *s, int64_t uid);
 /* An open stanza with a deep copy of e (a message, presence or iq) and its
  * addresses, e.g. of one read from storage; -MK_EINVAL, -MK_EJID. */
 MK_API int mk_stanza_from_elem(const struct mk_elem *e, struct mk_stanza **out);
+/* Since 1.60: an open copy of s, which is sealed. Only the attributes of its root and the list of its
+ * children may be changed; the children themselves are shared. It has the uid of s, and holds s and
+ * its journal record. */
+MK_API struct mk_stanza *mk_stanza_derive(struct mk_stanza *s);
 
 /*
  * An error answer to s (RFC 6120 8.3): from and to exchanged, id kept, the
