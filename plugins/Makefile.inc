@@ -30,6 +30,7 @@ include plugins/filter/Makefile.inc
 include plugins/graphql/Makefile.inc
 include plugins/http/Makefile.inc
 include plugins/http-api/Makefile.inc
+include plugins/http-client/Makefile.inc
 include plugins/inbox/Makefile.inc
 include plugins/invite/Makefile.inc
 include plugins/isolation/Makefile.inc

@@ -59,3 +59,13 @@ core_base_backoff_test_CFLAGS = $(TEST_CFLAGS)
 core_base_backoff_test_LDADD = $(TEST_LIBS)
 core_base_backoff_test_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=mk_now_usec
 endif
+
+libcore_a_SOURCES += core/base/url.c
+pkginclude_HEADERS += core/include/meerkat/url.h
+if HAVE_CMOCKA
+check_PROGRAMS += core/base/url_test
+core_base_url_test_SOURCES = core/base/url_test.c
+core_base_url_test_CPPFLAGS = $(TEST_CPPFLAGS)
+core_base_url_test_CFLAGS = $(TEST_CFLAGS)
+core_base_url_test_LDADD = $(TEST_LIBS)
+endif

@@ -1,0 +1,1 @@
+pkgincludesvc_HEADERS += core/include/meerkat/svc/http-client.h
