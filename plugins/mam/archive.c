@@ -786,14 +786,39 @@ void svc_append(struct mk_inst *i, const struct mk_ev_stanza *ev, const struct m
 	mk_metric_add(i, STORED, 1);
 }
 
-void entry_out(struct mk_store *st, const struct entry *e, struct mk_archive_entry *out)
+/* An id in the name of an account or a domain of this server. Ours are added when a message is
+ * delivered and are never stored, but earlier versions stored those that a sender had forged. */
+static bool is_forged_id(const struct mk_elem *c, struct owner o)
+{
+	const char *by = mk_elem_is(c, "stanza-id", NS_SID) ? mk_elem_attr(c, "by") : NULL;
+	struct mk_jid *j = NULL;
+	bool is_forged;
+
+	if (by == NULL || mk_str_eqz(o.user, by) || mk_jid_parsez(by, &j) < 0)
+		return false;
+	is_forged = mk_jid_is_bare(j) && mk_domain_type(j) != NULL;
+	mk_jid_unref(&j);
+	return is_forged;
+}
+
+struct mk_elem *entry_message(struct mk_arena *a, struct owner o, const struct entry *e)
 {
 	struct mk_elem *message = NULL;
 
-	if (e->xml.n != 0 && mk_elem_read(mk_store_arena(st), e->xml, &message) < 0)
-		message = NULL;
+	if (e->xml.n == 0 || mk_elem_read(a, e->xml, &message) < 0)
+		return NULL;
+	for (struct mk_elem *c = mk_elem_first(message), *next; c != NULL; c = next) {
+		next = mk_elem_next(c);
+		if (is_forged_id(c, o))
+			mk_elem_remove(message, c);
+	}
+	return message;
+}
+
+void entry_out(struct mk_store *st, struct owner o, const struct entry *e, struct mk_archive_entry *out)
+{
 	*out = (struct mk_archive_entry){ .size = sizeof *out, .id = e->id, .with = e->with,
-		.message = message };
+		.message = entry_message(mk_store_arena(st), o, e) };
 }
 
 int svc_range(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner,
@@ -815,7 +840,7 @@ int svc_range(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner
 	if (s != MK_STORE_OK)
 		return code_of(s);
 	for (uint32_t k = 0; k < page.n; k++) {
-		entry_out(st, &page.e[range->is_forward ? k : page.n - 1 - k], &entry);
+		entry_out(st, owner_of(owner), &page.e[range->is_forward ? k : page.n - 1 - k], &entry);
 		fn(arg, &entry);
 	}
 	return (int)page.n;
@@ -837,7 +862,7 @@ int svc_get(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner, 
 	(void)i;
 	if (s != MK_STORE_OK || page.n == 0)
 		return s != MK_STORE_OK ? code_of(s) : -MK_ENOENT;
-	entry_out(st, &page.e[0], out);
+	entry_out(st, owner_of(owner), &page.e[0], out);
 	return 0;
 }
 

@@ -117,7 +117,9 @@ enum mk_store_status box_replace(struct mk_store *st, struct owner o, const stru
 /* What is to be found of it by search. */
 enum mk_store_status text_delete(struct mk_store *st, struct owner o, int64_t id);
 int code_of(enum mk_store_status s);
-void entry_out(struct mk_store *st, const struct entry *e, struct mk_archive_entry *out);
+/* The message of an entry, parsed in a, without forged stanza ids. NULL: it is gone or damaged. */
+struct mk_elem *entry_message(struct mk_arena *a, struct owner o, const struct entry *e);
+void entry_out(struct mk_store *st, struct owner o, const struct entry *e, struct mk_archive_entry *out);
 /* A step over archive_days: those of days before an id's go, of wanted domains. after: a
  * key, in and out, as mk_scan's. */
 enum mk_store_status days_delete(struct mk_store *st, int64_t before,

@@ -27,11 +27,12 @@ static int put_prefs(struct mk_store *st, const struct mk_jid *user, struct mk_p
 	return code_of(s);
 }
 
-static void put_result(struct mk_arena *a, struct mk_portable *p, const struct entry *e)
+static void put_result(struct mk_arena *a, struct mk_portable *p, struct owner o, const struct entry *e)
 {
-	struct mk_elem *result = mk_elem_new(a, "result", NS_MAM), *forwarded, *message;
+	struct mk_elem *result = mk_elem_new(a, "result", NS_MAM), *forwarded;
+	struct mk_elem *message = entry_message(a, o, e);
 
-	if (e->xml.n == 0 || mk_elem_read(a, e->xml, &message) < 0)
+	if (message == NULL)
 		return;                        /* it is gone                            */
 	mk_elem_set_int(result, "id", e->id);
 	forwarded = mk_elem_add(result, "forwarded", NS_FORWARD);
@@ -60,7 +61,7 @@ static int write(struct mk_inst *i, struct mk_store *st, const struct mk_jid *us
 		at->is_open = true;
 	}
 	for (uint32_t k = 0; k < page.n; k++)
-		put_result(mk_store_arena(st), p, &page.e[k]);
+		put_result(mk_store_arena(st), p, owner_of_account(user), &page.e[k]);
 	at->has_begun = true;
 	if (page.n != 0)
 		at->after = page.e[page.n - 1].id;

@@ -268,11 +268,9 @@ static size_t result_make(struct query *q, struct mk_iq_req *r, const struct ent
 {
 	struct mk_stanza *s = mk_stanza_new(MK_MESSAGE, NULL, q->owner, mk_iq_from(r));
 	struct mk_arena *a = mk_stanza_arena(s);
-	struct mk_elem *message = NULL, *x;
-
 	/* One that can't be read is a hole: XEP-0313 3.2 lets it stay away. */
-	if (e->xml.n != 0 && mk_elem_read(a, e->xml, &message) < 0)
-		message = NULL;
+	struct mk_elem *message = entry_message(a, owner_of(q->owner), e), *x;
+
 	if (!matches(q, e, message)) {
 		mk_stanza_unref(&s);
 		return 0;

@@ -613,7 +613,7 @@ int svc_waiting(struct mk_inst *i, struct mk_store *st, const struct mk_jid *acc
 	if (s != MK_STORE_OK)
 		return code_of(s);
 	for (uint32_t k = 0; k < n; k++) {
-		entry_out(st, &e[k], &entry);
+		entry_out(st, o, &e[k], &entry);
 		fn(arg, &entry);
 	}
 	return (int)n;

@@ -7,6 +7,8 @@
  */
 #include "light.h"
 
+#include <meerkat/sid.h>
+
 /* A message that tells nothing is lost, if nobody is there. */
 static void send_unstored(const struct affs *l, struct mk_stanza *s)
 {
@@ -66,7 +68,7 @@ static bool is_forged(const struct mk_jid *room, const struct mk_elem *e)
 	struct mk_jid *j = NULL;
 	bool yes;
 
-	if (strncmp(mk_elem_xmlns(e), NS_LIGHT, sizeof NS_LIGHT - 1) == 0)
+	if (strncmp(mk_elem_xmlns(e), NS_LIGHT, sizeof NS_LIGHT - 1) == 0 || mk_stanza_id_is_local(e))
 		return true;
 	if (by == NULL || mk_jid_parsez(by, &j) < 0)
 		return false;

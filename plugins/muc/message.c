@@ -10,6 +10,8 @@
 
 #include <stdlib.h>
 
+#include <meerkat/sid.h>
+
 #define NS_PING "urn:xmpp:ping"
 #define ASK_MS  (60 * 1000)
 #define LATE_MS (10 * 1000)            /* see history_settled                   */
@@ -44,7 +46,7 @@ bool is_forged(const struct mk_jid *room, const struct mk_elem *e)
 	    (mk_elem_is(e, "retract", NS_RETRACT) && mk_elem_child(e, NULL, NS_MODERATE) != NULL))
 		return true;
 	if (mk_elem_is(e, "stanza-id", NS_SID))
-		return is_of_room(room, mk_elem_attr(e, "by"));
+		return mk_stanza_id_is_local(e) || is_of_room(room, mk_elem_attr(e, "by"));
 	if (mk_elem_is(e, "delay", MK_NS_DELAY))
 		return is_of_room(room, mk_elem_attr(e, "from"));
 	if (mk_elem_is(e, "x", "jabber:x:delay"))

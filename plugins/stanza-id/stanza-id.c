@@ -8,6 +8,7 @@
  * it as its key.
  */
 #include <meerkat/plugin.h>
+#include <meerkat/sid.h>
 
 #define NS "urn:xmpp:sid:0"
 
@@ -65,10 +66,28 @@ static void strip(struct mk_inst *i, struct mk_ev_stanza *ev, const struct mk_ji
 		mk_metric_add(i, STRIPPED, n);
 }
 
-/* The sender's other resources get a copy, and its archive one. */
+static bool is_local(const struct mk_elem *c, void *arg)
+{
+	(void)arg;
+	return mk_stanza_id_is_local(c);
+}
+
+/*
+ * Removes ids in the name of any address of this server, and of the recipient. This can't be left to
+ * the recipient's side: the sender's archive, inbox and carbon copies are made before it runs, and the
+ * recipient's archive shares the sender's row.
+ */
 static enum mk_verdict on_in(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
-	strip(i, ev, ev->from);
+	unsigned n;
+
+	if (mk_elem_child(mk_stanza_elem(ev->stanza), "stanza-id", NS) == NULL)
+		return MK_NEXT;
+	n = mk_ev_strip_if(ev, is_local, NULL);
+	if (n != 0)
+		mk_metric_add(i, STRIPPED, n);
+	if (mk_domain_type(ev->to) == NULL)
+		strip(i, ev, ev->to);
 	return MK_NEXT;
 }
 
@@ -90,6 +109,9 @@ static int start(struct mk_inst *i)
 {
 	int r = mk_on_stanza_in(i, MK_PRIO_REWRITE, MK_M_MESSAGE | MK_M_ERROR, on_in);
 
+	/* A journal record may have been written after the recipient's id was added. */
+	if (r == 0)
+		r = mk_on_stanza_recovered(i, MK_PRIO_REWRITE, MK_M_MESSAGE, on_in);
 	if (r == 0)
 		r = mk_on_stanza_deliver(i, MK_PRIO_REWRITE, MK_M_MESSAGE | MK_M_ERROR, on_deliver);
 	if (r == 0)
