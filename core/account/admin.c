@@ -16,8 +16,7 @@
 
 /* ---- changing them ------------------------------------------------------------------ */
 
-/* hook: one whose handlers run in jobs. */
-static void tell_plugins(const struct mk_dispatch *d, enum mk_hook hook, struct mk_store *st,
+void mk_account_notify(const struct mk_dispatch *d, enum mk_hook hook, struct mk_store *st,
 	const struct mk_jid *user)
 {
 	const struct mk_chain *c = &d->chain[hook][0];
@@ -67,8 +66,8 @@ int mk_account_set_password(struct mk_store *st, const struct mk_jid *user,
 	}
 	/* Also after a failure: it may have been written. */
 	mk_account_changed(user);
-	if (r >= 0 && !create)
-		tell_plugins(d, MK_HOOK_password_changed, st, user);
+	if (r >= 0)
+		mk_account_notify(d, create ? MK_HOOK_account_created : MK_HOOK_password_changed, st, user);
 	if (prepared.p != password.p)
 		explicit_bzero((char *)prepared.p, prepared.n);
 	if (r == -MK_ENOENT && !can)
@@ -141,7 +140,7 @@ int mk_account_remove_saying(struct mk_store *st, const struct mk_jid *user,
 	noted = mk_ended_note(st, user, "not-authorized", NULL);
 	mk_account_end_all(user, "not-authorized", NULL, last);
 	mk_account_removed(user);
-	tell_plugins(d, MK_HOOK_account_removed, st, user);
+	mk_account_notify(d, MK_HOOK_account_removed, st, user);
 	erased = mk_store_erase_user(st, user, &rows);
 	if (r == 0)
 		mk_log(NULL, MK_NOTICE, "account removed", "user=%s rows=%llu", mk_jid_full(user),

@@ -63,6 +63,10 @@ void mk_account_hears(enum mk_auth_answer a);
 enum mk_auth_answer mk_account_exists_in(const struct mk_dispatch *d, struct mk_store *st,
 	const struct mk_jid *user);
 
+/* account/admin.c. Runs the stored handlers of a hook whose event is a struct mk_ev_account. Jobs only. */
+void mk_account_notify(const struct mk_dispatch *d, enum mk_hook hook, struct mk_store *st,
+	const struct mk_jid *user);
+
 /* ---- news.c: on all nodes --------------------------------------------------------- */
 
 /* Its credentials are others, or gone. */

@@ -47,7 +47,8 @@ bool mk_account_can_add(struct mk_str domain)
 int mk_account_add_many(struct mk_store *st, struct mk_source_account *accounts, uint32_t n, bool replace)
 {
 	struct mk_inst *inst;
-	const struct mk_source *s = taker(mk_dispatch_of_domain(mk_jid_domain(accounts[0].user)), &inst);
+	const struct mk_dispatch *d = mk_dispatch_of_domain(mk_jid_domain(accounts[0].user));
+	const struct mk_source *s = taker(d, &inst);
 	int r;
 
 	if (s == NULL)
@@ -59,5 +60,9 @@ int mk_account_add_many(struct mk_store *st, struct mk_source_account *accounts,
 	/* Also after a failure: they may have been written. */
 	for (uint32_t k = 0; k < n; k++)
 		mk_account_changed(accounts[k].user);
+	/* Callers pass replace only for accounts that exist. */
+	for (uint32_t k = 0; r >= 0 && !replace && k < n; k++)
+		if (accounts[k].result == 0)
+			mk_account_notify(d, MK_HOOK_account_created, st, accounts[k].user);
 	return r;
 }

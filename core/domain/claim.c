@@ -191,6 +191,16 @@ struct mk_domain *mk_claim_parent(const struct mk_jid *j)
 	return d;
 }
 
+const struct mk_dispatch *mk_dispatch_of_address(const struct mk_jid *j)
+{
+	struct mk_str name = mk_jid_domain(j);
+	const struct mk_domain *d = mk_domain_find_any(name.p, name.n);
+
+	if (d == NULL)
+		d = mk_claim_parent(j);
+	return d != NULL ? mk_dispatch(d->type) : mk_dispatch_global();
+}
+
 /* Of an address that is claimed on another node. */
 static struct mk_domain *far_domain(const struct mk_jid *j)
 {

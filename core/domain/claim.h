@@ -32,6 +32,8 @@ bool mk_claim_any(const struct mk_jid *j, struct mk_claim_at *out);
 int mk_claim_host_prepare(const char *host, char out[MK_CLAIM_HOST_MAX]);
 /* The domain above the address, whether enabled and claimed or not, or NULL. */
 struct mk_domain *mk_claim_parent(const struct mk_jid *j);
+/* That of the host type of j's domain, or of the domain above it; else that of the global plugins. */
+const struct mk_dispatch *mk_dispatch_of_address(const struct mk_jid *j);
 /* A copy of c for host, to be freed; NULL: c is not whole. */
 struct mk_reg_claim *mk_claim_copy(const struct mk_claim *c, const char *host);
 

@@ -17,7 +17,7 @@
 
 struct mk_list mk_host_types = { &mk_host_types, &mk_host_types };
 struct mk_host_type *mk_global_type;
-_Atomic uint32_t mk_watching;
+_Atomic uint32_t mk_watching, mk_hooks_used;
 
 struct mk_host_type *mk_host_type_get(const char *name)
 {
@@ -161,6 +161,7 @@ static void build_hooks(struct build *b)
 					(uint8_t)r->run },
 				.match = r->match, .hook = r->hook, .skip_bit = r->skip_bit };
 			b->d->skip_bits |= r->skip_bit;
+			b->d->hooks |= 1u << r->hook;
 		}
 	qsort(all, total, sizeof *all, handler_order);
 	for (unsigned hook = 0; hook < MK_HOOK_COUNT; hook++)
@@ -392,6 +393,17 @@ static void watch_steps(void)
 		atomic_fetch_and(&mk_watching, ~(uint32_t)MK_WATCHING_STEPS);
 }
 
+static void note_used_hooks(void)
+{
+	uint32_t used = 0;
+
+	MK_LIST_EACH(x, &mk_host_types) {
+		const struct mk_dispatch *d = mk_dispatch(MK_CONTAINER(x, struct mk_host_type, node));
+		used |= d != NULL ? d->hooks : 0;
+	}
+	atomic_store(&mk_hooks_used, used);
+}
+
 static int build_all(struct mk_diag *d)
 {
 	int r = 0;
@@ -409,7 +421,27 @@ int mk_dispatch_build(struct mk_host_type *t, struct mk_diag *d)
 	int r = t == mk_global_type ? build_all(d) : build_one(t, d);
 
 	watch_steps();
+	note_used_hooks();
 	return r;
+}
+
+const struct mk_dispatch *mk_dispatch_global(void)
+{
+	static const struct mk_dispatch empty;
+
+	return mk_global_type != NULL ? mk_dispatch(mk_global_type) : &empty;
+}
+
+void mk_dispatch_notify(const struct mk_dispatch *d, enum mk_hook hook, const void *ev)
+{
+	const struct mk_chain *c = &d->chain[hook][0];
+	const char *caller = atomic_load_explicit(&mk_self->doing, memory_order_relaxed);
+
+	for (uint32_t k = 0; k < c->n; k++) {
+		atomic_store_explicit(&mk_self->doing, c->h[k].plugin, memory_order_relaxed);
+		((void (*)(struct mk_inst *, const void *))c->h[k].fn)(c->h[k].inst, ev);
+	}
+	atomic_store_explicit(&mk_self->doing, caller, memory_order_relaxed);
 }
 
 const struct mk_iq_entry *mk_dispatch_iq(const struct mk_dispatch *d,

@@ -14,6 +14,10 @@
 /* The hooks' numbers by name: MK_HOOK_stanza_in = 1, ... */
 #define MK_HOOK_ID(n, name, ev) MK_HOOK_##name = n,
 enum mk_hook { MK_HOOKS(MK_HOOK_ID, MK_HOOK_ID) };
+/* Bits of the hooks whose event is a struct mk_ev_stanza. */
+#define MK_HOOK_BIT_IF_STANZA(n, name, ev) | _Generic((ev *)0, struct mk_ev_stanza *: 1u << (n), default: 0u)
+#define MK_STANZA_HOOKS (0u MK_HOOKS(MK_HOOK_BIT_IF_STANZA, MK_HOOK_BIT_IF_STANZA))
+_Static_assert(MK_HOOK_COUNT <= 32, "sets of hooks are bits of a uint32_t");
 
 struct mk_handler {
 	struct mk_inst *inst;
@@ -43,6 +47,7 @@ struct mk_dispatch {
 	/* The same without handlers that have MK_M_SKIPS, and the bits of their modules. */
 	struct mk_chain brief[MK_HOOK_COUNT][MK_MATCH_BITS];
 	uint8_t skip_bits;
+	uint32_t hooks;                /* bits of those that have a handler     */
 	struct mk_map iqs;
 	struct mk_str *secrets;        /* xmlns of those that are MK_IQ_SECRET  */
 	struct { struct mk_inst *inst; mk_iq_divert_fn *fn; } *diverts;
@@ -72,6 +77,13 @@ enum mk_watching {
 };
 extern _Atomic uint32_t mk_watching;
 
+/* Whether any host type has a handler of the hook. If not, nobody need look for the host type. */
+extern _Atomic uint32_t mk_hooks_used;
+static inline bool mk_hook_is_used(enum mk_hook hook)
+{
+	return atomic_load_explicit(&mk_hooks_used, memory_order_relaxed) >> hook & 1;
+}
+
 struct mk_host_type {
 	char *name;                    /* "*" = global instances                */
 	_Atomic(struct mk_dispatch *) dispatch;
@@ -93,6 +105,10 @@ static inline const struct mk_dispatch *mk_dispatch(const struct mk_host_type *t
 {
 	return atomic_load_explicit(&((struct mk_host_type *)t)->dispatch, memory_order_acquire);
 }
+/* That of the global plugins alone. Borrowed likewise. */
+const struct mk_dispatch *mk_dispatch_global(void);
+/* Calls the handlers of a hook that has only inline ones, and no verdict. Workers only. */
+void mk_dispatch_notify(const struct mk_dispatch *d, enum mk_hook hook, const void *ev);
 /* For an entity that the modules with these bits skip. */
 static inline const struct mk_chain *mk_dispatch_chain(const struct mk_dispatch *d, unsigned hook,
 	unsigned bit, unsigned skipped)

@@ -66,11 +66,12 @@ int mk_hook_add(struct mk_inst *i, uint16_t hook, int prio, uint32_t match,
 	const uint32_t may_store = 1u << MK_HOOK_stanza_in | 1u << MK_HOOK_stanza_deliver |
 		1u << MK_HOOK_stanza_failed | 1u << MK_HOOK_session_open |
 		1u << MK_HOOK_session_close | 1u << MK_HOOK_account_removed |
-		1u << MK_HOOK_password_changed;
+		1u << MK_HOOK_password_changed | 1u << MK_HOOK_stanza_service | 1u << MK_HOOK_s2s_in |
+		1u << MK_HOOK_s2s_out | 1u << MK_HOOK_account_created;
 
 	if (!mk_inst_may_register(i) || hook == 0 || hook >= MK_HOOK_COUNT || fn == NULL ||
 	    (match & MK_M_ALL) == 0 || (run == MK_STORED && !(may_store & 1u << hook)) ||
-	    (run == MK_INLINE && hook == MK_HOOK_password_changed))
+	    (run == MK_INLINE && (hook == MK_HOOK_password_changed || hook == MK_HOOK_account_created)))
 		return -MK_EINVAL;
 	struct mk_reg_hook *r = mk_alloc(sizeof *r);
 	r->hook = hook;

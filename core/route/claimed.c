@@ -114,6 +114,8 @@ void mk_claimed(struct mk_parcel *p, const struct mk_claim_at *at, struct mk_ent
 
 	if (e == NULL && (p->dest.entity != NULL || p->to->local_n != 0))
 		e = mk_entity_get(mk_parcel_entity(p));
+	if (mk_filter_claimed(p, at, e))
+		return;
 	if (e == NULL) {
 		handle(p, at, NULL);
 		return;

@@ -15,7 +15,7 @@
 
 static void recover(struct mk_parcel *p, struct mk_entity *e);
 
-static void refuse(struct mk_parcel *p)
+void mk_route_refuse(struct mk_parcel *p)
 {
 	static _Atomic uint32_t metric;
 
@@ -36,9 +36,9 @@ static bool follow(struct mk_parcel *p)
 	return true;
 }
 
-static const struct mk_parcel_kind deliveries = { deliver, refuse, follow };
+static const struct mk_parcel_kind deliveries = { deliver, mk_route_refuse, follow };
 static const struct mk_parcel_kind redeliveries = { deliver, NULL, follow };
-static const struct mk_parcel_kind onces = { deliver, refuse, follow };
+static const struct mk_parcel_kind onces = { deliver, mk_route_refuse, follow };
 static const struct mk_parcel_kind recoveries = { recover, NULL, follow };
 static const struct mk_parcel_kind *const errands[] = { [MK_ERRAND_DELIVER] = &deliveries,
 	[MK_ERRAND_REDELIVER] = &redeliveries, [MK_ERRAND_RECOVER] = &recoveries,
@@ -347,7 +347,7 @@ void mk_recover(struct mk_stanza *s)
 	struct mk_jid *account;
 
 	if (!is_clients) {
-		if (s->to != NULL)
+		if (s->to != NULL && !mk_filter_recovered(s))
 			mk_redeliver(s, s->to);
 		return;
 	}

@@ -44,6 +44,16 @@ void mk_bounce_event(const struct mk_event *e, const struct mk_jid *to);
 /* The same with <internal-server-error/> of type 'wait': storage is away. */
 void mk_bounce_later(struct mk_stanza *s, const struct mk_jid *to);
 
+/* Answers p, for which there is no room in a queue, with resource-constraint. Takes p. */
+void mk_route_refuse(struct mk_parcel *p);
+
+/* route/filter.c: runs stanza_service or s2s_out, and then mk_claimed again if p passes. Takes p, unless
+ * no filter is due: then false. */
+bool mk_filter_claimed(struct mk_parcel *p, const struct mk_claim_at *at, struct mk_entity *e);
+/* The journal has a stanza from another server as it arrived, so it has to pass s2s_in before it is
+ * redelivered. false: s (borrowed) needs no filter. Any thread. */
+bool mk_filter_recovered(struct mk_stanza *s);
+
 /* route/claimed.c: what becomes of a stanza to a claimed address, at its home; e: the
  * entity there, or NULL. Takes p. */
 void mk_claimed(struct mk_parcel *p, const struct mk_claim_at *at, struct mk_entity *e);

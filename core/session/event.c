@@ -20,10 +20,10 @@ typedef enum mk_verdict stored_filter_fn(struct mk_inst *, void *, struct mk_sto
 typedef void stored_notify_fn(struct mk_inst *, const void *, struct mk_store *);
 
 enum {
-	STANZA_FILTERS = 1 << MK_EVENT_CLAIM | 1 << MK_HOOK_stanza_in | 1 << MK_HOOK_stanza_deliver |
-		1 << MK_HOOK_stanza_out | 1 << MK_HOOK_stanza_failed | 1 << MK_HOOK_stanza_recovered,
-	STANZAS = STANZA_FILTERS | 1 << MK_HOOK_message_accepted,
-	FILTERS = STANZA_FILTERS | 1 << MK_HOOK_session_lost,
+	STANZAS = 1 << MK_EVENT_CLAIM | MK_STANZA_HOOKS,
+	FILTERS = (STANZAS & ~(1 << MK_HOOK_message_accepted)) | 1 << MK_HOOK_session_lost,
+	/* Filters between a sender's acknowledgement and the recipient. */
+	AFTER_SENDER = 1 << MK_HOOK_stanza_service | 1 << MK_HOOK_s2s_in | 1 << MK_HOOK_s2s_out,
 };
 
 static inline bool is_filter(const struct mk_event *e) { return FILTERS >> e->hook & 1; }
@@ -212,7 +212,7 @@ static struct parked *move(const struct mk_event *from)
 		/* The host's own have no entity: they are at the sender's home. */
 		const struct mk_jid *home = e->hook == MK_HOOK_stanza_recovered ? e->ev.from : e->ev.to;
 		p->entity = e->ev.entity != NULL ? e->ev.entity
-		          : home->local_n != 0 ? mk_entity_get(home) : NULL;
+		          : home->local_n != 0 && e->hook != MK_HOOK_s2s_in ? mk_entity_get(home) : NULL;
 		if (e->from == NULL && e->ev.from != NULL)
 			e->from = mk_jid_ref(e->ev.from);
 		if (e->to == NULL && e->ev.to != NULL)
@@ -416,6 +416,12 @@ void mk_ev_replace(struct mk_ev_stanza *ev, struct mk_stanza **s)
 		e->to = mk_jid_ref(ev->to);
 	ev->from = e->from;
 	ev->to = e->to;
+	/* The sender may be acknowledged for the old stanza, whose journal record and tickets must
+	 * stay until the new one has arrived. */
+	if ((AFTER_SENDER >> e->hook & 1) && (*s)->original == NULL) {
+		(*s)->original = mk_stanza_ref(ev->stanza);
+		(*s)->awaited = ev->stanza->awaited;
+	}
 	mk_stanza_seal(*s);
 	mk_stanza_unref(&ev->stanza);
 	ev->stanza = *s;

@@ -51,6 +51,7 @@ struct mk_parcel {
 	struct mk_stanza *ticket;      /* of a stanza whose sender waits for its
 	                                * delivery, too (ref), or NULL          */
 	bool is_loaded;                /* the entity's state was read for it (meerkat/claim.h) */
+	bool is_filtered;              /* it has passed stanza_service or s2s_out */
 	uint8_t hops;                  /* nodes that sent it on                 */
 	mk_post_fn *post;              /* mk_entity_post's                      */
 	struct mk_inst *inst;

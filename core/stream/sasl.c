@@ -314,7 +314,7 @@ int mk_sasl_user(struct mk_sasl *x, const struct mk_jid *bare)
 
 void mk_sasl_claim(struct mk_sasl *x, const struct mk_jid *bare)
 {
-	if (mk_log_enabled(MK_INFO))
+	if (mk_log_enabled(MK_INFO) || mk_hook_is_used(MK_HOOK_login_failed))
 		x->claimed = mk_arena_strdup(x->arena, mk_jid_full(bare));
 }
 
@@ -425,9 +425,42 @@ static const char *reason(const struct mk_sasl *x, const char *condition)
 	return x->mech->flags & MK_MECH_PLAINTEXT ? "wrong password" : "";
 }
 
-/* The attempt failed; the stream may try again, a few times (6.4.5). */
+static enum mk_login_failure failure_of(const struct mk_sasl *x, const char *condition)
+{
+	if (strcmp(condition, "aborted") == 0)
+		return MK_LOGIN_ABORTED;
+	if (strcmp(condition, "account-disabled") == 0)
+		return MK_LOGIN_SUSPENDED;
+	if (strcmp(condition, "temporary-auth-failure") == 0)
+		return MK_LOGIN_UNAVAILABLE;
+	if (weight(condition) != WHOLE_ATTEMPT || strcmp(condition, "mechanism-too-weak") == 0)
+		return MK_LOGIN_PROTOCOL;
+	/* For tokens and certificates, MK_AUTH_UNKNOWN only means that no source knows them. */
+	return x != NULL && x->claimed != NULL && x->heard == MK_AUTH_UNKNOWN &&
+	       !(x->mech->flags & (MK_MECH_INLINE | MK_MECH_CERTIFICATE))
+		? MK_LOGIN_NO_ACCOUNT : MK_LOGIN_CREDENTIALS;
+}
+
+static void raise_failed(const struct mk_stream *st, const char *xmlns, const char *condition,
+	const char *mechanism)
+{
+	const struct mk_sasl *x = st->login->sasl;
+	struct mk_ev_login ev = { .size = sizeof ev, .reason = (uint16_t)failure_of(x, condition),
+		.domain = mk_jid_domain(st->domain->jid), .mechanism = mechanism,
+		.protocol = strcmp(xmlns, MK_NS_SASL2) == 0 ? "sasl2" : "sasl",
+		.address = mk_stream_remote(st), .condition = condition };
+
+	if (x != NULL) {
+		ev.name = x->claimed != NULL ? x->claimed : x->user != NULL ? mk_jid_full(x->user) : NULL;
+		ev.mechanism = x->mech != NULL ? x->mech->name : NULL;
+	}
+	mk_raise_login_failed(&ev);
+}
+
+/* The attempt failed; the stream may try again, a few times (6.4.5). mechanism: what the client asked for,
+ * if no exchange has begun. */
 static void fail_saying(struct mk_stream *st, const char *xmlns, const char *condition,
-	const char *text)
+	const char *text, const char *mechanism)
 {
 	static _Thread_local struct mk_log_crowd crowd;
 	static const char msg[] = "authentication failed";
@@ -446,6 +479,7 @@ static void fail_saying(struct mk_stream *st, const char *xmlns, const char *con
 		mk_log(NULL, MK_INFO, msg, "condition=%s remote=%s domain=%s user=%s reason=%s",
 			condition, mk_stream_remote(st), mk_jid_full(st->domain->jid),
 			x != NULL && x->claimed != NULL ? x->claimed : "", reason(x, condition));
+	raise_failed(st, xmlns, condition, mechanism);
 	mk_sasl_drop(st);
 	say_failure(st, xmlns, condition, text);
 	st->login->attempts = (uint16_t)(st->login->attempts + weight(condition));
@@ -455,7 +489,7 @@ static void fail_saying(struct mk_stream *st, const char *xmlns, const char *con
 
 static void fail(struct mk_stream *st, const char *xmlns, const char *condition)
 {
-	fail_saying(st, xmlns, condition, NULL);
+	fail_saying(st, xmlns, condition, NULL, NULL);
 }
 
 /* Told only to who has proved to be the user (S-08). */
@@ -463,7 +497,7 @@ static void fail_suspended(struct mk_stream *st, const char *xmlns, const struct
 {
 	char *reason = mk_suspended_reason(user);
 
-	fail_saying(st, xmlns, "account-disabled", reason);
+	fail_saying(st, xmlns, "account-disabled", reason, NULL);
 	mk_free(reason);
 }
 
@@ -798,30 +832,31 @@ static void begin(struct mk_stream *st, const struct mk_elem *e, bool sasl2)
 		return;
 	}
 	if (!may_login(st) || (sasl2 && !mk_stream_may_plain(st))) {
-		fail(st, xmlns, "encryption-required");
+		fail_saying(st, xmlns, "encryption-required", NULL, name);
 		return;
 	}
 	for (i = 0; i < d->mech_count; i++)
 		if (strcmp(d->mechs[i].m->name, name) == 0)
 			break;
 	if (i == d->mech_count || ((d->mechs[i].m->flags & MK_MECH_INLINE) && !sasl2)) {
-		fail(st, xmlns, "invalid-mechanism");
+		fail_saying(st, xmlns, "invalid-mechanism", NULL, name);
 		return;
 	}
 	if (!offered(st, d, d->mechs[i].m)) {
-		fail(st, xmlns, (d->mechs[i].m->flags & (MK_MECH_PLAINTEXT | MK_MECH_BINDING)) &&
-			!mk_stream_is_encrypted(st) ? "encryption-required" : "invalid-mechanism");
+		fail_saying(st, xmlns, (d->mechs[i].m->flags & (MK_MECH_PLAINTEXT | MK_MECH_BINDING)) &&
+			!mk_stream_is_encrypted(st) ? "encryption-required" : "invalid-mechanism",
+			NULL, name);
 		return;
 	}
 	if (initial != NULL && (sasl2 || mk_elem_text(e).n != 0)) {
 		has_data = true;
 		if (decode(initial, !sasl2, &data) < 0) {
-			fail(st, xmlns, "incorrect-encoding");
+			fail_saying(st, xmlns, "incorrect-encoding", NULL, name);
 			return;
 		}
 	}
 	if (!mk_inst_enter(d->mechs[i].inst)) {
-		fail(st, xmlns, "temporary-auth-failure");
+		fail_saying(st, xmlns, "temporary-auth-failure", NULL, name);
 		return;
 	}
 

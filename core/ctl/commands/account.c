@@ -6,6 +6,7 @@
 #include <meerkat/auth.h>
 #include "domain/domain.h"
 #include "account/account.h"
+#include "account/quota.h"
 #include "base/ban.h"
 
 #define ACCOUNT_COMMAND(id, words, route, text, args) \
@@ -103,6 +104,43 @@ ACCOUNT_COMMAND(account_check, "account check", "GET /accounts/{jid}",
 	mk_cmd_bool(c, "exists", true);
 	if (mk_account_is_suspended(j))
 		mk_cmd_bool(c, "suspended", true);
+	return 0;
+}
+
+/* A number below 0 means not measured, or unlimited. It is shown as null. */
+static void add_amount(struct mk_cmd *c, const char *key, int64_t n)
+{
+	if (n >= 0)
+		mk_cmd_int(c, key, n);
+	else
+		mk_cmd_str(c, key, NULL);
+}
+
+static const struct mk_arg args_usage[] = { { "jid", MK_ARG_JID, false, "the account's bare JID" }, { 0 } };
+ACCOUNT_COMMAND(account_usage, "account usage", "GET /accounts/{jid}/usage",
+	"Shows what an account has stored, and its limits.", args_usage)
+{
+	const struct mk_jid *j = mk_cmd_arg_account(c, "jid", st);
+	struct mk_quota_report *all = NULL;
+	uint32_t n;
+
+	UNUSED;
+	if (j == NULL)
+		return -MK_ENOENT;
+	n = mk_quota_report(st, j, &all);
+	for (uint32_t k = 0; k < n; k++)
+		if (all[k].err < 0)
+			return mk_cmd_fail(c, all[k].err, "%s: the %s can't be counted: %s", all[k].plugin,
+				all[k].quota->what, mk_strerror(-all[k].err));
+	for (uint32_t k = 0; k < n; k++) {
+		mk_cmd_row(c);
+		mk_cmd_str(c, "plugin", all[k].plugin);
+		mk_cmd_str(c, "quota", all[k].quota->name);
+		add_amount(c, "count", all[k].used.count);
+		add_amount(c, "max_count", all[k].limit.count);
+		add_amount(c, "bytes", all[k].used.bytes);
+		add_amount(c, "max_bytes", all[k].limit.bytes);
+	}
 	return 0;
 }
 
@@ -246,6 +284,7 @@ ACCOUNT_COMMAND(account_suspended, "account suspended", "GET /suspensions",
 
 const struct mk_command *const mk_commands_account[] = {
 	&command_account_register, &command_account_password, &command_account_unregister,
-	&command_account_check, &command_account_list, &command_account_count,
+	&command_account_check, &command_account_usage,
+	&command_account_list, &command_account_count,
 	&command_account_suspend, &command_account_resume, &command_account_suspended, NULL
 };

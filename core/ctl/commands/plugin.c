@@ -145,10 +145,8 @@ COMMAND_OF(plugin_settings, "plugin settings", "GET /plugins/{name}/settings",
 
 static int do_hooks(struct mk_cmd *c, struct mk_diag *d)
 {
-	static const char *const hooks[MK_HOOK_COUNT] = { "", "stanza_in", "stanza_deliver",
-		"stanza_out", "stanza_failed", "session_open", "session_close", "session_lost",
-		"session_resumed", "session_durable", "account_removed", "stanza_recovered",
-		"password_changed", "session_leaving", "message_accepted" };
+#define HOOK_NAME(n, name, ev) [n] = #name,
+	static const char *const hooks[MK_HOOK_COUNT] = { MK_HOOKS(HOOK_NAME, HOOK_NAME) };
 	static const char *const bits[MK_MATCH_BITS] = { "message", "presence", "subscription",
 		"probe", "iq", "answer", "error" };
 	const char *type = mk_cmd_arg(c, "type");
@@ -164,7 +162,7 @@ static int do_hooks(struct mk_cmd *c, struct mk_diag *d)
 			for (int b = 0; b < MK_MATCH_BITS; b++)
 				for (uint32_t k = 0; k < table->chain[h][b].n; k++) {
 					const struct mk_handler *e = &table->chain[h][b].h[k];
-					bool stanzas = h <= 4 || h == 11;
+					bool stanzas = MK_STANZA_HOOKS >> h & 1;
 					if (!stanzas && b > 0)
 						continue;
 					mk_cmd_row(c);

@@ -43,7 +43,8 @@ struct mk_ev_stanza {
 	                                * receiving one; else NULL              */
 	struct mk_entity *entity;      /* whose home this is; the sender's in
 	                                * stanza_in, the recipient's otherwise;
-	                                * stanza_deliver: NULL if not open      */
+	                                * stanza_deliver: NULL if not open;
+	                                * see also the hooks of 1.60            */
 	const struct mk_jid *from, *to;/* to: never NULL (own bare JID if none) */
 	uint16_t error;                /* enum mk_stanza_error, with MK_FAIL    */
 	uint16_t match;                /* the one mk_match bit it has           */
@@ -121,6 +122,50 @@ enum mk_close_reason {
 };
 struct mk_ev_account { const struct mk_jid *jid; };
 
+/* Since 1.60. */
+enum mk_login_failure {
+	MK_LOGIN_CREDENTIALS = 1,      /* wrong password, token, certificate or code */
+	MK_LOGIN_NO_ACCOUNT,           /* don't tell this to the client         */
+	MK_LOGIN_SUSPENDED,            /* right credentials, suspended account  */
+	MK_LOGIN_UNAVAILABLE,          /* the credentials can't be checked now  */
+	MK_LOGIN_ABORTED,              /* by the client                         */
+	MK_LOGIN_PROTOCOL,             /* malformed, unknown mechanism, no TLS  */
+};
+/* Since 1.60. All is borrowed. name and mechanism are a stranger's input. */
+struct mk_ev_login {
+	uint32_t size;
+	uint16_t reason;               /* enum mk_login_failure                 */
+	struct mk_str domain;          /* of this server; n 0: not known        */
+	const char *name;              /* who it claimed to be, a bare JID if it is
+	                                * an account's; NULL: it named nobody   */
+	const char *protocol;          /* "sasl", "sasl2", "http", "component"  */
+	const char *mechanism;         /* "SCRAM-SHA-256", "Basic"; or NULL     */
+	const char *address;           /* the client's IP address               */
+	const char *condition;         /* what the client is told: "not-authorized",
+	                                * "401"                                 */
+};
+
+/* Since 1.60. */
+enum mk_leave_reason {
+	MK_LEAVE_SELF = 1,             /* it left, or its session ended         */
+	MK_LEAVE_KICKED,
+	MK_LEAVE_BANNED,
+	MK_LEAVE_MEMBERSHIP,           /* the room is for members, and it is none any longer */
+	MK_LEAVE_LOST,                 /* the client can't be reached           */
+	MK_LEAVE_DESTROYED,            /* the room was                          */
+	MK_LEAVE_ACCOUNT_REMOVED,
+	MK_LEAVE_SHUTDOWN,             /* the service has stopped               */
+};
+/* Since 1.60. All is borrowed. */
+struct mk_ev_room {
+	uint32_t size;
+	uint16_t reason;               /* room_left: enum mk_leave_reason       */
+	const struct mk_jid *room;     /* bare                                  */
+	const struct mk_jid *user;     /* a client (MUC), or an account (MUC Light) */
+	const char *nick;              /* NULL in rooms without nicknames       */
+	const struct mk_jid *actor;    /* who added or removed the user, or NULL */
+};
+
 /*
  *  stanza_in       came in from a session; the sender's home and host type
  *  stanza_deliver  for a local account; the recipient's home and host type
@@ -156,6 +201,26 @@ struct mk_ev_account { const struct mk_jid *jid; };
  *                  once per message: not for a redelivery, and once for a private message
  *                  that a room sends to several clients. After a crash it runs again for
  *                  what the journal hands back. The recipient's home; session is NULL
+ *
+ * Since 1.60. The host type of a room or service is that of the domain above it. Where there is no host
+ * type, only the handlers of global plugins run.
+ *  stanza_service  for an address that a plugin claims (claim.h): a room, a PubSub service, a component.
+ *                  From anybody, other servers included, but not from that very address. Runs before the
+ *                  claim's own handlers, at the recipient's home and host type. A job holds ev->entity;
+ *                  for the service itself that may be NULL, and then the sender's later stanzas wait.
+ *  s2s_in          from another server, before it is routed; the recipient's host type, on the node and
+ *                  worker of the connection; entity NULL. During a job, later stanzas of the same bare
+ *                  sender wait. Runs again for a stanza that the journal hands back after a crash.
+ *  s2s_out         for another server, before the plugin that claims MK_CLAIM_ELSEWHERE gets it; the
+ *                  sender's host type, at the remote domain's home. A job holds that domain's entity.
+ *                  In these three, from is never NULL, and edits don't change where the stanza goes.
+ *  account_created an account was registered or imported through this server; stored only; once, on
+ *                  the node that creates it, and before an import writes the account's data
+ *  login_failed    an attempt to authenticate failed; inline only, on the worker of the connection
+ *  room_entered    a user has entered a room; inline only, on any worker
+ *  room_left       a user is no longer in a room; likewise. Neither runs for a new nickname, at an
+ *                  upgrade, or when a room moves to another node. Occupants that a crash takes with it
+ *                  get no room_left.
  */
 #define MK_HOOKS(FILTER, NOTIFY)                                           \
 	FILTER(1, stanza_in,       struct mk_ev_stanza)                        \
@@ -171,8 +236,15 @@ struct mk_ev_account { const struct mk_jid *jid; };
 	FILTER(11, stanza_recovered, struct mk_ev_stanza)                      \
 	NOTIFY(12, password_changed, struct mk_ev_account)                     \
 	NOTIFY(13, session_leaving, struct mk_ev_session)                      \
-	NOTIFY(14, message_accepted, struct mk_ev_stanza)
-#define MK_HOOK_COUNT 15       /* ids start at 1                           */
+	NOTIFY(14, message_accepted, struct mk_ev_stanza)                      \
+	FILTER(15, stanza_service, struct mk_ev_stanza)                        \
+	FILTER(16, s2s_in,         struct mk_ev_stanza)                        \
+	FILTER(17, s2s_out,        struct mk_ev_stanza)                        \
+	NOTIFY(18, account_created, struct mk_ev_account)                      \
+	NOTIFY(19, login_failed,   struct mk_ev_login)                         \
+	NOTIFY(20, room_entered,   struct mk_ev_room)                          \
+	NOTIFY(21, room_left,      struct mk_ev_room)
+#define MK_HOOK_COUNT 22       /* ids start at 1                           */
 
 typedef void mk_any_fn(void);
 /*
@@ -181,7 +253,7 @@ typedef void mk_any_fn(void);
  * kind that can reach storage; the event is parked meanwhile and goes on at
  * the worker. While it is parked, the entity's later stanzas wait, so order
  * is kept. stanza_in, stanza_deliver, stanza_failed, session_open,
- * session_close and account_removed can be stored.
+ * session_close, account_removed, stanza_service, s2s_in and s2s_out can be stored.
  */
 enum mk_run { MK_INLINE = 0, MK_STORED = 1 };
 /* match: enum mk_match bits; hooks that carry no stanza take MK_M_ALL. */
@@ -213,6 +285,18 @@ typedef enum mk_verdict mk_ev_done_fn(struct mk_inst *i, struct mk_ev_stanza *ev
                                       void *data);
 MK_API enum mk_verdict mk_ev_job_then(struct mk_ev_stanza *ev, mk_ev_work_fn *work,
 	mk_ev_done_fn *done, void *data);
+
+/*
+ * Since 1.60: raising hooks, for plugins that have rooms, logins or connections to other servers of their
+ * own. Workers only. Handlers run before the call returns. The core raises stanza_service and s2s_out for
+ * every claim.
+ */
+MK_API void mk_raise_room_entered(const struct mk_ev_room *ev);
+MK_API void mk_raise_room_left(const struct mk_ev_room *ev);
+MK_API void mk_raise_login_failed(const struct mk_ev_login *ev);
+/* mk_send for a stanza from another server, whose 'from' the caller has verified: s2s_in runs first. Both
+ * addresses must be set. Takes *s. */
+MK_API void mk_send_incoming(struct mk_stanza **s);
 
 #define MK_HOOK_FILTER(n, name, ev)                                        \
 	typedef enum mk_verdict mk_##name##_fn(struct mk_inst *, ev *);        \
