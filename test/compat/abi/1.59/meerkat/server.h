@@ -1,0 +1,26 @@
+/*
+ * meerkat/server.h - the server as a whole, for who tells others about it
+ */
+#ifndef MK_SERVER_H
+#define MK_SERVER_H
+
+#include <meerkat/types.h>
+
+MK_BEGIN_DECLS
+
+/* All metrics as OpenMetrics text (what `meerkatctl metrics` prints), in a. Takes
+ * a while: jobs only. */
+MK_API struct mk_str mk_metrics_write(struct mk_arena *a);
+/* The same in the older text format of Prometheus (`meerkatctl metrics --plain`). Since 1.11. */
+MK_API struct mk_str mk_metrics_write_plain(struct mk_arena *a);
+/* Whether people can log in: it listens, is not stopping, and every storage
+ * backend is healthy. If not, *why_out (not NULL) is a short text. Any thread. */
+MK_API bool mk_server_is_ready(const char **why_out);
+MK_API const char *mk_server_version(void);
+/* The file with the certificates of the authorities that this system trusts (PEM), for who
+ * connects to other servers by a library that has to be told; NULL: none was found. Any
+ * thread. Since 1.8. */
+MK_API const char *mk_ca_bundle(void);
+
+MK_END_DECLS
+#endif

@@ -1,0 +1,67 @@
+/*
+ * meerkat/svc/rooms.h - rooms, and who wants to hear what is said there; since 1.43
+ *
+ * What a room sends reaches only those who are in it. So a plugin that keeps something for everybody who
+ * belongs to a room, or needs to know who has said what, asks the room.
+ */
+#ifndef MK_SVC_ROOMS_H
+#define MK_SVC_ROOMS_H
+
+#include <meerkat/plugin.h>
+
+MK_BEGIN_DECLS
+
+/* "rooms/1": who offers it says that the addresses it claims (claim.h) are rooms, and with a resource
+ * their occupants. */
+struct mk_rooms_svc { uint32_t size; };
+
+/* Borrowed. */
+struct mk_room_message {
+	uint32_t size;
+	const struct mk_jid *room, *author;    /* the author's own address      */
+	struct mk_stanza *stanza;              /* as all get it, without 'to'   */
+	/* Calls fn for each user who belongs to the room, whether he is there or not. */
+	void (*members)(const struct mk_room_message *m,
+		void (*fn)(void *arg, const struct mk_jid *member), void *arg);
+	/* Since 1.49: whether one of them is in the room. */
+	bool (*is_there)(const struct mk_room_message *m, const struct mk_jid *member);
+};
+
+/* "room-watch/1": who offers it is told by rooms of its host type. i: the one that offers it. */
+struct mk_room_watch_svc {
+	uint32_t size;
+	/* Something was sent to all, at the room's home. */
+	void (*said)(struct mk_inst *i, const struct mk_room_message *m);
+	/* The room is no more; in a job. May be NULL. */
+	void (*gone)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room);
+};
+
+/*
+ * "room-guard/1", since 1.50: who offers it decides who may enter the rooms of its host type, and speak in
+ * them. What it says of a room's members does not count.
+ */
+struct mk_room_guard_svc {
+	uint32_t size;
+	/* From memory, at the room's home, for each message: 1 = who may, 0 = he may not; -MK_EAGAIN: look()
+	 * finds out. Addresses may have resources. */
+	int (*knows)(struct mk_inst *i, const struct mk_jid *room, const struct mk_jid *who);
+	/* In a job: 1, 0, -MK_EAGAIN, -MK_EIO. After an error he may. */
+	int (*look)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+		const struct mk_jid *who);
+};
+
+/* "room-readers/1", since 1.51: who offers it has rooms, and knows who may read their archives. */
+struct mk_room_readers_svc {
+	uint32_t size;
+	/*
+	 * In a job: 1 = he may, 0 = he may not; -MK_ENOENT: it has no such room, or none that he may know of;
+	 * -MK_EAGAIN, -MK_EIO. hides_out: entries have an <x/> of MK_NS_ROOM_AUTHOR, with the author's own
+	 * address, that is not for him.
+	 */
+	int (*may_read)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+		const struct mk_jid *who, bool *hides_out);
+};
+#define MK_NS_ROOM_AUTHOR "http://jabber.org/protocol/muc#user"
+
+MK_END_DECLS
+#endif

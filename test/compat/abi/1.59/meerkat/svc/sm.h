@@ -1,0 +1,32 @@
+/*
+ * meerkat/svc/sm.h - "svc:sm/1": what clients have acknowledged (XEP-0198)
+ *
+ * For who has much for a session that can wait, as stored messages: so that a client
+ * gets them as fast as it takes them. Functions take the instance that mk_service_get
+ * gave, and run on the session's worker.
+ */
+#ifndef MK_SVC_SM_H
+#define MK_SVC_SM_H
+
+#include <meerkat/plugin.h>
+
+MK_BEGIN_DECLS
+
+struct mk_sm_svc {
+	uint32_t size;
+	/*
+	 * How many more stanzas that can wait s should be given now; 0: its client has yet
+	 * to acknowledge a good part of what a session may have unacknowledged. There is no
+	 * word when that changes: ask again.
+	 * -MK_ENOENT: nothing that s gets is kept for its client. What is kept goes back
+	 * to routing (mk_redeliver) when s ends without an acknowledgement, behind
+	 * session_close's handlers up to MK_PRIO_ROUTED.
+	 */
+	int (*room)(struct mk_inst *i, const struct mk_session *s);
+	/* Since 1.41: each stanza that s was to get and has not acknowledged, oldest first. */
+	void (*unacked)(struct mk_inst *i, const struct mk_session *s,
+		void (*fn)(const struct mk_stanza *stanza, void *arg), void *arg);
+};
+
+MK_END_DECLS
+#endif
