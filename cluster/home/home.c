@@ -4,6 +4,7 @@
  * A registrar remembers what it has granted until the directory shows it. These grants stand in
  * the directory, too, where other nodes don't see them: so each look-up here follows them.
  */
+#include <meerkat/hash.h>
 #include <stdatomic.h>
 #include "base/assert.h"
 #include "base/list.h"
@@ -109,14 +110,7 @@ static inline uint64_t mix(uint64_t x)
 }
 
 /* The same on all nodes, whatever their versions. */
-static uint64_t hash_of(const char *name)
-{
-	uint64_t x = UINT64_C(0xcbf29ce484222325);
-
-	for (; *name != '\0'; name++)
-		x = (x ^ (uint8_t)*name) * UINT64_C(0x100000001b3);
-	return mix(x);
-}
+static uint64_t hash_of(const char *name) { return mix(mk_fnv64(MK_FNV64_INIT, mk_strz(name))); }
 
 /* ---- any thread ---------------------------------------------------------------- */
 

@@ -230,6 +230,22 @@ static void test_each_node_is_registrar_of_its_part(void **state)
 	end();
 }
 
+/* Nodes of two versions must agree on them. */
+static void test_default_owners_are_the_same_in_every_version(void **state)
+{
+	char owners[33] = "";
+
+	(void)state;
+	begin(false);
+	for (unsigned k = 0; k < sizeof owners - 1; k++) {
+		int home = mk_homes_find(node[0].homes, account_of(k));
+
+		owners[k] = (char)('a' + (home == MK_HOME_HERE ? 0 : home));
+	}
+	assert_string_equal(owners, "acbaababaccaccaabbaaaabaaabcbacc");
+	end();
+}
+
 static void test_all_nodes_know_who_is_next(void **state)
 {
 	int heir[3000];
@@ -454,6 +470,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_claims_that_come_together_travel_together),
 		cmocka_unit_test(test_each_node_is_registrar_of_its_part),
+		cmocka_unit_test(test_default_owners_are_the_same_in_every_version),
 		cmocka_unit_test(test_all_nodes_know_who_is_next),
 		cmocka_unit_test(test_a_registrar_settles_before_another_node_opens),
 		cmocka_unit_test(test_who_had_it_first_keeps_it),

@@ -9,6 +9,7 @@
  */
 #include "cluster/join/join.h"
 
+#include <meerkat/backoff.h>
 #include <stdlib.h>
 
 #include "cluster/wire/field.h"
@@ -148,8 +149,7 @@ static void go_on(struct standby *b)
 		standby_free(b);
 		return;
 	}
-	b->again_ms = !b->is_behind ? 0 : b->again_ms == 0 ? AGAIN_MIN
-		: b->again_ms * 2 < AGAIN_MAX ? b->again_ms * 2 : AGAIN_MAX;
+	b->again_ms = b->is_behind ? (uint32_t)mk_backoff_next(AGAIN_MIN, AGAIN_MAX, b->again_ms) : 0;
 	b->is_pausing = pause_ms != 0;
 	if (b->is_pausing || b->is_behind)
 		mk_wtimer_start(&b->timer, b->is_pausing ? pause_ms : b->again_ms, pause_is_over);

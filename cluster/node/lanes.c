@@ -4,6 +4,8 @@
  * Who dials speaks first, and only once it has the answer. So when the greeting is over, nothing is
  * on its way that the worker would miss. Only members may greet, so the mesh comes first.
  */
+#include <meerkat/backoff.h>
+
 #include "base/assert.h"
 #include "base/list.h"
 #include "cluster/node/lanes.h"
@@ -51,7 +53,7 @@ static void dial_later(struct mk_lanes *l, struct want *w)
 	uint32_t chance;
 
 	mk_env_random(l->conf.env, &chance, sizeof(chance));
-	w->again = w->again == 0 ? AGAIN_MIN : w->again * 2 < AGAIN_MAX ? w->again * 2 : AGAIN_MAX;
+	w->again = mk_backoff_next(AGAIN_MIN, AGAIN_MAX, w->again);
 	w->next = now_of(l) + w->again / 2 + chance % w->again;
 	w->state = WANTED;
 	w->lane = NULL;

@@ -5,6 +5,7 @@
  */
 #include "main/inside.h"
 
+#include <meerkat/backoff.h>
 #include <errno.h>
 #include <signal.h>
 #include "account/account.h"
@@ -31,7 +32,6 @@ static bool wait_for_storage(struct mk_patience *p, const char *why)
 {
 	sigset_t set;
 	mk_usec now = mk_now_usec();
-	uint32_t dice;
 	int sig;
 
 	if (now >= p->until)
@@ -40,11 +40,8 @@ static bool wait_for_storage(struct mk_patience *p, const char *why)
 		mk_log(NULL, MK_WARN, "waiting for storage", "reason=%.*s",
 			(int)strcspn(why, "\n"), why);
 	tell_manager(why);
-	p->delay_ms = p->delay_ms == 0 ? 100 : 2 * p->delay_ms;
-	if (p->delay_ms > 4000)
-		p->delay_ms = 4000;
-	mk_random(&dice, sizeof dice);
-	int64_t ms = p->delay_ms / 2 + (int64_t)(dice % (uint32_t)p->delay_ms) / 2;
+	p->delay_ms = mk_backoff_next(100, 4000, p->delay_ms);
+	int64_t ms = mk_jitter(p->delay_ms);
 	if (ms > (p->until - now) / 1000)
 		ms = (p->until - now) / 1000;
 	sigemptyset(&set);

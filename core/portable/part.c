@@ -3,6 +3,8 @@
  */
 #include "portable/inner.h"
 
+#include <meerkat/hash.h>
+
 #include "base/assert.h"
 #include "base/ban.h"
 
@@ -105,11 +107,9 @@ void mk_parts_count(const struct mk_portable *p, const char *what, struct mk_tal
 
 int64_t mk_portable_uid(struct mk_portable *p, int64_t wall_ms, struct mk_str name)
 {
-	uint64_t h = UINT64_C(0xcbf29ce484222325);
+	uint64_t h = mk_fnv64(MK_FNV64_INIT, name);
 	int64_t first = mk_uid_at(wall_ms), uid;
 
-	for (size_t k = 0; k < name.n; k++)
-		h = (h ^ (unsigned char)name.p[k]) * UINT64_C(0x100000001b3);
 	h ^= h >> 32;
 	/* Other servers note seconds, and ids begin with 2020: what has the same time stays in its order. */
 	if (first == p->last->first)

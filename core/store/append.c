@@ -17,6 +17,7 @@
  */
 #include "store/inner.h"
 
+#include <meerkat/backoff.h>
 #include <malloc.h>
 #include <time.h>
 
@@ -658,7 +659,7 @@ static void *writer(void *arg)
 			gave_up = stop;
 			if (!stop)
 				stop = wait_ms(b, delay);
-			delay = delay * 2 > APPEND_BACKOFF_MAX ? APPEND_BACKOFF_MAX : delay * 2;
+			delay = mk_backoff(delay, APPEND_BACKOFF_MAX, 1);
 		}
 		lost += gave_up ? n : 0;
 		rows_done(b, rows, n);

@@ -3,6 +3,7 @@
  *
  * The first byte says how the rest is split, and whether it is framed.
  */
+#include <meerkat/hash.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
@@ -18,7 +19,7 @@ static const struct mk_scan_limits limits = { 300, 6, 5, 20 };
  * come in pieces, so only its end counts. */
 static uint64_t judge(const char *p, size_t n, bool framed, size_t first, size_t size)
 {
-	uint64_t sum = 14695981039346656037u;
+	uint64_t sum = MK_FNV64_INIT;
 	struct mk_scan s;
 	size_t end, used;
 
@@ -39,13 +40,13 @@ static uint64_t judge(const char *p, size_t n, bool framed, size_t first, size_t
 				mk_assert(pos == end);
 				break;
 			}
-			sum = (sum ^ (uint64_t)r) * 1099511628211u;
+			sum = mk_fnv64_step(sum, (uint64_t)r);
 			if (r > MK_SCAN_END)
 				return sum;
-			sum = (sum ^ pos) * 1099511628211u;
+			sum = mk_fnv64_step(sum, pos);
 		}
 	}
-	return (sum ^ mk_scan_is_idle(&s)) * 1099511628211u;
+	return mk_fnv64_step(sum, mk_scan_is_idle(&s));
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)

@@ -10,6 +10,7 @@
  */
 #include "known.h"
 
+#include <meerkat/hash.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
@@ -31,7 +32,7 @@ enum { PLACES = 8, LOCKS = 64 };
 struct place { struct known *known; uint64_t used; };
 struct cache {
 	pthread_mutex_t lock[LOCKS];
-	uint64_t seed, used[LOCKS];
+	uint64_t used[LOCKS];
 	uint32_t buckets;
 	struct place place[][PLACES];
 };
@@ -172,7 +173,6 @@ struct cache *cache_new(uint32_t entries)
 	struct cache *c = mk_alloc(sizeof *c + buckets * sizeof c->place[0]);
 
 	c->buckets = buckets;
-	mk_random(&c->seed, sizeof c->seed);
 	for (int k = 0; k < LOCKS; k++)
 		pthread_mutex_init(&c->lock[k], NULL);
 	return c;
@@ -193,18 +193,9 @@ void cache_free(struct cache **cp)
 	mk_free(c);
 }
 
-/* FNV-1a, then murmur's finalizer. */
-static uint64_t hash_of(uint64_t h, struct mk_str s)
-{
-	for (size_t k = 0; k < s.n; k++)
-		h = (h ^ (unsigned char)s.p[k]) * UINT64_C(0x100000001b3);
-	h = (h ^ h >> 33) * UINT64_C(0xff51afd7ed558ccd);
-	return h ^ h >> 33;
-}
-
 struct known *cache_get(struct cache *c, struct mk_str key, bool make)
 {
-	uint64_t hash = hash_of(c->seed, key);
+	uint64_t hash = mk_hash_str(key);
 	uint32_t bucket = (uint32_t)(hash % c->buckets), lock = bucket % LOCKS;
 	struct place *oldest = &c->place[bucket][0];
 	struct known *found = NULL;

@@ -7,6 +7,7 @@
  */
 #include "caps.h"
 
+#include <meerkat/hash.h>
 #include <pthread.h>
 
 #define SOFTWARE   "urn:x-meerkat"     /* XEP-0115 4: a URI that stands for the software */
@@ -56,13 +57,8 @@ void own_free(struct own **op)
 
 static struct about *find(struct own *o, const struct mk_jid *domain)
 {
-	struct mk_str s = mk_jid_domain(domain);
-	uint32_t h = 2166136261;
-	struct about *d;
+	struct about *d = &o->about[mk_hash_str(mk_jid_domain(domain)) % DOMAINS];
 
-	for (size_t k = 0; k < s.n; k++)
-		h = (h ^ (unsigned char)s.p[k]) * 16777619;
-	d = &o->about[h % DOMAINS];
 	if (d->domain != NULL && !mk_jid_eq(d->domain, domain))
 		about_clear(d);
 	if (d->domain == NULL)

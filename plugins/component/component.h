@@ -195,8 +195,6 @@ bool hosts_has(const char *address, const struct mk_jid *j);
 /* The addresses of those that may hear this of the users of a domain, and how many: references, in the
  * turn's arena. */
 uint32_t hosts_with(struct mk_inst *i, const struct mk_jid *user, enum right r, struct mk_jid ***out);
-/* A hash of several texts; the first one begins with 0. */
-uint64_t hash_add(uint64_t hash, struct mk_str s);
 /* The connection for what from sends to an address; a reference, or NULL. Any thread. */
 struct conn *hosts_pick(const struct mk_jid *from, const struct mk_jid *to);
 /* Gives the stanza to the connection that it has to take, or answers it with an error. Workers only. */

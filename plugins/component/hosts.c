@@ -6,6 +6,7 @@
  */
 #include "component.h"
 
+#include <meerkat/hash.h>
 #include <pthread.h>
 #include <string.h>
 
@@ -66,16 +67,6 @@ bool hosts_has(const char *address, const struct mk_jid *j)
 
 /* ---- stanzas for them -------------------------------------------------------------- */
 
-/* FNV-1a */
-uint64_t hash_add(uint64_t h, struct mk_str s)
-{
-	if (h == 0)
-		h = 14695981039346656037u;
-	for (size_t k = 0; k < s.n; k++)
-		h = (h ^ (uint8_t)s.p[k]) * 1099511628211u;
-	return h;
-}
-
 struct conn *hosts_pick(const struct mk_jid *from, const struct mk_jid *to)
 {
 	const struct host *h;
@@ -86,7 +77,7 @@ struct conn *hosts_pick(const struct mk_jid *from, const struct mk_jid *to)
 	/* All of one sender goes one way, so that it stays in order. */
 	if (h != NULL)
 		c = conn_ref(h->conn[h->several == SEVERAL_BALANCE
-			? hash_add(0, mk_jid_bare(from)) % h->n : 0]);
+			? mk_fnv64(MK_FNV64_INIT, mk_jid_bare(from)) % h->n : 0]);
 	pthread_rwlock_unlock(&lock);
 	return c;
 }

@@ -6,6 +6,7 @@
  */
 #include "component.h"
 
+#include <meerkat/hash.h>
 #include <meerkat/svc/presence.h>
 #include <meerkat/svc/roster.h>
 #include <string.h>
@@ -182,14 +183,15 @@ static _Atomic uint64_t latest[LATEST];
 
 static bool is_news(const struct mk_jid *host, const struct mk_stanza *s)
 {
-	uint64_t who = hash_add(hash_add(0, mk_jid_domain(host)), mk_strz(mk_jid_full(mk_stanza_from(s))));
+	uint64_t who = mk_fnv64(mk_fnv64(MK_FNV64_INIT, mk_jid_domain(host)),
+		mk_strz(mk_jid_full(mk_stanza_from(s))));
 	uint32_t coming = atomic_load(&comings);
-	uint64_t what = hash_add(who, (struct mk_str){ (const char *)&coming, sizeof coming });
+	uint64_t what = mk_fnv64(who, (struct mk_str){ (const char *)&coming, sizeof coming });
 
 	if (mk_stanza_type(s) == MK_TYPE_UNAVAILABLE)
-		what = hash_add(what, MK_STR("unavailable"));
+		what = mk_fnv64(what, MK_STR("unavailable"));
 	for (const struct mk_elem *e = mk_elem_first(mk_stanza_elem(s)); e != NULL; e = mk_elem_next(e))
-		what = hash_add(what, mk_elem_write(mk_turn_arena(), e));
+		what = mk_fnv64(what, mk_elem_write(mk_turn_arena(), e));
 	return atomic_exchange(&latest[who % LATEST], what) != what;
 }
 

@@ -1,6 +1,8 @@
 /*
  * events/queue.c - events that wait for another system, in a job of the plugin that tells it
  */
+#include <meerkat/backoff.h>
+
 #include "events.h"
 
 #define TURN    (2 * 1000000)          /* usec: then others' domains, and a stop, have their turn */
@@ -18,7 +20,6 @@ struct queue {
 static void went(const struct queue *q, const char *why)
 {
 	struct mk_events_pause *p = q->pause;
-	int64_t ms;
 
 	if (why == NULL) {
 		if (p->failures != 0)
@@ -28,9 +29,7 @@ static void went(const struct queue *q, const char *why)
 	}
 	if (p->failures == 0)
 		mk_log(q->inst, MK_WARN, "events have to wait", "reason=%s", why);
-	ms = p->failures < 9 ? PAUSE << p->failures : PAUSE_MAX;
-	p->until = mk_now_usec() + (ms < PAUSE_MAX ? ms : PAUSE_MAX) * 1000;
-	p->failures++;
+	p->until = mk_now_usec() + mk_backoff(PAUSE, PAUSE_MAX, p->failures++) * 1000;
 	mk_metric_add(q->events, FAILED, 1);
 }
 

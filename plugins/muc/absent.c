@@ -13,6 +13,7 @@
  */
 #include "room.h"
 
+#include <meerkat/backoff.h>
 #include <meerkat/svc/presence.h>
 
 enum { LOOK_MS = 1000, ANSWER_MS = 10 * 1000 };
@@ -231,7 +232,7 @@ static void look(struct mk_inst *i, void *data)
 {
 	struct room *r = data;
 
-	r->absence->pause *= 2;
+	r->absence->pause = mk_backoff(r->absence->pause, INT32_MAX, 1);
 	r->absence->look = mk_timer_start(i, r->absence->pause, look, r);
 	for (uint32_t k = 0; k < r->seats_n; k++)
 		if (r->seats[k]->is_absent && !is_lost(r->seats[k]->jid))

@@ -3,6 +3,7 @@
  */
 #include "hats.h"
 
+#include <meerkat/hash.h>
 #include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -233,17 +234,13 @@ void hats_show(const struct hats *h, const struct mk_jid *jid, struct mk_elem *p
 
 bool hats_hash(const struct hats *h, char out[17])
 {
-	uint64_t x = UINT64_C(0xcbf29ce484222325);
+	uint64_t x = MK_FNV64_INIT;
 
 	if (h == NULL || h->hats_n == 0)
 		return false;
 	/* FNV-1a, each uri with its NUL. */
 	for (uint32_t k = 0; k < h->hats_n; k++)
-		for (const char *p = h->hat[k].uri;; p++) {
-			x = (x ^ (unsigned char)*p) * UINT64_C(0x100000001b3);
-			if (*p == '\0')
-				break;
-		}
+		x = mk_fnv64_step(mk_fnv64(x, mk_strz(h->hat[k].uri)), 0);
 	snprintf(out, 17, "%016" PRIx64, x);
 	return true;
 }

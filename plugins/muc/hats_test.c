@@ -47,6 +47,7 @@ static void test_hats_are_given_worn_and_taken(void **state)
 	assert_int_equal(hats_set(&h, MK_STR("urn:x:scribe"), MK_STR("Scribe"), MK_STR_NONE), 0);
 	assert_int_equal(hats_set(&h, MK_STR("urn:x:guest"), MK_STR("Guest"), MK_STR_NONE), 0);
 	assert_true(hats_hash(h, hash));
+	assert_string_equal(hash, "0f467438e40c48da");         /* clients keep it */
 	assert_int_equal(hats_wear(h, a, MK_STR("urn:x:host"), true), 1);
 	assert_int_equal(hats_wear(h, a, MK_STR("urn:x:host"), true), 0);
 	assert_int_equal(hats_wear(h, a, MK_STR("urn:x:guest"), true), 1);

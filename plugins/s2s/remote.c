@@ -6,6 +6,7 @@
  */
 #include "remote.h"
 
+#include <meerkat/backoff.h>
 #include <search.h>
 
 #define PAUSE_MS 1000                  /* after the first failure           */
@@ -308,12 +309,10 @@ void route_part(struct route *t, bool needs_own) { connect_route(t, needs_own); 
 static void note_failure(struct remote *r, uint16_t error, const char *why)
 {
 	const struct settings *c = mk_inst_conf(r->inst);
-	int64_t pause = PAUSE_MS << (r->failures < 20 ? r->failures : 20);
+	int64_t pause = mk_backoff(PAUSE_MS, c->retry, r->failures);
 
 	r->failures++;
 	r->failed_at = mk_now_usec();
-	if (pause > c->retry)
-		pause = c->retry;
 	r->retry_at = r->failed_at + pause * 1000;
 	r->error = error;
 	mk_free(r->why);

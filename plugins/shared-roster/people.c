@@ -3,6 +3,7 @@
  */
 #include "people.h"
 
+#include <meerkat/hash.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 
@@ -197,15 +198,7 @@ static int by_place(const void *a, const void *b)
 }
 
 /* FNV-1a, with the end of the text. */
-static uint64_t digest(uint64_t h, const char *text)
-{
-	const char *at = text != NULL ? text : "";
-
-	do
-		h = (h ^ (unsigned char)*at) * UINT64_C(0x100000001b3);
-	while (*at++ != '\0');
-	return h;
-}
+static uint64_t digest(uint64_t h, const char *text) { return mk_fnv64_step(mk_fnv64(h, mk_strz(text)), 0); }
 
 static void members_keep(struct people *p, struct group *g)
 {
@@ -218,13 +211,13 @@ static void members_keep(struct people *p, struct group *g)
 	memcpy(kept, g->people, g->people_n * sizeof *kept);
 	mk_free(g->people);
 	g->people = kept;
-	g->digest = digest(UINT64_C(0xcbf29ce484222325), g->name);
+	g->digest = digest(MK_FNV64_INIT, g->name);
 	for (uint32_t k = 0; k < g->people_n; k++) {
 		struct person *x = &p->person[kept[k]];
 		x->groups_n++;
 		g->digest = digest(digest(g->digest, x->local), x->name);
 	}
-	p->digest = (p->digest ^ g->digest) * UINT64_C(0x100000001b3);
+	p->digest = mk_fnv64_step(p->digest, g->digest);
 }
 
 void people_end(struct people *p, bool sees_all, uint32_t most)
@@ -351,7 +344,7 @@ uint64_t people_view(const struct people *p, struct mk_str user)
 	if (p->sees_all)
 		return p->digest | 1;
 	for (uint32_t k = 0; k < who->groups_n; k++)
-		view = (view ^ p->group[who->groups[k]].digest) * UINT64_C(0x100000001b3);
+		view = mk_fnv64_step(view, p->group[who->groups[k]].digest);
 	return view | 1;
 }
 

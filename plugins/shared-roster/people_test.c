@@ -137,6 +137,8 @@ static void test_a_change_is_seen_by_those_it_is_about(void **state)
 	assert_true(people_view(p, MK_STR("ann")) != people_view(q, MK_STR("ann")));
 	assert_true(people_view(p, MK_STR("tim")) == 0);
 	assert_true(people_view(q, MK_STR("tim")) != 0);
+	/* Clients keep it in their roster version. */
+	assert_int_equal(people_view(q, MK_STR("ann")), UINT64_C(0xab0f7b29a73d5259));
 	people_unref(&p);
 	people_unref(&q);
 }

@@ -75,6 +75,10 @@ static void test_tables_are_plain_tables_for_an_operator(void **state)
 	assert_string_equal(run("SELECT version FROM %s.meerkat_tables WHERE name = 'order'"), "1");
 	assert_string_equal(run("SELECT COUNT(DISTINCT index_name) FROM information_schema.statistics "
 		"WHERE CONCAT('`', table_schema, '`') = '%s' AND table_name = '" LONG "'"), "3");
+	/* Queries name an index, so the hash in a shortened name must never change. */
+	assert_string_equal(run("SELECT DISTINCT index_name FROM information_schema.statistics "
+		"WHERE CONCAT('`', table_schema, '`') = '%s' AND column_name = '" LONG "'"),
+		LONG "96b4e690d4abd709");
 }
 
 static void test_a_dry_run_makes_nothing(void **state)

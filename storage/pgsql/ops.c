@@ -7,6 +7,7 @@
  */
 #include "pgsql.h"
 
+#include <meerkat/hash.h>
 #include <endian.h>
 #include <stdio.h>
 
@@ -463,17 +464,13 @@ enum mk_store_status op_append(struct mk_backend_conn *c, const struct mk_write 
 static int64_t partition_hash(const struct mk_table *t, const struct mk_value *partition,
 	uint32_t parts)
 {
-	uint64_t h = UINT64_C(0xcbf29ce484222325);
+	uint64_t h = mk_fnv64(MK_FNV64_INIT, mk_strz(t->name));
 
-	for (const char *p = t->name; *p != '\0'; p++)
-		h = (h ^ (unsigned char)*p) * UINT64_C(0x100000001b3);
 	for (uint32_t i = 0; i < parts; i++) {
 		struct mk_str s = mk_value_str(&partition[i]);
 		if (partition[i].type == MK_INT)
 			s = (struct mk_str){ (const char *)&partition[i].as.i, sizeof(int64_t) };
-		h = (h ^ 0x100) * UINT64_C(0x100000001b3);
-		for (size_t k = 0; k < s.n; k++)
-			h = (h ^ (unsigned char)s.p[k]) * UINT64_C(0x100000001b3);
+		h = mk_fnv64(mk_fnv64_step(h, 0x100), s);
 	}
 	return (int64_t)h;
 }

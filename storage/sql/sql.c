@@ -5,6 +5,7 @@
 
 #include <stdio.h>
 
+#include <meerkat/hash.h>
 #include <meerkat/log.h>
 
 char *sql_room(struct sql_gen *g, size_t n)
@@ -259,9 +260,7 @@ static void index_name(struct sql_gen *g, const struct mk_table *t, uint32_t col
 	sql_add(g, t->columns[column].name);
 	if (max != 0 && g->n - at > max) {
 		/* The database would cut it, and two names might become one. */
-		uint64_t hash = UINT64_C(0xcbf29ce484222325);
-		for (size_t i = at; i < g->n; i++)
-			hash = (hash ^ (unsigned char)g->p[i]) * UINT64_C(0x100000001b3);
+		uint64_t hash = mk_fnv64(MK_FNV64_INIT, (struct mk_str){ g->p + at, g->n - at });
 		g->n = at + max - 16;
 		for (int shift = 60; shift >= 0; shift -= 4)
 			sql_bytes(g, &"0123456789abcdef"[hash >> shift & 15], 1);
