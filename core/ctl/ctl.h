@@ -42,8 +42,12 @@ void mk_commands_each(bool (*fn)(void *arg, const struct mk_command *c,
 /* The answer to the command restore, which somebody gives when the server serves again: a line
  * of JSON; mk_free. s: what was restored; NULL: nothing, because of why_not. */
 char *mk_ctl_restored(const struct mk_backup_sum *s, const char *why_not);
+struct mk_upgrade_losses {
+	int64_t disconnected, can_resume, rooms;
+	const char *reasons;           /* "" if there is no loss                */
+};
 /* The answer to the command upgrade. version: of the new program; NULL: the old one goes on, because of
  * why_not. */
-char *mk_ctl_upgraded(const char *version, const char *why_not);
+char *mk_ctl_upgraded(const char *version, const struct mk_upgrade_losses *losses, const char *why_not);
 
 #endif

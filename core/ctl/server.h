@@ -15,6 +15,7 @@
  * what would end the service, too. */
 enum { MK_RELOAD_DRY_RUN = 1, MK_RELOAD_FORCED = 2 };
 
+struct mk_upgrade_losses;
 struct mk_server {
 	/* Nothing runs: plugins are loaded only to tell about them (main/describe.c). */
 	bool is_description;
@@ -24,7 +25,7 @@ struct mk_server {
 	bool (*call)(void (*fn)(void *arg), void *arg);
 	void (*quit)(void);
 	int (*restore)(int file, int answer_to, struct mk_diag *d);    /* mk_app_restore */
-	int (*upgrade)(int answer_to, int64_t wait_ms, struct mk_diag *d);     /* mk_app_upgrade */
+	int (*upgrade)(int answer_to, int64_t wait_ms, bool is_strict, struct mk_diag *d);   /* mk_app_upgrade */
 	bool (*is_replaced)(void);     /* the program's file is another one now */
 	const struct mk_config *(*config)(void);       /* for jobs, until they return */
 	mk_usec (*started)(void);
@@ -32,6 +33,7 @@ struct mk_server {
 	int  (*reload)(unsigned how, struct mk_diag *d,
 		void (*line)(void *arg, const char *setting, const char *from, const char *to,
 		             const char *need), void *arg);
+	int  (*upgrade_forecast)(struct mk_upgrade_losses *out, struct mk_buf *reasons, struct mk_diag *d);
 	void (*later)(void (*fn)(void *arg, const char *setting), void *arg);
 	int  (*module)(const char *name, struct mk_module **out, struct mk_diag *d);
 	int  (*plugin_start)(const char *name, const char *type, struct mk_diag *d);

@@ -1,9 +1,11 @@
 libcore_a_SOURCES += core/main/app.c core/main/app.h core/main/by_hand.c core/main/calls.c \
 	core/main/certificates.c core/main/check.c core/main/clustering.h core/main/describe.c \
 	core/main/follow.c core/main/handover.c core/main/handover.h core/main/inside.h core/main/later.c \
-	core/main/listeners.c core/main/moving.c core/main/notify.c core/main/notify.h core/main/plugins.c \
+	core/main/listeners.c core/main/losses.c core/main/losses.h \
+	core/main/moving.c core/main/notify.c core/main/notify.h core/main/plugins.c \
 	core/main/program.c core/main/reload.c core/main/restart.c core/main/setup.c core/main/storage.c \
 	core/main/takeover.c core/main/upgrade.c core/main/wanted.c
+pkginclude_HEADERS += core/include/meerkat/upgrade.h
 sbin_PROGRAMS += meerkatd
 meerkatd_SOURCES = core/main/main.c
 meerkatd_CPPFLAGS = $(CORE_CPPFLAGS)

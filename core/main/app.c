@@ -249,7 +249,7 @@ static int open_what_is_one_s(const struct mk_config *c, struct mk_diag *d)
 	return 0;
 }
 
-static unsigned worker_number(const struct mk_config *c)
+unsigned mk_app_workers(const struct mk_config *c)
 {
 	long n = c->workers != 0 ? (long)c->workers : sysconf(_SC_NPROCESSORS_ONLN);
 	return n < 1 ? 1 : n > 256 ? 256 : (unsigned)n;
@@ -273,7 +273,7 @@ static const struct mk_server for_ctl = {
 	.plugin_stop = mk_app_plugin_stop, .plugin_reload = mk_app_plugin_reload,
 	.tls = mk_app_tls, .certificate = mk_app_certificate, .renew = mk_app_renew,
 	.reopen_log = mk_app_reopen_log, .turn_away = mk_app_turn_away,
-	.restore = mk_app_restore, .upgrade = mk_app_upgrade,
+	.restore = mk_app_restore, .upgrade = mk_app_upgrade, .upgrade_forecast = mk_app_upgrade_forecast,
 	.is_replaced = mk_program_is_replaced,
 };
 
@@ -311,7 +311,7 @@ static int start_all(struct mk_patience *p, struct mk_diag *d)
 	for (size_t i = 0; i < c->type_count; i++)
 		mk_type_settings(mk_host_type_add(c->types[i].name), &c->types[i]);
 	mk_app_set_limits(c);
-	if ((r = mk_workers_start(worker_number(c), worker_init, worker_fini)) < 0) {
+	if ((r = mk_workers_start(mk_app_workers(c), worker_init, worker_fini)) < 0) {
 		mk_diag_add(d, "workers can't be started: %s", mk_strerror(-r));
 		return r;
 	}

@@ -52,9 +52,15 @@ int mk_app_restore(int file, int answer_to, struct mk_diag *d);
  * Starts the program anew beside this one, which hands over to it when it is ready, within wait_ms. If it
  * can't start, this one goes on. answer_to: a connection of the control socket, or -1, which gets
  * the answer. From jobs. 0: it took that, and the new program starts. -MK_E...: nothing happens, and d has
- * a line.
+ * a line. is_strict: this one also goes on if a client or a room would be lost.
  */
-int mk_app_upgrade(int answer_to, int64_t wait_ms, struct mk_diag *d);
+int mk_app_upgrade(int answer_to, int64_t wait_ms, bool is_strict, struct mk_diag *d);
+/* What an upgrade would lose now; out->reasons points into reasons. Changes nothing. -MK_E...: none could
+ * begin, and d has a line. Main thread. */
+struct mk_upgrade_losses;
+int mk_app_upgrade_forecast(struct mk_upgrade_losses *out, struct mk_buf *reasons, struct mk_diag *d);
+/* How many workers a server with this configuration has. */
+unsigned mk_app_workers(const struct mk_config *c);
 
 /* ---- main thread ------------------------------------------------------------- */
 

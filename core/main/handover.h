@@ -33,6 +33,7 @@ enum mk_word {
 	 * account has the same worker as before, which is where other nodes look for their clients. */
 	MK_WORD_KEY,
 	MK_WORD_FAR,                   /* as ENTITIES: what a worker has with other nodes */
+	MK_WORD_SLOTS,                 /* as ENTITIES: the slots of a worker    */
 };
 
 #define MK_WORD_FDS 200                /* with one word; the kernel allows 253  */

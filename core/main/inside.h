@@ -96,10 +96,13 @@ int  mk_takeover_first_fd(void);       /* readable: it has ended; -1: it is this
 /* ---- moving.c: accounts and rooms, with their clients' connections --------------------- */
 
 struct mk_said;
-/* The old side, when nothing is under way: all goes to who is at the other end. Everything stays as it
- * is here, too. with_far: also clients who are shared with other nodes (stream/far.h). How many entities
- * there are, or -MK_E...: the other side doesn't have them. */
-int64_t mk_moving_give(int to, bool with_far);
+/* The old side, when nothing is under way: packs all, and everything stays as it is here. with_far: also
+ * clients who are shared with other nodes (stream/far.h). Returns how many entities were busy, and so are
+ * not packed as a whole. */
+int64_t mk_moving_pack(bool with_far);
+/* What was packed goes to who is at the other end. How many entities there are, or -MK_E...: the other
+ * side doesn't have them. */
+int64_t mk_moving_give(int to);
 void mk_moving_take_back(void);        /* nothing came of it                    */
 /* The new side. Takes what belongs to it out of what the old one says. */
 void mk_moving_hear(const struct mk_said *said);

@@ -5,7 +5,8 @@
  * Both sides work on all of their workers, which are hushed. Until the new one serves, it reads nothing
  * from a socket and writes nothing to it, so the old one can go on with them.
  *
- * In a cluster, each worker writes one more file with a single record: what it has with other nodes.
+ * Each worker writes a second file with a single record: its own slots. In a cluster it writes a third:
+ * what it has with other nodes.
  */
 #include "main/inside.h"
 
@@ -31,12 +32,12 @@ struct head { uint32_t bytes_n, fds_n; };
 
 /* Of one worker. */
 struct load {
-	enum mk_word word;             /* ENTITIES or FAR                       */
+	enum mk_word word;             /* ENTITIES, SLOTS or FAR                */
 	bool with_far;
 	struct mk_pack *pack;
 	int file;
 	off_t end;                     /* of what is written there              */
-	int64_t n, left_out;
+	int64_t n, busy, left_out;
 	int *fds;                      /* of all connections; borrowed          */
 	size_t fds_n, fds_size;
 };
@@ -69,6 +70,12 @@ static bool pack_one(struct mk_entity *e, void *arg)
 	struct load *l = arg;
 	int r = mk_entity_pack(e, l->pack);
 
+	if (r == -MK_EAGAIN) {
+		l->busy++;
+		l->pack->is_forced = true;
+		r = mk_entity_pack(e, l->pack);
+		l->pack->is_forced = false;
+	}
 	if (r == 0 && write_record(l)) {
 		add_fds(l);
 		l->n++;
@@ -91,7 +98,7 @@ static void pack_mine(struct mk_worker *w, void *arg)
 	if (l->word == MK_WORD_ENTITIES) {
 		mk_entities_each(w, pack_one, l);
 	} else {
-		mk_far_pack(l->pack);
+		(l->word == MK_WORD_FAR ? mk_far_pack : mk_worker_slots_pack)(l->pack);
 		l->n = write_record(l);
 		add_fds(l);
 	}
@@ -121,34 +128,54 @@ static int give(const struct load *l, int to)
 	return r < 0 || l->file < 0 ? r : mk_say(to, l->word, l->n, NULL, &l->file, 1);
 }
 
-/* Frees loads, which may be NULL. r: how it went so far. */
-static int give_all(struct load *loads, int to, int r, struct load *sum)
+/* One load for each worker, or NULL; in the order in which they are given. */
+enum { FAR, ENTITIES, SLOTS, KINDS };
+static struct load *packed[KINDS];
+
+int64_t mk_moving_pack(bool with_far)
 {
-	for (unsigned i = 0; loads != NULL && i < mk_worker_count; i++) {
-		if (r == 0)
-			r = give(&loads[i], to);
-		sum->n += loads[i].word == MK_WORD_ENTITIES ? loads[i].n : 0;
-		sum->fds_n += loads[i].fds_n;
-		sum->left_out += loads[i].left_out;
-		mk_free(loads[i].fds);
-		if (loads[i].file >= 0)
-			close(loads[i].file);
-	}
-	mk_free(loads);
-	return r;
+	int64_t busy = 0;
+
+	packed[ENTITIES] = pack_all(MK_WORD_ENTITIES, with_far);
+	packed[SLOTS] = pack_all(MK_WORD_SLOTS, false);
+	/* It is packed last, as a guest that is packed may still say something. */
+	packed[FAR] = with_far ? pack_all(MK_WORD_FAR, true) : NULL;
+	for (unsigned i = 0; i < mk_worker_count; i++)
+		busy += packed[ENTITIES][i].busy;
+	return busy;
 }
 
-int64_t mk_moving_give(int to, bool with_far)
+static void free_packed(void)
 {
-	struct load *entities = pack_all(MK_WORD_ENTITIES, with_far), all = { 0 };
-	/* It is packed last, as a guest that is packed may still say something. */
-	struct load *far = with_far ? pack_all(MK_WORD_FAR, true) : NULL;
-	int r;
+	for (int kind = 0; kind < KINDS; kind++) {
+		for (unsigned i = 0; packed[kind] != NULL && i < mk_worker_count; i++) {
+			mk_free(packed[kind][i].fds);
+			if (packed[kind][i].file >= 0)
+				close(packed[kind][i].file);
+		}
+		mk_free(packed[kind]);
+		packed[kind] = NULL;
+	}
+}
 
-	r = give_all(far, to, 0, &all);
-	r = give_all(entities, to, r, &all);
+int64_t mk_moving_give(int to)
+{
+	struct load all = { 0 };
+	int r = 0;
+
+	for (int kind = 0; kind < KINDS; kind++)
+		for (unsigned i = 0; r == 0 && packed[kind] != NULL && i < mk_worker_count; i++) {
+			const struct load *l = &packed[kind][i];
+			r = give(l, to);
+			all.n += kind == ENTITIES ? l->n : 0;
+			all.fds_n += l->fds_n;
+			all.busy += l->busy;
+			all.left_out += l->left_out;
+		}
+	free_packed();
 	mk_log(NULL, MK_NOTICE, "accounts and rooms go to the new program", "entities=%lld "
-		"connections=%zu left_out=%lld", (long long)all.n, all.fds_n, (long long)all.left_out);
+		"connections=%zu busy=%lld left_out=%lld", (long long)all.n, all.fds_n, (long long)all.busy,
+		(long long)all.left_out);
 	return r < 0 ? r : all.n;
 }
 
@@ -165,7 +192,11 @@ static void keep_mine(struct mk_worker *w, void *arg)
 	mk_far_stays_here();
 }
 
-void mk_moving_take_back(void) { mk_workers_call(keep_mine, NULL); }
+void mk_moving_take_back(void)
+{
+	free_packed();
+	mk_workers_call(keep_mine, NULL);
+}
 
 /* ---- the new side ------------------------------------------------------------------------- */
 
@@ -173,7 +204,7 @@ struct record { struct mk_str bytes; int *fds; uint32_t fds_n; struct mk_worker 
 /* What one worker of the old side had. */
 struct part {
 	int file;                      /* -1: only sockets have come so far     */
-	bool is_far;                   /* those come first, by their workers    */
+	enum mk_word word;             /* FAR comes first, by its workers       */
 	int64_t n;                     /* records                               */
 	int *fds;
 	size_t fds_n;
@@ -200,9 +231,10 @@ void mk_moving_hear(const struct mk_said *said)
 {
 	struct part *part;
 
-	if ((said->word == MK_WORD_ENTITIES || said->word == MK_WORD_FAR) && said->fds_n == 1) {
+	if ((said->word == MK_WORD_ENTITIES || said->word == MK_WORD_FAR || said->word == MK_WORD_SLOTS) &&
+	    said->fds_n == 1) {
 		part = coming();
-		part->is_far = said->word == MK_WORD_FAR;
+		part->word = said->word;
 		part->file = said->fds[0];
 		part->n = said->number;
 	} else if (said->word == MK_WORD_SOCKETS) {
@@ -227,7 +259,7 @@ static void find_records(struct part *part)
 		if (h.bytes_n > (size_t)(end - p) || h.fds_n > (size_t)(fds_end - fds))
 			break;
 		*r = (struct record){ { p, h.bytes_n }, fds, h.fds_n, NULL };
-		r->home = part->is_far ? mk_self : mk_packed_home(r->bytes);
+		r->home = part->word != MK_WORD_ENTITIES ? mk_self : mk_packed_home(r->bytes);
 		if (r->home == NULL)   /* it will find out why                  */
 			r->home = mk_worker(0);
 		p += h.bytes_n;
@@ -259,14 +291,27 @@ static void open_parts(struct mk_worker *w, void *arg)
 
 static int unpack(const struct part *part, const struct record *r)
 {
-	return part->is_far ? mk_far_unpack(r->bytes, r->fds, r->fds_n)
-	                    : mk_entity_unpack(r->bytes, r->fds, r->fds_n);
+	return part->word == MK_WORD_FAR ? mk_far_unpack(r->bytes, r->fds, r->fds_n)
+	                                 : mk_entity_unpack(r->bytes, r->fds, r->fds_n);
+}
+
+/* With another number of workers, the accounts of any old worker may be here. */
+static void unpack_slots(const struct mk_worker *w)
+{
+	unsigned first = 0;
+
+	while (first < came.n && came.parts[first].word != MK_WORD_SLOTS)
+		first++;
+	for (unsigned k = first; k < came.n; k++)
+		if (came.parts[k].n == 1 && (came.n - first != mk_worker_count || k - first == w->index))
+			mk_worker_slots_unpack(came.parts[k].records[0].bytes);
 }
 
 static void unpack_mine(struct mk_worker *w, void *arg)
 {
 	(void)arg;
-	for (unsigned k = 0; k < came.n; k++)
+	unpack_slots(w);
+	for (unsigned k = 0; k < came.n && came.parts[k].word != MK_WORD_SLOTS; k++)
 		for (int64_t i = 0; i < came.parts[k].n; i++) {
 			struct record *r = &came.parts[k].records[i];
 			if (r->home == w && unpack(&came.parts[k], r) < 0)

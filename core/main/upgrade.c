@@ -24,6 +24,7 @@
 #include "loop/worker.h"
 #include "main/clustering.h"
 #include "main/handover.h"
+#include "main/losses.h"
 #include "main/notify.h"
 #include "net/listen.h"
 #include "route/nodes.h"
@@ -36,6 +37,7 @@
 #define HUSH_MS  200                   /* clients wait so long in the first attempt, */
 #define HUSH_MAX 1000                  /* and so long in later ones             */
 #define REST_MS  10000                 /* for all attempts to come to rest      */
+#define PACKINGS 5                     /* attempts to find no account busy      */
 #define ASK_MS   1000                  /* for answers of other nodes, and to them */
 #define TAKE_MS  10000                 /* for the new one to take over,         */
 #define PER_MS   10                    /* and a ms more for so many accounts    */
@@ -50,6 +52,8 @@ static struct {
 	bool is_over;                  /* the new one serves                    */
 	bool goes_on_as_node;          /* it can, and will                      */
 	int64_t workers;               /* as many as it has, if it told         */
+	bool is_strict;                /* it must lose no client and no room    */
+	struct mk_losses losses;
 } upgrade = { .fd = -1, .answer_to = -1 };
 static struct mk_said said;            /* too big for a stack                   */
 
@@ -122,14 +126,74 @@ static void say_key(int fd)
 	mk_say(fd, MK_WORD_KEY, 0, text, NULL, 0);
 }
 
-struct order { int answer_to; int64_t wait_ms; struct mk_diag *d; int r; };
+/* The new program will read the configuration anew. */
+static bool expects_same_workers(void)
+{
+	struct mk_config *c = NULL;
+	struct mk_diag d = { 0 };
+	bool is_same = mk_config_read(mk_app.config->path, &d, &c) < 0 || mk_app_workers(c) == mk_worker_count;
+
+	if (c != NULL)
+		mk_config_free(&c);
+	mk_diag_fini(&d);
+	return is_same;
+}
+
+static void forecast(struct mk_losses *out)
+{
+	mk_losses_count(false, mk_app.config->cluster.name != NULL && expects_same_workers(), out);
+}
+
+static bool has_any(const struct mk_losses *l) { return mk_losses_clients(l) != 0 || l->rooms != 0; }
+
+static void say_refusal(const struct mk_losses *l, struct mk_buf *out)
+{
+	mk_buf_addz(out, "--strict refuses an upgrade that would lose ");
+	mk_losses_describe(l, out);
+}
+
+/* Spares the start of the new program. Logins may well be over by the time it is ready. */
+static int check_strictly(struct mk_diag *d)
+{
+	struct mk_buf why = { 0 };
+	struct mk_losses l;
+
+	forecast(&l);
+	if (mk_losses_clients(&l) == l.clients[MK_LOSS_LOGIN] && l.rooms == 0)
+		return 0;
+	say_refusal(&l, &why);
+	mk_diag_add(d, "%s", mk_buf_z(&why));
+	mk_buf_free(&why);
+	return -MK_ECONFLICT;
+}
+
+/* reasons gets the text that the result points to. */
+static struct mk_upgrade_losses summary(const struct mk_losses *l, struct mk_buf *reasons)
+{
+	mk_losses_describe(l, reasons);
+	return (struct mk_upgrade_losses){ mk_losses_clients(l), l->can_resume, l->rooms, mk_buf_z(reasons) };
+}
+
+int mk_app_upgrade_forecast(struct mk_upgrade_losses *out, struct mk_buf *reasons, struct mk_diag *d)
+{
+	struct mk_losses l;
+	int r = may_begin(d);
+
+	if (r < 0)
+		return r;
+	forecast(&l);
+	*out = summary(&l, reasons);
+	return 0;
+}
+
+struct order { int answer_to; int64_t wait_ms; bool is_strict; struct mk_diag *d; int r; };
 
 static void begin(void *arg)
 {
 	struct order *o = arg;
 	int pair[2];
 
-	if ((o->r = may_begin(o->d)) < 0)
+	if ((o->r = may_begin(o->d)) < 0 || (o->is_strict && (o->r = check_strictly(o->d)) < 0))
 		return;
 	if ((o->r = mk_handover_pair(pair)) < 0) {
 		mk_diag_add(o->d, "no file descriptor is left");
@@ -145,15 +209,16 @@ static void begin(void *arg)
 	upgrade.fd = pair[0];
 	upgrade.goes_on_as_node = false;
 	upgrade.workers = 0;
+	upgrade.is_strict = o->is_strict;
 	upgrade.answer_to = o->answer_to;
 	upgrade.until = mk_now_usec() + o->wait_ms * 1000;
 	mk_log(NULL, MK_NOTICE, "an upgrade begins", "program=%s pid=%d", mk_program_path(),
 		(int)upgrade.child);
 }
 
-int mk_app_upgrade(int answer_to, int64_t wait_ms, struct mk_diag *d)
+int mk_app_upgrade(int answer_to, int64_t wait_ms, bool is_strict, struct mk_diag *d)
 {
-	struct order o = { answer_to, wait_ms, d, 0 };
+	struct order o = { answer_to, wait_ms, is_strict, d, 0 };
 
 	if (mk_main_call(begin, &o))
 		return o.r;
@@ -163,9 +228,9 @@ int mk_app_upgrade(int answer_to, int64_t wait_ms, struct mk_diag *d)
 
 /* ---- giving up --------------------------------------------------------------------------- */
 
-static void answer(const char *version, const char *why_not)
+static void answer(const char *version, const struct mk_upgrade_losses *losses, const char *why_not)
 {
-	char *line = mk_ctl_upgraded(version, why_not);
+	char *line = mk_ctl_upgraded(version, losses, why_not);
 	size_t n = strlen(line);
 
 	/* Whoever waited may have gone. */
@@ -201,14 +266,19 @@ static void end_child(int wait_ms, struct mk_buf *how)
 	upgrade.child = 0;
 }
 
-static void take_back(void)
+static void serve_again(void)
 {
-	struct mk_diag d = { 0 };
-
 	if (mk_journal_is_frozen() && mk_journal_take_back() < 0)
 		mk_log(NULL, MK_ERROR, "not all stanzas of the journal could be written anew", NULL);
 	mk_moving_take_back();
 	mk_workers_hush(false);
+}
+
+static void take_back(void)
+{
+	struct mk_diag d = { 0 };
+
+	serve_again();
 	mk_calls_accept();
 	mk_app.ctl = mk_ctl_start(mk_app.config->control_socket, &d) == 0;
 	if (!mk_app.ctl)
@@ -229,7 +299,7 @@ static void give_up(const char *why)
 	if (upgrade.has_begun)
 		take_back();
 	mk_log(NULL, MK_ERROR, "the upgrade has failed; this server goes on", "reason=%s", mk_buf_z(&how));
-	answer(NULL, mk_buf_z(&how));
+	answer(NULL, NULL, mk_buf_z(&how));
 	mk_buf_free(&how);
 }
 
@@ -300,6 +370,32 @@ static void give_listener(void *arg, const char *address, uint16_t port, const i
 			n - i < MK_WORD_FDS ? n - i : MK_WORD_FDS);
 }
 
+/*
+ * Work that waits for a client or a timer does not finish while the workers are paused. So if an account is
+ * busy, or a strict upgrade meets a login, the server runs for a moment and tries again. False: it does
+ * not come to rest.
+ */
+static bool pack(void)
+{
+	bool is_node = mk_app.config->cluster.name != NULL;
+	bool with_far = is_node && upgrade.workers == mk_worker_count;
+	mk_usec end = mk_now_usec() + REST_MS * INT64_C(1000);
+
+	for (int attempt = 1; come_to_rest(); attempt++) {
+		int64_t busy;
+
+		mk_journal_lend();
+		busy = !is_node || upgrade.goes_on_as_node ? mk_moving_pack(with_far) : 0;
+		mk_losses_count(true, with_far, &upgrade.losses);
+		if (attempt == PACKINGS || mk_now_usec() >= end ||
+		    (busy == 0 && !(upgrade.is_strict && has_any(&upgrade.losses))))
+			return true;
+		serve_again();
+		poll(NULL, 0, HUSH_MS);
+	}
+	return false;
+}
+
 /* Others must not look for the accounts of a node elsewhere, while it is replaced. */
 static int64_t give_accounts(void)
 {
@@ -307,18 +403,15 @@ static int64_t give_accounts(void)
 	uint64_t epoch;
 	int fd;
 
-	if (mk_app.config->cluster.name != NULL) {
-		if (!upgrade.goes_on_as_node)
-			return 0;
+	if (mk_app.config->cluster.name != NULL && upgrade.goes_on_as_node) {
 		epoch = mk_clustering->lend(text, &fd);
 		mk_say(upgrade.fd, MK_WORD_NODE, (int64_t)epoch, text, &fd, 1);
 	}
-	return mk_moving_give(upgrade.fd, mk_app.config->cluster.name != NULL &&
-		upgrade.workers == mk_worker_count);
+	return mk_moving_give(upgrade.fd);
 }
 
-/* Why it could not be done, or NULL. */
-static const char *hand_over(void)
+/* Why it could not be done, which may be in text; or NULL. */
+static const char *hand_over(struct mk_buf *text)
 {
 	int64_t n;
 
@@ -328,9 +421,12 @@ static const char *hand_over(void)
 	if (mk_app.ctl)
 		mk_ctl_stop();
 	mk_app.ctl = false;
-	if (!come_to_rest())
+	if (!pack())
 		return "storage, or a plugin, did not end in time what it was doing";
-	mk_journal_lend();
+	if (upgrade.is_strict && has_any(&upgrade.losses)) {
+		say_refusal(&upgrade.losses, text);
+		return mk_buf_z(text);
+	}
 	/* If the new one is gone, that is heard below. */
 	mk_listeners_each(give_listener, NULL);
 	n = give_accounts();
@@ -350,18 +446,26 @@ static const char *hand_over(void)
 static void on_ready(void)
 {
 	char *version = mk_strdup(said.text);
+	struct mk_buf text = { 0 };
 	const char *why;
 
 	if (said.number > MK_HANDOVER_VERSION)
 		why = "the new program is too new to take over from this one; restart the server";
 	else
-		why = hand_over();
+		why = hand_over(&text);
 	if (why != NULL) {
 		give_up(why);
 	} else {
+		struct mk_upgrade_losses l = summary(&upgrade.losses, &text);
+
+		if (has_any(&upgrade.losses))
+			mk_log(NULL, MK_WARN, "the upgrade could not hand over everything",
+				"disconnected=%lld can_resume=%lld rooms_lost=%lld reasons=%s",
+				(long long)l.disconnected, (long long)l.can_resume, (long long)l.rooms, l.reasons);
 		upgrade.is_over = true;
-		answer(version, NULL);
+		answer(version, &l, NULL);
 	}
+	mk_buf_free(&text);
 	mk_free(version);
 }
 

@@ -154,6 +154,7 @@ const struct mk_slot *mk_slot_packing(enum mk_slot_scope scope, uint32_t slot,
 	const struct mk_module **owner);
 /* Its plugin was built before slots could be packed, so it has not said that it can do without. */
 bool  mk_slot_is_older(enum mk_slot_scope scope, uint32_t slot);
+bool  mk_slot_is_rebuilt(enum mk_slot_scope scope, uint32_t slot);     /* MK_SLOT_REBUILT */
 void  mk_worker_slots_drop(struct mk_inst *i);
 /* m registers its slots anew: they get the places they had. */
 void  mk_slots_orphan(struct mk_module *m);

@@ -8,15 +8,17 @@
  */
 #include "plugin/inst.h"
 
+#include "base/log.h"
 #include "loop/worker.h"
 #include "base/ban.h"
 
 #define SLOTS_MAX 64
+#define REBUILT_SINCE 60               /* the minor version that has MK_SLOT_REBUILT */
 struct slot_kind {
 	uint32_t bytes;
 	void (*fini)(void *);
 	struct mk_module *module;
-	bool orphan, keeps, is_older;
+	bool orphan, keeps, is_older, is_rebuilt;
 	struct mk_slot packing;        /* name NULL: it is not packed           */
 };
 /* Written by the main thread at load; an index is handed out after its entry
@@ -38,11 +40,17 @@ int mk_slot_register(struct mk_module *m, const struct mk_slot *s, uint32_t *slo
 	if (scope < MK_SLOT_SESSION || scope > MK_SLOT_WORKER || s->bytes == 0 ||
 	    (keeps && scope != MK_SLOT_ENTITY))
 		return -MK_EINVAL;
-	struct slot_kind kind = { s->bytes, s->fini, m, false, keeps, is_older(s), { 0 } };
+	struct slot_kind kind = { s->bytes, s->fini, m, false, keeps, is_older(s),
+		(s->scope & MK_SLOT_REBUILT) != 0, { 0 } };
 	if (!kind.is_older && s->pack != NULL) {
-		if (scope == MK_SLOT_WORKER || s->unpack == NULL || s->name == NULL)
+		if (s->unpack == NULL || s->name == NULL)
 			return -MK_EINVAL;
 		kind.packing = *s;
+	} else if (!kind.is_rebuilt && m->plugin->abi_minor >= REBUILT_SINCE) {
+		mk_log(NULL, MK_WARN, "a slot has neither pack nor MK_SLOT_REBUILT, so an upgrade loses its state",
+			"plugin=%s scope=%s slot=%s", m->plugin->name,
+			scope == MK_SLOT_SESSION ? "session" : scope == MK_SLOT_ENTITY ? "entity" : "worker",
+			!kind.is_older && s->name != NULL ? s->name : "unnamed");
 	}
 	uint32_t n = atomic_load(&kind_count[scope]);
 	/* A plugin loaded anew takes its old places again: what was in them ended
@@ -166,6 +174,8 @@ const struct mk_slot *mk_slot_packing(enum mk_slot_scope scope, uint32_t slot,
 }
 
 bool mk_slot_is_older(enum mk_slot_scope scope, uint32_t slot) { return kinds[scope][slot].is_older; }
+
+bool mk_slot_is_rebuilt(enum mk_slot_scope scope, uint32_t slot) { return kinds[scope][slot].is_rebuilt; }
 
 bool mk_slot_keeps(uint32_t slot) { return kinds[MK_SLOT_ENTITY][slot].keeps; }
 

@@ -34,40 +34,110 @@ static struct mk_inst *inst_of(const struct mk_entity *e, struct mk_str plugin)
 
 /* ---- writing ------------------------------------------------------------------------ */
 
+static void pack_head(const struct mk_module *m, const struct mk_slot *how, struct mk_pack *p)
+{
+	mk_pack_str(p, mk_strz(m->plugin->name));
+	mk_pack_str(p, mk_strz(how->name));
+	mk_pack_int(p, how->version);
+}
+
+/* Slot k of s, or, if that is NULL, of e. After an error p is as it was. */
+static int pack_slot(const struct mk_entity *e, const struct mk_session *s, uint32_t k, struct mk_pack *p)
+{
+	const void *data = mk_slots_peek(s != NULL ? s->slots : e->slots, k);
+	const struct mk_module *m;
+	const struct mk_slot *how = data != NULL
+		? mk_slot_packing(s != NULL ? MK_SLOT_SESSION : MK_SLOT_ENTITY, k, &m) : NULL;
+	struct mk_inst *i = how != NULL ? inst_of(e, mk_strz(m->plugin->name)) : NULL;
+	size_t start = p->n, part;
+	uint32_t fds_n = p->fds_n;
+	int r;
+
+	if (i == NULL)
+		return 0;
+	part = mk_pack_part(p);
+	pack_head(m, how, p);
+	r = how->pack(i, e, s, data, p);
+	mk_pack_part_end(p, part);
+	if (r != 0) {
+		p->n = start;
+		p->fds_n = fds_n;
+	}
+	return r;
+}
+
 /* Of s, or, if that is NULL, of e. */
 static int pack_slots(const struct mk_entity *e, const struct mk_session *s, struct mk_pack *p,
 	bool *has_any)
 {
-	enum mk_slot_scope scope = s != NULL ? MK_SLOT_SESSION : MK_SLOT_ENTITY;
-	void *slots = s != NULL ? s->slots : e->slots;
-	size_t part;
-	int r = 0;
+	size_t start = p->n;
 
-	for (uint32_t k = 0; r == 0 && k < mk_slot_count(scope); k++) {
-		const void *data = mk_slots_peek(slots, k);
-		const struct mk_module *m;
-		const struct mk_slot *how = data != NULL ? mk_slot_packing(scope, k, &m) : NULL;
-		struct mk_inst *i = how != NULL ? inst_of(e, mk_strz(m->plugin->name)) : NULL;
-		if (i == NULL)
-			continue;
-		part = mk_pack_part(p);
-		mk_pack_str(p, mk_strz(m->plugin->name));
-		mk_pack_str(p, mk_strz(how->name));
-		mk_pack_int(p, how->version);
-		r = how->pack(i, e, s, data, p);
-		mk_pack_part_end(p, part);
-		*has_any = true;
+	for (uint32_t k = 0; k < mk_slot_count(s != NULL ? MK_SLOT_SESSION : MK_SLOT_ENTITY); k++) {
+		int r = pack_slot(e, s, k, p);
+		if (r != 0 && !p->is_forced)
+			return r;
 	}
+	*has_any |= p->n != start;
 	mk_pack_part_end(p, mk_pack_part(p));          /* an empty one is the end */
-	return r;
+	return 0;
 }
 
-static bool has_older_slot(enum mk_slot_scope scope, void *slots)
+/* Packs the slot on trial. */
+static bool slot_is_ready(const struct mk_entity *e, const struct mk_session *s, uint32_t k,
+	struct mk_pack *p)
 {
+	size_t start = p->n;
+	uint32_t fds_n = p->fds_n;
+	int r = pack_slot(e, s, k, p);
+
+	p->n = start;
+	p->fds_n = fds_n;
+	return r == 0;
+}
+
+bool mk_session_slots_are_ready(const struct mk_session *s, struct mk_pack *p)
+{
+	for (uint32_t k = 0; k < mk_slot_count(MK_SLOT_SESSION); k++)
+		if (!slot_is_ready(s->entity, s, k, p))
+			return false;
+	return true;
+}
+
+const struct mk_module *mk_entity_dropped_by(const struct mk_entity *e, struct mk_pack *p)
+{
+	const struct mk_module *m;
+
+	for (uint32_t k = 0; e->domain != NULL && k < mk_slot_count(MK_SLOT_ENTITY); k++) {
+		if (!mk_slot_keeps(k) || mk_slots_peek(e->slots, k) == NULL)
+			continue;
+		if (mk_slot_packing(MK_SLOT_ENTITY, k, &m) == NULL ? !mk_slot_is_rebuilt(MK_SLOT_ENTITY, k)
+		    : p != NULL && !slot_is_ready(e, NULL, k, p))
+			return m;
+	}
+	return NULL;
+}
+
+static const struct mk_module *older_plugin(enum mk_slot_scope scope, void *slots)
+{
+	size_t bytes;
+
 	for (uint32_t k = 0; k < mk_slot_count(scope); k++)
 		if (mk_slot_is_older(scope, k) && mk_slots_peek(slots, k) != NULL)
-			return true;
-	return false;
+			return mk_slot_module(scope, k, &bytes);
+	return NULL;
+}
+
+const struct mk_module *mk_session_older_plugin(const struct mk_session *s)
+{
+	const struct mk_module *m = older_plugin(MK_SLOT_SESSION, s->slots);
+
+	return m != NULL ? m : older_plugin(MK_SLOT_ENTITY, s->entity->slots);
+}
+
+/* The client has to send again what is not durable, which it does only when it resumes. */
+static bool has_unfinished_input(struct mk_session *s)
+{
+	return s->in_pending != 0 || mk_session_in_durable(s) != mk_session_in_count(s);
 }
 
 static int pack_connection(struct mk_session *s, struct mk_pack *p)
@@ -77,19 +147,18 @@ static int pack_connection(struct mk_session *s, struct mk_pack *p)
 	uint32_t fds_n = p->fds_n;
 	int r;
 
-	if (has_older_slot(MK_SLOT_SESSION, s->slots) ||
-	    has_older_slot(MK_SLOT_ENTITY, s->entity->slots)) {
+	if (mk_session_older_plugin(s) != NULL || (p->is_forced && !mk_session_slots_are_ready(s, p))) {
 		mk_pack_int(p, OVER);
 		return 0;
 	}
-	if (st != NULL && p->with_streams) {
+	if (st != NULL && p->with_streams && !(p->is_forced && has_unfinished_input(s))) {
 		mk_pack_int(p, CAME);
 		part = mk_pack_part(p);
 		r = mk_transport->pack(st, p);
 		mk_pack_part_end(p, part);
 		if (r == 0)
 			s->flags |= MK_SES_PACKED;
-		if (r == 0 || r == -MK_EAGAIN)
+		if (r == 0 || (r == -MK_EAGAIN && !p->is_forced))
 			return r;
 		p->n = start;
 		p->fds_n = fds_n;
@@ -98,12 +167,17 @@ static int pack_connection(struct mk_session *s, struct mk_pack *p)
 	return 0;
 }
 
+static bool is_open(const struct mk_session *s)
+{
+	return (s->flags & (MK_SES_OPEN | MK_SES_CLOSING)) == MK_SES_OPEN;
+}
+
 static int pack_session(struct mk_session *s, struct mk_pack *p)
 {
 	size_t part = mk_pack_part(p);
 	int r;
 
-	if ((s->flags & (MK_SES_OPEN | MK_SES_CLOSING)) != MK_SES_OPEN || (s->in_pending != 0 && !p->is_copy))
+	if (!is_open(s) || (s->in_pending != 0 && !p->is_copy && !p->is_forced))
 		return -MK_EAGAIN;
 	mk_pack_str(p, mk_jid_resource(s->jid));
 	mk_pack_int(p, (s->flags & MK_SES_AVAILABLE) != 0);
@@ -121,7 +195,7 @@ static int pack_session(struct mk_session *s, struct mk_pack *p)
 /* s, or the next one that belongs into p. */
 static struct mk_session *from(struct mk_session *s, const struct mk_pack *p)
 {
-	while (s != NULL && p->is_copy && !(s->flags & MK_SES_COPIED))
+	while (s != NULL && ((p->is_copy && !(s->flags & MK_SES_COPIED)) || (p->is_forced && !is_open(s))))
 		s = s->next;
 	return s;
 }
@@ -130,7 +204,7 @@ static int pack(const struct mk_entity *e, struct mk_pack *p)
 {
 	struct mk_session *first = from(e->sessions, p);
 	bool has_any = first != NULL;
-	int r = !p->is_copy && (e->held != 0 || e->queue_n != 0) ? -MK_EAGAIN : 0, n = 0;
+	int r = !p->is_copy && !p->is_forced && (e->held != 0 || e->queue_n != 0) ? -MK_EAGAIN : 0, n = 0;
 
 	for (struct mk_session *s = first; s != NULL; s = from(s->next, p))
 		n++;
@@ -175,6 +249,35 @@ void mk_entity_stays_here(const struct mk_entity *e)
 {
 	for (struct mk_session *s = e->sessions; s != NULL; s = s->next)
 		s->flags &= (uint16_t)~MK_SES_PACKED;
+}
+
+/* Of any host type; NULL: the plugin does not run. */
+static struct mk_inst *any_inst(const struct mk_module *m)
+{
+	struct mk_list *n = m->insts.next;
+
+	return n != &m->insts ? MK_CONTAINER(n, struct mk_inst, module_node) : NULL;
+}
+
+void mk_worker_slots_pack(struct mk_pack *p)
+{
+	for (uint32_t k = 0; k < mk_slot_count(MK_SLOT_WORKER); k++) {
+		const void *data = mk_slots_peek(mk_self->slots, k);
+		const struct mk_module *m;
+		const struct mk_slot *how = mk_slot_packing(MK_SLOT_WORKER, k, &m);
+		size_t part;
+
+		if (data == NULL || how == NULL || any_inst(m) == NULL)
+			continue;
+		part = mk_pack_part(p);
+		pack_head(m, how, p);
+		if (how->pack(any_inst(m), NULL, NULL, data, p) == 0) {
+			mk_pack_part_end(p, part);
+		} else {
+			mk_pack_part_drop(p, part);
+			mk_log(any_inst(m), MK_WARN, "a worker's slot could not be packed", "slot=%s", how->name);
+		}
+	}
 }
 
 /* ---- weighing ----------------------------------------------------------------------- */
@@ -282,6 +385,27 @@ static void unpack_slots(struct mk_entity *e, struct mk_session *s, struct mk_un
 
 	for (; !mk_unpack_is_at_end(&part); part = mk_unpack_part(u))
 		unpack_slot(e, s, &part);
+}
+
+void mk_worker_slots_unpack(struct mk_str bytes)
+{
+	struct mk_unpack all = { .p = bytes.p, .end = bytes.p + bytes.n };
+
+	while (!mk_unpack_is_at_end(&all)) {
+		struct mk_unpack u = mk_unpack_part(&all);
+		struct mk_str plugin = mk_unpack_str(&u), name = mk_unpack_str(&u);
+		uint32_t version = (uint32_t)mk_unpack_int(&u, 0, UINT32_MAX);
+		const struct mk_slot *how;
+		int slot = find_slot(MK_SLOT_WORKER, plugin, name, &how);
+		size_t size;
+		struct mk_inst *i = slot >= 0 && !u.has_failed
+			? any_inst(mk_slot_module(MK_SLOT_WORKER, (uint32_t)slot, &size)) : NULL;
+
+		if (i != NULL &&
+		    (how->unpack(i, NULL, NULL, mk_worker_slot((uint32_t)slot), &u, version) < 0 || u.has_failed))
+			mk_log(i, MK_WARN, "a worker's slot of the old program can't be read",
+				"slot=%s version=%u", how->name, version);
+	}
 }
 
 static void unpack_connection(struct mk_session *s, struct mk_unpack *u)

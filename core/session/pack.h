@@ -15,6 +15,9 @@
  * Adds e with its sessions and slots to p, and what p->with_streams asks for. e stays as it is.
  * -MK_EAGAIN: a job is at work for it, or stanzas wait; once more in a later turn. -MK_ENOENT:
  * nothing is kept of it. In both cases p has nothing of it. Its home worker.
+ *
+ * With p->is_forced there is no -MK_EAGAIN. Slots that are not ready are left out, and a session that has
+ * one ends in the other process. A session whose input is still being handled loses its connection.
  */
 int  mk_entity_pack(const struct mk_entity *e, struct mk_pack *p);
 /*
@@ -26,6 +29,16 @@ int  mk_entity_copy(const struct mk_entity *e, struct mk_pack *p, bool *is_behin
 void mk_entity_inherit(struct mk_entity *e, struct mk_str bytes);
 /* What was packed of e goes nowhere: so its clients are to hear it if this process ends. */
 void mk_entity_stays_here(const struct mk_entity *e);
+/* A plugin from before ABI 1.31 that has state for s, so that s ends in the other process; or NULL. */
+const struct mk_module *mk_session_older_plugin(const struct mk_session *s);
+/* Whether all slots of s can be packed now. p is scratch space, and stays as it is. */
+bool mk_session_slots_are_ready(const struct mk_session *s, struct mk_pack *p);
+/* A plugin whose MK_SLOT_KEEPS slot of e is neither packed nor rebuilt; or NULL. With p, as above, also one
+ * whose slot is not ready now. */
+const struct mk_module *mk_entity_dropped_by(const struct mk_entity *e, struct mk_pack *p);
+/* The slots of this worker, for an upgrade. The main thread waits meanwhile. */
+void mk_worker_slots_pack(struct mk_pack *p);
+void mk_worker_slots_unpack(struct mk_str bytes);
 /* The worker for mk_entity_unpack, or NULL: these are no bytes of mk_entity_pack. Any thread. */
 struct mk_worker *mk_packed_home(struct mk_str bytes);
 /*
@@ -41,7 +54,8 @@ void mk_entities_go_on(void);
 /* The same for one that has come alone, from another node. */
 void mk_entity_go_on(struct mk_entity *e);
 
-/* session/session.c: XEP-0198's counts. -MK_EAGAIN: some stanzas are not durable yet, and p is no copy. */
+/* session/session.c: XEP-0198's counts. -MK_EAGAIN: some stanzas are not durable yet, and p is neither a copy
+ * nor forced. */
 int  mk_acks_pack(struct mk_session *s, struct mk_pack *p);
 void mk_acks_unpack(struct mk_session *s, struct mk_unpack *u);
 

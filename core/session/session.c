@@ -383,6 +383,7 @@ void mk_session_acks_on(struct mk_session *s)
 void mk_session_may_resume(struct mk_session *s)
 {
 	MK_CHECK(s, MK_SESSION_MAGIC);
+	s->flags |= MK_SES_RESUMABLE;
 	if (mk_session_copies != NULL)
 		s->flags |= MK_SES_COPIED;
 	mk_session_changed(s);
@@ -463,7 +464,7 @@ int mk_acks_pack(struct mk_session *s, struct mk_pack *p)
 	if (a == NULL)
 		return 0;
 	durable = mk_session_in_durable(s);
-	if (durable != a->in_count && !p->is_copy)
+	if (durable != a->in_count && !p->is_copy && !p->is_forced)
 		return -MK_EAGAIN;
 	mk_pack_int(p, durable);
 	mk_pack_int(p, (s->flags & MK_SES_WANT_DURABLE) != 0);

@@ -71,6 +71,7 @@ enum mk_session_flag {
 	MK_SES_COPIED = 512,           /* mk_session_copies hears of it         */
 	MK_SES_INHERITED = 1024,       /* made from the copy of a lost node's   */
 	MK_SES_UNCLAIMED = 2048,       /* and its client has not come yet       */
+	MK_SES_RESUMABLE = 4096,       /* mk_session_may_resume was called      */
 };
 struct mk_session {
 	uint32_t magic;

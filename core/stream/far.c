@@ -230,6 +230,23 @@ static bool stay(struct mk_map_node *n, void *arg)
 
 void mk_far_stays_here(void) { mk_map_each(&ends, stay, NULL); }
 
+struct visit { void (*fn)(struct mk_stream *st, void *arg); void *arg; };
+
+static bool visit_front(struct mk_map_node *n, void *arg)
+{
+	const struct mk_far_end *e = MK_CONTAINER(n, struct mk_far_end, node);
+	const struct visit *v = arg;
+
+	if (is_front(e->id) && mk_front_is_taken(e) && !e->is_packed)
+		v->fn(mk_front_stream(e), v->arg);
+	return true;
+}
+
+void mk_far_each_unpacked_front(void (*fn)(struct mk_stream *st, void *arg), void *arg)
+{
+	mk_map_each(&ends, visit_front, &(struct visit){ fn, arg });
+}
+
 int mk_far_unpack(struct mk_str bytes, int *fds, uint32_t fds_n)
 {
 	struct mk_unpack u = { .p = bytes.p, .end = bytes.p + bytes.n, .fds = fds, .fds_n = fds_n }, part;

@@ -94,6 +94,8 @@ struct mk_far_end {
 void mk_far_add(struct mk_far_end *e, struct mk_away *away, bool front);
 void mk_far_remove(struct mk_far_end *e);
 void mk_far_say(struct mk_far_end *e, enum mk_far_kind kind, uint64_t n, struct mk_str text);
+/* This worker's proxy connections that have a session on another node and are not packed. */
+void mk_far_each_unpacked_front(void (*fn)(struct mk_stream *st, void *arg), void *arg);
 void mk_far_end_pack(const struct mk_far_end *e, struct mk_pack *p);
 /* If u has not failed, mk_far_put_back gives e its old place in the table. */
 void mk_far_end_unpack(struct mk_far_end *e, struct mk_unpack *u);
@@ -108,6 +110,7 @@ void mk_front_end(struct mk_stream *st);
 void mk_front_heard(struct mk_far_end *e, const struct mk_far_word *w);
 /* The other node is gone (condition NULL), or this one stops. */
 void mk_front_lost(struct mk_far_end *e, const char *condition);
+struct mk_stream *mk_front_stream(const struct mk_far_end *e);
 bool mk_front_is_taken(const struct mk_far_end *e);
 /* Below 0: it can't go along, and p is of no use. */
 int  mk_front_pack(struct mk_far_end *e, struct mk_pack *p);

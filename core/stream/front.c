@@ -211,6 +211,11 @@ bool mk_front_is_taken(const struct mk_far_end *e)
 	return MK_CONTAINER(e, const struct front, end)->is_taken;
 }
 
+struct mk_stream *mk_front_stream(const struct mk_far_end *e)
+{
+	return MK_CONTAINER(e, const struct front, end)->pace.stream;
+}
+
 int mk_front_pack(struct mk_far_end *e, struct mk_pack *p)
 {
 	const struct front *f = front_at(e);

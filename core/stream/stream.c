@@ -110,6 +110,15 @@ void mk_streams_worker_fini(struct mk_worker *w)
 }
 
 uint32_t mk_streams_preauth(void) { return preauth_n; }
+
+uint32_t mk_streams_logging_in(void)
+{
+	uint32_t count = preauth_n;
+
+	MK_LIST_EACH(n, &loose)
+		count++;
+	return count;
+}
 bool mk_streams_are_ending(void) { return is_ending; }
 uint32_t mk_streams_lingering(void) { return closing_n + mk_links_lingering(); }
 

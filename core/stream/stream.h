@@ -221,6 +221,8 @@ extern const struct mk_conn_ops mk_stream_conn_ops;
 extern const struct mk_conn_ops mk_link_conn_ops;
 /* busy.c: for mk_conn_meter, whom connections keep a worker busy for. */
 extern const struct mk_conn_meter mk_stream_meter;
+/* Streams of this worker that have no session yet. */
+uint32_t mk_streams_logging_in(void);
 /* Another process serves all streams that were packed: they are not touched any more. All others get
  * <system-shutdown/>. No handler hears of it. After mk_workers_hear_last. */
 void mk_streams_handed_over(void);

@@ -29,6 +29,8 @@ static void wipe(struct mk_pack *p)
 	mk_free(p->p);
 }
 
+bool mk_pack_is_for_upgrade(const struct mk_pack *p) { return p->with_streams; }
+
 void mk_pack_free(struct mk_pack **pp)
 {
 	struct mk_pack *p = *pp;

@@ -8,6 +8,7 @@
 #define MK_XML_PACK_H
 
 #include <meerkat/pack.h>
+#include <meerkat/upgrade.h>
 #include "base/buf.h"
 
 struct mk_pack {
@@ -17,6 +18,7 @@ struct mk_pack {
 	uint32_t fds_n, fds_size;
 	bool with_streams;             /* for another process of this machine   */
 	bool with_far;                 /* which goes on with other nodes' clients */
+	bool is_forced;                /* of an entity that is busy: all but what is not ready */
 	bool is_copy;                  /* of sessions that go on here           */
 };
 struct mk_unpack {

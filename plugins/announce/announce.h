@@ -28,9 +28,12 @@ void line_add(struct mk_inst *i, const struct mk_jid *to, struct mk_stanza *s);
 /* The same with the message of the day, if the user has not got it. id: of the one that storage has at
  * least; 0: not known. */
 void line_add_motd(struct mk_inst *i, const struct mk_jid *to, int64_t id);
-/* fn follows when all before have got theirs. data is the caller's; drop gets it if i stops first. */
-void line_add_call(struct mk_inst *i, void (*fn)(struct mk_inst *i, void *data), void *data,
-	void (*drop)(void *data));
+/* commands_next_page follows when all before have got theirs. */
+void line_add_page(struct mk_inst *i, const struct mk_jid *domain, struct mk_stanza *s, const char *after);
+/* commands.c: puts the next accounts of domain into the line, those behind the user name after (NULL: the
+ * first ones). */
+void commands_next_page(struct mk_inst *i, const struct mk_jid *domain, struct mk_stanza *s,
+	const char *after);
 /* Whether the domain of that user may have a message of the day. */
 bool line_has_motd(struct mk_inst *i, const struct mk_jid *user);
 /* Messages of the day are read anew. */

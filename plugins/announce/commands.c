@@ -44,8 +44,6 @@ static void add_session(struct mk_inst *i, struct mk_session *s, void *data)
 
 /* ---- all accounts ---------------------------------------------------------------------------- */
 
-static void next_page(struct mk_inst *i, void *data);
-
 static void on_page(struct mk_inst *i, const struct mk_json *answer, void *data)
 {
 	struct call *c = data;
@@ -66,21 +64,22 @@ static void on_page(struct mk_inst *i, const struct mk_json *answer, void *data)
 			mk_jid_full(c->domain), c->after != NULL ? c->after : "",
 			mk_json_text(mk_json_get(answer, "error"), ""));
 	if (mk_json_count(rows) == PAGE)
-		line_add_call(i, next_page, c, call_free);
-	else
-		call_free(c);
+		line_add_page(i, c->domain, c->s, c->after);
+	call_free(c);
 }
 
-static void next_page(struct mk_inst *i, void *data)
+void commands_next_page(struct mk_inst *i, const struct mk_jid *domain, struct mk_stanza *s,
+	const char *after)
 {
-	const struct call *c = data;
+	struct call *c = mk_alloc(sizeof *c);
 	struct mk_json *args = mk_json_object();
 
+	*c = (struct call){ mk_jid_ref(domain), mk_stanza_ref(s), 0, after != NULL ? mk_strdup(after) : NULL };
 	mk_json_put(args, "domain", mk_json_new_text(mk_jid_domain(c->domain)));
 	mk_json_put(args, "limit", mk_json_new_int(PAGE));
 	if (c->after != NULL)
 		mk_json_put(args, "after", mk_json_new_text(mk_strz(c->after)));
-	mk_command_run(i, "account list", args, on_page, data);
+	mk_command_run(i, "account list", args, on_page, c);
 }
 
 /* ---- on a worker of each node ---------------------------------------------------------------- */
@@ -125,8 +124,8 @@ static void on_all(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_
 
 	(void)e, (void)q;
 	if (c != NULL && c->s != NULL)
-		next_page(i, c);
-	else if (c != NULL)
+		commands_next_page(i, c->domain, c->s, NULL);
+	if (c != NULL)
 		call_free(c);
 }
 

@@ -13,11 +13,9 @@
 
 struct item {
 	struct item *next;
-	struct mk_jid *to;             /* NULL: fn                              */
+	struct mk_jid *to;             /* a user; with after, a domain          */
 	struct mk_stanza *s;           /* NULL: the message of the day          */
-	void (*fn)(struct mk_inst *i, void *data);
-	void (*drop)(void *data);
-	void *data;
+	char *after;                   /* the next page of accounts begins here */
 };
 struct motd { struct mk_jid *domain; int64_t id; struct mk_stanza *s; };
 /* Of one host type, on one worker. */
@@ -58,8 +56,7 @@ static void motds_free(struct line *l)
 
 static void item_free(struct item *one)
 {
-	if (one->drop != NULL)
-		one->drop(one->data);
+	mk_free(one->after);
 	mk_jid_unref(&one->to);
 	if (one->s != NULL)
 		mk_stanza_unref(&one->s);
@@ -177,8 +174,8 @@ static bool serve(struct line *l, const struct item *one)
 	const struct motd *m;
 	struct offer *o;
 
-	if (one->fn != NULL) {
-		one->fn(l->inst, one->data);
+	if (one->after != NULL) {
+		commands_next_page(l->inst, one->to, one->s, one->after);
 		return true;
 	}
 	if (one->s != NULL) {
@@ -216,7 +213,6 @@ static void run_line(struct mk_inst *i, void *data)
 		l->first = one->next;
 		if (l->first == NULL)
 			l->end = &l->first;
-		one->drop = NULL;
 		item_free(one);
 	}
 	if (l->first != NULL)
@@ -256,10 +252,61 @@ void line_add_motd(struct mk_inst *i, const struct mk_jid *to, int64_t id)
 	}
 	add(i, (struct item){ .to = mk_jid_ref(to) });
 }
-void line_add_call(struct mk_inst *i, void (*fn)(struct mk_inst *i, void *data), void *data,
-	void (*drop)(void *data))
+void line_add_page(struct mk_inst *i, const struct mk_jid *domain, struct mk_stanza *s, const char *after)
 {
-	add(i, (struct item){ .fn = fn, .data = data, .drop = drop });
+	add(i, (struct item){ .to = mk_jid_ref(domain), .s = mk_stanza_ref(s), .after = mk_strdup(after) });
+}
+
+/* ---- to the next process --------------------------------------------------------------------- */
+
+static int lines_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
+	const void *data, struct mk_pack *p)
+{
+	const struct mk_stanza *last = NULL;
+
+	(void)i, (void)e, (void)s;
+	mk_pack_int(p, mk_worker_here());
+	for (const struct line *l = *(struct line *const *)data; l != NULL; l = l->next)
+		for (const struct item *one = l->first; one != NULL; one = one->next) {
+			mk_pack_jid(p, one->to);
+			mk_pack_str(p, one->after != NULL ? mk_strz(one->after) : MK_STR_NONE);
+			mk_pack_int(p, one->s != last);        /* most share their stanza */
+			if (one->s != last)
+				mk_pack_stanza(p, one->s);
+			last = one->s;
+		}
+	mk_pack_jid(p, NULL);
+	return 0;
+}
+
+static int lines_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
+	struct mk_unpack *u, uint32_t version)
+{
+	struct mk_stanza *last = NULL;
+	struct mk_jid *to;
+
+	(void)i, (void)e, (void)s, (void)version;
+	/* All workers see it if their number has changed, and only one may send. */
+	if (mk_unpack_int(u, 0, UINT32_MAX) % atomic_load(&workers) != mk_worker_here())
+		return 0;
+	while ((to = mk_unpack_jid(u)) != NULL) {
+		struct mk_str after = mk_unpack_str(u);
+		struct line *l = *(struct line **)data;
+
+		if (mk_unpack_int(u, 0, 1) != 0) {
+			mk_stanza_unref(&last);
+			last = mk_unpack_stanza(u);
+		}
+		while (l != NULL && !mk_streq(mk_domain_type(to), mk_inst_type(l->inst)))
+			l = l->next;
+		if (l != NULL && mk_unpack_ok(u))
+			add(l->inst, (struct item){ .to = mk_jid_ref(to),
+				.s = last != NULL ? mk_stanza_ref(last) : NULL,
+				.after = after.p != NULL ? mk_strndup(after.p, after.n) : NULL });
+		mk_jid_unref(&to);
+	}
+	mk_stanza_unref(&last);
+	return 0;
 }
 
 /* ---- life ------------------------------------------------------------------------------------ */
@@ -290,7 +337,8 @@ static void lines_free(void *data)
 int line_load(struct mk_module *m)
 {
 	static const struct mk_slot s = { .size = sizeof s, .scope = MK_SLOT_WORKER,
-		.bytes = sizeof(struct line *), .fini = lines_free };
+		.bytes = sizeof(struct line *), .fini = lines_free, .name = "lines", .version = 1,
+		.pack = lines_pack, .unpack = lines_unpack };
 
 	return mk_slot_register(m, &s, &slot);
 }

@@ -25,8 +25,8 @@ static uint32_t slot;
 int known_load(struct mk_module *m)
 {
 	/* In another process, the first message to each finds the row again. */
-	static const struct mk_slot s = { .size = sizeof s, .scope = MK_SLOT_ENTITY,
-		.bytes = sizeof(struct recent) };
+	static const struct mk_slot s = { .size = sizeof s,
+		.scope = MK_SLOT_ENTITY | MK_SLOT_REBUILT, .bytes = sizeof(struct recent) };
 
 	return mk_slot_register(m, &s, &slot);
 }

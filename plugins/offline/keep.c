@@ -59,8 +59,8 @@ static void known_fini(void *data)
 
 int keep_load(struct mk_module *m)
 {
-	const struct mk_slot slot = { .size = sizeof slot, .scope = MK_SLOT_WORKER,
-		.bytes = sizeof(struct known), .fini = known_fini };
+	const struct mk_slot slot = { .size = sizeof slot,
+		.scope = MK_SLOT_WORKER | MK_SLOT_REBUILT, .bytes = sizeof(struct known), .fini = known_fini };
 
 	return mk_slot_register(m, &slot, &known_slot);
 }

@@ -102,8 +102,8 @@ static void on_waits(struct mk_inst *i, const struct mk_cluster_msg *m, struct m
 
 int split_load(struct mk_module *m)
 {
-	const struct mk_slot of_worker = { .size = sizeof of_worker, .scope = MK_SLOT_WORKER,
-		.bytes = sizeof(struct lately), .fini = fini };
+	const struct mk_slot of_worker = { .size = sizeof of_worker,
+		.scope = MK_SLOT_WORKER | MK_SLOT_REBUILT, .bytes = sizeof(struct lately), .fini = fini };
 
 	return mk_slot_register(m, &of_worker, &slot);
 }

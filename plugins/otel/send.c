@@ -50,8 +50,8 @@ static void outbox_fini(void *data)
 	parcel_free(o->parcel);
 }
 
-const struct mk_slot outbox_slot = { .size = sizeof(struct mk_slot), .scope = MK_SLOT_WORKER,
-	.bytes = sizeof(struct outbox), .fini = outbox_fini };
+const struct mk_slot outbox_slot = { .size = sizeof(struct mk_slot),
+	.scope = MK_SLOT_WORKER | MK_SLOT_REBUILT, .bytes = sizeof(struct outbox), .fini = outbox_fini };
 
 /* ---- in a job -------------------------------------------------------------------------- */
 

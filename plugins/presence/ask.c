@@ -6,6 +6,8 @@
  */
 #include "presence.h"
 
+#include <meerkat/upgrade.h>
+
 enum { AT_A_TIME = 500, WAIT_MS = 50 };
 
 /* Contacts of a session that are still to be asked. */
@@ -26,19 +28,46 @@ static void fini(void *data)
 	mk_free(a->v);
 }
 
-/* The session goes to another process when all are asked. */
+static void go_on(struct mk_inst *i, void *session);
+
+static void push(struct asking *a, const struct mk_jid *contact)
+{
+	if (a->n == a->size) {
+		a->size = 2 * a->size + AT_A_TIME;
+		a->v = mk_realloc(a->v, a->size * sizeof *a->v);
+	}
+	a->v[a->n++] = mk_jid_ref(contact);
+}
+
+/* The session goes to another node only when all are asked: its version may not read this slot. */
 static int pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
 	const void *data, struct mk_pack *p)
 {
-	(void)i, (void)e, (void)s, (void)data, (void)p;
-	return -MK_EAGAIN;
+	const struct asking *a = data;
+
+	(void)i, (void)e, (void)s;
+	if (!mk_pack_is_for_upgrade(p))
+		return -MK_EAGAIN;
+	mk_pack_int(p, a->n);
+	for (uint32_t k = 0; k < a->n; k++)
+		mk_pack_jid(p, a->v[k]);
+	return 0;
 }
 
 static int unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
 	struct mk_unpack *u, uint32_t version)
 {
-	(void)i, (void)e, (void)s, (void)data, (void)u, (void)version;
-	return -MK_EINVAL;
+	struct asking *a = data;
+
+	(void)e, (void)version;
+	for (uint32_t n = mk_unpack_count(u); n > 0; n--) {
+		struct mk_jid *contact = mk_unpack_jid(u);
+		if (contact != NULL)
+			push(a, contact);
+		mk_jid_unref(&contact);
+	}
+	a->timer = mk_timer_start(i, WAIT_MS, go_on, s);
+	return 0;
 }
 
 int ask_load_slots(struct mk_module *m)
@@ -80,7 +109,6 @@ static void ask_one(const struct mk_jid *contact, uint32_t flags, void *arg)
 {
 	struct first *f = arg;
 	const struct presence *p = presence_peek(f->session);
-	struct asking *a;
 
 	(void)flags;
 	if ((p != NULL && names_has(p->stopped, contact)) || !veil_lets(&f->veil, contact))
@@ -90,12 +118,7 @@ static void ask_one(const struct mk_jid *contact, uint32_t flags, void *arg)
 		mk_send_to(f->probe, contact);
 		return;
 	}
-	a = mk_session_slot(f->session, slot);
-	if (a->n == a->size) {
-		a->size = 2 * a->size + AT_A_TIME;
-		a->v = mk_realloc(a->v, a->size * sizeof *a->v);
-	}
-	a->v[a->n++] = mk_jid_ref(contact);
+	push(mk_session_slot(f->session, slot), contact);
 }
 
 void ask_contacts(struct mk_inst *i, struct mk_session *s)

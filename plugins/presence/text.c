@@ -20,8 +20,8 @@ static uint32_t slot;
 
 int text_load_slots(struct mk_module *m)
 {
-	static const struct mk_slot s = { .size = sizeof s, .scope = MK_SLOT_WORKER,
-		.bytes = sizeof(struct recent) };
+	static const struct mk_slot s = { .size = sizeof s,
+		.scope = MK_SLOT_WORKER | MK_SLOT_REBUILT, .bytes = sizeof(struct recent) };
 	return mk_slot_register(m, &s, &slot);
 }
 

@@ -385,8 +385,8 @@ static void fini(void *data)
 
 int last_load(struct mk_module *m)
 {
-	static const struct mk_slot s = { .size = sizeof s, .scope = MK_SLOT_WORKER,
-		.bytes = sizeof(struct accounts), .fini = fini };
+	static const struct mk_slot s = { .size = sizeof s,
+		.scope = MK_SLOT_WORKER | MK_SLOT_REBUILT, .bytes = sizeof(struct accounts), .fini = fini };
 
 	return mk_slot_register(m, &s, &slot);
 }

@@ -523,6 +523,32 @@ static int far_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session 
 	return 0;
 }
 
+/* Without it, clients of other servers would get the last items again. */
+static int greeted_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
+	const void *data, struct mk_pack *p)
+{
+	const struct greeted *g = data;
+
+	(void)i, (void)e, (void)s;
+	for (uint32_t k = 0; k < GREETED; k++)
+		mk_pack_int(p, (int64_t)g->v[k]);
+	return 0;
+}
+
+static int greeted_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
+	struct mk_unpack *u, uint32_t version)
+{
+	struct greeted *g = data;
+
+	(void)i, (void)e, (void)s, (void)version;
+	for (uint32_t k = 0; k < GREETED; k++) {
+		uint64_t hash = (uint64_t)mk_unpack_int(u, INT64_MIN, INT64_MAX);
+		if (hash != 0)
+			g->v[k] = hash;
+	}
+	return 0;
+}
+
 int pep_load(struct mk_module *m)
 {
 	static const struct mk_slot client = { .size = sizeof client, .scope = MK_SLOT_SESSION,
@@ -532,7 +558,8 @@ int pep_load(struct mk_module *m)
 		.bytes = sizeof(struct far), .fini = far_fini, .name = "far", .version = 1,
 		.pack = far_pack, .unpack = far_unpack };
 	static const struct mk_slot greeted = { .size = sizeof greeted, .scope = MK_SLOT_WORKER,
-		.bytes = sizeof(struct greeted) };
+		.bytes = sizeof(struct greeted), .name = "greeted", .version = 1, .pack = greeted_pack,
+		.unpack = greeted_unpack };
 	int r = mk_slot_register(m, &client, &client_slot);
 
 	if (r >= 0)

@@ -410,13 +410,36 @@ static int watches_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_sess
 	return 0;
 }
 
+static int far_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
+	const void *data, struct mk_pack *p)
+{
+	(void)i, (void)e, (void)s;
+	mk_pack_str(p, (struct mk_str){ data, sizeof(struct far_ties) });
+	return 0;
+}
+
+static int far_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
+	struct mk_unpack *u, uint32_t version)
+{
+	struct far_ties *f = data;
+	struct mk_str bits = mk_unpack_str(u);
+
+	(void)i, (void)e, (void)s, (void)version;
+	if (bits.n != sizeof f->bits)
+		return -MK_EINVAL;
+	for (size_t k = 0; k < bits.n; k++)
+		f->bits[k] |= (uint8_t)bits.p[k];
+	return 0;
+}
+
 int tie_load(struct mk_module *m)
 {
 	static const struct mk_slot watches = { .size = sizeof watches, .scope = MK_SLOT_ENTITY,
 		.bytes = sizeof(struct watches), .fini = watches_fini, .name = "watches", .version = 1,
 		.pack = watches_pack, .unpack = watches_unpack };
 	static const struct mk_slot far = { .size = sizeof far, .scope = MK_SLOT_WORKER,
-		.bytes = sizeof(struct far_ties) };
+		.bytes = sizeof(struct far_ties), .name = "far-ties", .version = 1, .pack = far_pack,
+		.unpack = far_unpack };
 	int r = mk_slot_register(m, &watches, &watches_slot);
 
 	return r >= 0 ? mk_slot_register(m, &far, &far_slot) : r;

@@ -8,6 +8,8 @@
  * (other nodes and other plugins' jobs write as well) throws it away, and who
  * needs it loads it anew. Whether a session is interested is its own slot.
  */
+#include <meerkat/upgrade.h>
+
 #include "roster.h"
 
 struct contact {
@@ -196,11 +198,57 @@ static int interest_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_ses
 	return 0;
 }
 
+/* Only a presence from the account reads the roster again. Until then blocking, PEP and caps would see no
+ * contacts. */
+static int roster_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
+	const void *data, struct mk_pack *p)
+{
+	const struct mk_roster *r = data;
+
+	(void)i, (void)e, (void)s;
+	mk_pack_int(p, mk_pack_is_for_upgrade(p));
+	if (!mk_pack_is_for_upgrade(p))
+		return 0;
+	mk_pack_int(p, r->version);
+	mk_pack_int(p, r->seq);
+	mk_pack_int(p, r->list != NULL ? r->list->n : 0);
+	for (uint32_t k = 0; r->list != NULL && k < r->list->n; k++) {
+		mk_pack_str(p, address(r->list, k));
+		mk_pack_int(p, r->list->v[k].flags);
+	}
+	return 0;
+}
+
+static int roster_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
+	struct mk_unpack *u, uint32_t version)
+{
+	struct mk_roster *r = data;
+
+	(void)i, (void)s, (void)version;
+	if (mk_unpack_int(u, 0, 1) == 0) {
+		mk_entity_slot_clear(e, entity_slot);
+		return 0;
+	}
+	r->version = mk_unpack_int(u, INT64_MIN, INT64_MAX);
+	r->seq = mk_unpack_int(u, INT64_MIN, INT64_MAX);
+	for (uint32_t n = mk_unpack_count(u); n > 0 && mk_unpack_ok(u); n--) {
+		struct mk_str contact = mk_unpack_str(u);
+		uint32_t flags = (uint32_t)mk_unpack_int(u, 0, UINT8_MAX);
+		char *text = mk_strndup(contact.n != 0 ? contact.p : "", contact.n);
+
+		roster_set(r, text, flags);
+		mk_free(text);
+	}
+	if (r->list != NULL)
+		resize(r, r->list->n, r->list->text_n);
+	return 0;
+}
+
 int roster_load_slots(struct mk_module *m)
 {
-	/* Another process reads it anew. */
 	static const struct mk_slot of_entity = { .size = sizeof of_entity, .scope = MK_SLOT_ENTITY,
-		.bytes = sizeof(struct mk_roster), .fini = slot_fini };
+		.bytes = sizeof(struct mk_roster), .fini = slot_fini, .name = "roster", .version = 1,
+		.pack = roster_pack, .unpack = roster_unpack };
 	static const struct mk_slot of_session = { .size = sizeof of_session,
 		.scope = MK_SLOT_SESSION, .bytes = sizeof(struct session_slot), .name = "interest",
 		.version = 1, .pack = interest_pack, .unpack = interest_unpack };

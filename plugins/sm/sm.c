@@ -130,9 +130,9 @@ static void gone_fini(void *data)
 	mk_free(g->one);
 }
 
-static void gone_add(const struct sm *sm, const struct mk_session *s, int64_t remember_ms)
+/* The oldest entry, emptied. */
+static struct gone_one *gone_next(struct gone *g)
 {
-	struct gone *g = mk_worker_slot(gone_slot);
 	struct gone_one *o;
 
 	if (g->one == NULL)
@@ -140,6 +140,55 @@ static void gone_add(const struct sm *sm, const struct mk_session *s, int64_t re
 	o = &g->one[g->next++ % GONE_MAX];
 	if (o->bare != NULL)
 		mk_jid_unref(&o->bare);
+	return o;
+}
+
+/* Without its count, a client that comes too late would send again what has been delivered. */
+static int gone_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
+	const void *data, struct mk_pack *p)
+{
+	const struct gone *g = data;
+	mk_usec now = mk_now_usec();
+
+	(void)i, (void)e, (void)s;
+	for (uint32_t n = 0; g->one != NULL && n < GONE_MAX; n++) {
+		const struct gone_one *o = &g->one[(g->next + n) % GONE_MAX];
+
+		if (o->bare == NULL || o->until <= now)
+			continue;
+		mk_pack_jid(p, o->bare);
+		mk_pack_str(p, (struct mk_str){ o->id, ID_SIZE });
+		mk_pack_int(p, o->h);
+		mk_pack_usec(p, o->until);
+	}
+	mk_pack_jid(p, NULL);
+	return 0;
+}
+
+static int gone_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
+	struct mk_unpack *u, uint32_t version)
+{
+	struct mk_jid *bare;
+
+	(void)i, (void)e, (void)s, (void)version;
+	while ((bare = mk_unpack_jid(u)) != NULL) {
+		struct gone_one *o = gone_next(data);
+		struct mk_str id = mk_unpack_str(u);
+
+		*o = (struct gone_one){ .bare = bare };
+		if (id.n != ID_SIZE)
+			return -MK_EINVAL;
+		memcpy(o->id, id.p, ID_SIZE);
+		o->h = (uint32_t)mk_unpack_int(u, 0, UINT32_MAX);
+		o->until = mk_unpack_usec(u);
+	}
+	return 0;
+}
+
+static void gone_add(const struct sm *sm, const struct mk_session *s, int64_t remember_ms)
+{
+	struct gone_one *o = gone_next(mk_worker_slot(gone_slot));
+
 	memcpy(o->id, sm->id, ID_SIZE);
 	o->bare = mk_jid_ref(mk_entity_jid(mk_session_entity(s)));
 	o->h = mk_session_in_durable(s);
@@ -1025,7 +1074,8 @@ static int load(struct mk_module *m)
 		.bytes = sizeof(struct sm), .fini = sm_fini, .name = "queue", .version = 1,
 		.pack = sm_pack, .unpack = sm_unpack };
 	const struct mk_slot worker = { .size = sizeof worker, .scope = MK_SLOT_WORKER,
-		.bytes = sizeof(struct gone), .fini = gone_fini };
+		.bytes = sizeof(struct gone), .fini = gone_fini, .name = "gone", .version = 1,
+		.pack = gone_pack, .unpack = gone_unpack };
 	int r = mk_slot_register(m, &session, &sm_slot);
 
 	return r < 0 ? r : mk_slot_register(m, &worker, &gone_slot);

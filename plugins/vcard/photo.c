@@ -7,6 +7,7 @@
 #include "vcard.h"
 
 #include <meerkat/svc/presence.h>
+#include <meerkat/upgrade.h>
 
 enum state {
 	UNKNOWN,
@@ -17,10 +18,38 @@ enum state {
 struct photo { uint8_t state; char hash[41]; };
 static uint32_t slot;
 
+/* Storage doesn't tell that there was a picture, whose removal contacts have to hear of. */
+static int photo_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
+	const void *data, struct mk_pack *p)
+{
+	const struct photo *photo = data;
+
+	(void)i, (void)e, (void)s;
+	mk_pack_int(p, mk_pack_is_for_upgrade(p) ? photo->state : UNKNOWN);
+	mk_pack_str(p, mk_strz(mk_pack_is_for_upgrade(p) ? photo->hash : ""));
+	return 0;
+}
+
+static int photo_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
+	struct mk_unpack *u, uint32_t version)
+{
+	struct photo *photo = data;
+	struct mk_str hash;
+
+	(void)i, (void)e, (void)s, (void)version;
+	photo->state = (uint8_t)mk_unpack_int(u, UNKNOWN, HAS);
+	hash = mk_unpack_str(u);
+	if (hash.n >= sizeof photo->hash)
+		return -MK_EINVAL;
+	memcpy(photo->hash, hash.n != 0 ? hash.p : "", hash.n);
+	return 0;
+}
+
 int photo_load(struct mk_module *m)
 {
 	static const struct mk_slot s = { .size = sizeof s, .scope = MK_SLOT_ENTITY,
-		.bytes = sizeof(struct photo) };
+		.bytes = sizeof(struct photo), .name = "photo", .version = 1, .pack = photo_pack,
+		.unpack = photo_unpack };
 
 	return mk_slot_register(m, &s, &slot);
 }

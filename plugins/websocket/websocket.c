@@ -641,8 +641,8 @@ static void stop(struct mk_inst *i)
 
 static int load(struct mk_module *m)
 {
-	static const struct mk_slot slot = { .size = sizeof slot, .scope = MK_SLOT_WORKER,
-		.bytes = sizeof(struct pool), .fini = pool_fini };
+	static const struct mk_slot slot = { .size = sizeof slot,
+		.scope = MK_SLOT_WORKER | MK_SLOT_REBUILT, .bytes = sizeof(struct pool), .fini = pool_fini };
 
 	return mk_slot_register(m, &slot, &pool_slot);
 }

@@ -178,6 +178,18 @@ modules_test_asking_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS)
 modules_test_asking_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_test_asking_so_LDFLAGS = $(PLUGIN_LINK)
 
+TEST_MODULES += modules-test/stateful.so
+modules_test_stateful_so_SOURCES = test/plugins/stateful.c
+modules_test_stateful_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS)
+modules_test_stateful_so_CFLAGS = $(PLUGIN_CFLAGS)
+modules_test_stateful_so_LDFLAGS = $(PLUGIN_LINK)
+
+TEST_MODULES += modules-test/abi-59/stateful.so
+modules_test_abi_59_stateful_so_SOURCES = test/plugins/stateful.c
+modules_test_abi_59_stateful_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS) -DMK_ABI_TARGET=59
+modules_test_abi_59_stateful_so_CFLAGS = $(PLUGIN_CFLAGS)
+modules_test_abi_59_stateful_so_LDFLAGS = $(PLUGIN_LINK)
+
 TEST_MODULES += modules-test/hasty.so
 modules_test_hasty_so_SOURCES = test/plugins/hasty.c
 modules_test_hasty_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS)

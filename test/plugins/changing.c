@@ -21,7 +21,7 @@ static uint32_t slot;
 
 static int load(struct mk_module *m)
 {
-	static const struct mk_slot s = { .size = sizeof s, .scope = MK_SLOT_SESSION,
+	static const struct mk_slot s = { .size = sizeof s, .scope = MK_SLOT_SESSION | MK_SLOT_REBUILT,
 		.bytes = sizeof(struct seen) };
 	int r = mk_slot_register(m, &s, &slot);
 

@@ -164,11 +164,13 @@ COMMAND(reload, "reload", "POST /reload", "Reads the configuration again and app
 	return mk_cmd_on_main(c, do_reload);
 }
 
-char *mk_ctl_upgraded(const char *version, const char *why_not)
+char *mk_ctl_upgraded(const char *version, const struct mk_upgrade_losses *losses, const char *why_not)
 {
 	json_t *o = version != NULL
-		? json_pack("{s:b, s:[{s:s, s:s}], s:b}", "ok", 1, "rows", "from", MK_VERSION, "to",
-			version, "record", 1)
+		? json_pack("{s:b, s:[{s:s, s:s, s:I, s:I, s:I, s:s}], s:b}", "ok", 1, "rows",
+			"from", MK_VERSION, "to", version, "disconnected", (json_int_t)losses->disconnected,
+			"can_resume", (json_int_t)losses->can_resume, "rooms_lost", (json_int_t)losses->rooms,
+			"reasons", losses->reasons, "record", 1)
 		: json_pack("{s:b, s:s, s:s}", "ok", 0, "error", why_not, "code", "failed");
 	char *text = json_dumps(o, JSON_COMPACT), *line = mk_strdup(text != NULL ? text : "{}");
 
@@ -177,9 +179,30 @@ char *mk_ctl_upgraded(const char *version, const char *why_not)
 	return line;
 }
 
+static int do_forecast(struct mk_cmd *c, struct mk_diag *d)
+{
+	struct mk_upgrade_losses losses;
+	struct mk_buf reasons = { 0 };
+	int r = mk_server->upgrade_forecast(&losses, &reasons, d);
+
+	if (r == 0 && mk_cmd_flag(c, "strict") && reasons.n != 0) {
+		mk_diag_add(d, "--strict would refuse an upgrade that loses %s", losses.reasons);
+		r = -MK_ECONFLICT;
+	} else if (r == 0) {
+		mk_cmd_int(c, "disconnected", losses.disconnected);
+		mk_cmd_int(c, "can_resume", losses.can_resume);
+		mk_cmd_int(c, "rooms_lost", losses.rooms);
+		mk_cmd_str(c, "reasons", losses.reasons);
+	}
+	mk_buf_free(&reasons);
+	return r;
+}
+
 static const struct mk_arg args_upgrade[] = {
 	{ "wait", MK_ARG_INT, true, "seconds that the new program may take to start (60)" },
 	{ "or-reload", MK_ARG_FLAG, true, "only reload the configuration if the program is still the same" },
+	{ "dry-run", MK_ARG_FLAG, true, "only tell how many clients would be disconnected, and why" },
+	{ "strict", MK_ARG_FLAG, true, "refuse if a client would be disconnected or a room lost" },
 	{ 0 }
 };
 COMMAND(upgrade, "upgrade", "POST /upgrade",
@@ -195,8 +218,10 @@ COMMAND(upgrade, "upgrade", "POST /upgrade",
 		return mk_cmd_on_main(c, do_reload);
 	if (wait_s < 1 || wait_s > 3600)
 		return mk_cmd_fail(c, -MK_EINVAL, "'wait' is a number from 1 to 3600");
+	if (mk_cmd_flag(c, "dry-run"))
+		return mk_cmd_on_main(c, do_forecast);
 	answer_to = mk_cmd_take_over(c);
-	r = mk_server->upgrade(answer_to, wait_s * 1000, &d);
+	r = mk_server->upgrade(answer_to, wait_s * 1000, mk_cmd_flag(c, "strict"), &d);
 	if (r < 0) {
 		c->is_taken = false;
 		if (answer_to >= 0)

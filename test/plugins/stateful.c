@@ -1,0 +1,69 @@
+/*
+ * test/plugins/stateful.c - slots that an upgrade can't take along
+ *
+ * <take xmlns='urn:test:stateful' what='...'/> to the host gives the asking session a slot:
+ * `older` (as from before ABI 1.31), `room` (on the account: MK_SLOT_KEEPS, and neither packed nor
+ * rebuilt), `busy` (never ready to be packed) or `late` (ready at the third try).
+ */
+#include <meerkat/plugin.h>
+
+static uint32_t older_slot, room_slot, busy_slot;
+static _Atomic int refusals;
+
+static int pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
+	const void *data, struct mk_pack *p)
+{
+	(void)i, (void)e, (void)s, (void)data, (void)p;
+	return refusals-- > 0 ? -MK_EAGAIN : 0;
+}
+
+static int unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
+	struct mk_unpack *u, uint32_t version)
+{
+	(void)i, (void)e, (void)s, (void)data, (void)u, (void)version;
+	return 0;
+}
+
+static int load(struct mk_module *m)
+{
+	static const struct mk_slot older = { .size = offsetof(struct mk_slot, name),
+		.scope = MK_SLOT_SESSION, .bytes = 1 };
+	static const struct mk_slot room = { .size = sizeof room, .scope = MK_SLOT_ENTITY | MK_SLOT_KEEPS,
+		.bytes = 1, .name = "room" };
+	static const struct mk_slot busy = { .size = sizeof busy, .scope = MK_SLOT_SESSION, .bytes = 1,
+		.name = "busy", .version = 1, .pack = pack, .unpack = unpack };
+	int r = mk_slot_register(m, &older, &older_slot);
+
+	if (r == 0)
+		r = mk_slot_register(m, &room, &room_slot);
+	return r < 0 ? r : mk_slot_register(m, &busy, &busy_slot);
+}
+
+static enum mk_verdict on_iq(struct mk_inst *i, struct mk_iq_req *r)
+{
+	const char *what = mk_elem_attr(mk_iq_payload(r), "what");
+	struct mk_session *s = mk_iq_session(r);
+
+	(void)i;
+	if (mk_streq(what, "older")) {
+		mk_session_slot(s, older_slot);
+	} else if (mk_streq(what, "room")) {
+		mk_entity_slot(mk_session_entity(s), room_slot);
+	} else {
+		refusals = mk_streq(what, "late") ? 2 : INT32_MAX;
+		mk_session_slot(s, busy_slot);
+	}
+	mk_iq_result(r, NULL);
+	return MK_DONE;
+}
+
+static int start(struct mk_inst *i)
+{
+	static const struct mk_iq iq = { .size = sizeof iq, .fn = on_iq, .xmlns = "urn:test:stateful",
+		.name = "take", .flags = MK_IQ_SET | MK_IQ_HOST };
+
+	return mk_iq_handle(i, &iq);
+}
+
+MK_PLUGIN(stateful, "stateful", .flags = MK_PLUGIN_PER_TYPE, .version = "1",
+	.summary = "Made for tests.", .load = load, .start = start)
