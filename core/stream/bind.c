@@ -342,13 +342,45 @@ static struct mk_str resource_of(struct mk_stream *st, const struct mk_elem *bin
 	return mk_strz(mk_arena_printf(a, "%.*s/%.16s", (int)tag.n, tag.p, unique));
 }
 
+static void bind_queued(struct mk_parcel *p, struct mk_entity *e)
+{
+	struct mk_stream *st = p->data;
+
+	(void)e;
+	mk_parcel_free(p);
+	if (st->phase != MK_PHASE_CLOSED)
+		mk_session_bind(st, st->jid, st->login->resource, bound2);
+	mk_stream_leave(st);
+}
+
+/* A stanza for the account may be parked in a job. If the session existed when that job ends, the stanza
+ * would be written before <success/>. So the bind waits for its turn, like a later stanza. */
+static void bind_in_turn(struct mk_stream *st, struct mk_str resource)
+{
+	static const struct mk_parcel_kind binds = { .run = bind_queued };
+	struct mk_entity *e = mk_entity_find(st->jid);
+	struct mk_parcel *p;
+
+	if (e == NULL || e->held == 0) {
+		mk_session_bind(st, st->jid, resource, bound2);
+		return;
+	}
+	st->login->resource = resource;
+	st->busy++;
+	p = mk_parcel_new(&binds);
+	p->to = mk_jid_to_bare(st->jid);
+	p->dest.worker = mk_self;
+	p->data = st;
+	mk_entity_queue(e, p);
+}
+
 /* The inline requests are answered: Bind 2, if there is nothing bound yet. */
 static void bind_and_succeed(struct mk_stream *st)
 {
 	const struct mk_elem *bind = mk_elem_child(st->login->sasl2, "bind", MK_NS_BIND2);
 
 	if (st->session == NULL && bind != NULL) {
-		mk_session_bind(st, st->jid, resource_of(st, bind), bound2);
+		bind_in_turn(st, resource_of(st, bind));
 		return;
 	}
 	add_identity(st, st->session != NULL ? st->session->jid : st->jid);

@@ -93,6 +93,7 @@ struct mk_login {
 	struct mk_elem *success;       /* SASL2's, likewise, while a bind waits */
 	struct mk_upgrade *upgrade;    /* tasks before it, or NULL: upgrade.c   */
 	struct mk_stanza *bind_request;/* while a bind waits                    */
+	struct mk_str resource;        /* of a Bind 2 that waits; in sasl's arena */
 	char *from;                    /* of the header, or NULL                */
 	struct mk_note *notes;
 	void (*arrived)(struct mk_stream *st); /* at home, after a move         */
