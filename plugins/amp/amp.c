@@ -337,7 +337,7 @@ static int start(struct mk_inst *i)
 	if ((r = mk_on_stanza_in(i, MK_PRIO_REWRITE, MK_M_MESSAGE, on_in)) < 0 ||
 	    (r = mk_on_stanza_deliver(i, MK_PRIO_COPY - 10, MK_M_MESSAGE, on_deliver)) < 0 ||
 	    (r = mk_disco_extend(i, MK_DISCO_HOST, false, details)) < 0 ||
-	    (r = mk_stream_feature(i, MK_STREAM_AUTHED, add_feature)) < 0)
+	    (r = mk_stream_feature(i, MK_STREAM_AUTHED | MK_STREAM_BOUND, add_feature)) < 0)
 		return r;
 	return mk_disco_feature(i, MK_DISCO_HOST, NS_AMP);
 }
