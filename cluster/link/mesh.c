@@ -66,6 +66,7 @@ struct mk_mesh {
 static mk_usec now_of(const struct mk_mesh *m) { return mk_env_now(m->conf.env); }
 
 const struct mk_members *mk_mesh_members(const struct mk_mesh *m) { return m->members; }
+void mk_mesh_set_extra_time(struct mk_mesh *m, mk_usec time) { mk_members_set_extra_time(m->members, time); }
 
 static struct link *link_with(struct mk_mesh *m, const char *name, enum mk_link_kind kind)
 {

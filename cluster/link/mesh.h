@@ -51,6 +51,8 @@ void mk_mesh_free(struct mk_mesh **m);
 /* Over the link for data. False: there is none, or no room: `linked` or `roomy` follow. */
 bool mk_mesh_send(struct mk_mesh *m, const char *name, const struct mk_control *c);
 const struct mk_members *mk_mesh_members(const struct mk_mesh *m);
+/* See mk_members_set_extra_time. */
+void mk_mesh_set_extra_time(struct mk_mesh *m, mk_usec time);
 /* This process. */
 struct mk_who mk_mesh_self(const struct mk_mesh *m);
 /* Where others dial a node that has had a link; NULL: nobody knows. */

@@ -53,6 +53,7 @@ struct mk_members {
 	struct mk_members_conf conf;
 	struct entry *slot[MK_NODES_MAX];
 	size_t count;
+	mk_usec extra_time;            /* that a suspect has to be heard        */
 	mk_usec tick;                  /* when it is due                        */
 	unsigned ticks;
 	mk_usec woke;                  /* from a sleep in which nobody was heard */
@@ -391,6 +392,8 @@ static void ask(struct mk_members *m, int k, mk_usec now)
 
 /* ---- time -------------------------------------------------------------------- */
 
+void mk_members_set_extra_time(struct mk_members *m, mk_usec time) { m->extra_time = time; }
+
 static mk_usec patience_with(const struct mk_members *m, int k, mk_usec now)
 {
 	const struct entry *e = m->slot[k];
@@ -403,7 +406,7 @@ static mk_usec patience_with(const struct mk_members *m, int k, mk_usec now)
 		did += has(&e->accusers, y) || has(&e->deniers, y);
 	}
 	could = could < ACCUSERS ? could : ACCUSERS;
-	return patience[could][did < could ? did : could];
+	return patience[could][did < could ? did : could] + m->extra_time;
 }
 
 /* True if everybody should hear of it at once. */

@@ -51,6 +51,8 @@ struct mk_members_conf {
 struct mk_members;
 struct mk_members *mk_members_new(const struct mk_members_conf *c);
 void mk_members_free(struct mk_members **m);
+/* From now on a silent node stays SUSPECT this much longer before it is UNREACHABLE. */
+void mk_members_set_extra_time(struct mk_members *m, mk_usec time);
 
 /* NULL: there is none. Members stay where they are until they are forgotten: an hour after
  * they became DEAD or LEFT, at the next mk_members_run. */

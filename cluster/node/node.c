@@ -772,12 +772,13 @@ int mk_node_open(const struct mk_config *c, struct mk_diag *d)
 	return r == 0 ? open_shared(c->cluster.name, d) : r;
 }
 
-struct renewal { struct mk_msg msg; struct mk_pass *pass; };
+struct renewal { struct mk_msg msg; struct mk_pass *pass; int64_t failover_delay; };
 
 static void on_renewal(struct mk_msg *m)
 {
 	struct renewal *n = MK_CONTAINER(m, struct renewal, msg);
 
+	mk_mesh_set_extra_time(node.mesh, n->failover_delay * 1000 / node.patience);
 	if (mk_pass_replace(&node.pass, &n->pass)) {
 		mk_sockets_renew(node.sockets, node.pass);
 		mk_log(NULL, MK_NOTICE, "new links to other nodes use another certificate or secret", NULL);
@@ -796,6 +797,7 @@ int mk_node_renew(const struct mk_config *c, struct mk_diag *d)
 	n = mk_alloc(sizeof(*n));
 	n->msg.fn = on_renewal;
 	n->pass = pass;
+	n->failover_delay = c->cluster.failover_delay;
 	if (!post(&n->msg)) {
 		mk_pass_free(&pass);
 		mk_free(n);
@@ -911,7 +913,9 @@ static int start_mesh(struct mk_diag *d)
 	conf.seeds = seeds;
 	r = mk_mesh_new(&conf, &node.mesh);
 	free(text);
-	if (r < 0)
+	if (r == 0)
+		mk_mesh_set_extra_time(node.mesh, c->failover_delay * 1000 / node.patience);
+	else
 		mk_diag_add(d, "cluster.address: this node can't listen at %s: %s", c->address,
 			r == -MK_ECONFLICT ? "another program does" :
 			r == -MK_ENOENT ? "this machine has no such address" : mk_strerror(-r));

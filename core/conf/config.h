@@ -93,6 +93,7 @@ struct mk_config_cluster {             /* cluster:                              
 	const char *secret, *secret_before;
 	bool copies, session_copies;
 	int64_t patience;
+	int64_t failover_delay;        /* ms                                    */
 };
 struct mk_config {
 	struct mk_arena *arena;        /* of all of it                          */
