@@ -3,12 +3,14 @@ include test/plugins/Makefile.inc
 include test/compat/Makefile.inc
 
 EXTRA_DIST += test/README.md test/lint.sh test/tsan.supp test/pytest.ini \
-	test/conftest.py test/lib test/wire test/security
+	test/allowed-skips.txt test/line_coverage.py test/conftest.py test/lib test/wire test/security
 # The autopkgtests of debian/tests run it.
 EXTRA_DIST += test/packages/chat.py
 
-# For .ci/run.
-.PHONY: list-fuzz
+# For .ci/run and quickstart.
+.PHONY: list-fuzz list-tests
+list-tests:
+	@for p in $(check_PROGRAMS); do echo $$p; done
 list-fuzz:
 	@for p in $(fuzz_programs); do echo $$p; done
 

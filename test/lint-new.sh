@@ -8,6 +8,9 @@
 # paths through each function: that takes a third of the time. The folder
 # build/ must be configured, and what is generated must be built. Ends with 1 if there is a
 # finding. .clang-tidy and test/flake8 tell what is asked for; mypy reads no tests.
+#
+# If MEERKAT_CACHE names a folder, clang-tidy skips a file that it has passed before with the same text,
+# headers, checks and version.
 
 set -uo pipefail
 cd "$(dirname "$0")/.." || exit 2
@@ -40,9 +43,29 @@ for f; do
 	*.py) sources+=("$f") ;;
 	esac
 done
+
+# tidy [OPTION...] FILE
+# shellcheck disable=SC2317 # called through xargs
+tidy() {
+	local file=${*: -1} mark=
+	if [ -n "$passed" ]; then
+		mark=$passed/$({ echo "$checks $*" && cat "$file" &&
+			clang -E -P -C -dD @build/compile_flags.txt "$file"; } 2>&1 |
+			LC_ALL=C sed "s|$PWD||g" | sha256sum | cut -c 1-40)
+		[ ! -e "$mark" ] || { touch "$mark" && return 0; }
+	fi
+	clang-tidy --quiet --warnings-as-errors='*' -p build "$@" 2>/dev/null || return 1
+	[ -z "$mark" ] || : >"$mark"
+}
+passed=${MEERKAT_CACHE:+$MEERKAT_CACHE/clang-tidy}
+checks=$(clang-tidy --version | grep -i version | cat - .clang-tidy | sha256sum)
+export passed checks
+export -f tidy
+[ -z "$passed" ] || { mkdir -p "$passed" && find "$passed" -type f -mtime +30 -delete; }
+
 bad=0
-[ ${#c[@]} = 0 ] || printf '%s\0' "${c[@]}" | xargs -0 -n 4 -P "$(nproc)" \
-	clang-tidy --quiet --warnings-as-errors='*' -p build "${paths[@]}" 2>/dev/null || bad=1
+[ ${#c[@]} = 0 ] || printf '%s\0' "${c[@]}" |
+	xargs -0 -n 1 -P "$(nproc)" bash -c 'tidy "$@"' tidy "${paths[@]}" || bad=1
 [ ${#python[@]} = 0 ] || flake8 --config test/flake8 "${python[@]}" || bad=1
 [ ${#sources[@]} = 0 ] || mypy --strict --ignore-missing-imports --cache-dir=/dev/null \
 	"${sources[@]}" || bad=1
