@@ -10,13 +10,17 @@ sm           clients that count stanzas as XEP-0198 asks (mk/sm.py)
 muc          rooms on the shared server, and people in them (mk/muc.py)
 pubsub       nodes on a server that has the plugin pubsub, and people who use them (mk/pubsub.py)
 network      servers that talk with each other (mk/federation.py)
-light        rooms of MUC Light, on a shared server of their own (mk/light.py)
+light        rooms of MUC Light, on the shared server (mk/light.py)
 play         examples of XEP-0045 and its relatives, played by their people (mk/coven.py)
 
 With MEERKAT_TEST_NODES=3 the shared server is three nodes of a cluster, and each client comes
 to the next one. With MEERKAT_TEST_PART=1/2 only every other test runs, the same ones each time.
+Tests marked `heavy` run only with CI_FULL=1.
 """
 
+import contextlib
+import fnmatch
+import functools
 import os
 import sys
 import zlib
@@ -31,48 +35,91 @@ import mk.federation  # noqa: E402
 import mk.light  # noqa: E402
 import mk.muc  # noqa: E402
 import mk.nodes  # noqa: E402
+import mk.peers  # noqa: E402
+import mk.plugins  # noqa: E402
 import mk.pubsub  # noqa: E402
 import mk.sm  # noqa: E402
 
 
 def pytest_collection_modifyitems(config, items):
     k, n = map(int, os.environ.get("MEERKAT_TEST_PART", "1/1").split("/"))
-    keep = [i for i in items if zlib.crc32(i.nodeid.encode()) % n == k - 1]
-    config.hook.pytest_deselected(items=[i for i in items if i not in set(keep)])
+    with_heavy = os.environ.get("CI_FULL") == "1"
+    keep, drop = [], []
+    for item in items:
+        is_ours = zlib.crc32(item.nodeid.encode()) % n == k - 1
+        (keep if is_ours and (with_heavy or not item.get_closest_marker("heavy")) else drop).append(item)
+    config.hook.pytest_deselected(items=drop)
     items[:] = keep
 
 
-def shared(changes=None):
+@functools.cache
+def allowed_skips():
+    """The patterns of allowed-skips.txt whose condition holds in this run."""
+    holds = {"always": True, "unit": False, "outside-ci": "MEERKAT_CI" not in os.environ,
+             "other-backend": "MEERKAT_TEST_STORAGE" in os.environ,
+             "sanitizer": mk.server.is_sanitized(mk.server.BUILD)}
+    with open(os.path.join(os.path.dirname(os.path.abspath(__file__)), "allowed-skips.txt")) as f:
+        rows = [line.strip().split(None, 1) for line in f if line.strip() and not line.startswith("#")]
+    return [pattern for condition, pattern in rows if holds[condition]]
+
+
+def fail_unless_allowed(report):
+    """A skipped test fails unless allowed-skips.txt has its reason."""
+    if not report.skipped:
+        return
+    reason = report.longrepr[2].removeprefix("Skipped: ") if isinstance(report.longrepr, tuple) else "xfail"
+    if not any(fnmatch.fnmatchcase(reason, pattern) for pattern in allowed_skips()):
+        report.outcome = "failed"
+        report.longrepr = "E   skipped, and test/allowed-skips.txt does not allow that: " + reason
+
+
+@pytest.hookimpl(hookwrapper=True, tryfirst=True)
+def pytest_runtest_makereport():
+    fail_unless_allowed((yield).get_result())
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_make_collect_report():
+    fail_unless_allowed((yield).get_result())
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item):
+    """Applies mk.without to the servers that the test makes or shares."""
+    mk.plugins.turned_off = tuple(sorted({n for mark in item.iter_markers("without") for n in mark.args}))
+
+
+def complete(server):
+    """What a shared server has beyond the default settings."""
+    server.http_port = server.add_http()
+    server.config["host_types"]["isolated"] = {
+        "auth": ["internal"], "plugins": dict(mk.plugins.defaults(first=False), isolation={})}
+    server.config["domains"]["isolated.test"] = {"type": "isolated", "certificate": server.certs}
+    if not {"push", "component"} & set(mk.plugins.turned_off):
+        mk.peers.AppServer.configure(server)
+
+
+@pytest.fixture(scope="session")
+def _shared():
+    """The shared servers of this process, by the plugins that they lack."""
     if not os.path.exists(os.path.join(mk.server.BUILD, "meerkatd")):
         pytest.fail("no meerkatd in %s: ./quickstart build" % mk.server.BUILD)
-    count = int(os.environ.get("MEERKAT_TEST_NODES", "1"))
-    if count > 1:
-        nodes = mk.nodes.Nodes(count, changes).start()
-        nodes.agree()
-        nodes[0].nodes = nodes.servers
-        yield nodes[0]
-        nodes.close()
-        return
-    s = mk.Server(changes).start()
-    yield s
-    s.close()
-
-
-@pytest.fixture(scope="session")
-def _server():
-    yield from shared()
-
-
-@pytest.fixture(scope="session")
-def _light():
-    yield from shared({"host_types": {"people": {"plugins": {"muc-light": {}}}}})
+    with contextlib.ExitStack() as stack:
+        @functools.cache
+        def get(turned_off):
+            s = stack.enter_context(mk.nodes.one_or_all(complete))
+            if hasattr(s, "component_port"):
+                s.app_server = mk.peers.AppServer(s)
+            return s
+        yield get
 
 
 @pytest.fixture
-def server(_server):
-    _server.accounts.clear()
-    yield _server
-    assert _server.alive(), "the server ended:\n" + _server.log()[-4000:]
+def server(_shared):
+    s = _shared(mk.plugins.turned_off)
+    s.accounts.clear()
+    yield s
+    assert s.alive(), "the server ended:\n" + s.log()[-4000:]
 
 
 @pytest.fixture
@@ -135,6 +182,13 @@ def pair(account, connect):
 
 
 @pytest.fixture
+def detector(nodes):
+    """The cluster of the file's fixture `nodes` runs the failure detector with its production timing."""
+    with nodes.detector():
+        yield
+
+
+@pytest.fixture
 def network(make_server, tmp_path):
     n = mk.federation.Network(make_server, str(tmp_path))
     yield n
@@ -148,7 +202,7 @@ def muc(server, account, connect):
 
 @pytest.fixture(scope="session")
 def _pubsub():
-    plugins = {"pubsub": {"create": "anybody"}, "caps": {}, "adhoc": {}}
+    plugins = {"pubsub": {"create": "anybody"}}
     with mk.nodes.one_or_all(lambda s: None, {"host_types": {"people": {"plugins": plugins}}}) as s:
         yield s
 
@@ -160,10 +214,8 @@ def pubsub(_pubsub, connect):
 
 
 @pytest.fixture
-def light(_light, connect):
-    _light.accounts.clear()
-    yield mk.light.Light(_light, _light.account, connect)
-    assert _light.alive(), "the server ended:\n" + _light.log()[-4000:]
+def light(server, account, connect):
+    return mk.light.Light(server, account, connect)
 
 
 @pytest.fixture

@@ -19,6 +19,8 @@ import mk  # noqa: E402
 from mk import Account, child, name  # noqa: E402
 from mk.pubsub import ENTRY, OWNER, PUBSUB, ok  # noqa: E402
 
+mk.plugins.basic_only()
+
 CONTACTS, SUBSCRIBERS, ITEMS = 10_000, 100_000, 1_000_000
 DOMAIN = mk.server.DOMAIN
 NODE = "large"

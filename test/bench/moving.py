@@ -24,6 +24,8 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import mk  # noqa: E402
 from mk.server import DOMAIN  # noqa: E402
 
+mk.plugins.basic_only()
+
 LEVEL, PASSWORD = 120, "secret"
 CONTACT = "<item jid='user%d@%s' name='User %d' subscription='both'><group>Friends</group></item>"
 MESSAGE = ("<result xmlns='urn:xmpp:mam:2' id='%d'><forwarded xmlns='urn:xmpp:forward:0'>"

@@ -23,6 +23,8 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import mk  # noqa: E402
 from mk.server import DOMAIN  # noqa: E402
 
+mk.plugins.basic_only()
+
 LEVEL, LOGINS, AT_ONCE = 5000, 5000, 50
 CORES = sorted(os.sched_getaffinity(0))[:2]
 KEYS = {"HS256": lambda: os.urandom(16).hex(), "RS256": lambda: rsa.generate_private_key(65537, 2048),

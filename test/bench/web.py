@@ -29,6 +29,8 @@ import mk  # noqa: E402
 from mk import browser  # noqa: E402
 from mk.api import basic  # noqa: E402
 
+mk.plugins.basic_only()
+
 CORES = sorted(os.sched_getaffinity(0))[:2]
 ROOT = ("root", "geheim")
 SECONDS, PEOPLE, DOMAINS, STREAMS = 5, 50, 100_000, 10_000

@@ -180,8 +180,7 @@ def test_guessed_resumption(account, connect, mangle):
     c.kill()
     wrong = mangle(id_)
     thief = authed(connect, a)
-    if wrong == id_:
-        pytest.skip("the same id")
+    assert wrong != id_
     assert name(resume(thief, wrong)) == "failed"
     thief.bind()
 

@@ -8,6 +8,9 @@ import mk
 from mk import NS, child, children, name, text, to_str
 from mk.play import differs, parse
 
+pytestmark = mk.without("invite", "mam", "announce", "admin",
+                        why="they add commands to the lists of the examples")
+
 COMMANDS = "http://jabber.org/protocol/commands"
 DATA = "jabber:x:data"
 INFO, ITEMS = NS.DISCO_INFO, "http://jabber.org/protocol/disco#items"

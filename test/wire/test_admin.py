@@ -99,7 +99,7 @@ def test_a_second_factor_is_asked_for_in_each_session(s, connect, boss):
 def test_only_administrators_see_the_commands(s, connect, boss):
     assert {ADMIN + "#add-user", ADMIN + "#announce", "urn:meerkat:admin:any"} <= items(boss)
     other = connect(s.account(), server=s)
-    assert items(other) == set()
+    assert items(other) == {"urn:xmpp:invite#invite"}
     assert Run(other, "add-user").error == "forbidden"
 
 

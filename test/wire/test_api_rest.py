@@ -5,6 +5,7 @@ import contextlib
 import json
 import os
 import re
+import shutil
 import sqlite3
 import subprocess
 
@@ -13,6 +14,7 @@ import pytest
 from mk.api import Api, basic
 
 ROOT = basic("root", "geheim")
+VALIDATOR = os.environ.get("MEERKAT_OPENAPI_VALIDATOR") or shutil.which("openapi-spec-validator")
 
 
 @pytest.fixture(scope="module")
@@ -241,8 +243,14 @@ def test_a_client_driven_by_the_openapi_file(s, root):
     for method, path, op in ops.values():
         assert set(re.findall(r"\{(.*?)\}", path)) == \
             {p["name"] for p in op["parameters"] if p["in"] == "path"}
-    validator = pytest.importorskip("openapi_spec_validator")
-    validator.validate(doc)
+
+
+@pytest.mark.heavy
+@pytest.mark.skipif(not VALIDATOR, reason="no openapi-spec-validator")
+def test_the_openapi_file_is_valid(root, tmp_path):
+    (tmp_path / "openapi.json").write_text(json.dumps(root("GET", "/api/v1/openapi.json")[1]))
+    p = subprocess.run([VALIDATOR, tmp_path / "openapi.json"], capture_output=True, text=True)
+    assert p.returncode == 0, p.stdout + p.stderr
 
 
 def test_meerkatctl_from_another_machine(s, root, tmp_path):

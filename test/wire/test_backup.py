@@ -118,7 +118,8 @@ def test_what_a_disabled_plugin_keeps_is_named(full, tmp_path):
     s = full()
     file = str(tmp_path / "backup")
     assert "not in the backup" not in s.ctl("backup", file).stdout
-    s.config["host_types"]["people"]["plugins"].pop("mam")
+    for host_type in s.config["host_types"].values():
+        del host_type["plugins"]["mam"]
     s.write_config()
     s.restart()
     for words in ("backup", file), ("backup", "check", file):
@@ -268,12 +269,13 @@ def test_tables_of_plugins_that_are_not_here_are_kept(full, make_server, connect
     s = full()
     file = str(tmp_path / "backup")
     s.ctl("backup", file)
-    new = make_server({"host_types": {"people": {"plugins": {"mam": None, "roster": None, "presence": None,
-                                                             "carbons": None}}}}, start=False)
+    new = make_server(start=False)
+    host_types = new.config["host_types"]
+    new.config["host_types"] = {name: dict(t, plugins={"message": {}}) for name, t in host_types.items()}
     new.start()
     new.ctl("restore", file)
     new.stop()
-    new.config["host_types"]["people"]["plugins"] = s.config["host_types"]["people"]["plugins"]
+    new.config["host_types"] = host_types
     new.start()
     new.people, new.dave = s.people, s.dave
     check_people(new, connect, [])

@@ -13,7 +13,7 @@ from mk import child, text
 from mk.client import TIMEOUT
 from mk.component import listen
 
-pytestmark = pytest.mark.skipif(shutil.which("biboumi") is None, reason="no biboumi")
+pytestmark = [pytest.mark.heavy, pytest.mark.skipif(shutil.which("biboumi") is None, reason="no biboumi")]
 IRC, ADDRESS = "irc." + mk.server.DOMAIN, "127.0.0.77"
 INFO, MUC = "http://jabber.org/protocol/disco#info", "http://jabber.org/protocol/muc"
 

@@ -110,6 +110,7 @@ def test_archive_metadata(bind, mam, connect):
     assert [e.get("id") for e in metadata] == [ids[0], ids[-1]]
 
 
+@mk.without("mam", why="it is about a server without archives")
 def test_without_an_archive_there_is_no_metadata(bind, server, account):
     c, bound = bind(account(), server=server)
     assert len(bound) == 0
@@ -143,6 +144,7 @@ def test_what_the_archive_does_not_have_is_delivered(bind, mam, connect):
     assert messages(c) == ["not archived", "passing"]
 
 
+@mk.without("mam", why="it is about a server without archives")
 def test_without_an_archive_offline_messages_are_delivered(bind, server, account, connect):
     a, b = connect(account()), account()
     a.message(b.jid, "x", id_="w")

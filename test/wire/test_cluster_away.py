@@ -37,6 +37,7 @@ def refuses(attempt):
 
 
 @pytest.mark.parametrize("others_restart", [False, True])
+@pytest.mark.usefixtures("detector")
 def test_what_was_ended_while_a_node_stood_still(nodes, connect, others_restart, tmp_path):
     """Also if nobody who did it remembers it."""
     def login(account, server=nodes[1]):

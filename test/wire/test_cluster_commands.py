@@ -111,7 +111,7 @@ def test_a_trace_goes_on_at_the_next_node(nodes, connect, collector):
 
 
 def test_a_node_that_does_not_answer_is_named(connect):
-    n = Nodes(2).start()
+    n = Nodes(2, detector=True).start()
     try:
         n.agree()
         connect(n[0].account(), server=n[0])
@@ -124,7 +124,7 @@ def test_a_node_that_does_not_answer_is_named(connect):
 
 
 def test_a_list_of_rooms_names_nodes_that_did_not_answer():
-    n = Nodes(2).start()
+    n = Nodes(2, detector=True).start()
     try:
         n.agree()
         assert "no answer" not in n[0].ctl("muc", "list", n[0].domain).stdout

@@ -16,7 +16,7 @@ from mk.server import Server
 
 @pytest.fixture(scope="module")
 def three():
-    n = Nodes(3)
+    n = Nodes(3, detector=True)
     try:
         yield n.start()
     finally:

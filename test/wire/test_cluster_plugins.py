@@ -191,7 +191,7 @@ def test_a_node_that_goes_is_told_of(connect):
 
 
 def test_nothing_overtakes_what_comes_back_from_a_lost_node(connect):
-    n = Nodes(2, changes=CHANGES)
+    n = Nodes(2, changes=CHANGES, detector=True)
     for s in n.servers:
         with_plugin(s)
     try:
@@ -222,7 +222,7 @@ def test_nothing_overtakes_what_comes_back_from_a_lost_node(connect):
 
 
 def test_nor_does_what_a_job_sends(connect):
-    n = Nodes(2, changes=CHANGES)
+    n = Nodes(2, changes=CHANGES, detector=True)
     for s in n.servers:
         with_plugin(s)
     try:

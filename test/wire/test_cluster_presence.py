@@ -51,6 +51,7 @@ def test_contacts_hear_of_clients_whose_node_is_killed(nodes, person, connect, i
     assert not until_gone(alice, away, back) & {str(safe.jid), str(again.jid)}
 
 
+@pytest.mark.usefixtures("detector")
 def test_contacts_see_again_who_was_only_cut_off(nodes, person):
     alice, bob = person(0), person(2)
     befriend(alice, bob)

@@ -92,6 +92,7 @@ def test_a_backup_has_the_last_message(nodes, connect, make_server, tmp_path):
 def test_a_node_that_can_not_write_its_rows_is_not_passed_over(nodes, connect, tmp_path):
     """Accounts are still exported, as that may be their way out of a database that takes nothing."""
     alice, bob = (connect(nodes[0].account(), server=nodes[1]) for _ in range(2))
+    say(bob, alice, "hello")           # antispam asks the database about strangers
     say(alice, bob, "written")
     assert "written" in nodes[0].ctl("storage", "export", alice.bare).stdout
     nodes.proxy.refuse = True

@@ -14,7 +14,7 @@ from mk.process import freeze, thaw
 @pytest.fixture
 def cluster(network):
     """cluster(known): three nodes with a.test, and a server with b.test, which connects to one of them."""
-    nodes = Nodes(3)
+    nodes = Nodes(3, detector=True)
 
     def start(known, plugins=None):
         there = network.server("b.test")

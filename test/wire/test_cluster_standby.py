@@ -70,6 +70,7 @@ def resume(sm, old, server, h):
     return back
 
 
+@pytest.mark.usefixtures("detector")
 def test_a_node_that_only_stood_still_keeps_its_sessions(nodes, third, phone, connect):
     """Nobody sees the client leave, and it gets what its copy got meanwhile."""
     c, friend = phone(2), connect(nodes[0].account(), server=nodes[0], presence="")

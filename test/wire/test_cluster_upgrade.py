@@ -29,7 +29,7 @@ def nodes():
 @pytest.fixture
 def two():
     """Nodes that a test may leave in any state."""
-    n = Nodes(2).start()
+    n = Nodes(2, detector=True).start()
     n.agree()
     yield n
     n.close()

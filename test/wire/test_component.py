@@ -8,6 +8,8 @@ import mk
 from mk import NS, child, name, text
 from mk.component import ACCEPT, Component, listen, wait_until_gone
 
+pytestmark = mk.without("pubsub", why="a component has its address, as in the examples of XEP-0356")
+
 PLAYS, IRC, QUIET, BOTH, SHARED, LATEST, PUBSUB, HALL = ("%s.%s" % (x, mk.server.DOMAIN) for x in (
     "plays", "irc", "quiet", "both", "shared", "latest", "pubsub", "hall"))
 SECRETS = {PLAYS: {"secret": "test"}, IRC: {}, QUIET: {"hidden": True},

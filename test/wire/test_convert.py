@@ -232,6 +232,7 @@ def test_what_prosody_exports(other, server, connect):
     assert a.until(lambda e: e.get("type") == "subscribe").get("from") == romeo.jid
 
 
+@pytest.mark.heavy
 @pytest.mark.skipif(not others.EJABBERD, reason="no ejabberd, or no unshare")
 def test_ejabberd(other, make_server, connect):
     """The files of export_piefxis: one for each domain, and one that leads to them. The file of dump has
@@ -463,6 +464,7 @@ EJABBERD_ROOM = """[{title,<<"The garden">>},{description,<<>>},{members_only,tr
  {hibernation_time,undefined}]"""
 
 
+@pytest.mark.heavy
 @pytest.mark.skipif(not os.path.exists(EJABBERD_SQL), reason="no schema of ejabberd")
 def test_database_of_ejabberd(database, server, connect):
     """With its own schema. The archive is in the order of its times."""

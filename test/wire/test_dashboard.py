@@ -61,6 +61,7 @@ def test_alerts_ask_for_metrics_that_exist(labels):
             check(labels, r["expr"], re.findall(r"\$labels\.(\w+)", " ".join(r["annotations"].values())))
 
 
+@pytest.mark.heavy
 @pytest.mark.skipif(not shutil.which("promtool"), reason="no promtool")
 def test_alerts_come_when_they_should():
     for words in (["check", "rules", RULES], ["test", "rules", RULES.replace(".rules.", ".test.")]):

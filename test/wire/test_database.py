@@ -65,7 +65,6 @@ def test_a_certificate_of_others_is_refused(db_tls, make_server, changes):
     assert "waiting for storage" not in s.log()
 
 
-@pytest.mark.skipif(KIND != "mysql", reason="the next test is of PostgreSQL")
 def test_any_certificate_will_do_if_it_is_not_verified(db_tls, make_server):
     make_server(tls(db_tls, tls="require")).account()
     assert db_tls.is_encrypted()

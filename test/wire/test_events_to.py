@@ -83,6 +83,7 @@ def test_redis_says_why_events_have_to_wait(start, connect):
     until(lambda: entries(redis), len)
 
 
+@pytest.mark.heavy
 def test_rabbitmq_confirms_all_also_after_it_was_away(start, connect):
     """With the exchanges and routing keys of MongooseIM."""
     rabbit = RabbitMQ()

@@ -134,6 +134,7 @@ def test_example_5_push(make_server, connect):
     s.close()
 
 
+@pytest.mark.heavy
 @pytest.mark.skipif(not shutil.which("turnserver"), reason="no coturn")
 def test_coturn_takes_the_credentials(connect, tmp_path):
     """A real TURN server relays for who has them, and for nobody else."""

@@ -103,6 +103,7 @@ def test_bad_documents(root, document, code, path):
     assert (status, e["extensions"]["code"], e["path"]) == (400, code, path) and e["message"]
 
 
+@mk.without("auth-token", why="it asks for an operation whose plugin does not run")
 def test_errors_of_operations_are_no_errors_of_the_request(s, root):
     assert root.run(COUNT % "nope") == (200, {
         "errors": [{"path": ["account", "countUsers"], "message": "Domain does not exist",

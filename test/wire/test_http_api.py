@@ -53,6 +53,7 @@ def test_refusals(s):
         assert h.get("/api/status").status == 405
 
 
+@mk.without("console", why="it needs http-api, which then can't stop")
 def test_a_command_that_stops_the_plugin_which_asks_for_it(s):
     """It is answered, and nothing waits for itself."""
     status, _ = post(s, "plugin/stop", '{"name": "http-api"}')

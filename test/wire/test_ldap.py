@@ -720,7 +720,7 @@ def test_scram_is_not_offered_where_keys_are_not_kept(directory, serve, connect,
     c = connect(server=s)
     c.account = ALICE
     c.start()
-    assert c.mechanisms == ["PLAIN"]
+    assert c.mechanisms == ["PLAIN", "X-OAUTH"]
 
 
 @pytest.mark.parametrize("forget", ["by PLAIN", "by SCRAM"])

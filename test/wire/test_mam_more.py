@@ -453,6 +453,7 @@ def test_ctl_of_a_room(stage):
 
 # ---- 7: a server without ------------------------------------------------------------------
 
+@mk.without("mam", why="it is about a server without archives")
 def test_without_an_archive(server, connect, account):
     """7: only who hosts archives says so; and who asks all the same is told."""
     a = connect(account())

@@ -21,21 +21,7 @@ from test_offline import BIG, fetch, ids, leave, leave_many, rest, settle, slow 
 MAM = {"host_types": {"people": {"plugins": {"mam": {}}}}}
 
 # The archive has no max_messages; a user's quota takes the oldest.
-del test_full, test_full_as_others_say_it  # noqa: F821
-
-
-@pytest.fixture(scope="module")
-def _server():
-    s = mk.Server(MAM).start()
-    yield s
-    s.close()
-
-
-@pytest.fixture
-def server(_server):
-    _server.accounts.clear()
-    yield _server
-    assert _server.alive(), _server.log()[-4000:]
+del test_full, test_full_as_others_say_it, pytestmark  # noqa: F821
 
 
 @pytest.fixture

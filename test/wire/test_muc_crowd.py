@@ -57,8 +57,7 @@ def test_full_room(muc):
 def test_slow_mode(muc):
     """XEP-0500: policy-violation for who speaks again too soon; moderators may."""
     room, x = muc.populated("x")
-    if "muc#roomconfig_slow_mode_duration" not in room.config(muc.owner):
-        pytest.skip("the form has no such field")
+    assert "muc#roomconfig_slow_mode_duration" in room.config(muc.owner)
     room.configure(muc.owner, slow_mode_duration=3600)
     assert room.disco(x)[2]["muc#roominfo_slow_mode_duration"] == ["3600"]
     room.settled(x, muc.owner)

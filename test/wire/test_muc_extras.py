@@ -16,16 +16,14 @@ PNG = base64.b64encode(b"\x89PNG not really").decode()
 
 
 def announced(room, c, feature):
-    if feature not in room.disco(c)[1]:
-        pytest.skip("rooms don't announce " + feature)
+    assert feature in room.disco(c)[1]
 
 
 # ---- XEP-0307 --------------------------------------------------------------------------------
 
 def test_unique_names(muc):
     a = muc.owner.iq("get", element("query", NS.DISCO_INFO), to=muc.service)
-    if UNIQUE not in {f.get("var") for f in child(a, "query")}:
-        pytest.skip("the service doesn't announce it")
+    assert UNIQUE in {f.get("var") for f in child(a, "query")}
     names = set()
     for _ in range(5):
         a = muc.owner.iq("get", element("unique", UNIQUE), to=muc.service)

@@ -228,8 +228,7 @@ def test_locked(muc):
 def test_logged(muc):
     """7.2.14: 170 for who comes into a room that is logged."""
     room = muc.room(enablelogging=1)
-    if room.config(muc.owner).get("muc#roomconfig_enablelogging") not in (["1"], ["true"]):
-        pytest.skip("nothing is logged here")
+    assert room.config(muc.owner)["muc#roomconfig_enablelogging"] in (["1"], ["true"])
     assert 170 in room.join(muc.person("x")).codes
 
 
@@ -381,8 +380,7 @@ def test_presence_broadcast(muc):
 
 def test_nobody_is_broadcast(muc):
     room = muc.room(presencebroadcast=[])
-    if "muc#roomconfig_presencebroadcast" not in room.config(muc.owner):
-        pytest.skip("the form has no such field")
+    assert "muc#roomconfig_presencebroadcast" in room.config(muc.owner)
     x, y = muc.people("x", "y")
     assert room.join(x).nicks == [] and room.join(y).nicks == []
     room.say(x, "hello")

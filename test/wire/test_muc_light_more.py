@@ -210,10 +210,8 @@ def test_what_was_acknowledged_survives_a_kill(make_server, connect, sm):
 
 # ---- several nodes ---------------------------------------------------------------------
 
-@pytest.mark.skipif(os.environ.get("MEERKAT_TEST_NODES", "1") == "1", reason="needs a cluster")
-def test_changes_on_several_nodes_at_once(_light, connect):
-    """Each of them happens, whatever node it was asked for on."""
-    light = Light(_light, _light.account, connect)
+def test_changes_on_several_nodes_at_once(light):
+    """Each of them happens, whatever node it was asked for on (with MEERKAT_TEST_NODES=3)."""
     people = light.people(6)
     room = light.room(people[0], *people[1:])
     for k, c in enumerate(people):

@@ -12,8 +12,7 @@ RETRACT = "urn:xmpp:message-retract:1"
 @pytest.fixture
 def room(muc):
     r = muc.room()
-    if MODERATE not in r.disco(muc.owner)[1]:
-        pytest.skip("rooms don't announce it")
+    assert MODERATE in r.disco(muc.owner)[1]
     return r
 
 

@@ -11,6 +11,8 @@ import mk
 from mk import NS, child, children, fence, messages, name, text, to_str
 from mk.sm import SmClient
 
+pytestmark = mk.without("mam", why="test_mam_offline.py runs the same tests with it")
+
 HINTS = "urn:xmpp:hints"
 BODY = ("<body>O blessed, blessed night! I am afeard. Being in night, all this is but a dream, "
         "Too flattering-sweet to be substantial.</body>")

@@ -512,9 +512,7 @@ def test_reloading_the_roster_keeps_presence_going(make_server, connect):
     a, b = s.account(), s.account()
     x, y = connect(a, server=s), connect(b, server=s)
     befriend(x, y)
-    p = s.ctl("plugin", "reload", "roster", check=False)
-    if p.returncode != 0:
-        pytest.skip("plugins that others need can't be reloaded: " + p.stderr)
+    s.ctl("plugin", "reload", "roster")
     settled(x, y)
     x.kill()
     assert y.until(lambda e: e.get("type") == "unavailable").get("from") == x.jid

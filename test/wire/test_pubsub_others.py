@@ -11,8 +11,8 @@ from mk import child, fence, others, text
 from mk.dns import HAS_TOOLS, Dns
 from mk.pubsub import EVENT, Node, Stage, hears, items, ok
 
-pytestmark = pytest.mark.skipif(not HAS_TOOLS or not others.PROSODY or not others.EJABBERD,
-                                reason="no nsd, no prosody, or no ejabberd")
+pytestmark = [pytest.mark.heavy, pytest.mark.skipif(
+    not HAS_TOOLS or not others.PROSODY or not others.EJABBERD, reason="no nsd, no prosody, or no ejabberd")]
 DATA, METADATA = "urn:xmpp:avatar:data", "urn:xmpp:avatar:metadata"
 LEGACY, OMEMO = "eu.siacs.conversations.axolotl", "urn:xmpp:omemo:2"
 BOOKMARKS = "urn:xmpp:bookmarks:1"

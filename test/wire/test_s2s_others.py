@@ -9,8 +9,8 @@ from mk.dns import HAS_TOOLS, Dns, tlsa_record
 from mk.process import freeze
 
 pytestmark = pytest.mark.skipif(not HAS_TOOLS or not others.PROSODY, reason="no nsd, or no prosody")
-BOTH = pytest.mark.parametrize("kind", [others.Prosody, pytest.param(
-    others.Ejabberd, marks=pytest.mark.skipif(not others.EJABBERD, reason="no ejabberd, or no unshare"))])
+BOTH = pytest.mark.parametrize("kind", [others.Prosody, pytest.param(others.Ejabberd, marks=[
+    pytest.mark.heavy, pytest.mark.skipif(not others.EJABBERD, reason="no ejabberd, or no unshare")])])
 MAM = "urn:xmpp:mam:2"
 WITH_ARCHIVE = "".join("<field var='%s'><value>%s</value></field>" % f for f in (
     ("FORM_TYPE", "http://jabber.org/protocol/muc#roomconfig"), ("muc#roomconfig_persistentroom", 1),

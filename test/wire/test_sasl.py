@@ -299,16 +299,15 @@ def test_scram(c, mechanism):
 
 @pytest.mark.parametrize("mechanism", SCRAMS)
 def test_scram_what_is_offered_works(c, mechanism):
-    if mechanism not in c.mechanisms:
-        pytest.skip("%s is not offered by the default settings" % mechanism)
-    c.scram(mechanism)
+    assert (mechanism in c.mechanisms) == (mechanism in STORED)
+    if mechanism in STORED:
+        c.scram(mechanism)
 
 
 @pytest.mark.parametrize("binding", ["tls-exporter", "tls-server-end-point"])
 @pytest.mark.parametrize("mechanism", STORED)
 def test_scram_plus(c, mechanism, binding):
-    if c.binding(binding) is None:
-        pytest.skip("this Python can't export keying material")
+    assert c.binding(binding) is not None, "this Python cannot export keying material"
     c.scram(mechanism + "-PLUS", binding=binding)
     c.bind()
 
@@ -318,8 +317,7 @@ def test_scram_plus_over_direct_tls(account, connect, binding):
     c = connect()
     c.account = account()
     c.start("direct")
-    if c.binding(binding) is None:
-        pytest.skip("this Python can't export keying material")
+    assert c.binding(binding) is not None, "this Python cannot export keying material"
     c.scram("SCRAM-SHA-256-PLUS", binding=binding)
 
 

@@ -92,8 +92,7 @@ def test_without_bind(c, mechanism):
 @pytest.mark.parametrize("binding", ["tls-exporter", "tls-server-end-point"])
 def test_channel_binding(c, binding):
     data = c.binding(binding)
-    if data is None:
-        pytest.skip("this Python can't export keying material")
+    assert data is not None, "this Python cannot export keying material"
     c.sasl2("SCRAM-SHA-256-PLUS", binding=(binding, data))
 
 

@@ -1,6 +1,8 @@
 """What the tests against a running server share.
 
 server.py   starts the built daemon with a configuration, and stops it
+plugins.py  the plugins that it runs, and how a test turns one off
+peers.py    a web hook for its events, and an app server for its push notifications
 client.py   a blocking XMPP client that shows every byte it is asked to show
 xml.py      an incremental reader of streams
 scram.py    the client's side of RFC 5802
@@ -22,9 +24,10 @@ database.py what tests do to a database server; postgres.py, mariadb.py and redi
 """
 
 from .client import Client, StreamClosed, StreamError, Timeout, AuthFailed, fence, settled
+from .plugins import off, without
 from .server import Server, Account
 from .xml import NS, child, children, element, messages, name, ns, text, to_str
 
 __all__ = ["Client", "StreamClosed", "StreamError", "Timeout", "AuthFailed", "fence",
            "settled", "Server", "Account", "NS", "child", "children", "element", "messages", "name",
-           "ns", "text", "to_str"]
+           "ns", "text", "to_str", "off", "without"]

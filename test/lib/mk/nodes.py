@@ -16,6 +16,7 @@ from .process import freeze, thaw
 from .server import Server, merge
 
 _schemas = itertools.count(1)
+SLOW_DETECTOR = "2m"
 
 
 def openssl(*words):
@@ -55,11 +56,16 @@ class Nodes:
     """
     Nodes(3).start() ... close(); nodes[0] is a Server. They are named a, b, c, and so on, and
     each knows the first one's address.
+
+    On a loaded machine a node can stall for longer than the failure detector waits. So the detector is
+    slowed down, unless detector=True, or within `with nodes.detector()`. A killed node is noticed at once
+    either way.
     """
 
     secret = "a secret of all nodes"
 
-    def __init__(self, count=3, changes=None, db=None):
+    def __init__(self, count=3, changes=None, db=None, detector=False):
+        self.failover_delay = "0" if detector else SLOW_DETECTOR
         self.ca = CA()
         self.db = db or database.shared(KIND)
         self.schema = "nodes-%d-%d" % (os.getpid(), next(_schemas))
@@ -81,6 +87,8 @@ class Nodes:
             "name": name, "address": "127.0.0.%d:%d" % (k + 2, s.new_port()), "secret": self.secret,
             "ca": self.ca.file, "certificate": cluster.get("certificate") or self.ca.give(name),
             "seeds": [x.config["cluster"]["address"] for x in self.servers[:1]], **cluster}
+        if self.failover_delay != "0":
+            s.config["cluster"]["failover_delay"] = self.failover_delay
         merge(s.config, changes or {})
         self.servers.append(s)
         return s
@@ -105,17 +113,36 @@ class Nodes:
         for s in self.servers:
             until_sees(s, **{n: "alive" for n in names - {s.name}})
 
+    def set_failover_delay(self, delay):
+        self.failover_delay = delay
+        for s in self.servers:
+            s.config["cluster"]["failover_delay"] = delay
+            if s.alive():
+                s.write_config()
+                s.ctl("reload")
+
+    @contextlib.contextmanager
+    def detector(self) -> Iterator[None]:
+        """Meanwhile the failure detector has its production timing."""
+        before = self.failover_delay
+        self.set_failover_delay("0")
+        try:
+            yield
+        finally:
+            self.set_failover_delay(before)
+
     @contextlib.contextmanager
     def lost(self, node: Server) -> Iterator[None]:
         """Meanwhile that node stands still, and all others take it for lost."""
-        freeze(node.pid)
-        try:
-            for s in self.servers:
-                if s is not node:
-                    until_sees(s, **{node.name: "unreachable"})
-            yield
-        finally:
-            thaw(node.pid)
+        with self.detector():
+            freeze(node.pid)
+            try:
+                for s in self.servers:
+                    if s is not node:
+                        until_sees(s, **{node.name: "unreachable"})
+                yield
+            finally:
+                thaw(node.pid)
 
     def agree(self):
         """Until each has a say in where an account is at home: new ones listen for a while."""

@@ -1,8 +1,8 @@
 """Starts the built daemon for tests: a folder, free ports, a certificate, a
 configuration made of Python values (JSON, which is YAML), and a clean end."""
 
-import copy
 import fcntl
+import functools
 import itertools
 import json
 import os
@@ -14,7 +14,7 @@ import subprocess
 import tempfile
 import time
 
-from . import certs, database
+from . import certs, database, plugins
 from .client import Client
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.dirname(
@@ -27,10 +27,6 @@ DOMAIN = "meerkat.test"
 # The same host type; another one; one where anybody may log in as nobody.
 OTHER, STRANGE, ANON = "second.test", "strange.test", "anon.test"
 
-PLUGINS = {name: {} for name in (
-    "disco", "roster", "presence", "message", "offline", "ping", "version", "time",
-    "stanza-id", "carbons", "blocking", "sm", "muc", "fast")}
-
 # What a sanitizer, or a failed promise of the server's own, leaves in the log.
 BAD_LINES = re.compile(
     r"ERROR: \w+Sanitizer|WARNING: \w+Sanitizer|runtime error:|SUMMARY: \w+Sanitizer|"
@@ -39,6 +35,13 @@ BAD_LINES = re.compile(
 # A search for leaks takes longer than this command. It stays on for all other commands.
 _WITHOUT_LEAKS = dict(os.environ, ASAN_OPTIONS=os.environ.get("ASAN_OPTIONS", "") + ":detect_leaks=0")
 _users = itertools.count(1)
+
+
+@functools.cache
+def is_sanitized(build):
+    with open(os.path.join(build, "meerkatd"), "rb") as f:
+        program = f.read()
+    return b"__asan_init" in program or b"__tsan_init" in program
 
 
 class Account:
@@ -81,6 +84,7 @@ class Server:
     """
     Server(changes).start() ... stop(). changes is merged into the default
     configuration: maps recursively, None removes, everything else replaces.
+    A plugin is removed by mk.off(why) instead of None (plugins.py).
 
     The default: host types `people` (domains meerkat.test, second.test),
     `strangers` (strange.test) with the same plugins, `anonymous` (anon.test);
@@ -105,7 +109,11 @@ class Server:
             certs.make(self.certs, DOMAIN, OTHER, STRANGE, ANON)
         self.cafile = os.path.join(self.certs, "fullchain.pem")
         self.nodes = []          # all of its cluster, if clients are to go to each
+        self.app_server = None   # if there is one, each new account gets a device there
         self.config = self.default_config()
+        for host_type in (changes or {}).get("host_types", {}).values():
+            for name, settings in (host_type or {}).get("plugins", {}).items():
+                assert settings is not None, "turn %s off by mk.off(why)" % name
         merge(self.config, changes or {})
 
     def new_port(self):
@@ -146,10 +154,10 @@ class Server:
             "log": {"level": os.environ.get("MEERKAT_TEST_LOG", "info")},
             "storage": self.storage(),
             "host_types": {
-                "people": {"auth": ["internal"], "plugins": copy.deepcopy(PLUGINS)},
-                "strangers": {"auth": ["internal"], "plugins": copy.deepcopy(PLUGINS)},
+                "people": {"auth": ["internal"], "plugins": plugins.defaults(first=True)},
+                "strangers": {"auth": ["internal"], "plugins": plugins.defaults(first=False)},
                 "anonymous": {"auth": ["internal"], "mechanisms": ["ANONYMOUS"],
-                              "plugins": copy.deepcopy(PLUGINS)},
+                              "plugins": plugins.defaults(first=False)},
             },
             "domains": {DOMAIN: cert("people"), OTHER: cert("people"),
                         STRANGE: cert("strangers"), ANON: cert("anonymous")},
@@ -297,9 +305,7 @@ class Server:
     @property
     def sanitized(self):
         """A sanitizer's memory, and its speed, say nothing about ours."""
-        with open(os.path.join(self.build, "meerkatd"), "rb") as f:
-            program = f.read()
-        return b"__asan_init" in program or b"__tsan_init" in program
+        return is_sanitized(self.build)
 
     def rss(self):
         """Bytes of its own (private) memory."""
@@ -339,6 +345,8 @@ class Server:
         a = Account(user, domain or self.domain, password or "secret-" + user)
         self.ctl("account", "register", a.jid, a.password, env=_WITHOUT_LEAKS)
         self.accounts.append(a)
+        if self.app_server and a.domain in (DOMAIN, OTHER, STRANGE):
+            self.app_server.add_device(self, a)
         return a
 
     def client(self, account=None, domain=None):
@@ -347,7 +355,7 @@ class Server:
 
 def merge(into, changes):
     for key, value in changes.items():
-        if value is None:
+        if value is None or isinstance(value, plugins.Off):
             into.pop(key, None)
         elif isinstance(value, dict) and isinstance(into.get(key), dict):
             merge(into[key], value)

@@ -3,7 +3,7 @@
 Python's ssl module has no exporter. The OpenSSL behind it has: its session is
 the second pointer of the C object behind SSLSocket._sslobj, which has been so
 since Python 3.6. Where that looks wrong, exporter() says None and the tests
-that need it are skipped.
+that need it fail.
 """
 
 import _ssl
