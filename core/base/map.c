@@ -106,16 +106,24 @@ void mk_map_fini(struct mk_map *m)
 	m->mask = m->count = 0;
 }
 
+static inline struct mk_map_node *find_from(const struct mk_map *m, struct mk_map_node *n, uint64_t hash,
+	const void *key, size_t key_n)
+{
+	while (n != NULL && (n->hash != hash || !m->eq(n, key, key_n)))
+		n = n->next;
+	return n;
+}
+
 struct mk_map_node *mk_map_find(const struct mk_map *m, uint64_t hash,
                                 const void *key, size_t key_n)
 {
-	if (m->slot == NULL)
-		return NULL;
-	for (struct mk_map_node *n = m->slot[hash & m->mask]; n != NULL; n = n->next) {
-		if (n->hash == hash && m->eq(n, key, key_n))
-			return n;
-	}
-	return NULL;
+	return find_from(m, mk_map_first(m, hash), hash, key, key_n);
+}
+
+struct mk_map_node *mk_map_find_next(const struct mk_map *m, const struct mk_map_node *n,
+	const void *key, size_t key_n)
+{
+	return find_from(m, n->next, n->hash, key, key_n);
 }
 
 static void resize(struct mk_map *m, uint32_t slots)

@@ -194,6 +194,22 @@ static void test_a_zeroed_map_takes_items(void **state)
 	mk_map_fini(&m);
 }
 
+static void test_equal_keys_are_all_found(void **state)
+{
+	struct thing t[] = { { .key = "a" }, { .key = "b" }, { .key = "a" } };
+	struct mk_map m;
+	unsigned found = 0;
+
+	(void)state;
+	mk_map_init(&m, thing_eq);
+	for (int k = 0; k < 3; k++)
+		mk_map_insert(&m, &t[k].node, 7);
+	for (struct mk_map_node *n = mk_map_find(&m, 7, "a", 1); n != NULL; n = mk_map_find_next(&m, n, "a", 1))
+		found += 1u << (MK_CONTAINER(n, struct thing, node) - t);
+	assert_int_equal(found, 5);
+	mk_map_fini(&m);
+}
+
 /* Databases and other nodes hold these values. */
 static void test_fnv_has_the_published_values(void **state)
 {
@@ -211,6 +227,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_a_zeroed_map_takes_items),
+		cmocka_unit_test(test_equal_keys_are_all_found),
 		cmocka_unit_test(test_fnv_has_the_published_values),
 		cmocka_unit_test(test_it_grows_finds_and_shrinks),
 		cmocka_unit_test(test_equal_hashes_are_told_apart),

@@ -64,7 +64,10 @@ MK_API void mk_map_init(struct mk_map *m, mk_map_eq_fn *eq);
 /* The first node with that hash for which eq(node, key, key_n) is true, or NULL. */
 MK_API struct mk_map_node *mk_map_find(const struct mk_map *m, uint64_t hash,
 	const void *key, size_t key_n);
-/* The key must not be in m yet. */
+/* The next such node behind n, for a map that holds several elements under one key. */
+MK_API struct mk_map_node *mk_map_find_next(const struct mk_map *m, const struct mk_map_node *n,
+	const void *key, size_t key_n);
+/* It does not look for the key: elements with equal keys stay side by side, in no order. */
 MK_API void mk_map_insert(struct mk_map *m, struct mk_map_node *n, uint64_t hash);
 
 MK_END_DECLS
