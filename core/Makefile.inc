@@ -8,7 +8,7 @@ pkginclude_HEADERS += core/include/meerkat/abi.h core/include/meerkat/auth.h \
 	core/include/meerkat/slot.h core/include/meerkat/stanza.h core/include/meerkat/store.h \
 	core/include/meerkat/step.h core/include/meerkat/transport.h core/include/meerkat/types.h core/include/meerkat/xml.h \
 	core/include/meerkat/xmlstream.h
-pkginclude_HEADERS += core/include/meerkat/backoff.h core/include/meerkat/hash.h \
+pkginclude_HEADERS += core/include/meerkat/backoff.h core/include/meerkat/cache.h core/include/meerkat/hash.h \
 	core/include/meerkat/list.h core/include/meerkat/map.h
 pkginclude_HEADERS += core/include/meerkat/sid.h
 pkgincludesvcdir = $(pkgincludedir)/svc
@@ -34,6 +34,7 @@ include core/account/Makefile.inc
 include core/portable/Makefile.inc
 include core/stream/Makefile.inc
 include core/route/Makefile.inc
+include core/cache/Makefile.inc
 include core/store/Makefile.inc
 include core/plugin/Makefile.inc
 include core/conf/Makefile.inc

@@ -85,19 +85,19 @@ enum mk_auth_answer mk_account_exists_in(const struct mk_dispatch *d, struct mk_
 	const struct mk_jid *user)
 {
 	enum mk_auth_answer a = MK_AUTH_UNKNOWN;
-	uint64_t ticket = mk_cache_ticket(user);
+	uint64_t ticket = mk_login_cache_ticket(user);
 	uint8_t yes;
 
 	for (uint32_t i = 0; i < d->source_count && a == MK_AUTH_UNKNOWN; i++) {
 		struct mk_inst *inst = d->sources[i].inst;
-		if (inst->has_own_pool && mk_cache_get(user, MK_CACHED_EXISTS, &yes, sizeof yes) != 0)
+		if (inst->has_own_pool && mk_login_cache_get(user, MK_CACHED_EXISTS, &yes, sizeof yes) != 0)
 			return MK_AUTH_YES;
 		if (mk_source_enter(inst, MK_ASKS_OTHER) != MK_AUTH_YES)
 			return MK_AUTH_LATER;
 		a = d->sources[i].s->exists(inst, st, user);
 		mk_source_leave(inst);
 		if (a == MK_AUTH_YES && inst->has_own_pool)
-			mk_cache_put(user, MK_CACHED_EXISTS, false, "y", 1, ticket);
+			mk_login_cache_put(user, MK_CACHED_EXISTS, false, "y", 1, ticket);
 	}
 	return a;
 }
@@ -157,7 +157,7 @@ enum mk_auth_answer mk_account_scram_long(struct mk_store *st, const struct mk_j
 {
 	const struct mk_dispatch *d = mk_dispatch_of_user(user);
 	enum mk_auth_answer a = MK_AUTH_UNKNOWN;
-	uint64_t ticket = mk_cache_ticket(user);
+	uint64_t ticket = mk_login_cache_ticket(user);
 	struct mk_scram_long k = { 0 };
 	bool moved;
 
@@ -184,7 +184,7 @@ enum mk_auth_answer mk_account_scram_long(struct mk_store *st, const struct mk_j
 	mk_account_hears(a);
 	if (a != MK_AUTH_LATER) {
 		uint8_t packed[MK_PACKED_MAX];
-		mk_cache_put_keys(user, h, k.keys.is_fake, packed, mk_keys_pack(&k, packed), ticket);
+		mk_login_cache_put_keys(user, h, k.keys.is_fake, packed, mk_keys_pack(&k, packed), ticket);
 		explicit_bzero(packed, sizeof packed);
 	}
 	explicit_bzero(&k, sizeof k);
@@ -356,7 +356,7 @@ static void remember(const struct mk_jid *user, struct mk_str password, uint64_t
 
 	if (seconds == 0 || !mk_verifier_make(user, password, verifier))
 		return;
-	mk_cache_put_for(user, MK_CACHED_VERIFIER, verifier, MK_VERIFIER_LEN, ticket,
+	mk_login_cache_put_for(user, MK_CACHED_VERIFIER, verifier, MK_VERIFIER_LEN, ticket,
 		seconds < MK_CACHE_SECONDS ? (uint32_t)seconds : MK_CACHE_SECONDS);
 	explicit_bzero(verifier, sizeof verifier);
 }
@@ -382,7 +382,7 @@ enum mk_auth_answer mk_account_plain(struct mk_store *st, const struct mk_jid *u
 {
 	const struct mk_dispatch *d = mk_dispatch_of_user(user);
 	enum mk_auth_answer a = MK_AUTH_UNKNOWN;
-	uint64_t ticket = mk_cache_ticket(user);
+	uint64_t ticket = mk_login_cache_ticket(user);
 	bool hashed = false, counted;
 	struct password p;
 
@@ -413,7 +413,7 @@ enum mk_auth_answer mk_account_plain(struct mk_store *st, const struct mk_jid *u
 		a = ask_plain(inst, s, st, user, &p, &hashed);
 		mk_source_leave(inst);
 		if (a == MK_AUTH_YES && (s->plain != NULL || takes_typed(s)) && has_keys(s))
-			mk_cache_forget_keys(user, &ticket);
+			mk_login_cache_forget_keys(user, &ticket);
 	}
 	password_wipe(&p);
 	if ((a == MK_AUTH_UNKNOWN || a == MK_AUTH_NO) && !hashed && counted)

@@ -66,7 +66,7 @@ static bool entry_is(const struct entry *e, const struct mk_jid *u, unsigned kin
 }
 
 /* Copies its data (at most room) to out; how much, or 0. */
-size_t mk_cache_get(const struct mk_jid *u, unsigned kind, void *out, size_t room)
+size_t mk_login_cache_get(const struct mk_jid *u, unsigned kind, void *out, size_t room)
 {
 	unsigned b = bucket_of(u);
 	size_t n = 0;
@@ -90,7 +90,7 @@ size_t mk_cache_get(const struct mk_jid *u, unsigned kind, void *out, size_t roo
 }
 
 /* To be taken before a source is asked. */
-uint64_t mk_cache_ticket(const struct mk_jid *u)
+uint64_t mk_login_cache_ticket(const struct mk_jid *u)
 {
 	unsigned l = bucket_of(u) % LOCKS;
 	uint64_t t;
@@ -116,11 +116,11 @@ static bool comes_back(const struct mk_jid *u, unsigned kind, bool fake)
 	return is_known;
 }
 
-void mk_cache_put_keys(const struct mk_jid *u, unsigned kind, bool fake, const void *data,
+void mk_login_cache_put_keys(const struct mk_jid *u, unsigned kind, bool fake, const void *data,
 	size_t n, uint64_t ticket)
 {
 	if (comes_back(u, kind, fake))
-		mk_cache_put(u, kind, fake, data, n, ticket);
+		mk_login_cache_put(u, kind, fake, data, n, ticket);
 }
 
 static void put(const struct mk_jid *u, unsigned kind, bool fake, const void *data, size_t n,
@@ -158,13 +158,13 @@ static void put(const struct mk_jid *u, unsigned kind, bool fake, const void *da
 	entry_free(&e);
 }
 
-void mk_cache_put(const struct mk_jid *u, unsigned kind, bool fake, const void *data,
+void mk_login_cache_put(const struct mk_jid *u, unsigned kind, bool fake, const void *data,
 	size_t n, uint64_t ticket)
 {
 	put(u, kind, fake, data, n, ticket, MK_CACHE_SECONDS);
 }
 
-void mk_cache_put_for(const struct mk_jid *u, unsigned kind, const void *data, size_t n,
+void mk_login_cache_put_for(const struct mk_jid *u, unsigned kind, const void *data, size_t n,
 	uint64_t ticket, uint32_t seconds_left)
 {
 	put(u, kind, false, data, n, ticket, seconds_left);
@@ -196,7 +196,7 @@ void mk_account_forget_all(void)
 
 /* A password was right that wasn't in the cache: a source that keeps keys of it may
  * have new ones. What the caller knows is newer than that. */
-void mk_cache_forget_keys(const struct mk_jid *u, uint64_t *ticket)
+void mk_login_cache_forget_keys(const struct mk_jid *u, uint64_t *ticket)
 {
 	unsigned b = bucket_of(u);
 
@@ -234,7 +234,7 @@ bool mk_account_scram_long_cached(const struct mk_jid *user, enum mk_hash h, str
 	struct mk_scram_keys *out = &l->keys;
 	size_t n = mk_hash_len(h);
 
-	if (mk_cache_get(user, h, packed, sizeof packed) == 0)
+	if (mk_login_cache_get(user, h, packed, sizeof packed) == 0)
 		return false;
 	memset(l, 0, sizeof *l);
 	out->hash = (uint8_t)h;
@@ -293,6 +293,6 @@ int mk_account_plain_cached(const struct mk_jid *user, struct mk_str password)
 	/* Made first, so that the work does not tell who is in the cache. */
 	if (!mk_verifier_make(user, password, tried))
 		return 0;
-	return mk_cache_get(user, MK_CACHED_VERIFIER, known, sizeof known) == sizeof known &&
+	return mk_login_cache_get(user, MK_CACHED_VERIFIER, known, sizeof known) == sizeof known &&
 		mk_equal_ct(tried, known, sizeof known);
 }

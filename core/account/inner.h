@@ -17,22 +17,22 @@ const uint8_t *mk_secret_of_verifiers(void);   /* of this process           */
 #define MK_CACHED_VERIFIER 0
 #define MK_CACHED_EXISTS   255         /* only that there is such a user    */
 /* Copies its data (at most room) to out; how much, or 0. */
-size_t mk_cache_get(const struct mk_jid *u, unsigned kind, void *out, size_t room);
-/* To be taken before a source is asked: mk_cache_put drops what is older than the last
+size_t mk_login_cache_get(const struct mk_jid *u, unsigned kind, void *out, size_t room);
+/* To be taken before a source is asked: mk_login_cache_put drops what is older than the last
  * mk_account_forget. */
-uint64_t mk_cache_ticket(const struct mk_jid *u);
-void mk_cache_put(const struct mk_jid *u, unsigned kind, bool fake, const void *data,
+uint64_t mk_login_cache_ticket(const struct mk_jid *u);
+void mk_login_cache_put(const struct mk_jid *u, unsigned kind, bool fake, const void *data,
 	size_t n, uint64_t ticket);
 /* The same for less than ten minutes. */
-void mk_cache_put_for(const struct mk_jid *u, unsigned kind, const void *data, size_t n,
+void mk_login_cache_put_for(const struct mk_jid *u, unsigned kind, const void *data, size_t n,
 	uint64_t ticket, uint32_t seconds);
 #define MK_CACHE_SECONDS 600u
 /* The same for keys, which are kept only if u came before. */
-void mk_cache_put_keys(const struct mk_jid *u, unsigned kind, bool fake, const void *data,
+void mk_login_cache_put_keys(const struct mk_jid *u, unsigned kind, bool fake, const void *data,
 	size_t n, uint64_t ticket);
 /* A password was right that was not in the cache. A source that keeps keys of it may have
  * new ones, so the cached keys go. What the caller knows is newer: its ticket stays good. */
-void mk_cache_forget_keys(const struct mk_jid *u, uint64_t *ticket);
+void mk_login_cache_forget_keys(const struct mk_jid *u, uint64_t *ticket);
 /* SCRAM keys as data of an entry; how many bytes of p. is_fake may be the answer for which
  * they were made up. */
 #define MK_PACKED_HEAD 6

@@ -336,8 +336,11 @@ static void disco_fini(void *p)
 	mk_free(r->c);
 }
 
+static void cache_fini(void *p) { ((struct mk_reg_cache *)p)->fini(p); }
+
 static void registrations_free(struct mk_inst *i)
 {
+	list_free(&i->caches, offsetof(struct mk_reg_cache, node), cache_fini);
 	list_free(&i->hooks, offsetof(struct mk_reg_hook, node), NULL);
 	list_free(&i->iqs, offsetof(struct mk_reg_iq, node), NULL);
 	list_free(&i->diverts, offsetof(struct mk_reg_divert, node), NULL);
@@ -357,7 +360,7 @@ static struct mk_inst *inst_new(struct mk_module *m, struct mk_host_type *t)
 	struct mk_inst *i = mk_alloc(sizeof *i);
 	struct mk_list *lists[] = { &i->hooks, &i->iqs, &i->diverts, &i->nonzas, &i->features,
 		&i->inlines, &i->discos, &i->services, &i->steps, &i->claims, &i->mechs, &i->sources,
-		&i->everies };
+		&i->caches, &i->everies };
 	uint32_t n = 0;
 
 	i->magic = MK_INST_MAGIC;

@@ -54,6 +54,8 @@ struct mk_reg_service { struct mk_list node; const char *name; unsigned version;
 struct mk_reg_step { struct mk_list node; mk_step_wants_fn *wants; mk_step_fn *fn; };
 struct mk_reg_mech { struct mk_list node; const struct mk_mech *mech; };
 struct mk_reg_source { struct mk_list node; const struct mk_source *source; };
+/* The beginning of a cache of cache/cache.c. */
+struct mk_reg_cache { struct mk_list node; void (*fini)(struct mk_reg_cache *c); };
 struct mk_reg_every;                   /* plugin/timer.c                    */
 
 struct mk_inst {
@@ -73,7 +75,7 @@ struct mk_inst {
 	uint32_t *metric_ids;          /* by index                              */
 	struct mk_list module_node, type_node;
 	struct mk_list hooks, iqs, diverts, nonzas, features, inlines, discos, services,
-		steps, claims, mechs, sources, everies;
+		steps, claims, mechs, sources, caches, everies;
 };
 
 extern struct mk_list mk_modules;      /* main thread                       */

@@ -66,6 +66,7 @@ struct handler {
 	/* one of these */
 	mk_cluster_fn *fn;
 	void (*drop)(struct mk_inst *i, struct mk_str key);
+	mk_nodes_drop_fn *drop_named;
 	void (*watch)(struct mk_inst *i, enum mk_cluster_event what, int node);
 };
 static struct mk_list handlers = { &handlers, &handlers };
@@ -103,6 +104,21 @@ int mk_cluster_cache(struct mk_inst *i, const char *name,
 	void (*drop)(struct mk_inst *i, struct mk_str key))
 {
 	return add((struct handler){ .inst = i, .name = name, .drop = drop });
+}
+
+int mk_nodes_cache(struct mk_inst *i, const char *name, mk_nodes_drop_fn *drop)
+{
+	return add((struct handler){ .inst = i, .name = name, .drop_named = drop });
+}
+
+static bool is_cache(const struct handler *h) { return h->drop != NULL || h->drop_named != NULL; }
+
+static void drop_key(const struct handler *h, struct mk_str key)
+{
+	if (h->drop != NULL)
+		h->drop(h->inst, key);
+	else
+		h->drop_named(h->inst, h->name, key);
 }
 
 int mk_cluster_watch(struct mk_inst *i,
@@ -166,8 +182,7 @@ static int find(const struct mk_node_word *s, struct handler *out)
 
 struct news {
 	struct mk_msg msg;
-	struct mk_inst *inst;          /* entered; of drop                      */
-	void (*drop)(struct mk_inst *i, struct mk_str key);
+	struct handler cache;          /* of drop_here; its instance is entered */
 	unsigned what;                 /* enum mk_cluster_event, or FORGET      */
 	int node;
 	size_t n;
@@ -185,8 +200,8 @@ static void post_to_all(const struct news *what, struct mk_str key, void (*fn)(s
 		if (key.n != 0)
 			memcpy(x->key, key.p, key.n);
 		/* Who posts is inside it, so it is not over, even if it stops. */
-		if (x->inst != NULL)
-			atomic_fetch_add(&x->inst->busy, 1);
+		if (x->cache.inst != NULL)
+			atomic_fetch_add(&x->cache.inst->busy, 1);
 		mk_worker_post(mk_worker(k), &x->msg);
 	}
 }
@@ -195,8 +210,8 @@ static void drop_here(struct mk_msg *m)
 {
 	struct news *x = MK_CONTAINER(m, struct news, msg);
 
-	x->drop(x->inst, (struct mk_str){ x->key, x->n });
-	leave(x->inst);
+	drop_key(&x->cache, (struct mk_str){ x->key, x->n });
+	leave(x->cache.inst);
 	mk_free(x);
 }
 
@@ -215,8 +230,8 @@ static void tell_plugins(unsigned what, int node)
 	MK_LIST_EACH(x, &handlers) {
 		const struct handler *h = MK_CONTAINER(x, struct handler, node);
 
-		if ((what == FORGET ? h->drop != NULL :
-		     h->watch != NULL || (h->drop != NULL && what == MK_CLUSTER_UP)) && enter(h->inst))
+		if ((what == FORGET ? is_cache(h) :
+		     h->watch != NULL || (is_cache(h) && what == MK_CLUSTER_UP)) && enter(h->inst))
 			all[n++] = *h;
 	}
 	pthread_mutex_unlock(&lock);
@@ -224,7 +239,7 @@ static void tell_plugins(unsigned what, int node)
 		if (all[k].watch != NULL)
 			all[k].watch(all[k].inst, (enum mk_cluster_event)what, node);
 		else
-			all[k].drop(all[k].inst, MK_STR_NONE);
+			drop_key(&all[k], MK_STR_NONE);
 		leave(all[k].inst);
 	}
 	mk_free(all);
@@ -629,8 +644,8 @@ static void handle(const struct mk_node_word *s, const struct mk_jid *about, str
 			mk_cluster_answer(&q, r, MK_STR_NONE);
 		return;
 	}
-	if (h.drop != NULL) {
-		post_to_all(&(struct news){ .inst = h.inst, .drop = h.drop }, s->bytes, drop_here);
+	if (is_cache(&h)) {
+		post_to_all(&(struct news){ .cache = h }, s->bytes, drop_here);
 	} else {
 		char *name = mk_strndup(s->name.p, s->name.n);
 		struct mk_cluster_msg m = { .size = sizeof m, .version = s->version, .name = name,

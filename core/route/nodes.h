@@ -61,6 +61,10 @@ void mk_message_refuse(struct mk_parcel *p, int node);
 /* One has come from another node; takes s. about may be NULL. Any worker. */
 void mk_message_arrived(struct mk_node_word *s, const struct mk_jid *about, unsigned hops);
 
+/* mk_cluster_cache for a function that serves several caches. */
+typedef void mk_nodes_drop_fn(struct mk_inst *i, const char *name, struct mk_str key);
+int mk_nodes_cache(struct mk_inst *i, const char *name, mk_nodes_drop_fn *drop);
+
 /* route/claims.c. Main thread, as mk_nodes is set. */
 void mk_claims_begin(void);
 /* route/flush.c. Likewise. */

@@ -1,0 +1,331 @@
+/*
+ * cache/cache.c - the caches of plugins (meerkat/cache.h)
+ *
+ * A cache has one part for each worker, or a single part behind a lock. A ticket is the sum of two
+ * counters that only grow: one for the whole cache, and one of STRIPES that the key's hash selects.
+ */
+#include <meerkat/cache.h>
+
+#include <pthread.h>
+
+#include "base/map.h"
+#include "base/metric.h"
+#include "loop/worker.h"
+#include "plugin/dispatch.h"
+#include "route/nodes.h"
+#include "base/ban.h"
+
+#define STRIPES 1024
+#define NEVER   INT64_MAX
+
+struct entry {
+	struct mk_map_node by_key;
+	struct mk_list by_use;
+	void *value;
+	mk_usec expires;
+	size_t bytes, key_n;
+	char key[];
+};
+struct part {
+	struct mk_map by_key;
+	struct mk_list by_use;         /* least recently used first             */
+	size_t bytes;
+	char apart[64];                /* no cache line is shared between workers */
+};
+
+enum { HITS, MISSES, EVICTIONS, BYTES, ENTRIES, METRICS };
+static const struct mk_metric metrics[METRICS] = {
+	[HITS] = { 0, MK_COUNTER, "meerkat_cache_hits_total", "Lookups that found an entry." },
+	[MISSES] = { 0, MK_COUNTER, "meerkat_cache_misses_total", "Lookups that found no entry." },
+	[EVICTIONS] = { 0, MK_COUNTER, "meerkat_cache_evictions_total",
+		"Entries that were removed before they expired, because the cache was full." },
+	[BYTES] = { 0, MK_GAUGE, "meerkat_cache_bytes", "Estimated memory of the entries of a cache." },
+	[ENTRIES] = { 0, MK_GAUGE, "meerkat_cache_entries", "Entries in a cache." },
+};
+
+struct cache {
+	struct mk_reg_cache reg;
+	struct mk_cache_spec spec;
+	uint32_t metric[METRICS];
+	unsigned parts;
+	_Atomic size_t max_bytes, max_entries;
+	_Atomic uint64_t all_forgotten, forgotten[STRIPES];
+	pthread_mutex_t lock;          /* MK_CACHE_SHARED: for the part         */
+	struct part part[];
+};
+
+static struct cache *cache_of(const struct mk_inst *i, const char *name)
+{
+	MK_LIST_EACH(n, &i->caches) {
+		struct cache *c = MK_CONTAINER(n, struct cache, reg.node);
+
+		if (mk_streq(c->spec.name, name))
+			return c;
+	}
+	mk_assert_failed("the plugin has added a cache of that name", __FILE__, __LINE__);
+}
+
+static bool is_shared(const struct cache *c) { return c->spec.flags & MK_CACHE_SHARED; }
+
+static struct part *part_enter(struct cache *c)
+{
+	if (is_shared(c)) {
+		pthread_mutex_lock(&c->lock);
+		return &c->part[0];
+	}
+	mk_assert(mk_self != NULL && mk_self->index < c->parts);
+	return &c->part[mk_self->index];
+}
+
+static void part_leave(struct cache *c)
+{
+	if (is_shared(c))
+		pthread_mutex_unlock(&c->lock);
+}
+
+/* ---- entries ---------------------------------------------------------------------- */
+
+static bool key_eq(const struct mk_map_node *n, const void *key, size_t key_n)
+{
+	const struct entry *e = MK_CONTAINER(n, struct entry, by_key);
+
+	return mk_str_eq((struct mk_str){ e->key, e->key_n }, (struct mk_str){ key, key_n });
+}
+
+static struct entry *entry_find(const struct part *p, uint64_t hash, struct mk_str key)
+{
+	struct mk_map_node *n = mk_map_find(&p->by_key, hash, key.p, key.n);
+
+	return n != NULL ? MK_CONTAINER(n, struct entry, by_key) : NULL;
+}
+
+/* e may be NULL. */
+static void entry_remove(struct cache *c, struct part *p, struct entry *e)
+{
+	if (e == NULL)
+		return;
+	mk_map_remove(&p->by_key, &e->by_key);
+	mk_list_remove(&e->by_use);
+	p->bytes -= e->bytes;
+	mk_metric_bump(c->metric[BYTES], -(int64_t)e->bytes);
+	mk_metric_bump(c->metric[ENTRIES], -1);
+	if (e->value != NULL && c->spec.free != NULL)
+		c->spec.free(e->value);
+	mk_free(e);
+}
+
+static void part_clear(struct cache *c, struct part *p)
+{
+	MK_LIST_EACH(n, &p->by_use)
+		entry_remove(c, p, MK_CONTAINER(n, struct entry, by_use));
+	mk_map_fini(&p->by_key);
+}
+
+/* Also removes the expired entries at the old end, so that a cache that is little used shrinks. */
+static void make_room(struct cache *c, struct part *p, size_t bytes, mk_usec now)
+{
+	size_t max_bytes = c->max_bytes, max_entries = c->max_entries;
+
+	MK_LIST_EACH(n, &p->by_use) {
+		struct entry *e = MK_CONTAINER(n, struct entry, by_use);
+
+		if (e->expires > now) {
+			if (p->bytes + bytes <= max_bytes &&
+			    (max_entries == 0 || p->by_key.count < max_entries))
+				return;
+			mk_metric_bump(c->metric[EVICTIONS], 1);
+		}
+		entry_remove(c, p, e);
+	}
+}
+
+/* ---- reading and writing ---------------------------------------------------------- */
+
+bool mk_cache_get(const struct mk_inst *i, const char *name, struct mk_str key, void **value_out)
+{
+	struct cache *c = cache_of(i, name);
+	uint64_t hash = mk_hash_str(key);
+	struct part *p = part_enter(c);
+	struct entry *e = entry_find(p, hash, key);
+	bool is_hit = e != NULL && (e->expires == NEVER || e->expires > mk_now_usec());
+
+	if (is_hit) {
+		mk_list_remove(&e->by_use);
+		mk_list_push(&p->by_use, &e->by_use);
+		*value_out = e->value != NULL && c->spec.copy != NULL ? c->spec.copy(e->value) : e->value;
+	} else {
+		entry_remove(c, p, e);
+	}
+	part_leave(c);
+	mk_metric_bump(c->metric[is_hit ? HITS : MISSES], 1);
+	return is_hit;
+}
+
+static uint64_t ticket_of(const struct cache *c, uint64_t hash)
+{
+	return c->all_forgotten + c->forgotten[hash % STRIPES];
+}
+
+uint64_t mk_cache_ticket(const struct mk_inst *i, const char *name, struct mk_str key)
+{
+	return ticket_of(cache_of(i, name), mk_hash_str(key));
+}
+
+bool mk_cache_put_for(struct mk_inst *i, const char *name, struct mk_str key, void *value,
+	size_t bytes, uint64_t ticket, int64_t age_ms)
+{
+	struct cache *c = cache_of(i, name);
+	uint64_t hash = mk_hash_str(key);
+	mk_usec now = mk_now_usec();
+	struct part *p = part_enter(c);
+	size_t max_bytes = c->max_bytes, total = sizeof(struct entry) + key.n + bytes;
+	struct entry *e;
+
+	if (ticket != ticket_of(c, hash)) {
+		part_leave(c);
+		return false;
+	}
+	/* The older value goes even if the newer one does not fit. */
+	entry_remove(c, p, entry_find(p, hash, key));
+	if (bytes > max_bytes || total > max_bytes) {
+		part_leave(c);
+		return false;
+	}
+	make_room(c, p, total, now);
+	if (c->spec.max_age_ms != 0 && age_ms > c->spec.max_age_ms)
+		age_ms = c->spec.max_age_ms;
+	e = mk_alloc(sizeof *e + key.n);
+	e->value = value;
+	e->expires = age_ms <= 0 ? now : age_ms < (NEVER - now) / 1000 ? now + 1000 * age_ms : NEVER;
+	e->bytes = total;
+	e->key_n = key.n;
+	if (key.n != 0)
+		memcpy(e->key, key.p, key.n);
+	mk_map_insert(&p->by_key, &e->by_key, hash);
+	mk_list_push(&p->by_use, &e->by_use);
+	p->bytes += total;
+	part_leave(c);
+	mk_metric_bump(c->metric[BYTES], (int64_t)total);
+	mk_metric_bump(c->metric[ENTRIES], 1);
+	return true;
+}
+
+bool mk_cache_put(struct mk_inst *i, const char *name, struct mk_str key, void *value,
+	size_t bytes, uint64_t ticket)
+{
+	return mk_cache_put_for(i, name, key, value, bytes, ticket, NEVER);
+}
+
+void mk_cache_resize(struct mk_inst *i, const char *name, size_t max_bytes, size_t max_entries)
+{
+	struct cache *c = cache_of(i, name);
+
+	c->max_bytes = max_bytes;
+	c->max_entries = max_entries;
+}
+
+/* ---- invalidation ------------------------------------------------------------------- */
+
+/* The ticket changes first. So a put either fails, or comes before the removal below. */
+static void invalidate(struct cache *c, struct mk_str key)
+{
+	uint64_t hash = mk_hash_str(key);
+	struct part *p;
+
+	atomic_fetch_add(key.n == 0 ? &c->all_forgotten : &c->forgotten[hash % STRIPES], 1);
+	if (!is_shared(c) && mk_self == NULL)
+		return;                /* a job: the workers get the message    */
+	p = part_enter(c);
+	if (key.n == 0)
+		part_clear(c, p);
+	else
+		entry_remove(c, p, entry_find(p, hash, key));
+	part_leave(c);
+}
+
+static struct mk_str affected(const struct cache *c, struct mk_str key)
+{
+	return c->spec.flags & MK_CACHE_FORGET_ALL ? MK_STR_NONE : key;
+}
+
+void mk_cache_remove(struct mk_inst *i, const char *name, struct mk_str key)
+{
+	struct cache *c = cache_of(i, name);
+
+	mk_assert(is_shared(c) || mk_self != NULL);
+	invalidate(c, key);
+}
+
+void mk_cache_forget(struct mk_inst *i, const char *name, struct mk_str key)
+{
+	struct cache *c = cache_of(i, name);
+
+	invalidate(c, affected(c, key));
+	mk_cluster_forget(i, name, key);
+}
+
+/* On each worker of each node. */
+static void on_forget(struct mk_inst *i, const char *name, struct mk_str key)
+{
+	struct cache *c = cache_of(i, name);
+
+	invalidate(c, affected(c, key));
+	if (c->spec.forgotten != NULL)
+		c->spec.forgotten(i, affected(c, key));
+}
+
+/* ---- beginning and end -------------------------------------------------------------- */
+
+static void cache_fini(struct mk_reg_cache *reg)
+{
+	struct cache *c = MK_CONTAINER(reg, struct cache, reg);
+
+	for (unsigned k = 0; k < c->parts; k++)
+		part_clear(c, &c->part[k]);
+	pthread_mutex_destroy(&c->lock);
+}
+
+static void add_metrics(struct cache *c, const struct mk_inst *i)
+{
+	struct mk_buf labels = { 0 };
+
+	mk_metric_label(&labels, "plugin", mk_strz(mk_inst_plugin(i)));
+	mk_metric_label(&labels, "cache", mk_strz(c->spec.name));
+	mk_metric_label(&labels, "type", mk_strz(mk_inst_type(i)));
+	for (int k = 0; k < METRICS; k++)
+		c->metric[k] = mk_metric_id(metrics[k].name, metrics[k].help, metrics[k].kind,
+			mk_buf_z(&labels));
+	mk_buf_free(&labels);
+}
+
+int mk_cache_add(struct mk_inst *i, const struct mk_cache_spec *spec)
+{
+	struct mk_cache_spec s = { 0 };
+	struct cache *c;
+	unsigned parts;
+	int r;
+
+	memcpy(&s, spec, spec->size < sizeof s ? spec->size : sizeof s);
+	if (s.name == NULL || s.max_bytes == 0 || s.max_age_ms < 0 ||
+	    (s.flags & ~(uint32_t)(MK_CACHE_SHARED | MK_CACHE_FORGET_ALL)) ||
+	    ((s.flags & MK_CACHE_SHARED) && s.free != NULL && s.copy == NULL))
+		return -MK_EINVAL;
+	r = mk_nodes_cache(i, s.name, on_forget);
+	if (r < 0)
+		return r;
+	parts = s.flags & MK_CACHE_SHARED ? 1 : mk_worker_count;
+	c = mk_alloc(sizeof *c + parts * sizeof c->part[0]);
+	c->reg.fini = cache_fini;
+	c->spec = s;
+	c->parts = parts;
+	c->max_bytes = s.max_bytes;
+	c->max_entries = s.max_entries;
+	pthread_mutex_init(&c->lock, NULL);
+	for (unsigned k = 0; k < parts; k++) {
+		mk_map_init(&c->part[k].by_key, key_eq);
+		mk_list_init(&c->part[k].by_use);
+	}
+	add_metrics(c, i);
+	mk_list_push(&i->caches, &c->reg.node);
+	return 0;
+}
