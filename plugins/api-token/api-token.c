@@ -7,13 +7,12 @@
  */
 #include "api-token.h"
 
+#include <meerkat/cache.h>
 #include <meerkat/svc/logins.h>
-#include <pthread.h>
 #include <stdio.h>
 
 #define BYTES    32
-#define PLACES   1024                  /* tokens that are remembered            */
-#define FRESH    (60 * 1000000)        /* usec                                  */
+#define CACHE    "tokens"              /* struct known, by the token's hash     */
 #define USED_MS  (60 * 60 * 1000)      /* between two notes of its use          */
 
 static const struct mk_column columns[] = {
@@ -101,23 +100,24 @@ static bool token_read(struct mk_arena *a, struct mk_str text, struct token *out
 /* ---- what is remembered ------------------------------------------------------------------ */
 
 struct known {
-	uint8_t hash[HASH];
-	mk_usec since;
+	_Atomic uint32_t refs;
 	int64_t expires;
 	struct mk_jid *domain, *user;          /* refs; one of them, or none            */
 	bool only_reads;
 	char *name, *commands;
 };
-static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static struct known *places[PLACES];
-static uint64_t changes;               /* so often all were forgotten           */
 
-static void known_free(struct known **kp)
+static void *known_ref(void *value)
 {
-	struct known *k = *kp;
+	((struct known *)value)->refs++;
+	return value;
+}
 
-	*kp = NULL;
-	if (k == NULL)
+static void known_unref(void *value)
+{
+	struct known *k = value;
+
+	if (--k->refs != 0)
 		return;
 	mk_jid_unref(&k->domain);
 	mk_jid_unref(&k->user);
@@ -126,26 +126,9 @@ static void known_free(struct known **kp)
 	mk_free(k);
 }
 
-static struct known **place_of(const uint8_t hash[HASH])
-{
-	return &places[(hash[0] << 8 | hash[1]) % PLACES];
-}
+static struct mk_str key_of(const struct token *t) { return (struct mk_str){ (const char *)t->hash, HASH }; }
 
-static void forget(struct mk_inst *i, struct mk_str key)
-{
-	(void)i, (void)key;
-	pthread_mutex_lock(&lock);
-	changes++;
-	for (size_t k = 0; k < PLACES; k++)
-		known_free(&places[k]);
-	pthread_mutex_unlock(&lock);
-}
-
-void tokens_changed(struct mk_inst *i, struct mk_str id)
-{
-	forget(i, id);                 /* here it counts before the command is answered */
-	mk_cluster_forget(i, "tokens", id);
-}
+void tokens_changed(struct mk_inst *i, struct mk_str id) { mk_cache_forget(i, CACHE, id); }
 
 /* Whether the one that it is for can still do something here. */
 static bool is_good(const struct known *k)
@@ -167,21 +150,18 @@ static void tell(const struct known *k, struct mk_arena *a, struct mk_cmd_asker 
 static enum mk_auth_answer on_known(struct mk_inst *i, struct mk_arena *a, struct mk_str text,
 	struct mk_cmd_asker *out)
 {
-	enum mk_auth_answer answer = MK_AUTH_ELSEWHERE;
-	const struct known *k;
+	enum mk_auth_answer answer;
 	struct token t;
+	void *k;
 
-	(void)i;
 	if (!token_read(a, text, &t))
 		return MK_AUTH_UNKNOWN;
-	pthread_mutex_lock(&lock);
-	k = *place_of(t.hash);
-	if (k != NULL && mk_equal_ct(k->hash, t.hash, HASH) && mk_now_usec() - k->since < FRESH) {
-		answer = is_good(k) ? MK_AUTH_YES : MK_AUTH_NO;
-		if (answer == MK_AUTH_YES)
-			tell(k, a, out);
-	}
-	pthread_mutex_unlock(&lock);
+	if (!mk_cache_get(i, CACHE, key_of(&t), &k))
+		return MK_AUTH_ELSEWHERE;
+	answer = is_good(k) ? MK_AUTH_YES : MK_AUTH_NO;
+	if (answer == MK_AUTH_YES)
+		tell(k, a, out);
+	known_unref(k);
 	return answer;
 }
 
@@ -202,8 +182,7 @@ static struct known *known_new(const struct mk_value *v)
 	char about[ID + 1];
 	int r = 0;
 
-	memcpy(k->hash, v[DIGEST].as.b.p, HASH);
-	k->since = mk_now_usec();
+	k->refs = 1;
 	k->expires = v[EXPIRES].as.i;
 	k->only_reads = v[ONLY_READS].as.i != 0;
 	k->commands = text_of(&v[COMMANDS]);
@@ -214,9 +193,10 @@ static struct known *known_new(const struct mk_value *v)
 		r = mk_jid_parse(user, &k->user);
 	else if (domain.n != 0)
 		r = mk_jid_parse(domain, &k->domain);
-	if (r < 0)
-		known_free(&k);
-	return k;
+	if (r >= 0)
+		return k;
+	known_unref(k);
+	return NULL;
 }
 
 static void note_use(struct mk_store *st, const struct mk_row *row)
@@ -231,29 +211,19 @@ static void note_use(struct mk_store *st, const struct mk_row *row)
 	mk_put(st, &tokens, v, row->version);
 }
 
-static uint64_t changes_so_far(void)
-{
-	uint64_t n;
-
-	pthread_mutex_lock(&lock);
-	n = changes;
-	pthread_mutex_unlock(&lock);
-	return n;
-}
-
 static enum mk_auth_answer on_check(struct mk_inst *i, struct mk_store *st, struct mk_arena *a,
 	struct mk_str text, struct mk_cmd_asker *out)
 {
 	enum mk_auth_answer answer;
 	enum mk_store_status s;
-	uint64_t before = changes_so_far();
-	struct known *k, **place;
+	uint64_t ticket;
+	struct known *k;
 	struct mk_row row;
 	struct token t;
 
-	(void)i;
 	if (!token_read(a, text, &t))
 		return MK_AUTH_UNKNOWN;
+	ticket = mk_cache_ticket(i, CACHE, key_of(&t));
 	struct mk_value key[] = { mk_text(t.domain), mk_textz(t.id) };
 	s = mk_get(st, &tokens, key, &row);
 	if (s != MK_STORE_OK)
@@ -266,15 +236,9 @@ static enum mk_auth_answer on_check(struct mk_inst *i, struct mk_store *st, stru
 		tell(k, a, out);
 		note_use(st, &row);
 	}
-	place = place_of(t.hash);
-	pthread_mutex_lock(&lock);
-	if (changes == before) {       /* else it may have been revoked since   */
-		known_free(place);
-		*place = k;
-		k = NULL;
-	}
-	pthread_mutex_unlock(&lock);
-	known_free(&k);
+	if (!mk_cache_put(i, CACHE, key_of(&t), k,
+	                  sizeof *k + strlen(k->name) + mk_strz(k->commands).n, ticket))
+		known_unref(k);
 	return answer;
 }
 
@@ -291,15 +255,17 @@ static const struct mk_bearer_svc bearer = { sizeof bearer, on_known, on_check }
 
 static int start(struct mk_inst *i)
 {
+	/* An invalidation names a token by its id, which is not its key here. */
+	static const struct mk_cache_spec cache = { .size = sizeof cache, .name = CACHE,
+		.flags = MK_CACHE_SHARED | MK_CACHE_FORGET_ALL, .max_bytes = 1 << 20, .max_age_ms = 60 * 1000,
+		.free = known_unref, .copy = known_ref };
 	int r = mk_service_offer(i, "bearer", 1, &bearer);
 
 	if (r == 0)
-		r = mk_cluster_cache(i, "tokens", forget);
+		r = mk_cache_add(i, &cache);
 	return r < 0 ? r : mk_on_account_removed_stored(i, MK_PRIO_ROUTE, on_removed);
 }
 
-static void stop(struct mk_inst *i) { forget(i, MK_STR_NONE); }
-
 MK_PLUGIN(api_token, "api-token", .flags = MK_PLUGIN_GLOBAL, .version = "1.0",
 	.summary = "Tokens for programs that use the server over HTTP.", .license = "BSD-2-Clause",
-	.tables = tables, .commands = token_commands, .start = start, .stop = stop)
+	.tables = tables, .commands = token_commands, .start = start)
