@@ -207,7 +207,7 @@ static void run(struct ask *a, const struct resource *r, const struct mk_str seg
 		say_text(a, 415, "The request must be of type application/json");
 	} else if (r->needs_body && (mk_json_read(body, NULL, &a->body) < 0 ||
 	           mk_json_type_of(a->body) != MK_JSON_OBJECT)) {
-		say_text(a, 400, "Request body is not a valid JSON");
+		say_text(a, 400, "The body must be a JSON object");
 	} else {
 		r->fn(a);
 	}

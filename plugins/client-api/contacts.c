@@ -80,7 +80,7 @@ void contacts_add(struct ask *a)
 	const char *jid = body_text(a, "jid");
 
 	if (jid == NULL || mk_jid_parsez(jid, &a->other) < 0)
-		say_text(a, 400, "Bad request. The details are unknown.");
+		say_text(a, 400, "The body needs an address 'jid'");
 	else
 		set_item(a, a->other, NULL, say_done);
 }
@@ -127,7 +127,7 @@ void contacts_remove(struct ask *a)
 	for (size_t k = 0; is_good && k < mk_json_count(all); k++)
 		is_good = mk_json_text(mk_json_at(all, k), NULL) != NULL;
 	if (!is_good) {
-		say_text(a, 400, "Bad request. The details are unknown.");
+		say_text(a, 400, "'to_delete' takes a list of at most 1000 addresses");
 		return;
 	}
 	a->out = mk_json_array();

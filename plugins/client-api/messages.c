@@ -14,7 +14,7 @@ void messages_send(struct ask *a)
 	struct mk_stanza *s;
 
 	if (to == NULL || body == NULL || mk_jid_parsez(to, &a->other) < 0) {
-		say_text(a, 400, "Bad request. The details are unknown.");
+		say_text(a, 400, "The body needs an address 'to' and a string 'body'");
 		return;
 	}
 	s = mk_stanza_new(MK_MESSAGE, "chat", a->me, a->other);

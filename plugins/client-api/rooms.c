@@ -37,7 +37,7 @@ static bool add_config(struct ask *a, struct mk_elem *to)
 	const char *name = body_text(a, "name"), *subject = body_text(a, "subject");
 
 	if (name == NULL || subject == NULL) {
-		say_text(a, 400, "Failed to parse parameters");
+		say_text(a, 400, "The body needs 'name' and 'subject' as strings");
 		return false;
 	}
 	mk_elem_add_text(to, "roomname", NULL, mk_strz(name));
@@ -104,7 +104,7 @@ void room_add(struct ask *a)
 	if (user != NULL)
 		set_user(a, user, "member");
 	else
-		say_text(a, 400, "'user' field is missing");
+		say_text(a, 400, "The body needs 'user'");
 }
 
 void room_remove(struct ask *a) { set_user(a, a->name, "none"); }
@@ -226,13 +226,13 @@ static const char *add_content(const struct ask *a, struct mk_elem *m)
 	size_t k = 0;
 
 	if (body != NULL && mk_json_text(body, NULL) == NULL)
-		return "Invalid body, it must be a string";
+		return "'body' takes a string";
 	while (marker != NULL && k < 3 && !mk_streq(type, markers[k]))
 		k++;
 	if (marker != NULL && (k == 3 || id == NULL))
-		return "Invalid marker, it must be 'received', 'displayed' or 'acknowledged'";
+		return "A marker needs an id, and the type received, displayed or acknowledged";
 	if (body == NULL && marker == NULL)
-		return "No valid message elements";
+		return "The message needs a body or a marker";
 	if (body != NULL)
 		mk_elem_add_text(m, "body", NULL, mk_strz(mk_json_text(body, "")));
 	if (marker != NULL)

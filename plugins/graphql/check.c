@@ -229,8 +229,7 @@ static const struct gql_value *coerce(struct request *r, const struct trail *at,
 	if (is == NULL && *why == '\0')
 		return mismatch(r, at, t, v);
 	if (is == NULL)
-		PROBLEM(r, at, "input_coercion", "Input coercion failed for type %s with value %s. "
-			"The reason it failed is: %s", d->name, shown(r, v), why);
+		PROBLEM(r, at, "input_coercion", "%s is no valid %s: %s", shown(r, v), d->name, why);
 	return is;
 }
 

@@ -131,7 +131,7 @@ bool events_check(struct run *x)
 		x->r.problem = (struct problem){ "unsupported_operation", "A stream is of one thing", NULL };
 	} else if (is_of_traffic(c) && !x->has_traffic) {
 		x->r.problem = (struct problem){ "deps_not_loaded",
-			"Some of the required services are not loaded", NULL };
+			"Watching traffic needs the setting traffic of the plugin graphql", NULL };
 	} else if (x->asker.commands != NULL) {
 		x->r.problem = (struct problem){ "no_permissions", "This token is for commands", NULL };
 		x->is_refused = true;
@@ -139,7 +139,7 @@ bool events_check(struct run *x)
 		j = whose(x);
 		if (j == NULL || sse_archive(x->inst, j, &giver) == NULL)
 			x->r.problem = (struct problem){ "deps_not_loaded",
-				"Some of the required modules are not loaded", NULL };
+				"Streams of messages need an archive (plugin mam)", NULL };
 		mk_jid_unref(&j);
 	}
 	return x->r.problem.code == NULL;

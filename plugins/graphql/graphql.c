@@ -80,7 +80,7 @@ static void refuse(struct run *x, int status, const char *code, const char *mess
 static void refused(const struct mk_http *h, struct mk_http_req *r, int status)
 {
 	const struct problem p = status == 401
-		? (struct problem){ "wrong_credentials", "The provided credentials are wrong", NULL }
+		? (struct problem){ "wrong_credentials", "The password or token was not accepted", NULL }
 		: status == 403
 		? (struct problem){ "no_permissions", "That is not for you, or not without TLS", NULL }
 		: status == 413 ? (struct problem){ "too_complex", "The request is too long", NULL }
@@ -194,8 +194,7 @@ static void begin(struct run *x, const char *query, const char *name, const stru
 	x->r.document = gql_parse(x->r.arena, mk_strz(query), &(struct gql_limits){ 100, WORDS }, &e);
 	if (x->r.document == NULL)
 		x->r.problem = (struct problem){ e.is_word ? "scanner_error" : "parser_error",
-			mk_arena_printf(x->r.arena, "Cannot %s line %u because of %s",
-				e.is_word ? "scan" : "parse", e.line, e.why), NULL };
+			mk_arena_printf(x->r.arena, "Syntax error in line %u: %s", e.line, e.why), NULL };
 	else if (request_check(&x->r, name, variables != NULL ? variables->first : NULL))
 		check_kind(x);
 	if (x->r.problem.code == NULL && run_plan(x) && (!x->is_stream || events_check(x)))
@@ -225,7 +224,7 @@ static void on_request(struct mk_inst *i, const struct mk_http *h, struct mk_htt
 		.is_stream = (side & STREAM) != 0,
 		.has_traffic = ((const struct settings *)mk_inst_conf(i))->traffic };
 	if (!take_asker(x, (enum side)(side & ~STREAM))) {
-		refuse(x, 401, "wrong_credentials", "The provided credentials are for another schema");
+		refuse(x, 401, "wrong_credentials", "This login belongs to the other schema");
 		return;
 	}
 	if (is_post && !is_json(x)) {
@@ -234,16 +233,16 @@ static void on_request(struct mk_inst *i, const struct mk_http *h, struct mk_htt
 	}
 	if (is_post && (mk_json_read(h->body(r), NULL, &o) < 0 || mk_json_type_of(o) != MK_JSON_OBJECT)) {
 		mk_json_free(&o);
-		refuse(x, 400, "invalid_json_body", "The request JSON body is invalid");
+		refuse(x, 400, "invalid_json_body", "The body must be a JSON object");
 		return;
 	}
 	query = is_post ? mk_json_text(mk_json_get(o, "query"), NULL) : h->param(r, "query");
 	name = is_post ? mk_json_text(mk_json_get(o, "operationName"), NULL) : h->param(r, "operationName");
 	if (query == NULL)
-		refuse(x, 400, "no_query_supplied", "The query was not supplied in the request body");
+		refuse(x, 400, "no_query_supplied", "The request needs a string named query");
 	else if (!take_variables(x, mk_json_get(o, "variables"), is_post ? NULL : h->param(r, "variables"),
 		 &variables))
-		refuse(x, 400, "variables_invalid_json", "The variables' JSON is invalid");
+		refuse(x, 400, "variables_invalid_json", "variables must be a JSON object");
 	else
 		begin(x, query, name != NULL && *name != '\0' ? name : NULL, variables);
 	mk_json_free(&o);

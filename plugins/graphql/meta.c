@@ -197,7 +197,7 @@ static struct mk_json *schema_member(struct run *x, const void *of, struct chose
 		if (is(c, roots[k]))
 			return s->root[k] != NULL ? named_type(x, s->root[k]->name, c) : NULL;
 	if (is(c, "description"))
-		return NULL;
+		return text(s->description);
 	all = mk_json_array();
 	if (is(c, "types"))
 		for (size_t k = 0; k < s->n; k++)

@@ -21,7 +21,7 @@ static bool refuse(struct run *x, const struct chosen *group, const struct chose
 	at[1] = (struct trail){ &at[0], group != NULL ? group->as : c != NULL ? c->as : "" };
 	at[2] = (struct trail){ &at[1], c != NULL ? c->as : "" };
 	x->r.problem = (struct problem){ "no_permissions", mk_arena_printf(x->r.arena,
-		"Cannot execute query %s %s", op, message),
+		"Operation %s was refused: %s", op, message),
 		group == NULL && c == NULL ? &at[0] : group == NULL ? &at[1] : &at[2] };
 	x->is_refused = true;
 	return false;
@@ -69,12 +69,11 @@ static bool may(struct run *x, const struct call *c)
 	if (x->is_for_users || x->asker.domain == NULL || type == NULL)
 		return true;
 	if (!mk_str_eqz(type->text, "DOMAIN"))
-		return refuse(x, c->group, c->chosen, "without a global admin permissions");
+		return refuse(x, c->group, c->chosen, "it is for administrators of the whole server");
 	for (const struct gql_value *a = args != NULL ? args->first : NULL; a != NULL; a = a->next)
 		if (!is_own(x, c->args, a->text.p))
 			return refuse(x, c->group, c->chosen, mk_arena_printf(x->r.arena,
-				"without permissions to the given domain. Args with invalid value: %s",
-				a->text.p));
+				"the argument %s does not name your domain", a->text.p));
 	return true;
 }
 
@@ -166,7 +165,7 @@ bool run_plan(struct run *x)
 			continue;
 		}
 		if (!x->is_known)
-			return refuse(x, NULL, NULL, "without permissions");
+			return refuse(x, NULL, NULL, "it needs a login");
 		for (struct chosen *c = request_choose(&x->r, type, g); c != NULL; c = c->next)
 			if (!add_call(x, &to, g, c))
 				return false;

@@ -122,9 +122,9 @@ const struct gql_value *scalar_read(struct mk_arena *a, const char *type, const 
 	if (strcmp(type, "Int") == 0)
 		why = number(v, INT32_MIN, "it has more than 32 bits");
 	else if (strcmp(type, "PosInt") == 0)
-		why = number(v, 1, "Value is not a positive integer");
+		why = number(v, 1, "it must be an integer of 1 or more");
 	else if (strcmp(type, "NonNegInt") == 0)
-		why = number(v, 0, "Value is not a non-negative integer");
+		why = number(v, 0, "it must be an integer of 0 or more");
 	else if (strcmp(type, "Float") == 0)
 		why = v->kind == GQL_INT || v->kind == GQL_FLOAT ? NULL : "";
 	else if (strcmp(type, "Boolean") == 0)

@@ -183,6 +183,7 @@ int schema_read(struct mk_arena *a, const struct mk_str *texts, size_t n, struct
 				out->type[out->n++] = d;
 	if (root == NULL)
 		return fail(error_out, 0, "the definition of the schema is missing");
+	out->description = root->description;
 	qsort(out->type, out->n, sizeof *out->type, by_name);
 	qsort(out->directive, out->directives_n, sizeof *out->directive, by_name);
 	for (size_t k = 0; k < out->n && r == 0; k++)

@@ -13,6 +13,7 @@ struct schema {
 	size_t n;
 	const struct gql_definition **directive;
 	size_t directives_n;
+	const char *description;       /* may be NULL                           */
 	const struct gql_definition *root[GQL_SUBSCRIPTION + 1];       /* NULL: there is none */
 };
 

@@ -2,7 +2,7 @@
  * graphql/shape.c - arguments of commands, and results, by the shapes of operations.graphql
  *
  *	$name               a member of the row, an argument of the field, or what is known of the asker
- *	"User $jid exists"  the same within a text
+ *	"Deleted $jid"      the same within a text
  *	[{jid: $jid}]       one for each row
  *	{_of: $x, a: 1}     the member that is named as x; `other`, if there is none
  *	{_low: $x} ...      one of the functions below

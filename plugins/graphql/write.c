@@ -68,7 +68,7 @@ static void add_failure(struct run *x, const struct scope *s, int64_t at, const 
 	struct mk_json *code, *message;
 
 	if (t->is_missing) {
-		add_error(x, s->call, at, "deps_not_loaded", "Some of the required modules are not loaded");
+		add_error(x, s->call, at, "deps_not_loaded", "The plugin for this operation is not enabled");
 		return;
 	}
 	if (known == NULL) {
@@ -120,8 +120,8 @@ static struct mk_json *call_value(struct run *x, struct call *c)
 	if (c->operation == NULL) {
 		add_error(x, c, -1, "deps_not_loaded",
 			c->group != NULL && strcmp(c->group->field->name, "mnesia") == 0
-			? "Some of the required internal databases are not loaded"
-			: "Some of the required services are not loaded");
+			? "Meerkat does not use Mnesia"
+			: "Meerkat does not offer this operation");
 		return NULL;
 	}
 	if (value_named(c->operation->directives->args, "each") == NULL &&

@@ -13,8 +13,8 @@
 #include <stdio.h>
 
 #define PREFIX "/api/domains/"
-#define NOT_THERE "Given domain does not exist"
-#define IS_STATIC "Domain is static"
+#define NOT_THERE "This server has no such domain"
+#define IS_STATIC "Only a change of the configuration file can alter this domain"
 
 struct work {
 	struct call c;
@@ -48,7 +48,7 @@ static bool is_done(const struct work *w, const struct mk_cmd_told *told)
 	else if (strcmp(told->code, "not-found") == 0)
 		say(w, 404, NOT_THERE);
 	else if (strcmp(told->code, "jid") == 0)
-		say(w, 400, "Invalid domain name");
+		say(w, 400, "That is not a domain name");
 	else
 		say(w, api_status(told->code), told->error);
 	return false;
@@ -114,7 +114,7 @@ static void on_same(struct mk_inst *i, const struct mk_cmd_told *told, void *dat
 	else if (is_of_type(info, w->type))
 		say(w, 204, NULL);
 	else
-		say(w, 409, "Domain already exists");
+		say(w, 409, "The domain exists with another host type");
 	mk_json_free(&answer);
 }
 
@@ -125,7 +125,7 @@ static void on_added(struct mk_inst *i, const struct mk_cmd_told *told, void *da
 	if (told != NULL && told->code != NULL && strcmp(told->code, "exists") == 0)
 		ask(i, w, "domain info", NULL, NULL, on_same);
 	else if (told != NULL && told->code != NULL && strcmp(told->code, "not-found") == 0)
-		say(w, 403, "Unknown host type");
+		say(w, 403, "There is no such host type");
 	else if (is_done(w, told))
 		say(w, 204, NULL);
 }
@@ -150,8 +150,8 @@ static void on_changed(struct mk_inst *i, const struct mk_cmd_told *told, void *
 static void on_type(struct mk_inst *i, const struct mk_cmd_told *told, void *data)
 {
 	(void)i;
-	say(data, 403, told != NULL && told->code != NULL ? "Unknown host type"
-		: "Wrong host type was provided");
+	say(data, 403, told != NULL && told->code != NULL ? "There is no such host type"
+		: "The domain has another host type");
 }
 
 static void on_found(struct mk_inst *i, const struct mk_cmd_told *told, void *data)
@@ -180,12 +180,12 @@ static void change(struct mk_inst *i, struct work *w, uint32_t method, const str
 	const char *type = mk_json_text(mk_json_get(body, "host_type"), NULL);
 
 	if (method == MK_HTTP_PATCH && mk_json_type_of(enabled) != MK_JSON_BOOL) {
-		say(w, 400, "'enabled' field is missing");
+		say(w, 400, "The body needs 'enabled'");
 	} else if (method == MK_HTTP_PATCH) {
 		ask(i, w, mk_json_bool(enabled, true) ? "domain enable" : "domain disable", NULL, NULL,
 			on_changed);
 	} else if (type == NULL) {
-		say(w, 400, "'host_type' field is missing");
+		say(w, 400, "The body needs 'host_type'");
 	} else {
 		w->type = mk_arena_strdup(w->c.arena, type);
 		if (method == MK_HTTP_PUT)
@@ -206,7 +206,7 @@ void on_domain(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r
 	if (method == MK_HTTP_GET || method == MK_HTTP_HEAD)
 		ask(i, w, "domain info", NULL, NULL, on_info);
 	else if (mk_json_read(h->body(r), NULL, &body) < 0 || mk_json_type_of(body) != MK_JSON_OBJECT)
-		say(w, 400, "Invalid request body");
+		say(w, 400, "The body must be a JSON object");
 	else
 		change(i, w, method, body);
 	if (body != NULL)

@@ -75,8 +75,8 @@ static void answer_form(struct mk_inst *i, struct mk_iq_req *r)
 	mk_form_add_field(x, "end", "text-single", NULL, NULL);
 	mk_form_add_field(x, "hidden_read", "text-single", NULL, "false");
 	order = mk_form_add_field(x, "order", "list-single", NULL, "desc");
-	mk_form_add_option(order, "Ascending by timestamp", "asc");
-	mk_form_add_option(order, "Descending by timestamp", "desc");
+	mk_form_add_option(order, "Oldest first", "asc");
+	mk_form_add_option(order, "Newest first", "desc");
 	boxes_field(x, mk_inst_conf(i));
 	mk_form_add_field(x, "archive", "boolean", NULL, "false");
 	mk_iq_result(r, e);
@@ -137,8 +137,8 @@ static const char *read_form(struct query *q, const struct inbox_conf *c,
 		    (worst != NULL && strcmp(worst, var) <= 0))
 			continue;
 		worst = var;
-		text = mk_arena_printf(a, is_known ? "Invalid inbox form field value, field=%s, value=%.*s" :
-			"Unknown inbox form field=%s, value=%.*s", var, (int)value.n, value.p);
+		text = mk_arena_printf(a, is_known ? "The field '%s' can't have the value '%.*s'" :
+			"The form has no field '%s' (its value was '%.*s')", var, (int)value.n, value.p);
 	}
 	return text;
 }
@@ -197,7 +197,7 @@ static uint16_t read_set(struct query *q, const struct inbox_conf *c, const stru
 	if (mk_rsm_read(payload, &rsm) != 0)
 		return MK_ERR_BAD_REQUEST;
 	if (rsm.index >= 0) {
-		*text = "Inbox does not expose a total count and indexes";
+		*text = "Conversations can't be paged by index";
 		return MK_ERR_FEATURE_NOT_IMPLEMENTED;
 	}
 	q->left = c->max_results != 0 ? (uint32_t)c->max_results : UINT32_MAX;

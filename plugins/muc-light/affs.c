@@ -109,10 +109,10 @@ const char *affs_compare(const struct affs *now, struct affs *changes)
 	for (uint32_t k = 0; k < changes->n; k++) {
 		struct occupant *c = &changes->v[k];
 		if (k > 0 && mk_jid_eq(c->jid, c[-1].jid))
-			return "Cannot change affiliation for the same user twice in the same request";
+			return "The request names one user more than once";
 		c->was = (uint8_t)affs_of(now, c->jid);
 		if (c->was == c->is)
-			return "Meaningless change";
+			return "The request would change nothing";
 	}
 	return NULL;
 }
@@ -201,7 +201,7 @@ const char *affs_settle(const struct affs *now, struct affs *changes, const stru
 	if (after->n == 0 || owners(now) == 0 || owners(after) != 0)
 		return NULL;
 	if (!r->promotes)
-		return "Cannot remove the last owner";
+		return "The room would be left without an owner";
 	promote(now, changes, after);
 	return NULL;
 }

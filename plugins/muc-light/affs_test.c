@@ -91,7 +91,7 @@ static void test_the_last_owner_stays(void **state)
 	const struct aff_rules stays = { .most = 5 };
 
 	(void)state;
-	assert_string_equal(change(&stays, "a=owner b=member", "a=none", "", ""), "Cannot remove the last owner");
+	assert_string_equal(change(&stays, "a=owner b=member", "a=none", "", ""), "The room would be left without an owner");
 	assert_null(change(&stays, "a=owner b=member", "a=none b=owner", "b=owner", "a=none b=owner"));
 	assert_null(change(&stays, "a=owner", "a=none", "", "a=none"));
 }
@@ -112,10 +112,10 @@ static void test_several_owners_and_none(void **state)
 static void test_what_makes_no_sense(void **state)
 {
 	(void)state;
-	assert_string_equal(change(&usual, "a=owner b=member", "b=member", "", ""), "Meaningless change");
-	assert_string_equal(change(&usual, "a=owner", "b=none", "", ""), "Meaningless change");
+	assert_string_equal(change(&usual, "a=owner b=member", "b=member", "", ""), "The request would change nothing");
+	assert_string_equal(change(&usual, "a=owner", "b=none", "", ""), "The request would change nothing");
 	assert_string_equal(change(&usual, "a=owner", "b=member b=owner", "", ""),
-		"Cannot change affiliation for the same user twice in the same request");
+		"The request names one user more than once");
 	assert_string_equal(change(&usual, "a=owner b=member c=member d=member e=member", "f=member", "", ""),
 		"occupant_limit_exceeded");
 	assert_null(change(&usual, "a=owner b=member c=member d=member e=member", "f=member e=none",

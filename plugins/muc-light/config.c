@@ -113,7 +113,7 @@ const char *config_check(const struct mk_conf_map *fields, struct mk_arena *a,
 	for (const struct mk_elem *e = mk_elem_first(wish); e != NULL; e = mk_elem_next(e)) {
 		const struct field *f = find(fields, mk_elem_name(e));
 		if (strcmp(mk_elem_name(e), "version") == 0)
-			return "Version element not allowed";
+			return "Only the room sets its version";
 		if (f == NULL)
 			return mk_arena_printf(a, "%s:unknown field", mk_elem_name(e));
 		if (!field_value_ok(f, mk_elem_text(e)))

@@ -248,7 +248,7 @@ static int describe(struct mk_inst *i, struct mk_iq_req *q, struct mk_store *st)
 		MK_STR("Choose a nickname that nobody else can use in the rooms of this service."));
 	x = mk_form_add(query, "form", NULL);
 	mk_elem_add_text(x, "title", NULL,
-		mk_strz(mk_arena_printf(mk_iq_arena(q), "Nickname Registration at %s", host)));
+		mk_strz(mk_arena_printf(mk_iq_arena(q), "Your nickname at %s", host)));
 	mk_elem_add_text(x, "instructions", NULL, MK_STR("Enter the nickname to register."));
 	mk_form_add_value(mk_form_add_field(x, VAR_NICK, "text-single", "Nickname", NULL), nick);
 	mk_iq_result(q, query);

@@ -767,7 +767,7 @@ static void kick_stranger(struct mk_inst *i, const struct mk_ev_stanza *ev)
 	item = mk_elem_add(x, "item", NULL);
 	mk_elem_set(item, "affiliation", "none");
 	mk_elem_set(item, "role", "none");
-	mk_elem_add_text(item, "reason", NULL, MK_STR("You are not in the room."));
+	mk_elem_add_text(item, "reason", NULL, MK_STR("Join the room first."));
 	add_codes(x, codes, NULL);
 	if (mk_stanza_id(ev->stanza) != NULL)
 		mk_stanza_set_id(s, mk_stanza_id(ev->stanza));

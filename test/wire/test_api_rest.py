@@ -180,34 +180,34 @@ def test_the_old_door_stays(s, root):
 
 
 def test_domains_of_mongooseim(s, root):
-    """Statuses and texts as in its suite service_domain_db."""
-    at = "/api/domains/example.db"
+    """The statuses are those that its clients expect."""
+    at = "/api/domains/shop.test"
     assert root("PUT", at, {"host_type": "people"}) == (204, "")
     assert root("PUT", at, {"host_type": "people"}) == (204, "")
     assert root("GET", at) == (200, {"host_type": "people", "enabled": True, "status": "enabled"})
     assert root("PATCH", at, {"enabled": False}) == (204, "")
     assert root("GET", at)[1]["status"] == "disabled"
     assert root("PATCH", at, {"enabled": True}) == (204, "")
-    assert root("PUT", at, {"host_type": "strangers"}) == (409, "Domain already exists")
-    assert root("PUT", "/api/domains/x.db", {"host_type": "type6"}) == (403, "Unknown host type")
-    assert root("DELETE", at, {"host_type": "strangers"}) == (403, "Wrong host type was provided")
-    assert root("DELETE", at, {"host_type": "type6"}) == (403, "Unknown host type")
+    assert root("PUT", at, {"host_type": "strangers"}) == (409, "The domain exists with another host type")
+    assert root("PUT", "/api/domains/x.test", {"host_type": "nowhere"}) == (403, "There is no such host type")
+    assert root("DELETE", at, {"host_type": "strangers"}) == (403, "The domain has another host type")
+    assert root("DELETE", at, {"host_type": "nowhere"}) == (403, "There is no such host type")
     assert root("DELETE", at, {"host_type": "people"}) == (204, "")
-    missing = (404, "Given domain does not exist")
+    missing = (404, "This server has no such domain")
     assert root("DELETE", at, {"host_type": "people"}) == missing
     assert root("PATCH", at, {"enabled": True}) == missing
     assert root("GET", at) == missing
-    static = (403, "Domain is static")
+    static = (403, "Only a change of the configuration file can alter this domain")
     at = "/api/domains/" + s.domain
     assert root("GET", at) == static
     assert root("PUT", at, {"host_type": "people"}) == static
     assert root("PATCH", at, {"enabled": True}) == static
     assert root("DELETE", at, {"host_type": "people"}) == static
     for method, field in (("PUT", "host_type"), ("DELETE", "host_type"), ("PATCH", "enabled")):
-        assert root(method, at, {}) == (400, "'%s' field is missing" % field)
-        assert root(method, at, b"") == (400, "Invalid request body")
-        assert root(method, at, b"{kek") == (400, "Invalid request body")
-    assert root("PUT", "/api/domains/a%20b", {"host_type": "people"}) == (400, "Invalid domain name")
+        assert root(method, at, {}) == (400, "The body needs '%s'" % field)
+        assert root(method, at, b"") == (400, "The body must be a JSON object")
+        assert root(method, at, b"{host") == (400, "The body must be a JSON object")
+    assert root("PUT", "/api/domains/a%20b", {"host_type": "people"}) == (400, "That is not a domain name")
 
 
 def test_a_client_driven_by_the_openapi_file(s, root):

@@ -107,10 +107,10 @@ def test_a_room_with_a_given_id(s, people):
     assert alice.api("GET", "/api/rooms/some_id")[1]["name"] == "N"
     assert alice.api("PUT", "/api/rooms/other@muclight.wrong.test", body) == (400, "invalid_room_id")
     at = "/api/rooms/some_id/messages"
-    for bad, why in (({"body": {"a": 1}}, "Invalid body, it must be a string"),
-                     ({"no_body": "x"}, "No valid message elements"),
-                     ({"markable": True}, "No valid message elements"),
-                     (b"This is not", "Request body is not a valid JSON")):
+    for bad, why in (({"body": {"a": 1}}, "'body' takes a string"),
+                     ({"no_body": "x"}, "The message needs a body or a marker"),
+                     ({"markable": True}, "The message needs a body or a marker"),
+                     (b"This is not", "The body must be a JSON object")):
         assert alice.api("POST", at, bad) == (400, why)
 
 

@@ -46,14 +46,15 @@ def test_who_asks(s, root):
         status, answer = guest.run(COUNT % s.domain)
         assert status == 401 and answer == {"errors": [{
             "extensions": {"code": "no_permissions"}, "path": ["ROOT"],
-            "message": "Cannot execute query ROOT without permissions"}]}
+            "message": "Operation ROOT was refused: it needs a login"}]}
         # A name changes nothing.
         assert guest.run("query Q " + COUNT % s.domain, name="Q")[0] == 401
         assert guest.run("{ checkAuth { authStatus } ...F } fragment F on AdminQuery " +
                          COUNT % s.domain)[0] == 401
     with GraphQL(s.http, ("root", "wrong")) as g:
         assert g.run("{checkAuth{authStatus}}") == (401, {"errors": [{
-            "extensions": {"code": "wrong_credentials"}, "message": "The provided credentials are wrong"}]})
+            "extensions": {"code": "wrong_credentials"},
+            "message": "The password or token was not accepted"}]})
     a = s.account()
     for port in s.http, s.for_users:
         with GraphQL(port, (a.jid, a.password)) as g:
@@ -68,7 +69,7 @@ def test_requests(s, root):
     query = "{checkAuth{authStatus}}"
     good = {"data": {"checkAuth": {"authStatus": "AUTHORIZED"}}}
     assert raw(root, "POST", PATH, b"{") == (400, {"errors": [{
-        "extensions": {"code": "invalid_json_body"}, "message": "The request JSON body is invalid"}]})
+        "extensions": {"code": "invalid_json_body"}, "message": "The body must be a JSON object"}]})
     assert raw(root, "POST", PATH, {})[1]["errors"][0]["extensions"]["code"] == "no_query_supplied"
     assert raw(root, "GET", PATH)[1]["errors"][0]["extensions"]["code"] == "no_query_supplied"
     assert raw(root, "POST", PATH, b"x", Content_Type="text/plain")[0] == 415
@@ -106,7 +107,7 @@ def test_bad_documents(root, document, code, path):
 @mk.without("auth-token", why="it asks for an operation whose plugin does not run")
 def test_errors_of_operations_are_no_errors_of_the_request(s, root):
     assert root.run(COUNT % "nope") == (200, {
-        "errors": [{"path": ["account", "countUsers"], "message": "Domain does not exist",
+        "errors": [{"path": ["account", "countUsers"], "message": "This server has no such domain",
                     "extensions": {"domain": "nope", "code": "domain_not_found"}}],
         "data": {"account": {"countUsers": None}}})
     document = ('{ account { here: countUsers(domain: "%s") countUsers(domain: "nope") } server { status '
@@ -149,6 +150,26 @@ def test_introspection(s):
     assert {t["name"] for t in named["Image"]["possibleTypes"]} == {"ImageData", "External"}
     assert [a["defaultValue"] for f in named["MUCLightAdminQuery"]["fields"] if f["name"] == "listRooms"
             for a in f["args"]] == [None, None, None, "50"]
+
+
+@pytest.mark.parametrize("who", ["administrator", "user"])
+def test_everything_in_the_schema_has_a_description(s, root, who):
+    query = """{ __schema { description directives { name description args { name description } }
+        types { name description enumValues(includeDeprecated: true) { name description }
+            inputFields { name description }
+            fields(includeDeprecated: true) { name description args { name description } } } } }"""
+
+    def walk(path, thing):
+        yield path, thing["description"]
+        for parts in thing.values():
+            for part in parts if isinstance(parts, list) else []:
+                yield from walk("%s.%s" % (path, part["name"]), part)
+
+    account = s.account()
+    with GraphQL(s.http, (account.jid, account.password)) as user:
+        described = dict(walk("schema", (user if who == "user" else root).data(query)["__schema"]))
+    assert "schema.MUC%sQuery.getRoomConfig.room" % ("User" if who == "user" else "Admin") in described
+    assert [path for path, description in described.items() if not description] == []
 
 
 def test_limits(s, root):

@@ -35,21 +35,22 @@ def test_accounts(s, g):
             jid message } } }"""
     jid = "maria@" + s.domain
     assert g.data(register, domain=s.domain, username="maria", password="a")["account"]["registerUser"] == {
-        "jid": jid, "message": "User %s successfully registered" % jid}
+        "jid": jid, "message": "Created the account %s" % jid}
     assert g.error(register, domain=s.domain, username="maria", password="a") == (200, "exists")
     made = g.data(register, domain=s.domain, password="a")["account"]["registerUser"]["jid"]
     assert made.endswith("@" + s.domain) and made != jid
     ask = "query Q($u: JID!) { account { checkUser(user: $u) { exist message } } }"
     assert g.data(ask, u=jid)["account"]["checkUser"]["exist"] is True
     assert g.data(ask, u="nobody@" + s.domain) == {"account": {"checkUser": {
-        "exist": False, "message": "User nobody@%s does not exist" % s.domain}}}
+        "exist": False, "message": "There is no account nobody@%s" % s.domain}}}
     check = "query Q($u: JID!, $p: String!) { account { checkPassword(user: $u, password: $p) { correct } } }"
     assert g.data(check, u=jid, p="a")["account"]["checkPassword"]["correct"] is True
     assert g.data(check, u=jid, p="b")["account"]["checkPassword"]["correct"] is False
     assert g.error(check, u="nobody@" + s.domain, p="b") == (200, "user_does_not_exist")
     change = "mutation M($u: JID!) { account { changeUserPassword(user: $u, newPassword: \"b\") { message " \
         "} } }"
-    assert g.data(change, u=jid)["account"]["changeUserPassword"]["message"] == "Password changed"
+    assert g.data(change, u=jid)["account"]["changeUserPassword"]["message"] == (
+        "The new password is in effect")
     assert g.data(check, u=jid, p="b")["account"]["checkPassword"]["correct"] is True
     users = "query L($d: DomainName!, $l: PosInt, $i: NonNegInt) { account { countUsers(domain: $d) " \
         "listUsers(domain: $d, limit: $l, index: $i) } }"
@@ -217,7 +218,7 @@ def test_what_belongs_to_a_domain(s, g):
         externalServices { getServices(domain: $d) { host type port username password expires } }
         httpUpload { getUrl(domain: $d, filename: "a b.txt", size: 3, contentType: "text/plain",
             timeout: 60) { putUrl getUrl } } }""", d=s.domain, t="people")
-    assert set(got["offline"].values()) == {"Removed 0 messages"}
+    assert set(got["offline"].values()) == {"Waiting messages deleted: 0"}
     assert got["inbox"] == {"flushGlobalBin": 0}
     turn, = got["externalServices"]["getServices"]
     assert (turn["host"], turn["port"], turn["expires"]) == ("turn.test", 3478, 12 * 3600)
@@ -253,7 +254,7 @@ def test_sessions(s, g, connect):
     kick = 'mutation K($u: FullJID!) { session { kickUserSession(user: $u, reason: "x") { jid kicked ' \
         'message } } }'
     assert g.data(kick, u=a.jid + "/phone")["session"]["kickUserSession"] == {
-        "jid": a.jid + "/phone", "kicked": True, "message": "Session kicked"}
+        "jid": a.jid + "/phone", "kicked": True, "message": "Disconnected the client"}
     phone.expect_stream_error("policy-violation")
     assert g.error(kick, u=a.jid + "/phone") == (200, "no_session")
     connect(a, server=s, presence="", resource="tablet")
@@ -282,13 +283,13 @@ def test_messages(s, g, connect):
 def test_contacts(s, g):
     a, b, c = (s.account().jid for _ in range(3))
     assert g.data("""mutation A($a: JID!, $b: JID!) { roster { addContact(user: $a, contact: $b, name: "Bob",
-        groups: ["Friends", "Work"]) } }""", a=a, b=b) == {"roster": {"addContact": "Contact added "
-                                                                      "successfully"}}
+        groups: ["Friends", "Work"]) } }""", a=a, b=b) == {"roster": {"addContact": "The contact is in the list now"}}
     status, answer = g.run("""mutation A($a: JID!, $l: [ContactInput!]!) { roster {
         addContacts(user: $a, contacts: $l) } }""",
                            {"a": a, "l": [{"jid": c, "name": "Kate"}, {"jid": "nobody@" + s.domain,
                                                                        "name": "N"}]})
-    assert status == 200 and answer["data"]["roster"]["addContacts"] == ["Contact added successfully", None]
+    assert status == 200 and answer["data"]["roster"]["addContacts"] == [
+        "The contact is in the list now", None]
     assert answer["errors"][0]["path"] == ["roster", "addContacts", 1]
     assert answer["errors"][0]["extensions"]["code"] == "user_not_exist"
     get = "query G($a: JID!, $b: JID!) { roster { getContact(user: $a, contact: $b) { jid name groups " \
@@ -299,7 +300,7 @@ def test_contacts(s, g):
     both = "mutation M($a: JID!, $b: JID!, $x: MutualSubAction!) { roster { setMutualSubscription(userA: " \
         "$a, " \
         "userB: $b, action: $x) } }"
-    assert "created successfully" in g.data(both, a=a, b=b, x="CONNECT")["roster"]["setMutualSubscription"]
+    assert "now see each other" in g.data(both, a=a, b=b, x="CONNECT")["roster"]["setMutualSubscription"]
     assert g.data(get, a=b, b=a)["roster"]["getContact"]["subscription"] == "BOTH"
     g.data(both, a=a, b=b, x="DISCONNECT")
     people = g.data("query L($a: JID!) { roster { listContacts(user: $a) { jid } } }", a=a)
@@ -408,7 +409,7 @@ def test_rooms(s, g):
     nothing = rooms.replace("from: $f", "from: $f, index: 1")
     assert g.data(nothing, d="conference." + s.domain, f=a)["muc"]["listRooms"] == {"count": 1, "rooms": []}
     delete = "mutation D($r: BareJID!) { muc { deleteRoom(room: $r) } }"
-    assert g.data(delete, r=room) == {"muc": {"deleteRoom": "Room deleted successfully"}}
+    assert g.data(delete, r=room) == {"muc": {"deleteRoom": "Destroyed the room"}}
     assert g.error(delete, r=room) == (200, "room_not_found")
 
 
@@ -438,7 +439,7 @@ def test_the_server(s, g):
     assert got["server"]["status"]["statusCode"] == "RUNNING" and got["server"]["getLoglevel"] == "INFO"
     assert got["stat"]["globalStats"]["onlineUsers"] >= 0
     assert g.data("mutation { server { setLoglevel(level: NOTICE) } }") == {
-        "server": {"setLoglevel": "Log level successfully set."}}
+        "server": {"setLoglevel": "The log uses the new level"}}
     assert g.data("{ server { getLoglevel } }")["server"]["getLoglevel"] == "NOTICE"
     g.data("mutation { server { setLoglevel(level: INFO) } }")
     stats = g.data("query S($d: DomainName!) { stat { domainStats(domain: $d) { registeredUsers "
@@ -478,3 +479,12 @@ def test_metrics(s, g):
     assert {m["type"] for m in got["getMetrics"]} == {"gauge", "counter"}
     assert got["getMetricsAsDicts"] == [{"name": ["meerkat_login_failures_total", "tls", "other"],
                                          "dict": [{"key": "value", "value": 0}]}]
+
+
+def test_suspended_accounts_come_in_pages(s, g):
+    for _ in range(3):
+        s.ctl("account", "suspend", s.account(domain=s.other).jid)
+    jids = [row["jid"] for row in s.ctl_json("account", "suspended", s.other)]
+    page = g.data("query($d: DomainName!) { blocklist { listBlockedUsers(domain: $d, limit: 1, index: 1) "
+                  "{ jid } } }", d=s.other)
+    assert page == {"blocklist": {"listBlockedUsers": [{"jid": jids[1]}]}}

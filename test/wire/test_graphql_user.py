@@ -61,7 +61,7 @@ def test_contacts(s, people, connect):
     phone = connect(bob, server=s, presence="")
     add = 'mutation A($c: JID!) { roster { addContact(contact: $c, name: "Bob \\"B\\"", groups: ["A & B", ' \
         '"C"]) } }'
-    assert alice.api.data(add, c=bob.jid)["roster"]["addContact"] == "Contact added successfully"
+    assert alice.api.data(add, c=bob.jid)["roster"]["addContact"] == "The contact is in the list now"
     listed = alice.api.data("{ roster { listContacts { jid name groups subscription } } }")["roster"]
     assert listed["listContacts"] == [
         {"jid": bob.jid, "name": 'Bob "B"', "groups": ["A & B", "C"], "subscription": "NONE"}]
@@ -77,7 +77,7 @@ def test_contacts(s, people, connect):
     assert alice.api.data(contact, c=bob.jid)["roster"]["getContact"]["subscription"] == "TO"
     remove = "mutation D($c: [JID!]!) { roster { deleteContacts(contacts: $c) } }"
     assert alice.api.run(remove, {"c": [bob.jid, "x@y.example"]})[1]["data"]["roster"]["deleteContacts"] == [
-        "Contact %s deleted successfully" % bob.jid, None]
+        "Removed %s from the contact list" % bob.jid, None]
 
 
 def test_light_rooms(s, people, connect):
@@ -150,7 +150,7 @@ def test_in_a_room(s, people, connect):
     assert alice.api.error(enter, r=room, n="al", c="other") == (200, "no_session")
     assert alice.api.error(say, r=room, b="x") == (200, "not_room_member")
     assert alice.api.data(enter, r=room, n="al", c="phone")["muc"] == {
-        "enterRoom": "Entering room message sent successfully"}
+        "enterRoom": "Sent the request to join the room"}
     phone.until(lambda p: p.get("from") == room + "/al")
     bob.api.data(enter, r=room, n="bo", c="tablet")
     phone.until(lambda p: p.get("from") == room + "/bo")
@@ -212,8 +212,9 @@ def test_what_is_his_own(s, people, connect):
     assert card["getVcard"] == {"formattedName": "A"}
     token = a.api.data("mutation { token { requestToken { access refresh } } }")["token"]["requestToken"]
     assert token["access"] and token["refresh"]
-    assert a.api.data("mutation { token { revokeToken } }") == {"token": {"revokeToken": "Revoked"}}
+    assert a.api.data("mutation { token { revokeToken } }") == {
+        "token": {"revokeToken": "The account's tokens are no longer valid"}}
     assert a.api.data("mutation { inbox { flushBin } }") == {"inbox": {"flushBin": 0}}
     gone = a.api.data("mutation { account { unregister } }")["account"]["unregister"]
-    assert "successfully unregistered" in gone
+    assert "Deleted the account" in gone
     assert a.api.run("{ checkAuth { username } }")[0] == 401

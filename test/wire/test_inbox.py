@@ -357,14 +357,14 @@ def test_only_unread(busy):
 
 
 @pytest.mark.parametrize("form, wrong", [
-    ({"start": "invalid"}, "Invalid inbox form field value, field=start, value=invalid"),
-    ({"end": "invalid"}, "Invalid inbox form field value, field=end, value=invalid"),
-    ({"order": "invalid"}, "Invalid inbox form field value, field=order, value=invalid"),
-    ({"hidden_read": "invalid"}, "Invalid inbox form field value, field=hidden_read, value=invalid"),
-    ({"archive": "invalid"}, "Invalid inbox form field value, field=archive, value=invalid"),
-    ({"box": "invalid"}, "Invalid inbox form field value, field=box, value=invalid"),
-    ({"start": "invalid", "end": "no"}, "Invalid inbox form field value, field=end, value=no"),
-    ({"unknown": "x"}, "Unknown inbox form field=unknown, value=x"),
+    ({"start": "invalid"}, "The field 'start' can't have the value 'invalid'"),
+    ({"end": "invalid"}, "The field 'end' can't have the value 'invalid'"),
+    ({"order": "invalid"}, "The field 'order' can't have the value 'invalid'"),
+    ({"hidden_read": "invalid"}, "The field 'hidden_read' can't have the value 'invalid'"),
+    ({"archive": "invalid"}, "The field 'archive' can't have the value 'invalid'"),
+    ({"box": "invalid"}, "The field 'box' can't have the value 'invalid'"),
+    ({"start": "invalid", "end": "no"}, "The field 'end' can't have the value 'no'"),
+    ({"unknown": "x"}, "The form has no field 'unknown' (its value was 'x')"),
 ])
 def test_fields_that_are_wrong(alice, form, wrong):
     """The example error response of the description; of several the first by name."""
@@ -415,7 +415,7 @@ def test_a_page_of_a_list_in_the_order_of_time(busy):
     ("<after>-10/YWxpY2U=</after>", ("bad-request", "bad-request")),
     ("<after>10/%%</after>", ("bad-request", "bad-request")),
     ("<index>10</index>", ("feature-not-implemented",
-                           "Inbox does not expose a total count and indexes")),
+                           "Conversations can't be paged by index")),
 ])
 def test_pages_that_are_wrong(alice, set_, wrong):
     assert why(query(alice, {}, set_)[1]) == wrong
@@ -468,7 +468,8 @@ def test_properties_are_shown(alice, bob):
 
 
 def test_properties_of_no_conversation(alice, bob):
-    assert why(child(get(alice, bob), "error")) == ("item-not-found", "Entry not found")
+    assert why(child(get(alice, bob), "error")) == (
+        "item-not-found", "There is no conversation with that address")
     answer, _ = change(alice, bob, "<read>true</read>")
     assert why(child(answer, "error")) == ("item-not-found", "item-not-found")
 
