@@ -48,6 +48,19 @@ static void job_back(struct mk_msg *m)
 	mk_worker_job_home();
 }
 
+void mk_job_begin(struct mk_job *j)
+{
+	mk_assert(mk_self != NULL);
+	j->home = mk_self;
+	mk_worker_job_left();
+}
+
+void mk_job_end(struct mk_job *j)
+{
+	j->msg.fn = job_back;
+	mk_worker_post(j->home, &j->msg);
+}
+
 static void run(struct mk_pool *p, struct mk_job *j, void *data)
 {
 	struct mk_worker *home = j->home;

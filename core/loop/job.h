@@ -27,6 +27,10 @@ struct mk_pool *mk_pool_new(const char *name, unsigned threads,
 void mk_pool_free(struct mk_pool **p);
 /* From a worker (done runs there) or, with done NULL, from any thread. */
 void mk_pool_submit(struct mk_pool *p, struct mk_job *j);
+/* A job without a pool: from mk_job_begin (on a worker) it counts as under way, and after mk_job_end
+ * (any thread) its done runs on that worker. run is not used. */
+void mk_job_begin(struct mk_job *j);
+void mk_job_end(struct mk_job *j);
 unsigned mk_pool_queued(struct mk_pool *p);    /* waiting; any thread       */
 const char *mk_pool_name(const struct mk_pool *p);
 /* True on a thread of any pool; of this one. */

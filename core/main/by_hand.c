@@ -188,7 +188,7 @@ static const char *lack_of(const struct mk_config *c, const struct mk_running *x
 	if (x->type != mk_global_type && mk_type_conf(c, x->type->name) == NULL)
 		return x->type->name;
 	for (const char *const *w = x->module->plugin->needs; w != NULL && *w != NULL; w++)
-		if (**w != '?' && !is_given(c, *w, x->type))
+		if (**w != '?' && mk_plugin_on_demand(*w) == NULL && !is_given(c, *w, x->type))
 			return *w;
 	return NULL;
 }

@@ -59,6 +59,21 @@ static const struct mk_conf_schema *schema_of(const char *plugin)
 	return m != NULL ? m->plugin->conf : NULL;
 }
 
+/* Loads the plugins that the server would start by itself for p. */
+static int open_on_demand(const struct mk_config *c, const struct mk_plugin *p, struct mk_diag *d)
+{
+	for (const char *const *w = p->needs; w != NULL && *w != NULL; w++) {
+		const char *name = mk_plugin_on_demand(*w);
+		struct mk_module *m;
+		int r = name != NULL ? mk_module_open(name, mk_plugin_dirs(c), d, &m) : 0;
+		if (r < 0) {
+			mk_diag_add(d, "(plugin '%s' needs it)", p->name);
+			return r;
+		}
+	}
+	return 0;
+}
+
 int mk_app_check_plugins(const struct mk_config *c, struct mk_diag *d)
 {
 	int r = 0;
@@ -117,6 +132,8 @@ int mk_app_check_plugins(const struct mk_config *c, struct mk_diag *d)
 		snprintf(type, sizeof type, "host_types.%s", c->types[t].name);
 		for (size_t i = 0; i < n; i++) {
 			int one = mk_module_open(w[i].name, mk_plugin_dirs(c), &why, &m[k]);
+			if (one == 0)
+				one = open_on_demand(c, m[k]->plugin, &why);
 			say_where(d, named_at(&c->types[t], w[i].name), type, &why);
 			if (one == 0) {
 				struct mk_arena *a = mk_arena_new();

@@ -59,7 +59,26 @@ bool mk_running_serves(const struct mk_running *x, const struct mk_host_type *t)
 	return x->type == t || x->type == mk_global_type || t == mk_global_type;
 }
 
-static int check_needs(const struct mk_module *m, const struct mk_host_type *t, struct mk_diag *d)
+/* Starts a plugin that no configuration has to name. It runs until the server stops. */
+static int start_on_demand(const struct mk_config *c, const char *name, struct mk_host_type *t,
+	struct mk_diag *d)
+{
+	struct mk_module *m;
+	int r = mk_module_open(name, mk_plugin_dirs(c), d, &m);
+
+	return r < 0 ? r : mk_running_start(c, m, t, d);
+}
+
+static bool is_on_demand(const struct mk_plugin *p)
+{
+	for (const char *const *g = p->gives; g != NULL && *g != NULL; g++)
+		if (mk_streq(mk_plugin_on_demand(*g), p->name))
+			return true;
+	return false;
+}
+
+static int meet_needs(const struct mk_config *c, const struct mk_module *m, struct mk_host_type *t,
+	struct mk_diag *d)
 {
 	for (const char *const *w = m->plugin->needs; w != NULL && *w != NULL; w++) {
 		bool found = **w == '?';
@@ -67,6 +86,8 @@ static int check_needs(const struct mk_module *m, const struct mk_host_type *t, 
 			const struct mk_running *x = MK_CONTAINER(n, struct mk_running, node);
 			found |= mk_running_serves(x, t) && mk_plugin_gives(x->module->plugin, *w);
 		}
+		if (!found && mk_plugin_on_demand(*w) != NULL)
+			found = start_on_demand(c, mk_plugin_on_demand(*w), t, d) >= 0;
 		if (!found) {
 			mk_diag_add(d, "plugin '%s' needs '%s', which does not run on host type '%s'",
 				m->plugin->name, *w, t->name);
@@ -87,7 +108,7 @@ int mk_running_start(const struct mk_config *c, struct mk_module *m, struct mk_h
 
 	if (mk_running_find(m->plugin->name, place) != NULL)
 		return 0;
-	if ((r = check_needs(m, t, d)) < 0 ||
+	if ((r = meet_needs(c, m, t, d)) < 0 ||
 	    (r = settings_read(c, m, t->name, &a, &values, d)) < 0 ||
 	    (r = mk_inst_start(m, place, values, a, d, &i)) < 0)
 		return r;
@@ -215,7 +236,8 @@ static int renew(const struct mk_config *c, const struct mk_host_type *t, struct
 	for (struct mk_list *x = mk_all_running.prev, *prev; x != &mk_all_running; x = prev) {
 		struct mk_running *run = MK_CONTAINER(x, struct mk_running, node);
 		prev = x->prev;
-		if (run->type != t || run->module->plugin->backend != NULL)
+		if (run->type != t || run->module->plugin->backend != NULL ||
+		    is_on_demand(run->module->plugin))
 			continue;
 		if (mk_plugin_is_wanted(c, type, run->module->plugin->name))
 			run->by_hand = false;

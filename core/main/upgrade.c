@@ -27,6 +27,7 @@
 #include "main/losses.h"
 #include "main/notify.h"
 #include "net/listen.h"
+#include "plugin/async.h"
 #include "route/nodes.h"
 #include "route/route.h"
 #include "store/journal.h"
@@ -346,16 +347,25 @@ static bool come_to_rest(void)
 	int64_t hush_ms = 0;
 
 	do {
-		mk_usec until;
-		end_questions(begin + ASK_MS * INT64_C(1000));
+		mk_usec until, grace = begin + ASK_MS * INT64_C(1000);
+		bool is_resting = false;
+		end_questions(grace);
 		hush_ms += hush_ms < HUSH_MAX ? HUSH_MS : 0;
 		until = mk_now_usec() + hush_ms * 1000;
-		while (mk_now_usec() < until) {
+		/* Jobs that wait for an outside service give up after the grace period. One that has only
+		 * just begun still gets HUSH_MS. */
+		if (grace < mk_now_usec() + HUSH_MS * INT64_C(1000))
+			grace = mk_now_usec() + HUSH_MS * INT64_C(1000);
+		mk_insts_set_deadline(grace);
+		while (!is_resting && mk_now_usec() < until) {
 			mk_append_hurry();
-			if (is_at_rest())
-				return true;
-			poll(NULL, 0, 1);
+			is_resting = is_at_rest();
+			if (!is_resting)
+				poll(NULL, 0, 1);
 		}
+		mk_insts_set_deadline(0);
+		if (is_resting)
+			return true;
 		mk_workers_hush(false);
 		poll(NULL, 0, HUSH_MS);
 	} while (mk_now_usec() < end);

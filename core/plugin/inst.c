@@ -12,6 +12,7 @@
 #include <time.h>
 
 #include "base/metric.h"
+#include "plugin/async.h"
 #include "plugin/dispatch.h"
 #include "store/store.h"
 #include "base/ban.h"
@@ -553,6 +554,7 @@ void mk_inst_stop(struct mk_inst **ip, int64_t wait_ms)
 
 	*ip = NULL;
 	MK_CHECK(i, MK_INST_MAGIC);
+	atomic_store(&i->deadline, mk_now_usec() + MK_STOP_GRACE_USEC);
 	atomic_store(&i->state, MK_INST_STOPPING);
 	mk_everies_stop(i);
 	mk_dispatch_build(i->type, NULL);
@@ -632,6 +634,11 @@ bool mk_plugin_gives(const struct mk_plugin *p, const char *what)
 	return false;
 }
 
+const char *mk_plugin_on_demand(const char *need)
+{
+	return strcmp(need, "svc:http-client/1") == 0 ? "http-client" : NULL;
+}
+
 int mk_plugins_order(struct mk_module *const *m, size_t n, struct mk_module **out,
 	struct mk_diag *d)
 {
@@ -641,7 +648,7 @@ int mk_plugins_order(struct mk_module *const *m, size_t n, struct mk_module **ou
 
 	for (size_t x = 0; x < n; x++)
 		for (const char *const *w = m[x]->plugin->needs; w != NULL && *w != NULL; w++) {
-			bool found = **w == '?';
+			bool found = **w == '?' || mk_plugin_on_demand(*w) != NULL;
 			for (size_t y = 0; y < n && !found; y++)
 				found = mk_plugin_gives(m[y]->plugin, *w);
 			if (!found) {

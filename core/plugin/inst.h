@@ -71,6 +71,7 @@ struct mk_inst {
 	uint32_t guests;               /* calls from other pools (account/)     */
 	bool guests_wait_in_vain;      /* likewise                              */
 	_Atomic uint32_t busy;         /* jobs and parked events inside it      */
+	_Atomic mk_usec deadline;      /* set when it stops: mk_inst_deadline   */
 	_Atomic uint32_t refs;         /* dispatches that name it, and 1 until it has stopped */
 	uint32_t *metric_ids;          /* by index                              */
 	struct mk_list module_node, type_node;
@@ -110,6 +111,8 @@ int  mk_inst_reload(struct mk_inst *i, const void *values, struct mk_arena *aren
 	struct mk_diag *d);
 /* what: a word of a plugin's needs, without '?'. */
 bool mk_plugin_gives(const struct mk_plugin *p, const char *what);
+/* The plugin that the server starts by itself to meet that need, or NULL. */
+const char *mk_plugin_on_demand(const char *need);
 /* Names in the order in which they must start; -MK_EINVAL names what is
  * missing, or the cycle. */
 int  mk_plugins_order(struct mk_module *const *m, size_t n, struct mk_module **out,

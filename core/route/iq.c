@@ -10,6 +10,7 @@
 
 #include "domain/claim.h"
 #include "loop/worker.h"
+#include "plugin/async.h"
 #include "store/store.h"
 #include "base/ban.h"
 
@@ -31,6 +32,11 @@ struct mk_iq_req {
 	void *data;
 	int (*stored_fn)(struct mk_inst *, struct mk_iq_req *, struct mk_store *);
 	void (*done_fn)(struct mk_inst *, struct mk_iq_req *, int);
+	struct {                       /* of mk_iq_async                        */
+		mk_async_start_fn *start;
+		void (*done)(struct mk_inst *, struct mk_iq_req *, void *);
+		void *data;
+	} async;
 	struct mk_job job;
 	bool job_wanted, in_job, in_handler, is_sent;
 	uint8_t state;
@@ -196,6 +202,22 @@ enum mk_verdict mk_iq_job_then(struct mk_iq_req *r,
 	return mk_iq_job(r, stored_fn);
 }
 
+static void async_done(struct mk_inst *i, struct mk_iq_req *r, int err)
+{
+	(void)err;
+	r->async.done(i, r, r->async.data);
+}
+
+enum mk_verdict mk_iq_async(struct mk_iq_req *r, mk_async_start_fn *start,
+	void (*done)(struct mk_inst *i, struct mk_iq_req *r, void *data), void *data)
+{
+	r->async.start = start;
+	r->async.done = done;
+	r->async.data = data;
+	r->err = 0;
+	return mk_iq_job_then(r, NULL, async_done);
+}
+
 const struct mk_stanza *mk_iq_stanza(const struct mk_iq_req *r) { return r->stanza; }
 const struct mk_elem *mk_iq_payload(const struct mk_iq_req *r) { return r->payload; }
 bool mk_iq_is_set(const struct mk_iq_req *r) { return r->stanza->type == MK_TYPE_SET; }
@@ -299,7 +321,10 @@ static void submit(struct mk_iq_req *r)
 		if (r->held != NULL)
 			mk_entity_hold(r->held);
 	}
-	mk_pool_submit(r->inst->pool, &r->job);
+	if (r->done_fn == async_done)
+		mk_async_run(r->inst, &r->job, r->async.start, r->async.data);
+	else
+		mk_pool_submit(r->inst->pool, &r->job);
 }
 
 enum mk_verdict mk_iq_job(struct mk_iq_req *r,

@@ -29,6 +29,7 @@ MK_BEGIN_DECLS
 
 #define MK_HTTP_CLIENT "svc:http-client/1"
 #define MK_HTTP_CLIENT_NO_TIMEOUT (-1)
+#define MK_HTTP_CLIENT_ACTIVE_MAX 1024
 
 enum mk_http_client_flag {
 	/* Allows loopback, private and other non-public addresses. Set it for a URL from the operator's
@@ -72,9 +73,10 @@ struct mk_http_client_request {
 
 	/*
 	 * Whom the request is for, usually a bare JID. A plugin instance runs max_active requests at a
-	 * time (0: 128; at most 1024), and the others wait. Shares take turns. One share runs at most 8,
-	 * and a second one only while half of max_active is free. NULL: the sender's bare JID in
-	 * _send_ev and _send_iq; elsewhere the plugin itself, which may use all of max_active.
+	 * time (0: 128; at most MK_HTTP_CLIENT_ACTIVE_MAX), and the others wait. Shares take turns. One
+	 * share runs at most 8, and a second one only while half of max_active is free. NULL: the
+	 * sender's bare JID in _send_ev and _send_iq; elsewhere the plugin itself, which may use all of
+	 * max_active.
 	 */
 	const char *share;
 	uint32_t max_active;
@@ -83,8 +85,8 @@ struct mk_http_client_request {
 	const char *certificate_file;  /* PEM: a client certificate             */
 	const char *key_file;          /* its key; NULL: in certificate_file    */
 	const char *credentials;       /* "user:password", for HTTP Basic       */
-	/* Signs with AWS Signature Version 4: "aws:amz:REGION:SERVICE". credentials is "key id:secret". */
-	const char *aws_sigv4;
+	/* Signs with AWS Signature Version 4; aws_sigv4 is "aws:amz:REGION:SERVICE". */
+	const char *aws_sigv4, *aws_key_id, *aws_secret;
 	const char *addresses;         /* instead of DNS: "192.0.2.1,[2001:db8::1]" */
 };
 
