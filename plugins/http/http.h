@@ -34,8 +34,10 @@ struct mk_http_req {
 	enum mk_auth_answer known;     /* 0: nobody has looked                  */
 	bool is_bearer, is_known, is_admin;
 	bool lacks_code;               /* the password was right                */
+	bool lacks_account;            /* no source knows the user              */
 	bool is_domains;               /* the password was that of account's domain */
 	bool waits;                    /* for who.c: its handler does not know of it */
+	const char *name;              /* the user name of Basic, or NULL       */
 	struct mk_str secret;          /* a password or token; wiped            */
 	struct mk_jid *account;
 	struct mk_cmd_asker asker;

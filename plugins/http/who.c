@@ -163,6 +163,7 @@ static enum mk_auth_answer look(struct mk_inst *i, const struct settings *s, str
 	}
 	if (strncasecmp(given, "Basic ", 6) != 0 || !read_basic(r, given + 6, &user))
 		return MK_AUTH_NO;
+	r->name = mk_arena_strndup(r->arena, user.p, user.n);
 	if (s->admin_user != NULL) {
 		/* Both, always: the time tells nothing of the first. */
 		bool user_fits = same_secret(user, s->admin_user);
@@ -194,6 +195,14 @@ static bool is_domain_password(struct mk_inst *i, struct mk_http_req *r, struct 
 	return x.answer == MK_AUTH_YES;
 }
 
+static enum mk_auth_answer check_password(struct mk_store *st, struct mk_http_req *r)
+{
+	enum mk_auth_answer a = mk_account_plain(st, r->account, r->secret);
+
+	r->lacks_account = a == MK_AUTH_UNKNOWN;
+	return r->lacks_account ? MK_AUTH_NO : a;      /* like a wrong password (S-08) */
+}
+
 /* In a job. */
 static void ask_storage(struct mk_inst *i, struct mk_store *st, void *data)
 {
@@ -204,8 +213,8 @@ static void ask_storage(struct mk_inst *i, struct mk_store *st, void *data)
 	else if ((r->is_domains = is_domain_password(i, r, st)) ||
 	    mk_account_plain_cached(r->account, r->secret) == 1)
 		r->known = MK_AUTH_YES;
-	else if ((r->known = mk_account_plain(st, r->account, r->secret)) == MK_AUTH_UNKNOWN)
-		r->known = MK_AUTH_NO;         /* like a wrong password (S-08)          */
+	else
+		r->known = check_password(st, r);
 	if (r->known == MK_AUTH_YES && !r->is_bearer && (r->is_domains || administers(i, r->account)))
 		r->known = look_for_code_of(i, r, st);
 }
@@ -269,6 +278,28 @@ static int challenge(struct mk_http_req *r)
 	return 401;
 }
 
+static void raise_failed(const struct mk_http_req *r, enum mk_login_failure reason, const char *status)
+{
+	struct mk_ev_login ev = { .size = sizeof ev, .reason = (uint16_t)reason, .name = r->name,
+		.protocol = "http", .mechanism = r->is_bearer ? "Bearer" : r->name != NULL ? "Basic" : NULL,
+		.address = mk_link_remote(http_conn_link(r->conn)), .condition = status };
+
+	if (r->account != NULL && mk_domain_type(r->account) != NULL) {
+		ev.domain = mk_jid_domain(r->account);
+		ev.name = mk_jid_full(r->account);
+	}
+	mk_raise_login_failed(&ev);
+}
+
+static enum mk_login_failure failure_of(const struct mk_http_req *r)
+{
+	if (r->known == MK_AUTH_YES)
+		return MK_LOGIN_SUSPENDED;
+	if (r->lacks_account)
+		return MK_LOGIN_NO_ACCOUNT;
+	return r->is_bearer || r->name != NULL ? MK_LOGIN_CREDENTIALS : MK_LOGIN_PROTOCOL;
+}
+
 int http_authorize(struct mk_inst *i, const struct settings *s, struct mk_http_req *r)
 {
 	struct mk_link *l = http_conn_link(r->conn);
@@ -293,11 +324,14 @@ int http_authorize(struct mk_inst *i, const struct settings *s, struct mk_http_r
 		if (r->known == MK_AUTH_ELSEWHERE)
 			return HTTP_WAITS;
 	}
-	if (r->known == MK_AUTH_LATER)
+	if (r->known == MK_AUTH_LATER) {
+		raise_failed(r, MK_LOGIN_UNAVAILABLE, "503");
 		return 503;
+	}
 	if (r->known == MK_AUTH_UNKNOWN && !r->is_bearer) {
 		mk_log(i, MK_INFO, "a password came without TLS, and not from a trusted address", "remote=%s",
 			mk_link_remote(l));
+		raise_failed(r, MK_LOGIN_PROTOCOL, "403");
 		return 403;
 	}
 	if (r->lacks_code) {
@@ -308,6 +342,7 @@ int http_authorize(struct mk_inst *i, const struct settings *s, struct mk_http_r
 	    mk_account_is_suspended(r->account))) {
 		mk_link_guessed_wrong(l);
 		mk_log(i, MK_INFO, "a wrong password or token came", "remote=%s", mk_link_remote(l));
+		raise_failed(r, failure_of(r), "401");
 		return challenge(r);
 	}
 	if (!r->is_known) {

@@ -58,7 +58,8 @@ static int create(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_c
 	int r = invite_create(i, st, v);
 
 	if (r == -MK_ELIMIT)
-		return h->fail(c, MK_ERR_RESOURCE_CONSTRAINT, "You have too many open invitations.");
+		return h->fail(c, mk_quota_error(&invite_quota),
+			mk_quota_text(i, &invite_quota, mk_arena_alloc(h->arena(c), MK_QUOTA_TEXT)));
 	if (r == 0)
 		show_invite(i, h, c, v);
 	return r;
@@ -188,7 +189,8 @@ static int run_create(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (r == 0)
 		r = invite_create(i, st, &v);
 	if (r == -MK_ELIMIT)
-		return mk_cmd_fail(c, r, "the inviter has too many open invitations");
+		return mk_cmd_fail(c, r, "%s",
+			mk_quota_text(i, &invite_quota, mk_arena_alloc(mk_store_arena(st), MK_QUOTA_TEXT)));
 	if (r < 0)
 		return mk_cmd_fail(c, r, "storage does not answer");
 	show_row(&v, &w);

@@ -104,6 +104,8 @@ static int start(struct mk_inst *i)
 	int r = mk_service_offer(i, "invites", 1, &service);
 
 	if (r >= 0)
+		r = mk_quota_add(i, &invite_quota);
+	if (r >= 0)
 		r = invite_start(i);
 	if (r >= 0)
 		r = contacts_start(i);

@@ -11,6 +11,7 @@
 #define INVITE_H
 
 #include <meerkat/plugin.h>
+#include <meerkat/quota.h>
 
 #define NS_PARS "urn:xmpp:pars:0"
 
@@ -40,6 +41,7 @@ struct invite {
 };
 
 extern const struct mk_table invite_table;
+extern const struct mk_quota invite_quota;
 
 bool invite_is_valid(const struct invite *v);
 /* Fills in the token, which is of the job's arena. -MK_ELIMIT: the inviter has too many. */

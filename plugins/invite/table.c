@@ -125,20 +125,43 @@ int invite_each(struct mk_store *st, struct mk_str domain,
 
 /* ---- changing --------------------------------------------------------------------------------- */
 
+static int count_open(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+	struct mk_quota_amount *out)
+{
+	int n = count_valid(st, mk_jid_domain(account), C_INVITER, mk_jid_bare(account), NULL);
+
+	(void)i;
+	out->count = n;
+	return n < 0 ? n : 0;
+}
+
+const struct mk_quota invite_quota = { .size = sizeof invite_quota, .flags = MK_QUOTA_ZERO_FORBIDS,
+	.name = "invitations", .what = "open invitations", .count_setting = "per_user", .measure = count_open };
+
+static int write_row(struct mk_store *st, void *row) { return failure(mk_put(st, &invite_table, row, MK_NEW)); }
+
+static void undo_row(struct mk_store *st, void *row) { mk_delete(st, &invite_table, row); }
+
 int invite_create(struct mk_inst *i, struct mk_store *st, struct invite *v)
 {
-	const struct invites_conf *c = mk_inst_conf(i);
 	char *token = mk_arena_alloc(mk_store_arena(st), INVITE_TOKEN);
 	struct mk_value row[C_COUNT];
-	int open = strchr(v->inviter, '@') != NULL
-		? count_valid(st, v->domain, C_INVITER, mk_strz(v->inviter), NULL) : 0;
+	const struct mk_quota_write write = { .size = sizeof write, .count = 1, .write = write_row,
+		.undo = undo_row, .arg = row };
+	struct mk_jid *inviter = NULL;
+	int r;
 
-	if (open < 0 || open >= c->per_user)
-		return open < 0 ? open : -MK_ELIMIT;
 	mk_token(token, INVITE_TOKEN, 16);
 	v->token = token;
 	to_row(v, row);
-	return failure(mk_put(st, &invite_table, row, MK_NEW));
+	/* The invitations of the domain itself have no limit. */
+	if (strchr(v->inviter, '@') == NULL)
+		return write_row(st, row);
+	r = mk_jid_parsez(v->inviter, &inviter);
+	if (r == 0)
+		r = mk_quota_store(i, st, &invite_quota, inviter, &write);
+	mk_jid_unref(&inviter);
+	return r;
 }
 
 int invite_delete(struct mk_store *st, struct mk_str domain, const char *token)

@@ -47,22 +47,72 @@ static int64_t version_after(const struct room *before)
 	return before != NULL && version <= before->version ? before->version + 1 : version;
 }
 
+/* ---- the limit on a user's rooms ----------------------------------------------------- */
+
+/* At the service of the account's own domain. */
+static int count_rooms(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+	struct mk_quota_amount *out)
+{
+	const struct light_conf *c = mk_inst_conf(i);
+	struct mk_jid *service = NULL;
+	uint64_t n = 0;
+	int err = 0;
+
+	if (mk_claim_address(c->host, mk_jid_domain(account), &service) == 0)
+		err = rooms_count(st, service, account, 0, &n);
+	mk_jid_unref(&service);
+	out->count = (int64_t)n;
+	return err;
+}
+
+const struct mk_quota rooms_quota = { .size = sizeof rooms_quota, .name = "rooms", .what = "rooms",
+	.count_setting = "rooms_per_user", .measure = count_rooms, .error = MK_ERR_BAD_REQUEST };
+
+/* Whether user, who may be of any domain, can be in one more room of that service: 0, -MK_ELIMIT ... */
+static int check_rooms(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	const struct mk_jid *user)
+{
+	int64_t limit = mk_quota_limit(i, &rooms_quota).count;
+	uint64_t n = 0;
+	int err = limit >= 0 ? rooms_count(st, room, user, (uint32_t)limit, &n) : 0;
+
+	return err < 0 ? err : mk_quota_fits(i, &rooms_quota, (struct mk_quota_amount){ (int64_t)n, -1 }, 1, 0);
+}
+
+static int refuse_quota(struct mk_inst *i, struct mk_arena *a, struct outcome *o)
+{
+	return refuse(o, mk_quota_error(&rooms_quota),
+		mk_quota_text(i, &rooms_quota, mk_arena_alloc(a, MK_QUOTA_TEXT)));
+}
+
+static int write_new(struct mk_store *st, void *room) { return room_write(st, NULL, room, MK_NEW); }
+
+static void undo_new(struct mk_store *st, void *room) { room_write(st, room, NULL, MK_ANY); }
+
+/* A user's requests to create rooms run at the homes of those rooms, so at the same time. */
+static int store_new(struct mk_inst *i, struct mk_store *st, struct mk_arena *a, const struct wish *w,
+	struct outcome *o)
+{
+	const struct mk_quota_write write = { .size = sizeof write, .count = 1, .write = write_new,
+		.undo = undo_new, .arg = o->after };
+	int err = mk_str_eq(mk_jid_domain(w->by), mk_claim_domain(w->room))
+		? mk_quota_store(i, st, &rooms_quota, w->by, &write) : write_new(st, o->after);
+
+	return err == -MK_ELIMIT ? refuse_quota(i, a, o) : err;
+}
+
+/* ---- who is not added ---------------------------------------------------------------- */
+
 /* Those who are about to be added, and are in as many rooms as one may be. */
 static int drop_full(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
 	struct affs *changes)
 {
-	const struct light_conf *c = mk_inst_conf(i);
-	uint64_t n;
-
-	for (uint32_t k = changes->n; c->rooms_per_user != 0 && k-- > 0;) {
-		int err = 0;
-		if (changes->v[k].was != AFF_NONE)
-			continue;
-		err = rooms_count(st, room, changes->v[k].jid, (uint32_t)c->rooms_per_user, &n);
-		if (err < 0)
-			return err;
-		if (n >= (uint64_t)c->rooms_per_user)
+	for (uint32_t k = changes->n; k-- > 0;) {
+		int err = changes->v[k].was == AFF_NONE ? check_rooms(i, st, room, changes->v[k].jid) : 0;
+		if (err == -MK_ELIMIT)
 			affs_remove(changes, k);
+		else if (err < 0)
+			return err;
 	}
 	return 0;
 }
@@ -126,7 +176,6 @@ static int create(struct mk_inst *i, struct mk_store *st, struct mk_arena *a, co
 	struct affs after = { 0 };
 	int64_t version = version_after(NULL);
 	const char *why = affs_compare(&nobody, &o->changes);
-	uint64_t rooms = 0;
 	int err;
 
 	if (why == NULL && affs_find(&o->changes, w->by) != NULL)
@@ -135,13 +184,9 @@ static int create(struct mk_inst *i, struct mk_store *st, struct mk_arena *a, co
 		why = config_check(config_fields(&c->fields), a, w->config);
 	if (why != NULL)
 		return refuse(o, MK_ERR_BAD_REQUEST, why);
-	if (c->rooms_per_user != 0) {
-		err = rooms_count(st, w->room, w->by, (uint32_t)c->rooms_per_user, &rooms);
-		if (err < 0)
-			return err;
-		if (rooms >= (uint64_t)c->rooms_per_user)
-			return refuse(o, MK_ERR_BAD_REQUEST, "You are in too many rooms");
-	}
+	err = check_rooms(i, st, w->room, w->by);
+	if (err < 0)
+		return err == -MK_ELIMIT ? refuse_quota(i, a, o) : err;
 	err = drop_unwilling(i, st, w, &o->changes);
 	if (err < 0)
 		return err;
@@ -262,7 +307,7 @@ static int attempt(struct mk_inst *i, struct mk_store *st, struct mk_arena *a, c
 	/* Messages of an earlier room of that name are none of the new one's. */
 	if (o->before == NULL && (err = archive_erase(i, st, w->room)) < 0)
 		return err;
-	err = room_write(st, o->before, o->after, row);
+	err = o->before == NULL ? store_new(i, st, a, w, o) : room_write(st, o->before, o->after, row);
 	if (err == 0 && o->after == NULL && archive_erase(i, st, w->room) < 0)
 		mk_log(i, MK_WARN, "the archive of a room that is gone could not be removed", "room=%s",
 			mk_jid_full(w->room));

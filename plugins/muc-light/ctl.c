@@ -68,7 +68,7 @@ void account_removed(struct mk_inst *i, const struct mk_ev_account *ev, struct m
 		return;
 	err = rooms_of(st, service, ev->jid, &rooms, &n);
 	for (uint32_t k = 0; err == 0 && k < n; k++) {
-		struct wish w = { .what = AFFILIATE };
+		struct wish w = { .what = AFFILIATE, .is_account_removal = true };
 		if (mk_jid_parse(rooms[k], &room) < 0)
 			continue;
 		w.room = room;

@@ -25,6 +25,7 @@
 #define LIGHT_H
 
 #include <meerkat/plugin.h>
+#include <meerkat/quota.h>
 
 #include "affs.h"
 #include "config.h"
@@ -99,8 +100,10 @@ struct wish {
 	struct mk_jid *by;             /* ref: the user's bare address; NULL: the server, which may do all */
 	const struct mk_elem *config;  /* CREATE: or NULL; CONFIGURE            */
 	struct affs affs;              /* CREATE, AFFILIATE: who is to be what  */
+	bool is_account_removal;       /* AFFILIATE: why its one user leaves    */
 };
 void wish_clear(struct wish *w);
+extern const struct mk_quota rooms_quota;
 struct outcome {
 	uint16_t error;                /* refused; or 0, and nothing or all of this: */
 	const char *why;               /* static, or of the store's or wish's arena */

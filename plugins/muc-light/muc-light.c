@@ -149,6 +149,8 @@ static int start(struct mk_inst *i)
 	if (err == 0)
 		err = mk_on_account_removed_stored(i, MK_PRIO_ROUTE, account_removed);
 	if (err == 0)
+		err = mk_quota_add(i, &rooms_quota);
+	if (err == 0)
 		err = roster_start(i);
 	if (err == 0)
 		err = portable_start(i);

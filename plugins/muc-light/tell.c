@@ -140,6 +140,29 @@ static void archive_changes(struct mk_inst *i, const struct change *c, const str
 	mk_stanza_unref(&s);
 }
 
+static enum mk_leave_reason leave_reason(const struct wish *w, const struct mk_jid *user)
+{
+	if (w->what == DESTROY)
+		return MK_LEAVE_DESTROYED;
+	if (w->is_account_removal)
+		return MK_LEAVE_ACCOUNT_REMOVED;
+	return w->by != NULL && mk_jid_eq(w->by, user) ? MK_LEAVE_SELF : MK_LEAVE_KICKED;
+}
+
+/* Runs the hook room_entered or room_left. */
+static void tell_plugins(const struct wish *w, const struct mk_jid *user, bool has_left)
+{
+	struct mk_ev_room ev = { .size = sizeof ev, .room = w->room, .user = user,
+		.actor = w->by != NULL && !mk_jid_eq(w->by, user) ? w->by : NULL };
+
+	if (has_left) {
+		ev.reason = (uint16_t)leave_reason(w, user);
+		mk_raise_room_left(&ev);
+	} else {
+		mk_raise_room_entered(&ev);
+	}
+}
+
 void tell_change(struct mk_inst *i, const struct wish *w, const struct outcome *o, const char *id)
 {
 	const struct change c = { w->room, id, mk_uid() };
@@ -150,8 +173,10 @@ void tell_change(struct mk_inst *i, const struct wish *w, const struct outcome *
 		return;
 	}
 	if (w->what == DESTROY) {
-		for (uint32_t k = 0; k < o->before->occupants.n; k++)
+		for (uint32_t k = 0; k < o->before->occupants.n; k++) {
+			tell_plugins(w, o->before->occupants.v[k].jid, true);
 			tell_one(i, &c, &o->before->occupants.v[k], 0, true);
+		}
 		return;
 	}
 	if (o->after != NULL) {
@@ -160,8 +185,10 @@ void tell_change(struct mk_inst *i, const struct wish *w, const struct outcome *
 	}
 	for (uint32_t k = 0; k < o->changes.n; k++) {
 		const struct occupant *a = &o->changes.v[k];
-		if (a->is == AFF_NONE || a->was == AFF_NONE)
-			tell_one(i, &c, a, a->is == AFF_NONE ? 0 : version, false);
+		if (a->is != AFF_NONE && a->was != AFF_NONE)
+			continue;
+		tell_plugins(w, a->jid, a->is == AFF_NONE);
+		tell_one(i, &c, a, a->is == AFF_NONE ? 0 : version, false);
 	}
 	tell_changes(i, &c, o);
 }

@@ -4,6 +4,7 @@
  * An element for each name and namespace. Requests run in jobs, at the home of the account.
  */
 #include <meerkat/plugin.h>
+#include <meerkat/quota.h>
 #include <meerkat/svc/portable.h>
 #include <meerkat/svc/private.h>
 
@@ -40,6 +41,9 @@ static const struct mk_table table = { .size = sizeof table, .version = 1, .name
 	.columns = columns, .flags = MK_TABLE_OWNED };
 static const struct mk_table *const tables[] = { &table, NULL };
 
+static const struct mk_quota quota = { .size = sizeof quota, .name = "elements", .what = "private elements",
+	.count_setting = "max_elements", .table = &table };
+
 /* ---- storage --------------------------------------------------------------------------- */
 
 static int failure(enum mk_store_status s)
@@ -71,16 +75,24 @@ static int get(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user
 	return r;
 }
 
+struct batch { const struct mk_write *w; uint32_t n; };
+
+static int write_batch(struct mk_store *st, void *arg)
+{
+	const struct batch *b = arg;
+
+	return failure(mk_batch(st, b->w, b->n, NULL));
+}
+
+/* Requests and commands both run on the account's home node, so the write needs no undo. */
 static int set(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_elem *const *e, uint32_t n)
 {
-	const struct private_conf *c = mk_inst_conf(i);
 	struct mk_arena *a = mk_store_arena(st);
 	struct mk_value *rows = mk_arena_alloc(a, n * COLUMNS * sizeof *rows);
 	struct mk_write *w = mk_arena_alloc(a, n * sizeof *w);
-	struct mk_range all = { .size = sizeof all };
-	uint32_t more = 0;
-	uint64_t have = 0;
+	struct batch batch = { w, n };
+	struct mk_quota_write write = { .size = sizeof write, .write = write_batch, .arg = &batch };
 	int r = 0;
 
 	for (uint32_t k = 0; k < n; k++) {
@@ -92,15 +104,11 @@ static int set(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user
 		r = failure(mk_get(st, &table, row, &old));
 		if (r < 0 && r != -MK_ENOENT)
 			return r;
-		more += r == -MK_ENOENT;
+		write.count += r == -MK_ENOENT;
 	}
-	if (more != 0 && (r = failure(mk_count_rows(st, &table, rows, &all, &have))) < 0 && r != -MK_ENOENT)
-		return r;
-	if (more != 0 && have + more > (uint64_t)c->max_elements) {
+	r = mk_quota_store(i, st, &quota, user, &write);
+	if (r == -MK_ELIMIT)
 		mk_metric_add(i, FULL, 1);
-		return -MK_ELIMIT;
-	}
-	r = failure(mk_batch(st, w, n, NULL));
 	if (r == 0)
 		mk_metric_add(i, STORED, n);
 	return r;
@@ -164,7 +172,7 @@ static int on_set(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	}
 	mk_jid_unref(&user);
 	if (err == -MK_ELIMIT)
-		mk_iq_error(r, MK_ERR_RESOURCE_CONSTRAINT, "You keep too many elements.");
+		mk_quota_refuse_iq(i, &quota, r);
 	else if (err == 0)
 		mk_iq_result(r, NULL);
 	return err == -MK_ELIMIT ? 0 : err;
@@ -288,6 +296,7 @@ static int run_set(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *user = mk_cmd_arg_account(c, "user", st);
 	struct mk_elem *e = NULL;
+	char text[MK_QUOTA_TEXT];
 	int r;
 
 	if (user == NULL)
@@ -297,7 +306,7 @@ static int run_set(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		return mk_cmd_fail(c, -MK_EINVAL, "this is no XML element with a namespace");
 	r = set_one(i, st, user, e);
 	if (r == -MK_ELIMIT)
-		return mk_cmd_fail(c, r, "%s keeps too many elements", mk_jid_full(user));
+		return mk_cmd_fail(c, r, "%s", mk_quota_text(i, &quota, text));
 	if (r < 0)
 		return away(c);
 	struct change changed = { st, user, e };
@@ -324,6 +333,8 @@ static int start(struct mk_inst *i)
 {
 	int r = mk_iq_handle(i, &iq);
 
+	if (r == 0)
+		r = mk_quota_add(i, &quota);
 	if (r == 0)
 		r = mk_service_offer(i, "private", 1, &service);
 	if (r == 0)

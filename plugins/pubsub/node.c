@@ -68,8 +68,9 @@ int node_make(struct call *c, const char *name, const struct wish *w, struct nod
 		err = nodes_count(c, creator, (uint32_t)conf->max_nodes, &there);
 	if (err < 0)
 		return err;
-	if (there >= (uint64_t)conf->max_nodes && !is_admin(c))
-		return refuse(c, MK_ERR_NOT_ALLOWED, "max-nodes-exceeded", NULL);
+	if (!is_admin(c) &&
+	    mk_quota_fits(c->inst, &nodes_quota, (struct mk_quota_amount){ (int64_t)there, -1 }, 1, 0) < 0)
+		return refuse_quota(c, &nodes_quota, "max-nodes-exceeded");
 	*out = (struct node){ .name = name, .creator = creator, .created_ms = mk_wall_ms(),
 		.version = MK_NEW };
 	config_default(c->arena, c->at.is_account ? &conf->account_defaults : &conf->node_defaults,

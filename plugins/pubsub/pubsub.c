@@ -171,6 +171,10 @@ static int start(struct mk_inst *i)
 	int err = mk_claim_add(i, &claim);
 
 	if (err == 0)
+		err = mk_quota_add(i, &nodes_quota);
+	if (err == 0)
+		err = mk_quota_add(i, &items_quota);
+	if (err == 0)
 		err = requests_start(i);
 	if (err == 0)
 		err = disco_start(i);

@@ -9,6 +9,7 @@
 #define PUBSUB_H
 
 #include <meerkat/plugin.h>
+#include <meerkat/quota.h>
 #include <meerkat/svc/pubsub.h>
 
 #include "model.h"
@@ -44,6 +45,7 @@ struct call {
 	struct place at;
 	const struct mk_jid *by;       /* who asks; NULL: a plugin, for the owner */
 	struct refusal refusal;
+	const struct mk_quota *exceeded;       /* the reason of the refusal, or NULL */
 	/* Of a request: <pubsub/>, and the arena of the answer. */
 	const struct mk_elem *request;
 	struct mk_arena *answers;
@@ -60,6 +62,11 @@ static inline int refuse(struct call *c, uint16_t error, const char *condition, 
 {
 	return refuse_as(c, &(struct refusal){ error, condition, feature });
 }
+static inline int refuse_quota(struct call *c, const struct mk_quota *q, const char *condition)
+{
+	c->exceeded = q;
+	return refuse(c, mk_quota_error(q), condition, NULL);
+}
 
 struct node;
 /* Which node it is about, by its name; refused if there is none. */
@@ -72,6 +79,8 @@ int affil_of(struct call *c, const struct node *n, struct mk_str bare, enum affi
 bool is_admin(struct call *c);
 
 /* ---- rows (table.c) -------------------------------------------------------------------- */
+
+extern const struct mk_quota nodes_quota, items_quota;
 
 extern const struct mk_table *const pubsub_tables[];
 

@@ -312,15 +312,17 @@ static const struct { const char *xmlns, *name; bool is_set; request_fn *fn; } r
 	{ NS_OWNER, "affiliations", true, affiliates_set },
 };
 
-static void answer_refused(struct mk_iq_req *r, const struct refusal *why)
+static void answer_refused(struct mk_iq_req *r, const struct call *c)
 {
+	const struct refusal *why = &c->refusal;
 	struct mk_elem *detail = NULL;
 
 	if (why->condition != NULL)
 		detail = mk_elem_new(mk_iq_arena(r), why->condition, NS_ERRORS);
 	if (why->feature != NULL)
 		mk_elem_set(detail, "feature", why->feature);
-	mk_iq_error_with(r, why->error, detail, NULL);
+	mk_iq_error_with(r, why->error, detail, c->exceeded == NULL ? NULL
+		: mk_quota_text(c->inst, c->exceeded, mk_arena_alloc(mk_iq_arena(r), MK_QUOTA_TEXT)));
 }
 
 static int run(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
@@ -347,7 +349,7 @@ static int run(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	}
 	if (err == REFUSED) {
 		mk_metric_add(i, REFUSALS, 1);
-		answer_refused(r, &c.refusal);
+		answer_refused(r, &c);
 	} else if (err == 0) {
 		mk_iq_result(r, mk_elem_first(answer) != NULL ? answer : NULL);
 	}

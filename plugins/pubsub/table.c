@@ -424,23 +424,42 @@ static int count_bytes(struct call *c, const struct mk_value *partition, int64_t
 	return err;
 }
 
+static int measure_items(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+	struct mk_quota_amount *out)
+{
+	const struct mk_value partition[] = { mk_text(mk_jid_domain(account)), mk_text(mk_jid_local(account)) };
+	struct call c = { .inst = i, .st = st, .arena = mk_store_arena(st) };
+
+	return count_bytes(&c, partition, &out->bytes);
+}
+
+/* Clients know not-allowed with <max-nodes-exceeded/> for too many nodes (XEP-0060). */
+const struct mk_quota nodes_quota = { .size = sizeof nodes_quota, .name = "nodes", .what = "nodes",
+	.count_setting = "max_nodes", .table = &node_table, .error = MK_ERR_NOT_ALLOWED };
+const struct mk_quota items_quota = { .size = sizeof items_quota, .name = "items", .what = "published items",
+	.bytes_setting = "quota", .measure = measure_items };
+
 /* Refused if the account has no room for more. v: the new row. */
 static int used_change(struct call *c, int64_t more, struct mk_value *v, struct mk_write *w)
 {
-	const struct pubsub_conf *conf = mk_inst_conf(c->inst);
 	struct mk_row row = { .version = MK_NEW };
 	int64_t bytes = 0;
 	int err;
 
 	v[U_DOMAIN] = mk_text(c->at.domain);
 	v[U_USER] = mk_text(c->at.user);
+	/* Without a limit nothing is counted. The old sum goes, as it would be wrong when a limit is set again. */
+	if (mk_quota_limit(c->inst, &items_quota).bytes < 0) {
+		*w = (struct mk_write){ MK_WRITE_DELETE, &used_table, v, 0 };
+		return 0;
+	}
 	err = status(c, mk_get(c->st, &used_table, v, &row));
 	if (err == 0)
 		bytes = row.v[U_BYTES].as.i;
 	else if (err == -MK_ENOENT)
 		err = count_bytes(c, v, &bytes);
-	if (err == 0 && more > 0 && bytes + more > conf->quota)
-		return refuse(c, MK_ERR_RESOURCE_CONSTRAINT, NULL, NULL);
+	if (err == 0 && mk_quota_fits(c->inst, &items_quota, (struct mk_quota_amount){ -1, bytes }, 0, more) < 0)
+		return refuse_quota(c, &items_quota, NULL);
 	v[U_BYTES] = mk_int(bytes + more);
 	*w = (struct mk_write){ MK_WRITE_PUT, &used_table, v, row.version };
 	return err;
@@ -449,7 +468,6 @@ static int used_change(struct call *c, int64_t more, struct mk_value *v, struct 
 int items_change(struct call *c, const struct node *n, const struct item *add, const struct item *gone,
 	uint32_t gone_n)
 {
-	const struct pubsub_conf *conf = mk_inst_conf(c->inst);
 	struct mk_value node[N_COLUMNS], item[I_COLUMNS], place[P_COLUMNS], used[U_COLUMNS];
 	struct mk_write *w = mk_arena_alloc(c->arena, (2 * gone_n + 4 + n->config.collections.n) * sizeof *w);
 	uint32_t writes = node_writes(c, n, NULL, node, w);
@@ -470,7 +488,7 @@ int items_change(struct call *c, const struct node *n, const struct item *add, c
 	}
 	for (uint32_t k = 0; k < gone_n; k++)
 		more -= (int64_t)gone[k].payload.n;
-	if (c->at.is_account && conf->quota != 0 && more != 0) {
+	if (c->at.is_account && more != 0) {
 		int err = used_change(c, more, used, &w[writes++]);
 		if (err < 0)
 			return err;

@@ -677,7 +677,7 @@ static void take_stanza(struct in *n, struct mk_stanza *s)
 		mk_stanza_keep(s);
 		n->handled++;
 	}
-	mk_send(&s);
+	mk_send_incoming(&s);
 }
 
 static void on_stanza(struct in *n)

@@ -1250,7 +1250,7 @@ static void on_stanza(struct out *o)
 	mk_metric_add(inst(o), M_RECEIVED, 1);
 	o->used = mk_now_usec();
 	acks_got(&o->acks, s);
-	mk_send(&s);
+	mk_send_incoming(&s);
 }
 
 /* XEP-0198 */

@@ -68,7 +68,8 @@ static int run_slot(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	const struct mk_jid *whose = mk_cmd_arg_jid(c, "address");
 	struct mk_str domain = mk_jid_domain(whose), user = mk_jid_local(whose);
 	struct mk_arena *a = mk_store_arena(st);
-	const char *type = mk_cmd_arg(c, "type"), *put, *get, *why;
+	const char *type = mk_cmd_arg(c, "type"), *put, *get;
+	const struct mk_quota *exceeded;
 	int64_t size = mk_cmd_arg_int(c, "size", 0), now = mk_wall_ms(),
 		timeout = mk_cmd_arg_int(c, "timeout", conf->slot_timeout / 1000);
 	struct upload_slot s = { .id = mk_uid(), .domain = mk_arena_strndup(a, domain.p, domain.n),
@@ -90,8 +91,8 @@ static int run_slot(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		return -MK_ENOENT;
 	if (upload_used(st, s.domain, s.user, &use) < 0)
 		return away(c);
-	if ((why = upload_excess(conf, &use, size)) != NULL)
-		return mk_cmd_fail(c, -MK_ELIMIT, "%s", why);
+	if ((exceeded = upload_excess(i, &use, size)) != NULL)
+		return mk_cmd_fail(c, -MK_ELIMIT, "%s", mk_quota_text(i, exceeded, mk_arena_alloc(a, MK_QUOTA_TEXT)));
 	upload_addresses(i, a, &s, &put, &get);
 	mk_cmd_str(c, "put", put);
 	mk_cmd_str(c, "get", get);

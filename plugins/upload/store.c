@@ -175,11 +175,13 @@ int upload_used(struct mk_store *st, const char *domain, const char *user, struc
 			return r;
 		for (uint32_t n = 0; n < rows.n; n++) {
 			const struct mk_value *v = rows.row[n].v;
+			out->files++;
 			out->bytes += v[F_SIZE].as.i;
 			if (v[F_ID].as.i < day_ago)
 				continue;
 			if (out->day_bytes == 0)
 				out->day_first_ms = mk_uid_time(v[F_ID].as.i);
+			out->day_files++;
 			out->day_bytes += v[F_SIZE].as.i;
 		}
 		if (rows.n != 0) {
@@ -190,20 +192,54 @@ int upload_used(struct mk_store *st, const char *domain, const char *user, struc
 	return 0;
 }
 
-const char *upload_excess(const struct upload_conf *c, const struct upload_use *u, int64_t size)
+static int used_by(struct mk_store *st, const struct mk_jid *account, struct upload_use *out)
 {
-	if (c->per_day != 0 && u->day_bytes + size > c->per_day)
-		return "Quota reached: too much within 24 hours";
-	if (c->quota != 0 && u->bytes + size > c->quota)
-		return "Quota reached: remove files, or wait until some expire";
-	return NULL;
+	struct mk_arena *a = mk_store_arena(st);
+	struct mk_str domain = mk_jid_domain(account), user = mk_jid_local(account);
+
+	return upload_used(st, mk_arena_strndup(a, domain.p, domain.n), mk_arena_strndup(a, user.p, user.n), out);
+}
+
+static int measure_all(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+	struct mk_quota_amount *out)
+{
+	struct upload_use u;
+	int r = used_by(st, account, &u);
+
+	(void)i;
+	*out = (struct mk_quota_amount){ u.files, u.bytes };
+	return r;
+}
+
+static int measure_day(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+	struct mk_quota_amount *out)
+{
+	struct upload_use u;
+	int r = used_by(st, account, &u);
+
+	(void)i;
+	*out = (struct mk_quota_amount){ u.day_files, u.day_bytes };
+	return r;
+}
+
+const struct mk_quota upload_quota = { .size = sizeof upload_quota, .name = "files",
+	.what = "uploaded files", .bytes_setting = "quota", .measure = measure_all };
+const struct mk_quota upload_day_quota = { .size = sizeof upload_day_quota, .name = "files_per_day",
+	.what = "uploads within 24 hours", .bytes_setting = "per_day", .measure = measure_day };
+
+const struct mk_quota *upload_excess(struct mk_inst *i, const struct upload_use *u, int64_t size)
+{
+	const struct mk_quota_amount day = { u->day_files, u->day_bytes }, all = { u->files, u->bytes };
+
+	if (mk_quota_fits(i, &upload_day_quota, day, 1, size) < 0)
+		return &upload_day_quota;
+	return mk_quota_fits(i, &upload_quota, all, 1, size) < 0 ? &upload_quota : NULL;
 }
 
 /* ---- a file comes ----------------------------------------------------------------------------------- */
 
 int upload_create(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s, int *fd_out)
 {
-	const struct upload_conf *c = mk_inst_conf(i);
 	struct mk_arena *a = mk_store_arena(st);
 	const char *part = mk_arena_printf(a, "%s.part", path_of(i, a, s->domain, s->user, s->id));
 	struct upload_use use;
@@ -217,7 +253,9 @@ int upload_create(struct mk_inst *i, struct mk_store *st, const struct upload_sl
 		return r;
 	/* Now it counts, so that two uploads at once can't both be the last that fits. */
 	r = upload_used(st, s->domain, s->user, &use);
-	if (r == 0 && upload_excess(c, &use, 0) != NULL)
+	use.bytes -= s->size;
+	use.day_bytes -= s->size;
+	if (r == 0 && upload_excess(i, &use, s->size) != NULL)
 		r = -MK_ELIMIT;
 	fd = r == 0 ? open(part, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0640) : -1;
 	/* An empty folder may have gone meanwhile: upload_clean. */

@@ -147,28 +147,26 @@ static void answer(struct mk_inst *i, struct mk_iq_req *r, const struct upload_s
 /* 7: a temporary error, with the time when the first of today's files is from yesterday. */
 static int check_use(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 {
-	const struct upload_conf *c = mk_inst_conf(i);
 	const struct upload_slot *s = *mk_iq_data(r);
-	struct mk_elem *retry;
+	const struct mk_quota *exceeded;
+	struct mk_elem *retry = NULL;
 	struct upload_use use;
-	const char *text;
 	char stamp[32];
 
 	if (upload_used(st, s->domain, s->user, &use) < 0)
 		return -MK_EIO;
-	text = upload_excess(c, &use, s->size);
-	if (text == NULL) {
+	exceeded = upload_excess(i, &use, s->size);
+	if (exceeded == NULL) {
 		answer(i, r, s);
 		return 0;
 	}
-	if (use.day_bytes == 0 || c->per_day == 0 || use.day_bytes + s->size <= c->per_day) {
-		refuse(i, r, MK_ERR_RESOURCE_CONSTRAINT, NULL, text);
-		return 0;
+	if (exceeded == &upload_day_quota && use.day_bytes != 0) {
+		mk_time_format(stamp, use.day_first_ms + 24 * 3600 * 1000LL);
+		retry = mk_elem_new(mk_iq_arena(r), "retry", NS);
+		mk_elem_set(retry, "stamp", stamp);
 	}
-	mk_time_format(stamp, use.day_first_ms + 24 * 3600 * 1000LL);
-	retry = mk_elem_new(mk_iq_arena(r), "retry", NS);
-	mk_elem_set(retry, "stamp", stamp);
-	refuse(i, r, MK_ERR_RESOURCE_CONSTRAINT, retry, text);
+	refuse(i, r, mk_quota_error(exceeded), retry,
+		mk_quota_text(i, exceeded, mk_arena_alloc(mk_iq_arena(r), MK_QUOTA_TEXT)));
 	return 0;
 }
 
@@ -295,6 +293,8 @@ static int start(struct mk_inst *i)
 	    (r = mk_disco_feature(i, MK_DISCO_SERVICE, NS_PURPOSE "#ephemeral")) < 0 ||
 	    (r = mk_disco_extend(i, MK_DISCO_SERVICE, false, disco_form)) < 0 ||
 	    (r = mk_on_account_removed_stored(i, MK_PRIO_ROUTE, on_removed)) < 0 ||
+	    (r = mk_quota_add(i, &upload_quota)) < 0 ||
+	    (r = mk_quota_add(i, &upload_day_quota)) < 0 ||
 	    (r = mk_job_threads(i, 4)) < 0 ||
 	    (r = mk_every(i, CLEAN_MS, clean)) < 0 ||
 	    (r = upload_far_start(i)) < 0)

@@ -4,6 +4,7 @@
 #ifndef UPLOAD_UPLOAD_H
 #define UPLOAD_UPLOAD_H
 
+#include <meerkat/quota.h>
 #include <meerkat/svc/http.h>
 
 #include "link.h"
@@ -64,13 +65,15 @@ int upload_remove(struct mk_inst *i, struct mk_store *st, const char *domain, in
 void upload_remove_user(struct mk_inst *i, const char *domain, const char *user);
 
 struct upload_use {
+	int64_t files, day_files;
 	int64_t bytes;                 /* of all files                          */
 	int64_t day_bytes;             /* of those of the last 24 hours         */
 	int64_t day_first_ms;          /* when the first of them came           */
 };
 int upload_used(struct mk_store *st, const char *domain, const char *user, struct upload_use *out);
-/* What the settings say against size more bytes, or NULL. */
-const char *upload_excess(const struct upload_conf *c, const struct upload_use *u, int64_t size);
+extern const struct mk_quota upload_quota, upload_day_quota;
+/* The quota that size more bytes would exceed, or NULL. */
+const struct mk_quota *upload_excess(struct mk_inst *i, const struct upload_use *u, int64_t size);
 
 /* Removes what has expired, and bytes that have no row any more, of users whose hash begins with one
  * of these characters. How many files went. */
