@@ -6,6 +6,8 @@
  */
 #include "blocking.h"
 
+#include <meerkat/quota.h>
+
 static const struct mk_conf_item items[] = {
 	MK_CONF_FIELD(struct blocking_conf, privacy_lists, bool, MK_CONF_BOOL, 0, "yes", NULL,
 		"Serve privacy lists (XEP-0016), too."),
@@ -135,6 +137,23 @@ static int load(struct mk_module *m)
 	return r < 0 ? r : guard_load(m);
 }
 
+static int count_items(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+	struct mk_quota_amount *out)
+{
+	struct mk_elem *lists;
+	uint64_t version;
+
+	(void)i;
+	if (document_read(st, account, &lists, &version) != MK_STORE_OK)
+		return -MK_EIO;
+	out->count = document_count(lists);
+	return 0;
+}
+
+/* change.c enforces it, in the transaction that changes the lists. */
+static const struct mk_quota quota = { .size = sizeof quota, .name = "items",
+	.what = "items of block and privacy lists", .count_setting = "max_items", .measure = count_items };
+
 static int start(struct mk_inst *i)
 {
 	static const struct mk_iq requests[] = {
@@ -149,6 +168,8 @@ static int start(struct mk_inst *i)
 
 	if (r >= 0)
 		r = guard_start(i);
+	if (r >= 0)
+		r = mk_quota_add(i, &quota);
 	if (r >= 0)
 		r = report_start(i);
 	if (r >= 0)

@@ -95,7 +95,7 @@ void conn_unref(struct conn **c);
 /* Ends it. text: for the log, and for the component. */
 void conn_refuse(struct conn *c, const char *condition, const char *text);
 /* It has told the secret: it is wrong, if who guesses has to wait. */
-bool conn_may_prove(struct conn *c, bool is_right);
+bool conn_may_prove(struct conn *c, const char *mechanism, bool is_right);
 /* Gives it a stanza, after what is written now; takes *s. */
 void conn_tell(struct conn *c, struct mk_stanza **s);
 /* Claims an address for it; -MK_EEXIST: somebody has it, and does not share. */

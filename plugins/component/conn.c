@@ -360,7 +360,7 @@ static void on_late(struct mk_inst *i, void *data)
 	conn_refuse(c, "connection-timeout", "it has not said who it is in time");
 }
 
-bool conn_may_prove(struct conn *c, bool is_right)
+bool conn_may_prove(struct conn *c, const char *mechanism, bool is_right)
 {
 	struct mk_link *l = mk_xmlstream_link(c->stream);
 
@@ -368,6 +368,10 @@ bool conn_may_prove(struct conn *c, bool is_right)
 		return false;
 	if (!is_right) {
 		mk_link_guessed_wrong(l);
+		mk_raise_login_failed(&(struct mk_ev_login){ .size = sizeof(struct mk_ev_login),
+			.reason = MK_LOGIN_CREDENTIALS, .name = c->host != NULL ? mk_jid_full(c->host) : NULL,
+			.protocol = "component", .mechanism = mechanism, .address = mk_link_remote(l),
+			.condition = "not-authorized" });
 		return false;
 	}
 	c->is_proved = true;

@@ -45,7 +45,7 @@ void handshake_element(struct conn *c, const struct mk_elem *e)
 	int r;
 
 	if (!settings_of(c->inst, c->host, &s) ||
-	    !conn_may_prove(c, mk_elem_is(e, "handshake", "jabber:client") &&
+	    !conn_may_prove(c, "handshake", mk_elem_is(e, "handshake", "jabber:client") &&
 			is_right(c, s.secret, mk_elem_text(e)))) {
 		conn_refuse(c, "not-authorized", "wrong secret");
 		return;

@@ -71,7 +71,7 @@ static void log_in(struct conn *c, const struct mk_elem *e)
 		failure = new("failure", NS_SASL);
 		mk_elem_add(failure, "invalid-mechanism", NULL);
 		mk_xmlstream_write(c->stream, failure);
-	} else if (conn_may_prove(c, is_right(c, mk_elem_text(e)))) {
+	} else if (conn_may_prove(c, "PLAIN", is_right(c, mk_elem_text(e)))) {
 		mk_xmlstream_write(c->stream, new("success", NS_SASL));
 		mk_xmlstream_restart(c->stream);
 	} else {

@@ -14,9 +14,10 @@
 
 enum { DELIVER, REFUSE };              /* if nobody decides                     */
 enum { SILENT, ERROR };                /* what the sender of a blocked one hears */
+enum { REMOTE_NONE, REMOTE_ROOMS, REMOTE_ALL };
 struct settings {
 	const char *url, *login, *trusted;
-	int away, blocked;
+	int away, blocked, remote;
 	int64_t timeout, connections;
 };
 
@@ -32,6 +33,8 @@ static const struct mk_conf_item items[] = {
 		"What becomes of messages if the service does not answer, or not as it should."),
 	MK_CONF_E(struct settings, blocked, "silent", "silent|error",
 		"What the sender of a blocked message hears: nothing, or an error."),
+	MK_CONF_E(struct settings, remote, "none", "none|rooms|all",
+		"Which messages from other servers are checked: none, those to rooms and other services, or all."),
 	MK_CONF_MS(struct settings, timeout, "2s", "50ms..1m", "Time for each answer."),
 	MK_CONF_FIELD(struct settings, connections, int64_t, MK_CONF_INT, 0, "32", "1..256",
 		"How many messages the service is asked about at a time."),
@@ -152,6 +155,15 @@ static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev)
 	return mk_ev_job_then(ev, work, done, may);
 }
 
+/* On s2s_in and not stanza_service, where the whole room would wait for each decision. */
+static enum mk_verdict on_remote(struct mk_inst *i, struct mk_ev_stanza *ev)
+{
+	const struct settings *c = mk_inst_conf(i);
+	bool is_checked = c->remote == REMOTE_ALL || (c->remote == REMOTE_ROOMS && mk_domain_type(ev->to) == NULL);
+
+	return is_checked ? on_message(i, ev) : MK_NEXT;
+}
+
 /* ---- the plugin --------------------------------------------------------------------------------- */
 
 /* Others could read the messages on their way. */
@@ -200,6 +212,8 @@ static int start(struct mk_inst *i)
 	/* Behind what users and operators block, before anything is written down. */
 	if (r >= 0)
 		r = mk_on_stanza_in(i, MK_PRIO_GUARD + 50, MK_M_MESSAGE, on_message);
+	if (r >= 0)
+		r = mk_on_s2s_in(i, MK_PRIO_GUARD + 50, MK_M_MESSAGE, on_remote);
 	if (r < 0)
 		stop(i);
 	return r;

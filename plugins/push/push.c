@@ -8,6 +8,7 @@
  * that is.
  */
 #include <meerkat/cluster.h>
+#include <meerkat/quota.h>
 #include <meerkat/svc/csi.h>
 #include <meerkat/svc/pubsub.h>
 #include <meerkat/svc/rooms.h>
@@ -544,6 +545,9 @@ static int start(struct mk_inst *i)
 		on_disable, NULL };
 	static const struct mk_room_watch_svc rooms = { sizeof rooms, said, NULL };
 	static const struct mk_pubsub_watch_svc watch = { sizeof watch, wants, chats_changed };
+	/* Nothing is refused: a device too many replaces the oldest. */
+	static const struct mk_quota quota = { .size = sizeof quota, .name = "devices", .what = "push devices",
+		.count_setting = "max_devices", .table = &device_table };
 	static const char *const features[] = { NS, "tigase:push:filter:muted:0",
 		"tigase:push:filter:groupchat:0" };
 	int r;
@@ -552,6 +556,7 @@ static int start(struct mk_inst *i)
 		if ((r = mk_disco_feature(i, MK_DISCO_ACCOUNT, features[n])) < 0)
 			return r;
 	if ((r = mk_disco_feature(i, MK_DISCO_HOST, NS)) < 0 ||
+	    (r = mk_quota_add(i, &quota)) < 0 ||
 	    (r = mk_iq_handle(i, &enables)) < 0 ||
 	    (r = mk_iq_handle(i, &disables)) < 0 ||
 	    (r = mk_cluster_handle(i, "changed", 1, on_changed)) < 0 ||

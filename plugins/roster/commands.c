@@ -8,6 +8,8 @@
  */
 #include "roster.h"
 
+#include <meerkat/quota.h>
+
 #include <meerkat/auth.h>
 #include <string.h>
 
@@ -93,10 +95,44 @@ static void on_unseen(struct mk_inst *i, const struct mk_cluster_msg *m, struct 
 	mk_jid_unref(&who);
 }
 
+/* ---- for `account usage`; table.c enforces the limits ------------------------------------ */
+
+static int count_contacts(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+	struct mk_quota_amount *out)
+{
+	struct roster_state s = { 0 };
+	int r = roster_state_get(st, account, &s);
+
+	(void)i;
+	out->count = s.items;
+	return r;
+}
+
+static int count_requests(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+	struct mk_quota_amount *out)
+{
+	struct roster_state s = { 0 };
+	int r = roster_state_get(st, account, &s);
+
+	(void)i;
+	out->count = s.requests;
+	return r;
+}
+
+static const struct mk_quota contacts_quota = { .size = sizeof contacts_quota, .name = "contacts",
+	.what = "contacts", .count_setting = "max_items", .measure = count_contacts };
+static const struct mk_quota requests_quota = { .size = sizeof requests_quota, .flags = MK_QUOTA_ZERO_FORBIDS,
+	.name = "requests", .what = "subscription requests", .count_setting = "max_requests",
+	.measure = count_requests };
+
 int roster_commands_start(struct mk_inst *i)
 {
 	int r = mk_cluster_handle(i, "seen", 1, on_seen);
 
+	if (r >= 0)
+		r = mk_quota_add(i, &contacts_quota);
+	if (r >= 0)
+		r = mk_quota_add(i, &requests_quota);
 	return r < 0 ? r : mk_cluster_handle(i, "unseen", 1, on_unseen);
 }
 

@@ -207,3 +207,15 @@ modules_test_sluggish_so_SOURCES = test/plugins/sluggish.c
 modules_test_sluggish_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS) -D_GNU_SOURCE
 modules_test_sluggish_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_test_sluggish_so_LDFLAGS = $(PLUGIN_LINK)
+
+TEST_MODULES += modules-test/observer.so
+modules_test_observer_so_SOURCES = test/plugins/observer.c
+modules_test_observer_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS)
+modules_test_observer_so_CFLAGS = $(PLUGIN_CFLAGS)
+modules_test_observer_so_LDFLAGS = $(PLUGIN_LINK)
+
+TEST_MODULES += modules-test/notes.so
+modules_test_notes_so_SOURCES = test/plugins/notes.c
+modules_test_notes_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS)
+modules_test_notes_so_CFLAGS = $(PLUGIN_CFLAGS)
+modules_test_notes_so_LDFLAGS = $(PLUGIN_LINK)

@@ -7,6 +7,7 @@ import threading
 import pytest
 
 from mk import NS, child, messages, name, settled, text, to_str
+from mk.muc import Room
 
 
 class Judge(http.server.ThreadingHTTPServer):
@@ -146,3 +147,18 @@ def test_addresses_that_cannot_be(make_server, url):
     s = make_server({"host_types": {"people": {"plugins": {"filter": {"url": url}}}}}, start=False)
     with pytest.raises(AssertionError, match="url"):
         s.start()
+
+
+@pytest.mark.parametrize("remote, in_room, in_chat", [
+    ("none", "spam", "spam"), ("rooms", "fine", "spam"), ("all", "fine", "fine")])
+def test_messages_from_another_server(judge, network, connect, remote, in_room, in_chat):
+    network.server("a.test", plugins={"filter": {"url": judge.url, "remote": remote}})
+    network.server("b.test")
+    juliet, romeo = (connect(s.account(), server=s, presence="") for s in network.start())
+    room = Room("hall@conference.a.test")
+    room.create(juliet, "juliet")
+    room.join(romeo, "romeo")
+    for to, type_, first in (room.jid, "groupchat", in_room), (juliet.jid, "chat", in_chat):
+        romeo.message(to, "spam", type_)
+        romeo.message(to, "fine", type_)
+        assert text(juliet.until(lambda e: e.get("type") == type_ and text(e, "body")), "body") == first

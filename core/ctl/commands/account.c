@@ -117,8 +117,8 @@ static void add_amount(struct mk_cmd *c, const char *key, int64_t n)
 }
 
 static const struct mk_arg args_usage[] = { { "jid", MK_ARG_JID, false, "the account's bare JID" }, { 0 } };
-ACCOUNT_COMMAND(account_usage, "account usage", "GET /accounts/{jid}/usage",
-	"Shows what an account has stored, and its limits.", args_usage)
+COMMAND_FOR(MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT, MK_CMD_HOME, account_usage, "account usage",
+	"GET /accounts/{jid}/usage", "Shows what an account has stored, and its limits.", args_usage, NULL)
 {
 	const struct mk_jid *j = mk_cmd_arg_account(c, "jid", st);
 	struct mk_quota_report *all = NULL;
