@@ -16,7 +16,7 @@ s top log-level log-show log-reopen certificate-list certificate-reload backup-c
 d account-register account-check account-list account-count account-suspend account-resume
 d account-suspended session-list session-count domain-info storage-erase
 do account-password account-unregister
-da session-info session-kick storage-export
+da account-usage session-info session-kick storage-export
 s domain-add domain-import domain-certificate domain-enable domain-disable domain-remove
 s domain-refresh domain-list domain-count domain-types
 s plugin-list plugin-start plugin-stop plugin-reload plugin-settings
