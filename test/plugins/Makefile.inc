@@ -219,3 +219,15 @@ modules_test_notes_so_SOURCES = test/plugins/notes.c
 modules_test_notes_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS)
 modules_test_notes_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_test_notes_so_LDFLAGS = $(PLUGIN_LINK)
+
+TEST_MODULES += modules-test/http-caller.so
+modules_test_http_caller_so_SOURCES = test/plugins/http-caller.c
+modules_test_http_caller_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS)
+modules_test_http_caller_so_CFLAGS = $(PLUGIN_CFLAGS)
+modules_test_http_caller_so_LDFLAGS = $(PLUGIN_LINK)
+
+TEST_MODULES += modules-test/silent-dns.so
+modules_test_silent_dns_so_SOURCES = test/plugins/silent-dns.c
+modules_test_silent_dns_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS) -D_GNU_SOURCE
+modules_test_silent_dns_so_CFLAGS = $(PLUGIN_CFLAGS)
+modules_test_silent_dns_so_LDFLAGS = $(PLUGIN_LINK)
