@@ -552,7 +552,7 @@ struct mk_stanza *mk_stanza_derive(struct mk_stanza *s)
 {
 	struct mk_stanza *copy = mk_stanza_ref(s);
 
-	mk_assert(s->flags & MK_STANZA_SEALED);
+	mk_stanza_seal(s);
 	return mk_stanza_edit(&copy);
 }
 

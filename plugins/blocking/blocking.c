@@ -164,8 +164,10 @@ static int start(struct mk_inst *i)
 		{ .size = sizeof requests[0], .flags = MK_IQ_SET | MK_IQ_ACCOUNT, .xmlns = NS_BLOCKING,
 		  .name = "unblock", .fn = on_set } };
 	const struct blocking_conf *c = mk_inst_conf(i);
-	int r = memory_start(i);
+	int r;
 
+	owners_start(i);
+	r = memory_start(i);
 	if (r >= 0)
 		r = guard_start(i);
 	if (r >= 0)
@@ -178,7 +180,11 @@ static int start(struct mk_inst *i)
 		r = privacy_start(i);
 	for (size_t k = 0; r >= 0 && k < sizeof requests / sizeof requests[0]; k++)
 		r = mk_iq_handle(i, &requests[k]);
-	return r < 0 ? r : mk_disco_feature(i, MK_DISCO_HOST, NS_BLOCKING);
+	if (r >= 0)
+		r = mk_disco_feature(i, MK_DISCO_HOST, NS_BLOCKING);
+	if (r < 0)
+		owners_stop(i);
+	return r;
 }
 
 static const char *const needs[] = { "?svc:roster/1", "?svc:presence/1", NULL };
@@ -188,4 +194,4 @@ MK_PLUGIN(blocking, "blocking", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0",
 	.license = "BSD-2-Clause",
 	.summary = "Stops what users don't want to get (XEP-0191, XEP-0016).", .needs = needs,
 	.gives = gives, .conf = &schema, .tables = tables, .metrics = metrics,
-	.commands = report_commands, .load = load, .start = start)
+	.commands = report_commands, .load = load, .start = start, .stop = owners_stop)

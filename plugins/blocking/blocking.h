@@ -4,6 +4,7 @@
  * document.c   a user's lists as an element
  * rules.c      the same, ready to be asked
  * memory.c     lists in storage, and in memory at the account's home
+ * owners.c     which accounts may have lists, while storage is unavailable
  * guard.c      what is stopped, and how who sent it hears of it
  * change.c     a change of the lists, and who is told
  * privacy.c    privacy lists (XEP-0016)
@@ -33,6 +34,8 @@ bool memory_find(const struct mk_inst *i, const struct mk_entity *e, const struc
 	const struct lists **out);
 /* The same, also if it is out of date. */
 const struct lists *memory_last(const struct mk_entity *e);
+/* The same for an account that may be offline. NULL: memory has no lists of it. */
+const struct lists *memory_stale(const struct mk_entity *e, const struct mk_jid *account);
 /* A mark to be taken before lists are read, and given with them: if some have changed since, they are
  * not kept. Takes *l. */
 uint32_t memory_mark(void);
@@ -52,6 +55,17 @@ int lists_make(struct mk_inst *i, struct mk_store *st, const struct mk_jid *acco
 	const struct mk_elem *d, struct lists **out);
 int lists_read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
 	struct lists **out);
+
+/* ---- owners.c ------------------------------------------------------------------------- */
+
+void owners_start(struct mk_inst *i);
+void owners_stop(struct mk_inst *i);
+/* Starts the scan of the table, unless it has run. On a worker. */
+void owners_scan(struct mk_inst *i);
+/* The next owners_scan runs again. Any thread, like the two below. */
+void owners_rescan(struct mk_inst *i);
+void owners_add(const struct mk_jid *account);
+bool owners_may_have(const struct mk_jid *account);
 
 /* ---- guard.c -------------------------------------------------------------------------- */
 

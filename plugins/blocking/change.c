@@ -125,7 +125,10 @@ static enum mk_store_status try(struct mk_inst *i, struct mk_store *st, struct c
 		c->error = MK_ERR_RESOURCE_CONSTRAINT;
 		return MK_STORE_OK;
 	}
-	return document_write(st, c->account, text, version);
+	/* After a crash, the new lists judge what the journal hands back. So the archive and inbox rows of
+	 * messages that the old lists let through must be written first. */
+	s = mk_append_wait(st, &blocking_table, mk_append_mark(&blocking_table));
+	return s == MK_STORE_OK ? document_write(st, c->account, text, version) : s;
 }
 
 static int work(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)

@@ -119,6 +119,17 @@ static void load_work(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_stor
 	l->err = lists_read(i, st, l->account, &l->lists);
 }
 
+/*
+ * Storage is unavailable and the lists are not in memory. A message for an account that may have lists is
+ * refused, so that its sender can try again. One that was accepted earlier can't be refused any more; if
+ * it has to wait for its recipient, on_out() judges it.
+ */
+static bool may_pass_unjudged(const struct mk_ev_stanza *ev, const struct mk_jid *account)
+{
+	return !mk_jid_bare_eq(ev->to, account) || !owners_may_have(account) || mk_ev_is_redelivery(ev) ||
+	       mk_ev_is_replay(ev);
+}
+
 static enum mk_verdict load_done(struct mk_inst *i, struct mk_ev_stanza *ev, void *data)
 {
 	struct load *l = data;
@@ -129,9 +140,9 @@ static enum mk_verdict load_done(struct mk_inst *i, struct mk_ev_stanza *ev, voi
 	if (l->err >= 0) {
 		memory_put(i, e, l->account, &l->lists, l->mark);
 		v = l->then(i, ev, lists);
-	} else if (ev->match == MK_M_MESSAGE) {
-		/* Nobody's message is lost because storage is away. One that has to wait for its recipient is
-		 * judged when it goes out. */
+	} else if (ev->match == MK_M_MESSAGE && (lists = memory_stale(e, l->account)) != NULL) {
+		v = l->then(i, ev, lists);
+	} else if (ev->match == MK_M_MESSAGE && may_pass_unjudged(ev, l->account)) {
 		v = MK_NEXT;
 	} else {
 		ev->error = MK_ERR_INTERNAL_SERVER_ERROR;
@@ -196,7 +207,8 @@ static enum mk_verdict judge_in(struct mk_inst *i, struct mk_ev_stanza *ev, cons
 		mk_metric_add(i, STOPPED_IN, 1);
 		/* XEP-0191 3.3, XEP-0016 2.14. A room would take an error for the end of its occupant. */
 		if ((ev->match != MK_M_MESSAGE && ev->match != MK_M_IQ) ||
-		    mk_stanza_type(ev->stanza) == MK_TYPE_GROUPCHAT)
+		    mk_stanza_type(ev->stanza) == MK_TYPE_GROUPCHAT ||
+		    mk_elem_child(mk_stanza_elem(ev->stanza), "x", NS_MUC_USER) != NULL)
 			return MK_DROP;
 		ev->error = MK_ERR_SERVICE_UNAVAILABLE;
 		return MK_FAIL;
@@ -240,13 +252,35 @@ static enum mk_verdict on_request(struct mk_inst *i, struct mk_ev_stanza *ev)
 	return MK_FAIL;
 }
 
+/* Who wrote the message in a carbon copy of a received one (XEP-0280); a reference, or NULL. */
+static struct mk_jid *copied_sender(const struct mk_stanza *s)
+{
+	static const char *const path[] = { "forwarded", "message" };
+	const struct mk_elem *e = mk_elem_child(mk_stanza_elem(s), "received", "urn:xmpp:carbons:2");
+	const char *from;
+	struct mk_jid *j = NULL;
+
+	for (size_t k = 0; e != NULL && k < sizeof path / sizeof *path; k++)
+		e = mk_elem_child(e, path[k], NULL);
+	from = e != NULL ? mk_elem_attr(e, "from") : NULL;
+	return from != NULL && mk_jid_parsez(from, &j) == 0 ? j : NULL;
+}
+
 /* What was let in for another session's list, or was stored before the sender was blocked. */
 static enum mk_verdict on_out(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	const struct lists *l = memory_last(ev->entity);
+	const struct mk_jid *from;
+	struct mk_jid *copied;
+	bool is_allowed;
 
-	if (l == NULL || is_own(ev->to, ev->from) || mk_stanza_type(ev->stanza) == MK_TYPE_UNAVAILABLE ||
-	    session_allows(l, ev->session, ev->from, what_in(ev->match)))
+	if (l == NULL || mk_stanza_type(ev->stanza) == MK_TYPE_UNAVAILABLE)
+		return MK_NEXT;
+	copied = is_own(ev->to, ev->from) ? copied_sender(ev->stanza) : NULL;
+	from = copied != NULL ? copied : ev->from;
+	is_allowed = is_own(ev->to, from) || session_allows(l, ev->session, from, what_in(ev->match));
+	mk_jid_unref(&copied);
+	if (is_allowed)
 		return MK_NEXT;
 	mk_metric_add(i, STOPPED_IN, 1);
 	return MK_DROP;
@@ -319,12 +353,12 @@ static int check(struct mk_inst *i, struct mk_store *st, const struct mk_jid *ac
 int guard_start(struct mk_inst *i)
 {
 	static const struct mk_blocking_svc service = { sizeof service, allows, check };
-	int r = mk_on_stanza_deliver(i, MK_PRIO_GUARD, MK_M_ALL | MK_M_SKIPS, on_deliver);
+	int r = mk_on_stanza_deliver(i, MK_PRIO_GUARD - 10, MK_M_ALL | MK_M_SKIPS, on_deliver);
 
 	if (r >= 0)
-		r = mk_on_stanza_deliver(i, MK_PRIO_GUARD + 10, MK_M_IQ, on_request);
+		r = mk_on_stanza_deliver(i, MK_PRIO_GUARD + 9, MK_M_IQ, on_request);
 	if (r >= 0)
-		r = mk_on_stanza_in(i, MK_PRIO_GUARD, MK_M_ALL | MK_M_SKIPS, on_sent);
+		r = mk_on_stanza_in(i, MK_PRIO_GUARD - 10, MK_M_ALL | MK_M_SKIPS, on_sent);
 	if (r >= 0)
 		r = mk_on_stanza_out(i, MK_PRIO_GUARD,
 			MK_M_MESSAGE | MK_M_PRESENCE | MK_M_SUBSCRIPTION | MK_M_SKIPS, on_out);

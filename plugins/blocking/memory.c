@@ -184,6 +184,14 @@ const struct lists *memory_last(const struct mk_entity *e)
 	return k != NULL ? k->lists : NULL;
 }
 
+const struct lists *memory_stale(const struct mk_entity *e, const struct mk_jid *account)
+{
+	const struct lists *l = memory_last(e);
+	const struct away *w = place_of(account);
+
+	return l == NULL && w->account != NULL && mk_jid_bare_eq(w->account, account) ? w->known.lists : l;
+}
+
 uint32_t memory_mark(void) { return atomic_load(&changes); }
 
 void memory_put(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *account,
@@ -192,6 +200,9 @@ void memory_put(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *acc
 	uint32_t now = atomic_load(&changes) == mark ? atomic_load(&age) : 0;
 	struct known *k;
 
+	owners_scan(i);
+	if (*l != NULL)
+		owners_add(account);
 	if (e != NULL && mk_entity_sessions(e) != NULL) {
 		mk_entity_heed(i, e);
 		if (*l == NULL) {
@@ -224,12 +235,14 @@ static void drop(struct mk_inst *i, struct mk_str key)
 	atomic_fetch_add(&changes, 1);
 	if (key.n == 0) {
 		mk_entity_heed(i, NULL);
+		owners_rescan(i);
 		if (atomic_fetch_add(&age, 1) == UINT32_MAX)
 			atomic_store(&age, 1);
 		return;
 	}
 	if (mk_jid_parse(key, &account) < 0)
 		return;
+	owners_add(account);
 	e = mk_entity_find(account);
 	if (e != NULL)
 		mk_entity_heed(i, e);

@@ -336,7 +336,7 @@ static int start(struct mk_inst *i)
 	static const uint32_t match = MK_M_MESSAGE | MK_M_ERROR;
 	int r;
 
-	if ((r = mk_on_stanza_deliver(i, MK_PRIO_GUARD, match, on_guard)) < 0 ||
+	if ((r = mk_on_stanza_deliver(i, MK_PRIO_GUARD + 1, match, on_guard)) < 0 ||
 	    (r = mk_on_stanza_in(i, MK_PRIO_ROUTED, match, on_sent)) < 0 ||
 	    (r = mk_on_stanza_deliver(i, MK_PRIO_ROUTED, match, on_received)) < 0 ||
 	    (r = mk_iq_handle(i, &enable_iq)) < 0 || (r = mk_iq_handle(i, &disable_iq)) < 0 ||

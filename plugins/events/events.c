@@ -8,6 +8,7 @@
  */
 #include "events.h"
 
+#include <meerkat/svc/rooms.h>
 #include <meerkat/svc/sm.h>
 #include <stddef.h>
 #include <stdio.h>
@@ -147,12 +148,11 @@ static enum mk_verdict on_in(struct mk_inst *i, struct mk_ev_stanza *ev)
 	return MK_NEXT;
 }
 
-static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
+static void on_accepted(struct mk_inst *i, const struct mk_ev_stanza *ev)
 {
-	if (!mk_ev_is_redelivery(ev) && ev->from != NULL)
+	if (ev->from != NULL && mk_room_notice_of(ev) == MK_ROOM_NOTICE_NONE)
 		on_message(&(struct happening){ .inst = i, .kind = "received", .ev = ev, .who = ev->to,
 			.from = mk_jid_full(ev->from), .to = mk_jid_full(ev->to) }, ev->stanza);
-	return MK_NEXT;
 }
 
 static void on_unacked(const struct mk_stanza *s, void *arg)
@@ -256,9 +256,9 @@ static int start(struct mk_inst *i)
 	h->web = web_new();
 	mk_inst_set_data(i, h);
 	/* Behind guards and archives. */
-	if ((r = mk_on_stanza_in(i, MK_PRIO_COPY + 60, MK_M_MESSAGE, on_in)) < 0 ||
+	if ((r = mk_on_stanza_in(i, MK_PRIO_LAST + 3, MK_M_MESSAGE, on_in)) < 0 ||
 	    (r = mk_on_stanza_recovered(i, MK_PRIO_COPY + 60, MK_M_MESSAGE, on_in)) < 0 ||
-	    (r = mk_on_stanza_deliver(i, MK_PRIO_COPY + 60, MK_M_MESSAGE, on_deliver)) < 0 ||
+	    (r = mk_on_message_accepted(i, MK_PRIO_COPY + 60, on_accepted)) < 0 ||
 	    (r = mk_on_session_lost(i, MK_PRIO_ROUTED, MK_M_ALL, on_lost)) < 0 ||
 	    (r = mk_on_session_open(i, MK_PRIO_COPY, on_open)) < 0 ||
 	    (r = mk_on_session_close(i, MK_PRIO_COPY, on_close)) < 0 ||

@@ -132,13 +132,17 @@ static enum mk_store_status talk_get(struct work *w, struct mk_str with, struct 
 
 static bool is_there(const struct entry *e) { return e->message.n != 0; }
 
-static void mark(struct mk_arena *a, struct entry *e, const struct mk_value *marked)
+static bool is_last_message(struct mk_arena *a, const struct entry *e, struct mk_str id)
 {
-	struct mk_str id = mk_value_str(marked);
 	struct mk_elem *message;
 
-	if (e->unread != 0 && mk_elem_read(a, e->message, &message) == 0 &&
-	    is_marked(message, mk_arena_strndup(a, id.p, id.n)))
+	return is_there(e) && mk_elem_read(a, e->message, &message) == 0 &&
+	       is_marked(message, mk_arena_strndup(a, id.p, id.n));
+}
+
+static void mark(struct mk_arena *a, struct entry *e, struct mk_str id)
+{
+	if (e->unread != 0 && is_last_message(a, e, id))
 		e->unread = 0;
 }
 
@@ -151,10 +155,15 @@ static void enter(struct work *w, struct talk *t, const struct mk_value *v)
 	if (flags & NEWS_IS_AGAIN && v[NEWS_ID].as.i <= e->id)
 		return;
 	t->is_changed = true;
+	if (flags & NEWS_IS_MODERATION) {
+		if (is_last_message(mk_store_arena(w->st), e, mk_value_str(&v[NEWS_READ])))
+			e->message = mk_value_str(&v[NEWS_MESSAGE]);
+		return;
+	}
 	if (flags & NEWS_IS_OVER)
 		*e = (struct entry){ .with = e->with };
 	if (v[NEWS_READ].type != 0 && is_there(e))
-		mark(mk_store_arena(w->st), e, &v[NEWS_READ]);
+		mark(mk_store_arena(w->st), e, mk_value_str(&v[NEWS_READ]));
 	if (flags & NEWS_IS_RESET)
 		e->unread = 0;
 	e->unread += v[NEWS_UNREAD].as.i;
@@ -172,7 +181,7 @@ static void enter(struct work *w, struct talk *t, const struct mk_value *v)
 	}
 }
 
-static void fulfil(struct talk *t, const struct wish *w)
+static void fulfil(struct mk_arena *a, struct talk *t, const struct wish *w)
 {
 	struct entry *e = &t->is;
 
@@ -183,6 +192,8 @@ static void fulfil(struct talk *t, const struct wish *w)
 		e->unread = 0;
 	else if (w->read == 0 && e->unread == 0)
 		e->unread = 1;
+	if (w->displayed != NULL)
+		mark(a, e, mk_strz(w->displayed));
 	if (w->muted >= 0)
 		e->muted = w->muted;
 }
@@ -267,7 +278,7 @@ static enum mk_store_status settle_page(struct mk_store *st, const struct mk_jid
 		s = talk_get(&w, wish->with, &t);
 		is_missing = s == MK_STORE_OK && !is_there(&t->is);
 		if (s == MK_STORE_OK && !is_missing) {
-			fulfil(t, wish);
+			fulfil(mk_store_arena(st), t, wish);
 			*out = t->is;
 		}
 	}

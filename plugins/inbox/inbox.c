@@ -3,7 +3,7 @@
  * (MongooseIM's extension)
  *
  * What an account sends counts when its chain has let it through (stanza_in, last), what it gets when
- * nobody has refused it (stanza_deliver). Handlers run at the home of whose inbox it is. They only note
+ * it was delivered or stored (message_accepted). Handlers run at the home of whose inbox it is. They only note
  * it (news.c), unless nobody knows whether the account exists: then a job looks, and nothing waits for
  * that.
  */
@@ -11,6 +11,7 @@
 
 #define NS_HINTS   "urn:xmpp:hints"
 #define NS_MARKERS "urn:xmpp:chat-markers:0"
+#define NS_RETRACT "urn:xmpp:message-retract:1"
 #define NS_LIGHT   "urn:xmpp:muclight:0#affiliations"
 
 static const struct mk_conf_item items[] = {
@@ -70,7 +71,8 @@ static void look_at(struct look *l, const struct mk_elem *c, const struct inbox_
 	} else if (mk_elem_is(c, "x", "http://jabber.org/protocol/muc#user")) {
 		l->is_private = mk_elem_first(c) == NULL;
 	} else {
-		l->has_content |= mk_streq(name, "encrypted") || mk_streq(name, "retract");
+		l->has_content |= mk_streq(name, "encrypted") || mk_streq(name, "retract") ||
+			(mk_streq(name, "apply-to") && mk_elem_child(c, "retract", NULL) != NULL);
 	}
 }
 
@@ -128,6 +130,7 @@ static enum mk_verdict on_in(struct mk_inst *i, struct mk_ev_stanza *ev)
 		return MK_NEXT;
 	n.id = mk_stanza_uid(ev->stanza);
 	n.read = l.read;
+	n.marker = l.read != NULL ? ev->stanza : NULL;
 	n.message = l.has_content && !is_to_room ? ev->stanza : NULL;
 	n.with = is_to_room ? mk_jid_bare(ev->to) :
 		conversation_of(i, ev->from, ev->to, l.is_private);
@@ -157,7 +160,8 @@ static bool read_room(struct mk_inst *i, const struct mk_ev_stanza *ev, struct n
 	const struct inbox_conf *c = mk_inst_conf(i);
 	const char *a;
 
-	if (!mk_jid_is_bare(ev->to) || !list_has(&c->groupchat, "muclight"))
+	if (!mk_jid_is_bare(ev->to) || !mk_claim_writes_to_accounts(ev->from) ||
+	    !list_has(&c->groupchat, "muclight"))
 		return false;
 	n->with = mk_jid_bare(ev->from);
 	if (!mk_jid_is_bare(ev->from)) {
@@ -176,9 +180,10 @@ struct stranger {
 	struct mk_stanza *message;     /* refs                                  */
 	struct mk_jid *account;
 	char *with;
+	const char *read;              /* borrowed from message                 */
 	size_t with_n;
 	int64_t id;
-	bool is_own, is_over, is_far, is_there;
+	bool is_own, is_over, is_there;
 };
 
 static void exists_job(struct mk_inst *i, struct mk_store *st, void *data)
@@ -190,18 +195,7 @@ static void exists_job(struct mk_inst *i, struct mk_store *st, void *data)
 	s->is_there = a == MK_AUTH_YES || a == MK_AUTH_LATER;
 }
 
-/* What is noted at a room's home goes on at the account's. */
-static void look(struct mk_inst *i, const struct news *n)
-{
-	const struct mk_cluster_msg m = { .size = sizeof m, .version = 1, .name = "archive",
-		.node = MK_CLUSTER_HOME, .about = n->account, .bytes = n->with };
-
-	if (n->is_far)
-		mk_cluster_tell(i, &m);
-	else
-		archive_look(i, mk_entity_find(n->account), n->with);
-}
-
+/* Sent by nodes of ABI 1.59, which note room messages at the room's home. */
 static void on_look(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
 	struct mk_cluster_question *q)
 {
@@ -213,10 +207,11 @@ static void exists_done(struct mk_inst *i, void *data)
 {
 	struct stranger *s = data;
 	struct news n = { .account = s->account, .with = { s->with, s->with_n }, .id = s->id,
-		.message = s->message, .is_own = s->is_own, .is_over = s->is_over, .is_far = s->is_far };
+		.message = s->message, .read = s->read, .is_moderation = s->read != NULL,
+		.is_own = s->is_own, .is_over = s->is_over };
 
 	if (s->is_there && news_note(i, &n))
-		look(i, &n);
+		archive_look(i, mk_entity_find(n.account), n.with);
 	mk_stanza_unref(&s->message);
 	mk_jid_unref(&s->account);
 	mk_free(s->with);
@@ -230,7 +225,7 @@ static void note(struct mk_inst *i, const struct news *n, bool is_known)
 	mk_metric_add(i, NEWS, 1);
 	if (is_known || news_knows(n->account, n->with)) {
 		if (news_note(i, n))
-			look(i, n);
+			archive_look(i, mk_entity_find(n->account), n->with);
 		return;
 	}
 	s = mk_alloc(sizeof *s);
@@ -239,30 +234,46 @@ static void note(struct mk_inst *i, const struct news *n, bool is_known)
 	s->with = mk_strndup(n->with.p, n->with.n);
 	s->with_n = n->with.n;
 	s->id = n->id;
+	s->read = n->read;
 	s->is_own = n->is_own;
 	s->is_over = n->is_over;
-	s->is_far = n->is_far;
 	/* Of a plugin that stops: rather one too much than one too few. */
 	s->is_there = true;
 	mk_job(i, exists_job, exists_done, s);
 }
 
-static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
+/* Of a chat room (XEP-0045), which sends notices to its members. False: not for the inbox. */
+static bool read_notice(struct mk_inst *i, const struct mk_ev_stanza *ev, enum mk_room_notice role,
+	struct news *n)
+{
+	const struct inbox_conf *c = mk_inst_conf(i);
+	const struct mk_elem *retract = mk_elem_child(mk_stanza_elem(ev->stanza), "retract", NS_RETRACT);
+
+	n->with = mk_jid_bare(ev->from);
+	n->is_own = role == MK_ROOM_NOTICE_AUTHOR;
+	/* XEP-0425: only the room itself announces a moderation. */
+	n->read = retract != NULL && mk_jid_is_bare(ev->from) ? mk_elem_attr(retract, "id") : NULL;
+	n->is_moderation = n->read != NULL;
+	return list_has(&c->groupchat, "muc");
+}
+
+static void on_accepted(struct mk_inst *i, const struct mk_ev_stanza *ev)
 {
 	struct news n = { .account = ev->to, .message = ev->stanza };
 	bool is_known = ev->entity != NULL && mk_entity_sessions(ev->entity) != NULL;
+	enum mk_room_notice role;
 	struct look l;
 
-	if (ev->from == NULL || mk_ev_is_redelivery(ev) || mk_jid_bare_eq(ev->from, ev->to) ||
-	    !is_for_inbox(i, ev->stanza, &l) || !l.has_content)
-		return MK_NEXT;
+	if (ev->from == NULL || mk_jid_bare_eq(ev->from, ev->to) || !is_for_inbox(i, ev->stanza, &l) ||
+	    !l.has_content)
+		return;
+	role = mk_room_notice_of(ev);
 	if (mk_stanza_type(ev->stanza) != MK_TYPE_GROUPCHAT)
 		n.with = conversation_of(i, ev->to, ev->from, l.is_private);
-	else if (!read_room(i, ev, &n))
-		return MK_NEXT;
+	else if (role != MK_ROOM_NOTICE_NONE ? !read_notice(i, ev, role, &n) : !read_room(i, ev, &n))
+		return;
 	n.id = mk_stanza_uid(ev->stanza);
 	note(i, &n, is_known);
-	return MK_NEXT;
 }
 
 static void on_removed(struct mk_inst *i, const struct mk_ev_account *ev)
@@ -273,27 +284,14 @@ static void on_removed(struct mk_inst *i, const struct mk_ev_account *ev)
 
 /* ---- rooms, and the service ---------------------------------------------------------------------- */
 
-struct said { struct mk_inst *inst; struct news news; const struct mk_jid *author; };
-
-static void said_to(void *arg, const struct mk_jid *member)
-{
-	struct said *s = arg;
-
-	s->news.account = member;
-	s->news.is_own = mk_jid_bare_eq(s->author, member);
-	if (mk_streq(mk_domain_type(member), mk_inst_type(s->inst)))
-		note(s->inst, &s->news, false);
-}
-
-static void room_said(struct mk_inst *i, const struct mk_room_message *m)
+static enum mk_room_audience wants_notices(struct mk_inst *i, const struct mk_stanza *s, uint32_t members)
 {
 	const struct inbox_conf *c = mk_inst_conf(i);
-	struct said s = { i, { .with = mk_jid_bare(m->room), .id = mk_stanza_uid(m->stanza),
-		.message = m->stanza, .is_far = true }, m->author };
 	struct look l;
 
-	if (list_has(&c->groupchat, "muc") && is_for_inbox(i, m->stanza, &l) && l.has_content)
-		m->members(m, said_to, &s);
+	(void)members;
+	return list_has(&c->groupchat, "muc") && is_for_inbox(i, s, &l) && l.has_content
+		? MK_ROOM_ALL_MEMBERS : MK_ROOM_NOBODY;
 }
 
 static int svc_state(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
@@ -307,6 +305,24 @@ static int svc_state(struct mk_inst *i, struct mk_store *st, const struct mk_jid
 	out->unread = e.unread;
 	out->muted = e.muted >= mk_wall_ms() ? e.muted : 0;
 	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
+}
+
+static int svc_is_muted(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+	const struct mk_stanza *message)
+{
+	const struct mk_jid *from = mk_stanza_from(message);
+	struct entry e = { 0 };
+	enum mk_store_status s;
+	struct look l;
+
+	if (from == NULL)
+		return 0;
+	is_for_inbox(i, message, &l);
+	s = entry_find(st, account, mk_stanza_type(message) == MK_TYPE_GROUPCHAT ? mk_jid_bare(from)
+		: conversation_of(i, account, from, l.is_private), &e);
+	if (s == MK_STORE_OK || s == MK_STORE_NOTFOUND)
+		return e.muted >= mk_wall_ms();
+	return s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
 }
 
 /* ---- life ---------------------------------------------------------------------------------------- */
@@ -352,25 +368,25 @@ static int start_requests(struct mk_inst *i)
 
 static int start(struct mk_inst *i)
 {
-	static const struct mk_inbox_svc svc = { .size = sizeof svc, .state = svc_state };
-	static const struct mk_room_watch_svc watch = { .size = sizeof watch, .said = room_said };
+	static const struct mk_inbox_svc svc = { .size = sizeof svc, .state = svc_state,
+		.is_muted = svc_is_muted };
+	static const struct mk_room_notices_svc notices = { .size = sizeof notices, .wants = wants_notices };
 	const struct inbox_conf *c = mk_inst_conf(i);
 	int r;
 
-	/* Behind mam, which knows what was delivered before a crash. */
 	if ((r = mk_on_stanza_in(i, MK_PRIO_LAST + 1, MK_M_MESSAGE, on_in)) < 0 ||
 	    (r = mk_on_stanza_recovered(i, MK_PRIO_COPY + 1, MK_M_MESSAGE, on_in)) < 0 ||
-	    (r = mk_on_stanza_deliver(i, MK_PRIO_COPY + 1, MK_M_MESSAGE, on_deliver)) < 0 ||
+	    (r = mk_on_message_accepted(i, MK_PRIO_COPY + 1, on_accepted)) < 0 ||
 	    (r = mk_on_account_removed(i, MK_PRIO_COPY, on_removed)) < 0 ||
 	    (r = start_requests(i)) < 0 || (r = mk_service_offer(i, "inbox", 1, &svc)) < 0 ||
-	    (r = mk_service_offer(i, "room-watch", 1, &watch)) < 0 ||
+	    (r = mk_service_offer(i, "room-notices", 1, &notices)) < 0 || (r = displayed_start(i)) < 0 ||
 	    (r = mk_cluster_handle(i, "archive", 1, on_look)) < 0 ||
 	    (r = mk_disco_feature(i, MK_DISCO_HOST | MK_DISCO_ACCOUNT, NS_INBOX)) < 0)
 		return r;
 	return mk_cluster_every(i, c->bin_clean_after, bin_clean);
 }
 
-static const char *const gives[] = { "svc:inbox/1", "svc:room-watch/1", NULL };
+static const char *const gives[] = { "svc:inbox/1", "svc:pubsub-watch/1", "svc:room-notices/1", NULL };
 
 MK_PLUGIN(inbox, "inbox", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0", .license = "BSD-2-Clause",
 	.summary = "Lists a user's conversations, with the last message and what is unread.",

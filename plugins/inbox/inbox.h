@@ -14,6 +14,7 @@
 
 #define NS_INBOX        "erlang-solutions.com:xmpp:inbox:0"
 #define NS_CONVERSATION NS_INBOX "#conversation"
+#define NS_SID          "urn:xmpp:sid:0"
 #define NS_FORWARD      "urn:xmpp:forward:0"
 
 struct inbox_conf {
@@ -36,13 +37,14 @@ struct news {
 	int64_t id;                    /* the stanza's mk_stanza_uid            */
 	struct mk_stanza *message;     /* what was said, or NULL                */
 	const char *read;              /* the user has read the message that has this id, or NULL */
+	struct mk_stanza *marker;      /* the stanza that says so; held until the row is written */
+	bool is_moderation;            /* message replaces the one that has the id `read`, if that is the last */
 	bool is_own;                   /* the user has said it                  */
 	bool is_over;                  /* the conversation goes                 */
-	bool is_far;                   /* this is not the account's home        */
 };
 
 int  news_load(struct mk_module *m);
-/* Any worker. Whether the conversation may have been in the archive until now. */
+/* At the account's home. Whether the conversation may have been in the archive until now. */
 bool news_note(struct mk_inst *i, const struct news *n);
 /* Whether there was some lately: so there is the account. */
 bool news_knows(const struct mk_jid *account, struct mk_str with);
@@ -66,6 +68,7 @@ enum news_flag {
 	NEWS_IS_OVER = 1,
 	NEWS_IS_RESET = 2,             /* unread counts from the user's own message on */
 	NEWS_IS_AGAIN = 4,             /* from the journal: may have been counted */
+	NEWS_IS_MODERATION = 8,        /* nothing else: see struct news         */
 };
 
 /* A conversation of an account. */
@@ -82,6 +85,7 @@ struct wish {
 	const char *box;               /* NULL: as it is                        */
 	int read;                      /* 0, 1; -1: as it is                    */
 	int64_t muted;                 /* until; -1: as it is                   */
+	const char *displayed;         /* it is read if its last message has this id; or NULL */
 };
 
 /*
@@ -130,6 +134,10 @@ void archive_look(struct mk_inst *i, const struct mk_entity *e, struct mk_str wi
  * whole one (XEP-0045 7.5). is_occupant: it is known to be one. Borrowed of j. */
 struct mk_str conversation_of(struct mk_inst *i, const struct mk_jid *account, const struct mk_jid *j,
 	bool is_occupant);
+
+/* ---- displayed.c -------------------------------------------------------------------- */
+
+int displayed_start(struct mk_inst *i);
 
 /* ---- bin.c -------------------------------------------------------------------------- */
 

@@ -7,7 +7,7 @@
  *
  * A note belongs to two: the worker, whose table leads to it, and the thread that writes rows. The
  * worker changes it while it is open. Its stanzas are kept until the row is durable, so that the
- * journal hands them back after a crash; but of many in one note, only some.
+ * journal hands them back after a crash. A note that holds KEPT of them is full: the next one begins a row.
  */
 #include <sched.h>
 #include <stdatomic.h>
@@ -16,9 +16,8 @@
 
 #define SETS  1024                     /* a conversation has its place in one of these, */
 #define WAYS  4                        /* beside so many others                 */
-#define KEPT  8                        /* stanzas, beside the last one          */
-#define KEPT_BYTES (16 << 10)          /* larger ones are not kept              */
-#define FAR_USEC (60 * INT64_C(1000000))
+#define KEPT  16                       /* stanzas, beside the last one          */
+#define KEPT_BYTES (8 << 10)           /* a larger one begins a row, which counts its memory */
 
 enum { OPEN, BUSY, CLOSED };
 
@@ -26,8 +25,7 @@ struct note {
 	_Atomic uint32_t refs;
 	_Atomic int state;             /* BUSY: the worker is at it             */
 	uint32_t epoch;
-	mk_usec active;                /* until then it is in no archive, unless the user puts it
-	                                * there; the worker's                   */
+	bool is_active;                /* it is known not to be in the archive; the worker's */
 	uint32_t flags, kept_n;
 	uint64_t hash;
 	int64_t id, last, unread;      /* id: of the first                      */
@@ -148,7 +146,7 @@ void news_archive(const struct mk_jid *account, struct mk_str with)
 	struct note *n = find(account, with);
 
 	if (n != NULL)
-		n->active = 0;
+		n->is_active = false;
 }
 
 /* ---- the row --------------------------------------------------------------------------- */
@@ -166,8 +164,11 @@ static void fill(void *data, struct mk_value *row)
 	n->arena = mk_arena_new();
 	if (n->message != NULL) {
 		struct mk_elem *e = mk_elem_copy(n->arena, mk_stanza_elem(n->message));
-		/* What goes to many says it to nobody. */
-		if (mk_elem_attr(e, "to") == NULL)
+		struct mk_elem *notice = mk_elem_child(e, "notice", MK_NS_ROOM_NOTICE);
+		if (notice != NULL)
+			mk_elem_remove(e, notice);
+		/* What goes to many does not name this account. */
+		if (notice != NULL || mk_elem_attr(e, "to") == NULL)
 			mk_elem_set_str(e, "to", mk_jid_bare(n->account));
 		row[NEWS_MESSAGE] = mk_text(mk_elem_write(n->arena, e));
 	}
@@ -214,7 +215,7 @@ bool is_marked(const struct mk_elem *message, const char *id)
 		return true;
 	/* In rooms the marker has the room's id (XEP-0333 4.1). */
 	for (const struct mk_elem *c = mk_elem_first(message); c != NULL; c = mk_elem_next(c))
-		if (mk_elem_is(c, "stanza-id", "urn:xmpp:sid:0") && mk_streq(mk_elem_attr(c, "id"), id))
+		if (mk_elem_is(c, "stanza-id", NS_SID) && mk_streq(mk_elem_attr(c, "id"), id))
 			return true;
 	return false;
 }
@@ -230,19 +231,21 @@ static void message_put(struct note *n, const struct news *w)
 		n->message = mk_stanza_ref(w->message);
 	}
 	n->came = w->id;
-	n->unread = w->is_own ? 0 : n->unread + 1;
+	n->unread = w->is_own || w->is_moderation ? 0 : n->unread + 1;
 	if (w->is_own)
 		n->flags |= NEWS_IS_RESET;
-	if (old != NULL && n->kept_n < KEPT && mk_stanza_bytes(old) <= KEPT_BYTES)
+	if (old != NULL)
 		n->kept[n->kept_n++] = old;
-	else
-		mk_stanza_unref(&old);
 }
 
 /* Whether w could become part of an open note. */
 static bool merge(struct note *n, const struct news *w)
 {
-	if (w->is_over || w->id <= first_id || n->flags & NEWS_IS_AGAIN)
+	struct mk_stanza *s = w->message != NULL ? w->message : w->marker;
+
+	if (w->is_over || w->is_moderation || w->id <= first_id ||
+	    n->flags & (NEWS_IS_AGAIN | NEWS_IS_MODERATION) || n->kept_n == KEPT ||
+	    mk_stanza_bytes(s) > KEPT_BYTES)
 		return false;
 	if (w->message != NULL) {
 		message_put(n, w);
@@ -254,6 +257,7 @@ static bool merge(struct note *n, const struct news *w)
 	if (is_marked(mk_stanza_elem(n->message), w->read)) {
 		n->unread = 0;
 		n->flags |= NEWS_IS_RESET;
+		n->kept[n->kept_n++] = mk_stanza_ref(s);
 	}
 	return true;
 }
@@ -270,7 +274,10 @@ static struct note *note_new(const struct news *w, uint64_t hash)
 	n->account = mk_jid_ref(w->account);
 	n->with_n = (uint32_t)w->with.n;
 	memcpy(n->with, w->with.p, w->with.n);
-	n->flags = (w->is_over ? NEWS_IS_OVER : 0) | (w->id <= first_id ? NEWS_IS_AGAIN : 0);
+	n->flags = (w->is_over ? NEWS_IS_OVER : 0) | (w->id <= first_id ? NEWS_IS_AGAIN : 0) |
+		(w->is_moderation ? NEWS_IS_MODERATION : 0);
+	if (w->marker != NULL)
+		n->kept[n->kept_n++] = mk_stanza_ref(w->marker);
 	if (w->read != NULL)
 		n->read = mk_strdup(w->read);
 	if (w->message != NULL)
@@ -281,12 +288,9 @@ static struct note *note_new(const struct news *w, uint64_t hash)
 /* What is said takes a conversation out of the archive: whether it may have been there. */
 static bool leaves_archive(struct note *n, const struct news *w)
 {
-	mk_usec now;
-
-	if (w->message == NULL || n->active == INT64_MAX || n->active > (now = mk_now_usec()))
+	if (w->message == NULL || w->is_moderation || n->is_active)
 		return false;
-	/* Elsewhere nobody hears of what the user does. */
-	n->active = w->is_far ? now + FAR_USEC : INT64_MAX;
+	n->is_active = true;
 	return true;
 }
 
@@ -295,8 +299,7 @@ bool news_note(struct mk_inst *i, const struct news *w)
 	uint64_t hash = hash_of(w->account, w->with);
 	struct note **place = place_of(hash, w->account, w->with), *n = *place;
 	int open = OPEN;
-	mk_usec active;
-	bool is_merged;
+	bool is_active, is_merged;
 
 	/* A message to several clients comes several times. */
 	if (is_of(n, hash, w->account, w->with) && w->message != NULL && n->came == w->id)
@@ -309,11 +312,11 @@ bool news_note(struct mk_inst *i, const struct news *w)
 		if (is_merged)
 			return leaves_archive(n, w);
 	}
-	active = is_of(n, hash, w->account, w->with) ? n->active : 0;
+	is_active = is_of(n, hash, w->account, w->with) && n->is_active;
 	if (n != NULL)
 		note_unref(n);
 	n = *place = note_new(w, hash);
-	n->active = active;
+	n->is_active = is_active;
 	mk_append_late(i, &inbox_news, sizeof *n + (w->message != NULL ? mk_stanza_bytes(w->message) : 0),
 		fill, written, n);
 	atomic_store_explicit(mark_of(w->account), mk_append_mark(&inbox_news), memory_order_release);

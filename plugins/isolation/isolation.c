@@ -36,7 +36,7 @@ static int start(struct mk_inst *i)
 	int r = mk_on_stanza_in(i, MK_PRIO_GUARD, MK_M_ALL, on_stanza);
 
 	/* Errors and answers follow from what has passed, or are our own refusal. */
-	return r < 0 ? r : mk_on_stanza_deliver(i, MK_PRIO_GUARD,
+	return r < 0 ? r : mk_on_stanza_deliver(i, MK_PRIO_GUARD - 5,
 		MK_M_ALL & ~(uint32_t)(MK_M_ANSWER | MK_M_ERROR), on_stanza);
 }
 

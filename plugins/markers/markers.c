@@ -132,7 +132,7 @@ static void look_at_room(struct mk_inst *i, struct mk_ev_stanza *ev)
 	struct mk_str domain = mk_claim_domain(ev->from);
 	struct left *l;
 
-	if (domain.n == 0)
+	if (domain.n == 0 || !mk_claim_writes_to_accounts(ev->from))
 		return;
 	/* Each user gets all that is said; here its author does. */
 	if (mk_str_eq(mk_jid_resource(ev->from), mk_jid_bare(ev->to))) {
@@ -146,12 +146,24 @@ static void look_at_room(struct mk_inst *i, struct mk_ev_stanza *ev)
 	}
 }
 
+static bool is_marker_child(const struct mk_elem *e, void *arg)
+{
+	(void)arg;
+	return is_marker(e);
+}
+
+/* A guard, because of keep_private. The author's marker in a MUC Light room is noted before that drops it. */
 static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	if (mk_stanza_type(ev->stanza) == MK_TYPE_GROUPCHAT && mk_jid_is_bare(ev->to) && ev->from != NULL &&
 	    !mk_ev_is_redelivery(ev))
 		look_at_room(i, ev);
-	return is_private(i) && has_marker(ev->stanza) ? MK_DROP : MK_NEXT;
+	if (!is_private(i) || !has_marker(ev->stanza))
+		return MK_NEXT;
+	if (mk_elem_child_text(mk_stanza_elem(ev->stanza), "body", NULL).n == 0)
+		return MK_DROP;
+	mk_ev_strip_if(ev, is_marker_child, NULL);
+	return MK_NEXT;
 }
 
 /* ---- queries ---------------------------------------------------------------------------------- */
@@ -316,9 +328,9 @@ static int start(struct mk_inst *i)
 		.gone = room_gone };
 	int r;
 
-	if ((r = mk_on_stanza_in(i, MK_PRIO_LAST, MK_M_MESSAGE, on_in)) < 0 ||
-	    (r = mk_on_stanza_recovered(i, MK_PRIO_COPY, MK_M_MESSAGE, on_in)) < 0 ||
-	    (r = mk_on_stanza_deliver(i, MK_PRIO_GUARD, MK_M_MESSAGE, on_deliver)) < 0 ||
+	if ((r = mk_on_stanza_in(i, MK_PRIO_LAST + 2, MK_M_MESSAGE, on_in)) < 0 ||
+	    (r = mk_on_stanza_recovered(i, MK_PRIO_COPY + 2, MK_M_MESSAGE, on_in)) < 0 ||
+	    (r = mk_on_stanza_deliver(i, MK_PRIO_GUARD + 20, MK_M_MESSAGE, on_deliver)) < 0 ||
 	    (r = mk_cluster_handle(i, SETTLE, 1, on_settle)) < 0 ||
 	    (r = mk_service_offer(i, "room-watch", 1, &watch)) < 0)
 		return r;

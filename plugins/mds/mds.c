@@ -56,7 +56,7 @@ static enum mk_verdict on_in(struct mk_inst *i, struct mk_ev_stanza *ev)
 
 static int start(struct mk_inst *i)
 {
-	int r = mk_on_stanza_in(i, MK_PRIO_REWRITE, MK_M_MESSAGE, on_in);
+	int r = mk_on_stanza_in(i, MK_PRIO_REWRITE + 10, MK_M_MESSAGE, on_in);
 
 	return r < 0 ? r : mk_disco_feature(i, MK_DISCO_ACCOUNT, "urn:xmpp:mds:server-assist:0");
 }

@@ -55,30 +55,80 @@ static int highest(const struct mk_ev_stanza *ev)
 	return top;
 }
 
+/* RFC 6121 8.5.2, 8.5.3.2.1: whether a message is refused if no session has its address. */
+static bool needs_session(const struct mk_ev_stanza *ev)
+{
+	switch (mk_stanza_type(ev->stanza)) {
+	case MK_TYPE_CHAT:
+	case MK_TYPE_HEADLINE:
+	case MK_TYPE_ERROR:
+		return false;
+	case MK_TYPE_GROUPCHAT:        /* to an account only from rooms that nobody enters */
+		return !mk_jid_is_bare(ev->to) || ev->from == NULL || !mk_claim_writes_to_accounts(ev->from);
+	default:
+		/* Normal: meant for that resource alone. One that was accepted before its session or the
+		 * server ended must not get lost. */
+		return !mk_jid_is_bare(ev->to) && !mk_ev_is_redelivery(ev) && !mk_ev_is_replay(ev);
+	}
+}
+
+static struct mk_session *addressed_session(const struct mk_entity *e, const struct mk_jid *to)
+{
+	struct mk_session *s = e != NULL && !mk_jid_is_bare(to) ? mk_entity_session(e, mk_jid_resource(to))
+		: NULL;
+
+	return s != NULL && mk_session_is_open(s) ? s : NULL;
+}
+
+static bool has_service(struct mk_inst *i, const char *name)
+{
+	struct mk_inst *giver;
+
+	return mk_service_get(i, name, 1, &giver) != NULL;
+}
+
+/* The archive runs before on_message(), and must not keep a message that is refused there. */
+static enum mk_verdict on_check(struct mk_inst *i, struct mk_ev_stanza *ev)
+{
+	if (!needs_session(ev) || mk_ev_is_taken(ev) || addressed_session(ev->entity, ev->to) != NULL ||
+	    !has_service(i, "archive"))
+		return MK_NEXT;
+	ev->error = MK_ERR_SERVICE_UNAVAILABLE;
+	return MK_FAIL;
+}
+
+/* With an archive but no offline storage, the sender is told that the user is offline. The message still
+ * counts as accepted (hook message_accepted), because the user's clients find it in the archive. */
+static enum mk_verdict on_failed(struct mk_inst *i, struct mk_ev_stanza *ev)
+{
+	if (mk_ev_is_taken(ev) || !mk_stanza_storable(ev->stanza) || has_service(i, "offline") ||
+	    !has_service(i, "archive"))
+		return MK_NEXT;
+	mk_send_error(ev->stanza, ev->to, MK_ERR_SERVICE_UNAVAILABLE, NULL);
+	return MK_DONE;
+}
+
 static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	const struct message_conf *c = mk_inst_conf(i);
 	enum mk_stanza_type type = mk_stanza_type(ev->stanza);
-	bool is_full = !mk_jid_is_bare(ev->to);
+	struct mk_session *s = addressed_session(ev->entity, ev->to);
 
 	if (mk_ev_is_taken(ev))
 		return MK_NEXT;
-	if (is_full && ev->entity != NULL) {
-		struct mk_session *s = mk_entity_session(ev->entity, mk_jid_resource(ev->to));
-		if (s != NULL && mk_session_is_open(s)) {
-			mk_ev_deliver(ev, s);
-			mk_metric_add(i, TO_FULL, 1);
-			return MK_NEXT;
-		}
+	if (s != NULL) {
+		mk_ev_deliver(ev, s);
+		mk_metric_add(i, TO_FULL, 1);
+		return MK_NEXT;
+	}
+	if (needs_session(ev)) {
+		ev->error = MK_ERR_SERVICE_UNAVAILABLE;
+		return MK_FAIL;
 	}
 	switch (type) {
 	case MK_TYPE_ERROR:            /* 8.5.2.1.1, 8.5.3.2.1: silence         */
 		return MK_DROP;
-	case MK_TYPE_GROUPCHAT:        /* to an account only from rooms that nobody enters */
-		if (is_full || ev->from == NULL || !mk_claim_writes_to_accounts(ev->from)) {
-			ev->error = MK_ERR_SERVICE_UNAVAILABLE;
-			return MK_FAIL;
-		}
+	case MK_TYPE_GROUPCHAT:
 		if (deliver_all(ev, 0) != 0)
 			mk_metric_add(i, TO_BARE, 1);
 		else if (!mk_stanza_storable(ev->stanza))
@@ -86,19 +136,11 @@ static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev)
 		return MK_NEXT;
 	case MK_TYPE_HEADLINE:
 		/* To a resource that is not there, or to nobody: silence. */
-		if (is_full || deliver_all(ev, 0) == 0)
+		if (!mk_jid_is_bare(ev->to) || deliver_all(ev, 0) == 0)
 			return MK_DROP;
 		mk_metric_add(i, TO_BARE, 1);
 		return MK_NEXT;
-	case MK_TYPE_CHAT:
-		break;
 	default:
-		/* Normal: meant for that resource alone (8.5.3.2.1). One that it had
-		 * been given, and did not take, was accepted: it must not get lost. */
-		if (is_full && !mk_ev_is_redelivery(ev)) {
-			ev->error = MK_ERR_SERVICE_UNAVAILABLE;
-			return MK_FAIL;
-		}
 		break;
 	}
 	/* chat and normal; chat to a full JID without a match counts as bare
@@ -135,14 +177,17 @@ static enum mk_verdict on_guard(struct mk_inst *i, struct mk_ev_stanza *ev)
 
 static int start(struct mk_inst *i)
 {
-	int r = mk_on_stanza_deliver(i, MK_PRIO_GUARD, MK_M_MESSAGE | MK_M_ERROR, on_guard);
+	int r = mk_on_stanza_deliver(i, MK_PRIO_GUARD + 2, MK_M_MESSAGE | MK_M_ERROR, on_guard);
 
-	if (r < 0)
+	if (r < 0 || (r = mk_on_stanza_deliver(i, MK_PRIO_COPY - 5, MK_M_MESSAGE, on_check)) < 0 ||
+	    (r = mk_on_stanza_failed(i, MK_PRIO_LAST + 50, MK_M_MESSAGE, on_failed)) < 0)
 		return r;
 	return mk_on_stanza_deliver(i, MK_PRIO_ROUTE, MK_M_MESSAGE | MK_M_ERROR, on_message);
 }
 
+static const char *const needs[] = { "?svc:archive/1", "?svc:offline/1", NULL };
+
 MK_PLUGIN(message, "message", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0",
 	.license = "BSD-2-Clause", .summary = "Delivers messages to a user's resources (RFC 6121 "
 		"8.5).",
-	.conf = &schema, .metrics = metrics, .commands = message_commands, .start = start)
+	.needs = needs, .conf = &schema, .metrics = metrics, .commands = message_commands, .start = start)

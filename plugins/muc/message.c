@@ -469,6 +469,7 @@ static enum mk_verdict to_all(struct room *r, struct seat *s, struct mk_ev_stanz
 	    mk_elem_child(root, "replace", "urn:xmpp:message-correct:0") == NULL)
 		room_spoke(r);
 	message_retract(r, s->occupant, st);
+	notices_send(r, ev, s->jid, st);
 	room_send(r, st, TO_ALL);
 	if (is_to_keep(root))
 		history_add(r, st, mk_stanza_time(st), source);

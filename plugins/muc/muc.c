@@ -147,7 +147,7 @@ enum mk_verdict room_take(struct mk_inst *i, struct room *r, struct mk_ev_stanza
 	case MK_PRESENCE:
 		return presence_handle(i, r, ev);
 	case MK_MESSAGE:
-		return message_handle(i, r, ev);
+		return notices_recover(r, ev) ? MK_DONE : message_handle(i, r, ev);
 	default:
 		if (ev->match != MK_M_IQ)
 			return MK_DROP;        /* an answer that nobody waits for           */
@@ -312,6 +312,8 @@ static int start(struct mk_inst *i)
 		err = portable_start(i);
 	if (err == 0)
 		err = watch_start(i);
+	if (err == 0)
+		err = notices_start(i);
 	if (err == 0)
 		err = visit_start(i);
 	if (err == 0)

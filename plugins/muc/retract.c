@@ -126,6 +126,7 @@ static void tell_all(struct room *r, const struct moderating *m)
 	mk_elem_setf(e, "id", "%lld", (long long)m->id);
 	add_moderated(e, m);
 	message_add_id(s, r->jid);
+	notices_send(r, NULL, r->jid, s);
 	room_send(r, s, TO_ALL);
 	if (room_is_archived(r))
 		archive_add(r, NULL, NULL, s);

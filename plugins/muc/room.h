@@ -606,6 +606,16 @@ int  watch_start(struct mk_inst *i);
 void watch_said(const struct room *r, const struct seat *author, struct mk_stanza *sent);
 void watch_gone(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room);
 
+/* ---- notice.c ------------------------------------------------------------------------ */
+
+int  notices_start(struct mk_inst *i);
+/* Call it before the occupants get `said`, so that a member's inbox has the message when a client sees it.
+ * ev: the message that caused it, or NULL. */
+void notices_send(const struct room *r, const struct mk_ev_stanza *ev, const struct mk_jid *author,
+	const struct mk_stanza *said);
+/* True if ev is the journal record of notices; they are sent again. r may be NULL. */
+bool notices_recover(const struct room *r, const struct mk_ev_stanza *ev);
+
 /* ---- avatar.c ------------------------------------------------------------------------ */
 
 enum mk_verdict avatar_iq(struct mk_inst *i, struct room *r, struct mk_iq_req *q);

@@ -41,7 +41,7 @@ static bool read_one(void *arg, const struct mk_pubsub_item *item)
 	struct mk_jid *jid;
 	struct mk_str nick;
 
-	if (when != CHAT_ALWAYS && mk_jid_parsez(item->id, &jid) == 0) {
+	if (mk_jid_parsez(item->id, &jid) == 0) {
 		nick = mk_elem_child_text(item->payload, "nick", NULL);
 		r->out->v[r->out->n++] = (struct chat){ jid, when,
 			nick.n != 0 ? mk_arena_strndup(r->arena, nick.p, nick.n) : NULL };

@@ -12,7 +12,7 @@
 
 enum chat_when { CHAT_ALWAYS, CHAT_MENTIONED, CHAT_NEVER };
 struct chat { struct mk_jid *jid; enum chat_when when; const char *nick; };    /* nick: NULL = not said */
-struct chats { uint32_t n; struct chat *v; };                  /* those that are not CHAT_ALWAYS */
+struct chats { uint32_t n; struct chat *v; };                  /* all bookmarks */
 
 /* Of <notify/>, for a phone; NULL: nothing is set. */
 enum chat_when chat_when(const struct mk_elem *notify);
@@ -22,7 +22,7 @@ void chats_load(struct mk_inst *i, struct mk_store *st, struct mk_arena *a, cons
 	struct chats *out);
 /* Gives the references back; memory is the arena's. */
 void chats_clear(struct chats *c);
-/* NULL: nothing is set for it. */
+/* NULL: the user has no bookmark for it. */
 const struct chat *chats_find(const struct chats *c, const struct mk_jid *jid);
 
 #endif

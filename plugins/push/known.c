@@ -1,11 +1,15 @@
 #include "known.h"
 
+#include <meerkat/hash.h>
+
 #define AWAY    1024                   /* places of a worker's table            */
+#define SENT    16                     /* messages to rooms that are remembered */
 #define KEEP_US (60 * INT64_C(1000000))
 
 struct away { struct mk_jid *user; mk_usec since; struct devices *devices; };
 struct table { struct away *place; uint32_t state; };
-struct here { struct devices *devices; };
+struct sent { uint64_t hash[SENT]; uint32_t next; };
+struct here { struct devices *devices; struct sent *sent; };   /* both may be NULL */
 static uint32_t entity_slot, worker_slot;
 
 static void here_fini(void *data)
@@ -13,6 +17,7 @@ static void here_fini(void *data)
 	struct here *h = data;
 
 	devices_free(&h->devices);
+	mk_free(h->sent);
 }
 
 static void away_clear(struct away *a)
@@ -57,7 +62,7 @@ const struct devices *known_find(const struct mk_entity *e, const struct mk_jid 
 	const struct here *h = e != NULL ? mk_entity_slot_peek(e, entity_slot) : NULL;
 	const struct away *a;
 
-	if (h != NULL)
+	if (h != NULL && h->devices != NULL)
 		return h->devices;
 	if (e != NULL && mk_entity_sessions(e) != NULL)
 		return NULL;
@@ -89,6 +94,35 @@ void known_keep(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *use
 		*a = (struct away){ mk_jid_to_bare(user), mk_now_usec(), *d };
 	}
 	*d = NULL;
+}
+
+static uint64_t sent_hash(const struct mk_jid *room, const struct mk_stanza *s)
+{
+	return mk_fnv64(mk_fnv64(mk_jid_hash(room), mk_strz(mk_stanza_id(s))),
+		mk_elem_child_text(mk_stanza_elem(s), "body", NULL));
+}
+
+void known_note_sent(struct mk_entity *e, const struct mk_jid *room, const struct mk_stanza *s)
+{
+	struct here *h = mk_entity_slot(e, entity_slot);
+
+	if (h->sent == NULL)
+		h->sent = mk_alloc(sizeof *h->sent);
+	h->sent->hash[h->sent->next++ % SENT] = sent_hash(room, s);
+}
+
+bool known_was_sent(const struct mk_entity *e, const struct mk_stanza *s)
+{
+	const struct here *h = e != NULL ? mk_entity_slot_peek(e, entity_slot) : NULL;
+	uint64_t hash;
+
+	if (h == NULL || h->sent == NULL)
+		return false;
+	hash = sent_hash(mk_stanza_from(s), s);
+	for (uint32_t k = 0; k < SENT; k++)
+		if (h->sent->hash[k] == hash)
+			return true;
+	return false;
 }
 
 void known_forget(struct mk_inst *i, const struct mk_jid *user)

@@ -20,6 +20,10 @@ uint32_t known_state(void);
 /* Takes *d. */
 void known_keep(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user,
 	struct devices **d);
+/* A client of e sends s to a room, which will return it to all clients that are in the room. */
+void known_note_sent(struct mk_entity *e, const struct mk_jid *room, const struct mk_stanza *s);
+/* Whether s, from a room, is one of the latest of those. e may be NULL. */
+bool known_was_sent(const struct mk_entity *e, const struct mk_stanza *s);
 /* They have changed. */
 void known_forget(struct mk_inst *i, const struct mk_jid *user);
 

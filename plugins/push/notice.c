@@ -9,6 +9,19 @@
 #define NS_PUBSUB  "http://jabber.org/protocol/pubsub"
 #define NS_STANZAS "urn:ietf:params:xml:ns:xmpp-stanzas"
 
+/* XEP-0045 7.2.13 */
+static bool is_history(const struct mk_stanza *s)
+{
+	const struct mk_jid *room = mk_stanza_type(s) == MK_TYPE_GROUPCHAT ? mk_stanza_from(s) : NULL;
+
+	for (const struct mk_elem *e = room != NULL ? mk_elem_first(mk_stanza_elem(s)) : NULL; e != NULL;
+	     e = mk_elem_next(e))
+		if (mk_elem_is(e, "delay", "urn:xmpp:delay") && mk_elem_attr(e, "from") != NULL &&
+		    mk_str_eqz(mk_jid_bare(room), mk_elem_attr(e, "from")))
+			return true;
+	return false;
+}
+
 bool push_is_notable(const struct mk_stanza *s)
 {
 	const struct mk_elem *e = mk_stanza_elem(s);
@@ -18,7 +31,8 @@ bool push_is_notable(const struct mk_stanza *s)
 		return false;
 	if (mk_elem_child(e, "propose", "urn:xmpp:jingle-message:0") != NULL)
 		return true;
-	if (type == MK_TYPE_HEADLINE || mk_elem_child(e, "no-store", NS_HINTS) != NULL)
+	if (type == MK_TYPE_HEADLINE || mk_elem_child(e, "no-store", NS_HINTS) != NULL ||
+	    mk_elem_child(e, "retract", "urn:xmpp:message-retract:1") != NULL || is_history(s))
 		return false;
 	return mk_elem_child_text(e, "body", NULL).n != 0 ||
 	       mk_elem_child(e, "encrypted", "eu.siacs.conversations.axolotl") != NULL ||
@@ -95,6 +109,11 @@ bool push_passes(const struct mk_elem *enable, const struct chat *chat, const st
 	if (mk_streq(allow, "mentioned"))
 		return is_mentioned(mk_stanza_elem(s), account, mk_elem_attr(room, "nick"));
 	return !mk_streq(allow, "never");
+}
+
+bool push_names_room(const struct mk_elem *enable, const struct mk_jid *room)
+{
+	return rule_for(mk_elem_child(enable, "groupchat", NS_ROOMS), room) != NULL;
 }
 
 bool push_is_over(const struct mk_stanza *answer)

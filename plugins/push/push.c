@@ -1,7 +1,7 @@
 /*
  * push - Push Notifications (XEP-0357): wakes the devices of people who are away
  *
- * A message passes on its way to the account, and each device that does not see it gets a
+ * When a message was delivered or stored, each device that does not see it gets a
  * notification, published to the node of its app server. If the account's devices are not in memory, a
  * job reads them, and nobody waits for that. Everything else runs at the account's home. Notifications
  * are from the account's bare JID, so that answers come back to its home, whichever node of a cluster
@@ -10,6 +10,7 @@
 #include <meerkat/cluster.h>
 #include <meerkat/quota.h>
 #include <meerkat/svc/csi.h>
+#include <meerkat/svc/inbox.h>
 #include <meerkat/svc/pubsub.h>
 #include <meerkat/svc/rooms.h>
 #include <meerkat/svc/sm.h>
@@ -22,6 +23,7 @@
 #define NS_OPTIONS "http://jabber.org/protocol/pubsub#publish-options"
 #define NS_SUMMARY "urn:xmpp:push:summary"
 #define ANSWER_MS  60000
+#define ROOM_MAX   1000                /* members of a room, each of whom costs a look at the devices */
 #define ENABLE_MAX 16384               /* bytes of the element              */
 
 struct push_conf {
@@ -143,8 +145,17 @@ static void summarize(const struct push_conf *c, struct mk_elem *notification, c
 		mk_form_add_value(mk_form_add_field(x, "last-message-body", NULL, NULL, NULL), body);
 }
 
-static void publish(struct mk_inst *i, const struct device *d, const struct mk_jid *user,
-	const struct mk_stanza *s, uint32_t count)
+/* The notifications for one message. They wait while a job asks the inbox whether the user has muted the
+ * conversation. */
+struct batch {
+	struct mk_stanza *message;     /* ref                                   */
+	bool is_wanted;
+	uint32_t n;
+	struct { struct mk_stanza *iq; struct sent *sent; } v[];
+};
+
+static void batch_add(struct mk_inst *i, struct batch *b, const struct device *d, const struct mk_jid *user,
+	uint32_t count)
 {
 	const struct mk_elem *options = mk_form_find(d->enable, NS_OPTIONS);
 	struct mk_elem *pubsub, *e;
@@ -159,16 +170,61 @@ static void publish(struct mk_inst *i, const struct device *d, const struct mk_j
 	e = mk_elem_add(pubsub, "publish", NULL);
 	mk_elem_set(e, "node", d->node);
 	e = mk_elem_add(mk_elem_add(e, "item", NULL), "notification", NS);
-	summarize(mk_inst_conf(i), e, s, count);
+	summarize(mk_inst_conf(i), e, b->message, count);
 	if (options != NULL)
 		mk_elem_adopt(mk_elem_add(pubsub, "publish-options", NULL),
 			mk_elem_copy(mk_stanza_arena(iq), options));
 	x = mk_alloc(sizeof *x);
 	*x = (struct sent){ mk_jid_ref(user), mk_strdup(d->service), mk_strdup(d->node),
 		d->errors != 0 ? IS_ERROR : IS_WELL, false };
-	mk_metric_add(i, SENT, 1);
-	mk_iq_ask(i, &iq, ANSWER_MS, on_answer, x);
+	b->v[b->n].iq = iq;
+	b->v[b->n++].sent = x;
 	mk_jid_unref(&service);
+}
+
+static const struct mk_inbox_svc *inbox_of(struct mk_inst *i, struct mk_inst **giver)
+{
+	const struct mk_inbox_svc *svc = mk_service_get(i, "inbox", 1, giver);
+
+	return svc != NULL && svc->size > offsetof(struct mk_inbox_svc, is_muted) ? svc : NULL;
+}
+
+/* If the inbox can't be read, the devices are notified. */
+static void batch_check(struct mk_inst *i, struct mk_store *st, void *data)
+{
+	struct batch *b = data;
+	struct mk_inst *giver;
+	const struct mk_inbox_svc *inbox = inbox_of(i, &giver);
+
+	b->is_wanted = inbox == NULL || inbox->is_muted(giver, st, b->v[0].sent->user, b->message) != 1;
+}
+
+static void batch_end(struct mk_inst *i, void *data)
+{
+	struct batch *b = data;
+
+	for (uint32_t k = 0; k < b->n; k++) {
+		if (b->is_wanted) {
+			mk_metric_add(i, SENT, 1);
+			mk_iq_ask(i, &b->v[k].iq, ANSWER_MS, on_answer, b->v[k].sent);
+		} else {
+			mk_stanza_unref(&b->v[k].iq);
+			sent_free(b->v[k].sent);
+		}
+	}
+	mk_stanza_unref(&b->message);
+	mk_free(b);
+}
+
+static void batch_send(struct mk_inst *i, struct batch *b)
+{
+	struct mk_inst *giver;
+
+	b->is_wanted = b->n == 0 || inbox_of(i, &giver) == NULL;
+	if (b->is_wanted)
+		batch_end(i, b);
+	else
+		mk_job(i, batch_check, batch_end, b);
 }
 
 /* ---- who sees a message ------------------------------------------------------------------------ */
@@ -239,15 +295,18 @@ static void notify(struct mk_inst *i, const struct notice *n, const struct devic
 {
 	const struct chat *chat = chats_find(&all->chats, mk_stanza_from(n->message));
 	bool is_room = mk_stanza_type(n->message) == MK_TYPE_GROUPCHAT;
+	struct batch *b = mk_alloc(sizeof *b + all->n * sizeof b->v[0]);
 
+	b->message = mk_stanza_ref(n->message);
 	for (uint32_t k = 0; k < all->n; k++) {
 		const struct device *d = &all->v[k];
 		/* A room sends to each client that is in it, or to the account if none is. */
 		if ((n->client != NULL ? strcmp(n->client, d->client) == 0 : !is_seen(i, &n->seen, d)) &&
 		    (!is_room || mk_jid_is_bare(n->to) || mk_str_eqz(mk_jid_resource(n->to), d->client)) &&
 		    push_passes(d->enable, chat, n->message, n->user))
-			publish(i, d, n->user, n->message, n->count);
+			batch_add(i, b, d, n->user, n->count);
 	}
+	batch_send(i, b);
 }
 
 /* The same with references, for a job that reads the devices. */
@@ -317,33 +376,131 @@ static void stop_node(struct mk_inst *i, const struct mk_ev_stanza *ev, const ch
 	mk_job(i, count_answer, has_counted, x);
 }
 
-static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev)
+/* Whether s is worth a notification, and was not written by the user. e may be NULL. */
+static bool is_new(const struct mk_entity *e, const struct mk_jid *user, const struct mk_stanza *s)
 {
-	const struct devices *known = known_find(ev->entity, ev->to);
-	const char *node;
+	const struct mk_jid *from = mk_stanza_from(s);
 
-	/* Most have no devices. */
-	if ((known != NULL && known->n == 0) || mk_ev_is_redelivery(ev) || ev->from == NULL ||
-	    mk_jid_bare_eq(ev->from, ev->to))
-		return MK_NEXT;
-	if (push_is_notable(ev->stanza))
-		tell(i, known, ev->to, ev->stanza, NULL, 1);
-	else if (push_is_stopped(ev->stanza, &node))
-		stop_node(i, ev, node);
-	/* A remote room writes to an absent member's account only to wake the devices. MUC Light rooms
-	 * address all messages to accounts, and those must be delivered. */
-	return mk_stanza_type(ev->stanza) == MK_TYPE_GROUPCHAT && mk_jid_is_bare(ev->to) &&
-	       !mk_claim_writes_to_accounts(ev->from) ? MK_DONE : MK_NEXT;
+	if (from == NULL || mk_jid_bare_eq(from, user) || !push_is_notable(s))
+		return false;
+	if (mk_stanza_type(s) != MK_TYPE_GROUPCHAT)
+		return true;
+	/* A MUC Light room names the author in the resource. */
+	return mk_claim_writes_to_accounts(from) ? !mk_str_eq(mk_jid_resource(from), mk_jid_bare(user))
+		: !known_was_sent(e, s);
 }
 
+static enum mk_verdict on_sent(struct mk_inst *i, struct mk_ev_stanza *ev)
+{
+	(void)i;
+	if (mk_stanza_type(ev->stanza) == MK_TYPE_GROUPCHAT && ev->session != NULL &&
+	    push_is_notable(ev->stanza))
+		known_note_sent(ev->entity, ev->to, ev->stanza);
+	return MK_NEXT;
+}
+
+static enum mk_room_audience wants_notices(struct mk_inst *i, const struct mk_stanza *s, uint32_t members)
+{
+	const struct push_conf *c = mk_inst_conf(i);
+
+	return c->rooms && members <= ROOM_MAX && push_is_notable(s) ? MK_ROOM_ABSENT_MEMBERS : MK_ROOM_NOBODY;
+}
+
+/* A room also sends the notices that other plugins have asked for. */
+static bool is_wanted_notice(struct mk_inst *i, const struct mk_stanza *s, enum mk_room_notice role)
+{
+	const struct mk_elem *e = mk_elem_child(mk_stanza_elem(s), "notice", MK_NS_ROOM_NOTICE);
+	int64_t members;
+
+	return role == MK_ROOM_NOTICE_ABSENT &&
+	       mk_parse_int(mk_strz(mk_elem_attr(e, "members")), 0, UINT32_MAX, &members) == 0 &&
+	       wants_notices(i, s, (uint32_t)members) != MK_ROOM_NOBODY;
+}
+
+static void on_accepted(struct mk_inst *i, const struct mk_ev_stanza *ev)
+{
+	const struct devices *known = known_find(ev->entity, ev->to);
+	enum mk_room_notice role;
+
+	/* Most have no devices. */
+	if ((known != NULL && known->n == 0) || !is_new(ev->entity, ev->to, ev->stanza))
+		return;
+	role = mk_room_notice_of(ev);
+	if (role == MK_ROOM_NOTICE_NONE || is_wanted_notice(i, ev->stanza, role))
+		tell(i, known, ev->to, ev->stanza, NULL, 1);
+}
+
+/* ---- messages that are meant for this plugin ------------------------------------------------------- */
+
+/*
+ * A room of another server or of a component writes to the account of an absent member (muc#offline).
+ * Routing would refuse that message, so taking it withholds nothing from a client. Anybody can claim to be
+ * a room: a remote one counts only if the user has a bookmark for it, or a device names it.
+ */
+static enum mk_verdict wake_member(struct mk_inst *i, const struct mk_ev_stanza *ev, const struct devices *all)
+{
+	bool is_known = mk_claim_is_here(ev->from) || chats_find(&all->chats, ev->from) != NULL;
+
+	for (uint32_t k = 0; !is_known && k < all->n; k++)
+		is_known = push_names_room(all->v[k].enable, ev->from);
+	if (!is_known || all->n == 0)
+		return MK_NEXT;
+	if (push_is_notable(ev->stanza))
+		tell(i, all, ev->to, ev->stanza, NULL, 1);
+	return MK_DROP;
+}
+
+struct waking { struct devices *devices; uint32_t state; };    /* state: known_state */
+
+static void wake_read(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st, void *data)
+{
+	devices_load(i, st, ev->to, &((struct waking *)data)->devices);
+}
+
+static enum mk_verdict wake_done(struct mk_inst *i, struct mk_ev_stanza *ev, void *data)
+{
+	struct waking *w = data;
+	enum mk_verdict v = w->devices != NULL ? wake_member(i, ev, w->devices) : MK_NEXT;
+
+	if (w->devices != NULL && w->state == known_state())
+		known_keep(i, mk_entity_find(ev->to), ev->to, &w->devices);
+	devices_free(&w->devices);
+	mk_free(w);
+	return v;
+}
+
+static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
+{
+	const struct devices *known = known_find(ev->entity, ev->to);
+	struct waking *w;
+	const char *node;
+
+	if ((known != NULL && known->n == 0) || ev->from == NULL)
+		return MK_NEXT;
+	if (mk_stanza_type(ev->stanza) != MK_TYPE_GROUPCHAT) {
+		if (push_is_stopped(ev->stanza, &node) && !mk_ev_is_redelivery(ev))
+			stop_node(i, ev, node);
+		return MK_NEXT;
+	}
+	if (!mk_jid_is_bare(ev->to) || mk_domain_type(ev->from) != NULL || mk_claim_writes_to_accounts(ev->from))
+		return MK_NEXT;
+	if (known != NULL)
+		return wake_member(i, ev, known);
+	w = mk_alloc(sizeof *w);
+	w->state = known_state();
+	return mk_ev_job_then(ev, wake_read, wake_done, w);
+}
+
+/* ---- lost connections ------------------------------------------------------------------------------ */
+
 /* What went to a client that is gone without having said that it came. */
-struct lost { const struct mk_stanza *last; uint32_t n; };
+struct lost { const struct mk_ev_session *ev; const struct mk_stanza *last; uint32_t n; };
 
 static void count_lost(const struct mk_stanza *s, void *arg)
 {
 	struct lost *l = arg;
 
-	if (mk_stanza_kind(s) != MK_MESSAGE || !push_is_notable(s))
+	if (mk_stanza_kind(s) != MK_MESSAGE || !is_new(l->ev->entity, mk_session_jid(l->ev->session), s))
 		return;
 	l->last = s;
 	l->n++;
@@ -354,7 +511,7 @@ static enum mk_verdict on_lost(struct mk_inst *i, struct mk_ev_session *ev)
 	struct mk_inst *giver;
 	const struct mk_sm_svc *sm = mk_service_get(i, "sm", 1, &giver);
 	const struct mk_jid *jid = mk_session_jid(ev->session);
-	struct lost l = { NULL, 0 };
+	struct lost l = { ev, NULL, 0 };
 
 	if (is_inactive(i, ev->session))       /* it was told of each               */
 		return MK_NEXT;
@@ -447,44 +604,7 @@ static enum mk_verdict on_disable(struct mk_inst *i, struct mk_iq_req *r)
 
 /* ---- rooms of this server --------------------------------------------------------------------- */
 
-#define ROOM_MAX 1000                  /* members of a room, each of whom costs a look at his devices */
-
-struct telling { struct mk_inst *inst; const struct mk_room_message *message; struct mk_str xml; };
-
-static void count_member(void *arg, const struct mk_jid *member)
-{
-	(void)member;
-	++*(uint32_t *)arg;
-}
-
-/* What is said there does not reach a member who is not there: his home is told. */
-static void tell_member(void *arg, const struct mk_jid *member)
-{
-	struct telling *t = arg;
-	const struct mk_cluster_msg m = { .size = sizeof m, .version = 1, .name = "said",
-		.node = MK_CLUSTER_HOME, .about = member, .bytes = t->xml };
-
-	if (mk_streq(mk_domain_type(member), mk_inst_type(t->inst)) &&
-	    !mk_jid_bare_eq(member, t->message->author) && !t->message->is_there(t->message, member))
-		mk_cluster_tell(t->inst, &m);
-}
-
-static void said(struct mk_inst *i, const struct mk_room_message *m)
-{
-	const struct push_conf *c = mk_inst_conf(i);
-	struct telling t = { .inst = i, .message = m };
-	uint32_t n = 0;
-
-	if (!c->rooms || !push_is_notable(m->stanza) ||
-	    m->size < offsetof(struct mk_room_message, is_there) + sizeof m->is_there)
-		return;
-	m->members(m, count_member, &n);
-	if (n > ROOM_MAX)
-		return;
-	t.xml = mk_elem_write(mk_turn_arena(), mk_stanza_elem(m->stanza));
-	m->members(m, tell_member, &t);
-}
-
+/* Sent by nodes of ABI 1.59, whose rooms send no notices. */
 static void on_said(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
 	struct mk_cluster_question *q)
 {
@@ -543,7 +663,7 @@ static int start(struct mk_inst *i)
 		on_enable, NULL };
 	static const struct mk_iq disables = { sizeof disables, MK_IQ_SET | MK_IQ_ACCOUNT, NS, "disable",
 		on_disable, NULL };
-	static const struct mk_room_watch_svc rooms = { sizeof rooms, said, NULL };
+	static const struct mk_room_notices_svc rooms = { sizeof rooms, wants_notices };
 	static const struct mk_pubsub_watch_svc watch = { sizeof watch, wants, chats_changed };
 	/* Nothing is refused: a device too many replaces the oldest. */
 	static const struct mk_quota quota = { .size = sizeof quota, .name = "devices", .what = "push devices",
@@ -562,16 +682,17 @@ static int start(struct mk_inst *i)
 	    (r = mk_cluster_handle(i, "changed", 1, on_changed)) < 0 ||
 	    (r = mk_cluster_handle(i, "said", 1, on_said)) < 0 ||
 	    (r = mk_service_offer(i, "pubsub-watch", 1, &watch)) < 0 ||
-	    (r = mk_service_offer(i, "room-watch", 1, &rooms)) < 0 ||
-	    (r = mk_on_session_lost(i, MK_PRIO_ROUTED, MK_M_ALL, on_lost)) < 0)
+	    (r = mk_service_offer(i, "room-notices", 1, &rooms)) < 0 ||
+	    (r = mk_on_session_lost(i, MK_PRIO_ROUTED, MK_M_ALL, on_lost)) < 0 ||
+	    (r = mk_on_stanza_in(i, MK_PRIO_LAST + 4, MK_M_MESSAGE | MK_M_SKIPS, on_sent)) < 0 ||
+	    (r = mk_on_stanza_deliver(i, MK_PRIO_COPY - 8, MK_M_MESSAGE | MK_M_SKIPS, on_deliver)) < 0)
 		return r;
-	/* Behind guards and archives, before somebody takes it. */
-	return mk_on_stanza_deliver(i, MK_PRIO_COPY + 50, MK_M_MESSAGE | MK_M_SKIPS, on_message);
+	return mk_on_message_accepted_skips(i, MK_PRIO_COPY + 50, on_accepted);
 }
 
 static const struct mk_table *const tables[] = { &device_table, NULL };
-static const char *const gives[] = { "svc:pubsub-watch/1", "svc:room-watch/1", NULL };
-static const char *const needs[] = { "?svc:csi/1", "?svc:pubsub/1", "?svc:sm/1", NULL };
+static const char *const gives[] = { "svc:pubsub-watch/1", "svc:room-notices/1", NULL };
+static const char *const needs[] = { "?svc:csi/1", "?svc:inbox/1", "?svc:pubsub/1", "?svc:sm/1", NULL };
 
 MK_PLUGIN(push, "push", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0", .license = "BSD-2-Clause",
 	.summary = "Wakes the devices of people who are away (XEP-0357).", .needs = needs,

@@ -458,7 +458,7 @@ static int start(struct mk_inst *i)
 	if (r >= 0)
 		r = mk_stream_feature(i, MK_STREAM_AUTHED | MK_STREAM_BOUND, features);
 	if (r >= 0)
-		r = mk_on_stanza_deliver(i, MK_PRIO_GUARD, MK_M_IQ, guard);
+		r = mk_on_stanza_deliver(i, MK_PRIO_GUARD + 3, MK_M_IQ, guard);
 	if (r >= 0)
 		r = mk_on_account_removed_stored(i, MK_PRIO_ROUTE, on_removed);
 	return r;

@@ -5,19 +5,12 @@ import time
 import pytest
 
 import mk
+import mk.component
 from mk import child, name, text
-from mk.component import Component
 from mk.nodes import Nodes
 from mk.play import is_as
+from mk.push import NS, SECRET, SERVICE, enable, node, start_app, summary
 from mk.xml import to_str
-
-NS = "urn:xmpp:push:0"
-SERVICE = "push.client.example"
-STANZAS = "urn:ietf:params:xml:ns:xmpp-stanzas"
-OPTIONS = "http://jabber.org/protocol/pubsub#publish-options"
-SECRET = """<x xmlns='jabber:x:data' type='submit'>
-  <field var='FORM_TYPE'><value>%s</value></field>
-  <field var='secret'><value>eruio234vzxc2kla-91</value></field></x>""" % OPTIONS
 
 
 def with_push(**settings):
@@ -40,33 +33,6 @@ def s(module_server):
     assert module_server.alive()
 
 
-class App(Component):
-    """An app server."""
-
-    def published(self):
-        """The next notification, which it takes."""
-        iq = self.until(lambda e: name(e) == "iq" and e.get("type") == "set")
-        self.answer_to(iq, "result", "")
-        return iq
-
-    def answer_to(self, iq, type_, inner):
-        self.send("<iq type='%s' id='%s' from='%s' to='%s'>%s</iq>" % (
-            type_, iq.get("id"), iq.get("to"), iq.get("from"), inner))
-
-    def refuses(self, type_, condition):
-        iq = self.until(lambda e: name(e) == "iq" and e.get("type") == "set")
-        self.answer_to(iq, "error", "<error type='%s'><%s xmlns='%s'/></error>" % (type_, condition, STANZAS))
-
-    def has_nothing(self, c):
-        """Nothing is on its way: a message that c sends comes first."""
-        c.message(self.domain, "end")
-        assert name(self.recv()) == "message"
-
-
-def start_app(s, address=SERVICE):
-    return App(s, s.component_port, address).login("shared")
-
-
 @pytest.fixture
 def app(s):
     a = start_app(s)
@@ -80,11 +46,6 @@ def romeo(s, connect):
     return connect(s.account(), server=s, presence="")
 
 
-def enable(c, node="n", inner=SECRET, service=SERVICE):
-    a = c.iq("set", "<enable xmlns='%s' jid='%s' node='%s'>%s</enable>" % (NS, service, node, inner))
-    assert a.get("type") == "result", to_str(a)
-
-
 @pytest.fixture
 def phone(s, connect):
     """phone(node): one that has enabled notifications, and is offline since."""
@@ -95,15 +56,6 @@ def phone(s, connect):
         c.close()
         return account
     return make
-
-
-def node(iq):
-    return child(iq[0], "publish").get("node")
-
-
-def summary(iq):
-    form = child(iq[0], "publish")[0][0][0]
-    return {f.get("var"): text(f, "value") for f in form}
 
 
 # ---- 4 ---------------------------------------------------------------------------------

@@ -5,6 +5,7 @@
  */
 #include "sse.h"
 
+#include <meerkat/svc/rooms.h>
 #include <pthread.h>
 #include <stdatomic.h>
 
@@ -120,14 +121,14 @@ static struct mk_str notice_of(const struct mk_stanza *s)
 	return (struct mk_str){ b, sizeof id + text.n };
 }
 
-/* Behind the archive. */
-static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
+static void on_accepted(struct mk_inst *i, const struct mk_ev_stanza *ev)
 {
 	struct mk_str notice;
 	struct settling x = { .id = 0 }, *later;
 
-	if (atomic_load_explicit(&watches_n, memory_order_relaxed) == 0)
-		return MK_NEXT;
+	if (atomic_load_explicit(&watches_n, memory_order_relaxed) == 0 ||
+	    mk_room_notice_of(ev) != MK_ROOM_NOTICE_NONE)
+		return;
 	pthread_mutex_lock(&lock);
 	for (struct watch **at = watch_place(ev->to); *at != NULL; ) {
 		if ((*at)->until < mk_now_usec()) {
@@ -143,7 +144,7 @@ static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 	}
 	pthread_mutex_unlock(&lock);
 	if (x.n == 0)
-		return MK_NEXT;
+		return;
 	notice = notice_of(ev->stanza);
 	x.id = mk_stanza_uid(ev->stanza);
 	for (uint32_t k = x.n; k > 0; k--)
@@ -158,14 +159,13 @@ static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 	} else {
 		mk_jid_unref(&x.me);
 	}
-	return MK_NEXT;
 }
 
 int watch_start(struct mk_inst *i)
 {
 	int r = mk_cluster_handle(i, "watch", 1, on_watch);
 
-	return r < 0 ? r : mk_on_stanza_deliver(i, MK_PRIO_COPY + 10, MK_M_MESSAGE, on_deliver);
+	return r < 0 ? r : mk_on_message_accepted(i, MK_PRIO_COPY + 10, on_accepted);
 }
 
 void watch_stop(void)

@@ -20,6 +20,10 @@ struct mk_inbox_svc {
 	 * until now counts. 0, -MK_EAGAIN or -MK_EIO. i: as mk_service_get gave it. */
 	int (*state)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
 		const struct mk_jid *with, struct mk_inbox_state *out);
+	/* Since 1.60, in a job: whether the account has muted the conversation that an incoming message
+	 * belongs to. Cheaper than state(): it writes nothing. 1, 0, -MK_EAGAIN or -MK_EIO. */
+	int (*is_muted)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+		const struct mk_stanza *message);
 };
 
 MK_END_DECLS

@@ -37,6 +37,46 @@ struct mk_room_watch_svc {
 };
 
 /*
+ * "room-notices/1", since 1.60: for plugins that act for each member of a room, present or not. If one of
+ * them wants it, a room sends a notice to the bare address of its members on the same host type: a groupchat
+ * message as the occupants get it, with one more child, <notice xmlns=MK_NS_ROOM_NOTICE/>. The member's
+ * guards (block lists) apply to it. No client or archive gets it, only the hook message_accepted.
+ *
+ * With MK_ROOM_ALL_MEMBERS, the notices of an acknowledged message come again after a crash, if a plugin
+ * still held a reference to one of them.
+ */
+enum mk_room_audience { MK_ROOM_NOBODY, MK_ROOM_ABSENT_MEMBERS, MK_ROOM_ALL_MEMBERS };
+struct mk_room_notices_svc {
+	uint32_t size;
+	/* At the room's home, for each message to all, and each moderation. A plugin also sees the notices
+	 * that another one has asked for. */
+	enum mk_room_audience (*wants)(struct mk_inst *i, const struct mk_stanza *s, uint32_t members);
+};
+
+/* The attribute 'role' of <notice/>; its attribute 'members' is as in wants(). */
+enum mk_room_notice {
+	MK_ROOM_NOTICE_NONE,           /* the message is no notice              */
+	MK_ROOM_NOTICE_AUTHOR,         /* the member wrote it                   */
+	MK_ROOM_NOTICE_PRESENT,        /* a client of the member is in the room */
+	MK_ROOM_NOTICE_ABSENT,
+};
+#define MK_NS_ROOM_NOTICE "urn:meerkat:room-notice:0"
+
+static inline enum mk_room_notice mk_room_notice_of(const struct mk_ev_stanza *ev)
+{
+	const struct mk_elem *e;
+	int64_t role;
+
+	if (mk_stanza_type(ev->stanza) != MK_TYPE_GROUPCHAT || !mk_jid_is_bare(ev->to) || ev->from == NULL ||
+	    mk_domain_type(ev->from) != NULL || !mk_claim_is_here(ev->from) ||
+	    mk_claim_writes_to_accounts(ev->from))
+		return MK_ROOM_NOTICE_NONE;
+	e = mk_elem_child(mk_stanza_elem(ev->stanza), "notice", MK_NS_ROOM_NOTICE);
+	return e != NULL && mk_parse_int(mk_strz(mk_elem_attr(e, "role")), MK_ROOM_NOTICE_AUTHOR,
+		MK_ROOM_NOTICE_ABSENT, &role) == 0 ? (enum mk_room_notice)role : MK_ROOM_NOTICE_NONE;
+}
+
+/*
  * "room-guard/1", since 1.50: who offers it decides who may enter the rooms of its host type, and speak in
  * them. What it says of a room's members does not count.
  */
