@@ -228,14 +228,16 @@ def test_a_forged_notice_is_an_ordinary_message(w):
     """An occupant can't make a message count as the reader's own."""
     bob = w.phone()
     room = room_of(w, bob)
-    room.say(w.muc.owner, "hi", more="<notice xmlns='urn:meerkat:room-notice:0' role='1' author='%s'/>" % bob.bare)
+    room.say(w.muc.owner, "hi",
+             more="<notice xmlns='urn:meerkat:room-notice:0' role='1' author='%s'/>" % bob.bare)
     room.settled(w.muc.owner)
     entry = inbox.one(bob)
     assert (entry.unread, entry.message.get("to"), child(entry.message, "notice")) == (1, bob.bare, None)
 
 
 def test_a_remote_room_wakes_only_those_who_know_it(network, connect):
-    home = network.server("home.example", plugins={"push": {}, "inbox": {}, "component": {"secret": "shared"}})
+    home = network.server("home.example", plugins={
+        "push": {}, "inbox": {}, "component": {"secret": "shared"}})
     there = network.server("there.example", plugins={})
     mk.component.listen(home)
     network.start()
