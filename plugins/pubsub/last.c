@@ -7,11 +7,16 @@
  */
 #include "last.h"
 
+#include <meerkat/cache.h>
+#include <meerkat/map.h>
+
 #include "pep.h"
 #include "pubsub.h"
 
 #define CACHE "last"
-enum { BUCKETS = 4096, MOST_NODES = 1000, TRIES = 3 };
+enum { MOST_NODES = 1000, TRIES = 3 };
+/* The cache may take so much for each account that the setting `cached` allows, but at least BYTES_MIN. */
+enum { BYTES_EACH = 16 << 10, BYTES_MIN = 16 << 20 };
 
 struct last {
 	char *node;
@@ -28,58 +33,32 @@ struct waiting {
 	char **nodes;
 	uint32_t n;
 };
+/* What the cache has of an account. It does not change. */
 struct account {
-	struct account *next;          /* in its bucket                         */
-	struct account *newer, *older;
+	uint32_t refs, n;
+	size_t bytes;
 	struct mk_jid *jid;
-	struct last *v;
-	uint32_t n;
-	bool is_known, is_loading;
-	bool is_stale;                 /* written while it was being read       */
-	int tries;
-	struct waiting *waiting;       /* until it is read                      */
+	struct last v[];
 };
-struct accounts { struct account *bucket[BUCKETS], *newest, *oldest; uint32_t n; };
-static uint32_t slot;
 
-static struct account **place(struct accounts *t, struct mk_str bare)
+static void *account_ref(void *a)
 {
-	uint32_t hash = 2166136261u;
-
-	for (size_t k = 0; k < bare.n; k++)
-		hash = (hash ^ (unsigned char)bare.p[k]) * 16777619u;
-	struct account **at = &t->bucket[hash % BUCKETS];
-	while (*at != NULL && !mk_str_eq(mk_jid_bare((*at)->jid), bare))
-		at = &(*at)->next;
-	return at;
+	((struct account *)a)->refs++;
+	return a;
 }
 
-/* ---- the order of use ----------------------------------------------------------------------- */
-
-static void unlink_account(struct accounts *t, struct account *a)
+static void account_unref(void *data)
 {
-	*(a->newer != NULL ? &a->newer->older : &t->newest) = a->older;
-	*(a->older != NULL ? &a->older->newer : &t->oldest) = a->newer;
-}
+	struct account *a = data;
 
-static void make_newest(struct accounts *t, struct account *a)
-{
-	a->newer = NULL;
-	a->older = t->newest;
-	*(t->newest != NULL ? &t->newest->newer : &t->oldest) = a;
-	t->newest = a;
-}
-
-static void clear(struct account *a)
-{
+	if (a == NULL || --a->refs != 0)
+		return;
 	for (uint32_t k = 0; k < a->n; k++) {
 		mk_free(a->v[k].node);
 		mk_stanza_unref(&a->v[k].message);
 	}
-	mk_free(a->v);
-	a->v = NULL;
-	a->n = 0;
-	a->is_known = false;
+	mk_jid_unref(&a->jid);
+	mk_free(a);
 }
 
 static void waiting_free(struct waiting *w)
@@ -91,55 +70,21 @@ static void waiting_free(struct waiting *w)
 	mk_free(w);
 }
 
-static void discard(struct accounts *t, struct account *a)
-{
-	struct waiting *next;
-
-	*place(t, mk_jid_bare(a->jid)) = a->next;
-	unlink_account(t, a);
-	t->n--;
-	clear(a);
-	for (struct waiting *w = a->waiting; w != NULL; w = next) {
-		next = w->next;
-		waiting_free(w);
-	}
-	mk_jid_unref(&a->jid);
-	mk_free(a);
-}
-
-static struct account *find_or_make(struct mk_inst *i, const struct mk_jid *jid)
-{
-	const struct pubsub_conf *conf = mk_inst_conf(i);
-	struct accounts *t = mk_worker_slot(slot);
-	struct account **at = place(t, mk_jid_bare(jid)), *a = *at;
-
-	if (a != NULL) {
-		unlink_account(t, a);
-		make_newest(t, a);
-		return a;
-	}
-	*at = a = mk_alloc(sizeof *a);
-	a->jid = mk_jid_to_bare(jid);
-	make_newest(t, a);
-	t->n++;
-	for (struct account *old = t->oldest, *newer; old != a && t->n > conf->cached; old = newer) {
-		newer = old->newer;
-		if (!old->is_loading)
-			discard(t, old);
-	}
-	return a;
-}
-
 /* ---- from storage ---------------------------------------------------------------------------- */
 
+/* An account that is being read. */
 struct load {
+	struct mk_map_item item;       /* in loads                              */
 	struct mk_jid *jid;
+	struct waiting *waiting;
+	bool is_stale;                 /* written while it was being read       */
+	int tries;
+	/* the job's, while it runs */
 	char **wanted;                 /* nodes whose last item somebody wants  */
-	uint32_t wanted_n;
-	struct last *v;
-	uint32_t n;
-	bool has_failed;
+	uint32_t wanted_n, wanted_room;
+	struct account *result;        /* NULL: storage failed                  */
 };
+static _Thread_local struct mk_map loads;
 
 static bool is_wanted(const struct load *l, const char *node)
 {
@@ -152,99 +97,117 @@ static bool is_wanted(const struct load *l, const char *node)
 static void load_work(struct mk_inst *i, struct mk_store *st, void *data)
 {
 	struct load *l = data;
+	struct account *a;
 	struct node *nodes;
 	uint32_t n = 0;
 	struct call c;
 	bool more;
 
 	mk_metric_add(i, LOOKED_UP, 1);
-	l->has_failed = !call_begin(&c, i, st, l->jid, NULL) ||
-		nodes_read(&c, NULL, NULL, MOST_NODES, &nodes, &n, &more) < 0;
-	if (l->has_failed)
+	if (!call_begin(&c, i, st, l->jid, NULL) ||
+	    nodes_read(&c, NULL, NULL, MOST_NODES, &nodes, &n, &more) < 0)
 		return;
-	l->v = mk_alloc((n + 1) * sizeof *l->v);
+	l->result = a = mk_alloc(sizeof *a + n * sizeof *a->v);
+	*a = (struct account){ .refs = 1, .bytes = sizeof *a + n * sizeof *a->v, .jid = mk_jid_ref(l->jid) };
 	for (uint32_t k = 0; k < n; k++) {
 		if (nodes[k].config.send_last != LAST_ON_PRESENCE || !nodes[k].config.notifies)
 			continue;
 		bool is = is_wanted(l, nodes[k].name);
-		l->v[l->n++] = (struct last){ mk_strdup(nodes[k].name), nodes[k].config.access,
-			nodes[k].last, is, is ? event_of_last(&c, &nodes[k]) : NULL };
+		struct mk_stanza *message = is ? event_of_last(&c, &nodes[k]) : NULL;
+
+		a->v[a->n++] = (struct last){ mk_strdup(nodes[k].name), nodes[k].config.access,
+			nodes[k].last, is, message };
+		a->bytes += strlen(nodes[k].name) + (message != NULL ? mk_stanza_bytes(message) : 0);
 	}
 }
 
 static void give(struct mk_inst *i, const struct account *a, const struct interest *w, int64_t asked);
 static bool is_ready(const struct account *a, const struct interest *w);
-static void load_begin(struct mk_inst *i, struct account *a);
+static void load_begin(struct mk_inst *i, struct load *l, const struct account *old);
+
+static void keep(struct mk_inst *i, struct account *a)
+{
+	size_t most = (size_t)((const struct pubsub_conf *)mk_inst_conf(i))->cached;
+	size_t bytes = most < SIZE_MAX / BYTES_EACH ? most * BYTES_EACH : SIZE_MAX;
+	struct mk_str key = mk_jid_bare(a->jid);
+
+	mk_cache_resize(i, CACHE, bytes > BYTES_MIN ? bytes : BYTES_MIN, most);
+	/* The caller has looked at is_stale, which unlike a ticket never changes for another account. */
+	if (mk_cache_put(i, CACHE, key, a, a->bytes, mk_cache_ticket(i, CACHE, key)))
+		account_ref(a);
+}
+
+/* Clients that came during the job, and want items that it did not read, wait on. */
+static void serve_waiting(struct mk_inst *i, struct load *l, const struct account *a)
+{
+	struct waiting *w = l->waiting, *next;
+
+	for (l->waiting = NULL; w != NULL; w = next) {
+		const struct interest in = { w->client, (const char *const *)w->nodes, w->n,
+			w->sees_presence };
+
+		next = w->next;
+		if (a != NULL && !is_ready(a, &in)) {
+			w->next = l->waiting;
+			l->waiting = w;
+			continue;
+		}
+		if (a != NULL)
+			give(i, a, &in, w->asked);
+		waiting_free(w);
+	}
+}
 
 static void load_done(struct mk_inst *i, void *data)
 {
 	struct load *l = data;
-	struct account *a = *place(mk_worker_slot(slot), mk_jid_bare(l->jid));
-	struct waiting *w = a->waiting, *next;
+	struct account *a = l->result;
 
-	clear(a);
-	a->v = l->v;
-	a->n = l->n;
-	a->is_known = l->v != NULL;
-	a->is_loading = false;
-	for (uint32_t k = 0; k < l->wanted_n; k++)
-		mk_free(l->wanted[k]);
-	mk_free(l->wanted);
-	mk_jid_unref(&l->jid);
-	mk_free(l);
-	if (a->is_stale && a->is_known && a->tries < TRIES) {  /* else an old item may follow a new one */
-		load_begin(i, a);
-		return;
+	while (l->wanted_n > 0)
+		mk_free(l->wanted[--l->wanted_n]);
+	/* A stale result is read again first, as an old item could follow a new one. */
+	if (a == NULL || !l->is_stale || l->tries == TRIES) {
+		if (a != NULL && !l->is_stale)
+			keep(i, a);
+		l->tries = 0;
+		serve_waiting(i, l, a);
 	}
-	a->waiting = NULL;
-	a->tries = 0;
-	for (; w != NULL; w = next) {
-		const struct interest in = { w->client, (const char *const *)w->nodes, w->n,
-			w->sees_presence };
-		next = w->next;
-		if (a->is_known && !a->is_loading && is_ready(a, &in)) {
-			give(i, a, &in, w->asked);
-			waiting_free(w);
-		} else if (a->is_known || a->is_loading) {
-			w->next = a->waiting;      /* came while others' were read          */
-			a->waiting = w;
-			if (!a->is_loading)
-				load_begin(i, a);
-		} else {
-			waiting_free(w);           /* storage is away                       */
-		}
+	if (l->waiting != NULL) {
+		load_begin(i, l, a);
+	} else {
+		mk_map_remove(&loads, &l->item.node);
+		if (loads.count == 0)
+			mk_map_fini(&loads);
+		mk_jid_unref(&l->jid);
+		mk_free(l->wanted);
+		mk_free(l);
 	}
-	if (!a->is_loading && (a->is_stale || !a->is_known))
-		discard(mk_worker_slot(slot), a);
+	account_unref(a);
 }
 
-static void want(struct load *l, uint32_t *room, const char *node)
+static void want(struct load *l, const char *node)
 {
 	if (is_wanted(l, node))
 		return;
-	if (l->wanted_n == *room) {
-		*room = 2 * *room + 8;
-		l->wanted = mk_realloc(l->wanted, *room * sizeof *l->wanted);
+	if (l->wanted_n == l->wanted_room) {
+		l->wanted_room = 2 * l->wanted_room + 8;
+		l->wanted = mk_realloc(l->wanted, l->wanted_room * sizeof *l->wanted);
 	}
 	l->wanted[l->wanted_n++] = mk_strdup(node);
 }
 
-/* What is loaded already stays so. */
-static void load_begin(struct mk_inst *i, struct account *a)
+/* Reads what the waiting clients want, and again the items that old has. old may be NULL. */
+static void load_begin(struct mk_inst *i, struct load *l, const struct account *old)
 {
-	struct load *l = mk_alloc(sizeof *l);
-	uint32_t room = 0;
-
-	l->jid = mk_jid_ref(a->jid);
-	for (uint32_t k = 0; k < a->n; k++)
-		if (a->v[k].is_loaded)
-			want(l, &room, a->v[k].node);
-	for (const struct waiting *w = a->waiting; w != NULL; w = w->next)
+	for (uint32_t k = 0; old != NULL && k < old->n; k++)
+		if (old->v[k].is_loaded)
+			want(l, old->v[k].node);
+	for (const struct waiting *w = l->waiting; w != NULL; w = w->next)
 		for (uint32_t k = 0; k < w->n; k++)
-			want(l, &room, w->nodes[k]);
-	a->is_loading = true;
-	a->is_stale = false;
-	a->tries++;
+			want(l, w->nodes[k]);
+	l->result = NULL;
+	l->is_stale = false;
+	l->tries++;
 	mk_job(i, load_work, load_done, l);
 }
 
@@ -318,80 +281,71 @@ static void give(struct mk_inst *i, const struct account *a, const struct intere
 	}
 }
 
-void last_send(struct mk_inst *i, const struct mk_jid *account, const struct interest *w)
+static void wait_for(struct load *l, const struct interest *w, int64_t asked)
 {
-	struct account *a = find_or_make(i, account);
-	int64_t asked = mk_uid();
-	struct waiting *later;
+	struct waiting *later = mk_alloc(sizeof *later);
 
-	if (a->is_known && !a->is_loading && is_ready(a, w)) {
-		give(i, a, w, asked);
-		return;
-	}
-	later = mk_alloc(sizeof *later);
 	later->client = mk_jid_ref(w->client);
 	later->sees_presence = w->sees_presence;
 	later->asked = asked;
 	later->nodes = mk_alloc((w->n + 1) * sizeof *later->nodes);
 	for (; later->n < w->n; later->n++)
 		later->nodes[later->n] = mk_strdup(w->nodes[later->n]);
-	later->next = a->waiting;
-	a->waiting = later;
-	if (!a->is_loading)
-		load_begin(i, a);
+	later->next = l->waiting;
+	l->waiting = later;
+}
+
+void last_send(struct mk_inst *i, const struct mk_jid *account, const struct interest *w)
+{
+	struct load *l = MK_MAP_GET(&loads, mk_jid_bare(account), struct load, item);
+	int64_t asked = mk_uid();
+	void *a = NULL;
+
+	if (l != NULL) {
+		wait_for(l, w, asked);
+	} else if (mk_cache_get(i, CACHE, mk_jid_bare(account), &a) && is_ready(a, w)) {
+		give(i, a, w, asked);
+	} else {
+		l = mk_alloc(sizeof *l);
+		l->jid = mk_jid_to_bare(account);
+		mk_map_add(&loads, &l->item, mk_jid_bare(l->jid));
+		wait_for(l, w, asked);
+		load_begin(i, l, a);
+	}
+	account_unref(a);
 }
 
 /* ---- forgetting ------------------------------------------------------------------------------ */
 
-static void forget(struct accounts *t, struct account *a)
+static bool make_stale(struct mk_map_node *n, void *arg)
 {
-	if (a->is_loading)
-		a->is_stale = true;
-	else
-		discard(t, a);
+	(void)arg;
+	MK_CONTAINER(n, struct load, item.node)->is_stale = true;
+	return true;
 }
 
-static void forget_key(struct mk_inst *i, struct mk_str key)
+static void forgotten(struct mk_inst *i, struct mk_str key)
 {
-	struct accounts *t = mk_worker_slot(slot);
-	struct account *next, *a = key.n != 0 ? *place(t, key) : NULL;
+	struct mk_map_item *load = mk_map_get(&loads, key);
 
 	(void)i;
-	if (a != NULL)
-		forget(t, a);
-	for (a = key.n == 0 ? t->oldest : NULL; a != NULL; a = next) {
-		next = a->newer;
-		forget(t, a);
-	}
+	if (key.n == 0)
+		mk_map_each(&loads, make_stale, NULL);
+	else if (load != NULL)
+		make_stale(&load->node, NULL);
 }
 
 void pep_changed(struct mk_inst *i, const struct mk_jid *account)
 {
-	mk_cluster_forget(i, CACHE, mk_jid_bare(account));
+	mk_cache_forget(i, CACHE, mk_jid_bare(account));
 }
 
-void last_worker_stop(struct mk_inst *i)
-{
-	forget_key(i, MK_STR_NONE);
-}
-
-static void fini(void *data)
-{
-	struct accounts *t = data;
-
-	while (t->oldest != NULL)
-		discard(t, t->oldest);
-}
-
-int last_load(struct mk_module *m)
-{
-	static const struct mk_slot s = { .size = sizeof s,
-		.scope = MK_SLOT_WORKER | MK_SLOT_REBUILT, .bytes = sizeof(struct accounts), .fini = fini };
-
-	return mk_slot_register(m, &s, &slot);
-}
+void last_worker_stop(struct mk_inst *i) { mk_cache_remove(i, CACHE, MK_STR_NONE); }
 
 int last_start(struct mk_inst *i)
 {
-	return mk_cluster_cache(i, CACHE, forget_key);
+	static const struct mk_cache_spec cache = { .size = sizeof cache, .name = CACHE,
+		.max_bytes = BYTES_MIN, .free = account_unref, .copy = account_ref, .forgotten = forgotten };
+
+	return mk_cache_add(i, &cache);
 }

@@ -16,7 +16,6 @@ struct interest {
 	bool sees_presence;            /* of the account; false: not known, so storage is asked */
 };
 
-int last_load(struct mk_module *m);
 int last_start(struct mk_inst *i);
 void last_worker_stop(struct mk_inst *i);
 

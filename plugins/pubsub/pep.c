@@ -10,6 +10,7 @@
  */
 #include "pep.h"
 
+#include <meerkat/hash.h>
 #include <meerkat/svc/caps.h>
 #include <meerkat/svc/roster.h>
 
@@ -44,15 +45,14 @@ static void add_wanted(void *arg, struct mk_str feature)
 	if (w->n == MOST_NODES || n == 0 || n > LONGEST_NAME || memchr(feature.p, '\n', n) != NULL)
 		return;
 	w->v[w->n++] = mk_arena_strndup(w->a, feature.p, n);
-	for (size_t k = 0; k < feature.n; k++)
-		w->hash = (w->hash ^ (unsigned char)feature.p[k]) * UINT64_C(0x100000001b3);
+	w->hash = mk_fnv64(w->hash, feature);
 }
 
 static void wanted_begin(struct wanted *w)
 {
 	w->a = mk_turn_arena();
 	w->n = 0;
-	w->hash = UINT64_C(0xcbf29ce484222325);
+	w->hash = MK_FNV64_INIT;
 }
 
 /* ---- events for contacts here ---------------------------------------------------------------- */
@@ -403,19 +403,13 @@ static void far_greet(struct mk_inst *i, const struct mk_jid *account, struct mk
 static bool is_greeted(const struct mk_jid *account, const struct mk_stanza *s)
 {
 	const struct mk_elem *c = mk_elem_child(mk_stanza_elem(s), "c", NULL);
-	const char *const parts[] = { mk_jid_full(account), mk_jid_full(mk_stanza_from(s)),
-		c != NULL ? mk_elem_attr(c, "ver") : NULL };
 	struct greeted *g = mk_worker_slot(greeted_slot);
-	uint64_t hash = UINT64_C(0xcbf29ce484222325), *at = NULL;
-	bool is;
+	uint64_t pair = mk_fnv64(mk_fnv64(MK_FNV64_INIT, mk_strz(mk_jid_full(account))),
+		mk_strz(mk_jid_full(mk_stanza_from(s))));
+	uint64_t hash = mk_fnv64(pair, mk_strz(c != NULL ? mk_elem_attr(c, "ver") : NULL));
+	uint64_t *at = &g->v[pair % GREETED];
+	bool is = *at == hash;
 
-	for (int k = 0; k < 3; k++) {
-		if (k == 2)
-			at = &g->v[hash % GREETED];
-		for (const char *p = parts[k]; p != NULL && *p != '\0'; p++)
-			hash = (hash ^ (unsigned char)*p) * UINT64_C(0x100000001b3);
-	}
-	is = *at == hash;
 	*at = mk_stanza_type(s) == MK_TYPE_UNAVAILABLE ? 0 : hash;
 	return is;
 }
@@ -566,9 +560,7 @@ int pep_load(struct mk_module *m)
 		r = mk_slot_register(m, &far, &far_slot);
 	if (r >= 0)
 		r = mk_slot_register(m, &greeted, &greeted_slot);
-	if (r >= 0)
-		r = tie_load(m);
-	return r >= 0 ? last_load(m) : r;
+	return r >= 0 ? tie_load(m) : r;
 }
 
 int pep_start(struct mk_inst *i)

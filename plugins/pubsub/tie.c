@@ -8,6 +8,8 @@
  * What homes watch is in memory, and a crash loses it. So from time to time they are asked again for each
  * row, and find who is gone.
  */
+#include <meerkat/hash.h>
+
 #include "tie.h"
 
 #include "pep.h"
@@ -248,13 +250,7 @@ enum mk_verdict tie_presence(struct mk_ev_stanza *ev)
 
 static uint32_t far_bit(const struct mk_jid *account, struct mk_str user)
 {
-	const struct mk_str parts[] = { mk_jid_bare(account), user };
-	uint32_t hash = 2166136261u;
-
-	for (int k = 0; k < 2; k++)
-		for (size_t at = 0; at < parts[k].n; at++)
-			hash = (hash ^ (unsigned char)parts[k].p[at]) * 16777619u;
-	return hash % FAR_BITS;
+	return mk_fnv32(mk_fnv32(MK_FNV32_INIT, mk_jid_bare(account)), user) % FAR_BITS;
 }
 
 static void on_far(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
