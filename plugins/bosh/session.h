@@ -7,6 +7,8 @@
 #ifndef BOSH_SESSION_H
 #define BOSH_SESSION_H
 
+#include <meerkat/map.h>
+
 #include "bosh.h"
 
 #define HOLD_MAX 1
@@ -15,7 +17,7 @@ struct bytes { char *p; size_t n, cap; };
 
 struct session {
 	/* table.c's, under a lock; its worker may read it without */
-	struct session *next;          /* in its place of the table             */
+	struct mk_map_item by_sid;
 	struct request *came, **came_end;
 	int64_t lost;                  /* rid of one whose client hung up; 0: none */
 	unsigned worker;

@@ -8,47 +8,36 @@
 
 #include <pthread.h>
 
-#define PLACES 16384
-#define LOCKS 64
-static struct session *places[PLACES];
-static pthread_mutex_t locks[LOCKS];
+/* A sid selects one of them. Its lock also guards the first fields of its sessions. */
+#define SHARDS 64
+static struct shard { pthread_mutex_t lock; struct mk_map sessions; } shards[SHARDS];
 
 void sessions_init(void)
 {
-	for (int k = 0; k < LOCKS; k++)
-		pthread_mutex_init(&locks[k], NULL);
+	for (int k = 0; k < SHARDS; k++)
+		pthread_mutex_init(&shards[k].lock, NULL);
 }
 
-static uint32_t place_of(const char *sid)
-{
-	uint32_t h = 2166136261u;
+/* The map uses the low bits of the same hash. */
+static struct shard *shard_of(const char *sid) { return &shards[(mk_hash_str(mk_strz(sid)) >> 32) % SHARDS]; }
 
-	for (; *sid != '\0'; sid++)
-		h = (h ^ (unsigned char)*sid) * 16777619u;
-	return h % PLACES;
-}
-
-static pthread_mutex_t *lock_of(const struct session *s) { return &locks[place_of(s->sid) % LOCKS]; }
+static pthread_mutex_t *lock_of(const struct session *s) { return &shard_of(s->sid)->lock; }
 
 void session_add(struct session *s)
 {
-	uint32_t place = place_of(s->sid);
+	struct shard *shard = shard_of(s->sid);
 
-	pthread_mutex_lock(lock_of(s));
-	s->next = places[place];
-	places[place] = s;
-	pthread_mutex_unlock(lock_of(s));
+	pthread_mutex_lock(&shard->lock);
+	mk_map_add(&shard->sessions, &s->by_sid, mk_strz(s->sid));
+	pthread_mutex_unlock(&shard->lock);
 }
 
 struct request *session_remove(struct session *s)
 {
-	struct session **at = &places[place_of(s->sid)];
 	struct request *came;
 
 	pthread_mutex_lock(lock_of(s));
-	while (*at != s)
-		at = &(*at)->next;
-	*at = s->next;
+	mk_map_remove(&shard_of(s->sid)->sessions, &s->by_sid.node);
 	s->is_over = true;
 	came = s->came;
 	s->came = NULL;
@@ -68,15 +57,22 @@ void session_drop(struct session *s)
 		session_free(s);
 }
 
+static bool free_one(struct mk_map_node *n, void *arg)
+{
+	struct session *s = MK_CONTAINER(n, struct session, by_sid.node);
+
+	(void)arg;
+	mk_metric_add(s->inst, M_OPEN, -1);
+	session_free(s);
+	return true;
+}
+
 void sessions_free(void)
 {
-	for (uint32_t k = 0; k < PLACES; k++)
-		while (places[k] != NULL) {
-			struct session *s = places[k];
-			places[k] = s->next;
-			mk_metric_add(s->inst, M_OPEN, -1);
-			session_free(s);
-		}
+	for (int k = 0; k < SHARDS; k++) {
+		mk_map_each(&shards[k].sessions, free_one, NULL);
+		mk_map_fini(&shards[k].sessions);
+	}
 }
 
 /* ---- from one worker to another ----------------------------------------------------- */
@@ -171,14 +167,10 @@ void session_stays(struct session *s)
 		mk_worker_ask(s->inst, s->worker, wake, s);
 }
 
-/* Under the lock of its place. */
+/* Under the lock of its shard. */
 static struct session *find(const char *sid)
 {
-	struct session *s = places[place_of(sid)];
-
-	while (s != NULL && strcmp(s->sid, sid) != 0)
-		s = s->next;
-	return s;
+	return MK_MAP_GET(&shard_of(sid)->sessions, mk_strz(sid), struct session, by_sid);
 }
 
 static void send_errand(struct session *s, unsigned worker)
@@ -191,7 +183,7 @@ static void send_errand(struct session *s, unsigned worker)
 
 void session_continue(struct mk_inst *i, struct request *r)
 {
-	pthread_mutex_t *lock = &locks[place_of(r->body.sid) % LOCKS];
+	pthread_mutex_t *lock = &shard_of(r->body.sid)->lock;
 	struct mk_link *l = r->http->link(r->req);
 	bool wakes = false, is_known = false, is_at_home = false;
 	unsigned worker = 0;
@@ -226,7 +218,7 @@ void session_continue(struct mk_inst *i, struct request *r)
 
 void session_hang_up(const char *sid, int64_t rid)
 {
-	pthread_mutex_t *lock = &locks[place_of(sid) % LOCKS];
+	pthread_mutex_t *lock = &shard_of(sid)->lock;
 	struct session *s;
 	unsigned worker = 0;
 	bool wakes = false;

@@ -8,6 +8,7 @@
  */
 #include "room.h"
 
+#include <meerkat/list.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,7 +16,7 @@
 /* ---- rooms that are not in storage --------------------------------------------------- */
 
 struct listing {
-	struct listing *prev, *next;
+	struct mk_list node;
 	struct mk_str domain;          /* of room                               */
 	struct mk_jid *room;           /* ref                                   */
 	char *name;                    /* or NULL                               */
@@ -23,7 +24,7 @@ struct listing {
 };
 struct listings {
 	pthread_mutex_t lock;
-	struct listing *first;
+	struct mk_list rooms;
 	uint32_t n;
 };
 
@@ -32,6 +33,7 @@ struct listings *listings_new(void)
 	struct listings *l = mk_alloc(sizeof *l);
 
 	pthread_mutex_init(&l->lock, NULL);
+	mk_list_init(&l->rooms);
 	return l;
 }
 
@@ -55,12 +57,7 @@ void listing_remove(struct room *r)
 		return;
 	r->listing = NULL;
 	pthread_mutex_lock(&all->lock);
-	if (l->prev != NULL)
-		l->prev->next = l->next;
-	else
-		all->first = l->next;
-	if (l->next != NULL)
-		l->next->prev = l->prev;
+	mk_list_remove(&l->node);
 	all->n--;
 	pthread_mutex_unlock(&all->lock);
 	mk_jid_unref(&l->room);
@@ -83,10 +80,7 @@ void listing_update(struct room *r)
 	l->name = r->conf.name != NULL ? mk_strdup(r->conf.name) : NULL;
 	r->listing = l;
 	pthread_mutex_lock(&all->lock);
-	l->next = all->first;
-	if (l->next != NULL)
-		l->next->prev = l;
-	all->first = l;
+	mk_list_push(&all->rooms, &l->node);
 	all->n++;
 	pthread_mutex_unlock(&all->lock);
 }
@@ -131,13 +125,16 @@ static struct part in_memory(struct listings *all, struct mk_arena *a, const str
 
 	pthread_mutex_lock(&all->lock);
 	v = mk_arena_alloc(a, (all->n + 1) * sizeof *v);
-	for (const struct listing *l = all->first; l != NULL; l = l->next)
+	MK_LIST_EACH(node, &all->rooms) {
+		const struct listing *l = MK_CONTAINER(node, struct listing, node);
+
 		if (mk_str_eq(l->domain, w->domain) && (w->hidden_too || l->is_public)) {
 			struct stored_room *x = &v[n++];
 			x->room = mk_strz(mk_arena_strdup(a, mk_jid_full(l->room)));
 			x->is_public = l->is_public;
 			x->name = l->name != NULL ? mk_strz(mk_arena_strdup(a, l->name)) : MK_STR_NONE;
 		}
+	}
 	pthread_mutex_unlock(&all->lock);
 	qsort(v, n, sizeof *v, by_room);
 	if (w->after.n != 0)

@@ -9,8 +9,8 @@
 
 #include <event2/event.h>
 #include <event2/event_struct.h>
+#include <meerkat/map.h>
 #include <pthread.h>
-#include <search.h>
 #include <signal.h>
 #include <string.h>
 #include <sys/eventfd.h>
@@ -25,7 +25,8 @@ struct request { struct request *next; struct mk_wait *wait; char key[]; };
 
 /* A lookup in the loop. */
 struct place {
-	struct place *next;            /* in waiting, or in ready               */
+	struct mk_map_item by_key;
+	struct mk_list node;           /* in waiting, or in ready               */
 	struct loop *loop;
 	struct lookup *lookup;
 	struct request *requests;
@@ -33,7 +34,6 @@ struct place {
 	mk_usec began;
 	bool is_running, is_ready, is_late;
 };
-struct line { struct place *first, **end; unsigned n; };
 
 struct loop {
 	struct mk_inst *inst;
@@ -43,8 +43,9 @@ struct loop {
 	struct event *woken, *going_on;
 	int wake_fd;
 	/* the thread's own */
-	void *places;                  /* by key (tsearch)                      */
-	struct line waiting, ready;
+	struct mk_map places;
+	struct mk_list waiting, ready;
+	unsigned waiting_n;
 	int64_t running;
 	/* fixed */
 	int64_t max_lookups;
@@ -55,42 +56,11 @@ struct loop {
 	bool stops;
 };
 
-static void line_init(struct line *w) { *w = (struct line){ NULL, &w->first, 0 }; }
-static void line_put(struct line *w, struct place *p)
+static struct place *place_pop(struct mk_list *list)
 {
-	p->next = NULL;
-	*w->end = p;
-	w->end = &p->next;
-	w->n++;
-}
-static struct place *line_take(struct line *w)
-{
-	struct place *p = w->first;
+	struct mk_list *n = mk_list_pop(list);
 
-	if (p == NULL)
-		return NULL;
-	w->first = p->next;
-	if (w->first == NULL)
-		w->end = &w->first;
-	w->n--;
-	return p;
-}
-static void line_remove(struct line *w, const struct place *p)
-{
-	for (struct place **x = &w->first; *x != NULL; x = &(*x)->next) {
-		if (*x != p)
-			continue;
-		*x = p->next;
-		if (p->next == NULL)
-			w->end = x;
-		w->n--;
-		return;
-	}
-}
-
-static int by_key(const void *a, const void *b)
-{
-	return strcmp(((const struct place *)a)->lookup->key, ((const struct place *)b)->lookup->key);
+	return n != NULL ? MK_CONTAINER(n, struct place, node) : NULL;
 }
 
 /* ---- answers ----------------------------------------------------------------------- */
@@ -121,7 +91,7 @@ static void refuse(struct request *r, enum mk_names_status status, const char *w
 static void place_free(struct place *p)
 {
 	event_del(&p->timer);
-	tdelete(p, &p->loop->places, by_key);
+	mk_map_remove(&p->loop->places, &p->by_key.node);
 	lookup_free(&p->lookup);
 	mk_free(p);
 }
@@ -155,7 +125,7 @@ static void on_ready(evutil_socket_t fd, short what, void *arg)
 	struct place *p;
 
 	(void)fd, (void)what;
-	while ((p = line_take(&l->ready)) != NULL)
+	while ((p = place_pop(&l->ready)) != NULL)
 		go_on(p);
 	begin_next(l);
 }
@@ -165,7 +135,7 @@ static void make_ready(struct place *p)
 	if (p->is_ready)
 		return;
 	p->is_ready = true;
-	line_put(&p->loop->ready, p);
+	mk_list_push(&p->loop->ready, &p->node);
 	event_active(p->loop->going_on, EV_TIMEOUT, 0);
 }
 
@@ -212,8 +182,10 @@ static void on_late(evutil_socket_t fd, short what, void *arg)
 
 	(void)fd, (void)what;
 	p->is_late = true;
-	if (!p->is_running)
-		line_remove(&p->loop->waiting, p);
+	if (!p->is_running) {
+		mk_list_remove(&p->node);
+		p->loop->waiting_n--;
+	}
 	for (struct query *q = p->lookup->asked; q != NULL; q = q->next) {
 		if (q->outcome != ASKED)
 			continue;
@@ -228,7 +200,8 @@ static void begin_next(struct loop *l)
 {
 	struct place *p;
 
-	while (l->running < l->max_lookups && (p = line_take(&l->waiting)) != NULL) {
+	while (l->running < l->max_lookups && (p = place_pop(&l->waiting)) != NULL) {
+		l->waiting_n--;
 		p->is_running = true;
 		l->running++;
 		make_ready(p);
@@ -239,31 +212,28 @@ static void begin_next(struct loop *l)
 
 static void take(struct loop *l, struct request *r)
 {
-	struct lookup *k = lookup_new(r->key);
-	struct place *p = mk_alloc(sizeof *p), **found;
+	struct place *p = MK_MAP_GET(&l->places, mk_strz(r->key), struct place, by_key);
 
-	p->loop = l;
-	p->lookup = k;
-	k->place = p;
-	r->next = NULL;
-	found = tsearch(p, &l->places, by_key);
-	if (*found != p) {
-		r->next = (*found)->requests;
-		(*found)->requests = r;
-		lookup_free(&k);
-		mk_free(p);
+	r->next = p != NULL ? p->requests : NULL;
+	if (p != NULL) {
+		p->requests = r;
 		return;
 	}
+	if (l->waiting_n >= WAITING_MAX) {
+		refuse(r, MK_NAMES_NO_ANSWER, "Too many names are looked up at once.");
+		return;
+	}
+	p = mk_alloc(sizeof *p);
+	p->loop = l;
+	p->lookup = lookup_new(r->key);
+	p->lookup->place = p;
 	p->requests = r;
 	p->began = mk_now_usec();
+	mk_map_add(&l->places, &p->by_key, mk_strz(p->lookup->key));
 	evtimer_assign(&p->timer, l->base, on_late, p);
-	if (l->waiting.n >= WAITING_MAX) {
-		refuse(p->requests, MK_NAMES_NO_ANSWER, "Too many names are looked up at once.");
-		place_free(p);
-		return;
-	}
 	evtimer_add(&p->timer, &l->timeout);
-	line_put(&l->waiting, p);
+	mk_list_push(&l->waiting, &p->node);
+	l->waiting_n++;
 }
 
 static void on_woken(evutil_socket_t fd, short what, void *arg)
@@ -320,14 +290,14 @@ void loop_ask(struct loop *l, const char *service, const char *domain, struct mk
 
 /* ---- start and stop ---------------------------------------------------------------- */
 
-static void give_up(void *node)
+static bool give_up(struct mk_map_node *n, void *arg)
 {
-	struct place *p = node;
+	struct place *p = MK_CONTAINER(n, struct place, by_key.node);
 
+	(void)arg;
 	refuse(p->requests, MK_NAMES_STOPPED, "The server stops to look up names.");
-	event_del(&p->timer);
-	lookup_free(&p->lookup);
-	mk_free(p);
+	place_free(p);
+	return true;
 }
 
 static void *run(void *arg)
@@ -338,7 +308,8 @@ static void *run(void *arg)
 	/* Nothing is called for what it has asked. */
 	ub_ctx_delete(l->ub);
 	l->ub = NULL;
-	tdestroy(l->places, give_up);
+	mk_map_each(&l->places, give_up, NULL);
+	mk_map_fini(&l->places);
 	return NULL;
 }
 
@@ -410,8 +381,8 @@ int loop_start(struct mk_inst *i, const struct settings *s, const char *anchor, 
 	l->inst = i;
 	l->timeout = (struct timeval){ s->timeout / 1000, s->timeout % 1000 * 1000 };
 	l->max_lookups = s->max_lookups;
-	line_init(&l->waiting);
-	line_init(&l->ready);
+	mk_list_init(&l->waiting);
+	mk_list_init(&l->ready);
 	l->asked_end = &l->asked;
 	pthread_mutex_init(&l->lock, NULL);
 	l->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);

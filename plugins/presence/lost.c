@@ -8,6 +8,8 @@
  *
  * On the user's home worker. A server that is no node of a cluster remembers nothing.
  */
+#include <meerkat/list.h>
+
 #include "presence.h"
 
 enum {
@@ -21,7 +23,7 @@ struct client { struct mk_jid *jid; uint32_t since_ms; uint8_t state; };
 
 /* What one account has seen. */
 struct seen {
-	struct seen *prev, *next;      /* in its worker's ring                  */
+	struct mk_list node;           /* in its worker's ring                  */
 	struct mk_inst *inst;
 	const struct mk_jid *user;     /* the entity's                          */
 	uint32_t losses, meetings;     /* the worker's, at the last look        */
@@ -31,7 +33,7 @@ struct seen {
 };
 /* Of all host types. */
 static _Thread_local struct {
-	struct seen *first;
+	struct mk_list all;            /* initialised with its first element    */
 	uint32_t n, losses, meetings;
 	mk_usec next_round;            /* for which a timer runs                */
 } ring;
@@ -48,16 +50,11 @@ static struct seen *seen_of(struct mk_inst *i, struct mk_entity *e)
 
 	if (s->inst != NULL)
 		return s;
-	*s = (struct seen){ .prev = s, .next = s, .inst = i, .user = mk_entity_jid(e), .losses = ring.losses,
+	*s = (struct seen){ .inst = i, .user = mk_entity_jid(e), .losses = ring.losses,
 		.meetings = ring.meetings };
-	if (ring.n++ == 0) {
-		ring.first = s;
-		return s;
-	}
-	s->prev = ring.first->prev;
-	s->next = ring.first;
-	s->prev->next = s;
-	s->next->prev = s;
+	if (ring.n++ == 0)
+		mk_list_init(&ring.all);
+	mk_list_push(&ring.all, &s->node);
 	return s;
 }
 
@@ -67,10 +64,7 @@ static void fini(void *data)
 
 	if (s->inst == NULL)
 		return;
-	s->prev->next = s->next;
-	s->next->prev = s->prev;
-	if (ring.first == s)
-		ring.first = s->next;
+	mk_list_remove(&s->node);
 	ring.n--;
 	while (s->n > 0)
 		mk_jid_unref(&s->v[--s->n].jid);
@@ -229,9 +223,9 @@ static void round_go_on(struct mk_inst *i, void *data)
 	uint32_t *left = data;
 
 	for (uint32_t work = 0; *left > 0 && ring.n > 0 && work < AT_A_TIME; --*left) {
-		struct seen *s = ring.first;
+		struct seen *s = MK_CONTAINER(mk_list_pop(&ring.all), struct seen, node);
 
-		ring.first = s->next;
+		mk_list_push(&ring.all, &s->node);
 		work += 1 + look(s);
 		if (s->has_doubts)
 			round_later(s->inst);

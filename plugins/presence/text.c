@@ -5,6 +5,8 @@
  * its sender, and sessions of a worker share it. The last text of each of a few hundred hash
  * values can be found again; what is not found has a copy of its own.
  */
+#include <meerkat/hash.h>
+
 #include "presence.h"
 
 #define CELLS 256
@@ -25,19 +27,10 @@ int text_load_slots(struct mk_module *m)
 	return mk_slot_register(m, &s, &slot);
 }
 
-static uint32_t hash(struct mk_str s)
-{
-	uint32_t h = 2166136261u;
-
-	for (size_t i = 0; i < s.n; i++)
-		h = (h ^ (uint8_t)s.p[i]) * 16777619u;
-	return h;
-}
-
 struct text *text_new(struct mk_str xml)
 {
 	struct recent *recent = mk_worker_slot(slot);
-	uint32_t cell = hash(xml) % CELLS;
+	uint32_t cell = (uint32_t)(mk_hash_str(xml) % CELLS);
 	struct text *t = recent->cell[cell];
 
 	if (t == NULL || t->n != xml.n || memcmp(t->xml, xml.p, xml.n) != 0) {

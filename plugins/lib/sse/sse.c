@@ -7,15 +7,15 @@
  */
 #include "sse.h"
 
+#include <meerkat/map.h>
 #include <pthread.h>
 
 #define STEP     50                    /* entries that are read at once         */
 #define SEEN     (2 * STEP)            /* events that are not told again        */
 #define LATE     16
-#define PLACES   4096
 
 struct stream {
-	struct stream *next;           /* in its place                          */
+	struct mk_map_node by_account;
 	struct mk_inst *inst;
 	const struct mk_http *http;
 	struct mk_http_req *req;
@@ -32,11 +32,31 @@ struct stream {
 	bool has_news, reads, is_full, is_lost;
 };
 
+static struct stream *stream_of(const struct mk_map_node *n)
+{
+	return n != NULL ? MK_CONTAINER(n, struct stream, by_account) : NULL;
+}
+
+static bool is_of(const struct mk_map_node *n, const void *account, size_t unused)
+{
+	(void)unused;
+	return mk_jid_eq(stream_of(n)->me, account);
+}
+
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static struct stream *places[PLACES];
+static struct mk_map streams;          /* by account; freed when it is empty    */
 static _Atomic uint64_t numbers;
 
-static struct stream **place_of(const struct mk_jid *j) { return &places[mk_jid_hash(j) % PLACES]; }
+/* The streams of an account; under the lock. */
+static struct stream *first_of(const struct mk_jid *me)
+{
+	return stream_of(mk_map_find(&streams, mk_jid_hash(me), me, 0));
+}
+
+static struct stream *next_of(const struct stream *s)
+{
+	return stream_of(mk_map_find_next(&streams, &s->by_account, s->me, 0));
+}
 
 /* ---- what events look like ----------------------------------------------------------------- */
 
@@ -168,12 +188,10 @@ static void read_news(struct mk_inst *i, struct mk_store *st, void *data)
 
 static void finish(struct stream *s)
 {
-	struct stream **at = place_of(s->me);
-
 	pthread_mutex_lock(&lock);
-	while (*at != s)
-		at = &(*at)->next;
-	*at = s->next;
+	mk_map_remove(&streams, &s->by_account);
+	if (streams.count == 0)
+		mk_map_fini(&streams);
 	pthread_mutex_unlock(&lock);
 	mk_timer_stop(&s->timer);
 	s->http->answer(s->req);
@@ -196,7 +214,7 @@ static struct stream *find(const struct mk_jid *me, uint64_t number)
 	struct stream *s;
 
 	pthread_mutex_lock(&lock);
-	for (s = *place_of(me); s != NULL && s->number != number; s = s->next)
+	for (s = first_of(me); s != NULL && s->number != number; s = next_of(s))
 		;
 	pthread_mutex_unlock(&lock);
 	return s;
@@ -363,12 +381,9 @@ static void on_notice(struct mk_inst *i, const struct mk_cluster_msg *m, struct 
 		return;
 	memcpy(&id, m->bytes.p, sizeof id);
 	pthread_mutex_lock(&lock);
-	for (const struct stream *s = *place_of(m->about); s != NULL; s = s->next) {
-		struct notice *n;
+	for (const struct stream *s = first_of(m->about); s != NULL; s = next_of(s)) {
+		struct notice *n = mk_alloc(sizeof *n);
 
-		if (!mk_jid_eq(s->me, m->about))
-			continue;
-		n = mk_alloc(sizeof *n);
 		*n = (struct notice){ mk_jid_ref(s->me), s->number, id, m->bytes.n > sizeof id
 			? mk_strndup(m->bytes.p + sizeof id, m->bytes.n - sizeof id) : NULL };
 		mk_worker_ask(i, s->worker, hear, n);
@@ -385,7 +400,7 @@ void sse_open(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r,
 	struct sse_form *form)
 {
 	const char *last = h->header(r, "Last-Event-ID");
-	struct stream *s, **at = place_of(me);
+	struct stream *s;
 
 	form_ref(form);
 	if (*h->own(r) == &lost_early) {
@@ -400,8 +415,9 @@ void sse_open(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r,
 		s->has_news = mk_parse_int(mk_strz(last), 1, INT64_MAX, &s->last) == 0;
 	*h->own(r) = s;
 	pthread_mutex_lock(&lock);
-	s->next = *at;
-	*at = s;
+	if (streams.count == 0)
+		mk_map_init(&streams, is_of);
+	mk_map_insert(&streams, &s->by_account, mk_jid_hash(s->me));
 	pthread_mutex_unlock(&lock);
 	h->set(r, "Content-Type", "text/event-stream");
 	h->set(r, "Cache-Control", "no-store");
@@ -447,6 +463,14 @@ int sse_start(struct mk_inst *i)
 	return r < 0 ? r : watch_start(i);
 }
 
+static bool find_here(struct mk_map_node *n, void *found)
+{
+	if (stream_of(n)->worker != mk_worker_here())
+		return true;
+	*(struct stream **)found = stream_of(n);
+	return false;
+}
+
 /* Its streams end; clients come back. */
 void sse_worker_stop(struct mk_inst *i)
 {
@@ -456,9 +480,7 @@ void sse_worker_stop(struct mk_inst *i)
 	do {
 		pthread_mutex_lock(&lock);
 		s = NULL;
-		for (size_t k = 0; k < PLACES && s == NULL; k++)
-			for (s = places[k]; s != NULL && s->worker != mk_worker_here(); s = s->next)
-				;
+		mk_map_each(&streams, find_here, &s);
 		pthread_mutex_unlock(&lock);
 		if (s != NULL)
 			finish(s);
