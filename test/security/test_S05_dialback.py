@@ -146,10 +146,11 @@ def test_a_server_says_that_it_is_this_one(stage):
 def close_all(listener, count):
     while True:
         try:
-            listener.accept()[0].close()
+            connection = listener.accept()[0]
         except OSError:
             return
-        count.append(1)
+        count.append(1)                # before the server can tell the test of the end
+        connection.close()
 
 
 def test_a_stream_names_many_domains(network):

@@ -142,7 +142,10 @@ def test_nothing_is_interned_for_ever(make_server, connect):
             n = "%d-%d" % (round_, i)
             c.send("<message to='u%s@meerkat.test/r%s' type='headline'><x%s xmlns='mk:%s' a%s='1'/>"
                    "</message>" % (n, n, n, n, n))
-        c.barrier()
+            # Stanzas that wait for a slow worker take memory, too: let no more than 50 wait.
+            if i % 50 == 49:
+                for k in range(i - 7, i + 1):
+                    c.settle("u%d-%d@meerkat.test" % (round_, k))
     for i in range(3):
         many(i)
     before = s.rss()

@@ -439,8 +439,11 @@ def test_storage(s, user):
     assert "no-such" in fails(s, "storage", "copy", "no-such", row["backend"])
 
 
-def test_erasing_what_a_user_stored_keeps_the_account(s, user, connect):
+@mk.without("mam", "events", "inbox", why="their rows change between the export and the erasure")
+def test_erasing_what_a_user_stored_keeps_the_account(make_server, connect):
     """What has been stored: a message for somebody who is away."""
+    s = make_server()
+    user = s.account()
     other = connect(s.account(), server=s, presence="")
     other.message(user.jid, "kept for later")
     deadline = time.monotonic() + 20

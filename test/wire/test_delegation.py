@@ -6,6 +6,9 @@ import mk
 from mk import NS, child, name
 from mk.component import DELEGATION, Component, answer, forwarded, listen, wait_until_gone
 
+pytestmark = mk.without("pubsub", "mam",
+                        why="components take over their namespaces, and one has the address of pubsub")
+
 PUBSUB_NS = "http://jabber.org/protocol/pubsub"
 INFO, ITEMS, MAM, ROSTER = ("http://jabber.org/protocol/disco#info", "http://jabber.org/protocol/disco#items",
                             "urn:xmpp:mam:2", "jabber:iq:roster")
@@ -131,9 +134,10 @@ def test_examples_6_to_11(s, manager, juliet):
     bare = juliet.account.jid
     c.send("<iq to='%s' from='%s' id='roster2' type='set'><query xmlns='%s'><item jid='romeo@montaigu.lit' "
            "name='My Romeo'><group>Rivals</group></item></query></iq>" % (bare, FILTER, ROSTER))
-    c.expect("iq", type="result", id="roster2", from_=bare)
+    # The server's questions about the component's features (7.2) can come at any time.
+    c.is_(c.answer("roster2"), "iq", type="result", from_=bare)
     c.send("<iq to='%s' from='%s' id='roster3' type='get'><query xmlns='%s'/></iq>" % (bare, FILTER, ROSTER))
-    item = c.expect("iq", type="result", id="roster3")[0][0]
+    item = c.answer("roster3")[0][0]
     assert (item.get("jid"), item[0].text) == ("romeo@montaigu.lit", "Rivals")
 
 

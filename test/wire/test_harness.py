@@ -1,0 +1,68 @@
+"""The harness keeps its promises: the shared server runs every plugin, and a skip fails unless it is listed."""
+
+import os
+import shutil
+import subprocess
+import sys
+import time
+
+import pytest
+
+import mk
+from mk import peers, plugins
+from mk.client import TIMEOUT
+from mk.server import BUILD, ROOT
+
+
+def until(condition):
+    deadline = time.monotonic() + TIMEOUT
+    while not condition():
+        assert time.monotonic() < deadline
+        time.sleep(0.01)
+
+
+def running(server):
+    return {row["name"] for row in server.ctl_json("plugin", "list")}
+
+
+def test_every_shipped_plugin_runs_or_has_a_reason(server):
+    shipped = {file[:-3] for file in os.listdir(os.path.join(BUILD, "modules")) if file.endswith(".so")}
+    assert shipped - running(server) - set(plugins.NOT_RUN) == set()
+
+
+def test_an_account_has_a_device_and_its_events_are_sent(server, account, connect):
+    alice, bob = connect(account()), account()
+    before = peers.event_sink().requests
+    alice.message(bob.jid, "Are you there?")
+    until(lambda: server.app_server.notified.get(bob.user) == 1)
+    until(lambda: peers.event_sink().requests > before)
+
+
+@mk.without("inbox", why="this is the test of the marker")
+def test_a_marker_turns_a_plugin_off(server, make_server):
+    assert "inbox" not in running(server) | running(make_server())
+    assert "mam" in running(server)
+
+
+def test_a_plugin_is_not_turned_off_without_a_reason():
+    with pytest.raises(AssertionError, match="mk.off"):
+        mk.Server({"host_types": {"people": {"plugins": {"mam": None}}}})
+
+
+@pytest.mark.parametrize("source, passes", [
+    ("def test_it(): pytest.skip('no IPv6 here')", True),
+    ("def test_it(): pytest.skip('the feature is missing')", False),
+    ("@pytest.mark.skipif(True, reason='the feature is missing')\ndef test_it(): pass", False),
+    ("@pytest.mark.xfail\ndef test_it(): assert False", False),
+    ("pytest.importorskip('no_such_module')\ndef test_it(): pass", False),
+])
+def test_a_skip_fails_unless_it_is_listed(tmp_path, source, passes):
+    for file in "conftest.py", "allowed-skips.txt", "pytest.ini":
+        shutil.copy(os.path.join(ROOT, "test", file), tmp_path)
+    (tmp_path / "lib").symlink_to(os.path.join(ROOT, "test", "lib"))
+    (tmp_path / "test_one.py").write_text("import pytest\n%s\n" % source)
+    env = dict(os.environ, MEERKAT_BUILD=BUILD, MEERKAT_TEST_PART="1/1")
+    p = subprocess.run([sys.executable, "-m", "pytest", "test_one.py"], cwd=tmp_path, env=env,
+                       capture_output=True, text=True, timeout=120)
+    assert (p.returncode == 0) == passes, p.stdout
+    assert ("allowed-skips.txt does not allow" in p.stdout) != passes
