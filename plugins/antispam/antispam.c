@@ -217,7 +217,8 @@ static enum mk_verdict stranger_done(struct mk_inst *i, struct mk_ev_stanza *ev,
 
 	mk_jid_unref(&g.user);
 	mk_free(data);
-	if (g.known > 0)
+	/* While the database is away, contacts can't be told from strangers. If both may write, it passes. */
+	if (g.known > 0 || (g.known < 0 && policy == ALLOW))
 		return MK_NEXT;
 	if (g.is_listed) {
 		mk_metric_add(i, LISTED_ELSEWHERE, 1);
