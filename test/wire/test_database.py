@@ -134,7 +134,7 @@ def test_copies_in_both_directions_while_the_server_runs(db, make_server, connec
     s.ctl("storage", "copy", "sqlite", KIND)
     assert db.sql('SELECT "user" FROM account ORDER BY 1', schema="copied") == "alice\nbob"
     assert db.sql("SELECT count(*) FROM roster", schema="copied") == "1"
-    assert db.sql("SELECT count(*) FROM offline_message", schema="copied") == "3"
+    assert db.sql("SELECT count(*) FROM archive_box WHERE \"user\" = 'bob'", schema="copied") == "3"
 
     # there, everything goes on
     s.stop()

@@ -22,7 +22,7 @@ def until(condition):
 
 
 def running(server):
-    return {row["name"] for row in server.ctl_json("plugin", "list")}
+    return {row["plugin"] for row in server.ctl_json("plugin", "list")}
 
 
 def test_every_shipped_plugin_runs_or_has_a_reason(server):

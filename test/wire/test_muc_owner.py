@@ -234,13 +234,12 @@ def test_codes(muc):
         assert 172 in got and 173 not in got
     for got in configured(room, muc.owner, x, y, whois="moderators"):
         assert 173 in got and 172 not in got
-    room.configure(muc.owner, enablelogging=1)
-    if room.config(muc.owner).get("muc#roomconfig_enablelogging") in (["1"], ["true"]):
-        room.settled(muc.owner, x, y)
-        for got in configured(room, muc.owner, x, y, enablelogging=0):
-            assert 171 in got
-        for got in configured(room, muc.owner, x, y, enablelogging=1):
-            assert 170 in got
+    room.configure(muc.owner, enablelogging=1, persistentroom=1)
+    room.settled(muc.owner, x, y)
+    for got in configured(room, muc.owner, x, y, enablelogging=0):
+        assert 171 in got
+    for got in configured(room, muc.owner, x, y, enablelogging=1):
+        assert 170 in got
 
 
 def test_no_change_no_code(muc):

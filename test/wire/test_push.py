@@ -329,6 +329,7 @@ def test_settings_in_bookmarks(s, app, romeo, connect, enter):
         app.has_nothing(romeo)
 
 
+@mk.without("webpush", why="it has the address that the app server takes")
 def test_an_app_server_at_another_server(network, connect):
     """4: that is where most of them are; its answers count as well."""
     home = network.server("home.example", plugins={"push": {}})

@@ -17,6 +17,8 @@ PER_TYPE = {name: {} for name in (
     "mds", "message", "muc", "muc-light", "offline", "ping", "presence", "private", "pubsub", "push",
     "register", "roster", "search", "sic", "sm", "stanza-id", "time", "upload", "vcard", "vcard4",
     "version", "webpush")}
+# The least that is allowed: tests make tens of thousands of accounts.
+PER_TYPE["internal"] = {"iterations": 4096}
 # Most accounts of a test are strangers to each other, and write faster than people do.
 PER_TYPE["antispam"] = {"rate": 100000}
 

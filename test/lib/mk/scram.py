@@ -1,9 +1,13 @@
 """The client's side of SCRAM (RFC 5802, 7677), and XEP-0474's check."""
 
 import base64
+import functools
 import hashlib
 import hmac
 import os
+
+# As a real client does, it keeps the salted password for the next login.
+pbkdf2 = functools.lru_cache(256)(hashlib.pbkdf2_hmac)
 
 
 def b64(data):
@@ -49,8 +53,7 @@ class Scram:
         self.salt = base64.b64decode(a["s"])
         self.iterations = int(a["i"])
         assert self.iterations >= 4096, "RFC 7677 4: at least 4096 iterations"
-        salted = hashlib.pbkdf2_hmac(self.hash, self.password.encode(), self.salt,
-                                     self.iterations)
+        salted = pbkdf2(self.hash, self.password.encode(), self.salt, self.iterations)
         client_key = self._hmac(salted, b"Client Key")
         stored_key = hashlib.new(self.hash, client_key).digest()
         without_proof = "c=%s,r=%s" % (b64(self.gs2.encode() + self.binding), a["r"])
