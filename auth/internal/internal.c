@@ -42,6 +42,9 @@ static const struct mk_column columns[] = {
 static const struct mk_table account = {
 	.size = sizeof account, .version = 1, .name = "account", .columns = columns,
 	.flags = MK_TABLE_SECRET,
+	.addresses = MK_ADDRESSES(
+		{ "user", MK_ADDRESS_HOME, NULL },
+		{ "keys", MK_ADDRESS_NONE, NULL }),
 };
 static const struct mk_table *const tables[] = { &account, NULL };
 enum { COL_USER = 1, COL_CREATED, COL_KEYS };

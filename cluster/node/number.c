@@ -21,7 +21,8 @@ static const struct mk_column columns[] = {
 	{ NULL, 0, 0 }
 };
 const struct mk_table mk_number_table = { .size = sizeof(struct mk_table), .version = 1,
-	.name = "cluster_node", .columns = columns };
+	.name = "cluster_node", .columns = columns,
+	.addresses = MK_ADDRESSES({ "name", MK_ADDRESS_NONE, NULL }) };
 
 static struct mk_value scope(void) { return mk_textz("*"); }
 

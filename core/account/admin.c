@@ -7,6 +7,7 @@
 
 #include <stdlib.h>
 
+#include "account/removal.h"
 #include "domain/claim.h"
 #include "jid/jid.h"
 #include "loop/worker.h"
@@ -125,7 +126,7 @@ int mk_account_remove_saying(struct mk_store *st, const struct mk_jid *user,
 	const struct mk_dispatch *d = user->local_n != 0
 		? mk_dispatch_of_domain(mk_jid_domain(user)) : NULL;
 	uint64_t rows = 0;
-	int r, noted, erased;
+	int r, noted, told, erased;
 
 	if (d == NULL)
 		return -MK_ENOENT;
@@ -141,11 +142,12 @@ int mk_account_remove_saying(struct mk_store *st, const struct mk_jid *user,
 	mk_account_end_all(user, "not-authorized", NULL, last);
 	mk_account_removed(user);
 	mk_account_notify(d, MK_HOOK_account_removed, st, user);
+	told = mk_removal_notify(st, user);
 	erased = mk_store_erase_user(st, user, &rows);
 	if (r == 0)
 		mk_log(NULL, MK_NOTICE, "account removed", "user=%s rows=%llu", mk_jid_full(user),
 			(unsigned long long)rows);
-	return erased < 0 ? erased : noted < 0 ? noted : r;
+	return erased < 0 ? erased : told < 0 ? told : noted < 0 ? noted : r;
 }
 
 int mk_account_remove(struct mk_store *st, const struct mk_jid *user)

@@ -26,7 +26,10 @@ static const struct mk_column columns[] = {
 	{ NULL, 0, 0 }
 };
 const struct mk_table mk_ended_table = { .size = sizeof mk_ended_table, .version = 1,
-	.name = "session_ended", .columns = columns };
+	.name = "session_ended", .columns = columns,
+	.addresses = MK_ADDRESSES(
+		{ "who", MK_ADDRESS_KEPT, "tells nodes that were away to end the sessions; expires" },
+		{ "condition why", MK_ADDRESS_NONE, NULL }) };
 
 static int result_of(enum mk_store_status s)
 {

@@ -21,7 +21,8 @@ static const struct mk_column columns[] = {
 	{ NULL, 0, 0 }
 };
 const struct mk_table mk_suspended_table = { .size = sizeof mk_suspended_table, .version = 1,
-	.name = "account_suspended", .columns = columns, .flags = MK_TABLE_OWNED };
+	.name = "account_suspended", .columns = columns, .flags = MK_TABLE_OWNED,
+	.addresses = MK_ADDRESSES({ "reason", MK_ADDRESS_NONE, NULL }) };
 
 struct suspended {
 	struct mk_map_node node;

@@ -34,6 +34,7 @@ struct mk_server {
 		void (*line)(void *arg, const char *setting, const char *from, const char *to,
 		             const char *need), void *arg);
 	int  (*upgrade_forecast)(struct mk_upgrade_losses *out, struct mk_buf *reasons, struct mk_diag *d);
+	void (*tables)(void (*fn)(void *arg, const struct mk_table *t, const char *plugin), void *arg);
 	void (*later)(void (*fn)(void *arg, const char *setting), void *arg);
 	int  (*module)(const char *name, struct mk_module **out, struct mk_diag *d);
 	int  (*plugin_start)(const char *name, const char *type, struct mk_diag *d);

@@ -3,7 +3,7 @@
  *
  * meerkatd --describe loads all plugins that are installed and starts none. Then it answers
  * requests on standard input like the control socket does (ctl/ctl.c), but only for commands
- * that need nothing that runs: the table of all commands, and the settings of plugins.
+ * that need nothing that runs: the table of all commands, the settings of plugins, and their columns.
  * meerkatd --settings prints settings as lines.
  */
 #include "main/inside.h"
@@ -21,7 +21,7 @@
 #include "stream/stream.h"
 #include "base/ban.h"
 
-static const char *const answered[] = { "commands", "plugin settings", NULL };
+static const char *const answered[] = { "commands", "plugin settings", "storage addresses", NULL };
 static struct mk_conf_list dirs;
 
 static bool call_here(void (*fn)(void *arg), void *arg)
@@ -36,7 +36,7 @@ static int module_of(const char *name, struct mk_module **out, struct mk_diag *d
 }
 
 static const struct mk_server nothing_runs = { .call = call_here, .module = module_of,
-	.is_description = true };
+	.tables = mk_app_tables_each, .is_description = true };
 
 static void load_all(void)
 {

@@ -148,6 +148,8 @@ const struct mk_conf_list *mk_plugin_dirs(const struct mk_config *c);
 const struct mk_config_type *mk_type_conf(const struct mk_config *c, const char *name);
 /* Tables of the core, of what runs, and of what c names and is open; mk_free. */
 const struct mk_table **mk_app_tables(const struct mk_config *c);
+/* The tables of the core (plugin "") and of all loaded plugins, in use or not. */
+void mk_app_tables_each(void (*fn)(void *arg, const struct mk_table *t, const char *plugin), void *arg);
 
 /* ---- check.c ------------------------------------------------------------------------ */
 

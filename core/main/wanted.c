@@ -117,10 +117,24 @@ static const struct mk_table **tables_add(const struct mk_table **to, size_t *n,
 	return to;
 }
 
+static const struct mk_table *const own[] = { &mk_domain_table, &mk_domain_certificate_table,
+	&mk_suspended_table, NULL };
+
+void mk_app_tables_each(void (*fn)(void *arg, const struct mk_table *t, const char *plugin), void *arg)
+{
+	for (const struct mk_table *const *t = own; *t != NULL; t++)
+		fn(arg, *t, "");
+	for (const struct mk_table *const *t = mk_clustering->tables; *t != NULL; t++)
+		fn(arg, *t, "");
+	MK_LIST_EACH(x, &mk_modules) {
+		const struct mk_plugin *p = MK_CONTAINER(x, struct mk_module, node)->plugin;
+		for (const struct mk_table *const *t = p->tables; t != NULL && *t != NULL; t++)
+			fn(arg, *t, p->name);
+	}
+}
+
 const struct mk_table **mk_app_tables(const struct mk_config *c)
 {
-	static const struct mk_table *const own[] = { &mk_domain_table,
-		&mk_domain_certificate_table, &mk_suspended_table, NULL };
 	size_t n = 0;
 	const struct mk_table **t = tables_add(NULL, &n, own);
 

@@ -47,7 +47,7 @@ static void lowest_key(const struct work *w, const struct mk_table_info *t, stru
 {
 	for (uint32_t i = 0; i < t->keys; i++) {
 		uint16_t type = t->table->columns[i].type;
-		key[i] = i == 0 ? mk_text(w->domain) : i == 1 ? mk_text(w->user) :
+		key[i] = i == 0 ? mk_text(w->domain) : i == 1 && w->user.n != 0 ? mk_text(w->user) :
 			type == MK_INT ? mk_int(INT64_MIN) :
 			type == MK_TEXT ? mk_text(MK_STR("")) : mk_blob("", 0);
 	}
@@ -152,20 +152,62 @@ static void export_named(struct work *w, const struct mk_table_info *t)
 	mk_store_job_end(w->st);
 }
 
+int mk_store_each_domain(struct mk_store *st, const struct mk_table *t,
+	int (*fn)(void *arg, struct mk_store *st, struct mk_str domain), void *arg)
+{
+	struct mk_arena callers = pages_begin(st);
+	struct mk_value key[MK_COLUMNS_MAX], *after = NULL;
+	struct mk_buf domain = { 0 };
+	struct mk_table_info info;
+	enum mk_store_status s;
+	struct mk_rows rows;
+	int result = 0, r;
+
+	mk_table_measure(t, &info);
+	while ((s = mk_scan(st, t, MK_STR_NONE, after, 1, &rows)) == MK_STORE_OK && rows.n != 0) {
+		domain.n = 0;
+		mk_buf_add(&domain, rows.row[0].v[0].as.b.p, rows.row[0].v[0].as.b.n);
+		r = fn(arg, st, (struct mk_str){ domain.p, domain.n });
+		result = result < 0 ? result : r;
+		mk_store_job_end(st);
+		/* This name sorts behind the domain, and before the next one. */
+		mk_buf_addz(&domain, "\x01");
+		lowest_key(&(struct work){ .domain = { domain.p, domain.n } }, &info, key);
+		after = key;
+	}
+	mk_buf_free(&domain);
+	pages_end(st, callers);
+	return result < 0 || s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? result : -MK_EIO;
+}
+
+struct erasing { struct work *w; const struct mk_table *table; struct mk_range range; };
+
+static int erase_in_domain(void *arg, struct mk_store *st, struct mk_str domain)
+{
+	struct erasing *e = arg;
+	struct mk_value partition = mk_text(domain);
+	uint64_t n = 0;
+	enum mk_store_status s = mk_delete_range(st, e->table, &partition, &e->range, &n);
+
+	e->w->rows += n;
+	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : -MK_EIO;
+}
+
 static void erase_named(struct work *w, const struct mk_table_info *t)
 {
-	struct mk_value values[MK_COLUMNS_MAX], domain = mk_text(w->domain);
-	enum mk_store_status s;
-	struct mk_range r;
-	uint64_t n = 0;
+	struct mk_value values[MK_COLUMNS_MAX];
+	struct erasing e = { .w = w, .table = t->table };
+	uint32_t column = 0;
 
-	if (!range_of_user(w, t, values, &r))
+	if (!range_of_user(w, t, values, &e.range))
 		return;
-	r.limit = 0;
-	s = mk_delete_range(w->st, t->table, &domain, &r, &n);
-	if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
+	e.range.limit = 0;
+	while (values[column].type == 0)
+		column++;
+	if ((mk_table_address(t->table, column).use == MK_ADDRESS_HOME
+	     ? erase_in_domain(&e, w->st, w->domain)
+	     : mk_store_each_domain(w->st, t->table, erase_in_domain, &e)) < 0)
 		w->result = -MK_EIO;
-	w->rows += n;
 	mk_store_job_end(w->st);
 }
 

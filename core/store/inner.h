@@ -80,6 +80,8 @@ struct mk_store {
 int  mk_table_check(const struct mk_table *t, struct mk_diag *d);
 /* t->user, of a declaration that has room for one. */
 const char *mk_table_user(const struct mk_table *t);
+/* address.c: whether mk_table.addresses fits the columns. */
+int mk_table_check_addresses(const struct mk_table *t, struct mk_diag *d);
 void mk_table_measure(const struct mk_table *t, struct mk_table_info *out);
 /* Whether newer may follow older under one name: the same, or a greater
  * version whose first columns are the older's and whose others may be NULL. */

@@ -91,6 +91,12 @@ int64_t mk_append_queued_bytes(void);
 int mk_store_export(struct mk_store *st, const struct mk_jid *user,
 	int (*fn)(void *arg, const struct mk_table *t, const struct mk_row *row), void *arg);
 int mk_store_erase_user(struct mk_store *st, const struct mk_jid *user, uint64_t *rows_out);
+/* Calls fn for each domain that has rows in t; what fn reads lasts until it returns. 0, or the first error
+ * (fn's or -MK_EIO); after one of fn's the other domains still follow. */
+int mk_store_each_domain(struct mk_store *st, const struct mk_table *t,
+	int (*fn)(void *arg, struct mk_store *st, struct mk_str domain), void *arg);
+/* What the declaration says of a column, or what follows from it; use 0: nothing. Any thread. */
+struct mk_address mk_table_address(const struct mk_table *t, uint32_t column);
 /* 1 if any table has a row of the domain, 0, or -MK_EIO. */
 int mk_store_has_domain(struct mk_store *st, struct mk_str domain);
 int mk_store_drop_domain(struct mk_store *st, struct mk_str domain, uint64_t *rows_out);

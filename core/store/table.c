@@ -118,7 +118,7 @@ int mk_table_check(const struct mk_table *t, struct mk_diag *d)
 	}
 	if (is_time && sorts == 0)
 		return refuse(d, t, NULL, "TIME needs a SORT column, INT");
-	return 0;
+	return mk_table_check_addresses(t, d);
 }
 
 bool mk_table_follows(const struct mk_table *older, const struct mk_table *newer)

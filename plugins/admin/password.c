@@ -14,7 +14,8 @@ static const struct mk_column columns[] = {
 	{ 0 }
 };
 static const struct mk_table table = { .size = sizeof table, .version = 1, .name = "admin_password",
-	.columns = columns, .flags = MK_TABLE_SECRET };
+	.columns = columns, .flags = MK_TABLE_SECRET,
+	.addresses = MK_ADDRESSES({ "keys", MK_ADDRESS_NONE, NULL }) };
 const struct mk_table *const admin_tables[] = { &table, &admin_code_table, NULL };
 
 static bool fits(struct mk_store *st, struct mk_str keys, struct mk_str password)

@@ -14,7 +14,8 @@ static const struct mk_column motd_columns[] = {
 	{ 0 }
 };
 const struct mk_table motd_table = { .size = sizeof motd_table, .version = 1, .name = "announce_motd",
-	.columns = motd_columns };
+	.columns = motd_columns,
+	.addresses = MK_ADDRESSES({ "subject text", MK_ADDRESS_NONE, NULL }) };
 static const struct mk_column seen_columns[] = {
 	{ "domain", MK_TEXT, MK_COL_PARTITION },
 	{ "name", MK_TEXT, MK_COL_PARTITION },

@@ -32,7 +32,10 @@ static const struct mk_column columns[] = {
 	{ 0 }
 };
 const struct mk_table broadcast_table = { .size = sizeof broadcast_table, .version = 1,
-	.name = "announce_broadcast", .columns = columns };
+	.name = "announce_broadcast", .columns = columns,
+	.addresses = MK_ADDRESSES(
+		{ "name subject text why node", MK_ADDRESS_NONE, NULL },
+		{ "sender last", MK_ADDRESS_KEPT, "the operator's record of a broadcast" }) };
 
 enum state { RUNNING, FINISHED, FAILED, ENDED };
 static const char *const states[] = { "running", "finished", "abort-error", "abort-admin" };

@@ -18,7 +18,9 @@ static const struct mk_column columns[] = {
 };
 enum { C_DOMAIN, C_USER, C_UID, C_SENDER, C_ANSWER, C_STANZA, C_COUNT };
 const struct mk_table held_table = { .size = sizeof held_table, .version = 1,
-	.name = "antispam_held", .columns = columns, .flags = MK_TABLE_OWNED | MK_TABLE_TIME };
+	.name = "antispam_held", .columns = columns, .flags = MK_TABLE_OWNED | MK_TABLE_TIME,
+	.addresses = MK_ADDRESSES(
+		{ "sender stanza", MK_ADDRESS_KEPT, "a message that waits for another user" }) };
 
 static int failure(enum mk_store_status s) { return s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO; }
 

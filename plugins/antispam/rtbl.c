@@ -31,7 +31,8 @@ static const struct mk_column columns[] = {
 };
 enum { C_DOMAIN, C_LIST, C_ITEM, C_SEEN, C_COUNT };
 const struct mk_table rtbl_table = { .size = sizeof rtbl_table, .version = 1,
-	.name = "antispam_rtbl", .columns = columns };
+	.name = "antispam_rtbl", .columns = columns,
+	.addresses = MK_ADDRESSES({ "list item", MK_ADDRESS_NONE, NULL }) };
 
 /* ---- the name of a list: SERVICE/NODE --------------------------------------------------------- */
 

@@ -29,7 +29,10 @@ static const struct mk_column columns[] = {
 	{ 0 }
 };
 const struct mk_table tokens = { .size = sizeof tokens, .version = 1, .name = "api_token",
-	.columns = columns, .flags = MK_TABLE_SECRET, .user = "user" };
+	.columns = columns, .flags = MK_TABLE_SECRET, .user = "user",
+	.addresses = MK_ADDRESSES(
+		{ "user", MK_ADDRESS_HOME, NULL },
+		{ "id hash name commands", MK_ADDRESS_NONE, NULL }) };
 static const struct mk_table *const tables[] = { &tokens, NULL };
 
 /* ---- as people see it ------------------------------------------------------------------ */

@@ -24,7 +24,8 @@ static const struct mk_column columns[] = {
 	{ 0 }
 };
 const struct mk_table blocking_table = { .size = sizeof blocking_table, .version = 1,
-	.name = "privacy_lists", .columns = columns, .flags = MK_TABLE_OWNED };
+	.name = "privacy_lists", .columns = columns, .flags = MK_TABLE_OWNED,
+	.addresses = MK_ADDRESSES({ "lists", MK_ADDRESS_KEPT, "another user's rules" }) };
 
 /* ---- in storage --------------------------------------------------------------------------- */
 

@@ -26,7 +26,10 @@ static const struct mk_column columns[] = {
 	{ 0 }
 };
 static const struct mk_table table = { .size = sizeof table, .version = 1, .name = "delegation",
-	.columns = columns, .flags = MK_TABLE_OWNED };
+	.columns = columns, .flags = MK_TABLE_OWNED,
+	.addresses = MK_ADDRESSES(
+		{ "entity", MK_ADDRESS_KEPT, "another user's grant" },
+		{ "namespaces", MK_ADDRESS_NONE, NULL }) };
 const struct mk_table *const grants_tables[] = { &table, NULL };
 
 struct grant { struct grant *next; char *entity, *namespaces; };

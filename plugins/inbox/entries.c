@@ -25,7 +25,10 @@ static const struct mk_column news_columns[] = { OWNER,
 	{ 0 }
 };
 const struct mk_table inbox_news = { .size = sizeof inbox_news, .version = 1, .name = "inbox_news",
-	.columns = news_columns, .flags = MK_TABLE_OWNED };
+	.columns = news_columns, .flags = MK_TABLE_OWNED,
+	.addresses = MK_ADDRESSES(
+		{ "peer message", MK_ADDRESS_KEPT, "another user's inbox" },
+		{ "marked", MK_ADDRESS_NONE, NULL }) };
 
 static const struct mk_column entry_columns[] = { OWNER,
 	{ "id", MK_INT, MK_COL_SORT },         /* of the last message           */
@@ -39,10 +42,16 @@ static const struct mk_column entry_columns[] = { OWNER,
 };
 enum { ID = 2, WITH, BOX, IS_UNREAD, UNREAD, MUTED, MESSAGE, COLUMNS };
 const struct mk_table inbox_entry = { .size = sizeof inbox_entry, .version = 1,
-	.name = "inbox_entry", .columns = entry_columns, .flags = MK_TABLE_OWNED };
+	.name = "inbox_entry", .columns = entry_columns, .flags = MK_TABLE_OWNED,
+	.addresses = MK_ADDRESSES(
+		{ "peer message", MK_ADDRESS_KEPT, "another user's inbox" },
+		{ "box", MK_ADDRESS_NONE, NULL }) };
 /* Those in the bin: a table of its own, as it is emptied by age. */
 const struct mk_table inbox_bin = { .size = sizeof inbox_bin, .version = 1, .name = "inbox_bin",
-	.columns = entry_columns, .flags = MK_TABLE_OWNED | MK_TABLE_TIME };
+	.columns = entry_columns, .flags = MK_TABLE_OWNED | MK_TABLE_TIME,
+	.addresses = MK_ADDRESSES(
+		{ "peer message", MK_ADDRESS_KEPT, "another user's inbox" },
+		{ "box", MK_ADDRESS_NONE, NULL }) };
 
 static const struct mk_column owner_columns[] = { OWNER,
 	{ "settled", MK_INT, 0 },              /* ms since 1970                 */

@@ -28,7 +28,10 @@ static const struct mk_column columns[] = {
 	{ 0 }
 };
 const struct mk_table last_table = { .size = sizeof last_table, .version = 1, .name = "last",
-	.columns = columns, .user = "user" };
+	.columns = columns, .user = "user",
+	.addresses = MK_ADDRESSES(
+		{ "name user", MK_ADDRESS_HOME, NULL },
+		{ "status", MK_ADDRESS_NONE, NULL }) };
 
 struct one {
 	struct mk_jid *user;

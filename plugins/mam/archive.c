@@ -39,7 +39,9 @@ static const struct mk_column text_columns[] = {
 };
 const struct mk_table archive_text = { .size = sizeof archive_text, .version = 1,
 	.name = "archive_text", .columns = text_columns,
-	.flags = MK_TABLE_OWNED | MK_TABLE_TIME };
+	.flags = MK_TABLE_OWNED | MK_TABLE_TIME,
+	.addresses = MK_ADDRESSES(
+		{ "peer words", MK_ADDRESS_KEPT, "the archive of another user or of a room" }) };
 
 /*
  * On which days an owner wrote with whom. An index of the box by peer would cost as
@@ -54,7 +56,8 @@ static const struct mk_column days_columns[] = {
 	{ 0 }
 };
 const struct mk_table archive_days = { .size = sizeof archive_days, .version = 1,
-	.name = "archive_days", .columns = days_columns, .flags = MK_TABLE_OWNED };
+	.name = "archive_days", .columns = days_columns, .flags = MK_TABLE_OWNED,
+	.addresses = MK_ADDRESSES({ "peer", MK_ADDRESS_KEPT, "the archive of another user or of a room" }) };
 
 static int64_t day_of(int64_t id) { return mk_uid_wall_ms(id) / DAY_MS; }
 
@@ -100,7 +103,9 @@ static const struct mk_table_link box_link = { .size = sizeof box_link, .key = l
 	.back = link_back, .take = link_take };
 const struct mk_table archive_box = { .size = sizeof archive_box, .version = 1,
 	.name = "archive_box", .columns = box_columns, .flags = MK_TABLE_OWNED | MK_TABLE_TIME,
-	.link = &box_link };
+	.link = &box_link,
+	.addresses = MK_ADDRESSES(
+		{ "peer stanza", MK_ADDRESS_KEPT, "the archive of another user or of a room" }) };
 
 /* ---- owners ------------------------------------------------------------------------- */
 

@@ -24,7 +24,8 @@ static const struct mk_column columns[] = {
 	{ 0 }
 };
 const struct mk_table archive_prefs = { .size = sizeof archive_prefs, .version = 1,
-	.name = "archive_prefs", .columns = columns, .flags = MK_TABLE_OWNED };
+	.name = "archive_prefs", .columns = columns, .flags = MK_TABLE_OWNED,
+	.addresses = MK_ADDRESSES({ "always never", MK_ADDRESS_KEPT, "another user's preferences" }) };
 
 #define CONFIGURE "urn:xmpp:mam#configure"
 

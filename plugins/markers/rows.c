@@ -25,7 +25,10 @@ static const struct mk_column columns[] = {
 };
 enum { DOMAIN, PEER, THREAD, SENDER, TYPE, ID, USER, MARKED, COLUMNS };
 const struct mk_table marker_table = { .size = sizeof marker_table, .version = 1, .name = "marker",
-	.columns = columns, .user = "user" };
+	.columns = columns, .user = "user",
+	.addresses = MK_ADDRESSES(
+		{ "peer sender", MK_ADDRESS_ERASED, NULL },
+		{ "thread type marked", MK_ADDRESS_NONE, NULL }) };
 
 static _Atomic uint64_t appended;      /* who reads waits for it (mk_append_wait) */
 

@@ -17,6 +17,7 @@ static const struct mk_column room_columns[] = {
 };
 static const struct mk_table room_table = {
 	.size = sizeof room_table, .version = 1, .name = "muc_light_room", .columns = room_columns,
+	.addresses = MK_ADDRESSES({ "room config", MK_ADDRESS_NONE, NULL }),
 };
 enum { O_DOMAIN, O_ROOM, O_JID, O_USER, O_AFFILIATION, O_SINCE, O_COLUMNS };
 static const struct mk_column occupant_columns[] = {
@@ -28,9 +29,12 @@ static const struct mk_column occupant_columns[] = {
 	{ "since", MK_INT, 0 },                    /* struct occupant                */
 	{ 0 }
 };
-static const struct mk_table occupant_table = {
+const struct mk_table occupant_table = {
 	.size = sizeof occupant_table, .version = 1, .name = "muc_light_occupant",
 	.columns = occupant_columns, .user = "user",
+	.addresses = MK_ADDRESSES(
+		{ "jid", MK_ADDRESS_ERASED, NULL },
+		{ "room", MK_ADDRESS_NONE, NULL }),
 };
 const struct mk_table *const light_tables[] = { &room_table, &occupant_table, &blocked_table, NULL };
 

@@ -27,6 +27,7 @@ static const struct mk_column columns[] = {
 const struct mk_table nicks_table = {
 	.size = sizeof nicks_table, .version = 1, .name = "muc_nick", .columns = columns,
 	.user = "jid",
+	.addresses = MK_ADDRESSES({ "nick", MK_ADDRESS_NONE, NULL }),
 };
 
 static int failure(enum mk_store_status s)

@@ -48,6 +48,10 @@ static const struct mk_column room_columns[] = {
 };
 static const struct mk_table room_table = {
 	.size = sizeof room_table, .version = 4, .name = "muc_room", .columns = room_columns,
+	.addresses = MK_ADDRESSES(
+		{ "room name description lang pubsub password subject subject_nick subject_id secret",
+		  MK_ADDRESS_NONE, NULL },
+		{ "hats", MK_ADDRESS_KEPT, "labels that the room's admins gave; they grant no rights" }),
 };
 
 enum { A_DOMAIN, A_ROOM, A_JID, A_USER, A_AFFILIATION, A_NICK, A_REASON, A_COLUMNS };
@@ -64,6 +68,9 @@ static const struct mk_column affil_columns[] = {
 static const struct mk_table affil_table = {
 	.size = sizeof affil_table, .version = 1, .name = "muc_affiliation",
 	.columns = affil_columns, .user = "user",
+	.addresses = MK_ADDRESSES(
+		{ "jid", MK_ADDRESS_ERASED, NULL },
+		{ "room nick reason", MK_ADDRESS_NONE, NULL }),
 };
 enum { V_DOMAIN, V_ROOM, V_VCARD, V_AVATAR, V_COLUMNS };
 static const struct mk_column vcard_columns[] = {
@@ -75,6 +82,7 @@ static const struct mk_column vcard_columns[] = {
 };
 static const struct mk_table vcard_table = {
 	.size = sizeof vcard_table, .version = 1, .name = "muc_vcard", .columns = vcard_columns,
+	.addresses = MK_ADDRESSES({ "room vcard avatar", MK_ADDRESS_NONE, NULL }),
 };
 /* XEP-0502; apart from the room, as it is written while the room goes on. */
 enum { M_DOMAIN, M_ROOM, M_HOUR, M_MESSAGES, M_COLUMNS };
@@ -88,6 +96,7 @@ static const struct mk_column activity_columns[] = {
 static const struct mk_table activity_table = {
 	.size = sizeof activity_table, .version = 1, .name = "muc_activity",
 	.columns = activity_columns,
+	.addresses = MK_ADDRESSES({ "room messages", MK_ADDRESS_NONE, NULL }),
 };
 const struct mk_table *const muc_tables[] = { &room_table, &affil_table, &vcard_table,
 	&activity_table, &nicks_table, NULL };

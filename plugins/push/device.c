@@ -18,6 +18,7 @@ static const struct mk_column columns[] = {
 const struct mk_table device_table = {
 	.size = sizeof device_table, .version = 1, .name = "push_device", .columns = columns,
 	.flags = MK_TABLE_OWNED | MK_TABLE_SECRET,
+	.addresses = MK_ADDRESSES({ "service node client enable", MK_ADDRESS_NONE, NULL }),
 };
 
 static const char *copy(struct mk_arena *a, const struct mk_value *v)

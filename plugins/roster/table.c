@@ -24,7 +24,10 @@ static const struct mk_column roster_columns[] = {
 enum { C_DOMAIN, C_USER, C_CONTACT, C_NAME, C_SUBSCRIPTION, C_ASK, C_APPROVED, C_PENDING,
 	C_GROUPS, C_VERSION, C_COUNT };
 const struct mk_table roster_table = { .size = sizeof roster_table, .version = 1,
-	.name = "roster", .columns = roster_columns, .flags = MK_TABLE_OWNED };
+	.name = "roster", .columns = roster_columns, .flags = MK_TABLE_OWNED,
+	.addresses = MK_ADDRESSES(
+		{ "contact name groups pending_in",
+		  MK_ADDRESS_KEPT, "another user's roster; the subscriptions are cancelled" }) };
 
 static const struct mk_column version_columns[] = {
 	{ "domain", MK_TEXT, MK_COL_PARTITION },

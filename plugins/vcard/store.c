@@ -14,7 +14,10 @@ static const struct mk_column vcard_columns[] = {
 	{ 0 }
 };
 const struct mk_table vcard_table = { .size = sizeof vcard_table, .version = 1, .name = "vcard",
-	.columns = vcard_columns, .user = "user" };
+	.columns = vcard_columns, .user = "user",
+	.addresses = MK_ADDRESSES(
+		{ "name user", MK_ADDRESS_HOME, NULL },
+		{ "vcard", MK_ADDRESS_KEPT, "another user's vCard" }) };
 
 static const struct mk_column person_columns[] = {
 	{ "domain", MK_TEXT, MK_COL_PARTITION },
@@ -25,7 +28,11 @@ static const struct mk_column person_columns[] = {
 	{ 0 }
 };
 const struct mk_table vcard_person_table = { .size = sizeof vcard_person_table, .version = 1,
-	.name = "vcard_person", .columns = person_columns, .user = "user" };
+	.name = "vcard_person", .columns = person_columns, .user = "user",
+	.addresses = MK_ADDRESSES(
+		{ "name user", MK_ADDRESS_HOME, NULL },
+		{ "fields", MK_ADDRESS_KEPT, "another user's vCard" },
+		{ "photo", MK_ADDRESS_NONE, NULL }) };
 enum { C_DOMAIN, C_NAME, C_USER, C_VCARD, C_PHOTO = C_VCARD, C_FIELDS };
 
 static int failure(enum mk_store_status s)
