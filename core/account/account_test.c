@@ -18,6 +18,7 @@
 #include "domain/claim.h"
 #include "jid/jid.h"
 #include "account/account.h"
+#include "account/removal.h"
 #include "session/session.h"
 #include "store/store.h"
 
@@ -61,6 +62,13 @@ struct mk_domain *mk_domain_of(const struct mk_jid *j)
 }
 
 struct mk_arena *mk_store_arena(struct mk_store *st) { (void)st; return arena; }
+
+int mk_removal_notify(struct mk_store *st, const struct mk_jid *user)
+{
+	(void)st;
+	(void)user;
+	return 0;
+}
 
 static int erase_result;
 int mk_store_erase_user(struct mk_store *st, const struct mk_jid *user, uint64_t *rows_out)

@@ -102,8 +102,8 @@ static const struct mk_backend fake_backend = { .size = sizeof fake_backend,
 #define COLUMNS(...) (const struct mk_column[]){ __VA_ARGS__, { 0 } }
 #define DOMAIN { "domain", MK_TEXT, MK_COL_PARTITION }
 static const struct mk_column row_columns[] = { DOMAIN, { "n", MK_INT, MK_COL_SORT }, { 0 } };
-static const struct mk_table row_table = { sizeof row_table, 1, "rows", row_columns, 0, NULL, NULL };
-static const struct mk_table other_table = { sizeof other_table, 1, "others", row_columns, 0, NULL, NULL };
+static const struct mk_table row_table = { sizeof row_table, 1, "rows", row_columns, 0, NULL, NULL, NULL };
+static const struct mk_table other_table = { sizeof other_table, 1, "others", row_columns, 0, NULL, NULL, NULL };
 static const struct mk_table *const tables[] = { &row_table, &other_table, NULL };
 
 static int open_fakes(const struct mk_config *c, struct mk_diag *d)
@@ -581,7 +581,7 @@ static void see_backend(void *arg, const char *name, const char *plugin, bool he
 static void test_tables_are_checked_without_a_database(void **state)
 {
 	static const struct mk_column words[] = { DOMAIN, { "s", MK_TEXT, MK_COL_SEARCH }, { 0 } };
-	static const struct mk_table searched = { sizeof searched, 1, "searched", words, 0, NULL, NULL };
+	static const struct mk_table searched = { sizeof searched, 1, "searched", words, 0, NULL, NULL, NULL };
 	static const struct mk_table *const good[] = { &row_table, NULL };
 	static const struct mk_table *const bad[] = { &row_table, &searched, NULL };
 	const struct mk_store_backend_conf b[] = { { .name = "first", .backend = &fake_backend } };
