@@ -301,6 +301,10 @@ void last_send(struct mk_inst *i, const struct mk_jid *account, const struct int
 	int64_t asked = mk_uid();
 	void *a = NULL;
 
+	/* The client may be of another host type. The account's type has the cache that changes reach. */
+	i = pep_inst_of(i, account);
+	if (i == NULL)
+		return;
 	if (l != NULL) {
 		wait_for(l, w, asked);
 	} else if (mk_cache_get(i, CACHE, mk_jid_bare(account), &a) && is_ready(a, w)) {
@@ -337,7 +341,9 @@ static void forgotten(struct mk_inst *i, struct mk_str key)
 
 void pep_changed(struct mk_inst *i, const struct mk_jid *account)
 {
-	mk_cache_forget(i, CACHE, mk_jid_bare(account));
+	struct mk_inst *its = pep_inst_of(i, account);
+
+	mk_cache_forget(its != NULL ? its : i, CACHE, mk_jid_bare(account));
 }
 
 void last_worker_stop(struct mk_inst *i) { mk_cache_remove(i, CACHE, MK_STR_NONE); }

@@ -5,6 +5,7 @@ import pytest
 from mk import NS, child, children, to_str
 from mk.blocking import block, unblock
 from mk.pubsub import ENTRY, EVENT, OWNER, PUBSUB, Node, fields, items, ok, refused
+from mk.server import STRANGE
 
 TUNE = "http://jabber.org/protocol/tune"
 MOOD = "http://jabber.org/protocol/mood"
@@ -104,6 +105,18 @@ def test_last_item_is_the_last(pubsub, accounts):
         ok(node.publish(c, str(k)))
     ok(node.retract(c, "5"))
     assert last(pubsub.client(romeo, TUNE), juliet, TUNE) == [("4", "4")]
+
+
+def test_last_item_is_the_last_for_a_contact_of_another_host_type(pubsub):
+    """Each host type has its own cache, and a change empties only that of the account's type."""
+    juliet, romeo = pubsub.server.account(), pubsub.server.account(domain=STRANGE)
+    pubsub.server.ctl("roster", "subscription", juliet.jid, romeo.jid, "both")
+    c = pubsub.client(juliet)
+    for id_ in "1", "2":
+        ok(Node(juliet.jid, TUNE).publish(c, id_))
+        orchard = pubsub.client(romeo, TUNE, resource="r" + id_)
+        assert last(orchard, juliet, TUNE) == [(id_, id_)]
+        orchard.close()
 
 
 def test_last_items_for_a_new_contact(pubsub):

@@ -4,6 +4,8 @@
  *
  * A cache belongs to an instance, which names it in each call, and ends with it. When it is full, the
  * least recently used entries go. It has no timer: expired entries go when the cache is used.
+ * A plugin that runs on several host types has a cache on each, and mk_cache_forget reaches only the
+ * one of i's type. So keep what belongs to an account in the instance of the account's host type.
  *
  *	// start()
  *	mk_cache_add(i, &(struct mk_cache_spec){ .size = sizeof(struct mk_cache_spec), .name = "prefs",
