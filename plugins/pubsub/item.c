@@ -188,6 +188,15 @@ static int find_or_make(struct call *c, const struct publication *p, struct node
 	return err;
 }
 
+struct storing { struct item *item; bool has_id; struct leaving *leaving; };
+
+static int store_item(struct call *c, struct node *n, void *arg)
+{
+	const struct storing *s = arg;
+
+	return store(c, n, s->item, s->has_id, s->leaving);
+}
+
 int publish(struct call *c, const struct publication *p, const char **id_out)
 {
 	struct item item = { .publisher = p->publisher };
@@ -211,7 +220,7 @@ int publish(struct call *c, const struct publication *p, const char **id_out)
 		if (n.last != 0)
 			mk_uid_seen(n.last);
 		item.seq = mk_uid();
-		err = store(c, &n, &item, p->id != NULL, &leaving);
+		err = node_store(c, &n, store_item, &(struct storing){ &item, p->id != NULL, &leaving });
 	}
 	if (err < 0)
 		return err == -MK_ECONFLICT ? -MK_EAGAIN : err;

@@ -54,6 +54,7 @@ static int may_create(struct call *c)
 int node_make(struct call *c, const char *name, const struct wish *w, struct node *out)
 {
 	const struct pubsub_conf *conf = mk_inst_conf(c->inst);
+	const struct mk_quota *quota = c->at.is_account ? &nodes_quota : &service_nodes_quota;
 	const char *creator = NULL;
 	uint64_t there = 0;
 	int err = may_create(c);
@@ -69,8 +70,8 @@ int node_make(struct call *c, const char *name, const struct wish *w, struct nod
 	if (err < 0)
 		return err;
 	if (!is_admin(c) &&
-	    mk_quota_fits(c->inst, &nodes_quota, (struct mk_quota_amount){ (int64_t)there, -1 }, 1, 0) < 0)
-		return refuse_quota(c, &nodes_quota, "max-nodes-exceeded");
+	    mk_quota_fits(c->inst, quota, (struct mk_quota_amount){ (int64_t)there, -1 }, 1, 0) < 0)
+		return refuse_quota(c, quota, "max-nodes-exceeded");
 	*out = (struct node){ .name = name, .creator = creator, .created_ms = mk_wall_ms(),
 		.version = MK_NEW };
 	config_default(c->arena, c->at.is_account ? &conf->account_defaults : &conf->node_defaults,
@@ -79,6 +80,48 @@ int node_make(struct call *c, const char *name, const struct wish *w, struct nod
 		config_suit(&out->config, name);
 	err = apply(c, w, &out->config);
 	return err == 0 ? collections_check(c, out, NULL) : err;
+}
+
+struct node_write { struct call *call; struct node *node; node_write_fn *write; void *arg; };
+
+static int write_new(struct mk_store *st, void *arg)
+{
+	const struct node_write *w = arg;
+
+	(void)st;
+	return w->write(w->call, w->node, w->arg);
+}
+
+static void undo_new(struct mk_store *st, void *arg)
+{
+	const struct node_write *w = arg;
+
+	(void)st;
+	node_erase(w->call, w->node);
+}
+
+/* Requests about different nodes of a service run at the same time, so the check of node_make is not enough. */
+int node_store(struct call *c, struct node *n, node_write_fn *write, void *arg)
+{
+	struct node_write how = { c, n, write, arg };
+	const struct mk_quota_write w = { .size = sizeof w, .count = 1, .write = write_new, .undo = undo_new,
+		.arg = &how };
+	struct mk_jid *creator;
+	int err;
+
+	if (n->version != MK_NEW || n->creator == NULL || is_admin(c) ||
+	    !mk_str_eq(mk_jid_domain(c->by), c->at.domain))
+		return write(c, n, arg);
+	creator = mk_jid_to_bare(c->by);
+	err = mk_quota_store(c->inst, c->st, &service_nodes_quota, creator, &w);
+	mk_jid_unref(&creator);
+	return err == -MK_ELIMIT ? refuse_quota(c, &service_nodes_quota, "max-nodes-exceeded") : err;
+}
+
+static int put_empty(struct call *c, struct node *n, void *arg)
+{
+	(void)arg;
+	return node_put(c, n, NULL);
 }
 
 /* XEP-0248 5.3: what became of a node. */
@@ -104,7 +147,7 @@ int node_create(struct call *c, const char *name, const struct wish *w)
 	if (err == 0)
 		err = children_check(c, &n, w->form, &moves);
 	if (err == 0)
-		err = node_put(c, &n, NULL);
+		err = node_store(c, &n, put_empty, NULL);
 	if (err == -MK_ECONFLICT)
 		return refuse(c, MK_ERR_CONFLICT, NULL, NULL);
 	if (err < 0)

@@ -173,6 +173,8 @@ static int start(struct mk_inst *i)
 	if (err == 0)
 		err = mk_quota_add(i, &nodes_quota);
 	if (err == 0)
+		err = mk_quota_add(i, &service_nodes_quota);
+	if (err == 0)
 		err = mk_quota_add(i, &items_quota);
 	if (err == 0)
 		err = requests_start(i);

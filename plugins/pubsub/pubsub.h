@@ -80,7 +80,7 @@ bool is_admin(struct call *c);
 
 /* ---- rows (table.c) -------------------------------------------------------------------- */
 
-extern const struct mk_quota nodes_quota, items_quota;
+extern const struct mk_quota nodes_quota, service_nodes_quota, items_quota;
 
 extern const struct mk_table *const pubsub_tables[];
 
@@ -203,6 +203,9 @@ struct wish {
 };
 /* A new one with this name, which isn't stored yet. */
 int node_make(struct call *c, const char *name, const struct wish *w, struct node *out);
+/* Returns write(c, n, arg), which stores n. If n is new at a service, its creator's quota is enforced. */
+typedef int node_write_fn(struct call *c, struct node *n, void *arg);
+int node_store(struct call *c, struct node *n, node_write_fn *write, void *arg);
 int node_create(struct call *c, const char *name, const struct wish *w);
 int node_configure(struct call *c, const char *name, const struct wish *w);
 /* Deletes it without telling anybody. */

@@ -433,9 +433,24 @@ static int measure_items(struct mk_inst *i, struct mk_store *st, const struct mk
 	return count_bytes(&c, partition, &out->bytes);
 }
 
+/* At the service of the account's own domain. */
+static int count_service_nodes(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+	struct mk_quota_amount *out)
+{
+	struct call c = { .inst = i, .st = st, .arena = mk_store_arena(st), .at.domain = mk_jid_domain(account) };
+	struct mk_str creator = mk_jid_bare(account);
+	uint64_t n;
+	int err = nodes_count(&c, mk_arena_strndup(c.arena, creator.p, creator.n), 0, &n);
+
+	out->count = (int64_t)n;
+	return err;
+}
+
 /* Clients know not-allowed with <max-nodes-exceeded/> for too many nodes (XEP-0060). */
 const struct mk_quota nodes_quota = { .size = sizeof nodes_quota, .name = "nodes", .what = "nodes",
 	.count_setting = "max_nodes", .table = &node_table, .error = MK_ERR_NOT_ALLOWED };
+const struct mk_quota service_nodes_quota = { .size = sizeof service_nodes_quota, .name = "service_nodes",
+	.what = "nodes", .count_setting = "max_nodes", .measure = count_service_nodes, .error = MK_ERR_NOT_ALLOWED };
 const struct mk_quota items_quota = { .size = sizeof items_quota, .name = "items", .what = "published items",
 	.bytes_setting = "quota", .measure = measure_items };
 

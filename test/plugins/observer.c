@@ -178,5 +178,12 @@ static int start(struct mk_inst *i)
 	return mk_claim_add(i, &own);
 }
 
-MK_PLUGIN(observer, "observer", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0", .license = "BSD-2-Clause",
+#ifdef OBSERVER_GLOBAL
+#define NAME  "observer-global"
+#define FLAGS MK_PLUGIN_GLOBAL
+#else
+#define NAME  "observer"
+#define FLAGS MK_PLUGIN_PER_TYPE
+#endif
+MK_PLUGIN(observer, NAME, .flags = FLAGS, .version = "1.0", .license = "BSD-2-Clause",
 	.summary = "Records calls of hooks, for tests.", .conf = &schema, .start = start)
