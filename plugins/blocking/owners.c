@@ -60,8 +60,10 @@ static void scan_page(struct mk_inst *i, struct mk_store *st, void *data)
 		user = mk_value_str(&rows.row[k].v[1]);
 		set(bit_of(domain, user));
 	}
-	if (rows.n == 0 || !rows.more)
+	if (rows.n == 0 || !rows.more) {
+		mk_log(i, MK_DEBUG, "accounts with lists are known", NULL);
 		return;
+	}
 	s->has_more = true;
 	mk_free(s->domain);
 	mk_free(s->user);

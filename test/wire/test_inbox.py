@@ -10,7 +10,8 @@ import pytest
 
 import mk
 from mk import child, children, name, text
-from mk.inbox import CONVERSATION, INBOX, MARKERS, change, conversation, entries, one, query, say, until, words
+from mk.inbox import (CONVERSATION, INBOX, MARKERS, change, conversation, entries, one, query, say, until,
+                      words)
 from mk.nodes import until_ids_are_later
 
 HINTS = "urn:xmpp:hints"

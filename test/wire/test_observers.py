@@ -13,7 +13,7 @@ import pytest
 
 import mk
 import mk.contacts
-from mk import child, inbox, name, push, text
+from mk import child, database, inbox, name, push, text
 from mk.blocking import block, condition
 from mk.hook import Hook
 from mk.light import Light
@@ -25,13 +25,13 @@ INACTIVE = "<inactive xmlns='urn:xmpp:csi:0'/>"
 _marks = itertools.count(1)
 
 
-def start(hook, **changes):
+def start(hook, settings=(), **changes):
     plugins = {p: {} for p in ("mam", "csi", "caps", "pubsub", "mds", "markers", "muc-light")}
     plugins.update({
         "antispam": {"rate": 0}, "push": {"body": True}, "inbox": {"groupchat": ["muc", "muclight"]},
         "component": {"secret": "shared"}, "events": {"url": hook.url, "tell": ["sent", "received"]}})
     plugins.update(changes)
-    s = mk.Server({"host_types": {"people": {"plugins": plugins}}})
+    s = mk.Server({"host_types": {"people": {"plugins": plugins}}, **dict(settings)})
     mk.component.listen(s)
     return s.start()
 
@@ -203,7 +203,7 @@ def test_what_routing_refuses_is_not_observed(w, type_, resource):
 
 
 def test_what_offline_storage_refuses_is_not_observed(own):
-    w = own(mam=None, offline={"max_messages": 1})
+    w = own(mam=mk.off("offline storage is to have the limit"), offline={"max_messages": 1})
     alice, bob = w.person(), w.phone()
     bob.close()
     for words in "fits", "too much":
@@ -216,7 +216,7 @@ def test_what_offline_storage_refuses_is_not_observed(own):
 
 
 def test_an_archive_without_offline_storage_still_wakes_the_phone(own):
-    w = own(offline=None)
+    w = own(offline=mk.off("the subject of this test"))
     alice, bob = w.person(), w.phone()
     bob.close()
     alice.message(bob.bare, "hello")
@@ -241,7 +241,7 @@ def test_a_remote_room_wakes_only_those_who_know_it(network, connect):
     there = network.server("there.example", plugins={})
     mk.component.listen(home)
     network.start()
-    app = push.start_app(home, "push.home.example")
+    app = push.start_app(home, "app.home.example")
     room, bob = connect(there.account(), server=there, presence=""), connect(home.account(), server=home)
     push.enable(bob, service=app.domain)
     room.message(bob.bare, "buy", "groupchat")
@@ -286,6 +286,28 @@ def test_a_blocked_occupant_reaches_nothing_and_removes_nobody(w):
     assert mk.muc.bodies(room.settled(w.muc.owner, anna)[1]) == []
     assert w.observed(anna) == everywhere()
     room.said(anna, "still here")
+
+
+def test_a_block_holds_while_the_database_is_away(own):
+    """After a restart, memory has no lists of who is offline. Their messages come back; others' pass."""
+    db = database.of(database.KIND)
+    try:
+        w = own(settings={"log": {"level": "debug"}, "storage": {
+            "default": database.KIND, "backends": {database.KIND: db.settings_for("observers")}}})
+        eve, bob, carl = [w.person() for _ in range(3)]
+        block(bob, eve.bare)
+        w.server.restart()
+        eve = w.person(eve.account)
+        w.server.wait_log("accounts with lists are known")
+        db.stop()
+        refused = eve.message(bob.bare, "rude")
+        eve.message(carl.bare, "hello")
+        errors = [e for e in eve.settle(bob.bare) + eve.settle(carl.bare) if name(e) == "message"]
+        assert [(e.get("id"), condition(e)) for e in errors] == [(refused, "internal-server-error")]
+        db.start()
+        w.server.stop()
+    finally:
+        db.close()
 
 
 def privacy_list(c, item, use):
