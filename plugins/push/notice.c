@@ -116,6 +116,13 @@ bool push_names_room(const struct mk_elem *enable, const struct mk_jid *room)
 	return rule_for(mk_elem_child(enable, "groupchat", NS_ROOMS), room) != NULL;
 }
 
+bool push_is_busy(const struct mk_stanza *answer)
+{
+	const struct mk_elem *e = mk_elem_child(mk_stanza_elem(answer), "error", NULL);
+
+	return mk_stanza_type(answer) == MK_TYPE_ERROR && e != NULL && mk_streq(mk_elem_attr(e, "type"), "wait");
+}
+
 bool push_is_over(const struct mk_stanza *answer)
 {
 	/* These say something of the way there, or of now. */
@@ -124,7 +131,7 @@ bool push_is_over(const struct mk_stanza *answer)
 		"service-unavailable" };
 	const struct mk_elem *e = mk_elem_child(mk_stanza_elem(answer), "error", NULL);
 
-	if (mk_stanza_type(answer) != MK_TYPE_ERROR || e == NULL || mk_streq(mk_elem_attr(e, "type"), "wait"))
+	if (mk_stanza_type(answer) != MK_TYPE_ERROR || e == NULL || push_is_busy(answer))
 		return false;
 	for (size_t i = 0; i < sizeof passing / sizeof *passing; i++)
 		if (mk_elem_child(e, passing[i], NS_STANZAS) != NULL)

@@ -19,6 +19,8 @@ bool push_passes(const struct mk_elem *enable, const struct chat *chat, const st
 bool push_names_room(const struct mk_elem *enable, const struct mk_jid *room);
 /* Whether an error says that this service will never take a notification for that node again. */
 bool push_is_over(const struct mk_stanza *answer);
+/* Whether an error asks to try again later (XEP-0357 7.1). */
+bool push_is_busy(const struct mk_stanza *answer);
 /* Whether a message of the service says the same (XEP-0357 8). *node_out is borrowed. */
 bool push_is_stopped(const struct mk_stanza *s, const char **node_out);
 

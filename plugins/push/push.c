@@ -49,7 +49,7 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_I(struct push_conf, max_devices, "20", "1..500", "Devices that an account can have."),
 	MK_CONF_I(struct push_conf, max_errors, "10", "1..1000",
 		"A device is disabled after this many errors in a row. Errors that say that it is gone do "
-		"that at once."),
+		"that at once. Errors of type wait do not count."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct push_conf, items);
@@ -119,7 +119,12 @@ static void on_answer(struct mk_inst *i, const struct mk_stanza *answer, void *d
 	}
 	if (!is_well)
 		mk_metric_add(i, FAILED, 1);
-	x->how = is_well ? IS_WELL : answer != NULL && push_is_over(answer) ? IS_OVER : IS_ERROR;
+	/* A sleeping phone can't enable itself again, so a busy or silent app server must not disable it. */
+	if (answer == NULL || push_is_busy(answer)) {
+		sent_free(x);
+		return;
+	}
+	x->how = is_well ? IS_WELL : push_is_over(answer) ? IS_OVER : IS_ERROR;
 	mk_job(i, count_answer, has_counted, x);
 }
 

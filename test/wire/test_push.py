@@ -336,9 +336,9 @@ def test_an_app_server_at_another_server(network, connect):
     there = network.server("there.example", plugins={"component": {"secret": "shared"}})
     mk.component.listen(there)
     network.start()
-    app = start_app(there, "push.there.example")
+    app = start_app(there, "app.there.example")
     romeo, c = [connect(home.account(), server=home, presence="") for _ in range(2)]
-    enable(c, service="push.there.example")
+    enable(c, service="app.there.example")
     c.close()
     romeo.message(c.bare, "a")
     assert app.published().get("from") == c.bare
@@ -384,7 +384,7 @@ def test_an_error_ends_it(s, app, phone, romeo):
 
 
 def test_errors_that_pass(connect):
-    """Several in a row end it; a notification that is taken in between begins the count anew."""
+    """Several in a row end it, but not those of type wait; a success in between begins the count anew."""
     s = with_push(max_errors=2)
     try:
         app, romeo = start_app(s), connect(s.account(), server=s, presence="")
@@ -399,9 +399,11 @@ def test_errors_that_pass(connect):
             while [d["errors"] for d in s.ctl_json("push", "list", c.bare)] != errors:
                 assert time.monotonic() < deadline
                 time.sleep(0.05)
-        tell([1], "wait", "resource-constraint")
+        for _ in range(3):
+            tell([0], "wait", "resource-constraint")
+        tell([1], "cancel", "service-unavailable")
         tell([0])
-        tell([1], "wait", "resource-constraint")
+        tell([1], "cancel", "service-unavailable")
         tell([], "cancel", "remote-server-timeout")
         romeo.message(c.bare, "b")
         romeo.settle(c.bare)
