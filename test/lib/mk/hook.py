@@ -2,6 +2,7 @@
 
 import contextlib
 import http.server
+import sys
 import threading
 
 
@@ -17,6 +18,11 @@ class Hook(http.server.ThreadingHTTPServer):
         self.lock = threading.Condition()
         self.url = "http://127.0.0.1:%d/hook" % self.server_port
         threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def handle_error(self, request, client_address):
+        """A server that a test kills resets its connections."""
+        if not isinstance(sys.exc_info()[1], ConnectionError):
+            super().handle_error(request, client_address)
 
     def answer(self, status):
         """Also to those that wait for it."""

@@ -1,0 +1,33 @@
+"""The accounts, devices and rooms of every story, and their addresses."""
+
+from mk.server import DOMAIN, OTHER
+
+ACCOUNTS = {"ann": DOMAIN, "bob": DOMAIN, "cat": DOMAIN, "dan": OTHER}
+DEVICES = ["%s/%s" % (a, d) for a in ACCOUNTS for d in ("phone", "laptop")]
+
+# XEP-0045. The persistent room exists from the start, with these members.
+PERSISTENT, TEMPORARY = "club", "porch"
+MUC_ROOMS = [PERSISTENT, TEMPORARY]
+MEMBERS = ["ann", "bob"]
+LIGHT_ROOMS = ["team", "crew"]
+
+PUSH_SERVICE = "push.client.example"
+
+ADDRESS = {a: "%s@%s" % (a, domain) for a, domain in ACCOUNTS.items()}
+ADDRESS.update({r: "%s@conference.%s" % (r, DOMAIN) for r in MUC_ROOMS})
+ADDRESS.update({r: "%s@muclight.%s" % (r, DOMAIN) for r in LIGHT_ROOMS})
+_NAMES = {address: name for name, address in ADDRESS.items()}
+
+
+def owner(device):
+    """The account of a device: "ann" for "ann/phone", and for "ann"."""
+    return device.split("/")[0]
+
+
+def devices_of(account):
+    return [d for d in DEVICES if owner(d) == account]
+
+
+def name_of(address):
+    """The account or room of a bare or full address, or None."""
+    return _NAMES.get((address or "").split("/")[0])

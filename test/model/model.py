@@ -1,0 +1,494 @@
+"""What must be true after a sequence of steps. This module does no I/O and never looks at a server.
+
+Each step of a story is a method of Model. It raises NotNow, before it changes anything, if the step makes
+no sense in the current state. The generator and the shrinker rely on that.
+"""
+
+import collections
+from dataclasses import dataclass, field
+
+from .cast import ACCOUNTS, LIGHT_ROOMS, MEMBERS, MUC_ROOMS, PERSISTENT, devices_of, owner
+
+
+class NotNow(Exception):
+    """The precondition of a step does not hold."""
+
+
+def need(condition):
+    if not condition:
+        raise NotNow
+
+
+@dataclass
+class Message:
+    text: str
+    kind: str                    # chat, muc, private (to an occupant) or light
+    sender: str                  # a device
+    to: str                      # an account or a room
+    epoch: int                   # messages of one epoch may overtake each other
+    recipients: set = field(default_factory=set)  # accounts that must get it
+    devices: set = field(default_factory=set)     # devices that must get it, live or from an archive
+    live: set = field(default_factory=set)        # devices whose current session must get it live
+    pushes: set = field(default_factory=set)      # devices that must be woken for it
+    forbidden: set = field(default_factory=set)   # accounts that must never see it
+    gone: set = field(default_factory=set)        # removed accounts: their next owner must never see it
+    has_event: bool = True       # the event stream must report it as sent
+    to_nobody: bool = False      # no account had the address
+    may_bounce: bool = False
+    may_vanish: bool = False     # it may have bounced to a session that ended before it read the error
+    may_repeat: bool = False     # a session ended without acknowledging it, or the server crashed
+    crashed: bool = False        # the server was killed later, so only an XEP-0198 ack is a promise
+
+    def excuse(self, account):
+        self.recipients.discard(account)
+        for owed in (self.devices, self.live, self.pushes):
+            owed.difference_update(devices_of(account))
+
+
+@dataclass
+class Session:
+    sm: bool
+    muted: set                   # accounts that have been blocked during the whole session
+    connected: bool = True
+    status: str = "online"       # None: unavailable
+    rooms: set = field(default_factory=set)
+    pep: dict = field(default_factory=dict)       # publisher -> the item that it must have got last
+
+
+@dataclass
+class Contact:
+    """One side of a subscription (RFC 6121 appendix A)."""
+    to: bool = False
+    from_: bool = False
+    asked: bool = False
+    pending: bool = False
+    approved: bool = False
+
+
+@dataclass
+class Account:
+    exists: bool = True
+    suspended: bool = False
+    is_member: bool = False      # of the persistent room
+    pep: str = None
+    blocks: set = field(default_factory=set)
+    push: set = field(default_factory=set)
+    roster: dict = field(default_factory=lambda: collections.defaultdict(Contact))
+    # peer -> [(what, message or None, epoch)]; what is "in", "maybe in", "read" or "maybe read"
+    inbox: dict = field(default_factory=lambda: collections.defaultdict(list))
+
+
+class Model:
+    def __init__(self, database="sqlite"):
+        self.database, self.database_up = database, True
+        self.accounts = {a: Account(is_member=a in MEMBERS) for a in ACCOUNTS}
+        self.sessions = {}       # device -> Session
+        self.protocol = {}       # device -> "legacy" or "bind2"; a device keeps to one
+        self.light = {r: set() for r in LIGHT_ROOMS}
+        self.messages = []
+        self.hidden_items = set()  # (account, publisher, item): published while blocked, and still blocked
+        self.epoch = self.counter = 0
+
+    # ---- questions ----------------------------------------------------------
+
+    def is_connected(self, device):
+        return device in self.sessions and self.sessions[device].connected
+
+    def blocks(self, account, other):
+        return other in self.accounts[account].blocks
+
+    def either_blocks(self, a, b):
+        return self.blocks(a, b) or self.blocks(b, a)
+
+    def sees(self, account, other):
+        """Whether the account gets the presence and the PEP items of the other."""
+        return account == other or (self.accounts[account].roster[other].to
+                                    and not self.either_blocks(account, other))
+
+    def available(self, account):
+        return {d for d in devices_of(account) if d in self.sessions and self.sessions[d].status}
+
+    def occupants(self, room):
+        return {d for d, s in self.sessions.items() if room in s.rooms}
+
+    def in_flight(self):
+        return [m for m in self.messages if m.epoch == self.epoch]
+
+    # ---- bookkeeping --------------------------------------------------------
+
+    def settled(self):
+        """Everything that was sent so far has been handled."""
+        self.epoch += 1
+
+    def _new_text(self, prefix):
+        self.counter += 1
+        return "%s-%d" % (prefix, self.counter)
+
+    def _need_storage(self, device):
+        need(self.is_connected(device) and self.database_up)
+        return owner(device), self.accounts[owner(device)]
+
+    def _end_session(self, device, clean=False):
+        session = self.sessions.pop(device, None)
+        if session is None:
+            return
+        for m in self.messages:
+            m.live.discard(device)
+            if not (clean and session.connected):
+                m.may_repeat = True
+            if m.sender == device and m.may_bounce:
+                m.may_vanish = True
+        for m in self.in_flight():
+            if m.kind == "private" and m.to == owner(device):
+                m.may_bounce = m.may_vanish = True
+
+    def _update_pep(self):
+        for device, session in self.sessions.items():
+            session.pep = {p: item for p, item in session.pep.items()
+                           if session.status and self.sees(owner(device), p)}
+
+    def _send_last_items(self, device):
+        self.sessions[device].pep = {p: a.pep for p, a in self.accounts.items()
+                                     if a.pep and self.sees(owner(device), p)}
+
+    def _note(self, account, peer, what, message=None):
+        self.accounts[account].inbox[peer].append((what, message, self.epoch))
+
+    # ---- sessions -----------------------------------------------------------
+
+    def login(self, device, protocol="legacy", sm=True):
+        account = self.accounts[owner(device)]
+        need(account.exists and not account.suspended and not self.is_connected(device))
+        need(self.protocol.get(device, protocol) == protocol)
+        self.protocol[device] = protocol
+        self._end_session(device)
+        self.sessions[device] = Session(sm, set(account.blocks))
+        self._send_last_items(device)
+        for m in self.in_flight():
+            m.pushes.discard(device)
+        self.database_up = True
+
+    def logout(self, device):
+        need(self.is_connected(device))
+        self._end_session(device, clean=True)
+
+    def lose_connection(self, device, silently=False):
+        need(self.is_connected(device) and (self.sessions[device].sm or not silently))
+        if self.sessions[device].sm:
+            self.sessions[device].connected = False
+        else:
+            self._end_session(device)
+
+    def resume(self, device):
+        need(device in self.sessions and not self.is_connected(device) and self.database_up)
+        self.sessions[device].connected = True
+
+    def csi(self, device, state):
+        need(self.is_connected(device))
+
+    def presence(self, device, status):
+        self._need_storage(device)
+        session = self.sessions[device]
+        need(status != session.status)
+        if status and not session.status:
+            self._send_last_items(device)
+        session.status = status
+        if not status:
+            session.rooms.clear()
+        self._update_pep()
+
+    def enable_push(self, device):
+        _, account = self._need_storage(device)
+        need(device not in account.push)
+        account.push.add(device)
+
+    # ---- messages -----------------------------------------------------------
+
+    def _message(self, kind, device, to):
+        m = Message(self._new_text("msg"), kind, device, to, self.epoch, may_bounce=not self.database_up)
+        self.messages.append(m)
+        return m
+
+    def chat(self, device, to, wait=None):
+        me, peer = owner(device), owner(to)
+        need(self.is_connected(device) and me != peer)
+        m, account = self._message("chat", device, peer), self.accounts[peer]
+        if self.blocks(me, peer):
+            m.has_event = False
+        else:
+            self._note(me, peer, "read", m)
+        if self.either_blocks(me, peer) or not account.exists:
+            (m.forbidden if account.exists else m.gone).add(peer)
+            m.may_bounce, m.to_nobody = True, not account.exists
+            return m
+        m.recipients, m.devices, m.live = {peer}, set(devices_of(peer)), self.available(peer)
+        if self.database_up and not account.suspended:
+            m.pushes = account.push - set(self.sessions)
+        self._note(peer, me, "in", m)
+        return m
+
+    def say(self, device, room, wait=None):
+        me = owner(device)
+        need(self.is_connected(device) and not self.blocks(me, room))
+        if room in MUC_ROOMS:
+            need(room in self.sessions[device].rooms)
+            m = self._message("muc", device, room)
+            m.live = self.occupants(room)
+            m.devices = set(m.live) if room == PERSISTENT else set()
+            members = {a for a in ACCOUNTS if self.accounts[a].is_member and room == PERSISTENT}
+        else:
+            members = self.light[room]
+            need(me in members)
+            m = self._message("light", device, room)
+            m.recipients = {a for a in members if not self.blocks(a, room)}
+            m.devices = {d for a in m.recipients for d in devices_of(a)}
+            m.live = {d for a in m.recipients for d in self.available(a)}
+        m.forbidden = {a for a in ACCOUNTS
+                       if self.blocks(a, room) or (m.kind == "light" and a not in members)}
+        m.gone = {a for a in ACCOUNTS if not self.accounts[a].exists}
+        for a in members - m.forbidden:
+            self._note(a, room, "read" if a == me else "in", m)
+        return m
+
+    def whisper(self, device, room, to, wait=None):
+        targets = self.occupants(room) & set(devices_of(to))
+        need(self.is_connected(device) and device in self.occupants(room) and targets and to != owner(device))
+        m = self._message("private", device, to)
+        m.live, m.forbidden = targets, set(ACCOUNTS) - {to, owner(device)}
+        return m
+
+    def read(self, device, peer, how):
+        """Returns the last message of the conversation, which a marker names."""
+        me, account = self._need_storage(device)
+        history = [m for _, m, _ in account.inbox[peer] if m]
+        need(history and not self.blocks(me, peer) and (how == "reset" or peer in ACCOUNTS))
+        last = history[-1]
+        need(how == "reset" or owner(last.sender) != me)
+        if how == "reset":
+            self._note(me, peer, "read")
+        elif not self.sessions[device].sm or any(m.epoch == last.epoch for m in history[:-1]):
+            self._note(me, peer, "maybe read")
+        else:
+            self._note(me, peer, "read", last)
+        return last
+
+    def publish(self, device):
+        me, account = self._need_storage(device)
+        account.pep = self._new_text("item")
+        for other in ACCOUNTS:
+            if self.blocks(other, me):
+                self.hidden_items.add((other, me, account.pep))
+            for d in self.available(other) if self.sees(other, me) else ():
+                self.sessions[d].pep[me] = account.pep
+        return account.pep
+
+    # ---- rooms --------------------------------------------------------------
+
+    def join(self, device, room):
+        me, _ = self._need_storage(device)
+        session = self.sessions[device]
+        need(session.status and room not in session.rooms and not self.blocks(me, room))
+        session.rooms.add(room)
+
+    def leave(self, device, room):
+        me, _ = self._need_storage(device)
+        if room in MUC_ROOMS:
+            need(room in self.sessions[device].rooms)
+            self.sessions[device].rooms.remove(room)
+            return
+        need(me in self.light[room] and not self.blocks(me, room))
+        self._leave_light_room(me, room)
+
+    def _leave_light_room(self, account, room):
+        self.light[room].remove(account)
+        self.accounts[account].inbox[room].clear()
+        self._lose_access(account, room)
+        for other in self.light[room]:
+            self._note(other, room, "maybe in")      # the notice for a new owner
+
+    def _lose_access(self, account, room):
+        for m in self.messages:
+            if m.to == room:
+                m.excuse(account)
+
+    def add_members(self, device, room, *others):
+        """Creates the MUC Light room if it has no members. Returns whether it does."""
+        me, _ = self._need_storage(device)
+        members, creates = self.light[room], not self.light[room]
+        need((creates or me in members) and not self.blocks(me, room) and me not in others)
+        need(all(self.accounts[a].exists and a not in members for a in others))
+        added = {a for a in others if not self.blocks(a, room) and not self.blocks(a, me)} | {me}
+        members |= added
+        for a in members:
+            self._note(a, room, "maybe in")
+            self._note(a, room, "maybe read" if a in added else "maybe in")
+        return creates
+
+    # ---- contacts -----------------------------------------------------------
+
+    def block(self, device, other):
+        me, account = self._need_storage(device)
+        need(other != me and other not in account.blocks)
+        account.blocks.add(other)
+        if other not in ACCOUNTS:
+            self._lose_access(me, other)
+        for d in set(devices_of(me)) & set(self.sessions):
+            self.sessions[d].rooms.discard(other)
+        for m in self.messages:
+            if owner(m.sender) == other or m.kind == "private":
+                m.live.difference_update(devices_of(me))
+        self._update_pep()
+
+    def unblock(self, device, other):
+        me, account = self._need_storage(device)
+        need(other in account.blocks)
+        account.blocks.remove(other)
+        self.hidden_items = {h for h in self.hidden_items if h[:2] != (me, other)}
+        for d in set(devices_of(me)) & set(self.sessions):
+            self.sessions[d].muted.discard(other)
+
+    def _sides(self, device, other):
+        me, account = self._need_storage(device)
+        need(other != me and self.accounts[other].exists and not self.blocks(me, other))
+        return account.roster[other], self.accounts[other].roster[me]
+
+    @staticmethod
+    def _grant(watcher, watched):
+        watcher.to = watched.from_ = True
+        watcher.asked = watched.pending = watched.approved = False
+
+    @staticmethod
+    def _revoke(watcher, watched):
+        watcher.to = watcher.asked = watched.from_ = watched.pending = False
+
+    def subscribe(self, device, other):
+        mine, theirs = self._sides(device, other)
+        need(not mine.to)
+        mine.asked = True
+        if not self.blocks(other, owner(device)):
+            theirs.pending = True
+            if theirs.approved:
+                self._grant(mine, theirs)
+
+    def approve(self, device, other):
+        mine, theirs = self._sides(device, other)
+        need(not mine.from_ and not mine.approved and not self.blocks(other, owner(device)))
+        if mine.pending:
+            self._grant(theirs, mine)
+        else:
+            mine.approved = True
+
+    def befriend(self, device, other_device):
+        """Both subscribe, and both approve."""
+        a, b = owner(device), owner(other_device)
+        mine, theirs = self._sides(device, b)
+        self._sides(other_device, a)
+        need(mine == theirs == Contact())
+        self._grant(mine, theirs)
+        self._grant(theirs, mine)
+
+    def cancel(self, device, other, how):
+        """how: unsubscribe, unsubscribed, or remove (the roster item)."""
+        mine, theirs = self._sides(device, other)
+        outgoing, incoming = mine.to or mine.asked, mine.from_ or mine.pending
+        need(not self.blocks(other, owner(device)))
+        need({"unsubscribe": outgoing, "unsubscribed": incoming, "remove": outgoing or mine.from_}[how])
+        if how != "unsubscribed":
+            self._revoke(mine, theirs)
+        if how != "unsubscribe":
+            if incoming:
+                self._revoke(theirs, mine)
+            mine.approved = False
+        self._update_pep()
+
+    # ---- the operator -------------------------------------------------------
+
+    def _end_sessions(self, name):
+        for device in devices_of(name):
+            self._end_session(device)
+        for m in self.in_flight():
+            m.pushes.difference_update(devices_of(name))
+
+    def suspend(self, name):
+        account = self.accounts[name]
+        need(account.exists and not account.suspended and self.database_up)
+        account.suspended = True
+        self._end_sessions(name)
+
+    def unsuspend(self, name):
+        need(self.accounts[name].suspended and self.database_up)
+        self.accounts[name].suspended = False
+
+    def remove(self, name):
+        need(self.accounts[name].exists and self.database_up)
+        self._end_sessions(name)
+        for other, mine in self.accounts[name].roster.items():
+            theirs = self.accounts[other].roster[name]
+            if mine.to or mine.asked:
+                self._revoke(mine, theirs)
+            if mine.from_ or mine.pending:
+                self._revoke(theirs, mine)
+        for room, members in self.light.items():
+            if name in members:
+                self._leave_light_room(name, room)
+        self.accounts[name] = Account(exists=False)
+        self.hidden_items = {h for h in self.hidden_items if h[0] != name}
+        for other in ACCOUNTS:
+            self._note(other, name, "maybe read")
+        for m in self.messages:
+            m.excuse(name)
+            m.gone.add(name)
+            if owner(m.sender) == name:
+                m.has_event = False
+        for m in self.in_flight():
+            if name in (m.to, owner(m.sender)):
+                m.may_bounce = True
+                m.may_vanish |= m.kind == "light"
+        self._update_pep()
+
+    def register(self, name):
+        need(not self.accounts[name].exists and self.database_up)
+        self.accounts[name].exists = True
+
+    def reload(self):
+        need(self.database_up)
+
+    def _push_service_reconnects(self):
+        for m in self.messages:
+            m.pushes.clear()
+
+    def upgrade(self):
+        need(self.database_up)
+        self._push_service_reconnects()
+
+    def restart(self, clean=True):
+        need(self.database_up)
+        for device in list(self.sessions):
+            self._end_session(device, clean)
+        self._push_service_reconnects()
+
+    def kill(self):
+        self.database_up = True
+        self.restart(clean=False)
+        for m in self.messages:
+            m.crashed = m.may_repeat = True
+            # The journal routes it again, and the name that it was sent to may have an owner by now.
+            if m.to_nobody:
+                m.gone.discard(m.to)
+                self._note(m.to, owner(m.sender), "maybe in")
+
+    def database_away(self):
+        need(self.database != "sqlite" and self.database_up)
+        self.database_up = False
+        for m in self.in_flight():
+            m.may_bounce = True
+            m.may_vanish |= m.sender not in self.sessions
+        for m in self.messages:
+            m.pushes.clear()
+
+    def database_back(self):
+        need(not self.database_up)
+        self.database_up = True
+
+    def check(self):
+        need(self.database_up)

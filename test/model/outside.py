@@ -1,0 +1,53 @@
+"""The systems outside the server that hear of messages: a push service and an event sink."""
+
+import json
+
+from mk import element, name, text
+from mk.component import Component
+
+from .cast import ADDRESS, PUSH_SERVICE, name_of, owner
+from .connection import Connection
+from .deployment import SECRET
+
+
+class PushService(Connection):
+    """A component. The node of a notification is the name of its device."""
+
+    name, sender = "the push service", PUSH_SERVICE
+
+    def __init__(self, seen):
+        super().__init__()
+        self.seen = seen
+
+    def connect(self, node):
+        self.close()
+        self.client = Component(node, node.component_port, PUSH_SERVICE).login(SECRET)
+
+    def close(self):
+        if self.client:
+            self.client.kill()
+
+    def handle(self, el):
+        if name(el) != "iq" or el.get("type") != "set":
+            return
+        self.send(element("iq", type_="result", id=el.get("id"), to=el.get("from"), from_=el.get("to")))
+        device = el.find(".//{*}publish").get("node")
+        for body in el.iterfind(".//{*}field[@var='last-message-body']"):
+            self.seen.add(text(body, "value"), owner(device), device, "push")
+
+    def fence_everything(self):
+        """Each round covers one hop of what is under way, such as account, room, account."""
+        for _ in range(3):
+            self.fence(ADDRESS.values())
+
+
+def read_events(sink, seen):
+    """Moves the events that the mk.hook.Hook has taken into `seen`."""
+    with sink.lock:
+        got, sink.got, sink.tries = sink.got, [], []
+    for _, body in got:
+        event = json.loads(body)
+        if event["event"] == "sent":
+            seen.sent_events.add(event["message"])
+        elif event["event"] == "received":
+            seen.add(event["message"], name_of(event["to_user_id"]), None, "event")

@@ -1,0 +1,29 @@
+"""What the devices, the push service and the event sink have observed."""
+
+import collections
+
+# where: live, archive, room archive, inbox, push or event. id: the id that `by` gave the message, or None.
+Sighting = collections.namedtuple("Sighting", "account device where by id")
+
+
+class Seen:
+    def __init__(self):
+        self.sightings = collections.defaultdict(list)   # text of a message or PEP item -> [Sighting]
+        self.acked = set()       # texts that the server acknowledged (XEP-0198)
+        self.handled = set()     # texts after which the server answered a request of the same session
+        self.unhandled = set()   # texts that <resumed/> did not cover
+        self.bounced = {}        # text -> condition of the error
+        self.sent_events = set()
+
+    def add(self, text, account, device, where, by=None, id_=None):
+        self.sightings[text].append(Sighting(account, device, where, by, id_))
+
+    def forget(self, account):
+        """The account was removed: what is seen under its name from now on is seen by its next owner."""
+        for sightings in self.sightings.values():
+            sightings[:] = [s for s in sightings if s.account != account]
+
+    def is_promised(self, message):
+        """Whether the server has taken responsibility for the message, and has not returned it."""
+        return message.text not in self.bounced and not message.may_vanish and (
+            message.text in self.acked or (message.text in self.handled and not message.crashed))

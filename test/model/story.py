@@ -1,0 +1,416 @@
+"""Plays steps on a real server and on the model, and checks that they agree.
+
+    with Story() as s:
+        s.login("ann/phone")
+        s.chat("ann/phone", "bob", "ack")
+        s.kill()
+
+At the end of the block every device logs in, and all checks run.
+"""
+
+import functools
+import time
+
+from mk import NS, AuthFailed, StreamClosed, element
+from mk.blocking import BLOCKING
+from mk.client import TIMEOUT
+from mk.light import LIGHT
+
+from . import checks
+from .cast import ACCOUNTS, ADDRESS, DEVICES, LIGHT_ROOMS, PERSISTENT, PUSH_SERVICE, devices_of, owner
+from .deployment import SECRET, OneServer
+from .device import INBOX, PEP_NODE, Device
+from .failure import Failure
+from .model import Model
+from .outside import PushService, read_events
+from .seen import Seen
+
+MUC = "http://jabber.org/protocol/muc"
+PUBSUB = "http://jabber.org/protocol/pubsub"
+
+
+def overlapping(action):
+    """A step that runs while earlier messages may still be under way. The method of the same name in
+    Model runs first, and its result is in self.expected."""
+    @functools.wraps(action)
+    def step(self, *args, **kw):
+        self.expected = getattr(self.model, action.__name__)(*args, **kw)
+        action(self, *args, **kw)
+    return step
+
+
+def settling(action):
+    """A step that changes who may get what. The server settles before and after it, so that the model
+    knows on which side of the change each message is."""
+    @functools.wraps(action)
+    def step(self, *args, **kw):
+        self.settle()
+        overlapping(action)(self, *args, **kw)
+        self.is_settled = False
+        self.settle()
+    step.settles = True
+    return step
+
+
+class Story:
+    """database: sqlite or pgsql. plugins: see OneServer. patience: the deadline of checks, in seconds."""
+
+    def __init__(self, database="sqlite", plugins=None, patience=TIMEOUT):
+        self.model, self.seen, self.patience = Model(database), Seen(), patience
+        self.deployment = OneServer(database, plugins or {})
+        self.devices = {d: Device(d, self.seen) for d in DEVICES}
+        self.push = PushService(self.seen)
+        self.is_settled, self.database_is_cut = True, False
+
+    def __enter__(self):
+        try:
+            self.deployment.start()
+            for name in ACCOUNTS:
+                self.deployment.ctl("account register", jid=ADDRESS[name], password=SECRET)
+            self.deployment.add_members()
+            self.push.connect(self.deployment.node_for(PUSH_SERVICE))
+        except BaseException:
+            self.close()
+            raise
+        return self
+
+    def __exit__(self, kind, *_):
+        try:
+            if kind is None:
+                self.finish()
+        finally:
+            self.close()
+
+    def close(self):
+        for connection in [*self.devices.values(), self.push]:
+            connection.close()
+        self.deployment.close()
+
+    # ---- settling and checking ----------------------------------------------
+
+    def connected(self):
+        return [d for d in self.devices.values() if d.client]
+
+    def settle(self):
+        if self.is_settled and not self.model.in_flight():
+            self.model.settled()
+            return
+        for device in self.connected():
+            device.fence_messages()
+        self.push.fence_everything()
+        for device in self.connected():
+            device.read_available()
+        self.model.settled()
+        self.is_settled = True
+
+    def verify(self, progress):
+        deadline = time.monotonic() + self.patience
+        while True:
+            self.push.fence_everything()
+            for device in self.connected():
+                device.catch_up()
+            read_events(self.deployment.sink, self.seen)
+            behind = next((f for check in progress for f in check(self)), None)
+            for check in checks.SAFETY:
+                for failure in check(self):
+                    raise failure
+            if behind is None:
+                return
+            if time.monotonic() > deadline:
+                raise behind
+            time.sleep(0.1)
+
+    @settling
+    def check(self):
+        self.verify(checks.PROGRESS)
+
+    def finish(self):
+        model = self.model
+        if not model.database_up:
+            self.database_back()
+        for name, account in model.accounts.items():
+            if account.suspended:
+                self.unsuspend(name)
+            if not account.exists:
+                self.register(name)
+        for name in DEVICES:
+            if name not in model.sessions:
+                self.login(name, model.protocol.get(name, "bind2"))
+            elif not model.is_connected(name):
+                self.resume(name)
+            if not model.sessions[name].status:
+                self.presence(name, "back")
+            if PERSISTENT not in self.devices[name].synced and not model.blocks(owner(name), PERSISTENT):
+                self.devices[name].read_archive(PERSISTENT)
+        self.check()
+        self.verify(checks.AT_THE_END)
+
+    # ---- sessions -----------------------------------------------------------
+
+    def _sync(self, name):
+        """Pages through the archives that the device has not followed."""
+        device, me = self.devices[name], owner(name)
+        if not self.model.sessions[name].status:
+            return
+        rooms = [r for r in LIGHT_ROOMS if me in self.model.light[r] and not self.model.blocks(me, r)]
+        for archive in [me, *rooms]:
+            if archive not in device.synced:
+                device.read_archive(archive)
+
+    def _sync_all(self):
+        for device in self.connected():
+            self._sync(device.name)
+
+    def _stop_following(self, account, room):
+        for name in devices_of(account):
+            self.devices[name].synced.discard(room)
+
+    @overlapping
+    def login(self, name, protocol="legacy", sm=True):
+        """If the database is away, the device tries all the same, and the database then comes back."""
+        device, node, is_in = self.devices[name], self.deployment.node_for(name), False
+        if self.database_is_cut:
+            try:
+                device.login(node, protocol, sm)
+                device.send_presence("online")
+                is_in = True
+            except (AuthFailed, StreamClosed):
+                device.close()
+            self._restore_database()
+        if not is_in:
+            device.login(node, protocol, sm)
+        device.fetch_roster()
+        if not is_in:
+            device.send_presence("online")
+        self._sync(name)
+        self.is_settled = False
+
+    @settling
+    def logout(self, name):
+        self.devices[name].logout()
+        self.devices[name].close()
+
+    @overlapping
+    def lose_connection(self, name, silently=False):
+        self.devices[name].lose_connection(silently)
+        self.is_settled = False
+
+    @overlapping
+    def resume(self, name):
+        self.devices[name].resume(self.deployment.node_for(name))
+        self._sync(name)
+        self.is_settled = False
+
+    @overlapping
+    def csi(self, name, state):
+        self.devices[name].write("<%s xmlns='urn:xmpp:csi:0'/>" % state)
+
+    @settling
+    def presence(self, name, status):
+        """None: unavailable."""
+        device = self.devices[name]
+        if not device.synced:
+            device.presence.clear()
+        device.send_presence(status)
+        self._sync(name)
+
+    @settling
+    def enable_push(self, name):
+        self.devices[name].result("set", element("enable", "urn:xmpp:push:0", jid=PUSH_SERVICE, node=name))
+
+    # ---- messages -----------------------------------------------------------
+
+    def _send(self, name, to, type_, wait, more=""):
+        """wait: None leaves the message in flight, "ack" waits for the server's acknowledgement only,
+        "settle" until the message has been delivered."""
+        self.devices[name].message(to, type_, self.expected.text, more)
+        if wait == "ack":
+            self.devices[name].wait_for_acks()
+        elif wait == "settle":
+            self.settle()
+
+    @overlapping
+    def chat(self, name, to, wait=None):
+        """to: an account, or a device, whose last full address is used."""
+        address = self.devices[to].jid if to in self.devices else None
+        self._send(name, address or ADDRESS[owner(to)], "chat", wait)
+
+    @overlapping
+    def say(self, name, room, wait=None):
+        self._send(name, ADDRESS[room], "groupchat", wait)
+
+    @overlapping
+    def whisper(self, name, room, to, wait=None):
+        self._send(name, "%s/%s" % (ADDRESS[room], to), "chat", wait, "<x xmlns='%s#user'/>" % MUC)
+
+    @settling
+    def read(self, name, peer, how):
+        """how: "reset" asks the inbox, "marker" sends a chat marker (XEP-0333)."""
+        device = self.devices[name]
+        if how == "reset":
+            device.iq("set", element("reset", INBOX + "#conversation", jid=ADDRESS[peer]))
+        else:
+            marker = element("displayed", "urn:xmpp:chat-markers:0", id=self.expected.text)
+            device.send(element("message", None, marker, type_="chat", to=ADDRESS[peer]))
+            device.wait_for_acks()
+            device.fence([ADDRESS[peer]])
+
+    @settling
+    def publish(self, name):
+        item = element("item", None, element("mood", PEP_NODE, self.expected), id="current")
+        publish = element("publish", None, item, node=PEP_NODE)
+        self.devices[name].result("set", element("pubsub", PUBSUB, publish))
+
+    # ---- rooms --------------------------------------------------------------
+
+    @settling
+    def join(self, name, room):
+        device = self.devices[name]
+        device.catch_up()
+        device.occupants[room].clear()
+        device.send(element("presence", None, "<x xmlns='%s'><history maxstanzas='0'/></x>" % MUC,
+                            to="%s/%s" % (ADDRESS[room], owner(name))))
+        if room == PERSISTENT:
+            device.read_archive(room)
+        elif self.model.occupants(room) == {name}:
+            device.result("set", "<query xmlns='%s#owner'><x xmlns='jabber:x:data' type='submit'/></query>"
+                          % MUC, ADDRESS[room])
+        device.fence([ADDRESS[room]])
+
+    @settling
+    def leave(self, name, room):
+        device, me = self.devices[name], owner(name)
+        if room in LIGHT_ROOMS:
+            device.result("set", element("query", LIGHT + "#affiliations", element(
+                "user", None, ADDRESS[me], affiliation="none")), ADDRESS[room])
+            self._stop_following(me, room)
+        else:
+            device.send(element("presence", type_="unavailable", to="%s/%s" % (ADDRESS[room], me)))
+            device.fence([ADDRESS[room]])
+            device.synced.discard(room)
+
+    @settling
+    def add_members(self, name, room, *others):
+        users = "".join(element("user", None, ADDRESS[a], affiliation="member") for a in others)
+        if self.expected:
+            query = element("query", LIGHT + "#create", element("occupants", None, users))
+        else:
+            query = element("query", LIGHT + "#affiliations", users)
+        self.devices[name].result("set", query, ADDRESS[room])
+        self._sync_all()
+
+    # ---- contacts -----------------------------------------------------------
+
+    @settling
+    def block(self, name, other):
+        self.devices[name].result("set", element("block", BLOCKING, element("item", jid=ADDRESS[other])))
+        if other not in ACCOUNTS:
+            self._stop_following(owner(name), other)
+
+    @settling
+    def unblock(self, name, other):
+        self.devices[name].result("set", element("unblock", BLOCKING, element("item", jid=ADDRESS[other])))
+        self._sync_all()
+
+    def _subscription(self, name, other, type_):
+        self.devices[name].send(element("presence", type_=type_, to=ADDRESS[other]))
+        self.devices[name].fence([ADDRESS[other]])
+
+    @settling
+    def subscribe(self, name, other):
+        self._subscription(name, other, "subscribe")
+
+    @settling
+    def approve(self, name, other):
+        self._subscription(name, other, "subscribed")
+
+    @settling
+    def befriend(self, name, other):
+        for a, b in ((name, other), (other, name)):
+            self._subscription(a, owner(b), "subscribe")
+            self._subscription(b, owner(a), "subscribed")
+
+    @settling
+    def cancel(self, name, other, how):
+        if how == "remove":
+            self.devices[name].result("set", element("query", NS.ROSTER, element(
+                "item", jid=ADDRESS[other], subscription="remove")))
+        else:
+            self._subscription(name, other, how)
+
+    # ---- the operator -------------------------------------------------------
+
+    def _sessions_ended(self, names):
+        for device in (self.devices[n] for n in names):
+            if device.client:
+                device.read_to_end()
+            device.close()
+        self.is_settled = False
+
+    def _shut_out(self, command, account):
+        self.deployment.ctl(command, jid=ADDRESS[account])
+        self._sessions_ended(devices_of(account))
+        name = devices_of(account)[0]
+        if not Device(name, self.seen).is_refused(self.deployment.node_for(name)):
+            raise Failure("let in", "%s can log in after %s" % (name, command))
+
+    @overlapping
+    def suspend(self, account):
+        self._shut_out("account suspend", account)
+
+    @overlapping
+    def unsuspend(self, account):
+        self.deployment.ctl("account resume", jid=ADDRESS[account])
+
+    @overlapping
+    def remove(self, account):
+        self._shut_out("account unregister", account)
+        self.settle()
+        self.seen.forget(account)
+        self.devices.update({name: Device(name, self.seen) for name in devices_of(account)})
+
+    @settling
+    def register(self, account):
+        self.deployment.ctl("account register", jid=ADDRESS[account], password=SECRET)
+
+    @overlapping
+    def reload(self):
+        self.deployment.reload()
+
+    @overlapping
+    def upgrade(self):
+        """Devices keep their connections. Components connect again, as the manual says."""
+        self.deployment.upgrade()
+        self.push.connect(self.deployment.node_for(PUSH_SERVICE))
+
+    def _started_again(self):
+        self._sessions_ended(DEVICES)
+        self.push.connect(self.deployment.node_for(PUSH_SERVICE))
+
+    @settling
+    def restart(self):
+        for device in self.connected():
+            device.catch_up()
+            device.catch_up()        # the server has read the first one's acknowledgement
+        self.deployment.restart()
+        self._started_again()
+
+    @overlapping
+    def kill(self):
+        """If the database is away, it comes back before the new start."""
+        self.deployment.kill()
+        self.database_is_cut = False
+        self._started_again()
+
+    @overlapping
+    def database_away(self):
+        self.deployment.database_away()
+        self.database_is_cut = True
+
+    @overlapping
+    def database_back(self):
+        self._restore_database()
+
+    def _restore_database(self):
+        self.deployment.database_back()
+        self.database_is_cut = False

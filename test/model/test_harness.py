@@ -1,0 +1,119 @@
+"""Tests of the model-based test itself: its checks can fail, and a failure becomes a story that runs."""
+
+import os
+import subprocess
+import sys
+
+import pytest
+
+from model import Failure, Story, known_faults, runner, steps
+from model.shrink import shrink
+from model.steps import Plot
+
+ANN, BOB = ("login", "ann/phone"), ("login", "bob/phone")
+FRIENDS = [ANN, BOB, ("befriend", "ann/phone", "bob/phone")]
+CHAT = ("chat", "ann/phone", "bob", "ack")
+
+
+@pytest.mark.parametrize("kind, plugins, story", [
+    ("bounced", {"offline": None}, [ANN, CHAT]),
+    ("lost", {"antispam": {"messages": "hold"}}, [ANN, CHAT]),
+    ("no event", {"events": None}, [ANN, CHAT]),
+    ("no push", {"push": {"body": False}}, [ANN, BOB, ("enable_push", "bob/phone"), ("logout", "bob/phone"),
+                                            CHAT, ("check",)]),
+    ("pep", {"caps": None}, FRIENDS + [("publish", "ann/phone")]),
+    ("inbox", {"inbox": {}}, [("login", "cat/phone"), ("join", "cat/phone", "club"),
+                              ("say", "cat/phone", "club", "ack")]),
+    ("not resumed", {"sm": {"resume_timeout": 0}}, [ANN, ("lose_connection", "ann/phone")]),
+], ids=lambda value: value if isinstance(value, str) else "")
+def test_a_server_that_is_set_up_wrongly_fails(kind, plugins, story):
+    assert runner.failure_of(Plot("sqlite", story), plugins=plugins, patience=1).kind == kind
+
+
+@pytest.mark.parametrize("kind, command, args", [
+    ("roster", "roster subscription", {"contact": "bob@meerkat.test", "subscription": "both"}),
+    ("presence", "presence set", {"client": "phone", "show": "away", "status": "not by the model"}),
+])
+def test_a_change_behind_the_back_of_the_model_fails(kind, command, args):
+    with pytest.raises(Failure) as e, Story(patience=1) as s:
+        s.login("ann/phone")
+        s.deployment.ctl(command, user="ann@meerkat.test", **args)
+    assert e.value.kind == kind
+
+
+@pytest.mark.parametrize("kind, speaks", [("occupants", False), ("not live", True)])
+def test_an_occupant_that_is_thrown_out_fails(kind, speaks):
+    with pytest.raises(Failure) as e, Story(patience=1) as s:
+        for device in "ann/phone", "bob/phone":
+            s.login(device)
+            s.join(device, "porch")
+        s.deployment.ctl("muc kick", room="porch@conference.meerkat.test", nick="bob")
+        if speaks:
+            s.say("ann/phone", "porch")
+    assert e.value.kind == kind
+
+
+def test_a_message_that_passes_a_block_fails():
+    with pytest.raises(Failure, match="forbidden: msg-1 .* reached bob"), Story() as s:
+        s.login("ann/phone")
+        s.model.accounts["bob"].blocks.add("ann")
+        s.chat("ann/phone", "bob")
+
+
+def test_a_message_under_two_ids_fails():
+    with pytest.raises(Failure, match="two ids: msg-1"), Story() as s:
+        s.login("ann/phone")
+        s.chat("ann/phone", "bob")
+        s.devices["ann/phone"].message("bob@meerkat.test", "chat", "msg-1")
+
+
+def test_a_lost_connection_fails():
+    with pytest.raises(Failure, match="disconnected: ann/phone"), Story() as s:
+        s.login("ann/phone")
+        s.deployment.ctl("session kick", jid="ann@meerkat.test")
+
+
+def test_a_seed_gives_the_same_plot_in_every_process():
+    def printed(hash_seed):
+        command = [sys.executable, os.path.join(os.path.dirname(__file__), "run"), "--print", "1-5"]
+        return subprocess.check_output(command, env=dict(os.environ, PYTHONHASHSEED=hash_seed))
+    assert printed("1") == printed("2") and printed("1").count(b"def test_seed_") == 5
+
+
+def test_the_seeds_of_the_test_run_take_every_kind_of_step():
+    taken = {step[0] for seed in range(1, 41) for step in steps.generate(seed).steps}
+    assert taken == {row[0] for row in steps.STEPS}
+
+
+@pytest.mark.parametrize("fault", known_faults.FAULTS, ids=lambda f: f.name)
+def test_a_known_fault_is_avoided_and_would_be_met(fault):
+    def meets(avoided):
+        plots = (steps.generate(seed, 150, avoided) for seed in range(0, 2000 if not avoided else 50, 5))
+        return any(steps.possible(plot, [fault]) != plot for plot in plots)
+    assert meets([]) and not meets([fault])
+
+
+def test_shrinking_keeps_what_the_failure_needs_and_its_preconditions():
+    def fails(plot):
+        names = [step[0] for step in plot.steps]
+        return "say" in names and "upgrade" in names[names.index("say"):]
+
+    plot = next(p for p in map(steps.generate, range(5, 500, 5)) if fails(p))
+    short = shrink(plot, fails)
+    assert short.database == "sqlite"
+    assert [step[0] for step in short.steps] in (["login", "join", "say", "upgrade"],
+                                                 ["login", "add_members", "say", "upgrade"])
+
+
+def test_a_failure_is_printed_as_a_short_test_that_fails_in_the_same_way():
+    """Without the offline store, a message to somebody who is away comes back."""
+    plugins = {"offline": None}
+    plot = Plot("sqlite", FRIENDS + [CHAT, ("logout", "bob/phone"), ("reload",), CHAT])
+    failure = runner.failure_of(plot, plugins=plugins)
+    source = runner.report("story", plot, failure, [], 600, plugins)
+    assert [line.strip() for line in source.splitlines() if line.startswith(8 * " ")] == [
+        's.login("ann/phone")', 's.chat("ann/phone", "bob", "ack")']
+    module = {}
+    exec(source, module)
+    with pytest.raises(Failure, match="bounced: msg-1"):
+        module["test_story"]()
