@@ -235,7 +235,8 @@ static void request_done(struct mk_inst *i, struct mk_iq_req *r, int err)
 	if (q->is_reset) {
 		mk_iq_result(r, mk_elem_new(mk_iq_arena(r), "reset", NS_CONVERSATION));
 	} else if (q->is_missing) {
-		mk_iq_error(r, MK_ERR_ITEM_NOT_FOUND, q->is_set ? "item-not-found" : "There is no conversation with that address");
+		mk_iq_error(r, MK_ERR_ITEM_NOT_FOUND,
+			q->is_set ? "item-not-found" : "There is no conversation with that address");
 	} else if (!q->is_set) {
 		answer_get(r, q);
 	} else {

@@ -28,7 +28,7 @@ static enum mk_verdict on_stanza(struct mk_inst *i, struct mk_ev_stanza *ev)
 	if (from.n == 0 || to.n == 0 || mk_str_eq(from, to))
 		return MK_NEXT;
 	mk_metric_add(i, STOPPED, 1);
-	return mk_ev_refuse(ev, MK_ERR_SERVICE_UNAVAILABLE, "Filtered by the domain isolation");
+	return mk_ev_refuse(ev, MK_ERR_SERVICE_UNAVAILABLE, "This server keeps its domains apart");
 }
 
 static int start(struct mk_inst *i)

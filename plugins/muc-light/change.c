@@ -254,7 +254,7 @@ static int affiliate(struct mk_inst *i, struct mk_store *st, const struct wish *
 			o->before->config, MEANS_ALL_CAN_INVITE, c->all_can_invite)))
 		return refuse(o, MK_ERR_NOT_ALLOWED, NULL);
 	if (why == NULL && o->changes.n == 0)
-		why = "Meaningless change";
+		why = "The request would change nothing";
 	if (why != NULL)
 		return refuse(o, MK_ERR_BAD_REQUEST, why);
 	err = drop_unwilling(i, st, w, &o->changes);
@@ -293,7 +293,7 @@ static int attempt(struct mk_inst *i, struct mk_store *st, struct mk_arena *a, c
 		by = o->before != NULL ? affs_of(&o->before->occupants, w->by) : AFF_NONE;
 	if (w->what == CREATE)
 		err = o->before == NULL ? create(i, st, a, w, o)
-			: refuse(o, MK_ERR_CONFLICT, "Room already exists");
+			: refuse(o, MK_ERR_CONFLICT, "A room has this address already");
 	else if (o->before == NULL || by == AFF_NONE)
 		err = refuse(o, MK_ERR_ITEM_NOT_FOUND, NULL);
 	else if (w->what == CONFIGURE)

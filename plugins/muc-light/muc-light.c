@@ -69,7 +69,7 @@ static enum mk_verdict on_stanza(struct mk_inst *i, struct mk_ev_stanza *ev)
 		if (ev->match != MK_M_IQ)
 			return MK_DROP;        /* an answer that nobody waits for           */
 		return mk_jid_is_bare(ev->to) ? MK_NEXT
-			: mk_ev_refuse(ev, MK_ERR_BAD_REQUEST, "Resource expected to be empty");
+			: mk_ev_refuse(ev, MK_ERR_BAD_REQUEST, "Write to the room's bare address");
 	}
 }
 

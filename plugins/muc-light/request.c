@@ -96,7 +96,7 @@ static const char *users_read(struct mk_inst *i, const struct mk_elem *list, str
 	for (const struct mk_elem *e = list != NULL ? mk_elem_first(list) : NULL; e != NULL && why == NULL;
 	     e = mk_elem_next(e))
 		why = mk_elem_is(e, "user", NULL) && aff_parse(mk_strz(mk_elem_attr(e, "affiliation")), &is)
-			? user_add(i, l, mk_elem_text(e), is) : "The request has an element that does not belong there";
+			? user_add(i, l, mk_elem_text(e), is) : "An element does not belong here";
 	return why;
 }
 

@@ -561,7 +561,7 @@ enum mk_verdict message_handle(struct mk_inst *i, struct room *r, struct mk_ev_s
 	}
 	if (s == NULL)
 		room_refuse(i, ev->stanza, ev->to, MK_ERR_NOT_ACCEPTABLE,
-			"You are not in the room.");
+			"Join the room first.");
 	else if (!is_to_room)
 		return to_one(r, s, ev);
 	else if (type == MK_TYPE_GROUPCHAT)

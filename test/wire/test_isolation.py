@@ -24,7 +24,7 @@ def test_domains_are_apart(people):
         a.send(stanza % stranger.bare)
         e = a.until(lambda e: e.get("id") == "x")
         assert condition(e) == "service-unavailable"
-        assert text(child(e, "error"), "text", NS.STANZAS) == "Filtered by the domain isolation"
+        assert text(child(e, "error"), "text", NS.STANZAS) == "This server keeps its domains apart"
     assert messages(settled(a, stranger)[1]) == []
 
 

@@ -78,7 +78,8 @@ static enum mk_verdict stamp(struct mk_inst *i, struct mk_ev_stanza *ev)
 
 		if (!mk_str_eqz(body, entry->name))
 			continue;
-		if (!mk_rate_take(mk_inst_data(i), entry->name, word->per_day, 86400000, mk_now_usec() / 1000))
+		if (!mk_rate_take(mk_inst_data(i), entry->name, word->per_day, 86400000,
+		    mk_now_usec() / 1000))
 			return mk_ev_refuse(ev, MK_ERR_POLICY_VIOLATION, "That word was used too often.");
 		e = mk_ev_add(ev, "stamp", NS);
 		mk_elem_set(e, "label", word->label);
@@ -201,5 +202,5 @@ static void stop(struct mk_inst *i)
 static const char *const needs[] = { "svc:polls/1", NULL };
 
 MK_PLUGIN(stamps, "old-stamps", .flags = MK_PLUGIN_PER_TYPE, .version = "1", .license = "BSD-2-Clause",
-	.summary = "Made for tests.", .needs = needs, .conf = &schema, .metrics = metrics, .commands = commands,
-	.load = load, .start = start, .stop = stop)
+	.summary = "Made for tests.", .needs = needs, .conf = &schema, .metrics = metrics,
+	.commands = commands, .load = load, .start = start, .stop = stop)
