@@ -57,6 +57,7 @@ include plugins/Makefile.inc
 include auth/Makefile.inc
 include storage/Makefile.inc
 include test/Makefile.inc
+include test/lib/Makefile.inc
 include etc/Makefile.inc
 
 TESTS = $(check_PROGRAMS)

@@ -153,12 +153,16 @@ Logs in thousands of users to an XMPP server, lets them chat, and tells how
 long the server took. It works with any server that follows RFC 6120.
 
 %package devel
-Summary:        Headers for plugins of the XMPP server Meerkat
+Summary:        Headers and test kit for plugins of the XMPP server Meerkat
+Requires:       %{name}%{?_isa} = %{version}-%{release}
+Requires:       openssl
 Requires:       pkgconf-pkg-config
+Requires:       python3-pytest
 
 %description devel
 What is needed to write a plugin for Meerkat in C: headers that tell the
-contract of each function, and an example to copy.
+contract of each function, examples to copy, and programs that test a plugin
+against a running server and a storage backend against its contract.
 
 %package doc
 Summary:        Documentation of the XMPP server Meerkat
@@ -290,8 +294,13 @@ fi
 
 %files devel
 %license COPYING
-%doc plugins/examples/hello
+%{_bindir}/meerkat-storage-suite
+%{_bindir}/meerkat-test
+%{_datadir}/doc/meerkat-dev
+%{_mandir}/man1/meerkat-storage-suite.1*
+%{_mandir}/man1/meerkat-test.1*
 %{_includedir}/meerkat
+%{_libdir}/meerkat/test
 %{_libdir}/pkgconfig/meerkat.pc
 
 %files doc

@@ -39,7 +39,7 @@ for f; do
 	case $f in
 	*.c) c+=("$f") ;;
 	*.py) python+=("$f") ;;&
-	test/*.py) ;;
+	test/*.py | */test_*.py) ;;
 	*.py) sources+=("$f") ;;
 	esac
 done

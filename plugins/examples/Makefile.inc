@@ -1,3 +1,7 @@
 # Not built here: each has a Makefile of its own, for outside the tree.
-EXTRA_DIST += plugins/examples/hello/Makefile plugins/examples/hello/README.md \
-	plugins/examples/hello/hello.c
+helloexampledir = $(devdocdir)/examples/hello
+dist_helloexample_DATA = plugins/examples/hello/Makefile plugins/examples/hello/README.md \
+	plugins/examples/hello/hello.c plugins/examples/hello/test_hello.py
+moderateexampledir = $(devdocdir)/examples/moderate
+dist_moderateexample_DATA = plugins/examples/moderate/Makefile plugins/examples/moderate/README.md \
+	plugins/examples/moderate/moderate.c plugins/examples/moderate/test_moderate.py

@@ -18,7 +18,7 @@ static const struct mk_column note_columns[] = { { "domain", MK_TEXT, MK_COL_PAR
 	{ "user", MK_TEXT, MK_COL_PARTITION }, { "id", MK_INT, MK_COL_SORT },
 	{ "group", MK_TEXT, MK_COL_INDEX }, { "text", MK_TEXT, MK_COL_SEARCH },
 	{ "n", MK_INT, MK_COL_NULL }, { "data", MK_BLOB, MK_COL_NULL }, { 0 } };
-const struct mk_table notes = { sizeof notes, 1, "order", note_columns, 0, NULL, NULL };
+const struct mk_table notes = { .size = sizeof notes, .version = 1, .name = "order", .columns = note_columns };
 struct mk_store *st;
 char logged[8192];
 

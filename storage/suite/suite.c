@@ -34,8 +34,8 @@
 #define USER   { "user", MK_TEXT, PART }
 #define TABLE(id, v, fl, ...)                                              \
 	static struct mk_column id##_columns[] = { __VA_ARGS__, { 0 } };       \
-	static const struct mk_table id = { sizeof(struct mk_table), v, #id,   \
-		id##_columns, fl, NULL, NULL }
+	static const struct mk_table id = { .size = sizeof(struct mk_table),   \
+		.version = v, .name = #id, .columns = id##_columns, .flags = fl }
 
 TABLE(things, 1, MK_TABLE_OWNED, DOMAIN, USER, { "name", MK_TEXT, SORT },
 	{ "value", MK_TEXT, MK_COL_NULL }, { "n", MK_INT, 0 }, { "data", MK_BLOB, MK_COL_NULL });
@@ -53,8 +53,8 @@ TABLE(deep, 1, MK_TABLE_OWNED, DOMAIN, USER, { "node", MK_TEXT, PART },
 	{ "item", MK_INT, SORT }, { "x", MK_TEXT, 0 });
 /* a table named like one of its columns, both words of SQL */
 static const struct mk_column keys_columns[] = { DOMAIN, USER, { "key", MK_BLOB, 0 }, { 0 } };
-static const struct mk_table keys = { sizeof keys, 1, "key", keys_columns,
-	MK_TABLE_OWNED | MK_TABLE_SECRET, NULL, NULL };
+static const struct mk_table keys = { .size = sizeof keys, .version = 1, .name = "key",
+	.columns = keys_columns, .flags = MK_TABLE_OWNED | MK_TABLE_SECRET };
 /* Letters between two users of a domain: the recipient's row leads to the sender's, which
  * holds the text (mk_table.link). */
 static bool letter_key(const struct mk_value *row, struct mk_value *key)
@@ -83,15 +83,16 @@ static const struct mk_column letters_columns[] = { DOMAIN, USER, { "id", MK_INT
 	{ "peer", MK_TEXT, 0 }, { "sent", MK_INT, 0 }, { "text", MK_TEXT, MK_COL_NULL }, { 0 } };
 static const struct mk_table_link letters_link = { sizeof letters_link, letter_key, letter_back,
 	letter_take };
-static const struct mk_table letters = { sizeof letters, 1, "letters", letters_columns,
-	MK_TABLE_OWNED | MK_TABLE_TIME, &letters_link, NULL };
+static const struct mk_table letters = { .size = sizeof letters, .version = 1, .name = "letters",
+	.columns = letters_columns, .flags = MK_TABLE_OWNED | MK_TABLE_TIME, .link = &letters_link };
 TABLE(timed, 1, MK_TABLE_OWNED | MK_TABLE_TIME, DOMAIN, USER, { "id", MK_INT, SORT },
 	{ "peer", MK_TEXT, MK_COL_INDEX }, { "text", MK_TEXT, MK_COL_SEARCH },
 	{ "n", MK_INT, MK_COL_NULL });
 /* rows of a domain that name a user */
 static const struct mk_column named_columns[] = { DOMAIN, { "place", MK_INT, SORT },
 	{ "who", MK_TEXT, MK_COL_INDEX }, { "x", MK_INT, MK_COL_NULL }, { 0 } };
-static const struct mk_table named = { sizeof named, 1, "named", named_columns, 0, NULL, "who" };
+static const struct mk_table named = { .size = sizeof named, .version = 1, .name = "named",
+	.columns = named_columns, .user = "who" };
 TABLE(undeclared, 1, 0, DOMAIN, { "x", MK_INT, 0 });
 
 static const struct mk_table *const tables[] = { &things, &numbered, &sorted, &accounts,
@@ -1612,8 +1613,8 @@ static void test_rows_that_name_a_user_go_with_it(void **state)
 	assert_int_equal(mk_store_export(st, ann, export_named, &next), 0);
 	assert_int_equal(next, 2 * ROWS);
 	assert_int_equal(mk_store_erase_user(st, ann, &n), 0);
-	assert_int_equal(n, ROWS);
-	assert_int_equal(count_all(&named), ROWS + 1);
+	assert_int_equal(n, ROWS + 1);         /* also the one in another domain */
+	assert_int_equal(count_all(&named), ROWS);
 	next = 0;
 	assert_int_equal(mk_store_export(st, ann, export_named, &next), 0);
 	assert_int_equal(next, 0);
@@ -1832,8 +1833,8 @@ TABLE(late, 1, 0, DOMAIN, { "x", MK_INT, 0 });
 static const struct mk_column things2_columns[] = { DOMAIN, USER, { "name", MK_TEXT, SORT },
 	{ "value", MK_TEXT, MK_COL_NULL }, { "n", MK_INT, 0 }, { "data", MK_BLOB, MK_COL_NULL },
 	{ "extra", MK_INT, MK_COL_NULL | MK_COL_INDEX }, { 0 } };
-static const struct mk_table things2 = { sizeof things2, 2, "things", things2_columns,
-	MK_TABLE_OWNED, NULL, NULL };
+static const struct mk_table things2 = { .size = sizeof things2, .version = 2, .name = "things",
+	.columns = things2_columns, .flags = MK_TABLE_OWNED };
 static const struct mk_table *const tables2[] = { &things2, &numbered, NULL };
 
 static bool has_line(struct mk_diag *d, const char *text)
@@ -1957,7 +1958,8 @@ static void test_what_cannot_be_migrated_is_refused_by_name(void **state)
 	mk_store_free(&st);
 	mk_stores_close();
 	for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
-		struct mk_table t = { sizeof t, 2, "things", bad[i].columns, MK_TABLE_OWNED, NULL, NULL };
+		struct mk_table t = { .size = sizeof t, .version = 2, .name = "things",
+			.columns = bad[i].columns, .flags = MK_TABLE_OWNED };
 		const struct mk_table *const one[] = { &t, NULL };
 		struct mk_diag d = { 0 };
 		assert_true(open_with(one, &d) < 0);
@@ -2173,7 +2175,7 @@ static void no_log(const char *line, size_t n)
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
-int main(void)
+int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(test_what_was_put_is_got),
@@ -2231,6 +2233,8 @@ int main(void)
 		TEST(test_what_was_acknowledged_survives_kill_9),
 	};
 
+	if (suite_target.init != NULL)
+		suite_target.init(argc, argv);
 	if (getenv("MK_TEST_LOG") == NULL)
 		mk_log_capture(no_log);
 	backend = suite_target.entry(MK_ABI_MAJOR)->backend;

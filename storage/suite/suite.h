@@ -16,6 +16,8 @@ struct suite_target {
 	/* Waits until nothing is under way that a process sent before it was
 	 * killed; NULL where that ends with the process. */
 	void (*settle)(void);
+	/* Gets the command line before anything else is called; may be NULL. */
+	void (*init)(int argc, char **argv);
 };
 /* Defined by the backend's own file. */
 extern const struct suite_target suite_target;

@@ -10,6 +10,7 @@ export DEBIAN_FRONTEND=noninteractive PYTHONDONTWRITEBYTECODE=1
 
 debian/tests/chat
 debian/tests/plugin
+debian/tests/kit
 echo '== chatted; upgrading'
 # shellcheck disable=SC2016 # for the shell inside
 python3 test/packages/chat.py chat.example sh -ec '

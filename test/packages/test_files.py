@@ -9,9 +9,7 @@ import os
 import re
 import subprocess
 
-import pytest
-
-from mk.server import BUILD, ROOT
+from mk.server import ROOT
 
 # What the package `meerkat` may need. All of them are small, or on every system anyway.
 LIBRARIES = {"ld-linux-x86", "libc", "libcurl-gnutls", "libevent", "libgmp", "libgnutls", "libhogweed",
@@ -22,17 +20,6 @@ LIBRARIES = {"ld-linux-x86", "libc", "libcurl-gnutls", "libevent", "libgmp", "li
 def read(*path):
     with open(os.path.join(ROOT, *path)) as f:
         return f.read()
-
-
-@pytest.fixture(scope="module")
-def installed(tmp_path_factory):
-    """The folder of `make install`."""
-    root = str(tmp_path_factory.mktemp("root"))
-    subprocess.run(["make", "-s", "-C", BUILD, "install", "DESTDIR=" + root, "prefix=/usr",
-                    "sysconfdir=/etc", "libdir=/usr/lib/any", "plugindir=/usr/lib/any/meerkat/1",
-                    "systemdsystemunitdir=/usr/lib/systemd/system"],
-                   check=True, capture_output=True, timeout=300)
-    return root
 
 
 def files_of(root, pattern):
@@ -102,3 +89,12 @@ def test_one_version():
     version, = re.findall(r"AC_INIT\(\[meerkat\], \[([^]]+)\]", read("configure.ac"))
     assert re.match(r"meerkat \(%s-" % re.escape(version), read("debian", "changelog"))
     assert re.search(r"^Version: +%s$" % re.escape(version), read("rpm", "meerkat.spec"), re.M)
+
+
+def test_the_rpm_for_authors_has_the_files_of_meerkat_dev(installed):
+    section = re.search(r"^%files devel\n(.*?)^%files", read("rpm", "meerkat.spec"), re.M | re.S).group(1)
+    folders = {"_bindir": "usr/bin", "_includedir": "usr/include", "_libdir": "usr/lib/any",
+               "_datadir": "usr/share", "_mandir": "usr/share/man"}
+    named = [files_of(installed, folders[macro] + rest)
+             for macro, rest in re.findall(r"^%\{(\w+)\}(\S+)", section, re.M)]
+    assert all(named) and set().union(*named) == packages(installed)["meerkat-dev"]

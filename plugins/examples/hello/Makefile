@@ -8,6 +8,9 @@ hello.so: hello.c
 	$(CC) -std=c11 -Wall -Wextra -fvisibility=hidden $$($(PKG_CONFIG) --cflags meerkat) \
 		$(CFLAGS) -fPIC -shared $(LDFLAGS) -o $@.new hello.c && mv $@.new $@
 
+check: hello.so
+	meerkat-test
+
 # By a rename: the code that runs is never written over.
 install: hello.so
 	dir="$(DESTDIR)$$($(PKG_CONFIG) --variable=plugindir meerkat)" && \
@@ -17,4 +20,4 @@ install: hello.so
 clean:
 	rm -f hello.so hello.so.new
 
-.PHONY: install clean
+.PHONY: check install clean

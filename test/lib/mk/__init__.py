@@ -1,5 +1,7 @@
 """What the tests against a running server share.
 
+fixtures.py the pytest plugin with the fixtures
+hook.py     a web service that records requests
 server.py   starts the built daemon with a configuration, and stops it
 plugins.py  the plugins that it runs, and how a test turns one off
 peers.py    a web hook for its events, and an app server for its push notifications
@@ -15,6 +17,8 @@ certs.py    certificates by the openssl command
 federation.py  servers that talk with each other, and one that a test plays itself
 others.py   Prosody, on loopback
 muc.py      rooms (XEP-0045)
+pubsub.py   nodes of PubSub and PEP
+component.py components (XEP-0114)
 contacts.py subscriptions between two users
 blocking.py block lists (XEP-0191)
 light.py    rooms of MUC Light

@@ -1,20 +1,24 @@
-"""The other system that the plugin events tells."""
+"""A web service for a plugin to call, such as the receiver of the plugin events."""
 
+import collections
 import contextlib
 import http.server
 import sys
 import threading
 
+Request = collections.namedtuple("Request", "method path headers body")
+
 
 class Hook(http.server.ThreadingHTTPServer):
-    """The other system. status: what it answers; None: nothing, until there is one."""
+    """status, content, headers: what it answers; status None: nothing, until there is one.
+    requests has each Request. tries has (headers, body) of each, and got of those answered with 200."""
 
     daemon_threads = True
 
     def __init__(self):
         super().__init__(("127.0.0.1", 0), Take)
         self.status, self.got, self.tries = 200, [], []
-        self.content = b""
+        self.content, self.headers, self.requests = b"", {}, []
         self.lock = threading.Condition()
         self.url = "http://127.0.0.1:%d/hook" % self.server_port
         threading.Thread(target=self.serve_forever, daemon=True).start()
@@ -24,10 +28,14 @@ class Hook(http.server.ThreadingHTTPServer):
         if not isinstance(sys.exc_info()[1], ConnectionError):
             super().handle_error(request, client_address)
 
-    def answer(self, status):
-        """Also to those that wait for it."""
+    def answer(self, status, content=None, headers=None):
+        """Sets the response, also for requests that wait for one. content: bytes or str."""
         with self.lock:
             self.status = status
+            if content is not None:
+                self.content = content.encode() if isinstance(content, str) else content
+            if headers is not None:
+                self.headers = headers
             self.lock.notify_all()
 
     def wait(self, is_there, what="got", timeout=30):
@@ -41,9 +49,10 @@ class Take(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
 
     def do_POST(self):
-        body = self.rfile.read(int(self.headers["Content-Length"]))
+        body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         hook = self.server
         with hook.lock:
+            hook.requests.append(Request(self.command, self.path, self.headers, body))
             hook.tries.append((self.headers, body))
             hook.lock.notify_all()
             hook.lock.wait_for(lambda: hook.status is not None, 60)
@@ -52,10 +61,13 @@ class Take(http.server.BaseHTTPRequestHandler):
             status = hook.status
             hook.lock.notify_all()
         self.send_response(status)
-        self.send_header("Content-Length", str(len(hook.content)))
-        self.end_headers()
+        for name, value in {**hook.headers, "Content-Length": len(hook.content)}.items():
+            self.send_header(name, str(value))
         with contextlib.suppress(ConnectionError):     # who has heard enough hangs up
+            self.end_headers()
             self.wfile.write(hook.content)
+
+    do_GET = do_PUT = do_PATCH = do_DELETE = do_POST
 
     def log_message(self, *args):
         pass

@@ -19,7 +19,12 @@ from .client import Client
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.dirname(
     os.path.abspath(__file__)))))
-BUILD = os.path.abspath(os.environ.get("MEERKAT_BUILD", os.path.join(ROOT, "build")))
+# The folder of the installed test kit has links to the programs and the plugins, as a build folder has them.
+KIT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+IS_INSTALLED = os.path.islink(os.path.join(KIT, "meerkatd"))
+BUILD = os.path.abspath(os.environ.get("MEERKAT_BUILD", KIT if IS_INSTALLED else os.path.join(ROOT, "build")))
+# Folders with plugins under test, which go before the shipped ones (fixtures.py).
+PLUGIN_DIRS = []
 # A sanitizer build is some ten times slower.
 START_TIMEOUT = float(os.environ.get("MEERKAT_START_TIMEOUT", "60"))
 
@@ -149,7 +154,7 @@ class Server:
         return {
             "server": {"data_dir": self.path("data"), "run_dir": self.folder,
                        "control_socket": self.path("ctl"), "workers": 2, "jobs": 2,
-                       "plugin_dirs": [os.path.join(self.build, "modules")],
+                       "plugin_dirs": [*PLUGIN_DIRS, os.path.join(self.build, "modules")],
                        "shutdown": "5s", "watchdog": "2s"},
             "log": {"level": os.environ.get("MEERKAT_TEST_LOG", "info")},
             "storage": self.storage(),
