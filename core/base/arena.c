@@ -7,6 +7,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <meerkat/cache.h>             /* exports mk_arena_bytes            */
 #include "base/arena.h"
 #include "base/assert.h"
 #include "base/thread.h"

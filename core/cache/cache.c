@@ -128,37 +128,43 @@ static void make_room(struct cache *c, struct part *p, size_t bytes, mk_usec now
 
 	MK_LIST_EACH(n, &p->by_use) {
 		struct entry *e = MK_CONTAINER(n, struct entry, by_use);
+		bool has_expired = e->expires <= now, has_room = p->bytes + bytes <= max_bytes &&
+			(max_entries == 0 || p->by_key.count < max_entries);
 
-		if (e->expires > now) {
-			if (p->bytes + bytes <= max_bytes &&
-			    (max_entries == 0 || p->by_key.count < max_entries))
-				return;
-			mk_metric_bump(c->metric[EVICTIONS], 1);
-		}
+		if (has_room && (!has_expired || (c->spec.flags & MK_CACHE_KEEP_STALE)))
+			return;
+		mk_metric_bump(c->metric[EVICTIONS], !has_expired);
 		entry_remove(c, p, e);
 	}
 }
 
 /* ---- reading and writing ---------------------------------------------------------- */
 
-bool mk_cache_get(const struct mk_inst *i, const char *name, struct mk_str key, void **value_out)
+static bool get(struct cache *c, struct mk_str key, bool takes_stale, void **value_out)
 {
-	struct cache *c = cache_of(i, name);
 	uint64_t hash = mk_hash_str(key);
 	struct part *p = part_enter(c);
 	struct entry *e = entry_find(p, hash, key);
-	bool is_hit = e != NULL && (e->expires == NEVER || e->expires > mk_now_usec());
+	bool is_hit = e != NULL && (takes_stale || e->expires == NEVER || e->expires > mk_now_usec());
 
 	if (is_hit) {
 		mk_list_remove(&e->by_use);
 		mk_list_push(&p->by_use, &e->by_use);
 		*value_out = e->value != NULL && c->spec.copy != NULL ? c->spec.copy(e->value) : e->value;
-	} else {
-		entry_remove(c, p, e);
 	}
 	part_leave(c);
 	mk_metric_bump(c->metric[is_hit ? HITS : MISSES], 1);
 	return is_hit;
+}
+
+bool mk_cache_get(const struct mk_inst *i, const char *name, struct mk_str key, void **value_out)
+{
+	return get(cache_of(i, name), key, false, value_out);
+}
+
+bool mk_cache_get_stale(const struct mk_inst *i, const char *name, struct mk_str key, void **value_out)
+{
+	return get(cache_of(i, name), key, true, value_out);
 }
 
 static uint64_t ticket_of(const struct cache *c, uint64_t hash)
@@ -307,7 +313,7 @@ int mk_cache_add(struct mk_inst *i, const struct mk_cache_spec *spec)
 
 	memcpy(&s, spec, spec->size < sizeof s ? spec->size : sizeof s);
 	if (s.name == NULL || s.max_bytes == 0 || s.max_age_ms < 0 ||
-	    (s.flags & ~(uint32_t)(MK_CACHE_SHARED | MK_CACHE_FORGET_ALL)) ||
+	    (s.flags & ~(uint32_t)(MK_CACHE_SHARED | MK_CACHE_FORGET_ALL | MK_CACHE_KEEP_STALE)) ||
 	    ((s.flags & MK_CACHE_SHARED) && s.free != NULL && s.copy == NULL))
 		return -MK_EINVAL;
 	r = mk_nodes_cache(i, s.name, on_forget);

@@ -157,6 +157,24 @@ static void test_entries_expire_even_if_they_are_used(void **state)
 	end();
 }
 
+static void test_an_expired_entry_can_stay_until_it_is_forgotten(void **state)
+{
+	void *value;
+
+	(void)state;
+	begin("stale", MK_CACHE_SHARED | MK_CACHE_KEEP_STALE, 1000);
+	put("a", "1");
+	skipped += 1000000;
+	put("b", "2");
+	assert_string_equal(get("a"), "-");
+	assert_true(mk_cache_get_stale(inst, spec.name, MK_STR("a"), &value));
+	assert_string_equal(value, "1");
+	value_free(value);
+	mk_cache_forget(inst, spec.name, MK_STR("a"));
+	assert_false(mk_cache_get_stale(inst, spec.name, MK_STR("a"), &value));
+	end();
+}
+
 static void test_a_value_from_before_an_invalidation_is_refused(void **state)
 {
 	uint64_t before;
@@ -275,7 +293,7 @@ static int registers_wrongly(struct mk_inst *i)
 	bad[0].name = NULL;
 	bad[1].max_bytes = 0;
 	bad[2].max_age_ms = -1;
-	bad[3].flags = 4;
+	bad[3].flags = 1u << 31;
 	bad[4].flags = MK_CACHE_SHARED;
 	bad[4].free = mk_free;
 	for (size_t k = 0; k < sizeof bad / sizeof *bad; k++)
@@ -301,6 +319,7 @@ int main(void)
 		cmocka_unit_test(test_the_least_recently_used_entry_makes_room),
 		cmocka_unit_test(test_an_entry_that_is_too_large_removes_only_its_old_value),
 		cmocka_unit_test(test_entries_expire_even_if_they_are_used),
+		cmocka_unit_test(test_an_expired_entry_can_stay_until_it_is_forgotten),
 		cmocka_unit_test(test_a_value_from_before_an_invalidation_is_refused),
 		cmocka_unit_test(test_a_shared_cache_forgets_at_once),
 		cmocka_unit_test(test_each_worker_has_its_own_part),

@@ -3,7 +3,7 @@
  * (since 1.60)
  *
  * A cache belongs to an instance, which names it in each call, and ends with it. When it is full, the
- * least recently used entries go. It has no timer: expired entries go when the cache is used.
+ * least recently used entries go. It has no timer: expired entries go when others are put.
  * A plugin that runs on several host types has a cache on each, and mk_cache_forget reaches only the
  * one of i's type. So keep what belongs to an account in the instance of the account's host type.
  *
@@ -36,6 +36,8 @@ enum mk_cache_flags {
 	MK_CACHE_SHARED = 1,
 	/* Forgetting any key empties the cache: for writers that do not know which keys they affect. */
 	MK_CACHE_FORGET_ALL = 2,
+	/* Expired entries stay until the cache is full, for mk_cache_get_stale. */
+	MK_CACHE_KEEP_STALE = 4,
 };
 
 struct mk_cache_spec {
@@ -63,9 +65,13 @@ MK_API void mk_cache_resize(struct mk_inst *i, const char *name, size_t max_byte
 
 /*
  * Whether the key is cached. *value_out is NULL for a negative entry. Without spec.copy it is borrowed,
- * until this worker calls the cache again or returns to its event loop. Workers; any thread if shared.
+ * until this worker puts, removes or forgets any key, or returns to its event loop. Workers; any thread
+ * if shared.
  */
 MK_API bool mk_cache_get(const struct mk_inst *i, const char *name, struct mk_str key, void **value_out);
+/* The same, but it also finds an entry that has expired: for when storage does not answer. */
+MK_API bool mk_cache_get_stale(const struct mk_inst *i, const char *name, struct mk_str key,
+	void **value_out);
 /* Take it before reading the value from storage. It changes when the key is forgotten or removed, and
  * now and then with another key. Any thread. */
 MK_API uint64_t mk_cache_ticket(const struct mk_inst *i, const char *name, struct mk_str key);
@@ -80,6 +86,8 @@ MK_API bool mk_cache_put(struct mk_inst *i, const char *name, struct mk_str key,
 /* The same for an entry that expires after age_ms, or after max_age_ms if that is less. */
 MK_API bool mk_cache_put_for(struct mk_inst *i, const char *name, struct mk_str key, void *value,
 	size_t bytes, uint64_t ticket, int64_t age_ms);
+/* The memory that an arena holds: the bytes of a value that lives in one. */
+MK_API size_t mk_arena_bytes(const struct mk_arena *a);
 
 /* Removes a key (n 0: all keys) from the shared cache, or this worker's, and tells nobody else. Threads as
  * for mk_cache_get. */
