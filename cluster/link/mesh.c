@@ -4,6 +4,8 @@
  * Each frame here is repeated or replaced by a later one, so a link that ends loses nothing
  * that matters. One that is ended stays in memory until the call from the env is over.
  */
+#include <meerkat/backoff.h>
+
 #include "base/assert.h"
 #include "base/list.h"
 #include "cluster/link/mesh.h"
@@ -134,7 +136,7 @@ static void dial_later(struct mk_mesh *m, struct place *p)
 	uint32_t chance;
 
 	mk_env_random(m->conf.env, &chance, sizeof(chance));
-	p->again = p->again * 2 < AGAIN_MIN ? AGAIN_MIN : p->again * 2 < AGAIN_MAX ? p->again * 2 : AGAIN_MAX;
+	p->again = mk_backoff_next(AGAIN_MIN, AGAIN_MAX, p->again);
 	p->next = now_of(m) + p->again / 2 + chance % p->again;
 }
 

@@ -8,6 +8,7 @@
 
 #include <stdlib.h>
 
+#include <meerkat/hash.h>
 #include <meerkat/svc/roster.h>
 
 #include "document.h"
@@ -41,17 +42,9 @@ struct lists {
 
 /* ---- making ---------------------------------------------------------------------------- */
 
-/* FNV-1a */
 static uint32_t hash(struct mk_str local, struct mk_str domain)
 {
-	uint32_t h = 0x811c9dc5u;
-
-	for (size_t k = 0; k < local.n; k++)
-		h = (h ^ (unsigned char)local.p[k]) * 0x01000193u;
-	h = (h ^ '@') * 0x01000193u;
-	for (size_t k = 0; k < domain.n; k++)
-		h = (h ^ (unsigned char)domain.p[k]) * 0x01000193u;
-	return h;
+	return mk_fnv32(mk_fnv32(mk_fnv32(MK_FNV32_INIT, local), MK_STR("@")), domain);
 }
 
 static uint8_t what_of(const struct mk_elem *item)

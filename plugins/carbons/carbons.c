@@ -6,6 +6,7 @@
  * look at each. Copies are handed to sessions, never routed: so one that comes
  * by routing is forged, or of a session that is over, and goes no further (S-07).
  */
+#include <meerkat/hash.h>
 #include <meerkat/plugin.h>
 
 #define NS_CARBONS  "urn:xmpp:carbons:2"
@@ -75,9 +76,7 @@ static void on_bind(struct mk_inst *i, struct mk_stream *st, const struct mk_ele
 
 static uint64_t hash_more(uint64_t h, const char *p, size_t n)
 {
-	for (; n > 0; p++, n--)
-		h = (h ^ (unsigned char)*p) * UINT64_C(0x100000001b3);
-	return (h ^ 0xff) * UINT64_C(0x100000001b3);
+	return mk_fnv64_step(mk_fnv64(h, (struct mk_str){ p, n }), 0xff);
 }
 
 /* FNV-1a: somebody who finds two that collide gets one error copied. Never 0. */
@@ -85,7 +84,7 @@ static uint64_t message_hash(const struct mk_stanza *s, const struct mk_jid *wit
 {
 	const char *id = mk_stanza_id(s);
 	struct mk_str bare = mk_jid_bare(with);
-	uint64_t h = UINT64_C(0xcbf29ce484222325);
+	uint64_t h = MK_FNV64_INIT;
 
 	if (id == NULL)
 		return 0;

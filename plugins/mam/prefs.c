@@ -78,14 +78,10 @@ int prefs_load(struct mk_module *m)
 static struct away *ways_of(const struct mk_jid *account)
 {
 	struct table *t = mk_worker_slot(worker_slot);
-	struct mk_str bare = mk_jid_bare(account);
-	uint64_t h = UINT64_C(0xcbf29ce484222325);
 
 	if (t->place == NULL)
 		t->place = mk_alloc(AWAY * sizeof *t->place);
-	for (size_t k = 0; k < bare.n; k++)
-		h = (h ^ (unsigned char)bare.p[k]) * UINT64_C(0x100000001b3);
-	return &t->place[(h >> 20) % (AWAY / WAYS) * WAYS];
+	return &t->place[(mk_jid_hash(account) >> 20) % (AWAY / WAYS) * WAYS];
 }
 
 static struct away *away_find(const struct mk_jid *account)

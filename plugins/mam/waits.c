@@ -18,6 +18,7 @@
  *
  * The account's home; jobs hold the account, but for the one with the journal's.
  */
+#include <meerkat/hash.h>
 #include <pthread.h>
 #include <stdatomic.h>
 
@@ -61,7 +62,7 @@ void waits_load(void)
 
 static uint64_t account_hash(const struct mk_jid *account)
 {
-	return hash_more(UINT64_C(0xcbf29ce484222325), mk_jid_bare(account));
+	return hash_more(MK_FNV64_INIT, mk_jid_bare(account));
 }
 
 static _Atomic uint64_t *place_of(int64_t id)

@@ -10,6 +10,7 @@
  */
 #include "nicks.h"
 
+#include <meerkat/map.h>
 #include <pthread.h>
 
 #include "room.h"
@@ -39,17 +40,16 @@ static int failure(enum mk_store_status s)
 
 /* Of one domain. Nothing is ever taken out. */
 struct known {
-	struct known *next;
+	struct mk_map_item by_domain;
 	struct nicks *all;
 	char *domain;
 	enum { UNREAD, BEING_READ, READ } state;
 	bool is_old;                   /* something may be missing in what is being read */
-	uint64_t *slot;                /* 0: empty                              */
-	uint32_t n, size;
+	struct mk_map hashes;          /* of bare nodes                         */
 };
 struct nicks {
 	pthread_mutex_t lock;          /* over all below; held for moments      */
-	struct known *first;
+	struct mk_map domains;
 };
 
 struct nicks *nicks_new(void)
@@ -60,77 +60,68 @@ struct nicks *nicks_new(void)
 	return n;
 }
 
+static bool hash_free(struct mk_map_node *n, void *arg)
+{
+	(void)arg;
+	mk_free(n);
+	return true;
+}
+
+static bool known_free(struct mk_map_node *n, void *arg)
+{
+	struct known *k = MK_CONTAINER(n, struct known, by_domain.node);
+
+	mk_map_each(&k->hashes, hash_free, arg);
+	mk_map_fini(&k->hashes);
+	mk_free(k->domain);
+	mk_free(k);
+	return true;
+}
+
 void nicks_free(struct nicks **np)
 {
 	struct nicks *n = *np;
-	struct known *k;
 
 	*np = NULL;
 	if (n == NULL)
 		return;
-	while ((k = n->first) != NULL) {
-		n->first = k->next;
-		mk_free(k->domain);
-		mk_free(k->slot);
-		mk_free(k);
-	}
+	mk_map_each(&n->domains, known_free, NULL);
+	mk_map_fini(&n->domains);
 	pthread_mutex_destroy(&n->lock);
 	mk_free(n);
 }
 
-/* FNV-1a; never 0. */
-static uint64_t hash_of(struct mk_str nick)
+/* Only the hashes are kept, so equal hashes count as equal nicknames. */
+static bool always(const struct mk_map_node *n, const void *key, size_t key_n)
 {
-	uint64_t h = UINT64_C(0xcbf29ce484222325);
-
-	for (size_t k = 0; k < nick.n; k++)
-		h = (h ^ (unsigned char)nick.p[k]) * UINT64_C(0x100000001b3);
-	return h != 0 ? h : 1;
+	(void)n, (void)key, (void)key_n;
+	return true;
 }
 
-/* Where h is, or would be. */
-static uint32_t place_of(const struct known *k, uint64_t h)
+static bool has(const struct known *k, struct mk_str nick)
 {
-	uint32_t at = (uint32_t)(h ^ h >> 32) & (k->size - 1);
-
-	while (k->slot[at] != 0 && k->slot[at] != h)
-		at = (at + 1) & (k->size - 1);
-	return at;
+	return mk_map_find(&k->hashes, mk_hash_str(nick), NULL, 0) != NULL;
 }
 
-static void add(struct known *k, uint64_t h)
+static void add(struct known *k, struct mk_str nick)
 {
-	uint32_t at;
-
-	if (2 * k->n >= k->size) {
-		struct known bigger = { .size = k->size != 0 ? 2 * k->size : 16 };
-		bigger.slot = mk_alloc(bigger.size * sizeof *bigger.slot);
-		for (uint32_t j = 0; j < k->size; j++)
-			if (k->slot[j] != 0)
-				bigger.slot[place_of(&bigger, k->slot[j])] = k->slot[j];
-		mk_free(k->slot);
-		k->slot = bigger.slot;
-		k->size = bigger.size;
-	}
-	at = place_of(k, h);
-	k->n += k->slot[at] == 0;
-	k->slot[at] = h;
+	if (!has(k, nick))
+		mk_map_insert(&k->hashes, mk_alloc(sizeof(struct mk_map_node)), mk_hash_str(nick));
 }
 
 /* Under the lock. */
 static struct known *known_of(struct nicks *n, struct mk_str domain)
 {
-	struct known *k = n->first;
+	struct known *k = MK_MAP_GET(&n->domains, domain, struct known, by_domain);
 
-	while (k != NULL && !mk_str_eqz(domain, k->domain))
-		k = k->next;
 	if (k != NULL)
 		return k;
 	k = mk_alloc(sizeof *k);
 	k->all = n;
 	k->domain = mk_strndup(domain.p, domain.n);
-	k->next = n->first;
-	return n->first = k;
+	mk_map_init(&k->hashes, always);
+	mk_map_add(&n->domains, &k->by_domain, (struct mk_str){ k->domain, domain.n });
+	return k;
 }
 
 /* Job. */
@@ -149,7 +140,7 @@ static void read_domain(struct mk_inst *i, struct mk_store *st, void *data)
 			break;
 		pthread_mutex_lock(&k->all->lock);
 		for (uint32_t r = 0; r < rows.n; r++)
-			add(k, hash_of(mk_value_str(&rows.row[r].v[N_NICK])));
+			add(k, mk_value_str(&rows.row[r].v[N_NICK]));
 		pthread_mutex_unlock(&k->all->lock);
 		range.after = &rows.row[rows.n - 1].v[N_NICK];
 	}
@@ -169,7 +160,7 @@ bool nicks_is_free(struct mk_inst *i, struct nicks *n, const struct mk_jid *addr
 		return true;
 	pthread_mutex_lock(&n->lock);
 	k = known_of(n, domain);
-	is_free = k->state == READ && (k->n == 0 || k->slot[place_of(k, hash_of(nick))] == 0);
+	is_free = k->state == READ && !has(k, nick);
 	is_first = k->state == UNREAD;
 	if (is_first) {
 		k->state = BEING_READ;
@@ -181,6 +172,17 @@ bool nicks_is_free(struct mk_inst *i, struct nicks *n, const struct mk_jid *addr
 	return is_free;
 }
 
+static bool make_unread(struct mk_map_node *n, void *arg)
+{
+	struct known *k = MK_CONTAINER(n, struct known, by_domain.node);
+
+	(void)arg;
+	k->is_old = true;
+	if (k->state == READ)
+		k->state = UNREAD;
+	return true;
+}
+
 void nicks_forget(struct mk_inst *i, struct mk_str key)
 {
 	struct nicks *n = muc_nicks(i);
@@ -189,12 +191,9 @@ void nicks_forget(struct mk_inst *i, struct mk_str key)
 
 	pthread_mutex_lock(&n->lock);
 	if (slash != NULL)
-		add(known_of(n, domain), hash_of((struct mk_str){ slash + 1, key.n - domain.n - 1 }));
-	for (struct known *k = n->first; k != NULL && slash == NULL; k = k->next) {
-		k->is_old = true;
-		if (k->state == READ)
-			k->state = UNREAD;
-	}
+		add(known_of(n, domain), (struct mk_str){ slash + 1, key.n - domain.n - 1 });
+	else
+		mk_map_each(&n->domains, make_unread, NULL);
 	pthread_mutex_unlock(&n->lock);
 }
 
@@ -341,7 +340,7 @@ enum mk_verdict nicks_iq(struct mk_inst *i, struct mk_iq_req *q)
 		*mk_iq_data(q) = mk_arena_strndup(mk_iq_arena(q), nick.p, nick.n);
 		/* Before it is written: from then on nobody else may enter with it. */
 		pthread_mutex_lock(&all->lock);
-		add(known_of(all, mk_claim_domain(mk_iq_to(q))), hash_of(nick));
+		add(known_of(all, mk_claim_domain(mk_iq_to(q))), nick);
 		pthread_mutex_unlock(&all->lock);
 		mk_jid_unref(&address);
 		return mk_iq_job(q, write_nick);

@@ -5,31 +5,54 @@
  */
 #include "sse.h"
 
+#include <meerkat/map.h>
 #include <meerkat/svc/rooms.h>
 #include <pthread.h>
 #include <stdatomic.h>
 
 #define LEASE_MS (3 * SSE_BEAT_MS)
-#define PLACES   4096
 #define NODES    8                     /* that hear of one account              */
 #define NS_AFFILIATIONS "urn:xmpp:muclight:0#affiliations"
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 
-struct watch { struct watch *next; struct mk_jid *jid; int node; mk_usec until; };
-static struct watch *watches[PLACES];
-static _Atomic uint32_t watches_n;
+struct watch { struct mk_map_node by_account; struct mk_list by_age; struct mk_jid *jid; int node;
+	mk_usec until; };
 
-static struct watch **watch_place(const struct mk_jid *j) { return &watches[mk_jid_hash(j) % PLACES]; }
-
-static void watch_free(struct watch **at)
+static bool is_of(const struct mk_map_node *n, const void *account, size_t unused)
 {
-	struct watch *w = *at;
+	(void)unused;
+	return mk_jid_bare_eq(MK_CONTAINER(n, struct watch, by_account)->jid, account);
+}
 
-	*at = w->next;
-	mk_jid_unref(&w->jid);
-	mk_free(w);
-	atomic_fetch_sub(&watches_n, 1);
+static struct mk_map watches;
+static struct mk_list leases = { &leases, &leases };   /* the first to end comes first */
+static _Atomic bool has_watches;
+
+/* The first watch of an account, or the next one behind w. Under the lock. */
+static struct watch *watch_next(const struct mk_jid *account, const struct watch *w)
+{
+	struct mk_map_node *n = w == NULL ? mk_map_find(&watches, mk_jid_hash(account), account, 0)
+		: mk_map_find_next(&watches, &w->by_account, account, 0);
+
+	return n != NULL ? MK_CONTAINER(n, struct watch, by_account) : NULL;
+}
+
+static void expire(mk_usec now)
+{
+	MK_LIST_EACH(n, &leases) {
+		struct watch *w = MK_CONTAINER(n, struct watch, by_age);
+
+		if (w->until >= now)
+			return;
+		mk_map_remove(&watches, &w->by_account);
+		mk_list_remove(n);
+		mk_jid_unref(&w->jid);
+		mk_free(w);
+	}
+	mk_map_fini(&watches);
+	mk_map_init(&watches, is_of);
+	atomic_store(&has_watches, false);
 }
 
 /*
@@ -77,23 +100,24 @@ static void settled(struct mk_inst *i, void *data)
 static void on_watch(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
 	struct mk_cluster_question *q)
 {
-	struct watch **at = watch_place(m->about), *w;
+	struct watch *w;
 	struct settling *x;
 
 	(void)e;
 	pthread_mutex_lock(&lock);
-	while (*at != NULL && ((*at)->node != m->node || !mk_jid_eq((*at)->jid, m->about)))
-		if ((*at)->until < mk_now_usec())
-			watch_free(at);
-		else
-			at = &(*at)->next;
-	if (*at == NULL) {
+	expire(mk_now_usec());
+	w = watch_next(m->about, NULL);
+	while (w != NULL && w->node != m->node)
+		w = watch_next(m->about, w);
+	if (w == NULL) {
 		w = mk_alloc(sizeof *w);
 		*w = (struct watch){ .jid = mk_jid_to_bare(m->about), .node = m->node };
-		*at = w;
-		atomic_fetch_add(&watches_n, 1);
+		mk_map_insert(&watches, &w->by_account, mk_jid_hash(w->jid));
+		atomic_store(&has_watches, true);
 	}
-	(*at)->until = mk_now_usec() + LEASE_MS * INT64_C(1000);
+	w->until = mk_now_usec() + LEASE_MS * INT64_C(1000);
+	mk_list_remove(&w->by_age);
+	mk_list_push(&leases, &w->by_age);
 	pthread_mutex_unlock(&lock);
 	if (m->node == MK_CLUSTER_HERE) {
 		if (q != NULL)
@@ -126,21 +150,15 @@ static void on_accepted(struct mk_inst *i, const struct mk_ev_stanza *ev)
 	struct mk_str notice;
 	struct settling x = { .id = 0 }, *later;
 
-	if (atomic_load_explicit(&watches_n, memory_order_relaxed) == 0 ||
+	if (!atomic_load_explicit(&has_watches, memory_order_relaxed) ||
 	    mk_room_notice_of(ev) != MK_ROOM_NOTICE_NONE)
 		return;
 	pthread_mutex_lock(&lock);
-	for (struct watch **at = watch_place(ev->to); *at != NULL; ) {
-		if ((*at)->until < mk_now_usec()) {
-			watch_free(at);
-			continue;
-		}
-		if (mk_jid_bare_eq((*at)->jid, ev->to) && x.n < NODES) {
-			x.node[x.n++] = (*at)->node;
-			if (x.me == NULL)
-				x.me = mk_jid_ref((*at)->jid);
-		}
-		at = &(*at)->next;
+	expire(mk_now_usec());
+	for (struct watch *w = NULL; x.n < NODES && (w = watch_next(ev->to, w)) != NULL;) {
+		x.node[x.n++] = w->node;
+		if (x.me == NULL)
+			x.me = mk_jid_ref(w->jid);
 	}
 	pthread_mutex_unlock(&lock);
 	if (x.n == 0)
@@ -168,9 +186,4 @@ int watch_start(struct mk_inst *i)
 	return r < 0 ? r : mk_on_message_accepted(i, MK_PRIO_COPY + 10, on_accepted);
 }
 
-void watch_stop(void)
-{
-	for (size_t k = 0; k < PLACES; k++)
-		while (watches[k] != NULL)
-			watch_free(&watches[k]);
-}
+void watch_stop(void) { expire(INT64_MAX); }
