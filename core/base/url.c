@@ -56,7 +56,8 @@ int mk_url_parse(const char *text, struct mk_url *out)
 	at = host_end(p, end);
 	if (at == p || (at < end && *at != ':'))
 		return -MK_EINVAL;
-	if (end - at > 1 && mk_parse_int((struct mk_str){ at + 1, (size_t)(end - at - 1) }, 1, 65535, &port) < 0)
+	if (end - at > 1 &&
+	    mk_parse_int((struct mk_str){ at + 1, (size_t)(end - at - 1) }, 1, 65535, &port) < 0)
 		return -MK_EINVAL;
 	u.host = (struct mk_str){ p, (size_t)(at - p) };
 	u.port = (uint16_t)port;

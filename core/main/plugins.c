@@ -9,6 +9,7 @@
 #include "account/account.h"
 #include "base/log.h"
 #include "domain/domain.h"
+#include "plugin/async.h"
 #include "base/ban.h"
 
 struct mk_list mk_all_running = { &mk_all_running, &mk_all_running };
@@ -143,12 +144,15 @@ void mk_running_stop(struct mk_running *x)
 
 void mk_app_stop_plugins(void)
 {
+	/* For all at once: a job of the plugin that stops may wait in the service of another. */
+	mk_insts_set_deadline(mk_now_usec() + MK_STOP_GRACE_USEC);
 	while (mk_all_running.prev != &mk_all_running) {
 		struct mk_running *x = MK_CONTAINER(mk_all_running.prev, struct mk_running, node);
 		if (x->module->plugin->backend != NULL)
-			return;
+			break;
 		mk_running_stop(x);
 	}
+	mk_insts_set_deadline(0);
 }
 
 void mk_app_stop_backends(void)
