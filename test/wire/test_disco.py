@@ -2,6 +2,7 @@
 
 import pytest
 
+import mk
 from mk import NS, child, children, name, text, to_str
 
 DATA = "jabber:x:data"
@@ -62,12 +63,13 @@ def test_server_info(account, connect):
     f = features(q)
     assert NS.DISCO_INFO in f and NS.DISCO_ITEMS in f and len(f) == len(set(f))
     assert [name(e) for e in q] == ["identity"] * 1 + ["feature"] * len(f)
-    assert f == sorted(f), "a fixed order, so that hashes of it (XEP-0115) hold"
+    assert features(result(connect(account()))) == f, "all get them in one order"
 
 
+@mk.without("muc", "muc-light", "pubsub", "search", "upload", "webpush", why="their services are items")
 def test_server_items(make_server, connect):
     """4.1: none is an empty list, no error."""
-    s = make_server({"host_types": {"people": {"plugins": {"muc": None}}}})
+    s = make_server()
     q = result(connect(s.account(), server=s), NS.DISCO_ITEMS)
     assert len(q) == 0
 
@@ -99,6 +101,13 @@ def test_strangers_and_missing_users(account, connect):
         assert error(ask(c, to=jid)) == "service-unavailable"
         assert error(ask(c, to=jid, node="x")) == "service-unavailable"
         assert len(result(c, NS.DISCO_ITEMS, to=jid)) == 0
+        assert error(ask(c, NS.DISCO_ITEMS, to=jid, node="x")) == "service-unavailable"    # as PEP says
+
+
+@mk.without("pubsub", why="it answers for the nodes of accounts")
+def test_strangers_find_no_items_at_a_node(account, connect):
+    c = connect(account())
+    for jid in (account().jid, "nobody-at-all@meerkat.test", "nobody@strange.test"):
         q = result(c, NS.DISCO_ITEMS, to=jid, node="x")
         assert len(q) == 0 and q.get("node") == "x"
 
@@ -115,7 +124,7 @@ def test_subscribers(account, connect, online):
         b.until(lambda e: name(e) == "presence" and e.get("type") == "unavailable")
         jids = []
     q = result(b, to=bare)
-    assert identities(q) == [("account", "registered")]
+    assert identities(q) == [("account", "registered"), ("pubsub", "pep")]
     assert [i.get("jid") for i in result(b, NS.DISCO_ITEMS, to=bare)] == jids
 
 
@@ -164,6 +173,7 @@ def test_no_addresses_no_form(account, connect):
     assert child(result(connect(account())), "x", DATA) is None
 
 
+@mk.without("muc", "muc-light", "pubsub", "search", "upload", "webpush", why="their services are items")
 def test_items_of_settings(make_server, connect):
     """4.1, its example; a change counts at once."""
     s = configured(make_server, items=["people.shakespeare.lit Directory of Characters",
@@ -171,7 +181,7 @@ def test_items_of_settings(make_server, connect):
     c = connect(s.account(), server=s)
     q = result(c, NS.DISCO_ITEMS)
     items = [(i.get("jid"), i.get("name")) for i in q]
-    assert [i for i in items if not i[0].startswith("conference.")] == [
+    assert items == [
         ("people.shakespeare.lit", "Directory of Characters"), ("plays.shakespeare.lit", None)]
     assert all(len(i) == 0 and not i.text for i in q)
     s.config["host_types"]["people"]["plugins"]["disco"] = {"items": ["mim.shakespeare.lit"]}

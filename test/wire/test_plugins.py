@@ -165,6 +165,7 @@ def test_settings_of_a_plugin_are_described(s):
     assert "was not found" in fails(s, "plugin", "settings", "missing")
 
 
+@mk.without("antispam", "pubsub", why="they need roster, too")
 def test_what_others_need_is_not_stopped(s):
     """presence needs roster (its service)."""
     assert fails(s, "plugin", "stop", "roster", "people") == \
@@ -266,6 +267,7 @@ def test_a_start_that_fails_is_in_nobodys_way(s, connect, modules):
     assert s.ctl("reload").stdout == "nothing changed\n"
 
 
+@mk.without("antispam", "pubsub", why="they need roster, too")
 def test_needs_are_checked_at_a_start(s, modules):
     modules.put("no-need.so")
     assert fails(s, "plugin", "start", "no-need", "people") == (
@@ -303,6 +305,7 @@ def test_a_reload_keeps_what_was_started_by_hand(s, connect):
     assert changing(c) is None
 
 
+@mk.without("antispam", "pubsub", why="they need roster, too")
 def test_a_reload_tells_what_it_changes_that_was_done_by_hand(s):
     people = s.config["host_types"]["people"]["plugins"]
     kept = {k: people.pop(k) for k in ("presence", "roster")}

@@ -5,6 +5,7 @@ import sqlite3
 
 import pytest
 
+import mk
 from mk import NS, Account, child, name, settled, text, to_str
 from mk.contacts import befriend, presences, subscribe
 
@@ -227,7 +228,8 @@ def test_unavailable(friends, connect):
 @pytest.mark.parametrize("how", ["close", "kill", "reset", "conflict", "kick"])
 def test_the_server_says_it_for_who_is_lost(make_server, connect, how):
     """4.5.2: however the session ends."""
-    s = make_server({"host_types": {"people": {"plugins": {"sm": None}}}})
+    s = make_server({"host_types": {"people": {"plugins": {
+        "sm": mk.off("a lost connection has to end its session at once")}}}})
     a, b = s.account(), s.account()
     x, other, y = (connect(a, "one", server=s), connect(a, "two", server=s), connect(b, server=s))
     befriend(x, y)

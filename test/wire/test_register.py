@@ -8,6 +8,8 @@ import pytest
 import mk
 from mk import NS, AuthFailed, child, name, text, to_str
 
+pytestmark = mk.without("invite", why="it offers registration by invitation even if registration is off")
+
 REG = "jabber:iq:register"
 FEATURE = "http://jabber.org/features/iq-register"
 STANZAS = "urn:ietf:params:xml:ns:xmpp-stanzas"

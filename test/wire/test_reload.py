@@ -471,6 +471,8 @@ def test_a_service_manager_that_does_not_read_stops_nothing(s):
         reload(s, {"limits": {"stanza": "%dKB" % (100 + i)}})
 
 
+@mk.without("antispam", "events", "inbox", "mam", "push",
+            why="they open connections when the load asks for it")
 def test_many_reloads_under_load_leave_nothing_behind(s, connect):
     """Descriptors and sessions are as before."""
     a, b = (connect(s.account(), server=s, presence="") for _ in range(2))

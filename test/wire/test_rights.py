@@ -22,6 +22,7 @@ s domain-refresh domain-list domain-count domain-types
 s plugin-list plugin-start plugin-stop plugin-reload plugin-settings
 s storage-status storage-plan storage-copy storage-drop-domain
 s cluster-status cluster-ca cluster-join cluster-leave cluster-forget cluster-where cluster-drain
+s s2s-list s2s-reset s2s-why
 s cluster-metrics cluster-tables account-import-csv
 d admin-password admin-code admin-code-remove
 s admin-password-remove
@@ -52,18 +53,13 @@ d announce-online announce-all announce-motd announce-motd-set announce-motd-rem
 d announce-broadcast announce-broadcasts announce-broadcast-end announce-broadcast-remove
 """
 WHO = {name: line.split()[0] for line in COMMANDS.strip().splitlines() for name in line.split()[1:]}
-PLUGINS = ("adhoc", "last", "mam", "muc-light", "vcard", "private", "push", "upload", "inbox",
-           "bookmarks", "antispam", "pubsub", "invite", "announce", "auth-token", "caps", "register",
-           "extdisco")
 FOREIGN, OWN = mk.server.DOMAIN, mk.server.OTHER
 ADHOC = "http://jabber.org/protocol/commands"
 
 
 @pytest.fixture(scope="module")
 def s():
-    plugins = dict({name: {} for name in PLUGINS}, **{
-        "http-api": {"accounts": True}, "api-token": {},
-        "admin": {"domain_administrators": ["anna@" + OWN]}})
+    plugins = {"http-api": {"accounts": True}, "admin": {"domain_administrators": ["anna@" + OWN]}}
     server = mk.Server({"host_types": {"people": {"plugins": plugins}}})
     server.http = server.add_http(admin_user="root", admin_password="geheim")
     server.start()

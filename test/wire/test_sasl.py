@@ -4,6 +4,7 @@ import base64
 
 import pytest
 
+import mk
 from mk import AuthFailed, NS, StreamClosed, StreamError, child, name, ns, to_str
 from mk.xml import StreamReader
 from mk.scram import Scram, attributes, downgrade_hash
@@ -597,7 +598,8 @@ def test_a_mechanism_that_nobody_has(make_server, connect):
 
 def test_an_operator_sees_who_comes_and_goes(make_server, connect):
     """Who got in and who did not, from where; with `log level debug` also how it ended."""
-    s = make_server({"host_types": {"people": {"plugins": {"sm": None}}}})
+    s = make_server({"host_types": {"people": {"plugins": {
+        "sm": mk.off("a lost connection has to end its session at once")}}}})
     c = connect(server=s)
     c.account = s.account()
     c.start()

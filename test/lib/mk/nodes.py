@@ -199,7 +199,7 @@ def until_ids_are_later():
 
 def where(server: Server, jid: object) -> str:
     """The node that is the home of an account or a room, as far as this one knows."""
-    return server.ctl("cluster", "where", str(jid)).stdout.strip()
+    return server.command("cluster where", jid=str(jid))["text"].strip()
 
 
 def until_home(server: Server, jid: object, *names: str) -> None:
@@ -211,7 +211,7 @@ def until_home(server: Server, jid: object, *names: str) -> None:
 
 def states(server):
     """What a node thinks of all: {"a": "here", "b": "alive"}."""
-    return {row["node"]: row["state"] for row in server.ctl_json("cluster", "status")}
+    return {row["node"]: row["state"] for row in server.command("cluster status")["rows"]}
 
 
 def until_sees(server, timeout=60, **wanted):

@@ -37,8 +37,6 @@ BAD_LINES = re.compile(
     r"ERROR: \w+Sanitizer|WARNING: \w+Sanitizer|runtime error:|SUMMARY: \w+Sanitizer|"
     r"assertion failed|Assertion .* failed|mk_assert", re.I)
 
-# A search for leaks takes longer than this command. It stays on for all other commands.
-_WITHOUT_LEAKS = dict(os.environ, ASAN_OPTIONS=os.environ.get("ASAN_OPTIONS", "") + ":detect_leaks=0")
 _users = itertools.count(1)
 
 
@@ -344,11 +342,22 @@ class Server:
     def ctl_json(self, *words):
         return json.loads(self.ctl(*words, "--json").stdout)
 
+    def command(self, name, **args):
+        """Runs a command on the control socket, which costs less than starting meerkatctl; the answer."""
+        with socket.socket(socket.AF_UNIX) as s:
+            s.settimeout(60)
+            s.connect(self.path("ctl"))
+            s.sendall(json.dumps({"command": name, "args": args}).encode() + b"\n")
+            with s.makefile("rb") as f:
+                answer = json.loads(f.readline())
+        assert answer["ok"], "%s: %s" % (name, answer["error"])
+        return answer
+
     def account(self, user=None, domain=None, password=None):
         """Registers an account: by default a user that nobody else has."""
         user = user or "user%05d" % next(_users)       # in this order in lists, too
         a = Account(user, domain or self.domain, password or "secret-" + user)
-        self.ctl("account", "register", a.jid, a.password, env=_WITHOUT_LEAKS)
+        self.command("account register", jid=a.jid, password=a.password)
         self.accounts.append(a)
         if self.app_server and a.domain in (DOMAIN, OTHER, STRANGE):
             self.app_server.add_device(self, a)
