@@ -345,6 +345,10 @@ static void state_begin(struct state *s)
 	era_add(wall_ms > last_ms ? wall_ms : last_ms + 1, least <= STEP_MS ? 0 : least);
 }
 
+static bool has_crashed;
+
+bool mk_uid_machine_crashed(void) { return has_crashed; }
+
 int mk_uid_open(const char *path, int64_t after_wall_ms)
 {
 	char page[FILE_BYTES] = { 0 }, boot[40];
@@ -365,8 +369,9 @@ int mk_uid_open(const char *path, int64_t after_wall_ms)
 	else
 		s = (struct state){ .magic = MAGIC, .version = VERSION };
 	boot_read(boot);
-	if (atomic_load(&s.last) != 0 && !atomic_load(&s.is_closed) &&
-	    memcmp(boot, s.boot, sizeof boot) != 0)
+	has_crashed = atomic_load(&s.last) != 0 && !atomic_load(&s.is_closed) &&
+		memcmp(boot, s.boot, sizeof boot) != 0;
+	if (has_crashed)
 		number_raise(&s, (atomic_load(&s.last) >> 12) + STALE_MS);
 	number_raise(&s, after_wall_ms - EPOCH_MS);
 	if (atomic_load(&own.last) > atomic_load(&s.last))

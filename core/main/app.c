@@ -191,12 +191,32 @@ static void await_nodes(void)
 		mk_clustering->await();
 }
 
+#define REPLAY_WAIT_USEC (5 * 1000000)
+
+static void do_nothing(struct mk_worker *w, void *arg) { (void)w, (void)arg; }
+
+/*
+ * Replayed messages reach their recipients in any order, as their senders' handlers may need jobs. A client
+ * that read its archive meanwhile could get past the id of one that is still under way. So no client is
+ * let in until each of them is at its recipient's home, or storage has been slow for too long.
+ */
+static void await_replay(void)
+{
+	mk_usec until = mk_now_usec() + REPLAY_WAIT_USEC;
+
+	while (mk_is_recovering() && mk_now_usec() < until)
+		poll(NULL, 0, 1);
+	mk_workers_call(do_nothing, NULL);
+}
+
 static void replay_journal(void)
 {
 	uint64_t n = 0;
 
 	await_nodes();
 	mk_journal_replay(replay_one, &n);
+	if (!is_node && n != 0)
+		await_replay();
 	log_replay(n);
 }
 
@@ -514,6 +534,9 @@ void mk_app_stop(void)
 	if (mk_app.ctl)
 		mk_ctl_stop();
 	mk_app_stop_listeners();
+	/* A row that is not written keeps its message in the journal, which would deliver it again. */
+	if (mk_app.journal && mk_app.stores && !mk_journal_is_frozen())
+		mk_append_flush();
 	/* What sessions still owe stays in the journal for the next start. */
 	if (mk_app.journal)
 		mk_journal_freeze();

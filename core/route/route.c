@@ -7,10 +7,13 @@
  */
 #include "route/route.h"
 #include "route/nodes.h"
+#include "route/stage.h"
 
+#include <meerkat/delivery.h>
 #include "base/metric.h"
 #include "base/probe.h"
 #include "loop/worker.h"
+#include "session/event.h"
 #include "base/ban.h"
 
 static void recover(struct mk_parcel *p, struct mk_entity *e);
@@ -181,6 +184,8 @@ static void send_parcel(const struct mk_parcel_kind *kind, struct mk_stanza *s,
 		mk_parcel_free(p);
 		return;
 	}
+	if (kind == &deliveries || kind == &onces)
+		mk_stage_routed(s, to);
 	/* Copies of one that is awaited are, too. What is delivered again was taken before. */
 	if (MK_UNLIKELY(s->awaited != MK_AWAITED_NOT) && kind == &deliveries)
 		p->ticket = mk_stanza_ref(mk_stanza_ticket(s));
@@ -303,6 +308,11 @@ void mk_redeliver(struct mk_stanza *s, const struct mk_jid *to)
 	send_parcel(&redeliveries, late, to, 0);
 }
 
+/* Recoveries whose chain has not ended. Not exact in a cluster, where they go to other nodes. */
+static _Atomic int64_t recovering;
+
+bool mk_is_recovering(void) { return atomic_load(&recovering) > 0; }
+
 static void recover_then(struct mk_event *e, enum mk_verdict v)
 {
 	struct mk_parcel *p = e->arg;
@@ -310,9 +320,10 @@ static void recover_then(struct mk_event *e, enum mk_verdict v)
 	(void)v;
 	p->stanza = e->ev.stanza;
 	/* The room has its own records of a groupchat message; this one was kept only for the handlers. */
-	if (p->stanza->type != MK_TYPE_GROUPCHAT)
+	if (p->stanza->type != MK_TYPE_GROUPCHAT && mk_stage_of(p->stanza) != MK_STAGE_FINISHED)
 		mk_redeliver(p->stanza, e->ev.to);
 	mk_parcel_free(p);
+	atomic_fetch_sub(&recovering, 1);
 }
 
 /* The domain that was found for p's address, unless it is disabled meanwhile. */
@@ -346,11 +357,13 @@ void mk_recover(struct mk_stanza *s)
 		mk_domain_of(s->from) != NULL;
 	struct mk_jid *account;
 
-	if (!is_clients) {
-		if (s->to != NULL && !mk_filter_recovered(s))
+	if (!is_clients || (mk_stanza_stage(s) & MK_STAGE_RECIPIENT_ONLY)) {
+		if (s->to != NULL && mk_stage_of(s) != MK_STAGE_FINISHED &&
+		    (mk_stage_of(s) == MK_STAGE_ACCEPTED || !mk_filter_recovered(s)))
 			mk_redeliver(s, s->to);
 		return;
 	}
+	atomic_fetch_add(&recovering, 1);
 	account = mk_jid_to_bare(s->from);
 	send_parcel(&recoveries, mk_stanza_ref(s), account, 0);
 	mk_jid_unref(&account);
@@ -389,13 +402,21 @@ static inline void accepted(const struct mk_event *e, const struct mk_parcel *p,
 		mk_accepted(e, p->to, mk_dispatch(d->type));
 }
 
+/* A handler has refused p's stanza. If it is a redelivery, rows of the first one may still need a replay. */
+static void refused(const struct mk_event *e, const struct mk_parcel *p)
+{
+	if (p->kind != &redeliveries)
+		mk_stage_returned(p->stanza, p->to);
+	mk_bounce_event(e, p->to);
+}
+
 static void failed_then(struct mk_event *e, enum mk_verdict v)
 {
 	struct mk_parcel *p = e->arg;
 
 	p->stanza = e->ev.stanza;
 	if (v == MK_FAIL)
-		mk_bounce_event(e, p->to);
+		refused(e, p);
 	else if (v == MK_NEXT && !e->taken)
 		mk_bounce_from(p->stanza, p->to, MK_ERR_SERVICE_UNAVAILABLE, NULL);
 	else if (v != MK_DROP)
@@ -446,8 +467,9 @@ static void deliver_then(struct mk_event *e, enum mk_verdict v)
 	bool taken = e->taken;
 
 	p->stanza = e->ev.stanza;
+	mk_stage_judged(p->stanza, p->to, v);
 	if (v == MK_FAIL)
-		mk_bounce_event(e, p->to);
+		refused(e, p);
 	else if (v == MK_DONE || (v == MK_NEXT && taken))
 		accepted(e, p, d);
 	if (v != MK_NEXT || taken || d == NULL) {
@@ -509,7 +531,12 @@ static void deliver(struct mk_parcel *p, struct mk_entity *e)
 	ev.ev = (struct mk_ev_stanza){ .stanza = s, .entity = e, .from = s->from, .to = p->to,
 		.match = s->match };
 	p->stanza = NULL;
-	mk_event_run(&ev, mk_dispatch(d->type));
+	/* The guards have let it pass before the crash. */
+	if (MK_UNLIKELY(s->flags & MK_STANZA_REPLAYED) && p->kind == &redeliveries &&
+	    mk_stage_of(s) == MK_STAGE_ACCEPTED)
+		mk_event_run_from(&ev, mk_dispatch(d->type), MK_PRIO_AFTER_GUARDS);
+	else
+		mk_event_run(&ev, mk_dispatch(d->type));
 }
 
 void mk_routes_worker_init(void)

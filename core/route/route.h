@@ -33,6 +33,8 @@ void mk_route(struct mk_stanza **s, const struct mk_jid *to);
 void mk_recover(struct mk_stanza *s);
 /* accepted.c: runs message_accepted for the message of `done`, an event whose chain has ended. */
 void mk_accepted(const struct mk_event *done, const struct mk_jid *to, const struct mk_dispatch *d);
+/* Whether stanzas of mk_recover have not been routed yet. Not for the nodes of a cluster. Any thread. */
+bool mk_is_recovering(void);
 /* Answers s (borrowed) with an error if it may be answered. */
 void mk_bounce(struct mk_stanza *s, uint16_t error, const char *text);
 

@@ -6,7 +6,7 @@
  * to the heap when a handler needs a job. While parked, its entity is held:
  * what comes for the entity waits, so order is kept.
  */
-#include "session/session.h"
+#include "session/event.h"
 
 #include <meerkat/form.h>
 #include "loop/worker.h"
@@ -351,6 +351,18 @@ void mk_event_run(struct mk_event *e, const struct mk_dispatch *d)
 			e->ev.entity != NULL ? e->ev.entity->skipped : 0);
 	e->h = c->h;
 	e->end = c->h + c->n;
+	run(e, d);
+}
+
+void mk_event_run_from(struct mk_event *e, const struct mk_dispatch *d, int prio)
+{
+	const struct mk_chain *c = mk_dispatch_chain(d, e->hook, (unsigned)__builtin_ctz(e->ev.match),
+		e->ev.entity != NULL ? e->ev.entity->skipped : 0);
+
+	e->h = c->h;
+	e->end = c->h + c->n;
+	while (e->h != e->end && e->h->prio < prio)
+		e->h++;
 	run(e, d);
 }
 

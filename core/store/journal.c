@@ -30,6 +30,7 @@
 #include "base/metric.h"
 #include "base/probe.h"
 #include "base/thread.h"
+#include "base/uid.h"
 #include "store/segment.h"
 #include "base/ban.h"
 
@@ -77,6 +78,7 @@ static struct {
 	unsigned workers;
 	int64_t sync_usec;
 	_Atomic bool is_open, is_frozen, is_lent;
+	_Atomic bool is_given_away;    /* another process may use the files     */
 
 	pthread_t thread;
 	pthread_mutex_t round, lock;
@@ -180,6 +182,57 @@ static void retire(const struct mk_stanza_record *r)
 	retire_record(r->journal);
 }
 
+/* ---- stages -------------------------------------------------------------------- */
+
+/* The mark of a live record for each enum mk_stage. These values are stored. Those that keep a
+ * stanza from being delivered differ from the others in four bits or more. */
+static const uint8_t stage_marks[] = {
+	[MK_STAGE_UNKNOWN] = MK_MARK_LIVE,
+	[MK_STAGE_ROUTED] = 0x03,
+	[MK_STAGE_ACCEPTED] = 0x05,
+	[MK_STAGE_FINISHED] = 0xf0,
+	[MK_STAGE_RECIPIENT_ONLY | MK_STAGE_UNKNOWN] = 0x0a,
+	[MK_STAGE_RECIPIENT_ONLY | MK_STAGE_ROUTED] = 0x06,
+	[MK_STAGE_RECIPIENT_ONLY | MK_STAGE_ACCEPTED] = 0x09,
+	[MK_STAGE_RECIPIENT_ONLY | MK_STAGE_FINISHED] = 0xe8,
+};
+
+static bool is_live(uint8_t mark) { return mark != MK_MARK_RETIRED && mark != MK_MARK_MOVED; }
+
+/* Of a record that an earlier process wrote. */
+static uint8_t stage_of(const struct mk_record *r)
+{
+	uint8_t mark = atomic_load(&r->mark), stage = sizeof stage_marks - 1;
+
+	while (stage != MK_STAGE_UNKNOWN && stage_marks[stage] != mark)
+		stage--;
+	if (mk_uid_machine_crashed() && (stage & ~MK_STAGE_RECIPIENT_ONLY) != MK_STAGE_ACCEPTED)
+		stage &= MK_STAGE_RECIPIENT_ONLY;
+	return stage;
+}
+
+void mk_journal_set_stage(const struct mk_stanza *s, uint8_t stage)
+{
+	struct mk_record *r = __atomic_load_n(&s->journal, __ATOMIC_ACQUIRE);
+
+	if (r == NULL || !mk_journal_is_open() || atomic_load_explicit(&j.is_given_away, memory_order_relaxed))
+		return;
+	while (r != NULL) {
+		uint8_t mark = atomic_load(&r->mark);
+		struct mk_forwards *fs;
+		struct mk_forward *f;
+
+		if (is_live(mark)) {
+			if (atomic_compare_exchange_strong(&r->mark, &mark, stage_marks[stage]))
+				return;
+			continue;
+		}
+		fs = mark == MK_MARK_MOVED ? atomic_load(&mk_segment_of(&j.segments, r)->forwards) : NULL;
+		f = fs != NULL ? forward_find(fs, r) : NULL;
+		r = f != NULL ? f->to : NULL;
+	}
+}
+
 /* ---- the end of a log ------------------------------------------------------------ */
 
 /* The log goes on in a new segment, if all stay within limit bytes. Its worker,
@@ -280,6 +333,7 @@ static int put(struct log *l, struct mk_stanza *s, const struct mk_buf *xml, str
 			from_n > 0 ? s->from->text : NULL, (uint16_t)from_n,
 			to_n > 0 ? s->to->text : NULL, (uint16_t)to_n, xml->p, (uint32_t)xml->n);
 		if (MK_LIKELY(!is_torn(l->current))) {
+			atomic_store_explicit(&r->mark, stage_marks[mk_stanza_stage(s)], memory_order_relaxed);
 			atomic_fetch_add_explicit(&l->current->live, 1, memory_order_relaxed);
 			*out = r;
 			return 0;
@@ -291,6 +345,16 @@ static int put(struct log *l, struct mk_stanza *s, const struct mk_buf *xml, str
 
 int64_t mk_journal_write(struct mk_stanza *s)
 {
+	if (!mk_journal_is_open())
+		return -MK_ECLOSED;
+	mk_assert(s->flags & MK_STANZA_SEALED);
+	/* Another worker may hold it, and be writing it too: it has one record (or
+	 * its original has), and a position here that is durable when that is. */
+	return mk_stanza_is_kept(s) ? next_position(self_log()) : mk_journal_write_own(s);
+}
+
+int64_t mk_journal_write_own(struct mk_stanza *s)
+{
 	struct log *l;
 	struct mk_buf *xml;
 	struct mk_record *r;
@@ -299,12 +363,7 @@ int64_t mk_journal_write(struct mk_stanza *s)
 
 	if (!mk_journal_is_open())
 		return -MK_ECLOSED;
-	mk_assert(s->flags & MK_STANZA_SEALED);
 	l = self_log();
-	/* Another worker may hold it, and be writing it too: it has one record (or
-	 * its original has), and a position here that is durable when that is. */
-	if (mk_stanza_is_kept(s))
-		return next_position(l);
 	if (MK_UNLIKELY(atomic_load_explicit(&l->is_stuck, memory_order_relaxed)))
 		return -MK_EIO;
 	xml = &mk_self->scratch;
@@ -338,12 +397,29 @@ static bool measure(const struct mk_segment *g, uint32_t *n_out, size_t *bytes_o
 		r = mk_segment_at(g->base, at, g->used, g->seed, &is_end);
 		if (r == NULL)
 			return false;
-		if (r->kind == MK_RECORD_STANZA && atomic_load(&r->mark) == MK_MARK_LIVE) {
+		if (r->kind == MK_RECORD_STANZA && is_live(atomic_load(&r->mark))) {
 			++*n_out;
 			*bytes_out += MK_RECORD_BYTES(r->len);
 		}
 	}
 	return true;
+}
+
+/* The copy gets the stage, and the record is marked as moved. false: the record has been retired. */
+static bool hand_over(struct mk_forward *f)
+{
+	uint8_t mark = atomic_load(&f->from->mark), copied = MK_MARK_LIVE;
+
+	while (is_live(mark)) {
+		/* This fails if the copy has just been retired. */
+		if (atomic_compare_exchange_strong(&f->to->mark, &copied, mark))
+			copied = mark;
+		else
+			return false;
+		if (atomic_compare_exchange_strong(&f->from->mark, &mark, MK_MARK_MOVED))
+			return true;
+	}
+	return false;
 }
 
 /*
@@ -378,7 +454,7 @@ static int move(struct log *l, struct mk_segment *g)
 	fs = mk_alloc(sizeof(*fs) + n * sizeof(fs->of[0]));
 	for (at = MK_SEGMENT_HEAD; at < g->used && i < n; at += (uint32_t)MK_RECORD_BYTES(r->len)) {
 		r = (struct mk_record *)(g->base + at);
-		if (r->kind != MK_RECORD_STANZA || atomic_load(&r->mark) != MK_MARK_LIVE)
+		if (r->kind != MK_RECORD_STANZA || !is_live(atomic_load(&r->mark)))
 			continue;
 		fs->of[i].from = r;
 		fs->of[i].to = mk_segment_put(l->current, r->uid, r->time_ms, r->payload, r->from_n,
@@ -398,11 +474,8 @@ static int move(struct log *l, struct mk_segment *g)
 	}
 	atomic_store(&g->forwards, fs);
 	for (i = 0; i < fs->n; i++) {
-		uint8_t mark = MK_MARK_LIVE;
-
 		/* Retired while we copied it? */
-		if (!atomic_compare_exchange_strong(&fs->of[i].from->mark, &mark, MK_MARK_MOVED) &&
-		    !atomic_exchange(&fs->of[i].is_retired, true))
+		if (!hand_over(&fs->of[i]) && !atomic_exchange(&fs->of[i].is_retired, true))
 			retire_record(fs->of[i].to);
 	}
 	g->moved_at = next_position(l);
@@ -1026,6 +1099,7 @@ static struct mk_stanza *stanza_from(struct mk_record *r)
 		s->uid = r->uid;
 		s->time_ms = r->time_ms;
 		s->flags |= MK_STANZA_REPLAYED;
+		s->stage = stage_of(r);
 		s->journal = r;
 	}
 	mk_jid_unref(&from);
@@ -1096,6 +1170,7 @@ void mk_journal_own(void)
 void mk_journal_lend(void)
 {
 	mk_journal_freeze();
+	atomic_store(&j.is_given_away, true);
 	pthread_mutex_lock(&j.round);          /* the sync thread rests         */
 	mk_segments_lend(&j.segments);
 }
@@ -1150,6 +1225,7 @@ int mk_journal_take_back(void)
 	pthread_mutex_lock(&j.lock);
 	j.is_mute = false;
 	pthread_mutex_unlock(&j.lock);
+	atomic_store(&j.is_given_away, false);
 	atomic_store(&j.is_frozen, false);
 	atomic_store(&j.wants_house, true);
 	pthread_mutex_unlock(&j.round);

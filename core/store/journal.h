@@ -71,6 +71,14 @@ bool mk_journal_full(void);
  * when a segment ends and no spare is there.
  */
 int64_t mk_journal_write(struct mk_stanza *s);
+/* The same, but s gets a record of its own even if it is a copy of one that has a record. */
+int64_t mk_journal_write_own(struct mk_stanza *s);
+/*
+ * Notes an enum mk_stage in the record of s itself, if it has one. A replay gives it back. The note
+ * survives the process, but is not synced: after a crash of the machine only MK_STAGE_ACCEPTED and
+ * MK_STAGE_RECIPIENT_ONLY count, which can't be out of date. Any thread that holds s.
+ */
+void mk_journal_set_stage(const struct mk_stanza *s, uint8_t stage);
 /* What is durable on this worker: positions <= it. In async mode the last
  * written one. Commit is as wal: what waits for a database besides is the session's
  * affair (session/commit.h). */

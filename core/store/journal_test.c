@@ -608,6 +608,43 @@ static void test_a_lent_journal_can_be_taken_back(void **state)
 	close(pipe_fd[1]);
 }
 
+static void on_replay_of_stage(void *arg, struct mk_stanza *s)
+{
+	assert_int_equal(mk_stanza_stage(s), stanza_check(s) % 8);
+	++*(unsigned *)arg;
+	mk_stanza_unref(&s);
+}
+
+/* Taking the journal back moves all records. Half of the stages are noted before that, half after it. */
+static void test_a_stage_follows_its_record(void **state)
+{
+	struct range r = { 0, 64, 0, 0 };
+	unsigned n = 0;
+
+	(void)state;
+	assert_int_equal(mk_workers_start(2, NULL, NULL), 0);
+	open_with(2, 16384, 1 << 20, 1);
+	replay(false);
+	on_worker(0, write_range, &r);
+	for (unsigned i = 0; i < 32; i++)
+		mk_journal_set_stage(held[i], (uint8_t)(i % 8));
+	mk_workers_hush(true);
+	WAIT_FOR(mk_workers_are_quiet() && !mk_journal_is_waited_for());
+	mk_journal_lend();
+	assert_int_equal(mk_journal_take_back(), 0);
+	mk_workers_hush(false);
+	for (unsigned i = 32; i < 64; i++)
+		mk_journal_set_stage(held[i], (uint8_t)(i % 8));
+	mk_journal_freeze();
+	drop_range(0, 64, 1);
+	mk_workers_stop();
+	mk_journal_close();
+	open_with(1, 16384, 1 << 20, 0);
+	assert_int_equal(mk_journal_replay(on_replay_of_stage, &n), 0);
+	assert_int_equal(n, 64);
+	mk_journal_close();
+}
+
 /* ---- segments come and go ------------------------------------------------------------ */
 
 static void test_empty_segments_are_used_again(void **state)
@@ -1372,6 +1409,7 @@ int main(void)
 		T(test_another_number_of_workers_reads_all),
 		T(test_a_directory_is_one_process_s),
 		T(test_a_lent_journal_can_be_taken_back),
+		T(test_a_stage_follows_its_record),
 		T(test_empty_segments_are_used_again),
 		T(test_a_full_journal_refuses_and_recovers),
 		T(test_what_no_segment_can_hold_is_refused),

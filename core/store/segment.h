@@ -49,7 +49,7 @@ struct mk_record {
 
 /* Far from each other, so that a bit that flips doesn't lose a stanza: what is
  * not RETIRED is live to a reader. */
-#define MK_MARK_LIVE    0x00
+#define MK_MARK_LIVE    0x00           /* other live marks tell a stage: journal.c */
 #define MK_MARK_MOVED   0x3c           /* a copy stands elsewhere           */
 #define MK_MARK_RETIRED 0xff
 

@@ -47,6 +47,7 @@ struct mk_stanza {
 	                                * its sender hears that it was taken    */
 	_Atomic uint8_t awaited;       /* enum mk_awaited; set before there is a
 	                                * ticket                                */
+	_Atomic uint8_t stage;         /* enum mk_stage; read it with mk_stanza_stage */
 	uint16_t awaiter;              /* the worker (+ 1) that waits for it instead of its
 	                                * sender's home; 0: that one            */
 	_Atomic(struct mk_shared *) wire; /* rendering without name and 'to'    */
@@ -64,6 +65,34 @@ enum mk_awaited {
 	MK_AWAITED_SYNCED,             /* and what they keep of it is on disk   */
 	MK_AWAITED_ROWS,               /* and all rows appended for it are written */
 };
+
+/* How far a storable message has got on its way to its 'to' (route/stage.h). */
+enum mk_stage {
+	MK_STAGE_UNKNOWN,
+	MK_STAGE_ROUTED,               /* the recipient's guards have not let it pass yet */
+	MK_STAGE_ACCEPTED,             /* they have, and its id is final        */
+	MK_STAGE_FINISHED,             /* refused, or replaced by a copy with another id */
+	/* A flag besides: the sender's side knows it by another id, or is done with it. */
+	MK_STAGE_RECIPIENT_ONLY = 4,
+};
+
+/* The stanza that s is an edited copy of, if that is the same message to the same account; or NULL. */
+static inline struct mk_stanza *mk_stanza_stage_parent(const struct mk_stanza *s)
+{
+	struct mk_stanza *o = s->original;
+
+	return o != NULL && (s->uid == 0 || s->uid == mk_stanza_uid(o)) && s->to != NULL && o->to != NULL &&
+	       (s->to == o->to || mk_jid_bare_eq(s->to, o->to)) ? o : NULL;
+}
+
+static inline uint8_t mk_stanza_stage(const struct mk_stanza *s)
+{
+	uint8_t stage = MK_STAGE_UNKNOWN;
+
+	for (; s != NULL && stage == MK_STAGE_UNKNOWN; s = mk_stanza_stage_parent(s))
+		stage = atomic_load_explicit(&s->stage, memory_order_relaxed);
+	return stage;
+}
 
 /* The attributes by which the client that sent it gave its addresses. NULL = absent. */
 struct mk_given {

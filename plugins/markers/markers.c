@@ -5,6 +5,8 @@
  * when the room has sent it to all, so that the room has decided who may. The last one of each type can be
  * asked for. With `keep_private` nobody gets markers of others, neither sent nor by asking.
  */
+#include <meerkat/delivery.h>
+
 #include "markers.h"
 
 #include <meerkat/cluster.h>
@@ -330,7 +332,7 @@ static int start(struct mk_inst *i)
 
 	if ((r = mk_on_stanza_in(i, MK_PRIO_LAST + 2, MK_M_MESSAGE, on_in)) < 0 ||
 	    (r = mk_on_stanza_recovered(i, MK_PRIO_COPY + 2, MK_M_MESSAGE, on_in)) < 0 ||
-	    (r = mk_on_stanza_deliver(i, MK_PRIO_GUARD + 20, MK_M_MESSAGE, on_deliver)) < 0 ||
+	    (r = mk_on_stanza_deliver(i, MK_PRIO_AFTER_GUARDS, MK_M_MESSAGE, on_deliver)) < 0 ||
 	    (r = mk_cluster_handle(i, SETTLE, 1, on_settle)) < 0 ||
 	    (r = mk_service_offer(i, "room-watch", 1, &watch)) < 0)
 		return r;

@@ -1,0 +1,44 @@
+/*
+ * meerkat/delivery.h - the id and the progress of a message at its recipient. Since 1.60
+ *
+ * The journal notes how far a message has got, so that a replay after a crash continues from there:
+ *
+ * - A message that the recipient's guards have not seen passes the whole chain stanza_deliver.
+ * - A message that they let pass skips them: these are the handlers with a priority below
+ *   MK_PRIO_AFTER_GUARDS. Rules that came later don't apply to it.
+ * - A message that a guard dropped, or that any handler refused, is not delivered. Only
+ *   stanza_recovered sees it. A guard that holds a message in memory and sends it later
+ *   returns MK_DONE instead.
+ */
+#ifndef MK_DELIVERY_H
+#define MK_DELIVERY_H
+
+#include <meerkat/hook.h>
+
+MK_BEGIN_DECLS
+
+#define MK_PRIO_AFTER_GUARDS 200
+
+/*
+ * For the plugin that keeps the recipient's archive. Call it in stanza_deliver, after the guards and
+ * before any handler uses the message's id. It makes the id final.
+ *
+ * newest is the highest id in the recipient's archive, or 0 if this message may keep its id in any
+ * case. A client may have seen that id already, and reads on from there. So a message with a lower id
+ * gets a new mk_stanza_uid for the rest of the chain. So does a replayed message that had not arrived
+ * before the crash, unless newest is 0. The sender's side keeps the old id. Nodes of a cluster
+ * recognize a message by its id, so there it never changes.
+ *
+ * Returns whether the id has changed.
+ */
+MK_API bool mk_ev_accept(struct mk_ev_stanza *ev, int64_t newest);
+
+/*
+ * For an open stanza that was read from storage and goes on to its 'to': the sender's side has dealt
+ * with it, so stanza_recovered does not see it after a crash. is_accepted: it has passed the
+ * recipient's guards, too, and has its final id.
+ */
+MK_API void mk_stanza_set_stored(struct mk_stanza *s, bool is_accepted);
+
+MK_END_DECLS
+#endif

@@ -1,0 +1,91 @@
+/*
+ * route/stage.c - see stage.h and meerkat/delivery.h
+ *
+ * A message is on one thread at a time as far as its own 'to' is concerned: first the sender's, then
+ * the recipient's home worker.
+ */
+#include "route/stage.h"
+
+#include <meerkat/delivery.h>
+#include "route/route.h"
+#include "store/journal.h"
+#include "base/ban.h"
+
+static bool is_tracked(const struct mk_stanza *s, const struct mk_jid *to)
+{
+	return (s->flags & MK_STANZA_STORABLE) && s->to != NULL && (s->to == to || mk_jid_bare_eq(s->to, to));
+}
+
+/* Any of the stanzas that s is an edited copy of may have the record. */
+static void set_progress(struct mk_stanza *s, uint8_t progress)
+{
+	uint8_t stage = progress | (mk_stanza_stage(s) & MK_STAGE_RECIPIENT_ONLY);
+
+	for (; s != NULL; s = mk_stanza_stage_parent(s)) {
+		atomic_store_explicit(&s->stage, stage, memory_order_relaxed);
+		mk_journal_set_stage(s, stage);
+	}
+}
+
+void mk_stage_routed(struct mk_stanza *s, const struct mk_jid *to)
+{
+	if (is_tracked(s, to) && mk_stage_of(s) != MK_STAGE_ACCEPTED)
+		set_progress(s, MK_STAGE_ROUTED);
+}
+
+void mk_stage_judged(struct mk_stanza *s, const struct mk_jid *to, enum mk_verdict v)
+{
+	/* MK_DONE may come from a guard that holds the message in memory. */
+	if (v != MK_DONE && is_tracked(s, to) && mk_stage_of(s) != MK_STAGE_ACCEPTED)
+		set_progress(s, v == MK_NEXT ? MK_STAGE_ACCEPTED : MK_STAGE_FINISHED);
+}
+
+void mk_stage_returned(struct mk_stanza *s, const struct mk_jid *to)
+{
+	if (is_tracked(s, to))
+		set_progress(s, MK_STAGE_FINISHED);
+}
+
+/*
+ * The copy gets a record of its own. The old record stays for the sender's rows, and is not delivered
+ * by a replay. False: the journal has no room, so the message keeps its id.
+ */
+static bool renew_uid(struct mk_ev_stanza *ev)
+{
+	struct mk_stanza *old = ev->stanza, *copy = mk_stanza_ref(old);
+
+	mk_stanza_edit_children(&copy);
+	copy->uid = mk_uid();
+	atomic_store_explicit(&copy->stage, MK_STAGE_ACCEPTED | MK_STAGE_RECIPIENT_ONLY,
+		memory_order_relaxed);
+	mk_stanza_seal(copy);
+	if (mk_stanza_is_kept(old) && mk_journal_write_own(copy) < 0) {
+		mk_stanza_unref(&copy);
+		return false;
+	}
+	set_progress(old, MK_STAGE_FINISHED);
+	mk_ev_replace(ev, &copy);
+	return true;
+}
+
+bool mk_ev_accept(struct mk_ev_stanza *ev, int64_t newest)
+{
+	struct mk_stanza *s = ev->stanza;
+
+	mk_stanza_seal(s);
+	if (!is_tracked(s, ev->to))
+		return false;
+	if (newest != 0 && mk_away_of == NULL && mk_stage_of(s) == MK_STAGE_ROUTED &&
+	    ((s->flags & MK_STANZA_REPLAYED) || mk_stanza_uid(s) < newest) && renew_uid(ev))
+		return true;
+	set_progress(s, MK_STAGE_ACCEPTED);
+	return false;
+}
+
+void mk_stanza_set_stored(struct mk_stanza *s, bool is_accepted)
+{
+	mk_assert(!(s->flags & MK_STANZA_SEALED));
+	atomic_store_explicit(&s->stage,
+		MK_STAGE_RECIPIENT_ONLY | (is_accepted ? MK_STAGE_ACCEPTED : MK_STAGE_ROUTED),
+		memory_order_relaxed);
+}

@@ -1,0 +1,25 @@
+/*
+ * route/stage.h - notes how far a message has got on its way to an account (meerkat/delivery.h)
+ *
+ * The stage is in the stanza and in its journal record. It is only about the stanza's own 'to',
+ * because a replay goes there. The functions ignore other recipients of the same stanza.
+ */
+#ifndef MK_ROUTE_STAGE_H
+#define MK_ROUTE_STAGE_H
+
+#include "session/session.h"
+
+/* The enum mk_stage of s, without MK_STAGE_RECIPIENT_ONLY. */
+static inline uint8_t mk_stage_of(const struct mk_stanza *s)
+{
+	return mk_stanza_stage(s) & (uint8_t)~MK_STAGE_RECIPIENT_ONLY;
+}
+
+/* s (sealed) is sent to `to`. Any thread. */
+void mk_stage_routed(struct mk_stanza *s, const struct mk_jid *to);
+/* The chain stanza_deliver for `to` has ended with the verdict v. */
+void mk_stage_judged(struct mk_stanza *s, const struct mk_jid *to, enum mk_verdict v);
+/* The first delivery of s has failed, and its sender gets an error. */
+void mk_stage_returned(struct mk_stanza *s, const struct mk_jid *to);
+
+#endif

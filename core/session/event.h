@@ -1,0 +1,12 @@
+/*
+ * session/event.h - runs a part of a chain of handlers. The rest of event.c is in session.h.
+ */
+#ifndef MK_SESSION_EVENT_H
+#define MK_SESSION_EVENT_H
+
+#include "session/session.h"
+
+/* mk_event_run for a stanza, without the handlers whose priority is below prio. */
+void mk_event_run_from(struct mk_event *e, const struct mk_dispatch *d, int prio);
+
+#endif
