@@ -7,6 +7,7 @@
  */
 #include <stdio.h>
 
+#include <meerkat/auth.h>
 #include <meerkat/rate.h>
 #include <meerkat/svc/roster.h>
 
@@ -102,7 +103,8 @@ static bool is_concerned(const struct mk_ev_stanza *ev)
 {
 	enum mk_stanza_type type = mk_stanza_type(ev->stanza);
 
-	if (ev->from == NULL || mk_jid_bare_eq(ev->from, ev->to) ||
+	/* A redelivery was let in before, and has its id in the archive. */
+	if (ev->from == NULL || mk_jid_bare_eq(ev->from, ev->to) || mk_ev_is_redelivery(ev) ||
 	    (mk_domain_type(ev->from) == NULL ? mk_claim_is_here(ev->from)
 	                                      : mk_jid_local(ev->from).n == 0))
 		return false;
@@ -191,6 +193,9 @@ static void stranger_work(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_
 	struct stranger *g = data;
 
 	g->err = g->known = known_read(i, st, g->user, ev->from);
+	/* It may be the right answer, and the crash came before the release. */
+	if (g->known > 0 && policy == CHALLENGE && mk_ev_is_replay(ev))
+		g->err = held_release(i, st, g->user, ev->from);
 	if (g->known != 0)
 		return;
 	mk_metric_add(i, STRANGERS, 1);
@@ -255,22 +260,29 @@ static enum mk_verdict on_stranger(struct mk_inst *i, struct mk_ev_stanza *ev)
 
 /* ---- whom the user writes to --------------------------------------------------------------- */
 
-struct meeting { struct mk_jid *user, *other; };       /* bare; refs            */
+struct meeting {
+	struct mk_jid *user, *other;   /* bare; refs                            */
+	struct mk_stanza *stanza;      /* ref: the journal has it meanwhile     */
+	bool is_replay, has_failed;
+};
 
 static void meet_work(struct mk_inst *i, struct mk_store *st, void *data)
 {
-	const struct meeting *m = data;
+	struct meeting *m = data;
+	enum mk_auth_answer exists = m->is_replay ? mk_account_exists(st, m->user) : MK_AUTH_YES;
 
-	if (known_write(st, m->user, m->other) < 0 || held_release(i, st, m->user, m->other) < 0)
-		mk_log(i, MK_WARN, "messages of a stranger could not be released", "user=%s",
-			mk_jid_full(m->user));
+	if (exists != MK_AUTH_YES && exists != MK_AUTH_LATER)
+		return;
+	m->has_failed = known_write(st, m->user, m->other) < 0 || held_release(i, st, m->user, m->other) < 0;
 }
 
 static void meet_done(struct mk_inst *i, void *data)
 {
 	struct meeting *m = data;
 
-	(void)i;
+	if (m->has_failed)
+		held_release_failed(i, m->user);
+	mk_stanza_unref(&m->stanza);
 	mk_jid_unref(&m->user);
 	mk_jid_unref(&m->other);
 	mk_free(m);
@@ -284,8 +296,11 @@ static enum mk_verdict on_sent(struct mk_inst *i, struct mk_ev_stanza *ev)
 	if (mk_jid_bare_eq(ev->from, ev->to) || type == MK_TYPE_GROUPCHAT ||
 	    type == MK_TYPE_UNSUBSCRIBE || type == MK_TYPE_UNSUBSCRIBED || known_peek(ev->entity, ev->to))
 		return MK_NEXT;
-	known_note(ev->entity, ev->to);
+	if (ev->entity != NULL)
+		known_note(ev->entity, ev->to);
 	m = mk_alloc(sizeof *m);
+	m->stanza = mk_stanza_ref(ev->stanza);
+	m->is_replay = mk_ev_is_replay(ev);
 	m->user = mk_jid_to_bare(ev->from);
 	m->other = mk_jid_to_bare(ev->to);
 	mk_job(i, meet_work, meet_done, m);
@@ -377,6 +392,8 @@ static int start(struct mk_inst *i)
 			on_stranger);
 	if (r >= 0)
 		r = mk_on_stanza_in(i, MK_PRIO_COPY, MK_M_MESSAGE | MK_M_SUBSCRIPTION, on_sent);
+	if (r >= 0)
+		r = mk_on_stanza_recovered(i, MK_PRIO_COPY, MK_M_MESSAGE, on_sent);
 	if (r >= 0)
 		r = mk_on_stanza_deliver(i, MK_PRIO_GUARD, MK_M_MESSAGE, rtbl_on_message);
 	if (r >= 0)

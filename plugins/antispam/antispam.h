@@ -40,6 +40,7 @@ int known_load(struct mk_module *m);
 /* At the user's home: whether he has written to other since he logged in. */
 bool known_peek(const struct mk_entity *e, const struct mk_jid *other);
 void known_note(struct mk_entity *e, const struct mk_jid *other);
+void known_forget(struct mk_entity *e);                /* e may be NULL         */
 /* In a job: 1, 0 or -MK_E...: whether other is in the user's roster, or he ever wrote to him. */
 int known_read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_jid *other);
@@ -59,6 +60,8 @@ int held_put(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 /* Sends on all that waits of sender. */
 int held_release(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_jid *sender);
+/* At the user's home: logs that storage failed, and lets the user's next message try again. */
+void held_release_failed(struct mk_inst *i, const struct mk_jid *user);
 int held_start(struct mk_inst *i);
 
 /* ---- rtbl.c ---------------------------------------------------------------------------------- */

@@ -1,10 +1,14 @@
 /*
  * antispam/held.c - what waits until the user, or an answer, lets it in
  *
- * In jobs. A stanza is kept whole, under its uid, for a time that the operator chooses.
+ * A stanza is kept whole, under its uid, for a time that the operator chooses. Rows are read and written in
+ * jobs; a release continues at the user's home.
  */
+#include <meerkat/delivery.h>
+
 #include "antispam.h"
 
+#define NS_RELEASED "urn:meerkat:antispam:released"
 #define HOUR_MS (60 * 60 * 1000)
 
 static const struct mk_column columns[] = {
@@ -74,19 +78,53 @@ int held_put(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	return r == MK_STORE_OK ? 0 : failure(r);
 }
 
-/* As it came, with the time when it did. */
-static void send_on(struct mk_store *st, const struct mk_jid *user, const struct mk_value *v)
-{
-	struct mk_stanza *s;
-	struct mk_elem *e;
+/* ---- release ------------------------------------------------------------------------------------ */
 
-	if (mk_elem_read(mk_store_arena(st), mk_value_str(&v[C_STANZA]), &e) < 0 ||
-	    mk_stanza_from_elem(e, &s) < 0)
-		return;
-	mk_stanza_set_uid(s, v[C_UID].as.i);
-	mk_delay_add(mk_stanza_root(s), mk_jid_domain(user), mk_uid_time(v[C_UID].as.i));
-	mk_send_to(s, user);
-	mk_stanza_unref(&s);
+/*
+ * A stanza must not be lost or doubled by a crash between the deletion of its row and its delivery. So
+ * it first goes into the journal inside an envelope: a message from the user to himself, with the row's
+ * uid. The envelope's handler deletes the row, and sends the stanza on. If two envelopes are made for
+ * one row, only the one that deletes the row counts.
+ */
+struct envelopes { uint32_t n; struct mk_stanza *v[]; };
+
+static void envelopes_free(void *data)
+{
+	struct envelopes *l = data;
+
+	for (uint32_t k = 0; k < l->n; k++)
+		mk_stanza_unref(&l->v[k]);
+	mk_free(l);
+}
+
+static void envelopes_send(struct mk_inst *i, bool is_kept, void *data)
+{
+	struct envelopes *l = data;
+
+	(void)i;
+	for (uint32_t k = 0; is_kept && k < l->n; k++)
+		mk_send(&l->v[k]);
+	envelopes_free(l);
+}
+
+static void envelopes_keep(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user, void *data)
+{
+	struct envelopes *l = data;
+
+	(void)e;
+	for (uint32_t k = 0; k < l->n; k++)
+		mk_stanza_keep(l->v[k]);
+	mk_kept_then(i, user, envelopes_send, l);
+}
+
+static struct mk_stanza *envelope_of(const struct mk_jid *user, const struct mk_value *row)
+{
+	struct mk_stanza *s = mk_stanza_new(MK_MESSAGE, NULL, user, user);
+
+	mk_stanza_set_uid(s, row[C_UID].as.i);
+	mk_elem_add_text(mk_stanza_root(s), "released", NS_RELEASED, mk_value_str(&row[C_STANZA]));
+	mk_elem_add(mk_stanza_root(s), "store", "urn:xmpp:hints");
+	return s;
 }
 
 int held_release(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
@@ -94,17 +132,81 @@ int held_release(struct mk_inst *i, struct mk_store *st, const struct mk_jid *us
 {
 	struct mk_rows rows;
 	enum mk_store_status s = read_all(st, user, sender, &rows);
+	struct envelopes *l;
 
-	for (uint32_t k = 0; s == MK_STORE_OK && k < rows.n; k++) {
-		s = mk_delete(st, &held_table, rows.row[k].v);
-		/* NOTFOUND: another of the user's stanzas has released it. */
-		if (s == MK_STORE_OK) {
-			send_on(st, user, rows.row[k].v);
-			mk_metric_add(i, RELEASED, 1);
-		}
-		s = s == MK_STORE_NOTFOUND ? MK_STORE_OK : s;
+	if (s != MK_STORE_OK || rows.n == 0)
+		return s == MK_STORE_OK ? 0 : failure(s);
+	l = mk_alloc(sizeof *l + rows.n * sizeof(struct mk_stanza *));
+	for (; l->n < rows.n; l->n++)
+		l->v[l->n] = envelope_of(user, rows.row[l->n].v);
+	mk_entity_post(i, user, envelopes_keep, l, envelopes_free);
+	return 0;
+}
+
+/* With the time at which it came, and under a new id: clients have read the archive past the old one. */
+static void send_on(struct mk_inst *i, const struct mk_ev_stanza *ev)
+{
+	struct mk_str xml = mk_elem_child_text(mk_stanza_elem(ev->stanza), "released", NS_RELEASED);
+	struct mk_stanza *s;
+	struct mk_elem *e;
+	int r = mk_elem_read(mk_turn_arena(), xml, &e);
+
+	if (r == 0) {
+		mk_elem_set(e, "to", mk_jid_full(ev->to));
+		r = mk_stanza_from_elem(e, &s);
 	}
-	return s == MK_STORE_OK ? 0 : failure(s);
+	if (r < 0) {
+		mk_log(i, MK_ERROR, "a held stanza can't be read, and is lost", "user=%s", mk_jid_full(ev->to));
+		return;
+	}
+	mk_delay_add(mk_stanza_root(s), mk_jid_domain(ev->to), mk_uid_time(mk_stanza_uid(ev->stanza)));
+	mk_stanza_set_stored(s, false);
+	mk_stanza_keep(s);
+	mk_send(&s);
+	mk_metric_add(i, RELEASED, 1);
+}
+
+static void row_delete(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st, void *data)
+{
+	struct mk_value key[] = { mk_text(mk_jid_domain(ev->to)), mk_text(mk_jid_local(ev->to)),
+		mk_int(mk_stanza_uid(ev->stanza)) };
+
+	(void)i;
+	*(enum mk_store_status *)data = mk_delete(st, &held_table, key);
+}
+
+static enum mk_verdict row_deleted(struct mk_inst *i, struct mk_ev_stanza *ev, void *data)
+{
+	enum mk_store_status s = *(enum mk_store_status *)data;
+
+	mk_free(data);
+	/* If the row may have been deleted, here or before a crash, the envelope is the only copy. */
+	if (s == MK_STORE_OK || s == MK_STORE_UNCERTAIN || mk_ev_is_replay(ev))
+		send_on(i, ev);
+	else if (s != MK_STORE_NOTFOUND)
+		held_release_failed(i, ev->to);
+	return MK_DROP;
+}
+
+static enum mk_verdict on_envelope(struct mk_inst *i, struct mk_ev_stanza *ev)
+{
+	enum mk_store_status *s;
+
+	(void)i;
+	/* What clients send has a full 'from'. */
+	if (ev->from == NULL || !mk_jid_is_bare(ev->from) || !mk_jid_eq(ev->from, ev->to) ||
+	    mk_elem_child(mk_stanza_elem(ev->stanza), "released", NS_RELEASED) == NULL)
+		return MK_NEXT;
+	s = mk_alloc(sizeof *s);
+	*s = MK_STORE_RETRY;                   /* if the job does not run           */
+	return mk_ev_job_then(ev, row_delete, row_deleted, s);
+}
+
+void held_release_failed(struct mk_inst *i, const struct mk_jid *user)
+{
+	known_forget(mk_entity_find(user));
+	mk_log(i, MK_WARN, "messages of a stranger could not be released; the user's next message to him "
+		"tries again", "user=%s", mk_jid_full(user));
 }
 
 /* ---- the end of their time --------------------------------------------------------------------- */
@@ -116,4 +218,9 @@ static void expire(struct mk_inst *i, struct mk_store *st)
 	mk_expire_older(i, st, &held_table, c->keep_held);
 }
 
-int held_start(struct mk_inst *i) { return mk_cluster_every(i, HOUR_MS, expire); }
+int held_start(struct mk_inst *i)
+{
+	int r = mk_on_stanza_deliver(i, MK_PRIO_GUARD - 20, MK_M_MESSAGE, on_envelope);
+
+	return r < 0 ? r : mk_cluster_every(i, HOUR_MS, expire);
+}

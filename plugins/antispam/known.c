@@ -52,6 +52,14 @@ void known_note(struct mk_entity *e, const struct mk_jid *other)
 	r->hash[r->next++ % RECENT] = hash(other);
 }
 
+void known_forget(struct mk_entity *e)
+{
+	struct recent *r = e != NULL ? mk_entity_slot_peek(e, slot) : NULL;
+
+	if (r != NULL)
+		*r = (struct recent){ .next = 0 };
+}
+
 static int failure(enum mk_store_status s) { return s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO; }
 
 int known_read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,

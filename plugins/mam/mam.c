@@ -51,8 +51,10 @@ METRIC(m_expired, "expired_total", "Messages removed because of their age.");
 METRIC(m_quota, "over_quota_total", "Messages removed because of a user's quota.");
 METRIC(m_retracted, "retracted_total", "Messages replaced by a tombstone.");
 METRIC(m_refused, "refused_total", "Queries refused because too many ran at the same time.");
+METRIC(m_overtaken, "overtaken_total",
+	"Messages that got a new id for their recipient, because a later message had arrived first.");
 static const struct mk_metric *const metrics[] = { &m_stored, &m_queries, &m_results, &m_expired,
-	&m_quota, &m_retracted, &m_refused, NULL };
+	&m_quota, &m_retracted, &m_refused, &m_overtaken, NULL };
 
 static const struct mk_table *const tables[] = { &archive_box, &archive_days,
 	&archive_text, &archive_prefs, &archive_cursor, &archive_waiting, &archive_runs, NULL };
@@ -115,6 +117,7 @@ static void archive(struct mk_inst *i, struct mk_ev_stanza *ev, bool is_in)
 			e.xml = stored_text(a, ev->stanza, mine);
 	}
 	box_append(i, ev, owner_of_account(mine), &e, words);
+	order_note(mine, e.id);
 	if (e.flags & BOX_WAITS)
 		waits_late(i, ev);
 	mk_metric_add(i, STORED, 1);
@@ -215,7 +218,8 @@ static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev, bo
 		return archive_and_go_on(i, ev, is_in);
 	w = mk_alloc(sizeof *w);
 	w->is_in = is_in;
-	w->exists = p != NULL || is_in ||
+	/* The sender of a replayed message may have been removed since. */
+	w->exists = p != NULL || (is_in && !mk_ev_is_replay(ev)) ||
 		(ev->entity != NULL && mk_entity_sessions(ev->entity) != NULL);
 	return mk_ev_job_then(ev, look_up, looked_up, w);
 }
@@ -223,6 +227,13 @@ static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev, bo
 static enum mk_verdict on_in(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	return on_message(i, ev, true);
+}
+
+static enum mk_verdict on_accept(struct mk_inst *i, struct mk_ev_stanza *ev)
+{
+	if (mk_stanza_storable(ev->stanza) && !mk_ev_is_redelivery(ev) && ev->from != NULL)
+		order_accept(i, ev, is_archived(mk_inst_conf(i), ev->stanza, false));
+	return MK_NEXT;
 }
 
 static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
@@ -249,6 +260,8 @@ static int load(struct mk_module *m)
 
 	archive_load();
 	waits_load();
+	if (r == 0)
+		r = order_load(m);
 	return r < 0 ? r : query_load(m);
 }
 
@@ -318,6 +331,7 @@ static int start(struct mk_inst *i)
 	mk_inst_set_data(i, m);
 	if ((r = mk_on_stanza_in(i, MK_PRIO_LAST, MK_M_MESSAGE, on_in)) < 0 ||
 	    (r = mk_on_stanza_recovered(i, MK_PRIO_COPY, MK_M_MESSAGE, on_in)) < 0 ||
+	    (r = mk_on_stanza_deliver(i, MK_PRIO_REWRITE - 1, MK_M_MESSAGE, on_accept)) < 0 ||
 	    (r = mk_on_stanza_deliver(i, MK_PRIO_COPY, MK_M_MESSAGE, on_deliver)) < 0 ||
 	    (r = mk_on_account_removed(i, MK_PRIO_COPY, on_removed)) < 0 ||
 	    (r = start_requests(i)) < 0 || (r = start_features(i)) < 0 ||

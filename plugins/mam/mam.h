@@ -37,7 +37,7 @@ struct mam_conf {
 	bool preferences, search, groupchat, markers;
 };
 
-enum mam_metric { STORED, QUERIES, RESULTS, EXPIRED, OVER_QUOTA, RETRACTED, REFUSED };
+enum mam_metric { STORED, QUERIES, RESULTS, EXPIRED, OVER_QUOTA, RETRACTED, REFUSED, OVERTAKEN };
 
 /* ---- archive.c ----------------------------------------------------------------- */
 
@@ -133,6 +133,14 @@ enum mk_store_status box_delete(struct mk_store *st, struct owner o, const struc
 /* The same, but their places stay: ids, times and peers (XEP-0313 3.2). */
 enum mk_store_status box_blank(struct mk_store *st, struct owner o, const struct entry *e,
 	uint32_t n);
+
+/* ---- order.c -------------------------------------------------------------------- */
+
+int order_load(struct mk_module *m);
+/* At the account's home: a row with this id was appended to its archive. */
+void order_note(const struct mk_jid *account, int64_t id);
+/* In stanza_deliver, before anybody uses the message's id: makes it final. */
+void order_accept(struct mk_inst *i, struct mk_ev_stanza *ev, bool is_archived);
 
 /* ---- waits.c -------------------------------------------------------------------- */
 

@@ -696,7 +696,7 @@ static enum mk_store_status count_rows(struct mk_store *st, struct owner o, uint
 {
 	struct box_range r = { .before = INT64_MAX, .waits = true }, near = { .waits = true };
 	struct box_page page = { .more = true };
-	struct cursors c;
+	struct cursors c = { 0 };
 	enum mk_store_status s = cursors_read(st, o, &c);
 
 	for (uint32_t k = 0; s == MK_STORE_OK && k < c.rows.n; k++)
@@ -704,6 +704,8 @@ static enum mk_store_status count_rows(struct mk_store *st, struct owner o, uint
 			r.after = c.rows.row[k].v[3].as.i;
 	if (s == MK_STORE_OK)
 		s = box_count(st, o, &r, n_out);
+	if (s != MK_STORE_OK)
+		return s;
 	near.after = lowest(&c);
 	near.before = r.after + 1;
 	near.limit = PASS;

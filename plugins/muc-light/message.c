@@ -7,6 +7,7 @@
  */
 #include "light.h"
 
+#include <meerkat/cluster.h>
 #include <meerkat/sid.h>
 
 /* A message that tells nothing is lost, if nobody is there. */
@@ -77,6 +78,14 @@ static bool is_forged(const struct mk_jid *room, const struct mk_elem *e)
 	return yes;
 }
 
+static bool is_cluster_node(void)
+{
+	char name[MK_CLUSTER_NAME];
+
+	mk_cluster_name(MK_CLUSTER_HERE, name);
+	return name[0] != '\0';
+}
+
 static enum mk_verdict say(struct mk_inst *i, struct room *r, const struct occupant *who,
 	struct mk_ev_stanza *ev)
 {
@@ -89,8 +98,10 @@ static enum mk_verdict say(struct mk_inst *i, struct room *r, const struct occup
 		return mk_ev_refuse(ev, MK_ERR_JID_MALFORMED, NULL);
 	s = mk_stanza_new(MK_MESSAGE, "groupchat", from, r->occupants.v[0].jid);
 	mk_jid_unref(&from);
-	/* If this node is lost, the next home makes the same of it. */
-	mk_stanza_set_uid(s, mk_stanza_uid(said));
+	/* If this node is lost, the next home makes the same of it. A single server gives a new id, so
+	 * that ids enter the room's archive in order, however long the message was under way. */
+	if (is_cluster_node())
+		mk_stanza_set_uid(s, mk_stanza_uid(said));
 	if (mk_stanza_id(said) == NULL)
 		mk_token(id, sizeof id, 16);
 	mk_stanza_set_id(s, mk_stanza_id(said) != NULL ? mk_stanza_id(said) : id);

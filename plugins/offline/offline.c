@@ -12,6 +12,8 @@
  */
 #include "offline.h"
 
+#include <meerkat/delivery.h>
+
 #define NS_DELAY  "urn:xmpp:delay"
 #define NS_EXPIRE "jabber:x:expire"
 
@@ -26,6 +28,8 @@
 static const struct mk_conf_item items[] = {
 	MK_CONF_I(struct offline_conf, max_messages, "1000", "1..1000000",
 		"Messages kept for one user. Senders of more get an error."),
+	MK_CONF_I(struct offline_conf, max_waiting, "100000", "1..1000000000",
+		"Messages that may wait for one user in the archive of mam. Senders of more get an error."),
 	MK_CONF_E(struct offline_conf, when_full, "service-unavailable",
 		"service-unavailable|resource-constraint",
 		"Error that senders get then. MongooseIM and ejabberd use the second."),
@@ -122,7 +126,7 @@ static int room(const struct delivery *d)
 	return svc != NULL ? svc->room(inst, d->session) : -MK_ENOENT;
 }
 
-static bool may_get(const struct mk_session *s)
+bool may_get(const struct mk_session *s)
 {
 	return mk_session_is_open(s) && mk_session_is_available(s) && mk_session_priority(s) >= 0;
 }
@@ -172,6 +176,7 @@ static struct mk_stanza *restore(const struct mk_elem *e, struct mk_str domain, 
 	if (mk_stanza_from_elem(e, &s) < 0)
 		return NULL;
 	mk_stanza_set_uid(s, uid);
+	mk_stanza_set_stored(s, true);
 	if (c == NULL) {
 		c = mk_elem_add_text(mk_stanza_root(s), "delay", NS_DELAY, MK_STR("Offline Storage"));
 		mk_elem_set_str(c, "from", domain);
@@ -284,6 +289,10 @@ static void turn_page(struct mk_inst *i, struct mk_store *st, void *data)
 				entry_add, d));
 	}
 	d->is_over = d->n == 0;
+	/* Other plugins' queued rows keep these messages in the journal, which would deliver them again after
+	 * a crash. If the rows can't be written now, that is the lesser evil. */
+	if (!d->is_over)
+		mk_append_wait(st, &offline_message, mk_append_mark(&offline_message));
 	for (uint32_t k = 0; k < d->n; k++)
 		bytes += d->page->bytes[k];
 	d->limit = bytes > PAGE_BYTES ? (uint32_t)(PAGE_BYTES * (size_t)d->n / bytes) + 1 : PAGE;
@@ -407,6 +416,7 @@ static void page_turned(struct mk_inst *i, void *data)
 	d->is_in_job = false;
 	d->batch = NULL;
 	keep_fewer(mk_entity_jid(d->entity));
+	limit_fewer(mk_entity_jid(d->entity));
 	if (b != NULL)
 		batch_start(b);
 	if (d->is_loose) {
@@ -619,6 +629,8 @@ static int load(struct mk_module *m)
 
 	if (r == 0)
 		r = split_load(m);
+	if (r == 0)
+		r = limit_load(m);
 	return r < 0 ? r : mk_slot_register(m, &slot, &place_slot);
 }
 
@@ -638,7 +650,7 @@ static int start(struct mk_inst *i)
 		return r;
 	if ((r = mk_on_account_removed(i, MK_PRIO_COPY, keep_account_removed)) < 0)
 		return r;
-	if ((r = portable_start(i)) < 0 || (r = split_start(i)) < 0)
+	if ((r = portable_start(i)) < 0 || (r = split_start(i)) < 0 || (r = limit_start(i)) < 0)
 		return r;
 	return mk_disco_feature(i, MK_DISCO_HOST | MK_DISCO_ACCOUNT, "msgoffline");
 }

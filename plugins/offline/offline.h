@@ -1,8 +1,9 @@
 /*
  * offline/offline.h - what the files of this plugin share
  *
- * keep.c stores messages, offline.c delivers them, commands.c is for operators, portable.c for servers that
- * accounts come from or go to, split.c for a cluster that was split.
+ * keep.c stores messages, offline.c delivers them, limit.c limits those that wait in the archive. commands.c is
+ * for operators, portable.c for servers that accounts come from or go to, split.c for a cluster that was
+ * split.
  */
 #ifndef OFFLINE_H
 #define OFFLINE_H
@@ -15,7 +16,7 @@
 
 #define NS_HINTS "urn:xmpp:hints"
 
-struct offline_conf { int64_t max_messages; int when_full; };
+struct offline_conf { int64_t max_messages; int when_full; int64_t max_waiting; };
 
 enum { STORED, DELIVERED, FULL, NOBODY, FAILED, EXPIRED };
 
@@ -28,6 +29,8 @@ bool is_for_later(const struct mk_stanza *s);
 
 /* offline.c: whether a message, stored at that time, was of use for some seconds only, which have passed. */
 bool is_expired(struct mk_elem *e, int64_t time);
+/* offline.c: whether s takes messages to the bare address. */
+bool may_get(const struct mk_session *s);
 /* offline.c: a session of e that is available gets what is stored. */
 void deliver_again(struct mk_inst *i, struct mk_entity *e);
 
@@ -50,6 +53,11 @@ int  keep_load(struct mk_module *m);
 /* In jobs: the service for archives with messages that wait, or NULL. */
 const struct mk_archive_svc *archive_of(struct mk_inst *i, struct mk_inst **giver);
 int  portable_start(struct mk_inst *i);
+
+/* limit.c, on the account's worker: some of its messages were delivered. */
+void limit_fewer(const struct mk_jid *account);
+int  limit_load(struct mk_module *m);
+int  limit_start(struct mk_inst *i);
 
 /* split.c: a message is about to be stored, on its recipient's worker. */
 void split_stored(const struct mk_jid *to);

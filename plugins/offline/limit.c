@@ -1,0 +1,143 @@
+/*
+ * offline/limit.c - limits the number of messages that wait in a user's archive (max_waiting)
+ *
+ * Runs at the user's home, before the archive sees the message, so a message that is returned is not
+ * stored. A job counts what waits; then the worker counts along, and asks again when its number is old
+ * or reaches the limit. Its number may be too high, because it does not see deliveries.
+ */
+#include <meerkat/quota.h>
+
+#include "offline.h"
+
+#define PLACES     16384               /* per worker                            */
+#define VALID_USEC (10 * 60 * INT64_C(1000000))
+#define RETRY_USEC INT64_C(1000000)    /* the limit is reached, or storage failed */
+
+static int measure_waiting(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+	struct mk_quota_amount *out)
+{
+	struct mk_inst *archive;
+	const struct mk_archive_svc *svc = archive_of(i, &archive);
+	uint64_t n = 0;
+	int r = svc != NULL ? svc->waiting_count(archive, st, account, &n) : 0;
+
+	out->count = (int64_t)n;
+	return r;
+}
+
+static const struct mk_quota stored = { .size = sizeof stored, .name = "messages",
+	.what = "offline messages", .count_setting = "max_messages", .table = &offline_message };
+static const struct mk_quota waiting = { .size = sizeof waiting, .name = "waiting",
+	.what = "undelivered messages in the archive", .count_setting = "max_waiting",
+	.measure = measure_waiting };
+
+struct place {
+	uint64_t account;              /* mk_jid_hash                           */
+	int64_t count;
+	mk_usec until;
+	bool is_full;                  /* by the job's count                    */
+};
+struct table { struct place *places; };
+static uint32_t table_slot;
+
+static void table_fini(void *data) { mk_free(((struct table *)data)->places); }
+
+static struct place *place_of(const struct mk_jid *account)
+{
+	struct table *t = mk_worker_slot(table_slot);
+	uint64_t hash = mk_jid_hash(account);
+
+	if (t->places == NULL)
+		t->places = mk_alloc(PLACES * sizeof *t->places);
+	return &t->places[(hash >> 32 ^ hash) % PLACES];
+}
+
+void limit_fewer(const struct mk_jid *account)
+{
+	const struct table *t = mk_worker_slot(table_slot);
+	struct place *p = t->places != NULL ? place_of(account) : NULL;
+
+	if (p != NULL && p->is_full)
+		p->until = 0;
+}
+
+static enum mk_verdict admit(struct mk_inst *i, struct mk_ev_stanza *ev, struct place *p)
+{
+	const struct offline_conf *c = mk_inst_conf(i);
+	char text[MK_QUOTA_TEXT];
+
+	if (!p->is_full) {
+		p->count++;
+		return MK_NEXT;
+	}
+	mk_metric_add(i, FULL, 1);
+	return mk_ev_refuse(ev, c->when_full == 0 ? MK_ERR_SERVICE_UNAVAILABLE : MK_ERR_RESOURCE_CONSTRAINT,
+		mk_quota_text(i, &waiting, text));
+}
+
+static void count_work(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st, void *data)
+{
+	struct mk_quota_amount used;
+
+	if (measure_waiting(i, st, ev->to, &used) == 0)
+		*(int64_t *)data = used.count;
+}
+
+static enum mk_verdict count_done(struct mk_inst *i, struct mk_ev_stanza *ev, void *data)
+{
+	int64_t count = *(int64_t *)data;
+	struct place *p = place_of(ev->to);
+
+	mk_free(data);
+	/* Without storage the message is let in: the journal keeps it. */
+	*p = (struct place){ .account = mk_jid_hash(ev->to), .count = count < 0 ? 0 : count };
+	p->is_full = mk_quota_fits(i, &waiting, (struct mk_quota_amount){ p->count, -1 }, 1, 0) < 0;
+	p->until = mk_now_usec() + (p->is_full || count < 0 ? RETRY_USEC : VALID_USEC);
+	return admit(i, ev, p);
+}
+
+static bool has_recipient(const struct mk_ev_stanza *ev)
+{
+	for (struct mk_session *s = ev->entity != NULL ? mk_entity_sessions(ev->entity) : NULL; s != NULL;
+	     s = mk_session_next(s))
+		if (may_get(s) || mk_jid_eq(mk_session_jid(s), ev->to))
+			return true;
+	return false;
+}
+
+static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev)
+{
+	const struct offline_conf *c = mk_inst_conf(i);
+	struct mk_inst *archive;
+	struct place *p;
+	int64_t *count;
+
+	/* A message that comes again was acknowledged, and its sender may no longer get an error. */
+	if (has_recipient(ev) || !is_for_later(ev->stanza) || mk_ev_is_redelivery(ev) || mk_ev_is_replay(ev) ||
+	    archive_of(i, &archive) == NULL)
+		return MK_NEXT;
+	p = place_of(ev->to);
+	if (p->account == mk_jid_hash(ev->to) && p->until > mk_now_usec() &&
+	    (p->is_full || p->count < c->max_waiting))
+		return admit(i, ev, p);
+	count = mk_alloc(sizeof *count);
+	*count = -1;
+	return mk_ev_job_then(ev, count_work, count_done, count);
+}
+
+int limit_load(struct mk_module *m)
+{
+	static const struct mk_slot slot = { .size = sizeof slot, .scope = MK_SLOT_WORKER | MK_SLOT_REBUILT,
+		.bytes = sizeof(struct table), .fini = table_fini };
+
+	return mk_slot_register(m, &slot, &table_slot);
+}
+
+int limit_start(struct mk_inst *i)
+{
+	int r = mk_quota_add(i, &stored);
+
+	if (r == 0)
+		r = mk_quota_add(i, &waiting);
+	return r < 0 ? r : mk_on_stanza_deliver(i, MK_PRIO_REWRITE - 10, MK_M_MESSAGE, on_message);
+}
