@@ -105,6 +105,7 @@ static void become_available(struct mk_inst *i, struct mk_session *s, struct mk_
 	mk_session_send(s, st);
 	if (!is_first)
 		return;
+	retry_end(s);
 	will_changed(i, s, NULL);
 	greet(i, s);
 }
@@ -608,6 +609,8 @@ static int start(struct mk_inst *i)
 		r = mk_service_offer(i, "presence", 1, &service);
 	if (r >= 0)
 		r = lost_start(i);
+	if (r >= 0)
+		r = retry_start(i);
 	return r < 0 ? r : will_start(i);
 }
 

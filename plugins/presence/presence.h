@@ -4,6 +4,7 @@
  * state.c      the subscription state tables of RFC 6121 A, as a function
  * subscribe.c  subscriptions (RFC 6121 3)
  * session.c    what is known of a session: its presence, who was told
+ * retry.c      repeats an initial presence that failed because storage was away
  * ask.c        asks for the presence of contacts
  * lost.c       contacts whose node of the cluster is lost
  * will.c       who else has to hear of a client's end if its node is lost
@@ -91,6 +92,13 @@ void presence_send_all(struct mk_inst *i, const struct mk_entity *e, const struc
 void presence_send_gone(const struct mk_entity *e, const struct mk_jid *to);
 /* <presence type= from= to=/> */
 void presence_send(const struct mk_jid *from, const char *type, const struct mk_jid *to);
+
+/* ---- retry.c ----------------------------------------------------------------------- */
+
+int  retry_load_slots(struct mk_module *m);
+int  retry_start(struct mk_inst *i);
+/* The initial presence of s need not be repeated. */
+void retry_end(struct mk_session *s);
 
 /* ---- ask.c ------------------------------------------------------------------------- */
 

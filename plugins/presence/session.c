@@ -137,6 +137,8 @@ int presence_load_slots(struct mk_module *m)
 
 	if (r >= 0)
 		r = ask_load_slots(m);
+	if (r == 0)
+		r = retry_load_slots(m);
 	if (r >= 0)
 		r = lost_load_slots(m);
 	if (r >= 0)

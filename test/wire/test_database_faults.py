@@ -59,7 +59,7 @@ def served(db, proxy, make_server):
         **storage(db.settings_for(schema, host=proxy.host, user="plain", statement_timeout="1s",
                                   connect_timeout="2s")),
         "host_types": {"people": {"plugins": {"offline": {"max_messages": 1000000},
-                                              "mam": {}}}}}, start=False)
+                                              "mam": {}, "muc-light": {}}}}}, start=False)
     s.add_websocket()
     s.schema = schema
     s.start()
@@ -523,3 +523,40 @@ def test_a_newer_schema_is_refused_after_a_wait_too(db, make_server):
     assert s.process.wait(mk.client.TIMEOUT) == 1
     s.wait_log("roster: the database was used by a newer version")
     s.kill()
+
+
+def test_client_that_logs_in_while_the_server_is_away_gets_messages_later(db, served, connect):
+    """Its login comes from the cache, but its initial presence needs the roster."""
+    juliet = served.account()
+    for _ in range(3):
+        connect(juliet, server=served).close()
+    romeo = connect(served.account(), server=served)
+    db.stop()
+    c = connect(juliet, server=served)
+    c.send("<presence/>")
+    assert c.until(lambda e: name(e) == "presence").get("type") == "error"
+    db.start()
+    c.until(lambda e: name(e) == "presence" and e.get("type") is None)
+    romeo.message(juliet.jid, "There you are", id_="later")
+    c.until(lambda e: name(e) == "message" and e.get("id") == "later")
+
+
+def test_light_room_message_waits_for_an_absent_member_while_the_server_is_away(db, served, connect):
+    light = mk.light.Light(served, served.account, connect)
+    a, b = light.people(2)
+    room = light.room(a, b)
+    b.close()
+    db.stop()
+    id_ = room.say(a, "Nobody must miss this")
+    assert a.until(lambda e: e.get("id") == id_).get("type") == "groupchat"
+    a.settle(b.bare)
+    db.start()
+    deadline = time.monotonic() + WITHIN
+    while True:
+        try:
+            c = connect(b.account, server=served)
+            break
+        except (AuthFailed, StreamClosed):
+            assert time.monotonic() < deadline
+    c.send("<presence/>")
+    c.until(lambda e: name(e) == "message" and e.get("id") == id_)
