@@ -60,7 +60,8 @@ static const struct mk_column columns[] = {
 const struct mk_table fast_tokens = { .size = sizeof fast_tokens, .version = 1,
 	.name = "fast_token", .columns = columns, .flags = MK_TABLE_OWNED | MK_TABLE_SECRET,
 	.addresses = MK_ADDRESSES(
-		{ "client software device seed mechanism next_seed next_mechanism", MK_ADDRESS_NONE, NULL }) };
+		{ "client software device seed mechanism next_seed next_mechanism",
+		  MK_ADDRESS_NONE, NULL }) };
 static const struct mk_table *const tables[] = { &fast_tokens, NULL };
 
 /* ---- mechanisms ------------------------------------------------------------------------- */

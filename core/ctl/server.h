@@ -25,7 +25,7 @@ struct mk_server {
 	bool (*call)(void (*fn)(void *arg), void *arg);
 	void (*quit)(void);
 	int (*restore)(int file, int answer_to, struct mk_diag *d);    /* mk_app_restore */
-	int (*upgrade)(int answer_to, int64_t wait_ms, bool is_strict, struct mk_diag *d);   /* mk_app_upgrade */
+	int (*upgrade)(int answer_to, int64_t wait_ms, bool is_strict, struct mk_diag *d);
 	bool (*is_replaced)(void);     /* the program's file is another one now */
 	const struct mk_config *(*config)(void);       /* for jobs, until they return */
 	mk_usec (*started)(void);

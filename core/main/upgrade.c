@@ -132,7 +132,8 @@ static bool expects_same_workers(void)
 {
 	struct mk_config *c = NULL;
 	struct mk_diag d = { 0 };
-	bool is_same = mk_config_read(mk_app.config->path, &d, &c) < 0 || mk_app_workers(c) == mk_worker_count;
+	bool is_same = mk_config_read(mk_app.config->path, &d, &c) < 0 ||
+		mk_app_workers(c) == mk_worker_count;
 
 	if (c != NULL)
 		mk_config_free(&c);
@@ -471,7 +472,8 @@ static void on_ready(void)
 		if (has_any(&upgrade.losses))
 			mk_log(NULL, MK_WARN, "the upgrade could not hand over everything",
 				"disconnected=%lld can_resume=%lld rooms_lost=%lld reasons=%s",
-				(long long)l.disconnected, (long long)l.can_resume, (long long)l.rooms, l.reasons);
+				(long long)l.disconnected, (long long)l.can_resume, (long long)l.rooms,
+				l.reasons);
 		upgrade.is_over = true;
 		answer(version, &l, NULL);
 	}

@@ -47,7 +47,8 @@ int mk_slot_register(struct mk_module *m, const struct mk_slot *s, uint32_t *slo
 			return -MK_EINVAL;
 		kind.packing = *s;
 	} else if (!kind.is_rebuilt && m->plugin->abi_minor >= REBUILT_SINCE) {
-		mk_log(NULL, MK_WARN, "a slot has neither pack nor MK_SLOT_REBUILT, so an upgrade loses its state",
+		mk_log(NULL, MK_WARN,
+			"a slot has neither pack nor MK_SLOT_REBUILT, so an upgrade loses its state",
 			"plugin=%s scope=%s slot=%s", m->plugin->name,
 			scope == MK_SLOT_SESSION ? "session" : scope == MK_SLOT_ENTITY ? "entity" : "worker",
 			!kind.is_older && s->name != NULL ? s->name : "unnamed");

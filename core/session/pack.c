@@ -275,7 +275,8 @@ void mk_worker_slots_pack(struct mk_pack *p)
 			mk_pack_part_end(p, part);
 		} else {
 			mk_pack_part_drop(p, part);
-			mk_log(any_inst(m), MK_WARN, "a worker's slot could not be packed", "slot=%s", how->name);
+			mk_log(any_inst(m), MK_WARN, "a worker's slot could not be packed",
+				"slot=%s", how->name);
 		}
 	}
 }
@@ -402,7 +403,8 @@ void mk_worker_slots_unpack(struct mk_str bytes)
 			? any_inst(mk_slot_module(MK_SLOT_WORKER, (uint32_t)slot, &size)) : NULL;
 
 		if (i != NULL &&
-		    (how->unpack(i, NULL, NULL, mk_worker_slot((uint32_t)slot), &u, version) < 0 || u.has_failed))
+		    (how->unpack(i, NULL, NULL, mk_worker_slot((uint32_t)slot), &u, version) < 0 ||
+		     u.has_failed))
 			mk_log(i, MK_WARN, "a worker's slot of the old program can't be read",
 				"slot=%s version=%u", how->name, version);
 	}

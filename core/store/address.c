@@ -36,7 +36,8 @@ struct mk_address mk_table_address(const struct mk_table *t, uint32_t column)
 		return (struct mk_address){ c->name, MK_ADDRESS_NONE, NULL };
 	if (column == 1 && (t->flags & MK_TABLE_OWNED))
 		return (struct mk_address){ c->name, MK_ADDRESS_HOME, NULL };
-	return (struct mk_address){ c->name, mk_streq(mk_table_user(t), c->name) ? MK_ADDRESS_ERASED : 0, NULL };
+	return (struct mk_address){ c->name,
+		mk_streq(mk_table_user(t), c->name) ? MK_ADDRESS_ERASED : 0, NULL };
 }
 
 static bool has_column(const struct mk_table *t, struct mk_str name)

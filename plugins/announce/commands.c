@@ -74,7 +74,8 @@ void commands_next_page(struct mk_inst *i, const struct mk_jid *domain, struct m
 	struct call *c = mk_alloc(sizeof *c);
 	struct mk_json *args = mk_json_object();
 
-	*c = (struct call){ mk_jid_ref(domain), mk_stanza_ref(s), 0, after != NULL ? mk_strdup(after) : NULL };
+	*c = (struct call){ mk_jid_ref(domain), mk_stanza_ref(s), 0,
+		after != NULL ? mk_strdup(after) : NULL };
 	mk_json_put(args, "domain", mk_json_new_text(mk_jid_domain(c->domain)));
 	mk_json_put(args, "limit", mk_json_new_int(PAGE));
 	if (c->after != NULL)

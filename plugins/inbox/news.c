@@ -72,7 +72,8 @@ static void notes_fini(void *data)
 int news_load(struct mk_module *m)
 {
 	static const struct mk_slot slot = { .size = sizeof slot,
-		.scope = MK_SLOT_WORKER | MK_SLOT_REBUILT, .bytes = sizeof(struct notes), .fini = notes_fini };
+		.scope = MK_SLOT_WORKER | MK_SLOT_REBUILT, .bytes = sizeof(struct notes),
+		.fini = notes_fini };
 
 	first_id = mk_uid();
 	return mk_slot_register(m, &slot, &notes_slot);

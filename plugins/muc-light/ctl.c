@@ -55,7 +55,8 @@ int change_from_job(struct mk_inst *i, struct mk_store *st, struct wish *w, stru
 }
 
 /* An account that is no more leaves its rooms: who takes the name next is somebody else. */
-void account_removed(struct mk_inst *i, const struct mk_ev_account *ev, struct mk_store *st)
+static int leave_rooms(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	struct mk_str domain)
 {
 	const struct light_conf *c = mk_inst_conf(i);
 	struct mk_jid *service = NULL, *room;
@@ -64,22 +65,26 @@ void account_removed(struct mk_inst *i, const struct mk_ev_account *ev, struct m
 	uint32_t n = 0;
 	int err;
 
-	if (mk_claim_address(c->host, mk_jid_domain(ev->jid), &service) < 0)
-		return;
-	err = rooms_of(st, service, ev->jid, &rooms, &n);
+	if (mk_claim_address(c->host, domain, &service) < 0)
+		return 0;
+	err = rooms_of(st, service, user, &rooms, &n);
 	for (uint32_t k = 0; err == 0 && k < n; k++) {
 		struct wish w = { .what = AFFILIATE, .is_account_removal = true };
 		if (mk_jid_parse(rooms[k], &room) < 0)
 			continue;
 		w.room = room;
-		affs_add(&w.affs, ev->jid, AFF_NONE, 0);
+		affs_add(&w.affs, user, AFF_NONE, 0);
 		err = change_from_job(i, st, &w, &o);
 	}
-	if (err < 0)
-		mk_log(i, MK_WARN, "a removed account is still a member of rooms", "user=%s",
-			mk_jid_full(ev->jid));
 	mk_jid_unref(&service);
+	return err;
 }
+
+static int account_removed(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+{
+	return mk_removal_each_domain(i, st, &occupant_table, user, leave_rooms);
+}
+const struct mk_removal_svc light_removal = { sizeof light_removal, account_removed };
 
 /* ---- commands ------------------------------------------------------------------------------ */
 

@@ -25,6 +25,7 @@
 #define LIGHT_H
 
 #include <meerkat/plugin.h>
+#include <meerkat/removal.h>
 #include <meerkat/quota.h>
 
 #include "affs.h"
@@ -69,6 +70,7 @@ void room_unref(struct room **r);
 
 /* ---- store.c ------------------------------------------------------------------------- */
 
+extern const struct mk_table occupant_table;
 extern const struct mk_table *const light_tables[];
 /* In jobs: 0, -MK_EAGAIN, -MK_EIO, or as it says. */
 
@@ -116,7 +118,7 @@ int change_make(struct mk_inst *i, struct mk_store *st, struct mk_arena *a, cons
 void outcome_clear(struct outcome *o);
 /* ctl.c: the same, and the room's home tells its members. Takes w. refused: what was wrong. */
 int change_from_job(struct mk_inst *i, struct mk_store *st, struct wish *w, struct outcome *refused);
-void account_removed(struct mk_inst *i, const struct mk_ev_account *ev, struct mk_store *st);
+extern const struct mk_removal_svc light_removal;
 extern const struct mk_command *const light_commands[];
 
 /* ---- room.c -------------------------------------------------------------------------- */

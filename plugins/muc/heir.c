@@ -663,7 +663,8 @@ static void on_change(struct mk_inst *i, enum mk_cluster_event what, int node)
 int heir_load(struct mk_module *m)
 {
 	static const struct mk_slot slot = { .size = sizeof slot,
-		.scope = MK_SLOT_WORKER | MK_SLOT_REBUILT, .bytes = sizeof(struct worker), .fini = worker_fini };
+		.scope = MK_SLOT_WORKER | MK_SLOT_REBUILT, .bytes = sizeof(struct worker),
+		.fini = worker_fini };
 
 	return mk_slot_register(m, &slot, &worker_slot);
 }

@@ -299,13 +299,11 @@ static int start(struct mk_inst *i)
 	if (err == 0)
 		err = mk_disco_extend(i, MK_DISCO_HOST, true, host_items);
 	if (err == 0)
-		err = mk_on_account_removed_stored(i, MK_PRIO_ROUTE, affils_removed);
+		err = removal_start(i);
 	if (err == 0)
 		err = mk_cluster_handle(i, ARRIVAL, 1, arrival_look);
 	if (err == 0)
 		err = mk_cluster_handle(i, ABSENT, 1, absent_asked);
-	if (err == 0)
-		err = mk_cluster_handle(i, REMOVED, 1, affil_forget);
 	if (err == 0)
 		err = mk_cluster_handle(i, OPERATOR, 1, operator_ask);
 	if (err == 0)

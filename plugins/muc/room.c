@@ -193,6 +193,10 @@ void room_free(struct room *r)
 
 /* The room is closed, or the plugin stops; then a job may still read the room: it is
  * freed when that is back. */
+static _Thread_local struct room *open_rooms;
+
+struct room *rooms_first(void) { return open_rooms; }
+
 static void place_fini(void *data)
 {
 	struct room *r = ((struct place *)data)->room;
@@ -200,6 +204,9 @@ static void place_fini(void *data)
 	if (r == NULL)
 		return;
 	((struct place *)data)->room = NULL;
+	*r->link = r->next;
+	if (r->next != NULL)
+		r->next->link = r->link;
 	mk_timer_stop(&r->idle);
 	mk_timer_stop(&r->cooling);
 	listing_remove(r);
@@ -258,6 +265,11 @@ struct room *room_open(struct mk_inst *i, struct mk_entity *e)
 	mk_random(r->secret, sizeof r->secret);
 	r->affil_version = mav_new_version();
 	((struct place *)mk_entity_slot(e, place_slot))->room = r;
+	r->next = open_rooms;
+	r->link = &open_rooms;
+	if (r->next != NULL)
+		r->next->link = &r->next;
+	open_rooms = r;
 	mk_metric_add(i, ROOMS, 1);
 	if (muc_is_clustered(i))
 		heir_begin(r);

@@ -157,6 +157,7 @@ struct message {               /* of the history; newest last           */
 struct crowd { struct occupant **v; uint32_t n, size; };
 
 struct room {
+	struct room *next, **link;     /* all that are open on this worker      */
 	struct mk_inst *inst;
 	struct mk_entity *entity;      /* whose slot this is                    */
 	struct mk_jid *jid;            /* ref: room@service                     */
@@ -246,6 +247,8 @@ static inline struct mk_str occupant_nick(const struct occupant *o)
 struct room *room_open(struct mk_inst *i, struct mk_entity *e);
 /* Forgets it: the slot is cleared. Nobody is told. */
 void room_close(struct room *r);
+/* The open rooms of this worker, of all host types; room.next leads on. */
+struct room *rooms_first(void);
 int  room_load_slots(struct mk_module *m);
 /* Forgets all affiliations and reserved nicknames. */
 void room_affils_clear(struct room *r);
@@ -509,11 +512,8 @@ int  store_count(struct mk_store *st, struct mk_str domain, struct mk_str before
 /* Persistent rooms that jid (bare) owns; in a job. */
 int  store_owned(struct mk_store *st, const struct mk_jid *room, const struct mk_jid *jid,
 	uint64_t *out);
-/* Hook account_removed: rooms of its domain in memory forget it. */
-void affils_removed(struct mk_inst *i, const struct mk_ev_account *ev, struct mk_store *st);
-/* The same for one room, at its home, by a message of this name. */
-#define REMOVED "removed"
-mk_cluster_fn affil_forget;
+/* From now on, rooms in memory forget the affiliations of accounts that are removed. */
+int  removal_start(struct mk_inst *i);
 extern const struct mk_table *const muc_tables[];
 
 /* ---- archive.c ----------------------------------------------------------------------- */

@@ -7,6 +7,8 @@
  */
 #include "room.h"
 
+#include <meerkat/removal.h>
+
 enum { R_DOMAIN, R_ROOM, R_NAME, R_DESC, R_LANG, R_PUBSUB, R_PASSWORD, R_MAX_USERS, R_HISTORY,
 	R_SLOW, R_PUBLIC, R_MEMBERS_ONLY, R_MODERATED, R_LOGGED, R_SUBJECT_BY_ALL, R_INVITE,
 	R_VISITOR_NICK, R_VISITOR_STATUS, R_ALLOW_PM, R_WHOIS, R_BROADCAST, R_GET_MEMBERS,
@@ -618,9 +620,31 @@ int store_owned(struct mk_store *st, const struct mk_jid *room, const struct mk_
 
 /* ---- an account that is no more ------------------------------------------------------ */
 
+#define REMOVED      "removed"         /* message to the home of a stored room  */
+#define AFFILIATIONS "affiliations"    /* as a cache; its keys are bare JIDs    */
+
 /* The rows go with the user (mk_table.user); what is in memory goes as well: who takes the
  * name next is somebody else. */
-void affil_forget(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void forget(struct room *r, const struct mk_jid *user)
+{
+	room_set_affil(r, user, AFFIL_NONE, NULL, NULL);
+	heir_head(r);
+}
+
+/* No row leads to a room that is not stored, so each worker looks through its own. */
+static void forget_in_temporary_rooms(struct mk_inst *i, struct mk_str key)
+{
+	struct mk_jid *user = NULL;
+
+	if (key.n == 0 || mk_jid_parse(key, &user) < 0)
+		return;
+	for (struct room *r = rooms_first(); r != NULL; r = r->next)
+		if (r->inst == i && !r->is_stored && room_affil_entry(r, user) != NULL)
+			forget(r, user);
+	mk_jid_unref(&user);
+}
+
+static void affil_forget(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
 	struct mk_cluster_question *q)
 {
 	struct room *r = room_peek(e);
@@ -628,10 +652,8 @@ void affil_forget(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_e
 
 	(void)i;
 	(void)q;
-	if (r != NULL && mk_jid_parse(m->bytes, &user) == 0) {
-		room_set_affil(r, user, AFFIL_NONE, NULL, NULL);
-		heir_head(r);
-	}
+	if (r != NULL && mk_jid_parse(m->bytes, &user) == 0)
+		forget(r, user);
 	mk_jid_unref(&user);
 }
 
@@ -646,28 +668,42 @@ static void tell_room(struct mk_inst *i, struct mk_str address, const struct mk_
 	mk_jid_unref(&room);
 }
 
-void affils_removed(struct mk_inst *i, const struct mk_ev_account *ev, struct mk_store *st)
+static int tell_stored_rooms(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	struct mk_str domain)
 {
-	struct mk_value key = mk_text(mk_jid_domain(ev->jid));
+	struct mk_value key = mk_text(domain);
 	struct mk_range range = { .size = sizeof range, .limit = ROWS,
 		.equals = equal_to(mk_store_arena(st), A_COLUMNS, A_USER,
-			mk_text(mk_jid_bare(ev->jid))) };
+			mk_text(mk_jid_bare(user))) };
 	struct mk_rows rows = { NULL, 0, true };
 	enum mk_store_status s = MK_STORE_OK;
 
 	while (rows.more && s == MK_STORE_OK) {
 		s = mk_query(st, &affil_table, &key, &range, &rows);
 		for (uint32_t k = 0; s == MK_STORE_OK && k < rows.n; k++)
-			tell_room(i, mk_value_str(&rows.row[k].v[A_ROOM]), ev->jid);
+			tell_room(i, mk_value_str(&rows.row[k].v[A_ROOM]), user);
 		if (s == MK_STORE_OK && rows.n != 0)
 			range.after = &rows.row[rows.n - 1].v[A_ROOM];
 		else
 			break;
 	}
-	if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
-		mk_log(i, MK_WARN, "rooms may still know a removed account until they are loaded "
-			"again",
-			"user=%s", mk_jid_full(ev->jid));
+	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : failure(s);
+}
+
+static int account_removed(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+{
+	mk_cluster_forget(i, AFFILIATIONS, mk_jid_bare(user));
+	return mk_removal_each_domain(i, st, &affil_table, user, tell_stored_rooms);
+}
+
+int removal_start(struct mk_inst *i)
+{
+	static const struct mk_removal_svc removal = { sizeof removal, account_removed };
+	int err = mk_cluster_handle(i, REMOVED, 1, affil_forget);
+
+	if (err == 0)
+		err = mk_cluster_cache(i, AFFILIATIONS, forget_in_temporary_rooms);
+	return err < 0 ? err : mk_service_offer(i, MK_REMOVAL, 1, &removal);
 }
 
 /* ---- writing ------------------------------------------------------------------------- */

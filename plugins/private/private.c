@@ -38,7 +38,10 @@ static const struct mk_column columns[] = {
 };
 enum { C_DOMAIN, C_USER, C_ELEMENT, C_XML, COLUMNS };
 static const struct mk_table table = { .size = sizeof table, .version = 1, .name = "private",
-	.columns = columns, .flags = MK_TABLE_OWNED };
+	.columns = columns, .flags = MK_TABLE_OWNED,
+	.addresses = MK_ADDRESSES(
+		{ "xml", MK_ADDRESS_KEPT, "another user's private XML" },
+		{ "element", MK_ADDRESS_NONE, NULL }) };
 static const struct mk_table *const tables[] = { &table, NULL };
 
 static const struct mk_quota quota = { .size = sizeof quota, .name = "elements", .what = "private elements",

@@ -4,6 +4,8 @@
  */
 #include "pubsub.h"
 
+#include <meerkat/removal.h>
+
 #include "pep.h"
 #include "tie.h"
 
@@ -103,21 +105,29 @@ static int disown(struct call *c, const char *creator)
 	return err;
 }
 
-/* Its nodes and items, and what it was at others, go with the tables' rows of the user. */
-static void on_removed(struct mk_inst *i, const struct mk_ev_account *ev, struct mk_store *st)
+static int disown_at(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, struct mk_str domain)
 {
 	const struct pubsub_conf *conf = mk_inst_conf(i);
 	struct mk_jid *service = NULL;
 	struct call c;
-	int err = call_begin(&c, i, st, ev->jid, NULL) ? people_erase(&c) : 0;
+	int err = 0;
 
-	if (err == 0 && mk_claim_address(conf->host, mk_jid_domain(ev->jid), &service) == 0 &&
-	    call_begin(&c, i, st, service, NULL))
-		err = disown(&c, mk_jid_full(ev->jid));
-	if (err < 0)
-		mk_log(i, MK_WARN, "nodes of a removed account may be left", "user=%s", mk_jid_full(ev->jid));
+	if (mk_claim_address(conf->host, domain, &service) == 0 && call_begin(&c, i, st, service, NULL))
+		err = disown(&c, mk_jid_full(user));
 	mk_jid_unref(&service);
+	return err;
 }
+
+/* Its own nodes and items, and what it was at others, go with the tables' rows of the user. */
+static int on_removed(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+{
+	struct call c;
+	int err = mk_streq(mk_domain_type(user), mk_inst_type(i)) && call_begin(&c, i, st, user, NULL)
+		? people_erase(&c) : 0;
+
+	return err < 0 ? err : mk_removal_each_domain(i, st, &node_table, user, disown_at);
+}
+static const struct mk_removal_svc removal = { sizeof removal, on_removed };
 
 /* ---- life ------------------------------------------------------------------------------------ */
 
@@ -190,7 +200,7 @@ static int start(struct mk_inst *i)
 		err = pending_start(i);
 	if (err == 0)
 		err = portable_start(i);
-	return err == 0 ? mk_on_account_removed_stored(i, MK_PRIO_ROUTE, on_removed) : err;
+	return err == 0 ? mk_service_offer(i, MK_REMOVAL, 1, &removal) : err;
 }
 
 MK_PLUGIN(pubsub, "pubsub", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0", .license = "BSD-2-Clause",

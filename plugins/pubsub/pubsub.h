@@ -82,6 +82,7 @@ bool is_admin(struct call *c);
 
 extern const struct mk_quota nodes_quota, service_nodes_quota, items_quota;
 
+extern const struct mk_table node_table;
 extern const struct mk_table *const pubsub_tables[];
 
 struct node {

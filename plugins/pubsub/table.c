@@ -27,8 +27,12 @@ static const struct mk_column node_columns[] = {
 	{ "last", MK_INT, 0 },                     /* seq of the newest; 0: none */
 	{ 0 }
 };
-static const struct mk_table node_table = { .size = sizeof node_table, .version = 1,
-	.name = "pubsub_node", .columns = node_columns, .flags = MK_TABLE_OWNED };
+const struct mk_table node_table = { .size = sizeof node_table, .version = 1,
+	.name = "pubsub_node", .columns = node_columns, .flags = MK_TABLE_OWNED,
+	.addresses = MK_ADDRESSES(
+		{ "creator", MK_ADDRESS_ERASED, NULL },
+		{ "config", MK_ADDRESS_KEPT, "settings of somebody else's node" },
+		{ "node", MK_ADDRESS_NONE, NULL }) };
 
 enum { I_DOMAIN, I_USER, I_NODE, I_SEQ, I_ITEM, I_PUBLISHER, I_PAYLOAD, I_COLUMNS };
 static const struct mk_column item_columns[] = {
@@ -42,7 +46,10 @@ static const struct mk_column item_columns[] = {
 	{ 0 }
 };
 static const struct mk_table item_table = { .size = sizeof item_table, .version = 1,
-	.name = "pubsub_item", .columns = item_columns, .flags = MK_TABLE_OWNED };
+	.name = "pubsub_item", .columns = item_columns, .flags = MK_TABLE_OWNED,
+	.addresses = MK_ADDRESSES(
+		{ "item publisher payload", MK_ADDRESS_KEPT, "an item of somebody else's node" },
+		{ "node", MK_ADDRESS_NONE, NULL }) };
 
 enum { P_DOMAIN, P_USER, P_NODE, P_ITEM, P_SEQ, P_BYTES, P_COLUMNS };
 static const struct mk_column place_columns[] = {
@@ -55,7 +62,10 @@ static const struct mk_column place_columns[] = {
 	{ 0 }
 };
 static const struct mk_table place_table = { .size = sizeof place_table, .version = 2,
-	.name = "pubsub_place", .columns = place_columns, .flags = MK_TABLE_OWNED };
+	.name = "pubsub_place", .columns = place_columns, .flags = MK_TABLE_OWNED,
+	.addresses = MK_ADDRESSES(
+		{ "item", MK_ADDRESS_KEPT, "an item of somebody else's node" },
+		{ "node", MK_ADDRESS_NONE, NULL }) };
 
 /* Which nodes a collection has. */
 enum { C_DOMAIN, C_USER, C_COLLECTION, C_NODE, C_SINCE, C_COLUMNS };
@@ -68,7 +78,8 @@ static const struct mk_column child_columns[] = {
 	{ 0 }
 };
 static const struct mk_table child_table = { .size = sizeof child_table, .version = 1,
-	.name = "pubsub_child", .columns = child_columns, .flags = MK_TABLE_OWNED };
+	.name = "pubsub_child", .columns = child_columns, .flags = MK_TABLE_OWNED,
+	.addresses = MK_ADDRESSES({ "collection node", MK_ADDRESS_NONE, NULL }) };
 
 /* How much an account stores. There is no row until it is counted. */
 enum { U_DOMAIN, U_USER, U_BYTES, U_COLUMNS };
@@ -92,7 +103,10 @@ static const struct mk_column affil_columns[] = {
 	{ 0 }
 };
 static const struct mk_table affil_table = { .size = sizeof affil_table, .version = 1,
-	.name = "pubsub_affiliation", .columns = affil_columns, .user = "user" };
+	.name = "pubsub_affiliation", .columns = affil_columns, .user = "user",
+	.addresses = MK_ADDRESSES(
+		{ "account jid", MK_ADDRESS_ERASED, NULL },
+		{ "node", MK_ADDRESS_NONE, NULL }) };
 
 enum { S_DOMAIN, S_ACCOUNT, S_NODE, S_JID, S_USER, S_SUBID, S_PENDING, S_SILENT, S_EXPIRES, S_TOLD, S_DEPTH,
 	S_TEMPORARY, S_SHOWS, S_SAYS, S_COLUMNS };
@@ -114,7 +128,10 @@ static const struct mk_column sub_columns[] = {
 	{ 0 }
 };
 static const struct mk_table sub_table = { .size = sizeof sub_table, .version = 3,
-	.name = "pubsub_subscription", .columns = sub_columns, .user = "user" };
+	.name = "pubsub_subscription", .columns = sub_columns, .user = "user",
+	.addresses = MK_ADDRESSES(
+		{ "account jid", MK_ADDRESS_ERASED, NULL },
+		{ "node subid", MK_ADDRESS_NONE, NULL }) };
 
 enum { T_DOMAIN, T_ACCOUNT, T_NODE, T_JID, T_USER, T_SINCE, T_COLUMNS };
 static const struct mk_column tie_columns[] = {
@@ -127,7 +144,10 @@ static const struct mk_column tie_columns[] = {
 	{ 0 }
 };
 static const struct mk_table tie_table = { .size = sizeof tie_table, .version = 1,
-	.name = "pubsub_tie", .columns = tie_columns, .user = "user" };
+	.name = "pubsub_tie", .columns = tie_columns, .user = "user",
+	.addresses = MK_ADDRESSES(
+		{ "account jid", MK_ADDRESS_ERASED, NULL },
+		{ "node", MK_ADDRESS_NONE, NULL }) };
 
 const struct mk_table *const pubsub_tables[] = { &node_table, &item_table, &place_table, &child_table,
 	&used_table, &affil_table, &sub_table, &tie_table, NULL };

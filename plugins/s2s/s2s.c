@@ -89,7 +89,8 @@ struct mk_elem *stream_error(const char *condition)
 static int load(struct mk_module *m)
 {
 	static const struct mk_slot remotes = { .size = sizeof remotes,
-		.scope = MK_SLOT_WORKER | MK_SLOT_REBUILT, .bytes = sizeof(struct remotes), .fini = remotes_end };
+		.scope = MK_SLOT_WORKER | MK_SLOT_REBUILT, .bytes = sizeof(struct remotes),
+		.fini = remotes_end };
 	static const struct mk_slot ins = { .size = sizeof ins,
 		.scope = MK_SLOT_WORKER | MK_SLOT_REBUILT, .bytes = sizeof(void *) };
 	static const struct mk_slot remote = { .size = sizeof remote,

@@ -32,7 +32,8 @@ enum { MK_EVENT_DOMAIN, MK_EVENT_ID, MK_EVENT_PART, MK_EVENT_USER, MK_EVENT_BODY
 	{ "body", MK_TEXT, 0 },                                                \
 	{ NULL, 0, 0 } }
 static const struct mk_address mk_events_addresses[] = {
-	{ "body", MK_ADDRESS_KEPT, "an event of another account, until it is delivered" }, { NULL, 0, NULL } };
+	{ "body", MK_ADDRESS_KEPT, "an event of another account, until it is delivered" },
+	{ NULL, 0, NULL } };
 #define MK_EVENTS_TABLE(table_name, table_columns) { .size = sizeof(struct mk_table), .version = 1, \
 	.name = table_name, .columns = table_columns, .user = "user", .addresses = mk_events_addresses }
 
