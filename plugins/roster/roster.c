@@ -382,40 +382,6 @@ static enum mk_verdict guard(struct mk_inst *i, struct mk_ev_stanza *ev)
 	return MK_FAIL;
 }
 
-/* ---- the end of an account ---------------------------------------------------------------- */
-
-struct farewell { const struct mk_jid *user; };
-
-static void send_type(const struct mk_jid *from, const char *type, const struct mk_jid *to)
-{
-	struct mk_stanza *s = mk_stanza_new(MK_PRESENCE, type, from, to);
-	mk_send(&s);
-}
-
-static void farewell_one(const struct mk_roster_item *item, void *arg)
-{
-	const struct farewell *f = arg;
-	struct mk_jid *contact = NULL;
-
-	if (mk_jid_parsez(item->contact, &contact) < 0)
-		return;
-	if (item->flags & (MK_ROSTER_TO | MK_ROSTER_ASK))
-		send_type(f->user, "unsubscribe", contact);
-	if (item->flags & (MK_ROSTER_FROM | MK_ROSTER_PENDING))
-		send_type(f->user, "unsubscribed", contact);
-	mk_jid_unref(&contact);
-}
-
-/* XEP-0077 3.2: subscriptions of an account that is gone are cancelled. */
-static void on_removed(struct mk_inst *i, const struct mk_ev_account *ev, struct mk_store *st)
-{
-	struct farewell f = { ev->jid };
-
-	if (roster_items(i, st, ev->jid, UINT32_MAX, farewell_one, &f) < 0)
-		mk_log(i, MK_WARN, "contacts of a removed account could not be told", "user=%s",
-			mk_jid_full(ev->jid));
-}
-
 /* ---- the plugin ---------------------------------------------------------------------------- */
 
 static int service_items(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, uint32_t flags,
@@ -460,7 +426,7 @@ static int start(struct mk_inst *i)
 	if (r >= 0)
 		r = mk_on_stanza_deliver(i, MK_PRIO_GUARD + 3, MK_M_IQ, guard);
 	if (r >= 0)
-		r = mk_on_account_removed_stored(i, MK_PRIO_ROUTE, on_removed);
+		r = mk_on_account_removed_stored(i, MK_PRIO_ROUTE, roster_account_removed);
 	return r;
 }
 

@@ -7,6 +7,7 @@
  * far.c      changes of rosters whose home is another node
  * portable.c contacts that come from another server, or go there
  * renew.c    a user's contacts have become others, by another plugin's will
+ * removal.c  cancels the subscriptions of an account that is removed
  * roster.c   the protocol
  */
 #ifndef ROSTER_H
@@ -138,6 +139,10 @@ struct mk_stanza *roster_push_new(const struct mk_jid *user, const struct mk_jid
 /* roster_apply at the user's home, later. Takes *c. Workers and jobs. */
 void roster_apply_later(struct mk_inst *i, struct mk_roster_change **c);
 int roster_far_start(struct mk_inst *i);
+
+/* ---- removal.c ------------------------------------------------------------------ */
+
+void roster_account_removed(struct mk_inst *i, const struct mk_ev_account *ev, struct mk_store *st);
 
 /* ---- renew.c -------------------------------------------------------------------- */
 

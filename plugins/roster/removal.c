@@ -1,0 +1,96 @@
+/*
+ * roster/removal.c - cancels the subscriptions of an account that is removed (XEP-0077 3.2)
+ *
+ * Runs in the job that removes the account. Contacts are told by stanzas. A contact who blocks the account
+ * would drop those and keep the subscription, which the next owner of the name would inherit. So the
+ * roster of such a contact is changed directly.
+ */
+#include "roster.h"
+
+#include <meerkat/svc/blocking.h>
+
+struct removal {
+	struct mk_inst *inst;
+	struct mk_store *st;
+	const struct mk_jid *user;
+	int err;                       /* the last failure                      */
+};
+
+struct provider { struct mk_inst *inst; const void *fns; };
+
+static bool take_first(struct mk_inst *giver, const void *fns, void *arg)
+{
+	*(struct provider *)arg = (struct provider){ giver, fns };
+	return false;
+}
+
+/* All NULL if the contact is on another server, or its host type lacks the service. */
+static struct provider provider_for(struct mk_inst *i, const struct mk_jid *contact, const char *service)
+{
+	struct provider p = { 0 };
+
+	if (mk_jid_local(contact).n != 0 && mk_domain_type(contact) != NULL)
+		mk_service_each(i, mk_jid_domain(contact), service, 1, take_first, &p);
+	return p;
+}
+
+static int cancel(struct mk_roster_item *item, void *arg)
+{
+	const uint32_t ended = MK_ROSTER_TO | MK_ROSTER_FROM | MK_ROSTER_ASK | MK_ROSTER_PENDING;
+
+	(void)arg;
+	if (!(item->flags & ended))
+		return MK_ROSTER_KEEP;
+	item->flags &= ~ended;
+	item->request = MK_STR_NONE;
+	return MK_ROSTER_WRITE;
+}
+
+static int cancel_if_blocked(const struct removal *r, const struct mk_jid *contact)
+{
+	const struct provider blocking = provider_for(r->inst, contact, "blocking");
+	const struct provider roster = provider_for(r->inst, contact, "roster");
+	const struct mk_blocking_svc *svc = blocking.fns;
+	int err;
+
+	if (svc == NULL || roster.inst == NULL ||
+	    svc->check(blocking.inst, r->st, contact, r->user, MK_BLOCKING_OTHER) == 1)
+		return 0;
+	err = roster_change(roster.inst, r->st, contact, r->user, cancel, NULL, NULL);
+	return err == -MK_EPERM ? 0 : err;     /* another plugin gives this contact */
+}
+
+static void send_type(const struct mk_jid *from, const char *type, const struct mk_jid *to)
+{
+	struct mk_stanza *s = mk_stanza_new(MK_PRESENCE, type, from, to);
+
+	mk_send(&s);
+}
+
+static void tell_contact(const struct mk_roster_item *item, void *arg)
+{
+	const bool watches = item->flags & (MK_ROSTER_TO | MK_ROSTER_ASK);
+	const bool is_watched = item->flags & (MK_ROSTER_FROM | MK_ROSTER_PENDING);
+	struct removal *r = arg;
+	struct mk_jid *contact = NULL;
+	int err;
+
+	if ((!watches && !is_watched) || mk_jid_parsez(item->contact, &contact) < 0)
+		return;
+	if ((err = cancel_if_blocked(r, contact)) < 0)
+		r->err = err;
+	if (watches)
+		send_type(r->user, "unsubscribe", contact);
+	if (is_watched)
+		send_type(r->user, "unsubscribed", contact);
+	mk_jid_unref(&contact);
+}
+
+void roster_account_removed(struct mk_inst *i, const struct mk_ev_account *ev, struct mk_store *st)
+{
+	struct removal r = { i, st, ev->jid, 0 };
+
+	if (roster_items(i, st, ev->jid, UINT32_MAX, tell_contact, &r) < 0 || r.err < 0)
+		mk_log(i, MK_WARN, "contacts of a removed account could not be told", "user=%s",
+			mk_jid_full(ev->jid));
+}
