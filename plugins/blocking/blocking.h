@@ -4,7 +4,7 @@
  * document.c   a user's lists as an element
  * rules.c      the same, ready to be asked
  * memory.c     lists in storage, and in memory at the account's home
- * owners.c     which accounts may have lists, while storage is unavailable
+ * owners.c     which accounts may have lists, without asking storage
  * guard.c      what is stopped, and how who sent it hears of it
  * change.c     a change of the lists, and who is told
  * privacy.c    privacy lists (XEP-0016)
@@ -62,9 +62,11 @@ void owners_start(struct mk_inst *i);
 void owners_stop(struct mk_inst *i);
 /* Starts the scan of the table, unless it has run. On a worker. */
 void owners_scan(struct mk_inst *i);
-/* The next owners_scan runs again. Any thread, like the two below. */
+/* The next owners_scan runs again. Any thread, like those below. */
 void owners_rescan(struct mk_inst *i);
 void owners_add(const struct mk_jid *account);
+/* Whether the scan has ended, so that owners_may_have has no false negatives. */
+bool owners_are_known(const struct mk_inst *i);
 bool owners_may_have(const struct mk_jid *account);
 
 /* ---- guard.c -------------------------------------------------------------------------- */

@@ -350,9 +350,19 @@ static int check(struct mk_inst *i, struct mk_store *st, const struct mk_jid *ac
 	return r;
 }
 
+static int knows(struct mk_inst *i, const struct mk_jid *account, const struct mk_jid *other,
+	enum mk_blocking_what what)
+{
+	const struct lists *l;
+
+	if (memory_find(i, mk_entity_find(account), account, &l))
+		return l == NULL || is_own(account, other) || session_allows(l, NULL, other, what);
+	return owners_are_known(i) && !owners_may_have(account) ? 1 : -MK_EAGAIN;
+}
+
 int guard_start(struct mk_inst *i)
 {
-	static const struct mk_blocking_svc service = { sizeof service, allows, check };
+	static const struct mk_blocking_svc service = { sizeof service, allows, check, knows };
 	int r = mk_on_stanza_deliver(i, MK_PRIO_GUARD - 10, MK_M_ALL | MK_M_SKIPS, on_deliver);
 
 	if (r >= 0)

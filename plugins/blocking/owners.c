@@ -1,5 +1,5 @@
 /*
- * blocking/owners.c - which accounts may have lists, for the time in which storage is unavailable
+ * blocking/owners.c - which accounts may have lists, without asking storage
  *
  * One bit for each hash of an account, shared by all threads. A bit is set by a scan of the table after
  * the start, and whenever lists are read or changed. No bit is cleared, so false positives occur.
@@ -36,7 +36,8 @@ bool owners_may_have(const struct mk_jid *account)
 
 /* ---- the scan ------------------------------------------------------------------------------ */
 
-struct owners { _Atomic bool is_scanned; };    /* also while the scan runs      */
+enum { UNKNOWN, SCANNING, KNOWN };
+struct owners { _Atomic int state; };
 struct scan { char *domain, *user; bool has_more; };   /* the last key; NULL at first */
 
 static void scan_page(struct mk_inst *i, struct mk_store *st, void *data)
@@ -61,6 +62,8 @@ static void scan_page(struct mk_inst *i, struct mk_store *st, void *data)
 		set(bit_of(domain, user));
 	}
 	if (rows.n == 0 || !rows.more) {
+		int scanning = SCANNING;
+		atomic_compare_exchange_strong(&((struct owners *)mk_inst_data(i))->state, &scanning, KNOWN);
 		mk_log(i, MK_DEBUG, "accounts with lists are known", NULL);
 		return;
 	}
@@ -88,14 +91,20 @@ static void page_done(struct mk_inst *i, void *data)
 void owners_scan(struct mk_inst *i)
 {
 	struct owners *o = mk_inst_data(i);
+	int unknown = UNKNOWN;
 
-	if (!atomic_exchange(&o->is_scanned, true))
+	if (atomic_compare_exchange_strong(&o->state, &unknown, SCANNING))
 		mk_job(i, scan_page, page_done, mk_alloc(sizeof(struct scan)));
 }
 
 void owners_rescan(struct mk_inst *i)
 {
-	atomic_store(&((struct owners *)mk_inst_data(i))->is_scanned, false);
+	atomic_store(&((struct owners *)mk_inst_data(i))->state, UNKNOWN);
+}
+
+bool owners_are_known(const struct mk_inst *i)
+{
+	return atomic_load(&((struct owners *)mk_inst_data(i))->state) == KNOWN;
 }
 
 void owners_start(struct mk_inst *i) { mk_inst_set_data(i, mk_alloc(sizeof(struct owners))); }

@@ -9,6 +9,7 @@
 
 #include <meerkat/cache.h>
 #include <meerkat/map.h>
+#include <meerkat/svc/blocking.h>
 
 #include "pep.h"
 #include "pubsub.h"
@@ -237,10 +238,14 @@ struct checked { struct mk_jid *account, *client; char *node; int64_t asked; };
 static void check_work(struct mk_inst *i, struct mk_store *st, void *data)
 {
 	const struct checked *k = data;
+	struct mk_inst *giver;
+	const struct mk_blocking_svc *blocking = mk_service_get(i, "blocking", 1, &giver);
 	struct node n;
 	struct call c;
 	struct who w;
 
+	if (blocking != NULL && blocking->check(giver, st, k->account, k->client, MK_BLOCKING_PRESENCE_OUT) != 1)
+		return;
 	if (call_begin(&c, i, st, k->account, k->client) && node_get(&c, k->node, &n) == 0 &&
 	    n.last < k->asked && who_asks(&c, &n, &w) == 0 && who_may_read(&n.config, &w) == NULL)
 		event_last(&c, &n, k->client, NULL);
@@ -266,17 +271,31 @@ static void check_then_give(struct mk_inst *i, const struct account *a, const st
 	mk_job(i, check_work, check_done, k);
 }
 
+/* Whether the account's block list lets the client hear of its nodes: 1, 0, or -MK_EAGAIN: ask storage. */
+static int may_hear(struct mk_inst *i, const struct account *a, const struct mk_jid *client)
+{
+	struct mk_inst *giver;
+	const struct mk_blocking_svc *svc = mk_service_get(i, "blocking", 1, &giver);
+
+	if (svc == NULL)
+		return 1;
+	return svc->size > offsetof(struct mk_blocking_svc, knows)
+		? svc->knows(giver, a->jid, client, MK_BLOCKING_PRESENCE_OUT) : -MK_EAGAIN;
+}
+
 static void give(struct mk_inst *i, const struct account *a, const struct interest *w, int64_t asked)
 {
 	bool is_own = mk_jid_bare_eq(a->jid, w->client);
+	int may = is_own || a->n == 0 ? 1 : may_hear(i, a, w->client);
 
-	for (uint32_t k = 0; k < w->n; k++) {
+	for (uint32_t k = 0; may != 0 && k < w->n; k++) {
 		const struct last *l = find_node(a, w->nodes[k]);
 		if (l == NULL || l->message == NULL || l->seq > asked)
 			continue;
-		if (is_own || l->access == ACCESS_OPEN || (l->access == ACCESS_PRESENCE && w->sees_presence))
+		if (may == 1 && (is_own || l->access == ACCESS_OPEN ||
+		                 (l->access == ACCESS_PRESENCE && w->sees_presence)))
 			mk_send_to(l->message, w->client);
-		else if (l->access == ACCESS_PRESENCE || l->access == ACCESS_ROSTER)
+		else if (l->access == ACCESS_OPEN || l->access == ACCESS_PRESENCE || l->access == ACCESS_ROSTER)
 			check_then_give(i, a, w->client, l->node, asked);
 	}
 }

@@ -13,6 +13,7 @@ import pytest
 
 import mk
 import mk.contacts
+import mk.pubsub
 from mk import child, database, inbox, name, push, text
 from mk.blocking import block, condition
 from mk.hook import Hook
@@ -286,6 +287,32 @@ def test_a_blocked_occupant_reaches_nothing_and_removes_nobody(w):
     assert mk.muc.bodies(room.settled(w.muc.owner, anna)[1]) == []
     assert w.observed(anna) == everywhere()
     room.said(anna, "still here")
+
+
+@pytest.mark.parametrize("is_online", [True, False])
+def test_a_blocked_contact_gets_no_last_items(w, is_online):
+    """XEP-0163 4.3.3. The lists of a user who is offline are not in memory."""
+    node, stage = "urn:example:place", mk.pubsub.Stage(w.server, w.connect)
+    anna, bert, carl = [w.person() for _ in range(3)]
+    for contact in bert, carl:
+        stage.friends(anna, contact)
+        contact.close()
+    block(anna, bert.bare)
+    mk.pubsub.ok(anna.iq("set", "<pubsub xmlns='http://jabber.org/protocol/pubsub'><publish node='%s'>"
+                                "<item><place xmlns='%s'/></item></publish></pubsub>" % (node, node)))
+    if not is_online:
+        anna.close()
+
+    def is_event(e):
+        return child(e, "event") is not None
+    bert, carl = [w.connect(c.account, server=w.server) for c in (bert, carl)]
+    for c in bert, carl:
+        c.roster()
+        stage.appear(c, node)
+        if c is bert:
+            got = bert.barrier() + bert.barrier()
+    carl.until(is_event)
+    assert not any(is_event(e) for e in got + bert.barrier())
 
 
 def test_a_block_holds_while_the_database_is_away(own):

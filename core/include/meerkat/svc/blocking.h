@@ -33,6 +33,10 @@ struct mk_blocking_svc {
 	/* In a job, for an account that may have its home elsewhere: 1, 0, -MK_EAGAIN or -MK_EIO. */
 	int (*check)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
 		const struct mk_jid *other, enum mk_blocking_what what);
+	/* Since 1.60, at the home of the account, which may be offline; from memory. 1, 0, or -MK_EAGAIN:
+	 * only check() can tell. */
+	int (*knows)(struct mk_inst *i, const struct mk_jid *account, const struct mk_jid *other,
+		enum mk_blocking_what what);
 };
 
 MK_END_DECLS
