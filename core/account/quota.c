@@ -62,7 +62,8 @@ static const char *fault_of(struct mk_inst *i, const struct mk_quota *q)
 		return "error is not a stanza error";
 	MK_LIST_EACH(n, &i->services) {
 		const struct mk_reg_service *r = MK_CONTAINER(n, struct mk_reg_service, node);
-		if (strcmp(r->name, SERVICE) == 0 && mk_streq(((const struct mk_quota *)r->fns)->name, q->name))
+		if (strcmp(r->name, SERVICE) == 0 &&
+		    mk_streq(((const struct mk_quota *)r->fns)->name, q->name))
 			return "the plugin has another quota of this name";
 	}
 	return NULL;
@@ -126,7 +127,8 @@ static int add_up_rows(struct mk_store *st, const struct mk_table *t, const stru
 static int measure(struct mk_inst *i, struct mk_store *st, const struct mk_quota *q,
 	const struct mk_jid *account, struct mk_quota_amount *out)
 {
-	const struct mk_value partition[] = { mk_text(mk_jid_domain(account)), mk_text(mk_jid_local(account)) };
+	const struct mk_value partition[] = { mk_text(mk_jid_domain(account)),
+		mk_text(mk_jid_local(account)) };
 	const struct mk_range all = { .size = sizeof all };
 	uint64_t n = 0;
 	int r;

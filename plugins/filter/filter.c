@@ -34,7 +34,7 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_E(struct settings, blocked, "silent", "silent|error",
 		"What the sender of a blocked message hears: nothing, or an error."),
 	MK_CONF_E(struct settings, remote, "none", "none|rooms|all",
-		"Which messages from other servers are checked: none, those to rooms and other services, or all."),
+		"Messages from other servers that are checked: none, those to rooms and services, or all."),
 	MK_CONF_MS(struct settings, timeout, "2s", "50ms..1m", "Time for each answer."),
 	MK_CONF_FIELD(struct settings, connections, int64_t, MK_CONF_INT, 0, "32", "1..256",
 		"How many messages the service is asked about at a time."),
@@ -159,7 +159,8 @@ static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev)
 static enum mk_verdict on_remote(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	const struct settings *c = mk_inst_conf(i);
-	bool is_checked = c->remote == REMOTE_ALL || (c->remote == REMOTE_ROOMS && mk_domain_type(ev->to) == NULL);
+	bool is_checked = c->remote == REMOTE_ALL ||
+		(c->remote == REMOTE_ROOMS && mk_domain_type(ev->to) == NULL);
 
 	return is_checked ? on_message(i, ev) : MK_NEXT;
 }

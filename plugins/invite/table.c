@@ -140,9 +140,13 @@ static int count_open(struct mk_inst *i, struct mk_store *st, const struct mk_ji
 }
 
 const struct mk_quota invite_quota = { .size = sizeof invite_quota, .flags = MK_QUOTA_ZERO_FORBIDS,
-	.name = "invitations", .what = "open invitations", .count_setting = "per_user", .measure = count_open };
+	.name = "invitations", .what = "open invitations", .count_setting = "per_user",
+	.measure = count_open };
 
-static int write_row(struct mk_store *st, void *row) { return failure(mk_put(st, &invite_table, row, MK_NEW)); }
+static int write_row(struct mk_store *st, void *row)
+{
+	return failure(mk_put(st, &invite_table, row, MK_NEW));
+}
 
 static void undo_row(struct mk_store *st, void *row) { mk_delete(st, &invite_table, row); }
 

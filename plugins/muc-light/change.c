@@ -76,7 +76,8 @@ static int check_rooms(struct mk_inst *i, struct mk_store *st, const struct mk_j
 	uint64_t n = 0;
 	int err = limit >= 0 ? rooms_count(st, room, user, (uint32_t)limit, &n) : 0;
 
-	return err < 0 ? err : mk_quota_fits(i, &rooms_quota, (struct mk_quota_amount){ (int64_t)n, -1 }, 1, 0);
+	return err < 0 ? err
+		: mk_quota_fits(i, &rooms_quota, (struct mk_quota_amount){ (int64_t)n, -1 }, 1, 0);
 }
 
 static int refuse_quota(struct mk_inst *i, struct mk_arena *a, struct outcome *o)

@@ -289,9 +289,11 @@ void absent_replaced(struct room *r, const struct seat *by)
 		struct seat *s = r->seats[k];
 		if (!s->is_absent || !mk_jid_bare_eq(s->jid, by->jid))
 			continue;
-		if (s->occupant == by->occupant)
+		if (s->occupant == by->occupant) {
+			watch_left(r, s->jid, s->occupant->nick, MK_LEAVE_LOST, NULL);
 			room_leave(r, s);
-		else
+		} else {
 			presence_gone(r, s);
+		}
 	}
 }

@@ -91,6 +91,11 @@ struct mk_jid *occupant_address(const struct room *r, const struct occupant *o)
 	(void)o;
 	return mk_jid_ref(r->jid);
 }
+void watch_left(const struct room *r, const struct mk_jid *client, const char *nick,
+	enum mk_leave_reason reason, const struct mk_jid *actor)
+{
+	(void)r, (void)client, (void)nick, (void)reason, (void)actor;
+}
 void room_leave(struct room *r, struct seat *s) { (void)r, (void)s; }
 bool presence_is_visible(const struct room *r, enum role role) { (void)r, (void)role; return true; }
 void presence_own(struct room *r, const struct seat *s, const struct entry *e) { (void)r, (void)s, (void)e; }

@@ -64,6 +64,7 @@ static void take_in(struct room *r, struct copied_client *x)
 	} else {
 		/* Who was here first keeps the nickname. */
 		struct mk_stanza *st = presence_past(address, NULL, true);
+		watch_left(r, x->jid, x->nick, MK_LEAVE_LOST, NULL);
 		mk_send_to(st, x->jid);
 		mk_stanza_unref(&st);
 	}

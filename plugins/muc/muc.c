@@ -9,6 +9,8 @@
  */
 #include "room.h"
 
+#include <meerkat/quota.h>
+
 static const struct mk_conf_item items[] = {
 	{ "host", MK_CONF_STRING, 0, offsetof(struct muc_conf, host), "conference.@HOST@", NULL,
 		"Address of the service; @HOST@ is the domain. Existing rooms keep the address at "
@@ -280,6 +282,25 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 	return err;
 }
 
+static int count_owned(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+	struct mk_quota_amount *out)
+{
+	const struct muc_conf *c = mk_inst_conf(i);
+	struct mk_jid *service = NULL;
+	uint64_t n = 0;
+	int err = 0;
+
+	if (mk_claim_address(c->host, mk_jid_domain(account), &service) == 0)
+		err = store_owned(st, service, account, &n);
+	mk_jid_unref(&service);
+	out->count = (int64_t)n;
+	return err;
+}
+
+/* For `account usage`. change.c enforces the limit, also for users of other domains. */
+static const struct mk_quota rooms_quota = { .size = sizeof rooms_quota, .name = "rooms",
+	.what = "persistent rooms", .count_setting = "max_rooms", .measure = count_owned };
+
 static int start(struct mk_inst *i)
 {
 	const struct muc_conf *c = mk_inst_conf(i);
@@ -310,6 +331,8 @@ static int start(struct mk_inst *i)
 		err = portable_start(i);
 	if (err == 0)
 		err = watch_start(i);
+	if (err == 0)
+		err = mk_quota_add(i, &rooms_quota);
 	if (err == 0)
 		err = notices_start(i);
 	if (err == 0)

@@ -272,8 +272,17 @@ static void tell_gone(struct room *r, struct shown p, const struct seat *only)
 	tell_self(r, p, only);
 }
 
+static void watch_all_left(const struct room *r, const struct occupant *o, enum mk_leave_reason reason,
+	const struct mk_jid *actor)
+{
+	for (const struct seat *s = o->seats; s != NULL; s = s->next)
+		watch_left(r, s->jid, o->nick, reason, actor);
+}
+
 void room_remove(struct room *r, struct occupant *o, const struct why *w)
 {
+	watch_all_left(r, o, w->codes[0] == 301 ? MK_LEAVE_BANNED : w->codes[0] == 307 ? MK_LEAVE_KICKED
+		: MK_LEAVE_MEMBERSHIP, w->actor_jid);
 	tell_gone(r, (struct shown){ .occupant = o, .seat = o->seats, .role = ROLE_NONE, .why = w },
 		NULL);
 	for (struct seat *s = o->seats, *next; s != NULL; s = next) {
@@ -289,6 +298,7 @@ static void stop_one(struct room *r, struct occupant *o, void *arg)
 		.role = ROLE_NONE, .why = &stop };
 
 	(void)arg;
+	watch_all_left(r, o, MK_LEAVE_SHUTDOWN, NULL);
 	tell_self(r, p, NULL);
 }
 
@@ -300,6 +310,8 @@ static void destroy_one(struct room *r, struct occupant *o, void *arg)
 	struct shown p = { .occupant = o, .seat = o->seats, .type = "unavailable",
 		.role = ROLE_NONE, .why = &d->why, .answers = d->answers };
 
+	/* With answers, the room ends because its creator leaves before configuring it. */
+	watch_all_left(r, o, d->answers != NULL ? MK_LEAVE_SELF : MK_LEAVE_DESTROYED, NULL);
 	o->affil = AFFIL_NONE;
 	tell_self(r, p, NULL);
 	for (struct seat *s = o->seats, *next; s != NULL; s = next) {
@@ -529,6 +541,7 @@ static void enter(struct room *r, const struct mk_ev_stanza *ev, bool is_new_roo
 	s = room_enter(r, ev->from, ev->to, a,
 		rules_first_role(a, room_mutes(r)));
 
+	watch_entered(r, s);
 	if (r->absence != NULL)
 		absent_replaced(r, s);
 	seat_may_send(r, s, MK_PRESENCE);
@@ -699,6 +712,7 @@ static void leave(struct room *r, struct seat *s, const struct mk_stanza *answer
 		destroy(r, NULL, NULL, NULL, answers);         /* 10.1.3        */
 		return;
 	}
+	watch_left(r, s->jid, o->nick, answers != NULL ? MK_LEAVE_SELF : MK_LEAVE_LOST, NULL);
 	if (o->seats->next == NULL) {
 		tell_gone(r, p, s);
 		room_leave(r, s);

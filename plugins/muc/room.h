@@ -602,6 +602,10 @@ void absence_end(struct room *r);      /* of the room                           
 /* ---- watch.c ------------------------------------------------------------------------- */
 
 int  watch_start(struct mk_inst *i);
+/* The hooks room_entered and room_left; not for a seat that is only restored, or moved. actor may be NULL. */
+void watch_entered(const struct room *r, const struct seat *s);
+void watch_left(const struct room *r, const struct mk_jid *client, const char *nick,
+	enum mk_leave_reason reason, const struct mk_jid *actor);
 /* Other plugins hear what was sent to all, and, in a job, that a room has no rows any more. */
 void watch_said(const struct room *r, const struct seat *author, struct mk_stanza *sent);
 void watch_gone(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room);

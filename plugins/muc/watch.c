@@ -75,6 +75,24 @@ void watch_gone(struct mk_inst *i, struct mk_store *st, const struct mk_jid *roo
 	mk_service_each(i, mk_claim_domain(room), "room-watch", 1, tell_gone, &g);
 }
 
+void watch_entered(const struct room *r, const struct seat *s)
+{
+	const struct mk_ev_room ev = { .size = sizeof ev, .room = r->jid, .user = s->jid,
+		.nick = s->occupant->nick };
+
+	mk_raise_room_entered(&ev);
+}
+
+void watch_left(const struct room *r, const struct mk_jid *client, const char *nick,
+	enum mk_leave_reason reason, const struct mk_jid *actor)
+{
+	/* An operator's command asks in the room's own name. */
+	const struct mk_ev_room ev = { .size = sizeof ev, .reason = (uint16_t)reason, .room = r->jid,
+		.user = client, .nick = nick, .actor = actor != NULL && !mk_jid_eq(actor, r->jid) ? actor : NULL };
+
+	mk_raise_room_left(&ev);
+}
+
 int watch_start(struct mk_inst *i)
 {
 	static const struct mk_rooms_svc svc = { sizeof svc };

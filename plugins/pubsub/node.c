@@ -100,7 +100,7 @@ static void undo_new(struct mk_store *st, void *arg)
 	node_erase(w->call, w->node);
 }
 
-/* Requests about different nodes of a service run at the same time, so the check of node_make is not enough. */
+/* Requests about different nodes of a service run at the same time, so node_make's check is not enough. */
 int node_store(struct call *c, struct node *n, node_write_fn *write, void *arg)
 {
 	struct node_write how = { c, n, write, arg };

@@ -447,7 +447,8 @@ static int count_bytes(struct call *c, const struct mk_value *partition, int64_t
 static int measure_items(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
 	struct mk_quota_amount *out)
 {
-	const struct mk_value partition[] = { mk_text(mk_jid_domain(account)), mk_text(mk_jid_local(account)) };
+	const struct mk_value partition[] = { mk_text(mk_jid_domain(account)),
+		mk_text(mk_jid_local(account)) };
 	struct call c = { .inst = i, .st = st, .arena = mk_store_arena(st) };
 
 	return count_bytes(&c, partition, &out->bytes);
@@ -457,7 +458,8 @@ static int measure_items(struct mk_inst *i, struct mk_store *st, const struct mk
 static int count_service_nodes(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
 	struct mk_quota_amount *out)
 {
-	struct call c = { .inst = i, .st = st, .arena = mk_store_arena(st), .at.domain = mk_jid_domain(account) };
+	struct call c = { .inst = i, .st = st, .arena = mk_store_arena(st),
+		.at.domain = mk_jid_domain(account) };
 	struct mk_str creator = mk_jid_bare(account);
 	uint64_t n;
 	int err = nodes_count(&c, mk_arena_strndup(c.arena, creator.p, creator.n), 0, &n);
@@ -470,7 +472,8 @@ static int count_service_nodes(struct mk_inst *i, struct mk_store *st, const str
 const struct mk_quota nodes_quota = { .size = sizeof nodes_quota, .name = "nodes", .what = "nodes",
 	.count_setting = "max_nodes", .table = &node_table, .error = MK_ERR_NOT_ALLOWED };
 const struct mk_quota service_nodes_quota = { .size = sizeof service_nodes_quota, .name = "service_nodes",
-	.what = "nodes", .count_setting = "max_nodes", .measure = count_service_nodes, .error = MK_ERR_NOT_ALLOWED };
+	.what = "nodes", .count_setting = "max_nodes", .measure = count_service_nodes,
+	.error = MK_ERR_NOT_ALLOWED };
 const struct mk_quota items_quota = { .size = sizeof items_quota, .name = "items", .what = "published items",
 	.bytes_setting = "quota", .measure = measure_items };
 
@@ -483,7 +486,7 @@ static int used_change(struct call *c, int64_t more, struct mk_value *v, struct 
 
 	v[U_DOMAIN] = mk_text(c->at.domain);
 	v[U_USER] = mk_text(c->at.user);
-	/* Without a limit nothing is counted. The old sum goes, as it would be wrong when a limit is set again. */
+	/* Without a limit nothing is counted. The old sum would be wrong when a limit is set again. */
 	if (mk_quota_limit(c->inst, &items_quota).bytes < 0) {
 		*w = (struct mk_write){ MK_WRITE_DELETE, &used_table, v, 0 };
 		return 0;
@@ -493,7 +496,8 @@ static int used_change(struct call *c, int64_t more, struct mk_value *v, struct 
 		bytes = row.v[U_BYTES].as.i;
 	else if (err == -MK_ENOENT)
 		err = count_bytes(c, v, &bytes);
-	if (err == 0 && mk_quota_fits(c->inst, &items_quota, (struct mk_quota_amount){ -1, bytes }, 0, more) < 0)
+	if (err == 0 &&
+	    mk_quota_fits(c->inst, &items_quota, (struct mk_quota_amount){ -1, bytes }, 0, more) < 0)
 		return refuse_quota(c, &items_quota, NULL);
 	v[U_BYTES] = mk_int(bytes + more);
 	*w = (struct mk_write){ MK_WRITE_PUT, &used_table, v, row.version };

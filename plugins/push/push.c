@@ -671,7 +671,8 @@ static int start(struct mk_inst *i)
 	static const struct mk_room_notices_svc rooms = { sizeof rooms, wants_notices };
 	static const struct mk_pubsub_watch_svc watch = { sizeof watch, wants, chats_changed };
 	/* Nothing is refused: a device too many replaces the oldest. */
-	static const struct mk_quota quota = { .size = sizeof quota, .name = "devices", .what = "push devices",
+	static const struct mk_quota quota = { .size = sizeof quota, .name = "devices",
+		.what = "push devices",
 		.count_setting = "max_devices", .table = &device_table };
 	static const char *const features[] = { NS, "tigase:push:filter:muted:0",
 		"tigase:push:filter:groupchat:0" };

@@ -92,7 +92,8 @@ static int run_slot(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (upload_used(st, s.domain, s.user, &use) < 0)
 		return away(c);
 	if ((exceeded = upload_excess(i, &use, size)) != NULL)
-		return mk_cmd_fail(c, -MK_ELIMIT, "%s", mk_quota_text(i, exceeded, mk_arena_alloc(a, MK_QUOTA_TEXT)));
+		return mk_cmd_fail(c, -MK_ELIMIT, "%s",
+			mk_quota_text(i, exceeded, mk_arena_alloc(a, MK_QUOTA_TEXT)));
 	upload_addresses(i, a, &s, &put, &get);
 	mk_cmd_str(c, "put", put);
 	mk_cmd_str(c, "get", get);

@@ -200,7 +200,8 @@ static int used_by(struct mk_store *st, const struct mk_jid *account, struct upl
 	struct mk_arena *a = mk_store_arena(st);
 	struct mk_str domain = mk_jid_domain(account), user = mk_jid_local(account);
 
-	return upload_used(st, mk_arena_strndup(a, domain.p, domain.n), mk_arena_strndup(a, user.p, user.n), out);
+	return upload_used(st, mk_arena_strndup(a, domain.p, domain.n),
+		mk_arena_strndup(a, user.p, user.n), out);
 }
 
 static int measure_all(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,

@@ -6,7 +6,7 @@ struct settings { int64_t max_notes, max_bytes; const char *count_setting; };
 static const struct mk_conf_item items[] = {
 	MK_CONF_I(struct settings, max_notes, "0", "0..", "Notes of one account. 0: no limit."),
 	MK_CONF_BYTES(struct settings, max_bytes, "0", "0..", "Their size. 0: no limit."),
-	MK_CONF_STR(struct settings, count_setting, "max_notes", "Another value makes the declaration invalid."),
+	MK_CONF_STR(struct settings, count_setting, "max_notes", "Others make the declaration invalid."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct settings, items);
@@ -32,7 +32,7 @@ static int write_note(struct mk_store *st, void *row)
 
 static void undo_note(struct mk_store *st, void *row) { mk_delete(st, &table, row); }
 
-/* To the host, so at the sender's home: requests of several senders about one account run at the same time. */
+/* To the host, so at the sender's home: requests of several senders run at the same time. */
 static int on_note(struct mk_inst *i, struct mk_iq_req *req, struct mk_store *st)
 {
 	struct mk_str text = mk_elem_text(mk_iq_payload(req));

@@ -74,7 +74,8 @@ static enum mk_verdict filter(struct mk_inst *i, struct mk_ev_stanza *ev, const 
 	const char *body = mk_arena_strndup(mk_turn_arena(), text.n != 0 ? text.p : "", text.n);
 	const char *action = strstr(body, hook);
 
-	record(i, "%s\t%s\t%s\t%s\t%s\n", hook, mk_elem_name(e), mk_jid_full(ev->from), mk_jid_full(ev->to), body);
+	record(i, "%s\t%s\t%s\t%s\t%s\n", hook, mk_elem_name(e), mk_jid_full(ev->from),
+		mk_jid_full(ev->to), body);
 	if (mk_elem_child(e, "refuse", NS) != NULL)
 		return mk_ev_refuse(ev, MK_ERR_POLICY_VIOLATION, hook);
 	if (action == NULL)
@@ -95,8 +96,16 @@ static enum mk_verdict on_service(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	return filter(i, ev, "stanza_service");
 }
-static enum mk_verdict on_s2s_in(struct mk_inst *i, struct mk_ev_stanza *ev) { return filter(i, ev, "s2s_in"); }
-static enum mk_verdict on_s2s_out(struct mk_inst *i, struct mk_ev_stanza *ev) { return filter(i, ev, "s2s_out"); }
+
+static enum mk_verdict on_s2s_in(struct mk_inst *i, struct mk_ev_stanza *ev)
+{
+	return filter(i, ev, "s2s_in");
+}
+
+static enum mk_verdict on_s2s_out(struct mk_inst *i, struct mk_ev_stanza *ev)
+{
+	return filter(i, ev, "s2s_out");
+}
 
 /* A stored handler, behind the inline one. */
 static enum mk_verdict known_recipient(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st)
@@ -128,8 +137,9 @@ static void record_room(struct mk_inst *i, const struct mk_ev_room *ev)
 	static const char *const reasons[] = { "entered", "self", "kicked", "banned", "membership", "lost",
 		"destroyed", "account-removed", "shutdown" };
 
-	record(i, "room\t%s\t%s\t%s\t%s\t%s\n", mk_jid_full(ev->room), reasons[ev->reason], mk_jid_full(ev->user),
-		or_dash(ev->nick), ev->actor != NULL ? mk_jid_full(ev->actor) : "-");
+	record(i, "room\t%s\t%s\t%s\t%s\t%s\n", mk_jid_full(ev->room), reasons[ev->reason],
+		mk_jid_full(ev->user), or_dash(ev->nick),
+		ev->actor != NULL ? mk_jid_full(ev->actor) : "-");
 }
 
 /* ---- rooms of its own ------------------------------------------------------------------- */
