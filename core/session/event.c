@@ -10,6 +10,7 @@
 
 #include <meerkat/form.h>
 #include "loop/worker.h"
+#include "plugin/async.h"
 #include "store/store.h"
 #include "session/trace.h"
 #include "base/ban.h"
@@ -160,6 +161,27 @@ static void job_run(struct mk_job *j, void *thread_data)
 	mk_store_job_end(st);
 }
 
+/* The arguments of mk_ev_async, as the data of the event. */
+struct async_call { mk_async_start_fn *start; mk_ev_done_fn *done; void *data; };
+
+static enum mk_verdict async_done(struct mk_inst *i, struct mk_ev_stanza *ev, void *data)
+{
+	struct async_call c = *(struct async_call *)data;
+
+	mk_free(data);
+	return c.done(i, ev, c.data);
+}
+
+static void submit(struct parked *p)
+{
+	if (p->e.done_fn == async_done) {
+		const struct async_call *c = p->e.data;
+		mk_async_run(p->inst, &p->job, c->start, c->data);
+	} else {
+		mk_pool_submit(p->inst->pool, &p->job);
+	}
+}
+
 static void job_done(struct mk_job *j)
 {
 	struct parked *p = MK_CONTAINER(j, struct parked, job);
@@ -180,7 +202,7 @@ static void job_done(struct mk_job *j)
 		handling_is_over(handled);
 		if (v == MK_WAIT && e->job_fn != NULL) {
 			/* It found that it needs another. */
-			mk_pool_submit(p->inst->pool, &p->job);
+			submit(p);
 			return;
 		}
 	}
@@ -248,7 +270,7 @@ static bool park(struct mk_event *e, mk_any_fn *fn)
 	p->e.job_fn = fn;
 	p->job.run = job_run;
 	p->job.done = job_done;
-	mk_pool_submit(inst->pool, &p->job);
+	submit(p);
 	return true;
 }
 
@@ -403,6 +425,16 @@ enum mk_verdict mk_ev_job_then(struct mk_ev_stanza *ev, mk_ev_work_fn *work,
 	e->done_fn = done;
 	e->data = data;
 	return MK_WAIT;
+}
+
+enum mk_verdict mk_ev_async(struct mk_ev_stanza *ev, mk_async_start_fn *start, mk_ev_done_fn *done,
+	void *data)
+{
+	struct async_call *c = mk_alloc(sizeof *c);
+
+	*c = (struct async_call){ start, done, data };
+	/* submit() recognises async_done, and does not call start as a job. */
+	return mk_ev_job_then(ev, (mk_ev_work_fn *)(mk_any_fn *)start, async_done, c);
 }
 
 enum mk_verdict mk_ev_refuse(struct mk_ev_stanza *ev, uint16_t error,

@@ -1,0 +1,397 @@
+/*
+ * http-client/transfer.c - one attempt of a request, with libcurl
+ *
+ * The multi handle keeps the connections and the DNS cache, so each attempt has a new easy handle.
+ */
+#include "transfer.h"
+
+#include <errno.h>
+#include <malloc.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include <meerkat/server.h>
+
+#include "address.h"
+
+#define DISCARDED_MAX 65536            /* reading more is not worth keeping the connection */
+#define UNACKNOWLEDGED_MS 60000
+#define RETRY_AFTER_MAX_S (INT64_C(365) * 86400)
+
+struct transfer {
+	CURL *handle;
+	CURLSH *own_dns;               /* with request.addresses                */
+	struct curl_slist *headers, *addresses, *received;
+	size_t header_bytes, discarded;
+	int64_t file_offset;
+	bool has_refused, has_opened;  /* a socket                              */
+	bool is_too_long;
+	char error[CURL_ERROR_SIZE];
+};
+
+/* ---- libcurl's memory, which may hold a password ----------------------------------------- */
+
+static void wiping_free(void *p)
+{
+	if (p != NULL)
+		explicit_bzero(p, malloc_usable_size(p));
+	free(p);
+}
+
+static void *wiping_realloc(void *p, size_t n)
+{
+	size_t had = p != NULL ? malloc_usable_size(p) : 0;
+	void *to;
+
+	if (p != NULL && n != 0 && n <= had)
+		return p;
+	to = malloc(n != 0 ? n : 1);
+	if (to == NULL)
+		return NULL;
+	if (p != NULL)
+		memcpy(to, p, had < n ? had : n);
+	wiping_free(p);
+	return to;
+}
+
+/* libcurl is never cleaned up, because an abandoned DNS lookup may still use it. */
+int transfer_init(void)
+{
+	return curl_global_init_mem(CURL_GLOBAL_DEFAULT, malloc, wiping_free, wiping_realloc, strdup,
+		calloc) == CURLE_OK ? 0 : -MK_EIO;
+}
+
+static void add(struct curl_slist **list, const char *text)
+{
+	struct curl_slist *longer = curl_slist_append(*list, text);
+
+	if (longer == NULL)
+		abort();               /* out of memory, as in mk_alloc         */
+	*list = longer;
+}
+
+/* ---- callbacks: returning less than n ends the transfer ---------------------------------- */
+
+static size_t on_body(char *p, size_t one, size_t n, void *data)
+{
+	struct request *r = data;
+
+	(void)one;
+	if (r->q.flags & MK_HTTP_CLIENT_DISCARD_BODY)
+		return (r->transfer->discarded += n) <= DISCARDED_MAX ? n : 0;
+	if (n > r->q.max_response_bytes - r->res.body.n) {
+		r->transfer->is_too_long = true;
+		return 0;
+	}
+	response_append(r, p, n);
+	return n;
+}
+
+static size_t on_header(char *p, size_t one, size_t n, void *data)
+{
+	struct request *r = data;
+	struct transfer *t = r->transfer;
+	size_t length = n;
+
+	(void)one;
+	if ((t->header_bytes += n) > RESPONSE_HEADER_BYTES_MAX) {
+		t->is_too_long = true;
+		return 0;
+	}
+	while (length > 0 && (p[length - 1] == '\r' || p[length - 1] == '\n' || p[length - 1] == ' '))
+		length--;
+	if (length > 5 && memcmp(p, "HTTP/", 5) == 0) {
+		/* The headers so far were those of an interim response. */
+		curl_slist_free_all(t->received);
+		t->received = NULL;
+	} else if (length > 0) {
+		add(&t->received, mk_arena_strndup(r->res_arena, p, length));
+	}
+	return n;
+}
+
+static size_t read_file(char *p, size_t one, size_t n, void *data)
+{
+	struct request *r = data;
+	int64_t left = r->q.file->bytes - r->transfer->file_offset;
+	ssize_t got;
+
+	(void)one;
+	do
+		got = pread(r->q.file->fd, p, left < (int64_t)n ? (size_t)left : n, r->transfer->file_offset);
+	while (got < 0 && errno == EINTR);
+	if (got < 0 || (got == 0 && left > 0))
+		return CURL_READFUNC_ABORT;
+	r->transfer->file_offset += got;
+	return (size_t)got;
+}
+
+/* libcurl rewinds when a reused connection turns out to be closed. */
+static int seek_file(void *data, curl_off_t to, int from)
+{
+	struct request *r = data;
+
+	if (from != SEEK_SET)
+		return CURL_SEEKFUNC_FAIL;
+	r->transfer->file_offset = to;
+	return CURL_SEEKFUNC_OK;
+}
+
+/* The guard checks the address that is about to be used, so no DNS answer or spelling gets past it. */
+static curl_socket_t open_socket(void *data, curlsocktype purpose, struct curl_sockaddr *a)
+{
+	const unsigned limit = UNACKNOWLEDGED_MS;
+	struct request *r = data;
+	int fd;
+
+	(void)purpose;
+	if (!(r->q.flags & MK_HTTP_CLIENT_ALLOW_PRIVATE) && !address_is_public(&a->addr)) {
+		r->transfer->has_refused = true;
+		return CURL_SOCKET_BAD;
+	}
+	r->transfer->has_opened = true;
+	fd = socket(a->family, a->socktype | SOCK_CLOEXEC, a->protocol);
+	/* A timeout ends only a stream of HTTP/2, so a dead connection would be reused for a long time. */
+	if (fd >= 0)
+		setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &limit, sizeof limit);
+	return fd;
+}
+
+/* ---- options ----------------------------------------------------------------------------- */
+
+static void set_message(struct request *r, CURL *h)
+{
+	const struct mk_http_client_request *q = &r->q;
+	struct transfer *t = r->transfer;
+	bool has_body = q->file == NULL && (q->body.p != NULL || mk_streq(q->method, "POST") ||
+		mk_streq(q->method, "PUT") || mk_streq(q->method, "PATCH"));
+
+	curl_easy_setopt(h, CURLOPT_URL, q->url);
+	if (q->file != NULL) {
+		curl_easy_setopt(h, CURLOPT_UPLOAD, 1L);
+		curl_easy_setopt(h, CURLOPT_INFILESIZE_LARGE, (curl_off_t)q->file->bytes);
+		curl_easy_setopt(h, CURLOPT_READFUNCTION, read_file);
+		curl_easy_setopt(h, CURLOPT_READDATA, r);
+		curl_easy_setopt(h, CURLOPT_SEEKFUNCTION, seek_file);
+		curl_easy_setopt(h, CURLOPT_SEEKDATA, r);
+	} else if (has_body) {
+		curl_easy_setopt(h, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)q->body.n);
+		curl_easy_setopt(h, CURLOPT_POSTFIELDS, q->body.p != NULL ? q->body.p : "");
+	}
+	if (mk_streq(q->method, "HEAD"))
+		curl_easy_setopt(h, CURLOPT_NOBODY, 1L);
+	curl_easy_setopt(h, CURLOPT_CUSTOMREQUEST, q->method);
+	/* A header without a value turns off libcurl's own. It would sign an empty Expect, though. */
+	if (has_body && q->aws_sigv4 == NULL)
+		add(&t->headers, "Expect:");
+	if (q->content_type != NULL)
+		add(&t->headers, mk_arena_printf(r->res_arena, "Content-Type: %s", q->content_type));
+	else if (has_body)
+		add(&t->headers, "Content-Type:");
+	for (const char *const *header = q->headers; *header != NULL; header++)
+		add(&t->headers, *header);
+	curl_easy_setopt(h, CURLOPT_HTTPHEADER, t->headers);
+	curl_easy_setopt(h, CURLOPT_WRITEFUNCTION, on_body);
+	curl_easy_setopt(h, CURLOPT_WRITEDATA, r);
+	curl_easy_setopt(h, CURLOPT_HEADERFUNCTION, on_header);
+	curl_easy_setopt(h, CURLOPT_HEADERDATA, r);
+}
+
+/* False: this libcurl cannot sign. */
+static bool set_credentials(const struct mk_http_client_request *q, CURL *h)
+{
+	if (q->credentials != NULL) {
+		curl_easy_setopt(h, CURLOPT_HTTPAUTH, (long)CURLAUTH_BASIC);
+		curl_easy_setopt(h, CURLOPT_USERPWD, q->credentials);
+	}
+	if (q->aws_sigv4 == NULL)
+		return true;
+#if LIBCURL_VERSION_NUM >= 0x074b00
+	curl_easy_setopt(h, CURLOPT_USERNAME, q->aws_key_id);
+	curl_easy_setopt(h, CURLOPT_PASSWORD, q->aws_secret);
+	return curl_easy_setopt(h, CURLOPT_AWS_SIGV4, q->aws_sigv4) == CURLE_OK;
+#else
+	return false;
+#endif
+}
+
+static void set_tls(const struct mk_http_client_request *q, CURL *h)
+{
+	const char *ca_file = q->ca_file != NULL ? q->ca_file : mk_ca_bundle();
+	bool verifies = !(q->flags & MK_HTTP_CLIENT_NO_VERIFY);
+
+	if (ca_file != NULL) {
+		curl_easy_setopt(h, CURLOPT_CAINFO, ca_file);
+		curl_easy_setopt(h, CURLOPT_CAPATH, NULL);
+	}
+	curl_easy_setopt(h, CURLOPT_SSL_VERIFYPEER, verifies ? 1L : 0L);
+	curl_easy_setopt(h, CURLOPT_SSL_VERIFYHOST, verifies ? 2L : 0L);
+	curl_easy_setopt(h, CURLOPT_SSLCERT, q->certificate_file);
+	curl_easy_setopt(h, CURLOPT_SSLKEY, q->key_file);
+	curl_easy_setopt(h, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_2TLS);
+	/* Waits for a handshake that is under way, to share that connection if it gets HTTP/2. Without
+	 * TLS, this would wait for the response to another request. */
+	curl_easy_setopt(h, CURLOPT_PIPEWAIT, 1L);
+}
+
+/* The addresses must not reach the pool's DNS cache, where they would stay and apply to other requests.
+ * False: out of memory. */
+static bool set_addresses(struct request *r, CURL *h)
+{
+	struct transfer *t = r->transfer;
+
+	if ((t->own_dns = curl_share_init()) == NULL)
+		return false;
+	curl_share_setopt(t->own_dns, CURLSHOPT_SHARE, CURL_LOCK_DATA_DNS);
+	add(&t->addresses, mk_arena_printf(r->res_arena, "%s:%s", strstr(r->origin, "://") + 3,
+		r->q.addresses));
+	curl_easy_setopt(h, CURLOPT_SHARE, t->own_dns);
+	curl_easy_setopt(h, CURLOPT_RESOLVE, t->addresses);
+	curl_easy_setopt(h, CURLOPT_FRESH_CONNECT, 1L);
+	curl_easy_setopt(h, CURLOPT_FORBID_REUSE, 1L);
+	return true;
+}
+
+static void set_connection(struct request *r, CURL *h, int64_t timeout_ms)
+{
+	int64_t idle_ms = r->q.idle_timeout_ms;
+
+#if LIBCURL_VERSION_NUM >= 0x075500
+	curl_easy_setopt(h, CURLOPT_PROTOCOLS_STR, "http,https");
+#else
+	curl_easy_setopt(h, CURLOPT_PROTOCOLS, (long)(CURLPROTO_HTTP | CURLPROTO_HTTPS));
+#endif
+#if LIBCURL_VERSION_NUM >= 0x075700
+	/* Without it, libcurl waits for a DNS lookup to end even after the time limit has passed. */
+	curl_easy_setopt(h, CURLOPT_QUICK_EXIT, 1L);
+#endif
+	curl_easy_setopt(h, CURLOPT_TIMEOUT_MS, (long)timeout_ms);
+	if (idle_ms > 0) {
+		curl_easy_setopt(h, CURLOPT_CONNECTTIMEOUT_MS, (long)idle_ms);
+		curl_easy_setopt(h, CURLOPT_LOW_SPEED_LIMIT, 1L);
+		curl_easy_setopt(h, CURLOPT_LOW_SPEED_TIME, (long)((idle_ms + 999) / 1000));
+	}
+	curl_easy_setopt(h, CURLOPT_NOSIGNAL, 1L);
+	curl_easy_setopt(h, CURLOPT_PROXY, "");
+	curl_easy_setopt(h, CURLOPT_TCP_KEEPALIVE, 1L);
+	curl_easy_setopt(h, CURLOPT_OPENSOCKETFUNCTION, open_socket);
+	curl_easy_setopt(h, CURLOPT_OPENSOCKETDATA, r);
+	curl_easy_setopt(h, CURLOPT_ERRORBUFFER, r->transfer->error);
+	curl_easy_setopt(h, CURLOPT_PRIVATE, r);
+}
+
+/* ---- start and end ----------------------------------------------------------------------- */
+
+static void transfer_free(struct request *r, CURLM *multi)
+{
+	struct transfer *t = r->transfer;
+
+	curl_multi_remove_handle(multi, t->handle);
+	curl_easy_cleanup(t->handle);
+	if (t->own_dns != NULL)
+		curl_share_cleanup(t->own_dns);
+	curl_slist_free_all(t->headers);
+	curl_slist_free_all(t->addresses);
+	curl_slist_free_all(t->received);
+	mk_free(t);
+	r->transfer = NULL;
+}
+
+bool transfer_start(struct request *r, CURLM *multi, int64_t timeout_ms)
+{
+	struct transfer *t = r->transfer = mk_alloc(sizeof *t);
+	CURL *h = t->handle = curl_easy_init();
+
+	response_reset(r);
+	r->res_arena = mk_arena_new();
+	if (h != NULL) {
+		set_message(r, h);
+		set_connection(r, h, timeout_ms);
+		if (strncmp(r->origin, "https", 5) == 0)
+			set_tls(&r->q, h);
+	}
+	if (h != NULL && !set_credentials(&r->q, h))
+		response_fail(r, -MK_EINVAL, "this libcurl cannot sign requests for AWS");
+	else if (h == NULL || (r->q.addresses != NULL && !set_addresses(r, h)) ||
+	         curl_multi_add_handle(multi, h) != CURLM_OK)
+		response_fail(r, -MK_EIO, "libcurl could not start the request");
+	if (r->res.error == 0)
+		return true;
+	transfer_free(r, multi);
+	return false;
+}
+
+void transfer_cancel(struct request *r, CURLM *multi)
+{
+	transfer_free(r, multi);
+	response_reset(r);
+}
+
+static void read_response(struct request *r)
+{
+	const struct transfer *t = r->transfer;
+	long status = 0, version = 0;
+	curl_off_t retry_after = 0;
+	char *location = NULL;
+	const char **headers;
+	size_t n = 0;
+
+	curl_easy_getinfo(t->handle, CURLINFO_RESPONSE_CODE, &status);
+	if (status < 200)
+		return;
+	curl_easy_getinfo(t->handle, CURLINFO_HTTP_VERSION, &version);
+	curl_easy_getinfo(t->handle, CURLINFO_REDIRECT_URL, &location);
+	curl_easy_getinfo(t->handle, CURLINFO_RETRY_AFTER, &retry_after);
+	r->res.status = (int)status;
+	r->res.http_version = version == CURL_HTTP_VERSION_2_0 ? 20
+		: version == CURL_HTTP_VERSION_1_0 ? 10 : 11;
+	r->res.location = location != NULL ? mk_arena_strdup(r->res_arena, location) : NULL;
+	if (retry_after > RETRY_AFTER_MAX_S)
+		retry_after = RETRY_AFTER_MAX_S;
+	r->res.retry_after_ms = retry_after > 0 ? 1000 * retry_after : 0;
+	for (const struct curl_slist *h = t->received; h != NULL; h = h->next)
+		n++;
+	r->res.headers = headers = mk_arena_alloc(r->res_arena, (n + 1) * sizeof *headers);
+	for (const struct curl_slist *h = t->received; h != NULL; h = h->next)
+		*headers++ = mk_arena_strdup(r->res_arena, h->data);
+}
+
+static bool is_transient(const struct mk_http_client_response *res, CURLcode e)
+{
+	if (res->error == 0)
+		return res->status == 408 || res->status == 429 || (res->status >= 502 && res->status <= 504);
+	return res->error == -MK_ETIMEOUT || (res->error == -MK_EIO && e != CURLE_PEER_FAILED_VERIFICATION &&
+		e != CURLE_SSL_CERTPROBLEM && e != CURLE_SSL_CACERT_BADFILE &&
+		e != CURLE_ABORTED_BY_CALLBACK);
+}
+
+struct request *transfer_next_ended(CURLM *multi, bool *is_transient_out)
+{
+	struct request *r = NULL;
+	const struct transfer *t;
+	const CURLMsg *msg;
+	CURLcode e;
+	int left;
+
+	do
+		msg = curl_multi_info_read(multi, &left);
+	while (msg != NULL && msg->msg != CURLMSG_DONE);
+	if (msg == NULL)
+		return NULL;
+	e = msg->data.result;
+	curl_easy_getinfo(msg->easy_handle, CURLINFO_PRIVATE, &r);
+	t = r->transfer;
+	read_response(r);
+	if (t->is_too_long)
+		response_fail(r, -MK_ELIMIT, "the response is too long");
+	else if (t->has_refused && !t->has_opened)
+		response_fail(r, -MK_EPERM, "its address is not public");
+	else if (e != CURLE_OK && t->discarded <= DISCARDED_MAX)
+		response_fail(r, e == CURLE_OPERATION_TIMEDOUT ? -MK_ETIMEOUT : e == CURLE_URL_MALFORMAT
+			? -MK_EINVAL : -MK_EIO, *t->error != '\0' ? t->error : curl_easy_strerror(e));
+	*is_transient_out = is_transient(&r->res, e);
+	transfer_free(r, multi);
+	return r;
+}
