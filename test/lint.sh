@@ -88,8 +88,8 @@ rule 'a plugin includes more than <meerkat/...>, libraries, its own folder and p
 			print "  $ARGV:$.: $_" unless $allowed;
 		}
 		close ARGV if eof;' "${modules[@]}")"
-rule 'libcurl is used by plugins/lib/http-client/ and core/ctl/ alone' "$(
-	grep -nE '#\s*include\s+<curl' "${all[@]}" /dev/null | grep -vE '^(plugins/lib/http-client|core/ctl)/' | sed 's/^/  /')"
+rule 'libcurl is used by plugins/http-client/ and core/ctl/ alone' "$(
+	grep -nE '#\s*include\s+<curl' "${all[@]}" /dev/null | grep -vE '^(plugins/http-client|core/ctl)/' | sed 's/^/  /')"
 rule 'public headers include only each other and libc' "$(
 	for f in core/include/meerkat/*.h; do
 		grep -HnE '^\s*#\s*include\s+("|<(libxml|gnutls|event|sqlite|libpq|yaml|jansson|stringprep))' "$f" | sed 's/^/  /'

@@ -7,9 +7,9 @@
  */
 #include <meerkat/auth.h>
 #include <meerkat/plugin.h>
+#include <meerkat/backoff.h>
+#include <meerkat/svc/http-client.h>
 
-#include "../../plugins/lib/http-client/service.h"
-#include "../../plugins/lib/http-client/url.h"
 #include "../../plugins/lib/credentials/scram.h"
 
 #define ANSWER_MAX 32768               /* bytes: some certificates      */
@@ -99,30 +99,34 @@ static char *address(struct mk_arena *a, const struct conf *c, const char *metho
 static int ask(struct mk_inst *i, struct mk_store *st, struct request *r)
 {
 	const struct conf *c = mk_inst_conf(i);
-	const struct web_conf how = { .ca_file = c->ca_file, .trusts_anybody = !c->verify,
-		.timeout = c->timeout, .credentials = c->basic_auth };
 	struct mk_arena *a = mk_store_arena(st);
 	struct mk_str values = query(a, r);
 	char *url = address(a, c, r->method, r->posts ? MK_STR_NONE : values);
-	struct web_call call = { .url = url, .body = r->posts ? values : MK_STR_NONE,
-		.answer_max = ANSWER_MAX };
-	int e = service_ask(mk_inst_data(i), &how, a, &call);
+	const struct mk_http_client_request q = { .size = sizeof q, .url = url,
+		.flags = MK_HTTP_CLIENT_ALLOW_PRIVATE | MK_HTTP_CLIENT_SHARED_BREAKER |
+			(c->verify ? 0 : MK_HTTP_CLIENT_NO_VERIFY),
+		.body = r->posts ? values : MK_STR_NONE, .max_response_bytes = ANSWER_MAX,
+		.timeout_ms = c->timeout, .share = mk_jid_full(r->user),
+		.max_active = MK_HTTP_CLIENT_ACTIVE_MAX, .ca_file = c->ca_file,
+		.credentials = c->basic_auth };
+	const struct mk_http_client_response *res = mk_http_client_call(i, &q, a);
+	int e = res->error < 0 ? -MK_EAGAIN : 0;
 
 	explicit_bzero((char *)values.p, values.n);
 	explicit_bzero(url, strlen(url));
 	mk_metric_add(i, M_REQUESTS, 1);
-	if (e == 0 && call.status >= 500) {
-		if (service_may_say(mk_inst_data(i)))
+	if (e == 0 && res->status >= 500) {
+		if (mk_breaker_may_log(mk_inst_data(i)))
 			mk_log(i, MK_WARN, "the user service reports a fault of its own",
-				"method=%s status=%ld", r->method, call.status);
+				"method=%s status=%d", r->method, res->status);
 		e = -MK_EAGAIN;
 	}
 	if (e < 0) {
 		mk_metric_add(i, M_FAILURES, 1);
 		return e;
 	}
-	r->status = call.status;
-	r->text = call.answer;
+	r->status = res->status;
+	r->text = res->body;
 	return 0;
 }
 
@@ -144,7 +148,7 @@ static enum mk_auth_answer exists(struct mk_inst *i, struct mk_store *st, const 
 		return MK_AUTH_LATER;
 	/* It is not the user who is refused here. */
 	if (r.status == UNAUTHORIZED || r.status == FORBIDDEN) {
-		if (service_may_say(mk_inst_data(i)))
+		if (mk_breaker_may_log(mk_inst_data(i)))
 			mk_log(i, MK_ERROR, "the user service refuses to answer: is basic_auth right?",
 				"status=%ld", r.status);
 		return MK_AUTH_LATER;
@@ -325,7 +329,7 @@ static const struct mk_source sources[] = {
 static int check(const struct mk_conf_view *v, struct mk_diag *d)
 {
 	const struct conf *c = mk_conf_view_values(v);
-	const char *fault = c->url != NULL ? url_fault(c->url) : NULL;
+	const char *fault = c->url != NULL ? mk_url_check(c->url) : NULL;
 	int r = 0;
 
 	if (fault != NULL || (c->url != NULL && strpbrk(c->url, "?#") != NULL)) {
@@ -346,9 +350,9 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 
 static void stop(struct mk_inst *i)
 {
-	struct service *s = mk_inst_data(i);
+	struct mk_breaker *log_limit = mk_inst_data(i);
 
-	service_free(&s);
+	mk_breaker_free(&log_limit);
 }
 
 static int start(struct mk_inst *i)
@@ -356,7 +360,7 @@ static int start(struct mk_inst *i)
 	const struct conf *c = mk_inst_conf(i);
 	int r;
 
-	mk_inst_set_data(i, service_new(i));
+	mk_inst_set_data(i, mk_breaker_new(1000, 10000));
 	if (strncmp(c->url, "http://", 7) == 0)
 		mk_log(i, MK_NOTICE, "passwords go to the user service without encryption", "url=%s", c->url);
 	r = mk_source_add(i, &sources[c->passwords]);
@@ -374,6 +378,7 @@ static const struct mk_metric
 		"Passwords that were wrong, or whose user does not exist." };
 static const struct mk_metric *const metrics[] = { [M_REQUESTS] = &requests, [M_FAILURES] = &failures,
 	[M_LOGINS] = &logins, [M_REFUSED] = &refused, NULL };
+static const char *const needs[] = { MK_HTTP_CLIENT, NULL };
 
 MK_PLUGIN(http_users, "http-users",
 	.version = "1.0",
@@ -383,6 +388,6 @@ MK_PLUGIN(http_users, "http-users",
 	.conf = &schema,
 	.metrics = metrics,
 	.check = check,
-	.load = web_load,
+	.needs = needs,
 	.start = start,
 	.stop = stop)

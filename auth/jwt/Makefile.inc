@@ -1,15 +1,15 @@
-# Needs libcurl; without it the plugin is left out (configure says so).
+# Needs the plugin http-client, and so libcurl; without it the plugin is left out (configure says so).
 jwt_token = auth/jwt/keys.c auth/jwt/keys.h auth/jwt/token.c auth/jwt/token.h
 
 EXTRA_DIST += auth/jwt/README.md auth/jwt/token_fuzz.seeds
 
 if HAVE_CURL
 plugin_PROGRAMS += modules/jwt.so
-modules_jwt_so_SOURCES = auth/jwt/jwt.c $(jwt_token) $(credentials_claims) $(http_client_service)
+modules_jwt_so_SOURCES = auth/jwt/jwt.c $(jwt_token) $(credentials_claims)
 modules_jwt_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
-modules_jwt_so_CFLAGS = $(PLUGIN_CFLAGS) $(GNUTLS_CFLAGS) $(CURL_CFLAGS)
+modules_jwt_so_CFLAGS = $(PLUGIN_CFLAGS) $(GNUTLS_CFLAGS)
 modules_jwt_so_LDFLAGS = $(PLUGIN_LINK)
-modules_jwt_so_LDADD = $(GNUTLS_LIBS) $(CURL_LIBS) -lpthread
+modules_jwt_so_LDADD = $(GNUTLS_LIBS) -lpthread
 endif
 
 if HAVE_CMOCKA

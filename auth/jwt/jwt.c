@@ -10,9 +10,9 @@
 
 #include <meerkat/auth.h>
 #include <meerkat/plugin.h>
+#include <meerkat/backoff.h>
+#include <meerkat/svc/http-client.h>
 
-#include "../../plugins/lib/http-client/service.h"
-#include "../../plugins/lib/http-client/url.h"
 #include "../../plugins/lib/credentials/claims.h"
 #include "token.h"
 
@@ -60,7 +60,7 @@ static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct conf, items);
 enum { M_LOGINS, M_REFUSED, M_READS, M_FAILURES };
 
 struct state {
-	struct service *web;
+	struct mk_breaker *log_limit;
 	_Atomic uint32_t reloads;
 	pthread_mutex_t lock;
 	/* under the lock */
@@ -115,15 +115,16 @@ static const char *add_own(struct keys *k, const struct conf *c, const char **se
 
 static const char *add_web(struct mk_inst *i, struct mk_arena *a, struct keys *k, const struct conf *c)
 {
-	const struct state *s = mk_inst_data(i);
-	const struct web_conf how = { .ca_file = c->ca_file, .timeout = c->timeout };
-	struct web_call call = { .url = c->jwks_url, .answer_max = (size_t)FILE_MAX };
+	const struct mk_http_client_request q = { .size = sizeof q, .url = c->jwks_url,
+		.flags = MK_HTTP_CLIENT_ALLOW_PRIVATE | MK_HTTP_CLIENT_SHARED_BREAKER,
+		.max_response_bytes = (size_t)FILE_MAX, .timeout_ms = c->timeout, .ca_file = c->ca_file };
+	const struct mk_http_client_response *res = mk_http_client_call(i, &q, a);
 
-	if (service_ask(s->web, &how, a, &call) < 0)
-		return "the web server does not answer";
-	if (call.status != 200)
-		return mk_arena_printf(a, "the web server answers with status %ld", call.status);
-	return keys_add(k, call.answer);
+	if (res->error < 0)
+		return mk_arena_printf(a, "the web server does not answer: %s", res->reason);
+	if (res->status != 200)
+		return mk_arena_printf(a, "the web server answers with status %d", res->status);
+	return keys_add(k, res->body);
 }
 
 /* NULL: some can't be read, which is logged. */
@@ -141,7 +142,7 @@ static struct keys *read_keys(struct mk_inst *i, struct mk_arena *a, const struc
 	if (why == NULL)
 		return k;
 	mk_metric_add(i, M_FAILURES, 1);
-	if (service_may_say(s->web))
+	if (mk_breaker_may_log(s->log_limit))
 		mk_log(i, MK_ERROR, "the keys of tokens can't be read", "setting=%s reason=%s", setting, why);
 	keys_unref(&k);
 	return NULL;
@@ -264,7 +265,8 @@ static void tell(struct mk_inst *i, enum mk_auth_answer a, const char *why, cons
 	}
 	mk_metric_add(i, M_REFUSED, 1);
 	/* One of many at the usual level: anybody can cause them. */
-	mk_log(i, service_may_say(s->web) ? MK_INFO : MK_DEBUG, "a token is refused", "user=%s reason=%s",
+	mk_log(i, mk_breaker_may_log(s->log_limit) ? MK_INFO : MK_DEBUG, "a token is refused",
+		"user=%s reason=%s",
 		user != NULL ? mk_jid_full(user) : "", why);
 }
 
@@ -359,7 +361,7 @@ static const char *fault(const struct conf *c, const char **setting)
 	if (!is_set(c->username_key))
 		return "must name a claim";
 	*setting = "jwks_url";
-	if (is_set(c->jwks_url) && (why = url_fault(c->jwks_url)) != NULL)
+	if (is_set(c->jwks_url) && (why = mk_url_check(c->jwks_url)) != NULL)
 		return why;
 	struct keys *k = keys_new();
 	why = add_own(k, c, setting);
@@ -381,7 +383,7 @@ static void stop(struct mk_inst *i)
 {
 	struct state *s = mk_inst_data(i);
 
-	service_free(&s->web);
+	mk_breaker_free(&s->log_limit);
 	keys_unref(&s->keys);
 	pthread_mutex_destroy(&s->lock);
 	mk_free(s);
@@ -393,7 +395,7 @@ static int start(struct mk_inst *i)
 	struct state *s = mk_alloc(sizeof *s);
 	int r;
 
-	s->web = service_new(i);
+	s->log_limit = mk_breaker_new(1000, 10000);
 	pthread_mutex_init(&s->lock, NULL);
 	mk_inst_set_data(i, s);
 	r = mk_source_add(i, &source);
@@ -423,6 +425,7 @@ static const struct mk_metric
 		"Times that they could not be read." };
 static const struct mk_metric *const metrics[] = { [M_LOGINS] = &logins, [M_REFUSED] = &refused,
 	[M_READS] = &reads, [M_FAILURES] = &failures, NULL };
+static const char *const needs[] = { MK_HTTP_CLIENT, NULL };
 
 MK_PLUGIN(jwt, "jwt",
 	.version = "1.0",
@@ -432,7 +435,7 @@ MK_PLUGIN(jwt, "jwt",
 	.conf = &schema,
 	.metrics = metrics,
 	.check = check,
-	.load = web_load,
+	.needs = needs,
 	.start = start,
 	.reload = reload,
 	.stop = stop)

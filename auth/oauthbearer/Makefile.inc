@@ -1,14 +1,14 @@
-# Needs libcurl; without it the plugin is left out (configure says so).
+# Needs the plugin http-client, and so libcurl; without it the plugin is left out (configure says so).
 EXTRA_DIST += auth/oauthbearer/README.md auth/oauthbearer/message_fuzz.seeds
 
 if HAVE_CURL
 plugin_PROGRAMS += modules/oauthbearer.so
 modules_oauthbearer_so_SOURCES = auth/oauthbearer/message.c auth/oauthbearer/message.h \
-	auth/oauthbearer/oauthbearer.c $(credentials_claims) $(http_client_service)
+	auth/oauthbearer/oauthbearer.c $(credentials_claims)
 modules_oauthbearer_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
-modules_oauthbearer_so_CFLAGS = $(PLUGIN_CFLAGS) $(CURL_CFLAGS)
+modules_oauthbearer_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_oauthbearer_so_LDFLAGS = $(PLUGIN_LINK)
-modules_oauthbearer_so_LDADD = $(CURL_LIBS) -lpthread
+modules_oauthbearer_so_LDADD = -lpthread
 endif
 
 if HAVE_CMOCKA

@@ -6,9 +6,9 @@
  */
 #include <meerkat/auth.h>
 #include <meerkat/plugin.h>
+#include <meerkat/backoff.h>
+#include <meerkat/svc/http-client.h>
 
-#include "../../plugins/lib/http-client/service.h"
-#include "../../plugins/lib/http-client/url.h"
 #include "../../plugins/lib/credentials/claims.h"
 #include "message.h"
 
@@ -92,27 +92,28 @@ static struct mk_json *introspect(struct mk_inst *i, struct mk_arena *a, struct 
 {
 	static const char begin[] = "token_type_hint=access_token&token=";
 	const struct conf *c = mk_inst_conf(i);
-	const struct web_conf how = { .ca_file = c->ca_file, .timeout = c->timeout,
-		.credentials = c->credentials };
 	size_t n = sizeof begin - 1;
 	char *body = mk_arena_alloc(a, n + 3 * token.n + 1);
 	struct mk_json *j = NULL;
 
 	memcpy(body, begin, n);
 	n += mk_percent_encode(body + n, token, "");
-	struct web_call call = { .url = c->introspection_url, .body = { body, n },
-		.type = "application/x-www-form-urlencoded", .answer_max = ANSWER_MAX };
-	int r = service_ask(mk_inst_data(i), &how, a, &call);
+	const struct mk_http_client_request q = { .size = sizeof q, .url = c->introspection_url,
+		.flags = MK_HTTP_CLIENT_ALLOW_PRIVATE | MK_HTTP_CLIENT_SHARED_BREAKER,
+		.content_type = "application/x-www-form-urlencoded", .body = { body, n },
+		.max_response_bytes = ANSWER_MAX, .timeout_ms = c->timeout,
+		.max_active = MK_HTTP_CLIENT_ACTIVE_MAX, .ca_file = c->ca_file,
+		.credentials = c->credentials };
+	const struct mk_http_client_response *res = mk_http_client_call(i, &q, a);
 	explicit_bzero(body, n);
 	mk_metric_add(i, M_REQUESTS, 1);
-	if (r == 0 && call.status == 200 && mk_json_read(call.answer, NULL, &j) == 0)
+	if (res->error == 0 && res->status == 200 && mk_json_read(res->body, NULL, &j) == 0)
 		return j;
 	mk_metric_add(i, M_FAILURES, 1);
-	if (r == 0 && service_may_say(mk_inst_data(i)))
-		mk_log(i, MK_ERROR, "the provider does not tell whose a token is", "status=%ld reason=%s",
-			call.status,
-			call.status == 401 ? "are credentials right?" : call.status == 200 ? "it is no JSON"
-			: "");
+	if (res->status != 0 && mk_breaker_may_log(mk_inst_data(i)))
+		mk_log(i, MK_ERROR, "the provider does not tell whose a token is", "status=%d reason=%s",
+			res->status, res->status == 401 ? "are credentials right?"
+			: res->error == 0 && res->status == 200 ? "it is no JSON" : res->reason);
 	return NULL;
 }
 
@@ -139,7 +140,7 @@ static enum mk_auth_answer ask(struct mk_inst *i, struct mk_store *st, struct mk
 	}
 	if (why == NULL)
 		return MK_AUTH_YES;
-	mk_log(i, service_may_say(mk_inst_data(i)) ? MK_INFO : MK_DEBUG, "a token is refused",
+	mk_log(i, mk_breaker_may_log(mk_inst_data(i)) ? MK_INFO : MK_DEBUG, "a token is refused",
 		"reason=%s", why);
 	return MK_AUTH_UNKNOWN;        /* it may be another source's            */
 }
@@ -298,7 +299,7 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 	int r = 0;
 
 	for (size_t i = 0; i < sizeof urls / sizeof *urls; i++) {
-		const char *why = urls[i].url != NULL ? url_fault(urls[i].url) : NULL;
+		const char *why = urls[i].url != NULL ? mk_url_check(urls[i].url) : NULL;
 		if (why != NULL) {
 			mk_conf_refuse(v, d, urls[i].key, "'%.100s' %s", urls[i].url, why);
 			r = -MK_EINVAL;
@@ -313,16 +314,16 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 
 static void stop(struct mk_inst *i)
 {
-	struct service *s = mk_inst_data(i);
+	struct mk_breaker *log_limit = mk_inst_data(i);
 
-	service_free(&s);
+	mk_breaker_free(&log_limit);
 }
 
 static int start(struct mk_inst *i)
 {
 	int r;
 
-	mk_inst_set_data(i, service_new(i));
+	mk_inst_set_data(i, mk_breaker_new(1000, 10000));
 	r = mk_mech_add(i, &mech);
 	if (r == 0)
 		r = mk_source_add(i, &source);
@@ -339,6 +340,7 @@ static const struct mk_metric
 		"Questions that it did not answer." };
 static const struct mk_metric *const metrics[] = { [M_LOGINS] = &logins, [M_REFUSED] = &refused,
 	[M_REQUESTS] = &requests, [M_FAILURES] = &failures, NULL };
+static const char *const needs[] = { MK_HTTP_CLIENT, NULL };
 
 MK_PLUGIN(oauthbearer, "oauthbearer",
 	.version = "1.0",
@@ -348,6 +350,6 @@ MK_PLUGIN(oauthbearer, "oauthbearer",
 	.conf = &schema,
 	.metrics = metrics,
 	.check = check,
-	.load = web_load,
+	.needs = needs,
 	.start = start,
 	.stop = stop)

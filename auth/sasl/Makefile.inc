@@ -3,7 +3,7 @@ EXTRA_DIST += auth/sasl/README.md
 
 if HAVE_SASL
 plugin_PROGRAMS += modules/sasl.so
-modules_sasl_so_SOURCES = auth/sasl/sasl.c auth/sasl/saslauthd.c auth/sasl/saslauthd.h $(http_client_away)
+modules_sasl_so_SOURCES = auth/sasl/sasl.c auth/sasl/saslauthd.c auth/sasl/saslauthd.h
 modules_sasl_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
 modules_sasl_so_CFLAGS = $(PLUGIN_CFLAGS) $(SASL_CFLAGS)
 modules_sasl_so_LDFLAGS = $(PLUGIN_LINK)

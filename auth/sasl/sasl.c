@@ -10,10 +10,10 @@
 
 #include <meerkat/auth.h>
 #include <meerkat/plugin.h>
+#include <meerkat/backoff.h>
 
 #include <sasl/sasl.h>
 
-#include "../../plugins/lib/http-client/away.h"
 #include "saslauthd.h"
 
 enum users { EVERYBODY, EXISTING };
@@ -284,7 +284,6 @@ static enum mk_auth_answer plain(struct mk_inst *i, struct mk_store *st, const s
 	struct mk_str typed, struct mk_str prepared)
 {
 	const struct conf *c = mk_inst_conf(i);
-	struct away *away = mk_inst_data(i);
 	const char *why;
 	int r;
 
@@ -294,7 +293,7 @@ static enum mk_auth_answer plain(struct mk_inst *i, struct mk_store *st, const s
 	r = saslauthd_check(c->saslauthd, c->timeout, mk_jid_local(user), mk_jid_domain(user), typed, &why);
 	if (r < 0) {
 		mk_metric_add(i, M_FAILURES, 1);
-		if (away_may_say(away))
+		if (mk_breaker_may_log(mk_inst_data(i)))
 			mk_log(i, MK_WARN, "saslauthd can't be asked", "socket=%s reason=%s", c->saslauthd,
 				why);
 		return MK_AUTH_LATER;
@@ -322,20 +321,17 @@ static const struct mk_source source = { .size = sizeof source, .name = "sasl", 
 
 static void stop(struct mk_inst *i)
 {
-	struct away *away = mk_inst_data(i);
+	struct mk_breaker *log_limit = mk_inst_data(i);
 
-	away_end(away);
-	mk_free(away);
+	mk_breaker_free(&log_limit);
 }
 
 static int start(struct mk_inst *i)
 {
 	const struct conf *c = mk_inst_conf(i);
-	struct away *away = mk_alloc(sizeof *away);
 	int r = c->mechanisms.n != 0 ? library_begin(i, c) : 0;
 
-	away_init(away);
-	mk_inst_set_data(i, away);
+	mk_inst_set_data(i, mk_breaker_new(1000, 10000));
 	for (uint32_t x = 0; x < c->mechanisms.n && r == 0; x++)
 		r = mk_mech_add(i, &mechs[!mk_streq(c->mechanisms.v[x], mechs[0].name)]);
 	if (r == 0)

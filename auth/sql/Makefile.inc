@@ -6,7 +6,7 @@ EXTRA_DIST += auth/sql/README.md auth/sql/pgsql.c
 
 plugin_PROGRAMS += modules/sql.so
 modules_sql_so_SOURCES = auth/sql/sql.c auth/sql/db.h auth/sql/sqlite.c auth/sql/query.c auth/sql/query.h \
-	$(sql_stored) $(http_client_away)
+	$(sql_stored)
 if HAVE_PGSQL
 modules_sql_so_SOURCES += auth/sql/pgsql.c
 sql_flags += -DSQL_PGSQL $(PGSQL_CFLAGS)

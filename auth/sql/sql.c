@@ -10,8 +10,8 @@
 
 #include <meerkat/auth.h>
 #include <meerkat/plugin.h>
+#include <meerkat/backoff.h>
 
-#include "../../plugins/lib/http-client/away.h"
 #include "../../plugins/lib/credentials/scram.h"
 #include "db.h"
 #include "query.h"
@@ -86,7 +86,7 @@ struct conn {
 	uint32_t reload;
 };
 struct state {
-	struct away away;
+	struct mk_breaker *breaker;
 	_Atomic uint32_t reloads;
 	pthread_mutex_t lock;
 	/* under the lock */
@@ -172,7 +172,7 @@ static int ask(struct mk_inst *i, struct mk_arena *a, const char *text, const st
 	mk_usec asked;
 
 	if (query_read(a, text, kind_of(c)->mark, &q) != NULL ||
-	    !away_may_ask(&s->away, c->db.timeout, &asked))
+	    !mk_breaker_allow(s->breaker, c->db.timeout, &asked))
 		return -MK_EAGAIN;
 	fill(&q, user, domain, password, values);
 	mk_metric_add(i, M_QUERIES, 1);
@@ -190,12 +190,12 @@ static int ask(struct mk_inst *i, struct mk_arena *a, const char *text, const st
 		if (mk_now_usec() - began >= 1000 * c->db.timeout)
 			break;
 	}
-	if (r == -MK_EAGAIN && away_failed(&s->away, asked))
+	if (r == -MK_EAGAIN && mk_breaker_failed(s->breaker, asked))
 		mk_log(i, MK_WARN, "the database of users does not answer", "reason=%s", why);
-	if (r != -MK_EAGAIN && away_answered(&s->away, asked))
+	if (r != -MK_EAGAIN && mk_breaker_succeeded(s->breaker, asked))
 		mk_log(i, MK_NOTICE, "the database of users is back", NULL);
 	if (r == -MK_EINVAL) {
-		if (away_may_say(&s->away))
+		if (mk_breaker_may_log(s->breaker))
 			mk_log(i, MK_ERROR, "the database refuses a query", "query=%s reason=%s", text, why);
 		r = -MK_EAGAIN;
 	}
@@ -240,7 +240,7 @@ static enum mk_auth_answer find(struct mk_inst *i, struct mk_arena *a, const str
 	if (rows.n == 0)
 		return MK_AUTH_UNKNOWN;
 	if (rows.n > 1) {
-		if (away_may_say(&s->away))
+		if (mk_breaker_may_log(s->breaker))
 			mk_log(i, MK_ERROR, "several rows fit one user", "user=%s", mk_jid_full(user));
 		return MK_AUTH_LATER;
 	}
@@ -308,7 +308,7 @@ static enum mk_auth_answer plain(struct mk_inst *i, struct mk_store *st, const s
 		return MK_AUTH_YES;
 	}
 	mk_metric_add(i, M_REFUSED, 1);
-	if (is == STORED_UNKNOWN && away_may_say(&s->away))
+	if (is == STORED_UNKNOWN && mk_breaker_may_log(s->breaker))
 		mk_log(i, MK_ERROR, "the stored password of a user has no form that is known here", "user=%s",
 			mk_jid_full(user));
 	return found == MK_AUTH_YES ? MK_AUTH_NO : found;
@@ -505,7 +505,7 @@ static void stop(struct mk_inst *i)
 	}
 	explicit_bzero(s->sample, sizeof s->sample);
 	pthread_mutex_destroy(&s->lock);
-	away_end(&s->away);
+	mk_breaker_free(&s->breaker);
 	mk_free(s);
 }
 
@@ -514,7 +514,7 @@ static int start(struct mk_inst *i)
 	const struct conf *c = mk_inst_conf(i);
 	struct state *s = mk_alloc(sizeof *s);
 
-	away_init(&s->away);
+	s->breaker = mk_breaker_new(1000, 10000);
 	pthread_mutex_init(&s->lock, NULL);
 	mk_inst_set_data(i, s);
 	int r = mk_source_add(i, &sources[c->set_password != NULL || c->register_ != NULL][c->remove != NULL]

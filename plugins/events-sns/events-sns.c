@@ -5,8 +5,7 @@
  */
 #include <meerkat/svc/events.h>
 
-#include "../lib/http-client/tell.h"
-#include "../lib/http-client/url.h"
+#include "../lib/http-client/events.h"
 
 struct settings {
 	const char *url, *region, *account, *key, *secret, *trusted;
@@ -39,8 +38,6 @@ static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct settings, item
 static const struct mk_column columns[] = MK_EVENTS_COLUMNS;
 static const struct mk_table waiting = MK_EVENTS_TABLE("event_waiting_sns", columns);
 static const struct mk_table *const tables[] = { &waiting, NULL };
-
-struct state { struct mk_events_pause pause; struct web *web; };
 
 /* type: "chat", "groupchat", or another. NULL: nobody wants to hear. */
 static const char *topic_of(const struct settings *c, const char *type)
@@ -94,7 +91,8 @@ static const char *escaped(struct mk_arena *a, struct mk_str s)
 	return out;
 }
 
-static void request(void *data, struct mk_arena *a, const struct mk_event *e, struct web_call *call)
+static void request(const void *data, struct mk_arena *a, const struct mk_event *e,
+	struct mk_http_client_request *q)
 {
 	const struct settings *c = data;
 	struct mk_json *o = NULL;
@@ -103,30 +101,30 @@ static void request(void *data, struct mk_arena *a, const struct mk_event *e, st
 	if (mk_json_read(e->json, NULL, &o) < 0)
 		o = mk_json_object();
 	topic = topic_of(c, mk_json_text(mk_json_get(o, "type"), NULL));
-	call->url = c->url != NULL ? c->url : mk_arena_printf(a, "https://sns.%s.amazonaws.com/", c->region);
-	call->type = "application/x-www-form-urlencoded";
+	q->url = c->url != NULL ? c->url : mk_arena_printf(a, "https://sns.%s.amazonaws.com/", c->region);
+	q->content_type = "application/x-www-form-urlencoded";
 	/* A topic that was taken out of the settings is refused. */
-	call->body = mk_strz(mk_arena_printf(a, "Action=Publish&Version=2010-03-31&TopicArn=%s&Message=%s",
+	q->body = mk_strz(mk_arena_printf(a, "Action=Publish&Version=2010-03-31&TopicArn=%s&Message=%s",
 		escaped(a, mk_strz(mk_arena_printf(a, "arn:aws:sns:%s:%s:%s", c->region, c->account,
 			topic != NULL ? topic : ""))), escaped(a, message_of(a, o))));
-	call->answer_max = 64u << 10;
+	q->max_response_bytes = 64u << 10;
+	q->timeout_ms = c->timeout;
+	q->ca_file = c->trusted;
+	q->aws_sigv4 = mk_arena_printf(a, "aws:amz:%s:sns", c->region);
+	q->aws_key_id = c->key;
+	q->aws_secret = c->secret;
 	mk_json_free(&o);
 }
 
 /* Other codes with 400 and 403 are about keys, clocks, or too many requests. */
-static bool is_final(const struct web_call *call)
+static bool is_final(const struct mk_http_client_response *res)
 {
-	return call->status == 400 && strstr(call->answer.p, "<Code>InvalidParameter") != NULL;
+	return res->status == 400 && strstr(res->body.p, "<Code>InvalidParameter") != NULL;
 }
 
 static const char *tell(struct mk_inst *i, struct mk_arena *a, struct mk_event *e, uint32_t n)
 {
-	const struct settings *c = mk_inst_conf(i);
-	const struct state *s = mk_inst_data(i);
-	const struct web_conf how = { .ca_file = c->trusted, .timeout = c->timeout, .key = c->key,
-		.secret = c->secret, .signature = mk_arena_printf(a, "aws:amz:%s:sns", c->region) };
-
-	return tell_all(s->web, &how, a, e, n, &(struct tell){ request, is_final, (void *)(uintptr_t)c });
+	return http_events_post(i, a, e, n, &(struct http_events){ request, is_final, mk_inst_conf(i) });
 }
 
 static const struct mk_events_to to = { .size = sizeof to, .table = &waiting, .wants = wants, .tell = tell };
@@ -135,15 +133,13 @@ static const struct mk_events_to to = { .size = sizeof to, .table = &waiting, .w
 
 static void turn(struct mk_inst *i, struct mk_store *st)
 {
-	struct state *s = mk_inst_data(i);
-
-	mk_events_turn(i, st, &to, &s->pause);
+	mk_events_turn(i, st, &to, mk_inst_data(i));
 }
 
 static int check(const struct mk_conf_view *v, struct mk_diag *d)
 {
 	const struct settings *c = mk_conf_view_values(v);
-	const char *why = c->url != NULL ? url_fault(c->url) : NULL;
+	const char *why = c->url != NULL ? mk_url_check(c->url) : NULL;
 
 	if (why != NULL)
 		mk_conf_refuse(v, d, "url", "%s", why);
@@ -156,26 +152,21 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 
 static void stop(struct mk_inst *i)
 {
-	struct state *s = mk_inst_data(i);
-
-	web_free(&s->web);
-	mk_free(s);
+	mk_free(mk_inst_data(i));
 }
 
 static int start(struct mk_inst *i)
 {
-	struct state *s = mk_alloc(sizeof *s);
 	int r;
 
-	s->web = web_new();
-	mk_inst_set_data(i, s);
+	mk_inst_set_data(i, mk_alloc(sizeof(struct mk_events_pause)));
 	if ((r = mk_events_begin(i, &to, turn)) < 0)
 		stop(i);
 	return r;
 }
 
-static const char *const needs[] = { "svc:events/1", NULL };
+static const char *const needs[] = { "svc:events/1", MK_HTTP_CLIENT, NULL };
 MK_PLUGIN(events_sns, "events-sns", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0",
 	.license = "BSD-2-Clause", .summary = "Publishes what the plugin events notices to Amazon SNS.",
-	.needs = needs, .conf = &schema, .tables = tables, .check = check, .load = web_load,
+	.needs = needs, .conf = &schema, .tables = tables, .check = check,
 	.start = start, .stop = stop)

@@ -194,8 +194,6 @@ static void on_close(struct mk_inst *i, const struct mk_ev_session *ev)
 
 /* ---- the system that this plugin tells ----------------------------------------------------------- */
 
-struct hook { struct web *web; struct mk_events_pause pause; };
-
 static bool wants(struct mk_inst *i, const char *kind, enum mk_stanza_type type)
 {
 	const struct settings *c = mk_inst_conf(i);
@@ -204,22 +202,13 @@ static bool wants(struct mk_inst *i, const char *kind, enum mk_stanza_type type)
 		(c->format == JSON || (type == MK_TYPE_CHAT && strcmp(kind, "sent") == 0));
 }
 
-static const char *tell(struct mk_inst *i, struct mk_arena *a, struct mk_event *e, uint32_t n)
-{
-	const struct hook *h = mk_inst_data(i);
-
-	return post_all(h->web, a, mk_inst_conf(i), e, n);
-}
-
 static const struct mk_events_to to_url = { .size = sizeof to_url, .table = &waiting, .wants = wants,
-	.tell = tell };
+	.tell = post_all };
 
 static void turn(struct mk_inst *i, struct mk_store *st)
 {
-	struct hook *h = mk_inst_data(i);
-
 	if (((const struct settings *)mk_inst_conf(i))->url != NULL)
-		events_turn(i, i, st, &to_url, &h->pause);
+		events_turn(i, i, st, &to_url, mk_inst_data(i));
 }
 
 /* ---- life ------------------------------------------------------------------------------------------- */
@@ -241,20 +230,15 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 
 static void stop(struct mk_inst *i)
 {
-	struct hook *h = mk_inst_data(i);
-
-	web_free(&h->web);
-	mk_free(h);
+	mk_free(mk_inst_data(i));
 }
 
 static int start(struct mk_inst *i)
 {
 	static const struct mk_events_svc svc = { .size = sizeof svc, .turn = events_turn };
-	struct hook *h = mk_alloc(sizeof *h);
 	int r;
 
-	h->web = web_new();
-	mk_inst_set_data(i, h);
+	mk_inst_set_data(i, mk_alloc(sizeof(struct mk_events_pause)));
 	/* Behind guards and archives. */
 	if ((r = mk_on_stanza_in(i, MK_PRIO_LAST + 3, MK_M_MESSAGE, on_in)) < 0 ||
 	    (r = mk_on_stanza_recovered(i, MK_PRIO_COPY + 60, MK_M_MESSAGE, on_in)) < 0 ||
@@ -268,8 +252,9 @@ static int start(struct mk_inst *i)
 	return r;
 }
 
-static const char *const gives[] = { "svc:events/1", NULL }, *const needs[] = { "?svc:sm/1", NULL };
+static const char *const gives[] = { "svc:events/1", NULL };
+static const char *const needs[] = { "?svc:sm/1", MK_HTTP_CLIENT, NULL };
 MK_PLUGIN(events, "events", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0", .license = "BSD-2-Clause",
 	.summary = "Tells other systems who comes and goes, and what people write.",
 	.needs = needs, .gives = gives, .conf = &schema, .tables = tables, .metrics = metrics, .check = check,
-	.load = web_load, .start = start, .stop = stop)
+	.start = start, .stop = stop)

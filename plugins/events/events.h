@@ -5,8 +5,7 @@
 #define EVENTS_H
 
 #include <meerkat/svc/events.h>
-
-#include "../lib/http-client/web.h"
+#include <meerkat/svc/http-client.h>
 
 struct settings {
 	const char *url, *secret, *trusted;
@@ -29,7 +28,6 @@ const char *post_wrong_url(const char *url);
 /* Bytes of a secret as people write it, in a; n 0: it is damaged. */
 struct mk_str post_key(struct mk_arena *a, const char *secret);
 /* mk_events_to.tell */
-const char *post_all(struct web *w, struct mk_arena *a, const struct settings *s, struct mk_event *e,
-	uint32_t n);
+const char *post_all(struct mk_inst *i, struct mk_arena *a, struct mk_event *e, uint32_t n);
 
 #endif

@@ -5,22 +5,17 @@
  */
 #include "events.h"
 
-#include "../lib/http-client/tell.h"
-#include "../lib/http-client/url.h"
+#include "../lib/http-client/events.h"
 
 const char *post_wrong_url(const char *url)
 {
-	struct mk_arena *a = mk_arena_new();
-	const char *why = NULL;
-	struct url u;
+	struct mk_url u;
 
-	if (!url_read(a, url, &u))
-		why = "it has to begin with https://";
-	else if (!u.is_https && !mk_streq(u.host, "127.0.0.1") && !mk_streq(u.host, "[::1]") &&
-	         !mk_streq(u.host, "localhost"))
-		why = "http:// is for this machine only: others could read the messages on their way";
-	mk_arena_free(&a);
-	return why;
+	if (mk_url_parse(url, &u) < 0)
+		return "it has to begin with https://";
+	if (!u.is_https && !u.is_loopback)
+		return "http:// is for this machine only: others could read the messages on their way";
+	return NULL;
 }
 
 struct mk_str post_key(struct mk_arena *a, const char *secret)
@@ -84,33 +79,34 @@ static struct mk_str form(struct mk_arena *a, struct mk_str json)
 
 /* ---- all that waits --------------------------------------------------------------------------------- */
 
-static void request(void *data, struct mk_arena *a, const struct mk_event *e, struct web_call *call)
+static void request(const void *data, struct mk_arena *a, const struct mk_event *e,
+	struct mk_http_client_request *q)
 {
 	const struct settings *s = data;
 	const char **header = mk_arena_alloc(a, 5 * sizeof *header);
 	int64_t now = mk_wall_ms() / 1000;
 
-	call->url = s->url;
+	q->url = s->url;
+	q->flags |= MK_HTTP_CLIENT_DISCARD_BODY;
+	q->timeout_ms = s->timeout;
+	q->ca_file = s->trusted;
 	/* What waits may have been written as a form. */
-	call->body = s->format == FORM && e->json.p[0] == '{' ? form(a, e->json) : e->json;
-	call->type = call->body.p[0] == '{' ? "application/json" : "application/x-www-form-urlencoded";
+	q->body = s->format == FORM && e->json.p[0] == '{' ? form(a, e->json) : e->json;
+	q->content_type = q->body.p[0] == '{' ? "application/json" : "application/x-www-form-urlencoded";
 	header[0] = "User-Agent: Meerkat";
 	header[1] = mk_arena_printf(a, "webhook-id: %s", e->id);
 	header[2] = mk_arena_printf(a, "webhook-timestamp: %lld", (long long)now);
-	header[3] = s->secret != NULL ? signature(a, s->secret, e->id, now, call->body) : NULL;
+	header[3] = s->secret != NULL ? signature(a, s->secret, e->id, now, q->body) : NULL;
 	header[4] = NULL;
-	call->headers = header;
+	q->headers = header;
 }
 
-static bool is_final(const struct web_call *call)
+static bool is_final(const struct mk_http_client_response *res)
 {
-	return call->status == 400 || call->status == 413 || call->status == 422;
+	return res->status == 400 || res->status == 413 || res->status == 422;
 }
 
-const char *post_all(struct web *w, struct mk_arena *a, const struct settings *s, struct mk_event *e,
-	uint32_t n)
+const char *post_all(struct mk_inst *i, struct mk_arena *a, struct mk_event *e, uint32_t n)
 {
-	const struct web_conf how = { .ca_file = s->trusted, .timeout = s->timeout };
-
-	return tell_all(w, &how, a, e, n, &(struct tell){ request, is_final, (void *)(uintptr_t)s });
+	return http_events_post(i, a, e, n, &(struct http_events){ request, is_final, mk_inst_conf(i) });
 }

@@ -1,11 +1,11 @@
-# Needs libcurl; without it the plugin is left out (configure says so).
+# Needs the plugin http-client, and so libcurl; without it the plugin is left out (configure says so).
 EXTRA_DIST += plugins/filter/README.md
 
 if HAVE_CURL
 plugin_PROGRAMS += modules/filter.so
-modules_filter_so_SOURCES = plugins/filter/filter.c $(http_client_service)
+modules_filter_so_SOURCES = plugins/filter/filter.c
 modules_filter_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
-modules_filter_so_CFLAGS = $(PLUGIN_CFLAGS) $(CURL_CFLAGS)
+modules_filter_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_filter_so_LDFLAGS = $(PLUGIN_LINK)
-modules_filter_so_LDADD = $(CURL_LIBS) -lpthread
+modules_filter_so_LDADD = -lpthread
 endif

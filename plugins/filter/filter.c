@@ -1,14 +1,13 @@
 /*
  * filter - a web service decides which messages of users may pass
  *
- * The question is MongooseIM's: a GraphQL mutation by POST. It is asked in a job, on threads of the plugin's
- * own, while the sender's entity is held: what the sender writes next waits, so that everything stays in
- * order, and nobody else waits.
+ * The question is MongooseIM's: a GraphQL mutation by POST. The sender's entity is held until the
+ * service has answered: what the sender writes next waits, so that everything stays in order, and nobody
+ * else waits.
  */
+#include <meerkat/backoff.h>
 #include <meerkat/plugin.h>
-
-#include "../lib/http-client/service.h"
-#include "../lib/http-client/url.h"
+#include <meerkat/svc/http-client.h>
 
 #define ANSWER_MAX (64 * 1024)
 
@@ -52,7 +51,7 @@ static const struct mk_metric m_undecided = { sizeof m_undecided, MK_COUNTER, "u
 static const struct mk_metric *const metrics[] = { [ASKED] = &m_asked, [BLOCKED] = &m_blocked,
 	[UNDECIDED] = &m_undecided, NULL };
 
-/* ---- asking, in a job --------------------------------------------------------------------- */
+/* ---- the question ------------------------------------------------------------------------- */
 
 static const char mutation[] = "mutation verifyMessage($body: String!, $rawData: String!, "
 	"$externalId: String!, $recipient: String!, $sender: String!) { verifyMessage(body: $body, "
@@ -97,33 +96,19 @@ static int decision(struct mk_str answer)
 	return may;
 }
 
-static void work(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st, void *data)
-{
-	const struct settings *c = mk_inst_conf(i);
-	const struct web_conf how = { .ca_file = c->trusted, .timeout = c->timeout, .credentials = c->login };
-	struct mk_arena *a = mk_store_arena(st);
-	struct web_call call = { .url = c->url, .body = question(a, ev),
-		.type = "application/graphql-response+json", .answer_max = ANSWER_MAX };
-	struct service *service = mk_inst_data(i);
-	int *may = data;
-
-	if (service_ask(service, &how, a, &call) < 0)
-		return;
-	if (call.status == 200)
-		*may = decision(call.answer);
-	if (*may < 0 && service_may_say(service))
-		mk_log(i, MK_WARN, "the service for messages gives no decision", "url=%s status=%ld", c->url,
-			call.status);
-}
-
 /* ---- messages -------------------------------------------------------------------------------- */
 
-static enum mk_verdict done(struct mk_inst *i, struct mk_ev_stanza *ev, void *data)
+static enum mk_verdict on_response(struct mk_inst *i, struct mk_ev_stanza *ev,
+	const struct mk_http_client_response *res, void *data)
 {
 	const struct settings *c = mk_inst_conf(i);
-	int may = *(int *)data;
+	int may = res->error == 0 && res->status == 200 ? decision(res->body) : -1;
 
-	mk_free(data);
+	(void)data;
+	/* The HTTP client logs by itself that a service does not answer. */
+	if (may < 0 && res->status != 0 && mk_breaker_may_log(mk_inst_data(i)))
+		mk_log(i, MK_WARN, "the service for messages gives no decision", "url=%s status=%d", c->url,
+			res->status);
 	mk_metric_add(i, ASKED, 1);
 	if (may < 0) {
 		mk_metric_add(i, UNDECIDED, 1);
@@ -145,14 +130,23 @@ static enum mk_verdict done(struct mk_inst *i, struct mk_ev_stanza *ev, void *da
 
 static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
-	int *may;
+	const struct settings *c = mk_inst_conf(i);
+	struct mk_arena *a;
+	enum mk_verdict v;
 
-	(void)i;
 	if (mk_elem_child(mk_stanza_elem(ev->stanza), "body", NULL) == NULL)
 		return MK_NEXT;
-	may = mk_alloc(sizeof *may);
-	*may = -1;
-	return mk_ev_job_then(ev, work, done, may);
+	a = mk_arena_new();
+	/* The time that a message waits for its turn is not limited, or a busy service would let it pass. */
+	const struct mk_http_client_request q = { .size = sizeof q, .url = c->url,
+		.flags = MK_HTTP_CLIENT_ALLOW_PRIVATE | MK_HTTP_CLIENT_SHARED_BREAKER,
+		.content_type = "application/graphql-response+json", .body = question(a, ev),
+		.max_response_bytes = ANSWER_MAX, .timeout_ms = MK_HTTP_CLIENT_NO_TIMEOUT,
+		.attempt_timeout_ms = c->timeout, .max_active = (uint32_t)c->connections,
+		.ca_file = c->trusted, .credentials = c->login };
+	v = mk_http_client_send_ev(i, ev, &q, on_response, NULL);
+	mk_arena_free(&a);
+	return v;
 }
 
 /* On s2s_in and not stanza_service, where the whole room would wait for each decision. */
@@ -167,28 +161,13 @@ static enum mk_verdict on_remote(struct mk_inst *i, struct mk_ev_stanza *ev)
 
 /* ---- the plugin --------------------------------------------------------------------------------- */
 
-/* Others could read the messages on their way. */
-static bool is_open_way(const char *url)
-{
-	static const char *const here[] = { "127.0.0.1", "[::1]", "localhost" };
-
-	if (strncmp(url, "http://", 7) != 0)
-		return false;
-	for (size_t k = 0; k < sizeof here / sizeof *here; k++) {
-		size_t n = strlen(here[k]);
-		const char *behind = url + 7 + n;
-		if (strncmp(url + 7, here[k], n) == 0 && (*behind == '\0' || strchr(":/?", *behind) != NULL))
-			return false;
-	}
-	return true;
-}
-
 static int check(const struct mk_conf_view *v, struct mk_diag *d)
 {
 	const struct settings *c = mk_conf_view_values(v);
-	const char *why = url_fault(c->url);
+	const char *why = mk_url_check(c->url);
+	struct mk_url u;
 
-	if (why == NULL && is_open_way(c->url))
+	if (why == NULL && mk_url_parse(c->url, &u) == 0 && !u.is_https && !u.is_loopback)
 		why = "has to begin with https://, as others could read the messages on their way";
 	if (why == NULL)
 		return 0;
@@ -198,28 +177,25 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 
 static void stop(struct mk_inst *i)
 {
-	struct service *s = mk_inst_data(i);
+	struct mk_breaker *log_limit = mk_inst_data(i);
 
-	service_free(&s);
+	mk_breaker_free(&log_limit);
 }
 
 static int start(struct mk_inst *i)
 {
-	const struct settings *c = mk_inst_conf(i);
-	int r;
-
-	mk_inst_set_data(i, service_new(i));
-	r = mk_job_threads(i, (unsigned)c->connections);
 	/* Behind what users and operators block, before anything is written down. */
-	if (r >= 0)
-		r = mk_on_stanza_in(i, MK_PRIO_GUARD + 50, MK_M_MESSAGE, on_message);
-	if (r >= 0)
+	int r = mk_on_stanza_in(i, MK_PRIO_GUARD + 50, MK_M_MESSAGE, on_message);
+
+	if (r == 0)
 		r = mk_on_s2s_in(i, MK_PRIO_GUARD + 50, MK_M_MESSAGE, on_remote);
-	if (r < 0)
-		stop(i);
+	if (r == 0)
+		mk_inst_set_data(i, mk_breaker_new(1000, 10000));
 	return r;
 }
 
+static const char *const needs[] = { MK_HTTP_CLIENT, NULL };
+
 MK_PLUGIN(filter, "filter", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0", .license = "BSD-2-Clause",
 	.summary = "A web service decides which messages may pass.",
-	.conf = &schema, .metrics = metrics, .check = check, .load = web_load, .start = start, .stop = stop)
+	.conf = &schema, .metrics = metrics, .check = check, .needs = needs, .start = start, .stop = stop)

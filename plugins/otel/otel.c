@@ -6,8 +6,7 @@
  */
 #include "otel.h"
 
-#include "../lib/http-client/url.h"
-#include "../lib/http-client/web.h"
+#include <meerkat/svc/http-client.h>
 
 static const struct mk_conf_item items[] = {
 	MK_CONF_FIELD(struct settings, url, const char *, MK_CONF_STRING, MK_CONF_RELOAD | MK_CONF_REQUIRED,
@@ -62,19 +61,15 @@ static void on_step(struct mk_inst *i, const struct mk_step *s)
 
 static bool is_open_way(const char *url)
 {
-	struct mk_arena *a = mk_arena_new();
-	struct url u;
-	bool is = url_read(a, url, &u) && !u.is_https && !mk_streq(u.host, "127.0.0.1") &&
-		!mk_streq(u.host, "[::1]") && !mk_streq(u.host, "localhost");
+	struct mk_url u;
 
-	mk_arena_free(&a);
-	return is;
+	return mk_url_parse(url, &u) == 0 && !u.is_https && !u.is_loopback;
 }
 
 static int check(const struct mk_conf_view *v, struct mk_diag *d)
 {
 	const struct settings *c = mk_conf_view_values(v);
-	const char *why = url_fault(c->url), *key = "url";
+	const char *why = mk_url_check(c->url), *key = "url";
 
 	if (why == NULL && (c->header != NULL || c->addresses) && is_open_way(c->url))
 		why = "has to begin with https://, as others could read the header, or who writes to whom";
@@ -91,31 +86,18 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 
 static int load(struct mk_module *m)
 {
-	int r = web_load(m);
-
-	return r < 0 ? r : mk_slot_register(m, &outbox_slot, &outbox_at);
-}
-
-static void stop(struct mk_inst *i)
-{
-	struct web *w = mk_inst_data(i);
-
-	web_free(&w);
+	return mk_slot_register(m, &outbox_slot, &outbox_at);
 }
 
 static int start(struct mk_inst *i)
 {
-	int r;
+	int r = mk_job_threads(i, 1);
 
-	mk_inst_set_data(i, web_new());
-	r = mk_job_threads(i, 1);
-	if (r >= 0)
-		r = mk_steps_watch(i, wants, on_step);
-	if (r < 0)
-		stop(i);
-	return r;
+	return r < 0 ? r : mk_steps_watch(i, wants, on_step);
 }
+
+static const char *const needs[] = { MK_HTTP_CLIENT, NULL };
 
 MK_PLUGIN(otel, "otel", .flags = MK_PLUGIN_GLOBAL, .version = "1.0", .license = "BSD-2-Clause",
 	.summary = "Traces of stanzas for OpenTelemetry.",
-	.conf = &schema, .metrics = metrics, .check = check, .load = load, .start = start, .stop = stop)
+	.conf = &schema, .metrics = metrics, .check = check, .needs = needs, .load = load, .start = start)

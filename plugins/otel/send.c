@@ -1,59 +1,43 @@
 /*
  * send.c - spans on their way to the collector
  *
- * Each worker gathers its own for a second, and a job sends them. While the collector is away, the same
- * request is tried again, and what comes meanwhile is gathered, as far as there is room.
+ * Each worker gathers its own for a second, and then sends them. While the collector is away, the HTTP
+ * client retries the request, and what comes meanwhile is gathered, as far as there is room.
  */
 #include "otel.h"
 
 #include <stdlib.h>
 
-#include "../lib/http-client/web.h"
+#include <meerkat/svc/http-client.h>
 
 #define GATHER_MS  1000
 #define SPANS_MAX  2048                /* of a worker, in a request             */
-#define TRIES      6                   /* after 1, 2, 4, 8, 16 s                */
+#define RETRIES    5                   /* after up to 1, 2, 4, 8, 16 s          */
 #define ANSWER_MAX (64 * 1024)
 
-enum result { TAKEN, AGAIN, REFUSED };
-struct parcel {
-	struct mk_json *spans;         /* NULL: body is made                    */
-	char *body;
-	size_t body_n;
-	int64_t n, lost;
-	unsigned tries;
-	enum result result;
+struct batch {
+	struct mk_json *spans;         /* NULL once body is made                */
+	int64_t n;
+	struct mk_arena *arena;        /* of body                               */
+	struct mk_str body;
 };
 struct outbox {
 	struct mk_json *spans;         /* gathered; NULL: none                  */
 	int64_t n;
-	struct parcel *parcel;         /* waits to be tried again               */
-	bool is_due;                   /* a timer, or a job, goes on            */
+	bool is_due;                   /* a timer or a batch is pending         */
 };
 
 uint32_t outbox_at;
-
-static void parcel_free(struct parcel *p)
-{
-	if (p == NULL)
-		return;
-	mk_json_free(&p->spans);
-	mk_free(p->body);
-	mk_free(p);
-}
 
 static void outbox_fini(void *data)
 {
 	struct outbox *o = data;
 
 	mk_json_free(&o->spans);
-	parcel_free(o->parcel);
 }
 
 const struct mk_slot outbox_slot = { .size = sizeof(struct mk_slot),
 	.scope = MK_SLOT_WORKER | MK_SLOT_REBUILT, .bytes = sizeof(struct outbox), .fini = outbox_fini };
-
-/* ---- in a job -------------------------------------------------------------------------- */
 
 /* It may have taken only some of them. */
 static int64_t rejected(struct mk_str answer)
@@ -71,84 +55,69 @@ static int64_t rejected(struct mk_str answer)
 	return lost;
 }
 
-/* OTLP 1.x, "OTLP/HTTP Response": these say that it may go well later. */
-static bool may_go_well(long status)
-{
-	return status == 0 || status == 429 || (status >= 502 && status <= 504);
-}
-
-static void post(struct mk_inst *i, struct mk_store *st, void *data)
-{
-	const struct settings *c = mk_inst_conf(i);
-	const struct web_conf how = { .ca_file = c->trusted, .timeout = c->timeout };
-	const char *const headers[] = { c->header, NULL };
-	struct mk_arena *a = mk_store_arena(st);
-	struct parcel *p = data;
-	struct web_call call = { .url = c->url, .type = "application/json", .answer_max = ANSWER_MAX,
-		.headers = headers };
-	struct mk_str text;
-
-	if (p->spans != NULL) {
-		text = spans_request(a, p->spans, c->service);
-		p->spans = NULL;
-		p->body = mk_strndup(text.p, text.n);
-		p->body_n = text.n;
-	}
-	call.body = (struct mk_str){ p->body, p->body_n };
-	if (web_ask(mk_inst_data(i), &how, a, &call) < 0)
-		call.status = 0;
-	p->tries++;
-	p->result = call.status >= 200 && call.status < 300 ? TAKEN
-		: may_go_well(call.status) ? AGAIN : REFUSED;
-	p->lost = p->result == TAKEN ? rejected(call.answer) : p->n;
-	if (p->lost > p->n || p->lost < 0)
-		p->lost = p->n;
-	/* A query may have a key in it. */
-	if (p->lost != 0 && (p->result != AGAIN || p->tries == 1))
-		mk_log(i, MK_WARN, "the collector does not take traces", "url=%.*s status=%ld why=%s",
-			(int)strcspn(c->url, "?"), c->url, call.status, call.why != NULL ? call.why : "");
-}
-
-/* ---- on the worker ----------------------------------------------------------------------- */
-
 static void go_on(struct mk_inst *i, void *data);
 
-static void posted(struct mk_inst *i, void *data)
+static void posted(struct mk_inst *i, const struct mk_http_client_response *res, void *data)
 {
+	const struct settings *c = mk_inst_conf(i);
 	struct outbox *o = mk_worker_slot(outbox_at);
-	struct parcel *p = data;
+	struct batch *b = data;
+	bool is_taken = res->error == 0 && res->status >= 200 && res->status < 300;
+	int64_t lost = is_taken ? rejected(res->body) : b->n;
 
-	o->is_due = false;
-	if (p->result == AGAIN && p->tries < TRIES) {
-		o->parcel = p;
-		o->is_due = true;
-		mk_timer_start(i, GATHER_MS << (p->tries - 1), go_on, NULL);
-		return;
-	}
-	mk_metric_add(i, SENT, p->n - p->lost);
-	mk_metric_add(i, LOST, p->lost);
-	parcel_free(p);
-	if (o->n > 0) {
-		o->is_due = true;
+	if (lost > b->n || lost < 0)
+		lost = b->n;
+	/* A query may have a key in it. */
+	if (lost != 0)
+		mk_log(i, MK_WARN, "the collector does not take traces", "url=%.*s status=%d why=%s",
+			(int)strcspn(c->url, "?"), c->url, res->status, res->reason);
+	mk_metric_add(i, SENT, b->n - lost);
+	mk_metric_add(i, LOST, lost);
+	mk_free(b);
+	o->is_due = o->n > 0;
+	if (o->is_due)
 		mk_timer_start(i, GATHER_MS, go_on, NULL);
-	}
+}
+
+/* In a job, because it takes a while. */
+static void serialise(struct mk_inst *i, struct mk_store *st, void *data)
+{
+	const struct settings *c = mk_inst_conf(i);
+	struct batch *b = data;
+
+	(void)st;
+	b->body = spans_request(b->arena, b->spans, c->service);
+	b->spans = NULL;
+}
+
+static void post(struct mk_inst *i, void *data)
+{
+	const struct settings *c = mk_inst_conf(i);
+	const char *const headers[] = { c->header, NULL };
+	struct batch *b = data;
+	struct mk_arena *a = b->arena;
+	const struct mk_http_client_request q = { .size = sizeof q, .url = c->url, .headers = headers,
+		.flags = MK_HTTP_CLIENT_ALLOW_PRIVATE | MK_HTTP_CLIENT_NO_BREAKER,
+		.content_type = "application/json", .body = b->body, .max_response_bytes = ANSWER_MAX,
+		.timeout_ms = MK_HTTP_CLIENT_NO_TIMEOUT, .attempt_timeout_ms = c->timeout,
+		.retries = RETRIES, .retry_delay_ms = GATHER_MS, .ca_file = c->trusted };
+
+	/* The job is skipped if the plugin stops. The request is then not sent either. */
+	mk_json_free(&b->spans);
+	mk_http_client_send(i, &q, posted, b);
+	mk_arena_free(&a);
 }
 
 static void go_on(struct mk_inst *i, void *data)
 {
 	struct outbox *o = mk_worker_slot(outbox_at);
-	struct parcel *p = o->parcel;
+	struct batch *b = mk_alloc(sizeof *b);
 
 	(void)data;
-	o->parcel = NULL;
-	if (p == NULL) {
-		p = mk_alloc(sizeof *p);
-		p->spans = o->spans;
-		p->n = o->n;
-		o->spans = NULL;
-		o->n = 0;
-	}
-	mk_job(i, post, posted, p);
+	*b = (struct batch){ .spans = o->spans, .n = o->n, .arena = mk_arena_new() };
+	o->spans = NULL;
+	o->n = 0;
+	mk_job(i, serialise, post, b);
 }
 
 void outbox_add(struct mk_inst *i, struct mk_json *span)

@@ -1,13 +1,13 @@
-# Needs libcurl; without it the plugin is left out (configure says so).
+# Needs the plugin http-client, and so libcurl; without it the plugin is left out (configure says so).
 EXTRA_DIST += plugins/posh/README.md
 
 if HAVE_CURL
 plugin_PROGRAMS += modules/posh.so
-modules_posh_so_SOURCES = plugins/posh/document.c plugins/posh/posh.c plugins/posh/posh.h $(http_client_web)
+modules_posh_so_SOURCES = plugins/posh/document.c plugins/posh/posh.c plugins/posh/posh.h
 modules_posh_so_CPPFLAGS = $(PLUGIN_CPPFLAGS) -D_GNU_SOURCE
-modules_posh_so_CFLAGS = $(PLUGIN_CFLAGS) $(CURL_CFLAGS)
+modules_posh_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_posh_so_LDFLAGS = $(PLUGIN_LINK)
-modules_posh_so_LDADD = $(CURL_LIBS) -lpthread
+modules_posh_so_LDADD = -lpthread
 endif
 
 if HAVE_CMOCKA

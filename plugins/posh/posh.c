@@ -1,18 +1,16 @@
 /*
  * posh/posh.c - asks the web server of a domain for its certificates (RFC 7711)
  *
- * Offers "svc:posh/1". The plugin names finds each host, a job asks it. What was found is remembered as
- * long as its owner allows.
+ * Offers "svc:posh/1". The plugin names finds each host, the HTTP client asks it. What was found is
+ * remembered as long as its owner allows.
  */
 #include "posh.h"
 
 #include <pthread.h>
 #include <search.h>
 
-#include "../lib/http-client/url.h"
-#include "../lib/http-client/web.h"
+#include <meerkat/svc/http-client.h>
 
-#define THREADS 4
 #define REDIRECTS_MAX 5                /* RFC 7711 10: at most 10            */
 #define ADDRESSES_MAX 8
 #define KNOWN_MAX 10000
@@ -110,8 +108,7 @@ struct search {
 	struct mk_arena *arena;
 	struct mk_wait *wait;          /* who asked                             */
 	const char *key;
-	struct web_call call;
-	int result;                    /* of it                                 */
+	const char *url;               /* that is asked now                     */
 	unsigned redirects;
 	bool is_referred;              /* by a document                         */
 	int64_t expires;
@@ -128,7 +125,7 @@ static void finish(struct search *s, const struct mk_posh_answer *answer, int64_
 
 static void fail(struct search *s, const char *why)
 {
-	const struct mk_posh_answer answer = { .why = mk_arena_printf(s->arena, "%s: %s.", s->call.url,
+	const struct mk_posh_answer answer = { .why = mk_arena_printf(s->arena, "%s: %s.", s->url,
 		why) };
 
 	finish(s, &answer, FAILURE_S);
@@ -136,10 +133,10 @@ static void fail(struct search *s, const char *why)
 
 static void ask(struct mk_inst *i, struct search *s, const char *url);
 
-static void read_document(struct mk_inst *i, struct search *s)
+static void read_document(struct mk_inst *i, struct search *s, struct mk_str text)
 {
 	struct document d;
-	const char *wrong = document_read(s->arena, s->call.answer, &d);
+	const char *wrong = document_read(s->arena, text, &d);
 
 	if (wrong != NULL) {
 		fail(s, mk_arena_printf(s->arena, "the document %s", wrong));
@@ -150,7 +147,7 @@ static void read_document(struct mk_inst *i, struct search *s)
 		s->expires = d.expires;
 	if (d.url == NULL) {
 		const struct mk_posh_answer answer = { mk_arena_printf(s->arena,
-			"%s names certificates.", s->call.url), d.n, d.certificate };
+			"%s names certificates.", s->url), d.n, d.certificate };
 		finish(s, &answer, s->expires);
 	} else if (s->is_referred) {
 		fail(s, "the document leads on to another one");
@@ -160,36 +157,25 @@ static void read_document(struct mk_inst *i, struct search *s)
 	}
 }
 
-static void work(struct mk_inst *i, struct mk_store *st, void *data)
-{
-	const struct settings *c = mk_inst_conf(i);
-	const struct web_conf how = { .ca_file = c->trusted, .timeout = c->timeout };
-	struct web *w = web_new();     /* hardly any server is asked twice      */
-	struct search *s = data;
-
-	(void)st;
-	s->result = web_ask(w, &how, s->arena, &s->call);
-	web_free(&w);
-}
-
-static void worked(struct mk_inst *i, void *data)
+static void on_response(struct mk_inst *i, const struct mk_http_client_response *res, void *data)
 {
 	struct search *s = data;
 
-	if (s->result < 0)
-		fail(s, s->call.why != NULL ? s->call.why : "nobody has asked");
-	else if (s->call.location != NULL && ++s->redirects > REDIRECTS_MAX)
+	if (res->error < 0)
+		fail(s, res->reason);
+	else if (res->location != NULL && ++s->redirects > REDIRECTS_MAX)
 		fail(s, "it leads on and on");
-	else if (s->call.location != NULL)
-		ask(i, s, s->call.location);
-	else if (s->call.status != 200)
-		fail(s, mk_arena_printf(s->arena, "the answer is %ld", s->call.status));
+	else if (res->location != NULL)
+		ask(i, s, res->location);
+	else if (res->status != 200)
+		fail(s, mk_arena_printf(s->arena, "the answer is %d", res->status));
 	else
-		read_document(i, s);
+		read_document(i, s, res->body);
 }
 
 static void host_told(struct mk_inst *i, const struct mk_names_answer *a, void *data)
 {
+	const struct settings *c = mk_inst_conf(i);
 	struct search *s = data;
 	const char *list = "";
 
@@ -203,24 +189,27 @@ static void host_told(struct mk_inst *i, const struct mk_names_answer *a, void *
 		list = mk_arena_printf(s->arena, "%s%s%s%s%s", list, k != 0 ? "," : "", is_six ? "[" : "",
 			address, is_six ? "]" : "");
 	}
-	s->call.addresses = list;
-	mk_job(i, work, worked, s);
+	/* Federation also works inside a private network. Failures are remembered here, so no circuit
+	 * breaker is needed. */
+	const struct mk_http_client_request q = { .size = sizeof q, .url = s->url, .addresses = list,
+		.flags = MK_HTTP_CLIENT_ALLOW_PRIVATE | MK_HTTP_CLIENT_NO_BREAKER, .share = s->key,
+		.max_response_bytes = DOCUMENT_MAX, .timeout_ms = c->timeout, .ca_file = c->trusted };
+	mk_http_client_send(i, &q, on_response, s);
 }
 
 static void ask(struct mk_inst *i, struct search *s, const char *url)
 {
 	struct mk_inst *names;
 	const struct mk_names_svc *svc = mk_service_get(i, "names", 1, &names);
-	struct url u;
+	struct mk_url u;
 
-	s->call = (struct web_call){ .url = url, .answer_max = DOCUMENT_MAX };
-	s->result = -MK_EIO;
-	if (!url_read(s->arena, url, &u) || !u.is_https)
+	s->url = mk_arena_strdup(s->arena, url);
+	if (mk_url_parse(s->url, &u) < 0 || !u.is_https)
 		fail(s, "this is no HTTPS URL");
 	else if (svc == NULL)
 		fail(s, "the plugin names does not run");
 	else
-		svc->find(names, i, mk_strz(u.host), "https", host_told, s);
+		svc->find(names, i, u.host, "https", host_told, s);
 }
 
 /* ---- the service ------------------------------------------------------------------------ */
@@ -287,9 +276,8 @@ static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct settings, item
 static int start(struct mk_inst *i)
 {
 	static const struct mk_posh_svc svc = { .size = sizeof svc, .find = find };
-	int r = mk_job_threads(i, THREADS);
 
-	return r < 0 ? r : mk_service_offer(i, "posh", 1, &svc);
+	return mk_service_offer(i, "posh", 1, &svc);
 }
 
 static void stop(struct mk_inst *i)
@@ -303,10 +291,10 @@ static void stop(struct mk_inst *i)
 static const struct mk_metric requests = { sizeof requests, MK_COUNTER, "searches_total",
 	"Domains whose web servers were asked." };
 static const struct mk_metric *const metrics[] = { &requests, NULL };
-static const char *const needs[] = { "svc:names/1", NULL };
+static const char *const needs[] = { "svc:names/1", MK_HTTP_CLIENT, NULL };
 static const char *const gives[] = { "svc:posh/1", NULL };
 
 MK_PLUGIN(posh, "posh", .flags = MK_PLUGIN_GLOBAL, .version = "1.0",
 	.summary = "Asks the web servers of other domains for their certificates.",
 	.license = "BSD-2-Clause", .needs = needs, .gives = gives, .conf = &schema, .metrics = metrics,
-	.load = web_load, .start = start, .stop = stop)
+	.start = start, .stop = stop)

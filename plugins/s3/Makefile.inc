@@ -1,11 +1,11 @@
-# Needs libcurl; without it the plugin is left out (configure says so).
+# Needs the plugin http-client, and so libcurl; without it the plugin is left out (configure says so).
 EXTRA_DIST += plugins/s3/README.md plugins/s3/s3.c
 
 if HAVE_S3
 plugin_PROGRAMS += modules/s3.so
-modules_s3_so_SOURCES = plugins/s3/s3.c $(http_client_web)
+modules_s3_so_SOURCES = plugins/s3/s3.c
 modules_s3_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
-modules_s3_so_CFLAGS = $(PLUGIN_CFLAGS) $(S3_CFLAGS)
+modules_s3_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_s3_so_LDFLAGS = $(PLUGIN_LINK)
-modules_s3_so_LDADD = $(S3_LIBS) -lpthread
+modules_s3_so_LDADD = -lpthread
 endif

@@ -5,8 +5,7 @@
  * wait for the store; connections are used again.
  */
 #include <meerkat/svc/files.h>
-
-#include "../lib/http-client/web.h"
+#include <meerkat/svc/http-client.h>
 
 #define LIST_MAX 100                   /* entries at once                   */
 #define TEXT_MAX (256u << 10)          /* bytes of such a list              */
@@ -54,31 +53,42 @@ static const char *code_of(struct mk_arena *a, struct mk_str answer)
 	return mk_arena_strndup(a, code, strcspn(code, "< \r\n"));
 }
 
-static int ask(struct mk_inst *i, struct mk_arena *a, struct web_call *call)
+/* range: a header, or NULL. body_out may be NULL; the body is in a. */
+static int ask(struct mk_inst *i, struct mk_arena *a, struct mk_http_client_request q, const char *range,
+	struct mk_str *body_out)
 {
 	/* TLS guards what is sent, and a file is not read twice to be hashed. */
-	static const char *const headers[] = { "x-amz-content-sha256: UNSIGNED-PAYLOAD", NULL };
+	const char *const headers[] = { "x-amz-content-sha256: UNSIGNED-PAYLOAD", range, NULL };
 	const struct s3_conf *c = mk_inst_conf(i);
-	const struct web_conf how = { .ca_file = c->ca_file, .silence = c->timeout, .key = c->key,
-		.secret = c->secret, .signature = mk_arena_printf(a, "aws:amz:%s:s3", c->region) };
+	const struct mk_http_client_response *res;
 	const char *code;
-	int r;
 
-	call->headers = headers;
-	if (call->answer_max == 0)
-		call->answer_max = ERROR_MAX;
+	q.size = sizeof q;
+	/* One upload that stalls must not make the others fail. */
+	q.flags = MK_HTTP_CLIENT_ALLOW_PRIVATE | MK_HTTP_CLIENT_NO_BREAKER;
+	q.headers = headers;
+	q.timeout_ms = MK_HTTP_CLIENT_NO_TIMEOUT;
+	q.idle_timeout_ms = c->timeout;
+	q.ca_file = c->ca_file;
+	q.aws_sigv4 = mk_arena_printf(a, "aws:amz:%s:s3", c->region);
+	q.aws_key_id = c->key;
+	q.aws_secret = c->secret;
+	if (q.max_response_bytes == 0)
+		q.max_response_bytes = ERROR_MAX;
 	mk_metric_add(i, REQUESTS, 1);
-	r = web_ask(mk_inst_data(i), &how, a, call);
-	if (r == 0 && call->status >= 200 && call->status < 300)
+	res = mk_http_client_call(i, &q, a);
+	if (res->error == 0 && res->status >= 200 && res->status < 300) {
+		if (body_out != NULL)
+			*body_out = res->body;
 		return 0;
-	code = call->status >= 300 ? code_of(a, call->answer) : NULL;
-	if (call->status == 404 && call->file == NULL && !mk_streq(code, "NoSuchBucket"))
+	}
+	code = res->status >= 300 ? code_of(a, res->body) : NULL;
+	if (res->status == 404 && q.file == NULL && !mk_streq(code, "NoSuchBucket"))
 		return -MK_ENOENT;
 	mk_metric_add(i, FAILED, 1);
 	mk_log(i, MK_ERROR, "the store did not do what it was asked",
-		"request=%s url=%s status=%ld reason=%s", call->method != NULL ? call->method
-		: call->file != NULL ? "PUT" : "GET", call->url, call->status,
-		code != NULL ? code : r < 0 ? call->why : "");
+		"request=%s url=%s status=%d reason=%s", q.method != NULL ? q.method
+		: q.file != NULL ? "PUT" : "GET", q.url, res->status, code != NULL ? code : res->reason);
 	return -MK_EIO;
 }
 
@@ -103,8 +113,9 @@ static const char *url_of(struct mk_inst *i, struct mk_arena *a, const char *nam
 static int put(struct mk_inst *i, const char *name, int fd, int64_t bytes)
 {
 	struct mk_arena *a = mk_arena_new();
-	const struct web_file file = { fd, bytes };
-	int r = ask(i, a, &(struct web_call){ .url = url_of(i, a, name), .file = &file });
+	const struct mk_http_client_file file = { fd, bytes };
+	int r = ask(i, a, (struct mk_http_client_request){ .url = url_of(i, a, name), .file = &file },
+		NULL, NULL);
 
 	mk_arena_free(&a);
 	return r;
@@ -113,19 +124,22 @@ static int put(struct mk_inst *i, const char *name, int fd, int64_t bytes)
 static int get(struct mk_inst *i, const char *name, int64_t at, char *p, size_t max, size_t *n_out)
 {
 	struct mk_arena *a = mk_arena_new();
-	struct web_call call = { .url = url_of(i, a, name), .room = p, .answer_max = max,
-		.range = mk_arena_printf(a, "%lld-%lld", (long long)at, (long long)at + (long long)max - 1) };
-	int r = ask(i, a, &call);
+	const struct mk_http_client_request q = { .url = url_of(i, a, name), .max_response_bytes = max };
+	struct mk_str body = MK_STR("");
+	int r = ask(i, a, q, mk_arena_printf(a, "Range: bytes=%lld-%lld", (long long)at,
+		(long long)at + (long long)max - 1), &body);
 
+	*n_out = body.n < max ? body.n : max;
+	memcpy(p, body.p, *n_out);
 	mk_arena_free(&a);
-	*n_out = r == 0 ? call.answer.n : 0;
 	return r;
 }
 
 static int delete(struct mk_inst *i, const char *name)
 {
 	struct mk_arena *a = mk_arena_new();
-	int r = ask(i, a, &(struct web_call){ .method = "DELETE", .url = url_of(i, a, name) });
+	int r = ask(i, a, (struct mk_http_client_request){ .method = "DELETE", .url = url_of(i, a, name) },
+		NULL, NULL);
 
 	mk_arena_free(&a);
 	return r == -MK_ENOENT ? 0 : r;
@@ -138,15 +152,16 @@ static int list(struct mk_inst *i, struct mk_arena *a, const char *prefix, const
 	/* Sorted, as it is signed. */
 	const char *url = mk_arena_printf(a, "%s?list-type=2&max-keys=%d&prefix=%s%s%s", c->url, LIST_MAX,
 		escape(a, prefix, ""), *after != '\0' ? "&start-after=" : "", escape(a, after, ""));
-	struct web_call call = { .url = url, .answer_max = TEXT_MAX };
-	int r = ask(i, a, &call);
+	struct mk_str body = MK_STR("");
+	int r = ask(i, a, (struct mk_http_client_request){ .url = url, .max_response_bytes = TEXT_MAX }, NULL,
+		&body);
 	struct mk_elem *all;
 	const char *begin;
 
 	*n_out = 0;
 	if (r < 0)
 		return r;
-	begin = strstr(call.answer.p, "<ListBucketResult");
+	begin = strstr(body.p, "<ListBucketResult");
 	if (begin == NULL || mk_elem_read(a, mk_strz(begin), &all) < 0) {
 		mk_log(i, MK_ERROR, "the store's list can't be read", "url=%s", url);
 		return -MK_EIO;
@@ -182,22 +197,13 @@ static int start(struct mk_inst *i)
 {
 	static const struct mk_files_svc svc = { .size = sizeof svc, .put = put, .get = get, .remove = delete,
 		.list = list };
-	int r = mk_service_offer(i, "files", 1, &svc);
 
-	if (r == 0)
-		mk_inst_set_data(i, web_new());
-	return r;
+	return mk_service_offer(i, "files", 1, &svc);
 }
 
-static void stop(struct mk_inst *i)
-{
-	struct web *w = mk_inst_data(i);
-
-	web_free(&w);
-}
-
+static const char *const needs[] = { MK_HTTP_CLIENT, NULL };
 static const char *const gives[] = { "svc:files/1", NULL };
 
 MK_PLUGIN(s3, "s3", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0", .license = "BSD-2-Clause",
 	.summary = "Keeps files of other plugins in an S3-compatible store.", .gives = gives, .conf = &schema,
-	.metrics = metrics, .check = check, .load = web_load, .start = start, .stop = stop)
+	.metrics = metrics, .check = check, .needs = needs, .start = start)

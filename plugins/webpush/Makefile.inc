@@ -1,4 +1,4 @@
-# Needs libcurl, and nettle with its public keys; without them the plugin is left out (configure says so).
+# Needs the plugin http-client, and so libcurl, and nettle with its public keys; without them the plugin is left out (configure says so).
 webpush_sources = plugins/webpush/post.c plugins/webpush/post.h plugins/webpush/seal.c \
 	plugins/webpush/seal.h
 EXTRA_DIST += plugins/webpush/README.md $(webpush_sources) plugins/webpush/seal_test.c \
@@ -6,7 +6,7 @@ EXTRA_DIST += plugins/webpush/README.md $(webpush_sources) plugins/webpush/seal_
 
 if HAVE_WEBPUSH
 plugin_PROGRAMS += modules/webpush.so
-modules_webpush_so_SOURCES = $(webpush_sources) $(http_client_web) plugins/webpush/webpush.c
+modules_webpush_so_SOURCES = $(webpush_sources) plugins/webpush/webpush.c
 modules_webpush_so_CPPFLAGS = $(PLUGIN_CPPFLAGS) -D_GNU_SOURCE
 modules_webpush_so_CFLAGS = $(PLUGIN_CFLAGS) $(WEBPUSH_CFLAGS)
 modules_webpush_so_LDFLAGS = $(PLUGIN_LINK)
@@ -14,7 +14,7 @@ modules_webpush_so_LDADD = $(WEBPUSH_LIBS) -lgmp -lpthread
 
 if HAVE_CMOCKA
 check_PROGRAMS += plugins/webpush/seal_test
-plugins_webpush_seal_test_SOURCES = $(webpush_sources) $(http_client_web) plugins/webpush/seal_test.c
+plugins_webpush_seal_test_SOURCES = $(webpush_sources) plugins/webpush/seal_test.c
 plugins_webpush_seal_test_CPPFLAGS = $(TEST_CPPFLAGS) -D_GNU_SOURCE
 plugins_webpush_seal_test_CFLAGS = $(TEST_CFLAGS) $(WEBPUSH_CFLAGS)
 plugins_webpush_seal_test_LDADD = $(TEST_LIBS) $(WEBPUSH_LIBS) -lgmp

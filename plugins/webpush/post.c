@@ -1,9 +1,6 @@
 #include "post.h"
 
-#include <netinet/in.h>
 #include <strings.h>
-
-/* ---- where requests may go ------------------------------------------------------------------ */
 
 const char *post_origin(struct mk_arena *a, const char *url)
 {
@@ -17,58 +14,17 @@ const char *post_origin(struct mk_arena *a, const char *url)
 	return n == sizeof scheme - 1 || memchr(url, '@', n) != NULL ? NULL : mk_arena_strndup(a, url, n);
 }
 
-/* IANA's registry of special addresses: what is not reachable by everybody. */
-static bool is_public_4(uint32_t ip)
+struct mk_http_client_request post_request(struct mk_arena *a, const char *url, const char *authorization,
+	int64_t ttl_s, struct mk_str body)
 {
-	static const struct { uint32_t ip; unsigned bits; } others[] = {
-		{ 0x00000000, 8 }, { 0x0a000000, 8 }, { 0x64400000, 10 }, { 0x7f000000, 8 },
-		{ 0xa9fe0000, 16 }, { 0xac100000, 12 }, { 0xc0000000, 24 }, { 0xc0000200, 24 },
-		{ 0xc0a80000, 16 }, { 0xc6120000, 15 }, { 0xc6336400, 24 }, { 0xcb007100, 24 },
-		{ 0xe0000000, 3 },
-	};
+	const char **headers = mk_arena_alloc(a, 5 * sizeof *headers);
 
-	for (size_t i = 0; i < sizeof others / sizeof *others; i++)
-		if ((ip ^ others[i].ip) >> (32 - others[i].bits) == 0)
-			return false;
-	return true;
-}
-
-static uint32_t part(const uint8_t *p)
-{
-	return (uint32_t)p[0] << 24 | (uint32_t)p[1] << 16 | (uint32_t)p[2] << 8 | p[3];
-}
-
-bool post_is_public(const struct sockaddr *address)
-{
-	static const uint8_t mapped[12] = { [10] = 0xff, [11] = 0xff }, nat64[12] = { 0, 0x64, 0xff, 0x9b };
-
-	if (address->sa_family == AF_INET) {
-		const struct sockaddr_in *four = (const void *)address;
-		return is_public_4(ntohl(four->sin_addr.s_addr));
-	}
-	if (address->sa_family != AF_INET6)
-		return false;
-	const uint8_t *ip = ((const struct sockaddr_in6 *)(const void *)address)->sin6_addr.s6_addr;
-	if (memcmp(ip, mapped, 12) == 0 || memcmp(ip, nat64, 12) == 0)
-		return is_public_4(part(ip + 12));
-	if (part(ip) >> 16 == 0x2002)          /* 6to4                              */
-		return is_public_4(part(ip + 2));
-	return ip[0] >> 5 == 1 && part(ip) != 0x20010db8 && part(ip) >> 9 != 0x20010000 >> 9;
-}
-
-/* ---- a request ---------------------------------------------------------------------------------- */
-
-int post_send(struct web *w, struct mk_arena *a, const struct post *p, const char **why_out)
-{
-	const struct web_conf how = { .ca_file = p->ca_file, .timeout = p->timeout_ms,
-		.may_reach = p->is_private_ok ? NULL : post_is_public };
-	const char *const headers[] = { "Content-Encoding: aes128gcm", "Urgency: high",
-		mk_arena_printf(a, "TTL: %lld", (long long)p->ttl_s),
-		mk_arena_printf(a, "Authorization: %s", p->authorization), NULL };
-	struct web_call call = { .url = p->url, .headers = headers, .body = p->body,
-		.type = "application/octet-stream" };
-	int r = web_ask(w, &how, a, &call);
-
-	*why_out = r == -MK_EPERM ? "its address is not public" : call.why;
-	return r < 0 ? r : (int)call.status;
+	headers[0] = "Content-Encoding: aes128gcm";
+	headers[1] = "Urgency: high";
+	headers[2] = mk_arena_printf(a, "TTL: %lld", (long long)ttl_s);
+	headers[3] = mk_arena_printf(a, "Authorization: %s", authorization);
+	/* Nothing is sent twice, so a circuit breaker would only lose notifications. */
+	return (struct mk_http_client_request){ .size = sizeof(struct mk_http_client_request), .url = url,
+		.flags = MK_HTTP_CLIENT_DISCARD_BODY | MK_HTTP_CLIENT_NO_BREAKER, .headers = headers,
+		.content_type = "application/octet-stream", .body = body };
 }

@@ -3,8 +3,8 @@
  *
  * Claims push.DOMAIN. The plugin `push` publishes notifications there as to any other app server, with
  * the options that the client gave: those of a browser tell where its push service takes messages, and
- * for whom to encrypt them. So nothing has to be kept here. Each notification is a job on threads of
- * the plugin's own, as it waits for somebody else's server.
+ * for whom to encrypt them. So nothing has to be kept here. A job encrypts each notification, and the
+ * HTTP client sends it in the share of its account.
  */
 #include <meerkat/auth.h>
 #include <meerkat/json.h>
@@ -18,6 +18,7 @@
 #define NS_OPTIONS NS_PUBSUB "#publish-options"
 #define NS_SUMMARY "urn:xmpp:push:summary"
 #define FORM_KEY   "urn:xmpp:webpush:0"
+#define THREADS    2                   /* that encrypt and sign             */
 #define SIGNED_S   (12 * 3600)         /* RFC 8292 2: at most a day         */
 
 struct webpush_conf {
@@ -39,8 +40,8 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_MS(struct webpush_conf, ttl, "1d", "0..4w",
 		"How long a push service keeps a notification for a browser that is off."),
 	MK_CONF_MS(struct webpush_conf, timeout, "20s", "1s..1m", "Time that a push service has to answer."),
-	MK_CONF_FIELD(struct webpush_conf, threads, int64_t, MK_CONF_INT, 0, "8", "1..100",
-		"Notifications that are sent at once; more wait."),
+	MK_CONF_FIELD(struct webpush_conf, threads, int64_t, MK_CONF_INT, 0, "64", "1..1000",
+		"Notifications that are sent at once, at most 8 of them for one account; more wait."),
 	MK_CONF_B(struct webpush_conf, unsafe_private_addresses, "no",
 		"Whether a push service may have an address that is not public. A user could reach other "
 		"servers of your network that way."),
@@ -124,9 +125,13 @@ static int refuse(struct mk_inst *i, struct mk_iq_req *r, const char *text)
 }
 
 /* RFC 8030 5, 7.3 */
-static void answer(struct mk_inst *i, struct mk_iq_req *r, const struct browser *b, int status,
-	const char *why)
+static void answer(struct mk_inst *i, struct mk_iq_req *r, const struct mk_http_client_response *res,
+	void *origin)
 {
+	int status = res->error == 0 ? res->status : 0;
+	bool is_busy = status == 429 || res->error == -MK_EAGAIN || res->error == -MK_ELIMIT ||
+		res->error == -MK_ECLOSED;
+
 	if (status >= 200 && status < 300) {
 		mk_metric_add(i, SENT, 1);
 		mk_iq_result(r, NULL);
@@ -140,22 +145,25 @@ static void answer(struct mk_inst *i, struct mk_iq_req *r, const struct browser 
 	mk_metric_add(i, FAILED, 1);
 	mk_log(i, MK_WARN, "a push service did not take a notification",
 		"service=%s user=%s status=%d reason=%s",
-		b->origin, mk_jid_full(mk_iq_from(r)), status > 0 ? status : 0, why != NULL ? why : "");
-	mk_iq_error(r, status == 429 ? MK_ERR_RESOURCE_CONSTRAINT : status == -MK_ETIMEOUT
+		(const char *)origin, mk_jid_full(mk_iq_from(r)), status, res->reason);
+	mk_iq_error(r, is_busy ? MK_ERR_RESOURCE_CONSTRAINT : res->error == -MK_ETIMEOUT
 		? MK_ERR_REMOTE_SERVER_TIMEOUT : MK_ERR_SERVICE_UNAVAILABLE, NULL);
 }
 
-static int publish(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
+struct notification { struct mk_http_client_request request; char *origin; };
+
+/* In a job. Leaves the notification in mk_iq_data, or answers r. */
+static int prepare(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 {
 	const struct webpush_conf *c = mk_inst_conf(i);
 	const struct mk_elem *pubsub = mk_iq_payload(r), *item;
 	struct mk_arena *a = mk_iq_arena(r);
 	uint8_t private[SEAL_PRIVATE], once[SEAL_PRIVATE], salt[SEAL_SALT], seed[32];
-	const char *why = NULL, *contact = c->contact;
+	const char *contact = c->contact;
 	struct browser b;
 	struct mk_str text;
 	uint8_t *body;
-	int status;
+	struct notification *n;
 
 	(void)st;
 	item = mk_elem_child(pubsub, "publish", NULL);
@@ -179,14 +187,27 @@ static int publish(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 			: "https://localhost";
 	}
 	private_key(private);
-	const struct post what = { .url = b.endpoint, .body = { (const char *)body, text.n + SEAL_MORE },
-		.authorization = seal_authorization(a, private, b.origin, contact,
-			mk_wall_ms() / 1000 + SIGNED_S),
-		.ttl_s = c->ttl / 1000, .timeout_ms = c->timeout,
-		.ca_file = c->ca_file, .is_private_ok = c->unsafe_private_addresses };
-	status = post_send(mk_inst_data(i), a, &what, &why);
-	answer(i, r, &b, status, why);
+	n = *mk_iq_data(r) = mk_arena_alloc(a, sizeof *n);
+	n->origin = mk_arena_strdup(a, b.origin);
+	n->request = post_request(a, b.endpoint,
+		seal_authorization(a, private, b.origin, contact, mk_wall_ms() / 1000 + SIGNED_S),
+		c->ttl / 1000, (struct mk_str){ (const char *)body, text.n + SEAL_MORE });
 	return 0;
+}
+
+static void publish(struct mk_inst *i, struct mk_iq_req *r, int err)
+{
+	const struct webpush_conf *c = mk_inst_conf(i);
+	struct notification *n = *mk_iq_data(r);
+
+	if (err < 0 || n == NULL)
+		return;
+	n->request.timeout_ms = c->timeout;
+	n->request.max_active = (uint32_t)c->threads;
+	n->request.ca_file = c->ca_file;
+	if (c->unsafe_private_addresses)
+		n->request.flags |= MK_HTTP_CLIENT_ALLOW_PRIVATE;
+	mk_http_client_send_iq(i, r, &n->request, answer, n->origin);
 }
 
 /* Only this server publishes here, for its users: what they send themselves is from a full address. */
@@ -197,7 +218,7 @@ static enum mk_verdict on_publish(struct mk_inst *i, struct mk_iq_req *r)
 	(void)i;
 	if (mk_jid_resource(from).n == 0 && mk_jid_local(from).n != 0 &&
 	    mk_str_eq(mk_jid_domain(from), mk_claim_domain(mk_iq_to(r))))
-		return mk_iq_job(r, publish);
+		return mk_iq_job_then(r, prepare, publish);
 	mk_iq_error(r, MK_ERR_FORBIDDEN, "Notifications are published by the server");
 	return MK_DONE;
 }
@@ -264,20 +285,13 @@ static int start(struct mk_inst *i)
 	    (r = mk_iq_handle(i, &publishes)) < 0 ||
 	    (r = mk_disco_identity(i, MK_DISCO_SERVICE, "pubsub", "push", c->name)) < 0 ||
 	    (r = mk_disco_feature(i, MK_DISCO_SERVICE, NS)) < 0 ||
-	    (r = mk_disco_extend(i, MK_DISCO_SERVICE, false, tell_key)) < 0 ||
-	    (r = mk_job_threads(i, (unsigned)c->threads)) < 0)
+	    (r = mk_disco_extend(i, MK_DISCO_SERVICE, false, tell_key)) < 0)
 		return r;
-	mk_inst_set_data(i, web_new());
-	return 0;
+	return mk_job_threads(i, THREADS);
 }
 
-static void stop(struct mk_inst *i)
-{
-	struct web *w = mk_inst_data(i);
-
-	web_free(&w);
-}
+static const char *const needs[] = { MK_HTTP_CLIENT, NULL };
 
 MK_PLUGIN(webpush, "webpush", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0", .license = "BSD-2-Clause",
 	.summary = "Notifies browsers by their push services (RFC 8030).", .conf = &schema,
-	.metrics = metrics, .check = check, .load = web_load, .start = start, .stop = stop)
+	.metrics = metrics, .check = check, .needs = needs, .start = start)

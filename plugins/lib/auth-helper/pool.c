@@ -21,8 +21,8 @@
 #include <termios.h>
 #include <time.h>
 #include <unistd.h>
+#include <meerkat/backoff.h>
 
-#include "../http-client/away.h"
 #include "words.h"
 
 #define END_USEC INT64_C(500000)       /* to end when it is asked to        */
@@ -37,7 +37,7 @@ struct process {
 };
 struct pool {
 	struct mk_inst *inst;
-	struct away away;              /* for the log alone                     */
+	struct mk_breaker *log_limit;
 	pthread_mutex_t lock;
 	pthread_cond_t left;
 	/* under the lock */
@@ -310,7 +310,7 @@ struct pool *pool_new(struct mk_inst *i)
 	pthread_condattr_t monotonic;
 
 	p->inst = i;
-	away_init(&p->away);
+	p->log_limit = mk_breaker_new(1000, 10000);
 	pthread_mutex_init(&p->lock, NULL);
 	pthread_condattr_init(&monotonic);
 	pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
@@ -351,7 +351,7 @@ void pool_free(struct pool **pp)
 	end_all(p->idle);
 	pthread_cond_destroy(&p->left);
 	pthread_mutex_destroy(&p->lock);
-	away_end(&p->away);
+	mk_breaker_free(&p->log_limit);
 	mk_free(p);
 }
 
@@ -392,7 +392,7 @@ static const char *place(const struct pool_conf *c) { return c->socket != NULL ?
 
 static void complain(struct pool *p, const struct pool_conf *c, const char *why)
 {
-	if (away_may_say(&p->away))
+	if (mk_breaker_may_log(p->log_limit))
 		mk_log(p->inst, MK_ERROR, "the program that checks passwords fails", "%s=%s reason=%s",
 			c->socket != NULL ? "socket" : "program", place(c), why);
 }

@@ -13,13 +13,14 @@
 #include <stdlib.h>
 
 #include <meerkat/auth.h>
+#include <meerkat/backoff.h>
 #include <meerkat/server.h>
 
 #define IDLE_USEC   INT64_C(60000000)      /* then a connection is closed       */
 #define PAGE        500                    /* entries                           */
 /* How long a server that failed is left alone: doubled with each failure. */
-#define AVOID_FIRST INT64_C(1000000)
-#define AVOID_MOST  INT64_C(10000000)
+#define AVOID_FIRST_MS 1000
+#define AVOID_MAX_MS   10000
 #define SAY_USEC    INT64_C(10000000)      /* between two lines of one kind     */
 
 enum kind { SERVICE, USER, KINDS };
@@ -45,7 +46,7 @@ struct dir {
 	struct conn *idle[KINDS];
 	unsigned idle_n[KINDS];
 	uint64_t key;                  /* of the settings that servers are of   */
-	struct { mk_usec avoid_until, failed; unsigned failures; } servers[DIR_SERVERS_MAX];
+	struct mk_breaker *servers[DIR_SERVERS_MAX];
 	mk_usec said[SAY_COUNT];
 };
 
@@ -140,12 +141,21 @@ static bool add_layers(struct conn *x)
 
 /* ---- the directory ------------------------------------------------------------------ */
 
+static void servers_reset(struct dir *d)
+{
+	for (int s = 0; s < DIR_SERVERS_MAX; s++) {
+		mk_breaker_free(&d->servers[s]);
+		d->servers[s] = mk_breaker_new(AVOID_FIRST_MS, AVOID_MAX_MS);
+	}
+}
+
 struct dir *dir_new(struct mk_inst *i, unsigned metrics)
 {
 	struct dir *d = mk_alloc(sizeof *d);
 
 	d->inst = i;
 	d->metrics = metrics;
+	servers_reset(d);
 	pthread_mutex_init(&d->lock, NULL);
 	return d;
 }
@@ -173,6 +183,8 @@ void dir_free(struct dir **dp)
 			d->idle[k] = x->next;
 			conn_close(x);
 		}
+	for (int s = 0; s < DIR_SERVERS_MAX; s++)
+		mk_breaker_free(&d->servers[s]);
 	pthread_mutex_destroy(&d->lock);
 	mk_free(d);
 }
@@ -212,7 +224,7 @@ void dir_begin(struct dir_call *c, struct dir *d, const struct dir_conf *conf,
 	pthread_mutex_lock(&d->lock);
 	if (d->key != c->key) {        /* other servers, from now on            */
 		d->key = c->key;
-		memset(d->servers, 0, sizeof d->servers);
+		servers_reset(d);
 	}
 	pthread_mutex_unlock(&d->lock);
 }
@@ -242,20 +254,17 @@ static void count(struct dir *d, enum dir_metric m)
 static int server_pick(struct dir_call *c)
 {
 	struct dir *d = c->dir;
-	mk_usec now = mk_now_usec();
 	int s = -1;
 
-	c->asked = now;
+	c->asked = mk_now_usec();
 	pthread_mutex_lock(&d->lock);
 	if (d->key != c->key)          /* settings changed: a last time         */
 		s = c->server >= 0 ? c->server : 0;
-	else if (c->server >= 0 && d->servers[c->server].failures == 0)
+	else if (c->server >= 0 && mk_breaker_allow(d->servers[c->server], c->conf->timeout, &c->asked))
 		s = c->server;
 	for (uint32_t i = 0; s < 0 && i < c->conf->servers.n && i < DIR_SERVERS_MAX; i++)
-		if (now >= d->servers[i].avoid_until)
+		if (mk_breaker_allow(d->servers[i], c->conf->timeout, &c->asked))
 			s = (int)i;
-	if (s >= 0 && d->key == c->key && d->servers[s].failures != 0)
-		d->servers[s].avoid_until = now + 1000 * c->conf->timeout;
 	pthread_mutex_unlock(&d->lock);
 	return s;
 }
@@ -263,18 +272,9 @@ static int server_pick(struct dir_call *c)
 static void server_failed(struct dir_call *c, int s, const char *why)
 {
 	struct dir *d = c->dir;
-	mk_usec now = mk_now_usec();
-	bool is_first = false;
 
 	pthread_mutex_lock(&d->lock);
-	/* Others that were waiting for it at the same time say nothing new. */
-	if (d->key == c->key && d->servers[s].failed <= c->asked) {
-		unsigned n = d->servers[s].failures++;
-		mk_usec wait = AVOID_FIRST << (n < 8 ? n : 8);
-		d->servers[s].failed = now;
-		d->servers[s].avoid_until = now + (wait < AVOID_MOST ? wait : AVOID_MOST);
-		is_first = n == 0;
-	}
+	bool is_first = d->key == c->key && mk_breaker_failed(d->servers[s], c->asked);
 	pthread_mutex_unlock(&d->lock);
 	count(d, DIR_M_FAILURES);
 	if (is_first)
@@ -285,15 +285,9 @@ static void server_failed(struct dir_call *c, int s, const char *why)
 static void server_answered(struct dir_call *c, int s)
 {
 	struct dir *d = c->dir;
-	bool is_back = false;
 
 	pthread_mutex_lock(&d->lock);
-	/* It may have failed since this answer was on its way. */
-	if (d->key == c->key && d->servers[s].failures != 0 && d->servers[s].failed <= c->asked) {
-		d->servers[s].failures = 0;
-		d->servers[s].avoid_until = 0;
-		is_back = true;
-	}
+	bool is_back = d->key == c->key && mk_breaker_succeeded(d->servers[s], c->asked);
 	pthread_mutex_unlock(&d->lock);
 	c->server = s;
 	if (is_back)

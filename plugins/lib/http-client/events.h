@@ -1,0 +1,23 @@
+/*
+ * http-client/events.h - posts events to a web service, those of one user in order
+ */
+#ifndef HTTP_CLIENT_EVENTS_H
+#define HTTP_CLIENT_EVENTS_H
+
+#include <meerkat/svc/events.h>
+#include <meerkat/svc/http-client.h>
+
+struct http_events {
+	/* Fills in the request for an event, with memory from a. */
+	void (*request)(const void *data, struct mk_arena *a, const struct mk_event *e,
+		struct mk_http_client_request *q);
+	/* For a status other than 2xx: whether the service would refuse this event every time. */
+	bool (*is_final)(const struct mk_http_client_response *res);
+	const void *data;
+};
+/* An implementation of mk_events_to.tell. No further request starts after the first failure. Returns the
+ * reason for that failure, in a, or NULL. */
+const char *http_events_post(struct mk_inst *i, struct mk_arena *a, struct mk_event *e, uint32_t n,
+	const struct http_events *how);
+
+#endif
