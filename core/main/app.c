@@ -294,6 +294,7 @@ static const struct mk_server for_ctl = {
 	.tls = mk_app_tls, .certificate = mk_app_certificate, .renew = mk_app_renew,
 	.reopen_log = mk_app_reopen_log, .turn_away = mk_app_turn_away,
 	.restore = mk_app_restore, .upgrade = mk_app_upgrade, .upgrade_forecast = mk_app_upgrade_forecast,
+	.tables = mk_app_tables_each,
 	.is_replaced = mk_program_is_replaced,
 };
 

@@ -16,7 +16,8 @@ static const struct mk_column columns[] = {
 	{ 0 }
 };
 const struct mk_table known_table = { .size = sizeof known_table, .version = 1,
-	.name = "antispam_known", .columns = columns, .flags = MK_TABLE_OWNED };
+	.name = "antispam_known", .columns = columns, .flags = MK_TABLE_OWNED,
+	.addresses = MK_ADDRESSES({ "other", MK_ADDRESS_KEPT, "whom another user has written to" }) };
 
 #define RECENT 64
 struct recent { uint64_t hash[RECENT]; uint32_t next; };

@@ -67,9 +67,11 @@ static void worker_fini(void *data)
 int prefs_load(struct mk_module *m)
 {
 	static const struct mk_slot of_entity = { .size = sizeof of_entity,
-		.scope = MK_SLOT_ENTITY | MK_SLOT_REBUILT, .bytes = sizeof(struct prefs), .fini = entity_fini };
+		.scope = MK_SLOT_ENTITY | MK_SLOT_REBUILT, .bytes = sizeof(struct prefs),
+		.fini = entity_fini };
 	static const struct mk_slot of_worker = { .size = sizeof of_worker,
-		.scope = MK_SLOT_WORKER | MK_SLOT_REBUILT, .bytes = sizeof(struct table), .fini = worker_fini };
+		.scope = MK_SLOT_WORKER | MK_SLOT_REBUILT, .bytes = sizeof(struct table),
+		.fini = worker_fini };
 	int r = mk_slot_register(m, &of_entity, &entity_slot);
 
 	return r < 0 ? r : mk_slot_register(m, &of_worker, &worker_slot);

@@ -10,6 +10,7 @@
 #include "markers.h"
 
 #include <meerkat/cluster.h>
+#include <meerkat/removal.h>
 
 #define ASK_MS 10000
 #define SETTLE "settle"                /* to the home of a peer                 */
@@ -94,6 +95,22 @@ static void room_gone(struct mk_inst *i, struct mk_store *st, const struct mk_ji
 {
 	(void)i;
 	markers_delete(st, mk_claim_domain(room), mk_jid_bare(room), MK_STR_NONE);
+}
+
+static int erase_markers_to(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	struct mk_str domain)
+{
+	enum mk_store_status s = markers_delete(st, domain, mk_jid_bare(user), MK_STR_NONE);
+
+	(void)i;
+	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : -MK_EIO;
+}
+
+/* The core erases the markers that the account has sent. */
+static int account_removed(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+{
+	return markers_settle(st) != MK_STORE_OK ? -MK_EIO
+		: mk_removal_each_domain(i, st, &marker_table, user, erase_markers_to);
 }
 
 /* ---- rooms of MUC Light, which write to all their users' bare addresses -------------------------- */
@@ -328,12 +345,14 @@ static int start(struct mk_inst *i)
 		.name = "query", .fn = on_query };
 	static const struct mk_room_watch_svc watch = { .size = sizeof watch, .said = room_said,
 		.gone = room_gone };
+	static const struct mk_removal_svc removal = { sizeof removal, account_removed };
 	int r;
 
 	if ((r = mk_on_stanza_in(i, MK_PRIO_LAST + 2, MK_M_MESSAGE, on_in)) < 0 ||
 	    (r = mk_on_stanza_recovered(i, MK_PRIO_COPY + 2, MK_M_MESSAGE, on_in)) < 0 ||
 	    (r = mk_on_stanza_deliver(i, MK_PRIO_AFTER_GUARDS, MK_M_MESSAGE, on_deliver)) < 0 ||
 	    (r = mk_cluster_handle(i, SETTLE, 1, on_settle)) < 0 ||
+	    (r = mk_service_offer(i, MK_REMOVAL, 1, &removal)) < 0 ||
 	    (r = mk_service_offer(i, "room-watch", 1, &watch)) < 0)
 		return r;
 	return mk_iq_handle(i, &query);

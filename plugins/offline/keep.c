@@ -24,6 +24,7 @@ static const struct mk_column columns[] = {
 const struct mk_table offline_message = {
 	.size = sizeof offline_message, .version = 1, .name = "offline_message",
 	.columns = columns, .flags = MK_TABLE_OWNED,
+	.addresses = MK_ADDRESSES({ "stanza", MK_ADDRESS_KEPT, "a message that waits for another user" }),
 };
 
 /* ---- users that are known -------------------------------------------------------- */
@@ -60,7 +61,8 @@ static void known_fini(void *data)
 int keep_load(struct mk_module *m)
 {
 	const struct mk_slot slot = { .size = sizeof slot,
-		.scope = MK_SLOT_WORKER | MK_SLOT_REBUILT, .bytes = sizeof(struct known), .fini = known_fini };
+		.scope = MK_SLOT_WORKER | MK_SLOT_REBUILT, .bytes = sizeof(struct known),
+		.fini = known_fini };
 
 	return mk_slot_register(m, &slot, &known_slot);
 }

@@ -45,6 +45,34 @@ COMMAND(storage_plan, "storage plan", "GET /storage/plan",
 	return mk_cmd_on_main(c, do_plan);
 }
 
+static void list_columns(void *arg, const struct mk_table *t, const char *plugin)
+{
+	static const char *const uses[] = { "undeclared", [MK_ADDRESS_NONE] = "no address",
+		[MK_ADDRESS_ERASED] = "erased", [MK_ADDRESS_HOME] = "erased", [MK_ADDRESS_KEPT] = "kept" };
+	struct mk_cmd *c = arg;
+
+	for (uint32_t k = 1; t->columns[k].name != NULL; k++) {
+		struct mk_address a = mk_table_address(t, k);
+
+		if (t->columns[k].type == MK_INT)
+			continue;
+		mk_cmd_row(c);
+		mk_cmd_str(c, "plugin", plugin);
+		mk_cmd_str(c, "table", t->name);
+		mk_cmd_str(c, "column", t->columns[k].name);
+		mk_cmd_str(c, "removal", uses[a.use <= MK_ADDRESS_KEPT ? a.use : 0]);
+		mk_cmd_str(c, "why", a.why != NULL ? a.why : "");
+	}
+}
+static void addresses_main(void *arg) { mk_server->tables(list_columns, arg); }
+COMMAND(storage_addresses, "storage addresses", "GET /storage/addresses",
+	"Tells for each column what the removal of an account does with the addresses in it.",
+	NULL)
+{
+	UNUSED;
+	return mk_server->call(addresses_main, c) ? 0 : mk_cmd_stopping(c);
+}
+
 static void copied(void *arg, const char *table, uint64_t rows)
 {
 	struct mk_cmd *c = arg;
@@ -163,6 +191,6 @@ COMMAND(storage_drop_domain, "storage drop-domain", "DELETE /domains/{domain}/da
 }
 
 const struct mk_command *const mk_commands_storage[] = {
-	&command_storage_status, &command_storage_plan, &command_storage_copy,
+	&command_storage_status, &command_storage_plan, &command_storage_addresses, &command_storage_copy,
 	&command_storage_export, &command_storage_erase, &command_storage_drop_domain, NULL
 };
