@@ -20,7 +20,8 @@ PEOPLE = ("alice", "bob", "carol", "dave")
 
 def settings():
     """Host type `people` has archives, `strangers` has offline messages alone."""
-    return {"host_types": {"people": {"plugins": {"mam": {"search": True}}}},
+    return {"host_types": {"people": {"plugins": {"mam": {"search": True}}},
+                           "strangers": {"plugins": {"mam": mk.off("the data was written without it")}}},
             "domains": {STREET: {"type": "people"}}}
 
 

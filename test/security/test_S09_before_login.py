@@ -9,6 +9,7 @@ import time
 
 import pytest
 
+import mk
 from mk import NS, StreamClosed, StreamError, Timeout
 from mk.tlsbind import client_hello
 
@@ -270,6 +271,7 @@ def sockets(s):
     return n
 
 
+@mk.without("events", why="it connects to its web hook meanwhile")
 def test_descriptors_are_given_back(make_server, connect):
     s = make_server()
     a = connect(s.account(), server=s)

@@ -6,6 +6,7 @@ import time
 
 import pytest
 
+import mk
 from mk import NS, StreamClosed, child, name, text
 from mk.process import freeze, thaw
 
@@ -107,6 +108,7 @@ def test_a_listener_has_rates_of_its_own(make_server, connect):
     slow.ping()
 
 
+@mk.without("mam", why="with it, another limit applies")
 def test_offline_messages_have_a_limit(make_server, connect):
     s = make_server({"host_types": {"people": {"plugins": {"offline": {"max_messages": 10}}}}})
     a = s.account()

@@ -75,6 +75,9 @@ class Load:
         self.server, self.size = server, size
         self.going = True
         self.a, self.b = self.client(), self.client()
+        # As antispam knows them from now on, their chat needs no database.
+        self.b.message(self.a.jid, "hello")
+        self.a.until(lambda e: name(e) == "message")
         self.s = self.client()
         self.offline = server.account()
         self.live = 0                    # that arrived
@@ -284,6 +287,14 @@ def test_fault(db, proxy, served, fault):
     load.wait_stored()
     load.wait_live()
     load.end(db)
+
+
+def test_antispam_lets_strangers_write_while_the_database_is_away(db, served, connect):
+    """Its default policy is `allow`: it only asks the database in order to count strangers."""
+    alice, bob = (connect(served.account(), server=served, presence="") for _ in range(2))
+    db.stop()
+    id_ = alice.message(bob.jid, "x")
+    bob.until(lambda e: e.get("id") == id_)
 
 
 def test_login_fails_for_now_while_the_server_is_away(db, served):

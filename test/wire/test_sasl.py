@@ -42,7 +42,7 @@ def test_offer(c):
 
 
 def test_strongest_first(c):
-    m = c.mechanisms
+    m = [x for x in c.mechanisms if x != "X-OAUTH"]            # those with passwords
     assert m[-1] == "PLAIN"
     assert m.index("SCRAM-SHA-512-PLUS") < m.index("SCRAM-SHA-1-PLUS")
 

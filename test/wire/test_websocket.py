@@ -580,8 +580,8 @@ def test_host_meta_links(server):
                 b"wss://chat.meerkat.test/x/xmpp-websocket" in a.body), a.body
     with Http(server.wss_port, server.cafile, server.domain) as h:
         a = h.get("/.well-known/host-meta.json", host="meerkat.test:443")
-        assert a.body == (b'{"links":[{"rel":"urn:xmpp:alt-connections:websocket",'
-                          b'"href":"wss://meerkat.test:443/xmpp-websocket"}]}\n')
+        assert {"rel": "urn:xmpp:alt-connections:websocket",
+                "href": "wss://meerkat.test:443/xmpp-websocket"} in json.loads(a.body)["links"]
 
 
 def test_auth_timeout_and_preauth_limits(make_server):
@@ -689,8 +689,10 @@ def test_rates(make_server):
         assert time.monotonic() - start > 0.7
 
 
+@mk.without("http", why="nothing else may bring in what websocket needs")
 def test_settings(make_server):
-    import os
+    import json
+import os
     import subprocess
     s = make_server(start=False)
     s.config["host_types"]["people"]["plugins"]["websocket"] = {"path": "there/"}

@@ -39,6 +39,10 @@ NOT_RUN = {
 BASIC = ("blocking", "carbons", "disco", "fast", "message", "muc", "offline", "ping", "presence", "roster",
          "sm", "stanza-id", "time", "version")
 
+# These go with the plugin that they need.
+NEEDED_BY = {"pubsub": ("avatar", "bookmarks", "mds", "vcard4"),
+             "http": ("bosh", "client-api", "console", "graphql", "http-api", "upload", "websocket")}
+
 # Plugins that the running test has turned off with `without`; the fixtures set it.
 turned_off = ()
 
@@ -70,4 +74,5 @@ def basic_only():
 def defaults(first):
     """The `plugins` of a host type; first: it is the one that names those of the whole server."""
     chosen = dict(PER_TYPE, events={"url": peers.event_sink().url}, **ONCE if first else {})
-    return {name: copy.deepcopy(settings) for name, settings in chosen.items() if name not in turned_off}
+    left_out = {name for first_off in turned_off for name in (first_off, *NEEDED_BY.get(first_off, ()))}
+    return {name: copy.deepcopy(settings) for name, settings in chosen.items() if name not in left_out}
