@@ -38,7 +38,8 @@ def read(build: str) -> Lines:
         for output in pool.map(gcov, [notes[k:k + 50] for k in range(0, len(notes), 50)]):
             for unit in map(json.loads, output.splitlines()):
                 for file in unit["files"]:
-                    path = os.path.relpath(os.path.join(unit["current_working_directory"], file["file"]), ROOT)
+                    path = os.path.join(unit["current_working_directory"], file["file"])
+                    path = os.path.relpath(path, ROOT)
                     if PRODUCT.match(path) and not NOT_PRODUCT.search(path):
                         for line in file["lines"]:
                             number = line["line_number"]

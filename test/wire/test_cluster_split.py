@@ -18,7 +18,7 @@ def world():
         machines = Machines(3)
     except OSError as e:
         pytest.skip(str(e))
-    nodes = Nodes(3, {"host_types": {"people": {"plugins": {"mam": {}, "muc": {"message_rate": 0}}}}}, detector=True)
+    nodes = Nodes(3, {"host_types": {"people": {"plugins": {"muc": {"message_rate": 0}}}}}, detector=True)
     try:
         machines.start(nodes)
         nodes.agree()

@@ -283,7 +283,8 @@ def test_messages(s, g, connect):
 def test_contacts(s, g):
     a, b, c = (s.account().jid for _ in range(3))
     assert g.data("""mutation A($a: JID!, $b: JID!) { roster { addContact(user: $a, contact: $b, name: "Bob",
-        groups: ["Friends", "Work"]) } }""", a=a, b=b) == {"roster": {"addContact": "The contact is in the list now"}}
+        groups: ["Friends", "Work"]) } }""", a=a, b=b) == {
+        "roster": {"addContact": "The contact is in the list now"}}
     status, answer = g.run("""mutation A($a: JID!, $l: [ContactInput!]!) { roster {
         addContacts(user: $a, contacts: $l) } }""",
                            {"a": a, "l": [{"jid": c, "name": "Kate"}, {"jid": "nobody@" + s.domain,

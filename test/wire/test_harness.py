@@ -1,4 +1,4 @@
-"""The harness keeps its promises: the shared server runs every plugin, and a skip fails unless it is listed."""
+"""The harness itself: the shared server runs every plugin, and a skip fails unless it is listed."""
 
 import os
 import shutil

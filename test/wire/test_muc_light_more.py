@@ -1,7 +1,6 @@
 """MUC Light with what belongs to it: archives (6.2 of its specification), rooms in rosters (6.1),
 commands, accounts that are removed, a server that is killed."""
 
-import os
 
 import pytest
 

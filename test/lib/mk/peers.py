@@ -12,7 +12,7 @@ import threading
 
 from .client import Client, StreamClosed
 from .component import Component, listen
-from .xml import child, name
+from .xml import child, element, name
 
 APP_SERVER = "app-server.test"
 PUSH = "urn:xmpp:push:0"
@@ -89,8 +89,8 @@ class AppServer:
                 if name(iq) == "iq" and iq.get("type") == "set":
                     node = child(iq[0], "publish").get("node")
                     self.notified[node] = self.notified.get(node, 0) + 1
-                    self.link.send("<iq type='result' id='%s' from='%s' to='%s'/>" % (
-                        iq.get("id"), APP_SERVER, iq.get("from").replace("&", "&amp;").replace("'", "&apos;")))
+                    self.link.send(element("iq", None, "", type_="result", id=iq.get("id"), from_=APP_SERVER,
+                                           to=iq.get("from")))
         except (StreamClosed, OSError):
             self.link.kill()
 
