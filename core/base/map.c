@@ -169,6 +169,16 @@ void mk_map_remove(struct mk_map *m, struct mk_map_node *n)
 		resize(m, (m->mask + 1) / 2);
 }
 
+struct mk_map_node *mk_map_next(const struct mk_map *m, const struct mk_map_node *n)
+{
+	if (n != NULL && n->next != NULL)
+		return n->next;
+	for (uint64_t i = n != NULL ? (n->hash & m->mask) + 1 : 0; m->slot != NULL && i <= m->mask; i++)
+		if (m->slot[i] != NULL)
+			return m->slot[i];
+	return NULL;
+}
+
 void mk_map_each(struct mk_map *m, bool (*fn)(struct mk_map_node *n, void *arg), void *arg)
 {
 	struct mk_map_node *n, *next;

@@ -194,6 +194,28 @@ static void test_a_zeroed_map_takes_items(void **state)
 	mk_map_fini(&m);
 }
 
+static void test_a_loop_visits_each_node_once(void **state)
+{
+	struct mk_map m;
+	struct thing *t;
+	int seen = 0;
+
+	(void)state;
+	mk_map_init(&m, thing_eq);
+	assert_null(mk_map_next(&m, NULL));
+	t = things_in(&m, 1000);
+	MK_MAP_EACH(n, &m) {
+		struct thing *one = MK_CONTAINER(n, struct thing, node);
+
+		assert_true(one->is_in);
+		*one = (struct thing){ .is_in = false };
+		seen++;
+	}
+	assert_int_equal(seen, 1000);
+	mk_map_fini(&m);
+	mk_free(t);
+}
+
 static void test_equal_keys_are_all_found(void **state)
 {
 	struct thing t[] = { { .key = "a" }, { .key = "b" }, { .key = "a" } };
@@ -227,6 +249,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_a_zeroed_map_takes_items),
+		cmocka_unit_test(test_a_loop_visits_each_node_once),
 		cmocka_unit_test(test_equal_keys_are_all_found),
 		cmocka_unit_test(test_fnv_has_the_published_values),
 		cmocka_unit_test(test_it_grows_finds_and_shrinks),

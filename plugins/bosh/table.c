@@ -57,20 +57,15 @@ void session_drop(struct session *s)
 		session_free(s);
 }
 
-static bool free_one(struct mk_map_node *n, void *arg)
-{
-	struct session *s = MK_CONTAINER(n, struct session, by_sid.node);
-
-	(void)arg;
-	mk_metric_add(s->inst, M_OPEN, -1);
-	session_free(s);
-	return true;
-}
-
 void sessions_free(void)
 {
 	for (int k = 0; k < SHARDS; k++) {
-		mk_map_each(&shards[k].sessions, free_one, NULL);
+		MK_MAP_EACH(n, &shards[k].sessions) {
+			struct session *s = MK_CONTAINER(n, struct session, by_sid.node);
+
+			mk_metric_add(s->inst, M_OPEN, -1);
+			session_free(s);
+		}
 		mk_map_fini(&shards[k].sessions);
 	}
 }

@@ -60,24 +60,6 @@ struct nicks *nicks_new(void)
 	return n;
 }
 
-static bool hash_free(struct mk_map_node *n, void *arg)
-{
-	(void)arg;
-	mk_free(n);
-	return true;
-}
-
-static bool known_free(struct mk_map_node *n, void *arg)
-{
-	struct known *k = MK_CONTAINER(n, struct known, by_domain.node);
-
-	mk_map_each(&k->hashes, hash_free, arg);
-	mk_map_fini(&k->hashes);
-	mk_free(k->domain);
-	mk_free(k);
-	return true;
-}
-
 void nicks_free(struct nicks **np)
 {
 	struct nicks *n = *np;
@@ -85,7 +67,15 @@ void nicks_free(struct nicks **np)
 	*np = NULL;
 	if (n == NULL)
 		return;
-	mk_map_each(&n->domains, known_free, NULL);
+	MK_MAP_EACH(node, &n->domains) {
+		struct known *k = MK_CONTAINER(node, struct known, by_domain.node);
+
+		MK_MAP_EACH(hash, &k->hashes)
+			mk_free(hash);
+		mk_map_fini(&k->hashes);
+		mk_free(k->domain);
+		mk_free(k);
+	}
 	mk_map_fini(&n->domains);
 	pthread_mutex_destroy(&n->lock);
 	mk_free(n);
@@ -172,15 +162,11 @@ bool nicks_is_free(struct mk_inst *i, struct nicks *n, const struct mk_jid *addr
 	return is_free;
 }
 
-static bool make_unread(struct mk_map_node *n, void *arg)
+static void make_unread(struct known *k)
 {
-	struct known *k = MK_CONTAINER(n, struct known, by_domain.node);
-
-	(void)arg;
 	k->is_old = true;
 	if (k->state == READ)
 		k->state = UNREAD;
-	return true;
 }
 
 void nicks_forget(struct mk_inst *i, struct mk_str key)
@@ -193,7 +179,8 @@ void nicks_forget(struct mk_inst *i, struct mk_str key)
 	if (slash != NULL)
 		add(known_of(n, domain), (struct mk_str){ slash + 1, key.n - domain.n - 1 });
 	else
-		mk_map_each(&n->domains, make_unread, NULL);
+		MK_MAP_EACH(node, &n->domains)
+			make_unread(MK_CONTAINER(node, struct known, by_domain.node));
 	pthread_mutex_unlock(&n->lock);
 }
 

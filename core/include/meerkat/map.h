@@ -40,6 +40,12 @@ MK_API void mk_map_remove(struct mk_map *m, struct mk_map_node *n);
 /* Calls fn for each node, in no order, until it returns false. fn may remove and free the node that
  * it is given, but must not insert or remove others. */
 MK_API void mk_map_each(struct mk_map *m, bool (*fn)(struct mk_map_node *n, void *arg), void *arg);
+/* The node behind n (NULL: the first one), in no order, or NULL at the end. It does not write to m. */
+MK_API struct mk_map_node *mk_map_next(const struct mk_map *m, const struct mk_map_node *n);
+/* The body must not insert or remove. It may free n, if mk_map_fini follows the loop. */
+#define MK_MAP_EACH(n, m) \
+	for (struct mk_map_node *n = mk_map_next(m, NULL), *n##_next = NULL; \
+	     n != NULL && (n##_next = mk_map_next(m, n), true); n = n##_next)
 
 /* ---- keys that are bytes: a zeroed map is ready for use --------------------------- */
 

@@ -463,14 +463,6 @@ int sse_start(struct mk_inst *i)
 	return r < 0 ? r : watch_start(i);
 }
 
-static bool find_here(struct mk_map_node *n, void *found)
-{
-	if (stream_of(n)->worker != mk_worker_here())
-		return true;
-	*(struct stream **)found = stream_of(n);
-	return false;
-}
-
 /* Its streams end; clients come back. */
 void sse_worker_stop(struct mk_inst *i)
 {
@@ -480,7 +472,11 @@ void sse_worker_stop(struct mk_inst *i)
 	do {
 		pthread_mutex_lock(&lock);
 		s = NULL;
-		mk_map_each(&streams, find_here, &s);
+		MK_MAP_EACH(n, &streams)
+			if (stream_of(n)->worker == mk_worker_here()) {
+				s = stream_of(n);
+				break;
+			}
 		pthread_mutex_unlock(&lock);
 		if (s != NULL)
 			finish(s);
