@@ -1,13 +1,14 @@
 """A client that reads the archive on from its last id (XEP-0313 4.3, <after/>) misses nothing and gets
 nothing under two ids: not when a message was held or overtaken, and not after a crash or a restart."""
 
+import contextlib
 import os
 import re
 import sys
 
 import pytest
 
-from mk import NS, children, messages, name, settled, text
+from mk import NS, StreamClosed, children, messages, name, settled, text
 from mk.blocking import block, condition, unblock
 from mk.light import Light
 
@@ -100,6 +101,39 @@ def test_ids_ascend_while_many_write(serve, connect):
     ids = [id_of(juliet.until(lambda e: name(e) == "message"), juliet.bare) for _ in range(240)]
     assert ids == sorted(set(ids), key=int)
     assert query(juliet, rsm(250)).ids == ids
+
+
+def drain(c):
+    """All that had reached the client when the server was killed."""
+    elements = []
+    with contextlib.suppress(StreamClosed, OSError):
+        while True:
+            elements.append(c.recv())
+    return elements
+
+
+def test_kill_while_many_write(serve, connect, acked):
+    """Each round ends at another point of the conversation. The recipient then reads on from her last id."""
+    s = serve(antispam={"rate": 0})
+    juliet, senders = s.account(), [s.account() for _ in range(4)]
+    for round_, seen in enumerate((1, 20, 60, 110)):
+        c, clients = acked(s, juliet), [acked(s, a) for a in senders]
+        for batch in range(6):
+            for k, a in enumerate(clients):
+                a.send("".join("<message type='chat' to='%s'><body>%d %d %d</body></message>" % (
+                    juliet.jid, round_, k, 5 * batch + n) for n in range(5)) + "<r xmlns='%s'/>" % NS.SM)
+        live = []
+        while len(live) < seen:
+            live.append(c.until(lambda e: (text(e, "body") or "").startswith("%d " % round_)))
+        s.kill()
+        wanted = {"%d %d %d" % (round_, k, n) for k, a in enumerate(clients) for n in range(max(
+            [int(e.get("h")) for e in drain(a) if name(e) == "a"], default=0))}
+        s.start()
+        known = [(text(m, "body"), id_of(m, juliet.jid)) for m in live]
+        with connect(juliet, server=s) as reader:
+            page = query(reader, rsm(250, after=known[-1][1]))
+        known += zip(page.bodies, page.ids)
+        assert wanted <= set(dict(known)) and len(dict(known)) == len(known)
 
 
 # ---- held by antispam --------------------------------------------------------------------
