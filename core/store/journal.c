@@ -215,7 +215,8 @@ void mk_journal_set_stage(const struct mk_stanza *s, uint8_t stage)
 {
 	struct mk_record *r = __atomic_load_n(&s->journal, __ATOMIC_ACQUIRE);
 
-	if (r == NULL || !mk_journal_is_open() || atomic_load_explicit(&j.is_given_away, memory_order_relaxed))
+	if (r == NULL || !mk_journal_is_open() ||
+	    atomic_load_explicit(&j.is_given_away, memory_order_relaxed))
 		return;
 	while (r != NULL) {
 		uint8_t mark = atomic_load(&r->mark);
@@ -333,7 +334,8 @@ static int put(struct log *l, struct mk_stanza *s, const struct mk_buf *xml, str
 			from_n > 0 ? s->from->text : NULL, (uint16_t)from_n,
 			to_n > 0 ? s->to->text : NULL, (uint16_t)to_n, xml->p, (uint32_t)xml->n);
 		if (MK_LIKELY(!is_torn(l->current))) {
-			atomic_store_explicit(&r->mark, stage_marks[mk_stanza_stage(s)], memory_order_relaxed);
+			atomic_store_explicit(&r->mark, stage_marks[mk_stanza_stage(s)],
+				memory_order_relaxed);
 			atomic_fetch_add_explicit(&l->current->live, 1, memory_order_relaxed);
 			*out = r;
 			return 0;

@@ -156,7 +156,8 @@ static void send_on(struct mk_inst *i, const struct mk_ev_stanza *ev)
 		r = mk_stanza_from_elem(e, &s);
 	}
 	if (r < 0) {
-		mk_log(i, MK_ERROR, "a held stanza can't be read, and is lost", "user=%s", mk_jid_full(ev->to));
+		mk_log(i, MK_ERROR, "a held stanza can't be read, and is lost", "user=%s",
+			mk_jid_full(ev->to));
 		return;
 	}
 	mk_delay_add(mk_stanza_root(s), mk_jid_domain(ev->to), mk_uid_time(mk_stanza_uid(ev->stanza)));

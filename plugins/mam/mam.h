@@ -2,10 +2,10 @@
  * mam/mam.h - what the files of this plugin share
  *
  * archive.c keeps and reads archives, count.c and runs.c count, waits.c knows what is to be
- * delivered, query.c speaks the protocol, bound.c greets who binds by Bind 2, prefs.c knows
- * whose messages are kept, keep.c lets old ones go, retract.c takes back what its author
- * retracts, ctl.c has commands for operators, portable.c reads and writes whole archives, mam.c is the
- * plugin.
+ * delivered, order.c keeps ids ascending, query.c speaks the protocol, bound.c greets who binds by
+ * Bind 2, prefs.c knows whose messages are kept, keep.c lets old ones go, retract.c takes back what its
+ * author retracts, ctl.c has commands for operators, portable.c reads and writes whole archives, mam.c
+ * is the plugin.
  */
 #ifndef MAM_H
 #define MAM_H

@@ -113,8 +113,8 @@ static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev)
 	int64_t *count;
 
 	/* A message that comes again was acknowledged, and its sender may no longer get an error. */
-	if (has_recipient(ev) || !is_for_later(ev->stanza) || mk_ev_is_redelivery(ev) || mk_ev_is_replay(ev) ||
-	    archive_of(i, &archive) == NULL)
+	if (has_recipient(ev) || !is_for_later(ev->stanza) || mk_ev_is_redelivery(ev) ||
+	    mk_ev_is_replay(ev) || archive_of(i, &archive) == NULL)
 		return MK_NEXT;
 	p = place_of(ev->to);
 	if (p->account == mk_jid_hash(ev->to) && p->until > mk_now_usec() &&

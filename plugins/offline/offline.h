@@ -1,9 +1,9 @@
 /*
  * offline/offline.h - what the files of this plugin share
  *
- * keep.c stores messages, offline.c delivers them, limit.c limits those that wait in the archive. commands.c is
- * for operators, portable.c for servers that accounts come from or go to, split.c for a cluster that was
- * split.
+ * keep.c stores messages, offline.c delivers them, limit.c limits those that wait in the archive.
+ * commands.c is for operators, portable.c for servers that accounts come from or go to, split.c for a
+ * cluster that was split.
  */
 #ifndef OFFLINE_H
 #define OFFLINE_H

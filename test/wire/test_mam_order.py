@@ -156,7 +156,7 @@ def test_released_messages(serve, connect, acked, kill):
     if kill != "never":
         s.restart(hard=True)
     c = connect(juliet, server=s, presence="")
-    if live is None and "two" not in query(c).bodies:
+    if live is None:
         got(c, "two")
     page = read_on(c, last)
     assert page.bodies == ["yes", "one", "two"]
