@@ -137,7 +137,7 @@ enum mk_verdict message_handle(struct mk_inst *i, struct room *r, struct mk_ev_s
 	if (who == NULL)
 		return refuse(i, ev, MK_ERR_ITEM_NOT_FOUND, NULL);
 	if (!mk_jid_is_bare(ev->to))
-		return refuse(i, ev, MK_ERR_BAD_REQUEST, "Resource expected to be empty");
+		return refuse(i, ev, MK_ERR_BAD_REQUEST, "Write to the room's bare address");
 	if (type != MK_TYPE_GROUPCHAT)
 		return refuse(i, ev, MK_ERR_BAD_REQUEST, NULL);
 	if (!room_may_speak(i, ev->entity, who)) {
