@@ -51,6 +51,12 @@ def build_backend(author, tmp_path):
     return build
 
 
+def test_a_plugin_that_calls_a_web_service(author, example):
+    """With a umask that makes the plugin writable by its group, which the daemon would refuse."""
+    example("moderate")
+    assert "3 passed" in author("umask 002; make check")
+
+
 def test_the_first_example(author, example):
     example("hello")
     assert "1 passed" in author("make check")
@@ -60,6 +66,14 @@ def test_a_wrong_plugin_fails_its_test(author, example):
     example("hello")
     assert "1 failed" in author("""sed -i 's/"text", c->text/"txet", c->text/' hello.c && make check""",
                                 succeeds=False)
+
+
+def test_the_tests_in_the_readme(installed, author, example, build_backend, tmp_path):
+    example("moderate")
+    build_backend()
+    readme = pathlib.Path(installed, "usr/share/doc/meerkat-dev/README.md").read_text()
+    (tmp_path / "test_readme.py").write_text("\n".join(re.findall("```python\n(.*?)```", readme, re.S)))
+    assert "2 passed" in author("make && meerkat-test test_readme.py")
 
 
 def test_a_backend_passes_the_suite(author, build_backend):
