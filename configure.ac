@@ -88,9 +88,10 @@ PKG_CHECK_MODULES([UNBOUND], [libunbound libevent], [have_unbound=yes], [have_un
 AM_CONDITIONAL([HAVE_UNBOUND], [test "$have_unbound" = yes])
 PKG_CHECK_MODULES([CURL], [libcurl >= 7.66], [have_curl=yes], [have_curl=no])
 AM_CONDITIONAL([HAVE_CURL], [test "$have_curl" = yes])
-PKG_CHECK_MODULES([WEBPUSH], [libcurl >= 7.88 hogweed nettle], [have_webpush=yes], [have_webpush=no])
+PKG_CHECK_MODULES([WEBPUSH], [hogweed nettle], [have_webpush=yes], [have_webpush=no])
+PKG_CHECK_EXISTS([libcurl >= 7.88], [], [have_webpush=no])
 AM_CONDITIONAL([HAVE_WEBPUSH], [test "$have_webpush" = yes])
-PKG_CHECK_MODULES([S3], [libcurl >= 7.88], [have_s3=yes], [have_s3=no])
+PKG_CHECK_EXISTS([libcurl >= 7.88], [have_s3=yes], [have_s3=no])
 AM_CONDITIONAL([HAVE_S3], [test "$have_s3" = yes])
 PKG_CHECK_MODULES([RABBITMQ], [librabbitmq >= 0.8], [have_rabbitmq=yes], [have_rabbitmq=no])
 AM_CONDITIONAL([HAVE_RABBITMQ], [test "$have_rabbitmq" = yes])
@@ -148,7 +149,7 @@ AS_IF([test "$have_ldap" = no],
 AS_IF([test "$have_unbound" = no],
 	[AC_MSG_WARN([no libunbound, or no libevent: the plugin names is left out])])
 AS_IF([test "$have_curl" = no],
-	[AC_MSG_WARN([no libcurl: the plugins events, filter, http-users, jwt, oauthbearer, otel and posh are left out])])
+	[AC_MSG_WARN([no libcurl: the plugins http-client, events, filter, http-users, jwt, oauthbearer, otel and posh are left out])])
 AS_IF([test "$have_webpush" = no],
 	[AC_MSG_WARN([no libcurl 7.88 or newer, or no nettle: the plugin webpush is left out])])
 AS_IF([test "$have_s3" = no],

@@ -46,8 +46,10 @@ void origins_fini(struct origins *all)
 
 static struct mk_str key_of(struct request *r, bool is_shared)
 {
-	return mk_strz(is_shared || *r->q.share == '\0' ? r->origin
-		: mk_arena_printf(r->arena, "%s %s", r->origin, r->q.share));
+	const char *key = is_shared || *r->q.share == '\0' ? r->origin
+		: mk_arena_printf(r->arena, "%s %s", r->origin, r->q.share);
+
+	return (struct mk_str){ key, strlen(key) };
 }
 
 static struct origin *find(struct origins *all, struct request *r, bool is_shared)

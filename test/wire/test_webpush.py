@@ -43,6 +43,7 @@ class PushService:
 
     def __init__(self, folder):
         self.got, self.status = queue.Queue(), 201
+        self.go_on = threading.Event()         # for requests to /slow
         service = self
 
         class Handler(http.server.BaseHTTPRequestHandler):
@@ -51,6 +52,8 @@ class PushService:
             def do_POST(self):
                 body = self.rfile.read(int(self.headers["Content-Length"]))
                 service.got.put((self.path, self.headers, body))
+                if self.path == "/slow":
+                    service.go_on.wait(120)
                 self.send_response(service.status)
                 self.send_header("Content-Length", "0")
                 self.end_headers()
@@ -174,6 +177,27 @@ def test_a_browser_is_notified(service, romeo, juliet):
     crypto.EllipticCurvePublicKey.from_encoded_point(crypto.SECP256R1(), unb64(parts["k"])).verify(
         encode_dss_signature(int.from_bytes(raw[:32], "big"), int.from_bytes(raw[32:], "big")),
         signed.encode(), crypto.ECDSA(hashes.SHA256()))
+
+
+def test_slow_endpoints_of_one_account_delay_no_other(tmp_path, connect):
+    service = PushService(str(tmp_path / "certs"))
+    s = with_webpush(service, unsafe_private_addresses=True, threads=4, timeout="1m")
+    try:
+        romeo, slow, other = (connect(s.account(), server=s, presence="") for _ in range(3))
+        for c, path, devices in (slow, "/slow", 6), (other, "/other", 1):
+            for k in range(devices):
+                a = c.iq("set", "<enable xmlns='%s' jid='push.meerkat.test' node='n%d'>%s</enable>" % (
+                    NS, k, Browser(service, path).form()))
+                assert a.get("type") == "result", to_str(a)
+            c.close()
+        romeo.message(slow.bare, "a")
+        assert [service.take()[0] for _ in range(2)] == ["/slow"] * 2
+        romeo.message(other.bare, "b")
+        assert service.take()[0] == "/other"
+    finally:
+        service.go_on.set()
+        s.close()
+        service.close()
 
 
 def test_a_browser_that_is_gone(s, service, romeo, juliet):
