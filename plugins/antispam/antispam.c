@@ -234,7 +234,7 @@ static enum mk_verdict stranger_done(struct mk_inst *i, struct mk_ev_stanza *ev,
 		return refuse(ev, MK_ERR_RESOURCE_CONSTRAINT, "You write to too many people");
 	}
 	if (g.err == -MK_ELIMIT)
-		return refuse(ev, MK_ERR_RESOURCE_CONSTRAINT, "Too many messages wait for this user");
+		return ev->match == MK_M_MESSAGE ? mk_quota_refuse(i, &held_quota, ev) : MK_DROP;
 	if (g.err < 0)
 		return refuse(ev, MK_ERR_INTERNAL_SERVER_ERROR, NULL);
 	if (policy == REFUSE)

@@ -12,6 +12,7 @@
 #define ANTISPAM_H
 
 #include <meerkat/plugin.h>
+#include <meerkat/quota.h>
 
 enum policy { ALLOW, HOLD, CHALLENGE, REFUSE };
 struct antispam_conf {
@@ -54,6 +55,7 @@ struct waiting { uint32_t n; int64_t answer; };        /* answer 0: no question 
 /* What waits of sender. */
 int held_count(struct mk_store *st, const struct mk_jid *user, const struct mk_jid *sender,
 	struct waiting *out);
+extern const struct mk_quota held_quota;
 /* -MK_ELIMIT: too much waits for the user. */
 int held_put(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_stanza *s, int64_t answer);

@@ -57,22 +57,21 @@ int held_count(struct mk_store *st, const struct mk_jid *user, const struct mk_j
 	return 0;
 }
 
+const struct mk_quota held_quota = { .size = sizeof held_quota, .name = "held",
+	.what = "waiting stanzas of strangers", .count_setting = "max_held", .table = &held_table };
+
 int held_put(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_stanza *s, int64_t answer)
 {
-	const struct antispam_conf *c = mk_inst_conf(i);
 	struct mk_value row[C_COUNT] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)),
 		mk_int(mk_stanza_uid(s)), mk_text(mk_jid_bare(mk_stanza_from(s))), mk_int(answer),
 		mk_text(mk_stanza_write(mk_store_arena(st), s)) };
-	struct mk_range all = { .size = sizeof all, .limit = (uint32_t)c->max_held };
+	int err = mk_quota_check(i, st, &held_quota, user, 1, 0);
 	enum mk_store_status r;
-	uint64_t n;
 
-	r = mk_count_rows(st, &held_table, row, &all, &n);
-	if (r == MK_STORE_OK && n >= (uint64_t)c->max_held)
-		return -MK_ELIMIT;
-	if (r == MK_STORE_OK)
-		r = mk_put(st, &held_table, row, MK_ANY);
+	if (err < 0)
+		return err;
+	r = mk_put(st, &held_table, row, MK_ANY);
 	if (r == MK_STORE_OK)
 		mk_metric_add(i, HELD, 1);
 	return r == MK_STORE_OK ? 0 : failure(r);
@@ -223,5 +222,7 @@ int held_start(struct mk_inst *i)
 {
 	int r = mk_on_stanza_deliver(i, MK_PRIO_GUARD - 20, MK_M_MESSAGE, on_envelope);
 
+	if (r >= 0)
+		r = mk_quota_add(i, &held_quota);
 	return r < 0 ? r : mk_cluster_every(i, HOUR_MS, expire);
 }

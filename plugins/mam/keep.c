@@ -130,6 +130,34 @@ static enum mk_store_status over_quota(struct mk_store *st, struct owner o,
 	return MK_STORE_OK;
 }
 
+/* Adding up bytes reads every row, so it is done only if a limit keeps the archive small. */
+static int measure(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+	struct mk_quota_amount *out)
+{
+	const struct mam_conf *c = mk_inst_conf(i);
+	const struct owner o = owner_of_account(account);
+	struct box_range r = { .after = INT64_MIN, .before = INT64_MAX };
+	struct box_page page = { .more = true };
+	uint64_t n = 0;
+	enum mk_store_status s = box_count(st, o, &r, &n);
+
+	out->count = (int64_t)n;
+	if (s != MK_STORE_OK || c->quota == 0)
+		return code_of(s);
+	out->bytes = 0;
+	r.limit = 1000;
+	while (page.more && (s = box_rows(st, o, &r, &page)) == MK_STORE_OK && page.n != 0) {
+		for (uint32_t k = 0; k < page.n; k++)
+			out->bytes += page.e[k].size;
+		r.after = page.e[page.n - 1].id;
+	}
+	return code_of(s);
+}
+
+const struct mk_quota archive_quota = { .size = sizeof archive_quota, .name = "archive",
+	.what = "archived messages", .count_setting = "quota_messages", .bytes_setting = "quota",
+	.measure = measure };
+
 /* True: nothing more to be done here for now. */
 static bool keep_owner(struct mk_inst *i, struct mk_store *st, struct owner o,
 	const struct mam_conf *c, uint32_t *batches)

@@ -337,6 +337,7 @@ static int start(struct mk_inst *i)
 	    (r = start_requests(i)) < 0 || (r = start_features(i)) < 0 ||
 	    (r = bound_start(i)) < 0 || (r = prefs_start(i)) < 0 || (r = portable_start(i)) < 0 ||
 	    (r = mk_service_offer(i, "archive", 1, &svc)) < 0 ||
+	    (r = mk_quota_add(i, &archive_quota)) < 0 ||
 	    (r = mk_cluster_every(i, KEEP_EVERY_MS, keep_step)) < 0) {
 		mk_inst_set_data(i, NULL);
 		keep_free(&m->keep);

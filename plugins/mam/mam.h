@@ -16,6 +16,7 @@
 #include <meerkat/claim.h>
 #include <meerkat/form.h>
 #include <meerkat/plugin.h>
+#include <meerkat/quota.h>
 #include <meerkat/svc/archive.h>
 
 #define NS_MAM      "urn:xmpp:mam:2"
@@ -287,6 +288,8 @@ struct keep *keep_new(void);
 void keep_free(struct keep **k);
 /* mk_every: a step of the walk over archives. */
 void keep_step(struct mk_inst *i, struct mk_store *st);
+/* For `account usage`. Nothing is refused: keep_step removes the oldest messages. */
+extern const struct mk_quota archive_quota;
 
 /* ---- ctl.c --------------------------------------------------------------------- */
 
