@@ -9,6 +9,7 @@
 #include "route/route.h"
 
 #include "loop/worker.h"
+#include "store/journal.h"
 #include "base/ban.h"
 
 /* Messages and requests that may wait for one sender; MK_QUEUE_OTHERS for all senders of a worker.
@@ -72,7 +73,6 @@ static void pass_on(struct mk_parcel *p, unsigned hook, struct mk_entity *e)
 {
 	struct mk_claim_at at;
 
-	mk_stanza_seal(p->stanza);
 	if (hook == MK_HOOK_s2s_in) {
 		if (p->kind == &recovered)
 			mk_redeliver(p->stanza, p->to);
@@ -100,6 +100,8 @@ static bool run_chain(struct mk_parcel *p, enum mk_hook hook, struct mk_entity *
 	ev.ev = (struct mk_ev_stanza){ .stanza = s, .entity = e, .from = s->from, .to = p->to,
 		.match = s->match };
 	p->stanza = NULL;
+	/* With this second reference an edit makes a copy, so chain_ended can tell that there was one. */
+	p->data = hook == MK_HOOK_s2s_in ? mk_stanza_ref(s) : NULL;
 	mk_event_run(&ev, mk_dispatch_of_address(hook == MK_HOOK_s2s_out ? s->from : p->to));
 	return ev.arg == NULL;
 }
@@ -123,12 +125,20 @@ static void queue_resume(unsigned hook, struct queue *q)
 static void chain_ended(struct mk_event *ev, enum mk_verdict v)
 {
 	struct mk_parcel *p = ev->arg;
+	struct mk_stanza *arrived = p->data;
 	struct queue *q = ev->parked && ev->ev.entity == NULL
 		? queue_find(queues_of(ev->hook), ev->ev.from) : NULL;
 
 	/* Tells run_chain that the chain has ended. A parked event is a copy, so that does not see it. */
 	ev->arg = NULL;
 	p->stanza = ev->ev.stanza;
+	mk_stanza_seal(p->stanza);
+	/* The replay of an accepted message skips s2s_in, so the journal must have the edit. Of two records
+	 * with one uid it replays the later. */
+	if (v == MK_NEXT && arrived != NULL && arrived != p->stanza && mk_stanza_is_kept(arrived))
+		mk_journal_write_own(p->stanza);
+	if (arrived != NULL)
+		mk_stanza_unref(&arrived);
 	if (v == MK_FAIL)
 		mk_bounce_event(ev, p->to);
 	if (v == MK_NEXT)

@@ -88,7 +88,8 @@ void watch_left(const struct room *r, const struct mk_jid *client, const char *n
 {
 	/* An operator's command asks in the room's own name. */
 	const struct mk_ev_room ev = { .size = sizeof ev, .reason = (uint16_t)reason, .room = r->jid,
-		.user = client, .nick = nick, .actor = actor != NULL && !mk_jid_eq(actor, r->jid) ? actor : NULL };
+		.user = client, .nick = nick,
+		.actor = actor != NULL && !mk_jid_eq(actor, r->jid) ? actor : NULL };
 
 	mk_raise_room_left(&ev);
 }
