@@ -18,6 +18,8 @@ import all_plugins  # noqa: E402
 
 # How many tables the core and all shipped plugins of a release declare, without those of a cluster.
 TABLES = {"d453a44": 64}
+# The journal holds a few unacknowledged messages. When it is replayed, antispam notes their senders again.
+REWRITTEN = {"antispam_known": ("since", "_version")}
 SQLITE = {"storage": {"default": "sqlite", "backends": None}}
 
 pytestmark = pytest.mark.parametrize("release", sorted(os.listdir(os.path.join(HERE, "releases"))))
@@ -58,8 +60,9 @@ def test_opening_keeps_every_row(release, unstarted):
     server.start().stop()
     after = read_tables(server.folder)
     for table, rows in before.items():
-        kept = [{column: row[column] for column in rows[0]} for row in after[table]]
-        assert [row for row in rows if row not in kept] == [], table
+        columns = [c for c in rows[0] if c not in REWRITTEN.get(table, ())]
+        kept = [[row[c] for c in columns] for row in after[table]]
+        assert [row for row in rows if [row[c] for c in columns] not in kept] == [], table
 
 
 def test_a_restored_backup_has_rows_in_every_table(release, unstarted, tmp_path):
