@@ -6,7 +6,7 @@ modules_muc_so_SOURCES = plugins/muc/activity.c plugins/muc/activity.h plugins/m
 	plugins/muc/listing.c plugins/muc/mav.c plugins/muc/mav.h plugins/muc/merge.c plugins/muc/message.c plugins/muc/muc.c plugins/muc/nicks.c plugins/muc/nicks.h plugins/muc/pack.c \
 	plugins/muc/owner.c plugins/muc/portable.c plugins/muc/presence.c plugins/muc/register.c plugins/muc/retract.c \
 	plugins/muc/room.c plugins/muc/room.h plugins/muc/rules.c plugins/muc/rules.h \
-	plugins/muc/slow.c plugins/muc/slow.h plugins/muc/store.c plugins/muc/table.c plugins/muc/table.h \
+	plugins/muc/slow.c plugins/muc/slow.h plugins/muc/store.c \
 	plugins/muc/visit.c plugins/muc/voice.c plugins/muc/watch.c plugins/muc/notice.c
 modules_muc_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
 modules_muc_so_CFLAGS = $(PLUGIN_CFLAGS) $(GNUTLS_CFLAGS)
@@ -17,7 +17,7 @@ EXTRA_DIST += plugins/muc/README.md
 if HAVE_CMOCKA
 check_PROGRAMS += plugins/muc/absent_test plugins/muc/activity_test plugins/muc/copy_test plugins/muc/form_test plugins/muc/hats_test plugins/muc/mav_test \
 	plugins/muc/room_test plugins/muc/rules_test plugins/muc/slow_test
-plugins_muc_absent_test_SOURCES = plugins/muc/absent_test.c plugins/muc/absent.c plugins/muc/table.c
+plugins_muc_absent_test_SOURCES = plugins/muc/absent_test.c plugins/muc/absent.c
 plugins_muc_absent_test_CPPFLAGS = $(TEST_CPPFLAGS)
 plugins_muc_absent_test_CFLAGS = $(TEST_CFLAGS)
 plugins_muc_absent_test_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=mk_inst_conf -Wl,--wrap=mk_domain_type \
@@ -30,7 +30,7 @@ plugins_muc_activity_test_CPPFLAGS = $(TEST_CPPFLAGS)
 plugins_muc_activity_test_CFLAGS = $(TEST_CFLAGS)
 plugins_muc_activity_test_LDADD = $(TEST_LIBS)
 
-plugins_muc_copy_test_SOURCES = plugins/muc/copy_test.c plugins/muc/copy.c plugins/muc/table.c
+plugins_muc_copy_test_SOURCES = plugins/muc/copy_test.c plugins/muc/copy.c
 plugins_muc_copy_test_CPPFLAGS = $(TEST_CPPFLAGS)
 plugins_muc_copy_test_CFLAGS = $(TEST_CFLAGS)
 plugins_muc_copy_test_LDADD = $(TEST_LIBS)
@@ -61,7 +61,7 @@ plugins_muc_mav_test_CFLAGS = $(TEST_CFLAGS)
 plugins_muc_mav_test_LDADD = $(TEST_LIBS)
 
 plugins_muc_room_test_SOURCES = plugins/muc/room_test.c plugins/muc/form.c plugins/muc/hats.c \
-	plugins/muc/mav.c plugins/muc/room.c plugins/muc/rules.c plugins/muc/slow.c plugins/muc/table.c
+	plugins/muc/mav.c plugins/muc/room.c plugins/muc/rules.c plugins/muc/slow.c
 plugins_muc_room_test_CPPFLAGS = $(TEST_CPPFLAGS)
 plugins_muc_room_test_CFLAGS = $(TEST_CFLAGS)
 plugins_muc_room_test_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=mk_inst_conf -Wl,--wrap=mk_metric_add

@@ -19,21 +19,15 @@
 enum { LOOK_MS = 1000, ANSWER_MS = 10 * 1000 };
 
 /* A nickname whose presence the others have seen change. */
-struct change { struct node node; char nick[]; };
+struct change { struct mk_map_item item; char nick[]; };
 
 struct absence {
 	uint32_t n;                    /* seats that are absent                 */
 	int64_t since;                 /* they got all messages up to this id   */
 	int64_t pause;                 /* ms until the next look                */
-	struct table changes;
+	struct mk_map changes;
 	struct mk_timer *over, *look;
 };
-
-static void change_free(struct node *n, void *arg)
-{
-	(void)arg;
-	mk_free(OF(n, struct change, node));
-}
 
 void absence_end(struct room *r)
 {
@@ -41,8 +35,9 @@ void absence_end(struct room *r)
 		return;
 	mk_timer_stop(&r->absence->over);
 	mk_timer_stop(&r->absence->look);
-	table_each(&r->absence->changes, change_free, NULL);
-	mk_free(r->absence->changes.slot);
+	MK_MAP_EACH(n, &r->absence->changes)
+		mk_free(MK_CONTAINER(n, struct change, item.node));
+	mk_map_fini(&r->absence->changes);
 	mk_free(r->absence);
 	r->absence = NULL;
 }
@@ -60,40 +55,34 @@ void absent_gone(struct room *r, struct seat *s)
 void absent_missed(struct room *r, const struct occupant *o)
 {
 	struct mk_str nick = occupant_nick(o);
-	uint32_t hash = table_hash(nick);
 	struct change *c;
 
-	for (struct node *n = table_first(&r->absence->changes, hash); n != NULL; n = n->next)
-		if (n->hash == hash && mk_str_eqz(nick, OF(n, struct change, node)->nick))
-			return;
+	if (mk_map_get(&r->absence->changes, nick) != NULL)
+		return;
 	c = mk_alloc(sizeof *c + nick.n + 1);
 	memcpy(c->nick, nick.p, nick.n);
-	table_add(&r->absence->changes, &c->node, hash);
+	mk_map_add(&r->absence->changes, &c->item, mk_strz(c->nick));
 }
 
 /* ---- who is back --------------------------------------------------------------------- */
 
-struct showing { struct room *room; struct seat *to; };
-
-static void show_change(struct node *n, void *arg)
+static void show_change(struct room *r, struct seat *to, struct mk_str nick)
 {
-	const struct showing *x = arg;
-	struct mk_str nick = mk_strz(OF(n, struct change, node)->nick);
-	struct occupant *o = room_occupant(x->room, nick);
+	struct occupant *o = room_occupant(r, nick);
 	struct mk_jid *address = NULL;
 	struct mk_stanza *s;
 
-	if (o == x->to->occupant) {
-		presence_own(x->room, x->to, &(struct entry){ .id = NULL });
+	if (o == to->occupant) {
+		presence_own(r, to, &(struct entry){ .id = NULL });
 		return;
 	}
-	if (o != NULL && presence_is_visible(x->room, o->role))
-		s = presence_shown(x->room, o, room_shows_jids(x->room, x->to->occupant));
-	else if (mk_jid_with_resource(x->room->jid, nick, &address) == 0)
+	if (o != NULL && presence_is_visible(r, o->role))
+		s = presence_shown(r, o, room_shows_jids(r, to->occupant));
+	else if (mk_jid_with_resource(r->jid, nick, &address) == 0)
 		s = presence_past(address, NULL, false);
 	else
 		return;
-	seat_send(x->to, s);
+	seat_send(to, s);
 	mk_stanza_unref(&s);
 	mk_jid_unref(&address);
 }
@@ -101,10 +90,10 @@ static void show_change(struct node *n, void *arg)
 static void is_back(struct room *r, struct seat *s)
 {
 	int64_t since = r->absence->since;
-	struct showing x = { r, s };
 
 	s->is_absent = false;
-	table_each(&r->absence->changes, show_change, &x);
+	MK_MAP_EACH(n, &r->absence->changes)
+		show_change(r, s, MK_CONTAINER(n, struct change, item.node)->item.key);
 	s->is_absent = true;
 	absent_gone(r, s);
 	history_send_after(r, s, since);

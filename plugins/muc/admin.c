@@ -168,7 +168,7 @@ uint16_t affil_change_ok(const struct room *r, const struct room_change *c,
 	const struct mk_jid *jid, enum affil a, const char **text_out)
 {
 	const struct muc_conf *m = mk_inst_conf(r->inst);
-	uint32_t n = r->affils.n;
+	uint32_t n = r->affils.count;
 
 	if (mk_jid_local(jid).n == 0 && a >= AFFIL_ADMIN) {
 		*text_out = "a domain can't run a room";

@@ -311,7 +311,7 @@ bool arrival_knows(const struct seat *s, const struct occupant *o)
 {
 	const struct arrival *a = arrival_of(s);
 
-	return a == NULL || a->is_in || o->role < a->role || (o->role == a->role && o->node.at < a->at);
+	return a == NULL || a->is_in || o->role < a->role || (o->role == a->role && o->at < a->at);
 }
 
 bool arrival_keep(const struct seat *s, struct mk_stanza *st)
@@ -349,7 +349,7 @@ void arrivals_moved(struct room *r, struct occupant *o, uint32_t from)
 		return;
 	for (uint32_t k = 0; k < r->seats_n; k++) {
 		struct arrival *a = arrival_of(r->seats[k]);
-		if (a != NULL && !a->is_in && a->role == o->role && o->node.at < a->at &&
+		if (a != NULL && !a->is_in && a->role == o->role && o->at < a->at &&
 		    from >= a->at && o != a->seat->occupant)
 			show(a, o);
 	}

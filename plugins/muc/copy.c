@@ -105,17 +105,13 @@ void text_add_retracted(struct text *t, int64_t id)
 	add_thing(t, RETRACTED, number(n, id), MK_STR_NONE, MK_STR_NONE);
 }
 
-static void write_client(struct node *n, void *arg)
-{
-	text_add_client(arg, OF(n, struct copied_client, node));
-}
-
 void copy_write(const struct copy *c, struct text *t)
 {
 	text_add_begin(t, c->since, c->is_changed);
 	if (c->head != NULL)
 		text_add_head(t, mk_strz(c->head), c->most);
-	table_each((struct table *)&c->clients, write_client, t);
+	MK_MAP_EACH(n, &c->clients)
+		text_add_client(t, MK_CONTAINER(n, struct copied_client, item.node));
 	for (const struct copied_message *m = c->kept.oldest; m != NULL; m = m->next)
 		text_add_message(t, m);
 	for (const struct copied_message *m = c->loose.oldest; m != NULL; m = m->next)
@@ -142,12 +138,10 @@ static bool cut_int(struct mk_str *s, char c, int64_t max, int64_t *out)
 	return mk_parse_int(cut(s, c), 0, max, out) == 0;
 }
 
-static void client_free(struct node *n, void *arg)
+static void client_free(struct copied_client *c)
 {
-	struct copied_client *c = OF(n, struct copied_client, node);
 	struct mk_jid *jid = (struct mk_jid *)c->jid;
 
-	(void)arg;
 	mk_jid_unref(&jid);
 	mk_free((char *)c->nick);
 	mk_free((char *)c->presence);
@@ -156,12 +150,7 @@ static void client_free(struct node *n, void *arg)
 
 struct copied_client *copy_client(const struct copy *c, const struct mk_jid *jid)
 {
-	uint32_t hash = table_hash(mk_strz(mk_jid_full(jid)));
-
-	for (struct node *n = table_first(&c->clients, hash); n != NULL; n = n->next)
-		if (n->hash == hash && mk_jid_eq(OF(n, struct copied_client, node)->jid, jid))
-			return OF(n, struct copied_client, node);
-	return NULL;
+	return MK_MAP_GET(&c->clients, mk_strz(mk_jid_full(jid)), struct copied_client, item);
 }
 
 static void forget_client(struct copy *c, const struct mk_jid *jid)
@@ -170,8 +159,8 @@ static void forget_client(struct copy *c, const struct mk_jid *jid)
 
 	if (x == NULL)
 		return;
-	table_remove(&c->clients, &x->node);
-	client_free(&x->node, NULL);
+	mk_map_remove(&c->clients, &x->item.node);
+	client_free(x);
 }
 
 static void message_free(struct copied_message *m)
@@ -215,9 +204,9 @@ const struct copied_message *copy_said(const struct copy *c, int64_t source)
 
 static void forget(struct copy *c)
 {
-	table_each(&c->clients, client_free, NULL);
-	mk_free(c->clients.slot);
-	c->clients = (struct table){ 0 };
+	MK_MAP_EACH(n, &c->clients)
+		client_free(MK_CONTAINER(n, struct copied_client, item.node));
+	mk_map_fini(&c->clients);
 	while (c->kept.n != 0)
 		drop_oldest(&c->kept);
 	while (c->loose.n != 0)
@@ -250,7 +239,7 @@ static bool read_client(struct copy *c, struct mk_str key, struct mk_str value)
 	*x = (struct copied_client){ .jid = jid, .nick = copied(line), .role = (uint8_t)role,
 		.presence = value.n != 0 ? copied(value) : NULL, .affil = (uint8_t)affil,
 		.is_seen = is_seen != 0, .is_absent = is_absent != 0 };
-	table_add(&c->clients, &x->node, table_hash(mk_strz(mk_jid_full(jid))));
+	mk_map_add(&c->clients, &x->item, mk_strz(mk_jid_full(jid)));
 	return true;
 }
 

@@ -9,15 +9,15 @@
 #define MUC_COPY_H
 
 #include <meerkat/jid.h>
+#include <meerkat/map.h>
 
-#include "table.h"
 
 struct text { char *p; size_t n, size; };
 void text_free(struct text *t);
 
 /* A client in the room. */
 struct copied_client {
-	struct node node;              /* copy.clients, by full JID             */
+	struct mk_map_item item;       /* copy.clients, by full JID             */
 	const struct mk_jid *jid;      /* of a copy: a reference                */
 	const char *nick, *presence;   /* presence: XML, or NULL                */
 	uint8_t role, affil;
@@ -49,13 +49,13 @@ void text_add_retracted(struct text *t, int64_t id);
 struct copied_messages { struct copied_message *oldest, *newest; uint32_t n; };
 
 struct copy {
-	struct node node;              /* the keeper's                          */
+	struct mk_map_item item;       /* the keeper's                          */
 	struct mk_jid *room;           /* the same                              */
 	int from;
 	int64_t since;                 /* messages up to this id came with the room */
 	bool is_changed;               /* and the head is another one than then */
 	char *head;                    /* NULL: nothing was told                */
-	struct table clients;
+	struct mk_map clients;
 	uint32_t most;
 	/* The history, and the rest. Of both there is also what was said in the last seconds: its
 	 * senders may not have heard that it was taken. */

@@ -82,7 +82,7 @@ static void test_changes_follow(void **state)
 		say(&t, k, "<message/>");
 	hear(&c, &t);
 	assert_string_equal(copy_client(&c, pda)->nick, "b");
-	assert_int_equal(c.clients.n, 1);
+	assert_int_equal(c.clients.count, 1);
 	assert_true(c.kept.n == 3 && c.kept.oldest->id == 3 && c.kept.newest->id == 5);
 
 	text_add_retracted(&t, 5);

@@ -215,9 +215,9 @@ static void room_describe(const struct room *r, struct mk_elem *e)
 	mk_elem_set(e, "name", c->name);
 	mk_elem_set(e, "description", c->desc);
 	mk_elem_set(e, "subject", r->subject);
-	set_int(e, "occupants", r->by_nick.n);
+	set_int(e, "occupants", r->by_nick.count);
 	set_int(e, "clients", r->seats_n);
-	set_int(e, "affiliations", r->affils.n);
+	set_int(e, "affiliations", r->affils.count);
 	set_int(e, "history", r->history_n);
 	set_int(e, "persistent", c->is_persistent);
 	set_int(e, "public", c->is_public);

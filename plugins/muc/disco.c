@@ -125,7 +125,7 @@ static void room_info(struct room *r, struct mk_elem *query)
 		r->subject != NULL ? r->subject : "");
 	mk_form_add_field(x, "muc#roomconfig_changesubject", "boolean", "Subject can be modified",
 		c->occupants_set_subject ? "1" : "0");
-	number_field(x, "muc#roominfo_occupants", "Number of occupants", r->by_nick.n);
+	number_field(x, "muc#roominfo_occupants", "Number of occupants", r->by_nick.count);
 	if (c->lang != NULL)
 		mk_form_add_field(x, "muc#roominfo_lang", NULL, "Language of discussion", c->lang);
 	number_field(x, "muc#maxhistoryfetch", "Maximum number of history messages",
@@ -176,7 +176,7 @@ static uint16_t room_occupants(struct room *r, const struct mk_jid *asker, const
 			mk_rsm_write(query, MK_STR_NONE, MK_STR_NONE, -1, 0);
 		return 0;
 	}
-	l.v = mk_arena_alloc(a, (r->by_nick.n + 1) * sizeof *l.v);
+	l.v = mk_arena_alloc(a, (r->by_nick.count + 1) * sizeof *l.v);
 	room_occupants_each(r, add_occupant, &l);
 	qsort(l.v, l.n, sizeof *l.v, by_nick);
 	address = mk_arena_alloc(a, (l.n + 1) * sizeof *address);

@@ -38,7 +38,7 @@ struct telling {
 	bool is_waiting, is_head_new, has_new_clients;
 	bool was_changed;              /* its head, since it was opened here    */
 };
-struct worker { struct telling *all, *waiting; struct table copies; };
+struct worker { struct telling *all, *waiting; struct mk_map copies; };
 static uint32_t worker_slot;
 
 static struct worker *here(void) { return mk_worker_slot(worker_slot); }
@@ -47,12 +47,7 @@ static struct worker *here(void) { return mk_worker_slot(worker_slot); }
 
 static struct copy *copy_of(const struct mk_jid *room)
 {
-	uint32_t hash = table_hash(mk_jid_bare(room));
-
-	for (struct node *n = table_first(&here()->copies, hash); n != NULL; n = n->next)
-		if (n->hash == hash && mk_jid_bare_eq(OF(n, struct copy, node)->room, room))
-			return OF(n, struct copy, node);
-	return NULL;
+	return MK_MAP_GET(&here()->copies, mk_jid_bare(room), struct copy, item);
 }
 
 static struct copy *copy_new(const struct mk_jid *room)
@@ -60,18 +55,18 @@ static struct copy *copy_new(const struct mk_jid *room)
 	struct copy *c = mk_alloc(sizeof *c);
 
 	c->room = mk_jid_to_bare(room);
-	table_add(&here()->copies, &c->node, table_hash(mk_jid_bare(room)));
+	mk_map_add(&here()->copies, &c->item, mk_jid_bare(c->room));
 	return c;
 }
 
-bool heir_has(const struct mk_jid *room) { return here()->copies.n != 0 && copy_of(room) != NULL; }
+bool heir_has(const struct mk_jid *room) { return copy_of(room) != NULL; }
 
 struct copy *heir_take(const struct mk_jid *room)
 {
-	struct copy *c = here()->copies.n != 0 ? copy_of(room) : NULL;
+	struct copy *c = copy_of(room);
 
 	if (c != NULL)
-		table_remove(&here()->copies, &c->node);
+		mk_map_remove(&here()->copies, &c->item.node);
 	return c;
 }
 
@@ -83,20 +78,13 @@ void heir_free(struct copy **c)
 	*c = NULL;
 }
 
-static void free_one(struct node *n, void *arg)
-{
-	struct copy *c = OF(n, struct copy, node);
-
-	(void)arg;
-	heir_free(&c);
-}
-
 static void worker_fini(void *data)
 {
 	struct worker *w = data;
 
-	table_each(&w->copies, free_one, NULL);
-	mk_free(w->copies.slot);
+	MK_MAP_EACH(n, &w->copies)
+		heir_free(&(struct copy *){ MK_CONTAINER(n, struct copy, item.node) });
+	mk_map_fini(&w->copies);
 }
 
 /* ---- telling ------------------------------------------------------------------------- */
@@ -385,17 +373,6 @@ static struct seat *seat_again(struct room *r, const struct copied_client *x)
 	return s;
 }
 
-struct seating { struct room *room; bool is_seen; };
-
-static void seat_one(struct node *n, void *arg)
-{
-	const struct seating *x = arg;
-	const struct copied_client *c = OF(n, struct copied_client, node);
-
-	if (c->is_seen == x->is_seen)
-		seat_again(x->room, c);
-}
-
 struct mk_stanza *copied_stanza(const struct copied_message *m)
 {
 	struct mk_stanza *s = NULL;
@@ -444,12 +421,11 @@ static void inherit_messages(struct room *r, const struct copy *c)
 
 void room_inherit(struct room *r, struct copy **c)
 {
-	struct seating last = { r, false };
-
 	/* Who comes last under a nickname is seen. */
-	table_each(&(*c)->clients, seat_one, &last);
-	last.is_seen = true;
-	table_each(&(*c)->clients, seat_one, &last);
+	for (int is_seen = 0; is_seen <= 1; is_seen++)
+		MK_MAP_EACH(n, &(*c)->clients)
+			if (MK_CONTAINER(n, struct copied_client, item.node)->is_seen == is_seen)
+				seat_again(r, MK_CONTAINER(n, struct copied_client, item.node));
 	r->is_known_archived = room_is_archived(r);
 	inherit_messages(r, *c);
 	if (r->telling != NULL) {
@@ -459,15 +435,6 @@ void room_inherit(struct room *r, struct copy **c)
 		*c = NULL;
 	}
 	absent_look(r, MK_CLUSTER_ALL);
-}
-
-static void seat_missing(struct node *n, void *arg)
-{
-	const struct copied_client *c = OF(n, struct copied_client, node);
-	struct seat *s = room_seat(arg, c->jid) == NULL ? seat_again(arg, c) : NULL;
-
-	if (s != NULL)
-		absent_look_at(arg, s, MK_CLUSTER_ALL);
 }
 
 /* The lost home has not sent it to who has entered here since, or whom it could not reach. */
@@ -490,7 +457,13 @@ static void inherit_late(struct room *r, struct mk_str text)
 
 	copy_read(r->telling->before, text);
 	copy_read(&late, text);
-	table_each(&late.clients, seat_missing, r);
+	MK_MAP_EACH(n, &late.clients) {
+		const struct copied_client *c = MK_CONTAINER(n, struct copied_client, item.node);
+		struct seat *s = room_seat(r, c->jid) == NULL ? seat_again(r, c) : NULL;
+
+		if (s != NULL)
+			absent_look_at(r, s, MK_CLUSTER_ALL);
+	}
 	for (const struct copied_message *m = late.kept.oldest; m != NULL; m = m->next) {
 		bool is_new = history_find(r, m->id, 0) == NULL;
 
@@ -591,23 +564,24 @@ struct loss { struct mk_inst *inst; int node; struct mk_jid **v; uint32_t n; };
 /* Storage has all of a room that nobody is in, unless something was said a moment ago. */
 static bool is_idle(const struct copy *c)
 {
-	return c->clients.n == 0 &&
+	return c->clients.count == 0 &&
 	       (c->kept.n == 0 || c->kept.newest->time_ms < mk_wall_ms() - WRITTEN_MS);
 }
 
-static void find_lost(struct node *n, void *arg)
+static bool find_lost(struct mk_map_node *n, void *arg)
 {
 	struct loss *l = arg;
-	struct copy *c = OF(n, struct copy, node);
+	struct copy *c = MK_CONTAINER(n, struct copy, item.node);
 
 	if (c->from != l->node || !mk_claim_is_of(l->inst, c->room))
-		return;
+		return true;
 	if (is_idle(c)) {
 		c = heir_take(c->room);
 		heir_free(&c);
 	} else {
 		l->v[l->n++] = mk_jid_ref(c->room);
 	}
+	return true;
 }
 
 /* The heir is another node than all had thought: to the new home. */
@@ -624,13 +598,13 @@ static void pass_on(struct mk_inst *i, const struct mk_jid *room)
 
 static void open_lost(struct mk_inst *i, int node)
 {
-	struct table *copies = &here()->copies;
+	struct mk_map *copies = &here()->copies;
 	struct loss l = { i, node, NULL, 0 };
 
-	if (copies->n == 0)
+	if (copies->count == 0)
 		return;
-	l.v = mk_alloc(copies->n * sizeof *l.v);
-	table_each(copies, find_lost, &l);
+	l.v = mk_alloc(copies->count * sizeof *l.v);
+	mk_map_each(copies, find_lost, &l);
 	for (uint32_t k = 0; k < l.n; k++) {
 		if (mk_cluster_home(l.v[k]) == MK_CLUSTER_HERE)
 			wake(l.v[k]);

@@ -71,29 +71,18 @@ static void take_in(struct room *r, struct copied_client *x)
 	mk_jid_unref(&address);
 }
 
-struct clients { struct room *room; const struct copy *copy; };
-
-static void take_one(struct node *n, void *arg)
-{
-	const struct clients *x = arg;
-
-	take_in(x->room, OF(n, struct copied_client, node));
-}
-
 /* The others see one under a nickname that nobody has here. */
-static void show_gone(struct node *n, void *arg)
+static void show_gone(struct room *r, const struct copy *c, const struct copied_client *x)
 {
-	const struct copied_client *x = OF(n, struct copied_client, node);
-	const struct clients *all = arg;
-	const struct seat *s = room_seat(all->room, x->jid);
+	const struct seat *s = room_seat(r, x->jid);
 	struct mk_jid *address = NULL;
 	struct mk_stanza *st;
 
-	if (room_occupant(all->room, mk_strz(x->nick)) != NULL ||
-	    mk_jid_with_resource(all->room->jid, mk_strz(x->nick), &address) < 0)
+	if (room_occupant(r, mk_strz(x->nick)) != NULL ||
+	    mk_jid_with_resource(r->jid, mk_strz(x->nick), &address) < 0)
 		return;
 	st = presence_past(address, s != NULL ? s->occupant->nick : NULL, false);
-	to_others(all->room, all->copy, st);
+	to_others(r, c, st);
 	mk_stanza_unref(&st);
 	mk_jid_unref(&address);
 }
@@ -182,10 +171,10 @@ static void exchange_messages(struct room *r, const struct copy *c)
 
 static void merge(struct room *r, struct copy *c)
 {
-	struct clients x = { r, c };
-
-	table_each(&c->clients, take_one, &x);
-	table_each(&c->clients, show_gone, &x);
+	MK_MAP_EACH(n, &c->clients)
+		take_in(r, MK_CONTAINER(n, struct copied_client, item.node));
+	MK_MAP_EACH(n, &c->clients)
+		show_gone(r, c, MK_CONTAINER(n, struct copied_client, item.node));
 	room_occupants_each(r, show_new, c);
 	exchange_messages(r, c);
 	heir_anew(r);

@@ -249,10 +249,10 @@ int room_pack(const struct room *r, struct mk_pack *p)
 		return -MK_EAGAIN;
 	config_pack(&r->conf, p);
 	state_pack(r, p);
-	mk_pack_int(p, r->affils.n);
+	mk_pack_int(p, r->affils.count);
 	room_affils_each(r, affil_pack, p);
 	history_pack(r, p);
-	mk_pack_int(p, r->by_nick.n);
+	mk_pack_int(p, r->by_nick.count);
 	for (int role = ROLE_NONE; role <= ROLE_MODERATOR; role++)
 		for (uint32_t k = 0; k < r->of_role[role].n; k++)
 			occupant_pack(r->of_role[role].v[k], p);

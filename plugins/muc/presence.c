@@ -158,7 +158,7 @@ struct mk_stanza *presence_shown(struct room *r, struct occupant *o, bool with_j
 	if (o->shown != NULL && o->shown[with_jid] != NULL)
 		return mk_stanza_ref(o->shown[with_jid]);
 	struct mk_stanza *s = build(r, &p, with_jid);
-	if (r->by_nick.n <= MOST_SHOWN) {
+	if (r->by_nick.count <= MOST_SHOWN) {
 		if (o->shown == NULL)
 			o->shown = mk_alloc(2 * sizeof *o->shown);
 		o->shown[with_jid] = mk_stanza_ref(s);

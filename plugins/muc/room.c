@@ -24,39 +24,61 @@ struct room *room_peek(const struct mk_entity *e)
 	return p != NULL ? p->room : NULL;
 }
 
-struct occupant *room_occupant(const struct room *r, struct mk_str nick)
-{
-	uint32_t hash = table_hash(nick);
-
-	for (struct node *n = table_first(&r->by_nick, hash); n != NULL; n = n->next)
-		if (n->hash == hash && mk_str_eq(occupant_nick(OF(n, struct occupant, node)), nick))
-			return OF(n, struct occupant, node);
-	return NULL;
-}
-
 static struct mk_str full_text(const struct mk_jid *j)
 {
 	return mk_strz(mk_jid_full(j));
 }
 
+static bool is_occupant(const struct mk_map_node *n, const void *key, size_t key_n)
+{
+	return mk_str_eq(occupant_nick(MK_CONTAINER(n, struct occupant, node)),
+		(struct mk_str){ key, key_n });
+}
+
+static bool is_seat(const struct mk_map_node *n, const void *jid, size_t unused)
+{
+	(void)unused;
+	return mk_jid_eq(MK_CONTAINER(n, struct seat, node)->jid, jid);
+}
+
+static bool is_affil(const struct mk_map_node *n, const void *key, size_t key_n)
+{
+	return mk_str_eq(mk_jid_bare(MK_CONTAINER(n, struct affil_entry, node)->jid),
+		(struct mk_str){ key, key_n });
+}
+
+static bool is_reserved(const struct mk_map_node *n, const void *key, size_t key_n)
+{
+	return mk_str_eqz((struct mk_str){ key, key_n }, MK_CONTAINER(n, struct affil_entry, reserved)->nick);
+}
+
+void room_init_maps(struct room *r)
+{
+	mk_map_init(&r->by_nick, is_occupant);
+	mk_map_init(&r->seats_by_jid, is_seat);
+	mk_map_init(&r->affils, is_affil);
+	mk_map_init(&r->reserved, is_reserved);
+}
+
+struct occupant *room_occupant(const struct room *r, struct mk_str nick)
+{
+	struct mk_map_node *n = mk_map_find(&r->by_nick, mk_hash_str(nick), nick.p, nick.n);
+
+	return n != NULL ? MK_CONTAINER(n, struct occupant, node) : NULL;
+}
+
 struct seat *room_seat(const struct room *r, const struct mk_jid *full)
 {
-	uint32_t hash = table_hash(full_text(full));
+	struct mk_map_node *n = mk_map_find(&r->seats_by_jid, mk_hash_str(full_text(full)), full, 0);
 
-	for (struct node *n = table_first(&r->seats_by_jid, hash); n != NULL; n = n->next)
-		if (n->hash == hash && mk_jid_eq(OF(n, struct seat, node)->jid, full))
-			return OF(n, struct seat, node);
-	return NULL;
+	return n != NULL ? MK_CONTAINER(n, struct seat, node) : NULL;
 }
 
 static struct affil_entry *entry_of(const struct room *r, struct mk_str bare)
 {
-	uint32_t hash = table_hash(bare);
+	struct mk_map_node *n = mk_map_find(&r->affils, mk_hash_str(bare), bare.p, bare.n);
 
-	for (struct node *n = table_first(&r->affils, hash); n != NULL; n = n->next)
-		if (n->hash == hash && mk_str_eq(mk_jid_bare(OF(n, struct affil_entry, node)->jid), bare))
-			return OF(n, struct affil_entry, node);
-	return NULL;
+	return n != NULL ? MK_CONTAINER(n, struct affil_entry, node) : NULL;
 }
 
 struct affil_entry *room_affil_entry(const struct room *r, const struct mk_jid *jid)
@@ -98,31 +120,20 @@ bool room_exists_for(const struct room *r, const struct mk_jid *jid)
 	return r != NULL && (!r->is_locked || room_affil(r, jid) == AFFIL_OWNER);
 }
 
-struct each_affil { void (*fn)(struct affil_entry *, void *); void *arg; };
-
-static void one_affil(struct node *n, void *arg)
-{
-	const struct each_affil *x = arg;
-	x->fn(OF(n, struct affil_entry, node), x->arg);
-}
-
 void room_affils_each(const struct room *r, void (*fn)(struct affil_entry *a, void *arg),
 	void *arg)
 {
-	struct each_affil x = { fn, arg };
-	table_each((struct table *)&r->affils, one_affil, &x);
+	MK_MAP_EACH(n, &r->affils)
+		fn(MK_CONTAINER(n, struct affil_entry, node), arg);
 }
 
 struct affil_entry *room_nick_owner(const struct room *r, struct mk_str nick,
 	const struct mk_jid *jid)
 {
-	uint32_t hash = table_hash(nick);
-
-	for (struct node *n = table_first(&r->reserved, hash); n != NULL; n = n->next) {
-		struct affil_entry *a = OF(n, struct affil_entry, reserved);
-		if (n->hash == hash && mk_str_eqz(nick, a->nick) && !mk_jid_bare_eq(a->jid, jid))
-			return a;
-	}
+	for (struct mk_map_node *n = mk_map_find(&r->reserved, mk_hash_str(nick), nick.p, nick.n); n != NULL;
+	     n = mk_map_find_next(&r->reserved, n, nick.p, nick.n))
+		if (!mk_jid_bare_eq(MK_CONTAINER(n, struct affil_entry, reserved)->jid, jid))
+			return MK_CONTAINER(n, struct affil_entry, reserved);
 	return NULL;
 }
 
@@ -147,11 +158,8 @@ bool room_shows_jids(const struct room *r, const struct occupant *to)
 
 /* ---- life ---------------------------------------------------------------------------- */
 
-static void affil_free(struct node *n, void *arg)
+static void affil_free(struct affil_entry *a)
 {
-	struct affil_entry *a = OF(n, struct affil_entry, node);
-
-	(void)arg;
 	mk_jid_unref(&a->jid);
 	mk_free(a->nick);
 	mk_free(a->reason);
@@ -162,13 +170,11 @@ void room_free(struct room *r)
 {
 	while (r->seats_n != 0)
 		room_leave(r, r->seats[r->seats_n - 1]);
-	table_each(&r->affils, affil_free, NULL);
+	room_affils_clear(r);
 	history_clear(r);
 	mk_free(r->history);
-	mk_free(r->by_nick.slot);
-	mk_free(r->seats_by_jid.slot);
-	mk_free(r->affils.slot);
-	mk_free(r->reserved.slot);
+	mk_map_fini(&r->by_nick);
+	mk_map_fini(&r->seats_by_jid);
 	for (int k = 0; k <= ROLE_MODERATOR; k++)
 		mk_free(r->of_role[k].v);
 	mk_free(r->seats);
@@ -246,7 +252,6 @@ int room_load_slots(struct mk_module *m)
 		.scope = MK_SLOT_ENTITY | MK_SLOT_KEEPS, .bytes = sizeof(struct place), .fini = place_fini,
 		.name = "room", .version = 1, .pack = place_pack, .unpack = place_unpack };
 
-	table_key_new();
 	int err = mk_slot_register(m, &place, &place_slot);
 	return err < 0 ? err : heir_load(m);
 }
@@ -255,6 +260,7 @@ struct room *room_open(struct mk_inst *i, struct mk_entity *e)
 {
 	struct room *r = mk_alloc(sizeof *r);
 
+	room_init_maps(r);
 	r->inst = i;
 	r->entity = e;
 	r->jid = mk_jid_ref(mk_entity_jid(e));
@@ -372,7 +378,7 @@ static void crowd_add(struct room *r, struct occupant *o)
 		c->size += c->size / 8 + 4;
 		c->v = mk_realloc(c->v, c->size * sizeof *c->v);
 	}
-	o->node.at = c->n;
+	o->at = c->n;
 	c->v[c->n++] = o;
 }
 
@@ -381,8 +387,8 @@ static void crowd_remove(struct room *r, struct occupant *o)
 	struct crowd *c = &r->of_role[o->role];
 	struct occupant *last = c->v[--c->n];
 
-	c->v[o->node.at] = last;
-	last->node.at = o->node.at;
+	c->v[o->at] = last;
+	last->at = o->at;
 	if (r->arriving != 0 && last != o)
 		arrivals_moved(r, last, c->n);
 }
@@ -402,7 +408,7 @@ static struct occupant *occupant_new(struct room *r, const struct mk_jid *addres
 
 	o->role = (uint8_t)role;
 	o->affil = (uint8_t)a;
-	table_add(&r->by_nick, &o->node, table_hash(occupant_nick(o)));
+	mk_map_insert(&r->by_nick, &o->node, mk_hash_str(occupant_nick(o)));
 	crowd_add(r, o);
 	return o;
 }
@@ -411,7 +417,7 @@ static void occupant_free(struct room *r, struct occupant *o)
 {
 	occupant_stale(o);
 	crowd_remove(r, o);
-	table_remove(&r->by_nick, &o->node);
+	mk_map_remove(&r->by_nick, &o->node);
 	mk_free(o);
 }
 
@@ -430,12 +436,12 @@ struct seat *room_enter(struct room *r, const struct mk_jid *jid, const struct m
 	s->next = o->seats;
 	o->seats = s;
 	occupant_stale(o);
-	table_add(&r->seats_by_jid, &s->node, table_hash(full_text(jid)));
+	mk_map_insert(&r->seats_by_jid, &s->node, mk_hash_str(full_text(jid)));
 	if (r->seats_n == r->seats_size) {
 		r->seats_size += r->seats_size / 2 + 4;
 		r->seats = mk_realloc(r->seats, r->seats_size * sizeof *r->seats);
 	}
-	s->node.at = r->seats_n;
+	s->at = r->seats_n;
 	r->seats[r->seats_n++] = s;
 	heir_client(r, o);
 	mk_metric_add(r->inst, OCCUPANTS, 1);
@@ -463,9 +469,9 @@ void room_leave(struct room *r, struct seat *s)
 		occupant_free(r, s->occupant);
 	else
 		heir_client(r, s->occupant);
-	table_remove(&r->seats_by_jid, &s->node);
-	r->seats[s->node.at] = r->seats[--r->seats_n];
-	r->seats[s->node.at]->node.at = s->node.at;
+	mk_map_remove(&r->seats_by_jid, &s->node);
+	r->seats[s->at] = r->seats[--r->seats_n];
+	r->seats[s->at]->at = s->at;
 	mk_metric_add(r->inst, OCCUPANTS, -1);
 	mk_jid_unref(&s->jid);
 	mk_free(s->presence);
@@ -475,12 +481,12 @@ void room_leave(struct room *r, struct seat *s)
 void room_rename(struct room *r, struct occupant *o, const struct mk_jid *address)
 {
 	occupant_stale(o);
-	table_remove(&r->by_nick, &o->node);
+	mk_map_remove(&r->by_nick, &o->node);
 	o = named(o, address);
-	r->of_role[o->role].v[o->node.at] = o;
+	r->of_role[o->role].v[o->at] = o;
 	for (struct seat *s = o->seats; s != NULL; s = s->next)
 		s->occupant = o;
-	table_add(&r->by_nick, &o->node, table_hash(occupant_nick(o)));
+	mk_map_insert(&r->by_nick, &o->node, mk_hash_str(occupant_nick(o)));
 	heir_client(r, o);
 }
 
@@ -503,18 +509,13 @@ void room_move(struct room *r, struct seat *s, const struct mk_jid *address)
 		heir_client(r, from);
 }
 
-static void affil_clear(struct node *n, void *arg)
+void room_affils_clear(struct room *r)
 {
-	struct affil_entry *a = OF(n, struct affil_entry, node);
-	struct room *r = arg;
-
-	if (a->nick != NULL)
-		table_remove(&r->reserved, &a->reserved);
-	table_remove(&r->affils, n);
-	affil_free(n, NULL);
+	MK_MAP_EACH(n, &r->affils)
+		affil_free(MK_CONTAINER(n, struct affil_entry, node));
+	mk_map_fini(&r->affils);
+	mk_map_fini(&r->reserved);
 }
-
-void room_affils_clear(struct room *r) { table_each(&r->affils, affil_clear, r); }
 
 void room_set_affil(struct room *r, const struct mk_jid *bare, enum affil a, const char *nick,
 	const char *reason)
@@ -523,8 +524,8 @@ void room_set_affil(struct room *r, const struct mk_jid *bare, enum affil a, con
 
 	if (e != NULL) {
 		if (e->nick != NULL)
-			table_remove(&r->reserved, &e->reserved);
-		table_remove(&r->affils, &e->node);
+			mk_map_remove(&r->reserved, &e->reserved);
+		mk_map_remove(&r->affils, &e->node);
 	}
 	if (a != AFFIL_NONE || nick != NULL) {
 		struct affil_entry *made = mk_alloc(sizeof *made);
@@ -532,12 +533,12 @@ void room_set_affil(struct room *r, const struct mk_jid *bare, enum affil a, con
 		made->affil = (uint8_t)a;
 		made->nick = nick != NULL ? mk_strdup(nick) : NULL;
 		made->reason = reason != NULL ? mk_strdup(reason) : NULL;
-		table_add(&r->affils, &made->node, table_hash(mk_jid_bare(bare)));
+		mk_map_insert(&r->affils, &made->node, mk_hash_str(mk_jid_bare(bare)));
 		if (nick != NULL)
-			table_add(&r->reserved, &made->reserved, table_hash(mk_strz(nick)));
+			mk_map_insert(&r->reserved, &made->reserved, mk_hash_str(mk_strz(nick)));
 	}
 	if (e != NULL)
-		affil_free(&e->node, NULL);
+		affil_free(e);
 }
 
 bool seat_may_send(struct room *r, struct seat *s, enum mk_stanza_kind kind)
@@ -562,29 +563,21 @@ bool seat_may_send(struct room *r, struct seat *s, enum mk_stanza_kind kind)
 	return true;
 }
 
-struct occupant_list { struct occupant **v; uint32_t n; const struct mk_jid *bare; };
-
-static void collect(struct node *n, void *arg)
-{
-	struct occupant_list *l = arg;
-	struct occupant *o = OF(n, struct occupant, node);
-
-	if (l->bare == NULL || mk_jid_bare_eq(o->seats->jid, l->bare))
-		l->v[l->n++] = o;
-}
-
 void room_occupants_of(struct room *r, const struct mk_jid *bare,
 	void (*fn)(struct room *r, struct occupant *o, void *arg), void *arg)
 {
-	struct occupant_list l = { NULL, 0, bare };
+	struct occupant **v;
+	uint32_t count = 0;
 
-	if (r->by_nick.n == 0)
+	if (r->by_nick.count == 0)
 		return;
-	l.v = mk_alloc(r->by_nick.n * sizeof *l.v);
-	table_each(&r->by_nick, collect, &l);
-	for (uint32_t k = 0; k < l.n; k++)
-		fn(r, l.v[k], arg);
-	mk_free(l.v);
+	v = mk_alloc(r->by_nick.count * sizeof(struct occupant *));
+	MK_MAP_EACH(n, &r->by_nick)
+		if (bare == NULL || mk_jid_bare_eq(MK_CONTAINER(n, struct occupant, node)->seats->jid, bare))
+			v[count++] = MK_CONTAINER(n, struct occupant, node);
+	for (uint32_t k = 0; k < count; k++)
+		fn(r, v[k], arg);
+	mk_free(v);
 }
 
 void room_occupants_each(struct room *r, void (*fn)(struct room *r, struct occupant *o, void *arg),

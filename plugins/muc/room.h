@@ -31,7 +31,7 @@
  * hats_commands.c  managing hats (XEP-0317); hats.c: hats in memory and in presence
  * mav.c, slow.c, activity.c  versions of affiliations (XEP-0463), slow mode (XEP-0500), how
  *              much is said (XEP-0502); pure
- * copy.c, table.c  a room as text; hash tables; pure
+ * copy.c      a room as text; pure
  *
  * A room is the slot of its entity, at whose home worker all of it runs: no
  * function here locks. In storage are rooms that are persistent; a room in
@@ -46,6 +46,7 @@
 #define MUC_ROOM_H
 
 #include <meerkat/cluster.h>
+#include <meerkat/map.h>
 #include <meerkat/plugin.h>
 
 #include "activity.h"
@@ -56,7 +57,6 @@
 #include "nicks.h"
 #include "rules.h"
 #include "slow.h"
-#include "table.h"
 
 #define NS_MUC       "http://jabber.org/protocol/muc"
 #define NS_MUC_USER  NS_MUC "#user"
@@ -107,24 +107,26 @@ void config_init(struct config *c, const struct muc_conf *m);
 /* ---- occupants ----------------------------------------------------------------------- */
 
 /* A client in the room. What these two cost is counted in bytes: rooms of thousands.
- * node.at: where a seat is in room.seats, an occupant in room.of_role. */
+ * at: where a seat is in room.seats, an occupant in room.of_role. */
 struct seat {
-	struct node node;              /* room.seats_by_jid; room.seats[at]     */
+	struct mk_map_node node;       /* room.seats_by_jid; room.seats[at]     */
 	struct mk_jid *jid;            /* ref: full JID, the session's own      */
 	struct occupant *occupant;
 	struct seat *next;             /* of the same occupant                  */
 	char *presence;                /* payload of its last, as XML; or NULL  */
+	uint32_t at;
 	uint16_t messages, presences, requests;        /* in second `second`    */
 	uint16_t second : 15;          /* its last bits                         */
 	uint16_t is_absent : 1;        /* absent.c                              */
 };
 /* A nickname and who has it: one user, with one or more clients. */
 struct occupant {
-	struct node node;              /* room.by_nick                          */
+	struct mk_map_node node;       /* room.by_nick                          */
 	struct seat *seats;            /* never NULL; the one that is seen first */
 	struct mk_stanza **shown;      /* presence.c: NULL, or two: its presence without,
 	                                * and with the real address, while many want it */
 	struct arrival *arrivals;      /* arrive.c: of its seats; or NULL       */
+	uint32_t at;
 	uint8_t role, affil;           /* enum role (occupant_set_role), enum affil */
 	bool is_told;                  /* the heir knows it as it is (heir.c)   */
 	char nick[];                   /* prepared                              */
@@ -134,8 +136,8 @@ enum { KNOWN_IDS = 4 };
 struct known_id { struct mk_jid *jid; char text[33]; };
 /* Who has an affiliation other than none, or a reserved nickname. */
 struct affil_entry {
-	struct node node;              /* room.affils                           */
-	struct node reserved;          /* room.reserved, if it has a nickname   */
+	struct mk_map_node node;       /* room.affils                           */
+	struct mk_map_node reserved;   /* room.reserved, if it has a nickname   */
 	struct mk_jid *jid;            /* ref: bare, or a domain                */
 	char *nick, *reason;           /* or NULL                               */
 	uint8_t affil;
@@ -170,8 +172,8 @@ struct room {
 	bool is_known_archived;        /* what those inside were told: archive_tell */
 	uint32_t changing;             /* jobs of room_change under way         */
 
-	struct table by_nick, seats_by_jid, affils;
-	struct table reserved;         /* affils with a nickname, by that       */
+	struct mk_map by_nick, seats_by_jid, affils;
+	struct mk_map reserved;        /* affils with a nickname, by that       */
 	struct crowd of_role[ROLE_MODERATOR + 1];
 	struct seat **seats;           /* all, for sending                      */
 	uint32_t seats_n, seats_size;
@@ -249,6 +251,7 @@ struct room *room_open(struct mk_inst *i, struct mk_entity *e);
 void room_close(struct room *r);
 /* The open rooms of this worker, of all host types; room.next leads on. */
 struct room *rooms_first(void);
+void room_init_maps(struct room *r);
 int  room_load_slots(struct mk_module *m);
 /* Forgets all affiliations and reserved nicknames. */
 void room_affils_clear(struct room *r);

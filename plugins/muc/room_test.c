@@ -68,6 +68,7 @@ static struct room *new_room(void)
 {
 	struct room *r = mk_alloc(sizeof *r);
 
+	room_init_maps(r);
 	r->jid = jid("coven@chat.shakespeare.lit");
 	r->service = mk_jid_to_domain(r->jid);
 	return r;
@@ -152,12 +153,12 @@ static void test_clients_of_a_user_share_a_nickname(void **state)
 	/* The newest first. */
 	assert_ptr_equal(a->occupant->seats, b);
 	assert_ptr_equal(b->next, a);
-	assert_int_equal(r->by_nick.n, 1);
+	assert_int_equal(r->by_nick.count, 1);
 	assert_int_equal(r->seats_n, 2);
 	room_leave(r, b);
 	assert_ptr_equal(room_occupant(r, MK_STR("firstwitch"))->seats, a);
 	room_leave(r, a);
-	assert_int_equal(r->by_nick.n, 0);
+	assert_int_equal(r->by_nick.count, 0);
 	room_free(r);
 }
 
@@ -251,10 +252,10 @@ static void test_many_come_and_go_in_any_order(void **state)
 		n += in[u] ? -1u : 1u;
 		in[u] = !in[u];
 		assert_int_equal(r->seats_n, n);
-		assert_int_equal(r->by_nick.n, n);
+		assert_int_equal(r->by_nick.count, n);
 	}
 	for (uint32_t k = 0; k < r->seats_n; k++)
-		assert_int_equal(r->seats[k]->node.at, k);
+		assert_int_equal(r->seats[k]->at, k);
 	room_free(r);
 }
 
@@ -262,7 +263,7 @@ static void test_many_come_and_go_in_any_order(void **state)
 static void test_an_occupant_costs_little(void **state)
 {
 	size_t bytes = sizeof(struct occupant) + sizeof(struct seat) +
-	               2 * sizeof(struct node *) +     /* tables                    */
+	               2 * sizeof(struct mk_map_node *) +     /* tables                    */
 	               sizeof(struct seat *) +
 	               sizeof "a nickname of some length" +
 	               3 * 16;                         /* the allocator             */
@@ -299,7 +300,7 @@ static void test_occupants_can_be_removed_while_they_are_gone_through(void **sta
 	room_occupants_each(r, remove_every_other, &n);
 	assert_int_equal(n, 100);
 	assert_int_equal(removed, 50);
-	assert_int_equal(r->by_nick.n, 50);
+	assert_int_equal(r->by_nick.count, 50);
 	room_free(r);
 }
 
@@ -320,7 +321,7 @@ static void test_affiliations_are_of_bare_addresses_else_of_domains(void **state
 	assert_int_equal(affil_of(r, "hag66@shakespeare.lit"), AFFIL_ADMIN);
 	set_affil(r, "shakespeare.lit", AFFIL_NONE, NULL);
 	set_affil(r, "hag66@shakespeare.lit", AFFIL_NONE, NULL);
-	assert_int_equal(r->affils.n, 0);
+	assert_int_equal(r->affils.count, 0);
 	room_free(r);
 }
 
@@ -347,12 +348,12 @@ static void test_reserved_nicknames_are_kept_for_their_user(void **state)
 	assert_false(is_taken(r, "thirdwitch", "hag66@shakespeare.lit/pda"));
 	assert_true(is_taken(r, "thirdwitch", "crone1@shakespeare.lit/pda"));
 	assert_false(is_taken(r, "firstwitch", "crone1@shakespeare.lit/pda"));
-	assert_int_equal(r->reserved.n, 1);
+	assert_int_equal(r->reserved.count, 1);
 	set_affil(r, "hag66@shakespeare.lit", AFFIL_MEMBER, "oldhag");
 	assert_false(is_taken(r, "thirdwitch", "crone1@shakespeare.lit/pda"));
 	assert_true(is_taken(r, "oldhag", "crone1@shakespeare.lit/pda"));
 	set_affil(r, "hag66@shakespeare.lit", AFFIL_MEMBER, NULL);
-	assert_int_equal(r->reserved.n, 0);
+	assert_int_equal(r->reserved.count, 0);
 	room_free(r);
 }
 

@@ -777,7 +777,7 @@ int store_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *jid
 
 int store_write(struct mk_store *st, const struct room *r, const struct room_change *c)
 {
-	struct batch b = { .arena = mk_store_arena(st), .size = r->affils.n + 2 };
+	struct batch b = { .arena = mk_store_arena(st), .size = r->affils.count + 2 };
 	struct mk_value *row;
 	enum mk_store_status s;
 
