@@ -8,7 +8,7 @@
  */
 #include "presence.h"
 
-#include <search.h>
+#include <meerkat/map.h>
 
 enum {
 	AGREE_MS = 3000,               /* for nodes that meet to agree on accounts */
@@ -17,56 +17,50 @@ enum {
 };
 
 struct kept {
-	struct ring ring;              /* living, or in an estate               */
+	struct mk_list link;           /* living, or in an estate               */
+	struct mk_map_item by_client;
 	struct mk_inst *inst;
 	struct mk_jid *client;
 	int node;
 	bool is_living;
-	bool is_latest;                /* of that client: it is in the tree     */
+	bool is_latest;                /* of that client: it is in the map      */
 	size_t n;
 	char will[];
 };
 
 struct estate {
-	struct ring ring;
+	struct mk_list link;
 	struct mk_inst *inst;
 	int node;
 	bool is_back;
 	struct mk_timer *timer;
-	struct ring waiting, done;
+	struct mk_list waiting, done;
 };
 
 /* Of all host types. */
-static _Thread_local struct { void *by_client; struct ring living, estates; } here;
+static _Thread_local struct { struct mk_map by_client; struct mk_list living, estates; } here;
 
 static void here_begin(void)
 {
 	if (here.living.next != NULL)
 		return;
-	here.living = RING_EMPTY(here.living);
-	here.estates = RING_EMPTY(here.estates);
+	mk_list_init(&here.living);
+	mk_list_init(&here.estates);
 }
 
 /* ---- keeping --------------------------------------------------------------------------- */
 
-static int by_client(const void *a, const void *b)
-{
-	return strcmp(mk_jid_full(((const struct kept *)a)->client),
-		mk_jid_full(((const struct kept *)b)->client));
-}
-
 static struct kept *latest_of(const struct mk_jid *client)
 {
-	struct kept *const *k = tfind(&(struct kept){ .client = (struct mk_jid *)(uintptr_t)client },
-		&here.by_client, by_client);
-
-	return k != NULL ? *k : NULL;
+	return MK_MAP_GET(&here.by_client, mk_strz(mk_jid_full(client)), struct kept, by_client);
 }
 
 static void outdate(struct kept *k)
 {
 	if (k->is_latest)
-		tdelete(k, &here.by_client, by_client);
+		mk_map_remove(&here.by_client, &k->by_client.node);
+	if (here.by_client.count == 0)
+		mk_map_fini(&here.by_client);
 	k->is_latest = false;
 }
 
@@ -75,7 +69,7 @@ static void kept_free(struct kept *k)
 	if (k->is_living)
 		mk_metric_add(k->inst, WILLS, -1);
 	outdate(k);
-	ring_leave(&k->ring);
+	mk_list_remove(&k->link);
 	mk_jid_unref(&k->client);
 	mk_free(k);
 }
@@ -101,9 +95,10 @@ static void replace(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk
 	*k = (struct kept){ .inst = i, .client = client, .node = m->node, .is_living = true,
 		.n = m->bytes.n };
 	memcpy(k->will, m->bytes.p, k->n);
-	k->is_latest = tsearch(k, &here.by_client, by_client) != NULL;
+	k->is_latest = true;
+	mk_map_add(&here.by_client, &k->by_client, mk_strz(mk_jid_full(client)));
 	here_begin();
-	ring_move(&here.living, &k->ring);
+	mk_list_push(&here.living, &k->link);
 	mk_metric_add(i, WILLS, 1);
 }
 
@@ -135,11 +130,11 @@ void heir_keep(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_enti
 
 static void estate_free(struct estate *x)
 {
-	while (!ring_is_empty(&x->waiting))
-		kept_free((struct kept *)ring_take(&x->waiting));
-	while (!ring_is_empty(&x->done))
-		kept_free((struct kept *)ring_take(&x->done));
-	ring_leave(&x->ring);
+	while (!mk_list_empty(&x->waiting))
+		kept_free(MK_CONTAINER(mk_list_pop(&x->waiting), struct kept, link));
+	while (!mk_list_empty(&x->done))
+		kept_free(MK_CONTAINER(mk_list_pop(&x->done), struct kept, link));
+	mk_list_remove(&x->link);
 	mk_free(x);
 }
 
@@ -154,10 +149,10 @@ static void settle(struct mk_inst *i, void *estate)
 	struct estate *x = estate;
 
 	for (int n = 0; n < AT_A_TIME; n++) {
-		bool is_due = !ring_is_empty(&x->waiting);
+		bool is_due = !mk_list_empty(&x->waiting);
 		struct kept *k;
 
-		if (!is_due && ring_is_empty(&x->done)) {
+		if (!is_due && mk_list_empty(&x->done)) {
 			estate_free(x);
 			return;
 		}
@@ -165,13 +160,13 @@ static void settle(struct mk_inst *i, void *estate)
 			x->timer = mk_timer_start(i, FOR_GOOD_MS, give_up, x);
 			return;
 		}
-		k = (struct kept *)ring_take(is_due ? &x->waiting : &x->done);
+		k = MK_CONTAINER(mk_list_pop(is_due ? &x->waiting : &x->done), struct kept, link);
 		will_tell(i, is_due ? WILL_DUE : WILL_VOID, MK_CLUSTER_HOME, k->client,
 			(struct mk_str){ k->will, k->n });
 		if (x->is_back)
 			kept_free(k);
 		else
-			ring_move(&x->done, &k->ring);
+			mk_list_push(&x->done, &k->link);
 	}
 	x->timer = mk_timer_start(i, 1, settle, x);
 }
@@ -181,19 +176,20 @@ static void inherit(struct mk_inst *i, int node)
 	const struct presence_conf *conf = mk_inst_conf(i);
 	struct estate *x = mk_alloc(sizeof *x);
 
-	*x = (struct estate){ .inst = i, .node = node, .waiting = RING_EMPTY(x->waiting),
-		.done = RING_EMPTY(x->done) };
-	for (struct ring *r = here.living.next, *next; r != &here.living; r = next) {
-		struct kept *k = (struct kept *)r;
+	*x = (struct estate){ .inst = i, .node = node };
+	mk_list_init(&x->waiting);
+	mk_list_init(&x->done);
+	MK_LIST_EACH(r, &here.living) {
+		struct kept *k = MK_CONTAINER(r, struct kept, link);
 
-		next = r->next;
 		if (k->inst != i || k->node != node)
 			continue;
 		k->is_living = false;
 		mk_metric_add(i, WILLS, -1);
-		ring_move(&x->waiting, r);
+		mk_list_remove(r);
+		mk_list_push(&x->waiting, r);
 	}
-	ring_move(&here.estates, &x->ring);
+	mk_list_push(&here.estates, &x->link);
 	x->timer = mk_timer_start(i, conf->grace, settle, x);
 }
 
@@ -202,13 +198,13 @@ void heir_hears(struct mk_inst *i, enum mk_cluster_event what, int node)
 	if (what != MK_CLUSTER_LOST && what != MK_CLUSTER_UP)
 		return;
 	here_begin();
-	for (struct ring *r = here.estates.next; r != &here.estates; r = r->next) {
-		struct estate *x = (struct estate *)r;
+	MK_LIST_EACH(r, &here.estates) {
+		struct estate *x = MK_CONTAINER(r, struct estate, link);
 
 		if (x->inst != i || x->node != node)
 			continue;
 		x->is_back = what == MK_CLUSTER_UP;
-		if (x->is_back && (ring_is_empty(&x->waiting) || mk_timer_left(x->timer) < AGREE_MS)) {
+		if (x->is_back && (mk_list_empty(&x->waiting) || mk_timer_left(x->timer) < AGREE_MS)) {
 			mk_timer_stop(&x->timer);
 			x->timer = mk_timer_start(i, AGREE_MS, settle, x);
 		}
@@ -221,14 +217,12 @@ void heir_hears(struct mk_inst *i, enum mk_cluster_event what, int node)
 void heir_worker_stop(struct mk_inst *i)
 {
 	here_begin();
-	for (struct ring *r = here.estates.next, *next; r != &here.estates; r = next) {
-		next = r->next;
-		if (((struct estate *)r)->inst == i)
-			estate_free((struct estate *)r);
+	MK_LIST_EACH(r, &here.estates) {
+		if (MK_CONTAINER(r, struct estate, link)->inst == i)
+			estate_free(MK_CONTAINER(r, struct estate, link));
 	}
-	for (struct ring *r = here.living.next, *next; r != &here.living; r = next) {
-		next = r->next;
-		if (((struct kept *)r)->inst == i)
-			kept_free((struct kept *)r);
+	MK_LIST_EACH(r, &here.living) {
+		if (MK_CONTAINER(r, struct kept, link)->inst == i)
+			kept_free(MK_CONTAINER(r, struct kept, link));
 	}
 }

@@ -117,37 +117,6 @@ void lost_note(struct mk_inst *i, const struct mk_ev_stanza *ev);
 
 /* ---- will.c ------------------------------------------------------------------------ */
 
-/* The first member of what is in a list, or the head of one. All zero: in none. */
-struct ring { struct ring *prev, *next; };
-#define RING_EMPTY(head) (struct ring){ &(head), &(head) }
-static inline bool ring_is_empty(const struct ring *head) { return head->next == head; }
-static inline void ring_leave(struct ring *r)
-{
-	if (r->prev == NULL)
-		return;
-	r->prev->next = r->next;
-	r->next->prev = r->prev;
-	*r = (struct ring){ NULL, NULL };
-}
-/* To the end of that list. */
-static inline void ring_move(struct ring *head, struct ring *r)
-{
-	ring_leave(r);
-	*r = (struct ring){ head->prev, head };
-	r->prev->next = r;
-	head->prev = r;
-}
-/* The first one; there is one. */
-static inline struct ring *ring_take(struct ring *head)
-{
-	struct ring *r = head->next;
-
-	head->next = r->next;
-	r->next->prev = head;
-	*r = (struct ring){ NULL, NULL };
-	return r;
-}
-
 /* Messages between nodes. Each is a will. */
 #define WILL_KEEP "will"               /* to the heir                           */
 #define WILL_DUE  "will-due"           /* to the account's home: its node is lost */

@@ -14,6 +14,7 @@
 #include "presence.h"
 
 #include <meerkat/claim.h>
+#include <meerkat/list.h>
 
 enum { CONTACT = 'c', DIRECTED = 'd' };
 enum {
@@ -23,7 +24,7 @@ enum {
 };
 
 struct will {
-	struct ring ring;              /* its desk's due or told; prev NULL: in neither */
+	struct mk_list link;           /* its desk's due or told; or in neither */
 	struct mk_session *session;
 	int heir;                      /* who has it; below 0: nobody           */
 	bool is_due;
@@ -33,7 +34,7 @@ struct will {
 struct desk {
 	struct desk *next;
 	struct mk_inst *inst;
-	struct ring due, told;
+	struct mk_list due, told;
 	bool has_timer;
 };
 static _Thread_local struct desk *desks;
@@ -151,7 +152,8 @@ static void deposit(struct desk *d, struct will *w)
 				(struct mk_str){ l.p, l.n });
 		w->heir = heir;
 		w->is_due = false;
-		ring_move(&d->told, &w->ring);
+		mk_list_remove(&w->link);
+		mk_list_push(&d->told, &w->link);
 	}
 	mk_free(l.p);
 }
@@ -160,17 +162,19 @@ static void deposit_some(struct mk_inst *i, void *desk)
 {
 	struct desk *d = desk;
 
-	for (int k = 0; k < AT_A_TIME && !ring_is_empty(&d->due); k++)
-		deposit(d, (struct will *)d->due.next);
-	d->has_timer = !ring_is_empty(&d->due);
+	for (int k = 0; k < AT_A_TIME && !mk_list_empty(&d->due); k++)
+		deposit(d, MK_CONTAINER(d->due.next, struct will, link));
+	d->has_timer = !mk_list_empty(&d->due);
 	if (d->has_timer)
 		mk_timer_start_exact(i, 1, deposit_some, d);
 }
 
 static void make_due(struct desk *d, struct will *w)
 {
-	if (!w->is_due)
-		ring_move(&d->due, &w->ring);
+	if (!w->is_due) {
+		mk_list_remove(&w->link);
+		mk_list_push(&d->due, &w->link);
+	}
 	w->is_due = true;
 	if (!d->has_timer)
 		mk_timer_start_exact(d->inst, GATHER_MS, deposit_some, d);
@@ -208,10 +212,9 @@ static void renew(struct mk_inst *i, const struct mk_str *name)
 
 	if (d == NULL)
 		return;
-	for (struct ring *r = d->told.next, *next; r != &d->told; r = next) {
-		struct will *w = (struct will *)r;
+	MK_LIST_EACH(r, &d->told) {
+		struct will *w = MK_CONTAINER(r, struct will, link);
 
-		next = r->next;
 		mk_cluster_name(w->heir, heir);
 		if (name != NULL ? name->n == 0 || mk_str_eqz(*name, heir) : heir_of(w) != w->heir)
 			make_due(d, w);
@@ -325,7 +328,7 @@ static void on_void(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk
 
 /* ---- the slot, and the instance ------------------------------------------------------------ */
 
-static void fini(void *will) { ring_leave(&((struct will *)will)->ring); }
+static void fini(void *will) { mk_list_remove(&((struct will *)will)->link); }
 
 static int pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s, const void *data,
 	struct mk_pack *p)
@@ -382,8 +385,9 @@ int will_worker_start(struct mk_inst *i)
 	if (!is_node())
 		return 0;
 	d = mk_alloc(sizeof *d);
-	*d = (struct desk){ .next = desks, .inst = i, .due = RING_EMPTY(d->due),
-		.told = RING_EMPTY(d->told) };
+	*d = (struct desk){ .next = desks, .inst = i };
+	mk_list_init(&d->due);
+	mk_list_init(&d->told);
 	desks = d;
 	if (mk_worker_here() == 0)
 		mk_timer_start(i, START_MS, ask_for_wills, NULL);
@@ -400,8 +404,8 @@ void will_worker_stop(struct mk_inst *i)
 	while (*at != d)
 		at = &(*at)->next;
 	*at = d->next;
-	/* Slots that end later leave rings without a head. */
-	ring_leave(&d->due);
-	ring_leave(&d->told);
+	/* Slots that end later leave lists without a head. */
+	mk_list_remove(&d->due);
+	mk_list_remove(&d->told);
 	mk_free(d);
 }
