@@ -1,16 +1,14 @@
 #include "known.h"
 
+#include <meerkat/cache.h>
 #include <meerkat/hash.h>
 
-#define AWAY    1024                   /* places of a worker's table            */
+#define CACHE   "devices"
 #define SENT    16                     /* messages to rooms that are remembered */
-#define KEEP_US (60 * INT64_C(1000000))
 
-struct away { struct mk_jid *user; mk_usec since; struct devices *devices; };
-struct table { struct away *place; uint32_t state; };
 struct sent { uint64_t hash[SENT]; uint32_t next; };
 struct here { struct devices *devices; struct sent *sent; };   /* both may be NULL */
-static uint32_t entity_slot, worker_slot;
+static uint32_t entity_slot;
 
 static void here_fini(void *data)
 {
@@ -20,79 +18,56 @@ static void here_fini(void *data)
 	mk_free(h->sent);
 }
 
-static void away_clear(struct away *a)
-{
-	if (a->user != NULL)
-		mk_jid_unref(&a->user);
-	devices_free(&a->devices);
-}
-
-static void table_fini(void *data)
-{
-	struct table *t = data;
-
-	for (uint32_t n = 0; t->place != NULL && n < AWAY; n++)
-		away_clear(&t->place[n]);
-	mk_free(t->place);
-}
+static void cached_free(void *devices) { devices_free(&(struct devices *){ devices }); }
 
 int known_load(struct mk_module *m)
 {
 	static const struct mk_slot of_entity = { .size = sizeof of_entity,
 		.scope = MK_SLOT_ENTITY | MK_SLOT_REBUILT, .bytes = sizeof(struct here), .fini = here_fini };
-	static const struct mk_slot of_worker = { .size = sizeof of_worker,
-		.scope = MK_SLOT_WORKER | MK_SLOT_REBUILT, .bytes = sizeof(struct table),
-		.fini = table_fini };
-	int r = mk_slot_register(m, &of_entity, &entity_slot);
 
-	return r < 0 ? r : mk_slot_register(m, &of_worker, &worker_slot);
+	return mk_slot_register(m, &of_entity, &entity_slot);
 }
 
-/* The only place that user may have. */
-static struct away *place_of(const struct mk_jid *user)
+int known_start(struct mk_inst *i)
 {
-	struct table *t = mk_worker_slot(worker_slot);
+	static const struct mk_cache_spec cache = { .size = sizeof cache, .name = CACHE, .max_bytes = 4 << 20,
+		.max_entries = 1024, .max_age_ms = 60 * 1000, .free = cached_free };
 
-	if (t->place == NULL)
-		t->place = mk_alloc(AWAY * sizeof *t->place);
-	return &t->place[(mk_jid_hash(user) >> 20) % AWAY];
+	return mk_cache_add(i, &cache);
 }
 
-const struct devices *known_find(const struct mk_entity *e, const struct mk_jid *user)
+const struct devices *known_find(const struct mk_inst *i, const struct mk_entity *e,
+	const struct mk_jid *user)
 {
 	const struct here *h = e != NULL ? mk_entity_slot_peek(e, entity_slot) : NULL;
-	const struct away *a;
+	void *cached;
 
 	if (h != NULL && h->devices != NULL)
 		return h->devices;
 	if (e != NULL && mk_entity_sessions(e) != NULL)
 		return NULL;
-	a = place_of(user);
-	return a->user != NULL && mk_jid_bare_eq(a->user, user) && mk_now_usec() - a->since < KEEP_US
-		? a->devices : NULL;
+	return mk_cache_get(i, CACHE, mk_jid_bare(user), &cached) ? cached : NULL;
 }
 
-uint32_t known_state(void)
+uint64_t known_state(const struct mk_inst *i, const struct mk_jid *user)
 {
-	const struct table *t = mk_worker_slot(worker_slot);
-
-	return t->state;
+	return mk_cache_ticket(i, CACHE, mk_jid_bare(user));
 }
 
-void known_keep(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user, struct devices **d)
+void known_keep(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user, struct devices **d,
+	uint64_t state)
 {
-	struct away *a;
-
+	/* A change reaches only the instance of the user's own host type. */
+	if (state != known_state(i, user) || !mk_streq(mk_domain_type(user), mk_inst_type(i)))
+		return;
 	if (e != NULL && mk_entity_sessions(e) != NULL) {
 		struct here *h = mk_entity_slot(e, entity_slot);
 		devices_free(&h->devices);
 		h->devices = *d;
 		if ((*d)->n == 0)
 			mk_entity_skip(i, e);
-	} else {
-		a = place_of(user);
-		away_clear(a);
-		*a = (struct away){ mk_jid_to_bare(user), mk_now_usec(), *d };
+	} else if (!mk_cache_put(i, CACHE, mk_jid_bare(user), *d, mk_arena_bytes((*d)->arena), state)) {
+		return;
 	}
 	*d = NULL;
 }
@@ -129,12 +104,8 @@ bool known_was_sent(const struct mk_entity *e, const struct mk_stanza *s)
 void known_forget(struct mk_inst *i, const struct mk_jid *user)
 {
 	struct mk_entity *e = mk_entity_find(user);
-	struct table *t = mk_worker_slot(worker_slot);
-	struct away *a = place_of(user);
 
-	t->state++;
-	if (a->user != NULL && mk_jid_bare_eq(a->user, user))
-		away_clear(a);
+	mk_cache_remove(i, CACHE, mk_jid_bare(user));
 	if (e != NULL) {
 		mk_entity_heed(i, e);
 		mk_entity_slot_clear(e, entity_slot);

@@ -1,7 +1,7 @@
 /*
  * push/known.h - the devices of accounts, in memory at the account's home worker
  *
- * In a slot of who is connected; of who is away, in a small table of the worker, for a minute. So a
+ * In a slot of who is connected; of who is away, in the worker's cache, for a minute. So a
  * message costs no look into storage each time. Who is connected and has no devices costs nothing at all
  * (mk_entity_skip).
  */
@@ -13,13 +13,15 @@
 #include "device.h"
 
 int known_load(struct mk_module *m);
+int known_start(struct mk_inst *i);
 /* NULL: they have to be read. e: the open entity of user, or NULL. */
-const struct devices *known_find(const struct mk_entity *e, const struct mk_jid *user);
-/* Something that changes with each known_forget here: what was read before is not to be kept. */
-uint32_t known_state(void);
-/* Takes *d. */
+const struct devices *known_find(const struct mk_inst *i, const struct mk_entity *e,
+	const struct mk_jid *user);
+/* Something that changes with each known_forget of user: what was read before is not to be kept. */
+uint64_t known_state(const struct mk_inst *i, const struct mk_jid *user);
+/* Takes and clears *d, unless the state is no longer the one from before d was read. */
 void known_keep(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user,
-	struct devices **d);
+	struct devices **d, uint64_t state);
 /* A client of e sends s to a room, which will return it to all clients that are in the room. */
 void known_note_sent(struct mk_entity *e, const struct mk_jid *room, const struct mk_stanza *s);
 /* Whether s, from a room, is one of the latest of those. e may be NULL. */

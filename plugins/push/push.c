@@ -319,7 +319,8 @@ struct reading {
 	struct mk_jid *user, *to;
 	struct mk_stanza *message;
 	char *client;
-	uint32_t count, state;         /* state: known_state                    */
+	uint32_t count;
+	uint64_t state;                /* known_state                           */
 	struct seen seen;              /* when the message came                 */
 	struct devices *devices;
 };
@@ -338,8 +339,8 @@ static void has_read(struct mk_inst *i, void *data)
 	if (x->devices != NULL)
 		notify(i, &(struct notice){ x->user, x->message, x->to, x->client, x->count, x->seen },
 			x->devices);
-	if (x->devices != NULL && x->state == known_state())
-		known_keep(i, mk_entity_find(x->user), x->user, &x->devices);
+	if (x->devices != NULL)
+		known_keep(i, mk_entity_find(x->user), x->user, &x->devices, x->state);
 	devices_free(&x->devices);
 	seen_free(&x->seen);
 	mk_jid_unref(&x->user);
@@ -366,7 +367,7 @@ static void tell(struct mk_inst *i, const struct devices *known, const struct mk
 	x = mk_alloc(sizeof *x);
 	*x = (struct reading){ .user = user, .to = mk_jid_ref(to), .message = mk_stanza_ref(message),
 		.client = client != NULL ? mk_strdup(client) : NULL, .count = count,
-		.state = known_state(), .seen = seen };
+		.state = known_state(i, user), .seen = seen };
 	mk_job(i, read_devices, has_read, x);
 }
 
@@ -424,7 +425,7 @@ static bool is_wanted_notice(struct mk_inst *i, const struct mk_stanza *s, enum 
 
 static void on_accepted(struct mk_inst *i, const struct mk_ev_stanza *ev)
 {
-	const struct devices *known = known_find(ev->entity, ev->to);
+	const struct devices *known = known_find(i, ev->entity, ev->to);
 	enum mk_room_notice role;
 
 	/* Most have no devices. */
@@ -455,7 +456,7 @@ static enum mk_verdict wake_member(struct mk_inst *i, const struct mk_ev_stanza 
 	return MK_DROP;
 }
 
-struct waking { struct devices *devices; uint32_t state; };    /* state: known_state */
+struct waking { struct devices *devices; uint64_t state; };    /* state: known_state */
 
 static void wake_read(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st, void *data)
 {
@@ -467,8 +468,8 @@ static enum mk_verdict wake_done(struct mk_inst *i, struct mk_ev_stanza *ev, voi
 	struct waking *w = data;
 	enum mk_verdict v = w->devices != NULL ? wake_member(i, ev, w->devices) : MK_NEXT;
 
-	if (w->devices != NULL && w->state == known_state())
-		known_keep(i, mk_entity_find(ev->to), ev->to, &w->devices);
+	if (w->devices != NULL)
+		known_keep(i, mk_entity_find(ev->to), ev->to, &w->devices, w->state);
 	devices_free(&w->devices);
 	mk_free(w);
 	return v;
@@ -476,7 +477,7 @@ static enum mk_verdict wake_done(struct mk_inst *i, struct mk_ev_stanza *ev, voi
 
 static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
-	const struct devices *known = known_find(ev->entity, ev->to);
+	const struct devices *known = known_find(i, ev->entity, ev->to);
 	struct waking *w;
 	const char *node;
 
@@ -492,7 +493,7 @@ static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 	if (known != NULL)
 		return wake_member(i, ev, known);
 	w = mk_alloc(sizeof *w);
-	w->state = known_state();
+	w->state = known_state(i, ev->to);
 	return mk_ev_job_then(ev, wake_read, wake_done, w);
 }
 
@@ -526,7 +527,7 @@ static enum mk_verdict on_lost(struct mk_inst *i, struct mk_ev_session *ev)
 	sm->unacked(giver, ev->session, count_lost, &l);
 	if (l.n != 0) {
 		struct mk_str resource = mk_jid_resource(jid);
-		tell(i, known_find(ev->entity, jid), jid, l.last,
+		tell(i, known_find(i, ev->entity, jid), jid, l.last,
 			mk_arena_strndup(mk_turn_arena(), resource.p, resource.n), l.n);
 	}
 	return MK_NEXT;
@@ -613,7 +614,7 @@ static enum mk_verdict on_disable(struct mk_inst *i, struct mk_iq_req *r)
 static void on_said(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
 	struct mk_cluster_question *q)
 {
-	const struct devices *known = m->about != NULL ? known_find(e, m->about) : NULL;
+	const struct devices *known = m->about != NULL ? known_find(i, e, m->about) : NULL;
 	struct mk_stanza *s;
 	struct mk_elem *x;
 
@@ -682,6 +683,7 @@ static int start(struct mk_inst *i)
 		if ((r = mk_disco_feature(i, MK_DISCO_ACCOUNT, features[n])) < 0)
 			return r;
 	if ((r = mk_disco_feature(i, MK_DISCO_HOST, NS)) < 0 ||
+	    (r = known_start(i)) < 0 ||
 	    (r = mk_quota_add(i, &quota)) < 0 ||
 	    (r = mk_iq_handle(i, &enables)) < 0 ||
 	    (r = mk_iq_handle(i, &disables)) < 0 ||
