@@ -69,14 +69,10 @@ int keep_load(struct mk_module *m)
 
 static struct known_one *known_place(struct known *k, const struct mk_jid *account)
 {
-	struct mk_str bare = mk_jid_bare(account);
-	uint32_t h = 2166136261;
-
 	if (k->one == NULL)
 		k->one = mk_alloc(KNOWN * sizeof *k->one);
-	for (size_t n = 0; n < bare.n; n++)
-		h = (h ^ (unsigned char)bare.p[n]) * 16777619;
-	return &k->one[(h >> 16 ^ h) % KNOWN];
+	/* The lowest bits have chosen the worker. */
+	return &k->one[(mk_jid_hash(account) >> 20) % KNOWN];
 }
 
 static struct known_one *known_find(const struct mk_jid *account)
