@@ -43,7 +43,7 @@ mutant() {
 }
 
 mutant member/member.c 'accusations of others do not count' \
-	'return patience[could][did < could ? did : could];' 'return patience[could][0];'
+	'return patience[could][did < could ? did : could] + m->extra_time;' 'return patience[could][0];'
 mutant member/member.c 'who is silent could still accuse' \
 	'if (y == k || m->slot[y] == NULL || !is_heard(m, m->slot[y], now))' \
 	'if (y == k || m->slot[y] == NULL)'

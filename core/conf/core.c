@@ -299,9 +299,9 @@ static const struct mk_conf_item cluster_items[] = {
 		"two seconds. More is for nodes far from each other, or on very busy machines; the same for "
 		"all nodes."),
 	TIME(struct mk_config_cluster, "failover_delay", failover_delay, LIVE, "0", "0..10m",
-		"A node that has gone silent is declared unreachable this much later than usual; stanzas for it "
-		"wait meanwhile. For machines that stall for seconds. A node whose process has ended is still "
-		"noticed at once."),
+		"A node that has gone silent is declared unreachable this much later than usual; stanzas "
+		"for it wait meanwhile. For machines that stall for seconds. A node whose process has ended "
+		"is still noticed at once."),
 	{ 0 }
 };
 SCHEMA(mk_cluster_schema, struct mk_config_cluster, cluster_items);
