@@ -154,7 +154,7 @@ static void send_on(struct mk_inst *i, const struct mk_ev_stanza *ev)
 		mk_elem_set(e, "to", mk_jid_full(ev->to));
 		r = mk_stanza_from_elem(e, &s);
 	}
-	if (r < 0) {
+	if (r != 0) {
 		mk_log(i, MK_ERROR, "a held stanza can't be read, and is lost", "user=%s",
 			mk_jid_full(ev->to));
 		return;

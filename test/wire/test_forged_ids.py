@@ -91,6 +91,23 @@ def test_held_message(make_server, connect):
     assert_clean("hello", archived(b))
 
 
+def test_after_a_crash(make_server, connect, sm):
+    """The rows have not been written yet, so they are made from the journal."""
+    s = make_server({"storage": {"default": "sqlite", "append_wait": "1s"},
+                     "host_types": {"people": {"plugins": PLUGINS}}})
+    romeo, juliet = s.account(), s.account()
+    a = sm(romeo, s)
+    a.login()
+    a.enable()
+    a.message(juliet.jid, "hello", more=forged(juliet.jid, romeo.jid))
+    a.h(1)
+    s.restart(hard=True)
+    b = connect(juliet, server=s, presence="")
+    assert_clean("hello", [b.until(lambda e: name(e) == "message")])
+    for c in (b, connect(romeo, server=s)):
+        assert_clean("hello", archived(c))
+
+
 def test_rows_of_an_earlier_version(make_server, connect):
     """They were stored with the forged id, so it is removed when they are read."""
     s = make_server({"storage": {"default": "sqlite"}, "host_types": {"people": {"plugins": PLUGINS}}})
