@@ -206,9 +206,12 @@ def test_other_workers_end_both_halves(two, connect):
     """The other node would look for them at the wrong worker."""
     at_home, far_away = devices(connect, two[0], two[1])
     elsewhere, connected = devices(connect, two[1], two[0])
+    assert two[0].ctl_json("upgrade", "--dry-run")[0]["disconnected"] == 0
     two[0].config["server"]["workers"] = 3
     two[0].write_config()
+    assert "2 clients shared with another node" in two[0].ctl("upgrade", "--dry-run").stdout
     upgrade(two[0])
+    two[0].wait_log("disconnected=2 .*shared with another node")
     for first, second in ((at_home, far_away), (elsewhere, connected)):
         second.expect_closed()
         sees_it_go(first, second.jid)
