@@ -38,8 +38,8 @@ static void changed(struct mk_inst *i, struct mk_store *st, enum mk_pubsub_event
 		s = settle(st, account, &w, &e, NULL, NULL);
 	}
 	if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
-		mk_log(i, MK_WARN, "a displayed conversation could not be marked as read", "user=%s status=%d",
-			mk_jid_full(account), (int)s);
+		mk_log(i, MK_WARN, "a displayed conversation could not be marked as read",
+			"user=%s status=%d", mk_jid_full(account), (int)s);
 	mk_jid_unref(&with);
 }
 

@@ -3,9 +3,9 @@
  * (MongooseIM's extension)
  *
  * What an account sends counts when its chain has let it through (stanza_in, last), what it gets when
- * it was delivered or stored (message_accepted). Handlers run at the home of whose inbox it is. They only note
- * it (news.c), unless nobody knows whether the account exists: then a job looks, and nothing waits for
- * that.
+ * it was delivered or stored (message_accepted). Handlers run at the home of whose inbox it is. They only
+ * note it (news.c), unless nobody knows whether the account exists: then a job looks, and nothing waits
+ * for that.
  */
 #include "inbox.h"
 

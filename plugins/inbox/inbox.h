@@ -38,7 +38,7 @@ struct news {
 	struct mk_stanza *message;     /* what was said, or NULL                */
 	const char *read;              /* the user has read the message that has this id, or NULL */
 	struct mk_stanza *marker;      /* the stanza that says so; held until the row is written */
-	bool is_moderation;            /* message replaces the one that has the id `read`, if that is the last */
+	bool is_moderation;            /* message replaces the last one, if that has the id `read` */
 	bool is_own;                   /* the user has said it                  */
 	bool is_over;                  /* the conversation goes                 */
 };

@@ -148,7 +148,8 @@ bool notices_recover(const struct room *r, const struct mk_ev_stanza *ev)
 /* At the member's home, after the guards. MK_DONE runs the hook message_accepted. */
 static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
-	return mk_room_notice_of(ev) != MK_ROOM_NOTICE_NONE && mk_claim_is_of(i, ev->from) ? MK_DONE : MK_NEXT;
+	return mk_room_notice_of(ev) != MK_ROOM_NOTICE_NONE && mk_claim_is_of(i, ev->from)
+		? MK_DONE : MK_NEXT;
 }
 
 int notices_start(struct mk_inst *i)

@@ -244,7 +244,8 @@ static void check_work(struct mk_inst *i, struct mk_store *st, void *data)
 	struct call c;
 	struct who w;
 
-	if (blocking != NULL && blocking->check(giver, st, k->account, k->client, MK_BLOCKING_PRESENCE_OUT) != 1)
+	if (blocking != NULL &&
+	    blocking->check(giver, st, k->account, k->client, MK_BLOCKING_PRESENCE_OUT) != 1)
 		return;
 	if (call_begin(&c, i, st, k->account, k->client) && node_get(&c, k->node, &n) == 0 &&
 	    n.last < k->asked && who_asks(&c, &n, &w) == 0 && who_may_read(&n.config, &w) == NULL)
@@ -295,7 +296,8 @@ static void give(struct mk_inst *i, const struct account *a, const struct intere
 		if (may == 1 && (is_own || l->access == ACCESS_OPEN ||
 		                 (l->access == ACCESS_PRESENCE && w->sees_presence)))
 			mk_send_to(l->message, w->client);
-		else if (l->access == ACCESS_OPEN || l->access == ACCESS_PRESENCE || l->access == ACCESS_ROSTER)
+		else if (l->access == ACCESS_OPEN || l->access == ACCESS_PRESENCE ||
+		         l->access == ACCESS_ROSTER)
 			check_then_give(i, a, w->client, l->node, asked);
 	}
 }

@@ -120,7 +120,8 @@ bool push_is_busy(const struct mk_stanza *answer)
 {
 	const struct mk_elem *e = mk_elem_child(mk_stanza_elem(answer), "error", NULL);
 
-	return mk_stanza_type(answer) == MK_TYPE_ERROR && e != NULL && mk_streq(mk_elem_attr(e, "type"), "wait");
+	return mk_stanza_type(answer) == MK_TYPE_ERROR && e != NULL &&
+	       mk_streq(mk_elem_attr(e, "type"), "wait");
 }
 
 bool push_is_over(const struct mk_stanza *answer)

@@ -409,7 +409,8 @@ static enum mk_room_audience wants_notices(struct mk_inst *i, const struct mk_st
 {
 	const struct push_conf *c = mk_inst_conf(i);
 
-	return c->rooms && members <= ROOM_MAX && push_is_notable(s) ? MK_ROOM_ABSENT_MEMBERS : MK_ROOM_NOBODY;
+	return c->rooms && members <= ROOM_MAX && push_is_notable(s)
+		? MK_ROOM_ABSENT_MEMBERS : MK_ROOM_NOBODY;
 }
 
 /* A room also sends the notices that other plugins have asked for. */
@@ -443,7 +444,8 @@ static void on_accepted(struct mk_inst *i, const struct mk_ev_stanza *ev)
  * Routing would refuse that message, so taking it withholds nothing from a client. Anybody can claim to be
  * a room: a remote one counts only if the user has a bookmark for it, or a device names it.
  */
-static enum mk_verdict wake_member(struct mk_inst *i, const struct mk_ev_stanza *ev, const struct devices *all)
+static enum mk_verdict wake_member(struct mk_inst *i, const struct mk_ev_stanza *ev,
+	const struct devices *all)
 {
 	bool is_known = mk_claim_is_here(ev->from) || chats_find(&all->chats, ev->from) != NULL;
 
@@ -488,7 +490,8 @@ static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 			stop_node(i, ev, node);
 		return MK_NEXT;
 	}
-	if (!mk_jid_is_bare(ev->to) || mk_domain_type(ev->from) != NULL || mk_claim_writes_to_accounts(ev->from))
+	if (!mk_jid_is_bare(ev->to) || mk_domain_type(ev->from) != NULL ||
+	    mk_claim_writes_to_accounts(ev->from))
 		return MK_NEXT;
 	if (known != NULL)
 		return wake_member(i, ev, known);
