@@ -445,25 +445,25 @@ static void look(struct mk_inst *i, struct mk_store *st, void *data)
 	(void)mk_put(st, &caps_table, row, MK_ANY);
 }
 
-static void forget_now(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user, void *data)
+static void postpone_one(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user, void *data)
 {
 	struct one *o = data;
 
 	(void)e;
 	(void)user;
-	caps_forget(i, o->client);
+	caps_ask_later(i, o->client);
 	one_free(&o);
 }
 
-static void forget_all(struct mk_inst *i, const struct question *q)
+static void postpone_all(struct mk_inst *i, const struct question *q)
 {
 	const struct caps *c = mk_inst_data(i);
 
 	for (struct one *o = line_end(c->asking, q->known), *next; o != NULL; o = next) {
 		next = o->next;
-		mk_entity_post(i, o->user, forget_now, o, drop_one);
+		mk_entity_post(i, o->user, postpone_one, o, drop_one);
 	}
-	caps_forget(i, q->one->client);
+	caps_ask_later(i, q->one->client);
 }
 
 static void looked(struct mk_inst *i, void *data)
@@ -471,7 +471,7 @@ static void looked(struct mk_inst *i, void *data)
 	struct question *q = data;
 
 	if (q->hashed == NULL && q->only_storage) {
-		forget_all(i, q);
+		postpone_all(i, q);
 		question_free(&q);
 		return;
 	}

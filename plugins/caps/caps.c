@@ -36,7 +36,10 @@ static const struct mk_metric *const metrics[] = { &m_asked, &m_verified, &m_wro
 	&m_stored, NULL };
 static const struct mk_table *const tables[] = { &caps_table, NULL };
 
-struct session { struct known *known; };       /* a reference                      */
+struct session {
+	struct known *known;           /* a reference                           */
+	struct mk_timer *timer;        /* caps_ask_later(), or NULL             */
+};
 static uint32_t slot;
 
 /* ---- what presence tells ----------------------------------------------------------------- */
@@ -141,6 +144,8 @@ static struct known *find_sender(struct mk_inst *i, const struct mk_stanza *pres
 static void session_fini(void *data)
 {
 	struct session *s = data;
+
+	mk_timer_stop(&s->timer);
 	known_unref(&s->known);
 }
 
@@ -221,14 +226,29 @@ void caps_alone(struct mk_inst *i, const struct mk_jid *client, const struct kno
 	session_set(s, &ref);
 }
 
-void caps_forget(struct mk_inst *i, const struct mk_jid *client)
+static void ask_now(struct mk_inst *i, void *session)
+{
+	struct mk_session *s = session;
+	struct session *of = mk_session_slot(s, slot);
+	struct mk_stanza *presence;
+
+	of->timer = NULL;
+	if (of->known == NULL || known_has_features(of->known))
+		return;
+	/* Watchers are told by a presence whose capabilities have become known. */
+	presence = mk_stanza_new(MK_PRESENCE, NULL, mk_session_jid(s), NULL);
+	ask(i, of->known, mk_entity_jid(mk_session_entity(s)), mk_session_jid(s), presence, false);
+	mk_stanza_unref(&presence);
+}
+
+void caps_ask_later(struct mk_inst *i, const struct mk_jid *client)
 {
 	struct mk_session *s = session_of(client);
-	const struct session *of = s != NULL ? mk_session_slot_peek(s, slot) : NULL;
+	struct session *of = s != NULL ? mk_session_slot_peek(s, slot) : NULL;
 
-	(void)i;
-	if (of != NULL && of->known != NULL && !known_has_features(of->known))
-		mk_session_slot_clear(s, slot);
+	/* Timers do not fire before the new process serves. */
+	if (of != NULL && of->timer == NULL)
+		of->timer = mk_timer_start(i, 1, ask_now, s);
 }
 
 /* ---- contacts elsewhere --------------------------------------------------------------------------- */
@@ -347,17 +367,21 @@ static void look(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *ba
 	mk_session_unref(&s);
 }
 
-/* Storage knows it, most of the time. Clients can't be asked here. */
+/* Storage knows it, most of the time. Clients can't be asked before this process serves. */
 static int session_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
 	struct mk_unpack *u, uint32_t version)
 {
 	const struct caps *c = mk_inst_data(i);
 	struct session *of = data;
 	struct mk_str key = mk_unpack_str(u);
+	const size_t prefix = strlen(mk_jid_full(mk_session_jid(s))) + 2;
 
 	(void)version;
 	if (key.n == 0 || key.n >= KNOWN_KEY)
 		return 0;
+	/* "cCLIENT KEY": an answer that counted for this client alone (ask_alone). It is asked about KEY again. */
+	if (key.p[0] == 'c' && key.n > prefix)
+		key = (struct mk_str){ key.p + prefix, key.n - prefix };
 	of->known = cache_get(c->cache, key, true);
 	if (!known_has_features(of->known))
 		mk_entity_post(i, mk_entity_jid(e), look, mk_session_ref(s), drop_session);

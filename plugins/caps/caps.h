@@ -35,7 +35,7 @@ void asking_free(struct asking **a);
 /*
  * Finds out what k stands for: from storage, or from a client that told it. Then others are told
  * (svc:caps-watch/1) of presence. One client is asked at a time. user: the account whose home this
- * is; presence may be NULL. only_storage: no client is asked; what is not found is forgotten.
+ * is; presence may be NULL. only_storage: if storage lacks it, the clients go to caps_ask_later.
  */
 void ask(struct mk_inst *i, struct known *k, const struct mk_jid *user, const struct mk_jid *client,
 	struct mk_stanza *presence, bool only_storage);
@@ -45,8 +45,8 @@ struct known *ask_alone(struct mk_inst *i, const struct mk_jid *client, struct m
 /* For sessions of this server (caps.c): k is what s can do, as it said itself. */
 void caps_alone(struct mk_inst *i, const struct mk_jid *client, const struct known *before,
 	struct known *k);
-/* Nothing is known of this session's hash: its next presence counts as the first one. At its home. */
-void caps_forget(struct mk_inst *i, const struct mk_jid *client);
+/* Asks about this session's hash as soon as the process serves clients. At its home. */
+void caps_ask_later(struct mk_inst *i, const struct mk_jid *client);
 void ask_forget_old(struct mk_inst *i, struct mk_store *st);
 
 /* ---- own.c --------------------------------------------------------------------------- */

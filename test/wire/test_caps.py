@@ -126,7 +126,7 @@ def test_a_hash_is_asked_for_once(s, connect):
 
 
 def test_an_upgrade(s, connect):
-    """meerkatctl upgrade: what is known stays known, and what is not is asked for when there is presence."""
+    """meerkatctl upgrade: what is known stays known, and what is not is asked for again."""
     a, b = connect(s.account(), server=s, presence=C), connect(s.account(), server=s, presence=C.replace(
         VER, "q07IKJEyjvHSyhy//CH0CxmKi8w="))
     asked(b)
@@ -136,7 +136,6 @@ def test_an_upgrade(s, connect):
     counted(s, a, "stored", 1)
     a.available(C)
     a.expect_nothing()
-    b.available(C.replace(VER, "q07IKJEyjvHSyhy//CH0CxmKi8w="))
     assert child(asked(b), "query").get("node") == NODE + "#q07IKJEyjvHSyhy//CH0CxmKi8w="
 
 
