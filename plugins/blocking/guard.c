@@ -120,14 +120,17 @@ static void load_work(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_stor
 }
 
 /*
- * Storage is unavailable and the lists are not in memory. A message for an account that may have lists is
- * refused, so that its sender can try again. One that was accepted earlier can't be refused any more; if
- * it has to wait for its recipient, on_out() judges it.
+ * Storage is unavailable and the lists are not in memory. A stanza of an account that may have lists is
+ * refused, so that its sender can try again. Answers and errors can't be refused: their recipient would
+ * wait for ever. Nor can a message that was accepted earlier; if it has to wait for its recipient, on_out()
+ * judges it.
  */
 static bool may_pass_unjudged(const struct mk_ev_stanza *ev, const struct mk_jid *account)
 {
-	return !mk_jid_bare_eq(ev->to, account) || !owners_may_have(account) || mk_ev_is_redelivery(ev) ||
-	       mk_ev_is_replay(ev);
+	if (!owners_may_have(account) || ev->match == MK_M_ANSWER || ev->match == MK_M_ERROR)
+		return true;
+	return ev->match == MK_M_MESSAGE &&
+	       (!mk_jid_bare_eq(ev->to, account) || mk_ev_is_redelivery(ev) || mk_ev_is_replay(ev));
 }
 
 static enum mk_verdict load_done(struct mk_inst *i, struct mk_ev_stanza *ev, void *data)
@@ -140,9 +143,9 @@ static enum mk_verdict load_done(struct mk_inst *i, struct mk_ev_stanza *ev, voi
 	if (l->err >= 0) {
 		memory_put(i, e, l->account, &l->lists, l->mark);
 		v = l->then(i, ev, lists);
-	} else if (ev->match == MK_M_MESSAGE && (lists = memory_stale(e, l->account)) != NULL) {
+	} else if ((lists = memory_stale(e, l->account)) != NULL) {
 		v = l->then(i, ev, lists);
-	} else if (ev->match == MK_M_MESSAGE && may_pass_unjudged(ev, l->account)) {
+	} else if (may_pass_unjudged(ev, l->account)) {
 		v = MK_NEXT;
 	} else {
 		ev->error = MK_ERR_INTERNAL_SERVER_ERROR;

@@ -1,5 +1,7 @@
 """Faults that the model-based test has found (test/model/README.md), each as a short story."""
 
+import pytest
+
 from model import Story
 
 
@@ -13,3 +15,16 @@ def test_a_blocked_contact_that_is_removed_loses_its_subscriptions():
         s.remove("bob")
         s.register("bob")
         s.unblock("ann/phone", "bob")
+
+
+@pytest.mark.parametrize("has_lists", [False, True])
+def test_requests_are_answered_while_the_database_is_away_after_an_upgrade(has_lists):
+    """The new process has not read Bob's lists. The fence behind the message is a request to Dan."""
+    with Story("pgsql") as s:
+        s.login("dan/laptop")
+        s.login("bob/laptop")
+        if has_lists:
+            s.block("bob/laptop", "cat")
+        s.upgrade()
+        s.database_away()
+        s.chat("bob/laptop", "dan", "settle")
