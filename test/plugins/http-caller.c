@@ -114,4 +114,5 @@ static int start(struct mk_inst *i)
 static const char *const needs[] = { MK_HTTP_CLIENT, NULL };
 
 MK_PLUGIN(http_caller, "http-caller", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0",
-	.license = "BSD-2-Clause", .summary = "Makes HTTP requests for tests.", .needs = needs, .start = start)
+	.license = "BSD-2-Clause", .summary = "Makes HTTP requests for tests.", .needs = needs,
+	.start = start)
