@@ -58,12 +58,7 @@ static const struct mk_metric *const metrics[] = { &m_strangers, &m_listed, &m_f
 	&m_released, &m_elsewhere, NULL };
 static const struct mk_table *const tables[] = { &known_table, &held_table, &rtbl_table, NULL };
 
-struct state { struct mk_rate *rate; struct rooms *rooms; };
-
-struct rooms *antispam_rooms(const struct mk_inst *i)
-{
-	return ((const struct state *)mk_inst_data(i))->rooms;
-}
+struct state { struct mk_rate *rate; };
 
 /* ---- blocked for all ----------------------------------------------------------------------- */
 
@@ -372,7 +367,6 @@ static void stop(struct mk_inst *i)
 	struct state *s = mk_inst_data(i);
 
 	mk_rate_free(&s->rate);
-	rooms_free(&s->rooms);
 	mk_free(s);
 }
 
@@ -382,7 +376,6 @@ static int start(struct mk_inst *i)
 	int r;
 
 	s->rate = mk_rate_new();
-	s->rooms = rooms_new();
 	mk_inst_set_data(i, s);
 	/* Answers pass: a user has asked for them. */
 	r = mk_on_stanza_deliver(i, MK_PRIO_GUARD,
@@ -399,9 +392,9 @@ static int start(struct mk_inst *i)
 	if (r >= 0)
 		r = held_start(i);
 	if (r >= 0)
-		r = rtbl_start(i);
-	if (r >= 0)
 		r = rooms_start(i);
+	if (r >= 0)
+		r = rtbl_start(i);
 	if (r < 0)
 		stop(i);
 	return r;

@@ -31,7 +31,6 @@ enum antispam_metric { STRANGERS, LISTED, TOO_FAST, HELD, RELEASED, LISTED_ELSEW
 
 /* By the setting blocked. */
 bool antispam_is_blocked(const struct antispam_conf *c, const struct mk_jid *who);
-struct rooms *antispam_rooms(const struct mk_inst *i);
 
 /* ---- known.c --------------------------------------------------------------------------- */
 
@@ -81,9 +80,6 @@ int rtbl_start(struct mk_inst *i);
 
 /* ---- rooms.c --------------------------------------------------------------------------------- */
 
-struct rooms *rooms_new(void);
-void rooms_free(struct rooms **r);
-void rooms_forget(struct rooms *r);
 /* In storage. Any thread. */
 void rooms_list_changed(struct mk_inst *i, const char *list);
 int rooms_start(struct mk_inst *i);

@@ -6,14 +6,12 @@
  */
 #include "posh.h"
 
-#include <pthread.h>
-#include <search.h>
-
+#include <meerkat/cache.h>
 #include <meerkat/svc/http-client.h>
 
 #define REDIRECTS_MAX 5                /* RFC 7711 10: at most 10            */
 #define ADDRESSES_MAX 8
-#define KNOWN_MAX 10000
+#define CACHE "answers"
 #define REMEMBERED_S 86400             /* at most                           */
 #define FAILURE_S 60
 
@@ -22,20 +20,9 @@ struct settings { const char *trusted; int64_t timeout; };
 /* ---- what is known --------------------------------------------------------------------- */
 
 struct known {
-	char *key;
-	mk_usec until;
 	struct mk_arena *arena;
 	struct mk_posh_answer answer;
 };
-
-static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static void *tree;
-static unsigned known_n;
-
-static int compare(const void *a, const void *b)
-{
-	return strcmp(((const struct known *)a)->key, ((const struct known *)b)->key);
-}
 
 static void known_free(void *data)
 {
@@ -60,51 +47,23 @@ static struct known *copy(const struct mk_posh_answer *from)
 	return k;
 }
 
-static void forget_all(void)
+static void *known_copy(void *k) { return copy(&((const struct known *)k)->answer); }
+
+static void remember(struct mk_inst *i, const char *url, const struct mk_posh_answer *answer, int64_t seconds)
 {
-	tdestroy(tree, known_free);
-	tree = NULL;
-	known_n = 0;
-}
+	struct known *k = copy(answer);
+	struct mk_str key = mk_strz(url);
 
-static void remember(const char *key, const struct mk_posh_answer *answer, int64_t seconds)
-{
-	struct known *k = copy(answer), *old;
-
-	k->key = mk_arena_strdup(k->arena, key);
-	k->until = mk_now_usec() + (seconds < REMEMBERED_S ? seconds : REMEMBERED_S) * 1000000;
-	pthread_mutex_lock(&lock);
-	if (known_n >= KNOWN_MAX)
-		forget_all();
-	old = *(struct known **)tsearch(k, &tree, compare);
-	if (old != k) {
-		tdelete(old, &tree, compare);
-		tsearch(k, &tree, compare);
-		known_free(old);
-	} else {
-		known_n++;
-	}
-	pthread_mutex_unlock(&lock);
-}
-
-/* A copy, or NULL. */
-static struct known *recall(const char *key)
-{
-	const struct known wanted = { .key = (char *)key };
-	struct known *k = NULL;
-	void *at;
-
-	pthread_mutex_lock(&lock);
-	at = tfind(&wanted, &tree, compare);
-	if (at != NULL && (*(struct known **)at)->until > mk_now_usec())
-		k = copy(&(*(struct known **)at)->answer);
-	pthread_mutex_unlock(&lock);
-	return k;
+	/* Nothing invalidates an answer, so the ticket need not be from before the request. */
+	if (!mk_cache_put_for(i, CACHE, key, k, mk_arena_bytes(k->arena), mk_cache_ticket(i, CACHE, key),
+	                      1000 * (seconds < REMEMBERED_S ? seconds : REMEMBERED_S)))
+		known_free(k);
 }
 
 /* ---- asking --------------------------------------------------------------------------- */
 
 struct search {
+	struct mk_inst *inst;
 	struct mk_arena *arena;
 	struct mk_wait *wait;          /* who asked                             */
 	const char *key;
@@ -118,7 +77,7 @@ static void finish(struct search *s, const struct mk_posh_answer *answer, int64_
 {
 	struct mk_arena *arena = s->arena;
 
-	remember(s->key, answer, seconds);
+	remember(s->inst, s->key, answer, seconds);
 	mk_wait_end(&s->wait, copy(answer));
 	mk_arena_free(&arena);
 }
@@ -236,7 +195,7 @@ static void find(struct mk_inst *i, struct mk_inst *asker, struct mk_str domain,
 	struct caller *c = mk_alloc(sizeof *c);
 	struct mk_wait *w = mk_wait_begin(asker, told, c, known_free);
 	struct mk_arena *a;
-	struct known *k;
+	void *k;
 	struct search *s;
 	char ascii[254];
 	const char *url;
@@ -248,8 +207,7 @@ static void find(struct mk_inst *i, struct mk_inst *asker, struct mk_str domain,
 	}
 	a = mk_arena_new();
 	url = mk_arena_printf(a, "https://%s/.well-known/posh/%s.json", ascii, service);
-	k = recall(url);
-	if (k != NULL) {
+	if (mk_cache_get(i, CACHE, mk_strz(url), &k)) {
 		mk_wait_end(&w, k);
 		mk_arena_free(&a);
 		return;
@@ -258,6 +216,7 @@ static void find(struct mk_inst *i, struct mk_inst *asker, struct mk_str domain,
 	s = mk_arena_alloc(a, sizeof *s);
 	s->arena = a;
 	s->wait = w;
+	s->inst = i;
 	s->key = url;
 	ask(i, s, url);
 }
@@ -276,16 +235,12 @@ static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct settings, item
 static int start(struct mk_inst *i)
 {
 	static const struct mk_posh_svc svc = { .size = sizeof svc, .find = find };
+	static const struct mk_cache_spec cache = { .size = sizeof cache, .name = CACHE,
+		.flags = MK_CACHE_SHARED, .max_bytes = 16 << 20, .max_entries = 10000,
+		.free = known_free, .copy = known_copy };
+	int r = mk_cache_add(i, &cache);
 
-	return mk_service_offer(i, "posh", 1, &svc);
-}
-
-static void stop(struct mk_inst *i)
-{
-	(void)i;
-	pthread_mutex_lock(&lock);
-	forget_all();
-	pthread_mutex_unlock(&lock);
+	return r < 0 ? r : mk_service_offer(i, "posh", 1, &svc);
 }
 
 static const struct mk_metric requests = { sizeof requests, MK_COUNTER, "searches_total",
@@ -297,4 +252,4 @@ static const char *const gives[] = { "svc:posh/1", NULL };
 MK_PLUGIN(posh, "posh", .flags = MK_PLUGIN_GLOBAL, .version = "1.0",
 	.summary = "Asks the web servers of other domains for their certificates.",
 	.license = "BSD-2-Clause", .needs = needs, .gives = gives, .conf = &schema, .metrics = metrics,
-	.start = start, .stop = stop)
+	.start = start)
