@@ -64,6 +64,9 @@ rule 'the wall clock is for stamps, not for waiting (mk_now_usec, mk_cond_wait)'
 	'\bCLOCK_REALTIME\b' "${code[@]}" | grep -vE '^  (core/base/time\.c|.*_test\.c|test/)')"
 rule 'banned: queries with escaped text (use parameters)' "$(places \
 	'\b(PQescape\w*|mysql_real_escape\w*|sqlite3_exec_printf|sqlite3_mprintf)\s*\(' "${code[@]}")"
+rule 'FNV is written once (use <meerkat/hash.h>)' "$(places \
+	'(?i)\b(0x0*(100000001b3|1000193|cbf29ce484222325|811c9dc5)|1099511628211|16777619|14695981039346656037|2166136261)[ul]*\b' \
+	"${code[@]}" | grep -v '^  core/include/meerkat/hash\.h:')"
 rule 'libevent: evhttp, evdns, evtag and OpenSSL bufferevents are not for us' "$(places \
 	'\b(evhttp_\w+|evdns_\w+|evtag_\w+|bufferevent_openssl\w*)\s*\(' "${code[@]}")"
 
