@@ -122,6 +122,14 @@
  *  1.57 mk_link_will_judge, mk_link_go, mk_xmlstream_imply_headers; mk_http.next_on.
  *  1.58 mk_stream_location.
  *  1.59 mk_stream_links for streams that are apart; inline handlers of account_removed.
+ *  1.60 New headers, which plugin.h does not include: async.h, backoff.h, cache.h, delivery.h, hash.h,
+ *       list.h, map.h, quota.h, removal.h, sid.h, upgrade.h, url.h, svc/http-client.h.
+ *       Hooks message_accepted, stanza_service, s2s_in, s2s_out, account_created, login_failed,
+ *       room_entered, room_left; mk_raise_*, mk_send_incoming, mk_ev_is_replay, mk_stanza_derive.
+ *       MK_SLOT_REBUILT; pack and unpack of a worker's slot. mk_table.addresses.
+ *       mk_blocking_svc.knows, mk_inbox_svc.is_muted, struct mk_room_notices_svc.
+ *       For all plugins: rows found by mk_table.user are erased in every domain, and guards in
+ *       stanza_deliver do not judge a replayed message again that they have accepted.
  */
 #ifndef MK_ABI_H
 #define MK_ABI_H
