@@ -32,6 +32,12 @@ static void signals_to_pass(sigset_t *set)
 	sigaddset(set, SIGUSR1);
 }
 
+void mk_follow_announce(pid_t server)
+{
+	if (mk_takeover_first() != getpid())
+		sigqueue(mk_takeover_first(), SIGRTMIN, (union sigval){ .sival_int = (int)server });
+}
+
 int mk_follow_begin(char **argv, pid_t server)
 {
 	char pid[16];
@@ -39,8 +45,7 @@ int mk_follow_begin(char **argv, pid_t server)
 	int sig;
 
 	if (mk_takeover_first() != getpid()) {
-		sigqueue(mk_takeover_first(), SIGRTMIN, (union sigval){ .sival_int = (int)server });
-		/* What came before that was meant for the server. */
+		/* What came before mk_follow_announce was meant for the server. */
 		signals_to_pass(&set);
 		while ((sig = sigtimedwait(&set, NULL, &(struct timespec){ 0, 0 })) > 0)
 			kill(server, sig);

@@ -115,6 +115,9 @@ uint64_t mk_moving_end(void);
 
 /* ---- follow.c ------------------------------------------------------------------------- */
 
+/* Tells the first process which one serves now. It believes only the server that it knows, so this must
+ * be called before the new server can be replaced in its turn. */
+void mk_follow_announce(pid_t server);
 /* This process is the server no more. Doesn't return. */
 int  mk_follow_begin(char **argv, pid_t server);
 /* If this process only follows a server: the status with which it ends; else -1. */

@@ -475,6 +475,7 @@ static void on_ready(void)
 				(long long)l.disconnected, (long long)l.can_resume, (long long)l.rooms,
 				l.reasons);
 		upgrade.is_over = true;
+		mk_follow_announce(upgrade.child);
 		answer(version, &l, NULL);
 	}
 	mk_buf_free(&text);

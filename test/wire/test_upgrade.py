@@ -1,13 +1,16 @@
 """meerkatctl upgrade: another program takes over, and nobody is sent away for it."""
 
+import contextlib
 import os
 import shutil
+import signal
 import socket
 import threading
 
 import pytest
 
 from mk import name, server as mk_server, text
+from mk.process import freeze, thaw
 
 
 @pytest.fixture
@@ -158,6 +161,25 @@ def test_the_old_program_takes_everything_back(installed, connect):
     b = connect(bob, server=s, presence="")
     assert [text(b.until(lambda e: name(e) == "message"), "body") for _ in range(2)] == [
         "before", "after"]
+
+
+def test_an_upgrade_overtakes_the_end_of_the_one_before(installed, connect):
+    """An old process waits up to a second for connections that could not go along. The first process must
+    know the newest server all the same: it passes signals on, and the server ends with it."""
+    s = installed()
+    upgrade(s)
+    old = pid_of_server(s)
+    connect(server=s).start()
+    s.ctl("upgrade")
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError):       # it has ended already
+        freeze(old)
+    try:
+        upgrade(s)
+        s.process.send_signal(signal.SIGHUP)
+        s.wait_log("settings reloaded")
+    finally:
+        with contextlib.suppress(ProcessLookupError):
+            thaw(old)
 
 
 def test_the_same_program_is_only_reloaded_if_asked_so(installed):
