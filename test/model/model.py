@@ -209,6 +209,13 @@ class Model:
         self.messages.append(m)
         return m
 
+    def _may_reach_next_owner(self, m):
+        """A message to a free name is kept while the database can't tell that it is free. After a crash,
+        the journal routes it again, and the name may have an owner by then."""
+        if m.to_nobody and m.to in m.gone:
+            m.gone.remove(m.to)
+            self._note(m.to, owner(m.sender), "maybe in")
+
     def chat(self, device, to, wait=None):
         me, peer = owner(device), owner(to)
         need(self.is_connected(device) and me != peer)
@@ -220,6 +227,8 @@ class Model:
         if self.either_blocks(me, peer) or not account.exists:
             (m.forbidden if account.exists else m.gone).add(peer)
             m.may_bounce, m.to_nobody = True, not account.exists
+            if not self.database_up:
+                self._may_reach_next_owner(m)
             return m
         m.recipients, m.devices, m.live = {peer}, set(devices_of(peer)), self.available(peer)
         if self.database_up and not account.suspended:
@@ -472,10 +481,7 @@ class Model:
         self.restart(clean=False)
         for m in self.messages:
             m.crashed = m.may_repeat = True
-            # The journal routes it again, and the name that it was sent to may have an owner by now.
-            if m.to_nobody:
-                m.gone.discard(m.to)
-                self._note(m.to, owner(m.sender), "maybe in")
+            self._may_reach_next_owner(m)
 
     def database_away(self):
         need(self.database != "sqlite" and self.database_up)
@@ -483,6 +489,7 @@ class Model:
         for m in self.in_flight():
             m.may_bounce = True
             m.may_vanish |= m.sender not in self.sessions
+            self._may_reach_next_owner(m)
         for m in self.messages:
             m.pushes.clear()
 
