@@ -35,12 +35,13 @@ bool memory_find(const struct mk_inst *i, const struct mk_entity *e, const struc
 /* The same, also if it is out of date. */
 const struct lists *memory_last(const struct mk_entity *e);
 /* The same for an account that may be offline. NULL: memory has no lists of it. */
-const struct lists *memory_stale(const struct mk_entity *e, const struct mk_jid *account);
+const struct lists *memory_stale(const struct mk_inst *i, const struct mk_entity *e,
+	const struct mk_jid *account);
 /* A mark to be taken before lists are read, and given with them: if some have changed since, they are
- * not kept. Takes *l. */
-uint32_t memory_mark(void);
+ * not kept. memory_put clears *l if it takes the lists, as it always does for an account with a session. */
+uint64_t memory_mark(const struct mk_inst *i, const struct mk_jid *account);
 void memory_put(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *account,
-	struct lists **l, uint32_t mark);
+	struct lists **l, uint64_t mark);
 /* All nodes forget what they know of account. Any thread. */
 void memory_forget(struct mk_inst *i, const struct mk_jid *account);
 
@@ -95,7 +96,7 @@ struct change {
 	uint32_t active_n;
 	/* What came of it. */
 	uint16_t error;
-	uint32_t mark;
+	uint64_t mark;
 	struct lists *before, *after;
 	struct mk_elem *block, *unblock;       /* to be pushed, or NULL         */
 	const char *list;              /* that has changed, or NULL             */

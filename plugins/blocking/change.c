@@ -109,7 +109,7 @@ static enum mk_store_status try(struct mk_inst *i, struct mk_store *st, struct c
 	uint64_t version;
 	enum mk_store_status s;
 
-	c->mark = memory_mark();
+	c->mark = memory_mark(i, c->account);
 	s = document_read(st, c->account, before_out, &version);
 	if (s != MK_STORE_OK)
 		return s;

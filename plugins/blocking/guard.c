@@ -105,7 +105,7 @@ static bool any_allows(const struct lists *l, const struct mk_entity *e, const s
 struct load {
 	struct mk_jid *account;        /* ref                                   */
 	struct lists *lists;
-	uint32_t mark;
+	uint64_t mark;
 	int err;
 	enum mk_verdict (*then)(struct mk_inst *i, struct mk_ev_stanza *ev, const struct lists *l);
 };
@@ -115,7 +115,7 @@ static void load_work(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_stor
 	struct load *l = data;
 
 	(void)ev;
-	l->mark = memory_mark();
+	l->mark = memory_mark(i, l->account);
 	l->err = lists_read(i, st, l->account, &l->lists);
 }
 
@@ -143,13 +143,14 @@ static enum mk_verdict load_done(struct mk_inst *i, struct mk_ev_stanza *ev, voi
 	if (l->err >= 0) {
 		memory_put(i, e, l->account, &l->lists, l->mark);
 		v = l->then(i, ev, lists);
-	} else if ((lists = memory_stale(e, l->account)) != NULL) {
+	} else if ((lists = memory_stale(i, e, l->account)) != NULL) {
 		v = l->then(i, ev, lists);
 	} else if (may_pass_unjudged(ev, l->account)) {
 		v = MK_NEXT;
 	} else {
 		ev->error = MK_ERR_INTERNAL_SERVER_ERROR;
 	}
+	lists_free(&l->lists);
 	mk_jid_unref(&l->account);
 	mk_free(l);
 	return v;

@@ -3,19 +3,18 @@
  *
  * An account has one row, and none without lists. It is read when the first stanza comes from or for
  * the account. Then a slot of the open entity has what was found, or, if there are no lists, the core skips
- * the account (mk_entity_skip). Of one who is away, a place of a table of the worker has it, for
- * KEEP_MS. Whoever changes a row lets all nodes forget it. What is out of date stays
+ * the account (mk_entity_skip). Of one who is away, the worker's cache has it, for
+ * a minute. Whoever changes a row lets all nodes forget it. What is out of date stays
  * readable until the new one is there.
  */
 #include <stdatomic.h>
 
+#include <meerkat/cache.h>
 #include <meerkat/svc/roster.h>
 
 #include "blocking.h"
 
 #define CACHE   "lists"
-#define AWAY    4096                   /* places of a worker's table            */
-#define KEEP_MS (60 * 1000)
 
 static const struct mk_column columns[] = {
 	{ "domain", MK_TEXT, MK_COL_PARTITION },
@@ -102,55 +101,23 @@ int lists_read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *acco
 
 /* ---- in memory ---------------------------------------------------------------------------- */
 
-/* Grows with whatever is forgotten anywhere. */
-static _Atomic uint32_t changes = 1;
 /* Grows when everything is; what has another number is out of date. Never 0. */
 static _Atomic uint32_t age = 1;
 
 struct known { struct lists *lists; uint32_t age; };   /* age 0: out of date */
-struct away { struct mk_jid *account; mk_usec since; struct known known; };
-struct table { struct away *place; };
-static uint32_t entity_slot, worker_slot;
+static uint32_t entity_slot;
 
 static void known_fini(void *data) { lists_free(&((struct known *)data)->lists); }
 
-static void away_clear(struct away *w)
-{
-	mk_jid_unref(&w->account);
-	known_fini(&w->known);
-}
-
-static void table_fini(void *data)
-{
-	struct table *t = data;
-
-	for (uint32_t k = 0; t->place != NULL && k < AWAY; k++)
-		away_clear(&t->place[k]);
-	mk_free(t->place);
-}
+static void cached_free(void *lists) { lists_free(&(struct lists *){ lists }); }
 
 int memory_load(struct mk_module *m)
 {
 	/* Another process reads them anew. */
-	static const struct mk_slot of_entity = { .size = sizeof of_entity,
-		.scope = MK_SLOT_ENTITY | MK_SLOT_REBUILT, .bytes = sizeof(struct known),
-		.fini = known_fini };
-	static const struct mk_slot of_worker = { .size = sizeof of_worker,
-		.scope = MK_SLOT_WORKER | MK_SLOT_REBUILT, .bytes = sizeof(struct table),
-		.fini = table_fini };
-	int r = mk_slot_register(m, &of_entity, &entity_slot);
+	static const struct mk_slot of_entity = { .size = sizeof of_entity, .fini = known_fini,
+		.scope = MK_SLOT_ENTITY | MK_SLOT_REBUILT, .bytes = sizeof(struct known) };
 
-	return r < 0 ? r : mk_slot_register(m, &of_worker, &worker_slot);
-}
-
-static struct away *place_of(const struct mk_jid *account)
-{
-	struct table *t = mk_worker_slot(worker_slot);
-
-	if (t->place == NULL)
-		t->place = mk_alloc(AWAY * sizeof *t->place);
-	/* The lowest bits have chosen the worker. */
-	return &t->place[(mk_jid_hash(account) >> 20) % AWAY];
+	return mk_slot_register(m, &of_entity, &entity_slot);
 }
 
 static bool is_now(const struct known *k)
@@ -162,17 +129,16 @@ bool memory_find(const struct mk_inst *i, const struct mk_entity *e, const struc
 	const struct lists **out)
 {
 	const struct known *k = e != NULL ? mk_entity_slot_peek(e, entity_slot) : NULL;
-	const struct away *w;
+	void *cached;
 
 	if (e != NULL && mk_entity_is_skipped(i, e)) {
 		*out = NULL;
 		return true;
 	}
-	if (k == NULL && (e == NULL || mk_entity_sessions(e) == NULL)) {
-		w = place_of(account);
-		if (w->account != NULL && mk_jid_bare_eq(w->account, account) &&
-		    mk_now_usec() - w->since < KEEP_MS * INT64_C(1000))
-			k = &w->known;
+	if (k == NULL && (e == NULL || mk_entity_sessions(e) == NULL) &&
+	    mk_cache_get(i, CACHE, mk_jid_bare(account), &cached)) {
+		*out = cached;
+		return true;
 	}
 	if (k == NULL || !is_now(k))
 		return false;
@@ -187,41 +153,42 @@ const struct lists *memory_last(const struct mk_entity *e)
 	return k != NULL ? k->lists : NULL;
 }
 
-const struct lists *memory_stale(const struct mk_entity *e, const struct mk_jid *account)
+const struct lists *memory_stale(const struct mk_inst *i, const struct mk_entity *e,
+	const struct mk_jid *account)
 {
 	const struct lists *l = memory_last(e);
-	const struct away *w = place_of(account);
+	void *cached;
 
-	return l == NULL && w->account != NULL && mk_jid_bare_eq(w->account, account) ? w->known.lists : l;
+	return l == NULL && mk_cache_get_stale(i, CACHE, mk_jid_bare(account), &cached) ? cached : l;
 }
 
-uint32_t memory_mark(void) { return atomic_load(&changes); }
+uint64_t memory_mark(const struct mk_inst *i, const struct mk_jid *account)
+{
+	return mk_cache_ticket(i, CACHE, mk_jid_bare(account));
+}
 
 void memory_put(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *account,
-	struct lists **l, uint32_t mark)
+	struct lists **l, uint64_t mark)
 {
-	uint32_t now = atomic_load(&changes) == mark ? atomic_load(&age) : 0;
+	uint32_t now = memory_mark(i, account) == mark ? atomic_load(&age) : 0;
 	struct known *k;
 
 	owners_scan(i);
 	if (*l != NULL)
 		owners_add(account);
-	if (e != NULL && mk_entity_sessions(e) != NULL) {
-		mk_entity_heed(i, e);
-		if (*l == NULL) {
-			mk_entity_slot_clear(e, entity_slot);
-			if (now != 0)
-				mk_entity_skip(i, e);
-			return;
-		}
-		k = mk_entity_slot(e, entity_slot);
-	} else {
-		struct away *w = place_of(account);
-		away_clear(w);
-		w->account = mk_jid_to_bare(account);
-		w->since = mk_now_usec();
-		k = &w->known;
+	if (e == NULL || mk_entity_sessions(e) == NULL) {
+		if (mk_cache_put(i, CACHE, mk_jid_bare(account), *l, lists_bytes(*l), mark))
+			*l = NULL;
+		return;
 	}
+	mk_entity_heed(i, e);
+	if (*l == NULL) {
+		mk_entity_slot_clear(e, entity_slot);
+		if (now != 0)
+			mk_entity_skip(i, e);
+		return;
+	}
+	k = mk_entity_slot(e, entity_slot);
 	lists_free(&k->lists);
 	*k = (struct known){ *l, now };
 	*l = NULL;
@@ -233,9 +200,7 @@ static void drop(struct mk_inst *i, struct mk_str key)
 	struct mk_jid *account = NULL;
 	struct mk_entity *e;
 	struct known *k;
-	struct away *w;
 
-	atomic_fetch_add(&changes, 1);
 	if (key.n == 0) {
 		mk_entity_heed(i, NULL);
 		owners_rescan(i);
@@ -252,15 +217,12 @@ static void drop(struct mk_inst *i, struct mk_str key)
 	k = e != NULL ? mk_entity_slot_peek(e, entity_slot) : NULL;
 	if (k != NULL)
 		k->age = 0;
-	w = place_of(account);
-	if (w->account != NULL && mk_jid_bare_eq(w->account, account))
-		away_clear(w);
 	mk_jid_unref(&account);
 }
 
 void memory_forget(struct mk_inst *i, const struct mk_jid *account)
 {
-	mk_cluster_forget(i, CACHE, mk_jid_bare(account));
+	mk_cache_forget(i, CACHE, mk_jid_bare(account));
 }
 
 /* ---- contacts that change ------------------------------------------------------------------ */
@@ -276,6 +238,7 @@ static bool wants(struct mk_inst *i, const struct mk_jid *user)
 static void changed(struct mk_inst *i, const struct mk_jid *user, const struct mk_elem *query)
 {
 	(void)query;
+	mk_cache_remove(i, CACHE, mk_jid_bare(user));
 	drop(i, mk_jid_bare(user));
 }
 
@@ -290,7 +253,10 @@ static void on_removed(struct mk_inst *i, const struct mk_ev_account *ev, struct
 int memory_start(struct mk_inst *i)
 {
 	static const struct mk_roster_watch_svc watch = { sizeof watch, wants, changed };
-	int r = mk_cluster_cache(i, CACHE, drop);
+	static const struct mk_cache_spec cache = { .size = sizeof cache, .name = CACHE,
+		.flags = MK_CACHE_KEEP_STALE, .max_bytes = 8 << 20, .max_entries = 4096,
+		.max_age_ms = 60 * 1000, .free = cached_free, .forgotten = drop };
+	int r = mk_cache_add(i, &cache);
 
 	if (r >= 0)
 		r = mk_on_account_removed_stored(i, MK_PRIO_COPY, on_removed);

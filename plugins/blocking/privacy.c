@@ -100,7 +100,7 @@ struct activate {
 	const char *name;
 	bool is_missing;
 	struct lists *lists;
-	uint32_t mark;
+	uint64_t mark;
 };
 
 static int activate_work(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
@@ -109,7 +109,7 @@ static int activate_work(struct mk_inst *i, struct mk_iq_req *r, struct mk_store
 	struct mk_elem *d;
 	uint64_t version;
 
-	a->mark = memory_mark();
+	a->mark = memory_mark(i, mk_iq_to(r));
 	if (document_read(st, mk_iq_to(r), &d, &version) != MK_STORE_OK)
 		return -MK_EIO;
 	a->is_missing = a->name != NULL && document_list(d, a->name) == NULL;

@@ -8,6 +8,7 @@
 
 #include <stdlib.h>
 
+#include <meerkat/cache.h>
 #include <meerkat/hash.h>
 #include <meerkat/svc/roster.h>
 
@@ -128,6 +129,11 @@ struct lists *lists_new(const struct mk_elem *document)
 		end = &(*end)->next;
 	}
 	return l;
+}
+
+size_t lists_bytes(const struct lists *l)
+{
+	return l != NULL ? sizeof *l + mk_arena_bytes(l->arena) + l->contacts_size * sizeof *l->contact : 0;
 }
 
 void lists_free(struct lists **lp)

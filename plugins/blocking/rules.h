@@ -18,6 +18,8 @@ struct list;                   /* one of them                             */
 /* NULL: there are none. */
 struct lists *lists_new(const struct mk_elem *document);
 void lists_free(struct lists **l);
+/* About how much memory they hold. l may be NULL. */
+size_t lists_bytes(const struct lists *l);
 
 /* Whether a rule asks for a group or a subscription: then the contacts are needed, too. */
 bool lists_need_contacts(const struct lists *l);
