@@ -24,6 +24,7 @@
 #include <stdlib.h>
 #include <time.h>
 #include <unistd.h>
+#include <meerkat/backoff.h>
 #include <meerkat/conf.h>
 #include "base/assert.h"
 #include "base/log.h"
@@ -687,8 +688,7 @@ static void sync_round(void)
 	if (!ok || any_suspect) {
 		if (j.backoff > 0)
 			atomic_store(&j.retry_at, atomic_load(&j.round_end) + j.backoff);
-		j.backoff = j.backoff == 0 ? BACKOFF_FIRST :
-		            j.backoff * 2 > BACKOFF_MAX ? BACKOFF_MAX : j.backoff * 2;
+		j.backoff = mk_backoff_next(BACKOFF_FIRST, BACKOFF_MAX, j.backoff);
 		if (!ok)
 			atomic_store(&j.wants_round, true);
 	} else if (any_synced) {
