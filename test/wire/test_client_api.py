@@ -41,8 +41,11 @@ def test_messages(s, people, connect):
     assert status == 200
     got = phone.expect("message")
     assert (got.get("id"), text(got, "body"), got.get("from")) == (m["id"], "hello", alice.jid)
-    kate.api("POST", "/api/messages", {"to": alice.jid, "body": "one"})
-    bob.api("POST", "/api/messages", {"to": alice.jid, "body": "two"})
+    # The answer to a POST does not say that the message has arrived.
+    laptop = connect(alice, server=s, presence="")
+    for sender, body in (kate, "one"), (bob, "two"):
+        sender.api("POST", "/api/messages", {"to": alice.jid, "body": body})
+        laptop.until(lambda e: text(e, "body") == body)
     status, all_ = alice.api("GET", "/api/messages/")
     assert status == 200 and [x["body"] for x in all_] == ["hello", "one", "two"]
     assert all_[0]["id"] == m["id"] and all_[0]["from"] == alice.jid and all_[0]["to"] == bob.jid

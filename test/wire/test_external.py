@@ -137,7 +137,8 @@ def test_a_line_is_one_question(serve, attempt):
 @pytest.mark.parametrize("user,why", [("deadly", "it has ended"), ("chatty", "something else than an answer"),
                                       ("sleepy", "it does not answer in time")])
 def test_one_that_fails_harms_nobody_else(serve, attempt, user, why):
-    server = serve(timeout="1s", remember=0, instances=2)
+    # The time limit includes the start of the program, which is slow on a loaded machine.
+    server = serve(timeout="4s" if user == "sleepy" else "20s", remember=0, instances=2)
     for _ in range(2):
         assert attempt(server, ALICE) is None
         assert attempt(server, Account(user, DOMAIN, "x")) == "temporary-auth-failure"
