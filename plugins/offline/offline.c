@@ -530,9 +530,9 @@ static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev)
 
 	if (d == NULL || mk_ev_is_taken(ev) || !is_for_later(ev->stanza))
 		return MK_NEXT;
-	if (!mk_jid_is_bare(ev->to))
-		return mk_jid_eq(ev->to, mk_session_jid(d->session)) && may_get(d->session)
-			? keep_behind(i, ev) : MK_NEXT;
+	if (!mk_jid_is_bare(ev->to) && !mk_jid_eq(ev->to, mk_session_jid(d->session)))
+		return MK_NEXT;
+	/* Another session must get the message or its carbon copy, and storing it would end the chain. */
 	for (struct mk_session *s = mk_entity_sessions(ev->entity); s != NULL; s = mk_session_next(s))
 		if (s != d->session && may_get(s))
 			return MK_NEXT;

@@ -59,7 +59,7 @@ class OneServer:
         config["host_types"] = {"people": {
             "auth": ["internal"], "plugins": {k: v for k, v in wanted.items() if v is not None}}}
         config["domains"] = {d: config["domains"][d] for d in (DOMAIN, OTHER)}
-        config["storage"] = {"default": storage}
+        config["storage"] = {"default": storage, "journal": {"segment": "1MB"}}
         if storage != "sqlite":
             db = database.shared(storage)
             self.proxy = database.Proxy(db)

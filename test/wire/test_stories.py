@@ -28,3 +28,20 @@ def test_requests_are_answered_while_the_database_is_away_after_an_upgrade(has_l
         s.upgrade()
         s.database_away()
         s.chat("bob/laptop", "dan", "settle")
+
+
+def test_a_message_to_a_client_that_is_catching_up_is_copied_to_the_others():
+    """The phone has not acknowledged enough of what waited for it, so its delivery is still under way."""
+    with Story(plugins={"sm": {"max_unacked": 40}}) as s:
+        s.login("ann/phone")
+        for _ in range(30):
+            s.chat("ann/phone", "bob")
+        s.settle()
+        phone = s.devices["bob/phone"]
+        phone.acknowledge = lambda: None
+        phone.read_archive = lambda archive: None
+        s.login("bob/phone")
+        s.login("bob/laptop")
+        s.chat("ann/phone", "bob/phone", "settle")
+        del phone.acknowledge, phone.read_archive
+        phone.read_archive("bob")
