@@ -147,8 +147,10 @@ static const char *time_of(const char *text)
 	size_t n = strspn(text, "0123456789");
 	const char *unit = text + n + strspn(text + n, " ");
 
-	if (n == 0 || (*unit != '\0' && strchr("smhd", *unit) == NULL) || strncmp(unit, "ms", 2) == 0)
+	if (n == 0 || (*unit != '\0' && strchr("smhd", *unit) == NULL))
 		return NULL;
+	if (strncmp(unit, "ms", 2) == 0 || strncmp(unit, "milli", 5) == 0)
+		return mk_arena_printf(arena, "%.*sms", (int)n, text);
 	return mk_arena_printf(arena, "%.*s%c", (int)n, text, *unit != '\0' ? *unit : 's');
 }
 
@@ -518,7 +520,8 @@ static void from_mongooseim(const struct mk_node *root)
 			note("auth.%s", n->key);
 	if (ldap != NULL)
 		take_ldap(get(ldap, "servers"), get_text(ldap, "port"), get(ldap, "tls") != NULL,
-			get_text(ldap, "rootdn"), get_text(ldap, "password"),
+			get_text(ldap, get(ldap, "root_dn") != NULL ? "root_dn" : "rootdn"),
+			get_text(ldap, "password"),
 			get_text(get(get(root, "auth"), "ldap"), "base"));
 	take_modules(get(root, "modules"));
 	note_others(general, " hosts loglevel default_server_domain ", "general.");
@@ -562,6 +565,22 @@ static void print(const char *path)
 	mk_buf_free(&b);
 }
 
+/* Our YAML reader replaces ${NAME} by a variable of the environment; to ejabberd it is plain text. */
+static struct mk_str escape_variables(const char *text)
+{
+	struct mk_buf b = { 0 };
+	struct mk_str escaped;
+
+	for (; *text != '\0'; text++) {
+		if (*text == '$' && text[1] == '{')
+			mk_buf_addc(&b, '$');
+		mk_buf_addc(&b, *text);
+	}
+	escaped = mk_strz(mk_arena_strdup(arena, mk_buf_z(&b)));
+	mk_buf_free(&b);
+	return escaped;
+}
+
 void convert_config(const char *path)
 {
 	size_t n, len = strlen(path);
@@ -579,7 +598,7 @@ void convert_config(const char *path)
 	if (len > 5 && strcmp(path + len - 5, ".toml") == 0) {
 		from_mongooseim(toml_read(arena, path, text));
 	} else {
-		if (mk_yaml_parse(path, (struct mk_str){ text, n }, arena, &d, &root) < 0)
+		if (mk_yaml_parse(path, escape_variables(text), arena, &d, &root) < 0)
 			fail("%s", mk_diag_text(&d));
 		from_ejabberd(root);
 	}

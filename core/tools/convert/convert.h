@@ -52,6 +52,8 @@ void room_end(void);
 /* Text in UTF-8 from a file, which may be compressed, or in another encoding. name: for messages. */
 struct input;
 struct input *input_open(int fd, const char *name);
+/* Whether it is UTF-8 and begins with this text. Before it is read. */
+bool input_begins(const struct input *i, const char *text);
 /* For mk_document_new. */
 ssize_t input_read(void *input, void *p, size_t n);
 /* Fails if the program that unpacks it did. */
@@ -178,6 +180,8 @@ void tables_convert(void);
 void convert_sql(const char *uri, const char *domain);
 /* What `ejabberdctl dump` has written. false: it is none. */
 bool convert_dump(const char *path);
+/* The same for one that is compressed, or on standard input. false: nothing of `in` was read. */
+bool convert_dump_input(struct input *in, const char *path);
 
 /* ---- config.c, toml.c -------------------------------------------------------------------------- */
 

@@ -185,12 +185,14 @@ static void convert_file(const char *path, unsigned includes)
 	if (fd < 0)
 		fail("%s: %s", path, strerror(errno));
 	struct input *in = input_open(fd, path);
-	f.doc = mk_document_new(input_read, in);
-	if (next(&f, a, &e) > 0)
-		convert_element(&f, e);
-	next(&f, a, &e);               /* nothing may follow                    */
+	if (includes > 0 || !convert_dump_input(in, path)) {
+		f.doc = mk_document_new(input_read, in);
+		if (next(&f, a, &e) > 0)
+			convert_element(&f, e);
+		next(&f, a, &e);       /* nothing may follow                    */
+		mk_document_free(&f.doc);
+	}
 	mk_arena_free(&a);
-	mk_document_free(&f.doc);
 	input_close(&in);
 	mk_free(f.folder);
 	mk_free(f.path);

@@ -305,22 +305,22 @@ static void sort_end(void)
 	}
 }
 
-bool convert_dump(const char *path)
+#define BEGINNING "{tables,"
+
+/* Closes fd. */
+static bool convert_mapped(int fd, const char *path)
 {
-	static const char begin[] = "{tables,";
-	int fd = open(path, O_RDONLY | O_CLOEXEC);
 	struct term *first;
 	struct stat st;
 
-	if (fd < 0 || fstat(fd, &st) < 0 || !S_ISREG(st.st_mode) || (size_t)st.st_size < sizeof begin) {
-		if (fd >= 0)
-			close(fd);
+	if (fstat(fd, &st) < 0 || !S_ISREG(st.st_mode) || (size_t)st.st_size < sizeof BEGINNING) {
+		close(fd);
 		return false;
 	}
 	char *all = mmap(NULL, (size_t)st.st_size, PROT_READ, MAP_PRIVATE, fd, 0);
 	const char *p = all, *end = all + st.st_size;
 	close(fd);
-	if (all == MAP_FAILED || memcmp(all, begin, sizeof begin - 1) != 0) {
+	if (all == MAP_FAILED || memcmp(all, BEGINNING, sizeof BEGINNING - 1) != 0) {
 		if (all != MAP_FAILED)
 			munmap(all, (size_t)st.st_size);
 		return false;
@@ -339,5 +339,34 @@ bool convert_dump(const char *path)
 	mk_map_fini(&nodes);
 	mk_arena_free(&forever);
 	munmap(all, (size_t)st.st_size);
+	return true;
+}
+
+bool convert_dump(const char *path)
+{
+	int fd = open(path, O_RDONLY | O_CLOEXEC);
+
+	return fd >= 0 && convert_mapped(fd, path);
+}
+
+/* A dump is read twice, so one that comes from a pipe is copied to a temporary file without a name. */
+bool convert_dump_input(struct input *in, const char *path)
+{
+	char block[8192];
+	FILE *copy;
+	ssize_t n;
+
+	if (!input_begins(in, BEGINNING))
+		return false;
+	if ((copy = tmpfile()) == NULL)
+		fail("%s can't be copied to a temporary file: %s", path, strerror(errno));
+	while ((n = input_read(in, block, sizeof block)) > 0)
+		if (fwrite(block, 1, (size_t)n, copy) != (size_t)n)
+			break;
+	if (ferror(copy) || fflush(copy) != 0)
+		fail("%s can't be copied to a temporary file: %s", path, strerror(errno));
+	if (!convert_mapped(dup(fileno(copy)), path))
+		fail("%s is damaged", path);
+	fclose(copy);
 	return true;
 }

@@ -209,6 +209,11 @@ struct input *input_open(int fd, const char *name)
 	return i;
 }
 
+bool input_begins(const struct input *i, const char *text)
+{
+	return i->from == (iconv_t)-1 && begins(i, text, strlen(text));
+}
+
 ssize_t input_read(void *input, void *p, size_t n)
 {
 	struct input *i = input;

@@ -287,6 +287,21 @@ static void put_prefs(struct mk_arena *a, const char *host, const char *name)
 
 /* ---- personal nodes --------------------------------------------------------------------------- */
 
+static void put_node_option(struct mk_arena *a, struct mk_elem *form, const char *var,
+	const struct term *value)
+{
+	const char *text = term_text(a, value);
+
+	if (value->type == TERM_LIST && value->first != NULL) {
+		struct mk_elem *field = mk_form_add_field(form, var, NULL, NULL, NULL);
+		for (const struct term *t = value->first; t != NULL; t = t->next)
+			mk_form_add_value(field, mk_strz(term_text(a, t)));
+	} else if (*text != '\0') {
+		mk_form_add_field(form, var, NULL, NULL, strcmp(text, "true") == 0 ? "1"
+			: strcmp(text, "false") == 0 ? "0" : strcmp(text, "infinity") == 0 ? "max" : text);
+	}
+}
+
 static void put_configs(struct mk_arena *a, const char *host, const char *name)
 {
 	struct mk_elem *all = mk_elem_new(a, "pubsub", NS_PUBSUB "#owner");
@@ -302,11 +317,9 @@ static void put_configs(struct mk_arena *a, const char *host, const char *name)
 		const struct term *options = term_options(a, r->col[3]);
 		mk_elem_set(e, "node", r->col[2]);
 		for (size_t k = 0; k < sizeof known / sizeof *known; k++) {
-			const char *text = term_text(a, term_get(options, known[k]));
-			if (*text != '\0')
-				mk_form_add_field(form, mk_arena_printf(a, "pubsub#%s", known[k]), NULL, NULL,
-					strcmp(text, "true") == 0 ? "1" : strcmp(text, "false") == 0 ? "0"
-					: strcmp(text, "infinity") == 0 ? "max" : text);
+			const struct term *value = term_get(options, known[k]);
+			if (value != NULL)
+				put_node_option(a, form, mk_arena_printf(a, "pubsub#%s", known[k]), value);
 		}
 	}
 	if (mk_elem_first(all) != NULL)
@@ -372,10 +385,14 @@ static void put_options(struct mk_arena *a, const struct term *options)
 	/* Newer versions have texts in many languages: {text, Language, Text}. */
 	const struct term *subject = term_get(options, "subject");
 	const struct term *author = term_get(options, "subject_author");
+	/* A room keeps its password when the owner turns the protection off. */
+	bool is_unprotected = strcmp(term_text(a, term_get(options, "password_protected")), "false") == 0;
 
 	for (const struct term *pair = term_at(options, 0); pair != NULL; pair = pair->next) {
 		const char *name = term_text(a, term_at(pair, 0));
 		const struct term *value = term_at(pair, 1);
+		if (is_unprotected && strcmp(name, "password") == 0)
+			continue;
 		if (strcmp(name, "affiliations") == 0)
 			for (const struct term *t = term_at(value, 0); t != NULL; t = t->next)
 				put_person(a, t);

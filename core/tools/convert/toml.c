@@ -76,7 +76,8 @@ static const char *quoted(struct toml *t)
 		t->p++;
 		t->line++;
 	}
-	while (is_long ? strncmp(t->p, three, 3) != 0 : *t->p != quote) {
+	/* If more than three quotes end a long text, the first ones belong to it. */
+	while (is_long ? strncmp(t->p, three, 3) != 0 || t->p[3] == quote : *t->p != quote) {
 		if (*t->p == '\0' || (*t->p == '\n' && !is_long))
 			bad(t, "a text without its end");
 		if (*t->p == '\\' && quote == '"') {
