@@ -16,6 +16,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
@@ -164,12 +165,17 @@ static int listen_here(void)
 	struct sockaddr_un a = { .sun_family = AF_UNIX };
 	const struct passwd *server = getpwnam(options.user);
 	int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	struct stat st;
 
 	if (strlen(options.socket) >= sizeof a.sun_path) {
 		errno = ENAMETOOLONG;
 		fail(options.socket);
 	}
 	memcpy(a.sun_path, options.socket, strlen(options.socket));
+	if (lstat(options.socket, &st) == 0 && !S_ISSOCK(st.st_mode)) {
+		errno = EEXIST;
+		fail(options.socket);
+	}
 	unlink(options.socket);
 	mode_t before = umask(0177);
 	if (fd < 0 || bind(fd, (const struct sockaddr *)&a, sizeof a) < 0 || listen(fd, 128) < 0)
@@ -180,13 +186,20 @@ static int listen_here(void)
 	return fd;
 }
 
-static void run(int listener)
+/* Serves until one of the blocked signals in `stops` arrives. Open connections keep their processes. */
+static void run(int listener, const sigset_t *stops)
 {
+	int signals = signalfd(-1, stops, SFD_CLOEXEC);
 	unsigned clients = 0;
 
+	if (signals < 0)
+		fail("signalfd");
 	for (;;) {
-		struct pollfd p = { .fd = listener, .events = POLLIN };
-		int ready = poll(&p, clients < CLIENTS_MAX ? 1 : 0, clients > 0 ? 1000 : -1);
+		struct pollfd p[] = { { .fd = signals, .events = POLLIN },
+			{ .fd = listener, .events = POLLIN } };
+		int ready = poll(p, clients < CLIENTS_MAX ? 2 : 1, clients > 0 ? 1000 : -1);
+		if (p[0].revents != 0)
+			return;
 		while (clients > 0 && waitpid(-1, NULL, WNOHANG) > 0)
 			clients--;
 		int fd = ready > 0 ? accept(listener, NULL, NULL) : -1;
@@ -195,8 +208,10 @@ static void run(int listener)
 		pid_t child = may_ask(fd) ? fork() : -1;
 		if (child == 0) {
 			close(listener);
+			close(signals);
+			sigprocmask(SIG_UNBLOCK, stops, NULL);
 			serve(fd);
-			_exit(0);
+			exit(0);
 		}
 		clients += child > 0;
 		close(fd);
@@ -221,6 +236,7 @@ int main(int argc, char **argv)
 		{ "service", required_argument, NULL, 'n' }, { "user", required_argument, NULL, 'u' },
 		{ "pam-folder", required_argument, NULL, 'p' }, { "help", no_argument, NULL, 'h' }, { 0 } };
 	const char *fds = getenv("LISTEN_FDS"), *pid = getenv("LISTEN_PID");
+	sigset_t stops;
 	int c;
 
 	while ((c = getopt_long(argc, argv, "", known, NULL)) != -1)
@@ -232,9 +248,18 @@ int main(int argc, char **argv)
 		case 'h': usage(stdout); return 0;
 		default: usage(stderr); return 2;
 		}
+	if (optind < argc) {
+		usage(stderr);
+		return 2;
+	}
+	sigemptyset(&stops);
+	sigaddset(&stops, SIGTERM);
+	sigaddset(&stops, SIGINT);
+	sigprocmask(SIG_BLOCK, &stops, NULL);
 	signal(SIGPIPE, SIG_IGN);
 	openlog("meerkat-pam", LOG_PID, LOG_AUTHPRIV);
 	bool is_given = fds != NULL && strcmp(fds, "1") == 0 && pid != NULL &&
 		strtol(pid, NULL, 10) == (long)getpid();
-	run(is_given ? SYSTEMD_FD : listen_here());
+	run(is_given ? SYSTEMD_FD : listen_here(), &stops);
+	return 0;
 }
