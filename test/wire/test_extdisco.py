@@ -13,6 +13,7 @@ import pytest
 
 import mk
 from mk import child, name
+from mk.component import Component, listen
 from mk.play import is_as
 from mk.xml import to_str
 
@@ -132,6 +133,57 @@ def test_example_5_push(make_server, connect):
     nobody.expect_nothing()
     check(services(c, " type='turn'")[0], "x", 3600)
     s.close()
+
+
+def test_the_command_gives_the_same_credentials(s, bard):
+    listed = s.ctl_json("extdisco", "list", bard.account.jid)
+    assert [(r["type"], r["port"], r["valid_s"]) for r in listed] == [
+        ("stun", 9998, 0), ("turn", 9999, 12 * 3600), ("ftp", 20, 0)]
+    turn, = s.ctl_json("extdisco", "list", bard.account.jid, "turn")
+    assert turn["username"].split(":")[1] == services(bard)[1].get("username").split(":")[1]
+    digest = hmac.new(b"north", turn["username"].encode(), hashlib.sha1).digest()
+    assert turn["password"] == base64.b64encode(digest).decode()
+    assert s.ctl("extdisco", "list", "elsewhere.test", check=False).returncode == 1
+
+
+def test_only_users_of_this_server_get_an_answer(make_server):
+    s = make_server({"host_types": {"people": {"plugins": {
+        "extdisco": {"services": SERVICES},
+        "component": {"components": {"irc.meerkat.test": {"secret": "x"}}}}}}}, start=False)
+    listen(s)
+    c = Component(s.start(), s.component_port, "irc.meerkat.test").login("x")
+    for request in ("<services xmlns='%s'/>", "<credentials xmlns='%s'>"
+                    "<service host='relay.shakespeare.lit' type='turn'/></credentials>"):
+        c.send("<iq type='get' id='q' from='irc.meerkat.test' to='meerkat.test'>%s</iq>" % (request % NS))
+        answer = c.until(lambda e: e.get("id") == "q")
+        assert name(child(answer, "error")[0]) == "forbidden" and "password" not in to_str(answer)
+    c.kill()
+
+
+def test_a_client_is_told_of_changes_once_also_after_an_upgrade(make_server, connect):
+    s = make_server({"host_types": {"people": {"plugins": {"extdisco": {"services": dict(SERVICES)}}}}})
+    c = connect(s.account(), server=s)
+    services(c, " type='stun'")
+    services(c, " type='stun'")
+    s.ctl("upgrade")
+    configured = s.config["host_types"]["people"]["plugins"]["extdisco"]["services"]
+    del configured["stun"], configured["files"]
+    s.write_config()
+    s.ctl("reload")
+    push = c.expect("iq", type="set", from_="meerkat.test")
+    assert [(e.get("action"), e.get("host")) for e in push[0]] == [("delete", "stun.shakespeare.lit")]
+    c.expect_nothing()
+
+
+@pytest.mark.parametrize("credentials", [
+    {"username": "a"}, {"password": "b"}, {"username": "a", "password": "b", "secret": "c"}])
+def test_credentials_that_can_not_work_are_refused(make_server, credentials):
+    s = make_server({"host_types": {"people": {"plugins": {"extdisco": {"services": {
+        "relay": dict(SERVICES["stun"], **credentials)}}}}}}, start=False)
+    s.write_config()
+    p = subprocess.run([s.build + "/meerkatd", "--check", "-c", s.path("meerkat.yml")], capture_output=True,
+                       text=True, timeout=60)
+    assert p.returncode != 0 and "relay: either a secret, or username and password" in p.stderr
 
 
 @pytest.mark.heavy

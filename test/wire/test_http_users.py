@@ -21,6 +21,7 @@ class Service:
     def __init__(self, users, basic=None, cafolder=None):
         self.users, self.basic, self.calls = dict(users), basic, []
         self.status = None             # of every answer, if it is to be wrong
+        self.answers = {}              # method: (status, body), instead of the right answer
         self.silent = threading.Event()
         self.silent.set()
         service = self
@@ -66,6 +67,8 @@ class Service:
         self.calls.append((method, q["user"], q["server"]))
         if self.status:
             return self.status, b""
+        if method in self.answers:
+            return self.answers[method]
         if self.basic and authorization != "Basic " + base64.b64encode(self.basic.encode()).decode():
             return 401, b""
         who, has = q["user"], q["user"] in self.users
@@ -258,12 +261,77 @@ def test_a_service_that_fails_says_no_to_nobody(service, serve, attempt):
     server.wait_log("the web server is back")
 
 
+def test_a_password_is_sent_as_typed_and_then_prepared(service, serve, attempt):
+    """RFC 4013 2.1: SASLprep drops a soft hyphen."""
+    s = service()
+    server = serve(s, remember=0)
+    assert attempt(server, ALICE, password="alice-\u00adsecret") is None
+    assert s.asked("check_password") == 2
+    s.answers["check_password"] = 200, b"true\r\n"
+    assert attempt(server, ALICE, password="any\u00adthing") is None
+    assert s.asked("check_password") == 3
+
+
+@pytest.mark.parametrize("passwords, answer, condition", [
+    ("scram", (200, b"alice-secret"), "temporary-auth-failure"),
+    ("scram", (503, b""), "temporary-auth-failure"),
+    ("plain", (200, b"a control character: \x07"), "not-authorized")])
+def test_stored_passwords_that_are_of_no_use(service, serve, attempt, passwords, answer, condition):
+    s = service()
+    s.answers["get_password"] = answer
+    assert attempt(serve(s, passwords=passwords), ALICE, "SCRAM-SHA-256") == condition
+
+
+def test_changes_that_the_service_refuses(service, serve, attempt):
+    s = service()
+    server = serve(s)
+
+    def refused(*words):
+        return server.ctl("account", *words, check=False).returncode == 1
+    assert refused("password", "nobody@" + DOMAIN, "x") and s.asked("set_password") == 0
+    s.answers = {"register": (404, b""), "set_password": (400, b""), "remove_user": (403, b"")}
+    assert refused("register", "new@" + DOMAIN, "x") and s.asked("register") == 1
+    assert refused("password", ALICE.jid, "another")
+    server.wait_log("refuses a change.*method=set_password.*status=400")
+    assert refused("unregister", ALICE.jid)
+    assert attempt(server, ALICE) is None
+
+
+def test_certificates_that_the_service_knows(service, make_server, connect, tmp_path):
+    """get_certs: each certificate of the answer logs the user in, and no other."""
+    first, second, other = (certs.make(str(tmp_path / n), "alice") for n in ("first", "second", "other"))
+    s = service()
+    server = make_server({"host_types": {"people": {"auth": ["http-users"], "plugins": {
+        "http-users": {"url": s.url}, "certificates": {}}}}}, start=False)
+    server.config["listeners"][0]["client_certificates"] = True
+    server.start()
+
+    def external(folder):
+        c = connect(server=server, domain=DOMAIN)
+        c.certificate = folder
+        c.start()
+        c.auth("EXTERNAL", ALICE.jid.encode())
+        try:
+            c.sasl_result()
+        except AuthFailed as e:
+            return e.condition
+        c.bind()
+        return c.bare
+    assert external(first) == "not-authorized"
+    s.answers["get_certs"] = 200, b"".join((tmp_path / n / "fullchain.pem").read_bytes()
+                                           for n in ("first", "second"))
+    assert [external(f) for f in (first, second, other)] == [ALICE.jid, ALICE.jid, "not-authorized"]
+    s.answers["get_certs"] = 503, b""
+    assert external(first) == "temporary-auth-failure"
+
+
 def test_settings_that_can_not_work(make_server):
     server = make_server({})
     for settings, why in (({"url": "ftp://x/"}, "is no address like"),
                           ({"url": "http://a:b@x/"}, "password in it"),
                           ({"url": "http://x/?a=b"}, "query"), ({}, "url"),
-                          ({"url": "http://x/", "basic_auth": "x"}, "a colon")):
+                          ({"url": "http://x/", "basic_auth": "x"}, "a colon"),
+                          ({"url": "http://x/", "passwords": "scram", "hashes": []}, "at least one")):
         server.config["host_types"]["people"]["plugins"]["http-users"] = settings
         server.write_config()
         r = server.ctl("reload", "--dry-run", check=False)
