@@ -6,7 +6,7 @@
  */
 #include <meerkat/svc/events.h>
 
-#include "link.h"
+#include "route.h"
 
 struct settings {
 	struct link_to to;
@@ -83,36 +83,12 @@ static const char *enter(struct mk_arena *a, struct state *s, const struct setti
 	return why;
 }
 
-static void address(struct mk_arena *a, const struct settings *c, const struct mk_event *e,
-	struct link_message *m)
-{
-	struct mk_json *o = NULL;
-	const char *type, *event, *key = NULL;
-	bool is_chat, is_sent;
-
-	if (mk_json_read(e->json, NULL, &o) < 0)
-		o = mk_json_object();
-	type = mk_json_text(mk_json_get(o, "type"), NULL);
-	is_chat = mk_streq(type, "chat");
-	event = mk_json_text(mk_json_get(o, "event"), NULL);
-	is_sent = mk_streq(event, "sent");
-	m->exchange = type == NULL ? c->presence : is_chat ? c->chat : c->groupchat;
-	if (mk_streq(event, "unacknowledged"))
-		key = "unacknowledged";
-	else if (type != NULL)
-		key = is_chat ? (is_sent ? c->chat_sent : c->chat_received)
-			: is_sent ? c->groupchat_sent : c->groupchat_received;
-	m->key = mk_arena_printf(a, "%.*s%s%s", (int)e->user.n, e->user.p, key != NULL ? "." : "",
-		key != NULL ? key : "");
-	m->id = e->id;
-	m->body = e->json;
-	mk_json_free(&o);
-}
-
 /* All that waits, and has an exchange. */
 static const char *publish(struct mk_arena *a, struct state *s, const struct settings *c,
 	struct mk_event *e, uint32_t n)
 {
+	const struct routes routes = { c->presence, { c->chat, c->chat_sent, c->chat_received },
+		{ c->groupchat, c->groupchat_sent, c->groupchat_received } };
 	struct link_message *m = mk_arena_alloc(a, (n + 1) * sizeof *m);
 	struct mk_event **of = mk_arena_alloc(a, (n + 1) * sizeof *of);
 	const char *why;
@@ -121,11 +97,10 @@ static const char *publish(struct mk_arena *a, struct state *s, const struct set
 	for (uint32_t k = 0; k < n; k++) {
 		if (e[k].state != MK_EVENT_WAITS)
 			continue;
-		address(a, c, &e[k], &m[count]);
-		if (is_set(m[count].exchange))
+		if (route_event(a, &routes, &e[k], &m[count]))
 			of[count++] = &e[k];
 		else
-			e[k].state = MK_EVENT_REFUSED;         /* by the settings, now  */
+			e[k].state = MK_EVENT_REFUSED;
 	}
 	why = link_publish(s->link, a, m, count);
 	for (uint32_t k = 0; k < count; k++) {

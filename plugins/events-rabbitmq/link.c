@@ -21,6 +21,8 @@
 #endif
 #include <meerkat/server.h>
 
+#include "confirm.h"
+
 #define CHANNEL 1
 
 struct link {
@@ -156,19 +158,6 @@ static const char *send_one(struct link *l, struct mk_arena *a, const struct lin
 
 	return fault(a, amqp_basic_publish(l->state, CHANNEL, amqp_cstring_bytes(m->exchange),
 		amqp_cstring_bytes(m->key), 0, 0, &p, body));
-}
-
-/* What the server has said of messages since one that had the number first. */
-struct confirmed { uint64_t first; struct link_message *message; bool *is_answered; uint32_t n, answered; };
-
-static void confirm(struct confirmed *c, uint64_t number, bool is_multiple, bool is_taken)
-{
-	for (uint32_t k = 0; k < c->n && c->first + k <= number; k++)
-		if (!c->is_answered[k] && (is_multiple || c->first + k == number)) {
-			c->is_answered[k] = true;
-			c->message[k].is_taken = is_taken;
-			c->answered++;
-		}
 }
 
 static const char *wait(struct link *l, struct mk_arena *a, struct confirmed *c)

@@ -36,7 +36,9 @@ class RabbitMQ(Database):
             "GENERATED_CONFIG_DIR", "FEATURE_FLAGS_FILE")}
         more = {"NODENAME": "mk@localhost", "NODE_IP_ADDRESS": "127.0.0.1", "NODE_PORT": self.port,
                 "DIST_PORT": self.between, "CONF_ENV_FILE": "/dev/null", "LOGS": "-",
-                "SERVER_ADDITIONAL_ERL_ARGS": "-kernel inet_dist_use_interface {127,0,0,1}"}
+                # Erlang's schedulers spin while they wait, which makes the start slow on a busy machine.
+                "SERVER_ADDITIONAL_ERL_ARGS": "+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none "
+                                              "-kernel inet_dist_use_interface {127,0,0,1}"}
         words = ["RABBITMQ_%s=%s" % kv for kv in {**places, **more}.items()]
         return self.spawn("unshare", "-rpf", "--kill-child", "--mount-proc", "env", "HOME=" + self.folder,
                           "ERL_EPMD_ADDRESS=127.0.0.1", "ERL_EPMD_PORT=%d" % self.mapper, *words, PROGRAM)
