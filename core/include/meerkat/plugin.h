@@ -1,5 +1,5 @@
 /*
- * meerkat/plugin.h - everything a plugin may use (the one header it includes)
+ * meerkat/plugin.h - what every plugin needs. It includes only the headers listed below.
  *
  * A plugin is a shared object with one entry, made by MK_PLUGIN at its end.
  * Life: load (once per process) -> start (once per host type that names it)
