@@ -49,6 +49,7 @@ static struct {
 	unsigned peer_n;
 	int listen_fd, wake_fd;
 	bool stop;
+	_Atomic bool is_paused;        /* connections wait in the backlog       */
 	bool no_files;                 /* accepting failed: not again at once   */
 	char *path;
 } ctl = { .lock = PTHREAD_MUTEX_INITIALIZER, .listen_fd = -1, .wake_fd = -1 };
@@ -284,7 +285,7 @@ static void *serve(void *arg)
 		nfds_t k = 2;
 		bool at_work = false, unread = false, stop;
 
-		f[0] = (struct pollfd){ ctl.no_files ? -1 : ctl.listen_fd, POLLIN, 0 };
+		f[0] = (struct pollfd){ ctl.no_files || ctl.is_paused ? -1 : ctl.listen_fd, POLLIN, 0 };
 		f[1] = (struct pollfd){ ctl.wake_fd, POLLIN, 0 };
 		MK_LIST_EACH(x, &ctl.peers) {
 			struct peer *p = MK_CONTAINER(x, struct peer, node);
@@ -393,6 +394,13 @@ fail:
 		close(ctl.wake_fd);
 	ctl.listen_fd = ctl.wake_fd = -1;
 	return -MK_EIO;
+}
+
+void mk_ctl_pause(bool is_paused)
+{
+	ctl.is_paused = is_paused;
+	if (ctl.wake_fd >= 0)
+		wake();
 }
 
 void mk_ctl_stop(void)

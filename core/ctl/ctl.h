@@ -25,6 +25,8 @@ void mk_commands_stop(void);
  * Main thread, after mk_commands_start.
  */
 int  mk_ctl_start(const char *socket_path, struct mk_diag *d);
+/* While it is paused, new connections wait. Main thread; also before mk_ctl_start. */
+void mk_ctl_pause(bool is_paused);
 /* What was asked for is finished and answered. Main thread, which then serves no
  * mk_main_call; before mk_commands_stop. */
 void mk_ctl_stop(void);

@@ -261,6 +261,8 @@ static int open_what_is_one_s(const struct mk_config *c, struct mk_diag *d)
 		return r;
 	if (takes_over)
 		mk_moving_begin();
+	/* A command that came before go_on_as_server would find no cluster and no sessions. */
+	mk_ctl_pause(takes_over);
 	if ((r = open_listeners(c, d)) < 0 || (r = mk_ctl_start(c->control_socket, d)) < 0)
 		return r;
 	mk_app.ctl = true;
@@ -312,6 +314,7 @@ static int go_on_as_server(struct mk_diag *d)
 			mk_clustering->await();
 		log_replay(mk_moving_end());
 		mk_workers_hush(false);
+		mk_ctl_pause(false);
 	}
 	return r;
 }
