@@ -371,24 +371,29 @@ static void hear(struct mk_inst *i, void *data)
 	mk_free(n);
 }
 
-static void on_notice(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
+void sse_notify(struct mk_inst *i, const struct mk_jid *me, struct mk_str notice)
 {
 	int64_t id;
 
-	(void)e, (void)q;
-	if (m->bytes.n < sizeof id)
+	if (notice.n < sizeof id)
 		return;
-	memcpy(&id, m->bytes.p, sizeof id);
+	memcpy(&id, notice.p, sizeof id);
 	pthread_mutex_lock(&lock);
-	for (const struct stream *s = first_of(m->about); s != NULL; s = next_of(s)) {
+	for (const struct stream *s = first_of(me); s != NULL; s = next_of(s)) {
 		struct notice *n = mk_alloc(sizeof *n);
 
-		*n = (struct notice){ mk_jid_ref(s->me), s->number, id, m->bytes.n > sizeof id
-			? mk_strndup(m->bytes.p + sizeof id, m->bytes.n - sizeof id) : NULL };
+		*n = (struct notice){ mk_jid_ref(s->me), s->number, id, notice.n > sizeof id
+			? mk_strndup(notice.p + sizeof id, notice.n - sizeof id) : NULL };
 		mk_worker_ask(i, s->worker, hear, n);
 	}
 	pthread_mutex_unlock(&lock);
+}
+
+static void on_notice(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+	struct mk_cluster_question *q)
+{
+	(void)e, (void)q;
+	sse_notify(i, m->about, m->bytes);
 }
 
 /* The client went while the plugin still looked whether it may hear. */

@@ -44,6 +44,12 @@ extern const struct mk_http_stream sse_stream;
 const struct mk_archive_svc *sse_archive(struct mk_inst *i, const struct mk_jid *account,
 	struct mk_inst **inst_out);
 
+/* ---- sse.c, for watch.c ---- */
+
+/* Tells this node's streams of an account that a message has come. notice: its id, then its text if the
+ * archive does not keep it. Workers only. */
+void sse_notify(struct mk_inst *i, const struct mk_jid *me, struct mk_str notice);
+
 /* ---- watch.c, for sse.c ---- */
 
 int watch_start(struct mk_inst *i);

@@ -81,6 +81,12 @@ static void settle(struct mk_inst *i, struct mk_store *st, void *data)
 
 static void tell(struct mk_inst *i, const struct mk_jid *me, int node, struct mk_str notice)
 {
+	/* A cluster message would wait behind the account's queued stanzas. By then a stream may have read
+	 * so far ahead that it no longer remembers the id, and would send the event again. */
+	if (node == MK_CLUSTER_HERE) {
+		sse_notify(i, me, notice);
+		return;
+	}
 	mk_cluster_tell(i, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg), .version = 1,
 		.name = "news", .node = node, .about = me, .bytes = notice });
 }
