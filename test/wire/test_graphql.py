@@ -9,6 +9,8 @@ import mk
 import pytest
 from mk.graphql import PATH, GraphQL
 
+pytestmark = mk.without("auth-token", why="one test asks for an operation whose plugin does not run")
+
 ROOT = ("root", "geheim")
 COUNT = '{ account { countUsers(domain: "%s") } }'
 
@@ -104,7 +106,6 @@ def test_bad_documents(root, document, code, path):
     assert (status, e["extensions"]["code"], e["path"]) == (400, code, path) and e["message"]
 
 
-@mk.without("auth-token", why="it asks for an operation whose plugin does not run")
 def test_errors_of_operations_are_no_errors_of_the_request(s, root):
     assert root.run(COUNT % "nope") == (200, {
         "errors": [{"path": ["account", "countUsers"], "message": "This server has no such domain",

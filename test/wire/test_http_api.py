@@ -8,6 +8,8 @@ import pytest
 import mk
 from mk.http import Http
 
+pytestmark = mk.without("console", why="it needs http-api, which one test stops")
+
 
 @pytest.fixture(scope="module")
 def s():
@@ -53,7 +55,6 @@ def test_refusals(s):
         assert h.get("/api/status").status == 405
 
 
-@mk.without("console", why="it needs http-api, which then can't stop")
 def test_a_command_that_stops_the_plugin_which_asks_for_it(s):
     """It is answered, and nothing waits for itself."""
     status, _ = post(s, "plugin/stop", '{"name": "http-api"}')

@@ -69,6 +69,15 @@ def pytest_runtest_setup(item):
     mk.plugins.turned_off = tuple(sorted(marked | not_installed()))
 
 
+@pytest.hookimpl(hookwrapper=True)
+def pytest_fixture_setup(request):
+    """A fixture that several tests share follows the marks of their file, not those of the first test."""
+    before = mk.plugins.turned_off
+    pytest_runtest_setup(request.node)
+    yield
+    mk.plugins.turned_off = before
+
+
 def complete(server):
     """What a shared server has beyond the default settings."""
     server.http_port = server.add_http()
