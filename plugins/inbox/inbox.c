@@ -170,6 +170,9 @@ static bool read_room(struct mk_inst *i, const struct mk_ev_stanza *ev, struct n
 	}
 	a = affiliation(ev->stanza, ev->to);
 	n->is_over = mk_streq(a, "none") && c->remove_on_kicked;
+	/* Like a marker, the notice stays in the journal until its row is written. */
+	if (n->is_over)
+		n->marker = ev->stanza;
 	if (n->is_over || !c->aff_changes)
 		n->message = NULL;
 	return a != NULL && (n->is_over || n->message != NULL);

@@ -45,3 +45,15 @@ def test_a_message_to_a_client_that_is_catching_up_is_copied_to_the_others():
         s.chat("ann/phone", "bob/phone", "settle")
         del phone.acknowledge, phone.read_archive
         phone.read_archive("bob")
+
+
+def test_a_crash_does_not_bring_back_the_conversation_of_a_room_that_was_left():
+    """The resumption acknowledges the room's notice before the inbox has written its row."""
+    with Story() as s:
+        s.login("dan/laptop")
+        s.add_members("dan/laptop", "crew", "bob")
+        s.upgrade()
+        s.leave("dan/laptop", "crew")
+        s.lose_connection("dan/laptop")
+        s.resume("dan/laptop")
+        s.kill()
