@@ -4,9 +4,7 @@ import atexit
 import functools
 import json
 import os
-import select
 import shutil
-import signal
 import socket
 import tempfile
 import time
@@ -52,7 +50,7 @@ class OneServer:
         shutil.copytree(certificate(), os.path.join(folder, "certs"))
         self.server = mk.Server(folder=folder)
         self.server.own_folder = True
-        self.sink, self.proxy, self.upgraded_pid = Hook(), None, None
+        self.sink, self.proxy = Hook(), None
         component.listen(self.server)
         wanted = {**mk.plugins.defaults(first=True), **PLUGINS, "events": {"url": self.sink.url}, **plugins}
         config = self.server.config
@@ -104,20 +102,13 @@ class OneServer:
 
     def upgrade(self):
         self.ctl("upgrade")
-        self.upgraded_pid = self.ctl("status")[0]["pid"]
 
     def restart(self):
         self.server.restart()
-        self.upgraded_pid = None
 
     def kill(self):
-        """kill -9, and a new start. After an upgrade, the server is a descendant of the first process."""
-        process = os.pidfd_open(self.upgraded_pid or self.server.pid)
-        signal.pidfd_send_signal(process, signal.SIGKILL)
-        select.select([process], [], [], TIMEOUT)
-        os.close(process)
+        """kill -9, and a new start."""
         self.server.kill()
-        self.upgraded_pid = None
         if self.proxy:
             self.proxy.refuse = False
         self.server.start()

@@ -2,7 +2,6 @@
 
 import itertools
 import os
-import signal
 import sys
 
 import pytest
@@ -172,7 +171,6 @@ def test_copies_count_after_the_clock_was_set_back(nodes, sm, connect, session_c
     # The copies have left before this, on the same lanes.
     for s in n[:2]:
         connect(n[0].account(), server=s).settle(c.account.jid)
-    os.kill(n[2].ctl_json("status")[0]["pid"], signal.SIGKILL)
     n[2].kill()
     back = resume(sm, c, n[0], h) if session_copies else connect(c.account, server=n[0], presence="")
     take(back, "after")

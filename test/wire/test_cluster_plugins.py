@@ -152,9 +152,9 @@ def test_nobody_waits_for_what_an_upgrade_ends(nodes, connect):
                "upgrade</ask></iq>" % (nodes[0].domain, to))
     notes(connect(nodes[0].account(), server=nodes[0]), b="late:before the upgrade",
           c="late:before the upgrade")
-    pid = nodes[2].ctl_json("status")[0]["pid"]
+    pid = nodes[2].pid
     nodes[2].ctl("upgrade")
-    assert nodes[2].ctl_json("status")[0]["pid"] != pid
+    assert nodes[2].pid != pid
     for c, to in zip(clients, "bc"):
         late = c.answer("late")
         assert [(r.get("node"), r.get("err")) for r in children(late[0])] == [(to, "-12")]

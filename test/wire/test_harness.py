@@ -1,7 +1,10 @@
-"""The harness itself: the shared server runs every plugin, and a skip fails unless it is listed."""
+"""The harness itself: the shared server runs every plugin, and a skip fails unless it is listed, and a
+Server follows its process through upgrades."""
 
 import os
+import select
 import shutil
+import signal
 import subprocess
 import sys
 import time
@@ -11,6 +14,7 @@ import pytest
 import mk
 from mk import peers, plugins
 from mk.client import TIMEOUT
+from mk.process import freeze, thaw
 from mk.server import BUILD, ROOT
 
 
@@ -47,6 +51,37 @@ def test_a_marker_turns_a_plugin_off(server, make_server):
 def test_a_plugin_is_not_turned_off_without_a_reason():
     with pytest.raises(AssertionError, match="mk.off"):
         mk.Server({"host_types": {"people": {"plugins": {"mam": None}}}})
+
+
+@pytest.mark.parametrize("upgrades", [1, 2])
+def test_a_hard_restart_after_an_upgrade_is_a_crash(make_server, online, upgrades):
+    s = make_server()
+    online(s, 1)
+    for _ in range(upgrades):
+        s.ctl("upgrade")
+    serving = os.pidfd_open(s.ctl_json("status")[0]["pid"])
+    s.kill()
+    has_ended = select.select([serving], [], [], 0)[0]
+    os.close(serving)
+    assert has_ended and not s.alive()
+    online(s.start(), 1)
+
+
+def test_the_serving_process_is_measured_after_an_upgrade(make_server):
+    s = make_server()
+    for _ in range(2):
+        s.ctl("upgrade")
+        assert s.pid == s.ctl_json("status")[0]["pid"] != s.process.pid
+    assert s.alive() and s.descriptors() > 10 and s.rss() > 1 << 20
+    pid = s.pid
+    freeze(pid)
+    try:
+        assert s.pid == pid
+    finally:
+        thaw(pid)
+    os.kill(pid, signal.SIGKILL)
+    until(lambda: not s.alive())
+    s.kill()
 
 
 @pytest.mark.parametrize("source, passes", [

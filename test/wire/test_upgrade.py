@@ -38,15 +38,11 @@ def install(folder, script=None):
     os.rename(new, str(folder / "meerkatd"))
 
 
-def pid_of_server(s):
-    return s.ctl_json("status")[0]["pid"]
-
-
 def upgrade(s, *words):
-    before = pid_of_server(s)
+    before = s.pid
     row = s.ctl_json("upgrade", *words)[0]
     assert row["from"] == row["to"]
-    assert pid_of_server(s) != before
+    assert s.pid != before
     return row
 
 
@@ -85,7 +81,7 @@ def test_who_connects_is_served_at_any_moment(installed):
         upgrade(s)
     assert crowd.end() > 0
     # Whoever started the server still has the process that it knows, which passes signals on.
-    assert s.alive() and s.pid == first != pid_of_server(s)
+    assert s.alive() and s.process.pid == first != s.pid
 
 
 def test_what_waits_for_somebody_is_there_afterwards(installed, connect):
@@ -110,11 +106,11 @@ BROKEN = {
 def test_the_old_program_goes_on_if_the_new_one_is_broken(installed, connect, script, reason):
     s = installed()
     a, b = (connect(s.account(u), server=s, presence="") for u in ("alice", "bob"))
-    pid = pid_of_server(s)
+    pid = s.pid
     install(s.program, script)
     r = s.ctl("upgrade", "--wait", 2, check=False)
     assert r.returncode != 0 and reason in r.stderr, r.stderr
-    assert pid_of_server(s) == pid
+    assert s.pid == pid
     a.message(b.jid, "still here")
     assert text(b.until(lambda e: name(e) == "message"), "body") == "still here"
     install(s.program)
@@ -143,7 +139,7 @@ def test_the_old_program_takes_everything_back(installed, connect):
     a = connect(alice, server=s, presence="")
     a.message(bob.jid, "before")
     a.settle(bob.jid)
-    pid = pid_of_server(s)
+    pid = s.pid
     with socket.socket() as other:
         other.bind(("127.0.0.1", 0))
         other.listen()
@@ -153,7 +149,7 @@ def test_the_old_program_takes_everything_back(installed, connect):
         for _ in range(2):
             r = s.ctl("upgrade", check=False)
             assert r.returncode != 0 and "in use" in r.stderr, r.stderr
-    assert pid_of_server(s) == pid
+    assert s.pid == pid
     a.message(bob.jid, "after")
     a.settle(bob.jid)
     s.config["listeners"].pop()
@@ -168,7 +164,7 @@ def test_an_upgrade_overtakes_the_end_of_the_one_before(installed, connect):
     know the newest server all the same: it passes signals on, and the server ends with it."""
     s = installed()
     upgrade(s)
-    old = pid_of_server(s)
+    old = s.pid
     connect(server=s).start()
     s.ctl("upgrade")
     with contextlib.suppress(FileNotFoundError, ProcessLookupError):       # it has ended already
@@ -185,9 +181,9 @@ def test_an_upgrade_overtakes_the_end_of_the_one_before(installed, connect):
 def test_the_same_program_is_only_reloaded_if_asked_so(installed):
     """As the systemd unit does it."""
     s = installed()
-    pid = pid_of_server(s)
+    pid = s.pid
     assert "nothing changed" in s.ctl("upgrade", "--or-reload").stdout
-    assert pid_of_server(s) == pid
+    assert s.pid == pid
     install(s.program)
     upgrade(s, "--or-reload")
 

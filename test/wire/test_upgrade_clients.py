@@ -19,9 +19,9 @@ def s(make_server):
 
 
 def upgrade(s):
-    before = s.ctl_json("status")[0]["pid"]
+    before = s.pid
     s.ctl("upgrade")
-    assert s.ctl_json("status")[0]["pid"] != before
+    assert s.pid != before
 
 
 def body(el):

@@ -27,10 +27,6 @@ def s(make_server):
     return with_stateful(make_server)
 
 
-def pid(s):
-    return s.ctl_json("status")[0]["pid"]
-
-
 def counts(row):
     return row["disconnected"], row["can_resume"], row["rooms_lost"]
 
@@ -41,10 +37,10 @@ def take(c, what):
 
 
 def refused(s, reason, *words):
-    before = pid(s)
+    before = s.pid
     r = s.ctl("upgrade", "--strict", *words, check=False)
     assert r.returncode == 1 and reason in r.stderr, r.stderr
-    assert pid(s) == before
+    assert s.pid == before
 
 
 def with_tls_1_2(s, sm):
@@ -59,21 +55,21 @@ def with_tls_1_2(s, sm):
 
 def test_nobody_is_lost(s, connect):
     c = connect(s.account(), server=s, presence="")
-    before = pid(s)
+    before = s.pid
     for words in ("--dry-run",), ("--dry-run", "--strict"):
         assert s.ctl_json("upgrade", *words) == [
             {"disconnected": 0, "can_resume": 0, "rooms_lost": 0, "reasons": ""}]
-    assert pid(s) == before
+    assert s.pid == before
     assert counts(s.ctl_json("upgrade", "--strict")[0]) == (0, 0, 0)
-    assert pid(s) != before
+    assert s.pid != before
     c.ping()
 
 
 def test_an_unknown_flag_is_never_taken_for_a_plain_upgrade(s):
     """So it goes with the flags of a newer meerkatctl, too."""
-    before = pid(s)
+    before = s.pid
     assert s.ctl("upgrade", "--of-tomorrow", check=False).returncode != 0
-    assert pid(s) == before
+    assert s.pid == before
 
 
 def test_tls_1_2(s, sm):

@@ -1,8 +1,47 @@
-"""Processes of servers, ours and others, that a test holds still for a while."""
+"""Processes of servers, ours and others: finding, pausing and killing them."""
 
+import contextlib
+import glob
 import os
+import select
 import signal
 import time
+
+GONE = (FileNotFoundError, ProcessLookupError)
+
+
+def descendants(pid):
+    found = []
+    for path in glob.glob("/proc/%d/task/*/children" % pid):
+        with contextlib.suppress(*GONE), open(path) as f:
+            for child in map(int, f.read().split()):
+                found += [child, *descendants(child)]
+    return found
+
+
+def named(program, root):
+    """Root and its descendants that run the program, oldest first, as (pid, whether it has ended)."""
+    # A process whose parent ends during a pass can be missed, so two passes must agree.
+    before, pids = None, descendants(root)
+    while pids != before:
+        before, pids = pids, descendants(root)
+    found = []
+    for pid in root, *pids:
+        with contextlib.suppress(*GONE), open("/proc/%d/stat" % pid) as f:
+            name, _, rest = f.read().partition("(")[2].rpartition(")")
+            fields = rest.split()
+            if name == program:
+                found.append((int(fields[19]), pid, fields[0] in "ZX"))      # 19: the start time
+    return [(pid, has_ended) for _, pid, has_ended in sorted(found)]
+
+
+def kill_and_wait(pid):
+    """kill -9 for a process that need not be our child. Returns when its files are closed."""
+    with contextlib.suppress(ProcessLookupError), os.fdopen(os.pidfd_open(pid), "rb", 0) as process:
+        signal.pidfd_send_signal(process.fileno(), signal.SIGKILL)
+        poll = select.poll()
+        poll.register(process, select.POLLIN)
+        assert poll.poll(60000), "process %d did not end" % pid
 
 
 def is_frozen(pid):

@@ -16,6 +16,7 @@ import time
 
 from . import certs, database, plugins
 from .client import Client
+from .process import kill_and_wait, named
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.dirname(
     os.path.abspath(__file__)))))
@@ -235,16 +236,17 @@ class Server:
         try:
             status = self.process.wait(timeout)
         except subprocess.TimeoutExpired:
-            self.process.kill()
-            self.process.wait()
+            self.kill()
             status = "none: it did not end within %g s" % timeout
         self.process = None
         self.check_log()
         assert status == 0, "exit status %s:\n%s" % (status, self.log()[-4000:])
 
     def kill(self):
-        """kill -9"""
+        """kill -9, also for the processes that upgrades have started."""
         if self.process:
+            for pid, _ in reversed(self._daemons()):
+                kill_and_wait(pid)
             self.process.kill()
             self.process.wait()
             self.process = None
@@ -271,12 +273,24 @@ class Server:
             if self.own_folder and not os.environ.get("MEERKAT_TEST_KEEP"):
                 shutil.rmtree(self.folder, ignore_errors=True)
 
+    def _daemons(self):
+        """Its meerkatd processes, as (pid, whether it has ended). The last one serves.
+
+        self.process stays after an upgrade, but only passes signals on (core/main/follow.c). This
+        reads /proc instead of asking the server, which may be frozen."""
+        if self.process is None or self.process.poll() is not None:
+            return []
+        return named("meerkatd", self.process.pid)
+
     def alive(self):
-        return self.process is not None and self.process.poll() is None
+        daemons = self._daemons()
+        return bool(daemons) and not daemons[-1][1]
 
     @property
     def pid(self):
-        return self.process.pid
+        """The process that serves. After an upgrade, that is not self.process."""
+        daemons = self._daemons()
+        return daemons[-1][0] if daemons else self.process.pid
 
     # ---- looking at it ------------------------------------------------------
 
