@@ -73,7 +73,16 @@ def test_the_tests_in_the_readme(installed, author, example, build_backend, tmp_
     build_backend()
     readme = pathlib.Path(installed, "usr/share/doc/meerkat-dev/README.md").read_text()
     (tmp_path / "test_readme.py").write_text("\n".join(re.findall("```python\n(.*?)```", readme, re.S)))
-    assert "2 passed" in author("make && meerkat-test test_readme.py")
+    assert "3 passed" in author("make && meerkat-test test_readme.py")
+
+
+def test_the_guides_refer_to_installed_files(installed):
+    folder = pathlib.Path(installed, "usr/share/doc/meerkat-dev")
+    for guide in folder.rglob("*.md"):
+        for target in re.findall(r"\]\(([^):#]+)[)#]", guide.read_text()):
+            assert (guide.parent / target).exists(), "%s links to %s" % (guide, target)
+    for name in re.findall(r"`(\w+\.md)`", (folder / "README.md").read_text()):
+        assert (folder / name).exists(), name
 
 
 def test_a_backend_passes_the_suite(author, build_backend):
