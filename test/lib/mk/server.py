@@ -284,7 +284,9 @@ class Server:
 
     def alive(self):
         daemons = self._daemons()
-        return bool(daemons) and not daemons[-1][1]
+        if daemons and daemons[-1][1]:
+            return False
+        return self.process is not None and self.process.poll() is None
 
     @property
     def pid(self):
