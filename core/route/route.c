@@ -344,7 +344,8 @@ static void recover(struct mk_parcel *p, struct mk_entity *e)
 	ev.ev = (struct mk_ev_stanza){ .stanza = s, .entity = e, .from = s->from,
 		.to = s->to != NULL ? s->to : p->to, .match = s->match };
 	p->stanza = NULL;
-	if (d != NULL)
+	/* Handlers rely on a sender, which a faulty node may have left out. */
+	if (d != NULL && s->from != NULL)
 		mk_event_run(&ev, mk_dispatch(d->type));
 	else
 		recover_then(&ev, MK_NEXT);
