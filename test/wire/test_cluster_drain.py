@@ -153,6 +153,9 @@ def test_a_ledger_of_a_drain(nodes, sm):
     people = [sm(nodes[0].account(), server=third).login(presence="") for _ in range(20)]
     for c in people:
         c.enable()
+        # For each message of a stranger, antispam would ask the database.
+        c.message(speaker.jid, "hello")
+        speaker.until(lambda e: name(e) == "message")
     draining = threading.Thread(target=third.ctl_json, args=("cluster", "drain"))
     draining.start()
     count = 0
