@@ -379,7 +379,7 @@ static int session_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_sess
 	(void)version;
 	if (key.n == 0 || key.n >= KNOWN_KEY)
 		return 0;
-	/* "cCLIENT KEY": an answer that counted for this client alone (ask_alone). It is asked about KEY again. */
+	/* "cCLIENT KEY": an answer that counted for this client alone (ask_alone). Ask about KEY. */
 	if (key.p[0] == 'c' && key.n > prefix)
 		key = (struct mk_str){ key.p + prefix, key.n - prefix };
 	of->known = cache_get(c->cache, key, true);

@@ -101,8 +101,9 @@ def test_shrinking_keeps_what_the_failure_needs_and_its_preconditions():
     plot = next(p for p in map(steps.generate, range(5, 500, 5)) if fails(p))
     short = shrink(plot, fails)
     assert short.database == "sqlite"
-    assert [step[0] for step in short.steps] in (["login", "join", "say", "upgrade"],
-                                                 ["login", "add_members", "say", "upgrade"])
+    assert fails(short) and len(short.steps) <= 6 and steps.possible(short, []) == short
+    for k in range(len(short.steps)):
+        assert not fails(steps.possible(Plot("sqlite", short.steps[:k] + short.steps[k + 1:]), []))
 
 
 def test_a_failure_is_printed_as_a_short_test_that_fails_in_the_same_way():
