@@ -390,7 +390,11 @@ static int start(struct mk_inst *i)
 	if (r >= 0)
 		r = mk_on_stanza_deliver(i, MK_PRIO_GUARD, MK_M_MESSAGE, rtbl_on_message);
 	if (r >= 0)
+		r = known_start(i);
+	if (r >= 0)
 		r = held_start(i);
+	if (r >= 0)
+		r = removal_start(i);
 	if (r >= 0)
 		r = rooms_start(i);
 	if (r >= 0)

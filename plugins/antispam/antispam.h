@@ -4,6 +4,7 @@
  * question.c   what a stranger has to answer
  * known.c      with whom a user has to do
  * held.c       what waits until the user, or an answer, lets it in
+ * removal.c    deletes the rows of other users that name a removed account
  * rtbl.c       block lists that other servers publish
  * rooms.c      rooms ask whether somebody is on them
  * antispam.c   what becomes of a stranger's stanza, and the plugin
@@ -45,6 +46,10 @@ void known_forget(struct mk_entity *e);                /* e may be NULL         
 int known_read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_jid *other);
 int known_write(struct mk_store *st, const struct mk_jid *user, const struct mk_jid *other);
+/* In a job: the user of partition (domain, user) no longer knows other, in storage and in memory. */
+int known_erase(struct mk_inst *i, struct mk_store *st, const struct mk_value *partition,
+	const struct mk_jid *other);
+int known_start(struct mk_inst *i);
 
 /* ---- held.c: in jobs; 0 or -MK_E... -------------------------------------------------------- */
 
@@ -63,7 +68,14 @@ int held_release(struct mk_inst *i, struct mk_store *st, const struct mk_jid *us
 	const struct mk_jid *sender);
 /* At the user's home: logs that storage failed, and lets the user's next message try again. */
 void held_release_failed(struct mk_inst *i, const struct mk_jid *user);
+/* Deletes what waits of sender for the user of partition (domain, user). */
+int held_erase(struct mk_inst *i, struct mk_store *st, const struct mk_value *partition,
+	const struct mk_jid *sender);
 int held_start(struct mk_inst *i);
+
+/* ---- removal.c ------------------------------------------------------------------------------- */
+
+int removal_start(struct mk_inst *i);
 
 /* ---- rtbl.c ---------------------------------------------------------------------------------- */
 

@@ -23,8 +23,8 @@ static const struct mk_column columns[] = {
 enum { C_DOMAIN, C_USER, C_UID, C_SENDER, C_ANSWER, C_STANZA, C_COUNT };
 const struct mk_table held_table = { .size = sizeof held_table, .version = 1,
 	.name = "antispam_held", .columns = columns, .flags = MK_TABLE_OWNED | MK_TABLE_TIME,
-	.addresses = MK_ADDRESSES(
-		{ "sender stanza", MK_ADDRESS_KEPT, "a message that waits for another user" }) };
+	.addresses = MK_ADDRESSES({ "sender", MK_ADDRESS_ERASED, NULL },
+		{ "stanza", MK_ADDRESS_KEPT, "a waiting message between two others may mention the account" }) };
 
 static int failure(enum mk_store_status s) { return s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO; }
 
@@ -75,6 +75,21 @@ int held_put(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	if (r == MK_STORE_OK)
 		mk_metric_add(i, HELD, 1);
 	return r == MK_STORE_OK ? 0 : failure(r);
+}
+
+int held_erase(struct mk_inst *i, struct mk_store *st, const struct mk_value *partition,
+	const struct mk_jid *sender)
+{
+	struct mk_value equals[C_COUNT] = { [C_SENDER] = mk_text(mk_jid_bare(sender)) };
+	struct mk_range r = { .size = sizeof r, .equals = equals };
+	uint64_t n = 0;
+	/* Few users have such rows, and a read costs less than a write. */
+	enum mk_store_status s = mk_count_rows(st, &held_table, partition, &r, &n);
+
+	(void)i;
+	if (s == MK_STORE_OK && n != 0)
+		s = mk_delete_range(st, &held_table, partition, &r, &n);
+	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : failure(s);
 }
 
 /* ---- release ------------------------------------------------------------------------------------ */

@@ -4,6 +4,7 @@
  * His contacts, and those to whom he wrote himself. The second are rows of a table. Whom he wrote to
  * since he logged in is a slot, too: a few hashes, so that a conversation costs no storage call.
  */
+#include <meerkat/cluster.h>
 #include <meerkat/svc/roster.h>
 
 #include "antispam.h"
@@ -17,7 +18,7 @@ static const struct mk_column columns[] = {
 };
 const struct mk_table known_table = { .size = sizeof known_table, .version = 1,
 	.name = "antispam_known", .columns = columns, .flags = MK_TABLE_OWNED,
-	.addresses = MK_ADDRESSES({ "other", MK_ADDRESS_KEPT, "whom another user has written to" }) };
+	.addresses = MK_ADDRESSES({ "other", MK_ADDRESS_ERASED, NULL }) };
 
 #define RECENT 64
 struct recent { uint64_t hash[RECENT]; uint32_t next; };
@@ -92,3 +93,40 @@ int known_write(struct mk_store *st, const struct mk_jid *user, const struct mk_
 
 	return s == MK_STORE_OK ? 0 : failure(s);
 }
+
+/* ---- when other's account is removed ------------------------------------------------------------ */
+
+#define FORGET "forget"
+
+static void on_forget(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+	struct mk_cluster_question *q)
+{
+	(void)i;
+	(void)m;
+	known_forget(e);
+	if (q != NULL)
+		mk_cluster_answer(&q, 0, MK_STR_NONE);
+}
+
+int known_erase(struct mk_inst *i, struct mk_store *st, const struct mk_value *partition,
+	const struct mk_jid *other)
+{
+	struct mk_value key[] = { partition[0], partition[1], mk_text(mk_jid_bare(other)) };
+	struct mk_jid *user;
+	struct mk_row row;
+	/* Few users have the row, and a read costs less than a write. */
+	enum mk_store_status s = mk_get(st, &known_table, key, &row);
+
+	if (s != MK_STORE_OK)
+		return s == MK_STORE_NOTFOUND ? 0 : failure(s);
+	s = mk_delete(st, &known_table, key);
+	/* Also after a failure: the row may be gone, and a second removal would not find this user. */
+	if (mk_jid_make(mk_value_str(&key[1]), mk_value_str(&key[0]), MK_STR_NONE, &user) == 0) {
+		mk_cluster_tell(i, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg),
+			.version = 1, .name = FORGET, .node = MK_CLUSTER_ALL, .about = user });
+		mk_jid_unref(&user);
+	}
+	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : failure(s);
+}
+
+int known_start(struct mk_inst *i) { return mk_cluster_handle(i, FORGET, 1, on_forget); }

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from mk import NS, child, messages, name, settled, text
+from mk import NS, child, messages, name, server as mk_server, settled, text
 from mk.blocking import condition
 from mk.contacts import befriend
 
@@ -116,3 +116,31 @@ def test_settings(make_server, wrong):
     s.write_config()
     p = s.ctl("check-config", s.path("meerkat.yml"), check=False)
     assert p.returncode != 0 and "blocked" in p.stderr + p.stdout
+
+
+@pytest.mark.parametrize("domain", [mk_server.DOMAIN, mk_server.STRANGE])
+def test_the_next_owner_of_a_name_is_a_stranger(make_server, connect, domain):
+    """Ben has written to Ann, and her message to Dan waits. Neither counts once her account is removed."""
+    s = make_server({"host_types": {t: {"plugins": {"antispam": {"messages": "hold"}}}
+                                    for t in ("people", "strangers")}})
+    ann, eve = (connect(s.account(n), server=s, presence="") for n in ("ann", "eve"))
+    ben, dan = (connect(s.account(n, domain), server=s, presence="") for n in ("ben", "dan"))
+    for c in ann, eve:
+        ben.message(c.bare, "Hello")
+        c.message(dan.bare, "old, of " + c.bare)
+        for told, sender in (c, ben), (dan, c):
+            told.until(lambda e: sender.bare + ", whom you don't know" in (text(e, "body") or ""))
+    s.ctl("account", "unregister", ann.bare)
+
+    ann = connect(s.account("ann"), server=s, presence="")
+    ann.message(ben.bare, "new")
+    assert ben.until(lambda e: name(e) == "message").get("from") == domain     # the notice
+    ann.message(dan.bare, "new")
+    assert dan.until(lambda e: name(e) == "message").get("from") == domain
+    dan.message(ann.bare, "Yes?")
+    assert text(dan.until(lambda e: name(e) == "message"), "body") == "new"
+    # The rows that name somebody else stay.
+    eve.message(ben.bare, "known")
+    assert text(ben.until(lambda e: name(e) == "message"), "body") == "known"
+    dan.message(eve.bare, "Yes?")
+    assert text(dan.until(lambda e: name(e) == "message"), "body") == "old, of " + eve.bare
