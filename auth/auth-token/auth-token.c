@@ -184,6 +184,8 @@ static bool is_over(const struct token *t)
 static enum mk_sasl_result refused(struct mk_inst *i, struct mk_sasl *x, const char *condition)
 {
 	mk_metric_add(i, M_FAILED, 1);
+	if (strcmp(condition, "not-authorized") == 0)
+		mk_sasl_note(x, "failure-reason", "the token was not accepted");
 	return mk_sasl_fail(x, condition);
 }
 

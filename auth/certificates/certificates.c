@@ -219,9 +219,12 @@ static enum mk_auth_answer judge(const struct login *l, enum own *what, const ch
 static enum mk_sasl_result refuse(const struct login *l, const char *condition, const char *why)
 {
 	mk_metric_add(l->inst, M_REFUSED, 1);
-	if (why != NULL)
+	if (why != NULL) {
 		mk_log(l->inst, MK_INFO, "a certificate is refused", "user=%s reason=%s",
 			l->user != NULL ? mk_jid_full(l->user) : "", why);
+		mk_sasl_note(l->sasl, "failure-reason",
+			mk_arena_printf(l->arena, "the certificate is refused: %s", why));
+	}
 	return mk_sasl_fail(l->sasl, condition);
 }
 

@@ -321,8 +321,10 @@ static enum mk_sasl_result login(const struct login *l, struct mk_store *st)
 			return refused(l, M_FAILED, "not-authorized");
 		if (place[EXPIRES].as.i <= mk_wall_ms())
 			return refused(l, M_EXPIRED, "credentials-expired");
-		if (l->count >= 0 && l->count <= place[COUNT].as.i)
+		if (l->count >= 0 && l->count <= place[COUNT].as.i) {
+			mk_sasl_note(l->x, "failure-reason", "the token's counter was used before");
 			return refused(l, M_REPLAYED, "not-authorized");
+		}
 		/* A directory does not tell when somebody is gone. */
 		enum mk_auth_answer exists = mk_account_exists(st, l->user);
 		if (exists != MK_AUTH_YES)
@@ -355,6 +357,8 @@ static enum mk_sasl_result step_stored(struct mk_inst *i, struct mk_sasl *x, str
 		return refused(&l, M_MALFORMED, "malformed-request");
 	if (mk_jid_make(l.local, mk_sasl_domain(x), MK_STR_NONE, &l.user) < 0 ||
 	    mk_jid_local(l.user).n == 0) {
+		mk_sasl_note(x, "invalid-name", mk_utf8_valid(l.local.p, l.local.n)
+			? mk_arena_strndup(mk_sasl_arena(x), l.local.p, l.local.n) : "(not UTF-8)");
 		r = refused(&l, M_FAILED, "not-authorized");
 	} else {
 		mk_sasl_claim(x, l.user);

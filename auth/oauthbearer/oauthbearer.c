@@ -225,6 +225,8 @@ static enum mk_sasl_result explain(struct mk_inst *i, struct mk_sasl *x)
 static enum mk_sasl_result refuse(struct mk_inst *i, struct mk_sasl *x, const char *condition)
 {
 	mk_metric_add(i, M_REFUSED, 1);
+	if (strcmp(condition, "not-authorized") == 0)
+		mk_sasl_note(x, "failure-reason", "the token was not accepted");
 	return mk_sasl_fail(x, condition);
 }
 

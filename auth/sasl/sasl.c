@@ -189,8 +189,10 @@ static enum mk_sasl_result refuse(struct mk_inst *i, struct mk_sasl *x, const ch
 	const char *why)
 {
 	mk_metric_add(i, M_REFUSED, 1);
-	if (why != NULL)
+	if (why != NULL) {
 		mk_log(i, MK_INFO, "a Kerberos login is refused", "reason=%s", why);
+		mk_sasl_note(x, "failure-reason", why);
+	}
 	return mk_sasl_fail(x, condition);
 }
 

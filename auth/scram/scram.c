@@ -48,6 +48,12 @@ static enum mk_sasl_result refused(struct mk_inst *i, struct mk_sasl *x, const c
 	return mk_sasl_fail(x, condition);
 }
 
+/* For the log and the hook login_failed: the failure says nothing about the password. */
+static void protocol_error(struct mk_sasl *x, const char *reason)
+{
+	mk_sasl_note(x, "protocol-error", reason);
+}
+
 /* ---- reading messages (RFC 5802 7) ---------------------------------------------- */
 
 /* What is left of a message; p NULL after its last attribute. */
@@ -280,50 +286,76 @@ static int expect_binding(struct mk_sasl *x, struct exchange *e, const struct fi
 	return 0;
 }
 
-static enum mk_sasl_result first(struct mk_inst *i, struct mk_sasl *x, struct exchange *e,
-	struct mk_str data)
+/* Tells the core whom the client has named. A reference, or NULL if that can't be a user. */
+static struct mk_jid *claim(struct mk_sasl *x, struct mk_str name)
+{
+	struct mk_jid *user = NULL;
+
+	if (name.n == 0)
+		return NULL;
+	if (mk_jid_make(name, mk_sasl_domain(x), MK_STR_NONE, &user) == 0 && mk_jid_local(user).n != 0) {
+		mk_sasl_claim(x, user);
+		return user;
+	}
+	if (user != NULL)
+		mk_jid_unref(&user);
+	mk_sasl_note(x, "invalid-name", mk_arena_strndup(mk_sasl_arena(x), name.p, name.n));
+	return NULL;
+}
+
+/* user: NULL if the name is invalid. */
+static enum mk_sasl_result answer_first(struct mk_inst *i, struct mk_sasl *x, struct exchange *e,
+	const struct first *f, const struct mk_jid *user)
 {
 	const struct settings *settings = mk_inst_conf(i);
 	struct mk_arena *a = mk_sasl_arena(x);
-	struct mk_jid *user = NULL;
 	struct mk_str offer;
-	struct first f = { 0 };
 	uint8_t digest[64];
 
-	if (!first_read(a, data, &f) || (f.flag == 'p') != e->is_plus)
+	if ((f->flag == 'p') != e->is_plus) {
+		protocol_error(x, "the channel binding flag does not match the mechanism");
 		return malformed(i, x);
+	}
 	/* "I would have, but you can't": we could, so somebody in between took our
 	 * offer away (RFC 5802 6). */
-	if (f.flag == 'y' && mk_sasl_binding_offered(x)) {
+	if (f->flag == 'y' && mk_sasl_binding_offered(x)) {
 		mk_metric_add(i, M_DOWNGRADED, 1);
+		protocol_error(x, "the client claims that channel binding was not offered");
 		return refused(i, x, "not-authorized");
 	}
-	if (expect_binding(x, e, &f) < 0)
-		return malformed(i, x);        /* a type we did not announce        */
+	if (expect_binding(x, e, f) < 0) {
+		protocol_error(x, "unsupported channel binding type");
+		return malformed(i, x);
+	}
 	/* A name that can't be one is nobody's; that is no secret. */
-	if (mk_jid_make(f.user, mk_sasl_domain(x), MK_STR_NONE, &user) < 0 ||
-	    mk_jid_local(user).n == 0) {
-		if (user != NULL)
-			mk_jid_unref(&user);
+	if (user == NULL)
 		return refused(i, x, "not-authorized");
-	}
-	mk_sasl_claim(x, user);
-	if (!authzid_ok(f.authzid, user)) {
-		mk_jid_unref(&user);
+	if (!authzid_ok(f->authzid, user))
 		return refused(i, x, "invalid-authzid");
-	}
 	e->user = mk_arena_strdup(a, mk_jid_full(user));
-	e->bare = f.bare;
-	e->nonce = f.nonce;
+	e->bare = f->bare;
+	e->nonce = f->nonce;
 	offer = settings->downgrade_protection ? mk_sasl_offer_string(x) : MK_STR_NONE;
 	if (offer.n != 0) {
 		mk_hash_digest(e->hash, offer.p, offer.n, digest);
 		e->offer = encoded(a, digest, mk_hash_len(e->hash));
 	}
 	e->phase = WANTS_KEYS;
-	bool known = mk_account_scram_long_cached(user, e->hash, &e->known);
-	mk_jid_unref(&user);
-	return known ? challenge(x, e) : MK_SASL_JOB;
+	return mk_account_scram_long_cached(user, e->hash, &e->known) ? challenge(x, e) : MK_SASL_JOB;
+}
+
+static enum mk_sasl_result first(struct mk_inst *i, struct mk_sasl *x, struct exchange *e,
+	struct mk_str data)
+{
+	struct first f = { 0 };
+	bool is_well_formed = first_read(mk_sasl_arena(x), data, &f);
+	/* Before any refusal: a message may be malformed after the name. */
+	struct mk_jid *user = claim(x, f.user);
+	enum mk_sasl_result r = is_well_formed ? answer_first(i, x, e, &f, user) : malformed(i, x);
+
+	if (user != NULL)
+		mk_jid_unref(&user);
+	return r;
 }
 
 /* Whom the first message named. mk_jid_parse would keep the address for the next time, but there
@@ -397,8 +429,12 @@ static enum mk_sasl_result final(struct mk_inst *i, struct mk_sasl *x, struct ex
 		return malformed(i, x);
 	bool ok = verify(e, a, &f, proof, signature);
 	explicit_bzero(&e->known, sizeof e->known);
-	ok &= mk_str_eq(f.nonce, e->nonce);
-	ok &= mk_str_eq(f.binding, e->binding);
+	const char *mismatch = !mk_str_eq(f.nonce, e->nonce) ? "wrong nonce"
+	                     : !mk_str_eq(f.binding, e->binding) ? "wrong channel binding" : NULL;
+	if (mismatch != NULL) {
+		protocol_error(x, mismatch);
+		return refused(i, x, "not-authorized");
+	}
 	if (!ok || user_of(x, e, &user) < 0)
 		return refused(i, x, "not-authorized");
 	int r = mk_sasl_user(x, user);

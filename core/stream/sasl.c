@@ -408,21 +408,77 @@ static unsigned weight(const char *condition)
 	return WHOLE_ATTEMPT;
 }
 
+/* A note by which the mechanism explains a failure (plugins/HOOKS.md), or NULL. */
+static const char *noted(const struct mk_sasl *x, const char *name)
+{
+	const struct mk_elem *notes = x != NULL ? x->notes : NULL;
+
+	for (struct mk_elem *e = notes != NULL ? mk_elem_first(notes) : NULL; e != NULL; e = mk_elem_next(e))
+		if (mk_streq(mk_elem_attr(e, "name"), name))
+			return mk_elem_attr(e, "text");
+	return NULL;
+}
+
+/* Who the client said it is, or NULL. An invalid name is shortened, so that the log line keeps its end. */
+static const char *claimed_name(const struct mk_sasl *x)
+{
+	enum { INVALID_NAME_MAX = 256 };
+	const char *name = noted(x, "invalid-name");
+	int n = INVALID_NAME_MAX;
+
+	if (x == NULL || x->claimed != NULL)
+		return x != NULL ? x->claimed : NULL;
+	if (name == NULL)
+		return x->user != NULL ? mk_jid_full(x->user) : NULL;
+	if (strlen(name) <= INVALID_NAME_MAX)
+		return name;
+	while (n > 0 && ((unsigned char)name[n] & 0xc0) == 0x80)
+		n--;
+	return mk_arena_printf(x->arena, "%.*s...", n, name);
+}
+
+static const char *reason_of_condition(const char *condition)
+{
+	static const struct { const char *condition, *reason; } reasons[] = {
+		{ "aborted", "the client aborted the login" },
+		{ "account-disabled", "the account is suspended" },
+		{ "credentials-expired", "the credentials have expired" },
+		{ "encryption-required", "the client has not started TLS" },
+		{ "incorrect-encoding", "invalid base64" },
+		{ "invalid-authzid", "the client asks for another identity than its own" },
+		{ "invalid-mechanism", "the mechanism is not offered" },
+		{ "malformed-request", "malformed message" },
+		{ "mechanism-too-weak", "the mechanism is too weak" },
+		{ "temporary-auth-failure", "the credentials cannot be checked now" },
+	};
+
+	for (size_t i = 0; i < sizeof reasons / sizeof *reasons; i++)
+		if (strcmp(reasons[i].condition, condition) == 0)
+			return reasons[i].reason;
+	return "the credentials were not accepted";
+}
+
 /* Why the claimed user is not let in, for the log alone: a client does not learn who has an
  * account (S-08). */
 static const char *reason(const struct mk_sasl *x, const char *condition)
 {
+	const char *given = noted(x, "protocol-error");
+
+	if (given != NULL || (given = noted(x, "failure-reason")) != NULL)
+		return given;
+	if (noted(x, "invalid-name") != NULL && strcmp(condition, "not-authorized") == 0)
+		return "invalid user name";
 	if (x == NULL || x->claimed == NULL || strcmp(condition, "not-authorized") != 0)
-		return "";
+		return reason_of_condition(condition);
 	if (x->mech->flags & MK_MECH_INLINE)
 		return "no such token";
 	if (x->heard == MK_AUTH_UNKNOWN)
 		return "no such account";
-	if (x->mech->flags & MK_MECH_BINDING)
-		return "wrong password or channel binding";
 	if (x->mech->flags & MK_MECH_SCRAM)
 		return x->heard == MK_AUTH_NO ? "no keys for this mechanism" : "wrong password";
-	return x->mech->flags & MK_MECH_PLAINTEXT ? "wrong password" : "";
+	if (x->mech->flags & MK_MECH_BINDING)
+		return "wrong password or channel binding";
+	return x->mech->flags & MK_MECH_PLAINTEXT ? "wrong password" : reason_of_condition(condition);
 }
 
 static enum mk_login_failure failure_of(const struct mk_sasl *x, const char *condition)
@@ -433,8 +489,11 @@ static enum mk_login_failure failure_of(const struct mk_sasl *x, const char *con
 		return MK_LOGIN_SUSPENDED;
 	if (strcmp(condition, "temporary-auth-failure") == 0)
 		return MK_LOGIN_UNAVAILABLE;
-	if (weight(condition) != WHOLE_ATTEMPT || strcmp(condition, "mechanism-too-weak") == 0)
+	if (weight(condition) != WHOLE_ATTEMPT || strcmp(condition, "mechanism-too-weak") == 0 ||
+	    noted(x, "protocol-error") != NULL)
 		return MK_LOGIN_PROTOCOL;
+	if (noted(x, "invalid-name") != NULL)
+		return MK_LOGIN_NO_ACCOUNT;
 	/* For tokens and certificates, MK_AUTH_UNKNOWN only means that no source knows them. */
 	return x != NULL && x->claimed != NULL && x->heard == MK_AUTH_UNKNOWN &&
 	       !(x->mech->flags & (MK_MECH_INLINE | MK_MECH_CERTIFICATE))
@@ -450,10 +509,9 @@ static void raise_failed(const struct mk_stream *st, const char *xmlns, const ch
 		.protocol = strcmp(xmlns, MK_NS_SASL2) == 0 ? "sasl2" : "sasl",
 		.address = mk_stream_remote(st), .condition = condition };
 
-	if (x != NULL) {
-		ev.name = x->claimed != NULL ? x->claimed : x->user != NULL ? mk_jid_full(x->user) : NULL;
+	ev.name = claimed_name(x);
+	if (x != NULL)
 		ev.mechanism = x->mech != NULL ? x->mech->name : NULL;
-	}
 	mk_raise_login_failed(&ev);
 }
 
@@ -466,6 +524,7 @@ static void fail_saying(struct mk_stream *st, const char *xmlns, const char *con
 	static const char msg[] = "authentication failed";
 	static _Atomic uint32_t metric;
 	const struct mk_sasl *x = st->login->sasl;
+	const char *user = claimed_name(x);
 	uint32_t id = atomic_load(&metric);
 
 	if (id == 0) {
@@ -478,7 +537,7 @@ static void fail_saying(struct mk_stream *st, const char *xmlns, const char *con
 	if (mk_log_may(&crowd, MK_INFO, msg))
 		mk_log(NULL, MK_INFO, msg, "condition=%s remote=%s domain=%s user=%s reason=%s",
 			condition, mk_stream_remote(st), mk_jid_full(st->domain->jid),
-			x != NULL && x->claimed != NULL ? x->claimed : "", reason(x, condition));
+			user != NULL ? user : "", reason(x, condition));
 	raise_failed(st, xmlns, condition, mechanism);
 	mk_sasl_drop(st);
 	say_failure(st, xmlns, condition, text);

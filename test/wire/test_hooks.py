@@ -369,6 +369,50 @@ def test_logins_that_fail_before_a_password(s, o, connect):
         ("SCRAM-SHA-256", "somebody@" + s.domain, "aborted", "aborted", "127.0.0.1")]
 
 
+@pytest.mark.parametrize("mechanism, first, user, kind, condition, reason", [
+    ("SCRAM-SHA-256-PLUS", b"p=tls-unique,,n=ben,r=abc", "ben@%s", "protocol", "malformed-request",
+     "unsupported channel binding type"),
+    ("SCRAM-SHA-256", b"y,,n=ben,r=abc", "ben@%s", "protocol", "not-authorized",
+     "the client claims that channel binding was not offered"),
+    ("SCRAM-SHA-256-PLUS", b"n,,n=ben,r=abc", "ben@%s", "protocol", "malformed-request",
+     "the channel binding flag does not match the mechanism"),
+    ("SCRAM-SHA-256", b"n,,n=ben,x=abc", "ben@%s", "protocol", "malformed-request", "malformed message"),
+    ("SCRAM-SHA-256", b"n,a=ann@x,n=ben,r=abc", "ben@%s", "credentials", "invalid-authzid",
+     "the client asks for another identity than its own"),
+    ("SCRAM-SHA-256", b"n,,n=ben@%s,r=abc", "ben@%s", "no-account", "not-authorized", "invalid user name"),
+    ("PLAIN", b"\0ben@%s\0secret", "ben@%s", "no-account", "not-authorized", "invalid user name"),
+])
+def test_a_refused_first_message_has_a_name_and_a_reason(s, o, connect, mechanism, first, user, kind,
+                                                         condition, reason):
+    c = connect(server=s).start()
+    c.auth(mechanism, first.replace(b"%s", s.domain.encode()))
+    assert [name(e) for e in c.expect("failure", NS.SASL)] == [condition]
+    assert o.calls("login_failed", "sasl") == [(mechanism, user % s.domain, kind, condition, "127.0.0.1")]
+    s.wait_log('msg="authentication failed" condition=%s .* user=%s reason="%s"$'
+               % (condition, user % s.domain, reason))
+
+
+@pytest.mark.parametrize("binding, nonce, reason", [(b"biws", b"x", "wrong nonce"),
+                                                    (b"eSws", b"", "wrong channel binding")])
+def test_a_refused_last_message_has_a_reason(s, o, connect, binding, nonce, reason):
+    c = connect(server=s).start()
+    c.auth("SCRAM-SHA-256", b"n,,n=ben,r=abc")
+    both = base64.b64decode(c.expect("challenge", NS.SASL).text).split(b",")[0]
+    last = b"c=%s,%s%s,p=%s" % (binding, both, nonce, base64.b64encode(bytes(32)))
+    c.send("<response xmlns='%s'>%s</response>" % (NS.SASL, base64.b64encode(last).decode()))
+    c.expect("failure", NS.SASL)
+    assert o.calls("login_failed", "sasl") == [
+        ("SCRAM-SHA-256", "ben@" + s.domain, "protocol", "not-authorized", "127.0.0.1")]
+    s.wait_log('user=ben@%s reason="%s"$' % (s.domain, reason))
+
+
+def test_an_invalid_name_is_escaped_and_shortened_in_the_log(s, connect):
+    c = connect(server=s).start()
+    c.auth("SCRAM-SHA-256", ('n,,n=a"\nb' + "\u00e4" * 1500 + ",r=abc").encode())
+    c.expect("failure", NS.SASL)
+    s.wait_log(r'user="a\\"\\nb\u00e4{126}\.\.\." reason="invalid user name"$')
+
+
 def test_the_name_is_told_whatever_the_log_level(make_server, observer, connect):
     s = observer.install(make_server({"log": {"level": "error"}}, start=False)).start()
     with pytest.raises(AuthFailed):

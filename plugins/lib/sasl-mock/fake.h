@@ -109,6 +109,7 @@ int mk_sasl_user(struct mk_sasl *x, const struct mk_jid *bare)
 	return 0;
 }
 
+void mk_sasl_note(struct mk_sasl *x, const char *name, const char *text) { (void)x, (void)name, (void)text; }
 void mk_sasl_claim(struct mk_sasl *x, const struct mk_jid *bare) { (void)x, (void)bare; }
 
 enum mk_sasl_result mk_sasl_fail(struct mk_sasl *x, const char *condition)
