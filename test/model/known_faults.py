@@ -37,3 +37,10 @@ def replay_restores_a_removed_sender(model, step, args):
     the next owner of the name finds it."""
     return step in ("kill", "restart") and any(
         owner(m.sender) in m.gone and any(model.sessions[d].sm for d in m.live) for m in model.messages)
+
+
+@fault("server")
+def login_while_the_database_is_away(model, step, args):
+    """A client that logs in from the cache while the database is away can miss messages that are sent soon
+    after it is back."""
+    return step == "login" and not model.database_up
