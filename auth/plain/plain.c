@@ -69,7 +69,8 @@ static enum mk_sasl_result check(struct mk_inst *i, struct mk_sasl *x, const str
 		mk_sasl_claim(x, user);
 	/* What can't be a name is nobody's. */
 	if (!is_name) {
-		mk_sasl_note(x, "invalid-name", mk_arena_strndup(mk_sasl_arena(x), m->authcid.p, m->authcid.n));
+		mk_sasl_note(x, "invalid-name",
+			mk_arena_strndup(mk_sasl_arena(x), m->authcid.p, m->authcid.n));
 		r = refused(i, x, M_FAILED, "not-authorized");
 	} else if (!authzid_ok(m->authzid, user)) {
 		r = refused(i, x, M_FAILED, "invalid-authzid");

@@ -24,7 +24,7 @@ enum { C_DOMAIN, C_USER, C_UID, C_SENDER, C_ANSWER, C_STANZA, C_COUNT };
 const struct mk_table held_table = { .size = sizeof held_table, .version = 1,
 	.name = "antispam_held", .columns = columns, .flags = MK_TABLE_OWNED | MK_TABLE_TIME,
 	.addresses = MK_ADDRESSES({ "sender", MK_ADDRESS_ERASED, NULL },
-		{ "stanza", MK_ADDRESS_KEPT, "a waiting message between two others may mention the account" }) };
+		{ "stanza", MK_ADDRESS_KEPT, "a held message of another sender may mention it" }) };
 
 static int failure(enum mk_store_status s) { return s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO; }
 

@@ -7,6 +7,7 @@ import pytest
 from mk import NS, child, messages, name, server as mk_server, settled, text
 from mk.blocking import condition
 from mk.contacts import befriend
+from mk.nodes import Nodes, where
 
 
 @pytest.fixture
@@ -144,3 +145,21 @@ def test_the_next_owner_of_a_name_is_a_stranger(make_server, connect, domain):
     assert text(ben.until(lambda e: name(e) == "message"), "body") == "known"
     dan.message(eve.bare, "Yes?")
     assert text(dan.until(lambda e: name(e) == "message"), "body") == "old, of " + eve.bare
+
+
+def test_a_removal_reaches_the_memory_of_another_node(connect):
+    nodes = Nodes(2, {"host_types": {"people": {"plugins": {"antispam": {"messages": "hold"}}}}})
+    try:
+        nodes.start().agree()
+        a, b = nodes
+        ann, ben = (connect(a.account(n), server=a, presence="") for n in ("ann", "ben"))
+        ben.message(ann.bare, "Hello")
+        ann.until(lambda e: name(e) == "message")
+        ann.message(ben.bare, "known")
+        assert text(ben.until(lambda e: name(e) == "message"), "body") == "known"
+        other = b if where(a, ben.bare) == "a" else a
+        other.ctl("account", "unregister", ann.bare)
+        connect(other.account("ann"), server=other, presence="").message(ben.bare, "new")
+        assert ben.until(lambda e: name(e) == "message").get("from") == a.domain
+    finally:
+        nodes.close()
