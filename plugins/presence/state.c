@@ -47,7 +47,7 @@ static struct step in(enum mk_stanza_type type, uint32_t f)
 			s.is_answered = true;
 		} else if (f & MK_ROSTER_APPROVED) {
 			s.is_answered = true;
-			s.flags = (f & ~(uint32_t)MK_ROSTER_PENDING) | MK_ROSTER_FROM;
+			s.flags = (f & ~(uint32_t)(MK_ROSTER_PENDING | MK_ROSTER_APPROVED)) | MK_ROSTER_FROM;
 		} else if (!(f & MK_ROSTER_PENDING)) {
 			s.passes = true;
 			s.flags |= MK_ROSTER_PENDING;

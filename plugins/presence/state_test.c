@@ -79,7 +79,7 @@ static void test_the_approved_get_what_they_ask_for(void **state)
 		struct step s = subscription_step(INBOUND, MK_TYPE_SUBSCRIBE, states[k] | A | L);
 		assert_true(s.is_answered);
 		assert_false(s.passes);
-		assert_int_equal(s.flags, (states[k] & ~(uint32_t)PI) | F | A | L);
+		assert_int_equal(s.flags, (states[k] & ~(uint32_t)PI) | F | L | (states[k] & F ? A : 0));
 	}
 }
 

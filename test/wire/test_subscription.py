@@ -380,7 +380,20 @@ def test_pre_approval(ready, account):
     assert kinds(got[0]) == [(a.bare, "none", "subscribe"), (a.bare, "subscribed"),
                              (a.bare, "to", None), (a.jid, None)]
     assert kinds(got[1]) == [(b.bare, "from", None)]
-    assert a.roster()[b.bare].get("approved") == "true"
+    assert a.roster()[b.bare].get("approved") is None
+
+
+def test_a_pre_approval_is_used_only_once(ready):
+    """After the contact has unsubscribed, its next request needs the user's answer."""
+    a, b = ready(), ready()
+    send(a, "subscribed", b.bare)
+    settled(a)
+    for kind in "subscribe", "unsubscribe":
+        send(b, kind, a.bare)
+        settled(b, a)
+    send(b, "subscribe", a.bare)
+    assert (b.bare, "subscribe") in kinds(settled(b, a)[1])
+    assert a.roster()[b.bare].get("subscription") == "none"
 
 
 def test_pre_approval_of_somebody_in_the_roster(ready):
