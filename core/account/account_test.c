@@ -20,6 +20,7 @@
 #include "account/account.h"
 #include "account/removal.h"
 #include "session/session.h"
+#include "store/journal.h"
 #include "store/store.h"
 
 /* ---- the core around it --------------------------------------------------------- */
@@ -62,6 +63,8 @@ struct mk_domain *mk_domain_of(const struct mk_jid *j)
 }
 
 struct mk_arena *mk_store_arena(struct mk_store *st) { (void)st; return arena; }
+
+void mk_journal_forget_account(const struct mk_jid *user, int64_t until_ms) { (void)user, (void)until_ms; }
 
 int mk_removal_notify(struct mk_store *st, const struct mk_jid *user)
 {

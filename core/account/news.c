@@ -7,6 +7,7 @@
 
 #include "loop/worker.h"
 #include "session/session.h"
+#include "store/journal.h"
 #include "base/ban.h"
 
 void (*mk_account_tell)(const struct mk_account_news *n);
@@ -108,6 +109,7 @@ void mk_account_removed(const struct mk_jid *user)
 
 	if (mk_worker_count != 0)
 		mk_workers_call(removed_here, &n);
+	mk_journal_forget_account(user, INT64_MAX);
 	tell(&n);
 }
 

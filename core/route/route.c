@@ -359,6 +359,9 @@ void mk_recover(struct mk_stanza *s)
 	struct mk_jid *account;
 
 	if (!is_clients || (mk_stanza_stage(s) & MK_STAGE_RECIPIENT_ONLY)) {
+		/* A client's groupchat message is kept only for its sender's handlers: see recover_then. */
+		if (is_clients && s->type == MK_TYPE_GROUPCHAT)
+			return;
 		if (s->to != NULL && mk_stage_of(s) != MK_STAGE_FINISHED &&
 		    (mk_stage_of(s) == MK_STAGE_ACCEPTED || !mk_filter_recovered(s)))
 			mk_redeliver(s, s->to);

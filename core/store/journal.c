@@ -200,39 +200,106 @@ static const uint8_t stage_marks[] = {
 
 static bool is_live(uint8_t mark) { return mark != MK_MARK_RETIRED && mark != MK_MARK_MOVED; }
 
-/* Of a record that an earlier process wrote. */
-static uint8_t stage_of(const struct mk_record *r)
+static uint8_t stage_of_mark(uint8_t mark)
 {
-	uint8_t mark = atomic_load(&r->mark), stage = sizeof stage_marks - 1;
+	uint8_t stage = sizeof stage_marks - 1;
 
 	while (stage != MK_STAGE_UNKNOWN && stage_marks[stage] != mark)
 		stage--;
+	return stage;
+}
+
+/* Of a record that an earlier process wrote. */
+static uint8_t stage_of(const struct mk_record *r)
+{
+	uint8_t stage = stage_of_mark(atomic_load(&r->mark));
+
 	if (mk_uid_machine_crashed() && (stage & ~MK_STAGE_RECIPIENT_ONLY) != MK_STAGE_ACCEPTED)
 		stage &= MK_STAGE_RECIPIENT_ONLY;
 	return stage;
 }
 
-void mk_journal_set_stage(const struct mk_stanza *s, uint8_t stage)
+/* Changes the stage of r, or of its copy if r was moved. MK_STAGE_RECIPIENT_ONLY is never cleared, and
+ * the progress stays if stage has none. Returns the record that was changed, or NULL if it is retired. */
+static struct mk_record *update_stage(struct mk_record *r, uint8_t stage)
 {
-	struct mk_record *r = __atomic_load_n(&s->journal, __ATOMIC_ACQUIRE);
+	uint8_t kept = stage == MK_STAGE_RECIPIENT_ONLY ? UINT8_MAX : MK_STAGE_RECIPIENT_ONLY;
 
-	if (r == NULL || !mk_journal_is_open() ||
-	    atomic_load_explicit(&j.is_given_away, memory_order_relaxed))
-		return;
 	while (r != NULL) {
 		uint8_t mark = atomic_load(&r->mark);
 		struct mk_forwards *fs;
 		struct mk_forward *f;
 
 		if (is_live(mark)) {
-			if (atomic_compare_exchange_strong(&r->mark, &mark, stage_marks[stage]))
-				return;
+			if (atomic_compare_exchange_strong(&r->mark, &mark,
+			                                   stage_marks[stage | (stage_of_mark(mark) & kept)]))
+				return r;
 			continue;
 		}
 		fs = mark == MK_MARK_MOVED ? atomic_load(&mk_segment_of(&j.segments, r)->forwards) : NULL;
 		f = fs != NULL ? forward_find(fs, r) : NULL;
 		r = f != NULL ? f->to : NULL;
 	}
+	return NULL;
+}
+
+static bool may_change_marks(void)
+{
+	return mk_journal_is_open() && !atomic_load_explicit(&j.is_given_away, memory_order_relaxed);
+}
+
+void mk_journal_set_stage(const struct mk_stanza *s, uint8_t stage)
+{
+	struct mk_record *r = __atomic_load_n(&s->journal, __ATOMIC_ACQUIRE);
+
+	if (r != NULL && may_change_marks())
+		update_stage(r, stage);
+}
+
+/* Whether the n bytes at p are the address of the account, bare or with a resource. */
+static bool is_address_of(const char *p, size_t n, struct mk_str bare)
+{
+	return n >= bare.n && memcmp(p, bare.p, bare.n) == 0 && (n == bare.n || p[bare.n] == '/');
+}
+
+/* Under round, so g is not reused. Its worker may be appending: a record's length is stored last. */
+static void forget_account_in(struct mk_segment *g, struct mk_str bare, int64_t until_ms)
+{
+	size_t at = MK_SEGMENT_HEAD;
+
+	while (at + sizeof(struct mk_record) <= g->bytes) {
+		struct mk_record *r = (struct mk_record *)(g->base + at);
+		uint32_t len = atomic_load_explicit(&r->len, memory_order_acquire);
+		uint8_t stage = MK_STAGE_UNKNOWN;
+
+		if (len == 0 || len > g->bytes - at - sizeof(*r) || (uint32_t)r->from_n + r->to_n > len)
+			return;
+		at += MK_RECORD_BYTES(len);
+		if (r->kind != MK_RECORD_STANZA || atomic_load(&r->mark) == MK_MARK_RETIRED ||
+		    r->time_ms > until_ms)
+			continue;
+		if (is_address_of(r->payload, r->from_n, bare))
+			stage |= MK_STAGE_RECIPIENT_ONLY;
+		if (is_address_of(r->payload + r->from_n, r->to_n, bare))
+			stage |= MK_STAGE_FINISHED;
+		if (stage != MK_STAGE_UNKNOWN && (r = update_stage(r, stage)) != NULL) {
+			atomic_store(&mk_segment_of(&j.segments, r)->is_dirty, true);
+			wake(&j.wants_round);
+		}
+	}
+}
+
+void mk_journal_forget_account(const struct mk_jid *user, int64_t until_ms)
+{
+	if (!may_change_marks())
+		return;
+	pthread_mutex_lock(&j.round);
+	MK_SEGMENTS_EACH(g, &j.segments) {
+		if (atomic_load(&g->state) == MK_SEGMENT_USED && !g->is_dropped &&
+		    atomic_load(&g->live) > atomic_load(&g->is_current))
+			forget_account_in(g, mk_jid_bare(user), until_ms);
+	}
+	pthread_mutex_unlock(&j.round);
 }
 
 /* ---- the end of a log ------------------------------------------------------------ */

@@ -79,6 +79,13 @@ int64_t mk_journal_write_own(struct mk_stanza *s);
  * MK_STAGE_RECIPIENT_ONLY count, which can't be out of date. Any thread that holds s.
  */
 void mk_journal_set_stage(const struct mk_stanza *s, uint8_t stage);
+/*
+ * For a removed account, so that a replay gives the next owner of the name nothing: the records that
+ * it sent become MK_STAGE_RECIPIENT_ONLY, and those addressed to it MK_STAGE_FINISHED. Stanzas
+ * newer than until_ms are left alone, as they may be the next owner's. Reads the header of every record
+ * and waits for a running sync, so it is not for worker threads.
+ */
+void mk_journal_forget_account(const struct mk_jid *user, int64_t until_ms);
 /* What is durable on this worker: positions <= it. In async mode the last
  * written one. Commit is as wal: what waits for a database besides is the session's
  * affair (session/commit.h). */

@@ -645,6 +645,51 @@ static void test_a_stage_follows_its_record(void **state)
 	mk_journal_close();
 }
 
+static void on_replay_after_removal(void *arg, struct mk_stanza *s)
+{
+	unsigned number = stanza_check(s);
+
+	assert_int_equal(mk_stanza_stage(s), number < 16 ? MK_STAGE_RECIPIENT_ONLY | MK_STAGE_FINISHED :
+		number < 32 ? MK_STAGE_RECIPIENT_ONLY | MK_STAGE_ACCEPTED : MK_STAGE_ACCEPTED);
+	++*(unsigned *)arg;
+	mk_stanza_unref(&s);
+}
+
+static void forget_account(const char *address, unsigned last_number)
+{
+	struct mk_jid *user;
+
+	assert_int_equal(mk_jid_parsez(address, &user), 0);
+	mk_journal_forget_account(user, 1700000000000 + last_number);
+	mk_jid_unref(&user);
+}
+
+/* A later stage does not clear the sender's mark, and a prefix of an address is another account. */
+static void test_records_of_a_removed_account_are_marked(void **state)
+{
+	struct range r = { 0, 64, 0, 0 };
+	unsigned n = 0;
+
+	(void)state;
+	assert_int_equal(mk_workers_start(2, NULL, NULL), 0);
+	open_with(2, 16384, 1 << 20, 1);
+	replay(false);
+	on_worker(0, write_range, &r);
+	forget_account("juliet@example.com", 31);
+	for (unsigned i = 0; i < 64; i++)
+		mk_journal_set_stage(held[i], MK_STAGE_ACCEPTED);
+	forget_account("romeo@example.net", 15);
+	forget_account("juliet@example.co", 63);
+	mk_journal_freeze();
+	drop_range(0, 64, 1);
+	mk_workers_stop();
+	mk_journal_close();
+	open_with(1, 16384, 1 << 20, 0);
+	assert_int_equal(mk_journal_replay(on_replay_after_removal, &n), 0);
+	assert_int_equal(n, 64);
+	mk_journal_close();
+}
+
 /* ---- segments come and go ------------------------------------------------------------ */
 
 static void test_empty_segments_are_used_again(void **state)
@@ -1410,6 +1455,7 @@ int main(void)
 		T(test_a_directory_is_one_process_s),
 		T(test_a_lent_journal_can_be_taken_back),
 		T(test_a_stage_follows_its_record),
+		T(test_records_of_a_removed_account_are_marked),
 		T(test_empty_segments_are_used_again),
 		T(test_a_full_journal_refuses_and_recovers),
 		T(test_what_no_segment_can_hold_is_refused),

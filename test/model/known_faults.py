@@ -7,8 +7,6 @@ Whoever fixes a fault deletes its entry. `--meet NAME` runs seeds without an ent
 
 import collections
 
-from .cast import owner
-
 Fault = collections.namedtuple("Fault", "name scope is_met_by")
 FAULTS = []
 
@@ -22,21 +20,6 @@ def fault(scope):
 def of(scope):
     """A cluster has the faults of a single server, too."""
     return [f for f in FAULTS if f.scope in ("server", scope)]
-
-
-@fault("server")
-def used_pre_approval_stays(model, step, args):
-    """A roster item keeps `approved` after the pre-approval has been used."""
-    return step == "subscribe" and model.accounts[args[1]].roster[owner(args[0])].approved
-
-
-@fault("server")
-def replay_restores_a_removed_sender(model, step, args):
-    """A message that its recipient has not acknowledged (XEP-0198) stays in the journal. If its sender is
-    removed and the server then starts again, the replay writes it into the sender's archive once more, where
-    the next owner of the name finds it."""
-    return step in ("kill", "restart") and any(
-        owner(m.sender) in m.gone and any(model.sessions[d].sm for d in m.live) for m in model.messages)
 
 
 @fault("server")

@@ -57,3 +57,32 @@ def test_a_crash_does_not_bring_back_the_conversation_of_a_room_that_was_left():
         s.lose_connection("dan/laptop")
         s.resume("dan/laptop")
         s.kill()
+
+
+@pytest.mark.parametrize("steps", ["kill", "register kill", "register restart", "register upgrade kill"])
+def test_a_replay_does_not_restore_the_archive_of_a_removed_sender(steps):
+    """The message stays in the journal, because Bob has not acknowledged it. He must still get it."""
+    with Story() as s:
+        s.login("ann/phone")
+        s.login("bob/phone")
+        s.lose_connection("bob/phone")
+        s.chat("ann/phone", "bob", "ack")
+        s.remove("ann")
+        for step in steps.split():
+            getattr(s, step)(*["ann"] * (step == "register"))
+        if "register" not in steps:
+            s.register("ann")
+
+
+def test_a_replay_gives_the_next_owner_of_a_name_no_message_of_the_former_one():
+    """Neither the message nor its carbon copy has been acknowledged when Bob is removed."""
+    with Story() as s:
+        s.login("ann/phone")
+        s.login("ann/laptop")
+        s.login("bob/phone")
+        s.lose_connection("ann/laptop")
+        s.lose_connection("bob/phone")
+        s.chat("ann/phone", "bob", "ack")
+        s.remove("bob")
+        s.register("bob")
+        s.kill()
