@@ -4,6 +4,7 @@ the rest of the server still looked at."""
 
 import os
 import threading
+import time
 
 import pytest
 
@@ -171,6 +172,10 @@ def test_the_server_stops_before_a_resource_is_bound(s, connect, steps):
         if steps != "header":
             c.scram("SCRAM-SHA-1", user.user, user.password, restart=steps == "restarted")
         user = s.account()
+    # A connection that the server has not accepted yet would be reset.
+    deadline = time.monotonic() + mk.client.TIMEOUT
+    while steps == "nothing" and s.command("stats")["rows"][0]["streams_before_login"] < 4:
+        assert time.monotonic() < deadline
     t = threading.Thread(target=s.stop)
     t.start()
     said = b""
