@@ -153,6 +153,7 @@ struct copied {
 	uint64_t key;
 	int64_t uid, time_ms;
 	int32_t open;                  /* copies less ends; never 0. A node may hold a message twice */
+	uint8_t stage;                 /* enum mk_stage; set when an account is removed */
 	size_t n;                      /* 0: only ends have come                */
 	char xml[];
 };
@@ -268,6 +269,52 @@ static void on_ends(struct shelf *s, struct mk_str body)
 	}
 }
 
+struct removed { const struct mk_jid *user; int64_t until_ms; };
+
+static bool has_address(const struct mk_elem *e, const char *attribute, const struct mk_jid *user)
+{
+	const char *text = mk_elem_attr(e, attribute);
+	struct mk_jid *j = NULL;
+	bool is_same = text != NULL && mk_jid_parsez(text, &j) == 0 && mk_jid_bare_eq(j, user);
+
+	mk_jid_unref(&j);
+	return is_same;
+}
+
+/* In a job, which has no parser for mk_join_stanza. */
+static bool mark_copy(struct mk_map_node *n, void *arg)
+{
+	struct copied *c = MK_CONTAINER(n, struct copied, node);
+	const struct removed *r = arg;
+	struct mk_str bare = mk_jid_bare(r->user);
+	struct mk_stanza *s;
+	struct mk_elem *root;
+
+	/* A bare address has no character that XML escapes, so most copies need no parsing. */
+	if (c->time_ms > r->until_ms || memmem(c->xml, c->n, bare.p, bare.n) == NULL)
+		return true;
+	s = mk_stanza_alloc();
+	if (mk_elem_read(s->arena, (struct mk_str){ c->xml, c->n }, &root) == 0) {
+		if (has_address(root, "from", r->user))
+			c->stage |= MK_STAGE_RECIPIENT_ONLY;
+		if (has_address(root, "to", r->user))
+			c->stage |= MK_STAGE_FINISHED;
+	}
+	mk_stanza_unref(&s);
+	return true;
+}
+
+void mk_join_copies_forget_account(const struct mk_jid *user, int64_t until_ms)
+{
+	struct removed r = { user, until_ms };
+
+	for (int k = 0; k < MK_NODES_MAX; k++) {
+		pthread_mutex_lock(&shelves[k].lock);
+		mk_map_each(&shelves[k].by_key, mark_copy, &r);
+		pthread_mutex_unlock(&shelves[k].lock);
+	}
+}
+
 /* ---- a node is lost ---------------------------------------------------------------- */
 
 struct legacy { struct mk_msg msg; size_t n, at; struct copied **v; };
@@ -302,6 +349,7 @@ static void hand_on(const struct copied *c)
 	s->flags |= MK_STANZA_REPLAYED;
 	s->uid = c->uid;
 	s->time_ms = c->time_ms;
+	s->stage = c->stage;
 	mk_stanza_seal(s);
 	mk_journal_write(s);
 	mk_recover(s);

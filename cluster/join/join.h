@@ -44,6 +44,8 @@ void mk_join_moved(void);                      /* control thread                
 /* copies.c */
 /* The types of their frames. Minor version 1 knows a copy by its uid alone. */
 enum { MK_JOIN_COPY_BY_UID = 51, MK_JOIN_COPY_ENDS, MK_JOIN_HANDED_ON, MK_JOIN_COPY };
+/* Like mk_journal_forget_account, for the copies that this node keeps for others. Jobs only. */
+void mk_join_copies_forget_account(const struct mk_jid *user, int64_t until_ms);
 void mk_join_copies_begin(void);       /* the journal is open                   */
 void mk_join_copies_end(void);         /* of this worker                        */
 bool mk_join_copies_heard(int peer, const struct mk_frame *f);

@@ -7,8 +7,10 @@
 #include "cluster/lane/lane.h"
 #include "cluster/wire/control.h"
 #include "cluster/wire/field.h"
-#include "loop/worker.h"
+#include "loop/job.h"
 #include "session/session.h"
+#include "store/journal.h"
+#include "store/store.h"
 #include "base/ban.h"
 
 struct news { struct mk_msg msg; struct mk_buf body; };
@@ -54,6 +56,8 @@ static void tell(const struct mk_account_news *what)
 	}
 	n->msg.fn = tell_all;
 	mk_worker_post(mk_home_of(what->user), &n->msg);
+	if (what->kind == MK_ACCOUNT_REMOVED)
+		mk_join_copies_forget_account(what->user, INT64_MAX);
 }
 
 struct heard {
@@ -63,11 +67,41 @@ struct heard {
 	char *condition, *text;
 };
 
+/* The journal and the copies on this node may have stanzas of an account that another node has removed. */
+struct removal { struct mk_job job; struct mk_jid *user; int64_t heard_ms; };
+
+static void mark_stanzas(struct mk_job *job, void *thread_data)
+{
+	const struct removal *r = MK_CONTAINER(job, struct removal, job);
+
+	(void)thread_data;
+	mk_journal_forget_account(r->user, r->heard_ms);
+	mk_join_copies_forget_account(r->user, r->heard_ms);
+}
+
+static void removal_free(struct mk_job *job)
+{
+	struct removal *r = MK_CONTAINER(job, struct removal, job);
+
+	mk_jid_unref(&r->user);
+	mk_free(r);
+}
+
+static void start_marking(const struct mk_jid *user)
+{
+	struct removal *r = mk_alloc(sizeof *r);
+
+	*r = (struct removal){ { .run = mark_stanzas, .done = removal_free }, mk_jid_ref(user), mk_wall_ms() };
+	mk_pool_submit(mk_cpu_pool(), &r->job);
+}
+
 static void at_home(struct mk_msg *m)
 {
 	struct heard *h = MK_CONTAINER(m, struct heard, msg);
 
 	mk_account_told(&h->what);
+	if (h->what.kind == MK_ACCOUNT_REMOVED)
+		start_marking(h->user);
 	if (h->what.last != NULL)
 		mk_stanza_unref(&h->what.last);
 	mk_jid_unref(&h->user);

@@ -111,3 +111,23 @@ def test_a_node_that_can_not_write_its_rows_is_not_passed_over(nodes, connect, t
         assert p.returncode != 0 and "storage does not accept the rows that wait" in p.stderr, p
     assert accounts.returncode == 0 and "left out: storage has not accepted them" in accounts.stdout
     assert "written" in (tmp_path / "alice.xml").read_text()
+
+
+def test_a_crash_does_not_restore_the_messages_of_an_account_that_another_node_removed(connect, sm):
+    """Bob has not acknowledged the message, so it is in the journal of the second node."""
+    n = Nodes(2, {"host_types": {"people": {"plugins": {"mam": {}}}}})
+    try:
+        n.start().agree()
+        account = n[0].account(user_at(n[1], n[0].domain))
+        alice, bob = connect(account, server=n[1]), sm(n[0].account(), server=n[1]).login(presence="")
+        bob.enable()
+        bob.answers = False
+        say(alice, bob, "a secret")
+        n[0].ctl("account", "unregister", account.jid)
+        n[0].ctl("account", "register", account.jid, account.password)
+        n[1].restart(hard=True)
+        n.meet()
+        assert archive_is_empty(connect(account, server=n[1]))
+        assert "a secret" not in n[0].ctl("storage", "export", account.jid).stdout
+    finally:
+        n.close()
