@@ -406,10 +406,17 @@ static inline void accepted(const struct mk_event *e, const struct mk_parcel *p,
 		mk_accepted(e, p->to, mk_dispatch(d->type));
 }
 
+/* Storage has failed, which is no judgement of the message. A crash may lose the error before the sender
+ * reads it, so a replay has to try again. */
+static bool is_storage_failure(const struct mk_event *e, enum mk_verdict v)
+{
+	return v == MK_FAIL && e->ev.error == MK_ERR_INTERNAL_SERVER_ERROR;
+}
+
 /* A handler has refused p's stanza. If it is a redelivery, rows of the first one may still need a replay. */
 static void refused(const struct mk_event *e, const struct mk_parcel *p)
 {
-	if (p->kind != &redeliveries)
+	if (p->kind != &redeliveries && !is_storage_failure(e, MK_FAIL))
 		mk_stage_returned(p->stanza, p->to);
 	mk_bounce_event(e, p->to);
 }
@@ -471,7 +478,8 @@ static void deliver_then(struct mk_event *e, enum mk_verdict v)
 	bool taken = e->taken;
 
 	p->stanza = e->ev.stanza;
-	mk_stage_judged(p->stanza, p->to, v);
+	if (!is_storage_failure(e, v))
+		mk_stage_judged(p->stanza, p->to, v);
 	if (v == MK_FAIL)
 		refused(e, p);
 	else if (v == MK_DONE || (v == MK_NEXT && taken))
