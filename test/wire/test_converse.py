@@ -105,6 +105,7 @@ def log_in(b, page, server, account, url="wss://127.0.0.1:%d/xmpp-websocket"):
     b.until("window.ready")
 
 
+@pytest.mark.heavy
 def test_a_day_in_converse(page, server, connect):
     account, other = server.account(), connect(server.account(), server=server, presence="")
     own = connect(account, server=server, presence="")    # another client of the same user

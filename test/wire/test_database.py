@@ -66,7 +66,7 @@ def test_a_certificate_of_others_is_refused(db_tls, make_server, changes):
 
 
 def test_any_certificate_will_do_if_it_is_not_verified(db_tls, make_server):
-    make_server(tls(db_tls, tls="require")).account()
+    make_server(tls(db_tls, **{"tls" if KIND == "mysql" else "sslmode": "require"})).account()
     assert db_tls.is_encrypted()
 
 

@@ -1,5 +1,6 @@
 """XMPP over WebSocket: RFC 7395 example by example, RFC 6455 and who breaks it."""
 
+import json
 import struct
 import time
 
@@ -691,8 +692,7 @@ def test_rates(make_server):
 
 @mk.without("http", why="nothing else may bring in what websocket needs")
 def test_settings(make_server):
-    import json
-import os
+    import os
     import subprocess
     s = make_server(start=False)
     s.config["host_types"]["people"]["plugins"]["websocket"] = {"path": "there/"}
