@@ -1,8 +1,6 @@
 """Large rooms: presence of moderators only, and what that saves; many messages in order; XEP-0500
 (slow mode)."""
 
-import pytest
-
 from mk import name, text
 from mk.muc import bodies, codes, error, nick, presences, status
 

@@ -4,8 +4,6 @@
 import base64
 import hashlib
 
-import pytest
-
 from mk import NS, child, children, element, name, text
 from mk.muc import MUC, codes, error, messages, nick, user
 
