@@ -91,7 +91,8 @@ static void start_marking(const struct mk_jid *user)
 {
 	struct removal *r = mk_alloc(sizeof *r);
 
-	*r = (struct removal){ { .run = mark_stanzas, .done = removal_free }, mk_jid_ref(user), mk_wall_ms() };
+	*r = (struct removal){ { .run = mark_stanzas, .done = removal_free }, mk_jid_ref(user),
+		mk_wall_ms() };
 	mk_pool_submit(mk_cpu_pool(), &r->job);
 }
 
