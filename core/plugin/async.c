@@ -29,7 +29,6 @@ struct async_job {
 	struct mk_inst *inst;          /* ref                                   */
 	void (*done)(struct mk_inst *i, void *data);
 	void *data;
-	bool is_entered;
 };
 
 static void async_done(struct mk_job *j)
@@ -37,27 +36,25 @@ static void async_done(struct mk_job *j)
 	struct async_job *a = MK_CONTAINER(j, struct async_job, job);
 
 	a->done(a->inst, a->data);
-	if (a->is_entered)
-		mk_inst_leave(a->inst);
+	mk_inst_leave(a->inst);
 	mk_inst_unref(a->inst);
 	mk_free(a);
-}
-
-static void skip(struct mk_inst *i, struct mk_async *a, void *data)
-{
-	(void)i, (void)data;
-	mk_async_end(&a);
 }
 
 void mk_async(struct mk_inst *i, mk_async_start_fn *start, void (*done)(struct mk_inst *i, void *data),
 	void *data)
 {
-	struct async_job *a = mk_alloc(sizeof *a);
+	struct async_job *a;
 
-	*a = (struct async_job){ .job.done = async_done, .inst = i, .done = done, .data = data,
-		.is_entered = mk_inst_enter(i) };
+	/* As in mk_job. */
+	if (!mk_inst_enter(i)) {
+		mk_worker_ask(i, mk_worker_here(), done, data);
+		return;
+	}
+	a = mk_alloc(sizeof *a);
+	*a = (struct async_job){ .job.done = async_done, .inst = i, .done = done, .data = data };
 	mk_inst_ref(i);
-	mk_async_run(i, &a->job, a->is_entered ? start : skip, data);
+	mk_async_run(i, &a->job, start, data);
 }
 
 void mk_insts_set_deadline(mk_usec deadline)

@@ -107,15 +107,13 @@ struct own_job {
 	void (*fn)(struct mk_inst *, struct mk_store *, void *);
 	void (*done)(struct mk_inst *, void *);
 	void *data;
-	bool entered;
 };
 
 static void own_run(struct mk_job *j, void *thread_data)
 {
 	struct own_job *o = MK_CONTAINER(j, struct own_job, job);
 
-	if (o->entered)
-		o->fn(o->inst, thread_data, o->data);
+	o->fn(o->inst, thread_data, o->data);
 	mk_store_job_end(thread_data);
 }
 static void own_done(struct mk_job *j)
@@ -124,21 +122,26 @@ static void own_done(struct mk_job *j)
 
 	if (o->done != NULL)
 		o->done(o->inst, o->data);
-	if (o->entered)
-		mk_inst_leave(o->inst);
+	mk_inst_leave(o->inst);
 	mk_free(o);
 }
 
 void mk_job(struct mk_inst *i, void (*fn)(struct mk_inst *, struct mk_store *, void *),
 	void (*done)(struct mk_inst *, void *), void *data)
 {
-	struct own_job *o = mk_alloc(sizeof *o);
+	struct own_job *o;
 
+	/* The instance stops. Its stop() waits for done, which may use what that frees. */
+	if (!mk_inst_enter(i)) {
+		if (done != NULL)
+			mk_worker_ask(i, mk_self->index, done, data);
+		return;
+	}
+	o = mk_alloc(sizeof *o);
 	o->inst = i;
 	o->fn = fn;
 	o->done = done;
 	o->data = data;
-	o->entered = mk_inst_enter(i);
 	o->job.run = own_run;
 	o->job.done = own_done;
 	mk_pool_submit(i->pool, &o->job);

@@ -211,6 +211,33 @@ static void test_no_timer_outlives_a_job_that_ends_while_its_instance_stops(void
 	assert_false(has_fired);
 }
 
+#define CHAIN 200
+static _Atomic unsigned chained;
+
+static void start_next(struct mk_inst *i, void *data)
+{
+	if (++chained < CHAIN)
+		mk_job(i, work, start_next, data);
+}
+
+static void begin_chain(struct mk_msg *m)
+{
+	mk_job(MK_CONTAINER(m, struct errand, msg)->inst, work, start_next, NULL);
+}
+
+/* Their done may use what the plugin's stop() frees. */
+static void test_jobs_that_start_while_the_instance_stops_end_before_it(void **state)
+{
+	struct mk_inst *i = inst_new(0);
+	struct errand e = { { .fn = begin_chain }, i };
+
+	(void)state;
+	mk_worker_post(mk_worker(0), &e.msg);
+	until(is_in_job);
+	mk_inst_stop(&i, DEADLINE_MS);
+	assert_int_equal(chained, CHAIN);
+}
+
 /* More of them than there are threads for everybody. */
 #define SLOW_JOBS 256
 static _Atomic int slow, quick;
@@ -356,6 +383,7 @@ int main(void)
 		cmocka_unit_test(test_a_stop_behind_the_return_of_a_periodic_job),
 		cmocka_unit_test(test_a_stop_before_the_return_of_a_periodic_job),
 		cmocka_unit_test(test_no_timer_outlives_a_job_that_ends_while_its_instance_stops),
+		cmocka_unit_test(test_jobs_that_start_while_the_instance_stops_end_before_it),
 		cmocka_unit_test(test_nobody_waits_for_the_jobs_of_threads_of_their_own),
 		cmocka_unit_test(test_what_a_worker_is_asked_for_is_done_before_the_instance_stops),
 		cmocka_unit_test(test_who_waits_is_told_once_whatever_comes_first),
