@@ -69,7 +69,8 @@ struct state {
 _Static_assert(sizeof(struct state) <= FILE_BYTES, "the state fits into its file");
 
 static struct state own;               /* while no file is open                 */
-static struct state *state = &own;
+/* In an upgrade the file is opened while jobs of plugins already run. */
+static struct state *_Atomic state = &own;
 static _Atomic unsigned node_number;
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 /* Clock minus time since boot, when the present era began: tells whether the clock was
