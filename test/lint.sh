@@ -49,9 +49,6 @@ select_files() { printf '%s\n' "${files[@]}" | grep -E "$1" || true; }
 mapfile -t all < <(select_files '.')
 # The list of what is banned names it.
 mapfile -t code < <(select_files '.' | grep -v '^core/base/ban\.h$')
-# storage/suite is a test program of the core's store, with a backend linked in.
-mapfile -t plugins < <(select_files '^(plugins|auth|storage)/' |
-	grep -vE '_(test|fuzz)\.c$|^storage/suite/')
 # Tables of test data read better unwrapped.
 mapfile -t wrapped < <(select_files '.' | grep -vE '_test\.c$|^storage/suite/')
 mapfile -t outside_loop < <(select_files '^core/' | grep -vE '^core/(loop|net|main|ctl)/')
