@@ -226,17 +226,20 @@ static struct mk_record *update_stage(struct mk_record *r, uint8_t stage)
 	uint8_t kept = stage == MK_STAGE_RECIPIENT_ONLY ? UINT8_MAX : MK_STAGE_RECIPIENT_ONLY;
 
 	while (r != NULL) {
+		struct mk_segment *g = mk_segment_of(&j.segments, r);
 		uint8_t mark = atomic_load(&r->mark);
 		struct mk_forwards *fs;
 		struct mk_forward *f;
 
 		if (is_live(mark)) {
-			if (atomic_compare_exchange_strong(&r->mark, &mark,
-			                                   stage_marks[stage | (stage_of_mark(mark) & kept)]))
+			if (!atomic_compare_exchange_strong(&r->mark, &mark,
+			                                    stage_marks[stage | (stage_of_mark(mark) & kept)]))
+				continue;
+			/* A moved segment may have been replaced by zeros, which read as live marks. */
+			if (!atomic_load(&g->is_moved))
 				return r;
-			continue;
 		}
-		fs = mark == MK_MARK_MOVED ? atomic_load(&mk_segment_of(&j.segments, r)->forwards) : NULL;
+		fs = mark != MK_MARK_RETIRED ? atomic_load(&g->forwards) : NULL;
 		f = fs != NULL ? forward_find(fs, r) : NULL;
 		r = f != NULL ? f->to : NULL;
 	}
