@@ -233,7 +233,7 @@ static struct mk_record *update_stage(struct mk_record *r, uint8_t stage)
 
 		if (is_live(mark)) {
 			if (!atomic_compare_exchange_strong(&r->mark, &mark,
-			                                    stage_marks[stage | (stage_of_mark(mark) & kept)]))
+				stage_marks[stage | (stage_of_mark(mark) & kept)]))
 				continue;
 			/* A moved segment may have been replaced by zeros, which read as live marks. */
 			if (!atomic_load(&g->is_moved))
