@@ -78,7 +78,8 @@ def test_challenge(people):
     got_a, got_b = settled(a, b)
     assert messages(got_a) == [] and messages(got_b) == []
     a.message(b.bare, "%d" % (int(x) + int(y)))
-    assert bodies(settled(a, b)[1]) == ["Romeo, is it you?", "Why?"]
+    released = [b.until(lambda e: name(e) == "message") for _ in range(2)]
+    assert bodies(released) == ["Romeo, is it you?", "Why?"]
     a.message(b.bare, "At last")
     a.send("<presence type='subscribe' to='%s'/>" % b.bare)
     got = settled(a, b)[1]
