@@ -155,6 +155,7 @@ long the server took. It works with any server that follows RFC 6120.
 %package devel
 Summary:        Headers and test kit for plugins of the XMPP server Meerkat
 Requires:       %{name}%{?_isa} = %{version}-%{release}
+Requires:       ca-certificates
 Requires:       openssl
 Requires:       pkgconf-pkg-config
 Requires:       python3-pytest
