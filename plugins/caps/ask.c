@@ -229,6 +229,11 @@ static void tell(struct mk_inst *i, struct one *o)
 		one_free(&o);
 }
 
+void ask_tell_watchers(struct mk_inst *i, const struct mk_jid *user, struct mk_stanza *presence)
+{
+	tell(i, one_new(user, mk_stanza_from(presence), presence));
+}
+
 /* ---- a client's answer ---------------------------------------------------------------------- */
 
 static void question_free(struct question **qp)

@@ -230,14 +230,18 @@ static void ask_now(struct mk_inst *i, void *session)
 {
 	struct mk_session *s = session;
 	struct session *of = mk_session_slot(s, slot);
+	const struct mk_jid *user = mk_entity_jid(mk_session_entity(s));
 	struct mk_stanza *presence;
 
 	of->timer = NULL;
-	if (of->known == NULL || known_has_features(of->known))
+	if (of->known == NULL)
 		return;
 	/* Watchers are told by a presence whose capabilities have become known. */
 	presence = mk_stanza_new(MK_PRESENCE, NULL, mk_session_jid(s), NULL);
-	ask(i, of->known, mk_entity_jid(mk_session_entity(s)), mk_session_jid(s), presence, false);
+	if (known_has_features(of->known))
+		ask_tell_watchers(i, user, presence);
+	else
+		ask(i, of->known, user, mk_session_jid(s), presence, false);
 	mk_stanza_unref(&presence);
 }
 
@@ -364,6 +368,8 @@ static void look(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *ba
 	(void)e;
 	if (mk_session_is_open(s) && of != NULL && of->known != NULL && !known_has_features(of->known))
 		ask(i, of->known, bare, mk_session_jid(s), NULL, true);
+	/* Storage may answer after this process has begun to serve. Then watchers have missed something. */
+	caps_ask_later(i, mk_session_jid(s));
 	mk_session_unref(&s);
 }
 

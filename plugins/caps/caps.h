@@ -39,6 +39,8 @@ void asking_free(struct asking **a);
  */
 void ask(struct mk_inst *i, struct known *k, const struct mk_jid *user, const struct mk_jid *client,
 	struct mk_stanza *presence, bool only_storage);
+/* Tells svc:caps-watch that the capabilities of the presence's sender are known. */
+void ask_tell_watchers(struct mk_inst *i, const struct mk_jid *user, struct mk_stanza *presence);
 /* The entry of a client whose answer counts for itself alone, because no hash proves it; a
  * reference, or NULL. */
 struct known *ask_alone(struct mk_inst *i, const struct mk_jid *client, struct mk_str key, bool make);

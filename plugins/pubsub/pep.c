@@ -133,12 +133,19 @@ static enum mk_verdict on_event(struct mk_inst *i, struct mk_ev_stanza *ev)
 		return MK_NEXT;
 	c = caps(i, &ci);
 	for (struct mk_session *s = c != NULL && ev->entity != NULL ? mk_entity_sessions(ev->entity) : NULL;
-	     s != NULL; s = mk_session_next(s))
-		if (mk_session_is_open(s) && mk_session_is_available(s) &&
-		    c->session_has(ci, s, (struct mk_str){ feature, n + sizeof NOTIFY - 1 }) == MK_CAPS_YES) {
+	     s != NULL; s = mk_session_next(s)) {
+		enum mk_caps_answer wants = mk_session_is_open(s) && mk_session_is_available(s)
+			? c->session_has(ci, s, (struct mk_str){ feature, n + sizeof NOTIFY - 1 })
+			: MK_CAPS_NO;
+
+		if (wants == MK_CAPS_YES) {
 			mk_ev_deliver(ev, s);
 			any = true;
+		} else if (wants == MK_CAPS_UNKNOWN && mk_session_slot_peek(s, client_slot) != NULL) {
+			/* As just after an upgrade. It gets the last items again once they are known. */
+			mk_session_slot_clear(s, client_slot);
 		}
+	}
 	return any ? MK_DONE : p.has_headers ? MK_NEXT : MK_DROP;
 }
 

@@ -86,3 +86,13 @@ def test_a_replay_gives_the_next_owner_of_a_name_no_message_of_the_former_one():
         s.remove("bob")
         s.register("bob")
         s.kill()
+
+
+@pytest.mark.parametrize("attempt", range(3))
+def test_an_item_published_just_after_an_upgrade_reaches_the_clients(attempt):
+    """A race: the new process may still be reading the clients' capabilities from storage."""
+    with Story() as s:
+        s.login("dan/laptop", "legacy", True)
+        s.login("cat/phone", "bind2", False)
+        s.upgrade()
+        s.publish("dan/laptop")
