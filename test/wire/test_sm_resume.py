@@ -56,6 +56,7 @@ def test_resume(c, b, sm, how):
     LOST[how](c)
     for i in range(5, 10):
         b.message(c.jid, "n%d" % i)
+    b.settle(c.bare)                   # one that came after the resumption would have no stamp
     c2 = sm(c.account).authenticate()
     el = c2.resume_of(c)
     assert name(el) == "resumed" and el.get("previd") == c.id and el.get("h") == "0", to_str(el)
