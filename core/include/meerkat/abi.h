@@ -139,7 +139,7 @@
 #include <stdint.h>
 
 #define MK_ABI_MAJOR     1u    /* changes when an old plugin can't run    */
-#define MK_ABI_MINOR     60u   /* grows with every addition               */
+#define MK_ABI_MINOR     61u   /* grows with every addition               */
 #ifndef MK_ABI_TARGET          /* oldest core minor the author needs      */
 #define MK_ABI_TARGET MK_ABI_MINOR
 #endif
