@@ -80,7 +80,7 @@ static int hear_one(int fd, struct mk_said *out)
 		r = recvmsg(fd, &m, MSG_CMSG_CLOEXEC);
 	while (r < 0 && errno == EINTR);
 	if (r < (ssize_t)sizeof h)
-		return -MK_ECLOSED;
+		return r == 0 ? -MK_ECLOSED : -MK_EIO;
 	out->text[r - (ssize_t)sizeof h] = '\0';
 	out->word = (enum mk_word)h.word;
 	out->number = h.number;
@@ -101,6 +101,6 @@ int mk_hear(int fd, int wait_ms, struct mk_said *out)
 		if (r > 0)
 			return hear_one(fd, out);
 		if (errno != EINTR)
-			return -MK_ECLOSED;
+			return -MK_EIO;
 	}
 }

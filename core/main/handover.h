@@ -3,8 +3,12 @@
  *
  * The old one has started the new one beside it, with one end of a pair of sockets. The new one
  * says READY when it has everything that two processes can have at the same time, and waits. The
- * old one comes to rest, says what it has, and YOURS. The new one takes it and says TAKEN, and the
- * old one ends. Before that, each of them may give up: then the old one goes on.
+ * old one comes to rest, says what it has, and YOURS. The new one takes it and says TAKEN. Until the
+ * old one has read that, each of them may give up: then the old one goes on. Otherwise it says
+ * COMMIT and ends.
+ *
+ * Both hold the TLS keys and sequence numbers of all connections, so the new one must write nothing
+ * before COMMIT: two records with one nonce reveal their text.
  *
  * Main threads only.
  */
@@ -34,6 +38,7 @@ enum mk_word {
 	MK_WORD_KEY,
 	MK_WORD_FAR,                   /* as ENTITIES: what a worker has with other nodes */
 	MK_WORD_SLOTS,                 /* as ENTITIES: the slots of a worker    */
+	MK_WORD_COMMIT,                /* the old one will never write to a connection that it gave */
 };
 
 #define MK_WORD_FDS 200                /* with one word; the kernel allows 253  */
@@ -51,7 +56,8 @@ int  mk_handover_pair(int fd[2]);
 /* text may be NULL; a long one is cut. fds stay the caller's. -MK_ECLOSED: the other side is gone, or has
  * not listened for long. */
 int  mk_say(int fd, enum mk_word word, int64_t number, const char *text, const int *fds, unsigned n);
-/* 0, -MK_EAGAIN (nothing came in wait_ms), -MK_ECLOSED, -MK_ELIMIT (this process may not have all of the
+/* 0, -MK_EAGAIN (nothing came in wait_ms), -MK_ECLOSED (the other side has read everything, and closed),
+ * -MK_EIO (it has closed with something unread), -MK_ELIMIT (this process may not have all of the
  * descriptors: out has the first ones). */
 int  mk_hear(int fd, int wait_ms, struct mk_said *out);
 

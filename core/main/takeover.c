@@ -2,7 +2,7 @@
  * main/takeover.c - the new server's side of an upgrade (handover.h)
  *
  * It starts as always, but for what only one process can have: it waits for that. Until the old
- * server knows that this one serves, nothing is done here that anybody could notice.
+ * server has confirmed that it ends, nothing is done here that anybody could notice.
  */
 #include "main/inside.h"
 
@@ -86,12 +86,30 @@ int mk_takeover_begin(struct mk_diag *d)
 	return r;
 }
 
+/*
+ * There is no time limit: an old server that stalls may still commit, and then somebody has to serve.
+ * Versions without COMMIT close the socket both when they end and when they give up, but they read
+ * TAKEN only in the first case.
+ */
+static bool is_committed(void)
+{
+	struct mk_said *said = mk_alloc(sizeof *said);
+	int r;
+
+	do
+		r = mk_hear(old, YOURS_MS, said);
+	while (r == -MK_EAGAIN || (r == 0 && said->word != MK_WORD_COMMIT));
+	mk_free(said);
+	return r == 0 || r == -MK_ECLOSED;
+}
+
 void mk_takeover_end(bool as_node)
 {
 	struct pollfd end = { old, POLLIN, 0 };
 
 	mk_listener_disinherit();
-	mk_say(old, MK_WORD_TAKEN, 0, NULL, NULL, 0);
+	if (mk_say(old, MK_WORD_TAKEN, 0, NULL, NULL, 0) < 0 || !is_committed())
+		mk_takeover_fail("the old server has given up the upgrade");
 	if (as_node)
 		poll(&end, 1, END_MS);
 	close(old);

@@ -469,12 +469,13 @@ static void on_ready(void)
 	} else {
 		struct mk_upgrade_losses l = summary(&upgrade.losses, &text);
 
+		upgrade.is_over = true;
+		mk_say(upgrade.fd, MK_WORD_COMMIT, 0, NULL, NULL, 0);
 		if (has_any(&upgrade.losses))
 			mk_log(NULL, MK_WARN, "the upgrade could not hand over everything",
 				"disconnected=%lld can_resume=%lld rooms_lost=%lld reasons=%s",
 				(long long)l.disconnected, (long long)l.can_resume, (long long)l.rooms,
 				l.reasons);
-		upgrade.is_over = true;
 		mk_follow_announce(upgrade.child);
 		answer(version, &l, NULL);
 	}
