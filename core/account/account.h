@@ -86,6 +86,12 @@ struct mk_move mk_account_step_end(void);
  */
 enum mk_auth_answer mk_account_heard(void);
 
+/* mk_account_set_password for an account that exists. ends: what ends with the old password; the grants
+ * are those of mk_rights_revoke. Jobs only. */
+enum { MK_ENDS_ACCOUNT_GRANTS = 1, MK_ENDS_ACCOUNT_SESSIONS = 2 };
+int mk_account_change_password(struct mk_store *st, const struct mk_jid *user, struct mk_str password,
+	unsigned ends);
+
 /* By the source that has the user: mk_source.add_keys. -MK_EPERM: no source can. Jobs only. */
 int mk_account_add_keys(struct mk_store *st, const struct mk_jid *user,
 	const struct mk_scram_keys *keys);

@@ -19,6 +19,7 @@
 #include "jid/jid.h"
 #include "account/account.h"
 #include "account/removal.h"
+#include "account/rights.h"
 #include "session/session.h"
 #include "store/journal.h"
 #include "store/store.h"
@@ -70,6 +71,13 @@ int mk_removal_notify(struct mk_store *st, const struct mk_jid *user)
 {
 	(void)st;
 	(void)user;
+	return 0;
+}
+
+void mk_rights_changed(const struct mk_jid *who, enum mk_change_reason reason) { (void)who, (void)reason; }
+int mk_rights_revoke(struct mk_store *st, const struct mk_jid *who, enum mk_change_reason reason)
+{
+	(void)st, (void)who, (void)reason;
 	return 0;
 }
 

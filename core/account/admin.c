@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "account/removal.h"
+#include "account/rights.h"
 #include "domain/claim.h"
 #include "jid/jid.h"
 #include "loop/worker.h"
@@ -31,8 +32,9 @@ void mk_account_notify(const struct mk_dispatch *d, enum mk_hook hook, struct mk
 	}
 }
 
-int mk_account_set_password(struct mk_store *st, const struct mk_jid *user,
-	struct mk_str password, bool create)
+/* The part of it that the credential sources do. */
+static int store_password(struct mk_store *st, const struct mk_jid *user, struct mk_str password,
+	bool create)
 {
 	const struct mk_dispatch *d = mk_dispatch_of_user(user);
 	struct mk_claim_at claim;
@@ -74,6 +76,31 @@ int mk_account_set_password(struct mk_store *st, const struct mk_jid *user,
 	if (r == -MK_ENOENT && !can)
 		return -MK_EPERM;
 	return r < 0 ? r : 0;
+}
+
+int mk_account_change_password(struct mk_store *st, const struct mk_jid *user, struct mk_str password,
+	unsigned ends)
+{
+	int r = store_password(st, user, password, false), noted = 0;
+
+	if (r < 0)
+		return r;
+	if (ends & MK_ENDS_ACCOUNT_SESSIONS) {
+		noted = mk_ended_note(st, user, "not-authorized", "the password was reset");
+		mk_account_end_all(user, "not-authorized", "the password was reset", NULL);
+	}
+	if (ends & MK_ENDS_ACCOUNT_GRANTS)
+		r = mk_rights_revoke(st, user, MK_CHANGE_CREDENTIALS);
+	else
+		mk_rights_changed(user, MK_CHANGE_CREDENTIALS);
+	return r < 0 ? r : noted;
+}
+
+int mk_account_set_password(struct mk_store *st, const struct mk_jid *user,
+	struct mk_str password, bool create)
+{
+	return create ? store_password(st, user, password, true)
+		: mk_account_change_password(st, user, password, MK_ENDS_ACCOUNT_GRANTS);
 }
 
 int mk_account_add_keys(struct mk_store *st, const struct mk_jid *user,
@@ -126,7 +153,7 @@ int mk_account_remove_saying(struct mk_store *st, const struct mk_jid *user,
 	const struct mk_dispatch *d = user->local_n != 0
 		? mk_dispatch_of_domain(mk_jid_domain(user)) : NULL;
 	uint64_t rows = 0;
-	int r, noted, told, erased;
+	int r, noted, revoked, told, erased;
 
 	if (d == NULL)
 		return -MK_ENOENT;
@@ -140,6 +167,7 @@ int mk_account_remove_saying(struct mk_store *st, const struct mk_jid *user,
 		mk_stanza_seal(last);
 	noted = mk_ended_note(st, user, "not-authorized", NULL);
 	mk_account_end_all(user, "not-authorized", NULL, last);
+	revoked = mk_rights_revoke(st, user, MK_CHANGE_REMOVED);
 	mk_account_removed(user);
 	mk_account_notify(d, MK_HOOK_account_removed, st, user);
 	told = mk_removal_notify(st, user);
@@ -147,7 +175,7 @@ int mk_account_remove_saying(struct mk_store *st, const struct mk_jid *user,
 	if (r == 0)
 		mk_log(NULL, MK_NOTICE, "account removed", "user=%s rows=%llu", mk_jid_full(user),
 			(unsigned long long)rows);
-	return erased < 0 ? erased : told < 0 ? told : noted < 0 ? noted : r;
+	return erased < 0 ? erased : told < 0 ? told : revoked < 0 ? revoked : noted < 0 ? noted : r;
 }
 
 int mk_account_remove(struct mk_store *st, const struct mk_jid *user)

@@ -9,6 +9,7 @@
 
 #include <pthread.h>
 
+#include "account/rights.h"
 #include "base/map.h"
 #include "jid/jid.h"
 #include "base/ban.h"
@@ -184,6 +185,7 @@ int mk_account_suspend(struct mk_store *st, const struct mk_jid *user, const cha
 			.text = reason, .since_ms = now });
 	noted = mk_ended_note(st, user, "policy-violation", why_ended);
 	mk_account_end_all(user, "policy-violation", why_ended, NULL);
+	mk_rights_changed(user, MK_CHANGE_SUSPENDED);
 	mk_log(NULL, MK_NOTICE, "account suspended", "user=%s", mk_jid_full(user));
 	return noted;
 }

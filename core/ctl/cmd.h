@@ -24,6 +24,7 @@ struct mk_cmd {
 	int err;
 	int file;                      /* that the caller has opened, or -1     */
 	int connection;                /* the caller's, or -1; borrowed         */
+	const struct mk_cmd_asker *asker;      /* borrowed; NULL: the server itself */
 	bool is_taken;                 /* mk_cmd_take_over                      */
 };
 /* Checks args (borrowed until the end) against the command's; an error is in

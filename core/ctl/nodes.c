@@ -13,6 +13,7 @@
 #include <stdio.h>
 #include <unistd.h>
 #include <meerkat/log.h>
+#include "account/rights.h"
 #include "loop/job.h"
 #include "loop/worker.h"
 #include "route/nodes.h"
@@ -27,11 +28,41 @@
 
 struct told { char node[MK_CLUSTER_NAME]; int err; json_t *answer; };
 
-/* What nodes answer; free_told. about: its home is asked; NULL: all are. */
-static struct told *ask_nodes(const char *command, const json_t *args, const struct mk_jid *about,
-	size_t *n_out)
+/* The node that was asked has checked the asker's rights. The one that runs the command still needs them,
+ * for mk_cmd_asked_by. */
+static json_t *asker_write(const struct mk_cmd_asker *a)
 {
-	json_t *o = json_pack("{s:s, s:O}", "command", command, "args", args);
+	return json_pack("{s:s?, s:s?, s:s?, s:s?, s:b, s:b}",
+		"domain", a->domain != NULL ? mk_jid_full(a->domain) : NULL,
+		"account", a->account != NULL ? mk_jid_full(a->account) : NULL,
+		"name", a->is_token ? NULL : a->name, "commands", a->commands,
+		"is_token", a->is_token, "only_reads", a->only_reads);
+}
+
+/* Strings are borrowed from o. The caller unrefs both jids. */
+static struct mk_cmd_asker asker_read(const json_t *o, struct mk_jid *jids[2])
+{
+	const char *domain = json_string_value(json_object_get(o, "domain"));
+	const char *account = json_string_value(json_object_get(o, "account"));
+
+	if (domain != NULL)
+		mk_jid_parsez(domain, &jids[0]);
+	if (account != NULL)
+		mk_jid_parsez(account, &jids[1]);
+	return (struct mk_cmd_asker){ .size = sizeof(struct mk_cmd_asker),
+		.domain = jids[0], .account = jids[1],
+		.name = json_string_value(json_object_get(o, "name")),
+		.commands = json_string_value(json_object_get(o, "commands")),
+		.is_token = json_is_true(json_object_get(o, "is_token")),
+		.only_reads = json_is_true(json_object_get(o, "only_reads")) };
+}
+
+/* What nodes answer; free_told. about: its home is asked; NULL: all are. */
+static struct told *ask_nodes(const char *command, const json_t *args, const struct mk_cmd_asker *asker,
+	const struct mk_jid *about, size_t *n_out)
+{
+	json_t *o = json_pack("{s:s, s:O, s:o?}", "command", command, "args", args,
+		"asker", asker_write(asker));
 	char *text = json_dumps(o, JSON_COMPACT);
 	const struct mk_cluster_msg m = { .size = sizeof m, .version = 1, .name = "command",
 		.node = about != NULL ? MK_CLUSTER_HOME : MK_CLUSTER_ALL, .about = about,
@@ -184,7 +215,7 @@ void mk_cmd_tell_nodes(struct mk_cmd *c, const char *command, json_t *args)
 	size_t n = 0;
 
 	if (mk_nodes != NULL)
-		t = ask_nodes(command, args, NULL, &n);
+		t = ask_nodes(command, args, mk_cmd_asked_by(c), NULL, &n);
 	for (size_t k = 0; k < n; k++)
 		if (!is_ok(&t[k]))
 			mk_buf_printf(&c->warning, "%snode %s: %s", c->warning.n != 0 ? "\n" : "", t[k].node,
@@ -249,14 +280,14 @@ bool mk_cmd_is_elsewhere(const struct mk_command *c, const json_t *args, struct 
 
 /* The home's answer. If its node is lost, another becomes the home, but this one may not know that yet.
  * What only reads is asked for again then; anything else may have been done. */
-static struct told *ask_home(const struct mk_command *c, const json_t *args, const struct mk_jid *about,
-	size_t *n)
+static struct told *ask_home(const struct mk_command *c, const json_t *args, const struct mk_cmd_asker *asker,
+	const struct mk_jid *about, size_t *n)
 {
 	const bool reads = c->rest != NULL && strncmp(c->rest, "GET ", 4) == 0;
 	const mk_usec until = mk_now_usec() + LIMIT_LOST * INT64_C(1000);
 
 	for (;;) {
-		struct told *t = ask_nodes(c->name, args, about, n);
+		struct told *t = ask_nodes(c->name, args, asker, about, n);
 
 		if (!reads || *n == 0 || t[0].err != -MK_ECLOSED || mk_now_usec() > until)
 			return t;
@@ -265,13 +296,14 @@ static struct told *ask_home(const struct mk_command *c, const json_t *args, con
 	}
 }
 
-json_t *mk_cmd_elsewhere(const struct mk_command *c, const json_t *args, struct mk_jid *about)
+json_t *mk_cmd_elsewhere(const struct mk_command *c, const json_t *args, const struct mk_cmd_asker *asker,
+	struct mk_jid *about)
 {
 	struct told *t;
 	json_t *answer;
 	size_t n;
 
-	t = about != NULL ? ask_home(c, args, about, &n) : ask_nodes(c->name, args, NULL, &n);
+	t = about != NULL ? ask_home(c, args, asker, about, &n) : ask_nodes(c->name, args, asker, NULL, &n);
 	if (n == 0)
 		answer = mk_cmd_refused("try-again", "the server is stopping");
 	else if (about != NULL && t[0].err < 0)
@@ -300,8 +332,10 @@ static void run(struct mk_job *j, void *thread_data)
 {
 	struct request *r = MK_CONTAINER(j, struct request, job);
 	const char *name = json_string_value(json_object_get(r->what, "command"));
-	json_t *answer = mk_cmd_run(name, json_object_get(r->what, "args"),
-		&(struct mk_caller){ .file = -1, .connection = -1, .is_node = true }, thread_data);
+	struct mk_jid *jids[2] = { NULL, NULL };
+	const struct mk_caller from = { .file = -1, .connection = -1, .is_node = true,
+		.asker = asker_read(json_object_get(r->what, "asker"), jids) };
+	json_t *answer = mk_cmd_run(name, json_object_get(r->what, "args"), &from, thread_data);
 	char *text = json_dumps(answer, JSON_COMPACT);
 	size_t n = strlen(text);
 
@@ -309,6 +343,8 @@ static void run(struct mk_job *j, void *thread_data)
 		mk_cluster_answer(&r->question, 0, (struct mk_str){ text, n });
 	else
 		mk_cluster_answer(&r->question, -MK_ELIMIT, MK_STR_NONE);
+	mk_jid_unref(&jids[0]);
+	mk_jid_unref(&jids[1]);
 	free(text);
 	json_decref(answer);
 	json_decref(r->what);
@@ -416,6 +452,7 @@ void mk_cmd_nodes_start(struct mk_pool *threads)
 	mk_cluster_handle(NULL, "command", 1, on_command);
 	mk_cluster_handle(NULL, "changes", 1, on_changes);
 	mk_cluster_watch(NULL, on_node);
+	mk_rights_cluster_start();
 	mk_alike_start();
 }
 

@@ -12,7 +12,8 @@ struct mk_pool;
  * NULL: on all. */
 bool mk_cmd_is_elsewhere(const struct mk_command *c, const json_t *args, struct mk_jid **about_out);
 /* What it answers there. Takes about. In a job that is inside no plugin: it may wait for minutes. */
-json_t *mk_cmd_elsewhere(const struct mk_command *c, const json_t *args, struct mk_jid *about);
+json_t *mk_cmd_elsewhere(const struct mk_command *c, const json_t *args, const struct mk_cmd_asker *asker,
+	struct mk_jid *about);
 /* Runs a command, whose place is HERE, on all nodes, after c has changed what they share. Who did not do
  * it is named in c's answer. args: taken. In a job. */
 void mk_cmd_tell_nodes(struct mk_cmd *c, const char *command, json_t *args);

@@ -8,6 +8,7 @@
 
 #include <meerkat/claim.h>
 #include <meerkat/jid.h>
+#include <meerkat/rights.h>
 #include "domain/domain.h"
 #include "base/ban.h"
 
@@ -85,6 +86,27 @@ static bool is_theirs(const struct mk_command *c, const json_t *args, const stru
 	return is && !is_foreign;
 }
 
+/* Whether an argument names an account with more rights than the asker has. */
+static bool names_higher_account(const struct mk_command *c, const json_t *args,
+	const struct mk_cmd_asker *asker)
+{
+	struct mk_cmd_asker acting = *asker;
+	bool is_higher = false;
+
+	acting.only_reads = mk_cmd_only_reads(c, args);
+	for (const struct mk_arg *a = c->args; a != NULL && a->name != NULL && !is_higher; a++) {
+		const char *text = json_string_value(json_object_get(args, a->name));
+		struct mk_jid *j = NULL;
+
+		if (!mk_arg_is_address(a) || (a->type & MK_ARG_ANYBODY) || text == NULL ||
+		    mk_jid_parsez(text, &j) < 0)
+			continue;
+		is_higher = mk_account_outranks(j, &acting);
+		mk_jid_unref(&j);
+	}
+	return is_higher;
+}
+
 /* "message send, account": one of these, or one that begins with the word. */
 static bool is_among(const char *commands, const char *name)
 {
@@ -102,7 +124,7 @@ static bool is_among(const char *commands, const char *name)
 	return false;
 }
 
-const char *mk_cmd_refusal(const struct mk_command *c, const json_t *args,
+static const char *refusal_by_kind(const struct mk_command *c, const json_t *args,
 	const struct mk_cmd_asker *asker)
 {
 	uint32_t who = mk_cmd_who(c);
@@ -122,4 +144,46 @@ const char *mk_cmd_refusal(const struct mk_command *c, const json_t *args,
 		return "that needs the account's password instead of a token";
 	return (who & (MK_CMD_FOR_ACCOUNT | MK_CMD_FOR_OWNER)) && is_theirs(c, args, asker) ? NULL
 		: "only administrators may do that";
+}
+
+const char *mk_cmd_refusal(const struct mk_command *c, const json_t *args,
+	const struct mk_cmd_asker *asker)
+{
+	const char *why = refusal_by_kind(c, args, asker);
+
+	if (why == NULL && names_higher_account(c, args, asker))
+		return "that account has more rights than you";
+	return why;
+}
+
+/* ---- for commands (meerkat/rights.h) ------------------------------------------------------- */
+
+const struct mk_cmd_asker *mk_cmd_asked_by(const struct mk_cmd *c)
+{
+	static const struct mk_cmd_asker server = { .size = sizeof server };
+
+	return c->asker != NULL ? c->asker : &server;
+}
+
+struct mk_jid *mk_cmd_login(const struct mk_cmd *c)
+{
+	const struct mk_cmd_asker *asker = mk_cmd_asked_by(c);
+	struct mk_jid *named = NULL, *login = NULL;
+
+	if (asker->is_token)
+		return NULL;
+	if (asker->account != NULL)
+		return mk_jid_to_bare(asker->account);
+	if (asker->name != NULL && mk_jid_parsez(asker->name, &named) == 0 &&
+	    mk_account_rights(named) == (asker->domain != NULL ? MK_RIGHTS_DOMAIN : MK_RIGHTS_SERVER))
+		login = mk_jid_to_bare(named);
+	else if (asker->domain != NULL)
+		login = mk_jid_to_domain(asker->domain);
+	mk_jid_unref(&named);
+	return login;
+}
+
+void mk_cmd_secret(struct mk_cmd *c, const char *key, const char *value)
+{
+	mk_cmd_str(c, key, mk_cmd_asked_by(c)->only_reads ? NULL : value);
 }

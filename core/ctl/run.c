@@ -185,6 +185,7 @@ static json_t *run_here(const struct search *s, const struct mk_caller *from, st
 	c.file = from->file;
 	c.connection = from->connection;
 	c.into = from->into;
+	c.asker = &from->asker;
 	if (r == 0) {
 		r = s->command->run(s->inst, &c, st);
 		if (r < 0 && c.err == 0)
@@ -220,7 +221,7 @@ json_t *mk_cmd_run(const char *name, const json_t *args, const struct mk_caller 
 		if (s.inst != NULL)
 			mk_inst_leave(s.inst);
 		s.inst = NULL;
-		o = mk_cmd_elsewhere(s.command, args, about);
+		o = mk_cmd_elsewhere(s.command, args, &from->asker, about);
 	} else {
 		o = run_here(&s, from, st);
 	}
@@ -353,6 +354,7 @@ static void look_begin(struct asked *a)
 		looked(a, mk_cmd_end(&a->cmd));
 	} else {
 		a->cmd.into = &a->rows;
+		a->cmd.asker = &a->asker;
 		look_here(&a->job.msg);
 	}
 }

@@ -6,6 +6,7 @@
 #include "main/inside.h"
 #include "ctl/nodes.h"
 
+#include "account/rights.h"
 #include "base/log.h"
 #include "ctl/server.h"
 #include "domain/domain.h"
@@ -196,6 +197,7 @@ int mk_app_reload(unsigned how, struct mk_diag *d,
 	mk_app.config = c;
 	mk_quiesce(config_gone, old);
 	mk_alike_changed();
+	mk_rights_check_all();
 	mk_log(NULL, failed < 0 ? MK_ERROR : MK_NOTICE, "settings reloaded", "result=%s",
 		failed < 0 ? "partly" : "all");
 	mk_notify("READY=1");

@@ -7,6 +7,7 @@
 #include "domain/domain.h"
 #include "account/account.h"
 #include "account/quota.h"
+#include "account/rights.h"
 #include "base/ban.h"
 
 #define ACCOUNT_COMMAND(id, words, route, text, args) \
@@ -33,14 +34,29 @@ static int account_jid(struct mk_cmd *c, const struct mk_jid **out)
 	return 0;
 }
 
+/* An administrator resets a password when somebody else may know the old one, so the sessions end. Users
+ * who change their own password stay logged in. */
+static unsigned ends_with_password(struct mk_cmd *c, const struct mk_jid *account)
+{
+	struct mk_jid *login = mk_cmd_login(c);
+	bool is_own = login != NULL && mk_jid_eq(login, account);
+
+	mk_jid_unref(&login);
+	if (mk_cmd_flag(c, "keep-logins"))
+		return 0;
+	return is_own ? MK_ENDS_ACCOUNT_GRANTS : MK_ENDS_ACCOUNT_GRANTS | MK_ENDS_ACCOUNT_SESSIONS;
+}
+
 static int set_password(struct mk_cmd *c, struct mk_store *st, bool create)
 {
+	struct mk_str password = mk_strz(mk_cmd_arg(c, "password"));
 	const struct mk_jid *j;
 	int r = account_jid(c, &j);
 
 	if (r < 0)
 		return r;
-	r = mk_account_set_password(st, j, mk_strz(mk_cmd_arg(c, "password")), create);
+	r = create ? mk_account_set_password(st, j, password, true)
+		: mk_account_change_password(st, j, password, ends_with_password(c, j));
 	if (r == -MK_EEXIST)
 		return mk_cmd_fail(c, r, "%s is registered already", mk_jid_full(j));
 	if (r == -MK_ENOENT)
@@ -57,8 +73,14 @@ ACCOUNT_COMMAND(account_register, "account register", "POST /accounts", "Creates
 	UNUSED;
 	return set_password(c, st, true);
 }
+static const struct mk_arg args_new_password[] = {
+	{ "jid", MK_ARG_JID, false, "the account's bare JID" },
+	{ "password", MK_ARG_SECRET, false, "the password" },
+	{ "keep-logins", MK_ARG_FLAG, true, "do not end the account's sessions and API tokens" }, { 0 }
+};
 OWNER_COMMAND(account_password, "account password", "PUT /accounts/{jid}/password",
-	"Sets an account's password.", args_password)
+	"Sets an account's password, and revokes its tokens. Its sessions end, unless the user does it.",
+	args_new_password)
 {
 	UNUSED;
 	return set_password(c, st, false);

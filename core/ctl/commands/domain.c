@@ -7,8 +7,10 @@
 #include <pthread.h>
 #include <stdlib.h>
 
+#include "domain/claim.h"
 #include "domain/domain.h"
 #include "account/account.h"
+#include "account/rights.h"
 #include "store/store.h"
 #include "stream/stream.h"
 #include "base/ban.h"
@@ -284,6 +286,8 @@ COMMAND(domain_refresh, "domain refresh", "POST /domains/refresh",
 	loaded = mk_suspended_load(st);
 	if (loaded == 0 && words == NULL)
 		loaded = mk_ended_read(st);
+	if (words == NULL)
+		mk_rights_check_all();
 	if (loaded < 0)
 		return mk_cmd_fail(c, loaded, "storage does not answer now");
 	return r;
@@ -297,6 +301,37 @@ static int tell_nodes(struct mk_cmd *c, const char *domains)
 }
 
 /* ---- adding ------------------------------------------------------------------------------ */
+
+static void warn_of_clash(struct mk_cmd *c, const char *name)
+{
+	mk_buf_printf(&c->warning, "%swarning: %s is the address of a service (rooms, PubSub, uploads, a "
+		"component), which can't be reached while there is a domain of that name",
+		c->warning.n != 0 ? "\n" : "", name);
+	mk_log(NULL, MK_WARN, "a domain has the address of a service", "domain=%s", name);
+}
+
+/* A domain goes before a service of the same name. Finds the service that a new domain hides, and the
+ * domains that hide services of the new one. */
+static void warn_of_services(struct mk_cmd *c, const struct mk_jid *domain)
+{
+	const struct mk_domain *added = mk_domain_of(domain);
+	const struct mk_dispatch *d = added != NULL ? mk_dispatch(added->type) : NULL;
+	struct mk_claim_at at;
+
+	if (d == NULL)
+		return;
+	if ((mk_claim_find(domain, &at) && !at.is_elsewhere) ||
+	    mk_claim_far_find(domain) != MK_CLAIMED_NOWHERE)
+		warn_of_clash(c, mk_jid_full(domain));
+	for (uint32_t k = 0; k < d->claim_count; k++) {
+		struct mk_jid *service = NULL;
+
+		if (mk_claim_address(d->claims[k].r->claim.host, mk_jid_domain(domain), &service) == 0 &&
+		    mk_domain_of(service) != NULL)
+			warn_of_clash(c, mk_jid_full(service));
+		mk_jid_unref(&service);
+	}
+}
 
 /* The certificate is stored first: without its domain it means nothing. */
 static int add_domain(struct mk_cmd *c, struct mk_store *st, const char *name, const char *type)
@@ -439,12 +474,18 @@ COMMAND(domain_add, "domain add", "POST /domains", "Adds a domain, which is serv
 	UNUSED;
 	if (r < 0)
 		return r;
-	if (mk_cmd_arg(c, "certificate") == NULL && mk_cmd_arg(c, "key") == NULL)
-		return add_together(c, st, name, type);
-	pthread_mutex_lock(&domain_lock);
-	r = add_domain(c, st, name, type);
-	pthread_mutex_unlock(&domain_lock);
-	return r < 0 ? r : tell_nodes(c, name);
+	if (mk_cmd_arg(c, "certificate") == NULL && mk_cmd_arg(c, "key") == NULL) {
+		r = add_together(c, st, name, type);
+	} else {
+		pthread_mutex_lock(&domain_lock);
+		r = add_domain(c, st, name, type);
+		pthread_mutex_unlock(&domain_lock);
+		if (r == 0)
+			tell_nodes(c, name);
+	}
+	if (r == 0)
+		warn_of_services(c, mk_cmd_arg_jid(c, "domain"));
+	return r;
 }
 
 static const struct mk_arg args_domain_import[] = {
@@ -512,6 +553,12 @@ static int domain_import(struct mk_cmd *c, struct mk_store *st, const char *type
 			return mk_cmd_fail(c, -MK_EIO, "the domains can't be stored now");
 	if (!mk_server->call(add_all_main, &x))
 		return mk_cmd_stopping(c);
+	for (uint32_t i = 0; i < n; i++) {
+		const struct mk_domain *d = mk_domain_find(names[i].p, names[i].n);
+
+		if (d != NULL)
+			warn_of_services(c, d->jid);
+	}
 	mk_cmd_int(c, "added", x.added);
 	mk_cmd_int(c, "there_already", there + n - x.added);
 	return 0;
@@ -603,7 +650,12 @@ static int domain_enable_locked(struct mk_cmd *c, struct mk_store *st, bool enab
 	pthread_mutex_lock(&domain_lock);
 	int r = domain_enable(c, st, enabled);
 	pthread_mutex_unlock(&domain_lock);
-	return r < 0 ? r : tell_nodes(c, mk_jid_full(mk_cmd_arg_jid(c, "domain")));
+	if (r < 0)
+		return r;
+	tell_nodes(c, mk_jid_full(mk_cmd_arg_jid(c, "domain")));
+	if (!enabled)
+		mk_rights_changed(mk_cmd_arg_jid(c, "domain"), MK_CHANGE_OTHER);
+	return 0;
 }
 COMMAND(domain_enable, "domain enable", "POST /domains/{domain}/enable",
 	"Serves a disabled domain again.", mk_args_domain)
@@ -631,6 +683,8 @@ static int domain_remove(struct mk_cmd *c, struct mk_store *st)
 	struct mk_str name = mk_jid_domain(d->jid);
 	struct mk_value key[] = { mk_text(name) };
 	struct domain_change x = { .fn = do_domain_remove, .name = name };
+	if ((r = mk_rights_revoke(st, d->jid, MK_CHANGE_REMOVED)) < 0)
+		return mk_cmd_fail(c, r, "its tokens can't be revoked now; the domain is disabled");
 	if (!mk_cmd_flag(c, "keep-data") && (r = mk_store_drop_domain(st, name, &rows)) < 0)
 		return mk_cmd_fail(c, r, "its data can't be removed now; the domain is disabled");
 	if (put_certificate(st, &x) < 0 || mk_delete(st, &mk_domain_table, key) > MK_STORE_NOTFOUND)

@@ -5,6 +5,7 @@
 
 #include "domain/domain.h"
 #include "account/account.h"
+#include "account/rights.h"
 #include "store/store.h"
 #include "base/ban.h"
 
@@ -164,7 +165,9 @@ COMMAND_FOR(MK_CMD_FOR_DOMAIN, MK_CMD_HOME, storage_erase, "storage erase", "DEL
 	if (!mk_jid_is_bare(j))
 		return mk_cmd_fail(c, -MK_EJID, "expected user@domain: %s", mk_jid_full(j));
 	mk_kick(c, st, j, "erased by an administrator");
-	if ((r = mk_store_erase_user(st, j, &rows)) < 0)
+	r = mk_store_erase_user(st, j, &rows);
+	mk_rights_changed(j, MK_CHANGE_OTHER);
+	if (r < 0)
 		return mk_cmd_fail(c, r, "storage does not answer");
 	mk_cmd_int(c, "rows", (int64_t)rows);
 	return 0;
@@ -181,7 +184,9 @@ COMMAND(storage_drop_domain, "storage drop-domain", "DELETE /domains/{domain}/da
 	if (mk_domain_of(d) != NULL)
 		return mk_cmd_fail(c, -MK_ECONFLICT, "%s is being served: disable or remove it first",
 			mk_jid_full(d));
-	r = mk_store_drop_domain(st, mk_jid_domain(d), &rows);
+	r = mk_rights_revoke(st, d, MK_CHANGE_REMOVED);
+	if (r == 0)
+		r = mk_store_drop_domain(st, mk_jid_domain(d), &rows);
 	if (r < 0)
 		return mk_cmd_fail(c, r, "storage does not answer");
 	mk_account_forget_all();

@@ -1,0 +1,14 @@
+/*
+ * account/rights.h - the core's side of meerkat/rights.h
+ */
+#ifndef MK_ACCOUNT_RIGHTS_H
+#define MK_ACCOUNT_RIGHTS_H
+
+#include <meerkat/rights.h>
+
+/* Handles the changes that other nodes report. Main thread, before there are other nodes. */
+void mk_rights_cluster_start(void);
+/* Makes the watchers of this node check all rights again. Any thread but a worker. */
+void mk_rights_check_all(void);
+
+#endif
