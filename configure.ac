@@ -107,7 +107,7 @@ PROBE_CPPFLAGS=
 AS_IF([test "x$enable_probes" != xno],
 	[AC_CHECK_HEADER([sys/sdt.h], [PROBE_CPPFLAGS=-DMK_WITH_PROBES])])
 AC_SUBST([PROBE_CPPFLAGS])
-# PAM and wslay bring no .pc file.
+# PAM brings no .pc file.
 have_pam=no PAM_LIBS=
 AC_CHECK_HEADER([security/pam_appl.h], [
 	save_LIBS=$LIBS
@@ -116,14 +116,6 @@ AC_CHECK_HEADER([security/pam_appl.h], [
 ])
 AC_SUBST([PAM_LIBS])
 AM_CONDITIONAL([HAVE_PAM], [test "$have_pam" = yes])
-have_wslay=no WSLAY_LIBS=
-AC_CHECK_HEADER([wslay/wslay.h], [
-	save_LIBS=$LIBS
-	AC_CHECK_LIB([wslay], [wslay_frame_recv], [have_wslay=yes WSLAY_LIBS=-lwslay])
-	LIBS=$save_LIBS
-])
-AC_SUBST([WSLAY_CFLAGS]) AC_SUBST([WSLAY_LIBS])
-AM_CONDITIONAL([HAVE_WSLAY], [test "$have_wslay" = yes])
 PKG_CHECK_MODULES([CMOCKA], [cmocka], [have_cmocka=yes], [have_cmocka=no])
 AM_CONDITIONAL([HAVE_CMOCKA], [test "$have_cmocka" = yes])
 
@@ -166,5 +158,3 @@ AS_IF([test "$have_crypt" = no],
 	[AC_MSG_WARN([no libcrypt: the plugin sql knows no passwords made by crypt])])
 AS_IF([test "$have_argon2" = no],
 	[AC_MSG_WARN([no libargon2: the plugin sql knows no passwords made by Argon2])])
-AS_IF([test "$have_wslay" = no],
-	[AC_MSG_WARN([no libwslay: the plugin websocket is left out])])

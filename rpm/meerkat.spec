@@ -1,13 +1,8 @@
-# What RHEL and EPEL lack: libpq 14 before RHEL 10, and wslay.
+# What RHEL and EPEL lack: libpq 14 before RHEL 10.
 %if 0%{?rhel} && 0%{?rhel} < 10
 %bcond_with pgsql
 %else
 %bcond_without pgsql
-%endif
-%if 0%{?rhel}
-%bcond_with websocket
-%else
-%bcond_without websocket
 %endif
 # No distribution has libnats. With a package of your own: rpmbuild --with nats
 %bcond_with nats
@@ -55,9 +50,6 @@ BuildRequires:  pkgconfig(libnats)
 %endif
 %if %{with pgsql}
 BuildRequires:  libpq-devel
-%endif
-%if %{with websocket}
-BuildRequires:  wslay-devel
 %endif
 
 Requires:       firewalld-filesystem

@@ -2,21 +2,19 @@
  * websocket/websocket.c - XMPP over WebSocket (RFC 6455, RFC 7395)
  *
  * A route of the http plugin: the handshake, then the connection is ours and
- * carries a stream. Frames are read by wslay. A connection is its worker's and
- * moves with its stream, so all that is its own is in struct ws. A wslay context
- * has 4 KB: only a connection in the middle of a frame has one, the rest share a
- * few per worker.
+ * carries a stream. A connection is its worker's and moves with its stream, so all
+ * that is its own is in struct ws. A frame is handled once it is complete; until then
+ * its bytes wait in ws.raw, so there is no parser state to keep or to pack.
  */
 #include <meerkat/auth.h>
 #include <meerkat/plugin.h>
 #include <meerkat/svc/http.h>
 #include <meerkat/transport.h>
 #include <strings.h>
-#include <sys/types.h>
-#include <wslay/wslay.h>
+
+#include "frame.h"
 
 #define FRAGMENTS_MAX 64               /* of a message (S-11)               */
-#define READERS_KEPT 8
 
 enum close_code { NORMAL = 1000, PROTOCOL = 1002, NOT_TEXT = 1003, NO_CODE = 1005,
 	NOT_UTF8 = 1007, POLICY = 1008, TOO_BIG = 1009 };
@@ -28,31 +26,17 @@ struct settings {
 	int64_t ping;
 };
 
-/* Bytes for a wslay context. */
-struct reader {
-	wslay_frame_context_ptr frames;
-	const char *p;                 /* what it may read                      */
-	size_t n;
-	struct reader *next;           /* in the worker's pool                  */
-};
-struct pool { struct reader *free; unsigned n; };
-static uint32_t pool_slot;
-
 struct bytes { char *p; size_t n, cap; };
 struct ws {
 	struct mk_link *link;
 	struct mk_inst *inst;
 	struct mk_stream *stream;
-	struct reader *reader;         /* NULL between frames                   */
-	uint64_t fed, framed;          /* bytes: to the reader, and of them those
-	                                * of frames that are complete           */
-	uint64_t got;                  /* of the payload of the frame under way */
-	struct bytes raw;              /* came in while the stream takes nothing */
+	struct bytes raw;              /* an incomplete frame, or what came in
+	                                * while the stream takes nothing        */
 	struct bytes message;          /* so far                                */
-	struct bytes control;          /* payload of a control frame, so far    */
 	uint16_t fragments;            /* of the message                        */
 	uint16_t code;                 /* to close with                         */
-	bool in_message, in_frame, reading, over;
+	bool in_message, reading, over;
 };
 
 /* ---- memory ---------------------------------------------------------------------------- */
@@ -81,102 +65,21 @@ static void keep(struct bytes *b, const void *p, size_t n)
 	b->n += n;
 }
 
-static ssize_t feed(uint8_t *buf, size_t len, int flags, void *user_data)
-{
-	struct reader *r = user_data;
-	size_t n = len < r->n ? len : r->n;
-
-	(void)flags;
-	if (n == 0)
-		return -1;             /* for now                               */
-	memcpy(buf, r->p, n);
-	r->p += n;
-	r->n -= n;
-	return (ssize_t)n;
-}
-
-static void reader_free(struct reader *r)
-{
-	wslay_frame_context_free(r->frames);
-	mk_free(r);
-}
-
-static struct reader *reader_get(void)
-{
-	static const struct wslay_frame_callbacks callbacks = { .recv_callback = feed };
-	struct pool *pool = mk_worker_slot(pool_slot);
-	struct reader *r = pool->free;
-
-	if (r != NULL) {
-		pool->free = r->next;
-		pool->n--;
-		return r;
-	}
-	r = mk_alloc(sizeof *r);
-	if (wslay_frame_context_init(&r->frames, &callbacks, r) != 0) {
-		mk_free(r);
-		return NULL;
-	}
-	return r;
-}
-
-/* Only one that stands between frames. */
-static void reader_give_back(struct reader *r)
-{
-	struct pool *pool = mk_worker_slot(pool_slot);
-
-	if (pool->n == READERS_KEPT) {
-		reader_free(r);
-		return;
-	}
-	r->next = pool->free;
-	pool->free = r;
-	pool->n++;
-}
-
-static void pool_fini(void *data)
-{
-	struct pool *pool = data;
-
-	while (pool->free != NULL) {
-		struct reader *r = pool->free;
-		pool->free = r->next;
-		reader_free(r);
-	}
-}
-
 static void ws_free(struct ws *ws)
 {
 	mk_metric_add(ws->inst, M_OPEN, -1);
-	if (ws->reader != NULL)
-		reader_free(ws->reader);
 	wipe(&ws->raw);
 	wipe(&ws->message);
-	wipe(&ws->control);
 	mk_free(ws);
 }
 
 /* ---- frames out ------------------------------------------------------------------------------ */
 
-static void put(struct mk_link *l, unsigned opcode, const void *p, size_t n)
+static void put(struct mk_link *l, enum frame_opcode opcode, const void *p, size_t n)
 {
-	unsigned char head[10] = { (unsigned char)(0x80 | opcode) };
-	size_t head_n = 2;
+	uint8_t header[FRAME_HEADER_MAX];
 
-	if (n < 126) {
-		head[1] = (unsigned char)n;
-	} else if (n < 65536) {
-		head[1] = 126;
-		head[2] = (unsigned char)(n >> 8);
-		head[3] = (unsigned char)n;
-		head_n = 4;
-	} else {
-		head[1] = 127;
-		for (unsigned i = 0; i < 8; i++)
-			head[2 + i] = (unsigned char)((uint64_t)n >> (56 - 8 * i));
-		head_n = 10;
-	}
-	mk_link_send(l, head, head_n);
+	mk_link_send(l, header, frame_write_header(opcode, n, header));
 	if (n > 0)
 		mk_link_send(l, p, n);
 }
@@ -185,33 +88,29 @@ static void put_close(struct mk_link *l, unsigned code)
 {
 	unsigned char payload[2] = { (unsigned char)(code >> 8), (unsigned char)code };
 
-	put(l, WSLAY_CONNECTION_CLOSE, payload, code == NO_CODE ? 0 : 2);
+	put(l, FRAME_CLOSE, payload, code == NO_CODE ? 0 : 2);
 }
 
 /* ---- the stream's side -------------------------------------------------------------------------- */
 
-static void read_frames(struct ws *ws, const char *p, size_t n);
+static void read_kept(struct ws *ws);
 
 static void framing_write(struct mk_link *l, const char *xml, size_t n)
 {
-	put(l, WSLAY_TEXT_FRAME, xml, n);
+	put(l, FRAME_TEXT, xml, n);
 }
 
 static void framing_ping(struct mk_link *l)
 {
-	put(l, WSLAY_PING, NULL, 0);
+	put(l, FRAME_PING, NULL, 0);
 }
 
 static void framing_resume(struct mk_link *l)
 {
 	struct ws *ws = mk_link_data(l);
-	struct bytes raw = ws->raw;
 
-	if (ws->reading)
-		return;                /* its loop goes on                      */
-	ws->raw = (struct bytes){ NULL, 0, 0 };
-	read_frames(ws, raw.p, raw.n);
-	wipe(&raw);
+	if (!ws->reading)              /* else its loop goes on                 */
+		read_kept(ws);
 }
 
 static void framing_end(struct mk_link *l, bool lost)
@@ -249,30 +148,20 @@ static bool is_close_code(unsigned code)
 	       (code >= 3000 && code <= 4999);
 }
 
-static void on_close(struct ws *ws)
+static void on_close(struct ws *ws, const char *payload, size_t n)
 {
-	const unsigned char *p = (const unsigned char *)ws->control.p;
-	size_t n = ws->control.n;
+	const unsigned char *p = (const unsigned char *)payload;
 	unsigned code = n >= 2 ? (unsigned)p[0] << 8 | p[1] : NO_CODE;
 
 	if (n == 1 || (n >= 2 && !is_close_code(code))) {
 		fail(ws, PROTOCOL);
-	} else if (n > 2 && !mk_utf8_valid(ws->control.p + 2, n - 2)) {
+	} else if (n > 2 && !mk_utf8_valid(payload + 2, n - 2)) {
 		fail(ws, NOT_UTF8);
 	} else {
 		/* Without <close/>: the stream is closed by that (RFC 7395 3.6). */
 		ws->code = (uint16_t)code;
 		mk_stream_lost(ws->stream);
 	}
-}
-
-static void on_control(struct ws *ws, unsigned opcode)
-{
-	if (opcode == WSLAY_CONNECTION_CLOSE)
-		on_close(ws);
-	else if (opcode == WSLAY_PING)
-		put(ws->link, WSLAY_PONG, ws->control.p, ws->control.n);
-	wipe(&ws->control);
 }
 
 static void on_message(struct ws *ws, const char *p, size_t n)
@@ -283,129 +172,110 @@ static void on_message(struct ws *ws, const char *p, size_t n)
 		mk_stream_message(ws->stream, p, n);
 }
 
-/* Whether a frame may be so (RFC 6455 5.2, 5.4, 5.5); wslay has looked at lengths. */
-static bool begins_well(struct ws *ws, const struct wslay_frame_iocb *f)
+/* Checks a header against the message so far (RFC 6455 5.4), before the payload takes memory. */
+static bool begins_well(struct ws *ws, const struct frame *f)
 {
-	if (!f->mask || f->rsv != 0) {
-		fail(ws, PROTOCOL);
-	} else if (wslay_is_ctrl_frame(f->opcode)) {
-		if (f->opcode <= WSLAY_PONG)
-			return true;
-		fail(ws, PROTOCOL);
-	} else if (f->opcode == WSLAY_BINARY_FRAME) {
+	size_t max = mk_stream_message_max(ws->stream);
+
+	if (frame_is_control(f))
+		return true;
+	if (f->opcode == FRAME_BINARY)
 		fail(ws, NOT_TEXT);
-	} else if (f->opcode > WSLAY_BINARY_FRAME ||
-	           (f->opcode == WSLAY_CONTINUATION_FRAME) != ws->in_message) {
+	else if ((f->opcode == FRAME_CONTINUATION) != ws->in_message)
 		fail(ws, PROTOCOL);
-	} else if (++ws->fragments > FRAGMENTS_MAX) {
+	else if (ws->fragments >= FRAGMENTS_MAX)
 		fail(ws, POLICY);
-	} else {
-		size_t max = mk_stream_message_max(ws->stream);
-		if (ws->message.n <= max && f->payload_length <= max - ws->message.n)
-			return true;
+	else if (ws->message.n > max || f->length > max - ws->message.n)
 		fail(ws, TOO_BIG);
-	}
+	else
+		return true;
 	return false;
 }
 
-static size_t head_length(uint64_t payload)
+static void on_fragment(struct ws *ws, bool is_final, const char *p, size_t n)
 {
-	return 2 + 4 + (payload < 126 ? 0 : payload < 65536 ? 2 : 8);
+	struct bytes message;
+
+	keep(&ws->message, p, n);
+	ws->in_message = !is_final;
+	if (!is_final) {
+		ws->fragments++;
+		return;
+	}
+	message = ws->message;
+	ws->message = (struct bytes){ NULL, 0, 0 };
+	ws->fragments = 0;
+	on_message(ws, message.p != NULL ? message.p : "", message.n);
+	wipe(&message);
 }
 
-static void on_part(struct ws *ws, const struct wslay_frame_iocb *f)
+static void on_frame(struct ws *ws, const struct frame *f, char *payload)
 {
-	bool whole, done;
+	size_t n = (size_t)f->length;
 
-	if (!ws->in_frame && !begins_well(ws, f))
-		return;
-	whole = !ws->in_frame && f->data_length == f->payload_length;
-	ws->in_frame = true;
-	ws->got += f->data_length;
-	done = ws->got == f->payload_length;
-	if (wslay_is_ctrl_frame(f->opcode))
-		keep(&ws->control, f->data, f->data_length);
-	else if (!whole || !f->fin || ws->in_message)
-		keep(&ws->message, f->data, f->data_length);
-	if (!done)
-		return;
-	ws->in_frame = false;
-	ws->got = 0;
-	ws->framed += head_length(f->payload_length) + f->payload_length;
-	if (wslay_is_ctrl_frame(f->opcode)) {
-		on_control(ws, f->opcode);
-	} else if (!f->fin) {
-		ws->in_message = true;
-	} else {
-		struct bytes message = ws->message;
-		bool in_one = message.p == NULL && !ws->in_message;
-		ws->message = (struct bytes){ NULL, 0, 0 };
-		ws->in_message = false;
-		ws->fragments = 0;
-		if (in_one)
-			on_message(ws, (const char *)f->data, f->data_length);
-		else
-			on_message(ws, message.p != NULL ? message.p : "", message.n);
-		wipe(&message);
-	}
+	frame_unmask(f, payload);
+	if (f->opcode == FRAME_CLOSE)
+		on_close(ws, payload, n);
+	else if (f->opcode == FRAME_PING)
+		put(ws->link, FRAME_PONG, payload, n);
+	else if (f->opcode == FRAME_TEXT && f->is_final)
+		on_message(ws, payload, n);
+	else if (f->opcode != FRAME_PONG)
+		on_fragment(ws, f->is_final, payload, n);
+	explicit_bzero(payload, n);
 }
 
-static void read_frames(struct ws *ws, const char *p, size_t n)
+/* Handles and overwrites the complete frames at p, as long as the stream takes messages. Returns their
+ * length. If ws->over is set then, the caller frees ws. */
+static size_t read_frames(struct ws *ws, char *p, size_t n)
 {
-	struct reader *r = ws->reader;
+	size_t used = 0;
 
-	if (r == NULL) {
-		if (n == 0)
-			return;
-		r = ws->reader = reader_get();
-		if (r == NULL) {
-			mk_stream_fail(ws->stream, "resource-constraint", NULL);
-			return;
-		}
-		ws->fed = ws->framed = 0;
-	}
-	r->p = p;
-	r->n = n;
 	ws->reading = true;
-	while (!ws->over && mk_stream_takes(ws->stream)) {
-		struct wslay_frame_iocb f;
-		size_t before = r->n;
-		ssize_t got = wslay_frame_recv(r->frames, &f);
-		ws->fed += before - r->n;
-		if (got == WSLAY_ERR_WANT_READ)
-			break;
-		if (got < 0) {
+	while (used < n && !ws->over && mk_stream_takes(ws->stream)) {
+		struct frame f;
+		int header = frame_parse(p + used, n - used, &f);
+		if (header < 0)
 			fail(ws, PROTOCOL);
+		if (header <= 0 || !begins_well(ws, &f) || f.length > n - used - (size_t)header)
 			break;
-		}
-		on_part(ws, &f);
-		if (f.data_length > 0)
-			explicit_bzero((void *)f.data, f.data_length);
+		on_frame(ws, &f, p + used + header);
+		used += (size_t)header + (size_t)f.length;
 	}
 	ws->reading = false;
+	return used;
+}
+
+static void read_kept(struct ws *ws)
+{
+	size_t used = read_frames(ws, ws->raw.p, ws->raw.n);
+	struct bytes rest = { NULL, 0, 0 };
+
 	if (ws->over) {
 		ws_free(ws);
-		return;
-	}
-	/* The stream takes no more for now. */
-	if (r->n > 0)
-		keep(&ws->raw, r->p, r->n);
-	r->p = NULL;
-	r->n = 0;
-	if (!ws->in_frame && ws->fed == ws->framed) {
-		ws->reader = NULL;
-		reader_give_back(r);
+	} else if (used > 0) {
+		keep(&rest, ws->raw.p + used, ws->raw.n - used);
+		wipe(&ws->raw);
+		ws->raw = rest;
 	}
 }
 
+/* p may be overwritten (meerkat/transport.h). */
 static void on_data(struct mk_link *l, const char *p, size_t n)
 {
 	struct ws *ws = mk_link_data(l);
+	size_t used;
 
-	if (ws->raw.n > 0 || !mk_stream_takes(ws->stream))
+	if (ws->raw.n > 0) {
 		keep(&ws->raw, p, n);
+		read_kept(ws);
+		return;
+	}
+	used = read_frames(ws, (char *)p, n);
+	if (ws->over)
+		ws_free(ws);
 	else
-		read_frames(ws, p, n);
+		keep(&ws->raw, p + used, n - used);
 }
 
 /* The link is told so only before it carries a stream: never. */
@@ -426,12 +296,11 @@ static void bytes_pack(const struct bytes *b, struct mk_pack *p)
 	mk_pack_str(p, b->n > 0 ? (struct mk_str){ b->p, b->n } : MK_STR_NONE);
 }
 
-/* In the middle of a frame, wslay keeps what it has read of its head. */
 static int ws_pack(struct mk_link *l, struct mk_pack *p)
 {
 	const struct ws *ws = mk_link_data(l);
 
-	if (ws->reader != NULL || ws->over)
+	if (ws->over)
 		return -MK_EPERM;
 	bytes_pack(&ws->raw, p);
 	bytes_pack(&ws->message, p);
@@ -579,7 +448,7 @@ static void on_request(struct mk_inst *i, const struct mk_http *h, struct mk_htt
 	mk_link_give(ws->link, i, &link_ops, ws);
 	ws->stream = mk_stream_over(ws->link, &framing, &conf);
 	if (rest.n > 0)
-		read_frames(ws, rest.p, rest.n);
+		on_data(ws->link, rest.p, rest.n);
 }
 
 /* ---- the plugin -------------------------------------------------------------------------------- */
@@ -639,14 +508,6 @@ static void stop(struct mk_inst *i)
 	mk_free(o);
 }
 
-static int load(struct mk_module *m)
-{
-	static const struct mk_slot slot = { .size = sizeof slot,
-		.scope = MK_SLOT_WORKER | MK_SLOT_REBUILT, .bytes = sizeof(struct pool), .fini = pool_fini };
-
-	return mk_slot_register(m, &slot, &pool_slot);
-}
-
 static const struct mk_metric open_now = { sizeof open_now, MK_GAUGE, "connections",
 	"WebSocket connections." };
 static const struct mk_metric accepted = { sizeof accepted, MK_COUNTER, "accepted_total",
@@ -659,5 +520,4 @@ static const char *const needs[] = { "http", NULL };
 
 MK_PLUGIN(websocket, "websocket", .flags = MK_PLUGIN_GLOBAL, .version = "1.0",
 	.summary = "XMPP over WebSocket (RFC 7395)", .license = "BSD-2-Clause", .needs = needs,
-	.conf = &schema, .metrics = metrics, .check = check, .load = load, .start = start,
-	.stop = stop)
+	.conf = &schema, .metrics = metrics, .check = check, .start = start, .stop = stop)

@@ -10,7 +10,7 @@ from mk import NS, child, name, text, to_str
 from mk.bosh import BoshClient, keys, post, read, wrapper
 from mk.muc import Stage, delay, error, nick
 from mk.sm import failed
-from mk.ws import WsClient
+from mk.ws import WsClient, frame
 
 
 @pytest.fixture
@@ -62,6 +62,24 @@ def test_a_page_in_a_browser_stays_connected(make_server, connect):
             c.message(bob.jid, "from the page")
             bob.message(c.jid, "x" * 70000)
             assert bodies(bob, 1) == ["from the page"] and bodies(c, 1) == ["x" * 70000]
+
+
+def test_a_websocket_stays_in_the_middle_of_a_frame(make_server, connect):
+    """First a part of the header has arrived, then a part of the payload."""
+    s = make_server(start=False)
+    s.add_websocket(plain=True)
+    s.start()
+    bob = connect(s.account("bob"), server=s, presence="")
+    stanza = "<message xmlns='jabber:client' to='%s' type='chat'><body>%%s</body></message>" % bob.jid
+    with WsClient(s, s.account("alice")) as c:
+        c.login()
+        for cut in 3, 40:
+            split = frame(stanza % "split")
+            c.frames(frame(stanza % "whole"), split[:cut])
+            assert bodies(bob, 1) == ["whole"]
+            upgrade(s)
+            c.frames(split[cut:])
+            assert bodies(bob, 1) == ["split"]
 
 
 @pytest.fixture
