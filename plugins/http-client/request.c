@@ -76,7 +76,7 @@ static const char *fault_of(const struct mk_http_client_request *q, struct mk_ur
 	for (const char *const *h = q->headers; *h != NULL; h++)
 		if (**h == ':' || (*h)[token_length(*h)] != ':' || strpbrk(*h, "\r\n") != NULL)
 			return "a header is not of the form Name: value, on one line";
-	if (q->file != NULL && (q->body.p != NULL || q->file->bytes < 0))
+	if (q->file != NULL && (q->body.p != NULL || q->file->bytes < 0 || q->file_offset < 0))
 		return "a file needs a size, and excludes a body";
 	if (!is_time(q->timeout_ms) || !is_time(q->attempt_timeout_ms) || !is_time(q->idle_timeout_ms))
 		return "a time limit is out of range";

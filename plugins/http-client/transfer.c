@@ -120,7 +120,8 @@ static size_t read_file(char *p, size_t one, size_t n, void *data)
 
 	(void)one;
 	do
-		got = pread(r->q.file->fd, p, left < (int64_t)n ? (size_t)left : n, r->transfer->file_offset);
+		got = pread(r->q.file->fd, p, left < (int64_t)n ? (size_t)left : n,
+			r->q.file_offset + r->transfer->file_offset);
 	while (got < 0 && errno == EINTR);
 	if (got < 0 || (got == 0 && left > 0))
 		return CURL_READFUNC_ABORT;
@@ -358,8 +359,12 @@ static void read_response(struct request *r)
 		*headers++ = mk_arena_strdup(r->res_arena, h->data);
 }
 
-static bool is_transient(const struct mk_http_client_response *res, CURLcode e)
+static bool is_transient(const struct request *r, CURLcode e)
 {
+	const struct mk_http_client_response *res = &r->res;
+
+	if (res->error == 0 && res->status == 500)
+		return (r->q.flags & MK_HTTP_CLIENT_RETRY_500) != 0;
 	if (res->error == 0)
 		return res->status == 408 || res->status == 429 || (res->status >= 502 && res->status <= 504);
 	return res->error == -MK_ETIMEOUT || (res->error == -MK_EIO && e != CURLE_PEER_FAILED_VERIFICATION &&
@@ -391,7 +396,7 @@ struct request *transfer_next_ended(CURLM *multi, bool *is_transient_out)
 	else if (e != CURLE_OK && t->discarded <= DISCARDED_MAX)
 		response_fail(r, e == CURLE_OPERATION_TIMEDOUT ? -MK_ETIMEOUT : e == CURLE_URL_MALFORMAT
 			? -MK_EINVAL : -MK_EIO, *t->error != '\0' ? t->error : curl_easy_strerror(e));
-	*is_transient_out = is_transient(&r->res, e);
+	*is_transient_out = is_transient(r, e);
 	transfer_free(r, multi);
 	return r;
 }

@@ -45,6 +45,8 @@ enum mk_http_client_flag {
 	 */
 	MK_HTTP_CLIENT_SHARED_BREAKER = 1u << 3,
 	MK_HTTP_CLIENT_NO_BREAKER     = 1u << 4,
+	/* Since 1.61: `retries` also applies to status 500, as Amazon's services ask. */
+	MK_HTTP_CLIENT_RETRY_500      = 1u << 5,
 };
 
 /* The client copies all of it before the call returns. Only size and url are required. */
@@ -55,7 +57,7 @@ struct mk_http_client_request {
 	const char *const *headers;    /* "Name: value", NULL-terminated        */
 	const char *content_type;
 	struct mk_str body;            /* p NULL: none                          */
-	/* Sent instead of body, from its beginning. The descriptor must stay open until the response. */
+	/* Sent instead of body, from file_offset on. The descriptor must stay open until the response. */
 	const struct mk_http_client_file { int fd; int64_t bytes; } *file;
 	size_t max_response_bytes;     /* of the body; 0: 1 MiB                 */
 
@@ -88,6 +90,7 @@ struct mk_http_client_request {
 	/* Signs with AWS Signature Version 4; aws_sigv4 is "aws:amz:REGION:SERVICE". */
 	const char *aws_sigv4, *aws_key_id, *aws_secret;
 	const char *addresses;         /* instead of DNS: "192.0.2.1,[2001:db8::1]" */
+	int64_t file_offset;           /* since 1.61: where in file its bytes begin */
 };
 
 struct mk_http_client_response {
