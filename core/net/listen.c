@@ -42,6 +42,7 @@ struct lane {
 struct mk_listener {
 	struct mk_list node;           /* of all that run; the main thread's    */
 	char *name, *address;
+	bool (*is_exempt)(const struct mk_listener *l, const struct mk_addr *peer);
 	void (*accepted)(struct mk_listener *l, int fd, const struct mk_addr *peer);
 	void *arg;
 	struct mk_prefix *trusted;
@@ -77,7 +78,10 @@ static bool is_trusted(const struct mk_listener *l, const struct mk_addr *peer)
 
 static void admit(struct mk_listener *l, int fd, const struct mk_addr *peer)
 {
-	switch (mk_limit_enter(peer, l->per_address, l->accepts_per_second, mk_self->now)) {
+	bool is_limited = l->is_exempt == NULL || !l->is_exempt(l, peer);
+
+	switch (mk_limit_enter(peer, is_limited ? l->per_address : 0,
+	                       is_limited ? l->accepts_per_second : 0, mk_self->now)) {
 	case MK_LIMIT_OK:
 		mk_metric_bump(l->m_accepted, 1);
 		l->accepted(l, fd, peer);
@@ -531,6 +535,7 @@ int mk_listener_start(const struct mk_listener_conf *conf, struct mk_diag *d,
 
 	l->address = mk_strdup(address);
 	l->name = mk_strdup(conf->name != NULL ? conf->name : "listener");
+	l->is_exempt = conf->is_exempt;
 	l->accepted = conf->accepted;
 	l->arg = conf->arg;
 	l->per_address = conf->per_address;

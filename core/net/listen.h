@@ -22,6 +22,8 @@ struct mk_listener_conf {
 	const char *const *proxy_from; /* "192.0.2.0/24", "::1"; NULL-terminated */
 	uint32_t per_address;          /* connections of an address; 0 = any    */
 	uint32_t accepts_per_second;   /* per address; 0 = any                  */
+	/* May be NULL: whether these two limits do not apply to peer. On the accepting worker. */
+	bool (*is_exempt)(const struct mk_listener *l, const struct mk_addr *peer);
 	/* On the accepting worker. fd taken: non-blocking, TCP_NODELAY. peer:
 	 * borrowed; what the PROXY header said, if there was one. */
 	void (*accepted)(struct mk_listener *l, int fd, const struct mk_addr *peer);

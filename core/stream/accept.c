@@ -17,12 +17,32 @@
 static struct { pthread_mutex_t lock; struct mk_list list; } started = {
 	.lock = PTHREAD_MUTEX_INITIALIZER, .list = { &started.list, &started.list } };
 
+bool mk_acceptor_is_proxy(const struct mk_acceptor *c, const struct mk_addr *peer)
+{
+	const struct mk_transport *t = c->transport;
+	const struct mk_conf_list *proxies;
+
+	if (t == NULL || t->size <= offsetof(struct mk_transport, proxies) || t->proxies == NULL)
+		return false;
+	proxies = t->proxies(c->conf);
+	for (uint32_t k = 0; k < proxies->n; k++)
+		if (mk_addr_is_in(peer, proxies->v[k]))
+			return true;
+	return false;
+}
+
+static bool is_exempt(const struct mk_listener *l, const struct mk_addr *peer)
+{
+	return mk_acceptor_is_proxy(mk_listener_arg(l), peer);
+}
+
 static void accepted(struct mk_listener *l, int fd, const struct mk_addr *peer)
 {
 	struct mk_acceptor *c = mk_listener_arg(l);
+	uint32_t max = mk_acceptor_is_proxy(c, peer) ? 0 : (uint32_t)mk_limits()->preauth_per_address;
 
 	/* Who has logged in does not count: one address may have many users (S-09). */
-	if (!mk_limit_wait(peer, (uint32_t)mk_limits()->preauth_per_address)) {
+	if (!mk_limit_wait(peer, max)) {
 		mk_metric_bump(c->m_waiting, 1);
 		close(fd);
 		mk_listener_gone(peer);
@@ -210,7 +230,7 @@ int mk_acceptor_start(const struct mk_config_listener *l, const struct mk_config
 		.backlog = (int)l->backlog, .proxy = l->proxy_protocol, .proxy_from = from,
 		.per_address = (uint32_t)c->limits.connections_per_address,
 		.accepts_per_second = (uint32_t)c->limits.accepts_per_second,
-		.accepted = accepted, .arg = s,
+		.is_exempt = is_exempt, .accepted = accepted, .arg = s,
 	};
 	r = mk_listener_start(&lc, d, &s->listener);
 	mk_free(from);

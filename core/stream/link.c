@@ -493,6 +493,40 @@ const char *mk_link_remote(const struct mk_link *l)
 	return text;
 }
 
+uint16_t mk_link_remote_port(const struct mk_link *l) { return l->peer.port; }
+
+int mk_link_set_remote(struct mk_link *l, const char *address, uint16_t port)
+{
+	static const struct mk_config_limits unlimited;
+	const struct mk_config_limits *lim;
+	struct mk_addr peer = { .port = port };
+
+	MK_CHECK(l, MK_LINK_MAGIC);
+	mk_assert(l->acceptor != NULL && l->stream == NULL);
+	if (!mk_addr_parse(address, &peer))
+		return -MK_EINVAL;
+	lim = mk_acceptor_is_proxy(l->acceptor, &peer) ? &unlimited : mk_limits();
+	if (mk_limit_enter(&peer, (uint32_t)lim->connections_per_address,
+	                   (uint32_t)lim->accepts_per_second, mk_self->now) != MK_LIMIT_OK)
+		return -MK_ELIMIT;
+	if (l->is_idle && !mk_limit_wait(&peer, (uint32_t)lim->preauth_per_address)) {
+		mk_limit_leave(&peer);
+		return -MK_ELIMIT;
+	}
+	if (l->is_idle)
+		mk_limit_waited(&l->peer);
+	mk_limit_leave(&l->peer);
+	l->peer = peer;
+	return 0;
+}
+
+bool mk_address_is_in(const char *address, const char *prefix)
+{
+	struct mk_addr a;
+
+	return mk_addr_parse(address, &a) && mk_addr_is_in(&a, prefix);
+}
+
 bool mk_link_is_from(const struct mk_link *l, const char *prefix)
 {
 	return mk_addr_is_in(&l->peer, prefix);

@@ -470,6 +470,8 @@ void mk_acceptor_unref(struct mk_acceptor **c);
 struct mk_acceptor *mk_acceptor_for(struct mk_str name, uint16_t port);
 /* What clients may send: as the listener's shaper says, else as limits do. */
 struct mk_config_shaper mk_acceptor_rates(const struct mk_acceptor *c);
+/* Whether peer is one of mk_transport.proxies. Any thread. */
+bool mk_acceptor_is_proxy(const struct mk_acceptor *c, const struct mk_addr *peer);
 /* Those of i's first listener; no limit if it has none. Any worker. */
 struct mk_config_shaper mk_acceptor_rates_of(const struct mk_inst *i);
 

@@ -1,5 +1,6 @@
-http_sources = $(totp_sources) plugins/http/conn.c plugins/http/http.c plugins/http/http.h \
-	plugins/http/parse.c plugins/http/parse.h plugins/http/request.c plugins/http/routes.c \
+http_sources = $(totp_sources) plugins/http/conn.c plugins/http/forwarded.c plugins/http/forwarded.h \
+	plugins/http/http.c plugins/http/http.h plugins/http/parse.c plugins/http/parse.h \
+	plugins/http/proxy.c plugins/http/ready.c plugins/http/request.c plugins/http/routes.c \
 	plugins/http/who.c
 
 plugin_PROGRAMS += modules/http.so
@@ -16,11 +17,18 @@ plugins_http_parse_test_SOURCES = plugins/http/parse.c plugins/http/parse.h \
 plugins_http_parse_test_CPPFLAGS = $(TEST_CPPFLAGS)
 plugins_http_parse_test_CFLAGS = $(TEST_CFLAGS)
 plugins_http_parse_test_LDADD = $(TEST_LIBS)
+
+check_PROGRAMS += plugins/http/forwarded_test
+plugins_http_forwarded_test_SOURCES = plugins/http/forwarded.c plugins/http/forwarded.h \
+	plugins/http/parse.c plugins/http/parse.h plugins/http/forwarded_test.c
+plugins_http_forwarded_test_CPPFLAGS = $(TEST_CPPFLAGS)
+plugins_http_forwarded_test_CFLAGS = $(TEST_CFLAGS)
+plugins_http_forwarded_test_LDADD = $(TEST_LIBS)
 endif
 
 fuzz_programs += plugins/http/parse_fuzz
 plugins_http_parse_fuzz_SOURCES = plugins/http/parse.c plugins/http/parse.h \
-	plugins/http/parse_fuzz.c
+	plugins/http/forwarded.c plugins/http/forwarded.h plugins/http/parse_fuzz.c
 plugins_http_parse_fuzz_CPPFLAGS = $(TEST_CPPFLAGS)
 plugins_http_parse_fuzz_CFLAGS = $(CORE_CFLAGS)
 plugins_http_parse_fuzz_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)

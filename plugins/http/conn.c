@@ -254,6 +254,7 @@ void http_answer(struct mk_http_req *r)
 	r->closes |= r->is_open;       /* what is left of its body is not read  */
 	say_rest(c, r);
 	log_request(c, r);
+	http_proxy_leave(r);
 	c->req = NULL;
 	c->state = HEAD;
 	bool closes = r->closes;
@@ -413,7 +414,9 @@ static bool read_head(struct conn *c)
 		return false;
 	}
 	c->req->closes |= h.form == HTTP_AUTHORITY;
-	status = http_route(c->inst, c->conf, c->req);
+	status = http_proxy_enter(c->conf, c->req);
+	if (status == 0)
+		status = http_route(c->inst, c->conf, c->req);
 	if (status != HTTP_WAITS)
 		return go_on(c, status);
 	mk_timer_stop(&c->timer);

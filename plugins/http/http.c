@@ -20,6 +20,11 @@ static const struct mk_conf_item items[] = {
 		"other plugins, such as websocket. Empty: all."),
 	ITEM(trusted, struct mk_conf_list, MK_CONF_LIST, "127.0.0.0/8, ::1/128", NULL,
 		"Addresses that may read metrics without the administrator's password."),
+	ITEM(trusted_proxies, struct mk_conf_list, MK_CONF_LIST, "127.0.0.0/8, ::1/128", NULL,
+		"Addresses of reverse proxies, which name their clients in one of proxy_headers."),
+	ITEM(proxy_headers, struct mk_conf_list, MK_CONF_LIST, "X-Forwarded-For, Forwarded", NULL,
+		"Header fields in which a trusted proxy names its client. The first one that a request "
+		"has is used."),
 	ITEM(admin_user, const char *, MK_CONF_STRING, NULL, NULL,
 		"Name of the administrator (HTTP Basic). Not set: there is none."),
 	ITEM(admin_password, const char *, MK_CONF_SECRET, NULL, NULL,
@@ -41,15 +46,32 @@ static const struct mk_conf_item items[] = {
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct settings, items);
 
+static bool are_networks(const struct mk_conf_view *v, struct mk_diag *d, const char *key,
+	const struct mk_conf_list *list)
+{
+	bool is_valid = true;
+
+	for (uint32_t i = 0; i < list->n; i++)
+		if (!mk_conf_is_network(list->v[i])) {
+			mk_conf_refuse(v, d, key, "'%.70s' is not an address or prefix", list->v[i]);
+			is_valid = false;
+		}
+	return is_valid;
+}
+
 static int check(const struct mk_conf_view *v, struct mk_diag *d)
 {
 	const struct settings *s = mk_conf_view_values(v);
 	int r = 0;
 
-	for (uint32_t i = 0; i < s->trusted.n; i++)
-		if (!mk_conf_is_network(s->trusted.v[i])) {
-			mk_conf_refuse(v, d, "trusted", "'%.70s' is not an address or prefix",
-				s->trusted.v[i]);
+	if (!are_networks(v, d, "trusted", &s->trusted))
+		r = -MK_EINVAL;
+	if (!are_networks(v, d, "trusted_proxies", &s->trusted_proxies))
+		r = -MK_EINVAL;
+	for (uint32_t i = 0; i < s->proxy_headers.n; i++)
+		if (!http_is_token(mk_strz(s->proxy_headers.v[i]))) {
+			mk_conf_refuse(v, d, "proxy_headers", "'%.70s' is not the name of a header field",
+				s->proxy_headers.v[i]);
 			r = -MK_EINVAL;
 		}
 	if ((s->admin_user == NULL) != (s->admin_password == NULL)) {
@@ -82,7 +104,7 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 static const char *const alpn[] = { "http/1.1", NULL };
 static const struct mk_transport transport = {
 	.size = sizeof transport, .conf = &schema, .check = check, .alpn = alpn,
-	.accepted = http_accepted,
+	.accepted = http_accepted, .proxies = http_proxies,
 };
 
 static const struct mk_metric requests = { sizeof requests, MK_COUNTER, "requests_total",
@@ -95,7 +117,9 @@ static const char *const gives[] = { "svc:http/1", NULL };
 
 static int start(struct mk_inst *i)
 {
-	return mk_service_offer(i, "http-routes", 1, &http_own_routes);
+	int r = mk_service_offer(i, "http-ready", 1, &http_ready_svc);
+
+	return r < 0 ? r : mk_service_offer(i, "http-routes", 1, &http_own_routes);
 }
 
 MK_PLUGIN(http, "http", .flags = MK_PLUGIN_GLOBAL, .version = "1.0",

@@ -9,7 +9,7 @@
 
 /* Of a listener. */
 struct settings {
-	struct mk_conf_list routes, trusted, cors_origins;
+	struct mk_conf_list routes, trusted, trusted_proxies, proxy_headers, cors_origins;
 	const char *admin_user, *admin_password, *admin_code, *public_url;
 	int64_t header_timeout, body_timeout, idle_timeout;
 };
@@ -30,6 +30,11 @@ struct mk_http_req {
 	uint32_t method;
 	struct mk_str body;
 	bool is_head, in_job, closes;
+	/* where it comes from: proxy.c */
+	const char *proxy;             /* the link's own address, while it has the visitor's */
+	uint16_t proxy_port;
+	bool is_trusted;               /* the client is known to be in `trusted` */
+	bool has_trusted_peer;         /* the other end of the connection is    */
 	/* who asks: who.c */
 	enum mk_auth_answer known;     /* 0: nobody has looked                  */
 	bool is_bearer, is_known, is_admin;
@@ -92,6 +97,15 @@ struct mk_inst *http_conn_inst(const struct conn *c);
 /* After http_ask_storage: r->known says more, or its connection is gone. */
 void http_known(struct mk_http_req *r);
 
+/* ---- proxy.c: requests that come through a reverse proxy ------------------------------------ */
+
+/* Once for each request, before it is routed: finds its client. 0, or the status to refuse it with. */
+int http_proxy_enter(const struct settings *s, struct mk_http_req *r);
+/* When it has been answered, and its connection is still there. */
+void http_proxy_leave(struct mk_http_req *r);
+/* mk_transport.proxies */
+const struct mk_conf_list *http_proxies(const void *conf);
+
 /* ---- who.c: who asks ------------------------------------------------------------------------- */
 
 /* 0, a status (fields that belong to it are set), or HTTP_WAITS: http_ask_storage has to look. */
@@ -99,6 +113,12 @@ int http_authorize(struct mk_inst *i, const struct settings *s, struct mk_http_r
 #define HTTP_WAITS (-1)
 void http_ask_storage(struct mk_inst *i, struct mk_http_req *r);
 void http_forget_who(struct mk_http_req *r);
+
+/* ---- ready.c: faults of other plugins ------------------------------------------------------ */
+
+extern const struct mk_http_ready_svc http_ready_svc;
+/* What a plugin cannot do now, or NULL. On a worker. */
+const char *http_fault(void);
 
 /* ---- routes.c: whose request it is; our own routes ---------------------------------------- */
 

@@ -56,7 +56,7 @@ static bool same(struct mk_str s, const char *z)
 	return s.n == strlen(z) && strncasecmp(s.p, z, s.n) == 0;
 }
 
-static struct mk_str trimmed(struct mk_str s)
+struct mk_str http_trimmed(struct mk_str s)
 {
 	while (s.n > 0 && (*s.p == ' ' || *s.p == '\t'))
 		s.p++, s.n--;
@@ -70,7 +70,7 @@ bool http_list_has(struct mk_str list, const char *token)
 	while (list.n > 0) {
 		const char *comma = memchr(list.p, ',', list.n);
 		size_t n = comma != NULL ? (size_t)(comma - list.p) : list.n;
-		if (same(trimmed((struct mk_str){ list.p, n }), token))
+		if (same(http_trimmed((struct mk_str){ list.p, n }), token))
 			return true;
 		n += comma != NULL;
 		list.p += n;
@@ -233,7 +233,7 @@ static int field_line(struct mk_str line, struct http_head *h)
 		return -431;
 	f = &h->field[h->fields++];
 	f->name = (struct mk_str){ line.p, (size_t)(colon - line.p) };
-	f->value = trimmed((struct mk_str){ colon + 1, line.n - f->name.n - 1 });
+	f->value = http_trimmed((struct mk_str){ colon + 1, line.n - f->name.n - 1 });
 	if (!http_is_token(f->name) || !http_is_value(f->value))
 		return -400;
 	if (h->minor == 0 && same(f->name, "Upgrade"))

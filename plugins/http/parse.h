@@ -41,6 +41,8 @@ bool http_list_has(struct mk_str list, const char *token);
 /* Decodes into out (n + 1 bytes), NUL-terminated. false: bad escapes, control
  * characters, or a segment '.' or '..'. */
 bool http_path_decode(struct mk_str path, char *out);
+/* Without spaces and tabs at its ends. */
+struct mk_str http_trimmed(struct mk_str s);
 bool http_is_token(struct mk_str s);
 bool http_is_value(struct mk_str s);
 

@@ -2,11 +2,13 @@
  * http/parse_fuzz.c - the request parser on anything
  *
  * A head that comes in parts gets no other answer than one that comes whole;
- * the body behind it, taken as chunks, decodes to the same in any parts.
+ * the body behind it, taken as chunks, decodes to the same in any parts. What a
+ * client puts before a proxy's entry of Forwarded does not change that entry.
  */
 #include <assert.h>
 #include <stdint.h>
 #include <stdlib.h>
+#include "forwarded.h"
 #include "parse.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
@@ -35,12 +37,28 @@ static int decode(const char *p, size_t n, size_t step, size_t *used_out, uint32
 	return r == HTTP_CHUNKS_DATA ? HTTP_CHUNKS_MORE : r;
 }
 
+static void forward(const char *p, size_t n)
+{
+	static const char own[] = ", for=\"192.0.2.1\";proto=https";
+	char *field = malloc(n + sizeof own);
+	struct mk_str list = { field, n + sizeof own - 1 };
+	struct http_hop hop;
+
+	memcpy(field, p, n);
+	memcpy(field + n, own, sizeof own);
+	assert(http_hop_pop(&list, true, &hop) && strcmp(hop.address, "192.0.2.1") == 0);
+	for (bool has_parameters = true; http_hop_pop(&list, has_parameters, &hop); has_parameters ^= true)
+		assert(strlen(hop.address) < sizeof hop.address);
+	free(field);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t n)
 {
 	const char *p = (const char *)bytes;
 	struct http_head h, part;
 	int r = http_head_parse(p, n, &h);
 
+	forward(p, n);
 	assert(r <= (int)n && r <= HTTP_HEAD_MAX && (r >= 0 || r <= -400));
 	assert(r != 0 || n < HTTP_HEAD_MAX);
 	for (size_t i = 0; i < n && i < 600; i++) {

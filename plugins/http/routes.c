@@ -34,15 +34,18 @@ struct search {
 	struct mk_http_req *req;
 	uint32_t methods;              /* of all routes of this path            */
 	size_t found;                  /* length of the path of the best one; 0: none */
+	uint32_t flags;                /* that a route must have                */
 };
 
-static bool fits(const char *route, const char *path)
+/* may_add_slash: "/a/" is as good as "/a". */
+static bool fits(const char *route, const char *path, bool may_add_slash)
 {
 	size_t n = strlen(route);
 
 	if (n > 1 && route[n - 1] == '/')
 		return strncmp(path, route, n) == 0;
-	return strcmp(path, route) == 0;
+	return strncmp(path, route, n) == 0 &&
+	       (path[n] == '\0' || (may_add_slash && n > 1 && strcmp(path + n, "/") == 0));
 }
 
 static uint32_t all_methods(uint32_t methods)
@@ -57,7 +60,9 @@ static bool look(struct mk_inst *giver, const void *fns, void *arg)
 
 	for (uint32_t i = 0; i < v->n; i++) {
 		struct mk_http_route r;
-		if (!nth(v, i, &r) || !fits(r.path, x->req->path) || !is_enabled(x->conf, &r))
+		/* Our own paths have one spelling, so a proxy's rule for /metrics covers it. */
+		if (!nth(v, i, &r) || (r.flags & x->flags) != x->flags ||
+		    !fits(r.path, x->req->path, v != &http_own_routes) || !is_enabled(x->conf, &r))
 			continue;
 		x->methods |= all_methods(r.methods);
 		/* "/api/messages" says more than "/api/". */
@@ -101,6 +106,31 @@ static struct mk_str domain_for(struct mk_http_req *r)
 	return domain;
 }
 
+/* DOMAIN of /WORD/DOMAIN/..., or none. */
+static struct mk_str domain_in_path(const char *path)
+{
+	const char *begin = *path == '/' ? strchr(path + 1, '/') : NULL;
+	const char *end = begin != NULL ? strchr(begin + 1, '/') : NULL;
+
+	return end != NULL ? (struct mk_str){ begin + 1, (size_t)(end - begin - 1) } : MK_STR_NONE;
+}
+
+static void find(struct mk_inst *i, struct search *x)
+{
+	struct mk_http_req *r = x->req;
+	struct mk_str domain = domain_in_path(r->path);
+
+	x->flags = MK_HTTP_DOMAIN_IN_PATH;
+	if (domain.n != 0)
+		mk_service_each(i, domain, "http-routes", 1, look, x);
+	x->flags = 0;
+	if (x->methods == 0)
+		mk_service_each(i, domain_for(r), "http-routes", 1, look, x);
+	/* Handlers see the path without the added slash. */
+	if (x->found != 0 && r->route->path[x->found - 1] != '/')
+		r->path[x->found] = '\0';
+}
+
 int http_route(struct mk_inst *i, const struct settings *s, struct mk_http_req *r)
 {
 	struct search x = { .conf = s, .req = r };
@@ -109,7 +139,7 @@ int http_route(struct mk_inst *i, const struct settings *s, struct mk_http_req *
 		return 501;            /* we are no proxy                       */
 	if (r->head.form == HTTP_ASTERISK)
 		return 204;
-	mk_service_each(i, domain_for(r), "http-routes", 1, look, &x);
+	find(i, &x);
 	if (x.methods == 0)
 		return 404;
 	if (r->method == 0)

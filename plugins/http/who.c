@@ -67,14 +67,6 @@ static bool read_basic(struct mk_http_req *r, const char *code, struct mk_str *u
 	return true;
 }
 
-static bool is_near(const struct settings *s, const struct mk_http_req *r)
-{
-	for (uint32_t i = 0; i < s->trusted.n; i++)
-		if (mk_link_is_from(http_conn_link(r->conn), s->trusted.v[i]))
-			return true;
-	return false;
-}
-
 struct asked { const struct mk_jid *account; enum mk_rights rights; };
 static bool ask_whether(struct mk_inst *giver, const void *fns, void *arg)
 {
@@ -93,8 +85,7 @@ static bool administers(struct mk_inst *i, const struct mk_jid *account)
 	return x.rights != MK_RIGHTS_NONE;
 }
 
-static enum mk_auth_answer look_for_account(struct mk_inst *i, const struct settings *s,
-	struct mk_http_req *r, struct mk_str user)
+static enum mk_auth_answer look_for_account(struct mk_inst *i, struct mk_http_req *r, struct mk_str user)
 {
 	if (mk_jid_parse(user, &r->account) < 0)
 		return MK_AUTH_NO;
@@ -102,7 +93,7 @@ static enum mk_auth_answer look_for_account(struct mk_inst *i, const struct sett
 	    mk_domain_type(r->account) == NULL)
 		return MK_AUTH_NO;
 	/* As in XMPP: a password that others could read is not taken. */
-	if (!mk_link_is_encrypted(http_conn_link(r->conn)) && !is_near(s, r))
+	if (!mk_link_is_encrypted(http_conn_link(r->conn)) && !r->has_trusted_peer)
 		return MK_AUTH_UNKNOWN;
 	/* Who administers something may need a code, and storage knows. */
 	return mk_account_plain_cached(r->account, r->secret) == 1 && !administers(i, r->account)
@@ -173,7 +164,7 @@ static enum mk_auth_answer look(struct mk_inst *i, const struct settings *s, str
 			return look_for_code(s, r);
 		}
 	}
-	return r->route->auth == MK_HTTP_ACCOUNT ? look_for_account(i, s, r, user) : MK_AUTH_NO;
+	return r->route->auth == MK_HTTP_ACCOUNT ? look_for_account(i, r, user) : MK_AUTH_NO;
 }
 
 static bool ask_domain(struct mk_inst *giver, const void *fns, void *arg)
@@ -307,7 +298,7 @@ int http_authorize(struct mk_inst *i, const struct settings *s, struct mk_http_r
 	bool is_for_admin = r->route->auth == MK_HTTP_ADMIN || r->route->auth == MK_HTTP_NEAR;
 	uint32_t wait;
 
-	if (r->route->auth == MK_HTTP_OPEN || (r->route->auth == MK_HTTP_NEAR && is_near(s, r)))
+	if (r->route->auth == MK_HTTP_OPEN || (r->route->auth == MK_HTTP_NEAR && r->is_trusted))
 		return 0;
 	if (is_for_admin && s->admin_user == NULL &&
 	    (given == NULL || strncasecmp(given, "Bearer ", 7) != 0))

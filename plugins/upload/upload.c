@@ -267,10 +267,12 @@ static enum mk_verdict on_stanza(struct mk_inst *i, struct mk_ev_stanza *ev)
 	return MK_NEXT;
 }
 
+/* `url` may name any host, also a domain of another host type. */
+#define ROUTE_FLAGS (MK_HTTP_ALL_ORIGINS | MK_HTTP_DOMAIN_IN_PATH)
 static const struct mk_http_route table[] = {
-	{ .methods = MK_HTTP_GET, .flags = MK_HTTP_ALL_ORIGINS, .name = "upload", .path = UPLOAD_PATH,
+	{ .methods = MK_HTTP_GET, .flags = ROUTE_FLAGS, .name = "upload", .path = UPLOAD_PATH,
 	  .fn = upload_get, .stream = &upload_get_stream },
-	{ .methods = MK_HTTP_PUT, .flags = MK_HTTP_ALL_ORIGINS, .name = "upload", .path = UPLOAD_PATH,
+	{ .methods = MK_HTTP_PUT, .flags = ROUTE_FLAGS, .name = "upload", .path = UPLOAD_PATH,
 	  .fn = upload_put, .stream = &upload_put_stream },
 };
 static const struct mk_http_routes routes = MK_HTTP_ROUTES(table);

@@ -64,6 +64,10 @@ struct mk_transport {
 	/* Since 1.26: its listeners ask for a certificate; who has none, or any, may go on:
 	 * mk_link_proves tells what it is worth. */
 	bool asks_certificate;
+	/* Since 1.61, may be NULL: the addresses and networks, among a listener's settings, of proxies
+	 * that connect for many clients. The limits for one address do not apply to their connections;
+	 * mk_link_set_remote applies them to each client. */
+	const struct mk_conf_list *(*proxies)(const void *conf);
 };
 
 /*
@@ -97,6 +101,17 @@ MK_API void mk_link_close(struct mk_link *l);
 MK_API bool mk_link_is_encrypted(const struct mk_link *l);
 /* The peer's address as text (PROXY header respected), in the turn's arena. */
 MK_API const char *mk_link_remote(const struct mk_link *l);
+/* Since 1.61: the peer's port. */
+MK_API uint16_t mk_link_remote_port(const struct mk_link *l);
+/*
+ * Since 1.61, for an accepted link that carries no stream: a proxy has said who its client is. From now
+ * on l has that address, in limits, logs and streams that begin over it. It counts as a new connection
+ * of that address. -MK_EINVAL: that is no IP address; -MK_ELIMIT: the address has too many connections,
+ * or makes them too fast. Neither changes l. The address of one of the listener's proxies always works.
+ */
+MK_API int mk_link_set_remote(struct mk_link *l, const char *address, uint16_t port);
+/* Since 1.61: as mk_link_is_from, for an address as text. False if that is none. Any thread. */
+MK_API bool mk_address_is_in(const char *address, const char *prefix);
 /* Whether the peer is in prefix, "192.0.2.0/24", "::1"; false for what is none. */
 MK_API bool mk_link_is_from(const struct mk_link *l, const char *prefix);
 /* For a plugin that asks for passwords itself: seconds until l's address may try one, 0 =

@@ -144,7 +144,7 @@ class WsMixin:
         digest = hashlib.sha1((key + "258EAFA5-E914-47DA-95CA-C5AB0DC85B11").encode()).digest()
         assert fields["sec-websocket-accept"] == base64.b64encode(digest).decode()
         assert fields["sec-websocket-protocol"] == "xmpp"
-        assert fields["upgrade"] == "websocket" and fields["connection"] == "Upgrade"
+        assert fields["upgrade"] == "websocket" and fields["connection"].lower() == "upgrade"
         assert "sec-websocket-extensions" not in fields
         self.reader = WsReader()
         self.reader.feed(rest)

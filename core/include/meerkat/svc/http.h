@@ -4,8 +4,8 @@
  * A plugin that wants requests has "http" among its needs and offers a table of
  * routes: mk_service_offer(i, "http-routes", 1, &routes). Global plugins' routes
  * are there for every Host; those of a plugin per host type for the domains of
- * that type. They are withdrawn with the instance. The http plugin has checked
- * everything that RFC 9112 demands before it calls.
+ * that type (but see MK_HTTP_DOMAIN_IN_PATH). They are withdrawn with the instance.
+ * The http plugin has checked everything that RFC 9112 demands before it calls.
  */
 #ifndef MK_SVC_HTTP_H
 #define MK_SVC_HTTP_H
@@ -38,6 +38,8 @@ enum mk_http_route_flag {
 	                                * RFC 9457 has it, not in plain text    */
 	MK_HTTP_GUESTS = 4,            /* since 1.50: lets in who shows neither password nor token, too;
 	                                * asker() is NULL then                  */
+	MK_HTTP_DOMAIN_IN_PATH = 8,    /* since 1.61: in /WORD/DOMAIN/..., DOMAIN instead of Host
+	                                * chooses the host type whose route it is */
 };
 
 /*
@@ -62,7 +64,8 @@ struct mk_http {
 	const char *(*host)(const struct mk_http_req *r);
 	const char *(*authority)(const struct mk_http_req *r);
 	struct mk_arena *(*arena)(struct mk_http_req *r);
-	/* NULL in a job, and when the connection is gone. */
+	/* NULL in a job, and when the connection is gone. Behind a trusted proxy, the link has the
+	 * visitor's address until r is answered. */
 	struct mk_link *(*link)(const struct mk_http_req *r);
 	/* ---- the answer: 200 and no body, if nothing is said ---- */
 	void (*status)(struct mk_http_req *r, int status);
@@ -131,7 +134,8 @@ struct mk_http_route {
 	uint32_t flags;                /* enum mk_http_route_flag               */
 	const char *name;              /* in a listener's `routes`: "metrics"   */
 	const char *path;              /* "/metrics"; with a slash at its end:
-	                                * all that begins so                    */
+	                                * all that begins so. Since 1.61 "/a"
+	                                * also gets "/a/", and path() is "/a"   */
 	int auth;                      /* enum mk_http_auth                     */
 	uint32_t body_max;             /* bytes; larger ones are refused (413); of
 	                                * a stream 0 = none is                  */
@@ -165,6 +169,18 @@ struct mk_http_routes {
 };
 #define MK_HTTP_ROUTES(v) { sizeof(struct mk_http_routes), sizeof(v) / sizeof(v)[0], \
 	sizeof(struct mk_http_route), v }
+
+/*
+ * Since 1.61, the service "http-ready", version 1, of the http plugin: a plugin tells /ready when it
+ * cannot do its work. Call add at the end of start(), and remove at the beginning of stop().
+ */
+struct mk_http_ready_svc {
+	uint32_t size;
+	/* fault runs on a worker, for each request to /ready, and must not block. It returns NULL, or
+	 * a static text for everybody to read: "uploads cannot be written to their folder". */
+	void (*add)(struct mk_inst *i, const char *(*fault)(struct mk_inst *i));
+	void (*remove)(struct mk_inst *i);
+};
 
 MK_END_DECLS
 #endif
