@@ -195,22 +195,32 @@ static int list(struct mk_inst *i, struct mk_store *st, struct mk_str domain, st
 	uint32_t limit, struct mk_str **users_out)
 {
 	struct mk_value partition = mk_text(domain), from = mk_text(after);
-	struct mk_range r = { .size = sizeof r, .after = after.n != 0 ? &from : NULL,
-		.limit = limit < 10000 ? limit : 10000 };
-	struct mk_rows rows = { 0 };
-	struct mk_str *users;
+	struct mk_range r = { .size = sizeof r, .after = after.n != 0 ? &from : NULL };
+	struct mk_rows rows = { .more = true };
+	struct mk_str *users = NULL, *all;
+	uint32_t n = 0;
 
 	(void)i;
-	enum mk_store_status s = mk_query(st, &account, &partition, &r, &rows);
-	if (s == MK_STORE_NOTFOUND)
-		rows.n = 0;
-	else if (s != MK_STORE_OK)
-		return error_of(s);
-	users = mk_arena_alloc(mk_store_arena(st), (rows.n + 1) * sizeof *users);
-	for (uint32_t x = 0; x < rows.n; x++)
-		users[x] = mk_value_str(&rows.row[x].v[COL_USER]);
-	*users_out = users;
-	return (int)rows.n;
+	/* One query gives 10,000 rows at most. */
+	while (rows.more && n < limit) {
+		r.limit = limit - n < 10000 ? limit - n : 10000;
+		enum mk_store_status s = mk_query(st, &account, &partition, &r, &rows);
+		if (s == MK_STORE_NOTFOUND || (s == MK_STORE_OK && rows.n == 0))
+			break;
+		if (s != MK_STORE_OK) {
+			mk_free(users);
+			return error_of(s);
+		}
+		users = mk_realloc(users, ((size_t)n + rows.n) * sizeof *users);
+		for (uint32_t x = 0; x < rows.n; x++)
+			users[n++] = mk_value_str(&rows.row[x].v[COL_USER]);
+		r.after = &rows.row[rows.n - 1].v[COL_USER];
+	}
+	*users_out = all = mk_arena_alloc(mk_store_arena(st), ((size_t)n + 1) * sizeof *all);
+	if (n != 0)
+		memcpy(all, users, n * sizeof *all);
+	mk_free(users);
+	return (int)n;
 }
 
 static int count(struct mk_inst *i, struct mk_store *st, struct mk_str domain, uint64_t *count_out)

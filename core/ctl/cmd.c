@@ -200,6 +200,7 @@ static void text_int(struct mk_buf *b, int64_t value)
 
 static void text_row(struct mk_cmd *c)
 {
+	mk_cmd_output_check(c, false);
 	mk_buf_addz(c->into, c->row == NULL ? "[{" : "},{");
 	c->row = c->rows;
 }
@@ -207,12 +208,18 @@ static void text_row(struct mk_cmd *c)
 static void text_end(struct mk_cmd *c)
 {
 	mk_buf_addz(c->into, c->row == NULL ? "[]" : "}]");
+	if (!c->is_record || c->output == NULL || !c->output->may_spool)
+		mk_cmd_output_check(c, true);
 }
 
 json_t *mk_cmd_end(struct mk_cmd *c)
 {
 	json_t *o = json_object();
 
+	if (c->page != NULL)
+		mk_cmd_page_end(c);
+	if (c->err == 0 && c->rows != NULL && c->into != NULL)
+		text_end(c);
 	json_object_set_new(o, "ok", json_boolean(c->err == 0));
 	if (c->err != 0) {
 		const char *why = c->error.n != 0 ? mk_buf_z(&c->error) : mk_strerror(-c->err);
@@ -223,8 +230,10 @@ json_t *mk_cmd_end(struct mk_cmd *c)
 			json_object_set_new(o, "text", mk_text_json(c->text.p, c->text.n));
 		if (c->rows != NULL && c->into == NULL)
 			json_object_set(o, "rows", c->rows);
-		else if (c->rows != NULL)
-			text_end(c);
+		if (c->has_more)
+			json_object_set_new(o, "more", json_true());
+		if (c->next.n != 0)
+			json_object_set_new(o, "next", mk_text_json(c->next.p, c->next.n));
 		if (c->is_record)
 			json_object_set_new(o, "record", json_true());
 	}
@@ -236,6 +245,7 @@ json_t *mk_cmd_end(struct mk_cmd *c)
 	mk_buf_free(&c->text);
 	mk_buf_free(&c->error);
 	mk_buf_free(&c->warning);
+	mk_buf_free(&c->next);
 	return o;
 }
 
@@ -333,7 +343,7 @@ void mk_cmd_none(struct mk_cmd *c, const char *why)
 /* Values without a row are of one thing. */
 static void begin_value(struct mk_cmd *c, const char *key)
 {
-	if (c->row == NULL) {
+	if (c->row == NULL && c->page == NULL) {
 		mk_cmd_row(c);
 		c->is_record = true;
 	}

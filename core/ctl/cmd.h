@@ -8,16 +8,28 @@
 #include <meerkat/command.h>
 #include "base/buf.h"
 
+/* Where the rows go for a caller who wants them as text. */
+struct mk_cmd_output {
+	struct mk_buf rows;
+	uint64_t memory;               /* as in struct mk_cmd_bounds; 0: no bound */
+	bool may_spool;
+	const struct mk_jid *owner;    /* whose spools are counted, or NULL; borrowed */
+	struct mk_cmd_spool *spool;    /* if not NULL, it has all rows when the command has ended */
+};
+
 struct mk_cmd {
 	const struct mk_command *command;
 	const json_t *args;            /* object; borrowed                      */
 	json_t *rows;                  /* array, NULL until the first           */
 	json_t *row;                   /* the last of rows; borrowed            */
 	struct mk_buf *into;           /* gets the rows as text, and rows stays empty; or NULL */
+	struct mk_cmd_output *output;  /* of into, or NULL                      */
+	struct mk_cmd_page *page;      /* mk_cmd_row_sorted                     */
 	uint32_t rows_n;
+	bool has_more;                 /* mk_cmd_more                           */
 	bool is_record;                /* values without mk_cmd_row: one thing,
 	                                * not a list that happens to have one   */
-	struct mk_buf text, error, warning;
+	struct mk_buf text, error, warning, next;
 	struct mk_jid *jids[8];        /* parsed arguments, refs                */
 	const char *jid_names[8];
 	unsigned jid_n;
@@ -43,6 +55,7 @@ static inline bool mk_arg_is_address(const struct mk_arg *a)
 const struct mk_arg_values *mk_cmd_values(const struct mk_command *command, const char *arg);
 /* The answer object; ends c:
  *   {"ok":true, "text":"...", "rows":[{...}], "record":true}    as far as given
+ *   {"ok":true, "rows":[{...}], "more":true, "next":"..."}      a list that is not whole
  *   {"ok":false, "error":"...", "code":"not-found"}             (no rows)    */
 json_t *mk_cmd_end(struct mk_cmd *c);
 /* What is no UTF-8 becomes '?'. */
@@ -57,9 +70,18 @@ struct mk_caller {
 	int file, connection;          /* as in struct mk_cmd                   */
 	bool is_node;                  /* another node: it runs here, wherever its place is */
 	struct mk_cmd_asker asker;
-	struct mk_buf *into;           /* gets the rows as text, or NULL        */
+	struct mk_cmd_output *output;  /* gets the rows as text, or NULL        */
 	bool *is_missing;              /* set if no plugin that runs has the command; or NULL */
 };
+
+/* ---- page.c, spool.c ------------------------------------------------------------------- */
+
+/* Turns what mk_cmd_row_sorted has collected into rows. */
+void mk_cmd_page_end(struct mk_cmd *c);
+/* Between rows and behind the last one: applies the bound of c->output. A failure is told to c. */
+void mk_cmd_output_check(struct mk_cmd *c, bool is_end);
+void mk_cmd_output_fini(struct mk_cmd_output *o);
+
 /* ---- rights.c: who may ----------------------------------------------------------------- */
 
 /* enum mk_cmd_who, and how HTTP names it; also of an older plugin's command. */

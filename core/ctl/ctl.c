@@ -27,6 +27,7 @@
 
 #define REQUEST_MAX 65536
 #define PEERS_MAX 64
+#define PIECE (256 << 10)              /* of rows; more of them wait in a spool */
 #define LAST_WORDS_MS 2000             /* at the end, for those slow to read    */
 
 struct peer {
@@ -39,6 +40,8 @@ struct peer {
 	bool skip;                     /* the rest of a request too long        */
 	json_t *request;               /* of the job                            */
 	struct mk_job job;
+	struct mk_cmd_output output;   /* the job's rows                        */
+	struct mk_cmd_spool *spool;    /* the rest of the answer that is in out */
 	json_t *answer;                /* under lock, from the job              */
 };
 
@@ -65,7 +68,8 @@ static void wake(void)
 static void job_run(struct mk_job *j, void *thread_data)
 {
 	struct peer *p = MK_CONTAINER(j, struct peer, job);
-	const struct mk_caller from = { .file = p->file, .connection = p->fd, .asker.name = p->name };
+	const struct mk_caller from = { .file = p->file, .connection = p->fd, .asker.name = p->name,
+		.output = &p->output };
 	json_t *o = mk_cmd_run(json_string_value(json_object_get(p->request, "command")),
 		json_object_get(p->request, "args"), &from, thread_data);
 
@@ -84,6 +88,25 @@ static void answer(struct peer *p, json_t *o)
 	mk_buf_addc(&p->out, '\n');
 	free(text);
 	json_decref(o);
+}
+
+/* Puts the rows, which are text already, in front of the last brace. */
+static void answer_with_rows(struct peer *p, json_t *o)
+{
+	struct mk_cmd_output *rows = &p->output;
+	bool has_rows = json_is_true(json_object_get(o, "ok")) && (rows->rows.n != 0 || rows->spool != NULL);
+
+	answer(p, o);
+	if (!has_rows)
+		return;
+	p->out.n -= 2;
+	MK_BUF_LIT(&p->out, ",\"rows\":");
+	p->spool = rows->spool;
+	rows->spool = NULL;
+	if (p->spool != NULL)
+		return;
+	mk_buf_add(&p->out, rows->rows.p, rows->rows.n);
+	MK_BUF_LIT(&p->out, "}\n");
 }
 
 static void request(struct peer *p, const char *line, size_t n)
@@ -105,6 +128,7 @@ static void request(struct peer *p, const char *line, size_t n)
 		return;
 	}
 	p->request = o;
+	p->output = (struct mk_cmd_output){ .memory = PIECE, .may_spool = true };
 	p->busy = true;
 	p->job.run = job_run;
 	p->job.done = NULL;
@@ -125,7 +149,8 @@ static void requests(struct peer *p)
 {
 	char *nl;
 
-	while (!p->busy && p->in.n != 0 && (nl = memchr(p->in.p, '\n', p->in.n)) != NULL) {
+	while (!p->busy && p->spool == NULL && p->in.n != 0 &&
+	       (nl = memchr(p->in.p, '\n', p->in.n)) != NULL) {
 		size_t n = (size_t)(nl - p->in.p);
 		if (p->skip)
 			p->skip = false;
@@ -135,7 +160,7 @@ static void requests(struct peer *p)
 			request(p, p->in.p, n);
 		consume(&p->in, n + 1);
 	}
-	if (p->busy || p->in.n <= REQUEST_MAX)
+	if (p->busy || p->spool != NULL || p->in.n <= REQUEST_MAX)
 		return;
 	if (!p->skip)
 		answer(p, mk_cmd_refused("limit", "the request is too long"));
@@ -182,12 +207,31 @@ static void on_readable(struct peer *p)
 	requests(p);
 }
 
+static void read_spool(struct peer *p)
+{
+	int n = mk_cmd_spool_read(p->spool, mk_buf_need(&p->out, PIECE), PIECE);
+
+	if (n > 0) {
+		p->out.n += (size_t)n;
+		return;
+	}
+	mk_cmd_spool_free(&p->spool);
+	if (n < 0) {
+		p->gone = true;
+		return;
+	}
+	MK_BUF_LIT(&p->out, "}\n");
+	requests(p);
+}
+
 static void on_writable(struct peer *p)
 {
 	ssize_t r = send(p->fd, p->out.p, p->out.n, MSG_NOSIGNAL);
 
 	if (r > 0) {
 		consume(&p->out, (size_t)r);
+		if (p->out.n == 0 && p->spool != NULL)
+			read_spool(p);
 	} else if (errno != EAGAIN && errno != EINTR) {
 		p->gone = true;
 		p->out.n = 0;
@@ -202,6 +246,7 @@ static void peer_free(struct peer *p)
 	close(p->fd);
 	mk_buf_free(&p->in);
 	mk_buf_free(&p->out);
+	mk_cmd_spool_free(&p->spool);
 	mk_free(p);
 }
 
@@ -244,10 +289,12 @@ static void collect_answers(void)
 		p->request = NULL;
 		file_close(p);
 		if (json_is_null(o)) {
+			mk_cmd_output_fini(&p->output);
 			p->gone = true;
 			continue;
 		}
-		answer(p, o);
+		answer_with_rows(p, o);
+		mk_cmd_output_fini(&p->output);
 		requests(p);
 	}
 }
@@ -256,7 +303,7 @@ static void collect_answers(void)
  * once while a job is at work for somebody who left. */
 static struct pollfd interest(const struct peer *p)
 {
-	short events = (short)((p->gone || p->busy ? 0 : POLLIN) |
+	short events = (short)((p->gone || p->busy || p->spool != NULL ? 0 : POLLIN) |
 	                       (p->out.n != 0 ? POLLOUT : 0));
 	return (struct pollfd){ events != 0 ? p->fd : -1, events, 0 };
 }

@@ -34,13 +34,17 @@ int mk_json_read(struct mk_str text, struct mk_diag *d, struct mk_json **result)
 
 struct mk_str mk_json_write(struct mk_arena *a, const struct mk_json *j)
 {
-	char *text = json_dumps(in(j), JSON_COMPACT | JSON_ENCODE_ANY);
-	struct mk_str s;
+	enum { FLAGS = JSON_COMPACT | JSON_ENCODE_ANY };
+	char small[16384], *text;
+	size_t n = json_dumpb(in(j), small, sizeof small, FLAGS);
 
-	mk_assert(text != NULL);
-	s = mk_strz(mk_arena_strdup(a, text));
-	free(text);
-	return s;
+	mk_assert(n != 0);
+	if (n <= sizeof small)
+		return (struct mk_str){ mk_arena_strndup(a, small, n), n };
+	/* Writing it twice spares two copies of a large text. */
+	text = mk_arena_alloc(a, n + 1);
+	json_dumpb(in(j), text, n, FLAGS);
+	return (struct mk_str){ text, n };
 }
 
 void mk_json_free(struct mk_json **j)
@@ -110,6 +114,7 @@ struct mk_json *mk_json_new_text(struct mk_str s) { return out(mk_text_json(s.n 
 struct mk_json *mk_json_new_int(int64_t n) { return out(json_integer(n)); }
 struct mk_json *mk_json_new_bool(bool is) { return out(json_boolean(is)); }
 struct mk_json *mk_json_new_null(void) { return out(json_null()); }
+struct mk_json *mk_json_share(const struct mk_json *j) { return out(json_incref(in(j))); }
 
 struct mk_json *mk_json_new_real(double n)
 {

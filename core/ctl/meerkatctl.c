@@ -114,7 +114,7 @@ json_t *ask(const char *command, json_t *args)
 		exit(was_answered ? EXIT_NO_SERVER : EXIT_FAILED);
 	}
 	was_answered = true;
-	answer = json_loads(line, JSON_REJECT_DUPLICATES, &e);
+	answer = json_loads(line, 0, &e);
 	free(line);
 	if (answer == NULL) {
 		fprintf(stderr, "meerkatctl: the server's answer is no JSON: %s\n", e.text);
@@ -245,6 +245,20 @@ static void show_table(const json_t *rows)
 	}
 }
 
+static void tell_more(const char *next)
+{
+	json_t *text = next != NULL ? json_string(next) : NULL;
+	char *quoted = json_dumps(text, JSON_ENCODE_ANY);
+
+	if (quoted != NULL)
+		fprintf(stderr, "meerkatctl: there are more rows; for the next page add --after %s\n",
+			quoted);
+	else
+		fputs("meerkatctl: there are more rows than --limit allows\n", stderr);
+	free(quoted);
+	json_decref(text);
+}
+
 int show(const json_t *answer, bool as_json)
 {
 	const json_t *rows = json_object_get(answer, "rows");
@@ -253,6 +267,8 @@ int show(const json_t *answer, bool as_json)
 
 	if (warning != NULL)
 		fprintf(stderr, "meerkatctl: %s\n", warning);
+	if (json_is_true(json_object_get(answer, "more")))
+		tell_more(json_string_value(json_object_get(answer, "next")));
 	if (!json_is_true(json_object_get(answer, "ok"))) {
 		const char *e = json_string_value(json_object_get(answer, "error"));
 		size_t n = e != NULL ? strlen(e) : 0;

@@ -130,7 +130,7 @@ static void add_numbers(json_t *to, const json_t *from)
 	}
 }
 
-static void add_rows(json_t *all, const struct told *t, size_t limit)
+static void add_rows(json_t *all, const struct told *t)
 {
 	json_t *rows = json_object_get(t->answer, "rows"), *to = json_object_get(all, "rows"), *row;
 	size_t k;
@@ -144,8 +144,6 @@ static void add_rows(json_t *all, const struct told *t, size_t limit)
 	if (to == NULL)
 		json_object_set_new(all, "rows", to = json_array());
 	json_array_foreach(rows, k, row) {
-		if (json_array_size(to) == limit)
-			return;
 		if (!json_is_true(json_object_get(t->answer, "record")))
 			json_object_set_new(row, "node", json_string(t->node));
 		else
@@ -173,7 +171,72 @@ static size_t limit_of(const json_t *args)
 	return n > 0 ? (size_t)n : SIZE_MAX;
 }
 
-static json_t *one_answer(const struct told *t, size_t n, size_t limit)
+/* The first value of a row (mk_cmd_row_sorted). */
+static const char *key_of(const json_t *row)
+{
+	const char *key = json_string_value(json_object_iter_value(json_object_iter((json_t *)row)));
+
+	return key != NULL ? key : "";
+}
+
+static int by_key(const void *a, const void *b)
+{
+	return strcmp(key_of(*(json_t *const *)a), key_of(*(json_t *const *)b));
+}
+
+/* Sorts rows, and drops those behind `last`, unless that is NULL. */
+static void sort_rows(json_t *rows, const char *last)
+{
+	size_t n = json_array_size(rows);
+	json_t **v = mk_alloc((n + 1) * sizeof(json_t *));
+
+	for (size_t k = 0; k < n; k++)
+		v[k] = json_incref(json_array_get(rows, k));
+	qsort(v, n, sizeof(json_t *), by_key);
+	json_array_clear(rows);
+	for (size_t k = 0; k < n; k++) {
+		if (last == NULL || strcmp(key_of(v[k]), last) <= 0)
+			json_array_append(rows, v[k]);
+		json_decref(v[k]);
+	}
+	mk_free(v);
+}
+
+/* Makes one page of the pages of all nodes. It must end where the first of theirs ends. */
+static void cut_page(json_t *all, const struct told *t, size_t n, size_t limit, bool is_sorted)
+{
+	json_t *rows = json_object_get(all, "rows");
+	bool has_more = json_array_size(rows) > limit;
+	const char *last = NULL;
+
+	for (size_t k = 0; k < n; k++) {
+		const char *next = json_string_value(json_object_get(t[k].answer, "next"));
+
+		has_more |= json_is_true(json_object_get(t[k].answer, "more"));
+		if (next != NULL && (last == NULL || strcmp(next, last) < 0))
+			last = next;
+	}
+	if (is_sorted)
+		sort_rows(rows, last);
+	while (json_array_size(rows) > limit)
+		json_array_remove(rows, json_array_size(rows) - 1);
+	if (has_more)
+		json_object_set_new(all, "more", json_true());
+	if (has_more && is_sorted && json_array_size(rows) != 0)
+		json_object_set_new(all, "next",
+			json_string(key_of(json_array_get(rows, json_array_size(rows) - 1))));
+}
+
+static bool has_cursor(const struct mk_command *c)
+{
+	const struct mk_arg *a = c->args;
+
+	while (a != NULL && a->name != NULL && strcmp(a->name, "after") != 0)
+		a++;
+	return a != NULL && a->name != NULL;
+}
+
+static json_t *one_answer(const struct told *t, size_t n, size_t limit, bool is_sorted)
 {
 	struct mk_buf text = { 0 }, missing = { 0 };
 	json_t *all = json_pack("{s:b}", "ok", 1);
@@ -183,7 +246,7 @@ static json_t *one_answer(const struct told *t, size_t n, size_t limit)
 	for (size_t k = 0; k < n; k++) {
 		if (is_ok(&t[k])) {
 			done++;
-			add_rows(all, &t[k], limit);
+			add_rows(all, &t[k]);
 			add_text(&text, &t[k]);
 			continue;
 		}
@@ -198,6 +261,7 @@ static json_t *one_answer(const struct told *t, size_t n, size_t limit)
 		all = failed->err == 0 ? json_incref(failed->answer)
 			: mk_cmd_refused("try-again", why(failed));
 	} else {
+		cut_page(all, t, n, limit, is_sorted);
 		/* One that found nothing says so, but others found something. */
 		if (text.n != 0 && json_array_size(json_object_get(all, "rows")) == 0)
 			json_object_set_new(all, "text", mk_text_json(text.p, text.n));
@@ -311,7 +375,8 @@ json_t *mk_cmd_elsewhere(const struct mk_command *c, const json_t *args, const s
 			json_sprintf("node %s, where %s is: %s", t[0].node, mk_jid_full(about), why(&t[0])),
 			"code", "try-again");
 	else
-		answer = about != NULL ? json_incref(t[0].answer) : one_answer(t, n, limit_of(args));
+		answer = about != NULL ? json_incref(t[0].answer)
+			: one_answer(t, n, limit_of(args), has_cursor(c));
 	free_told(t, n);
 	mk_jid_unref(&about);
 	return answer;

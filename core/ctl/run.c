@@ -184,8 +184,9 @@ static json_t *run_here(const struct search *s, const struct mk_caller *from, st
 
 	c.file = from->file;
 	c.connection = from->connection;
-	c.into = from->into;
 	c.asker = &from->asker;
+	c.output = from->output;
+	c.into = from->output != NULL ? &from->output->rows : NULL;
 	if (r == 0) {
 		r = s->command->run(s->inst, &c, st);
 		if (r < 0 && c.err == 0)
@@ -240,7 +241,7 @@ struct asked {
 	const char *name;
 	struct mk_cmd_asker asker;
 	json_t *args, *answer;
-	struct mk_buf rows;            /* for told                              */
+	struct mk_cmd_output output;   /* for told                              */
 	bool is_missing;
 	const struct mk_look *look;    /* without a job, and then:              */
 	struct mk_cmd cmd;
@@ -254,8 +255,9 @@ static void asked_run(struct mk_job *j, void *thread_data)
 {
 	struct asked *a = MK_CONTAINER(j, struct asked, job);
 	struct mk_caller from = { .file = -1, .connection = -1, .asker = a->asker,
-		.into = a->told != NULL ? &a->rows : NULL, .is_missing = &a->is_missing };
+		.output = a->told != NULL ? &a->output : NULL, .is_missing = &a->is_missing };
 	json_t *rows;
+	struct mk_cmd c;
 	char *text;
 
 	a->answer = mk_cmd_run(a->name, a->args, &from, thread_data);
@@ -264,8 +266,15 @@ static void asked_run(struct mk_job *j, void *thread_data)
 		return;
 	/* They came from other nodes. */
 	text = json_dumps(rows, JSON_COMPACT);
-	mk_buf_addz(&a->rows, text != NULL ? text : "[]");
+	mk_buf_addz(&a->output.rows, text != NULL ? text : "[]");
 	free(text);
+	c = (struct mk_cmd){ .output = &a->output };
+	if (!a->output.may_spool || !json_is_true(json_object_get(a->answer, "record")))
+		mk_cmd_output_check(&c, true);
+	if (c.err != 0) {
+		json_decref(a->answer);
+		a->answer = mk_cmd_end(&c);
+	}
 }
 
 static void asked_done(struct mk_job *j)
@@ -283,8 +292,9 @@ static const char *text_of(const json_t *answer, const char *key)
 /* An instance that asked does not wait for its commands: one of them may be to stop it. */
 static void asked_tell(struct mk_inst *i, void *answer, void *data)
 {
-	const struct asked *a = data;
+	struct asked *a = data;
 	const json_t *o = answer != NULL ? a->answer : NULL;
+	bool is_done = text_of(o, "code") == NULL;
 
 	if (a->told == NULL)
 		a->done(i, (const struct mk_json *)o, a->data);
@@ -294,7 +304,9 @@ static void asked_tell(struct mk_inst *i, void *answer, void *data)
 		a->told(i, &(struct mk_cmd_told){ .size = sizeof(struct mk_cmd_told),
 			.code = text_of(o, "code"), .error = text_of(o, "error"),
 			.text = text_of(o, "text"), .warning = text_of(o, "warning"),
-			.rows = { a->rows.p, text_of(o, "code") == NULL ? a->rows.n : 0 },
+			.rows = { a->output.rows.p, is_done ? a->output.rows.n : 0 },
+			.spool = is_done && a->output.may_spool ? &a->output.spool : NULL,
+			.has_more = json_is_true(json_object_get(o, "more")), .next = text_of(o, "next"),
 			.is_record = json_is_true(json_object_get(o, "record")),
 			.is_missing = a->is_missing }, a->data);
 }
@@ -308,7 +320,7 @@ static void asked_free(void *p)
 
 	json_decref(a->answer);
 	json_decref(a->args);
-	mk_buf_free(&a->rows);
+	mk_cmd_output_fini(&a->output);
 	mk_jid_unref(&domain);
 	mk_jid_unref(&account);
 	mk_arena_free(&arena);
@@ -323,6 +335,11 @@ static const struct mk_look *look_of(const char *name)
 	while (l->command != NULL && strcmp(l->command->name, name) != 0)
 		l++;
 	return l->command != NULL && mk_nodes == NULL ? l : NULL;
+}
+
+static bool is_short_page(const json_t *args)
+{
+	return mk_cmd_arg_int(&(struct mk_cmd){ .args = args }, "limit", 0) <= 1000;
 }
 
 static void looked(struct asked *a, json_t *answer)
@@ -353,8 +370,9 @@ static void look_begin(struct asked *a)
 	} else if (mk_cmd_begin(&a->cmd, a->look->command, a->args) < 0) {
 		looked(a, mk_cmd_end(&a->cmd));
 	} else {
-		a->cmd.into = &a->rows;
 		a->cmd.asker = &a->asker;
+		a->cmd.into = &a->output.rows;
+		a->cmd.output = a->output.may_spool ? NULL : &a->output;
 		look_here(&a->job.msg);
 	}
 }
@@ -391,20 +409,32 @@ static void asked_begin(struct mk_inst *i, struct asked *a)
 	mk_pool_submit(mk_cmd_pool, &a->job);
 }
 
-void mk_command_ask(struct mk_inst *i, const struct mk_cmd_asker *asker, const char *name,
-	struct mk_json *args, void (*done)(struct mk_inst *i, const struct mk_cmd_told *told, void *data),
-	void *data)
+void mk_command_ask_within(struct mk_inst *i, const struct mk_cmd_asker *asker,
+	const struct mk_cmd_bounds *bounds, const char *name, struct mk_json *args,
+	void (*done)(struct mk_inst *i, const struct mk_cmd_told *told, void *data), void *data)
 {
 	struct asked *a = asked_new(asker, name, args, data);
 
 	a->told = done;
-	a->look = look_of(name);
+	a->output = (struct mk_cmd_output){ .memory = bounds->memory, .may_spool = bounds->may_spool,
+		.owner = a->asker.account != NULL ? a->asker.account : a->asker.domain };
+	/* Long pages are sorted, and perhaps written to a spool, by a job. */
+	a->look = is_short_page(a->args) ? look_of(name) : NULL;
 	if (a->look == NULL) {
 		asked_begin(i, a);
 		return;
 	}
 	a->wait = mk_wait_begin(i, asked_tell, a, asked_free);
 	look_begin(a);
+}
+
+void mk_command_ask(struct mk_inst *i, const struct mk_cmd_asker *asker, const char *name,
+	struct mk_json *args, void (*done)(struct mk_inst *i, const struct mk_cmd_told *told, void *data),
+	void *data)
+{
+	static const struct mk_cmd_bounds none = { .size = sizeof none };
+
+	mk_command_ask_within(i, asker, &none, name, args, done, data);
 }
 
 void mk_command_run_for(struct mk_inst *i, const struct mk_jid *domain, const char *name,

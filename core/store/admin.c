@@ -12,6 +12,9 @@
 #include "base/ban.h"
 
 #define PAGE 500
+#define EXPORT_FIRST 4                 /* rows of an export's first page        */
+#define EXPORT_MAX   64
+#define EXPORT_BYTES (512u << 10)
 
 struct work {
 	struct mk_store *st;
@@ -20,6 +23,7 @@ struct work {
 	void *arg;
 	uint64_t rows;
 	int result;
+	size_t page_bytes;             /* export: of the page so far            */
 	/* copy */
 	struct mk_store_backend *from, *to;
 	void (*progress)(void *arg, const char *table, uint64_t rows);
@@ -87,6 +91,24 @@ static const struct mk_table_link *link_of(const struct mk_table_info *t)
 		? t->table->link : NULL;
 }
 
+static void export_whole(struct work *w, const struct mk_table_info *t, const struct mk_row *row)
+{
+	for (uint32_t i = 0; i < row->n; i++)
+		w->page_bytes += mk_value_str(&row->v[i]).n;
+	w->result = w->fn(w->arg, t->table, row);
+}
+
+/* The number of rows for the page after one of n rows: few if they are large. */
+static uint32_t next_page(struct work *w, uint32_t n)
+{
+	size_t fit = (size_t)EXPORT_BYTES * n / (w->page_bytes + 1) + 1;
+
+	w->page_bytes = 0;
+	if (fit > 2 * (size_t)n + 1)
+		fit = 2 * (size_t)n + 1;
+	return fit < EXPORT_MAX ? (uint32_t)fit : EXPORT_MAX;
+}
+
 /* One row, with what it leads to. */
 static void export_row(struct work *w, const struct mk_table_info *t, const struct mk_row *row)
 {
@@ -101,9 +123,9 @@ static void export_row(struct work *w, const struct mk_table_info *t, const stru
 		memcpy(whole, row->v, row->n * sizeof *whole);
 		l->take(whole, led.v);
 		led = (struct mk_row){ whole, row->n, row->version };
-		w->result = w->fn(w->arg, t->table, &led);
+		export_whole(w, t, &led);
 	} else if (s == MK_STORE_NOTFOUND) {
-		w->result = w->fn(w->arg, t->table, row);
+		export_whole(w, t, row);
 	} else {
 		w->result = -MK_EIO;
 	}
@@ -218,6 +240,7 @@ static void export_table(void *arg, const struct mk_table_info *t)
 	struct mk_arena *keys = NULL;
 	struct mk_row row;
 	struct mk_rows rows = { .more = true };
+	uint32_t limit = EXPORT_FIRST;
 	enum mk_store_status s;
 
 	if (w->result != 0 || (t->table->flags & MK_TABLE_SECRET))
@@ -235,7 +258,7 @@ static void export_table(void *arg, const struct mk_table_info *t)
 		w->result = -MK_EIO;
 	while (w->result == 0 && rows.more) {
 		mk_store_job_end(w->st);
-		if (mk_scan(w->st, t->table, w->domain, key, PAGE, &rows) != MK_STORE_OK) {
+		if (mk_scan(w->st, t->table, w->domain, key, limit, &rows) != MK_STORE_OK) {
 			w->result = -MK_EIO;
 			break;
 		}
@@ -246,6 +269,7 @@ static void export_table(void *arg, const struct mk_table_info *t)
 			}
 			export_row(w, t, &rows.row[i]);
 		}
+		limit = next_page(w, rows.n);
 		if (rows.more && rows.n > 0)
 			key_keep(t, rows.row[rows.n - 1].v, key, &keys);
 	}

@@ -193,14 +193,16 @@ ACCOUNT_COMMAND(account_list, "account list", "GET /domains/{domain}/accounts",
 	/* What a row shows will do, too. */
 	n = mk_account_list(st, mk_jid_domain(d),
 		after != NULL ? (struct mk_str){ after, strcspn(after, "@") } : MK_STR_NONE,
-		(uint32_t)limit, &users);
+		(uint32_t)limit + 1, &users);
 	if (n < 0)
 		return account_error(c, n, d);
-	for (int k = 0; k < n; k++) {
+	for (int k = 0; k < n && k < limit; k++) {
 		struct mk_buf b = { 0 };
 		mk_buf_printf(&b, "%.*s@%s", (int)users[k].n, users[k].p, mk_jid_full(d));
 		mk_cmd_row(c);
 		mk_cmd_str(c, "jid", mk_buf_z(&b));
+		if (k + 1 == limit && n > limit)
+			mk_cmd_more(c, b.p);
 		mk_buf_free(&b);
 	}
 	return 0;

@@ -748,6 +748,8 @@ COMMAND(domain_list, "domain list", "GET /domains", "Lists domains, their host t
 		mk_cmd_bool(c, "enabled", atomic_load(&l.v[k]->enabled));
 		mk_cmd_bool(c, "static", l.v[k]->is_static);
 	}
+	if (l.n > (size_t)limit)
+		mk_cmd_more(c, mk_jid_full(l.v[limit - 1]->jid));
 	mk_free(l.v);
 	return 0;
 }

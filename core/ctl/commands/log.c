@@ -69,6 +69,8 @@ COMMAND(log_show, "log show", "GET /log",
 	mk_recent_each((uint64_t)since, count_line, &s);
 	if (s.n == 0)
 		mk_cmd_none(c, "there is no such line");
+	if (s.n > limit)
+		mk_cmd_more(c, NULL);
 	s.skip = s.n - limit;
 	mk_recent_each((uint64_t)since, show_line, &s);
 	return 0;

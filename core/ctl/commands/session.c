@@ -14,7 +14,7 @@
 struct session_list {
 	struct mk_cmd *c;
 	const struct mk_jid *domain, *jid;
-	int64_t limit, n;
+	int64_t limit, n;              /* limit 0: all, unsorted                */
 	const char *why;               /* kick                                  */
 	bool details;
 };
@@ -34,8 +34,11 @@ static bool list_one(struct mk_session *s, void *arg)
 
 	if (!wanted(l, s))
 		return true;
+	if (l->limit == 0)
+		mk_cmd_row(l->c);
+	else if (!mk_cmd_row_sorted(l->c, mk_jid_full(s->jid), (uint32_t)l->limit))
+		return true;
 	mk_time_format(t, s->since_ms);
-	mk_cmd_row(l->c);
 	mk_cmd_str(l->c, "jid", mk_jid_full(s->jid));
 	mk_cmd_str(l->c, "since", t);
 	mk_cmd_bool(l->c, "available", mk_session_is_available(s));
@@ -52,7 +55,8 @@ static bool list_one(struct mk_session *s, void *arg)
 		mk_cmd_bool(l->c, "acknowledgements", s->flags & MK_SES_ACKS);
 		mk_cmd_int(l->c, "worker", mk_self->index);
 	}
-	return ++l->n < l->limit;
+	l->n++;
+	return true;
 }
 
 static void list_worker(struct mk_worker *w, void *arg) { mk_sessions_each(w, list_one, arg); }
@@ -96,19 +100,20 @@ struct mk_open mk_count_open(void)
 static const struct mk_arg args_session_list[] = {
 	{ "domain", MK_ARG_DOMAIN, true, "only those of this domain" },
 	{ "user", MK_ARG_JID, true, "only those of this user" },
-	{ "limit", MK_ARG_INT, true, "the largest number of lines (1000)" }, { 0 }
+	{ "limit", MK_ARG_INT, true, "the largest number of lines (1000)" },
+	{ "after", MK_ARG_TEXT, true, "begin after this full JID" }, { 0 }
 };
 static bool look_list(struct mk_cmd *c)
 {
 	struct session_list l = { .c = c, .domain = mk_cmd_arg_jid(c, "domain"),
-		.jid = mk_cmd_arg_jid(c, "user"), .limit = mk_cmd_limit(c), .n = c->rows_n };
+		.jid = mk_cmd_arg_jid(c, "user"), .limit = mk_cmd_limit(c) };
 
 	if (l.domain != NULL && mk_domain_find_any(mk_jid_full(l.domain),
 	    strlen(mk_jid_full(l.domain))) == NULL)
 		mk_cmd_no_domain(c, l.domain);
-	else if (l.n < l.limit)
+	else if (l.limit > 0)
 		mk_sessions_each(mk_self, list_one, &l);
-	return l.n < l.limit;
+	return true;
 }
 
 struct look_all { struct mk_cmd *c; bool more; };
@@ -121,7 +126,7 @@ static void look_worker(struct mk_worker *w, void *arg)
 }
 
 DOMAIN_COMMAND(MK_CMD_ALL, session_list, "session list", "GET /sessions",
-	"Lists the open sessions, unsorted.", args_session_list)
+	"Lists the open sessions, sorted by address.", args_session_list)
 {
 	struct look_all x = { c, true };
 
@@ -167,8 +172,7 @@ USER_COMMAND(session_info, "session info", "GET /sessions/details",
 	"Shows all details of a user's sessions.",
 	args_session)
 {
-	struct session_list l = { .c = c, .jid = mk_cmd_arg_jid(c, "jid"), .limit = 1000,
-		.details = true };
+	struct session_list l = { .c = c, .jid = mk_cmd_arg_jid(c, "jid"), .details = true };
 
 	UNUSED;
 	mk_workers_call(list_worker, &l);

@@ -135,7 +135,7 @@ static int export_row(void *arg, const struct mk_table *t, const struct mk_row *
 			mk_cmd_str(c, t->columns[k].name, NULL);
 		}
 	}
-	return 0;
+	return c->err;
 }
 COMMAND_FOR(MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT, MK_CMD_HERE, storage_export, "storage export",
 	"GET /accounts/{jid}/data",
@@ -146,6 +146,8 @@ COMMAND_FOR(MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT, MK_CMD_HERE, storage_export,
 	int r = mk_store_export(st, mk_cmd_arg_jid(c, "jid"), export_row, c);
 
 	UNUSED;
+	if (c->err != 0)
+		return c->err;
 	if (r == -MK_EAGAIN)
 		return mk_cmd_fail(c, r, "storage does not accept the rows that wait to be written");
 	if (r >= 0 && c->rows == NULL)

@@ -105,6 +105,19 @@ MK_API void mk_cmd_row(struct mk_cmd *c);                /* begins a row     */
 MK_API void mk_cmd_str(struct mk_cmd *c, const char *key, const char *value);
 MK_API void mk_cmd_int(struct mk_cmd *c, const char *key, int64_t value);
 MK_API void mk_cmd_bool(struct mk_cmd *c, const char *key, bool value);
+/*
+ * Since 1.61. A list is whole, or says that it is not: after its last row, call this if there are more.
+ * next: what the argument `after` needs for the next page; copied. NULL if there is no cursor, as with a
+ * command that removes what it lists.
+ */
+MK_API void mk_cmd_more(struct mk_cmd *c, const char *next);
+/*
+ * Since 1.61: in place of mk_cmd_row, for things that are found in any order. The answer has the `limit`
+ * rows with the lowest keys behind the argument `after`, in the order of bytes, and says whether there are
+ * more. False: this row is not among them, so give it no values. key must be the row's first value, by
+ * which the pages of a cluster's nodes are merged.
+ */
+MK_API bool mk_cmd_row_sorted(struct mk_cmd *c, const char *key, uint32_t limit);
 /* Or plain text, shown as it is. */
 MK_API void mk_cmd_text(struct mk_cmd *c, const char *fmt, ...)
 	__attribute__((format(printf, 2, 3)));
@@ -136,6 +149,7 @@ struct mk_cmd_asker {
 	const char *commands;          /* these: "message send, account"; with their first word, all that
 	                                * begin so                              */
 };
+struct mk_cmd_spool;           /* rows in a temporary file; since 1.61     */
 /* Since 1.48: the answer. */
 struct mk_cmd_told {
 	uint32_t size;
@@ -144,6 +158,12 @@ struct mk_cmd_told {
 	struct mk_str rows;            /* a JSON array as text; n 0: there is none */
 	bool is_record;                /* rows has one, which is a thing and no list */
 	bool is_missing;               /* since 1.50: no plugin that runs has the command */
+	/* Since 1.61. */
+	bool has_more;                 /* the list is not whole (mk_cmd_more)   */
+	const char *next;              /* its cursor, or NULL                   */
+	/* Only with may_spool, else NULL. If *spool is not NULL, it has the text in place of rows. The
+	 * callback takes it by clearing *spool. */
+	struct mk_cmd_spool **spool;
 };
 /*
  * Since 1.48: mk_command_run for anybody; what asker may not do is answered with the code
@@ -153,6 +173,23 @@ struct mk_cmd_told {
 MK_API void mk_command_ask(struct mk_inst *i, const struct mk_cmd_asker *asker, const char *name,
 	struct mk_json *args, void (*done)(struct mk_inst *i, const struct mk_cmd_told *told, void *data),
 	void *data);
+/* Since 1.61: mk_command_ask with a bound on the memory that the rows take. */
+struct mk_cmd_bounds {
+	uint32_t size;
+	/* What becomes of rows whose text exceeds `memory` bytes. False: the answer has the code "limit".
+	 * True: they go to a spool; an asker who has four spools already gets "try-again". */
+	bool may_spool;
+	uint64_t memory;
+};
+MK_API void mk_command_ask_within(struct mk_inst *i, const struct mk_cmd_asker *asker,
+	const struct mk_cmd_bounds *bounds, const char *name, struct mk_json *args,
+	void (*done)(struct mk_inst *i, const struct mk_cmd_told *told, void *data), void *data);
+/* Bytes that have not been read yet. */
+MK_API uint64_t mk_cmd_spool_left(const struct mk_cmd_spool *s);
+/* Reads on; the number of bytes, 0 at the end, or -MK_EIO. Jobs only. */
+MK_API int mk_cmd_spool_read(struct mk_cmd_spool *s, char *to, uint32_t room);
+/* Clears *s; NULL is fine. Removing a large file may take a while, so prefer a job. */
+MK_API void mk_cmd_spool_free(struct mk_cmd_spool **s);
 /* One line for the person; returns err. */
 MK_API int mk_cmd_fail(struct mk_cmd *c, int err, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));

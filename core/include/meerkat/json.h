@@ -60,6 +60,9 @@ MK_API struct mk_json *mk_json_new_int(int64_t n);
 MK_API struct mk_json *mk_json_new_real(double n);
 MK_API struct mk_json *mk_json_new_bool(bool is);
 MK_API struct mk_json *mk_json_new_null(void);
+/* Since 1.61: the same value once more, without a copy; to be freed or put like a new one. Nobody may
+ * change it afterwards. */
+MK_API struct mk_json *mk_json_share(const struct mk_json *j);
 /* Puts value under key into an object, in the place of what was there; or, key NULL, at the
  * end of an array. Takes value. What has a key that is no UTF-8 is left out. */
 MK_API void mk_json_put(struct mk_json *to, const char *key, struct mk_json *value);
