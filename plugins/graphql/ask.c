@@ -95,7 +95,7 @@ static void take_rows(struct run *x, struct told *t, const struct mk_elem *answe
 	for (e = e != NULL ? mk_elem_first(e) : NULL; e != NULL; e = mk_elem_next(e))
 		if (!mk_elem_is(e, "set", MK_NS_RSM))
 			mk_json_put(rows, NULL, row_of(e));
-	t->rows = mk_json_write(x->r.arena, rows);
+	run_keep_rows(x, t, mk_json_write(x->scratch, rows));
 	mk_json_free(&rows);
 }
 
@@ -125,9 +125,11 @@ static void on_reply(struct mk_inst *i, const struct mk_cluster_reply *reply, si
 	} else if (reply->bytes.n != 0 && *reply->bytes.p != '<') {
 		t->code = mk_arena_strndup(x->r.arena, reply->bytes.p, reply->bytes.n);
 	} else if (reply->bytes.n != 0) {
-		if (mk_elem_read(x->r.arena, reply->bytes, &answer) < 0)
+		if (mk_elem_read(x->scratch, reply->bytes, &answer) < 0)
 			t->code = "internal-server-error";
-		else if ((t->code = condition(answer)) == NULL)
+		else if (condition(answer) != NULL)
+			t->code = mk_arena_strdup(x->r.arena, condition(answer));
+		else
 			take_rows(x, t, answer);
 	}
 	run_on(x);
@@ -180,7 +182,7 @@ void ask_begin(struct run *x, const char *xml, const char *type, const char *fro
 
 	if (!may(x, type)) {
 		run_told(x)->code = "not-allowed";
-	} else if ((e = read(x->r.arena, xml)) == NULL || !make(x, e, type, from, to, &who, &s)) {
+	} else if ((e = read(x->scratch, xml)) == NULL || !make(x, e, type, from, to, &who, &s)) {
 		run_told(x)->code = "invalid";
 	} else {
 		if (!mk_streq(type, "get"))
@@ -190,7 +192,7 @@ void ask_begin(struct run *x, const char *xml, const char *type, const char *fro
 				x->asker.address != NULL ? x->asker.address : "");
 		mk_cluster_ask(x->inst, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg),
 			.version = 1, .name = "stanza", .node = MK_CLUSTER_HOME, .about = who,
-			.bytes = mk_stanza_write(x->r.arena, s) }, HOME_MS, on_reply, x);
+			.bytes = mk_stanza_write(x->scratch, s) }, HOME_MS, on_reply, x);
 		mk_stanza_unref(&s);
 		mk_jid_unref(&who);
 		return;

@@ -17,15 +17,20 @@
 #define PATH "/api/graphql"
 #define SSE  PATH "/sse"
 
-enum { BODY = 1 << 20, WORDS = 20000, GUESTS_FIELDS = 200000, FIELDS = 20000000 };
+enum { BODY = 1 << 20, WORDS = 20000, GUESTS_ANSWER = 8 << 20 };
 
-struct settings { int64_t depth, aliases, fields; bool traffic; };
+struct settings { int64_t depth, aliases, fields, max_answer, max_admin_answer; bool traffic; };
 static const struct mk_conf_item items[] = {
 	MK_CONF_I(struct settings, depth, "20", "4..100", "How deep fields may be nested."),
 	MK_CONF_I(struct settings, aliases, "50", "0..10000",
 		"How many fields of a document may have another name, and so be asked for more than once."),
 	MK_CONF_I(struct settings, fields, "1000", "10..10000",
 		"How many fields a document may ask for, counted with its fragments in their places."),
+	MK_CONF_BYTES(struct settings, max_answer, "16MB", "1MB..1GB",
+		"The largest answer to an account or a domain's administrator. Each value counts up to 128 "
+		"bytes more than its text. The rows that one operation reads have the same limit."),
+	MK_CONF_BYTES(struct settings, max_admin_answer, "256MB", "1MB..1GB",
+		"The same for administrators of the whole server."),
 	/* Who watches steps can say so only when he starts. */
 	MK_CONF_FIELD(struct settings, traffic, bool, MK_CONF_BOOL, 0, "no", NULL,
 		"Whether administrators of the server may watch all stanzas (subscribeForTraffic). Then each "
@@ -123,7 +128,7 @@ void run_done(struct run *x, bool is_stopping)
 {
 	if (is_stopping)
 		written(x->inst, x);
-	else if (x->is_stream && !has_failed(x))
+	else if (x->is_stream && x->r.problem.code == NULL && !has_failed(x))
 		events_begin(x);
 	else
 		mk_job(x->inst, write_job, written, x);
@@ -190,7 +195,8 @@ static void begin(struct run *x, const char *query, const char *name, const stru
 	x->r.depth_max = (uint32_t)s->depth;
 	x->r.aliases_max = (uint32_t)s->aliases;
 	x->r.fields_max = (uint32_t)s->fields;
-	x->left = x->is_known ? FIELDS : GUESTS_FIELDS;
+	x->size = (uint64_t)(!x->is_known ? GUESTS_ANSWER
+		: x->asker.account != NULL || x->asker.domain != NULL ? s->max_answer : s->max_admin_answer);
 	x->r.document = gql_parse(x->r.arena, mk_strz(query), &(struct gql_limits){ 100, WORDS }, &e);
 	if (x->r.document == NULL)
 		x->r.problem = (struct problem){ e.is_word ? "scanner_error" : "parser_error",

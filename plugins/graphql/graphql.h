@@ -15,7 +15,8 @@
 struct told {
 	struct told *next;             /* the one before it                     */
 	const struct gql_directive *step;      /* @run, of operations.graphql   */
-	struct mk_str rows;
+	struct mk_str rows;            /* run_keep_rows                         */
+	const char *cursor;            /* while the step has further pages      */
 	struct mk_json *json;          /* of rows, when somebody has asked for it */
 	const char *text;
 	const char *code, *error;      /* why it was not done; NULL: it was     */
@@ -39,6 +40,7 @@ struct call {
 	/* while it runs */
 	struct part *now;
 	const struct gql_directive *step;
+	struct mk_json *value;         /* for the answer, once it is written; NULL: null */
 };
 
 struct run {
@@ -51,10 +53,13 @@ struct run {
 	bool is_known, is_for_users;   /* has logged in; by the schema of users */
 	bool is_stream;                /* a subscription                        */
 	bool has_traffic;              /* by the settings                       */
-	struct call *first, *now;
+	struct call *first, *now, *unwritten;
+	struct mk_arena *scratch;      /* of one step, or of writing one call   */
 	bool is_refused;               /* r.problem: he may not                 */
 	struct mk_json *errors;
-	uint32_t left;                 /* how many fields the answer may still have */
+	/* Bytes. `size` bounds the rows that are held at a time, and also the answer. */
+	uint64_t size, held, read, written;
+	bool is_written;               /* the job has run                       */
 	struct mk_str answer;
 };
 
@@ -78,6 +83,10 @@ void run_done(struct run *x, bool is_stopping);
 /* For ask.c: what the step that runs told, to be filled; and on to the next. */
 struct told *run_told(struct run *x);
 void run_on(struct run *x);
+/* Adds a copy of rows, a JSON array, to those of t. */
+void run_keep_rows(struct run *x, struct told *t, struct mk_str rows);
+/* Empties x->scratch. */
+void run_clear_scratch(struct run *x);
 
 /* ---- events.c --------------------------------------------------------------------------- */
 
@@ -125,6 +134,8 @@ const char *shape_xml(const struct scope *s, const struct gql_value *v);
 
 /* ---- write.c, meta.c -------------------------------------------------------------------- */
 
+/* In a job: takes what the answer needs from the calls that have finished, and frees their rows. */
+void write_finished(struct run *x);
 /* In a job: x->answer. */
 void write_answer(struct run *x);
 /* Frees what is not in the arena. */
@@ -132,7 +143,7 @@ void write_end(struct run *x);
 /* Of introspection: the field c of the schema or of the root. NULL: null. */
 struct mk_json *meta_schema(struct run *x, struct chosen *c);
 struct mk_json *meta_type(struct run *x, struct chosen *c);
-/* One more field; false: the answer is too long. */
-bool write_one(struct run *x);
+/* Counts one more value, with so many bytes of name and text; false: the answer is too long. */
+bool write_one(struct run *x, size_t bytes);
 
 #endif

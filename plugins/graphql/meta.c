@@ -19,8 +19,9 @@ static struct mk_json *thing(struct run *x, const char *type, member_fn *fn, con
 		return NULL;
 	o = mk_json_object();
 	for (struct chosen *f = request_choose(&x->r, schema_type(x->r.schema, type), c);
-	     f != NULL && write_one(x); f = f->next) {
+	     f != NULL && write_one(x, strlen(f->as)); f = f->next) {
 		v = is(f, "__typename") ? text(type) : fn(x, of, f);
+		x->written += strlen(mk_json_text(v, ""));
 		mk_json_put(o, f->as, v != NULL ? v : mk_json_new_null());
 	}
 	return o;

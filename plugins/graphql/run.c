@@ -8,7 +8,12 @@
 #include "graphql.h"
 #include "json.h"
 
-enum { CALLS = 2000 };                 /* things that one document can do       */
+enum {
+	CALLS = 2000,                  /* things that one document can do       */
+	ARGUMENTS = 4 << 20,           /* bytes of them, with variables in their places */
+	SMALL = 256 << 10,             /* bytes of rows that may wait for the end of the request */
+	READS = 8,                     /* all rows together may be so many times the size of an answer */
+};
 
 /* ---- who may ---------------------------------------------------------------------------- */
 
@@ -134,6 +139,19 @@ static void add_parts(struct run *x, struct call *c)
 	c->step = c->operation != NULL ? c->operation->directives : NULL;
 }
 
+/* Takes the size of v and the values behind it from *left; false: that is not enough. */
+static bool fits(const struct gql_value *v, size_t *left)
+{
+	for (; v != NULL; v = v->next) {
+		if (v->text.n + 16 > *left)
+			return false;
+		*left -= v->text.n + 16;
+		if ((v->kind == GQL_LIST || v->kind == GQL_OBJECT) && !fits(v->first, left))
+			return false;
+	}
+	return true;
+}
+
 static bool add_call(struct run *x, struct call ***to, struct chosen *group, struct chosen *chosen)
 {
 	struct call *c;
@@ -155,7 +173,9 @@ bool run_plan(struct run *x)
 {
 	const struct gql_definition *root = x->r.schema->root[x->r.operation->kind], *type;
 	struct call **to = &x->first;
+	size_t left = ARGUMENTS;
 	uint32_t parts = 0;
+	bool is_small = true;
 
 	for (struct chosen *g = request_choose(&x->r, root, NULL); g != NULL; g = g->next) {
 		type = schema_inner(x->r.schema, g->field->type);
@@ -170,12 +190,14 @@ bool run_plan(struct run *x)
 			if (!add_call(x, &to, g, c))
 				return false;
 	}
-	for (const struct call *c = x->first; c != NULL; c = c->next)
+	for (const struct call *c = x->first; c != NULL; c = c->next) {
 		for (const struct part *p = c->part; p != NULL; p = p->next)
 			parts++;
-	if (parts > CALLS)
+		is_small = is_small && fits(c->args, &left);
+	}
+	if (parts > CALLS || !is_small)
 		x->r.problem = (struct problem){ "too_complex", "The document does too much at once", NULL };
-	return parts <= CALLS;
+	return parts <= CALLS && is_small;
 }
 
 /* ---- doing it --------------------------------------------------------------------------- */
@@ -228,7 +250,7 @@ static const char *look(struct run *x)
 	const struct gql_value *args = x->now->step->args;
 	struct mk_json *let = value_of(x, "let"), *must = value_of(x, "must"), *same = value_of(x, "same");
 	const char *why = value_named(args, "must") != NULL && must == NULL ? "missing"
-		: same != NULL && differ(x->r.arena, same) ? "differs" : NULL;
+		: same != NULL && differ(x->scratch, same) ? "differs" : NULL;
 
 	if (let != NULL) {
 		struct told *t = run_told(x);
@@ -241,15 +263,56 @@ static const char *look(struct run *x)
 	return why;
 }
 
-static struct mk_str kept(struct mk_arena *a, struct mk_str s)
+void run_keep_rows(struct run *x, struct told *t, struct mk_str rows)
 {
-	return (struct mk_str){ mk_arena_strndup(a, s.n != 0 ? s.p : "", s.n), s.n };
+	size_t at = t->rows.n > 2 ? t->rows.n - 1 : 0;
+	char *all;
+
+	if (rows.n == 0 || (at != 0 && rows.n <= 2))
+		return;
+	all = mk_realloc((char *)(uintptr_t)t->rows.p, at + rows.n);
+	memcpy(all + at, rows.p, rows.n);
+	/* [a] and [b] are [a,b]. */
+	if (at != 0)
+		all[at] = ',';
+	t->rows = (struct mk_str){ all, at + rows.n };
+	x->held += rows.n;
+	x->read += rows.n;
+	if (x->held > x->size + SMALL || x->read > READS * x->size)
+		x->r.problem = (struct problem){ "too_complex", "The document reads too much at once", NULL };
+}
+
+void run_clear_scratch(struct run *x)
+{
+	if (x->scratch != NULL)
+		mk_arena_free(&x->scratch);
+	x->scratch = mk_arena_new();
 }
 
 static const char *kept_z(struct mk_arena *a, const char *z)
 {
 	return z != NULL ? mk_arena_strdup(a, z) : NULL;
 }
+
+/* The step that runs, if it is about to ask for a further page; or NULL. */
+static struct told *in_pages(const struct run *x)
+{
+	struct told *t = x->now->now->told;
+
+	return t != NULL && t->cursor != NULL ? t : NULL;
+}
+
+/* Whether the document itself has asked for only so many rows. */
+static bool wants_one_page(struct run *x)
+{
+	struct mk_json *page = value_of(x, "page");
+	bool wants = page != NULL;
+
+	mk_json_free(&page);
+	return wants;
+}
+
+static void ask_command(struct run *x);
 
 static void on_told(struct mk_inst *i, const struct mk_cmd_told *told, void *data)
 {
@@ -262,19 +325,44 @@ static void on_told(struct mk_inst *i, const struct mk_cmd_told *told, void *dat
 		run_done(x, true);
 		return;
 	}
-	t = run_told(x);
-	t->rows = kept(a, told->rows);
+	t = in_pages(x) != NULL ? in_pages(x) : run_told(x);
+	run_keep_rows(x, t, told->rows);
 	t->text = kept_z(a, told->text);
 	t->code = kept_z(a, told->code);
 	t->error = kept_z(a, told->error);
 	t->is_missing = told->is_missing;
-	run_on(x);
+	t->cursor = NULL;
+	/* A list of GraphQL can't say that it is not whole. */
+	if (told->has_more && !wants_one_page(x)) {
+		t->cursor = kept_z(a, told->next);
+		if (t->cursor == NULL) {
+			t->code = "too_complex";
+			t->error = "The list is too long";
+		}
+	}
+	if (t->cursor != NULL && x->r.problem.code == NULL)
+		ask_command(x);
+	else
+		run_on(x);
+}
+
+static void ask_command(struct run *x)
+{
+	const struct gql_value *step = x->now->step->args;
+	const struct mk_cmd_bounds bounds = { .size = sizeof bounds,
+		.memory = x->held + SMALL < x->size ? x->size - x->held : SMALL };
+	struct mk_json *args = arguments(x, value_named(step, "args"));
+
+	if (in_pages(x) != NULL)
+		mk_json_put(args, "after", mk_json_new_text(mk_strz(in_pages(x)->cursor)));
+	mk_command_ask_within(x->inst, &x->asker, &bounds, value_named(step, "command")->text.p, args,
+		on_told, x);
 }
 
 static const char *text_of(struct run *x, const char *name)
 {
 	struct mk_json *v = value_of(x, name);
-	const char *z = kept_z(x->r.arena, mk_json_text(v, NULL));
+	const char *z = kept_z(x->scratch, mk_json_text(v, NULL));
 
 	mk_json_free(&v);
 	return z;
@@ -307,22 +395,48 @@ static bool step(struct run *x)
 	if (send != NULL)
 		begin_send(x, send);
 	else
-		mk_command_ask(x->inst, &x->asker, command->text.p,
-			arguments(x, value_named(c->step->args, "args")), on_told, x);
+		ask_command(x);
 	return true;
+}
+
+static void write_job(struct mk_inst *i, struct mk_store *st, void *data)
+{
+	struct run *x = data;
+
+	(void)i, (void)st;
+	write_finished(x);
+	x->is_written = true;
+}
+
+static void written(struct mk_inst *i, void *data)
+{
+	struct run *x = data;
+
+	(void)i;
+	if (x->is_written)
+		run_on(x);
+	else
+		run_done(x, true);
 }
 
 void run_on(struct run *x)
 {
-	while (x->now != NULL) {
+	while (x->now != NULL && x->r.problem.code == NULL) {
 		struct call *c = x->now;
 		const struct told *t = c->now != NULL ? c->now->told : NULL;
 
+		run_clear_scratch(x);
 		/* What has been waited for is told. */
 		if (t != NULL && c->step != NULL && t->step == c->step)
 			c->step = t->code == NULL ? c->step->next : NULL;
 		if (c->now == NULL) {
 			x->now = c->next;
+			/* Large rows make way for those of the next call. */
+			if (x->now != NULL && x->held > SMALL) {
+				x->is_written = false;
+				mk_job(x->inst, write_job, written, x);
+				return;
+			}
 		} else if (c->step == NULL) {
 			c->now = c->now->next;
 			c->step = c->operation != NULL ? c->operation->directives : NULL;
@@ -335,6 +449,6 @@ void run_on(struct run *x)
 
 void run_start(struct run *x)
 {
-	x->now = x->first;
+	x->now = x->unwritten = x->first;
 	run_on(x);
 }

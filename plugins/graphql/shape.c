@@ -14,25 +14,9 @@
 
 enum { MOST = 1000000 };               /* rows that a command gives             */
 
-static struct mk_json *copy(struct mk_arena *a, const struct mk_json *j)
+static struct mk_json *copy(const struct mk_json *j)
 {
-	struct mk_json *out = NULL;
-
-	switch (mk_json_type_of(j)) {
-	case MK_JSON_TEXT:
-		return mk_json_new_text(mk_strz(mk_json_text(j, "")));
-	case MK_JSON_INT:
-		return mk_json_new_int(mk_json_int(j, 0));
-	case MK_JSON_BOOL:
-		return mk_json_new_bool(mk_json_bool(j, false));
-	case MK_JSON_ARRAY:
-	case MK_JSON_OBJECT:
-		mk_json_read(mk_json_write(a, j), NULL, &out);
-		break;
-	default:
-		break;
-	}
-	return out != NULL ? out : mk_json_new_null();
+	return j != NULL ? mk_json_share(j) : mk_json_new_null();
 }
 
 /* ---- names ------------------------------------------------------------------------------ */
@@ -95,7 +79,7 @@ static struct mk_json *special(const struct scope *s, const char *name)
 	if (strcmp(name, "_item") == 0)
 		return s->part->item != NULL ? json_of_value(s->part->item) : NULL;
 	if (strcmp(name, "_rows") == 0)
-		return copy(s->run->r.arena, last_rows(s));
+		return copy(last_rows(s));
 	if (strcmp(name, "_now") == 0) {
 		mk_time_format(now, mk_wall_ms());
 		return mk_json_new_text(mk_strz(now));
@@ -107,17 +91,17 @@ static struct mk_json *special(const struct scope *s, const char *name)
 /* For the caller to free; NULL: there is none. a__b is the member b of a. */
 static struct mk_json *named(const struct scope *s, const char *name)
 {
-	struct mk_arena *a = s->run->r.arena;
+	struct mk_arena *a = s->run->scratch;
 	const char *path = strstr(name + 1, "__");
 	const struct mk_json *member = told_member(s, name);
 	const struct gql_value *v;
 	struct mk_json *whole, *part;
 
 	if (member != NULL)
-		return copy(a, member);
+		return copy(member);
 	if (path != NULL) {
 		whole = named(s, mk_arena_strndup(a, name, (size_t)(path - name)));
-		part = copy(a, mk_json_get(whole, path + 2));
+		part = copy(mk_json_get(whole, path + 2));
 		mk_json_free(&whole);
 		return part;
 	}
@@ -232,7 +216,7 @@ static void fill_xml(struct out *o, const struct scope *s, const struct gql_valu
 
 const char *shape_xml(const struct scope *s, const struct gql_value *v)
 {
-	struct out o = { s->run->r.arena, NULL, 0, 0 };
+	struct out o = { s->run->scratch, NULL, 0, 0 };
 
 	addz(&o, "");
 	fill_xml(&o, s, v);
@@ -259,9 +243,10 @@ static struct mk_json *either(struct mk_arena *a, const struct mk_json *v)
 {
 	size_t k = 0;
 
+	(void)a;
 	while (k + 1 < mk_json_count(v) && is_null(mk_json_at(v, k)))
 		k++;
-	return copy(a, mk_json_at(v, k));
+	return copy(mk_json_at(v, k));
 }
 
 /* [limit, index]: how many rows there have to be. */
@@ -399,7 +384,8 @@ static struct mk_json *owners(struct mk_arena *a, const struct mk_json *v)
 {
 	struct mk_json *all = mk_json_array(), *o = mk_json_object();
 
-	mk_json_put(o, "jid", copy(a, v));
+	(void)a;
+	mk_json_put(o, "jid", copy(v));
 	mk_json_put(o, "affiliation", mk_json_new_text(MK_STR("OWNER")));
 	mk_json_put(all, NULL, o);
 	return all;
@@ -424,11 +410,12 @@ static struct mk_json *fields(struct mk_arena *a, const struct mk_json *v)
 {
 	struct mk_json *o = mk_json_object();
 
+	(void)a;
 	for (size_t k = 0; k < mk_json_count(v); k++) {
 		const char *name = mk_json_text(mk_json_get(mk_json_at(v, k), "field"), "");
 		const char *at = strchr(name, '#') != NULL ? strchr(name, '_') : NULL;
 
-		mk_json_put(o, at != NULL ? at + 1 : name, copy(a, mk_json_get(mk_json_at(v, k), "value")));
+		mk_json_put(o, at != NULL ? at + 1 : name, copy(mk_json_get(mk_json_at(v, k), "value")));
 	}
 	return o;
 }
@@ -436,11 +423,12 @@ static struct mk_json *pairs(struct mk_arena *a, const struct mk_json *v)
 {
 	struct mk_json *all = mk_json_array();
 
+	(void)a;
 	for (size_t k = 0; k < mk_json_count(v); k++) {
 		struct mk_json *o = mk_json_object();
 
-		mk_json_put(o, "key", copy(a, mk_json_get(mk_json_at(v, k), "field")));
-		mk_json_put(o, "value", copy(a, mk_json_get(mk_json_at(v, k), "value")));
+		mk_json_put(o, "key", copy(mk_json_get(mk_json_at(v, k), "field")));
+		mk_json_put(o, "value", copy(mk_json_get(mk_json_at(v, k), "value")));
 		mk_json_put(all, NULL, o);
 	}
 	return all;
@@ -453,15 +441,16 @@ static struct mk_json *only(struct mk_arena *a, const struct mk_json *v)
 	const char *key = mk_json_text(mk_json_at(v, 0), "");
 	struct mk_json *all = mk_json_array();
 
+	(void)a;
 	for (size_t k = 0; k < mk_json_count(rows); k++)
 		if (is_null(is) || mk_streq(mk_json_text(mk_json_get(mk_json_at(rows, k), key), NULL),
 		    mk_json_text(is, "")))
-			mk_json_put(all, NULL, copy(a, mk_json_at(rows, k)));
+			mk_json_put(all, NULL, copy(mk_json_at(rows, k)));
 	return all;
 }
 static struct mk_json *find(struct mk_arena *a, const struct mk_json *v)
 {
-	struct mk_json *all = only(a, v), *first = copy(a, mk_json_at(all, 0));
+	struct mk_json *all = only(a, v), *first = copy(mk_json_at(all, 0));
 
 	mk_json_free(&all);
 	return first;
@@ -476,7 +465,7 @@ static struct mk_json *column(struct mk_arena *a, const struct mk_json *v)
 	for (size_t k = 0; k < mk_json_count(rows); k++)
 		if (key == NULL || mk_str_eq(mk_json_write(a, mk_json_get(mk_json_at(rows, k), key)),
 		    mk_json_write(a, is)))
-			mk_json_put(all, NULL, copy(a, mk_json_get(mk_json_at(rows, k), name)));
+			mk_json_put(all, NULL, copy(mk_json_get(mk_json_at(rows, k), name)));
 	if (mk_json_count(all) == 0) {
 		mk_json_free(&all);
 		all = mk_json_new_null();
@@ -488,15 +477,17 @@ static struct mk_json *join(struct mk_arena *a, const struct mk_json *v)
 {
 	struct mk_json *all = mk_json_array();
 
+	(void)a;
 	for (size_t k = 0; k < mk_json_count(v); k++)
 		for (size_t m = 0; m < mk_json_count(mk_json_at(v, k)); m++)
-			mk_json_put(all, NULL, copy(a, mk_json_at(mk_json_at(v, k), m)));
+			mk_json_put(all, NULL, copy(mk_json_at(mk_json_at(v, k), m)));
 	return all;
 }
 /* [2, rows] */
 static struct mk_json *nth(struct mk_arena *a, const struct mk_json *v)
 {
-	return copy(a, mk_json_at(mk_json_at(v, 1), (size_t)mk_json_int(mk_json_at(v, 0), 1) - 1));
+	(void)a;
+	return copy(mk_json_at(mk_json_at(v, 1), (size_t)mk_json_int(mk_json_at(v, 0), 1) - 1));
 }
 
 /* ---- parts of addresses ----------------------------------------------------------------- */
@@ -535,7 +526,7 @@ static struct mk_json *above(struct mk_arena *a, const struct mk_json *v)
 
 	if (mk_jid_parsez(text_of(a, v), &j) == 0)
 		of = mk_claim_domain(j);
-	out = of.n != 0 ? mk_json_new_text(of) : copy(a, v);
+	out = of.n != 0 ? mk_json_new_text(of) : copy(v);
 	mk_jid_unref(&j);
 	return out;
 }
@@ -543,7 +534,8 @@ static struct mk_json *above(struct mk_arena *a, const struct mk_json *v)
 /* 0 is none. */
 static struct mk_json *positive(struct mk_arena *a, const struct mk_json *v)
 {
-	return mk_json_int(v, 0) > 0 ? copy(a, v) : mk_json_new_null();
+	(void)a;
+	return mk_json_int(v, 0) > 0 ? copy(v) : mk_json_new_null();
 }
 
 /* "mam,muc" as things with a name, and nothing to tell of them. */
@@ -554,7 +546,7 @@ static struct mk_json *names(struct mk_arena *a, const struct mk_json *v)
 	for (size_t k = 0; k < mk_json_count(texts); k++) {
 		struct mk_json *o = mk_json_object();
 
-		mk_json_put(o, "name", copy(a, mk_json_at(texts, k)));
+		mk_json_put(o, "name", copy(mk_json_at(texts, k)));
 		mk_json_put(o, "options", mk_json_array());
 		mk_json_put(all, NULL, o);
 	}
@@ -574,7 +566,7 @@ static struct mk_json *host_types(struct mk_arena *a, const struct mk_json *v)
 		if (*mk_json_text(mk_json_get(row, "type"), "") == '\0')
 			continue;
 		o = mk_json_object();
-		mk_json_put(o, "name", copy(a, mk_json_get(row, "type")));
+		mk_json_put(o, "name", copy(mk_json_get(row, "type")));
 		mk_json_put(o, "modules", names(a, mk_json_get(row, "plugins")));
 		mk_json_put(o, "authMethods", split(a, mk_json_get(row, "sources")));
 		mk_json_put(all, NULL, o);
@@ -602,8 +594,9 @@ static struct mk_json *token(struct mk_arena *a, const struct mk_json *v)
 {
 	char z[40];
 
+	(void)a;
 	if (mk_json_type_of(v) == MK_JSON_TEXT)
-		return copy(a, v);
+		return copy(v);
 	mk_token(z, sizeof z, 16);
 	return mk_json_new_text(mk_strz(z));
 }
@@ -623,7 +616,7 @@ functions[] = { { "_low", low }, { "_or", either }, { "_sum", sum }, { "_lines",
 
 static struct mk_json *filled(const struct scope *s, const char *z)
 {
-	struct out o = { s->run->r.arena, NULL, 0, 0 };
+	struct out o = { s->run->scratch, NULL, 0, 0 };
 
 	addz(&o, "");
 	fill(&o, s, z, false);
@@ -635,7 +628,7 @@ static struct mk_json *filled(const struct scope *s, const char *z)
 static struct mk_json *one_of(const struct scope *s, const struct gql_value *v)
 {
 	struct mk_json *which = shape(s, v);
-	const char *name = text_of(s->run->r.arena, which);
+	const char *name = text_of(s->run->scratch, which);
 	const struct gql_value *found = value_named(v->next, name);
 
 	if (found == NULL)
@@ -689,7 +682,7 @@ struct mk_json *shape(const struct scope *s, const struct gql_value *v)
 		if (strcmp(v->first->key, functions[k].name) != 0)
 			continue;
 		arg = shape(s, v->first);
-		j = functions[k].fn(s->run->r.arena, arg);
+		j = functions[k].fn(s->run->scratch, arg);
 		mk_json_free(&arg);
 		return j;
 	}

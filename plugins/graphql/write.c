@@ -9,11 +9,15 @@
 
 static struct mk_json *text(const char *z) { return mk_json_new_text(mk_strz(z)); }
 
-bool write_one(struct run *x)
+/* About what a value takes in memory beside its text. */
+enum { VALUE_BYTES = 64 };
+
+bool write_one(struct run *x, size_t bytes)
 {
-	if (x->left == 0 && x->r.problem.code == NULL)
+	x->written += VALUE_BYTES + bytes;
+	if (x->written > x->size && x->r.problem.code == NULL)
 		x->r.problem = (struct problem){ "too_complex", "The answer would be too long", NULL };
-	return x->left != 0 && x->left-- != 0;
+	return x->r.problem.code == NULL;
 }
 
 /* ---- errors ----------------------------------------------------------------------------- */
@@ -46,6 +50,10 @@ static void add_error(struct run *x, const struct call *c, int64_t at, const cha
 	add_context(more, c->args);
 	mk_json_put(more, "code", text(code));
 	mk_json_put(e, "extensions", more);
+	if (!write_one(x, mk_json_write(x->scratch, e).n)) {
+		mk_json_free(&e);
+		return;
+	}
 	if (x->errors == NULL)
 		x->errors = mk_json_array();
 	mk_json_put(x->errors, NULL, e);
@@ -54,7 +62,7 @@ static void add_error(struct run *x, const struct call *c, int64_t at, const cha
 /* "not-found" is a member not_found. */
 static const struct gql_value *for_code(struct run *x, const struct gql_value *codes, const char *code)
 {
-	char *name = mk_arena_strdup(x->r.arena, code);
+	char *name = mk_arena_strdup(x->scratch, code);
 
 	for (char *p = name; *p != '\0'; p++)
 		if (*p == '-')
@@ -72,7 +80,7 @@ static void add_failure(struct run *x, const struct scope *s, int64_t at, const 
 		return;
 	}
 	if (known == NULL) {
-		char *own = mk_arena_strdup(x->r.arena, t->code);
+		char *own = mk_arena_strdup(x->scratch, t->code);
 
 		for (char *p = own; *p != '\0'; p++)
 			if (*p == '-')
@@ -100,8 +108,12 @@ static struct mk_json *part_value(struct run *x, struct call *c, struct part *p,
 	if (t != NULL && t->code != NULL) {
 		v = for_code(x, value_named(t->step->args, "otherwise"), t->code);
 		if (v != NULL && !t->is_missing) {
+			struct mk_json *otherwise;
+
 			p->told = t->next;
-			return shape(&s, v);
+			otherwise = shape(&s, v);
+			p->told = t;
+			return otherwise;
 		}
 		add_failure(x, &s, at, t);
 		return NULL;
@@ -128,7 +140,8 @@ static struct mk_json *call_value(struct run *x, struct call *c)
 	    value_named(c->operation->directives->args, "pairs") == NULL)
 		return part_value(x, c, c->part, -1);
 	all = mk_json_array();
-	for (struct part *p = c->part; p != NULL; p = p->next, at++) {
+	for (struct part *p = c->part; p != NULL && x->r.problem.code == NULL; p = p->next, at++) {
+		run_clear_scratch(x);
 		v = part_value(x, c, p, at);
 		mk_json_put(all, NULL, v != NULL ? v : mk_json_new_null());
 	}
@@ -157,6 +170,7 @@ static struct mk_json *enum_value(const struct gql_definition *t, const struct m
 static struct mk_json *leaf(struct run *x, const struct gql_definition *t, const struct mk_json *v)
 {
 	enum mk_json_type is = mk_json_type_of(v);
+	struct mk_str z;
 	int64_t n;
 
 	if (t->kind == GQL_ENUM_TYPE)
@@ -170,8 +184,11 @@ static struct mk_json *leaf(struct run *x, const struct gql_definition *t, const
 		return is == MK_JSON_INT ? mk_json_new_int(mk_json_int(v, 0))
 			: mk_parse_int(mk_strz(mk_json_text(v, "")), INT64_MIN, INT64_MAX, &n) == 0
 			? mk_json_new_int(n) : mk_json_new_null();
-	return is == MK_JSON_TEXT ? text(mk_json_text(v, ""))
-		: is <= MK_JSON_NULL ? mk_json_new_null() : mk_json_new_text(mk_json_write(x->r.arena, v));
+	if (is <= MK_JSON_NULL)
+		return mk_json_new_null();
+	z = is == MK_JSON_TEXT ? mk_strz(mk_json_text(v, "")) : mk_json_write(x->scratch, v);
+	return !write_one(x, z.n) ? mk_json_new_null()
+		: is == MK_JSON_TEXT ? mk_json_share(v) : mk_json_new_text(z);
 }
 
 static struct mk_json *complete(struct run *x, const struct gql_type *t, const struct mk_json *v,
@@ -185,8 +202,8 @@ static struct mk_json *object(struct run *x, const struct gql_definition *t, con
 	/* Of a union, the shape says which it is. */
 	if (t->kind == GQL_UNION)
 		t = schema_type(x->r.schema, mk_json_text(mk_json_get(v, "__typename"), t->names->name));
-	for (struct chosen *f = request_choose(&x->r, t, c); f != NULL && o != NULL && write_one(x);
-	     f = f->next) {
+	for (struct chosen *f = request_choose(&x->r, t, c); f != NULL && o != NULL &&
+	     write_one(x, strlen(f->as)); f = f->next) {
 		m = strcmp(f->field->name, "__typename") == 0 ? text(t->name)
 			: complete(x, f->field->type, mk_json_get(v, f->field->name), f);
 		if (m != NULL)
@@ -208,7 +225,7 @@ static struct mk_json *complete(struct run *x, const struct gql_type *t, const s
 		return t->is_needed ? NULL : mk_json_new_null();
 	if (t->of != NULL) {
 		out = mk_json_array();
-		for (size_t k = 0; k < mk_json_count(v) && out != NULL && write_one(x); k++)
+		for (size_t k = 0; k < mk_json_count(v) && out != NULL && write_one(x, 0); k++)
 			if ((m = complete(x, t->of, mk_json_at(v, k), c)) != NULL)
 				mk_json_put(out, NULL, m);
 			else
@@ -224,13 +241,38 @@ static struct mk_json *complete(struct run *x, const struct gql_type *t, const s
 
 /* ---- all of it -------------------------------------------------------------------------- */
 
+static void forget_rows(const struct call *c)
+{
+	for (const struct part *p = c->part; p != NULL; p = p->next)
+		for (struct told *t = p->told; t != NULL; t = t->next) {
+			mk_json_free(&t->json);
+			mk_free((char *)(uintptr_t)t->rows.p);
+			t->rows = MK_STR_NONE;
+		}
+}
+
+void write_finished(struct run *x)
+{
+	for (; x->unwritten != x->now && x->r.problem.code == NULL; x->unwritten = x->unwritten->next) {
+		struct call *c = x->unwritten;
+		struct mk_json *v = call_value(x, c);
+
+		forget_rows(c);
+		c->value = v != NULL ? complete(x, c->chosen->field->type, v, c->chosen) : NULL;
+		if (v != NULL && c->value == NULL)
+			add_error(x, c, -1, "null_value", "A value is missing that the schema promises");
+		mk_json_free(&v);
+		run_clear_scratch(x);
+	}
+	x->held = 0;
+}
+
 /* The calls stand in the order in which this comes to them. */
 static struct mk_json *field(struct run *x, const struct gql_definition *type, struct chosen *c,
 	struct call **call)
 {
 	const char *name = c->field->name;
-	struct mk_json *v, *out;
-	struct call *is;
+	struct mk_json *out;
 
 	if (strcmp(name, "__typename") == 0)
 		return text(type->name);
@@ -238,13 +280,9 @@ static struct mk_json *field(struct run *x, const struct gql_definition *type, s
 		return meta_schema(x, c);
 	if (strcmp(name, "__type") == 0)
 		return meta_type(x, c);
-	is = *call;
-	*call = is->next;
-	v = call_value(x, is);
-	out = v != NULL ? complete(x, c->field->type, v, c) : NULL;
-	if (v != NULL && out == NULL)
-		add_error(x, is, -1, "null_value", "A value is missing that the schema promises");
-	mk_json_free(&v);
+	out = (*call)->value;
+	(*call)->value = NULL;
+	*call = (*call)->next;
 	return out;
 }
 
@@ -259,6 +297,7 @@ void write_answer(struct run *x)
 	struct mk_json *all = mk_json_object(), *data = mk_json_object(), *o;
 	struct call *call = x->first;
 
+	write_finished(x);
 	for (struct chosen *g = request_choose(&x->r, root, NULL); g != NULL; g = g->next) {
 		type = schema_inner(x->r.schema, g->field->type);
 		if (directive_named(type->directives, "protected") == NULL) {
@@ -281,8 +320,11 @@ void write_answer(struct run *x)
 
 void write_end(struct run *x)
 {
-	for (const struct call *c = x->first; c != NULL; c = c->next)
-		for (const struct part *p = c->part; p != NULL; p = p->next)
-			for (struct told *t = p->told; t != NULL; t = t->next)
-				mk_json_free(&t->json);
+	for (struct call *c = x->first; c != NULL; c = c->next) {
+		forget_rows(c);
+		mk_json_free(&c->value);
+	}
+	mk_json_free(&x->errors);
+	if (x->scratch != NULL)
+		mk_arena_free(&x->scratch);
 }
