@@ -65,6 +65,14 @@ bool api_is_json(const struct call *c)
 	return type != NULL && strncasecmp(type, API_JSON, strlen(API_JSON)) == 0;
 }
 
+void api_ask(struct mk_inst *i, const struct call *c, const char *name, struct mk_json *args,
+	void (*done)(struct mk_inst *i, const struct mk_cmd_told *told, void *data), void *data)
+{
+	static const struct mk_cmd_bounds bounds = { sizeof bounds, true, API_PIECE };
+
+	mk_command_ask_within(i, c->http->asker(c->r), &bounds, name, args, done, data);
+}
+
 /* ---- as the control socket answers --------------------------------------------------------- */
 
 static void put_text(struct mk_json *o, const char *key, const char *text)
@@ -79,7 +87,6 @@ static void on_told(struct mk_inst *i, const struct mk_cmd_told *told, void *dat
 	struct mk_json *o;
 	struct mk_str head;
 
-	(void)i;
 	if (told == NULL) {
 		api_answer(c, 503, API_JSON, MK_STR_NONE);
 		return;
@@ -90,18 +97,19 @@ static void on_told(struct mk_inst *i, const struct mk_cmd_told *told, void *dat
 	put_text(o, "code", told->code);
 	put_text(o, "text", told->text);
 	put_text(o, "warning", told->warning);
+	put_text(o, "next", told->next);
+	if (told->has_more)
+		mk_json_put(o, "more", mk_json_new_bool(true));
 	if (told->is_record)
 		mk_json_put(o, "record", mk_json_new_bool(true));
 	head = mk_json_write(c->arena, o);
 	mk_json_free(&o);
-	if (told->rows.n != 0) {
-		/* In front of the last brace. */
-		c->http->write(c->r, (struct mk_str){ head.p, head.n - 1 });
-		c->http->write(c->r, MK_STR(",\"rows\":"));
-		c->http->write(c->r, told->rows);
-		head = MK_STR("}");
-	}
-	api_answer(c, told->code == NULL ? 200 : api_status(told->code), API_JSON, head);
+	/* The rows go in front of the last brace. */
+	if (api_has_rows(told))
+		api_answer_rows(i, c, mk_strz(mk_arena_printf(c->arena, "%.*s,\"rows\":", (int)head.n - 1,
+			head.p)), told, MK_STR("}"));
+	else
+		api_answer(c, told->code == NULL ? 200 : api_status(told->code), API_JSON, head);
 }
 
 static void refuse(const struct call *c, int status, const char *why)
@@ -135,19 +143,19 @@ static void on_request(struct mk_inst *i, const struct mk_http *h, struct mk_htt
 	}
 	for (char *slash = name; (slash = strchr(slash, '/')) != NULL; )
 		*slash = ' ';
-	mk_command_ask(i, h->asker(r), name, args, on_told, c);
+	api_ask(i, c, name, args, on_told, c);
 }
 
 /* ---- the plugin -------------------------------------------------------------------------------- */
 
 #define ROUTES(who) {                                                          \
 	{ .methods = MK_HTTP_GET | MK_HTTP_POST | MK_HTTP_PUT | MK_HTTP_PATCH | MK_HTTP_DELETE, \
-	  .flags = MK_HTTP_PROBLEMS, .name = "api", .path = API_V1 "/", .auth = (who), \
-	  .body_max = 1 << 20, .fn = on_rest },                                    \
+	  .flags = MK_HTTP_PROBLEMS | MK_HTTP_WHOLE_BODY, .name = "api", .path = API_V1 "/", \
+	  .auth = (who), .body_max = 1 << 20, .fn = on_rest, .stream = &api_stream }, \
 	{ .methods = MK_HTTP_GET | MK_HTTP_PUT | MK_HTTP_PATCH | MK_HTTP_DELETE,   \
 	  .name = "api", .path = "/api/domains/", .auth = (who), .body_max = 64 << 10, .fn = on_domain }, \
 	{ .methods = MK_HTTP_POST, .name = "api", .path = PATH, .auth = (who), .body_max = 64 << 10, \
-	  .fn = on_request } }
+	  .flags = MK_HTTP_WHOLE_BODY, .fn = on_request, .stream = &api_stream } }
 static const struct mk_http_route closed[] = ROUTES(MK_HTTP_TOKEN), open_to_accounts[] =
 	ROUTES(MK_HTTP_ACCOUNT);
 static const struct mk_http_routes routes = MK_HTTP_ROUTES(closed), more_routes =

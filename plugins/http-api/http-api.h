@@ -8,6 +8,7 @@
 
 #define API_JSON "application/json"
 #define API_V1   "/api/v1"
+#define API_PIECE (256 << 10)          /* more bytes of rows are sent in pieces of this size */
 
 /* A request that waits for an answer; in its arena. */
 struct call {
@@ -22,6 +23,21 @@ int api_status(const char *code);
 void api_answer(const struct call *c, int status, const char *type, struct mk_str body);
 /* Whether a body, if there is one, is JSON, and no other site's page can have sent it (S-13). */
 bool api_is_json(const struct call *c);
+
+/* Runs a command for whoever sent the request; done answers by api_answer_rows. */
+void api_ask(struct mk_inst *i, const struct call *c, const char *name, struct mk_json *args,
+	void (*done)(struct mk_inst *i, const struct mk_cmd_told *told, void *data), void *data);
+static inline bool api_has_rows(const struct mk_cmd_told *told)
+{
+	return told->code == NULL && (told->rows.n != 0 || *told->spool != NULL);
+}
+
+/* ---- spool.c ---------------------------------------------------------------------------- */
+
+extern const struct mk_http_stream api_stream;
+/* Answers with 200: head, the rows, and tail, which must live as long as the request. */
+void api_answer_rows(struct mk_inst *i, const struct call *c, struct mk_str head,
+	const struct mk_cmd_told *told, struct mk_str tail);
 
 /* ---- table.c: the commands, as HTTP names them ------------------------------------------ */
 

@@ -262,32 +262,34 @@ static const char *take_args(struct rest *x)
 
 /* ---- its answer -------------------------------------------------------------------------------- */
 
-struct member { const char *key; const char *text; };
-
-/* {"items": [...], "next": "...", "warning": "..."}; or one thing as it is. */
-static void answer_rows(const struct rest *x, const struct mk_cmd_told *told, const char *next)
+static const char *member(struct mk_arena *a, const char *key, const char *text)
 {
-	const struct member more[] = { { "next", next }, { "warning", told->warning } };
+	struct mk_json *v;
+	const char *z;
+
+	if (text == NULL)
+		return "";
+	v = mk_json_new_text(mk_strz(text));
+	z = mk_arena_printf(a, ",\"%s\":%s", key, mk_json_write(a, v).p);
+	mk_json_free(&v);
+	return z;
+}
+
+/* {"items": [...], "more": true, "next": "...", "warning": "..."}; or one thing as it is. */
+static void answer_rows(struct mk_inst *i, const struct rest *x, const struct mk_cmd_told *told,
+	const char *next)
+{
 	const struct call *c = &x->c;
-	struct mk_str rows = told->rows;
+	struct mk_str tail = mk_strz(mk_arena_printf(c->arena, "%s%s%s}",
+		told->has_more ? ",\"more\":true" : "", member(c->arena, "next", next),
+		member(c->arena, "warning", told->warning)));
 
-	if (told->is_record) {
-		c->http->write(c->r, (struct mk_str){ rows.p + 1, rows.n - 3 });
-	} else {
-		c->http->write(c->r, MK_STR("{\"items\":"));
-		c->http->write(c->r, rows);
+	if (!told->is_record) {
+		api_answer_rows(i, c, MK_STR("{\"items\":"), told, tail);
+		return;
 	}
-	for (size_t k = 0; k < sizeof more / sizeof *more; k++) {
-		struct mk_json *text;
-
-		if (more[k].text == NULL)
-			continue;
-		text = mk_json_new_text(mk_strz(more[k].text));
-		c->http->write(c->r, mk_strz(mk_arena_printf(c->arena, ",\"%s\":", more[k].key)));
-		c->http->write(c->r, mk_json_write(c->arena, text));
-		mk_json_free(&text);
-	}
-	api_answer(c, 200, API_JSON, MK_STR("}"));
+	c->http->write(c->r, (struct mk_str){ told->rows.p + 1, told->rows.n - 3 });
+	api_answer(c, 200, API_JSON, tail);
 }
 
 static bool take_first(void *arg, const char *key, const struct mk_json *value)
@@ -297,14 +299,17 @@ static bool take_first(void *arg, const char *key, const struct mk_json *value)
 	return false;
 }
 
-/* Behind which the next page begins; NULL: this is the last one. */
-static const char *next_of(const struct rest *x, struct mk_str rows)
+/* Behind which the next page begins; NULL: this is the last one. Commands that were written before
+ * mk_cmd_more don't tell, so a full page is taken to have a next one. */
+static const char *next_of(const struct rest *x, const struct mk_cmd_told *told)
 {
 	const struct mk_json *first = NULL;
 	struct mk_json *v = NULL;
 	const char *next = NULL;
 
-	if (!x->has_pages || mk_json_read(rows, NULL, &v) < 0)
+	if (told->has_more)
+		return told->next;
+	if (!x->has_pages || told->is_record || mk_json_read(told->rows, NULL, &v) < 0)
 		return NULL;
 	if (mk_json_count(v) != 0 && (int64_t)mk_json_count(v) >= x->limit) {
 		mk_json_each(mk_json_at(v, mk_json_count(v) - 1), take_first, &first);
@@ -319,13 +324,12 @@ static void on_told(struct mk_inst *i, const struct mk_cmd_told *told, void *dat
 	const struct rest *x = data;
 	struct mk_json *o;
 
-	(void)i;
 	if (told == NULL) {
 		problem(&x->c, 503, "try-again", "the server is stopping");
 	} else if (told->code != NULL) {
 		problem(&x->c, api_status(told->code), told->code, told->error);
-	} else if (told->rows.n != 0) {
-		answer_rows(x, told, told->is_record ? NULL : next_of(x, told->rows));
+	} else if (api_has_rows(told)) {
+		answer_rows(i, x, told, next_of(x, told));
 	} else if (told->text != NULL || told->warning != NULL) {
 		o = mk_json_object();
 		if (told->text != NULL)
@@ -387,7 +391,7 @@ static void with_table(struct mk_inst *i, const struct table *t, void *data)
 		const char *name = mk_arena_strdup(x->c.arena, command_name(x->route->command));
 
 		x->route = NULL;
-		mk_command_ask(i, h->asker(x->c.r), name, x->args, on_told, x);
+		api_ask(i, &x->c, name, x->args, on_told, x);
 	}
 }
 

@@ -380,7 +380,7 @@ static bool go_on(struct conn *c, int status)
 		refuse_request(r, status);
 		return false;
 	}
-	if (is_streamed(r)) {
+	if (is_streamed(r) && !(r->route->flags & MK_HTTP_WHOLE_BODY)) {
 		open_stream(c);
 		return true;
 	}

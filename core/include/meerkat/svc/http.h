@@ -40,6 +40,8 @@ enum mk_http_route_flag {
 	                                * asker() is NULL then                  */
 	MK_HTTP_DOMAIN_IN_PATH = 8,    /* since 1.61: in /WORD/DOMAIN/..., DOMAIN instead of Host
 	                                * chooses the host type whose route it is */
+	MK_HTTP_WHOLE_BODY = 16,       /* since 1.61: only the answer of a route with a stream is in pieces.
+	                                * fn is called when body() is complete  */
 };
 
 /*
