@@ -18,6 +18,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "main/descriptors.h"
 #include "main/notify.h"
 #include "base/ban.h"
 
@@ -92,6 +93,7 @@ static int follow(pid_t server)
 {
 	sigset_t set;
 
+	mk_descriptors_close_leaked(true);
 	signals_to_pass(&set);
 	sigaddset(&set, SIGCHLD);
 	sigaddset(&set, SIGRTMIN);

@@ -14,6 +14,7 @@
 #include "base/crash.h"
 #include "base/log.h"
 #include "main/app.h"
+#include "main/descriptors.h"
 #include "main/inside.h"
 #include "main/notify.h"
 #include "base/ban.h"
@@ -128,6 +129,7 @@ int main(int argc, char **argv)
 	mk_program_see();
 	mk_restore_find_order();
 	mk_takeover_find_order();
+	mk_descriptors_close_leaked(mk_takeover_is_due());
 	block_signals();
 	keep_secrets();
 	mk_crash_watch();
