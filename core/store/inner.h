@@ -34,6 +34,8 @@ enum mk_store_op { MK_OP_GET, MK_OP_QUERY, MK_OP_COUNT, MK_OP_TAKE, MK_OP_ERASE,
 	MK_OP_COUNT_ };
 
 struct mk_append_row;
+#define MK_BREAKER_AFTER 5             /* failures in a row that open the breaker */
+
 struct mk_store_backend {
 	/* fixed at open */
 	unsigned index;
@@ -52,6 +54,7 @@ struct mk_store_backend {
 	_Atomic bool probing;
 	pthread_mutex_t breaker_lock;
 	mk_usec breaker_delay;         /* under breaker_lock                    */
+	uint64_t failed_owner[MK_BREAKER_AFTER];       /* the same; one for each of `failures` */
 	/* write-behind: under append_lock */
 	pthread_mutex_t append_lock;
 	pthread_cond_t append_wake;

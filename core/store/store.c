@@ -10,11 +10,12 @@
 
 #include <unistd.h>
 
+#include <meerkat/hash.h>
+
 #include "base/log.h"
 #include "base/metric.h"
 #include "base/ban.h"
 
-#define BREAKER_AFTER   5              /* failures in a row                 */
 #define BREAKER_FIRST   (100 * 1000)   /* usec it stays open at first ...   */
 #define BREAKER_LONGEST (4 * 1000 * 1000)      /* ... and at most           */
 
@@ -590,7 +591,46 @@ static bool breaker_pass(struct mk_store_backend *b)
 	return mk_now_usec() >= until && atomic_compare_exchange_strong(&b->probing, &no, true);
 }
 
-static void breaker_note(struct mk_store_backend *b, bool failed)
+/*
+ * A call can fail for the data that it is about: an archive that takes too long to read, a locked or a
+ * damaged row. That is no outage, however often a user repeats it. So a failure has an owner, the hash of
+ * its partition, and each owner counts once. A real outage still opens the breaker with a single user,
+ * because the new connection that follows each failure can't be opened.
+ */
+#define OWNER_NONE   0                 /* about no user or room: always counts  */
+#define OWNER_SEARCH 1                 /* never counts: one sender can make the searches of many fail */
+
+static uint64_t owner_of(const struct mk_table_info *i, const struct mk_value *partition)
+{
+	uint64_t h = 0;
+
+	/* The first column is the domain. */
+	if (i->parts < 2)
+		return OWNER_NONE;
+	for (uint32_t k = 0; k < i->parts; k++)
+		h = mk_fnv64_step(h, partition[k].type == MK_INT ? (uint64_t)partition[k].as.i
+			: mk_hash_str(mk_value_str(&partition[k])));
+	return h | 2;                  /* neither of the two above              */
+}
+
+/* Under breaker_lock. Returns true if there are now enough failures for an open breaker. */
+static bool failure_count(struct mk_store_backend *b, uint64_t owner)
+{
+	uint32_t n = atomic_load(&b->failures);
+
+	if (n >= MK_BREAKER_AFTER)
+		return true;
+	if (owner == OWNER_SEARCH)
+		return false;
+	for (uint32_t k = 0; owner != OWNER_NONE && k < n; k++)
+		if (b->failed_owner[k] == owner)
+			return false;
+	b->failed_owner[n] = owner;
+	atomic_store(&b->failures, n + 1);
+	return n + 1 == MK_BREAKER_AFTER;
+}
+
+static void breaker_note(struct mk_store_backend *b, bool failed, uint64_t owner)
 {
 	if (MK_LIKELY(!failed && atomic_load_explicit(&b->failures, memory_order_relaxed) == 0))
 		return;
@@ -605,7 +645,7 @@ static void breaker_note(struct mk_store_backend *b, bool failed)
 			mk_log(b->inst, MK_NOTICE, "a storage backend answers again", "backend=%s", b->name);
 		}
 		atomic_store(&b->probing, false);
-	} else if (atomic_fetch_add(&b->failures, 1) + 1 >= BREAKER_AFTER && now >= until) {
+	} else if (failure_count(b, owner) && now >= until) {
 		/* Calls that were on their way when it opened end here with
 		 * now < until, and don't lengthen it. */
 		uint32_t dice;
@@ -636,27 +676,38 @@ struct mk_backend_conn *mk_store_enter(struct mk_store *st, struct mk_store_back
 	    b->be->conn_open(b->db, &st->conn[b->index]) < 0) {
 		st->conn[b->index] = NULL;
 		mk_metric_bump(b->metric_failures, 1);
-		breaker_note(b, true);
+		breaker_note(b, true, OWNER_NONE);
 		return NULL;
 	}
 	*began_out = mk_now_usec();
 	return st->conn[b->index];
 }
 
-enum mk_store_status mk_store_leave(struct mk_store *st, struct mk_store_backend *b,
-	enum mk_store_op op, mk_usec began, enum mk_store_status s)
+static bool is_failure(enum mk_store_status s)
 {
-	bool failed = s == MK_STORE_RETRY || s == MK_STORE_UNCERTAIN;
+	return s == MK_STORE_RETRY || s == MK_STORE_UNCERTAIN;
+}
+
+static enum mk_store_status leave(struct mk_store *st, struct mk_store_backend *b,
+	enum mk_store_op op, mk_usec began, enum mk_store_status s, uint64_t owner)
+{
+	bool failed = is_failure(s);
 
 	mk_metric_bump(b->metric_ops[op], 1);
 	mk_metric_see(b->metric_usec, mk_now_usec() - began);
-	breaker_note(b, failed);
+	breaker_note(b, failed, owner);
 	if (failed) {
 		mk_metric_bump(b->metric_failures, 1);
 		b->be->conn_close(st->conn[b->index]);
 		st->conn[b->index] = NULL;
 	}
 	return s;
+}
+
+enum mk_store_status mk_store_leave(struct mk_store *st, struct mk_store_backend *b,
+	enum mk_store_op op, mk_usec began, enum mk_store_status s)
+{
+	return leave(st, b, op, began, s, OWNER_NONE);
 }
 
 struct question { struct mk_job job; struct mk_store_backend *backend; };
@@ -702,15 +753,23 @@ static enum mk_store_status invalid(const struct mk_table *t, const char *what)
 	const struct mk_table_info *info = mk_table_find(t);                   \
 	if (info == NULL)                                                      \
 		return invalid(t, "it was not declared")
-/* Runs expr with conn in hand, and returns its status. */
-#define CALL(st, info, op, expr) do {                                      \
+/* Runs expr with conn in hand, and returns its status. owner is only evaluated after a failure. */
+#define CALL(st, info, op, owner, expr) do {                               \
 	mk_usec began_;                                                        \
 	struct mk_backend_conn *conn = mk_store_enter(st, (info)->backend, &began_); \
 	if (conn == NULL)                                                      \
 		return MK_STORE_RETRY;                                             \
 	const struct mk_backend *be = (info)->backend->be;                     \
-	return mk_store_leave(st, (info)->backend, op, began_, (expr));        \
+	enum mk_store_status status_ = (expr);                                 \
+	return leave(st, (info)->backend, op, began_, status_,                 \
+		is_failure(status_) ? (owner) : OWNER_NONE);                   \
 } while (0)
+
+static uint64_t range_owner(const struct mk_table_info *i, const struct mk_value *partition,
+	const struct mk_range *r)
+{
+	return r->search != NULL ? OWNER_SEARCH : owner_of(i, partition);
+}
 
 static enum mk_store_status key_check(const struct mk_table_info *i, const struct mk_value *key)
 {
@@ -770,7 +829,7 @@ enum mk_store_status mk_get(struct mk_store *st, const struct mk_table *t,
 	enum mk_store_status s = key_check(i, key);
 	if (s != MK_STORE_OK)
 		return s;
-	CALL(st, i, MK_OP_GET, be->get(conn, t, key, &st->arena, row_out));
+	CALL(st, i, MK_OP_GET, owner_of(i, key), be->get(conn, t, key, &st->arena, row_out));
 }
 
 static enum mk_store_status get_each(struct mk_backend_conn *conn, const struct mk_backend *be,
@@ -799,7 +858,7 @@ enum mk_store_status mk_get_many(struct mk_store *st, const struct mk_table *t,
 	for (uint32_t x = 0; x < n; x++)
 		if (key_check(i, keys[x]) != MK_STORE_OK)
 			return MK_STORE_INVALID;
-	CALL(st, i, MK_OP_GET,
+	CALL(st, i, MK_OP_GET, owner_of(i, keys[0]),
 		be->size >= offsetof(struct mk_backend, get_many) + sizeof be->get_many &&
 		be->get_many != NULL
 			? be->get_many(conn, t, keys, n, &st->arena, rows_out)
@@ -836,7 +895,7 @@ enum mk_store_status mk_batch(struct mk_store *st, const struct mk_write *w,
 			mk_row_seen(i, w[x].row);
 	}
 	uint32_t failed = 0;
-	CALL(st, first, MK_OP_WRITE,
+	CALL(st, first, MK_OP_WRITE, owner_of(first, w[0].row),
 		be->write(conn, w, n, failed_out != NULL ? failed_out : &failed));
 }
 
@@ -870,7 +929,7 @@ enum mk_store_status mk_add(struct mk_store *st, const struct mk_table *t,
 		c++;
 	if (c == i->columns || t->columns[c].type != MK_INT)
 		return invalid(t, "adding to what is not an INT column outside the key");
-	CALL(st, i, MK_OP_ADD,
+	CALL(st, i, MK_OP_ADD, owner_of(i, key),
 		be->add(conn, t, key, c, n, sum_out != NULL ? sum_out : &sum));
 }
 
@@ -896,7 +955,7 @@ enum mk_store_status mk_query(struct mk_store *st, const struct mk_table *t,
 		return s;
 	if (range.limit == 0)
 		range.limit = 100;
-	CALL(st, i, MK_OP_QUERY, rows_seen(i,
+	CALL(st, i, MK_OP_QUERY, range_owner(i, partition, &range), rows_seen(i,
 		be->query(conn, t, partition, &range, &st->arena, rows_out), rows_out));
 }
 
@@ -910,7 +969,8 @@ enum mk_store_status mk_count_rows(struct mk_store *st, const struct mk_table *t
 		s = range_check(st, i, r, &range);
 	if (s != MK_STORE_OK)
 		return s;
-	CALL(st, i, MK_OP_COUNT, be->count(conn, t, partition, &range, count_out));
+	CALL(st, i, MK_OP_COUNT, range_owner(i, partition, &range),
+		be->count(conn, t, partition, &range, count_out));
 }
 
 enum mk_store_status mk_take(struct mk_store *st, const struct mk_table *t,
@@ -925,7 +985,8 @@ enum mk_store_status mk_take(struct mk_store *st, const struct mk_table *t,
 		return s;
 	if (range.limit == 0)
 		range.limit = 100;
-	CALL(st, i, MK_OP_TAKE, be->take(conn, t, partition, &range, &st->arena, rows_out));
+	CALL(st, i, MK_OP_TAKE, range_owner(i, partition, &range),
+		be->take(conn, t, partition, &range, &st->arena, rows_out));
 }
 
 enum mk_store_status mk_delete_range(struct mk_store *st, const struct mk_table *t,
@@ -939,8 +1000,8 @@ enum mk_store_status mk_delete_range(struct mk_store *st, const struct mk_table 
 		s = range_check(st, i, r, &range);
 	if (s != MK_STORE_OK)
 		return s;
-	CALL(st, i, MK_OP_ERASE, be->delete_range(conn, t, partition, &range,
-		count_out != NULL ? count_out : &count));
+	CALL(st, i, MK_OP_ERASE, range_owner(i, partition, &range),
+		be->delete_range(conn, t, partition, &range, count_out != NULL ? count_out : &count));
 }
 
 enum mk_store_status mk_scan(struct mk_store *st, const struct mk_table *t,
@@ -958,7 +1019,7 @@ enum mk_store_status mk_scan(struct mk_store *st, const struct mk_table *t,
 	if (after != NULL && domain.n != 0 && !mk_values_equal(&d, after, 1))
 		return invalid(t, "a scan after a key of another domain");
 	limit = limit == 0 ? 100 : limit > MK_LIMIT_MAX ? MK_LIMIT_MAX : limit;
-	CALL(st, i, MK_OP_SCAN,
+	CALL(st, i, MK_OP_SCAN, OWNER_NONE,
 		be->scan(conn, t, domain, after, limit, &st->arena, rows_out));
 }
 
@@ -1023,5 +1084,5 @@ enum mk_store_status mk_expire(struct mk_store *st, const struct mk_table *t,
 	if (i->backend->be->size <= offsetof(struct mk_backend, expire) ||
 	    i->backend->be->expire == NULL)
 		return expire_walk(st, i, e);
-	CALL(st, i, MK_OP_EXPIRE, be->expire(conn, t, e, &st->arena));
+	CALL(st, i, MK_OP_EXPIRE, OWNER_NONE, be->expire(conn, t, e, &st->arena));
 }

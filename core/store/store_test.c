@@ -320,6 +320,30 @@ static void test_a_failing_backend_is_left_alone_and_tried_again(void **state)
 	mk_store_free(&st);
 }
 
+static void test_failures_of_one_user_count_once(void **state)
+{
+	static const struct mk_column columns[] = { DOMAIN, { "name", MK_TEXT, MK_COL_PARTITION }, { 0 } };
+	static const struct mk_table people = { sizeof people, 1, "people", columns, 0, NULL, NULL, NULL };
+	static const struct mk_table *const more[] = { &people, NULL };
+	static const char *const names[] = { "a", "b", "c", "d", "e" };
+	struct mk_store_backend *b = mk_store_backend("first");
+	struct mk_diag d = { 0 };
+	struct mk_row row;
+
+	(void)state;
+	assert_int_equal(mk_stores_declare(more, &d), 0);
+	struct mk_store *st = mk_store_new();
+	fake.status = MK_STORE_RETRY;
+	for (int i = 0; i <= 40; i++) {
+		const struct mk_value key[] = { mk_textz("d"), mk_textz(names[i < 40 ? i % 4 : 4]) };
+
+		assert_int_equal(atomic_load(&b->open_until), 0);
+		assert_int_equal(mk_get(st, &people, key, &row), MK_STORE_RETRY);
+	}
+	assert_true(atomic_load(&b->open_until) > 0);
+	mk_store_free(&st);
+}
+
 static void test_no_connection_is_a_failure_too(void **state)
 {
 	struct mk_store *st = mk_store_new();
@@ -654,6 +678,7 @@ int main(void)
 		TEST(test_tables_live_where_the_configuration_says),
 		TEST(test_a_failing_backend_is_left_alone_and_tried_again),
 		TEST(test_no_connection_is_a_failure_too),
+		TEST(test_failures_of_one_user_count_once),
 		TEST(test_conflicts_do_not_trip_the_breaker),
 		TEST(test_appended_rows_wait_for_the_backend_in_order),
 		TEST(test_who_waits_for_rows_ends_their_wait),
