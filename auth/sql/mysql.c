@@ -23,13 +23,14 @@ static struct db *open_it(struct mk_arena *a, const struct db_conf *c, const cha
 		.password = c->password, .tls = c->tls, .root_certificate = c->root_certificate,
 		.connect_timeout = c->timeout, .statement_timeout = c->timeout };
 	struct db *d = mk_alloc(sizeof *d);
-	int r = (d->h = mysql_init(NULL)) != NULL ? mariadb_open(d->h, &conf, c->mysql, 0) : -MK_EIO;
+	const char *refusal = "out of memory";
+	int r = (d->h = mysql_init(NULL)) != NULL ? mariadb_open(d->h, &conf, c->mysql, 0, &refusal)
+		: -MK_EIO;
 
 	/* Without it a connection would go on seeing the table as it was at its first query. */
 	if (r == 0 && mysql_autocommit(d->h, 1) == 0)
 		return d;
-	*why_out = d->h == NULL ? "out of memory" : r == -MK_ENOENT ? MARIADB_NO_ROOTS
-		: mk_arena_strdup(a, mysql_error(d->h));
+	*why_out = refusal != NULL ? refusal : mk_arena_strdup(a, mysql_error(d->h));
 	close_it(d);
 	return NULL;
 }

@@ -215,9 +215,10 @@ static int start(struct mk_backend_conn *c, const char *host)
 		lose(c, "out of memory");
 		return -MK_EIO;
 	}
-	int r = mariadb_open(c->h, c->db->conf, host, CLIENT_MULTI_STATEMENTS);
-	if (r == -MK_ENOENT)
-		return refuse(c, MARIADB_NO_ROOTS);
+	const char *refusal;
+	int r = mariadb_open(c->h, c->db->conf, host, CLIENT_MULTI_STATEMENTS, &refusal);
+	if (refusal != NULL)
+		return refuse(c, refusal);
 	if (r < 0) {
 		lose_my(c);
 		c->refused = is_refusal(c->code, c->reason);
@@ -237,7 +238,8 @@ static void server_read(void *arg, unsigned index, const struct answer *a)
 	if (a->rows == NULL || (row = mysql_fetch_row(a->rows)) == NULL)
 		return;
 	s->packet = row_int(row, 0);
-	s->is_read_only = row_int(row, 1);
+	/* 0 or 1; since MariaDB 12 a word: OFF, ON, NO_LOCK or NO_LOCK_NO_ADMIN. */
+	s->is_read_only = !mk_streq(row[1], "0") && !mk_streq(row[1], "OFF");
 	s->is_durable = row_int(row, 2);
 }
 

@@ -147,16 +147,74 @@ static void column(struct sql_gen *g, const struct mk_table *t, uint32_t i)
 		? "LONGTEXT" : "LONGBLOB");
 }
 
-static void search(struct sql_gen *g, const struct mk_table *t)
+/* ---- search ------------------------------------------------------------------------- */
+
+/* What divides words beside ASCII: the most common of Unicode's punctuation. The core has seen to
+ * ASCII. */
+static size_t mark_at(const char *p)
 {
-	sql_add(g, "CONCAT_WS(' '");
+	static const char *const marks[] = { "\xc2\xa0", "\xc2\xa1", "\xc2\xab", "\xc2\xbb", "\xc2\xbf",
+		"\xe3\x80\x81", "\xe3\x80\x82", "\xe3\x80\x8c", "\xe3\x80\x8d", "\xef\xbc\x81",
+		"\xef\xbc\x8c", "\xef\xbc\x9f" };
+	const unsigned char *u = (const unsigned char *)p;
+
+	/* U+2000 to U+206F */
+	if (u[0] == 0xe2 && (u[1] == 0x80 || (u[1] == 0x81 && u[2] < 0xb0)))
+		return 3;
+	for (size_t i = 0; i < sizeof marks / sizeof *marks; i++)
+		if (strncmp(p, marks[i], strlen(marks[i])) == 0)
+			return strlen(marks[i]);
+	return 0;
+}
+
+/*
+ * The condition that word begins a word of the text, in any case. It holds no ASCII but letters and
+ * digits, so nothing in it has a meaning in a regular expression.
+ *
+ * MySQL ends a match after about 320,000 steps (regexp_time_limit, which a session can't change). This
+ * pattern takes at most one step for each character, as it has no alternative, repetition or lookaround.
+ * MySQL alone reads the comments, which keep the text below that number.
+ */
+static void word_add(struct sql_gen *g, const struct mk_table *t, const char *word, size_t n)
+{
+	struct sql_gen pattern = { 0 };
+
+	sql_add(g, "/*!80000 LEFT */ (CONCAT_WS(' ', ''");
 	for (const struct mk_column *c = t->columns; c->name != NULL; c++)
 		if (c->flags & MK_COL_SEARCH) {
 			sql_add(g, ", ");
 			sql_name(g, c->name, NULL);
 		}
-	sql_add(g, ") REGEXP ");
-	sql_param(g);
+	sql_add(g, ") /*!80000 , 250000 */) REGEXP ");
+	sql_begin(&pattern, &mysql_dialect);
+	sql_add(&pattern, "[^\\p{L}\\p{M}\\p{N}](?i)");
+	sql_bytes(&pattern, word, n);
+	struct mk_value v = mk_text((struct mk_str){ pattern.p, pattern.n });
+	value(g, &v);
+	sql_fini(&pattern);
+}
+
+/* Takes the statement's next value, the words, and writes a condition for each. */
+static void search(struct sql_gen *g, const struct mk_table *t)
+{
+	const char *p = mk_value_str(&g->values[g->params++]).p;
+	bool has_word = false;
+
+	while (*p != '\0') {
+		size_t n = 0;
+
+		while (p[n] != '\0' && p[n] != ' ' && mark_at(p + n) == 0)
+			n++;
+		if (n == 0) {
+			p += *p == ' ' ? 1 : mark_at(p);
+			continue;
+		}
+		sql_add(g, has_word ? " AND " : "");
+		word_add(g, t, p, n);
+		has_word = true;
+		p += n;
+	}
+	sql_add(g, has_word ? "" : "FALSE");
 }
 
 const struct sql_dialect mysql_dialect = {

@@ -142,72 +142,21 @@ enum mk_store_status op_get_many(struct mk_backend_conn *c, const struct mk_tabl
 	return trip_end(c, END_READS, many_read, &m);
 }
 
-/* What divides words beside ASCII: the most common of Unicode's punctuation. The core has seen to
- * ASCII. */
-static size_t mark_at(const char *p)
-{
-	static const char *const marks[] = { "\xc2\xa0", "\xc2\xa1", "\xc2\xab", "\xc2\xbb", "\xc2\xbf",
-		"\xe3\x80\x81", "\xe3\x80\x82", "\xe3\x80\x8c", "\xe3\x80\x8d", "\xef\xbc\x81",
-		"\xef\xbc\x8c", "\xef\xbc\x9f" };
-	const unsigned char *u = (const unsigned char *)p;
-
-	/* U+2000 to U+206F */
-	if (u[0] == 0xe2 && (u[1] == 0x80 || (u[1] == 0x81 && u[2] < 0xb0)))
-		return 3;
-	for (size_t i = 0; i < sizeof marks / sizeof *marks; i++)
-		if (strncmp(p, marks[i], strlen(marks[i])) == 0)
-			return strlen(marks[i]);
-	return 0;
-}
-
-/*
- * A regular expression that finds texts in which each word begins one, whatever the case: of
- * mk_alloc; NULL if nothing is searched. Words hold letters and digits, none of which means
- * anything in it.
- */
-static char *words_of(const struct mk_range *r)
-{
-	static const char begin[] = "(?=.*(?<![\\p{L}\\p{M}\\p{N}])";
-	struct sql_gen g = { 0 };
-	bool is_word = false;
-
-	if (r->search == NULL)
-		return NULL;
-	sql_begin(&g, &mysql_dialect);
-	sql_add(&g, "(?is)^");
-	for (const char *p = r->search; *p != '\0'; ) {
-		size_t mark = *p == ' ' ? 1 : mark_at(p);
-		if (mark == 0 && !is_word)
-			sql_add(&g, begin);
-		else if (mark != 0 && is_word)
-			sql_add(&g, ")");
-		is_word = mark == 0;
-		if (is_word)
-			sql_bytes(&g, p, 1);
-		p += is_word ? 1 : mark;
-	}
-	/* Nothing but marks: nothing is found. */
-	sql_add(&g, is_word ? ")" : strchr(g.p, '=') == NULL ? "(?!)" : "");
-	return g.p;
-}
-
 enum mk_store_status op_query(struct mk_backend_conn *c, const struct mk_table *t,
 	const struct mk_value *partition, const struct mk_range *r, struct mk_arena *a,
 	struct mk_rows *out)
 {
 	struct reading x = reading_of(t, a, r->limit);
 	enum mk_store_status status = MK_STORE_RETRY;
-	char *words = words_of(r);
 	struct sql_call q;
 
-	call_range(&q, t, STMT_ROWS, partition, r, words, (int64_t)r->limit + 1);
+	call_range(&q, t, STMT_ROWS, partition, r, r->search, (int64_t)r->limit + 1);
 	if (trip_begin(c, TRIP_QUERY, 1)) {
 		trip_call(c, t, &q);
 		status = trip_end(c, END_READS, rows_read, &x);
 	}
 	if (status == MK_STORE_OK)
 		*out = x.rows;
-	mk_free(words);
 	return status;
 }
 
@@ -224,18 +173,16 @@ enum mk_store_status op_count(struct mk_backend_conn *c, const struct mk_table *
 	const struct mk_value *partition, const struct mk_range *r, uint64_t *out)
 {
 	enum mk_store_status status = MK_STORE_RETRY;
-	char *words = words_of(r);
 	struct reading x = { 0 };
 	struct sql_call q;
 
-	call_range(&q, t, STMT_COUNT, partition, r, words, r->limit);
+	call_range(&q, t, STMT_COUNT, partition, r, r->search, r->limit);
 	if (trip_begin(c, TRIP_COUNT, 1)) {
 		trip_call(c, t, &q);
 		status = trip_end(c, END_READS, count_read, &x);
 	}
 	if (status == MK_STORE_OK)
 		*out = x.count;
-	mk_free(words);
 	return status;
 }
 
@@ -468,12 +415,11 @@ enum mk_store_status op_take(struct mk_backend_conn *c, const struct mk_table *t
 	struct mk_rows *out)
 {
 	enum mk_store_status status;
-	char *words = words_of(r);
 	struct reading x;
 	struct sql_call q;
 	int attempt = 0;
 
-	call_range(&q, t, STMT_ROWS, partition, r, words, (int64_t)r->limit + 1);
+	call_range(&q, t, STMT_ROWS, partition, r, r->search, (int64_t)r->limit + 1);
 	do {
 		x = reading_of(t, a, r->limit);
 		x.at = 1;
@@ -481,7 +427,6 @@ enum mk_store_status op_take(struct mk_backend_conn *c, const struct mk_table *t
 	} while (try_again(c, status, attempt++));
 	if (status == MK_STORE_OK)
 		*out = x.rows;
-	mk_free(words);
 	return status;
 }
 
@@ -495,12 +440,11 @@ enum mk_store_status op_delete_range(struct mk_backend_conn *c, const struct mk_
 	const struct mk_value *partition, const struct mk_range *r, uint64_t *out)
 {
 	enum mk_store_status s;
-	char *words = words_of(r);
 	struct sql_call q;
 	int attempt = 0;
 	uint64_t n;
 
-	call_range(&q, t, STMT_ERASE, partition, r, words, r->limit);
+	call_range(&q, t, STMT_ERASE, partition, r, r->search, r->limit);
 	do {
 		n = 0;
 		s = MK_STORE_RETRY;
@@ -512,7 +456,6 @@ enum mk_store_status op_delete_range(struct mk_backend_conn *c, const struct mk_
 	} while (try_again(c, s, attempt++));
 	if (s == MK_STORE_OK)
 		*out = n;
-	mk_free(words);
 	return s;
 }
 

@@ -25,10 +25,11 @@ static inline unsigned mariadb_seconds(int64_t ms)
 
 /*
  * Connects h, which is new, to one host. An UPDATE then counts the rows that it finds, changed or not.
- * flags: more of CLIENT_... Returns 0; -MK_EIO: h has the error; -MK_ENOENT: MARIADB_NO_ROOTS tells why.
+ * flags: more of CLIENT_... Returns 0 or -MK_EIO. *refusal_out is a constant text if the settings for TLS
+ * can't be met; otherwise it is NULL, and h has the error. After a failure h can only be closed.
  */
-int mariadb_open(MYSQL *h, const struct mysql_conf *conf, const char *host, unsigned long flags);
-#define MARIADB_NO_ROOTS "the certificates that this system trusts were not found: set root_certificate"
+int mariadb_open(MYSQL *h, const struct mysql_conf *conf, const char *host, unsigned long flags,
+	const char **refusal_out);
 
 /* Whether an error is the library's own, after which the connection is of no use. */
 bool mariadb_is_lost(unsigned code);

@@ -7,13 +7,14 @@ import time
 
 class Relay:
     """
-    listener: a bound socket; target: the server's address, of the same family.
+    listener: a bound socket; target: the server's address, of the same family unless one is given.
     delay: seconds that each piece waits, in both directions; cut(): resets all
     connections; when_sent: a function of each piece that a client sends, which says what to
     do: None, "cut before" or "cut after" it is passed on; refuse: connections end at once.
     """
 
-    def __init__(self, listener, target):
+    def __init__(self, listener, target, family=None):
+        self.family = family or listener.family
         self.listener, self.target = listener, target
         self.delay = 0
         self.refuse = False
@@ -29,7 +30,7 @@ class Relay:
                 client, _ = self.listener.accept()
             except OSError:
                 return
-            server = socket.socket(self.listener.family)
+            server = socket.socket(self.family)
             try:
                 if self.refuse:
                     raise OSError
@@ -55,12 +56,16 @@ class Relay:
                 what = self.when_sent(data) if sends else None
                 if what == "cut before":
                     break
-                b.sendall(data)
+                b.sendall(self.alter(data, sends))
                 if what == "cut after":
                     break
         except OSError:
             pass
         self.end(pair)
+
+    def alter(self, data, sends):
+        """For subclasses: what is passed on in the place of a piece. sends: it is the client's."""
+        return data
 
     def end(self, pair):
         with self.lock:
