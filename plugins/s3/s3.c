@@ -10,10 +10,13 @@
 #define LIST_MAX 100                   /* entries at once                   */
 #define TEXT_MAX (256u << 10)          /* bytes of such a list              */
 #define ERROR_MAX (8u << 10)           /* of an answer that tells what is wrong */
+#define RETRIES 3
+#define RETRY_DELAY_MS 200             /* the first; it doubles             */
+#define PARTS_MAX 10000                /* of a multipart upload: S3's limit */
 
 struct s3_conf {
-	const char *url, *region, *key, *secret, *ca_file;
-	int64_t timeout;
+	const char *url, *region, *key, *secret, *session_token, *ca_file;
+	int64_t timeout, part_size;
 };
 static const struct mk_conf_item items[] = {
 	MK_CONF_FIELD(struct s3_conf, url, const char *, MK_CONF_STRING, MK_CONF_REQUIRED | MK_CONF_RELOAD,
@@ -23,10 +26,14 @@ static const struct mk_conf_item items[] = {
 		NULL, NULL, "The id of the access key."),
 	MK_CONF_FIELD(struct s3_conf, secret, const char *, MK_CONF_SECRET, MK_CONF_REQUIRED | MK_CONF_RELOAD,
 		NULL, NULL, "The secret of the access key."),
+	MK_CONF_FIELD(struct s3_conf, session_token, const char *, MK_CONF_SECRET, MK_CONF_RELOAD, NULL, NULL,
+		"The session token of a temporary access key."),
 	MK_CONF_FIELD(struct s3_conf, ca_file, const char *, MK_CONF_FILE, MK_CONF_RELOAD, NULL, NULL,
 		"Certificates of the authorities that sign the store's. Not set: the system's."),
 	MK_CONF_MS(struct s3_conf, timeout, "20s", "1s..5m",
 		"A request ends when nothing moves for so long."),
+	MK_CONF_BYTES(struct s3_conf, part_size, "1GB", "5MB..5GB",
+		"A larger file is sent in parts of this size (multipart upload)."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct s3_conf, items);
@@ -40,55 +47,84 @@ static const struct mk_metric *const metrics[] = { [REQUESTS] = &m_requests, [FA
 
 /* ---- one request ---------------------------------------------------------------------------- */
 
-/* What the store calls its error: "SignatureDoesNotMatch"; NULL: it does not tell. */
-static const char *code_of(struct mk_arena *a, struct mk_str answer)
+/* The text of the first element that begins with tag ("<Code>"), or NULL. Only for text without spaces. */
+static const char *text_of(struct mk_arena *a, struct mk_str answer, const char *tag)
 {
-	const char *text = mk_arena_strndup(a, answer.n != 0 ? answer.p : "",
-		answer.n < ERROR_MAX ? answer.n : ERROR_MAX);
-	const char *code = strstr(text, "<Code>");
+	const char *text = strstr(answer.p, tag);
 
-	if (code == NULL)
+	if (text == NULL)
 		return NULL;
-	code += sizeof "<Code>" - 1;
-	return mk_arena_strndup(a, code, strcspn(code, "< \r\n"));
+	text += strlen(tag);
+	return mk_arena_strndup(a, text, strcspn(text, "< \r\n"));
 }
 
-/* range: a header, or NULL. body_out may be NULL; the body is in a. */
+/* What the store calls its error: "SignatureDoesNotMatch"; NULL: it does not tell. The end of a multipart
+ * upload can fail after its status 200 was sent. */
+static const char *code_of(struct mk_arena *a, const struct mk_http_client_request *q,
+	const struct mk_http_client_response *res)
+{
+	return res->status >= 300 || mk_streq(q->method, "POST") ? text_of(a, res->body, "<Code>") : NULL;
+}
+
+/* Temporary errors whose status does not show it, so the HTTP client has not repeated the request. */
+static bool is_temporary(int status, const char *code)
+{
+	return status == 200 ? mk_streq(code, "InternalError") || mk_streq(code, "SlowDown")
+	                     : status == 400 && mk_streq(code, "RequestTimeout");
+}
+
+/* range: a header, or NULL. res_out may be NULL; the response is in a. */
 static int ask(struct mk_inst *i, struct mk_arena *a, struct mk_http_client_request q, const char *range,
-	struct mk_str *body_out)
+	const struct mk_http_client_response **res_out)
 {
 	/* TLS guards what is sent, and a file is not read twice to be hashed. */
-	const char *const headers[] = { "x-amz-content-sha256: UNSIGNED-PAYLOAD", range, NULL };
+	const char *headers[4] = { "x-amz-content-sha256: UNSIGNED-PAYLOAD", range };
 	const struct s3_conf *c = mk_inst_conf(i);
 	const struct mk_http_client_response *res;
+	unsigned repeated = 0;
 	const char *code;
 
+	if (c->session_token != NULL && *c->session_token != '\0')
+		headers[range != NULL ? 2 : 1] =
+			mk_arena_printf(a, "x-amz-security-token: %s", c->session_token);
 	q.size = sizeof q;
 	/* One upload that stalls must not make the others fail. */
-	q.flags = MK_HTTP_CLIENT_ALLOW_PRIVATE | MK_HTTP_CLIENT_NO_BREAKER;
+	q.flags = MK_HTTP_CLIENT_ALLOW_PRIVATE | MK_HTTP_CLIENT_NO_BREAKER | MK_HTTP_CLIENT_RETRY_500;
 	q.headers = headers;
 	q.timeout_ms = MK_HTTP_CLIENT_NO_TIMEOUT;
 	q.idle_timeout_ms = c->timeout;
+	q.retries = RETRIES;
+	q.retry_delay_ms = RETRY_DELAY_MS;
 	q.ca_file = c->ca_file;
 	q.aws_sigv4 = mk_arena_printf(a, "aws:amz:%s:s3", c->region);
 	q.aws_key_id = c->key;
 	q.aws_secret = c->secret;
-	if (q.max_response_bytes == 0)
+	if (q.max_response_bytes < ERROR_MAX)
 		q.max_response_bytes = ERROR_MAX;
-	mk_metric_add(i, REQUESTS, 1);
-	res = mk_http_client_call(i, &q, a);
-	if (res->error == 0 && res->status >= 200 && res->status < 300) {
-		if (body_out != NULL)
-			*body_out = res->body;
+	do {
+		res = mk_http_client_call(i, &q, a);
+		mk_metric_add(i, REQUESTS, res->attempts);
+		code = code_of(a, &q, res);
+	} while (is_temporary(res->status, code) && repeated++ < RETRIES);
+	if (res->error == 0 && res->status >= 200 && res->status < 300 && code == NULL) {
+		if (res_out != NULL)
+			*res_out = res;
 		return 0;
 	}
-	code = res->status >= 300 ? code_of(a, res->body) : NULL;
-	if (res->status == 404 && q.file == NULL && !mk_streq(code, "NoSuchBucket"))
+	if (res->status == 404 && q.file == NULL && !mk_streq(q.method, "POST") &&
+	    !mk_streq(code, "NoSuchBucket"))
 		return -MK_ENOENT;
 	mk_metric_add(i, FAILED, 1);
 	mk_log(i, MK_ERROR, "the store did not do what it was asked",
 		"request=%s url=%s status=%d reason=%s", q.method != NULL ? q.method
 		: q.file != NULL ? "PUT" : "GET", q.url, res->status, code != NULL ? code : res->reason);
+	return -MK_EIO;
+}
+
+static int unreadable(struct mk_inst *i, const char *url, const char *why)
+{
+	mk_metric_add(i, FAILED, 1);
+	mk_log(i, MK_ERROR, "the store's answer can't be used", "url=%s reason=%s", url, why);
 	return -MK_EIO;
 }
 
@@ -108,14 +144,92 @@ static const char *url_of(struct mk_inst *i, struct mk_arena *a, const char *nam
 	return mk_arena_printf(a, "%s/%s", c->url, escape(a, name, "/"));
 }
 
+/* ---- multipart uploads ------------------------------------------------------------------------- */
+
+struct multipart {
+	struct mk_arena *arena;
+	const char *url, *id;          /* of the object; of the upload, escaped */
+	struct mk_elem *parts;         /* CompleteMultipartUpload               */
+};
+
+static int post(struct mk_inst *i, struct mk_arena *a, const char *url, struct mk_str body,
+	const struct mk_http_client_response **res_out)
+{
+	return ask(i, a, (struct mk_http_client_request){ .method = "POST", .url = url, .body = body,
+		.content_type = body.n != 0 ? "application/xml" : "application/octet-stream" }, NULL, res_out);
+}
+
+static int multipart_begin(struct mk_inst *i, struct multipart *m)
+{
+	const struct mk_http_client_response *res;
+	const char *id;
+	/* With "=", because libcurl signs the query as it is written. */
+	int r = post(i, m->arena, mk_arena_printf(m->arena, "%s?uploads=", m->url), MK_STR(""), &res);
+
+	if (r < 0)
+		return r;
+	id = text_of(m->arena, res->body, "<UploadId>");
+	if (id == NULL)
+		return unreadable(i, m->url, "it has no UploadId");
+	m->id = escape(m->arena, id, "");
+	m->parts = mk_elem_new(m->arena, "CompleteMultipartUpload", "http://s3.amazonaws.com/doc/2006-03-01/");
+	return 0;
+}
+
+static int multipart_add(struct mk_inst *i, struct multipart *m, int number, int64_t offset,
+	struct mk_http_client_file part)
+{
+	struct mk_arena *a = mk_arena_new();
+	const struct mk_http_client_request q = { .file = &part, .file_offset = offset,
+		.url = mk_arena_printf(a, "%s?partNumber=%d&uploadId=%s", m->url, number, m->id) };
+	const struct mk_http_client_response *res;
+	int r = ask(i, a, q, NULL, &res);
+	const char *etag = r == 0 ? mk_http_client_header(res, "ETag") : NULL;
+
+	if (etag != NULL) {
+		struct mk_elem *e = mk_elem_add(m->parts, "Part", NULL);
+
+		mk_elem_add_text(e, "PartNumber", NULL, mk_strz(mk_arena_printf(m->arena, "%d", number)));
+		mk_elem_add_text(e, "ETag", NULL, mk_strz(mk_arena_strdup(m->arena, etag)));
+	} else if (r == 0) {
+		r = unreadable(i, q.url, "it has no ETag");
+	}
+	mk_arena_free(&a);
+	return r;
+}
+
+static int put_parts(struct mk_inst *i, struct mk_arena *a, const char *url, struct mk_http_client_file file,
+	int64_t part_size)
+{
+	struct multipart m = { .arena = a, .url = url };
+	int number = 0, r = multipart_begin(i, &m);
+
+	if (r < 0)
+		return r;
+	if (part_size <= file.bytes / PARTS_MAX)
+		part_size = file.bytes / PARTS_MAX + 1;
+	for (int64_t at = 0; r == 0 && at < file.bytes; at += part_size)
+		r = multipart_add(i, &m, ++number, at, (struct mk_http_client_file){ file.fd,
+			file.bytes - at < part_size ? file.bytes - at : part_size });
+	url = mk_arena_printf(a, "%s?uploadId=%s", url, m.id);
+	if (r == 0)
+		r = post(i, a, url, mk_elem_write(a, m.parts), NULL);
+	/* The store keeps the parts, and charges for them, until the upload is aborted. */
+	if (r < 0)
+		ask(i, a, (struct mk_http_client_request){ .method = "DELETE", .url = url }, NULL, NULL);
+	return r;
+}
+
 /* ---- the service -------------------------------------------------------------------------------- */
 
 static int put(struct mk_inst *i, const char *name, int fd, int64_t bytes)
 {
+	const struct s3_conf *c = mk_inst_conf(i);
 	struct mk_arena *a = mk_arena_new();
 	const struct mk_http_client_file file = { fd, bytes };
-	int r = ask(i, a, (struct mk_http_client_request){ .url = url_of(i, a, name), .file = &file },
-		NULL, NULL);
+	const char *url = url_of(i, a, name);
+	int r = bytes > c->part_size ? put_parts(i, a, url, file, c->part_size)
+		: ask(i, a, (struct mk_http_client_request){ .url = url, .file = &file }, NULL, NULL);
 
 	mk_arena_free(&a);
 	return r;
@@ -125,12 +239,17 @@ static int get(struct mk_inst *i, const char *name, int64_t at, char *p, size_t 
 {
 	struct mk_arena *a = mk_arena_new();
 	const struct mk_http_client_request q = { .url = url_of(i, a, name), .max_response_bytes = max };
-	struct mk_str body = MK_STR("");
+	const struct mk_http_client_response *res;
 	int r = ask(i, a, q, mk_arena_printf(a, "Range: bytes=%lld-%lld", (long long)at,
-		(long long)at + (long long)max - 1), &body);
+		(long long)at + (long long)max - 1), &res);
 
-	*n_out = body.n < max ? body.n : max;
-	memcpy(p, body.p, *n_out);
+	*n_out = 0;
+	if (r == 0 && at != 0 && res->status != 206)
+		r = unreadable(i, q.url, "the store has ignored Range");
+	if (r == 0) {
+		*n_out = res->body.n < max ? res->body.n : max;
+		memcpy(p, res->body.p, *n_out);
+	}
 	mk_arena_free(&a);
 	return r;
 }
@@ -152,16 +271,16 @@ static int list(struct mk_inst *i, struct mk_arena *a, const char *prefix, const
 	/* Sorted, as it is signed. */
 	const char *url = mk_arena_printf(a, "%s?list-type=2&max-keys=%d&prefix=%s%s%s", c->url, LIST_MAX,
 		escape(a, prefix, ""), *after != '\0' ? "&start-after=" : "", escape(a, after, ""));
-	struct mk_str body = MK_STR("");
+	const struct mk_http_client_response *res;
 	int r = ask(i, a, (struct mk_http_client_request){ .url = url, .max_response_bytes = TEXT_MAX }, NULL,
-		&body);
+		&res);
 	struct mk_elem *all;
 	const char *begin;
 
 	*n_out = 0;
 	if (r < 0)
 		return r;
-	begin = strstr(body.p, "<ListBucketResult");
+	begin = strstr(res->body.p, "<ListBucketResult");
 	if (begin == NULL || mk_elem_read(a, mk_strz(begin), &all) < 0) {
 		mk_log(i, MK_ERROR, "the store's list can't be read", "url=%s", url);
 		return -MK_EIO;

@@ -96,3 +96,17 @@ def test_a_store_that_refuses(store, connect, wrong, reason):
         assert store.files() == []
     finally:
         s.close()
+
+
+def test_a_file_in_parts(store, connect):
+    """Multipart upload: its requests have queries, which are signed too."""
+    s = with_store(store)
+    s.config["host_types"]["people"]["plugins"]["s3"]["part_size"] = "5MB"
+    s.start()
+    try:
+        body = os.urandom(11 << 20)
+        from_ = upload(s, connect(s.account(), server=s), body)
+        assert get(s, from_).body == body
+        s.ctl("upload", "remove", from_)
+    finally:
+        s.close()
