@@ -8,6 +8,8 @@
  */
 #include "route/route.h"
 
+#include <meerkat/error.h>
+
 #include "domain/claim.h"
 #include "loop/worker.h"
 #include "plugin/async.h"
@@ -192,6 +194,12 @@ void mk_iq_error_with(struct mk_iq_req *r, uint16_t error, const struct mk_elem 
 	const char *text)
 {
 	error_typed(r, error, text, NULL, detail);
+}
+
+void mk_iq_error_typed(struct mk_iq_req *r, uint16_t error, const char *type,
+	const struct mk_elem *detail, const char *text)
+{
+	error_typed(r, error, text, type, detail);
 }
 
 enum mk_verdict mk_iq_job_then(struct mk_iq_req *r,
