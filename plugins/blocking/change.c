@@ -62,43 +62,48 @@ void change_free(struct change **cp)
 
 /* ---- in the job ------------------------------------------------------------------------------ */
 
-static bool names(const struct mk_elem *push, const char *jid)
-{
-	const struct mk_elem *c = push != NULL ? mk_elem_first(push) : NULL;
-
-	while (c != NULL && !mk_streq(mk_elem_attr(c, "jid"), jid))
-		c = mk_elem_next(c);
-	return c != NULL;
-}
-
 struct difference {
-	struct change *c;
-	const struct mk_elem *other;   /* what is not blocked there is pushed   */
+	struct addresses known;        /* what is not among these is pushed     */
 	const char *name;
 	struct mk_elem **push;
 };
 
 static void add_difference(const char *jid, void *arg)
 {
-	const struct difference *d = arg;
+	struct difference *d = arg;
 
-	if (document_blocks(d->other, jid) || names(*d->push, jid))
+	if (!addresses_add(&d->known, jid))
 		return;
 	if (*d->push == NULL)
-		*d->push = mk_elem_new(d->c->arena, d->name, NS_BLOCKING);
+		*d->push = mk_elem_new(d->known.arena, d->name, NS_BLOCKING);
 	mk_elem_set(mk_elem_add(*d->push, "item", NULL), "jid", jid);
+}
+
+/* Adds to *push the addresses that `blocks` blocks and `other` does not. */
+static void push_difference(struct mk_arena *a, const struct mk_elem *blocks, const struct mk_elem *other,
+	const char *name, struct mk_elem **push)
+{
+	struct difference d = { { .arena = a }, name, push };
+
+	addresses_add_blocked(&d.known, other);
+	for (const struct mk_elem *e = *push != NULL ? mk_elem_first(*push) : NULL; e != NULL;
+	     e = mk_elem_next(e))
+		addresses_add(&d.known, mk_elem_attr(e, "jid"));
+	document_each_blocked(blocks, add_difference, &d);
+	addresses_fini(&d.known);
 }
 
 /* XEP-0191 5: clients that know only the block list see what became of it. */
 static void find_pushes(struct change *c, const struct mk_elem *before, const struct mk_elem *after)
 {
-	struct difference more = { c, before, "block", &c->block };
-	struct difference less = { c, after, "unblock", &c->unblock };
-
-	document_each_blocked(after, add_difference, &more);
+	/* A blocking command that leaves the default list in place has changed only what it names. */
+	if (mk_elem_is(c->request, NULL, NS_BLOCKING) &&
+	    mk_streq(document_default(before), document_default(after)))
+		return;
+	push_difference(c->arena, after, before, "block", &c->block);
 	/* An empty one says that nobody is blocked. */
 	if (c->unblock == NULL || mk_elem_first(c->unblock) != NULL)
-		document_each_blocked(before, add_difference, &less);
+		push_difference(c->arena, before, after, "unblock", &c->unblock);
 }
 
 static enum mk_store_status try(struct mk_inst *i, struct mk_store *st, struct change *c,

@@ -160,19 +160,35 @@ const char *item_blocks(const struct mk_elem *item)
 		? mk_elem_attr(item, "value") : NULL;
 }
 
-static bool list_blocks(const struct mk_elem *list, const char *jid)
+bool addresses_have(const struct addresses *a, const char *jid)
 {
-	const struct mk_elem *c = list != NULL ? mk_elem_first(list) : NULL;
-
-	while (c != NULL && !mk_streq(item_blocks(c), jid))
-		c = mk_elem_next(c);
-	return c != NULL;
+	return mk_map_get(&a->map, mk_strz(jid)) != NULL;
 }
 
-bool document_blocks(const struct mk_elem *d, const char *jid)
+bool addresses_add(struct addresses *a, const char *jid)
 {
-	return list_blocks(document_list(d, document_default(d)), jid);
+	if (addresses_have(a, jid))
+		return false;
+	mk_map_add(&a->map, mk_arena_alloc(a->arena, sizeof(struct mk_map_item)), mk_strz(jid));
+	return true;
 }
+
+static void addresses_add_list(struct addresses *a, const struct mk_elem *list)
+{
+	for (const struct mk_elem *c = list != NULL ? mk_elem_first(list) : NULL; c != NULL;
+	     c = mk_elem_next(c)) {
+		const char *jid = item_blocks(c);
+		if (jid != NULL)
+			addresses_add(a, jid);
+	}
+}
+
+void addresses_add_blocked(struct addresses *a, const struct mk_elem *d)
+{
+	addresses_add_list(a, document_list(d, document_default(d)));
+}
+
+void addresses_fini(struct addresses *a) { mk_map_fini(&a->map); }
 
 void document_each_blocked(const struct mk_elem *d, void (*fn)(const char *jid, void *arg), void *arg)
 {
@@ -188,20 +204,26 @@ void document_block(struct mk_arena *a, struct mk_elem *d, const char *const *ji
 {
 	const char *name = document_default(d) != NULL ? document_default(d) : BLOCKING_LIST;
 	struct mk_elem *old = document_list(d, name), *list = mk_elem_new(a, "list", NS_PRIVACY);
+	struct addresses blocked = { .arena = a };
 	int64_t order = 1;
 
 	mk_elem_set(list, "name", name);
+	addresses_add_list(&blocked, old);
 	for (uint32_t k = 0; k < n; k++) {
 		struct mk_elem *item;
-		if (list_blocks(old, jid[k]) || list_blocks(list, jid[k]))
+		if (!addresses_add(&blocked, jid[k]))
 			continue;
 		item = mk_elem_add(list, "item", NULL);
 		mk_elem_set(item, "type", "jid");
 		mk_elem_set(item, "value", jid[k]);
 		mk_elem_set(item, "action", "deny");
 	}
-	for (struct mk_elem *c = old != NULL ? mk_elem_first(old) : NULL; c != NULL; c = mk_elem_next(c))
-		mk_elem_adopt(list, mk_elem_copy(a, c));
+	addresses_fini(&blocked);
+	while (old != NULL && mk_elem_first(old) != NULL) {
+		struct mk_elem *item = mk_elem_first(old);
+		mk_elem_remove(old, item);
+		mk_elem_adopt(list, item);
+	}
 	for (struct mk_elem *c = mk_elem_first(list); c != NULL; c = mk_elem_next(c))
 		mk_elem_set_int(c, "order", order++);
 	if (old != NULL)
@@ -213,17 +235,21 @@ void document_block(struct mk_arena *a, struct mk_elem *d, const char *const *ji
 void document_unblock(struct mk_elem *d, const char *const *jid, uint32_t n)
 {
 	struct mk_elem *list = document_list(d, document_default(d));
+	struct addresses meant = { 0 };
 
 	if (list == NULL)
 		return;
+	meant.arena = mk_arena_new();
+	for (uint32_t k = 0; k < n; k++)
+		addresses_add(&meant, jid[k]);
 	for (struct mk_elem *c = mk_elem_first(list), *next; c != NULL; c = next) {
-		bool is_meant = n == 0 && item_blocks(c) != NULL;
+		const char *blocked = item_blocks(c);
 		next = mk_elem_next(c);
-		for (uint32_t k = 0; k < n && !is_meant; k++)
-			is_meant = mk_streq(item_blocks(c), jid[k]);
-		if (is_meant)
+		if (blocked != NULL && (n == 0 || addresses_have(&meant, blocked)))
 			mk_elem_remove(list, c);
 	}
+	addresses_fini(&meant);
+	mk_arena_free(&meant.arena);
 	if (mk_elem_first(list) == NULL)
 		remove_list(d, list);
 }

@@ -8,6 +8,7 @@
 #ifndef BLOCKING_DOCUMENT_H
 #define BLOCKING_DOCUMENT_H
 
+#include <meerkat/map.h>
 #include <meerkat/plugin.h>
 
 #define NS_PRIVACY  "jabber:iq:privacy"
@@ -30,7 +31,14 @@ uint16_t document_put(struct mk_arena *a, struct mk_elem *d, const struct mk_ele
 
 /* The address that an item blocks; NULL: it does something else. */
 const char *item_blocks(const struct mk_elem *item);
-bool document_blocks(const struct mk_elem *d, const char *jid);
+/* A set of addresses. Its nodes are in the arena, and it borrows the texts; call addresses_fini. */
+struct addresses { struct mk_arena *arena; struct mk_map map; };
+bool addresses_have(const struct addresses *a, const char *jid);
+/* false: the set has it already. */
+bool addresses_add(struct addresses *a, const char *jid);
+/* Adds the block list of d. */
+void addresses_add_blocked(struct addresses *a, const struct mk_elem *d);
+void addresses_fini(struct addresses *a);
 /* Calls fn for each. */
 void document_each_blocked(const struct mk_elem *d, void (*fn)(const char *jid, void *arg), void *arg);
 /* Prepared addresses, as JIDs. They come first in the list. */

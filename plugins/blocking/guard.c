@@ -6,6 +6,9 @@
  */
 #include "blocking.h"
 
+#include <meerkat/cluster.h>
+#include <meerkat/svc/rooms.h>
+
 #define NS_MUC_USER "http://jabber.org/protocol/muc#user"
 #define NS_ERRORS   "urn:xmpp:blocking:errors"
 
@@ -187,14 +190,21 @@ static uint32_t what_in(uint16_t match)
 	}
 }
 
-/* Who invites the user by a room (XEP-0045 7.8.2); a reference, or NULL. */
-static struct mk_jid *inviter_of(const struct mk_stanza *s)
+/*
+ * The user on whose behalf a room sends this message: who invites or declines (XEP-0045 7.8.2), or the
+ * author in a notice of a non-anonymous room. A reference, or NULL.
+ */
+static struct mk_jid *actor_of(const struct mk_elem *message)
 {
-	const struct mk_elem *x = mk_elem_child(mk_stanza_elem(s), "x", NS_MUC_USER);
-	const struct mk_elem *invite = x != NULL ? mk_elem_child(x, "invite", NULL) : NULL;
-	const char *from = invite != NULL ? mk_elem_attr(invite, "from") : NULL;
+	const struct mk_elem *x = mk_elem_child(message, "x", NS_MUC_USER), *e = NULL;
+	const char *from;
 	struct mk_jid *j = NULL;
 
+	if (x != NULL && (e = mk_elem_child(x, "invite", NULL)) == NULL)
+		e = mk_elem_child(x, "decline", NULL);
+	if (e == NULL)
+		e = mk_elem_child(message, "notice", MK_NS_ROOM_NOTICE);
+	from = e != NULL ? mk_elem_attr(e, "from") : NULL;
 	return from != NULL && mk_jid_parsez(from, &j) == 0 ? j : NULL;
 }
 
@@ -202,7 +212,7 @@ static enum mk_verdict judge_in(struct mk_inst *i, struct mk_ev_stanza *ev, cons
 {
 	struct mk_entity *e = mk_entity_find(ev->to);
 	uint32_t what = what_in(ev->match);
-	struct mk_jid *inviter;
+	struct mk_jid *actor;
 	bool is_allowed;
 
 	if (l == NULL)
@@ -217,11 +227,11 @@ static enum mk_verdict judge_in(struct mk_inst *i, struct mk_ev_stanza *ev, cons
 		ev->error = MK_ERR_SERVICE_UNAVAILABLE;
 		return MK_FAIL;
 	}
-	inviter = ev->match == MK_M_MESSAGE ? inviter_of(ev->stanza) : NULL;
-	if (inviter == NULL)
+	actor = ev->match == MK_M_MESSAGE ? actor_of(mk_stanza_elem(ev->stanza)) : NULL;
+	if (actor == NULL)
 		return MK_NEXT;
-	is_allowed = is_own(ev->to, inviter) || any_allows(l, e, ev->to, inviter, what);
-	mk_jid_unref(&inviter);
+	is_allowed = is_own(ev->to, actor) || any_allows(l, e, ev->to, actor, what);
+	mk_jid_unref(&actor);
 	if (is_allowed)
 		return MK_NEXT;
 	mk_metric_add(i, STOPPED_IN, 1);
@@ -275,7 +285,7 @@ static enum mk_verdict on_out(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	const struct lists *l = memory_last(ev->entity);
 	const struct mk_jid *from;
-	struct mk_jid *copied;
+	struct mk_jid *copied, *actor;
 	bool is_allowed;
 
 	if (l == NULL || mk_stanza_type(ev->stanza) == MK_TYPE_UNAVAILABLE)
@@ -283,6 +293,10 @@ static enum mk_verdict on_out(struct mk_inst *i, struct mk_ev_stanza *ev)
 	copied = is_own(ev->to, ev->from) ? copied_sender(ev->stanza) : NULL;
 	from = copied != NULL ? copied : ev->from;
 	is_allowed = is_own(ev->to, from) || session_allows(l, ev->session, from, what_in(ev->match));
+	actor = is_allowed && ev->match == MK_M_MESSAGE ? actor_of(mk_stanza_elem(ev->stanza)) : NULL;
+	if (actor != NULL && !is_own(ev->to, actor))
+		is_allowed = session_allows(l, ev->session, actor, MK_BLOCKING_MESSAGE_IN);
+	mk_jid_unref(&actor);
 	mk_jid_unref(&copied);
 	if (is_allowed)
 		return MK_NEXT;
@@ -364,9 +378,23 @@ static int knows(struct mk_inst *i, const struct mk_jid *account, const struct m
 	return owners_are_known(i) && !owners_may_have(account) ? 1 : -MK_EAGAIN;
 }
 
+/* Only the home node learns of an account's first list before the client has its answer. */
+static bool has_lists(struct mk_inst *i, const struct mk_jid *account)
+{
+	struct mk_jid *bare;
+	bool is_home;
+
+	if (!owners_are_known(i) || owners_may_have(account))
+		return true;
+	bare = mk_jid_to_bare(account);
+	is_home = mk_cluster_home(bare) == MK_CLUSTER_HERE;
+	mk_jid_unref(&bare);
+	return !is_home;
+}
+
 int guard_start(struct mk_inst *i)
 {
-	static const struct mk_blocking_svc service = { sizeof service, allows, check, knows };
+	static const struct mk_blocking_svc service = { sizeof service, allows, check, knows, has_lists };
 	int r = mk_on_stanza_deliver(i, MK_PRIO_GUARD - 10, MK_M_ALL | MK_M_SKIPS, on_deliver);
 
 	if (r >= 0)

@@ -171,6 +171,7 @@ static void test_the_block_list_is_a_part_of_the_default_list(void **state)
 {
 	static const char *const two[] = { "a@x.lit", "b@x.lit" };
 	struct mk_elem *d = document_new(a);
+	struct addresses left = { .arena = a };
 
 	(void)state;
 	document_block(a, d, two, 2);
@@ -178,8 +179,10 @@ static void test_the_block_list_is_a_part_of_the_default_list(void **state)
 	assert_string_equal(document_default(d), BLOCKING_LIST);
 	assert_int_equal(blocked(d), 2);
 	document_unblock(d, two, 1);
-	assert_false(document_blocks(d, "a@x.lit"));
-	assert_true(document_blocks(d, "b@x.lit"));
+	addresses_add_blocked(&left, d);
+	assert_false(addresses_have(&left, "a@x.lit"));
+	assert_true(addresses_have(&left, "b@x.lit"));
+	addresses_fini(&left);
 	/* Nothing is left of a list without items. */
 	document_unblock(d, NULL, 0);
 	assert_null(mk_elem_first(d));

@@ -11,6 +11,7 @@
 
 #include <meerkat/cluster.h>
 #include <meerkat/removal.h>
+#include <meerkat/svc/blocking.h>
 
 #define ASK_MS 10000
 #define SETTLE "settle"                /* to the home of a peer                 */
@@ -195,8 +196,22 @@ struct query {
 	bool is_room, sees_others;
 };
 
-static enum mk_store_status side_tell(struct mk_store *st, const struct side *s, int64_t since,
-	struct mk_elem *answer)
+/* Whether the user's lists let messages of a marker's author pass: 1, 0, or -MK_E... */
+static int accepts_author(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	struct mk_str author)
+{
+	struct mk_jid *from;
+	int r;
+
+	if (mk_jid_parse(author, &from) < 0)
+		return 1;
+	r = mk_blocking_check(i, st, user, from, MK_BLOCKING_MESSAGE_IN);
+	mk_jid_unref(&from);
+	return r;
+}
+
+static enum mk_store_status side_tell(struct mk_inst *i, struct mk_store *st, const struct mk_jid *me,
+	const struct side *s, int64_t since, struct mk_elem *answer)
 {
 	struct marker *m;
 	char stamp[32];
@@ -204,7 +219,14 @@ static enum mk_store_status side_tell(struct mk_store *st, const struct side *s,
 	enum mk_store_status status = markers_read(st, s, since, &m, &n);
 
 	for (uint32_t k = 0; status == MK_STORE_OK && k < n; k++) {
-		struct mk_elem *e = mk_elem_add(answer, "marker", NULL);
+		int accepts = accepts_author(i, st, me, m[k].from);
+		struct mk_elem *e;
+
+		if (accepts < 0)
+			return MK_STORE_RETRY;
+		if (accepts == 0)
+			continue;
+		e = mk_elem_add(answer, "marker", NULL);
 		mk_elem_set_str(e, "id", m[k].marked);
 		mk_elem_set_str(e, "from", m[k].from);
 		mk_elem_set_str(e, "type", m[k].type);
@@ -227,12 +249,11 @@ static int job(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	struct side theirs = { mk_jid_domain(q->peer), mk_jid_bare(me), q->thread, mk_jid_bare(q->peer) };
 	enum mk_store_status s = markers_settle(st);
 
-	(void)i;
 	mk_elem_set_str(answer, "peer", mk_jid_bare(q->peer));
 	if (s == MK_STORE_OK)
-		s = side_tell(st, &mine, q->since, answer);
+		s = side_tell(i, st, me, &mine, q->since, answer);
 	if (s == MK_STORE_OK && !q->is_room && q->sees_others)
-		s = side_tell(st, &theirs, q->since, answer);
+		s = side_tell(i, st, me, &theirs, q->since, answer);
 	if (s != MK_STORE_OK)
 		return -MK_EIO;
 	mk_iq_result(r, answer);

@@ -121,20 +121,18 @@ static int drop_full(struct mk_inst *i, struct mk_store *st, const struct mk_jid
 /* Those whose own block list (XEP-0191) has the one who adds them, or what he would be in the room. */
 static int drop_blocking(struct mk_inst *i, struct mk_store *st, const struct wish *w, struct affs *changes)
 {
-	struct mk_inst *inst;
-	const struct mk_blocking_svc *svc = w->by != NULL ? mk_service_get(i, "blocking", 1, &inst) : NULL;
 	struct mk_jid *there = NULL;
 	int may = 1;
 
-	if (svc == NULL || mk_jid_with_resource(w->room, mk_jid_bare(w->by), &there) < 0)
+	if (w->by == NULL || mk_jid_with_resource(w->room, mk_jid_bare(w->by), &there) < 0)
 		return 0;
 	for (uint32_t k = changes->n; may >= 0 && k-- > 0;) {
 		const struct mk_jid *user = changes->v[k].jid;
-		if (changes->v[k].was != AFF_NONE || mk_domain_type(user) == NULL)
+		if (changes->v[k].was != AFF_NONE)
 			continue;
-		may = svc->check(inst, st, user, w->by, MK_BLOCKING_MESSAGE_IN);
+		may = mk_blocking_check(i, st, user, w->by, MK_BLOCKING_MESSAGE_IN);
 		if (may == 1)
-			may = svc->check(inst, st, user, there, MK_BLOCKING_MESSAGE_IN);
+			may = mk_blocking_check(i, st, user, there, MK_BLOCKING_MESSAGE_IN);
 		if (may == 0)
 			affs_remove(changes, k);
 	}

@@ -71,7 +71,7 @@ static void add(void *arg, const struct mk_vcard_person *p)
 		page->is_form ? MK_NS_FORM : NS);
 
 	if (page->is_form) {
-		mk_form_add_field(item, "jid", NULL, NULL, p->jid);
+		mk_form_add_field(item, "jid", "jid-single", NULL, p->jid);
 		for (int f = 0; f < MK_VCARD_FIELD_COUNT; f++)
 			mk_form_add_value(mk_form_add_field(item, fields[f].name, NULL, NULL, NULL),
 				p->field[f]);
@@ -131,7 +131,8 @@ static int search(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	const struct search_conf *c = mk_inst_conf(i);
 	const struct mk_elem *query = mk_iq_payload(r), *form = mk_form_find(query, NULL);
 	struct mk_rsm rsm = { .size = sizeof rsm };
-	struct mk_vcard_search s = { .size = sizeof s, .limit = (uint32_t)c->matches };
+	struct mk_vcard_search s = { .size = sizeof s, .limit = (uint32_t)c->matches,
+		.asker = mk_iq_from(r) };
 	struct page p = { .r = r, .is_form = form != NULL };
 	struct mk_inst *vi;
 	const struct mk_vcard_svc *svc = mk_service_get(i, "vcard", 1, &vi);

@@ -6,6 +6,8 @@
  */
 #include "vcard.h"
 
+#include <meerkat/svc/blocking.h>
+
 static const struct mk_column vcard_columns[] = {
 	{ "domain", MK_TEXT, MK_COL_PARTITION },
 	{ "name", MK_TEXT, MK_COL_SORT },
@@ -149,6 +151,21 @@ static bool matches(const struct mk_vcard_person *p, const struct mk_vcard_searc
 	return true;
 }
 
+/* A person is found only by those who could read the vCard with a request: 1, 0, or -MK_E... */
+static int may_find(struct mk_inst *i, struct mk_store *st, const struct mk_vcard_search *s,
+	struct mk_str person)
+{
+	struct mk_jid *user;
+	int r;
+
+	if (s->size <= offsetof(struct mk_vcard_search, asker) || s->asker == NULL ||
+	    mk_jid_parse(person, &user) < 0)
+		return 1;
+	r = mk_blocking_check(i, st, user, s->asker, MK_BLOCKING_IQ_IN);
+	mk_jid_unref(&user);
+	return r;
+}
+
 int store_search(struct mk_inst *i, struct mk_store *st, struct mk_str domain,
 	const struct mk_vcard_search *s, void (*fn)(void *arg, const struct mk_vcard_person *p), void *arg,
 	bool *more_out)
@@ -162,7 +179,6 @@ int store_search(struct mk_inst *i, struct mk_store *st, struct mk_str domain,
 	struct mk_rows rows = { NULL, 0, true };
 	uint32_t found = 0;
 
-	(void)i;
 	if (range.search == NULL)
 		return -MK_EINVAL;
 	*more_out = false;
@@ -177,7 +193,10 @@ int store_search(struct mk_inst *i, struct mk_store *st, struct mk_str domain,
 			struct mk_str user = mk_value_str(&v[C_USER]);
 			struct mk_vcard_person p = { .jid = mk_arena_strndup(a, user.p, user.n) };
 			fields_split(mk_value_str(&v[C_FIELDS]), p.field);
-			if (!matches(&p, s))
+			r = matches(&p, s) ? may_find(i, st, s, user) : 0;
+			if (r < 0)
+				return r;
+			if (r == 0)
 				continue;
 			if (found == s->limit) {
 				*more_out = true;

@@ -4,6 +4,9 @@
  * What comes from clients, and what comes for an account, is checked by itself, before other plugins
  * see it. This service is for who sends something in a user's name: presence to contacts, events of
  * personal nodes. Functions take the instance that mk_service_get gave.
+ *
+ * A service that acts on one user for another one (adds her to a room, subscribes her to a node, shows her
+ * data) sends no stanza between the two. It calls mk_blocking_check first.
  */
 #ifndef MK_SVC_BLOCKING_H
 #define MK_SVC_BLOCKING_H
@@ -37,7 +40,60 @@ struct mk_blocking_svc {
 	 * only check() can tell. */
 	int (*knows)(struct mk_inst *i, const struct mk_jid *account, const struct mk_jid *other,
 		enum mk_blocking_what what);
+	/* Since 1.61, on workers and in jobs: false if the account is known to have no lists. */
+	bool (*has_lists)(struct mk_inst *i, const struct mk_jid *account);
 };
+
+struct mk_blocking_giver_ { const struct mk_blocking_svc *svc; struct mk_inst *inst; };
+
+static inline bool mk_blocking_take_(struct mk_inst *giver, const void *fns, void *arg)
+{
+	struct mk_blocking_giver_ *g = (struct mk_blocking_giver_ *)arg;
+
+	g->svc = (const struct mk_blocking_svc *)fns;
+	g->inst = giver;
+	return false;
+}
+
+/* The service of the account's own host type. svc is NULL if the account blocks nobody. */
+static inline struct mk_blocking_giver_ mk_blocking_find_(struct mk_inst *i, const struct mk_jid *account)
+{
+	struct mk_blocking_giver_ g = { NULL, NULL };
+
+	if (mk_jid_local(account).n != 0 && mk_domain_type(account) != NULL)
+		mk_service_each(i, mk_jid_domain(account), "blocking", 1, mk_blocking_take_, &g);
+	if (g.svc != NULL && g.svc->size > offsetof(struct mk_blocking_svc, has_lists) &&
+	    !g.svc->has_lists(g.inst, account))
+		g.svc = NULL;
+	return g;
+}
+
+/* Since 1.61, on workers and in jobs: false if mk_blocking_check would allow everybody, so that the caller
+ * needs no job. i is the caller's own instance. */
+static inline bool mk_blocking_needs_check(struct mk_inst *i, const struct mk_jid *account)
+{
+	return mk_blocking_find_(i, account).svc != NULL;
+}
+
+/*
+ * Since 1.61, in a job: whether the lists of account let `what` pass between it and other. 1, 0, -MK_EAGAIN
+ * or -MK_EIO. i is the caller's own instance. account may be any address: one that is not an account of
+ * this server, or whose host type does not run the service, allows everybody.
+ */
+static inline int mk_blocking_check(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+	const struct mk_jid *other, enum mk_blocking_what what)
+{
+	struct mk_blocking_giver_ g = mk_blocking_find_(i, account);
+	struct mk_jid *bare;
+	int r;
+
+	if (g.svc == NULL)
+		return 1;
+	bare = mk_jid_to_bare(account);
+	r = g.svc->check(g.inst, st, bare, other, what);
+	mk_jid_unref(&bare);
+	return r;
+}
 
 MK_END_DECLS
 #endif

@@ -53,7 +53,8 @@ struct mk_room_notices_svc {
 	enum mk_room_audience (*wants)(struct mk_inst *i, const struct mk_stanza *s, uint32_t members);
 };
 
-/* The attribute 'role' of <notice/>; its attribute 'members' is as in wants(). */
+/* The attribute 'role' of <notice/>; its attribute 'members' is as in wants(). Since 1.61, a
+ * non-anonymous room names the author in 'from'. */
 enum mk_room_notice {
 	MK_ROOM_NOTICE_NONE,           /* the message is no notice              */
 	MK_ROOM_NOTICE_AUTHOR,         /* the member wrote it                   */

@@ -40,6 +40,8 @@ struct mk_vcard_search {
 	struct mk_str after, before;
 	bool backward;
 	uint32_t limit;
+	/* Since 1.61: who searches, or NULL. People who block this address are left out. */
+	const struct mk_jid *asker;
 };
 
 struct mk_vcard_svc {
