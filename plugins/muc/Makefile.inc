@@ -7,7 +7,8 @@ modules_muc_so_SOURCES = plugins/muc/activity.c plugins/muc/activity.h plugins/m
 	plugins/muc/owner.c plugins/muc/portable.c plugins/muc/presence.c plugins/muc/register.c plugins/muc/retract.c \
 	plugins/muc/room.c plugins/muc/room.h plugins/muc/rules.c plugins/muc/rules.h \
 	plugins/muc/slow.c plugins/muc/slow.h plugins/muc/store.c \
-	plugins/muc/visit.c plugins/muc/voice.c plugins/muc/watch.c plugins/muc/notice.c
+	plugins/muc/visit.c plugins/muc/voice.c plugins/muc/watch.c plugins/muc/notice.c \
+	plugins/muc/tombstone.c
 modules_muc_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
 modules_muc_so_CFLAGS = $(PLUGIN_CFLAGS) $(GNUTLS_CFLAGS)
 modules_muc_so_LDFLAGS = $(PLUGIN_LINK)

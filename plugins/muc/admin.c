@@ -292,7 +292,7 @@ void affils_tell(struct room *r, const struct room_change *c, const struct mk_ji
 		tell_by_message(r, a);
 		if (a->affil == AFFIL_MEMBER && r->conf.is_members_only)
 			invitation_send(r, by, a->jid, NULL, mk_strz(a->reason), NULL);
-		else if (a->affil != a->was && !mk_jid_bare_eq(a->jid, by))
+		else if (a->affil != a->was && !a->is_unwelcome && !mk_jid_bare_eq(a->jid, by))
 			tell_outsider(r, a);
 	}
 }

@@ -2,7 +2,7 @@
  * muc/archive.c - a room's archive (XEP-0313 5.1.4), kept by whoever offers
  * svc:archive/1
  *
- * Messages of rooms that last and are set to be logged are appended as they are sent,
+ * Messages of rooms that are set to be logged are appended as they are sent,
  * with their author's real address beside them; who may not know it doesn't get to
  * see it. What a room gives to those who enter after it was read again from storage
  * is the end of its archive. All is at the room's home but what says "job".
@@ -25,7 +25,7 @@ bool archive_is_offered(struct mk_inst *i)
 
 bool room_is_archived(const struct room *r)
 {
-	return r->is_stored && r->conf.is_logged && archive_is_offered(r->inst);
+	return room_has_archive(r) && r->conf.is_logged && archive_is_offered(r->inst);
 }
 
 /* Settings of the room decide, and whether there is a plugin that keeps archives, which an
@@ -162,6 +162,50 @@ int archive_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *r
 	return svc != NULL ? svc->erase(archive, st, room) : 0;
 }
 
+static void ignore(void *arg, const struct mk_archive_entry *e) { (void)arg, (void)e; }
+
+int archive_erase_leftover(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room)
+{
+	struct mk_inst *archive;
+	const struct mk_archive_svc *svc = service(i, &archive);
+	int n = svc != NULL ? svc->recent(archive, st, room, 0, 1, ignore, NULL) : 0;
+
+	return n > 0 ? svc->erase(archive, st, room) : n;
+}
+
+struct dropped { struct mk_entity *entity; struct mk_jid *room; };
+
+static void drop_work(struct mk_inst *i, struct mk_store *st, void *data)
+{
+	const struct dropped *d = data;
+
+	if (archive_erase(i, st, d->room) < 0)
+		mk_log(i, MK_WARN, "the archive of a temporary room could not be erased", "room=%s",
+			mk_jid_full(d->room));
+}
+
+static void drop_done(struct mk_inst *i, void *data)
+{
+	struct dropped *d = data;
+
+	(void)i;
+	mk_entity_release(d->entity);
+	mk_jid_unref(&d->room);
+	mk_free(d);
+}
+
+void archive_drop(struct room *r)
+{
+	struct dropped *d;
+
+	if (!r->conf.has_temporary_archive)
+		return;
+	d = mk_alloc(sizeof *d);
+	*d = (struct dropped){ r->entity, mk_jid_ref(r->jid) };
+	mk_entity_hold(r->entity);
+	mk_job(r->inst, drop_work, drop_done, d);
+}
+
 /* ---- after a crash ------------------------------------------------------------------- */
 
 bool archive_recover(struct room *r, const struct mk_ev_stanza *ev)
@@ -174,7 +218,7 @@ bool archive_recover(struct room *r, const struct mk_ev_stanza *ev)
 	if (mk_elem_child(mk_stanza_elem(ev->stanza), "archived", MK_NS_ARCHIVED) == NULL ||
 	    !mk_jid_eq(ev->from, ev->to))
 		return false;
-	svc = r != NULL && r->is_stored ? service(r->inst, &archive) : NULL;
+	svc = r != NULL && room_has_archive(r) ? service(r->inst, &archive) : NULL;
 	if (svc == NULL || !svc->append_again(archive, ev, &e))
 		return true;           /* the room is gone, or archives are         */
 	/* The history, which was read from storage, may have it. */
@@ -231,7 +275,7 @@ enum mk_verdict archive_iq(struct mk_inst *i, struct room *r, struct mk_iq_req *
 
 	if (r == NULL)
 		mk_iq_error(q, MK_ERR_ITEM_NOT_FOUND, NULL);
-	else if (svc == NULL || !r->is_stored)
+	else if (svc == NULL || !room_has_archive(r))
 		mk_iq_error(q, MK_ERR_SERVICE_UNAVAILABLE, NULL);
 	else if (!may_read(r, mk_iq_from(q)))
 		mk_iq_error(q, MK_ERR_FORBIDDEN, NULL);

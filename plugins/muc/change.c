@@ -6,7 +6,9 @@
  * Rooms that are not persistent have no rows, and change in memory at once; one that
  * becomes persistent is written whole.
  */
-#include "room.h"
+#include "admin.h"
+
+#include <meerkat/svc/blocking.h>
 
 #define TOO_MANY "You own as many rooms as you are allowed to."
 
@@ -82,7 +84,10 @@ struct work {
 	struct room *room;
 	struct room_change *change;
 	struct mk_entity *entity;
+	const struct mk_jid *by;       /* who asks; borrowed from the request   */
 	int err;
+	uint16_t refusal;              /* if err is -MK_ELIMIT or -MK_EPERM: the stanza error */
+	const char *refusal_text;
 	room_iq_done_fn *iq_done;
 	room_ev_done_fn *ev_done;
 };
@@ -137,18 +142,97 @@ static int check_owned(struct mk_store *st, const struct room *r, const struct r
 	return err < 0 ? err : n >= (uint64_t)conf->max_rooms ? -MK_ELIMIT : 0;
 }
 
-/* Job. */
-static int write_change(struct mk_store *st, const struct room *r, const struct room_change *c)
+static int refuse(struct work *w, int err, uint16_t error, const char *text)
 {
+	w->refusal = error;
+	w->refusal_text = text;
+	return err;
+}
+
+/* ---- block lists ------------------------------------------------------------------------- */
+
+/* Operators ask from the room's own address. */
+static bool may_be_unwelcome(const struct work *w, const struct affil_change *f)
+{
+	return !mk_jid_bare_eq(w->by, w->room->jid) && !mk_jid_bare_eq(w->by, f->jid) &&
+	       mk_blocking_needs_check(w->room->inst, f->jid);
+}
+
+/* Job. A member gets the room's messages in the inbox and by push, so a blocked user can't make one. */
+static int drop_unwelcome(struct work *w, struct mk_store *st)
+{
+	struct affil_change **at = &w->change->affils, *f;
+	bool has_dropped = false;
+
+	while ((f = *at) != NULL) {
+		int accepts = !may_be_unwelcome(w, f) ? 1
+			: mk_blocking_check(w->room->inst, st, f->jid, w->by, MK_BLOCKING_MESSAGE_IN);
+
+		if (accepts < 0)
+			return accepts;
+		f->is_unwelcome = accepts == 0;
+		if (!f->is_unwelcome || f->affil < AFFIL_MEMBER || f->was >= AFFIL_MEMBER) {
+			at = &f->next;
+			continue;
+		}
+		*at = f->next;
+		if (f->next != NULL)
+			f->next->since = f->since;
+		mk_jid_unref(&f->jid);
+		has_dropped = true;
+	}
+	return has_dropped && affils_leave_owner(w->room, w->change) != 0
+		? refuse(w, -MK_EPERM, MK_ERR_CONFLICT, NULL) : 0;
+}
+
+/* ---- the job ----------------------------------------------------------------------------- */
+
+static bool needs_job(const struct work *w)
+{
+	for (const struct affil_change *f = w->change->affils; f != NULL; f = f->next)
+		if (may_be_unwelcome(w, f))
+			return true;
+	return must_write(w->room, w->change) && !is_nothing(w->change);
+}
+
+/* Job: prepares the first write of a room that becomes persistent. */
+static int claim_address(struct work *w, struct mk_store *st)
+{
+	const struct room *r = w->room;
+	const struct room_change *c = w->change;
+	int err = c->is_created_by_user ? tombstone_check(r->inst, st, r->jid, c->affils->jid, NULL) : 0;
+
+	if (err == -MK_EPERM)
+		return refuse(w, err, MK_ERR_GONE, TOMBSTONE_TEXT);
+	if (err == 0 && !c->is_moved)
+		err = check_owned(st, r, c);
+	if (err == -MK_ELIMIT)
+		return refuse(w, err, MK_ERR_RESOURCE_CONSTRAINT, TOO_MANY);
+	if (err == 0 && !c->is_moved)
+		err = store_erase(r->inst, st, r->jid, r->conf.has_temporary_archive);
+	return err < 0 ? err : tombstone_erase(st, r->jid);
+}
+
+/* Job. */
+static int write_change(struct work *w, struct mk_store *st)
+{
+	const struct room *r = w->room;
+	const struct room_change *c = w->change;
 	int err;
 
 	if (mk_claim_domain(r->jid).n == 0)
 		return -MK_ECLOSED;    /* the domain is gone, and its rows          */
-	if (c->is_destroyed || !lasts(r, c))
-		return store_erase(r->inst, st, r->jid);
-	if (!r->is_stored && !c->is_moved && ((err = check_owned(st, r, c)) < 0 ||
-	    (err = store_erase(r->inst, st, r->jid)) < 0))
+	err = drop_unwelcome(w, st);
+	if (err < 0 || !must_write(r, c) || is_nothing(c))
 		return err;
+	if (c->is_destroyed)
+		err = tombstone_write(r->inst, st, r->jid, w->by, c->venue, c->reason);
+	else if (lasts(r, c) && !r->is_stored)
+		err = claim_address(w, st);
+	if (err < 0)
+		return err;
+	if (c->is_destroyed || !lasts(r, c))
+		return store_erase(r->inst, st, r->jid, c->conf != NULL && c->conf->has_temporary_archive);
 	return store_write(st, r, c);
 }
 
@@ -194,12 +278,13 @@ static void take_over(struct room *r, struct room_change *c)
 	}
 }
 
-static struct work *work_new(struct room *r, struct room_change *c)
+static struct work *work_new(struct room *r, struct room_change *c, const struct mk_jid *by)
 {
 	struct work *w = mk_arena_alloc(c->arena, sizeof *w);
 
 	w->room = r;
 	w->change = c;
+	w->by = by;
 	w->entity = r->entity;
 	w->err = -MK_ECLOSED;
 	r->changing++;
@@ -218,7 +303,7 @@ static struct room *work_over(struct work *w, struct mk_inst *i)
 			room_free(r);
 		return NULL;
 	}
-	if (w->err == -MK_ELIMIT) {
+	if (w->refusal != 0) {
 		mk_metric_add(i, REFUSED, 1);
 	} else if (w->err < 0) {
 		mk_metric_add(i, FAILED, 1);
@@ -245,9 +330,9 @@ static int iq_write(struct mk_inst *i, struct mk_iq_req *q, struct mk_store *st)
 	struct work *w = *mk_iq_data(q);
 
 	(void)i;
-	w->err = write_change(st, w->room, w->change);
-	if (w->err == -MK_ELIMIT)
-		mk_iq_error(q, MK_ERR_RESOURCE_CONSTRAINT, TOO_MANY);
+	w->err = write_change(w, st);
+	if (w->refusal != 0)
+		mk_iq_error(q, w->refusal, w->refusal_text);
 	return w->err;
 }
 
@@ -271,10 +356,10 @@ static void iq_written(struct mk_inst *i, struct mk_iq_req *q, int err)
 enum mk_verdict room_change_iq(struct room *r, struct mk_iq_req *q, struct room_change *c,
 	room_iq_done_fn *done)
 {
-	struct work *w = work_new(r, c);
+	struct work *w = work_new(r, c, mk_iq_from(q));
 
 	w->iq_done = done;
-	if (must_write(r, c) && !is_nothing(c)) {
+	if (needs_job(w)) {
 		*mk_iq_data(q) = w;
 		return mk_iq_job_then(q, iq_write, iq_written);
 	}
@@ -291,7 +376,7 @@ static void ev_write(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store
 
 	(void)i;
 	(void)ev;
-	w->err = write_change(st, w->room, w->change);
+	w->err = write_change(w, st);
 }
 
 static enum mk_verdict ev_written(struct mk_inst *i, struct mk_ev_stanza *ev, void *data)
@@ -300,8 +385,8 @@ static enum mk_verdict ev_written(struct mk_inst *i, struct mk_ev_stanza *ev, vo
 	struct room *r = work_over(w, i);
 	int err = r == NULL && w->err >= 0 ? -MK_ECLOSED : w->err;
 
-	if (err == -MK_ELIMIT)
-		room_refuse(i, ev->stanza, ev->to, MK_ERR_RESOURCE_CONSTRAINT, TOO_MANY);
+	if (w->refusal != 0)
+		room_refuse(i, ev->stanza, ev->to, w->refusal, w->refusal_text);
 	else if (err < 0)
 		room_refuse(i, ev->stanza, ev->to, MK_ERR_INTERNAL_SERVER_ERROR, NULL);
 	w->ev_done(r, ev, w->change, err);
@@ -312,10 +397,10 @@ static enum mk_verdict ev_written(struct mk_inst *i, struct mk_ev_stanza *ev, vo
 enum mk_verdict room_change_ev(struct room *r, struct mk_ev_stanza *ev, struct room_change *c,
 	room_ev_done_fn *done)
 {
-	struct work *w = work_new(r, c);
+	struct work *w = work_new(r, c, ev->from);
 
 	w->ev_done = done;
-	if (must_write(r, c) && !is_nothing(c))
+	if (needs_job(w))
 		return mk_ev_job_then(ev, ev_write, ev_written, w);
 	w->err = 0;
 	r = work_over(w, r->inst);

@@ -128,7 +128,7 @@ static int failure(struct mk_cmd *cmd, const struct mk_jid *room, const struct m
 		{ "item-not-found", -MK_ENOENT }, { "conflict", -MK_ECONFLICT },
 		{ "resource-constraint", -MK_ELIMIT }, { "jid-malformed", -MK_EJID },
 		{ "internal-server-error", -MK_EAGAIN }, { "forbidden", -MK_EPERM },
-		{ "not-allowed", -MK_EPERM },
+		{ "not-allowed", -MK_EPERM }, { "gone", -MK_ECONFLICT },
 	};
 	const struct mk_elem *e = mk_elem_child(answer, "error", NULL);
 	struct mk_str text = mk_elem_child_text(e, "text", NS_STANZAS);
@@ -281,6 +281,7 @@ enum mk_verdict operator_make(struct mk_inst *i, struct mk_iq_req *q, const char
 	room_change_affil(c, r, bare, AFFIL_OWNER, NULL, NULL);
 	room_change_conf(c, r)->is_persistent = true;
 	c->unlocks = true;
+	c->is_created_by_user = mk_elem_attr(mk_iq_payload(q), "for") != NULL;
 	mk_jid_unref(&bare);
 	mk_jid_unref(&full);
 	return room_change_iq(r, q, c, made);

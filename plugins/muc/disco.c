@@ -70,7 +70,7 @@ static void number_field(struct mk_elem *x, const char *var, const char *label, 
 	char text[24];
 
 	snprintf(text, sizeof text, "%lld", (long long)n);
-	mk_form_add_field(x, var, NULL, label, text);
+	mk_form_add_field(x, var, "text-single", label, text);
 }
 
 /* XEP-0502: of what all may see and enter (7). */
@@ -85,7 +85,8 @@ static void activity_info(struct room *r, struct mk_elem *x)
 	if (mean < 0)
 		return;
 	snprintf(text, sizeof text, "%.2f", mean);
-	mk_form_add_field(x, "{urn:xmpp:muc-activity}message-activity", NULL, "Messages per hour", text);
+	mk_form_add_field(x, "{urn:xmpp:muc-activity}message-activity", "text-single", "Messages per hour",
+		text);
 }
 
 static void room_info(struct room *r, struct mk_elem *query)
@@ -119,23 +120,25 @@ static void room_info(struct room *r, struct mk_elem *query)
 	x = mk_form_add(query, "result", NS_MUC "#roominfo");
 	if (hats_hash(r->hats, hats))
 		mk_form_add_field(x, "hats#hash", "text-single", "Hats hash", hats);
-	mk_form_add_field(x, "muc#roominfo_description", NULL, "Description",
+	mk_form_add_field(x, "muc#roominfo_description", "text-single", "Description",
 		c->desc != NULL ? c->desc : "");
-	mk_form_add_field(x, "muc#roominfo_subject", NULL, "Current discussion topic",
+	mk_form_add_field(x, "muc#roominfo_subject", "text-single", "Current discussion topic",
 		r->subject != NULL ? r->subject : "");
 	mk_form_add_field(x, "muc#roomconfig_changesubject", "boolean", "Subject can be modified",
 		c->occupants_set_subject ? "1" : "0");
 	number_field(x, "muc#roominfo_occupants", "Number of occupants", r->by_nick.count);
 	if (c->lang != NULL)
-		mk_form_add_field(x, "muc#roominfo_lang", NULL, "Language of discussion", c->lang);
+		mk_form_add_field(x, "muc#roominfo_lang", "text-single", "Language of discussion", c->lang);
 	number_field(x, "muc#maxhistoryfetch", "Maximum number of history messages",
 		c->history);
 	number_field(x, "muc#roominfo_slow_mode_duration", "Seconds between messages of one user",
 		c->slow_mode_s);
 	if (c->pubsub != NULL) {
-		mk_form_add_field(x, "muc#roomconfig_pubsub", NULL, "Associated pubsub node", c->pubsub);
+		mk_form_add_field(x, "muc#roomconfig_pubsub", "text-single", "Associated pubsub node",
+			c->pubsub);
 		/* Its name before XEP-0045 1.35.5. */
-		mk_form_add_field(x, "muc#roominfo_pubsub", NULL, "Associated pubsub node", c->pubsub);
+		mk_form_add_field(x, "muc#roominfo_pubsub", "text-single", "Associated pubsub node",
+			c->pubsub);
 	}
 	avatar_info(r, x);
 	activity_info(r, x);

@@ -468,6 +468,11 @@ uint16_t form_apply(const struct mk_elem *x, const struct config_limits *l,
 		if (*text_out != NULL)
 			return MK_ERR_NOT_ACCEPTABLE;
 	}
+	/* The service's default for logging applies to persistent rooms only. */
+	if (c->is_persistent)
+		c->has_temporary_archive = false;
+	else if (l->has_archive && c->is_logged && mk_form_field(x, ROOM("enablelogging")) != NULL)
+		c->has_temporary_archive = true;
 	*text_out = apply_protection(x, was_protected, c);
 	if (*text_out != NULL)
 		return MK_ERR_NOT_ACCEPTABLE;

@@ -28,6 +28,7 @@ struct config {
 	int64_t slow_mode_s;           /* XEP-0500; 0: off                      */
 	bool is_persistent, is_public, is_members_only, is_moderated;
 	bool is_logged;                /* kept in the archive: status 170, 171  */
+	bool has_temporary_archive;    /* not persistent, but an owner has enabled logging */
 	bool strangers_speak;          /* in a moderated room, without affiliation */
 	bool several_clients;          /* of one user under one nickname        */
 	bool occupants_set_subject, members_invite;

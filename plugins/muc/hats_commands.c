@@ -111,7 +111,7 @@ static void add_item(void *arg, const struct mk_jid *jid, const char *uri, const
 	struct mk_elem *item = mk_elem_add(arg, "item", MK_NS_FORM);
 
 	if (jid != NULL)
-		mk_form_add_field(item, "hats#jid", NULL, NULL, mk_jid_full(jid));
+		mk_form_add_field(item, "hats#jid", "jid-single", NULL, mk_jid_full(jid));
 	mk_form_add_field(item, "hats#title", NULL, NULL, title);
 	mk_form_add_field(item, "hats#uri", NULL, NULL, uri);
 	if (hue != NULL)
@@ -126,10 +126,10 @@ static void send_list(const struct room *r, struct mk_iq_req *q, enum command n)
 		n == LIST ? MK_STR("Hats List") : MK_STR("Assigned Hats List"));
 	reported = mk_elem_add(x, "reported", MK_NS_FORM);
 	if (n == LIST_ASSIGNED)
-		mk_form_add_field(reported, "hats#jid", NULL, NULL, NULL);
-	mk_form_add_field(reported, "hats#title", NULL, NULL, NULL);
-	mk_form_add_field(reported, "hats#uri", NULL, NULL, NULL);
-	mk_form_add_field(reported, "hats#hue", NULL, NULL, NULL);
+		mk_form_add_field(reported, "hats#jid", "jid-single", "User Address", NULL);
+	mk_form_add_field(reported, "hats#title", "text-single", "Hat Title", NULL);
+	mk_form_add_field(reported, "hats#uri", "text-single", "Hat URI", NULL);
+	mk_form_add_field(reported, "hats#hue", "text-single", "Hat Hue", NULL);
 	hats_each(r->hats, n == LIST_ASSIGNED, add_item, x);
 	mk_iq_result(q, c);
 }

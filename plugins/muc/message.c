@@ -8,6 +8,8 @@
  */
 #include "room.h"
 
+#include <meerkat/svc/blocking.h>
+
 #include <stdlib.h>
 
 #include <meerkat/sid.h>
@@ -612,6 +614,34 @@ static bool is_for_account(const struct mk_elem *payload)
 	return mk_streq(ns, "vcard-temp") || mk_streq(ns, "http://jabber.org/protocol/pubsub");
 }
 
+/* A request to an account whose block list has to be read first. The room does not wait for that. */
+struct guarded { struct mk_stanza *request; struct asked *asked; int accepts; };
+
+static void guarded_work(struct mk_inst *i, struct mk_store *st, void *data)
+{
+	struct guarded *g = data;
+
+	g->accepts = mk_blocking_check(i, st, mk_stanza_to(g->request), g->asked->from, MK_BLOCKING_IQ_IN);
+}
+
+/* A blocked user gets the answer of an occupant who has no vCard, which does not reveal who that is. */
+static void guarded_done(struct mk_inst *i, void *data)
+{
+	struct guarded *g = data;
+
+	if (g->accepts == 1) {
+		mk_iq_ask(i, &g->request, ASK_MS, on_answer, g->asked);
+	} else {
+		struct mk_stanza *refusal = mk_stanza_error(g->request,
+			g->accepts == 0 ? MK_ERR_SERVICE_UNAVAILABLE : MK_ERR_INTERNAL_SERVER_ERROR, NULL);
+
+		on_answer(i, refusal, g->asked);
+		mk_stanza_unref(&refusal);
+		mk_stanza_unref(&g->request);
+	}
+	mk_free(g);
+}
+
 static void ask(struct room *r, struct seat *s, const struct occupant *to, struct mk_ev_stanza *ev)
 {
 	const struct mk_elem *payload = mk_elem_first(mk_stanza_elem(ev->stanza));
@@ -629,6 +659,13 @@ static void ask(struct room *r, struct seat *s, const struct occupant *to, struc
 	mk_elem_adopt(mk_stanza_root(q), mk_elem_copy(mk_stanza_arena(q), payload));
 	mk_jid_unref(&real);
 	mk_jid_unref(&self);
+	if (is_for_account(payload) && mk_blocking_needs_check(r->inst, to->seats->jid)) {
+		struct guarded *g = mk_alloc(sizeof *g);
+
+		*g = (struct guarded){ q, a, -MK_ECLOSED };
+		mk_job(r->inst, guarded_work, guarded_done, g);
+		return;
+	}
 	mk_iq_ask(r->inst, &q, ASK_MS, on_answer, a);
 }
 

@@ -57,6 +57,10 @@ static const struct mk_conf_item items[] = {
 		"Number of messages that a new room shows to new occupants."),
 	MK_CONF_MS(struct muc_conf, hibernate, "10m", "1s..",
 		"How long an empty room stays in memory."),
+	MK_CONF_MS(struct muc_conf, keep_destroyed, "90d", "0s..",
+		"How long the address of a destroyed persistent room is reserved, so that a bookmark does "
+		"not create the room again. The owner who destroyed it, admins and operators can create it. "
+		"0: not at all."),
 	MK_CONF_MS(struct muc_conf, grace, "1m", "1s..",
 		"How long users of a cluster's node that is lost stay in a room. Who comes back by then "
 		"was never away for the others."),

@@ -59,11 +59,13 @@ static struct mk_stanza *notice_new(const struct sending *x, enum mk_room_notice
 	struct mk_stanza *s = mk_stanza_derive(x->record);
 	struct mk_elem *root = mk_stanza_root(s), *e;
 
-	/* The author's address stays with the room, which may be anonymous. */
+	/* The author's address stays with an anonymous room. */
 	mk_elem_remove(root, mk_elem_child(root, "notice", MK_NS_ROOM_NOTICE));
 	e = mk_elem_add(root, "notice", MK_NS_ROOM_NOTICE);
 	mk_elem_set_int(e, "role", role);
 	mk_elem_set_int(e, "members", x->members);
+	if (x->room->conf.whois == WHOIS_ANYONE)       /* for the member's block list */
+		mk_elem_set_str(e, "from", mk_jid_bare(x->author));
 	return s;
 }
 

@@ -51,10 +51,13 @@ static void owner_get(struct room *r, struct mk_iq_req *q)
 	struct config_limits l = muc_limits(r->inst);
 	struct mk_elem *query = mk_elem_new(mk_iq_arena(q), "query", NS_MUC_OWNER);
 	struct mk_str local = mk_jid_local(r->jid);
+	struct config shown = r->conf;
 
+	/* The form of a locked room proposes the default. Later it shows what the room does. */
+	shown.is_logged = shown.is_logged && (r->is_locked || room_has_archive(r));
 	collect_affil(r, AFFIL_ADMIN, &admins);
 	collect_affil(r, AFFIL_OWNER, &owners);
-	form_build(query, mk_arena_strndup(mk_iq_arena(q), local.p, local.n), &r->conf, &l, &admins,
+	form_build(query, mk_arena_strndup(mk_iq_arena(q), local.p, local.n), &shown, &l, &admins,
 		&owners);
 	form_jids_clear(&admins);
 	form_jids_clear(&owners);
@@ -155,7 +158,7 @@ static void configured(struct room *r, struct mk_iq_req *q, struct room_change *
 	/* Those who must leave are told why first. */
 	was_archived = r->is_known_archived;
 	archive_tell(r);
-	/* A temporary room isn't archived, whatever it is set to: that is a change like others. */
+	/* If archiving neither starts nor ends with it, it is a change like others. */
 	if (d->logging_changes && was_archived == r->is_known_archived && d->codes[0] == 0)
 		d->codes[0] = 104;
 	if (d->codes[0] != 0)
@@ -230,6 +233,8 @@ static enum mk_verdict end_room(struct room *r, struct mk_iq_req *q, struct mk_s
 	if (reason.n != 0)
 		e->reason = mk_arena_strndup(c->arena, reason.p, reason.n);
 	c->is_destroyed = true;
+	c->venue = e->alternative;
+	c->reason = e->reason;
 	c->data = e;
 	return room_change_iq(r, q, c, ended);
 }

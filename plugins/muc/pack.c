@@ -102,6 +102,7 @@ static void state_unpack(struct room *r, struct mk_unpack *u)
 	r->is_stored = mk_unpack_int(u, 0, 1);
 	r->is_locked = mk_unpack_int(u, 0, 1);
 	r->is_known_archived = mk_unpack_int(u, 0, 1);
+	r->conf.has_temporary_archive = r->is_known_archived && !r->is_stored;
 	r->subject = text_unpack(u);
 	r->subject_nick = text_unpack(u);
 	r->subject_id = text_unpack(u);

@@ -28,7 +28,7 @@ static int find(struct mk_inst *i, struct mk_store *st, const struct mk_jid *roo
 	error = mk_elem_child(answer, "error", NULL);
 	if (error == NULL || mk_elem_child(error, "item-not-found", NS_STANZAS) == NULL)
 		return -MK_EAGAIN;
-	return mk_portable_is_trial(p) ? 0 : store_erase(i, st, room);
+	return mk_portable_is_trial(p) ? 0 : store_erase(i, st, room, false);
 }
 
 /* ---- what a room here can have -------------------------------------------------------------------- */

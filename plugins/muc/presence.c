@@ -341,6 +341,7 @@ static void destroy(struct room *r, const char *alternative, const char *passwor
 	/* To each only that he himself is out: who else is can be told (10.9). */
 	room_occupants_each(r, destroy_one, &d);
 	mk_arena_free(&a);
+	archive_drop(r);
 	room_close(r);
 }
 
@@ -569,22 +570,13 @@ static void created(struct room *r, struct mk_ev_stanza *ev, struct room_change 
 		room_check(r);
 }
 
-static enum mk_verdict create(struct mk_inst *i, struct mk_ev_stanza *ev)
+static enum mk_verdict create_now(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	const struct muc_conf *c = mk_inst_conf(i);
 	struct mk_jid *owner;
 	struct room_change *change;
 	struct room *r;
 
-	if (!may_create(i, ev->from)) {
-		room_refuse(i, ev->stanza, ev->to, MK_ERR_NOT_ALLOWED, "You may not create rooms "
-			"here.");
-		return MK_DONE;
-	}
-	if (!nick_is_ok(c, mk_jid_resource(ev->to))) {
-		room_refuse(i, ev->stanza, ev->to, MK_ERR_NOT_ACCEPTABLE, NULL);
-		return MK_DONE;
-	}
 	r = room_open(i, mk_entity_find(ev->to));
 	owner = mk_jid_to_bare(ev->from);
 	mk_metric_add(i, CREATED, 1);
@@ -602,6 +594,55 @@ static enum mk_verdict create(struct mk_inst *i, struct mk_ev_stanza *ev)
 	change->unlocks = true;
 	mk_jid_unref(&owner);
 	return room_change_ev(r, ev, change, created);
+}
+
+struct address_check { int err; struct tombstone tombstone; };
+
+/* Job. If the server stopped while a temporary room had this address, its archive is still there. */
+static void check_address(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st, void *data)
+{
+	struct address_check *k = data;
+	struct mk_jid *room = mk_jid_to_bare(ev->to);
+
+	k->err = tombstone_check(i, st, room, ev->from, &k->tombstone);
+	if (k->err == 0)
+		k->err = archive_erase_leftover(i, st, room);
+	mk_jid_unref(&room);
+}
+
+static enum mk_verdict address_checked(struct mk_inst *i, struct mk_ev_stanza *ev, void *data)
+{
+	struct address_check *k = data;
+	struct room *r = room_peek(mk_entity_find(ev->to));
+	int err = k->err;
+
+	if (err == -MK_EPERM)
+		tombstone_refuse(i, ev, &k->tombstone);
+	else if (err < 0)
+		room_refuse(i, ev->stanza, ev->to, MK_ERR_INTERNAL_SERVER_ERROR, NULL);
+	tombstone_clear(&k->tombstone);
+	mk_free(k);
+	if (err < 0)
+		return MK_DONE;
+	return r != NULL ? presence_handle(i, r, ev) : create_now(i, ev);
+}
+
+static enum mk_verdict create(struct mk_inst *i, struct mk_ev_stanza *ev)
+{
+	struct address_check *k;
+
+	if (!may_create(i, ev->from)) {
+		room_refuse(i, ev->stanza, ev->to, MK_ERR_NOT_ALLOWED, "You may not create rooms "
+			"here.");
+		return MK_DONE;
+	}
+	if (!nick_is_ok(mk_inst_conf(i), mk_jid_resource(ev->to))) {
+		room_refuse(i, ev->stanza, ev->to, MK_ERR_NOT_ACCEPTABLE, NULL);
+		return MK_DONE;
+	}
+	k = mk_alloc(sizeof *k);
+	k->err = -MK_ECLOSED;
+	return mk_ev_job_then(ev, check_address, address_checked, k);
 }
 
 /* ---- nicknames (7.6) ----------------------------------------------------------------- */

@@ -196,7 +196,7 @@ enum mk_verdict moderate_iq(struct mk_inst *i, struct room *r, struct mk_iq_req 
 	m->reason = reason;
 	m->room = mk_jid_ref(r->jid);
 	*mk_iq_data(q) = m;
-	if (r->is_stored && archive_is_offered(i))
+	if (room_has_archive(r) && archive_is_offered(i))
 		return mk_iq_job_then(q, moderate_archive, moderated);
 	moderated(i, q, 0);
 	return MK_DONE;
@@ -253,7 +253,7 @@ void message_retract(struct room *r, const struct occupant *o, const struct mk_s
 		return;
 	occupant_id_text(r, o, author);
 	history_remove(r, id, author);
-	if (!r->is_stored || !archive_is_offered(r->inst))
+	if (!room_has_archive(r) || !archive_is_offered(r->inst))
 		return;
 	t = mk_alloc(sizeof *t);
 	t->room = mk_jid_ref(r->jid);

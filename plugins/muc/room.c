@@ -310,6 +310,7 @@ void room_check(struct room *r)
 	if (r->seats_n != 0) {
 		mk_timer_stop(&r->idle);
 	} else if (!r->is_stored && r->changing == 0) {
+		archive_drop(r);
 		room_close(r);
 	} else if (r->idle == NULL) {
 		r->idle = mk_timer_start(r->inst, c->hibernate, hibernate, r);
@@ -644,7 +645,7 @@ static void set_by(struct mk_elem *root, const struct mk_jid *room, const char *
 		mk_elem_set(e, "type", type);
 }
 
-void room_refuse(struct mk_inst *i, const struct mk_stanza *s, const struct mk_jid *to,
+struct mk_stanza *room_refusal(struct mk_inst *i, const struct mk_stanza *s, const struct mk_jid *to,
 	uint16_t error, const char *text)
 {
 	struct mk_stanza *answer = mk_stanza_error(s, error, text), *whole;
@@ -653,7 +654,7 @@ void room_refuse(struct mk_inst *i, const struct mk_stanza *s, const struct mk_j
 	const char *type = NULL;
 
 	if (answer == NULL)
-		return;
+		return NULL;
 	room = mk_jid_to_bare(to);
 	whole = mk_stanza_new(mk_stanza_kind(s), "error", to, mk_stanza_from(s));
 	root = mk_stanza_root(whole);
@@ -675,7 +676,16 @@ void room_refuse(struct mk_inst *i, const struct mk_stanza *s, const struct mk_j
 	mk_stanza_unref(&answer);
 	mk_jid_unref(&room);
 	mk_metric_add(i, REFUSED, 1);
-	mk_send(&whole);
+	return whole;
+}
+
+void room_refuse(struct mk_inst *i, const struct mk_stanza *s, const struct mk_jid *to,
+	uint16_t error, const char *text)
+{
+	struct mk_stanza *answer = room_refusal(i, s, to, error, text);
+
+	if (answer != NULL)
+		mk_send(&answer);
 }
 
 void room_refuse_iq(struct mk_iq_req *q, uint16_t error, const char *text)

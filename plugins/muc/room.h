@@ -9,6 +9,7 @@
  * pack.c       a room on its way to another process
  * change.c     changes that last: written, then taken over into memory
  * store.c      rows: reading and writing them
+ * tombstone.c  keeps the address of a destroyed room from being created again
  * heir.c       the room's copy on another node, which opens it if this one is lost
  * merge.c      a room that two nodes had
  * absent.c     clients of who was at home on a lost node
@@ -90,6 +91,7 @@ struct muc_conf {
 	int64_t max_affiliations;      /* of one room                           */
 	int64_t history, new_history;  /* messages that a room keeps: most; new */
 	int64_t hibernate;             /* ms without occupants                  */
+	int64_t keep_destroyed;        /* ms that a tombstone lasts             */
 	int64_t grace;                 /* ms for clients of a lost node         */
 	bool tells_affiliations;       /* whose changed, outside: status 101    */
 	int64_t max_message, max_presence;     /* bytes; 0 = any                */
@@ -290,6 +292,9 @@ void occupant_send(const struct occupant *o, struct mk_stanza *s);
  * joining: with <x xmlns='…/muc'/>. Nothing if it may not be answered. */
 void room_refuse(struct mk_inst *i, const struct mk_stanza *s, const struct mk_jid *to,
 	uint16_t error, const char *text);
+/* That answer, open and not sent yet; or NULL. */
+struct mk_stanza *room_refusal(struct mk_inst *i, const struct mk_stanza *s, const struct mk_jid *to,
+	uint16_t error, const char *text);
 /* The same for a request. */
 void room_refuse_iq(struct mk_iq_req *q, uint16_t error, const char *text);
 /* A message of type groupchat from the room to all: <x xmlns='…#user'> with these
@@ -437,6 +442,7 @@ struct affil_change {
 	uint8_t affil, was;            /* before this change                    */
 	const char *nick, *reason;     /* of the arena; as they shall be        */
 	int64_t since, until;          /* the versions that it leads from and to */
+	bool is_unwelcome;             /* the user blocks who makes the change  */
 };
 /*
  * What is to be. Made on the worker, written in a job that holds the room (so
@@ -455,6 +461,8 @@ struct room_change {
 	const char *vcard, *avatar;    /* NULL: none                            */
 	bool unlocks;
 	bool is_destroyed;             /* all rows of the room go               */
+	const char *venue, *reason;    /* of a destruction, or NULL             */
+	bool is_created_by_user;       /* refused at a tombstone; affils begins with that user */
 	bool is_moved;                 /* from another server: its archive is there, no limit counts */
 	void *data;                    /* the maker's                           */
 };
@@ -474,6 +482,9 @@ void room_change_affil(struct room_change *c, const struct room *r, const struct
  * is changed, and the request or stanza is answered so by the caller of done: done only
  * cleans up. r is NULL in done if it went meanwhile (err set). c is freed afterwards.
  * Return what these return.
+ *
+ * A user who blocks the sender of the request is not made a member, admin or owner: those entries are
+ * removed from c->affils before it is written.
  */
 typedef void room_iq_done_fn(struct room *r, struct mk_iq_req *q, struct room_change *c, int err);
 enum mk_verdict room_change_iq(struct room *r, struct mk_iq_req *q, struct room_change *c,
@@ -487,8 +498,8 @@ enum mk_verdict room_change_ev(struct room *r, struct mk_ev_stanza *ev, struct r
 
 /* In a job: 0, -MK_EAGAIN, -MK_EIO. What c changes of r; all of r if it is not stored yet. */
 int  store_write(struct mk_store *st, const struct room *r, const struct room_change *c);
-/* All rows of a room, and its archive. */
-int  store_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room);
+/* All rows of a room, and its archive unless keeps_archive. */
+int  store_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room, bool keeps_archive);
 
 /* A message with a body was sent to all: counted, and written every ten minutes at most. */
 void room_spoke(struct room *r);
@@ -519,9 +530,33 @@ int  store_owned(struct mk_store *st, const struct mk_jid *room, const struct mk
 int  removal_start(struct mk_inst *i);
 extern const struct mk_table *const muc_tables[];
 
+/* ---- tombstone.c --------------------------------------------------------------------- */
+
+#define TOMBSTONE_TEXT "This room was destroyed."
+struct tombstone { char *venue, *reason; };    /* may be NULL               */
+
+extern const struct mk_table tombstone_table;
+/* In jobs: 0, -MK_EAGAIN or -MK_EIO. by: who destroys the room; venue and reason may be NULL. */
+int  tombstone_write(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	const struct mk_jid *by, const char *venue, const char *reason);
+int  tombstone_erase(struct mk_store *st, const struct mk_jid *room);
+/* Also -MK_EPERM: who may not create the room. Then *out (may be NULL) is set, for tombstone_clear. */
+int  tombstone_check(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	const struct mk_jid *who, struct tombstone *out);
+void tombstone_clear(struct tombstone *t);
+/* Answers a presence with <gone/>. */
+void tombstone_refuse(struct mk_inst *i, const struct mk_ev_stanza *ev, const struct tombstone *t);
+
 /* ---- archive.c ----------------------------------------------------------------------- */
 
 bool archive_is_offered(struct mk_inst *i);
+/* Whether the room can have archived messages, also if it archives no new ones. */
+static inline bool room_has_archive(const struct room *r)
+{
+	return r->is_stored || r->conf.has_temporary_archive;
+}
+/* The temporary room is about to end: erases its archive in a job, for which its entity is held. */
+void archive_drop(struct room *r);
 /* Whether what is said there is archived now. */
 bool room_is_archived(const struct room *r);
 /* Tells all if archiving has started or ended since they were last told (10.2.1). */
@@ -543,6 +578,8 @@ struct recalled { struct mk_stanza *stanza; int64_t time_ms; };
 int  archive_recent(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
 	uint32_t most, struct recalled **out, uint32_t *n_out);
 int  archive_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room);
+/* The same for an address that rarely has an archive: it reads first, and writes only if there is one. */
+int  archive_erase_leftover(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room);
 
 /* ---- heir.c -------------------------------------------------------------------------- */
 

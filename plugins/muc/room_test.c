@@ -41,6 +41,7 @@ void occupant_stale(struct occupant *o) { (void)o; }
 bool arrival_keep(const struct seat *s, struct mk_stanza *st) { (void)s; (void)st; return false; }
 void arrivals_moved(struct room *r, struct occupant *o, uint32_t from) { (void)r; (void)o; (void)from; }
 void arrival_move(struct seat *s, struct occupant *to) { (void)s; (void)to; }
+void archive_drop(struct room *r) { (void)r; }
 void activity_save(struct room *r) { (void)r; }
 void arrival_end(struct seat *s) { (void)s; }
 int room_pack(const struct room *r, struct mk_pack *p) { (void)r; (void)p; return 0; }

@@ -101,7 +101,7 @@ static const struct mk_table activity_table = {
 	.addresses = MK_ADDRESSES({ "room messages", MK_ADDRESS_NONE, NULL }),
 };
 const struct mk_table *const muc_tables[] = { &room_table, &affil_table, &vcard_table,
-	&activity_table, &nicks_table, NULL };
+	&activity_table, &nicks_table, &tombstone_table, NULL };
 
 enum { MOST_WRITES = 9000, ROWS = 1000 };
 
@@ -260,6 +260,8 @@ struct mk_str store_pack(struct mk_arena *a, const struct room *r)
 	row_pack(e, room_columns, v);
 	mk_elem_set_int(e, "locked", r->is_locked);
 	mk_elem_set_int(e, "persistent", r->conf.is_persistent);
+	if (r->conf.has_temporary_archive)
+		mk_elem_set(e, "temporary_archive", "1");
 	mk_elem_set(e, "vcard", r->vcard);
 	mk_elem_set(e, "avatar", r->avatar);
 	room_affils_each(r, pack_affil, &(struct packing){ e, r });
@@ -451,6 +453,7 @@ static struct loaded *unpack(struct mk_inst *i, const struct mk_jid *room, const
 	row_unpack(a, e, room_columns, v);
 	take_row(l, v);
 	l->conf.is_persistent = mk_streq(mk_elem_attr(e, "persistent"), "1");
+	l->conf.has_temporary_archive = mk_elem_attr(e, "temporary_archive") != NULL;
 	l->is_locked = mk_streq(mk_elem_attr(e, "locked"), "1");
 	l->vcard = mk_elem_attr(e, "vcard") != NULL ? mk_strdup(mk_elem_attr(e, "vcard")) : NULL;
 	l->avatar = mk_elem_attr(e, "avatar") != NULL ? mk_strdup(mk_elem_attr(e, "avatar")) : NULL;
@@ -749,7 +752,7 @@ static void batch_one(struct affil_entry *e, void *arg)
 	batch_affil(x->b, x->r, e->jid, e->affil, e->nick, e->reason);
 }
 
-int store_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *jid)
+int store_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *jid, bool keeps_archive)
 {
 	struct mk_str room = mk_strz(mk_jid_full(jid));
 	struct mk_value key = mk_text(mk_claim_domain(jid));
@@ -771,6 +774,8 @@ int store_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *jid
 		s = mk_delete_range(st, &affil_table, &key, &range, &n);
 	if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
 		return failure(s);
+	if (keeps_archive)
+		return 0;
 	watch_gone(i, st, jid);
 	return archive_erase(i, st, jid);
 }

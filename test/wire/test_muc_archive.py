@@ -167,13 +167,15 @@ def test_nothing_is_left_when_the_room_ends(stage):
     room.settled(x)
     assert room.destroy(stage.owner).get("type") == "result"
     x.until(lambda e: name(e) == "presence" and e.get("type") == "unavailable")
-    room.create(x, "x", persistentroom=1, enablelogging=1)
+    stage.owner.until(lambda e: name(e) == "presence" and e.get("type") == "unavailable")
+    room.create(stage.owner, "owner", persistentroom=1, enablelogging=1)
+    room.join(x, "x")
     assert room.query(x)[1] == {}
     # The same when it stops to be persistent.
     room.say(x, "again")
     room.settled(x)
-    room.configure(x, persistentroom=0)
-    room.configure(x, persistentroom=1)
+    room.configure(stage.owner, persistentroom=0)
+    room.configure(stage.owner, persistentroom=1)
     assert room.query(x)[1] == {}
 
 
@@ -191,17 +193,48 @@ def test_none_without_logging(stage):
     assert [text(m, "body") for m in room.query(x)[1].values()] == ["from now on"]
 
 
+def test_a_temporary_room_archives_if_its_owner_enables_logging(stage):
+    room = stage.room()
+    owner = stage.owner
+    assert room.config(owner)["muc#roomconfig_enablelogging"] == ["0"] and MAM not in room.disco(owner)[1]
+    room.said(owner, "before")
+    room.configure(owner, enablelogging=1)
+    assert room.config(owner)["muc#roomconfig_enablelogging"] == ["1"] and MAM in room.disco(owner)[1]
+    room.said(owner, "temporary")
+    room.configure(owner, persistentroom=1)
+    room.said(owner, "persistent")
+    room.configure(owner, persistentroom=0, enablelogging=1)
+    assert [text(m, "body") for m in room.archive(owner).values()] == ["temporary", "persistent"]
+    room.leave(owner)
+    room.create(owner, "owner", enablelogging=1)
+    assert room.archive(owner) == {}
+
+
+def test_the_archive_of_a_temporary_room_outlives_an_upgrade_but_no_crash(make_server, connect):
+    s = make_server()
+    stage = Stage(s, s.account, connect)
+    room = stage.room(enablelogging=1)
+    room.said(stage.owner, "before")
+    s.ctl("upgrade", "--strict")
+    room.said(stage.owner, "after")
+    assert [text(m, "body") for m in room.archive(stage.owner).values()] == ["before", "after"]
+    s.restart(hard=True)
+    stranger = stage.person("stranger")
+    room.create(stranger, enablelogging=1)
+    assert room.archive(stranger) == {}
+
+
 def status_messages(got):
     return [codes(m) for m in got if name(m) == "message" and not bodies([m]) and codes(m)]
 
 
 def test_occupants_hear_when_archiving_starts_and_ends(stage):
     """10.2.1: 170 and 171 when what is said is archived from now on, or no longer, whatever
-    change has led to it; who set the field in a temporary room has started nothing."""
+    change has led to it."""
     room, x = stage.populated("x", persistentroom=0, enablelogging=0)
     for config, told in (
-            (dict(enablelogging=1), {104}),
-            (dict(persistentroom=1), {170, 104}),
+            (dict(enablelogging=1), {170}),
+            (dict(persistentroom=1), {104}),
             (dict(enablelogging=0), {171}),
             (dict(enablelogging=1), {170}),
             (dict(persistentroom=0), {171, 104})):

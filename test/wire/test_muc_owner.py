@@ -320,8 +320,7 @@ def test_destroying(muc):
     assert muc.owner.answer("begone").get("type") == "result"
     assert [presences(g) for g in room.settled(x, y, muc.owner)] == [[], [], []]
     assert error(room.owner_iq(muc.owner, "get")) == ("cancel", "item-not-found")
-    z = muc.person("z")
-    assert 201 in room.join(z).codes
+    assert error(room.refused(muc.person("z"))) == ("cancel", "gone")
 
 
 def test_destroying_without_words(muc):
@@ -346,5 +345,6 @@ def test_destroyed_affiliations_are_gone(muc):
     x = muc.person("x")
     room.set(muc.owner, affiliation="outcast", jid=x.bare)
     room.destroy(muc.owner)
-    room.create(x)
-    assert room.jids(x, "outcast") == [] and room.jids(x, "owner") == [x.bare]
+    room.settled(muc.owner)
+    room.create(muc.owner, "owner")
+    assert room.jids(muc.owner, "outcast") == [] and room.jids(muc.owner, "owner") == [muc.owner.bare]

@@ -1,0 +1,202 @@
+/*
+ * muc/tombstone.c - keeps the address of a destroyed persistent room from being created again
+ *
+ * Members who were offline still have the room in their bookmarks. Without a tombstone, the first of them
+ * to log in would create an open room at the address, and the others would join it. For `keep_destroyed`,
+ * only the owner who destroyed the room, the service's administrators and operators can create it.
+ *
+ * A tombstone has two rows. The first has an empty `jid`. The second names the owner, so that the removal
+ * of that account erases only the owner's right. All functions but tombstone_refuse run in jobs.
+ */
+#include "room.h"
+
+enum { T_DOMAIN, T_ROOM, T_JID, T_USER, T_TIME, T_VENUE, T_REASON, T_COLUMNS };
+static const struct mk_column columns[] = {
+	{ "domain", MK_TEXT, MK_COL_PARTITION },
+	{ "room", MK_TEXT, MK_COL_SORT },
+	{ "jid", MK_TEXT, MK_COL_SORT },           /* empty, or the owner       */
+	{ "user", MK_TEXT, MK_COL_INDEX },         /* the same, to look for     */
+	{ "time", MK_INT, 0 },                     /* ms since 1970             */
+	{ "venue", MK_TEXT, 0 },                   /* the successor, or empty   */
+	{ "reason", MK_TEXT, 0 },
+	{ 0 }
+};
+const struct mk_table tombstone_table = {
+	.size = sizeof tombstone_table, .version = 1, .name = "muc_tombstone", .columns = columns,
+	.user = "user",
+	.addresses = MK_ADDRESSES(
+		{ "jid", MK_ADDRESS_ERASED, NULL },
+		{ "room venue reason", MK_ADDRESS_NONE, NULL }),
+};
+
+enum { SWEPT_ROWS = 100 };
+
+static int failure(enum mk_store_status s)
+{
+	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
+}
+
+static void key_make(struct mk_value *v, const struct mk_jid *room, struct mk_str jid)
+{
+	v[T_DOMAIN] = mk_text(mk_claim_domain(room));
+	v[T_ROOM] = mk_text(mk_jid_bare(room));
+	v[T_JID] = mk_text(jid);
+}
+
+static bool has_expired(const struct muc_conf *c, const struct mk_value *row)
+{
+	return mk_wall_ms() - row[T_TIME].as.i >= c->keep_destroyed;
+}
+
+/* Deletes the expired rows of one range. After an error, a later call deletes them. */
+static void sweep(const struct muc_conf *c, struct mk_store *st, const struct mk_value *domain,
+	const struct mk_range *range)
+{
+	struct mk_write w[SWEPT_ROWS];
+	struct mk_rows rows;
+	uint32_t n = 0;
+
+	if (mk_query(st, &tombstone_table, domain, range, &rows) != MK_STORE_OK)
+		return;
+	for (uint32_t k = 0; k < rows.n && n < SWEPT_ROWS; k++)
+		if (has_expired(c, rows.row[k].v))
+			w[n++] = (struct mk_write){ MK_WRITE_DELETE, &tombstone_table, rows.row[k].v,
+				MK_ANY };
+	if (n != 0)
+		mk_batch(st, w, n, NULL);
+}
+
+/* Each new tombstone pays for the removal of expired ones on both sides of it. */
+static void sweep_around(const struct muc_conf *c, struct mk_store *st, const struct mk_value *key)
+{
+	sweep(c, st, key, &(struct mk_range){ .size = sizeof(struct mk_range), .after = key + T_ROOM,
+		.limit = SWEPT_ROWS });
+	sweep(c, st, key, &(struct mk_range){ .size = sizeof(struct mk_range), .before = key + T_ROOM,
+		.limit = SWEPT_ROWS, .backward = true });
+}
+
+/* 1 if the owner has as many tombstones as `max_rooms` allows, else 0 or -MK_E... */
+static int has_too_many(const struct muc_conf *c, struct mk_store *st, const struct mk_value *key,
+	struct mk_str owner)
+{
+	const struct mk_value equals[T_COLUMNS] = { [T_USER] = mk_text(owner) };
+	struct mk_range range = { .size = sizeof range, .equals = equals, .limit = SWEPT_ROWS };
+	uint64_t n = 0;
+	int err;
+
+	if (c->max_rooms == 0)
+		return 0;
+	sweep(c, st, key, &range);
+	range.limit = 0;
+	err = failure(mk_count_rows(st, &tombstone_table, key, &range, &n));
+	return err < 0 ? err : n >= (uint64_t)c->max_rooms;
+}
+
+int tombstone_erase(struct mk_store *st, const struct mk_jid *room)
+{
+	struct mk_str name = mk_jid_bare(room);
+	const struct mk_value before[] = {
+		mk_textz(mk_arena_printf(mk_store_arena(st), "%.*s\x01", (int)name.n, name.p)),
+		mk_textz("") };
+	struct mk_value key[T_COLUMNS];
+	struct mk_range owners = { .size = sizeof owners, .after = key + T_ROOM, .before = before };
+	uint64_t n;
+	int err;
+
+	key_make(key, room, MK_STR_NONE);
+	err = failure(mk_delete(st, &tombstone_table, key));
+	return err < 0 ? err : failure(mk_delete_range(st, &tombstone_table, key, &owners, &n));
+}
+
+int tombstone_write(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	const struct mk_jid *by, const char *venue, const char *reason)
+{
+	const struct muc_conf *c = mk_inst_conf(i);
+	bool is_operator = mk_jid_bare_eq(by, room);
+	struct mk_value rows[2][T_COLUMNS];
+	struct mk_write w[2];
+	int err;
+
+	for (int k = 0; k < 2; k++) {
+		key_make(rows[k], room, k == 0 ? MK_STR_NONE : mk_jid_bare(by));
+		rows[k][T_USER] = rows[k][T_JID];
+		rows[k][T_TIME] = mk_int(mk_wall_ms());
+		rows[k][T_VENUE] = mk_textz(k == 0 ? venue : NULL);
+		rows[k][T_REASON] = mk_textz(k == 0 ? reason : NULL);
+		w[k] = (struct mk_write){ MK_WRITE_PUT, &tombstone_table, rows[k], MK_ANY };
+	}
+	sweep_around(c, st, rows[0]);
+	if (c->keep_destroyed == 0)
+		return 0;
+	err = is_operator || is_service_admin(c, by) ? 0 : has_too_many(c, st, rows[0], mk_jid_bare(by));
+	if (err == 1)
+		mk_log(i, MK_NOTICE, "a destroyed room's address is not reserved, because its owner has "
+			"destroyed max_rooms rooms", "room=%s user=%s", mk_jid_full(room), mk_jid_full(by));
+	if (err != 0)
+		return err < 0 ? err : 0;
+	return failure(mk_batch(st, w, is_operator ? 1 : 2, NULL));
+}
+
+static char *text_or_null(const struct mk_value *v)
+{
+	struct mk_str s = mk_value_str(v);
+
+	return s.n != 0 ? mk_strndup(s.p, s.n) : NULL;
+}
+
+int tombstone_check(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	const struct mk_jid *who, struct tombstone *out)
+{
+	const struct muc_conf *c = mk_inst_conf(i);
+	struct mk_value key[T_COLUMNS];
+	struct mk_row row, owner;
+	enum mk_store_status s;
+
+	if (c->keep_destroyed == 0 || is_service_admin(c, who))
+		return 0;
+	key_make(key, room, MK_STR_NONE);
+	s = mk_get(st, &tombstone_table, key, &row);
+	if (s != MK_STORE_OK || has_expired(c, row.v))
+		return failure(s);
+	key_make(key, room, mk_jid_bare(who));
+	s = mk_get(st, &tombstone_table, key, &owner);
+	if (s != MK_STORE_NOTFOUND)
+		return failure(s);
+	if (out != NULL)
+		*out = (struct tombstone){ text_or_null(&row.v[T_VENUE]), text_or_null(&row.v[T_REASON]) };
+	return -MK_EPERM;
+}
+
+void tombstone_clear(struct tombstone *t)
+{
+	mk_free(t->venue);
+	mk_free(t->reason);
+}
+
+/* Appends an address as the path of an XMPP URI (RFC 5122 2.2). */
+static void add_uri(struct mk_elem *e, const char *jid)
+{
+	mk_elem_text_add(e, MK_STR("xmpp:"));
+	while (*jid != '\0') {
+		size_t n = strcspn(jid, " \"#%<>?\\^`{|}");
+
+		mk_elem_text_add(e, (struct mk_str){ jid, n });
+		jid += n;
+		if (*jid != '\0')
+			mk_elem_text_add(e, mk_strz(mk_arena_printf(mk_turn_arena(), "%%%02X", *jid++)));
+	}
+	mk_elem_text_add(e, MK_STR("?join"));
+}
+
+void tombstone_refuse(struct mk_inst *i, const struct mk_ev_stanza *ev, const struct tombstone *t)
+{
+	struct mk_stanza *s = room_refusal(i, ev->stanza, ev->to, MK_ERR_GONE,
+		t->reason != NULL ? t->reason : TOMBSTONE_TEXT);
+
+	if (s == NULL)
+		return;
+	if (t->venue != NULL)          /* RFC 6120 8.3.3.5                      */
+		add_uri(mk_elem_child(mk_elem_child(mk_stanza_root(s), "error", NULL), "gone", NS_STANZAS),
+			t->venue);
+	mk_send(&s);
+}
