@@ -6,6 +6,7 @@
  */
 #include "pubsub.h"
 
+#include <meerkat/svc/blocking.h>
 #include <meerkat/svc/roster.h>
 
 bool call_begin(struct call *c, struct mk_inst *i, struct mk_store *st, const struct mk_jid *jid,
@@ -28,6 +29,18 @@ bool is_admin(struct call *c)
 		if (mk_str_eqz(mk_jid_bare(c->by), conf->admins.v[k]))
 			return true;
 	return false;
+}
+
+int accepts_asker(struct call *c, const char *jid)
+{
+	struct mk_jid *user;
+	int r;
+
+	if (c->by == NULL || mk_jid_parsez(jid, &user) < 0)
+		return 1;
+	r = mk_blocking_check(c->inst, c->st, user, c->by, MK_BLOCKING_MESSAGE_IN);
+	mk_jid_unref(&user);
+	return r;
 }
 
 int affil_of(struct call *c, const struct node *n, struct mk_str bare, enum affil *out)

@@ -30,13 +30,12 @@ static int may_see(struct call *c, const struct node *n, bool *out)
 	return err;
 }
 
-static int add_node(struct call *c, const struct node *n, struct mk_elem *query)
+static int add_node(struct call *c, const struct node *n, struct mk_elem *query, bool *is_seen)
 {
 	struct mk_elem *item;
-	bool is_seen;
-	int err = may_see(c, n, &is_seen);
+	int err = may_see(c, n, is_seen);
 
-	if (err < 0 || !is_seen)
+	if (err < 0 || !*is_seen)
 		return err;
 	item = mk_elem_add(query, "item", NULL);
 	mk_elem_set(item, "jid", mk_jid_full(c->at.jid));
@@ -81,13 +80,24 @@ static int add_nodes(struct call *c, const struct node *collection, struct mk_el
 		limit = (uint32_t)rsm.max;
 	if (rsm.after.n != 0)
 		after = mk_arena_strndup(c->arena, rsm.after.p, rsm.after.n);
-	if (limit > 0)
+	/* At an account, a page names no hidden node, not even as its cursor. */
+	while (err == 0 && limit > 0) {
+		n = 0;
 		err = read_nodes(c, collection, after, limit, &nodes, &n, &more);
-	for (uint32_t k = 0; err == 0 && k < n; k++) {
-		if (collection != NULL || nodes[k].config.collections.n == 0)
-			err = add_node(c, &nodes[k], query);
-		last = nodes[k].name;
-		first = first != NULL ? first : last;
+		for (uint32_t k = 0; err == 0 && k < n; k++) {
+			bool is_seen = false;
+
+			if (collection != NULL || nodes[k].config.collections.n == 0)
+				err = add_node(c, &nodes[k], query, &is_seen);
+			after = nodes[k].name;
+			if (!is_seen && c->at.is_account)
+				continue;
+			last = after;
+			first = first != NULL ? first : last;
+			limit--;
+		}
+		if (!more || !c->at.is_account)
+			break;
 	}
 	if (err == 0 && (more || rsm.is_given))
 		mk_rsm_write(query, mk_strz(first), mk_strz(last), -1, -1);
@@ -128,7 +138,7 @@ static int add_subscribers(struct call *c, const struct node *n, struct mk_elem 
 	if (err < 0 || n->config.access == ACCESS_AUTHORIZE || count >= MOST_COUNTED)
 		return err;
 	snprintf(text, sizeof text, "%" PRIu64, count);
-	mk_form_add_field(form, "pubsub#num_subscribers", NULL, NULL, text);
+	mk_form_add_field(form, "pubsub#num_subscribers", "text-single", NULL, text);
 	return 0;
 }
 
@@ -146,19 +156,19 @@ static int add_info(struct call *c, const struct node *n, struct mk_elem *query)
 	x = mk_form_add(query, "result", FORM_META);
 	config_meta(x, &n->config);
 	mk_time_format(time, n->created_ms);
-	mk_form_add_field(x, "pubsub#creation_date", NULL, NULL, time);
+	mk_form_add_field(x, "pubsub#creation_date", "text-single", NULL, time);
 	if (c->at.is_account) {
-		mk_form_add_field(x, "pubsub#owner", NULL, NULL, mk_jid_full(c->at.jid));
+		mk_form_add_field(x, "pubsub#owner", "jid-multi", NULL, mk_jid_full(c->at.jid));
 		return 0;
 	}
-	mk_form_add_field(x, "pubsub#creator", NULL, NULL, n->creator);
+	mk_form_add_field(x, "pubsub#creator", "jid-single", NULL, n->creator);
 	err = add_subscribers(c, n, x);
 	if (err == 0)
 		err = affils_read(c, n->name, NULL, &a, &count);
 	for (enum affil of = AFFIL_OWNER; err == 0 && of >= AFFIL_PUBLISHER; of--) {
 		bool by_right = of == AFFIL_OWNER && n->creator != NULL;
 		struct mk_elem *f = mk_form_add_field(x, of == AFFIL_OWNER ? "pubsub#owner"
-			: "pubsub#publisher", NULL, NULL, NULL);
+			: "pubsub#publisher", "jid-multi", NULL, NULL);
 		for (uint32_t k = 0; k < count; k++) {
 			by_right = by_right && !mk_streq(a[k].jid, n->creator);
 			if (a[k].affil == of)
@@ -264,7 +274,8 @@ static void account_work(struct mk_inst *i, struct mk_store *st, void *data)
 		mk_elem_remove(q->query, mk_elem_first(q->query));
 	if (err == 0)
 		err = add_all(&c, q->query);
-	if (err == 0)
+	/* XEP-0030 8: an account that does not exist has an empty list of items, also at a node. */
+	if (err == 0 || (err == REFUSED && !knows_him && mk_elem_is(q->query, NULL, NS_ITEMS)))
 		return;
 	mk_stanza_unref(&q->answer);
 	q->answer = mk_stanza_error(q->request, err != REFUSED ? MK_ERR_INTERNAL_SERVER_ERROR

@@ -331,22 +331,69 @@ void config_read(struct config *c, struct mk_arena *a, struct mk_str rest, bool 
 
 #define PREFIX "pubsub#"
 
-static void add_field(struct mk_elem *x, struct mk_arena *a, const struct config *c,
-	const struct option *o, bool is_form)
+/* The type that XEP-0060 16.4 or XEP-0248 registers for an option. */
+static const char *type_of(const struct option *o)
 {
 	static const char *const types[] = { [IS_BOOL] = "boolean", [IS_WORD] = "list-single",
 		[IS_COUNT] = "text-single", [IS_TEXT] = "text-single", [IS_TEXTS] = "text-multi" };
+
+	switch (o->offset) {
+	case offsetof(struct config, language):  return "list-single";
+	case offsetof(struct config, groups):    return "list-multi";
+	case offsetof(struct config, contacts):
+	case offsetof(struct config, whitelist): return "jid-multi";
+	default:                                 return types[o->kind];
+	}
+}
+
+/* Client libraries refuse a whole form if a jid-multi field has a value that is no address. */
+static bool fits_type(const struct option *o, struct mk_str v)
+{
+	struct mk_jid *jid = NULL;
+	bool fits = !mk_streq(type_of(o), "jid-multi") || mk_jid_parse(v, &jid) == 0;
+
+	mk_jid_unref(&jid);
+	return fits;
+}
+
+static void add_words(struct mk_elem *f, struct mk_arena *a, const char *words, const char *except)
+{
+	struct mk_str w;
+
+	for (int64_t n = 0; (w = word_at(words, n)).n != 0; n++)
+		if (except == NULL || !mk_str_eqz(w, except))
+			mk_form_add_option(f, NULL, mk_arena_strndup(a, w.p, w.n));
+}
+
+/* A list that takes any value (XEP-0122 3.2.2) offers its current values, and for a language common ones. */
+static void add_open_options(struct mk_elem *f, struct mk_arena *a, const struct config *c,
+	const struct option *o)
+{
+	struct mk_elem *validate = mk_elem_add(f, "validate", "http://jabber.org/protocol/xdata-validate");
+
+	mk_elem_set(validate, "datatype", "xs:string");
+	mk_elem_add(validate, "open", NULL);
+	for (uint32_t n = 0; n < count(c, o); n++)
+		mk_form_add_option(f, NULL, value(a, c, o, n).p);
+	if (o->kind == IS_TEXT)
+		add_words(f, a, "ar|de|en|es|fr|hi|it|ja|ko|nl|pl|pt|ru|tr|uk|zh", c->language);
+}
+
+static void add_field(struct mk_elem *x, struct mk_arena *a, const struct config *c,
+	const struct option *o, bool is_form)
+{
 	char var[64] = PREFIX;
 	struct mk_elem *f;
 
 	memcpy(var + sizeof PREFIX - 1, o->name, strlen(o->name) + 1);
-	f = mk_form_add_field(x, var, is_form ? types[o->kind] : NULL, is_form ? o->label : NULL, NULL);
-	for (int64_t n = 0; is_form && o->kind == IS_WORD && word_at(o->words, n).n != 0; n++) {
-		struct mk_str w = word_at(o->words, n);
-		mk_form_add_option(f, NULL, mk_arena_strndup(a, w.p, w.n));
-	}
+	f = mk_form_add_field(x, var, type_of(o), is_form ? o->label : NULL, NULL);
 	for (uint32_t n = 0; n < count(c, o); n++)
-		mk_form_add_value(f, value(a, c, o, n));
+		if (fits_type(o, value(a, c, o, n)))
+			mk_form_add_value(f, value(a, c, o, n));
+	if (is_form && o->kind == IS_WORD)
+		add_words(f, a, o->words, NULL);
+	else if (is_form && strncmp(type_of(o), "list-", 5) == 0)
+		add_open_options(f, a, c, o);
 }
 
 static bool applies(const struct config *c, const struct option *o)
@@ -391,6 +438,15 @@ static bool field_read(const struct mk_elem *f, struct mk_str *name, struct mk_s
 	return true;
 }
 
+/* An empty value stands for an empty list. */
+static bool all_fit_type(const struct option *o, const struct mk_str *values, uint32_t n)
+{
+	for (uint32_t k = 0; o != NULL && k < n; k++)
+		if (values[k].n != 0 && !fits_type(o, values[k]))
+			return false;
+	return true;
+}
+
 int config_submit(struct config *c, struct mk_arena *a, const struct mk_elem *x, struct mk_str *bad_out)
 {
 	struct mk_str name, values[MOST_TEXTS];
@@ -398,8 +454,8 @@ int config_submit(struct config *c, struct mk_arena *a, const struct mk_elem *x,
 	uint32_t n;
 
 	for (const struct mk_elem *f = mk_elem_first(x); f != NULL; f = mk_elem_next(f))
-		if (field_read(f, &name, values, &n) &&
-		    config_set(&next, a, name, values, n) == -MK_EINVAL) {
+		if (field_read(f, &name, values, &n) && (!all_fit_type(find(name), values, n) ||
+		    config_set(&next, a, name, values, n) == -MK_EINVAL)) {
 			*bad_out = name;
 			return -MK_EINVAL;
 		}

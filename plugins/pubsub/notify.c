@@ -40,6 +40,7 @@ struct notice {
 	struct mk_jid **contacts;      /* of a roster that was read from storage */
 	uint32_t contacts_n, contacts_room;
 	bool contacts_left;
+	bool reads_lists;              /* the account's block list is not in memory, so jobs apply it */
 	struct mk_entity *held;
 };
 
@@ -255,16 +256,30 @@ static struct fan fan_of(struct mk_inst *i, const struct mk_entity *e, const str
 {
 	struct fan f = { .inst = i, .e = e, .n = n };
 
-	if (n->is_account && e != NULL)
+	if (n->is_account && !n->reads_lists)
 		f.blocking = mk_service_get(i, "blocking", 1, &f.blocking_inst);
 	return f;
+}
+
+/* Whether the account's lists let `who` hear of its nodes: 1, 0, or -MK_EAGAIN if they are not in memory. */
+static int lists_allow(const struct fan *f, const struct mk_jid *who)
+{
+	if (f->blocking == NULL)
+		return 1;
+	return f->blocking->size > offsetof(struct mk_blocking_svc, knows)
+		? f->blocking->knows(f->blocking_inst, f->n->service, who, MK_BLOCKING_PRESENCE_OUT)
+		: -MK_EAGAIN;
 }
 
 /* Who does not see the user's presence because of his lists does not hear of his nodes, either. */
 static bool is_blocked(const struct fan *f, const struct mk_jid *who)
 {
-	return f->blocking != NULL &&
-	       !f->blocking->allows(f->blocking_inst, f->e, NULL, who, MK_BLOCKING_PRESENCE_OUT);
+	int r = lists_allow(f, who);
+
+	/* The lists have changed since the event began: the last ones in memory count. */
+	if (r < 0 && f->e != NULL)
+		r = f->blocking->allows(f->blocking_inst, f->e, NULL, who, MK_BLOCKING_PRESENCE_OUT);
+	return r == 0;
 }
 
 /* Who has subscribed gets it as a subscriber. */
@@ -335,6 +350,30 @@ static void send_now(struct mk_inst *i, struct mk_entity *e, struct notice *n)
 		to_contact(n->contacts[k], 0, &f);
 }
 
+/* Removes the subscribers and contacts that the account blocks. After an error, nobody of them is told. */
+static void drop_blocked(struct mk_inst *i, struct mk_store *st, struct notice *n)
+{
+	uint32_t kept = 0;
+
+	for (uint32_t k = 0; k < n->n; k++) {
+		if (mk_blocking_check(i, st, n->service, n->to[k].jid, MK_BLOCKING_PRESENCE_OUT) == 1) {
+			n->to[kept++] = n->to[k];
+		} else {
+			mk_jid_unref(&n->to[k].jid);
+			mk_free(n->to[k].subids);
+		}
+	}
+	n->n = kept;
+	kept = 0;
+	for (uint32_t k = 0; k < n->contacts_n; k++) {
+		if (mk_blocking_check(i, st, n->service, n->contacts[k], MK_BLOCKING_PRESENCE_OUT) == 1)
+			n->contacts[kept++] = n->contacts[k];
+		else
+			mk_jid_unref(&n->contacts[k]);
+	}
+	n->contacts_n = kept;
+}
+
 static void work(struct mk_inst *i, struct mk_store *st, void *data)
 {
 	struct notice *n = data;
@@ -353,6 +392,8 @@ static void work(struct mk_inst *i, struct mk_store *st, void *data)
 		mk_free(n->after);
 		n->after = NULL;
 	}
+	if (n->reads_lists)
+		drop_blocked(i, st, n);
 }
 
 static void forget_sent(struct notice *n)
@@ -390,13 +431,15 @@ static void begin(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *b
 
 	if (n->is_account) {
 		to_contact(bare, 0, &f);
+		n->reads_lists = lists_allow(&f, bare) < 0;
 		n->contacts_left = n->access <= ACCESS_ROSTER && r != NULL;
-		if (n->access < ACCESS_ROSTER && r != NULL &&
+		if (n->access < ACCESS_ROSTER && r != NULL && !n->reads_lists &&
 		    r->each(ri, e, MK_ROSTER_FROM, to_contact, &f))
 			n->contacts_left = false;
 	}
-	send_now(i, e, n);
-	if (n->after == NULL && !n->contacts_left) {
+	if (!n->reads_lists)
+		send_now(i, e, n);
+	if (n->after == NULL && !n->contacts_left && n->sent == n->n) {
 		notice_free(n);
 		return;
 	}
@@ -538,7 +581,8 @@ void send_to_owners(struct call *c, const struct node *n, struct mk_stanza *s)
 		return;
 	}
 	if (n->creator != NULL && affil_of(c, n, mk_strz(n->creator), &creator) == 0 &&
-	    creator == AFFIL_OWNER && mk_jid_parsez(n->creator, &jid) == 0) {
+	    creator == AFFIL_OWNER && accepts_asker(c, n->creator) != 0 &&
+	    mk_jid_parsez(n->creator, &jid) == 0) {
 		mk_send_to(s, jid);
 		mk_jid_unref(&jid);
 	}
@@ -546,7 +590,7 @@ void send_to_owners(struct call *c, const struct node *n, struct mk_stanza *s)
 		return;
 	for (uint32_t k = 0; k < count; k++)
 		if (a[k].affil == AFFIL_OWNER && !mk_streq(a[k].jid, n->creator) &&
-		    mk_jid_parsez(a[k].jid, &jid) == 0) {
+		    accepts_asker(c, a[k].jid) != 0 && mk_jid_parsez(a[k].jid, &jid) == 0) {
 			mk_send_to(s, jid);
 			mk_jid_unref(&jid);
 		}
@@ -564,7 +608,7 @@ void event_subscription(struct call *c, const struct node *n, const struct sub *
 	mk_elem_set(e, "jid", sub->jid);
 	mk_elem_set(e, "subid", sub->subid);
 	mk_elem_set(e, "subscription", state);
-	if (!is_own && mk_jid_parsez(sub->jid, &jid) == 0) {
+	if (!is_own && accepts_asker(c, sub->jid) != 0 && mk_jid_parsez(sub->jid, &jid) == 0) {
 		mk_send_to(s, jid);
 		mk_jid_unref(&jid);
 	}

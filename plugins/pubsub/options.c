@@ -40,7 +40,7 @@ bool options_same(const struct sub *a, const struct sub *b)
 /* XEP-0248 6.1: of a subscription to a collection. */
 static void add_collection_options(struct mk_elem *x, const struct sub *s, bool is_form)
 {
-	struct mk_elem *f = mk_form_add_field(x, "pubsub#subscription_type", is_form ? "list-single" : NULL,
+	struct mk_elem *f = mk_form_add_field(x, "pubsub#subscription_type", "list-single",
 		is_form ? "What to tell of the nodes in it" : NULL, NULL);
 	char depth[32] = "all";
 
@@ -49,13 +49,13 @@ static void add_collection_options(struct mk_elem *x, const struct sub *s, bool 
 	mk_form_add_value(f, mk_strz(told_names[s->told]));
 	if (s->depth != 0)
 		snprintf(depth, sizeof depth, "%lld", (long long)s->depth);
-	mk_form_add_field(x, "pubsub#subscription_depth", is_form ? "text-single" : NULL,
+	mk_form_add_field(x, "pubsub#subscription_depth", "text-single",
 		is_form ? "How deep in it nodes may be, or all" : NULL, depth);
 }
 
 static void add_shows(struct mk_elem *x, const struct sub *s, bool is_form)
 {
-	struct mk_elem *f = mk_form_add_field(x, "pubsub#show-values", is_form ? "list-multi" : NULL,
+	struct mk_elem *f = mk_form_add_field(x, "pubsub#show-values", "list-multi",
 		is_form ? "Send notifications only with this presence" : NULL, NULL);
 
 	for (int k = 0; is_form && k < SHOWS; k++)
@@ -71,12 +71,12 @@ void options_add(struct mk_elem *parent, const struct sub *s, bool is_collection
 	bool ends = s->expires_ms != 0 || s->is_temporary;
 	char end[32] = WITH_PRESENCE;
 
-	mk_form_add_field(x, "pubsub#deliver", is_form ? "boolean" : NULL,
+	mk_form_add_field(x, "pubsub#deliver", "boolean",
 		is_form ? "Send notifications" : NULL, s->is_silent ? "0" : "1");
 	if (s->expires_ms != 0)
 		mk_time_format(end, s->expires_ms);
 	if (ends || is_form)
-		mk_form_add_field(x, "pubsub#expire", is_form ? "text-single" : NULL,
+		mk_form_add_field(x, "pubsub#expire", "text-single",
 			is_form ? "When it ends: a time, or presence" : NULL, ends ? end : NULL);
 	if (s->shows != 0 || is_form)
 		add_shows(x, s, is_form);

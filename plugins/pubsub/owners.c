@@ -84,6 +84,41 @@ static int set_state(struct call *c, const struct node *n, struct sub *s, const 
 	return err;
 }
 
+/*
+ * Leaves out new subscriptions of users who block the owner. An owner can use up only half of another user's
+ * `max_subscriptions`, so that the user can still subscribe to other nodes.
+ */
+static int check_new_subs(struct call *c, const struct node *n, struct sub_change *v, uint32_t *count)
+{
+	const struct pubsub_conf *conf = mk_inst_conf(c->inst);
+	uint32_t kept = 0;
+
+	for (uint32_t k = 0; k < *count; k++) {
+		struct mk_str user = { v[k].jid, strcspn(v[k].jid, "/") };
+		uint32_t there = 0, all = 0;
+		struct sub *subs;
+		int err = subs_at(c, n->name, v[k].jid, &subs, &there), accepts = 1;
+
+		if (err == 0 && there == 0 && !mk_streq(v[k].state, "none") &&
+		    !mk_str_eq(user, mk_jid_bare(c->by))) {
+			accepts = accepts_asker(c, v[k].jid);
+			if (accepts == 1 && !c->at.is_account && !is_admin(c))
+				err = subs_of(c, NULL, user, &subs, &all);
+			/* One request can name many resources of a user. */
+			for (uint32_t m = 0; accepts == 1 && !c->at.is_account && m < kept; m++)
+				all += mk_str_eq(user, (struct mk_str){ v[m].jid, strcspn(v[m].jid, "/") });
+		}
+		if (err < 0 || accepts < 0)
+			return err < 0 ? err : accepts;
+		if (all >= (conf->max_subscriptions + 1) / 2 && !is_admin(c))
+			return refuse(c, MK_ERR_POLICY_VIOLATION, "too-many-subscriptions", NULL);
+		if (accepts == 1)
+			v[kept++] = v[k];
+	}
+	*count = kept;
+	return 0;
+}
+
 static int change_sub(struct call *c, const struct node *n, const struct sub_change *change)
 {
 	struct sub *subs = NULL;
@@ -108,6 +143,8 @@ int subscribers_set(struct call *c, const struct mk_elem *e, struct mk_elem *ans
 	(void)answer;
 	if (err == 0)
 		err = read_sub_changes(c, e, changes, &count);
+	if (err == 0)
+		err = check_new_subs(c, &n, changes, &count);
 	for (uint32_t k = 0; err == 0 && k < count; k++)
 		err = change_sub(c, &n, &changes[k]);
 	return err;
@@ -189,6 +226,29 @@ static int read_affil_changes(struct call *c, const struct node *n, const struct
 	return 0;
 }
 
+/* Leaves out the rights for users who block the owner. The owner can still ban them, or take rights away. */
+static int drop_blocking(struct call *c, const struct affiliate *all, uint32_t all_n, struct affiliate *v,
+	uint32_t *count)
+{
+	uint32_t kept = 0;
+
+	for (uint32_t k = 0; k < *count; k++) {
+		enum affil now = AFFIL_NONE;
+		int accepts;
+
+		for (uint32_t m = 0; m < all_n; m++)
+			if (all[m].affil > AFFIL_NONE && strcmp(all[m].jid, v[k].jid) == 0)
+				now = all[m].affil;
+		accepts = v[k].affil > now ? accepts_asker(c, v[k].jid) : 1;
+		if (accepts < 0)
+			return accepts;
+		if (accepts == 1)
+			v[kept++] = v[k];
+	}
+	*count = kept;
+	return 0;
+}
+
 static bool keeps_an_owner(const struct affiliate *all, uint32_t n, const struct affiliate *changes,
 	uint32_t changes_n)
 {
@@ -230,7 +290,7 @@ static int change_affil(struct call *c, const struct node *n, const struct affil
 
 	if (err == 0 && a->affil != AFFIL_NONE)
 		err = settle_subs(c, n, a);
-	if (err < 0 || mk_jid_parsez(a->jid, &jid) < 0)
+	if (err < 0 || accepts_asker(c, a->jid) != 1 || mk_jid_parsez(a->jid, &jid) < 0)
 		return err;
 	s = mk_stanza_new(MK_MESSAGE, "headline", c->at.jid, jid);     /* 8.9.4 */
 	e = mk_elem_add(mk_elem_add(mk_stanza_root(s), "pubsub", NS_PUBSUB), "affiliations", NULL);
@@ -256,6 +316,8 @@ int affiliates_set(struct call *c, const struct mk_elem *e, struct mk_elem *answ
 		err = read_affil_changes(c, &n, e, changes, &count);
 	if (err == 0)
 		err = affiliates(c, &n, &all, &there);
+	if (err == 0)
+		err = drop_blocking(c, all, there, changes, &count);
 	if (err < 0)
 		return err;
 	for (uint32_t k = 0; c->at.is_account && k < count; k++)

@@ -204,8 +204,13 @@ static void look(struct mk_inst *i, struct mk_session *s)
 
 	wanted_begin(&w);
 	if (c == NULL || !mk_session_is_open(s) || !mk_session_is_available(s) ||
-	    !c->session_each(ci, s, MK_STR(NOTIFY), add_wanted, &w) || w.n == 0)
+	    !c->session_each(ci, s, MK_STR(NOTIFY), add_wanted, &w))
 		return;
+	if (w.n == 0) {
+		if (mk_session_slot_peek(s, client_slot) != NULL)
+			mk_session_slot_clear(s, client_slot);
+		return;
+	}
 	of = mk_session_slot(s, client_slot);
 	if (of->asked == w.hash)
 		return;
@@ -248,8 +253,12 @@ static enum mk_verdict on_presence(struct mk_inst *i, struct mk_ev_stanza *ev)
 	}
 	wanted_begin(&w);
 	c = caps(i, &ci);
-	if (c != NULL && c->session_each(ci, ev->session, MK_STR(NOTIFY), add_wanted, &w) && w.n != 0 &&
-	    (of == NULL || of->asked != w.hash))
+	if (c == NULL || !c->session_each(ci, ev->session, MK_STR(NOTIFY), add_wanted, &w))
+		return MK_NEXT;
+	/* The client misses events from now on, so it needs the last items when it wants a node again. */
+	if (of != NULL && of->asked != w.hash)
+		mk_session_slot_clear(ev->session, client_slot);
+	if (w.n != 0 && mk_session_slot_peek(ev->session, client_slot) == NULL)
 		mk_entity_post(i, mk_entity_jid(ev->entity), look_soon, mk_session_ref(ev->session),
 			drop_session);
 	return MK_NEXT;
@@ -415,8 +424,12 @@ static bool is_greeted(const struct mk_jid *account, const struct mk_stanza *s)
 		mk_strz(mk_jid_full(mk_stanza_from(s))));
 	uint64_t hash = mk_fnv64(pair, mk_strz(c != NULL ? mk_elem_attr(c, "ver") : NULL));
 	uint64_t *at = &g->v[pair % GREETED];
-	bool is = *at == hash;
+	bool is;
 
+	/* XEP-0390 has its hashes in children. */
+	for (const struct mk_elem *e = c != NULL ? mk_elem_first(c) : NULL; e != NULL; e = mk_elem_next(e))
+		hash = mk_fnv64(hash, mk_elem_text(e));
+	is = *at == hash;
 	*at = mk_stanza_type(s) == MK_TYPE_UNAVAILABLE ? 0 : hash;
 	return is;
 }

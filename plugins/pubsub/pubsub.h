@@ -77,6 +77,8 @@ int who_asks(struct call *c, const struct node *n, struct who *out);
 /* Of somebody else: the affiliation alone. */
 int affil_of(struct call *c, const struct node *n, struct mk_str bare, enum affil *out);
 bool is_admin(struct call *c);
+/* Whether the user at this address accepts messages from who asks (XEP-0191): 1, 0, or -MK_E... */
+int accepts_asker(struct call *c, const char *jid);
 
 /* ---- rows (table.c) -------------------------------------------------------------------- */
 

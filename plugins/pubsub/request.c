@@ -6,6 +6,9 @@
  */
 #include "pubsub.h"
 
+#include <meerkat/error.h>
+#include <meerkat/svc/roster.h>
+
 enum { MOST_ITEMS = 1000, MOST_BYTES = 512 * 1024 };   /* in one answer */
 
 /* ---- nodes ------------------------------------------------------------------------------- */
@@ -44,6 +47,36 @@ static int create(struct call *c, const struct mk_elem *e, struct mk_elem *answe
 	return err;
 }
 
+static void offer_groups_of(const struct mk_roster_item *item, void *field)
+{
+	for (uint32_t k = 0; k < item->groups_n; k++) {
+		const struct mk_elem *e = mk_elem_first(field);
+
+		while (e != NULL && !mk_str_eqz(mk_elem_child_text(e, "value", NULL), item->groups[k]))
+			e = mk_elem_next(e);
+		if (e == NULL)
+			mk_form_add_option(field, NULL, item->groups[k]);
+	}
+}
+
+/* The roster groups of the user who asks become the options of pubsub#roster_groups_allowed. */
+static int offer_groups(struct call *c, struct mk_elem *x)
+{
+	struct mk_inst *ri;
+	const struct mk_roster_svc *r = mk_service_get(c->inst, "roster", 1, &ri);
+	struct mk_jid *user;
+	int err;
+
+	if (r == NULL || mk_jid_local(c->by).n == 0 ||
+	    !mk_streq(mk_domain_type(c->by), mk_inst_type(c->inst)))
+		return 0;
+	user = mk_jid_to_bare(c->by);
+	err = r->items(ri, c->st, user, MK_ROSTER_LISTED, offer_groups_of,
+		mk_form_field(x, "pubsub#roster_groups_allowed"));
+	mk_jid_unref(&user);
+	return err < 0 ? err : 0;
+}
+
 static int configure_get(struct call *c, const struct mk_elem *e, struct mk_elem *answer)
 {
 	struct mk_elem *configure, *x;
@@ -56,7 +89,8 @@ static int configure_get(struct call *c, const struct mk_elem *e, struct mk_elem
 	mk_elem_set(configure, "node", n.name);
 	x = mk_form_add(configure, "form", FORM_CONFIG);
 	config_fields(x, &n.config, true);
-	return n.config.node_type == TYPE_COLLECTION ? children_field(c, n.name, x) : 0;
+	err = offer_groups(c, x);
+	return err == 0 && n.config.node_type == TYPE_COLLECTION ? children_field(c, n.name, x) : err;
 }
 
 static int configure_set(struct call *c, const struct mk_elem *e, struct mk_elem *answer)
@@ -79,13 +113,15 @@ static int default_get(struct call *c, const struct mk_elem *e, struct mk_elem *
 	const struct pubsub_conf *conf = mk_inst_conf(c->inst);
 	struct mk_elem *x = mk_form_add(mk_elem_add(answer, "default", NULL), "form", FORM_CONFIG);
 	struct config config;
+	int err;
 
 	config_default(c->arena, c->at.is_account ? &conf->account_defaults : &conf->node_defaults,
 		c->at.is_account, &config, NULL);
 	if (mk_streq(mk_elem_attr(e, "type"), "collection"))
 		config.node_type = TYPE_COLLECTION;
 	config_fields(x, &config, true);
-	return config.node_type == TYPE_COLLECTION ? children_field(c, NULL, x) : 0;
+	err = offer_groups(c, x);
+	return err == 0 && config.node_type == TYPE_COLLECTION ? children_field(c, NULL, x) : err;
 }
 
 static int delete_set(struct call *c, const struct mk_elem *e, struct mk_elem *answer)
@@ -312,6 +348,14 @@ static const struct { const char *xmlns, *name; bool is_set; request_fn *fn; } r
 	{ NS_OWNER, "affiliations", true, affiliates_set },
 };
 
+/* The type of an error where XEP-0060 differs from the default of its condition, or NULL. */
+static const char *error_type(const struct call *c)
+{
+	if (c->refusal.error == MK_ERR_UNEXPECTED_REQUEST)     /* 6.2.3.2, 6.3.4.2 */
+		return mk_elem_is(mk_elem_first(c->request), "options", NULL) ? "modify" : "cancel";
+	return mk_streq(c->refusal.condition, "too-many-subscriptions") ? "wait" : NULL;       /* 6.1.3.9 */
+}
+
 static void answer_refused(struct mk_iq_req *r, const struct call *c)
 {
 	const struct refusal *why = &c->refusal;
@@ -321,7 +365,7 @@ static void answer_refused(struct mk_iq_req *r, const struct call *c)
 		detail = mk_elem_new(mk_iq_arena(r), why->condition, NS_ERRORS);
 	if (why->feature != NULL)
 		mk_elem_set(detail, "feature", why->feature);
-	mk_iq_error_with(r, why->error, detail, c->exceeded == NULL ? NULL
+	mk_iq_error_typed(r, why->error, error_type(c), detail, c->exceeded == NULL ? NULL
 		: mk_quota_text(c->inst, c->exceeded, mk_arena_alloc(mk_iq_arena(r), MK_QUOTA_TEXT)));
 }
 

@@ -42,7 +42,9 @@ def test_subscribe_and_unsubscribe(pubsub, hamlet, francisco):
     refused(node.unsubscribe(francisco, more="subid='other'"), "not-acceptable", "invalid-subid")
     e = ok(node.unsubscribe(francisco))[0][0]
     assert e.get("subscription") == "none" and e.get("subid") == a.get("subid")
-    refused(node.unsubscribe(francisco), "unexpected-request", "not-subscribed")
+    a = node.unsubscribe(francisco)
+    refused(a, "unexpected-request", "not-subscribed")
+    assert child(a, "error").get("type") == "cancel"
     ok(node.publish(hamlet, "1"))
     node.silent(francisco)
 
@@ -93,7 +95,9 @@ def test_last_item(pubsub, hamlet, francisco):
 def test_options(pubsub, hamlet, francisco):
     node = pubsub.node(hamlet)
     jid = "jid='%s'" % francisco.bare
-    refused(node.do(francisco, "options", jid, type_="get"), "unexpected-request", "not-subscribed")
+    a = node.do(francisco, "options", jid, type_="get")
+    refused(a, "unexpected-request", "not-subscribed")
+    assert child(a, "error").get("type") == "modify"
     a = ok(node.subscribe(francisco, after=OPTIONS % form("subscribe_options", {"deliver": 0})))
     assert fields(a)["deliver"] == ["0"]
     ok(node.publish(hamlet, "1"))

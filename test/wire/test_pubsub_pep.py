@@ -299,3 +299,31 @@ def test_removed_account_leaves_nothing(pubsub):
     refused(Node(first.jid, DEVICES).items(c), "item-not-found")
     ok(Node(first.jid, DEVICES).publish(c, "2"))
     assert events(other) == []
+
+
+def test_a_client_that_wants_a_node_again_gets_what_it_missed(pubsub, accounts):
+    juliet, romeo = pubsub.client(accounts[0]), pubsub.client(accounts[1], MOOD)
+    node = Node(juliet.bare, MOOD)
+    ok(node.publish(juliet, "first"))
+    assert items(node.next(romeo)) == [("first", "first")]
+    wanting = romeo.caps, romeo.info
+    pubsub.announce(romeo)
+    romeo.settle(romeo.bare)
+    ok(node.publish(juliet, "second"))
+    romeo.settle(juliet.bare)
+    romeo.caps, romeo.info = wanting
+    romeo.available(romeo.caps)
+    assert items(node.next(romeo)) == [("second", "second")]
+
+
+@pytest.mark.parametrize("node, page", [("", ""), (MOOD, ""), (TUNE, ""), ("", "<max>1</max>")])
+def test_disco_items_do_not_tell_a_stranger_who_has_an_account(pubsub, node, page):
+    """XEP-0030 8."""
+    juliet, stranger = pubsub.person(), pubsub.person()
+    ok(Node(juliet.bare, MOOD).publish(juliet, "now"))
+    query = "<query xmlns='%s'%s>%s</query>" % (
+        NS.DISCO_ITEMS, node and " node='%s'" % node,
+        page and "<set xmlns='http://jabber.org/protocol/rsm'>%s</set>" % page)
+    real, unknown = (ok(stranger.iq("get", query, to=to))[0]
+                     for to in (juliet.bare, "nobody@" + juliet.domain))
+    assert children(real, "item") == [] and to_str(real) == to_str(unknown)
