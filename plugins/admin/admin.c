@@ -240,7 +240,7 @@ static void show(const struct use *u, const struct mk_adhoc *h, struct mk_adhoc_
 	struct mk_str account;
 
 	if (u->is_for_each) {
-		f = mk_form_add_field(x, "accountjids", NULL, NULL, NULL);
+		f = mk_form_add_field(x, "accountjids", "jid-multi", NULL, NULL);
 		for (uint32_t n = 0; (account = h->value(c, "accountjids", n)).p != NULL; n++)
 			mk_form_add_value(f, account);
 	}
@@ -248,7 +248,10 @@ static void show(const struct use *u, const struct mk_adhoc *h, struct mk_adhoc_
 		u->show(h, c, x);
 		return;
 	}
-	f = mk_form_add_field(x, u->shown.var, NULL, u->shown.label, NULL);
+	/* A text-single field may have only one value, but there is one for each account. */
+	f = mk_form_add_field(x, u->shown.var, mk_streq(u->shown.key, "jid") ? "jid-multi"
+		: u->is_for_each && h->value(c, "accountjids", 1).p != NULL ? "text-multi" : "text-single",
+		u->shown.label, NULL);
 	for (uint32_t n = 0; (answer = h->told(c, n)) != NULL; n++) {
 		const struct mk_json *rows = mk_json_get(answer, "rows");
 

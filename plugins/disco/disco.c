@@ -77,7 +77,7 @@ static void add_contacts(struct mk_inst *i, const struct mk_jid *about, const ch
 			continue;
 		if (x == NULL)
 			x = mk_form_add(query, "result", NS_SERVERINFO);
-		f = mk_form_add_field(x, contacts[n].var, NULL, NULL, NULL);
+		f = mk_form_add_field(x, contacts[n].var, "list-multi", NULL, NULL);
 		for (uint32_t k = 0; k < l->n; k++)
 			mk_form_add_value(f, mk_strz(l->v[k]));
 	}

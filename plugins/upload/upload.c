@@ -219,7 +219,7 @@ static void disco_form(struct mk_inst *i, const struct mk_jid *about, const char
 	if (node != NULL)
 		return;
 	snprintf(size, sizeof size, "%lld", (long long)c->max_size);
-	mk_form_add_field(mk_form_add(query, "result", NS), "max-file-size", NULL, NULL, size);
+	mk_form_add_field(mk_form_add(query, "result", NS), "max-file-size", "text-single", NULL, size);
 }
 
 /* ---- the plugin ----------------------------------------------------------------------------------- */

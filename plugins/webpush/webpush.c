@@ -240,7 +240,7 @@ static void tell_key(struct mk_inst *i, const struct mk_jid *about, const char *
 	a = mk_arena_new();
 	private_key(private);
 	seal_public(private, public);
-	mk_form_add_field(mk_form_add(query, "result", FORM_KEY), "vapid-key", NULL, NULL,
+	mk_form_add_field(mk_form_add(query, "result", FORM_KEY), "vapid-key", "text-single", NULL,
 		seal_text(a, public, sizeof public));
 	mk_arena_free(&a);
 }
