@@ -40,8 +40,8 @@ static struct {
 static void tls_guard_register(void)
 {
 	MYSQL *h = mysql_init(NULL);
-	const struct st_mysql_client_plugin *native =
-		h != NULL ? mysql_client_find_plugin(h, "mysql_native_password", AUTHENTICATION_PLUGIN) : NULL;
+	const struct st_mysql_client_plugin *native = h == NULL ? NULL
+		: mysql_client_find_plugin(h, "mysql_native_password", AUTHENTICATION_PLUGIN);
 
 	if (native != NULL) {
 		tls_guard.head.interface_version = native->interface_version;
@@ -92,7 +92,8 @@ int mariadb_open(MYSQL *h, const struct mysql_conf *conf, const char *host, unsi
 	if (!is_socket)
 		mysql_options(h, MYSQL_OPT_PROTOCOL, &tcp);
 	if (needs_tls && !tls_set(h, conf)) {
-		*refusal_out = "the certificates that this system trusts were not found: set root_certificate";
+		*refusal_out = "the certificates that this system trusts were not found: set "
+			"root_certificate";
 		return -MK_EIO;
 	}
 	bool is_open = mysql_real_connect(h, is_socket ? "localhost" : host, or_null(conf->user),
@@ -103,7 +104,7 @@ int mariadb_open(MYSQL *h, const struct mysql_conf *conf, const char *host, unsi
 		: h->server_capabilities != 0 && (h->server_capabilities & CLIENT_SSL) == 0;
 
 	if (needs_tls && lacks_tls)
-		*refusal_out = "the server does not offer TLS, which is required unless tls is set to disable";
+		*refusal_out = "the server does not offer TLS, which is required unless tls is disable";
 	return is_open && *refusal_out == NULL ? 0 : -MK_EIO;
 }
 
