@@ -26,6 +26,7 @@ struct conf {
 	const char *secret, *key_file, *jwks_url, *ca_file, *username_key, *issuer, *audience;
 	int64_t refresh, timeout, leeway;
 	int users;
+	bool unsafe_short_secret;
 };
 
 static const struct mk_conf_item items[] = {
@@ -33,7 +34,10 @@ static const struct mk_conf_item items[] = {
 		MK_CONF_RELOAD | MK_CONF_REQUIRED, NULL, TOKEN_ALGORITHMS,
 		"Algorithm that tokens are signed with, or a list."),
 	MK_CONF_FIELD(struct conf, secret, const char *, MK_CONF_SECRET, MK_CONF_RELOAD, NULL, NULL,
-		"For HS256, HS384 and HS512: the secret that signs tokens."),
+		"For HS256, HS384 and HS512: the secret that signs tokens, of at least 32, 48 or 64 bytes."),
+	MK_CONF_B(struct conf, unsafe_short_secret, "no",
+		"Whether a shorter secret is accepted. Whoever has one token can find a short secret by "
+		"trying, and then log in as anybody."),
 	MK_CONF_FIELD(struct conf, key_file, const char *, MK_CONF_FILE, MK_CONF_RELOAD, NULL, NULL,
 		"File with public keys or certificates (PEM), or with JSON Web Keys."),
 	MK_CONF_STR(struct conf, jwks_url, NULL,
@@ -98,13 +102,14 @@ static const char *add_own(struct keys *k, const struct conf *c, const char **se
 {
 	const char *why = NULL;
 
+	k->secret_min = c->unsafe_short_secret ? 0 : token_secret_min(token_algorithms(&c->algorithm));
 	*setting_out = "secret";
 	if (c->secret != NULL && *c->secret != '\0') {
 		if (is_pem(c->secret))
 			why = strstr(c->secret, "-----END ") != NULL ? keys_add(k, mk_strz(c->secret))
 				: "has the first line of a key alone: name the file in key_file";
 		else
-			keys_add_secret(k, mk_strz(c->secret));
+			why = keys_add_secret(k, mk_strz(c->secret));
 	}
 	if (why == NULL && c->key_file != NULL) {
 		*setting_out = "key_file";
@@ -371,12 +376,16 @@ static const char *fault(const struct conf *c, const char **setting)
 
 static int check(const struct mk_conf_view *v, struct mk_diag *d)
 {
-	const char *setting, *why = fault(mk_conf_view_values(v), &setting);
+	const struct conf *c = mk_conf_view_values(v);
+	const char *setting, *why = fault(c, &setting);
 
-	if (why == NULL)
-		return 0;
-	mk_conf_refuse(v, d, setting, "%s", why);
-	return -MK_EINVAL;
+	if (why != NULL) {
+		mk_conf_refuse(v, d, setting, "%s", why);
+		return -MK_EINVAL;
+	}
+	if (c->audience == NULL)
+		mk_log(NULL, MK_WARN, CLAIMS_ANY_AUDIENCE, "plugin=jwt");
+	return 0;
 }
 
 static void stop(struct mk_inst *i)

@@ -6,6 +6,8 @@
 #include <gnutls/x509.h>
 
 #define RSA_BITS_MIN 2048              /* RFC 7518 3.3                      */
+#define TOO_SHORT "has a key that is too short: HS256 needs 32 bytes, HS384 48, HS512 64 (RFC 7518 3.2). " \
+	"If the issuer can't use a longer one, set unsafe_short_secret: yes"
 
 struct keys *keys_new(void)
 {
@@ -61,12 +63,17 @@ struct mk_str unbase64url(struct mk_arena *a, struct mk_str text)
 /* NULL: there is room for no more. */
 static struct key *add(struct keys *k) { return k->n < KEYS_MAX ? &k->key[k->n++] : NULL; }
 
-void keys_add_secret(struct keys *k, struct mk_str secret)
+const char *keys_add_secret(struct keys *k, struct mk_str secret)
 {
-	struct key *to = add(k);
+	struct key *to;
 
-	if (to != NULL)
-		to->secret = (struct mk_str){ mk_arena_strndup(k->arena, secret.p, secret.n), secret.n };
+	if (secret.n < k->secret_min)
+		return TOO_SHORT;
+	to = add(k);
+	if (to == NULL)
+		return "has too many keys";
+	to->secret = (struct mk_str){ mk_arena_strndup(k->arena, secret.p, secret.n), secret.n };
+	return NULL;
 }
 
 /* Takes pub. false: it is weak, or signs no tokens. */
@@ -183,7 +190,8 @@ static const char *copied(struct keys *k, const struct mk_json *j, const char *n
 	return text != NULL ? mk_arena_strdup(k->arena, text) : NULL;
 }
 
-static bool add_jwk(struct keys *k, const struct mk_json *j)
+/* A key of no use is left out. Sets *is_short if that is a secret. */
+static void add_jwk(struct keys *k, const struct mk_json *j, bool *is_short)
 {
 	const char *kty = mk_json_text(mk_json_get(j, "kty"), "");
 	const char *use = mk_json_text(mk_json_get(j, "use"), "sig");
@@ -191,39 +199,40 @@ static bool add_jwk(struct keys *k, const struct mk_json *j)
 	gnutls_pubkey_t pub;
 
 	if (!mk_streq(use, "sig"))
-		return false;
+		return;
 	if (mk_streq(kty, "oct")) {
 		gnutls_datum_t secret = member(k->arena, j, "k");
-		struct key *to = secret.size != 0 ? add(k) : NULL;
+		struct key *to = secret.size != 0 && secret.size >= k->secret_min ? add(k) : NULL;
+		*is_short |= secret.size < k->secret_min;
 		if (to != NULL)
 			*to = (struct key){ .id = id, .algorithm = algorithm,
 				.secret = { (char *)secret.data, secret.size } };
-		return to != NULL;
+		return;
 	}
 	if (gnutls_pubkey_init(&pub) < 0)
-		return false;
-	if (import_jwk(k->arena, pub, j, kty) < 0) {
+		return;
+	if (import_jwk(k->arena, pub, j, kty) < 0)
 		gnutls_pubkey_deinit(pub);
-		return false;
-	}
-	return add_public(k, pub, id, algorithm);
+	else
+		add_public(k, pub, id, algorithm);
 }
 
 static const char *add_json(struct keys *k, struct mk_str text)
 {
 	const struct mk_json *list;
 	unsigned before = k->n;
+	bool is_short = false;
 	struct mk_json *j;
 
 	if (mk_json_read(text, NULL, &j) < 0)
 		return "is neither PEM nor JSON";
 	list = mk_json_get(j, "keys");
 	if (list == NULL)
-		add_jwk(k, j);
+		add_jwk(k, j, &is_short);
 	for (size_t i = 0; i < mk_json_count(list); i++)
-		add_jwk(k, mk_json_at(list, i));
+		add_jwk(k, mk_json_at(list, i), &is_short);
 	mk_json_free(&j);
-	return k->n != before ? NULL : "has no key that could sign tokens";
+	return is_short ? TOO_SHORT : k->n != before ? NULL : "has no key that could sign tokens";
 }
 
 const char *keys_add(struct keys *k, struct mk_str text)

@@ -22,6 +22,7 @@ struct keys {
 	struct mk_arena *arena;
 	struct key *key;
 	unsigned n;
+	size_t secret_min;             /* bytes; shorter secrets are refused    */
 	_Atomic unsigned refs;
 };
 #define KEYS_MAX 64
@@ -30,7 +31,8 @@ struct keys *keys_new(void);
 struct keys *keys_ref(struct keys *k);
 /* Clears *k; NULL is fine. */
 void keys_unref(struct keys **k);
-void keys_add_secret(struct keys *k, struct mk_str secret);
+/* NULL, or what is wrong. */
+const char *keys_add_secret(struct keys *k, struct mk_str secret);
 /* Public keys and certificates as PEM, or a JSON Web Key or a set of them. Keys of kinds that sign no
  * token are left out. NULL, or what is wrong: there must be one that can be used. */
 const char *keys_add(struct keys *k, struct mk_str text);

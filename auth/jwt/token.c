@@ -43,6 +43,16 @@ uint32_t token_algorithms(const struct mk_conf_list *names)
 	return bits;
 }
 
+size_t token_secret_min(uint32_t allowed)
+{
+	size_t most = 0;
+
+	for (size_t i = 0; i < ALGORITHMS; i++)
+		if (allowed >> i & 1 && algorithms[i].mac != 0 && mk_hash_len(algorithms[i].mac) > most)
+			most = mk_hash_len(algorithms[i].mac);
+	return most;
+}
+
 struct parts { struct mk_str header, claims, signature, signed_text; };
 
 static bool split(struct mk_str text, struct parts *p)
@@ -129,16 +139,18 @@ static bool is_right(const struct algorithm *g, const struct key *k, const struc
 static const char *check_signature(const struct algorithm *g, const struct keys *k, const char *id,
 	const struct parts *p, struct mk_str signature, bool *is_unknown_out)
 {
-	bool was_tried = false;
+	bool was_tried = false, is_named = false;
 
 	for (unsigned i = 0; i < k->n; i++) {
 		if (id != NULL && k->key[i].id != NULL && !mk_streq(id, k->key[i].id))
 			continue;
 		was_tried = true;
+		is_named |= k->key[i].id != NULL;
 		if (is_right(g, &k->key[i], p, signature))
 			return NULL;
 	}
-	*is_unknown_out = !was_tried || k->n == 0;
+	/* A key without an id is tried for every token, and does not make the token's id a known one. */
+	*is_unknown_out = !was_tried || (id != NULL && !is_named);
 	return was_tried ? "the signature is wrong" : "it is signed by a key that is not known";
 }
 

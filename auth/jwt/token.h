@@ -12,6 +12,8 @@
 #define TOKEN_ALGORITHMS "HS256|HS384|HS512|RS256|RS384|RS512|PS256|PS384|PS512|ES256|ES384|ES512|EdDSA"
 enum token_kind { TOKEN_SECRET = 7, TOKEN_PUBLIC = ~7 };
 uint32_t token_algorithms(const struct mk_conf_list *names);
+/* The bytes that a secret needs for these algorithms (RFC 7518 3.2). */
+size_t token_secret_min(uint32_t allowed);
 
 /* Three parts in base64url: nothing else is a token. */
 bool token_is_one(struct mk_str text);

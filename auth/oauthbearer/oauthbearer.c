@@ -20,7 +20,7 @@ struct conf {
 	const char *introspection_url, *credentials, *ca_file, *username_key, *issuer, *audience;
 	bool plain;
 	int users;
-	int64_t timeout, connections;
+	int64_t leeway, timeout, connections;
 };
 
 static const struct mk_conf_item items[] = {
@@ -28,7 +28,8 @@ static const struct mk_conf_item items[] = {
 		"Address of the provider's metadata (RFC 8414, or OpenID Connect Discovery). A client "
 		"without a token is told to begin there."),
 	MK_CONF_STR(struct conf, scope, NULL,
-		"Scope that clients are told to ask for, and that introspection must confirm."),
+		"Scopes that clients are told to ask for, and that introspection must confirm, with spaces "
+		"between them."),
 	MK_CONF_STR(struct conf, introspection_url, NULL,
 		"Address where the provider tells whose a token is (RFC 7662). Then name oauthbearer in "
 		"auth."),
@@ -41,6 +42,8 @@ static const struct mk_conf_item items[] = {
 		"Member of the answer that has the user's name, or the address."),
 	MK_CONF_STR(struct conf, issuer, NULL, "What iss must be in the answer. Not set: anything."),
 	MK_CONF_STR(struct conf, audience, NULL, "What aud must name in the answer. Not set: anything."),
+	MK_CONF_MS(struct conf, leeway, "10s", "0..5m",
+		"How much the provider's clock may differ from this one."),
 	MK_CONF_B(struct conf, plain, "no",
 		"Whether clients may also send a token as the password of PLAIN. Then the provider gets all "
 		"passwords that no source before this one knows."),
@@ -58,22 +61,12 @@ enum { M_LOGINS, M_REFUSED, M_REQUESTS, M_FAILURES };
 
 /* ---- asking the provider (RFC 7662) --------------------------------------------------------- */
 
-/* Whether a list with spaces has the word. */
-static bool has_word(const char *list, const char *word)
-{
-	size_t n = strlen(word);
-
-	for (const char *at = list; (at = strstr(at, word)) != NULL; at += n)
-		if ((at == list || at[-1] == ' ') && (at[n] == ' ' || at[n] == '\0'))
-			return true;
-	return false;
-}
-
 /* NULL: it is valid, and *user_out's. */
 static const char *judge(const struct conf *c, const struct mk_json *j, struct mk_str domain,
 	struct mk_jid **user_out, int64_t *left_ms_out)
 {
-	const struct claims_rules rules = { .issuer = c->issuer, .audience = c->audience };
+	const struct claims_rules rules = { .issuer = c->issuer, .audience = c->audience,
+		.leeway_ms = c->leeway };
 	const char *why;
 
 	if (!mk_json_bool(mk_json_get(j, "active"), false))
@@ -81,10 +74,26 @@ static const char *judge(const struct conf *c, const struct mk_json *j, struct m
 	why = claims_fault(j, &rules, mk_wall_ms(), left_ms_out);
 	if (why != NULL)
 		return why;
-	if (c->scope != NULL && !has_word(mk_json_text(mk_json_get(j, "scope"), ""), c->scope))
+	if (c->scope != NULL && !claims_have_scopes(j, c->scope))
 		return "it lacks the scope";
 	*user_out = claims_user(j, c->username_key, domain);
 	return *user_out != NULL ? NULL : "it does not name a user of this domain";
+}
+
+/* RFC 6749 2.3.1: the client's name and its secret are form-encoded before they are joined. */
+static char *encode_credentials(struct mk_arena *a, const char *credentials)
+{
+	const char *colon = credentials != NULL ? strchr(credentials, ':') : NULL;
+	char *out;
+	size_t n;
+
+	if (colon == NULL)
+		return NULL;
+	out = mk_arena_alloc(a, 3 * strlen(credentials) + 1);
+	n = mk_percent_encode(out, (struct mk_str){ credentials, (size_t)(colon - credentials) }, "");
+	out[n++] = ':';
+	mk_percent_encode(out + n, mk_strz(colon + 1), "");
+	return out;
 }
 
 /* The provider's answer, which is the caller's to free; NULL: none. */
@@ -94,6 +103,7 @@ static struct mk_json *introspect(struct mk_inst *i, struct mk_arena *a, struct 
 	const struct conf *c = mk_inst_conf(i);
 	size_t n = sizeof begin - 1;
 	char *body = mk_arena_alloc(a, n + 3 * token.n + 1);
+	char *credentials = encode_credentials(a, c->credentials);
 	struct mk_json *j = NULL;
 
 	memcpy(body, begin, n);
@@ -103,9 +113,11 @@ static struct mk_json *introspect(struct mk_inst *i, struct mk_arena *a, struct 
 		.content_type = "application/x-www-form-urlencoded", .body = { body, n },
 		.max_response_bytes = ANSWER_MAX, .timeout_ms = c->timeout,
 		.max_active = MK_HTTP_CLIENT_ACTIVE_MAX, .ca_file = c->ca_file,
-		.credentials = c->credentials };
+		.credentials = credentials };
 	const struct mk_http_client_response *res = mk_http_client_call(i, &q, a);
 	explicit_bzero(body, n);
+	if (credentials != NULL)
+		explicit_bzero(credentials, strlen(credentials));
 	mk_metric_add(i, M_REQUESTS, 1);
 	if (res->error == 0 && res->status == 200 && mk_json_read(res->body, NULL, &j) == 0)
 		return j;
@@ -311,6 +323,8 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 		mk_conf_refuse(v, d, "credentials", "a client's name, a colon and its secret are needed");
 		r = -MK_EINVAL;
 	}
+	if (r == 0 && c->introspection_url != NULL && c->audience == NULL)
+		mk_log(NULL, MK_WARN, CLAIMS_ANY_AUDIENCE, "plugin=oauthbearer");
 	return r;
 }
 

@@ -16,6 +16,7 @@
 
 #define DJANGO_ITERATIONS 600000       /* as Django 4.2 makes them          */
 #define SCRAM_ITERATIONS 10000
+#define SCRYPT_BYTES_MAX (INT64_C(1) << 30)
 
 static bool begins(struct mk_str s, const char *with)
 {
@@ -165,6 +166,42 @@ static struct mk_str in_hex(struct mk_arena *a, struct mk_str password)
 	return (struct mk_str){ hex, 64 };
 }
 
+static const char crypt_digits[] = "./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
+
+/* The low bits of value in the base 64 of crypt(5), lowest first. Returns the end. */
+static char *put_bits(char *out, uint32_t value, int bits)
+{
+	for (; bits > 0; bits -= 6, value >>= 6)
+		*out++ = crypt_digits[value & 63];
+	return out;
+}
+
+/*
+ * N$SALT$R$P$BASE64, behind the algorithm. The system's crypt has scrypt as "$7$", with a hash of 32 bytes.
+ * Those are the first 32 of Django's 64 (RFC 7914 6), so the stored password is rewritten in that form.
+ */
+static enum stored_answer check_scrypt(struct mk_arena *a, struct mk_str rest, struct mk_str password)
+{
+	struct mk_str cost = field(&rest, '$'), salt = field(&rest, '$'), block = field(&rest, '$'),
+		lanes = field(&rest, '$'), hash = decoded(a, rest);
+	char settings[12] = "", digits[44] = "", *at = settings;
+	int64_t n, r, p;
+
+	if (mk_parse_int(cost, 2, 1 << 24, &n) < 0 || (n & (n - 1)) != 0 || hash.n != 64 || salt.n == 0 ||
+	    mk_parse_int(block, 1, SCRYPT_BYTES_MAX / 128 / n, &r) < 0 || mk_parse_int(lanes, 1, 64, &p) < 0)
+		return STORED_UNKNOWN;
+	at = put_bits(at, (uint32_t)__builtin_ctzll((uint64_t)n), 6);
+	put_bits(put_bits(at, (uint32_t)r, 30), (uint32_t)p, 30);
+	at = digits;
+	for (int i = 0; i < 32; i += 3) {
+		const uint8_t *b = (const uint8_t *)hash.p + i;
+		uint32_t two = b[0] | (uint32_t)b[1] << 8;
+		at = i < 30 ? put_bits(at, two | (uint32_t)b[2] << 16, 24) : put_bits(at, two, 16);
+	}
+	return check_crypt(a, mk_strz(mk_arena_printf(a, "$7$%s%s$%s", settings, text_of(a, salt), digits)),
+		password);
+}
+
 static struct mk_str make_django(struct mk_arena *a, struct mk_str password)
 {
 	char salt[40], hash[64];
@@ -174,6 +211,20 @@ static struct mk_str make_django(struct mk_arena *a, struct mk_str password)
 	mk_pbkdf2(MK_SHA256, password, salt, strlen(salt), DJANGO_ITERATIONS, made);
 	mk_base64_encode(hash, made, sizeof made);
 	return mk_strz(mk_arena_printf(a, "pbkdf2_sha256$%d$%s$%s", DJANGO_ITERATIONS, salt, hash));
+}
+
+/* ---- WordPress ------------------------------------------------------------------------------- */
+
+/* Since 6.8 it stores "$wp" and the bcrypt of an HMAC of the password, in base64. */
+static enum stored_answer check_wordpress(struct mk_arena *a, struct mk_str bcrypt, struct mk_str password)
+{
+	static const char key[] = "wp-sha384";
+	uint8_t mac[48];
+	char text[65];
+
+	mk_hmac(MK_SHA384, key, sizeof key - 1, password.p, password.n, mac);
+	mk_base64_encode(text, mac, sizeof mac);
+	return check_crypt(a, bcrypt, (struct mk_str){ text, 64 });
 }
 
 /* ---- {SCHEME} ---------------------------------------------------------------------------------- */
@@ -304,12 +355,16 @@ static enum stored_answer check_named(struct mk_arena *a, struct mk_str stored, 
 		return check_scram(a, stored, password);
 	if (begins(stored, "$argon2"))
 		return check_argon2(a, stored, password);
+	if (begins(stored, "$wp$"))
+		return check_wordpress(a, after(stored, 3), password);
 	if (is_crypted(stored))
 		return check_crypt(a, stored, password);
 	if (begins(stored, "pbkdf2_sha256$"))
 		return check_pbkdf2(a, MK_SHA256, after(stored, 14), password);
 	if (begins(stored, "pbkdf2_sha1$"))
 		return check_pbkdf2(a, MK_SHA1, after(stored, 12), password);
+	if (begins(stored, "scrypt$"))
+		return check_scrypt(a, after(stored, 7), password);
 	if (begins(stored, "argon2$"))
 		return check_argon2(a, after(stored, 6), password);
 	if (begins(stored, "bcrypt$$"))
@@ -322,7 +377,7 @@ static enum stored_answer check_named(struct mk_arena *a, struct mk_str stored, 
 struct mk_str stored_plain(struct mk_str stored, bool may_be_plain)
 {
 	static const char *const others[] = { "==", "SCRAM-", "pbkdf2_", "argon2$", "bcrypt$",
-		"bcrypt_sha256$" };
+		"bcrypt_sha256$", "scrypt$" };
 	size_t scheme = scheme_of(stored);
 
 	if (scheme < SCHEMES)

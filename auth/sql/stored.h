@@ -1,8 +1,8 @@
 /*
  * sql/stored.h - passwords as other programs store them
  *
- * Known by how they look: crypt(3) with bcrypt, yescrypt and so on; Argon2; Django; SCRAM keys as
- * PostgreSQL and MongooseIM write them; {SCHEME} of LDAP and Dovecot.
+ * Known by how they look: crypt(3) with bcrypt, yescrypt and so on; Argon2; Django; WordPress; SCRAM
+ * keys as PostgreSQL and MongooseIM write them; {SCHEME} of LDAP and Dovecot.
  */
 #ifndef SQL_STORED_H
 #define SQL_STORED_H

@@ -22,6 +22,10 @@ static void test_known_forms(void **state)
 {
 	static const char scram_sha256[] = "SCRAM-SHA-256$4096:MDEyMzQ1Njc4OWFiY2RlZg=="
 		"$RZNGPhgBp/sy9NrVaCXl+QFRU/FO+8mWb3F3/dE+fCg=:PXpmApVMjj/VF+uDaPNEilr2WKqMQeoyObM+pR/8ww8=";
+#ifdef SQL_CRYPT
+	static const char django_scrypt[] = "scrypt$1024$Xq3vT9aLm2PzR7bKc5WdYe$8$5$"
+		"EeTCrosva6WZhWdXRtIo8UeWKmfTkUTh6qLRYEtkWA6yTsn9ato7rawOiN9+/hV6JNLApahupRXhniTea4vC5w==";
+#endif
 	static const char *const forms[] = {
 #ifdef SQL_CRYPT
 		"$2b$04$abcdefghijklmnopqrstuutj9RcfrO5Ujmz6i7oeX9eDTyu97TdW6",
@@ -30,6 +34,7 @@ static void test_known_forms(void **state)
 		"{BLF-CRYPT}$2b$04$abcdefghijklmnopqrstuutj9RcfrO5Ujmz6i7oeX9eDTyu97TdW6",
 		"bcrypt$$2b$04$abcdefghijklmnopqrstuutj9RcfrO5Ujmz6i7oeX9eDTyu97TdW6",
 		"bcrypt_sha256$$2b$04$abcdefghijklmnopqrstuupjVMrtJIzcTVbTJw/7gh3iT5StHN2hy",
+		"$wp$2y$04$abcdefghijklmnopqrstuunQNhueBCa40k5YdcfL0/RhP.N1G7hnK", django_scrypt,
 #endif
 		"pbkdf2_sha256$1000$seasalt$qt4LlXLPl8WYEjGryr27s1Np9dW0FNUm9JQ7DwfeDVI=",
 		"pbkdf2_sha1$1000$seasalt$nI+BFqXMNYLJhqWwCKdNz0ro7Hg=", "{SHA}EmoRFwv52D4V0z7sk7b+DgdZBfU=",
@@ -58,7 +63,8 @@ static void test_known_forms(void **state)
 static void test_what_has_no_known_form(void **state)
 {
 	static const char *const forms[] = { "secret", "$99$x$y", "$argon2id$v=19$x", "{SHA}?", "{SHA}", "pbkdf2_sha256$x$y$z",
-		"pbkdf2_sha256$", "SCRAM-SHA-256$", "SCRAM-MD5$1:a$b:c", "==SCRAM==,", "bcrypt$$", "*", "!" };
+		"pbkdf2_sha256$", "SCRAM-SHA-256$", "SCRAM-MD5$1:a$b:c", "==SCRAM==,", "bcrypt$$", "*", "!",
+		"$wp$", "scrypt$", "scrypt$1000$salt$8$1$AAAA" };
 
 	(void)state;
 	for (size_t i = 0; i < sizeof forms / sizeof *forms; i++)

@@ -2,6 +2,7 @@
 
 import http.server
 import json
+import subprocess
 import threading
 import time
 
@@ -16,7 +17,7 @@ from cryptography.hazmat.primitives import serialization  # noqa: E402
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa  # noqa: E402
 
 DOMAIN = "meerkat.test"
-SECRET = "top-secret123"
+SECRET = "a secret of thirty-two bytes, or more"
 
 
 def pem(key):
@@ -152,7 +153,8 @@ def test_times_and_names(serve, attempt):
                                          "iss": "https://login.test", "aud": ["mail", "chat"], **claims})
     assert attempt(server, "alice", made()) is None
     for claims in ({"exp": now - 1}, {"nbf": now + 600}, {"iat": now + 600}, {"iss": "https://other.test"},
-                   {"aud": "mail"}, {"user": "alice@strange.test"}, {"user": ""}, {"user": "bob"}):
+                   {"aud": "mail"}, {"user": "alice@strange.test"}, {"user": ""}, {"user": "bob"},
+                   {"typ": "Refresh"}, {"token_type": "refresh"}):
         assert attempt(server, "alice", made(**claims)) == "not-authorized", claims
 
 
@@ -177,9 +179,13 @@ def test_long_tokens(serve, attempt):
             assert attempt(server, "bob", long) == "not-authorized"
 
 
-def test_keys_of_a_web_server(serve, attempt, keys, key_server):
+def test_keys_of_a_web_server(serve, attempt, keys, key_server, tmp_path):
+    """Beside a key file, whose key has no id and is therefore tried for every token."""
+    (tmp_path / "key.pem").write_text(pem(keys["EdDSA"]))
     key_server.add("one", keys["RS"])
-    server = serve(jwks_url=key_server.url, algorithm=["RS256", "ES256"])
+    server = serve(jwks_url=key_server.url, key_file=str(tmp_path / "key.pem"),
+                   algorithm=["RS256", "ES256", "EdDSA"])
+    assert attempt(server, "alice", token(keys["EdDSA"], "EdDSA")) is None
     one = token(keys["RS"], "RS256", headers={"kid": "one"})
     assert attempt(server, "alice", one) is None
     assert attempt(server, "bob", token(keys["RS"], "RS256", "bob", headers={"kid": "one"})) is None
@@ -197,6 +203,20 @@ def test_keys_of_a_web_server(serve, attempt, keys, key_server):
     # What is known stays, whatever the web server says.
     key_server.status = 500
     assert attempt(server, "carol", token(keys["ES256"], "ES256", "carol", headers={"kid": "two"})) is None
+
+
+def test_a_short_secret_only_if_asked_for(serve, attempt):
+    server = serve(secret="short", algorithm="HS256", unsafe_short_secret=True)
+    assert attempt(server, "alice", token("short", "HS256")) is None
+
+
+@pytest.mark.parametrize("settings", [{}, {"audience": "chat"}])
+def test_no_audience_is_warned_of(serve, settings):
+    server = serve(secret=SECRET, algorithm="HS256", **settings)
+    checked = subprocess.run([server.build + "/meerkatd", "--check", "-c", server.path("meerkat.yml")],
+                             capture_output=True, text=True, check=True)
+    for output in server.log(), checked.stderr:
+        assert ("'audience' is not set" in output) == (not settings), output
 
 
 def test_no_keys_yet(serve, attempt, keys, key_server):
@@ -219,18 +239,22 @@ def test_users_of_another_source(serve, attempt):
 def test_a_reload_takes_keys_away(serve, attempt):
     server = serve(secret=SECRET, algorithm="HS256")
     assert attempt(server, "alice", token(SECRET, "HS256")) is None
-    server.config["host_types"]["people"]["plugins"]["jwt"]["secret"] = "another"
+    server.config["host_types"]["people"]["plugins"]["jwt"]["secret"] = SECRET[::-1]
     server.write_config()
     server.ctl("reload")
     assert attempt(server, "bob", token(SECRET, "HS256", "bob")) == "not-authorized"
-    assert attempt(server, "bob", token("another", "HS256", "bob")) is None
+    assert attempt(server, "bob", token(SECRET[::-1], "HS256", "bob")) is None
 
 
 def test_settings_that_can_not_work(make_server, tmp_path):
     server = make_server({})
     (tmp_path / "key.pem").write_text("-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----\n")
+    (tmp_path / "key.json").write_text('{"kty": "oct", "k": "c2hvcnQ"}')
     for settings, why in (({"algorithm": "none", "secret": "x"}, "algorithm"),
                           ({"algorithm": "HS256"}, "is needed"),
+                          ({"algorithm": "HS256", "secret": "x" * 31}, "too short"),
+                          ({"algorithm": ["HS256", "HS512"], "secret": "x" * 63}, "too short"),
+                          ({"algorithm": "HS256", "key_file": str(tmp_path / "key.json")}, "too short"),
                           ({"algorithm": "RS256", "secret": "x"}, "is one of public keys"),
                           ({"algorithm": "RS256", "key_file": str(tmp_path / "key.pem")}, "can't be read"),
                           ({"algorithm": "RS256", "secret": {"file": str(tmp_path / "key.pem")}}, "key_file"),

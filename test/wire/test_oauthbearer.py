@@ -19,7 +19,7 @@ class Provider:
     """tokens: what it says of each; any other is not active."""
 
     def __init__(self):
-        self.tokens, self.status, self.asked = {}, 200, 0
+        self.tokens, self.status, self.asked, self.client = {}, 200, 0, ["meerkat", "secret"]
         provider = self
 
         class Handler(http.server.BaseHTTPRequestHandler):
@@ -27,8 +27,9 @@ class Provider:
                 provider.asked += 1
                 assert self.headers["Content-Type"] == "application/x-www-form-urlencoded"
                 body = urllib.parse.parse_qs(self.rfile.read(int(self.headers["Content-Length"])).decode())
-                right = "Basic " + base64.b64encode(b"meerkat:secret").decode()
-                status = provider.status if self.headers["Authorization"] == right else 401
+                basic = base64.b64decode(self.headers.get("Authorization", "")[len("Basic "):]).decode()
+                client = [urllib.parse.unquote_plus(part) for part in basic.split(":")]
+                status = provider.status if client == provider.client else 401
                 answer = json.dumps(provider.tokens.get(body["token"][0], {"active": False})).encode()
                 self.send_response(status)
                 self.send_header("Content-Length", str(len(answer)))
@@ -94,7 +95,7 @@ def test_introspection(serve, bearer, provider):
     server = serve(introspection_url=provider.url, credentials="meerkat:secret", discovery=DISCOVERY,
                    scope="xmpp:client:normal")
     good = {"active": True, "username": "alice", "scope": "mail xmpp:client:normal", "exp": time.time() + 60}
-    provider.tokens = {"good+/=": good, "late": {**good, "exp": time.time() - 1},
+    provider.tokens = {"good+/=": good, "late": {**good, "exp": time.time() - 60},
                        "other": {**good, "scope": "mail"},
                        "far": {**good, "username": "alice@elsewhere.test"},
                        "nobody": {"active": True}}
@@ -107,6 +108,27 @@ def test_introspection(serve, bearer, provider):
     # Taken back.
     del provider.tokens["good+/="]
     assert refused(bearer, server, "good+/=") == ("not-authorized", told)
+
+
+def test_answers_as_providers_give_them(serve, bearer, provider):
+    """RFC 6749 2.3.1 (the secret is form-encoded) and 3.3 (scopes have no order)."""
+    provider.client = ["chat server", "a+b/c=%41:d"]
+    server = serve(introspection_url=provider.url, credentials=":".join(provider.client), scope="openid xmpp",
+                   leeway="5m")
+    good = {"active": True, "username": "alice", "scope": "xmpp mail openid"}
+    now = time.time()
+    accepted = {"order": good, "array": {**good, "scope": ["xmpp", "openid"]},
+                "ahead": {**good, "iat": now + 200, "nbf": now + 200},
+                "bearer": {**good, "token_type": "Bearer"}}
+    rejected = {"part": {**good, "scope": "openid xmpp2"}, "far-ahead": {**good, "nbf": now + 3000},
+                "type": {**good, "token_type": "refresh_token"}, "typ": {**good, "typ": "Offline"},
+                "use": {**good, "token_type": "Bearer", "token_use": "refresh_token"}}
+    provider.tokens = {**accepted, **rejected}
+    for token in accepted:
+        assert bearer(server, token).bare == "alice@" + DOMAIN
+    for token in rejected:
+        assert refused(bearer, server, token)[0] == "not-authorized", token
+    server.wait_log("'audience' is not set.*plugin=oauthbearer")
 
 
 def test_discovery(serve, bearer, provider):

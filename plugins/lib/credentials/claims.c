@@ -3,6 +3,8 @@
  */
 #include "claims.h"
 
+#include <strings.h>
+
 /* A time in seconds, perhaps with a fraction (RFC 7519 2), as ms; false: it is none. */
 static bool time_of(const struct mk_json *j, int64_t *ms_out)
 {
@@ -25,6 +27,19 @@ static bool names(const struct mk_json *j, const char *who)
 	return false;
 }
 
+/* No standard says how a refresh token is marked. These are the members and values that providers use. */
+static bool is_refresh_token(const struct mk_json *claims)
+{
+	static const char *const members[] = { "typ", "type", "token_type", "token_use" };
+
+	for (size_t i = 0; i < sizeof members / sizeof *members; i++) {
+		const char *kind = mk_json_text(mk_json_get(claims, members[i]), "");
+		if (strncasecmp(kind, "refresh", 7) == 0 || strcasecmp(kind, "offline") == 0)
+			return true;
+	}
+	return false;
+}
+
 const char *claims_fault(const struct mk_json *claims, const struct claims_rules *r, int64_t now_ms,
 	int64_t *left_ms_out)
 {
@@ -33,6 +48,8 @@ const char *claims_fault(const struct mk_json *claims, const struct claims_rules
 	int64_t t;
 
 	*left_ms_out = INT64_MAX;
+	if (is_refresh_token(claims))
+		return "it is a refresh token";
 	if (exp != NULL) {
 		if (!time_of(exp, &t) || t + r->leeway_ms <= now_ms)
 			return "it has expired";
@@ -47,6 +64,40 @@ const char *claims_fault(const struct mk_json *claims, const struct claims_rules
 	if (r->audience != NULL && !names(mk_json_get(claims, "aud"), r->audience))
 		return "it is for another audience";
 	return NULL;
+}
+
+/* Returns the first word of a list with spaces, and moves *list behind it. n 0: there is none. */
+static struct mk_str next_word(const char **list)
+{
+	const char *word = *list + strspn(*list, " ");
+
+	*list = word + strcspn(word, " ");
+	return (struct mk_str){ word, (size_t)(*list - word) };
+}
+
+static bool has_word(const struct mk_json *text, struct mk_str wanted)
+{
+	const char *list = mk_json_text(text, "");
+
+	for (struct mk_str word; (word = next_word(&list)).n != 0;)
+		if (mk_str_eq(word, wanted))
+			return true;
+	return false;
+}
+
+bool claims_have_scopes(const struct mk_json *claims, const char *wanted)
+{
+	const struct mk_json *scope = mk_json_get(claims, "scope");
+	size_t n = mk_json_type_of(scope) == MK_JSON_ARRAY ? mk_json_count(scope) : 0;
+
+	for (struct mk_str word; (word = next_word(&wanted)).n != 0;) {
+		bool found = has_word(scope, word);
+		for (size_t i = 0; !found && i < n; i++)
+			found = has_word(mk_json_at(scope, i), word);
+		if (!found)
+			return false;
+	}
+	return true;
 }
 
 struct mk_jid *claims_user(const struct mk_json *claims, const char *key, struct mk_str domain)

@@ -7,10 +7,16 @@
 #include <meerkat/jid.h>
 #include <meerkat/json.h>
 
+/* For the log of a plugin whose rules have no audience. */
+#define CLAIMS_ANY_AUDIENCE "'audience' is not set, so a token that the provider has issued for any other " \
+	"application also logs in here"
+
 struct claims_rules { const char *issuer, *audience; int64_t leeway_ms; };
 /* NULL: the claims hold now. *left_ms_out: for how long, INT64_MAX if they don't say. */
 const char *claims_fault(const struct mk_json *claims, const struct claims_rules *r, int64_t now_ms,
 	int64_t *left_ms_out);
+/* Whether the member "scope" has each word of wanted, in any order (RFC 6749 3.3). It may be an array. */
+bool claims_have_scopes(const struct mk_json *claims, const char *wanted);
 /* The user of domain whom the claim names, by name or address; the caller's reference. NULL: none. */
 struct mk_jid *claims_user(const struct mk_json *claims, const char *key, struct mk_str domain);
 
