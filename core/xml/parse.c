@@ -4,11 +4,11 @@
  * A parser is one thread's. Making a libxml2 context, or resetting one and
  * feeding it a stream header again, costs as much as a stanza; so contexts
  * stay at depth 1 and take element after element, whichever stream they came
- * from, as long as the header they stand behind is the same. The header is
- * pushed, as it never ends; an element is there as a whole, and is parsed as
- * content, which costs a sixth less than pushing it. What one element
+ * from, as long as the header they stand behind is the same. Each element is
+ * followed by an end mark, an empty element with a random name: when that is
+ * reported, libxml2 holds nothing back for the next one. What one element
  * leaves behind is only names in the dictionary; a context is thrown away when
- * those, or the bytes it has read, have become many, and after any error.
+ * the bytes it has read have become many, and after any error.
  *
  * libxml2 never sees a DTD, an entity of anybody's making, a comment or a
  * processing instruction: the scanner doesn't let them through (S-01). No
@@ -17,9 +17,9 @@
 #include "xml/parse.h"
 
 #include <libxml/parser.h>
-#include <libxml/parserInternals.h>
 #include <malloc.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -29,9 +29,7 @@
 #include "xml/scan.h"
 #include "base/ban.h"
 
-#define CONTEXT_BYTES    (64u << 20)   /* then it is made anew              */
-#define CONTEXT_ELEMENTS 1000000u
-#define CONTEXT_NAMES    (2u << 20)    /* bytes of its dictionary           */
+#define CONTEXT_BYTES    (2u << 20)    /* then it is made anew              */
 #define CONTEXT_INPUT    16384u        /* bytes kept for the next element   */
 #define CONTEXTS 4                     /* headers known at once             */
 
@@ -44,14 +42,14 @@ struct context {
 	char *xmlns;                   /* the namespace of a standard one; own copies */
 	uint64_t last_used;
 	size_t bytes;
-	uint32_t elements;
+	char end_mark[24];             /* its name                              */
 	/* the element being read */
 	struct mk_arena *arena;
 	struct mk_elem *at;            /* innermost open element                */
 	struct mk_elem *done;          /* the one that is complete              */
 	unsigned depth;                /* open elements, the header's included  */
 	bool failed;
-	struct mk_buf in;              /* its bytes, with a NUL behind them     */
+	bool has_ended;                /* the end mark was reported             */
 	struct mk_buf text;            /* adjacent text, collected              */
 	/* namespace declarations of the first element, for a header: pairs of
 	 * prefix ("" = none) and namespace, in the arena */
@@ -195,6 +193,10 @@ static void start_element(void *arg, const xmlChar *name, const xmlChar *prefix,
 	(void)defaulted;
 	if (c->depth++ == 0 || c->failed)
 		return;
+	if (c->done != NULL && strcmp((const char *)name, c->end_mark) == 0) {
+		c->has_ended = true;
+		return;
+	}
 	/* <xml:a/> is in a namespace that nobody can declare. */
 	if (c->done != NULL || (prefix != NULL && (uri == NULL || mk_ns_is_reserved((const char *)uri)))) {
 		c->failed = true;
@@ -223,7 +225,7 @@ static void end_element(void *arg, const xmlChar *name, const xmlChar *prefix, c
 	(void)prefix;
 	(void)uri;
 	c->depth--;
-	if (c->failed)
+	if (c->failed || c->has_ended)
 		return;
 	if (c->at == NULL) {
 		c->failed = true;              /* the header's end tag */
@@ -278,10 +280,11 @@ static void complaint(void *arg, MK_XML_ERROR *err)
 {
 	struct context *c = arg;
 
-	if (err->level == XML_ERR_WARNING || err->code == XML_WAR_NS_URI ||
-	    err->code == XML_WAR_NS_URI_RELATIVE)
+	if (err->level == XML_ERR_WARNING)
 		return;
-	c->failed = true;
+	/* Newer versions report only the first hundred errors of a context. */
+	c->bytes = CONTEXT_BYTES;
+	c->failed |= err->code != XML_WAR_NS_URI && err->code != XML_WAR_NS_URI_RELATIVE;
 }
 
 /* ---- libxml2's memory ------------------------------------------------------------ */
@@ -337,23 +340,7 @@ static void context_drop(struct context *c)
 	c->xml = NULL;
 	memset(c->met, 0, sizeof c->met);
 	c->bytes = 0;
-	c->elements = 0;
 	buf_drop(&c->text);
-	buf_drop(&c->in);
-}
-
-/* Makes bytes what the parser reads next. Its memory is the context's: libxml2
- * neither asks for more behind it nor frees it. */
-static void read_from(struct context *c, const char *bytes, size_t n)
-{
-	xmlParserInputPtr in = c->xml->input;
-
-	c->in.n = 0;
-	mk_buf_need(&c->in, n + 1);
-	memcpy(c->in.p, bytes, n);
-	c->in.p[n] = '\0';
-	in->base = in->cur = (const xmlChar *)c->in.p;
-	in->end = in->base + n;
 }
 
 static pthread_once_t library_once = PTHREAD_ONCE_INIT;
@@ -371,6 +358,7 @@ static void context_make(struct context *c)
 		.ignorableWhitespace = characters,
 		.serror = complaint,
 	};
+	unsigned long long nonce;
 
 	pthread_once(&library_once, library_init);
 	c->xml = xmlCreatePushParserCtxt(&sax, c, NULL, 0, NULL);
@@ -378,7 +366,13 @@ static void context_make(struct context *c)
 		mk_assert_failed("out of memory", __FILE__, __LINE__);
 	/* OLD10: names as before the fifth edition of XML 1.0, which parsers like
 	 * expat don't know; others would break off at what we let through. */
+#if LIBXML_VERSION < 21300
 	xmlCtxtUseOptions(c->xml, XML_PARSE_NONET | XML_PARSE_OLD10);
+#else
+	xmlCtxtSetOptions(c->xml, XML_PARSE_NONET | XML_PARSE_OLD10);
+#endif
+	mk_random(&nonce, sizeof nonce);
+	snprintf(c->end_mark, sizeof c->end_mark, "e%llx", nonce);
 	c->depth = 0;
 	c->at = c->done = NULL;
 	c->failed = false;
@@ -393,12 +387,8 @@ static void context_make(struct context *c)
 		mk_buf_free(&b);
 	}
 	/* A seed is a header that was parsed before. */
-	mk_assert(c->depth == 1 && !c->failed && c->xml->wellFormed);
-	xmlFreeParserInputBuffer(c->xml->input->buf);
-	c->xml->input->buf = NULL;
-	read_from(c, "", 0);
+	mk_assert(c->depth == 1 && !c->failed);
 	c->bytes = 0;
-	c->elements = 0;
 }
 
 /* The context behind this header: one of the known ones, else the one that
@@ -449,30 +439,25 @@ void mk_parser_free(struct mk_parser **pp)
 static int context_parse(struct context *c, struct mk_arena *a, const char *bytes, size_t n,
                          struct mk_elem **out)
 {
+	char mark[sizeof c->end_mark + 3];
+
 	mk_assert(n < INT32_MAX);
 	if (c->xml == NULL)
 		context_make(c);
 	c->arena = a;
-	read_from(c, bytes, n);
-	xmlParseContent(c->xml);
+	c->has_ended = false;
 	/* One element, all of it, and nothing behind it that the next one, of
 	 * another stream, would begin with. */
-	if (c->failed || !c->xml->wellFormed || c->done == NULL || c->depth != 1 ||
-	    c->xml->input == NULL || c->xml->input->cur != c->xml->input->end) {
+	if (xmlParseChunk(c->xml, bytes, (int)n, 0) != 0 ||
+	    xmlParseChunk(c->xml, mark, snprintf(mark, sizeof mark, "<%s/>", c->end_mark), 0) != 0 ||
+	    c->failed || !c->has_ended || c->depth != 1) {
 		context_drop(c);
 		return -MK_EXML;
 	}
 	*out = c->done;
 	c->done = NULL;
-	/* What complaint() forgave. */
-	c->xml->nsWellFormed = 1;
-	if (c->in.cap > CONTEXT_INPUT) {
-		buf_drop(&c->in);
-		read_from(c, "", 0);
-	}
 	c->bytes += n;
-	if (c->bytes > CONTEXT_BYTES || ++c->elements > CONTEXT_ELEMENTS ||
-	    xmlDictGetUsage(c->xml->dict) > CONTEXT_NAMES)
+	if (c->bytes > CONTEXT_BYTES || n > CONTEXT_INPUT)
 		context_drop(c);
 	return 0;
 }
@@ -518,9 +503,8 @@ int mk_parse_secret(const char *xmlns, const char *seed, struct mk_arena *a, con
 	c.seed = (char *)seed;
 	c.xmlns = seed == NULL ? (char *)xmlns : NULL;
 	wipes = true;
-	/* They never grow, so leave nothing behind. */
+	/* It never grows, so leaves nothing behind. */
 	mk_buf_need(&c.text, n);
-	mk_buf_need(&c.in, n + 1);
 	context_make(&c);
 	r = context_parse(&c, a, bytes, n, out);
 	context_drop(&c);
