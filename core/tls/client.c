@@ -82,7 +82,7 @@ int mk_link_tls_new(struct mk_inst *i, const struct mk_link_tls_conf *conf, stru
 		conf->judges_later;
 	r = gnutls_certificate_allocate_credentials(&c->trusted);
 	if (r == 0)
-		r = gnutls_priority_init(&c->priorities, mk_tls_priorities, NULL);
+		r = mk_tls_default_priorities(&c->priorities);
 	if (r == 0 && file != NULL)    /* how many there are                    */
 		r = gnutls_certificate_set_x509_trust_file(c->trusted, file, GNUTLS_X509_FMT_PEM);
 	if (r <= 0) {

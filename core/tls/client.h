@@ -28,7 +28,7 @@ const char *mk_tls_doubt(unsigned status);
 /* tls.c: whose certificate a client session shows, or NULL. */
 const char *mk_tls_own(gnutls_session_t s);
 
-/* tls.c: BCP 195 (RFC 9325). */
-extern const char mk_tls_priorities[];
+/* The system's policy if it has one, never weaker than RFC 9325 allows. 0, or a code of GnuTLS. */
+int mk_tls_default_priorities(gnutls_priority_t *out);
 
 #endif

@@ -35,15 +35,6 @@
 /* Warnings and other events that mean nothing, per session. */
 #define NONSENSE_MAX 16
 
-/* BCP 195 (RFC 9325): forward secrecy and AEAD only. The server's order, as it knows which
- * cipher its processor is good at: SHA-256, which comes with AES-128, has instructions of its
- * own, SHA-384 has none. Nearly every client sends a key share for X25519; if the server wanted
- * another group, the client would have to say hello again. */
-const char mk_tls_priorities[] =
-	"NORMAL:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2:-RSA:-DHE-RSA"
-	":-CIPHER-ALL:+AES-128-GCM:+CIPHER-ALL:-AES-256-CBC:-AES-128-CBC"
-	":-GROUP-ALL:+GROUP-X25519:+GROUP-ALL:-MAC-ALL:+AEAD:%SERVER_PRECEDENCE";
-
 struct mk_tls_config {
 	struct mk_tls_store *store;    /* a reference                           */
 	gnutls_priority_t priorities;
@@ -131,8 +122,8 @@ int mk_tls_config_new(struct mk_tls_store *s, const struct mk_tls_conf *conf,
 		mk_assert(c->alpn_n < ALPN_MAX);
 		c->alpn[c->alpn_n++] = mk_strdup(*a);
 	}
-	r = gnutls_priority_init(&c->priorities, conf->priorities != NULL
-		? conf->priorities : mk_tls_priorities, &where);
+	r = conf->priorities != NULL ? gnutls_priority_init(&c->priorities, conf->priorities, &where)
+		: mk_tls_default_priorities(&c->priorities);
 	if (r < 0) {
 		mk_log(NULL, MK_ERROR, "TLS priorities are wrong", "at=%s reason=%s",
 			where != NULL ? where : "", gnutls_strerror(r));
