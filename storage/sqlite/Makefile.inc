@@ -1,6 +1,6 @@
 sqlite_sources = storage/sqlite/append.c storage/sqlite/conn.c storage/sqlite/ops.c \
 	storage/sqlite/schema.c storage/sqlite/sqlite.c storage/sqlite/sqlite.h storage/sqlite/sweep.c \
-	storage/sqlite/writer.c storage/sql/call.c storage/sql/call.h storage/sql/ops.h \
+	storage/sqlite/shrink.c storage/sqlite/writer.c storage/sql/call.c storage/sql/call.h storage/sql/ops.h \
 	storage/sql/sql.c storage/sql/sql.h
 
 plugin_PROGRAMS += modules/sqlite.so

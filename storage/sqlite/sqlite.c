@@ -106,6 +106,7 @@ static int db_open(struct mk_inst *i, const void *conf, const struct mk_table *c
 	db->busy_timeout = sc->busy_timeout;
 	db->cache = sc->cache;
 	db->mmap = sc->mmap;
+	db->max_rewrite = sc->max_rewrite;
 	db->last = &db->first;
 	pthread_mutex_init(&db->lock, NULL);
 	pthread_cond_init(&db->writer.wake, NULL);
@@ -210,6 +211,9 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_FIELD(struct sqlite_conf, mmap, int64_t, MK_CONF_SIZE, 0, "0", "0..1TB",
 		"Part of the file that is read by memory mapping. Each write has it mapped anew, "
 		"which takes longer the more of it there is."),
+	MK_CONF_FIELD(struct sqlite_conf, max_rewrite, int64_t, MK_CONF_SIZE, 0, "256MB", "0..1TB",
+		"A file of an earlier version is rewritten once, to give unused space back, if its data "
+		"is no larger than this. Writes wait meanwhile."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct sqlite_conf, items);

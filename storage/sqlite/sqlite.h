@@ -20,7 +20,7 @@ struct sqlite_conf {
 	const char *file;
 	int synchronous;               /* 0 full, 1 normal                      */
 	int64_t busy_timeout;          /* ms                                    */
-	int64_t cache, mmap;           /* bytes                                 */
+	int64_t cache, mmap, max_rewrite;      /* bytes                         */
 };
 extern const struct sql_dialect sqlite_dialect;
 
@@ -56,6 +56,7 @@ struct request {
 	pthread_cond_t *wake;
 	enum mk_store_status status;
 	bool one_statement;            /* undoes itself if it fails             */
+	bool is_outside;               /* runs behind the transaction, not in it */
 	bool done, leads;
 };
 
@@ -65,13 +66,15 @@ struct sweeper {
 	pthread_cond_t wake;
 	pthread_t thread;
 	bool is_started, is_due, is_stopped;
+	_Atomic bool was_written;      /* since shrink.c has looked             */
+	bool is_shrinking, keeps_file; /* of shrink.c; keeps_file: no rewrite is tried */
 };
 
 struct mk_backend_db {
 	struct mk_inst *inst;
 	char *path;
 	int synchronous;
-	int64_t busy_timeout, cache, mmap;
+	int64_t busy_timeout, cache, mmap, max_rewrite;
 	pthread_mutex_t lock;          /* of the waiting requests               */
 	struct request *first, **last;
 	bool is_led;
@@ -133,6 +136,14 @@ void sweep_go_on(struct mk_backend_db *db);
 void sweep_fini(struct mk_backend_db *db);
 /* On the writer: rows of t, which has a search index, were erased. */
 enum mk_store_status sweep_mark(struct mk_backend_conn *c, const struct mk_table *t);
+/* After a commit, which may have freed pages. */
+void sweep_written(struct mk_backend_db *db);
+
+/* ---- shrink.c -------------------------------------------------------------- */
+
+/* A request that is_outside. OK: there are more steps. NOTFOUND: nothing is to be done. CONFLICT: a reader
+ * is in the way. */
+enum mk_store_status shrink_step(struct mk_backend_conn *c, struct request *r);
 
 /* ---- append.c -------------------------------------------------------------- */
 

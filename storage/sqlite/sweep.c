@@ -5,6 +5,8 @@
  * into one, which may never happen by itself. So an erasure marks its table in meerkat_sweeps, in
  * the same transaction, and a thread merges that index in small steps. Each erasure gives the mark
  * a new id, so one that comes during a sweep leads to another.
+ *
+ * The same thread runs the steps of shrink.c.
  */
 #include "sqlite.h"
 
@@ -12,7 +14,9 @@
 
 #define STEP_PAGES   64
 #define REST_FACTOR  20                /* a step takes one part of the time, other writers so many */
+#define SHRINK_REST_FACTOR 4
 #define RETRY_USEC   (10 * 1000000)
+#define LOOK_USEC    1000000           /* between two looks for free pages      */
 
 struct sweep_request {
 	struct request r;
@@ -93,8 +97,8 @@ static enum mk_store_status step(struct mk_backend_conn *c, struct request *r)
 	return s;
 }
 
-/* Under the lock. */
-static void rest(struct sweeper *w, mk_usec usec)
+/* Under the lock. gives_way: a mark ends the rest. */
+static void rest(struct sweeper *w, mk_usec usec, bool gives_way)
 {
 	struct timespec until;
 
@@ -102,8 +106,32 @@ static void rest(struct sweeper *w, mk_usec usec)
 	usec += until.tv_nsec / 1000;
 	until.tv_sec += usec / 1000000;
 	until.tv_nsec = usec % 1000000 * 1000;
-	while (!w->is_stopped && pthread_cond_timedwait(&w->wake, &w->lock, &until) == 0)
+	while (!w->is_stopped && !(gives_way && w->is_due) &&
+	       pthread_cond_timedwait(&w->wake, &w->lock, &until) == 0)
 		;
+}
+
+/* Under the lock. */
+static void shrink(struct mk_backend_db *db)
+{
+	struct sweeper *w = &db->sweeper;
+	struct request r = { .run = shrink_step, .is_outside = true };
+	enum mk_store_status s = MK_STORE_OK;
+	mk_usec pause = LOOK_USEC;
+
+	while (s == MK_STORE_OK) {
+		rest(w, pause < RETRY_USEC ? pause : RETRY_USEC, true);
+		if (w->is_stopped || w->is_due)
+			return;
+		w->was_written = false;
+		pthread_mutex_unlock(&w->lock);
+		mk_usec began = mk_now_usec();
+		s = write_submit_alone(db, &r);
+		pause = (mk_now_usec() - began) * SHRINK_REST_FACTOR;
+		pthread_mutex_lock(&w->lock);
+		if (s == MK_STORE_OK || s == MK_STORE_CONFLICT)
+			w->was_written = true;
+	}
 }
 
 static void *sweep(void *arg)
@@ -114,6 +142,10 @@ static void *sweep(void *arg)
 
 	pthread_mutex_lock(&w->lock);
 	while (!w->is_stopped) {
+		if (!w->is_due && w->was_written) {
+			shrink(db);
+			continue;
+		}
 		if (!w->is_due) {
 			pthread_cond_wait(&w->wake, &w->lock);
 			continue;
@@ -128,20 +160,20 @@ static void *sweep(void *arg)
 			forget(&q);
 		pthread_mutex_lock(&w->lock);
 		w->is_due |= s != MK_STORE_NOTFOUND;
-		rest(w, has_failed || pause > RETRY_USEC ? RETRY_USEC : pause);
+		rest(w, has_failed || pause > RETRY_USEC ? RETRY_USEC : pause, false);
 	}
 	pthread_mutex_unlock(&w->lock);
 	forget(&q);
 	return NULL;
 }
 
-/* The thread starts with the first mark. If it can't, the next mark or start tries again. */
-static void wake(struct mk_backend_db *db)
+/* The thread starts when it is first needed. If it can't, the next mark or start tries again. */
+static void wake(struct mk_backend_db *db, bool is_marked)
 {
 	struct sweeper *w = &db->sweeper;
 
 	pthread_mutex_lock(&w->lock);
-	w->is_due = true;
+	w->is_due |= is_marked;
 	if (!w->is_started && !w->is_stopped)
 		w->is_started = pthread_create(&w->thread, NULL, sweep, db) == 0;
 	pthread_cond_signal(&w->wake);
@@ -162,8 +194,14 @@ enum mk_store_status sweep_mark(struct mk_backend_conn *c, const struct mk_table
 	s = run_once(c, c->gen.p, (struct mk_value[]){ mk_textz(t->name), mk_int(mk_uid()) }, 2);
 	/* An index without segments gets no mark. The first step stands in line behind this transaction. */
 	if (s == MK_STORE_OK && sqlite3_changes(c->h) != 0)
-		wake(c->db);
+		wake(c->db, true);
 	return s;
+}
+
+void sweep_written(struct mk_backend_db *db)
+{
+	if (!atomic_exchange(&db->sweeper.was_written, true))
+		wake(db, false);
 }
 
 void sweep_init(struct mk_backend_db *db)
@@ -182,8 +220,9 @@ void sweep_go_on(struct mk_backend_db *db)
 	struct sweep_request q = { 0 };
 
 	if (choose(&db->writer, &q) == MK_STORE_OK)
-		wake(db);
+		wake(db, true);
 	forget(&q);
+	sweep_written(db);
 }
 
 void sweep_fini(struct mk_backend_db *db)

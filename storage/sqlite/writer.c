@@ -69,8 +69,10 @@ static void run_all(struct mk_backend_db *db, struct request *first)
 	}
 	if (kept) {
 		rc = conn_exec(w, "COMMIT");
-		if (rc == SQLITE_OK)
+		if (rc == SQLITE_OK) {
+			sweep_written(db);
 			return;
+		}
 		status_of(w, rc);
 	}
 	/* What a request learned may rest on one before it that is undone now:
@@ -81,6 +83,35 @@ static void run_all(struct mk_backend_db *db, struct request *first)
 	if (!sqlite3_get_autocommit(w->h))
 		conn_exec(w, "ROLLBACK");
 	conn_fini(w);
+}
+
+/* Takes the request that runs outside a transaction out of the list. Only one thread makes such. */
+static struct request *take_outside(struct request **list)
+{
+	struct request *r;
+
+	while (*list != NULL && !(*list)->is_outside)
+		list = &(*list)->next;
+	r = *list;
+	if (r != NULL)
+		*list = r->next;
+	return r;
+}
+
+/* The list is whole again afterwards. */
+static void run_list(struct mk_backend_db *db, struct request **list)
+{
+	struct request *outside = take_outside(list);
+	struct mk_backend_conn *w = &db->writer;
+
+	if (*list != NULL)
+		run_all(db, *list);
+	if (outside == NULL)
+		return;
+	outside->status = w->h != NULL || conn_init(w, db, true) == 0 ? outside->run(w, outside)
+		: MK_STORE_RETRY;
+	outside->next = *list;
+	*list = outside;
 }
 
 enum mk_store_status write_submit(struct mk_backend_conn *c, struct request *r)
@@ -105,7 +136,7 @@ enum mk_store_status write_submit(struct mk_backend_conn *c, struct request *r)
 	db->last = &db->first;
 	pthread_mutex_unlock(&db->lock);
 
-	run_all(db, all);
+	run_list(db, &all);
 
 	pthread_mutex_lock(&db->lock);
 	for (struct request *x = all, *next; x != NULL; x = next) {

@@ -1,0 +1,78 @@
+/*
+ * sqlite/shrink.c - free pages go back to the file system
+ *
+ * SQLite reuses the pages of deleted rows, but never makes the file smaller by itself. A file with
+ * auto_vacuum = INCREMENTAL can be shortened a few pages at a time. A file of an earlier version has to be
+ * rewritten once to get that mode, and no other write runs meanwhile. Runs on the thread of sweep.c.
+ */
+#include "sqlite.h"
+
+#define STEP       "PRAGMA incremental_vacuum(512)"
+#define FREE_BYTES (1 << 20)           /* less than this is not worth it        */
+#define FREE_SHARE 8                   /* nor less than this part of the file   */
+#define INCREMENTAL 2
+
+/* The number that a pragma answers with, or -1. */
+static int64_t ask(struct mk_backend_conn *c, const char *sql)
+{
+	sqlite3_stmt *s = NULL;
+	int64_t n = -1;
+
+	if (sqlite3_prepare_v2(c->h, sql, -1, &s, NULL) == SQLITE_OK && sqlite3_step(s) == SQLITE_ROW)
+		n = sqlite3_column_int64(s, 0);
+	sqlite3_finalize(s);
+	return n;
+}
+
+/* The file gets shorter when the log is copied back. A reader may prevent that; nobody waits for it. */
+static enum mk_store_status truncate_files(struct mk_backend_conn *c)
+{
+	int rc;
+
+	sqlite3_busy_timeout(c->h, 0);
+	rc = sqlite3_wal_checkpoint_v2(c->h, NULL, SQLITE_CHECKPOINT_TRUNCATE, NULL, NULL);
+	sqlite3_busy_timeout(c->h, (int)c->db->busy_timeout);
+	if ((rc & 0xff) == SQLITE_BUSY)
+		return MK_STORE_CONFLICT;
+	c->db->sweeper.is_shrinking = false;
+	return rc == SQLITE_OK ? MK_STORE_NOTFOUND : status_of(c, rc);
+}
+
+static enum mk_store_status rewrite(struct mk_backend_conn *c, int64_t used, int64_t unused)
+{
+	struct mk_backend_db *db = c->db;
+	int rc;
+
+	if (db->sweeper.keeps_file)
+		return MK_STORE_NOTFOUND;
+	if (used > db->max_rewrite) {
+		db->sweeper.keeps_file = true;
+		mk_log(db->inst, MK_NOTICE, "the file can give space back only after a rewrite; raise max_rewrite",
+			"file=%s used=%lld unused=%lld", db->path, (long long)used, (long long)unused);
+		return MK_STORE_NOTFOUND;
+	}
+	rc = conn_exec(c, "PRAGMA auto_vacuum = INCREMENTAL; VACUUM");
+	/* On a full disk each attempt would fill it again. */
+	db->sweeper.keeps_file = rc != SQLITE_OK && (rc & 0xff) != SQLITE_BUSY;
+	db->sweeper.is_shrinking = rc == SQLITE_OK;
+	if (rc == SQLITE_OK)
+		mk_log(db->inst, MK_NOTICE, "the file was rewritten to give space back", "file=%s unused=%lld",
+			db->path, (long long)unused);
+	return status_of(c, rc);
+}
+
+enum mk_store_status shrink_step(struct mk_backend_conn *c, struct request *r)
+{
+	struct sweeper *w = &c->db->sweeper;
+	int64_t unused = ask(c, "PRAGMA freelist_count"), all = ask(c, "PRAGMA page_count"),
+		size = ask(c, "PRAGMA page_size");
+	bool is_incremental = ask(c, "PRAGMA auto_vacuum") == INCREMENTAL;
+
+	(void)r;
+	if (!w->is_shrinking && (unused * size < FREE_BYTES || unused < all / FREE_SHARE))
+		return MK_STORE_NOTFOUND;
+	if (!is_incremental)
+		return rewrite(c, (all - unused) * size, unused * size);
+	w->is_shrinking = true;
+	return unused > 0 ? status_of(c, conn_exec(c, STEP)) : truncate_files(c);
+}
