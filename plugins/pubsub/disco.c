@@ -104,27 +104,50 @@ static int add_nodes(struct call *c, const struct node *collection, struct mk_el
 	return err;
 }
 
+/* Without a page that is asked for, the newest. */
+static int add_item_page(struct call *c, const struct node *n, struct mk_elem *query)
+{
+	struct mk_rsm rsm = { .size = sizeof rsm };
+	struct span s = { .after = oldest_seq(n), .limit = MOST };
+	struct item *items = NULL;
+	uint32_t count = 0;
+	bool more = false;
+	int err = mk_rsm_read(c->request, &rsm);
+
+	if (err != 0 || rsm.index >= 0)
+		return refuse(c, err != 0 ? (uint16_t)err : MK_ERR_FEATURE_NOT_IMPLEMENTED, NULL, NULL);
+	s.backward = !rsm.is_given || rsm.backward;
+	if (rsm.max >= 0 && rsm.max < MOST)
+		s.limit = (uint32_t)rsm.max;
+	err = place_of_id(c, n->name, rsm.after, &s.after);
+	if (err == 0)
+		err = place_of_id(c, n->name, rsm.before, &s.before);
+	if (err == 0 && s.limit > 0)
+		err = items_read(c, n->name, &s, &items, &count, &more);
+	if (err < 0)
+		return err;
+	for (uint32_t k = 0; k < count; k++) {
+		struct mk_elem *item = mk_elem_add(query, "item", NULL);
+		mk_elem_set(item, "jid", mk_jid_full(c->at.jid));
+		mk_elem_set(item, "name", items[s.backward ? count - 1 - k : k].id);
+	}
+	if (more || rsm.is_given)
+		mk_rsm_write(query, count > 0 ? mk_strz(items[s.backward ? count - 1 : 0].id) : MK_STR_NONE,
+			count > 0 ? mk_strz(items[s.backward ? 0 : count - 1].id) : MK_STR_NONE,
+			-1, n->items);
+	return 0;
+}
+
 static int add_items(struct call *c, const struct node *n, struct mk_elem *query)
 {
-	const struct span s = { .after = oldest_seq(n), .backward = true, .limit = MOST };
-	struct item *items;
-	uint32_t count = 0;
 	struct who w;
-	bool more;
 	int err = who_asks(c, n, &w);
 
 	if (err == 0 && who_may_read(&n->config, &w) != NULL)
 		return refuse_as(c, who_may_read(&n->config, &w));
 	if (err == 0 && n->config.node_type == TYPE_COLLECTION)
 		return add_nodes(c, n, query);
-	if (err == 0)
-		err = items_read(c, n->name, &s, &items, &count, &more);
-	while (err == 0 && count-- > 0) {
-		struct mk_elem *item = mk_elem_add(query, "item", NULL);
-		mk_elem_set(item, "jid", mk_jid_full(c->at.jid));
-		mk_elem_set(item, "name", items[count].id);
-	}
-	return err;
+	return err == 0 ? add_item_page(c, n, query) : err;
 }
 
 /* Left out where there are too many to count them at each request, and where some may still wait for

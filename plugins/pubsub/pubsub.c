@@ -30,6 +30,9 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_BYTES(struct pubsub_conf, max_payload, "200KB", "1KB..16MB", "Largest item."),
 	MK_CONF_BYTES(struct pubsub_conf, quota, "100MB", "0..",
 		"Bytes that the items of an account may have; 0: any number."),
+	MK_CONF_BYTES(struct pubsub_conf, service_quota, "100MB", "0..",
+		"Bytes that the items in all nodes of one creator may have at the service; 0: any number. "
+		"It does not apply to admins."),
 	MK_CONF_I(struct pubsub_conf, max_subscriptions, "1000", "1..10000",
 		"Subscriptions that a user may have at the service, or at one account."),
 	MK_CONF_I(struct pubsub_conf, cached, "10000", "1..10000000",
@@ -102,7 +105,7 @@ static int disown(struct call *c, const char *creator)
 				err = has_owner ? node_put(c, &nodes[k], NULL) : node_drop(c, &nodes[k]);
 		}
 	}
-	return err;
+	return err == 0 ? service_used_forget(c, creator) : err;
 }
 
 static int disown_at(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, struct mk_str domain)
@@ -186,6 +189,8 @@ static int start(struct mk_inst *i)
 		err = mk_quota_add(i, &service_nodes_quota);
 	if (err == 0)
 		err = mk_quota_add(i, &items_quota);
+	if (err == 0)
+		err = mk_quota_add(i, &service_items_quota);
 	if (err == 0)
 		err = requests_start(i);
 	if (err == 0)

@@ -19,7 +19,8 @@ struct pubsub_conf {
 	int create;                    /* enum create                           */
 	struct mk_conf_list admins;
 	struct mk_conf_list node_defaults, account_defaults;    /* OPTION=VALUE */
-	int64_t max_nodes, max_items, max_payload, quota, max_subscriptions, cached, presence_check;
+	int64_t max_nodes, max_items, max_payload, quota, service_quota;
+	int64_t max_subscriptions, cached, presence_check;
 };
 enum create { CREATE_ANYBODY, CREATE_USERS, CREATE_ADMINS };
 enum { PUBLISHED, NOTIFIED, REFUSALS, LOOKED_UP, FAILED };     /* metrics */
@@ -82,7 +83,21 @@ int accepts_asker(struct call *c, const char *jid);
 
 /* ---- rows (table.c) -------------------------------------------------------------------- */
 
-extern const struct mk_quota nodes_quota, service_nodes_quota, items_quota;
+extern const struct mk_quota nodes_quota, service_nodes_quota, items_quota, service_items_quota;
+
+/* request.c: the seq of the item that XEP-0059 names; id.n 0 leaves *seq_out as it is. */
+int place_of_id(struct call *c, const char *node, struct mk_str id, int64_t *seq_out);
+
+/* ---- used.c ---- */
+
+extern const struct mk_table service_used_table;
+/* Makes the write by which the creator's nodes at the service hold `more` bytes more, or refuses. */
+int service_used_change(struct call *c, const char *creator, int64_t more, struct mk_write *w);
+/* After items were erased in bulk: the sum is counted anew when it is needed. creator may be NULL. */
+int service_used_forget(struct call *c, const char *creator);
+/* table.c: adds the bytes of a node's items to *sum. */
+int items_add_bytes(struct call *c, const char *node, int64_t *sum);
+
 
 extern const struct mk_table node_table;
 extern const struct mk_table *const pubsub_tables[];

@@ -188,9 +188,10 @@ struct wanted {
 	const struct mk_elem *first;   /* by id: the first <item/>              */
 	struct span span;
 	bool is_paged;
+	bool is_capped;                /* max_items asks for more than an answer has */
 };
 
-static int place_of_id(struct call *c, const char *node, struct mk_str id, int64_t *seq_out)
+int place_of_id(struct call *c, const char *node, struct mk_str id, int64_t *seq_out)
 {
 	struct item item;
 	int err = 0;
@@ -220,6 +221,7 @@ static int read_wanted(struct call *c, const struct node *n, const struct mk_ele
 	if (rsm.index >= 0)
 		return refuse(c, MK_ERR_FEATURE_NOT_IMPLEMENTED, NULL, NULL);
 	w->is_paged = rsm.is_given;
+	w->is_capped = most > MOST_ITEMS;
 	if (rsm.max >= 0 && rsm.max < most)
 		most = rsm.max;
 	w->span = (struct span){ .after = oldest_seq(n), .backward = max != NULL || rsm.backward,
@@ -240,8 +242,13 @@ static int add_by_id(struct call *c, const struct node *n, const struct wanted *
 		if (id == NULL || ++count > MOST_ITEMS)
 			return refuse(c, MK_ERR_BAD_REQUEST, NULL, NULL);
 		err = item_get(c, n->name, id, &item);
-		if (err == 0 && item.seq >= oldest_seq(n) && (bytes += item.payload.n) <= MOST_BYTES)
+		if (err == 0 && item.seq >= oldest_seq(n)) {
+			/* An item that was left out would look as if it did not exist. */
+			if (bytes != 0 && bytes + item.payload.n > MOST_BYTES)
+				return refuse(c, MK_ERR_RESOURCE_CONSTRAINT, NULL, NULL);
+			bytes += item.payload.n;
 			item_elem(c->answers, items, n, &item, true);
+		}
 		if (err == -MK_ENOENT)
 			err = 0;
 	}
@@ -264,7 +271,7 @@ static int add_page(struct call *c, const struct node *n, const struct wanted *w
 		bytes += v[fits++].payload.n;
 	for (uint32_t k = 0; k < fits; k++)
 		item_elem(c->answers, items, n, &v[w->span.backward ? fits - 1 - k : k], true);
-	if (w->is_paged || (!w->span.backward && (more || fits < count))) {
+	if (w->is_paged || fits < count || (more && (!w->span.backward || w->is_capped))) {
 		struct mk_str first = fits > 0 ? mk_strz(v[0].id) : MK_STR_NONE;
 		struct mk_str last = fits > 0 ? mk_strz(v[fits - 1].id) : MK_STR_NONE;
 		mk_rsm_write(answer, w->span.backward ? last : first, w->span.backward ? first : last,

@@ -150,7 +150,7 @@ static const struct mk_table tie_table = { .size = sizeof tie_table, .version = 
 		{ "node", MK_ADDRESS_NONE, NULL }) };
 
 const struct mk_table *const pubsub_tables[] = { &node_table, &item_table, &place_table, &child_table,
-	&used_table, &affil_table, &sub_table, &tie_table, NULL };
+	&used_table, &service_used_table, &affil_table, &sub_table, &tie_table, NULL };
 
 /* Behind all names of nodes and JIDs: the last character that there is. */
 #define BEHIND_ALL "\xf4\x8f\xbf\xbf"
@@ -444,6 +444,26 @@ static int count_bytes(struct call *c, const struct mk_value *partition, int64_t
 	return err;
 }
 
+int items_add_bytes(struct call *c, const char *node, int64_t *sum)
+{
+	const struct mk_value partition[] = { mk_text(c->at.domain), mk_text(c->at.user) };
+	const struct mk_value from[] = { mk_textz(node), mk_textz("") };
+	const struct mk_value to[] = { mk_textz(node), mk_textz(BEHIND_ALL) };
+	struct mk_range r = { .size = sizeof r, .after = from, .before = to, .limit = PAGE };
+	struct mk_rows rows = { .more = true };
+	int err = 0;
+
+	while (err == 0 && rows.more) {
+		rows = (struct mk_rows){ 0 };
+		err = status_rows(c, mk_query(c->st, &place_table, partition, &r, &rows));
+		for (uint32_t k = 0; err == 0 && k < rows.n; k++) {
+			*sum += number(&rows.row[k].v[P_BYTES]);
+			r.after = &rows.row[k].v[P_NODE];
+		}
+	}
+	return err;
+}
+
 static int measure_items(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
 	struct mk_quota_amount *out)
 {
@@ -527,8 +547,9 @@ int items_change(struct call *c, const struct node *n, const struct item *add, c
 	}
 	for (uint32_t k = 0; k < gone_n; k++)
 		more -= (int64_t)gone[k].payload.n;
-	if (c->at.is_account && more != 0) {
-		int err = used_change(c, more, used, &w[writes++]);
+	if (more != 0 && (c->at.is_account || n->creator != NULL)) {
+		int err = c->at.is_account ? used_change(c, more, used, &w[writes++])
+			: service_used_change(c, n->creator, more, &w[writes++]);
 		if (err < 0)
 			return err;
 	}
@@ -558,8 +579,11 @@ int items_erase(struct call *c, const char *node)
 	const struct mk_value place_to[] = { mk_textz(node), mk_textz(BEHIND_ALL) };
 	const struct mk_range items = { .size = sizeof items, .after = item_from, .before = item_to };
 	const struct mk_range places = { .size = sizeof places, .after = place_from, .before = place_to };
+	struct node n;
 	int err = erase(c, &place_table, partition, places);
 
+	if (err == 0 && !c->at.is_account && node_get(c, node, &n) == 0)
+		err = service_used_forget(c, n.creator);
 	if (err == 0)
 		err = erase(c, &item_table, partition, items);
 	/* What is left is counted when it is needed. */
@@ -666,6 +690,31 @@ static bool is_of(const struct call *c, const struct mk_row *row, const char *no
 	       (node == NULL || mk_str_eqz(mk_value_str(&row->v[A_NODE]), node));
 }
 
+/* All rows of a range in a partition of the domain, however many queries that takes. */
+static int query_all(struct call *c, const struct mk_table *t, const struct mk_value *domain,
+	struct mk_range r, struct mk_rows *out)
+{
+	struct mk_rows page = { .more = true };
+
+	*out = (struct mk_rows){ 0 };
+	while (page.more) {
+		struct mk_row *all;
+		int err;
+
+		page = (struct mk_rows){ 0 };
+		err = status_rows(c, mk_query(c->st, t, domain, &r, &page));
+		if (err < 0 || page.n == 0)
+			return err;
+		all = mk_arena_alloc(c->arena, ((size_t)out->n + page.n) * sizeof *all);
+		if (out->n != 0)
+			memcpy(all, out->row, out->n * sizeof *all);
+		memcpy(all + out->n, page.row, page.n * sizeof *all);
+		*out = (struct mk_rows){ all, out->n + page.n, false };
+		r.after = &page.row[page.n - 1].v[A_ACCOUNT];
+	}
+	return 0;
+}
+
 int affils_read(struct call *c, const char *node, const char *user, struct affiliate **out,
 	uint32_t *n_out)
 {
@@ -673,7 +722,7 @@ int affils_read(struct call *c, const char *node, const char *user, struct affil
 	const struct mk_value equals[A_COLUMNS] = { [A_USER] = text_or_none(user) };
 	struct bounds b;
 	struct mk_range r = { .size = sizeof r, .limit = 10000 };
-	struct mk_rows rows = { 0 };
+	struct mk_rows rows;
 	uint32_t n = 0;
 	int err;
 
@@ -684,7 +733,7 @@ int affils_read(struct call *c, const char *node, const char *user, struct affil
 		r.after = b.after;
 		r.before = b.before;
 	}
-	err = status_rows(c, mk_query(c->st, &affil_table, &domain, &r, &rows));
+	err = query_all(c, &affil_table, &domain, r, &rows);
 	if (err < 0)
 		return err;
 	*out = mk_arena_alloc(c->arena, (rows.n + 1) * sizeof **out);
@@ -863,9 +912,14 @@ int subs_of(struct call *c, const char *node, struct mk_str user, struct sub **o
 {
 	const struct mk_value equals[S_COLUMNS] = { [S_USER] = mk_text(user) };
 	const struct mk_range r = { .size = sizeof r, .equals = equals, .limit = 10000 };
+	const struct mk_value domain = mk_text(c->at.domain);
+	struct mk_rows rows;
+	int err = query_all(c, &sub_table, &domain, r, &rows);
 
 	*n_out = 0;
-	return subs_query(c, node, &r, out, n_out, NULL);
+	if (err == 0)
+		subs_add(c, node, &rows, out, n_out);
+	return err;
 }
 
 /* ---- ties ------------------------------------------------------------------------------------ */
@@ -912,8 +966,8 @@ int ties_of(struct call *c, struct mk_str user, struct tie **out, uint32_t *n_ou
 	const struct mk_value domain = mk_text(c->at.domain);
 	const struct mk_value equals[T_COLUMNS] = { [T_USER] = mk_text(user) };
 	const struct mk_range r = { .size = sizeof r, .equals = equals, .limit = 10000 };
-	struct mk_rows rows = { 0 };
-	int err = status_rows(c, mk_query(c->st, &tie_table, &domain, &r, &rows));
+	struct mk_rows rows;
+	int err = query_all(c, &tie_table, &domain, r, &rows);
 
 	*n_out = 0;
 	*out = mk_arena_alloc(c->arena, (rows.n + 1) * sizeof **out);
