@@ -367,7 +367,7 @@ static void done(struct mk_inst *i, struct mk_iq_req *r, int err);
 static struct mk_json *answer_of(const struct mk_cmd_told *told)
 {
 	const struct { const char *key, *text; } texts[] = { { "error", told->error }, { "code", told->code },
-		{ "text", told->text }, { "warning", told->warning } };
+		{ "text", told->text }, { "warning", told->warning }, { "next", told->next } };
 	struct mk_json *o = mk_json_object(), *rows;
 
 	mk_json_put(o, "ok", mk_json_new_bool(told->code == NULL));
@@ -376,6 +376,8 @@ static struct mk_json *answer_of(const struct mk_cmd_told *told)
 			mk_json_put(o, texts[k].key, mk_json_new_text(mk_strz(texts[k].text)));
 	if (told->rows.n != 0 && mk_json_read(told->rows, NULL, &rows) == 0)
 		mk_json_put(o, "rows", rows);
+	if (told->has_more)
+		mk_json_put(o, "more", mk_json_new_bool(true));
 	if (told->is_record)
 		mk_json_put(o, "record", mk_json_new_bool(true));
 	return o;
@@ -404,13 +406,17 @@ static void on_told(struct mk_inst *i, const struct mk_cmd_told *told, void *dat
 
 static void ask(struct mk_inst *i, struct mk_adhoc_call *c)
 {
+	/* The rows become one stanza. */
+	static const struct mk_cmd_bounds bounds = { .size = sizeof bounds, .memory = 4 << 20 };
 	const char *command = c->ask;
 	struct mk_jid *domain = c->ask_domain;
 
 	c->ask = NULL;
 	c->ask_domain = NULL;
-	mk_command_ask(i, &(struct mk_cmd_asker){ .size = sizeof(struct mk_cmd_asker), .domain = domain,
-		.name = mk_jid_full(mk_iq_from(c->r)) }, command, c->ask_args, on_told, c);
+	mk_command_ask_within(i,
+		&(struct mk_cmd_asker){ .size = sizeof(struct mk_cmd_asker), .domain = domain,
+		.name = mk_jid_full(mk_iq_from(c->r)) },
+		&bounds, command, c->ask_args, on_told, c);
 	mk_jid_unref(&domain);
 }
 

@@ -207,7 +207,7 @@ void rooms_list(struct ask *a)
 
 	mk_json_put(args, "domain", mk_json_new_text(mk_jid_domain(a->me)));
 	mk_json_put(args, "user", mk_json_new_text(mk_jid_bare(a->me)));
-	mk_json_put(args, "limit", mk_json_new_int(1000));
+	mk_json_put(args, "limit", mk_json_new_int(10000));
 	/* Of a user's own rooms anybody may know; the command is for administrators. */
 	mk_command_ask(a->inst, &(struct mk_cmd_asker){ .size = sizeof(struct mk_cmd_asker),
 		.name = mk_jid_full(a->me) }, "muc-light list", args, on_rooms, a);

@@ -84,6 +84,29 @@ static struct mk_json *row_of(const struct mk_elem *e)
 	return o;
 }
 
+/* XEP-0059: what the next page begins behind, or NULL if this is the last one. n: its items. */
+static const char *cursor_of(struct mk_arena *a, const struct mk_elem *query, size_t n)
+{
+	const struct mk_elem *set = query != NULL ? mk_elem_child(query, "set", MK_NS_RSM) : NULL;
+	const struct mk_elem *first = set != NULL ? mk_elem_child(set, "first", NULL) : NULL;
+	struct mk_str last = first != NULL ? mk_elem_child_text(set, "last", NULL) : MK_STR_NONE;
+	int64_t index, count;
+
+	if (last.n == 0 || mk_parse_int(mk_strz(mk_elem_attr(first, "index")), 0, INT32_MAX, &index) < 0 ||
+	    mk_parse_int(mk_elem_child_text(set, "count", NULL), 0, INT32_MAX, &count) < 0)
+		return NULL;
+	return n != 0 && index + (int64_t)n < count ? mk_arena_strndup(a, last.p, last.n) : NULL;
+}
+
+static bool is_local(const char *address)
+{
+	struct mk_jid *j = NULL;
+	bool is = address != NULL && mk_jid_parsez(address, &j) == 0 && mk_claim_domain(j).n != 0;
+
+	mk_jid_unref(&j);
+	return is;
+}
+
 static void take_rows(struct run *x, struct told *t, const struct mk_elem *answer)
 {
 	const struct gql_value *in = value_named(t->step->args, "in");
@@ -96,6 +119,13 @@ static void take_rows(struct run *x, struct told *t, const struct mk_elem *answe
 		if (!mk_elem_is(e, "set", MK_NS_RSM))
 			mk_json_put(rows, NULL, row_of(e));
 	run_keep_rows(x, t, mk_json_write(x->scratch, rows));
+	t->cursor = cursor_of(x->r.arena, mk_elem_first(answer), mk_json_count(rows));
+	/* Another server could go on for ever. */
+	if (t->cursor != NULL && !is_local(mk_elem_attr(answer, "from"))) {
+		t->cursor = NULL;
+		t->code = "too_complex";
+		t->error = "The other server gives this list only in pages";
+	}
 	mk_json_free(&rows);
 }
 
@@ -159,6 +189,9 @@ static bool make(struct run *x, struct mk_elem *e, const char *type, const char 
 	if (mk_jid_local(*who).n == 0 || mk_domain_type(*who) == NULL)
 		return false;
 	mk_elem_set(e, "from", mk_jid_full(*who));
+	if (run_in_pages(x) != NULL && mk_elem_first(e) != NULL)
+		mk_elem_add_text(mk_elem_add(mk_elem_first(e), "set", MK_NS_RSM), "after", NULL,
+			mk_strz(run_in_pages(x)->cursor));
 	if (to != NULL)
 		mk_elem_set(e, "to", to);
 	if (type != NULL)

@@ -83,6 +83,8 @@ void run_done(struct run *x, bool is_stopping);
 /* For ask.c: what the step that runs told, to be filled; and on to the next. */
 struct told *run_told(struct run *x);
 void run_on(struct run *x);
+/* What the step that runs has told so far, if it asks for a further page; or NULL. */
+struct told *run_in_pages(const struct run *x);
 /* Adds a copy of rows, a JSON array, to those of t. */
 void run_keep_rows(struct run *x, struct told *t, struct mk_str rows);
 /* Empties x->scratch. */

@@ -232,8 +232,13 @@ static struct mk_json *value_of(struct run *x, const char *name)
 
 struct told *run_told(struct run *x)
 {
-	struct told *t = mk_arena_alloc(x->r.arena, sizeof *t);
+	struct told *t = run_in_pages(x);
 
+	if (t != NULL) {
+		t->cursor = NULL;
+		return t;
+	}
+	t = mk_arena_alloc(x->r.arena, sizeof *t);
 	t->step = x->now->step;
 	t->next = x->now->now->told;
 	return x->now->now->told = t;
@@ -294,8 +299,7 @@ static const char *kept_z(struct mk_arena *a, const char *z)
 	return z != NULL ? mk_arena_strdup(a, z) : NULL;
 }
 
-/* The step that runs, if it is about to ask for a further page; or NULL. */
-static struct told *in_pages(const struct run *x)
+struct told *run_in_pages(const struct run *x)
 {
 	struct told *t = x->now->now->told;
 
@@ -312,8 +316,6 @@ static bool wants_one_page(struct run *x)
 	return wants;
 }
 
-static void ask_command(struct run *x);
-
 static void on_told(struct mk_inst *i, const struct mk_cmd_told *told, void *data)
 {
 	struct run *x = data;
@@ -325,13 +327,12 @@ static void on_told(struct mk_inst *i, const struct mk_cmd_told *told, void *dat
 		run_done(x, true);
 		return;
 	}
-	t = in_pages(x) != NULL ? in_pages(x) : run_told(x);
+	t = run_told(x);
 	run_keep_rows(x, t, told->rows);
 	t->text = kept_z(a, told->text);
 	t->code = kept_z(a, told->code);
 	t->error = kept_z(a, told->error);
 	t->is_missing = told->is_missing;
-	t->cursor = NULL;
 	/* A list of GraphQL can't say that it is not whole. */
 	if (told->has_more && !wants_one_page(x)) {
 		t->cursor = kept_z(a, told->next);
@@ -340,10 +341,7 @@ static void on_told(struct mk_inst *i, const struct mk_cmd_told *told, void *dat
 			t->error = "The list is too long";
 		}
 	}
-	if (t->cursor != NULL && x->r.problem.code == NULL)
-		ask_command(x);
-	else
-		run_on(x);
+	run_on(x);
 }
 
 static void ask_command(struct run *x)
@@ -353,8 +351,8 @@ static void ask_command(struct run *x)
 		.memory = x->held + SMALL < x->size ? x->size - x->held : SMALL };
 	struct mk_json *args = arguments(x, value_named(step, "args"));
 
-	if (in_pages(x) != NULL)
-		mk_json_put(args, "after", mk_json_new_text(mk_strz(in_pages(x)->cursor)));
+	if (run_in_pages(x) != NULL)
+		mk_json_put(args, "after", mk_json_new_text(mk_strz(run_in_pages(x)->cursor)));
 	mk_command_ask_within(x->inst, &x->asker, &bounds, value_named(step, "command")->text.p, args,
 		on_told, x);
 }
@@ -427,7 +425,7 @@ void run_on(struct run *x)
 
 		run_clear_scratch(x);
 		/* What has been waited for is told. */
-		if (t != NULL && c->step != NULL && t->step == c->step)
+		if (t != NULL && c->step != NULL && t->step == c->step && t->cursor == NULL)
 			c->step = t->code == NULL ? c->step->next : NULL;
 		if (c->now == NULL) {
 			x->now = c->next;

@@ -14,6 +14,9 @@ enum {
 	PAGE = 500,
 	PAGES = 40,                    /* of a purge in a call; then more is said */
 	SAMPLE = 5000,                 /* whose sizes are added up              */
+	SHOWN_STEP = 50,
+	SHOWN_BYTES = 32 << 20,        /* of the messages in one answer         */
+	SHOWN_OVERHEAD = 500,          /* what a row takes beside its message   */
 };
 
 #define COMMAND(id, words, route, whom, text, arg_list)                        \
@@ -128,52 +131,83 @@ COMMAND(preferences, "mam preferences", "GET /archives/{address}/preferences", U
 	return 0;
 }
 
-struct showing { struct mk_cmd *c; bool hides; };
+struct shown { struct shown *next; const struct entry *entry; };
 
-static void show_message(void *arg, const struct mk_archive_entry *e)
+static void show_message(struct mk_cmd *c, struct owner o, const struct entry *e, bool hides)
 {
-	const struct showing *s = arg;
-	struct mk_cmd *c = s->c;
-	struct mk_arena *a;
-	struct mk_elem *m, *author;
+	struct mk_arena *a = mk_arena_new();
+	struct mk_elem *m = entry_message(a, o, e), *author;
 
-	if (e->message == NULL)
-		return;
-	a = mk_arena_new();
-	m = mk_elem_copy(a, e->message);
-	if (s->hides && (author = mk_elem_child(m, "x", MK_NS_ROOM_AUTHOR)) != NULL)
-		mk_elem_remove(m, author);
-	mk_cmd_row(c);
-	mk_cmd_str(c, "id", mk_arena_printf(a, "%lld", (long long)e->id));
-	tell_time(c, "time", e->id);
-	mk_cmd_str(c, "from", mk_elem_attr(e->message, "from"));
-	mk_cmd_str(c, "message", mk_elem_write(a, m).p);
+	if (m != NULL) {
+		if (hides && (author = mk_elem_child(m, "x", MK_NS_ROOM_AUTHOR)) != NULL)
+			mk_elem_remove(m, author);
+		mk_cmd_row(c);
+		mk_cmd_str(c, "id", mk_arena_printf(a, "%lld", (long long)e->id));
+		tell_time(c, "time", e->id);
+		mk_cmd_str(c, "from", mk_elem_attr(m, "from"));
+		mk_cmd_str(c, "message", mk_elem_write(a, m).p);
+	}
 	mk_arena_free(&a);
 }
 
-/* As `before` and `limit` say. */
-static int show_messages(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, const struct mk_jid *owner,
+/* The id below which `before` and `after` ask for messages. */
+static int bound_arg(struct mk_cmd *c, int64_t *out)
+{
+	const char *before = mk_cmd_arg(c, "before"), *after = mk_cmd_arg(c, "after");
+	int64_t until = 0, cursor = INT64_MAX;
+
+	if (before != NULL && mk_time_parse(mk_strz(before), &until) < 0)
+		return mk_cmd_fail(c, -MK_EINVAL, "a time is written like 2026-11-24T09:15:00Z");
+	if (after != NULL && mk_parse_int(mk_strz(after), 0, INT64_MAX, &cursor) < 0)
+		return mk_cmd_fail(c, -MK_EINVAL, "'after' must be the id of a message");
+	*out = before != NULL && mk_uid_since(until) < cursor ? mk_uid_since(until) : cursor;
+	return 0;
+}
+
+/* The newest are read first, in small steps as each may be large, and shown last. */
+static int show_messages(struct mk_cmd *c, struct mk_store *st, const struct mk_jid *owner,
 	const struct mk_jid *with, bool hides)
 {
-	const char *before = mk_cmd_arg(c, "before");
-	int64_t limit = mk_cmd_arg_int(c, "limit", 50), until = 0;
-	struct showing s = { c, hides };
-	int n;
+	struct box_range r = { .after = INT64_MIN, .with = with != NULL ? mk_jid_bare(with) : MK_STR_NONE,
+		.backward = true };
+	int64_t left = mk_cmd_arg_int(c, "limit", 50);
+	struct box_page page = { .more = true };
+	struct shown *oldest = NULL, *s;
+	enum mk_store_status status;
+	size_t bytes = 0;
 
-	if (limit < 1 || (before != NULL && mk_time_parse(mk_strz(before), &until) < 0))
-		return mk_cmd_fail(c, -MK_EINVAL, "'limit' is a number from 1 on, and a time is written like "
-			"2026-11-24T09:15:00Z");
-	n = svc_range(i, st, owner, &(struct mk_archive_range){ .size = sizeof(struct mk_archive_range),
-		.before = before != NULL ? mk_uid_since(until) : 0, .with = with,
-		.limit = limit < 1000 ? (uint32_t)limit : 1000 }, show_message, &s);
-	return n < 0 ? mk_cmd_fail(c, n, "storage does not answer") : 0;
+	if (left < 1)
+		return mk_cmd_fail(c, -MK_EINVAL, "'limit' is a number from 1 on");
+	if (bound_arg(c, &r.before) < 0)
+		return -MK_EINVAL;
+	for (; page.more && left > 0; left -= r.limit) {
+		r.limit = left < SHOWN_STEP ? (uint32_t)left : SHOWN_STEP;
+		if ((status = box_read(st, owner_of(owner), &r, &page)) != MK_STORE_OK)
+			return away(c, status);
+		for (uint32_t k = 0; k < page.n; k++) {
+			s = mk_arena_alloc(mk_store_arena(st), sizeof *s);
+			*s = (struct shown){ oldest, &page.e[k] };
+			oldest = s;
+			r.before = page.e[k].id;
+			bytes += page.e[k].xml.n + SHOWN_OVERHEAD;
+		}
+		if (bytes > SHOWN_BYTES)
+			return mk_cmd_fail(c, -MK_ELIMIT,
+				"these messages have more than %d MB; ask for fewer", SHOWN_BYTES >> 20);
+	}
+	for (s = oldest; s != NULL; s = s->next)
+		show_message(c, owner_of(owner), s->entry, hides);
+	if (page.more)
+		mk_cmd_more(c, mk_arena_printf(mk_store_arena(st), "%lld", (long long)r.before));
+	return 0;
 }
 
 #define BEFORE { "before", MK_ARG_TEXT, true, "only those before a time, such as 2026-11-24T09:15:00Z" }
 #define LIMIT { "limit", MK_ARG_INT, true, "at most so many, the newest (50)" }
+#define AFTER { "after", MK_ARG_TEXT, true, "go on behind a page: the id of its oldest message" }
 static const struct mk_arg messages_args[] = { ADDRESS,
 	{ "with", MK_ARG_JID | MK_ARG_ANYBODY, true, "only messages exchanged with this address" },
-	BEFORE, LIMIT, { 0 } };
+	BEFORE, LIMIT, AFTER, { 0 } };
 COMMAND(messages, "mam messages", "GET /archives/{address}/messages", USERS_TOO,
 	"Shows the last messages of an archive, the oldest first.", messages_args)
 {
@@ -182,11 +216,12 @@ COMMAND(messages, "mam messages", "GET /archives/{address}/messages", USERS_TOO,
 	struct owner o;
 	int r = owner_arg(c, st, &o);
 
+	(void)i;
 	if (r < 0)
 		return r;
 	if (with != NULL)
 		bare = mk_jid_to_bare(with);
-	r = show_messages(i, c, st, mk_cmd_arg_jid(c, "address"), bare, false);
+	r = show_messages(c, st, mk_cmd_arg_jid(c, "address"), bare, false);
 	mk_jid_unref(&bare);
 	return r;
 }
@@ -205,7 +240,7 @@ static bool ask_room(struct mk_inst *giver, const void *fns, void *arg)
 /* The room comes first: its home has what is not written yet. */
 static const struct mk_arg room_args[] = {
 	{ "room", MK_ARG_JID | MK_ARG_ANYBODY, false, "the room's address" },
-	{ "user", MK_ARG_JID, false, "the user's bare JID" }, BEFORE, LIMIT, { 0 } };
+	{ "user", MK_ARG_JID, false, "the user's bare JID" }, BEFORE, LIMIT, AFTER, { 0 } };
 COMMAND(room, "mam room", "GET /accounts/{user}/rooms/{room}/messages", USERS_TOO,
 	"Shows the last messages of a room, as far as this user may read them.", room_args)
 {
@@ -217,7 +252,7 @@ COMMAND(room, "mam room", "GET /accounts/{user}/rooms/{room}/messages", USERS_TO
 	if (mk_jid_is_bare(room))
 		mk_service_each(i, mk_claim_domain(room), "room-readers", 1, ask_room, &r);
 	if (r.may == 1)
-		return show_messages(i, c, st, room, NULL, r.hides);
+		return show_messages(c, st, room, NULL, r.hides);
 	return r.may == 0 ? mk_cmd_fail(c, -MK_EPERM, "%s may not read what was said in %s",
 			mk_jid_full(r.who), mk_jid_full(room))
 		: r.may == -MK_ENOENT ? mk_cmd_fail(c, r.may, "%s: no such room", mk_jid_full(room))

@@ -164,6 +164,19 @@ static struct mk_elem *read_fields(struct mk_cmd *c, struct mk_store *st, int *e
 	return mk_elem_first(e) != NULL ? e : NULL;
 }
 
+/* Tells c if there are rooms behind the last one of its page. */
+static int look_behind(struct mk_cmd *c, struct mk_store *st, const struct mk_jid *service,
+	struct mk_str last)
+{
+	struct mk_str *rooms;
+	uint32_t n = 0;
+	int err = rooms_all(st, service, last, 1, &rooms, &n);
+
+	if (err == 0 && n != 0)
+		mk_cmd_more(c, mk_arena_strndup(mk_store_arena(st), last.p, last.n));
+	return err;
+}
+
 static const struct mk_arg list_args[] = {
 	{ "domain", MK_ARG_DOMAIN, false, "the domain whose rooms these are" },
 	{ "user", MK_ARG_JID, true, "only rooms of this user" },
@@ -179,6 +192,7 @@ COMMAND(list, "muc-light list", "GET /domains/{domain}/light-rooms",
 	int64_t most = mk_cmd_arg_int(c, "limit", LIST);
 	struct room_line *line;
 	struct mk_jid *service;
+	const char *last = NULL;
 	uint32_t n = 0;
 	int err;
 
@@ -189,14 +203,21 @@ COMMAND(list, "muc-light list", "GET /domains/{domain}/light-rooms",
 		return mk_cmd_fail(c, -MK_ENOENT, "this server does not serve %s", mk_jid_full(domain));
 	err = user != NULL ? rooms_of(st, service, user, &rooms, &n)
 		: rooms_all(st, service, from, (uint32_t)most, &rooms, &n);
+	if (err == 0 && user == NULL && n == most)
+		err = look_behind(c, st, service, rooms[n - 1]);
 	line = mk_arena_alloc(mk_store_arena(st), (n + 1) * sizeof *line);
 	if (err == 0)
 		err = rooms_describe(i, st, service, rooms, n, line);
 	mk_jid_unref(&service);
-	for (uint32_t k = 0; err == 0 && k < n && most > 0; k++) {
+	for (uint32_t k = 0; err == 0 && k < n; k++) {
 		const char *room = mk_arena_strndup(mk_store_arena(st), line[k].room.p, line[k].room.n);
 		if (line[k].version == 0 || (after != NULL && strcmp(room, mk_jid_full(after)) <= 0))
 			continue;
+		if (most == 0) {
+			mk_cmd_more(c, last);
+			break;
+		}
+		last = room;
 		mk_cmd_row(c);
 		mk_cmd_str(c, "room", room);
 		mk_cmd_str(c, "name", mk_arena_strndup(mk_store_arena(st), line[k].name.p, line[k].name.n));

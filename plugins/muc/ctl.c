@@ -342,10 +342,11 @@ static struct mk_elem *question(struct mk_store *st, const char *name)
 
 #define ROOM_ARG { "room", MK_ARG_JID, false, "the room's address" }
 
-/* Rows for at most so many rooms behind *last, which comes to be the last of them; how many, or a
- * failure that is told. missing: nodes that did not answer, unless all did. */
+/* Asks for `most` rooms behind *last, which comes to be the last one that got a row. Only `shown` get one;
+ * a further one tells that the list goes on. Returns how many, or a failure that is told.
+ * missing: nodes that did not answer, unless all did. */
 static int list_page(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st,
-	const struct mk_jid *service, int64_t most, const char **last, const char **missing)
+	const struct mk_jid *service, int64_t most, int64_t shown, const char **last, const char **missing)
 {
 	struct mk_elem *wanted = question(st, "rooms"), *page = mk_elem_add(wanted, "set", MK_NS_RSM);
 	const struct mk_elem *answer;
@@ -363,6 +364,10 @@ static int list_page(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st,
 	for (const struct mk_elem *e = mk_elem_first(answer); e != NULL; e = mk_elem_next(e)) {
 		if (!mk_elem_is(e, "item", NULL))
 			continue;
+		if (n == shown) {
+			mk_cmd_more(c, *last);
+			return n + 1;
+		}
 		*last = mk_elem_attr(e, "jid");
 		mk_cmd_row(c);
 		mk_cmd_str(c, "room", *last);
@@ -395,9 +400,10 @@ COMMAND(list, "muc list", "GET /domains/{domain}/rooms",
 		mk_jid_domain(domain), &service);
 	if (err < 0)
 		return mk_cmd_fail(c, err, "%s has no rooms", mk_jid_full(domain));
-	for (; err == 0 && n == PAGE && most > 0; most -= n)
-		if ((n = list_page(i, c, st, service, most < PAGE ? most : PAGE, &last, &missing)) < 0)
-			err = n;
+	for (; err == 0 && n == PAGE && most >= 0; most -= n) {
+		n = list_page(i, c, st, service, most < PAGE ? most + 1 : PAGE, most, &last, &missing);
+		err = n < 0 ? n : 0;
+	}
 	if (err == 0 && missing != NULL)
 		mk_cmd_text(c, "no answer from %s: temporary rooms there are missing\n", missing);
 	mk_jid_unref(&service);

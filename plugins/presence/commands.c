@@ -15,7 +15,7 @@ struct listing {
 	struct mk_cmd *c;
 	const struct mk_jid *domain;   /* NULL: all                             */
 	const char *show;              /* NULL: any                             */
-	int64_t left;
+	int64_t limit;
 };
 
 static const char *copied(struct mk_arena *a, struct mk_str s)
@@ -32,8 +32,8 @@ static void add_row(struct listing *l, struct mk_arena *a, const struct mk_sessi
 		show = MK_STR("available");
 	if (l->show != NULL && !mk_str_eqz(show, l->show))
 		return;
-	l->left--;
-	mk_cmd_row(l->c);
+	if (!mk_cmd_row_sorted(l->c, mk_jid_full(mk_session_jid(s)), (uint32_t)l->limit))
+		return;
 	mk_cmd_str(l->c, "jid", mk_jid_full(mk_session_jid(s)));
 	mk_cmd_str(l->c, "show", copied(a, show));
 	mk_cmd_str(l->c, "text", copied(a, mk_elem_child_text(e, "status", NULL)));
@@ -48,7 +48,7 @@ static void look(struct mk_inst *i, struct mk_session *s, void *data)
 	struct mk_elem *e;
 
 	(void)i;
-	if (l->left == 0 || p == NULL || p->last == NULL || !mk_session_is_available(s) ||
+	if (p == NULL || p->last == NULL || !mk_session_is_available(s) ||
 	    (l->domain != NULL && !mk_str_eq(mk_jid_domain(mk_session_jid(s)), mk_jid_domain(l->domain))))
 		return;
 	/* There may be a million of them in this turn. */
@@ -61,10 +61,10 @@ static void look(struct mk_inst *i, struct mk_session *s, void *data)
 static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
 	struct listing l = { .c = c, .domain = mk_cmd_arg_jid(c, "domain"), .show = mk_cmd_arg(c, "show"),
-		.left = mk_cmd_arg_int(c, "limit", 1000) };
+		.limit = mk_cmd_arg_int(c, "limit", 1000) };
 
 	(void)st;
-	if (l.left < 1 || l.left > LIST_MOST)
+	if (l.limit < 1 || l.limit > LIST_MOST)
 		return mk_cmd_fail(c, -MK_EINVAL, "the limit must be from 1 to %d", LIST_MOST);
 	if (l.domain != NULL && mk_domain_type(l.domain) == NULL)
 		return mk_cmd_fail(c, -MK_ENOENT, "this server does not serve %s", mk_jid_full(l.domain));
@@ -116,12 +116,13 @@ static int run_set(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 static const struct mk_arg list_args[] = {
 	{ "domain", MK_ARG_DOMAIN, true, "only users of this domain" },
 	{ "show", MK_ARG_TEXT, true, "only clients that say this: available, away, chat, dnd or xa" },
-	{ "limit", MK_ARG_INT, true, "the largest number of lines (1000)" }, { 0 } };
+	{ "limit", MK_ARG_INT, true, "the largest number of lines (1000)" },
+	{ "after", MK_ARG_TEXT, true, "begin after this full JID" }, { 0 } };
 static const struct mk_arg_values list_values[] = {
 	{ "show", "available|away|chat|dnd|xa", NULL, NULL }, { 0 } };
 static const struct mk_command command_list = { .size = sizeof command_list, .name = "presence list",
 	.rest = "GET /presences", .who = MK_CMD_FOR_DOMAIN, .place = MK_CMD_ALL,
-	.doc = "Lists available clients, and what they say of themselves, unsorted.",
+	.doc = "Lists available clients, and what they say of themselves, sorted by address.",
 	.args = list_args, .values = list_values, .run = run_list };
 
 static const struct mk_arg set_args[] = {

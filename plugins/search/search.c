@@ -117,7 +117,8 @@ static void write_answer(struct mk_iq_req *r, const struct page *p, const struct
 	}
 	for (uint32_t k = 0; k < p->n; k++)
 		mk_elem_adopt(x, p->person[rsm->backward ? p->n - 1 - k : k]);
-	if (rsm->is_given) {
+	/* XEP-0059 2.1: an answer that is not whole says so, also if no page was asked for. */
+	if (rsm->is_given || more) {
 		const char *first = p->n != 0 ? p->id[rsm->backward ? p->n - 1 : 0] : NULL;
 		const char *last = p->n != 0 ? p->id[rsm->backward ? 0 : p->n - 1] : NULL;
 		mk_rsm_write(q, mk_strz(first), mk_strz(last), is_all && p->n != 0 ? 0 : -1,

@@ -42,7 +42,16 @@ export async function ask(method, path, args = {}) {
 }
 
 export const get = (path, args) => ask("GET", path, args);
-export const list = async (path, args) => (await get(path, args))?.items || [];
+
+// The items of all pages.
+export async function list(path, args) {
+	let page = await get(path, args), items = page?.items || [];
+	while (page?.next) {
+		page = await get(path, { ...args, after: page.next });
+		items = items.concat(page.items);
+	}
+	return items;
+}
 
 // A part of a path.
 export const part = encodeURIComponent;

@@ -98,11 +98,14 @@ async function people(ctx) {
 		accounts.replaceChildren(table(t("accounts"), [[t("address"), (a) => link("people", a.jid), "wide"]],
 			page.items, t("no_accounts")), page.next ? el("p", {}, button(t("more"), () => showAccounts(page.next))) : "");
 	};
-	const showSessions = async () => sessions.replaceChildren(table(t("online"), [
-		[t("address"), (s) => link("people", s.jid.split("/")[0]), "wide"],
-		[t("client"), (s) => s.jid.split("/").slice(1).join("/"), "wide"],
-		[t("from"), (s) => s.address], [t("since"), (s) => when(s.since)]],
-	await list("/sessions", { domain, limit: PAGE }), t("nobody_online")));
+	const showSessions = async (after) => {
+		const page = await get("/sessions", { domain, after, limit: PAGE });
+		sessions.replaceChildren(table(t("online"), [
+			[t("address"), (s) => link("people", s.jid.split("/")[0]), "wide"],
+			[t("client"), (s) => s.jid.split("/").slice(1).join("/"), "wide"],
+			[t("from"), (s) => s.address], [t("since"), (s) => when(s.since)]], page.items, t("nobody_online")),
+		page.more ? el("p", {}, button(t("more"), () => showSessions(page.next))) : "");
+	};
 	const show = (wanted) => {
 		domain = wanted;
 		return Promise.all([showAccounts(), showSessions()]);
