@@ -92,6 +92,10 @@ enum { MK_ENDS_ACCOUNT_GRANTS = 1, MK_ENDS_ACCOUNT_SESSIONS = 2 };
 int mk_account_change_password(struct mk_store *st, const struct mk_jid *user, struct mk_str password,
 	unsigned ends);
 
+/* Before a disabled domain's data is dropped: takes from each account that can be listed its data and its
+ * rights in other domains, and adds the rows to *rows_out. It empties the job's arena. Jobs only. */
+int mk_account_erase_all(struct mk_store *st, struct mk_str domain, uint64_t *rows_out);
+
 /* By the source that has the user: mk_source.add_keys. -MK_EPERM: no source can. Jobs only. */
 int mk_account_add_keys(struct mk_store *st, const struct mk_jid *user,
 	const struct mk_scram_keys *keys);

@@ -90,7 +90,8 @@ int mk_account_change_password(struct mk_store *st, const struct mk_jid *user, s
 		mk_account_end_all(user, "not-authorized", "the password was reset", NULL);
 	}
 	if (ends & MK_ENDS_ACCOUNT_GRANTS)
-		r = mk_rights_revoke(st, user, MK_CHANGE_CREDENTIALS);
+		r = mk_rights_revoke(st, user,
+			ends & MK_ENDS_ACCOUNT_SESSIONS ? MK_CHANGE_RESET : MK_CHANGE_CREDENTIALS);
 	else
 		mk_rights_changed(user, MK_CHANGE_CREDENTIALS);
 	return r < 0 ? r : noted;
@@ -147,13 +148,56 @@ static int remove_from_source(const struct mk_dispatch *d, struct mk_store *st,
 	return -MK_ENOENT;
 }
 
+/* Erases the account's data, and the rights of its name in all domains. */
+static int erase_everywhere(const struct mk_dispatch *d, struct mk_store *st, const struct mk_jid *user,
+	uint64_t *rows_out)
+{
+	int marked = mk_removal_mark(st, user), revoked = mk_rights_revoke(st, user, MK_CHANGE_REMOVED);
+	int told, erased;
+
+	mk_account_removed(user);
+	mk_account_notify(d, MK_HOOK_account_removed, st, user);
+	told = mk_removal_notify(st, user);
+	erased = mk_store_erase_user(st, user, rows_out);
+	/* A cache may have read the rows again since the first report. */
+	mk_rights_changed(user, MK_CHANGE_OTHER);
+	return erased < 0 ? erased : told < 0 ? told : revoked < 0 ? revoked : marked;
+}
+
+int mk_account_erase_all(struct mk_store *st, struct mk_str domain, uint64_t *rows_out)
+{
+	const struct mk_dispatch *d = mk_dispatch_of_domain(domain);
+	struct mk_buf last = { 0 };
+	struct mk_str *users = NULL;
+	int n, r = 0;
+
+	do {
+		struct mk_jid *user = NULL;
+
+		n = mk_account_list(st, domain, (struct mk_str){ last.p, last.n }, 1, &users);
+		last.n = 0;
+		if (n > 0)
+			mk_buf_add(&last, users[0].p, users[0].n);
+		if (n > 0 && mk_jid_make(users[0], domain, MK_STR_NONE, &user) == 0) {
+			uint64_t rows = 0;
+
+			r = erase_everywhere(d, st, user, &rows);
+			*rows_out += rows;
+		}
+		mk_jid_unref(&user);
+		mk_store_job_end(st);
+	} while (n > 0 && r == 0);
+	mk_buf_free(&last);
+	return r < 0 ? r : n == -MK_EPERM ? 0 : n;
+}
+
 int mk_account_remove_saying(struct mk_store *st, const struct mk_jid *user,
 	struct mk_stanza *last)
 {
 	const struct mk_dispatch *d = user->local_n != 0
 		? mk_dispatch_of_domain(mk_jid_domain(user)) : NULL;
 	uint64_t rows = 0;
-	int r, noted, revoked, told, erased;
+	int r, noted, erased;
 
 	if (d == NULL)
 		return -MK_ENOENT;
@@ -167,15 +211,11 @@ int mk_account_remove_saying(struct mk_store *st, const struct mk_jid *user,
 		mk_stanza_seal(last);
 	noted = mk_ended_note(st, user, "not-authorized", NULL);
 	mk_account_end_all(user, "not-authorized", NULL, last);
-	revoked = mk_rights_revoke(st, user, MK_CHANGE_REMOVED);
-	mk_account_removed(user);
-	mk_account_notify(d, MK_HOOK_account_removed, st, user);
-	told = mk_removal_notify(st, user);
-	erased = mk_store_erase_user(st, user, &rows);
+	erased = erase_everywhere(d, st, user, &rows);
 	if (r == 0)
 		mk_log(NULL, MK_NOTICE, "account removed", "user=%s rows=%llu", mk_jid_full(user),
 			(unsigned long long)rows);
-	return erased < 0 ? erased : told < 0 ? told : revoked < 0 ? revoked : noted < 0 ? noted : r;
+	return erased < 0 ? erased : noted < 0 ? noted : r;
 }
 
 int mk_account_remove(struct mk_store *st, const struct mk_jid *user)

@@ -4,12 +4,59 @@
  * Runs in jobs.
  */
 #include <meerkat/removal.h>
+#include <meerkat/rights.h>
 
 #include "account/removal.h"
 
 #include "domain/domain.h"
 #include "store/store.h"
 #include "base/ban.h"
+
+/* ---- names that were removed ----------------------------------------------------------------- */
+
+enum { SCOPE, NAME, REMOVED };
+static const struct mk_column columns[] = {
+	[SCOPE] = { "scope", MK_TEXT, MK_COL_PARTITION },      /* "*", so that it stays when a domain goes */
+	[NAME] = { "name", MK_TEXT, MK_COL_SORT },             /* SHA-256 of the bare JID, in base64 */
+	[REMOVED] = { "removed", MK_INT, 0 },                  /* mk_uid of the last removal */
+	{ NULL, 0, 0 }
+};
+const struct mk_table mk_removed_table = { .size = sizeof mk_removed_table, .version = 1,
+	.name = "account_removed", .columns = columns,
+	.addresses = MK_ADDRESSES({ "name", MK_ADDRESS_KEPT, "a hash: older grants to the name are void" }) };
+
+static struct mk_value name_of(const struct mk_jid *user, char text[45])
+{
+	struct mk_str bare = mk_jid_bare(user);
+	uint8_t hash[32];
+
+	mk_hash_digest(MK_SHA256, bare.p, bare.n, hash);
+	return mk_text((struct mk_str){ text, mk_base64_encode(text, hash, sizeof hash) });
+}
+
+int mk_removal_mark(struct mk_store *st, const struct mk_jid *user)
+{
+	char text[45];
+	const struct mk_value row[] = { mk_textz("*"), name_of(user, text), mk_int(mk_uid()) };
+
+	return mk_put(st, &mk_removed_table, row, MK_ANY) == MK_STORE_OK ? 0 : -MK_EAGAIN;
+}
+
+int mk_account_removed_since(struct mk_store *st, const struct mk_jid *account, int64_t since)
+{
+	char text[45];
+	const struct mk_value key[] = { mk_textz("*"), name_of(account, text) };
+	struct mk_row row;
+	enum mk_store_status s = mk_get(st, &mk_removed_table, key, &row);
+
+	if (s != MK_STORE_OK)
+		return s == MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
+	/* Grants from now on must be newer, also if the clock was set back. */
+	mk_uid_seen(row.v[REMOVED].as.i);
+	return row.v[REMOVED].as.i > since;
+}
+
+/* ---- telling plugins ------------------------------------------------------------------------- */
 
 /* The list of host types is the main thread's, so a job finds them by their domains. */
 struct types { const struct mk_host_type **v; size_t n; };
@@ -84,4 +131,36 @@ int mk_removal_each_domain(struct mk_inst *i, struct mk_store *st, const struct 
 	const struct mk_jid *user, mk_removal_fn *fn)
 {
 	return mk_store_each_domain(st, t, visit_domain, &(struct visit){ i, user, fn });
+}
+
+struct search {
+	struct mk_inst *inst;
+	const struct mk_rights_change *change;
+	uint32_t column;
+	mk_rights_row_fn *fn;
+};
+
+static int search_row(void *arg, struct mk_store *st, const struct mk_row *row)
+{
+	const struct search *s = arg;
+	const struct mk_str who = mk_jid_bare(s->change->who), text = mk_value_str(&row->v[s->column]);
+	const struct mk_str domain = mk_value_str(&row->v[0]);
+	const struct mk_domain *d;
+
+	/* A removed domain's own rows go with it, or stay as they are (--keep-data). */
+	if (text.n == 0 || memmem(text.p, text.n, who.p, who.n) == NULL || mk_str_eq(domain, who))
+		return 0;
+	d = mk_domain_find_any(domain.p, domain.n);
+	if (d == NULL || (s->inst->type != mk_global_type && d->type != s->inst->type))
+		return 0;
+	return s->fn(s->inst, st, s->change, row);
+}
+
+int mk_rights_search(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c,
+	const struct mk_table *t, uint32_t column, mk_rights_row_fn *fn)
+{
+	/* When a domain is removed, one search serves all its accounts. */
+	if (c->reason != MK_CHANGE_REMOVED || (mk_jid_local(c->who).n != 0 && mk_domain_of(c->who) == NULL))
+		return 0;
+	return mk_store_each_row(st, t, search_row, &(struct search){ i, c, column, fn });
 }

@@ -6,6 +6,7 @@
 #include "main/inside.h"
 
 #include "account/account.h"
+#include "account/removal.h"
 #include "domain/domain.h"
 #include "main/clustering.h"
 #include "base/ban.h"
@@ -118,7 +119,7 @@ static const struct mk_table **tables_add(const struct mk_table **to, size_t *n,
 }
 
 static const struct mk_table *const own[] = { &mk_domain_table, &mk_domain_certificate_table,
-	&mk_suspended_table, NULL };
+	&mk_suspended_table, &mk_removed_table, NULL };
 
 void mk_app_tables_each(void (*fn)(void *arg, const struct mk_table *t, const char *plugin), void *arg)
 {

@@ -202,6 +202,31 @@ int mk_store_each_domain(struct mk_store *st, const struct mk_table *t,
 	return result < 0 || s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? result : -MK_EIO;
 }
 
+int mk_store_each_row(struct mk_store *st, const struct mk_table *t,
+	int (*fn)(void *arg, struct mk_store *st, const struct mk_row *row), void *arg)
+{
+	struct mk_arena callers = pages_begin(st), *keys = NULL;
+	struct mk_value key[MK_COLUMNS_MAX], *after = NULL;
+	struct mk_rows rows = { .more = true };
+	enum mk_store_status s = MK_STORE_OK;
+	struct mk_table_info info;
+	int r = 0;
+
+	mk_table_measure(t, &info);
+	while (r == 0 && rows.more && (s = mk_scan(st, t, MK_STR_NONE, after, PAGE, &rows)) == MK_STORE_OK &&
+	       rows.n != 0) {
+		for (uint32_t k = 0; k < rows.n && r == 0; k++)
+			r = fn(arg, st, &rows.row[k]);
+		key_keep(&info, rows.row[rows.n - 1].v, key, &keys);
+		after = key;
+		mk_store_job_end(st);
+	}
+	if (keys != NULL)
+		mk_arena_free(&keys);
+	pages_end(st, callers);
+	return r < 0 || s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? r : -MK_EIO;
+}
+
 struct erasing { struct work *w; const struct mk_table *table; struct mk_range range; };
 
 static int erase_in_domain(void *arg, struct mk_store *st, struct mk_str domain)

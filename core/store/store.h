@@ -95,6 +95,9 @@ int mk_store_erase_user(struct mk_store *st, const struct mk_jid *user, uint64_t
  * (fn's or -MK_EIO); after one of fn's the other domains still follow. */
 int mk_store_each_domain(struct mk_store *st, const struct mk_table *t,
 	int (*fn)(void *arg, struct mk_store *st, struct mk_str domain), void *arg);
+/* Calls fn for each row of all domains, until it returns an error. Only one page is in memory at a time. */
+int  mk_store_each_row(struct mk_store *st, const struct mk_table *t,
+	int (*fn)(void *arg, struct mk_store *st, const struct mk_row *row), void *arg);
 /* What the declaration says of a column, or what follows from it; use 0: nothing. Any thread. */
 struct mk_address mk_table_address(const struct mk_table *t, uint32_t column);
 /* 1 if any table has a row of the domain, 0, or -MK_EIO. */

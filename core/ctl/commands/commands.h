@@ -53,6 +53,10 @@ int  mk_cmd_no_domain(struct mk_cmd *c, const struct mk_jid *domain);
 /* The argument `limit`, or a failure. */
 int  mk_cmd_limit(struct mk_cmd *c);
 
+/* Erases all data of a domain that is not served, and its accounts' rights in other domains. Adds the number
+ * of rows to *rows_out. */
+int  mk_cmd_drop_domain(struct mk_store *st, struct mk_str domain, uint64_t *rows_out);
+
 /* Sessions, and streams before login, of all workers. */
 struct mk_open { int64_t sessions, preauth; };
 struct mk_open mk_count_open(void);

@@ -685,7 +685,7 @@ static int domain_remove(struct mk_cmd *c, struct mk_store *st)
 	struct domain_change x = { .fn = do_domain_remove, .name = name };
 	if ((r = mk_rights_revoke(st, d->jid, MK_CHANGE_REMOVED)) < 0)
 		return mk_cmd_fail(c, r, "its tokens can't be revoked now; the domain is disabled");
-	if (!mk_cmd_flag(c, "keep-data") && (r = mk_store_drop_domain(st, name, &rows)) < 0)
+	if (!mk_cmd_flag(c, "keep-data") && (r = mk_cmd_drop_domain(st, name, &rows)) < 0)
 		return mk_cmd_fail(c, r, "its data can't be removed now; the domain is disabled");
 	if (put_certificate(st, &x) < 0 || mk_delete(st, &mk_domain_table, key) > MK_STORE_NOTFOUND)
 		return mk_cmd_fail(c, -MK_EIO, "the domain can't be removed from storage now");

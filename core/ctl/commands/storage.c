@@ -174,6 +174,19 @@ COMMAND_FOR(MK_CMD_FOR_DOMAIN, MK_CMD_HOME, storage_erase, "storage erase", "DEL
 	mk_cmd_int(c, "rows", (int64_t)rows);
 	return 0;
 }
+
+int mk_cmd_drop_domain(struct mk_store *st, struct mk_str domain, uint64_t *rows_out)
+{
+	uint64_t rest = 0;
+	int r = mk_account_erase_all(st, domain, rows_out);
+
+	/* Of a domain that was removed before, no source can list the accounts. */
+	if (r == 0 || r == -MK_ENOENT)
+		r = mk_store_drop_domain(st, domain, &rest);
+	*rows_out += rest;
+	return r;
+}
+
 /* Of a served one, sessions and rooms would go on without what they stand on. */
 COMMAND(storage_drop_domain, "storage drop-domain", "DELETE /domains/{domain}/data",
 	"Erases all data of a domain that is disabled or was removed.", mk_args_domain)
@@ -188,7 +201,7 @@ COMMAND(storage_drop_domain, "storage drop-domain", "DELETE /domains/{domain}/da
 			mk_jid_full(d));
 	r = mk_rights_revoke(st, d, MK_CHANGE_REMOVED);
 	if (r == 0)
-		r = mk_store_drop_domain(st, mk_jid_domain(d), &rows);
+		r = mk_cmd_drop_domain(st, mk_jid_domain(d), &rows);
 	if (r < 0)
 		return mk_cmd_fail(c, r, "storage does not answer");
 	mk_account_forget_all();

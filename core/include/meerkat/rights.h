@@ -9,7 +9,7 @@
  *	mk_rights_watch(i, &watcher);
  *
  * The server can't report what changes outside it, such as a password in an LDAP directory. So check
- * long-lived rights again from time to time, too. The plugin http does both for streamed answers.
+ * long-lived rights again from time to time, too. The plugin http does both for event streams.
  */
 #ifndef MK_RIGHTS_H
 #define MK_RIGHTS_H
@@ -28,6 +28,9 @@ enum mk_change_reason {
 	MK_CHANGE_CREDENTIALS,
 	MK_CHANGE_SUSPENDED,
 	MK_CHANGE_REMOVED,             /* the name may soon be somebody else's  */
+	/* MK_CHANGE_CREDENTIALS by an administrator, which also ends all sessions: somebody else may have
+	 * used the account. */
+	MK_CHANGE_RESET,
 };
 struct mk_rights_change {
 	uint32_t size;
@@ -50,10 +53,26 @@ MK_API int mk_rights_watch(struct mk_inst *i, const struct mk_rights_watcher *w)
 /* Whether c is about this address, its domain, or anybody. Any thread. */
 MK_API bool mk_rights_affects(const struct mk_rights_change *c, const struct mk_jid *j);
 
-/* Calls `changed` of all watchers: on this node before it returns, and soon on the others. Jobs only. */
+/* Calls `changed` of all watchers: on this node before it returns, and soon on the others. who may be NULL
+ * with MK_CHANGE_OTHER alone. Jobs only. */
 MK_API void mk_rights_changed(const struct mk_jid *who, enum mk_change_reason reason);
 /* Calls `revoke` of all watchers, then mk_rights_changed. Returns 0 or the first error. Jobs only. */
 MK_API int mk_rights_revoke(struct mk_store *st, const struct mk_jid *who, enum mk_change_reason reason);
+
+/*
+ * For `revoke`, if grants are addresses within a text. If c is a removal, it calls fn for each row of t
+ * whose column contains the address, also as part of another one, in the domains of i's host type. It reads
+ * the whole table. Returns 0, or the first error: fn's or -MK_EIO.
+ */
+typedef int mk_rights_row_fn(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c,
+	const struct mk_row *row);
+MK_API int mk_rights_search(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c,
+	const struct mk_table *t, uint32_t column, mk_rights_row_fn *fn);
+/*
+ * Whether an account of this name was removed after the id `since` (mk_uid) was made: 1, 0 or -MK_EAGAIN.
+ * For grants that are too many to search at a removal: check their age when they are used. Jobs only.
+ */
+MK_API int mk_account_removed_since(struct mk_store *st, const struct mk_jid *account, int64_t since);
 
 /* ---- the rights that hold now: any thread, no storage ---------------------------------------- */
 
