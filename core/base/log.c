@@ -19,6 +19,7 @@
 #include "base/metric.h"
 #include "base/recent.h"
 #include "base/thread.h"
+#include "base/control.h"
 #include "base/ban.h"
 
 static const struct { const char *name; char priority; } levels[] = {
@@ -200,6 +201,7 @@ static void add_escaped(struct mk_buf *b, struct mk_str v, bool json)
 	static const char hex[] = "0123456789abcdef";
 	const unsigned char *s = (const unsigned char *)v.p;
 	size_t n = cut(v), len;
+	unsigned code;
 
 	for (size_t i = 0; i < n; i += len) {
 		len = utf8_len(s + i, n - i);
@@ -218,13 +220,8 @@ static void add_escaped(struct mk_buf *b, struct mk_str v, bool json)
 			MK_BUF_LIT(b, "\\t");
 		} else if (s[i] == '\r') {
 			MK_BUF_LIT(b, "\\r");
-		} else if (s[i] < 0x20 || s[i] == 0x7f || (len == 2 && s[i] == 0xc2 && s[i + 1] < 0xa0)) {
-			/* Control characters, also U+0080..9F: terminals obey them. */
-			unsigned char c = len == 2 ? s[i + 1] : s[i];
-
-			mk_buf_addz(b, json ? "\\u00" : "\\x");
-			mk_buf_addc(b, hex[c >> 4]);
-			mk_buf_addc(b, hex[c & 15]);
+		} else if (mk_control_at(v.p + i, len, &code) != 0) {
+			mk_buf_printf(b, json || code > 0xff ? "\\u%04x" : "\\x%02x", code);
 		} else {
 			mk_buf_add(b, s + i, len);
 		}

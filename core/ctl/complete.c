@@ -29,7 +29,8 @@ static void offer(struct offer *o, size_t before, const char *word, size_t n)
 	if (json_object_get(o->given, text) != NULL)
 		return;
 	json_object_set_new(o->given, text, json_true());
-	puts(text);
+	put_escaped(stdout, text, ESCAPE_CELL);
+	putchar('\n');
 }
 
 static void offer_rows(struct offer *o, size_t before, const char *command, const char *key)

@@ -250,13 +250,23 @@ static void tell_more(const char *next)
 	json_t *text = next != NULL ? json_string(next) : NULL;
 	char *quoted = json_dumps(text, JSON_ENCODE_ANY);
 
-	if (quoted != NULL)
-		fprintf(stderr, "meerkatctl: there are more rows; for the next page add --after %s\n",
-			quoted);
-	else
+	if (quoted != NULL) {
+		fputs("meerkatctl: there are more rows; for the next page add --after ", stderr);
+		put_escaped(stderr, quoted, ESCAPE_JSON);
+		putc('\n', stderr);
+	} else {
 		fputs("meerkatctl: there are more rows than --limit allows\n", stderr);
+	}
 	free(quoted);
 	json_decref(text);
+}
+
+static void complain(const char *text)
+{
+	fputs("meerkatctl: ", stderr);
+	put_escaped(stderr, text, ESCAPE_TEXT);
+	if (*text == '\0' || text[strlen(text) - 1] != '\n')
+		putc('\n', stderr);
 }
 
 int show(const json_t *answer, bool as_json)
@@ -266,27 +276,25 @@ int show(const json_t *answer, bool as_json)
 	const char *warning = json_string_value(json_object_get(answer, "warning"));
 
 	if (warning != NULL)
-		fprintf(stderr, "meerkatctl: %s\n", warning);
+		complain(warning);
 	if (json_is_true(json_object_get(answer, "more")))
 		tell_more(json_string_value(json_object_get(answer, "next")));
 	if (!json_is_true(json_object_get(answer, "ok"))) {
 		const char *e = json_string_value(json_object_get(answer, "error"));
-		size_t n = e != NULL ? strlen(e) : 0;
 		if (as_json) {
-			json_dumpf(answer, stdout, JSON_COMPACT);
+			put_json(answer, JSON_COMPACT);
 			putchar('\n');
 		}
-		fprintf(stderr, "meerkatctl: %s%s", e != NULL ? e : "refused",
-			n != 0 && e[n - 1] == '\n' ? "" : "\n");
+		complain(e != NULL ? e : "refused");
 		return EXIT_FAILED;
 	}
 	if (as_json) {
 		/* Text beside rows tells people what the rows tell programs. */
 		if (rows != NULL) {
-			json_dumpf(rows, stdout, JSON_INDENT(2));
+			put_json(rows, JSON_INDENT(2));
 		} else if (text != NULL) {
 			json_t *o = json_pack("{s:s}", "text", text);
-			json_dumpf(o, stdout, JSON_INDENT(2));
+			put_json(o, JSON_INDENT(2));
 			json_decref(o);
 		} else {
 			fputs("[]", stdout);
@@ -295,7 +303,8 @@ int show(const json_t *answer, bool as_json)
 		return 0;
 	}
 	if (text != NULL)
-		fputs(text, stdout);
+		put_escaped(stdout, text, ESCAPE_TEXT);
+	escape_cells((json_t *)rows);
 	if (json_is_true(json_object_get(answer, "record")))
 		show_one(json_array_get(rows, 0));
 	else if (json_array_size(rows) != 0)

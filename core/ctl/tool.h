@@ -9,6 +9,7 @@
 
 #include <jansson.h>
 #include <stdbool.h>
+#include <stdio.h>
 
 /* ---- meerkatctl.c ------------------------------------------------------------------- */
 
@@ -32,6 +33,16 @@ json_t *parse_args(const json_t *command, int argc, char **argv, const char **fr
 int run_meerkatd(const char *what, const char *argument, const char *config);
 /* The control socket that a configuration (NULL: the installed one) names, or NULL after a message. */
 char *socket_of(const char *file);
+
+/* ---- escape.c ------------------------------------------------------------------------- */
+
+/* Control characters become \n, \x1b or \u009b. Text of several lines keeps its line ends and tabs. */
+enum escape_mode { ESCAPE_CELL, ESCAPE_TEXT, ESCAPE_JSON };
+void put_escaped(FILE *f, const char *text, enum escape_mode mode);
+/* To standard output, with the flags of json_dumps. It reads back as the same value. */
+void put_json(const json_t *value, size_t flags);
+/* Escapes all strings within value, in place. */
+void escape_cells(json_t *value);
 
 /* ---- setup.c -------------------------------------------------------------------------- */
 

@@ -209,6 +209,7 @@ int top(json_t *args)
 			return r;
 		}
 		is_first = false;
+		escape_cells(answer);
 		draw(answer);
 		json_decref(answer);
 		goes_on = take_keys();
