@@ -154,12 +154,20 @@ static void shown(const struct mk_node *n, const struct mk_conf_item *it, bool i
 		render(n, b);
 }
 
+/* The name of a setting such as password_min suggests a secret, but its type rules that out. */
+static bool is_number_or_switch(const struct mk_conf_item *it)
+{
+	return it != NULL && (it->type == MK_CONF_BOOL || it->type == MK_CONF_INT ||
+		it->type == MK_CONF_DURATION || it->type == MK_CONF_SIZE);
+}
+
 /* a or b may be NULL, not both. */
 static void changed(struct diff *x, const struct spot *s, const struct mk_conf_item *it,
 	const struct mk_node *a, const struct mk_node *b)
 {
 	struct mk_buf from = { 0 }, to = { 0 };
-	bool is_secret = (a != NULL && has_secret(a)) || (b != NULL && has_secret(b));
+	bool is_secret = !is_number_or_switch(it) &&
+		((a != NULL && has_secret(a)) || (b != NULL && has_secret(b)));
 	bool restart = s->restart || (it != NULL && !(it->flags & MK_CONF_RELOAD));
 
 	shown(a, it, is_secret, &from);
