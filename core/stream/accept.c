@@ -134,6 +134,26 @@ struct mk_acceptor *mk_acceptor_for(struct mk_str name, uint16_t port)
 	return c;
 }
 
+static void unref_later(void *acceptor) { mk_acceptor_unref(&(struct mk_acceptor *){ acceptor }); }
+
+const void *mk_acceptor_conf_now(const struct mk_acceptor *c)
+{
+	struct mk_acceptor *now;
+	const void *conf;
+
+	pthread_mutex_lock(&started.lock);
+	now = find_started(mk_strz(c->name));
+	pthread_mutex_unlock(&started.lock);
+	if (now == NULL)
+		return NULL;
+	conf = now->transport == c->transport ? now->conf : NULL;
+	if (now == c)
+		mk_acceptor_unref(&now);
+	else
+		mk_quiesce(unref_later, now);
+	return conf;
+}
+
 const struct mk_transport *mk_plugin_transport(const struct mk_plugin *p)
 {
 	return p->size >= offsetof(struct mk_plugin, transport) + sizeof p->transport

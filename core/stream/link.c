@@ -424,6 +424,10 @@ const void *mk_link_conf(const struct mk_link *l)
 {
 	return l->acceptor != NULL ? l->acceptor->conf : NULL;
 }
+const void *mk_link_conf_now(const struct mk_link *l)
+{
+	return l->acceptor != NULL ? mk_acceptor_conf_now(l->acceptor) : NULL;
+}
 struct mk_stream *mk_link_stream(const struct mk_link *l) { return l->stream; }
 uint16_t mk_link_port(const struct mk_link *l)
 {

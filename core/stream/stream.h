@@ -468,6 +468,8 @@ void mk_acceptor_unref(struct mk_acceptor **c);
 /* A reference to the one that was started under that name. If there is none any more, its
  * connections live on with one that listens to nothing. Any thread. */
 struct mk_acceptor *mk_acceptor_for(struct mk_str name, uint16_t port);
+/* For mk_link_conf_now: the settings of c, or of the listener that has replaced it. Workers only. */
+const void *mk_acceptor_conf_now(const struct mk_acceptor *c);
 /* What clients may send: as the listener's shaper says, else as limits do. */
 struct mk_config_shaper mk_acceptor_rates(const struct mk_acceptor *c);
 /* Whether peer is one of mk_transport.proxies. Any thread. */

@@ -11,6 +11,7 @@
 static const struct mk_conf_item items[] = {
 	MK_CONF_STR(struct client_conf, rooms, "muclight.@HOST@",
 		"Address of the service for rooms (plugin muc-light); @HOST@ is the account's domain."),
+	SSE_MAX_STREAMS(struct client_conf),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct client_conf, items);

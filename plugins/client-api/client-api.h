@@ -17,7 +17,7 @@
 #define NS_LIGHT "urn:xmpp:muclight:0"
 #define PAGE      50                   /* messages, unless told; and at most    */
 
-struct client_conf { const char *rooms; };
+struct client_conf { const char *rooms; int64_t max_streams; };
 
 /* A request of an account, until it is answered. In the request's arena. */
 struct ask {

@@ -35,12 +35,15 @@ void events_open(struct mk_inst *i, const struct mk_http *h, struct mk_http_req 
 {
 	static struct sse_form form = { .event = event_of };
 	const struct mk_jid *me = h->account(r);
+	int64_t max = ((const struct client_conf *)mk_inst_conf(i))->max_streams;
 	struct mk_inst *giver;
 
 	if (me == NULL || h->asker(r)->commands != NULL)
 		refuse(h, r, 403, "Only an account can do that, with its password or a token of its own");
 	else if (sse_archive(i, me, &giver) == NULL)
 		refuse(h, r, 501, "This server has no archive");
+	else if (!sse_has_room(h, r, me, max))
+		refuse(h, r, 429, mk_arena_printf(h->arena(r), SSE_TOO_MANY, (long long)max));
 	else
 		sse_open(i, h, r, me, &form);
 }

@@ -7,6 +7,7 @@
  */
 #include "graphql.h"
 
+#include <meerkat/rights.h>
 #include <meerkat/send.h>
 #include <stdio.h>
 
@@ -107,6 +108,12 @@ static bool is_local(const char *address)
 	return is;
 }
 
+/* A read-only token does not get the password of a room. */
+static bool is_secret(const struct mk_elem *field)
+{
+	return mk_streq(mk_elem_attr(field, "var"), "muc#roomconfig_roomsecret");
+}
+
 static void take_rows(struct run *x, struct told *t, const struct mk_elem *answer)
 {
 	const struct gql_value *in = value_named(t->step->args, "in");
@@ -116,7 +123,7 @@ static void take_rows(struct run *x, struct told *t, const struct mk_elem *answe
 	if (e != NULL && in != NULL)
 		e = mk_elem_child(e, in->text.p, NULL);
 	for (e = e != NULL ? mk_elem_first(e) : NULL; e != NULL; e = mk_elem_next(e))
-		if (!mk_elem_is(e, "set", MK_NS_RSM))
+		if (!mk_elem_is(e, "set", MK_NS_RSM) && !(x->asker.only_reads && is_secret(e)))
 			mk_json_put(rows, NULL, row_of(e));
 	run_keep_rows(x, t, mk_json_write(x->scratch, rows));
 	t->cursor = cursor_of(x->r.arena, mk_elem_first(answer), mk_json_count(rows));
@@ -217,6 +224,9 @@ void ask_begin(struct run *x, const char *xml, const char *type, const char *fro
 		run_told(x)->code = "not-allowed";
 	} else if ((e = read(x->scratch, xml)) == NULL || !make(x, e, type, from, to, &who, &s)) {
 		run_told(x)->code = "invalid";
+	} else if (mk_account_outranks(who, &x->asker)) {
+		run_told(x)->code = "not-allowed";
+		mk_stanza_unref(&s);
 	} else {
 		if (!mk_streq(type, "get"))
 			mk_log(x->inst, MK_NOTICE, "sent for an account",

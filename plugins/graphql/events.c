@@ -155,6 +155,10 @@ void events_begin(struct run *x)
 		return;
 	}
 	j = whose(x);
-	sse_open(x->inst, x->http, x->req, j, &form_new(x)->sse);
+	if (sse_has_room(x->http, x->req, j, x->max_streams))
+		sse_open(x->inst, x->http, x->req, j, &form_new(x)->sse);
+	else
+		run_refuse(x, 429, "too_many_streams",
+			mk_arena_printf(x->r.arena, SSE_TOO_MANY, (long long)x->max_streams));
 	mk_jid_unref(&j);
 }

@@ -19,7 +19,7 @@
 
 enum { BODY = 1 << 20, WORDS = 20000, GUESTS_ANSWER = 8 << 20 };
 
-struct settings { int64_t depth, aliases, fields, max_answer, max_admin_answer; bool traffic; };
+struct settings { int64_t depth, aliases, fields, max_answer, max_admin_answer, max_streams; bool traffic; };
 static const struct mk_conf_item items[] = {
 	MK_CONF_I(struct settings, depth, "20", "4..100", "How deep fields may be nested."),
 	MK_CONF_I(struct settings, aliases, "50", "0..10000",
@@ -31,6 +31,7 @@ static const struct mk_conf_item items[] = {
 		"bytes more than its text. The rows that one operation reads have the same limit."),
 	MK_CONF_BYTES(struct settings, max_admin_answer, "256MB", "1MB..1GB",
 		"The same for administrators of the whole server."),
+	SSE_MAX_STREAMS(struct settings),
 	/* Who watches steps can say so only when he starts. */
 	MK_CONF_FIELD(struct settings, traffic, bool, MK_CONF_BOOL, 0, "no", NULL,
 		"Whether administrators of the server may watch all stanzas (subscribeForTraffic). Then each "
@@ -79,6 +80,11 @@ static struct mk_str error_text(struct mk_arena *a, const struct problem *p, boo
 static void refuse(struct run *x, int status, const char *code, const char *message)
 {
 	say(x, status, error_text(x->r.arena, &(struct problem){ code, message, NULL }, false));
+}
+
+void run_refuse(struct run *x, int status, const char *code, const char *message)
+{
+	refuse(x, status, code, message);
 }
 
 /* By the http plugin: a wrong password, a body that is too long. */
@@ -228,6 +234,7 @@ static void on_request(struct mk_inst *i, const struct mk_http *h, struct mk_htt
 
 	*x = (struct run){ .r.arena = h->arena(r), .inst = i, .http = h, .req = r,
 		.is_stream = (side & STREAM) != 0,
+		.max_streams = ((const struct settings *)mk_inst_conf(i))->max_streams,
 		.has_traffic = ((const struct settings *)mk_inst_conf(i))->traffic };
 	if (!take_asker(x, (enum side)(side & ~STREAM))) {
 		refuse(x, 401, "wrong_credentials", "This login belongs to the other schema");

@@ -52,6 +52,7 @@ struct run {
 	const struct mk_jid *me;       /* an account, or NULL                   */
 	bool is_known, is_for_users;   /* has logged in; by the schema of users */
 	bool is_stream;                /* a subscription                        */
+	int64_t max_streams;           /* of an account, by the settings        */
 	bool has_traffic;              /* by the settings                       */
 	struct call *first, *now, *unwritten;
 	struct mk_arena *scratch;      /* of one step, or of writing one call   */
@@ -78,6 +79,8 @@ const struct gql_selection *table_operation(bool is_for_users, enum gql_defined 
 bool run_plan(struct run *x);
 /* Does it; then calls run_done on the same worker. */
 void run_start(struct run *x);
+/* graphql.c: answers with one error. */
+void run_refuse(struct run *x, int status, const char *code, const char *message);
 /* graphql.c; is_stopping: the plugin stops. */
 void run_done(struct run *x, bool is_stopping);
 /* For ask.c: what the step that runs told, to be filled; and on to the next. */

@@ -186,9 +186,17 @@ void http_begin(struct mk_http_req *r, int64_t length)
 	http_cors(r, c->conf);
 	head = http_req_render_head(r, r->left);
 	mk_link_send(c->link, head.p, head.n);
+	http_recheck_begin(c->inst, r);
+	if (r->login != NULL && c->paused)
+		run(c);
 }
 
 bool http_send(struct mk_http_req *r, struct mk_str piece)
+{
+	return r->login != NULL && r->conn != NULL ? http_recheck_send(r, piece) : http_send_now(r, piece);
+}
+
+bool http_send_now(struct mk_http_req *r, struct mk_str piece)
 {
 	char size[24];
 
@@ -243,6 +251,12 @@ static void say_rest(struct conn *c, struct mk_http_req *r)
 	}
 }
 
+void http_cut(struct mk_http_req *r)
+{
+	say_rest(r->conn, r);
+	close_now(r->conn);
+}
+
 void http_answer(struct mk_http_req *r)
 {
 	struct conn *c = r->conn;
@@ -251,6 +265,8 @@ void http_answer(struct mk_http_req *r)
 		http_req_free(&r);
 		return;
 	}
+	if (http_recheck_delays_answer(r))
+		return;
 	r->closes |= r->is_open;       /* what is left of its body is not read  */
 	say_rest(c, r);
 	log_request(c, r);
@@ -552,7 +568,7 @@ static void run(struct conn *c)
 		return;
 	}
 	/* Its client's end can be heard as long as nothing comes behind a request. */
-	bool pauses = (c->state == BUSY && (c->in_n > 0 || !hears_end(c->req))) ||
+	bool pauses = (c->state == BUSY && (c->in_n > 0 || (!hears_end(c->req) && c->req->login == NULL))) ||
 		(c->req != NULL && c->req->holds);
 	if (pauses != c->paused) {
 		c->paused = pauses;
@@ -589,7 +605,7 @@ static void on_drained(struct mk_link *l)
 	const struct conn *c = mk_link_data(l);
 	struct mk_http_req *r = c->req;
 
-	if (r != NULL && r->has_begun && is_streamed(r) && r->route->stream->sent != NULL)
+	if (r != NULL && r->has_begun && !r->waits && is_streamed(r) && r->route->stream->sent != NULL)
 		r->route->stream->sent(r->giver, &http_functions, r);
 }
 

@@ -119,6 +119,8 @@ static int start(struct mk_inst *i)
 {
 	int r = mk_service_offer(i, "http-ready", 1, &http_ready_svc);
 
+	if (r == 0)
+		r = http_recheck_start(i);
 	return r < 0 ? r : mk_service_offer(i, "http-routes", 1, &http_own_routes);
 }
 

@@ -46,6 +46,8 @@ struct mk_http_req {
 	struct mk_str secret;          /* a password or token; wiped            */
 	struct mk_jid *account;
 	struct mk_cmd_asker asker;
+	uint32_t changes;              /* http_rights_changes, when it came     */
+	struct http_login *login;      /* of an event stream: recheck.c         */
 	/* a stream's */
 	void *own;
 	bool is_open;                  /* its body has not come to its end      */
@@ -88,6 +90,10 @@ void http_accepted(struct mk_inst *i, struct mk_link *l);
 void http_answer(struct mk_http_req *r);
 void http_begin(struct mk_http_req *r, int64_t length);
 bool http_send(struct mk_http_req *r, struct mk_str piece);
+/* The same without asking recheck.c. */
+bool http_send_now(struct mk_http_req *r, struct mk_str piece);
+/* Ends an answer that has begun, and its connection. The handler's lost() runs. */
+void http_cut(struct mk_http_req *r);
 void http_hold(struct mk_http_req *r, bool holds);
 void http_next_on(struct mk_http_req *r, unsigned worker);
 struct mk_link *http_upgrade(struct mk_http_req *r, const char *protocol, struct mk_str *rest_out);
@@ -113,6 +119,19 @@ int http_authorize(struct mk_inst *i, const struct settings *s, struct mk_http_r
 #define HTTP_WAITS (-1)
 void http_ask_storage(struct mk_inst *i, struct mk_http_req *r);
 void http_forget_who(struct mk_http_req *r);
+
+/* ---- recheck.c: an event stream ends with its login ------------------------------------------ */
+
+int  http_recheck_start(struct mk_inst *i);
+/* How many changes of rights this worker has heard of. */
+uint32_t http_rights_changes(void);
+/* When an answer begins: sets r->login if it is an event stream for somebody who has logged in. */
+void http_recheck_begin(struct mk_inst *i, struct mk_http_req *r);
+void http_recheck_end(struct mk_http_req *r);
+/* http_send for a request with r->login. */
+bool http_recheck_send(struct mk_http_req *r, struct mk_str piece);
+/* True: pieces are held back, and http_answer will be called again after the check. */
+bool http_recheck_delays_answer(struct mk_http_req *r);
 
 /* ---- ready.c: faults of other plugins ------------------------------------------------------ */
 

@@ -86,6 +86,7 @@ struct mk_http_req *http_req_new(struct conn *c, const char *head, size_t n, int
 	memcpy(&r->head, &parsed, used);
 	r->arena = a;
 	r->conn = c;
+	r->changes = http_rights_changes();
 	r->status = 200;
 	r->copy = copy;
 	r->copy_n = n;
@@ -125,6 +126,7 @@ void http_req_free(struct mk_http_req **rp)
 	*rp = NULL;
 	if (r == NULL)
 		return;
+	http_recheck_end(r);
 	http_forget_who(r);
 	/* It may have held a password. */
 	explicit_bzero(r->copy, r->copy_n);

@@ -140,9 +140,9 @@ static enum mk_auth_answer look_for_code_of(struct mk_inst *i, struct mk_http_re
 	return r->lacks_code ? MK_AUTH_NO : x.answer;
 }
 
-static enum mk_auth_answer look(struct mk_inst *i, const struct settings *s, struct mk_http_req *r,
-	const char *given)
+static enum mk_auth_answer look(struct mk_inst *i, struct mk_http_req *r, const char *given)
 {
+	const struct settings *s;
 	struct mk_str user;
 
 	if (http_functions.header_count(r, "Authorization") != 1)
@@ -155,7 +155,9 @@ static enum mk_auth_answer look(struct mk_inst *i, const struct settings *s, str
 	if (strncasecmp(given, "Basic ", 6) != 0 || !read_basic(r, given + 6, &user))
 		return MK_AUTH_NO;
 	r->name = mk_arena_strndup(r->arena, user.p, user.n);
-	if (s->admin_user != NULL) {
+	/* A connection that was open at a reload does not keep the old password. */
+	s = mk_link_conf_now(http_conn_link(r->conn));
+	if (s != NULL && s->admin_user != NULL) {
 		/* Both, always: the time tells nothing of the first. */
 		bool user_fits = same_secret(user, s->admin_user);
 		bool password_fits = same_secret(r->secret, s->admin_password);
@@ -311,7 +313,7 @@ int http_authorize(struct mk_inst *i, const struct settings *s, struct mk_http_r
 			http_functions.set(r, "Retry-After", mk_arena_printf(r->arena, "%u", wait));
 			return 429;
 		}
-		r->known = look(i, s, r, given);
+		r->known = look(i, r, given);
 		if (r->known == MK_AUTH_ELSEWHERE)
 			return HTTP_WAITS;
 	}

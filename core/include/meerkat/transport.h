@@ -81,6 +81,9 @@ MK_API void *mk_link_data(const struct mk_link *l);
 MK_API struct mk_inst *mk_link_inst(const struct mk_link *l);
 /* The struct of its listener's settings, as long as l; NULL if it has no listener. */
 MK_API const void *mk_link_conf(const struct mk_link *l);
+/* Since 1.61: the settings that its listener has now, after reloads; for credentials. Valid until the
+ * callback returns. NULL if the listener is gone. */
+MK_API const void *mk_link_conf_now(const struct mk_link *l);
 /* Copies; written at the end of the turn. */
 MK_API void mk_link_send(struct mk_link *l, const void *p, size_t n);
 /* As mk_session_unsent. */

@@ -8,6 +8,7 @@
 #include "sse.h"
 
 #include <meerkat/map.h>
+#include <meerkat/rights.h>
 #include <pthread.h>
 
 #define STEP     50                    /* entries that are read at once         */
@@ -22,12 +23,14 @@ struct stream {
 	struct mk_jid *me;
 	struct sse_form *form;        /* ref                                   */
 	struct mk_timer *timer;
+	struct stream *next_ended;     /* within on_changed                     */
 	uint64_t number;
 	unsigned worker;
 	int64_t last;                  /* the highest id that was told          */
 	struct told { int64_t id[SEEN]; uint32_t next; } *told;        /* NULL: nothing yet */
 	int64_t late[LATE];            /* lower ids than the last one, that came since */
 	uint32_t late_n;
+	bool is_own;                   /* not an administrator's                */
 	bool is_heard;                 /* by the account's home                 */
 	bool has_news, reads, is_full, is_lost;
 };
@@ -401,6 +404,25 @@ static struct stream lost_early;
 
 /* ---- for who has a route ------------------------------------------------------------------------------- */
 
+static bool is_own(const struct mk_http *h, const struct mk_http_req *r, const struct mk_jid *me)
+{
+	return h->account(r) != NULL && mk_jid_bare_eq(h->account(r), me);
+}
+
+bool sse_has_room(const struct mk_http *h, struct mk_http_req *r, const struct mk_jid *me, int64_t max)
+{
+	struct mk_jid *bare = mk_jid_to_bare(me);
+	bool own = is_own(h, r, me);
+	int64_t n = 0;
+
+	pthread_mutex_lock(&lock);
+	for (const struct stream *s = first_of(bare); s != NULL; s = next_of(s))
+		n += s->is_own == own;
+	pthread_mutex_unlock(&lock);
+	mk_jid_unref(&bare);
+	return n < max;
+}
+
 void sse_open(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r, const struct mk_jid *me,
 	struct sse_form *form)
 {
@@ -415,7 +437,8 @@ void sse_open(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r,
 	}
 	s = mk_alloc(sizeof *s);
 	*s = (struct stream){ .inst = i, .http = h, .req = r, .me = mk_jid_to_bare(me), .form = form,
-		.number = atomic_fetch_add(&numbers, 1), .worker = mk_worker_here(), .last = mk_uid() };
+		.number = atomic_fetch_add(&numbers, 1), .worker = mk_worker_here(), .last = mk_uid(),
+		.is_own = is_own(h, r, me) };
 	if (last != NULL)
 		s->has_news = mk_parse_int(mk_strz(last), 1, INT64_MAX, &s->last) == 0;
 	*h->own(r) = s;
@@ -461,10 +484,43 @@ static void on_lost(struct mk_inst *i, const struct mk_http *h, struct mk_http_r
 
 const struct mk_http_stream sse_stream = { sizeof sse_stream, NULL, on_taken, on_lost };
 
+/* The plugin http checks the login of a stream. An administrator's stream also depends on the account whose
+ * messages it has. */
+static bool loses_right(const struct stream *s, const struct mk_rights_change *c)
+{
+	return !s->is_own && !s->is_lost && mk_rights_affects(c, s->me) && (c->reason == MK_CHANGE_REMOVED ||
+		mk_domain_type(s->me) == NULL || mk_account_outranks(s->me, s->http->asker(s->req)));
+}
+
+static void on_changed(struct mk_inst *i, const struct mk_rights_change *c)
+{
+	struct stream *ended = NULL, *next;
+
+	(void)i;
+	pthread_mutex_lock(&lock);
+	MK_MAP_EACH(n, &streams) {
+		struct stream *s = stream_of(n);
+
+		if (s->worker == mk_worker_here() && loses_right(s, c)) {
+			s->next_ended = ended;
+			ended = s;
+		}
+	}
+	pthread_mutex_unlock(&lock);
+	for (; ended != NULL; ended = next) {
+		next = ended->next_ended;
+		ended->is_lost = true;
+		go_on(ended);
+	}
+}
+
 int sse_start(struct mk_inst *i)
 {
+	static const struct mk_rights_watcher watcher = { sizeof watcher, on_changed, NULL };
 	int r = mk_cluster_handle(i, "news", 1, on_notice);
 
+	if (r == 0)
+		r = mk_rights_watch(i, &watcher);
 	return r < 0 ? r : watch_start(i);
 }
 

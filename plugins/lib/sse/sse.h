@@ -38,6 +38,12 @@ void watch_stop(void);
  */
 void sse_open(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r, const struct mk_jid *me,
 	struct sse_form *form);
+/* Whether r may open one more stream of me's, if an account may have max of them on this node. The streams
+ * of administrators are counted apart from the account's own. If not, the caller answers 429. */
+bool sse_has_room(const struct mk_http *h, struct mk_http_req *r, const struct mk_jid *me, int64_t max);
+#define SSE_MAX_STREAMS(conf) MK_CONF_I(conf, max_streams, "50", "1..100000", \
+	"Largest number of open event streams of an account, on each node.")
+#define SSE_TOO_MANY "Quota exceeded: the limit for event streams of an account is %lld"
 extern const struct mk_http_stream sse_stream;
 
 /* The archive of the account's host type, or NULL. Any thread. */
