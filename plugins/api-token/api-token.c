@@ -33,7 +33,7 @@ const struct mk_table tokens = { .size = sizeof tokens, .version = 1, .name = "a
 	.addresses = MK_ADDRESSES(
 		{ "user", MK_ADDRESS_HOME, NULL },
 		{ "id hash name commands", MK_ADDRESS_NONE, NULL }) };
-static const struct mk_table *const tables[] = { &tokens, NULL };
+static const struct mk_table *const tables[] = { &tokens, &makers, NULL };
 
 /* ---- as people see it ------------------------------------------------------------------ */
 
@@ -106,6 +106,7 @@ struct known {
 	_Atomic uint32_t refs;
 	int64_t expires;
 	struct mk_jid *domain, *user;          /* refs; one of them, or none            */
+	struct mk_jid *maker;                  /* ref, or NULL (maker.c)                */
 	bool only_reads;
 	char *name, *commands;
 };
@@ -124,6 +125,7 @@ static void known_unref(void *value)
 		return;
 	mk_jid_unref(&k->domain);
 	mk_jid_unref(&k->user);
+	mk_jid_unref(&k->maker);
 	mk_free(k->name);
 	mk_free(k->commands);
 	mk_free(k);
@@ -133,12 +135,28 @@ static struct mk_str key_of(const struct token *t) { return (struct mk_str){ (co
 
 void tokens_changed(struct mk_inst *i, struct mk_str id) { mk_cache_forget(i, CACHE, id); }
 
-/* Whether the one that it is for can still do something here. */
+/* Whether the maker could still make this token. */
+static bool maker_has_right(const struct known *k)
+{
+	const struct mk_jid *of = k->user != NULL ? k->user : k->domain;
+	enum mk_rights rights;
+
+	if (!mk_account_is_active(k->maker))
+		return false;
+	rights = mk_jid_local(k->maker).n == 0 ? MK_RIGHTS_DOMAIN : mk_account_rights(k->maker);
+	if (rights != MK_RIGHTS_DOMAIN)
+		return rights == MK_RIGHTS_SERVER;
+	return of != NULL && mk_str_eq(mk_jid_domain(of), mk_jid_domain(k->maker)) &&
+		mk_account_rights(of) != MK_RIGHTS_SERVER;
+}
+
+/* Whether the one that it is for, and its maker, can still do something here. */
 static bool is_good(const struct known *k)
 {
 	return (k->expires == 0 || k->expires > mk_wall_ms()) &&
 		(k->domain == NULL || mk_domain_type(k->domain) != NULL) &&
-		(k->user == NULL || (mk_domain_type(k->user) != NULL && !mk_account_is_suspended(k->user)));
+		(k->user == NULL || mk_account_is_active(k->user)) &&
+		(k->maker == NULL || maker_has_right(k));
 }
 
 static void tell(const struct known *k, struct mk_arena *a, struct mk_cmd_asker *out)
@@ -214,6 +232,14 @@ static void note_use(struct mk_store *st, const struct mk_row *row)
 	mk_put(st, &tokens, v, row->version);
 }
 
+/* A directory removes accounts without telling the server. */
+static enum mk_auth_answer exists(struct mk_store *st, const struct mk_jid *j)
+{
+	enum mk_auth_answer a = j == NULL || mk_jid_local(j).n == 0 ? MK_AUTH_YES : mk_account_exists(st, j);
+
+	return a == MK_AUTH_UNKNOWN ? MK_AUTH_NO : a == MK_AUTH_LATER ? a : MK_AUTH_YES;
+}
+
 static enum mk_auth_answer on_check(struct mk_inst *i, struct mk_store *st, struct mk_arena *a,
 	struct mk_str text, struct mk_cmd_asker *out)
 {
@@ -234,6 +260,13 @@ static enum mk_auth_answer on_check(struct mk_inst *i, struct mk_store *st, stru
 	if (row.v[DIGEST].as.b.n != HASH || !mk_equal_ct(row.v[DIGEST].as.b.p, t.hash, HASH) ||
 	    (k = known_new(row.v)) == NULL)
 		return MK_AUTH_UNKNOWN;
+	answer = maker_get(st, row.v, &k->maker) < 0 ? MK_AUTH_LATER : exists(st, k->user);
+	if (answer == MK_AUTH_YES)
+		answer = exists(st, k->maker);
+	if (answer != MK_AUTH_YES) {
+		known_unref(k);
+		return answer;
+	}
 	answer = is_good(k) ? MK_AUTH_YES : MK_AUTH_NO;
 	if (answer == MK_AUTH_YES) {
 		tell(k, a, out);
@@ -247,13 +280,14 @@ static enum mk_auth_answer on_check(struct mk_inst *i, struct mk_store *st, stru
 
 /* ---- the plugin ------------------------------------------------------------------------------- */
 
-/* Its tokens are erased with it. */
-static void on_removed(struct mk_inst *i, const struct mk_ev_account *ev, struct mk_store *st)
+/* The core erases tokens, too: `storage erase`. */
+static void on_changed(struct mk_inst *i, const struct mk_rights_change *c)
 {
-	(void)ev, (void)st;
-	tokens_changed(i, MK_STR_NONE);
+	(void)c;
+	mk_cache_remove(i, CACHE, MK_STR_NONE);
 }
 
+static const struct mk_rights_watcher watcher = { sizeof watcher, on_changed, tokens_revoke };
 static const struct mk_bearer_svc bearer = { sizeof bearer, on_known, on_check };
 
 static int start(struct mk_inst *i)
@@ -266,7 +300,7 @@ static int start(struct mk_inst *i)
 
 	if (r == 0)
 		r = mk_cache_add(i, &cache);
-	return r < 0 ? r : mk_on_account_removed_stored(i, MK_PRIO_ROUTE, on_removed);
+	return r < 0 ? r : mk_rights_watch(i, &watcher);
 }
 
 MK_PLUGIN(api_token, "api-token", .flags = MK_PLUGIN_GLOBAL, .version = "1.0",

@@ -4,7 +4,7 @@
 #ifndef API_TOKEN_H
 #define API_TOKEN_H
 
-#include <meerkat/plugin.h>
+#include <meerkat/rights.h>
 
 #define HASH 32                        /* bytes of SHA-256                      */
 #define ID   (2 * 8)                   /* hexadecimal digits of its first ones  */
@@ -20,6 +20,15 @@ struct token { struct mk_str domain; uint8_t hash[HASH]; char id[ID + 1]; };
 char *token_make(struct mk_arena *a, struct mk_str domain, struct token *out);
 /* Token `id`, or all (n 0), is no longer as it was: no node may remember it. Any thread. */
 void tokens_changed(struct mk_inst *i, struct mk_str id);
+
+/* ---- maker.c: in jobs; 0 or -MK_E... A token is its row, or the key of that. ---- */
+extern const struct mk_table makers;
+int maker_put(struct mk_store *st, const struct mk_value *token, const struct mk_jid *maker);
+/* Leaves *maker_out as it is if the token has no maker. */
+int maker_get(struct mk_store *st, const struct mk_value *token, struct mk_jid **maker_out);
+int token_delete(struct mk_store *st, const struct mk_value *token);
+/* mk_rights_watcher.revoke: deletes the tokens that are for c->who, or that c->who has made. */
+int tokens_revoke(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c);
 
 /* ---- commands.c ---- */
 extern const struct mk_command *const token_commands[];

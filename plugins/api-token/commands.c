@@ -38,7 +38,7 @@ static bool is_over(struct mk_store *st, const struct mk_value *v)
 {
 	if (v[EXPIRES].as.i == 0 || v[EXPIRES].as.i > mk_wall_ms())
 		return false;
-	mk_delete(st, &tokens, v);     /* if not, then the next time            */
+	token_delete(st, v);           /* if not, then the next time            */
 	return true;
 }
 
@@ -46,6 +46,17 @@ static bool is_of(const struct whose *w, const struct mk_value *v)
 {
 	return (w->domain.n == 0 || mk_str_eq(mk_value_str(&v[DOMAIN]), w->domain)) &&
 		(w->user.n == 0 || mk_str_eq(mk_value_str(&v[USER]), w->user));
+}
+
+/* An administrator of a domain does not see the tokens of an administrator of the server. */
+static bool is_hidden(const struct mk_cmd *c, const struct mk_value *v)
+{
+	struct mk_jid *user = NULL;
+	bool is = mk_cmd_asked_by(c)->domain != NULL && mk_jid_parse(mk_value_str(&v[USER]), &user) == 0 &&
+		mk_account_outranks(user, mk_cmd_asked_by(c));
+
+	mk_jid_unref(&user);
+	return is;
 }
 
 /* Calls fn for each that is valid, until it returns false. */
@@ -67,7 +78,7 @@ static int each(struct mk_cmd *c, struct mk_store *st, const struct whose *w,
 		for (uint32_t k = 0; k < rows.n && goes_on; k++) {
 			const struct mk_value *v = rows.row[k].v;
 
-			goes_on = !is_of(w, v) || is_over(st, v) || fn(arg, v);
+			goes_on = !is_of(w, v) || is_over(st, v) || is_hidden(c, v) || fn(arg, v);
 		}
 		if (rows.n != 0)
 			memcpy(after, rows.row[rows.n - 1].v, sizeof after);
@@ -107,6 +118,17 @@ static int check_args(struct mk_cmd *c, struct mk_store *st, const struct whose 
 	return r < 0 || n < MOST ? r : mk_cmd_fail(c, -MK_ELIMIT, "an account has %d tokens at most", MOST);
 }
 
+static int store_token(struct mk_cmd *c, struct mk_store *st, const struct mk_value *v)
+{
+	struct mk_jid *maker = mk_cmd_login(c);
+	int r = 0;
+
+	if (maker != NULL && !mk_str_eq(mk_jid_bare(maker), mk_value_str(&v[USER])))
+		r = maker_put(st, v, maker);
+	mk_jid_unref(&maker);
+	return r < 0 || mk_put(st, &tokens, v, MK_NEW) == MK_STORE_OK ? r : -MK_EAGAIN;
+}
+
 static int run_create(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
 	const char *commands = mk_cmd_arg(c, "commands");
@@ -126,7 +148,7 @@ static int run_create(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		[COMMANDS] = commands != NULL ? mk_textz(commands) : mk_absent(),
 		[ONLY_READS] = mk_int(mk_cmd_flag(c, "read-only")), [MADE] = mk_int(now),
 		[EXPIRES] = mk_int(days != 0 ? now + days * DAY_MS : 0), [USED] = mk_int(0) };
-	if (mk_put(st, &tokens, v, MK_NEW) != MK_STORE_OK) {
+	if (store_token(c, st, v) < 0) {
 		explicit_bzero(text, strlen(text));
 		return away(c);
 	}
@@ -186,7 +208,7 @@ static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	return r < 0 ? r : each(c, st, &w, list_one, &l);
 }
 
-struct found { struct mk_str id; struct mk_value key[2]; bool is; };
+struct found { struct mk_str id; const struct mk_value *row; };
 
 static bool find_one(void *arg, const struct mk_value *v)
 {
@@ -194,25 +216,28 @@ static bool find_one(void *arg, const struct mk_value *v)
 
 	if (!mk_str_eq(mk_value_str(&v[TOKEN_ID]), f->id))
 		return true;
-	memcpy(f->key, v, sizeof f->key);
-	f->is = true;
+	f->row = v;
 	return false;
 }
 
 static int run_revoke(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
 	struct found f = { .id = mk_strz(mk_cmd_arg(c, "id")) };
+	struct mk_jid *owner = NULL;
 	struct whose w;
 	int r = whose_arg(c, &w);
 
 	if (r < 0 || (r = each(c, st, &w, find_one, &f)) < 0)
 		return r;
-	if (!f.is)
+	if (f.row == NULL)
 		return mk_cmd_fail(c, -MK_ENOENT, "there is no such token");
-	if (mk_delete(st, &tokens, f.key) > MK_STORE_NOTFOUND)
-		return away(c);
+	r = token_delete(st, f.row);
 	tokens_changed(i, f.id);
-	return 0;
+	/* A token for the whole server has no owner: NULL, anybody. */
+	mk_jid_parse(mk_value_str(&f.row[f.row[USER].as.b.n != 0 ? USER : DOMAIN]), &owner);
+	mk_rights_changed(owner, MK_CHANGE_OTHER);
+	mk_jid_unref(&owner);
+	return r < 0 ? away(c) : 0;
 }
 
 /* ---- the table ------------------------------------------------------------------------------------- */

@@ -1,0 +1,92 @@
+/*
+ * api-token/maker.c - who has made a token for somebody else
+ *
+ * The maker has seen the token, so it is valid only while he has the right to make it. Makers have a table
+ * of their own, with one partition, so that one query finds a maker's tokens in all domains. Tokens from
+ * the control socket, from the administrator of a listener and from an account for itself have no row.
+ * All of it runs in jobs.
+ */
+#include "api-token.h"
+
+#define PAGE 1000
+
+enum { M_SCOPE, M_DOMAIN, M_ID, M_MAKER, M_MAKER_DOMAIN };
+static const struct mk_column columns[] = {
+	[M_SCOPE] = { "scope", MK_TEXT, MK_COL_PARTITION },            /* always "*"            */
+	[M_DOMAIN] = { "token_domain", MK_TEXT, MK_COL_SORT },
+	[M_ID] = { "id", MK_TEXT, MK_COL_SORT },
+	[M_MAKER] = { "maker", MK_TEXT, MK_COL_INDEX },                /* an account; a domain for its
+	                                                                * own password          */
+	[M_MAKER_DOMAIN] = { "maker_domain", MK_TEXT, MK_COL_INDEX },
+	{ 0 }
+};
+const struct mk_table makers = { .size = sizeof makers, .version = 1, .name = "api_token_maker",
+	.columns = columns, .flags = MK_TABLE_SECRET,
+	.addresses = MK_ADDRESSES(
+		{ "maker", MK_ADDRESS_ERASED, NULL },
+		{ "token_domain id maker_domain", MK_ADDRESS_NONE, NULL }) };
+
+static int result_of(enum mk_store_status s) { return s <= MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN; }
+
+int maker_put(struct mk_store *st, const struct mk_value *token, const struct mk_jid *maker)
+{
+	const struct mk_value row[] = { mk_textz("*"), token[DOMAIN], token[TOKEN_ID],
+		mk_text(mk_jid_bare(maker)), mk_text(mk_jid_domain(maker)) };
+
+	return result_of(mk_put(st, &makers, row, MK_ANY));
+}
+
+int maker_get(struct mk_store *st, const struct mk_value *token, struct mk_jid **maker_out)
+{
+	const struct mk_value key[] = { mk_textz("*"), token[DOMAIN], token[TOKEN_ID] };
+	struct mk_row row;
+	enum mk_store_status s = mk_get(st, &makers, key, &row);
+
+	return s == MK_STORE_OK ? mk_jid_parse(mk_value_str(&row.v[M_MAKER]), maker_out) : result_of(s);
+}
+
+/* The token goes first: without the row of its maker it would be valid for ever. */
+int token_delete(struct mk_store *st, const struct mk_value *token)
+{
+	const struct mk_value key[] = { mk_textz("*"), token[DOMAIN], token[TOKEN_ID] };
+	int r = result_of(mk_delete(st, &tokens, token));
+
+	return r < 0 ? r : result_of(mk_delete(st, &makers, key));
+}
+
+/* Deletes the tokens of a partition that have this value in a column; with column 0, all of them. at: where
+ * the rows of t have the key of a token. */
+static int delete_matching(struct mk_store *st, const struct mk_table *t, struct mk_str partition, int column,
+	struct mk_str value, int at)
+{
+	struct mk_value equals[COLUMNS] = { { 0 } }, key = mk_text(partition);
+	const struct mk_range range = { .size = sizeof range, .equals = column != 0 ? equals : NULL,
+		.limit = PAGE };
+	struct mk_rows rows = { .more = true };
+	int r = 0;
+
+	equals[column] = mk_text(value);
+	while (r == 0 && rows.more) {
+		enum mk_store_status s = mk_query(st, t, &key, &range, &rows);
+
+		if (s != MK_STORE_OK)
+			return result_of(s);
+		for (uint32_t k = 0; k < rows.n && r == 0; k++)
+			r = token_delete(st, rows.row[k].v + at);
+	}
+	return r;
+}
+
+int tokens_revoke(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c)
+{
+	struct mk_str domain = mk_jid_domain(c->who), who = mk_jid_bare(c->who);
+	bool is_account = mk_jid_local(c->who).n != 0;
+	bool is_whole_domain = !is_account && c->reason == MK_CHANGE_REMOVED;
+	int r = delete_matching(st, &makers, MK_STR("*"), is_whole_domain ? M_MAKER_DOMAIN : M_MAKER, who,
+		M_DOMAIN);
+
+	if (r == 0 && (is_account || is_whole_domain))
+		r = delete_matching(st, &tokens, domain, is_account ? USER : 0, who, DOMAIN);
+	tokens_changed(i, MK_STR_NONE);
+	return r;
+}
