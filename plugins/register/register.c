@@ -10,6 +10,7 @@
 #include <meerkat/auth.h>
 #include <meerkat/plugin.h>
 #include <meerkat/rate.h>
+#include <meerkat/rights.h>
 #include <strings.h>
 
 #include "answer.h"
@@ -25,7 +26,7 @@
 struct register_conf {
 	bool registration, password_change, removal, without_tls;
 	const char *instructions, *redirect_url;
-	int64_t password_min, password_strength, period, per_address, total, per_account;
+	int64_t password_min, password_strength, period, per_address, total, per_account, reserve_removed;
 	const char *welcome, *welcome_subject;
 	struct mk_conf_list reserved, allow_from, deny_from, watchers;
 };
@@ -52,6 +53,9 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_LST(struct register_conf, reserved, "abuse, admin, administrator, hostmaster, "
 		"info, noc, postmaster, root, security, server, support, system, webmaster, xmpp",
 		NULL, "User names that nobody can register."),
+	MK_CONF_MS(struct register_conf, reserve_removed, "0s", "0s..3650d",
+		"How long nobody can register the name of a removed account, not even with an invitation. "
+		"Administrators can. 0s: it is free at once."),
 	MK_CONF_STR(struct register_conf, instructions,
 		"Choose a username and password for use with this service.",
 		"What the client shows to the person who registers."),
@@ -176,9 +180,16 @@ static bool may_register(struct mk_inst *i, const struct mk_stream *st)
 
 static void attempt_run(struct mk_inst *i, struct mk_store *st, void *data)
 {
+	const struct register_conf *c = mk_inst_conf(i);
 	struct attempt *a = data;
+	int64_t since_ms = mk_wall_ms() > c->reserve_removed ? mk_wall_ms() - c->reserve_removed : 0;
+	int removed = c->reserve_removed != 0 ? mk_account_removed_since(st, a->user, mk_uid_since(since_ms))
+		: 0;
 
-	a->err = invited_register(i, st, a->user, mk_strz(a->password), a->token);
+	if (removed != 0)
+		a->err = removed < 0 ? removed : -MK_EEXIST;
+	else
+		a->err = invited_register(i, st, a->user, mk_strz(a->password), a->token);
 }
 
 static void attempt_done(struct mk_inst *i, void *data)
@@ -215,6 +226,9 @@ static bool is_reserved(const struct register_conf *c, const struct mk_jid *user
 {
 	struct mk_str domain = mk_jid_domain(user);
 
+	/* The configuration names administrators whether their accounts exist or not. */
+	if (mk_account_rights(user) != MK_RIGHTS_NONE)
+		return true;
 	for (uint32_t k = 0; k < c->reserved.n; k++) {
 		struct mk_jid *j = NULL;
 		bool same = mk_jid_make(mk_strz(c->reserved.v[k]), domain, MK_STR_NONE, &j) == 0 &&
