@@ -183,7 +183,7 @@ EACH(reenable_user, "Let disabled users in again", "They can log in again.", "ac
 EACH(end_user_session, "End sessions", "The users can log in again. With a resource, only that session ends.",
 	"session kick", "jid");
 EACH(get_roster, "Show contacts", "The contacts of users.", "roster list", "user", .show = show_roster);
-EACH(last_login, "Show who was here last", "When users went offline.", "last get", "user",
+EACH(last_login, "Show who was here last", "When users logged in, or went offline.", "last login", "user",
 	.shown = { "lastlogin", "Last here", "time" });
 #define SHOW(id, label, var, words, key)                                       \
 	static const struct use id = { .command = (words), .arg = { { "domain", NULL } }, \

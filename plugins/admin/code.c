@@ -7,6 +7,7 @@
  */
 #include "admin.h"
 
+#include <meerkat/rights.h>
 #include <pthread.h>
 
 #include "../lib/totp/totp.h"
@@ -88,7 +89,26 @@ static void on_close(struct mk_inst *i, const struct mk_ev_session *ev)
 	pthread_mutex_unlock(&given.lock);
 }
 
-int admin_code_start(struct mk_inst *i) { return mk_on_session_close(i, MK_PRIO_LAST, on_close); }
+/* A code of the old secret counts no longer. */
+static void on_changed(struct mk_inst *i, const struct mk_rights_change *c)
+{
+	(void)i;
+	if (c->reason != MK_CHANGE_CREDENTIALS)
+		return;
+	pthread_mutex_lock(&given.lock);
+	for (uint32_t k = 0; k < CALLS; k++)
+		if (given.jid[k] != NULL && mk_jid_bare_eq(given.jid[k], c->who))
+			mk_jid_unref(&given.jid[k]);
+	pthread_mutex_unlock(&given.lock);
+}
+
+int admin_code_start(struct mk_inst *i)
+{
+	static const struct mk_rights_watcher watcher = { sizeof watcher, on_changed, NULL };
+	int r = mk_rights_watch(i, &watcher);
+
+	return r < 0 ? r : mk_on_session_close(i, MK_PRIO_LAST, on_close);
+}
 
 void admin_code_stop(void)
 {
@@ -162,6 +182,7 @@ static int run_make(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 			(int)mk_jid_domain(who).n, mk_jid_domain(who).p);
 	if (mk_put(st, &admin_code_table, row, MK_ANY) != MK_STORE_OK)
 		return away(c);
+	mk_rights_changed(who, MK_CHANGE_CREDENTIALS);
 	mk_cmd_str(c, "secret", secret);
 	/* What apps read from a picture, "otpauth://totp/Meerkat:NAME?...". The name is for people. */
 	name = mk_arena_strdup(a, mk_jid_full(who));

@@ -6,6 +6,8 @@
  */
 #include "admin.h"
 
+#include <meerkat/rights.h>
+
 #define NAME "admin"
 
 static const struct mk_column columns[] = {
@@ -52,6 +54,12 @@ enum mk_auth_answer admin_password(struct mk_inst *i, struct mk_store *st, const
 
 static int away(struct mk_cmd *c) { return mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer"); }
 
+/* Ends the streams that were opened with the old password, and the tokens that were made with it. */
+static int revoke(struct mk_cmd *c, struct mk_store *st, const struct mk_jid *domain)
+{
+	return mk_rights_revoke(st, domain, MK_CHANGE_CREDENTIALS) < 0 ? away(c) : 0;
+}
+
 static int run_set(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *domain = mk_cmd_arg_jid(c, "domain");
@@ -70,7 +78,7 @@ static int run_set(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	row[1] = mk_blob(keys, mk_scram_keys_make(1u << MK_SHA256, MK_SCRAM_ITERATIONS, prepared, keys));
 	s = mk_put(st, &table, row, MK_ANY);
 	explicit_bzero(keys, sizeof keys);
-	return s == MK_STORE_OK ? 0 : away(c);
+	return s == MK_STORE_OK ? revoke(c, st, domain) : away(c);
 }
 
 static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
@@ -82,7 +90,7 @@ static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	(void)i;
 	if (s == MK_STORE_NOTFOUND)
 		return mk_cmd_fail(c, -MK_ENOENT, "%s has no such password", mk_jid_full(domain));
-	return s == MK_STORE_OK ? 0 : away(c);
+	return s == MK_STORE_OK ? revoke(c, st, domain) : away(c);
 }
 
 #define DOMAIN { "domain", MK_ARG_DOMAIN, false, "the domain" }

@@ -28,6 +28,7 @@ extern const struct mk_table blocking_table;
 
 int memory_load(struct mk_module *m);
 int memory_start(struct mk_inst *i);
+int removal_start(struct mk_inst *i);  /* removal.c                             */
 /* false: not in memory, or out of date. *out NULL: the account has no lists. At its home; e may be
  * NULL. */
 bool memory_find(const struct mk_inst *i, const struct mk_entity *e, const struct mk_jid *account,

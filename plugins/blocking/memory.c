@@ -24,7 +24,7 @@ static const struct mk_column columns[] = {
 };
 const struct mk_table blocking_table = { .size = sizeof blocking_table, .version = 1,
 	.name = "privacy_lists", .columns = columns, .flags = MK_TABLE_OWNED,
-	.addresses = MK_ADDRESSES({ "lists", MK_ADDRESS_KEPT, "another user's rules" }) };
+	.addresses = MK_ADDRESSES({ "lists", MK_ADDRESS_KEPT, "another user's rules that deny" }) };
 
 /* ---- in storage --------------------------------------------------------------------------- */
 
@@ -258,6 +258,8 @@ int memory_start(struct mk_inst *i)
 		.max_age_ms = 60 * 1000, .free = cached_free, .forgotten = drop };
 	int r = mk_cache_add(i, &cache);
 
+	if (r >= 0)
+		r = removal_start(i);
 	if (r >= 0)
 		r = mk_on_account_removed_stored(i, MK_PRIO_COPY, on_removed);
 	return r < 0 ? r : mk_service_offer(i, "roster-watch", 1, &watch);

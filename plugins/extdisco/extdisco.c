@@ -7,6 +7,7 @@
  */
 #include <meerkat/auth.h>
 #include <meerkat/plugin.h>
+#include <meerkat/rights.h>
 #include <strings.h>
 
 #include "service.h"
@@ -210,7 +211,7 @@ static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		mk_cmd_int(c, "port", s->port);
 		mk_cmd_str(c, "transport", s->transport);
 		mk_cmd_str(c, "username", mk_elem_attr(e, "username"));
-		mk_cmd_str(c, "password", mk_elem_attr(e, "password"));
+		mk_cmd_secret(c, "password", mk_elem_attr(e, "password"));
 		mk_cmd_int(c, "valid_s", s->secret != NULL ? conf->valid / 1000 : 0);
 	}
 	return 0;

@@ -6,6 +6,8 @@
  */
 #include "inbox.h"
 
+#include <meerkat/rights.h>
+
 #define DAY_MS INT64_C(86400000)
 #define STEPS  50                      /* of mk_expire in a command             */
 
@@ -111,6 +113,31 @@ static int tell_removed(struct mk_cmd *c, enum mk_store_status s, uint64_t n, bo
 	return 0;
 }
 
+/* Account by account, for an asker whom some of them may outrank. */
+static enum mk_store_status empty_permitted(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st,
+	struct mk_str domain, int64_t before, uint64_t *n)
+{
+	enum mk_store_status s = MK_STORE_OK;
+	struct mk_str *users = NULL, after = MK_STR_NONE;
+	int count = 0;
+
+	*n = 0;
+	while (s == MK_STORE_OK && (count = mk_account_list(st, domain, after, 1000, &users)) > 0) {
+		for (int k = 0; k < count && s == MK_STORE_OK; k++) {
+			struct mk_jid *user = NULL;
+			uint64_t removed = 0;
+
+			if (mk_jid_make(users[k], domain, MK_STR_NONE, &user) == 0 &&
+			    !mk_account_outranks(user, mk_cmd_asked_by(c)))
+				s = bin_empty(i, st, user, before, &removed);
+			mk_jid_unref(&user);
+			*n += removed;
+		}
+		after = users[count - 1];
+	}
+	return count < 0 ? MK_STORE_RETRY : s;
+}
+
 static int run_empty(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *whose = mk_cmd_arg_jid(c, "address");
@@ -128,6 +155,8 @@ static int run_empty(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		return -MK_ENOENT;
 	if (mk_jid_local(whose).n != 0)
 		s = bin_empty(i, st, whose, before, &n);
+	else if (mk_cmd_asked_by(c)->domain != NULL)
+		s = empty_permitted(i, c, st, domain, before, &n);
 	else
 		s = bins_empty(i, st, is_domain, &domain, before, &n, &more);
 	return tell_removed(c, s, n, more);

@@ -1,6 +1,7 @@
 /*
  * invite/commands.c - invitations by clients' menus (XEP-0401) and by meerkatctl
  */
+#include <meerkat/rights.h>
 #include <meerkat/svc/adhoc.h>
 
 #include "invite.h"
@@ -131,22 +132,35 @@ int commands_start(struct mk_inst *i)
 
 struct answer { struct mk_inst *inst; struct mk_cmd *cmd; struct mk_arena *arena; };
 
+/* An invitation makes a contact of its inviter, so it is not for an administrator with fewer rights. */
+static bool is_hidden(const struct mk_cmd *c, const struct invite *v)
+{
+	struct mk_jid *inviter = NULL;
+	bool is = mk_cmd_asked_by(c)->domain != NULL && mk_jid_parsez(v->inviter, &inviter) == 0 &&
+		mk_account_outranks(inviter, mk_cmd_asked_by(c));
+
+	mk_jid_unref(&inviter);
+	return is;
+}
+
 static void show_row(const struct invite *v, void *arg)
 {
 	const struct answer *w = arg;
 	const char *page = invite_page_url(w->inst, w->arena, v);
 	char time[32] = "";
 
+	if (is_hidden(w->cmd, v))
+		return;
 	if (v->expires != 0)
 		mk_time_format(time, v->expires);
 	mk_cmd_row(w->cmd);
-	mk_cmd_str(w->cmd, "token", v->token);
+	mk_cmd_secret(w->cmd, "token", v->token);
 	mk_cmd_str(w->cmd, "inviter", v->inviter);
 	mk_cmd_str(w->cmd, "username", v->username);
 	mk_cmd_int(w->cmd, "uses", v->uses);
 	mk_cmd_str(w->cmd, "expires", time);
-	mk_cmd_str(w->cmd, "uri", invite_uri(w->arena, v));
-	mk_cmd_str(w->cmd, "page", page != NULL ? page : "");
+	mk_cmd_secret(w->cmd, "uri", invite_uri(w->arena, v));
+	mk_cmd_secret(w->cmd, "page", page != NULL ? page : "");
 }
 
 /* The inviter, if one is named, must be a user of the domain. */
@@ -207,9 +221,12 @@ static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 static int run_revoke(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
-	int r = invite_delete(st, mk_strz(mk_cmd_arg(c, "domain")), mk_cmd_arg(c, "token"));
+	struct invite v;
+	int r = invite_read(st, mk_strz(mk_cmd_arg(c, "domain")), mk_cmd_arg(c, "token"), &v);
 
 	(void)i;
+	if (r == 0)
+		r = is_hidden(c, &v) ? -MK_ENOENT : invite_delete(st, v.domain, v.token);
 	return r == 0 ? 0 : mk_cmd_fail(c, r, r == -MK_ENOENT ? "there is no such invitation"
 		: "storage does not answer");
 }

@@ -60,9 +60,18 @@ static void from_row(struct mk_arena *a, const struct mk_row *row, struct invite
 		.expires = row->v[C_EXPIRES].as.i, .version = row->version };
 }
 
-bool invite_is_valid(const struct invite *v)
+static bool is_open(const struct invite *v)
 {
 	return v->uses > 0 && (v->expires == 0 || v->expires > mk_wall_ms());
+}
+
+bool invite_is_valid(const struct invite *v)
+{
+	struct mk_jid *inviter = NULL;
+	bool is_suspended = mk_jid_parsez(v->inviter, &inviter) == 0 && mk_account_is_suspended(inviter);
+
+	mk_jid_unref(&inviter);
+	return is_open(v) && !is_suspended;
 }
 
 /* ---- looking ---------------------------------------------------------------------------------- */
@@ -95,7 +104,7 @@ static int count_valid(struct mk_store *st, struct mk_str domain, int column, st
 	for (uint32_t k = 0; k < rows.n; k++) {
 		struct invite v;
 		from_row(mk_store_arena(st), &rows.row[k], &v);
-		n += invite_is_valid(&v) && !mk_streq(v.token, token);
+		n += is_open(&v) && !mk_streq(v.token, token);
 	}
 	return n;
 }

@@ -4,6 +4,7 @@
 #include "last.h"
 
 #include <meerkat/cluster.h>
+#include <meerkat/rights.h>
 #include <stdlib.h>
 
 #define DAY_MS INT64_C(86400000)
@@ -39,6 +40,40 @@ static int run_get(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (r < 0)
 		return away(c);
 	show(c, mk_store_arena(st), mk_jid_bare(user), time_ms, status);
+	return 0;
+}
+
+struct login { const struct mk_jid *user; int64_t time_ms; };
+
+static void note_login(struct mk_inst *i, struct mk_session *s, void *data)
+{
+	struct login *l = data;
+
+	(void)i;
+	if (mk_jid_bare_eq(mk_session_jid(s), l->user) && mk_session_since_ms(s) > l->time_ms)
+		l->time_ms = mk_session_since_ms(s);
+}
+
+static int run_login(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+{
+	struct login l = { mk_cmd_arg_account(c, "user", st), 0 };
+	char stamp[32] = "never";
+	struct mk_str status;
+	bool is_online;
+	int r;
+
+	if (l.user == NULL)
+		return -MK_EINVAL;
+	mk_sessions_visit(i, note_login, &l, NULL);
+	is_online = l.time_ms != 0;
+	r = is_online ? 0 : gone_get(i, st, l.user, &l.time_ms, &status);
+	if (r < 0 && r != -MK_ENOENT)
+		return away(c);
+	if (r == 0)
+		mk_time_format(stamp, l.time_ms);
+	mk_cmd_str(c, "user", mk_jid_full(l.user));
+	mk_cmd_str(c, "time", stamp);
+	mk_cmd_bool(c, "online", is_online);
 	return 0;
 }
 
@@ -132,7 +167,7 @@ static int run_old(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 /* ---- accounts that nobody uses ---------------------------------------------------------------- */
 
 struct old { struct old *next; struct mk_jid *user; int64_t time_ms; bool is_online; };
-struct search { struct old *first; int64_t left; const char *domain; };
+struct search { struct old *first; int64_t left; const char *domain; const struct mk_cmd_asker *asker; };
 
 static void add_old(void *arg, struct mk_arena *a, const struct mk_value *v)
 {
@@ -144,6 +179,10 @@ static void add_old(void *arg, struct mk_arena *a, const struct mk_value *v)
 	o = mk_arena_alloc(a, sizeof *o);
 	if (mk_jid_parse(mk_value_str(&v[C_USER]), &o->user) < 0)
 		return;
+	if (mk_account_outranks(o->user, s->asker)) {
+		mk_jid_unref(&o->user);
+		return;
+	}
 	o->time_ms = v[C_TIME].as.i;
 	o->next = s->first;
 	s->first = o;
@@ -217,7 +256,8 @@ static int remove_one(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, 
 
 static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
-	struct search s = { NULL, mk_cmd_arg_int(c, "limit", 1000), mk_cmd_arg(c, "domain") };
+	struct search s = { NULL, mk_cmd_arg_int(c, "limit", 1000), mk_cmd_arg(c, "domain"),
+		mk_cmd_asked_by(c) };
 	int64_t when;
 	int r = when_arg(c, &when);
 
@@ -249,6 +289,10 @@ static const struct mk_arg domain_days[] = { { "domain", MK_ARG_DOMAIN, false, "
 static const struct mk_command get = { .size = sizeof get, .name = "last get",
 	.rest = "GET /accounts/{user}/last", .who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT,
 	.doc = "Tells when a user went offline last.", .args = user, .run = run_get };
+static const struct mk_command login = { .size = sizeof login, .name = "last login",
+	.rest = "GET /accounts/{user}/last/login", .who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT,
+	.doc = "Tells when a user who is online has logged in. Of another user it tells when he went "
+		"offline, or 'never'.", .args = user, .run = run_login };
 static const struct mk_command set = { .size = sizeof set, .name = "last set",
 	.rest = "PUT /accounts/{user}/last", .who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT,
 	.doc = "Notes another time, for a user who comes from another server.", .args = user_time,
@@ -270,4 +314,4 @@ static const struct mk_command remove_old = { .size = sizeof remove_old, .name =
 	.rest = "DELETE /domains/{domain}/last/old", .who = MK_CMD_FOR_DOMAIN,
 	.doc = "Removes the accounts of users who went offline last more than so many days ago, with all "
 		"their data. Who is online stays.", .args = remove_args, .run = run_remove };
-const struct mk_command *const last_commands[] = { &get, &set, &count, &old, &remove_old, NULL };
+const struct mk_command *const last_commands[] = { &get, &login, &set, &count, &old, &remove_old, NULL };

@@ -148,6 +148,17 @@ int hats_wear(struct hats *h, const struct mk_jid *jid, struct mk_str uri, bool 
 	return 1;
 }
 
+bool hats_take_all(struct hats *h, const struct mk_jid *who)
+{
+	uint32_t before = h != NULL ? h->worn_n : 0;
+
+	for (uint32_t k = before; k-- > 0;)
+		if (mk_jid_local(who).n != 0 ? mk_jid_bare_eq(h->worn[k].jid, who)
+		                             : mk_str_eq(mk_jid_domain(h->worn[k].jid), mk_jid_domain(who)))
+			take_off(h, k);
+	return h != NULL && h->worn_n != before;
+}
+
 void hats_free(struct hats **hp)
 {
 	struct hats *h = *hp;

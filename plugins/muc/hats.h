@@ -27,6 +27,8 @@ int hats_set(struct hats **h, struct mk_str uri, struct mk_str title, struct mk_
 int hats_remove(struct hats *h, struct mk_str uri);
 /* jid: bare. 1: changed, 0: it was so; -MK_ENOENT: no such hat; -MK_ELIMIT. */
 int hats_wear(struct hats *h, const struct mk_jid *jid, struct mk_str uri, bool wears);
+/* Takes all hats from an account, or from the accounts of a domain. Whether there were any. */
+bool hats_take_all(struct hats *h, const struct mk_jid *who);
 bool hats_is_worn(const struct hats *h, const struct mk_jid *jid, struct mk_str uri);
 
 /* <hats/> with those that the user of jid wears, as a child of a presence; nothing

@@ -8,6 +8,7 @@
 #include "room.h"
 
 #include <meerkat/removal.h>
+#include <meerkat/rights.h>
 
 enum { R_DOMAIN, R_ROOM, R_NAME, R_DESC, R_LANG, R_PUBSUB, R_PASSWORD, R_MAX_USERS, R_HISTORY,
 	R_SLOW, R_PUBLIC, R_MEMBERS_ONLY, R_MODERATED, R_LOGGED, R_SUBJECT_BY_ALL, R_INVITE,
@@ -53,7 +54,7 @@ static const struct mk_table room_table = {
 	.addresses = MK_ADDRESSES(
 		{ "room name description lang pubsub password subject subject_nick subject_id secret",
 		  MK_ADDRESS_NONE, NULL },
-		{ "hats", MK_ADDRESS_KEPT, "labels that the room's admins gave; they grant no rights" }),
+		{ "hats", MK_ADDRESS_ERASED, NULL }),
 };
 
 enum { A_DOMAIN, A_ROOM, A_JID, A_USER, A_AFFILIATION, A_NICK, A_REASON, A_COLUMNS };
@@ -699,11 +700,50 @@ static int account_removed(struct mk_inst *i, struct mk_store *st, const struct 
 	return mk_removal_each_domain(i, st, &affil_table, user, tell_stored_rooms);
 }
 
+static void forget_hats(struct mk_inst *i, const struct mk_rights_change *c)
+{
+	for (struct room *r = c->reason == MK_CHANGE_REMOVED ? rooms_first() : NULL; r != NULL; r = r->next)
+		if (r->inst == i && hats_take_all(r->hats, c->who))
+			heir_head(r);
+}
+
+static int erase_hats_of_room(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c,
+	const struct mk_row *found)
+{
+	enum mk_store_status s = MK_STORE_CONFLICT;
+	struct mk_value v[R_COLUMNS];
+	struct mk_row row;
+
+	(void)i;
+	for (int k = 0; k < 8 && s == MK_STORE_CONFLICT; k++) {
+		struct hats *hats;
+
+		if ((s = mk_get(st, &room_table, found->v, &row)) != MK_STORE_OK)
+			break;
+		hats = hats_read(value_text(&row.v[R_HATS]));
+		if (hats_take_all(hats, c->who)) {
+			memcpy(v, row.v, sizeof v);
+			v[R_HATS] = mk_text(hats_write(mk_store_arena(st), hats));
+			s = mk_put(st, &room_table, v, row.version);
+		}
+		hats_free(&hats);
+	}
+	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : failure(s);
+}
+
+static int erase_hats(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c)
+{
+	return mk_rights_search(i, st, c, &room_table, R_HATS, erase_hats_of_room);
+}
+
 int removal_start(struct mk_inst *i)
 {
+	static const struct mk_rights_watcher watcher = { sizeof watcher, forget_hats, erase_hats };
 	static const struct mk_removal_svc removal = { sizeof removal, account_removed };
 	int err = mk_cluster_handle(i, REMOVED, 1, affil_forget);
 
+	if (err == 0)
+		err = mk_rights_watch(i, &watcher);
 	if (err == 0)
 		err = mk_cluster_cache(i, AFFILIATIONS, forget_in_temporary_rooms);
 	return err < 0 ? err : mk_service_offer(i, MK_REMOVAL, 1, &removal);

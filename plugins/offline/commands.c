@@ -5,6 +5,7 @@
  */
 #include "offline.h"
 
+#include <meerkat/rights.h>
 #include <meerkat/svc/archive.h>
 
 #define PURGE_MAX 20000                /* of the archive, in one call           */
@@ -76,7 +77,22 @@ static int run_purge(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 #define DAY_MS INT64_C(86400000)
 #define PAGE   500
 
-struct expiry { struct mk_str domain; int64_t before_ms; uint64_t removed; };
+struct expiry {
+	struct mk_str domain;
+	int64_t before_ms;
+	uint64_t removed;
+	const struct mk_cmd_asker *asker;
+};
+
+static bool is_protected(const struct mk_value *v, const struct expiry *x)
+{
+	struct mk_jid *user = NULL;
+	bool is = mk_jid_make(mk_value_str(&v[1]), x->domain, MK_STR_NONE, &user) == 0 &&
+		mk_account_outranks(user, x->asker);
+
+	mk_jid_unref(&user);
+	return is;
+}
 
 static bool has_expired(struct mk_store *st, const struct mk_value *v, const struct expiry *x)
 {
@@ -98,7 +114,7 @@ static enum mk_store_status remove_some(struct mk_store *st, struct expiry *x)
 		if (s != MK_STORE_OK || rows.n == 0)
 			break;
 		for (uint32_t k = 0; s == MK_STORE_OK && k < rows.n; k++) {
-			if (!has_expired(st, rows.row[k].v, x))
+			if (!has_expired(st, rows.row[k].v, x) || is_protected(rows.row[k].v, x))
 				continue;
 			s = mk_delete(st, &offline_message, rows.row[k].v);
 			x->removed += s == MK_STORE_OK;
@@ -114,7 +130,8 @@ static int run_expire(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *domain = mk_cmd_arg_jid(c, "domain");
 	int64_t days = mk_cmd_arg_int(c, "days", 0);
-	struct expiry x = { mk_jid_domain(domain), days != 0 ? mk_wall_ms() - days * DAY_MS : 0, 0 };
+	struct expiry x = { mk_jid_domain(domain), days != 0 ? mk_wall_ms() - days * DAY_MS : 0, 0,
+		mk_cmd_asked_by(c) };
 	enum mk_store_status s;
 
 	if (days < 0 || days > 36500)

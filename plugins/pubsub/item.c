@@ -6,6 +6,8 @@
  */
 #include "pubsub.h"
 
+#include <meerkat/rights.h>
+
 #include "tie.h"
 
 enum { TRIES = 8 };
@@ -274,6 +276,12 @@ static int take_out(struct call *c, const char *node, const char *id, struct nod
 	bool is_own = c->by != NULL && item.publisher != NULL &&
 		mk_str_eq(mk_jid_bare(c->by), (struct mk_str){ item.publisher,
 			strcspn(item.publisher, "/") });
+	/* An earlier owner of the name may have published it. */
+	err = is_own ? mk_account_removed_since(c->st, c->by, item.seq) : 0;
+	if (err < 0)
+		return err;
+	is_own = is_own && err == 0;
+	err = 0;
 	if (who_may_retract(&w, is_own) != NULL)
 		return refuse_as(c, who_may_retract(&w, is_own));
 	n->items -= n->items > 0;

@@ -9,6 +9,7 @@
  */
 #include <meerkat/cluster.h>
 #include <meerkat/quota.h>
+#include <meerkat/rights.h>
 #include <meerkat/svc/csi.h>
 #include <meerkat/svc/inbox.h>
 #include <meerkat/svc/pubsub.h>
@@ -303,7 +304,7 @@ static void notify(struct mk_inst *i, const struct notice *n, const struct devic
 	struct batch *b = mk_alloc(sizeof *b + all->n * sizeof b->v[0]);
 
 	b->message = mk_stanza_ref(n->message);
-	for (uint32_t k = 0; k < all->n; k++) {
+	for (uint32_t k = 0; k < all->n && mk_account_is_active(n->user); k++) {
 		const struct device *d = &all->v[k];
 		/* A room sends to each client that is in it, or to the account if none is. */
 		if ((n->client != NULL ? strcmp(n->client, d->client) == 0 : !is_seen(i, &n->seen, d)) &&
@@ -664,6 +665,23 @@ static void on_changed(struct mk_inst *i, const struct mk_cluster_msg *m, struct
 		known_forget(i, m->about);
 }
 
+static void on_rights_changed(struct mk_inst *i, const struct mk_rights_change *c)
+{
+	if (c->who != NULL && mk_jid_local(c->who).n != 0)
+		known_forget(i, c->who);
+}
+
+/* After a reset, a device may be that of who has stolen the password. Clients enable theirs at login. */
+static int on_revoke(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c)
+{
+	const struct mk_value partition[] = { mk_text(mk_jid_domain(c->who)), mk_text(mk_jid_local(c->who)) };
+	uint64_t n;
+
+	if (c->reason != MK_CHANGE_RESET || !mk_streq(mk_domain_type(c->who), mk_inst_type(i)))
+		return 0;
+	return mk_delete_range(st, &device_table, partition, NULL, &n) <= MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
+}
+
 /* ---- the plugin -------------------------------------------------------------------------------------- */
 
 static int start(struct mk_inst *i)
@@ -674,6 +692,7 @@ static int start(struct mk_inst *i)
 		on_disable, NULL };
 	static const struct mk_room_notices_svc rooms = { sizeof rooms, wants_notices };
 	static const struct mk_pubsub_watch_svc watch = { sizeof watch, wants, chats_changed };
+	static const struct mk_rights_watcher rights = { sizeof rights, on_rights_changed, on_revoke };
 	/* Nothing is refused: a device too many replaces the oldest. */
 	static const struct mk_quota quota = { .size = sizeof quota, .name = "devices",
 		.what = "push devices",
@@ -687,6 +706,7 @@ static int start(struct mk_inst *i)
 			return r;
 	if ((r = mk_disco_feature(i, MK_DISCO_HOST, NS)) < 0 ||
 	    (r = known_start(i)) < 0 ||
+	    (r = mk_rights_watch(i, &rights)) < 0 ||
 	    (r = mk_quota_add(i, &quota)) < 0 ||
 	    (r = mk_iq_handle(i, &enables)) < 0 ||
 	    (r = mk_iq_handle(i, &disables)) < 0 ||

@@ -3,7 +3,8 @@
  *
  * Runs in the job that removes the account. Contacts are told by stanzas. A contact who blocks the account
  * would drop those and keep the subscription, which the next owner of the name would inherit. So the
- * roster of such a contact is changed directly.
+ * roster of such a contact is changed directly. So are all rosters when the account's domain is removed, as
+ * a disabled domain can't send.
  */
 #include "roster.h"
 
@@ -36,7 +37,8 @@ static struct provider provider_for(struct mk_inst *i, const struct mk_jid *cont
 
 static int cancel(struct mk_roster_item *item, void *arg)
 {
-	const uint32_t ended = MK_ROSTER_TO | MK_ROSTER_FROM | MK_ROSTER_ASK | MK_ROSTER_PENDING;
+	const uint32_t ended = MK_ROSTER_TO | MK_ROSTER_FROM | MK_ROSTER_ASK | MK_ROSTER_PENDING |
+		MK_ROSTER_APPROVED;
 
 	(void)arg;
 	if (!(item->flags & ended))
@@ -53,8 +55,8 @@ static int cancel_if_blocked(const struct removal *r, const struct mk_jid *conta
 	const struct mk_blocking_svc *svc = blocking.fns;
 	int err;
 
-	if (svc == NULL || roster.inst == NULL ||
-	    svc->check(blocking.inst, r->st, contact, r->user, MK_BLOCKING_OTHER) == 1)
+	if (roster.inst == NULL || (mk_domain_type(r->user) != NULL &&
+	    (svc == NULL || svc->check(blocking.inst, r->st, contact, r->user, MK_BLOCKING_OTHER) == 1)))
 		return 0;
 	err = roster_change(roster.inst, r->st, contact, r->user, cancel, NULL, NULL);
 	return err == -MK_EPERM ? 0 : err;     /* another plugin gives this contact */
@@ -79,9 +81,9 @@ static void tell_contact(const struct mk_roster_item *item, void *arg)
 		return;
 	if ((err = cancel_if_blocked(r, contact)) < 0)
 		r->err = err;
-	if (watches)
+	if (watches && mk_domain_type(r->user) != NULL)
 		send_type(r->user, "unsubscribe", contact);
-	if (is_watched)
+	if (is_watched && mk_domain_type(r->user) != NULL)
 		send_type(r->user, "unsubscribed", contact);
 	mk_jid_unref(&contact);
 }

@@ -8,6 +8,8 @@
  */
 #include "roster.h"
 
+#include <meerkat/rights.h>
+
 static const struct mk_column roster_columns[] = {
 	{ "domain", MK_TEXT, MK_COL_PARTITION },
 	{ "user", MK_TEXT, MK_COL_PARTITION },
@@ -345,6 +347,13 @@ static int change_once(struct mk_inst *i, struct mk_store *st, const struct mk_j
 	if (r < 0 && r != -MK_ENOENT)
 		return r;
 	item = old;
+	/* A pre-approval was for the account that had the name then. No index leads from a removed account
+	 * to the rosters that name it, so the approval is checked here, where it would be used. */
+	r = old.flags & MK_ROSTER_APPROVED ? mk_account_removed_since(st, contact, old.version) : 0;
+	if (r < 0)
+		return r;
+	if (r > 0)
+		item.flags &= ~(uint32_t)MK_ROSTER_APPROVED;
 	said = fn(&item, arg);
 	if (said <= 0)
 		return said;
@@ -352,7 +361,7 @@ static int change_once(struct mk_inst *i, struct mk_store *st, const struct mk_j
 		item.flags |= MK_ROSTER_LISTED;
 	if (item.flags == 0 && old.flags == 0)
 		return 0;
-	is_seen = seen(&old, &item) || (said == MK_ROSTER_PUSH && (item.flags & MK_ROSTER_LISTED));
+	is_seen = seen(&old, &item) || r > 0 || (said == MK_ROSTER_PUSH && (item.flags & MK_ROSTER_LISTED));
 	r = count(mk_inst_conf(i), &s, &old, &item, is_seen);
 	if (r < 0)
 		return r;

@@ -8,6 +8,7 @@
 #include "upload.h"
 
 #include <errno.h>
+#include <meerkat/rights.h>
 #include <strings.h>
 #include <unistd.h>
 
@@ -37,12 +38,27 @@ void upload_refuse(const struct mk_http *h, struct mk_http_req *r, int status, c
 
 /* ---- jobs ------------------------------------------------------------------------------ */
 
+/* A slot is only a signature, so it is checked here whether its account may still upload: 0, -MK_EPERM or
+ * -MK_EAGAIN. The slots of a domain or a component have no account. */
+static int check_account(struct mk_store *st, const struct upload_slot *s)
+{
+	struct mk_jid *user = NULL;
+	int r = 0;
+
+	if (*s->user != '\0' && mk_jid_make(mk_strz(s->user), mk_strz(s->domain), MK_STR_NONE, &user) == 0)
+		r = mk_account_is_active(user) ? mk_account_removed_since(st, user, s->id) : 1;
+	mk_jid_unref(&user);
+	return r > 0 ? -MK_EPERM : r;
+}
+
 static void create(struct mk_inst *i, struct mk_store *st, void *data)
 {
 	struct put *p = data;
 
 	p->has_run = true;
-	p->err = upload_create(i, st, &p->slot, &p->fd);
+	p->err = check_account(st, &p->slot);
+	if (p->err == 0)
+		p->err = upload_create(i, st, &p->slot, &p->fd);
 }
 
 static void write_out(struct mk_inst *i, struct mk_store *st, void *data)
@@ -70,7 +86,11 @@ static void finish(struct mk_inst *i, struct mk_store *st, void *data)
 	struct put *p = data;
 
 	p->has_run = true;
-	p->err = upload_finish(i, st, &p->slot, p->fd);
+	p->err = check_account(st, &p->slot);
+	if (p->err == 0)
+		p->err = upload_finish(i, st, &p->slot, p->fd);
+	else
+		upload_abandon(i, st, &p->slot, p->fd);
 	p->fd = -1;
 }
 
@@ -88,6 +108,7 @@ static const char *words_for(int status)
 {
 	switch (status) {
 	case 201: return "The file is there.";
+	case 403: return "The account of this slot is suspended or was removed.";
 	case 409: return "This slot has been used.";
 	case 413: return "This would be more than you may store.";
 	default:  return "The server can't take the file now.";
@@ -123,7 +144,7 @@ static void finished(struct mk_inst *i, void *data)
 
 	(void)i;
 	if (!p->has_run || p->err < 0)
-		p->status = 503;
+		p->status = p->err == -MK_EPERM ? 403 : 503;
 	end(p);
 }
 
@@ -138,7 +159,8 @@ static void done(struct mk_inst *i, void *data)
 	if (!p->has_run)
 		p->status = 503;
 	else if (p->err < 0)
-		p->status = p->err == -MK_EEXIST ? 409 : p->err == -MK_ELIMIT ? 413 : 503;
+		p->status = p->err == -MK_EEXIST ? 409 : p->err == -MK_ELIMIT ? 413
+			: p->err == -MK_EPERM ? 403 : 503;
 	go_on(p);
 }
 

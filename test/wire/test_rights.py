@@ -41,7 +41,7 @@ da presence-set extdisco-list
 d offline-expire
 da offline-count offline-purge mam-info mam-preferences mam-messages
 d mam-purge
-da last-get last-set
+da last-get last-login last-set
 d last-count last-old last-remove-old
 da vcard-get vcard-set vcard-remove private-get private-set push-list upload-usage upload-slot inbox-empty-bin
 s inbox-empty-bins
