@@ -14,24 +14,28 @@
 #include <meerkat/svc/blocking.h>
 
 #define ASK_MS 10000
+#define TEXT_MAX 1023                  /* bytes of a thread, and of a message's id */
 #define SETTLE "settle"                /* to the home of a peer                 */
 #define NS_MAM   "urn:xmpp:mam:2"
 #define NS_LIGHT "urn:xmpp:muclight:0#affiliations"
 
-struct markers_conf { bool keep_private; };
+struct markers_conf { bool keep_private; int64_t max_markers; };
 static const struct mk_conf_item items[] = {
 	MK_CONF_B(struct markers_conf, keep_private, "no",
 		"Markers are kept, but nobody gets those of others."),
+	MK_CONF_I(struct markers_conf, max_markers, "10000", "0..",
+		"Markers that are kept of one user. Beyond that the oldest are removed. 0: no limit."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct markers_conf, items);
 
-enum { STORED, QUERIES };
 static const struct mk_metric m_stored = { sizeof(struct mk_metric), MK_COUNTER, "stored_total",
 	"Markers kept." };
 static const struct mk_metric m_queries = { sizeof(struct mk_metric), MK_COUNTER, "queries_total",
 	"Requests for markers." };
-static const struct mk_metric *const metrics[] = { &m_stored, &m_queries, NULL };
+static const struct mk_metric m_quota = { sizeof(struct mk_metric), MK_COUNTER, "over_quota_total",
+	"Markers removed because their user had too many." };
+static const struct mk_metric *const metrics[] = { &m_stored, &m_queries, &m_quota, NULL };
 static const struct mk_table *const tables[] = { &marker_table, NULL };
 
 static bool is_private(const struct mk_inst *i)
@@ -56,6 +60,13 @@ static bool has_marker(const struct mk_stanza *s)
 	return e != NULL;
 }
 
+/* XEP-0333 has these three. */
+static bool is_kept(const struct mk_elem *e)
+{
+	return is_marker(e) && (mk_elem_is(e, "received", NULL) || mk_elem_is(e, "displayed", NULL) ||
+		mk_elem_is(e, "acknowledged", NULL));
+}
+
 /* All in s, which `from` has sent to `to`. domain: of the rows. */
 static void note(struct mk_inst *i, struct mk_stanza *s, struct mk_str domain, const struct mk_jid *from,
 	const struct mk_jid *to)
@@ -68,7 +79,7 @@ static void note(struct mk_inst *i, struct mk_stanza *s, struct mk_str domain, c
 	for (const struct mk_elem *e = mk_elem_first(root); e != NULL; e = mk_elem_next(e)) {
 		struct marker m = { mk_jid_bare(from), mk_strz(mk_elem_name(e)),
 			mk_strz(mk_elem_attr(e, "id")), mk_stanza_uid(s) };
-		if (!is_marker(e))
+		if (!is_kept(e) || m.marked.n > TEXT_MAX || side.thread.n > TEXT_MAX)
 			continue;
 		marker_append(i, &ev, &side, &m);
 		mk_metric_add(i, STORED, 1);
@@ -372,6 +383,7 @@ static int start(struct mk_inst *i)
 	if ((r = mk_on_stanza_in(i, MK_PRIO_LAST + 2, MK_M_MESSAGE, on_in)) < 0 ||
 	    (r = mk_on_stanza_recovered(i, MK_PRIO_COPY + 2, MK_M_MESSAGE, on_in)) < 0 ||
 	    (r = mk_on_stanza_deliver(i, MK_PRIO_AFTER_GUARDS, MK_M_MESSAGE, on_deliver)) < 0 ||
+	    (r = mk_quota_add(i, &marker_quota)) < 0 ||
 	    (r = mk_cluster_handle(i, SETTLE, 1, on_settle)) < 0 ||
 	    (r = mk_service_offer(i, MK_REMOVAL, 1, &removal)) < 0 ||
 	    (r = mk_service_offer(i, "room-watch", 1, &watch)) < 0)

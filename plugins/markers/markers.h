@@ -7,12 +7,16 @@
 #define MARKERS_H
 
 #include <meerkat/plugin.h>
+#include <meerkat/quota.h>
 #include <meerkat/svc/rooms.h>
 
 #define NS_SMART   "esl:xmpp:smart-markers:0"
 #define NS_MARKERS "urn:xmpp:chat-markers:0"
 
 extern const struct mk_table marker_table;
+extern const struct mk_quota marker_quota;
+
+enum markers_metric { STORED, QUERIES, OVER_QUOTA };
 
 /* A conversation as one side has it. */
 struct side {

@@ -3,14 +3,17 @@
  *
  * A marker is appended (mk_append) beside those before it: nothing is read, and thousands share a
  * transaction. Whoever reads takes the last one of each kind, and deletes the others. So that they don't
- * pile up where nobody reads, one marker in TIDY has them deleted, too.
+ * pile up where nobody reads, one marker in TIDY has them deleted, too, and has its sender's
+ * markers compared with `max_markers`.
  */
 #include <stdatomic.h>
+#include <stdlib.h>
 
 #include "markers.h"
 
 #define TIDY 32
 #define PAGE 5000
+#define TRIM_MAX 10000                 /* rows that one job removes             */
 
 static const struct mk_column columns[] = {
 	{ "domain", MK_TEXT, MK_COL_PARTITION },
@@ -56,6 +59,108 @@ static void bounds_make(struct bounds *b, struct mk_arena *a, const struct side 
 		b->before[THREAD - PEER] = text_behind(a, s->thread);
 }
 
+static bool is_same(const struct mk_value *a, const struct mk_value *b)
+{
+	return mk_str_eq(mk_value_str(&a[SENDER]), mk_value_str(&b[SENDER])) &&
+	       mk_str_eq(mk_value_str(&a[TYPE]), mk_value_str(&b[TYPE]));
+}
+
+/* ---- the limit ---------------------------------------------------------------------------- */
+
+static enum mk_store_status count(struct mk_store *st, struct mk_str domain, struct mk_str user,
+	uint64_t *out)
+{
+	const struct mk_value partition = mk_text(domain), equals[COLUMNS] = { [USER] = mk_text(user) };
+	const struct mk_range r = { .size = sizeof r, .equals = equals };
+
+	*out = 0;
+	return mk_count_rows(st, &marker_table, &partition, &r, out);
+}
+
+static int measure(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+	struct mk_quota_amount *out)
+{
+	uint64_t n = 0;
+	enum mk_store_status s = markers_settle(st);
+
+	(void)i;
+	if (s == MK_STORE_OK)
+		s = count(st, mk_jid_domain(account), mk_jid_bare(account), &n);
+	out->count = (int64_t)n;
+	return s == MK_STORE_OK ? 0 : s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
+}
+
+const struct mk_quota marker_quota = { .size = sizeof marker_quota, .name = "markers", .what = "markers",
+	.count_setting = "max_markers", .measure = measure };
+
+/* is_replaced: there is a newer one of its kind. */
+struct candidate { const struct mk_value *v; bool is_replaced; };
+
+static int by_worth(const void *a, const void *b)
+{
+	const struct candidate *x = a, *y = b;
+
+	if (x->is_replaced != y->is_replaced)
+		return x->is_replaced ? -1 : 1;
+	return (x->v[ID].as.i > y->v[ID].as.i) - (x->v[ID].as.i < y->v[ID].as.i);
+}
+
+static bool is_replaced(const struct mk_value *v, const struct mk_value *next)
+{
+	return mk_str_eq(mk_value_str(&v[PEER]), mk_value_str(&next[PEER])) &&
+	       mk_str_eq(mk_value_str(&v[THREAD]), mk_value_str(&next[THREAD])) && is_same(v, next);
+}
+
+/* At most `room` rows of the user, in the order of their keys. */
+static uint32_t read_candidates(struct mk_store *st, const struct side *s, struct candidate *all,
+	uint32_t room)
+{
+	const struct mk_value partition = mk_text(s->domain), equals[COLUMNS] = { [USER] = mk_text(s->from) };
+	struct mk_range r = { .size = sizeof r, .equals = equals, .limit = PAGE };
+	struct mk_rows rows = { .more = true };
+	uint32_t n = 0;
+
+	while (rows.more && n < room) {
+		if (mk_query(st, &marker_table, &partition, &r, &rows) != MK_STORE_OK)
+			return 0;
+		for (uint32_t k = 0; k < rows.n && n < room; k++, n++) {
+			all[n].v = rows.row[k].v;
+			if (n != 0)
+				all[n - 1].is_replaced = is_replaced(all[n - 1].v, all[n].v);
+			r.after = all[n].v + PEER;
+		}
+	}
+	return n;
+}
+
+/* It reads all rows of the user, so it waits until they are a tenth too many. */
+static void trim(struct mk_inst *i, struct mk_store *st, const struct side *s)
+{
+	int64_t limit = mk_quota_limit(i, &marker_quota).count;
+	struct mk_arena *a = mk_store_arena(st);
+	struct candidate *all;
+	struct mk_write *w;
+	uint32_t n, gone = 0;
+	uint64_t rows;
+
+	if (limit < 0 || count(st, s->domain, s->from, &rows) != MK_STORE_OK ||
+	    rows <= (uint64_t)limit + (uint64_t)limit / 10)
+		return;
+	n = rows < (uint64_t)limit + TRIM_MAX ? (uint32_t)rows : (uint32_t)limit + TRIM_MAX;
+	all = mk_arena_alloc(a, n * sizeof *all);
+	n = read_candidates(st, s, all, n);
+	qsort(all, n, sizeof *all, by_worth);
+	w = mk_arena_alloc(a, (n + 1) * sizeof *w);
+	for (; gone < n && gone < TRIM_MAX && (all[gone].is_replaced || n - gone > limit); gone++) {
+		w[gone] = (struct mk_write){ MK_WRITE_DELETE, &marker_table, all[gone].v, MK_ANY };
+		mk_metric_add(i, OVER_QUOTA, !all[gone].is_replaced);
+	}
+	if (gone != 0)
+		mk_batch(st, w, gone, NULL);
+}
+
+/* ---- writing and reading ------------------------------------------------------------------ */
+
 struct tidy { struct side side; struct mk_arena *arena; };
 
 static struct mk_str copy(struct mk_arena *a, struct mk_str s)
@@ -69,8 +174,8 @@ static void tidy_job(struct mk_inst *i, struct mk_store *st, void *data)
 	struct marker *m;
 	uint32_t n;
 
-	(void)i;
 	markers_read(st, &t->side, 0, &m, &n);
+	trim(i, st, &t->side);
 }
 
 static void tidy_done(struct mk_inst *i, void *data)
@@ -98,12 +203,6 @@ void marker_append(struct mk_inst *i, const struct mk_ev_stanza *ev, const struc
 	t = mk_arena_alloc(a, sizeof *t);
 	*t = (struct tidy){ { copy(a, s->domain), copy(a, s->to), copy(a, s->thread), copy(a, m->from) }, a };
 	mk_job(i, tidy_job, tidy_done, t);
-}
-
-static bool is_same(const struct mk_value *a, const struct mk_value *b)
-{
-	return mk_str_eq(mk_value_str(&a[SENDER]), mk_value_str(&b[SENDER])) &&
-	       mk_str_eq(mk_value_str(&a[TYPE]), mk_value_str(&b[TYPE]));
 }
 
 /* In the place of an older one, which may have been the last of its page. */
