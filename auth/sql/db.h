@@ -34,7 +34,6 @@ struct db_kind {
 		unsigned n, struct db_rows *out, const char **why_out);
 	void (*close)(struct db *d);
 };
-#define DB_ROWS_MAX 10000
 extern const struct db_kind db_sqlite;
 #ifdef SQL_PGSQL
 extern const struct db_kind db_pgsql;

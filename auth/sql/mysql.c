@@ -72,7 +72,7 @@ static bool take_rows(MYSQL_STMT *s, struct mk_arena *a, struct db_rows *out)
 	mysql_free_result(columns);
 	if (mysql_stmt_bind_result(s, got) != 0)
 		return false;
-	while (out->n < DB_ROWS_MAX && (r = mysql_stmt_fetch(s)) != MYSQL_NO_DATA) {
+	while ((r = mysql_stmt_fetch(s)) != MYSQL_NO_DATA) {
 		struct mk_str *row = r != 1 ? take_row(s, a, got, out->columns) : NULL;
 		if (row == NULL)
 			return false;

@@ -102,7 +102,7 @@ static void take_rows(struct mk_arena *a, const PGresult *r, struct db_rows *out
 	out->name = mk_arena_alloc(a, (out->columns + 1) * sizeof *out->name);
 	for (unsigned i = 0; i < out->columns; i++)
 		out->name[i] = mk_arena_strdup(a, PQfname(r, (int)i));
-	for (int x = 0; x < n && x < DB_ROWS_MAX; x++) {
+	for (int x = 0; x < n; x++) {
 		struct mk_str *row = mk_arena_alloc(a, (out->columns + 1) * sizeof *row);
 		for (unsigned i = 0; i < out->columns; i++)
 			if (!PQgetisnull(r, x, (int)i)) {

@@ -81,7 +81,7 @@ static int run(struct db *d, struct mk_arena *a, const char *text, const struct 
 		out->name = mk_arena_alloc(a, (out->columns + 1) * sizeof *out->name);
 		for (unsigned i = 0; i < out->columns; i++)
 			out->name[i] = mk_arena_strdup(a, sqlite3_column_name(s, (int)i));
-		while ((r = sqlite3_step(s)) == SQLITE_ROW && out->n < DB_ROWS_MAX)
+		while ((r = sqlite3_step(s)) == SQLITE_ROW)
 			take_row(a, s, out, &room);
 	}
 	out->changed = sqlite3_changes(d->h);
