@@ -543,7 +543,9 @@ void mk_ev_deliver(struct mk_ev_stanza *ev, struct mk_session *s)
 
 	mk_assert(mk_self != NULL);
 	MK_CHECK(s, MK_SESSION_MAGIC);
-	e->taken = true;
+	if (MK_LIKELY(!(s->flags & MK_SES_DORMANT)) || !mk_stanza_storable(ev->stanza) ||
+	    ev->stanza->type == MK_TYPE_HEADLINE)
+		e->taken = true;
 	s->last_event = e->serial;
 	mk_session_deliver(s, ev->stanza, ev->to);
 }

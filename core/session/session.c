@@ -6,6 +6,8 @@
  */
 #include "session/session.h"
 
+#include <meerkat/delivery.h>
+
 #include "base/metric.h"
 #include "base/probe.h"
 #include "loop/worker.h"
@@ -53,6 +55,18 @@ void mk_session_set_presence(struct mk_session *s, bool available, int priority)
 		s->flags |= MK_SES_AVAILABLE;
 	else
 		s->flags &= (uint16_t)~MK_SES_AVAILABLE;
+}
+
+bool mk_session_is_dormant(const struct mk_session *s) { return s->flags & MK_SES_DORMANT; }
+
+void mk_session_set_dormant(struct mk_session *s, bool is_dormant)
+{
+	MK_CHECK(s, MK_SESSION_MAGIC);
+	if (is_dormant)
+		s->flags |= MK_SES_DORMANT;
+	else
+		s->flags &= (uint16_t)~MK_SES_DORMANT;
+	mk_session_changed(s);
 }
 
 struct mk_session *mk_session_ref(struct mk_session *s)
@@ -143,6 +157,18 @@ struct mk_session *mk_session_add(struct mk_entity *e, struct mk_jid *full, stru
 	return s;
 }
 
+/* Ends the oldest dormant session of e, if it has one. */
+static void evict_dormant(struct mk_entity *e)
+{
+	struct mk_session *oldest = NULL;
+
+	for (struct mk_session *s = e->sessions; s != NULL; s = s->next)
+		if (mk_session_is_open(s) && mk_session_is_dormant(s))
+			oldest = s;
+	if (oldest != NULL)
+		mk_session_close(oldest, MK_CLOSE_LOST, NULL, NULL);
+}
+
 void mk_session_bind(struct mk_stream *st, const struct mk_jid *bare, struct mk_str resource,
 	void (*done)(struct mk_stream *st, struct mk_session *s, int err))
 {
@@ -166,7 +192,7 @@ void mk_session_bind(struct mk_stream *st, const struct mk_jid *bare, struct mk_
 	old = mk_entity_session(e, mk_jid_resource(full));
 	if (old != NULL) {
 		err = -MK_ECONFLICT;
-		if (atomic_load(&e->domain->type->resource_conflict) != 0)
+		if (atomic_load(&e->domain->type->resource_conflict) != 0 && !mk_session_is_dormant(old))
 			goto fail;
 		mk_session_close(old, MK_CLOSE_REPLACED, "conflict", NULL);
 		/* Not closed yet only if its session_open is still running. */
@@ -174,6 +200,8 @@ void mk_session_bind(struct mk_stream *st, const struct mk_jid *bare, struct mk_
 			goto fail;
 	}
 	err = -MK_ELIMIT;
+	if (e->sessions_n >= atomic_load(&e->domain->type->max_resources))
+		evict_dormant(e);
 	if (e->sessions_n >= atomic_load(&e->domain->type->max_resources))
 		goto fail;
 	s = mk_session_add(e, full, st);

@@ -72,6 +72,7 @@ enum mk_session_flag {
 	MK_SES_INHERITED = 1024,       /* made from the copy of a lost node's   */
 	MK_SES_UNCLAIMED = 2048,       /* and its client has not come yet       */
 	MK_SES_RESUMABLE = 4096,       /* mk_session_may_resume was called      */
+	MK_SES_DORMANT = 32768,        /* mk_session_set_dormant                */
 };
 struct mk_session {
 	uint32_t magic;

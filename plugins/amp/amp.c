@@ -5,6 +5,7 @@
  * or delivered, it is found out what would become of it, and the first rule that fits decides. Keeps
  * no state. Who may not see the recipient's presence is told nothing that depends on it.
  */
+#include <meerkat/delivery.h>
 #include <meerkat/plugin.h>
 #include <meerkat/svc/roster.h>
 
@@ -174,7 +175,7 @@ static bool has_client(const struct mk_entity *e)
 	struct mk_session *s = e != NULL ? mk_entity_sessions(e) : NULL;
 
 	while (s != NULL && !(mk_session_is_open(s) && mk_session_is_available(s) &&
-	       mk_session_priority(s) >= 0))
+	       mk_session_priority(s) >= 0 && !mk_session_is_dormant(s)))
 		s = mk_session_next(s);
 	return s != NULL;
 }
@@ -189,9 +190,9 @@ static struct fate fate_of(struct mk_inst *i, const struct mk_ev_stanza *ev)
 		? mk_entity_session(e, mk_jid_resource(ev->to)) : NULL;
 	struct mk_inst *offline;
 
-	if (named != NULL && mk_session_is_open(named))
+	if (named != NULL && mk_session_is_open(named) && !mk_session_is_dormant(named))
 		return (struct fate){ .is_direct = true, .is_exact = true };
-	if (is_full && type != MK_TYPE_CHAT)
+	if (is_full && type != MK_TYPE_CHAT && (named == NULL || !mk_session_is_open(named)))
 		return (struct fate){ 0 };
 	if (has_client(e))
 		return (struct fate){ .is_direct = true };

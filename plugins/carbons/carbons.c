@@ -131,7 +131,8 @@ static bool is_eligible(const struct mk_ev_stanza *ev, int way)
 		has_body |= mk_elem_is(c, "body", "jabber:client");
 		is_im |= mk_streq(xmlns, "urn:xmpp:receipts") ||
 		         mk_streq(xmlns, "urn:xmpp:chat-markers:0") ||
-		         mk_streq(xmlns, "http://jabber.org/protocol/chatstates");
+		         mk_streq(xmlns, "http://jabber.org/protocol/chatstates") ||
+		         (type != MK_TYPE_CHAT && mk_streq(xmlns, "urn:xmpp:jingle-message:0"));
 		is_invitation |= mk_elem_is(c, "x", "jabber:x:conference");
 		if (mk_elem_is(c, "x", NS_MUC_USER)) {
 			is_muc = true;

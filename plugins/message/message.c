@@ -7,6 +7,8 @@
  */
 #include "message.h"
 
+#include <meerkat/delivery.h>
+
 enum { BARE_ALL, BARE_HIGHEST };
 struct message_conf { int bare_chat; };
 
@@ -50,7 +52,7 @@ static int highest(const struct mk_ev_stanza *ev)
 	if (ev->entity == NULL)
 		return 0;
 	for (struct mk_session *s = mk_entity_sessions(ev->entity); s != NULL; s = mk_session_next(s))
-		if (mk_session_is_available(s) && mk_session_priority(s) > top)
+		if (mk_session_is_available(s) && mk_session_priority(s) > top && !mk_session_is_dormant(s))
 			top = mk_session_priority(s);
 	return top;
 }
@@ -108,6 +110,22 @@ static enum mk_verdict on_failed(struct mk_inst *i, struct mk_ev_stanza *ev)
 	return MK_DONE;
 }
 
+/* A chat message for a dormant session also goes to the others, as if that one had ended (8.5.3.2.1). A
+ * room's private message does not: they may not be in the room. */
+static void deliver_to_others(struct mk_inst *i, struct mk_ev_stanza *ev)
+{
+	const struct message_conf *c = mk_inst_conf(i);
+	int at_least = c->bare_chat == BARE_HIGHEST ? highest(ev) : 0;
+
+	if (mk_stanza_type(ev->stanza) != MK_TYPE_CHAT ||
+	    mk_elem_child(mk_stanza_elem(ev->stanza), "x", "http://jabber.org/protocol/muc#user") != NULL)
+		return;
+	for (struct mk_session *s = mk_entity_sessions(ev->entity); s != NULL; s = mk_session_next(s))
+		if (mk_session_is_open(s) && mk_session_is_available(s) && !mk_session_is_dormant(s) &&
+		    mk_session_priority(s) >= at_least)
+			mk_ev_deliver(ev, s);
+}
+
 static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	const struct message_conf *c = mk_inst_conf(i);
@@ -119,6 +137,8 @@ static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev)
 	if (s != NULL) {
 		mk_ev_deliver(ev, s);
 		mk_metric_add(i, TO_FULL, 1);
+		if (!mk_ev_is_taken(ev))
+			deliver_to_others(i, ev);
 		return MK_NEXT;
 	}
 	if (needs_session(ev)) {

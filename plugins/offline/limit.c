@@ -9,6 +9,8 @@
 
 #include "offline.h"
 
+#include <meerkat/delivery.h>
+
 #define PLACES     16384               /* per worker                            */
 #define VALID_USEC (10 * 60 * INT64_C(1000000))
 #define RETRY_USEC INT64_C(1000000)    /* the limit is reached, or storage failed */
@@ -100,7 +102,7 @@ static bool has_recipient(const struct mk_ev_stanza *ev)
 {
 	for (struct mk_session *s = ev->entity != NULL ? mk_entity_sessions(ev->entity) : NULL; s != NULL;
 	     s = mk_session_next(s))
-		if (may_get(s) || mk_jid_eq(mk_session_jid(s), ev->to))
+		if ((may_get(s) || mk_jid_eq(mk_session_jid(s), ev->to)) && !mk_session_is_dormant(s))
 			return true;
 	return false;
 }

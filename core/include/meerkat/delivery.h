@@ -40,5 +40,17 @@ MK_API bool mk_ev_accept(struct mk_ev_stanza *ev, int64_t newest);
  */
 MK_API void mk_stanza_set_stored(struct mk_stanza *s, bool is_accepted);
 
+/*
+ * Since 1.61. A dormant session has no connection and may wait days for its client. It stays available and
+ * gets every stanza, but it does not count as the recipient of a storable message: after mk_ev_deliver
+ * the event is not taken, so the message goes on to offline storage unless another session takes it.
+ * A new session may always replace a dormant one, if it needs its resource or its place among the account's
+ * sessions.
+ *
+ * For the plugin that keeps the session (session_lost); to be called in unpack, too. The session's worker.
+ */
+MK_API void mk_session_set_dormant(struct mk_session *s, bool is_dormant);
+MK_API bool mk_session_is_dormant(const struct mk_session *s);
+
 MK_END_DECLS
 #endif

@@ -26,6 +26,19 @@ struct mk_sm_svc {
 	/* Since 1.41: each stanza that s was to get and has not acknowledged, oldest first. */
 	void (*unacked)(struct mk_inst *i, const struct mk_session *s,
 		void (*fn)(const struct mk_stanza *stanza, void *arg), void *arg);
+	/* Since 1.61: can_wake (below) may now say no for a client of e. Its session then ends. */
+	void (*review)(struct mk_inst *i, struct mk_entity *e);
+};
+
+/*
+ * "svc:sm-wake/1", since 1.61: offered by a plugin that can wake a client without a connection. The session
+ * of such a client hibernates instead of ending: it waits for days, and stays in its rooms.
+ */
+#define MK_SM_WAKE "sm-wake"
+struct mk_sm_wake_svc {
+	uint32_t size;
+	/* In a job. client: the session's full JID. Returns 1, 0, or -MK_EIO. */
+	int (*can_wake)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *client);
 };
 
 MK_END_DECLS
