@@ -495,7 +495,8 @@ static void deliver_then(struct mk_event *e, enum mk_verdict v)
 		return;
 	}
 	ses = full_match(entity, p->to);
-	if (ses != NULL) {
+	/* A dormant session may have got it without taking it. */
+	if (ses != NULL && !mk_ev_was_delivered_to(&e->ev, ses)) {
 		mk_session_deliver(ses, p->stanza, p->to);
 		accepted(e, p, d);
 		mk_parcel_free(p);

@@ -18,6 +18,7 @@
  *
  * The account's home; jobs hold the account, but for the one with the journal's.
  */
+#include <meerkat/delivery.h>
 #include <meerkat/hash.h>
 #include <pthread.h>
 #include <stdatomic.h>
@@ -86,6 +87,15 @@ static bool is_newest(uint64_t hash, int64_t id)
 	return false;
 }
 
+static bool has_awake_session(const struct mk_entity *e)
+{
+	const struct mk_session *s = e != NULL ? mk_entity_sessions(e) : NULL;
+
+	while (s != NULL && mk_session_is_dormant(s))
+		s = mk_session_next(s);
+	return s != NULL;
+}
+
 bool waits_note(struct mk_inst *i, const struct mk_ev_stanza *ev)
 {
 	struct mk_inst *offline;
@@ -93,8 +103,7 @@ bool waits_note(struct mk_inst *i, const struct mk_ev_stanza *ev)
 	int64_t id = mk_stanza_uid(ev->stanza);
 	uint64_t hash;
 
-	if ((ev->entity != NULL && mk_entity_sessions(ev->entity) != NULL) ||
-	    type == MK_TYPE_GROUPCHAT || type == MK_TYPE_HEADLINE ||
+	if (has_awake_session(ev->entity) || type == MK_TYPE_GROUPCHAT || type == MK_TYPE_HEADLINE ||
 	    mk_service_get(i, "offline", 1, &offline) == NULL)
 		return false;
 	hash = account_hash(ev->to);
