@@ -7,6 +7,7 @@
 #include <nettle/ecc.h>
 #include <nettle/ecdsa.h>
 #include <nettle/gcm.h>
+#include <nettle/version.h>
 
 /* ---- base64 ------------------------------------------------------------------------------ */
 
@@ -171,29 +172,45 @@ int seal_write(const struct seal_to *to, const uint8_t private[SEAL_PRIVATE],
 	gcm_aes128_set_key(&gcm, key);
 	gcm_aes128_set_iv(&gcm, 12, nonce);
 	gcm_aes128_encrypt(&gcm, text.n + 1, at, at);
-	gcm_aes128_digest(&gcm, 16, at + text.n + 1);
+#if NETTLE_VERSION_MAJOR >= 4
+	gcm_aes128_digest(&gcm, at + text.n + 1);
+#else
+	gcm_aes128_digest(&gcm, GCM_DIGEST_SIZE, at + text.n + 1);
+#endif
 	return 0;
 }
 
 /* ---- RFC 8292 ------------------------------------------------------------------------------------ */
 
-static void chance(void *arg, size_t n, uint8_t *out)
+/* The nonce of a signature is derived from the key and the message, following the idea of RFC 6979. So the
+ * same claims always give the same token, and different ones never share a nonce. */
+struct nonces { const uint8_t *private; uint8_t state[64]; };
+
+static void next_nonce(void *arg, size_t n, uint8_t *out)
 {
-	(void)arg;
-	mk_random(out, n);
+	struct nonces *x = arg;
+	uint8_t block[64];
+
+	for (size_t at = 0; at < n; at += 32) {
+		mk_hmac(MK_SHA256, x->private, SEAL_PRIVATE, x->state, 32, block);
+		memcpy(x->state, block, 32);
+		memcpy(out + at, block, n - at < 32 ? n - at : 32);
+	}
 }
 
 static void sign(const uint8_t private[SEAL_PRIVATE], const char *text, uint8_t out[64])
 {
+	struct nonces nonces = { .private = private };
 	struct dsa_signature made;
 	struct ecc_scalar s;
 	uint8_t digest[64];
 
 	mk_hash_digest(MK_SHA256, text, strlen(text), digest);
+	memcpy(nonces.state, digest, 32);
 	dsa_signature_init(&made);
 	ecc_scalar_init(&s, nettle_get_secp_256r1());
 	scalar_read(&s, private);
-	ecdsa_sign(&s, NULL, chance, 32, digest, &made);
+	ecdsa_sign(&s, &nonces, next_nonce, 32, digest, &made);
 	nettle_mpz_get_str_256(32, out, made.r);
 	nettle_mpz_get_str_256(32, out + 32, made.s);
 	ecc_scalar_clear(&s);
