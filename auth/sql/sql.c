@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include <meerkat/auth.h>
+#include <meerkat/backup.h>
 #include <meerkat/plugin.h>
 #include <meerkat/backoff.h>
 
@@ -514,6 +515,8 @@ static int start(struct mk_inst *i)
 	const struct conf *c = mk_inst_conf(i);
 	struct state *s = mk_alloc(sizeof *s);
 
+	if (c->db.sqlite != NULL)
+		mk_backup_declare_file(c->db.sqlite, MK_BACKUP_NAME_ONLY);
 	s->breaker = mk_breaker_new(1000, 10000);
 	pthread_mutex_init(&s->lock, NULL);
 	mk_inst_set_data(i, s);

@@ -180,6 +180,7 @@ static struct mk_node *part(struct build *b, const struct mk_node *n,
 			*tail = mk_arena_alloc(b->arena, sizeof **tail);
 			**tail = *c;
 			(*tail)->next = NULL;
+			(*tail)->original = c->original != NULL ? c->original : (struct mk_node *)c;
 			tail = &(*tail)->next;
 		}
 	return copy;

@@ -70,6 +70,9 @@ const char *mk_conf_path(const struct mk_node *n, const char *text,
 	int dir = slash != NULL ? (int)(slash - n->file) : 0;
 	char cwd[PATH_MAX];
 
+	/* A backup names these files. */
+	if (n != NULL && !n->is_path)
+		(n->original != NULL ? n->original : (struct mk_node *)n)->is_path = true;
 	if (n == NULL || text[0] == '/')
 		return text;
 	if (n->file[0] == '/')
@@ -470,7 +473,7 @@ static int set(struct fill *f, const struct mk_conf_item *it, const struct mk_no
 	case MK_CONF_SECRET:
 		if (n != NULL && n->kind == MK_NODE_LIST)
 			return wrong(f, it, n);
-		/* The one thing that is learnt about a node after it was built. */
+		/* Like is_path, this is learnt about a node after it was built. */
 		if (is_scalar && n != NULL)
 			((struct mk_node *)n)->is_secret = true;
 		return set_secret(f, it, n, text, field);

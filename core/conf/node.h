@@ -16,12 +16,14 @@ struct mk_node {
 	bool quoted, is_null;          /* scalars; is_null: nothing, ~ or null  */
 	bool is_secret;                /* not for printing: from ${ENV}, named
 	                                * like a secret, or filled as one       */
+	bool is_path;                  /* filled as the name of a file or folder */
 	const char *key;               /* in a map; key_line, key_column        */
 	const char *text;              /* scalars, after ${ENV}                 */
 	const char *file;
 	int line, column, key_line, key_column;
 	struct mk_node *first, *next;  /* children; sibling                     */
 	struct mk_node *parent;        /* NULL at the root                      */
+	struct mk_node *original;      /* of a copy: the node in the tree       */
 };
 /* The child of that key; NULL if there is none, or map is NULL or no map. */
 const struct mk_node *mk_node_get(const struct mk_node *map, const char *key);

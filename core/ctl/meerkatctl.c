@@ -71,6 +71,10 @@ int connect_server(const char *path, bool is_quiet)
 			close(fd);
 		return may ? EXIT_NO_SERVER : EXIT_FAILED;
 	}
+	if (to != NULL) {
+		fclose(to);
+		fclose(from);
+	}
 	to = fdopen(fd, "w");
 	from = fdopen(dup(fd), "r");
 	return to != NULL && from != NULL ? 0 : EXIT_FAILED;
@@ -752,6 +756,12 @@ static int run(const json_t *table, int argc, char **argv, bool as_json)
 		json_decref(args);
 		return r;
 	}
+	if (strcmp(field(c, "name"), "restore") == 0 && json_object_get(args, "rows-only") == NULL &&
+	    json_object_get(args, "dry-run") == NULL && restore_has_files(field(args, "file"))) {
+		r = restore_with_files(args, as_json);
+		json_decref(args);
+		return r;
+	}
 	json_t *answer = from_stdin != NULL ? ask_in_parts(field(c, "name"), args, from_stdin)
 		: ask(field(c, "name"), json_incref(args));
 	json_decref(args);
@@ -820,6 +830,9 @@ static int talk(const struct line *l)
 
 	if (r != 0 && l->host == NULL && needs_no_server(l))
 		r = connect_description(l->config);
+	if (r == EXIT_NO_SERVER && l->n == 2 && strcmp(l->words[0], "restore") == 0 &&
+	    restore_has_files(l->words[1]))
+		return restore_without_server(l->words[1]);
 	if (r != 0)
 		return r;
 	json_t *table = ask("commands", json_object()), *command;

@@ -51,6 +51,14 @@ json_t *setup_command(void);
 /* path: of the control socket; NULL: the one that the configuration names. The status to end with. */
 int setup(const char *path, const char *config, int argc, char **argv);
 
+/* ---- restore.c ------------------------------------------------------------------------ */
+
+/* Whether the file is a backup that was made with --all. */
+bool restore_has_files(const char *path);
+/* These return the status to end with. args: of the command `restore`, whose file is open. */
+int restore_with_files(json_t *args, bool as_json);
+int restore_without_server(const char *path);
+
 /* ---- top.c: `top`, live ------------------------------------------------------------- */
 
 /* The argument that only this program knows, as in the table of commands. */

@@ -41,7 +41,7 @@ bool mk_main_call(void (*fn)(void *arg), void *arg);
 
 /*
  * Stops in an orderly way, and begins anew with what a backup (file, which was checked) holds.
- * If that fails, with all that there was. answer_to: a connection of the control socket, or
+ * If that fails, or file is -1, with all that there was. answer_to: a connection of the control socket, or
  * -1, which gets the answer when the server serves again. From jobs. 0: it took both. -MK_EIO
  * (the disk is full), -MK_ECLOSED (the server is stopping already): nothing happens, and d has a
  * line.

@@ -17,12 +17,13 @@
 #include "main/descriptors.h"
 #include "main/inside.h"
 #include "main/notify.h"
+#include "main/unpack.h"
 #include "base/ban.h"
 
 static void usage(FILE *f)
 {
 	fputs("usage: meerkatd [-c FILE] [-f] [--check | --control-socket | --describe |\n"
-	      "                 --setup DOMAIN]\n"
+	      "                 --setup DOMAIN | --unpack BACKUP]\n"
 	      "       meerkatd --settings [PLUGIN.so] | --version | --help\n"
 	      "  -c, --config FILE   configuration (" MK_SYSCONF_DIR "/meerkat.yml)\n"
 	      "  -f, --foreground    accepted; it never goes to the background\n"
@@ -30,6 +31,7 @@ static void usage(FILE *f)
 	      "      --control-socket  print where meerkatctl finds a server of this configuration\n"
 	      "      --describe      answer meerkatctl about commands and settings, start nothing\n"
 	      "      --setup DOMAIN  make what a domain lacks: settings, a certificate\n"
+	      "      --unpack BACKUP  put the files of a backup in their places, for meerkatctl restore\n"
 	      "      --settings      print the settings of the core or of a plugin, for the manual\n"
 	      "      --version       print the version\n", f);
 }
@@ -87,11 +89,12 @@ int main(int argc, char **argv)
 		{ "describe", no_argument, NULL, 'd' },
 		{ "settings", no_argument, NULL, 's' },
 		{ "setup", required_argument, NULL, 'u' },
+		{ "unpack", required_argument, NULL, 'n' },
 		{ "version", no_argument, NULL, 'V' },
 		{ "help", no_argument, NULL, 'h' },
 		{ NULL, 0, NULL, 0 }
 	};
-	const char *path = MK_SYSCONF_DIR "/meerkat.yml", *domain = NULL;
+	const char *path = MK_SYSCONF_DIR "/meerkat.yml", *named = NULL, *domain = NULL, *backup = NULL;
 	struct mk_diag d = { 0 };
 	bool check = false, socket_only = false, describe = false;
 	int c, r;
@@ -100,13 +103,14 @@ int main(int argc, char **argv)
 		return r;
 	while ((c = getopt_long(argc, argv, "c:fh", options, NULL)) != -1)
 		switch (c) {
-		case 'c': path = optarg; break;
+		case 'c': path = named = optarg; break;
 		case 'f': break;
 		case 'k': check = true; break;
 		case 'S': socket_only = true; break;
 		case 'd': describe = true; break;
 		case 's': return mk_app_print_settings(argv[optind]);
 		case 'u': domain = optarg; break;
+		case 'n': backup = optarg; break;
 		case 'V': puts("meerkatd " MK_VERSION); return 0;
 		case 'h': usage(stdout); return 0;
 		default: usage(stderr); return 2;
@@ -119,8 +123,8 @@ int main(int argc, char **argv)
 		return print_socket(path);
 	if (describe)
 		return mk_app_describe(path);
-	if (domain != NULL) {
-		r = mk_app_setup(path, domain, &d);
+	if (domain != NULL || backup != NULL) {
+		r = domain != NULL ? mk_app_setup(path, domain, &d) : mk_unpack(backup, named, &d);
 		fprintf(stderr, "%s", mk_diag_text(&d));
 		mk_diag_fini(&d);
 		return r < 0;

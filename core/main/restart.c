@@ -87,7 +87,7 @@ static void remove_from_data(const char *name)
 int mk_app_restore(int file, int answer_to, struct mk_diag *d)
 {
 	struct order o = { file, answer_to, false };
-	int r = room_make(d);
+	int r = file >= 0 ? room_make(d) : 0;
 
 	if (r < 0 || (mk_main_call(take_order, &o) && o.is_taken))
 		return r;
@@ -153,7 +153,7 @@ void mk_restore_keep(void)
 {
 	struct mk_diag d = { 0 };
 
-	if (!restore.is_due)
+	if (!restore.is_due || restore.file < 0)
 		return;
 	char *path = path_in_data(KEPT), *part = path_in_data(KEPT ".part");
 	if (keep(path, part, &d) < 0) {
@@ -174,7 +174,8 @@ int mk_restore_begin_anew(char **argv)
 	mk_buf_printf(&b, "%d %d %s", restore.file, restore.answer_to,
 		restore.why_not != NULL ? restore.why_not : "");
 	setenv(ORDER, mk_buf_z(&b), 1);
-	fcntl(restore.file, F_SETFD, 0);
+	if (restore.file >= 0)
+		fcntl(restore.file, F_SETFD, 0);
 	if (restore.answer_to >= 0)
 		fcntl(restore.answer_to, F_SETFD, 0);
 	execv(mk_program_path(), argv);
@@ -195,7 +196,10 @@ void mk_restore_find_order(void)
 	restore.answer_to = (int)strtol(end, &end, 10);
 	if (*end == ' ' && end[1] != '\0')
 		restore.why_not = mk_strdup(end + 1);
-	fcntl(restore.file, F_SETFD, FD_CLOEXEC);
+	if (restore.file >= 0)
+		fcntl(restore.file, F_SETFD, FD_CLOEXEC);
+	else
+		restore.answer = mk_strdup("{\"ok\":true}");
 	if (restore.answer_to >= 0)
 		fcntl(restore.answer_to, F_SETFD, FD_CLOEXEC);
 	unsetenv(ORDER);

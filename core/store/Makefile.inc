@@ -3,6 +3,7 @@ libcore_a_SOURCES += core/store/crc32c.c core/store/crc32c.h core/store/journal.
 libcore_a_SOURCES += core/store/address.c core/store/admin.c core/store/append.c core/store/backup.c \
 	core/store/backup.h core/store/backup_file.c core/store/backup_file.h \
 	core/store/backup_journal.c core/store/backup_row.c core/store/backup_row.h \
+	core/store/backup_paths.c core/store/backup_paths.h core/store/backup_tree.c core/store/backup_tree.h \
 	core/store/inner.h core/store/restore.c \
 	core/store/store.c core/store/table.c
 EXTRA_DIST += core/store/README.md core/store/backup_fuzz.c core/store/backup_fuzz.seeds \

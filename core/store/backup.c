@@ -11,7 +11,9 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "store/backup_paths.h"
 #include "store/backup_row.h"
+#include "store/backup_tree.h"
 #include "store/inner.h"
 #include "base/ban.h"
 
@@ -50,7 +52,13 @@ static int put_head(struct writing *w)
 	struct mk_buf *b = &w->out.piece;
 
 	mk_buf_printf(b, "created %lld\nserver %s\n", (long long)w->sum->created_ms, w->conf->version);
-	for (const char *const *f = w->conf->belong; f != NULL && *f != NULL; f++)
+	if (w->conf->config != NULL) {
+		char *config = mk_path_absolute(w->conf->config), *data = mk_path_absolute(w->conf->data_dir);
+		mk_buf_printf(b, "config %s\ndata %s\n", config, data);
+		mk_free(config);
+		mk_free(data);
+	}
+	for (char *const *f = w->conf->belong; f != NULL && *f != NULL; f++)
 		mk_buf_printf(b, "belongs %s\n", *f);
 	mk_stores_forgotten(NULL, put_left_out, w);
 	return mk_backup_piece(&w->out, MK_PIECE_HEAD, w->diag);
@@ -231,9 +239,9 @@ static int put_end(struct writing *w)
 int mk_backup_write(int fd, const struct mk_backup_conf *c, struct mk_backup_sum *sum_out,
 	struct mk_diag *d)
 {
-	struct mk_backup_sum sum = { .created_ms = mk_wall_ms() };
+	struct mk_backup_sum sum = { .created_ms = mk_wall_ms(), .has_files = c->config != NULL };
 	struct writing w = { .conf = c, .sum = &sum, .diag = d };
-	int r = mk_backup_begin(&w.out, fd, d);
+	int r = mk_backup_begin(&w.out, fd, sum.has_files, d);
 
 	if (r == 0)
 		r = put_head(&w);
@@ -252,9 +260,12 @@ int mk_backup_write(int fd, const struct mk_backup_conf *c, struct mk_backup_sum
 	w.result = r;
 	if (r == 0)
 		mk_tables_each(put_rows, &w);
+	snapshots_end(&w);
+	/* Files come last, so that each upload that has a row is there. */
+	if (w.result == 0 && sum.has_files)
+		w.result = mk_backup_put_tree(&w.out, c, &sum, d);
 	if (w.result == 0)
 		w.result = put_end(&w);
-	snapshots_end(&w);
 	if (w.out.piece.p != NULL)
 		explicit_bzero(w.out.piece.p, w.out.piece.cap);
 	mk_buf_free(&w.out.piece);

@@ -3,19 +3,22 @@
  *
  * What is in it: every row of every declared table, passwords too, as of one moment; the
  * stanzas that are in the journal, and not in a table yet; the files of the data folder that
- * storage doesn't hold (secret.key). What is not: configuration and certificates, and
- * tables of plugins that were not loaded: it tells the names of both.
+ * storage doesn't hold (secret.key). What is not: tables of plugins that were not loaded, and, unless
+ * it is asked for them, other files (backup_paths.h). It tells the names of both.
  */
 #ifndef MK_STORE_BACKUP_H
 #define MK_STORE_BACKUP_H
+
+#include <limits.h>
 
 #include "store/store.h"
 
 struct mk_backup_conf {
 	const char *data_dir;
 	const char *version;           /* of this server                        */
-	const char *const *belong;     /* names of files to be kept with it, ends with NULL;
+	char *const *belong;           /* names of files to be kept with it, ends with NULL;
 	                                * may be NULL                           */
+	const char *config;            /* not NULL: it contains those files, and this is the main one */
 	/* Called after each page, with the rows so far. False: give up. May be NULL. */
 	bool (*go_on)(void *arg, uint64_t rows);
 	void *arg;
@@ -23,10 +26,13 @@ struct mk_backup_conf {
 /* What a backup has; texts are cut to fit. */
 struct mk_backup_sum {
 	int64_t created_ms;            /* since 1970                            */
-	uint64_t tables, rows, stanzas, bytes;
+	uint64_t tables, rows, stanzas, files, bytes;
+	bool has_files;                /* then it tells where these two were:   */
+	char config[PATH_MAX], data_dir[PATH_MAX];
 	bool is_one_moment;            /* of each backend; false: one can't     */
 	char version[32];
 	char belong[2048];             /* names, a line each                    */
+	uint64_t belong_more;          /* names that did not fit                */
 	char left_out[1024];           /* tables, likewise                      */
 };
 

@@ -12,6 +12,7 @@
 
 #define MAGIC "MKBACKUP"
 #define VERSION 1u
+#define VERSION_WITH_FILES 2u
 
 struct head { char magic[8]; uint32_t version, zero; };
 struct piece_head { uint32_t kind, n, crc; };
@@ -44,9 +45,9 @@ static int write_all(struct mk_backup_out *o, const void *from, size_t n, struct
 	return 0;
 }
 
-int mk_backup_begin(struct mk_backup_out *o, int fd, struct mk_diag *d)
+int mk_backup_begin(struct mk_backup_out *o, int fd, bool with_files, struct mk_diag *d)
 {
-	struct head h = { .magic = MAGIC, .version = htole32(VERSION) };
+	struct head h = { .magic = MAGIC, .version = htole32(with_files ? VERSION_WITH_FILES : VERSION) };
 
 	*o = (struct mk_backup_out){ .fd = fd };
 	return write_all(o, &h, sizeof h, d);
@@ -101,9 +102,10 @@ int mk_backup_open(struct mk_backup_in *in, int fd, struct mk_diag *d)
 		mk_diag_add(d, "this is not a backup of Meerkat");
 		return -MK_EINVAL;
 	}
-	if (le32toh(h.version) != VERSION) {
-		mk_diag_add(d, "the backup is of format %u, this server reads %u", le32toh(h.version),
-			VERSION);
+	in->has_files = le32toh(h.version) == VERSION_WITH_FILES;
+	if (le32toh(h.version) != VERSION && !in->has_files) {
+		mk_diag_add(d, "the backup is of format %u, this server reads %u and %u", le32toh(h.version),
+			VERSION, VERSION_WITH_FILES);
 		return -MK_EVERSION;
 	}
 	return 0;
@@ -124,7 +126,8 @@ int mk_backup_next(struct mk_backup_in *in, struct mk_diag *d)
 	if (r <= 0)
 		return r < 0 ? r : damaged(in, d, "cut off");
 	uint32_t kind = le32toh(h.kind), n = le32toh(h.n);
-	if (n > MK_PIECE_MAX || kind < MK_PIECE_HEAD || kind > MK_PIECE_END)
+	if (n > MK_PIECE_MAX || kind < MK_PIECE_HEAD ||
+	    kind > (in->has_files ? MK_PIECE_DATA : MK_PIECE_END))
 		return damaged(in, d, "damaged");
 	mk_buf_clear(&in->piece);
 	/* A length that is wrong must not cost memory: the file may end before. */

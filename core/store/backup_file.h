@@ -21,6 +21,9 @@ enum mk_piece {
 	MK_PIECE_TABLE,                /* a declaration; its rows follow        */
 	MK_PIECE_ROWS,
 	MK_PIECE_END,                  /* totals                                */
+	/* Only in version 2, which only `backup --all` writes (backup_tree.h). */
+	MK_PIECE_ENTRY,                /* a file or folder: path, mode, owner   */
+	MK_PIECE_DATA,                 /* contents of the last entry            */
 };
 #define MK_PIECE_MAX (1u << 30)        /* bytes; a row may have 32 x 16 MB      */
 
@@ -31,13 +34,14 @@ struct mk_backup_out {
 	struct mk_buf piece;           /* that is being filled                  */
 };
 /* 0, or -MK_EIO after a line in d. */
-int mk_backup_begin(struct mk_backup_out *o, int fd, struct mk_diag *d);
+int mk_backup_begin(struct mk_backup_out *o, int fd, bool with_files, struct mk_diag *d);
 /* Writes o->piece, and empties it. */
 int mk_backup_piece(struct mk_backup_out *o, enum mk_piece kind, struct mk_diag *d);
 
 struct mk_backup_in {
 	int fd;
 	uint32_t pieces;
+	bool has_files;                /* version 2                             */
 	uint64_t at;                   /* where the next one begins             */
 	struct mk_buf piece;           /* the last that was read                */
 };

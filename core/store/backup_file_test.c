@@ -19,7 +19,7 @@ static int make_file(void)
 	struct mk_diag d = { 0 };
 
 	assert_true(fd >= 0);
-	assert_int_equal(mk_backup_begin(&o, fd, &d), 0);
+	assert_int_equal(mk_backup_begin(&o, fd, false, &d), 0);
 	mk_buf_addz(&o.piece, "created 1\n");
 	assert_int_equal(mk_backup_piece(&o, MK_PIECE_HEAD, &d), 0);
 	for (int i = 0; i < 2; i++) {          /* two pieces that are alike            */

@@ -7,9 +7,11 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "store/backup_row.h"
+#include "store/backup_tree.h"
 #include "store/inner.h"
 #include "base/uid.h"
 #include "base/ban.h"
@@ -44,7 +46,14 @@ static void take_head(struct reading *r)
 	for (; (end = strchr(p, '\n')) != NULL; p = end + 1) {
 		sscanf(p, "created %lld", (long long *)&r->sum.created_ms);
 		sscanf(p, "server %31s", r->sum.version);
-		if (strncmp(p, "belongs ", 8) == 0)
+		if (strncmp(p, "config ", 7) == 0)
+			snprintf(r->sum.config, sizeof r->sum.config, "%.*s", (int)(end - p - 7), p + 7);
+		else if (strncmp(p, "data ", 5) == 0)
+			snprintf(r->sum.data_dir, sizeof r->sum.data_dir, "%.*s", (int)(end - p - 5), p + 5);
+		else if (strncmp(p, "belongs ", 8) == 0 &&
+		         strlen(r->sum.belong) + (size_t)(end - p) >= sizeof r->sum.belong)
+			r->sum.belong_more++;
+		else if (strncmp(p, "belongs ", 8) == 0)
 			mk_backup_line(r->sum.belong, sizeof r->sum.belong, p + 8, (size_t)(end - p - 8));
 		else if (strncmp(p, "left-out ", 9) == 0)
 			mk_backup_line(r->sum.left_out, sizeof r->sum.left_out, p + 9,
@@ -120,8 +129,21 @@ static int check_end(struct reading *r)
 	    !mk_take_u64(&from, &stanzas) || !mk_take_u32(&from, &is_one_moment) ||
 	    tables != r->sum.tables || rows != r->sum.rows || stanzas != r->sum.stanzas)
 		return damaged(r, "its totals are wrong");
+	if (r->in.has_files != (r->sum.config[0] == '/' && r->sum.data_dir[0] == '/'))
+		return damaged(r, "its version does not fit its contents");
 	r->sum.is_one_moment = is_one_moment != 0;
 	r->sum.bytes = r->in.at;
+	r->sum.has_files = r->in.has_files;
+	return 0;
+}
+
+static int check_entry(struct reading *r)
+{
+	struct mk_backup_entry e;
+
+	if (!mk_backup_take_entry(content(r), &e))
+		return damaged(r, "a file's name or mode");
+	r->sum.files += S_ISREG(e.mode);
 	return 0;
 }
 
@@ -143,6 +165,10 @@ static int check_piece(struct reading *r, int kind)
 		return e < 0 ? e : table_fits(r);
 	case MK_PIECE_ROWS:
 		return check_rows(r);
+	case MK_PIECE_ENTRY:
+		return check_entry(r);
+	case MK_PIECE_DATA:
+		return 0;
 	default:
 		return check_end(r);
 	}
@@ -371,6 +397,9 @@ static int restore_piece(struct reading *r, int kind)
 		return e;
 	case MK_PIECE_ROWS:
 		return restore_rows(x);
+	case MK_PIECE_ENTRY:           /* main/unpack.c has written those       */
+	case MK_PIECE_DATA:
+		return check_piece(r, kind);
 	default:
 		return check_end(r);
 	}

@@ -11,6 +11,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <meerkat/backup.h>
+
 static char *path_of(const struct sqlite_conf *conf)
 {
 	const char *file = conf->file != NULL && conf->file[0] != '\0' ? conf->file : "meerkat.db";
@@ -119,6 +121,7 @@ static int db_open(struct mk_inst *i, const void *conf, const struct mk_table *c
 	} else if (dry_run) {
 		r = schema_plan(db, tables, d);
 	} else {
+		mk_backup_declare_file(db->path, MK_BACKUP_SKIP);
 		r = file_make(db->path, d);
 		if (r == 0)
 			r = schema_open(db, tables, d);

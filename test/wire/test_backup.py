@@ -152,7 +152,7 @@ def test_what_is_no_whole_backup_changes_nothing(full, make_server, connect, tmp
     cases = {"empty": b"", "foreign": b"SQLite format 3\0" + bytes(5000), "cut off": whole[:-1],
              "half": whole[:half], "more": whole + b"x",
              "a bit": whole[:half] + bytes([whole[half] ^ 1]) + whole[half + 1:],
-             "newer": whole[:8] + b"\2" + whole[9:]}
+             "wrong version": whole[:8] + b"\2" + whole[9:], "newer": whole[:8] + b"\3" + whole[9:]}
     for what, data in cases.items():
         bad = str(tmp_path / "bad")
         with open(bad, "wb") as f:

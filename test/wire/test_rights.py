@@ -10,7 +10,7 @@ from mk import child
 from mk.api import Api, basic
 
 COMMANDS = """
-s status stats metrics stop reload upgrade hooks trace restore backup account-export account-import
+s status stats metrics stop restart reload upgrade hooks trace restore backup account-export account-import
 s top log-level log-show log-reopen certificate-list certificate-reload backup-check
 * commands
 d account-register account-check account-list account-count account-suspend account-resume

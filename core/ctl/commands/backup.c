@@ -13,41 +13,32 @@
 
 #include "base/metric.h"
 #include "ctl/ctl.h"
+#include "domain/domain.h"
 #include "store/backup.h"
+#include "store/backup_paths.h"
 #include "base/ban.h"
 
 /* ---- files that belong to a backup ------------------------------------------------------ */
 
-struct names { const char **v; size_t n, cap; };
-
-static void add_name(struct names *l, const char *name)
+static bool add_certificate(struct mk_domain *d, void *arg)
 {
-	for (size_t i = 0; i < l->n; i++)
-		if (strcmp(l->v[i], name) == 0)
-			return;
-	if (l->n + 2 > l->cap) {
-		l->cap = 2 * l->cap + 16;
-		l->v = mk_realloc(l->v, l->cap * sizeof *l->v);
-	}
-	l->v[l->n++] = name;
-	l->v[l->n] = NULL;
+	mk_paths_add(arg, d->certificate);
+	mk_paths_add(arg, d->key);
+	return true;
 }
 
-/* Files that the configuration was read from, and what is named in them by a full path and
- * looks like a file: certificates, keys, secrets. */
-static void add_files(struct names *l, const struct mk_node *n)
+/* Of the domains that were added at run time. */
+static void add_certificates(void *arg) { mk_domain_each(add_certificate, arg); }
+
+static void tell_paths(struct mk_cmd *c, const struct mk_paths *l, bool are_copied)
 {
-	for (; n != NULL && l->n < 100; n = n->next) {
-		if (n->file != NULL)
-			add_name(l, n->file);
-		if (n->kind == MK_NODE_SCALAR && n->text != NULL && n->text[0] == '/' &&
-		    n->key != NULL && (strstr(n->key, "certificate") != NULL || strcmp(n->key, "key") == 0 ||
-		    strcmp(n->key, "private_key") == 0 || strcmp(n->key, "ca_file") == 0 ||
-		    (strcmp(n->key, "file") == 0 && n->parent != NULL && n->parent->is_secret)))
-			add_name(l, n->text);
-		if (n->kind != MK_NODE_SCALAR)
-			add_files(l, n->first);
-	}
+	const char *title = "Keep these files and folders with the backup, which does not contain them:\n";
+
+	for (size_t k = 0; k < l->n; k++)
+		if (!are_copied || mk_backup_use_of(l->v[k]) == MK_BACKUP_NAME_ONLY) {
+			mk_cmd_text(c, "%s  %s\n", title, l->v[k]);
+			title = "";
+		}
 }
 
 /* ---- backup -------------------------------------------------------------------------------- */
@@ -79,6 +70,8 @@ static void tell(json_t *o, const struct mk_backup_sum *s)
 	json_object_set_new(o, "tables", json_integer((json_int_t)s->tables));
 	json_object_set_new(o, "rows", json_integer((json_int_t)s->rows));
 	json_object_set_new(o, "stanzas", json_integer((json_int_t)s->stanzas));
+	if (s->has_files)
+		json_object_set_new(o, "files", json_integer((json_int_t)s->files));
 	json_object_set_new(o, "bytes", json_integer((json_int_t)s->bytes));
 	json_object_set_new(o, "one_moment", json_boolean(s->is_one_moment));
 	json_object_set_new(o, "left_out", names_of(s->left_out));
@@ -102,7 +95,8 @@ static void tell_cmd(struct mk_cmd *c, const struct mk_backup_sum *s)
 }
 
 static const struct mk_arg args_backup[] = {
-	{ "file", MK_ARG_FILE_NEW, false, "the file to write; - for standard output" }, { 0 }
+	{ "file", MK_ARG_FILE_NEW, false, "the file to write; - for standard output" },
+	{ "all", MK_ARG_FLAG, true, "include the configuration, certificates, secrets and uploads" }, { 0 }
 };
 COMMAND(backup, "backup", NULL, "Writes all that is stored into one file, while the server runs.",
 	args_backup)
@@ -110,10 +104,10 @@ COMMAND(backup, "backup", NULL, "Writes all that is stored into one file, while 
 	static pthread_mutex_t one = PTHREAD_MUTEX_INITIALIZER;
 	static _Atomic uint32_t metric;
 	const struct mk_config *config = mk_server->config();
-	struct names belong = { 0 };
+	struct mk_paths belong = { 0 };
 	struct mk_cmd_going g = { c, mk_now_usec() };
 	struct mk_backup_conf b = { .data_dir = config->data_dir, .version = MK_VERSION,
-		.go_on = go_on, .arg = &g };
+		.config = mk_cmd_flag(c, "all") ? config->path : NULL, .go_on = go_on, .arg = &g };
 	struct mk_backup_sum sum;
 	struct mk_diag d = { 0 };
 	int fd = mk_cmd_file(c);
@@ -123,7 +117,9 @@ COMMAND(backup, "backup", NULL, "Writes all that is stored into one file, while 
 		return fd;
 	if (pthread_mutex_trylock(&one) != 0)
 		return mk_cmd_fail(c, -MK_ECONFLICT, "another backup is being made");
-	add_files(&belong, config->root);
+	mk_paths_add_config(&belong, config);
+	mk_server->call(add_certificates, &belong);
+	mk_paths_finish(&belong);
 	b.belong = belong.v;
 	int r = mk_backup_write(fd, &b, &sum, &d);
 	if (r < 0) {
@@ -131,9 +127,7 @@ COMMAND(backup, "backup", NULL, "Writes all that is stored into one file, while 
 		mk_log(NULL, MK_ERROR, "a backup failed", "reason=%s", mk_diag_text(&d));
 	} else {
 		snprintf(sum.version, sizeof sum.version, "%s", MK_VERSION);
-		mk_cmd_text(c, "Keep these files with the backup, which does not contain them:\n");
-		for (size_t k = 0; k < belong.n; k++)
-			mk_cmd_text(c, "  %s\n", belong.v[k]);
+		tell_paths(c, &belong, sum.has_files);
 		tell_cmd(c, &sum);
 		if (metric == 0)
 			metric = mk_metric_id("meerkat_backup_last_success_seconds",
@@ -144,7 +138,7 @@ COMMAND(backup, "backup", NULL, "Writes all that is stored into one file, while 
 			(unsigned long long)sum.bytes, (long long)(mk_wall_ms() - sum.created_ms) / 1000);
 	}
 	pthread_mutex_unlock(&one);
-	mk_free(belong.v);
+	mk_paths_free(&belong);
 	mk_diag_fini(&d);
 	return r;
 }
@@ -168,7 +162,10 @@ COMMAND(backup_check, "backup check", NULL, "Reads a backup and tells what it co
 		mk_cmd_fail(c, r, "%s", mk_diag_text(&d));
 	} else {
 		if (*sum.belong != '\0')
-			mk_cmd_text(c, "These files belonged to it:\n%s", sum.belong);
+			mk_cmd_text(c, "These files and folders %s:\n%s",
+				sum.has_files ? "were copied into it" : "belonged to it", sum.belong);
+		if (sum.belong_more != 0)
+			mk_cmd_text(c, "and %llu more\n", (unsigned long long)sum.belong_more);
 		tell_cmd(c, &sum);
 	}
 	mk_diag_fini(&d);
@@ -194,12 +191,11 @@ char *mk_ctl_restored(const struct mk_backup_sum *s, const char *why_not)
 	return line;
 }
 
-static int may_restore(struct mk_cmd *c, struct mk_store *st, int fd)
+static int may_restore(struct mk_cmd *c, struct mk_store *st, int fd, struct mk_backup_sum *sum)
 {
-	struct mk_backup_sum sum;
 	struct mk_diag d = { 0 };
 	const char *used = NULL;
-	int r = mk_backup_check(fd, &sum, &d);
+	int r = mk_backup_check(fd, sum, &d);
 
 	if (r < 0)
 		mk_cmd_fail(c, r, "%s", mk_diag_text(&d));
@@ -212,23 +208,12 @@ static int may_restore(struct mk_cmd *c, struct mk_store *st, int fd)
 	return r;
 }
 
-static const struct mk_arg args_restore[] = {
-	{ "file", MK_ARG_FILE, false, "a backup; it may come from any storage backend" },
-	{ "force", MK_ARG_FLAG, true, "replace everything that this server stores" }, { 0 }
-};
-COMMAND(restore, "restore", NULL, "Fills an empty server from a backup. The server restarts for that.",
-	args_restore)
+/* Takes file, which is -1 for a restart alone. */
+static int begin_anew(struct mk_cmd *c, int file)
 {
-	int fd = mk_cmd_file(c), r;
-
-	UNUSED;
-	if (fd < 0)
-		return fd;
-	if ((r = may_restore(c, st, fd)) < 0)
-		return r;
 	struct mk_diag d = { 0 };
-	int file = fcntl(fd, F_DUPFD_CLOEXEC, 3), answer_to = mk_cmd_take_over(c);
-	r = file >= 0 ? mk_server->restore(file, answer_to, &d) : -MK_ELIMIT;
+	int answer_to = mk_cmd_take_over(c), r = mk_server->restore(file, answer_to, &d);
+
 	if (r < 0) {
 		c->is_taken = false;
 		if (answer_to >= 0)
@@ -241,6 +226,44 @@ COMMAND(restore, "restore", NULL, "Fills an empty server from a backup. The serv
 	return r;
 }
 
+static const struct mk_arg args_restore[] = {
+	{ "file", MK_ARG_FILE, false, "a backup; it may come from any storage backend" },
+	{ "force", MK_ARG_FLAG, true, "replace everything that this server stores" },
+	{ "rows-only", MK_ARG_FLAG, true, "leave out the files of a backup that was made with --all" },
+	{ "dry-run", MK_ARG_FLAG, true, "only tell whether this server would accept it" }, { 0 }
+};
+COMMAND(restore, "restore", NULL, "Fills an empty server from a backup. The server restarts for that.",
+	args_restore)
+{
+	struct mk_backup_sum sum;
+	int fd = mk_cmd_file(c), r;
+
+	UNUSED;
+	if (fd < 0)
+		return fd;
+	if ((r = may_restore(c, st, fd, &sum)) < 0)
+		return r;
+	if (mk_cmd_flag(c, "dry-run")) {
+		char *config = mk_path_absolute(mk_server->config()->path);
+		tell_cmd(c, &sum);
+		mk_cmd_json(c, "config", json_string(config));
+		mk_free(config);
+		return 0;
+	}
+	if (sum.has_files && !mk_cmd_flag(c, "rows-only"))
+		return mk_cmd_fail(c, -MK_EINVAL, "this backup contains files, which only meerkatctl "
+			"restores; --rows-only leaves them out");
+	fd = fcntl(fd, F_DUPFD_CLOEXEC, 3);
+	return fd >= 0 ? begin_anew(c, fd) : mk_cmd_fail(c, -MK_ELIMIT, "no file descriptor is left");
+}
+
+COMMAND(restart, "restart", "POST /restart",
+	"Stops the server and starts it again. All clients are disconnected.", NULL)
+{
+	UNUSED;
+	return begin_anew(c, -1);
+}
+
 const struct mk_command *const mk_commands_backup[] = {
-	&command_backup, &command_backup_check, &command_restore, NULL
+	&command_backup, &command_backup_check, &command_restore, &command_restart, NULL
 };

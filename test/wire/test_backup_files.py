@@ -1,0 +1,148 @@
+"""The files that belong to a backup: `backup` names them, `backup --all` contains them."""
+
+import os
+import shutil
+import stat
+import urllib.parse
+
+import pytest
+
+from mk import certs
+from mk.http import Http
+
+# Relative to the server's folder.
+NEEDED = ["added", "certs", "conf.d/more.yml", "data/notes", "data/upload", "meerkat.yml", "turn-secret"]
+PHOTO = bytes(range(256)) * 5000         # more than one piece of the backup
+
+
+def write(s, name, text):
+    os.makedirs(os.path.dirname(s.path(name)), exist_ok=True)
+    with open(s.path(name), "w") as f:
+        f.write(text)
+
+
+def read(s, name):
+    with open(s.path(name)) as f:
+        return f.read()
+
+
+def path_of(url):
+    return urllib.parse.urlsplit(url)._replace(scheme="", netloc="").geturl()
+
+
+def photo_at(s, slot):
+    with Http(s.web) as http:
+        answer = http.get(path_of(slot["get"]))
+    return answer.status, answer.body
+
+
+@pytest.fixture
+def old(make_server):
+    """A server with an upload, a secret in a relative path, an added domain and a plugin's own file."""
+    s = make_server(start=False)
+    s.web = s.add_http()
+    write(s, "turn-secret", "0123456789abcdef\n")
+    os.chmod(s.path("turn-secret"), 0o600)
+    write(s, "conf.d/more.yml", "host_types: { people: { plugins: { extdisco: { services: { t: "
+          "{ type: turn, host: localhost, secret: { file: ../turn-secret } } } } } } }\n")
+    write(s, "data/notes/today", "of a plugin")
+    s.start()
+    s.ctl("domain", "add", "later.test", "people", "--certificate", certs.make(s.path("added"), "later.test"))
+    s.anna = s.account("anna")
+    s.slot = s.ctl_json("upload", "slot", s.anna.jid, "photo.bin", len(PHOTO))[0]
+    with Http(s.web) as http:
+        http.send("PUT %s HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n\r\n" % (
+            path_of(s.slot["put"]), s.domain, len(PHOTO)))
+        http.send(PHOTO)
+        assert http.answer().status == 201
+    return s
+
+
+@pytest.fixture
+def lost(old, tmp_path):
+    """The backup of a server of which nothing is left."""
+    old.ctl("backup", "--all", tmp_path / "all")
+    old.settings = read(old, "meerkat.yml")
+    old.stop()
+    for name in os.listdir(old.folder):
+        (shutil.rmtree if os.path.isdir(old.path(name)) else os.unlink)(old.path(name))
+    return tmp_path / "all"
+
+
+def check_restored(s, connect):
+    assert read(s, "meerkat.yml") == s.settings
+    assert stat.S_IMODE(os.stat(s.path("turn-secret")).st_mode) == 0o600
+    assert read(s, "data/notes/today") == "of a plugin"
+    assert photo_at(s, s.slot) == (200, PHOTO)
+    assert "later.test" in [row["domain"] for row in s.ctl_json("certificate", "list")]
+    assert connect(s.anna, server=s).bare == s.anna.jid
+
+
+def test_a_backup_names_all_that_it_lacks(old, tmp_path):
+    for output in old.ctl("backup", tmp_path / "b").stdout, old.ctl("backup", "check", tmp_path / "b").stdout:
+        named = [line.strip() for line in output.splitlines() if line.strip().startswith("/")]
+        assert named == [old.path(name) for name in NEEDED]
+
+
+def test_a_new_installation_needs_only_the_backup(old, lost, connect):
+    """It runs with other settings: another certificate, no listener for HTTP, and a file in conf.d."""
+    certs.make(old.certs, old.domain)
+    del old.config["listeners"][-1]
+    write(old, "conf.d/new.yml", "log: { level: notice }\n")
+    old.start()
+    installed = read(old, "meerkat.yml")
+    old.ctl("restore", lost)
+    check_restored(old, connect)
+    assert read(old, "meerkat.yml.before-restore") == installed
+    assert sorted(os.listdir(old.path("conf.d"))) == ["more.yml", "new.yml.before-restore"]
+
+
+def test_without_a_server_the_files_come_first(old, lost, connect):
+    r = old.ctl("restore", lost, check=False)
+    assert r.returncode == 3 and "restore --rows-only" in r.stderr
+    old.start().ctl("restore", "--rows-only", lost)
+    check_restored(old, connect)
+
+
+def test_a_server_in_another_place_keeps_its_configuration(old, lost, make_server):
+    new = make_server(start=False)
+    new.web = new.add_http()
+    settings = read(new.start(), "meerkat.yml")
+    assert "gets only the files of the data folder" in new.ctl("restore", lost).stderr
+    assert photo_at(new, old.slot) == (200, PHOTO)
+    assert read(new, "meerkat.yml") == settings and os.listdir(old.folder) == []
+    write(old, "log", "")
+
+
+@pytest.mark.parametrize("why", ["not empty", "damaged"])
+def test_a_refused_restore_touches_no_file(old, tmp_path, why):
+    old.ctl("backup", "--all", tmp_path / "all")
+    write(old, "turn-secret", "changed later\n")
+    if why == "damaged":
+        with open(tmp_path / "all", "r+b") as f:
+            f.seek(-30, os.SEEK_END)
+            f.write(b"\xff")
+    r = old.ctl("restore", tmp_path / "all", *["--force"] * (why == "damaged"), check=False)
+    assert r.returncode == 1 and why in r.stderr
+    assert read(old, "turn-secret") == "changed later\n"
+
+
+def test_a_backup_does_not_contain_itself(old):
+    first = old.ctl_json("backup", "--all", old.path("data/upload/b"))[0]
+    assert first["bytes"] < 2 * len(PHOTO)
+
+
+def test_a_loop_of_links_fails_the_backup(old, tmp_path):
+    os.symlink(".", old.path("data/notes/loop"))
+    r = old.ctl("backup", "--all", tmp_path / "all", check=False)
+    assert r.returncode == 1 and "data/notes/loop" in r.stderr and not os.listdir(tmp_path)
+
+
+def test_restart_applies_settings_and_keeps_data(make_server, connect):
+    s = make_server()
+    anna = s.account()
+    s.config["server"]["workers"] = 1
+    s.write_config()
+    s.ctl("restart")
+    s.wait_log("server is ready.*workers=1")
+    assert connect(anna, server=s).bare == anna.jid
