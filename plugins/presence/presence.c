@@ -581,7 +581,16 @@ static void leave(struct mk_inst *i, struct mk_session *s,
 		mk_jid_unref(&to);
 	}
 }
-static const struct mk_presence_svc service = { sizeof service, last, tell, leave };
+static bool is_pending(struct mk_inst *i, const struct mk_session *s, int min_priority)
+{
+	const struct mk_stanza *presence = retry_presence(s);
+	int priority;
+
+	(void)i;
+	return presence != NULL && read_priority(presence, &priority) && priority >= min_priority;
+}
+
+static const struct mk_presence_svc service = { sizeof service, last, tell, leave, is_pending };
 
 static void features(struct mk_inst *i, struct mk_stream *st, struct mk_elem *e)
 {

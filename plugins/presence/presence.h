@@ -99,6 +99,8 @@ int  retry_load_slots(struct mk_module *m);
 int  retry_start(struct mk_inst *i);
 /* The initial presence of s need not be repeated. */
 void retry_end(struct mk_session *s);
+/* The initial presence of s that has not succeeded yet, or NULL. Borrowed. */
+const struct mk_stanza *retry_presence(const struct mk_session *s);
 
 /* ---- ask.c ------------------------------------------------------------------------- */
 

@@ -33,6 +33,13 @@ void retry_end(struct mk_session *s)
 		mk_session_slot_clear(s, slot);
 }
 
+const struct mk_stanza *retry_presence(const struct mk_session *s)
+{
+	const struct retry *r = mk_session_slot_peek(s, slot);
+
+	return r != NULL ? r->stanza : NULL;
+}
+
 static void session_drop(void *data)
 {
 	struct mk_session *s = data;

@@ -22,6 +22,9 @@ struct mk_presence_svc {
 	 * those that is() says yes to hear that s is gone. */
 	void (*leave)(struct mk_inst *i, struct mk_session *s,
 		bool (*is)(const struct mk_jid *to, void *arg), void *arg);
+	/* Since 1.61: whether the client of s has sent initial presence with at least this priority, which
+	 * failed because storage was away and will be repeated. At the home of s. */
+	bool (*is_pending)(struct mk_inst *i, const struct mk_session *s, int min_priority);
 };
 
 MK_END_DECLS
