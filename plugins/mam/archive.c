@@ -181,7 +181,12 @@ uint64_t box_mark(struct owner o)
 	return atomic_load_explicit(mark_of(owner_hash(o)), memory_order_acquire);
 }
 
-static enum mk_store_status see_appended(struct mk_store *st, struct owner o)
+void box_note_appended(struct owner o, const struct mk_table *t)
+{
+	atomic_store_explicit(mark_of(owner_hash(o)), mk_append_mark(t), memory_order_release);
+}
+
+enum mk_store_status see_appended(struct mk_store *st, struct owner o)
 {
 	uint64_t mark = box_mark(o);
 

@@ -244,6 +244,21 @@ static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 	return waits_was_delivered(ev) ? MK_DROP : on_message(i, ev, false);
 }
 
+static int svc_wait_inline(struct mk_inst *i, const struct mk_ev_stanza *ev)
+{
+	int r;
+
+	if (!is_archived(mk_inst_conf(i), ev->stanza, false))
+		return -MK_ENOENT;
+	/* An earlier process or another node may have archived it, and its row may wait already. */
+	if (mk_ev_is_redelivery(ev) || mk_ev_is_replay(ev))
+		return -MK_EAGAIN;
+	r = order_find(ev->to, mk_stanza_uid(ev->stanza));
+	if (r == 0)
+		waits_append(i, ev);
+	return r;
+}
+
 static void on_removed(struct mk_inst *i, const struct mk_ev_account *ev)
 {
 	(void)i;
@@ -322,7 +337,7 @@ static int start(struct mk_inst *i)
 		.waiting = svc_waiting, .delivered = svc_delivered,
 		.waiting_count = svc_waiting_count, .waiting_drop = svc_waiting_drop,
 		.wait_all = svc_wait_all, .append_sent = svc_append_sent,
-		.append_again = svc_append_again };
+		.append_again = svc_append_again, .wait_inline = svc_wait_inline };
 	struct mam *m = mk_alloc(sizeof *m);
 	int r;
 

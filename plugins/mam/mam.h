@@ -66,6 +66,9 @@ uint64_t owner_hash(struct owner o);
 uint64_t hash_more(uint64_t h, struct mk_str s);
 /* Changes whenever the owner gets an entry (and, rarely, when another does). */
 uint64_t box_mark(struct owner o);
+/* A row of the owner was appended to t: see_appended, in a job, waits until it is written. */
+void box_note_appended(struct owner o, const struct mk_table *t);
+enum mk_store_status see_appended(struct mk_store *st, struct owner o);
 
 /* What is stored of a stanza: its text without what only this delivery added, in a. */
 struct mk_str stored_text(struct mk_arena *a, const struct mk_stanza *s,
@@ -140,6 +143,9 @@ enum mk_store_status box_blank(struct mk_store *st, struct owner o, const struct
 int order_load(struct mk_module *m);
 /* At the account's home: a row with this id was appended to its archive. */
 void order_note(const struct mk_jid *account, int64_t id);
+/* For a message that has just passed the archive for the first time: 0 if it was appended, -MK_ENOENT if
+ * not, -MK_EAGAIN if the table can't tell. */
+int order_find(const struct mk_jid *account, int64_t id);
 /* In stanza_deliver, before anybody uses the message's id: makes it final. */
 void order_accept(struct mk_inst *i, struct mk_ev_stanza *ev, bool is_archived);
 
@@ -150,6 +156,8 @@ void order_accept(struct mk_inst *i, struct mk_ev_stanza *ev, bool is_archived);
 bool waits_note(struct mk_inst *i, const struct mk_ev_stanza *ev);
 /* Whether a message that the journal handed back was delivered from here meanwhile. */
 bool waits_was_delivered(const struct mk_ev_stanza *ev);
+/* Lists the message of ev, which is in the archive, as waiting. By write-behind. */
+void waits_append(struct mk_inst *i, const struct mk_ev_stanza *ev);
 bool svc_is_waiting(struct mk_inst *i, const struct mk_jid *account, int64_t id);
 int svc_wait(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account, int64_t id);
 int svc_wait_all(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,

@@ -56,6 +56,16 @@ void order_note(const struct mk_jid *account, int64_t id)
 		p->newest = id;
 }
 
+int order_find(const struct mk_jid *account, int64_t id)
+{
+	uint64_t hash = mk_jid_hash(account);
+	const struct place *p = place_of(hash);
+
+	if (id > p->newest)
+		return -MK_ENOENT;
+	return p->account == hash && id == p->newest && id != p->evicted ? 0 : -MK_EAGAIN;
+}
+
 /* Whether the same id comes to this archive more than once, and must make one row: from both sides of a
  * message to oneself, or from a room that sends a private message to each client. */
 static bool may_repeat(const struct mk_ev_stanza *ev)

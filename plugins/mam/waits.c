@@ -214,8 +214,20 @@ static enum mk_store_status list_read(struct mk_store *st, struct owner o, int64
 {
 	struct mk_value partition[] = { mk_text(o.domain), mk_text(o.user) }, bound = mk_int(after);
 	struct mk_range r = { .size = sizeof r, .after = &bound, .limit = limit };
+	enum mk_store_status s = see_appended(st, o);
 
-	return mk_query(st, &archive_waiting, partition, &r, out);
+	return s == MK_STORE_OK ? mk_query(st, &archive_waiting, partition, &r, out) : s;
+}
+
+void waits_append(struct mk_inst *i, const struct mk_ev_stanza *ev)
+{
+	struct owner o = owner_of_account(ev->to);
+	struct mk_value row[] = { mk_text(o.domain), mk_text(o.user), mk_int(mk_stanza_uid(ev->stanza)) };
+
+	/* The sender may have no acknowledgements: the journal has the message until the row is written. */
+	mk_stanza_keep(ev->stanza);
+	mk_append(i, ev, &archive_waiting, row);
+	box_note_appended(o, &archive_waiting);
 }
 
 static void list_write(struct mk_store *st, struct owner o, uint32_t op, int64_t id,

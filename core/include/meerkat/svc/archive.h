@@ -144,6 +144,12 @@ struct mk_archive_svc {
 	int (*range)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner,
 		const struct mk_archive_range *r, void (*fn)(void *arg, const struct mk_archive_entry *entry),
 		void *arg);
+	/*
+	 * Since 1.61, inline, in stanza_deliver after MK_PRIO_COPY or in stanza_failed: wait() for the
+	 * message of ev by write-behind, so that many share a transaction. -MK_ENOENT: the message is not
+	 * in the archive. -MK_EAGAIN: only wait() can tell.
+	 */
+	int (*wait_inline)(struct mk_inst *i, const struct mk_ev_stanza *ev);
 };
 #define MK_NS_ARCHIVED "urn:meerkat:muc:archived"
 
