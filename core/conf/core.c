@@ -118,9 +118,13 @@ static const struct mk_conf_item limits_items[] = {
 		"TLS handshakes at the same time (20 KB each). As many more wait for their turn. "
 		"Beyond that, the client that has been silent for longest is disconnected."),
 	SIZE(C, "output", limits.out_bytes, LIVE, "1MB", "4KB..1GB",
-		"Bytes that may wait for one client. With more, it is disconnected."),
+		"Output buffer of one connection. Stanzas for a client go to its backlog while a quarter "
+		"of this is in use. Other connections are closed if it overflows."),
+	SIZE(C, "backlog", limits.backlog_bytes, LIVE, "32MB", "1MB..1GB",
+		"Memory of stanzas from others that wait for one slow client. Beyond it, messages go to "
+		"offline storage, requests get an error, and other stanzas are dropped."),
 	TIME(C, "write_timeout", limits.write_timeout_ms, LIVE, "30s", "100ms..1h",
-		"Time within which a client must take what waits for it."),
+		"A client is disconnected if it reads nothing for this long while output waits for it."),
 	TIME(C, "keepalive", limits.keepalive_ms, LIVE, "0", "0|1s..1d",
 		"The server sends white space to a client after this silence. 0: never."),
 	TIME(C, "idle_timeout", limits.idle_timeout_ms, LIVE, "0", "0|1s..7d",

@@ -221,11 +221,44 @@ int64_t mk_write_timeout_ms(void)
 	return atomic_load_explicit(&write_timeout_ms, memory_order_relaxed);
 }
 
+/* Bytes in the socket that the peer's machine has not acknowledged. */
+static uint32_t in_kernel(const struct mk_conn *c)
+{
+	int n = 0;
+
+	return c->watch.fd >= 0 && ioctl(c->watch.fd, SIOCOUTQ, &n) == 0 ? (uint32_t)n : 0;
+}
+
+/* A socket becomes writable only when a third of its buffer is free, which takes a slow peer longer than
+ * the write timeout. So its queue is looked at this often within that time. */
+#define STALL_LOOKS 4
+
+static void look_later(struct mk_conn_extra *x)
+{
+	x->stall_ms = now_ms() + (uint32_t)((mk_write_timeout_ms() + STALL_LOOKS - 1) / STALL_LOOKS);
+}
+
 static void stall(struct mk_conn *c)
 {
 	c->flags |= STALLED;
-	if (!(c->flags & CLOSING))     /* then it's the linger deadline         */
-		extra_of(c)->stall_ms = now_ms() + (uint32_t)mk_write_timeout_ms();
+	if (c->flags & CLOSING)        /* then it's the linger deadline         */
+		return;
+	look_later(extra_of(c));
+	c->extra->in_kernel = in_kernel(c);
+	c->extra->idle_looks = 0;
+}
+
+static void look_for_progress(struct mk_conn *c)
+{
+	struct mk_conn_extra *x = c->extra;
+	uint32_t n = in_kernel(c);
+
+	x->idle_looks = n < x->in_kernel ? 0 : x->idle_looks + 1;
+	x->in_kernel = n;
+	if (x->idle_looks < STALL_LOOKS)
+		look_later(x);
+	else
+		fail(c, MK_CONN_TIMEOUT);
 }
 
 /* ---- writing --------------------------------------------------------------- */
@@ -358,11 +391,7 @@ uint32_t mk_conn_unsent(struct mk_conn *c)
 
 uint64_t mk_conn_untaken(const struct mk_conn *c)
 {
-	int in_kernel = 0;
-
-	if (c->watch.fd < 0 || ioctl(c->watch.fd, SIOCOUTQ, &in_kernel) < 0)
-		in_kernel = 0;
-	return c->out.bytes + (uint64_t)in_kernel;
+	return c->out.bytes + (uint64_t)in_kernel(c);
 }
 
 /* ---- reading --------------------------------------------------------------- */
@@ -932,7 +961,7 @@ static void on_timer(struct mk_wtimer *t)
 	if (c->flags & SHAPED && until_ms(c->extra->resume_ms) <= 0)
 		c->flags &= ~SHAPED;
 	if (c->flags & STALLED && until_ms(c->extra->stall_ms) <= 0)
-		fail(c, MK_CONN_TIMEOUT);
+		look_for_progress(c);
 	settle(c);
 }
 

@@ -57,6 +57,8 @@ struct mk_conn_extra {
 	struct mk_conn *conn;
 	struct mk_wtimer timer;        /* for resume_ms and stall_ms            */
 	uint32_t resume_ms, stall_ms;  /* deadlines, wrapping; see flags        */
+	uint32_t in_kernel;            /* while stalled: at the last look       */
+	uint32_t idle_looks;           /* since that last went down             */
 	struct mk_shaper in;           /* bytes; rate 0: no limit               */
 	struct mk_conn_trip *trip;     /* on the way to another worker          */
 	struct mk_aside *aside;        /* has its TLS session (net/handshake.h) */

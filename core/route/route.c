@@ -377,7 +377,7 @@ bool mk_ev_is_redelivery(const struct mk_ev_stanza *ev)
 {
 	const struct mk_event *e = MK_CONTAINER(ev, const struct mk_event, ev);
 
-	return e->hook == MK_HOOK_stanza_deliver &&
+	return (e->hook == MK_HOOK_stanza_deliver || e->hook == MK_HOOK_stanza_failed) &&
 	       ((const struct mk_parcel *)e->arg)->kind == &redeliveries &&
 	       !(ev->stanza->flags & MK_STANZA_REPLAYED);
 }
@@ -429,7 +429,8 @@ static void failed_then(struct mk_event *e, enum mk_verdict v)
 	if (v == MK_FAIL)
 		refused(e, p);
 	else if (v == MK_NEXT && !e->taken)
-		mk_bounce_from(p->stanza, p->to, MK_ERR_SERVICE_UNAVAILABLE, NULL);
+		mk_bounce_from(p->stanza, p->to,
+			p->is_refused ? MK_ERR_RESOURCE_CONSTRAINT : MK_ERR_SERVICE_UNAVAILABLE, NULL);
 	else if (v != MK_DROP)
 		accepted(e, p, domain_of(p));
 	mk_parcel_free(p);
@@ -495,9 +496,11 @@ static void deliver_then(struct mk_event *e, enum mk_verdict v)
 		return;
 	}
 	ses = full_match(entity, p->to);
-	/* A dormant session may have got it without taking it. */
-	if (ses != NULL && !mk_ev_was_delivered_to(&e->ev, ses)) {
-		mk_session_deliver(ses, p->stanza, p->to);
+	/* A dormant session may have got it without taking it, and one with a full backlog has refused it. */
+	if (ses != NULL && mk_ev_was_delivered_to(&e->ev, ses))
+		ses = NULL;
+	p->is_refused = ses != NULL ? !mk_session_offer(ses, p->stanza, p->to) : e->is_refused;
+	if (ses != NULL && !p->is_refused) {
 		accepted(e, p, d);
 		mk_parcel_free(p);
 	} else if (p->stanza->match == MK_M_MESSAGE) {

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include "domain/claim.h"
 #include "loop/worker.h"
+#include "session/backlog.h"
 #include "session/commit.h"
 #include "session/parcel.h"
 #include "session/tables.h"
@@ -41,6 +42,7 @@ void mk_sessions_worker_fini(struct mk_worker *w)
 	struct mk_tables *t = w->core;
 
 	mk_commits_worker_fini(w);
+	mk_backlogs_worker_fini();
 	mk_map_fini(&t->entities);
 	mk_free(t);
 	w->core = NULL;

@@ -388,6 +388,17 @@ void mk_event_run_from(struct mk_event *e, const struct mk_dispatch *d, int prio
 	run(e, d);
 }
 
+void mk_event_run_below(struct mk_event *e, const struct mk_dispatch *d, int prio)
+{
+	const struct mk_chain *c = mk_dispatch_chain(d, e->hook, (unsigned)__builtin_ctz(e->ev.match),
+		e->ev.entity != NULL ? e->ev.entity->skipped : 0);
+
+	e->h = e->end = c->h;
+	while (e->end != c->h + c->n && e->end->prio < prio)
+		e->end++;
+	run(e, d);
+}
+
 void mk_event_run_one(struct mk_event *e, const struct mk_dispatch *d,
 	const struct mk_handler *h)
 {
@@ -540,14 +551,17 @@ unsigned mk_ev_strip(struct mk_ev_stanza *ev, const char *name, const char *xmln
 void mk_ev_deliver(struct mk_ev_stanza *ev, struct mk_session *s)
 {
 	struct mk_event *e = event_of(ev);
+	bool takes;
 
 	mk_assert(mk_self != NULL);
 	MK_CHECK(s, MK_SESSION_MAGIC);
-	if (MK_LIKELY(!(s->flags & MK_SES_DORMANT)) || !mk_stanza_storable(ev->stanza) ||
-	    ev->stanza->type == MK_TYPE_HEADLINE)
-		e->taken = true;
+	takes = MK_LIKELY(!(s->flags & MK_SES_DORMANT)) || !mk_stanza_storable(ev->stanza) ||
+		ev->stanza->type == MK_TYPE_HEADLINE;
 	s->last_event = e->serial;
-	mk_session_deliver(s, ev->stanza, ev->to);
+	if (MK_UNLIKELY(!mk_session_offer(s, ev->stanza, ev->to)))
+		e->is_refused = true;
+	else if (takes)
+		e->taken = true;
 }
 
 bool mk_ev_was_delivered_to(const struct mk_ev_stanza *ev, const struct mk_session *s)

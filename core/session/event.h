@@ -8,5 +8,7 @@
 
 /* mk_event_run for a stanza, without the handlers whose priority is below prio. */
 void mk_event_run_from(struct mk_event *e, const struct mk_dispatch *d, int prio);
+/* The same with only those handlers. */
+void mk_event_run_below(struct mk_event *e, const struct mk_dispatch *d, int prio);
 
 #endif

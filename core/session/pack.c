@@ -8,6 +8,7 @@
 
 #include "domain/claim.h"
 #include "loop/worker.h"
+#include "session/backlog.h"
 #include "session/busy.h"
 #include "store/journal.h"
 #include "base/ban.h"
@@ -188,6 +189,9 @@ static int pack_session(struct mk_session *s, struct mk_pack *p)
 	r = mk_acks_pack(s, p);
 	if (r == 0)
 		r = pack_connection(s, p);
+	/* The backup node has the messages of a backlog already (mk_stanza_keep). */
+	if (r == 0 && !p->is_copy)
+		mk_backlog_pack(s, p);
 	mk_pack_part_end(p, part);
 	return r;
 }
@@ -447,6 +451,7 @@ static void unpack_session(struct mk_entity *e, struct mk_unpack *u)
 	s->keeper = inst_of(e, mk_unpack_str(u));
 	mk_acks_unpack(s, u);
 	unpack_connection(s, u);
+	mk_backlog_unpack(s, u);
 }
 
 /* A new session is the first one, so they were made from the last to the first. */
@@ -561,6 +566,7 @@ static bool go_on(struct mk_session *s, void *arg)
 	} else {
 		if (s->stream != NULL)
 			mk_transport->go_on(s->stream);
+		mk_backlog_wake(s);
 		mk_session_again(s);
 	}
 	return true;

@@ -52,6 +52,7 @@ struct mk_parcel {
 	                                * delivery, too (ref), or NULL          */
 	bool is_loaded;                /* the entity's state was read for it (meerkat/claim.h) */
 	bool is_filtered;              /* it has passed stanza_service or s2s_out */
+	bool is_refused;               /* by a session whose backlog is full    */
 	uint8_t hops;                  /* nodes that sent it on                 */
 	mk_post_fn *post;              /* mk_entity_post's                      */
 	struct mk_inst *inst;

@@ -11,8 +11,10 @@
 #include "base/metric.h"
 #include "base/probe.h"
 #include "loop/worker.h"
+#include "session/backlog.h"
 #include "session/busy.h"
 #include "session/commit.h"
+#include "session/event.h"
 #include "session/pack.h"
 #include "session/parcel.h"
 #include "session/tables.h"
@@ -78,6 +80,7 @@ struct mk_session *mk_session_ref(struct mk_session *s)
 
 static __attribute__((noinline)) void end(struct mk_session *s)
 {
+	mk_backlog_end(s, false);
 	mk_slots_end(&s->slots, MK_SLOT_SESSION);
 	if (s->acks != NULL) {
 		mk_list_remove(&s->acks->task.node);
@@ -222,6 +225,19 @@ fail:
 
 /* ---- the end ------------------------------------------------------------------- */
 
+/* At a shutdown the journal hands its messages out at the next start; after a move another node has them. */
+static bool leaves_messages(enum mk_close_reason why)
+{
+	return why != MK_CLOSE_SHUTDOWN && why != MK_CLOSE_MOVED;
+}
+
+/* s has lost its stream. The plugin that keeps unacknowledged stanzas answers for the backlog, too. */
+static void hand_over_backlog(struct mk_session *s, enum mk_close_reason why)
+{
+	if (MK_UNLIKELY(s->flags & MK_SES_BACKLOG) && (s->flags & MK_SES_ACKS) && leaves_messages(why))
+		mk_backlog_flush(s);
+}
+
 static void close_then(struct mk_event *e, enum mk_verdict v)
 {
 	struct mk_session *s = e->ses.session;
@@ -229,6 +245,7 @@ static void close_then(struct mk_event *e, enum mk_verdict v)
 
 	(void)v;
 	mk_session_changed(s);
+	mk_backlog_end(s, leaves_messages((enum mk_close_reason)e->ses.reason));
 	unlink_session(s);
 	mk_slots_end(&s->slots, MK_SLOT_SESSION);
 	mk_session_unref(&s);
@@ -256,6 +273,7 @@ void mk_session_close(struct mk_session *s, enum mk_close_reason why,
 	if (mk_log_enabled(MK_DEBUG))
 		mk_log(NULL, MK_DEBUG, "session closed", "jid=%s why=%s", mk_jid_full(s->jid),
 			reasons[why]);
+	hand_over_backlog(s, why);
 	MK_PROBE(session_closed, MK_PROBE_JID(s->jid), s, why);
 	s->flags &= (uint16_t)~MK_SES_OPEN;
 	struct mk_event ev;
@@ -280,10 +298,14 @@ static void lost_then(struct mk_event *e, enum mk_verdict v)
 	s->keeper = e->h[-1].inst;
 	if (mk_log_enabled(MK_DEBUG))
 		mk_log(NULL, MK_DEBUG, "client lost, session kept", "jid=%s", mk_jid_full(s->jid));
+	if (s->stream == NULL)
+		mk_backlog_flush(s);
 }
 
 static bool drop_kept(struct mk_session *s, void *arg)
 {
+	/* The plugin that stops may have paused it. Another one will do so again. */
+	mk_session_pause(s, false);
 	if (s->keeper == arg && s->stream == NULL)
 		mk_session_close(s, MK_CLOSE_LOST, NULL, NULL);
 	return true;
@@ -311,7 +333,11 @@ static void notify(struct mk_session *s, uint16_t hook)
 	mk_event_run(&ev, dispatch_of(s));
 }
 
-void mk_session_is_resumed(struct mk_session *s) { notify(s, MK_HOOK_session_resumed); }
+void mk_session_is_resumed(struct mk_session *s)
+{
+	mk_backlog_wake(s);
+	notify(s, MK_HOOK_session_resumed);
+}
 
 void mk_session_leaves(struct mk_session *s)
 {
@@ -331,6 +357,9 @@ void mk_session_stream_gone(struct mk_session *s, enum mk_close_reason why)
 		mk_session_close(s, why, NULL, NULL);
 		return;
 	}
+	hand_over_backlog(s, why);
+	if (s->flags & MK_SES_CLOSING)
+		return;
 	struct mk_event ev;
 	mk_event_init(&ev, MK_HOOK_session_lost, lost_then, NULL);
 	ev.ses = (struct mk_ev_session){ s, s->entity, (uint16_t)why };
@@ -353,29 +382,67 @@ static void out_then(struct mk_event *e, enum mk_verdict v)
 	mk_stanza_unref(&e->ev.stanza);
 }
 
-void mk_session_deliver(struct mk_session *s, struct mk_stanza *st, const struct mk_jid *to)
+static inline void out_event(struct mk_event *ev, struct mk_session *s, struct mk_stanza *st,
+	const struct mk_jid *to)
+{
+	mk_event_init(ev, MK_HOOK_stanza_out, out_then, NULL);
+	ev->ev = (struct mk_ev_stanza){ .stanza = mk_stanza_ref(st), .session = s, .entity = s->entity,
+		.from = st->from, .to = to, .match = st->match };
+}
+
+void mk_session_write(struct mk_session *s, struct mk_stanza *st, const struct mk_jid *to)
+{
+	struct mk_event ev;
+
+	out_event(&ev, s, st, to);
+	mk_event_run_from(&ev, dispatch_of(s), MK_PRIO_LAST);
+}
+
+/* What becomes of a stanza if the backlog is full. */
+enum when_full { FULL_DROP, FULL_RETURN, FULL_ADMIT };
+
+/* origin: whose share of the backlog it takes. False: as mk_session_offer. */
+static bool deliver(struct mk_session *s, struct mk_stanza *st, const struct mk_jid *to,
+	const struct mk_jid *origin, enum when_full when_full)
 {
 	const struct mk_dispatch *d = dispatch_of(s);
+	struct mk_event ev;
 	unsigned bit;
 
 	MK_CHECK(s, MK_SESSION_MAGIC);
 	MK_PROBE(stanza_delivered, st->kind, MK_PROBE_JID(st->from), MK_PROBE_JID(s->jid));
 	mk_stanza_seal(st);
-	if (MK_UNLIKELY(s->flags & MK_SES_INHERITED) && mk_session_copies->had(s, st))
-		return;
-	bit = (unsigned)__builtin_ctz(st->match);
 	if (to == NULL)
 		to = st->to != NULL ? st->to : s->jid;
+	if (MK_UNLIKELY(s->flags & (MK_SES_INHERITED | MK_SES_BACKLOG | MK_SES_PAUSED))) {
+		if ((s->flags & MK_SES_INHERITED) && mk_session_copies->had(s, st))
+			return true;
+		if (mk_backlog_is_needed(s)) {
+			if (when_full != FULL_ADMIT && !mk_backlog_admits(s, st, origin))
+				return !mk_backlog_refuse(s, st, to, origin, when_full == FULL_RETURN);
+			mk_backlog_add(s, st, to, origin);
+			return true;
+		}
+	}
+	bit = (unsigned)__builtin_ctz(st->match);
 	if (mk_dispatch_chain(d, MK_HOOK_stanza_out, bit, s->entity->skipped)->n == 0) {
 		if (s->stream != NULL)
 			mk_transport->send(s->stream, st, to);
-		return;
+		return true;
 	}
-	struct mk_event ev;
-	mk_event_init(&ev, MK_HOOK_stanza_out, out_then, NULL);
-	ev.ev = (struct mk_ev_stanza){ .stanza = mk_stanza_ref(st), .session = s, .entity = s->entity,
-		.from = st->from, .to = to, .match = st->match };
+	out_event(&ev, s, st, to);
 	mk_event_run(&ev, d);
+	return true;
+}
+
+void mk_session_deliver(struct mk_session *s, struct mk_stanza *st, const struct mk_jid *to)
+{
+	deliver(s, st, to, st->from, FULL_DROP);
+}
+
+bool mk_session_offer(struct mk_session *s, struct mk_stanza *st, const struct mk_jid *to)
+{
+	return deliver(s, st, to, st->from, FULL_RETURN);
 }
 
 void mk_session_send(struct mk_session *s, struct mk_stanza *st)
@@ -383,15 +450,27 @@ void mk_session_send(struct mk_session *s, struct mk_stanza *st)
 	mk_session_deliver(s, st, NULL);
 }
 
+/* It was admitted when stanza_out first saw it. */
 void mk_session_send_to(struct mk_session *s, struct mk_stanza *st, const struct mk_jid *to)
 {
-	mk_session_deliver(s, st, to);
+	deliver(s, st, to, st->from, FULL_ADMIT);
+}
+
+void mk_session_forward(struct mk_session *s, struct mk_stanza *st, const struct mk_jid *origin)
+{
+	deliver(s, st, NULL, origin, FULL_DROP);
 }
 
 uint32_t mk_session_unsent(const struct mk_session *s)
 {
+	uint64_t n;
+
 	MK_CHECK(s, MK_SESSION_MAGIC);
-	return s->stream != NULL ? mk_transport->unsent(s->stream) : 0;
+	n = s->stream != NULL ? mk_transport->unsent(s->stream) : 0;
+	if (MK_LIKELY(!(s->flags & MK_SES_BACKLOG)) || n == UINT32_MAX)
+		return (uint32_t)n;
+	n += mk_backlog_bytes(s);
+	return n < UINT32_MAX ? (uint32_t)n : UINT32_MAX - 1;
 }
 
 /* ---- acknowledgements ------------------------------------------------------------ */

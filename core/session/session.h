@@ -26,6 +26,8 @@ struct mk_transport_ops {
 	void (*soon)(const struct mk_stream *st);
 	/* As mk_session_unsent. */
 	uint32_t (*unsent)(struct mk_stream *st);
+	/* Whether the peer has to read before more stanzas are sent (session/backlog.h). */
+	bool (*is_congested)(struct mk_stream *st);
 	/* Stream error (condition NULL: none) and the end; the session has
 	 * already let go of the stream. */
 	void (*close)(struct mk_stream *st, const char *condition, const char *text);
@@ -72,6 +74,8 @@ enum mk_session_flag {
 	MK_SES_INHERITED = 1024,       /* made from the copy of a lost node's   */
 	MK_SES_UNCLAIMED = 2048,       /* and its client has not come yet       */
 	MK_SES_RESUMABLE = 4096,       /* mk_session_may_resume was called      */
+	MK_SES_BACKLOG = 8192,         /* session/backlog.c has a queue for it  */
+	MK_SES_PAUSED = 16384,         /* mk_session_pause                      */
 	MK_SES_DORMANT = 32768,        /* mk_session_set_dormant                */
 };
 struct mk_session {
@@ -154,6 +158,8 @@ void mk_session_close(struct mk_session *s, enum mk_close_reason why,
                       const char *condition, const char *text);
 /* Through stanza_out to the transport. */
 void mk_session_deliver(struct mk_session *s, struct mk_stanza *st, const struct mk_jid *to);
+/* The same for routing. False: the backlog is full, and the caller must store or return this message. */
+bool mk_session_offer(struct mk_session *s, struct mk_stanza *st, const struct mk_jid *to);
 
 /* What the stream calls for each stanza that came in; takes s, whose from is
  * set; to may be NULL. Tells whether to go on reading (false: the entity's
@@ -196,6 +202,7 @@ struct mk_event {
 	const struct mk_handler *h, *end;      /* the next handler              */
 	uint8_t hook;
 	bool taken, parked, is_watched;        /* w is valid                    */
+	bool is_refused;               /* by a session whose backlog is full    */
 	uint64_t serial;
 	void (*then)(struct mk_event *e, enum mk_verdict v);
 	void *arg;                     /* then's                                */
@@ -213,7 +220,7 @@ static inline void mk_event_init(struct mk_event *e, unsigned hook,
 	void (*then)(struct mk_event *e, enum mk_verdict v), void *arg)
 {
 	e->hook = (uint8_t)hook;
-	e->taken = e->parked = e->is_watched = false;
+	e->taken = e->parked = e->is_watched = e->is_refused = false;
 	e->then = then;
 	e->arg = arg;
 	e->job_fn = NULL;

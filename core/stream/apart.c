@@ -9,11 +9,14 @@
 
 #include "loop/worker.h"
 #include "net/limit.h"
+#include "stream/far.h"
 #include "base/ban.h"
 
 struct apart {
 	struct mk_link link;
 	struct mk_task flush;          /* it was used in this turn              */
+	struct mk_wtimer stall;        /* runs while its client leaves it congested */
+	uint32_t fresh;                /* bytes written in this turn            */
 	bool is_encrypted;
 	bool moves;
 };
@@ -23,12 +26,31 @@ static struct apart *apart_of(const struct mk_link *l)
 	return MK_CONTAINER(l, struct apart, link);
 }
 
+static void stalled(struct mk_wtimer *t)
+{
+	mk_conn_fail(&MK_CONTAINER(t, struct apart, stall)->link.conn, MK_CONN_TIMEOUT);
+}
+
 static void flush(struct mk_task *t)
 {
-	struct mk_link *l = &MK_CONTAINER(t, struct apart, flush)->link;
+	struct apart *a = MK_CONTAINER(t, struct apart, flush);
+	struct mk_link *l = &a->link;
+	struct mk_stream *st = l->stream;
 
+	a->fresh = 0;
 	l->framing->flush(l);
+	if (st->phase == MK_PHASE_CLOSED || a->moves)
+		return;
+	if (l->framing->unsent(l) <= mk_stream_mark_bytes(st)) {
+		mk_wtimer_stop(&a->stall);
+		mk_stream_drained(st);
+	} else if (!mk_stream_is_guest(st) && !mk_wtimer_is_running(&a->stall)) {
+		/* The node that has the connection of a proxied stream watches its progress. */
+		mk_wtimer_start(&a->stall, mk_write_timeout_ms(), stalled);
+	}
 }
+
+uint32_t mk_apart_fresh(const struct mk_link *l) { return apart_of(l)->fresh; }
 
 void mk_apart_used(struct mk_link *l)
 {
@@ -42,6 +64,7 @@ void mk_apart_wrote(struct mk_link *l, size_t n)
 {
 	uint32_t limit = l->conn.out.limit, unsent = l->framing->unsent(l);
 
+	apart_of(l)->fresh += (uint32_t)n;
 	mk_apart_used(l);
 	/* As with connections, one message may be larger. */
 	if (limit != 0 && unsent > limit && unsent > n)
@@ -55,6 +78,7 @@ void mk_apart_leaves(struct mk_link *l)
 	struct apart *a = apart_of(l);
 
 	mk_list_remove(&a->flush.node);
+	mk_wtimer_stop(&a->stall);
 	a->moves = true;
 	l->framing->leaves(l);
 }
@@ -71,6 +95,7 @@ void mk_apart_arrived(struct mk_link *l)
 void mk_apart_ended(struct mk_link *l)
 {
 	mk_list_remove(&apart_of(l)->flush.node);
+	mk_wtimer_stop(&apart_of(l)->stall);
 }
 
 struct mk_link *mk_apart_link(const struct mk_addr *peer, bool is_encrypted)

@@ -105,6 +105,8 @@ void mk_far_put_back(struct mk_far_end *e);
 void mk_front_begin(struct mk_stream *st, struct mk_away *node);
 /* What its client sent: bytes, or a message. */
 void mk_front_input(struct mk_stream *st, const char *p, size_t n);
+/* Its client has taken the output that had to wait. */
+void mk_front_drained(struct mk_stream *st);
 /* It is being shut: says so, unless the other side did. */
 void mk_front_end(struct mk_stream *st);
 void mk_front_heard(struct mk_far_end *e, const struct mk_far_word *w);

@@ -111,6 +111,8 @@ static void look(struct mk_task *t)
 		mk_wtimer_start(&f->pace.timer, 100, look_again);
 }
 
+void mk_front_drained(struct mk_stream *st) { mk_worker_at_turn_end(&front_of(st)->look); }
+
 void mk_front_end(struct mk_stream *st)
 {
 	struct front *f = front_of(st);

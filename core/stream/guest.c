@@ -131,6 +131,7 @@ void mk_guest_heard(struct mk_far_end *e, const struct mk_far_word *w)
 	} else if (w->kind == MK_FAR_TOOK || w->kind == MK_FAR_SLOW) {
 		g->took = w->n < e->said ? w->n : e->said;
 		g->is_slow = w->kind == MK_FAR_SLOW;
+		mk_stream_drained(g->stream);
 	} else if (w->kind == MK_FAR_END) {
 		mk_guest_lost(e);
 	}

@@ -204,8 +204,11 @@ static void on_drained(struct mk_conn *c)
 {
 	struct mk_link *l = link_of(c);
 
-	if (l->state == MK_LINK_OPEN && l->stream == NULL &&
-	    l->ops->size > offsetof(struct mk_link_ops, drained) && l->ops->drained != NULL)
+	if (l->state != MK_LINK_OPEN)
+		return;
+	if (l->stream != NULL)
+		mk_stream_drained(l->stream);
+	else if (l->ops->size > offsetof(struct mk_link_ops, drained) && l->ops->drained != NULL)
 		l->ops->drained(l);
 }
 

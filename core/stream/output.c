@@ -8,6 +8,8 @@
 
 #include "base/metric.h"
 #include "loop/worker.h"
+#include "session/backlog.h"
+#include "stream/far.h"
 #include "base/ban.h"
 
 void mk_stream_writez(struct mk_stream *st, const char *xml)
@@ -41,6 +43,41 @@ void mk_stream_soon(const struct mk_stream *st)
 	mk_prefetch(&st->jid, sizeof(struct mk_tcp_stream) - offsetof(struct mk_stream, jid));
 }
 
+void mk_stream_make_room(struct mk_stream *st, size_t n)
+{
+	if (st->conn->out.limit != 0 && n > mk_stream_mark_bytes(st))
+		st->conn->out.limit = n < UINT32_MAX / 8 ? (uint32_t)n * 4 : UINT32_MAX / 2;
+}
+
+bool mk_stream_is_congested(struct mk_stream *st)
+{
+	const uint32_t mark = mk_stream_mark_bytes(st);
+	uint64_t waiting = st->conn->out.bytes, withheld = mk_stream_withheld(st);
+
+	if (st->link != NULL && st->link->is_apart) {
+		waiting = st->link->framing->unsent(st->link);
+		if (waiting < mk_apart_fresh(st->link))
+			waiting = mk_apart_fresh(st->link);
+	} else if (waiting + withheld > mark) {
+		waiting = mk_conn_unsent(st->conn);
+	}
+	return waiting + withheld > mark;
+}
+
+void mk_stream_drained(struct mk_stream *st)
+{
+	if (st->session != NULL)
+		mk_backlog_wake(st->session);
+	else if (st->phase == MK_PHASE_FRONT)
+		mk_front_drained(st);
+}
+
+static __attribute__((noinline)) void check_congestion(struct mk_stream *st)
+{
+	if (st->session != NULL && !(st->session->flags & MK_SES_BACKLOG) && mk_stream_is_congested(st))
+		mk_backlog_begin(st->session);
+}
+
 void mk_stream_send_stanza(struct mk_stream *st, struct mk_stanza *s, const struct mk_jid *to)
 {
 	struct mk_buf *b = &mk_self->scratch;
@@ -56,11 +93,14 @@ void mk_stream_send_stanza(struct mk_stream *st, struct mk_stanza *s, const stru
 	/* A message that is stored leaves at once: from here on the journal may forget it. */
 	if (s->kind == MK_IQ || mk_stanza_storable(s)) {
 		mk_stream_put(st, b->p, b->n);
-		return;
+	} else {
+		mk_conn_may_wait(st->conn, true);
+		mk_stream_put(st, b->p, b->n);
+		mk_conn_may_wait(st->conn, false);
 	}
-	mk_conn_may_wait(st->conn, true);
-	mk_stream_put(st, b->p, b->n);
-	mk_conn_may_wait(st->conn, false);
+	if (MK_UNLIKELY(st->conn->out.bytes > mk_stream_mark_bytes(st) || st->link != NULL ||
+	                (st->flags & MK_ST_WITHHELD)))
+		check_congestion(st);
 }
 
 void mk_stream_send_header(struct mk_stream *st)

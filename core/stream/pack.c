@@ -268,6 +268,9 @@ struct mk_stream *mk_stream_unpack(struct mk_session *s, struct mk_unpack *u)
 
 void mk_stream_start_connection(struct mk_stream *st)
 {
+	/* The old process may have raised the limit for what is unsent. */
+	mk_stream_make_room(st,
+		(is_apart(st) ? st->link->framing->unsent(st->link) : st->conn->out.bytes) / 2);
 	if (is_apart(st)) {
 		mk_apart_used(st->link);
 		return;

@@ -12,6 +12,7 @@
 #include "net/limit.h"
 #include "route/route.h"
 #include "account/account.h"
+#include "session/backlog.h"
 #include "session/tables.h"
 #include "store/store.h"
 #include "stream/far.h"
@@ -79,6 +80,7 @@ void mk_limits_set(const struct mk_config_limits *l)
 	if (old != NULL)
 		mk_quiesce(mk_free, (void *)old);
 	mk_account_set_hash_rate(l->hash_rate);
+	mk_backlog_limit(l->backlog_bytes);
 	if (mk_stream_metrics.open == 0) {                /* before there are workers      */
 		mk_account_ends = account_ends;
 		mk_transport = &transport;
@@ -402,7 +404,8 @@ uint32_t mk_stream_unsent(struct mk_stream *st)
 
 static const struct mk_transport_ops transport = {
 	.carry = transport_carry, .send = mk_stream_send_stanza, .write = mk_stream_write,
-	.soon = mk_stream_soon, .unsent = mk_stream_unsent, .close = transport_close,
+	.soon = mk_stream_soon, .unsent = mk_stream_unsent, .is_congested = mk_stream_is_congested,
+	.close = transport_close,
 	.pack = mk_stream_pack, .unpack = mk_stream_unpack, .go_on = mk_stream_go_on
 };
 
@@ -529,7 +532,7 @@ void mk_stream_after_handler(struct mk_stream *st)
 
 static void closed(struct mk_stream *st, enum mk_conn_close why)
 {
-	if (why == MK_CONN_OVERFLOW && st->phase == MK_PHASE_BOUND)
+	if ((why == MK_CONN_OVERFLOW || why == MK_CONN_TIMEOUT) && st->phase == MK_PHASE_BOUND)
 		mk_log(NULL, MK_INFO, "the client does not read what the server sends", "user=%s",
 			mk_jid_full(st->session->jid));
 	mk_failure_tls(st->conn, st->acceptor, &st->peer);
@@ -607,8 +610,10 @@ static void on_data(struct mk_conn *c, const char *p, size_t n)
 
 static void on_secured(struct mk_conn *c) { mk_client_secured(stream_of(c)); }
 
+static void on_drained(struct mk_conn *c) { mk_stream_drained(stream_of(c)); }
+
 const struct mk_conn_ops mk_stream_conn_ops = {
-	.data = on_data, .secured = on_secured, .closed = on_closed, .soon = soon
+	.data = on_data, .secured = on_secured, .closed = on_closed, .drained = on_drained, .soon = soon
 };
 
 /* ---- coming and moving ------------------------------------------------------------------- */

@@ -292,6 +292,8 @@ static inline bool mk_stream_is_framed(const struct mk_stream *st)
 /* apart.c: its stream wrote n bytes, or took something or may again. */
 void mk_apart_wrote(struct mk_link *l, size_t n);
 void mk_apart_used(struct mk_link *l);
+/* Bytes that it wrote in this turn, which framing->unsent need not count. */
+uint32_t mk_apart_fresh(const struct mk_link *l);
 
 /* withheld.c. False: the element need not wait for a copy of the session. */
 bool mk_stream_withhold(struct mk_stream *st, const char *p, size_t n);
@@ -308,8 +310,21 @@ static inline void mk_stream_let_all_out(struct mk_stream *st)
 void mk_withheld_worker_fini(void);
 
 /* output.c */
+/*
+ * A stream is congested with more unsent bytes than this, and then gets no stanzas (session/backlog.h).
+ * The rest of the limit is for the stanza that crosses this mark, for output that is on its way from
+ * another node, and for elements that are no stanzas.
+ */
+static inline uint32_t mk_stream_mark_bytes(const struct mk_stream *st) { return st->conn->out.limit / 4; }
+bool mk_stream_is_congested(struct mk_stream *st);
+/* The client may have made room. */
+void mk_stream_drained(struct mk_stream *st);
+/* Raises the output limit so that an element of n bytes is not above the mark. */
+void mk_stream_make_room(struct mk_stream *st, size_t n);
 static inline void mk_stream_put_now(struct mk_stream *st, const char *p, size_t n)
 {
+	if (MK_UNLIKELY(n > mk_stream_mark_bytes(st)))
+		mk_stream_make_room(st, n);
 	if (st->link == NULL) {
 		mk_conn_send(st->conn, p, n);
 		return;

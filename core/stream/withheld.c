@@ -58,7 +58,8 @@ uint32_t mk_stream_withheld(const struct mk_stream *st)
 {
 	const struct withheld *w = find(st);
 
-	return w != NULL && w->elements.n > PLENTY ? (uint32_t)w->elements.n : 0;
+	return w != NULL && (w->elements.n > PLENTY || w->elements.n > mk_stream_mark_bytes(st) / 2)
+		? (uint32_t)w->elements.n : 0;
 }
 
 void mk_stream_mark(struct mk_stream *st)
@@ -95,6 +96,7 @@ void mk_stream_let_out(struct mk_stream *st)
 		mk_stream_put_now(st, out.p + at + sizeof n, n);
 	}
 	mk_buf_free(&out);
+	mk_stream_drained(st);
 }
 
 void mk_withheld_worker_fini(void) { mk_map_fini(&all); }

@@ -6,6 +6,7 @@
  * look at each. Copies are handed to sessions, never routed: so one that comes
  * by routing is forged, or of a session that is over, and goes no further (S-07).
  */
+#include <meerkat/backlog.h>
 #include <meerkat/hash.h>
 #include <meerkat/plugin.h>
 
@@ -201,7 +202,7 @@ static void copy_from(struct mk_inst *i, const struct mk_ev_stanza *ev, int way,
 	note_copied(ev, way == SENT ? ev->to : ev->from);
 	for (; s != NULL; s = mk_session_next(s))
 		if (is_for(ev, s, way)) {
-			mk_session_send(s, made);
+			mk_session_forward(s, made, ev->from);
 			mk_metric_add(i, (uint32_t)way, 1);
 		}
 	mk_stanza_unref(&made);

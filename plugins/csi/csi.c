@@ -128,9 +128,13 @@ static enum mk_verdict on_out(struct mk_inst *i, struct mk_ev_stanza *ev)
 	if ((kind == CSI_PRESENCE && !conf->presence) || (kind == CSI_STATE && !conf->chat_states) ||
 	    (kind == CSI_EVENT && !conf->events))
 		kind = CSI_NOW;
-	if (kind == CSI_NOW) {
-		send_all(c, ev->session);
+	if (kind == CSI_NOW && c->n == 0)
 		return MK_NEXT;
+	if (kind == CSI_NOW) {
+		/* It goes the same way as the others, or it would overtake those that enter the backlog. */
+		hold(c, ev->stanza, ev->to, kind);
+		send_all(c, ev->session);
+		return MK_DONE;
 	}
 	if (kind != CSI_EVENT)
 		forget_older(c, ev->stanza, kind);

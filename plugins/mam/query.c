@@ -9,6 +9,8 @@
  */
 #include "mam.h"
 
+#include <meerkat/backlog.h>
+
 #define PAGE_BYTES  (256u << 10)
 #define OPEN_MAX    10                 /* pages under way of one session        */
 #define UNSENT_MAX  (512u << 10)       /* of a client that doesn't read         */
@@ -704,7 +706,7 @@ static bool enter(struct query *q, struct mk_session *s)
 	if (s == NULL)
 		return true;
 	k = mk_session_slot(s, asker_slot);
-	if (k->open >= OPEN_MAX || mk_session_unsent(s) > UNSENT_MAX)
+	if (k->open >= OPEN_MAX || mk_session_backlog_own(s) > UNSENT_MAX)
 		return false;
 	k->open++;
 	q->session = s;

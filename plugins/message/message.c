@@ -137,7 +137,7 @@ static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev)
 	if (s != NULL) {
 		mk_ev_deliver(ev, s);
 		mk_metric_add(i, TO_FULL, 1);
-		if (!mk_ev_is_taken(ev))
+		if (!mk_ev_is_taken(ev) && mk_session_is_dormant(s))
 			deliver_to_others(i, ev);
 		return MK_NEXT;
 	}

@@ -301,15 +301,30 @@ static enum mk_verdict looked(struct mk_inst *i, struct mk_ev_stanza *ev, void *
 	return o->is_full ? refuse_full(i, ev) : append(i, ev, o);
 }
 
+/* As wait_inline of the archive, also if there is none. */
+static int wait_in_archive(struct mk_inst *i, const struct mk_ev_stanza *ev)
+{
+	struct mk_inst *inst;
+	const struct mk_archive_svc *svc = mk_service_get(i, "archive", 1, &inst);
+
+	if (svc == NULL)
+		return -MK_ENOENT;
+	return svc->size > offsetof(struct mk_archive_svc, wait_inline) && svc->wait_inline != NULL
+		? svc->wait_inline(inst, ev) : -MK_EAGAIN;
+}
+
 static enum mk_verdict keep(struct mk_inst *i, struct mk_ev_stanza *ev, bool is_behind)
 {
 	const struct offline_conf *c = mk_inst_conf(i);
 	struct known_one *o = known_find(ev->to);
-	struct mk_inst *archive;
+	int r = wait_in_archive(i, ev);
 	struct question *q;
 
-	/* Only the archive knows what it has. */
-	if (is_known(o) && mk_service_get(i, "archive", 1, &archive) == NULL) {
+	if (r == 0) {
+		mk_metric_add(i, STORED, 1);
+		return MK_DONE;
+	}
+	if (r == -MK_ENOENT && is_known(o)) {
 		if (o->have < (uint64_t)c->max_messages)
 			return append(i, ev, o);
 		if (o->is_full)
@@ -353,6 +368,7 @@ enum mk_verdict keep_failed(struct mk_inst *i, struct mk_ev_stanza *ev)
 		return MK_NEXT;
 	if (is_for_later(ev->stanza)) {
 		split_stored(ev->to);
+		deliver_later(i, ev);
 		svc = mk_service_get(i, "archive", 1, &inst);
 		if (svc == NULL || !svc->is_waiting(inst, ev->to, mk_stanza_uid(ev->stanza)))
 			return keep(i, ev, false);

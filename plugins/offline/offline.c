@@ -12,6 +12,7 @@
  */
 #include "offline.h"
 
+#include <meerkat/backlog.h>
 #include <meerkat/delivery.h>
 
 #define NS_DELAY  "urn:xmpp:delay"
@@ -492,6 +493,19 @@ void deliver_again(struct mk_inst *i, struct mk_entity *e)
 		prepare(i, s);
 }
 
+void deliver_later(struct mk_inst *i, const struct mk_ev_stanza *ev)
+{
+	struct mk_session *s;
+
+	if (ev->entity == NULL)
+		return;
+	s = mk_jid_is_bare(ev->to) ? NULL : mk_entity_session(ev->entity, mk_jid_resource(ev->to));
+	if (s == NULL || !may_get(s))
+		s = somebody(ev->entity);
+	if (s != NULL && mk_session_unsent(s) != 0)
+		prepare(i, s);
+}
+
 static enum mk_verdict on_presence(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	if (mk_stanza_type(ev->stanza) == MK_TYPE_NONE && mk_stanza_to(ev->stanza) == NULL &&
@@ -508,11 +522,10 @@ static void on_resumed(struct mk_inst *i, const struct mk_ev_session *ev)
 
 /* Before what its client did not acknowledge goes back to routing, and is stored: that it
  * was delivered must not be noted behind that. */
-static void on_close(struct mk_inst *i, const struct mk_ev_session *ev)
+static void delete_delivered(const struct mk_ev_session *ev)
 {
 	struct delivery *d = delivery_of(ev->entity);
 
-	(void)i;
 	if (ev->reason == MK_CLOSE_MOVED || d == NULL || d->session != ev->session || d->is_in_job ||
 	    d->sent == 0 || room(d) < 0)
 		return;
@@ -552,6 +565,51 @@ static void svc_store(struct mk_inst *i, struct mk_entity *e, const struct mk_of
 		d->batch = b;
 	else
 		batch_start(b);
+}
+
+struct leftovers { struct mk_offline_item *items; uint32_t n, size; bool takes_full; };
+
+static bool take_leftover(struct mk_stanza *message, const struct mk_jid *to, void *arg)
+{
+	struct leftovers *l = arg;
+
+	if (!is_for_later(message) || (!l->takes_full && !mk_jid_is_bare(to)))
+		return false;
+	if (l->n == l->size) {
+		l->size = l->size != 0 ? 2 * l->size : 64;
+		l->items = mk_realloc(l->items, l->size * sizeof *l->items);
+	}
+	l->items[l->n++] = (struct mk_offline_item){ mk_stanza_ref(message), mk_jid_ref(to) };
+	return true;
+}
+
+/* The backlog of a session that ends may hold thousands of messages. If no other session can take them, they
+ * are stored in one job. A session that replaces this one gets those for its full address. */
+static void store_backlog(struct mk_inst *i, const struct mk_ev_session *ev)
+{
+	struct leftovers l = { .takes_full = ev->reason != MK_CLOSE_REPLACED };
+
+	if (ev->reason == MK_CLOSE_SHUTDOWN || ev->reason == MK_CLOSE_MOVED)
+		return;
+	for (struct mk_session *s = mk_entity_sessions(ev->entity); s != NULL; s = mk_session_next(s))
+		if (may_get(s) && !mk_session_is_dormant(s))
+			return;
+	mk_session_backlog_take(ev->session, take_leftover, &l);
+	if (l.n != 0)
+		svc_store(i, ev->entity, l.items, l.n);
+	for (uint32_t k = 0; k < l.n; k++) {
+		struct mk_jid *to = (struct mk_jid *)l.items[k].to;
+
+		mk_stanza_unref(&l.items[k].stanza);
+		mk_jid_unref(&to);
+	}
+	mk_free(l.items);
+}
+
+static void on_close(struct mk_inst *i, const struct mk_ev_session *ev)
+{
+	delete_delivered(ev);
+	store_backlog(i, ev);
 }
 
 /* ---- to another process --------------------------------------------------------- */

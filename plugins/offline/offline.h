@@ -33,6 +33,9 @@ bool is_expired(struct mk_elem *e, int64_t time);
 bool may_get(const struct mk_session *s);
 /* offline.c: a session of e that is available gets what is stored. */
 void deliver_again(struct mk_inst *i, struct mk_entity *e);
+/* offline.c: the message of ev is about to be stored. If a session could take it but for its full backlog,
+ * that session gets it when its client has read. */
+void deliver_later(struct mk_inst *i, const struct mk_ev_stanza *ev);
 
 /* Handlers: of a message that nobody took, and of one that must not overtake a delivery. */
 enum mk_verdict keep_failed(struct mk_inst *i, struct mk_ev_stanza *ev);

@@ -10,6 +10,7 @@
  * What the other side may take as handled: h in <a/> and <resumed/> is what
  * is as durable as the host type demands, never more.
  */
+#include <meerkat/backlog.h>
 #include <meerkat/svc/offline.h>
 #include <meerkat/svc/sm.h>
 
@@ -30,6 +31,7 @@
 #define ROOM_BYTES   (1 << 20)
 #define ANSWER_MS    100               /* <a/> waits for the disk so long at most */
 #define GRACE_MS     2000              /* to acknowledge, with too many stanzas */
+#define SLOW_BYTES   (16 << 10)        /* a slow line takes a second for these  */
 
 struct sm_conf {
 	int64_t resume_timeout, request_delay, ack_timeout, remember;
@@ -48,10 +50,10 @@ static const struct mk_conf_item items[] = {
 		"A connection counts as lost if nothing comes in for this long after the client "
 		"was asked."),
 	MK_CONF_I(struct sm_conf, max_unacked, "5000", "1..1000000",
-		"Largest number of unacknowledged stanzas. With more for 2 seconds, the session "
-		"ends, and they go to offline storage."),
+		"Largest number of unacknowledged stanzas. With more, the client gets nothing until it "
+		"acknowledges. If it does not, the session ends, and they go to offline storage."),
 	MK_CONF_BYTES(struct sm_conf, max_unacked_bytes, "16MB", "64KB..",
-		"Largest memory of unacknowledged stanzas. With more, the session ends."),
+		"Largest memory of unacknowledged stanzas. It works as max_unacked does."),
 	MK_CONF_MS(struct sm_conf, remember, "1h", "0..7d",
 		"How long the server remembers the count of an ended session, for a client that "
 		"comes too late to resume it."),
@@ -335,36 +337,71 @@ static void end_full_drop(void *data)
 	mk_session_unref(&s);
 }
 
+static bool is_full(const struct sm *sm)
+{
+	const struct sm_conf *c = mk_inst_conf(sm->inst);
+
+	return sm_queue_n(&sm->out) > (uint32_t)c->max_unacked ||
+	       sm->out.bytes > (size_t)c->max_unacked_bytes;
+}
+
 static void on_grace(struct mk_inst *i, void *session)
 {
-	const struct sm_conf *c = mk_inst_conf(i);
 	struct mk_session *s = session;
 	struct sm *sm = sm_of(s);
 
 	sm->grace = NULL;
-	if (mk_session_is_open(s) && sm_queue_n(&sm->out) > (uint32_t)c->max_unacked) {
+	if (mk_session_is_open(s) && is_full(sm)) {
 		sm->flags |= DOOMED;
 		end_full(i, s);
 	}
 }
 
-/* Memory has no time to wait, and who is away can't acknowledge. */
-static void check_limits(struct sm *sm, struct mk_session *s)
+/* The time for the next acknowledgement allows for reading the queue over a slow line. */
+static void start_grace(struct sm *sm, struct mk_session *s)
 {
 	const struct sm_conf *c = mk_inst_conf(sm->inst);
-	bool is_long = sm_queue_n(&sm->out) > (uint32_t)c->max_unacked;
+	int64_t reading_ms = (int64_t)(sm->out.bytes / SLOW_BYTES) * 1000;
 
-	if ((sm->flags & DOOMED) || (!is_long && sm->out.bytes <= (size_t)c->max_unacked_bytes))
+	sm->grace = mk_timer_start(sm->inst,
+		GRACE_MS + (reading_ms < c->ack_timeout ? reading_ms : c->ack_timeout), on_grace, s);
+}
+
+/* With a full queue, a connected client gets nothing more until it acknowledges. A disconnected one can't
+ * acknowledge, so its session ends. */
+static void check_limits(struct sm *sm, struct mk_session *s)
+{
+	if (!is_full(sm) || (sm->flags & DOOMED))
 		return;
-	if (sm->out.bytes <= (size_t)c->max_unacked_bytes && !(sm->flags & DETACHED)) {
+	if (mk_session_stream(s) != NULL) {
+		mk_session_pause(s, true);
 		if (sm->grace == NULL)
-			sm->grace = mk_timer_start(sm->inst, GRACE_MS, on_grace, s);
+			start_grace(sm, s);
 		return;
 	}
 	/* Whoever delivers may be in the middle of a list of sessions. */
 	sm->flags |= DOOMED;
 	mk_entity_post(sm->inst, mk_entity_jid(mk_session_entity(s)), end_full_soon,
 		mk_session_ref(s), end_full_drop);
+}
+
+/* The client has acknowledged stanzas, or has resumed the session. */
+static void made_progress(struct sm *sm, struct mk_session *s)
+{
+	mk_timer_stop(&sm->grace);
+	mk_session_pause(s, false);
+	check_limits(sm, s);
+}
+
+/* Whether to ask before the next stanza. A slow client must meet requests often enough to answer in time. */
+static bool is_request_due(struct sm *sm, const struct sm_conf *c)
+{
+	uint32_t unasked = sm->out.sent - sm->requested;
+
+	if (unasked >= (uint32_t)c->request_every)
+		return true;
+	return unasked != 0 && (sm_queue_n(&sm->out) >= (uint32_t)c->max_unacked ||
+		(sm->out.bytes > SLOW_BYTES && sm_queue_at(&sm->out, sm->out.sent)->bytes > SLOW_BYTES));
 }
 
 /*
@@ -410,8 +447,7 @@ static enum mk_verdict on_out(struct mk_inst *i, struct mk_ev_stanza *ev)
 	st = mk_session_stream(s);
 	is_next = st != NULL && sm->resuming == NOT_RESUMING && sm->out.sent == sm->out.total;
 	/* It can't be asked for after this one: that is not written yet. */
-	if (is_next && c->request_every != 0 &&
-	    sm->out.sent - sm->requested >= (uint32_t)c->request_every)
+	if (is_next && is_request_due(sm, c))
 		ask(sm, s);
 	mk_stanza_keep(ev->stanza);
 	sm_queue_push(&sm->out, ev->stanza, ev->to, other_of(ev));
@@ -584,6 +620,7 @@ static void on_a(struct mk_inst *i, struct mk_stream *st, const struct mk_elem *
 	struct mk_session *s = mk_stream_session(st);
 	struct sm *sm = sm_of(s);
 	uint32_t h;
+	int acked;
 
 	if (sm == NULL || sm->resuming == WAITS) {
 		fail(st, NULL, "unexpected-request", NULL);
@@ -593,12 +630,15 @@ static void on_a(struct mk_inst *i, struct mk_stream *st, const struct mk_elem *
 		fail(st, NULL, "bad-request", NULL);
 		return;
 	}
-	if (sm_queue_ack(&sm->out, h) < 0) {
+	acked = sm_queue_ack(&sm->out, h);
+	if (acked < 0) {
 		/* Nobody knows what it has: what is queued goes elsewhere. */
 		sm->flags |= DOOMED;
 		fail_h(st, h, sm->out.sent);
 		return;
 	}
+	if (acked > 0)
+		made_progress(sm, s);
 	sm->asked_at = 0;
 	mk_timer_stop(&sm->timer);
 	if (sm_queue_n(&sm->out) == 0)
@@ -699,6 +739,7 @@ static void resume(struct mk_inst *i, struct mk_stream *st, const struct mk_elem
 	sm->flags &= (uint8_t)~DETACHED;
 	mk_metric_add(i, RESUMED, 1);
 	sm_queue_ack(&sm->out, h);
+	made_progress(sm, s);
 	sm->out.sent = sm->requested = sm->out.acked;
 	sm->asked_at = 0;
 	sm->owes_ack = false;
@@ -842,7 +883,8 @@ static bool is_alone(const struct mk_session *s)
 {
 	struct mk_session *o = mk_entity_sessions(mk_session_entity(s));
 
-	while (o != NULL && (o == s || !mk_session_is_open(o) || !mk_session_is_available(o)))
+	while (o != NULL && (o == s || !mk_session_is_open(o) || !mk_session_is_available(o) ||
+	                     mk_session_priority(o) < 0))
 		o = mk_session_next(o);
 	return o == NULL;
 }
@@ -983,7 +1025,7 @@ static int sm_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk
 	mk_pack_int(p, sm->requested);
 	mk_pack_usec(p, sm->asked_at);
 	mk_pack_int(p, sm->timer != NULL ? mk_timer_left(sm->timer) : -1);
-	mk_pack_int(p, sm->grace != NULL ? mk_timer_left(sm->grace) : -1);
+	mk_pack_int(p, sm->grace != NULL ? GRACE_MS : -1);
 	pack_queue(&sm->out, p);
 	return 0;
 }
@@ -1024,7 +1066,7 @@ static int sm_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *
 	if (sm->owes_ack)              /* its <r/> may have had no answer       */
 		sm->answer = mk_timer_start(i, ANSWER_MS, on_answer_due, s);
 	if (grace_ms >= 0)
-		sm->grace = mk_timer_start(i, grace_ms, on_grace, s);
+		start_grace(sm, s);
 	return 0;
 }
 

@@ -610,8 +610,8 @@ def test_the_session_list_names_the_client(c, server):
 
 
 def test_who_does_not_fetch_is_slow(own, bosh):
-    """limits.output."""
-    s = own({"limits": {"output": "64KB"}})
+    """limits.write_timeout, from when the output is congested."""
+    s = own({"limits": {"output": "64KB", "write_timeout": "1s"}})
     a, b = bosh(s.account(), on=s).login(), s.client(s.account())
     with b:
         b.login(presence="")

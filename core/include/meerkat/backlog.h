@@ -1,0 +1,46 @@
+/*
+ * meerkat/backlog.h - stanzas that wait until a slow client has read (since 1.61)
+ *
+ * A plugin may send to a session at any rate. While the session's connection is congested, or its output
+ * is paused, stanzas pass the handlers of stanza_out below MK_PRIO_LAST and then wait in the session's
+ * backlog, in order. They reach the other handlers and the connection when the client has made room.
+ * mk_session_unsent counts them.
+ *
+ * limits.backlog bounds the backlog. A stanza that does not fit is refused: mk_ev_deliver leaves a message
+ * to stanza_failed, a request gets an error, and other stanzas are dropped and counted. A plugin that can
+ * leave its data in storage should therefore wait until mk_session_unsent is low.
+ *
+ * All functions run on the session's worker.
+ */
+#ifndef MK_BACKLOG_H
+#define MK_BACKLOG_H
+
+#include <meerkat/session.h>
+
+MK_BEGIN_DECLS
+
+/*
+ * For the plugin that keeps stanzas until the client acknowledges them: while is_paused, stanzas wait in
+ * the backlog even if the connection could take them. It has no effect on a session without a stream. An
+ * upgrade and the stop of any plugin end it, so call it again when the next stanza comes.
+ */
+MK_API void mk_session_pause(struct mk_session *s, bool is_paused);
+
+/* mk_session_send for a stanza that the server has made from one of origin, such as a carbon copy. It
+ * counts against origin's share of the backlog, not against that of the server. */
+MK_API void mk_session_forward(struct mk_session *s, struct mk_stanza *stanza, const struct mk_jid *origin);
+
+/* Memory of the stanzas in the backlog that are from the server or from the account's bare address. Other
+ * senders can't raise it, so it tells whether a client asks for more than it reads. */
+MK_API size_t mk_session_backlog_own(const struct mk_session *s);
+
+/*
+ * In a handler of session_close: offers each message of the backlog that the core would route again
+ * (mk_redeliver), oldest first. If take returns true, the message is removed and is the caller's concern.
+ * The arguments of take are borrowed.
+ */
+MK_API void mk_session_backlog_take(struct mk_session *s,
+	bool (*take)(struct mk_stanza *message, const struct mk_jid *to, void *arg), void *arg);
+
+MK_END_DECLS
+#endif

@@ -1,0 +1,262 @@
+"""Nobody can disconnect a client that reads: what it can't take yet waits in its backlog, or in storage.
+
+The clients here read nothing until the producer has finished, and the kernel's buffers hold less than is
+sent. So the results don't depend on anybody's speed.
+"""
+
+import time
+
+import pytest
+
+import mk
+from mk import NS, child, name, text
+from mk.bosh import BoshClient, BoshSmClient
+from mk.client import Client, StreamClosed
+from mk.muc import Stage
+from mk.nodes import one_or_all
+from mk.sm import SmClient
+from mk.ws import WsClient, WsSmClient
+
+LARGE = "x" * 190000
+MANY = 40
+
+
+class AcknowledgingBoshClient(BoshSmClient):
+    """Never has more than two requests open (XEP-0124 11), however often it is asked to acknowledge."""
+
+    def send(self, data):
+        while len(self.waiting) > 1:
+            self.reader.events += [("element", x) for x in self.take()]
+        super().send(data)
+
+
+CLIENTS = {"tcp": Client, "tcp+sm": SmClient, "websocket": WsClient, "websocket+sm": WsSmClient,
+           "bosh": BoshClient, "bosh+sm": AcknowledgingBoshClient}
+
+
+def prepare(s):
+    s.bosh_port = s.add_http(unsafe_plain_without_tls=True)
+    s.add_websocket(plain=True)
+    s.config["host_types"]["people"]["plugins"]["bosh"] = {}
+    mk.server.merge(s.config, {"host_types": {"people": {"plugins": {"muc": {"max_message": 0}}}}})
+
+
+@pytest.fixture(scope="module")
+def server():
+    with one_or_all(prepare, {"limits": {"write_timeout": "5m"}}) as s:
+        yield s
+
+
+@pytest.fixture(scope="module")
+def tight():
+    """Its backlogs are full after five large stanzas."""
+    with one_or_all(prepare, {"limits": {"write_timeout": "5m", "backlog": "1MB"}}) as s:
+        yield s
+
+
+@pytest.fixture
+def reader():
+    made = []
+
+    def make(server, kind="tcp", account=None):
+        c = CLIENTS[kind](server, account or server.account())
+        made.append(c)
+        if kind.startswith("tcp"):
+            c.connect(server.port_plain, rcvbuf=65536)
+            c.open()
+            c.plain()
+            c.bind()
+        else:
+            c.login()
+        if kind.endswith("+sm"):
+            c.enable()
+        return c.available()
+    yield make
+    for c in made:
+        c.kill()
+
+
+def flood(sender, to, n=MANY, body=LARGE, **kw):
+    """Returns the ids, when all have reached the home of the recipient."""
+    ids = [sender.message(to, body, **kw) for _ in range(n)]
+    errors = [e for e in sender.settle(to.split("/")[0]) if e.get("type") == "error"]
+    assert errors == []
+    return ids
+
+
+def is_message(el):
+    return name(el) == "message"
+
+
+def read_ids(c, n):
+    return [c.until(is_message).get("id") for _ in range(n)]
+
+
+def metric(server, wanted):
+    lines = [x for x in server.ctl("metrics").stdout.splitlines() if x.startswith(wanted + " ")]
+    return int(lines[0].split()[1])
+
+
+@pytest.mark.parametrize("kind", CLIENTS)
+def test_large_messages_of_a_stranger(server, reader, connect, kind):
+    c, stranger = reader(server, kind), connect(server.account(), server=server)
+    ids = flood(stranger, c.bare)
+    assert read_ids(c, MANY) == ids
+    c.ping()
+
+
+def test_more_small_messages_than_may_be_unacknowledged(make_server, reader, connect):
+    s = make_server({"host_types": {"people": {"plugins": {"sm": {"max_unacked": 100}}}}})
+    c, stranger = reader(s, "tcp+sm"), connect(s.account(), server=s)
+    ids = flood(stranger, c.bare, 600, "x", type_="headline")
+    assert read_ids(c, 600) == ids
+    c.ping()
+
+
+def test_a_room(server, reader, connect):
+    stage = Stage(server, server.account, connect)
+    speaker, c = stage.person("speaker"), reader(server)
+    room = stage.room()
+    room.join(speaker, "speaker")
+    room.join(c, "reader")
+    ids = []
+    for _ in range(MANY):
+        ids.append(speaker.message(room.jid, LARGE, "groupchat"))
+        assert speaker.until(lambda e: e.get("id") == ids[-1]).get("type") == "groupchat"
+    assert read_ids(c, MANY) == ids
+
+
+def test_what_an_inactive_client_was_spared_keeps_its_order(server, reader, connect):
+    c, other = reader(server), connect(server.account(), server=server)
+    c.send("<inactive xmlns='urn:xmpp:csi:0'/>")
+    c.ping()
+    event = "<event xmlns='http://jabber.org/protocol/pubsub#event'><items node='n'>%s</items></event>"
+    ids = ["e%d" % k for k in range(MANY)]
+    for id_ in ids:
+        other.send("<message to='%s' type='headline' id='%s'>%s</message>" % (c.jid, id_, event % LARGE))
+    ids += flood(other, c.jid, 1, "now")
+    assert read_ids(c, MANY + 1) == ids
+
+
+def test_an_archive_query_is_answered_behind_a_flood(server, reader, connect):
+    c, stranger = reader(server), connect(server.account(), server=server)
+    flood(stranger, c.bare, type_="headline")
+    assert c.iq("set", "<query xmlns='urn:xmpp:mam:2'/>").get("type") == "result"
+
+
+@pytest.mark.parametrize("kind", ["tcp", "tcp+sm", "bosh"])
+def test_messages_beyond_the_limit_wait_in_storage(tight, reader, connect, kind):
+    c, stranger = reader(tight, kind), connect(tight.account(), server=tight)
+    ids = flood(stranger, c.jid, 60)
+    got = [c.until(is_message) for _ in ids]
+    assert [e.get("id") for e in got] == ids
+    assert child(got[-1], "delay", NS.DELAY) is not None
+    assert [e for e in c.barrier() if is_message(e)] == []
+
+
+def test_a_flood_is_bounded_and_leaves_room_for_others(tight, reader, connect):
+    c = reader(tight)
+    stranger = connect(tight.account(), server=tight)
+    friends = [connect(tight.account(), server=tight) for _ in range(4)]
+    flood(stranger, c.bare, 60, type_="headline")
+    assert metric(tight, "meerkat_backlog_bytes") < 2 << 20
+    assert metric(tight, "meerkat_backlog_refused_total") > 0
+    request = stranger.iq("get", "<query xmlns='urn:example'>%s</query>" % LARGE, to=c.jid)
+    assert child(child(request, "error"), "resource-constraint", NS.STANZAS) is not None
+    # Senders are hashed to 256 shares, so one friend may have that of the stranger.
+    ids = [flood(f, c.bare, 1, "hello", type_="headline")[0] for f in friends]
+    assert set(ids) & {e.get("id") for e in c.barrier()}
+
+
+def test_a_message_that_cannot_be_stored_is_returned(tight, reader, connect):
+    c, stranger = reader(tight), connect(tight.account(), server=tight)
+    flood(stranger, c.bare, 60, type_="headline")
+    id_ = stranger.message(c.jid, LARGE, more="<no-store xmlns='urn:xmpp:hints'/>")
+    error = child(stranger.until(lambda e: e.get("id") == id_), "error")
+    assert error.get("type") == "wait" and child(error, "resource-constraint", NS.STANZAS) is not None
+
+
+def test_an_answer_that_does_not_fit_becomes_an_error(tight, reader, connect):
+    c, other = reader(tight), connect(tight.account(), server=tight)
+    c.send("<iq type='get' id='mine' to='%s'><query xmlns='urn:example'/></iq>" % other.jid)
+    other.until(lambda e: e.get("id") == "mine")
+    flood(other, c.bare, 60, type_="headline")
+    other.send("<iq type='result' id='mine' to='%s'><query xmlns='urn:example'>%s</query></iq>" % (
+        c.jid, LARGE))
+    other.settle(c.bare)
+    assert child(child(c.answer("mine"), "error"), "resource-constraint", NS.STANZAS) is not None
+
+
+def test_the_last_presence_arrives_however_many_came(tight, reader, connect):
+    c, other = reader(tight), connect(tight.account(), server=tight)
+    for k in range(60):
+        other.send("<presence to='%s'><status>%d %s</status></presence>" % (c.jid, k, LARGE))
+    other.settle(c.bare)
+    got = [int(text(e, "status").split()[0]) for e in c.barrier() if e.get("from") == other.jid]
+    assert got[-1] == 59 and got == sorted(got) and len(got) < 60
+
+
+def test_carbon_copies_do_not_displace_answers(tight, reader, connect):
+    c, stranger = reader(tight), connect(tight.account(), server=tight)
+    assert c.iq("set", "<enable xmlns='urn:xmpp:carbons:2'/>").get("type") == "result"
+    desktop = connect(c.account, server=tight, presence="")
+    for _ in range(60):
+        id_ = stranger.message(desktop.jid, LARGE)
+        desktop.until(lambda e: e.get("id") == id_)
+    c.ping()
+
+
+@pytest.mark.parametrize("kind", ["tcp", "tcp+sm"])
+def test_the_backlog_of_a_session_that_ends_is_stored(server, reader, connect, kind):
+    c, stranger = reader(server, kind), connect(server.account(), server=server)
+    flood(stranger, c.bare, type_="headline")
+    ids = flood(stranger, c.bare, 50, "for later")
+    server.ctl("session", "kick", c.jid)
+    assert read_ids(connect(c.account, server=server, presence=""), 50) == ids
+
+
+def test_a_resumption_goes_on_with_the_backlog(server, reader, connect, sm):
+    c, stranger = reader(server, "tcp+sm"), connect(server.account(), server=server)
+    ids = flood(stranger, c.bare)
+    again = sm(c.account, server).authenticate()
+    assert name(again.resume_of(c)) == "resumed"
+    assert read_ids(again, MANY) == ids
+
+
+def test_the_backlog_survives_an_upgrade(make_server, reader, connect):
+    s = make_server()
+    c, stranger = reader(s), connect(s.account(), server=s)
+    ids = flood(stranger, c.bare, type_="headline") + flood(stranger, c.bare, 5)
+    s.ctl("upgrade")
+    assert read_ids(c, len(ids)) == ids
+    assert [e for e in c.barrier() if is_message(e)] == []
+
+
+def test_messages_in_the_backlog_survive_a_restart(make_server, reader, connect):
+    s = make_server()
+    c, stranger = reader(s), connect(s.account(), server=s)
+    flood(stranger, c.bare, type_="headline")
+    ids = flood(stranger, c.bare, 5, "for later")
+    s.restart()
+    assert sorted(read_ids(connect(c.account, server=s, presence=""), 5)) == sorted(ids)
+
+
+def test_only_a_client_that_reads_nothing_is_disconnected(make_server, reader, connect):
+    """The slow one frees less of the socket's buffer in write_timeout than makes the socket writable."""
+    s = make_server({"limits": {"write_timeout": "2s"}})
+    slow, deaf, stranger = reader(s), reader(s), connect(s.account(), server=s)
+
+    def read_a_little():
+        slow.reader.feed(slow.sock.recv(16384))
+        time.sleep(0.05)
+    for c in slow, deaf:
+        for _ in range(MANY):
+            stranger.message(c.bare, LARGE, "headline")
+            read_a_little()
+    deadline = time.monotonic() + mk.client.TIMEOUT * 3
+    while deaf.bare not in "".join(x for x in s.log().splitlines() if "does not read" in x):
+        assert time.monotonic() < deadline
+        read_a_little()
+    assert len([e for e in slow.barrier() if is_message(e)]) == MANY
+    with pytest.raises(StreamClosed):
+        read_ids(deaf, MANY)
