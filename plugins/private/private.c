@@ -87,9 +87,10 @@ static int write_batch(struct mk_store *st, void *arg)
 	return failure(mk_batch(st, b->w, b->n, NULL));
 }
 
-/* Requests and commands both run on the account's home node, so the write needs no undo. */
+/* Requests and commands both run on the account's home node, so the write needs no undo.
+ * before_out, if not NULL, gets the text that each element replaces. */
 static int set(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
-	const struct mk_elem *const *e, uint32_t n)
+	const struct mk_elem *const *e, uint32_t n, struct mk_str *before_out)
 {
 	struct mk_arena *a = mk_store_arena(st);
 	struct mk_value *rows = mk_arena_alloc(a, n * COLUMNS * sizeof *rows);
@@ -108,6 +109,8 @@ static int set(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user
 		if (r < 0 && r != -MK_ENOENT)
 			return r;
 		write.count += r == -MK_ENOENT;
+		if (before_out != NULL && r == 0)
+			before_out[k] = mk_value_str(&old.v[C_XML]);
 	}
 	r = mk_quota_store(i, st, &quota, user, &write);
 	if (r == -MK_ELIMIT)
@@ -120,7 +123,7 @@ static int set(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user
 static int set_one(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_elem *e)
 {
-	return set(i, st, user, &e, 1);
+	return set(i, st, user, &e, 1, NULL);
 }
 
 static const struct mk_private_svc service = { sizeof service, get, set_one };
@@ -144,15 +147,41 @@ static int on_get(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	return 0;
 }
 
-struct change { struct mk_store *st; const struct mk_jid *user; const struct mk_elem *e; };
+struct change {
+	struct mk_store *st;
+	const struct mk_jid *user;
+	const struct mk_elem *e;
+	struct mk_str before;
+};
 
 static bool tell_watcher(struct mk_inst *giver, const void *fns, void *arg)
 {
 	const struct mk_private_watch_svc *w = fns;
 	const struct change *c = arg;
+	struct mk_elem *before = NULL;
 
-	w->changed(giver, c->st, c->user, c->e);
+	if (w->size <= offsetof(struct mk_private_watch_svc, replaced) || w->replaced == NULL) {
+		w->changed(giver, c->st, c->user, c->e);
+		return true;
+	}
+	if (c->before.n != 0 && mk_elem_read(mk_store_arena(c->st), c->before, &before) < 0)
+		before = NULL;
+	w->replaced(giver, c->st, c->user, c->e, before);
 	return true;
+}
+
+/* What a client or an operator stores; watchers are told. */
+static int set_and_tell(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_elem *const *e, uint32_t n)
+{
+	struct mk_str *before = mk_arena_alloc(mk_store_arena(st), n * sizeof *before);
+	int err = set(i, st, user, e, n, before);
+
+	for (uint32_t k = 0; k < n && err == 0; k++) {
+		struct change c = { st, user, e[k], before[k] };
+		mk_service_each(i, mk_jid_domain(user), "private-watch", 1, tell_watcher, &c);
+	}
+	return err;
 }
 
 static int on_set(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
@@ -168,11 +197,7 @@ static int on_set(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	n = 0;
 	for (const struct mk_elem *c = mk_elem_first(mk_iq_payload(r)); c != NULL; c = mk_elem_next(c))
 		e[n++] = c;
-	err = set(i, st, user, e, n);
-	for (uint32_t k = 0; k < n && err == 0; k++) {
-		struct change c = { st, user, e[k] };
-		mk_service_each(i, mk_jid_domain(user), "private-watch", 1, tell_watcher, &c);
-	}
+	err = set_and_tell(i, st, user, e, n);
 	mk_jid_unref(&user);
 	if (err == -MK_ELIMIT)
 		mk_quota_refuse_iq(i, &quota, r);
@@ -307,13 +332,11 @@ static int run_set(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (mk_elem_read(mk_store_arena(st), mk_strz(mk_cmd_arg(c, "element")), &e) < 0 ||
 	    *mk_elem_xmlns(e) == '\0' || strlen(mk_elem_xmlns(e)) + strlen(mk_elem_name(e)) > KEY_MAX)
 		return mk_cmd_fail(c, -MK_EINVAL, "this is no XML element with a namespace");
-	r = set_one(i, st, user, e);
+	r = set_and_tell(i, st, user, (const struct mk_elem *[]){ e }, 1);
 	if (r == -MK_ELIMIT)
 		return mk_cmd_fail(c, r, "%s", mk_quota_text(i, &quota, text));
 	if (r < 0)
 		return away(c);
-	struct change changed = { st, user, e };
-	mk_service_each(i, mk_jid_domain(user), "private-watch", 1, tell_watcher, &changed);
 	return 0;
 }
 

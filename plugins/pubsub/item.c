@@ -59,7 +59,8 @@ static int check(struct call *c, const struct node *n, const struct publication 
 	if (p->id != NULL && (*p->id == '\0' || strlen(p->id) > LONGEST_NAME))
 		return refuse(c, MK_ERR_NOT_ACCEPTABLE, NULL, NULL);
 	*payload_out = p->payload != NULL ? mk_elem_write(c->arena, p->payload) : MK_STR_NONE;
-	return payload_out->n <= most ? 0 : refuse(c, MK_ERR_NOT_ACCEPTABLE, "payload-too-big", NULL);
+	return payload_out->n <= most || p->is_any_size ? 0
+		: refuse(c, MK_ERR_NOT_ACCEPTABLE, "payload-too-big", NULL);
 }
 
 /* Items that go when a new one comes: of the same id, expired, and the oldest if there are too many. */
@@ -222,6 +223,7 @@ int publish(struct call *c, const struct publication *p, const char **id_out)
 		if (n.last != 0)
 			mk_uid_seen(n.last);
 		item.seq = mk_uid();
+		item.is_first = n.items == 0;
 		err = node_store(c, &n, store_item, &(struct storing){ &item, p->id != NULL, &leaving });
 	}
 	if (err < 0)

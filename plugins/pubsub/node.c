@@ -244,6 +244,8 @@ int node_configure(struct call *c, const char *name, const struct wish *w)
 		return err == -MK_ECONFLICT ? -MK_EAGAIN : err;
 	collections_tell(c, &n, &before.collections);
 	tell_configuration(c, &n);
+	if (n.config.access != before.access)
+		tell_access_watchers(c, name);
 	if (n.config.is_temporary && !before.is_temporary)
 		err = tie_subscribers(c, name);
 	return err == 0 ? children_move(c, name, &moves) : err;

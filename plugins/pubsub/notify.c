@@ -645,8 +645,24 @@ void tell_watchers(struct call *c, enum mk_pubsub_event what, const char *node, 
 
 	if (item != NULL) {
 		told.id = item->id;
+		told.is_first = item->is_first;
 		told.publisher = item->publisher;
 		told.time_ms = mk_uid_time(item->seq);
 	}
 	mk_service_each(c->inst, c->at.domain, "pubsub-watch", 1, tell_watcher, &n);
+}
+
+static bool tell_access_watcher(struct mk_inst *giver, const void *fns, void *arg)
+{
+	const struct mk_pubsub_access_watch_svc *w = fns;
+	const struct news *n = arg;
+
+	w->changed(giver, n->c->st, n->c->at.jid, n->node);
+	return true;
+}
+
+void tell_access_watchers(struct call *c, const char *node)
+{
+	mk_service_each(c->inst, c->at.domain, "pubsub-access-watch", 1, tell_access_watcher,
+		&(struct news){ .c = c, .node = node });
 }

@@ -120,6 +120,7 @@ struct item {
 	const char *id;
 	const char *publisher;         /* full JID, or NULL                     */
 	struct mk_str payload;         /* XML, or n 0                           */
+	bool is_first;                 /* while it is published: the node was empty */
 };
 struct sub {
 	const char *node;
@@ -262,6 +263,7 @@ struct publication {
 	struct wish wish;              /* of a node that has to be created      */
 	const char *publisher;         /* JID, or NULL                          */
 	bool is_quiet;                 /* subscribers are not told              */
+	bool is_any_size;              /* max_payload does not apply            */
 };
 /* id_out: NULL if the node has no use for one. */
 int publish(struct call *c, const struct publication *p, const char **id_out);
@@ -340,5 +342,7 @@ void event_subscription(struct call *c, const struct node *n, const struct sub *
 /* Other plugins that watch the node ("svc:pubsub-watch/1"). item may be NULL. */
 void tell_watchers(struct call *c, enum mk_pubsub_event what, const char *node, const struct item *item,
 	const struct mk_elem *payload);
+/* The node has another access model ("svc:pubsub-access-watch/1"). */
+void tell_access_watchers(struct call *c, const char *node);
 
 #endif

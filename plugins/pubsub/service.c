@@ -23,8 +23,12 @@ static int item_out(struct call *c, const struct item *item, struct mk_pubsub_it
 
 	if (item->payload.n != 0 && mk_elem_read(c->arena, item->payload, &payload) < 0)
 		return -MK_EIO;
-	*out = (struct mk_pubsub_item){ .size = sizeof *out, .id = item->id, .payload = payload,
-		.publisher = item->publisher, .time_ms = mk_uid_time(item->seq) };
+	/* The struct of a plugin that was built before 1.61 ends at is_first. */
+	out->size = offsetof(struct mk_pubsub_item, is_first);
+	out->id = item->id;
+	out->payload = payload;
+	out->publisher = item->publisher;
+	out->time_ms = mk_uid_time(item->seq);
 	return 0;
 }
 
@@ -47,7 +51,7 @@ static int svc_items(struct mk_inst *i, struct mk_store *st, const struct mk_jid
 	const char *node, uint32_t limit, bool (*fn)(void *arg, const struct mk_pubsub_item *item), void *arg)
 {
 	struct span s = { .backward = true };
-	struct mk_pubsub_item out;
+	struct mk_pubsub_item out = { 0 };
 	struct item *items;
 	struct node n;
 	struct call c;
@@ -73,19 +77,35 @@ static int svc_items(struct mk_inst *i, struct mk_store *st, const struct mk_jid
 	return err;
 }
 
-static int svc_publish(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
-	const char *node, const struct mk_pubsub_item *item, const struct mk_pubsub_option *options,
-	uint32_t n, const char **id_out)
+static int publish_item(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
+	const struct mk_pubsub_item *item, struct publication p, const char **id_out)
 {
-	struct publication p = { .node = node, .id = item->id, .has_item = true,
-		.publisher = item->publisher, .wish = { .options = options, .n = n } };
 	struct call c;
 
 	if (!call_begin(&c, i, st, service, NULL))
 		return -MK_ENOENT;
+	p.id = item->id;
+	p.has_item = true;
+	p.publisher = item->publisher;
 	if (item->payload != NULL)     /* a copy has no neighbours               */
 		p.payload = mk_elem_copy(c.arena, item->payload);
 	return result(&c, publish(&c, &p, id_out));
+}
+
+static int svc_publish(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
+	const char *node, const struct mk_pubsub_item *item, const struct mk_pubsub_option *options,
+	uint32_t n, const char **id_out)
+{
+	return publish_item(i, st, service, item,
+		(struct publication){ .node = node, .wish = { .options = options, .n = n } }, id_out);
+}
+
+static int svc_publish_copy(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
+	const char *node, const struct mk_pubsub_item *item, const struct mk_pubsub_option *options,
+	uint32_t n)
+{
+	return publish_item(i, st, service, item, (struct publication){ .node = node,
+		.wish = { .options = options, .n = n }, .is_any_size = true }, NULL);
 }
 
 static int svc_retract(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
@@ -129,7 +149,7 @@ static int svc_may_read(struct mk_inst *i, struct mk_store *st, const struct mk_
 int service_start(struct mk_inst *i)
 {
 	static const struct mk_pubsub_svc service = { sizeof service, svc_get, svc_items, svc_publish,
-		svc_retract, svc_configure, svc_remove, svc_may_read };
+		svc_retract, svc_configure, svc_remove, svc_may_read, svc_publish_copy };
 
 	return mk_service_offer(i, "pubsub", 1, &service);
 }

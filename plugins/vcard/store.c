@@ -102,10 +102,15 @@ int store_set(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	bool is_account = mk_jid_local(user).n != 0;
 	struct mk_write w[2] = { { MK_WRITE_DELETE, &vcard_table, v, MK_ANY },
 		{ MK_WRITE_DELETE, &vcard_person_table, p, MK_ANY } };
+	struct mk_elem *previous = NULL;
 	int r = store_photo(st, user, before);
 
 	if (r < 0)
 		return r;
+	/* A stored vCard that can't be parsed must not keep the user from replacing it. */
+	if (store_get(i, st, user, &previous) == -MK_EAGAIN)
+		return -MK_EAGAIN;
+	t.change.before = previous;
 	key_make(v, user);
 	key_make(p, user);
 	if (vcard != NULL) {

@@ -28,6 +28,9 @@ struct mk_private_watch_svc {
 	uint32_t size;
 	void (*changed)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 		const struct mk_elem *e);
+	/* Since 1.61: if not NULL, it is called instead of changed. before: the previous element, or NULL. */
+	void (*replaced)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+		const struct mk_elem *e, const struct mk_elem *before);
 };
 
 MK_END_DECLS

@@ -18,6 +18,8 @@ struct mk_pubsub_item {
 	const struct mk_elem *payload; /* what <item/> holds; NULL = nothing    */
 	const char *publisher;         /* JID; publish: NULL = the service itself */
 	int64_t time_ms;               /* when, since 1970; publish: not used   */
+	/* Since 1.61, only for watchers of MK_PUBSUB_PUBLISHED: the node had no item before. */
+	bool is_first;
 };
 /* Of a node's configuration, as in a form, without "pubsub#": { "access_model", "open" }. */
 struct mk_pubsub_option { const char *name, *value; };
@@ -60,7 +62,22 @@ struct mk_pubsub_svc {
 	/* Whether somebody may read a node; asker: bare or full. -MK_EPERM: no. */
 	int (*may_read)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
 		const char *node, const struct mk_jid *asker);
+	/* Since 1.61: publish() for a copy of data that the server has already accepted elsewhere. The limits
+	 * on the size of one payload do not apply; the account's quota does. */
+	int (*publish_copy)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
+		const char *node, const struct mk_pubsub_item *item,
+		const struct mk_pubsub_option *options, uint32_t n);
 };
+
+/* publish_copy, or publish if the giver is older than 1.61. */
+static inline int mk_pubsub_publish_copy(const struct mk_pubsub_svc *svc, struct mk_inst *i,
+	struct mk_store *st, const struct mk_jid *service, const char *node,
+	const struct mk_pubsub_item *item, const struct mk_pubsub_option *options, uint32_t n)
+{
+	return svc->size > offsetof(struct mk_pubsub_svc, publish_copy)
+		? svc->publish_copy(i, st, service, node, item, options, n)
+		: svc->publish(i, st, service, node, item, options, n, NULL);
+}
 
 /*
  * "svc:pubsub-watch/1": who gives it is told what has changed in nodes, after it is stored: an avatar
@@ -81,6 +98,14 @@ struct mk_pubsub_watch_svc {
 	void (*changed)(struct mk_inst *i, struct mk_store *st, enum mk_pubsub_event what,
 		const struct mk_jid *service, const char *node, const struct mk_pubsub_item *item,
 		const struct mk_jid *by);
+};
+
+/* "svc:pubsub-access-watch/1", since 1.61: who gives it is told that a node has another access model, in the
+ * job that has stored it. For plugins that keep a public copy of an item. */
+struct mk_pubsub_access_watch_svc {
+	uint32_t size;
+	void (*changed)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
+		const char *node);
 };
 
 MK_END_DECLS

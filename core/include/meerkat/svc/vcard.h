@@ -67,6 +67,7 @@ struct mk_vcard_change {
 	/* SHA-1 of the picture in hexadecimal digits, now and before; "": there is none. */
 	const char *photo, *photo_before;
 	bool by_plugin;                /* mk_vcard_svc.set, not the user or an operator */
+	const struct mk_elem *before;  /* since 1.61: the previous vCard, or NULL */
 };
 struct mk_vcard_watch_svc {
 	uint32_t size;
