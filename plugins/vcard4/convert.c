@@ -6,6 +6,8 @@
  */
 #include "convert.h"
 
+#include <meerkat/map.h>
+
 /* ---- properties with one value ----------------------------------------------------------------------- */
 
 static const struct { const char *temp, *part, *four, *value; } simple[] = {
@@ -119,6 +121,8 @@ static void simple_to_4(struct mk_elem *to, const struct mk_elem *e)
 			continue;
 		text = trim(simple[k].part != NULL ? mk_elem_child_text(e, simple[k].part, NULL)
 			: mk_elem_text(e));
+		if (text.n == 0 && mk_elem_is(e, "EMAIL", NULL))       /* some clients leave out <USERID/> */
+			text = trim(mk_elem_text(e));
 		if (text.n == 0)
 			return;
 		p = mk_elem_add(to, simple[k].four, NULL);
@@ -128,41 +132,41 @@ static void simple_to_4(struct mk_elem *to, const struct mk_elem *e)
 	}
 }
 
-struct mk_elem *convert_to_4(struct mk_arena *a, const struct mk_elem *temp)
+/* Appends the counterpart of e, if it has one, to v. */
+static void property_to_4(struct mk_arena *a, struct mk_elem *v, const struct mk_elem *e)
 {
-	struct mk_elem *v = mk_elem_new(a, "vcard", NS_4), *p;
+	struct mk_elem *p;
+	struct mk_str text;
 
-	for (const struct mk_elem *e = mk_elem_first(temp); e != NULL; e = mk_elem_next(e)) {
-		struct mk_str text;
-		if (mk_elem_is(e, "N", NULL)) {
-			parts_to_4(mk_elem_add(v, "n", NULL), e, name);
-		} else if (mk_elem_is(e, "ADR", NULL)) {
-			p = mk_elem_add(v, "adr", NULL);
-			types_to_4(p, e);
-			parts_to_4(p, e, address);
-		} else if (mk_elem_is(e, "TEL", NULL)) {
-			text = trim(mk_elem_child_text(e, "NUMBER", NULL));
-			if (text.n == 0)
-				continue;
-			p = mk_elem_add(v, "tel", NULL);
-			types_to_4(p, e);
-			add_uri(p, a, "tel:", text);
-		} else if (mk_elem_is(e, "JABBERID", NULL)) {
+	if (mk_elem_is(e, "N", NULL)) {
+		parts_to_4(mk_elem_add(v, "n", NULL), e, name);
+	} else if (mk_elem_is(e, "ADR", NULL)) {
+		p = mk_elem_add(v, "adr", NULL);
+		types_to_4(p, e);
+		parts_to_4(p, e, address);
+	} else if (mk_elem_is(e, "TEL", NULL)) {
+		text = trim(mk_elem_child_text(e, "NUMBER", NULL));
+		if (text.n == 0)               /* some clients leave out <NUMBER/>      */
 			text = trim(mk_elem_text(e));
-			if (text.n != 0)
-				add_uri(mk_elem_add(v, "impp", NULL), a, "xmpp:", text);
-		} else if (mk_elem_is(e, "GEO", NULL)) {
-			struct mk_str lat = trim(mk_elem_child_text(e, "LAT", NULL)),
-				lon = trim(mk_elem_child_text(e, "LON", NULL));
-			if (lat.n != 0 && lon.n != 0)
-				mk_elem_add_text(mk_elem_add(v, "geo", NULL), "uri", NULL,
-					mk_strz(mk_arena_printf(a, "geo:%.*s,%.*s", (int)lat.n, lat.p,
-						(int)lon.n, lon.p)));
-		} else {
-			simple_to_4(v, e);
-		}
+		if (text.n == 0)
+			return;
+		p = mk_elem_add(v, "tel", NULL);
+		types_to_4(p, e);
+		add_uri(p, a, "tel:", text);
+	} else if (mk_elem_is(e, "JABBERID", NULL)) {
+		text = trim(mk_elem_text(e));
+		if (text.n != 0)
+			add_uri(mk_elem_add(v, "impp", NULL), a, "xmpp:", text);
+	} else if (mk_elem_is(e, "GEO", NULL)) {
+		struct mk_str lat = trim(mk_elem_child_text(e, "LAT", NULL)),
+			lon = trim(mk_elem_child_text(e, "LON", NULL));
+		if (lat.n != 0 && lon.n != 0)
+			mk_elem_add_text(mk_elem_add(v, "geo", NULL), "uri", NULL,
+				mk_strz(mk_arena_printf(a, "geo:%.*s,%.*s", (int)lat.n, lat.p,
+					(int)lon.n, lon.p)));
+	} else {
+		simple_to_4(v, e);
 	}
-	return v;
 }
 
 /* ---- from the new to the old ----------------------------------------------------- */
@@ -220,41 +224,210 @@ static void geo_to_temp(struct mk_elem *to, const struct mk_elem *p)
 	mk_elem_add_text(e, "LON", NULL, (struct mk_str){ comma + 1, m });
 }
 
-static bool is_picture(const struct mk_elem *e)
+/* Appends the counterpart of p, if it has one, to v. */
+static void property_to_temp(struct mk_elem *v, const struct mk_elem *p)
 {
-	return (mk_elem_is(e, "PHOTO", NULL) || mk_elem_is(e, "LOGO", NULL)) &&
-	       mk_elem_child(e, "BINVAL", NULL) != NULL;
+	struct mk_elem *e;
+
+	if (mk_elem_is(p, "n", NULL)) {
+		parts_to_temp(mk_elem_add(v, "N", NULL), p, name);
+	} else if (mk_elem_is(p, "adr", NULL)) {
+		e = mk_elem_add(v, "ADR", NULL);
+		types_to_temp(e, p);
+		parts_to_temp(e, p, address);
+	} else if (mk_elem_is(p, "tel", NULL)) {
+		e = mk_elem_add(v, "TEL", NULL);
+		types_to_temp(e, p);
+		mk_elem_add_text(e, "NUMBER", NULL, without(value_of(p), "tel:"));
+	} else if (mk_elem_is(p, "impp", NULL)) {
+		struct mk_str uri = value_of(p), jid = without(uri, "xmpp:");
+		if (jid.n != uri.n)                    /* others are no Jabber ids      */
+			mk_elem_add_text(v, "JABBERID", NULL, jid);
+	} else if (mk_elem_is(p, "geo", NULL)) {
+		geo_to_temp(v, p);
+	} else {
+		simple_to_temp(v, p);
+	}
+}
+
+/* ---- which properties say the same ----------------------------------------------- */
+
+static bool has_text(const struct mk_elem *e)
+{
+	for (const struct mk_elem *c = mk_elem_first(e); c != NULL; c = mk_elem_next(c))
+		if (trim(mk_elem_text(c)).n != 0)
+			return true;
+	return trim(mk_elem_text(e)).n != 0;
+}
+
+/* <AGENT/> holds a whole vCard and <CLASS/> an empty element. The others have text at most one level down. */
+static bool is_blank(const struct mk_elem *e)
+{
+	return !has_text(e) && !mk_elem_is(e, "AGENT", NULL) && !mk_elem_is(e, "CLASS", NULL);
+}
+
+/* The property of vCard 4 for one of XEP-0054; NULL if there is none, or if it is blank. */
+static const struct mk_elem *counterpart(struct mk_arena *a, const struct mk_elem *e)
+{
+	struct mk_elem *v;
+
+	if (!has_text(e))
+		return NULL;
+	v = mk_elem_new(a, "vcard", NS_4);
+	property_to_4(a, v, e);
+	return mk_elem_first(v);
+}
+
+/* What both formats can say of a property of either one, as text. n 0: nothing. */
+static struct mk_str key_of(struct mk_arena *a, const struct mk_elem *e)
+{
+	struct mk_elem *temp = mk_elem_new(a, "vCard", NS_TEMP);
+
+	if (!mk_elem_is(e, NULL, NS_4))
+		e = counterpart(a, e);
+	if (e != NULL)
+		property_to_temp(temp, e);
+	e = mk_elem_first(temp) != NULL ? counterpart(a, mk_elem_first(temp)) : NULL;
+	return e != NULL ? mk_elem_write(a, e) : MK_STR_NONE;
+}
+
+struct entry { struct mk_map_item item; const struct mk_elem *property; };
+
+static void index_add(struct mk_arena *a, struct mk_map *m, struct mk_str key, const struct mk_elem *e)
+{
+	struct entry *entry;
+
+	if (key.n == 0 || mk_map_get(m, key) != NULL)
+		return;
+	entry = mk_arena_alloc(a, sizeof *entry);
+	entry->property = e;
+	mk_map_add(m, &entry->item, key);
+}
+
+static const struct mk_elem *first(const struct mk_elem *vcard)
+{
+	return vcard != NULL ? mk_elem_first(vcard) : NULL;
+}
+
+/* The properties of a vCard of either format (or NULL) by their keys; for mk_map_fini. */
+static struct mk_map index_of(struct mk_arena *a, const struct mk_elem *vcard)
+{
+	struct mk_map m = { 0 };
+
+	for (const struct mk_elem *e = first(vcard); e != NULL; e = mk_elem_next(e))
+		index_add(a, &m, key_of(a, e), e);
+	return m;
+}
+
+static bool has(const struct mk_map *m, struct mk_str key)
+{
+	return key.n != 0 && mk_map_get(m, key) != NULL;
+}
+
+/* ---- whole vCards ---------------------------------------------------------------- */
+
+struct mk_elem *convert_to_4(struct mk_arena *a, const struct mk_elem *temp)
+{
+	struct mk_elem *v = mk_elem_new(a, "vcard", NS_4);
+
+	for (const struct mk_elem *e = mk_elem_first(temp); e != NULL; e = mk_elem_next(e))
+		if (has_text(e))
+			property_to_4(a, v, e);
+	return v;
+}
+
+/* A new value replaces these (RFC 6350 6), and is added beside the others. */
+static bool is_single(const struct mk_elem *p)
+{
+	static const char *const single[] = { "fn", "n", "bday", "uid", "rev", "prodid" };
+
+	for (size_t k = 0; k < sizeof single / sizeof *single; k++)
+		if (mk_elem_is(p, single[k], NULL))
+			return true;
+	return false;
+}
+
+struct mk_elem *convert_changes(struct mk_arena *a, const struct mk_elem *four, const struct mk_elem *before,
+	const struct mk_elem *temp)
+{
+	struct mk_map was = index_of(a, before), is = index_of(a, temp), there = index_of(a, four);
+	struct mk_map replaced = { 0 };
+	struct mk_elem *v = mk_elem_new(a, "vcard", NS_4), *added = mk_elem_new(a, "vcard", NS_4);
+	bool has_changed = false;
+
+	for (const struct mk_elem *e = mk_elem_first(temp); e != NULL; e = mk_elem_next(e)) {
+		struct mk_str key = key_of(a, e);
+		if (key.n != 0 && !has(&was, key) && !has(&there, key))
+			property_to_4(a, added, e);
+	}
+	for (const struct mk_elem *p = mk_elem_first(added); p != NULL; p = mk_elem_next(p))
+		if (is_single(p))
+			index_add(a, &replaced, mk_strz(mk_elem_name(p)), p);
+	for (const struct mk_elem *p = mk_elem_first(four); p != NULL; p = mk_elem_next(p)) {
+		struct mk_str key = key_of(a, p);
+		if (!has(&is, key) && (has(&was, key) || has(&replaced, mk_strz(mk_elem_name(p)))))
+			has_changed = true;
+		else
+			mk_elem_add_copy(v, p);
+	}
+	for (const struct mk_elem *p = mk_elem_first(added); p != NULL; p = mk_elem_next(p))
+		mk_elem_add_copy(v, p);
+	mk_map_fini(&was);
+	mk_map_fini(&is);
+	mk_map_fini(&there);
+	mk_map_fini(&replaced);
+	return has_changed || mk_elem_first(added) != NULL ? v : NULL;
 }
 
 struct mk_elem *convert_to_temp(struct mk_arena *a, const struct mk_elem *four,
 	const struct mk_elem *before)
 {
-	struct mk_elem *v = mk_elem_new(a, "vCard", NS_TEMP), *e;
+	struct mk_elem *v = mk_elem_new(a, "vCard", NS_TEMP);
+	struct mk_map was = index_of(a, before);
 
-	for (const struct mk_elem *p = mk_elem_first(four); p != NULL; p = mk_elem_next(p)) {
-		if (mk_elem_is(p, "n", NULL)) {
-			parts_to_temp(mk_elem_add(v, "N", NULL), p, name);
-		} else if (mk_elem_is(p, "adr", NULL)) {
-			e = mk_elem_add(v, "ADR", NULL);
-			types_to_temp(e, p);
-			parts_to_temp(e, p, address);
-		} else if (mk_elem_is(p, "tel", NULL)) {
-			e = mk_elem_add(v, "TEL", NULL);
-			types_to_temp(e, p);
-			mk_elem_add_text(e, "NUMBER", NULL, without(value_of(p), "tel:"));
-		} else if (mk_elem_is(p, "impp", NULL)) {
-			struct mk_str uri = value_of(p), jid = without(uri, "xmpp:");
-			if (jid.n != uri.n)                    /* others are no Jabber ids      */
-				mk_elem_add_text(v, "JABBERID", NULL, jid);
-		} else if (mk_elem_is(p, "geo", NULL)) {
-			geo_to_temp(v, p);
-		} else {
-			simple_to_temp(v, p);
+	for (const struct mk_elem *p = first(four); p != NULL; p = mk_elem_next(p)) {
+		struct mk_str key = key_of(a, p);
+		struct entry *same = key.n != 0 ? MK_MAP_GET(&was, key, struct entry, item) : NULL;
+
+		if (same != NULL) {
+			mk_elem_add_copy(v, same->property);
+			mk_map_remove(&was, &same->item.node);
+		} else if (key.n != 0) {
+			property_to_temp(v, p);
 		}
 	}
-	for (const struct mk_elem *p = before != NULL ? mk_elem_first(before) : NULL; p != NULL;
-	     p = mk_elem_next(p))
-		if (is_picture(p))
-			mk_elem_adopt(v, mk_elem_copy(a, p));
+	mk_map_fini(&was);
+	for (const struct mk_elem *e = first(before); e != NULL; e = mk_elem_next(e))
+		if (counterpart(a, e) == NULL && !is_blank(e))
+			mk_elem_add_copy(v, e);
+	return v;
+}
+
+struct mk_elem *convert_without_kinds(struct mk_arena *a, const struct mk_elem *temp,
+	const struct mk_elem *four)
+{
+	struct mk_elem *v = mk_elem_new(a, "vCard", NS_TEMP);
+	struct mk_map kinds = { 0 };
+
+	for (const struct mk_elem *p = mk_elem_first(four); p != NULL; p = mk_elem_next(p))
+		index_add(a, &kinds, mk_strz(mk_elem_name(p)), p);
+	for (const struct mk_elem *e = mk_elem_first(temp); e != NULL; e = mk_elem_next(e)) {
+		const struct mk_elem *p = counterpart(a, e);
+		if (p == NULL || !has(&kinds, mk_strz(mk_elem_name(p))))
+			mk_elem_add_copy(v, e);
+	}
+	mk_map_fini(&kinds);
+	return v;
+}
+
+struct mk_elem *convert_intersect(struct mk_arena *a, const struct mk_elem *temp, const struct mk_elem *four)
+{
+	struct mk_elem *v = mk_elem_new(a, "vCard", NS_TEMP);
+	struct mk_map there = index_of(a, four);
+
+	for (const struct mk_elem *e = mk_elem_first(temp); e != NULL; e = mk_elem_next(e))
+		if (counterpart(a, e) == NULL || has(&there, key_of(a, e)))
+			mk_elem_add_copy(v, e);
+	mk_map_fini(&there);
 	return v;
 }

@@ -2,7 +2,8 @@
  * vcard4 - the same vCard for clients that know vCard 4 (XEP-0292), and for those that know XEP-0054
  *
  * vCard 4 is an item of a node in PEP. What the user changes at one place is changed at the other, in the
- * same job. Other plugins' changes, and so our own, are left alone.
+ * same job. Other plugins' changes, and so our own, are left alone. Everybody can read the vCard of
+ * XEP-0054, so it loses what the user withdraws from the vCard 4, or restricts.
  */
 #include <meerkat/plugin.h>
 #include <meerkat/svc/pubsub.h>
@@ -36,59 +37,112 @@ static bool wants(struct mk_inst *i, const struct mk_jid *service, const char *n
 	return mk_jid_local(service).n != 0 && mk_streq(node, NODE);
 }
 
-/* Everybody can read a vCard of XEP-0054. The domain is in nobody's roster: what it may read,
- * everybody may. */
-static bool is_open(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+/* The domain is in nobody's roster: what it may read, everybody may. 0, -MK_EPERM, or another error. */
+static int check_open(struct mk_inst *pi, const struct mk_pubsub_svc *svc, struct mk_store *st,
+	const struct mk_jid *user)
 {
-	struct mk_inst *pi;
-	const struct mk_pubsub_svc *svc = mk_service_get(i, "pubsub", 1, &pi);
 	struct mk_jid *domain = mk_jid_to_domain(user);
-	bool is = svc != NULL && svc->may_read(pi, st, user, NODE, domain) >= 0;
+	int r = svc->may_read(pi, st, user, NODE, domain);
 
 	mk_jid_unref(&domain);
-	return is;
+	return r;
+}
+
+/* The user's vCard 4. Its payload is NULL if there is none. */
+static int read_four(struct mk_inst *pi, const struct mk_pubsub_svc *svc, struct mk_store *st,
+	const struct mk_jid *user, struct mk_pubsub_item *out)
+{
+	int r = svc->get(pi, st, user, NODE, NULL, out);
+
+	if (r < 0 || (out->payload != NULL && !mk_elem_is(out->payload, "vcard", NS_4)))
+		out->payload = NULL;
+	return r == -MK_ENOENT ? 0 : r;
+}
+
+static int store_temp(struct mk_inst *vi, const struct mk_vcard_svc *svc, struct mk_store *st,
+	const struct mk_jid *user, const struct mk_elem *old, const struct mk_elem *temp)
+{
+	struct mk_arena *a = mk_store_arena(st);
+	bool is_same = old != NULL ? mk_str_eq(mk_elem_write(a, old), mk_elem_write(a, temp))
+		: mk_elem_first(temp) == NULL;
+
+	return is_same ? 0 : svc->set(vi, st, user, temp);
+}
+
+/* Brings the public vCard in line with the vCard 4, whose item or access model has changed. */
+static int follow_pep(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, bool is_access)
+{
+	struct mk_inst *vi, *pi;
+	const struct mk_vcard_svc *vcard = mk_service_get(i, "vcard", 1, &vi);
+	const struct mk_pubsub_svc *pubsub = mk_service_get(i, "pubsub", 1, &pi);
+	struct mk_pubsub_item four = { .size = sizeof four };
+	struct mk_arena *a = mk_store_arena(st);
+	struct mk_elem *old = NULL;
+	int r = vcard != NULL && pubsub != NULL ? vcard->get(vi, st, user, &old) : -MK_ECLOSED;
+
+	if (r < 0 && r != -MK_ENOENT)
+		return r;
+	r = read_four(pi, pubsub, st, user, &four);
+	if (r < 0 || (is_access && four.payload == NULL))
+		return r;
+	r = four.payload != NULL ? check_open(pi, pubsub, st, user) : 0;
+	if (r == 0)
+		return store_temp(vi, vcard, st, user, old, convert_to_temp(a, four.payload, old));
+	if (r != -MK_EPERM || old == NULL)
+		return r == -MK_EPERM ? 0 : r;
+	/* What an older client has stored since the restriction stays public, until it is withdrawn. */
+	return store_temp(vi, vcard, st, user, old, is_access ? convert_without_kinds(a, old, four.payload)
+		: convert_intersect(a, old, four.payload));
 }
 
 static void pep_changed(struct mk_inst *i, struct mk_store *st, enum mk_pubsub_event what,
 	const struct mk_jid *service, const char *node, const struct mk_pubsub_item *item,
 	const struct mk_jid *by)
 {
-	struct mk_inst *vi;
-	const struct mk_vcard_svc *svc = mk_service_get(i, "vcard", 1, &vi);
-	struct mk_elem *old = NULL;
-	int r;
-
 	(void)node;
-	if (what != MK_PUBSUB_PUBLISHED || item->payload == NULL ||
-	    !mk_elem_is(item->payload, "vcard", NS_4) || by == NULL ||
-	    mk_jid_is_bare(by) || svc == NULL || !is_open(i, st, service))
-		return;
-	r = svc->get(vi, st, service, &old);
-	if (r == 0 || r == -MK_ENOENT)
-		r = svc->set(vi, st, service, convert_to_temp(mk_store_arena(st), item->payload, old));
-	note(i, r, TO_TEMP, service);
+	if (what != MK_PUBSUB_PUBLISHED ||
+	    (!mk_jid_is_bare(by) && item->payload != NULL && mk_elem_is(item->payload, "vcard", NS_4)))
+		note(i, follow_pep(i, st, service, false), TO_TEMP, service);
 }
 static const struct mk_pubsub_watch_svc pubsub_watch = { sizeof pubsub_watch, wants, pep_changed };
 
+static void access_changed(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
+	const char *node)
+{
+	if (wants(i, service, node))
+		note(i, follow_pep(i, st, service, true), TO_TEMP, service);
+}
+static const struct mk_pubsub_access_watch_svc access_watch = { sizeof access_watch, access_changed };
+
 /* ---- to PEP ---------------------------------------------------------------------- */
 
-static void vcard_changed(struct mk_inst *i, struct mk_store *st, const struct mk_vcard_change *c)
+static int follow_vcard(struct mk_inst *pi, const struct mk_pubsub_svc *svc, struct mk_store *st,
+	const struct mk_vcard_change *c)
 {
 	static const struct mk_pubsub_option open[] = { { "access_model", "open" },
 		{ "persist_items", "true" }, { "max_items", "1" } };
+	struct mk_pubsub_item now = { .size = sizeof now }, item = { .size = sizeof item };
+	const struct mk_elem *before = c->size > offsetof(struct mk_vcard_change, before) ? c->before : NULL;
+	int r = read_four(pi, svc, st, c->user, &now);
+
+	if (r < 0)
+		return r;
+	item.id = now.payload != NULL ? now.id : "current";
+	item.payload = now.payload != NULL
+		? convert_changes(mk_store_arena(st), now.payload, before, c->vcard)
+		: convert_to_4(mk_store_arena(st), c->vcard);
+	return item.payload != NULL ? mk_pubsub_publish_copy(svc, pi, st, c->user, NODE, &item, open, 3) : 0;
+}
+
+static void vcard_changed(struct mk_inst *i, struct mk_store *st, const struct mk_vcard_change *c)
+{
 	struct mk_inst *pi;
 	const struct mk_pubsub_svc *svc = mk_service_get(i, "pubsub", 1, &pi);
-	struct mk_pubsub_item item = { .size = sizeof item, .id = "current" };
 	int r;
 
 	if (c->by_plugin || svc == NULL)
 		return;
-	if (c->vcard != NULL) {
-		item.payload = convert_to_4(mk_store_arena(st), c->vcard);
-		r = svc->publish(pi, st, c->user, NODE, &item, open, 3, NULL);
-	} else {
-		r = svc->remove(pi, st, c->user, NODE);
-	}
+	r = c->vcard != NULL ? follow_vcard(pi, svc, st, c) : svc->remove(pi, st, c->user, NODE);
 	note(i, r == -MK_ENOENT ? 0 : r, TO_4, c->user);
 }
 static const struct mk_vcard_watch_svc vcard_watch = { sizeof vcard_watch, vcard_changed };
@@ -99,11 +153,14 @@ static int start(struct mk_inst *i)
 {
 	int r = mk_service_offer(i, "pubsub-watch", 1, &pubsub_watch);
 
+	if (r == 0)
+		r = mk_service_offer(i, "pubsub-access-watch", 1, &access_watch);
 	return r < 0 ? r : mk_service_offer(i, "vcard-watch", 1, &vcard_watch);
 }
 
 static const char *const needs[] = { "svc:vcard/1", "svc:pubsub/1", NULL };
-static const char *const gives[] = { "svc:pubsub-watch/1", "svc:vcard-watch/1", NULL };
+static const char *const gives[] = { "svc:pubsub-watch/1", "svc:pubsub-access-watch/1",
+	"svc:vcard-watch/1", NULL };
 
 MK_PLUGIN(vcard4, "vcard4", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0", .license = "BSD-2-Clause",
 	.summary = "Converts vCards between XEP-0054 and vCard 4 (XEP-0292).", .needs = needs,

@@ -7,6 +7,7 @@ import pytest
 
 import mk
 from mk import child, name, text, to_str
+from mk.pubsub import OWNER, Node, items
 
 DATA, METADATA = "urn:xmpp:avatar:data", "urn:xmpp:avatar:metadata"
 PUBSUB, VCARD = "http://jabber.org/protocol/pubsub", "vcard-temp"
@@ -120,3 +121,65 @@ def test_a_wrong_hash(c):
 def test_support(c):
     """Section 2."""
     assert "urn:xmpp:pep-vcard-conversion:0" in c.disco(c.bare)
+
+
+WITHDRAWALS = {
+    "restricted": lambda c, node: node.configure(c, access_model="presence"),
+    "retracted": lambda c, node: node.retract(c, sha1(PNG)),
+    "purged": lambda c, node: node.do(c, "purge", xmlns=OWNER),
+    "deleted": lambda c, node: node.do(c, "delete", xmlns=OWNER),
+}
+
+
+@pytest.mark.parametrize("node", [DATA, METADATA])
+@pytest.mark.parametrize("how", WITHDRAWALS)
+def test_a_withdrawn_picture_leaves_the_vcard(c, node, how):
+    put_vcard(c, "<FN>Juliet</FN>")
+    publish_picture(c, PNG)
+    ok(WITHDRAWALS[how](c, Node(c.bare, node)))
+    assert [name(e) for e in c.iq("get", "<vCard xmlns='%s'/>" % VCARD)[0]] == ["FN"]
+    if how == "restricted":
+        assert last_item(c, METADATA).get("id") == last_item(c, DATA).get("id") == sha1(PNG)
+        ok(Node(c.bare, node).configure(c, access_model="open"))
+        assert photo(c) == ("image/png", PNG)
+
+
+def test_a_picture_that_cannot_be_copied_replaces_the_old_one(c):
+    publish_picture(c, PNG)
+    publish(c, METADATA, sha1(JPEG), "<metadata xmlns='%s'><info bytes='9' id='%s' type='image/jpeg' "
+            "url='https://example.org/a.jpg'/></metadata>" % (METADATA, sha1(JPEG)))
+    assert photo(c) is None and last_item(c, METADATA).get("id") == sha1(JPEG)
+
+
+def test_an_older_client_makes_its_picture_public(c):
+    publish_picture(c, PNG, access="presence")
+    put_vcard(c, photo_of(JPEG))
+    assert photo(c)[1] == JPEG and last_item(c, METADATA).get("id") == sha1(JPEG)
+    publish_picture(c, JPEG, access="presence")
+    assert photo(c)[1] == JPEG
+    publish_picture(c, PNG, access="presence")
+    assert photo(c) is None
+
+
+def test_a_picture_that_leaves_the_vcard_leaves_no_data(c):
+    put_vcard(c, photo_of(JPEG))
+    put_vcard(c, "")
+    assert items(ok(Node(c.bare, DATA).items(c))) == []
+
+
+@pytest.mark.parametrize("data, type_", [
+    (b"BM bitmap", "image/x"), (b"RIFF....WEBPVP8 ", "image/webp"), (b"RIFF....AVI ", "image/x"),
+    (PNG + bytes(170000), "image/png")], ids=["bitmap", "webp", "riff", "large"])
+def test_types_and_sizes(c, data, type_):
+    """3.2."""
+    put_vcard(c, photo_of(data))
+    info = last_item(c, METADATA)[0][0]
+    assert (info.get("type"), info.get("bytes")) == (type_, str(len(data)))
+    assert base64.b64decode(last_item(c, DATA)[0].text) == data
+
+
+def test_pep_shows_no_replaced_picture_when_the_quota_is_used_up(start_plugin, online):
+    c, = online(start_plugin("pubsub", quota="4KB"), 1)
+    put_vcard(c, photo_of(PNG))
+    put_vcard(c, photo_of(JPEG + bytes(5000)))
+    assert photo(c)[1].startswith(JPEG) and len(last_item(c, METADATA)[0]) == 0
