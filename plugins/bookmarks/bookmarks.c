@@ -4,6 +4,9 @@
  * There are three places: items of a node in PEP (XEP-0402), one item of another node (XEP-0048), and
  * private storage (XEP-0048 1.0). What a client changes at one of them is changed at the others, in the
  * same job. Other plugins' changes, and so our own, are left alone: they would go in circles.
+ *
+ * Only the change is copied. The places can differ, for example after an import, and a room that a client
+ * could not see is not one that it has removed.
  */
 #include <meerkat/auth.h>
 #include <meerkat/plugin.h>
@@ -35,6 +38,8 @@ struct work {
 	const struct mk_jid *user;
 	struct bookmark *b;            /* those of XEP-0402                     */
 	uint32_t n, size;
+	const struct mk_elem *in_private, *in_pep;     /* <storage/>, or NULL   */
+	const char *pep_id;            /* of the item that holds in_pep         */
 	int err;                       /* the first one                         */
 };
 
@@ -57,8 +62,31 @@ static bool add(void *arg, const struct mk_pubsub_item *item)
 		if (w->n != 0)
 			memcpy(w->b, old, w->n * sizeof *old);
 	}
-	w->b[w->n++] = (struct bookmark){ item->id, item->payload };
+	w->b[w->n++] = (struct bookmark){ convert_key(mk_store_arena(w->st), item->id), item->payload,
+		item->id };
 	return true;
+}
+
+static void read_items(struct work *w)
+{
+	w->n = w->size = 0;            /* add() makes a new array               */
+	noted(w, w->pubsub->items(w->pubsub_inst, w->st, w->user, NS_NEW, 0, add, w));
+}
+
+/* The two copies of <storage/>; a missing one stays NULL. */
+static void read_storages(struct work *w)
+{
+	struct mk_pubsub_item item = { .size = sizeof item };
+	struct mk_elem *e = NULL;
+
+	if (w->private != NULL)
+		noted(w, w->private->get(w->private_inst, w->st, w->user, "storage", NS_OLD, &e));
+	w->in_private = e;
+	noted(w, w->pubsub->get(w->pubsub_inst, w->st, w->user, NS_OLD, NULL, &item));
+	if (item.payload != NULL && mk_elem_is(item.payload, "storage", NS_OLD)) {
+		w->in_pep = item.payload;
+		w->pep_id = item.id;
+	}
 }
 
 /* false: a service is missing, or storage. */
@@ -69,7 +97,8 @@ static bool begin(struct work *w, struct mk_inst *i, struct mk_store *st, const 
 	w->private = mk_service_get(i, "private", 1, &w->private_inst);
 	if (w->pubsub == NULL)
 		return false;
-	noted(w, w->pubsub->items(w->pubsub_inst, st, user, NS_NEW, 0, add, w));
+	read_items(w);
+	read_storages(w);
 	return w->err == 0;
 }
 
@@ -82,35 +111,6 @@ static int end(struct work *w)
 	return w->err;
 }
 
-/* ---- old places ----------------------------------------------------------------------------------- */
-
-static void put_private(struct work *w, const struct mk_elem *storage)
-{
-	if (w->private != NULL)
-		noted(w, w->private->set(w->private_inst, w->st, w->user, storage));
-}
-
-static void put_item(struct work *w, const struct mk_elem *storage)
-{
-	const struct mk_pubsub_item item = { .size = sizeof item, .id = "current", .payload = storage };
-
-	noted(w, w->pubsub->publish(w->pubsub_inst, w->st, w->user, NS_OLD, &item, one, 3, NULL));
-}
-
-/* The <storage/> that clients see now, for the web pages in it. */
-static const struct mk_elem *old_storage(struct work *w)
-{
-	struct mk_pubsub_item item = { .size = sizeof item };
-	struct mk_elem *e = NULL;
-
-	if (w->private != NULL &&
-	    w->private->get(w->private_inst, w->st, w->user, "storage", NS_OLD, &e) == 0)
-		return e;
-	return w->pubsub->get(w->pubsub_inst, w->st, w->user, NS_OLD, NULL, &item) == 0 ? item.payload : NULL;
-}
-
-/* ---- from the old to the new ------------------------------------------------------------------------ */
-
 static const struct bookmark *find(const struct work *w, const char *room)
 {
 	for (uint32_t k = 0; k < w->n; k++)
@@ -119,39 +119,140 @@ static const struct bookmark *find(const struct work *w, const char *room)
 	return NULL;
 }
 
-static void publish(struct work *w, const struct mk_elem *old, const char *room)
-{
-	const struct bookmark *b = find(w, room);
-	struct mk_elem *e = convert_new(mk_store_arena(w->st), old, b != NULL ? b->conference : NULL);
-	const struct mk_pubsub_item item = { .size = sizeof item, .id = room, .payload = e };
+/* ---- old places ----------------------------------------------------------------------------------- */
 
-	if (b == NULL || !convert_same(b->conference, e))
-		noted(w, w->pubsub->publish(w->pubsub_inst, w->st, w->user, NS_NEW, &item, many, 4, NULL));
-}
-
-static bool has_room(struct mk_arena *a, const struct mk_elem *storage, const char *room)
-{
-	for (const struct mk_elem *c = mk_elem_first(storage); c != NULL; c = mk_elem_next(c))
-		if (mk_elem_is(c, "conference", NS_OLD) && mk_streq(convert_room(a, c), room))
-			return true;
-	return false;
-}
-
-static void replace_all(struct work *w, const struct mk_elem *storage)
+static bool is_stored(struct work *w, const struct mk_elem *stored, const struct mk_elem *storage)
 {
 	struct mk_arena *a = mk_store_arena(w->st);
 
-	for (const struct mk_elem *c = mk_elem_first(storage); c != NULL; c = mk_elem_next(c)) {
-		const char *room = mk_elem_is(c, "conference", NS_OLD) ? convert_room(a, c) : NULL;
-		if (room != NULL)
-			publish(w, c, room);
-	}
-	for (uint32_t k = 0; k < w->n; k++)
-		if (!has_room(a, storage, w->b[k].room))
-			noted(w, w->pubsub->retract(w->pubsub_inst, w->st, w->user, NS_NEW, w->b[k].room,
-				true));
+	return stored != NULL && mk_str_eq(mk_elem_write(a, stored), mk_elem_write(a, storage));
 }
 
+/* Adds the items of XEP-0402 that s lacks, and writes it to those old places that differ. Ends s. */
+static void write_storage(struct work *w, struct storage *s)
+{
+	const struct mk_pubsub_item item = { .size = sizeof item, .payload = s->elem,
+		.id = w->pep_id != NULL ? w->pep_id : "current" };
+
+	for (uint32_t k = w->n; k-- > 0;)
+		if (storage_find(s, w->b[k].room) == NULL)
+			storage_set(s, &w->b[k]);
+	if (w->private != NULL && !is_stored(w, w->in_private, s->elem))
+		noted(w, w->private->set(w->private_inst, w->st, w->user, s->elem));
+	if (!is_stored(w, w->in_pep, s->elem))
+		noted(w, mk_pubsub_publish_copy(w->pubsub, w->pubsub_inst, w->st, w->user, NS_OLD, &item,
+			one, 3));
+	storage_fini(s);
+}
+
+/* Adds the rooms that only the other old place (or NULL) has, unless the client has seen them. */
+static void add_unseen(struct work *w, struct storage *s, const struct mk_elem *other,
+	const struct storage *seen)
+{
+	for (const struct mk_elem *c = other != NULL ? mk_elem_first(other) : NULL; c != NULL;
+	     c = mk_elem_next(c)) {
+		const char *room = mk_elem_is(c, "conference", NS_OLD) ? convert_room(s->arena, c) : NULL;
+		if (room != NULL && storage_find(s, room) == NULL && find(w, room) == NULL &&
+		    (seen == NULL || storage_find(seen, room) == NULL))
+			storage_add(s, c);
+	}
+}
+
+/* Begins s with what both old places have. */
+static void merge_storages(struct work *w, struct storage *s)
+{
+	storage_init(s, mk_store_arena(w->st), w->in_private != NULL ? w->in_private : w->in_pep);
+	add_unseen(w, s, w->in_pep, NULL);
+}
+
+/* ---- from the old to the new ------------------------------------------------------------------------ */
+
+/* Returns whether it has added an item. */
+static bool publish(struct work *w, const struct mk_elem *old, const char *room, bool updates)
+{
+	const struct bookmark *b = find(w, room);
+	struct mk_pubsub_item item = { .size = sizeof item, .id = b != NULL ? b->id : room };
+	int err;
+
+	if (b != NULL && (!updates || convert_same(b->conference, old)))
+		return false;
+	item.payload = convert_new(mk_store_arena(w->st), old, b != NULL ? b->conference : NULL);
+	err = w->pubsub->publish(w->pubsub_inst, w->st, w->user, NS_NEW, &item, many, 4, NULL);
+	noted(w, err);
+	return b == NULL && err == 0;
+}
+
+/* Publishes the rooms of s, and reads the items again. Returns whether the node has dropped any for them. */
+static bool publish_rooms(struct work *w, const struct storage *s, bool updates)
+{
+	uint32_t expected = w->n;
+
+	for (const struct mk_elem *c = mk_elem_first(s->elem); c != NULL; c = mk_elem_next(c)) {
+		const char *room = mk_elem_is(c, "conference", NS_OLD) ? convert_room(s->arena, c) : NULL;
+		if (room != NULL && storage_find(s, room) == c)
+			expected += publish(w, c, room, updates);
+	}
+	read_items(w);
+	return w->n < expected;
+}
+
+/* updates: also rooms that have an item. If the node is too small, it is enlarged and the items restored. */
+static void publish_all(struct work *w, const struct storage *s, bool updates)
+{
+	static const struct mk_pubsub_option unlimited = { "max_items", "max" };
+	const struct work before = *w;
+
+	if (!publish_rooms(w, s, updates))
+		return;
+	noted(w, w->pubsub->configure(w->pubsub_inst, w->st, w->user, NS_NEW, &unlimited, 1));
+	for (uint32_t k = 0; k < before.n; k++) {
+		const struct mk_pubsub_item item = { .size = sizeof item, .id = before.b[k].id,
+			.payload = before.b[k].conference };
+		if (find(w, before.b[k].room) == NULL)
+			noted(w, w->pubsub->publish(w->pubsub_inst, w->st, w->user, NS_NEW, &item, many, 4,
+				NULL));
+	}
+	read_items(w);
+	if (publish_rooms(w, s, updates))
+		noted(w, -MK_ELIMIT);
+}
+
+/* A client has replaced `before` by `storage` at one old place. other: the copy at the other one. */
+static void storage_replaced(struct work *w, const struct mk_elem *storage, const struct mk_elem *before,
+	const struct mk_elem *other)
+{
+	struct storage s, seen;
+	uint32_t kept = 0;
+
+	storage_init(&s, mk_store_arena(w->st), storage);
+	storage_init(&seen, s.arena, before);
+	add_unseen(w, &s, other, before != other ? &seen : NULL);
+	for (uint32_t k = 0; k < w->n; k++) {
+		if (storage_find(&s, w->b[k].room) == NULL && storage_find(&seen, w->b[k].room) != NULL)
+			noted(w, w->pubsub->retract(w->pubsub_inst, w->st, w->user, NS_NEW, w->b[k].id,
+				true));
+		else
+			w->b[kept++] = w->b[k];
+	}
+	w->n = kept;
+	storage_fini(&seen);
+	publish_all(w, &s, true);
+	write_storage(w, &s);
+}
+
+static void private_replaced(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_elem *e, const struct mk_elem *before)
+{
+	struct work w;
+
+	if (!mk_elem_is(e, "storage", NS_OLD))
+		return;
+	if (begin(&w, i, st, user))
+		storage_replaced(&w, e, before, w.in_pep);
+	end(&w);
+}
+
+/* For a `private` that is older than 1.61: the copy in PEP stands for what was replaced. */
 static void private_changed(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_elem *e)
 {
@@ -159,15 +260,36 @@ static void private_changed(struct mk_inst *i, struct mk_store *st, const struct
 
 	if (!mk_elem_is(e, "storage", NS_OLD))
 		return;
-	if (begin(&w, i, st, user)) {
-		replace_all(&w, e);
-		put_item(&w, e);
-	}
+	if (begin(&w, i, st, user))
+		storage_replaced(&w, e, w.in_pep, w.in_pep);
 	end(&w);
 }
-static const struct mk_private_watch_svc private_watch = { sizeof private_watch, private_changed };
+static const struct mk_private_watch_svc private_watch = { sizeof private_watch, private_changed,
+	private_replaced };
 
 /* ---- changes in PEP ------------------------------------------------------------------------------------ */
+
+/* A client has changed the node of XEP-0402. */
+static void items_changed(struct work *w, enum mk_pubsub_event what, const struct mk_pubsub_item *item)
+{
+	struct storage s;
+	const char *room;
+	const struct bookmark *b;
+
+	merge_storages(w, &s);
+	room = item != NULL ? convert_key(s.arena, item->id) : NULL;
+	b = what == MK_PUBSUB_PUBLISHED ? find(w, room) : NULL;
+	if (b != NULL)
+		storage_set(&s, b);
+	else
+		storage_remove(&s, room);
+	write_storage(w, &s);
+}
+
+static bool is_first(const struct mk_pubsub_item *item)
+{
+	return item->size > offsetof(struct mk_pubsub_item, is_first) && item->is_first;
+}
 
 static bool wants(struct mk_inst *i, const struct mk_jid *service, const char *node)
 {
@@ -180,7 +302,6 @@ static void pep_changed(struct mk_inst *i, struct mk_store *st, enum mk_pubsub_e
 	const struct mk_jid *by)
 {
 	bool is_old = mk_streq(node, NS_OLD);
-	struct mk_elem *storage;
 	struct work w;
 
 	/* Only what a client does. If the old item goes, its rooms stay. */
@@ -191,32 +312,27 @@ static void pep_changed(struct mk_inst *i, struct mk_store *st, enum mk_pubsub_e
 		end(&w);
 		return;
 	}
-	if (is_old) {
-		replace_all(&w, item->payload);
-		put_private(&w, item->payload);
-	} else {
-		storage = convert_storage(mk_store_arena(st), w.b, w.n, old_storage(&w));
-		put_private(&w, storage);
-		put_item(&w, storage);
-	}
+	/* The previous item is gone, but private storage has its copy. */
+	if (is_old)
+		storage_replaced(&w, item->payload, is_first(item) ? NULL : w.in_private, w.in_private);
+	else
+		items_changed(&w, what, item);
 	end(&w);
 }
 static const struct mk_pubsub_watch_svc pubsub_watch = { sizeof pubsub_watch, wants, pep_changed };
 
 /* ---- those of another server ------------------------------------------------------------------- */
 
-/* What new clients look for, made of what old ones have stored. Rooms that only the new place has stay. */
+/* Gives each of the three places the rooms that only the others have. */
 static void convert_all(struct work *w)
 {
-	const struct mk_elem *storage = old_storage(w);
+	struct storage s;
 
-	for (const struct mk_elem *e = storage != NULL ? mk_elem_first(storage) : NULL; e != NULL;
-	     e = mk_elem_next(e)) {
-		const char *room = mk_elem_is(e, "conference", NS_OLD)
-			? convert_room(mk_store_arena(w->st), e) : NULL;
-		if (room != NULL && find(w, room) == NULL)
-			publish(w, e, room);
-	}
+	if (w->n == 0 && w->in_private == NULL && w->in_pep == NULL)
+		return;
+	merge_storages(w, &s);
+	publish_all(w, &s, false);
+	write_storage(w, &s);
 }
 
 static int imported(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, struct mk_portable *p)

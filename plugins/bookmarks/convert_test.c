@@ -76,17 +76,27 @@ static void test_what_is_the_same(void **state)
 		"name='The Play&apos;s the Thing'><nick>Puck</nick></conference>")));
 }
 
-static void test_all_in_one(void **state)
+static void test_edits_leave_the_rest_of_the_storage(void **state)
 {
-	struct bookmark b = { "theplay@conference.shakespeare.lit", convert_new(arena, xml(OLD), NULL) };
+	struct bookmark b = { .room = "theplay@conference.shakespeare.lit",
+		.conference = convert_new(arena, xml(OLD), NULL) };
+	struct storage s;
 
 	(void)state;
-	is(convert_storage(arena, &b, 1, xml("<storage xmlns='storage:bookmarks'>"
-			"<conference jid='gone@conference.shakespeare.lit'/>"
-			"<url name='Works' url='http://the-tech.mit.edu/Shakespeare/'/></storage>")),
-		"<storage xmlns='storage:bookmarks'><conference jid='theplay@conference.shakespeare.lit' "
-		"name='The Play&apos;s the Thing' autojoin='true'><nick>JC</nick></conference>"
-		"<url name='Works' url='http://the-tech.mit.edu/Shakespeare/'/></storage>");
+	storage_init(&s, arena, xml("<storage xmlns='storage:bookmarks'>"
+		"<conference jid='Gone@conference.shakespeare.lit'/><conference jid='irc.shakespeare.lit'/>"
+		"<conference jid='ThePlay@conference.shakespeare.lit' minimize='1'><print>all</print>"
+		"<password>x</password></conference><url url='http://x.example/'/></storage>"));
+	storage_remove(&s, "gone@conference.shakespeare.lit");
+	storage_set(&s, &b);
+	is(s.elem, "<storage xmlns='storage:bookmarks'><conference jid='irc.shakespeare.lit'/>"
+		"<conference jid='ThePlay@conference.shakespeare.lit' minimize='1' "
+		"name='The Play&apos;s the Thing' autojoin='true'><nick>JC</nick><print>all</print>"
+		"</conference><url url='http://x.example/'/></storage>");
+	storage_remove(&s, NULL);
+	assert_null(storage_find(&s, b.room));
+	is(s.elem, "<storage xmlns='storage:bookmarks'><url url='http://x.example/'/></storage>");
+	storage_fini(&s);
 }
 
 int main(void)
@@ -95,7 +105,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_from_old_to_new, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_extensions_stay, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_what_is_the_same, setup, teardown),
-		cmocka_unit_test_setup_teardown(test_all_in_one, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_edits_leave_the_rest_of_the_storage, setup, teardown),
 	};
 	return cmocka_run_group_tests_name("bookmarks/convert", tests, NULL, NULL);
 }

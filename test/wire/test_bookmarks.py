@@ -4,6 +4,7 @@ import pytest
 
 import mk
 from mk import child, children, name, text, to_str
+from mk.pubsub import Node
 
 NEW, OLD, PRIVATE = "urn:xmpp:bookmarks:1", "storage:bookmarks", "jabber:iq:private"
 PUBSUB = "http://jabber.org/protocol/pubsub"
@@ -126,3 +127,57 @@ def test_what_was_stored_without_the_plugin(make_server, connect):
     s.restart()
     s.ctl("bookmarks", "convert", a.jid)
     assert set(items(connect(a, server=s), NEW)) == {PLAY}
+
+
+ORCHARD, TOMB = "orchard@conference.shakespeare.lit", "tomb@conference.shakespeare.lit"
+
+
+def test_what_older_clients_add_to_a_room_stays(c):
+    store(c, "<conference jid='%s' minimize='1'><print_status>all</print_status></conference>"
+          "<conference jid='irc.shakespeare.lit'/>" % PLAY)
+    publish(c, NEW, PLAY, CONFERENCE)
+    for storage in (private(c), items(c, OLD)["current"]):
+        play, gateway = storage
+        assert (play.get("minimize"), text(play, "print_status"), text(play, "nick")) == ("1", "all", "JC")
+        assert gateway.get("jid") == "irc.shakespeare.lit"
+
+
+def test_an_id_in_capitals_is_the_same_room(c):
+    publish(c, NEW, PLAY.upper(), CONFERENCE)
+    store(c, "<conference jid='%s' name='Renamed'/>" % PLAY)
+    new, = items(c, NEW).values()
+    assert new.get("name") == "Renamed" and child(new, "extensions", NEW) is not None
+    store(c, "")
+    assert items(c, NEW) == {}
+
+
+def test_a_small_node_loses_no_room(c):
+    ok(Node(c.bare, NEW).publish(c, PLAY, CONFERENCE, max_items=2))
+    store(c, "".join("<conference jid='%s'/>" % room for room in (PLAY, ORCHARD, TOMB)))
+    assert set(items(c, NEW)) == {PLAY, ORCHARD, TOMB}
+    assert child(items(c, NEW)[PLAY], "extensions", NEW) is not None
+
+
+@mk.without("bookmarks", why="the three places have to differ first")
+def test_a_client_removes_no_room_that_it_could_not_see(make_server, connect):
+    s = make_server()
+    places = {
+        "new": lambda c, room: publish(c, NEW, room, "<conference xmlns='%s'/>" % NEW),
+        "private": lambda c, room: store(c, "<conference jid='%s'/>" % room),
+        "item": lambda c, room: publish(c, OLD, "current", "<storage xmlns='%s'><conference jid='%s'/>"
+                                        "</storage>" % (OLD, room))}
+    cases = [(s.account(), first, then) for first in places for then in places if first != then]
+    for account, first, _ in cases:
+        places[first](connect(account, server=s), PLAY)
+    imported = s.account()                     # has the room at two places
+    for place in ("new", "private"):
+        places[place](connect(imported, server=s), PLAY)
+    cases.append((imported, "both", "item"))
+    s.config["host_types"]["people"]["plugins"]["bookmarks"] = {}
+    s.restart()
+    for account, first, then in cases:
+        c = connect(account, server=s)
+        places[then](c, ORCHARD)
+        for storage in (private(c), items(c, OLD)["current"]):
+            assert set(rooms(storage)) == {PLAY, ORCHARD}, (first, then)
+        assert then == "new" or set(items(c, NEW)) == {PLAY, ORCHARD}, (first, then)
