@@ -47,6 +47,9 @@ static const struct mk_json *told_member(const struct scope *s, const char *name
 		const struct gql_value *as = value_named(t->step->args, "as");
 		size_t n = as != NULL ? as->text.n : 0;
 
+		/* A further page is asked for with the arguments of the first. */
+		if (t->cursor != NULL)
+			continue;
 		/* What a row lacks, its list's first row does not have for it. */
 		if (s->row != NULL && as == NULL && t->rows.n != 0)
 			continue;
