@@ -13,6 +13,8 @@ static const struct mk_conf_item items[] = {
 		"Serve privacy lists (XEP-0016), too."),
 	MK_CONF_I(struct blocking_conf, max_items, "1000", "1..10000",
 		"Largest number of items in all lists of a user."),
+	MK_CONF_I(struct blocking_conf, max_reports, "1000", "0..",
+		"Reports of abuse that are kept of one user. 0: no limit."),
 	MK_CONF_MS(struct blocking_conf, keep_reports, "90d", "1h..",
 		"How long reports of abuse are kept."),
 	{ 0 }

@@ -18,7 +18,7 @@
 #include "document.h"
 #include "rules.h"
 
-struct blocking_conf { bool privacy_lists; int64_t max_items, keep_reports; };
+struct blocking_conf { bool privacy_lists; int64_t max_items, max_reports, keep_reports; };
 
 enum blocking_metric { STOPPED_IN, STOPPED_OUT, LOADS, CHANGES, REPORTS };
 
@@ -96,6 +96,7 @@ struct change {
 	const char *const *active;
 	uint32_t active_n;
 	/* What came of it. */
+	uint32_t refused_reports;
 	uint16_t error;
 	uint64_t mark;
 	struct lists *before, *after;
@@ -120,9 +121,11 @@ int portable_start(struct mk_inst *i);
 
 extern const struct mk_table report_table;
 extern const struct mk_command *const report_commands[];
-/* Those among the items of a <block/>; in a job. */
-void reports_keep(struct mk_inst *i, struct mk_store *st, const struct mk_jid *reporter,
+/* Those among the items of a <block/>; in a job. Returns how many were beyond the user's quota. */
+uint32_t reports_keep(struct mk_inst *i, struct mk_store *st, const struct mk_jid *reporter,
 	const struct mk_elem *block);
+/* The request r has succeeded, so a message tells its sender of reports that were not stored. */
+void reports_refuse(struct mk_inst *i, struct mk_iq_req *r);
 int report_start(struct mk_inst *i);
 
 #endif

@@ -154,7 +154,7 @@ static int work(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 		err = lists_make(i, st, c->account, after, &c->after);
 	find_pushes(c, before, after);
 	if (mk_elem_is(c->request, "block", NS_BLOCKING))
-		reports_keep(i, st, c->account, c->request);
+		c->refused_reports = reports_keep(i, st, c->account, c->request);
 	return err;
 }
 
@@ -276,6 +276,8 @@ static void done(struct mk_inst *i, struct mk_iq_req *r, int err)
 	} else {
 		mk_metric_add(i, CHANGES, 1);
 		memory_put(i, e, c->account, &c->after, c->mark);
+		if (c->refused_reports != 0)
+			reports_refuse(i, r);
 		mk_iq_result(r, NULL);
 		if (e != NULL)
 			tell(i, e, c, after);

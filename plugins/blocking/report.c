@@ -6,11 +6,14 @@
  */
 #include "blocking.h"
 
+#include <meerkat/quota.h>
+
 #define NS_REPORTING "urn:xmpp:reporting:1"
 #define NS_SID       "urn:xmpp:sid:0"
 #define TEXT_MAX     4096
 #define MESSAGES_MAX 100
-#define SHOWN_MAX    1000
+#define SHOWN        1000
+#define SHOWN_MAX    10000
 #define HOUR_MS      (60 * 60 * 1000)
 
 static const struct mk_column columns[] = {
@@ -71,17 +74,61 @@ static void keep(struct mk_inst *i, struct mk_store *st, const struct mk_jid *re
 		mk_log(i, MK_WARN, "a report of abuse could not be stored", NULL);
 }
 
-void reports_keep(struct mk_inst *i, struct mk_store *st, const struct mk_jid *reporter,
+static int measure(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+	struct mk_quota_amount *out)
+{
+	const struct mk_value partition = mk_text(mk_jid_domain(account));
+	const struct mk_value equals[C_COUNT] = { [C_REPORTER] = mk_text(mk_jid_bare(account)) };
+	const struct mk_range all = { .size = sizeof all, .equals = equals };
+	uint64_t n = 0;
+	enum mk_store_status s = mk_count_rows(st, &report_table, &partition, &all, &n);
+
+	(void)i;
+	out->count = (int64_t)n;
+	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
+}
+
+static const struct mk_quota quota = { .size = sizeof quota, .name = "reports", .what = "reports of abuse",
+	.count_setting = "max_reports", .measure = measure };
+
+uint32_t reports_keep(struct mk_inst *i, struct mk_store *st, const struct mk_jid *reporter,
 	const struct mk_elem *block)
 {
+	struct mk_quota_amount used = { -1, -1 };
+	uint32_t refused = 0;
+
 	for (const struct mk_elem *c = mk_elem_first(block); c != NULL; c = mk_elem_next(c)) {
 		const struct mk_elem *report = mk_elem_child(c, "report", NS_REPORTING);
 		struct mk_jid *about = NULL;
-		if (report != NULL && mk_elem_attr(report, "reason") != NULL &&
-		    mk_jid_parsez(mk_elem_attr(c, "jid"), &about) == 0)
+
+		if (report == NULL || mk_elem_attr(report, "reason") == NULL ||
+		    mk_jid_parsez(mk_elem_attr(c, "jid"), &about) < 0)
+			continue;
+		if (used.count < 0)
+			measure(i, st, reporter, &used);
+		if (mk_quota_fits(i, &quota, used, 1, 0) == 0)
 			keep(i, st, reporter, about, report);
+		else
+			refused++;
+		used.count++;
 		mk_jid_unref(&about);
 	}
+	return refused;
+}
+
+void reports_refuse(struct mk_inst *i, struct mk_iq_req *r)
+{
+	struct mk_stanza *s;
+	struct mk_jid *server;
+	char text[MK_QUOTA_TEXT];
+
+	if (mk_jid_make(MK_STR_NONE, mk_jid_domain(mk_iq_from(r)), MK_STR_NONE, &server) < 0)
+		return;
+	s = mk_stanza_new(MK_MESSAGE, "headline", server, mk_iq_from(r));
+	mk_elem_add_text(mk_stanza_root(s), "body", NULL, mk_strz(mk_arena_printf(mk_iq_arena(r),
+		"The block is in force, but your report was not stored. %s", mk_quota_text(i, &quota, text))));
+	mk_send(&s);
+	mk_jid_unref(&server);
 }
 
 /* ---- the end of their time ------------------------------------------------------------------- */
@@ -97,6 +144,8 @@ int report_start(struct mk_inst *i)
 {
 	int r = mk_cluster_every(i, HOUR_MS, expire);
 
+	if (r == 0)
+		r = mk_quota_add(i, &quota);
 	return r < 0 ? r : mk_disco_feature(i, MK_DISCO_HOST, NS_REPORTING);
 }
 
@@ -110,6 +159,7 @@ static void show(struct mk_cmd *c, struct mk_store *st, const struct mk_value *v
 
 	mk_time_format(time, mk_uid_time(v[C_ID].as.i));
 	mk_cmd_row(c);
+	mk_cmd_str(c, "id", mk_arena_printf(mk_store_arena(st), "%lld", (long long)v[C_ID].as.i));
 	mk_cmd_str(c, "time", time);
 	for (int k = C_REPORTER; k < C_COUNT; k++) {
 		struct mk_str s = mk_value_str(&v[k]);
@@ -121,11 +171,20 @@ static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *about = mk_cmd_arg_jid(c, "about");
 	struct mk_value partition = mk_textz(mk_cmd_arg(c, "domain")), equals[C_COUNT] = { { 0 } };
-	struct mk_range newest = { .size = sizeof newest, .backward = true, .limit = SHOWN_MAX };
+	struct mk_range newest = { .size = sizeof newest, .backward = true };
+	const char *after = mk_cmd_arg(c, "after");
+	int64_t limit = mk_cmd_arg_int(c, "limit", SHOWN);
+	struct mk_value cursor = mk_int(0);
 	struct mk_rows rows = { NULL, 0, false };
 	enum mk_store_status s;
 
 	(void)i;
+	if (limit < 1 || limit > SHOWN_MAX)
+		return mk_cmd_fail(c, -MK_EINVAL, "the limit must be from 1 to %d", SHOWN_MAX);
+	if (after != NULL && mk_parse_int(mk_strz(after), 0, INT64_MAX, &cursor.as.i) < 0)
+		return mk_cmd_fail(c, -MK_EINVAL, "'after' must be the id of a report");
+	newest.limit = (uint32_t)limit;
+	newest.before = after != NULL ? &cursor : NULL;
 	if (about != NULL) {
 		equals[C_ABOUT] = mk_textz(mk_jid_full(about));
 		newest.equals = equals;
@@ -135,16 +194,21 @@ static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		return mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer");
 	for (uint32_t k = 0; k < rows.n; k++)
 		show(c, st, rows.row[k].v);
+	if (rows.more)
+		mk_cmd_more(c, mk_arena_printf(mk_store_arena(st), "%lld",
+			(long long)rows.row[rows.n - 1].v[C_ID].as.i));
 	return 0;
 }
 
 static const struct mk_arg list_args[] = {
 	{ "domain", MK_ARG_DOMAIN, false, "the domain of those who reported" },
-	{ "about", MK_ARG_JID | MK_ARG_ANYBODY, true, "only reports about this address" }, { 0 }
+	{ "about", MK_ARG_JID | MK_ARG_ANYBODY, true, "only reports about this address" },
+	{ "after", MK_ARG_TEXT, true, "begin after the report with this id" },
+	{ "limit", MK_ARG_INT, true, "the largest number of reports (1000)" }, { 0 }
 };
 static const struct mk_command command_list = { .size = sizeof command_list,
 	.name = "blocking reports",
 	.rest = "GET /domains/{domain}/reports", .who = MK_CMD_FOR_DOMAIN,
-	.doc = "Lists the newest reports of abuse, at most 1000.",
+	.doc = "Lists reports of abuse, the newest first.",
 	.args = list_args, .run = run_list };
 const struct mk_command *const report_commands[] = { &command_list, NULL };
