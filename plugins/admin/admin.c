@@ -117,7 +117,20 @@ int admin_failed(const struct mk_adhoc *h, struct mk_adhoc_call *c, const struct
 	return h->fail(c, error, text_of(answer, "error"));
 }
 
+void admin_note_more(const struct mk_adhoc *h, struct mk_adhoc_call *c, const char *command,
+	const struct mk_json *answer)
+{
+	if (!mk_json_bool(mk_json_get(answer, "more"), false))
+		return;
+	h->note(c, MK_ADHOC_WARN, *text_of(answer, "next") == '\0'
+		? "The list is not whole. Raise the limit to get more."
+		: mk_arena_printf(h->arena(c), "The list is not whole. For the next page, choose \"Any other "
+			"command\", then \"%s\", and set \"after\" to %s", command, text_of(answer, "next")));
+}
+
 /* ---- the use cases --------------------------------------------------------------------------- */
+
+enum { LISTED = 15000 };               /* addresses in one answer               */
 
 struct field { const char *var, *type, *label; };
 /* An argument of the command: from a field, or, NULL, the domain. */
@@ -131,6 +144,7 @@ struct use {
 	struct arg arg[2];
 	/* For each account that the form names. */
 	bool is_for_each;
+	bool has_pages;                /* the command takes `limit`             */
 	struct shown shown;
 	/* Or something else is made of it. */
 	void (*show)(const struct mk_adhoc *h, struct mk_adhoc_call *c, struct mk_elem *x);
@@ -185,14 +199,15 @@ EACH(end_user_session, "End sessions", "The users can log in again. With a resou
 EACH(get_roster, "Show contacts", "The contacts of users.", "roster list", "user", .show = show_roster);
 EACH(last_login, "Show who was here last", "When users logged in, or went offline.", "last login", "user",
 	.shown = { "lastlogin", "Last here", "time" });
-#define SHOW(id, label, var, words, key)                                       \
+#define SHOW(id, label, var, words, key, ...)                                  \
 	static const struct use id = { .command = (words), .arg = { { "domain", NULL } }, \
-		.shown = { var, label, key } }
+		.shown = { var, label, key }, __VA_ARGS__ }
 SHOW(registered_num, "The number of accounts", "registeredusersnum", "account count", "count");
 SHOW(online_num, "The number of sessions", "onlineusersnum", "session count", "count");
-SHOW(registered_list, "All accounts", "registereduserjids", "account list", "jid");
+SHOW(registered_list, "All accounts", "registereduserjids", "account list", "jid",
+	.has_pages = true);
 SHOW(disabled_list, "Disabled accounts", "disableduserjids", "account suspended", "jid");
-SHOW(online_list, "Sessions", "onlineuserjids", "session list", "jid");
+SHOW(online_list, "Sessions", "onlineuserjids", "session list", "jid", .has_pages = true);
 #define WORDS(id, heading, what, var, words)                                   \
 	static const struct use id = { .title = (heading), .instructions = (what), \
 		.field = { { var, "text-multi", "The words" } }, .command = (words),       \
@@ -230,6 +245,8 @@ static struct mk_json *args_of(const struct use *u, const struct mk_adhoc *h, st
 	for (const struct arg *a = u->arg; a < u->arg + 2 && a->name != NULL; a++)
 		mk_json_put(o, a->name, mk_json_new_text(a->var == NULL ? mk_jid_domain(h->to(c))
 			: u->is_for_each ? h->value(c, a->var, n) : admin_lines(h, c, a->var)));
+	if (u->has_pages)
+		mk_json_put(o, "limit", mk_json_new_int(LISTED));
 	return o;
 }
 
@@ -287,6 +304,7 @@ static int run(const struct use *u, struct mk_inst *i, const struct mk_adhoc *h,
 		return h->ask(c, admin_of(i, h, c), u->command, args_of(u, h, c, n));
 	if (u->shown.var != NULL || u->show != NULL)
 		show(u, h, c);
+	admin_note_more(h, c, u->command, answer);
 	return 0;
 }
 

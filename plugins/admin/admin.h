@@ -11,6 +11,9 @@ const struct mk_jid *admin_of(struct mk_inst *i, const struct mk_adhoc *h, struc
 /* All values of a field, joined by line ends. */
 struct mk_str admin_lines(const struct mk_adhoc *h, struct mk_adhoc_call *c, const char *var);
 /* The command of the server failed: an error that fits. Returns what run() returns. */
+/* Tells the administrator if the answer's list is not whole, and how to go on. */
+void admin_note_more(const struct mk_adhoc *h, struct mk_adhoc_call *c, const char *command,
+	const struct mk_json *answer);
 int admin_failed(const struct mk_adhoc *h, struct mk_adhoc_call *c, const struct mk_json *answer);
 
 /* any.c: any command of meerkatctl, by a form that its table makes. */

@@ -184,5 +184,6 @@ int run_any(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_call *c
 	if (!mk_json_bool(mk_json_get(answer, "ok"), false))
 		return admin_failed(h, c, answer);
 	show(h, c, answer);
+	admin_note_more(h, c, text_of(command, "name"), answer);
 	return 0;
 }

@@ -174,8 +174,10 @@ static void add_old(void *arg, struct mk_arena *a, const struct mk_value *v)
 	struct search *s = arg;
 	struct old *o;
 
-	if (s->left == 0)
+	if (s->left <= 0) {
+		s->left = -1;          /* there are more                        */
 		return;
+	}
 	o = mk_arena_alloc(a, sizeof *o);
 	if (mk_jid_parse(mk_value_str(&v[C_USER]), &o->user) < 0)
 		return;
@@ -269,6 +271,8 @@ static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		r = away(c);
 	else
 		find_online(i, mk_store_arena(st), &s);
+	if (s.left < 0)
+		mk_cmd_more(c, NULL);
 	for (struct old *o = s.first; o != NULL; o = o->next) {
 		if (r == 0 && !o->is_online)
 			r = remove_one(i, c, st, o);
