@@ -168,11 +168,15 @@ static void on_health(struct mk_inst *i, const struct mk_http *h, struct mk_http
 
 static void on_ready(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
 {
-	const char *why;
+	const char *why, *fault;
 
 	(void)i;
-	if (!mk_server_is_ready(&why))
+	if (!mk_server_is_ready(&why)) {
 		h->status(r, 503);
+	} else if ((fault = http_fault()) != NULL) {
+		h->status(r, 503);
+		why = fault;
+	}
 	h->set(r, "Content-Type", "text/plain; charset=utf-8");
 	h->set(r, "Cache-Control", "no-store");
 	h->write(r, mk_strz(why));

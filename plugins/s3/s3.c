@@ -156,7 +156,8 @@ static int post(struct mk_inst *i, struct mk_arena *a, const char *url, struct m
 	const struct mk_http_client_response **res_out)
 {
 	return ask(i, a, (struct mk_http_client_request){ .method = "POST", .url = url, .body = body,
-		.content_type = body.n != 0 ? "application/xml" : "application/octet-stream" }, NULL, res_out);
+		.content_type = body.n != 0 ? "application/xml" : "application/octet-stream" }, NULL,
+		res_out);
 }
 
 static int multipart_begin(struct mk_inst *i, struct multipart *m)
@@ -172,7 +173,8 @@ static int multipart_begin(struct mk_inst *i, struct multipart *m)
 	if (id == NULL)
 		return unreadable(i, m->url, "it has no UploadId");
 	m->id = escape(m->arena, id, "");
-	m->parts = mk_elem_new(m->arena, "CompleteMultipartUpload", "http://s3.amazonaws.com/doc/2006-03-01/");
+	m->parts = mk_elem_new(m->arena, "CompleteMultipartUpload",
+		"http://s3.amazonaws.com/doc/2006-03-01/");
 	return 0;
 }
 

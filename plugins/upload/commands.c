@@ -33,8 +33,8 @@ static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	int64_t id;
 	int r;
 
-	if (path == NULL || upload_path_read(a, upload_secret(), path + strlen(UPLOAD_PATH), &domain, &id,
-	    &name) < 0)
+	if (path == NULL || upload_path_read(a, upload_secret(),
+	    upload_unescape(a, mk_strz(path + strlen(UPLOAD_PATH)), '+'), &domain, &id, &name) < 0)
 		return mk_cmd_fail(c, -MK_EINVAL, "this is no address of an uploaded file");
 	r = upload_remove(i, st, domain, id);
 	if (r == -MK_ENOENT)

@@ -2,14 +2,21 @@
  * upload/get.c - a file goes out
  *
  * Jobs read it piece by piece; the next one when the client has taken the last. If another node of
- * the cluster has the bytes, it is asked for each piece instead. All but the jobs runs on the
+ * the cluster has the bytes, it is asked for each piece instead. A store outside is read in
+ * larger pieces, as each request to it takes time and may cost money. All but the jobs runs on the
  * connection's worker.
  */
 #include "upload.h"
 
+#include <stdatomic.h>
 #include <stdio.h>
 
 #define FAR_MS 20000                   /* for a piece from another node     */
+#define READ_AHEAD (INT64_C(8) << 20)  /* a piece from outside, at most     */
+#define READ_AHEAD_ALL (INT64_C(64) << 20)
+
+/* Bytes in the pieces of all downloads that are larger than UPLOAD_PIECE. */
+static _Atomic int64_t read_ahead;
 
 struct get {
 	struct mk_inst *inst;
@@ -22,17 +29,38 @@ struct get {
 	int node;
 	int64_t from, at, end;         /* of the bytes wanted                   */
 	enum upload_range range;
-	char *piece;                   /* UPLOAD_PIECE bytes                    */
-	size_t n;                      /* that are in it                        */
+	char *piece;
+	size_t room, n, sent;          /* its size; bytes in it; of them, sent  */
 	int status;                    /* 0: not even looked for                */
-	bool is_busy, is_lost;
+	bool is_busy, is_lost, has_begun;
 };
 
 /* ---- jobs ------------------------------------------------------------------------------ */
 
+/* Anybody can begin downloads and let them wait. So each takes at most a quarter of what is left of
+ * READ_AHEAD_ALL, and many downloads get pieces of the usual size. */
+static void piece_new(struct get *g)
+{
+	int64_t wanted = g->h->method(g->r) == MK_HTTP_HEAD ? 1 : g->end - g->at;
+	int64_t room = g->bytes.outside != NULL ? (READ_AHEAD_ALL - atomic_load(&read_ahead)) / 4 : 0;
+
+	room = room > READ_AHEAD ? READ_AHEAD : room < (int64_t)UPLOAD_PIECE ? (int64_t)UPLOAD_PIECE : room;
+	g->room = (size_t)(wanted < room ? wanted : room);
+	if (g->room > UPLOAD_PIECE)
+		atomic_fetch_add(&read_ahead, (int64_t)g->room);
+	g->piece = mk_alloc(g->room);
+}
+
+static void piece_free(struct get *g)
+{
+	if (g->room > UPLOAD_PIECE)
+		atomic_fetch_sub(&read_ahead, (int64_t)g->room);
+	mk_free(g->piece);
+}
+
 static size_t piece_max(const struct get *g)
 {
-	return g->end - g->at < (int64_t)UPLOAD_PIECE ? (size_t)(g->end - g->at) : UPLOAD_PIECE;
+	return g->end - g->at < (int64_t)g->room ? (size_t)(g->end - g->at) : g->room;
 }
 
 static void read_piece(struct mk_inst *i, struct mk_store *st, void *data)
@@ -40,7 +68,7 @@ static void read_piece(struct mk_inst *i, struct mk_store *st, void *data)
 	struct get *g = data;
 
 	(void)st;
-	g->n = upload_read(i, &g->bytes, g->piece, piece_max(g), g->at);
+	upload_read(i, &g->bytes, g->piece, piece_max(g), g->at, &g->n);
 }
 
 static bool is_here(const struct get *g)
@@ -61,6 +89,50 @@ static bool is_named(void *arg, int node)
 	return n->node == MK_CLUSTER_NONE;
 }
 
+/* The file has a row but no bytes: the folder or the store has lost it, or was not restored. */
+static void missing(struct get *g)
+{
+	mk_log(g->inst, MK_ERROR, "an uploaded file is missing", "domain=%s user=%s file=%016llx", g->domain,
+		g->file.user, (unsigned long long)g->id);
+	g->status = 404;
+}
+
+/* Neither our folder nor the store outside has the file, but the node that received it may. */
+static void find_node(struct get *g, bool has_store)
+{
+	struct named n = { g->file.node, MK_CLUSTER_NONE };
+	char here[MK_CLUSTER_NAME];
+
+	mk_cluster_name(MK_CLUSTER_HERE, here);
+	mk_cluster_each(is_named, &n);
+	g->node = n.node;
+	if (g->node != MK_CLUSTER_NONE)
+		return;
+	if (has_store || *here == '\0' || strcmp(here, g->file.node) == 0) {
+		missing(g);
+		return;
+	}
+	mk_log(g->inst, MK_WARN, "the node that has an uploaded file is away", "node=%s file=%016llx",
+		g->file.node, (unsigned long long)g->id);
+	g->status = 503;
+}
+
+/* Reads the first piece, or finds the node that has it. */
+static void open_file(struct get *g)
+{
+	int r = upload_open(g->inst, g->h->arena(g->r), g->domain, g->file.user, g->id, &g->bytes);
+
+	piece_new(g);
+	if (r == 0)
+		r = upload_read(g->inst, &g->bytes, g->piece, piece_max(g), g->at, &g->n);
+	if (r == -MK_ENOENT) {
+		find_node(g, g->bytes.outside != NULL);
+		upload_close(&g->bytes);
+	} else if (r < 0) {
+		g->status = 503;
+	}
+}
+
 /* Where the file is, and which part of it is wanted. */
 static void look(struct mk_inst *i, struct mk_store *st, void *data)
 {
@@ -70,6 +142,7 @@ static void look(struct mk_inst *i, struct mk_store *st, void *data)
 	char own[24];
 	int r = upload_find(st, g->h->arena(g->r), g->domain, g->id, &g->file);
 
+	(void)i;
 	if (r == 0 && (!g->file.is_whole ||
 	    (g->file.expires_ms != 0 && g->file.expires_ms <= mk_wall_ms())))
 		r = -MK_ENOENT;
@@ -88,21 +161,8 @@ static void look(struct mk_inst *i, struct mk_store *st, void *data)
 	g->status = g->range == UPLOAD_PART ? 206 : g->range == UPLOAD_OUTSIDE ? 416 : 200;
 	g->at = g->from;
 	g->end += g->from;
-	if (g->h->method(g->r) == MK_HTTP_HEAD || g->status == 416)
-		return;
-	g->piece = mk_alloc(UPLOAD_PIECE);
-	r = upload_open(i, g->h->arena(g->r), g->domain, g->file.user, g->id, &g->bytes);
-	if (r == 0) {
-		read_piece(i, st, g);
-		if (g->n == 0)
-			g->status = 503;
-	} else {
-		struct named n = { g->file.node, MK_CLUSTER_NONE };
-		mk_cluster_each(is_named, &n);
-		g->node = n.node;
-		if (r != -MK_ENOENT || g->node == MK_CLUSTER_NONE)
-			g->status = 503;
-	}
+	if (g->status != 416)
+		open_file(g);
 }
 
 /* ---- the answer --------------------------------------------------------------------------- */
@@ -114,24 +174,29 @@ static void end(struct get *g)
 
 	mk_metric_add(g->inst, DOWNLOADED_BYTES, g->at - g->from);
 	upload_close(&g->bytes);
-	mk_free(g->piece);
+	piece_free(g);
 	mk_free(g);
 	h->answer(r);
 }
 
 static void next(struct get *g);
+static void respond(struct get *g);
 
 /* A piece has come; none: the file is shorter than it was, or its node is gone. */
 static void push(struct get *g)
 {
-	bool takes;
+	bool takes = true;
 
 	if (g->is_lost || g->n == 0) {
 		end(g);
 		return;
 	}
-	g->at += (int64_t)g->n;
-	takes = g->h->send(g->r, (struct mk_str){ g->piece, g->n });
+	while (takes && g->sent < g->n) {
+		size_t n = g->n - g->sent < UPLOAD_PIECE ? g->n - g->sent : UPLOAD_PIECE;
+		takes = g->h->send(g->r, (struct mk_str){ g->piece + g->sent, n });
+		g->sent += n;
+		g->at += (int64_t)n;
+	}
 	if (g->at == g->end)
 		end(g);
 	else if (takes)
@@ -158,29 +223,38 @@ static void has_come(struct mk_inst *i, const struct mk_cluster_reply *replies, 
 		if (g->n != 0)
 			memcpy(g->piece, replies->bytes.p, g->n);
 	}
-	if (g->n == 0)
+	if (replies != NULL && n == 1 && replies->err == -MK_ENOENT) {
+		missing(g);
+	} else if (g->n == 0) {
 		mk_log(i, MK_WARN, "another node did not send a part of an upload", "node=%s", g->file.node);
-	push(g);
+		g->status = 503;
+	}
+	if (g->has_begun)
+		push(g);
+	else
+		respond(g);
 }
 
 static void next(struct get *g)
 {
 	g->is_busy = true;
-	g->n = 0;
+	g->n = g->sent = 0;
 	if (is_here(g)) {
 		mk_job(g->inst, read_piece, has_read, g);
 		return;
 	}
 	struct mk_jid *owner;
 	struct mk_arena *a = mk_turn_arena();
-	if (mk_jid_parsez(mk_arena_printf(a, "%s@%s", g->file.user, g->domain), &owner) < 0) {
-		g->is_busy = false;
-		push(g);
+	bool is_account = *g->file.user != '\0' && *g->file.user != UPLOAD_COMPONENT;
+	const char *address = is_account ? mk_arena_printf(a, "%s@%s", g->file.user, g->domain) : g->domain;
+	if (mk_jid_parsez(address, &owner) < 0) {
+		has_come(g->inst, NULL, 0, g);
 		return;
 	}
+	size_t max = piece_max(g) < UPLOAD_PIECE ? piece_max(g) : UPLOAD_PIECE;
 	const struct mk_cluster_msg m = { .size = sizeof m, .version = 1, .name = "read", .node = g->node,
-		.about = owner, .bytes = mk_strz(mk_arena_printf(a, "%lld %lld %zu", (long long)g->id,
-			(long long)g->at, piece_max(g))) };
+		.about = owner, .bytes = mk_strz(mk_arena_printf(a, "%lld %lld %zu%s", (long long)g->id,
+			(long long)g->at, max, is_account ? "" : g->file.user)) };
 	mk_cluster_ask(g->inst, &m, FAR_MS, has_come, g);
 	mk_jid_unref(&owner);
 }
@@ -208,39 +282,49 @@ static void describe(struct get *g)
 				(long long)g->end - 1, (long long)g->file.size));
 	if (g->status == 416)
 		return;
-	h->set(r, "Content-Type", g->file.type);
+	h->set(r, "Content-Type", upload_type_field(a, g->file.type));
 	h->set(r, "Content-Disposition", mk_arena_printf(a, "%s; filename*=UTF-8''%s",
 		upload_type_is_shown(g->file.type) ? "inline" : "attachment",
 		upload_escape(a, g->file.name)));
 }
 
-static void found(struct mk_inst *i, void *data)
+/* The first piece is here, if there is to be one. */
+static void respond(struct get *g)
 {
-	struct get *g = data;
 	const struct mk_http *h = g->h;
 
-	g->is_busy = false;
-	if (g->status == 0)
-		g->status = 503;               /* the plugin stops                  */
 	h->status(g->r, g->status);
 	if (g->status == 404 || g->status == 503) {
 		h->set(g->r, "Cache-Control", "no-store");
 		end(g);
 		return;
 	}
-	mk_metric_add(i, DOWNLOADED, 1);
+	mk_metric_add(g->inst, DOWNLOADED, 1);
 	describe(g);
 	if (g->status == 304 || g->status == 416) {
 		end(g);
 		return;
 	}
 	h->begin(g->r, g->end - g->from);
+	g->has_begun = true;
 	if (h->method(g->r) == MK_HTTP_HEAD)
 		end(g);
-	else if (is_here(g))
-		push(g);
 	else
+		push(g);
+}
+
+static void found(struct mk_inst *i, void *data)
+{
+	struct get *g = data;
+
+	(void)i;
+	g->is_busy = false;
+	if (g->status == 0)
+		g->status = 503;               /* the plugin stops                  */
+	if ((g->status == 200 || g->status == 206) && !is_here(g))
 		next(g);
+	else
+		respond(g);
 }
 
 /* ---- what http calls -------------------------------------------------------------------------- */
@@ -250,7 +334,11 @@ static void on_sent(struct mk_inst *i, const struct mk_http *h, struct mk_http_r
 	struct get *g = *h->own(r);
 
 	(void)i;
-	if (!g->is_busy)
+	if (g->is_busy)
+		return;
+	if (g->sent < g->n)
+		push(g);
+	else
 		next(g);
 }
 
@@ -291,6 +379,7 @@ void upload_get(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *
 struct far {
 	struct mk_cluster_question *question;
 	struct mk_jid *owner;
+	char *component;               /* the user, if owner is only its domain */
 	int64_t id, at, n;
 };
 
@@ -298,19 +387,18 @@ static void far_read(struct mk_inst *i, struct mk_store *st, void *data)
 {
 	struct far *f = data;
 	struct mk_arena *a = mk_store_arena(st);
-	struct mk_str domain = mk_jid_domain(f->owner), user = mk_jid_local(f->owner);
+	struct mk_str domain = mk_jid_domain(f->owner);
+	struct mk_str user = f->component != NULL ? mk_strz(f->component) : mk_jid_local(f->owner);
 	char *p = mk_alloc((size_t)f->n + 1);
 	struct upload_bytes b = UPLOAD_NOWHERE;
+	size_t n = 0;
 	int r = upload_open(i, a, mk_arena_strndup(a, domain.p, domain.n),
-		mk_arena_strndup(a, user.p, user.n), f->id, &b);
+		user.n != 0 ? mk_arena_strndup(a, user.p, user.n) : "", f->id, &b);
 
-	if (r == 0) {
-		size_t n = upload_read(i, &b, p, (size_t)f->n, f->at);
-		upload_close(&b);
-		mk_cluster_answer(&f->question, 0, (struct mk_str){ p, n });
-	} else {
-		mk_cluster_answer(&f->question, r, MK_STR_NONE);
-	}
+	if (r == 0)
+		r = upload_read(i, &b, p, (size_t)f->n, f->at, &n);
+	upload_close(&b);
+	mk_cluster_answer(&f->question, r, r == 0 ? (struct mk_str){ p, n } : MK_STR_NONE);
 	mk_free(p);
 }
 
@@ -322,6 +410,7 @@ static void far_done(struct mk_inst *i, void *data)
 	if (f->question != NULL)
 		mk_cluster_answer(&f->question, -MK_ECLOSED, MK_STR_NONE);
 	mk_jid_unref(&f->owner);
+	mk_free(f->component);
 	mk_free(f);
 }
 
@@ -341,17 +430,23 @@ static void on_read(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk
 	struct mk_cluster_question *q)
 {
 	struct far f = { .question = q }, *job;
+	/* The user of a component's file follows the numbers. */
+	const char *component = m->bytes.n != 0 ? memchr(m->bytes.p, UPLOAD_COMPONENT, m->bytes.n) : NULL;
+	struct mk_str numbers = { m->bytes.p,
+		component != NULL ? (size_t)(component - m->bytes.p) : m->bytes.n };
 
 	(void)e;
 	if (q == NULL)
 		return;
-	if (m->about == NULL || m->bytes.n == 0 || !far_parse(m->bytes, &f)) {
+	if (m->about == NULL || numbers.n == 0 || !far_parse(numbers, &f)) {
 		mk_cluster_answer(&q, -MK_EINVAL, MK_STR_NONE);
 		return;
 	}
 	job = mk_alloc(sizeof *job);
 	*job = f;
 	job->owner = mk_jid_ref(m->about);
+	if (component != NULL)
+		job->component = mk_strndup(component, m->bytes.n - numbers.n);
 	mk_job(i, far_read, far_done, job);
 }
 

@@ -74,21 +74,20 @@ const char *upload_escape(struct mk_arena *a, const char *text)
 
 static unsigned digit(char c)
 {
-	static const char hex[] = "0123456789ABCDEF";
+	static const char hex[] = "0123456789ABCDEFabcdef";
 	const char *at = c != '\0' ? strchr(hex, c) : NULL;
 
-	return at != NULL ? (unsigned)(at - hex) : 16;
+	return at == NULL ? 16 : (unsigned)(at - hex) - (c >= 'a' ? 6 : 0);
 }
 
-/* What upload_escape wrote. */
-static const char *unescape(struct mk_arena *a, struct mk_str s)
+const char *upload_unescape(struct mk_arena *a, struct mk_str s, char plus)
 {
 	char *out = mk_arena_alloc(a, s.n + 1), *at = out;
 
 	for (size_t i = 0; i < s.n; i++) {
 		unsigned high = s.p[i] == '%' && i + 2 < s.n ? digit(s.p[i + 1]) : 16;
 		unsigned low = high < 16 ? digit(s.p[i + 2]) : 16;
-		*at++ = low < 16 ? (char)(high << 4 | low) : s.p[i];
+		*at++ = low < 16 ? (char)(high << 4 | low) : s.p[i] == '+' ? plus : s.p[i];
 		i += low < 16 ? 2 : 0;
 	}
 	return out;
@@ -96,28 +95,34 @@ static const char *unescape(struct mk_arena *a, struct mk_str s)
 
 /* ---- slots ------------------------------------------------------------------------------- */
 
-#define SIGNED_BY "&signature="
-
-static const char *slot_text(struct mk_arena *a, const char *path, struct mk_str query)
+static const char *slot_query(struct mk_arena *a, const struct upload_slot *s)
 {
-	return mk_arena_printf(a, "slot\n%s\n%.*s", path, (int)query.n, query.p);
+	return mk_arena_printf(a, "size=%lld&until=%lld&expires=%lld&user=%s&type=%s", (long long)s->size,
+		(long long)s->until_ms, (long long)s->expires_ms, upload_escape(a, s->user),
+		upload_escape(a, s->type));
+}
+
+/* The values are signed, not the client's spelling of them: HTTP libraries rewrite the escapes. */
+static void slot_sign(struct mk_arena *a, const uint8_t secret[UPLOAD_SECRET], const struct upload_slot *s,
+	char out[SIGNATURE + 1])
+{
+	char key[UPLOAD_KEY];
+
+	upload_key_write(secret, s->domain, s->id, key);
+	sign(secret, mk_arena_printf(a, "slot\n%s/%s/%s\n%s", s->domain, key, s->name, slot_query(a, s)),
+		out);
 }
 
 const char *upload_slot_write(struct mk_arena *a, const uint8_t secret[UPLOAD_SECRET],
 	const struct upload_slot *s)
 {
-	char key[UPLOAD_KEY], signature[SIGNATURE + 1];
-	const char *query = mk_arena_printf(a, "size=%lld&until=%lld&expires=%lld&user=%s&type=%s",
-		(long long)s->size, (long long)s->until_ms, (long long)s->expires_ms,
-		upload_escape(a, s->user), upload_escape(a, s->type));
+	char signature[SIGNATURE + 1];
 
-	upload_key_write(secret, s->domain, s->id, key);
-	sign(secret, slot_text(a, mk_arena_printf(a, "%s/%s/%s", s->domain, key, s->name),
-		mk_strz(query)), signature);
-	return mk_arena_printf(a, "%s" SIGNED_BY "%s", query, signature);
+	slot_sign(a, secret, s, signature);
+	return mk_arena_printf(a, "%s&signature=%s", slot_query(a, s), signature);
 }
 
-/* The value behind "name=" in a query that is signed, so that it has each name once. */
+/* The value behind the first "name=" in a query. */
 static struct mk_str value_of(const char *query, const char *name)
 {
 	size_t n = strlen(name);
@@ -133,24 +138,26 @@ static struct mk_str value_of(const char *query, const char *name)
 int upload_slot_read(struct mk_arena *a, const uint8_t secret[UPLOAD_SECRET], const char *path,
 	const char *query, struct upload_slot *slot_out)
 {
-	const char *behind = strstr(query, SIGNED_BY);
+	struct mk_str signature = value_of(query, "signature");
 	char right[SIGNATURE + 1];
 	struct upload_slot s;
 
-	if (behind == NULL || strlen(behind) != strlen(SIGNED_BY) + SIGNATURE ||
-	    upload_path_read(a, secret, path, &s.domain, &s.id, &s.name) < 0)
-		return -MK_EPERM;
-	sign(secret, slot_text(a, path, (struct mk_str){ query, (size_t)(behind - query) }), right);
-	if (!mk_equal_ct(right, behind + strlen(SIGNED_BY), SIGNATURE))
-		return -MK_EPERM;
-	if (mk_parse_int(value_of(query, "size"), 1, INT64_MAX, &s.size) < 0 ||
+	if (signature.n != SIGNATURE || upload_path_read(a, secret, path, &s.domain, &s.id, &s.name) < 0 ||
+	    mk_parse_int(value_of(query, "size"), 1, INT64_MAX, &s.size) < 0 ||
 	    mk_parse_int(value_of(query, "until"), 0, INT64_MAX, &s.until_ms) < 0 ||
 	    mk_parse_int(value_of(query, "expires"), 0, INT64_MAX, &s.expires_ms) < 0)
 		return -MK_EPERM;
-	s.user = unescape(a, value_of(query, "user"));
-	s.type = unescape(a, value_of(query, "type"));
-	*slot_out = s;
-	return 0;
+	/* One library writes + for %2B, another for %20. */
+	for (const char *plus = "+ "; *plus != '\0'; plus++) {
+		s.user = upload_unescape(a, value_of(query, "user"), *plus);
+		s.type = upload_unescape(a, value_of(query, "type"), *plus);
+		slot_sign(a, secret, &s, right);
+		if (mk_equal_ct(right, signature.p, SIGNATURE)) {
+			*slot_out = s;
+			return 0;
+		}
+	}
+	return -MK_EPERM;
 }
 
 /* ---- names and types ----------------------------------------------------------------------- */
@@ -172,22 +179,62 @@ const char *upload_name_clean(struct mk_arena *a, const char *name)
 	return *out == '\0' || strcmp(out, ".") == 0 || strcmp(out, "..") == 0 ? "file" : out;
 }
 
+/* Without its parameters. */
+static struct mk_str bare_type(const char *type)
+{
+	return (struct mk_str){ type, strcspn(type, "; ") };
+}
+
 bool upload_type_ok(const char *type)
 {
 	const char *slash = strchr(type, '/');
 
 	if (slash == NULL || slash == type || slash[1] == '\0' || strlen(type) > UPLOAD_TYPE_MAX)
 		return false;
-	for (const char *c = type; *c != '\0'; c++)
-		if (*c < 0x20 || *c == 0x7f || *c == ',')
+	for (const unsigned char *c = (const unsigned char *)type; *c != '\0'; c++)
+		if (*c < 0x20 || *c >= 0x7f)
 			return false;
-	return true;
+	/* Commas are for the values of parameters. */
+	return strchr(type, ',') == NULL || strcspn(type, ",\"") > strcspn(type, ";");
 }
 
-/* Without its parameters. */
-static struct mk_str bare_type(const char *type)
+/* Behind the quoted string that begins at p (RFC 9110 5.6.4), or NULL if it does not end. */
+static const char *skip_quoted(const char *p)
 {
-	return (struct mk_str){ type, strcspn(type, "; ") };
+	for (p++; *p != '"'; p++)
+		if (*p == '\0' || (*p == '\\' && *++p == '\0'))
+			return NULL;
+	return p + 1;
+}
+
+const char *upload_type_field(struct mk_arena *a, const char *type)
+{
+	const char *p = type + strcspn(type, ";"), *out = mk_arena_strndup(a, type, (size_t)(p - type));
+
+	if (strchr(type, ',') == NULL)
+		return type;
+	/* p is at the semicolon before a parameter. One that is malformed ends the field. */
+	while (*p == ';') {
+		const char *value = p + 1 + strcspn(p + 1, "=;,\""), *end, *quote;
+
+		if (*value++ != '=')
+			break;
+		end = *value == '"' ? skip_quoted(value) : value + strcspn(value, ";\"\\");
+		if (end == NULL)
+			break;
+		quote = *value != '"' && memchr(value, ',', (size_t)(end - value)) != NULL ? "\"" : "";
+		out = mk_arena_printf(a, "%s%.*s%s%.*s%s", out, (int)(value - p), p, quote,
+			(int)(end - value), value, quote);
+		p = end + strspn(end, " ");
+	}
+	return out;
+}
+
+bool upload_type_eq(const char *a, const char *b)
+{
+	size_t n = bare_type(a).n;
+
+	return n == bare_type(b).n && strncasecmp(a, b, n) == 0;
 }
 
 bool upload_type_is(const char *type, const char *const *list, uint32_t n)

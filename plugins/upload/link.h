@@ -13,11 +13,14 @@
 #define UPLOAD_SECRET 32
 #define UPLOAD_KEY 49                  /* characters, with the NUL          */
 #define UPLOAD_NAME_MAX 255
-#define UPLOAD_TYPE_MAX 127            /* RFC 6838 4.2, twice, with a slash */
+#define UPLOAD_TYPE_MAX 255            /* RFC 6838 4.2, twice, with a slash */
+
+/* Files of a component have this and its domain as their user. No localpart has it (RFC 7622 3.3.1). */
+#define UPLOAD_COMPONENT ':'
 
 struct upload_slot {
 	int64_t id;                    /* of the file: mk_uid                   */
-	const char *domain, *user;     /* whose it is                           */
+	const char *domain, *user;     /* whose it is; user "": the domain's    */
 	const char *name;
 	const char *type;              /* "" = not said                         */
 	int64_t size;
@@ -39,11 +42,18 @@ int upload_slot_read(struct mk_arena *a, const uint8_t secret[UPLOAD_SECRET], co
 
 /* text for a part of a path or a query (RFC 3986 2.1). */
 const char *upload_escape(struct mk_arena *a, const char *text);
+/* The reverse; a + becomes plus. */
+const char *upload_unescape(struct mk_arena *a, struct mk_str s, char plus);
 /* A file's name as it can stand in an address: without slashes and control characters, and with
  * its end if it is too long. */
 const char *upload_name_clean(struct mk_arena *a, const char *name);
 /* "image/png", also with parameters. */
 bool upload_type_ok(const char *type);
+/* A type that is ok, as a Content-Type. Browsers take what follows an unquoted comma for another type, so
+ * codecs=vp8,opus gets quotes. */
+const char *upload_type_field(struct mk_arena *a, const char *type);
+/* Whether type and subtype are the same. Parameters do not count: HTTP libraries rewrite and add them. */
+bool upload_type_eq(const char *a, const char *b);
 /* Whether it has a type of a list of "image/png", "video/" followed by a star. An empty list has all. */
 bool upload_type_is(const char *type, const char *const *list, uint32_t n);
 /* Whether a browser can show it without running anything that is in it. */

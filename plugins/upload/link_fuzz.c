@@ -39,7 +39,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 	assert(*name != '\0' && strlen(name) <= UPLOAD_NAME_MAX && strchr(name, '/') == NULL);
 	upload_escape(a, path);
 	if (upload_type_ok(query))
-		upload_type_is_shown(query);
+		assert(upload_type_is_shown(upload_type_field(a, query)) == upload_type_is_shown(query));
 	mk_arena_free(&a);
 	return 0;
 }

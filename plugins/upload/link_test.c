@@ -66,6 +66,51 @@ static void test_nothing_can_be_changed(void **state)
 	mk_arena_free(&a);
 }
 
+/* Slots that the previous release has given out stay valid. */
+static void test_a_slot_in_other_spellings(void **state)
+{
+	static const char *const types[] = { "image%2Fsvg%2Bxml%3B%20a%3Db", "image/svg+xml;%20a=b",
+		"image%2fsvg%2bxml%3b+a%3db" };
+	struct mk_arena *a = mk_arena_new();
+	struct upload_slot given = slot, s;
+	const char *signature;
+
+	(void)state;
+	given.type = "image/svg+xml; a=b";
+	signature = strstr(upload_slot_write(a, secret, &given), "signature=");
+	assert_string_equal(signature, "signature=91d947beff06cd4b899d7fd5ce9bc907");
+	for (size_t i = 0; i < sizeof types / sizeof *types; i++) {
+		assert_int_equal(upload_slot_read(a, secret, path_of(a, &given), mk_arena_printf(a,
+			"expires=2000&%s&size=23456&type=%s&until=1000&user=%%72omeo", signature, types[i]), &s), 0);
+		assert_string_equal(s.type, given.type);
+	}
+	mk_arena_free(&a);
+}
+
+static void test_type_parameters(void **state)
+{
+	static const struct { const char *type, *field; } sent[] = {
+		{ "video/webm; codecs=\"vp8, opus\"", "video/webm; codecs=\"vp8, opus\"" },
+		{ "video/webm;codecs=vp8,opus;a=b", "video/webm;codecs=\"vp8,opus\";a=b" },
+		{ "image/png; a=\"\\\";\" ; b=c, text/html", "image/png; a=\"\\\";\"; b=\"c, text/html\"" },
+		{ "image/png;,text/html", "image/png" },
+		{ "image/png; a=\"b\", text/html", "image/png; a=\"b\"" },
+		{ "image/png; a=\"b, text/html\\", "image/png" },
+	};
+	struct mk_arena *a = mk_arena_new();
+
+	(void)state;
+	for (size_t i = 0; i < sizeof sent / sizeof *sent; i++) {
+		assert_true(upload_type_ok(sent[i].type));
+		assert_string_equal(upload_type_field(a, sent[i].type), sent[i].field);
+	}
+	assert_false(upload_type_ok("image/png, text/html") || upload_type_ok("audio/x\"; a=\",text/html\""));
+	assert_true(upload_type_eq("audio/ogg; codecs=opus", "Audio/OGG;codecs=opus"));
+	assert_true(upload_type_eq("text/plain", "text/plain; charset=utf-8"));
+	assert_false(upload_type_eq("text/plain", "text/plainer") || upload_type_eq("text/plain", "text/html"));
+	mk_arena_free(&a);
+}
+
 static void test_names(void **state)
 {
 	struct mk_arena *a = mk_arena_new();
@@ -139,6 +184,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = { cmocka_unit_test(test_a_slot_comes_back),
 		cmocka_unit_test(test_nothing_can_be_changed), cmocka_unit_test(test_names),
+		cmocka_unit_test(test_a_slot_in_other_spellings), cmocka_unit_test(test_type_parameters),
 		cmocka_unit_test(test_types), cmocka_unit_test(test_ranges) };
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -9,7 +9,6 @@
 
 #include <errno.h>
 #include <meerkat/rights.h>
-#include <strings.h>
 #include <unistd.h>
 
 struct piece { char *p; size_t n, cap; };
@@ -74,6 +73,7 @@ static void write_out(struct mk_inst *i, struct mk_store *st, void *data)
 			continue;
 		if (n <= 0) {
 			mk_log(i, MK_ERROR, "an upload can't be written", "error=%s", strerror(errno));
+			upload_set_fault(i, UPLOAD_FOLDER_FAILS, &p->slot);
 			p->err = -MK_EIO;
 			return;
 		}
@@ -263,7 +263,7 @@ static int check(const struct mk_http *h, struct mk_http_req *r, const struct up
 		*text_out = "The slot is for a file of another size.";
 		return n > s->size ? 413 : 400;
 	}
-	if (type != NULL && *s->type != '\0' && strcasecmp(type, s->type) != 0) {
+	if (type != NULL && *s->type != '\0' && !upload_type_eq(type, s->type)) {
 		*text_out = "The slot is for a file of another type.";
 		return 415;
 	}

@@ -9,6 +9,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <meerkat/auth.h>
 #include <meerkat/backend.h>
 #include <meerkat/svc/files.h>
@@ -52,6 +53,14 @@ static int io(struct mk_inst *i, const char *what, const char *path)
 {
 	mk_log(i, MK_ERROR, what, "path=%s error=%s", path, strerror(errno));
 	return -MK_EIO;
+}
+
+static int cannot_store(struct mk_inst *i, const struct upload_slot *s, const char *what, const char *path)
+{
+	int r = io(i, what, path);
+
+	upload_set_fault(i, UPLOAD_FOLDER_FAILS, s);
+	return r;
 }
 
 /* ---- places ------------------------------------------------------------------------------- */
@@ -171,7 +180,7 @@ int upload_used(struct mk_store *st, const char *domain, const char *user, struc
 	struct mk_rows rows;
 
 	equals[F_OWNER] = mk_textz(mk_arena_printf(mk_store_arena(st), "%s@%s", user, domain));
-	memset(out, 0, sizeof *out);
+	*out = (struct upload_use){ .is_of_component = *user == UPLOAD_COMPONENT };
 	do {
 		int r = failure(mk_query(st, &upload_table, &partition, &range, &rows));
 		if (r < 0)
@@ -230,14 +239,22 @@ const struct mk_quota upload_quota = { .size = sizeof upload_quota, .name = "fil
 	.what = "uploaded files", .bytes_setting = "quota", .measure = measure_all };
 const struct mk_quota upload_day_quota = { .size = sizeof upload_day_quota, .name = "files_per_day",
 	.what = "uploads within 24 hours", .bytes_setting = "per_day", .measure = measure_day };
+/* Not registered, because no account has them. */
+static const struct mk_quota component_quota = { .size = sizeof component_quota, .name = "component_files",
+	.what = "uploaded files", .bytes_setting = "component_quota" };
+const struct mk_quota upload_component_day_quota = { .size = sizeof upload_component_day_quota,
+	.name = "component_files_per_day", .what = "uploads within 24 hours",
+	.bytes_setting = "component_per_day" };
 
 const struct mk_quota *upload_excess(struct mk_inst *i, const struct upload_use *u, int64_t size)
 {
 	const struct mk_quota_amount day = { u->day_files, u->day_bytes }, all = { u->files, u->bytes };
+	const struct mk_quota *per_day = u->is_of_component ? &upload_component_day_quota : &upload_day_quota;
+	const struct mk_quota *total = u->is_of_component ? &component_quota : &upload_quota;
 
-	if (mk_quota_fits(i, &upload_day_quota, day, 1, size) < 0)
-		return &upload_day_quota;
-	return mk_quota_fits(i, &upload_quota, all, 1, size) < 0 ? &upload_quota : NULL;
+	if (mk_quota_fits(i, per_day, day, 1, size) < 0)
+		return per_day;
+	return mk_quota_fits(i, total, all, 1, size) < 0 ? total : NULL;
 }
 
 /* ---- a file comes ----------------------------------------------------------------------------------- */
@@ -250,7 +267,7 @@ int upload_create(struct mk_inst *i, struct mk_store *st, const struct upload_sl
 	int fd, r;
 
 	if (!make_folders(i, a, s->domain, s->user))
-		return io(i, "a folder for uploads can't be made", part);
+		return cannot_store(i, s, "a folder for uploads can't be made", part);
 	/* The row first: who has it may write. */
 	r = write_row(st, s, false, MK_NEW);
 	if (r < 0)
@@ -266,7 +283,7 @@ int upload_create(struct mk_inst *i, struct mk_store *st, const struct upload_sl
 	if (r == 0 && fd < 0 && errno == ENOENT && make_folders(i, a, s->domain, s->user))
 		fd = open(part, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0640);
 	if (r == 0 && fd < 0)
-		r = io(i, "an upload can't be written", part);
+		r = cannot_store(i, s, "an upload can't be written", part);
 	if (r < 0)
 		delete_row(st, s->domain, s->id);
 	else
@@ -297,12 +314,14 @@ static int keep(struct mk_inst *i, struct mk_arena *a, const struct upload_slot 
 			(unsigned long long)s->id), fd, s->size);
 		if (r == 0)
 			unlink(part);
+		upload_set_fault(i, r == 0 ? UPLOAD_WORKS : UPLOAD_STORE_FAILS, s);
 		return r;
 	}
 	if (fdatasync(fd) < 0)
-		return io(i, "an upload can't be written", part);
+		return cannot_store(i, s, "an upload can't be written", part);
 	if (rename(part, path) < 0 || !sync_folder(folder_of(i, a, s->domain, s->user)))
-		return io(i, "an upload can't get its name", path);
+		return cannot_store(i, s, "an upload can't get its name", path);
+	upload_set_fault(i, UPLOAD_WORKS, s);
 	return 0;
 }
 
@@ -329,6 +348,43 @@ void upload_abandon(struct mk_inst *i, struct mk_store *st, const struct upload_
 	delete_row(st, s->domain, s->id);
 }
 
+/* ---- whether files can come -------------------------------------------------------------------------- */
+
+/* What a crash leaves of it has no row, so upload_clean removes it. */
+void upload_probe(struct mk_inst *i, struct mk_arena *a, const char *domain, const char *user)
+{
+	static const char block[4096];
+	const struct upload_slot s = { .id = mk_uid(), .domain = domain, .user = user, .size = sizeof block };
+	const char *path = path_of(i, a, domain, user, s.id), *part = mk_arena_printf(a, "%s.part", path);
+	int fd = make_folders(i, a, domain, user) ? open(part, O_RDWR | O_CREAT | O_CLOEXEC, 0640) : -1;
+	struct mk_inst *giver;
+	const struct mk_files_svc *files = outside(i, &giver);
+
+	if (fd < 0 || write(fd, block, sizeof block) != (ssize_t)sizeof block)
+		cannot_store(i, &s, "an upload can't be written", part);
+	else if (keep(i, a, &s, part, fd) == 0 && files != NULL)
+		files->remove(giver, mk_arena_printf(a, "%s/%016llx", outside_of(a, domain, user),
+			(unsigned long long)s.id));
+	if (fd >= 0)
+		close(fd);
+	unlink(part);
+	unlink(path);
+}
+
+void upload_check_folder(struct mk_inst *i)
+{
+	struct mk_arena *a = mk_arena_new();
+	const char *path = root(i, a);
+
+	/* The first upload makes a missing folder. */
+	if (access(mk_arena_printf(a, "%s/.", path), W_OK) == 0 ||
+	    (errno == ENOENT && access(dirname(mk_arena_strdup(a, path)), W_OK | X_OK) == 0))
+		upload_set_fault(i, UPLOAD_WORKS, NULL);
+	else
+		cannot_store(i, NULL, "the folder for uploads can't be used", path);
+	mk_arena_free(&a);
+}
+
 /* ---- a file is read, or goes ------------------------------------------------------------------------ */
 
 int upload_open(struct mk_inst *i, struct mk_arena *a, const char *domain, const char *user, int64_t id,
@@ -349,23 +405,31 @@ int upload_open(struct mk_inst *i, struct mk_arena *a, const char *domain, const
 	return 0;
 }
 
-size_t upload_read(struct mk_inst *i, const struct upload_bytes *b, char *p, size_t max, int64_t at)
+int upload_read(struct mk_inst *i, const struct upload_bytes *b, char *p, size_t max, int64_t at,
+	size_t *n_out)
 {
 	struct mk_inst *giver;
 	const struct mk_files_svc *files = b->outside != NULL ? outside(i, &giver) : NULL;
-	size_t n = 0;
+	ssize_t got = 0;
 
-	if (b->outside != NULL)
-		return files != NULL && files->get(giver, b->outside, at, p, max, &n) == 0 ? n : 0;
-	while (n < max) {
-		ssize_t got = pread(b->fd, p + n, max - n, at + (int64_t)n);
+	*n_out = 0;
+	if (b->outside != NULL) {
+		int r = files != NULL ? files->get(giver, b->outside, at, p, max, n_out) : -MK_EIO;
+		return r == 0 && *n_out == 0 ? -MK_EIO : r;
+	}
+	while (*n_out < max) {
+		got = pread(b->fd, p + *n_out, max - *n_out, at + (int64_t)*n_out);
 		if (got < 0 && errno == EINTR)
 			continue;
 		if (got <= 0)
 			break;
-		n += (size_t)got;
+		*n_out += (size_t)got;
 	}
-	return n;
+	if (*n_out != 0)
+		return 0;
+	mk_log(i, MK_ERROR, "an upload can't be read", "offset=%lld error=%s", (long long)at,
+		got < 0 ? strerror(errno) : "the file is shorter than it was");
+	return -MK_EIO;
 }
 
 void upload_close(struct upload_bytes *b)

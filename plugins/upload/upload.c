@@ -36,6 +36,13 @@ static const struct mk_conf_item items[] = {
 		"What an account may upload within 24 hours. 0: no limit."),
 	MK_CONF_BYTES(struct upload_conf, quota, "10GB", "0..",
 		"What an account may have on the server. 0: no limit."),
+	MK_CONF_B(struct upload_conf, components, "yes",
+		"Whether components of this server, such as gateways, get slots."),
+	MK_CONF_BYTES(struct upload_conf, component_per_day, "10GB", "0..",
+		"What a component may upload within 24 hours, for all its users. 0: no limit."),
+	MK_CONF_BYTES(struct upload_conf, component_quota, "100GB", "0..",
+		"What a component may have on the server. 0: no limit."),
+	MK_CONF_B(struct upload_conf, affects_ready, "yes", "Whether /ready says 503 while uploads fail."),
 	MK_CONF_MS(struct upload_conf, slot_timeout, "5m", "1s..1d",
 		"Time within which an upload must begin."),
 	MK_CONF_MS(struct upload_conf, keep, "30d", "0|1s..", "How long a file stays. 0: for ever."),
@@ -160,7 +167,8 @@ static int check_use(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st
 		answer(i, r, s);
 		return 0;
 	}
-	if (exceeded == &upload_day_quota && use.day_bytes != 0) {
+	if ((exceeded == &upload_day_quota || exceeded == &upload_component_day_quota) &&
+	    use.day_bytes != 0) {
 		mk_time_format(stamp, use.day_first_ms + 24 * 3600 * 1000LL);
 		retry = mk_elem_new(mk_iq_arena(r), "retry", NS);
 		mk_elem_set(retry, "stamp", stamp);
@@ -170,17 +178,32 @@ static int check_use(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st
 	return 0;
 }
 
+/* The user of a slot that `from` asks for at the service of domain; NULL: it gets none. */
+static const char *user_of(const struct upload_conf *c, struct mk_arena *a, const struct mk_jid *from,
+	struct mk_str domain)
+{
+	struct mk_str local = mk_jid_local(from), own = mk_jid_domain(from);
+
+	if (mk_str_eq(domain, own))
+		return local.n != 0 ? mk_arena_strndup(a, local.p, local.n) : NULL;
+	/* A component can make up addresses, so all of them share its quota. */
+	if (c->components && mk_domain_type(from) == NULL && mk_claim_is_here(from))
+		return mk_arena_printf(a, "%c%.*s", UPLOAD_COMPONENT, (int)own.n, own.p);
+	return NULL;
+}
+
 static enum mk_verdict on_request(struct mk_inst *i, struct mk_iq_req *r)
 {
 	const struct upload_conf *c = mk_inst_conf(i);
 	const struct mk_elem *e = mk_iq_payload(r);
 	const char *name = mk_elem_attr(e, "filename"), *type = mk_elem_attr(e, "content-type");
-	struct mk_str domain = mk_claim_domain(mk_iq_to(r)), user = mk_jid_local(mk_iq_from(r));
+	struct mk_str domain = mk_claim_domain(mk_iq_to(r));
 	struct mk_arena *a = mk_iq_arena(r);
+	const char *user = user_of(c, a, mk_iq_from(r), domain);
 	int64_t size, max, expires;
 	struct upload_slot *s;
 
-	if (!mk_str_eq(domain, mk_jid_domain(mk_iq_from(r))) || user.n == 0)
+	if (user == NULL)
 		return refuse(i, r, MK_ERR_FORBIDDEN, NULL, "Only users of this server may upload files");
 	if (name == NULL || *name == '\0' || mk_elem_attr(e, "size") == NULL ||
 	    mk_parse_int(mk_strz(mk_elem_attr(e, "size")), 1, INT64_MAX / 4, &size) < 0)
@@ -195,10 +218,10 @@ static enum mk_verdict on_request(struct mk_inst *i, struct mk_iq_req *r)
 		return refuse(i, r, MK_ERR_NOT_ACCEPTABLE, NULL, "Files of this type are not accepted");
 	s = mk_arena_alloc(a, sizeof *s);
 	*s = (struct upload_slot){ .id = mk_uid(), .domain = mk_arena_strndup(a, domain.p, domain.n),
-		.user = mk_arena_strndup(a, user.p, user.n), .name = upload_name_clean(a, name),
+		.user = user, .name = upload_name_clean(a, name),
 		.type = type != NULL ? type : "", .size = size, .until_ms = mk_wall_ms() + c->slot_timeout,
 		.expires_ms = expires };
-	if (c->per_day == 0 && c->quota == 0) {
+	if (*user != UPLOAD_COMPONENT && c->per_day == 0 && c->quota == 0) {
 		answer(i, r, s);
 		return MK_DONE;
 	}
@@ -299,9 +322,11 @@ static int start(struct mk_inst *i)
 	    (r = mk_quota_add(i, &upload_day_quota)) < 0 ||
 	    (r = mk_job_threads(i, 4)) < 0 ||
 	    (r = mk_every(i, CLEAN_MS, clean)) < 0 ||
-	    (r = upload_far_start(i)) < 0)
+	    (r = upload_far_start(i)) < 0 ||
+	    (r = mk_service_offer(i, "http-routes", 1, &routes)) < 0)
 		return r;
-	return mk_service_offer(i, "http-routes", 1, &routes);
+	upload_fault_start(i);
+	return 0;
 }
 
 static const struct mk_table *const tables[] = { &upload_table, NULL };
@@ -310,4 +335,4 @@ static const char *const needs[] = { "http", "?svc:files/1", NULL };
 MK_PLUGIN(upload, "upload", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0",
 	.summary = "Files for messages and profiles, over HTTP (XEP-0363).", .license = "BSD-2-Clause",
 	.needs = needs, .conf = &schema, .tables = tables, .metrics = metrics,
-	.commands = upload_commands, .check = check, .start = start)
+	.commands = upload_commands, .check = check, .start = start, .stop = upload_fault_stop)

@@ -13,6 +13,8 @@ struct upload_conf {
 	const char *host, *name, *url, *dir;
 	struct mk_conf_list types;
 	int64_t max_size, max_profile, per_day, quota, slot_timeout, keep;
+	int64_t component_per_day, component_quota;
+	bool components, affects_ready;
 };
 
 enum upload_metric { SLOTS, REFUSED, UPLOADED, UPLOADED_BYTES, FAILED, DOWNLOADED, DOWNLOADED_BYTES,
@@ -56,8 +58,9 @@ struct upload_bytes { int fd; const char *outside; };
 /* -MK_ENOENT: neither this node nor the place outside has it. */
 int upload_open(struct mk_inst *i, struct mk_arena *a, const char *domain, const char *user, int64_t id,
 	struct upload_bytes *out);
-/* How many bytes there were from at on, up to max. */
-size_t upload_read(struct mk_inst *i, const struct upload_bytes *b, char *p, size_t max, int64_t at);
+/* Up to max bytes from at on, and at least one. -MK_ENOENT: the place outside lacks the file; -MK_EIO. */
+int upload_read(struct mk_inst *i, const struct upload_bytes *b, char *p, size_t max, int64_t at,
+	size_t *n_out);
 void upload_close(struct upload_bytes *b);
 /* 0, also if it is on another node, which removes the bytes later. -MK_ENOENT. */
 int upload_remove(struct mk_inst *i, struct mk_store *st, const char *domain, int64_t id);
@@ -69,15 +72,29 @@ struct upload_use {
 	int64_t bytes;                 /* of all files                          */
 	int64_t day_bytes;             /* of those of the last 24 hours         */
 	int64_t day_first_ms;          /* when the first of them came           */
+	bool is_of_component;
 };
 int upload_used(struct mk_store *st, const char *domain, const char *user, struct upload_use *out);
-extern const struct mk_quota upload_quota, upload_day_quota;
+extern const struct mk_quota upload_quota, upload_day_quota, upload_component_day_quota;
 /* The quota that size more bytes would exceed, or NULL. */
 const struct mk_quota *upload_excess(struct mk_inst *i, const struct upload_use *u, int64_t size);
 
 /* Removes what has expired, and bytes that have no row any more, of users whose hash begins with one
  * of these characters. How many files went. */
 uint32_t upload_clean(struct mk_inst *i, struct mk_store *st, const char *begins);
+
+/* Both set or clear the fault (fault.c). The first stores a small file as an upload of that user would, and
+ * removes it. The second only looks at the permissions of the folder, and may also run in start(). */
+void upload_probe(struct mk_inst *i, struct mk_arena *a, const char *domain, const char *user);
+void upload_check_folder(struct mk_inst *i);
+
+/* ---- fault.c: whether uploads fail ------------------------------------------------------------ */
+
+enum upload_fault { UPLOAD_WORKS, UPLOAD_FOLDER_FAILS, UPLOAD_STORE_FAILS };
+/* s: the upload that has shown it, or NULL. */
+void upload_set_fault(struct mk_inst *i, enum upload_fault fault, const struct upload_slot *s);
+void upload_fault_start(struct mk_inst *i);
+void upload_fault_stop(struct mk_inst *i);
 
 /* ---- put.c, get.c: requests ------------------------------------------------------------------- */
 
