@@ -3,7 +3,10 @@
  *
  * First the SRV records, then the addresses of what they name, then the TLSA records of what DNSSEC
  * has proved so far (RFC 7673 3). Without SRV records the domain itself is the only target
- * (RFC 6120 3.2.2). Runs on the thread of loop.c.
+ * (RFC 6120 3.2.2), also if no DNS server tells whether it has some (3.2.1). Runs on the thread of loop.c.
+ *
+ * Some stub resolvers, such as systemd-resolved, drop the records that prove that a name or a record does not
+ * exist. Every such answer from a signed zone looks forged then, so it can't always count as that.
  */
 #include "names.h"
 
@@ -36,6 +39,12 @@ static struct query *ask(struct lookup *l, const char *name, enum record_type ty
 	l->asked = q;
 	loop_query(q);
 	return q;
+}
+
+/* To fake that there is no SRV record gains an attacker no more than to drop the answer. */
+bool lookup_believes(const struct query *q)
+{
+	return q->lacks_proof && (q->type == RR_SRV || (q->type != RR_TLSA && q->lookup->is_by_stub));
 }
 
 /* ---- the answer -------------------------------------------------------------------- */
@@ -83,7 +92,9 @@ static void find_reason(struct lookup *l, bool is_proved)
 	bool is_missing = !has_records(l->srv[0]) && !has_records(l->srv[1]);
 
 	for (const struct query *q = l->asked; q != NULL; q = q->next) {
-		if (has_failed(q) && (failed == NULL || q->outcome == FORGED))
+		bool is_first_cause = q->type == RR_SRV && l->target[0].host == l->domain;
+		if (has_failed(q) && (failed == NULL || q->outcome == FORGED ||
+		                      (is_first_cause && failed->outcome != FORGED)))
 			failed = q;
 		is_missing &= q->type == RR_SRV || q->outcome == NO_NAME;
 	}
@@ -145,10 +156,15 @@ static unsigned add_places(struct mk_arena *a, const struct target *t, const str
 	return n;
 }
 
+static bool lacks_proof(const struct query *q) { return is_asked(q) && q->lacks_proof; }
+
 static bool is_usable(const struct target *t)
 {
 	/* What can't be checked for TLSA records might have some (RFC 7673 3.3). */
-	return t->v6->found.n + t->v4->found.n > 0 && !has_failed(t->tlsa[0]) && !has_failed(t->tlsa[1]);
+	for (int k = 0; k < 2; k++)
+		if (has_failed(t->tlsa[k]) && !(lacks_proof(t->tlsa[k]) && lacks_proof(t->probe)))
+			return false;
+	return t->v6->found.n + t->v4->found.n > 0;
 }
 
 static void tell(struct lookup *l)
@@ -175,7 +191,9 @@ static void tell(struct lookup *l)
 	memcpy(kept, place, a->n * sizeof(void *));
 	a->place = kept;
 	a->why = first->host == l->domain
-		? mk_arena_printf(arena, "%s has no SRV records; its own address counts.", l->domain)
+		? mk_arena_printf(arena, has_failed(l->srv[0]) || has_failed(l->srv[1])
+			? "The query for the SRV records of %s has failed; its own address counts."
+			: "%s has no SRV records; its own address counts.", l->domain)
 		: mk_arena_printf(arena, "%s names %s, port %u.", l->domain, first->host, first->port);
 }
 
@@ -186,20 +204,34 @@ static struct query *ask_tlsa(struct lookup *l, const char *host, uint16_t port)
 	return ask(l, mk_arena_printf(l->arena, "_%u._tcp.%s", port, host), RR_TLSA);
 }
 
+/* Whether the stub resolver drops every proof of absence, or just this one is missing. */
+static void probe_stub(struct lookup *l)
+{
+	for (unsigned k = 0; k < l->targets && l->is_by_stub; k++) {
+		struct target *t = &l->target[k];
+		if (lacks_proof(t->tlsa[0]) || lacks_proof(t->tlsa[1]))
+			t->probe = ask_tlsa(l, t->host, 0);
+	}
+	l->next = tell;
+}
+
 static void find_tlsa(struct lookup *l)
 {
+	/* Suppressing the SRV records must not get around the TLSA records of the domain itself. */
+	bool is_srv_in_doubt = has_failed(l->srv[1]) || lacks_proof(l->srv[1]);
+
 	for (unsigned k = 0; k < l->targets; k++) {
 		struct target *t = &l->target[k];
 		const struct query *proved = t->v6->found.n > 0 && t->v6->is_proved ? t->v6 :
 			t->v4->found.n > 0 && t->v4->is_proved ? t->v4 : NULL;
 
-		if (!t->is_proved || proved == NULL)
+		if (!(t->is_proved || (is_srv_in_doubt && t->host == l->domain)) || proved == NULL)
 			continue;
 		t->tlsa[0] = ask_tlsa(l, t->host, t->port);
 		if (proved->found.alias != NULL)
 			t->tlsa[1] = ask_tlsa(l, proved->found.alias, t->port);
 	}
-	l->next = tell;
+	l->next = probe_stub;
 }
 
 static void find_addresses(struct lookup *l)
@@ -217,7 +249,7 @@ static void add_targets(struct lookup *l, const struct query *q, bool is_direct)
 		const struct record *r = &q->found.v[k];
 		if (r->host[0] != '\0')
 			l->target[l->targets++] = (struct target){ r->priority, r->weight, r->port, r->host,
-				is_direct, q->is_proved, NULL, NULL, { NULL, NULL } };
+				is_direct, q->is_proved, NULL, NULL, { NULL, NULL }, NULL };
 	}
 }
 
@@ -231,6 +263,10 @@ static void find_without_srv(struct lookup *l)
 	for (size_t k = 0; k < sizeof ports / sizeof *ports; k++)
 		if (strcmp(l->service[1], ports[k].service) == 0)
 			port = ports[k].port;
+	if (port == 0 && (has_failed(l->srv[0]) || has_failed(l->srv[1]))) {
+		fail(l, l->srv[has_failed(l->srv[1])]);
+		return;
+	}
 	if (port == 0 || has_records(l->srv[1])) {
 		const struct query *q = is_asked(l->srv[1]) ? l->srv[1] : l->srv[0];
 		a = finish(l, MK_NAMES_NO_SERVICE, q->is_proved, &arena);
@@ -245,18 +281,18 @@ static void find_without_srv(struct lookup *l)
 
 static void find_targets(struct lookup *l)
 {
-	const struct query *failed = NULL;
+	const struct query *forged = NULL;
 
 	l->target = mk_arena_alloc(l->arena, 2 * RECORDS_MAX * sizeof *l->target);
 	for (int k = 0; k < 2; k++) {
 		if (has_records(l->srv[k]))
 			add_targets(l, l->srv[k], k == 0);
-		if (has_failed(l->srv[k]) && (failed == NULL || l->srv[k]->outcome == FORGED))
-			failed = l->srv[k];
+		if (is_asked(l->srv[k]) && l->srv[k]->outcome == FORGED)
+			forged = l->srv[k];
 	}
 	/* Who forges one answer may have left out the better one. */
-	if (failed != NULL && (l->targets == 0 || failed->outcome == FORGED)) {
-		fail(l, failed);
+	if (forged != NULL) {
+		fail(l, forged);
 	} else if (l->targets == 0) {
 		find_without_srv(l);
 	} else {

@@ -32,27 +32,26 @@ struct place {
 	struct request *requests;
 	struct event timer;
 	mk_usec began;
-	bool is_running, is_ready, is_late;
+	struct timeval half;           /* of its time                           */
+	bool is_running, is_ready, is_halfway, is_late;
 };
 
 struct loop {
 	struct mk_inst *inst;
 	pthread_t thread;
 	struct event_base *base;
-	struct ub_ctx *ub;
 	struct event *woken, *going_on;
 	int wake_fd;
 	/* the thread's own */
+	struct resolver *resolver;
 	struct mk_map places;
 	struct mk_list waiting, ready;
 	unsigned waiting_n;
 	int64_t running;
-	/* fixed */
-	int64_t max_lookups;
-	struct timeval timeout;
 	/* under lock */
 	pthread_mutex_t lock;
 	struct request *asked, **asked_end;
+	struct resolver *next_resolver;
 	bool stops;
 };
 
@@ -149,14 +148,13 @@ static void on_answer(void *arg, int rcode, void *packet, int n, int security, c
 
 	(void)limited;
 	q->is_proved = security == 2;
-	if (security == 1) {
+	r = rcode == 0 && packet != NULL ? records_read(l->arena, packet, (size_t)n, q->type, &q->found)
+	                                 : -MK_EIO;
+	q->outcome = r == -MK_ENOENT ? NO_NAME : r < 0 ? FAILED : q->found.n > 0 ? FOUND : NONE;
+	q->lacks_proof = security == 1 && (q->outcome == NO_NAME || q->outcome == NONE);
+	if (security == 1 && !lookup_believes(q)) {
 		q->outcome = FORGED;
 		q->why = mk_arena_strdup(l->arena, why != NULL ? why : "the signatures are wrong");
-	} else if (rcode != 0) {
-		q->outcome = FAILED;
-	} else {
-		r = records_read(l->arena, packet, (size_t)n, q->type, &q->found);
-		q->outcome = r == -MK_ENOENT ? NO_NAME : r < 0 ? FAILED : q->found.n > 0 ? FOUND : NONE;
 	}
 	if (q->outcome != FOUND)
 		q->found.n = 0;
@@ -169,30 +167,47 @@ void loop_query(struct query *q)
 	struct place *p = q->lookup->place;
 
 	q->lookup->open++;
-	if (!p->is_late && ub_resolve_event(p->loop->ub, q->name, (int)q->type, 1, q, on_answer, &q->id) == 0)
+	q->lookup->is_by_stub = p->loop->resolver->is_local;
+	if (!p->is_late &&
+	    ub_resolve_event(p->loop->resolver->ub, q->name, (int)q->type, 1, q, on_answer, &q->id) == 0)
 		return;
 	q->outcome = FAILED;
 	q->lookup->open--;
 }
 
-/* What is not answered by now counts as failed; what is known may be enough. */
+/* Open queries count as failed: all of them, or only those for SRV records. */
+static void cancel(struct place *p, bool only_srv)
+{
+	for (struct query *q = p->lookup->asked; q != NULL; q = q->next) {
+		if (q->outcome != ASKED || (only_srv && q->type != RR_SRV))
+			continue;
+		ub_cancel(p->loop->resolver->ub, q->id);
+		q->outcome = FAILED;
+		p->lookup->open--;
+	}
+}
+
+/* SRV records get half of the time, so that the domain's own address can still be looked up. At the end,
+ * what is known may be enough. */
 static void on_late(evutil_socket_t fd, short what, void *arg)
 {
 	struct place *p = arg;
 
 	(void)fd, (void)what;
+	if (!p->is_halfway) {
+		p->is_halfway = true;
+		evtimer_add(&p->timer, &p->half);
+		cancel(p, true);
+		if (p->is_running && p->lookup->open == 0)
+			make_ready(p);
+		return;
+	}
 	p->is_late = true;
 	if (!p->is_running) {
 		mk_list_remove(&p->node);
 		p->loop->waiting_n--;
 	}
-	for (struct query *q = p->lookup->asked; q != NULL; q = q->next) {
-		if (q->outcome != ASKED)
-			continue;
-		ub_cancel(p->loop->ub, q->id);
-		q->outcome = FAILED;
-		p->lookup->open--;
-	}
+	cancel(p, false);
 	make_ready(p);
 }
 
@@ -200,7 +215,7 @@ static void begin_next(struct loop *l)
 {
 	struct place *p;
 
-	while (l->running < l->max_lookups && (p = place_pop(&l->waiting)) != NULL) {
+	while (l->running < l->resolver->max_lookups && (p = place_pop(&l->waiting)) != NULL) {
 		l->waiting_n--;
 		p->is_running = true;
 		l->running++;
@@ -231,14 +246,43 @@ static void take(struct loop *l, struct request *r)
 	p->began = mk_now_usec();
 	mk_map_add(&l->places, &p->by_key, mk_strz(p->lookup->key));
 	evtimer_assign(&p->timer, l->base, on_late, p);
-	evtimer_add(&p->timer, &l->timeout);
+	p->half = (struct timeval){ l->resolver->timeout / 2000, l->resolver->timeout % 2000 * 500 };
+	evtimer_add(&p->timer, &p->half);
 	mk_list_push(&l->waiting, &p->node);
 	l->waiting_n++;
+}
+
+/* arg: the resolver that has its open queries. */
+static bool ask_again(struct mk_map_node *n, void *arg)
+{
+	struct place *p = MK_CONTAINER(n, struct place, by_key.node);
+	const struct resolver *old = arg;
+
+	for (struct query *q = p->lookup->asked; q != NULL; q = q->next) {
+		if (q->outcome != ASKED)
+			continue;
+		ub_cancel(old->ub, q->id);
+		p->lookup->open--;
+		loop_query(q);
+	}
+	if (p->is_running && p->lookup->open == 0)
+		make_ready(p);
+	return true;
+}
+
+static void replace_resolver(struct loop *l, struct resolver *next)
+{
+	struct resolver *old = l->resolver;
+
+	l->resolver = next;
+	mk_map_each(&l->places, ask_again, old);
+	resolver_free(&old);
 }
 
 static void on_woken(evutil_socket_t fd, short what, void *arg)
 {
 	struct loop *l = arg;
+	struct resolver *next_resolver;
 	struct request *r;
 	uint64_t n;
 	bool stops;
@@ -250,7 +294,11 @@ static void on_woken(evutil_socket_t fd, short what, void *arg)
 	l->asked = NULL;
 	l->asked_end = &l->asked;
 	stops = l->stops;
+	next_resolver = l->next_resolver;
+	l->next_resolver = NULL;
 	pthread_mutex_unlock(&l->lock);
+	if (next_resolver != NULL)
+		replace_resolver(l, next_resolver);
 	while (r != NULL) {
 		struct request *next = r->next;
 		take(l, r);
@@ -288,6 +336,21 @@ void loop_ask(struct loop *l, const char *service, const char *domain, struct mk
 		wake(l);
 }
 
+int loop_renew(struct loop *l, const struct settings *s)
+{
+	struct resolver *r = resolver_new(l->inst, s, l->base), *unused;
+
+	if (r == NULL)
+		return -MK_EINVAL;
+	pthread_mutex_lock(&l->lock);
+	unused = l->next_resolver;
+	l->next_resolver = r;
+	pthread_mutex_unlock(&l->lock);
+	resolver_free(&unused);
+	wake(l);
+	return 0;
+}
+
 /* ---- start and stop ---------------------------------------------------------------- */
 
 static bool give_up(struct mk_map_node *n, void *arg)
@@ -306,46 +369,16 @@ static void *run(void *arg)
 
 	event_base_dispatch(l->base);
 	/* Nothing is called for what it has asked. */
-	ub_ctx_delete(l->ub);
-	l->ub = NULL;
+	resolver_free(&l->resolver);
 	mk_map_each(&l->places, give_up, NULL);
 	mk_map_fini(&l->places);
 	return NULL;
 }
 
-/* libunbound would ask the root servers if it were told of none. -MK_EINVAL, logged. */
-static int configure(struct loop *l, const struct settings *s, const char *anchor)
-{
-	/* Which names are answered here is for the resolver to say, but of .onion and localhost. */
-	static const char *const own[] = { "test.", "home.arpa." };
-	static const char *const options[][2] = { { "do-not-query-localhost:", "no" },
-		{ "infra-keep-probing:", "yes" }, { "outgoing-range:", "256" }, { "rrset-cache-size:", "8m" },
-		{ "msg-cache-size:", "4m" } };
-	char address[RESOLVER_SIZE];
-	int r = 0;
-
-	ub_ctx_debugout(l->ub, NULL);
-	for (size_t k = 0; k < sizeof options / sizeof *options; k++)
-		ub_ctx_set_option(l->ub, options[k][0], options[k][1]);
-	for (uint32_t k = 0; k < s->resolver.n && r == 0; k++)
-		r = resolver_read(s->resolver.v[k], address) ? ub_ctx_set_fwd(l->ub, address) : UB_SYNTAX;
-	if (s->resolver.n == 0)
-		r = ub_ctx_resolvconf(l->ub, NULL);
-	if (r == 0 && anchor != NULL)
-		r = ub_ctx_add_ta_file(l->ub, anchor);
-	/* This also reads the files, and sends nothing. */
-	for (size_t k = 0; k < sizeof own / sizeof *own && r == 0; k++)
-		r = ub_ctx_zone_remove(l->ub, own[k]);
-	if (r != 0)
-		mk_log(l->inst, MK_ERROR, "names can't be looked up", "error=%s resolver=%s trust_anchor=%s",
-			ub_strerror(r), s->resolver.n > 0 ? s->resolver.v[0] : "/etc/resolv.conf",
-			anchor != NULL ? anchor : "");
-	return r != 0 ? -MK_EINVAL : 0;
-}
-
 static void loop_free(struct loop *l)
 {
-	ub_ctx_delete(l->ub);
+	resolver_free(&l->resolver);
+	resolver_free(&l->next_resolver);
 	if (l->woken != NULL)
 		event_free(l->woken);
 	if (l->going_on != NULL)
@@ -373,26 +406,27 @@ static int thread_start(struct loop *l)
 	return r == 0 ? 0 : -MK_EIO;
 }
 
-int loop_start(struct mk_inst *i, const struct settings *s, const char *anchor, struct loop **out)
+int loop_start(struct mk_inst *i, const struct settings *s, struct loop **out)
 {
 	struct loop *l = mk_alloc(sizeof *l);
 	int r = -MK_EIO;
 
 	l->inst = i;
-	l->timeout = (struct timeval){ s->timeout / 1000, s->timeout % 1000 * 1000 };
-	l->max_lookups = s->max_lookups;
 	mk_list_init(&l->waiting);
 	mk_list_init(&l->ready);
 	l->asked_end = &l->asked;
 	pthread_mutex_init(&l->lock, NULL);
 	l->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	l->base = event_base_new();
-	if (l->wake_fd < 0 || l->base == NULL || (l->ub = ub_ctx_create_event(l->base)) == NULL)
+	if (l->wake_fd < 0 || l->base == NULL)
 		goto fail;
 	l->woken = event_new(l->base, l->wake_fd, EV_READ | EV_PERSIST, on_woken, l);
 	l->going_on = event_new(l->base, -1, 0, on_ready, l);
-	if (l->woken == NULL || l->going_on == NULL || event_add(l->woken, NULL) < 0 ||
-	    (r = configure(l, s, anchor)) < 0 || (r = thread_start(l)) < 0)
+	if (l->woken == NULL || l->going_on == NULL || event_add(l->woken, NULL) < 0)
+		goto fail;
+	l->resolver = resolver_new(i, s, l->base);
+	r = l->resolver != NULL ? thread_start(l) : -MK_EINVAL;
+	if (r < 0)
 		goto fail;
 	*out = l;
 	return 0;

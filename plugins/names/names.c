@@ -9,7 +9,6 @@
 #include <arpa/inet.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #define PORT 5269                      /* of a domain that is an address        */
 
@@ -95,15 +94,21 @@ static void find(struct mk_inst *i, struct mk_inst *asker, struct mk_str domain,
 /* ---- settings ---------------------------------------------------------------------- */
 
 #define ITEM(f, type, kind, dflt, range, doc) \
-	MK_CONF_FIELD(struct settings, f, type, kind, 0, dflt, range, doc)
+	MK_CONF_FIELD(struct settings, f, type, kind, MK_CONF_RELOAD, dflt, range, doc)
 static const struct mk_conf_item items[] = {
 	ITEM(resolver, struct mk_conf_list, MK_CONF_LIST, NULL, NULL,
 		"DNS servers that resolve names, 192.0.2.1 or 192.0.2.1:53; without, those of "
-		"/etc/resolv.conf."),
+		"resolv_conf."),
+	ITEM(resolv_conf, const char *, MK_CONF_FILE, NULL, NULL,
+		"File that names the DNS servers; without, /etc/resolv.conf."),
+	ITEM(hosts, const char *, MK_CONF_FILE, NULL, NULL,
+		"File with addresses that count before those in DNS; without, /etc/hosts."),
 	ITEM(dnssec, bool, MK_CONF_BOOL, "true", NULL,
 		"Whether answers are checked. The resolver has to pass signatures on."),
 	ITEM(trust_anchor, const char *, MK_CONF_FILE, NULL, NULL,
 		"Where DNSSEC begins: a file with DS or DNSKEY records; without, the system's for the root."),
+	ITEM(unsigned_zones, struct mk_conf_list, MK_CONF_LIST, NULL, NULL,
+		"Private zones that DNSSEC does not check, besides internal, test, home.arpa and the like."),
 	ITEM(timeout, int64_t, MK_CONF_DURATION, "10s", "100ms..2m", "Time to find a server."),
 	ITEM(max_lookups, int64_t, MK_CONF_INT, "200", "1..10000",
 		"Domains that are looked up at once; more wait."),
@@ -151,29 +156,27 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 
 /* ---- life -------------------------------------------------------------------------- */
 
-static const char *anchor_of(struct mk_inst *i, const struct settings *s)
-{
-	static const char *const root[] = { "/usr/share/dns/root.key", "/var/lib/unbound/root.key",
-		"/etc/unbound/root.key" };
+static void forget(struct mk_inst *i) { loop_renew(loop, mk_inst_conf(i)); }
 
-	if (!s->dnssec)
-		return NULL;
-	if (s->trust_anchor != NULL)
-		return s->trust_anchor;
-	for (size_t k = 0; k < sizeof root / sizeof *root; k++)
-		if (access(root[k], R_OK) == 0)
-			return root[k];
-	mk_log(i, MK_NOTICE, "no key for DNSSEC: set trust_anchor, or install dns-root-data", NULL);
-	return NULL;
+static int reload(struct mk_inst *i, const void *conf, struct mk_diag *d)
+{
+	int r = loop_renew(loop, conf);
+
+	(void)i;
+	if (r < 0)
+		mk_diag_add(d, "names: the resolver can't be set up with these settings; see the log");
+	return r;
 }
 
 static int start(struct mk_inst *i)
 {
 	static const struct mk_names_svc svc = { .size = sizeof svc, .find = find, .keep = answer_keep,
-		.free = answer_free };
+		.free = answer_free, .forget = forget };
 	const struct settings *s = mk_inst_conf(i);
-	int r = loop_start(i, s, anchor_of(i, s), &loop);
+	int r = loop_start(i, s, &loop);
 
+	if (resolver_lacks_anchor(s))
+		mk_log(i, MK_NOTICE, "no key for DNSSEC: set trust_anchor, or install dns-root-data", NULL);
 	return r < 0 ? r : mk_service_offer(i, "names", 1, &svc);
 }
 
@@ -194,4 +197,5 @@ static const char *const gives[] = { "svc:names/1", NULL };
 
 MK_PLUGIN(names, "names", .flags = MK_PLUGIN_GLOBAL, .version = "1.0",
 	.summary = "Finds the servers of other domains by DNS, with DNSSEC.", .license = "BSD-2-Clause",
-	.gives = gives, .conf = &schema, .check = check, .metrics = metrics, .start = start, .stop = stop)
+	.gives = gives, .conf = &schema, .check = check, .metrics = metrics, .start = start,
+	.reload = reload, .stop = stop)

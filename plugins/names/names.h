@@ -7,8 +7,8 @@
 #include <meerkat/svc/names.h>
 
 struct settings {
-	struct mk_conf_list resolver;
-	const char *trust_anchor;
+	struct mk_conf_list resolver, unsigned_zones;
+	const char *trust_anchor, *resolv_conf, *hosts;
 	bool dnssec;
 	int64_t timeout, max_lookups;
 };
@@ -19,6 +19,20 @@ enum metric { M_LOOKUPS, M_FAILED, M_SECONDS };
  * it. False: it is none. */
 #define RESOLVER_SIZE 64
 bool resolver_read(const char *text, char out[RESOLVER_SIZE]);
+
+/* ---- resolver.c: libunbound with its cache, and the settings that go with it --------- */
+
+struct event_base;
+struct resolver {
+	struct ub_ctx *ub;
+	bool is_local;                 /* all DNS servers are on this machine   */
+	int64_t timeout, max_lookups;
+};
+/* Reads files, sends nothing, and does not touch base yet: any thread but a worker. NULL: logged. */
+struct resolver *resolver_new(struct mk_inst *i, const struct settings *s, struct event_base *base);
+void resolver_free(struct resolver **r);
+/* DNSSEC is wanted, but no key is there to begin with. */
+bool resolver_lacks_anchor(const struct settings *s);
 
 /* ---- answer.c: answers, counted ---------------------------------------------------- */
 
@@ -58,6 +72,7 @@ struct target {
 	bool is_proved;                /* by DNSSEC                             */
 	struct query *v6, *v4;
 	struct query *tlsa[2];         /* of host, and of what it is an alias of; NULL: not asked */
+	struct query *probe;           /* for a TLSA record that can't exist; or NULL */
 };
 /* By priorities and weights (RFC 2782). draw gives a number from 0 to most. */
 void order_targets(struct target *t, unsigned n, uint32_t (*draw)(uint32_t most));
@@ -77,6 +92,7 @@ struct query {
 	const char *name;
 	int id;                        /* libunbound's                          */
 	bool is_proved;
+	bool lacks_proof;              /* the zone is signed, but the answer that there is no record is not */
 	const char *why;               /* FORGED                                */
 	struct records found;
 };
@@ -88,6 +104,7 @@ struct lookup {
 	struct query *asked, *srv[2];
 	struct target *target;
 	unsigned targets;
+	bool is_by_stub;               /* the resolver is on this machine       */
 	unsigned open;                 /* queries that are not answered         */
 	void (*next)(struct lookup *l);        /* when all queries are answered */
 	const struct mk_names_answer *answer;  /* it is over                    */
@@ -96,15 +113,19 @@ struct lookup {
 /* key: "SERVICE DOMAIN", borrowed; domain in ASCII. */
 struct lookup *lookup_new(const char *key);
 void lookup_free(struct lookup **l);
+/* Whether q, an answer that DNSSEC has found wrong, counts nevertheless. */
+bool lookup_believes(const struct query *q);
 /* Goes on as far as possible without waiting. */
 void lookup_step(struct lookup *l);
 
 /* ---- loop.c: the thread that asks -------------------------------------------------- */
 
 struct loop;
-/* Nothing is sent yet. anchor: the file with the keys that DNSSEC begins with; NULL = no DNSSEC.
- * -MK_EINVAL, logged; -MK_EIO. */
-int loop_start(struct mk_inst *i, const struct settings *s, const char *anchor, struct loop **out);
+/* Nothing is sent yet. -MK_EINVAL, logged; -MK_EIO. */
+int loop_start(struct mk_inst *i, const struct settings *s, struct loop **out);
+/* Goes on with these settings, the files as they are now, and an empty cache. Not on a worker. -MK_EINVAL,
+ * logged: all stays as it is. */
+int loop_renew(struct loop *l, const struct settings *s);
 /* Tells all who wait that it stops. */
 void loop_stop(struct loop **l);
 /* w, which is taken, gets an answer (a struct mk_names_answer). domain in ASCII. Any thread. */

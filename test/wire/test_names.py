@@ -11,7 +11,7 @@ import pytest
 
 import mk
 from mk import text
-from mk.dns import HAS_TOOLS, Dns
+from mk.dns import HAS_TOOLS, SRV, TLSA, Dns, Stub
 
 pytestmark = pytest.mark.skipif(not HAS_TOOLS, reason="no nsd, or no ldnsutils")
 
@@ -206,6 +206,78 @@ def test_who_asks_is_told_on_its_own_worker_and_later(s, c):
     ask(c, "127.0.0.1")
     log = [line for line in s.log().splitlines() if "msg=told" in line]
     assert len(log) >= 6 and all("same_worker=1 has_returned=1" in line for line in log)
+
+
+# ---- resolvers as they are deployed ---------------------------------------------------------
+
+@pytest.fixture
+def behind(dns, make_server, connect):
+    """behind(change, **settings): a client of a server whose resolver changes answers so."""
+    stubs = []
+
+    def behind(change, **settings):
+        stubs.append(Stub(dns, change))
+        s = make_server(changes(dns.settings(resolver=[stubs[-1].place], **settings)))
+        return connect(s.account(), server=s, presence="")
+    yield behind
+    for stub in stubs:
+        stub.close()
+
+
+@pytest.mark.parametrize("fault", [lambda a: Stub.bare(a, rcode=2), lambda a: None],
+                         ids=["servfail", "silence"])
+def test_srv_records_that_can_not_be_had(behind, fault):
+    """RFC 6120 3.2.1: the address counts, with its TLSA records."""
+    c = behind(lambda type_, name, a: fault(a) if type_ == SRV else a, timeout="3s")
+    a = ask(c, "signed.example")
+    assert places(a) == [("127.0.0.1", 5269, False, "signed.example")] and a["places"][0]["tlsa"] == [311, 32]
+    assert not a["proved"] and "SRV records of signed.example has failed" in a["why"]
+
+
+def test_a_resolver_that_drops_proofs_of_absence(behind):
+    """A signed domain may lack one SRV record or both, an IPv6 address, or a TLSA record."""
+    c = behind(lambda type_, name, a: Stub.without_proof(a))
+    assert places(ask(c, "part.signed.example")) == [("127.0.0.2", 5269, False, "host.signed.example")]
+    assert places(ask(c, "ns.signed.example")) == [("127.0.0.1", 5269, False, "ns.signed.example")]
+    assert ask(c, "signed.example")["places"][0]["tlsa"] == [311, 32]
+    assert ask(c, "missing.signed.example")["status"] == NO_DOMAIN
+    assert ask(c, "lied.signed.example")["status"] == FORGED
+
+
+def test_a_tlsa_record_that_is_hidden(behind):
+    """Other proofs arrive, so the resolver is not the reason."""
+    c = behind(lambda type_, name, a: Stub.bare(a) if type_ == TLSA and name.startswith("_5269.") else a)
+    assert ask(c, "signed.example")["status"] == FORGED
+
+
+def test_private_zones_below_a_signed_root(make_server, connect):
+    dns = Dns({".": "", "internal": "chat A 127.0.0.2", "acme": "chat A 127.0.0.3",
+               "other": "chat A 127.0.0.4"}, signed=["."]).start()
+    try:
+        s = make_server(changes(dns.settings(unsigned_zones=["acme"])))
+        c = connect(s.account(), server=s, presence="")
+        assert [ask(c, "chat." + zone)["status"] for zone in ("other", "internal", "acme")] == [
+            FORGED, FOUND, FOUND]
+    finally:
+        dns.close()
+
+
+def test_files_are_read_again_at_a_reload(dns, make_server, connect, tmp_path):
+    other = Dns({"test": "half A 127.0.0.40"}).start()
+    resolv_conf, hosts = tmp_path / "resolv.conf", tmp_path / "hosts"
+    resolv_conf.write_text("# a comment\nsearch test\nnameserver 127.0.0.1:%d\n" % dns.port)
+    hosts.write_text("127.0.0.50 near.test near\n127.0.0.51 direct.srv.test\n")
+    try:
+        s = make_server(changes({"resolv_conf": str(resolv_conf), "hosts": str(hosts), "dnssec": False}))
+        c = connect(s.account(), server=s, presence="")
+        assert [places(ask(c, d))[0][0] for d in ("half.test", "near.test")] == ["127.0.0.4", "127.0.0.50"]
+        assert [p[0] for p in places(ask(c, "srv.test")) if p[2]] == ["127.0.0.51"]
+        resolv_conf.write_text("nameserver 127.0.0.1:%d\n" % other.port)
+        hosts.write_text("127.0.0.60 near.test\n")
+        s.ctl("reload")
+        assert [places(ask(c, d))[0][0] for d in ("half.test", "near.test")] == ["127.0.0.40", "127.0.0.60"]
+    finally:
+        other.close()
 
 
 # ---- a DNS server that does not answer ------------------------------------------------------

@@ -9,8 +9,11 @@ Nothing is asked elsewhere: names outside the zones are refused.
 import os
 import shutil
 import signal
+import socket
+import struct
 import subprocess
 import tempfile
+import threading
 import time
 
 from .server import Ports
@@ -65,7 +68,7 @@ class Dns:
         self.anchor = None
         for name, lines in zones.items():
             with open(self.path(name + ".zone"), "w") as f:
-                f.write(HEAD.format(name=name) + lines + "\n")
+                f.write(HEAD.format(name=name.rstrip(".")) + lines + "\n")
         for name in signed:
             self.sign(name)
         for name in zones:
@@ -124,3 +127,54 @@ class Dns:
                 self.process.wait()
         self.lock.close()
         shutil.rmtree(self.folder, ignore_errors=True)
+
+
+SRV, TLSA = 33, 52
+
+
+class Stub:
+    """A resolver on loopback that passes questions on to `dns`, and changes the answers: `change(type, name,
+    answer)` returns another one, or None for silence."""
+
+    def __init__(self, dns, change=lambda type_, name, answer: answer):
+        self.dns, self.change = dns, change
+        self.sock = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+        self.sock.bind(("127.0.0.1", 0))
+        self.place = "127.0.0.1:%d" % self.sock.getsockname()[1]
+        self.thread = threading.Thread(target=self._run, daemon=True)
+        self.thread.start()
+
+    @staticmethod
+    def _question(packet):
+        """Its name and type, and where it ends."""
+        labels, at = [], 12
+        while packet[at]:
+            labels.append(packet[at + 1:at + 1 + packet[at]].decode().lower())
+            at += 1 + packet[at]
+        return ".".join(labels), struct.unpack_from("!H", packet, at + 1)[0], at + 5
+
+    @classmethod
+    def bare(cls, answer, rcode=None):
+        """The answer without any record."""
+        return (answer[:3] + bytes([answer[3] if rcode is None else rcode]) + answer[4:6] + bytes(6) +
+                answer[12:cls._question(answer)[2]])
+
+    @classmethod
+    def without_proof(cls, answer):
+        """An answer that there is no record loses what proves that."""
+        return cls.bare(answer) if answer[6:8] == b"\0\0" else answer
+
+    def _run(self):
+        while (got := self.sock.recvfrom(4096))[0]:
+            with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as upstream:
+                upstream.settimeout(30)
+                upstream.sendto(got[0], ("127.0.0.1", self.dns.port))
+                name, type_, _ = self._question(got[0])
+                answer = self.change(type_, name, upstream.recv(65535))
+            if answer is not None:
+                self.sock.sendto(answer, got[1])
+
+    def close(self):
+        self.sock.sendto(b"", self.sock.getsockname())
+        self.thread.join()
+        self.sock.close()

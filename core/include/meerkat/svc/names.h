@@ -69,6 +69,9 @@ struct mk_names_svc {
 	 * also when the service has stopped. */
 	const struct mk_names_answer *(*keep)(const struct mk_names_answer *a);
 	void (*free)(const struct mk_names_answer **a);
+	/* Since 1.61 (check size): empties the cache, so that later lookups ask DNS again. It reads files:
+	 * not on a worker. */
+	void (*forget)(struct mk_inst *i);
 };
 
 MK_END_DECLS

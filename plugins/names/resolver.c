@@ -1,0 +1,138 @@
+/*
+ * names/resolver.c - sets up libunbound from the settings, resolv.conf and the hosts file
+ *
+ * libunbound can neither be reconfigured nor flush its cache. So a reload and `forget` make a new context.
+ */
+#include "names.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <unbound.h>
+#include <unbound-event.h>
+#include <unistd.h>
+
+#define COUNT(v) (sizeof(v) / sizeof *(v))
+
+/* The file with the keys that DNSSEC begins with; NULL: no DNSSEC. */
+static const char *anchor_of(const struct settings *s)
+{
+	static const char *const root[] = { "/usr/share/dns/root.key", "/var/lib/unbound/root.key",
+		"/etc/unbound/root.key" };
+
+	if (!s->dnssec || s->trust_anchor != NULL)
+		return s->dnssec ? s->trust_anchor : NULL;
+	for (size_t k = 0; k < COUNT(root); k++)
+		if (access(root[k], R_OK) == 0)
+			return root[k];
+	return NULL;
+}
+
+bool resolver_lacks_anchor(const struct settings *s) { return s->dnssec && anchor_of(s) == NULL; }
+
+static int add_server(struct resolver *r, const char *text)
+{
+	char address[RESOLVER_SIZE];
+	/* libunbound also takes what resolver_read does not: fe80::1%eth0 */
+	const char *server = resolver_read(text, address) ? address : text;
+	int error = ub_ctx_set_fwd(r->ub, server);
+
+	if (error == 0)
+		r->is_local &= strncmp(server, "127.", 4) == 0 || strncmp(server, "::1@", 4) == 0;
+	return error;
+}
+
+/* As the C library reads it: without a server, or without the file, this machine is asked. */
+static int read_resolv_conf(struct resolver *r, const char *path)
+{
+	FILE *f = fopen(path, "re");
+	char line[512], *rest;
+	bool has_server = false;
+
+	while (f != NULL && fgets(line, sizeof line, f) != NULL) {
+		const char *word = strtok_r(line, " \t\r\n", &rest);
+		if (mk_streq(word, "nameserver") && (word = strtok_r(NULL, " \t\r\n#;", &rest)) != NULL)
+			has_server |= add_server(r, word) == 0;
+	}
+	if (f != NULL)
+		(void)fclose(f);
+	return has_server ? 0 : add_server(r, "127.0.0.1");
+}
+
+/* The root zone proves that these do not exist, so every record in them would count as forged. They are
+ * reserved for private use (RFC 6761, 8375; ICANN), or common in it (RFC 6762 appendix G). */
+static void exempt_private_zones(const struct resolver *r, const struct settings *s)
+{
+	static const char *const zones[] = { "internal.", "test.", "home.arpa.", "local.", "lan.", "home.",
+		"corp.", "intranet.", "private.", "localdomain." };
+
+	for (size_t k = 0; k < COUNT(zones); k++)
+		ub_ctx_set_option(r->ub, "domain-insecure:", zones[k]);
+	for (uint32_t k = 0; k < s->unsigned_zones.n; k++)
+		ub_ctx_set_option(r->ub, "domain-insecure:", s->unsigned_zones.v[k]);
+}
+
+/* Returns an error of libunbound's. That would ask the root servers if it were told of no others. */
+static int configure(struct resolver *r, const struct settings *s, const char *hosts)
+{
+	/* aggressive-nsec would deny names in private zones by the root's records. Which names exist is for
+	 * the resolver to say, but of .onion and localhost. */
+	static const char *const options[][2] = { { "do-not-query-localhost:", "no" },
+		{ "infra-keep-probing:", "yes" }, { "outgoing-range:", "256" }, { "rrset-cache-size:", "8m" },
+		{ "msg-cache-size:", "4m" }, { "aggressive-nsec:", "no" },
+		{ "local-zone:", "test. nodefault" }, { "local-zone:", "home.arpa. nodefault" } };
+	const char *anchor = anchor_of(s);
+	int error = 0;
+
+	ub_ctx_debugout(r->ub, NULL);
+	for (size_t k = 0; k < COUNT(options); k++)
+		ub_ctx_set_option(r->ub, options[k][0], options[k][1]);
+	exempt_private_zones(r, s);
+	for (uint32_t k = 0; k < s->resolver.n && error == 0; k++)
+		error = add_server(r, s->resolver.v[k]);
+	if (s->resolver.n == 0)
+		error = read_resolv_conf(r, s->resolv_conf != NULL ? s->resolv_conf : "/etc/resolv.conf");
+	if (error == 0 && hosts != NULL)
+		error = ub_ctx_hosts(r->ub, hosts);
+	if (error == 0 && anchor != NULL)
+		error = ub_ctx_add_ta_file(r->ub, anchor);
+	/* There is no such zone. The call makes libunbound read its files now, and sends nothing. */
+	return error != 0 ? error : ub_ctx_zone_remove(r->ub, "none.invalid.");
+}
+
+void resolver_free(struct resolver **r)
+{
+	if (*r != NULL)
+		ub_ctx_delete((*r)->ub);
+	mk_free(*r);
+	*r = NULL;
+}
+
+static struct resolver *make(const struct settings *s, const char *hosts, struct event_base *base,
+	int *error_out)
+{
+	struct resolver *r = mk_alloc(sizeof *r);
+
+	*r = (struct resolver){ ub_ctx_create_event(base), true, s->timeout, s->max_lookups };
+	*error_out = r->ub != NULL ? configure(r, s, hosts) : UB_NOMEM;
+	if (*error_out != 0)
+		resolver_free(&r);
+	return r;
+}
+
+struct resolver *resolver_new(struct mk_inst *i, const struct settings *s, struct event_base *base)
+{
+	const char *hosts = s->hosts != NULL ? s->hosts : "/etc/hosts", *anchor = anchor_of(s);
+	int error;
+	struct resolver *r = make(s, hosts, base, &error);
+
+	if (r != NULL)
+		return r;
+	r = make(s, NULL, base, &error);
+	if (r != NULL)
+		mk_log(i, MK_WARN, "the hosts file can't be read, and is not used", "file=%s", hosts);
+	else
+		mk_log(i, MK_ERROR, "names can't be looked up", "error=%s resolver=%s trust_anchor=%s",
+			ub_strerror(error), s->resolver.n > 0 ? s->resolver.v[0] : "/etc/resolv.conf",
+			anchor != NULL ? anchor : "");
+	return r;
+}
