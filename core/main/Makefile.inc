@@ -1,4 +1,5 @@
 libcore_a_SOURCES += core/main/app.c core/main/app.h core/main/by_hand.c core/main/calls.c \
+	core/main/drain.c \
 	core/main/certificates.c core/main/check.c core/main/clustering.h core/main/describe.c \
 	core/main/descriptors.c core/main/descriptors.h \
 	core/main/follow.c core/main/handover.c core/main/handover.h core/main/inside.h core/main/later.c \
@@ -7,7 +8,7 @@ libcore_a_SOURCES += core/main/app.c core/main/app.h core/main/by_hand.c core/ma
 	core/main/program.c core/main/reload.c core/main/restart.c core/main/setup.c core/main/storage.c \
 	core/main/takeover.c core/main/unpack.c core/main/unpack.h \
 	core/main/upgrade.c core/main/wanted.c
-pkginclude_HEADERS += core/include/meerkat/upgrade.h
+pkginclude_HEADERS += core/include/meerkat/drain.h core/include/meerkat/upgrade.h
 sbin_PROGRAMS += meerkatd
 meerkatd_SOURCES = core/main/main.c
 meerkatd_CPPFLAGS = $(CORE_CPPFLAGS)

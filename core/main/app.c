@@ -522,30 +522,43 @@ void mk_app_wait_for_streams(int64_t limit_ms)
 }
 
 /* Streams get system-shutdown; what is written to slow ones may take a while. */
-static void end_streams(int64_t limit_ms)
+static void end_streams(bool drains, mk_usec until)
 {
 	mk_workers_call(close_streams, "system-shutdown");
+	if (drains)
+		mk_drain_close(mk_app.config->shutdown_ms / 2);
+	mk_app_stop_listeners(false);
 	/* Afterwards: what a stream had to say may go by a link of another worker. */
 	mk_workers_call(close_links, NULL);
-	mk_app_wait_for_streams(limit_ms);
+	mk_app_wait_for_streams((until - mk_now_usec()) / 1000);
 }
 
 void mk_app_stop(void)
 {
+	bool drains = mk_app.serves;
+	mk_usec spent = 0;
+
 	mk_upgrade_cancel();
 	mk_app.serves = false;
 	mk_calls_refuse();
 	if (mk_app.ctl)
 		mk_ctl_stop();
-	mk_app_stop_listeners();
+	mk_app_stop_listeners(drains);
+	if (drains) {
+		mk_usec begin = mk_now_usec();
+		mk_drain_flush(mk_app.config->shutdown_ms * 2 / 5);
+		spent = mk_now_usec() - begin;
+	}
 	/* A row that is not written keeps its message in the journal, which would deliver it again. */
 	if (mk_app.journal && mk_app.stores && !mk_journal_is_frozen())
 		mk_append_flush();
+	if (drains)
+		mk_drain_save();
 	/* What sessions still owe stays in the journal for the next start. */
 	if (mk_app.journal)
 		mk_journal_freeze();
 	if (mk_app.workers)
-		end_streams(mk_app.config->shutdown_ms);
+		end_streams(drains, mk_now_usec() + mk_app.config->shutdown_ms * 1000 - spent);
 	if (is_node)
 		mk_clustering->leave();
 	mk_app_stop_plugins();

@@ -219,12 +219,30 @@ int  mk_app_open_stores(const struct mk_config *c, struct mk_patience *p, struct
 /* Domains that were added at run time. */
 int  mk_app_load_domains(struct mk_patience *p, struct mk_diag *d);
 
+/* ---- drain.c (meerkat/drain.h) ------------------------------------------------------- */
+
+bool mk_drain_is_offered(const struct mk_inst *i);
+/* Before workers are hushed; mk_drain_cancel if the upgrade fails. */
+void mk_drain_for_upgrade(void);
+void mk_drain_cancel(void);
+/* Right before the journal is lent or frozen. */
+void mk_drain_sessions(void);
+/* Before i stops while the server goes on. */
+void mk_drain_plugin(const struct mk_inst *i);
+/* The server stops: first; right before the journal is frozen; after sessions have ended. */
+void mk_drain_flush(int64_t limit_ms);
+void mk_drain_save(void);
+void mk_drain_close(int64_t limit_ms);
+
 /* ---- listeners.c -------------------------------------------------------------------- */
 
 int  mk_app_start_listener(const struct mk_config_listener *l, const struct mk_config *c,
 	struct mk_diag *d);
 int  mk_app_reload_listeners(const struct mk_config *c, struct mk_diag *d);
-void mk_app_stop_listeners(void);
+/* keeps_draining: not those of plugins that drain; their peers may have to connect to them meanwhile. */
+void mk_app_stop_listeners(bool keeps_draining);
+/* Those of i, or with NULL of all plugins that drain. New connections wait in the kernel. */
+void mk_app_pause_listeners(const struct mk_inst *i, bool pauses);
 /* What m's listeners accept is for i, or for nobody. */
 void mk_app_point_listeners(const struct mk_module *m, struct mk_inst *i);
 

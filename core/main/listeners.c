@@ -104,12 +104,23 @@ void mk_app_turn_away(void)
 	}
 }
 
-void mk_app_stop_listeners(void)
+void mk_app_stop_listeners(bool keeps_draining)
 {
-	struct mk_list *n;
+	MK_LIST_EACH(n, &all) {
+		struct listening *x = MK_CONTAINER(n, struct listening, node);
+		if (!keeps_draining || !mk_drain_is_offered(atomic_load(&x->acceptor->inst)))
+			stop_listener(x);
+	}
+}
 
-	while ((n = mk_list_first(&all)) != NULL)
-		stop_listener(MK_CONTAINER(n, struct listening, node));
+void mk_app_pause_listeners(const struct mk_inst *i, bool pauses)
+{
+	MK_LIST_EACH(n, &all) {
+		struct mk_acceptor *c = MK_CONTAINER(n, struct listening, node)->acceptor;
+		const struct mk_inst *owner = atomic_load(&c->inst);
+		if (i != NULL ? owner == i : mk_drain_is_offered(owner))
+			mk_listener_pause(c->listener, pauses);
+	}
 }
 
 int mk_app_reload_listeners(const struct mk_config *c, struct mk_diag *d)

@@ -133,6 +133,8 @@ void mk_running_stop(struct mk_running *x)
 {
 	bool is_source = !mk_list_empty(&x->inst->sources);
 
+	if (mk_app.serves)
+		mk_drain_plugin(x->inst);
 	mk_list_remove(&x->node);
 	mk_app_point_listeners(x->module, NULL);
 	mk_inst_stop(&x->inst, 5000);

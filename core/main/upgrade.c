@@ -281,6 +281,7 @@ static void take_back(void)
 	struct mk_diag d = { 0 };
 
 	serve_again();
+	mk_drain_cancel();
 	mk_calls_accept();
 	mk_app.ctl = mk_ctl_start(mk_app.config->control_socket, &d) == 0;
 	if (!mk_app.ctl)
@@ -395,6 +396,7 @@ static bool pack(void)
 	for (int attempt = 1; come_to_rest(); attempt++) {
 		int64_t busy;
 
+		mk_drain_sessions();
 		mk_journal_lend();
 		busy = !is_node || upgrade.goes_on_as_node ? mk_moving_pack(with_far) : 0;
 		mk_losses_count(true, with_far, &upgrade.losses);
@@ -432,6 +434,7 @@ static const char *hand_over(struct mk_buf *text)
 	if (mk_app.ctl)
 		mk_ctl_stop();
 	mk_app.ctl = false;
+	mk_drain_for_upgrade();
 	if (!pack())
 		return "storage, or a plugin, did not end in time what it was doing";
 	if (upgrade.is_strict && has_any(&upgrade.losses)) {

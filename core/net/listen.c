@@ -584,6 +584,21 @@ void mk_listener_stop(struct mk_listener **lp)
 	listener_free(l);
 }
 
+static void lanes_pause(struct mk_worker *w, void *arg)
+{
+	struct mk_listener *l = arg;
+
+	for (unsigned i = w->index; i < l->lane_n; i += mk_worker_count) {
+		mk_watch_set(&l->lanes[i].watch, 0);
+		mk_wtimer_stop(&l->lanes[i].pause);
+	}
+}
+
+void mk_listener_pause(struct mk_listener *l, bool pauses)
+{
+	mk_workers_call(pauses ? lanes_pause : lanes_open, l);
+}
+
 void *mk_listener_arg(const struct mk_listener *l)
 {
 	return l->arg;

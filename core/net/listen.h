@@ -39,6 +39,8 @@ int  mk_listener_start(const struct mk_listener_conf *conf, struct mk_diag *d,
 /* No accept after it returns, and *l is gone; connections live on. Main thread,
  * workers running. */
 void mk_listener_stop(struct mk_listener **l);
+/* While it pauses, new connections wait in the kernel. Main thread, workers running. */
+void mk_listener_pause(struct mk_listener *l, bool pauses);
 /*
  * Sockets outlive a process, and with them the clients that wait there. Calls fn for each
  * listener that runs; its sockets stay its own. Main thread.

@@ -16,6 +16,11 @@
 #include "xml/plain.h"
 #include "base/ban.h"
 
+#define TAG_BYTES 8192                 /* longest start tag of a skipped element that is read */
+#define SKIP_BYTES (64u << 20)         /* a longer element ends the stream      */
+#define WRAP_DEPTH 16                  /* levels that a server may put around a client's stanza */
+#define PEER_ELEMENTS 65536            /* as many as mk_elem_read takes from storage */
+
 struct mk_xmlstream {
 	struct mk_link *link;
 	const struct mk_xmlstream_ops *ops;
@@ -24,6 +29,9 @@ struct mk_xmlstream {
 	char *own_content;             /* else ours                             */
 	char *seed;                    /* of the other side's header, or NULL   */
 	char *error;                   /* condition that the other side told    */
+	char *error_text;              /* with it, or NULL                      */
+	uint32_t allowed;              /* bytes of an element; 0: as for clients */
+	char *skipped;                 /* start tag of the element that is being skipped, or NULL */
 	struct mk_scan scan;
 	struct mk_buf partial;         /* input that is not handled yet         */
 	size_t scanned;                /* bytes of it that the scanner has seen */
@@ -47,6 +55,10 @@ struct mk_xmlstream {
 	bool is_busy, is_over;
 };
 
+/* Whether the plugin was built with this callback, and wants it. */
+#define HAS(x, callback) ((x)->ops->size > offsetof(struct mk_xmlstream_ops, callback) && \
+	(x)->ops->callback != NULL)
+
 /* ---- the end ---------------------------------------------------------------------------- */
 
 static void leave(struct mk_xmlstream *x)
@@ -61,6 +73,8 @@ static void leave(struct mk_xmlstream *x)
 	mk_free(x->own_content);
 	mk_free(x->seed);
 	mk_free(x->error);
+	mk_free(x->error_text);
+	mk_free(x->skipped);
 	mk_free(x);
 }
 
@@ -193,10 +207,91 @@ static void rename_content(const struct mk_xmlstream *x, struct mk_elem *top)
 static void on_error(struct mk_xmlstream *x, const struct mk_elem *e)
 {
 	const struct mk_elem *condition = mk_elem_child(e, NULL, MK_NS_STREAMS);
+	struct mk_str text = mk_elem_child_text(e, "text", MK_NS_STREAMS);
 
 	mk_free(x->error);
 	x->error = mk_strdup(condition != NULL ? mk_elem_name(condition) : "undefined-condition");
+	mk_free(x->error_text);
+	x->error_text = text.n != 0 ? mk_strndup(text.p, text.n) : mk_strdup("");
 }
+
+const char *mk_xmlstream_error_text(const struct mk_xmlstream *x) { return x->error_text; }
+
+/* ---- limits, and elements that exceed them ---------------------------------------------------- */
+
+static struct mk_scan_limits limits_of(const struct mk_xmlstream *x)
+{
+	const struct mk_config_limits *c = mk_limits();
+	struct mk_scan_limits l = { (uint32_t)c->stanza_bytes, (uint16_t)c->depth, (uint16_t)c->attrs,
+		(uint32_t)c->elements };
+
+	if (x->skipped != NULL)
+		return (struct mk_scan_limits){ SKIP_BYTES, UINT16_MAX, UINT16_MAX, UINT32_MAX };
+	if (x->allowed == 0 || x->link->is_idle)
+		return l;
+	l.bytes = l.bytes > x->allowed ? l.bytes : x->allowed;
+	l.elements = l.elements > PEER_ELEMENTS ? l.elements : PEER_ELEMENTS;
+	l.depth = l.depth + WRAP_DEPTH <= 256 ? (uint16_t)(l.depth + WRAP_DEPTH) : l.depth;
+	return l;
+}
+
+uint32_t mk_xmlstream_allow(struct mk_xmlstream *x, uint32_t bytes)
+{
+	struct mk_out *out = &x->link->conn.out;
+	uint32_t least = (uint32_t)mk_limits()->stanza_bytes;
+
+	x->allowed = bytes > least ? bytes : least;
+	/* One such element, behind some that wait, must not overflow the output. */
+	if (out->limit != 0 && out->limit < 2 * x->allowed)
+		out->limit = 2 * x->allowed;
+	return x->allowed;
+}
+
+static bool may_skip(const struct mk_xmlstream *x)
+{
+	return HAS(x, skipped) && x->has_header && !x->link->is_idle && x->skipped == NULL;
+}
+
+/* The start tag that p begins with, as an empty element; "" if it is too long or incomplete. */
+static char *copy_tag(const char *p, size_t n)
+{
+	struct mk_buf b = { NULL, 0, 0 };
+	char quote = 0;
+
+	for (size_t k = 1; k < n && k < TAG_BYTES; k++) {
+		if (quote != 0) {
+			quote = p[k] == quote ? 0 : quote;
+		} else if (p[k] == '\'' || p[k] == '"') {
+			quote = p[k];
+		} else if (p[k] == '>' || p[k] == '/') {
+			mk_buf_add(&b, p, k);
+			MK_BUF_LIT(&b, "/>");
+			return mk_buf_z(&b);
+		}
+	}
+	return mk_strdup("");
+}
+
+/* The element that x->skipped begins has ended. */
+static void end_skipping(struct mk_xmlstream *x, const char *why)
+{
+	struct mk_elem *tag = NULL;
+
+	if (x->skipped[0] != '\0' && mk_parse_elem(mk_input_parser(), MK_NS_CLIENT, x->seed, &mk_self->turn,
+	                                           x->skipped, strlen(x->skipped), &tag) == 0)
+		rename_content(x, tag);
+	else
+		tag = NULL;
+	mk_free(x->skipped);
+	x->skipped = NULL;
+	x->too_fast = mk_shaper_take(&x->stanzas, 1, mk_self->now);
+	if (why == NULL)
+		why = mk_arena_printf(&mk_self->turn, "it exceeds the limit of %u bytes, or a limit on its "
+			"elements, attributes or depth", limits_of(x).bytes);
+	x->ops->skipped(x, tag, why);
+}
+
+/* ---- elements ------------------------------------------------------------------------------- */
 
 /* The one that was read. */
 static void take_element(struct mk_xmlstream *x)
@@ -216,7 +311,7 @@ static size_t read_plain(struct mk_xmlstream *x, const struct mk_scan_limits *li
 {
 	size_t used;
 
-	if (!x->has_header)
+	if (!x->has_header || x->skipped != NULL)
 		return 0;
 	x->coming = mk_stanza_alloc();
 	x->element = mk_plain_read(x->coming->arena, MK_NS_CLIENT, lim, p, n, &used);
@@ -232,13 +327,22 @@ static void on_element(struct mk_xmlstream *x, const char *p, size_t n)
 		end(x, MK_LINK_ERROR, "invalid-namespace", NULL);
 		return;
 	}
+	if (x->skipped != NULL) {
+		end_skipping(x, NULL);
+		return;
+	}
 	x->coming = mk_stanza_alloc();
 	if (mk_parse_elem(mk_input_parser(), MK_NS_CLIENT, x->seed, x->coming->arena, p, n,
-	                  &x->element) < 0) {
-		mk_stanza_unref(&x->coming);
-		end(x, MK_LINK_ERROR, "not-well-formed", NULL);
-	} else {
+	                  &x->element) >= 0) {
 		take_element(x);
+		return;
+	}
+	mk_stanza_unref(&x->coming);
+	if (may_skip(x)) {
+		x->skipped = copy_tag(p, n);
+		end_skipping(x, "it is not well-formed");
+	} else {
+		end(x, MK_LINK_ERROR, "not-well-formed", NULL);
 	}
 }
 
@@ -280,10 +384,6 @@ int mk_xmlstream_stanza(struct mk_xmlstream *x, struct mk_stanza **out)
 	x->coming = NULL;
 	return 0;
 }
-
-/* Whether the plugin was built with this callback, and wants it. */
-#define HAS(x, callback) ((x)->ops->size > offsetof(struct mk_xmlstream_ops, callback) && \
-	(x)->ops->callback != NULL)
 
 static void on_end(struct mk_xmlstream *x)
 {
@@ -376,9 +476,6 @@ static void hold_if_due(struct mk_xmlstream *x, bool has_more)
 /* What it has kept, and then these. */
 static void take_input(struct mk_xmlstream *x, const char *p, size_t n)
 {
-	const struct mk_config_limits *lim = mk_limits();
-	const struct mk_scan_limits limits = { (uint32_t)lim->stanza_bytes, (uint16_t)lim->depth,
-		(uint16_t)lim->attrs, (uint32_t)lim->elements };
 	size_t start = 0, pos = 0;
 
 	if (x->has_ended)
@@ -391,6 +488,7 @@ static void take_input(struct mk_xmlstream *x, const char *p, size_t n)
 	}
 	x->is_busy = true;
 	while (pos < n && !x->is_over && !x->has_ended && !x->is_held) {
+		const struct mk_scan_limits limits = limits_of(x);
 		size_t used = pos == start ? read_plain(x, &limits, p + pos, n - pos) : 0;
 		if (used != 0) {
 			pos += used;
@@ -398,8 +496,17 @@ static void take_input(struct mk_xmlstream *x, const char *p, size_t n)
 		} else {
 			enum mk_scan_result r = mk_scan_feed(&x->scan, &limits, p + pos, n - pos, &used);
 			pos += used;
+			if (r == MK_SCAN_LIMIT && may_skip(x)) {
+				/* Scan it again from its start, only to find its end. */
+				x->skipped = copy_tag(p + start, n - start);
+				mk_scan_init_at(&x->scan, true);
+				pos = start;
+				continue;
+			}
 			if (r == MK_SCAN_MORE) {
-				if (x->has_header && mk_input_begins_stream(p + start, n - start))
+				if (x->skipped != NULL)
+					start = pos;
+				else if (x->has_header && mk_input_begins_stream(p + start, n - start))
 					end(x, MK_LINK_ERROR, "policy-violation", "the stream is "
 						"open already");
 				break;
@@ -524,16 +631,24 @@ void mk_xmlstream_write(struct mk_xmlstream *x, const struct mk_elem *e)
 	mk_link_send(x->link, b->p, b->n);
 }
 
-void mk_xmlstream_send(struct mk_xmlstream *x, struct mk_stanza *s, const struct mk_jid *to)
+size_t mk_xmlstream_send_within(struct mk_xmlstream *x, struct mk_stanza *s, const struct mk_jid *to,
+	size_t max)
 {
 	struct mk_buf *b = &mk_self->scratch;
+	size_t n;
 
-	if (x->is_over || x->is_finished)
-		return;
 	mk_stanza_seal(s);
 	mk_buf_clear(b);
 	mk_stanza_render(b, s, to);
-	mk_link_send(x->link, b->p, b->n);
+	n = b->n;
+	if (n <= max && !x->is_over && !x->is_finished)
+		mk_link_send(x->link, b->p, n);
+	return n;
+}
+
+void mk_xmlstream_send(struct mk_xmlstream *x, struct mk_stanza *s, const struct mk_jid *to)
+{
+	mk_xmlstream_send_within(x, s, to, SIZE_MAX);
 }
 
 /* ---- its life -------------------------------------------------------------------------------- */

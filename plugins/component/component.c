@@ -43,6 +43,8 @@ static const struct mk_conf_item items[] = {
 		"senders."),
 	MK_CONF_BYTES(struct settings, queue, "16MB", "64KB..1GB",
 		"What may wait for one connection; beyond that, senders get an error."),
+	MK_CONF_BYTES(struct settings, max_stanza, "1MB", "10000..4MB",
+		"Largest stanza that a component may send; limits.stanza counts if that is more."),
 	MK_CONF_LST(struct settings, users_delegate, NULL, NULL,
 		"Namespaces whose requests users may let any entity answer that asks them (XEP-0355, client "
 		"mode); none: entities may not ask."),

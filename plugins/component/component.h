@@ -35,7 +35,7 @@ struct host_settings {
 struct settings {
 	const char *secret;
 	int several;
-	int64_t queue;
+	int64_t queue, max_stanza;
 	struct mk_conf_list users_delegate;
 	struct mk_conf_map components;
 };

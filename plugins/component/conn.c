@@ -277,7 +277,8 @@ int conn_unbind(struct conn *c, const struct mk_jid *host, const char *why)
 /* ---- from the component ------------------------------------------------------------ */
 
 /* The stream goes on: a component serves many people. */
-static void answer_bad(struct mk_xmlstream *x, const struct mk_elem *e, const char *text)
+static void answer_error(struct mk_xmlstream *x, const struct mk_elem *e, const char *condition,
+	const char *text)
 {
 	const char *type = mk_elem_attr(e, "type");
 	struct mk_elem *answer, *error;
@@ -291,9 +292,54 @@ static void answer_bad(struct mk_xmlstream *x, const struct mk_elem *e, const ch
 	mk_elem_set(answer, "to", mk_elem_attr(e, "from"));
 	error = mk_elem_add(answer, "error", "jabber:client");
 	mk_elem_set(error, "type", "modify");
-	mk_elem_add(error, "bad-request", NS_STANZAS);
+	mk_elem_add(error, condition, NS_STANZAS);
 	mk_elem_add_text(error, "text", NS_STANZAS, mk_strz(text));
 	mk_xmlstream_write(x, answer);
+}
+
+static void answer_bad(struct mk_xmlstream *x, const struct mk_elem *e, const char *text)
+{
+	answer_error(x, e, "bad-request", text);
+}
+
+/* The answer to an IQ is lost: the entity that waits for it gets an error in its place. */
+static void fail_request(const struct conn *c, const struct mk_elem *tag, const char *text)
+{
+	const char *sender = mk_elem_attr(tag, "from"), *recipient = mk_elem_attr(tag, "to");
+	struct mk_jid *from = NULL, *to = NULL;
+
+	if (sender != NULL && recipient != NULL && mk_jid_parsez(sender, &from) == 0 &&
+	    mk_jid_parsez(recipient, &to) == 0 && place_of(c, from) < c->bound_n) {
+		struct mk_stanza *s = mk_stanza_new(MK_IQ, "error", from, to);
+		struct mk_elem *error = mk_elem_add(mk_stanza_root(s), "error", NULL);
+
+		mk_stanza_set_id(s, mk_elem_attr(tag, "id"));
+		mk_elem_set(error, "type", "modify");
+		mk_elem_add(error, "policy-violation", NS_STANZAS);
+		mk_elem_add_text(error, "text", NS_STANZAS, mk_strz(text));
+		mk_send(&s);
+	}
+	if (from != NULL)
+		mk_jid_unref(&from);
+	if (to != NULL)
+		mk_jid_unref(&to);
+}
+
+static void on_skipped(struct mk_xmlstream *x, const struct mk_elem *tag, const char *why)
+{
+	struct conn *c = mk_xmlstream_data(x);
+	const char *text = mk_arena_printf(mk_turn_arena(), "The stanza was rejected: %s.", why);
+
+	mk_metric_add(c->inst, M_RECEIVED, 1);
+	mk_log(c->inst, MK_INFO, "a component's stanza was rejected", "host=%s reason=%s",
+		c->host != NULL ? mk_jid_full(c->host) : "", why);
+	if (tag == NULL)
+		return;
+	if (mk_elem_is(tag, "iq", NULL) && mk_streq(mk_elem_attr(tag, "type"), "result") &&
+	    mk_elem_attr(tag, "id") != NULL)
+		fail_request(c, tag, text);
+	else
+		answer_error(x, tag, "policy-violation", text);
 }
 
 static void on_stanza(struct conn *c, const struct mk_elem *e)
@@ -436,7 +482,7 @@ static void on_closed(struct mk_xmlstream *x, enum mk_link_end why, const char *
 void conn_accept(struct mk_inst *i, struct mk_link *l)
 {
 	static const struct mk_xmlstream_ops ops = { .size = sizeof ops, .opened = on_opened,
-		.element = on_element, .closed = on_closed, .drained = on_drained };
+		.element = on_element, .closed = on_closed, .drained = on_drained, .skipped = on_skipped };
 	const struct listener_settings *s = mk_link_conf(l);
 	struct conn *c = mk_alloc(sizeof *c);
 
@@ -446,4 +492,5 @@ void conn_accept(struct mk_inst *i, struct mk_link *l)
 	c->unsent_end = &c->unsent;
 	c->late = mk_timer_start(i, TIME_TO_PROVE, on_late, c);
 	c->stream = mk_xmlstream_over(i, l, s->login == LOGIN_SASL ? "jabber:client" : NS_ACCEPT, &ops, c);
+	mk_xmlstream_allow(c->stream, (uint32_t)((const struct settings *)mk_inst_conf(i))->max_stanza);
 }

@@ -327,6 +327,11 @@ static void hand_over(struct telling *t)
 	send_to(r->inst, MK_CLUSTER_HOME, MERGE, r->jid, &t->text);
 }
 
+bool heir_exists(const struct room *r)
+{
+	return r->telling != NULL && (r->telling->node != MK_CLUSTER_NONE || mk_cluster_home(r->jid) >= 0);
+}
+
 bool heir_end(struct room *r)
 {
 	struct telling *t = r->telling;

@@ -9,6 +9,7 @@
  */
 #include "room.h"
 
+#include <meerkat/drain.h>
 #include <meerkat/quota.h>
 
 static const struct mk_conf_item items[] = {
@@ -305,6 +306,16 @@ static int count_owned(struct mk_inst *i, struct mk_store *st, const struct mk_j
 static const struct mk_quota rooms_quota = { .size = sizeof rooms_quota, .name = "rooms",
 	.what = "persistent rooms", .count_setting = "max_rooms", .measure = count_owned };
 
+/* When the plugin stops, the streams to other servers are closed already: too late for occupants there. */
+static bool drain_step(struct mk_inst *i, enum mk_drain_stage stage)
+{
+	for (struct room *r = rooms_first(); stage == MK_DRAIN_FAREWELL && r != NULL; r = r->next)
+		if (r->inst == i && r->seats_n != 0 && !heir_exists(r))
+			room_tell_stop(r);
+	return true;
+}
+static const struct mk_drain drain = { .size = sizeof drain, .step = drain_step };
+
 static int start(struct mk_inst *i)
 {
 	const struct muc_conf *c = mk_inst_conf(i);
@@ -337,6 +348,8 @@ static int start(struct mk_inst *i)
 		err = watch_start(i);
 	if (err == 0)
 		err = mk_quota_add(i, &rooms_quota);
+	if (err == 0)
+		err = mk_service_offer(i, MK_DRAIN, 1, &drain);
 	if (err == 0)
 		err = notices_start(i);
 	if (err == 0)

@@ -322,7 +322,9 @@ static void destroy_one(struct room *r, struct occupant *o, void *arg)
 
 void room_tell_stop(struct room *r)
 {
-	room_occupants_each(r, stop_one, NULL);
+	if (!r->has_told_stop)
+		room_occupants_each(r, stop_one, NULL);
+	r->has_told_stop = true;
 }
 
 static void destroy(struct room *r, const char *alternative, const char *password,
@@ -768,12 +770,12 @@ static void leave(struct room *r, struct seat *s, const struct mk_stanza *answer
 }
 
 /* What says that an occupant can't be reached (11.5): its client went without a
- * word. */
+ * word. Not jid-malformed: with that, a server that still uses stringprep (RFC 6122) refuses the nickname of
+ * another occupant. */
 static bool is_ghost(const struct mk_stanza *s)
 {
 	static const char *const conditions[] = { "gone", "item-not-found", "recipient-unavailable",
-		"redirect", "remote-server-not-found", "remote-server-timeout", "service-unavailable",
-		"jid-malformed" };
+		"redirect", "remote-server-not-found", "remote-server-timeout", "service-unavailable" };
 	const struct mk_elem *e = mk_elem_child(mk_stanza_elem(s), "error", NULL);
 
 	for (size_t k = 0; e != NULL && k < sizeof conditions / sizeof *conditions; k++)

@@ -170,6 +170,7 @@ struct room {
 	struct config conf;
 	bool is_stored;                /* has a row                             */
 	bool is_locked;                /* waits for its first configuration     */
+	bool has_told_stop;            /* its occupants know that the service ends */
 	bool is_gone;                  /* closed while a job had it             */
 	bool is_known_archived;        /* what those inside were told: archive_tell */
 	uint32_t changing;             /* jobs of room_change under way         */
@@ -590,6 +591,8 @@ int  heir_start(struct mk_inst *i, bool *is_clustered_out);
 void heir_begin(struct room *r);
 /* r ends, with its occupants; whether another node goes on with them. */
 bool heir_end(struct room *r);
+/* Whether another node would go on with r if this one stopped now. */
+bool heir_exists(const struct room *r);
 void heir_anew(struct room *r);        /* much has changed                      */
 void heir_head(struct room *r);        /* what is configured, the subject       */
 void heir_client(struct room *r, struct occupant *o);  /* something of it, or of its clients */

@@ -9,7 +9,15 @@
 #include <meerkat/error.h>
 #include <meerkat/svc/roster.h>
 
-enum { MOST_ITEMS = 1000, MOST_BYTES = 512 * 1024 };   /* in one answer */
+/* In one answer. With its envelope it stays below the 512 KB that other servers take. */
+enum { MOST_ITEMS = 1000, MOST_BYTES = 504 * 1024 };
+
+/* About what it takes in an answer. */
+static size_t item_bytes(const struct item *item)
+{
+	return item->payload.n + strlen(item->id) + (item->publisher != NULL ? strlen(item->publisher) : 0) +
+	       sizeof "<item id='' publisher=''></item>";
+}
 
 /* ---- nodes ------------------------------------------------------------------------------- */
 
@@ -244,9 +252,9 @@ static int add_by_id(struct call *c, const struct node *n, const struct wanted *
 		err = item_get(c, n->name, id, &item);
 		if (err == 0 && item.seq >= oldest_seq(n)) {
 			/* An item that was left out would look as if it did not exist. */
-			if (bytes != 0 && bytes + item.payload.n > MOST_BYTES)
+			if (bytes != 0 && bytes + item_bytes(&item) > MOST_BYTES)
 				return refuse(c, MK_ERR_RESOURCE_CONSTRAINT, NULL, NULL);
-			bytes += item.payload.n;
+			bytes += item_bytes(&item);
 			item_elem(c->answers, items, n, &item, true);
 		}
 		if (err == -MK_ENOENT)
@@ -267,8 +275,8 @@ static int add_page(struct call *c, const struct node *n, const struct wanted *w
 
 	if (err < 0)
 		return err;
-	while (fits < count && (fits == 0 || bytes + v[fits].payload.n <= MOST_BYTES))
-		bytes += v[fits++].payload.n;
+	while (fits < count && (fits == 0 || bytes + item_bytes(&v[fits]) <= MOST_BYTES))
+		bytes += item_bytes(&v[fits++]);
 	for (uint32_t k = 0; k < fits; k++)
 		item_elem(c->answers, items, n, &v[w->span.backward ? fits - 1 - k : k], true);
 	if (w->is_paged || fits < count || (more && (!w->span.backward || w->is_capped))) {

@@ -3,12 +3,22 @@
  *
  * With XEP-0198 that server tells how many stanzas it has taken. Without, TCP tells which bytes its
  * machine has. What is left when the connection breaks is sent again.
+ *
+ * Socket buffers hold megabytes, which a slow server needs minutes to read. So no more is in flight than the
+ * server has acknowledged in the last two seconds, plus WINDOW_MIN: an acknowledgement is never far away.
  */
 #include "remote.h"
 
+#include <meerkat/list.h>
+
 #define ASK_EVERY 200                  /* stanzas; sooner if ASK_MS passes  */
+#define ASK_BYTES 32768                /* the same, with XEP-0198           */
 #define ASK_MS 500
-#define ANSWER_MS 60000                /* then the connection counts as lost */
+#define ANSWER_MS 60000                /* then the connection counts as lost, */
+#define SLOWEST_RATE 2                 /* unless it brings a large stanza at so many bytes per ms */
+#define WINDOW_MIN 65536               /* bytes                             */
+#define WINDOW_MEMORY 16777216         /* of the stanzas in flight          */
+#define LARGE_MS 2000                  /* for a server to end the stream over a large stanza */
 
 void acks_init(struct acks *a, struct out *o)
 {
@@ -25,6 +35,7 @@ static void drop_first(struct acks *a)
 		a->end = &a->first;
 	a->n--;
 	a->bytes -= mk_stanza_bytes(w->stanza);
+	a->flight -= w->size < a->flight ? w->size : a->flight;
 	waiting_free(w);
 }
 
@@ -35,7 +46,7 @@ struct waiting *acks_take(struct acks *a)
 	a->first = NULL;
 	a->end = &a->first;
 	a->n = 0;
-	a->bytes = 0;
+	a->bytes = a->flight = 0;
 	return w;
 }
 
@@ -69,13 +80,18 @@ static void look_in(struct acks *a, int64_t ms)
 	a->timer = mk_timer_start(a->inst, ms, look, a);
 }
 
-/* Those whose last byte the other machine has. */
-static void drop_taken(struct acks *a)
+/* Those whose last byte the other machine has. If its server ends the stream over a large stanza, it reads
+ * none behind it. So with is_wary these stay for a moment, while memory allows. */
+static void drop_taken(struct acks *a, bool is_wary)
 {
 	uint64_t taken = mk_link_taken(mk_xmlstream_link(a->x));
 
-	for (; a->first != NULL && a->first->sent <= taken; a->tries = 0)
+	is_wary &= mk_now_usec() - a->large_at < LARGE_MS * INT64_C(1000);
+	for (; a->first != NULL && a->first->sent <= taken; a->tries = 0) {
+		if (is_wary && a->first->size > SAFE_BYTES && a->bytes < WINDOW_MEMORY)
+			break;
 		drop_first(a);
+	}
 	a->looked = a->n;
 }
 
@@ -84,17 +100,78 @@ static void write_word(const struct acks *a, const char *name)
 	mk_xmlstream_write(a->x, mk_elem_new(mk_turn_arena(), name, NS_SM));
 }
 
+/* Several requests may be open. Each answer shows that the server reads. */
+static void request(struct acks *a)
+{
+	write_word(a, "r");
+	a->asked = mk_link_sent(mk_xmlstream_link(a->x));
+	if (!a->is_asked)
+		look_in(a, ANSWER_MS + a->first->size / SLOWEST_RATE);
+	a->is_asked = true;
+}
+
 void acks_ask(struct acks *a)
 {
 	if (!a->counts) {
-		drop_taken(a);
+		drop_taken(a, true);
 		if (a->n != 0)
 			look_in(a, ASK_MS);
 	} else if (a->n != 0 && !a->is_asked) {
-		write_word(a, "r");
-		a->is_asked = true;
-		look_in(a, ANSWER_MS);
+		request(a);
 	}
+}
+
+void acks_flush(struct acks *a)
+{
+	if (a->x == NULL || a->resumes || a->n == 0)
+		return;
+	if (!a->counts)
+		drop_taken(a, false);
+	else if (MK_CONTAINER(a->end, struct waiting, next)->sent > a->asked)
+		request(a);
+}
+
+uint64_t acks_progress(const struct acks *a)
+{
+	return a->x != NULL ? a->acked + mk_link_taken(mk_xmlstream_link(a->x)) * !a->counts : 0;
+}
+
+static void advance_pace(struct acks *a)
+{
+	int64_t second = mk_now_usec() / 1000000;
+
+	if (second == a->second)
+		return;
+	a->pace[1] = second == a->second + 1 ? a->pace[0] : 0;
+	a->pace[0] = 0;
+	a->second = second;
+}
+
+bool acks_is_full(struct acks *a)
+{
+	if (!a->counts || a->n == 0 || (a->flight < WINDOW_MIN && a->singly == 0))
+		return false;
+	advance_pace(a);
+	return a->singly != 0 || a->bytes > WINDOW_MEMORY ||
+	       a->flight >= WINDOW_MIN + a->pace[0] + a->pace[1];
+}
+
+uint32_t acks_suspect(struct acks *a)
+{
+	uint32_t largest = 0;
+
+	/* The server has handled those before the first large one, as it reads in order. */
+	while (!a->counts && a->first != NULL && a->first->size <= SAFE_BYTES &&
+	       a->first->sent <= mk_link_taken(mk_xmlstream_link(a->x)))
+		drop_first(a);
+	for (const struct waiting *w = a->first; w != NULL; w = w->next)
+		largest = w->size > largest ? w->size : largest;
+	if (largest <= SAFE_BYTES)
+		return 0;
+	/* It has read nothing behind that one, whatever TCP says. */
+	for (struct waiting *w = a->first; w != NULL; w = w->next)
+		w->sent = UINT64_MAX;
+	return largest;
 }
 
 static void look(struct mk_inst *i, void *data)
@@ -119,7 +196,12 @@ void acks_put(struct acks *a, struct waiting *w)
 	a->end = &w->next;
 	a->n++;
 	a->bytes += mk_stanza_bytes(w->stanza);
-	if (a->n - a->looked >= ASK_EVERY && !a->is_asked)
+	a->flight += w->size;
+	if (w->size > SAFE_BYTES)
+		a->large_at = mk_now_usec();
+	if (a->counts && (w->sent - a->asked >= ASK_BYTES || a->singly != 0))
+		request(a);
+	else if (!a->counts && a->n - a->looked >= ASK_EVERY)
 		acks_ask(a);
 	else if (a->timer == NULL)
 		look_in(a, ASK_MS);
@@ -238,6 +320,7 @@ bool acks_begin(struct acks *a, struct mk_inst *i, struct mk_xmlstream *x, bool 
 	a->inst = i;
 	a->x = x;
 	a->looked = 0;
+	a->asked = 0;
 	if (!is_offered)
 		forget_id(a);
 	if (a->id == NULL) {
@@ -293,7 +376,7 @@ void acks_lost(struct acks *a)
 {
 	/* Before <resumed/>, all was sent by an earlier connection. */
 	if (a->x != NULL && !a->counts && !a->resumes)
-		drop_taken(a);
+		drop_taken(a, false);
 	mk_timer_stop(&a->timer);
 	if (a->answer != NULL)
 		a->answer->acks = NULL;
@@ -311,8 +394,12 @@ bool acks_taken(struct acks *a, uint32_t h)
 	a->acked = h;
 	if (n != 0)
 		a->tries = 0;
-	for (; n > 0; n--)
+	a->singly -= n < a->singly ? n : a->singly;
+	advance_pace(a);
+	for (; n > 0; n--) {
+		a->pace[0] += a->first->size;
 		drop_first(a);
+	}
 	return true;
 }
 
@@ -350,9 +437,7 @@ enum acks_news acks_element(struct acks *a, const struct mk_elem *e)
 			return a->counts ? ACKS_WRONG : ACKS_NOTHING;
 		a->is_asked = false;
 		mk_timer_stop(&a->timer);
-		if (a->n >= ASK_EVERY)
-			acks_ask(a);
-		else if (a->n != 0)
+		if (a->n != 0)
 			look_in(a, ASK_MS);
 		return ACKS_FEWER;
 	}
@@ -367,6 +452,7 @@ enum acks_news acks_element(struct acks *a, const struct mk_elem *e)
 	} else if (mk_elem_is(e, "failed", NULL) && a->counts) {
 		a->counts = a->is_asked = false;       /* TCP will have to do   */
 		acks_ask(a);
+		return ACKS_FEWER;
 	} else if (mk_elem_is(e, "r", NULL)) {
 		on_request(a);
 	}

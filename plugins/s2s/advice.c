@@ -8,8 +8,26 @@
 
 #include <stddef.h>
 
+#define WRONG_PORT "No XMPP server for other servers answers there. The port in the SRV record, or in the " \
+	"setting connect, is probably wrong: _xmpp-server names the one for STARTTLS (5269), _xmpps-server " \
+	"the one for direct TLS."
+#define OUR_CERTIFICATE "The other server objects to the certificate here. \"meerkatctl certificate list\" " \
+	"shows what it names and until when it is valid. Its file has to include the intermediate " \
+	"certificates (fullchain.pem)."
+
 static const struct { const char *words, *text; bool by_clock; } advices[] = {
+	/* single stanzas */
+	{ "too large for the other server",
+		"Its sender got an error, and the stream goes on. If the other server takes larger "
+		"stanzas, raise the setting max_stanza_out.", false },
+	{ "exceeds the limit",
+		"Its sender got an error. To take larger stanzas, raise the setting max_stanza_in.", false },
+	{ "ends the stream over it",
+		"Its sender got an error, and the other stanzas went by a new stream.", false },
 	/* names */
+	{ OWN_DNS "leads nowhere",
+		"The other server can't find this one to check its dialback key. Add an SRV record, "
+		"_xmpp-server._tcp, or an address for the domain here.", false },
 	{ "does not exist",
 		"Check how the domain is written. If it is right, its owner has not entered it "
 		"in DNS.", false },
@@ -46,7 +64,21 @@ static const struct { const char *words, *text; bool by_clock; } advices[] = {
 		"There is no route to that address, or a firewall rejects the connection.", false },
 	{ "does not answer",
 		"Nothing comes back. A firewall may drop the connection: one there, or one "
-		"here that lets no connections out to that port.", false },
+		"here that lets no connections out to that port. Or the port in DNS is wrong.", false },
+	{ "invalid-namespace",
+		"The port is not one for servers; probably it is the one for clients (5222). The SRV "
+		"record _xmpp-server, or the setting connect, has to name the port for servers "
+		"(5269).", false },
+	{ "No stream: not-well-formed", WRONG_PORT, false },
+	{ "No stream: restricted-xml", WRONG_PORT, false },
+	{ "No stream: unsupported-encoding", WRONG_PORT, false },
+	{ "No stream: the server closed it", WRONG_PORT, false },
+	{ "No stream: Connection reset", WRONG_PORT, false },
+	{ "unexpected TLS packet", WRONG_PORT, false },
+	{ "unexpected length", WRONG_PORT, false },
+	{ "unsupported version", WRONG_PORT, false },
+	{ "non-properly terminated", WRONG_PORT, false },
+	{ "application protocol", WRONG_PORT, false },
 	{ "does not go on",
 		"The server accepts connections, and then says nothing. It may be overloaded, "
 		"or wait for something, such as its DNS server.", false },
@@ -62,6 +94,8 @@ static const struct { const char *words, *text; bool by_clock; } advices[] = {
 		"Its owner needs a certificate from an authority. If you can do without, set "
 		"\"require: dialback\" for this domain (s2s, domains).", false },
 	{ "no trusted authority has signed",
+		"Most often the other server does not send the intermediate certificate: its owner has "
+		"to use the full chain (fullchain.pem). "
 		"If you trust the authority that has signed it, add that to the file that the "
 		"setting trusted names. Else set \"require: dialback\" for this domain (s2s, "
 		"domains).", false },
@@ -81,9 +115,10 @@ static const struct { const char *words, *text; bool by_clock; } advices[] = {
 		"The other server has asked this domain's server, and that did not know the "
 		"key. Check that the SRV records of the domain here lead to this server. If "
 		"several servers answer for it, they need the same setting secret.", false },
-	{ "refuses this server's certificate",
-		"Look at the certificate here: \"meerkatctl certificate list\" shows what it "
-		"names and until when it is valid.", false },
+	{ "refuses this server's certificate", OUR_CERTIFICATE, false },
+	{ "has not checked the key in time",
+		"The other server has to connect to this one to check the key. Check the SRV records of "
+		"the domain here, and whether a firewall lets connections in to the port of s2s.", false },
 	{ "remote-server-not-found",
 		"The other server could not reach this server to ask it back: it finds no "
 		"place by DNS. Check the SRV records of the domain here.", false },
@@ -107,6 +142,12 @@ static const struct { const char *words, *text; bool by_clock; } advices[] = {
 		"It takes neither certificates nor dialback. Its owner has to turn on one of "
 		"them.", false },
 	/* streams from it */
+	{ "dialback key can't be checked",
+		"This server can't reach the domain's server to ask it back. Its owner has to check its "
+		"SRV records and its firewall.", false },
+	{ "has shown no certificate",
+		"It has to show a certificate that names its domain. If you can do without, set "
+		"\"require: dialback\" for this domain (s2s, domains).", false },
 	{ "has proved no domain",
 		"It has to show a certificate that names its domain, or to let itself be asked back "
 		"by dialback, as far as the setting require allows that.", false },
@@ -135,6 +176,15 @@ const char *advice_for(const char *trail, bool *by_clock_out)
 	for (; end > 0; end = from - (from > 0)) {
 		for (from = end; from > 0 && trail[from - 1] != '\n';)
 			from--;
+		/* The other server's words are about this server, and not ours to match. */
+		if (strncmp(trail + from, PEER_SAYS, strlen(PEER_SAYS)) == 0) {
+			*by_clock_out = false;
+			if (in_line(trail + from, end - from, "ertificate") != NULL)
+				return OUR_CERTIFICATE;
+			continue;
+		}
+		if (in_line(trail + from, end - from, NOT_NEEDED) != NULL)
+			continue;
 		for (size_t k = 0; k < sizeof advices / sizeof *advices; k++)
 			if (in_line(trail + from, end - from, advices[k].words) != NULL) {
 				*by_clock_out = advices[k].by_clock;

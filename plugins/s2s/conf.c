@@ -55,6 +55,10 @@ static const struct mk_conf_item items[] = {
 		"For dialback keys, if several servers answer for one domain. Not set: one of the server's "
 		"own, which all nodes of a cluster have."),
 	MK_CONF_BYTES(S, queue, "16MB", "1KB..1GB", "What may wait for one domain's server."),
+	MK_CONF_BYTES(S, max_stanza_in, "1MB", "10000..4MB",
+		"Largest stanza that other servers may send; limits.stanza counts if that is more."),
+	MK_CONF_BYTES(S, max_stanza_out, "512KB", "10000..16MB",
+		"Largest stanza that is sent to a server that announces no limit of its own."),
 	MK_CONF_MS(S, queue_time, "30s", "100ms..1h",
 		"How long a stanza waits for a connection before its sender gets an error."),
 	MK_CONF_MS(S, connect_timeout, "10s", "100ms..10m",

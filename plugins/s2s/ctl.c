@@ -3,6 +3,7 @@
  */
 #include "s2s.h"
 
+#include <meerkat/svc/names.h>
 #include <stdio.h>
 
 static const char *const states[] = { [STATE_IDLE] = "idle", [STATE_CONNECTING] = "connecting",
@@ -30,13 +31,15 @@ static int do_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 static void tell_trail(struct mk_cmd *c, const struct told *t, enum record_side side)
 {
+	static const char *const titles[] = { [TO_IT] = "To it, since", [FROM_IT] = "From it, since",
+		[REJECTED] = "The last rejected stanza, at" };
 	const char *line = t->trail[side], *end;
 	char time[32];
 
 	if (line == NULL)
 		return;
 	mk_time_format(time, t->since_ms[side]);
-	mk_cmd_text(c, "%s, since %s:\n", side == TO_IT ? "To it" : "From it", time);
+	mk_cmd_text(c, "%s %s:\n", titles[side], time);
 	for (; (end = strchr(line, '\n')) != NULL; line = end + 1)
 		mk_cmd_text(c, "  %.*s\n", (int)(end - line), line);
 }
@@ -81,6 +84,8 @@ static void one_story(const struct told *t, void *arg)
 	tell_trail(c, t, FROM_IT);
 	if (t->in == 0)
 		tell_advice(c, t->trail[FROM_IT]);
+	tell_trail(c, t, REJECTED);
+	tell_advice(c, t->trail[REJECTED]);
 }
 
 /* The host types that may not talk with it. */
@@ -116,7 +121,12 @@ static int do_why(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 static int do_reset(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
+	struct mk_inst *names;
+	const struct mk_names_svc *svc = mk_service_get(i, "names", 1, &names);
+
 	(void)st;
+	if (svc != NULL && svc->size > offsetof(struct mk_names_svc, forget))
+		svc->forget(names);
 	remote_reset(i, mk_cmd_arg_jid(c, "domain"));
 	return 0;
 }
@@ -136,6 +146,6 @@ static const struct mk_command why = { sizeof why, "s2s why",
 	"Tells what was tried to reach another domain, and where it stopped.", args, do_why, values,
 	MK_CMD_HOME, 0, "GET /s2s/why" };
 static const struct mk_command reset = { sizeof reset, "s2s reset",
-	"Ends the streams to another domain, and lets it be tried again at once.", args, do_reset,
-	values, MK_CMD_HOME, 0, "POST /s2s/reset" };
+	"Ends the streams to another domain, empties the DNS cache, and lets it be tried again at once.",
+	args, do_reset, values, MK_CMD_HOME, 0, "POST /s2s/reset" };
 const struct mk_command *const commands[] = { &list, &why, &reset, NULL };

@@ -14,6 +14,10 @@
 #define PAIRS_MAX 1000                 /* of a stream                       */
 #define ASKED_MAX 10                   /* keys of a stream that domains are asked about at once */
 #define KEY_BYTES_MAX 1000
+#define END_MS 5000                    /* for the other server's end of a stream */
+#define LOGIN_MS 2000                  /* an upgrade waits so long for a login, */
+#define FIRST_MS 250                   /* and so long for what the server sends right behind it */
+#define CATCH_UP_MAX 20                /* tries to acknowledge all before our end of the stream */
 
 struct in {
 	char id[STREAM_ID_SIZE];       /* of the stream, which nobody can guess */
@@ -25,7 +29,13 @@ struct in {
 	unsigned asked_n;              /* that domains are asked about          */
 	bool has_logged_in, has_proved;
 	bool is_certified;             /* as from, by its certificate           */
+	const char *certificate_fault; /* why it is not; static, or NULL        */
+	bool has_asked;                /* about a key of ours: it may want no more */
+	mk_usec since;                 /* it was accepted, or proved its first domain */
+	uint32_t max_bytes;            /* of a stanza                           */
 	struct mk_timer *timer;
+	unsigned finishing;            /* calls of in_finish                    */
+	bool is_finished;              /* this side has closed the stream       */
 	/* XEP-0288 */
 	bool is_both;                  /* this server may write by it, too      */
 	struct out *out;               /* which does, or NULL                   */
@@ -40,8 +50,6 @@ struct in {
 	bool is_ending;                /* and is still to be told what came     */
 };
 
-/* The worker's, by id. */
-struct ins { void *tree; };
 uint32_t ins_slot;
 
 static int compare(const void *a, const void *b)
@@ -117,10 +125,10 @@ void in_end(struct in *n)
 	close_in(n, NULL, NULL);
 }
 
-/* Tells the operator, too. from NULL: nobody knows whose it is. */
-static void refuse(struct in *n, const struct mk_jid *from, const char *condition, const char *text)
+/* Tells the operator. from NULL: nobody knows whose stream it is. */
+static void note_refusal(const struct in *n, const struct mk_jid *from, const char *condition,
+	const char *text)
 {
-	mk_metric_add(n->inst, M_REFUSED, 1);
 	mk_log(n->inst, MK_INFO, "a server's stream was refused", "domain=%s address=%s condition=%s "
 		"reason=\"%s\"", from != NULL ? mk_jid_full(from) : "",
 		mk_link_remote(mk_xmlstream_link(n->x)), condition, text);
@@ -131,6 +139,26 @@ static void refuse(struct in *n, const struct mk_jid *from, const char *conditio
 			mk_link_remote(mk_xmlstream_link(n->x)), text);
 		record_put(&r);
 	}
+}
+
+/* Whether the other server can't log in because of its certificate. */
+static bool lacks_certificate(const struct in *n)
+{
+	return !n->has_proved && n->from != NULL && n->certificate_fault != NULL && !n->is_certified &&
+	       settings_require(n->inst, mk_jid_domain(n->from)) == REQUIRE_CERTIFICATE;
+}
+
+static const char *with_fault(const char *text, const char *fault)
+{
+	return mk_arena_printf(mk_turn_arena(), "%s; its certificate proves nothing: %s", text, fault);
+}
+
+static void refuse(struct in *n, const struct mk_jid *from, const char *condition, const char *text)
+{
+	if (lacks_certificate(n) && strcmp(condition, "policy-violation") != 0)
+		text = with_fault(text, n->certificate_fault);
+	mk_metric_add(n->inst, M_REFUSED, 1);
+	note_refusal(n, from, condition, text);
 	close_in(n, condition, text);
 }
 
@@ -158,7 +186,7 @@ static void ping(struct mk_inst *i, void *data)
 /* This server may write to p->from by this stream, too (XEP-0288). */
 static void write_too(struct in *n, const struct pair *p)
 {
-	if (n->is_both && n->out == NULL && mk_jid_eq(p->from, n->from))
+	if (n->is_both && n->out == NULL && n->finishing == 0 && mk_jid_eq(p->from, n->from))
 		n->out = out_over(n->inst, n, n->x, n->from, p->to);
 }
 
@@ -177,6 +205,7 @@ static void prove(struct in *n, struct pair *p, const char *how)
 	if (n->has_proved)
 		return;
 	n->has_proved = true;
+	n->since = mk_now_usec();
 	mk_metric_add(n->inst, M_IN, 1);
 	mk_timer_stop(&n->timer);
 	n->timer = mk_timer_start(n->inst, c->ping, ping, n);
@@ -185,7 +214,7 @@ static void prove(struct in *n, struct pair *p, const char *how)
 
 /* By its certificate; place: what DNS says of the domain, or NULL. As mk_link_proves. */
 static int look_at_certificate(const struct in *n, const struct mk_jid *domain,
-	const struct mk_names_place *place)
+	const struct mk_names_place *place, const char **why_out)
 {
 	struct mk_link_proof p = { .size = sizeof p, .tls = s2s_of(n->inst)->tls,
 		.domain = mk_jid_full(domain), .service = "_xmpp-server" };
@@ -195,13 +224,13 @@ static int look_at_certificate(const struct in *n, const struct mk_jid *domain,
 		p.tlsa = place->tlsa;
 		p.tlsa_n = place->tlsa_n;
 	}
-	return mk_link_proves(mk_xmlstream_link(n->x), &p, NULL);
+	return mk_link_proves(mk_xmlstream_link(n->x), &p, why_out);
 }
 
 static bool has_certificate_of(const struct in *n, const struct mk_jid *domain)
 {
 	return (n->is_certified && mk_jid_eq(domain, n->from)) ||
-	       look_at_certificate(n, domain, NULL) == 0;
+	       look_at_certificate(n, domain, NULL, NULL) == 0;
 }
 
 /* ---- opening ------------------------------------------------------------------------- */
@@ -229,6 +258,8 @@ static void offer(struct in *n)
 	}
 	if (!n->has_proved)
 		mk_elem_add(f, "bidi", NS_BIDI_FEATURE);
+	mk_elem_add_text(mk_elem_add(f, "limits", NS_LIMITS), "max-bytes", NULL,
+		mk_strz(mk_arena_printf(mk_turn_arena(), "%u", n->max_bytes)));
 	mk_xmlstream_write(n->x, f);
 	if (n->has_logged_in)
 		write_too(n, n->pairs.first);
@@ -283,7 +314,7 @@ static void records_told(struct mk_inst *i, const struct mk_names_answer *a, voi
 	for (uint32_t k = 0; k < a->n && !n->is_certified; k++) {
 		has_records |= a->place[k]->tlsa_n != 0;
 		n->is_certified = a->place[k]->tlsa_n != 0 &&
-			look_at_certificate(n, n->from, a->place[k]) == 0;
+			look_at_certificate(n, n->from, a->place[k], &n->certificate_fault) == 0;
 	}
 	if (has_records || !ask_web_server(n))
 		offer(n);
@@ -330,7 +361,7 @@ static void on_opened(struct mk_xmlstream *x, const struct mk_xmlstream_header *
 	n->to = to;
 	if (!n->has_logged_in) {
 		if (from != NULL && is_encrypted(n))
-			proof = look_at_certificate(n, from, NULL);
+			proof = look_at_certificate(n, from, NULL, &n->certificate_fault);
 		n->is_certified = proof == 0;
 	}
 	if (h->to != NULL && (to == NULL || !mk_claim_is_here(to)))
@@ -403,14 +434,38 @@ static struct mk_str key_of(const struct mk_elem *e)
 	return key;
 }
 
+/* For the operators of both servers; NULL: the condition says enough. */
+static const char *explain(const struct in *n, const struct mk_jid *from, const char *condition)
+{
+	const char *fault = "it has shown none";
+
+	if (strcmp(condition, "remote-server-not-found") == 0)
+		return "its dialback key can't be checked: the domain has no server, by DNS";
+	if (strcmp(condition, "remote-server-timeout") == 0)
+		return "its dialback key can't be checked: no connection to the domain's server";
+	if (strcmp(condition, "not-authorized") != 0)
+		return NULL;
+	if (n->from != NULL && mk_jid_eq(from, n->from) && n->certificate_fault != NULL)
+		fault = n->certificate_fault;
+	else if (is_encrypted(n))
+		look_at_certificate(n, from, NULL, &fault);
+	return with_fault("dialback is not enough", fault);
+}
+
 static void answer(struct in *n, const struct mk_jid *from, const struct mk_jid *to,
 	const char *condition)
 {
 	bool is_answer = strcmp(condition, "valid") == 0 || strcmp(condition, "invalid") == 0;
-
-	mk_xmlstream_write(n->x, is_answer
+	const char *text = explain(n, from, condition);
+	struct mk_elem *e = is_answer
 		? dialback_new("result", mk_jid_full(to), mk_jid_full(from), NULL, condition)
-		: dialback_error("result", mk_jid_full(to), mk_jid_full(from), NULL, condition));
+		: dialback_error("result", mk_jid_full(to), mk_jid_full(from), NULL, condition);
+
+	if (text != NULL) {
+		note_refusal(n, from, condition, text);
+		mk_elem_add_text(mk_elem_child(e, "error", NULL), "text", NS_STANZAS, mk_strz(text));
+	}
+	mk_xmlstream_write(n->x, e);
 }
 
 /* What became of a key. n may be over afterwards. */
@@ -536,6 +591,7 @@ static void on_question(struct in *n, const struct mk_elem *e, const struct mk_j
 	char room[KEY_SIZE];
 	bool is_ours;
 
+	n->has_asked = true;
 	if (id == NULL) {
 		refuse(n, from, "improper-addressing", "its question about a key has no id");
 		return;
@@ -665,10 +721,17 @@ static bool may_write(struct in *n, const struct mk_jid *from, const struct mk_j
 	return false;
 }
 
+/* A stanza that can't be acknowledged any more is left to the other server, if that will send it again, or
+ * if this one stops. Else it counts until the other server has closed the stream, too (RFC 6120 4.4). */
+static bool is_too_late(const struct in *n)
+{
+	return n->tally != NULL && ((n->finishing != 0 && n->is_resumable) || drain_is_stopping());
+}
+
 /* Takes s, which has both addresses. */
 static void take_stanza(struct in *n, struct mk_stanza *s)
 {
-	if (!may_write(n, mk_stanza_from(s), mk_stanza_to(s))) {
+	if (!may_write(n, mk_stanza_from(s), mk_stanza_to(s)) || is_too_late(n)) {
 		mk_stanza_unref(&s);
 		return;
 	}
@@ -680,7 +743,31 @@ static void take_stanza(struct in *n, struct mk_stanza *s)
 	mk_send_incoming(&s);
 }
 
-static void on_stanza(struct in *n)
+/* False: the stanza names no domains that could be checked. n may be over afterwards. */
+static bool reject(struct in *n, const struct mk_elem *e, const char *why)
+{
+	struct rejected r;
+
+	if (!n->has_proved || !rejected_read(&r, e))
+		return false;
+	if (may_write(n, r.from, r.to) && !is_too_late(n)) {
+		n->handled += n->tally != NULL;
+		reject_incoming(n->inst, &r, why);
+	}
+	rejected_free(&r);
+	return true;
+}
+
+static void on_skipped(struct mk_xmlstream *x, const struct mk_elem *tag, const char *why)
+{
+	struct in *n = mk_xmlstream_data(x);
+
+	if (!reject(n, tag, why))
+		refuse(n, n->from, "policy-violation",
+			mk_arena_printf(mk_turn_arena(), "an element can't be read: %s", why));
+}
+
+static void on_stanza(struct in *n, const struct mk_elem *e)
 {
 	struct mk_stanza *s;
 	int r = mk_xmlstream_stanza(n->x, &s);
@@ -688,7 +775,8 @@ static void on_stanza(struct in *n)
 	if (r == -MK_EINVAL) {
 		refuse(n, n->from, "unsupported-stanza-type", "it sends what is no stanza");
 	} else if (r < 0) {
-		refuse(n, n->from, "improper-addressing", "an address of a stanza is malformed");
+		if (!reject(n, e, "an address is malformed"))
+			refuse(n, n->from, "improper-addressing", "an address of a stanza is malformed");
 	} else if (mk_stanza_from(s) == NULL || mk_stanza_to(s) == NULL) {
 		mk_stanza_unref(&s);
 		refuse(n, n->from, "improper-addressing", "a stanza lacks an address");
@@ -725,6 +813,8 @@ static void is_kept(struct mk_inst *i, bool is_kept, void *data)
 		acknowledge(n);
 		if (n->is_ending && n->kept == n->handled)
 			close_in(n, NULL, NULL);
+		else if (n->finishing != 0)
+			in_finish(n);
 	}
 	mk_free(r);
 }
@@ -742,6 +832,55 @@ static void on_request(struct in *n)
 	memcpy(r->stream, n->id, sizeof r->stream);
 	r->handled = n->handled;
 	mk_kept_then(n->inst, n->pairs.n == 1 ? n->pairs.first->to : NULL, is_kept, r);
+}
+
+static void ended_too_late(struct mk_inst *i, void *data)
+{
+	struct in *n = data;
+
+	(void)i;
+	n->timer = NULL;
+	close_in(n, NULL, NULL);
+}
+
+/* Prosody returns what is not acknowledged at the end of a stream to its senders, and a room removes the
+ * recipient then. So the last acknowledgement and the end leave together, when nothing else has come. */
+void in_finish(struct in *n)
+{
+	if (n->is_finished || n->has_ended)
+		return;
+	if (n->finishing++ == 0) {
+		mk_timer_stop(&n->timer);
+		n->timer = mk_timer_start(n->inst, END_MS, ended_too_late, n);
+	}
+	if (drain_is_stopping())       /* the journal was synced after the last one */
+		n->kept = n->handled;
+	if (n->kept != n->handled && n->finishing < CATCH_UP_MAX) {
+		on_request(n);
+		return;
+	}
+	if (n->tally != NULL)
+		acknowledge(n);
+	if (drain_stage() != MK_DRAIN_NONE)
+		mk_xmlstream_write(n->x, stream_error("system-shutdown"));
+	mk_xmlstream_finish(n->x);
+	n->is_finished = true;
+}
+
+bool in_drain(struct in *n)
+{
+	bool is_upgrade = drain_stage() == MK_DRAIN_UPGRADE;
+	int64_t age_ms = (mk_now_usec() - n->since) / 1000;
+
+	/* A server whose login fails returns all that it has queued for us. */
+	if (!n->has_proved)
+		return !is_upgrade || age_ms > LOGIN_MS || (n->has_asked && n->pairs.first == NULL);
+	if (is_upgrade && n->is_resumable && n->finishing == 0)
+		return true;
+	/* With n->out, out_drain finishes the stream when our stanzas are acknowledged. */
+	if (n->out == NULL && n->finishing == 0 && (!is_upgrade || (age_ms > FIRST_MS && n->asked_n == 0)))
+		in_finish(n);
+	return false;
 }
 
 static void refuse_counting(struct in *n, const char *condition)
@@ -900,7 +1039,7 @@ static void on_element(struct mk_xmlstream *x, const struct mk_elem *e)
 	struct in *n = mk_xmlstream_data(x);
 
 	if (n->is_zero || (n->has_proved && mk_elem_is(e, NULL, NS_CLIENT)))
-		on_stanza(n);          /* nearly all are stanzas                */
+		on_stanza(n, e);       /* nearly all are stanzas                */
 	else if (mk_elem_is(e, NULL, NS_DIALBACK))
 		on_dialback(n, e);
 	else if (mk_elem_is(e, "starttls", NS_TLS))
@@ -914,14 +1053,37 @@ static void on_element(struct mk_xmlstream *x, const struct mk_elem *e)
 	else if (!n->has_proved)
 		refuse(n, n->from, "not-authorized", "it has proved no domain yet");
 	else
-		on_stanza(n);
+		on_stanza(n, e);
+}
+
+/* For `s2s why`, if the stream has ended badly. quote: as mk_xmlstream_error_text. */
+static void note_end(const struct in *n, const char *error, const char *quote)
+{
+	bool is_refused = lacks_certificate(n) && !n->has_asked;
+	struct record *r;
+
+	if (n->from == NULL || (!is_refused && *error == '\0'))
+		return;
+	if (is_refused)
+		note_refusal(n, n->from, "not-authorized",
+			with_fault("it had no way to log in", n->certificate_fault));
+	r = record_get(mk_jid_full(n->from));
+	if (*error != '\0')
+		record_say(r, FROM_IT, "Its stream ended: %s.", error);
+	if (quote != NULL)
+		record_quote(r, FROM_IT, mk_strz(quote));
+	record_put(&r);
 }
 
 static void on_closed(struct mk_xmlstream *x, enum mk_link_end why, const char *error)
 {
 	struct in *n = mk_xmlstream_data(x);
+	const char *quote = mk_xmlstream_error_text(x);
 
-	(void)error;
+	if (why != MK_LINK_STOPPED)
+		note_end(n, error, quote);
+	if (n->out != NULL && quote != NULL)
+		out_blame(n->out, error, quote);
 	if (n->out != NULL && why == MK_LINK_STOPPED)
 		out_leave_for_good(n->out);
 	else
@@ -969,7 +1131,7 @@ static bool on_parting(struct mk_xmlstream *x)
 
 static const struct mk_xmlstream_ops stream_ops = { .size = sizeof stream_ops, .opened = on_opened,
 	.element = on_element, .closed = on_closed, .drained = on_drained, .ending = on_ending,
-	.parting = on_parting };
+	.parting = on_parting, .skipped = on_skipped };
 
 void in_accepted(struct mk_inst *i, struct mk_link *l)
 {
@@ -981,6 +1143,9 @@ void in_accepted(struct mk_inst *i, struct mk_link *l)
 	n->end = &n->first;
 	n->inst = i;
 	n->x = mk_xmlstream_over(i, l, "jabber:server", &stream_ops, n);
+	n->max_bytes = mk_xmlstream_allow(n->x,
+		(uint32_t)((const struct settings *)mk_inst_conf(i))->max_stanza_in);
+	n->since = mk_now_usec();
 	n->is_zero = c->zero_handshake;
 	if (n->is_zero)
 		mk_xmlstream_imply_headers(n->x);

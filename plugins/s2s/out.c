@@ -16,7 +16,6 @@
 
 #define FULL_BYTES 262144              /* unsent: the rest waits            */
 #define LOOK_BYTES 65536               /* sent since the last look at that  */
-#define UNACKED_BYTES 16777216         /* memory of what the server has not acknowledged: the same */
 #define SERVICE "_xmpp-server"
 #define SILENT_MS 1000                 /* who says nothing for so long keeps nobody else waiting, and
                                         * other places are tried first      */
@@ -25,6 +24,8 @@
 #define TRIES_MAX 3                    /* connections that broke without any progress */
 #define RESUME_MS 2000                 /* for a server that may resume its stream */
 #define END_MS 5000                    /* for the server's end of a stream  */
+#define HOLD_MS 100                    /* between two looks at whether a drain is over */
+#define TOO_LARGE_MS 600000            /* a size that has ended a stream is not tried for so long */
 
 enum phase {
 	LOOKS_UP,                      /* asks where the server is              */
@@ -35,7 +36,7 @@ enum phase {
 	ENDS,                          /* until the server has ended it, too    */
 };
 
-/* For its certificate, which the web server of the domain may know. */
+/* Context of a lookup that may outlive the stream; then out is NULL. */
 struct plea { struct out *out; };
 
 struct out {
@@ -76,6 +77,10 @@ struct out {
 	bool is_ready;                 /* stanzas may be sent                   */
 	bool is_both;                  /* the server may send some, too (XEP-0288) */
 	bool is_finished;              /* nothing can be sent any more          */
+	bool is_drained;               /* it ends because of an upgrade or a stop */
+	uint32_t max_bytes;            /* of a stanza, if the server has announced it (XEP-0478) */
+	char *own_dns;                 /* what DNS says of our domain, or NULL  */
+	struct plea *own_lookup;       /* until that is known, or NULL          */
 	struct acks acks;
 	mk_usec broke;                 /* since then it tries to go on; 0: it does */
 	bool is_stopped;               /* by this server, or plugin             */
@@ -141,6 +146,9 @@ static void forget_plea(struct out *o)
 static void out_free(struct out *o)
 {
 	forget_plea(o);
+	if (o->own_lookup != NULL)
+		o->own_lookup->out = NULL;
+	mk_free(o->own_dns);
 	mk_jid_unref(&o->from);
 	forget_places(o);
 	acks_free(&o->acks);
@@ -264,12 +272,27 @@ static void ask_anew(struct out *o)
 	}
 }
 
+/* The server has to find our domain to check a dialback key. */
+static void say_own_dns(const struct out *o)
+{
+	if (o->own_dns != NULL)
+		SAY(o, "%s", o->own_dns);
+}
+
+static bool waits_for_dialback(const struct out *o)
+{
+	return o->phase == TALKS && !o->has_worked && o->routes != NULL && o->routes->is_asked;
+}
+
 /* This place won't do: the next one. */
-static void give_up_place(struct out *o, uint16_t error, const char *why)
+static void give_up_quoting(struct out *o, uint16_t error, const char *why, struct mk_str quote)
 {
 	char *text = mk_strdup(why);
 
 	SAY(o, "%s", why);
+	record_quote(o->remote->record, TO_IT, quote);
+	if (waits_for_dialback(o))
+		say_own_dns(o);
 	mk_free(o->why);
 	o->why = text;
 	o->error = error;
@@ -277,6 +300,11 @@ static void give_up_place(struct out *o, uint16_t error, const char *why)
 	close_stream(o);
 	ask_anew(o);
 	out_begin(o);
+}
+
+static void give_up_place(struct out *o, uint16_t error, const char *why)
+{
+	give_up_quoting(o, error, why, MK_STR_NONE);
 }
 
 static void took_too_long(struct mk_inst *i, void *data)
@@ -298,6 +326,7 @@ static void took_too_long(struct mk_inst *i, void *data)
 		return;
 	}
 	give_up_place(o, MK_ERR_REMOTE_SERVER_TIMEOUT, o->id == NULL ? "The server does not answer."
+		: waits_for_dialback(o) ? "Dialback: the server has not checked the key in time."
 		: "The server does not go on with the stream.");
 }
 
@@ -333,6 +362,7 @@ static int connect_now(struct out *o)
 	if (r < 0)
 		return r;
 	o->x = mk_xmlstream_over(inst(o), l, "jabber:server", &stream_ops, o);
+	mk_xmlstream_allow(o->x, (uint32_t)((const struct settings *)mk_inst_conf(inst(o)))->max_stanza_in);
 	if (o->is_zero)
 		mk_xmlstream_imply_headers(o->x);
 	else
@@ -395,7 +425,8 @@ void out_begin(struct out *o)
 	o->id = NULL;
 	o->phase = CONNECTS;
 	o->has_dialback = o->has_errors = o->has_logged_in = o->was_refused = false;
-	o->has_counts = o->has_enough = o->is_full = o->is_both = o->is_finished = false;
+	o->has_counts = o->has_enough = o->is_full = o->is_both = o->is_finished = o->is_drained = false;
+	o->max_bytes = 0;
 	if (o->left == 0 && o->was_hasty) {
 		o->was_hasty = false;
 		o->is_patient = true;
@@ -554,11 +585,20 @@ void out_look_up(struct out *o)
 		mk_worker_ask(inst(o), mk_worker_here(), nobody_told, o);
 }
 
+static bool is_closing(const struct remotes *all)
+{
+	return all->stage == MK_DRAIN_UPGRADE || all->stage == MK_DRAIN_CLOSE;
+}
+
 static void look_up(struct out *o)
 {
 	o->phase = PAUSES;
 	forget_places(o);
-	if (!line_delays(&o->turn, o, o->remote->all))
+	/* A drain closes streams. Only a dialback key that another server waits for is worth a new one. */
+	if (is_closing(o->remote->all) && !out_is_urgent(o)) {
+		mk_timer_stop(&o->timer);
+		o->timer = mk_timer_start(inst(o), HOLD_MS, pause_over, o);
+	} else if (!line_delays(&o->turn, o, o->remote->all))
 		out_look_up(o);
 }
 
@@ -645,11 +685,21 @@ static void ended_too_late(struct mk_inst *i, void *data)
 static void finish(struct out *o)
 {
 	if (o->acks.counts && o->acks.n != 0) {
-		acks_ask(&o->acks);
+		acks_flush(&o->acks);
+	} else if (o->host != NULL) {
+		in_finish(o->host);
 	} else if (!o->is_finished && acks_tell(&o->acks)) {
+		if (o->is_drained)
+			mk_xmlstream_write(o->x, stream_error("system-shutdown"));
 		mk_xmlstream_finish(o->x);
 		o->is_finished = true;
 	}
+}
+
+static void await_end(struct out *o)
+{
+	mk_timer_stop(&o->timer);
+	o->timer = mk_timer_start(inst(o), END_MS, ended_too_late, o);
 }
 
 void out_told(struct out *o)
@@ -670,9 +720,51 @@ void out_close(struct out *o)
 	share_end(&o->share);
 	o->phase = ENDS;
 	o->is_ready = false;
-	mk_timer_stop(&o->timer);
-	o->timer = mk_timer_start(inst(o), END_MS, ended_too_late, o);
+	await_end(o);
 	finish(o);
+}
+
+static bool has_waiting(const struct out *o)
+{
+	const struct route *t = o->routes;
+
+	while (t != NULL && t->first == NULL)
+		t = t->beside;
+	return t != NULL;
+}
+
+bool out_flush(struct out *o)
+{
+	acks_flush(&o->acks);
+	/* A server that could not be reached a moment ago is not waited for. */
+	return (!has_waiting(o) && o->acks.n == 0) || (o->broke != 0 && o->phase == PAUSES);
+}
+
+/* The new process of an upgrade continues it (pack.c). */
+static bool can_resume(const struct out *o)
+{
+	uint32_t handled;
+
+	return o->host != NULL ? in_tally(o->host, &handled) != NULL : o->acks.id != NULL;
+}
+
+bool out_drain(struct out *o)
+{
+	bool is_upgrade = o->remote->all->stage == MK_DRAIN_UPGRADE;
+
+	if (o->phase == ENDS)
+		return false;
+	if (!o->is_ready || (is_upgrade && can_resume(o)))
+		return true;
+	acks_flush(&o->acks);
+	/* Without XEP-0198, what TCP has not acknowledged at the end would be sent again. */
+	if (o->asked != NULL || (!is_upgrade && has_waiting(o)) || (!o->acks.counts && o->acks.n != 0))
+		return false;
+	if (drain_is_stopping())
+		acks_last(&o->acks);
+	o->is_drained = true;
+	out_close(o);
+	return false;
 }
 
 /* ---- what it carries ----------------------------------------------------------------- */
@@ -715,14 +807,39 @@ static void idle(struct mk_inst *i, void *data)
 	out_close(o);
 }
 
+/* The largest stanza that the server takes, as far as we know. */
+static size_t max_bytes(const struct out *o)
+{
+	const struct remote *r = o->remote;
+	size_t max = o->max_bytes != 0 ? o->max_bytes
+		: (size_t)((const struct settings *)mk_inst_conf(inst(o)))->max_stanza_out;
+
+	if (r->too_large != 0 && r->too_large <= max && mk_now_usec() < r->too_large_until)
+		return r->too_large - 1;
+	return max;
+}
+
 bool out_send(struct out *o, struct waiting *w)
 {
-	if (o->is_full || !o->is_ready || (o->acks.counts && o->acks.bytes > UNACKED_BYTES))
+	size_t memory = mk_stanza_bytes(w->stanza), max = max_bytes(o), size;
+
+	if (o->is_full || !o->is_ready || acks_is_full(&o->acks) ||
+	    (o->remote->all->stage == MK_DRAIN_UPGRADE && !can_resume(o)))
 		return false;
-	mk_xmlstream_send(o->x, w->stanza, w->to);
+	/* If this one ends the stream, those before it are acknowledged, and not sent twice. */
+	if (memory > SAFE_BYTES && o->acks.counts)
+		acks_flush(&o->acks);
+	size = mk_xmlstream_send_within(o->x, w->stanza, w->to, max);
+	if (size > max) {
+		reject_outgoing(inst(o), w, mk_arena_printf(mk_turn_arena(),
+			"it has %zu bytes, which is too large for the other server (at most %zu)",
+			size, max));
+		return true;
+	}
+	w->size = (uint32_t)size;
 	mk_metric_add(inst(o), M_SENT, 1);
 	o->used = mk_now_usec();
-	o->sent += mk_stanza_bytes(w->stanza);
+	o->sent += memory;
 	acks_put(&o->acks, w);
 	if (o->sent > LOOK_BYTES) {
 		o->sent = 0;
@@ -738,6 +855,37 @@ void out_drained(struct out *o)
 }
 
 static void on_drained(struct mk_xmlstream *x) { out_drained(mk_xmlstream_data(x)); }
+
+static void own_dns_told(struct mk_inst *i, const struct mk_names_answer *a, void *data)
+{
+	struct out *o = ((struct plea *)data)->out;
+
+	(void)i;
+	mk_free(data);
+	if (o == NULL)
+		return;
+	o->own_lookup = NULL;
+	if (a->status == MK_NAMES_FOUND)
+		o->own_dns = mk_strdup(mk_arena_printf(mk_turn_arena(), OWN_DNS "leads to %s, port %u.",
+			a->place[0]->address, a->place[0]->port));
+	else if (a->status == MK_NAMES_NO_DOMAIN || a->status == MK_NAMES_NO_SERVICE)
+		o->own_dns = mk_strdup(mk_arena_printf(mk_turn_arena(), OWN_DNS "leads nowhere: %s", a->why));
+}
+
+/* For `s2s why`, in case that dialback fails. Not where the settings replace DNS. */
+static void look_up_ours(struct out *o)
+{
+	const struct mk_names_svc *svc;
+	struct mk_inst *names;
+
+	if (o->answer == NULL || o->own_dns != NULL || o->own_lookup != NULL ||
+	    (svc = mk_service_get(inst(o), "names", 1, &names)) == NULL)
+		return;
+	o->own_lookup = mk_alloc(sizeof *o->own_lookup);
+	o->own_lookup->out = o;
+	svc->find(names, inst(o), mk_jid_domain(o->from), "_xmpps-server/" SERVICE, own_dns_told,
+		o->own_lookup);
+}
 
 static void ask_for(struct out *o, struct route *t)
 {
@@ -864,6 +1012,8 @@ static void on_opened(struct mk_xmlstream *x, const struct mk_xmlstream_header *
 	mk_free(o->id);
 	o->id = mk_strdup(h->id != NULL ? h->id : "");
 	o->has_dialback = h->has_dialback;
+	if (o->routes != NULL)
+		look_up_ours(o);
 	/* A server of before RFC 3920: no features come. */
 	if (h->version != NULL)
 		return;
@@ -909,7 +1059,8 @@ static bool judge(struct out *o)
 		SAY(o, "TLS: the server's certificate is right.");
 		return true;
 	}
-	SAY(o, "TLS: the server's certificate proves nothing: %s.", why);
+	SAY(o, "TLS: the server's certificate proves nothing: %s.%s", why,
+		needs_certificate(o->remote, p) ? "" : " " NOT_NEEDED);
 	return !needs_certificate(o->remote, p);
 }
 
@@ -1016,6 +1167,19 @@ static bool ask_web_server(struct out *o)
 	return true;
 }
 
+/* XEP-0478. Before the login, a server may announce a lower limit that holds only until then. */
+static void read_limits(struct out *o, const struct mk_elem *features)
+{
+	const struct settings *c = mk_inst_conf(inst(o));
+	const struct mk_elem *limits = mk_elem_child(features, "limits", NS_LIMITS);
+	int64_t n;
+
+	if (limits != NULL && mk_parse_int(mk_elem_child_text(limits, "max-bytes", NS_LIMITS), SAFE_BYTES,
+	                                   UINT32_MAX, &n) == 0 &&
+	    (o->has_logged_in || n > c->max_stanza_out))
+		o->max_bytes = (uint32_t)n;
+}
+
 static void on_features(struct out *o, const struct mk_elem *e)
 {
 	const struct mk_elem *dialback = mk_elem_child(e, "dialback", NS_DIALBACK_FEATURE);
@@ -1025,6 +1189,7 @@ static void on_features(struct out *o, const struct mk_elem *e)
 	o->has_counts = mk_elem_child(e, "sm", NS_SM) != NULL;
 	o->has_both = mk_elem_child(e, "bidi", NS_BIDI_FEATURE) != NULL;
 	o->has_external = offers_external(e);
+	read_limits(o, e);
 	if (o->has_logged_in) {
 		talk(o);
 	} else if (is_encrypted(o)) {
@@ -1055,6 +1220,7 @@ static void on_sasl(struct out *o, const struct mk_elem *e)
 		const struct mk_elem *condition = mk_elem_first(e);
 		SAY(o, "The server refuses this server's certificate: %s.",
 			condition != NULL ? mk_elem_name(condition) : "it does not say why");
+		record_quote(o->remote->record, TO_IT, mk_elem_child_text(e, "text", NULL));
 		o->was_refused = true;
 		o->phase = CONNECTS;
 		go_by_dialback(o);
@@ -1133,6 +1299,13 @@ static const char *condition_of(const struct mk_elem *e)
 	return c != NULL ? mk_elem_name(c) : "it does not say why";
 }
 
+static struct mk_str text_of(const struct mk_elem *e)
+{
+	const struct mk_elem *error = mk_elem_child(e, "error", NULL);
+
+	return error != NULL ? mk_elem_child_text(error, "text", NULL) : MK_STR_NONE;
+}
+
 /* Whether the other side takes stanzas of one of our domains (XEP-0220 2.1.1). */
 static void on_result(struct out *o, const struct mk_elem *e)
 {
@@ -1176,11 +1349,18 @@ static void on_result(struct out *o, const struct mk_elem *e)
 		snprintf(why, sizeof why, "Dialback: the server refuses %s: %s.", mk_jid_full(t->from),
 			condition_of(e));
 	SAY(o, "%s", why);
+	record_quote(o->remote->record, TO_IT, text_of(e));
+	if (mk_jid_eq(t->from, o->from) && (strcmp(type, "invalid") == 0 ||
+	    strncmp(condition_of(e), "remote-", 7) == 0 || strcmp(condition_of(e), "item-not-found") == 0))
+		say_own_dns(o);
 	route_refuse(t, strcmp(type, "invalid") == 0 ? MK_ERR_INTERNAL_SERVER_ERROR
 		: MK_ERR_REMOTE_SERVER_TIMEOUT, why);
 	if (!is_of_use(o)) {
 		close_stream(o);
 		end(o, MK_ERR_REMOTE_SERVER_TIMEOUT, why);
+	} else {
+		mk_log(inst(o), MK_INFO, "connection to another server failed", "domain=%s reason=%s",
+			mk_jid_full(o->remote->jid), why);
 	}
 }
 
@@ -1226,11 +1406,44 @@ static bool may_write(const struct out *o, const struct mk_jid *from, const stru
 	       zero_proof(inst(o), mk_xmlstream_link(o->x), from) != NULL);
 }
 
-static void on_stanza(struct out *o)
+/* A stanza that can't be acknowledged any more is left to the server, which sends it again or tells its
+ * sender. But during an upgrade, only a server that resumes streams would send it again. */
+static bool is_too_late(const struct out *o)
+{
+	return o->acks.is_enabled && (o->remote->all->is_stopping ||
+	                              (o->is_finished && (!o->is_drained || o->acks.id != NULL)));
+}
+
+static void on_skipped(struct mk_xmlstream *x, const struct mk_elem *tag, const char *why)
+{
+	struct out *o = mk_xmlstream_data(x);
+	struct rejected r;
+
+	if (!o->has_worked) {
+		give_up_place(o, MK_ERR_REMOTE_SERVER_TIMEOUT, "The server breaks the protocol.");
+		return;
+	}
+	if (is_too_late(o))
+		return;
+	if (tag == NULL || mk_elem_is(tag, NULL, NS_CLIENT))
+		o->acks.handled += o->acks.is_enabled;
+	if (rejected_read(&r, tag) && o->is_both && may_write(o, r.from, r.to))
+		reject_incoming(inst(o), &r, why);
+	else
+		mk_metric_add(inst(o), M_REFUSED, 1);
+	rejected_free(&r);
+}
+
+static void on_stanza(struct out *o, const struct mk_elem *e)
 {
 	struct mk_stanza *s;
+	int r = mk_xmlstream_stanza(o->x, &s);
 
-	if (mk_xmlstream_stanza(o->x, &s) < 0) {
+	if (r == -MK_EJID) {
+		on_skipped(o->x, e, "an address is malformed");
+		return;
+	}
+	if (r < 0) {
 		mk_metric_add(inst(o), M_REFUSED, 1);
 		return;
 	}
@@ -1242,8 +1455,7 @@ static void on_stanza(struct out *o)
 			"not write to.");
 		return;
 	}
-	/* It can't be acknowledged any more, so the server sends it again. */
-	if (o->is_finished && o->acks.is_enabled) {
+	if (is_too_late(o)) {
 		mk_stanza_unref(&s);
 		return;
 	}
@@ -1256,14 +1468,18 @@ static void on_stanza(struct out *o)
 /* XEP-0198 */
 void out_count(struct out *o, const struct mk_elem *e)
 {
+	uint32_t had = o->acks.n;
+
 	switch (acks_element(&o->acks, e)) {
 	case ACKS_NOTHING:
 		break;
 	case ACKS_FEWER:
-		if (o->phase == ENDS && o->acks.n == 0)
-			finish(o);
-		else
+		if (o->phase != ENDS) {
 			routes_flush(o);
+		} else if (o->acks.n < had) {
+			await_end(o);
+			finish(o);
+		}
 		break;
 	case ACKS_READY:
 		o->is_ready = true;
@@ -1281,7 +1497,7 @@ static void on_element(struct mk_xmlstream *x, const struct mk_elem *e)
 	struct out *o = mk_xmlstream_data(x);
 
 	if (o->is_zero || (o->is_both && o->has_worked && mk_elem_is(e, NULL, NS_CLIENT))) {
-		on_stanza(o);          /* nearly all are stanzas                */
+		on_stanza(o, e);       /* nearly all are stanzas                */
 	} else if (mk_elem_is(e, "features", NS_STREAM) && o->phase == CONNECTS) {
 		on_features(o, e);
 	} else if (mk_elem_is(e, "proceed", NS_TLS) && !is_encrypted(o)) {
@@ -1298,18 +1514,60 @@ static void on_element(struct mk_xmlstream *x, const struct mk_elem *e)
 	} else if (mk_elem_is(e, NULL, NS_SM) && o->has_worked) {
 		out_count(o, e);
 	} else if (o->is_both && o->has_worked) {
-		on_stanza(o);
+		on_stanza(o, e);
 	} else {
 		/* Stanzas come by streams that the other side opens. */
 		mk_metric_add(inst(o), M_REFUSED, 1);
 	}
 }
 
+/* Whether a single stanza may be the reason for this stream error. */
+static bool is_about_stanza(const char *condition)
+{
+	static const char *const all[] = { "bad-format", "improper-addressing", "invalid-from", "invalid-xml",
+		"not-well-formed", "policy-violation", "restricted-xml", "unsupported-encoding",
+		"unsupported-stanza-type" };
+
+	for (size_t k = 0; k < sizeof all / sizeof *all; k++)
+		if (strcmp(condition, all[k]) == 0)
+			return true;
+	return false;
+}
+
+/* Sending everything again would end the next stream, too. So the stanza has to be found: it is the largest
+ * one, or else the one that ends a stream when it is alone in flight. */
+void out_blame(struct out *o, const char *condition, const char *text)
+{
+	struct acks *a = &o->acks;
+	struct remote *r = o->remote;
+	uint32_t size;
+
+	if (a->n == 0 || a->x == NULL || a->resumes || !is_about_stanza(condition))
+		return;
+	size = strcmp(condition, "policy-violation") == 0 ? acks_suspect(a) : 0;
+	if (size != 0) {
+		r->too_large = size;
+		r->too_large_until = mk_now_usec() + TOO_LARGE_MS * INT64_C(1000);
+		a->tries = 0;
+	} else if (a->counts && a->singly != 0 && a->n == 1) {
+		reject_outgoing(inst(o), acks_give_up(a), mk_arena_printf(mk_turn_arena(),
+			"the other server ends the stream over it (%s)", condition));
+		record_quote(r->record, REJECTED, mk_strz(text));
+		a->singly--;
+		a->tries = 0;
+	} else if (a->counts) {
+		a->singly = a->n;
+	}
+}
+
 static void on_closed(struct mk_xmlstream *x, enum mk_link_end why, const char *error)
 {
 	struct out *o = mk_xmlstream_data(x);
+	const char *quote = mk_xmlstream_error_text(x);
 	char text[256];
 
+	if (quote != NULL && o->has_worked)
+		out_blame(o, error, quote);
 	acks_lost(&o->acks);
 	o->left = others(o);
 	o->now = 0;
@@ -1323,11 +1581,13 @@ static void on_closed(struct mk_xmlstream *x, enum mk_link_end why, const char *
 		*error != '\0' ? error
 		: why == MK_LINK_SLOW ? "the server takes nothing" : "the server closed it");
 	if (!o->has_worked) {
-		give_up_place(o, strcmp(error, "host-unknown") == 0 ? MK_ERR_REMOTE_SERVER_NOT_FOUND
-			: MK_ERR_REMOTE_SERVER_TIMEOUT, text);
+		give_up_quoting(o, strcmp(error, "host-unknown") == 0 ? MK_ERR_REMOTE_SERVER_NOT_FOUND
+			: MK_ERR_REMOTE_SERVER_TIMEOUT, text, quote != NULL ? mk_strz(quote) : MK_STR_NONE);
 		return;
 	}
 	SAY(o, "%s", text);
+	if (quote != NULL)
+		record_quote(o->remote->record, TO_IT, mk_strz(quote));
 	go_on(o);
 }
 
@@ -1343,7 +1603,8 @@ static bool on_parting(struct mk_xmlstream *x)
 }
 
 static const struct mk_xmlstream_ops stream_ops = { .size = sizeof stream_ops, .opened = on_opened,
-	.element = on_element, .closed = on_closed, .drained = on_drained, .parting = on_parting };
+	.element = on_element, .closed = on_closed, .drained = on_drained, .parting = on_parting,
+	.skipped = on_skipped };
 
 /* ---- a stream that the server has opened (XEP-0288) ----------------------------------- */
 

@@ -12,12 +12,13 @@
 #include <stdio.h>
 
 #define TRAIL_MAX 2048
+#define QUOTE_MAX 400                  /* bytes of another server's text    */
 
 struct record {
 	struct kept kept;
 	char *domain;
-	char *trail[2];                /* sentences, a line each; NULL = none   */
-	int64_t since_ms[2];
+	char *trail[SIDES];            /* sentences, a line each; NULL = none   */
+	int64_t since_ms[SIDES];
 	enum record_state state;
 	int in;
 	_Atomic int waits;
@@ -29,8 +30,8 @@ static void record_free(void *data)
 	struct record *r = data;
 
 	mk_free(r->domain);
-	mk_free(r->trail[TO_IT]);
-	mk_free(r->trail[FROM_IT]);
+	for (int side = 0; side < SIDES; side++)
+		mk_free(r->trail[side]);
 	mk_free(r);
 }
 
@@ -95,12 +96,31 @@ void record_say(struct record *r, enum record_side side, const char *fmt, ...)
 	had = r->trail[side] != NULL ? strlen(r->trail[side]) : 0;
 	if (had == 0)
 		r->since_ms[side] = mk_wall_ms();
-	if (had + n < TRAIL_MAX) {
-		r->trail[side] = mk_realloc(r->trail[side], had + n + 2);
-		memcpy(r->trail[side] + had, line, n);
-		memcpy(r->trail[side] + had + n, "\n", 2);
+	/* The last lines explain a failure, so the first ones make room. */
+	while (r->trail[side] != NULL && had + n >= TRAIL_MAX) {
+		size_t first = strcspn(r->trail[side], "\n") + 1;
+		had -= first;
+		memmove(r->trail[side], r->trail[side] + first, had + 1);
 	}
+	r->trail[side] = mk_realloc(r->trail[side], had + n + 2);
+	memcpy(r->trail[side] + had, line, n);
+	memcpy(r->trail[side] + had + n, "\n", 2);
 	pthread_mutex_unlock(&lock);
+}
+
+void record_quote(struct record *r, enum record_side side, struct mk_str text)
+{
+	char line[QUOTE_MAX + 1];
+	size_t n = text.n < QUOTE_MAX ? text.n : QUOTE_MAX;
+
+	while (n > 0 && n < text.n && (text.p[n] & 0xc0) == 0x80)      /* inside a character */
+		n--;
+	if (n == 0)
+		return;
+	for (size_t k = 0; k < n; k++)
+		line[k] = (char)((unsigned char)text.p[k] < ' ' || text.p[k] == 0x7f ? ' ' : text.p[k]);
+	line[n] = '\0';
+	record_say(r, side, PEER_SAYS "\"%s%s\"", line, n < text.n ? "..." : "");
 }
 
 void record_set(struct record *r, enum record_state state)
@@ -123,9 +143,12 @@ struct each { told_fn *fn; void *arg; int n; };
 
 static void tell(const struct record *r, struct each *x)
 {
-	const struct told t = { r->domain, { r->trail[TO_IT], r->trail[FROM_IT] }, r->state, r->in,
-		r->waits, { r->since_ms[TO_IT], r->since_ms[FROM_IT] } };
+	struct told t = { .domain = r->domain, .state = r->state, .in = r->in, .waits = r->waits };
 
+	for (int side = 0; side < SIDES; side++) {
+		t.trail[side] = r->trail[side];
+		t.since_ms[side] = r->since_ms[side];
+	}
 	x->fn(&t, x->arg);
 	x->n++;
 }

@@ -191,8 +191,10 @@ static void start_timer(struct route *t)
 {
 	const struct settings *c = mk_inst_conf(t->remote->inst);
 
-	if (t->timer == NULL)
-		t->timer = mk_timer_start(t->remote->inst, c->queue_time, waited_enough, t);
+	if (t->timer != NULL)
+		return;
+	t->timer = mk_timer_start(t->remote->inst, c->queue_time, waited_enough, t);
+	t->progress = t->is_open ? acks_progress(out_acks(t->out)) : 0;
 }
 
 static void waited_enough(struct mk_inst *i, void *data)
@@ -204,6 +206,12 @@ static void waited_enough(struct mk_inst *i, void *data)
 	t->timer = NULL;
 	/* It takes so long as much else is to be done here. */
 	if (t->out != NULL && out_is_in_line(t->out) && ++t->rounds < ROUNDS_MAX) {
+		start_timer(t);
+		return;
+	}
+	/* The server reads, if slowly; or an upgrade holds the stanzas back. */
+	if ((t->is_open && acks_progress(out_acks(t->out)) != t->progress) ||
+	    r->all->stage == MK_DRAIN_UPGRADE) {
 		start_timer(t);
 		return;
 	}
@@ -318,6 +326,9 @@ static void note_failure(struct remote *r, uint16_t error, const char *why)
 	mk_free(r->why);
 	r->why = mk_strdup(why);
 	record_set(r->record, STATE_FAILED);
+	if (!r->all->is_ending && r->all->stage != MK_DRAIN_CLOSE)
+		mk_log(r->inst, MK_INFO, "connection to another server failed", "domain=%s reason=%s",
+			mk_jid_full(r->jid), why);
 }
 
 struct question *remote_question(struct remote *r)
@@ -616,6 +627,7 @@ static void do_reset(struct mk_inst *i, struct mk_entity *e, const struct mk_jid
 	r->retry_at = r->failed_at = 0;
 	r->failures = 0;
 	r->stands_alone = false;
+	r->too_large = 0;
 	list = mk_arena_alloc(mk_turn_arena(), (count_outs(r) + 1) * sizeof *list);
 	n = list_outs(r, list);
 	if (n == 0)
@@ -627,6 +639,37 @@ static void do_reset(struct mk_inst *i, struct mk_entity *e, const struct mk_jid
 void remote_reset(struct mk_inst *i, const struct mk_jid *domain)
 {
 	mk_entity_post(i, domain, do_reset, NULL, NULL);
+}
+
+/* The journal knows only the address in the stanza. */
+static bool can_be_saved(const struct waiting *w)
+{
+	return mk_stanza_storable(w->stanza) && mk_stanza_to(w->stanza) != NULL &&
+	       mk_jid_eq(mk_stanza_to(w->stanza), w->to);
+}
+
+void remote_save(struct remote *r)
+{
+	for (struct route *t = r->routes; t != NULL; t = t->next) {
+		struct waiting *rest = NULL, **end = &rest, *w;
+
+		while ((w = take_first(t)) != NULL) {
+			if (can_be_saved(w)) {
+				mk_stanza_keep(w->stanza);
+				w->next = r->all->saved;
+				r->all->saved = w;
+			} else {
+				w->next = NULL;
+				*end = w;
+				end = &w->next;
+			}
+		}
+		while ((w = rest) != NULL) {
+			rest = w->next;
+			w->next = NULL;
+			wait(t, w);
+		}
+	}
 }
 
 static void end(struct remote *r)
@@ -643,6 +686,11 @@ void remotes_end(void *data)
 	struct remotes *all = data;
 
 	all->is_ending = true;
+	while (all->saved != NULL) {
+		struct waiting *w = all->saved;
+		all->saved = w->next;
+		waiting_free(w);
+	}
 	while (all->tree != NULL)
 		end(*(struct remote **)all->tree);
 }

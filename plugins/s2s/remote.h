@@ -30,6 +30,9 @@ struct remotes {
 	void *tree;
 	void *shared;                  /* streams for several domains, by place (share.c) */
 	struct line askers, openers;   /* wait to look up their server, and to connect to it */
+	enum mk_drain_stage stage;
+	bool is_stopping;              /* the whole server                      */
+	struct waiting *saved;         /* left to the journal, for the next start */
 	bool is_ending;
 };
 /* Whether o has to wait before it looks for its server; then out_look_up is called when it may. */
@@ -48,7 +51,12 @@ struct waiting {
 	struct mk_stanza *stanza;
 	struct mk_jid *to;
 	uint64_t sent;                 /* bytes of the stream with this one, once it was sent */
+	uint32_t size;                 /* its own bytes there                   */
 };
+/* Every server takes a stanza of this size (RFC 6120 13.12). */
+#define SAFE_BYTES 10000
+/* Takes w, and tells its sender why it is not sent (reject.c). */
+void reject_outgoing(struct mk_inst *i, struct waiting *w, const char *why);
 
 /* From one of our domains to it; as long as a stream carries it, or something waits. */
 struct route {
@@ -59,6 +67,7 @@ struct route {
 	size_t bytes;                  /* of what waits                         */
 	struct mk_timer *timer;        /* until that is given up                */
 	unsigned rounds;               /* how often it ran, while others were before it */
+	uint64_t progress;             /* acks_progress when it was started     */
 	struct out *out;               /* which carries it, or will; or NULL    */
 	struct route *beside;          /* the next one that out carries         */
 	bool is_guest;                 /* out leads to another domain, whose server has this one, too */
@@ -77,6 +86,8 @@ struct remote {
 	struct out *outs;
 	struct question *questions;    /* not sent yet                          */
 	bool stands_alone;             /* its server did not take it by another domain's stream */
+	uint32_t too_large;            /* its server has ended a stream over a stanza of this size; or 0 */
+	mk_usec too_large_until;       /* then such stanzas are tried again     */
 	/* after a failure */
 	unsigned failures;
 	mk_usec failed_at, retry_at;
@@ -97,8 +108,14 @@ struct acks {
 	unsigned tries;                /* connections that broke, and none of these was taken */
 	struct mk_timer *timer;
 	uint32_t looked;               /* n, when TCP was asked last            */
+	mk_usec large_at;              /* when a stanza above SAFE_BYTES was sent last */
 	/* XEP-0198 */
 	bool counts, is_asked, resumes;
+	uint64_t asked;                /* bytes of the stream at the last request */
+	size_t flight;                 /* bytes sent by this connection, and not acknowledged */
+	size_t pace[2];                /* bytes acknowledged in this second, and in the one before */
+	int64_t second;                /* this one                              */
+	uint32_t singly;               /* stanzas to send one at a time, to find one that ends the stream */
 	uint32_t acked;                /* stanzas that the server has counted   */
 	bool is_enabled;               /* by the server: from now on we count, too */
 	uint32_t handled, kept, told;  /* its stanzas; which it may be told of, and was */
@@ -112,6 +129,12 @@ bool acks_begin(struct acks *a, struct mk_inst *i, struct mk_xmlstream *x, bool 
 /* The server counts from now on, and has had so many of ours. What was sent before is not among them: it
  * has that when it has acknowledged anything. */
 void acks_count(struct acks *a, uint32_t handled);
+/* Whether the next stanza has to wait for an acknowledgement. */
+bool acks_is_full(struct acks *a);
+/* A number that changes whenever the server, or its machine, takes something. */
+uint64_t acks_progress(const struct acks *a);
+/* Asks the server to acknowledge all that was sent, unless it has been asked already. */
+void acks_flush(struct acks *a);
 /* w was sent; takes it. */
 void acks_put(struct acks *a, struct waiting *w);
 /* Finds out soon what the server has. */
@@ -133,6 +156,9 @@ void acks_got(struct acks *a, struct mk_stanza *s);
 bool acks_tell(struct acks *a);
 /* The connection is gone, or about to. */
 void acks_lost(struct acks *a);
+/* The server has ended the stream over some stanza. Returns the size of the largest one that it may not
+ * have taken, if that is above SAFE_BYTES, else 0. Before acks_lost. */
+uint32_t acks_suspect(struct acks *a);
 /* All that came is safe, and nobody will be told later. */
 void acks_last(struct acks *a);
 /* What the server may not have: the first of a list. */
@@ -167,6 +193,8 @@ void remote_back(struct remote *r, struct out *o, struct waiting *first);
 /* Sends what waits for o, as far as routes are open and o takes it. */
 void routes_flush(struct out *o);
 
+/* The server stops: messages that still wait go to the journal, which routes them at the next start. */
+void remote_save(struct remote *r);
 /* r may be gone afterwards, if nobody needs it. */
 void remote_leave(struct remote *r);
 /* o is over, and not in r->outs any more; its routes lose it. error 0: it has worked, so what waits
@@ -234,6 +262,10 @@ void out_work_latest(struct out *o);
 bool out_send(struct out *o, struct waiting *w);
 /* Orderly; o may be gone, or go when the server has closed the stream, too. */
 void out_close(struct out *o);
+/* One step of a drain (drain.c): sends what waits; closes the stream. True: there is nothing to wait for.
+ * Neither frees anything. */
+bool out_flush(struct out *o);
+bool out_drain(struct out *o);
 /* The server has heard what came from it. */
 void out_told(struct out *o);
 /* Its connection is of no use any more. o may be gone. */

@@ -92,7 +92,7 @@ static int load(struct mk_module *m)
 		.scope = MK_SLOT_WORKER | MK_SLOT_REBUILT, .bytes = sizeof(struct remotes),
 		.fini = remotes_end };
 	static const struct mk_slot ins = { .size = sizeof ins,
-		.scope = MK_SLOT_WORKER | MK_SLOT_REBUILT, .bytes = sizeof(void *) };
+		.scope = MK_SLOT_WORKER | MK_SLOT_REBUILT, .bytes = sizeof(struct ins) };
 	static const struct mk_slot remote = { .size = sizeof remote,
 		.scope = (uint32_t)MK_SLOT_ENTITY | MK_SLOT_KEEPS, .bytes = sizeof(void *),
 		.fini = remote_detach, .name = "remote", .version = 3, .pack = remote_pack,
@@ -118,8 +118,10 @@ static int start(struct mk_inst *i)
 		if (c->secret != NULL)
 			secret_make(mk_strz(c->secret), s->secret);
 		mk_inst_set_data(i, s);
-		r = mk_claim_open(i, &elsewhere);
+		r = mk_service_offer(i, MK_DRAIN, 1, &drain);
 	}
+	if (r == 0)
+		r = mk_claim_open(i, &elsewhere);
 	if (r < 0) {
 		mk_link_tls_free(&s->tls);
 		mk_free(s);

@@ -7,6 +7,7 @@
 #ifndef S2S_S2S_H
 #define S2S_S2S_H
 
+#include <meerkat/drain.h>
 #include <meerkat/plugin.h>
 #include <meerkat/svc/posh.h>
 #include <meerkat/transport.h>
@@ -17,6 +18,7 @@
 #define NS_CLIENT "jabber:client"      /* as everywhere in the server           */
 #define NS_DIALBACK "jabber:server:dialback"
 #define NS_DIALBACK_FEATURE "urn:xmpp:features:dialback"
+#define NS_LIMITS "urn:xmpp:stream-limits:0"
 #define NS_SASL "urn:ietf:params:xml:ns:xmpp-sasl"
 #define NS_STANZAS "urn:ietf:params:xml:ns:xmpp-stanzas"
 #define NS_SM "urn:xmpp:sm:3"
@@ -35,7 +37,7 @@ struct settings {
 	struct mk_conf_list allow, deny;
 	int require;
 	const char *trusted, *secret;
-	int64_t queue, queue_time, connect_timeout, retry, idle_timeout, ping;
+	int64_t queue, queue_time, connect_timeout, retry, idle_timeout, ping, max_stanza_in, max_stanza_out;
 	struct mk_conf_map domains, host_types;
 };
 struct domain_settings {
@@ -135,12 +137,20 @@ void credits_free(void);
 struct record;
 struct record *record_get(const char *domain);
 void record_put(struct record **r);
-enum record_side { TO_IT, FROM_IT };
+enum record_side { TO_IT, FROM_IT, REJECTED /* the last such stanza */, SIDES };
 /* A new attempt: what was said of the last one is forgotten. */
 void record_begin(struct record *r, enum record_side side);
 /* A sentence that tells what happened. */
 void record_say(struct record *r, enum record_side side, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));
+/* Starts the line that quotes the other server. */
+#define PEER_SAYS "The other server says: "
+/* Starts the line about the records of the domain here. */
+#define OWN_DNS "In DNS, the domain of this server "
+/* Ends a line about a fault that is no reason for a failure. */
+#define NOT_NEEDED "The setting require does without."
+/* Adds a PEER_SAYS line for a text that the other server has sent, unless that is empty. */
+void record_quote(struct record *r, enum record_side side, struct mk_str text);
 enum record_state { STATE_IDLE, STATE_CONNECTING, STATE_OPEN, STATE_FAILED };
 void record_set(struct record *r, enum record_state state);
 /* Streams that it has opened and proved, stanzas that wait for it. */
@@ -148,8 +158,8 @@ void record_in(struct record *r, int more);
 void record_waits(struct record *r, int more);
 
 /* What is told of one; borrowed for the call. */
-struct told { const char *domain, *trail[2]; enum record_state state; int in, waits;
-	int64_t since_ms[2]; };
+struct told { const char *domain, *trail[SIDES]; enum record_state state; int in, waits;
+	int64_t since_ms[SIDES]; };
 typedef void told_fn(const struct told *t, void *arg);
 /* domain NULL: all. How many there were. */
 int records_each(const char *domain, told_fn *fn, void *arg);
@@ -190,6 +200,29 @@ void remote_ask(struct mk_inst *i, struct question *q);
 /* Closes the streams to a domain, and lets it be tried again at once. Any thread. */
 void remote_reset(struct mk_inst *i, const struct mk_jid *domain);
 
+/* ---- before an upgrade or a stop (drain.c) --------------------------------------------- */
+
+extern const struct mk_drain drain;
+/* Of this worker. */
+enum mk_drain_stage drain_stage(void);
+/* The whole server stops. It can't promise to keep a stanza any more, so it takes none that the other server
+ * counts (XEP-0198): that one sends it again later, or tells its sender. */
+bool drain_is_stopping(void);
+
+/* ---- stanzas that can't pass (reject.c) ------------------------------------------------ */
+
+/* One from another server. A malformed address is reduced to its domain. */
+struct rejected {
+	const struct mk_elem *element;
+	struct mk_jid *from, *to;
+	bool is_from_whole, is_to_whole;
+};
+/* e: its start tag, or NULL. False: e is no stanza, or it does not name both domains. */
+bool rejected_read(struct rejected *r, const struct mk_elem *e);
+void rejected_free(struct rejected *r);
+/* Answers and logs it. The caller has checked that the stream may write from and to these addresses. */
+void reject_incoming(struct mk_inst *i, const struct rejected *r, const char *why);
+
 /* ---- stanzas by a stream that the other server has opened (XEP-0288; out.c) ------------ */
 
 struct in;
@@ -210,7 +243,9 @@ void out_pause(struct out *o);
 /* host is over, or about to: x is still there. What is left goes by a stream that o opens, but not at
  * once if the other server may resume this one, by id (else NULL), and tell what it has. */
 void out_leave(struct out *o, const char *id);
-/* The same, as the plugin stops. */
+/* host has ended with a stream error of the other server's; before out_leave. */
+void out_blame(struct out *o, const char *condition, const char *text);
+/* The same as out_leave, as the plugin stops. */
 void out_leave_for_good(struct out *o);
 /* The other server has resumed that one, and has had so many of our stanzas; o carries them now. */
 void out_resumed(struct out *o, const char *id, uint32_t handled);
@@ -241,6 +276,8 @@ void tallies_free(void);
 
 /* ---- from other servers (in.c) ------------------------------------------------------- */
 
+/* The worker's, by id. */
+struct ins { void *tree; };
 extern uint32_t ins_slot;
 void in_accepted(struct mk_inst *i, struct mk_link *l);
 /* Takes q. */
@@ -249,6 +286,10 @@ void question_answered(struct mk_inst *i, void *q);
 bool in_knows(const struct in *n, const struct mk_jid *ours);
 /* The tally by which the other side can resume the stream; NULL: it can't. */
 const struct tally *in_tally(const struct in *n, uint32_t *handled);
+/* Acknowledges what came, closes our half of the stream, and reads on until the other server closes it. */
+void in_finish(struct in *n);
+/* One step of MK_DRAIN_UPGRADE or MK_DRAIN_CLOSE. True: there is nothing to wait for. */
+bool in_drain(struct in *n);
 /* Closes the stream; its out is over already. */
 void in_end(struct in *n);
 

@@ -51,6 +51,11 @@ struct mk_xmlstream_ops {
 	 * said, the connection just breaks, and the new program can resume the stream. What the plugin
 	 * keeps is of no use any more: nothing else may be done. */
 	bool (*parting)(struct mk_xmlstream *x);
+	/* Since 1.61, may be NULL: called instead of element for one that exceeds a limit, or that the parser
+	 * rejects although its end is known. The stream goes on behind it. tag is its start tag, without
+	 * content, or NULL if that can't be read; why is a clause for people. Both are borrowed. Without this
+	 * callback, or before mk_link_authenticated, such an element ends the stream. */
+	void (*skipped)(struct mk_xmlstream *x, const struct mk_elem *tag, const char *why);
 };
 
 /*
@@ -64,6 +69,16 @@ MK_API struct mk_xmlstream *mk_xmlstream_over(struct mk_inst *i, struct mk_link 
 	const char *content, const struct mk_xmlstream_ops *f, void *data);
 MK_API void *mk_xmlstream_data(const struct mk_xmlstream *x);
 MK_API struct mk_link *mk_xmlstream_link(const struct mk_xmlstream *x);
+
+/*
+ * Since 1.61: once its link is authenticated, x takes elements of this size, or of limits.stanza if that is
+ * more; the result is that size. The limits on elements and depth grow, too, because servers wrap what
+ * clients have sent.
+ */
+MK_API uint32_t mk_xmlstream_allow(struct mk_xmlstream *x, uint32_t bytes);
+/* Since 1.61, in closed: the text of the stream error that the other side has sent, "" if it has no text.
+ * NULL: the other side has sent no stream error. This is a stranger's input. */
+MK_API const char *mk_xmlstream_error_text(const struct mk_xmlstream *x);
 
 /* Sends our header: first thing if we connected, else in opened. */
 MK_API void mk_xmlstream_open(struct mk_xmlstream *x, const struct mk_xmlstream_header *h);
@@ -85,6 +100,9 @@ MK_API int mk_xmlstream_start_tls(struct mk_xmlstream *x, const struct mk_link_t
 MK_API void mk_xmlstream_write(struct mk_xmlstream *x, const struct mk_elem *e);
 /* A stanza; borrowed. to replaces its own unless NULL. */
 MK_API void mk_xmlstream_send(struct mk_xmlstream *x, struct mk_stanza *s, const struct mk_jid *to);
+/* Since 1.61: the same if the stanza takes at most max bytes; else nothing is sent. Returns its size. */
+MK_API size_t mk_xmlstream_send_within(struct mk_xmlstream *x, struct mk_stanza *s, const struct mk_jid *to,
+	size_t max);
 /*
  * In element, once: the element as a stanza for mk_send, which is the caller's. Its addresses are
  * those that the other side wrote: whether it may speak for from is for the plugin to check.

@@ -157,6 +157,28 @@ class Played:
         s.send("<stream:features>%s</stream:features>" % features)
         return s
 
+    def accept_dialback(self, counts=False):
+        """The stream of a server whose dialback key was believed. counts: with XEP-0198, but without
+        resumption, as Prosody has it."""
+        s = self.accept(features="<dialback xmlns='urn:xmpp:features:dialback'/>" +
+                        "<sm xmlns='%s'/>" % NS.SM * counts)
+        s.expect("result", DIALBACK)
+        s.send("<db:result from='%s' to='%s' type='valid'/>" % (self.domain, s.to))
+        if counts:
+            s.expect("enable", NS.SM)
+            s.send("<enabled xmlns='%s'/>" % NS.SM)
+        return s
+
+    def log_in(self, server, counts=False):
+        """A stream to a Meerkat that has proved its domain by its certificate. counts: as above."""
+        s = self.connect(server, certificate=self.certificate)
+        s.send("<db:result from='%s' to='%s'>key</db:result>" % (self.domain, server.domain))
+        s.expect("result", DIALBACK, type="valid")
+        if counts:
+            s.send("<enable xmlns='%s'/>" % NS.SM)
+            s.expect("enabled", NS.SM)
+        return s
+
     def connect(self, server, to=None, tls=True, certificate=None, expects_features=True, **header):
         """A stream to a Meerkat, after its features."""
         s = Stream(self.domain)
