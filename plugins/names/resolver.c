@@ -58,6 +58,29 @@ static int read_resolv_conf(struct resolver *r, const char *path)
 	return has_server ? 0 : add_server(r, "127.0.0.1");
 }
 
+/* Not by ub_ctx_hosts: one bad line fails that, and its names would go with the zones that are removed. */
+static void read_hosts(struct mk_inst *i, const struct resolver *r, const char *path)
+{
+	FILE *f = fopen(path, "re");
+	char line[4096], record[512], *rest;
+
+	while (f != NULL && fgets(line, sizeof line, f) != NULL) {
+		const char *address, *name;
+
+		line[strcspn(line, "#")] = '\0';
+		address = strtok_r(line, " \t\r\n", &rest);
+		while (address != NULL && (name = strtok_r(NULL, " \t\r\n", &rest)) != NULL) {
+			(void)snprintf(record, sizeof record, "%s %s %s", name,
+				strchr(address, ':') != NULL ? "AAAA" : "A", address);
+			if (ub_ctx_data_add(r->ub, record) != 0)
+				mk_log(i, MK_NOTICE, "an entry of the hosts file is not used",
+					"file=%s name=%s address=%s", path, name, address);
+		}
+	}
+	if (f != NULL)
+		(void)fclose(f);
+}
+
 /* The root zone proves that these do not exist, so every record in them would count as forged. They are
  * reserved for private use (RFC 6761, 8375; ICANN), or common in it (RFC 6762 appendix G). */
 static void exempt_private_zones(const struct resolver *r, const struct settings *s)
@@ -72,14 +95,14 @@ static void exempt_private_zones(const struct resolver *r, const struct settings
 }
 
 /* Returns an error of libunbound's. That would ask the root servers if it were told of no others. */
-static int configure(struct resolver *r, const struct settings *s, const char *hosts)
+static int configure(struct resolver *r, const struct settings *s)
 {
-	/* aggressive-nsec would deny names in private zones by the root's records. Which names exist is for
-	 * the resolver to say, but of .onion and localhost. */
+	/* Which names are answered here is for the resolver to say, but of .onion and localhost. */
+	static const char *const own[] = { "test.", "home.arpa." };
+	/* aggressive-nsec would deny names in private zones by the root's records. */
 	static const char *const options[][2] = { { "do-not-query-localhost:", "no" },
 		{ "infra-keep-probing:", "yes" }, { "outgoing-range:", "256" }, { "rrset-cache-size:", "8m" },
-		{ "msg-cache-size:", "4m" }, { "aggressive-nsec:", "no" },
-		{ "local-zone:", "test. nodefault" }, { "local-zone:", "home.arpa. nodefault" } };
+		{ "msg-cache-size:", "4m" }, { "aggressive-nsec:", "no" } };
 	const char *anchor = anchor_of(s);
 	int error = 0;
 
@@ -91,12 +114,12 @@ static int configure(struct resolver *r, const struct settings *s, const char *h
 		error = add_server(r, s->resolver.v[k]);
 	if (s->resolver.n == 0)
 		error = read_resolv_conf(r, s->resolv_conf != NULL ? s->resolv_conf : "/etc/resolv.conf");
-	if (error == 0 && hosts != NULL)
-		error = ub_ctx_hosts(r->ub, hosts);
 	if (error == 0 && anchor != NULL)
 		error = ub_ctx_add_ta_file(r->ub, anchor);
-	/* There is no such zone. The call makes libunbound read its files now, and sends nothing. */
-	return error != 0 ? error : ub_ctx_zone_remove(r->ub, "none.invalid.");
+	/* This also reads the files, and sends nothing. */
+	for (size_t k = 0; k < COUNT(own) && error == 0; k++)
+		error = ub_ctx_zone_remove(r->ub, own[k]);
+	return error;
 }
 
 void resolver_free(struct resolver **r)
@@ -107,32 +130,21 @@ void resolver_free(struct resolver **r)
 	*r = NULL;
 }
 
-static struct resolver *make(const struct settings *s, const char *hosts, struct event_base *base,
-	int *error_out)
-{
-	struct resolver *r = mk_alloc(sizeof *r);
-
-	*r = (struct resolver){ ub_ctx_create_event(base), true, s->timeout, s->max_lookups };
-	*error_out = r->ub != NULL ? configure(r, s, hosts) : UB_NOMEM;
-	if (*error_out != 0)
-		resolver_free(&r);
-	return r;
-}
-
 struct resolver *resolver_new(struct mk_inst *i, const struct settings *s, struct event_base *base)
 {
-	const char *hosts = s->hosts != NULL ? s->hosts : "/etc/hosts", *anchor = anchor_of(s);
+	struct resolver *r = mk_alloc(sizeof *r);
+	const char *anchor = anchor_of(s);
 	int error;
-	struct resolver *r = make(s, hosts, base, &error);
 
-	if (r != NULL)
+	*r = (struct resolver){ ub_ctx_create_event(base), true, s->timeout, s->max_lookups };
+	error = r->ub != NULL ? configure(r, s) : UB_NOMEM;
+	if (error == 0) {
+		read_hosts(i, r, s->hosts != NULL ? s->hosts : "/etc/hosts");
 		return r;
-	r = make(s, NULL, base, &error);
-	if (r != NULL)
-		mk_log(i, MK_WARN, "the hosts file can't be read, and is not used", "file=%s", hosts);
-	else
-		mk_log(i, MK_ERROR, "names can't be looked up", "error=%s resolver=%s trust_anchor=%s",
-			ub_strerror(error), s->resolver.n > 0 ? s->resolver.v[0] : "/etc/resolv.conf",
-			anchor != NULL ? anchor : "");
-	return r;
+	}
+	mk_log(i, MK_ERROR, "names can't be looked up", "error=%s resolver=%s trust_anchor=%s",
+		ub_strerror(error), s->resolver.n > 0 ? s->resolver.v[0] : "/etc/resolv.conf",
+		anchor != NULL ? anchor : "");
+	resolver_free(&r);
+	return NULL;
 }

@@ -81,7 +81,8 @@ static bool step(struct mk_inst *i, enum mk_drain_stage stage)
 	struct remotes *all = mk_worker_slot(remotes_slot);
 
 	if (all->stage == MK_DRAIN_NONE && stage != MK_DRAIN_NONE && all->tree != NULL)
-		mk_log(i, MK_INFO, "streams to other servers are being closed", "worker=%u", mk_worker_here());
+		mk_log(i, MK_INFO, "streams to other servers are being closed", "worker=%u",
+			mk_worker_here());
 	all->stage = stage;
 	switch (stage) {
 	case MK_DRAIN_NONE:
