@@ -7,9 +7,10 @@
  */
 #include "inner.h"
 
-#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
+
+#define EVICTION_PERIOD (INT64_C(3600) * 1000000)      /* usec between two checks */
 
 /* One line a second: with the server away every call fails. */
 static void complain(struct mk_backend_conn *c, const char *what)
@@ -28,33 +29,23 @@ static void lose(struct mk_backend_conn *c, const char *why)
 	c->lost = true;
 }
 
-static void lose_redis(struct mk_backend_conn *c)
-{
-	lose(c, c->h == NULL ? "out of memory" : c->h->errstr);
-}
-
 /* Runs c->words. NULL: *sent tells whether Redis may have all of it. */
 static redisReply *command(struct mk_backend_conn *c, bool *sent)
 {
 	struct words *w = &c->words;
 	const char **argv = mk_alloc(w->count * sizeof *argv);
 	size_t *length = mk_alloc(w->count * sizeof *length), from = 0;
-	void *reply = NULL;
-	int done = 0;
 
 	for (uint32_t i = 0; i < w->count; from = w->end[i++]) {
 		argv[i] = w->p + from;
 		length[i] = w->end[i] - from;
 	}
-	*sent = redisAppendCommandArgv(c->h, (int)w->count, argv, length) == REDIS_OK;
-	while (*sent && !done)
-		*sent = redisBufferWrite(c->h, &done) == REDIS_OK;
+	*sent = redis_send(&c->client, (int)w->count, argv, length);
 	mk_free(argv);
 	mk_free(length);
-	if (!*sent || redisGetReply(c->h, &reply) != REDIS_OK) {
-		lose_redis(c);
-		return NULL;
-	}
+	redisReply *reply = redis_receive(&c->client);
+	if (reply == NULL)
+		lose(c, c->client.error);
 	return reply;
 }
 
@@ -97,6 +88,38 @@ static int log_in(struct mk_backend_conn *c, const char *user, const char *passw
 	return e;
 }
 
+/*
+ * HELLO tells the role and needs no permission. ROLE is for servers that lack HELLO. A server that answers
+ * neither counts as the master: if it is not, it refuses the first write.
+ */
+static bool is_replica(struct mk_backend_conn *c)
+{
+	redisReply *r = redis_call(&c->client, 2, (const char *[]){ "HELLO", "2" });
+	const char *role = NULL;
+
+	for (size_t i = 0; r != NULL && i + 1 < r->elements; i += 2)
+		if (mk_streq(r->element[i]->str, "role"))
+			role = r->element[i + 1]->str;
+	if (role == NULL) {
+		freeReplyObject(r);
+		r = redis_call(&c->client, 1, (const char *[]){ "ROLE" });
+		role = r != NULL && r->elements > 0 ? r->element[0]->str : NULL;
+	}
+	bool is = role != NULL && strcmp(role, "master") != 0;
+	freeReplyObject(r);
+	return is;
+}
+
+/* With a new connection, but not with each: after failures there are many. */
+static void eviction_check(struct mk_backend_conn *c)
+{
+	mk_usec now = mk_now_usec(), last = atomic_load(&c->db->eviction_checked);
+
+	if ((last == 0 || now - last > EVICTION_PERIOD) &&
+	    atomic_compare_exchange_strong(&c->db->eviction_checked, &last, now))
+		redis_check_eviction(&c->client, c->db->inst, c->db->conf->host);
+}
+
 static int enter(struct mk_backend_conn *c)
 {
 	const struct redis_conf *conf = c->db->conf;
@@ -105,19 +128,18 @@ static int enter(struct mk_backend_conn *c)
 	int e = log_in(c, conf->user, conf->password);
 
 	snprintf(number, sizeof number, "%lld", (long long)conf->database);
-	if (e == 0) {
+	if (e == 0 && conf->database != 0) {
 		e = RUN(c, &r, "SELECT", number);
 		freeReplyObject(r);
 		r = NULL;
 	}
 	/* Who follows another doesn't take what is written. */
-	if (e == 0 && (e = RUN(c, &r, "ROLE")) == 0 && r->elements > 0 &&
-	    strcmp(r->element[0]->str, "master") != 0) {
+	if (e == 0 && is_replica(c)) {
 		lose(c, "it is a replica");
 		e = -MK_EAGAIN;
 	}
-	freeReplyObject(r);
-	r = NULL;
+	if (e == 0)
+		eviction_check(c);
 	if (e == 0 && (e = RUN(c, &r, "SCRIPT", "LOAD", redis_script)) == 0)
 		snprintf(c->script, sizeof c->script, "%s", r->str);
 	freeReplyObject(r);
@@ -127,23 +149,14 @@ static int enter(struct mk_backend_conn *c)
 static int dial(struct mk_backend_conn *c, const char *host, int port)
 {
 	const struct redis_conf *conf = c->db->conf;
-	struct timeval limit = { conf->timeout / 1000, conf->timeout % 1000 * 1000 };
+	const struct redis_tls tls = { conf->tls, conf->root_certificate, conf->certificate,
+		conf->private_key };
+	int e = redis_open(&c->client, host, port, conf->timeout, &tls);
 
 	c->lost = false;
-	c->h = *host == '/' ? redisConnectUnixWithTimeout(host, limit)
-	                    : redisConnectWithTimeout(host, port, limit);
-	if (c->h == NULL || c->h->err != 0 || redisSetTimeout(c->h, limit) != REDIS_OK) {
-		lose_redis(c);
-		return -MK_EAGAIN;
-	}
-	return 0;
-}
-
-static void disconnect(struct mk_backend_conn *c)
-{
-	if (c->h != NULL)
-		redisFree(c->h);
-	c->h = NULL;
+	if (e < 0)
+		lose(c, c->client.error);
+	return e;
 }
 
 /* Leaves the Sentinel that c is connected to, for the master that it names. */
@@ -157,7 +170,7 @@ static int follow_sentinel(struct mk_backend_conn *c)
 		return e;
 	if (r->elements == 2 && r->element[0]->type == REDIS_REPLY_STRING &&
 	    r->element[1]->type == REDIS_REPLY_STRING) {
-		disconnect(c);
+		redis_close(&c->client);
 		e = dial(c, r->element[0]->str, (int)strtol(r->element[1]->str, NULL, 10));
 	} else {
 		lose(c, "the Sentinel knows no master by the name in sentinel_master");
@@ -189,7 +202,7 @@ static int connect_any(struct mk_backend_conn *c)
 		int e = connect_to(c, host);
 		if (e == 0)
 			return 0;
-		disconnect(c);
+		redis_close(&c->client);
 		if (e == -MK_EIO)
 			worst = e;
 	}
@@ -230,7 +243,7 @@ int conn_init(struct mk_backend_conn *c, struct mk_backend_db *db)
 
 void conn_fini(struct mk_backend_conn *c)
 {
-	disconnect(c);
+	redis_close(&c->client);
 	words_fini(&c->words);
 }
 
@@ -246,22 +259,14 @@ void call_begin(struct mk_backend_conn *c, const char *operation)
 	word_text(&c->words, operation);
 }
 
-/* Whether a server closed an idle connection, or says that it will. */
-static bool is_stale(const struct mk_backend_conn *c)
-{
-	struct pollfd p = { .fd = c->h->fd, .events = POLLIN };
-
-	return poll(&p, 1, 0) != 0;
-}
-
 redisReply *call_end(struct mk_backend_conn *c, bool writes, enum mk_store_status *s)
 {
 	bool sent = false;
 
-	if (c->h == NULL || c->lost || is_stale(c)) {
+	if (c->client.h == NULL || c->lost || redis_is_stale(&c->client)) {
 		struct words keep = c->words;
 		c->words = (struct words){ 0 };
-		disconnect(c);
+		redis_close(&c->client);
 		int e = conn_init(c, c->db);
 		words_fini(&c->words);
 		c->words = keep;

@@ -7,11 +7,12 @@
 #ifndef REDIS_INNER_H
 #define REDIS_INNER_H
 
-#include <hiredis/hiredis.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <meerkat/plugin.h>
 #include <meerkat/backend.h>
+
+#include "../../plugins/lib/redis-client/client.h"
 
 struct redis_conf {
 	const char *host;              /* several: with commas                  */
@@ -20,12 +21,15 @@ struct redis_conf {
 	const char *sentinel_master;   /* set: host and port are Sentinels'     */
 	const char *sentinel_password;
 	int64_t timeout;               /* ms                                    */
+	int tls;                       /* enum redis_tls_mode                   */
+	const char *root_certificate, *certificate, *private_key;
 };
 
 struct mk_backend_db {
 	struct mk_inst *inst;
 	const struct redis_conf *conf; /* borrowed: lives as long               */
 	_Atomic mk_usec complained;    /* last time a failure was logged        */
+	_Atomic mk_usec eviction_checked;      /* when it last was; 0: never    */
 	pthread_mutex_t lock;
 	const struct mk_table **tables;        /* all that were declared        */
 	uint32_t n;
@@ -41,11 +45,11 @@ struct words {
 
 struct mk_backend_conn {
 	struct mk_backend_db *db;
-	redisContext *h;
+	struct redis_client client;
 	struct words words;
 	char script[48];               /* its name at the server                */
 	bool lost;
-	char reason[160];
+	char reason[200];
 };
 
 /* ---- rows.c ---------------------------------------------------------------- */

@@ -15,6 +15,10 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 		mk_conf_refuse(v, d, "prefix", "may have 64 bytes");
 		return -MK_EINVAL;
 	}
+	if (c->tls == REDIS_TLS_DISABLE && (c->root_certificate != NULL || c->certificate != NULL)) {
+		mk_conf_refuse(v, d, "tls", "must be verify or require if a certificate is set");
+		return -MK_EINVAL;
+	}
 	return 0;
 }
 
@@ -39,6 +43,15 @@ static const struct mk_conf_item items[] = {
 		"Password that the Sentinels ask for."),
 	MK_CONF_FIELD(C, timeout, int64_t, MK_CONF_DURATION, 0, "5s", "100ms..1m",
 		"Time limit for connecting, and for each answer."),
+	MK_CONF_FIELD(C, tls, int, MK_CONF_ENUM, 0, "disable", REDIS_TLS_MODES,
+		"How TLS is used, also with Sentinels. verify checks the server's certificate and its name; "
+		"require accepts any certificate. A socket has no TLS."),
+	MK_CONF_FIELD(C, root_certificate, const char *, MK_CONF_FILE, 0, NULL, NULL,
+		"File of CA certificates that may sign the server's. Not set: those of the system."),
+	MK_CONF_FIELD(C, certificate, const char *, MK_CONF_FILE, 0, NULL, NULL,
+		"Certificate that Meerkat shows if the server asks for one."),
+	MK_CONF_FIELD(C, private_key, const char *, MK_CONF_FILE, 0, NULL, NULL,
+		"Private key of that certificate."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(C, items);

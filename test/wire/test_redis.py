@@ -5,7 +5,7 @@ import time
 import pytest
 
 from mk import name, text
-from mk.redis import Redis, Sentinel
+from mk.redis import Redis, RedisWithTls, Sentinel
 from mk.server import Ports
 
 # What is written together has to be together.
@@ -134,3 +134,54 @@ def test_sentinel_tells_where_the_master_is(make_server):
     s.stop()
     for thing in (sentinel, two, one, *locks):
         thing.close()
+
+
+def test_tls(make_server, connect, tmp_path):
+    redis = RedisWithTls(tmp_path)
+    settings = redis.settings_for("a:", host="localhost", port=redis.port, tls="verify",
+                                  certificate=redis.certificate, private_key=redis.key)
+    for wrong in {}, {"host": "127.0.0.1", "root_certificate": redis.certificate}:
+        with pytest.raises(AssertionError, match="TLS: The certificate is NOT trusted"):
+            make_server(storage({**settings, **wrong}))
+    make_server(storage({**settings, "tls": "require", "prefix": "b:"})).account()
+    s = make_server(storage({**settings, "root_certificate": redis.certificate}))
+    alice, bob = connect(s.account(), server=s), s.account()
+    redis.cli("client", "kill", "type", "normal")
+    long = "several TLS records " * 3000
+    alice.message(bob.jid, long)
+    alice.settle(bob.jid)
+    assert text(connect(bob, server=s, presence="").until(lambda e: name(e) == "message"), "body") == long
+    redis.close()
+
+
+def test_a_user_without_administrative_commands(redis, make_server):
+    """Such a user may not call ROLE, INFO or CONFIG. A replica is recognized all the same."""
+    replica = Redis(keeps=False, settings=["--replicaof", "127.0.0.1", "0"])
+    for r in redis, replica:
+        assert r.cli("acl", "setuser", "chat", "on", ">secret", "~a:*", "+@all", "-@admin", "-@dangerous",
+                     "-role") == "OK"
+    hosts = replica.path("socket") + "," + redis.path("socket")
+    s = make_server(storage(redis.settings_for("a:", host=hosts, user="chat", password="secret")))
+    s.account()
+    assert int(redis.cli("hlen", "a:tables")) == len(TABLES)
+    assert "Redis does not tell whether it evicts keys" in s.log()
+    replica.close()
+
+
+@pytest.mark.parametrize("policy, warns", [("allkeys-lru", 1), ("volatile-lru", 0)])
+def test_a_policy_that_evicts_our_keys_is_logged_once(redis, make_server, policy, warns):
+    redis.cli("config", "set", "maxmemory-policy", policy)
+    s = make_server(storage(redis.settings_for("a:")))
+    s.account()
+    assert s.log().count("Redis evicts keys") == warns
+
+
+def test_a_damaged_key_of_one_user_is_no_outage(redis, make_server):
+    s = make_server(storage(redis.settings_for("a:"), ["roster", "roster_version"]))
+    a = s.account()
+    s.ctl("roster", "add", a.jid, "friend@else.where", "F")
+    damage = "for _, k in ipairs(redis.call('keys', 'a:[ro]roster:*')) do redis.call('set', k, 'x') end"
+    redis.cli("eval", damage, "0")
+    for _ in range(8):
+        assert s.ctl("roster", "list", a.jid, check=False).returncode != 0
+    assert "WRONGTYPE" in s.log() and "does not answer" not in s.log()

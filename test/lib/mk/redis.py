@@ -8,7 +8,9 @@ import shutil
 import signal
 import subprocess
 
+from . import certs
 from .database import Database
+from .server import Ports
 
 
 def program(name):
@@ -46,6 +48,29 @@ class Redis(Database):
 
     def settings_for(self, prefix, **more):
         return {"plugin": "redis", "host": self.path("socket"), "prefix": prefix, **more}
+
+
+class RedisWithTls(Redis):
+    """Takes TLS at `port`, and asks for a client certificate. `certificate` and `key`, for localhost and
+    self-signed, serve both sides."""
+
+    def __init__(self, folder):
+        certs.make(str(folder), "localhost")
+        self.certificate, self.key = str(folder / "fullchain.pem"), str(folder / "privkey.pem")
+        self.port, self.lock = Ports.take()
+        super().__init__("127.0.0.1", keeps=False, settings=[
+            "--tls-port", str(self.port), "--tls-cert-file", "fullchain.pem", "--tls-key-file", "privkey.pem",
+            "--tls-ca-cert-file", "fullchain.pem"])
+
+    def run(self):
+        for file in self.certificate, self.key:
+            shutil.copy(file, self.folder)
+        self.own(self.folder)
+        return super().run()
+
+    def close(self):
+        super().close()
+        self.lock.close()
 
 
 class Sentinel(Redis):
