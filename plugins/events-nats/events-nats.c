@@ -132,6 +132,19 @@ static const char *enter(struct mk_arena *a, struct state *s, const struct setti
 
 /* ---- events ------------------------------------------------------------------------------- */
 
+/* Codes of JetStream for a message, or its headers, that is larger than the stream allows. */
+#define MESSAGE_EXCEEDS_MAXIMUM 10054
+#define HEADER_EXCEEDS_MAXIMUM  10097
+
+/* The server counts the headers, too, and closes the connection for a message that is too large. */
+static bool fits(natsConnection *nats, const struct mk_event *e)
+{
+	static const char headers[] = "NATS/1.0\r\nNats-Msg-Id: \r\nMeerkat-User: \r\n\r\n";
+	size_t bytes = sizeof headers - 1 + strlen(e->id) + e->user.n + e->json.n;
+
+	return (int64_t)bytes <= natsConnection_GetMaxPayload(nats);
+}
+
 static natsStatus publish(struct mk_arena *a, natsConnection *nats, const struct settings *c,
 	const struct mk_event *e, const char *answer_to)
 {
@@ -155,31 +168,42 @@ static natsStatus publish(struct mk_arena *a, natsConnection *nats, const struct
 	return r;
 }
 
-/* {"stream": "meerkat-events", "seq": 7} or {"error": {"description": "..."}}; NULL, or why not. */
-static const char *read_answer(struct mk_arena *a, natsMsg *m)
+/* {"stream": "meerkat-events", "seq": 7} or {"error": {"err_code": 10054, "description": "..."}}. Sets the
+ * state of e, and returns why it has to wait, or NULL. */
+static const char *read_answer(struct mk_inst *i, struct mk_arena *a, natsMsg *m, struct mk_event *e)
 {
 	const struct mk_json *error;
 	struct mk_json *o = NULL;
 	const char *why = NULL;
 
+	e->state = MK_EVENT_DECLINED;
 	if (natsMsg_IsNoResponders(m))
 		return "no stream has the subject";
 	if (mk_json_read((struct mk_str){ natsMsg_GetData(m), (size_t)natsMsg_GetDataLength(m) }, NULL,
 	    &o) < 0)
 		return "the answer can't be read";
 	error = mk_json_get(o, "error");
-	if (error != NULL || mk_json_get(o, "seq") == NULL)
-		why = mk_arena_strdup(a, mk_json_text(mk_json_get(error, "description"),
-			"the stream did not take it"));
+	int64_t code = mk_json_int(mk_json_get(error, "err_code"), 0);
+	const char *description = mk_json_text(mk_json_get(error, "description"),
+		"the stream did not take it");
+
+	if (error == NULL && mk_json_get(o, "seq") != NULL)
+		e->state = MK_EVENT_TAKEN;
+	else if (code == MESSAGE_EXCEEDS_MAXIMUM || code == HEADER_EXCEEDS_MAXIMUM)
+		mk_event_refuse(i, e, description);
+	else
+		why = mk_arena_strdup(a, description);
 	mk_json_free(&o);
 	return why;
 }
 
 /* Takes the answers to `asked` events; each comes to INBOX.N. The first reason, or NULL. */
-static const char *take_answers(struct mk_arena *a, natsSubscription *answers, const struct settings *c,
+static const char *take_answers(struct mk_inst *i, struct mk_arena *a, natsSubscription *answers,
 	struct mk_event *e, uint32_t n, uint32_t asked)
 {
-	const char *why = NULL, *fault, *dot;
+	const struct settings *c = mk_inst_conf(i);
+	const struct state *s = mk_inst_data(i);
+	const char *why = NULL, *fault, *dot, *error = "";
 	natsMsg *m = NULL;
 	natsStatus r = NATS_OK;
 	int64_t k;
@@ -187,19 +211,25 @@ static const char *take_answers(struct mk_arena *a, natsSubscription *answers, c
 	for (; asked > 0 && (r = natsSubscription_NextMsg(&m, answers, c->timeout)) == NATS_OK; asked--) {
 		dot = strrchr(natsMsg_GetSubject(m), '.');
 		if (dot != NULL && mk_parse_int(mk_strz(dot + 1), 0, (int64_t)n - 1, &k) == 0) {
-			fault = read_answer(a, m);
-			e[k].state = fault == NULL ? MK_EVENT_TAKEN : MK_EVENT_FAILED;
+			fault = read_answer(i, a, m, &e[k]);
 			why = why != NULL ? why : fault;
 		}
 		natsMsg_Destroy(m);
 		m = NULL;
 	}
-	return why != NULL ? why : fault_of(a, r);
+	if (r != NATS_TIMEOUT || natsConnection_GetLastError(s->nats, &error) != NATS_NOT_PERMITTED)
+		return why != NULL ? why : fault_of(a, r);
+	/* A message for a subject that the user may not publish to gets no answer of its own. */
+	for (uint32_t x = 0; x < n; x++)
+		if (e[x].state == MK_EVENT_WAITS)
+			e[x].state = MK_EVENT_DECLINED;
+	return mk_arena_strdup(a, error);
 }
 
-static const char *put(struct mk_arena *a, struct state *s, const struct settings *c, struct mk_event *e,
-	uint32_t n)
+static const char *put(struct mk_inst *i, struct mk_arena *a, struct mk_event *e, uint32_t n)
 {
+	const struct settings *c = mk_inst_conf(i);
+	const struct state *s = mk_inst_data(i);
 	natsSubscription *answers = NULL;
 	natsInbox *inbox = NULL;
 	const char *why = NULL;
@@ -209,19 +239,16 @@ static const char *put(struct mk_arena *a, struct state *s, const struct setting
 	if (r == NATS_OK)
 		r = natsConnection_SubscribeSync(&answers, s->nats, mk_arena_printf(a, "%s.*", inbox));
 	for (uint32_t k = 0; k < n && r == NATS_OK; k++) {
-		if (e[k].state != MK_EVENT_WAITS)
+		if (!fits(s->nats, &e[k])) {
+			mk_event_refuse(i, &e[k], "it is larger than the server's max_payload");
 			continue;
-		r = publish(a, s->nats, c, &e[k], mk_arena_printf(a, "%s.%u", inbox, k));
-		if (r == NATS_MAX_PAYLOAD) {
-			e[k].state = MK_EVENT_REFUSED;
-			r = NATS_OK;
-		} else if (r == NATS_OK) {
-			asked++;
 		}
+		r = publish(a, s->nats, c, &e[k], mk_arena_printf(a, "%s.%u", inbox, k));
+		asked++;
 	}
 	why = fault_of(a, r);
 	if (why == NULL)
-		why = take_answers(a, answers, c, e, n, asked);
+		why = take_answers(i, a, answers, e, n, asked);
 	natsSubscription_Destroy(answers);
 	natsInbox_Destroy(inbox);
 	return why;
@@ -238,7 +265,7 @@ static const char *tell(struct mk_inst *i, struct mk_arena *a, struct mk_event *
 		leave(s);
 	why = s->nats != NULL ? NULL : enter(a, s, c);
 	if (why == NULL)
-		why = put(a, s, c, e, n);
+		why = put(i, a, e, n);
 	for (uint32_t k = 0; k < n; k++)
 		if (e[k].state == MK_EVENT_WAITS)
 			e[k].state = MK_EVENT_FAILED;

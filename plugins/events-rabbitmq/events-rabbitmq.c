@@ -83,10 +83,11 @@ static const char *enter(struct mk_arena *a, struct state *s, const struct setti
 	return why;
 }
 
-/* All that waits, and has an exchange. */
-static const char *publish(struct mk_arena *a, struct state *s, const struct settings *c,
-	struct mk_event *e, uint32_t n)
+/* Publishes those that wait. Returns why the link failed, or NULL. */
+static const char *publish(struct mk_inst *i, struct mk_arena *a, struct mk_event *e, uint32_t n)
 {
+	const struct settings *c = mk_inst_conf(i);
+	const struct state *s = mk_inst_data(i);
 	const struct routes routes = { c->presence, { c->chat, c->chat_sent, c->chat_received },
 		{ c->groupchat, c->groupchat_sent, c->groupchat_received } };
 	struct link_message *m = mk_arena_alloc(a, (n + 1) * sizeof *m);
@@ -100,16 +101,43 @@ static const char *publish(struct mk_arena *a, struct state *s, const struct set
 		if (route_event(a, &routes, &e[k], &m[count]))
 			of[count++] = &e[k];
 		else
-			e[k].state = MK_EVENT_REFUSED;
+			mk_event_refuse(i, &e[k], is_set(m[count].exchange) ? "its routing key is too long"
+				: "its exchange was taken out of the settings");
 	}
 	why = link_publish(s->link, a, m, count);
-	for (uint32_t k = 0; k < count; k++) {
-		if (m[k].is_taken)
-			of[k]->state = MK_EVENT_TAKEN;
-		else if (why == NULL)
-			why = "the server refused a message";
-	}
+	for (uint32_t k = 0; k < count; k++)
+		if (m[k].is_taken || m[k].is_refused)
+			of[k]->state = m[k].is_taken ? MK_EVENT_TAKEN : MK_EVENT_DECLINED;
 	return why;
+}
+
+/*
+ * The server closes the channel for a message that is too large, or whose routing key the user may not
+ * use, but does not say which message it was. So each goes alone, on a new link.
+ */
+static const char *publish_singly(struct mk_inst *i, struct mk_arena *a, struct mk_event *e, uint32_t n)
+{
+	struct state *s = mk_inst_data(i);
+
+	link_close(&s->link);
+	for (uint32_t k = 0; k < n; k++) {
+		if (e[k].state != MK_EVENT_WAITS)
+			continue;
+		const char *why = s->link == NULL ? enter(a, s, mk_inst_conf(i)) : NULL;
+
+		if (why != NULL)
+			return why;
+		why = publish(i, a, &e[k], 1);
+		if (link_channel_error(s->link) == LINK_PRECONDITION_FAILED) {
+			mk_event_refuse(i, &e[k], why);
+			link_close(&s->link);
+		} else if (why != NULL) {
+			if (link_channel_error(s->link) == LINK_ACCESS_REFUSED)
+				e[k].state = MK_EVENT_DECLINED;
+			return why;
+		}
+	}
+	return NULL;
 }
 
 static const char *tell(struct mk_inst *i, struct mk_arena *a, struct mk_event *e, uint32_t n)
@@ -120,16 +148,21 @@ static const char *tell(struct mk_inst *i, struct mk_arena *a, struct mk_event *
 	const char *why = was_there ? NULL : enter(a, s, c);
 
 	if (why == NULL)
-		why = publish(a, s, c, e, n);
+		why = publish(i, a, e, n);
 	/* The server may have closed a connection that was idle. */
-	if (why != NULL && was_there) {
+	if (why != NULL && was_there && !link_is_waiting(s->link) && link_channel_error(s->link) == 0) {
 		link_close(&s->link);
 		why = enter(a, s, c);
 		if (why == NULL)
-			why = publish(a, s, c, e, n);
+			why = publish(i, a, e, n);
 	}
-	if (why != NULL)
+	if (link_channel_error(s->link) != 0)
+		why = publish_singly(i, a, e, n);
+	if (why != NULL && !link_is_waiting(s->link))
 		link_close(&s->link);
+	for (uint32_t k = 0; why == NULL && k < n; k++)
+		if (e[k].state == MK_EVENT_DECLINED)
+			why = "the server refused a message";
 	return why;
 }
 

@@ -3,11 +3,17 @@
  *
  * It has one channel, on which the server confirms what it was given: by the number of the message, counted
  * from 1 since the channel was opened.
+ *
+ * During a memory or disk alarm the server stops reading from publishers. It reads and delivers all that they
+ * have sent when the alarm ends, also from connections that were closed meanwhile. So a missing confirm must
+ * not lead to a new connection and another copy. Messages go in small batches, and no batch follows before
+ * the last one is confirmed.
  */
 #include "link.h"
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <stdio.h>
 #include <sys/socket.h>
 
 #if __has_include(<rabbitmq-c/amqp.h>)         /* librabbitmq 0.12 warns of the old names */
@@ -24,11 +30,25 @@
 #include "confirm.h"
 
 #define CHANNEL 1
+/* A batch fits into the server's socket buffer, so sending it never blocks. A larger message goes alone. */
+#define BATCH_MESSAGES 200
+#define BATCH_BYTES    (48 << 10)
+#define FRAME_BYTES    100             /* about what AMQP adds to a message     */
+/* usec for the confirms of a server that has not reported an alarm */
+#define SILENCE_MAX    (INT64_C(120) * 1000000)
 
 struct link {
 	amqp_connection_state_t state;
 	int64_t timeout;
-	uint64_t sent;                 /* messages                              */
+	unsigned channel_error;
+	char alarm[100];               /* why the server has blocked us; or empty */
+	/* the last batch */
+	struct confirmed confirmed;    /* of the next two                       */
+	struct link_message batch[BATCH_MESSAGES];     /* only id and is_taken  */
+	bool is_answered[BATCH_MESSAGES];
+	char id[BATCH_MESSAGES][48];
+	mk_usec heard;                 /* when it was sent, or the last frame came */
+	bool is_waiting;               /* for its confirms, after a timeout     */
 };
 
 /* ---- what went wrong ---------------------------------------------------------------------- */
@@ -98,10 +118,34 @@ static amqp_socket_t *socket_for(struct link *l, const struct link_to *to)
 	return s;
 }
 
+static void socket_set_up(int fd, int64_t timeout)
+{
+	unsigned silence = (unsigned)timeout;
+	int yes = 1, idle_seconds = 30;
+
+	/* Else publishing would wait for ever on a server that reads nothing. */
+	setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &silence, sizeof silence);
+	/* A machine that is gone during an alarm is noticed. */
+	setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &yes, sizeof yes);
+	setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle_seconds, sizeof idle_seconds);
+}
+
+/* Asks to be told of alarms (connection.blocked). */
+static amqp_rpc_reply_t log_in(struct link *l, const struct link_to *to)
+{
+	amqp_table_entry_t blocked = { amqp_cstring_bytes("connection.blocked"),
+		{ .kind = AMQP_FIELD_KIND_BOOLEAN, .value.boolean = 1 } };
+	amqp_table_entry_t capabilities = { amqp_cstring_bytes("capabilities"),
+		{ .kind = AMQP_FIELD_KIND_TABLE, .value.table = { 1, &blocked } } };
+	const amqp_table_t properties = { 1, &capabilities };
+
+	return amqp_login_with_properties(l->state, to->virtual_host, 0, AMQP_DEFAULT_FRAME_SIZE, 0,
+		&properties, AMQP_SASL_METHOD_PLAIN, to->user, to->password);
+}
+
 static const char *enter(struct link *l, struct mk_arena *a, const struct link_to *to)
 {
 	const struct timeval limit = { to->timeout / 1000, to->timeout % 1000 * 1000 };
-	unsigned silence = (unsigned)to->timeout;
 	amqp_socket_t *s = socket_for(l, to);
 	const char *why;
 
@@ -111,10 +155,8 @@ static const char *enter(struct link *l, struct mk_arena *a, const struct link_t
 	amqp_set_rpc_timeout(l->state, &limit);
 	if ((why = fault(a, amqp_socket_open_noblock(s, to->host, (int)to->port, &limit))) != NULL)
 		return why;
-	/* Else publishing would wait for ever on a server that reads nothing. */
-	setsockopt(amqp_socket_get_sockfd(s), IPPROTO_TCP, TCP_USER_TIMEOUT, &silence, sizeof silence);
-	why = reply_fault(a, amqp_login(l->state, to->virtual_host, 0, AMQP_DEFAULT_FRAME_SIZE, 0,
-		AMQP_SASL_METHOD_PLAIN, to->user, to->password));
+	socket_set_up(amqp_socket_get_sockfd(s), to->timeout);
+	why = reply_fault(a, log_in(l, to));
 	if (why != NULL)
 		return why;
 	amqp_channel_open(l->state, CHANNEL);
@@ -130,6 +172,7 @@ const char *link_open(struct mk_arena *a, const struct link_to *to, struct link 
 	const char *why;
 
 	l->timeout = to->timeout;
+	l->confirmed = (struct confirmed){ .first = 1, .message = l->batch, .is_answered = l->is_answered };
 	l->state = amqp_new_connection();
 	why = l->state != NULL ? enter(l, a, to) : "there is no memory";
 	if (why != NULL)
@@ -160,43 +203,117 @@ static const char *send_one(struct link *l, struct mk_arena *a, const struct lin
 		amqp_cstring_bytes(m->key), 0, 0, &p, body));
 }
 
-static const char *wait(struct link *l, struct mk_arena *a, struct confirmed *c)
+static const char *method_read(struct link *l, struct mk_arena *a, const amqp_method_t *m)
+{
+	if (m->id == AMQP_BASIC_ACK_METHOD) {
+		const amqp_basic_ack_t *ack = m->decoded;
+		confirm(&l->confirmed, ack->delivery_tag, ack->multiple, true);
+	} else if (m->id == AMQP_BASIC_NACK_METHOD) {
+		const amqp_basic_nack_t *nack = m->decoded;
+		confirm(&l->confirmed, nack->delivery_tag, nack->multiple, false);
+	} else if (m->id == AMQP_CONNECTION_BLOCKED_METHOD) {
+		const amqp_bytes_t reason = ((const amqp_connection_blocked_t *)m->decoded)->reason;
+		snprintf(l->alarm, sizeof l->alarm, "the server has blocked publishers: %.*s",
+			(int)reason.len, reason.len != 0 ? (const char *)reason.bytes : "");
+	} else if (m->id == AMQP_CONNECTION_UNBLOCKED_METHOD) {
+		l->alarm[0] = '\0';
+	} else {
+		if (m->id == AMQP_CHANNEL_CLOSE_METHOD)
+			l->channel_error = ((const amqp_channel_close_t *)m->decoded)->reply_code;
+		return closed(a, m);
+	}
+	return NULL;
+}
+
+/* Until the last batch is answered. */
+static const char *wait(struct link *l, struct mk_arena *a)
 {
 	const struct timeval limit = { l->timeout / 1000, l->timeout % 1000 * 1000 };
+	const char *why = NULL;
 
-	while (c->answered < c->n) {
-		const char *why;
+	l->is_waiting = false;
+	while (why == NULL && l->confirmed.answered < l->confirmed.n) {
 		amqp_frame_t f;
 
 		amqp_maybe_release_buffers(l->state);
-		why = fault(a, amqp_simple_wait_frame_noblock(l->state, &f, &limit));
+		int status = amqp_simple_wait_frame_noblock(l->state, &f, &limit);
+
+		if (status != AMQP_STATUS_OK) {
+			bool has_alarm = l->alarm[0] != '\0';
+
+			l->is_waiting = status == AMQP_STATUS_TIMEOUT &&
+				(has_alarm || mk_now_usec() - l->heard < SILENCE_MAX);
+			return has_alarm ? mk_arena_strdup(a, l->alarm) : fault(a, status);
+		}
+		l->heard = mk_now_usec();
+		if (f.frame_type == AMQP_FRAME_METHOD)
+			why = method_read(l, a, &f.payload.method);
+	}
+	return why;
+}
+
+/* Copies the answers that the last batch has got to the messages that were in it. */
+static void answers_copy(const struct link *l, struct link_message *m, uint32_t n)
+{
+	for (uint32_t b = 0; b < l->confirmed.n; b++)
+		for (uint32_t k = 0; l->is_answered[b] && k < n; k++)
+			if (strcmp(l->id[b], m[k].id) == 0) {
+				m[k].is_taken = l->batch[b].is_taken;
+				m[k].is_refused = !m[k].is_taken;
+				break;
+			}
+}
+
+/* Sends a batch of the messages from *at on that have no answer, and advances *at. */
+static const char *batch_send(struct link *l, struct mk_arena *a, const struct link_message *m, uint32_t n,
+	uint32_t *at)
+{
+	struct confirmed *c = &l->confirmed;
+	size_t bytes = 0;
+
+	c->first += c->n;
+	c->n = c->answered = 0;
+	l->heard = mk_now_usec();
+	for (; *at < n && c->n < BATCH_MESSAGES; ++*at) {
+		const struct link_message *next = &m[*at];
+
+		if (next->is_taken || next->is_refused)
+			continue;
+		bytes += next->body.n + strlen(next->key) + FRAME_BYTES;
+		if (c->n != 0 && bytes > BATCH_BYTES)
+			break;
+		const char *why = send_one(l, a, next);
+
 		if (why != NULL)
 			return why;
-		if (f.frame_type != AMQP_FRAME_METHOD)
-			continue;
-		if (f.payload.method.id == AMQP_BASIC_ACK_METHOD) {
-			const amqp_basic_ack_t *ack = f.payload.method.decoded;
-			confirm(c, ack->delivery_tag, ack->multiple, true);
-		} else if (f.payload.method.id == AMQP_BASIC_NACK_METHOD) {
-			const amqp_basic_nack_t *nack = f.payload.method.decoded;
-			confirm(c, nack->delivery_tag, nack->multiple, false);
-		} else {
-			return closed(a, &f.payload.method);
-		}
+		snprintf(l->id[c->n], sizeof l->id[0], "%s", next->id);
+		l->is_answered[c->n++] = false;
 	}
 	return NULL;
 }
 
 const char *link_publish(struct link *l, struct mk_arena *a, struct link_message *m, uint32_t n)
 {
-	struct confirmed c = { .first = l->sent + 1, .message = m,
-		.is_answered = mk_arena_alloc(a, (n + 1) * sizeof(bool)) };
-	const char *why = NULL, *later;
+	const char *why = NULL;
 
-	for (; c.n < n && why == NULL; c.n += why == NULL)
-		why = send_one(l, a, &m[c.n]);
-	l->sent += c.n;
-	/* Also when sending failed: the server may have said why. */
-	later = wait(l, a, &c);
-	return later != NULL ? later : why;
+	if (l->is_waiting) {
+		why = wait(l, a);
+		answers_copy(l, m, n);
+	}
+	for (uint32_t at = 0; why == NULL && at < n; ) {
+		const char *unsent = batch_send(l, a, m, n, &at);
+
+		/* Also when sending failed: the server may have said why. */
+		why = wait(l, a);
+		answers_copy(l, m, n);
+		if (unsent != NULL) {
+			l->is_waiting = false;
+			why = why != NULL ? why : unsent;
+		}
+	}
+	return why;
 }
+
+bool link_is_waiting(const struct link *l) { return l != NULL && l->is_waiting; }
+
+unsigned link_channel_error(const struct link *l) { return l != NULL ? l->channel_error : 0; }

@@ -8,16 +8,27 @@
 
 #include <stdio.h>
 
-#include <hiredis/hiredis.h>
+#include "../lib/redis-client/client.h"
 
 struct settings {
 	const char *host, *user, *password, *stream;
+	const char *trusted, *certificate, *private_key;
 	int64_t port, database, entries, timeout;
+	bool tls;
 };
 static const struct mk_conf_item items[] = {
 	MK_CONF_STR(struct settings, host, "127.0.0.1",
 		"The server's address or name, or the path of its socket."),
 	MK_CONF_I(struct settings, port, "6379", "1..65535", "Its port."),
+	MK_CONF_B(struct settings, tls, "no",
+		"Whether the connection is encrypted, and the server's certificate checked. A socket has "
+		"no TLS."),
+	MK_CONF_FIELD(struct settings, trusted, const char *, MK_CONF_FILE, MK_CONF_RELOAD, NULL, NULL,
+		"File of CA certificates that may sign the server's (PEM). Not set: those of the system."),
+	MK_CONF_FIELD(struct settings, certificate, const char *, MK_CONF_FILE, MK_CONF_RELOAD, NULL, NULL,
+		"Certificate that Meerkat shows if the server asks for one."),
+	MK_CONF_FIELD(struct settings, private_key, const char *, MK_CONF_FILE, MK_CONF_RELOAD, NULL, NULL,
+		"Private key of that certificate."),
 	MK_CONF_STR(struct settings, user, NULL, "Who logs in; not set: the server's default user."),
 	MK_CONF_FIELD(struct settings, password, const char *, MK_CONF_SECRET, MK_CONF_RELOAD, NULL, NULL,
 		"That user's password."),
@@ -36,45 +47,38 @@ static const struct mk_table *const tables[] = { &waiting, NULL };
 
 struct state {
 	struct mk_events_pause pause;
-	redisContext *redis;           /* NULL: there is no connection          */
-	const void *conf;              /* that it was made with                 */
+	struct redis_client redis;
+	const void *conf;              /* of the last connection that logged in */
 };
 
 /* ---- the server --------------------------------------------------------------------------- */
-
-static void leave(struct state *s)
-{
-	if (s->redis != NULL)
-		redisFree(s->redis);
-	s->redis = NULL;
-}
 
 /* NULL, or what is wrong. */
 static const char *fault_of(struct mk_arena *a, const struct state *s, const redisReply *r)
 {
 	if (r == NULL)
-		return mk_arena_strdup(a, s->redis != NULL ? s->redis->errstr : "there is no memory");
+		return mk_arena_strdup(a, s->redis.error);
 	return r->type == REDIS_REPLY_ERROR ? mk_arena_strdup(a, r->str) : NULL;
 }
 
 static const char *run(struct mk_arena *a, struct state *s, int n, const char **word)
 {
-	redisReply *r = redisCommandArgv(s->redis, n, word, NULL);
+	redisReply *r = redis_call(&s->redis, n, word);
 	const char *why = fault_of(a, s, r);
 
 	freeReplyObject(r);
 	return why;
 }
 
-static const char *enter(struct mk_arena *a, struct state *s, const struct settings *c)
+/* Replaces the connection. */
+static const char *enter(struct mk_inst *i, struct mk_arena *a, struct state *s, const struct settings *c)
 {
-	const struct timeval limit = { c->timeout / 1000, c->timeout % 1000 * 1000 };
+	const struct redis_tls tls = { c->tls ? REDIS_TLS_VERIFY : REDIS_TLS_DISABLE, c->trusted,
+		c->certificate, c->private_key };
 	const char *why = NULL;
 
-	s->conf = c;
-	s->redis = c->host[0] == '/' ? redisConnectUnixWithTimeout(c->host, limit)
-		: redisConnectWithTimeout(c->host, (int)c->port, limit);
-	if (s->redis == NULL || s->redis->err != 0 || redisSetTimeout(s->redis, limit) != REDIS_OK)
+	redis_close(&s->redis);
+	if (redis_open(&s->redis, c->host, (int)c->port, c->timeout, &tls) < 0)
 		return fault_of(a, s, NULL);
 	if (c->password != NULL && c->user != NULL)
 		why = run(a, s, 3, (const char *[]){ "AUTH", c->user, c->password });
@@ -83,6 +87,10 @@ static const char *enter(struct mk_arena *a, struct state *s, const struct setti
 	if (why == NULL && c->database != 0)
 		why = run(a, s, 2, (const char *[]){ "SELECT",
 			mk_arena_printf(a, "%lld", (long long)c->database) });
+	if (why == NULL && s->conf != c) {
+		redis_check_eviction(&s->redis, i, c->host);
+		s->conf = c;
+	}
 	return why;
 }
 
@@ -108,62 +116,71 @@ static void add(struct mk_arena *a, struct state *s, const struct settings *c, c
 	WORD("event", 5);
 	WORD(e->json.p, e->json.n);
 #undef WORD
-	redisAppendCommandArgv(s->redis, n, word, length);
+	redis_send(&s->redis, n, word, length);
 }
 
 /* All of them, or none; NULL, or why. */
-static const char *put(struct mk_arena *a, struct state *s, const struct settings *c,
-	const struct mk_event *e, uint32_t n)
+static const char *put(struct mk_arena *a, struct state *s, const struct settings *c, struct mk_event *e,
+	uint32_t n)
 {
 	const char *why = NULL;
-	uint32_t asked = 2;            /* MULTI and EXEC                        */
 
-	redisAppendCommand(s->redis, "MULTI");
+	redis_send(&s->redis, 1, (const char *[]){ "MULTI" }, NULL);
 	for (uint32_t k = 0; k < n; k++)
-		if (e[k].state == MK_EVENT_WAITS) {
-			add(a, s, c, &e[k]);
-			asked++;
-		}
-	redisAppendCommand(s->redis, "EXEC");
-	for (; asked > 0 && s->redis->err == 0; asked--) {
-		redisReply *r = NULL;
+		add(a, s, c, &e[k]);
+	redis_send(&s->redis, 1, (const char *[]){ "EXEC" }, NULL);
+	for (uint32_t left = n + 2; left > 0; left--) {
+		redisReply *r = redis_receive(&s->redis);
 
-		if (redisGetReply(s->redis, (void **)&r) != REDIS_OK)
-			r = NULL;
 		/* The first fault is the reason of the others. */
 		if (why == NULL)
 			why = fault_of(a, s, r);
 		/* Of EXEC: what each command has answered. */
-		if (why == NULL && asked == 1 && r != NULL && r->elements > 0)
+		if (why == NULL && left == 1 && r != NULL && r->elements > 0)
 			why = fault_of(a, s, r->element[0]);
 		freeReplyObject(r);
 	}
-	return why == NULL && asked > 0 ? fault_of(a, s, NULL) : why;
+	for (uint32_t k = 0; why == NULL && k < n; k++)
+		e[k].state = MK_EVENT_TAKEN;
+	return why;
 }
 
 /* ---- telling it ------------------------------------------------------------------------------ */
+
+/*
+ * Redis closes the connection if a value exceeds proto-max-bulk-len, or a transaction
+ * client-query-buffer-limit. So after a lost connection, events go one by one, up to the first that fails.
+ */
+static const char *put_singly(struct mk_inst *i, struct mk_arena *a, struct state *s, struct mk_event *e,
+	uint32_t n)
+{
+	const struct settings *c = mk_inst_conf(i);
+	const char *why = enter(i, a, s, c);
+
+	for (uint32_t k = 0; why == NULL && k < n; k++) {
+		why = put(a, s, c, &e[k], 1);
+		/* The lowest value of both limits is 1 MB; the rest of the command takes a little. */
+		if (why != NULL && e[k].json.n > 1000000)
+			e[k].state = MK_EVENT_DECLINED;
+	}
+	return why;
+}
 
 static const char *tell(struct mk_inst *i, struct mk_arena *a, struct mk_event *e, uint32_t n)
 {
 	struct state *s = mk_inst_data(i);
 	const struct settings *c = mk_inst_conf(i);
-	bool was_there = s->redis != NULL;
-	const char *why = was_there ? NULL : enter(a, s, c);
-
-	if (why == NULL)
-		why = put(a, s, c, e, n);
 	/* The server may have closed a connection that was idle. */
-	if (why != NULL && was_there && s->redis->err != 0) {
-		leave(s);
-		why = enter(a, s, c);
-		if (why == NULL)
-			why = put(a, s, c, e, n);
+	bool is_usable = s->redis.h != NULL && s->conf == c && !redis_is_stale(&s->redis);
+	const char *why = is_usable ? NULL : enter(i, a, s, c);
+
+	if (why == NULL) {
+		why = put(a, s, c, e, n);
+		if (why != NULL && redis_is_stale(&s->redis))
+			why = put_singly(i, a, s, e, n);
 	}
-	for (uint32_t k = 0; k < n; k++)
-		if (e[k].state == MK_EVENT_WAITS)
-			e[k].state = why == NULL ? MK_EVENT_TAKEN : MK_EVENT_FAILED;
 	if (why != NULL)
-		leave(s);
+		redis_close(&s->redis);
 	return why;
 }
 
@@ -173,8 +190,6 @@ static void turn(struct mk_inst *i, struct mk_store *st)
 {
 	struct state *s = mk_inst_data(i);
 
-	if (s->conf != mk_inst_conf(i))
-		leave(s);
 	mk_events_turn(i, st, &to, &s->pause);
 }
 
@@ -182,7 +197,7 @@ static void stop(struct mk_inst *i)
 {
 	struct state *s = mk_inst_data(i);
 
-	leave(s);
+	redis_close(&s->redis);
 	mk_free(s);
 }
 

@@ -5,6 +5,8 @@
  */
 #include <meerkat/svc/events.h>
 
+#include <stdio.h>
+
 #include "../lib/http-client/events.h"
 
 struct settings {
@@ -26,7 +28,8 @@ static const struct mk_conf_item items[] = {
 		"The topic that hears who comes and goes. Not set: none."),
 	MK_CONF_STR(struct settings, chat, NULL, "The topic of messages to one person. Not set: none."),
 	MK_CONF_STR(struct settings, groupchat, NULL, "The topic of messages to rooms. Not set: none."),
-	MK_CONF_STR(struct settings, url, NULL, "Not set: https://sns.REGION.amazonaws.com/."),
+	MK_CONF_STR(struct settings, url, NULL,
+		"Not set: the endpoint of the region, such as https://sns.eu-west-1.amazonaws.com/."),
 	MK_CONF_FIELD(struct settings, trusted, const char *, MK_CONF_FILE, MK_CONF_RELOAD, NULL, NULL,
 		"File with the certificates of those who may sign the service's (PEM). Not set: those that "
 		"this system trusts."),
@@ -56,6 +59,33 @@ static bool wants(struct mk_inst *i, const char *kind, enum mk_stanza_type type)
 }
 
 /* ---- requests ------------------------------------------------------------------------------- */
+
+/* AWS has separate partitions, with names and endpoints of their own. A region's name tells its partition. */
+static const struct partition { const char *region_prefix, *name, *domain; } partitions[] = {
+	{ "cn-", "aws-cn", "amazonaws.com.cn" },
+	{ "us-gov-", "aws-us-gov", "amazonaws.com" },
+	{ "us-iso-", "aws-iso", "c2s.ic.gov" },
+	{ "us-isob-", "aws-iso-b", "sc2s.sgov.gov" },
+	{ "eu-isoe-", "aws-iso-e", "cloud.adc-e.uk" },
+	{ "us-isof-", "aws-iso-f", "csp.hci.ic.gov" },
+	{ "eusc-", "aws-eusc", "amazonaws.eu" },
+	{ "", "aws", "amazonaws.com" },
+};
+
+static const struct partition *partition_of(const char *region)
+{
+	const struct partition *p = partitions;
+
+	while (strncmp(region, p->region_prefix, strlen(p->region_prefix)) != 0)
+		p++;
+	return p;
+}
+
+/* The topic of the event whose JSON is o; NULL if it was taken out of the settings. */
+static const char *topic_of_event(const struct settings *c, const struct mk_json *o)
+{
+	return topic_of(c, mk_json_text(mk_json_get(o, "type"), NULL));
+}
 
 static void copy_bare(struct mk_json *to, const struct mk_json *from, const char *key)
 {
@@ -91,22 +121,39 @@ static const char *escaped(struct mk_arena *a, struct mk_str s)
 	return out;
 }
 
+/* A FIFO topic keeps the order within a group, and drops copies. A group's id has at most 128 ASCII
+ * characters, so it is a hash of the user's address. */
+static const char *fifo_parameters(struct mk_arena *a, const char *topic, const struct mk_event *e)
+{
+	const char *dot = strrchr(topic, '.');
+	char group[2 * 32 + 1];
+	uint8_t digest[64];
+
+	if (!mk_streq(dot, ".fifo"))
+		return "";
+	mk_hash_digest(MK_SHA256, e->user.p, e->user.n, digest);
+	for (size_t k = 0; k < 32; k++)
+		snprintf(group + 2 * k, 3, "%02x", digest[k]);
+	return mk_arena_printf(a, "&MessageGroupId=%s&MessageDeduplicationId=%s", group, e->id);
+}
+
 static void request(const void *data, struct mk_arena *a, const struct mk_event *e,
 	struct mk_http_client_request *q)
 {
 	const struct settings *c = data;
+	const struct partition *p = partition_of(c->region);
 	struct mk_json *o = NULL;
-	const char *topic;
 
 	if (mk_json_read(e->json, NULL, &o) < 0)
 		o = mk_json_object();
-	topic = topic_of(c, mk_json_text(mk_json_get(o, "type"), NULL));
-	q->url = c->url != NULL ? c->url : mk_arena_printf(a, "https://sns.%s.amazonaws.com/", c->region);
+	const char *topic = topic_of_event(c, o);
+	const char *arn = strncmp(topic, "arn:", 4) == 0 ? topic
+		: mk_arena_printf(a, "arn:%s:sns:%s:%s:%s", p->name, c->region, c->account, topic);
+
+	q->url = c->url != NULL ? c->url : mk_arena_printf(a, "https://sns.%s.%s/", c->region, p->domain);
 	q->content_type = "application/x-www-form-urlencoded";
-	/* A topic that was taken out of the settings is refused. */
-	q->body = mk_strz(mk_arena_printf(a, "Action=Publish&Version=2010-03-31&TopicArn=%s&Message=%s",
-		escaped(a, mk_strz(mk_arena_printf(a, "arn:aws:sns:%s:%s:%s", c->region, c->account,
-			topic != NULL ? topic : ""))), escaped(a, message_of(a, o))));
+	q->body = mk_strz(mk_arena_printf(a, "Action=Publish&Version=2010-03-31&TopicArn=%s&Message=%s%s",
+		escaped(a, mk_strz(arn)), escaped(a, message_of(a, o)), fifo_parameters(a, topic, e)));
 	q->max_response_bytes = 64u << 10;
 	q->timeout_ms = c->timeout;
 	q->ca_file = c->trusted;
@@ -116,15 +163,53 @@ static void request(const void *data, struct mk_arena *a, const struct mk_event 
 	mk_json_free(&o);
 }
 
-/* Other codes with 400 and 403 are about keys, clocks, or too many requests. */
-static bool is_final(const struct mk_http_client_response *res)
+/* The text behind a start tag in an error response, at most 300 bytes; "" if there is none. */
+static const char *text_behind(struct mk_arena *a, struct mk_str body, const char *tag)
 {
-	return res->status == 400 && strstr(res->body.p, "<Code>InvalidParameter") != NULL;
+	const char *at = body.p != NULL ? strstr(body.p, tag) : NULL;
+
+	if (at == NULL)
+		return "";
+	at += strlen(tag);
+	size_t n = strcspn(at, "<");
+
+	return mk_arena_strndup(a, at, n < 300 ? n : 300);
+}
+
+static enum mk_event_state classify(struct mk_arena *a, const struct mk_http_client_response *res,
+	const char **reason)
+{
+	const char *code = text_behind(a, res->body, "<Code>");
+	const char *text = text_behind(a, res->body, "<Message>");
+
+	if (*code != '\0')
+		*reason = mk_arena_printf(a, "%s: %s%s%s", *reason, code, *text != '\0' ? ": " : "", text);
+	/* Throttled, Throttling, KMSThrottling; and InternalError. */
+	if (strstr(code, "Throttl") != NULL || res->status >= 500)
+		return MK_EVENT_FAILED;
+	/* A wrong topic is an invalid parameter, too, but the operator can correct that. */
+	bool is_invalid = strncmp(code, "InvalidParameter", 16) == 0 ||
+		strcmp(code, "ParameterValueInvalid") == 0;
+	bool names_topic = strstr(text, "opic") != NULL || strstr(text, "Arn") != NULL ||
+		strstr(text, "MessageGroupId") != NULL;
+
+	return res->status == 413 || (res->status == 400 && is_invalid && !names_topic) ? MK_EVENT_REFUSED
+		: http_events_state(res->status);
 }
 
 static const char *tell(struct mk_inst *i, struct mk_arena *a, struct mk_event *e, uint32_t n)
 {
-	return http_events_post(i, a, e, n, &(struct http_events){ request, is_final, mk_inst_conf(i) });
+	const struct settings *c = mk_inst_conf(i);
+
+	for (uint32_t k = 0; k < n; k++) {
+		struct mk_json *o = NULL;
+
+		mk_json_read(e[k].json, NULL, &o);
+		if (topic_of_event(c, o) == NULL)
+			mk_event_refuse(i, &e[k], "its topic was taken out of the settings");
+		mk_json_free(&o);
+	}
+	return http_events_post(i, a, e, n, &(struct http_events){ request, classify, c });
 }
 
 static const struct mk_events_to to = { .size = sizeof to, .table = &waiting, .wants = wants, .tell = tell };

@@ -19,8 +19,10 @@ static const struct mk_metric m_failed = { sizeof m_failed, MK_COUNTER, "failed_
 	"Times that events had to wait, because the other system did not take them." };
 static const struct mk_metric m_dropped = { sizeof m_dropped, MK_COUNTER, "dropped_total",
 	"Events that were given up: refused for what they are, or too old." };
+static const struct mk_metric m_postponed = { sizeof m_postponed, MK_COUNTER, "postponed_total",
+	"Events that the other system kept declining, so that later ones went first." };
 static const struct mk_metric *const metrics[] = { [TOLD] = &m_told, [FAILED] = &m_failed,
-	[DROPPED] = &m_dropped, NULL };
+	[DROPPED] = &m_dropped, [POSTPONED] = &m_postponed, NULL };
 
 static const struct mk_column columns[] = MK_EVENTS_COLUMNS;
 static const struct mk_table waiting = MK_EVENTS_TABLE("event_waiting", columns);
@@ -207,8 +209,10 @@ static const struct mk_events_to to_url = { .size = sizeof to_url, .table = &wai
 
 static void turn(struct mk_inst *i, struct mk_store *st)
 {
+	struct state *s = mk_inst_data(i);
+
 	if (((const struct settings *)mk_inst_conf(i))->url != NULL)
-		events_turn(i, i, st, &to_url, mk_inst_data(i));
+		events_turn(i, i, st, &to_url, &s->pause);
 }
 
 /* ---- life ------------------------------------------------------------------------------------------- */
@@ -230,15 +234,20 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 
 static void stop(struct mk_inst *i)
 {
-	mk_free(mk_inst_data(i));
+	struct state *s = mk_inst_data(i);
+
+	backlogs_fini(&s->backlogs);
+	mk_free(s);
 }
 
 static int start(struct mk_inst *i)
 {
 	static const struct mk_events_svc svc = { .size = sizeof svc, .turn = events_turn };
+	struct state *s = mk_alloc(sizeof *s);
 	int r;
 
-	mk_inst_set_data(i, mk_alloc(sizeof(struct mk_events_pause)));
+	backlogs_init(&s->backlogs);
+	mk_inst_set_data(i, s);
 	/* Behind guards and archives. */
 	if ((r = mk_on_stanza_in(i, MK_PRIO_LAST + 3, MK_M_MESSAGE, on_in)) < 0 ||
 	    (r = mk_on_stanza_recovered(i, MK_PRIO_COPY + 60, MK_M_MESSAGE, on_in)) < 0 ||

@@ -7,6 +7,8 @@
 #include <meerkat/svc/events.h>
 #include <meerkat/svc/http-client.h>
 
+#include "backlog.h"
+
 struct settings {
 	const char *url, *secret, *trusted;
 	struct mk_conf_list tell;
@@ -15,7 +17,12 @@ struct settings {
 };
 enum format { JSON, FORM };
 
-enum { TOLD, FAILED, DROPPED };        /* metrics                               */
+struct state {
+	struct mk_events_pause pause;  /* of the web hook                       */
+	struct backlogs backlogs;
+};
+
+enum { TOLD, FAILED, DROPPED, POSTPONED };     /* metrics                       */
 
 /* mk_events_svc.turn (queue.c). */
 void events_turn(struct mk_inst *events, struct mk_inst *i, struct mk_store *st,

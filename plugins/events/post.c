@@ -101,12 +101,15 @@ static void request(const void *data, struct mk_arena *a, const struct mk_event 
 	q->headers = header;
 }
 
-static bool is_final(const struct mk_http_client_response *res)
+static enum mk_event_state classify(struct mk_arena *a, const struct mk_http_client_response *res,
+	const char **reason)
 {
-	return res->status == 400 || res->status == 413 || res->status == 422;
+	(void)a, (void)reason;
+	return res->status == 400 || res->status == 413 || res->status == 422 ? MK_EVENT_REFUSED
+		: http_events_state(res->status);
 }
 
 const char *post_all(struct mk_inst *i, struct mk_arena *a, struct mk_event *e, uint32_t n)
 {
-	return http_events_post(i, a, e, n, &(struct http_events){ request, is_final, mk_inst_conf(i) });
+	return http_events_post(i, a, e, n, &(struct http_events){ request, classify, mk_inst_conf(i) });
 }

@@ -1,6 +1,13 @@
 /*
  * events/queue.c - events that wait for another system, in a job of the plugin that tells it
+ *
+ * After a failure all events wait, so that they stay in order through an outage. But an error (DECLINED) can
+ * also mean that the system will never take one particular event. If the same event is declined several times
+ * in a row, later ones are tried as probes. Once the system takes one, it is known to work, and the declined
+ * events are postponed: they are retried on their own, and nothing waits for them.
  */
+#include <stdio.h>
+
 #include <meerkat/backoff.h>
 
 #include "events.h"
@@ -9,89 +16,35 @@
 #define PAGE    200
 #define PAUSE   1000                   /* ms after a failure; doubled each time */
 #define PAUSE_MAX (5 * 60 * 1000)
+#define PAUSE_DECLINED (30 * 1000)     /* the longest while the system answers  */
+#define ROUNDS  4                      /* declines of one event before probes begin */
+#define PROBES  8                      /* in each further round                 */
 
+/* A row of the table, and what became of it in this turn. */
+struct entry { const struct mk_value *row; struct mk_event event; };
+
+/* One turn. */
 struct queue {
 	struct mk_inst *events, *inst;         /* this plugin, and the one that tells */
 	struct mk_store *store;
 	const struct mk_events_to *to;
 	struct mk_events_pause *pause;
+	struct backlog *backlog;
+	mk_usec until;
+	int64_t oldest_ms;             /* older events are given up             */
+	bool has_taken;                /* the system took an event              */
+	const char *why;               /* of the failure that ended the turn    */
+	const struct entry *blocker;   /* if that was a declined event          */
 };
 
-static void went(const struct queue *q, const char *why)
+static int64_t id_of(const struct entry *e) { return e->row[MK_EVENT_ID].as.i; }
+
+static struct entry entry_of(const struct queue *q, const struct mk_value *row)
 {
-	struct mk_events_pause *p = q->pause;
-
-	if (why == NULL) {
-		if (p->failures != 0)
-			mk_log(q->inst, MK_NOTICE, "events are taken again", NULL);
-		p->failures = 0;
-		return;
-	}
-	if (p->failures == 0)
-		mk_log(q->inst, MK_WARN, "events have to wait", "reason=%s", why);
-	p->until = mk_now_usec() + mk_backoff(PAUSE, PAUSE_MAX, p->failures++) * 1000;
-	mk_metric_add(q->events, FAILED, 1);
-}
-
-static struct mk_event *events_of(const struct queue *q, struct mk_arena *a, const struct mk_rows *rows)
-{
-	const struct settings *c = mk_inst_conf(q->events);
-	int64_t oldest = mk_wall_ms() - c->keep;
-	struct mk_event *e = mk_arena_alloc(a, rows->n * sizeof *e);
-
-	for (uint32_t k = 0; k < rows->n; k++) {
-		const struct mk_value *v = rows->row[k].v;
-
-		e[k] = (struct mk_event){ .user = mk_value_str(&v[MK_EVENT_USER]),
-			.json = mk_value_str(&v[MK_EVENT_BODY]), .id = mk_arena_printf(a, "%lld-%llx",
-			(long long)v[MK_EVENT_ID].as.i, (unsigned long long)v[MK_EVENT_PART].as.i) };
-		if (mk_uid_time(v[MK_EVENT_ID].as.i) < oldest)
-			e[k].state = MK_EVENT_REFUSED;
-		for (uint32_t b = k; b > 0 && e[k].before == NULL; b--)
-			if (mk_str_eq(e[k].user, e[b - 1].user))
-				e[k].before = &e[b - 1];
-	}
-	return e;
-}
-
-/* False: the others have to wait. */
-static bool tell(const struct queue *q, const struct mk_rows *rows)
-{
-	struct mk_arena *a = mk_store_arena(q->store);
-	struct mk_event *e = events_of(q, a, rows);
-	struct mk_write *w = mk_arena_alloc(a, rows->n * sizeof *w);
-	const char *why = q->to->tell(q->inst, a, e, rows->n);
-	uint32_t n = 0, dropped = 0;
-
-	for (uint32_t k = 0; k < rows->n; k++) {
-		if (e[k].state != MK_EVENT_TAKEN && e[k].state != MK_EVENT_REFUSED)
-			continue;
-		dropped += e[k].state == MK_EVENT_REFUSED;
-		w[n++] = (struct mk_write){ .op = MK_WRITE_DELETE, .table = q->to->table,
-			.row = rows->row[k].v };
-	}
-	mk_metric_add(q->events, TOLD, n - dropped);
-	mk_metric_add(q->events, DROPPED, dropped);
-	if (dropped != 0)
-		mk_log(q->inst, MK_WARN, "events were refused, or too old", "n=%u", dropped);
-	went(q, why);
-	/* What can't be deleted is told again. */
-	return (n == 0 || mk_batch(q->store, w, n, NULL) == MK_STORE_OK) && why == NULL;
-}
-
-static bool tell_domain(const struct queue *q, struct mk_str domain, mk_usec until)
-{
-	const struct mk_value partition = mk_text(domain);
-	const struct mk_range first = { .size = sizeof first, .limit = PAGE };
-	struct mk_rows rows;
-
-	do {
-		if (mk_query(q->store, q->to->table, &partition, &first, &rows) != MK_STORE_OK)
-			return false;
-		if (rows.n != 0 && !tell(q, &rows))
-			return false;
-	} while (rows.more && mk_now_usec() < until);
-	return true;
+	return (struct entry){ row, { .user = mk_value_str(&row[MK_EVENT_USER]),
+		.json = mk_value_str(&row[MK_EVENT_BODY]),
+		.id = mk_arena_printf(mk_store_arena(q->store), "%lld-%llx", (long long)row[MK_EVENT_ID].as.i,
+			(unsigned long long)row[MK_EVENT_PART].as.i) } };
 }
 
 static bool is_ours(const struct mk_inst *i, struct mk_str domain)
@@ -106,21 +59,275 @@ static bool is_ours(const struct mk_inst *i, struct mk_str domain)
 	return is;
 }
 
+/* ---- one attempt ------------------------------------------------------------------------------- */
+
+/* Tells the entries that wait, and sets their states. Returns why some were not taken, or NULL. */
+static const char *attempt(struct queue *q, struct entry *entries, uint32_t count)
+{
+	struct mk_arena *a = mk_store_arena(q->store);
+	struct mk_event *e = mk_arena_alloc(a, (count + 1) * sizeof *e);
+	uint32_t n = 0;
+
+	for (uint32_t k = 0; k < count; k++) {
+		if (entries[k].event.state != MK_EVENT_WAITS)
+			continue;
+		e[n] = entries[k].event;
+		for (uint32_t b = n; b > 0 && e[n].before == NULL; b--)
+			if (mk_str_eq(e[n].user, e[b - 1].user))
+				e[n].before = &e[b - 1];
+		n++;
+	}
+	const char *why = n != 0 ? q->to->tell(q->inst, a, e, n) : NULL;
+
+	for (uint32_t k = 0; k < n; k++)
+		q->has_taken |= e[k].state == MK_EVENT_TAKEN;
+	for (uint32_t k = 0; k < count; k++)
+		if (entries[k].event.state == MK_EVENT_WAITS)
+			entries[k].event.state = e++->state;
+	return why;
+}
+
+/* Deletes and counts what was taken or given up. False: storage failed, so they are told again. */
+static bool finish(const struct queue *q, const struct entry *entries, uint32_t count)
+{
+	struct mk_write *w = mk_arena_alloc(mk_store_arena(q->store), (count + 1) * sizeof *w);
+	uint32_t n = 0, dropped = 0;
+
+	for (const struct entry *e = entries; e < entries + count; e++) {
+		if (e->event.state != MK_EVENT_TAKEN && e->event.state != MK_EVENT_REFUSED)
+			continue;
+		struct postponed *p = postponed_find(q->backlog, e->event.id);
+
+		if (p != NULL)
+			postponed_remove(q->backlog, p);
+		dropped += e->event.state == MK_EVENT_REFUSED;
+		w[n++] = (struct mk_write){ .op = MK_WRITE_DELETE, .table = q->to->table, .row = e->row };
+	}
+	mk_metric_add(q->events, TOLD, n - dropped);
+	mk_metric_add(q->events, DROPPED, dropped);
+	if (dropped != 0)
+		mk_log(q->inst, MK_WARN, "events were refused, or too old", "n=%u", dropped);
+	return mk_batch(q->store, w, n, NULL) == MK_STORE_OK;
+}
+
+/* ---- in order ---------------------------------------------------------------------------------- */
+
+/* For a declined event. False: it is not known yet that the system takes others, so they wait for it. */
+static bool postpone(const struct queue *q, struct entry *e, const char *why)
+{
+	struct postponed *p = postponed_find(q->backlog, e->event.id);
+
+	if (p == NULL && id_of(e) > q->backlog->overtaken)
+		return false;
+	if (p == NULL)
+		p = postponed_add(q->backlog, e->event.id, mk_uid_time(id_of(e)), e->event.json.n,
+			q->oldest_ms);
+	/* The system may be failing as a whole again: nothing is given up without new proof that it works. */
+	if (p == NULL && !q->has_taken && strcmp(q->backlog->blocker, e->event.id) != 0) {
+		q->backlog->overtaken = 0;
+		return false;
+	}
+	if (p == NULL) {
+		mk_event_refuse(q->inst, &e->event, mk_arena_printf(mk_store_arena(q->store),
+			"%s, and too many events are postponed", why));
+		return true;
+	}
+	if (p->failures == 0) {
+		mk_log(q->inst, MK_WARN, "an event is postponed; later ones go first",
+			"id=%s user=%.*s reason=%s", e->event.id, (int)e->event.user.n, e->event.user.p, why);
+		mk_metric_add(q->events, POSTPONED, 1);
+	}
+	p->until = mk_now_usec() + mk_backoff(PAUSE, PAUSE_MAX, p->failures++) * 1000;
+	return true;
+}
+
+/* Sets q->why, and perhaps q->blocker, if the other events have to wait. */
+static void tell_entries(struct queue *q, struct entry *entries, uint32_t n)
+{
+	const char *why;
+
+	while ((why = attempt(q, entries, n)) != NULL) {
+		bool has_failed = false, has_postponed = false;
+
+		for (struct entry *e = entries; e < entries + n; e++) {
+			has_failed |= e->event.state == MK_EVENT_FAILED;
+			if (e->event.state != MK_EVENT_DECLINED)
+				continue;
+			if (postpone(q, e, why)) {
+				has_postponed = true;
+				/* Not to be looked at again in this turn. */
+				if (e->event.state == MK_EVENT_DECLINED)
+					e->event.state = MK_EVENT_ASKED;
+			} else if (q->blocker == NULL) {
+				q->blocker = e;
+			}
+		}
+		if (has_failed)
+			q->blocker = NULL;
+		if (has_failed || q->blocker != NULL || !has_postponed) {
+			q->why = why;
+			return;
+		}
+		if (mk_now_usec() >= q->until)
+			return;
+	}
+}
+
+/* False: the turn ends here. */
+static bool tell_page(struct queue *q, const struct mk_rows *rows)
+{
+	struct entry *entries = mk_arena_alloc(mk_store_arena(q->store), (rows->n + 1) * sizeof *entries);
+	uint32_t n = 0;
+
+	for (uint32_t k = 0; k < rows->n; k++) {
+		struct entry e = entry_of(q, rows->row[k].v);
+		const struct postponed *p = postponed_find(q->backlog, e.event.id);
+		bool is_old = mk_uid_time(id_of(&e)) < q->oldest_ms;
+
+		/* After an outage very many can be too old: those are only counted. */
+		if (is_old && p != NULL)
+			mk_event_refuse(q->inst, &e.event, "it was postponed for longer than keep");
+		else if (is_old)
+			e.event.state = MK_EVENT_REFUSED;
+		else if (p != NULL && mk_now_usec() < p->until)
+			continue;
+		entries[n++] = e;
+	}
+	tell_entries(q, entries, n);
+	return finish(q, entries, n) && q->why == NULL;
+}
+
+static bool tell_domain(struct queue *q, struct mk_str domain)
+{
+	const struct mk_value partition = mk_text(domain);
+	struct mk_range range = { .size = sizeof range, .limit = PAGE };
+	struct mk_rows rows;
+
+	do {
+		if (mk_query(q->store, q->to->table, &partition, &range, &rows) != MK_STORE_OK)
+			return false;
+		if (rows.n == 0)
+			break;
+		if (!tell_page(q, &rows))
+			return false;
+		range.after = &rows.row[rows.n - 1].v[MK_EVENT_ID];
+	} while (rows.more && mk_now_usec() < q->until);
+	return true;
+}
+
+/* ---- past a declined event ---------------------------------------------------------------------- */
+
+/* key NULL: the next probe is the event behind the blocker. */
+static void probe_from(struct backlog *b, const struct mk_value *key)
+{
+	mk_free(b->probe.domain);
+	b->probe.domain = NULL;
+	if (key == NULL)
+		return;
+	struct mk_str domain = mk_value_str(&key[MK_EVENT_DOMAIN]);
+
+	b->probe.domain = memcpy(mk_alloc(domain.n + 1), domain.p, domain.n);
+	b->probe.id = key[MK_EVENT_ID].as.i;
+	b->probe.part = key[MK_EVENT_PART].as.i;
+}
+
+/* The next event behind the last probe, in any domain. False: there is none, and probing starts over. */
+static bool probe_next(const struct queue *q, struct entry *out)
+{
+	struct backlog *b = q->backlog;
+	struct mk_rows rows;
+
+	if (b->probe.domain == NULL)
+		probe_from(b, q->blocker->row);
+	for (;;) {
+		const struct mk_value after[] = { mk_textz(b->probe.domain), mk_int(b->probe.id),
+			mk_int(b->probe.part) };
+
+		if (mk_scan(q->store, q->to->table, MK_STR_NONE, after, 1, &rows) != MK_STORE_OK ||
+		    rows.n == 0) {
+			probe_from(b, NULL);
+			return false;
+		}
+		*out = entry_of(q, rows.row[0].v);
+		probe_from(b, out->row);
+		if (!is_ours(q->inst, mk_strz(b->probe.domain)))
+			b->probe.id = b->probe.part = INT64_MAX;
+		else if (postponed_find(b, out->event.id) == NULL && mk_uid_time(id_of(out)) >= q->oldest_ms)
+			return true;
+	}
+}
+
+/* Counts a decline of q->blocker. True: the system takes other events, so the next turn postpones it,
+ * and any other event that exists now and is declined. */
+static bool may_overtake(struct queue *q)
+{
+	struct backlog *b = q->backlog;
+	mk_usec until = mk_now_usec() + TURN;
+	struct entry e;
+
+	if (strcmp(b->blocker, q->blocker->event.id) != 0) {
+		snprintf(b->blocker, sizeof b->blocker, "%s", q->blocker->event.id);
+		b->rounds = 0;
+		probe_from(b, NULL);
+	}
+	if (++b->rounds < ROUNDS)
+		return false;
+	for (int k = 0; k < PROBES && !q->has_taken && mk_now_usec() < until && probe_next(q, &e); k++) {
+		attempt(q, &e, 1);
+		if (!finish(q, &e, 1) || e.event.state == MK_EVENT_FAILED)
+			break;
+	}
+	if (q->has_taken)
+		b->overtaken = mk_uid();
+	return q->has_taken;
+}
+
+/* ---- a turn ------------------------------------------------------------------------------------- */
+
+static void pause_set(struct queue *q)
+{
+	struct mk_events_pause *p = q->pause;
+
+	if (q->why == NULL) {
+		if (p->failures != 0 && q->has_taken)
+			mk_log(q->inst, MK_NOTICE, "events are taken again", NULL);
+		p->failures = 0;
+		return;
+	}
+	/* Events got through before this failure, so the system has just worked. */
+	if (q->has_taken && p->failures > 1)
+		p->failures = 1;
+	if (p->failures == 0)
+		mk_log(q->inst, MK_WARN, "events have to wait", "reason=%s", q->why);
+	mk_metric_add(q->events, FAILED, 1);
+	int64_t ms = mk_backoff(PAUSE, q->blocker != NULL ? PAUSE_DECLINED : PAUSE_MAX, p->failures++);
+
+	if (q->blocker != NULL && may_overtake(q))
+		p->failures = 1;
+	else
+		p->until = mk_now_usec() + ms * 1000;
+}
+
 void events_turn(struct mk_inst *events, struct mk_inst *i, struct mk_store *st,
 	const struct mk_events_to *to, struct mk_events_pause *pause)
 {
-	const struct queue q = { events, i, st, to, pause };
+	const struct settings *c = mk_inst_conf(events);
+	struct state *s = mk_inst_data(events);
 	struct mk_value behind[] = { mk_absent(), mk_int(INT64_MAX), mk_int(INT64_MAX) };
 	mk_usec now = mk_now_usec();
 	struct mk_rows rows;
 
 	if (now < pause->until)
 		return;
+	struct queue q = { .events = events, .inst = i, .store = st, .to = to, .pause = pause,
+		.backlog = backlog_of(&s->backlogs, to->table->name), .until = now + TURN,
+		.oldest_ms = mk_wall_ms() - c->keep };
+
 	while (mk_scan(st, to->table, MK_STR_NONE, behind[0].type != 0 ? behind : NULL, 1, &rows) ==
 	       MK_STORE_OK && rows.n != 0) {
 		behind[0] = rows.row[0].v[MK_EVENT_DOMAIN];
-		if (is_ours(i, mk_value_str(&behind[0])) &&
-		    !tell_domain(&q, mk_value_str(&behind[0]), now + TURN))
-			return;
+		if (is_ours(i, mk_value_str(&behind[0])) && !tell_domain(&q, mk_value_str(&behind[0])))
+			break;
 	}
+	pause_set(&q);
 }

@@ -11,6 +11,7 @@ import urllib.parse
 import mk
 import pytest
 from mk.hook import Hook
+from mk.server import OTHER
 from mk.sm import SmClient
 
 KEY = b"a key that only two know"
@@ -133,6 +134,43 @@ def test_what_is_refused_for_what_it_is_holds_nobody_up(start, hook, connect):
     hook.status = 200
     say(alice, b.jid, "good")
     assert texts(hook.wait(lambda g: len(g) > 0)) == ["good"]
+
+
+def test_an_event_that_is_given_up_is_named_in_the_log(start, hook, connect):
+    s = start(tell=["sent"])
+    a = s.account()
+    hook.status = 413
+    say(connect(a, server=s, presence=""), s.account().jid, "long")
+    id_ = hook.wait(len, "tries")[0][0]["webhook-id"]
+    s.wait_log('an event was given up"? .*id=%s user=%s reason="?the answer is 413' % (id_, a.jid))
+
+
+def test_events_that_are_always_declined_are_postponed_and_not_lost(start, hook, connect):
+    """A receiver that fails on one text. Some of the later events are of another domain."""
+    s = start(tell=["sent"])
+    a, b = s.account(), s.account(domain=OTHER)
+    hook.status_for = lambda body: 500 if b"poison" in body else None
+    say(connect(a, server=s, presence=""), b.jid, "poison 1", "poison 2", "one", "poison 3", "two")
+    say(connect(b, server=s, presence=""), a.jid, "three")
+    got = texts(hook.wait(lambda g: len(g) == 3, timeout=60))
+    assert [w for w in got if w != "three"] == ["one", "two"]
+    s.wait_log('an event is postponed.* user=%s reason="?the answer is 500' % a.jid)
+    hook.status_for = lambda body: None
+    got = texts(hook.wait(lambda g: len(g) == 6, timeout=60))
+    assert sorted(got[3:]) == ["poison 1", "poison 2", "poison 3"]
+    assert "given up" not in s.log()
+
+
+@pytest.mark.heavy
+def test_events_stay_in_order_while_all_are_declined(start, hook, connect):
+    s = start(tell=["sent"])
+    words = [str(n) for n in range(5)]
+    hook.status = 500
+    say(connect(s.account(), server=s, presence=""), s.account().jid, *words)
+    hook.wait(lambda t: words[-1] in texts(t), "tries", timeout=60)    # the last probe
+    hook.status = 200
+    assert texts(hook.wait(lambda g: len(g) == len(words), timeout=60)) == words
+    assert "postponed" not in s.log()
 
 
 def test_the_status_of_an_answer_says_it_all(start, hook, connect):

@@ -4,8 +4,10 @@ test_events_to.py has the test of delivery across a crash of the broker.
 """
 
 import json
+import re
 import socket
 import subprocess
+import time
 
 import pytest
 
@@ -91,7 +93,7 @@ def test_a_file_without_certificates_is_named_in_the_log(serve, connect, tmp_pat
 
 @pytest.fixture(scope="module")
 def rabbit():
-    r = RabbitMQ()
+    r = RabbitMQ("max_message_size = 100000\n")
     yield r
     r.close()
 
@@ -108,6 +110,10 @@ def listen(channel, exchange, **arguments):
     queue = channel.queue_declare("", arguments=arguments).method.queue
     channel.queue_bind(queue, exchange, "#")
     return queue
+
+
+def failures(s):
+    return sum(map(int, re.findall(r"(?m)^meerkat_events_failed_total\S* +(\d+)", s.ctl("metrics").stdout)))
 
 
 def take(channel, queue):
@@ -165,3 +171,47 @@ def test_an_exchange_that_was_deleted_is_made_again(rabbit, channel, serve, conn
     connect(alice.account, server=s).message(alice.jid, "behind the event of the login")
     assert take(channel, other)[1]["message"] == "behind the event of the login"
     channel.exchange_declare("deleted", passive=True)
+
+
+@pytest.mark.heavy
+def test_a_message_that_is_too_large_is_given_up(rabbit, channel, serve, connect):
+    queue = listen(channel, "large")
+    s = serve(port=rabbit.port, presence="", chat="large").start()
+    alice = connect(s.account(), server=s)
+    for body in "x" * 150000, "after":
+        alice.message(alice.jid, body)
+    assert take(channel, queue)[1]["message"] == "after"
+    s.wait_log("an event was given up.*larger than configured max size")
+
+
+@pytest.mark.heavy
+def test_a_routing_key_that_is_forbidden_is_postponed(rabbit, channel, serve, connect):
+    queue = listen(channel, "guarded")
+    rabbit.control("set_topic_permissions", "guest", "guarded", "^alice", ".*")
+    s = serve(port=rabbit.port, presence="guarded").start()
+    connect(s.account("mallory"), server=s)
+    s.wait_log(WAITING + "ACCESS_REFUSED")
+    alice = connect(s.account("alice"), server=s)
+    assert take(channel, queue)[1]["user_id"] == str(alice.jid)
+    s.wait_log("an event is postponed.*mallory")
+
+
+@pytest.mark.heavy
+def test_a_memory_alarm_makes_no_copies(rabbit, channel, serve, connect):
+    queue = listen(channel, "alarm")
+    s = serve(port=rabbit.port, presence="", chat="alarm", timeout="1s")
+    alice = connect(s.start().account(), server=s)
+    words = ["%d %s" % (n, "x" * 5000) for n in range(60)]     # more than the sockets' buffers hold
+    rabbit.control("set_vm_memory_high_watermark", "0")
+    try:
+        for body in words:
+            alice.message(alice.jid, body)
+        s.wait_log(WAITING + "the server has blocked publishers: low on memory")
+        deadline = time.monotonic() + 60
+        while failures(s) < 3:
+            assert time.monotonic() < deadline
+            time.sleep(0.2)
+    finally:
+        rabbit.control("set_vm_memory_high_watermark", "0.4")
+    alice.message(alice.jid, "last")
+    assert [take(channel, queue)[1]["message"] for _ in range(len(words) + 1)] == words + ["last"]

@@ -1,5 +1,6 @@
 """Events to a Redis stream, a RabbitMQ server, NATS and Amazon SNS (plugins events-*)."""
 
+import hashlib
 import json
 import time
 import urllib.parse
@@ -10,7 +11,8 @@ from mk.aws import is_signed
 from mk.hook import Hook
 from mk.nats import Nats
 from mk.rabbitmq import RabbitMQ
-from mk.redis import Redis
+from mk.redis import Redis, RedisWithTls
+from mk.sns import Sns
 
 WORDS = [str(n) for n in range(40)]
 
@@ -83,6 +85,30 @@ def test_redis_says_why_events_have_to_wait(start, connect):
     until(lambda: entries(redis), len)
 
 
+def test_redis_with_tls_and_a_policy_that_evicts(start, connect, tmp_path):
+    redis = RedisWithTls(tmp_path)
+    redis.cli("config", "set", "maxmemory-policy", "allkeys-random")
+    s = start("events-redis", host="localhost", port=redis.port, tls=True, trusted=redis.certificate,
+              certificate=redis.certificate, private_key=redis.key, tell=["sent"])
+    say(connect(s.account(), server=s), s.account().jid, *WORDS)
+    got = until(lambda: entries(redis), lambda e: len(e) == len(WORDS))
+    assert texts([json.loads(e["event"]) for e in got]) == WORDS
+    s.wait_log("Redis evicts keys.*allkeys-random")
+    redis.close()
+
+
+@pytest.mark.heavy
+def test_an_event_that_is_too_large_for_redis_holds_nobody_up(make_server, connect):
+    redis = Redis(settings=["--proto-max-bulk-len", "1mb"])
+    s = make_server({"limits": {"stanza": "2MB"}, "host_types": {"people": {"plugins": {
+        "events": {"tell": ["sent"]}, "events-redis": {"host": redis.path("socket")}}}}})
+    say(connect(s.account(), server=s), s.account().jid, "before", '"' * 600000, "after")
+    got = until(lambda: entries(redis), lambda e: len(e) == 2)
+    assert texts([json.loads(e["event"]) for e in got]) == ["before", "after"]
+    s.wait_log("an event is postponed")
+    redis.close()
+
+
 @pytest.mark.heavy
 def test_rabbitmq_confirms_all_also_after_it_was_away(start, connect):
     """With the exchanges and routing keys of MongooseIM."""
@@ -149,6 +175,42 @@ def test_nats_confirms_all_in_order_also_after_it_was_away(start, connect):
     assert "Meerkat-User: %s\r\n" % a.jid in headers and "Nats-Msg-Id: " + got[0]["id"] in headers
 
 
+def nats_texts(nats):
+    return texts([json.loads(body) for _, _, body in nats.messages("meerkat-events")])
+
+
+def test_what_is_too_large_for_nats_is_given_up(start, connect, tmp_path):
+    """One is too large for the stream. Others are around the server's limit, which counts the headers."""
+    nats = Nats(config="max_payload: 4000")
+    assert "error" not in nats.ask("$JS.API.STREAM.CREATE.meerkat-events", {
+        "name": "meerkat-events", "subjects": ["meerkat.events.>"], "max_msg_size": 1000})
+    s = start("events-nats", port=nats.port, tell=["sent"])
+    say(connect(s.account(), server=s), s.account().jid, "x" * 2000,
+        *("x" * n for n in range(3600, 4000, 20)), "after")
+    assert until(lambda: nats_texts(nats), len) == ["after"]
+    s.wait_log("an event was given up.*message size exceeds maximum")
+    s.wait_log("an event was given up.*max_payload")
+    assert "events have to wait" not in s.log()
+    nats.close()
+
+
+@pytest.mark.heavy
+def test_a_subject_that_nats_forbids_is_postponed(start, connect):
+    nats = Nats(config="""no_auth_user: test
+        authorization { users: [ { user: test },
+            { user: chat, password: secret, permissions: { publish: { deny: "*.*.online" } } } ] }""")
+    s = start("events-nats", port=nats.port, user="chat", password="secret", timeout="1s")
+    alice, bob = connect(s.account(), server=s), s.account()
+
+    def chat():
+        say(alice, bob.jid, "hello")
+        return s.log()
+    until(chat, lambda log: "an event is postponed" in log)
+    s.wait_log("an event is postponed.*Permissions Violation")
+    assert nats_texts(nats) == ["hello"]
+    nats.close()
+
+
 @pytest.fixture
 def topic():
     h = Hook()
@@ -176,3 +238,36 @@ def test_sns_gets_signed_requests_and_what_it_refuses_is_given_up(start, connect
     assert json.loads(form["Message"]) == {
         "from_user_id": a.jid, "to_user_id": b.jid, "message": "one & two"}
     assert len(topic.got) == 1         # the topic of presence is not set
+
+
+@pytest.mark.parametrize("region, partition", [("cn-north-1", "aws-cn"), ("us-gov-west-1", "aws-us-gov")])
+def test_sns_partitions_fifo_topics_and_reasons(start, connect, topic, region, partition):
+    s = start("events-sns", region=region, account="123456789012", key="an-id", secret="a secret",
+              chat="chats.fifo", url="http://127.0.0.1:%d/" % topic.server_port)
+    a = s.account()
+    topic.answer(400, "<Error><Code>InvalidParameter</Code><Message>Invalid parameter: TopicArn</Message>")
+    say(connect(a, server=s), s.account().jid, "kept")
+    s.wait_log("events have to wait.*InvalidParameter: Invalid parameter: TopicArn")
+    topic.answer(200)
+    form = dict(urllib.parse.parse_qsl(topic.wait(len)[0][1].decode()))
+    assert form["TopicArn"] == "arn:%s:sns:%s:123456789012:chats.fifo" % (partition, region)
+    assert form["MessageGroupId"] == hashlib.sha256(a.jid.encode()).hexdigest()
+    assert "MessageDeduplicationId=%s" % form["MessageDeduplicationId"] in topic.tries[0][1].decode()
+
+
+@pytest.mark.heavy
+def test_sns_as_moto_has_it(start, connect):
+    """A FIFO topic in China, a message that is too long, and a topic that does not exist yet."""
+    sns = Sns("cn-north-1")
+    try:
+        chats = sns.topic("chats.fifo")
+        s = start("events-sns", region=sns.region, account=sns.account, key="an-id", secret="a secret",
+                  chat="chats.fifo", presence="presence", url=sns.url)
+        a = s.account()
+        say(connect(a, server=s), s.account().jid, "one", '"' * 140000, "two")
+        assert [m["message"] for m in until(chats, lambda m: len(m) == 2)] == ["one", "two"]
+        s.wait_log("an event was given up.*Message too long")
+        s.wait_log("an event is postponed.*NotFound")
+        assert until(sns.topic("presence"), len) == [{"user_id": a.jid, "present": True}]
+    finally:
+        sns.close()

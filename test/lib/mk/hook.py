@@ -11,7 +11,8 @@ Request = collections.namedtuple("Request", "method path headers body")
 
 class Hook(http.server.ThreadingHTTPServer):
     """status, content, headers: what it answers; status None: nothing, until there is one.
-    requests has each Request. tries has (headers, body) of each, and got of those answered with 200."""
+    requests has each Request. tries has (headers, body) of each, and got of those answered with 200.
+    status_for: a function of a request's body that may return another status for it."""
 
     daemon_threads = True
 
@@ -19,6 +20,7 @@ class Hook(http.server.ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), Take)
         self.status, self.got, self.tries = 200, [], []
         self.content, self.headers, self.requests = b"", {}, []
+        self.status_for = lambda body: None
         self.lock = threading.Condition()
         self.url = "http://127.0.0.1:%d/hook" % self.server_port
         threading.Thread(target=self.serve_forever, daemon=True).start()
@@ -56,9 +58,9 @@ class Take(http.server.BaseHTTPRequestHandler):
             hook.tries.append((self.headers, body))
             hook.lock.notify_all()
             hook.lock.wait_for(lambda: hook.status is not None, 60)
-            if hook.status == 200:
+            status = hook.status_for(body) or hook.status
+            if status == 200:
                 hook.got.append((self.headers, body))
-            status = hook.status
             hook.lock.notify_all()
         self.send_response(status)
         for name, value in {**hook.headers, "Content-Length": len(hook.content)}.items():

@@ -13,13 +13,18 @@ from .server import Ports
 class Nats(Database):
     kind, user, ends, crashes = "nats", "nats", signal.SIGTERM, signal.SIGKILL
 
-    def __init__(self, *settings):
+    def __init__(self, *settings, config=""):
         if not shutil.which("nats-server"):
             import pytest              # not needed by what is no test
             pytest.skip("no NATS: install nats-server")
         super().__init__("mk-nats-")
         self.port, self.lock = Ports.take()
         self.settings = settings
+        if config:
+            with open(self.path("conf"), "w") as f:
+                f.write(config)
+            self.own(self.folder)
+            self.settings += ("--config", self.path("conf"))
         self.start()
 
     def run(self):

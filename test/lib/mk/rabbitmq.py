@@ -4,6 +4,7 @@ namespace of processes, and end with it. Without rabbitmq-server and python3-pik
 import logging
 import os
 import signal
+import subprocess
 
 import pytest
 
@@ -16,7 +17,8 @@ PROGRAM = "/usr/lib/rabbitmq/bin/rabbitmq-server"
 class RabbitMQ(Database):
     kind, user, ends, crashes = "rabbitmq", "rabbitmq", signal.SIGKILL, signal.SIGKILL
 
-    def __init__(self):
+    def __init__(self, config=""):
+        """config: lines of rabbitmq.conf"""
         self.pika = pytest.importorskip("pika", reason="install python3-pika")
         if not os.access(PROGRAM, os.X_OK):
             pytest.skip("no RabbitMQ: install rabbitmq-server")
@@ -24,6 +26,9 @@ class RabbitMQ(Database):
         super().__init__("mk-rabbitmq-")
         taken = [Ports.take() for _ in range(3)]
         (self.port, self.between, self.mapper), self.locks = zip(*taken)
+        if config:
+            with open(self.path("config_file.conf"), "w") as f:
+                f.write(config)
         self.start()
 
     @classmethod
@@ -45,6 +50,15 @@ class RabbitMQ(Database):
 
     def connect(self):
         return self.pika.BlockingConnection(self.pika.ConnectionParameters("127.0.0.1", self.port))
+
+    def control(self, *words):
+        """Runs rabbitmqctl."""
+        env = dict(os.environ, HOME=self.folder, ERL_EPMD_ADDRESS="127.0.0.1", ERL_EPMD_PORT=str(self.mapper),
+                   RABBITMQ_CONF_ENV_FILE="/dev/null",
+                   RABBITMQ_CTL_ERL_ARGS="+S 1:1 +sbwt none -kernel inet_dist_use_interface {127,0,0,1}")
+        p = subprocess.run([os.path.join(os.path.dirname(PROGRAM), "rabbitmqctl"), "-n", "mk@localhost",
+                            *words], env=env, cwd=self.folder, capture_output=True, text=True, timeout=120)
+        assert p.returncode == 0, p.stdout + p.stderr
 
     def answers(self):
         try:

@@ -42,7 +42,10 @@ enum mk_event_state {
 	MK_EVENT_ASKED,                /* for who tells it: it is on its way    */
 	MK_EVENT_TAKEN,
 	MK_EVENT_REFUSED,              /* and it would be refused each time     */
-	MK_EVENT_FAILED,
+	MK_EVENT_FAILED,               /* the system is away or busy: all wait  */
+	/* Since 1.61. The system answered with an error that may be about this event alone, and may pass. If
+	 * that happens again and again while it takes later events, those no longer wait for this one. */
+	MK_EVENT_DECLINED,
 };
 struct mk_event {
 	const char *id;                /* the same whenever it is told          */
@@ -51,6 +54,14 @@ struct mk_event {
 	const struct mk_event *before; /* of the same user, goes first; or NULL */
 	enum mk_event_state state;
 };
+
+/* Since 1.61. Gives up an event that the system would refuse each time, and logs which one and why. */
+static inline void mk_event_refuse(struct mk_inst *i, struct mk_event *e, const char *reason)
+{
+	e->state = MK_EVENT_REFUSED;
+	mk_log(i, MK_WARN, "an event was given up", "id=%s user=%.*s reason=%s", e->id, (int)e->user.n,
+		e->user.p, reason);
+}
 
 struct mk_events_to {
 	uint32_t size;
