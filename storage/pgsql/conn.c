@@ -10,6 +10,10 @@
  * There is no cancel request: libpq's blocks, on the very server that doesn't
  * answer. The server gives up by statement_timeout, we a second later.
  *
+ * Behind a pooler in transaction mode, each transaction may run in another session of the server, which
+ * other programs use, too. Statements are then not prepared by name, and the settings are local to
+ * the transaction: they are its first statement, in the same round trip.
+ *
  * A connection is used by one thread at a time.
  */
 #include "pgsql.h"
@@ -118,18 +122,20 @@ static int refuse(struct mk_backend_conn *c, const char *why)
  * Whether a server refused to let us in: role, password, pg_hba.conf (class 28 of
  * the SQLSTATEs), no such database (3D), no privilege for it (42501). libpq tells the
  * state of a failed connection only in its (verbose) text: "FATAL:  28000: ...". Or
- * TLS can't be had with it, which libpq tells in English (nobody calls setlocale).
+ * TLS can't be had with it, which libpq tells in English (nobody calls setlocale). PgBouncer gives all
+ * its errors one state, so they are known by their words, too.
  * The line that says so, or NULL: there is one for each address of the host.
  */
 static const char *refusal(const char *text)
 {
 	static const char *const states[] = { ":  28", ":  3D", ":  42501" };
-	static const char *const tls[] = { "certificate", "private key", "does not support SSL" };
+	static const char *const words[] = { "certificate", "private key", "does not support SSL",
+		"authentication failed", "no such database", "no such user" };
 
 	const char *at = NULL;
 
-	for (size_t i = 0; at == NULL && i < sizeof tls / sizeof *tls; i++)
-		at = strstr(text, tls[i]);
+	for (size_t i = 0; at == NULL && i < sizeof words / sizeof *words; i++)
+		at = strstr(text, words[i]);
 	for (size_t i = 0; at == NULL && i < sizeof states / sizeof *states; i++) {
 		at = strstr(text, states[i]);
 		if (at != NULL && (strspn(at + 3, "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ") != 5 ||
@@ -287,47 +293,85 @@ static void ignore_notice(void *arg, const PGresult *r)
 	(void)arg, (void)r;
 }
 
-static void encoding_check(void *arg, unsigned index, const PGresult *r)
+/* A statement in front of those of a round trip, which callers neither count nor see the answer of. */
+static void hidden_send(struct mk_backend_conn *c, const char *sql, int n, const char *const *v)
 {
-	bool *is_utf8 = arg;
-
-	(void)index;
-	*is_utf8 = PQntuples(r) == 1 &&
-		strcmp(PQgetvalue(r, 0, PQnfields(r) - 1), "UTF8") == 0;
+	if (c->lost)
+		return;
+	if (PQsendQueryParams(c->h, sql, n, NULL, v, NULL, NULL, 0) == 1)
+		c->hidden++;
+	else
+		lose_pq(c);
 }
 
-/* Settings of the session. */
-static int session_set(struct mk_backend_conn *c)
+/* For the session, or if is_pooled for the transaction. */
+static void settings_send(struct mk_backend_conn *c)
 {
 	const struct pgsql_conf *conf = c->db->conf;
 	char timeout[24], commit[24];
-	bool is_utf8 = false;
 	const char *v[] = { conf->schema, timeout,
-		word_of(PGSQL_COMMIT_MODES, conf->synchronous_commit, commit) };
+		word_of(PGSQL_COMMIT_MODES, conf->synchronous_commit, commit), c->is_pooled ? "t" : "f" };
 
 	snprintf(timeout, sizeof timeout, "%lld", (long long)conf->statement_timeout);
+	c->needs_settings = false;
 	/* enable_...: every statement of ours has an index, but the planner
 	 * doesn't trust it while a table is new and has no statistics. */
-	trip_text(c, "SELECT set_config('search_path', quote_ident($1), false), "
-		"set_config('statement_timeout', $2, false), "
-		"set_config('synchronous_commit', $3, false), "
-		"set_config('idle_in_transaction_session_timeout', $2, false), "
-		"set_config('default_transaction_isolation', 'read committed', false), "
-		"set_config('enable_seqscan', 'off', false), "
-		"set_config('enable_hashjoin', 'off', false), "
-		"set_config('enable_mergejoin', 'off', false), "
-		"set_config('jit', 'off', false), "
-		"current_setting('server_encoding')", 3, v);
-	if (trip_end(c, END_READS, encoding_check, &is_utf8) != MK_STORE_OK)
+	hidden_send(c, "SELECT set_config('search_path', quote_ident($1), $4), "
+		"set_config('statement_timeout', $2, $4), "
+		"set_config('synchronous_commit', $3, $4), "
+		"set_config('idle_in_transaction_session_timeout', $2, $4), "
+		"set_config('default_transaction_isolation', 'read committed', $4), "
+		"set_config('enable_seqscan', 'off', $4), "
+		"set_config('enable_hashjoin', 'off', $4), "
+		"set_config('enable_mergejoin', 'off', $4), "
+		"set_config('jit', 'off', $4)", 4, v);
+}
+
+struct server { bool is_utf8, is_read_committed; long pid; };
+
+static void server_read(void *arg, unsigned index, const PGresult *r)
+{
+	struct server *s = arg;
+
+	(void)index;
+	if (PQntuples(r) != 1)
+		return;
+	s->is_utf8 = strcmp(PQgetvalue(r, 0, 0), "UTF8") == 0;
+	s->is_read_committed = strcmp(PQgetvalue(r, 0, 1), "read committed") == 0;
+	s->pid = strtol(PQgetvalue(r, 0, 2), NULL, 10);
+}
+
+/* Looks at the server, and sets up the session if it is ours alone. */
+static int session_set(struct mk_backend_conn *c)
+{
+	int mode = c->db->conf->pool_mode;
+	struct server s = { 0 };
+
+	trip_text(c, "SELECT current_setting('server_encoding'), "
+		"current_setting('default_transaction_isolation'), pg_backend_pid()", 0, NULL);
+	if (trip_end(c, END_READS, server_read, &s) != MK_STORE_OK)
 		return -MK_EIO;
-	return is_utf8 ? 0 : refuse(c, "the database's encoding must be UTF8");
+	if (!s.is_utf8)
+		return refuse(c, "the database's encoding must be UTF8");
+	/* A pooler makes up the process id that it reports at login: cancel requests must come to it. */
+	c->is_pooled = mode == POOL_AUTO ? s.pid != PQbackendPID(c->h) : mode == POOL_TRANSACTION;
+	c->sets_isolation = c->is_pooled && !s.is_read_committed;
+	if (c->is_pooled) {
+		if (!atomic_exchange(&c->db->has_logged_pooler, true))
+			mk_log(c->db->inst, MK_INFO, "PostgreSQL is used through a connection pooler",
+				"host=%s", c->db->conf->host);
+		return 0;
+	}
+	c->sent = 0;
+	settings_send(c);
+	return trip_end(c, END_READS, NULL, NULL) == MK_STORE_OK ? 0 : -MK_EIO;
 }
 
 static int conn_try(struct mk_backend_conn *c, const struct place *place)
 {
 	c->trip = TRIP_OTHER;
-	c->sent = 0;
-	c->lost = c->again = c->refused = false;
+	c->sent = c->hidden = 0;
+	c->lost = c->again = c->refused = c->needs_settings = false;
 	c->began = mk_now_usec();
 	c->deadline = c->began + c->db->conf->connect_timeout * 1000;
 	if (start(c, place) < 0 || connect_wait(c) < 0)
@@ -427,7 +471,26 @@ bool trip_begin(struct mk_backend_conn *c, enum trip kind, int factor)
 	c->deadline = c->began + c->db->conf->statement_timeout * 1000 * factor + GRACE;
 	c->sent = 0;
 	c->again = false;
+	c->needs_settings = c->is_pooled && !c->is_open;
 	return true;
+}
+
+void trip_snapshot(struct mk_backend_conn *c)
+{
+	/* The isolation level can't be changed after a query, which the settings are. */
+	hidden_send(c, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY", 0, NULL);
+	if (c->needs_settings)
+		settings_send(c);
+}
+
+/* Before each statement: the first one of a pooled transaction is preceded by the settings. */
+static void transaction_set_up(struct mk_backend_conn *c)
+{
+	if (!c->needs_settings)
+		return;
+	if (c->sets_isolation)
+		hidden_send(c, "SET transaction_isolation = 'read committed'", 0, NULL);
+	settings_send(c);
 }
 
 static void sent(struct mk_backend_conn *c, int ok, size_t bytes)
@@ -450,16 +513,24 @@ void trip_send(struct mk_backend_conn *c, const struct stmt *s, const struct par
 	char name[16];
 	size_t bytes = 0;
 
+	transaction_set_up(c);
 	if (c->lost)
 		return;
 	for (int i = 0; i < p->n; i++)
 		bytes += (size_t)p->length[i];
+	if (c->is_pooled) {
+		sql_begin(&c->gen, &pgsql_dialect);
+		sql_stmt(&c->gen, s->table, s->kind, s->bits, s->columns);
+		sent(c, PQsendQueryParams(c->h, c->gen.p, p->n, NULL, p->v, p->length, binary, 1), bytes);
+		return;
+	}
 	snprintf(name, sizeof name, "m%u", s->name);
 	sent(c, PQsendQueryPrepared(c->h, name, p->n, p->v, p->length, binary, 1), bytes);
 }
 
 void trip_text(struct mk_backend_conn *c, const char *sql, int n, const char *const *v)
 {
+	transaction_set_up(c);
 	if (!c->lost)
 		sent(c, PQsendQueryParams(c->h, sql, n, NULL, v, NULL, NULL, 0), 0);
 }
@@ -480,6 +551,12 @@ static void failure(struct mk_backend_conn *c, const PGresult *r, struct outcome
 
 	if (state == NULL) {           /* libpq's own: the connection is lost   */
 		lose(c, PQresultErrorMessage(r));
+		return;
+	}
+	/* The pooler's own: it closes the connection, and doesn't know what the server has done. */
+	if (c->is_pooled && strcmp(state, "08P01") == 0 && text != NULL) {
+		lose(c, text);
+		c->refused = strstr(text, "statement pooling") != NULL;
 		return;
 	}
 	if (o->status != MK_STORE_OK)
@@ -512,20 +589,21 @@ static void results_read(struct mk_backend_conn *c, trip_fn *fn, void *arg, stru
 		switch (PQresultStatus(r)) {
 		case PGRES_COMMAND_OK:
 		case PGRES_TUPLES_OK:
-			if (fn != NULL)
+			if (fn != NULL && c->hidden == 0)
 				fn(arg, o->done, r);
-			o->done++;
 			break;
 		case PGRES_PIPELINE_SYNC:
 			o->synced = true;
 			break;
 		case PGRES_PIPELINE_ABORTED:
-			o->done++;
 			break;
 		default:
 			failure(c, r, o);
-			o->done++;
 		}
+		if (c->hidden != 0)
+			c->hidden--;
+		else if (!o->synced)
+			o->done++;
 		PQclear(r);
 	}
 }
@@ -567,6 +645,22 @@ enum mk_store_status trip_refused(struct mk_backend_conn *c)
 
 /* ---- statements -------------------------------------------------------------------- */
 
+static bool stmt_prepare(struct mk_backend_conn *c, const struct stmt *s)
+{
+	enum trip trip = c->trip;
+	char name[16];
+
+	sql_begin(&c->gen, &pgsql_dialect);
+	sql_stmt(&c->gen, s->table, s->kind, s->bits, s->columns);
+	snprintf(name, sizeof name, "m%u", s->name);
+	c->trip = TRIP_OTHER;
+	sent(c, PQsendPrepare(c->h, name, c->gen.p, 0, NULL), 0);
+	bool prepared = trip_end(c, END_READS, NULL, NULL) == MK_STORE_OK;
+	c->sent = 0;
+	c->trip = trip;
+	return prepared;
+}
+
 struct stmt *stmt_get(struct mk_backend_conn *c, const struct mk_table *t,
 	enum sql_stmt kind, uint32_t bits, uint32_t columns)
 {
@@ -586,17 +680,7 @@ struct stmt *stmt_get(struct mk_backend_conn *c, const struct mk_table *t,
 		return NULL;
 	struct stmt want = { .table = t, .kind = kind, .bits = bits, .columns = columns,
 		.name = ++c->last_name, .careful = CAREFUL };
-	enum trip trip = c->trip;
-	char name[16];
-	sql_begin(&c->gen, &pgsql_dialect);
-	sql_stmt(&c->gen, t, kind, bits, columns);
-	snprintf(name, sizeof name, "m%u", want.name);
-	c->trip = TRIP_OTHER;
-	sent(c, PQsendPrepare(c->h, name, c->gen.p, 0, NULL), 0);
-	bool prepared = trip_end(c, END_READS, NULL, NULL) == MK_STORE_OK;
-	c->sent = 0;
-	c->trip = trip;
-	if (!prepared)
+	if (!c->is_pooled && !stmt_prepare(c, &want))
 		return NULL;
 	*s = want;
 	c->stmts++;

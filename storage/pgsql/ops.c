@@ -636,7 +636,7 @@ enum mk_store_status op_snapshot_begin(struct mk_backend_conn *c)
 {
 	if (!trip_begin(c, TRIP_SCAN, 1))
 		return trip_refused(c);
-	trip_text(c, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY", 0, NULL);
+	trip_snapshot(c);
 	/* The first query fixes the moment. Between two pages much may have to be written. */
 	trip_text(c, "SELECT set_config('idle_in_transaction_session_timeout', '0', true)", 0, NULL);
 	enum mk_store_status s = trip_end(c, END_OPEN, NULL, NULL);

@@ -135,6 +135,9 @@ static const struct mk_conf_item items[] = {
 		"Time limit for a statement. The server then cancels it."),
 	MK_CONF_FIELD(C, synchronous_commit, int, MK_CONF_ENUM, 0, "on", PGSQL_COMMIT_MODES,
 		"When a write is complete. With off, acknowledged messages can be lost."),
+	MK_CONF_FIELD(C, pool_mode, int, MK_CONF_ENUM, 0, "auto", PGSQL_POOL_MODES,
+		"With transaction, nothing is kept in the server's session, as a pooler like PgBouncer "
+		"needs it. session is faster. auto takes transaction if it detects a pooler."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(C, items);

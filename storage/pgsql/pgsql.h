@@ -25,7 +25,10 @@ struct pgsql_conf {
 	const char *root_certificate, *certificate, *private_key;
 	int64_t connect_timeout, statement_timeout;    /* ms                    */
 	int synchronous_commit;        /* index in COMMIT_MODES                 */
+	int pool_mode;                 /* enum pool_mode                        */
 };
+enum pool_mode { POOL_AUTO, POOL_SESSION, POOL_TRANSACTION };
+#define PGSQL_POOL_MODES "auto|session|transaction"
 #define PGSQL_SSLMODES "verify-full|verify-ca|require|prefer|disable"
 #define PGSQL_COMMIT_MODES "on|remote_apply|remote_write|local|off"
 extern const struct sql_dialect pgsql_dialect;
@@ -37,6 +40,7 @@ struct mk_backend_db {
 	_Atomic unsigned place;        /* that let us in last (places.c)        */
 	_Atomic int ahead;             /* the month whose successor has its
 	                                * partitions (parts.c)                  */
+	_Atomic bool has_logged_pooler;
 };
 
 /* Prepared statements of a connection, by what they are made from. */
@@ -69,10 +73,14 @@ struct mk_backend_conn {
 	struct sql_gen gen;
 	unsigned stmts;
 	uint32_t last_name;
+	bool is_pooled;                /* each transaction may get another session */
+	bool sets_isolation;           /* pooled, and the default isn't READ COMMITTED */
 	/* the round trip under way, or the last one */
 	enum trip trip;
 	mk_usec began, deadline;
 	unsigned sent;                 /* statements                            */
+	unsigned hidden;               /* statements before them, whose answers are skipped */
+	bool needs_settings;           /* pooled: they go before the next statement */
 	bool lost;                     /* of no use any more                    */
 	bool refused;                  /* connecting: only a person can mend it */
 	bool is_open;                  /* inside a transaction of several trips */
@@ -110,7 +118,9 @@ void conn_fini(struct mk_backend_conn *c);
  * (RETRY); c->reason says why.
  */
 bool trip_begin(struct mk_backend_conn *c, enum trip kind, int factor);
-/* A statement of t, prepared (which is a round trip of its own) the first time;
+/* The first thing of a round trip: opens a read-only transaction that sees one moment. */
+void trip_snapshot(struct mk_backend_conn *c);
+/* A statement of t, prepared (which is a round trip of its own) the first time, unless is_pooled;
  * bits and columns: see sql_stmt. NULL: trip_refused. */
 struct stmt *stmt_get(struct mk_backend_conn *c, const struct mk_table *t,
 	enum sql_stmt kind, uint32_t bits, uint32_t columns);
