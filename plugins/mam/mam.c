@@ -62,7 +62,7 @@ static const struct mk_table *const tables[] = { &archive_box, &archive_days,
 /* ---- what is archived ------------------------------------------------------------- */
 
 /* No words, only how far the other side has read. */
-static bool is_marker(const struct mk_elem *e)
+bool is_marker(const struct mk_elem *e)
 {
 	static const char *const markers[] = { "received", "displayed", "acknowledged" };
 	bool is = false;
@@ -329,6 +329,11 @@ static int start_requests(struct mk_inst *i)
 	return r;
 }
 
+static int64_t svc_retention(struct mk_inst *i)
+{
+	return ((const struct mam_conf *)mk_inst_conf(i))->retention;
+}
+
 static int start(struct mk_inst *i)
 {
 	static const struct mk_archive_svc svc = { .size = sizeof svc, .append = svc_append,
@@ -337,6 +342,7 @@ static int start(struct mk_inst *i)
 		.waiting = svc_waiting, .delivered = svc_delivered,
 		.waiting_count = svc_waiting_count, .waiting_drop = svc_waiting_drop,
 		.wait_all = svc_wait_all, .append_sent = svc_append_sent,
+		.retention = svc_retention,
 		.append_again = svc_append_again, .wait_inline = svc_wait_inline };
 	struct mam *m = mk_alloc(sizeof *m);
 	int r;

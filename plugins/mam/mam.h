@@ -180,6 +180,8 @@ void waits_late(struct mk_inst *i, const struct mk_ev_stanza *ev);
 
 /* The offered service, but for query(). */
 /* sent.c */
+/* Whether a message only tells what was received or read (XEP-0333). */
+bool is_marker(const struct mk_elem *e);
 void svc_append_sent(struct mk_inst *i, const struct mk_ev_stanza *ev, const struct mk_jid *owner,
 	const struct mk_stanza *sent, struct mk_str with, void (*add)(void *arg, struct mk_elem *message),
 	void *arg);

@@ -7,7 +7,7 @@
  */
 #include "mam.h"
 
-void svc_append_sent(struct mk_inst *i, const struct mk_ev_stanza *ev, const struct mk_jid *owner,
+static void append(struct mk_inst *i, const struct mk_ev_stanza *ev, const struct mk_jid *owner,
 	const struct mk_stanza *sent, struct mk_str with, void (*add)(void *arg, struct mk_elem *message),
 	void *arg)
 {
@@ -32,6 +32,16 @@ void svc_append_sent(struct mk_inst *i, const struct mk_ev_stanza *ev, const str
 	}
 	svc_append(i, &by, owner, &entry);
 	mk_stanza_unref(&kept);
+}
+
+void svc_append_sent(struct mk_inst *i, const struct mk_ev_stanza *ev, const struct mk_jid *owner,
+	const struct mk_stanza *sent, struct mk_str with, void (*add)(void *arg, struct mk_elem *message),
+	void *arg)
+{
+	const struct mam_conf *c = mk_inst_conf(i);
+
+	if (c->markers || !is_marker(mk_stanza_elem(sent)))
+		append(i, ev, owner, sent, with, add, arg);
 }
 
 bool svc_append_again(struct mk_inst *i, const struct mk_ev_stanza *ev, struct mk_archive_entry *out)

@@ -150,6 +150,9 @@ struct mk_archive_svc {
 	 * in the archive. -MK_EAGAIN: only wait() can tell.
 	 */
 	int (*wait_inline)(struct mk_inst *i, const struct mk_ev_stanza *ev);
+	/* Since 1.61, any thread: for how many milliseconds entries are kept; 0: for ever. A plugin that
+	 * stores copies of messages should not keep them longer. */
+	int64_t (*retention)(struct mk_inst *i);
 };
 #define MK_NS_ARCHIVED "urn:meerkat:muc:archived"
 
