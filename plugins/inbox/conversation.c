@@ -189,9 +189,9 @@ static int request_job(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *
 	struct request *q = *mk_iq_data(r);
 	struct mk_arena *a = mk_iq_arena(r);
 	struct entry e = { 0 };
-	enum mk_store_status s = settle(st, mk_iq_to(r), q->is_set ? &q->wish : NULL, &e, NULL, NULL);
+	enum mk_store_status s = q->is_set ? settle(st, mk_iq_to(r), &q->wish, &e, NULL, NULL)
+		: settle_within_limits(i, st, mk_iq_to(r));
 
-	(void)i;
 	if (s == MK_STORE_OK && !q->is_set)
 		s = entry_find(st, mk_iq_to(r), q->wish.with, &e);
 	q->is_missing = s == MK_STORE_NOTFOUND;

@@ -41,6 +41,7 @@ static const struct mk_column entry_columns[] = { OWNER,
 	{ 0 }
 };
 enum { ID = 2, WITH, BOX, IS_UNREAD, UNREAD, MUTED, MESSAGE, COLUMNS };
+_Static_assert((int)MUTED == (int)ENTRY_MUTED && (int)MESSAGE == (int)ENTRY_MESSAGE, "see inbox.h");
 const struct mk_table inbox_entry = { .size = sizeof inbox_entry, .version = 1,
 	.name = "inbox_entry", .columns = entry_columns, .flags = MK_TABLE_OWNED,
 	.addresses = MK_ADDRESSES(

@@ -23,6 +23,9 @@ static const struct mk_conf_item items[] = {
 		"Boxes that users have beside inbox, archive and bin."),
 	MK_CONF_I(struct inbox_conf, max_results, "0", "0..",
 		"Largest number of conversations in an answer. 0: no limit."),
+	MK_CONF_I(struct inbox_conf, max_conversations, "10000", "0..",
+		"Conversations that an inbox keeps. Beyond that, those in the bin and then the oldest are "
+		"removed. 0: no limit."),
 	MK_CONF_MS(struct inbox_conf, bin_ttl, "30d", "0..",
 		"How old a conversation in the bin may become."),
 	MK_CONF_FIELD(struct inbox_conf, bin_clean_after, int64_t, MK_CONF_DURATION, 0, "1h", "1s..",
@@ -41,8 +44,10 @@ METRIC(m_messages, "messages_total", "Messages that changed a conversation.");
 METRIC(m_queries, "queries_total", "Requests for the list of conversations.");
 METRIC(m_refused, "refused_total", "Requests refused because too many ran at the same time.");
 METRIC(m_removed, "removed_total", "Conversations removed from bins by their users, or by operators.");
+METRIC(m_expired, "expired_total", "Conversations removed because of the archive's retention.");
+METRIC(m_quota, "over_quota_total", "Conversations removed because an inbox had too many.");
 static const struct mk_metric *const metrics[] = { &m_messages, &m_queries, &m_refused, &m_removed,
-	NULL };
+	&m_expired, &m_quota, NULL };
 
 static const struct mk_table *const tables[] = { &inbox_news, &inbox_entry, &inbox_bin, &inbox_owner,
 	NULL };
@@ -386,7 +391,8 @@ static int start(struct mk_inst *i)
 	    (r = mk_cluster_handle(i, "archive", 1, on_look)) < 0 ||
 	    (r = mk_disco_feature(i, MK_DISCO_HOST | MK_DISCO_ACCOUNT, NS_INBOX)) < 0)
 		return r;
-	return mk_cluster_every(i, c->bin_clean_after, bin_clean);
+	r = mk_cluster_every(i, c->bin_clean_after, bin_clean);
+	return r < 0 ? r : limit_start(i);
 }
 
 static const char *const gives[] = { "svc:inbox/1", "svc:pubsub-watch/1", "svc:room-notices/1", NULL };
@@ -394,4 +400,4 @@ static const char *const gives[] = { "svc:inbox/1", "svc:pubsub-watch/1", "svc:r
 MK_PLUGIN(inbox, "inbox", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0", .license = "BSD-2-Clause",
 	.summary = "Lists a user's conversations, with the last message and what is unread.",
 	.gives = gives, .conf = &schema, .tables = tables, .metrics = metrics,
-	.commands = inbox_commands, .check = check, .load = load, .start = start)
+	.commands = inbox_commands, .check = check, .load = load, .start = start, .stop = limit_stop)

@@ -2,13 +2,14 @@
  * inbox/inbox.h - what the files of this plugin share
  *
  * news.c notes what happens in conversations, entries.c keeps and reads them, query.c lists them,
- * conversation.c shows and changes one, bin.c lets the old ones go, inbox.c is the plugin.
+ * conversation.c shows and changes one, bin.c and limit.c let the old ones go, inbox.c is the plugin.
  */
 #ifndef INBOX_H
 #define INBOX_H
 
 #include <meerkat/auth.h>
 #include <meerkat/plugin.h>
+#include <meerkat/quota.h>
 #include <meerkat/svc/inbox.h>
 #include <meerkat/svc/rooms.h>
 
@@ -19,12 +20,12 @@
 
 struct inbox_conf {
 	struct mk_conf_list reset_markers, groupchat, boxes;
-	int64_t max_results;           /* 0 = any                               */
+	int64_t max_results, max_conversations;        /* 0 = any               */
 	int64_t bin_ttl, bin_clean_after;      /* ms                            */
 	bool aff_changes, remove_on_kicked;
 };
 
-enum inbox_metric { NEWS, QUERIES, REFUSED, REMOVED };
+enum inbox_metric { NEWS, QUERIES, REFUSED, REMOVED, EXPIRED, OVER_QUOTA };
 
 bool list_has(const struct mk_conf_list *l, const char *word);
 
@@ -63,6 +64,8 @@ extern const struct mk_table inbox_news, inbox_entry, inbox_bin, inbox_owner;
 
 enum { NEWS_ID = 2, NEWS_WITH, NEWS_FLAGS, NEWS_UNREAD, NEWS_LAST, NEWS_READ, NEWS_MESSAGE,
 	NEWS_COLUMNS };
+/* Of inbox_entry and inbox_bin. */
+enum { ENTRY_ID = 2, ENTRY_MUTED = 7, ENTRY_MESSAGE };
 /* In this order: it is over, NEWS_READ was read, then the message(s) came. */
 enum news_flag {
 	NEWS_IS_OVER = 1,
@@ -108,6 +111,14 @@ enum mk_store_status entries_read(struct mk_store *st, const struct mk_jid *acco
 	const struct range *r, struct entry **out, uint32_t *n_out, bool *more);
 enum mk_store_status entry_find(struct mk_store *st, const struct mk_jid *account,
 	struct mk_str with, struct entry *out);
+
+/* ---- limit.c ------------------------------------------------------------------------ */
+
+int limit_start(struct mk_inst *i);
+void limit_stop(struct mk_inst *i);
+/* In jobs: settle(), and then removes the conversations that are too old or too many. */
+enum mk_store_status settle_within_limits(struct mk_inst *i, struct mk_store *st,
+	const struct mk_jid *account);
 
 /* ---- query.c ------------------------------------------------------------------------ */
 

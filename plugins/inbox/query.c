@@ -283,9 +283,8 @@ static int job(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	uint32_t n = 0;
 	enum mk_store_status s = MK_STORE_OK;
 
-	(void)i;
 	if (!q->is_settled)
-		s = settle(st, q->account, NULL, NULL, NULL, NULL);
+		s = settle_within_limits(i, st, q->account);
 	if (s == MK_STORE_OK)
 		s = find_edge(q, st);
 	q->is_settled = true;

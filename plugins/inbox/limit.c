@@ -1,0 +1,231 @@
+/*
+ * inbox/limit.c - conversations go when there are too many, or when the archive no longer has their time
+ *
+ * An inbox holds the last message of each conversation, so it follows the retention of the archive. Both
+ * limits are applied when a user reads the inbox, and each hour by a walk over all inboxes. The walk also
+ * enters the news of users who never read theirs. In jobs.
+ */
+#include "inbox.h"
+
+#include <meerkat/svc/archive.h>
+
+#define OWNERS   100                   /* in a step of the walk                 */
+#define BATCH    100
+#define STEP_MS  (5 * 1000)
+#define PAUSE_MS (60 * 60 * 1000)
+
+static const struct mk_table *const walked[] = { &inbox_news, &inbox_entry, &inbox_bin };
+
+struct walk {
+	uint32_t table;                /* of walked                             */
+	char *domain, *user;           /* the last owner that is done, or NULL  */
+	mk_usec next;                  /* when the next round begins            */
+	int64_t retention;             /* of the last round                     */
+};
+
+static int64_t retention_of(struct mk_inst *i)
+{
+	struct mk_inst *giver;
+	const struct mk_archive_svc *svc = mk_service_get(i, "archive", 1, &giver);
+
+	return svc != NULL && svc->size > offsetof(struct mk_archive_svc, retention)
+		? svc->retention(giver) : 0;
+}
+
+/* ---- one account ------------------------------------------------------------------------ */
+
+static enum mk_store_status count(struct mk_store *st, const struct mk_value *owner, uint64_t *out)
+{
+	const struct mk_range all = { .size = sizeof all };
+	uint64_t in_bin = 0;
+	enum mk_store_status s;
+
+	*out = 0;
+	s = mk_count_rows(st, &inbox_entry, owner, &all, out);
+	if (s == MK_STORE_OK)
+		s = mk_count_rows(st, &inbox_bin, owner, &all, &in_bin);
+	*out += in_bin;
+	return s;
+}
+
+static int measure(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+	struct mk_quota_amount *out)
+{
+	const struct mk_value owner[] = { mk_text(mk_jid_domain(account)), mk_text(mk_jid_local(account)) };
+	uint64_t n = 0;
+	enum mk_store_status s = settle_within_limits(i, st, account);
+
+	if (s == MK_STORE_OK)
+		s = count(st, owner, &n);
+	out->count = (int64_t)n;
+	return s == MK_STORE_OK ? 0 : s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
+}
+
+static const struct mk_quota quota = { .size = sizeof quota, .name = "conversations",
+	.what = "conversations in the inbox", .count_setting = "max_conversations", .measure = measure };
+
+/* Those in the bin go first, then the oldest. */
+static enum mk_store_status drop_surplus(struct mk_inst *i, struct mk_store *st, const struct mk_value *owner)
+{
+	int64_t limit = mk_quota_limit(i, &quota).count;
+	const struct mk_table *t = &inbox_bin;
+	uint64_t n = 0, gone;
+	enum mk_store_status s = limit >= 0 ? count(st, owner, &n) : MK_STORE_OK;
+
+	while (s == MK_STORE_OK && limit >= 0 && n > (uint64_t)limit) {
+		const struct mk_range oldest = { .size = sizeof oldest,
+			.limit = n - (uint64_t)limit < 1000 ? (uint32_t)(n - (uint64_t)limit) : 1000 };
+
+		gone = 0;
+		s = mk_delete_range(st, t, owner, &oldest, &gone);
+		mk_metric_add(i, OVER_QUOTA, (int64_t)gone);
+		n -= gone;
+		if (gone == 0 && t == &inbox_entry)
+			break;
+		if (gone == 0)
+			t = &inbox_entry;
+	}
+	return s;
+}
+
+/* The message without its content, or n 0 if it has none. */
+static struct mk_str emptied(struct mk_arena *a, struct mk_str xml)
+{
+	struct mk_elem *message;
+
+	if (mk_elem_read(a, xml, &message) < 0 || mk_elem_first(message) == NULL)
+		return MK_STR_NONE;
+	while (mk_elem_first(message) != NULL)
+		mk_elem_remove(message, mk_elem_first(message));
+	return mk_elem_write(a, message);
+}
+
+/* A muted conversation stays without its content, since it would not be muted if it came anew. */
+static uint32_t expiry_of(struct mk_inst *i, struct mk_arena *a, const struct mk_table *t,
+	const struct mk_row *row, struct mk_write *out)
+{
+	struct mk_value *v;
+	struct mk_str xml;
+
+	if (row->v[ENTRY_MUTED].as.i < mk_wall_ms()) {
+		mk_metric_add(i, EXPIRED, 1);
+		*out = (struct mk_write){ MK_WRITE_DELETE, t, row->v, MK_ANY };
+		return 1;
+	}
+	xml = emptied(a, mk_value_str(&row->v[ENTRY_MESSAGE]));
+	if (xml.n == 0)
+		return 0;
+	v = mk_arena_alloc(a, row->n * sizeof *v);
+	memcpy(v, row->v, row->n * sizeof *v);
+	v[ENTRY_MESSAGE] = mk_text(xml);
+	*out = (struct mk_write){ MK_WRITE_PUT, t, v, row->version };
+	return 1;
+}
+
+static enum mk_store_status drop_expired(struct mk_inst *i, struct mk_store *st, const struct mk_table *t,
+	const struct mk_value *owner, int64_t retention)
+{
+	const struct mk_value before = mk_int(mk_uid_since(mk_wall_ms() - retention));
+	struct mk_range r = { .size = sizeof r, .before = &before, .limit = BATCH };
+	struct mk_rows rows = { .more = true };
+	enum mk_store_status s = MK_STORE_OK;
+
+	while (s == MK_STORE_OK && rows.more && (s = mk_query(st, t, owner, &r, &rows)) == MK_STORE_OK) {
+		struct mk_write w[BATCH];
+		uint32_t n = 0;
+
+		for (uint32_t k = 0; k < rows.n; k++) {
+			n += expiry_of(i, mk_store_arena(st), t, &rows.row[k], &w[n]);
+			r.after = &rows.row[k].v[ENTRY_ID];
+		}
+		if (n != 0)
+			s = mk_batch(st, w, n, NULL);
+	}
+	/* A conflict: the user has just changed one. The next call goes on. */
+	return s == MK_STORE_CONFLICT ? MK_STORE_OK : s;
+}
+
+enum mk_store_status settle_within_limits(struct mk_inst *i, struct mk_store *st,
+	const struct mk_jid *account)
+{
+	const struct mk_value owner[] = { mk_text(mk_jid_domain(account)), mk_text(mk_jid_local(account)) };
+	int64_t retention = retention_of(i);
+	enum mk_store_status s = settle(st, account, NULL, NULL, NULL, NULL);
+
+	if (s == MK_STORE_OK && retention != 0)
+		s = drop_expired(i, st, &inbox_entry, owner, retention);
+	if (s == MK_STORE_OK && retention != 0)
+		s = drop_expired(i, st, &inbox_bin, owner, retention);
+	return s == MK_STORE_OK ? drop_surplus(i, st, owner) : s;
+}
+
+/* ---- all accounts ----------------------------------------------------------------------- */
+
+static void walk_move(struct walk *w, const struct mk_value *owner)
+{
+	mk_free(w->domain);
+	mk_free(w->user);
+	w->domain = owner != NULL ? mk_strndup(owner[0].as.b.p, owner[0].as.b.n) : NULL;
+	w->user = owner != NULL ? mk_strndup(owner[1].as.b.p, owner[1].as.b.n) : NULL;
+}
+
+/* v: the owner's oldest row. An inbox that fails is left for the next round. */
+static void visit(struct mk_inst *i, struct mk_store *st, const struct walk *w, const struct mk_value *v)
+{
+	struct mk_jid *account;
+
+	if (walked[w->table] != &inbox_news && mk_uid_time(v[ENTRY_ID].as.i) >= mk_wall_ms() - w->retention)
+		return;
+	if (mk_jid_make(mk_value_str(&v[1]), mk_value_str(&v[0]), MK_STR_NONE, &account) < 0)
+		return;
+	if (mk_streq(mk_domain_type(account), mk_inst_type(i)))
+		settle_within_limits(i, st, account);
+	mk_jid_unref(&account);
+}
+
+static void step(struct mk_inst *i, struct mk_store *st)
+{
+	struct walk *w = mk_inst_data(i);
+	struct mk_rows rows;
+
+	if (mk_now_usec() < w->next && retention_of(i) == w->retention)
+		return;
+	w->next = 0;
+	w->retention = retention_of(i);
+	for (int k = 0; k < OWNERS; k++) {
+		const struct mk_value after[] = { mk_textz(w->domain), mk_textz(w->user), mk_int(INT64_MAX) };
+
+		if (mk_scan(st, walked[w->table], MK_STR_NONE, w->domain != NULL ? after : NULL, 1, &rows) !=
+		    MK_STORE_OK)
+			return;
+		if (rows.n != 0)
+			visit(i, st, w, rows.row[0].v);
+		walk_move(w, rows.n != 0 ? rows.row[0].v : NULL);
+		/* Without a retention, only news can take an inbox over its limit. */
+		if (rows.n == 0 && (++w->table == sizeof walked / sizeof *walked || w->retention == 0)) {
+			w->table = 0;
+			w->next = mk_now_usec() + PAUSE_MS * INT64_C(1000);
+			return;
+		}
+	}
+}
+
+int limit_start(struct mk_inst *i)
+{
+	int r = mk_quota_add(i, &quota);
+
+	if (r == 0)
+		r = mk_cluster_every(i, STEP_MS, step);
+	if (r == 0)
+		mk_inst_set_data(i, mk_alloc(sizeof(struct walk)));
+	return r;
+}
+
+void limit_stop(struct mk_inst *i)
+{
+	struct walk *w = mk_inst_data(i);
+
+	if (w != NULL)
+		walk_move(w, NULL);
+	mk_free(w);
+}
