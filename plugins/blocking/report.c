@@ -126,7 +126,8 @@ void reports_refuse(struct mk_inst *i, struct mk_iq_req *r)
 		return;
 	s = mk_stanza_new(MK_MESSAGE, "headline", server, mk_iq_from(r));
 	mk_elem_add_text(mk_stanza_root(s), "body", NULL, mk_strz(mk_arena_printf(mk_iq_arena(r),
-		"The block is in force, but your report was not stored. %s", mk_quota_text(i, &quota, text))));
+		"The block is in force, but your report was not stored. %s",
+		mk_quota_text(i, &quota, text))));
 	mk_send(&s);
 	mk_jid_unref(&server);
 }

@@ -107,7 +107,8 @@ int service_used_change(struct call *c, const char *creator, int64_t more, struc
 	v[U_BYTES] = mk_int(bytes);
 	v[U_COUNTED] = mk_int(counted);
 	if (err == 0 &&
-	    mk_quota_fits(c->inst, &service_items_quota, (struct mk_quota_amount){ -1, bytes }, 0, more) < 0) {
+	    mk_quota_fits(c->inst, &service_items_quota, (struct mk_quota_amount){ -1, bytes }, 0,
+	    more) < 0) {
 		if (s != MK_STORE_OK || counted != row.v[U_COUNTED].as.i)
 			mk_put(c->st, &service_used_table, v, row.version);
 		return refuse_quota(c, &service_items_quota, NULL);

@@ -47,7 +47,8 @@ static enum mk_store_status rewrite(struct mk_backend_conn *c, int64_t used, int
 		return MK_STORE_NOTFOUND;
 	if (used > db->max_rewrite) {
 		db->sweeper.keeps_file = true;
-		mk_log(db->inst, MK_NOTICE, "the file can give space back only after a rewrite; raise max_rewrite",
+		mk_log(db->inst, MK_NOTICE,
+			"the file can give space back only after a rewrite; raise max_rewrite",
 			"file=%s used=%lld unused=%lld", db->path, (long long)used, (long long)unused);
 		return MK_STORE_NOTFOUND;
 	}
@@ -56,8 +57,8 @@ static enum mk_store_status rewrite(struct mk_backend_conn *c, int64_t used, int
 	db->sweeper.keeps_file = rc != SQLITE_OK && (rc & 0xff) != SQLITE_BUSY;
 	db->sweeper.is_shrinking = rc == SQLITE_OK;
 	if (rc == SQLITE_OK)
-		mk_log(db->inst, MK_NOTICE, "the file was rewritten to give space back", "file=%s unused=%lld",
-			db->path, (long long)unused);
+		mk_log(db->inst, MK_NOTICE, "the file was rewritten to give space back",
+			"file=%s unused=%lld", db->path, (long long)unused);
 	return status_of(c, rc);
 }
 
