@@ -8,6 +8,7 @@
 #include "message.h"
 
 #include <meerkat/delivery.h>
+#include <meerkat/svc/presence.h>
 
 enum { BARE_ALL, BARE_HIGHEST };
 struct message_conf { int bare_chat; };
@@ -29,19 +30,38 @@ static const struct mk_metric metric_untaken = { sizeof(struct mk_metric), MK_CO
 	"untaken_total", "Messages that found no resource." };
 static const struct mk_metric *const metrics[] = { &metric_full, &metric_bare, &metric_untaken, NULL };
 
-/* All available resources of at least this priority; how many got it. */
-static unsigned deliver_all(struct mk_ev_stanza *ev, int at_least)
+/* Clients whose initial presence waits for storage. They get from offline storage what no session takes, but
+ * would miss what another one has taken. */
+static void deliver_pending(struct mk_inst *i, struct mk_ev_stanza *ev, int at_least)
 {
+	struct mk_inst *giver;
+	const struct mk_presence_svc *svc = mk_service_get(i, "presence", 1, &giver);
+
+	if (svc == NULL || svc->size <= offsetof(struct mk_presence_svc, is_pending))
+		return;
+	for (struct mk_session *s = mk_entity_sessions(ev->entity); s != NULL; s = mk_session_next(s))
+		if (mk_session_is_open(s) && svc->is_pending(giver, s, at_least))
+			mk_ev_deliver(ev, s);
+}
+
+/* All available resources of at least this priority; how many got it. */
+static unsigned deliver_all(struct mk_inst *i, struct mk_ev_stanza *ev, int at_least)
+{
+	bool has_unavailable = false;
 	unsigned n = 0;
 
 	if (ev->entity == NULL)
 		return 0;
-	for (struct mk_session *s = mk_entity_sessions(ev->entity); s != NULL; s = mk_session_next(s))
-		if (mk_session_is_open(s) && mk_session_is_available(s) &&
-		    mk_session_priority(s) >= at_least) {
+	for (struct mk_session *s = mk_entity_sessions(ev->entity); s != NULL; s = mk_session_next(s)) {
+		if (!mk_session_is_available(s)) {
+			has_unavailable = true;
+		} else if (mk_session_is_open(s) && mk_session_priority(s) >= at_least) {
 			mk_ev_deliver(ev, s);
 			n++;
 		}
+	}
+	if (has_unavailable && mk_ev_is_taken(ev))
+		deliver_pending(i, ev, at_least);
 	return n;
 }
 
@@ -149,14 +169,14 @@ static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev)
 	case MK_TYPE_ERROR:            /* 8.5.2.1.1, 8.5.3.2.1: silence         */
 		return MK_DROP;
 	case MK_TYPE_GROUPCHAT:
-		if (deliver_all(ev, 0) != 0)
+		if (deliver_all(i, ev, 0) != 0)
 			mk_metric_add(i, TO_BARE, 1);
 		else if (!mk_stanza_storable(ev->stanza))
 			return MK_DROP;
 		return MK_NEXT;
 	case MK_TYPE_HEADLINE:
 		/* To a resource that is not there, or to nobody: silence. */
-		if (!mk_jid_is_bare(ev->to) || deliver_all(ev, 0) == 0)
+		if (!mk_jid_is_bare(ev->to) || deliver_all(i, ev, 0) == 0)
 			return MK_DROP;
 		mk_metric_add(i, TO_BARE, 1);
 		return MK_NEXT;
@@ -165,7 +185,7 @@ static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev)
 	}
 	/* chat and normal; chat to a full JID without a match counts as bare
 	 * (8.5.3.2.1). */
-	if (deliver_all(ev, c->bare_chat == BARE_HIGHEST ? highest(ev) : 0) != 0)
+	if (deliver_all(i, ev, c->bare_chat == BARE_HIGHEST ? highest(ev) : 0) != 0)
 		mk_metric_add(i, TO_BARE, 1);
 	else
 		mk_metric_add(i, UNTAKEN, 1);
@@ -205,7 +225,7 @@ static int start(struct mk_inst *i)
 	return mk_on_stanza_deliver(i, MK_PRIO_ROUTE, MK_M_MESSAGE | MK_M_ERROR, on_message);
 }
 
-static const char *const needs[] = { "?svc:archive/1", "?svc:offline/1", NULL };
+static const char *const needs[] = { "?svc:archive/1", "?svc:offline/1", "?svc:presence/1", NULL };
 
 MK_PLUGIN(message, "message", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0",
 	.license = "BSD-2-Clause", .summary = "Delivers messages to a user's resources (RFC 6121 "

@@ -20,13 +20,3 @@ def fault(scope):
 def of(scope):
     """A cluster has the faults of a single server, too."""
     return [f for f in FAULTS if f.scope in ("server", scope)]
-
-
-@fault("server")
-def login_while_the_database_is_away(model, step, args):
-    """A client that logs in from the cache while the database is away can miss MUC Light messages that are
-    sent soon after it is back. Its initial presence has failed, and plugins/presence/retry.c repeats that
-    once a second, so the session stays unavailable for up to a second longer than the outage. A room's
-    messages of that time are not delivered to it and are not stored offline. They are in the room's archive,
-    but the client has paged through that already."""
-    return step == "login" and not model.database_up

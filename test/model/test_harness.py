@@ -85,7 +85,11 @@ def test_the_seeds_of_the_test_run_take_every_kind_of_step():
     assert taken == {row[0] for row in steps.STEPS}
 
 
-@pytest.mark.parametrize("fault", known_faults.FAULTS, ids=lambda f: f.name)
+# The list may be empty, and the mechanism must go on working.
+EXAMPLE_FAULT = known_faults.Fault("example", "server", lambda model, step, args: step == "upgrade")
+
+
+@pytest.mark.parametrize("fault", known_faults.FAULTS + [EXAMPLE_FAULT], ids=lambda f: f.name)
 def test_a_known_fault_is_avoided_and_would_be_met(fault):
     def meets(avoided):
         plots = (steps.generate(seed, 150, avoided) for seed in range(0, 2000 if not avoided else 50, 5))
