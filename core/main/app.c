@@ -52,10 +52,8 @@ static void look_at_backend(void *arg, const char *name, const char *plugin, boo
 	*(bool *)arg &= healthy;
 }
 
-bool mk_server_is_ready(const char **why_out)
+bool mk_server_is_serving(const char **why_out)
 {
-	bool healthy = true;
-
 	if (!mk_app.serves) {
 		*why_out = "starting or stopping";
 		return false;
@@ -64,6 +62,16 @@ bool mk_server_is_ready(const char **why_out)
 		*why_out = "accounts and rooms go to other nodes";
 		return false;
 	}
+	*why_out = "ready";
+	return true;
+}
+
+bool mk_server_is_ready(const char **why_out)
+{
+	bool healthy = true;
+
+	if (!mk_server_is_serving(why_out))
+		return false;
 	mk_stores_each(look_at_backend, &healthy);
 	if (!healthy)                  /* who is not ready gets no logins that would */
 		mk_stores_ask();

@@ -117,7 +117,7 @@ static const char *const gives[] = { "svc:http/1", NULL };
 
 static int start(struct mk_inst *i)
 {
-	int r = mk_service_offer(i, "http-ready", 1, &http_ready_svc);
+	int r = http_ready_start(i);
 
 	if (r == 0)
 		r = http_recheck_start(i);

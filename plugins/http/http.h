@@ -133,11 +133,10 @@ bool http_recheck_send(struct mk_http_req *r, struct mk_str piece);
 /* True: pieces are held back, and http_answer will be called again after the check. */
 bool http_recheck_delays_answer(struct mk_http_req *r);
 
-/* ---- ready.c: faults of other plugins ------------------------------------------------------ */
+/* ---- ready.c: the route /ready ------------------------------------------------------------- */
 
-extern const struct mk_http_ready_svc http_ready_svc;
-/* What a plugin cannot do now, or NULL. On a worker. */
-const char *http_fault(void);
+void http_on_ready(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r);
+int  http_ready_start(struct mk_inst *i);
 
 /* ---- routes.c: whose request it is; our own routes ---------------------------------------- */
 

@@ -166,24 +166,6 @@ static void on_health(struct mk_inst *i, const struct mk_http *h, struct mk_http
 	h->answer(r);
 }
 
-static void on_ready(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
-{
-	const char *why, *fault;
-
-	(void)i;
-	if (!mk_server_is_ready(&why)) {
-		h->status(r, 503);
-	} else if ((fault = http_fault()) != NULL) {
-		h->status(r, 503);
-		why = fault;
-	}
-	h->set(r, "Content-Type", "text/plain; charset=utf-8");
-	h->set(r, "Cache-Control", "no-store");
-	h->write(r, mk_strz(why));
-	h->write(r, MK_STR("\n"));
-	h->answer(r);
-}
-
 static void on_metrics(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r,
 	struct mk_store *st)
 {
@@ -322,7 +304,7 @@ static void on_host_meta_json(struct mk_inst *i, const struct mk_http *h, struct
 
 static const struct mk_http_route own[] = {
 	{ .methods = MK_HTTP_GET, .name = "health", .path = "/health", .fn = on_health },
-	{ .methods = MK_HTTP_GET, .name = "ready", .path = "/ready", .fn = on_ready },
+	{ .methods = MK_HTTP_GET, .name = "ready", .path = "/ready", .fn = http_on_ready },
 	{ .methods = MK_HTTP_GET, .name = "metrics", .path = "/metrics", .auth = MK_HTTP_NEAR,
 	  .stored_fn = on_metrics },
 	{ .methods = MK_HTTP_GET, .name = "host-meta", .path = "/.well-known/host-meta",

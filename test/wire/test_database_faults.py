@@ -18,6 +18,7 @@ import mk
 from mk import NS, AuthFailed, StreamClosed, Timeout, child, database, mariadb, name, ns
 from mk.database import KIND
 from mk.http import Http
+from mk.nodes import Nodes
 from mk.sm import SmClient
 
 SECONDS = float(os.environ.get("MEERKAT_FAULT_SECONDS", "3"))
@@ -317,29 +318,58 @@ def test_login_fails_for_now_while_the_server_is_away(db, served):
                 assert time.monotonic() < deadline
 
 
-def test_a_server_without_its_storage_is_alive_and_not_ready(db, served):
-    def until(status, body):
-        deadline = time.monotonic() + WITHIN
-        while True:
-            with Http(served.ws_port) as h:
-                assert h.get("/health").status == 200
-                a = h.get("/ready")
-            if (a.status, a.body) == (status, body):
-                return
-            assert time.monotonic() < deadline, a
-            time.sleep(0.05)
-    account = served.account()
-    until(200, b"ready\n")
-    db.stop()
+def until_ready_says(server, status, body, path="/ready"):
+    deadline = time.monotonic() + WITHIN
+    while True:
+        with Http(server.ws_port) as h:
+            assert h.get("/health").status == 200
+            a = h.get(path)
+        if (a.status, a.body) == (status, body):
+            return
+        assert time.monotonic() < deadline, a
+        time.sleep(0.05)
+
+
+def fail_logins(server, account):
     for _ in range(5):
-        with SmClient(served, account) as c:
+        with SmClient(server, account) as c:
             c.start()
             with pytest.raises((AuthFailed, StreamClosed)):
                 c.scram()
-    until(503, b"a storage backend is away\n")
-    # Nobody is sent here now, so nobody but who asks can find out that it is back.
+
+
+def test_a_server_without_its_storage_stays_ready_for_clients_that_resume(db, served):
+    account = served.account()
+    until_ready_says(served, 200, b"ready\n")
+    db.stop()
+    fail_logins(served, account)
+    until_ready_says(served, 200, b"ready, but a storage backend is away\n")
+    until_ready_says(served, 503, b"a storage backend is away\n", "/ready?storage=1")
+    # A balancer may send nobody here now, so the question itself has to find out that it is back.
     db.start()
-    until(200, b"ready\n")
+    until_ready_says(served, 200, b"ready\n", "/ready?storage=1")
+
+
+@pytest.mark.heavy
+def test_a_node_is_not_ready_if_only_it_has_lost_the_storage(db):
+    nodes, own = Nodes(2, db=db), database.Proxy(db)
+    try:
+        nodes[1].config["storage"] = storage(db.settings_for(nodes.schema, host=own.host))["storage"]
+        for s in nodes.servers:
+            s.add_websocket()
+        nodes.start()
+        account = nodes[0].account()
+        own.close()
+        fail_logins(nodes[1], account)
+        until_ready_says(nodes[1], 503, b"a storage backend is away, but not for other nodes\n")
+        db.stop()
+        fail_logins(nodes[0], account)
+        for s in nodes.servers:
+            until_ready_says(s, 200, b"ready, but a storage backend is away\n")
+    finally:
+        if not db.process:
+            db.start()
+        nodes.close()
 
 
 @pytest.mark.parametrize("where", ["cut before", "cut after"])
@@ -550,6 +580,25 @@ def test_client_that_logs_in_while_the_server_is_away_gets_messages_later(db, se
     c.until(lambda e: name(e) == "presence" and e.get("type") is None)
     romeo.message(juliet.jid, "There you are", id_="later")
     c.until(lambda e: name(e) == "message" and e.get("id") == "later")
+
+
+def test_client_whose_presence_waits_for_storage_gets_what_the_others_get(db, served, connect):
+    """Offline storage does not keep a message that another client has taken."""
+    light = mk.light.Light(served, served.account, connect)
+    a, b = light.people(2)
+    room = light.room(a, b)
+    # Initial presence has to read this request, even if the roster is in memory.
+    a.send("<presence type='subscribe' to='%s'/>" % b.bare)
+    b.until(lambda e: e.get("type") == "subscribe")
+    for _ in range(3):
+        connect(b.account, server=served).close()
+    db.stop()
+    late = connect(b.account, server=served)
+    late.send("<presence/>")
+    assert late.until(lambda e: name(e) == "presence").get("type") == "error"
+    id_ = room.say(a, "For all clients")
+    for c in b, late:
+        c.until(lambda e: e.get("id") == id_)
 
 
 def test_light_room_message_waits_for_an_absent_member_while_the_server_is_away(db, served, connect):

@@ -16,6 +16,8 @@ MK_API struct mk_str mk_metrics_write_plain(struct mk_arena *a);
 /* Whether people can log in: it listens, is not stopping, and every storage
  * backend is healthy. If not, *why_out (not NULL) is a short text. Any thread. */
 MK_API bool mk_server_is_ready(const char **why_out);
+/* Since 1.61: the same without storage, which clients that resume or log in from the cache don't need. */
+MK_API bool mk_server_is_serving(const char **why_out);
 MK_API const char *mk_server_version(void);
 /* The file with the certificates of the authorities that this system trusts (PEM), for who
  * connects to other servers by a library that has to be told; NULL: none was found. Any
