@@ -75,10 +75,13 @@ static void show(const struct mk_http *h, struct mk_http_req *r, const struct in
 static void on_page(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r,
 	struct mk_store *st)
 {
-	const char *token = h->path(r) + strlen(PATH);
+	/* TOKEN at the domain itself, or DOMAIN/TOKEN at any host. */
+	const char *rest = h->path(r) + strlen(PATH), *slash = strchr(rest, '/');
+	const char *token = slash != NULL ? slash + 1 : rest;
+	struct mk_str domain = slash != NULL ? (struct mk_str){ rest, (size_t)(slash - rest) }
+	                                     : mk_strz(h->host(r));
 	struct invite v;
-	int err = strlen(token) < INVITE_TOKEN ? invite_read(st, mk_strz(h->host(r)), token, &v)
-	                                       : -MK_ENOENT;
+	int err = strlen(token) < INVITE_TOKEN ? invite_read(st, domain, token, &v) : -MK_ENOENT;
 
 	(void)i;
 	h->set(r, "Content-Type", "text/html; charset=utf-8");
@@ -104,7 +107,7 @@ static void on_page(struct mk_inst *i, const struct mk_http *h, struct mk_http_r
 int page_start(struct mk_inst *i)
 {
 	static const struct mk_http_route v[] = { { .methods = MK_HTTP_GET, .name = "invite", .path = PATH,
-		.auth = MK_HTTP_OPEN, .stored_fn = on_page } };
+		.flags = MK_HTTP_DOMAIN_IN_PATH, .auth = MK_HTTP_OPEN, .stored_fn = on_page } };
 	static const struct mk_http_routes routes = MK_HTTP_ROUTES(v);
 
 	return mk_service_offer(i, "http-routes", 1, &routes);

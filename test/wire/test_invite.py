@@ -239,5 +239,7 @@ def test_the_page(house, connect):
     assert a.status == 200 and a["cache-control"] == "no-store"
     assert romeo.bare in page and "Conversations" in page and "<script" not in page
     assert 'href="%s"' % uri in page
+    assert get(port, "/invite/%s/%s" % (s.domain, token_of(uri)), "chat.example.org").body == a.body
+    assert get(port, "/invite/%s/%s" % (s.other, token_of(uri)), s.domain).status == 404
     for path, host in (("/invite/x", s.domain), ("/invite/" + token_of(uri), s.other)):
         assert get(port, path, host).status == 404
