@@ -302,3 +302,28 @@ def test_clock_set_back_while_the_server_was_down(make_server, connect, hard):
     assert [m.get("id") for m in got] == ["before", "after"]
     first, second = [int(child(m, "stanza-id", NS.SID).get("id")) for m in got]
     assert second > first and (second >> 22) / 1000 + 1577836800 > stopped + 3600 - 5
+
+
+# ---- many messages share a transaction ---------------------------------------------------------
+
+
+def transactions(server):
+    return sum(int(line.split()[-1]) for line in server.ctl("metrics").stdout.splitlines()
+               if line.startswith("meerkat_storage_operations_total") and
+               ('op="write"' in line or 'op="append"' in line))
+
+
+@pytest.mark.parametrize("presence, hint", [
+    (None, ""), ("<priority>-1</priority>", ""), (None, "<no-permanent-store xmlns='urn:xmpp:hints'/>")])
+def test_a_client_that_takes_no_messages_costs_no_transaction_for_each(make_server, connect, presence, hint):
+    s = make_server()
+    juliet, romeo = s.account(), connect(s.account(), server=s)
+    c = connect(juliet, server=s, presence=presence)
+    before, sent = transactions(s), [str(k) for k in range(500)]
+    romeo.send("".join("<message to='%s' type='chat' id='%s'><body>x</body>%s</message>" % (
+        juliet.jid, id_, hint) for id_ in sent))
+    assert settle(romeo, juliet) == []
+    assert transactions(s) - before < len(sent) / 2
+    c.send("<presence/>")
+    assert [c.until(lambda e: name(e) == "message").get("id") for _ in sent] == sent
+    assert rest(c) == []
