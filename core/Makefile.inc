@@ -12,6 +12,7 @@ pkginclude_HEADERS += core/include/meerkat/abi.h core/include/meerkat/auth.h \
 pkginclude_HEADERS += core/include/meerkat/backoff.h core/include/meerkat/cache.h core/include/meerkat/hash.h \
 	core/include/meerkat/list.h core/include/meerkat/map.h
 pkginclude_HEADERS += core/include/meerkat/backlog.h core/include/meerkat/sid.h
+pkginclude_HEADERS += core/include/meerkat/error.h
 pkgincludesvcdir = $(pkgincludedir)/svc
 pkgincludesvc_HEADERS = core/include/meerkat/svc/adhoc.h core/include/meerkat/svc/archive.h \
 	core/include/meerkat/svc/blocking.h core/include/meerkat/svc/caps.h \
