@@ -49,8 +49,8 @@ static int take(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 	if (token == NULL)
 		return 0;
 	r = invite_read(st, mk_jid_domain(user), token, &v);
-	/* It may have expired, or its inviter been suspended, since the client has shown it. */
-	if (r == 0 && !invite_is_valid(&v))
+	/* It still counts if it has expired since the client has shown it. */
+	if (r == 0 && invite_is_suspended(&v))
 		return -MK_EPERM;
 	if (r == 0 && v.username[0] != '\0' && !mk_str_eqz(mk_jid_local(user), v.username))
 		return -MK_EPERM;

@@ -43,6 +43,8 @@ struct invite {
 extern const struct mk_table invite_table;
 extern const struct mk_quota invite_quota;
 
+/* Whether its inviter is. */
+bool invite_is_suspended(const struct invite *v);
 bool invite_is_valid(const struct invite *v);
 /* Fills in the token, which is of the job's arena. -MK_ELIMIT: the inviter has too many. */
 int invite_create(struct mk_inst *i, struct mk_store *st, struct invite *v);

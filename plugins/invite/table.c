@@ -65,14 +65,16 @@ static bool is_open(const struct invite *v)
 	return v->uses > 0 && (v->expires == 0 || v->expires > mk_wall_ms());
 }
 
-bool invite_is_valid(const struct invite *v)
+bool invite_is_suspended(const struct invite *v)
 {
 	struct mk_jid *inviter = NULL;
 	bool is_suspended = mk_jid_parsez(v->inviter, &inviter) == 0 && mk_account_is_suspended(inviter);
 
 	mk_jid_unref(&inviter);
-	return is_open(v) && !is_suspended;
+	return is_suspended;
 }
+
+bool invite_is_valid(const struct invite *v) { return is_open(v) && !invite_is_suspended(v); }
 
 /* ---- looking ---------------------------------------------------------------------------------- */
 
