@@ -7,7 +7,6 @@
  */
 #include "component.h"
 
-#include <meerkat/rights.h>
 #include <pthread.h>
 #include <search.h>
 #include <stdio.h>
@@ -29,7 +28,7 @@ static const struct mk_column columns[] = {
 static const struct mk_table table = { .size = sizeof table, .version = 1, .name = "delegation",
 	.columns = columns, .flags = MK_TABLE_OWNED,
 	.addresses = MK_ADDRESSES(
-		{ "entity", MK_ADDRESS_ERASED, NULL },
+		{ "entity", MK_ADDRESS_KEPT, "another user's grant" },
 		{ "namespaces", MK_ADDRESS_NONE, NULL }) };
 const struct mk_table *const grants_tables[] = { &table, NULL };
 
@@ -329,37 +328,10 @@ static void on_removed(struct mk_inst *i, const struct mk_ev_account *ev, struct
 	mk_cluster_forget(i, CACHE, mk_strz(mk_jid_full(ev->jid)));
 }
 
-/* A grant to a removed account is not for the next owner of its name. */
-static int revoke_grant(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c,
-	const struct mk_row *row)
-{
-	struct mk_jid *entity = NULL, *user = NULL;
-	int r = 0;
-
-	if (mk_jid_parse(mk_value_str(&row->v[ENTITY]), &entity) == 0 && mk_rights_affects(c, entity) &&
-	    mk_jid_make(mk_value_str(&row->v[USER]), mk_value_str(&row->v[DOMAIN]), MK_STR_NONE,
-	                &user) == 0) {
-		r = mk_delete(st, &table, row->v) <= MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
-		reread(st, user);
-		mk_cluster_forget(i, CACHE, mk_jid_bare(user));
-	}
-	mk_jid_unref(&entity);
-	mk_jid_unref(&user);
-	return r;
-}
-
-static int on_revoke(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c)
-{
-	return mk_rights_search(i, st, c, &table, ENTITY, revoke_grant);
-}
-
 int grants_start(struct mk_inst *i)
 {
-	static const struct mk_rights_watcher watcher = { sizeof watcher, NULL, on_revoke };
 	int r = mk_cluster_cache(i, CACHE, on_news);
 
-	if (r >= 0)
-		r = mk_rights_watch(i, &watcher);
 	if (r >= 0)
 		r = mk_every(i, AGAIN_MS, catch_up);
 	return r < 0 ? r : mk_on_account_removed_stored(i, MK_PRIO_COPY, on_removed);
