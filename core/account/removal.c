@@ -115,14 +115,16 @@ int mk_removal_notify(struct mk_store *st, const struct mk_jid *user)
 	return result;
 }
 
-struct visit { struct mk_inst *inst; const struct mk_jid *user; mk_removal_fn *fn; };
+struct visit { struct mk_inst *inst; const struct mk_jid *user; mk_removal_fn *fn; bool of_enabled; };
 
 static int visit_domain(void *arg, struct mk_store *st, struct mk_str domain)
 {
 	const struct visit *v = arg;
-	const struct mk_domain *d = mk_domain_find(domain.p, domain.n);
+	const struct mk_domain *d = mk_domain_find_any(domain.p, domain.n);
 
-	if (d == NULL || (v->inst->type != mk_global_type && d->type != v->inst->type))
+	if (d == NULL || (v->inst->type != mk_global_type && d->type != v->inst->type) ||
+	    atomic_load(&d->enabled) != v->of_enabled ||
+	    (!v->of_enabled && mk_str_eq(domain, mk_jid_domain(v->user))))
 		return 0;
 	return v->fn(v->inst, st, v->user, domain);
 }
@@ -130,7 +132,28 @@ static int visit_domain(void *arg, struct mk_store *st, struct mk_str domain)
 int mk_removal_each_domain(struct mk_inst *i, struct mk_store *st, const struct mk_table *t,
 	const struct mk_jid *user, mk_removal_fn *fn)
 {
-	return mk_store_each_domain(st, t, visit_domain, &(struct visit){ i, user, fn });
+	return mk_store_each_domain(st, t, visit_domain, &(struct visit){ i, user, fn, true });
+}
+
+struct disabled_search { struct mk_str but; bool is_found; };
+
+static bool find_disabled(struct mk_domain *d, void *search)
+{
+	struct disabled_search *s = search;
+
+	s->is_found = !atomic_load(&d->enabled) && !mk_str_eq(mk_jid_domain(d->jid), s->but);
+	return !s->is_found;
+}
+
+int mk_removal_each_disabled_domain(struct mk_inst *i, struct mk_store *st, const struct mk_table *t,
+	const struct mk_jid *user, mk_removal_fn *fn)
+{
+	struct disabled_search s = { mk_jid_domain(user), false };
+
+	/* Most servers have none, and need no query. */
+	mk_domain_each(find_disabled, &s);
+	return s.is_found ? mk_store_each_domain(st, t, visit_domain, &(struct visit){ i, user, fn, false })
+		: 0;
 }
 
 struct search {

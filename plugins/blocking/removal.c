@@ -4,7 +4,9 @@
  * Rules that deny stay: whoever was blocked could otherwise remove the account and register it again. Runs
  * in the job that removes the account or its domain.
  */
+#include <meerkat/removal.h>
 #include <meerkat/rights.h>
+#include <meerkat/svc/roster.h>
 
 #include "blocking.h"
 
@@ -78,9 +80,79 @@ static int on_revoke(struct mk_inst *i, struct mk_store *st, const struct mk_rig
 	return mk_rights_search(i, st, c, &blocking_table, LISTS, on_row);
 }
 
+/* ---- rules that allow a roster group --------------------------------------------------------- */
+
+struct leaving {
+	struct mk_inst *inst, *roster_inst;
+	const struct mk_roster_svc *roster;
+	struct mk_store *st;
+	const struct mk_jid *user;     /* who is removed                        */
+	struct mk_elem *document;      /* of the contact that is at work        */
+	int err;
+};
+
+static bool is_allowed_group(const struct mk_elem *d, const char *group)
+{
+	for (const struct mk_elem *list = mk_elem_first(d); list != NULL; list = mk_elem_next(list))
+		for (const struct mk_elem *e = mk_elem_first(list); e != NULL; e = mk_elem_next(e))
+			if (mk_streq(mk_elem_attr(e, "type"), "group") &&
+			    mk_streq(mk_elem_attr(e, "action"), "allow") &&
+			    mk_streq(mk_elem_attr(e, "value"), group))
+				return true;
+	return false;
+}
+
+static int leave_groups(struct mk_roster_item *item, void *arg)
+{
+	const struct leaving *l = arg;
+	const char **kept = mk_arena_alloc(mk_store_arena(l->st), (item->groups_n + 1) * sizeof *kept);
+	uint32_t n = 0;
+
+	for (uint32_t k = 0; k < item->groups_n; k++)
+		if (!is_allowed_group(l->document, item->groups[k]))
+			kept[n++] = item->groups[k];
+	if (n == item->groups_n)
+		return MK_ROSTER_KEEP;
+	item->groups = kept;
+	item->groups_n = n;
+	return MK_ROSTER_WRITE;
+}
+
+static void visit_contact(const struct mk_roster_item *item, void *arg)
+{
+	struct leaving *l = arg;
+	struct mk_jid *contact = NULL;
+	uint64_t version = 0;
+	int r = 0;
+
+	if (mk_jid_parsez(item->contact, &contact) == 0 && mk_jid_local(contact).n != 0 &&
+	    mk_streq(mk_domain_type(contact), mk_inst_type(l->inst))) {
+		if (document_read(l->st, contact, &l->document, &version) != MK_STORE_OK)
+			r = -MK_EAGAIN;
+		else if (version != MK_NEW)
+			r = l->roster->change(l->roster_inst, l->st, contact, l->user, leave_groups, l, NULL);
+	}
+	if (r < 0 && r != -MK_EPERM)   /* another plugin gives this contact     */
+		l->err = r;
+	mk_jid_unref(&contact);
+}
+
+/* No index leads to the rosters that name the account, so this finds only its own contacts. */
+static int on_removed(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+{
+	struct leaving l = { .inst = i, .st = st, .user = user };
+	int r;
+
+	l.roster = mk_service_get(i, "roster", 1, &l.roster_inst);
+	r = l.roster != NULL ? l.roster->items(l.roster_inst, st, user, UINT32_MAX, visit_contact, &l) : 0;
+	return r < 0 ? r : l.err;
+}
+
 int removal_start(struct mk_inst *i)
 {
 	static const struct mk_rights_watcher watcher = { sizeof watcher, NULL, on_revoke };
+	static const struct mk_removal_svc removal = { sizeof removal, on_removed };
+	int r = mk_rights_watch(i, &watcher);
 
-	return mk_rights_watch(i, &watcher);
+	return r < 0 ? r : mk_service_offer(i, MK_REMOVAL, 1, &removal);
 }

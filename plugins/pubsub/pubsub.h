@@ -161,6 +161,8 @@ int nodes_read(struct call *c, const char *creator, const char *after, uint32_t 
 	struct node **out, uint32_t *n_out, bool *more_out);
 /* The same, ending at limit. */
 int nodes_count(struct call *c, const char *creator, uint32_t limit, uint64_t *n_out);
+/* A mk_removal_fn for a disabled domain: the nodes that user has made at its service have no creator. */
+int nodes_orphan(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, struct mk_str domain);
 
 /* Names of the nodes in a collection, behind after (or NULL). */
 int children_read(struct call *c, const char *collection, const char *after, uint32_t limit,

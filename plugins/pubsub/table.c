@@ -338,6 +338,27 @@ int nodes_count(struct call *c, const char *creator, uint32_t limit, uint64_t *n
 	return status_rows(c, mk_count_rows(c->st, &node_table, partition, &r, n_out));
 }
 
+int nodes_orphan(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, struct mk_str domain)
+{
+	const struct mk_value partition[] = { mk_text(domain), mk_textz("") };
+	const struct mk_value equals[N_COLUMNS] = { [N_CREATOR] = mk_text(mk_jid_bare(user)) };
+	const struct mk_range r = { .size = sizeof r, .equals = equals, .limit = PAGE };
+	struct mk_rows rows = { .more = true };
+	enum mk_store_status s = MK_STORE_OK;
+	struct mk_value v[N_COLUMNS];
+
+	(void)i;
+	while (s == MK_STORE_OK && rows.more) {
+		s = mk_query(st, &node_table, partition, &r, &rows);
+		for (uint32_t k = 0; s == MK_STORE_OK && k < rows.n; k++) {
+			memcpy(v, rows.row[k].v, sizeof v);
+			v[N_CREATOR] = mk_absent();
+			s = mk_put(st, &node_table, v, rows.row[k].version);
+		}
+	}
+	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
+}
+
 /* ---- items ------------------------------------------------------------------------------- */
 
 static void item_of(struct call *c, const struct mk_row *row, struct item *out)

@@ -382,10 +382,10 @@ def register(s, user, invitation=None):
     with s.client() as c:
         c.start()
         if invitation:
-            assert c.iq("set", "<preauth xmlns='urn:xmpp:pars:0' token='%s'/>" % invitation).get(
-                "type") == "result"
-        a = c.iq("set", "<query xmlns='jabber:iq:register'><username>%s</username>"
-                 "<password>long enough</password></query>" % user)
+            a = c.iq("set", "<preauth xmlns='urn:xmpp:pars:0' token='%s'/>" % invitation)
+        if not invitation or a.get("type") == "result":
+            a = c.iq("set", "<query xmlns='jabber:iq:register'><username>%s</username>"
+                     "<password>long enough</password></query>" % user)
     return "result" if a.get("type") == "result" else name(child(a, "error")[0])
 
 
@@ -424,6 +424,9 @@ def test_the_next_owner_inherits_no_grant(s, connect, removed):
     first = enter(s, connect, a)
     host, friend = (connect(s.account(domain=OTHER), server=s, presence="") for _ in range(2))
     befriend(first, friend)
+    s.ctl("roster", "add", friend.bare, a.jid, "--groups", "Trusted,Work", "--subscription", "both")
+    assert friend.iq("set", "<query xmlns='%s'><list name='l'><item type='group' value='Trusted' "
+                     "action='allow' order='1'/></list></query>" % PRIVACY).get("type") == "result"
     host.send("<presence type='subscribed' to='%s'/>" % a.jid)
     assert host.iq("set", "<query xmlns='%s'><list name='l'><item type='jid' value='%s' action='allow' "
                    "order='1'/><item action='deny' order='2'/></list></query>" % (PRIVACY, a.jid)
@@ -452,6 +455,7 @@ def test_the_next_owner_inherits_no_grant(s, connect, removed):
     friend.settle(friend.bare)
     assert [r["subscription"] for c in (host, friend) for r in s.ctl_json("roster", "list", c.bare)] == [
         "none", "none"]
+    assert [r["groups"] for r in s.ctl_json("roster", "list", friend.bare)] == ["Work"]
     rules = host.iq("get", "<query xmlns='%s'><list name='l'/></query>" % PRIVACY)[0][0]
     assert [i.get("action") for i in children(rules, "item")] == ["deny"]
     for room in rooms + rooms[1:]:
@@ -462,6 +466,29 @@ def test_the_next_owner_inherits_no_grant(s, connect, removed):
     retract = "<retract node='" + removed + "'><item id='%s'/></retract>"
     assert [pubsub(second, r) for r in (retract % "old", publish % "new", retract % "new")] == [
         "error", "result", "result"]
+
+
+def test_nor_a_node_at_a_domain_that_was_disabled(s, connect):
+    s.ctl("domain", "add", "asleep.test", "people")
+    a = s.account()
+
+    def ask(xmlns, what):
+        return connect(a, server=s).iq("set", "<pubsub xmlns='%s'><%s node='n'/></pubsub>" % (xmlns, what),
+                                       to="pubsub.asleep.test").get("type")
+    assert ask(PUBSUB, "create") == ask(PUBSUB + "#owner", "purge") == "result"
+    s.ctl("domain", "disable", "asleep.test")
+    remove_and_register(s, a)
+    s.ctl("domain", "enable", "asleep.test")
+    assert ask(PUBSUB + "#owner", "purge") == "error"
+
+
+def test_an_invitation_rests_on_its_inviter(s):
+    a = s.account()
+    invitation = s.ctl_json("invite", "create", DOMAIN, "--inviter", a.jid)[0]["token"]
+    s.command("account suspend", jid=a.jid)
+    assert register(s, "guest", invitation) == "item-not-found"
+    s.command("account resume", jid=a.jid)
+    assert register(s, "guest", invitation) == "result"
 
 
 # ---- what operators see -------------------------------------------------------------------------

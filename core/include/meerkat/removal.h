@@ -33,6 +33,10 @@ typedef int mk_removal_fn(struct mk_inst *i, struct mk_store *st, const struct m
 	struct mk_str domain);
 MK_API int mk_removal_each_domain(struct mk_inst *i, struct mk_store *st, const struct mk_table *t,
 	const struct mk_jid *user, mk_removal_fn *fn);
+/* Since 1.61: the same for disabled domains other than user's. Their services do not run, so fn can only
+ * change rows. */
+MK_API int mk_removal_each_disabled_domain(struct mk_inst *i, struct mk_store *st, const struct mk_table *t,
+	const struct mk_jid *user, mk_removal_fn *fn);
 
 MK_END_DECLS
 #endif
