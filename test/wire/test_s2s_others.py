@@ -1,6 +1,7 @@
 """Chat, presence and rooms with other people's servers, in both directions (RFC 6120, XEP-0220)."""
 
 import re
+import threading
 
 import pytest
 
@@ -25,13 +26,13 @@ def meet(network, connect):
     has; then it has one worker, as each has streams of its own."""
     made = []
 
-    def meet(kind, known, *modules, by_dns=False, more=()):
+    def meet(kind, known, *modules, by_dns=False, more=(), settings=""):
         domain = kind.__name__.lower() + ".example"
         s = network.server("a.example", *more, known=known, plugins={"names": {}, "mam": {}},
                            require="certificate" if known or by_dns else "dialback")
         other = kind(domain, "127.0.0.1", network.certificate(domain, "conference." + domain, known=known),
                      network.trusted)
-        other.modules = modules
+        other.modules, other.settings = modules, settings
         if more:
             s.config["server"]["workers"] = 1
         made.append(other)
@@ -128,6 +129,57 @@ def test_prosody_is_killed(meet, connect):
     while "4" not in got:
         got.append(text(juliet.until(lambda e: name(e) == "message"), "body"))
     assert [b for b in got if b != "first"] == [str(k) for k in range(5)]
+
+
+def enter(c, seat):
+    c.send("<presence to='%s'><x xmlns='http://jabber.org/protocol/muc'/></presence>" % seat)
+    c.until(lambda e: name(e) == "message" and child(e, "subject") is not None)
+
+
+def next_body(c):
+    return text(c.until(lambda e: child(e, "body") is not None), "body")
+
+
+def test_prosody_stays_in_a_room_until_it_stops(meet, connect):
+    """It refuses the nickname of another occupant: stringprep forbids such a mix of directions."""
+    romeo, juliet, _ = meet(others.Prosody, True)
+    room = "hall@conference.a.example"
+    enter(romeo, room + "/romeo")
+    romeo.iq("set", "<query xmlns='http://jabber.org/protocol/muc#owner'>"
+             "<x xmlns='jabber:x:data' type='submit'/></query>", to=room)
+    enter(juliet, room + "/juliet")
+    ali = connect(romeo.server.account("ali"), server=romeo.server)
+    enter(ali, room + "/\u0639\u0644\u064a 99")
+    for c in romeo, juliet:    # Prosody's error reaches the room before Juliet's message
+        c.send("<message type='groupchat' to='%s'><body>%s</body></message>" % (room, c.jid))
+        assert next_body(romeo) == next_body(juliet) == c.jid
+    romeo.server.stop()
+    assert "332" in to_str(presence(juliet, room + "/juliet", "unavailable"))
+
+
+def test_prosody_takes_less_than_we_send(meet):
+    romeo, juliet, _ = meet(others.Prosody, True, settings="s2s_stanza_size_limit = 20000")
+    sent = [romeo.message(juliet.jid, body) for body in ("before", "x" * 200000, "behind")]
+    assert [next_body(juliet), next_body(juliet)] == ["before", "behind"]
+    assert romeo.until(lambda e: e.get("id") == sent[1]).get("type") == "error"
+    assert "too big" in romeo.server.ctl("s2s", "why", "prosody.example").stdout
+
+
+@pytest.mark.parametrize("modules", [(), ("s2s_bidi",)], ids=["two-streams", "one-stream"])
+def test_an_upgrade_in_a_conversation_with_prosody(meet, modules):
+    """Each message arrives once, and in order."""
+    romeo, juliet, _ = meet(others.Prosody, True, *modules)
+    upgrade, n = threading.Thread(target=romeo.server.ctl, args=("upgrade",)), 0
+    while n < 5 or upgrade.is_alive():
+        for x, y in (romeo, juliet), (juliet, romeo):
+            x.message(y.jid, str(n))
+            assert next_body(y) == str(n)
+        n += 1
+        if n == 3:
+            upgrade.start()
+    for x, y in (romeo, juliet), (juliet, romeo):
+        x.message(y.jid, "end")
+        assert next_body(y) == "end"
 
 
 def test_prosody_answers_by_the_same_connection(meet):

@@ -6,7 +6,8 @@ import socket
 import pytest
 
 from mk import NS, child, name, oddcerts
-from mk.dns import HAS_TOOLS, Dns
+from mk.client import Client
+from mk.dns import HAS_TOOLS, Dns, Stub
 from mk.federation import DIALBACK, NOBODY, NOBODY_PORT, Played
 
 HERE, THERE = "here.test", "there.test"
@@ -71,6 +72,28 @@ def test_names(here, domain, words):
         dns.close()
 
 
+@pytest.mark.skipif(not HAS_TOOLS, reason="no nsd")
+def test_a_domain_here_that_dns_lacks(here, there):
+    """And `s2s reset` forgets what DNS has said."""
+    p = there()
+    before = Dns({"test": ""}).start()
+    after = Dns({"test": "_xmpp-server._tcp.there SRV 0 0 %s ns" % p.place.partition(":")[2]}).start()
+    stub = Stub(before)
+    try:
+        user = here(plugins={"names": before.settings(resolver=[stub.place])}, connect_timeout="2s")
+        assert "remote-server-not-found" in refused(user)
+        stub.dns = after
+        user.server.ctl("s2s", "reset", THERE)
+        sent = user.message("juliet@" + THERE, "hello")
+        c = p.accept()
+        user.until(lambda e: e.get("id") == sent)
+        c.kill()
+        why(user.server, "has not checked the key", "here.test does not exist", "Add an SRV record")
+    finally:
+        for x in stub, before, after:
+            x.close()
+
+
 def test_no_names(here):
     user = here()
     assert "remote-server-not-found" in refused(user)
@@ -84,6 +107,18 @@ def test_nobody_listens(here):
     refused(user)
     why(user.server, "Trying 127.0.0.1, port %d" % NOBODY_PORT, "Connection refused",
         "no server listens on that port")
+    user.server.wait_log("level=info .*connection to another server failed.*domain=there.test.*refused")
+
+
+@pytest.mark.parametrize("port, direct, words", [
+    ("port", False, "the one for clients"), ("port", True, "probably wrong"),
+    ("s2s_port", False, "probably wrong")], ids=["clients", "no-direct-tls", "direct-tls"])
+def test_the_wrong_port(network, connect, port, direct, words):
+    other, s = network.server(THERE, direct=True, start=True), network.server(HERE)
+    host = other.s2s_host if port == "s2s_port" else "127.0.0.1"
+    network.know(s, THERE, "%s:%d" % (host, getattr(other, port)), direct_tls=direct)
+    refused(connect(s.start().account("romeo"), server=s, presence=""))
+    why(s, "What to do", words)
 
 
 def test_silence(here):
@@ -108,7 +143,7 @@ def test_no_tls(here, there):
     ("expired", ("has expired", "renew", "clock")), ("early", ("is not valid yet", "clock")),
     ("other", ("is for another name", "needs a certificate that names the domain")),
     ("self", ("nobody but its owner has signed", "require: dialback")),
-    ("stranger", ("no trusted authority has signed", "trusted"))])
+    ("stranger", ("no trusted authority has signed", "intermediate certificate", "trusted"))])
 def test_certificates(network, here, there, kind, words):
     folder = os.path.join(network.folder, kind)
     certificate = {
@@ -212,6 +247,35 @@ def test_a_stream_to_here_that_is_refused(here, there):
     s.send("<message from='a@%s' to='%s'/>" % (THERE, user.jid))
     s.expect_stream_error("not-authorized")
     why(user.server, "From it", "was refused", "It has to show a certificate")
+
+
+def test_a_certificate_that_has_expired_on_both_sides(network, connect):
+    """The server that refuses it tells its operator, and the other one."""
+    a, b = network.server(HERE), network.server(THERE, require="certificate")
+    a.config["domains"][HERE]["certificate"] = oddcerts.make(
+        os.path.join(network.folder, "old"), network.authority, HERE, first=-9, last=-1)
+    network.start()
+    romeo = Client(a, a.account("romeo"))
+    romeo.connect(a.port_plain).open()
+    romeo.scram()
+    romeo.bind("r")
+    refused(romeo)
+    romeo.kill()
+    why(b, "From it", "has expired", "Its owner has to renew", domain=HERE)
+    why(a, "The other server says", "has expired", "objects to the certificate here")
+
+
+def test_the_words_of_the_other_server(here, there):
+    """They are shown on one line, and are not taken for ours."""
+    p = there()
+    user = here(p.place)
+    sent = user.message("juliet@" + THERE, "hello")
+    s = p.accept()
+    s.send("<stream:error><forbidden xmlns='{0}'/><text xmlns='{0}'>Your account\nhas expired</text>"
+           "</stream:error></stream:stream>".format("urn:ietf:params:xml:ns:xmpp-streams"))
+    user.until(lambda e: e.get("id") == sent)
+    assert '"Your account has expired"' in user.server.ctl("s2s", "why", THERE).stdout
+    why(user.server, "Ask its operator")
 
 
 def test_all_is_well_or_nothing_is_known(here, there):

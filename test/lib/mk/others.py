@@ -123,6 +123,7 @@ class Other:
 
 class Prosody(Other):
     auth = "internal_plain"
+    settings = ""                                      # more lines of its configuration
 
     def configure(self, dns):
         with open(self.path("prosody.cfg.lua"), "w") as f:
@@ -134,6 +135,7 @@ log = {{ debug = "*console" }}
 unbound = {{ resolvconf = false, hoststxt = false, forward = "127.0.0.1@{dns}",
              options = {{ ["do-not-query-localhost:"] = "no" }} }}
 use_ipv6 = false
+{settings}
 c2s_interfaces = {{ "127.0.0.1" }}
 c2s_ports = {{ {c2s} }}
 s2s_interfaces = {{ "{host}" }}
@@ -147,7 +149,7 @@ VirtualHost "{domain}"
 Component "conference.{domain}" "muc"
     modules_enabled = {{ "muc_mam" }}
 """.format(folder=self.folder, dns=dns.port, c2s=self.port, s2s=self.s2s_port, host=self.s2s_host,
-                pem=self.pem, domain=self.domain, auth=self.auth,
+                pem=self.pem, domain=self.domain, auth=self.auth, settings=self.settings,
                 modules=", ".join('"%s"' % m for m in self.modules)))
 
     def account(self, user):
