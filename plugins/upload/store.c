@@ -236,9 +236,11 @@ static int measure_day(struct mk_inst *i, struct mk_store *st, const struct mk_j
 }
 
 const struct mk_quota upload_quota = { .size = sizeof upload_quota, .name = "files",
-	.what = "uploaded files", .bytes_setting = "quota", .measure = measure_all };
+	.what = "uploaded files", .count_setting = "max_files", .bytes_setting = "quota",
+	.measure = measure_all };
 const struct mk_quota upload_day_quota = { .size = sizeof upload_day_quota, .name = "files_per_day",
-	.what = "uploads within 24 hours", .bytes_setting = "per_day", .measure = measure_day };
+	.what = "uploads within 24 hours", .count_setting = "files_per_day", .bytes_setting = "per_day",
+	.measure = measure_day };
 /* Not registered, because no account has them. */
 static const struct mk_quota component_quota = { .size = sizeof component_quota, .name = "component_files",
 	.what = "uploaded files", .bytes_setting = "component_quota" };
@@ -274,6 +276,8 @@ int upload_create(struct mk_inst *i, struct mk_store *st, const struct upload_sl
 		return r;
 	/* Now it counts, so that two uploads at once can't both be the last that fits. */
 	r = upload_used(st, s->domain, s->user, &use);
+	use.files--;
+	use.day_files--;
 	use.bytes -= s->size;
 	use.day_bytes -= s->size;
 	if (r == 0 && upload_excess(i, &use, s->size) != NULL)

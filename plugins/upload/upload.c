@@ -43,6 +43,10 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_BYTES(struct upload_conf, component_quota, "100GB", "0..",
 		"What a component may have on the server. 0: no limit."),
 	MK_CONF_B(struct upload_conf, affects_ready, "yes", "Whether /ready says 503 while uploads fail."),
+	MK_CONF_I(struct upload_conf, files_per_day, "2000", "0..",
+		"How many files an account may upload within 24 hours. 0: no limit."),
+	MK_CONF_I(struct upload_conf, max_files, "100000", "0..",
+		"How many files an account may have on the server. 0: no limit."),
 	MK_CONF_MS(struct upload_conf, slot_timeout, "5m", "1s..1d",
 		"Time within which an upload must begin."),
 	MK_CONF_MS(struct upload_conf, keep, "30d", "0|1s..", "How long a file stays. 0: for ever."),
@@ -221,7 +225,8 @@ static enum mk_verdict on_request(struct mk_inst *i, struct mk_iq_req *r)
 		.user = user, .name = upload_name_clean(a, name),
 		.type = type != NULL ? type : "", .size = size, .until_ms = mk_wall_ms() + c->slot_timeout,
 		.expires_ms = expires };
-	if (*user != UPLOAD_COMPONENT && c->per_day == 0 && c->quota == 0) {
+	if (*user != UPLOAD_COMPONENT && c->per_day == 0 && c->quota == 0 && c->files_per_day == 0 &&
+	    c->max_files == 0) {
 		answer(i, r, s);
 		return MK_DONE;
 	}

@@ -12,7 +12,7 @@
 struct upload_conf {
 	const char *host, *name, *url, *dir;
 	struct mk_conf_list types;
-	int64_t max_size, max_profile, per_day, quota, slot_timeout, keep;
+	int64_t max_size, max_profile, per_day, quota, files_per_day, max_files, slot_timeout, keep;
 	int64_t component_per_day, component_quota;
 	bool components, affects_ready;
 };

@@ -157,7 +157,7 @@ def test_shipped_plugins_refuse_with_one_text(small, connect):
         None, exceeded("bad-request", "rooms is 1")]
     slot = c.iq("get", "<request xmlns='urn:xmpp:http:upload:0' filename='a' size='2000000'/>",
                 to="upload." + s.domain)
-    assert outcome(slot) == exceeded("resource-constraint", "uploaded files is 1 MB")
+    assert outcome(slot) == exceeded("resource-constraint", "uploaded files is 100000 or 1 MB")
     s.ctl("invite", "create", s.domain, "--inviter", c.bare)
     assert "the limit for open invitations is 1" in s.ctl(
         "invite", "create", s.domain, "--inviter", c.bare, check=False).stderr
@@ -183,10 +183,11 @@ def test_the_command_shows_what_each_plugin_has_stored(small, connect):
     assert {key: value[:2] for key, value in got.items() if value[0]} == {
         ("blocking", "items"): (2, 1000), ("invite", "invitations"): (1, 1), ("mam", "archive"): (1, 500),
         ("muc", "rooms"): (1, 1000), ("private", "elements"): (1, 1), ("pubsub", "nodes"): (1, 1),
-        ("push", "devices"): (1, 20), ("roster", "contacts"): (1, 1000)}
+        ("push", "devices"): (1, 20), ("roster", "contacts"): (1, 1000),
+        ("inbox", "conversations"): (1, 10000)}
     assert 100 < got["pubsub", "items"][2] < 200 and got["pubsub", "items"][3] == 2048
-    assert got["upload", "files"] == (0, None, 0, 1 << 20)
-    assert got["upload", "files_per_day"] == (0, None, 0, None)
+    assert got["upload", "files"] == (0, 100000, 0, 1 << 20)
+    assert got["upload", "files_per_day"] == (0, 2000, 0, None)
     assert 50 < got["mam", "archive"][2] < 1000 and got["mam", "archive"][3] == 1 << 20
     assert usage(s, away.jid)["offline", "waiting"][0] == 1
     table = s.ctl("account", "usage", c.bare).stdout.splitlines()

@@ -175,6 +175,23 @@ bytes</text>
   </error>""")
 
 
+@pytest.mark.parametrize("setting", ["files_per_day", "max_files"])
+def test_the_number_of_files_has_a_limit(connect, setting):
+    s = with_upload(per_day=0, quota=0, **{setting: 2}).start()
+    try:
+        c = connect(s.account(), server=s)
+        early, _ = slot(c, size=1)
+        for _ in range(2):
+            upload(s, c, b"x")
+        error = child(ask(c, size=1), "error")
+        assert child(error, "resource-constraint", STANZAS) is not None
+        assert text(error, "text").endswith(" is 2")
+        assert (child(error, "retry", NS) is not None) == (setting == "files_per_day")
+        assert put(s, early, b"x").status == 413
+    finally:
+        s.close()
+
+
 def test_example_12_quota(make_server, connect):
     """Today's files count; the answer tells when there is room again."""
     s = with_upload(per_day="1KB")
