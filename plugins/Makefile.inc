@@ -1,5 +1,5 @@
 # Features, each a plugin.
-EXTRA_DIST += plugins/README.md plugins/JOBS.md plugins/HOOKS.md plugins/QUOTAS.md
+EXTRA_DIST += plugins/README.md plugins/JOBS.md plugins/HOOKS.md plugins/QUOTAS.md plugins/LIMITS.md
 
 include plugins/lib/Makefile.inc
 include plugins/adhoc/Makefile.inc

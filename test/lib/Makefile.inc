@@ -5,7 +5,7 @@ dist_testkit_SCRIPTS = test/lib/meerkat-test
 dist_man_MANS += man/meerkat-test.1
 
 devdocdir = $(datadir)/doc/meerkat-dev
-dist_devdoc_DATA = test/lib/README.md plugins/JOBS.md plugins/HOOKS.md plugins/QUOTAS.md
+dist_devdoc_DATA = test/lib/README.md plugins/JOBS.md plugins/HOOKS.md plugins/QUOTAS.md plugins/LIMITS.md
 
 install-data-hook:
 	$(MKDIR_P) "$(DESTDIR)$(testkitdir)/mk" "$(DESTDIR)$(bindir)"
