@@ -19,7 +19,7 @@
 #define NS_SUMMARY "urn:xmpp:push:summary"
 #define FORM_KEY   "urn:xmpp:webpush:0"
 #define THREADS    2                   /* that encrypt and sign             */
-#define SIGNED_S   (12 * 3600)         /* RFC 8292 2: at most a day         */
+#define TOKEN_S    (INT64_C(6) * 3600) /* a token is used so long           */
 
 struct webpush_conf {
 	const char *host, *name, *contact, *ca_file;
@@ -67,6 +67,13 @@ static void private_key(uint8_t out[SEAL_PRIVATE])
 
 	mk_server_key("webpush", seed);
 	seal_private(seed, out);
+}
+
+/* All requests of a period have the same claims, and so the same token (seal.h). It is valid for another
+ * period at least, and for less than a day (RFC 8292 2). */
+static int64_t token_expiry(void)
+{
+	return (mk_wall_ms() / 1000 / TOKEN_S + 2) * TOKEN_S;
 }
 
 /* ---- what a notification says -------------------------------------------------------------- */
@@ -174,6 +181,8 @@ static int prepare(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	if (!read_browser(a, pubsub, &b))
 		return refuse(i, r, "the options need endpoint, p256dh and auth of a PushSubscription");
 	text = describe(a, item, mk_iq_from(r));
+	if (text.n > SEAL_TEXT)                /* an error would disable the device */
+		text = describe(a, mk_elem_new(a, "notification", NS), mk_iq_from(r));
 	body = mk_arena_alloc(a, text.n + SEAL_MORE);
 	mk_random(seed, sizeof seed);
 	mk_random(salt, sizeof salt);
@@ -190,7 +199,7 @@ static int prepare(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	n = *mk_iq_data(r) = mk_arena_alloc(a, sizeof *n);
 	n->origin = mk_arena_strdup(a, b.origin);
 	n->request = post_request(a, b.endpoint,
-		seal_authorization(a, private, b.origin, contact, mk_wall_ms() / 1000 + SIGNED_S),
+		seal_authorization(a, private, b.origin, contact, token_expiry()),
 		c->ttl / 1000, (struct mk_str){ (const char *)body, text.n + SEAL_MORE });
 	return 0;
 }

@@ -179,6 +179,30 @@ def test_a_browser_is_notified(service, romeo, juliet):
         signed.encode(), crypto.ECDSA(hashes.SHA256()))
 
 
+def test_the_token_is_reused(service, romeo, juliet):
+    """Apple asks for at most one new JWT in an hour. A period may end during the test, but only one."""
+    accounts = [juliet(Browser(service).form()) for _ in range(3)]
+    for account in accounts:
+        romeo.message(account.jid, "a")
+    assert len({service.take()[1]["Authorization"] for _ in accounts}) < 3
+
+
+@pytest.mark.parametrize("status", [403, 429, 503])
+def test_failures_of_the_push_service_do_not_disable_a_browser(s, service, romeo, juliet, status):
+    account = juliet(Browser(service).form())
+    service.status = status
+    try:
+        for _ in range(12):
+            romeo.message(account.jid, "a")
+            service.take()
+        s.wait_log("(?s)(did not take a notification[^\n]*%s.*?){12}" % account.jid)
+    finally:
+        service.status = 201
+    romeo.message(account.jid, "b")
+    service.take()
+    assert [d["errors"] for d in s.ctl_json("push", "list", account.jid)] == [0]
+
+
 def test_slow_endpoints_of_one_account_delay_no_other(tmp_path, connect):
     service = PushService(str(tmp_path / "certs"))
     s = with_webpush(service, unsafe_private_addresses=True, threads=4, timeout="1m")
