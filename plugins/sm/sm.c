@@ -11,10 +11,12 @@
  * is as durable as the host type demands, never more.
  */
 #include <meerkat/backlog.h>
+#include <meerkat/delivery.h>
 #include <meerkat/svc/offline.h>
 #include <meerkat/svc/sm.h>
 
-#include "queue.h"
+#include "hibernate.h"
+#include "spool.h"
 
 #define NS_SM     "urn:xmpp:sm:3"
 #define NS_ERRORS "urn:ietf:params:xml:ns:xmpp-stanzas"
@@ -33,10 +35,6 @@
 #define GRACE_MS     2000              /* to acknowledge, with too many stanzas */
 #define SLOW_BYTES   (16 << 10)        /* a slow line takes a second for these  */
 
-struct sm_conf {
-	int64_t resume_timeout, request_delay, ack_timeout, remember;
-	int64_t request_every, max_unacked, max_unacked_bytes;
-};
 static const struct mk_conf_item items[] = {
 	MK_CONF_MS(struct sm_conf, resume_timeout, "5m", "0|1s..1d",
 		"How long a session waits for its client after the connection broke. A client may "
@@ -57,12 +55,18 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_MS(struct sm_conf, remember, "1h", "0..7d",
 		"How long the server remembers the count of an ended session, for a client that "
 		"comes too late to resume it."),
+	MK_CONF_MS(struct sm_conf, hibernate_timeout, "3d", "0|1s..30d",
+		"How much longer a session waits, and stays in its rooms, if its client has enabled push "
+		"notifications. Its queue is in storage meanwhile. 0: no longer than others."),
+	MK_CONF_I(struct sm_conf, max_spooled, "10000", "1..1000000",
+		"Stanzas that are stored for a hibernating session. With more it still stays in its rooms, "
+		"but its client has to log in anew."),
+	MK_CONF_BYTES(struct sm_conf, max_spooled_bytes, "8MB", "64KB..",
+		"The same for the size of these stanzas."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct sm_conf, items);
 
-enum { ENABLED, DETACHED_NOW, RESUMED, RESUME_FAILED, EXPIRED, RESENT, REDELIVERED, OVERFLOWN,
-	TIMED_OUT };
 #define METRIC(id, kind, name, help) static const struct mk_metric id = \
 	{ sizeof(struct mk_metric), kind, name, help }
 METRIC(m_enabled, MK_COUNTER, "enabled_total", "Sessions that enabled stream management.");
@@ -78,36 +82,16 @@ METRIC(m_overflown, MK_COUNTER, "overflown_total",
 	"Sessions ended because of too much that was unacknowledged.");
 METRIC(m_timed_out, MK_COUNTER, "ack_timeouts_total",
 	"Connections closed because the client did not answer a request to acknowledge.");
+METRIC(m_hibernating, MK_GAUGE, "hibernating", "Detached sessions whose queue is in storage.");
+METRIC(m_spool_overflown, MK_COUNTER, "spool_overflown_total",
+	"Hibernating sessions that can't be resumed because too many stanzas came for them.");
 static const struct mk_metric *const metrics[] = { &m_enabled, &m_detached, &m_resumed, &m_failed,
-	&m_expired, &m_resent, &m_redelivered, &m_overflown, &m_timed_out, NULL };
+	&m_expired, &m_resent, &m_redelivered, &m_overflown, &m_timed_out, &m_hibernating, &m_spool_overflown,
+	NULL };
 
-#define ID_SIZE 32
-enum {
-	RESUMABLE = 1,
-	DETACHED = 2,                  /* waits for its client                  */
-	DOOMED = 4,                    /* about to end: not to be kept          */
-	OVER = 8,                      /* session_close ran                     */
-};
-/* Of <resumed/>: not due, waits for in_durable, said. */
-enum { NOT_RESUMING, WAITS, SAID };
-struct sm {
-	struct mk_inst *inst;
-	struct sm_queue out;
-	char id[ID_SIZE];              /* zeros behind it                       */
-	uint8_t flags, resuming;
-	bool owes_ack;                 /* <a/> with answer_h, once durable      */
-	uint32_t answer_h, resumed_h;
-	uint32_t requested;            /* out.sent at the last <r/>             */
-	mk_usec asked_at;              /* <r/> without an answer; 0 = none      */
-	int64_t max_ms;                /* the client's; 0 = none                */
-	struct mk_elem *reply;         /* <success/>, while resuming is WAITS   */
-	struct mk_timer *timer;        /* to ask; to give up; to end            */
-	struct mk_timer *answer;       /* runs while an <r/> has no answer      */
-	struct mk_timer *grace;        /* to end, with too many stanzas         */
-};
 static uint32_t sm_slot, gone_slot;
 
-static struct sm *sm_of(const struct mk_session *s)
+struct sm *sm_of(const struct mk_session *s)
 {
 	return s != NULL ? mk_session_slot_peek(s, sm_slot) : NULL;
 }
@@ -271,6 +255,14 @@ static void timer(struct sm *sm, struct mk_session *s, int64_t delay_ms)
 	sm->timer = mk_timer_start(sm->inst, delay_ms, on_timer, s);
 }
 
+void sm_expire_after(struct sm *sm, struct mk_session *s, int64_t ms) { timer(sm, s, ms); }
+
+void sm_expire(struct mk_inst *i, struct mk_session *s)
+{
+	mk_metric_add(i, EXPIRED, 1);
+	mk_session_end(s, NULL, NULL);
+}
+
 static void ask(struct sm *sm, struct mk_session *s)
 {
 	const struct sm_conf *c = mk_inst_conf(sm->inst);
@@ -294,9 +286,11 @@ static void on_timer(struct mk_inst *i, void *session)
 	sm->timer = NULL;
 	if (!mk_session_is_open(s))
 		return;
-	if (sm->flags & DETACHED) {
-		mk_metric_add(i, EXPIRED, 1);
-		mk_session_end(s, NULL, NULL);
+	if (sm->flags & LOADING) {
+		timer(sm, s, GRACE_MS);
+	} else if (sm->flags & DETACHED) {
+		if (!hibernate_try(sm, s))
+			sm_expire(i, s);
 	} else if (st != NULL && sm->resuming == NOT_RESUMING && sm_queue_n(&sm->out) != 0) {
 		/* Busy with something long, it may be late: it lives as long as it
 		 * says anything. */
@@ -312,7 +306,7 @@ static void on_timer(struct mk_inst *i, void *session)
 
 /* ---- out ------------------------------------------------------------------------------ */
 
-static void end_full(struct mk_inst *i, struct mk_session *s)
+void sm_end_full(struct mk_inst *i, struct mk_session *s)
 {
 	mk_metric_add(i, OVERFLOWN, 1);
 	mk_log(i, MK_INFO, "a session has too many unacknowledged stanzas", "user=%s",
@@ -327,7 +321,7 @@ static void end_full_soon(struct mk_inst *i, struct mk_entity *e, const struct m
 	(void)e;
 	(void)bare;
 	if (mk_session_is_open(s))
-		end_full(i, s);
+		sm_end_full(i, s);
 	mk_session_unref(&s);
 }
 
@@ -353,7 +347,8 @@ static void on_grace(struct mk_inst *i, void *session)
 	sm->grace = NULL;
 	if (mk_session_is_open(s) && is_full(sm)) {
 		sm->flags |= DOOMED;
-		end_full(i, s);
+		if (!hibernate_try(sm, s))
+			sm_end_full(i, s);
 	}
 }
 
@@ -368,12 +363,13 @@ static void start_grace(struct sm *sm, struct mk_session *s)
 }
 
 /* With a full queue, a connected client gets nothing more until it acknowledges. A disconnected one can't
- * acknowledge, so its session ends. */
+ * acknowledge, so its session hibernates or ends. */
 static void check_limits(struct sm *sm, struct mk_session *s)
 {
 	if (!is_full(sm) || (sm->flags & DOOMED))
 		return;
-	if (mk_session_stream(s) != NULL) {
+	/* The backlog of a lost connection comes before session_lost has decided. */
+	if (mk_session_stream(s) != NULL || (sm->flags & (RESUMABLE | DETACHED)) == RESUMABLE) {
 		mk_session_pause(s, true);
 		if (sm->grace == NULL)
 			start_grace(sm, s);
@@ -381,6 +377,8 @@ static void check_limits(struct sm *sm, struct mk_session *s)
 	}
 	/* Whoever delivers may be in the middle of a list of sessions. */
 	sm->flags |= DOOMED;
+	if (hibernate_try(sm, s))
+		return;
 	mk_entity_post(sm->inst, mk_entity_jid(mk_session_entity(s)), end_full_soon,
 		mk_session_ref(s), end_full_drop);
 }
@@ -419,7 +417,7 @@ static struct mk_session *other_of(const struct mk_ev_stanza *ev)
 		return NULL;
 	for (o = mk_entity_sessions(ev->entity); o != NULL; o = mk_session_next(o)) {
 		const struct sm *sm = o != ev->session ? sm_of(o) : NULL;
-		if (sm != NULL && !(sm->flags & OVER) && mk_session_is_open(o) &&
+		if (sm != NULL && !(sm->flags & (OVER | HIBERNATING)) && mk_session_is_open(o) &&
 		    mk_session_is_available(o) &&
 		    mk_session_priority(o) >= mk_session_priority(ev->session))
 			return o;
@@ -443,9 +441,12 @@ static enum mk_verdict on_out(struct mk_inst *i, struct mk_ev_stanza *ev)
 		redeliver(sm, s, &(struct sm_out){ .stanza = ev->stanza, .to = (struct mk_jid *)ev->to });
 		return MK_DONE;
 	}
+	if (sm->hibernation != NULL && hibernate_takes(sm, s, ev->stanza, ev->to))
+		return MK_DONE;
 	c = mk_inst_conf(i);
 	st = mk_session_stream(s);
-	is_next = st != NULL && sm->resuming == NOT_RESUMING && sm->out.sent == sm->out.total;
+	is_next = st != NULL && sm->resuming == NOT_RESUMING && sm->out.sent == sm->out.total &&
+		!(sm->flags & LOADING);
 	/* It can't be asked for after this one: that is not written yet. */
 	if (is_next && is_request_due(sm, c))
 		ask(sm, s);
@@ -469,10 +470,8 @@ static bool has_delay(const struct mk_elem *e, struct mk_str domain)
 	return false;
 }
 
-/* As it would have been written, with the time it should have come at. */
-static void write_late(struct mk_stream *st, const struct sm_out *o)
+struct mk_elem *sm_late_copy(struct mk_arena *a, const struct sm_out *o)
 {
-	struct mk_arena *a = mk_arena_new();
 	struct mk_elem *e = mk_elem_copy(a, mk_stanza_elem(o->stanza));
 	struct mk_str domain = mk_jid_domain(o->to);
 	enum mk_stanza_kind kind = mk_stanza_kind(o->stanza);
@@ -487,7 +486,14 @@ static void write_late(struct mk_stream *st, const struct sm_out *o)
 		mk_elem_set_str(d, "from", domain);
 		mk_elem_set(d, "stamp", stamp);
 	}
-	mk_stream_write(st, e);
+	return e;
+}
+
+static void write_late(struct mk_stream *st, const struct sm_out *o)
+{
+	struct mk_arena *a = mk_arena_new();
+
+	mk_stream_write(st, sm_late_copy(a, o));
 	mk_arena_free(&a);
 }
 
@@ -498,6 +504,8 @@ static void resend(struct sm *sm, struct mk_session *s)
 	size_t bytes = 0;
 	int64_t n = 0;
 
+	if (sm->flags & LOADING)
+		return;
 	while (st != NULL && sm->out.sent != sm->out.total && bytes < WINDOW_BYTES &&
 	       sm->out.sent - sm->out.acked < WINDOW) {
 		const struct sm_out *o = sm_queue_at(&sm->out, sm->out.sent + 1);
@@ -686,6 +694,12 @@ static void go_on(struct sm *sm, struct mk_session *s)
 		timer(sm, s, c->request_delay);
 }
 
+void sm_send_queue(struct sm *sm, struct mk_session *s)
+{
+	if (sm->resuming == NOT_RESUMING && mk_session_stream(s) != NULL)
+		go_on(sm, s);
+}
+
 static void resume(struct mk_inst *i, struct mk_stream *st, const struct mk_elem *e,
 	struct mk_elem *reply)
 {
@@ -718,6 +732,12 @@ static void resume(struct mk_inst *i, struct mk_stream *st, const struct mk_elem
 		return;
 	}
 	sm = sm_of(s);
+	if (hibernate_is_incomplete(sm)) {
+		mk_metric_add(i, RESUME_FAILED, 1);
+		fail(st, reply, "item-not-found", &(struct gone_one){ .h = mk_session_in_durable(s) });
+		mk_session_end(s, NULL, NULL);
+		return;
+	}
 	/* The session itself has done nothing wrong: it stays. With SASL2 the login goes on
 	 * (9.2), else the stream ends (6). */
 	if (!sm_queue_can_be(&sm->out, h)) {
@@ -736,8 +756,10 @@ static void resume(struct mk_inst *i, struct mk_stream *st, const struct mk_elem
 	mk_timer_stop(&sm->timer);
 	if (sm->flags & DETACHED)
 		mk_metric_add(i, DETACHED_NOW, -1);
-	sm->flags &= (uint8_t)~DETACHED;
+	sm->flags &= (uint8_t)~(DETACHED | DECIDING);
 	mk_metric_add(i, RESUMED, 1);
+	if (sm->flags & HIBERNATING)
+		hibernate_wake(sm, s, h);
 	sm_queue_ack(&sm->out, h);
 	made_progress(sm, s);
 	sm->out.sent = sm->requested = sm->out.acked;
@@ -867,7 +889,7 @@ static bool is_of_use(const struct mk_session *s, const struct sm_out *o)
 	if (from != NULL && mk_jid_is_bare(from) && mk_jid_bare_eq(from, mk_session_jid(s)))
 		return false;
 	/* Somebody else of the same account holds it, and answers for it. */
-	return o->other == NULL || !mk_session_is_open(o->other);
+	return o->other == NULL || !mk_session_is_open(o->other) || mk_session_is_dormant(o->other);
 }
 
 static void redeliver(struct sm *sm, struct mk_session *s, const struct sm_out *o)
@@ -878,13 +900,12 @@ static void redeliver(struct sm *sm, struct mk_session *s, const struct sm_out *
 	mk_redeliver(o->stanza, o->to);
 }
 
-/* Whether nobody but offline storage can take messages to the account of s, which ends. */
-static bool is_alone(const struct mk_session *s)
+bool sm_is_alone(const struct mk_session *s)
 {
 	struct mk_session *o = mk_entity_sessions(mk_session_entity(s));
 
 	while (o != NULL && (o == s || !mk_session_is_open(o) || !mk_session_is_available(o) ||
-	                     mk_session_priority(o) < 0))
+	                     mk_session_priority(o) < 0 || mk_session_is_dormant(o)))
 		o = mk_session_next(o);
 	return o == NULL;
 }
@@ -892,11 +913,11 @@ static bool is_alone(const struct mk_session *s)
 /* All that is queued, when s ends. There may be thousands of messages: those that only
  * storage can take go there at once, not one by one while the account waits. A session that
  * replaces s has its full address, and gets what was sent to that. */
-static void give_back(struct sm *sm, struct mk_session *s, bool is_replaced)
+void sm_give_back(struct sm *sm, struct mk_session *s, bool is_replaced)
 {
 	struct mk_inst *inst;
 	const struct mk_offline_svc *svc = mk_service_get(sm->inst, "offline", 1, &inst);
-	bool to_storage = svc != NULL && is_alone(s) &&
+	bool to_storage = svc != NULL && sm_is_alone(s) &&
 		svc->size >= offsetof(struct mk_offline_svc, store) + sizeof svc->store;
 	struct mk_offline_item *items;
 	uint32_t n = 0;
@@ -904,6 +925,8 @@ static void give_back(struct sm *sm, struct mk_session *s, bool is_replaced)
 	items = to_storage ? mk_alloc(sm_queue_n(&sm->out) * sizeof *items + 1) : NULL;
 	for (uint32_t k = sm->out.acked + 1; k != sm->out.total + 1; k++) {
 		const struct sm_out *o = sm_queue_at(&sm->out, k);
+		if ((sm->flags & HIBERNATING) && !mk_stanza_storable(o->stanza))
+			continue;      /* it waits in the spool             */
 		if (to_storage && (!is_replaced || mk_jid_is_bare(o->to)) &&
 		    mk_stanza_kind(o->stanza) == MK_MESSAGE && mk_stanza_storable(o->stanza) &&
 		    is_of_use(s, o))
@@ -936,8 +959,10 @@ static void on_close(struct mk_inst *i, const struct mk_ev_session *ev)
 	if ((sm->flags & RESUMABLE) && c->remember != 0 && ev->reason != MK_CLOSE_MOVED)
 		gone_add(sm, s, c->remember);
 	/* At a shutdown the journal hands it out at the next start; another node has it, too. */
-	if (ev->reason != MK_CLOSE_SHUTDOWN && ev->reason != MK_CLOSE_MOVED)
-		give_back(sm, s, ev->reason == MK_CLOSE_REPLACED);
+	if (ev->reason != MK_CLOSE_SHUTDOWN && ev->reason != MK_CLOSE_MOVED) {
+		sm_give_back(sm, s, ev->reason == MK_CLOSE_REPLACED);
+		hibernate_close(sm, s);
+	}
 	while (sm_queue_pop(&sm->out, &o))
 		sm_out_free(&o);
 }
@@ -955,6 +980,7 @@ static void sm_fini(void *data)
 	mk_timer_stop(&sm->answer);
 	if (sm->flags & DETACHED)
 		mk_metric_add(sm->inst, DETACHED_NOW, -1);
+	hibernate_free(sm);
 	while (sm_queue_pop(&sm->out, &o)) {
 		if ((sm->flags & DETACHED) && mk_stanza_kind(o.stanza) == MK_MESSAGE &&
 		    mk_stanza_storable(o.stanza))
@@ -1015,9 +1041,9 @@ static int sm_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk
 	(void)i;
 	(void)e;
 	(void)s;
-	if (sm->resuming != NOT_RESUMING || (sm->flags & (DOOMED | OVER)))
+	if (sm->resuming != NOT_RESUMING || (sm->flags & (DOOMED | OVER | DECIDING | LOADING)))
 		return -MK_EAGAIN;
-	mk_pack_int(p, sm->flags);
+	mk_pack_int(p, sm->flags & (RESUMABLE | DETACHED));
 	mk_pack_str(p, mk_strz(sm->id));
 	mk_pack_int(p, sm->max_ms);
 	mk_pack_int(p, sm->owes_ack);
@@ -1027,6 +1053,7 @@ static int sm_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk
 	mk_pack_int(p, sm->timer != NULL ? mk_timer_left(sm->timer) : -1);
 	mk_pack_int(p, sm->grace != NULL ? GRACE_MS : -1);
 	pack_queue(&sm->out, p);
+	hibernate_pack(sm, p);
 	return 0;
 }
 
@@ -1038,7 +1065,6 @@ static int sm_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *
 	struct mk_str id;
 	uint8_t flags;
 
-	(void)version;
 	sm->inst = i;
 	flags = (uint8_t)mk_unpack_int(u, 0, RESUMABLE | DETACHED);
 	id = mk_unpack_str(u);
@@ -1054,9 +1080,11 @@ static int sm_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *
 	left_ms = mk_unpack_int(u, -1, INT64_MAX / 1000);
 	grace_ms = mk_unpack_int(u, -1, GRACE_MS);
 	unpack_queue(e, &sm->out, u);
+	if (version >= 2)
+		hibernate_unpack(sm, s, u);
 	if (!mk_unpack_ok(u))          /* the core routes the queue             */
 		return 0;
-	sm->flags = flags;
+	sm->flags |= flags;
 	if (flags & RESUMABLE)
 		mk_session_may_resume(s);
 	if (flags & DETACHED)
@@ -1080,6 +1108,8 @@ static int svc_room(struct mk_inst *i, const struct mk_session *s)
 
 	if (sm == NULL || (sm->flags & OVER))
 		return -MK_ENOENT;
+	if (sm->flags & LOADING)
+		return 0;
 	most = most < 1 ? 1 : most < ROOM ? most : ROOM;
 	bytes = bytes < ROOM_BYTES ? bytes : ROOM_BYTES;
 	most -= sm_queue_n(&sm->out);
@@ -1113,7 +1143,7 @@ static const struct mk_inline_request inline_enable = { sizeof(struct mk_inline_
 static int load(struct mk_module *m)
 {
 	const struct mk_slot session = { .size = sizeof session, .scope = MK_SLOT_SESSION,
-		.bytes = sizeof(struct sm), .fini = sm_fini, .name = "queue", .version = 1,
+		.bytes = sizeof(struct sm), .fini = sm_fini, .name = "queue", .version = 2,
 		.pack = sm_pack, .unpack = sm_unpack };
 	const struct mk_slot worker = { .size = sizeof worker, .scope = MK_SLOT_WORKER,
 		.bytes = sizeof(struct gone), .fini = gone_fini, .name = "gone", .version = 1,
@@ -1126,7 +1156,7 @@ static int load(struct mk_module *m)
 static int start(struct mk_inst *i)
 {
 	static const struct mk_sm_svc svc = { .size = sizeof svc, .room = svc_room,
-		.unacked = svc_unacked };
+		.unacked = svc_unacked, .review = hibernate_review };
 	const uint32_t any = MK_STREAM_OPEN | MK_STREAM_AUTHED | MK_STREAM_BOUND;
 	int r;
 
@@ -1142,15 +1172,17 @@ static int start(struct mk_inst *i)
 	    (r = mk_on_session_resumed(i, MK_PRIO_LAST, on_resumed)) < 0 ||
 	    (r = mk_on_session_leaving(i, MK_PRIO_LAST, on_leaving)) < 0 ||
 	    (r = mk_on_session_lost(i, MK_PRIO_LAST, MK_M_ALL, on_lost)) < 0 ||
-	    (r = mk_on_session_close(i, MK_PRIO_LAST, on_close)) < 0)
+	    (r = mk_on_session_close(i, MK_PRIO_LAST, on_close)) < 0 ||
+	    (r = hibernate_start(i)) < 0)
 		return r;
 	return mk_service_offer(i, "sm", 1, &svc);
 }
 
+static const struct mk_table *const tables[] = { &spool_table, NULL };
 static const char *const gives[] = { "svc:sm/1", NULL };
 
 MK_PLUGIN(sm, "sm", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0",
 	.license = "BSD-2-Clause",
 	.summary = "Stream management: acknowledgements and resumption (XEP-0198).",
-	.gives = gives,
+	.gives = gives, .tables = tables,
 	.conf = &schema, .metrics = metrics, .load = load, .start = start)

@@ -1,0 +1,65 @@
+/*
+ * sm/sm.h - the state of a session with stream management, which sm.c and hibernate.c share
+ */
+#ifndef SM_SM_H
+#define SM_SM_H
+
+#include "queue.h"
+
+#define SPOOL_MAX 1000000              /* the largest max_spooled               */
+
+struct sm_conf {
+	int64_t resume_timeout, request_delay, ack_timeout, remember;
+	int64_t request_every, max_unacked, max_unacked_bytes;
+	int64_t hibernate_timeout, max_spooled, max_spooled_bytes;
+};
+
+enum { ENABLED, DETACHED_NOW, RESUMED, RESUME_FAILED, EXPIRED, RESENT, REDELIVERED, OVERFLOWN,
+	TIMED_OUT, HIBERNATING_NOW, SPOOL_OVERFLOWN };
+
+#define ID_SIZE 32
+enum {
+	RESUMABLE = 1,
+	DETACHED = 2,                  /* waits for its client                  */
+	DOOMED = 4,                    /* about to end: not to be kept          */
+	OVER = 8,                      /* session_close ran                     */
+	DECIDING = 16,                 /* a job finds out whether it hibernates */
+	HIBERNATING = 32,              /* DETACHED, and its queue is in storage */
+	LOADING = 64,                  /* a job reads that; nothing is sent     */
+};
+/* Of <resumed/>: not due, waits for in_durable, said. */
+enum { NOT_RESUMING, WAITS, SAID };
+struct sm {
+	struct mk_inst *inst;
+	struct sm_queue out;
+	char id[ID_SIZE];              /* zeros behind it                       */
+	uint8_t flags, resuming;
+	bool owes_ack;                 /* <a/> with answer_h, once durable      */
+	uint32_t answer_h, resumed_h;
+	uint32_t requested;            /* out.sent at the last <r/>             */
+	mk_usec asked_at;              /* <r/> without an answer; 0 = none      */
+	int64_t max_ms;                /* the client's; 0 = none                */
+	struct mk_elem *reply;         /* <success/>, while resuming is WAITS   */
+	struct mk_timer *timer;        /* to ask; to give up; to end            */
+	struct mk_timer *answer;       /* runs while an <r/> has no answer      */
+	struct mk_timer *grace;        /* to end, with too many stanzas         */
+	struct hibernation *hibernation;       /* NULL: it has never hibernated */
+};
+
+/* NULL: s is NULL, or has no stream management. */
+struct sm *sm_of(const struct mk_session *s);
+/* Whether no other session can take messages to the account of s. */
+bool sm_is_alone(const struct mk_session *s);
+/* The stanza as it would have been written, with the time at which it should have come. In a. */
+struct mk_elem *sm_late_copy(struct mk_arena *a, const struct sm_out *o);
+/* Routes the queued stanzas again that are of use to the account. They stay in the queue. */
+void sm_give_back(struct sm *sm, struct mk_session *s, bool is_replaced);
+/* Sends what waits in the queue, if the client has been told <resumed/>. */
+void sm_send_queue(struct sm *sm, struct mk_session *s);
+/* Restarts the timer of a detached session. */
+void sm_expire_after(struct sm *sm, struct mk_session *s, int64_t ms);
+/* End a session whose client has not come back, or whose queue is too long. */
+void sm_expire(struct mk_inst *i, struct mk_session *s);
+void sm_end_full(struct mk_inst *i, struct mk_session *s);
+
+#endif

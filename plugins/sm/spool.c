@@ -1,0 +1,104 @@
+/*
+ * sm/spool.c - see spool.h
+ */
+#include "spool.h"
+
+#include <meerkat/delivery.h>
+
+#define PAGE 500
+
+enum { S_DOMAIN, S_USER, S_ID, S_SPOOL, S_NUMBER, S_POSITION, S_UID, S_STANZA, S_COLUMNS };
+static const struct mk_column columns[] = {
+	{ "domain", MK_TEXT, MK_COL_PARTITION },
+	{ "user", MK_TEXT, MK_COL_PARTITION },
+	{ "id", MK_INT, MK_COL_SORT },
+	{ "spool", MK_INT, MK_COL_FILTER },
+	/* From 0. Ids don't give the order, because a session can move to a node with another clock. */
+	{ "number", MK_INT, 0 },
+	{ "place", MK_INT, 0 },
+	{ "uid", MK_INT, 0 },
+	{ "stanza", MK_TEXT, 0 },
+	{ 0 }
+};
+/* Not exported: the rows are of no use without their session. */
+const struct mk_table spool_table = {
+	.size = sizeof spool_table, .version = 1, .name = "sm_spool", .columns = columns,
+	.flags = MK_TABLE_OWNED | MK_TABLE_TIME | MK_TABLE_SECRET,
+	.addresses = MK_ADDRESSES({ "stanza", MK_ADDRESS_KEPT, "a stanza that waits for another user" }),
+};
+
+void spool_append(struct mk_inst *i, struct spool *sp, const struct mk_jid *account, struct mk_str text,
+	uint32_t position, int64_t uid)
+{
+	const struct mk_value row[S_COLUMNS] = { mk_text(mk_jid_domain(account)),
+		mk_text(mk_jid_local(account)), mk_int(mk_uid()), mk_int(sp->id), mk_int(sp->rows),
+		mk_int(position), mk_int(uid), mk_text(text) };
+
+	mk_append(i, NULL, &spool_table, row);
+	sp->mark = mk_append_mark(&spool_table);
+	sp->rows++;
+	sp->bytes += text.n;
+}
+
+static bool read_row(const struct mk_value *v, const struct spool *sp, struct spool_entry *all)
+{
+	int64_t number = v[S_NUMBER].as.i;
+	struct spool_entry *entry;
+	struct mk_arena *a;
+	struct mk_elem *e;
+	bool is_ok;
+
+	if (number < 0 || number >= sp->rows || all[number].stanza != NULL)
+		return false;
+	entry = &all[number];
+	a = mk_arena_new();
+	is_ok = mk_elem_read(a, mk_value_str(&v[S_STANZA]), &e) == 0 &&
+		mk_stanza_from_elem(e, &entry->stanza) == 0;
+	mk_arena_free(&a);
+	if (!is_ok)
+		return false;
+	entry->position = (uint32_t)v[S_POSITION].as.i;
+	entry->uid = v[S_UID].as.i;
+	if (entry->uid != 0) {
+		mk_stanza_set_uid(entry->stanza, entry->uid);
+		mk_stanza_set_stored(entry->stanza, true);
+	}
+	return mk_stanza_to(entry->stanza) != NULL;
+}
+
+int spool_read(struct mk_store *st, const struct spool *sp, const struct mk_jid *account,
+	struct spool_entry *out)
+{
+	const struct mk_value partition[] = { mk_text(mk_jid_domain(account)),
+		mk_text(mk_jid_local(account)) };
+	const struct mk_value equals[S_COLUMNS] = { [S_SPOOL] = mk_int(sp->id) };
+	struct mk_range page = { .size = sizeof page, .equals = equals, .limit = PAGE };
+	struct mk_rows rows;
+	uint32_t found = 0;
+
+	if (mk_append_wait(st, &spool_table, sp->mark) != MK_STORE_OK)
+		return -MK_EIO;
+	do {
+		if (mk_query(st, &spool_table, partition, &page, &rows) != MK_STORE_OK)
+			return -MK_EIO;
+		for (uint32_t k = 0; k < rows.n; k++) {
+			if (!read_row(rows.row[k].v, sp, out))
+				return -MK_ENOENT;
+			page.after = &rows.row[k].v[S_ID];
+		}
+		found += rows.n;
+	} while (rows.more && rows.n != 0);
+	return found == sp->rows ? 0 : -MK_ENOENT;
+}
+
+void spool_delete(struct mk_store *st, const struct spool *sp, const struct mk_jid *account)
+{
+	const struct mk_value partition[] = { mk_text(mk_jid_domain(account)),
+		mk_text(mk_jid_local(account)) };
+	const struct mk_value equals[S_COLUMNS] = { [S_SPOOL] = mk_int(sp->id) };
+	const struct mk_range all = { .size = sizeof all, .equals = equals };
+	uint64_t deleted;
+
+	if (mk_append_wait(st, &spool_table, sp->mark) == MK_STORE_OK)
+		mk_delete_range(st, &spool_table, partition, &all, &deleted);
+}
