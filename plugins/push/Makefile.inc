@@ -1,10 +1,13 @@
 plugin_PROGRAMS += modules/push.so
 push_sources = plugins/push/chats.c plugins/push/chats.h plugins/push/notice.c plugins/push/notice.h
 modules_push_so_SOURCES = $(push_sources) plugins/push/commands.c plugins/push/device.c \
-	plugins/push/device.h plugins/push/known.c plugins/push/known.h plugins/push/push.c
+	plugins/push/device.h plugins/push/known.c plugins/push/known.h plugins/push/push.c \
+	plugins/push/calls.c plugins/push/calls.h plugins/push/payload.c plugins/push/payload.h \
+	plugins/push/publish.c plugins/push/publish.h
 modules_push_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
-modules_push_so_CFLAGS = $(PLUGIN_CFLAGS)
+modules_push_so_CFLAGS = $(PLUGIN_CFLAGS) $(GNUTLS_CFLAGS)
 modules_push_so_LDFLAGS = $(PLUGIN_LINK)
+modules_push_so_LDADD = $(GNUTLS_LIBS)
 EXTRA_DIST += plugins/push/README.md
 
 if HAVE_CMOCKA

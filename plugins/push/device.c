@@ -72,6 +72,18 @@ int devices_load(struct mk_inst *i, struct mk_store *st, const struct mk_jid *us
 	return 0;
 }
 
+int device_exists(struct mk_store *st, const struct mk_jid *client)
+{
+	struct mk_rows rows;
+
+	if (read_all(st, client, &rows) != MK_STORE_OK)
+		return -MK_EIO;
+	for (uint32_t n = 0; n < rows.n; n++)
+		if (mk_str_eq(mk_value_str(&rows.row[n].v[D_CLIENT]), mk_jid_resource(client)))
+			return 1;
+	return 0;
+}
+
 static bool is_of(const struct mk_value *row, const char *service, const char *node)
 {
 	return mk_str_eqz(mk_value_str(&row[D_SERVICE]), service) &&

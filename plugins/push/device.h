@@ -27,6 +27,8 @@ void devices_free(struct devices **d);
 /* In jobs; 0, or -MK_EIO. user: bare. */
 int devices_load(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	struct devices **out);
+/* Whether the client with this full JID has enabled a device: 1, 0 or -MK_EIO. */
+int device_exists(struct mk_store *st, const struct mk_jid *client);
 /* Beyond max devices the one that was enabled first goes. */
 int device_enable(struct mk_store *st, const struct mk_jid *user, const struct device *d, int64_t max);
 /* node NULL: all at that service. */

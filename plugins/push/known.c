@@ -4,9 +4,9 @@
 #include <meerkat/hash.h>
 
 #define CACHE   "devices"
-#define SENT    16                     /* messages to rooms that are remembered */
+#define SENT    64                     /* messages to rooms that are remembered */
 
-struct sent { uint64_t hash[SENT]; uint32_t next; };
+struct sent { uint32_t hash[SENT]; uint32_t next; };
 struct here { struct devices *devices; struct sent *sent; };   /* both may be NULL */
 static uint32_t entity_slot;
 
@@ -72,10 +72,12 @@ void known_keep(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *use
 	*d = NULL;
 }
 
-static uint64_t sent_hash(const struct mk_jid *room, const struct mk_stanza *s)
+static uint32_t sent_hash(struct mk_str room, const struct mk_stanza *s)
 {
-	return mk_fnv64(mk_fnv64(mk_jid_hash(room), mk_strz(mk_stanza_id(s))),
+	uint64_t hash = mk_fnv64(mk_fnv64(mk_fnv64(MK_FNV64_INIT, room), mk_strz(mk_stanza_id(s))),
 		mk_elem_child_text(mk_stanza_elem(s), "body", NULL));
+
+	return (uint32_t)(hash ^ hash >> 32);
 }
 
 void known_note_sent(struct mk_entity *e, const struct mk_jid *room, const struct mk_stanza *s)
@@ -84,19 +86,22 @@ void known_note_sent(struct mk_entity *e, const struct mk_jid *room, const struc
 
 	if (h->sent == NULL)
 		h->sent = mk_alloc(sizeof *h->sent);
-	h->sent->hash[h->sent->next++ % SENT] = sent_hash(room, s);
+	h->sent->hash[h->sent->next++ % SENT] = sent_hash(mk_jid_bare(room), s);
 }
 
 bool known_was_sent(const struct mk_entity *e, const struct mk_stanza *s)
 {
 	const struct here *h = e != NULL ? mk_entity_slot_peek(e, entity_slot) : NULL;
-	uint64_t hash;
+	const struct mk_jid *from = mk_stanza_from(s);
+	uint32_t hash, at_service;
 
 	if (h == NULL || h->sent == NULL)
 		return false;
-	hash = sent_hash(mk_stanza_from(s), s);
+	hash = sent_hash(mk_jid_bare(from), s);
+	/* A request for a room whose name the service chooses. */
+	at_service = mk_jid_is_bare(from) ? sent_hash(mk_jid_domain(from), s) : hash;
 	for (uint32_t k = 0; k < SENT; k++)
-		if (h->sent->hash[k] == hash)
+		if (h->sent->hash[k] == hash || h->sent->hash[k] == at_service)
 			return true;
 	return false;
 }
@@ -104,10 +109,11 @@ bool known_was_sent(const struct mk_entity *e, const struct mk_stanza *s)
 void known_forget(struct mk_inst *i, const struct mk_jid *user)
 {
 	struct mk_entity *e = mk_entity_find(user);
+	struct here *h = e != NULL ? mk_entity_slot_peek(e, entity_slot) : NULL;
 
 	mk_cache_remove(i, CACHE, mk_jid_bare(user));
-	if (e != NULL) {
+	if (e != NULL)
 		mk_entity_heed(i, e);
-		mk_entity_slot_clear(e, entity_slot);
-	}
+	if (h != NULL)
+		devices_free(&h->devices);
 }

@@ -22,7 +22,7 @@ uint64_t known_state(const struct mk_inst *i, const struct mk_jid *user);
 /* Takes and clears *d, unless the state is no longer the one from before d was read. */
 void known_keep(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user,
 	struct devices **d, uint64_t state);
-/* A client of e sends s to a room, which will return it to all clients that are in the room. */
+/* A client of e sends s to a room, which will return it, or a notice with its id, to the account. */
 void known_note_sent(struct mk_entity *e, const struct mk_jid *room, const struct mk_stanza *s);
 /* Whether s, from a room, is one of the latest of those. e may be NULL. */
 bool known_was_sent(const struct mk_entity *e, const struct mk_stanza *s);

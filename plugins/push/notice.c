@@ -3,6 +3,7 @@
 #include <strings.h>
 
 #define NS_HINTS   "urn:xmpp:hints"
+#define NS_MUC     "http://jabber.org/protocol/muc#user"
 #define NS_MUTED   "tigase:push:filter:muted:0"
 #define NS_ROOMS   "tigase:push:filter:groupchat:0"
 #define NS_MENTION "urn:xmpp:reference:0"
@@ -22,6 +23,72 @@ static bool is_history(const struct mk_stanza *s)
 	return false;
 }
 
+struct child { const char *name, *xmlns; };
+
+/* The first child of message that is in list, which ends with a NULL name. */
+static const struct mk_elem *find_child(const struct mk_elem *message, const struct child *list)
+{
+	for (const struct mk_elem *e = mk_elem_first(message); e != NULL; e = mk_elem_next(e))
+		for (const struct child *c = list; c->name != NULL; c++)
+			if (mk_elem_is(e, c->name, c->xmlns))
+				return e;
+	return NULL;
+}
+
+bool push_is_encrypted(const struct mk_elem *message)
+{
+	static const struct child encrypted[] = {
+		{ "encrypted", "eu.siacs.conversations.axolotl" }, { "encrypted", "urn:xmpp:omemo:1" },
+		{ "encrypted", "urn:xmpp:omemo:2" }, { "openpgp", "urn:xmpp:openpgp:0" },
+		{ "x", "jabber:x:encrypted" }, { "encryption", "urn:xmpp:eme:0" }, { NULL, NULL } };
+
+	return find_child(message, encrypted) != NULL;
+}
+
+/* OMEMO clients send keys without a payload to keep their sessions working (XEP-0384). */
+static bool is_key_transport(const struct mk_elem *message)
+{
+	const struct mk_elem *e = mk_elem_child(message, "encrypted", NULL);
+	const struct mk_elem *header = e != NULL ? mk_elem_child(e, "header", NULL) : NULL;
+
+	return header != NULL && mk_elem_first(header) != NULL && mk_elem_child(e, "payload", NULL) == NULL;
+}
+
+/* To a room (XEP-0249, XEP-0045 7.8.2) or a call (XEP-0482). A MUC Light room tells a new member its
+ * version, and the other members the previous version, too. */
+static bool is_invitation(const struct mk_elem *message)
+{
+	static const struct child direct[] = { { "x", "jabber:x:conference" },
+		{ "invite", "urn:xmpp:call-invites:0" }, { NULL, NULL } };
+	const struct mk_elem *muc = mk_elem_child(message, "x", NS_MUC);
+	const struct mk_elem *light = mk_elem_child(message, "x", "urn:xmpp:muclight:0#affiliations");
+
+	return find_child(message, direct) != NULL ||
+	       (muc != NULL && mk_elem_child(muc, "invite", NULL) != NULL) ||
+	       (light != NULL && mk_elem_child(light, "version", NULL) != NULL &&
+	        mk_elem_child(light, "prev-version", NULL) == NULL);
+}
+
+/* It may have a body for clients that don't understand it. Older clients and rooms use XEP-0422. */
+static bool is_retraction(const struct mk_elem *message)
+{
+	const struct mk_elem *e = mk_elem_child(message, "apply-to", "urn:xmpp:fasten:0");
+
+	return mk_elem_child(message, "retract", "urn:xmpp:message-retract:1") != NULL ||
+	       (e != NULL && (mk_elem_child(e, "retract", NULL) != NULL ||
+	                      mk_elem_child(e, "moderated", NULL) != NULL));
+}
+
+/* Some rooms explain their status codes in a body, such as "This room is not anonymous". */
+static bool is_room_status(const struct mk_stanza *s)
+{
+	const struct mk_elem *x = mk_stanza_type(s) == MK_TYPE_GROUPCHAT
+		? mk_elem_child(mk_stanza_elem(s), "x", NS_MUC) : NULL;
+
+	return x != NULL && mk_elem_child(x, "status", NULL) != NULL && mk_stanza_from(s) != NULL &&
+	       mk_jid_is_bare(mk_stanza_from(s));
+}
+
 bool push_is_notable(const struct mk_stanza *s)
 {
 	const struct mk_elem *e = mk_stanza_elem(s);
@@ -31,12 +98,11 @@ bool push_is_notable(const struct mk_stanza *s)
 		return false;
 	if (mk_elem_child(e, "propose", "urn:xmpp:jingle-message:0") != NULL)
 		return true;
-	if (type == MK_TYPE_HEADLINE || mk_elem_child(e, "no-store", NS_HINTS) != NULL ||
-	    mk_elem_child(e, "retract", "urn:xmpp:message-retract:1") != NULL || is_history(s))
+	if (type == MK_TYPE_HEADLINE || mk_elem_child(e, "no-store", NS_HINTS) != NULL || is_retraction(e) ||
+	    is_history(s) || is_room_status(s))
 		return false;
-	return mk_elem_child_text(e, "body", NULL).n != 0 ||
-	       mk_elem_child(e, "encrypted", "eu.siacs.conversations.axolotl") != NULL ||
-	       mk_elem_child(e, "encrypted", "urn:xmpp:omemo:2") != NULL;
+	return mk_elem_child_text(e, "body", NULL).n != 0 || is_invitation(e) ||
+	       (push_is_encrypted(e) && !is_key_transport(e));
 }
 
 /* The child of list whose jid is the sender's address. */
@@ -116,28 +182,35 @@ bool push_names_room(const struct mk_elem *enable, const struct mk_jid *room)
 	return rule_for(mk_elem_child(enable, "groupchat", NS_ROOMS), room) != NULL;
 }
 
-bool push_is_busy(const struct mk_stanza *answer)
+static const struct mk_elem *error_of(const struct mk_stanza *answer)
 {
-	const struct mk_elem *e = mk_elem_child(mk_stanza_elem(answer), "error", NULL);
+	return mk_stanza_type(answer) == MK_TYPE_ERROR ? mk_elem_child(mk_stanza_elem(answer), "error", NULL)
+		: NULL;
+}
 
-	return mk_stanza_type(answer) == MK_TYPE_ERROR && e != NULL &&
-	       mk_streq(mk_elem_attr(e, "type"), "wait");
+bool push_is_temporary(const struct mk_stanza *answer)
+{
+	/* An outage of the app server, or of the way there. Servers send these with any type. */
+	static const struct child outages[] = { { "internal-server-error", NS_STANZAS },
+		{ "remote-server-not-found", NS_STANZAS }, { "remote-server-timeout", NS_STANZAS },
+		{ "recipient-unavailable", NS_STANZAS }, { "resource-constraint", NS_STANZAS },
+		{ "service-unavailable", NS_STANZAS }, { NULL, NULL } };
+	const struct mk_elem *e = error_of(answer);
+	const char *type = e != NULL ? mk_elem_attr(e, "type") : NULL;
+
+	/* fpush, Monal's app server, says bad-request of type cancel when Apple's service fails. */
+	return e != NULL && (mk_streq(type, "wait") || find_child(e, outages) != NULL ||
+	       (mk_streq(type, "cancel") && mk_elem_child(e, "bad-request", NS_STANZAS) != NULL));
 }
 
 bool push_is_over(const struct mk_stanza *answer)
 {
-	/* These say something of the way there, or of now. */
-	static const char *const passing[] = { "internal-server-error", "remote-server-not-found",
-		"remote-server-timeout", "recipient-unavailable", "resource-constraint",
-		"service-unavailable" };
-	const struct mk_elem *e = mk_elem_child(mk_stanza_elem(answer), "error", NULL);
+	/* These do not say whether the device is the reason. */
+	static const struct child unclear[] = { { "policy-violation", NS_STANZAS },
+		{ "undefined-condition", NS_STANZAS }, { "unexpected-request", NS_STANZAS }, { NULL, NULL } };
+	const struct mk_elem *e = error_of(answer);
 
-	if (mk_stanza_type(answer) != MK_TYPE_ERROR || e == NULL || push_is_busy(answer))
-		return false;
-	for (size_t i = 0; i < sizeof passing / sizeof *passing; i++)
-		if (mk_elem_child(e, passing[i], NS_STANZAS) != NULL)
-			return false;
-	return true;
+	return e != NULL && !push_is_temporary(answer) && find_child(e, unclear) == NULL;
 }
 
 bool push_is_stopped(const struct mk_stanza *s, const char **node_out)

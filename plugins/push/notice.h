@@ -8,19 +8,21 @@
 
 #include "chats.h"
 
-/* Somebody should look at it: a text, also an encrypted one, or a call. Not a retraction, nor the
- * history that a room sends to a client that enters. */
+/* Somebody should look at it: a text, also an encrypted one, an invitation or a call. Not a retraction,
+ * nor the history that a room sends to a client that enters. */
 bool push_is_notable(const struct mk_stanza *s);
+/* Whether a message is encrypted end to end. */
+bool push_is_encrypted(const struct mk_elem *message);
 /* Whether what is set for the chat (or NULL) and the filters in <enable/> let it through: muted chats,
  * and rooms in which only a mention counts. account: whose it is. */
 bool push_passes(const struct mk_elem *enable, const struct chat *chat, const struct mk_stanza *s,
 	const struct mk_jid *account);
 /* Whether the room filter in <enable/> names this room. */
 bool push_names_room(const struct mk_elem *enable, const struct mk_jid *room);
+/* Whether an error asks to try again later (XEP-0357 7.1), or comes from an outage. */
+bool push_is_temporary(const struct mk_stanza *answer);
 /* Whether an error says that this service will never take a notification for that node again. */
 bool push_is_over(const struct mk_stanza *answer);
-/* Whether an error asks to try again later (XEP-0357 7.1). */
-bool push_is_busy(const struct mk_stanza *answer);
 /* Whether a message of the service says the same (XEP-0357 8). *node_out is borrowed. */
 bool push_is_stopped(const struct mk_stanza *s, const char **node_out);
 

@@ -11,29 +11,17 @@
 #include <meerkat/quota.h>
 #include <meerkat/rights.h>
 #include <meerkat/svc/csi.h>
-#include <meerkat/svc/inbox.h>
 #include <meerkat/svc/pubsub.h>
 #include <meerkat/svc/rooms.h>
 #include <meerkat/svc/sm.h>
 
 #include "known.h"
 #include "notice.h"
+#include "publish.h"
 
-#define NS         "urn:xmpp:push:0"
-#define NS_PUBSUB  "http://jabber.org/protocol/pubsub"
-#define NS_OPTIONS "http://jabber.org/protocol/pubsub#publish-options"
-#define NS_SUMMARY "urn:xmpp:push:summary"
-#define ANSWER_MS  60000
 #define ROOM_MAX   1000                /* members of a room, each of whom costs a look at the devices */
 #define ENABLE_MAX 16384               /* bytes of the element              */
 
-struct push_conf {
-	int when;
-	bool inactive, rooms, sender, body;
-	const char *text;
-	int64_t max_devices, max_errors;
-};
-enum { WHEN_DEVICE, WHEN_ACCOUNT };
 static const struct mk_conf_item items[] = {
 	MK_CONF_E(struct push_conf, when, "device", "device|account",
 		"device: each device that does not see a message is notified. account: only if no client of "
@@ -50,12 +38,11 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_I(struct push_conf, max_devices, "20", "1..500", "Devices that an account can have."),
 	MK_CONF_I(struct push_conf, max_errors, "10", "1..1000",
 		"A device is disabled after this many errors in a row. Errors that say that it is gone do "
-		"that at once. Errors of type wait do not count."),
+		"that at once. Temporary errors do not count."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct push_conf, items);
 
-enum { SENT, FAILED, DISABLED };
 static const struct mk_metric m_sent = { sizeof m_sent, MK_COUNTER, "sent_total",
 	"Notifications that were published." };
 static const struct mk_metric m_failed = { sizeof m_failed, MK_COUNTER, "failed_total",
@@ -64,174 +51,6 @@ static const struct mk_metric m_disabled = { sizeof m_disabled, MK_COUNTER, "dis
 	"Devices that were disabled because of errors." };
 static const struct mk_metric *const metrics[] = { [SENT] = &m_sent, [FAILED] = &m_failed,
 	[DISABLED] = &m_disabled, NULL };
-
-/* ---- answers of app servers -------------------------------------------------------------- */
-
-struct sent {
-	struct mk_jid *user;
-	char *service, *node;
-	enum { IS_WELL, IS_ERROR, IS_OVER } how;
-	bool is_counted;
-};
-
-static void count_answer(struct mk_inst *i, struct mk_store *st, void *data)
-{
-	const struct push_conf *c = mk_inst_conf(i);
-	struct sent *x = data;
-
-	x->is_counted = true;
-	if (x->how != IS_OVER &&
-	    (device_count_error(st, x->user, x->service, x->node, x->how == IS_ERROR) + 1 < c->max_errors ||
-	     x->how == IS_WELL))
-		return;
-	if (device_disable(st, x->user, x->service, x->node) < 0)
-		return;
-	mk_metric_add(i, DISABLED, 1);
-	mk_log(i, MK_INFO, "a device gets no more notifications, as its app server refuses them",
-		"user=%s service=%s", mk_jid_full(x->user), x->service);
-}
-
-static void sent_free(struct sent *x)
-{
-	mk_jid_unref(&x->user);
-	mk_free(x->service);
-	mk_free(x->node);
-	mk_free(x);
-}
-
-static void has_counted(struct mk_inst *i, void *data)
-{
-	struct sent *x = data;
-
-	if (x->is_counted)                     /* else i may be gone                */
-		known_forget(i, x->user);
-	sent_free(x);
-}
-
-/* 7.1. x->how tells whether there were errors before. */
-static void on_answer(struct mk_inst *i, const struct mk_stanza *answer, void *data)
-{
-	struct sent *x = data;
-	bool is_well = answer != NULL && mk_stanza_type(answer) != MK_TYPE_ERROR;
-
-	if (is_well && x->how == IS_WELL) {
-		sent_free(x);
-		return;
-	}
-	if (!is_well)
-		mk_metric_add(i, FAILED, 1);
-	/* A sleeping phone can't enable itself again, so a busy or silent app server must not disable it. */
-	if (answer == NULL || push_is_busy(answer)) {
-		sent_free(x);
-		return;
-	}
-	x->how = is_well ? IS_WELL : push_is_over(answer) ? IS_OVER : IS_ERROR;
-	mk_job(i, count_answer, has_counted, x);
-}
-
-/* ---- a notification ------------------------------------------------------------------------- */
-
-static void summarize(const struct push_conf *c, struct mk_elem *notification, const struct mk_stanza *s,
-	uint32_t count)
-{
-	struct mk_elem *x = mk_form_add(notification, "submit", NS_SUMMARY), *f;
-	const struct mk_jid *from = mk_stanza_from(s);
-	struct mk_str body = c->body ? mk_elem_child_text(mk_stanza_elem(s), "body", NULL) : MK_STR_NONE;
-
-	f = mk_form_add_field(x, "message-count", NULL, NULL, NULL);
-	mk_form_add_value(f, mk_strz(mk_arena_printf(mk_turn_arena(), "%u", count)));
-	if (c->sender && from != NULL) {
-		f = mk_form_add_field(x, "last-message-sender", NULL, NULL, NULL);
-		mk_form_add_value(f, mk_stanza_type(s) == MK_TYPE_GROUPCHAT ? mk_strz(mk_jid_full(from))
-			: mk_jid_bare(from));
-	}
-	if (body.n == 0 && c->text != NULL)
-		body = mk_strz(c->text);
-	if (body.n != 0)
-		mk_form_add_value(mk_form_add_field(x, "last-message-body", NULL, NULL, NULL), body);
-}
-
-/* The notifications for one message. They wait while a job asks the inbox whether the user has muted the
- * conversation. */
-struct batch {
-	struct mk_stanza *message;     /* ref                                   */
-	bool is_wanted;
-	uint32_t n;
-	struct { struct mk_stanza *iq; struct sent *sent; } v[];
-};
-
-static void batch_add(struct mk_inst *i, struct batch *b, const struct device *d, const struct mk_jid *user,
-	uint32_t count)
-{
-	const struct mk_elem *options = mk_form_find(d->enable, NS_OPTIONS);
-	struct mk_elem *pubsub, *e;
-	struct mk_jid *service;
-	struct mk_stanza *iq;
-	struct sent *x;
-
-	if (mk_jid_parsez(d->service, &service) < 0)
-		return;
-	iq = mk_stanza_new(MK_IQ, "set", user, service);
-	pubsub = mk_elem_add(mk_stanza_root(iq), "pubsub", NS_PUBSUB);
-	e = mk_elem_add(pubsub, "publish", NULL);
-	mk_elem_set(e, "node", d->node);
-	e = mk_elem_add(mk_elem_add(e, "item", NULL), "notification", NS);
-	summarize(mk_inst_conf(i), e, b->message, count);
-	if (options != NULL)
-		mk_elem_adopt(mk_elem_add(pubsub, "publish-options", NULL),
-			mk_elem_copy(mk_stanza_arena(iq), options));
-	x = mk_alloc(sizeof *x);
-	*x = (struct sent){ mk_jid_ref(user), mk_strdup(d->service), mk_strdup(d->node),
-		d->errors != 0 ? IS_ERROR : IS_WELL, false };
-	b->v[b->n].iq = iq;
-	b->v[b->n++].sent = x;
-	mk_jid_unref(&service);
-}
-
-static const struct mk_inbox_svc *inbox_of(struct mk_inst *i, struct mk_inst **giver)
-{
-	const struct mk_inbox_svc *svc = mk_service_get(i, "inbox", 1, giver);
-
-	return svc != NULL && svc->size > offsetof(struct mk_inbox_svc, is_muted) ? svc : NULL;
-}
-
-/* If the inbox can't be read, the devices are notified. */
-static void batch_check(struct mk_inst *i, struct mk_store *st, void *data)
-{
-	struct batch *b = data;
-	struct mk_inst *giver;
-	const struct mk_inbox_svc *inbox = inbox_of(i, &giver);
-
-	b->is_wanted = inbox == NULL || inbox->is_muted(giver, st, b->v[0].sent->user, b->message) != 1;
-}
-
-static void batch_end(struct mk_inst *i, void *data)
-{
-	struct batch *b = data;
-
-	for (uint32_t k = 0; k < b->n; k++) {
-		if (b->is_wanted) {
-			mk_metric_add(i, SENT, 1);
-			mk_iq_ask(i, &b->v[k].iq, ANSWER_MS, on_answer, b->v[k].sent);
-		} else {
-			mk_stanza_unref(&b->v[k].iq);
-			sent_free(b->v[k].sent);
-		}
-	}
-	mk_stanza_unref(&b->message);
-	mk_free(b);
-}
-
-static void batch_send(struct mk_inst *i, struct batch *b)
-{
-	struct mk_inst *giver;
-
-	b->is_wanted = b->n == 0 || inbox_of(i, &giver) == NULL;
-	if (b->is_wanted)
-		batch_end(i, b);
-	else
-		mk_job(i, batch_check, batch_end, b);
-}
 
 /* ---- who sees a message ------------------------------------------------------------------------ */
 
@@ -275,16 +94,20 @@ static void seen_free(struct seen *all)
 	mk_free(all->by);
 }
 
-static bool is_seen(struct mk_inst *i, const struct seen *all, const struct device *d)
+static bool is_seen_by(const struct seen *all, const struct device *d)
 {
-	const struct push_conf *c = mk_inst_conf(i);
 	uint32_t k = 0;
 
-	if (c->when == WHEN_ACCOUNT)
-		return all->n != 0;
 	while (k < all->n && !mk_str_eqz(mk_jid_resource(all->by[k]), d->client))
 		k++;
 	return k < all->n;
+}
+
+static bool is_seen(struct mk_inst *i, const struct seen *all, const struct device *d)
+{
+	const struct push_conf *c = mk_inst_conf(i);
+
+	return c->when == WHEN_ACCOUNT ? all->n != 0 : is_seen_by(all, d);
 }
 
 /* What is to be told, and to whom. */
@@ -295,22 +118,69 @@ struct notice {
 	const char *client;            /* NULL: whoever does not see it         */
 	uint32_t count;
 	struct seen seen;
+	enum call_step step;
 };
+
+static bool wants_message(struct mk_inst *i, const struct notice *n, const struct chat *chat,
+	const struct device *d)
+{
+	bool is_room = mk_stanza_type(n->message) == MK_TYPE_GROUPCHAT;
+
+	/* A room sends to each client that is in it, or to the account if none is. */
+	return (n->client != NULL ? strcmp(n->client, d->client) == 0 : !is_seen(i, &n->seen, d)) &&
+	       (!is_room || mk_jid_is_bare(n->to) || mk_str_eqz(mk_jid_resource(n->to), d->client)) &&
+	       push_passes(d->enable, chat, n->message, n->user);
+}
+
+static bool is_connected(const struct mk_jid *user, const struct device *d)
+{
+	const struct mk_entity *e = mk_entity_find(user);
+	const struct mk_session *s = e != NULL ? mk_entity_session(e, mk_strz(d->client)) : NULL;
+
+	return s != NULL && mk_session_stream(s) != NULL && mk_session_is_available(s);
+}
+
+/*
+ * Whether to tell a device that a call has stopped ringing. iOS terminates an app that gets a VoIP
+ * notification without having a call, so such a device is told only if it rings and can't learn it
+ * otherwise. Other devices only connect and fetch the message.
+ */
+static bool wants_call_end(struct mk_inst *i, const struct notice *n, const struct device *d)
+{
+	bool is_known = call_caller(i, n->user, n->message) != NULL;
+	bool rings = call_take_device(i, n->user, n->message, d->node);
+
+	if (n->step == CALL_ANSWERED && mk_str_eqz(mk_jid_resource(mk_stanza_from(n->message)), d->client))
+		return false;
+	if (payload_is_voip(d->enable))
+		return rings && !is_connected(n->user, d);
+	if (payload_is_encrypted(d->enable))   /* it would show a new message       */
+		return false;
+	return is_known ? rings && !is_seen_by(&n->seen, d) : wants_message(i, n, NULL, d);
+}
 
 static void notify(struct mk_inst *i, const struct notice *n, const struct devices *all)
 {
+	const struct push_conf *c = mk_inst_conf(i);
 	const struct chat *chat = chats_find(&all->chats, mk_stanza_from(n->message));
-	bool is_room = mk_stanza_type(n->message) == MK_TYPE_GROUPCHAT;
-	struct batch *b = mk_alloc(sizeof *b + all->n * sizeof b->v[0]);
+	const struct mk_jid *caller = n->step != CALL_NONE ? call_caller(i, n->user, n->message) : NULL;
+	struct payload p = { .message = n->message, .count = n->count, .step = n->step,
+		.caller = caller != NULL ? caller : mk_stanza_from(n->message),
+		.shows_sender = c->sender, .shows_body = c->body, .text = c->text };
+	struct batch *b;
 
-	b->message = mk_stanza_ref(n->message);
+	/* It may have ended while a job read the devices. */
+	if (p.step == CALL_PROPOSED && !call_is_ringing(i, n->user, n->message))
+		p.step = CALL_NONE;
+	b = batch_new(n->message, all->n, p.step != CALL_NONE);
 	for (uint32_t k = 0; k < all->n && mk_account_is_active(n->user); k++) {
 		const struct device *d = &all->v[k];
-		/* A room sends to each client that is in it, or to the account if none is. */
-		if ((n->client != NULL ? strcmp(n->client, d->client) == 0 : !is_seen(i, &n->seen, d)) &&
-		    (!is_room || mk_jid_is_bare(n->to) || mk_str_eqz(mk_jid_resource(n->to), d->client)) &&
-		    push_passes(d->enable, chat, n->message, n->user))
-			batch_add(i, b, d, n->user, n->count);
+		if (p.step == CALL_RETRACTED || p.step == CALL_ANSWERED ? !wants_call_end(i, n, d)
+		    : !wants_message(i, n, chat, d))
+			continue;
+		if (p.step == CALL_PROPOSED)
+			call_note_device(i, n->user, n->message, d->node);
+		batch_add(b, d, n->user, &p);
 	}
 	batch_send(i, b);
 }
@@ -321,6 +191,7 @@ struct reading {
 	struct mk_stanza *message;
 	char *client;
 	uint32_t count;
+	enum call_step step;
 	uint64_t state;                /* known_state                           */
 	struct seen seen;              /* when the message came                 */
 	struct devices *devices;
@@ -338,8 +209,8 @@ static void has_read(struct mk_inst *i, void *data)
 	struct reading *x = data;
 
 	if (x->devices != NULL)
-		notify(i, &(struct notice){ x->user, x->message, x->to, x->client, x->count, x->seen },
-			x->devices);
+		notify(i, &(struct notice){ x->user, x->message, x->to, x->client, x->count, x->seen,
+			x->step }, x->devices);
 	if (x->devices != NULL)
 		known_keep(i, mk_entity_find(x->user), x->user, &x->devices, x->state);
 	devices_free(&x->devices);
@@ -353,35 +224,26 @@ static void has_read(struct mk_inst *i, void *data)
 
 /* client as in struct notice. known: the devices, or NULL: a job reads them. */
 static void tell(struct mk_inst *i, const struct devices *known, const struct mk_jid *to,
-	const struct mk_stanza *message, const char *client, uint32_t count)
+	const struct mk_stanza *message, const char *client, uint32_t count, enum call_step step)
 {
 	struct mk_jid *user = mk_jid_to_bare(to);
 	struct seen seen = who_sees(i, user);
 	struct reading *x;
 
 	if (known != NULL) {
-		notify(i, &(struct notice){ user, message, to, client, count, seen }, known);
+		notify(i, &(struct notice){ user, message, to, client, count, seen, step }, known);
 		seen_free(&seen);
 		mk_jid_unref(&user);
 		return;
 	}
 	x = mk_alloc(sizeof *x);
 	*x = (struct reading){ .user = user, .to = mk_jid_ref(to), .message = mk_stanza_ref(message),
-		.client = client != NULL ? mk_strdup(client) : NULL, .count = count,
+		.client = client != NULL ? mk_strdup(client) : NULL, .count = count, .step = step,
 		.state = known_state(i, user), .seen = seen };
 	mk_job(i, read_devices, has_read, x);
 }
 
 /* ---- messages ------------------------------------------------------------------------------------ */
-
-static void stop_node(struct mk_inst *i, const struct mk_ev_stanza *ev, const char *node)
-{
-	struct sent *x = mk_alloc(sizeof *x);
-
-	*x = (struct sent){ mk_jid_to_bare(ev->to), mk_strdup(mk_jid_full(ev->from)), mk_strdup(node),
-		IS_OVER, false };
-	mk_job(i, count_answer, has_counted, x);
-}
 
 /* Whether s is worth a notification, and was not written by the user. e may be NULL. */
 static bool is_new(const struct mk_entity *e, const struct mk_jid *user, const struct mk_stanza *s)
@@ -393,15 +255,29 @@ static bool is_new(const struct mk_entity *e, const struct mk_jid *user, const s
 	if (mk_stanza_type(s) != MK_TYPE_GROUPCHAT)
 		return true;
 	/* A MUC Light room names the author in the resource. */
-	return mk_claim_writes_to_accounts(from) ? !mk_str_eq(mk_jid_resource(from), mk_jid_bare(user))
-		: !known_was_sent(e, s);
+	return mk_claim_writes_to_accounts(from) && !mk_jid_is_bare(from)
+		? !mk_str_eq(mk_jid_resource(from), mk_jid_bare(user)) : !known_was_sent(e, s);
 }
 
 static enum mk_verdict on_sent(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
+	if (ev->session == NULL)
+		return MK_NEXT;
+	if (mk_stanza_type(ev->stanza) == MK_TYPE_GROUPCHAT) {
+		if (push_is_notable(ev->stanza))
+			known_note_sent(ev->entity, ev->to, ev->stanza);
+	} else if (call_sent(i, ev->from, ev->stanza) == CALL_ANSWERED) {
+		tell(i, known_find(i, ev->entity, ev->from), ev->from, ev->stanza, NULL, 1, CALL_ANSWERED);
+	}
+	return MK_NEXT;
+}
+
+/* A MUC Light room tells its creator, too, that he was added; with the id of his request. */
+static enum mk_verdict on_request(struct mk_inst *i, struct mk_ev_stanza *ev)
+{
 	(void)i;
-	if (mk_stanza_type(ev->stanza) == MK_TYPE_GROUPCHAT && ev->session != NULL &&
-	    push_is_notable(ev->stanza))
+	if (mk_stanza_type(ev->stanza) == MK_TYPE_SET && ev->session != NULL &&
+	    mk_elem_child(mk_stanza_elem(ev->stanza), "query", "urn:xmpp:muclight:0#create") != NULL)
 		known_note_sent(ev->entity, ev->to, ev->stanza);
 	return MK_NEXT;
 }
@@ -429,13 +305,17 @@ static void on_accepted(struct mk_inst *i, const struct mk_ev_stanza *ev)
 {
 	const struct devices *known = known_find(i, ev->entity, ev->to);
 	enum mk_room_notice role;
+	enum call_step step;
 
 	/* Most have no devices. */
-	if ((known != NULL && known->n == 0) || !is_new(ev->entity, ev->to, ev->stanza))
+	if (known != NULL && known->n == 0)
+		return;
+	step = call_received(i, ev->to, ev->stanza);
+	if (step == CALL_NONE && !is_new(ev->entity, ev->to, ev->stanza))
 		return;
 	role = mk_room_notice_of(ev);
 	if (role == MK_ROOM_NOTICE_NONE || is_wanted_notice(i, ev->stanza, role))
-		tell(i, known, ev->to, ev->stanza, NULL, 1);
+		tell(i, known, ev->to, ev->stanza, NULL, 1, step);
 }
 
 /* ---- messages that are meant for this plugin ------------------------------------------------------- */
@@ -455,7 +335,7 @@ static enum mk_verdict wake_member(struct mk_inst *i, const struct mk_ev_stanza 
 	if (!is_known || all->n == 0)
 		return MK_NEXT;
 	if (push_is_notable(ev->stanza))
-		tell(i, all, ev->to, ev->stanza, NULL, 1);
+		tell(i, all, ev->to, ev->stanza, NULL, 1, CALL_NONE);
 	return MK_DROP;
 }
 
@@ -488,7 +368,7 @@ static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 		return MK_NEXT;
 	if (mk_stanza_type(ev->stanza) != MK_TYPE_GROUPCHAT) {
 		if (push_is_stopped(ev->stanza, &node) && !mk_ev_is_redelivery(ev))
-			stop_node(i, ev, node);
+			publish_stop(i, ev->to, ev->from, node);
 		return MK_NEXT;
 	}
 	if (!mk_jid_is_bare(ev->to) || mk_domain_type(ev->from) != NULL ||
@@ -504,7 +384,13 @@ static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 /* ---- lost connections ------------------------------------------------------------------------------ */
 
 /* What went to a client that is gone without having said that it came. */
-struct lost { const struct mk_ev_session *ev; const struct mk_stanza *last; uint32_t n; };
+struct lost {
+	struct mk_inst *inst;
+	const struct mk_ev_session *ev;
+	const struct mk_stanza *call;  /* the proposal of one that still rings  */
+	const struct mk_stanza *last;  /* of n other messages                   */
+	uint32_t n;
+};
 
 static void count_lost(const struct mk_stanza *s, void *arg)
 {
@@ -512,6 +398,10 @@ static void count_lost(const struct mk_stanza *s, void *arg)
 
 	if (mk_stanza_kind(s) != MK_MESSAGE || !is_new(l->ev->entity, mk_session_jid(l->ev->session), s))
 		return;
+	if (call_is_ringing(l->inst, mk_session_jid(l->ev->session), s)) {
+		l->call = s;
+		return;
+	}
 	l->last = s;
 	l->n++;
 }
@@ -521,7 +411,9 @@ static enum mk_verdict on_lost(struct mk_inst *i, struct mk_ev_session *ev)
 	struct mk_inst *giver;
 	const struct mk_sm_svc *sm = mk_service_get(i, "sm", 1, &giver);
 	const struct mk_jid *jid = mk_session_jid(ev->session);
-	struct lost l = { ev, NULL, 0 };
+	struct mk_str resource = mk_jid_resource(jid);
+	struct lost l = { .inst = i, .ev = ev };
+	const char *client;
 
 	if (is_inactive(i, ev->session))       /* it was told of each               */
 		return MK_NEXT;
@@ -529,12 +421,18 @@ static enum mk_verdict on_lost(struct mk_inst *i, struct mk_ev_session *ev)
 	    sm->size < offsetof(struct mk_sm_svc, unacked) + sizeof sm->unacked)
 		return MK_NEXT;
 	sm->unacked(giver, ev->session, count_lost, &l);
-	if (l.n != 0) {
-		struct mk_str resource = mk_jid_resource(jid);
-		tell(i, known_find(i, ev->entity, jid), jid, l.last,
-			mk_arena_strndup(mk_turn_arena(), resource.p, resource.n), l.n);
-	}
+	client = mk_arena_strndup(mk_turn_arena(), resource.p, resource.n);
+	if (l.call != NULL)
+		tell(i, known_find(i, ev->entity, jid), jid, l.call, client, 1, CALL_PROPOSED);
+	if (l.n != 0)
+		tell(i, known_find(i, ev->entity, jid), jid, l.last, client, l.n, CALL_NONE);
 	return MK_NEXT;
+}
+
+static int can_wake(struct mk_inst *i, struct mk_store *st, const struct mk_jid *client)
+{
+	(void)i;
+	return device_exists(st, client);
 }
 
 /* ---- what clients ask for ------------------------------------------------------------------------- */
@@ -542,7 +440,7 @@ static enum mk_verdict on_lost(struct mk_inst *i, struct mk_ev_session *ev)
 static void changed(struct mk_inst *i, struct mk_iq_req *r, int err)
 {
 	if (err == 0) {
-		known_forget(i, mk_iq_to(r));
+		devices_changed(i, mk_iq_to(r));
 		mk_iq_result(r, NULL);
 	}
 }
@@ -589,6 +487,8 @@ static enum mk_verdict on_enable(struct mk_inst *i, struct mk_iq_req *r)
 		return refuse(r, "the form has to be one of publish-options");
 	if (mk_elem_write(a, e).n > ENABLE_MAX || strlen(d->node) > 1023)
 		return refuse(r, "this is too long");
+	if (payload_check(e) != NULL)
+		return refuse(r, payload_check(e));
 	d->client = mk_arena_strndup(a, client.n != 0 ? client.p : "", client.n);
 	d->enable = e;
 	*mk_iq_data(r) = d;
@@ -627,7 +527,7 @@ static void on_said(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk
 	if (m->about == NULL || (known != NULL && known->n == 0) ||
 	    mk_elem_read(mk_turn_arena(), m->bytes, &x) < 0 || mk_stanza_from_elem(x, &s) < 0)
 		return;
-	tell(i, known, m->about, s, NULL, 1);
+	tell(i, known, m->about, s, NULL, 1, CALL_NONE);
 	mk_stanza_unref(&s);
 }
 
@@ -693,12 +593,14 @@ static int start(struct mk_inst *i)
 	static const struct mk_room_notices_svc rooms = { sizeof rooms, wants_notices };
 	static const struct mk_pubsub_watch_svc watch = { sizeof watch, wants, chats_changed };
 	static const struct mk_rights_watcher rights = { sizeof rights, on_rights_changed, on_revoke };
+	static const struct mk_sm_wake_svc wake = { sizeof wake, can_wake };
 	/* Nothing is refused: a device too many replaces the oldest. */
 	static const struct mk_quota quota = { .size = sizeof quota, .name = "devices",
 		.what = "push devices",
 		.count_setting = "max_devices", .table = &device_table };
 	static const char *const features[] = { NS, "tigase:push:filter:muted:0",
-		"tigase:push:filter:groupchat:0" };
+		"tigase:push:filter:groupchat:0", NS_ENCRYPT, "tigase:push:encrypt:aes-128-gcm", NS_JINGLE,
+		NS_PRIORITY };
 	int r;
 
 	for (size_t n = 0; n < sizeof features / sizeof *features; n++)
@@ -707,6 +609,7 @@ static int start(struct mk_inst *i)
 	if ((r = mk_disco_feature(i, MK_DISCO_HOST, NS)) < 0 ||
 	    (r = known_start(i)) < 0 ||
 	    (r = mk_rights_watch(i, &rights)) < 0 ||
+	    (r = calls_start(i)) < 0 ||
 	    (r = mk_quota_add(i, &quota)) < 0 ||
 	    (r = mk_iq_handle(i, &enables)) < 0 ||
 	    (r = mk_iq_handle(i, &disables)) < 0 ||
@@ -714,15 +617,17 @@ static int start(struct mk_inst *i)
 	    (r = mk_cluster_handle(i, "said", 1, on_said)) < 0 ||
 	    (r = mk_service_offer(i, "pubsub-watch", 1, &watch)) < 0 ||
 	    (r = mk_service_offer(i, "room-notices", 1, &rooms)) < 0 ||
+	    (r = mk_service_offer(i, MK_SM_WAKE, 1, &wake)) < 0 ||
 	    (r = mk_on_session_lost(i, MK_PRIO_ROUTED, MK_M_ALL, on_lost)) < 0 ||
 	    (r = mk_on_stanza_in(i, MK_PRIO_LAST + 4, MK_M_MESSAGE | MK_M_SKIPS, on_sent)) < 0 ||
+	    (r = mk_on_stanza_in(i, MK_PRIO_LAST + 4, MK_M_IQ | MK_M_SKIPS, on_request)) < 0 ||
 	    (r = mk_on_stanza_deliver(i, MK_PRIO_COPY - 8, MK_M_MESSAGE | MK_M_SKIPS, on_deliver)) < 0)
 		return r;
 	return mk_on_message_accepted_skips(i, MK_PRIO_COPY + 50, on_accepted);
 }
 
 static const struct mk_table *const tables[] = { &device_table, NULL };
-static const char *const gives[] = { "svc:pubsub-watch/1", "svc:room-notices/1", NULL };
+static const char *const gives[] = { "svc:pubsub-watch/1", "svc:room-notices/1", "svc:sm-wake/1", NULL };
 static const char *const needs[] = { "?svc:csi/1", "?svc:inbox/1", "?svc:pubsub/1", "?svc:sm/1", NULL };
 
 MK_PLUGIN(push, "push", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0", .license = "BSD-2-Clause",

@@ -57,6 +57,13 @@ class World:
         c.ping()
         return c
 
+    def light_room(self, owner, phone):
+        """A MUC Light room. The phone's notification of being added has come."""
+        room = self.light.room(owner, phone)
+        while self.app.published().get("from") != phone.bare:
+            pass
+        return room
+
     def observed(self, user, pushes=0):
         """What each observer has of the messages to user: the texts, sorted. It waits for that many
         notifications, and for the notification and the event of one more message."""
@@ -188,7 +195,7 @@ def test_a_chat_message_is_observed_once(w):
 
 def test_muc_light_messages_reach_a_member_with_a_device(w):
     alice, bob = w.person(), w.phone()
-    room = w.light.room(alice, bob)
+    room = w.light_room(alice, bob)
     for who, words in (bob, "own"), (alice, "new"):
         room.say(who, words)
         bob.until(lambda e: text(e, "body") == words)
@@ -271,7 +278,7 @@ def test_a_blocked_room_or_occupant_does_not_reach_an_absent_member(w, blocked):
 
 def test_a_blocked_light_room_reaches_nothing(w):
     alice, bob = w.person(), w.phone()
-    room = w.light.room(alice, bob)
+    room = w.light_room(alice, bob)
     block(bob, room.jid)
     room.say(alice, "rude")
     alice.until(lambda e: text(e, "body") == "rude")
@@ -418,7 +425,7 @@ def test_history_and_own_messages_wake_no_phone(w):
 @pytest.mark.parametrize("kind", ["chat", "muc", "light"])
 def test_a_muted_conversation_wakes_no_phone(w, kind):
     alice, bob = w.muc.owner, w.phone()
-    to = bob.bare if kind == "chat" else (room_of(w, bob) if kind == "muc" else w.light.room(alice, bob)).jid
+    to = bob.bare if kind == "chat" else (room_of(w, bob) if kind == "muc" else w.light_room(alice, bob)).jid
 
     def pushed(words, expected):
         alice.message(to, words, "chat" if kind == "chat" else "groupchat")

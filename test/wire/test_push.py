@@ -223,6 +223,8 @@ def test_a_connection_that_breaks(s, sm, app, romeo):
 @pytest.mark.parametrize("inner,is_told", [
     ("<body>a</body>", True), ("<propose xmlns='urn:xmpp:jingle-message:0' id='1'/>", True),
     ("<encrypted xmlns='eu.siacs.conversations.axolotl'/><store xmlns='urn:xmpp:hints'/>", True),
+    ("<openpgp xmlns='urn:xmpp:openpgp:0'>YQ==</openpgp>", True),
+    ("<x xmlns='jabber:x:conference' jid='coven@chat.shakespeare.lit'/>", True),
     ("<body>a</body><no-store xmlns='urn:xmpp:hints'/>", False),
     ("<composing xmlns='http://jabber.org/protocol/chatstates'/>", False),
     ("<received xmlns='urn:xmpp:receipts' id='1'/>", False)])
@@ -275,6 +277,46 @@ def test_rooms(s, app, romeo, connect, enter):
         app.published()
     romeo.until(lambda e: text(e, "body") == "b")
     romeo.settle(c.bare)
+    app.has_nothing(romeo)
+
+
+def test_an_invitation_through_a_room(app, phone, romeo, enter):
+    user, room = phone(), "%s@conference.meerkat.test" % romeo.account.user
+    enter(room, (romeo, "romeo"))
+    romeo.send("<message to='%s'><x xmlns='http://jabber.org/protocol/muc#user'><invite to='%s'/></x>"
+               "</message>" % (room, user.jid))
+    assert app.published().get("from") == user.jid
+
+
+@pytest.mark.parametrize("is_named", [True, False])
+def test_being_added_to_a_light_room(app, phone, romeo, is_named):
+    """The new member is notified; the creator's phone and the other members are not."""
+    first, second = phone(), phone()
+    phone(account=romeo.account)
+    member = "<user affiliation='member'>%s</user>"
+    a = romeo.iq("set", "<query xmlns='urn:xmpp:muclight:0#create'><occupants>%s</occupants></query>" % (
+        member % first.jid), to=(romeo.account.user + "@" if is_named else "") + "muclight.meerkat.test")
+    assert app.published().get("from") == first.jid
+    room = a.get("from") if is_named else romeo.until(lambda e: e.get("type") == "groupchat").get("from")
+    romeo.iq("set", "<query xmlns='urn:xmpp:muclight:0#affiliations'>%s</query>" % (member % second.jid),
+             to=room)
+    assert app.published().get("from") == second.jid
+    romeo.settle(first.jid)
+    app.has_nothing(romeo)
+
+
+def test_many_own_words_from_another_client(s, app, romeo, connect, enter):
+    user = s.account()
+    c, desk = (connect(user, server=s, presence="") for _ in range(2))
+    room = "%s@conference.meerkat.test" % user.user
+    enable(c)
+    enter(room, (desk, "Juliet"), (c, "Juliet"))
+    c.send("<inactive xmlns='urn:xmpp:csi:0'/>")
+    c.ping()
+    desk.send("".join("<message to='%s' type='groupchat' id='%d'><body>%d</body></message>" % (room, k, k)
+                      for k in range(40)))
+    c.until(lambda e: text(e, "body") == "39")
+    romeo.settle(user.jid)
     app.has_nothing(romeo)
 
 
@@ -384,7 +426,7 @@ def test_an_error_ends_it(s, app, phone, romeo):
 
 
 def test_errors_that_pass(connect):
-    """Several in a row end it, but not those of type wait; a success in between begins the count anew."""
+    """Several in a row end it, but not temporary ones; a success in between begins the count anew."""
     s = with_push(max_errors=2)
     try:
         app, romeo = start_app(s), connect(s.account(), server=s, presence="")
@@ -399,12 +441,15 @@ def test_errors_that_pass(connect):
             while [d["errors"] for d in s.ctl_json("push", "list", c.bare)] != errors:
                 assert time.monotonic() < deadline
                 time.sleep(0.05)
-        for _ in range(3):
-            tell([0], "wait", "resource-constraint")
-        tell([1], "cancel", "service-unavailable")
+        tell([0], "wait", "item-not-found")
+        # bad-request is what Monal's app server says when Apple's service fails.
+        for condition in ("service-unavailable", "remote-server-not-found", "remote-server-timeout",
+                          "internal-server-error", "recipient-unavailable", "bad-request"):
+            tell([0], "cancel", condition)
+        tell([1], "cancel", "policy-violation")
         tell([0])
-        tell([1], "cancel", "service-unavailable")
-        tell([], "cancel", "remote-server-timeout")
+        tell([1], "cancel", "undefined-condition")
+        tell([], "cancel", "policy-violation")
         romeo.message(c.bare, "b")
         romeo.settle(c.bare)
         app.has_nothing(romeo)

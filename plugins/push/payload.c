@@ -1,0 +1,227 @@
+/*
+ * push/payload.c - see payload.h. On a worker.
+ */
+#include "payload.h"
+
+#include <gnutls/crypto.h>
+#include <gnutls/gnutls.h>
+#include <meerkat/json.h>
+
+#include "notice.h"
+
+#define NS_SUMMARY "urn:xmpp:push:summary"
+#define CALL_TEXT  "Incoming call"
+#define KEY_BYTES  16
+#define IV_BYTES   12
+#define TAG_BYTES  16
+#define SIZE_USUAL 3000                /* in base64; APNs and FCM take 4096 in all */
+
+static bool is_call_end(const struct payload *p)
+{
+	return p->step == CALL_RETRACTED || p->step == CALL_ANSWERED;
+}
+
+/* ---- XEP-0357 7 ------------------------------------------------------------------------------ */
+
+/* App servers, such as that of Conversations, send a notification with high priority only if it has a body.
+ * So a call always has one, and its end has none. */
+static struct mk_str summary_body(const struct payload *p)
+{
+	struct mk_str body = p->shows_body ? mk_elem_child_text(mk_stanza_elem(p->message), "body", NULL)
+		: MK_STR_NONE;
+
+	if (is_call_end(p))
+		return MK_STR_NONE;
+	if (body.n == 0)
+		body = mk_strz(p->text);
+	return p->step == CALL_PROPOSED && (p->shows_body || body.n == 0) ? MK_STR(CALL_TEXT) : body;
+}
+
+static void write_summary(struct mk_elem *notification, const struct payload *p)
+{
+	struct mk_elem *x = mk_form_add(notification, "submit", NS_SUMMARY), *f;
+	const struct mk_jid *from = p->step != CALL_NONE ? p->caller : mk_stanza_from(p->message);
+	struct mk_str body = summary_body(p);
+
+	f = mk_form_add_field(x, "message-count", NULL, NULL, NULL);
+	mk_form_add_value(f, mk_strz(mk_arena_printf(mk_turn_arena(), "%u", p->count)));
+	if (p->shows_sender && from != NULL) {
+		f = mk_form_add_field(x, "last-message-sender", NULL, NULL, NULL);
+		mk_form_add_value(f, mk_stanza_type(p->message) == MK_TYPE_GROUPCHAT
+			? mk_strz(mk_jid_full(from)) : mk_jid_bare(from));
+	}
+	if (body.n != 0)
+		mk_form_add_value(mk_form_add_field(x, "last-message-body", NULL, NULL, NULL), body);
+}
+
+/* ---- what the device has asked for ---------------------------------------------------------------- */
+
+static bool read_key(const struct mk_elem *enable, uint8_t key[KEY_BYTES])
+{
+	const struct mk_elem *e = mk_elem_child(enable, "encrypt", NS_ENCRYPT);
+	struct mk_str text = e != NULL ? mk_elem_text(e) : MK_STR_NONE;
+	uint8_t bytes[128];
+
+	if (text.n == 0 || text.n > sizeof bytes || !mk_streq(mk_elem_attr(e, "alg"), "aes-128-gcm") ||
+	    mk_base64_decode_lines(bytes, text.p, text.n) != KEY_BYTES)
+		return false;
+	memcpy(key, bytes, KEY_BYTES);
+	return true;
+}
+
+bool payload_is_encrypted(const struct mk_elem *enable)
+{
+	uint8_t key[KEY_BYTES];
+
+	return read_key(enable, key);
+}
+
+bool payload_is_voip(const struct mk_elem *enable)
+{
+	return mk_elem_child(enable, "jingle", NS_JINGLE) != NULL;
+}
+
+const char *payload_check(const struct mk_elem *enable)
+{
+	return mk_elem_child(enable, "encrypt", NS_ENCRYPT) == NULL || payload_is_encrypted(enable) ? NULL
+		: "encryption needs the algorithm aes-128-gcm and a key of 16 bytes in base64";
+}
+
+/* The size of JSON that fits the device's max-size after encryption. */
+static size_t plain_limit(const struct mk_elem *enable)
+{
+	const char *text = mk_elem_attr(mk_elem_child(enable, "encrypt", NS_ENCRYPT), "max-size");
+	int64_t size;
+
+	if (text == NULL || mk_parse_int(mk_strz(text), 64, INT32_MAX, &size) < 0 || size > SIZE_USUAL)
+		size = SIZE_USUAL;
+	return (size_t)size / 4 * 3 - TAG_BYTES;
+}
+
+/* ---- encrypted JSON ------------------------------------------------------------------------------- */
+
+static void put_text(struct mk_json *o, const char *key, struct mk_str text)
+{
+	mk_json_put(o, key, mk_json_new_text(text));
+}
+
+/* Siskin rings if there is a list of media, and otherwise ends the call of that sender and id. */
+static void describe_call(struct mk_json *o, const struct payload *p)
+{
+	const struct mk_elem *call = call_element(p->message);
+	struct mk_json *media;
+
+	put_text(o, "type", MK_STR("call"));
+	put_text(o, "sender", mk_strz(mk_jid_full(p->caller)));
+	put_text(o, "sid", mk_strz(mk_elem_attr(call, "id")));
+	if (p->step != CALL_PROPOSED)
+		return;
+	media = mk_json_array();
+	for (const struct mk_elem *e = mk_elem_first(call); e != NULL && mk_json_count(media) < 2;
+	     e = mk_elem_next(e))
+		if (call_medium(e) != NULL)
+			put_text(media, NULL, mk_strz(call_medium(e)));
+	mk_json_put(o, "media", media);
+}
+
+/* Returns the text to show. The body of an encrypted message only says that it can't be read. */
+static struct mk_str describe_message(struct mk_json *o, const struct payload *p)
+{
+	const struct mk_jid *from = mk_stanza_from(p->message);
+	const struct mk_elem *e = mk_stanza_elem(p->message);
+	bool is_room = mk_stanza_type(p->message) == MK_TYPE_GROUPCHAT;
+	struct mk_str body = push_is_encrypted(e) ? MK_STR_NONE : mk_elem_child_text(e, "body", NULL);
+
+	put_text(o, "type", mk_strz(is_room ? "groupchat" : "chat"));
+	put_text(o, "sender", mk_jid_bare(from));
+	if (is_room && !mk_jid_is_bare(from))
+		put_text(o, "nickname", mk_jid_resource(from));
+	if (body.n != 0)
+		return body;
+	return mk_strz(p->step == CALL_PROPOSED ? CALL_TEXT : p->text);
+}
+
+/* A text that does not fit is shortened, at a character boundary. */
+static struct mk_str describe(const struct payload *p, bool is_call, size_t limit)
+{
+	struct mk_json *o = mk_json_object();
+	struct mk_str text = MK_STR_NONE, json;
+	size_t n;
+
+	mk_json_put(o, "unread", mk_json_new_int(p->count));
+	if (is_call)
+		describe_call(o, p);
+	else
+		text = describe_message(o, p);
+	for (n = text.n < limit ? text.n : limit;; n -= n / 8 + 1) {
+		while (n != 0 && n < text.n && ((unsigned char)text.p[n] & 0xc0) == 0x80)
+			n--;
+		if (text.n != 0)
+			put_text(o, "message", (struct mk_str){ text.p, n });
+		json = mk_json_write(mk_turn_arena(), o);
+		if (json.n <= limit || n == 0)
+			break;
+	}
+	mk_json_free(&o);
+	return json;
+}
+
+static struct mk_str base64(const void *p, size_t n)
+{
+	char *out = mk_arena_alloc(mk_turn_arena(), 4 * ((n + 2) / 3) + 1);
+
+	mk_base64_encode(out, p, n);
+	return mk_strz(out);
+}
+
+static bool write_encrypted(struct mk_elem *notification, const struct mk_elem *enable,
+	const struct payload *p, bool is_call)
+{
+	uint8_t key[KEY_BYTES], iv[IV_BYTES], *sealed;
+	gnutls_aead_cipher_hd_t cipher;
+	struct mk_str json;
+	struct mk_elem *e;
+	size_t n;
+	int r;
+
+	if (!read_key(enable, key) ||
+	    gnutls_aead_cipher_init(&cipher, GNUTLS_CIPHER_AES_128_GCM, &(gnutls_datum_t){ key, sizeof key }) < 0)
+		return false;
+	json = describe(p, is_call, plain_limit(enable));
+	n = json.n + TAG_BYTES;
+	sealed = mk_arena_alloc(mk_turn_arena(), n);
+	mk_random(iv, sizeof iv);
+	r = gnutls_aead_cipher_encrypt(cipher, iv, sizeof iv, NULL, 0, TAG_BYTES, json.p, json.n, sealed, &n);
+	gnutls_aead_cipher_deinit(cipher);
+	if (r < 0)
+		return false;
+	e = mk_elem_add_text(notification, "encrypted", NS_ENCRYPT, base64(sealed, n));
+	mk_elem_set_str(e, "iv", base64(iv, sizeof iv));
+	if (is_call)                           /* the app server sends it by PushKit */
+		mk_elem_set(e, "type", "voip");
+	return true;
+}
+
+static void write_jingle(struct mk_elem *notification, const struct payload *p)
+{
+	const struct mk_elem *call = call_element(p->message);
+	struct mk_elem *jingle = mk_elem_add(notification, "jingle", NS_JINGLE);
+
+	mk_elem_set(jingle, "action", mk_elem_name(call));
+	mk_elem_set(jingle, "sid", mk_elem_attr(call, "id"));
+	for (const struct mk_elem *e = mk_elem_first(call); e != NULL; e = mk_elem_next(e))
+		if (call_medium(e) != NULL)
+			mk_elem_add_text(jingle, "media", NULL, mk_strz(call_medium(e)));
+}
+
+void payload_write(struct mk_elem *notification, const struct mk_elem *enable, const struct payload *p)
+{
+	bool is_call = p->step != CALL_NONE && payload_is_voip(enable);
+
+	if (!write_encrypted(notification, enable, p, is_call))
+		write_summary(notification, p);
+	if (is_call)
+		write_jingle(notification, p);
+	if (mk_elem_child(enable, "priority", NS_PRIORITY) != NULL)
+		mk_elem_add_text(notification, "priority", NS_PRIORITY, MK_STR("high"));
+}

@@ -1,0 +1,192 @@
+/*
+ * push/publish.c - see publish.h
+ */
+#include "publish.h"
+
+#include <meerkat/svc/inbox.h>
+#include <meerkat/svc/sm.h>
+
+#include "known.h"
+#include "notice.h"
+
+#define NS_PUBSUB  "http://jabber.org/protocol/pubsub"
+#define ANSWER_MS  60000
+
+/* ---- answers of app servers -------------------------------------------------------------- */
+
+struct sent {
+	struct mk_jid *user;
+	char *service, *node;
+	enum { IS_WELL, IS_ERROR, IS_OVER } how;
+	bool is_counted;
+};
+
+static void count_answer(struct mk_inst *i, struct mk_store *st, void *data)
+{
+	const struct push_conf *c = mk_inst_conf(i);
+	struct sent *x = data;
+
+	x->is_counted = true;
+	if (x->how != IS_OVER &&
+	    (device_count_error(st, x->user, x->service, x->node, x->how == IS_ERROR) + 1 < c->max_errors ||
+	     x->how == IS_WELL))
+		return;
+	if (device_disable(st, x->user, x->service, x->node) < 0)
+		return;
+	mk_metric_add(i, DISABLED, 1);
+	mk_log(i, MK_INFO, "a device gets no more notifications, as its app server refuses them",
+		"user=%s service=%s", mk_jid_full(x->user), x->service);
+}
+
+static void sent_free(struct sent *x)
+{
+	mk_jid_unref(&x->user);
+	mk_free(x->service);
+	mk_free(x->node);
+	mk_free(x);
+}
+
+void devices_changed(struct mk_inst *i, const struct mk_jid *user)
+{
+	struct mk_inst *giver;
+	const struct mk_sm_svc *sm = mk_service_get(i, "sm", 1, &giver);
+	struct mk_entity *e = mk_entity_find(user);
+
+	known_forget(i, user);
+	if (e != NULL && sm != NULL && sm->size > offsetof(struct mk_sm_svc, review) && sm->review != NULL)
+		sm->review(giver, e);
+}
+
+static void has_counted(struct mk_inst *i, void *data)
+{
+	struct sent *x = data;
+
+	if (x->is_counted)                     /* else i may be gone                */
+		devices_changed(i, x->user);
+	sent_free(x);
+}
+
+/* 7.1. x->how tells whether there were errors before. */
+static void on_answer(struct mk_inst *i, const struct mk_stanza *answer, void *data)
+{
+	struct sent *x = data;
+	bool is_well = answer != NULL && mk_stanza_type(answer) != MK_TYPE_ERROR;
+
+	if (is_well && x->how == IS_WELL) {
+		sent_free(x);
+		return;
+	}
+	if (!is_well)
+		mk_metric_add(i, FAILED, 1);
+	/* A sleeping phone can't enable itself again, so an outage must not disable it. */
+	if (answer == NULL || push_is_temporary(answer)) {
+		sent_free(x);
+		return;
+	}
+	x->how = is_well ? IS_WELL : push_is_over(answer) ? IS_OVER : IS_ERROR;
+	mk_job(i, count_answer, has_counted, x);
+}
+
+void publish_stop(struct mk_inst *i, const struct mk_jid *user, const struct mk_jid *service,
+	const char *node)
+{
+	struct sent *x = mk_alloc(sizeof *x);
+
+	*x = (struct sent){ mk_jid_to_bare(user), mk_strdup(mk_jid_full(service)), mk_strdup(node),
+		IS_OVER, false };
+	mk_job(i, count_answer, has_counted, x);
+}
+
+/* ---- a notification ------------------------------------------------------------------------- */
+
+/* The notifications for one message. They wait while a job asks the inbox whether the user has muted the
+ * conversation. */
+struct batch {
+	struct mk_stanza *message;     /* ref                                   */
+	bool is_wanted;
+	bool is_call;                  /* it rings in a muted conversation, too */
+	uint32_t n;
+	struct { struct mk_stanza *iq; struct sent *sent; } v[];
+};
+
+struct batch *batch_new(const struct mk_stanza *message, uint32_t devices, bool is_call)
+{
+	struct batch *b = mk_alloc(sizeof *b + devices * sizeof b->v[0]);
+
+	b->message = mk_stanza_ref(message);
+	b->is_call = is_call;
+	return b;
+}
+
+void batch_add(struct batch *b, const struct device *d, const struct mk_jid *user,
+	const struct payload *payload)
+{
+	const struct mk_elem *options = mk_form_find(d->enable, NS_OPTIONS);
+	struct mk_elem *pubsub, *e;
+	struct mk_jid *service;
+	struct mk_stanza *iq;
+	struct sent *x;
+
+	if (mk_jid_parsez(d->service, &service) < 0)
+		return;
+	iq = mk_stanza_new(MK_IQ, "set", user, service);
+	pubsub = mk_elem_add(mk_stanza_root(iq), "pubsub", NS_PUBSUB);
+	e = mk_elem_add(pubsub, "publish", NULL);
+	mk_elem_set(e, "node", d->node);
+	e = mk_elem_add(mk_elem_add(e, "item", NULL), "notification", NS);
+	payload_write(e, d->enable, payload);
+	if (options != NULL)
+		mk_elem_adopt(mk_elem_add(pubsub, "publish-options", NULL),
+			mk_elem_copy(mk_stanza_arena(iq), options));
+	x = mk_alloc(sizeof *x);
+	*x = (struct sent){ mk_jid_ref(user), mk_strdup(d->service), mk_strdup(d->node),
+		d->errors != 0 ? IS_ERROR : IS_WELL, false };
+	b->v[b->n].iq = iq;
+	b->v[b->n++].sent = x;
+	mk_jid_unref(&service);
+}
+
+static const struct mk_inbox_svc *inbox_of(struct mk_inst *i, struct mk_inst **giver)
+{
+	const struct mk_inbox_svc *svc = mk_service_get(i, "inbox", 1, giver);
+
+	return svc != NULL && svc->size > offsetof(struct mk_inbox_svc, is_muted) ? svc : NULL;
+}
+
+/* If the inbox can't be read, the devices are notified. */
+static void batch_check(struct mk_inst *i, struct mk_store *st, void *data)
+{
+	struct batch *b = data;
+	struct mk_inst *giver;
+	const struct mk_inbox_svc *inbox = inbox_of(i, &giver);
+
+	b->is_wanted = inbox == NULL || inbox->is_muted(giver, st, b->v[0].sent->user, b->message) != 1;
+}
+
+static void batch_end(struct mk_inst *i, void *data)
+{
+	struct batch *b = data;
+
+	for (uint32_t k = 0; k < b->n; k++) {
+		if (b->is_wanted) {
+			mk_metric_add(i, SENT, 1);
+			mk_iq_ask(i, &b->v[k].iq, ANSWER_MS, on_answer, b->v[k].sent);
+		} else {
+			mk_stanza_unref(&b->v[k].iq);
+			sent_free(b->v[k].sent);
+		}
+	}
+	mk_stanza_unref(&b->message);
+	mk_free(b);
+}
+
+void batch_send(struct mk_inst *i, struct batch *b)
+{
+	struct mk_inst *giver;
+
+	b->is_wanted = b->n == 0 || b->is_call || inbox_of(i, &giver) == NULL;
+	if (b->is_wanted)
+		batch_end(i, b);
+	else
+		mk_job(i, batch_check, batch_end, b);
+}

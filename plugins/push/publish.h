@@ -1,0 +1,37 @@
+/*
+ * push/publish.h - sends notifications to app servers, and disables the devices that they refuse
+ *
+ * All functions run at the account's home.
+ */
+#ifndef PUSH_PUBLISH_H
+#define PUSH_PUBLISH_H
+
+#include "payload.h"
+
+#define NS         "urn:xmpp:push:0"
+#define NS_OPTIONS "http://jabber.org/protocol/pubsub#publish-options"
+
+struct push_conf {
+	int when;
+	bool inactive, rooms, sender, body;
+	const char *text;
+	int64_t max_devices, max_errors;
+};
+enum { WHEN_DEVICE, WHEN_ACCOUNT };
+enum { SENT, FAILED, DISABLED };
+
+/* The notifications for one message, to at most so many devices. */
+struct batch;
+struct batch *batch_new(const struct mk_stanza *message, uint32_t devices, bool is_call);
+void batch_add(struct batch *b, const struct device *d, const struct mk_jid *user,
+	const struct payload *payload);
+/* Publishes them, unless the user has muted the conversation in the inbox. Takes b. */
+void batch_send(struct mk_inst *i, struct batch *b);
+
+/* The service has said that it takes no more notifications for that node (XEP-0357 8). */
+void publish_stop(struct mk_inst *i, const struct mk_jid *user, const struct mk_jid *service,
+	const char *node);
+/* The user's devices have changed in storage. Hibernating sessions that have none any more end. */
+void devices_changed(struct mk_inst *i, const struct mk_jid *user);
+
+#endif
