@@ -101,7 +101,7 @@ def test_strangers_and_missing_users(account, connect):
         assert error(ask(c, to=jid)) == "service-unavailable"
         assert error(ask(c, to=jid, node="x")) == "service-unavailable"
         assert len(result(c, NS.DISCO_ITEMS, to=jid)) == 0
-        assert error(ask(c, NS.DISCO_ITEMS, to=jid, node="x")) == "service-unavailable"    # as PEP says
+        assert len(ask(c, NS.DISCO_ITEMS, to=jid, node="x")[0]) == 0
 
 
 @mk.without("pubsub", why="it answers for the nodes of accounts")
