@@ -42,7 +42,7 @@ def one_id(story):
         sightings = story.seen.sightings[m.text]
         for archive in {s.by for s in sightings}:
             ids = {s.id: s.where for s in sightings if s.by == archive and s.id}
-            if len(ids) > 1:
+            if len(ids) > 1 and not m.may_be_resent:
                 yield Failure("two ids", "%s has %s at %s" % (describe(m), ids, archive))
         live = [s.device for s in sightings if s.where == "live"]
         if len(live) != len(set(live)) and not m.may_repeat:

@@ -1,6 +1,8 @@
 """The server under test and what surrounds it. Only this module knows how many processes there are."""
 
 import atexit
+import concurrent.futures
+import contextlib
 import functools
 import json
 import os
@@ -16,7 +18,7 @@ from mk.client import TIMEOUT
 from mk.hook import Hook
 from mk.server import DOMAIN, OTHER
 
-from .cast import ADDRESS, MEMBERS, PERSISTENT
+from .cast import ACCOUNTS, ADDRESS, MEMBERS, PERSISTENT, owner
 from .failure import Failure
 
 SECRET = "secret"
@@ -37,35 +39,50 @@ PLUGINS = {
 def certificate():
     folder = tempfile.mkdtemp(prefix="mk-model-")
     atexit.register(shutil.rmtree, folder, ignore_errors=True)
-    return certs.make(folder, DOMAIN, OTHER)
+    return certs.make(folder, DOMAIN, OTHER, "*." + DOMAIN, "*." + OTHER)
+
+
+def plugins_of(server):
+    return server.config["host_types"]["people"]["plugins"]
 
 
 class OneServer:
-    """plugins: {name: settings} that replace the usual ones; None leaves a plugin out."""
+    """plugins: {name: settings} that replace the usual ones; None leaves a plugin out.
 
-    scope = "server"             # which entries of known_faults.py apply
+    Methods with the argument `domain` act on the server of that domain; with None, on all servers."""
+
+    DOMAINS = [(DOMAIN, OTHER)]  # of each server
 
     def __init__(self, storage, plugins):
+        self.sink, self.proxy, self.servers = Hook(), None, {}
+        for domains in self.DOMAINS:
+            self.servers.update(dict.fromkeys(domains, self._configure(domains, storage, plugins)))
+
+    def _configure(self, domains, storage, plugins):
         folder = tempfile.mkdtemp(prefix="mk-")
         shutil.copytree(certificate(), os.path.join(folder, "certs"))
-        self.server = mk.Server(folder=folder)
-        self.server.own_folder = True
-        self.sink, self.proxy = Hook(), None
-        component.listen(self.server)
+        server = mk.Server(folder=folder)
+        server.own_folder = True
+        component.listen(server)
         wanted = {**mk.plugins.defaults(first=True), **PLUGINS, "events": {"url": self.sink.url}, **plugins}
-        config = self.server.config
+        config = server.config
         config["host_types"] = {"people": {
             "auth": ["internal"], "plugins": {k: v for k, v in wanted.items() if v is not None}}}
-        config["domains"] = {d: config["domains"][d] for d in (DOMAIN, OTHER)}
+        config["domains"] = {d: config["domains"][d] for d in domains}
         config["storage"] = {"default": storage, "journal": {"segment": "1MB"}}
         if storage != "sqlite":
             db = database.shared(storage)
             self.proxy = database.Proxy(db)
             config["storage"]["backends"] = {
                 storage: db.settings_for(os.path.basename(folder), host=self.proxy.host)}
+        return server
+
+    def nodes(self, domain=None):
+        return [self.servers[domain]] if domain else list(dict.fromkeys(self.servers.values()))
 
     def start(self):
-        self.server.start()
+        for server in self.nodes():
+            server.start()
         self.ctl("account register", jid="host@" + DOMAIN, password=SECRET)
         self.ctl("muc create", room=ADDRESS[PERSISTENT], owner="host@" + DOMAIN)
 
@@ -73,45 +90,58 @@ class OneServer:
         for name in MEMBERS:
             self.ctl("muc affiliation", room=ADDRESS[PERSISTENT], jid=ADDRESS[name], affiliation="member")
 
-    def node_for(self, name):
-        """The mk.Server to which a device or the push service connects next."""
-        return self.server
+    def node_for(self, device):
+        """The mk.Server to which a device connects next."""
+        return self.servers[ACCOUNTS[owner(device)]]
 
-    def request(self, command, **args):
+    def addresses_at(self, server):
+        """The accounts and rooms of a server."""
+        return [a for name, a in ADDRESS.items() if self.servers[ACCOUNTS.get(name, DOMAIN)] is server]
+
+    def fence_links(self):
+        """Returns when what the servers have sent to each other has arrived."""
+
+    def request(self, command, domain=DOMAIN, **args):
         """Speaks meerkatctl's protocol, which saves a process for each command."""
         with socket.socket(socket.AF_UNIX) as s:
             s.settimeout(2 * TIMEOUT)
-            s.connect(self.server.path("ctl"))
+            s.connect(self.servers[domain].path("ctl"))
             s.sendall(json.dumps({"command": command, "args": args}).encode() + b"\n")
             with s.makefile() as f:
                 return json.loads(f.readline() or '{"ok": false, "error": "no answer"}')
 
-    def ctl(self, command, **args):
-        answer = self.request(command, **args)
+    def ctl(self, command, domain=DOMAIN, **args):
+        answer = self.request(command, domain, **args)
         if not answer["ok"]:
             raise Failure("command", "%s %s: %s" % (command, args, answer["error"]))
         return answer.get("rows", [])
 
-    def reload(self):
+    def reload(self, domain):
         """With a changed setting that no story depends on, so that a plugin is reconfigured."""
-        sm = self.server.config["host_types"]["people"]["plugins"]["sm"]
-        self.server.config["host_types"]["people"]["plugins"]["sm"] = dict(
-            sm, request_every=13 - sm.get("request_every", 10))
-        self.server.write_config()
-        self.ctl("reload")
+        for server in self.nodes(domain):
+            sm = plugins_of(server)["sm"]
+            plugins_of(server)["sm"] = dict(sm, request_every=13 - sm.get("request_every", 10))
+            server.write_config()
+            self.ctl("reload", next(iter(server.config["domains"])))
 
-    def upgrade(self):
-        self.ctl("upgrade")
+    def upgrade(self, domain):
+        """Several servers do it at the same time."""
+        domains = [next(iter(server.config["domains"])) for server in self.nodes(domain)]
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            list(pool.map(functools.partial(self.ctl, "upgrade"), domains))
 
-    def restart(self):
-        self.server.restart()
+    def restart(self, domain):
+        for server in self.nodes(domain):
+            server.restart()
 
     def kill(self):
         """kill -9, and a new start."""
-        self.server.kill()
+        for server in self.nodes():
+            server.kill()
         if self.proxy:
             self.proxy.refuse = False
-        self.server.start()
+        for server in self.nodes():
+            server.start()
 
     def database_away(self):
         self.proxy.refuse = True
@@ -130,7 +160,9 @@ class OneServer:
         try:
             if self.proxy:
                 self.proxy.refuse = False
-            self.server.close()
+            with contextlib.ExitStack() as stack:
+                for server in self.nodes():
+                    stack.callback(server.close)
         finally:
             self.sink.socket.shutdown(socket.SHUT_RDWR)      # ends the poll that shutdown() waits for
             self.sink.shutdown()

@@ -1,7 +1,7 @@
 """Faults of the server that are known and not fixed yet. The generator leaves out the steps that meet them.
 
 Each entry is a function of the model before the step, the step's name and its arguments. It returns whether
-the step would meet the fault. Its scope is "server" (a single server has the fault) or "cluster".
+the step would meet the fault. Its scope is "server" (a single server has the fault) or "federation".
 Whoever fixes a fault deletes its entry. `--meet NAME` runs seeds without an entry.
 """
 
@@ -17,6 +17,6 @@ def fault(scope):
     return add
 
 
-def of(scope):
-    """A cluster has the faults of a single server, too."""
-    return [f for f in FAULTS if f.scope in ("server", scope)]
+def of(federated):
+    """Federated servers have the faults of a single server, too."""
+    return [f for f in FAULTS if federated or f.scope == "server"]

@@ -7,6 +7,8 @@ no sense in the current state. The generator and the shrinker rely on that.
 import collections
 from dataclasses import dataclass, field
 
+from mk.server import DOMAIN
+
 from .cast import ACCOUNTS, LIGHT_ROOMS, MEMBERS, MUC_ROOMS, PERSISTENT, devices_of, owner
 
 
@@ -37,6 +39,7 @@ class Message:
     may_bounce: bool = False
     may_vanish: bool = False     # it may have bounced to a session that ended before it read the error
     may_repeat: bool = False     # a session ended without acknowledging it, or the server crashed
+    may_be_resent: bool = False  # it went to another server, and its own was killed: it may get a second id
     crashed: bool = False        # the server was killed later, so only an XEP-0198 ack is a promise
 
     def excuse(self, account):
@@ -79,20 +82,25 @@ class Account:
 
 
 class Model:
-    def __init__(self, database="sqlite"):
-        self.database, self.database_up = database, True
+    def __init__(self, database="sqlite", federated=False):
+        self.database, self.database_up, self.federated = database, True, federated
         self.accounts = {a: Account(is_member=a in MEMBERS) for a in ACCOUNTS}
         self.sessions = {}       # device -> Session
         self.protocol = {}       # device -> "legacy" or "bind2"; a device keeps to one
         self.light = {r: set() for r in LIGHT_ROOMS}
         self.messages = []
         self.hidden_items = set()  # (account, publisher, item): published while blocked, and still blocked
+        self.were_blocked = set()  # pairs of which one has ever blocked the other
         self.epoch = self.counter = 0
 
     # ---- questions ----------------------------------------------------------
 
     def is_connected(self, device):
         return device in self.sessions and self.sessions[device].connected
+
+    def are_apart(self, a, b):
+        """Whether two accounts or rooms are on different servers."""
+        return self.federated and ACCOUNTS.get(a, DOMAIN) != ACCOUNTS.get(b, DOMAIN)
 
     def blocks(self, account, other):
         return other in self.accounts[account].blocks
@@ -104,6 +112,12 @@ class Model:
         """Whether the account gets the presence and the PEP items of the other."""
         return account == other or (self.accounts[account].roster[other].to
                                     and not self.either_blocks(account, other))
+
+    def gets_items(self, account, other):
+        """Of PEP. Another server learns what a client wants only from its presence (XEP-0163 4.2), and
+        tells a new session from an old one only if no block has hidden its presence."""
+        return self.sees(account, other) and (not self.are_apart(account, other) or (
+            self.sees(other, account) and frozenset((account, other)) not in self.were_blocked))
 
     def available(self, account):
         return {d for d in devices_of(account) if d in self.sessions and self.sessions[d].status}
@@ -145,11 +159,11 @@ class Model:
     def _update_pep(self):
         for device, session in self.sessions.items():
             session.pep = {p: item for p, item in session.pep.items()
-                           if session.status and self.sees(owner(device), p)}
+                           if session.status and self.gets_items(owner(device), p)}
 
     def _send_last_items(self, device):
         self.sessions[device].pep = {p: a.pep for p, a in self.accounts.items()
-                                     if a.pep and self.sees(owner(device), p)}
+                                     if a.pep and self.gets_items(owner(device), p)}
 
     def _note(self, account, peer, what, message=None):
         self.accounts[account].inbox[peer].append((what, message, self.epoch))
@@ -287,7 +301,7 @@ class Model:
         for other in ACCOUNTS:
             if self.blocks(other, me):
                 self.hidden_items.add((other, me, account.pep))
-            for d in self.available(other) if self.sees(other, me) else ():
+            for d in self.available(other) if self.gets_items(other, me) else ():
                 self.sessions[d].pep[me] = account.pep
         return account.pep
 
@@ -326,6 +340,8 @@ class Model:
         members, creates = self.light[room], not self.light[room]
         need((creates or me in members) and not self.blocks(me, room) and me not in others)
         need(all(self.accounts[a].exists and a not in members for a in others))
+        # Another server refuses the messages of a MUC Light room to its users (RFC 6121 8.5.2.1.1).
+        need(not any(self.are_apart(a, room) for a in (me, *others)))
         added = {a for a in others if not self.blocks(a, room) and not self.blocks(a, me)} | {me}
         members |= added
         for a in members:
@@ -339,6 +355,7 @@ class Model:
         me, account = self._need_storage(device)
         need(other != me and other not in account.blocks)
         account.blocks.add(other)
+        self.were_blocked.add(frozenset((me, other)))
         if other not in ACCOUNTS:
             self._lose_access(me, other)
         for d in set(devices_of(me)) & set(self.sessions):
@@ -430,6 +447,8 @@ class Model:
 
     def remove(self, name):
         need(self.accounts[name].exists and self.database_up)
+        # Another server learns of a removal by presence stanzas, which a block would stop.
+        need(not any(self.are_apart(name, a) and self.either_blocks(name, a) for a in ACCOUNTS))
         self._end_sessions(name)
         for other, mine in self.accounts[name].roster.items():
             theirs = self.accounts[other].roster[name]
@@ -459,21 +478,24 @@ class Model:
         need(not self.accounts[name].exists and self.database_up)
         self.accounts[name].exists = True
 
-    def reload(self):
+    def reload(self, domain=None):
         need(self.database_up)
 
     def _push_service_reconnects(self):
         for m in self.messages:
             m.pushes.clear()
 
-    def upgrade(self):
+    def upgrade(self, domain=None):
         need(self.database_up)
         self._push_service_reconnects()
 
-    def restart(self, clean=True):
+    def restart(self, domain=None, clean=True):
         need(self.database_up)
-        for device in list(self.sessions):
-            self._end_session(device, clean)
+        for device, session in list(self.sessions.items()):
+            if not self.federated or domain in (None, ACCOUNTS[owner(device)]):
+                self._end_session(device, clean)
+            elif domain == DOMAIN:
+                session.rooms.clear()
         self._push_service_reconnects()
 
     def kill(self):
@@ -482,6 +504,19 @@ class Model:
         for m in self.messages:
             m.crashed = m.may_repeat = True
             self._may_reach_next_owner(m)
+            self._may_be_resent(m)
+
+    def _may_be_resent(self, m):
+        """A restarted server can't resume its streams, so it sends again what it has no ack for on disk."""
+        parties = {owner(m.sender), m.to} | ({PERSISTENT} if m.kind == "private" else set())
+        parties |= set(ACCOUNTS) if m.kind == "muc" else set()
+        if not any(self.are_apart(a, b) for a in parties for b in parties):
+            return
+        m.may_be_resent = True
+        for account in self.accounts.values():
+            for history in account.inbox.values():
+                if any(what == "in" and other is m for what, other, _ in history):
+                    history.append(("maybe in", None, self.epoch))
 
     def database_away(self):
         need(self.database != "sqlite" and self.database_up)

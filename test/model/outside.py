@@ -5,23 +5,23 @@ import json
 from mk import element, name, text
 from mk.component import Component
 
-from .cast import ADDRESS, PUSH_SERVICE, name_of, owner
+from .cast import PUSH_SERVICE, name_of, owner
 from .connection import Connection
 from .deployment import SECRET
 
 
 class PushService(Connection):
-    """A component. The node of a notification is the name of its device."""
+    """A component of one server. The node of a notification is the name of its device."""
 
     name, sender = "the push service", PUSH_SERVICE
 
-    def __init__(self, seen):
+    def __init__(self, node, seen):
         super().__init__()
-        self.seen = seen
+        self.node, self.seen = node, seen
 
-    def connect(self, node):
+    def connect(self):
         self.close()
-        self.client = Component(node, node.component_port, PUSH_SERVICE).login(SECRET)
+        self.client = Component(self.node, self.node.component_port, PUSH_SERVICE).login(SECRET)
 
     def close(self):
         if self.client:
@@ -34,11 +34,6 @@ class PushService(Connection):
         device = el.find(".//{*}publish").get("node")
         for body in el.iterfind(".//{*}field[@var='last-message-body']"):
             self.seen.add(text(body, "value"), owner(device), device, "push")
-
-    def fence_everything(self):
-        """Each round covers one hop of what is under way, such as account, room, account."""
-        for _ in range(3):
-            self.fence(ADDRESS.values())
 
 
 def read_events(sink, seen):

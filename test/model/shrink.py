@@ -1,6 +1,6 @@
 """Makes a failing plot short."""
 
-from .steps import Plot, possible
+from .steps import possible
 
 
 def shrink(plot, fails, avoided=()):
@@ -19,14 +19,14 @@ def shrink(plot, fails, avoided=()):
         return fails(candidate)
 
     if plot.database != "sqlite":
-        candidate = possible(Plot("sqlite", plot.steps), avoided)
+        candidate = possible(plot._replace(database="sqlite"), avoided)
         plot = candidate if is_better(candidate) else plot
     size = max(1, len(plot.steps) // 2)
     while True:
         before = end = len(plot.steps)
         while end > 0:
             start = max(0, end - size)
-            candidate = possible(Plot(plot.database, plot.steps[:start] + plot.steps[end:]), avoided)
+            candidate = possible(plot._replace(steps=plot.steps[:start] + plot.steps[end:]), avoided)
             plot = candidate if is_better(candidate) else plot
             end = min(start, len(plot.steps))
         if size == 1 and len(plot.steps) == before:

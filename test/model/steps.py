@@ -6,12 +6,14 @@ A step is a tuple: the name of a method of Story (and of Model), and its argumen
 import collections
 import random
 
+from mk.server import DOMAIN, OTHER
+
 from . import known_faults
-from .cast import ACCOUNTS, DEVICES, LIGHT_ROOMS, MUC_ROOMS, PERSISTENT
+from .cast import ACCOUNTS, DEVICES, LIGHT_ROOMS, MUC_ROOMS, PERSISTENT, devices_of
 from .model import Model, NotNow
 from .story import Story
 
-Plot = collections.namedtuple("Plot", "database steps")
+Plot = collections.namedtuple("Plot", "database steps federated", defaults=[False])
 
 LENGTH = 70
 PEOPLE = list(ACCOUNTS)
@@ -55,6 +57,11 @@ STEPS = [
     ("database_back", 8),
     ("check", 2),
 ]
+# With two servers, these steps also say which one acts.
+ON_ONE_SERVER = {"reload", "upgrade", "restart"}
+SERVERS = [DOMAIN, OTHER, None]
+# Most traffic is to cross the link, so the user of the second server is picked more often.
+REMOTE = {tuple(DEVICES): DEVICES + 2 * devices_of("dan"), tuple(PEOPLE): PEOPLE + 2 * ["dan"]}
 MESSAGES = {"chat", "say", "whisper"}
 # A message that is left in flight is often followed by one of these.
 FAULTS = {"lose_connection", "login", "resume", "suspend", "remove", "upgrade", "kill", "database_away"}
@@ -76,18 +83,26 @@ def take(model, step, avoided):
 
 def possible(plot, avoided):
     """The plot without the steps that have become impossible because others were left out."""
-    model = Model(plot.database)
-    return Plot(plot.database, [step for step in plot.steps if take(model, step, avoided)])
+    model = Model(plot.database, plot.federated)
+    return plot._replace(steps=[step for step in plot.steps if take(model, step, avoided)])
 
 
-def generate(seed, length=LENGTH, avoided=None):
-    """The same seed gives the same plot. One seed in five runs on PostgreSQL."""
-    avoided = known_faults.of("server") if avoided is None else avoided
+def across_servers(row):
+    name, weight, *choices = row
+    if name in ON_ONE_SERVER:
+        return name, 2 * weight, SERVERS
+    return (name, weight, *(REMOTE.get(tuple(c), c) for c in choices))
+
+
+def generate(seed, length=LENGTH, avoided=None, federated=False):
+    """The same seed gives the same plot. On one server, one seed in five runs on PostgreSQL."""
+    avoided = known_faults.of(federated) if avoided is None else avoided
     rng = random.Random(seed)
-    plot = Plot("pgsql" if seed % 5 == 0 else "sqlite", [])
-    model = Model(plot.database)
+    plot = Plot("pgsql" if seed % 5 == 0 and not federated else "sqlite", [], federated)
+    model = Model(plot.database, federated)
     # Each seed stresses some kinds of steps and neglects others, which finds more than an even mix.
-    table = [(row, row[1] * (1 if row[0] == "login" else rng.choice([0.3, 1, 1, 2]))) for row in STEPS]
+    table = [(row, row[1] * (1 if row[0] == "login" else rng.choice([0.3, 1, 1, 2])))
+             for row in (map(across_servers, STEPS) if federated else STEPS)]
     while len(plot.steps) < length:
         last = plot.steps[-1] if plot.steps else ("",)
         rows = table
@@ -105,7 +120,7 @@ def generate(seed, length=LENGTH, avoided=None):
 
 
 def play(plot, **options):
-    with Story(plot.database, **options) as story:
+    with Story(plot.database, federated=plot.federated, **options) as story:
         for name, *args in plot.steps:
             getattr(story, name)(*args)
 
@@ -116,6 +131,7 @@ def as_test(plot, name, **options):
         return repr(value).replace("'", '"')
 
     arguments = [source(plot.database)] * (plot.database != "sqlite")
+    options["federated"] = plot.federated
     arguments += ["%s=%s" % (key, source(value)) for key, value in options.items() if value]
     lines = ["from model import Story", "", "", "def test_%s():" % name,
              "    with Story(%s) as s:" % ", ".join(arguments)]

@@ -21,6 +21,7 @@ from .cast import ACCOUNTS, ADDRESS, DEVICES, LIGHT_ROOMS, PERSISTENT, PUSH_SERV
 from .deployment import SECRET, OneServer
 from .device import INBOX, PEP_NODE, Device
 from .failure import Failure
+from .federation import TwoServers
 from .model import Model
 from .outside import PushService, read_events
 from .seen import Seen
@@ -53,22 +54,23 @@ def settling(action):
 
 
 class Story:
-    """database: sqlite or pgsql. plugins: see OneServer. patience: the deadline of checks, in seconds."""
+    """database: sqlite or pgsql. plugins: see OneServer. patience: the deadline of checks, in seconds.
+    federated: each domain has a server of its own."""
 
-    def __init__(self, database="sqlite", plugins=None, patience=TIMEOUT):
-        self.model, self.seen, self.patience = Model(database), Seen(), patience
-        self.deployment = OneServer(database, plugins or {})
+    def __init__(self, database="sqlite", plugins=None, patience=TIMEOUT, federated=False):
+        self.model, self.seen, self.patience = Model(database, federated), Seen(), patience
+        self.deployment = (TwoServers if federated else OneServer)(database, plugins or {})
         self.devices = {d: Device(d, self.seen) for d in DEVICES}
-        self.push = PushService(self.seen)
+        self.push_services = [PushService(node, self.seen) for node in self.deployment.nodes()]
         self.is_settled, self.database_is_cut = True, False
 
     def __enter__(self):
         try:
             self.deployment.start()
             for name in ACCOUNTS:
-                self.deployment.ctl("account register", jid=ADDRESS[name], password=SECRET)
+                self._command("account register", name, password=SECRET)
             self.deployment.add_members()
-            self.push.connect(self.deployment.node_for(PUSH_SERVICE))
+            self._connect_push_services(None)
         except BaseException:
             self.close()
             raise
@@ -82,14 +84,29 @@ class Story:
             self.close()
 
     def close(self):
-        for connection in [*self.devices.values(), self.push]:
+        for connection in [*self.devices.values(), *self.push_services]:
             connection.close()
         self.deployment.close()
+
+    def _command(self, command, account, **args):
+        self.deployment.ctl(command, ACCOUNTS[account], jid=ADDRESS[account], **args)
+
+    def _connect_push_services(self, domain):
+        for service in self.push_services:
+            if service.node in self.deployment.nodes(domain):
+                service.connect()
 
     # ---- settling and checking ----------------------------------------------
 
     def connected(self):
         return [d for d in self.devices.values() if d.client]
+
+    def _fence_everything(self):
+        """Each round covers one hop of what is under way, such as account, room, account."""
+        for _ in range(3):
+            self.deployment.fence_links()
+            for service in self.push_services:
+                service.fence(self.deployment.addresses_at(service.node))
 
     def settle(self):
         if self.is_settled and not self.model.in_flight():
@@ -97,7 +114,7 @@ class Story:
             return
         for device in self.connected():
             device.fence_messages()
-        self.push.fence_everything()
+        self._fence_everything()
         for device in self.connected():
             device.read_available()
         self.model.settled()
@@ -106,7 +123,7 @@ class Story:
     def verify(self, progress):
         deadline = time.monotonic() + self.patience
         while True:
-            self.push.fence_everything()
+            self._fence_everything()
             for device in self.connected():
                 device.catch_up()
             read_events(self.deployment.sink, self.seen)
@@ -348,7 +365,7 @@ class Story:
         self.is_settled = False
 
     def _shut_out(self, command, account):
-        self.deployment.ctl(command, jid=ADDRESS[account])
+        self._command(command, account)
         self._sessions_ended(devices_of(account))
         name = devices_of(account)[0]
         if not Device(name, self.seen).is_refused(self.deployment.node_for(name)):
@@ -360,7 +377,7 @@ class Story:
 
     @overlapping
     def unsuspend(self, account):
-        self.deployment.ctl("account resume", jid=ADDRESS[account])
+        self._command("account resume", account)
 
     @overlapping
     def remove(self, account):
@@ -371,36 +388,38 @@ class Story:
 
     @settling
     def register(self, account):
-        self.deployment.ctl("account register", jid=ADDRESS[account], password=SECRET)
+        self._command("account register", account, password=SECRET)
 
     @overlapping
-    def reload(self):
-        self.deployment.reload()
+    def reload(self, domain=None):
+        """domain, here and below: whose server does it. None: all servers."""
+        self.deployment.reload(domain)
 
     @overlapping
-    def upgrade(self):
+    def upgrade(self, domain=None):
         """Devices keep their connections. Components connect again, as the manual says."""
-        self.deployment.upgrade()
-        self.push.connect(self.deployment.node_for(PUSH_SERVICE))
+        self.deployment.upgrade(domain)
+        self._connect_push_services(domain)
 
-    def _started_again(self):
-        self._sessions_ended(DEVICES)
-        self.push.connect(self.deployment.node_for(PUSH_SERVICE))
+    def _started_again(self, domain):
+        nodes = self.deployment.nodes(domain)
+        self._sessions_ended([d for d in DEVICES if self.deployment.node_for(d) in nodes])
+        self._connect_push_services(domain)
 
     @settling
-    def restart(self):
+    def restart(self, domain=None):
         for device in self.connected():
             device.catch_up()
             device.catch_up()        # the server has read the first one's acknowledgement
-        self.deployment.restart()
-        self._started_again()
+        self.deployment.restart(domain)
+        self._started_again(domain)
 
     @overlapping
     def kill(self):
-        """If the database is away, it comes back before the new start."""
+        """All servers. If the database is away, it comes back before the new start."""
         self.deployment.kill()
         self.database_is_cut = False
-        self._started_again()
+        self._started_again(None)
 
     @overlapping
     def database_away(self):
