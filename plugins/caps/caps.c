@@ -257,30 +257,68 @@ void caps_ask_later(struct mk_inst *i, const struct mk_jid *client)
 
 /* ---- contacts elsewhere --------------------------------------------------------------------------- */
 
+static void learn(struct mk_inst *i, struct mk_ev_stanza *ev)
+{
+	struct mk_jid *user = mk_jid_to_bare(ev->to);
+	struct known *unknown = NULL, *k = NULL;
+	struct key key;
+
+	if (key_read(i, mk_stanza_elem(ev->stanza), ev->from, &key))
+		k = find(i, (struct mk_str){ key.text, (size_t)key.n }, ev->from, &unknown);
+	if (unknown != NULL)
+		ask(i, unknown, user, ev->from, ev->stanza, false);
+	known_unref(&k);
+	known_unref(&unknown);
+	mk_jid_unref(&user);
+}
+
+static void read_roster(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st, void *is_contact)
+{
+	struct mk_inst *ri;
+	const struct mk_roster_svc *r = mk_service_get(i, "roster", 1, &ri);
+	struct mk_jid *user = mk_jid_to_bare(ev->to), *contact = mk_jid_to_bare(ev->from);
+	struct mk_roster_item item;
+
+	*(bool *)is_contact = r != NULL && r->get(ri, st, user, contact, &item) == 0 &&
+		(item.flags & MK_ROSTER_FROM) != 0;
+	mk_jid_unref(&user);
+	mk_jid_unref(&contact);
+}
+
+static enum mk_verdict learn_if_contact(struct mk_inst *i, struct mk_ev_stanza *ev, void *is_contact)
+{
+	if (*(bool *)is_contact)
+		learn(i, ev);
+	mk_free(is_contact);
+	return MK_NEXT;
+}
+
 /* Only of those whom the user knows: not of strangers, nor of a room's occupants. */
 static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
-	struct known *unknown = NULL, *k;
-	struct key key;
 	const struct mk_roster_svc *r;
 	struct mk_inst *ri;
+	struct known *k;
+	struct key key;
+	bool is_known;
 	int flags;
 
-	if (ev->entity == NULL || ev->from == NULL || mk_stanza_type(ev->stanza) != MK_TYPE_NONE ||
-	    mk_jid_is_bare(ev->from) || mk_domain_type(ev->from) != NULL)
+	if (ev->from == NULL || mk_stanza_type(ev->stanza) != MK_TYPE_NONE || mk_jid_is_bare(ev->from) ||
+	    mk_domain_type(ev->from) != NULL || (r = mk_service_get(i, "roster", 1, &ri)) == NULL)
 		return MK_NEXT;
-	r = mk_service_get(i, "roster", 1, &ri);
-	flags = r != NULL ? r->flags(ri, ev->entity, ev->from) : -1;
-	if (flags < 0 || !(flags & (MK_ROSTER_TO | MK_ROSTER_FROM)))
+	flags = r->flags(ri, ev->entity, ev->from);
+	if (flags >= 0) {
+		if (flags & (MK_ROSTER_TO | MK_ROSTER_FROM))
+			learn(i, ev);
 		return MK_NEXT;
-	if (!key_read(i, mk_stanza_elem(ev->stanza), ev->from, &key))
+	}
+	/* The contacts of a user who is offline get her last PEP items, too. */
+	if (!mk_jid_is_bare(ev->to) || !key_read(i, mk_stanza_elem(ev->stanza), ev->from, &key))
 		return MK_NEXT;
-	k = find(i, (struct mk_str){ key.text, (size_t)key.n }, ev->from, &unknown);
-	if (unknown != NULL)
-		ask(i, unknown, mk_entity_jid(ev->entity), ev->from, ev->stanza, false);
+	k = find(i, (struct mk_str){ key.text, (size_t)key.n }, ev->from, NULL);
+	is_known = k != NULL && known_has_features(k);
 	known_unref(&k);
-	known_unref(&unknown);
-	return MK_NEXT;
+	return is_known ? MK_NEXT : mk_ev_job_then(ev, read_roster, learn_if_contact, mk_alloc(sizeof(bool)));
 }
 
 /* ---- for other plugins ------------------------------------------------------------------------------ */

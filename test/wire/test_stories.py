@@ -96,3 +96,15 @@ def test_an_item_published_just_after_an_upgrade_reaches_the_clients(attempt):
         s.login("cat/phone", "bind2", False)
         s.upgrade()
         s.publish("dan/laptop")
+
+
+def test_a_contact_on_another_server_gets_the_last_item_of_an_offline_user():
+    """After the restart, the publisher's server does not know the contact's capabilities."""
+    with Story(federated=True) as s:
+        s.login("ann/phone")
+        s.login("dan/phone")
+        s.befriend("ann/phone", "dan/phone")
+        s.publish("dan/phone")
+        s.restart()
+        s.login("ann/laptop")
+        s.check()
