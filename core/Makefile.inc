@@ -1,5 +1,6 @@
 pkginclude_HEADERS += core/include/meerkat/abi.h core/include/meerkat/auth.h \
-	core/include/meerkat/backend.h core/include/meerkat/claim.h core/include/meerkat/cluster.h \
+	core/include/meerkat/backend.h core/include/meerkat/backup.h \
+	core/include/meerkat/claim.h core/include/meerkat/cluster.h \
 	core/include/meerkat/command.h core/include/meerkat/conf.h core/include/meerkat/form.h \
 	core/include/meerkat/hook.h core/include/meerkat/iq.h core/include/meerkat/jid.h \
 	core/include/meerkat/json.h core/include/meerkat/log.h core/include/meerkat/metric.h \

@@ -73,7 +73,8 @@ SCHEMA(mk_log_schema, C, log_items);
 
 static const struct mk_conf_item tls_items[] = {
 	TEXT(C, MK_CONF_STRING, "priorities", tls_priorities, LIVE, NULL, NULL,
-		"GnuTLS priority string. Not set: a built-in one with TLS 1.2 and 1.3."),
+		"GnuTLS priority string. Not set: TLS 1.2 and 1.3 with forward secrecy and AEAD, as far as "
+		"the system's policy allows them."),
 	BOOL(C, "tickets", tls_tickets, LIVE, "yes",
 		"Session tickets let clients resume TLS without a full handshake."),
 	BOOL(C, "compact", tls_compact, LIVE, "yes",
