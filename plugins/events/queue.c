@@ -226,7 +226,9 @@ static void probe_from(struct backlog *b, const struct mk_value *key)
 		return;
 	struct mk_str domain = mk_value_str(&key[MK_EVENT_DOMAIN]);
 
-	b->probe.domain = memcpy(mk_alloc(domain.n + 1), domain.p, domain.n);
+	b->probe.domain = mk_alloc(domain.n + 1);
+	if (domain.n != 0)
+		memcpy(b->probe.domain, domain.p, domain.n);
 	b->probe.id = key[MK_EVENT_ID].as.i;
 	b->probe.part = key[MK_EVENT_PART].as.i;
 }
