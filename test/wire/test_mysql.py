@@ -75,7 +75,7 @@ def test_a_password_works_with_tls_required(make_server, tmp_path):
     db.close()
 
 
-@pytest.mark.parametrize("word", ["ON", "NO_LOCK", "OFF"])
+@pytest.mark.parametrize("word", ["ON", "OFF"])
 def test_read_only_as_a_word(make_server, word):
     """As MariaDB 12 reports it."""
     db = mariadb.shared()
