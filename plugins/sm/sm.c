@@ -506,6 +506,9 @@ static void resend(struct sm *sm, struct mk_session *s)
 
 	if (sm->flags & LOADING)
 		return;
+	/* The client has yet to acknowledge what was sent, and that brings us here again. */
+	if (sm->out.sent != sm->out.total && sm->out.sent != sm->out.acked && mk_session_unsent(s) != 0)
+		return;
 	while (st != NULL && sm->out.sent != sm->out.total && bytes < WINDOW_BYTES &&
 	       sm->out.sent - sm->out.acked < WINDOW) {
 		const struct sm_out *o = sm_queue_at(&sm->out, sm->out.sent + 1);

@@ -223,6 +223,24 @@ def test_a_resumption_goes_on_with_the_backlog(server, reader, connect, sm):
     assert read_ids(again, MANY) == ids
 
 
+def test_eager_acknowledgements_do_not_flood_a_resumed_client(make_server, reader, connect):
+    """Each acknowledgement lets the server send more of the queue, but not past a congested connection."""
+    s = make_server()
+    c, stranger = reader(s, "tcp+sm"), connect(s.account(), server=s)
+    c.reset()
+    ids = flood(stranger, c.bare)
+    with SmClient(s, c.account) as again:
+        again.connect(s.port_plain, rcvbuf=65536)
+        again.open()
+        again.plain()
+        assert name(again.resume_of(c)) == "resumed"
+        for _ in ids:
+            again.ack()
+        again.message(stranger.jid, "all sent")
+        stranger.until(is_message)
+        assert read_ids(again, MANY) == ids
+
+
 def test_the_backlog_survives_an_upgrade(make_server, reader, connect):
     s = make_server()
     c, stranger = reader(s), connect(s.account(), server=s)
