@@ -260,6 +260,7 @@ def test_upgrade_and_crash(sm, phone, connect):
         s.close()
 
 
+@pytest.mark.heavy
 def test_the_session_moves_to_another_node(sm, phone, connect):
     nodes = Nodes(3, settings())
     try:
