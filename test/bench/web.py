@@ -200,7 +200,7 @@ def domains():
 
 def streams():
     """GET /api/sse, by 100 accounts."""
-    with closing(server(**{"client-api": {}})) as s:
+    with closing(server(**{"client-api": {"max_streams": 100000}})) as s:
         people = [s.account() for _ in range(100)]
         asks = [request("GET", "/api/sse", (a.jid, a.password)) for a in people]
 

@@ -106,12 +106,13 @@ def test_what_was_ended_while_a_node_stood_still(nodes, connect, others_restart,
     clients[removed.user].expect_stream_error("not-authorized")
     clients[kicked.user].expect_stream_error("policy-violation")
     clients[suspended.user].expect_stream_error("policy-violation")
+    clients[changed.user].expect_stream_error("not-authorized")
     of_domain.expect_stream_error("host-gone")
     one.expect_stream_error("policy-violation")
     by_certificate.expect_stream_error("not-authorized")
     refuses(logs_in)
     refuses(may_ask)
-    for c in clients[changed.user], clients[stays.user], other:
+    for c in clients[stays.user], other:
         c.ping()
     # Who comes back is not sent away again.
     until_sees(away, a="alive")
