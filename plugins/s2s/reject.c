@@ -61,13 +61,13 @@ static enum mk_stanza_kind kind_of(const struct mk_elem *e)
 /* The address in text. If that is malformed, its domain, and *is_whole_out is false. NULL: neither. */
 static struct mk_jid *read_address(const char *text, bool *is_whole_out)
 {
-	struct mk_jid *j;
+	struct mk_jid *j = NULL;
 	const char *at;
 	char *bare;
 
 	*is_whole_out = text != NULL && mk_jid_parsez(text, &j) == 0;
 	if (text == NULL || *is_whole_out)
-		return text != NULL ? j : NULL;
+		return j;
 	bare = mk_arena_strndup(mk_turn_arena(), text, strcspn(text, "/"));
 	at = strrchr(bare, '@');
 	return domain_read(at != NULL ? at + 1 : bare);

@@ -7,6 +7,7 @@ import select
 import pytest
 
 from mk import NS, child, name, text
+from mk.client import Client
 from mk.federation import NOBODY
 
 HERE, THERE = "capulet.example", "montague.example"
@@ -104,6 +105,24 @@ def test_a_server_that_connects_during_an_upgrade(stage, later):
     close(old)
     done.result()
     write(new.result(), juliet.jid, "hello")
+    assert bodies(juliet, 1) == ["hello"]
+
+
+def test_an_upgrade_that_fails(stage, later):
+    """What was held back is sent, and the listener accepts again."""
+    s, juliet, there = stage
+    juliet.message(ROMEO, "0")
+    c = there.accept_dialback()
+    assert bodies(c, 1) == ["0"]
+    with Client(s, None) as unfinished:    # --strict refuses to lose it
+        unfinished.connect(s.port_plain).open()
+        done = later(s.ctl, "upgrade", "--strict", check=False)
+        read_end(c)
+        juliet.message(ROMEO, "1")
+        close(c)
+        assert done.result().returncode != 0
+    assert bodies(there.accept_dialback(), 1) == ["1"]
+    write(there.log_in(s), juliet.jid, "hello")
     assert bodies(juliet, 1) == ["hello"]
 
 
