@@ -17,6 +17,8 @@
 #define END_MS 5000                    /* for the other server's end of a stream */
 #define LOGIN_MS 2000                  /* an upgrade waits so long for a login, */
 #define FIRST_MS 250                   /* and so long for what the server sends right behind it */
+#define QUIET_MS 200                   /* without a stanza: a good moment to end a stream, */
+#define BUSY_MS 1500                   /* which an upgrade awaits so long   */
 #define CATCH_UP_MAX 20                /* tries to acknowledge all before our end of the stream */
 
 struct in {
@@ -34,6 +36,8 @@ struct in {
 	mk_usec since;                 /* it was accepted, or proved its first domain */
 	uint32_t max_bytes;            /* of a stanza                           */
 	struct mk_timer *timer;
+	mk_usec watched, active;       /* an upgrade began to watch it; saw its count change */
+	uint32_t seen;                 /* that count                            */
 	unsigned finishing;            /* calls of in_finish                    */
 	bool is_finished;              /* this side has closed the stream       */
 	/* XEP-0288 */
@@ -867,6 +871,24 @@ void in_finish(struct in *n)
 	n->is_finished = true;
 }
 
+/* No stanza should cross our end of the stream (see in_finish). That is least likely in a pause or, if the
+ * flow is steady, right behind a stanza. */
+static bool is_good_moment(struct in *n)
+{
+	mk_usec now = mk_now_usec();
+	bool has_changed = n->seen != n->handled;
+
+	if (n->tally == NULL)
+		return true;
+	if (n->watched == 0)
+		n->watched = n->active = now;
+	if (has_changed)
+		n->active = now;
+	n->seen = n->handled;
+	return now - n->active >= QUIET_MS * INT64_C(1000) ||
+	       (has_changed && now - n->watched >= BUSY_MS * INT64_C(1000));
+}
+
 bool in_drain(struct in *n)
 {
 	bool is_upgrade = drain_stage() == MK_DRAIN_UPGRADE;
@@ -878,7 +900,8 @@ bool in_drain(struct in *n)
 	if (is_upgrade && n->is_resumable && n->finishing == 0)
 		return true;
 	/* With n->out, out_drain finishes the stream when our stanzas are acknowledged. */
-	if (n->out == NULL && n->finishing == 0 && (!is_upgrade || (age_ms > FIRST_MS && n->asked_n == 0)))
+	if (n->out == NULL && n->finishing == 0 &&
+	    (!is_upgrade || (is_good_moment(n) && age_ms > FIRST_MS && n->asked_n == 0)))
 		in_finish(n);
 	return false;
 }
