@@ -8,7 +8,7 @@ import mk
 import mk.component
 from mk import NS, child, name, text
 from mk.muc import Room, bodies, error
-from mk.nodes import Nodes, until_home
+from mk.nodes import Nodes, until_home, until_sees
 from mk.push import NS as PUSH
 from mk.push import SERVICE, enable, node, start_app
 from mk.sm import failed, stamp
@@ -276,5 +276,33 @@ def test_the_session_moves_to_another_node(sm, phone, connect):
         until_home(nodes[0], c.bare, "a", "b")
         room.said(romeo, "c")
         assert bodies(until_end(resume(sm, c, nodes[1]), romeo)) == ["a", "b", "c"]
+    finally:
+        nodes.close()
+
+
+@pytest.mark.heavy
+@pytest.mark.parametrize("copies", [False, True])
+def test_its_node_is_lost(sm, phone, connect, copies):
+    """Only with cluster.session_copies does the session go on. The message is not lost either way."""
+    nodes = Nodes(3, dict(settings(), cluster={"session_copies": copies}))
+    try:
+        nodes.start().agree()
+        romeo, c = connect(nodes[0].account(), server=nodes[0], presence=""), phone(
+            nodes[2], nodes[0].account())
+        sleep(c)
+        romeo.message(c.bare, "a")
+        romeo.settle(c.bare)
+        assert waiting(nodes[2], c) == 1
+        with nodes.detector():
+            nodes[2].kill()
+            for s in nodes[:2]:
+                until_sees(s, c="unreachable")
+        until_home(nodes[0], c.bare, "a", "b")
+        if copies:
+            back = resume(sm, c, nodes[1])
+        else:
+            back = connect(c.account, server=nodes[1])
+            back.available(wait=False)
+        assert bodies(until_end(back, romeo)) == ["a"]
     finally:
         nodes.close()
