@@ -72,7 +72,8 @@ static bool can_ring(const struct mk_stanza *s, const struct mk_elem *propose)
 	const struct mk_elem *e = mk_elem_first(propose);
 	int64_t sent = mk_stanza_time(s), stamp;
 
-	if (delay != NULL && mk_time_parse(mk_strz(mk_elem_attr(delay, "stamp")), &stamp) == 0 && stamp < sent)
+	if (delay != NULL && mk_time_parse(mk_strz(mk_elem_attr(delay, "stamp")), &stamp) == 0 &&
+	    stamp < sent)
 		sent = stamp;
 	while (e != NULL && call_medium(e) == NULL)
 		e = mk_elem_next(e);

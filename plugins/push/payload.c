@@ -184,8 +184,8 @@ static bool write_encrypted(struct mk_elem *notification, const struct mk_elem *
 	size_t n;
 	int r;
 
-	if (!read_key(enable, key) ||
-	    gnutls_aead_cipher_init(&cipher, GNUTLS_CIPHER_AES_128_GCM, &(gnutls_datum_t){ key, sizeof key }) < 0)
+	if (!read_key(enable, key) || gnutls_aead_cipher_init(&cipher, GNUTLS_CIPHER_AES_128_GCM,
+	    &(gnutls_datum_t){ key, sizeof key }) < 0)
 		return false;
 	json = describe(p, is_call, plain_limit(enable));
 	n = json.n + TAG_BYTES;
