@@ -1534,22 +1534,31 @@ static bool is_about_stanza(const char *condition)
 	return false;
 }
 
+/* False: no stanza in flight is large. */
+static bool blame_largest(struct out *o)
+{
+	uint32_t size = acks_suspect(&o->acks);
+
+	if (size == 0)
+		return false;
+	o->remote->too_large = size;
+	o->remote->too_large_until = mk_now_usec() + TOO_LARGE_MS * INT64_C(1000);
+	o->acks.tries = 0;
+	return true;
+}
+
 /* Sending everything again would end the next stream, too. So the stanza has to be found: it is the largest
  * one, or else the one that ends a stream when it is alone in flight. */
 void out_blame(struct out *o, const char *condition, const char *text)
 {
 	struct acks *a = &o->acks;
 	struct remote *r = o->remote;
-	uint32_t size;
 
 	if (a->n == 0 || a->x == NULL || a->resumes || !is_about_stanza(condition))
 		return;
-	size = strcmp(condition, "policy-violation") == 0 ? acks_suspect(a) : 0;
-	if (size != 0) {
-		r->too_large = size;
-		r->too_large_until = mk_now_usec() + TOO_LARGE_MS * INT64_C(1000);
-		a->tries = 0;
-	} else if (a->counts && a->singly != 0 && a->n == 1) {
+	if (strcmp(condition, "policy-violation") == 0 && blame_largest(o))
+		return;
+	if (a->counts && a->singly != 0 && a->n == 1) {
 		reject_outgoing(inst(o), acks_give_up(a), mk_arena_printf(mk_turn_arena(),
 			"the other server ends the stream over it (%s)", condition));
 		record_quote(r->record, REJECTED, mk_strz(text));
@@ -1568,6 +1577,10 @@ static void on_closed(struct mk_xmlstream *x, enum mk_link_end why, const char *
 
 	if (quote != NULL && o->has_worked)
 		out_blame(o, error, quote);
+	/* A server that closes with the rest of a large stanza unread resets the connection, and its stream
+	 * error is lost. */
+	else if (why == MK_LINK_ERROR && o->has_worked && !o->acks.resumes && o->acks.tries >= TRIES_MAX - 1)
+		blame_largest(o);
 	acks_lost(&o->acks);
 	o->left = others(o);
 	o->now = 0;

@@ -153,7 +153,7 @@ def test_without_stream_management(stage):
     """What TCP has not brought to the other machine goes by the next connection."""
     _, juliet, there = stage
     there.listener.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
-    big = "x" * 20000
+    big = "x" * 40000      # more than a TLS record and that buffer hold
     juliet.message(ROMEO, "0" + big)
     c = accept(there, FEATURES)
     for k in range(1, 200):

@@ -131,6 +131,17 @@ def test_a_server_with_a_lower_limit(stage, counts):
     assert "That is a lot" in why(s)
 
 
+def test_a_server_that_resets_the_connection_over_a_large_stanza(stage):
+    _, juliet, there = stage
+    sent = [juliet.message(ROMEO, body) for body in ("x" * 30000, "behind")]
+    for _ in range(3):
+        c = there.accept_dialback(counts=True)
+        next_message(c)
+        c.reset()
+    assert text(next_message(there.accept_dialback()), "body") == "behind"
+    assert condition(juliet.until(lambda e: e.get("id") == sent[0])) == "policy-violation"
+
+
 def test_a_stanza_that_ends_every_stream(stage):
     """Stanzas go one at a time until it is found."""
     s, juliet, there = stage

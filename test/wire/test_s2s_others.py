@@ -158,11 +158,12 @@ def test_prosody_stays_in_a_room_until_it_stops(meet, connect):
 
 
 def test_prosody_takes_less_than_we_send(meet):
+    """Its stream error may be lost, as it resets the connection."""
     romeo, juliet, _ = meet(others.Prosody, True, settings="s2s_stanza_size_limit = 20000")
-    sent = [romeo.message(juliet.jid, body) for body in ("before", "x" * 200000, "behind")]
-    assert [next_body(juliet), next_body(juliet)] == ["before", "behind"]
-    assert romeo.until(lambda e: e.get("id") == sent[1]).get("type") == "error"
-    assert "too big" in romeo.server.ctl("s2s", "why", "prosody.example").stdout
+    sent = [romeo.message(juliet.jid, body) for body in ("x" * 200000, "behind")]
+    assert next_body(juliet) == "behind"
+    assert romeo.until(lambda e: e.get("id") == sent[0]).get("type") == "error"
+    assert "too large for the other server" in romeo.server.ctl("s2s", "why", "prosody.example").stdout
 
 
 @pytest.mark.parametrize("modules", [(), ("s2s_bidi",)], ids=["two-streams", "one-stream"])
