@@ -7,7 +7,6 @@
 
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/stat.h>
 
 int conn_exec(struct mk_backend_conn *c, const char *sql)
 {
@@ -27,18 +26,13 @@ int conn_init(struct mk_backend_conn *c, struct mk_backend_db *db, bool writes)
 {
 	int rc = sqlite3_open_v2(db->path, &c->h, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE |
 		SQLITE_OPEN_NOMUTEX | SQLITE_OPEN_PRIVATECACHE, NULL);
-	struct stat file;
 
 	c->db = db;
 	if (rc == SQLITE_OK) {
 		sqlite3_extended_result_codes(c->h, 1);
 		sqlite3_busy_timeout(c->h, (int)db->busy_timeout);
-		/* Only a file that is still empty takes this mode (shrink.c). */
-		if (writes && stat(db->path, &file) == 0 && file.st_size == 0)
-			rc = conn_exec(c, "PRAGMA auto_vacuum = INCREMENTAL");
-	}
-	if (rc == SQLITE_OK)
 		rc = conn_exec(c, "PRAGMA journal_mode = WAL");
+	}
 	if (rc == SQLITE_OK)
 		rc = conn_exec(c, writes && db->synchronous == 0 ? "PRAGMA synchronous = FULL"
 		                                                 : "PRAGMA synchronous = NORMAL");

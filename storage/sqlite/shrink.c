@@ -2,8 +2,9 @@
  * sqlite/shrink.c - free pages go back to the file system
  *
  * SQLite reuses the pages of deleted rows, but never makes the file smaller by itself. A file with
- * auto_vacuum = INCREMENTAL can be shortened a few pages at a time. A file of an earlier version has to be
- * rewritten once to get that mode, and no other write runs meanwhile. Runs on the thread of sweep.c.
+ * auto_vacuum = INCREMENTAL can be shortened a few pages at a time. That mode makes each insertion dearer,
+ * so a file gets it only when it first has much to give back. It has to be rewritten once for that, and no
+ * other write runs meanwhile. Runs on the thread of sweep.c.
  */
 #include "sqlite.h"
 

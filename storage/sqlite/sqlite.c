@@ -215,8 +215,8 @@ static const struct mk_conf_item items[] = {
 		"Part of the file that is read by memory mapping. Each write has it mapped anew, "
 		"which takes longer the more of it there is."),
 	MK_CONF_FIELD(struct sqlite_conf, max_rewrite, int64_t, MK_CONF_SIZE, 0, "256MB", "0..1TB",
-		"A file of an earlier version is rewritten once, to give unused space back, if its data "
-		"is no larger than this. Writes wait meanwhile."),
+		"The file is rewritten once, when it first has much unused space to give back, if its "
+		"data is no larger than this. Writes wait meanwhile."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct sqlite_conf, items);
