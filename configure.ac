@@ -37,7 +37,8 @@ SAN_CFLAGS=
 AS_IF([test -n "$enable_sanitize" && test "x$enable_sanitize" != xno], [
 	SAN_CFLAGS="-fsanitize=$enable_sanitize -fno-omit-frame-pointer -fno-sanitize-recover=undefined"
 ], [
-	case "$CFLAGS" in *-O0*) ;; *) HARDEN_CFLAGS="-D_FORTIFY_SOURCE=2 $HARDEN_CFLAGS" ;; esac
+	# With -z now a PLT has no use, and it costs a jump in each call from a plugin to the core.
+	case "$CFLAGS" in *-O0*) ;; *) HARDEN_CFLAGS="-D_FORTIFY_SOURCE=2 -fno-plt $HARDEN_CFLAGS" ;; esac
 ])
 # The daemon's core is optimised as one; the other programs link the same objects
 # one by one (gcc's are both). Not where it would only cost time.

@@ -1,6 +1,6 @@
 libcore_a_SOURCES += \
 	core/base/alloc.c core/base/arena.c core/base/arena.h core/base/assert.c \
-	core/base/assert.h core/base/backoff.c core/base/ban.h core/base/buf.c core/base/buf.h core/base/clock.h core/base/crash.c \
+	core/base/assert.h core/base/backoff.c core/base/ban.h core/base/buf.c core/base/buf.h core/base/bytes.h core/base/clock.h core/base/crash.c \
 	core/base/crash.h core/base/file.c core/base/file.h core/base/guard.c core/base/guard.h core/base/list.h \
 	core/base/log.c core/base/log.h core/base/map.c core/base/map.h core/base/metric.c \
 	core/base/metric.h core/base/metric_text.c core/base/probe.h core/base/random.c core/base/rate.c core/base/recent.c \
@@ -68,4 +68,12 @@ core_base_url_test_SOURCES = core/base/url_test.c
 core_base_url_test_CPPFLAGS = $(TEST_CPPFLAGS)
 core_base_url_test_CFLAGS = $(TEST_CFLAGS)
 core_base_url_test_LDADD = $(TEST_LIBS)
+endif
+
+if HAVE_CMOCKA
+check_PROGRAMS += core/base/bytes_test
+core_base_bytes_test_SOURCES = core/base/bytes_test.c
+core_base_bytes_test_CPPFLAGS = $(TEST_CPPFLAGS)
+core_base_bytes_test_CFLAGS = $(TEST_CFLAGS)
+core_base_bytes_test_LDADD = $(TEST_LIBS)
 endif

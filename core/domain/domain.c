@@ -10,6 +10,7 @@
 
 #include <pthread.h>
 
+#include "base/bytes.h"
 #include "loop/worker.h"
 #include "base/ban.h"
 
@@ -128,7 +129,7 @@ struct mk_domain *mk_domain_of(const struct mk_jid *j)
 	size_t n = (size_t)(j->bare_n - mk_jid_domain_at(j));
 	struct mk_domain *d = last;
 
-	if (d == NULL || d->jid->full_n != n || memcmp(d->jid->text, name, n) != 0) {
+	if (d == NULL || d->jid->full_n != n || !mk_bytes_eq(d->jid->text, name, n)) {
 		if (mk_domain_is_far(name, n))
 			return NULL;
 		d = find(name, n, hash_of(name, n));

@@ -11,6 +11,7 @@
 #include <pthread.h>
 
 #include "base/assert.h"
+#include "base/bytes.h"
 #include "base/map.h"
 #include "jid/prep.h"
 #include "base/ban.h"
@@ -77,7 +78,7 @@ static struct mk_jid *cache_find(uint64_t key, const char *p, size_t n)
 	for (int i = 0; i < 2; i++) {
 		struct way w = set->way[i];
 		if (w.key != key || w.jid == NULL || w.jid->full_n != n ||
-		    memcmp(w.jid->text, p, n) != 0)
+		    !mk_bytes_eq(w.jid->text, p, n))
 			continue;
 		if (i == 1) {
 			set->way[1] = set->way[0];

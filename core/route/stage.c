@@ -17,27 +17,43 @@ static bool is_tracked(const struct mk_stanza *s, const struct mk_jid *to)
 }
 
 /* Any of the stanzas that s is an edited copy of may have the record. */
-static void set_progress(struct mk_stanza *s, uint8_t progress)
+static __attribute__((noinline)) void set_stage(struct mk_stanza *s, uint8_t stage)
 {
-	uint8_t stage = progress | (mk_stanza_stage(s) & MK_STAGE_RECIPIENT_ONLY);
-
 	for (; s != NULL; s = mk_stanza_stage_parent(s)) {
 		atomic_store_explicit(&s->stage, stage, memory_order_relaxed);
 		mk_journal_set_stage(s, stage);
 	}
 }
 
+static void set_progress(struct mk_stanza *s, uint8_t progress)
+{
+	set_stage(s, progress | (mk_stanza_stage(s) & MK_STAGE_RECIPIENT_ONLY));
+}
+
+/* The same unless s was accepted already. Every message comes here twice. */
+static inline void advance(struct mk_stanza *s, uint8_t progress)
+{
+	uint8_t before = mk_stanza_stage(s), stage = progress | (before & MK_STAGE_RECIPIENT_ONLY);
+
+	if ((before & ~MK_STAGE_RECIPIENT_ONLY) == MK_STAGE_ACCEPTED)
+		return;
+	if (s->original == NULL && __atomic_load_n(&s->journal, __ATOMIC_RELAXED) == NULL)
+		atomic_store_explicit(&s->stage, stage, memory_order_relaxed);
+	else
+		set_stage(s, stage);
+}
+
 void mk_stage_routed(struct mk_stanza *s, const struct mk_jid *to)
 {
-	if (is_tracked(s, to) && mk_stage_of(s) != MK_STAGE_ACCEPTED)
-		set_progress(s, MK_STAGE_ROUTED);
+	if (is_tracked(s, to))
+		advance(s, MK_STAGE_ROUTED);
 }
 
 void mk_stage_judged(struct mk_stanza *s, const struct mk_jid *to, enum mk_verdict v)
 {
 	/* MK_DONE may come from a guard that holds the message in memory. */
-	if (v != MK_DONE && is_tracked(s, to) && mk_stage_of(s) != MK_STAGE_ACCEPTED)
-		set_progress(s, v == MK_NEXT ? MK_STAGE_ACCEPTED : MK_STAGE_FINISHED);
+	if (v != MK_DONE && is_tracked(s, to))
+		advance(s, v == MK_NEXT ? MK_STAGE_ACCEPTED : MK_STAGE_FINISHED);
 }
 
 void mk_stage_returned(struct mk_stanza *s, const struct mk_jid *to)

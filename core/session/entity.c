@@ -4,6 +4,7 @@
 #include "session/session.h"
 
 #include <stdlib.h>
+#include "base/bytes.h"
 #include "domain/claim.h"
 #include "loop/worker.h"
 #include "session/backlog.h"
@@ -21,7 +22,7 @@ void (*mk_entity_is_held)(const struct mk_jid *bare, bool is_held);
 static bool jid_eq(const struct mk_map_node *n, const void *key, size_t key_n)
 {
 	const struct mk_entity *e = MK_CONTAINER(n, struct mk_entity, node);
-	return e->jid->bare_n == key_n && memcmp(e->jid->text, key, key_n) == 0;
+	return e->jid->bare_n == key_n && mk_bytes_eq(e->jid->text, key, key_n);
 }
 
 void mk_sessions_worker_init(struct mk_worker *w)
@@ -264,7 +265,7 @@ static __attribute__((noinline)) void end(struct mk_entity *e)
 	mk_free(e);
 }
 
-void mk_entity_check(struct mk_entity *e)
+__attribute__((noinline)) void mk_entity_check(struct mk_entity *e)
 {
 	MK_CHECK(e, MK_ENTITY_MAGIC);
 	if (e->sessions == NULL && e->held == 0 && e->kept == 0 && e->queue_n == 0)

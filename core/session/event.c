@@ -300,6 +300,7 @@ static void advance(struct mk_event *e)
 {
 	/* None of these changes while the chain runs: park() ends that. */
 	const bool filters = is_filter(e), is_watched = mk_is_watched();
+	const bool is_plain = filters && !is_watched && !e->parked;
 	_Atomic(const char *) *const doing = &mk_self->doing;
 
 	for (const struct mk_handler *h = e->h; h != e->end; h++) {
@@ -307,7 +308,7 @@ static void advance(struct mk_event *e)
 
 		/* A stack event runs on the snapshot of now; a parked one may meet
 		 * an instance that stopped meanwhile. */
-		if (MK_UNLIKELY(e->parked) &&
+		if (MK_UNLIKELY(!is_plain) && e->parked &&
 		    atomic_load_explicit(&h->inst->state, memory_order_acquire) > MK_INST_RUNNING)
 			continue;
 		if (h->run == MK_STORED) {
@@ -317,7 +318,8 @@ static void advance(struct mk_event *e)
 			continue;
 		}
 		atomic_store_explicit(doing, h->plugin, memory_order_relaxed);
-		v = MK_UNLIKELY(is_watched) ? call_watched(e, h, filters) : call(e, h, filters);
+		v = MK_LIKELY(is_plain) ? call(e, h, true) : is_watched ? call_watched(e, h, filters)
+			: call(e, h, filters);
 		if (MK_LIKELY(v == MK_NEXT))
 			continue;
 		e->h = h;
@@ -343,7 +345,7 @@ static void advance(struct mk_event *e)
 	finish(e, MK_NEXT);
 }
 
-static void run(struct mk_event *e, const struct mk_dispatch *d)
+static inline __attribute__((always_inline)) void run(struct mk_event *e, const struct mk_dispatch *d)
 {
 	static _Thread_local uint64_t serial;
 

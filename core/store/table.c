@@ -6,6 +6,7 @@
  */
 #include "store/inner.h"
 
+#include "base/bytes.h"
 #include "base/ban.h"
 
 static bool name_ok(const char *z)
@@ -150,7 +151,7 @@ static bool value_ok(const struct mk_column *c, const struct mk_value *v)
 		return true;
 	if (v->as.b.n > MK_VALUE_MAX || (v->as.b.p == NULL && v->as.b.n != 0))
 		return false;
-	return v->type == MK_BLOB || v->as.b.n == 0 ||
+	return v->type == MK_BLOB || v->as.b.n == 0 || mk_is_short_ascii(v->as.b.p, v->as.b.n) ||
 		(memchr(v->as.b.p, '\0', v->as.b.n) == NULL &&
 		 mk_utf8_valid(v->as.b.p, v->as.b.n));
 }

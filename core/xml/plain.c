@@ -10,6 +10,7 @@
  */
 #include "xml/plain.h"
 
+#include "base/bytes.h"
 #include "xml/known.h"
 #include "xml/parse.h"
 #include "base/ban.h"
@@ -239,7 +240,7 @@ static inline struct mk_elem *take_start(struct source *s, bool *is_empty)
 /* An end tag, from behind "</". */
 static inline bool take_end(struct source *s, const struct mk_elem *e)
 {
-	if ((size_t)(s->end - s->at) <= e->name_n || memcmp(s->at, e->name, e->name_n) != 0)
+	if ((size_t)(s->end - s->at) <= e->name_n || !mk_bytes_eq(s->at, e->name, e->name_n))
 		return false;
 	s->at += e->name_n;
 	skip_space(s);

@@ -8,6 +8,7 @@
 #include "xml/stanza.h"
 
 #include "base/assert.h"
+#include "base/bytes.h"
 #include "xml/known.h"
 #include "base/ban.h"
 
@@ -46,7 +47,7 @@ static uint8_t type_of(uint8_t kind, const struct mk_attr *type)
 {
 	for (uint8_t t = 1; t < TYPES; t++)
 		if (types[t].name.n == type->value_n && types[t].kinds & K(kind) &&
-		    memcmp(types[t].name.p, type->value, type->value_n) == 0)
+		    mk_bytes_eq(types[t].name.p, type->value, type->value_n))
 			return t;
 	return MK_TYPE_NONE;
 }

@@ -87,10 +87,11 @@ static inline struct mk_stanza *mk_stanza_stage_parent(const struct mk_stanza *s
 
 static inline uint8_t mk_stanza_stage(const struct mk_stanza *s)
 {
-	uint8_t stage = MK_STAGE_UNKNOWN;
+	uint8_t stage;
 
-	for (; s != NULL && stage == MK_STAGE_UNKNOWN; s = mk_stanza_stage_parent(s))
+	do
 		stage = atomic_load_explicit(&s->stage, memory_order_relaxed);
+	while (stage == MK_STAGE_UNKNOWN && (s = mk_stanza_stage_parent(s)) != NULL);
 	return stage;
 }
 

@@ -78,9 +78,9 @@ static int highest(const struct mk_ev_stanza *ev)
 }
 
 /* RFC 6121 8.5.2, 8.5.3.2.1: whether a message is refused if no session has its address. */
-static bool needs_session(const struct mk_ev_stanza *ev)
+static inline bool needs_session(const struct mk_ev_stanza *ev, enum mk_stanza_type type)
 {
-	switch (mk_stanza_type(ev->stanza)) {
+	switch (type) {
 	case MK_TYPE_CHAT:
 	case MK_TYPE_HEADLINE:
 	case MK_TYPE_ERROR:
@@ -94,7 +94,7 @@ static bool needs_session(const struct mk_ev_stanza *ev)
 	}
 }
 
-static struct mk_session *addressed_session(const struct mk_entity *e, const struct mk_jid *to)
+static inline struct mk_session *addressed_session(const struct mk_entity *e, const struct mk_jid *to)
 {
 	struct mk_session *s = e != NULL && !mk_jid_is_bare(to) ? mk_entity_session(e, mk_jid_resource(to))
 		: NULL;
@@ -109,14 +109,19 @@ static bool has_service(struct mk_inst *i, const char *name)
 	return mk_service_get(i, name, 1, &giver) != NULL;
 }
 
-/* The archive runs before on_message(), and must not keep a message that is refused there. */
-static enum mk_verdict on_check(struct mk_inst *i, struct mk_ev_stanza *ev)
+static __attribute__((noinline)) enum mk_verdict check(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
-	if (!needs_session(ev) || mk_ev_is_taken(ev) || addressed_session(ev->entity, ev->to) != NULL ||
-	    !has_service(i, "archive"))
+	if (!needs_session(ev, mk_stanza_type(ev->stanza)) || mk_ev_is_taken(ev) ||
+	    addressed_session(ev->entity, ev->to) != NULL || !has_service(i, "archive"))
 		return MK_NEXT;
 	ev->error = MK_ERR_SERVICE_UNAVAILABLE;
 	return MK_FAIL;
+}
+
+/* The archive runs before on_message(), and must not keep a message that is refused there. */
+static enum mk_verdict on_check(struct mk_inst *i, struct mk_ev_stanza *ev)
+{
+	return mk_stanza_type(ev->stanza) == MK_TYPE_CHAT ? MK_NEXT : check(i, ev);
 }
 
 /* With an archive but no offline storage, the sender is told that the user is offline. The message still
@@ -161,7 +166,7 @@ static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev)
 			deliver_to_others(i, ev);
 		return MK_NEXT;
 	}
-	if (needs_session(ev)) {
+	if (type != MK_TYPE_CHAT && needs_session(ev, type)) {
 		ev->error = MK_ERR_SERVICE_UNAVAILABLE;
 		return MK_FAIL;
 	}

@@ -107,7 +107,7 @@ static bool has_recipient(const struct mk_ev_stanza *ev)
 	return false;
 }
 
-static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev)
+static __attribute__((noinline)) enum mk_verdict check_room(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	const struct offline_conf *c = mk_inst_conf(i);
 	struct mk_inst *archive;
@@ -115,8 +115,8 @@ static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev)
 	int64_t *count;
 
 	/* A message that comes again was acknowledged, and its sender may no longer get an error. */
-	if (has_recipient(ev) || !is_for_later(ev->stanza) || mk_ev_is_redelivery(ev) ||
-	    mk_ev_is_replay(ev) || archive_of(i, &archive) == NULL)
+	if (!is_for_later(ev->stanza) || mk_ev_is_redelivery(ev) || mk_ev_is_replay(ev) ||
+	    archive_of(i, &archive) == NULL)
 		return MK_NEXT;
 	p = place_of(ev->to);
 	if (p->account == mk_jid_hash(ev->to) && p->until > mk_now_usec() &&
@@ -125,6 +125,11 @@ static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev)
 	count = mk_alloc(sizeof *count);
 	*count = -1;
 	return mk_ev_job_then(ev, count_work, count_done, count);
+}
+
+static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev)
+{
+	return has_recipient(ev) ? MK_NEXT : check_room(i, ev);
 }
 
 int limit_load(struct mk_module *m)
