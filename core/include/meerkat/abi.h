@@ -130,6 +130,13 @@
  *       mk_blocking_svc.knows, mk_inbox_svc.is_muted, struct mk_room_notices_svc.
  *       For all plugins: rows found by mk_table.user are erased in every domain, and guards in
  *       stanza_deliver do not judge a replayed message again that they have accepted.
+ *  1.61 New headers, which plugin.h does not include: backlog.h, backup.h, drain.h, error.h, rights.h.
+ *       Lists in pages and spooled answers (mk_cmd_more, mk_command_ask_within, mk_cmd_spool_*).
+ *       Dormant sessions (delivery.h, svc/sm.h); mk_blocking_check; mk_server_is_serving; mk_json_share.
+ *       Reverse proxies (mk_transport.proxies, mk_link_set_remote); mk_xmlstream_ops.skipped.
+ *       Additions to most services: see "1.61" in svc/.
+ *       For all plugins: mk_ev_deliver leaves a message untaken if the session's backlog is full,
+ *       mk_session_unsent counts the backlog, and HTTP routes also match with a trailing slash.
  */
 #ifndef MK_ABI_H
 #define MK_ABI_H
