@@ -199,6 +199,7 @@ static void prove(struct in *n, struct pair *p, const char *how)
 	const struct settings *c = mk_inst_conf(n->inst);
 
 	p->is_proved = true;
+	remote_is_up(n->inst, p->from);
 	record_in(p->record, 1);
 	record_begin(p->record, FROM_IT);
 	record_say(p->record, FROM_IT, "Its server at %s has proved the domain by %s, and writes to %s.",

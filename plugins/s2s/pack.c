@@ -2,8 +2,7 @@
  * s2s/pack.c - what waits for a remote domain goes to the new program of an upgrade
  *
  * First come the streams that can be resumed (XEP-0198), with what the other server has not acknowledged;
- * then all that any stream is to send. Last, what came by the domain's own streams: if its server is
- * upgraded at the same time, it has not heard that, and resumes them.
+ * then all that any stream is to send. The counts of incoming streams are handed over by tally.c.
  */
 #include "remote.h"
 
@@ -95,12 +94,6 @@ static void pack_guests(struct mk_pack *p, const struct remote *r)
 /* Its stream was opened to another domain, and can't be resumed. */
 static bool is_left(const struct route *t) { return t->is_guest && out_acks(t->out)->id == NULL; }
 
-static void pack_tally(void *arg, const char *id, uint32_t handled)
-{
-	mk_pack_str(arg, mk_strz(id));
-	mk_pack_int(arg, handled);
-}
-
 int remote_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
 	const void *data, struct mk_pack *p)
 {
@@ -109,7 +102,7 @@ int remote_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_se
 	int64_t streams = 0, lists = 0;
 	uint32_t handled;
 
-	(void)i, (void)s;
+	(void)i, (void)e, (void)s;
 	if (r == NULL)
 		r = &nothing;
 	for (struct out *o = r->outs; o != NULL; o = out_next(o))
@@ -130,9 +123,7 @@ int remote_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_se
 		pack_list(p, t->first, (struct pair){ NULL, NULL });
 	}
 	pack_guests(p, r);             /* since version 2                       */
-	/* since version 3 */
-	mk_pack_int(p, tallies_each(mk_entity_jid(e), NULL, NULL));
-	tallies_each(mk_entity_jid(e), pack_tally, p);
+	mk_pack_int(p, 0);             /* version 3: tallies, which older programs put here */
 	return 0;
 }
 
@@ -218,21 +209,6 @@ static void unpack_guest(const struct remote *r, struct mk_unpack *u)
 		mk_jid_unref(&from);
 }
 
-static void unpack_tally(const struct remote *r, struct mk_unpack *u)
-{
-	struct mk_str id = mk_unpack_str(u);
-	uint32_t handled = (uint32_t)mk_unpack_int(u, 0, UINT32_MAX);
-	char *name;
-
-	if (id.p == NULL || id.n == 0) {
-		mk_unpack_fail(u);
-		return;
-	}
-	name = mk_strndup(id.p, id.n);
-	tally_restore(name, r->jid, handled);
-	mk_free(name);
-}
-
 int remote_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
 	struct mk_unpack *u, uint32_t version)
 {
@@ -251,7 +227,7 @@ int remote_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, 
 			unpack_guest(r, u);
 	if (version >= 3)
 		for (uint32_t n = mk_unpack_count(u); n > 0 && mk_unpack_ok(u); n--)
-			unpack_tally(r, u);
+			tally_unpack(r->jid, u);
 	remote_leave(r);
 	return mk_unpack_ok(u) ? 0 : -MK_EINVAL;
 }

@@ -331,6 +331,20 @@ static void note_failure(struct remote *r, uint16_t error, const char *why)
 			mk_jid_full(r->jid), why);
 }
 
+static void end_pause(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *domain, void *data)
+{
+	struct remote *r = find(domain);
+
+	(void)i, (void)e, (void)data;
+	if (r != NULL)
+		r->retry_at = 0;
+}
+
+void remote_is_up(struct mk_inst *i, const struct mk_jid *domain)
+{
+	mk_entity_post(i, domain, end_pause, NULL, NULL);
+}
+
 struct question *remote_question(struct remote *r)
 {
 	struct question *q = r->questions;

@@ -97,8 +97,12 @@ static int load(struct mk_module *m)
 		.scope = (uint32_t)MK_SLOT_ENTITY | MK_SLOT_KEEPS, .bytes = sizeof(void *),
 		.fini = remote_detach, .name = "remote", .version = 3, .pack = remote_pack,
 		.unpack = remote_unpack };
+	static const struct mk_slot tallies = { .size = sizeof tallies, .scope = MK_SLOT_WORKER, .bytes = 1,
+		.name = "tallies", .version = 1, .pack = tallies_pack, .unpack = tallies_unpack };
 	int r = mk_slot_register(m, &remotes, &remotes_slot);
 
+	if (r == 0)
+		r = mk_slot_register(m, &tallies, &tallies_slot);
 	if (r == 0)
 		r = mk_slot_register(m, &remote, &remote_slot);
 	return r < 0 ? r : mk_slot_register(m, &ins, &ins_slot);

@@ -197,6 +197,8 @@ void question_free(struct question *q);
 void question_back(struct mk_inst *i, struct question *q, const char *condition);
 /* Takes q, which comes back by question_answered on its worker. Any worker. */
 void remote_ask(struct mk_inst *i, struct question *q);
+/* The domain's server has connected to us, so it is up: ends the pause after a failure. Any worker. */
+void remote_is_up(struct mk_inst *i, const struct mk_jid *domain);
 /* Closes the streams to a domain, and lets it be tried again at once. Any thread. */
 void remote_reset(struct mk_inst *i, const struct mk_jid *domain);
 
@@ -264,9 +266,14 @@ const char *tally_id(const struct tally *t);
 void tally_end(struct tally **t, uint32_t handled);
 /* Which stream has it, or had it last; *from: a reference. Any thread. */
 bool tally_find(const char *id, struct mk_jid **from, char stream[STREAM_ID_SIZE], unsigned *worker);
-/* Calls fn, unless it is NULL, for those of a domain; how many. Exact while workers are quiet. */
-typedef void tally_fn(void *arg, const char *id, uint32_t handled);
-int tallies_each(const struct mk_jid *from, tally_fn *fn, void *arg);
+/* A worker slot without data. Its pack hands over the tallies of that worker. */
+extern uint32_t tallies_slot;
+int tallies_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s, const void *data,
+	struct mk_pack *p);
+int tallies_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
+	struct mk_unpack *u, uint32_t version);
+/* Reads an id and a count, and restores that tally. */
+void tally_unpack(const struct mk_jid *from, struct mk_unpack *u);
 /* As that of a stream which another process had. One that is known stays as it is. */
 void tally_restore(const char *id, const struct mk_jid *from, uint32_t handled);
 /* One whose stream has ended goes on with another one of this worker, which counts on in *handled; or

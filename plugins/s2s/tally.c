@@ -3,6 +3,9 @@
  *
  * A count outlives its stream for a while, so that the other server can go on where it was, by a stream
  * on any worker. Under one lock, which is taken when a stream begins or ends to count.
+ *
+ * At an upgrade, each worker hands over the counts of its streams. The other server may never read our last
+ * acknowledgement, for example because it is upgraded at the same time. It then learns the count by resuming.
  */
 #include "s2s.h"
 
@@ -17,56 +20,14 @@ struct tally {
 	unsigned worker;
 	const uint32_t *counts;        /* the stream does, here; NULL: it has ended */
 	uint32_t handled;              /* then                                  */
-	struct tally *beside, **at;    /* the next one of its domain; what points here */
 };
-/* Those of a domain: an upgrade hands them over with it. */
-struct origin { struct mk_jid *from; struct tally *first; };
 
-static void *origins;                  /* a tree                                */
-
-static int by_domain(const void *a, const void *b)
-{
-	return strcmp(mk_jid_full(((const struct origin *)a)->from),
-		mk_jid_full(((const struct origin *)b)->from));
-}
-
-static struct origin *find_origin(const struct mk_jid *from)
-{
-	const struct origin key = { .from = (struct mk_jid *)from };
-	void *at = tfind(&key, &origins, by_domain);
-
-	return at != NULL ? *(struct origin **)at : NULL;
-}
-
-static void list(struct tally *t)
-{
-	struct origin *o = find_origin(t->from);
-
-	if (o == NULL) {
-		o = mk_alloc(sizeof *o);
-		o->from = mk_jid_ref(t->from);
-		tsearch(o, &origins, by_domain);
-	}
-	t->beside = o->first;
-	if (t->beside != NULL)
-		t->beside->at = &t->beside;
-	t->at = &o->first;
-	o->first = t;
-}
+uint32_t tallies_slot;
 
 static void tally_free(void *data)
 {
 	struct tally *t = data;
-	struct origin *o = find_origin(t->from);
 
-	*t->at = t->beside;
-	if (t->beside != NULL)
-		t->beside->at = t->at;
-	if (o->first == NULL) {
-		tdelete(o, &origins, by_domain);
-		mk_jid_unref(&o->from);
-		mk_free(o);
-	}
 	mk_jid_unref(&t->from);
 	mk_free(t);
 }
@@ -79,6 +40,7 @@ static void carry(struct tally *t, const char *stream, const uint32_t *counts)
 	memcpy(t->stream, stream, strlen(stream) + 1);
 	t->counts = counts;
 	t->worker = mk_worker_here();
+	(void)mk_worker_slot(tallies_slot);    /* only a slot in use is packed */
 }
 
 struct tally *tally_new(const struct mk_jid *from, const char *stream, const uint32_t *counts)
@@ -91,7 +53,6 @@ struct tally *tally_new(const struct mk_jid *from, const char *stream, const uin
 	pthread_mutex_lock(&lock);
 	t->kept.name = t->id;
 	shelf_add(&tallies, &t->kept);
-	list(t);
 	pthread_mutex_unlock(&lock);
 	return t;
 }
@@ -108,27 +69,63 @@ void tally_restore(const char *id, const struct mk_jid *from, uint32_t handled)
 	t = mk_alloc(sizeof *t);
 	memcpy(t->id, id, strnlen(id, sizeof t->id - 1));
 	t->from = mk_jid_ref(from);
-	t->worker = mk_worker_here();
+	carry(t, "", NULL);
 	t->handled = handled;
 	t->kept.name = t->id;
 	shelf_add(&tallies, &t->kept);
-	list(t);
 	shelf_leave(&tallies, &t->kept);
 	pthread_mutex_unlock(&lock);
 }
 
-int tallies_each(const struct mk_jid *from, tally_fn *fn, void *arg)
+static void pack_if_here(const void *node, VISIT which, void *p)
 {
-	const struct origin *o;
-	int n = 0;
+	const struct tally *t = *(struct tally *const *)node;
 
+	if ((which != postorder && which != leaf) || t->worker != mk_worker_here())
+		return;
+	mk_pack_int(p, true);
+	mk_pack_jid(p, t->from);
+	mk_pack_str(p, mk_strz(t->id));
+	mk_pack_int(p, t->counts != NULL ? *t->counts : t->handled);
+}
+
+int tallies_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s, const void *data,
+	struct mk_pack *p)
+{
+	(void)i, (void)e, (void)s, (void)data;
 	pthread_mutex_lock(&lock);
-	o = find_origin(from);
-	for (const struct tally *t = o != NULL ? o->first : NULL; t != NULL; t = t->beside, n++)
-		if (fn != NULL)
-			fn(arg, t->id, t->counts != NULL ? *t->counts : t->handled);
+	twalk_r(tallies.tree, pack_if_here, p);
 	pthread_mutex_unlock(&lock);
-	return n;
+	mk_pack_int(p, false);         /* no more follow                        */
+	return 0;
+}
+
+void tally_unpack(const struct mk_jid *from, struct mk_unpack *u)
+{
+	struct mk_str id = mk_unpack_str(u);
+	uint32_t handled = (uint32_t)mk_unpack_int(u, 0, UINT32_MAX);
+	char *name;
+
+	if (from == NULL || id.p == NULL || id.n == 0) {
+		mk_unpack_fail(u);
+		return;
+	}
+	name = mk_strndup(id.p, id.n);
+	tally_restore(name, from, handled);
+	mk_free(name);
+}
+
+int tallies_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
+	struct mk_unpack *u, uint32_t version)
+{
+	(void)i, (void)e, (void)s, (void)data, (void)version;
+	while (mk_unpack_int(u, 0, 1) != 0 && mk_unpack_ok(u)) {
+		struct mk_jid *from = mk_unpack_jid(u);
+
+		tally_unpack(from, u);
+		mk_jid_unref(&from);
+	}
+	return mk_unpack_ok(u) ? 0 : -MK_EINVAL;
 }
 
 const char *tally_id(const struct tally *t) { return t->id; }

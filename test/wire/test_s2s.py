@@ -150,6 +150,17 @@ def test_nobody_listens_there(romeo):
     assert why.count("Trying 127.0.0.1, port %d" % NOBODY_PORT) == 1 and "Connection refused" in why
 
 
+def test_a_server_that_connects_is_tried_again_at_once(network, connect):
+    """The pause after a failure ends when the other server proves its domain."""
+    s, juliet, there = network.stage(connect, "a.test", "b.test", retry="1h")
+    juliet.message("romeo@b.test", "0")
+    there.listener.accept()[0].close()
+    juliet.until(lambda e: e.get("type") == "error")
+    theirs = there.log_in(s)
+    theirs.send("<iq type='get' id='1' from='b.test' to='a.test'><ping xmlns='urn:xmpp:ping'/></iq>")
+    there.accept_dialback().expect("iq", id="1")
+
+
 def test_nobody_knows_the_place(romeo):
     c = romeo({})
     refused(c, "juliet@nowhere.test", "remote-server-not-found")

@@ -108,3 +108,12 @@ def test_a_contact_on_another_server_gets_the_last_item_of_an_offline_user():
         s.restart()
         s.login("ann/laptop")
         s.check()
+
+
+@pytest.mark.parametrize("attempt", range(2))
+def test_upgrades_of_both_servers_do_not_double_a_message(attempt):
+    """Cat's server has sent nothing to Dan's, and has not acknowledged the message yet."""
+    with Story(federated=True) as s:
+        s.login("dan/laptop", "bind2")
+        s.chat("dan/laptop", "cat/laptop", "ack")
+        s.upgrade()
