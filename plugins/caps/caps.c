@@ -257,18 +257,29 @@ void caps_ask_later(struct mk_inst *i, const struct mk_jid *client)
 
 /* ---- contacts elsewhere --------------------------------------------------------------------------- */
 
+/* True if the capabilities in presence are known already. Else asks for them, if it names any. */
+static bool look_up(struct mk_inst *i, const struct mk_jid *user, const struct mk_jid *client,
+	struct mk_stanza *presence)
+{
+	struct known *unknown = NULL, *k = NULL;
+	struct key key;
+	bool is_known;
+
+	if (key_read(i, mk_stanza_elem(presence), client, &key))
+		k = find(i, (struct mk_str){ key.text, (size_t)key.n }, client, &unknown);
+	if (unknown != NULL)
+		ask(i, unknown, user, client, presence, false);
+	is_known = k != NULL && unknown == NULL && known_has_features(k);
+	known_unref(&k);
+	known_unref(&unknown);
+	return is_known;
+}
+
 static void learn(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	struct mk_jid *user = mk_jid_to_bare(ev->to);
-	struct known *unknown = NULL, *k = NULL;
-	struct key key;
 
-	if (key_read(i, mk_stanza_elem(ev->stanza), ev->from, &key))
-		k = find(i, (struct mk_str){ key.text, (size_t)key.n }, ev->from, &unknown);
-	if (unknown != NULL)
-		ask(i, unknown, user, ev->from, ev->stanza, false);
-	known_unref(&k);
-	known_unref(&unknown);
+	look_up(i, user, ev->from, ev->stanza);
 	mk_jid_unref(&user);
 }
 
@@ -375,8 +386,17 @@ static bool presence_each(struct mk_inst *i, const struct mk_stanza *presence, s
 	return is_known;
 }
 
+static void presence_look_up(struct mk_inst *i, const struct mk_jid *user, struct mk_stanza *presence)
+{
+	const struct mk_jid *client = mk_stanza_from(presence);
+
+	/* Another worker may have learned them since the caller looked. */
+	if (client != NULL && look_up(i, user, client, presence))
+		ask_tell_watchers(i, user, presence);
+}
+
 static const struct mk_caps_svc service = { sizeof service, session_has, presence_has, session_each,
-	presence_each };
+	presence_each, presence_look_up };
 
 /* ---- to another process -------------------------------------------------------------------------------- */
 

@@ -25,7 +25,12 @@ enum { MOST_NODES = 100 /* that one client hears of */, MOST_FAR = 10000, GREETE
 
 struct client { uint64_t asked; };     /* hash of the nodes it asked for; 0: has not */
 struct far { struct mk_stanza **v; uint32_t n, room; };        /* presence of clients elsewhere */
-struct greeted { uint64_t v[GREETED]; };       /* clients elsewhere that have the last items */
+/* Clients elsewhere that have the last items. */
+struct greeted {
+	uint64_t v[GREETED];           /* hashes; the lowest bit is REPEATED    */
+	struct mk_stanza *repeated;    /* the latest presence that set it, or NULL */
+};
+enum { REPEATED = 1 };                 /* the client's last presence brought it no items */
 static uint32_t client_slot, far_slot, greeted_slot;
 
 static const struct mk_caps_svc *caps(struct mk_inst *i, struct mk_inst **caps_inst)
@@ -380,10 +385,17 @@ void far_send(struct mk_inst *i, const struct mk_entity *e, const struct mk_jid 
 	const struct mk_caps_svc *c = caps(i, &ci);
 	struct mk_str feature = mk_strz(mk_arena_printf(mk_turn_arena(), "%s" NOTIFY, node));
 
-	for (uint32_t k = 0; f != NULL && c != NULL && k < f->n; k++)
-		if (mk_jid_bare_eq(mk_stanza_from(f->v[k]), contact) &&
-		    c->presence_has(ci, f->v[k], feature) == MK_CAPS_YES)
+	for (uint32_t k = 0; f != NULL && c != NULL && k < f->n; k++) {
+		enum mk_caps_answer wants = mk_jid_bare_eq(mk_stanza_from(f->v[k]), contact)
+			? c->presence_has(ci, f->v[k], feature) : MK_CAPS_NO;
+
+		/* Capabilities are unknown after an upgrade, or once they have left the cache. The client
+		 * gets the last items when they are known again. */
+		if (wants == MK_CAPS_YES)
 			mk_send_to(message, mk_stanza_from(f->v[k]));
+		else if (wants == MK_CAPS_UNKNOWN && c->size > offsetof(struct mk_caps_svc, presence_look_up))
+			c->presence_look_up(ci, mk_entity_jid(e), f->v[k]);
+	}
 }
 
 int64_t far_shows(const struct mk_entity *e, const struct mk_jid *who)
@@ -414,14 +426,18 @@ static void far_greet(struct mk_inst *i, const struct mk_jid *account, struct mk
 	last_send(i, account, &in);
 }
 
+static uint64_t pair_hash(const struct mk_jid *account, const struct mk_jid *client)
+{
+	return mk_fnv64(mk_fnv64(MK_FNV64_INIT, mk_strz(mk_jid_full(account))), mk_strz(mk_jid_full(client)));
+}
+
 /* Whether a client has the last items, since it had these capabilities before. That may be forgotten,
  * and then it gets them again. */
-static bool is_greeted(const struct mk_jid *account, const struct mk_stanza *s)
+static bool is_greeted(const struct mk_jid *account, struct mk_stanza *s)
 {
 	const struct mk_elem *c = mk_elem_child(mk_stanza_elem(s), "c", NULL);
 	struct greeted *g = mk_worker_slot(greeted_slot);
-	uint64_t pair = mk_fnv64(mk_fnv64(MK_FNV64_INIT, mk_strz(mk_jid_full(account))),
-		mk_strz(mk_jid_full(mk_stanza_from(s))));
+	uint64_t pair = pair_hash(account, mk_stanza_from(s));
 	uint64_t hash = mk_fnv64(pair, mk_strz(c != NULL ? mk_elem_attr(c, "ver") : NULL));
 	uint64_t *at = &g->v[pair % GREETED];
 	bool is;
@@ -429,10 +445,37 @@ static bool is_greeted(const struct mk_jid *account, const struct mk_stanza *s)
 	/* XEP-0390 has its hashes in children. */
 	for (const struct mk_elem *e = c != NULL ? mk_elem_first(c) : NULL; e != NULL; e = mk_elem_next(e))
 		hash = mk_fnv64(hash, mk_elem_text(e));
-	is = *at == hash;
-	*at = mk_stanza_type(s) == MK_TYPE_UNAVAILABLE ? 0 : hash;
+	hash &= ~(uint64_t)REPEATED;
+	is = (*at & ~(uint64_t)REPEATED) == hash;
+	*at = mk_stanza_type(s) == MK_TYPE_UNAVAILABLE ? 0 : hash | (is ? REPEATED : 0);
+	if (*at & REPEATED) {
+		mk_stanza_unref(&g->repeated);
+		g->repeated = mk_stanza_ref(s);
+	}
 	return is;
 }
+
+/* A probe follows the first presence of a session. If that presence brought no items, it was taken for one
+ * of an earlier session with the same resource, whose unavailable presence never arrived. */
+static void far_probed(struct mk_inst *i, const struct mk_ev_stanza *ev)
+{
+	struct greeted *g = mk_worker_slot(greeted_slot);
+	struct far *f = ev->entity != NULL ? mk_entity_slot_peek(ev->entity, far_slot) : NULL;
+	uint64_t *at = &g->v[pair_hash(ev->to, ev->from) % GREETED];
+	struct mk_stanza **kept;
+
+	if (!(*at & REPEATED))
+		return;
+	*at &= ~(uint64_t)REPEATED;
+	if (f != NULL && (kept = far_find(f, ev->from)) != NULL)
+		far_greet(i, ev->to, *kept);
+	else if (g->repeated != NULL && mk_jid_eq(mk_stanza_from(g->repeated), ev->from))
+		far_greet(i, ev->to, g->repeated);
+	else
+		*at = 0;               /* its next presence brings them         */
+}
+
+static void greeted_fini(void *data) { mk_stanza_unref(&((struct greeted *)data)->repeated); }
 
 /* From a contact on another server to the account itself. */
 static enum mk_verdict on_far(struct mk_inst *i, struct mk_ev_stanza *ev)
@@ -440,6 +483,10 @@ static enum mk_verdict on_far(struct mk_inst *i, struct mk_ev_stanza *ev)
 	if (!mk_jid_is_bare(ev->to) || ev->from == NULL || mk_jid_is_bare(ev->from) ||
 	    mk_str_eq(mk_jid_domain(ev->from), mk_jid_domain(ev->to)) || mk_claim_is_here(ev->from))
 		return MK_NEXT;
+	if (mk_stanza_type(ev->stanza) == MK_TYPE_PROBE) {
+		far_probed(i, ev);
+		return MK_NEXT;
+	}
 	if (mk_stanza_type(ev->stanza) == MK_TYPE_UNAVAILABLE) {
 		is_greeted(ev->to, ev->stanza);
 		if (ev->entity != NULL)
@@ -572,8 +619,8 @@ int pep_load(struct mk_module *m)
 		.bytes = sizeof(struct far), .fini = far_fini, .name = "far", .version = 1,
 		.pack = far_pack, .unpack = far_unpack };
 	static const struct mk_slot greeted = { .size = sizeof greeted, .scope = MK_SLOT_WORKER,
-		.bytes = sizeof(struct greeted), .name = "greeted", .version = 1, .pack = greeted_pack,
-		.unpack = greeted_unpack };
+		.bytes = sizeof(struct greeted), .fini = greeted_fini, .name = "greeted", .version = 1,
+		.pack = greeted_pack, .unpack = greeted_unpack };
 	int r = mk_slot_register(m, &client, &client_slot);
 
 	if (r >= 0)
@@ -592,7 +639,7 @@ int pep_start(struct mk_inst *i)
 	if (r >= 0)
 		r = mk_on_stanza_deliver(i, MK_PRIO_REWRITE - 20, MK_M_MESSAGE, on_event);
 	if (r >= 0)
-		r = mk_on_stanza_deliver(i, MK_PRIO_ROUTE - 20, MK_M_PRESENCE, on_far);
+		r = mk_on_stanza_deliver(i, MK_PRIO_ROUTE - 20, MK_M_PRESENCE | MK_M_PROBE, on_far);
 	if (r >= 0)
 		r = mk_on_stanza_deliver(i, MK_PRIO_ROUTE - 20, MK_M_SUBSCRIPTION, on_subscribed);
 	if (r >= 0)

@@ -40,6 +40,34 @@ def test_events_for_contacts_elsewhere(two):
     assert items(m) == [("2", "2")] and child(m, "delay") is None
 
 
+def test_events_for_contacts_elsewhere_after_an_upgrade(two):
+    """The new process has the contact's presence, but has to look up its capabilities."""
+    (a, b), (romeo, juliet), (_, balcony) = two
+    node = Node(juliet.jid, TUNE)
+    ok(node.publish(balcony, "1"))
+    orchard = a.client(romeo, TUNE, resource="orchard")
+    assert items(hears(orchard)) == [("1", "1")]
+    b.server.ctl("upgrade")
+    ok(node.publish(balcony, "2"))
+    assert items(hears(orchard)) == [("2", "2")]
+
+
+@pytest.mark.parametrize("is_online", [True, False], ids=["publisher online", "publisher offline"])
+def test_last_items_after_a_crash_of_the_contacts_server(two, connect, is_online):
+    """No unavailable presence has told that the first session with this resource is over."""
+    (a, b), (romeo, juliet), (_, balcony) = two
+    ok(Node(juliet.jid, TUNE).publish(balcony, "1"))
+    orchard = a.client(romeo, TUNE, resource="orchard")
+    assert items(hears(orchard)) == [("1", "1")]
+    if not is_online:
+        balcony.close()
+    a.server.kill()
+    a.server.start()
+    again = connect(romeo, server=a.server, resource="orchard")
+    again.send("<presence>%s</presence>" % orchard.caps)
+    assert items(hears(again)) == [("1", "1")]
+
+
 def test_requests_from_elsewhere(two):
     """5: a contact reads, a stranger does not."""
     (a, b), (romeo, juliet), (orchard, balcony) = two

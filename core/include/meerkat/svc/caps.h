@@ -34,6 +34,10 @@ struct mk_caps_svc {
 		mk_caps_feature_fn *fn, void *arg);
 	bool (*presence_each)(struct mk_inst *i, const struct mk_stanza *presence,
 		struct mk_str suffix, mk_caps_feature_fn *fn, void *arg);
+	/* Since 1.61. For a presence that a client elsewhere has sent to user (bare) earlier, and whose
+	 * capabilities are MK_CAPS_UNKNOWN now, as after an upgrade: looks them up in storage, or asks the
+	 * client. Watchers are told once they are known, never from within this call. At user's home. */
+	void (*presence_look_up)(struct mk_inst *i, const struct mk_jid *user, struct mk_stanza *presence);
 };
 
 /*
