@@ -477,12 +477,33 @@ static void far_probed(struct mk_inst *i, const struct mk_ev_stanza *ev)
 
 static void greeted_fini(void *data) { mk_stanza_unref(&((struct greeted *)data)->repeated); }
 
-/* From a contact on another server to the account itself. */
+/* Contacts that were online before the user tell so by their answer to her probe, which goes to her session.
+ * They have the last items already. */
+static void far_to_session(struct mk_inst *i, const struct mk_ev_stanza *ev)
+{
+	struct mk_inst *ri;
+	const struct mk_roster_svc *r = mk_service_get(i, "roster", 1, &ri);
+	int flags = r != NULL && ev->entity != NULL ? r->flags(ri, ev->entity, ev->from) : 0;
+
+	if (flags <= 0 || !(flags & MK_ROSTER_TO))
+		return;
+	if (mk_stanza_type(ev->stanza) == MK_TYPE_UNAVAILABLE)
+		far_drop(ev->entity, ev->from);
+	else if (mk_stanza_type(ev->stanza) == MK_TYPE_NONE &&
+	         mk_elem_child(mk_stanza_elem(ev->stanza), "c", NULL) != NULL)
+		far_keep(ev->entity, ev->stanza);
+}
+
+/* From a client on another server. */
 static enum mk_verdict on_far(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
-	if (!mk_jid_is_bare(ev->to) || ev->from == NULL || mk_jid_is_bare(ev->from) ||
-	    mk_str_eq(mk_jid_domain(ev->from), mk_jid_domain(ev->to)) || mk_claim_is_here(ev->from))
+	if (ev->from == NULL || mk_str_eq(mk_jid_domain(ev->from), mk_jid_domain(ev->to)) ||
+	    mk_jid_is_bare(ev->from) || mk_claim_is_here(ev->from))
 		return MK_NEXT;
+	if (!mk_jid_is_bare(ev->to)) {
+		far_to_session(i, ev);
+		return MK_NEXT;
+	}
 	if (mk_stanza_type(ev->stanza) == MK_TYPE_PROBE) {
 		far_probed(i, ev);
 		return MK_NEXT;

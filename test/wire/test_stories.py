@@ -117,3 +117,14 @@ def test_upgrades_of_both_servers_do_not_double_a_message(attempt):
         s.login("dan/laptop", "bind2")
         s.chat("dan/laptop", "cat/laptop", "ack")
         s.upgrade()
+
+
+def test_an_item_reaches_a_contact_on_another_server_who_was_online_first():
+    """Dan's server learns of Ann's client only from the answer to Dan's probe."""
+    with Story(federated=True) as s:
+        s.login("ann/phone")
+        s.login("dan/phone")
+        s.befriend("ann/phone", "dan/phone")
+        s.logout("dan/phone")
+        s.login("dan/laptop")
+        s.publish("dan/laptop")
