@@ -8,6 +8,7 @@
 
 #include <meerkat/hash.h>
 #include "loop/worker.h"
+#include "route/stage.h"
 #include "base/ban.h"
 
 #define NS_MUC_USER "http://jabber.org/protocol/muc#user"
@@ -15,14 +16,10 @@
 #define COPY_USEC   (10 * INT64_C(1000000))    /* the copies of one message arrive within this time */
 
 /* The latest private messages from rooms, by hash. An eviction lets a copy count as a message. */
-static _Thread_local struct recent { uint64_t message, resource; mk_usec time; } recent[RECENT];
+static _Thread_local struct recent { uint64_t message, resource; int64_t uid; mk_usec time; } recent[RECENT];
 
-/*
- * A room sends a private message to each client of the occupant (XEP-0045 7.5). True if another client
- * of this account got the same one first. Copies from a remote room have different uids, so the content
- * is compared.
- */
-static bool is_further_copy(const struct mk_stanza *s, const struct mk_jid *to)
+/* Copies from a remote room have different uids, so the content is compared. */
+int64_t mk_first_copy(const struct mk_stanza *s, const struct mk_jid *to)
 {
 	struct recent *r;
 	uint64_t message, resource;
@@ -30,7 +27,7 @@ static bool is_further_copy(const struct mk_stanza *s, const struct mk_jid *to)
 
 	if (mk_jid_is_bare(to) || s->type == MK_TYPE_GROUPCHAT || s->from == NULL ||
 	    mk_elem_child(s->root, "x", NS_MUC_USER) == NULL)
-		return false;
+		return 0;
 	const uint64_t parts[] = { mk_jid_hash(to), mk_hash_bytes(s->from->text, s->from->full_n),
 		mk_hash_str(mk_strz(s->id != NULL ? s->id : "")),
 		mk_fnv64(MK_FNV64_INIT, mk_elem_child_text(s->root, "body", NULL)) };
@@ -39,9 +36,9 @@ static bool is_further_copy(const struct mk_stanza *s, const struct mk_jid *to)
 	r = &recent[message % RECENT];
 	now = mk_now_usec();
 	if (r->message == message && r->resource != resource && now - r->time < COPY_USEC)
-		return true;
-	*r = (struct recent){ message, resource, now };
-	return false;
+		return r->uid;
+	*r = (struct recent){ message, resource, mk_stanza_uid(s), now };
+	return 0;
 }
 
 static void ended(struct mk_event *e, enum mk_verdict v) { (void)e, (void)v; }
@@ -54,7 +51,7 @@ void mk_accepted(const struct mk_event *done, const struct mk_jid *to, const str
 	struct mk_event ev;
 
 	if (mk_dispatch_chain(d, MK_HOOK_message_accepted, 0, entity != NULL ? entity->skipped : 0)->n == 0 ||
-	    is_further_copy(s, to))
+	    mk_first_copy(s, to) != 0)
 		return;
 	mk_event_init(&ev, MK_HOOK_message_accepted, ended, NULL);
 	ev.ev = (struct mk_ev_stanza){ .stanza = s, .entity = entity, .from = s->from, .to = to,

@@ -66,12 +66,12 @@ void mk_stage_returned(struct mk_stanza *s, const struct mk_jid *to)
  * The copy gets a record of its own. The old record stays for the sender's rows, and is not delivered
  * by a replay. False: the journal has no room, so the message keeps its id.
  */
-static bool renew_uid(struct mk_ev_stanza *ev)
+static bool renew_uid(struct mk_ev_stanza *ev, int64_t uid)
 {
 	struct mk_stanza *old = ev->stanza, *copy = mk_stanza_ref(old);
 
 	mk_stanza_edit_children(&copy);
-	copy->uid = mk_uid();
+	copy->uid = uid;
 	atomic_store_explicit(&copy->stage, MK_STAGE_ACCEPTED | MK_STAGE_RECIPIENT_ONLY,
 		memory_order_relaxed);
 	mk_stanza_seal(copy);
@@ -84,6 +84,14 @@ static bool renew_uid(struct mk_ev_stanza *ev)
 	return true;
 }
 
+/* The copies of a remote room's private message get one id, as those of a local room have. */
+static bool share_uid(struct mk_ev_stanza *ev)
+{
+	int64_t uid = mk_first_copy(ev->stanza, ev->to);
+
+	return uid != 0 && uid != mk_stanza_uid(ev->stanza) && renew_uid(ev, uid);
+}
+
 bool mk_ev_accept(struct mk_ev_stanza *ev, int64_t newest)
 {
 	struct mk_stanza *s = ev->stanza;
@@ -92,7 +100,9 @@ bool mk_ev_accept(struct mk_ev_stanza *ev, int64_t newest)
 	if (!is_tracked(s, ev->to))
 		return false;
 	if (newest != 0 && mk_away_of == NULL && mk_stage_of(s) == MK_STAGE_ROUTED &&
-	    ((s->flags & MK_STANZA_REPLAYED) || mk_stanza_uid(s) < newest) && renew_uid(ev))
+	    ((s->flags & MK_STANZA_REPLAYED) || mk_stanza_uid(s) < newest) && renew_uid(ev, mk_uid()))
+		return true;
+	if (newest == 0 && mk_away_of == NULL && share_uid(ev))
 		return true;
 	set_progress(s, MK_STAGE_ACCEPTED);
 	return false;

@@ -22,4 +22,8 @@ void mk_stage_judged(struct mk_stanza *s, const struct mk_jid *to, enum mk_verdi
 /* The first delivery of s has failed, and its sender gets an error. */
 void mk_stage_returned(struct mk_stanza *s, const struct mk_jid *to);
 
+/* A room sends a private message to each client of the occupant (XEP-0045 7.5). Returns the uid of the copy
+ * that another client of this account got first, or 0. At the account's home (accepted.c). */
+int64_t mk_first_copy(const struct mk_stanza *s, const struct mk_jid *to);
+
 #endif

@@ -128,3 +128,12 @@ def test_an_item_reaches_a_contact_on_another_server_who_was_online_first():
         s.logout("dan/phone")
         s.login("dan/laptop")
         s.publish("dan/laptop")
+
+
+def test_a_private_message_from_a_remote_room_has_one_id_for_all_clients():
+    """The room sends a copy to each of Dan's clients."""
+    with Story(federated=True) as s:
+        for device in "dan/phone", "dan/laptop", "bob/laptop":
+            s.login(device)
+            s.join(device, "club")
+        s.whisper("bob/laptop", "club", "dan")

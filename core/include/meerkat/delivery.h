@@ -26,7 +26,8 @@ MK_BEGIN_DECLS
  * newest is the highest id in the recipient's archive, or 0 if this message may keep its id in any
  * case. A client may have seen that id already, and reads on from there. So a message with a lower id
  * gets a new mk_stanza_uid for the rest of the chain. So does a replayed message that had not arrived
- * before the crash, unless newest is 0. The sender's side keeps the old id. Nodes of a cluster
+ * before the crash, unless newest is 0. The sender's side keeps the old id. With newest 0, a further copy
+ * of a private message, which a room sends to each client, gets the id of the first. Nodes of a cluster
  * recognize a message by its id, so there it never changes.
  *
  * Returns whether the id has changed.
