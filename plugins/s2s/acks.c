@@ -321,6 +321,7 @@ bool acks_begin(struct acks *a, struct mk_inst *i, struct mk_xmlstream *x, bool 
 	a->x = x;
 	a->looked = 0;
 	a->asked = 0;
+	a->is_enabled = false;         /* the server does not count what it sends before its answer */
 	if (!is_offered)
 		forget_id(a);
 	if (a->id == NULL) {

@@ -104,6 +104,7 @@ bool out_is_urgent(const struct out *o) { return o->remote->questions != NULL; }
 struct acks *out_acks(struct out *o) { return &o->acks; }
 const struct mk_jid *out_from(const struct out *o) { return o->from; }
 const struct in *out_host(const struct out *o) { return o->host; }
+const char *out_awaited(const struct out *o) { return o->awaited; }
 bool out_is_packed(const struct out *o)
 {
 	char node[MK_CLUSTER_NAME];
@@ -387,8 +388,12 @@ static void pause_over(struct mk_inst *i, void *data)
 	struct out *o = data;
 	bool was_awaited = o->awaited != NULL;
 
-	(void)i;
 	o->timer = NULL;
+	/* The server can't resume while our listeners are paused. The new process waits for it. */
+	if (was_awaited && o->remote->all->stage == MK_DRAIN_UPGRADE) {
+		o->timer = mk_timer_start(i, RESUME_MS, pause_over, o);
+		return;
+	}
 	mk_free(o->awaited);
 	o->awaited = NULL;
 	if (was_awaited && !has_work(o))

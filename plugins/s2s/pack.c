@@ -51,6 +51,8 @@ static const char *id_of(struct out *o, uint32_t *handled)
 	const struct tally *t;
 
 	*handled = out_acks(o)->handled;
+	if (out_awaited(o) != NULL)
+		return tally_count(out_awaited(o), handled) ? out_awaited(o) : NULL;
 	if (out_host(o) == NULL)
 		return out_acks(o)->id;
 	t = in_tally(out_host(o), handled);
@@ -62,7 +64,7 @@ static void pack_stream(struct mk_pack *p, const struct remote *r, struct out *o
 	uint32_t handled;
 	const char *id = id_of(o, &handled);
 
-	mk_pack_int(p, out_host(o) != NULL);
+	mk_pack_int(p, out_host(o) != NULL || out_awaited(o) != NULL);
 	mk_pack_jid(p, out_from(o));
 	mk_pack_str(p, mk_strz(id));
 	mk_pack_int(p, out_acks(o)->acked);

@@ -264,6 +264,8 @@ struct tally *tally_new(const struct mk_jid *from, const char *stream, const uin
 const char *tally_id(const struct tally *t);
 /* The stream is over, after so many stanzas. */
 void tally_end(struct tally **t, uint32_t handled);
+/* How many stanzas it has counted; false: it is unknown. Only while the workers are quiet. */
+bool tally_count(const char *id, uint32_t *handled);
 /* Which stream has it, or had it last; *from: a reference. Any thread. */
 bool tally_find(const char *id, struct mk_jid **from, char stream[STREAM_ID_SIZE], unsigned *worker);
 /* A worker slot without data. Its pack hands over the tallies of that worker. */

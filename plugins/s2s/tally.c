@@ -142,6 +142,18 @@ void tally_end(struct tally **tp, uint32_t handled)
 	pthread_mutex_unlock(&lock);
 }
 
+bool tally_count(const char *id, uint32_t *handled)
+{
+	const struct tally *t;
+
+	pthread_mutex_lock(&lock);
+	t = (const struct tally *)shelf_find(&tallies, id);
+	if (t != NULL)
+		*handled = t->counts != NULL ? *t->counts : t->handled;
+	pthread_mutex_unlock(&lock);
+	return t != NULL;
+}
+
 bool tally_find(const char *id, struct mk_jid **from, char stream[STREAM_ID_SIZE], unsigned *worker)
 {
 	const struct tally *t;

@@ -235,6 +235,23 @@ def test_the_other_server_resumes_its_stream(stage, network):
     assert hear(c, 1) == ["5"]
 
 
+def test_an_upgrade_while_a_stream_waits_to_be_resumed(stage, network):
+    """The new process waits on, and does not send again what the other server has had."""
+    s, juliet, montague = stage
+    c = log_in(montague, s, network)
+    c.send("<enable xmlns='%s' resume='true'/>" % NS.SM)
+    id_ = c.until(lambda e: name(e) == "enabled").get("id")
+    for k in range(2):
+        juliet.message("romeo@" + MONTAGUE, str(k))
+    assert hear(c, 2) == ["0", "1"]
+    c.reset()
+    s.ctl("upgrade")
+    c = log_in(montague, s, network)
+    c.send("<resume xmlns='%s' previd='%s' h='1'/>" % (NS.SM, id_))
+    c.until(lambda e: name(e) == "resumed")
+    assert hear(c, 1) == ["1"]
+
+
 def test_only_domains_that_were_named(stage, network):
     """2.2: another domain of this server opens a stream of its own; and so does this one after a reset."""
     s, juliet, montague = stage
