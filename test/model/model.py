@@ -500,6 +500,8 @@ class Model:
 
     def kill(self):
         self.database_up = True
+        for m in self.in_flight():
+            m.may_vanish |= m.kind in ("muc", "private") and self.are_apart(owner(m.sender), PERSISTENT)
         self.restart(clean=False)
         for m in self.messages:
             m.crashed = m.may_repeat = True

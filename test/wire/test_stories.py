@@ -137,3 +137,12 @@ def test_a_private_message_from_a_remote_room_has_one_id_for_all_clients():
             s.login(device)
             s.join(device, "club")
         s.whisper("bob/laptop", "club", "dan")
+
+
+def test_a_crash_does_not_lose_what_a_remote_occupant_has_said():
+    """The room has sent it out, but the rows of its archive and of the inboxes are not written yet."""
+    with Story(federated=True) as s:
+        s.login("dan/phone")
+        s.join("dan/phone", "club")
+        s.say("dan/phone", "club", "settle")
+        s.kill()
