@@ -252,6 +252,19 @@ def test_an_upgrade_while_a_stream_waits_to_be_resumed(stage, network):
     assert hear(c, 1) == ["1"]
 
 
+def test_an_upgrade_keeps_the_count_of_a_server_that_was_never_written_to(stage, network):
+    s, juliet, montague = stage
+    c = log_in(montague, s, network)
+    c.send("<enable xmlns='%s' resume='true'/>" % NS.SM)
+    id_ = c.until(lambda e: name(e) == "enabled").get("id")
+    write(c, juliet, "hello")
+    assert hear(juliet, 1) == ["hello"]
+    s.ctl("upgrade")
+    c = log_in(montague, s, network)
+    c.send("<resume xmlns='%s' previd='%s' h='0'/>" % (NS.SM, id_))
+    c.expect("resumed", NS.SM, h="1")
+
+
 def test_only_domains_that_were_named(stage, network):
     """2.2: another domain of this server opens a stream of its own; and so does this one after a reset."""
     s, juliet, montague = stage
