@@ -144,9 +144,9 @@ MK_EXPANDED void *take_chars(struct source *s, char quote, size_t object, uint32
 			return NULL;           /* white space that is to be changed, or wrong */
 		}
 	}
-	n = (size_t)(q - begin);
+	n = (size_t)(q - begin);       /* less than lim->bytes, so it fits 32 bits */
 	if (n >= UINT32_MAX)
-		return NULL;
+		__builtin_unreachable();
 	s->at = q;
 	o = mk_arena_raw(s->arena, object + n + 1);
 	out = o + object;
@@ -191,7 +191,7 @@ static inline bool take_attr(struct source *s, struct mk_elem *e)
 	struct mk_attr *a;
 	char quote;
 
-	if (s->end - s->at > 8 && memcmp(s->at, "xml:lang", 8) == 0) {
+	if (*s->at == 'x' && s->end - s->at > 8 && memcmp(s->at, "xml:lang", 8) == 0) {
 		name = "xml:lang";
 		name_n = 8;
 		s->at += 8;
@@ -243,7 +243,8 @@ static inline bool take_end(struct source *s, const struct mk_elem *e)
 	if ((size_t)(s->end - s->at) <= e->name_n || !mk_bytes_eq(s->at, e->name, e->name_n))
 		return false;
 	s->at += e->name_n;
-	skip_space(s);
+	if (*s->at != '>')
+		skip_space(s);
 	return take(s, '>');
 }
 
