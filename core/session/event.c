@@ -296,11 +296,10 @@ static __attribute__((noinline)) enum mk_verdict call_watched(struct mk_event *e
 	return v;
 }
 
-static void advance(struct mk_event *e)
+/* None of the three changes while the chain runs: park() ends that. */
+static inline __attribute__((always_inline)) void run_chain(struct mk_event *e, bool filters, bool is_watched,
+	bool is_parked)
 {
-	/* None of these changes while the chain runs: park() ends that. */
-	const bool filters = is_filter(e), is_watched = mk_is_watched();
-	const bool is_plain = filters && !is_watched && !e->parked;
 	_Atomic(const char *) *const doing = &mk_self->doing;
 
 	for (const struct mk_handler *h = e->h; h != e->end; h++) {
@@ -308,7 +307,7 @@ static void advance(struct mk_event *e)
 
 		/* A stack event runs on the snapshot of now; a parked one may meet
 		 * an instance that stopped meanwhile. */
-		if (MK_UNLIKELY(!is_plain) && e->parked &&
+		if (is_parked &&
 		    atomic_load_explicit(&h->inst->state, memory_order_acquire) > MK_INST_RUNNING)
 			continue;
 		if (h->run == MK_STORED) {
@@ -318,8 +317,7 @@ static void advance(struct mk_event *e)
 			continue;
 		}
 		atomic_store_explicit(doing, h->plugin, memory_order_relaxed);
-		v = MK_LIKELY(is_plain) ? call(e, h, true) : is_watched ? call_watched(e, h, filters)
-			: call(e, h, filters);
+		v = is_watched ? call_watched(e, h, filters) : call(e, h, filters);
 		if (MK_LIKELY(v == MK_NEXT))
 			continue;
 		e->h = h;
@@ -343,6 +341,20 @@ static void advance(struct mk_event *e)
 	}
 	atomic_store_explicit(doing, NULL, memory_order_relaxed);
 	finish(e, MK_NEXT);
+}
+
+static __attribute__((noinline)) void run_any_chain(struct mk_event *e)
+{
+	run_chain(e, is_filter(e), mk_is_watched(), e->parked);
+}
+
+/* The case of nearly every stanza has a loop of its own, without the tests. */
+static void advance(struct mk_event *e)
+{
+	if (MK_LIKELY(is_filter(e) && !mk_is_watched() && !e->parked))
+		run_chain(e, true, false, false);
+	else
+		run_any_chain(e);
 }
 
 static inline __attribute__((always_inline)) void run(struct mk_event *e, const struct mk_dispatch *d)
