@@ -825,14 +825,17 @@ static bool needs_no_server(const struct line *l)
 
 static int talk(const struct line *l)
 {
-	int r = l->host == NULL ? connect_server(l->path, needs_no_server(l))
+	bool unpacks = l->host == NULL && l->n == 2 && strcmp(l->words[0], "restore") == 0 &&
+		restore_has_files(l->words[1]);
+	int r = l->host == NULL ? connect_server(l->path, unpacks || needs_no_server(l))
 		: remote_open(l->host, l->token, l->ca) ? 0 : EXIT_USAGE;
 
 	if (r != 0 && l->host == NULL && needs_no_server(l))
 		r = connect_description(l->config);
-	if (r == EXIT_NO_SERVER && l->n == 2 && strcmp(l->words[0], "restore") == 0 &&
-	    restore_has_files(l->words[1]))
+	if (r == EXIT_NO_SERVER && unpacks)
 		return restore_without_server(l->words[1]);
+	if (r != 0 && unpacks)
+		r = connect_server(l->path, false);    /* tells why                     */
 	if (r != 0)
 		return r;
 	json_t *table = ask("commands", json_object()), *command;

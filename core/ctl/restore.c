@@ -47,7 +47,10 @@ static int tell_how_to_go_on(const char *path)
 
 int restore_without_server(const char *path)
 {
-	return run_meerkatd("--unpack", path, NULL) != 0 ? EXIT_FAILED : tell_how_to_go_on(path);
+	if (run_meerkatd("--unpack", path, NULL) != 0)
+		return EXIT_FAILED;
+	puts("Start the server now. It restores the accounts and messages, if its storage is empty.");
+	return 0;
 }
 
 int restore_with_files(json_t *args, bool as_json)

@@ -241,6 +241,33 @@ static int restore_backup(void)
 	return r;
 }
 
+/* What `meerkatctl restore` has left while no server ran. Under the name KEPT it survives an interruption. */
+static int take_pending(const char *kept, struct mk_diag *d)
+{
+	char *path = path_in_data(MK_BACKUP_PENDING);
+	const char *used = NULL;
+	int r = 0;
+
+	if (access(path, F_OK) == 0) {
+		struct mk_store *st = mk_store_new();
+
+		r = mk_backup_place(st, &used);
+		mk_store_job_end(st);
+		mk_store_free(&st);
+		if (r == 0 && used != NULL)
+			mk_log(NULL, MK_WARN, "storage is not empty, so it keeps its rows; "
+				"restore --force replaces them with those of the backup", "table=%s", used);
+		if (r < 0 || (used != NULL ? unlink(path) : rename(path, kept)) < 0) {
+			mk_diag_add(d, "%s: %s", path, r < 0 ? "storage does not answer" : strerror(errno));
+			r = -MK_EIO;
+		} else if (used == NULL) {
+			mk_log(NULL, MK_NOTICE, "the rows of a backup are restored", "file=%s", path);
+		}
+	}
+	mk_free(path);
+	return r;
+}
+
 int mk_restore_fill(struct mk_diag *d)
 {
 	char *path = path_in_data(KEPT);
@@ -248,6 +275,10 @@ int mk_restore_fill(struct mk_diag *d)
 	int r = restore.file >= 0 ? restore_backup() : -MK_ENOENT;
 
 	remove_from_data(ROOM);
+	if (r < 0 && !mk_takeover_is_due() && take_pending(path, d) < 0) {
+		mk_free(path);
+		return -MK_EIO;
+	}
 	int fd = open(path, O_RDONLY | O_CLOEXEC);
 	if (r < 0 && fd >= 0) {
 		r = fill(fd, "Bringing back what was stored", &sum, d);

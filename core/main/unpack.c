@@ -16,10 +16,12 @@
 #include <unistd.h>
 
 #include "store/backup_paths.h"
+#include "store/backup_row.h"
 #include "store/backup_tree.h"
 #include "base/ban.h"
 
 #define SET_ASIDE ".before-restore"
+#define SECRET    "secret.key"
 
 struct unpacking {
 	struct mk_backup_sum sum;
@@ -153,29 +155,34 @@ static int finish_file(struct unpacking *u)
 	return r;
 }
 
-static int begin_entry(struct unpacking *u, struct mk_str piece)
+static int begin_entry(struct unpacking *u, const struct mk_backup_entry *e)
 {
-	struct mk_backup_entry e;
 	int r;
 
-	if (!mk_backup_take_entry(piece, &e)) {
-		mk_diag_add(u->diag, "the backup has changed while it was read");
-		return -MK_EINVAL;
-	}
 	mk_arena_free(&u->arena);
 	u->arena = mk_arena_new();
-	u->path = mk_arena_strndup(u->arena, e.path.p, e.path.n);
+	u->path = mk_arena_strndup(u->arena, e->path.p, e->path.n);
 	if (u->other_data != NULL && !mk_path_is_within(u->path, u->sum.data_dir))
 		return 0;
 	if (u->other_data != NULL)
 		u->path = mk_arena_printf(u->arena, "%s%s", u->other_data, u->path + strlen(u->sum.data_dir));
-	if ((r = make_parents(u, u->path)) < 0 || S_ISDIR(e.mode))
-		return r < 0 ? r : make_folder(u, &e);
+	if ((r = make_parents(u, u->path)) < 0 || S_ISDIR(e->mode))
+		return r < 0 ? r : make_folder(u, e);
 	u->part = mk_arena_printf(u->arena, "%s.restoring", u->path);
-	u->modified = (struct timespec){ .tv_sec = (time_t)e.modified_s };
+	u->modified = (struct timespec){ .tv_sec = (time_t)e->modified_s };
 	unlink(u->part);
 	u->fd = open(u->part, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-	return u->fd >= 0 ? set_owner(u, u->fd, &e) : failed(u, u->part);
+	return u->fd >= 0 ? set_owner(u, u->fd, e) : failed(u, u->part);
+}
+
+static int take_entry(struct unpacking *u, struct mk_str piece)
+{
+	struct mk_backup_entry e;
+
+	if (mk_backup_take_entry(piece, &e))
+		return begin_entry(u, &e);
+	mk_diag_add(u->diag, "the backup has changed while it was read");
+	return -MK_EINVAL;
 }
 
 static int add_data(struct unpacking *u, struct mk_str piece)
@@ -196,12 +203,50 @@ static int unpack_all(struct unpacking *u, int fd)
 		struct mk_str piece = { in.piece.p, in.piece.n };
 		r = kind < 0 ? kind : kind == MK_PIECE_DATA ? add_data(u, piece) : finish_file(u);
 		if (r == 0 && kind == MK_PIECE_ENTRY)
-			r = begin_entry(u, piece);
+			r = take_entry(u, piece);
 	}
-	if (u->fd >= 0) {
-		unlink(u->part);
-		close(u->fd);
+	mk_buf_free(&in.piece);
+	return r;
+}
+
+/* A file in the data folder that only its owner, the server, can read. */
+static int begin_own_file(struct unpacking *u, const char *name)
+{
+	char *path = mk_backup_path(u->sum.data_dir, name);
+	int r = begin_entry(u, &(struct mk_backup_entry){ .path = mk_strz(path), .mode = S_IFREG | 0600,
+		.user = MK_STR(""), .group = MK_STR(""), .modified_s = (uint64_t)u->sum.created_ms / 1000 });
+
+	mk_free(path);
+	return r;
+}
+
+/* Copies the backup without its files for the next start. A database that has outlived the machine keeps
+ * its rows then, but needs secret.key, so that is written now. */
+static int leave_rows(struct unpacking *u, int fd)
+{
+	struct mk_buf secret = { 0 };
+	struct mk_backup_out out = { 0 };
+	struct mk_backup_in in;
+	int r = mk_backup_open(&in, fd, u->diag), kind = 0;
+
+	if (r == 0 && (r = begin_own_file(u, MK_BACKUP_PENDING)) == 0)
+		r = mk_backup_begin(&out, u->fd, true, u->diag);
+	while (r == 0 && kind != MK_PIECE_END) {
+		kind = mk_backup_next(&in, u->diag);
+		if (kind < 0 || kind == MK_PIECE_ENTRY || kind == MK_PIECE_DATA) {
+			r = kind < 0 ? kind : 0;
+			continue;
+		}
+		if (kind == MK_PIECE_FILE && mk_streq(in.piece.p, SECRET))
+			mk_buf_add(&secret, in.piece.p + sizeof SECRET, in.piece.n - sizeof SECRET);
+		mk_buf_add(&out.piece, in.piece.p, in.piece.n);
+		r = mk_backup_piece(&out, kind, u->diag);
 	}
+	if (r == 0 && (r = finish_file(u)) == 0 && secret.n != 0 && (r = begin_own_file(u, SECRET)) == 0 &&
+	    (r = add_data(u, (struct mk_str){ secret.p, secret.n })) == 0)
+		r = finish_file(u);
+	mk_buf_free(&secret);
+	mk_buf_free(&out.piece);
 	mk_buf_free(&in.piece);
 	return r;
 }
@@ -259,6 +304,12 @@ int mk_unpack(const char *file, const char *config, struct mk_diag *d)
 	}
 	if (r == 0 && u.other_data == NULL)
 		r = set_aside_other_settings(&u);
+	if (r == 0 && config == NULL)
+		r = leave_rows(&u, fd);
+	if (u.fd >= 0) {
+		unlink(u.part);
+		close(u.fd);
+	}
 	if (r == 0) {
 		sync();
 		fprintf(stderr, "files restored: %llu\n", (unsigned long long)u.written);

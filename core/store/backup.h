@@ -13,6 +13,9 @@
 
 #include "store/store.h"
 
+/* In the data folder: a backup whose rows the next start restores, if storage is empty. */
+#define MK_BACKUP_PENDING "restore-pending"
+
 struct mk_backup_conf {
 	const char *data_dir;
 	const char *version;           /* of this server                        */

@@ -12,6 +12,7 @@
 
 #include "conf/fill.h"
 #include "conf/yaml.h"
+#include "store/backup.h"
 #include "base/ban.h"
 
 char *mk_path_absolute(const char *path)
@@ -119,7 +120,8 @@ static void add_settings(struct mk_paths *l, const struct mk_node *root, struct 
 static void add_data_folder(struct mk_paths *l, const char *folder, struct mk_arena *a)
 {
 	/* A backup has what these hold, or they hold nothing that a new machine needs. */
-	static const char *const own[] = { "journal", "clock", "secret.key", "before-restore", "lost+found" };
+	static const char *const own[] = { "journal", "clock", "secret.key", "before-restore",
+		MK_BACKUP_PENDING, "lost+found" };
 	DIR *dir = opendir(folder);
 
 	for (size_t i = 0; i < sizeof own / sizeof *own; i++)

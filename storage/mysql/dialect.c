@@ -200,7 +200,7 @@ static void search(struct sql_gen *g, const struct mk_table *t)
 	const char *p = mk_value_str(&g->values[g->params++]).p;
 	bool has_word = false;
 
-	while (*p != '\0') {
+	while (p != NULL && *p != '\0') {
 		size_t n = 0;
 
 		while (p[n] != '\0' && p[n] != ' ' && mark_at(p + n) == 0)

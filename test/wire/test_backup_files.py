@@ -97,11 +97,29 @@ def test_a_new_installation_needs_only_the_backup(old, lost, connect):
     assert sorted(os.listdir(old.path("conf.d"))) == ["more.yml", "new.yml.before-restore"]
 
 
-def test_without_a_server_the_files_come_first(old, lost, connect):
-    r = old.ctl("restore", lost, check=False)
-    assert r.returncode == 3 and "restore --rows-only" in r.stderr
-    old.start().ctl("restore", "--rows-only", lost)
-    check_restored(old, connect)
+def test_without_a_server_the_next_start_finishes_the_restore(old, lost, connect):
+    assert "Start the server" in old.ctl("restore", lost).stdout
+    check_restored(old.start(), connect)
+    assert not [name for name in os.listdir(old.path("data")) if "restor" in name]
+
+
+def test_a_database_that_has_outlived_the_machine_keeps_its_rows(old, tmp_path, connect):
+    old.ctl("backup", "--all", tmp_path / "all")
+    later = old.account()
+    old.stop()
+    secret = os.path.getsize(old.path("data/secret.key"))
+    os.unlink(old.path("data/secret.key"))
+    old.ctl("restore", tmp_path / "all")
+    assert os.path.getsize(old.path("data/secret.key")) == secret
+    old.start().wait_log("storage is not empty")
+    assert connect(later, server=old).bare == later.jid
+
+
+def test_a_restore_names_the_files_that_are_missing(old, tmp_path):
+    old.ctl("backup", tmp_path / "b")
+    shutil.rmtree(old.path("data/notes"))
+    warning = old.ctl("restore", "--force", tmp_path / "b").stderr
+    assert warning.endswith("here: %s\n" % old.path("data/notes"))
 
 
 def test_a_server_in_another_place_keeps_its_configuration(old, lost, make_server):
@@ -141,6 +159,9 @@ def test_a_loop_of_links_fails_the_backup(old, tmp_path):
 def test_restart_applies_settings_and_keeps_data(make_server, connect):
     s = make_server()
     anna = s.account()
+    s.config["server"]["workers"] = "none"
+    s.write_config()
+    assert "server.workers" in s.ctl("restart", check=False).stderr and s.alive()
     s.config["server"]["workers"] = 1
     s.write_config()
     s.ctl("restart")

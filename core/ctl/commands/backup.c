@@ -174,6 +174,24 @@ COMMAND(backup_check, "backup check", NULL, "Reads a backup and tells what it co
 
 /* ---- restore --------------------------------------------------------------------------------- */
 
+static void warn_of_missing_files(json_t *answer, const struct mk_backup_sum *s)
+{
+	struct mk_buf missing = { 0 }, path = { 0 };
+
+	for (const char *line = s->belong, *end; (end = strchr(line, '\n')) != NULL; line = end + 1) {
+		mk_buf_clear(&path);
+		mk_buf_add(&path, line, (size_t)(end - line));
+		if (access(mk_buf_z(&path), F_OK) < 0 && errno == ENOENT)
+			mk_buf_printf(&missing, "%s %s", missing.n != 0 ? "," :
+				"these belonged to the backup's server, and are not in the same place here:",
+				mk_buf_z(&path));
+	}
+	if (missing.n != 0)
+		json_object_set_new(answer, "warning", json_string(mk_buf_z(&missing)));
+	mk_buf_free(&missing);
+	mk_buf_free(&path);
+}
+
 char *mk_ctl_restored(const struct mk_backup_sum *s, const char *why_not)
 {
 	json_t *o, *row = json_object();
@@ -181,6 +199,7 @@ char *mk_ctl_restored(const struct mk_backup_sum *s, const char *why_not)
 	if (s != NULL) {
 		tell(row, s);
 		o = json_pack("{s:b, s:[O], s:b}", "ok", 1, "rows", row, "record", 1);
+		warn_of_missing_files(o, s);
 	} else {
 		o = json_pack("{s:b, s:s, s:s}", "ok", 0, "error", why_not, "code", "failed");
 	}
@@ -257,11 +276,19 @@ COMMAND(restore, "restore", NULL, "Fills an empty server from a backup. The serv
 	return fd >= 0 ? begin_anew(c, fd) : mk_cmd_fail(c, -MK_ELIMIT, "no file descriptor is left");
 }
 
+static int check_settings(struct mk_cmd *c, struct mk_diag *d)
+{
+	(void)c;
+	return mk_server->reload(MK_RELOAD_DRY_RUN | MK_RELOAD_FORCED, d, NULL, NULL);
+}
+
 COMMAND(restart, "restart", "POST /restart",
 	"Stops the server and starts it again. All clients are disconnected.", NULL)
 {
+	int r = mk_cmd_on_main(c, check_settings);
+
 	UNUSED;
-	return begin_anew(c, -1);
+	return r < 0 ? r : begin_anew(c, -1);
 }
 
 const struct mk_command *const mk_commands_backup[] = {
