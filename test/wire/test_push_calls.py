@@ -7,7 +7,6 @@ from the notification itself, which must be encrypted, of type voip, and have a 
 
 import base64
 import json
-import os
 
 import pytest
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
@@ -20,7 +19,7 @@ from mk.sm import stamp
 
 CALL = "urn:xmpp:jingle-message:0"
 ENCRYPT, JINGLE, PRIORITY = ("tigase:push:%s:0" % n for n in ("encrypt", "jingle", "priority"))
-KEY = os.urandom(16)
+KEY = bytes(range(16))
 ENCRYPTED = "<priority xmlns='%s'/><encrypt xmlns='%s' alg='aes-128-gcm' max-size='600'>%s</encrypt>" % (
     PRIORITY, ENCRYPT, base64.b64encode(KEY).decode())
 SISKIN = ENCRYPTED + "<jingle xmlns='%s'/>" % JINGLE
