@@ -124,6 +124,9 @@ static const struct mk_conf_item limits_items[] = {
 	SIZE(C, "backlog", limits.backlog_bytes, LIVE, "32MB", "1MB..1GB",
 		"Memory of stanzas from others that wait for one slow client. Beyond it, messages go to "
 		"offline storage, requests get an error, and other stanzas are dropped."),
+	SIZE(C, "backlog_total", limits.backlog_total_bytes, LIVE, "512MB", "1MB..",
+		"Memory of all backlogs of this node together. While it is used up, limits.backlog counts "
+		"as 1MB, so only short backlogs take more stanzas."),
 	TIME(C, "write_timeout", limits.write_timeout_ms, LIVE, "30s", "100ms..1h",
 		"A client is disconnected if it reads nothing for this long while output waits for it."),
 	TIME(C, "keepalive", limits.keepalive_ms, LIVE, "0", "0|1s..1d",

@@ -6,7 +6,8 @@
  *
  * Limits, with L for limits.backlog: other senders may fill L together. When that is used up, each of them
  * still has a share of L / SHARES, so a flood does not displace the stanzas of others. The server's own
- * stanzas may take L, and errors in place of answers L / 4.
+ * stanzas may take L, and errors in place of answers L / 4. While all backlogs together hold
+ * limits.backlog_total or more, L is SMALL_LIMIT: long backlogs stop growing, and short ones go on.
  */
 #include "session/backlog.h"
 
@@ -21,6 +22,7 @@
 #define SHARES       256               /* senders are hashed to these           */
 #define TURN_STANZAS 256               /* sent in one turn of the worker        */
 #define LOOK_BACK    1024              /* entries searched for an older presence */
+#define SMALL_LIMIT  (1 << 20)         /* the least that limits.backlog can be  */
 enum { SHARE_SERVER = SHARES, SHARE_ERRORS, SHARE_N };
 
 struct entry {
@@ -38,15 +40,19 @@ struct backlog {
 	struct mk_task task;
 	size_t bytes;
 	uint32_t share_bytes[SHARE_N];
-	bool has_dropped[SHARES];      /* a message, since that sender's last answer */
+	bool has_dropped[SHARE_N];     /* a message, since that sender's last answer */
 	bool has_logged;
 };
 
+/* A message on its way to a session, and the only other session that is known to get it, or NULL. */
+struct sending { const struct mk_stanza *stanza; struct mk_session *other; };
+
 static _Thread_local struct mk_map backlogs;
-static _Atomic int64_t limit_bytes = 32 << 20;
+static _Thread_local struct sending sending;
+static _Atomic int64_t limit_bytes = 32 << 20, total_limit_bytes = 512 << 20, total_bytes;
 static uint32_t metric_bytes, metric_refused;
 
-void mk_backlog_limit(int64_t bytes)
+void mk_backlog_limit(int64_t bytes, int64_t total)
 {
 	if (metric_bytes == 0) {
 		metric_bytes = mk_metric_id("meerkat_backlog_bytes",
@@ -56,9 +62,21 @@ void mk_backlog_limit(int64_t bytes)
 			MK_COUNTER, "");
 	}
 	atomic_store_explicit(&limit_bytes, bytes, memory_order_relaxed);
+	atomic_store_explicit(&total_limit_bytes, total, memory_order_relaxed);
 }
 
-static size_t limit(void) { return (size_t)atomic_load_explicit(&limit_bytes, memory_order_relaxed); }
+static bool is_node_full(void)
+{
+	return atomic_load_explicit(&total_bytes, memory_order_relaxed) >=
+	       atomic_load_explicit(&total_limit_bytes, memory_order_relaxed);
+}
+
+static size_t limit(void)
+{
+	if (is_node_full())
+		return SMALL_LIMIT;
+	return (size_t)atomic_load_explicit(&limit_bytes, memory_order_relaxed);
+}
 
 /* ---- the table ---------------------------------------------------------------------- */
 
@@ -150,24 +168,13 @@ static void count(struct backlog *b, const struct entry *e, int64_t sign)
 
 	b->bytes += (size_t)bytes;
 	b->share_bytes[e->share] += (uint32_t)bytes;
+	atomic_fetch_add_explicit(&total_bytes, bytes, memory_order_relaxed);
 	mk_metric_bump(metric_bytes, bytes);
 }
 
-/* Another session that gets a message to the bare address if s does (RFC 6121 8.5.2), or NULL. */
-static struct mk_session *other_recipient(const struct mk_session *s)
+static void push(struct backlog *b, struct mk_stanza *st, const struct mk_jid *to, uint16_t share,
+	struct mk_session *other)
 {
-	struct mk_session *o = s->entity->sessions;
-
-	while (o != NULL && (o == s || !mk_session_is_open(o) || !mk_session_is_available(o) ||
-	                     o->priority < s->priority || (o->flags & MK_SES_DORMANT)))
-		o = o->next;
-	return o;
-}
-
-static void push(struct backlog *b, struct mk_stanza *st, const struct mk_jid *to, uint16_t share)
-{
-	struct mk_session *other = st->match == MK_M_MESSAGE && mk_jid_is_bare(to)
-		? other_recipient(b->session) : NULL;
 	struct entry *e = mk_alloc(sizeof *e);
 
 	mk_stanza_keep(st);
@@ -235,7 +242,7 @@ bool mk_backlog_admits(struct mk_session *s, const struct mk_stanza *st, const s
 	const struct entry *old;
 
 	/* The result may end a page of an archive, and the client must not take that for complete. */
-	if (st->type == MK_TYPE_RESULT && share < SHARES && b->has_dropped[share]) {
+	if (st->type == MK_TYPE_RESULT && b->has_dropped[share]) {
 		b->has_dropped[share] = false;
 		return false;
 	}
@@ -260,7 +267,7 @@ static void replace_answer(struct backlog *b, const struct mk_stanza *answer, co
 	mk_elem_set(error, "type", "wait");
 	mk_elem_add(error, "resource-constraint", "urn:ietf:params:xml:ns:xmpp-stanzas");
 	mk_stanza_seal(st);
-	push(b, st, to, SHARE_ERRORS);
+	push(b, st, to, SHARE_ERRORS, NULL);
 	mk_stanza_unref(&st);
 }
 
@@ -280,8 +287,9 @@ bool mk_backlog_refuse(struct mk_session *s, struct mk_stanza *st, const struct 
 
 	mk_metric_bump(metric_refused, 1);
 	if (!b->has_logged)
-		mk_log(NULL, MK_INFO, "the backlog of a slow client is full (limits.backlog)",
-			"user=%s sender=%s", mk_jid_full(s->jid), origin != NULL ? mk_jid_full(origin) : "");
+		mk_log(NULL, MK_INFO, "the backlog of a slow client is full", "user=%s sender=%s limit=%s",
+			mk_jid_full(s->jid), origin != NULL ? mk_jid_full(origin) : "",
+			is_node_full() ? "limits.backlog_total" : "limits.backlog");
 	b->has_logged = true;
 	if (can_return && is_returnable(st))
 		return true;
@@ -289,9 +297,36 @@ bool mk_backlog_refuse(struct mk_session *s, struct mk_stanza *st, const struct 
 		mk_send_error(st, to, MK_ERR_RESOURCE_CONSTRAINT, NULL);
 	else if (st->match == MK_M_ANSWER)
 		replace_answer(b, st, to);
-	else if (st->kind == MK_MESSAGE && share < SHARES)
+	else if (st->kind == MK_MESSAGE)
 		b->has_dropped[share] = true;
 	return false;
+}
+
+bool mk_session_misses(const struct mk_session *other, const struct mk_stanza *st)
+{
+	const struct backlog *b;
+
+	if (st == sending.stanza)
+		return other != sending.other;
+	b = find(other);
+	if (b == NULL || fits(b, share_of(other, st->from), bytes_of(st)))
+		return false;
+	return b->entries.prev == &b->entries || entry_of(b->entries.prev)->stanza != st;
+}
+
+/* Another session that gets st, too (RFC 6121 8.5.2), or NULL. If s acknowledges stanzas, only one that does
+ * so as well counts. */
+static struct mk_session *other_recipient(const struct mk_session *s, const struct mk_stanza *st,
+	const struct mk_jid *to)
+{
+	if (st->match != MK_M_MESSAGE || !mk_jid_is_bare(to))
+		return NULL;
+	for (struct mk_session *o = s->entity->sessions; o != NULL; o = o->next)
+		if (o != s && mk_session_is_open(o) && mk_session_is_available(o) &&
+		    o->priority >= s->priority && !(o->flags & MK_SES_DORMANT) &&
+		    (!(s->flags & MK_SES_ACKS) || (o->flags & MK_SES_ACKS)) && !mk_session_misses(o, st))
+			return o;
+	return NULL;
 }
 
 /* The first handlers of stanza_out have run. e->arg points to the share. */
@@ -315,7 +350,7 @@ static void add_then(struct mk_event *e, enum mk_verdict v)
 			old->bytes = bytes_of(st);
 			count(b, old, 1);
 		} else {
-			push(b, st, e->ev.to, *(const uint16_t *)e->arg);
+			push(b, st, e->ev.to, *(const uint16_t *)e->arg, other_recipient(s, st, e->ev.to));
 		}
 	}
 	mk_stanza_unref(&e->ev.stanza);
@@ -336,10 +371,20 @@ void mk_backlog_add(struct mk_session *s, struct mk_stanza *st, const struct mk_
 
 /* ---- sending ------------------------------------------------------------------------ */
 
+void mk_session_send_only(struct mk_session *s, struct mk_stanza *st)
+{
+	struct sending outer = sending;
+
+	sending = (struct sending){ st, NULL };
+	mk_session_send(s, st);
+	sending = outer;
+}
+
 /* Sends the oldest stanza, or frees b if it is empty. A handler may end the session, and b with it. */
 static void send_next(struct backlog *b)
 {
 	struct mk_list *n = mk_list_first(&b->entries);
+	struct sending outer = sending;
 	struct entry *e;
 
 	if (n == NULL) {
@@ -348,7 +393,9 @@ static void send_next(struct backlog *b)
 	}
 	e = entry_of(n);
 	entry_remove(b, e);
+	sending = (struct sending){ e->stanza, e->other };
 	mk_session_write(b->session, e->stanza, e->to);
+	sending = outer;
 	entry_free(e);
 }
 
@@ -463,11 +510,14 @@ void mk_backlog_pack(const struct mk_session *s, struct mk_pack *p)
 
 		mk_pack_stanza(p, e->stanza);
 		mk_pack_jid(p, e->to);
+		mk_pack_str(p, e->other != NULL && mk_session_is_open(e->other)
+			? mk_jid_resource(e->other->jid) : MK_STR_NONE);
 	}
 	mk_pack_stanza(p, NULL);
 }
 
-/* Shares are hashed anew, as the key of the hash differs between processes. */
+/* Shares are hashed anew, as the key of the hash differs between processes. Another recipient that is not
+ * unpacked yet is forgotten: it may get the message twice if s ends. */
 void mk_backlog_unpack(struct mk_session *s, struct mk_unpack *u)
 {
 	struct mk_stanza *st;
@@ -477,9 +527,11 @@ void mk_backlog_unpack(struct mk_session *s, struct mk_unpack *u)
 	get(s);
 	while ((st = mk_unpack_stanza(u)) != NULL) {
 		struct mk_jid *to = mk_unpack_jid(u);
+		struct mk_str other = mk_unpack_str(u);
 
 		if (to != NULL)
-			push(get(s), st, to, share_of(s, st->from));
+			push(get(s), st, to, share_of(s, st->from),
+				other.p != NULL ? mk_entity_session(s->entity, other) : NULL);
 		else
 			mk_unpack_fail(u);
 		mk_stanza_unref(&st);

@@ -10,8 +10,8 @@
 #include <meerkat/backlog.h>
 #include "session/session.h"
 
-/* Sets limits.backlog. Main thread; the first call comes before there are workers. */
-void mk_backlog_limit(int64_t bytes);
+/* Sets limits.backlog and backlog_total. Main thread; the first call comes before there are workers. */
+void mk_backlog_limit(int64_t bytes, int64_t total);
 
 /* Whether stanzas for s have to go through its backlog now. */
 static inline bool mk_backlog_is_needed(const struct mk_session *s)

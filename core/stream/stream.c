@@ -80,7 +80,7 @@ void mk_limits_set(const struct mk_config_limits *l)
 	if (old != NULL)
 		mk_quiesce(mk_free, (void *)old);
 	mk_account_set_hash_rate(l->hash_rate);
-	mk_backlog_limit(l->backlog_bytes);
+	mk_backlog_limit(l->backlog_bytes, l->backlog_total_bytes);
 	if (mk_stream_metrics.open == 0) {                /* before there are workers      */
 		mk_account_ends = account_ends;
 		mk_transport = &transport;

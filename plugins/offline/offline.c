@@ -127,6 +127,15 @@ static int room(const struct delivery *d)
 	return svc != NULL ? svc->room(inst, d->session) : -MK_ENOENT;
 }
 
+static void report_done(const struct delivery *d)
+{
+	struct mk_inst *inst;
+	const struct mk_sm_svc *svc = mk_service_get(d->inst, "sm", 1, &inst);
+
+	if (svc != NULL && svc->size > offsetof(struct mk_sm_svc, offline_done))
+		svc->offline_done(inst, d->entity);
+}
+
 bool may_get(const struct mk_session *s)
 {
 	return mk_session_is_open(s) && mk_session_is_available(s) && mk_session_priority(s) >= 0;
@@ -374,7 +383,7 @@ static void page_send(struct delivery *d)
 			continue;
 		d->page->stanza[k] = NULL;
 		burst = burst < BURST_BYTES && --left != 0 ? burst + d->page->bytes[k] : 0;
-		mk_session_send(d->session, s);        /* may end it: on_close()        */
+		mk_session_send_only(d->session, s);   /* may end it: on_close()        */
 		mk_stanza_unref(&s);
 		mk_metric_add(d->inst, DELIVERED, 1);
 	}
@@ -428,6 +437,7 @@ static void page_turned(struct mk_inst *i, void *data)
 		mk_metric_add(i, FAILED, 1);
 		wait(d, RETRY_MS);
 	} else if (d->is_over) {
+		report_done(d);
 		end(d);
 	} else {
 		go_on(d);

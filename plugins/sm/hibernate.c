@@ -12,7 +12,7 @@
 #include "spool.h"
 
 #define HOUR_MS   (INT64_C(3600) * 1000)
-#define UIDS_KEPT 256                  /* of earlier spools, when a session hibernates again */
+#define UIDS_KEPT 256                  /* for messages that are still on their way to storage */
 
 struct hibernation {
 	/* while HIBERNATING */
@@ -62,6 +62,23 @@ static void uids_remove(struct hibernation *h, uint32_t at, uint32_t n)
 	h->uids_n -= n;
 	memmove(h->uids + at, h->uids + at + n, (h->uids_n - at) * sizeof *h->uids);
 	h->uids = mk_realloc(h->uids, (h->uids_n + 1) * sizeof *h->uids);
+}
+
+static void uids_keep_newest(struct hibernation *h, uint32_t n)
+{
+	if (h->uids_n > n)
+		uids_remove(h, 0, h->uids_n - n);
+}
+
+void hibernate_offline_done(struct mk_inst *i, struct mk_entity *e)
+{
+	(void)i;
+	for (struct mk_session *s = mk_entity_sessions(e); s != NULL; s = mk_session_next(s)) {
+		const struct sm *sm = sm_of(s);
+
+		if (sm != NULL && sm->hibernation != NULL)
+			uids_keep_newest(sm->hibernation, UIDS_KEPT);
+	}
 }
 
 static bool was_spooled(struct hibernation *h, const struct mk_stanza *s)
@@ -190,6 +207,7 @@ static int64_t duration_ms(const struct sm *sm)
 
 static void begin(struct sm *sm, struct mk_session *s)
 {
+	const struct sm_conf *c = mk_inst_conf(sm->inst);
 	uint32_t sent = sm->out.sent, position = 0;
 	struct hibernation *h;
 	struct sm_out o;
@@ -197,8 +215,7 @@ static void begin(struct sm *sm, struct mk_session *s)
 	if (sm->hibernation == NULL)
 		sm->hibernation = mk_alloc(sizeof *sm->hibernation);
 	h = sm->hibernation;
-	if (h->uids_n > UIDS_KEPT)
-		uids_remove(h, 0, h->uids_n - UIDS_KEPT);
+	uids_keep_newest(h, (uint32_t)c->max_spooled + UIDS_KEPT);
 	*h = (struct hibernation){ .spool.id = mk_uid(), .acked = sm->out.acked, .uids = h->uids,
 		.uids_n = h->uids_n };
 	sm->flags &= (uint8_t)~DOOMED;

@@ -18,6 +18,8 @@ int hibernate_start(struct mk_inst *i);
 bool hibernate_try(struct sm *sm, struct mk_session *s);
 /* Ends the hibernating sessions of e whose clients can no longer be woken. */
 void hibernate_review(struct mk_inst *i, struct mk_entity *e);
+/* See offline_done of svc:sm/1. */
+void hibernate_offline_done(struct mk_inst *i, struct mk_entity *e);
 /* For a stanza to a session that has sm->hibernation. true: it is dealt with, and is not to be queued. */
 bool hibernate_takes(struct sm *sm, struct mk_session *s, struct mk_stanza *stanza, const struct mk_jid *to);
 /* Whether stanzas are missing from the spool, so that the session can't be resumed. */

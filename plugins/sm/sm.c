@@ -371,6 +371,9 @@ static void check_limits(struct sm *sm, struct mk_session *s)
 	/* The backlog of a lost connection comes before session_lost has decided. */
 	if (mk_session_stream(s) != NULL || (sm->flags & (RESUMABLE | DETACHED)) == RESUMABLE) {
 		mk_session_pause(s, true);
+		/* The client is asked now, because request_delay may be longer than its time to answer. */
+		if (sm->resuming == NOT_RESUMING && sm->asked_at == 0 && mk_session_stream(s) != NULL)
+			timer(sm, s, 0);
 		if (sm->grace == NULL)
 			start_grace(sm, s);
 		return;
@@ -388,6 +391,8 @@ static void made_progress(struct sm *sm, struct mk_session *s)
 {
 	mk_timer_stop(&sm->grace);
 	mk_session_pause(s, false);
+	if (!is_full(sm))
+		sm->flags &= (uint8_t)~RESUMED_FULL;
 	check_limits(sm, s);
 }
 
@@ -418,7 +423,7 @@ static struct mk_session *other_of(const struct mk_ev_stanza *ev)
 	for (o = mk_entity_sessions(ev->entity); o != NULL; o = mk_session_next(o)) {
 		const struct sm *sm = o != ev->session ? sm_of(o) : NULL;
 		if (sm != NULL && !(sm->flags & (OVER | HIBERNATING)) && mk_session_is_open(o) &&
-		    mk_session_is_available(o) &&
+		    mk_session_is_available(o) && !mk_session_misses(o, ev->stanza) &&
 		    mk_session_priority(o) >= mk_session_priority(ev->session))
 			return o;
 	}
@@ -656,7 +661,8 @@ static void on_a(struct mk_inst *i, struct mk_stream *st, const struct mk_elem *
 		return;
 	resend(sm, s);
 	if (sm->timer == NULL)
-		timer(sm, s, sm->out.sent != sm->requested ? c->request_delay : c->ack_timeout);
+		timer(sm, s, sm->out.sent == sm->requested ? c->ack_timeout
+			: sm->grace != NULL ? 0 : c->request_delay);
 }
 
 /* ---- resume ---------------------------------------------------------------------------- */
@@ -764,6 +770,7 @@ static void resume(struct mk_inst *i, struct mk_stream *st, const struct mk_elem
 	if (sm->flags & HIBERNATING)
 		hibernate_wake(sm, s, h);
 	sm_queue_ack(&sm->out, h);
+	sm->flags |= RESUMED_FULL;
 	made_progress(sm, s);
 	sm->out.sent = sm->requested = sm->out.acked;
 	sm->asked_at = 0;
@@ -864,6 +871,9 @@ static enum mk_verdict on_lost(struct mk_inst *i, struct mk_ev_session *ev)
 	sm->flags |= DETACHED;
 	mk_metric_add(i, DETACHED_NOW, 1);
 	timer(sm, ev->session, ms);
+	/* Each loss adds a backlog to the queue, so a queue that stays full must not be resumed again. */
+	if (sm->flags & RESUMED_FULL)
+		check_limits(sm, ev->session);
 	return MK_DONE;
 }
 
@@ -1159,7 +1169,7 @@ static int load(struct mk_module *m)
 static int start(struct mk_inst *i)
 {
 	static const struct mk_sm_svc svc = { .size = sizeof svc, .room = svc_room,
-		.unacked = svc_unacked, .review = hibernate_review };
+		.unacked = svc_unacked, .review = hibernate_review, .offline_done = hibernate_offline_done };
 	const uint32_t any = MK_STREAM_OPEN | MK_STREAM_AUTHED | MK_STREAM_BOUND;
 	int r;
 

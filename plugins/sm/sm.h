@@ -26,6 +26,7 @@ enum {
 	DECIDING = 16,                 /* a job finds out whether it hibernates */
 	HIBERNATING = 32,              /* DETACHED, and its queue is in storage */
 	LOADING = 64,                  /* a job reads that; nothing is sent     */
+	RESUMED_FULL = 128,            /* the queue is full since a resumption  */
 };
 /* Of <resumed/>: not due, waits for in_durable, said. */
 enum { NOT_RESUMING, WAITS, SAID };

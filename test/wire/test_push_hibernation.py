@@ -142,6 +142,37 @@ def test_a_long_queue_goes_to_storage_at_once(s, sm, phone, romeo):
     assert bodies(until_end(back, romeo)) == words
 
 
+@pytest.mark.parametrize("takes_over", [False, True])
+def test_a_session_with_a_backlog_hibernates(s, sm, phone, romeo, takes_over):
+    c = phone(s)
+    words = [str(k) for k in range(3 * MAX_UNACKED)]
+    for word in words:
+        romeo.message(c.bare, word)
+    romeo.settle(c.bare)
+    if takes_over:
+        c = resume(sm, c)
+    c.reset()
+    hibernates(c)
+    romeo.message(c.bare, "later")
+    romeo.settle(c.bare)
+    assert bodies(until_end(resume(sm, c), romeo)) == words + ["later"]
+
+
+def test_it_hibernates_again_before_offline_storage_had_its_turn(s, sm, phone, romeo):
+    """What the client has acknowledged meanwhile does not come again from there."""
+    c = phone(s)
+    sleep(c)
+    words = [str(k) for k in range(500)]
+    for word in words:
+        romeo.message(c.bare, word)
+    romeo.settle(c.bare)
+    c = resume(sm, c)
+    c.until(lambda e: text(e, "body") == "200")
+    c.reset()
+    s.wait_log("(?s)(session hibernates[^\\n]*%s.*){2}" % re.escape(c.jid))
+    assert bodies(until_end(resume(sm, c), romeo)) == words[201:]
+
+
 def test_beyond_the_limit_it_stays_in_the_room_but_is_not_resumed(s, sm, phone, romeo):
     c = phone(s)
     room = room_of(romeo, c)

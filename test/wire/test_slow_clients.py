@@ -12,6 +12,7 @@ import mk
 from mk import NS, child, name, text
 from mk.bosh import BoshClient, BoshSmClient
 from mk.client import Client, StreamClosed
+from mk.inbox import until
 from mk.muc import Stage
 from mk.nodes import one_or_all
 from mk.sm import SmClient
@@ -215,6 +216,108 @@ def test_the_backlog_of_a_session_that_ends_is_stored(server, reader, connect, k
     assert read_ids(connect(c.account, server=server, presence=""), 50) == ids
 
 
+def desktop_of(c, sm):
+    desktop = sm(c.account, c.server).login()
+    desktop.enable()
+    return desktop.available()
+
+
+@pytest.mark.parametrize("resumes", [False, True])
+def test_a_client_that_came_later_gets_the_backlog(server, reader, connect, sm, resumes):
+    """It has not got these messages, so they are routed again, also from the queue of XEP-0198."""
+    c, stranger = reader(server, "tcp+sm"), connect(server.account(), server=server)
+    flood(stranger, c.bare, type_="headline")
+    ids = flood(stranger, c.bare, 5, "for later")
+    desktop = desktop_of(c, sm)
+    if resumes:
+        again = sm(c.account, server).authenticate()
+        again.answers = False
+        assert name(again.resume_of(c)) == "resumed"
+    server.ctl("session", "kick", c.jid)
+    assert read_ids(desktop, 5) == ids
+
+
+def test_a_client_that_came_later_gets_unacknowledged_stored_messages(server, connect, sm):
+    account, stranger = server.account(), connect(server.account(), server=server)
+    c = sm(account, server).login()
+    ids = flood(stranger, c.bare, 8)
+    c.enable()
+    c.answers = False
+    c.available(wait=False)
+    c.until(is_message)
+    desktop = desktop_of(c, sm)
+    c.ack()
+    c.until(lambda e: e.get("id") == ids[-2])
+    c.ack()
+    c.until(lambda e: e.get("id") == ids[-1])
+    server.ctl("session", "kick", c.jid)
+    desktop.until(lambda e: e.get("id") == ids[-1])
+
+
+@pytest.mark.parametrize("kind", ["tcp", "tcp+sm"])
+def test_a_message_that_the_other_client_had_no_room_for(tight, reader, connect, kind):
+    full, stranger = reader(tight, "tcp+sm"), connect(tight.account(), server=tight)
+    c = reader(tight, kind, full.account)
+    flood(stranger, full.jid, 60, type_="headline")
+    if kind == "tcp":          # so that it has a backlog, too; the stranger's share of that is free
+        flood(stranger, c.jid, 60, type_="headline")
+    sender = connect(tight.account(), server=tight)
+    flood(sender, full.jid, 20, "x", type_="headline")
+    id_, = flood(sender, c.bare, 1, "for whoever has room")
+    tight.ctl("session", "kick", c.jid)
+    full.until(lambda e: e.get("id") == id_)
+
+
+def test_resumptions_do_not_let_the_queue_grow(make_server, connect, sm):
+    """Each loss of the connection moves a backlog to the queue of XEP-0198."""
+    s = make_server({"host_types": {"people": {"plugins": {"sm": {"max_unacked_bytes": "1MB"}}}}})
+    c, stranger = sm(s.account(), s).login(), connect(s.account(), server=s)
+    c.enable()
+    for _ in range(2):
+        flood(stranger, c.jid, 10, type_="headline")
+        c.reset()
+        until(lambda: metric(s, "meerkat_backlog_bytes") == 0)
+        old, c = c, sm(c.account, s).authenticate()
+        answer = c.resume_of(old)
+    assert name(answer) == "failed"
+
+
+def test_a_client_is_asked_before_it_is_blamed(make_server, reader, connect):
+    s = make_server({"host_types": {"people": {"plugins": {"sm": {
+        "max_unacked_bytes": "64KB", "request_every": 1000, "request_delay": "1m"}}}}})
+    c, stranger = reader(s, "tcp+sm"), connect(s.account(), server=s)
+    ids = flood(stranger, c.bare, 100, "x" * 2000, type_="headline")
+    assert read_ids(c, 100) == ids
+
+
+@pytest.mark.parametrize("kind", ["tcp", "tcp+sm"])
+def test_the_next_owner_of_a_name_gets_no_backlog(server, reader, connect, kind):
+    c, stranger = reader(server, kind), connect(server.account(), server=server)
+    flood(stranger, c.bare, type_="headline")
+    flood(stranger, c.bare, 50, "private")
+    server.ctl("account", "unregister", c.bare)
+    server.ctl("account", "register", c.bare, c.account.password)
+    owner = connect(c.account, server=server)
+    owner.available(wait=False)
+    owner.settle(c.bare)
+    assert read_ids(owner, len(ids := flood(stranger, c.bare, 1, "new"))) == ids
+
+
+def test_all_backlogs_together_are_bounded(make_server, reader, connect):
+    s = make_server({"limits": {"write_timeout": "5m", "backlog_total": "4MB"}})
+    readers, stranger = [reader(s) for _ in range(3)], connect(s.account(), server=s)
+    for c in readers:
+        flood(stranger, c.bare, 60, type_="headline")
+    assert metric(s, "meerkat_backlog_bytes") < (4 + 2 + 1) << 20
+    ids = flood(stranger, c.bare, 3)
+    assert [c.until(lambda e: e.get("type") == "chat").get("id") for _ in ids] == ids
+    for c in readers:
+        c.ping()
+    assert metric(s, "meerkat_backlog_bytes") == 0
+    ids = flood(stranger, c.bare, 20, type_="headline")
+    assert read_ids(c, 20) == ids
+
+
 def test_a_resumption_goes_on_with_the_backlog(server, reader, connect, sm):
     c, stranger = reader(server, "tcp+sm"), connect(server.account(), server=server)
     ids = flood(stranger, c.bare)
@@ -248,6 +351,19 @@ def test_the_backlog_survives_an_upgrade(make_server, reader, connect):
     s.ctl("upgrade")
     assert read_ids(c, len(ids)) == ids
     assert [e for e in c.barrier() if is_message(e)] == []
+
+
+def test_an_upgrade_does_not_forget_who_lacks_the_backlog(make_server, reader, connect):
+    s = make_server()
+    account, stranger = s.account(), connect(s.account(), server=s)
+    older, c, newer = connect(account, server=s), reader(s, account=account), connect(account, server=s)
+    flood(stranger, c.jid, type_="headline")
+    ids = flood(stranger, c.bare, 5, "for later")
+    older.available()
+    newer.available()
+    s.ctl("upgrade")
+    s.ctl("session", "kick", c.jid)
+    assert read_ids(older, 5) == read_ids(newer, 5) == ids
 
 
 def test_messages_in_the_backlog_survive_a_restart(make_server, reader, connect):

@@ -6,9 +6,9 @@
  * backlog, in order. They reach the other handlers and the connection when the client has made room.
  * mk_session_unsent counts them.
  *
- * limits.backlog bounds the backlog. A stanza that does not fit is refused: mk_ev_deliver leaves a message
- * to stanza_failed, a request gets an error, and other stanzas are dropped and counted. A plugin that can
- * leave its data in storage should therefore wait until mk_session_unsent is low.
+ * limits.backlog and limits.backlog_total bound the backlog. A stanza that does not fit is refused:
+ * mk_ev_deliver leaves a message to stanza_failed, a request gets an error, and other stanzas are dropped and
+ * counted. A plugin that can leave its data in storage should therefore wait until mk_session_unsent is low.
  *
  * All functions run on the session's worker.
  */
@@ -29,6 +29,17 @@ MK_API void mk_session_pause(struct mk_session *s, bool is_paused);
 /* mk_session_send for a stanza that the server has made from one of origin, such as a carbon copy. It
  * counts against origin's share of the backlog, not against that of the server. */
 MK_API void mk_session_forward(struct mk_session *s, struct mk_stanza *stanza, const struct mk_jid *origin);
+
+/* mk_session_send for a message to the bare address that the account's other sessions don't get, such as a
+ * stored one. */
+MK_API void mk_session_send_only(struct mk_session *s, struct mk_stanza *message);
+
+/*
+ * In a handler of stanza_out from MK_PRIO_LAST on, for a message to the bare address. True: do not count on
+ * other, a session of the same account, to have that message, even if it is available now. Its backlog is
+ * full, or the message was sent before it came, or with mk_session_send_only.
+ */
+MK_API bool mk_session_misses(const struct mk_session *other, const struct mk_stanza *message);
 
 /* Memory of the stanzas in the backlog that are from the server or from the account's bare address. Other
  * senders can't raise it, so it tells whether a client asks for more than it reads. */

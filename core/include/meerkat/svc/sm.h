@@ -28,6 +28,9 @@ struct mk_sm_svc {
 		void (*fn)(const struct mk_stanza *stanza, void *arg), void *arg);
 	/* Since 1.61: can_wake (below) may now say no for a client of e. Its session then ends. */
 	void (*review)(struct mk_inst *i, struct mk_entity *e);
+	/* Since 1.61: offline storage has delivered all that it had for e. Resumed sessions then no longer
+	 * need to recognize its copies of what they got while they hibernated. */
+	void (*offline_done)(struct mk_inst *i, struct mk_entity *e);
 };
 
 /*
