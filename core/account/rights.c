@@ -92,10 +92,6 @@ static void notify_workers(const struct mk_jid *who, enum mk_change_reason reaso
 		mk_workers_call(on_worker, &c);
 }
 
-void mk_rights_check_all(void) { notify_workers(NULL, MK_CHANGE_OTHER); }
-
-/* ---- other nodes ----------------------------------------------------------------------------- */
-
 struct received { struct mk_msg msg; struct mk_jid *who; uint8_t reason; };
 
 static void on_received(struct mk_msg *m)
@@ -106,6 +102,23 @@ static void on_received(struct mk_msg *m)
 	mk_jid_unref(&x->who);
 	mk_free(x);
 }
+
+/* As notify_workers, but it does not wait for them. */
+static void post_to_workers(const struct mk_jid *who, uint8_t reason)
+{
+	for (unsigned k = 0; k < mk_worker_count; k++) {
+		struct received *x = mk_alloc(sizeof *x);
+
+		*x = (struct received){ .msg.fn = on_received, .who = who != NULL ? mk_jid_ref(who) : NULL,
+			.reason = reason };
+		mk_worker_post(mk_worker(k), &x->msg);
+	}
+}
+
+/* A reload must not hang on a worker that does. */
+void mk_rights_check_all(void) { post_to_workers(NULL, MK_CHANGE_OTHER); }
+
+/* ---- other nodes ----------------------------------------------------------------------------- */
 
 static void on_message(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
 	struct mk_cluster_question *q)
@@ -122,13 +135,7 @@ static void on_message(struct mk_inst *i, const struct mk_cluster_msg *m, struct
 	/* The report of the password cache may be handled later, on another worker. */
 	if (who != NULL && mk_jid_local(who).n != 0)
 		mk_account_forget(who);
-	for (unsigned k = 0; k < mk_worker_count; k++) {
-		struct received *x = mk_alloc(sizeof *x);
-
-		*x = (struct received){ .msg.fn = on_received, .who = who != NULL ? mk_jid_ref(who) : NULL,
-			.reason = reason };
-		mk_worker_post(mk_worker(k), &x->msg);
-	}
+	post_to_workers(who, reason);
 	mk_jid_unref(&who);
 }
 

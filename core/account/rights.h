@@ -8,7 +8,7 @@
 
 /* Handles the changes that other nodes report. Main thread, before there are other nodes. */
 void mk_rights_cluster_start(void);
-/* Makes the watchers of this node check all rights again. Any thread but a worker. */
+/* Makes the watchers of this node check all rights again. It does not wait for them. */
 void mk_rights_check_all(void);
 
 #endif

@@ -180,6 +180,7 @@ def test_a_component_works_for_the_users_of_all_nodes(nodes, connect):
     late = connect(nodes[0].account(), server=nodes[2], presence="")
     c.until(lambda e: name(e) == "presence" and e.get("from") == late.jid)
     c.kill()
+    nodes[1].wait_log("component disconnected.*" + MANAGER)      # a request that it gets is never answered
     deadline = time.monotonic() + 60
     while people[0].iq("set", "<mood xmlns='%s'/>" % MOOD).get("type") != "error":
         assert time.monotonic() < deadline
