@@ -129,7 +129,10 @@ struct pending {                       /* what a job finds out for a message    
 	bool is_in, knows;             /* knows: prefs are in memory            */
 	bool exists, wants, failed;
 	struct prefs p;
+	uint32_t removals;             /* when the job began                    */
 };
+/* Counts the removed accounts of this worker. */
+static _Thread_local uint32_t removals;
 
 static void look_up(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st, void *data)
 {
@@ -171,6 +174,12 @@ static enum mk_verdict looked_up(struct mk_inst *i, struct mk_ev_stanza *ev, voi
 	const struct mk_jid *mine = w->is_in ? ev->from : ev->to;
 	bool is_in = w->is_in, wants = w->exists && w->wants;
 
+	/* The account may be gone by now. Its name's next owner must find neither rows nor a cache entry. */
+	if (w->removals != removals) {
+		prefs_clear(&w->p);
+		*w = (struct pending){ .is_in = is_in, .removals = removals };
+		return mk_ev_job_then(ev, look_up, looked_up, w);
+	}
 	if (w->exists && !w->failed)
 		prefs_put(mk_entity_find(mine), mine, &w->p);
 	prefs_clear(&w->p);
@@ -218,6 +227,7 @@ static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev, bo
 		return archive_and_go_on(i, ev, is_in);
 	w = mk_alloc(sizeof *w);
 	w->is_in = is_in;
+	w->removals = removals;
 	/* The sender of a replayed message may have been removed since. */
 	w->exists = p != NULL || (is_in && !mk_ev_is_replay(ev)) ||
 		(ev->entity != NULL && mk_entity_sessions(ev->entity) != NULL);
@@ -262,6 +272,7 @@ static int svc_wait_inline(struct mk_inst *i, const struct mk_ev_stanza *ev)
 static void on_removed(struct mk_inst *i, const struct mk_ev_account *ev)
 {
 	(void)i;
+	removals++;
 	days_forget();
 	count_forget();
 	prefs_forget(mk_entity_find(ev->jid), ev->jid);

@@ -146,3 +146,14 @@ def test_a_crash_does_not_lose_what_a_remote_occupant_has_said():
         s.join("dan/phone", "club")
         s.say("dan/phone", "club", "settle")
         s.kill()
+
+
+@pytest.mark.parametrize("attempt", range(3))
+def test_messages_under_way_at_a_removal_do_not_keep_the_archive_open(attempt):
+    """A race: their look-up of the archive's preferences ends after the removal, and was cached."""
+    with Story("pgsql") as s:
+        s.login("ann/laptop", "legacy", False)
+        s.login("ann/phone", "bind2", False)
+        s.chat("ann/laptop", "dan")
+        s.remove("dan")
+        s.chat("ann/phone", "dan", "settle")
