@@ -77,14 +77,18 @@ MK_API unsigned mk_ev_strip(struct mk_ev_stanza *ev, const char *name,
 typedef bool mk_ev_strip_fn(const struct mk_elem *child, void *arg);
 MK_API unsigned mk_ev_strip_if(struct mk_ev_stanza *ev, mk_ev_strip_fn *is, void *arg);
 /* stanza_deliver, stanza_failed: gives it to s and marks the event as taken;
- * the core answers an event that nobody took. */
+ * the core answers an event that nobody took. Since 1.61 a message stays untaken in two cases, so ask
+ * mk_ev_is_taken afterwards. If the backlog of s is full (backlog.h), s does not get a message that can be
+ * stored or returned. If s is dormant (delivery.h), it gets a storable message other than a headline, but
+ * does not take it. */
 MK_API void mk_ev_deliver(struct mk_ev_stanza *ev, struct mk_session *s);
 MK_API bool mk_ev_was_delivered_to(const struct mk_ev_stanza *ev,
 	const struct mk_session *s);
 MK_API bool mk_ev_is_taken(const struct mk_ev_stanza *ev);
 /* stanza_deliver: it went through this chain before, for a session that did not
  * take it (mk_redeliver); it is as the chain left it then. Not for what comes from
- * the journal at start, which is as its sender's chain left it. */
+ * the journal at start, which is as its sender's chain left it. Since 1.61 it also works in
+ * stanza_failed. */
 MK_API bool mk_ev_is_redelivery(const struct mk_ev_stanza *ev);
 /* Since 1.60: the stanza comes from the journal, after a restart. Its sender's session is gone, so an
  * error would reach nobody. */
