@@ -7,6 +7,9 @@
  *
  * Each worker writes a second file with a single record: its own slots. In a cluster it writes a third:
  * what it has with other nodes.
+ *
+ * Slots may have sockets, too (mk_xmlstream_pack). Their record does not count them, so that a version
+ * which can't take them closes them.
  */
 #include "main/inside.h"
 
@@ -44,7 +47,7 @@ struct load {
 
 static bool write_record(struct load *l)
 {
-	struct head h = { (uint32_t)l->pack->n, l->pack->fds_n };
+	struct head h = { (uint32_t)l->pack->n, l->word != MK_WORD_SLOTS ? l->pack->fds_n : 0 };
 	const struct iovec v[2] = { { &h, sizeof h }, { l->pack->p, l->pack->n } };
 	ssize_t n = (ssize_t)(sizeof h + l->pack->n);
 
@@ -258,6 +261,8 @@ static void find_records(struct part *part)
 		p += sizeof h;
 		if (h.bytes_n > (size_t)(end - p) || h.fds_n > (size_t)(fds_end - fds))
 			break;
+		if (part->word == MK_WORD_SLOTS)
+			h.fds_n = (uint32_t)(fds_end - fds);
 		*r = (struct record){ { p, h.bytes_n }, fds, h.fds_n, NULL };
 		r->home = part->word != MK_WORD_ENTITIES ? mk_self : mk_packed_home(r->bytes);
 		if (r->home == NULL)   /* it will find out why                  */
@@ -302,9 +307,11 @@ static void unpack_slots(const struct mk_worker *w)
 
 	while (first < came.n && came.parts[first].word != MK_WORD_SLOTS)
 		first++;
-	for (unsigned k = first; k < came.n; k++)
+	for (unsigned k = first; k < came.n; k++) {
+		const struct record *r = came.parts[k].records;
 		if (came.parts[k].n == 1 && (came.n - first != mk_worker_count || k - first == w->index))
-			mk_worker_slots_unpack(came.parts[k].records[0].bytes);
+			mk_worker_slots_unpack(r->bytes, r->fds, r->fds_n);
+	}
 }
 
 static void unpack_mine(struct mk_worker *w, void *arg)
@@ -341,6 +348,9 @@ void mk_moving_take(void)
 			"entities=%lld", (long long)came.damaged);
 	for (unsigned k = 0; k < came.n; k++) {
 		struct part *part = &came.parts[k];
+		if (part->word == MK_WORD_SLOTS && part->n == 1)
+			mk_unpack_close(&(struct mk_unpack){ .fds = part->records->fds,
+				.fds_n = part->records->fds_n });
 		if (part->p != NULL)
 			munmap(part->p, part->bytes);
 		if (part->file >= 0)

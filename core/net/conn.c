@@ -808,12 +808,19 @@ void mk_conn_move(struct mk_conn *c, struct mk_worker *to, void (*fn)(struct mk_
 
 /* ---- to another process, and from there --------------------------------------- */
 
-int mk_conn_pack(const struct mk_conn *c, struct mk_pack *p)
+static int check_packing(const struct mk_conn *c)
 {
 	if (trip_of(c) != NULL || c->flags & MOVING)
 		return -MK_EAGAIN;
-	if ((c->flags & (STARTED | HANDSHAKE | ENDED | BROKEN | CLOSING)) != STARTED)
-		return -MK_EPERM;
+	return (c->flags & (STARTED | HANDSHAKE | ENDED | BROKEN | CLOSING)) == STARTED ? 0 : -MK_EPERM;
+}
+
+int mk_conn_pack(const struct mk_conn *c, struct mk_pack *p)
+{
+	int r = check_packing(c);
+
+	if (r < 0)
+		return r;
 	mk_out_pack(&c->out, p);
 	mk_pack_int(p, c->tls != NULL);
 	return c->tls != NULL ? mk_tls_pack(c->tls, p) : 0;
@@ -828,6 +835,26 @@ void mk_conn_unpack(struct mk_conn *c, struct mk_unpack *u)
 	c->tls = mk_tls_unpack(u, c->watch.fd, c->out.bytes);
 	if (c->tls != NULL && mk_tls_pending(c->tls))
 		c->flags |= KEPT;
+}
+
+bool mk_conn_can_pack_with_peer(const struct mk_conn *c)
+{
+	return check_packing(c) == 0 && (c->tls == NULL || mk_tls_can_pack_with_peer(c->tls));
+}
+
+void mk_conn_pack_with_peer(const struct mk_conn *c, struct mk_pack *p)
+{
+	mk_out_pack(&c->out, p);
+	mk_pack_int(p, c->tls != NULL);
+	if (c->tls != NULL)
+		mk_tls_pack_with_peer(c->tls, p);
+}
+
+void mk_conn_unpack_with_peer(struct mk_conn *c, struct mk_unpack *u)
+{
+	mk_conn_unpack(c, u);
+	if (c->tls != NULL)
+		mk_tls_unpack_peer(c->tls, u);
 }
 
 /* ---- entries from the loop -------------------------------------------------- */

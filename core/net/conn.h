@@ -176,6 +176,10 @@ void mk_conn_close(struct mk_conn *c, int64_t linger_ms, void (*done)(struct mk_
 int  mk_conn_pack(const struct mk_conn *c, struct mk_pack *p);
 /* Between mk_conn_init and mk_conn_start. */
 void mk_conn_unpack(struct mk_conn *c, struct mk_unpack *u);
+/* The same, with the certificates that the peer has shown. */
+bool mk_conn_can_pack_with_peer(const struct mk_conn *c);
+void mk_conn_pack_with_peer(const struct mk_conn *c, struct mk_pack *p);
+void mk_conn_unpack_with_peer(struct mk_conn *c, struct mk_unpack *u);
 bool mk_conn_is_closing(const struct mk_conn *c);
 bool mk_conn_is_secure(const struct mk_conn *c);
 

@@ -392,9 +392,9 @@ static void unpack_slots(struct mk_entity *e, struct mk_session *s, struct mk_un
 		unpack_slot(e, s, &part);
 }
 
-void mk_worker_slots_unpack(struct mk_str bytes)
+void mk_worker_slots_unpack(struct mk_str bytes, int *fds, uint32_t fds_n)
 {
-	struct mk_unpack all = { .p = bytes.p, .end = bytes.p + bytes.n };
+	struct mk_unpack all = { .p = bytes.p, .end = bytes.p + bytes.n, .fds = fds, .fds_n = fds_n };
 
 	while (!mk_unpack_is_at_end(&all)) {
 		struct mk_unpack u = mk_unpack_part(&all);

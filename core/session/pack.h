@@ -38,7 +38,8 @@ bool mk_session_slots_are_ready(const struct mk_session *s, struct mk_pack *p);
 const struct mk_module *mk_entity_dropped_by(const struct mk_entity *e, struct mk_pack *p);
 /* The slots of this worker, for an upgrade. The main thread waits meanwhile. */
 void mk_worker_slots_pack(struct mk_pack *p);
-void mk_worker_slots_unpack(struct mk_str bytes);
+/* Sets the descriptors that slots take to -1. Several workers may read one record at a time. */
+void mk_worker_slots_unpack(struct mk_str bytes, int *fds, uint32_t fds_n);
 /* The worker for mk_entity_unpack, or NULL: these are no bytes of mk_entity_pack. Any thread. */
 struct mk_worker *mk_packed_home(struct mk_str bytes);
 /*

@@ -16,6 +16,7 @@
 #include "net/limit.h"
 #include "tls/client.h"
 #include "tls/peer.h"
+#include "xml/pack.h"
 #include "base/ban.h"
 
 static _Thread_local struct mk_list links;     /* oldest first              */
@@ -401,6 +402,47 @@ bool mk_link_move(struct mk_link *l, struct mk_worker *to, void (*fn)(struct mk_
 		mk_apart_leaves(l);
 	mk_conn_move(&l->conn, to, arrived, unread, unread_n);
 	return true;
+}
+
+/* ---- to the new process of an upgrade ------------------------------------------------ */
+
+bool mk_link_can_pack(const struct mk_link *l)
+{
+	return l->acceptor != NULL && !l->is_idle && !l->is_apart && mk_conn_can_pack_with_peer(&l->conn);
+}
+
+void mk_link_pack(const struct mk_link *l, struct mk_pack *p)
+{
+	mk_pack_str(p, (struct mk_str){ (const char *)&l->peer.ip, sizeof l->peer.ip });
+	mk_pack_int(p, l->peer.port);
+	mk_pack_fd(p, l->conn.watch.fd);
+	mk_pack_str(p, mk_strz(l->acceptor->name));
+	mk_pack_int(p, atomic_load(&l->acceptor->port));
+	mk_pack_int(p, (int64_t)l->sent);
+	mk_conn_pack_with_peer(&l->conn, p);
+}
+
+struct mk_link *mk_link_unpack(struct mk_unpack *u)
+{
+	struct mk_str ip = mk_unpack_str(u), listener;
+	struct mk_addr peer = { .port = (uint16_t)mk_unpack_int(u, 0, UINT16_MAX) };
+	int fd = ip.n == sizeof peer.ip ? mk_unpack_fd(u) : -1;
+	struct mk_config_shaper r;
+	struct mk_link *l;
+
+	if (fd < 0)
+		return NULL;
+	memcpy(&peer.ip, ip.p, ip.n);
+	l = link_new(fd, &peer);
+	mk_limit_enter(&peer, 0, 0, mk_self->now);
+	listener = mk_unpack_str(u);
+	l->acceptor = mk_acceptor_for(listener, (uint16_t)mk_unpack_int(u, 0, UINT16_MAX));
+	l->sent = (uint64_t)mk_unpack_int(u, 0, INT64_MAX);
+	mk_conn_unpack_with_peer(&l->conn, u);
+	r = mk_acceptor_rates(l->acceptor);
+	if (r.byte_rate != 0)
+		mk_conn_limit(&l->conn, (uint32_t)r.byte_rate, (uint32_t)r.byte_burst);
+	return l;
 }
 
 /* ---- the public interface ---------------------------------------------------------- */

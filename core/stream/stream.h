@@ -443,6 +443,11 @@ bool mk_link_move(struct mk_link *l, struct mk_worker *to, void (*fn)(struct mk_
 	const char *unread, size_t unread_n);
 /* Of this worker, when a new program has taken over: streams with servers and components end. */
 void mk_links_part(void);
+/* An accepted, authenticated link without a client's stream, for the new process of an upgrade. There it is
+ * not started yet, and its owner has to close it if u has failed. NULL: its socket did not come. */
+bool mk_link_can_pack(const struct mk_link *l);
+void mk_link_pack(const struct mk_link *l, struct mk_pack *p);
+struct mk_link *mk_link_unpack(struct mk_unpack *u);
 /* xmlstream.c: that of l, if there is one. */
 void mk_xmlstream_part(struct mk_link *l);
 /* The same: the other side of l is reached, and TLS is up if there is any. That may close l. */

@@ -13,6 +13,7 @@
 
 #include "loop/worker.h"
 #include "xml/known.h"
+#include "xml/pack.h"
 #include "xml/plain.h"
 #include "base/ban.h"
 
@@ -585,8 +586,14 @@ void mk_xmlstream_part(struct mk_link *l)
 {
 	struct mk_xmlstream *x = stream_of(l);
 
-	if (x == NULL || (HAS(x, parting) && !x->ops->parting(x)))
+	if (x == NULL)
 		return;
+	if (HAS(x, parting) && !x->ops->parting(x)) {
+		/* The new process may be using the connection and its TLS keys. */
+		x->is_open = false;
+		x->is_finished = true;
+		return;
+	}
 	say_end(x, "system-shutdown", NULL);
 	mk_link_close(l);
 }
@@ -714,4 +721,103 @@ void mk_xmlstream_go_home(struct mk_xmlstream *x, const struct mk_jid *bare,
 	mk_assert(x->is_busy);
 	x->home = mk_home_of(bare);
 	x->arrived = arrived;
+}
+
+/* ---- to the new process of an upgrade ----------------------------------------------------------- */
+
+bool mk_xmlstream_can_pack(const struct mk_xmlstream *x)
+{
+	/* The beginning of a skipped element is gone, so the new process could not find its end. */
+	return !x->is_over && !x->is_finished && !x->has_ended && x->error == NULL && x->skipped == NULL &&
+	       mk_link_can_pack(x->link);
+}
+
+void mk_xmlstream_pack(struct mk_xmlstream *x, const struct mk_jid *home, struct mk_pack *p)
+{
+	size_t part = mk_pack_part(p);
+
+	mk_assert(mk_xmlstream_can_pack(x) && HAS(x, pack));
+	mk_pack_int(p, mk_self->index);
+	mk_pack_jid(p, home);
+	mk_link_pack(x->link, p);
+	mk_pack_int(p, x->is_open);
+	mk_pack_int(p, x->has_header);
+	mk_pack_int(p, x->implies_headers);
+	mk_pack_int(p, x->allowed);
+	mk_pack_str(p, mk_strz(x->seed));
+	mk_pack_str(p, (struct mk_str){ x->partial.p, x->partial.n });
+	x->ops->pack(x, p);
+	mk_pack_part_end(p, part);
+}
+
+/* If the number of workers has changed, each of them reads every stream, and exactly one takes it. */
+static bool is_for_this_worker(struct mk_unpack *u)
+{
+	unsigned worker = (unsigned)mk_unpack_int(u, 0, UINT16_MAX);
+	struct mk_jid *home = mk_unpack_jid(u);
+	bool is_here = home != NULL ? mk_home_of(home) == mk_self
+	                            : worker % mk_worker_count == mk_self->index;
+
+	mk_jid_unref(&home);
+	return is_here;
+}
+
+/* The scanner's state is not packed: it reads the unhandled input again. */
+static void unpack_state(struct mk_xmlstream *x, struct mk_unpack *u)
+{
+	struct mk_str seed, input;
+	uint32_t allowed;
+
+	x->is_open = mk_unpack_int(u, 0, 1) != 0;
+	x->has_header = mk_unpack_int(u, 0, 1) != 0;
+	x->implies_headers = mk_unpack_int(u, 0, 1) != 0;
+	allowed = (uint32_t)mk_unpack_int(u, 0, UINT32_MAX);
+	if (allowed != 0)
+		mk_xmlstream_allow(x, allowed);
+	seed = mk_unpack_str(u);
+	if (seed.p != NULL)
+		x->seed = mk_strndup(seed.p, seed.n);
+	input = mk_unpack_str(u);
+	if (input.n != 0)
+		mk_buf_add(&x->partial, input.p, input.n);
+	mk_scan_init_at(&x->scan, x->has_header);
+}
+
+/* Timers don't run before the old process has committed the upgrade. */
+static void start_unpacked(struct mk_wtimer *t)
+{
+	struct mk_xmlstream *x = MK_CONTAINER(t, struct mk_xmlstream, timer);
+
+	mk_conn_start(&x->link->conn);
+	mk_conn_flush(&x->link->conn);
+	x->is_busy = true;
+	x->ops->continued(x);
+	take_input(x, "", 0);
+}
+
+int mk_xmlstream_unpack(struct mk_inst *i, struct mk_unpack *all, const char *content,
+	const struct mk_xmlstream_ops *f, uint32_t version)
+{
+	struct mk_unpack u = mk_unpack_part(all);
+	struct mk_xmlstream *x;
+	struct mk_link *l;
+
+	if (!is_for_this_worker(&u))
+		return mk_unpack_ok(&u) ? 0 : -MK_EINVAL;
+	l = mk_link_unpack(&u);
+	if (l == NULL)
+		return -MK_EINVAL;
+	x = mk_xmlstream_over(i, l, content, f, NULL);
+	mk_assert(HAS(x, continued));
+	unpack_state(x, &u);
+	if (mk_unpack_ok(&u))
+		x->data = f->unpack(i, x, &u, version);
+	if (x->data == NULL) {
+		/* Nothing may be written: the old process goes on with it if the upgrade fails. */
+		mk_conn_fail(&l->conn, MK_CONN_ERROR);
+		mk_xmlstream_close(x, NULL, NULL);
+		return -MK_EINVAL;
+	}
+	mk_wtimer_start(&x->timer, 0, start_unpacked);
+	return 0;
 }

@@ -65,6 +65,31 @@ struct mk_str mk_tls_chain_at(const struct mk_tls_chain *c, unsigned at)
 	                              : MK_STR_NONE;
 }
 
+void mk_tls_chain_pack(const struct mk_tls_chain *c, struct mk_pack *p)
+{
+	unsigned n = c != NULL ? (unsigned)c->n : 0;
+
+	mk_pack_int(p, n);
+	for (unsigned k = 0; k < n; k++)
+		mk_pack_str(p, mk_tls_chain_at(c, k));
+}
+
+struct mk_tls_chain *mk_tls_chain_unpack(struct mk_unpack *u)
+{
+	gnutls_datum_t der[CHAIN_MAX] = { { NULL, 0 } };
+	unsigned n = (unsigned)mk_unpack_int(u, 0, CHAIN_MAX);
+
+	for (unsigned k = 0; k < n; k++) {
+		struct mk_str s = mk_unpack_str(u);
+		if (s.p == NULL) {
+			mk_unpack_fail(u);
+			return NULL;
+		}
+		der[k] = (gnutls_datum_t){ (unsigned char *)(uintptr_t)s.p, (unsigned)s.n };
+	}
+	return mk_tls_chain_new(der, n);
+}
+
 /* ---- names ----------------------------------------------------------------------- */
 
 /* What is looked for, prepared as certificates write it. */

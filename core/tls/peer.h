@@ -5,6 +5,7 @@
 #define MK_TLS_PEER_H
 
 #include <gnutls/x509.h>
+#include <meerkat/pack.h>
 #include <meerkat/transport.h>
 
 /* Copied, from the peer's own to its issuers'; NULL: there are none. */
@@ -16,6 +17,9 @@ void mk_tls_chain_free(struct mk_tls_chain **c);
 void mk_tls_chain_study(struct mk_tls_chain *c, const struct mk_link_tls *tls);
 /* The certificate at a place (DER), the peer's own being the first; n 0: there is none. c may be NULL. */
 struct mk_str mk_tls_chain_at(const struct mk_tls_chain *c, unsigned at);
+/* For the new process of an upgrade, which checks the signatures again. c and the result may be NULL. */
+void mk_tls_chain_pack(const struct mk_tls_chain *c, struct mk_pack *p);
+struct mk_tls_chain *mk_tls_chain_unpack(struct mk_unpack *u);
 /* As mk_link_proves; c may be NULL. */
 int mk_tls_chain_proves(struct mk_tls_chain *c, const struct mk_link_proof *p,
 	const char **why_out);

@@ -937,12 +937,15 @@ enum mk_tls_result mk_tls_bye(struct mk_tls *t)
 
 /* ---- to another process ------------------------------------------------------- */
 
-int mk_tls_pack(const struct mk_tls *t, struct mk_pack *p)
+bool mk_tls_can_pack_with_peer(const struct mk_tls *t)
+{
+	return is_compact(t) && t->error == 0 && !t->has_ended && !t->has_said_bye;
+}
+
+static void pack_records(const struct mk_tls *t, struct mk_pack *p)
 {
 	const struct rest *rest = t->rest;
 
-	if (!is_compact(t) || t->begin != NULL || t->error != 0 || t->has_ended || t->has_said_bye)
-		return -MK_EPERM;
 	mk_record_pack(&t->record, p);
 	mk_pack_str(p, (struct mk_str){ t->in_n > 0 ? t->in : "", t->in_n });
 	mk_pack_str(p, rest != NULL ? (struct mk_str){ rest->bytes + rest->at, rest->n - rest->at }
@@ -950,7 +953,26 @@ int mk_tls_pack(const struct mk_tls *t, struct mk_pack *p)
 	mk_pack_int(p, rest != NULL ? rest->data_n : 0);
 	mk_pack_int(p, t->silent_bytes);
 	mk_pack_int(p, t->group);
+}
+
+int mk_tls_pack(const struct mk_tls *t, struct mk_pack *p)
+{
+	if (t->begin != NULL || !mk_tls_can_pack_with_peer(t))
+		return -MK_EPERM;
+	pack_records(t, p);
 	return 0;
+}
+
+void mk_tls_pack_with_peer(const struct mk_tls *t, struct mk_pack *p)
+{
+	pack_records(t, p);
+	mk_tls_chain_pack(mk_tls_peer(t), p);
+}
+
+void mk_tls_unpack_peer(struct mk_tls *t, struct mk_unpack *u)
+{
+	t->begin = mk_alloc(sizeof *t->begin);
+	t->begin->peer = mk_tls_chain_unpack(u);
 }
 
 struct mk_tls *mk_tls_unpack(struct mk_unpack *u, int fd, uint32_t unwritten)

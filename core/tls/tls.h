@@ -121,6 +121,11 @@ int  mk_tls_pack(const struct mk_tls *t, struct mk_pack *p);
 /* unwritten: bytes that the connection still has to write. NULL: it can't be read, or there is no
  * such cipher here. */
 struct mk_tls *mk_tls_unpack(struct mk_unpack *u, int fd, uint32_t unwritten);
+/* The same for a session that still has the peer's certificates. Read it with mk_tls_unpack, and then
+ * mk_tls_unpack_peer. Channel binding and the server name are not packed. */
+bool mk_tls_can_pack_with_peer(const struct mk_tls *t);
+void mk_tls_pack_with_peer(const struct mk_tls *t, struct mk_pack *p);
+void mk_tls_unpack_peer(struct mk_tls *t, struct mk_unpack *u);
 /* Before another thread goes on with it. */
 void mk_tls_leave(struct mk_tls *t);
 /* For whoever decides which handshake goes on (net/conn.c): zeroed at first, never

@@ -5,7 +5,7 @@
  * by a dialback key that the domain itself confirms. One stream may prove many. A stream without a
  * handshake (XEP-0361) proves each domain when it first writes for it.
  */
-#include "pairs.h"
+#include "in.h"
 
 #include <search.h>
 #include <stdio.h>
@@ -20,39 +20,6 @@
 #define QUIET_MS 200                   /* without a stanza: a good moment to end a stream, */
 #define BUSY_MS 1500                   /* which an upgrade awaits so long   */
 #define CATCH_UP_MAX 20                /* tries to acknowledge all before our end of the stream */
-
-struct in {
-	char id[STREAM_ID_SIZE];       /* of the stream, which nobody can guess */
-	struct mk_inst *inst;
-	struct mk_xmlstream *x;
-	struct mk_jid *from, *to;      /* of the header; may be NULL            */
-	struct pairs pairs;
-	struct question *first, **end; /* keys that nobody was asked about yet  */
-	unsigned asked_n;              /* that domains are asked about          */
-	bool has_logged_in, has_proved;
-	bool is_certified;             /* as from, by its certificate           */
-	const char *certificate_fault; /* why it is not; static, or NULL        */
-	bool has_asked;                /* about a key of ours: it may want no more */
-	mk_usec since;                 /* it was accepted, or proved its first domain */
-	uint32_t max_bytes;            /* of a stanza                           */
-	struct mk_timer *timer;
-	mk_usec watched, active;       /* an upgrade began to watch it; saw its count change */
-	uint32_t seen;                 /* that count                            */
-	unsigned finishing;            /* calls of in_finish                    */
-	bool is_finished;              /* this side has closed the stream       */
-	/* XEP-0288 */
-	bool is_both;                  /* this server may write by it, too      */
-	struct out *out;               /* which does, or NULL                   */
-	/* XEP-0361; from is the domain of the first stanza */
-	bool is_zero;
-	struct mk_stanza *carried;     /* that one, on the way to its domain's home */
-	/* XEP-0198 */
-	struct tally *tally;           /* NULL: nothing is counted              */
-	uint32_t handled, kept;        /* stanzas that came; which it may be told of */
-	bool is_resumable;
-	bool has_ended;                /* the other side has closed the stream  */
-	bool is_ending;                /* and is still to be told what came     */
-};
 
 uint32_t ins_slot;
 
@@ -194,10 +161,28 @@ static void write_too(struct in *n, const struct pair *p)
 		n->out = out_over(n->inst, n, n->x, n->from, p->to);
 }
 
-static void prove(struct in *n, struct pair *p, const char *how)
+static void mark_proved(struct in *n)
 {
 	const struct settings *c = mk_inst_conf(n->inst);
 
+	n->has_proved = true;
+	n->since = mk_now_usec();
+	mk_metric_add(n->inst, M_IN, 1);
+	mk_timer_stop(&n->timer);
+	n->timer = mk_timer_start(n->inst, c->ping, ping, n);
+	mk_link_authenticated(mk_xmlstream_link(n->x));
+}
+
+void in_adopt(struct in *n)
+{
+	struct ins *all = mk_worker_slot(ins_slot);
+
+	tsearch(n, &all->tree, compare);
+	mark_proved(n);
+}
+
+static void prove(struct in *n, struct pair *p, const char *how)
+{
 	p->is_proved = true;
 	remote_is_up(n->inst, p->from);
 	record_in(p->record, 1);
@@ -207,14 +192,8 @@ static void prove(struct in *n, struct pair *p, const char *how)
 	/* Who has logged in begins the stream anew first (offer). */
 	if (!n->has_logged_in)
 		write_too(n, p);
-	if (n->has_proved)
-		return;
-	n->has_proved = true;
-	n->since = mk_now_usec();
-	mk_metric_add(n->inst, M_IN, 1);
-	mk_timer_stop(&n->timer);
-	n->timer = mk_timer_start(n->inst, c->ping, ping, n);
-	mk_link_authenticated(mk_xmlstream_link(n->x));
+	if (!n->has_proved)
+		mark_proved(n);
 }
 
 /* By its certificate; place: what DNS says of the domain, or NULL. As mk_link_proves. */
@@ -900,6 +879,8 @@ bool in_drain(struct in *n)
 		return !is_upgrade || age_ms > LOGIN_MS || (n->has_asked && n->pairs.first == NULL);
 	if (is_upgrade && n->is_resumable && n->finishing == 0)
 		return true;
+	if (is_upgrade && in_can_hand_over(n))
+		return in_is_handed_over(n);
 	/* With n->out, out_drain finishes the stream when our stanzas are acknowledged. */
 	if (n->out == NULL && n->finishing == 0 &&
 	    (!is_upgrade || (is_good_moment(n) && age_ms > FIRST_MS && n->asked_n == 0)))
@@ -1145,6 +1126,8 @@ static bool on_parting(struct mk_xmlstream *x)
 	struct in *n = mk_xmlstream_data(x);
 	uint32_t handled;
 
+	if (in_is_handed_over(n))
+		return false;
 	if (n->out != NULL && out_is_packed(n->out) && in_tally(n, &handled) != NULL)
 		return false;
 	n->kept = n->handled;
@@ -1153,9 +1136,10 @@ static bool on_parting(struct mk_xmlstream *x)
 	return true;
 }
 
-static const struct mk_xmlstream_ops stream_ops = { .size = sizeof stream_ops, .opened = on_opened,
+const struct mk_xmlstream_ops in_stream_ops = { .size = sizeof in_stream_ops, .opened = on_opened,
 	.element = on_element, .closed = on_closed, .drained = on_drained, .ending = on_ending,
-	.parting = on_parting, .skipped = on_skipped };
+	.parting = on_parting, .skipped = on_skipped, .pack = in_pack, .unpack = in_unpack,
+	.continued = in_continued };
 
 void in_accepted(struct mk_inst *i, struct mk_link *l)
 {
@@ -1166,7 +1150,7 @@ void in_accepted(struct mk_inst *i, struct mk_link *l)
 	mk_token(n->id, sizeof n->id, 20);
 	n->end = &n->first;
 	n->inst = i;
-	n->x = mk_xmlstream_over(i, l, "jabber:server", &stream_ops, n);
+	n->x = mk_xmlstream_over(i, l, "jabber:server", &in_stream_ops, n);
 	n->max_bytes = mk_xmlstream_allow(n->x,
 		(uint32_t)((const struct settings *)mk_inst_conf(i))->max_stanza_in);
 	n->since = mk_now_usec();

@@ -745,12 +745,14 @@ bool out_flush(struct out *o)
 	return (!has_waiting(o) && o->acks.n == 0) || (o->broke != 0 && o->phase == PAUSES);
 }
 
-/* The new process of an upgrade continues it (pack.c). */
+/* The new process of an upgrade resumes it (pack.c), or gets its connection (handover.c). */
 static bool can_resume(const struct out *o)
 {
 	uint32_t handled;
 
-	return o->host != NULL ? in_tally(o->host, &handled) != NULL : o->acks.id != NULL;
+	if (o->host == NULL)
+		return o->acks.id != NULL;
+	return in_tally(o->host, &handled) != NULL || in_can_hand_over(o->host);
 }
 
 bool out_drain(struct out *o)
@@ -1646,6 +1648,12 @@ struct out *out_over(struct mk_inst *i, struct in *host, struct mk_xmlstream *x,
 
 void out_counts(struct out *o, uint32_t handled) { acks_count(&o->acks, handled); }
 void out_pause(struct out *o) { o->is_ready = false; }
+
+void out_continue(struct out *o)
+{
+	routes_flush(o);
+	acks_ask(&o->acks);
+}
 
 static void leave(struct out *o)
 {

@@ -96,6 +96,27 @@ static void pack_guests(struct mk_pack *p, const struct remote *r)
 /* Its stream was opened to another domain, and can't be resumed. */
 static bool is_left(const struct route *t) { return t->is_guest && out_acks(t->out)->id == NULL; }
 
+/* Of a stream that can't be resumed. If its connection is handed over, they stay in flight there. */
+static const struct waiting *to_send_again(struct out *o)
+{
+	return out_host(o) != NULL && in_is_handed_over(out_host(o)) ? NULL : acks_left(out_acks(o));
+}
+
+void out_pack_flight(struct out *o, struct mk_pack *p)
+{
+	const struct acks *a = out_acks(o);
+
+	mk_pack_int(p, a->counts);
+	mk_pack_int(p, a->acked);
+	mk_pack_int(p, a->n);
+	for (const struct waiting *w = a->first; w != NULL; w = w->next) {
+		mk_pack_stanza(p, w->stanza);
+		mk_pack_jid(p, w->to);
+		mk_pack_int(p, (int64_t)w->sent);
+		mk_pack_int(p, w->size);
+	}
+}
+
 int remote_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
 	const void *data, struct mk_pack *p)
 {
@@ -118,7 +139,7 @@ int remote_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_se
 	mk_pack_int(p, lists);
 	for (struct out *o = r->outs; o != NULL; o = out_next(o))
 		if (id_of(o, &handled) == NULL)
-			pack_list(p, acks_left(out_acks(o)), (struct pair){ NULL, r->jid });
+			pack_list(p, to_send_again(o), (struct pair){ NULL, r->jid });
 	for (const struct route *t = r->routes; t != NULL; t = t->next) {
 		if (is_left(t))
 			pack_list(p, acks_left(out_acks(t->out)), (struct pair){ t->from, r->jid });
@@ -146,6 +167,21 @@ static struct waiting *unpack_one(struct mk_unpack *u)
 		mk_jid_unref(&w->to);
 	mk_free(w);
 	return NULL;
+}
+
+void out_unpack_flight(struct out *o, struct mk_unpack *u)
+{
+	struct acks *a = out_acks(o);
+	struct waiting *w;
+
+	a->counts = mk_unpack_int(u, 0, 1) != 0;
+	a->acked = (uint32_t)mk_unpack_int(u, 0, UINT32_MAX);
+	for (uint32_t n = mk_unpack_count(u); n > 0 && (w = unpack_one(u)) != NULL; n--) {
+		w->sent = (uint64_t)mk_unpack_int(u, 0, INT64_MAX);
+		w->size = (uint32_t)mk_unpack_int(u, 0, UINT32_MAX);
+		a->flight += w->size;
+		acks_restore(a, w);
+	}
 }
 
 static void unpack_stream(struct remote *r, struct mk_unpack *u)

@@ -504,10 +504,20 @@ void remote_carry(struct remote *r, const struct mk_jid *from, struct out *o)
 void route_restore(struct remote *r, struct waiting *w)
 {
 	struct route *t = route_of(r, mk_stanza_from(w->stanza));
+	struct out *o;
 
 	wait(t, w);
-	if (t->out == NULL)
-		carry_by(t, r->outs != NULL ? r->outs : out_restore(r, t->from, NULL));
+	if (t->out != NULL)
+		return;
+	/* A stream that was handed over sends it when it continues (handover.c). */
+	if ((o = find_answering(t)) != NULL) {
+		carry_by(t, o);
+		t->is_open = true;
+		record_set(r->record, STATE_OPEN);
+		return;
+	}
+	o = find_out(r);
+	carry_by(t, o != NULL ? o : out_restore(r, t->from, NULL));
 }
 
 /* That of ev->to. */

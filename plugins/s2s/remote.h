@@ -242,7 +242,6 @@ struct out *out_restore(struct remote *r, const struct mk_jid *from, const char 
 const struct in *out_host(const struct out *o);
 /* The id of a broken stream that the server had opened, while o waits for it to be resumed; or NULL. */
 const char *out_awaited(const struct out *o);
-const struct mk_jid *out_from(const struct out *o);
 /* Whether another of our domains may use it. */
 bool out_takes_more(const struct out *o);
 /* The server has opened it, and may be written to from this domain of ours. */

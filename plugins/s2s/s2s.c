@@ -91,8 +91,9 @@ static int load(struct mk_module *m)
 	static const struct mk_slot remotes = { .size = sizeof remotes,
 		.scope = MK_SLOT_WORKER | MK_SLOT_REBUILT, .bytes = sizeof(struct remotes),
 		.fini = remotes_end };
-	static const struct mk_slot ins = { .size = sizeof ins,
-		.scope = MK_SLOT_WORKER | MK_SLOT_REBUILT, .bytes = sizeof(struct ins) };
+	static const struct mk_slot ins = { .size = sizeof ins, .scope = MK_SLOT_WORKER,
+		.bytes = sizeof(struct ins), .name = "incoming", .version = 1, .pack = ins_pack,
+		.unpack = ins_unpack };
 	static const struct mk_slot remote = { .size = sizeof remote,
 		.scope = (uint32_t)MK_SLOT_ENTITY | MK_SLOT_KEEPS, .bytes = sizeof(void *),
 		.fini = remote_detach, .name = "remote", .version = 3, .pack = remote_pack,

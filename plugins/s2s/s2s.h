@@ -238,6 +238,10 @@ struct out *out_over(struct mk_inst *i, struct in *host, struct mk_xmlstream *x,
 void out_counts(struct out *o, uint32_t handled);
 void out_count(struct out *o, const struct mk_elem *e);
 void out_drained(struct out *o);
+/* Its stream was handed over by an upgrade, and can be used again. */
+void out_continue(struct out *o);
+/* Our domain that it was opened for. */
+const struct mk_jid *out_from(const struct out *o);
 /* It goes to the new program of an upgrade (pack.c). */
 bool out_is_packed(const struct out *o);
 /* The server has closed the stream: what is sent from now on goes by another one. */
@@ -301,5 +305,19 @@ void in_finish(struct in *n);
 bool in_drain(struct in *n);
 /* Closes the stream; its out is over already. */
 void in_end(struct in *n);
+
+/* ---- incoming streams go to the new process of an upgrade (handover.c) ---------------- */
+
+/* It can go once its dialback keys are answered; it goes if the workers pack now. */
+bool in_can_hand_over(const struct in *n);
+bool in_is_handed_over(const struct in *n);
+/* Of ins_slot. */
+int ins_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s, const void *data,
+	struct mk_pack *p);
+int ins_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
+	struct mk_unpack *u, uint32_t version);
+/* pack.c: o writes by such a stream. The stanzas that are in flight there, and the server's count. */
+void out_pack_flight(struct out *o, struct mk_pack *p);
+void out_unpack_flight(struct out *o, struct mk_unpack *u);
 
 #endif

@@ -63,6 +63,23 @@ def test_users_of_all_nodes_write_by_one_stream(cluster, connect, known):
     assert sorted(streams_out(s) for s in nodes) == [0, 0, 1]
 
 
+def test_an_upgraded_node_keeps_a_stream(cluster, network, connect):
+    """One that the other server can't resume."""
+    nodes, _ = cluster(True)
+    node = nodes[0]
+    node.s2s_host = "127.0.0.1"
+    users = [connect(node.account(), server=s, presence="") for s in nodes]
+    c = network.play("c.test").log_in(node, counts=True)
+    for body in "before", "after":
+        for user in users:
+            c.send("<message from='x@c.test' to='%s'><body>%s</body></message>" % (user.jid, body))
+            assert text(user.until(lambda e: name(e) == "message"), "body") == body
+        if body == "before":
+            node.ctl("upgrade")
+    c.send("<r xmlns='urn:xmpp:sm:3'/>")
+    c.expect("a", "urn:xmpp:sm:3", h="6")
+
+
 def until_wills(nodes, wanted):
     """Until these nodes keep so many for others."""
     deadline = time.monotonic() + 60

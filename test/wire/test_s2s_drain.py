@@ -3,6 +3,7 @@ is lost, and nothing comes twice. The same holds for a server that reads slowly.
 
 import concurrent.futures
 import select
+import ssl
 
 import pytest
 
@@ -18,8 +19,9 @@ ENDINGS = pytest.mark.parametrize("command", [("upgrade",), ("plugin", "reload",
 
 @pytest.fixture
 def stage(network, connect):
-    """With XEP-0198, so that Juliet's messages are in the journal."""
+    """With XEP-0198, so that Juliet's messages are in the journal. An upgrade can't hand over TLS 1.2."""
     s, juliet, there = network.stage(connect, HERE, THERE)
+    there.max_tls = ssl.TLSVersion.TLSv1_2
     juliet.send("<enable xmlns='%s'/>" % NS.SM)
     juliet.expect("enabled", NS.SM)
     return s, juliet, there

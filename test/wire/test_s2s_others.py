@@ -1,5 +1,6 @@
 """Chat, presence and rooms with other people's servers, in both directions (RFC 6120, XEP-0220)."""
 
+import concurrent.futures
 import re
 import threading
 
@@ -181,6 +182,28 @@ def test_an_upgrade_in_a_conversation_with_prosody(meet, modules):
     for x, y in (romeo, juliet), (juliet, romeo):
         x.message(y.jid, "end")
         assert next_body(y) == "end"
+
+
+@pytest.mark.heavy
+def test_upgrades_in_a_busy_room_of_prosody(meet):
+    """A message is always under way. If Prosody got one back, its room would remove Romeo."""
+    romeo, juliet, other = meet(others.Prosody, True)
+    room = "hall@conference." + other.domain
+    enter(juliet, room + "/juliet")
+    juliet.iq("set", "<query xmlns='http://jabber.org/protocol/muc#owner'>"
+              "<x xmlns='jabber:x:data' type='submit'/></query>", to=room)
+    enter(romeo, room + "/romeo")
+    n = 0
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        upgrades = pool.submit(lambda: [romeo.server.ctl("upgrade") for _ in range(5)])
+        while not upgrades.done():
+            juliet.send("<message type='groupchat' to='%s'><body>%d</body></message>" % (room, n))
+            assert next_body(juliet) == str(n)
+            n += 1
+        upgrades.result()
+    assert [next_body(romeo) for _ in range(n)] == [str(k) for k in range(n)]
+    romeo.send("<message type='groupchat' to='%s'><body>still here</body></message>" % room)
+    assert next_body(romeo) == next_body(juliet) == "still here"
 
 
 def test_prosody_answers_by_the_same_connection(meet):

@@ -61,6 +61,20 @@ def test_two_servers(network, connect, direct, settings):
     assert pilot.iq("get", "<ping xmlns='%s'/>" % NS.PING, to="chat." + GROUND).get("type") == "result"
 
 
+def test_an_upgrade_keeps_the_stream(network, connect):
+    """It has no headers in the new process either."""
+    s = zero_server(network, GROUND, AIR, False, **IN_CLEAR).start()
+    tower = connect(s.account(), server=s)
+    with come(s) as c:
+        c.send(message("pilot@" + AIR, tower.jid, "before"))
+        assert hear(tower, 1) == ["before"]
+        s.ctl("upgrade")
+        c.send(message("room@chat." + AIR, tower.jid, "after"))
+        assert hear(tower, 1) == ["after"]
+        tower.message("pilot@" + AIR, "roger")
+        assert hear(c, 1) == ["roger"]
+
+
 def test_this_server_connects(network, connect):
     """Sections 4.1 and 4.4: stanzas come first, of all domains by one stream, and a close comes last."""
     s, air = zero_server(network, GROUND, AIR, False, **IN_CLEAR), network.play(AIR)

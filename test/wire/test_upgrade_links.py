@@ -1,5 +1,6 @@
 """meerkatctl upgrade: streams with other servers and components go on, or end in order."""
 
+import ssl
 import threading
 
 import pytest
@@ -95,8 +96,9 @@ def test_what_waits_for_a_connection(stage):
 
 
 def test_a_stream_that_the_other_server_has_opened(stage, network):
-    """It hears what came, and that this is the end."""
+    """With TLS 1.2, which can't be handed over, it hears what came, and that this is the end."""
     s, juliet, there = stage
+    there.max_tls = ssl.TLSVersion.TLSv1_2
     c = there.connect(s, certificate=there.certificate)
     c.send("<db:result from='%s' to='%s'>key</db:result>" % (THERE, HERE))
     c.expect("result", DIALBACK, type="valid")

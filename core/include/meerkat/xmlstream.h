@@ -14,6 +14,7 @@
 #ifndef MK_XMLSTREAM_H
 #define MK_XMLSTREAM_H
 
+#include <meerkat/pack.h>
 #include <meerkat/transport.h>
 
 MK_BEGIN_DECLS
@@ -56,6 +57,12 @@ struct mk_xmlstream_ops {
 	 * content, or NULL if that can't be read; why is a clause for people. Both are borrowed. Without this
 	 * callback, or before mk_link_authenticated, such an element ends the stream. */
 	void (*skipped)(struct mk_xmlstream *x, const struct mk_elem *tag, const char *why);
+	/* Since 1.61, only for mk_xmlstream_pack. pack writes what the plugin keeps of x, and changes
+	 * nothing. unpack reads it in the new process, and sends nothing. It returns the stream's data, or
+	 * NULL to drop the connection. continued is called when that process serves, before any input. */
+	void (*pack)(struct mk_xmlstream *x, struct mk_pack *p);
+	void *(*unpack)(struct mk_inst *i, struct mk_xmlstream *x, struct mk_unpack *u, uint32_t version);
+	void (*continued)(struct mk_xmlstream *x);
 };
 
 /*
@@ -117,6 +124,20 @@ MK_API int mk_xmlstream_stanza(struct mk_xmlstream *x, struct mk_stanza **out);
  */
 MK_API void mk_xmlstream_go_home(struct mk_xmlstream *x, const struct mk_jid *bare,
 	void (*arrived)(struct mk_xmlstream *x));
+
+/*
+ * Since 1.61: at an upgrade, a stream can go on in the new process, and the other side notices nothing. Its
+ * socket goes along, with TLS, the peer's certificates, unhandled input and unsent output. That needs a link
+ * that was accepted and is authenticated, with TLS 1.3 or without TLS, and a stream that is not ending.
+ */
+MK_API bool mk_xmlstream_can_pack(const struct mk_xmlstream *x);
+/* In the pack of a worker's slot (meerkat/slot.h), if mk_xmlstream_can_pack. home: the address that x went to
+ * by mk_xmlstream_go_home, or NULL. x stays usable, as the upgrade may fail; parting has to return false. */
+MK_API void mk_xmlstream_pack(struct mk_xmlstream *x, const struct mk_jid *home, struct mk_pack *p);
+/* In the unpack of that slot, once for each packed stream; version is passed on to f->unpack. Streams of
+ * other workers are skipped. -MK_EINVAL: this stream can't be read and is dropped; u goes on behind it. */
+MK_API int mk_xmlstream_unpack(struct mk_inst *i, struct mk_unpack *u, const char *content,
+	const struct mk_xmlstream_ops *f, uint32_t version);
 
 /* Since 1.29: the orderly way (RFC 6120 4.4): says that nothing more will be sent. Elements still come,
  * until the other side has closed the stream, too: then closed is called. Nothing may be sent any more;

@@ -102,6 +102,8 @@ def dialback_key(secret, receiving, sender, id_):
 class Stream(Client):
     """A stream of another server, from either side, played by a test."""
 
+    max_tls = ssl.TLSVersion.MAXIMUM_SUPPORTED
+
     def __init__(self, domain, sock=None):
         super().__init__(None, domain=domain)
         if sock:
@@ -123,6 +125,7 @@ class Stream(Client):
         c = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER if server_side else ssl.PROTOCOL_TLS_CLIENT)
         c.check_hostname = False
         c.verify_mode = ssl.CERT_NONE
+        c.maximum_version = self.max_tls
         if certificate:
             c.load_cert_chain(certificate + "/fullchain.pem", certificate + "/privkey.pem")
         self.sock = c.wrap_socket(at_once(self.sock), server_side=server_side,
@@ -133,6 +136,8 @@ class Stream(Client):
 
 class Played:
     """Another server, played by a test: it listens, and can connect."""
+
+    max_tls = Stream.max_tls    # of the streams that it opens
 
     def __init__(self, domain, certificate):
         self.domain, self.certificate = domain, certificate
@@ -182,6 +187,7 @@ class Played:
     def connect(self, server, to=None, tls=True, certificate=None, expects_features=True, **header):
         """A stream to a Meerkat, after its features."""
         s = Stream(self.domain)
+        s.max_tls = self.max_tls
         s.connect(server.s2s_port, host=server.s2s_host)
         to = to or server.domain
         s.write_header(to, **header)

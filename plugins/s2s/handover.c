@@ -1,0 +1,169 @@
+/*
+ * s2s/handover.c - incoming streams that can't be resumed go to the new process of an upgrade
+ *
+ * Such a stream can't be ended without a loss: a stanza that crosses our closing tag is never acknowledged.
+ * Prosody returns it to its sender, and a room then removes the recipient. So the connection stays open.
+ */
+#include "in.h"
+
+#include <search.h>
+
+bool in_can_hand_over(const struct in *n)
+{
+	return n->has_proved && !n->is_resumable && n->finishing == 0 && mk_xmlstream_can_pack(n->x);
+}
+
+/* Answers about dialback keys would come to this process. Without open questions, all pairs are proved. */
+bool in_is_handed_over(const struct in *n) { return n->asked_n == 0 && in_can_hand_over(n); }
+
+/* ---- writing ------------------------------------------------------------------------- */
+
+void in_pack(struct mk_xmlstream *x, struct mk_pack *p)
+{
+	const struct in *n = mk_xmlstream_data(x);
+
+	mk_pack_str(p, mk_strz(n->id));
+	mk_pack_jid(p, n->from);
+	mk_pack_jid(p, n->to);
+	mk_pack_int(p, n->has_logged_in);
+	mk_pack_int(p, n->is_certified);
+	mk_pack_int(p, n->is_both);
+	mk_pack_int(p, n->is_zero);
+	mk_pack_int(p, n->max_bytes);
+	mk_pack_int(p, n->handled);
+	for (const struct pair *pair = n->pairs.first; pair != NULL; pair = pair->next) {
+		if (!pair->is_proved)
+			continue;
+		mk_pack_jid(p, pair->from);
+		mk_pack_jid(p, pair->to);
+		mk_pack_int(p, pair->is_implied);
+	}
+	mk_pack_jid(p, NULL);          /* no more pairs follow                  */
+	mk_pack_int(p, n->tally != NULL);
+	mk_pack_jid(p, n->out != NULL ? out_from(n->out) : NULL);
+	if (n->out != NULL)
+		out_pack_flight(n->out, p);
+}
+
+static void pack_if_handed_over(const void *node, VISIT which, void *p)
+{
+	const struct in *n = *(struct in *const *)node;
+
+	if ((which != postorder && which != leaf) || !in_is_handed_over(n))
+		return;
+	mk_pack_int(p, true);
+	mk_xmlstream_pack(n->x, n->is_both ? n->from : NULL, p);
+}
+
+int ins_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s, const void *data,
+	struct mk_pack *p)
+{
+	(void)i, (void)e, (void)s;
+	twalk_r(((const struct ins *)data)->tree, pack_if_handed_over, p);
+	mk_pack_int(p, false);         /* no more follow                        */
+	return 0;
+}
+
+/* ---- reading ------------------------------------------------------------------------- */
+
+static void unpack_header(struct in *n, struct mk_unpack *u)
+{
+	struct mk_str id = mk_unpack_str(u);
+
+	if (id.n != 0 && id.n < sizeof n->id)
+		memcpy(n->id, id.p, id.n);
+	else
+		mk_unpack_fail(u);
+	n->from = mk_unpack_jid(u);
+	n->to = mk_unpack_jid(u);
+	n->has_logged_in = mk_unpack_int(u, 0, 1) != 0;
+	n->is_certified = mk_unpack_int(u, 0, 1) != 0;
+	n->is_both = mk_unpack_int(u, 0, 1) != 0;
+	n->is_zero = mk_unpack_int(u, 0, 1) != 0;
+	n->max_bytes = (uint32_t)mk_unpack_int(u, 0, UINT32_MAX);
+	/* The old process has waited until all that came was safe. */
+	n->handled = n->kept = (uint32_t)mk_unpack_int(u, 0, UINT32_MAX);
+}
+
+static void restore_pair(struct in *n, const struct mk_jid *from, const struct mk_jid *to, bool is_implied)
+{
+	struct pair *p = pairs_add(&n->pairs, from, to);
+
+	p->is_proved = true;
+	p->is_implied = is_implied;
+	record_in(p->record, 1);
+	record_begin(p->record, FROM_IT);
+	record_say(p->record, FROM_IT, "Its server at %s has proved the domain before the last upgrade, and "
+		"writes to %s.", mk_link_remote(mk_xmlstream_link(n->x)), mk_jid_full(to));
+}
+
+static void unpack_pairs(struct in *n, struct mk_unpack *u)
+{
+	struct mk_jid *from;
+
+	while ((from = mk_unpack_jid(u)) != NULL) {
+		struct mk_jid *to = mk_unpack_jid(u);
+		bool is_implied = mk_unpack_int(u, 0, 1) != 0;
+
+		if (to != NULL)
+			restore_pair(n, from, to, is_implied);
+		else
+			mk_unpack_fail(u);
+		mk_jid_unref(&from);
+		mk_jid_unref(&to);
+	}
+}
+
+void *in_unpack(struct mk_inst *i, struct mk_xmlstream *x, struct mk_unpack *u, uint32_t version)
+{
+	struct in *n = mk_alloc(sizeof *n);
+	struct mk_jid *ours;
+	bool counts;
+
+	(void)version;
+	n->inst = i;
+	n->x = x;
+	n->end = &n->first;
+	unpack_header(n, u);
+	unpack_pairs(n, u);
+	counts = mk_unpack_int(u, 0, 1) != 0;
+	ours = mk_unpack_jid(u);
+	if (!mk_unpack_ok(u) || n->pairs.first == NULL || (ours != NULL && n->from == NULL)) {
+		mk_jid_unref(&ours);
+		mk_jid_unref(&n->from);
+		mk_jid_unref(&n->to);
+		pairs_clear(&n->pairs);
+		mk_free(n);
+		return NULL;
+	}
+	in_adopt(n);
+	if (counts)
+		n->tally = tally_new(n->pairs.first->from, n->id, &n->handled);
+	if (ours != NULL) {
+		/* If stanzas are missing here, the server's next count is too high, and ends the stream. */
+		n->out = out_over(i, n, x, n->from, ours);
+		out_unpack_flight(n->out, u);
+		mk_jid_unref(&ours);
+	}
+	return n;
+}
+
+void in_continued(struct mk_xmlstream *x)
+{
+	const struct in *n = mk_xmlstream_data(x);
+
+	if (n->out != NULL)
+		out_continue(n->out);
+}
+
+int ins_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
+	struct mk_unpack *u, uint32_t version)
+{
+	int r = 0;
+
+	(void)e, (void)s, (void)data;
+	while (mk_unpack_int(u, 0, 1) != 0)
+		if (mk_xmlstream_unpack(i, u, "jabber:server", &in_stream_ops, version) < 0)
+			r = -MK_EINVAL;
+	return r;
+}
