@@ -259,7 +259,7 @@ static void tell_more(const char *next)
 		put_escaped(stderr, quoted, ESCAPE_JSON);
 		putc('\n', stderr);
 	} else {
-		fputs("meerkatctl: there are more rows than --limit allows\n", stderr);
+		fputs("meerkatctl: there are more rows; run the command again for them\n", stderr);
 	}
 	free(quoted);
 	json_decref(text);

@@ -313,7 +313,8 @@ static const char *next_of(const struct rest *x, const struct mk_cmd_told *told)
 		return NULL;
 	if (mk_json_count(v) != 0 && (int64_t)mk_json_count(v) >= x->limit) {
 		mk_json_each(mk_json_at(v, mk_json_count(v) - 1), take_first, &first);
-		next = mk_arena_strdup(x->c.arena, mk_json_text(first, ""));
+		if (mk_json_text(first, NULL) != NULL)
+			next = mk_arena_strdup(x->c.arena, mk_json_text(first, ""));
 	}
 	mk_json_free(&v);
 	return next;

@@ -71,7 +71,13 @@ def test_commands_give_all_rows_in_pages(s, connect):
         assert (page["more"], page["next"]) == (True, first)
         assert api("POST", "/api/session/list", {"limit": 1, "after": first})[1]["next"] == second
         page = api("GET", "/api/v1/log?limit=1")[1]
-        assert page["more"] and "next" not in page
+        older = api("GET", "/api/v1/log?limit=1&after=" + page["next"])[1]
+        assert page["more"] and older["items"][0]["number"] == page["items"][0]["number"] - 1
+        first_lines = api("GET", "/api/v1/log?limit=2&after=3")[1]
+        assert [x["number"] for x in first_lines.pop("items")] == [1, 2] and first_lines == {}
+        assert api("GET", "/api/v1/log?after=x")[0] == 400
+    assert sum(pages(s, "log show", "number", 3, after="9")[::-1], []) == list(range(1, 9))
+    assert "--after" in s.ctl("log", "show", "--limit", 1).stderr
 
 
 def test_pages_of_a_cluster_are_merged(connect):

@@ -155,9 +155,12 @@ function verdict(jid, { account, domain, suspension, certificate, sessions, line
 	return sessions.length > 0 ? ["good", t("is_online", { n: number(sessions.length) })] : ["good", t("can_login") + " " + t("look_elsewhere")];
 }
 
+// The first page of the log. Further pages have older lines.
+const newestLines = async (args) => (await get("/log", args))?.items || [];
+
 async function person(ctx, jid) {
 	const domain = jid.slice(jid.indexOf("@") + 1), at = "/accounts/" + part(jid);
-	const lines = async () => (await maybe(list("/log", { about: jid, limit: 200 }), [])).map((l) => readLine(l.line));
+	const lines = async () => (await maybe(newestLines({ about: jid, limit: 200 }), [])).map((l) => readLine(l.line));
 	const [account, itsDomain, suspensions, certificates, sessions, waiting, past] = await Promise.all([maybe(get(at)),
 		maybe(get("/domains/" + part(domain))), maybe(list("/suspensions", { domain }), []),
 		maybe(list("/certificates"), []),
@@ -325,7 +328,7 @@ async function log(ctx) {
 	const look = async () => {
 		if (pauses)
 			return;
-		const news = await list("/log", { about, since, limit: KEEP });
+		const news = await newestLines({ about, since, limit: KEEP });
 		if (news.length === 0)
 			return;
 		since = news[news.length - 1].number;
