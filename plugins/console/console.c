@@ -70,5 +70,5 @@ static int start(struct mk_inst *i)
 
 static const char *const needs[] = { "http", "http-api", NULL };
 
-MK_PLUGIN(console, "console", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0", .license = "BSD-2-Clause",
+MK_PLUGIN(console, "console", .flags = MK_PLUGIN_GLOBAL, .version = "1.0", .license = "BSD-2-Clause",
 	.summary = "A web page for administrators.", .needs = needs, .start = start)

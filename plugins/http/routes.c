@@ -37,15 +37,14 @@ struct search {
 	uint32_t flags;                /* that a route must have                */
 };
 
-/* may_add_slash: "/a/" is as good as "/a". */
-static bool fits(const char *route, const char *path, bool may_add_slash)
+/* "/a/" is as good as "/a". */
+static bool fits(const char *route, const char *path)
 {
 	size_t n = strlen(route);
 
 	if (n > 1 && route[n - 1] == '/')
 		return strncmp(path, route, n) == 0;
-	return strncmp(path, route, n) == 0 &&
-	       (path[n] == '\0' || (may_add_slash && n > 1 && strcmp(path + n, "/") == 0));
+	return strncmp(path, route, n) == 0 && (path[n] == '\0' || (n > 1 && strcmp(path + n, "/") == 0));
 }
 
 static uint32_t all_methods(uint32_t methods)
@@ -60,9 +59,8 @@ static bool look(struct mk_inst *giver, const void *fns, void *arg)
 
 	for (uint32_t i = 0; i < v->n; i++) {
 		struct mk_http_route r;
-		/* Our own paths have one spelling, so a proxy's rule for /metrics covers it. */
 		if (!nth(v, i, &r) || (r.flags & x->flags) != x->flags ||
-		    !fits(r.path, x->req->path, v != &http_own_routes) || !is_enabled(x->conf, &r))
+		    !fits(r.path, x->req->path) || !is_enabled(x->conf, &r))
 			continue;
 		x->methods |= all_methods(r.methods);
 		/* "/api/messages" says more than "/api/". */
@@ -180,6 +178,18 @@ static void on_metrics(struct mk_inst *i, const struct mk_http *h, struct mk_htt
 	h->set(r, "Vary", "Accept");
 	h->set(r, "Cache-Control", "no-store");
 	h->write(r, is_plain ? mk_metrics_write_plain(h->arena(r)) : mk_metrics_write(h->arena(r)));
+}
+
+/* The metrics are served under one spelling, so that a proxy's rule for /metrics covers them. */
+static void on_metrics_slash(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
+{
+	bool is_exact = mk_streq(r->path, "/metrics/");
+
+	(void)i;
+	http_req_plain(r, is_exact ? 308 : 404);
+	if (is_exact)
+		h->set(r, "Location", "../metrics");
+	h->answer(r);
 }
 
 /* ---- host-meta (RFC 6415, XEP-0156) ------------------------------------------------------- */
@@ -307,6 +317,7 @@ static const struct mk_http_route own[] = {
 	{ .methods = MK_HTTP_GET, .name = "ready", .path = "/ready", .fn = http_on_ready },
 	{ .methods = MK_HTTP_GET, .name = "metrics", .path = "/metrics", .auth = MK_HTTP_NEAR,
 	  .stored_fn = on_metrics },
+	{ .methods = MK_HTTP_GET, .name = "metrics", .path = "/metrics/", .fn = on_metrics_slash },
 	{ .methods = MK_HTTP_GET, .name = "host-meta", .path = "/.well-known/host-meta",
 	  .flags = MK_HTTP_ALL_ORIGINS, .fn = on_host_meta },
 	{ .methods = MK_HTTP_GET, .name = "host-meta", .path = "/.well-known/host-meta.json",

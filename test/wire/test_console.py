@@ -39,6 +39,12 @@ def test_only_the_page_is_there(s):
         assert api.ask("GET", "/console/../console/console.c").status in (400, 404)
 
 
+def test_the_page_is_there_under_any_host_name(s):
+    with Api(s.http) as api:
+        for host in ("chat.example.org", "127.0.0.1:%d" % s.http):
+            assert api.http.get("/console/", host=host).status == 200
+
+
 def test_codes_are_a_second_factor(s):
     with Api(s.http_code, basic("root", "geheim")) as api:
         refused = api.ask("GET", "/api/v1/status")

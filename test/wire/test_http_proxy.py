@@ -105,7 +105,10 @@ def test_a_slash_behind_a_path(s):
     with Http(s.default) as h:
         assert h.get("/xmpp-websocket/").status == 426
         assert h.get("/http-bind/", method="OPTIONS").status == h.get("/http-bind", method="OPTIONS").status
-        for path in "/http-bind//", "/http-bind/x", "/http-binder", "/metrics/":
+        for path in "/http-bind//", "/http-bind/x", "/http-binder", "/metrics/x", "/ready//":
             assert h.get(path).status == 404, path
+        assert h.get("/ready/").status == h.get("/health/").status == 200
+        moved = h.get("/metrics/")
+        assert (moved.status, moved.get("location")) == (308, "../metrics")
     assert read(post(s.default, wrapper(rid=1, to="meerkat.test", ver="1.6"), path="/http-bind/",
                      X_Forwarded_For="198.51.100.6")).get("sid")
