@@ -321,8 +321,11 @@ const char *mk_quota_text(const struct mk_inst *i, const struct mk_quota *q, cha
 		format_bytes(bytes, limit.bytes);
 	if (limit.count < 0 && limit.bytes < 0)        /* a reload has just lifted the limit */
 		snprintf(out, MK_QUOTA_TEXT, "Quota exceeded for %.90s", q->what);
+	else if (limit.count >= 0 && limit.bytes >= 0)
+		snprintf(out, MK_QUOTA_TEXT, "Quota exceeded: the limit for %.90s is %.20s in number and "
+			"%.26s in total size", q->what, count, bytes);
 	else
-		snprintf(out, MK_QUOTA_TEXT, "Quota exceeded: the limit for %.90s is %s%s%s", q->what, count,
-			limit.count >= 0 && limit.bytes >= 0 ? " or " : "", bytes);
+		snprintf(out, MK_QUOTA_TEXT, "Quota exceeded: the limit for %.90s is %s%s", q->what, count,
+			bytes);
 	return out;
 }

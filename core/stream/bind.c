@@ -75,6 +75,8 @@ static void write_error(struct mk_stream *st, struct mk_stanza *request, uint16_
 		write_stanza(st, &e);
 }
 
+#define TOO_MANY_SESSIONS "this account has reached its limit of sessions; log out on another device"
+
 static uint16_t bind_error(int err)
 {
 	switch (-err) {
@@ -95,7 +97,7 @@ static void bound(struct mk_stream *st, struct mk_session *s, int err)
 	st->login->bind_request = NULL;
 	st->busy++;
 	if (err < 0) {
-		write_error(st, request, bind_error(err), NULL);
+		write_error(st, request, bind_error(err), err == -MK_ELIMIT ? TOO_MANY_SESSIONS : NULL);
 	} else {
 		struct mk_stanza *r = mk_stanza_new(MK_IQ, "result", NULL, NULL);
 		mk_stream_bound(st);
@@ -269,7 +271,8 @@ static void bound2(struct mk_stream *st, struct mk_session *s, int err)
 	if (err < 0) {
 		/* Authenticated, but there is no place for it. */
 		mk_stream_fail(st, err == -MK_ECONFLICT ? "conflict" : err == -MK_ELIMIT
-			? "resource-constraint" : "undefined-condition", "no resource could be bound");
+			? "resource-constraint" : "undefined-condition",
+			err == -MK_ELIMIT ? TOO_MANY_SESSIONS : "no resource could be bound");
 	} else {
 		bind = mk_elem_child(st->login->sasl2, "bind", MK_NS_BIND2);
 		mk_stream_bound(st);

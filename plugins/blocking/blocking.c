@@ -153,7 +153,7 @@ static int count_items(struct mk_inst *i, struct mk_store *st, const struct mk_j
 }
 
 /* change.c enforces it, in the transaction that changes the lists. */
-static const struct mk_quota quota = { .size = sizeof quota, .name = "items",
+const struct mk_quota blocking_quota = { .size = sizeof blocking_quota, .name = "items",
 	.what = "items of block and privacy lists", .count_setting = "max_items", .measure = count_items };
 
 static int start(struct mk_inst *i)
@@ -173,7 +173,7 @@ static int start(struct mk_inst *i)
 	if (r >= 0)
 		r = guard_start(i);
 	if (r >= 0)
-		r = mk_quota_add(i, &quota);
+		r = mk_quota_add(i, &blocking_quota);
 	if (r >= 0)
 		r = report_start(i);
 	if (r >= 0)

@@ -25,6 +25,7 @@ enum blocking_metric { STOPPED_IN, STOPPED_OUT, LOADS, CHANGES, REPORTS };
 /* ---- memory.c ------------------------------------------------------------------------- */
 
 extern const struct mk_table blocking_table;
+extern const struct mk_quota blocking_quota;
 
 int memory_load(struct mk_module *m);
 int memory_start(struct mk_inst *i);
@@ -98,6 +99,7 @@ struct change {
 	/* What came of it. */
 	uint32_t refused_reports;
 	uint16_t error;
+	const char *error_text;        /* or NULL                               */
 	uint64_t mark;
 	struct lists *before, *after;
 	struct mk_elem *block, *unblock;       /* to be pushed, or NULL         */

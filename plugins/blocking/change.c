@@ -5,6 +5,7 @@
  * account's home, they are in force before the client has its answer, the user's clients hear of the
  * change, and contacts see the user go or come back.
  */
+#include <meerkat/quota.h>
 #include <meerkat/svc/presence.h>
 #include <meerkat/svc/roster.h>
 
@@ -128,6 +129,8 @@ static enum mk_store_status try(struct mk_inst *i, struct mk_store *st, struct c
 	if (text.n > LISTS_MAX || (document_count(*after_out) > conf->max_items &&
 	                          document_count(*after_out) > document_count(*before_out))) {
 		c->error = MK_ERR_RESOURCE_CONSTRAINT;
+		c->error_text = text.n > LISTS_MAX ? "Block and privacy lists may take 256 KB together"
+			: mk_quota_text(i, &blocking_quota, mk_arena_alloc(c->arena, MK_QUOTA_TEXT));
 		return MK_STORE_OK;
 	}
 	/* After a crash, the new lists judge what the journal hands back. So the archive and inbox rows of
@@ -272,7 +275,7 @@ static void done(struct mk_inst *i, struct mk_iq_req *r, int err)
 		/* Nobody knows what stands there now. */
 		memory_forget(i, c->account);
 	} else if (c->error != 0) {
-		mk_iq_error(r, c->error, NULL);
+		mk_iq_error(r, c->error, c->error_text);
 	} else {
 		mk_metric_add(i, CHANGES, 1);
 		memory_put(i, e, c->account, &c->after, c->mark);

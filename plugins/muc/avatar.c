@@ -68,7 +68,7 @@ static enum mk_verdict set(struct mk_inst *i, struct room *r, struct mk_iq_req *
 		return MK_DONE;
 	}
 	if (text.n > (size_t)conf->max_vcard) {
-		mk_iq_error(q, MK_ERR_NOT_ACCEPTABLE, "Too long.");
+		mk_iq_error(q, MK_ERR_NOT_ACCEPTABLE, "The vCard is too large.");
 		return MK_DONE;
 	}
 	c = room_change_new(r);

@@ -351,7 +351,7 @@ static enum mk_verdict change_subject(struct room *r, struct seat *s, struct mk_
 		return MK_DONE;
 	}
 	if (text.n > (size_t)conf->max_subject) {
-		room_refuse(r->inst, ev->stanza, ev->to, MK_ERR_NOT_ACCEPTABLE, "Too long.");
+		room_refuse(r->inst, ev->stanza, ev->to, MK_ERR_NOT_ACCEPTABLE, "The subject is too long.");
 		return MK_DONE;
 	}
 	c = room_change_new(r);
@@ -399,7 +399,7 @@ static uint16_t may_speak(struct room *r, struct seat *s, const struct mk_stanza
 	const char **why)
 {
 	if (is_too_long(r->inst, st)) {
-		*why = "Too long.";
+		*why = "The message is too long.";
 		return MK_ERR_NOT_ACCEPTABLE;
 	}
 	if (!seat_may_send(r, s, mk_stanza_kind(st))) {

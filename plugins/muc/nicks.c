@@ -322,7 +322,7 @@ enum mk_verdict nicks_iq(struct mk_inst *i, struct mk_iq_req *q)
 	}
 	nick = mk_jid_resource(address);
 	if (!nick_is_ok(c, nick)) {
-		mk_iq_error(q, MK_ERR_NOT_ACCEPTABLE, NULL);
+		mk_iq_error(q, MK_ERR_NOT_ACCEPTABLE, "The nickname is empty or too long.");
 	} else {
 		*mk_iq_data(q) = mk_arena_strndup(mk_iq_arena(q), nick.p, nick.n);
 		/* Before it is written: from then on nobody else may enter with it. */

@@ -876,11 +876,16 @@ static enum mk_verdict available(struct mk_inst *i, struct room *r, struct seat 
 		return MK_DONE;
 	}
 	if (is_too_long(i, ev)) {
-		room_refuse(i, ev->stanza, ev->to, MK_ERR_NOT_ACCEPTABLE, "Too long.");
+		room_refuse(i, ev->stanza, ev->to, MK_ERR_NOT_ACCEPTABLE, "The presence is too large.");
 		return MK_DONE;
 	}
 	if (s == NULL && join_of(ev) == NULL && !c->old_join) {
 		kick_stranger(i, ev);
+		return MK_DONE;
+	}
+	if (is_new_nick && nick.n > (size_t)c->max_nick) {
+		room_refuse(i, ev->stanza, ev->to, MK_ERR_NOT_ACCEPTABLE, mk_arena_printf(mk_turn_arena(),
+			"The nickname is too long: the limit is %lld bytes.", (long long)c->max_nick));
 		return MK_DONE;
 	}
 	if (is_new_nick && known == NULL && !nicks_is_free(i, muc_nicks(i), ev->to, nick) &&

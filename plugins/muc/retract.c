@@ -179,7 +179,7 @@ enum mk_verdict moderate_iq(struct mk_inst *i, struct room *r, struct mk_iq_req 
 	    mk_elem_child(e, "retract", NS_RETRACT) == NULL || mk_elem_attr(e, "id") == NULL)
 		return MK_FAIL;
 	if (reason.n > (size_t)c->max_reason) {
-		room_refuse_iq(q, MK_ERR_NOT_ACCEPTABLE, "Too long.");
+		room_refuse_iq(q, MK_ERR_NOT_ACCEPTABLE, "The reason is too long.");
 		return MK_DONE;
 	}
 	m = mk_arena_alloc(mk_iq_arena(q), sizeof *m);

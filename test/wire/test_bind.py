@@ -109,7 +109,7 @@ def test_limit_of_resources(account, connect):
     assert answer.get("type") == "error", to_str(answer)
     error = child(answer, "error")
     assert child(error, "resource-constraint", NS.STANZAS) is not None
-    assert error.get("type") == "wait"
+    assert error.get("type") == "wait" and "limit of sessions" in to_str(error)
     clients[0].close()
     # The place is free as soon as the other has gone.
     c.bind()

@@ -7,6 +7,7 @@ import pytest
 from mk import child, name
 from mk.api import Api, basic
 from mk.light import LIGHT, Light
+from mk.muc import Room
 from mk.nodes import Nodes
 from mk.server import BUILD
 
@@ -50,7 +51,8 @@ def at_once(requests):
 
 def test_count_and_bytes_over_restart_reload_and_removal(make_server, connect):
     s = make_server(with_plugins({"notes": {"max_notes": 3, "max_bytes": "1KB"}}))
-    refused = ("resource-constraint", "Quota exceeded: the limit for notes is 3 or 1 KB")
+    refused = ("resource-constraint",
+               "Quota exceeded: the limit for notes is 3 in number and 1 KB in total size")
     a = s.account()
     c = connect(a, server=s)
     assert [note(c, "x" * n) for n in (1000, 25, 24)] == [None, refused, None]
@@ -135,7 +137,7 @@ def small(make_server):
     return make_server(with_plugins({
         "private": {"max_elements": 1}, "pubsub": {"max_nodes": 1, "quota": "2KB"}, "invite": {"per_user": 1},
         "muc-light": {"rooms_per_user": 1}, "upload": {"quota": "1MB", "per_day": 0},
-        "blocking": {}, "push": {},
+        "blocking": {"max_items": 2}, "push": {},
         "antispam": {}, "mam": {"quota_messages": 500, "quota": "1MB"},
         "offline": {}, "adhoc": {}, "http-api": {"accounts": True}}), start=False)
 
@@ -149,6 +151,11 @@ def test_shipped_plugins_refuse_with_one_text(small, connect):
 
     assert [store(c, e) for e in "aab"] == [
         None, None, exceeded("resource-constraint", "private elements is 1")]
+    block = "<block xmlns='urn:xmpp:blocking'>%s</block>" % "".join("<item jid='%s'/>" % d for d in "abc")
+    assert outcome(c.iq("set", block)) == exceeded(
+        "resource-constraint", "items of block and privacy lists is 2")
+    assert outcome(Room("r@conference." + s.domain).refused(c, "n" * 129)) == (
+        "not-acceptable", "The nickname is too long: the limit is 128 bytes.")
     assert publish(c, "a", 100) is None
     assert publish(c, "a", 3000) == exceeded("resource-constraint", "published items is 2 KB")
     assert publish(c, "b", 1) == exceeded("not-allowed", "nodes is 1")
@@ -157,7 +164,8 @@ def test_shipped_plugins_refuse_with_one_text(small, connect):
         None, exceeded("bad-request", "rooms is 1")]
     slot = c.iq("get", "<request xmlns='urn:xmpp:http:upload:0' filename='a' size='2000000'/>",
                 to="upload." + s.domain)
-    assert outcome(slot) == exceeded("resource-constraint", "uploaded files is 100000 or 1 MB")
+    assert outcome(slot) == exceeded("resource-constraint",
+                                     "uploaded files is 100000 in number and 1 MB in total size")
     s.ctl("invite", "create", s.domain, "--inviter", c.bare)
     assert "the limit for open invitations is 1" in s.ctl(
         "invite", "create", s.domain, "--inviter", c.bare, check=False).stderr
@@ -181,7 +189,7 @@ def test_the_command_shows_what_each_plugin_has_stored(small, connect):
 
     got = usage(s, c.bare)
     assert {key: value[:2] for key, value in got.items() if value[0]} == {
-        ("blocking", "items"): (2, 1000), ("invite", "invitations"): (1, 1), ("mam", "archive"): (1, 500),
+        ("blocking", "items"): (2, 2), ("invite", "invitations"): (1, 1), ("mam", "archive"): (1, 500),
         ("muc", "rooms"): (1, 1000), ("private", "elements"): (1, 1), ("pubsub", "nodes"): (1, 1),
         ("push", "devices"): (1, 20), ("roster", "contacts"): (1, 1000),
         ("inbox", "conversations"): (1, 10000)}
