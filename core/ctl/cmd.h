@@ -116,4 +116,7 @@ extern const struct mk_command *const *mk_core_commands[];
 /* One more, of what is linked to the core: before main() begins. */
 void mk_commands_add(const struct mk_command *const *list);
 
+/* The refusal of what a token may not do to an administrator. */
+#define MK_CMD_NEEDS_PASSWORD "for an administrator's account, that needs a password instead of a token"
+
 #endif

@@ -86,25 +86,33 @@ static bool is_theirs(const struct mk_command *c, const json_t *args, const stru
 	return is && !is_foreign;
 }
 
-/* Whether an argument names an account with more rights than the asker has. */
-static bool names_higher_account(const struct mk_command *c, const json_t *args,
+/*
+ * Why the asker may not name an account that is among the arguments, or NULL. What would give a thief the
+ * account (MK_CMD_FOR_OWNER) is refused to each token if the account is an administrator's, because with its
+ * password he could make new tokens.
+ */
+static const char *refusal_by_account(const struct mk_command *c, const json_t *args,
 	const struct mk_cmd_asker *asker)
 {
 	struct mk_cmd_asker acting = *asker;
-	bool is_higher = false;
+	const char *why = NULL;
 
 	acting.only_reads = mk_cmd_only_reads(c, args);
-	for (const struct mk_arg *a = c->args; a != NULL && a->name != NULL && !is_higher; a++) {
+	for (const struct mk_arg *a = c->args; a != NULL && a->name != NULL && why == NULL; a++) {
 		const char *text = json_string_value(json_object_get(args, a->name));
 		struct mk_jid *j = NULL;
 
 		if (!mk_arg_is_address(a) || (a->type & MK_ARG_ANYBODY) || text == NULL ||
 		    mk_jid_parsez(text, &j) < 0)
 			continue;
-		is_higher = mk_account_outranks(j, &acting);
+		if (mk_account_outranks(j, &acting))
+			why = "that account has more rights than you";
+		else if (asker->is_token && (mk_cmd_who(c) & MK_CMD_FOR_OWNER) &&
+		         mk_account_rights(j) != MK_RIGHTS_NONE)
+			why = MK_CMD_NEEDS_PASSWORD;
 		mk_jid_unref(&j);
 	}
-	return is_higher;
+	return why;
 }
 
 /* "message send, account": one of these, or one that begins with the word. */
@@ -151,9 +159,7 @@ const char *mk_cmd_refusal(const struct mk_command *c, const json_t *args,
 {
 	const char *why = refusal_by_kind(c, args, asker);
 
-	if (why == NULL && names_higher_account(c, args, asker))
-		return "that account has more rights than you";
-	return why;
+	return why != NULL ? why : refusal_by_account(c, args, asker);
 }
 
 /* ---- for commands (meerkat/rights.h) ------------------------------------------------------- */

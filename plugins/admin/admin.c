@@ -353,7 +353,7 @@ static enum mk_rights rights(struct mk_inst *i, const struct mk_jid *account)
 		: is_in(&c->domain_administrators, account) ? MK_RIGHTS_DOMAIN : MK_RIGHTS_NONE;
 }
 static const struct mk_administrators_svc administrators = { sizeof administrators, rights,
-	admin_password, admin_code };
+	admin_password, admin_code, admin_setter_get };
 
 static int start(struct mk_inst *i)
 {

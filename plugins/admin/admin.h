@@ -4,6 +4,7 @@
 #ifndef ADMIN_H
 #define ADMIN_H
 
+#include <meerkat/rights.h>
 #include <meerkat/svc/adhoc.h>
 
 /* The domain that who calls may administer; NULL: the whole server. */
@@ -22,10 +23,22 @@ int run_any(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_call *c
 /* password.c: svc/logins.h */
 enum mk_auth_answer admin_password(struct mk_inst *i, struct mk_store *st, const struct mk_jid *name,
 	struct mk_str password);
+/* Also ends the streams and tokens that rest on it. 0, -MK_ENOENT or -MK_EAGAIN. */
+int admin_password_remove(struct mk_store *st, const struct mk_jid *domain);
 extern const struct mk_table *const admin_tables[];
 extern const struct mk_command *const admin_commands[];
 
-/* code.c: likewise */
+/* setter.c: in jobs; 0 or -MK_EAGAIN */
+extern const struct mk_table admin_setter_table;
+/* account NULL: the password rests on no account. */
+int admin_setter_put(struct mk_store *st, const struct mk_jid *domain, const struct mk_jid *account);
+int admin_setter_get(struct mk_inst *i, struct mk_store *st, const struct mk_jid *domain,
+	struct mk_jid **account_out);
+/* Whether who has set the password of the domain could still do so: MK_AUTH_YES, _NO or _LATER. */
+enum mk_auth_answer admin_setter_check(struct mk_inst *i, struct mk_store *st, const struct mk_jid *domain);
+int admin_setter_revoke(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c);
+
+/* code.c: svc/logins.h */
 enum mk_auth_answer admin_code(struct mk_inst *i, struct mk_store *st, struct mk_arena *a,
 	const struct mk_jid *who, const char *code, const char **grant_out);
 extern const struct mk_table admin_code_table;

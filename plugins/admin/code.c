@@ -104,7 +104,7 @@ static void on_changed(struct mk_inst *i, const struct mk_rights_change *c)
 
 int admin_code_start(struct mk_inst *i)
 {
-	static const struct mk_rights_watcher watcher = { sizeof watcher, on_changed, NULL };
+	static const struct mk_rights_watcher watcher = { sizeof watcher, on_changed, admin_setter_revoke };
 	int r = mk_rights_watch(i, &watcher);
 
 	return r < 0 ? r : mk_on_session_close(i, MK_PRIO_LAST, on_close);

@@ -18,7 +18,7 @@ static const struct mk_column columns[] = {
 static const struct mk_table table = { .size = sizeof table, .version = 1, .name = "admin_password",
 	.columns = columns, .flags = MK_TABLE_SECRET,
 	.addresses = MK_ADDRESSES({ "keys", MK_ADDRESS_NONE, NULL }) };
-const struct mk_table *const admin_tables[] = { &table, &admin_code_table, NULL };
+const struct mk_table *const admin_tables[] = { &table, &admin_setter_table, &admin_code_table, NULL };
 
 static bool fits(struct mk_store *st, struct mk_str keys, struct mk_str password)
 {
@@ -42,22 +42,46 @@ enum mk_auth_answer admin_password(struct mk_inst *i, struct mk_store *st, const
 	struct mk_row row;
 	enum mk_store_status s;
 
-	(void)i;
 	if (!mk_str_eqz(mk_jid_local(name), NAME))
 		return MK_AUTH_UNKNOWN;
 	s = mk_get(st, &table, key, &row);
 	return s == MK_STORE_NOTFOUND ? MK_AUTH_UNKNOWN : s != MK_STORE_OK ? MK_AUTH_LATER
-		: fits(st, mk_value_str(&row.v[1]), password) ? MK_AUTH_YES : MK_AUTH_NO;
+		: fits(st, mk_value_str(&row.v[1]), password) ? admin_setter_check(i, st, name) : MK_AUTH_NO;
+}
+
+/* The password goes first: without the row of its setter it would be valid for ever. */
+int admin_password_remove(struct mk_store *st, const struct mk_jid *domain)
+{
+	const struct mk_value key[] = { mk_text(mk_jid_domain(domain)) };
+	enum mk_store_status s = mk_delete(st, &table, key);
+
+	if (s > MK_STORE_NOTFOUND || mk_rights_revoke(st, domain, MK_CHANGE_CREDENTIALS) < 0 ||
+	    admin_setter_put(st, domain, NULL) < 0)
+		return -MK_EAGAIN;
+	return s == MK_STORE_NOTFOUND ? -MK_ENOENT : 0;
 }
 
 /* ---- commands --------------------------------------------------------------------------------- */
 
 static int away(struct mk_cmd *c) { return mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer"); }
 
-/* Ends the streams that were opened with the old password, and the tokens that were made with it. */
-static int revoke(struct mk_cmd *c, struct mk_store *st, const struct mk_jid *domain)
+/*
+ * Writes the row and its setter, in such an order that a failure leaves no password without its setter. If
+ * admin@DOMAIN changes its own password, the setter stays. Then ends the streams that were opened with the
+ * old password, and the tokens that were made with it.
+ */
+static int store(struct mk_cmd *c, struct mk_store *st, const struct mk_jid *domain,
+	const struct mk_value *row)
 {
-	return mk_rights_revoke(st, domain, MK_CHANGE_CREDENTIALS) < 0 ? away(c) : 0;
+	struct mk_jid *login = mk_cmd_login(c);
+	bool is_done = (login == NULL || mk_jid_local(login).n == 0 ||
+		admin_setter_put(st, domain, login) == 0) &&
+		mk_put(st, &table, row, MK_ANY) == MK_STORE_OK &&
+		mk_rights_revoke(st, domain, MK_CHANGE_CREDENTIALS) == 0 &&
+		(login != NULL || admin_setter_put(st, domain, NULL) == 0);
+
+	mk_jid_unref(&login);
+	return is_done ? 0 : away(c);
 }
 
 static int run_set(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
@@ -66,7 +90,7 @@ static int run_set(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	uint8_t keys[MK_SCRAM_KEYS_MAX];
 	struct mk_value row[2] = { mk_text(mk_jid_domain(domain)) };
 	struct mk_str prepared;
-	enum mk_store_status s;
+	int r;
 
 	(void)i;
 	if (mk_domain_type(domain) == NULL)
@@ -76,21 +100,20 @@ static int run_set(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		return mk_cmd_fail(c, -MK_EINVAL, "the password is empty, too long, or has characters that "
 			"no password may have");
 	row[1] = mk_blob(keys, mk_scram_keys_make(1u << MK_SHA256, MK_SCRAM_ITERATIONS, prepared, keys));
-	s = mk_put(st, &table, row, MK_ANY);
+	r = store(c, st, domain, row);
 	explicit_bzero(keys, sizeof keys);
-	return s == MK_STORE_OK ? revoke(c, st, domain) : away(c);
+	return r;
 }
 
 static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *domain = mk_cmd_arg_jid(c, "domain");
-	const struct mk_value key[] = { mk_text(mk_jid_domain(domain)) };
-	enum mk_store_status s = mk_delete(st, &table, key);
+	int r = admin_password_remove(st, domain);
 
 	(void)i;
-	if (s == MK_STORE_NOTFOUND)
+	if (r == -MK_ENOENT)
 		return mk_cmd_fail(c, -MK_ENOENT, "%s has no such password", mk_jid_full(domain));
-	return s == MK_STORE_OK ? revoke(c, st, domain) : away(c);
+	return r < 0 ? away(c) : 0;
 }
 
 #define DOMAIN { "domain", MK_ARG_DOMAIN, false, "the domain" }

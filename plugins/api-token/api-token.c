@@ -107,6 +107,7 @@ struct known {
 	int64_t expires;
 	struct mk_jid *domain, *user;          /* refs; one of them, or none            */
 	struct mk_jid *maker;                  /* ref, or NULL (maker.c)                */
+	struct mk_jid *setter;                 /* ref, or NULL (find_maker)             */
 	bool only_reads;
 	char *name, *commands;
 };
@@ -126,6 +127,7 @@ static void known_unref(void *value)
 	mk_jid_unref(&k->domain);
 	mk_jid_unref(&k->user);
 	mk_jid_unref(&k->maker);
+	mk_jid_unref(&k->setter);
 	mk_free(k->name);
 	mk_free(k->commands);
 	mk_free(k);
@@ -136,17 +138,17 @@ static struct mk_str key_of(const struct token *t) { return (struct mk_str){ (co
 void tokens_changed(struct mk_inst *i, struct mk_str id) { mk_cache_forget(i, CACHE, id); }
 
 /* Whether the maker could still make this token. */
-static bool maker_has_right(const struct known *k)
+static bool maker_has_right(const struct known *k, const struct mk_jid *maker)
 {
 	const struct mk_jid *of = k->user != NULL ? k->user : k->domain;
 	enum mk_rights rights;
 
-	if (!mk_account_is_active(k->maker))
+	if (!mk_account_is_active(maker))
 		return false;
-	rights = mk_jid_local(k->maker).n == 0 ? MK_RIGHTS_DOMAIN : mk_account_rights(k->maker);
+	rights = mk_jid_local(maker).n == 0 ? MK_RIGHTS_DOMAIN : mk_account_rights(maker);
 	if (rights != MK_RIGHTS_DOMAIN)
 		return rights == MK_RIGHTS_SERVER;
-	return of != NULL && mk_str_eq(mk_jid_domain(of), mk_jid_domain(k->maker)) &&
+	return of != NULL && mk_str_eq(mk_jid_domain(of), mk_jid_domain(maker)) &&
 		mk_account_rights(of) != MK_RIGHTS_SERVER;
 }
 
@@ -156,7 +158,8 @@ static bool is_good(const struct known *k)
 	return (k->expires == 0 || k->expires > mk_wall_ms()) &&
 		(k->domain == NULL || mk_domain_type(k->domain) != NULL) &&
 		(k->user == NULL || mk_account_is_active(k->user)) &&
-		(k->maker == NULL || maker_has_right(k));
+		(k->maker == NULL || maker_has_right(k, k->maker)) &&
+		(k->setter == NULL || maker_has_right(k, k->setter));
 }
 
 static void tell(const struct known *k, struct mk_arena *a, struct mk_cmd_asker *out)
@@ -240,6 +243,30 @@ static enum mk_auth_answer exists(struct mk_store *st, const struct mk_jid *j)
 	return a == MK_AUTH_UNKNOWN ? MK_AUTH_NO : a == MK_AUTH_LATER ? a : MK_AUTH_YES;
 }
 
+struct setter_search { struct mk_store *st; const struct mk_jid *domain; struct mk_jid *account; int err; };
+
+static bool ask_for_setter(struct mk_inst *giver, const void *fns, void *arg)
+{
+	const struct mk_administrators_svc *a = fns;
+	struct setter_search *x = arg;
+
+	if (a->size > offsetof(struct mk_administrators_svc, password_setter) && a->password_setter != NULL)
+		x->err = a->password_setter(giver, x->st, x->domain, &x->account);
+	return x->err == 0 && x->account == NULL;
+}
+
+/* A token that was made with the password of a domain rests on the account that has set that password. */
+static int find_maker(struct mk_inst *i, struct mk_store *st, const struct mk_value *token, struct known *k)
+{
+	struct setter_search x = { .st = st, .err = maker_get(st, token, &k->maker) };
+
+	x.domain = k->maker;
+	if (x.err == 0 && k->maker != NULL && mk_jid_local(k->maker).n == 0)
+		mk_service_each(i, mk_jid_domain(k->maker), "administrators", 1, ask_for_setter, &x);
+	k->setter = x.account;
+	return x.err;
+}
+
 static enum mk_auth_answer on_check(struct mk_inst *i, struct mk_store *st, struct mk_arena *a,
 	struct mk_str text, struct mk_cmd_asker *out)
 {
@@ -260,9 +287,9 @@ static enum mk_auth_answer on_check(struct mk_inst *i, struct mk_store *st, stru
 	if (row.v[DIGEST].as.b.n != HASH || !mk_equal_ct(row.v[DIGEST].as.b.p, t.hash, HASH) ||
 	    (k = known_new(row.v)) == NULL)
 		return MK_AUTH_UNKNOWN;
-	answer = maker_get(st, row.v, &k->maker) < 0 ? MK_AUTH_LATER : exists(st, k->user);
+	answer = find_maker(i, st, row.v, k) < 0 ? MK_AUTH_LATER : exists(st, k->user);
 	if (answer == MK_AUTH_YES)
-		answer = exists(st, k->maker);
+		answer = exists(st, k->setter != NULL ? k->setter : k->maker);
 	if (answer != MK_AUTH_YES) {
 		known_unref(k);
 		return answer;

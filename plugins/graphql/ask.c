@@ -214,6 +214,17 @@ static bool may(const struct run *x, const char *type)
 	return x->asker.commands == NULL && (!x->asker.only_reads || mk_streq(type, "get"));
 }
 
+/* With a request of its own choice, a token could set its own account's password, or use the menus of an
+ * administrator. */
+static bool could_take_over(const struct run *x, const struct mk_stanza *s, const struct mk_jid *who)
+{
+	if (!x->asker.is_token || mk_stanza_kind(s) != MK_IQ ||
+	    !mk_streq(x->now->chosen->field->name, "sendStanza"))
+		return false;
+	return mk_account_rights(who) != MK_RIGHTS_NONE || (x->asker.account != NULL &&
+		mk_elem_child(mk_stanza_elem(s), "query", "jabber:iq:register") != NULL);
+}
+
 void ask_begin(struct run *x, const char *xml, const char *type, const char *from, const char *to)
 {
 	struct mk_stanza *s = NULL;
@@ -224,7 +235,7 @@ void ask_begin(struct run *x, const char *xml, const char *type, const char *fro
 		run_told(x)->code = "not-allowed";
 	} else if ((e = read(x->scratch, xml)) == NULL || !make(x, e, type, from, to, &who, &s)) {
 		run_told(x)->code = "invalid";
-	} else if (mk_account_outranks(who, &x->asker)) {
+	} else if (mk_account_outranks(who, &x->asker) || could_take_over(x, s, who)) {
 		run_told(x)->code = "not-allowed";
 		mk_stanza_unref(&s);
 	} else {

@@ -286,6 +286,9 @@ static void on_changed(struct mk_inst *i, const struct mk_rights_change *c)
 	MK_LIST_EACH(n, &logins) {
 		struct http_login *l = MK_CONTAINER(n, struct http_login, node);
 
+		/* The suspended account may have made the token, or set the password of the domain. */
+		if (c->reason == MK_CHANGE_SUSPENDED && (l->kind == TOKEN || l->kind == DOMAIN_PASSWORD))
+			l->trusted_until = 0;
 		/* A token without an account may rest on anybody's rights: those of who made it. */
 		if (l->req->conn == NULL || (l->jid != NULL && !mk_rights_affects(c, l->jid)))
 			continue;

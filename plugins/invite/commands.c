@@ -3,6 +3,7 @@
  */
 #include <meerkat/rights.h>
 #include <meerkat/svc/adhoc.h>
+#include <meerkat/svc/invites.h>
 
 #include "invite.h"
 
@@ -16,9 +17,22 @@ static int64_t expiry(struct mk_inst *i)
 	return mk_wall_ms() + c->keep;
 }
 
-/* A name that people may have here, as it is kept: *out, of a. -MK_EJID, -MK_EEXIST, -MK_EAGAIN. */
-static int find_name(struct mk_store *st, struct mk_str domain, struct mk_str name, const char **out)
+struct reservation { struct mk_store *st; const struct mk_jid *user; int result; };
+
+static bool ask_whether_reserved(struct mk_inst *giver, const void *fns, void *arg)
 {
+	struct reservation *x = arg;
+
+	x->result = ((const struct mk_reserved_names_svc *)fns)->is_reserved(giver, x->st, x->user);
+	return x->result == 0;
+}
+
+/* A name that people may have here, as it is kept: *out, of a. -MK_EJID, -MK_EEXIST, -MK_EAGAIN, or
+ * -MK_EPERM if it is reserved. */
+static int find_name(struct mk_inst *i, struct mk_store *st, struct mk_str domain, struct mk_str name,
+	const char **out)
+{
+	struct reservation reserved = { .st = st };
 	struct mk_jid *user = NULL;
 	enum mk_auth_answer answer;
 	struct mk_str local;
@@ -28,12 +42,14 @@ static int find_name(struct mk_store *st, struct mk_str domain, struct mk_str na
 		return -MK_EJID;
 	answer = mk_account_exists(st, user);
 	kept = invite_keeps(st, user, NULL);
+	reserved.user = user;
+	mk_service_each(i, domain, "reserved-names", 1, ask_whether_reserved, &reserved);
 	local = mk_jid_local(user);
 	*out = mk_arena_strndup(mk_store_arena(st), local.p, local.n);
 	mk_jid_unref(&user);
-	if (answer == MK_AUTH_LATER || kept < 0)
+	if (answer == MK_AUTH_LATER || kept < 0 || reserved.result < 0)
 		return -MK_EAGAIN;
-	return answer != MK_AUTH_UNKNOWN || kept > 0 ? -MK_EEXIST : 0;
+	return answer != MK_AUTH_UNKNOWN || kept > 0 ? -MK_EEXIST : reserved.result > 0 ? -MK_EPERM : 0;
 }
 
 /* ---- in clients' menus ------------------------------------------------------------------------- */
@@ -109,11 +125,13 @@ static int run_account(struct mk_inst *i, const struct mk_adhoc *h, struct mk_ad
 	}
 	if (mk_form_bool(h->value(c, "roster-subscription", 0), &is_contact) == 0 && is_contact)
 		v.flags |= INVITE_CONTACT;
-	r = name.n != 0 ? find_name(st, v.domain, name, &v.username) : 0;
+	r = name.n != 0 ? find_name(i, st, v.domain, name, &v.username) : 0;
 	if (r == -MK_EJID)
 		return h->fail(c, MK_ERR_BAD_REQUEST, "Nobody can have that username.");
 	if (r == -MK_EEXIST)
 		return h->fail(c, MK_ERR_CONFLICT, "Somebody has that username.");
+	if (r == -MK_EPERM)
+		return h->fail(c, MK_ERR_CONFLICT, "That username is reserved.");
 	return r < 0 ? r : create(i, h, c, st, &v);
 }
 
@@ -195,11 +213,15 @@ static int run_create(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (v.uses < 1 || v.uses > 1000000 || days > 36500 || (name != NULL && v.uses != 1))
 		return mk_cmd_fail(c, -MK_EINVAL, "%s", name != NULL && v.uses > 1
 			? "an invitation for a username can be used once" : "too many, or too few");
-	r = name != NULL ? find_name(st, v.domain, mk_strz(name), &v.username) : 0;
+	r = name != NULL ? find_name(i, st, v.domain, mk_strz(name), &v.username) : 0;
 	if (r == -MK_EJID)
 		return mk_cmd_fail(c, r, "nobody can have the username '%s'", name);
 	if (r == -MK_EEXIST)
 		return mk_cmd_fail(c, r, "somebody has the username '%s', or is invited to have it", name);
+	if (r == -MK_EPERM)
+		return mk_cmd_fail(c, -MK_EEXIST, "the username '%s' is reserved (an administrator's name, "
+			"or 'reserved' or 'reserve_removed' of the plugin register); use 'account register'",
+			name);
 	if (r == 0)
 		r = invite_create(i, st, &v);
 	if (r == -MK_ELIMIT)

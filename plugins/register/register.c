@@ -11,12 +11,15 @@
 #include <meerkat/plugin.h>
 #include <meerkat/rate.h>
 #include <meerkat/rights.h>
+#include <meerkat/svc/invites.h>
 #include <strings.h>
 
 #include "answer.h"
 #include "greet.h"
 #include "invited.h"
 #include "strength.h"
+
+#define NAME_IS_TAKEN "the username is taken or reserved"
 
 #define NS         "jabber:iq:register"
 #define NS_FEATURE "http://jabber.org/features/iq-register"
@@ -118,7 +121,9 @@ static uint16_t account_error(int err, const char **text_out)
 {
 	switch (-err) {
 	case 0: return 0;
-	case MK_EEXIST: return MK_ERR_CONFLICT;
+	case MK_EEXIST:
+		*text_out = NAME_IS_TAKEN;
+		return MK_ERR_CONFLICT;
 	case MK_EINVAL:
 		*text_out = "the password has characters that are not allowed";
 		return MK_ERR_NOT_ACCEPTABLE;
@@ -178,13 +183,18 @@ static bool may_register(struct mk_inst *i, const struct mk_stream *st)
 	return is_open_for(i, st) && (c->without_tls || mk_stream_is_encrypted(st));
 }
 
+/* Whether reserve_removed holds the name: 1, 0 or -MK_EAGAIN. */
+static int was_removed(const struct register_conf *c, struct mk_store *st, const struct mk_jid *user)
+{
+	int64_t since_ms = mk_wall_ms() > c->reserve_removed ? mk_wall_ms() - c->reserve_removed : 0;
+
+	return c->reserve_removed != 0 ? mk_account_removed_since(st, user, mk_uid_since(since_ms)) : 0;
+}
+
 static void attempt_run(struct mk_inst *i, struct mk_store *st, void *data)
 {
-	const struct register_conf *c = mk_inst_conf(i);
 	struct attempt *a = data;
-	int64_t since_ms = mk_wall_ms() > c->reserve_removed ? mk_wall_ms() - c->reserve_removed : 0;
-	int removed = c->reserve_removed != 0 ? mk_account_removed_since(st, a->user, mk_uid_since(since_ms))
-		: 0;
+	int removed = was_removed(mk_inst_conf(i), st, a->user);
 
 	if (removed != 0)
 		a->err = removed < 0 ? removed : -MK_EEXIST;
@@ -241,6 +251,11 @@ static bool is_reserved(const struct register_conf *c, const struct mk_jid *user
 	return false;
 }
 
+static int on_is_reserved(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+{
+	return is_reserved(mk_inst_conf(i), user) ? 1 : was_removed(mk_inst_conf(i), st, user);
+}
+
 /* Invitations have a limit of their own, and a class or a family has one address. */
 static bool is_within_limits(struct mk_inst *i, const struct register_conf *c, const char *remote,
 	bool is_invited)
@@ -280,6 +295,7 @@ static void try_to_register(struct mk_inst *i, struct mk_stream *st, const char 
 		;
 	} else if (is_reserved(c, jid)) {
 		error = MK_ERR_CONFLICT;
+		text = NAME_IS_TAKEN;
 	}
 	if (error != 0) {
 		mk_metric_add(i, REFUSED, 1);
@@ -565,8 +581,11 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 
 static int start(struct mk_inst *i)
 {
+	static const struct mk_reserved_names_svc names = { sizeof names, on_is_reserved };
 	int r = mk_iq_handle(i, &iq_register);
 
+	if (r == 0)
+		r = mk_service_offer(i, "reserved-names", 1, &names);
 	if (r == 0)
 		r = mk_nonza_handle(i, "jabber:client", "iq", MK_STREAM_OPEN, on_early_iq);
 	if (r == 0)

@@ -37,6 +37,46 @@ void upload_refuse(const struct mk_http *h, struct mk_http_req *r, int status, c
 
 /* ---- jobs ------------------------------------------------------------------------------ */
 
+/* When an administrator last reset an account's password. Older slots are void. */
+static const struct mk_column reset_columns[] = {
+	{ "domain", MK_TEXT, MK_COL_PARTITION }, { "user", MK_TEXT, MK_COL_PARTITION },
+	{ "reset_id", MK_INT, 0 },     /* mk_uid                                */
+	{ 0 }
+};
+const struct mk_table upload_reset_table = { .size = sizeof upload_reset_table, .version = 1,
+	.name = "upload_reset", .columns = reset_columns, .flags = MK_TABLE_OWNED | MK_TABLE_SECRET };
+
+static int on_revoke(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c)
+{
+	const struct mk_value row[] = { mk_text(mk_jid_domain(c->who)), mk_text(mk_jid_local(c->who)),
+		mk_int(mk_uid()) };
+
+	if (c->reason != MK_CHANGE_RESET || !mk_streq(mk_domain_type(c->who), mk_inst_type(i)))
+		return 0;
+	return mk_put(st, &upload_reset_table, row, MK_ANY) == MK_STORE_OK ? 0 : -MK_EAGAIN;
+}
+
+int upload_put_start(struct mk_inst *i)
+{
+	static const struct mk_rights_watcher watcher = { sizeof watcher, NULL, on_revoke };
+
+	return mk_rights_watch(i, &watcher);
+}
+
+/* 1, 0 or -MK_EAGAIN. */
+static int is_before_reset(struct mk_store *st, const struct upload_slot *s)
+{
+	const struct mk_value key[] = { mk_textz(s->domain), mk_textz(s->user) };
+	struct mk_row row;
+	enum mk_store_status status = mk_get(st, &upload_reset_table, key, &row);
+
+	if (status != MK_STORE_OK)
+		return status == MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
+	/* Slots from now on must be newer, also if the clock was set back. */
+	mk_uid_seen(row.v[2].as.i);
+	return row.v[2].as.i > s->id;
+}
+
 /* A slot is only a signature, so it is checked here whether its account may still upload: 0, -MK_EPERM or
  * -MK_EAGAIN. The slots of a domain or a component have no account. */
 static int check_account(struct mk_store *st, const struct upload_slot *s)
@@ -46,6 +86,8 @@ static int check_account(struct mk_store *st, const struct upload_slot *s)
 
 	if (*s->user != '\0' && mk_jid_make(mk_strz(s->user), mk_strz(s->domain), MK_STR_NONE, &user) == 0)
 		r = mk_account_is_active(user) ? mk_account_removed_since(st, user, s->id) : 1;
+	if (user != NULL && r == 0)
+		r = is_before_reset(st, s);
 	mk_jid_unref(&user);
 	return r > 0 ? -MK_EPERM : r;
 }
@@ -108,7 +150,7 @@ static const char *words_for(int status)
 {
 	switch (status) {
 	case 201: return "The file is there.";
-	case 403: return "The account of this slot is suspended or was removed.";
+	case 403: return "The account of this slot is suspended or was removed, or its password was reset.";
 	case 409: return "This slot has been used.";
 	case 413: return "This would be more than you may store.";
 	default:  return "The server can't take the file now.";

@@ -327,6 +327,7 @@ static int start(struct mk_inst *i)
 	    (r = mk_quota_add(i, &upload_day_quota)) < 0 ||
 	    (r = mk_job_threads(i, 4)) < 0 ||
 	    (r = mk_every(i, CLEAN_MS, clean)) < 0 ||
+	    (r = upload_put_start(i)) < 0 ||
 	    (r = upload_far_start(i)) < 0 ||
 	    (r = mk_service_offer(i, "http-routes", 1, &routes)) < 0)
 		return r;
@@ -334,7 +335,7 @@ static int start(struct mk_inst *i)
 	return 0;
 }
 
-static const struct mk_table *const tables[] = { &upload_table, NULL };
+static const struct mk_table *const tables[] = { &upload_table, &upload_reset_table, NULL };
 static const char *const needs[] = { "http", "?svc:files/1", NULL };
 
 MK_PLUGIN(upload, "upload", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0",

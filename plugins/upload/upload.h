@@ -34,7 +34,7 @@ void upload_addresses(struct mk_inst *i, struct mk_arena *a, const struct upload
  * cluster can share the folder; if they do not, the row tells which one has the bytes. If a plugin
  * offers a place outside (svc:files), what is whole goes there. Only this file knows all that.
  */
-extern const struct mk_table upload_table;
+extern const struct mk_table upload_table, upload_reset_table;
 
 struct upload_file {
 	int64_t id, size, expires_ms;
@@ -102,6 +102,7 @@ void upload_fault_stop(struct mk_inst *i);
 #define UPLOAD_PATH "/upload/"
 
 extern const struct mk_http_stream upload_put_stream, upload_get_stream;
+int  upload_put_start(struct mk_inst *i);
 void upload_put(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r);
 void upload_get(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r);
 /* Answers with a status and a sentence. */

@@ -271,6 +271,61 @@ def test_a_token_rests_on_its_maker(s):
     assert works(s, unrelated)
 
 
+def test_a_token_takes_over_no_administrator(s):
+    user, whole, tenant = s.account(), token(s)[0], token(s, BOSS, domain=DOMAIN)[0]
+    for who, jid in ((tenant, s.boss.jid), (whole, s.boss.jid), (whole, s.ops.jid)):
+        assert run(s, who, "account password", jid=jid, password="mine")[0] == 403
+        assert run(s, who, "account unregister", jid=jid)[0] == 403
+        assert run(s, who, "storage erase", jid=jid)[0] == 403
+        assert run(s, who, "account usage", jid=jid)[0] == 200
+        assert run(s, who, "account password", jid=user.jid, password="new")[0] == 200
+    change = ("<iq type='set' from='%s' to='%s'><query xmlns='jabber:iq:register'><username>ops</username>"
+              "<password>long enough</password></query></iq>" % (s.ops.jid, DOMAIN))
+    with GraphQL(s.http) as g:
+        g.who = whole
+        assert g.error('mutation { stanza { sendStanza(stanza: "%s") { id } } }' % change)[1] == "not_allowed"
+        g.who = token(s, user=user.jid)[0]
+        own = change.replace(s.ops.jid, user.jid).replace(">ops<", ">%s<" % user.user)
+        assert g.error('mutation { stanza { sendStanza(stanza: "%s") { id } } }' % own)[1] == "not_allowed"
+    assert works(s, OPS) and works(s, BOSS)
+    hired = "hired@" + DOMAIN
+    with reloaded(s, admins(s), domain_administrators=[s.boss.jid, hired]):
+        assert [run(s, who, "account register", jid=hired, password="first")[0]
+                for who in (tenant, whole)] == [403, 200]
+
+
+def test_the_password_of_a_domain_rests_on_who_set_it(s, sender):
+    a, anna = s.account(), s.account()
+    tenant = basic("admin@" + DOMAIN, "two")
+
+    def set_password():
+        assert run(s, login(anna), "admin password", domain=DOMAIN, password="one")[0] == 200
+        assert run(s, basic("admin@" + DOMAIN, "one"), "admin password", domain=DOMAIN,
+                   password="two")[0] == 200
+        made = [tenant, token(s, tenant, domain=DOMAIN)[0]]
+        assert all(works(s, who) for who in made)
+        return made
+    with reloaded(s, admins(s), domain_administrators=[anna.jid]):
+        made = set_password()
+        streams = [Stream(s, who, of(a)) for who in made]
+        with reloaded(s, admins(s), domain_administrators=[]):
+            assert not any(works(s, who) for who in made)
+            assert not any(delivered(sender, a, streams, "demoted"))
+        streams = [Stream(s, who, of(a)) for who in made]
+        assert all(delivered(sender, a, streams, "promoted"))
+        s.command("account suspend", jid=anna.jid)
+        assert not any(delivered(sender, a, streams, "suspended"))
+        s.command("account resume", jid=anna.jid)
+        for end in (lambda: s.command("account password", jid=anna.jid, password=anna.password),
+                    lambda: remove_and_register(s, anna)):
+            made = set_password()
+            end()
+            assert not any(works(s, who) for who in made)
+        set_password()
+        s.command("admin password", domain=DOMAIN, password="two")
+    assert works(s, tenant)
+
+
 def test_a_read_only_token_gets_no_secrets(s, connect):
     owner = connect(s.account(), server=s)
     invitation = s.ctl_json("invite", "create", DOMAIN)[0]["token"]
@@ -318,7 +373,7 @@ def test_push_ends(s, connect, sender, end):
     mk.component.wait_until_gone(s)
 
 
-@pytest.mark.parametrize("end", ["suspension", "removal"])
+@pytest.mark.parametrize("end", ["suspension", "reset", "removal"])
 def test_upload_slots_end(s, connect, end):
     a = s.account()
     path = upload.slot(connect(a, server=s))[0]
@@ -326,6 +381,8 @@ def test_upload_slots_end(s, connect, end):
     assert upload.put(s, path, b"12345").status == 403
     if end == "suspension":
         s.command("account resume", jid=a.jid)
+    if end == "reset":
+        s.command("account password", jid=a.jid, password=a.password)
     assert upload.put(s, upload.slot(connect(a, server=s))[0], b"12345").status == 201
 
 
@@ -395,6 +452,8 @@ def test_reserved_names(s):
     invitation = s.ctl_json("invite", "create", DOMAIN)[0]["token"]
     assert [register(s, user, t) for user in (a.user, "absent") for t in (None, invitation)] == [
         "conflict"] * 4
+    for user in (a.user, "absent", "abuse"):
+        assert "is reserved" in s.ctl("invite", "create", DOMAIN, "--username", user, check=False).stderr
     assert register(s, "newcomer", invitation) == "result"
     with reloaded(s, s.config["host_types"]["people"]["plugins"]["register"], reserve_removed="0s"):
         assert register(s, a.user) == "result"

@@ -49,12 +49,16 @@ static unsigned ends_with_password(struct mk_cmd *c, const struct mk_jid *accoun
 
 static int set_password(struct mk_cmd *c, struct mk_store *st, bool create)
 {
+	const struct mk_cmd_asker *asker = mk_cmd_asked_by(c);
 	struct mk_str password = mk_strz(mk_cmd_arg(c, "password"));
 	const struct mk_jid *j;
 	int r = account_jid(c, &j);
 
 	if (r < 0)
 		return r;
+	/* Only a token for the whole server may create administrators. */
+	if (asker->is_token && asker->domain != NULL && mk_account_rights(j) != MK_RIGHTS_NONE)
+		return mk_cmd_fail(c, -MK_EPERM, MK_CMD_NEEDS_PASSWORD);
 	r = create ? mk_account_set_password(st, j, password, true)
 		: mk_account_change_password(st, j, password, ends_with_password(c, j));
 	if (r == -MK_EEXIST)

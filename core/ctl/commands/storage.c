@@ -166,6 +166,9 @@ COMMAND_FOR(MK_CMD_FOR_DOMAIN, MK_CMD_HOME, storage_erase, "storage erase", "DEL
 	UNUSED;
 	if (!mk_jid_is_bare(j))
 		return mk_cmd_fail(c, -MK_EJID, "expected user@domain: %s", mk_jid_full(j));
+	/* The second factor is among the data. */
+	if (mk_cmd_asked_by(c)->is_token && mk_account_rights(j) != MK_RIGHTS_NONE)
+		return mk_cmd_fail(c, -MK_EPERM, MK_CMD_NEEDS_PASSWORD);
 	mk_kick(c, st, j, "erased by an administrator");
 	r = mk_store_erase_user(st, j, &rows);
 	mk_rights_changed(j, MK_CHANGE_OTHER);

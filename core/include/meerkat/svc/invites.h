@@ -27,5 +27,13 @@ struct mk_invites_svc {
 		bool is_made);
 };
 
+/* Since 1.61, "reserved-names/1": offered by the plugin that makes accounts, so that nobody is invited to a
+ * name that it would refuse. */
+struct mk_reserved_names_svc {
+	uint32_t size;
+	/* 1: nobody can register the name from a client, not even with an invitation. */
+	int (*is_reserved)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user);
+};
+
 MK_END_DECLS
 #endif

@@ -44,6 +44,13 @@ struct mk_administrators_svc {
 	 */
 	enum mk_auth_answer (*code)(struct mk_inst *i, struct mk_store *st, struct mk_arena *a,
 		const struct mk_jid *name, const char *code, const char **grant_out);
+	/*
+	 * Since 1.61, in a job; may be NULL. The account that has set the password of the domain, and on
+	 * whose rights it rests: a new reference in *account_out, which stays as it is if there is none.
+	 * Returns 0 or -MK_EAGAIN.
+	 */
+	int (*password_setter)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *domain,
+		struct mk_jid **account_out);
 };
 
 MK_END_DECLS

@@ -1,0 +1,97 @@
+/*
+ * admin/setter.c - the account that has set the password of a domain
+ *
+ * Its owner knows the password, so the password is valid only while the account administers the domain. The
+ * table has one partition, so that one query finds an account's passwords in all domains. A password from the
+ * control socket or from the administrator of a listener has no row. All of it runs in jobs.
+ */
+#include "admin.h"
+
+enum { SCOPE, DOMAIN, SETTER, COLUMNS };
+static const struct mk_column columns[] = {
+	[SCOPE] = { "scope", MK_TEXT, MK_COL_PARTITION },      /* always "*"            */
+	[DOMAIN] = { "password_domain", MK_TEXT, MK_COL_SORT },
+	[SETTER] = { "setter", MK_TEXT, MK_COL_INDEX },        /* a bare JID            */
+	{ 0 }
+};
+const struct mk_table admin_setter_table = { .size = sizeof admin_setter_table, .version = 1,
+	.name = "admin_password_setter", .columns = columns, .flags = MK_TABLE_SECRET,
+	.addresses = MK_ADDRESSES(
+		{ "setter", MK_ADDRESS_ERASED, NULL },
+		{ "password_domain", MK_ADDRESS_NONE, NULL }) };
+
+static int result_of(enum mk_store_status s) { return s <= MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN; }
+
+int admin_setter_put(struct mk_store *st, const struct mk_jid *domain, const struct mk_jid *account)
+{
+	struct mk_value row[COLUMNS] = { mk_textz("*"), mk_text(mk_jid_domain(domain)) };
+
+	if (account == NULL)
+		return result_of(mk_delete(st, &admin_setter_table, row));
+	row[SETTER] = mk_text(mk_jid_bare(account));
+	return result_of(mk_put(st, &admin_setter_table, row, MK_ANY));
+}
+
+int admin_setter_get(struct mk_inst *i, struct mk_store *st, const struct mk_jid *domain,
+	struct mk_jid **account_out)
+{
+	const struct mk_value key[] = { mk_textz("*"), mk_text(mk_jid_domain(domain)) };
+	struct mk_row row;
+	enum mk_store_status s = mk_get(st, &admin_setter_table, key, &row);
+
+	(void)i;
+	if (s != MK_STORE_OK)
+		return result_of(s);
+	return mk_jid_parse(mk_value_str(&row.v[SETTER]), account_out) < 0 ? -MK_EAGAIN : 0;
+}
+
+static bool is_at(const struct mk_jid *account, const struct mk_jid *domain)
+{
+	return mk_str_eq(mk_jid_domain(account), mk_jid_domain(domain));
+}
+
+enum mk_auth_answer admin_setter_check(struct mk_inst *i, struct mk_store *st, const struct mk_jid *domain)
+{
+	enum mk_auth_answer answer = MK_AUTH_UNKNOWN;
+	struct mk_jid *setter = NULL;
+
+	if (admin_setter_get(i, st, domain, &setter) < 0)
+		return MK_AUTH_LATER;
+	if (setter == NULL)
+		return MK_AUTH_YES;
+	/* A directory removes accounts without telling the server. */
+	if (mk_account_is_active(setter) &&
+	    mk_account_rights(setter) >= (is_at(setter, domain) ? MK_RIGHTS_DOMAIN : MK_RIGHTS_SERVER))
+		answer = mk_account_exists(st, setter);
+	mk_jid_unref(&setter);
+	return answer == MK_AUTH_UNKNOWN ? MK_AUTH_NO : answer == MK_AUTH_LATER ? answer : MK_AUTH_YES;
+}
+
+/* Removes the passwords that an account has set. A user's own change of password leaves them, so that an
+ * operator does not lock out all tenants by it. */
+int admin_setter_revoke(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c)
+{
+	const struct mk_value scope = mk_textz("*");
+	struct mk_value equals[COLUMNS] = { [SETTER] = mk_text(mk_jid_bare(c->who)) };
+	const struct mk_range range = { .size = sizeof range, .equals = equals, .limit = 1 };
+	int r = 0;
+
+	if (mk_jid_local(c->who).n == 0 || (c->reason != MK_CHANGE_REMOVED && c->reason != MK_CHANGE_RESET))
+		return 0;
+	while (r == 0 || r == -MK_ENOENT) {
+		struct mk_jid *domain = NULL;
+		struct mk_rows rows;
+		enum mk_store_status s = mk_query(st, &admin_setter_table, &scope, &range, &rows);
+
+		if (s != MK_STORE_OK || rows.n == 0)
+			return result_of(s);
+		if (mk_jid_parse(mk_value_str(&rows.row[0].v[DOMAIN]), &domain) < 0)
+			return -MK_EIO;
+		r = admin_password_remove(st, domain);
+		if (r == 0)
+			mk_log(i, MK_NOTICE, "a domain's password ends with the account that set it",
+				"domain=%s user=%s", mk_jid_full(domain), mk_jid_full(c->who));
+		mk_jid_unref(&domain);
+	}
+	return r;
+}
