@@ -133,7 +133,8 @@
  *  1.61 New headers, which plugin.h does not include: backlog.h, backup.h, drain.h, error.h, rights.h.
  *       Lists in pages and spooled answers (mk_cmd_more, mk_command_ask_within, mk_cmd_spool_*).
  *       Dormant sessions (delivery.h, svc/sm.h); mk_blocking_check; mk_server_is_serving; mk_json_share.
- *       Reverse proxies (mk_transport.proxies, mk_link_set_remote); mk_xmlstream_ops.skipped.
+ *       Reverse proxies (mk_transport.proxies, mk_link_set_remote).
+ *       XML streams: skipped elements, and an upgrade that keeps them open (mk_xmlstream_pack).
  *       Additions to most services: see "1.61" in svc/.
  *       For all plugins: mk_ev_deliver leaves a message untaken if the session's backlog is full,
  *       mk_session_unsent counts the backlog, and HTTP routes also match with a trailing slash.
