@@ -143,8 +143,8 @@ bool mk_claim_find(const struct mk_jid *j, struct mk_claim_at *out)
 		r = below_a_domain(j, out, &is_below);
 	if (r != MK_CLAIMED_NOT)
 		return r == MK_CLAIMED;
-	/* A domain that is disabled here is nowhere else. */
-	if (mk_domain_find_any(name.p, name.n) != NULL)
+	/* A domain that is disabled here is nowhere else. Nor is one that is reserved. */
+	if (mk_domain_find_any(name.p, name.n) != NULL || mk_claim_is_reserved(j))
 		return false;
 	if (!is_below)
 		mk_domain_found_far(name.p, name.n, grew);

@@ -14,7 +14,7 @@ struct mk_claim_at {
 	bool is_named;                         /* by mk_claim_open, and this very address: only here */
 };
 /* Who claims an address whose domain is not this server's, or is disabled. false: nobody; or a
- * service of a disabled domain has it. Any thread. */
+ * service of a disabled domain has it; or it is only reserved. Any thread. */
 bool mk_claim_find(const struct mk_jid *j, struct mk_claim_at *out);
 /* Who claims the address of a user of d. This costs nothing as long as nobody claims any. */
 extern _Atomic uint32_t mk_claimed_users;
@@ -44,6 +44,11 @@ enum mk_claimed mk_claim_named(const struct mk_jid *j, struct mk_claim_at *out);
 /* The same for "LABEL.@HOST@"; d: the domain below which it is. */
 enum mk_claimed mk_claim_below(struct mk_str label, struct mk_domain *d, struct mk_claim_at *out);
 bool mk_claim_elsewhere(struct mk_claim_at *out);
+
+/* Ends what i has claimed by name, or reserved. */
+void mk_claims_end(struct mk_inst *i);
+/* domain/reserved.c: whether a plugin has reserved j's domain (meerkat/reserve.h), claimed or not. */
+bool mk_claim_is_reserved(const struct mk_jid *j);
 
 /* The length of LABEL in "LABEL.@HOST@", or 0. */
 size_t mk_claim_label(const char *host);

@@ -5,6 +5,7 @@
  * closing a claim publishes a new array. The old one, and a claim that was closed, are freed when no
  * thread can be reading them. Any thread.
  */
+#include <meerkat/reserve.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -145,7 +146,11 @@ static void withdraw(const struct mk_inst *i, const char *host)
 	pthread_mutex_unlock(&lock);
 }
 
-static void withdraw_all(struct mk_inst *i) { withdraw(i, NULL); }
+void mk_claims_end(struct mk_inst *i)
+{
+	withdraw(i, NULL);
+	mk_claim_reserve(i, NULL, 0);
+}
 
 /* What a plugin of a host type claims is at one of the type's domains, or lies below: d (or
  * NULL). A global plugin may claim any name. */
@@ -237,7 +242,7 @@ int mk_claim_open(struct mk_inst *i, const struct mk_claim *c)
 		x->entry = (struct mk_claim_entry){ .inst = i, .r = r,
 			.h = { i, (mk_any_fn *)r->claim.stanza, i->module->plugin->name, 0,
 				MK_INLINE } };
-		mk_inst_ends(MK_ENDS_CLAIMS, withdraw_all);
+		mk_inst_ends(MK_ENDS_CLAIMS, mk_claims_end);
 		pthread_mutex_lock(&lock);
 		err = may_open(i, atomic_load(&names), host, j);
 		if (err == 0)

@@ -57,6 +57,7 @@ static struct mk_stanza *answer_to(struct mk_stanza *s, const struct mk_jid *to,
 {
 	struct mk_stanza *answer = mk_stanza_error(s, error, text);
 
+	mk_send_note_refusal(s, error, text);
 	if (answer != NULL && to != NULL && (s->to == NULL || (s->flags & MK_STANZA_FANOUT)))
 		mk_stanza_set_from(answer, to);
 	if (answer != NULL && answer->to == NULL)
@@ -100,6 +101,14 @@ void mk_bounce_event(const struct mk_event *e, const struct mk_jid *to)
 void mk_bounce(struct mk_stanza *s, uint16_t error, const char *text)
 {
 	mk_bounce_from(s, NULL, error, text);
+}
+
+static __attribute__((noinline)) void bounce_unroutable(struct mk_stanza *s, const struct mk_jid *to)
+{
+	if (mk_claim_is_reserved(to))
+		mk_bounce_from(s, to, MK_ERR_SERVICE_UNAVAILABLE, "The service is not connected.");
+	else
+		mk_bounce_from(s, to, MK_ERR_REMOTE_SERVER_NOT_FOUND, NULL);
 }
 
 struct mk_away *(*mk_away_of)(const struct mk_jid *entity, unsigned hops);
@@ -175,7 +184,7 @@ static void send_parcel(const struct mk_parcel_kind *kind, struct mk_stanza *s,
 	p->stanza = s;
 	p->to = mk_jid_ref(to);
 	if (!find_destination(s, to, hops, &p->dest)) {
-		mk_bounce_from(s, to, MK_ERR_REMOTE_SERVER_NOT_FOUND, NULL);
+		bounce_unroutable(s, to);
 		mk_parcel_free(p);
 		return;
 	}
@@ -522,7 +531,7 @@ static void deliver(struct mk_parcel *p, struct mk_entity *e)
 			mk_claimed(p, &at, e);
 			return;
 		}
-		mk_bounce_from(s, p->to, MK_ERR_REMOTE_SERVER_NOT_FOUND, NULL);
+		bounce_unroutable(s, p->to);
 		mk_parcel_free(p);
 		return;
 	}

@@ -45,6 +45,8 @@ void mk_bounce_from(struct mk_stanza *s, const struct mk_jid *to, uint16_t error
 void mk_bounce_event(const struct mk_event *e, const struct mk_jid *to);
 /* The same with <internal-server-error/> of type 'wait': storage is away. */
 void mk_bounce_later(struct mk_stanza *s, const struct mk_jid *to);
+/* route/send.c: s is answered with that error, which mk_send_checked may wait for. Any thread. */
+void mk_send_note_refusal(const struct mk_stanza *s, uint16_t error, const char *text);
 
 /* Answers p, for which there is no room in a queue, with resource-constraint. Takes p. */
 void mk_route_refuse(struct mk_parcel *p);

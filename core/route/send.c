@@ -9,6 +9,7 @@
 #include <pthread.h>
 #include "domain/domain.h"
 #include "plugin/inst.h"
+#include "route/route.h"
 #include "session/session.h"
 #include "base/ban.h"
 
@@ -182,4 +183,84 @@ int mk_send_and_wait(struct mk_inst *i, struct mk_store *st, struct mk_stanza **
 		*why_out = reason(mk_store_arena(st), x->error, x->text);
 	errand_leave(x);
 	return r;
+}
+
+/* ---- from a command, with the recipient's verdict ------------------------------------- */
+
+/* On the stack of the command. Handlers may replace a stanza, so it is known by its sender and id. */
+struct check {
+	struct mk_list link;
+	struct mk_jid *from, *to;      /* refs                                  */
+	const char *id;
+	uint16_t error;
+	char *text;
+	bool is_over, is_dropped;
+};
+static struct mk_list checks = { &checks, &checks };
+static _Atomic uint32_t checks_count;
+static pthread_mutex_t checks_lock = PTHREAD_MUTEX_INITIALIZER;
+static pthread_cond_t check_ended = PTHREAD_COND_INITIALIZER;
+
+void mk_send_note_refusal(const struct mk_stanza *s, uint16_t error, const char *text)
+{
+	if (atomic_load(&checks_count) == 0 || s->match != MK_M_MESSAGE || s->from == NULL || s->to == NULL)
+		return;
+	pthread_mutex_lock(&checks_lock);
+	MK_LIST_EACH(n, &checks) {
+		struct check *c = MK_CONTAINER(n, struct check, link);
+
+		if (c->error != 0 || !mk_streq(mk_stanza_id(s), c->id) || !mk_jid_eq(s->from, c->from) ||
+		    !mk_jid_bare_eq(s->to, c->to))
+			continue;
+		c->error = error;
+		c->text = text != NULL ? mk_strdup(text) : NULL;
+		break;
+	}
+	pthread_mutex_unlock(&checks_lock);
+}
+
+static void check_end(struct check *c, bool is_dropped)
+{
+	pthread_mutex_lock(&checks_lock);
+	c->is_over = true;
+	c->is_dropped = is_dropped;
+	mk_list_remove(&c->link);
+	atomic_fetch_sub(&checks_count, 1);
+	pthread_cond_broadcast(&check_ended);
+	pthread_mutex_unlock(&checks_lock);
+}
+
+static void check_run(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *bare, void *data)
+{
+	(void)i, (void)e, (void)bare;
+	check_end(data, false);
+}
+
+static void check_drop(void *data) { check_end(data, true); }
+
+int mk_send_checked(struct mk_inst *i, struct mk_store *st, struct mk_stanza **sp, const char **why_out)
+{
+	struct mk_arena *a = mk_store_arena(st);
+	struct check c = { .from = mk_jid_ref((*sp)->from), .to = mk_jid_ref((*sp)->to) };
+
+	if (mk_stanza_id(*sp) == NULL)
+		mk_stanza_set_id(*sp, mk_arena_printf(a, "%llx", (unsigned long long)mk_uid()));
+	c.id = mk_arena_strdup(a, mk_stanza_id(*sp));
+	pthread_mutex_lock(&checks_lock);
+	mk_list_push(&checks, &c.link);
+	atomic_fetch_add(&checks_count, 1);
+	pthread_mutex_unlock(&checks_lock);
+	mk_send(sp);
+	/* It waits behind the message, also while a job works on that. One of the two functions runs. */
+	mk_entity_post(i, c.to, check_run, &c, check_drop);
+	pthread_mutex_lock(&checks_lock);
+	while (!c.is_over)
+		pthread_cond_wait(&check_ended, &checks_lock);
+	pthread_mutex_unlock(&checks_lock);
+	if (c.error != 0)
+		*why_out = reason(a, c.error, c.text);
+	mk_free(c.text);
+	mk_jid_unref(&c.from);
+	mk_jid_unref(&c.to);
+	return c.error != 0 ? -MK_EPERM : c.is_dropped ? -MK_EAGAIN : 0;
 }

@@ -226,7 +226,8 @@ static enum mk_verdict stranger_done(struct mk_inst *i, struct mk_ev_stanza *ev,
 	}
 	if (g.is_too_fast) {
 		mk_metric_add(i, TOO_FAST, 1);
-		return refuse(ev, MK_ERR_RESOURCE_CONSTRAINT, "You write to too many people");
+		return refuse(ev, MK_ERR_RESOURCE_CONSTRAINT,
+			"Too many messages in a minute to people who do not know you");
 	}
 	if (g.err == -MK_ELIMIT)
 		return ev->match == MK_M_MESSAGE ? mk_quota_refuse(i, &held_quota, ev) : MK_DROP;

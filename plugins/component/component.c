@@ -5,6 +5,7 @@
  */
 #include "component.h"
 
+#include <meerkat/reserve.h>
 #include <string.h>
 
 #define WORDS "refuse|replace|failover|balance"
@@ -214,10 +215,28 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 	return r;
 }
 
+/* Stanzas for a component that is not connected must not go to other servers. */
+static int reserve(struct mk_inst *i, const struct settings *s)
+{
+	struct mk_reservation *v = mk_alloc((s->components.n + 1) * sizeof *v);
+	int r;
+
+	for (uint32_t k = 0; k < s->components.n; k++) {
+		const struct host_settings *h = s->components.v[k].values;
+
+		v[k] = (struct mk_reservation){ s->components.v[k].name, h->host_type };
+	}
+	r = mk_claim_reserve(i, v, s->components.n);
+	mk_free(v);
+	return r;
+}
+
 static int start(struct mk_inst *i)
 {
 	int r = mk_disco_extend(i, MK_DISCO_HOST, true, hosts_items);
 
+	if (r == 0)
+		r = reserve(i, mk_inst_conf(i));
 	if (r == 0)
 		r = watch_start(i);
 	if (r == 0)
@@ -241,7 +260,7 @@ static int reload(struct mk_inst *i, const void *conf, struct mk_diag *d)
 	(void)d;
 	hosts_expect(conf);
 	hosts_renew(i);
-	return 0;
+	return reserve(i, conf);
 }
 
 static const struct mk_metric open = { sizeof open, MK_GAUGE, "connections",

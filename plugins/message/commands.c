@@ -4,6 +4,7 @@
 #include "message.h"
 
 #include <meerkat/auth.h>
+#include <meerkat/send.h>
 
 /* Who sends: an address of this server, or the recipient's domain itself. */
 static int from_arg(struct mk_cmd *c, const struct mk_jid *to, struct mk_jid **out)
@@ -27,9 +28,9 @@ static int run_send(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	const char *type = mk_cmd_arg(c, "type"), *subject = mk_cmd_arg(c, "subject");
 	struct mk_jid *from = NULL, *user;
 	struct mk_stanza *s;
+	const char *why;
 	int r = 0;
 
-	(void)i;
 	if (mk_jid_local(to).n != 0 && mk_domain_type(to) != NULL) {
 		user = mk_jid_to_bare(to);
 		if (mk_account_exists(st, user) == MK_AUTH_UNKNOWN)
@@ -44,9 +45,11 @@ static int run_send(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (subject != NULL)
 		mk_elem_add_text(mk_stanza_root(s), "subject", NULL, mk_strz(subject));
 	mk_elem_add_text(mk_stanza_root(s), "body", NULL, mk_strz(mk_cmd_arg(c, "text")));
-	mk_send(&s);
+	r = mk_send_checked(i, st, &s, &why);
 	mk_jid_unref(&from);
-	return 0;
+	if (r == -MK_EPERM)
+		return mk_cmd_fail(c, r, "the message to %s was refused (%s)", mk_jid_full(to), why);
+	return r < 0 ? mk_cmd_fail(c, r, "the server is stopping; the message may not arrive") : 0;
 }
 
 static const struct mk_arg args[] = {

@@ -102,6 +102,19 @@ def test_rate(people):
     assert bodies(settled(a, b)[1]) == ["0", "1"]
 
 
+@pytest.mark.parametrize("is_online", [True, False])
+def test_a_command_fails_if_its_message_is_refused(people, connect, is_online):
+    s, a, b = people(rate=2)
+    to = b.account if is_online else s.account()
+    runs = [s.ctl("message", "send", to.jid, k, "--from", a.bare, check=False) for k in range(3)]
+    assert [r.returncode == 0 for r in runs] == [True, True, False]
+    assert "resource-constraint: Too many messages in a minute" in runs[2].stderr
+    s.ctl("message", "send", to.jid, "from the server")
+    c = b if is_online else connect(to, server=s, presence="")
+    assert [text(c.until(lambda e: name(e) == "message"), "body") for _ in range(3)] == [
+        "0", "1", "from the server"]
+
+
 def test_blocked_for_all(people, connect):
     s, a, b = people(blocked=["second.test"])
     other = connect(s.account(domain="second.test"), server=s, domain="second.test", presence="")

@@ -320,7 +320,7 @@ static void warn_of_services(struct mk_cmd *c, const struct mk_jid *domain)
 
 	if (d == NULL)
 		return;
-	if ((mk_claim_find(domain, &at) && !at.is_elsewhere) ||
+	if ((mk_claim_find(domain, &at) && !at.is_elsewhere) || mk_claim_is_reserved(domain) ||
 	    mk_claim_far_find(domain) != MK_CLAIMED_NOWHERE)
 		warn_of_clash(c, mk_jid_full(domain));
 	for (uint32_t k = 0; k < d->claim_count; k++) {

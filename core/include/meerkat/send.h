@@ -34,5 +34,16 @@ MK_API void mk_send_as_client(struct mk_inst *i, struct mk_stanza **s,
 MK_API int mk_send_and_wait(struct mk_inst *i, struct mk_store *st, struct mk_stanza **s,
 	const char **why_out);
 
+/*
+ * Since 1.61: mk_send for a command, which waits until the recipient's handlers have dealt with the message.
+ * *s is open, has both addresses, and gets an id if it has none. Takes *s. At the recipient's home node
+ * (MK_CMD_HOME). Errors that come later, as from another server or a component, only go to the sender.
+ *
+ * 0; -MK_EPERM: it was refused, and *why_out, of st's arena, tells a person why; -MK_EAGAIN: the server is
+ * stopping, and the outcome is unknown.
+ */
+MK_API int mk_send_checked(struct mk_inst *i, struct mk_store *st, struct mk_stanza **s,
+	const char **why_out);
+
 MK_END_DECLS
 #endif
