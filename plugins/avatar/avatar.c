@@ -258,6 +258,24 @@ static void follow_pep(struct mk_inst *i, struct mk_store *st, const struct mk_j
 		to_vcard(i, st, user, &u);
 }
 
+/* Empty <metadata/> means no picture (XEP-0084 4.3), so nobody may fetch the data any more. */
+static void delete_data(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+{
+	struct mk_inst *pi;
+	const struct mk_pubsub_svc *svc = mk_service_get(i, "pubsub", 1, &pi);
+	int r = svc != NULL ? 0 : -MK_ECLOSED;
+
+	while (r == 0) {
+		struct mk_pubsub_item item = { .size = sizeof item };
+
+		r = svc->get(pi, st, user, NS_DATA, NULL, &item);
+		if (r == 0)
+			r = svc->retract(pi, st, user, NS_DATA, item.id, false);
+	}
+	if (r != -MK_ENOENT)
+		note(i, r, TO_PEP, user);
+}
+
 static bool wants(struct mk_inst *i, const struct mk_jid *service, const char *node)
 {
 	(void)i;
@@ -268,12 +286,16 @@ static void pep_changed(struct mk_inst *i, struct mk_store *st, enum mk_pubsub_e
 	const struct mk_jid *service, const char *node, const struct mk_pubsub_item *item,
 	const struct mk_jid *by)
 {
-	(void)item;
+	bool is_emptied = what == MK_PUBSUB_PUBLISHED && mk_streq(node, NS_METADATA) && !mk_jid_is_bare(by) &&
+	                  item != NULL && item->payload != NULL && mk_elem_first(item->payload) == NULL;
+
 	if (mk_streq(node, NS_METADATA))
 		follow_pep(i, st, service, what == MK_PUBSUB_PUBLISHED && mk_jid_is_bare(by) ? METADATA_COPIED
 			: METADATA_CHANGED);
 	else if (what != MK_PUBSUB_PUBLISHED)
 		follow_pep(i, st, service, AVAILABILITY_CHANGED);
+	if (is_emptied)
+		delete_data(i, st, service);
 }
 static const struct mk_pubsub_watch_svc pubsub_watch = { sizeof pubsub_watch, wants, pep_changed };
 

@@ -103,6 +103,16 @@ def test_a_picture_goes(c):
     assert len(last_item(c, METADATA)[0]) == 0
 
 
+@pytest.mark.parametrize("access", ["open", "presence"])
+def test_empty_metadata_deletes_the_data(c, access):
+    publish_picture(c, JPEG, access)
+    publish_picture(c, PNG, access)
+    publish(c, METADATA, "none", "<metadata xmlns='%s'/>" % METADATA, access)
+    assert items(ok(Node(c.bare, DATA).items(c))) == []
+    publish_picture(c, PNG, access)
+    assert last_item(c, DATA).get("id") == sha1(PNG)
+
+
 def test_a_picture_for_contacts_only(c):
     """Section 7.1."""
     publish_picture(c, PNG, access="presence")
