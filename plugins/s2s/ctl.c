@@ -60,6 +60,18 @@ static void tell_advice(struct mk_cmd *c, const char *trail)
 	}
 }
 
+/* While the last thing that happened is that a dialback key was sent. */
+static void tell_dialback_advice(struct mk_cmd *c, const char *trail)
+{
+	static const char last[] = KEY_SENT "\n";
+	size_t n = trail != NULL ? strlen(trail) : 0;
+
+	if (n >= sizeof last - 1 && strcmp(trail + n - (sizeof last - 1), last) == 0)
+		mk_cmd_text(c, "What to do: If this takes more than a few seconds, the other server probably "
+			"can't connect back to this one to check the key. Check the SRV records of the "
+			"domain here, and whether a firewall lets connections in to the port of s2s.\n");
+}
+
 static void one_story(const struct told *t, void *arg)
 {
 	struct mk_cmd *c = arg;
@@ -81,6 +93,8 @@ static void one_story(const struct told *t, void *arg)
 	tell_trail(c, t, TO_IT);
 	if (t->state == STATE_FAILED)
 		tell_advice(c, t->trail[TO_IT]);
+	else if (t->state == STATE_CONNECTING)
+		tell_dialback_advice(c, t->trail[TO_IT]);
 	tell_trail(c, t, FROM_IT);
 	if (t->in == 0)
 		tell_advice(c, t->trail[FROM_IT]);

@@ -903,6 +903,8 @@ static void ask_for(struct out *o, struct route *t)
 	key_make(dialback_secret(inst(o), room), mk_jid_domain(to), mk_jid_domain(t->from), o->id, key);
 	mk_elem_text_add(e, mk_strz(key));
 	mk_xmlstream_write(o->x, e);
+	if (!o->has_worked && !t->is_guest && mk_jid_eq(t->from, o->from))
+		SAY(o, KEY_SENT);
 	t->is_asked = true;
 }
 

@@ -148,7 +148,10 @@ void record_say(struct record *r, enum record_side side, const char *fmt, ...)
 /* Starts the line about the records of the domain here. */
 #define OWN_DNS "In DNS, the domain of this server "
 /* Ends a line about a fault that is no reason for a failure. */
-#define NOT_NEEDED "The setting require does without."
+#define NOT_NEEDED "This does not stop the connection, as the setting \"require\" demands no valid " \
+	"certificate of this domain."
+/* The line from when a dialback key was sent. */
+#define KEY_SENT "Dialback: this server has sent its key, and waits for the other server to check it."
 /* Adds a PEER_SAYS line for a text that the other server has sent, unless that is empty. */
 void record_quote(struct record *r, enum record_side side, struct mk_str text);
 enum record_state { STATE_IDLE, STATE_CONNECTING, STATE_OPEN, STATE_FAILED };

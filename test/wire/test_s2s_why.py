@@ -9,6 +9,7 @@ from mk import NS, child, name, oddcerts
 from mk.client import Client
 from mk.dns import HAS_TOOLS, Dns, Stub
 from mk.federation import DIALBACK, NOBODY, NOBODY_PORT, Played
+from mk.inbox import until
 
 HERE, THERE = "here.test", "there.test"
 
@@ -180,6 +181,16 @@ def test_a_record_of_another_certificate(network, here, there):
 
 
 # ---- logging in ----------------------------------------------------------------------------------
+
+def test_dialback_that_is_not_answered_yet(here, there):
+    p = there()
+    user = here(p.place)
+    user.message("juliet@" + THERE, "hello")
+    s = p.accept()
+    s.expect("result", DIALBACK)
+    until(lambda: "has sent its key" in why(user.server))
+    why(user.server, "is connecting", "What to do", "can't connect back", "firewall")
+
 
 @pytest.mark.parametrize("condition, words", [
     (None, ("was told that this one is not", "SRV records", "secret")),
