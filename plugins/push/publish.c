@@ -8,6 +8,7 @@
 
 #include "known.h"
 #include "notice.h"
+#include "retry.h"
 
 #define NS_PUBSUB  "http://jabber.org/protocol/pubsub"
 #define ANSWER_MS  60000
@@ -19,6 +20,7 @@ struct sent {
 	char *service, *node;
 	enum { IS_WELL, IS_ERROR, IS_OVER } how;
 	bool is_counted;
+	struct retry *retry;           /* of a notification, or NULL            */
 };
 
 static void count_answer(struct mk_inst *i, struct mk_store *st, void *data)
@@ -43,6 +45,7 @@ static void sent_free(struct sent *x)
 	mk_jid_unref(&x->user);
 	mk_free(x->service);
 	mk_free(x->node);
+	retry_free(&x->retry);
 	mk_free(x);
 }
 
@@ -80,6 +83,9 @@ static void on_answer(struct mk_inst *i, const struct mk_stanza *answer, void *d
 		mk_metric_add(i, FAILED, 1);
 	/* A sleeping phone can't enable itself again, so an outage must not disable it. */
 	if (answer == NULL || push_is_temporary(answer)) {
+		/* Without an answer the phone may have been woken, or i is stopping. */
+		if (answer != NULL)
+			retry_later(i, &x->retry);
 		sent_free(x);
 		return;
 	}
@@ -93,11 +99,58 @@ void publish_stop(struct mk_inst *i, const struct mk_jid *user, const struct mk_
 	struct sent *x = mk_alloc(sizeof *x);
 
 	*x = (struct sent){ mk_jid_to_bare(user), mk_strdup(mk_jid_full(service)), mk_strdup(node),
-		IS_OVER, false };
+		IS_OVER, false, NULL };
 	mk_job(i, count_answer, has_counted, x);
 }
 
 /* ---- a notification ------------------------------------------------------------------------- */
+
+struct request { struct mk_stanza *iq; struct sent *sent; };
+
+/* Fills in *out, and returns the <item/> that the notification goes into. NULL: d has no valid address. */
+static struct mk_elem *request_make(const struct device *d, const struct mk_jid *user, struct request *out)
+{
+	const struct mk_elem *options = mk_form_find(d->enable, NS_OPTIONS);
+	struct mk_elem *pubsub, *publish;
+	struct mk_jid *service;
+
+	if (mk_jid_parsez(d->service, &service) < 0)
+		return NULL;
+	out->iq = mk_stanza_new(MK_IQ, "set", user, service);
+	mk_jid_unref(&service);
+	pubsub = mk_elem_add(mk_stanza_root(out->iq), "pubsub", NS_PUBSUB);
+	publish = mk_elem_add(pubsub, "publish", NULL);
+	mk_elem_set(publish, "node", d->node);
+	if (options != NULL)
+		mk_elem_adopt(mk_elem_add(pubsub, "publish-options", NULL),
+			mk_elem_copy(mk_stanza_arena(out->iq), options));
+	out->sent = mk_alloc(sizeof *out->sent);
+	*out->sent = (struct sent){ mk_jid_ref(user), mk_strdup(d->service), mk_strdup(d->node),
+		d->errors != 0 ? IS_ERROR : IS_WELL, false, NULL };
+	return mk_elem_add(publish, "item", NULL);
+}
+
+static void request_send(struct mk_inst *i, struct request *q)
+{
+	mk_metric_add(i, SENT, 1);
+	mk_iq_ask(i, &q->iq, ANSWER_MS, on_answer, q->sent);
+}
+
+void publish_again(struct mk_inst *i, const struct device *d, struct retry **r)
+{
+	struct mk_elem *notification, *item;
+	struct request q;
+
+	if (mk_elem_read(mk_turn_arena(), mk_strz((*r)->xml), &notification) < 0 ||
+	    (item = request_make(d, (*r)->user, &q)) == NULL) {
+		retry_free(r);
+		return;
+	}
+	mk_elem_adopt(item, mk_elem_copy(mk_stanza_arena(q.iq), notification));
+	q.sent->retry = *r;
+	*r = NULL;
+	request_send(i, &q);
+}
 
 /* The notifications for one message. They wait while a job asks the inbox whether the user has muted the
  * conversation. */
@@ -106,7 +159,7 @@ struct batch {
 	bool is_wanted;
 	bool is_call;                  /* it rings in a muted conversation, too */
 	uint32_t n;
-	struct { struct mk_stanza *iq; struct sent *sent; } v[];
+	struct request v[];
 };
 
 struct batch *batch_new(const struct mk_stanza *message, uint32_t devices, bool is_call)
@@ -121,29 +174,13 @@ struct batch *batch_new(const struct mk_stanza *message, uint32_t devices, bool 
 void batch_add(struct batch *b, const struct device *d, const struct mk_jid *user,
 	const struct payload *payload)
 {
-	const struct mk_elem *options = mk_form_find(d->enable, NS_OPTIONS);
-	struct mk_elem *pubsub, *e;
-	struct mk_jid *service;
-	struct mk_stanza *iq;
-	struct sent *x;
+	struct mk_elem *item = request_make(d, user, &b->v[b->n]), *notification;
 
-	if (mk_jid_parsez(d->service, &service) < 0)
+	if (item == NULL)
 		return;
-	iq = mk_stanza_new(MK_IQ, "set", user, service);
-	pubsub = mk_elem_add(mk_stanza_root(iq), "pubsub", NS_PUBSUB);
-	e = mk_elem_add(pubsub, "publish", NULL);
-	mk_elem_set(e, "node", d->node);
-	e = mk_elem_add(mk_elem_add(e, "item", NULL), "notification", NS);
-	payload_write(e, d->enable, payload);
-	if (options != NULL)
-		mk_elem_adopt(mk_elem_add(pubsub, "publish-options", NULL),
-			mk_elem_copy(mk_stanza_arena(iq), options));
-	x = mk_alloc(sizeof *x);
-	*x = (struct sent){ mk_jid_ref(user), mk_strdup(d->service), mk_strdup(d->node),
-		d->errors != 0 ? IS_ERROR : IS_WELL, false };
-	b->v[b->n].iq = iq;
-	b->v[b->n++].sent = x;
-	mk_jid_unref(&service);
+	notification = mk_elem_add(item, "notification", NS);
+	payload_write(notification, d->enable, payload);
+	b->v[b->n++].sent->retry = retry_new(d, user, notification, payload->step);
 }
 
 static const struct mk_inbox_svc *inbox_of(struct mk_inst *i, struct mk_inst **giver)
@@ -169,8 +206,11 @@ static void batch_end(struct mk_inst *i, void *data)
 
 	for (uint32_t k = 0; k < b->n; k++) {
 		if (b->is_wanted) {
-			mk_metric_add(i, SENT, 1);
-			mk_iq_ask(i, &b->v[k].iq, ANSWER_MS, on_answer, b->v[k].sent);
+			const struct sent *x = b->v[k].sent;
+
+			/* The newer one wakes the device as well. */
+			retry_cancel(x->user, x->service, x->node, b->is_call);
+			request_send(i, &b->v[k]);
 		} else {
 			mk_stanza_unref(&b->v[k].iq);
 			sent_free(b->v[k].sent);

@@ -15,10 +15,10 @@ struct push_conf {
 	int when;
 	bool inactive, rooms, sender, body;
 	const char *text;
-	int64_t max_devices, max_errors;
+	int64_t max_devices, max_errors, retries;
 };
 enum { WHEN_DEVICE, WHEN_ACCOUNT };
-enum { SENT, FAILED, DISABLED };
+enum { SENT, FAILED, DISABLED, ABANDONED };
 
 /* The notifications for one message, to at most so many devices. */
 struct batch;
@@ -27,6 +27,12 @@ void batch_add(struct batch *b, const struct device *d, const struct mk_jid *use
 	const struct payload *payload);
 /* Publishes them, unless the user has muted the conversation in the inbox. Takes b. */
 void batch_send(struct mk_inst *i, struct batch *b);
+
+struct retry;
+/* Publishes a notification again that has failed. Takes *r. */
+void publish_again(struct mk_inst *i, const struct device *d, struct retry **r);
+/* push.c: whether the device, or with `when: account` any client, sees messages now. */
+bool device_sees_messages(struct mk_inst *i, const struct mk_jid *user, const struct device *d);
 
 /* The service has said that it takes no more notifications for that node (XEP-0357 8). */
 void publish_stop(struct mk_inst *i, const struct mk_jid *user, const struct mk_jid *service,

@@ -18,6 +18,7 @@
 #include "known.h"
 #include "notice.h"
 #include "publish.h"
+#include "retry.h"
 
 #define ROOM_MAX   1000                /* members of a room, each of whom costs a look at the devices */
 #define ENABLE_MAX 16384               /* bytes of the element              */
@@ -39,6 +40,9 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_I(struct push_conf, max_errors, "10", "1..1000",
 		"A device is disabled after this many errors in a row. Errors that say that it is gone do "
 		"that at once. Temporary errors do not count."),
+	MK_CONF_I(struct push_conf, retries, "6", "0..100",
+		"How often a notification is published again after a temporary error. The delay doubles from "
+		"2 seconds up to a minute."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct push_conf, items);
@@ -49,8 +53,10 @@ static const struct mk_metric m_failed = { sizeof m_failed, MK_COUNTER, "failed_
 	"Notifications that an app server refused, or did not answer." };
 static const struct mk_metric m_disabled = { sizeof m_disabled, MK_COUNTER, "disabled_total",
 	"Devices that were disabled because of errors." };
+static const struct mk_metric m_abandoned = { sizeof m_abandoned, MK_COUNTER, "abandoned_total",
+	"Notifications that were given up after temporary errors." };
 static const struct mk_metric *const metrics[] = { [SENT] = &m_sent, [FAILED] = &m_failed,
-	[DISABLED] = &m_disabled, NULL };
+	[DISABLED] = &m_disabled, [ABANDONED] = &m_abandoned, NULL };
 
 /* ---- who sees a message ------------------------------------------------------------------------ */
 
@@ -110,6 +116,15 @@ static bool is_seen(struct mk_inst *i, const struct seen *all, const struct devi
 	return c->when == WHEN_ACCOUNT ? all->n != 0 : is_seen_by(all, d);
 }
 
+bool device_sees_messages(struct mk_inst *i, const struct mk_jid *user, const struct device *d)
+{
+	struct seen all = who_sees(i, user);
+	bool sees = is_seen(i, &all, d);
+
+	seen_free(&all);
+	return sees;
+}
+
 /* What is to be told, and to whom. */
 struct notice {
 	const struct mk_jid *user;     /* bare                                  */
@@ -149,11 +164,13 @@ static bool wants_call_end(struct mk_inst *i, const struct notice *n, const stru
 {
 	bool is_known = call_caller(i, n->user, n->message) != NULL;
 	bool rings = call_take_device(i, n->user, n->message, d->node);
+	/* A proposal that waits for a retry must not ring any more. */
+	bool never_rang = payload_is_voip(d->enable) && retry_cancel(n->user, d->service, d->node, true);
 
 	if (n->step == CALL_ANSWERED && mk_str_eqz(mk_jid_resource(mk_stanza_from(n->message)), d->client))
 		return false;
 	if (payload_is_voip(d->enable))
-		return rings && !is_connected(n->user, d);
+		return rings && !never_rang && !is_connected(n->user, d);
 	if (payload_is_encrypted(d->enable))   /* it would show a new message       */
 		return false;
 	return is_known ? rings && !is_seen_by(&n->seen, d) : wants_message(i, n, NULL, d);
@@ -584,6 +601,13 @@ static int on_revoke(struct mk_inst *i, struct mk_store *st, const struct mk_rig
 
 /* ---- the plugin -------------------------------------------------------------------------------------- */
 
+static int load(struct mk_module *m)
+{
+	int r = known_load(m);
+
+	return r < 0 ? r : retry_load(m);
+}
+
 static int start(struct mk_inst *i)
 {
 	static const struct mk_iq enables = { sizeof enables, MK_IQ_SET | MK_IQ_ACCOUNT, NS, "enable",
@@ -610,6 +634,7 @@ static int start(struct mk_inst *i)
 	    (r = known_start(i)) < 0 ||
 	    (r = mk_rights_watch(i, &rights)) < 0 ||
 	    (r = calls_start(i)) < 0 ||
+	    (r = retry_start(i)) < 0 ||
 	    (r = mk_quota_add(i, &quota)) < 0 ||
 	    (r = mk_iq_handle(i, &enables)) < 0 ||
 	    (r = mk_iq_handle(i, &disables)) < 0 ||
@@ -633,4 +658,5 @@ static const char *const needs[] = { "?svc:csi/1", "?svc:inbox/1", "?svc:pubsub/
 MK_PLUGIN(push, "push", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0", .license = "BSD-2-Clause",
 	.summary = "Wakes the devices of people who are away (XEP-0357).", .needs = needs,
 	.gives = gives, .conf = &schema,
-	.tables = tables, .metrics = metrics, .commands = push_commands, .load = known_load, .start = start)
+	.tables = tables, .metrics = metrics, .commands = push_commands, .load = load, .start = start,
+	.worker_stop = retry_worker_stop)

@@ -7,13 +7,16 @@ import pytest
 import mk
 import mk.component
 from mk import child, name, text
+from mk.inbox import until
 from mk.nodes import Nodes
 from mk.play import is_as
-from mk.push import NS, SECRET, SERVICE, enable, node, start_app, summary
+from mk.push import NS, SECRET, SERVICE, STANZAS, enable, node, start_app, summary
 from mk.xml import to_str
 
 
 def with_push(**settings):
+    """Without retries by default, which would reach the app server of the next test."""
+    settings.setdefault("retries", 0)
     s = mk.Server({"host_types": {"people": {"plugins": {
         "push": settings, "csi": {}, "pubsub": {}, "component": {"secret": "shared"}}}}})
     mk.component.listen(s)
@@ -28,9 +31,14 @@ def module_server():
 
 
 @pytest.fixture
-def s(module_server):
-    yield module_server
-    assert module_server.alive()
+def s(request):
+    """The shared server; with a parameter, one of its own with that many retries."""
+    is_own = hasattr(request, "param")
+    server = with_push(retries=request.param) if is_own else request.getfixturevalue("module_server")
+    yield server
+    assert server.alive()
+    if is_own:
+        server.close()
 
 
 @pytest.fixture
@@ -454,6 +462,66 @@ def test_errors_that_pass(connect):
         romeo.settle(c.bare)
         app.has_nothing(romeo)
         app.close()
+    finally:
+        s.close()
+
+
+def counter(s, what):
+    lines = s.ctl("metrics").stdout.splitlines()
+    return sum(int(x.split()[-1]) for x in lines if x.startswith("meerkat_push_%s_total" % what))
+
+
+@pytest.mark.parametrize("s", [6], indirect=True)
+def test_a_notification_is_published_again(s, app, phone, romeo, connect):
+    """But not for a device that has connected or was disabled. A second retry comes after all first ones."""
+    sleeps, disables, returns = phone("sleeps"), phone("disabled"), s.account()
+    c = connect(returns, server=s, presence="")
+    enable(c, "returned")
+    resource = c.jid.partition("/")[2]
+    c.close()
+    other = connect(disables, server=s)
+    for user in returns, disables:
+        romeo.message(user.jid, "a")
+        iq = app.until(lambda e: name(e) == "iq" and e.get("type") == "set")
+        if user is disables:
+            other.iq("set", "<disable xmlns='%s' jid='%s'/>" % (NS, SERVICE))
+        else:
+            connect(returns, server=s, resource=resource, presence="")
+        app.answer_to(iq, "error", "<error type='wait'><resource-constraint xmlns='%s'/></error>" % STANZAS)
+    romeo.message(sleeps.jid, "a")
+    first = app.refuses("wait", "resource-constraint")
+    assert node(app.refuses("cancel", "service-unavailable")) == "sleeps"
+    assert to_str(app.published()[0]) == to_str(first[0])
+    app.has_nothing(romeo)
+
+
+def test_an_app_server_that_is_away_for_a_moment(connect):
+    s = with_push(retries=100)
+    try:
+        romeo, c = (connect(s.account(), server=s, presence="") for _ in range(2))
+        enable(c)
+        c.close()
+        romeo.message(c.bare, "a")
+        romeo.settle(c.bare)
+        until(lambda: counter(s, "failed") > 0)
+        app = start_app(s)
+        assert app.refuses("wait", "resource-constraint").get("from") == c.bare
+        # The server stops while the next retry waits.
+        app.close()
+    finally:
+        s.close()
+
+
+def test_retries_end(connect):
+    s = with_push(retries=1)
+    try:
+        romeo, c = (connect(s.account(), server=s, presence="") for _ in range(2))
+        enable(c)
+        c.close()
+        romeo.message(c.bare, "a")
+        s.wait_log("a notification was given up.*%s" % c.bare)
+        assert counter(s, "sent") == 2
+        assert len(s.ctl_json("push", "list", c.bare)) == 1
     finally:
         s.close()
 

@@ -113,7 +113,7 @@ class Browser:
 
 def with_webpush(service, **settings):
     return mk.Server({"host_types": {"people": {"plugins": {
-        "push": {}, "webpush": dict({"ca_file": service.cafile}, **settings)}}}}).start()
+        "push": {"retries": 0}, "webpush": dict({"ca_file": service.cafile}, **settings)}}}}).start()
 
 
 @pytest.fixture(scope="module")

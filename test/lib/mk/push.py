@@ -28,6 +28,7 @@ class App(Component):
     def refuses(self, type_, condition):
         iq = self.until(lambda e: name(e) == "iq" and e.get("type") == "set")
         self.answer_to(iq, "error", "<error type='%s'><%s xmlns='%s'/></error>" % (type_, condition, STANZAS))
+        return iq
 
     def has_nothing(self, c):
         """Nothing is on its way: a message that c sends comes first."""

@@ -1,0 +1,245 @@
+/*
+ * push/retry.c - see retry.h
+ */
+#include "retry.h"
+
+#include <meerkat/async.h>
+#include <meerkat/backoff.h>
+#include <meerkat/rights.h>
+
+#include "publish.h"
+
+#define FIRST_MS     2000
+#define MAX_MS       60000
+#define CALL_RETRIES 4                 /* 30 s at most: a later ring would find the caller gone */
+#define QUEUE_BYTES  (4 << 20)         /* for each worker                       */
+
+struct queue {
+	struct mk_map waiting;         /* of struct retry, by user              */
+	size_t bytes;
+};
+static uint32_t queue_slot;
+
+struct retry *retry_new(const struct device *d, const struct mk_jid *user, const struct mk_elem *notification,
+	enum call_step step)
+{
+	struct retry *r = mk_alloc(sizeof *r);
+	struct mk_str xml = mk_elem_write(mk_turn_arena(), notification);
+
+	*r = (struct retry){ .user = mk_jid_ref(user), .service = mk_strdup(d->service),
+		.node = mk_strdup(d->node), .client = mk_strdup(d->client), .xml = mk_alloc(xml.n + 1),
+		.step = step };
+	memcpy(r->xml, xml.p, xml.n);
+	return r;
+}
+
+void retry_free(struct retry **rp)
+{
+	struct retry *r = *rp;
+
+	if (r == NULL)
+		return;
+	*rp = NULL;
+	mk_jid_unref(&r->user);
+	mk_free(r->service);
+	mk_free(r->node);
+	mk_free(r->client);
+	mk_free(r->xml);
+	mk_free(r);
+}
+
+/* ---- the queue ----------------------------------------------------------------------------- */
+
+static struct retry *retry_of(const struct mk_map_node *n)
+{
+	return n != NULL ? MK_CONTAINER(n, struct retry, in_queue) : NULL;
+}
+
+static bool is_of_user(const struct mk_map_node *n, const void *bare, size_t bare_n)
+{
+	return mk_str_eq(mk_jid_bare(retry_of(n)->user), (struct mk_str){ bare, bare_n });
+}
+
+static size_t bytes_of(const struct retry *r)
+{
+	return sizeof *r + mk_jid_bare(r->user).n + strlen(r->service) + strlen(r->node) + strlen(r->client) +
+	       strlen(r->xml);
+}
+
+/* The user's waiting notification behind `after` (NULL: the first one), or NULL. */
+static struct retry *next_of(const struct mk_jid *user, const struct retry *after)
+{
+	const struct queue *q = mk_worker_slot(queue_slot);
+	struct mk_str bare = mk_jid_bare(user);
+
+	if (q->waiting.count == 0)
+		return NULL;
+	return retry_of(after != NULL ? mk_map_find_next(&q->waiting, &after->in_queue, bare.p, bare.n)
+		: mk_map_find(&q->waiting, mk_hash_bytes(bare.p, bare.n), bare.p, bare.n));
+}
+
+static void dequeue(struct retry *r)
+{
+	struct queue *q = mk_worker_slot(queue_slot);
+
+	mk_timer_stop(&r->timer);
+	mk_map_remove(&q->waiting, &r->in_queue);
+	q->bytes -= bytes_of(r);
+	if (q->waiting.count == 0)
+		mk_map_fini(&q->waiting);
+}
+
+bool retry_cancel(const struct mk_jid *user, const char *service, const char *node, bool is_call)
+{
+	struct retry *r = next_of(user, NULL);
+	bool is_proposal;
+
+	while (r != NULL && !((r->step != CALL_NONE) == is_call && strcmp(r->service, service) == 0 &&
+	                      strcmp(r->node, node) == 0))
+		r = next_of(user, r);
+	if (r == NULL)
+		return false;
+	is_proposal = r->step == CALL_PROPOSED;
+	dequeue(r);
+	retry_free(&r);
+	return is_proposal;
+}
+
+/* ---- retries ------------------------------------------------------------------------------- */
+
+/* The device may have been disabled meanwhile, so a job reads it again. */
+struct attempt { struct retry *retry; struct devices *devices; bool has_run; };
+
+static void read_devices(struct mk_inst *i, struct mk_store *st, void *data)
+{
+	struct attempt *a = data;
+
+	a->has_run = true;
+	devices_load(i, st, a->retry->user, &a->devices);
+}
+
+static void has_read(struct mk_inst *i, void *data)
+{
+	struct attempt *a = data;
+
+	if (a->has_run && a->devices == NULL)
+		retry_later(i, &a->retry);
+	for (uint32_t k = 0; a->retry != NULL && a->devices != NULL && k < a->devices->n; k++) {
+		const struct device *d = &a->devices->v[k];
+		const struct retry *r = a->retry;
+
+		/* If another client has enabled it, the device has connected under a new resource. */
+		if (strcmp(d->service, r->service) == 0 && strcmp(d->node, r->node) == 0 &&
+		    strcmp(d->client, r->client) == 0 && mk_account_is_active(r->user) &&
+		    !device_sees_messages(i, r->user, d))
+			publish_again(i, d, &a->retry);
+	}
+	retry_free(&a->retry);
+	devices_free(&a->devices);
+	mk_free(a);
+}
+
+static void on_timer(struct mk_inst *i, void *data)
+{
+	struct attempt *a = mk_alloc(sizeof *a);
+
+	a->retry = data;
+	a->retry->timer = NULL;
+	dequeue(a->retry);
+	mk_job(i, read_devices, has_read, a);
+}
+
+void retry_later(struct mk_inst *i, struct retry **rp)
+{
+	const struct push_conf *c = mk_inst_conf(i);
+	struct queue *q = mk_worker_slot(queue_slot);
+	struct retry *r = *rp;
+	struct mk_str bare = mk_jid_bare(r->user);
+	bool is_spent = r->count >= c->retries || (r->step != CALL_NONE && r->count >= CALL_RETRIES);
+	/* A job may come back after retry_worker_stop. */
+	const char *why = is_spent ? "no-retries-left" : mk_inst_deadline(i) != 0 ? "stopping"
+		: q->bytes + bytes_of(r) > QUEUE_BYTES ? "queue-full" : NULL;
+
+	if (why != NULL) {
+		mk_metric_add(i, ABANDONED, 1);
+		mk_log(i, MK_INFO, "a notification was given up after a temporary error",
+			"user=%s service=%s reason=%s", mk_jid_full(r->user), r->service, why);
+		retry_free(rp);
+		return;
+	}
+	*rp = NULL;
+	retry_cancel(r->user, r->service, r->node, r->step != CALL_NONE);
+	if (q->waiting.count == 0)
+		mk_map_init(&q->waiting, is_of_user);
+	mk_map_insert(&q->waiting, &r->in_queue, mk_hash_bytes(bare.p, bare.n));
+	q->bytes += bytes_of(r);
+	r->inst = i;
+	r->timer = mk_timer_start(i, mk_jitter(mk_backoff(FIRST_MS, MAX_MS, r->count++)), on_timer, r);
+}
+
+/* A device that connects gets its messages. */
+static void on_connected(struct mk_inst *i, const struct mk_ev_session *ev)
+{
+	const struct mk_jid *client = mk_session_jid(ev->session);
+	struct retry *r = next_of(client, NULL);
+
+	(void)i;
+	while (r != NULL) {
+		if (!mk_str_eqz(mk_jid_resource(client), r->client)) {
+			r = next_of(client, r);
+			continue;
+		}
+		dequeue(r);
+		retry_free(&r);
+		r = next_of(client, NULL);
+	}
+}
+
+/* ---- the plugin ---------------------------------------------------------------------------- */
+
+/* The core ends the timers, here and in retry_worker_stop. */
+static void queue_fini(void *data)
+{
+	struct queue *q = data;
+
+	MK_MAP_EACH(n, &q->waiting)
+		retry_free(&(struct retry *){ retry_of(n) });
+	mk_map_fini(&q->waiting);
+}
+
+int retry_load(struct mk_module *m)
+{
+	static const struct mk_slot of_worker = { .size = sizeof of_worker,
+		.scope = MK_SLOT_WORKER | MK_SLOT_REBUILT, .bytes = sizeof(struct queue), .fini = queue_fini };
+
+	return mk_slot_register(m, &of_worker, &queue_slot);
+}
+
+int retry_start(struct mk_inst *i)
+{
+	int r = mk_on_session_open(i, MK_PRIO_LAST, on_connected);
+
+	return r < 0 ? r : mk_on_session_resumed(i, MK_PRIO_LAST, on_connected);
+}
+
+static bool drop_if_of(struct mk_map_node *n, void *inst)
+{
+	struct queue *q = mk_worker_slot(queue_slot);
+	struct retry *r = retry_of(n);
+
+	if (r->inst != inst)
+		return true;
+	mk_map_remove(&q->waiting, n);
+	q->bytes -= bytes_of(r);
+	retry_free(&r);
+	return true;
+}
+
+void retry_worker_stop(struct mk_inst *i)
+{
+	struct queue *q = mk_worker_slot(queue_slot);
+
+	mk_map_each(&q->waiting, drop_if_of, i);
+	if (q->waiting.count == 0)
+		mk_map_fini(&q->waiting);
+}
