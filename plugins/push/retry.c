@@ -210,7 +210,8 @@ static void queue_fini(void *data)
 int retry_load(struct mk_module *m)
 {
 	static const struct mk_slot of_worker = { .size = sizeof of_worker,
-		.scope = MK_SLOT_WORKER | MK_SLOT_REBUILT, .bytes = sizeof(struct queue), .fini = queue_fini };
+		.scope = MK_SLOT_WORKER | MK_SLOT_REBUILT, .bytes = sizeof(struct queue),
+		.fini = queue_fini };
 
 	return mk_slot_register(m, &of_worker, &queue_slot);
 }

@@ -29,7 +29,8 @@ _marks = itertools.count(1)
 def start(hook, settings=(), **changes):
     plugins = {p: {} for p in ("mam", "csi", "caps", "pubsub", "mds", "markers", "muc-light")}
     plugins.update({
-        "antispam": {"rate": 0}, "push": {"body": True}, "inbox": {"groupchat": ["muc", "muclight"]},
+        "antispam": {"rate": 0}, "push": {"body": True, "retries": 0},
+        "inbox": {"groupchat": ["muc", "muclight"]},
         "component": {"secret": "shared"}, "events": {"url": hook.url, "tell": ["sent", "received"]}})
     plugins.update(changes)
     s = mk.Server({"host_types": {"people": {"plugins": plugins}}, **dict(settings)})

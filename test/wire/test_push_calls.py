@@ -28,7 +28,7 @@ SISKIN = ENCRYPTED + "<jingle xmlns='%s'/>" % JINGLE
 @pytest.fixture(scope="module")
 def s():
     s = mk.Server({"host_types": {"people": {"plugins": {
-        "push": {"text": ""}, "component": {"secret": "shared"}}}}})
+        "push": {"text": "", "retries": 0}, "component": {"secret": "shared"}}}}})
     mk.component.listen(s)
     yield s.start()
     s.close()

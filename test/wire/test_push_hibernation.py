@@ -19,7 +19,7 @@ MAX_UNACKED, MAX_SPOOLED = 30, 700
 def settings(people=None, **plugins):
     return {"host_types": {"people": dict(people or {}, plugins=dict({
         "sm": {"resume_timeout": "1s", "max_unacked": MAX_UNACKED, "max_spooled": MAX_SPOOLED},
-        "muc": {"message_rate": 0}, "component": {"secret": "shared"}}, **plugins))}}
+        "muc": {"message_rate": 0}, "push": {"retries": 0}, "component": {"secret": "shared"}}, **plugins))}}
 
 
 def start(changes):
