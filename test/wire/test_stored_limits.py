@@ -149,13 +149,14 @@ def test_the_inbox_follows_the_retention_of_the_archive(make_server, connect):
                        if r["table"].startswith("inbox") and "secret" in str(r)])
 
 
-@pytest.mark.parametrize("is_old", [False, True], ids=["new file", "file of an earlier version"])
-def test_the_sqlite_file_gives_space_back(make_server, connect, is_old):
+@pytest.mark.parametrize("was_rewritten", [False, True], ids=["the first time", "later"])
+def test_the_sqlite_file_gives_space_back(make_server, connect, was_rewritten):
     s = make_server({"storage": {"default": "sqlite"}}, start=False)
     path = s.path("data", "meerkat.db")
-    if is_old:
+    if was_rewritten:
         os.makedirs(os.path.dirname(path), exist_ok=True)
         db = sqlite3.connect(path)
+        db.execute("PRAGMA auto_vacuum = INCREMENTAL")
         db.execute("PRAGMA journal_mode = WAL")
         db.close()
 
@@ -171,6 +172,6 @@ def test_the_sqlite_file_gives_space_back(make_server, connect, is_old):
     assert size() > 8000000
     s.ctl("account", "unregister", goes.bare)
     until(lambda: size() < 3000000)
-    assert ("the file was rewritten" in s.log()) == is_old
+    assert ("the file was rewritten" in s.log()) != was_rewritten
     kept = stays.iq("get", "<query xmlns='jabber:iq:private'><e0 xmlns='urn:x'/></query>")
     assert len(child(kept, "query")[0].text) == 200000

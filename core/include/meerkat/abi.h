@@ -130,7 +130,8 @@
  *       mk_blocking_svc.knows, mk_inbox_svc.is_muted, struct mk_room_notices_svc.
  *       For all plugins: rows found by mk_table.user are erased in every domain, and guards in
  *       stanza_deliver do not judge a replayed message again that they have accepted.
- *  1.61 New headers, which plugin.h does not include: backlog.h, backup.h, drain.h, error.h, rights.h.
+ *  1.61 New headers, which plugin.h does not include: backlog.h, backup.h, drain.h, error.h, reserve.h,
+ *       rights.h. mk_send_checked.
  *       Lists in pages and spooled answers (mk_cmd_more, mk_command_ask_within, mk_cmd_spool_*).
  *       Dormant sessions (delivery.h, svc/sm.h); mk_blocking_check; mk_server_is_serving; mk_json_share.
  *       Reverse proxies (mk_transport.proxies, mk_link_set_remote).
