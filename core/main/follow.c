@@ -41,7 +41,8 @@ void mk_follow_announce(pid_t server)
 
 int mk_follow_begin(char **argv, pid_t server)
 {
-	char pid[16];
+	char order[48], **env;
+	size_t n = 0;
 	sigset_t set;
 	int sig;
 
@@ -52,9 +53,13 @@ int mk_follow_begin(char **argv, pid_t server)
 			kill(server, sig);
 		_exit(0);
 	}
-	snprintf(pid, sizeof pid, "%d", (int)server);
-	setenv(ORDER, pid, 1);
-	execv("/proc/self/exe", argv);
+	/* Not setenv: workers still run, and a library may be reading the environment. */
+	while (environ[n] != NULL)
+		n++;
+	env = memcpy(mk_alloc((n + 2) * sizeof *env), environ, n * sizeof *env);
+	snprintf(order, sizeof order, ORDER "=%d", (int)server);
+	env[n] = order;
+	execve("/proc/self/exe", argv, env);
 	fprintf(stderr, "%s can't be started again: %s\n", argv[0], strerror(errno));
 	_exit(1);
 }
