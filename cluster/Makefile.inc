@@ -3,21 +3,21 @@ noinst_LIBRARIES += libcluster.a
 libcluster_a_SOURCES = cluster/env.h \
 	cluster/directory/directory.c cluster/directory/directory.h cluster/directory/share.c \
 	cluster/directory/share.h cluster/home/home.c cluster/home/home.h \
-	cluster/join/copies.c cluster/join/drain.c cluster/join/heir.c cluster/join/homes.c cluster/join/join.h cluster/join/move.c \
-	cluster/join/news.c cluster/join/nodes.c cluster/join/part.c cluster/join/post.c cluster/join/standby.c \
-	cluster/lane/lane.c cluster/lane/lane.h cluster/lane/order.c cluster/lane/order.h \
+	cluster/adapter/copies.c cluster/adapter/drain.c cluster/adapter/heir.c cluster/adapter/homes.c cluster/adapter/adapter.h cluster/adapter/move.c \
+	cluster/adapter/invalidate.c cluster/adapter/nodes.c cluster/adapter/init.c cluster/adapter/forward.c cluster/adapter/standby.c \
+	cluster/channel/channel.c cluster/channel/channel.h cluster/channel/order.c cluster/channel/order.h \
 	cluster/link/mesh.c cluster/link/mesh.h cluster/member/member.c cluster/member/member.h \
 	cluster/node/ca.c cluster/node/ca.h cluster/node/commands.c cluster/node/files.c cluster/node/inner.h \
-	cluster/node/kept.c cluster/node/kept.h cluster/node/lanes.c cluster/node/lanes.h \
-	cluster/node/node.c cluster/node/node.h cluster/node/number.c cluster/node/number.h \
-	cluster/node/pass.c cluster/node/pass.h cluster/node/sockets.c \
+	cluster/node/state.c cluster/node/state.h cluster/node/dialer.c cluster/node/dialer.h \
+	cluster/node/node.c cluster/node/node.h cluster/node/id.c cluster/node/id.h \
+	cluster/node/auth.c cluster/node/auth.h cluster/node/sockets.c \
 	cluster/node/sockets.h \
 	cluster/wire/control.c cluster/wire/control.h cluster/wire/field.c cluster/wire/field.h \
 	cluster/wire/frame.c cluster/wire/frame.h
 libcluster_a_CPPFLAGS = $(CORE_CPPFLAGS)
 libcluster_a_CFLAGS = $(CORE_CFLAGS) $(EVENT_CFLAGS)
 EXTRA_DIST += cluster/README.md cluster/directory/README.md cluster/home/README.md \
-	cluster/join/README.md cluster/lane/README.md \
+	cluster/adapter/README.md cluster/channel/README.md \
 	cluster/link/README.md cluster/member/README.md cluster/node/README.md cluster/sim/README.md \
 	cluster/wire/README.md \
 	cluster/directory/directory_bench.c cluster/home/home_bench.c cluster/sim/mutants.sh cluster/wire/control_fuzz.c \

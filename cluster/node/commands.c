@@ -4,7 +4,7 @@
 #include <unistd.h>
 #include "cluster/node/ca.h"
 #include "cluster/node/inner.h"
-#include "cluster/node/number.h"
+#include "cluster/node/id.h"
 #include "ctl/commands/commands.h"
 #include "ctl/nodes.h"
 #include "route/nodes.h"
@@ -133,7 +133,7 @@ COMMAND(cluster_ca, "cluster ca", "POST /cluster/ca",
 static const struct mk_arg args_join[] = {
 	{ "token", MK_ARG_SECRET, false, "what 'cluster ca' printed on another node" }, { 0 }
 };
-COMMAND(cluster_join, "cluster join", "POST /cluster/join",
+COMMAND(cluster_join, "cluster join", "POST /cluster/adapter",
 	"Takes a certificate and a secret from a token, and prints the "
 	"settings with which this server is a node from its next start on.", args_join)
 {

@@ -21,9 +21,9 @@
 #include "base/uid.h"
 #include "cluster/home/home.h"
 #include "cluster/node/inner.h"
-#include "cluster/node/kept.h"
-#include "cluster/node/lanes.h"
-#include "cluster/node/number.h"
+#include "cluster/node/state.h"
+#include "cluster/node/dialer.h"
+#include "cluster/node/id.h"
 #include "cluster/node/sockets.h"
 #include "store/store.h"
 #include "base/ban.h"
@@ -65,7 +65,7 @@ static struct {
 	struct mk_pool *pool;                  /* names, and writing files  */
 	struct mk_sockets *sockets;
 	struct mk_mesh *mesh;
-	struct mk_lanes *lanes;
+	struct mk_dialer *lanes;
 	struct tables tables;
 	struct mk_list claims;                 /* that have no answer yet   */
 	char trouble[256];
@@ -172,7 +172,7 @@ static void on_lane_lost(struct mk_msg *m)
 {
 	struct order *o = MK_CONTAINER(m, struct order, msg);
 
-	mk_lanes_lost(node.lanes, o->peer, o->worker);
+	mk_dialer_lost(node.lanes, o->peer, o->worker);
 	mk_free(o);
 }
 
@@ -199,7 +199,7 @@ void mk_node_retire(void) { give(on_retire, (struct order){ 0 }); }
 void mk_node_release(uint64_t account) { give(on_release, (struct order){ .account = account }); }
 void mk_node_settled(uint64_t ticket) { give(on_settled, (struct order){ .account = ticket }); }
 void mk_node_leave(void) { give(on_leave, (struct order){ 0 }); }
-void mk_node_lane_lost(int peer, unsigned worker)
+void mk_node_channel_lost(int peer, unsigned worker)
 {
 	give(on_lane_lost, (struct order){ .peer = peer, .worker = worker });
 }
@@ -378,10 +378,10 @@ static void on_changed(void *arg, const struct mk_member *m, enum mk_member_stat
 	if (is_up) {
 		node.trouble[0] = '\0';
 		node.events->peer_up(k, m->name, m->epoch);
-		mk_lanes_up(node.lanes, k, m->name);
+		mk_dialer_up(node.lanes, k, m->name);
 		keep();
 	} else {
-		mk_lanes_down(node.lanes, k);
+		mk_dialer_down(node.lanes, k);
 		node.events->peer_down(k);
 	}
 }
@@ -449,7 +449,7 @@ static void on_broken(void *arg, const char *from)
 	mk_log(NULL, MK_WARN, "a node sent what no node sends; its link has ended", "from=%s", from);
 }
 
-void mk_node_lane_refused(int peer)
+void mk_node_channel_refused(int peer)
 {
 	char name[MK_NODE_NAME_MAX + 1];
 
@@ -512,7 +512,7 @@ static bool on_lane(void *arg, int peer, unsigned worker, bool is_ours, struct m
 	(void)arg;
 	if (fd < 0)
 		return false;
-	atomic_store(&node.minor[peer], mk_lanes_minor(node.lanes, peer));
+	atomic_store(&node.minor[peer], mk_dialer_minor(node.lanes, peer));
 	node.events->lane(peer, worker, is_ours, fd, tls);
 	return true;
 }
@@ -939,7 +939,7 @@ static void make_tables(void)
 int mk_node_start(const struct mk_node_events *ev, struct mk_diag *d)
 {
 	static const struct mk_relay_ops relays = { between, reaches };
-	struct mk_lanes_conf lanes = { .cluster = node.cluster,
+	struct mk_dialer_conf lanes = { .cluster = node.cluster,
 		.workers = ev->lane != NULL ? mk_worker_count : 0, .open = on_lane, .peer_of = peer_of,
 		.broken = on_broken };
 	int r;
@@ -964,7 +964,7 @@ int mk_node_start(const struct mk_node_events *ev, struct mk_diag *d)
 	mk_sockets_relay(node.sockets, &relays);
 	lanes.env = mk_sockets_env(node.sockets, MK_PASS_LANE);
 	lanes.mesh = node.mesh;
-	node.lanes = mk_lanes_new(&lanes);
+	node.lanes = mk_dialer_new(&lanes);
 	atomic_store(&node.is_over, false);
 	if (mk_thread_start(&node.thread, "cluster", run, NULL) < 0) {
 		mk_diag_add(d, "the cluster's thread can't be started");
@@ -1000,7 +1000,7 @@ void mk_node_stop(bool is_replaced)
 			answer(MK_CONTAINER(mk_list_first(&node.claims), struct mk_node_claim, node),
 				MK_NODE_HERE);
 	}
-	mk_lanes_free(&node.lanes);
+	mk_dialer_free(&node.lanes);
 	mk_mesh_free(&node.mesh);
 	mk_sockets_free(&node.sockets);
 	t = mk_alloc(sizeof(*t));

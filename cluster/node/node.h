@@ -114,9 +114,9 @@ void mk_node_release(uint64_t account);
 void mk_node_settled(uint64_t ticket);                 /* any thread        */
 /* The link for this worker's words broke, or was given up: another one is dialled, after a while
  * that grows. Any thread. */
-void mk_node_lane_lost(int peer, unsigned worker);
+void mk_node_channel_lost(int peer, unsigned worker);
 /* A lane of that peer ends because of what came on it: counts and logs that. Any thread. */
-void mk_node_lane_refused(int peer);
+void mk_node_channel_refused(int peer);
 /* Higher than any before, also of this node's earlier processes, whatever its clock does. Control thread. */
 uint64_t mk_node_next_number(void);
 

@@ -2,14 +2,14 @@
  * node/sockets.h - the world of env.h on real sockets
  *
  * One thread runs it (mk_sockets_turn) and all that lives on it. Every connection is TLS, and
- * what runs here hears of one only when the other side has proved who it is (node/pass.h). There
+ * what runs here hears of one only when the other side has proved who it is (node/auth.h). There
  * is an env for the mesh and one for lanes, so that each has a node of its own.
  */
 #ifndef MK_CLUSTER_NODE_SOCKETS_H
 #define MK_CLUSTER_NODE_SOCKETS_H
 
 #include "cluster/env.h"
-#include "cluster/node/pass.h"
+#include "cluster/node/auth.h"
 #include "loop/job.h"
 
 struct mk_sockets;

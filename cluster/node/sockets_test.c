@@ -21,7 +21,7 @@
 #include "cluster/link/mesh.h"
 #include "cluster/node/ca.h"
 #include "cluster/node/inner.h"
-#include "cluster/node/lanes.h"
+#include "cluster/node/dialer.h"
 #include "cluster/node/sockets.h"
 #include "conf/node.h"
 #include "base/ban.h"
@@ -34,7 +34,7 @@ struct one {
 	struct mk_pass *pass;
 	struct mk_sockets *sockets;
 	struct mk_mesh *mesh;
-	struct mk_lanes *lanes;
+	struct mk_dialer *lanes;
 	struct { int fd; gnutls_session_t tls; } said[2], heard[2];    /* lanes, by worker */
 	int broken, refused;
 };
@@ -93,7 +93,7 @@ static void on_changed(void *arg, const struct mk_member *m, enum mk_member_stat
 
 	(void)was;
 	if (x->lanes != NULL && m->state == MK_MEMBER_ALIVE)
-		mk_lanes_up(x->lanes, 0, m->name);
+		mk_dialer_up(x->lanes, 0, m->name);
 }
 static void on_refused(void *arg, const char *address, enum mk_refusal why)
 {
@@ -134,7 +134,7 @@ static void start(struct one *x, const char *name, struct mk_pass *pass, const c
 
 static void stop(struct one *x)
 {
-	mk_lanes_free(&x->lanes);
+	mk_dialer_free(&x->lanes);
 	mk_mesh_free(&x->mesh);
 	if (x->sockets != NULL)
 		mk_sockets_drain(x->sockets);
@@ -231,10 +231,10 @@ static bool on_lane(void *arg, int peer, unsigned worker, bool is_ours, struct m
 static void add_lanes(struct one *x)
 {
 	static const uint8_t cluster[MK_CLUSTER_ID];
-	const struct mk_lanes_conf c = { .env = mk_sockets_env(x->sockets, MK_PASS_LANE), .mesh = x->mesh,
+	const struct mk_dialer_conf c = { .env = mk_sockets_env(x->sockets, MK_PASS_LANE), .mesh = x->mesh,
 		.cluster = cluster, .workers = 2, .arg = x, .open = on_lane, .peer_of = peer_of };
 
-	x->lanes = mk_lanes_new(&c);
+	x->lanes = mk_dialer_new(&c);
 }
 
 static void say(struct one *from, struct one *to, unsigned worker)
@@ -270,7 +270,7 @@ static void test_each_worker_gets_a_link_of_its_own(void **state)
 		say(&b, &a, worker);
 	}
 	/* Another one, once it is missed. */
-	mk_lanes_lost(a.lanes, 0, 1);
+	mk_dialer_lost(a.lanes, 0, 1);
 	say(&a, &b, 1);
 	stop(&a);
 	stop(&b);

@@ -96,7 +96,7 @@ def each_ahead(n):
 
 
 def test_an_answer_is_archived_behind_its_question(nodes, connect):
-    """cluster/join/README.md: ids"""
+    """cluster/adapter/README.md: ids"""
     n = nodes(["+0"] * 3)
     people = [connect(n[0].account(), server=s, presence="") for s in n]
     said = []

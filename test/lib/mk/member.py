@@ -1,5 +1,5 @@
 """A member of a cluster, played by a test: it opens a lane to a node with another node's certificate and the
-secret, and says what the test likes (cluster/wire/README.md, cluster/lane/lane.c)."""
+secret, and says what the test likes (cluster/wire/README.md, cluster/channel/channel.c)."""
 
 import base64
 import hashlib

@@ -1,5 +1,5 @@
 /*
- * node/pass.h - who may talk to this node
+ * node/auth.h - who may talk to this node
  *
  * Only who has a certificate of the cluster's own CA, and the cluster's secret. Each side proves
  * the secret for this one TLS session, right after its handshake. Connections are of three kinds,

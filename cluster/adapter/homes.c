@@ -1,18 +1,18 @@
 /*
- * join/homes.c - when an account, a room or a remote domain is at home here, and until when
+ * adapter/homes.c - when an account, a room or a remote domain is at home here, and until when
  *
  * Who logs in asks for the account. It stays here until nothing is open of it, no login is under way,
  * and all that it stored is written: then another node reads what there is. The same holds for the
  * registrar of an account that is open nowhere, which stores what comes for it.
  */
-#include "cluster/join/join.h"
+#include "cluster/adapter/adapter.h"
 
 #include <pthread.h>
 #include <stdlib.h>
 
 #include "base/log.h"
-#include "cluster/lane/lane.h"
-#include "cluster/lane/order.h"
+#include "cluster/channel/channel.h"
+#include "cluster/channel/order.h"
 #include "loop/worker.h"
 #include "route/route.h"
 #include "session/session.h"
@@ -36,27 +36,27 @@ static _Atomic uint32_t held[MARKS];   /* jobs at work for an account           
 static struct bucket *bucket_of(uint64_t account) { return &buckets[account % BUCKETS]; }
 static uint32_t now_ms(void) { return (uint32_t)(mk_now_usec() / 1000); }
 
-struct mk_away *mk_join_away_of(const struct mk_jid *entity, unsigned hops)
+struct mk_away *mk_adapter_away_of(const struct mk_jid *entity, unsigned hops)
 {
 	uint64_t account = mk_node_fingerprint(entity);
 	struct mk_away *wait;
 	bool is_open;
 	int home;
 
-	if (MK_UNLIKELY(mk_self == NULL) && mk_lanes_are_losing())
-		return mk_join_away_later();
+	if (MK_UNLIKELY(mk_self == NULL) && mk_channels_are_losing())
+		return mk_adapter_away_later();
 	home = mk_node_look_for(account, &is_open);
 	/* What a job has sent before, the home worker of its recipient has sent on. */
 	if (MK_UNLIKELY(mk_self == NULL) && home == MK_NODE_HERE && mk_order_is_under_way(account))
-		return mk_join_away_later();
-	wait = mk_lane_wait(account, hops, home);
+		return mk_adapter_away_later();
+	wait = mk_channel_wait(account, hops, home);
 	if (MK_UNLIKELY(wait != NULL))
 		return wait;
-	if (home == MK_NODE_HERE && MK_UNLIKELY(mk_session_copies != NULL) && mk_join_is_coming(account))
-		return mk_join_away_later();
+	if (home == MK_NODE_HERE && MK_UNLIKELY(mk_session_copies != NULL) && mk_adapter_is_coming(account))
+		return mk_adapter_away_later();
 	if (home == MK_NODE_HERE)
 		atomic_store_explicit(&marks[account % MARKS], now_ms() | 1, memory_order_relaxed);
-	return mk_join_away(home);
+	return mk_adapter_away(home);
 }
 
 static void note_job(const struct mk_jid *who, bool is_held)
@@ -71,7 +71,7 @@ static void note_job(const struct mk_jid *who, bool is_held)
 
 static _Thread_local struct mk_list waiting;
 
-void mk_join_later(struct mk_join_later *l, void (*drop)(struct mk_join_later *l))
+void mk_adapter_later(struct mk_adapter_later *l, void (*drop)(struct mk_adapter_later *l))
 {
 	if (waiting.next == NULL)
 		mk_list_init(&waiting);
@@ -79,12 +79,12 @@ void mk_join_later(struct mk_join_later *l, void (*drop)(struct mk_join_later *l
 	mk_list_push(&waiting, &l->node);
 }
 
-void mk_join_homes_end(void)
+void mk_adapter_homes_end(void)
 {
 	struct mk_list *n;
 
 	while (waiting.next != NULL && (n = mk_list_pop(&waiting)) != NULL) {
-		struct mk_join_later *l = MK_CONTAINER(n, struct mk_join_later, node);
+		struct mk_adapter_later *l = MK_CONTAINER(n, struct mk_adapter_later, node);
 		l->drop(l);
 	}
 }
@@ -112,11 +112,11 @@ static void answered(struct mk_node_claim *c)
 
 	if (c->home != MK_NODE_HERE)
 		login_over(c->account);
-	x->found(x->arg, mk_join_away(c->home));
+	x->found(x->arg, mk_adapter_away(c->home));
 	mk_free(x);
 }
 
-void mk_join_claim(const struct mk_jid *account, void (*found)(void *arg, struct mk_away *node),
+void mk_adapter_claim(const struct mk_jid *account, void (*found)(void *arg, struct mk_away *node),
 	void *arg)
 {
 	struct claim *x = mk_alloc(sizeof *x);
@@ -132,7 +132,7 @@ void mk_join_claim(const struct mk_jid *account, void (*found)(void *arg, struct
 
 /* While this node is drained, nothing new is at home here. Nor is a client faster than its session. */
 struct search {
-	struct mk_join_later later;
+	struct mk_adapter_later later;
 	struct mk_wtimer timer;
 	struct mk_jid *account;
 	void (*found)(void *arg, struct mk_away *node);
@@ -147,7 +147,7 @@ static void search_end(struct search *s)
 	mk_free(s);
 }
 
-static void search_drop(struct mk_join_later *l)
+static void search_drop(struct mk_adapter_later *l)
 {
 	struct search *s = MK_CONTAINER(l, struct search, later);
 
@@ -162,38 +162,38 @@ static void look_elsewhere(struct mk_wtimer *t)
 	bool is_open;
 	int home = mk_node_look_for(account, &is_open);
 
-	if (mk_join_is_going(account) || mk_join_is_expected(account)) {
+	if (mk_adapter_is_going(account) || mk_adapter_is_expected(account)) {
 		mk_wtimer_start(t, GOING, look_elsewhere);
 		return;
 	}
 	if (home == MK_NODE_HERE)
-		mk_join_claim(s->account, s->found, s->arg);
+		mk_adapter_claim(s->account, s->found, s->arg);
 	else
-		s->found(s->arg, mk_join_away(home));
+		s->found(s->arg, mk_adapter_away(home));
 	search_end(s);
 }
 
-void mk_join_find(const struct mk_jid *account, void (*found)(void *arg, struct mk_away *node),
+void mk_adapter_find(const struct mk_jid *account, void (*found)(void *arg, struct mk_away *node),
 	void *arg)
 {
 	struct search *s;
 
-	if (MK_LIKELY(!mk_join_is_drained() && !mk_join_is_expected(mk_node_fingerprint(account)))) {
-		mk_join_claim(account, found, arg);
+	if (MK_LIKELY(!mk_adapter_is_drained() && !mk_adapter_is_expected(mk_node_fingerprint(account)))) {
+		mk_adapter_claim(account, found, arg);
 		return;
 	}
 	s = mk_alloc(sizeof *s);
 	s->account = mk_jid_ref(account);
 	s->found = found;
 	s->arg = arg;
-	mk_join_later(&s->later, search_drop);
+	mk_adapter_later(&s->later, search_drop);
 	mk_wtimer_start(&s->timer, 1, look_elsewhere);
 }
 
 /* ---- the end ------------------------------------------------------------------- */
 
 struct leaving {
-	struct mk_join_later later;
+	struct mk_adapter_later later;
 	struct mk_msg msg;
 	struct mk_wtimer timer;
 	struct mk_jid *who;
@@ -209,7 +209,7 @@ static void leaving_free(struct leaving *l)
 	mk_free(l);
 }
 
-static void leaving_drop(struct mk_join_later *l) { leaving_free(MK_CONTAINER(l, struct leaving, later)); }
+static void leaving_drop(struct mk_adapter_later *l) { leaving_free(MK_CONTAINER(l, struct leaving, later)); }
 
 static void begin_to_leave(struct leaving *l);
 
@@ -221,7 +221,7 @@ static bool was_touched(uint64_t account, uint32_t since)
 	return (int32_t)(mark - since) >= 0;
 }
 
-bool mk_join_give_back(uint64_t account)
+bool mk_adapter_give_back(uint64_t account)
 {
 	struct bucket *b = bucket_of(account);
 	bool has_login;
@@ -253,14 +253,14 @@ static void leave(struct mk_wtimer *t)
 		return;
 	}
 	/* A login that is under way ends here, whatever becomes of it. */
-	mk_join_give_back(account);
+	mk_adapter_give_back(account);
 	leaving_free(l);
 }
 
 static void begin_to_leave(struct leaving *l)
 {
 	if (!mk_list_linked(&l->later.node))
-		mk_join_later(&l->later, leaving_drop);
+		mk_adapter_later(&l->later, leaving_drop);
 	l->since = now_ms();
 	mk_append_point(&l->rows);
 	mk_wtimer_start(&l->timer, LOOK_AGAIN, leave);
@@ -285,7 +285,7 @@ static void look_whether_over(const struct mk_jid *who)
 		mk_worker_post(home, &l->msg);
 }
 
-void mk_join_settled(const struct mk_jid *account)
+void mk_adapter_settled(const struct mk_jid *account)
 {
 	login_over(mk_node_fingerprint(account));
 	look_whether_over(account);
@@ -302,17 +302,17 @@ static void let_go(void *arg, struct mk_away *node)
 	if (node != NULL && e != NULL)
 		mk_slots_let_go(e);
 	if (node == NULL)
-		mk_join_settled(who);
+		mk_adapter_settled(who);
 	mk_jid_unref(&who);
 }
 
 /* Its registrar opens it without asking, but may not stay the registrar. */
-static void stays(const struct mk_jid *who) { mk_join_find(who, let_go, mk_jid_ref(who)); }
+static void stays(const struct mk_jid *who) { mk_adapter_find(who, let_go, mk_jid_ref(who)); }
 
 /* ---- what the control thread wants ------------------------------------------------ */
 
 struct settling {
-	struct mk_join_later later;
+	struct mk_adapter_later later;
 	struct mk_msg msg;
 	struct mk_wtimer timer;
 	struct mk_append_point rows;
@@ -320,7 +320,7 @@ struct settling {
 	uint64_t account, ticket;
 };
 
-static void settling_drop(struct mk_join_later *l)
+static void settling_drop(struct mk_adapter_later *l)
 {
 	struct settling *s = MK_CONTAINER(l, struct settling, later);
 
@@ -349,11 +349,11 @@ static void wait_for_rows(struct mk_msg *m)
 {
 	struct settling *s = MK_CONTAINER(m, struct settling, msg);
 
-	mk_join_later(&s->later, settling_drop);
+	mk_adapter_later(&s->later, settling_drop);
 	mk_wtimer_start(&s->timer, LOOK_AGAIN, look_whether_written);
 }
 
-void mk_join_settle(uint64_t account, uint64_t ticket)
+void mk_adapter_settle(uint64_t account, uint64_t ticket)
 {
 	uint32_t mark = atomic_load_explicit(&marks[account % MARKS], memory_order_relaxed);
 	struct settling *s;
@@ -392,7 +392,7 @@ static bool end_if_lost(struct mk_entity *e, void *arg)
 		return true;
 	mk_entity_keep(e);
 	mk_slots_let_go(e);
-	mk_join_standby_gives_way(e);
+	mk_adapter_standby_gives_way(e);
 	/* Its clients come back, and find the other node. */
 	for (s = e->sessions; s != NULL; s = next) {
 		next = s->next;
@@ -440,7 +440,7 @@ static void wait_for_more(struct mk_msg *m)
 	mk_wtimer_start(&MK_CONTAINER(m, struct loss, msg)->timer, LOOK_AGAIN, look_for_lost);
 }
 
-void mk_join_lost(uint64_t account)
+void mk_adapter_lost(uint64_t account)
 {
 	bool is_first;
 
@@ -459,7 +459,7 @@ void mk_join_lost(uint64_t account)
 	}
 }
 
-void mk_join_homes_begin(void)
+void mk_adapter_homes_begin(void)
 {
 	for (int k = 0; k < BUCKETS; k++)
 		pthread_mutex_init(&buckets[k].lock, NULL);

@@ -1,5 +1,5 @@
 /*
- * join/standby.c - sessions that can be resumed, on a second node
+ * adapter/standby.c - sessions that can be resumed, on a second node
  *
  * When such a session changes, its account is packed and sent to its heir: the node that would be its home
  * next (heir.c). What is written to the client waits until the heir has answered. So the heir has a copy that
@@ -7,7 +7,7 @@
  *
  * One copy of an account is under way at a time. The next one has all that changed meanwhile.
  */
-#include "cluster/join/join.h"
+#include "cluster/adapter/adapter.h"
 
 #include <meerkat/backoff.h>
 #include <stdlib.h>
@@ -164,7 +164,7 @@ static void answered(struct mk_inst *i, const struct mk_cluster_reply *r, size_t
 	(void)i, (void)n;
 	b->is_asked = false;
 	if (here.is_over) {
-		mk_join_standby_end();
+		mk_adapter_standby_end();
 		return;
 	}
 	b->is_behind |= r->err == -MK_ETIMEOUT || r->err == -MK_ECLOSED || r->err == -MK_ELIMIT;
@@ -231,10 +231,10 @@ static void copy(struct mk_task *t)
 		mk_buf_free(&b->lately);
 	b->heir = account.n != 0 ? heir : MK_NODE_NONE;
 	if (was >= 0 && b->heir >= 0 && was != b->heir)
-		mk_join_tell_heir(was, b->who, MK_STR_NONE, 0, NULL, NULL);
+		mk_adapter_tell_heir(was, b->who, MK_STR_NONE, 0, NULL, NULL);
 	b->is_asked = was >= 0 || b->heir >= 0;
 	if (b->is_asked)
-		mk_join_tell_heir(b->heir >= 0 ? b->heir : was, b->who,
+		mk_adapter_tell_heir(b->heir >= 0 ? b->heir : was, b->who,
 			(struct mk_str){ account.p, account.n }, ASK_MS, answered, b);
 	else
 		go_on(b);
@@ -303,7 +303,7 @@ static bool had(const struct mk_session *s, const struct mk_stanza *st)
 
 /* ---- for the rest of the folder ------------------------------------------------------ */
 
-void mk_join_standby_open(struct mk_entity *e, struct mk_str account)
+void mk_adapter_standby_open(struct mk_entity *e, struct mk_str account)
 {
 	struct mk_fields f = mk_fields_of(account);
 	struct standby *b;
@@ -324,7 +324,7 @@ void mk_join_standby_open(struct mk_entity *e, struct mk_str account)
 	mk_entity_go_on(e);
 }
 
-void mk_join_standby_gives_way(struct mk_entity *e)
+void mk_adapter_standby_gives_way(struct mk_entity *e)
 {
 	struct standby *b = find(e->jid);
 
@@ -363,7 +363,7 @@ static void renew_here(struct mk_msg *m)
 	mk_free(r);
 }
 
-void mk_join_standby_renew(int peer)
+void mk_adapter_standby_renew(int peer)
 {
 	for (unsigned k = 0; k < mk_worker_count; k++) {
 		struct renewal *r = mk_alloc(sizeof *r);
@@ -373,7 +373,7 @@ void mk_join_standby_renew(int peer)
 	}
 }
 
-void mk_join_standby_begin(void)
+void mk_adapter_standby_begin(void)
 {
 	static const struct mk_copy_ops ops = { .changed = on_changed, .took = on_took, .holds = on_holds,
 		.had = had };
@@ -391,7 +391,7 @@ static bool end_one(struct mk_map_node *n, void *arg)
 	return true;
 }
 
-void mk_join_standby_end(void)
+void mk_adapter_standby_end(void)
 {
 	here.is_over = true;
 	mk_map_each(&here.all, end_one, NULL);

@@ -1,14 +1,14 @@
 /*
- * join/post.c - stanzas, and clients' streams, on their way to other nodes
+ * adapter/forward.c - stanzas, and clients' streams, on their way to other nodes
  *
  * A stanza goes as the journal stores it, with its id and time. It stays here, with its record in the
  * journal, until the other node has it, in its own journal if it was in ours.
  */
-#include "cluster/join/join.h"
+#include "cluster/adapter/adapter.h"
 
 #include "base/uid.h"
-#include "cluster/lane/lane.h"
-#include "cluster/lane/order.h"
+#include "cluster/channel/channel.h"
+#include "cluster/channel/order.h"
 #include "cluster/wire/control.h"
 #include "cluster/wire/field.h"
 #include "loop/worker.h"
@@ -28,7 +28,7 @@ static _Thread_local struct mk_buf body;
 
 static int peer_of(const struct mk_away *a) { return MK_CONTAINER(a, const struct way, away)->peer; }
 
-struct mk_away *mk_join_away(int peer) { return peer == MK_NODE_HERE ? NULL : &ways[peer].away; }
+struct mk_away *mk_adapter_away(int peer) { return peer == MK_NODE_HERE ? NULL : &ways[peer].away; }
 
 /* ---- stanzas ------------------------------------------------------------------- */
 
@@ -41,7 +41,7 @@ static void take_to_worker(struct mk_away *a, struct mk_parcel *p)
 	mk_worker_post(p->dest.worker, &p->msg);
 }
 
-struct mk_away *mk_join_away_later(void)
+struct mk_away *mk_adapter_away_later(void)
 {
 	static struct mk_away later = { take_to_worker };
 
@@ -70,10 +70,10 @@ static void take(struct mk_away *a, struct mk_parcel *p)
 		return;
 	}
 	if (p->kind == &mk_messages) {
-		mk_join_message(peer_of(a), p);
+		mk_adapter_message(peer_of(a), p);
 		return;
 	}
-	if (p->kind->refuse != NULL && mk_lane_is_full(peer_of(a)) && s->match != MK_M_ANSWER) {
+	if (p->kind->refuse != NULL && mk_channel_is_full(peer_of(a)) && s->match != MK_M_ANSWER) {
 		p->kind->refuse(p);
 		return;
 	}
@@ -96,11 +96,11 @@ static void take(struct mk_away *a, struct mk_parcel *p)
 	memcpy(body.p + at, &(uint64_t){ htole64(body.n - at - 8) }, 8);
 	if (s->match & MK_M_MESSAGE)
 		mk_field_add_tagged(&body, TAG_CLOCK, (uint64_t)mk_uid_clock());
-	mk_lane_say(peer_of(a), STANZA, (struct mk_str){ body.p, body.n }, p, awaited != MK_AWAITED_NOT);
-	mk_lane_track(peer_of(a), p);
+	mk_channel_send(peer_of(a), STANZA, (struct mk_str){ body.p, body.n }, p, awaited != MK_AWAITED_NOT);
+	mk_channel_track(peer_of(a), p);
 }
 
-struct mk_stanza *mk_join_stanza(struct mk_str xml, uint64_t flags)
+struct mk_stanza *mk_adapter_stanza(struct mk_str xml, uint64_t flags)
 {
 	struct mk_stanza *s = mk_stanza_alloc();
 	struct mk_elem *root;
@@ -132,7 +132,7 @@ static bool on_stanza(const struct mk_frame *f)
 	bool is_good;
 
 	if (mk_fields_end(&b) == 0 && mk_jid_parse(to_text, &to) == 0)
-		s = mk_join_stanza(xml, flags);
+		s = mk_adapter_stanza(xml, flags);
 	/* Handlers count on a sender of presence and of requests. */
 	if (s != NULL && s->from == NULL && !(s->match & (MK_M_MESSAGE | MK_M_ANSWER | MK_M_ERROR)))
 		mk_stanza_unref(&s);
@@ -146,10 +146,10 @@ static bool on_stanza(const struct mk_frame *f)
 			mk_uid_seen(uid);
 		mk_stanza_seal(s);
 		if (flags & KEPT)
-			mk_lane_keep(s);
+			mk_channel_keep(s);
 		if (awaited != MK_AWAITED_NOT) {
 			s->awaited = (uint8_t)awaited;
-			mk_lane_await(s);
+			mk_channel_await(s);
 		}
 		mk_route_arrived(&s, to, errand, hops);
 	}
@@ -170,7 +170,7 @@ static void on_taken(void *keeper)
 	struct mk_parcel *p = keeper;
 
 	if (p->kind == &mk_messages)
-		mk_join_message_ends(peer_of(p->dest.away), p);
+		mk_adapter_message_ends(peer_of(p->dest.away), p);
 	parcel_free(p);
 }
 
@@ -181,7 +181,7 @@ static void on_lost(void *keeper)
 	int peer = peer_of(p->dest.away);
 
 	if (p->kind == &mk_messages) {
-		mk_join_message_ends(peer, p);
+		mk_adapter_message_ends(peer, p);
 		mk_message_lost(p, peer);
 	} else {
 		mk_route_again(p);
@@ -198,12 +198,12 @@ static void say(struct mk_away *node, const struct mk_far_word *w)
 	mk_field_add_int(&body, w->id);
 	mk_field_add_int(&body, w->n);
 	mk_field_add_str(&body, w->text);
-	mk_lane_say(peer_of(node), FAR, (struct mk_str){ body.p, body.n }, NULL, false);
+	mk_channel_send(peer_of(node), FAR, (struct mk_str){ body.p, body.n }, NULL, false);
 }
 
 static const char *address(const struct mk_away *node)
 {
-	return mk_join_address(node != NULL ? peer_of(node) : MK_NODE_HERE);
+	return mk_adapter_address(node != NULL ? peer_of(node) : MK_NODE_HERE);
 }
 
 static void pack_peer(int peer, struct mk_pack *p)
@@ -253,12 +253,12 @@ static bool on_frame(int peer, const struct mk_frame *f)
 		return on_stanza(f);
 	if (f->type == FAR)
 		return on_far(peer, f);
-	if (f->type == MK_JOIN_NEWS)
-		return mk_join_news(f);
-	if (f->type == MK_JOIN_MESSAGE)
-		return mk_join_message_heard(peer, f);
-	if (f->type >= MK_JOIN_COPY_BY_UID && f->type <= MK_JOIN_COPY)
-		return mk_join_copies_heard(peer, f);
+	if (f->type == MK_ADAPTER_NEWS)
+		return mk_adapter_news(f);
+	if (f->type == MK_ADAPTER_MESSAGE)
+		return mk_adapter_message_heard(peer, f);
+	if (f->type >= MK_ADAPTER_COPY_BY_UID && f->type <= MK_ADAPTER_COPY)
+		return mk_adapter_copies_heard(peer, f);
 	return !(f->flags & MK_FRAME_CRITICAL);
 }
 
@@ -283,34 +283,34 @@ static void cut(int peer)
 	}
 }
 
-void mk_join_peer_lost(int peer)
+void mk_adapter_peer_lost(int peer)
 {
-	mk_lane_down(peer);
+	mk_channel_down(peer);
 	cut(peer);
 }
 
-void mk_join_post_end(struct mk_worker *w, void *arg)
+void mk_adapter_post_end(struct mk_worker *w, void *arg)
 {
-	mk_join_homes_end();
-	mk_join_standby_end();
-	mk_lanes_close(w, arg);
-	mk_join_copies_end();
+	mk_adapter_homes_end();
+	mk_adapter_standby_end();
+	mk_channels_close(w, arg);
+	mk_adapter_copies_end();
 	mk_buf_free(&body);
 }
 
-void mk_join_post_begin(void)
+void mk_adapter_post_begin(void)
 {
-	static const struct mk_lane_ops lanes = { .heard = on_frame, .taken = on_taken, .lost = on_lost,
-		.dropped = parcel_free, .cut = cut, .broken = mk_node_lane_lost,
-		.refused = mk_node_lane_refused, .pack_peer = pack_peer, .unpack_peer = unpack_peer };
-	static const struct mk_far_ops far = { .find = mk_join_find, .settled = mk_join_settled,
+	static const struct mk_channel_ops lanes = { .heard = on_frame, .taken = on_taken, .lost = on_lost,
+		.dropped = parcel_free, .cut = cut, .broken = mk_node_channel_lost,
+		.refused = mk_node_channel_refused, .pack_peer = pack_peer, .unpack_peer = unpack_peer };
+	static const struct mk_far_ops far = { .find = mk_adapter_find, .settled = mk_adapter_settled,
 		.say = say, .address = address, .pack_node = pack_node, .unpack_node = unpack_node,
-		.pack_words = mk_lanes_pack, .unpack_words = mk_lanes_unpack };
+		.pack_words = mk_channels_pack, .unpack_words = mk_channels_unpack };
 
 	for (int k = 0; k < MK_NODES_MAX; k++)
 		ways[k] = (struct way){ { take }, k };
-	mk_lanes_init(&lanes);
+	mk_channels_init(&lanes);
 	mk_order_init(mk_node_fingerprint);
 	mk_far = &far;
-	mk_away_of = mk_join_away_of;
+	mk_away_of = mk_adapter_away_of;
 }

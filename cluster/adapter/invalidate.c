@@ -1,10 +1,10 @@
 /*
- * join/news.c - changes to accounts, told to all other nodes
+ * adapter/invalidate.c - changes to accounts, told to all other nodes
  */
-#include "cluster/join/join.h"
+#include "cluster/adapter/adapter.h"
 
 #include "account/account.h"
-#include "cluster/lane/lane.h"
+#include "cluster/channel/channel.h"
 #include "cluster/wire/control.h"
 #include "cluster/wire/field.h"
 #include "loop/job.h"
@@ -19,14 +19,14 @@ static void tell_one(int peer, void *arg)
 {
 	const struct news *n = arg;
 
-	mk_lane_say(peer, MK_JOIN_NEWS, (struct mk_str){ n->body.p, n->body.n }, NULL, false);
+	mk_channel_send(peer, MK_ADAPTER_NEWS, (struct mk_str){ n->body.p, n->body.n }, NULL, false);
 }
 
 static void tell_all(struct mk_msg *m)
 {
 	struct news *n = MK_CONTAINER(m, struct news, msg);
 
-	mk_join_each(tell_one, n);
+	mk_adapter_each(tell_one, n);
 	explicit_bzero(n->body.p, n->body.cap);
 	mk_buf_free(&n->body);
 	mk_free(n);
@@ -57,7 +57,7 @@ static void tell(const struct mk_account_news *what)
 	n->msg.fn = tell_all;
 	mk_worker_post(mk_home_of(what->user), &n->msg);
 	if (what->kind == MK_ACCOUNT_REMOVED)
-		mk_join_copies_forget_account(what->user, INT64_MAX);
+		mk_adapter_copies_forget_account(what->user, INT64_MAX);
 }
 
 struct heard {
@@ -76,7 +76,7 @@ static void mark_stanzas(struct mk_job *job, void *thread_data)
 
 	(void)thread_data;
 	mk_journal_forget_account(r->user, r->heard_ms);
-	mk_join_copies_forget_account(r->user, r->heard_ms);
+	mk_adapter_copies_forget_account(r->user, r->heard_ms);
 }
 
 static void removal_free(struct mk_job *job)
@@ -113,7 +113,7 @@ static void at_home(struct mk_msg *m)
 
 static char *copy(struct mk_str s) { return s.n != 0 ? mk_strndup(s.p, s.n) : NULL; }
 
-bool mk_join_news(const struct mk_frame *f)
+bool mk_adapter_news(const struct mk_frame *f)
 {
 	struct mk_fields b = mk_fields_of(f->body);
 	struct heard *h = mk_alloc(sizeof *h);
@@ -132,11 +132,11 @@ bool mk_join_news(const struct mk_frame *f)
 		return false;
 	}
 	h->what.user = h->user;
-	if (last.n != 0 && (h->what.last = mk_join_stanza(last, 0)) != NULL)
+	if (last.n != 0 && (h->what.last = mk_adapter_stanza(last, 0)) != NULL)
 		mk_stanza_seal(h->what.last);
 	h->msg.fn = at_home;
 	mk_worker_post(mk_home_of(h->user), &h->msg);
 	return true;
 }
 
-void mk_join_news_begin(void) { mk_account_tell = tell; }
+void mk_adapter_news_begin(void) { mk_account_tell = tell; }

@@ -1,5 +1,5 @@
 /*
- * join/move.c - accounts and rooms go to another node, while this one runs
+ * adapter/move.c - accounts and rooms go to another node, while this one runs
  *
  * 1. Clients of an account are disconnected. Sessions that wait for their clients (XEP-0198) are packed;
  *    the others end as always. Of a room, all rows are written.
@@ -8,11 +8,11 @@
  * 4. Others may not know that yet. What still comes here follows, until each worker of each node has said
  *    that it sends no more, and all has arrived. Then the new home puts all in order, and goes on.
  */
-#include "cluster/join/join.h"
+#include "cluster/adapter/adapter.h"
 
 #include <stdio.h>
 
-#include "cluster/lane/order.h"
+#include "cluster/channel/order.h"
 #include "loop/worker.h"
 #include "route/nodes.h"
 #include "session/pack.h"
@@ -40,13 +40,13 @@ static _Atomic uint64_t accounts, rooms, on_way, failed;
 /* Of this worker. */
 static _Thread_local struct { struct mk_list leavers, comers; bool is_over; } here;
 
-bool mk_join_is_going(uint64_t account) { return atomic_load(&going[account % PLACES]) != 0; }
+bool mk_adapter_is_going(uint64_t account) { return atomic_load(&going[account % PLACES]) != 0; }
 
-bool mk_join_is_expected(uint64_t account) { return atomic_load(&expected[account % PLACES]) != 0; }
+bool mk_adapter_is_expected(uint64_t account) { return atomic_load(&expected[account % PLACES]) != 0; }
 
-struct mk_join_moved mk_join_moved_so_far(void)
+struct mk_adapter_moved mk_adapter_moved_so_far(void)
 {
-	return (struct mk_join_moved){ atomic_load(&accounts), atomic_load(&rooms), atomic_load(&on_way),
+	return (struct mk_adapter_moved){ atomic_load(&accounts), atomic_load(&rooms), atomic_load(&on_way),
 		atomic_load(&failed) };
 }
 
@@ -60,7 +60,7 @@ static void add(struct mk_list *to, struct mk_list *node)
 /* ---- what goes ------------------------------------------------------------------- */
 
 struct leaver {
-	struct mk_join_later later;
+	struct mk_adapter_later later;
 	struct mk_list node;           /* here.leavers                          */
 	struct mk_wtimer timer;
 	struct mk_jid *who;
@@ -92,7 +92,7 @@ static void leaver_end(struct leaver *l)
 		mk_entity_release(e);
 }
 
-static void leaver_drop(struct mk_join_later *x)
+static void leaver_drop(struct mk_adapter_later *x)
 {
 	struct leaver *l = MK_CONTAINER(x, struct leaver, later);
 
@@ -146,7 +146,7 @@ static void goes_on(struct mk_inst *i, const struct mk_cluster_reply *r, size_t 
 }
 
 /* What has followed may still be on a detour: the new home sends it back as long as it does not know that it
- * is the home, and later ones wait there for it (lane/order.h). */
+ * is the home, and later ones wait there for it (channel/order.h). */
 static bool has_all_arrived(const struct leaver *l)
 {
 	return l->marks >= l->wanted && !mk_order_is_under_way(l->account);
@@ -202,7 +202,7 @@ static void give(struct mk_wtimer *t)
 	struct leaver *l = MK_CONTAINER(t, struct leaver, timer);
 
 	if (!l->is_given)
-		l->is_given = mk_join_give_back(l->account);
+		l->is_given = mk_adapter_give_back(l->account);
 	if (!l->is_given || mk_node_has(l->account)) {
 		mk_wtimer_start(t, 1, give);
 		return;
@@ -245,7 +245,7 @@ static void begin(const struct mk_entity *e, bool is_room, void (*go)(struct mk_
 	uint64_t account = mk_node_fingerprint(e->jid);
 	struct leaver *l;
 
-	if (mk_join_is_going(account))
+	if (mk_adapter_is_going(account))
 		return;
 	l = mk_alloc(sizeof *l);
 	l->who = mk_jid_ref(e->jid);
@@ -255,7 +255,7 @@ static void begin(const struct mk_entity *e, bool is_room, void (*go)(struct mk_
 	mk_append_point(&l->rows);
 	atomic_fetch_add(&going[account % PLACES], 1);
 	atomic_fetch_add(&on_way, 1);
-	mk_join_later(&l->later, leaver_drop);
+	mk_adapter_later(&l->later, leaver_drop);
 	add(&here.leavers, &l->node);
 	mk_wtimer_start(&l->timer, 1, go);
 }
@@ -274,7 +274,7 @@ static void room_goes(struct mk_wtimer *t)
 		offer(l, e, MK_STR_NONE);
 }
 
-void mk_join_move_room(const struct mk_entity *e) { begin(e, true, room_goes); }
+void mk_adapter_move_room(const struct mk_entity *e) { begin(e, true, room_goes); }
 
 /* to: the node that its clients should try first; below 0: none. */
 static void disconnect(struct mk_entity *e, int to)
@@ -282,7 +282,7 @@ static void disconnect(struct mk_entity *e, int to)
 	mk_entity_keep(e);
 	for (struct mk_session *s = e->sessions, *next; s != NULL; s = next) {
 		next = s->next;
-		if (s->stream == NULL || (to >= 0 && mk_far_redirect(s->stream, mk_join_away(to))))
+		if (s->stream == NULL || (to >= 0 && mk_far_redirect(s->stream, mk_adapter_away(to))))
 			continue;
 		mk_stream_send_error(s->stream, "system-shutdown", NULL, NULL, NULL);
 		mk_stream_shut(s->stream, MK_CLOSE_LOST);
@@ -328,13 +328,13 @@ static void account_goes(struct mk_wtimer *t)
 	mk_pack_free(&p);
 }
 
-void mk_join_move_account(const struct mk_entity *e) { begin(e, false, account_goes); }
+void mk_adapter_move_account(const struct mk_entity *e) { begin(e, false, account_goes); }
 
 /* ---- what the other nodes do ----------------------------------------------------- */
 
 /* Until this one knows that the home has changed. */
 struct witness {
-	struct mk_join_later later;
+	struct mk_adapter_later later;
 	struct mk_wtimer timer;
 	struct mk_jid *who;
 	int home;                      /* that has given it back                */
@@ -355,7 +355,7 @@ static void witness_end(struct witness *w, int err)
 	mk_free(w);
 }
 
-static void witness_drop(struct mk_join_later *x)
+static void witness_drop(struct mk_adapter_later *x)
 {
 	witness_end(MK_CONTAINER(x, struct witness, later), -MK_ECLOSED);
 }
@@ -405,14 +405,14 @@ static void on_given(struct mk_inst *i, const struct mk_cluster_msg *m, struct m
 	w->home = m->node;
 	w->since = mk_now_usec();
 	w->question = q;
-	mk_join_later(&w->later, witness_drop);
+	mk_adapter_later(&w->later, witness_drop);
 	look_whether_known(&w->timer);
 }
 
 /* ---- what comes ------------------------------------------------------------------ */
 
 struct comer {
-	struct mk_join_later later;
+	struct mk_adapter_later later;
 	struct mk_list node;           /* here.comers                           */
 	struct mk_wtimer timer;
 	struct mk_task task;
@@ -455,7 +455,7 @@ static void comer_end(struct comer *c, int err)
 	mk_entity_release(e);
 }
 
-static void comer_drop(struct mk_join_later *x)
+static void comer_drop(struct mk_adapter_later *x)
 {
 	struct comer *c = MK_CONTAINER(x, struct comer, later);
 
@@ -473,7 +473,7 @@ static void is_kept(struct mk_task *t)
 	struct mk_jid *who = mk_jid_ref(c->who);
 
 	comer_end(c, c->n == 0 || c->entity->sessions != NULL ? 0 : -MK_ENOENT);
-	mk_join_settled(who);
+	mk_adapter_settled(who);
 	mk_jid_unref(&who);
 }
 
@@ -526,7 +526,7 @@ static void look_whether_given(struct mk_wtimer *t)
 		return;
 	}
 	c->is_claimed = true;
-	mk_join_claim(c->who, found, c);
+	mk_adapter_claim(c->who, found, c);
 }
 
 static void on_comes(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
@@ -542,7 +542,7 @@ static void on_comes(struct mk_inst *i, const struct mk_cluster_msg *m, struct m
 		r = -MK_EINVAL;
 	else if (here.is_over || mk_streams_are_ending())
 		r = -MK_ECLOSED;
-	else if (mk_join_is_drained() || (m->bytes.n != 0 && mk_domain_of(m->about) == NULL))
+	else if (mk_adapter_is_drained() || (m->bytes.n != 0 && mk_domain_of(m->about) == NULL))
 		r = -MK_ENOENT;
 	else if (e != NULL && e->sessions != NULL)
 		r = -MK_ECONFLICT;
@@ -559,7 +559,7 @@ static void on_comes(struct mk_inst *i, const struct mk_cluster_msg *m, struct m
 		memcpy(c->bytes, m->bytes.p, c->n);
 	mk_entity_hold(c->entity);
 	expect(c, c->n != 0);
-	mk_join_later(&c->later, comer_drop);
+	mk_adapter_later(&c->later, comer_drop);
 	add(&here.comers, &c->node);
 	look_whether_given(&c->timer);
 }
@@ -604,7 +604,7 @@ static void on_all(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_
 	mk_worker_post(mk_home_of(who), &a->msg);
 }
 
-void mk_join_move_begin(void)
+void mk_adapter_move_begin(void)
 {
 	mk_cluster_handle(NULL, COMES, VERSION, on_comes);
 	mk_cluster_handle(NULL, GIVEN, VERSION, on_given);

@@ -1,12 +1,12 @@
 /*
- * join/drain.c - gives all that is open here to other nodes, before this one is stopped
+ * adapter/drain.c - gives all that is open here to other nodes, before this one is stopped
  *
  * Each worker looks for its rooms first, then for its accounts, and lets a few go at a time: their clients
  * log in again elsewhere. This goes on until the process ends.
  *
  * Before that, it asks the other nodes for their public addresses, to which it sends those clients.
  */
-#include "cluster/join/join.h"
+#include "cluster/adapter/adapter.h"
 
 #include <poll.h>
 #include <stdio.h>
@@ -35,7 +35,7 @@ static address_text own_address, addresses[MK_NODES_MAX];
 static _Atomic bool is_drained;
 static _Atomic bool has_more[WORKERS]; /* as far as that worker knows           */
 
-bool mk_join_is_drained(void) { return atomic_load_explicit(&is_drained, memory_order_relaxed); }
+bool mk_adapter_is_drained(void) { return atomic_load_explicit(&is_drained, memory_order_relaxed); }
 
 static bool is_room(const struct mk_entity *e)
 {
@@ -70,9 +70,9 @@ static void turn(struct mk_wtimer *t)
 	mk_entities_each(mk_self, look_at, &f);
 	for (uint32_t k = 0; k < f.n; k++)
 		if (f.wants_rooms)
-			mk_join_move_room(f.entity[k]);
+			mk_adapter_move_room(f.entity[k]);
 		else
-			mk_join_move_account(f.entity[k]);
+			mk_adapter_move_account(f.entity[k]);
 	here()->has_no_rooms = f.wants_rooms == (f.n == 0);
 	/* Clients of accounts that are at home elsewhere come last. */
 	if (!f.wants_rooms && f.n == 0) {
@@ -91,7 +91,7 @@ static void begin(struct mk_msg *m)
 
 /* ---- public addresses ---------------------------------------------------------------- */
 
-const char *mk_join_address(int peer)
+const char *mk_adapter_address(int peer)
 {
 	const char *address = peer == MK_NODE_HERE ? own_address : here()->has_begun ? addresses[peer] : "";
 
@@ -103,7 +103,7 @@ static void on_address(struct mk_inst *i, const struct mk_cluster_msg *m, struct
 {
 	(void)i, (void)m, (void)e;
 	if (q != NULL)
-		mk_cluster_answer(&q, *own_address == '\0' || mk_join_is_drained() ? -MK_ENOENT : 0,
+		mk_cluster_answer(&q, *own_address == '\0' || mk_adapter_is_drained() ? -MK_ENOENT : 0,
 			mk_strz(own_address));
 }
 
@@ -133,7 +133,7 @@ static void ask_for_addresses(struct mk_worker *w, void *arg)
 				ASK_MS, has_addresses, NULL);
 }
 
-void mk_join_drain_begin(const char *public_address)
+void mk_adapter_drain_begin(const char *public_address)
 {
 	snprintf(own_address, sizeof own_address, "%s", public_address != NULL ? public_address : "");
 	mk_cluster_handle(NULL, ADDRESS, VERSION, on_address);
@@ -143,7 +143,7 @@ void mk_join_drain_begin(const char *public_address)
 
 static bool is_over(void)
 {
-	bool is_busy = mk_join_moved_so_far().on_way != 0;
+	bool is_busy = mk_adapter_moved_so_far().on_way != 0;
 
 	for (unsigned k = 0; k < mk_worker_count; k++)
 		is_busy |= atomic_load(&has_more[k]);
@@ -160,7 +160,7 @@ static void turn_away(void *arg)
 static void begin_all(void *arg)
 {
 	(void)arg;
-	if (mk_join_is_drained())      /* by another command, meanwhile         */
+	if (mk_adapter_is_drained())      /* by another command, meanwhile         */
 		return;
 	for (unsigned k = 0; k < mk_worker_count; k++)
 		atomic_store(&has_more[k], true);
@@ -185,7 +185,7 @@ COMMAND(cluster_drain, "cluster drain", "POST /cluster/drain",
 	int64_t wait_s = mk_cmd_arg_int(c, "wait", WAIT_S);
 	mk_usec until = mk_now_usec() + wait_s * 1000000;
 	bool has_others = false;
-	struct mk_join_moved m;
+	struct mk_adapter_moved m;
 
 	UNUSED;
 	if (wait_s < 1 || wait_s > 86400)
@@ -193,7 +193,7 @@ COMMAND(cluster_drain, "cluster drain", "POST /cluster/drain",
 	mk_cluster_each(note, &has_others);
 	if (!has_others)
 		return mk_cmd_fail(c, -MK_ENOENT, "there is no other node that could take over");
-	if (!mk_join_is_drained()) {
+	if (!mk_adapter_is_drained()) {
 		if (!mk_server->call(turn_away, NULL))
 			return mk_cmd_fail(c, -MK_ECLOSED, "the server is stopping");
 		poll(NULL, 0, READY_MS);
@@ -204,7 +204,7 @@ COMMAND(cluster_drain, "cluster drain", "POST /cluster/drain",
 		poll(NULL, 0, TURN_MS);
 	if (!is_over())
 		return mk_cmd_fail(c, -MK_ETIMEOUT, "some accounts or rooms are still here; it goes on");
-	m = mk_join_moved_so_far();
+	m = mk_adapter_moved_so_far();
 	mk_cmd_row(c);
 	mk_cmd_int(c, "accounts", (int64_t)m.accounts);
 	mk_cmd_int(c, "rooms", (int64_t)m.rooms);
@@ -212,4 +212,4 @@ COMMAND(cluster_drain, "cluster drain", "POST /cluster/drain",
 	return 0;
 }
 
-const struct mk_command *const mk_join_commands[] = { &command_cluster_drain, NULL };
+const struct mk_command *const mk_adapter_commands[] = { &command_cluster_drain, NULL };

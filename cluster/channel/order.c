@@ -1,10 +1,10 @@
 /*
- * lane/order.c - see order.h
+ * channel/order.c - see order.h
  *
  * A trip is a parcel that was said to a peer, and has not arrived at its last node. A way is the peer to
  * which all trips for one entity have gone. It ends with the last of them: the next parcel may take any.
  */
-#include "cluster/lane/order.h"
+#include "cluster/channel/order.h"
 
 #include "base/map.h"
 #include "base/metric.h"

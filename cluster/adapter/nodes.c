@@ -1,13 +1,13 @@
 /*
- * join/nodes.c - the other nodes as plugins see them, and what plugins tell each other there
+ * adapter/nodes.c - the other nodes as plugins see them, and what plugins tell each other there
  */
-#include "cluster/join/join.h"
+#include "cluster/adapter/adapter.h"
 
 #include <stdio.h>
 
 #include "base/log.h"
 #include "base/metric.h"
-#include "cluster/lane/lane.h"
+#include "cluster/channel/channel.h"
 #include "cluster/wire/control.h"
 #include "cluster/wire/field.h"
 #include "plugin/dispatch.h"
@@ -32,20 +32,20 @@ static void each(bool (*fn)(void *arg, int node), void *arg)
 			return;
 }
 
-void mk_join_each(void (*fn)(int peer, void *arg), void *arg)
+void mk_adapter_each(void (*fn)(int peer, void *arg), void *arg)
 {
 	for (int k = 0; k < MK_NODES_MAX; k++)
 		if (is_there(k))
 			fn(k, arg);
 }
 
-void mk_join_peer_is(int peer, bool up)
+void mk_adapter_peer_is(int peer, bool up)
 {
 	atomic_store(&is_up[peer], up);
 	mk_nodes_event(up ? MK_CLUSTER_UP : MK_CLUSTER_LOST, peer);
 }
 
-void mk_join_moved(void) { mk_nodes_event(MK_CLUSTER_MOVED, MK_CLUSTER_NONE); }
+void mk_adapter_moved(void) { mk_nodes_event(MK_CLUSTER_MOVED, MK_CLUSTER_NONE); }
 
 static bool is_somewhere(const struct mk_jid *bare)
 {
@@ -57,7 +57,7 @@ static bool is_somewhere(const struct mk_jid *bare)
 
 static struct mk_away *wait_for(const struct mk_jid *bare, unsigned hops, int node)
 {
-	return mk_lane_wait(mk_node_fingerprint(bare), hops, node);
+	return mk_channel_wait(mk_node_fingerprint(bare), hops, node);
 }
 
 /* ---- messages -------------------------------------------------------------------- */
@@ -111,7 +111,7 @@ static void note_missed(int peer, const struct mk_node_word *s)
 		"node=%s plugin=%.*s", name, (int)s->plugin.n, s->plugin.p);
 }
 
-void mk_join_message_ends(int peer, const struct mk_parcel *p)
+void mk_adapter_message_ends(int peer, const struct mk_parcel *p)
 {
 	size_t n = size_of(p->data), left = atomic_fetch_sub(&waiting[peer], n) - n;
 	uint8_t missed;
@@ -123,7 +123,7 @@ void mk_join_message_ends(int peer, const struct mk_parcel *p)
 		mk_nodes_event(MK_CLUSTER_MISSED, peer);
 }
 
-void mk_join_message(int peer, struct mk_parcel *p)
+void mk_adapter_message(int peer, struct mk_parcel *p)
 {
 	struct mk_node_word *s = p->data;
 	struct mk_buf b = { 0 };
@@ -154,13 +154,13 @@ void mk_join_message(int peer, struct mk_parcel *p)
 	mk_field_add_str(&b, s->type);
 	mk_field_add_str(&b, s->name);
 	mk_field_add_str(&b, s->bytes);
-	mk_lane_say(peer, MK_JOIN_MESSAGE, (struct mk_str){ b.p, b.n }, p, false);
+	mk_channel_send(peer, MK_ADAPTER_MESSAGE, (struct mk_str){ b.p, b.n }, p, false);
 	if (s->is_for_home)
-		mk_lane_track(peer, p);
+		mk_channel_track(peer, p);
 	mk_buf_free(&b);
 }
 
-bool mk_join_message_heard(int peer, const struct mk_frame *f)
+bool mk_adapter_message_heard(int peer, const struct mk_frame *f)
 {
 	struct mk_fields b = mk_fields_of(f->body);
 	struct mk_node_word s = { .kind = (uint8_t)mk_field_int(&b, MK_SAID_ANSWER), .from = peer };
@@ -205,10 +205,10 @@ static bool is_ours(const struct mk_inst *i)
 	return node == MK_NODE_HERE;
 }
 
-void mk_join_nodes_begin(void)
+void mk_adapter_nodes_begin(void)
 {
 	static const struct mk_nodes_ops ops = { .name = mk_node_name, .each = each, .is_up = is_there,
-		.way = mk_join_away, .home = mk_node_home_of, .heir = mk_node_heir_of,
+		.way = mk_adapter_away, .home = mk_node_home_of, .heir = mk_node_heir_of,
 		.is_open = is_somewhere, .was_at = mk_node_was_at, .wait = wait_for,
 		.lost = mk_node_name_lost };
 

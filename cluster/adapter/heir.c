@@ -1,12 +1,12 @@
 /*
- * join/heir.c - copies of other nodes' sessions (standby.c), and what becomes of them if their node is lost
+ * adapter/heir.c - copies of other nodes' sessions (standby.c), and their failover
  *
  * The control thread takes the accounts in the moment that it hides the node. So no login elsewhere is
  * first. Their workers unpack them, and the sessions wait for their clients.
  *
  * A node says BEGIN to each that it meets: its earlier copies are void, and it has none of the other's.
  */
-#include "cluster/join/join.h"
+#include "cluster/adapter/adapter.h"
 
 #include <pthread.h>
 
@@ -28,7 +28,7 @@ enum { VERSION = 1 };
 struct account {
 	struct mk_map_node node;       /* its hash is the fingerprint           */
 	struct mk_msg msg;
-	struct mk_join_later later;
+	struct mk_adapter_later later;
 	struct mk_wtimer timer;
 	struct mk_jid *who;
 	struct mk_entity *entity;      /* held, while it is gathered for        */
@@ -117,12 +117,12 @@ static void on_message(struct mk_inst *i, const struct mk_cluster_msg *m, struct
 		pthread_mutex_unlock(&s->lock);
 	}
 	if (is_valid && mk_streq(m->name, BEGIN))
-		mk_join_standby_renew(m->node);
+		mk_adapter_standby_renew(m->node);
 	if (q != NULL)
 		mk_cluster_answer(&q, is_valid ? 0 : -MK_EINVAL, MK_STR_NONE);
 }
 
-void mk_join_tell_heir(int peer, const struct mk_jid *who, struct mk_str account, int64_t limit_ms,
+void mk_adapter_tell_heir(int peer, const struct mk_jid *who, struct mk_str account, int64_t limit_ms,
 	void (*done)(struct mk_inst *i, const struct mk_cluster_reply *r, size_t n, void *data), void *data)
 {
 	struct mk_cluster_msg m = { .size = sizeof m, .version = VERSION, .name = who != NULL ? COPY : BEGIN,
@@ -142,7 +142,7 @@ void mk_join_tell_heir(int peer, const struct mk_jid *who, struct mk_str account
 
 /* ---- a node is lost ---------------------------------------------------------------- */
 
-static void gathering_end(struct mk_join_later *l)
+static void gathering_end(struct mk_adapter_later *l)
 {
 	struct account *a = MK_CONTAINER(l, struct account, later);
 	struct mk_entity *e = a->entity;
@@ -165,9 +165,9 @@ static void open_account(struct mk_msg *m)
 
 	a->entity = mk_entity_get(a->who);
 	mk_entity_hold(a->entity);
-	mk_join_standby_open(a->entity, (struct mk_str){ a->bytes, a->n });
+	mk_adapter_standby_open(a->entity, (struct mk_str){ a->bytes, a->n });
 	atomic_fetch_sub(&coming[a->node.hash % PLACES], 1);
-	mk_join_later(&a->later, gathering_end);
+	mk_adapter_later(&a->later, gathering_end);
 	mk_wtimer_start(&a->timer, GATHER, has_gathered);
 }
 
@@ -192,7 +192,7 @@ static bool inherit(struct mk_map_node *n, void *estate)
 	return true;
 }
 
-void mk_join_heir_peer_goes(int peer, bool is_on_purpose)
+void mk_adapter_heir_peer_goes(int peer, bool is_on_purpose)
 {
 	struct shelf *s = &shelves[peer];
 	struct estate x = { peer, is_on_purpose, 0 };
@@ -207,19 +207,19 @@ void mk_join_heir_peer_goes(int peer, bool is_on_purpose)
 			"accounts=%zu", x.n);
 }
 
-bool mk_join_is_coming(uint64_t account) { return atomic_load(&coming[account % PLACES]) != 0; }
+bool mk_adapter_is_coming(uint64_t account) { return atomic_load(&coming[account % PLACES]) != 0; }
 
-void mk_join_heir_peer_up(int peer)
+void mk_adapter_heir_peer_up(int peer)
 {
 	pthread_mutex_lock(&shelves[peer].lock);
 	shelves[peer].is_up = true;
 	pthread_mutex_unlock(&shelves[peer].lock);
 	atomic_store(&meetings[peer], mk_node_next_number());
-	mk_join_tell_heir(peer, NULL, MK_STR_NONE, 0, NULL, NULL);
-	mk_join_standby_renew(peer);
+	mk_adapter_tell_heir(peer, NULL, MK_STR_NONE, 0, NULL, NULL);
+	mk_adapter_standby_renew(peer);
 }
 
-void mk_join_heir_begin(void)
+void mk_adapter_heir_begin(void)
 {
 	for (int k = 0; k < MK_NODES_MAX; k++) {
 		pthread_mutex_init(&shelves[k].lock, NULL);

@@ -1,11 +1,11 @@
 /*
- * node/number.c - numbers of nodes, in a table
+ * node/id.c - numbers of nodes, in a table
  *
  * Whoever writes a new row has it: MK_NEW lets one of several win. A process that is killed between
  * two steps leaves nothing that the next one could not go on with.
  */
 #include "base/buf.h"
-#include "cluster/node/number.h"
+#include "cluster/node/id.h"
 #include "base/ban.h"
 
 #define NUMBERS 1024

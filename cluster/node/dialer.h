@@ -1,5 +1,5 @@
 /*
- * node/lanes.h - a link of its own from each worker to each other node
+ * node/dialer.h - a link of its own from each worker to each other node
  *
  * Dials and greets. What is open belongs to the worker, which tells if it breaks: then another
  * one is dialled, after a while that grows.
@@ -9,7 +9,7 @@
 
 #include "cluster/link/mesh.h"
 
-struct mk_lanes_conf {
+struct mk_dialer_conf {
 	struct mk_env *env;                    /* of its own                  */
 	const struct mk_mesh *mesh;
 	const uint8_t *cluster;                /* as of the mesh; lives longer */
@@ -24,14 +24,14 @@ struct mk_lanes_conf {
 	void (*broken)(void *arg, const char *from);
 };
 
-struct mk_lanes;
-struct mk_lanes *mk_lanes_new(const struct mk_lanes_conf *c);
-void mk_lanes_free(struct mk_lanes **l);
+struct mk_dialer;
+struct mk_dialer *mk_dialer_new(const struct mk_dialer_conf *c);
+void mk_dialer_free(struct mk_dialer **l);
 /* A process of that name is there: links are dialled to it; it is gone: no more. */
-void mk_lanes_up(struct mk_lanes *l, int peer, const char *name);
-void mk_lanes_down(struct mk_lanes *l, int peer);
-void mk_lanes_lost(struct mk_lanes *l, int peer, unsigned worker);
+void mk_dialer_up(struct mk_dialer *l, int peer, const char *name);
+void mk_dialer_down(struct mk_dialer *l, int peer);
+void mk_dialer_lost(struct mk_dialer *l, int peer, unsigned worker);
 /* The minor version that the last greeting with this peer agreed on. */
-uint32_t mk_lanes_minor(const struct mk_lanes *l, int peer);
+uint32_t mk_dialer_minor(const struct mk_dialer *l, int peer);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * join/copies.c - messages that wait here for their recipients, on a second node
+ * adapter/copies.c - messages that wait here for their recipients, on a second node
  *
  * What the journal keeps for a recipient is of no use while this node is away. So another node, the partner,
  * has a copy until nobody here needs it any more. If this node is lost, the partner does with them what
@@ -9,7 +9,7 @@
  * A copy has a key: what a room sends to each of its members has one uid, so the addresses count, too.
  * Copies and their ends may come over the links of different workers, so an end can be first.
  */
-#include "cluster/join/join.h"
+#include "cluster/adapter/adapter.h"
 
 #include <endian.h>
 #include <pthread.h>
@@ -17,7 +17,7 @@
 
 #include "base/map.h"
 #include "base/metric.h"
-#include "cluster/lane/lane.h"
+#include "cluster/channel/channel.h"
 #include "cluster/wire/field.h"
 #include "loop/worker.h"
 #include "route/route.h"
@@ -57,7 +57,7 @@ static void copy(struct mk_stanza *s)
 
 	while (s != NULL && s->journal == NULL)
 		s = s->original;
-	if (to < 0 || mk_self == NULL || s == NULL || s->match != MK_M_MESSAGE || mk_lane_is_full(to) ||
+	if (to < 0 || mk_self == NULL || s == NULL || s->match != MK_M_MESSAGE || mk_channel_is_full(to) ||
 	    atomic_load(&s->copy_key) != 0)
 		return;
 	has_keys = mk_node_knows(to, KEYS_SINCE);
@@ -71,7 +71,7 @@ static void copy(struct mk_stanza *s)
 	mk_field_add_u64(&here.text, (uint64_t)mk_stanza_uid(s));
 	mk_field_add_u64(&here.text, (uint64_t)s->time_ms);
 	mk_stanza_render_alone(&here.text, s, NULL);
-	mk_lane_say(to, has_keys ? MK_JOIN_COPY : MK_JOIN_COPY_BY_UID,
+	mk_channel_send(to, has_keys ? MK_ADAPTER_COPY : MK_ADAPTER_COPY_BY_UID,
 		(struct mk_str){ here.text.p, here.text.n }, NULL, false);
 }
 
@@ -81,7 +81,8 @@ static void tell_ends(struct mk_task *t)
 
 	(void)t;
 	if (to >= 0 && here.ends.n > 0)
-		mk_lane_say(to, MK_JOIN_COPY_ENDS, (struct mk_str){ here.ends.p, here.ends.n }, NULL, false);
+		mk_channel_send(to, MK_ADAPTER_COPY_ENDS,
+			(struct mk_str){ here.ends.p, here.ends.n }, NULL, false);
 	mk_buf_clear(&here.ends);
 }
 
@@ -141,7 +142,7 @@ static void choose_partner(void)
 {
 	int found = MK_NODE_NONE;
 
-	mk_join_each(choose, &found);
+	mk_adapter_each(choose, &found);
 	atomic_store(&life, mk_node_next_number());
 	atomic_store(&partner, found);
 }
@@ -241,7 +242,7 @@ static bool on_copy(struct shelf *s, const struct mk_frame *f)
 {
 	struct mk_fields b = mk_fields_of(f->body);
 	uint64_t of = mk_field_u64(&b), key = mk_field_u64(&b);
-	uint64_t uid = f->type == MK_JOIN_COPY ? mk_field_u64(&b) : key, time_ms = mk_field_u64(&b);
+	uint64_t uid = f->type == MK_ADAPTER_COPY ? mk_field_u64(&b) : key, time_ms = mk_field_u64(&b);
 	struct mk_str xml = mk_field_bytes(&b, (size_t)(b.end - b.p));
 	struct copied *c;
 
@@ -281,7 +282,7 @@ static bool has_address(const struct mk_elem *e, const char *attribute, const st
 	return is_same;
 }
 
-/* In a job, which has no parser for mk_join_stanza. */
+/* In a job, which has no parser for mk_adapter_stanza. */
 static bool mark_copy(struct mk_map_node *n, void *arg)
 {
 	struct copied *c = MK_CONTAINER(n, struct copied, node);
@@ -304,7 +305,7 @@ static bool mark_copy(struct mk_map_node *n, void *arg)
 	return true;
 }
 
-void mk_join_copies_forget_account(const struct mk_jid *user, int64_t until_ms)
+void mk_adapter_copies_forget_account(const struct mk_jid *user, int64_t until_ms)
 {
 	struct removed r = { user, until_ms };
 
@@ -342,7 +343,7 @@ static int by_uid(const void *a, const void *b)
 
 static void hand_on(const struct copied *c)
 {
-	struct mk_stanza *s = mk_join_stanza((struct mk_str){ c->xml, c->n }, 0);
+	struct mk_stanza *s = mk_adapter_stanza((struct mk_str){ c->xml, c->n }, 0);
 
 	if (s == NULL)
 		return;
@@ -395,9 +396,9 @@ static void inherit(int peer)
 	mk_worker_post(mk_worker(0), &l->msg);
 }
 
-struct loss { struct mk_join_later later; struct mk_msg msg; struct mk_wtimer timer; int peer; };
+struct loss { struct mk_adapter_later later; struct mk_msg msg; struct mk_wtimer timer; int peer; };
 
-static void loss_end(struct mk_join_later *l)
+static void loss_end(struct mk_adapter_later *l)
 {
 	struct loss *x = MK_CONTAINER(l, struct loss, later);
 
@@ -418,7 +419,7 @@ static void hear_last_words(struct mk_msg *m)
 {
 	struct loss *x = MK_CONTAINER(m, struct loss, msg);
 
-	mk_join_later(&x->later, loss_end);
+	mk_adapter_later(&x->later, loss_end);
 	mk_wtimer_start(&x->timer, LAST_WORDS, heard_all);
 }
 
@@ -435,7 +436,7 @@ static void tell_handed_on(struct mk_msg *m)
 	s->handed_on = (struct mk_buf){ 0 };
 	pthread_mutex_unlock(&s->lock);
 	for (size_t at = 0; at < keys.n; at += TOLD_MAX * 8)
-		mk_lane_say(r->peer, MK_JOIN_HANDED_ON, (struct mk_str){ keys.p + at,
+		mk_channel_send(r->peer, MK_ADAPTER_HANDED_ON, (struct mk_str){ keys.p + at,
 			keys.n - at < TOLD_MAX * 8 ? keys.n - at : TOLD_MAX * 8 }, NULL, false);
 	mk_buf_free(&keys);
 	mk_free(r);
@@ -456,7 +457,7 @@ static bool is_done(uint64_t key)
 	return done.keys.n != 0 && bsearch(&key, done.keys.p, done.keys.n / 8, 8, by_bytes) != NULL;
 }
 
-bool mk_join_was_handed_on(const struct mk_stanza *s)
+bool mk_adapter_was_handed_on(const struct mk_stanza *s)
 {
 	bool is_found;
 
@@ -471,14 +472,14 @@ bool mk_join_was_handed_on(const struct mk_stanza *s)
 
 /* ---- for the rest of the folder ------------------------------------------------------ */
 
-bool mk_join_copies_heard(int peer, const struct mk_frame *f)
+bool mk_adapter_copies_heard(int peer, const struct mk_frame *f)
 {
 	struct shelf *s = &shelves[peer];
-	bool is_copy = f->type == MK_JOIN_COPY || f->type == MK_JOIN_COPY_BY_UID, is_good = true;
+	bool is_copy = f->type == MK_ADAPTER_COPY || f->type == MK_ADAPTER_COPY_BY_UID, is_good = true;
 
 	if (!is_copy && (f->body.n == 0 || f->body.n % 8 != 0))
 		return false;
-	if (f->type == MK_JOIN_HANDED_ON) {
+	if (f->type == MK_ADAPTER_HANDED_ON) {
 		pthread_mutex_lock(&done.lock);
 		mk_buf_add(&done.keys, f->body.p, f->body.n);
 		done.is_sorted = false;
@@ -494,7 +495,7 @@ bool mk_join_copies_heard(int peer, const struct mk_frame *f)
 	return is_good;
 }
 
-void mk_join_copies_peer_is(int peer, bool up)
+void mk_adapter_copies_peer_is(int peer, bool up)
 {
 	int now = atomic_load(&partner);
 	struct return_of *r;
@@ -515,7 +516,7 @@ void mk_join_copies_peer_is(int peer, bool up)
 	mk_worker_post(mk_worker(0), &r->msg);
 }
 
-void mk_join_copies_begin(void)
+void mk_adapter_copies_begin(void)
 {
 	for (int k = 0; k < MK_NODES_MAX; k++) {
 		pthread_mutex_init(&shelves[k].lock, NULL);
@@ -528,7 +529,7 @@ void mk_join_copies_begin(void)
 	mk_stanza_is_owed = copy;
 }
 
-void mk_join_copies_end(void)
+void mk_adapter_copies_end(void)
 {
 	mk_list_remove(&here.tell.node);
 	mk_buf_free(&here.text);

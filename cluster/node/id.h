@@ -1,5 +1,5 @@
 /*
- * node/number.h - what all nodes agree on by the storage that they share
+ * node/id.h - what all nodes agree on by the storage that they share
  *
  * Each name gets a number, which is in every id that the node makes. And the cluster has an id, which
  * only nodes on the same storage know.

@@ -1,5 +1,5 @@
 /*
- * node/kept.c - what a node remembers of its last start
+ * node/state.c - what a node remembers of its last start
  *
  * A text file: "epoch NUMBER", then "node ADDRESS" for each of the others.
  */
@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 #include "base/file.h"
-#include "cluster/node/kept.h"
+#include "cluster/node/state.h"
 #include "base/ban.h"
 
 #define BYTES_MAX 65536

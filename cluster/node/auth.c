@@ -1,5 +1,5 @@
 /*
- * node/pass.c - certificates of the cluster's own CA, and its secret
+ * node/auth.c - certificates of the cluster's own CA, and its secret
  *
  * The proof is a MAC over what only the two ends of this TLS session know (RFC 8446 7.5), so it
  * is worth nothing elsewhere. There are two MACs: by the secret, and by the one before it. So
@@ -11,7 +11,7 @@
 #include <gnutls/x509.h>
 #include <meerkat/conf.h>
 #include "base/buf.h"
-#include "cluster/node/pass.h"
+#include "cluster/node/auth.h"
 #include "base/ban.h"
 
 #define MAC        32

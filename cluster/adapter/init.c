@@ -1,11 +1,11 @@
 /*
- * join/part.c - offers the cluster to the server that this is linked to
+ * adapter/init.c - offers the cluster to the server that this is linked to
  */
-#include "cluster/join/join.h"
+#include "cluster/adapter/adapter.h"
 
 #include "account/account.h"
-#include "cluster/lane/lane.h"
-#include "cluster/node/number.h"
+#include "cluster/channel/channel.h"
+#include "cluster/node/id.h"
 #include "ctl/cmd.h"
 #include "main/clustering.h"
 #include "session/session.h"
@@ -18,33 +18,33 @@ static void on_up(int peer, const char *name, uint64_t epoch)
 {
 	(void)name;
 	(void)epoch;
-	mk_join_peer_is(peer, true);
+	mk_adapter_peer_is(peer, true);
 	if (has_copies)
-		mk_join_copies_peer_is(peer, true);
+		mk_adapter_copies_peer_is(peer, true);
 	if (has_standbys)
-		mk_join_heir_peer_up(peer);
+		mk_adapter_heir_peer_up(peer);
 }
 
 static void on_goes(int peer, bool is_on_purpose)
 {
-	mk_lane_goes(peer);
+	mk_channel_goes(peer);
 	if (has_standbys)
-		mk_join_heir_peer_goes(peer, is_on_purpose);
+		mk_adapter_heir_peer_goes(peer, is_on_purpose);
 }
 
 static void on_moved(void)
 {
-	mk_join_moved();
+	mk_adapter_moved();
 	if (has_standbys)
-		mk_join_standby_renew(MK_NODE_HERE);
+		mk_adapter_standby_renew(MK_NODE_HERE);
 }
 
 static void on_down(int peer)
 {
-	mk_join_peer_lost(peer);
-	mk_join_peer_is(peer, false);
+	mk_adapter_peer_lost(peer);
+	mk_adapter_peer_is(peer, false);
 	if (has_copies)
-		mk_join_copies_peer_is(peer, false);
+		mk_adapter_copies_peer_is(peer, false);
 }
 
 static int open_node(const struct mk_config *c, struct mk_diag *d)
@@ -54,16 +54,16 @@ static int open_node(const struct mk_config *c, struct mk_diag *d)
 	if (r < 0)
 		return r;
 	has_copies = c->cluster.copies;
-	mk_join_homes_begin();
-	mk_join_post_begin();
-	mk_join_news_begin();
-	mk_join_nodes_begin();
-	mk_join_move_begin();
-	mk_join_drain_begin(c->cluster.public_address);
+	mk_adapter_homes_begin();
+	mk_adapter_post_begin();
+	mk_adapter_news_begin();
+	mk_adapter_nodes_begin();
+	mk_adapter_move_begin();
+	mk_adapter_drain_begin(c->cluster.public_address);
 	has_standbys = c->cluster.session_copies;
 	if (has_standbys) {
-		mk_join_heir_begin();
-		mk_join_standby_begin();
+		mk_adapter_heir_begin();
+		mk_adapter_standby_begin();
 	}
 	return 0;
 }
@@ -81,11 +81,11 @@ static int start(struct mk_diag *d)
 {
 	static const struct mk_node_events events = { .peer_up = on_up, .peer_goes = on_goes,
 		.peer_down = on_down,
-		.lane = mk_lane_link, .settle = mk_join_settle, .lost = mk_join_lost,
-		.moved = on_moved, .is_expected = mk_join_is_expected };
+		.lane = mk_channel_link, .settle = mk_adapter_settle, .lost = mk_adapter_lost,
+		.moved = on_moved, .is_expected = mk_adapter_is_expected };
 
 	if (has_copies)
-		mk_join_copies_begin();
+		mk_adapter_copies_begin();
 	/* An earlier process had them. */
 	mk_workers_call(keep_all, NULL);
 	return mk_node_start(&events, d);
@@ -94,14 +94,14 @@ static int start(struct mk_diag *d)
 static void stop(bool is_replaced)
 {
 	mk_node_stop(is_replaced);
-	mk_workers_call(mk_join_post_end, NULL);
+	mk_workers_call(mk_adapter_post_end, NULL);
 }
 
-static bool is_at_rest(void) { return mk_far_is_at_rest() && mk_lanes_are_at_rest(); }
+static bool is_at_rest(void) { return mk_far_is_at_rest() && mk_channels_are_at_rest(); }
 
 static const struct mk_table *const tables[] = { &mk_number_table, &mk_ended_table, NULL };
 static const struct mk_clustering part = { .tables = tables, .open = open_node, .start = start,
-	.await = mk_node_await, .was_handed_on = mk_join_was_handed_on,
+	.await = mk_node_await, .was_handed_on = mk_adapter_was_handed_on,
 	.leave = mk_node_leave, .stop = stop, .renew = mk_node_renew,
 	.is_at_rest = is_at_rest, .lend = mk_node_lend, .inherit = mk_node_inherit };
 
@@ -109,5 +109,5 @@ __attribute__((constructor)) static void offer(void)
 {
 	mk_clustering = &part;
 	mk_commands_add(mk_node_commands);
-	mk_commands_add(mk_join_commands);
+	mk_commands_add(mk_adapter_commands);
 }

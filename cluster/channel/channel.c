@@ -1,5 +1,5 @@
 /*
- * lane/lane.c - see lane.h
+ * channel/channel.c - see channel.h
  *
  * A worker has a mouth for each peer, and an ear for each worker of a peer that speaks to it. Both
  * outlive links, and end with the peer's process.
@@ -9,11 +9,11 @@
  * all that is awaited is done. If frames were passed on to a third node and have not arrived there, a frame
  * PASSING before it names the first of them.
  */
-#include "cluster/lane/lane.h"
+#include "cluster/channel/channel.h"
 
 #include <sys/socket.h>
 
-#include "cluster/lane/order.h"
+#include "cluster/channel/order.h"
 #include "cluster/wire/control.h"
 #include "cluster/wire/field.h"
 #include "loop/worker.h"
@@ -94,7 +94,7 @@ struct ear {
 	uint64_t told_passing[MK_ORDER_HOPS];
 };
 
-static struct mk_lane_ops ops;
+static struct mk_channel_ops ops;
 /* Workers that have not given back yet what they said to lost nodes; how often each was lost, and
  * for how many of these times this worker has done so. */
 static _Atomic uint32_t losing, losses[MK_NODES_MAX];
@@ -103,7 +103,7 @@ static _Thread_local struct mouth *mouths[MK_NODES_MAX];
 static _Thread_local struct ear *ears;
 static _Thread_local struct ear *hearing;      /* whose frame is being handled  */
 
-void mk_lanes_init(const struct mk_lane_ops *o) { ops = *o; }
+void mk_channels_init(const struct mk_channel_ops *o) { ops = *o; }
 
 /* ---- links --------------------------------------------------------------------- */
 
@@ -135,13 +135,13 @@ static void said_free(struct mouth *m, struct said *s)
 	mk_free(s);
 }
 
-void mk_lane_goes(int peer)
+void mk_channel_goes(int peer)
 {
 	atomic_fetch_add(&losing, mk_worker_count);
 	atomic_fetch_add(&losses[peer], 1);
 }
 
-bool mk_lanes_are_losing(void) { return atomic_load_explicit(&losing, memory_order_relaxed) != 0; }
+bool mk_channels_are_losing(void) { return atomic_load_explicit(&losing, memory_order_relaxed) != 0; }
 
 static void loss_is_over(int peer)
 {
@@ -152,7 +152,7 @@ static void loss_is_over(int peer)
 /* What is said now comes back soon. If the node only stands still, it must not hear it, too. */
 static bool is_given_up(int peer)
 {
-	return mk_lanes_are_losing() && given_back[peer] != atomic_load(&losses[peer]);
+	return mk_channels_are_losing() && given_back[peer] != atomic_load(&losses[peer]);
 }
 
 static void note_unfinished(struct mouth *m)
@@ -166,9 +166,9 @@ static void note_unfinished(struct mouth *m)
 	}
 }
 
-struct mk_away *mk_lane_wait(uint64_t entity, unsigned hops, int peer)
+struct mk_away *mk_channel_wait(uint64_t entity, unsigned hops, int peer)
 {
-	for (int k = 0; MK_UNLIKELY(mk_lanes_are_losing()) && k < MK_NODES_MAX; k++)
+	for (int k = 0; MK_UNLIKELY(mk_channels_are_losing()) && k < MK_NODES_MAX; k++)
 		if (mouths[k] != NULL && !mouths[k]->has_unfinished && is_given_up(k))
 			note_unfinished(mouths[k]);
 	return mk_order_wait(entity, hops, peer);
@@ -279,7 +279,7 @@ static struct mouth *mouth_of(int peer)
 	return m;
 }
 
-bool mk_lane_is_full(int peer) { return mouth_of(peer)->bytes > QUEUE_MAX; }
+bool mk_channel_is_full(int peer) { return mouth_of(peer)->bytes > QUEUE_MAX; }
 
 /* For a frame of n bytes. */
 static struct said *said_add(struct mouth *m, uint64_t seq, size_t n)
@@ -293,7 +293,7 @@ static struct said *said_add(struct mouth *m, uint64_t seq, size_t n)
 	return s;
 }
 
-void mk_lane_say(int peer, uint8_t type, struct mk_str body, void *keeper, bool is_awaited)
+void mk_channel_send(int peer, uint8_t type, struct mk_str body, void *keeper, bool is_awaited)
 {
 	struct mouth *m = mouth_of(peer);
 	struct said *s = said_add(m, ++m->seq, MK_FRAME_HEAD + body.n);
@@ -308,7 +308,7 @@ void mk_lane_say(int peer, uint8_t type, struct mk_str body, void *keeper, bool 
 		mk_conn_send(&m->link->conn, s->frame, s->n);
 }
 
-void mk_lane_track(int peer, const struct mk_parcel *p)
+void mk_channel_track(int peer, const struct mk_parcel *p)
 {
 	struct mouth *m = mouths[peer];
 
@@ -373,7 +373,7 @@ static void hear_answers(struct mk_worker *w, void *arg)
 	*(bool *)arg &= !holds;
 }
 
-bool mk_lanes_are_at_rest(void)
+bool mk_channels_are_at_rest(void)
 {
 	bool is_at_rest = true;
 
@@ -464,7 +464,7 @@ static void is_done(struct mk_commits *c)
 	mk_worker_at_turn_end(&MK_CONTAINER(c, struct ear, commits)->ack);
 }
 
-void mk_lane_await(struct mk_stanza *s)
+void mk_channel_await(struct mk_stanza *s)
 {
 	struct mk_stanza *original = mk_stanza_ref(mk_stanza_ticket(s));
 
@@ -517,7 +517,7 @@ static void keep_again(struct mk_wtimer *t)
 	mk_worker_at_turn_end(&e->ack);
 }
 
-void mk_lane_keep(struct mk_stanza *s)
+void mk_channel_keep(struct mk_stanza *s)
 {
 	struct ear *e = hearing;
 	struct unkept *u;
@@ -781,13 +781,13 @@ static void on_link(struct mk_msg *msg)
 	mk_free(n);
 }
 
-void mk_lane_down(int peer)
+void mk_channel_down(int peer)
 {
 	for (unsigned k = 0; k < mk_worker_count; k++)
 		tell(k, on_down, (struct news){ .peer = peer });
 }
 
-void mk_lane_link(int peer, unsigned worker, bool is_ours, int fd, void *tls)
+void mk_channel_link(int peer, unsigned worker, bool is_ours, int fd, void *tls)
 {
 	tell(is_ours ? worker : worker % mk_worker_count, on_link, (struct news){ .peer = peer,
 		.worker = worker, .is_ours = is_ours, .fd = fd, .tls = tls });
@@ -825,7 +825,7 @@ static void mouth_unpack(struct mouth *m, struct mk_unpack *u)
 	be_patient(m);
 }
 
-void mk_lanes_pack(struct mk_pack *p)
+void mk_channels_pack(struct mk_pack *p)
 {
 	for (int k = 0; k < MK_NODES_MAX; k++) {
 		if (mouths[k] == NULL)
@@ -844,7 +844,7 @@ void mk_lanes_pack(struct mk_pack *p)
 	mk_pack_int(p, END);
 }
 
-void mk_lanes_unpack(struct mk_unpack *u)
+void mk_channels_unpack(struct mk_unpack *u)
 {
 	enum packed what;
 	struct ear *e;
@@ -863,7 +863,7 @@ void mk_lanes_unpack(struct mk_unpack *u)
 
 /* ---- the end ------------------------------------------------------------------- */
 
-void mk_lanes_close(struct mk_worker *w, void *arg)
+void mk_channels_close(struct mk_worker *w, void *arg)
 {
 	(void)w;
 	(void)arg;

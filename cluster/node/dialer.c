@@ -1,5 +1,5 @@
 /*
- * node/lanes.c - dialling and greeting for workers
+ * node/dialer.c - dialling and greeting for workers
  *
  * Who dials speaks first, and only once it has the answer. So when the greeting is over, nothing is
  * on its way that the worker would miss. Only members may greet, so the mesh comes first.
@@ -8,7 +8,7 @@
 
 #include "base/assert.h"
 #include "base/list.h"
-#include "cluster/node/lanes.h"
+#include "cluster/node/dialer.h"
 #include "base/ban.h"
 
 #define MS           INT64_C(1000)
@@ -21,7 +21,7 @@
 
 struct lane {                          /* while it greets                       */
 	struct mk_list node;
-	struct mk_lanes *lanes;
+	struct mk_dialer *lanes;
 	struct mk_pipe *pipe;          /* NULL: it is over                      */
 	struct want *want;             /* NULL: the other side dialled          */
 	int peer;
@@ -37,8 +37,8 @@ struct want {                          /* a link that this node dials           
 	mk_usec next, again, since;
 };
 
-struct mk_lanes {
-	struct mk_lanes_conf conf;
+struct mk_dialer {
+	struct mk_dialer_conf conf;
 	struct want *want[MK_NODES_MAX];       /* of each worker; NULL: never up */
 	char name[MK_NODES_MAX][MK_NODE_NAME_MAX + 1];
 	uint32_t minor[MK_NODES_MAX];
@@ -46,9 +46,9 @@ struct mk_lanes {
 	struct mk_control in, out;             /* too large for a stack       */
 };
 
-static mk_usec now_of(const struct mk_lanes *l) { return mk_env_now(l->conf.env); }
+static mk_usec now_of(const struct mk_dialer *l) { return mk_env_now(l->conf.env); }
 
-static void dial_later(struct mk_lanes *l, struct want *w)
+static void dial_later(struct mk_dialer *l, struct want *w)
 {
 	uint32_t chance;
 
@@ -70,7 +70,7 @@ static void end(struct lane *x)
 	x->want = NULL;
 }
 
-static void free_ended(struct mk_lanes *l)
+static void free_ended(struct mk_dialer *l)
 {
 	MK_LIST_EACH(n, &l->greeting) {
 		struct lane *x = MK_CONTAINER(n, struct lane, node);
@@ -100,7 +100,7 @@ static void flush(struct lane *x)
 
 static void hand_over(struct lane *x)
 {
-	struct mk_lanes *l = x->lanes;
+	struct mk_dialer *l = x->lanes;
 
 	if (x->out.n > 0 || !l->conf.open(l->conf.arg, x->peer, x->worker, x->want != NULL, x->pipe))
 		return;
@@ -122,7 +122,7 @@ static bool is_understood(uint32_t min, uint32_t max)
 
 static void refuse(struct lane *x)
 {
-	struct mk_lanes *l = x->lanes;
+	struct mk_dialer *l = x->lanes;
 
 	l->conf.broken(l->conf.arg, x->peer >= 0 ? l->name[x->peer] : "");
 	end(x);
@@ -130,7 +130,7 @@ static void refuse(struct lane *x)
 
 static void on_hello(struct lane *x)
 {
-	struct mk_lanes *l = x->lanes;
+	struct mk_dialer *l = x->lanes;
 	const struct mk_control *in = &l->in;
 	char name[MK_NODE_NAME_MAX + 1] = "";
 	const struct mk_member *m;
@@ -162,7 +162,7 @@ static void on_hello(struct lane *x)
 
 static void on_hello_ack(struct lane *x)
 {
-	struct mk_lanes *l = x->lanes;
+	struct mk_dialer *l = x->lanes;
 
 	if (l->in.refusal != MK_REFUSED_NOT || !is_understood(l->in.minor, l->in.minor) ||
 	    !mk_str_eqz(l->in.who.name, l->name[x->peer]) ||
@@ -174,11 +174,11 @@ static void on_hello_ack(struct lane *x)
 	x->is_greeted = true;
 }
 
-uint32_t mk_lanes_minor(const struct mk_lanes *l, int peer) { return l->minor[peer]; }
+uint32_t mk_dialer_minor(const struct mk_dialer *l, int peer) { return l->minor[peer]; }
 
 static void read_greeting(struct lane *x)
 {
-	struct mk_lanes *l = x->lanes;
+	struct mk_dialer *l = x->lanes;
 	struct mk_frame f;
 	int r = mk_frame_read(x->in.p, x->in.n, MK_FRAME_CONTROL_MAX, &f);
 
@@ -196,7 +196,7 @@ static void read_greeting(struct lane *x)
 
 static void on_ready(void *node, void *link)
 {
-	struct mk_lanes *l = node;
+	struct mk_dialer *l = node;
 	struct lane *x = link;
 	int r = 0;
 
@@ -215,7 +215,7 @@ static void on_ready(void *node, void *link)
 	free_ended(l);
 }
 
-static struct lane *lane_new(struct mk_lanes *l)
+static struct lane *lane_new(struct mk_dialer *l)
 {
 	struct lane *x = mk_alloc(sizeof(*x));
 
@@ -236,7 +236,7 @@ static void *on_accepted(void *node, struct mk_pipe *pipe)
 
 /* ---- dialling ---------------------------------------------------------------------- */
 
-static void dial(struct mk_lanes *l, int peer, unsigned worker)
+static void dial(struct mk_dialer *l, int peer, unsigned worker)
 {
 	const char *address = mk_mesh_address(l->conf.mesh, l->name[peer]);
 	struct want *w = &l->want[peer][worker];
@@ -266,7 +266,7 @@ static void dial(struct mk_lanes *l, int peer, unsigned worker)
 
 static void on_woken(void *node)
 {
-	struct mk_lanes *l = node;
+	struct mk_dialer *l = node;
 	mk_usec now = now_of(l);
 
 	MK_LIST_EACH(n, &l->greeting) {
@@ -283,7 +283,7 @@ static void on_woken(void *node)
 	mk_env_wake(l->conf.env, now + LOOK);
 }
 
-void mk_lanes_up(struct mk_lanes *l, int peer, const char *name)
+void mk_dialer_up(struct mk_dialer *l, int peer, const char *name)
 {
 	if (l->want[peer] == NULL)
 		l->want[peer] = mk_alloc(l->conf.workers * sizeof(*l->want[peer]));
@@ -294,7 +294,7 @@ void mk_lanes_up(struct mk_lanes *l, int peer, const char *name)
 	mk_env_wake(l->conf.env, now_of(l));
 }
 
-void mk_lanes_down(struct mk_lanes *l, int peer)
+void mk_dialer_down(struct mk_dialer *l, int peer)
 {
 	for (unsigned k = 0; l->want[peer] != NULL && k < l->conf.workers; k++) {
 		struct want *w = &l->want[peer][k];
@@ -305,7 +305,7 @@ void mk_lanes_down(struct mk_lanes *l, int peer)
 	}
 }
 
-void mk_lanes_lost(struct mk_lanes *l, int peer, unsigned worker)
+void mk_dialer_lost(struct mk_dialer *l, int peer, unsigned worker)
 {
 	struct want *w;
 
@@ -320,10 +320,10 @@ void mk_lanes_lost(struct mk_lanes *l, int peer, unsigned worker)
 
 /* ---- the whole --------------------------------------------------------------------- */
 
-struct mk_lanes *mk_lanes_new(const struct mk_lanes_conf *c)
+struct mk_dialer *mk_dialer_new(const struct mk_dialer_conf *c)
 {
 	static const struct mk_env_events events = { on_woken, on_accepted, on_ready };
-	struct mk_lanes *l = mk_alloc(sizeof(*l));
+	struct mk_dialer *l = mk_alloc(sizeof(*l));
 
 	l->conf = *c;
 	mk_list_init(&l->greeting);
@@ -333,9 +333,9 @@ struct mk_lanes *mk_lanes_new(const struct mk_lanes_conf *c)
 	return l;
 }
 
-void mk_lanes_free(struct mk_lanes **out)
+void mk_dialer_free(struct mk_dialer **out)
 {
-	struct mk_lanes *l = *out;
+	struct mk_dialer *l = *out;
 
 	if (l == NULL)
 		return;

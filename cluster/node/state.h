@@ -1,5 +1,5 @@
 /*
- * node/kept.h - what a node remembers of its last start, in a file
+ * node/state.h - what a node remembers of its last start, in a file
  */
 #ifndef MK_CLUSTER_NODE_KEPT_H
 #define MK_CLUSTER_NODE_KEPT_H

@@ -1,5 +1,5 @@
 /*
- * lane/order.h - nothing overtakes when the way to an account, a room or a remote domain changes
+ * channel/order.h - nothing overtakes when the way to an account, a room or a remote domain changes
  *
  * One link keeps order. But a parcel may go to a node that passes it on, or that is lost, while the next one
  * has a shorter way. So a worker holds that one until the first has reached the node that handles it.
@@ -23,7 +23,7 @@ void mk_order_init(uint64_t (*fingerprint)(const struct mk_jid *bare));
 
 /* ---- for lane.c ------------------------------------------------------------------ */
 
-/* As mk_lane_wait. */
+/* As mk_channel_wait. */
 struct mk_away *mk_order_wait(uint64_t entity, unsigned hops, int peer);
 
 /* The frames of an ear that this worker has passed on, and that have not arrived yet. */

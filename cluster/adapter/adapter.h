@@ -1,0 +1,118 @@
+/*
+ * adapter/adapter.h - the parts of this folder among themselves
+ */
+#ifndef MK_CLUSTER_ADAPTER_ADAPTER_H
+#define MK_CLUSTER_ADAPTER_ADAPTER_H
+
+#include <meerkat/cluster.h>
+#include "cluster/node/node.h"
+#include "cluster/wire/frame.h"
+#include "session/parcel.h"
+
+/* forward.c: the way to a peer; NULL for MK_NODE_HERE. */
+struct mk_away *mk_adapter_away(int peer);
+/* The same while parcels of a lost node come back, or its sessions are unpacked: the home worker
+ * finds the way. */
+struct mk_away *mk_adapter_away_later(void);
+/* Sets what the core offers, and what lanes tell. Before there are listeners. */
+void mk_adapter_post_begin(void);
+void mk_adapter_peer_lost(int peer);      /* control thread                        */
+/* Nothing goes to other nodes any more. */
+void mk_adapter_post_end(struct mk_worker *w, void *arg);
+
+/* As it was on the other node; NULL: another version's, or broken. */
+struct mk_stanza *mk_adapter_stanza(struct mk_str xml, uint64_t flags);
+
+/* news.c. Who hears a frame, here and below, returns false if no node sends such a one. */
+#define MK_ADAPTER_NEWS 49                /* the type of their frames              */
+void mk_adapter_news_begin(void);
+bool mk_adapter_news(const struct mk_frame *f);
+
+/* nodes.c */
+#define MK_ADAPTER_MESSAGE 50             /* the type of their frames              */
+void mk_adapter_nodes_begin(void);
+/* Those that are there. */
+void mk_adapter_each(void (*fn)(int peer, void *arg), void *arg);
+/* A parcel of mk_messages (route/nodes.h), which the lane keeps. */
+void mk_adapter_message(int peer, struct mk_parcel *p);
+/* It waits no more, and is about to be freed, or sent elsewhere. */
+void mk_adapter_message_ends(int peer, const struct mk_parcel *p);
+bool mk_adapter_message_heard(int peer, const struct mk_frame *f);
+void mk_adapter_peer_is(int peer, bool up);       /* control thread                */
+void mk_adapter_moved(void);                      /* control thread                */
+
+/* copies.c */
+/* The types of their frames. Minor version 1 knows a copy by its uid alone. */
+enum { MK_ADAPTER_COPY_BY_UID = 51, MK_ADAPTER_COPY_ENDS, MK_ADAPTER_HANDED_ON, MK_ADAPTER_COPY };
+/* Like mk_journal_forget_account, for the copies that this node keeps for others. Jobs only. */
+void mk_adapter_copies_forget_account(const struct mk_jid *user, int64_t until_ms);
+void mk_adapter_copies_begin(void);       /* the journal is open                   */
+void mk_adapter_copies_end(void);         /* of this worker                        */
+bool mk_adapter_copies_heard(int peer, const struct mk_frame *f);
+void mk_adapter_copies_peer_is(int peer, bool up);        /* control thread; after mk_adapter_peer_is */
+bool mk_adapter_was_handed_on(const struct mk_stanza *s);
+
+/* standby.c */
+void mk_adapter_standby_begin(void);
+void mk_adapter_standby_end(void);        /* of this worker                        */
+/* Accounts get a new copy if their heir is another node than before, or this peer. Any thread. */
+void mk_adapter_standby_renew(int peer);
+/* Gives e, which is held, the sessions of a copy. */
+void mk_adapter_standby_open(struct mk_entity *e, struct mk_str account);
+/* e, which is kept, goes on elsewhere after all. Inherited sessions that nobody has resumed end without a
+ * word, and what came for them goes there. */
+void mk_adapter_standby_gives_way(struct mk_entity *e);
+
+/* heir.c */
+void mk_adapter_heir_begin(void);
+/* Gives the peer a copy; account.n 0 takes it back. done may be NULL; else as in mk_cluster_ask. */
+void mk_adapter_tell_heir(int peer, const struct mk_jid *who, struct mk_str account, int64_t limit_ms,
+	void (*done)(struct mk_inst *i, const struct mk_cluster_reply *r, size_t n, void *data), void *data);
+void mk_adapter_heir_peer_up(int peer);  /* control thread; after mk_adapter_peer_is */
+void mk_adapter_heir_peer_goes(int peer, bool is_on_purpose);     /* control thread */
+/* Its worker is about to unpack it, or another one that looks like it; any thread. */
+bool mk_adapter_is_coming(uint64_t account);
+
+/* homes.c */
+/* What this worker does later, in a list: if the worker ends first, it calls drop, which takes l out of
+ * the list. */
+struct mk_adapter_later { struct mk_list node; void (*drop)(struct mk_adapter_later *l); };
+void mk_adapter_later(struct mk_adapter_later *l, void (*drop)(struct mk_adapter_later *l));
+/* It is open here no more, or about to go. False: not yet, as somebody is just logging in. */
+bool mk_adapter_give_back(uint64_t account);
+struct mk_away *mk_adapter_away_of(const struct mk_jid *entity, unsigned hops);
+/* Asks for it at once. */
+void mk_adapter_claim(const struct mk_jid *account, void (*found)(void *arg, struct mk_away *node),
+	void *arg);
+/* For a login: waits while it moves from here, or to here. */
+void mk_adapter_find(const struct mk_jid *account, void (*found)(void *arg, struct mk_away *node),
+	void *arg);
+void mk_adapter_settled(const struct mk_jid *account);
+void mk_adapter_homes_begin(void);
+void mk_adapter_homes_end(void);          /* of this worker, before it stops       */
+/* As in node/node.h. Control thread. */
+void mk_adapter_settle(uint64_t account, uint64_t ticket);
+void mk_adapter_lost(uint64_t account);
+
+/* move.c: to the node that is the home next; nothing if it is on its way. Its home worker. */
+void mk_adapter_move_account(const struct mk_entity *e);
+void mk_adapter_move_room(const struct mk_entity *e);
+/* On its way, or another one that looks like it; any thread. */
+bool mk_adapter_is_going(uint64_t account);
+/* The same: on its way here, and not unpacked yet. */
+bool mk_adapter_is_expected(uint64_t account);
+/* How many have gone or are on their way, and how many sessions could not go along. Any thread. */
+struct mk_adapter_moved { uint64_t accounts, rooms, on_way, failed; };
+struct mk_adapter_moved mk_adapter_moved_so_far(void);
+void mk_adapter_move_begin(void);
+
+/* drain.c */
+extern const struct mk_command *const mk_adapter_commands[];      /* ends with NULL */
+bool mk_adapter_is_drained(void);         /* this node gives everything away; any thread */
+/* public_address: the setting, or NULL. */
+void mk_adapter_drain_begin(const char *public_address);
+/* Where clients reach this node, or a peer; NULL: nobody knows. Those of peers are known while this node is
+ * drained. Workers. */
+const char *mk_adapter_address(int peer);
+
+#endif
