@@ -11,7 +11,7 @@
 
 /* Both sides need the same major version, and take the highest minor one that both know. */
 #define MK_WIRE_MAJOR 1
-#define MK_WIRE_MINOR 2                /* 2: copies have keys (join/copies.c) */
+#define MK_WIRE_MINOR 3                /* 3: the replica service                */
 #define MK_WIRE_MINOR_MIN 1            /* the oldest that is still understood */
 
 #define MK_NODES_MAX        128        /* in one cluster                    */

@@ -1,5 +1,5 @@
 libcore_a_SOURCES += core/route/accepted.c core/route/claimed.c core/route/claims.c core/route/filter.c core/route/flush.c core/route/iq.c core/route/nodes.c core/route/nodes.h core/route/once.c core/route/rooms.c core/route/route.c core/route/route.h core/route/send.c core/route/stage.c core/route/stage.h core/route/wait.c
-pkginclude_HEADERS += core/include/meerkat/delivery.h
+pkginclude_HEADERS += core/include/meerkat/delivery.h core/include/meerkat/replica.h
 EXTRA_DIST += core/route/README.md
 
 if HAVE_CMOCKA

@@ -139,6 +139,7 @@
  *       Additions to most services: see "1.61" in svc/.
  *       For all plugins: mk_ev_deliver leaves a message untaken if the session's backlog is full,
  *       mk_session_unsent counts the backlog, and HTTP routes also match with a trailing slash.
+ *  1.62 New headers, which plugin.h does not include: reconcile.h, replica.h.
  */
 #ifndef MK_ABI_H
 #define MK_ABI_H
@@ -148,7 +149,7 @@
 #include <stdint.h>
 
 #define MK_ABI_MAJOR     1u    /* changes when an old plugin can't run    */
-#define MK_ABI_MINOR     61u   /* grows with every addition               */
+#define MK_ABI_MINOR     62u   /* grows with every addition               */
 #ifndef MK_ABI_TARGET          /* oldest core minor the author needs      */
 #define MK_ABI_TARGET MK_ABI_MINOR
 #endif
