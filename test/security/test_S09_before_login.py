@@ -173,21 +173,16 @@ def test_memory_of_those_who_wait(make_server, connect):
     a = connect(s.account(), server=s)
     socks = [socket.create_connection(("127.0.0.1", s.port)) for _ in range(50)]
     a.barrier()
-    before, fds = s.rss(), s.descriptors()
+    before = s.rss()
     for _ in range(450):
         socks.append(socket.create_connection(("127.0.0.1", s.port)))
-    deadline = time.monotonic() + 20
-    while s.descriptors() < fds + 450:
-        assert time.monotonic() < deadline
-        time.sleep(0.01)
+    s.until_connections(s.port, 1 + len(socks))
     a.barrier()
     each = (s.rss() - before) / 450
     assert each < 6000 or s.sanitized, each
     for x in socks:
         x.close()
-    while s.descriptors() > fds - 40:
-        assert time.monotonic() < deadline
-        time.sleep(0.01)
+    s.until_connections(s.port, 1)
     a.ping()
 
 

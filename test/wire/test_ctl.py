@@ -855,12 +855,8 @@ def test_somebody_who_leaves_does_not_cost_the_server(s):
     """A client that asks and goes, many times: neither descriptors nor, while its
     command is at work, CPU."""
     come_and_go(s, 200, '{"command":"account list","args":{"domain":"%s"}}\n' % s.domain)
-    fds = s.descriptors()
     come_and_go(s, 100, '{"command":"sta')
-    deadline = time.monotonic() + 20
-    while s.descriptors() > fds + 2:
-        assert time.monotonic() < deadline
-        time.sleep(0.02)
+    s.until_connections(s.path("ctl"), 0)
 
 
 def test_commands_run_side_by_side(s):

@@ -476,18 +476,16 @@ def test_a_service_manager_that_does_not_read_stops_nothing(s):
 def test_many_reloads_under_load_leave_nothing_behind(s, connect):
     """Descriptors and sessions are as before."""
     a, b = (connect(s.account(), server=s, presence="") for _ in range(2))
-    fds = None
     s.ready_socket.settimeout(20)
-    for i in range(30):
-        # The service manager hears of the last one (and its queue is short).
-        if i > 0:
+
+    def reloads():
+        for i in range(14):
+            reload(s, {"limits": {"stanza": "%dKB" % (100 + i)},
+                       "host_types": {"people": {"plugins": {"time": None if i % 2 else {}}}}})
+            id_ = a.message(b.jid, "go on")
+            b.until(lambda e: name(e) == "message" and e.get("id") == id_)
+            # The service manager hears of it (and its queue is short).
             told = b""
             while b"RELOADING=1" not in told or b"READY=1" not in told:
                 told += s.ready_socket.recv(4096)
-        reload(s, {"limits": {"stanza": "%dKB" % (100 + i)},
-                   "host_types": {"people": {"plugins": {"time": None if i % 2 else {}}}}})
-        id_ = a.message(b.jid, "go on")
-        b.until(lambda e: name(e) == "message" and e.get("id") == id_)
-        if i == 5:
-            fds = s.descriptors()
-    assert s.descriptors() <= fds + 1
+    s.assert_leaks_no_descriptors(reloads)

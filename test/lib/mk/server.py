@@ -1,6 +1,7 @@
 """Starts the built daemon for tests: a folder, free ports, a certificate, a
 configuration made of Python values (JSON, which is YAML), and a clean end."""
 
+import contextlib
 import fcntl
 import functools
 import itertools
@@ -336,7 +337,38 @@ class Server:
         return total
 
     def descriptors(self):
+        """Changes by itself: pools open database files and connections when they first need them."""
         return len(os.listdir("/proc/%d/fd" % self.pid))
+
+    def connections(self, listener):
+        """How many accepted sockets it holds of a listener: an IPv4 port, or the path of a Unix socket."""
+        pid, held = self.pid, set()
+        for fd in os.listdir("/proc/%d/fd" % pid):
+            with contextlib.suppress(FileNotFoundError):
+                held.add(os.readlink("/proc/%d/fd/%s" % (pid, fd)))
+        is_unix = isinstance(listener, str)
+        with open("/proc/%d/net/%s" % (pid, "unix" if is_unix else "tcp")) as f:
+            rows = [line.split() for line in f][1:]
+        if is_unix:
+            inodes = {r[6] for r in rows if r[-1] == listener and int(r[3], 16) == 0}
+        else:
+            inodes = {r[9] for r in rows if r[1].endswith(":%04X" % listener) and r[3] != "0A"}
+        return sum("socket:[%s]" % inode in held for inode in inodes)
+
+    def until_connections(self, listener, count):
+        deadline = time.monotonic() + 60
+        while (now := self.connections(listener)) != count:
+            assert time.monotonic() < deadline, "%d connections instead of %d" % (now, count)
+            time.sleep(0.02)
+
+    def assert_leaks_no_descriptors(self, work):
+        """Pools are bounded and a leak is not: fails if each of 40 calls of work() adds descriptors."""
+        work()
+        counts = [self.descriptors()]
+        while len(counts) < 2 or counts[-1] > counts[-2]:
+            assert len(counts) <= 40, "descriptors leak: %s" % counts
+            work()
+            counts.append(self.descriptors())
 
     def cpu_seconds(self):
         with open("/proc/%d/stat" % self.pid) as f:
