@@ -133,7 +133,7 @@ COMMAND(cluster_ca, "cluster ca", "POST /cluster/ca",
 static const struct mk_arg args_join[] = {
 	{ "token", MK_ARG_SECRET, false, "what 'cluster ca' printed on another node" }, { 0 }
 };
-COMMAND(cluster_join, "cluster join", "POST /cluster/adapter",
+COMMAND(cluster_join, "cluster join", "POST /cluster/join",
 	"Takes a certificate and a secret from a token, and prints the "
 	"settings with which this server is a node from its next start on.", args_join)
 {
