@@ -59,6 +59,7 @@ include storage/Makefile.inc
 include test/Makefile.inc
 include test/lib/Makefile.inc
 include etc/Makefile.inc
+include docs/Makefile.inc
 
 TESTS = $(check_PROGRAMS)
 if FUZZ

@@ -184,7 +184,8 @@ for plugin in %{buildroot}%{plugindir}/*.so; do
     *) printf '%{plugindir}/%%s.so\n%{_mandir}/man7/meerkat-%%s.7*\n' "$name" "$name" ;;
     esac
 done >plugins.files
-# The links among the pages stay right.
+# The links among the pages stay right. That includes docs/, which "make install" may have put elsewhere.
+rm -r %{buildroot}%{_datadir}/doc/meerkat-doc
 find . -name '*.md' | while read -r page; do
     install -D -p -m 644 "$page" "%{buildroot}%{_docdir}/meerkat-doc/$page"
 done

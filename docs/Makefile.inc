@@ -1,0 +1,4 @@
+# The manual, one line a page. The Debian and RPM packages meerkat-doc add all other pages around this folder,
+# so that links out of it work there.
+manualdir = $(datadir)/doc/meerkat-doc/docs
+dist_manual_DATA = docs/README.md
