@@ -13,7 +13,7 @@ libcluster_a_SOURCES = cluster/env.h \
 	cluster/node/auth.c cluster/node/auth.h cluster/node/sockets.c \
 	cluster/node/sockets.h \
 	cluster/wire/control.c cluster/wire/control.h cluster/wire/field.c cluster/wire/field.h \
-	cluster/wire/frame.c cluster/wire/frame.h
+	cluster/wire/frame.c cluster/wire/frame.h cluster/wire/types.h
 libcluster_a_CPPFLAGS = $(CORE_CPPFLAGS)
 libcluster_a_CFLAGS = $(CORE_CFLAGS) $(EVENT_CFLAGS)
 EXTRA_DIST += cluster/README.md cluster/directory/README.md cluster/home/README.md \

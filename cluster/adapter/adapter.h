@@ -24,12 +24,10 @@ void mk_adapter_post_end(struct mk_worker *w, void *arg);
 struct mk_stanza *mk_adapter_stanza(struct mk_str xml, uint64_t flags);
 
 /* news.c. Who hears a frame, here and below, returns false if no node sends such a one. */
-#define MK_ADAPTER_NEWS 49                /* the type of their frames              */
 void mk_adapter_news_begin(void);
 bool mk_adapter_news(const struct mk_frame *f);
 
 /* nodes.c */
-#define MK_ADAPTER_MESSAGE 50             /* the type of their frames              */
 void mk_adapter_nodes_begin(void);
 /* Those that are there. */
 void mk_adapter_each(void (*fn)(int peer, void *arg), void *arg);
@@ -42,8 +40,6 @@ void mk_adapter_peer_is(int peer, bool up);       /* control thread             
 void mk_adapter_moved(void);                      /* control thread                */
 
 /* copies.c */
-/* The types of their frames. Minor version 1 knows a copy by its uid alone. */
-enum { MK_ADAPTER_COPY_BY_UID = 51, MK_ADAPTER_COPY_ENDS, MK_ADAPTER_HANDED_ON, MK_ADAPTER_COPY };
 /* Like mk_journal_forget_account, for the copies that this node keeps for others. Jobs only. */
 void mk_adapter_copies_forget_account(const struct mk_jid *user, int64_t until_ms);
 void mk_adapter_copies_begin(void);       /* the journal is open                   */

@@ -71,7 +71,7 @@ static void copy(struct mk_stanza *s)
 	mk_field_add_u64(&here.text, (uint64_t)mk_stanza_uid(s));
 	mk_field_add_u64(&here.text, (uint64_t)s->time_ms);
 	mk_stanza_render_alone(&here.text, s, NULL);
-	mk_channel_send(to, has_keys ? MK_ADAPTER_COPY : MK_ADAPTER_COPY_BY_UID,
+	mk_channel_send(to, has_keys ? MK_FRAME_COPY : MK_FRAME_COPY_BY_UID,
 		(struct mk_str){ here.text.p, here.text.n }, NULL, false);
 }
 
@@ -81,7 +81,7 @@ static void tell_ends(struct mk_task *t)
 
 	(void)t;
 	if (to >= 0 && here.ends.n > 0)
-		mk_channel_send(to, MK_ADAPTER_COPY_ENDS,
+		mk_channel_send(to, MK_FRAME_COPY_ENDS,
 			(struct mk_str){ here.ends.p, here.ends.n }, NULL, false);
 	mk_buf_clear(&here.ends);
 }
@@ -143,7 +143,7 @@ static void choose_partner(void)
 	int found = MK_NODE_NONE;
 
 	mk_adapter_each(choose, &found);
-	atomic_store(&life, mk_node_next_number());
+	atomic_store(&life, mk_node_next_serial());
 	atomic_store(&partner, found);
 }
 
@@ -242,7 +242,7 @@ static bool on_copy(struct shelf *s, const struct mk_frame *f)
 {
 	struct mk_fields b = mk_fields_of(f->body);
 	uint64_t of = mk_field_u64(&b), key = mk_field_u64(&b);
-	uint64_t uid = f->type == MK_ADAPTER_COPY ? mk_field_u64(&b) : key, time_ms = mk_field_u64(&b);
+	uint64_t uid = f->type == MK_FRAME_COPY ? mk_field_u64(&b) : key, time_ms = mk_field_u64(&b);
 	struct mk_str xml = mk_field_bytes(&b, (size_t)(b.end - b.p));
 	struct copied *c;
 
@@ -436,7 +436,7 @@ static void tell_handed_on(struct mk_msg *m)
 	s->handed_on = (struct mk_buf){ 0 };
 	pthread_mutex_unlock(&s->lock);
 	for (size_t at = 0; at < keys.n; at += TOLD_MAX * 8)
-		mk_channel_send(r->peer, MK_ADAPTER_HANDED_ON, (struct mk_str){ keys.p + at,
+		mk_channel_send(r->peer, MK_FRAME_COPY_REPLAYED, (struct mk_str){ keys.p + at,
 			keys.n - at < TOLD_MAX * 8 ? keys.n - at : TOLD_MAX * 8 }, NULL, false);
 	mk_buf_free(&keys);
 	mk_free(r);
@@ -475,11 +475,11 @@ bool mk_adapter_was_handed_on(const struct mk_stanza *s)
 bool mk_adapter_copies_heard(int peer, const struct mk_frame *f)
 {
 	struct shelf *s = &shelves[peer];
-	bool is_copy = f->type == MK_ADAPTER_COPY || f->type == MK_ADAPTER_COPY_BY_UID, is_good = true;
+	bool is_copy = f->type == MK_FRAME_COPY || f->type == MK_FRAME_COPY_BY_UID, is_good = true;
 
 	if (!is_copy && (f->body.n == 0 || f->body.n % 8 != 0))
 		return false;
-	if (f->type == MK_ADAPTER_HANDED_ON) {
+	if (f->type == MK_FRAME_COPY_REPLAYED) {
 		pthread_mutex_lock(&done.lock);
 		mk_buf_add(&done.keys, f->body.p, f->body.n);
 		done.is_sorted = false;

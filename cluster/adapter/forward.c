@@ -19,7 +19,6 @@
 #include "xml/parse.h"
 #include "base/ban.h"
 
-enum { STANZA = 32, FAR = 48 };
 enum { KEPT = 1, RENAMED = 2, REPLAYED = 4 };
 enum { TAG_CLOCK = 1 };
 
@@ -96,7 +95,8 @@ static void take(struct mk_away *a, struct mk_parcel *p)
 	memcpy(body.p + at, &(uint64_t){ htole64(body.n - at - 8) }, 8);
 	if (s->match & MK_M_MESSAGE)
 		mk_field_add_tagged(&body, TAG_CLOCK, (uint64_t)mk_uid_clock());
-	mk_channel_send(peer_of(a), STANZA, (struct mk_str){ body.p, body.n }, p, awaited != MK_AWAITED_NOT);
+	mk_channel_send(peer_of(a), MK_FRAME_STANZA, (struct mk_str){ body.p, body.n }, p,
+		awaited != MK_AWAITED_NOT);
 	mk_channel_track(peer_of(a), p);
 }
 
@@ -146,7 +146,7 @@ static bool on_stanza(const struct mk_frame *f)
 			mk_uid_seen(uid);
 		mk_stanza_seal(s);
 		if (flags & KEPT)
-			mk_channel_keep(s);
+			mk_channel_journal(s);
 		if (awaited != MK_AWAITED_NOT) {
 			s->awaited = (uint8_t)awaited;
 			mk_channel_await(s);
@@ -198,7 +198,7 @@ static void say(struct mk_away *node, const struct mk_far_word *w)
 	mk_field_add_int(&body, w->id);
 	mk_field_add_int(&body, w->n);
 	mk_field_add_str(&body, w->text);
-	mk_channel_send(peer_of(node), FAR, (struct mk_str){ body.p, body.n }, NULL, false);
+	mk_channel_send(peer_of(node), MK_FRAME_PROXY, (struct mk_str){ body.p, body.n }, NULL, false);
 }
 
 static const char *address(const struct mk_away *node)
@@ -249,15 +249,15 @@ static bool on_far(int peer, const struct mk_frame *f)
 
 static bool on_frame(int peer, const struct mk_frame *f)
 {
-	if (f->type == STANZA)
+	if (f->type == MK_FRAME_STANZA)
 		return on_stanza(f);
-	if (f->type == FAR)
+	if (f->type == MK_FRAME_PROXY)
 		return on_far(peer, f);
-	if (f->type == MK_ADAPTER_NEWS)
+	if (f->type == MK_FRAME_INVALIDATE)
 		return mk_adapter_news(f);
-	if (f->type == MK_ADAPTER_MESSAGE)
+	if (f->type == MK_FRAME_MESSAGE)
 		return mk_adapter_message_heard(peer, f);
-	if (f->type >= MK_ADAPTER_COPY_BY_UID && f->type <= MK_ADAPTER_COPY)
+	if (f->type >= MK_FRAME_COPY_BY_UID && f->type <= MK_FRAME_COPY)
 		return mk_adapter_copies_heard(peer, f);
 	return !(f->flags & MK_FRAME_CRITICAL);
 }
@@ -300,9 +300,9 @@ void mk_adapter_post_end(struct mk_worker *w, void *arg)
 
 void mk_adapter_post_begin(void)
 {
-	static const struct mk_channel_ops lanes = { .heard = on_frame, .taken = on_taken, .lost = on_lost,
+	static const struct mk_channel_ops lanes = { .received = on_frame, .acked = on_taken, .lost = on_lost,
 		.dropped = parcel_free, .cut = cut, .broken = mk_node_channel_lost,
-		.refused = mk_node_channel_refused, .pack_peer = pack_peer, .unpack_peer = unpack_peer };
+		.malformed = mk_node_report_malformed, .pack_peer = pack_peer, .unpack_peer = unpack_peer };
 	static const struct mk_far_ops far = { .find = mk_adapter_find, .settled = mk_adapter_settled,
 		.say = say, .address = address, .pack_node = pack_node, .unpack_node = unpack_node,
 		.pack_words = mk_channels_pack, .unpack_words = mk_channels_unpack };

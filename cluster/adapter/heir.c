@@ -180,7 +180,7 @@ static bool inherit(struct mk_map_node *n, void *estate)
 	bool is_open;
 
 	if (x->is_on_purpose || mk_node_look_for(n->hash, &is_open) != x->peer || !is_open ||
-	    mk_node_heir_of(a->who) != MK_NODE_HERE) {
+	    mk_node_successor_of(a->who) != MK_NODE_HERE) {
 		account_free(a);
 		return true;
 	}
@@ -214,7 +214,7 @@ void mk_adapter_heir_peer_up(int peer)
 	pthread_mutex_lock(&shelves[peer].lock);
 	shelves[peer].is_up = true;
 	pthread_mutex_unlock(&shelves[peer].lock);
-	atomic_store(&meetings[peer], mk_node_next_number());
+	atomic_store(&meetings[peer], mk_node_next_serial());
 	mk_adapter_tell_heir(peer, NULL, MK_STR_NONE, 0, NULL, NULL);
 	mk_adapter_standby_renew(peer);
 }

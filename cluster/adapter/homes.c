@@ -43,11 +43,11 @@ struct mk_away *mk_adapter_away_of(const struct mk_jid *entity, unsigned hops)
 	bool is_open;
 	int home;
 
-	if (MK_UNLIKELY(mk_self == NULL) && mk_channels_are_losing())
+	if (MK_UNLIKELY(mk_self == NULL) && mk_channels_are_rerouting())
 		return mk_adapter_away_later();
 	home = mk_node_look_for(account, &is_open);
 	/* What a job has sent before, the home worker of its recipient has sent on. */
-	if (MK_UNLIKELY(mk_self == NULL) && home == MK_NODE_HERE && mk_order_is_under_way(account))
+	if (MK_UNLIKELY(mk_self == NULL) && home == MK_NODE_HERE && mk_order_is_in_flight(account))
 		return mk_adapter_away_later();
 	wait = mk_channel_wait(account, hops, home);
 	if (MK_UNLIKELY(wait != NULL))
@@ -92,7 +92,7 @@ void mk_adapter_homes_end(void)
 /* ---- logins -------------------------------------------------------------------- */
 
 struct claim {
-	struct mk_node_claim c;
+	struct mk_ownership_request c;
 	void (*found)(void *arg, struct mk_away *node);
 	void *arg;
 };
@@ -106,7 +106,7 @@ static void login_over(uint64_t account)
 	pthread_mutex_unlock(&b->lock);
 }
 
-static void answered(struct mk_node_claim *c)
+static void answered(struct mk_ownership_request *c)
 {
 	struct claim *x = MK_CONTAINER(c, struct claim, c);
 
@@ -126,7 +126,7 @@ void mk_adapter_claim(const struct mk_jid *account, void (*found)(void *arg, str
 	b = bucket_of(x->c.account);
 	pthread_mutex_lock(&b->lock);
 	b->begun++;
-	mk_node_claim(&x->c);
+	mk_node_acquire(&x->c);
 	pthread_mutex_unlock(&b->lock);
 }
 

@@ -27,7 +27,7 @@ static void on_up(int peer, const char *name, uint64_t epoch)
 
 static void on_goes(int peer, bool is_on_purpose)
 {
-	mk_channel_goes(peer);
+	mk_channel_going_down(peer);
 	if (has_standbys)
 		mk_adapter_heir_peer_goes(peer, is_on_purpose);
 }
@@ -71,7 +71,7 @@ static int open_node(const struct mk_config *c, struct mk_diag *d)
 static bool keep(struct mk_entity *e, void *arg)
 {
 	(void)arg;
-	mk_node_keep(mk_node_fingerprint(e->jid));
+	mk_node_inherit_account(mk_node_fingerprint(e->jid));
 	return true;
 }
 
@@ -79,9 +79,9 @@ static void keep_all(struct mk_worker *w, void *arg) { mk_entities_each(w, keep,
 
 static int start(struct mk_diag *d)
 {
-	static const struct mk_node_events events = { .peer_up = on_up, .peer_goes = on_goes,
+	static const struct mk_node_events events = { .peer_up = on_up, .peer_going_down = on_goes,
 		.peer_down = on_down,
-		.lane = mk_channel_link, .settle = mk_adapter_settle, .lost = mk_adapter_lost,
+		.channel = mk_channel_link, .settle = mk_adapter_settle, .lost = mk_adapter_lost,
 		.moved = on_moved, .is_expected = mk_adapter_is_expected };
 
 	if (has_copies)
@@ -99,7 +99,7 @@ static void stop(bool is_replaced)
 
 static bool is_at_rest(void) { return mk_far_is_at_rest() && mk_channels_are_at_rest(); }
 
-static const struct mk_table *const tables[] = { &mk_number_table, &mk_ended_table, NULL };
+static const struct mk_table *const tables[] = { &mk_node_id_table, &mk_ended_table, NULL };
 static const struct mk_clustering part = { .tables = tables, .open = open_node, .start = start,
 	.await = mk_node_await, .was_handed_on = mk_adapter_was_handed_on,
 	.leave = mk_node_leave, .stop = stop, .renew = mk_node_renew,

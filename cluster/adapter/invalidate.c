@@ -19,7 +19,7 @@ static void tell_one(int peer, void *arg)
 {
 	const struct news *n = arg;
 
-	mk_channel_send(peer, MK_ADAPTER_NEWS, (struct mk_str){ n->body.p, n->body.n }, NULL, false);
+	mk_channel_send(peer, MK_FRAME_INVALIDATE, (struct mk_str){ n->body.p, n->body.n }, NULL, false);
 }
 
 static void tell_all(struct mk_msg *m)

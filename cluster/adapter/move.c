@@ -149,7 +149,7 @@ static void goes_on(struct mk_inst *i, const struct mk_cluster_reply *r, size_t 
  * is the home, and later ones wait there for it (channel/order.h). */
 static bool has_all_arrived(const struct leaver *l)
 {
-	return l->marks >= l->wanted && !mk_order_is_under_way(l->account);
+	return l->marks >= l->wanted && !mk_order_is_in_flight(l->account);
 }
 
 static void send_after(struct mk_wtimer *t)
@@ -265,7 +265,7 @@ static void room_goes(struct mk_wtimer *t)
 	struct leaver *l = MK_CONTAINER(t, struct leaver, timer);
 	struct mk_entity *e = mk_entity_find(l->who);
 
-	l->to = mk_node_heir_of(l->who);
+	l->to = mk_node_successor_of(l->who);
 	if (e == NULL || l->to < 0)
 		leaver_end(l);
 	else if (!mk_append_is_past(&l->rows) || e->held != 0 || e->queue_n != 0 || mk_order_holds(l->who))
@@ -297,7 +297,7 @@ static void account_goes(struct mk_wtimer *t)
 	struct mk_pack *p;
 	int r;
 
-	l->to = mk_node_heir_of(l->who);
+	l->to = mk_node_successor_of(l->who);
 	if (e != NULL) {
 		disconnect(e, l->to);
 		e = mk_entity_find(l->who);

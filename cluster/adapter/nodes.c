@@ -154,7 +154,7 @@ void mk_adapter_message(int peer, struct mk_parcel *p)
 	mk_field_add_str(&b, s->type);
 	mk_field_add_str(&b, s->name);
 	mk_field_add_str(&b, s->bytes);
-	mk_channel_send(peer, MK_ADAPTER_MESSAGE, (struct mk_str){ b.p, b.n }, p, false);
+	mk_channel_send(peer, MK_FRAME_MESSAGE, (struct mk_str){ b.p, b.n }, p, false);
 	if (s->is_for_home)
 		mk_channel_track(peer, p);
 	mk_buf_free(&b);
@@ -208,7 +208,7 @@ static bool is_ours(const struct mk_inst *i)
 void mk_adapter_nodes_begin(void)
 {
 	static const struct mk_nodes_ops ops = { .name = mk_node_name, .each = each, .is_up = is_there,
-		.way = mk_adapter_away, .home = mk_node_home_of, .heir = mk_node_heir_of,
+		.way = mk_adapter_away, .home = mk_node_home_of, .heir = mk_node_successor_of,
 		.is_open = is_somewhere, .was_at = mk_node_was_at, .wait = wait_for,
 		.lost = mk_node_name_lost };
 

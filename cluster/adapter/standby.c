@@ -218,7 +218,7 @@ static void add_account(struct standby *b, struct mk_buf *to)
 static void copy(struct mk_task *t)
 {
 	struct standby *b = MK_CONTAINER(t, struct standby, task);
-	int heir = mk_node_heir_of(b->who), was = b->heir;
+	int heir = mk_node_successor_of(b->who), was = b->heir;
 	struct mk_buf account = { 0 };
 
 	mk_wtimer_stop(&b->timer);
@@ -347,7 +347,7 @@ struct renewal { struct mk_msg msg; int peer; };
 static bool renew_one(struct mk_map_node *n, void *renewal)
 {
 	struct standby *b = MK_CONTAINER(n, struct standby, node);
-	int heir = mk_node_heir_of(b->who);
+	int heir = mk_node_successor_of(b->who);
 
 	if (heir != b->heir || heir == ((const struct renewal *)renewal)->peer)
 		copy_soon(b);

@@ -22,11 +22,6 @@
 #include "tls/tls.h"
 #include "base/ban.h"
 
-enum {
-	BEGIN = 34,                    /* the first on a link: whose numbers follow */
-	ACK = 33,
-	PASSING = 35,
-};
 #define BODY_MAX  (1u << 30)           /* a stanza of any limit, and its head   */
 #define QUEUE_MAX (64u << 20)          /* bytes that wait for one peer          */
 #define LINK_WAIT 10000                /* ms without a link, while something waits */
@@ -135,13 +130,13 @@ static void said_free(struct mouth *m, struct said *s)
 	mk_free(s);
 }
 
-void mk_channel_goes(int peer)
+void mk_channel_going_down(int peer)
 {
 	atomic_fetch_add(&losing, mk_worker_count);
 	atomic_fetch_add(&losses[peer], 1);
 }
 
-bool mk_channels_are_losing(void) { return atomic_load_explicit(&losing, memory_order_relaxed) != 0; }
+bool mk_channels_are_rerouting(void) { return atomic_load_explicit(&losing, memory_order_relaxed) != 0; }
 
 static void loss_is_over(int peer)
 {
@@ -152,7 +147,7 @@ static void loss_is_over(int peer)
 /* What is said now comes back soon. If the node only stands still, it must not hear it, too. */
 static bool is_given_up(int peer)
 {
-	return mk_channels_are_losing() && given_back[peer] != atomic_load(&losses[peer]);
+	return mk_channels_are_rerouting() && given_back[peer] != atomic_load(&losses[peer]);
 }
 
 static void note_unfinished(struct mouth *m)
@@ -168,7 +163,7 @@ static void note_unfinished(struct mouth *m)
 
 struct mk_away *mk_channel_wait(uint64_t entity, unsigned hops, int peer)
 {
-	for (int k = 0; MK_UNLIKELY(mk_channels_are_losing()) && k < MK_NODES_MAX; k++)
+	for (int k = 0; MK_UNLIKELY(mk_channels_are_rerouting()) && k < MK_NODES_MAX; k++)
 		if (mouths[k] != NULL && !mouths[k]->has_unfinished && is_given_up(k))
 			note_unfinished(mouths[k]);
 	return mk_order_wait(entity, hops, peer);
@@ -347,7 +342,7 @@ static bool on_ack(struct mouth *m, const struct mk_frame *f)
 			continue;
 		said_free(m, s);
 		if (keeper != NULL)
-			ops.taken(keeper);
+			ops.acked(keeper);
 	}
 	mk_trips_arrived(&m->trips, m->taken, m->passing);
 	return true;
@@ -405,7 +400,7 @@ static void add_passing(struct ear *e, struct mk_buf *b)
 	}
 	if (!is_new)
 		return;
-	at = mk_frame_begin(b, &(struct mk_frame){ .type = PASSING });
+	at = mk_frame_begin(b, &(struct mk_frame){ .type = MK_FRAME_FORWARDED });
 	for (int k = 0; k < MK_ORDER_HOPS; k++)
 		mk_field_add_int(b, e->told_passing[k]);
 	mk_frame_end(b, at);
@@ -443,7 +438,7 @@ static void say_ack(struct mk_task *t)
 		return;
 	e->acked = taken;
 	e->done = done;
-	at = mk_frame_begin(b, &(struct mk_frame){ .type = ACK });
+	at = mk_frame_begin(b, &(struct mk_frame){ .type = MK_FRAME_ACK });
 	mk_field_add_int(b, taken);
 	mk_field_add_int(b, done);
 	mk_frame_end(b, at);
@@ -517,7 +512,7 @@ static void keep_again(struct mk_wtimer *t)
 	mk_worker_at_turn_end(&e->ack);
 }
 
-void mk_channel_keep(struct mk_stanza *s)
+void mk_channel_journal(struct mk_stanza *s)
 {
 	struct ear *e = hearing;
 	struct unkept *u;
@@ -570,11 +565,11 @@ static bool on_frame(struct link *l, const struct mk_frame *f)
 	struct ear *e = l->ear;
 	bool is_good;
 
-	if (l->mouth != NULL && f->type == PASSING)
+	if (l->mouth != NULL && f->type == MK_FRAME_FORWARDED)
 		return on_passing(l->mouth, f);
 	if (l->mouth != NULL)
-		return f->type == ACK ? on_ack(l->mouth, f) : !(f->flags & MK_FRAME_CRITICAL);
-	if (f->type == BEGIN)
+		return f->type == MK_FRAME_ACK ? on_ack(l->mouth, f) : !(f->flags & MK_FRAME_CRITICAL);
+	if (f->type == MK_FRAME_BEGIN)
 		return begin(e, f);
 	if (!l->has_begun || f->seq <= l->seq)
 		return false;
@@ -585,7 +580,7 @@ static bool on_frame(struct link *l, const struct mk_frame *f)
 	e->seq = f->seq;
 	hearing = e;
 	mk_order_hears(&e->passing, f->seq);
-	is_good = ops.heard(e->peer, f);
+	is_good = ops.received(e->peer, f);
 	mk_order_hears(NULL, 0);
 	hearing = NULL;
 	mk_worker_at_turn_end(&e->ack);
@@ -615,7 +610,7 @@ static void on_data(struct mk_conn *c, const char *p, size_t n)
 	if (l->mouth == NULL && l->ear == NULL)
 		return;
 	if (r < 0) {
-		ops.refused(l->mouth != NULL ? l->mouth->peer : l->ear->peer);
+		ops.malformed(l->mouth != NULL ? l->mouth->peer : l->ear->peer);
 		link_break(l);
 		return;
 	}
@@ -713,7 +708,7 @@ static void on_down(struct mk_msg *msg)
 static void begin_speaking(struct mouth *m, struct link *l)
 {
 	struct mk_buf b = { 0 };
-	size_t at = mk_frame_begin(&b, &(struct mk_frame){ .type = BEGIN });
+	size_t at = mk_frame_begin(&b, &(struct mk_frame){ .type = MK_FRAME_BEGIN });
 
 	if (m->is_lost)
 		give_back(m);
@@ -881,7 +876,7 @@ void mk_channels_close(struct mk_worker *w, void *arg)
 		while ((n = mk_list_pop(&mouths[k]->said)) != NULL) {
 			struct said *s = MK_CONTAINER(n, struct said, node);
 			if (s->keeper != NULL)
-				ops.taken(s->keeper);
+				ops.acked(s->keeper);
 			mk_free(s);
 		}
 		mk_trips_end(&mouths[k]->trips);

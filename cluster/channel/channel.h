@@ -15,11 +15,11 @@
 
 struct mk_channel_ops {
 	/* A frame has come; borrowed. False: no node sends such a one, and its link ends. A worker. */
-	bool (*heard)(int peer, const struct mk_frame *f);
+	bool (*received)(int peer, const struct mk_frame *f);
 	/* A link of that peer ends because of what came on it. */
-	void (*refused)(int peer);
+	void (*malformed)(int peer);
 	/* The other node has taken what is the keeper's, or was lost first. The worker that said it. */
-	void (*taken)(void *keeper);
+	void (*acked)(void *keeper);
 	void (*lost)(void *keeper);
 	/* This worker stops, and a parcel that waited (order.h) goes nowhere. */
 	void (*dropped)(struct mk_parcel *p);
@@ -38,9 +38,9 @@ void mk_channels_init(const struct mk_channel_ops *ops);
 void mk_channels_close(struct mk_worker *w, void *arg);
 
 /* A moment before the homes of that peer are elsewhere; mk_channel_down follows. Control thread. */
-void mk_channel_goes(int peer);
+void mk_channel_going_down(int peer);
 /* What a lost node has not taken may come back soon, on some worker. Any thread. */
-bool mk_channels_are_losing(void);
+bool mk_channels_are_rerouting(void);
 /* The process of that peer is gone, or hidden: nobody says anything to it from now on. For all
  * workers. Control thread. */
 void mk_channel_down(int peer);
@@ -73,6 +73,6 @@ void mk_channels_unpack(struct mk_unpack *u);
 void mk_channel_await(struct mk_stanza *s);
 /* In heard: the other side may forget the frame when the journal has this stanza (sealed), or nobody
  * needs it any more. */
-void mk_channel_keep(struct mk_stanza *s);
+void mk_channel_journal(struct mk_stanza *s);
 
 #endif

@@ -154,7 +154,7 @@ static void way_close(struct way *w)
 	w->is_over = true;
 }
 
-bool mk_order_is_under_way(uint64_t entity) { return atomic_load(&under_way[entity % PLACES]) != 0; }
+bool mk_order_is_in_flight(uint64_t entity) { return atomic_load(&under_way[entity % PLACES]) != 0; }
 
 /* ---- parcels that wait ------------------------------------------------------------- */
 

@@ -15,7 +15,7 @@
 #define MK_ORDER_HOPS 4                /* parcels with more stay where they are */
 
 /* False: no worker has anything under way to it. Any thread. */
-bool mk_order_is_under_way(uint64_t entity);
+bool mk_order_is_in_flight(uint64_t entity);
 /* Whether this worker holds a stanza of that sender; NULL: any parcel. */
 bool mk_order_holds(const struct mk_jid *sender);
 /* Before there are workers. */

@@ -197,7 +197,7 @@ void mk_share_changed(struct mk_share *s, const struct mk_member *m)
 
 static void ask(struct mk_share *s, struct remote *r)
 {
-	s->out.type = MK_CONTROL_FOLLOW;
+	s->out.type = MK_FRAME_FOLLOW;
 	s->out.seq = r->coming.owner != 0 ? 0 : r->shown.seq;
 	r->has_to_ask = !s->conf.send(s->conf.arg, r->name, &s->out);
 }
@@ -326,7 +326,7 @@ static bool send_copy(struct mk_share *s, struct remote *r)
 	while (!r->is_last && r->cells.n < max)
 		r->is_last = !mk_directory_part(s->conf.directory, &r->part, collect, &r->cells);
 	n = r->cells.n < max ? r->cells.n : max;
-	s->out.type = MK_CONTROL_COPY;
+	s->out.type = MK_FRAME_SNAPSHOT;
 	s->out.seq = r->next - 1;
 	s->out.is_first = r->is_first;
 	s->out.cells = (struct mk_str){ r->cells.p, n };
@@ -348,7 +348,7 @@ static bool send_ops(struct mk_share *s, struct remote *r, mk_usec now)
 	mk_buf_clear(&s->cells);
 	for (uint64_t k = r->next; k < r->next + n; k++)
 		mk_cells_add(&s->cells, s->log[k % s->conf.remembered]);
-	s->out.type = MK_CONTROL_OPS;
+	s->out.type = MK_FRAME_OPS;
 	s->out.seq = r->next;
 	s->out.is_last = r->next + n == s->seq + 1;
 	s->out.sum = s->sum;
@@ -388,11 +388,11 @@ void mk_share_heard(struct mk_share *s, const char *from, const struct mk_contro
 
 	if (r == NULL || !r->is_linked)
 		return;
-	if (c->type == MK_CONTROL_FOLLOW)
+	if (c->type == MK_FRAME_FOLLOW)
 		on_follow(s, r, c);
-	else if (c->type == MK_CONTROL_OPS)
+	else if (c->type == MK_FRAME_OPS)
 		on_ops(s, r, c);
-	else if (c->type == MK_CONTROL_COPY)
+	else if (c->type == MK_FRAME_SNAPSHOT)
 		on_copy(s, r, c);
 }
 

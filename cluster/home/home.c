@@ -202,7 +202,7 @@ bool mk_homes_was_at(const struct mk_homes *h, uint64_t account, int peer)
 	return false;
 }
 
-int mk_homes_heir(const struct mk_homes *h, uint64_t account)
+int mk_homes_successor(const struct mk_homes *h, uint64_t account)
 {
 	return winner(h, atomic_load_explicit(&h->ready, memory_order_acquire), account, false,
 		mk_homes_find(h, account));
@@ -287,7 +287,7 @@ static void take(struct mk_homes *h, uint64_t account)
 		doubt(h, account);
 }
 
-void mk_homes_keep(struct mk_homes *h, uint64_t account) { take(h, account); }
+void mk_homes_adopt(struct mk_homes *h, uint64_t account) { take(h, account); }
 
 void mk_homes_release(struct mk_homes *h, uint64_t account)
 {
@@ -529,7 +529,7 @@ static void pursue(struct mk_homes *h, struct claim *c)
 	mk_cells_add(&h->peer[peer].claims, (struct mk_cell){ c->account, age >= INSIST });
 }
 
-void mk_homes_claim(struct mk_homes *h, uint64_t account, void *ask)
+void mk_homes_acquire(struct mk_homes *h, uint64_t account, void *ask)
 {
 	struct claim *c = mk_alloc(sizeof(*c)), *first = claim_of(h, account);
 
@@ -645,9 +645,9 @@ void mk_homes_heard(struct mk_homes *h, int peer, const struct mk_control *c)
 
 	if (!p->is_linked)
 		return;
-	if (c->type == MK_CONTROL_CLAIM)
+	if (c->type == MK_FRAME_OWNER_REQ)
 		on_claims(h, peer, c->cells);
-	if (c->type != MK_CONTROL_HOMES)
+	if (c->type != MK_FRAME_OWNER_RES)
 		return;
 	if (p->is_ready != (c->is_ready != 0)) {
 		p->is_ready = c->is_ready != 0;
@@ -746,13 +746,13 @@ static bool compare(const struct mk_place *p, void *arg)
 	return true;
 }
 
-static void send_cells(struct mk_homes *h, int peer, enum mk_control_type type, struct mk_buf *cells)
+static void send_cells(struct mk_homes *h, int peer, enum mk_frame_type type, struct mk_buf *cells)
 {
 	struct peer *p = &h->peer[peer];
 
 	if (cells->n == 0 && !p->has_to_hear)
 		return;
-	while (cells->n > 0 || (type == MK_CONTROL_HOMES && p->has_to_hear)) {
+	while (cells->n > 0 || (type == MK_FRAME_OWNER_RES && p->has_to_hear)) {
 		size_t n = cells->n < CELLS_MAX * 16 ? cells->n : CELLS_MAX * 16;
 
 		h->out.type = type;
@@ -760,7 +760,7 @@ static void send_cells(struct mk_homes *h, int peer, enum mk_control_type type, 
 		h->out.cells = (struct mk_str){ cells->p, n };
 		if (!h->conf.send(h->conf.arg, peer, &h->out))
 			return;
-		if (type == MK_CONTROL_HOMES)
+		if (type == MK_FRAME_OWNER_RES)
 			p->has_to_hear = false;
 		if (n > 0)
 			memmove(cells->p, cells->p + n, cells->n - n);
@@ -782,8 +782,8 @@ mk_usec mk_homes_flush(struct mk_homes *h, mk_usec now)
 	for (int k = 0; k < h->peers; k++) {
 		if (!h->peer[k].is_linked)
 			continue;
-		send_cells(h, k, MK_CONTROL_HOMES, &h->peer[k].answers);
-		send_cells(h, k, MK_CONTROL_CLAIM, &h->peer[k].claims);
+		send_cells(h, k, MK_FRAME_OWNER_RES, &h->peer[k].answers);
+		send_cells(h, k, MK_FRAME_OWNER_REQ, &h->peer[k].claims);
 	}
 	if (h->parts > 0)
 		return now + PAUSE;

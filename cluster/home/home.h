@@ -37,7 +37,7 @@ struct mk_homes_conf {
 	 * called. */
 	bool (*send)(void *arg, int peer, const struct mk_control *c);
 	/* Who is the home. MK_HOME_HERE: the directory says so already. It may come before
-	 * mk_homes_claim returns. */
+	 * mk_homes_acquire returns. */
 	void (*answered)(void *arg, void *ask, int home);
 	/* Another node is to get the account. mk_homes_find names that node already, here and
 	 * there. What is under way for the account here has to end, and what it stored to be written;
@@ -62,13 +62,13 @@ void mk_homes_free(struct mk_homes **h);               /* claims get no answer a
 /* This node wants to open the account. `answered` is called once, with this ask: within
  * milliseconds if all is well, within 10 s if nothing is. If another peer is named, it had the
  * account a moment ago; should it have none, it claims it itself. */
-void mk_homes_claim(struct mk_homes *h, uint64_t account, void *ask);
+void mk_homes_acquire(struct mk_homes *h, uint64_t account, void *ask);
 /* Nothing of it is open here any more, and all that it stored is written. A claim that comes
  * after this is a new one. */
 void mk_homes_release(struct mk_homes *h, uint64_t account);
 void mk_homes_settled(struct mk_homes *h, uint64_t ticket);
 /* It is open here already, since an earlier process of this node. */
-void mk_homes_keep(struct mk_homes *h, uint64_t account);
+void mk_homes_adopt(struct mk_homes *h, uint64_t account);
 /* This node is a registrar no more: what is open nowhere belongs to others. */
 void mk_homes_retire(struct mk_homes *h);
 
@@ -89,7 +89,7 @@ int mk_homes_look_for(const struct mk_homes *h, uint64_t account, bool *is_open_
 /* Whether that peer had it when it was lost, and is neither back nor forgotten; below 0: any peer. */
 bool mk_homes_was_at(const struct mk_homes *h, uint64_t account, int peer);
 /* Where it would be opened if its home were gone: a peer, MK_HOME_HERE, or MK_HOME_NONE. */
-int mk_homes_heir(const struct mk_homes *h, uint64_t account);
+int mk_homes_successor(const struct mk_homes *h, uint64_t account);
 /* Whether this node is a registrar: it knows all that the others have open. Also for threads that
  * mk_quiesce does not know. */
 bool mk_homes_is_ready(const struct mk_homes *h);

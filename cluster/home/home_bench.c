@@ -124,7 +124,7 @@ static void claim_all(size_t n)
 	double begun = cpu_ns();
 
 	for (size_t k = 0; k < n; k++) {
-		mk_homes_claim(node[k % 2].homes, mk_dice_u64(&dice) >> 8, NULL);
+		mk_homes_acquire(node[k % 2].homes, mk_dice_u64(&dice) >> 8, NULL);
 		if (k % TOGETHER == 0)
 			turn();
 	}
@@ -149,7 +149,7 @@ static void find_all(uint64_t seed, size_t n, const char *what)
 
 int main(int argc, char **argv)
 {
-	static const struct mk_control ready = { .type = MK_CONTROL_HOMES, .is_ready = 1 };
+	static const struct mk_control ready = { .type = MK_FRAME_OWNER_RES, .is_ready = 1 };
 	size_t n = argc > 1 ? strtoull(argv[1], NULL, 10) : 1000000;
 	int nodes = argc > 2 ? (int)strtol(argv[2], NULL, 10) : 10;
 

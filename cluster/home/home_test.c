@@ -48,8 +48,8 @@ static bool send_to(void *arg, int peer, const struct mk_control *c)
 {
 	struct node *n = arg;
 
-	n->claims += c->type == MK_CONTROL_CLAIM;
-	n->answers += c->type == MK_CONTROL_HOMES;
+	n->claims += c->type == MK_FRAME_OWNER_REQ;
+	n->answers += c->type == MK_FRAME_OWNER_RES;
 	mk_control_write(&wire[n - node][peer], c);
 	return true;
 }
@@ -198,7 +198,7 @@ static void test_claims_that_come_together_travel_together(void **state)
 	answers = node[1].answers;
 	for (unsigned k = 0; k < CLAIMS; k++) {
 		home[k] = NOT_ANSWERED;
-		mk_homes_claim(node[0].homes, account_of(k), &home[k]);
+		mk_homes_acquire(node[0].homes, account_of(k), &home[k]);
 	}
 	pass(5 * MS);
 	for (unsigned k = 0; k < CLAIMS; k++) {
@@ -253,9 +253,9 @@ static void test_all_nodes_know_who_is_next(void **state)
 	(void)state;
 	begin(false);
 	for (unsigned k = 0; k < 3000; k++) {
-		heir[k] = mk_homes_heir(node[1].homes, account_of(k));
+		heir[k] = mk_homes_successor(node[1].homes, account_of(k));
 		assert_int_not_equal(heir[k], mk_homes_find(node[1].homes, account_of(k)));
-		assert_int_equal(mk_homes_heir(node[0].homes, account_of(k)),
+		assert_int_equal(mk_homes_successor(node[0].homes, account_of(k)),
 			heir[k] == 0 ? MK_HOME_HERE : heir[k] == MK_HOME_HERE ? 1 : heir[k]);
 	}
 	/* The home of some goes. */
@@ -263,11 +263,11 @@ static void test_all_nodes_know_who_is_next(void **state)
 	for (unsigned k = 0; k < 3000; k++) {
 		int home = mk_homes_find(node[1].homes, account_of(k));
 
-		assert_true(home == heir[k] || mk_homes_heir(node[1].homes, account_of(k)) ==
+		assert_true(home == heir[k] || mk_homes_successor(node[1].homes, account_of(k)) ==
 			(home == 0 ? MK_HOME_HERE : 0));
 	}
 	meet(1, 0, MK_MEMBER_DEAD);
-	assert_int_equal(mk_homes_heir(node[1].homes, account_of(0)), MK_HOME_NONE);
+	assert_int_equal(mk_homes_successor(node[1].homes, account_of(0)), MK_HOME_NONE);
 	end();
 }
 
@@ -280,13 +280,13 @@ static void test_a_registrar_settles_before_another_node_opens(void **state)
 	begin(false);
 	account = account_with(1);
 	node[1].is_busy = true;
-	mk_homes_claim(node[0].homes, account, &home);
+	mk_homes_acquire(node[0].homes, account, &home);
 	pass(100 * MS);
 	/* What comes for it from now on goes to the other node, which has to wait. */
 	assert_int_equal(home, NOT_ANSWERED);
 	assert_int_equal(mk_homes_find(node[1].homes, account), 0);
 	assert_int_equal(mk_homes_find(node[0].homes, account), MK_HOME_HERE);
-	mk_homes_claim(node[2].homes, account, &other);
+	mk_homes_acquire(node[2].homes, account, &other);
 	mk_homes_settled(node[1].homes, node[1].ticket + 1);           /* another one */
 	pass(10 * MS);
 	assert_int_equal(home, NOT_ANSWERED);
@@ -300,7 +300,7 @@ static void test_a_registrar_settles_before_another_node_opens(void **state)
 	assert_int_equal(mk_homes_find(node[0].homes, account), 1);
 	/* A registrar that never comes to an end is not waited for. */
 	home = NOT_ANSWERED;
-	mk_homes_claim(node[0].homes, account, &home);
+	mk_homes_acquire(node[0].homes, account, &home);
 	pass(3100 * MS);
 	assert_int_equal(home, MK_HOME_HERE);
 	end();
@@ -316,9 +316,9 @@ static void test_who_had_it_first_keeps_it(void **state)
 		link_nodes(0, 1, MK_MEMBER_UNREACHABLE);
 		link_nodes(0, 2, MK_MEMBER_UNREACHABLE);
 		pass(1000 * MS);
-		mk_homes_claim(node[first].homes, account_of(7), &home[first]);
+		mk_homes_acquire(node[first].homes, account_of(7), &home[first]);
 		pass(2000 * MS);
-		mk_homes_claim(node[1 - first].homes, account_of(7), &home[1 - first]);
+		mk_homes_acquire(node[1 - first].homes, account_of(7), &home[1 - first]);
 		pass(100 * MS);
 		assert_int_equal(home[0], MK_HOME_HERE);
 		assert_int_equal(home[1], MK_HOME_HERE);
@@ -330,7 +330,7 @@ static void test_who_had_it_first_keeps_it(void **state)
 		for (int k = 0; k < NODES; k++)
 			assert_int_equal(mk_homes_find(node[k].homes, account_of(7)),
 				k == first ? MK_HOME_HERE : first);
-		mk_homes_claim(node[1 - first].homes, account_of(7), &again);
+		mk_homes_acquire(node[1 - first].homes, account_of(7), &again);
 		assert_int_equal(again, first);
 		mk_homes_release(node[1 - first].homes, account_of(7));
 		pass(10 * MS);
@@ -347,17 +347,17 @@ static void test_claims_of_one_node_share_an_answer(void **state)
 	(void)state;
 	begin(false);
 	account = account_with(1);
-	mk_homes_claim(node[0].homes, account, &home[0]);
-	mk_homes_claim(node[0].homes, account, &home[1]);
+	mk_homes_acquire(node[0].homes, account, &home[0]);
+	mk_homes_acquire(node[0].homes, account, &home[1]);
 	pass(5 * MS);
 	assert_int_equal(home[0], MK_HOME_HERE);
 	assert_int_equal(home[1], MK_HOME_HERE);
-	mk_homes_claim(node[0].homes, account, &home[2]);
+	mk_homes_acquire(node[0].homes, account, &home[2]);
 	assert_int_equal(home[2], MK_HOME_HERE);
 	/* Some stay without an answer. */
 	home[0] = NOT_ANSWERED;
-	mk_homes_claim(node[0].homes, account_with(2), &home[0]);
-	mk_homes_claim(node[0].homes, account_with(2), &home[0]);
+	mk_homes_acquire(node[0].homes, account_with(2), &home[0]);
+	mk_homes_acquire(node[0].homes, account_with(2), &home[0]);
 	end();
 	assert_int_equal(home[0], NOT_ANSWERED);
 }
@@ -370,7 +370,7 @@ static void test_an_older_version_is_no_registrar(void **state)
 		int home = NOT_ANSWERED;
 
 		assert_int_not_equal(mk_homes_find(node[0].homes, account_of(k)), 2);
-		mk_homes_claim(node[0].homes, account_of(k), &home);
+		mk_homes_acquire(node[0].homes, account_of(k), &home);
 		pass(2 * MS);
 		assert_int_equal(home, MK_HOME_HERE);
 	}
@@ -403,14 +403,14 @@ static void test_nonsense_of_a_node_does_no_harm(void **state)
 	(void)state;
 	begin(false);
 	node[0].is_busy = true;
-	mk_homes_claim(node[0].homes, account_with(1), &home);
+	mk_homes_acquire(node[0].homes, account_with(1), &home);
 	for (int k = 0; k < 2000; k++) {
 		struct mk_buf cells = { 0 };
 
 		for (int64_t n = mk_dice_in(&d, 0, 100); n > 0; n--)
 			mk_cells_add(&cells, (struct mk_cell){ mk_dice_is(&d, 50) ? mk_dice_u64(&d) :
 				account_of((unsigned)mk_dice_in(&d, 0, 100)), mk_dice_u64(&d) >> mk_dice_in(&d, 0, 63) });
-		c = (struct mk_control){ .type = mk_dice_is(&d, 50) ? MK_CONTROL_CLAIM : MK_CONTROL_HOMES,
+		c = (struct mk_control){ .type = mk_dice_is(&d, 50) ? MK_FRAME_OWNER_REQ : MK_FRAME_OWNER_RES,
 			.is_ready = mk_dice_is(&d, 90), .cells = { cells.p, cells.n } };
 		mk_homes_heard(node[0].homes, (int)mk_dice_in(&d, 1, 2), &c);
 		mk_buf_free(&cells);
@@ -418,7 +418,7 @@ static void test_nonsense_of_a_node_does_no_harm(void **state)
 			pass(MS);
 	}
 	/* All of it is forgotten. */
-	c = (struct mk_control){ .type = MK_CONTROL_HOMES, .is_ready = 1 };
+	c = (struct mk_control){ .type = MK_FRAME_OWNER_RES, .is_ready = 1 };
 	mk_homes_heard(node[0].homes, 1, &c);
 	mk_homes_heard(node[0].homes, 2, &c);
 	pass(7000 * MS);

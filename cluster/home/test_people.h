@@ -100,7 +100,7 @@ static void person_comes(struct people *p, unsigned k)
 	}
 	if (x->asks++ == 0)
 		x->asked = mk_world_now(p->w);
-	mk_homes_claim(p->homes, person_account(k), x);
+	mk_homes_acquire(p->homes, person_account(k), x);
 }
 
 /* What happened since the last call, and who comes and goes. */

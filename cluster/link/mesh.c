@@ -243,7 +243,7 @@ static void end_all(struct mk_mesh *m)
 
 static void say_goodbye(struct mk_mesh *m)
 {
-	m->out.type = MK_CONTROL_LEAVE;
+	m->out.type = MK_FRAME_LEAVE;
 	send_to(m, NULL, &m->out);
 	end_all(m);
 }
@@ -270,7 +270,7 @@ static bool is_better(const struct link *a, const struct link *b)
 static void tell_of(struct mk_mesh *m, const struct mk_who *who, struct link *l)
 {
 	/* Who is there, for the new one; the new one, for all others. */
-	m->out.type = MK_CONTROL_ALIVE;
+	m->out.type = MK_FRAME_ALIVE;
 	m->out.list_n = 0;
 	MK_LIST_EACH(n, &m->links) {
 		struct link *other = MK_CONTAINER(n, struct link, node);
@@ -353,7 +353,7 @@ static void on_hello(struct link *l, int r)
 		known = m->epoch;
 	} else
 		out->refusal = mk_members_judge(m->members, &in->who, &known);
-	out->type = MK_CONTROL_HELLO_ACK;
+	out->type = MK_FRAME_HELLO_ACK;
 	out->minor = in->minor_max < MK_WIRE_MINOR ? in->minor_max : MK_WIRE_MINOR;
 	out->who = mk_mesh_self(m);
 	out->known_epoch = known;
@@ -450,7 +450,7 @@ static void on_frame(struct link *l, const struct mk_frame *f)
 {
 	struct mk_mesh *m = l->mesh;
 	int r = mk_control_read(f, &m->in);
-	unsigned greeting = l->is_dialled ? MK_CONTROL_HELLO_ACK : MK_CONTROL_HELLO;
+	unsigned greeting = l->is_dialled ? MK_FRAME_HELLO_ACK : MK_FRAME_HELLO;
 
 	if (!l->is_open && f->type != greeting)
 		end_broken(l);
@@ -459,13 +459,13 @@ static void on_frame(struct link *l, const struct mk_frame *f)
 	else if (!l->is_open)
 		on_hello(l, r);
 	else if (r == -MK_ENOENT ? f->flags & MK_FRAME_CRITICAL : r < 0 ||
-	         m->in.type == MK_CONTROL_HELLO || m->in.type == MK_CONTROL_HELLO_ACK)
+	         m->in.type == MK_FRAME_HELLO || m->in.type == MK_FRAME_HELLO_ACK)
 		end_broken(l);
 	else if (l->kind == MK_LINK_DATA) {
 		if (r == 0)
 			m->conf.heard(m->conf.arg, l->name, &m->in);
 	} else {
-		if (r == 0 && m->in.type == MK_CONTROL_ALIVE)
+		if (r == 0 && m->in.type == MK_FRAME_ALIVE)
 			on_alive(m);
 		mk_members_heard(m->members, mk_strz(l->name), r == 0 ? &m->in : NULL);
 	}
@@ -582,7 +582,7 @@ static void dial(struct mk_mesh *m, struct place *p)
 	l->turn = of_name != NULL ? ++of_name->turn : 0;
 	p->dialling = l;
 	l->pipe = mk_env_dial(m->conf.env, p->address, l);
-	m->out.type = MK_CONTROL_HELLO;
+	m->out.type = MK_FRAME_HELLO;
 	memcpy(m->out.cluster, m->conf.cluster, MK_CLUSTER_ID);
 	m->out.minor_min = MK_WIRE_MINOR_MIN;
 	m->out.minor_max = MK_WIRE_MINOR;

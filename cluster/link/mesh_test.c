@@ -325,7 +325,7 @@ static void talk_nonsense(void *node, void *link)
 	struct mk_dice *d = &x->dice;
 	struct mk_buf b = { 0 };
 
-	c = (struct mk_control){ .type = MK_CONTROL_HELLO, .minor_max = UINT32_MAX, .cluster = "test",
+	c = (struct mk_control){ .type = MK_FRAME_HELLO, .minor_max = UINT32_MAX, .cluster = "test",
 		.who = { MK_STR("stranger"), MK_STR("h63:5250"), 1 } };
 	c.cluster[15] = mk_dice_is(d, 30);
 	if (mk_dice_is(d, 80))
@@ -333,8 +333,8 @@ static void talk_nonsense(void *node, void *link)
 	c.list_n = 1;
 	c.list[0] = c.who;
 	for (int k = 0; k < 20; k++) {
-		static const enum mk_control_type types[] = { MK_CONTROL_PING, MK_CONTROL_PROBE_REQ,
-			MK_CONTROL_ALIVE, MK_CONTROL_PROBE_RES, MK_CONTROL_HELLO };
+		static const enum mk_frame_type types[] = { MK_FRAME_PING, MK_FRAME_PROBE_REQ,
+			MK_FRAME_ALIVE, MK_FRAME_PROBE_RES, MK_FRAME_HELLO };
 		size_t at = b.n;
 
 		c.type = types[mk_dice_in(d, 0, 4)];

@@ -280,7 +280,7 @@ void mk_members_gone(struct mk_members *m, struct mk_str name)
 
 static void beat(struct mk_members *m)
 {
-	m->out.type = MK_CONTROL_PING;
+	m->out.type = MK_FRAME_PING;
 	m->out.list_n = 0;
 	for (int k = 0; k < MK_NODES_MAX; k++) {
 		const struct entry *e = m->slot[k];
@@ -325,7 +325,7 @@ static void on_question(struct mk_members *m, int from, const struct mk_control 
 	/* Who has slept can't tell. */
 	if (age >= MISS && now - m->woke < MISS)
 		return;
-	m->out.type = MK_CONTROL_PROBE_RES;
+	m->out.type = MK_FRAME_PROBE_RES;
 	m->out.who = c->who;
 	m->out.age_ms = age / MS < UINT32_MAX ? (uint32_t)(age / MS) : UINT32_MAX;
 	m->conf.send(m->conf.arg, &m->slot[from]->m, &m->out);
@@ -356,13 +356,13 @@ void mk_members_heard(struct mk_members *m, struct mk_str name, const struct mk_
 	change(m, m->slot[from], MK_MEMBER_ALIVE);
 	if (c == NULL)
 		return;
-	if (c->type == MK_CONTROL_PING)
+	if (c->type == MK_FRAME_PING)
 		on_ping(m, from, c, now);
-	else if (c->type == MK_CONTROL_PROBE_REQ)
+	else if (c->type == MK_FRAME_PROBE_REQ)
 		on_question(m, from, c, now);
-	else if (c->type == MK_CONTROL_PROBE_RES)
+	else if (c->type == MK_FRAME_PROBE_RES)
 		on_answer(m, from, c, now);
-	else if (c->type == MK_CONTROL_LEAVE)
+	else if (c->type == MK_FRAME_LEAVE)
 		change(m, m->slot[from], MK_MEMBER_LEFT);
 }
 
@@ -377,7 +377,7 @@ static void ask(struct mk_members *m, int k, mk_usec now)
 	if (e->m.state == MK_MEMBER_UNREACHABLE)
 		e->deniers = (struct set){ 0 };
 	mk_env_random(m->conf.env, &begin, sizeof(begin));
-	m->out.type = MK_CONTROL_PROBE_REQ;
+	m->out.type = MK_FRAME_PROBE_REQ;
 	m->out.who = (struct mk_who){ .name = mk_strz(e->m.name), .epoch = e->m.epoch };
 	for (int n = -1; n < MK_NODES_MAX && asked < WITNESSES; n++) {
 		int y = n < 0 ? e->witness : (int)((begin + (unsigned)n) % MK_NODES_MAX);

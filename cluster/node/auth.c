@@ -21,15 +21,15 @@
 /* A certificate of a few KB is enough for a node. */
 #define MESSAGE_MAX 4096
 
-struct mk_pass {
+struct mk_peer_auth {
 	gnutls_certificate_credentials_t credentials;
 	gnutls_priority_t priorities;
 	char *secret[2];               /* the second one may be NULL            */
 	uint8_t sum[MAC];              /* over all that it is made of           */
-	struct mk_pass *before;        /* GnuTLS needs it until all of its sessions have ended */
+	struct mk_peer_auth *before;        /* GnuTLS needs it until all of its sessions have ended */
 };
 
-_Static_assert(MK_PASS_PROOF == 1 + 2 * MAC, "a kind and two MACs");
+_Static_assert(MK_PEER_PROOF == 1 + 2 * MAC, "a kind and two MACs");
 
 /* ---- certificates ------------------------------------------------------------------ */
 
@@ -50,7 +50,7 @@ static bool names(gnutls_x509_crt_t crt, struct mk_str node)
 	}
 }
 
-bool mk_pass_names(gnutls_session_t tls, struct mk_str node)
+bool mk_peer_auth_names(gnutls_session_t tls, struct mk_str node)
 {
 	unsigned count = 0;
 	const gnutls_datum_t *chain = gnutls_certificate_get_peers(tls, &count);
@@ -64,7 +64,7 @@ bool mk_pass_names(gnutls_session_t tls, struct mk_str node)
 	return is_named;
 }
 
-static int check_own(const struct mk_pass *p, const struct mk_pass_conf *c, struct mk_diag *d)
+static int check_own(const struct mk_peer_auth *p, const struct mk_peer_auth_conf *c, struct mk_diag *d)
 {
 	gnutls_x509_crt_t *chain = NULL;
 	unsigned count = 0;
@@ -81,7 +81,7 @@ static int check_own(const struct mk_pass *p, const struct mk_pass_conf *c, stru
 	return r;
 }
 
-static int read_files(struct mk_pass *p, const struct mk_pass_conf *c, struct mk_diag *d)
+static int read_files(struct mk_peer_auth *p, const struct mk_peer_auth_conf *c, struct mk_diag *d)
 {
 	const char *key = c->key != NULL ? c->key : c->certificate;
 	int r = gnutls_certificate_set_x509_trust_file(p->credentials, c->ca, GNUTLS_X509_FMT_PEM);
@@ -118,7 +118,7 @@ static void add_text(gnutls_hash_hd_t sum, const char *text)
 	gnutls_hash(sum, "", 1);
 }
 
-static int sum_up(struct mk_pass *p, const struct mk_pass_conf *c)
+static int sum_up(struct mk_peer_auth *p, const struct mk_peer_auth_conf *c)
 {
 	gnutls_hash_hd_t sum;
 
@@ -134,10 +134,10 @@ static int sum_up(struct mk_pass *p, const struct mk_pass_conf *c)
 	return 0;
 }
 
-bool mk_pass_replace(struct mk_pass **p, struct mk_pass **by)
+bool mk_peer_auth_replace(struct mk_peer_auth **p, struct mk_peer_auth **by)
 {
 	if (memcmp((*p)->sum, (*by)->sum, MAC) == 0) {
-		mk_pass_free(by);
+		mk_peer_auth_free(by);
 		return false;
 	}
 	(*by)->before = *p;
@@ -146,9 +146,9 @@ bool mk_pass_replace(struct mk_pass **p, struct mk_pass **by)
 	return true;
 }
 
-int mk_pass_new(const struct mk_pass_conf *c, struct mk_diag *d, struct mk_pass **out)
+int mk_peer_auth_new(const struct mk_peer_auth_conf *c, struct mk_diag *d, struct mk_peer_auth **out)
 {
-	struct mk_pass *p = mk_alloc(sizeof(*p));
+	struct mk_peer_auth *p = mk_alloc(sizeof(*p));
 	int r = 0;
 
 	if (strlen(c->secret) < SECRET_MIN) {
@@ -164,7 +164,7 @@ int mk_pass_new(const struct mk_pass_conf *c, struct mk_diag *d, struct mk_pass 
 	if (r == 0)
 		r = sum_up(p, c);
 	if (r < 0) {
-		mk_pass_free(&p);
+		mk_peer_auth_free(&p);
 		return r;
 	}
 	p->secret[0] = mk_strdup(c->secret);
@@ -173,11 +173,11 @@ int mk_pass_new(const struct mk_pass_conf *c, struct mk_diag *d, struct mk_pass 
 	return 0;
 }
 
-void mk_pass_free(struct mk_pass **p)
+void mk_peer_auth_free(struct mk_peer_auth **p)
 {
 	if (*p == NULL)
 		return;
-	mk_pass_free(&(*p)->before);
+	mk_peer_auth_free(&(*p)->before);
 	for (int k = 0; k < 2; k++) {
 		if ((*p)->secret[k] != NULL)
 			explicit_bzero((*p)->secret[k], strlen((*p)->secret[k]));
@@ -191,7 +191,7 @@ void mk_pass_free(struct mk_pass **p)
 	*p = NULL;
 }
 
-gnutls_session_t mk_pass_session(const struct mk_pass *p, int fd, bool is_dialled)
+gnutls_session_t mk_peer_auth_session(const struct mk_peer_auth *p, int fd, bool is_dialled)
 {
 	/* Only certificates for that end of a connection will do. GnuTLS keeps the pointer. */
 	static unsigned char listens[] = GNUTLS_KP_TLS_WWW_SERVER, dials[] = GNUTLS_KP_TLS_WWW_CLIENT;
@@ -229,8 +229,8 @@ static void mac(const char *secret, gnutls_session_t tls, uint8_t kind, bool is_
 		mk_random(out, MAC);           /* proves nothing                */
 }
 
-void mk_pass_prove(const struct mk_pass *p, gnutls_session_t tls, enum mk_pass_kind kind,
-                   bool is_dialled, uint8_t out[MK_PASS_PROOF])
+void mk_peer_auth_prove(const struct mk_peer_auth *p, gnutls_session_t tls, enum mk_peer_auth_kind kind,
+                   bool is_dialled, uint8_t out[MK_PEER_PROOF])
 {
 	out[0] = (uint8_t)kind;
 	mac(p->secret[0], tls, out[0], is_dialled, out + 1);
@@ -240,8 +240,8 @@ void mk_pass_prove(const struct mk_pass *p, gnutls_session_t tls, enum mk_pass_k
 		mk_random(out + 1 + MAC, MAC);
 }
 
-int mk_pass_check(const struct mk_pass *p, gnutls_session_t tls, bool is_dialled,
-                  const uint8_t in[MK_PASS_PROOF])
+int mk_peer_auth_check(const struct mk_peer_auth *p, gnutls_session_t tls, bool is_dialled,
+                  const uint8_t in[MK_PEER_PROOF])
 {
 	bool is_good = false;
 	uint8_t own[MAC];
@@ -252,5 +252,5 @@ int mk_pass_check(const struct mk_pass *p, gnutls_session_t tls, bool is_dialled
 		is_good |= mk_equal_ct(own, in + 1, MAC);
 		is_good |= mk_equal_ct(own, in + 1 + MAC, MAC);
 	}
-	return is_good && in[0] < MK_PASS_KINDS ? in[0] : -MK_EPERM;
+	return is_good && in[0] < MK_PEER_KINDS ? in[0] : -MK_EPERM;
 }

@@ -156,7 +156,7 @@ COMMAND(cluster_leave, "cluster leave", "POST /cluster/leave",
 	"Tells the other nodes that this one leaves, and stops the server. "
 	"What it was given to be a node is removed: to come back it needs a new token.", NULL)
 {
-	static const char *const files[] = { MK_NODE_OWN, MK_NODE_SECRET, MK_NODE_KEPT };
+	static const char *const files[] = { MK_NODE_OWN, MK_NODE_SECRET, MK_NODE_STATE };
 
 	UNUSED;
 	if (!mk_node_is_running())
@@ -193,7 +193,7 @@ COMMAND(cluster_forget, "cluster forget", "DELETE /cluster/nodes/{node}",
 	if (is_there)
 		return mk_cmd_fail(c, -MK_ECONFLICT, "%s is there; only a node that is gone can be forgotten",
 			name);
-	r = mk_number_forget(st, name);
+	r = mk_node_id_forget(st, name);
 	return r == 0 ? 0 : mk_cmd_fail(c, r, r == -MK_ENOENT ? "there was no node %s" :
 		"storage is away; %s is not forgotten", name);
 }

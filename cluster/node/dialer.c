@@ -139,7 +139,7 @@ static void on_hello(struct lane *x)
 	memcpy(name, in->who.name.p, in->who.name.n);
 	x->peer = l->conf.peer_of(l->conf.arg, name);
 	x->worker = in->worker;
-	if (in->kind != MK_LINK_LANE || !is_understood(in->minor_min, in->minor_max) ||
+	if (in->kind != MK_LINK_CHANNEL || !is_understood(in->minor_min, in->minor_max) ||
 	    memcmp(in->cluster, l->conf.cluster, MK_CLUSTER_ID) != 0 ||
 	    !mk_env_names(l->conf.env, x->pipe, in->who.name)) {
 		refuse(x);
@@ -150,7 +150,7 @@ static void on_hello(struct lane *x)
 		end(x);
 		return;
 	}
-	l->out.type = MK_CONTROL_HELLO_ACK;
+	l->out.type = MK_FRAME_HELLO_ACK;
 	l->out.refusal = MK_REFUSED_NOT;
 	l->out.minor = l->minor[x->peer] = in->minor_max < MK_WIRE_MINOR ? in->minor_max : MK_WIRE_MINOR;
 	l->out.who = mk_mesh_self(l->conf.mesh);
@@ -186,7 +186,7 @@ static void read_greeting(struct lane *x)
 		return;
 	/* Nobody may go on before the other side has answered. */
 	if (r < 0 || (size_t)r != x->in.n || mk_control_read(&f, &l->in) < 0 ||
-	    l->in.type != (x->want != NULL ? MK_CONTROL_HELLO_ACK : MK_CONTROL_HELLO))
+	    l->in.type != (x->want != NULL ? MK_FRAME_HELLO_ACK : MK_FRAME_HELLO))
 		refuse(x);
 	else if (x->want != NULL)
 		on_hello_ack(x);
@@ -253,12 +253,12 @@ static void dial(struct mk_dialer *l, int peer, unsigned worker)
 	w->state = DIALLING;
 	w->lane = x;
 	x->pipe = mk_env_dial(l->conf.env, address, x);
-	l->out.type = MK_CONTROL_HELLO;
+	l->out.type = MK_FRAME_HELLO;
 	memcpy(l->out.cluster, l->conf.cluster, MK_CLUSTER_ID);
 	l->out.minor_min = MK_WIRE_MINOR_MIN;
 	l->out.minor_max = MK_WIRE_MINOR;
 	l->out.who = mk_mesh_self(l->conf.mesh);
-	l->out.kind = MK_LINK_LANE;
+	l->out.kind = MK_LINK_CHANNEL;
 	l->out.turn = 0;
 	l->out.worker = worker;
 	mk_control_write(&x->out, &l->out);

@@ -20,7 +20,7 @@ static const struct mk_column columns[] = {
 	{ "name", MK_TEXT, 0 },
 	{ NULL, 0, 0 }
 };
-const struct mk_table mk_number_table = { .size = sizeof(struct mk_table), .version = 1,
+const struct mk_table mk_node_id_table = { .size = sizeof(struct mk_table), .version = 1,
 	.name = "cluster_node", .columns = columns,
 	.addresses = MK_ADDRESSES({ "name", MK_ADDRESS_NONE, NULL }) };
 
@@ -31,17 +31,17 @@ static enum mk_store_status all(struct mk_store *st, struct mk_rows *out)
 	const struct mk_range range = { .size = sizeof(range), .limit = NUMBERS + 2 };
 	struct mk_value partition = scope();
 
-	return mk_query(st, &mk_number_table, &partition, &range, out);
+	return mk_query(st, &mk_node_id_table, &partition, &range, out);
 }
 
 static enum mk_store_status take(struct mk_store *st, int number, struct mk_str name)
 {
 	struct mk_value row[3] = { scope(), mk_int(number), mk_text(name) };
 
-	return mk_put(st, &mk_number_table, row, MK_NEW);
+	return mk_put(st, &mk_node_id_table, row, MK_NEW);
 }
 
-int mk_number_of(struct mk_store *st, const char *name)
+int mk_node_id_of(struct mk_store *st, const char *name)
 {
 	for (;;) {
 		struct mk_rows rows;
@@ -79,7 +79,7 @@ static int shared(struct mk_store *st, int number, size_t n, const uint8_t *own,
 
 	mk_base64_encode(text, own, n);
 	for (int tries = 0; tries < 2; tries++) {
-		enum mk_store_status s = mk_get(st, &mk_number_table, key, &row);
+		enum mk_store_status s = mk_get(st, &mk_node_id_table, key, &row);
 
 		if (s == MK_STORE_OK) {
 			found = mk_value_str(&row.v[2]);
@@ -97,7 +97,7 @@ static int shared(struct mk_store *st, int number, size_t n, const uint8_t *own,
 	return -MK_EAGAIN;
 }
 
-int mk_number_cluster(struct mk_store *st, uint8_t id_out[MK_CLUSTER_ID])
+int mk_node_cluster_id(struct mk_store *st, uint8_t id_out[MK_CLUSTER_ID])
 {
 	uint8_t id[MK_CLUSTER_ID];
 
@@ -105,12 +105,12 @@ int mk_number_cluster(struct mk_store *st, uint8_t id_out[MK_CLUSTER_ID])
 	return shared(st, CLUSTER, sizeof(id), id, id_out);
 }
 
-int mk_number_secret(struct mk_store *st, const uint8_t own[MK_SECRET_LEN], uint8_t out[MK_SECRET_LEN])
+int mk_node_shared_secret(struct mk_store *st, const uint8_t own[MK_SECRET_LEN], uint8_t out[MK_SECRET_LEN])
 {
 	return shared(st, SECRET, MK_SECRET_LEN, own, out);
 }
 
-int mk_number_forget(struct mk_store *st, const char *name)
+int mk_node_id_forget(struct mk_store *st, const char *name)
 {
 	struct mk_rows rows;
 	enum mk_store_status s = all(st, &rows);
@@ -121,7 +121,7 @@ int mk_number_forget(struct mk_store *st, const char *name)
 
 		if (v[1].as.i < 0 || !mk_str_eqz(mk_value_str(&v[2]), name))
 			continue;
-		return mk_delete(st, &mk_number_table, key) == MK_STORE_OK ? 0 : -MK_EAGAIN;
+		return mk_delete(st, &mk_node_id_table, key) == MK_STORE_OK ? 0 : -MK_EAGAIN;
 	}
 	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? -MK_ENOENT : -MK_EAGAIN;
 }

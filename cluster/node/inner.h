@@ -32,7 +32,7 @@ char *mk_node_path(const char *data_dir, const char *name);
 #define MK_NODE_ISSUED "issued"        /* there, too: "name address" of all nodes */
 #define MK_NODE_OWN    "node.pem"      /* this node's certificate and key       */
 #define MK_NODE_SECRET "secret"
-#define MK_NODE_KEPT   "nodes"         /* state.h                                */
+#define MK_NODE_STATE   "nodes"         /* state.h                                */
 /* 0, or -1 with errno. */
 int mk_node_make_folder(const char *data_dir);
 

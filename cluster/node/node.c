@@ -54,8 +54,8 @@ static struct {
 	uint8_t cluster[MK_CLUSTER_ID];
 	uint64_t key[2];                       /* of fingerprints           */
 	uint64_t epoch;
-	struct mk_kept kept;
-	struct mk_pass *pass;
+	struct mk_node_state kept;
+	struct mk_peer_auth *pass;
 	/* of an earlier process that this one goes on for */
 	int listener;                          /* -1: there is none         */
 	int others;
@@ -104,12 +104,12 @@ static bool post(struct mk_msg *m)
 
 static void run_done(struct mk_msg *m)
 {
-	struct mk_node_claim *c = MK_CONTAINER(m, struct mk_node_claim, msg);
+	struct mk_ownership_request *c = MK_CONTAINER(m, struct mk_ownership_request, msg);
 
 	c->done(c);
 }
 
-static void answer(struct mk_node_claim *c, int home)
+static void answer(struct mk_ownership_request *c, int home)
 {
 	mk_list_remove(&c->node);
 	c->home = home;
@@ -119,13 +119,13 @@ static void answer(struct mk_node_claim *c, int home)
 
 static void on_claim(struct mk_msg *m)
 {
-	struct mk_node_claim *c = MK_CONTAINER(m, struct mk_node_claim, msg);
+	struct mk_ownership_request *c = MK_CONTAINER(m, struct mk_ownership_request, msg);
 
 	mk_list_push(&node.claims, &c->node);
-	mk_homes_claim(node.tables.homes, c->account, c);
+	mk_homes_acquire(node.tables.homes, c->account, c);
 }
 
-void mk_node_claim(struct mk_node_claim *c)
+void mk_node_acquire(struct mk_ownership_request *c)
 {
 	c->worker = mk_self;
 	c->node = (struct mk_list){ 0 };
@@ -205,7 +205,7 @@ void mk_node_channel_lost(int peer, unsigned worker)
 }
 
 /* The number of starts, then milliseconds since the machine's: a process that takes over shares both. */
-uint64_t mk_node_next_number(void)
+uint64_t mk_node_next_serial(void)
 {
 	static uint64_t last;
 	uint64_t now = (node.epoch >> 32 << 42) + (uint64_t)mk_now_usec() / 1000;
@@ -253,11 +253,11 @@ bool mk_node_was_at(const struct mk_jid *bare, int peer)
 	return h != NULL && mk_homes_was_at(h, mk_node_fingerprint(bare), peer);
 }
 
-int mk_node_heir_of(const struct mk_jid *bare)
+int mk_node_successor_of(const struct mk_jid *bare)
 {
 	const struct mk_homes *h = atomic_load_explicit(&node.homes, memory_order_acquire);
 
-	return h != NULL ? mk_homes_heir(h, mk_node_fingerprint(bare)) : MK_HOME_NONE;
+	return h != NULL ? mk_homes_successor(h, mk_node_fingerprint(bare)) : MK_HOME_NONE;
 }
 
 /* ---- what is kept ------------------------------------------------------------------ */
@@ -294,8 +294,8 @@ static void keep(void)
 		address[n] = mk_mesh_address(node.mesh, mk_members_at(members, k)->name);
 		n += address[n] != NULL && *address[n] != '\0';
 	}
-	mk_kept_text(&w->text, node.epoch, address, n);
-	w->number = mk_node_next_number();
+	mk_node_state_text(&w->text, node.epoch, address, n);
+	w->number = mk_node_next_serial();
 	w->job.run = write_kept;
 	mk_pool_submit(node.pool, &w->job);
 }
@@ -356,7 +356,7 @@ static void tell(const struct mk_member *m, bool was_up, bool is_up)
 		mk_log(NULL, MK_WARN, "a node can't be reached", "node=%s", m->name);
 }
 
-void mk_node_adopt(uint64_t account) { mk_homes_keep(node.tables.homes, account); }
+void mk_node_adopt(uint64_t account) { mk_homes_adopt(node.tables.homes, account); }
 
 static void on_changed(void *arg, const struct mk_member *m, enum mk_member_state was)
 {
@@ -366,8 +366,8 @@ static void on_changed(void *arg, const struct mk_member *m, enum mk_member_stat
 	(void)arg, (void)was;
 	if (k < 0)
 		k = peer_new(m->name);
-	if (node.peer[k].is_up && !is_up && node.events->peer_goes != NULL)
-		node.events->peer_goes(k, m->state == MK_MEMBER_LEFT);
+	if (node.peer[k].is_up && !is_up && node.events->peer_going_down != NULL)
+		node.events->peer_going_down(k, m->state == MK_MEMBER_LEFT);
 	mk_share_changed(node.tables.share, m);
 	mk_homes_changed(node.tables.homes, k, m);
 	tell(m, node.peer[k].is_up, is_up);
@@ -449,7 +449,7 @@ static void on_broken(void *arg, const char *from)
 	mk_log(NULL, MK_WARN, "a node sent what no node sends; its link has ended", "from=%s", from);
 }
 
-void mk_node_channel_refused(int peer)
+void mk_node_report_malformed(int peer)
 {
 	char name[MK_NODE_NAME_MAX + 1];
 
@@ -513,7 +513,7 @@ static bool on_lane(void *arg, int peer, unsigned worker, bool is_ours, struct m
 	if (fd < 0)
 		return false;
 	atomic_store(&node.minor[peer], mk_dialer_minor(node.lanes, peer));
-	node.events->lane(peer, worker, is_ours, fd, tls);
+	node.events->channel(peer, worker, is_ours, fd, tls);
 	return true;
 }
 
@@ -673,15 +673,15 @@ static int open_shared(const char *name, struct mk_diag *d)
 {
 	uint8_t secret[MK_SECRET_LEN];
 	struct mk_store *st = mk_store_new();
-	int r = mk_number_cluster(st, node.cluster);
+	int r = mk_node_cluster_id(st, node.cluster);
 
 	if (r == 0)
-		r = mk_number_secret(st, mk_account_secret(), secret);
+		r = mk_node_shared_secret(st, mk_account_secret(), secret);
 	if (r == 0)
 		mk_account_set_secret(secret);
 	explicit_bzero(secret, sizeof(secret));
 	if (r == 0)
-		r = mk_number_of(st, name);
+		r = mk_node_id_of(st, name);
 	mk_store_free(&st);
 	if (r == -MK_ELIMIT)
 		mk_diag_add(d, "the cluster has had 1024 nodes; 'meerkatctl cluster forget' gives up a name");
@@ -699,13 +699,13 @@ static int open_kept(struct mk_diag *d)
 {
 	struct mk_buf b = { 0 };
 	uint32_t chance;
-	int r = mk_kept_read(node.file, &node.kept, d);
+	int r = mk_node_state_read(node.file, &node.kept, d);
 
 	if (r < 0)
 		return r;
 	mk_random(&chance, sizeof(chance));
 	node.epoch = ((node.kept.epoch >> 32) + 1) << 32 | chance;
-	mk_kept_text(&b, node.epoch, (const char *const *)node.kept.address, node.kept.n);
+	mk_node_state_text(&b, node.epoch, (const char *const *)node.kept.address, node.kept.n);
 	if (mk_file_replace(node.file, b.p, b.n) < 0) {
 		mk_diag_add(d, "%s: %s", node.file, strerror(errno));
 		r = -MK_EIO;
@@ -730,12 +730,12 @@ static char *read_secret(const char *path, struct mk_diag *d)
 }
 
 /* What the settings don't name is where `meerkatctl cluster join` puts it. */
-static int make_pass(const struct mk_config *c, struct mk_diag *d, struct mk_pass **out)
+static int make_pass(const struct mk_config *c, struct mk_diag *d, struct mk_peer_auth **out)
 {
 	const struct mk_config_cluster *cc = &c->cluster;
 	char *ca = mk_node_path(c->data_dir, MK_NODE_CA), *own = mk_node_path(c->data_dir, MK_NODE_OWN);
 	char *file = mk_node_path(c->data_dir, MK_NODE_SECRET), *secret = NULL;
-	struct mk_pass_conf conf = { .name = cc->name, .ca = cc->ca != NULL ? cc->ca : ca,
+	struct mk_peer_auth_conf conf = { .name = cc->name, .ca = cc->ca != NULL ? cc->ca : ca,
 		.certificate = cc->certificate != NULL ? cc->certificate : own, .key = cc->key,
 		.secret_before = cc->secret_before };
 	int r = -MK_EINVAL;
@@ -744,7 +744,7 @@ static int make_pass(const struct mk_config *c, struct mk_diag *d, struct mk_pas
 		secret = read_secret(file, d);
 	conf.secret = cc->secret != NULL ? cc->secret : secret;
 	if (conf.secret != NULL)
-		r = mk_pass_new(&conf, d, out);
+		r = mk_peer_auth_new(&conf, d, out);
 	if (secret != NULL)
 		explicit_bzero(secret, strlen(secret));
 	free(secret);
@@ -762,7 +762,7 @@ int mk_node_open(const struct mk_config *c, struct mk_diag *d)
 	snprintf(node.name, sizeof(node.name), "%s", c->cluster.name);
 	snprintf(node.address, sizeof(node.address), "%s", c->cluster.address);
 	node.patience = c->cluster.patience;
-	node.file = mk_node_path(c->data_dir, MK_NODE_KEPT);
+	node.file = mk_node_path(c->data_dir, MK_NODE_STATE);
 	if (r == 0 && mk_node_make_folder(c->data_dir) < 0) {
 		mk_diag_add(d, "%s: %s", node.file, strerror(errno));
 		r = -MK_EIO;
@@ -772,14 +772,14 @@ int mk_node_open(const struct mk_config *c, struct mk_diag *d)
 	return r == 0 ? open_shared(c->cluster.name, d) : r;
 }
 
-struct renewal { struct mk_msg msg; struct mk_pass *pass; int64_t failover_delay; };
+struct renewal { struct mk_msg msg; struct mk_peer_auth *pass; int64_t failover_delay; };
 
 static void on_renewal(struct mk_msg *m)
 {
 	struct renewal *n = MK_CONTAINER(m, struct renewal, msg);
 
 	mk_mesh_set_extra_time(node.mesh, n->failover_delay * 1000 / node.patience);
-	if (mk_pass_replace(&node.pass, &n->pass)) {
+	if (mk_peer_auth_replace(&node.pass, &n->pass)) {
 		mk_sockets_renew(node.sockets, node.pass);
 		mk_log(NULL, MK_NOTICE, "new links to other nodes use another certificate or secret", NULL);
 	}
@@ -789,7 +789,7 @@ static void on_renewal(struct mk_msg *m)
 int mk_node_renew(const struct mk_config *c, struct mk_diag *d)
 {
 	struct renewal *n;
-	struct mk_pass *pass = NULL;
+	struct mk_peer_auth *pass = NULL;
 	int r = make_pass(c, d, &pass);
 
 	if (r < 0)
@@ -799,7 +799,7 @@ int mk_node_renew(const struct mk_config *c, struct mk_diag *d)
 	n->pass = pass;
 	n->failover_delay = c->cluster.failover_delay;
 	if (!post(&n->msg)) {
-		mk_pass_free(&pass);
+		mk_peer_auth_free(&pass);
 		mk_free(n);
 	}
 	return 0;
@@ -836,7 +836,7 @@ void mk_node_inherit(uint64_t epoch, const char *text, int fd)
 	mk_buf_free(&own);
 }
 
-void mk_node_keep(uint64_t account)
+void mk_node_inherit_account(uint64_t account)
 {
 	if ((node.open.n & (node.open.n - 1)) == 0)
 		node.open.v = mk_realloc(node.open.v, (node.open.n * 2 + 1) * sizeof(*node.open.v));
@@ -861,7 +861,7 @@ int mk_node_expect(struct mk_str name)
 static void keep_open(void)
 {
 	for (size_t k = 0; k < node.open.n; k++)
-		mk_homes_keep(node.tables.homes, node.open.v[k]);
+		mk_homes_adopt(node.tables.homes, node.open.v[k]);
 	mk_free(node.open.v);
 	node.open.v = NULL;
 	node.open.n = 0;
@@ -895,7 +895,7 @@ static char *read_seeds(const char *path, const char **seeds, size_t *n)
 static int start_mesh(struct mk_diag *d)
 {
 	const struct mk_config_cluster *c = node.conf;
-	struct mk_mesh_conf conf = { .env = mk_sockets_env(node.sockets, MK_PASS_MESH), .name = c->name,
+	struct mk_mesh_conf conf = { .env = mk_sockets_env(node.sockets, MK_PEER_MESH), .name = c->name,
 		.address = c->address, .epoch = node.epoch, .changed = on_changed, .refused = on_refused,
 		.renewed = on_renewed, .linked = on_linked, .unlinked = on_unlinked, .heard = on_heard,
 		.roomy = on_roomy, .broken = on_broken };
@@ -925,7 +925,7 @@ static int start_mesh(struct mk_diag *d)
 static void make_tables(void)
 {
 	struct mk_share_conf share = { .remembered = REMEMBERED, .send = share_send };
-	struct mk_homes_conf homes = { .env = mk_sockets_env(node.sockets, MK_PASS_MESH),
+	struct mk_homes_conf homes = { .env = mk_sockets_env(node.sockets, MK_PEER_MESH),
 		.name = node.name, .clock = (uint32_t)(mk_wall_ms() / 1000),
 		.patience = (uint32_t)node.patience, .send = homes_send,
 		.answered = on_answered, .settle = on_settle, .lost = on_lost, .moved = on_moved,
@@ -940,7 +940,7 @@ int mk_node_start(const struct mk_node_events *ev, struct mk_diag *d)
 {
 	static const struct mk_relay_ops relays = { between, reaches };
 	struct mk_dialer_conf lanes = { .cluster = node.cluster,
-		.workers = ev->lane != NULL ? mk_worker_count : 0, .open = on_lane, .peer_of = peer_of,
+		.workers = ev->channel != NULL ? mk_worker_count : 0, .open = on_lane, .peer_of = peer_of,
 		.broken = on_broken };
 	int r;
 
@@ -962,7 +962,7 @@ int mk_node_start(const struct mk_node_events *ev, struct mk_diag *d)
 	if (r < 0)
 		return r;
 	mk_sockets_relay(node.sockets, &relays);
-	lanes.env = mk_sockets_env(node.sockets, MK_PASS_LANE);
+	lanes.env = mk_sockets_env(node.sockets, MK_PEER_CHANNEL);
 	lanes.mesh = node.mesh;
 	node.lanes = mk_dialer_new(&lanes);
 	atomic_store(&node.is_over, false);
@@ -997,7 +997,7 @@ void mk_node_stop(bool is_replaced)
 	if (was_running) {
 		mk_sockets_drain(node.sockets);
 		while (!mk_list_empty(&node.claims))
-			answer(MK_CONTAINER(mk_list_first(&node.claims), struct mk_node_claim, node),
+			answer(MK_CONTAINER(mk_list_first(&node.claims), struct mk_ownership_request, node),
 				MK_NODE_HERE);
 	}
 	mk_dialer_free(&node.lanes);
@@ -1007,8 +1007,8 @@ void mk_node_stop(bool is_replaced)
 	*t = node.tables;
 	node.tables = (struct tables){ 0 };
 	mk_quiesce(free_tables, t);
-	mk_kept_free(&node.kept);
-	mk_pass_free(&node.pass);
+	mk_node_state_free(&node.kept);
+	mk_peer_auth_free(&node.pass);
 	mk_free(node.file);
 	node.file = NULL;
 }

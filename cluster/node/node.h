@@ -23,7 +23,7 @@ struct mk_node_events {
 	/* A process of that name is there. If it replaces an earlier one, that one went down first. */
 	void (*peer_up)(int peer, const char *name, uint64_t epoch);
 	/* The next is about to come: its accounts still are at home there. May be NULL. */
-	void (*peer_goes)(int peer, bool is_on_purpose);
+	void (*peer_going_down)(int peer, bool is_on_purpose);
 	/* It is hidden, dead, or has left: what it has not taken needs another way. */
 	void (*peer_down)(int peer);
 	/*
@@ -31,7 +31,7 @@ struct mk_node_events {
 	 * one on which that worker hears a worker of the peer. fd, which does not block, and tls, a
 	 * gnutls_session_t that reads and writes fd, belong to who is called. Nothing of tls is unread.
 	 */
-	void (*lane)(int peer, unsigned worker, bool is_ours, int fd, void *tls);
+	void (*channel)(int peer, unsigned worker, bool is_ours, int fd, void *tls);
 	/* Another node is to get the account: what is under way for it here has to end, and what it
 	 * stored to be written. Then mk_node_settled(ticket). */
 	void (*settle)(uint64_t account, uint64_t ticket);
@@ -68,10 +68,10 @@ uint64_t mk_node_lend(char text[MK_NODE_IDENTITY], int *fd_out);
 /* That other process, between open and start: takes fd. If it has other settings, it becomes a new node. */
 void mk_node_inherit(uint64_t epoch, const char *text, int fd);
 /* The same: this is open here already. */
-void mk_node_keep(uint64_t account);
+void mk_node_inherit_account(uint64_t account);
 /* The same, on any thread: the peer that a node of this name will be, or MK_NODE_NONE. */
 int  mk_node_expect(struct mk_str name);
-/* In peer_goes: this node opens an account of that peer, without asking. */
+/* In peer_going_down: this node opens an account of that peer, without asking. */
 void mk_node_adopt(uint64_t account);
 bool mk_node_is_running(void);
 /* What is open nowhere belongs to other nodes from now on. Any thread. */
@@ -91,7 +91,7 @@ int  mk_node_look_for(uint64_t account, bool *is_open_out);
 /* Whether that peer had it open when it was lost; below 0: any peer. */
 bool mk_node_was_at(const struct mk_jid *bare, int peer);
 /* Where it would be opened if its home were gone; MK_HOME_NONE: there is no other node. */
-int  mk_node_heir_of(const struct mk_jid *bare);
+int  mk_node_successor_of(const struct mk_jid *bare);
 /* Waits until this node knows all that the others have open, or up to 5 s. Not for workers. */
 void mk_node_await(void);
 /* Whether this node has it open, even if it has to give way to another one. */
@@ -99,16 +99,16 @@ bool mk_node_has(uint64_t account);
 
 /* Asks for an account, so that this node is its home. `done` runs on the worker that asked, always,
  * and once. */
-struct mk_node_claim {
+struct mk_ownership_request {
 	struct mk_msg msg;
 	struct mk_list node;           /* the control thread's                  */
 	uint64_t account;
 	/* MK_NODE_HERE: the directory says so already. Otherwise the peer that has it. */
 	int home;
-	struct mk_worker *worker;      /* set by mk_node_claim                  */
-	void (*done)(struct mk_node_claim *c);
+	struct mk_worker *worker;      /* set by mk_node_acquire                  */
+	void (*done)(struct mk_ownership_request *c);
 };
-void mk_node_claim(struct mk_node_claim *c);           /* a worker          */
+void mk_node_acquire(struct mk_ownership_request *c);           /* a worker          */
 /* Nothing of the account is open here any more. Any thread. */
 void mk_node_release(uint64_t account);
 void mk_node_settled(uint64_t ticket);                 /* any thread        */
@@ -116,9 +116,9 @@ void mk_node_settled(uint64_t ticket);                 /* any thread        */
  * that grows. Any thread. */
 void mk_node_channel_lost(int peer, unsigned worker);
 /* A lane of that peer ends because of what came on it: counts and logs that. Any thread. */
-void mk_node_channel_refused(int peer);
+void mk_node_report_malformed(int peer);
 /* Higher than any before, also of this node's earlier processes, whatever its clock does. Control thread. */
-uint64_t mk_node_next_number(void);
+uint64_t mk_node_next_serial(void);
 
 /* This node, or the name of a peer; and the peer of a name, or MK_NODE_NONE. Any thread. */
 void mk_node_name(int peer, char out[MK_NODE_NAME_MAX + 1]);

@@ -64,7 +64,7 @@ enum stage {
 struct side {                          /* an env, and its alarm                 */
 	struct mk_env env;             /* first                                 */
 	struct mk_sockets *sockets;
-	enum mk_pass_kind kind;
+	enum mk_peer_auth_kind kind;
 	struct event *alarm;
 };
 
@@ -83,7 +83,7 @@ struct mk_pipe {
 	struct sockaddr_storage other; /* whose address                         */
 	gnutls_session_t tls;
 	struct event *readable, *writable;
-	uint8_t heard[MK_PASS_PROOF], said[MK_PASS_PROOF];
+	uint8_t heard[MK_PEER_PROOF], said[MK_PEER_PROOF];
 	size_t heard_n;
 	bool has_said;
 	char *address;                 /* that was dialled                      */
@@ -112,14 +112,14 @@ struct lookup {
 };
 
 struct mk_sockets {
-	const struct mk_pass *pass;
+	const struct mk_peer_auth *pass;
 	struct mk_pool *names;
 	struct event_base *base;
 	struct mk_mailbox mailbox;
 	struct event *mail, *limit, *tick, *accepts;
 	int listener;
 	struct sockaddr_storage own;           /* where it listens              */
-	struct side side[MK_PASS_RELAY];
+	struct side side[MK_PEER_RELAY];
 	const struct mk_relay_ops *relays;     /* may be NULL                   */
 	struct mk_list pipes;
 	mk_usec told[2][4];            /* refuse(): the last line of each kind  */
@@ -552,15 +552,15 @@ static int prove(struct mk_pipe *p)
 
 	if (!p->has_said) {
 		/* So little always finds room. */
-		mk_pass_prove(p->sockets->pass, p->tls, p->way == ASKING ? MK_PASS_RELAY :
-			p->is_dialled ? p->side->kind : MK_PASS_MESH, p->is_dialled, p->said);
-		r = gnutls_record_send(p->tls, p->said, MK_PASS_PROOF);
-		if (r != MK_PASS_PROOF)
+		mk_peer_auth_prove(p->sockets->pass, p->tls, p->way == ASKING ? MK_PEER_RELAY :
+			p->is_dialled ? p->side->kind : MK_PEER_MESH, p->is_dialled, p->said);
+		r = gnutls_record_send(p->tls, p->said, MK_PEER_PROOF);
+		if (r != MK_PEER_PROOF)
 			return -MK_ECLOSED;
 		p->has_said = true;
 	}
-	while (p->heard_n < MK_PASS_PROOF) {
-		r = gnutls_record_recv(p->tls, p->heard + p->heard_n, MK_PASS_PROOF - p->heard_n);
+	while (p->heard_n < MK_PEER_PROOF) {
+		r = gnutls_record_recv(p->tls, p->heard + p->heard_n, MK_PEER_PROOF - p->heard_n);
 		if (is_later((int)r))
 			return 0;
 		if (r <= 0) {
@@ -571,14 +571,14 @@ static int prove(struct mk_pipe *p)
 		}
 		p->heard_n += (size_t)r;
 	}
-	kind = mk_pass_check(p->sockets->pass, p->tls, !p->is_dialled, p->heard);
+	kind = mk_peer_auth_check(p->sockets->pass, p->tls, !p->is_dialled, p->heard);
 	if (kind < 0) {
 		refuse(p, NOT_PROVED, "it has another secret");
 		return -MK_ECLOSED;
 	}
 	if (p->way == ASKING && gnutls_record_send(p->tls, p->address, strlen(p->address)) < 0)
 		return -MK_ECLOSED;
-	if (p->way == ASKING || (!p->is_dialled && kind == MK_PASS_RELAY))
+	if (p->way == ASKING || (!p->is_dialled && kind == MK_PEER_RELAY))
 		p->stage = ASK;
 	else if (!p->is_dialled)
 		p->side = &p->sockets->side[kind];
@@ -599,7 +599,7 @@ static int greet(struct mk_pipe *p)
 		return -MK_ECLOSED;
 	}
 	if (p->tls == NULL) {
-		p->tls = mk_pass_session(p->sockets->pass, p->fd, p->is_dialled);
+		p->tls = mk_peer_auth_session(p->sockets->pass, p->fd, p->is_dialled);
 		if (p->tls == NULL)
 			return -MK_ECLOSED;
 		ev.event_add(p->readable, NULL);
@@ -955,7 +955,7 @@ static struct mk_pipe *env_dial(struct mk_env *e, const char *address, void *lin
 	return p;
 }
 
-static bool env_names(struct mk_pipe *p, struct mk_str node) { return mk_pass_names(p->tls, node); }
+static bool env_names(struct mk_pipe *p, struct mk_str node) { return mk_peer_auth_names(p->tls, node); }
 
 /* ---- the whole --------------------------------------------------------------------- */
 
@@ -1016,7 +1016,7 @@ int mk_sockets_take(struct mk_pipe *p, gnutls_session_t *tls_out)
 }
 
 void mk_sockets_relay(struct mk_sockets *s, const struct mk_relay_ops *ops) { s->relays = ops; }
-void mk_sockets_renew(struct mk_sockets *s, const struct mk_pass *pass) { s->pass = pass; }
+void mk_sockets_renew(struct mk_sockets *s, const struct mk_peer_auth *pass) { s->pass = pass; }
 
 static int load(void)
 {
@@ -1035,12 +1035,12 @@ static int load(void)
 	return true CALLS(IS_THERE) ? 0 : -MK_EVERSION;
 }
 
-struct mk_env *mk_sockets_env(struct mk_sockets *s, enum mk_pass_kind kind)
+struct mk_env *mk_sockets_env(struct mk_sockets *s, enum mk_peer_auth_kind kind)
 {
 	return &s->side[kind].env;
 }
 
-int mk_sockets_new(const struct mk_pass *pass, struct mk_pool *names, struct mk_sockets **out)
+int mk_sockets_new(const struct mk_peer_auth *pass, struct mk_pool *names, struct mk_sockets **out)
 {
 	static const struct mk_env_ops ops = { .now = env_now, .chance = env_chance, .wake = env_wake,
 		.listen = env_listen, .dial = env_dial, .send = pipe_send, .receive = pipe_receive,
@@ -1079,12 +1079,12 @@ int mk_sockets_new(const struct mk_pass *pass, struct mk_pool *names, struct mk_
 	mk_assert(s->mail != NULL && s->limit != NULL && s->tick != NULL);
 	ev.event_add(s->mail, NULL);
 	ev.event_add(s->tick, &tick);
-	for (int kind = 0; kind < MK_PASS_RELAY; kind++) {
+	for (int kind = 0; kind < MK_PEER_RELAY; kind++) {
 		struct side *side = &s->side[kind];
 
 		side->env.ops = &ops;
 		side->sockets = s;
-		side->kind = (enum mk_pass_kind)kind;
+		side->kind = (enum mk_peer_auth_kind)kind;
 		side->alarm = ev.event_new(s->base, -1, 0, on_alarm, side);
 		mk_assert(side->alarm != NULL);
 	}
@@ -1100,7 +1100,7 @@ void mk_sockets_free(struct mk_sockets **out)
 		return;
 	MK_LIST_EACH(n, &s->pipes)
 		pipe_free(MK_CONTAINER(n, struct mk_pipe, node));
-	for (int kind = 0; kind < MK_PASS_RELAY; kind++)
+	for (int kind = 0; kind < MK_PEER_RELAY; kind++)
 		ev.event_free(s->side[kind].alarm);
 	if (s->accepts != NULL)
 		ev.event_free(s->accepts);

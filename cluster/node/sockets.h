@@ -15,13 +15,13 @@
 struct mk_sockets;
 /* pass lives longer; names is a pool in which names are looked up. 0, -MK_EIO, or -MK_ENOENT:
  * there is no libevent. */
-int  mk_sockets_new(const struct mk_pass *pass, struct mk_pool *names, struct mk_sockets **out);
+int  mk_sockets_new(const struct mk_peer_auth *pass, struct mk_pool *names, struct mk_sockets **out);
 /* Connections that begin from now on use this one. The old one lives as long. */
-void mk_sockets_renew(struct mk_sockets *s, const struct mk_pass *pass);
+void mk_sockets_renew(struct mk_sockets *s, const struct mk_peer_auth *pass);
 /* Ends what is left. The thread has ended, or is this one; nobody uses the pool any more. */
 void mk_sockets_free(struct mk_sockets **s);
 /* Listens at the address of the first mk_env_listen, for all kinds. */
-struct mk_env *mk_sockets_env(struct mk_sockets *s, enum mk_pass_kind kind);
+struct mk_env *mk_sockets_env(struct mk_sockets *s, enum mk_peer_auth_kind kind);
 
 /* If an address does not answer, a third node may carry the connection. Without these, none does. */
 struct mk_relay_ops {

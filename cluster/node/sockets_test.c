@@ -31,7 +31,7 @@
 struct one {
 	char address[32], dir[96];
 	int port;
-	struct mk_pass *pass;
+	struct mk_peer_auth *pass;
 	struct mk_sockets *sockets;
 	struct mk_mesh *mesh;
 	struct mk_dialer *lanes;
@@ -70,15 +70,15 @@ static void give(struct one *x, const char *name, const char *ca)
 	mk_diag_fini(&d);
 }
 
-static struct mk_pass *pass_of(const char *dir, const char *name, const char *secret, const char *before)
+static struct mk_peer_auth *pass_of(const char *dir, const char *name, const char *secret, const char *before)
 {
 	char *ca = mk_node_path(dir, MK_NODE_CA), *own = mk_node_path(dir, MK_NODE_OWN);
-	const struct mk_pass_conf conf = { .name = name, .ca = ca, .certificate = own, .secret = secret,
+	const struct mk_peer_auth_conf conf = { .name = name, .ca = ca, .certificate = own, .secret = secret,
 		.secret_before = before };
-	struct mk_pass *p = NULL;
+	struct mk_peer_auth *p = NULL;
 	struct mk_diag d = { 0 };
 
-	mk_pass_new(&conf, &d, &p);
+	mk_peer_auth_new(&conf, &d, &p);
 	mk_diag_fini(&d);
 	mk_free(own);
 	mk_free(ca);
@@ -111,7 +111,7 @@ static void on_broken(void *arg, const char *address)
 	((struct one *)arg)->broken++;
 }
 
-static void start(struct one *x, const char *name, struct mk_pass *pass, const char *seed)
+static void start(struct one *x, const char *name, struct mk_peer_auth *pass, const char *seed)
 {
 	struct mk_mesh_conf c = { .name = name, .epoch = 1, .arg = x, .changed = on_changed,
 		.refused = on_refused, .renewed = on_renewed, .linked = on_linked, .unlinked = on_unlinked,
@@ -122,7 +122,7 @@ static void start(struct one *x, const char *name, struct mk_pass *pass, const c
 	assert_non_null(pass);
 	x->pass = pass;
 	assert_int_equal(mk_sockets_new(pass, names, &x->sockets), 0);
-	c.env = mk_sockets_env(x->sockets, MK_PASS_MESH);
+	c.env = mk_sockets_env(x->sockets, MK_PEER_MESH);
 	c.address = x->address;
 	do {
 		mk_random(&chance, sizeof(chance));
@@ -139,7 +139,7 @@ static void stop(struct one *x)
 	if (x->sockets != NULL)
 		mk_sockets_drain(x->sockets);
 	mk_sockets_free(&x->sockets);
-	mk_pass_free(&x->pass);
+	mk_peer_auth_free(&x->pass);
 	*x = (struct one){ 0 };
 }
 
@@ -231,7 +231,7 @@ static bool on_lane(void *arg, int peer, unsigned worker, bool is_ours, struct m
 static void add_lanes(struct one *x)
 {
 	static const uint8_t cluster[MK_CLUSTER_ID];
-	const struct mk_dialer_conf c = { .env = mk_sockets_env(x->sockets, MK_PASS_LANE), .mesh = x->mesh,
+	const struct mk_dialer_conf c = { .env = mk_sockets_env(x->sockets, MK_PEER_CHANNEL), .mesh = x->mesh,
 		.cluster = cluster, .workers = 2, .arg = x, .open = on_lane, .peer_of = peer_of };
 
 	x->lanes = mk_dialer_new(&c);
@@ -323,7 +323,7 @@ static void test_nonsense_of_a_member_ends_its_link(void **state)
 	start(&a, "a", pass_of(a.dir, "a", secret, NULL), NULL);
 	b.pass = pass_of(b.dir, "b", secret, NULL);
 	assert_int_equal(mk_sockets_new(b.pass, names, &b.sockets), 0);
-	env = mk_sockets_env(b.sockets, MK_PASS_MESH);
+	env = mk_sockets_env(b.sockets, MK_PEER_MESH);
 	env->events = &events;
 	env->node = env;
 	pipe = mk_env_dial(env, a.address, &pipe);
@@ -335,7 +335,7 @@ static void test_nonsense_of_a_member_ends_its_link(void **state)
 	stop(&b);
 }
 
-static void stay_apart(struct mk_pass *pass, const char *name)
+static void stay_apart(struct mk_peer_auth *pass, const char *name)
 {
 	give(&a, "a", "x");
 	start(&a, "a", pass_of(a.dir, "a", secret, NULL), NULL);
@@ -451,15 +451,15 @@ static ssize_t receive(gnutls_session_t tls, void *out, size_t n)
 static bool relays_to_b(void)
 {
 	int fd = dial(&a), r;
-	gnutls_session_t tls = mk_pass_session(b.pass, fd, true);
-	uint8_t proof[MK_PASS_PROOF];
+	gnutls_session_t tls = mk_peer_auth_session(b.pass, fd, true);
+	uint8_t proof[MK_PEER_PROOF];
 	bool is_connected;
 
 	assert_int_equal(fcntl(fd, F_SETFL, O_NONBLOCK), 0);
 	while ((r = gnutls_handshake(tls)) == GNUTLS_E_AGAIN)
 		turn();
 	assert_int_equal(r, 0);
-	mk_pass_prove(b.pass, tls, MK_PASS_RELAY, true, proof);
+	mk_peer_auth_prove(b.pass, tls, MK_PEER_RELAY, true, proof);
 	assert_int_equal(gnutls_record_send(tls, proof, sizeof(proof)), sizeof(proof));
 	assert_int_equal(receive(tls, proof, sizeof(proof)), sizeof(proof));
 	assert_true(gnutls_record_send(tls, b.address, strlen(b.address)) > 0);

@@ -32,10 +32,10 @@ static bool begins(struct mk_str line, const char *word, struct mk_str *rest_out
 	return true;
 }
 
-int mk_kept_read(const char *path, struct mk_kept *out, struct mk_diag *d)
+int mk_node_state_read(const char *path, struct mk_node_state *out, struct mk_diag *d)
 {
 	int fd = open(path, O_RDONLY | O_CLOEXEC), r = 0;
-	struct mk_kept k = { 0 };
+	struct mk_node_state k = { 0 };
 	struct mk_str rest;
 	char *text;
 	size_t n;
@@ -69,20 +69,20 @@ int mk_kept_read(const char *path, struct mk_kept *out, struct mk_diag *d)
 	if (fd >= 0)
 		close(fd);
 	if (r < 0)
-		mk_kept_free(&k);
+		mk_node_state_free(&k);
 	else
 		*out = k;
 	return r;
 }
 
-void mk_kept_free(struct mk_kept *k)
+void mk_node_state_free(struct mk_node_state *k)
 {
 	for (size_t i = 0; i < k->n; i++)
 		mk_free(k->address[i]);
-	*k = (struct mk_kept){ 0 };
+	*k = (struct mk_node_state){ 0 };
 }
 
-void mk_kept_text(struct mk_buf *b, uint64_t epoch, const char *const *address, size_t n)
+void mk_node_state_text(struct mk_buf *b, uint64_t epoch, const char *const *address, size_t n)
 {
 	mk_buf_printf(b, "epoch %llu\n", (unsigned long long)epoch);
 	for (size_t i = 0; i < n; i++)

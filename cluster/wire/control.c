@@ -28,27 +28,27 @@ struct field { enum kind kind; size_t at; };
 
 /* The order is that of the wire. Old nodes skip what is added behind the last field. */
 static const struct field fields[][9] = {
-	[MK_CONTROL_HELLO] = { { MAGIC, 0 }, F(INT, minor_min), F(INT, minor_max),
+	[MK_FRAME_HELLO] = { { MAGIC, 0 }, F(INT, minor_min), F(INT, minor_max),
 		F(CLUSTER, cluster), F(WHO, who), F(INT, kind), F(INT, turn), F(INT, worker) },
-	[MK_CONTROL_HELLO_ACK] = { { MAGIC, 0 }, F(INT, refusal), F(INT, minor), F(WHO, who),
+	[MK_FRAME_HELLO_ACK] = { { MAGIC, 0 }, F(INT, refusal), F(INT, minor), F(WHO, who),
 		F(U64, known_epoch) },
-	[MK_CONTROL_PING] = { F(LIST, list) },
-	[MK_CONTROL_PROBE_REQ] = { F(WHO, who) },
-	[MK_CONTROL_PROBE_RES] = { F(WHO, who), F(INT, age_ms) },
-	[MK_CONTROL_ALIVE] = { F(LIST, list) },
-	[MK_CONTROL_LEAVE] = { { END, 0 } },
-	[MK_CONTROL_OPS] = { F(U64, seq), F(U64, sum), F(INT, is_last), F(CELLS, cells) },
-	[MK_CONTROL_CLAIM] = { F(CELLS, cells) },
-	[MK_CONTROL_HOMES] = { F(INT, is_ready), F(CELLS, cells) },
-	[MK_CONTROL_FOLLOW] = { F(U64, seq) },
-	[MK_CONTROL_COPY] = { F(U64, seq), F(INT, is_first), F(CELLS, cells) },
+	[MK_FRAME_PING] = { F(LIST, list) },
+	[MK_FRAME_PROBE_REQ] = { F(WHO, who) },
+	[MK_FRAME_PROBE_RES] = { F(WHO, who), F(INT, age_ms) },
+	[MK_FRAME_ALIVE] = { F(LIST, list) },
+	[MK_FRAME_LEAVE] = { { END, 0 } },
+	[MK_FRAME_OPS] = { F(U64, seq), F(U64, sum), F(INT, is_last), F(CELLS, cells) },
+	[MK_FRAME_OWNER_REQ] = { F(CELLS, cells) },
+	[MK_FRAME_OWNER_RES] = { F(INT, is_ready), F(CELLS, cells) },
+	[MK_FRAME_FOLLOW] = { F(U64, seq) },
+	[MK_FRAME_SNAPSHOT] = { F(U64, seq), F(INT, is_first), F(CELLS, cells) },
 };
 static const char magic[4] = "MKC1";
 
 static bool is_known(unsigned type)
 {
 	return type < sizeof(fields) / sizeof(*fields) &&
-		(fields[type][0].kind != END || type == MK_CONTROL_LEAVE);
+		(fields[type][0].kind != END || type == MK_FRAME_LEAVE);
 }
 
 bool mk_node_name_is_valid(struct mk_str name)

@@ -9,35 +9,14 @@
 
 #include "cluster/wire/frame.h"
 
-/* Both sides need the same major version, and take the highest minor one that both know. */
-#define MK_WIRE_MAJOR 1
-#define MK_WIRE_MINOR 3                /* 3: the replica service                */
-#define MK_WIRE_MINOR_MIN 1            /* the oldest that is still understood */
-
 #define MK_NODES_MAX        128        /* in one cluster                    */
 #define MK_NODE_NAME_MAX    63
 #define MK_NODE_ADDRESS_MAX 255
 #define MK_CLUSTER_ID       16
 
-enum mk_control_type {
-	MK_CONTROL_HELLO = 1,          /* the first frame of who dialled        */
-	MK_CONTROL_HELLO_ACK = 2,      /* the first frame of the other side     */
-	MK_CONTROL_PING = 3,           /* the heartbeat, with all accusations   */
-	MK_CONTROL_PROBE_REQ = 5,      /* when have you heard of that node?     */
-	MK_CONTROL_PROBE_RES = 6,
-	MK_CONTROL_ALIVE = 8,          /* nodes that the sender has links with  */
-	MK_CONTROL_LEAVE = 10,         /* the sender ends, on purpose           */
-	/* On links for data. */
-	MK_CONTROL_OPS = 16,           /* changes to the sender's sessions      */
-	MK_CONTROL_CLAIM = 17,         /* who is the home of these?             */
-	MK_CONTROL_HOMES = 18,         /* these are                             */
-	MK_CONTROL_FOLLOW = 19,        /* tell me of your changes after seq     */
-	MK_CONTROL_COPY = 21,          /* some of the sender's sessions         */
-};
-
 /* Large frames must not delay a heartbeat. A lane carries what one worker says to another node; what
  * follows the greeting is not of this file. */
-enum mk_link_kind { MK_LINK_CONTROL, MK_LINK_DATA, MK_LINK_LANE };
+enum mk_link_kind { MK_LINK_CONTROL, MK_LINK_DATA, MK_LINK_CHANNEL };
 
 /* Why a HELLO is refused. */
 enum mk_refusal {
@@ -59,7 +38,7 @@ struct mk_who {
 };
 
 struct mk_control {
-	enum mk_control_type type;
+	enum mk_frame_type type;
 	struct mk_who who;             /* HELLO, HELLO_ACK: the sender; PROBE_*: who is meant */
 	/* HELLO */
 	uint8_t cluster[MK_CLUSTER_ID];

@@ -14,10 +14,10 @@
 #include "cluster/wire/field.h"
 
 enum { SEEDS = 300 };
-static const enum mk_control_type types[] = { MK_CONTROL_HELLO, MK_CONTROL_HELLO_ACK,
-	MK_CONTROL_PING, MK_CONTROL_PROBE_REQ, MK_CONTROL_PROBE_RES, MK_CONTROL_ALIVE,
-	MK_CONTROL_LEAVE, MK_CONTROL_OPS, MK_CONTROL_FOLLOW, MK_CONTROL_COPY, MK_CONTROL_CLAIM,
-	MK_CONTROL_HOMES };
+static const enum mk_frame_type types[] = { MK_FRAME_HELLO, MK_FRAME_HELLO_ACK,
+	MK_FRAME_PING, MK_FRAME_PROBE_REQ, MK_FRAME_PROBE_RES, MK_FRAME_ALIVE,
+	MK_FRAME_LEAVE, MK_FRAME_OPS, MK_FRAME_FOLLOW, MK_FRAME_SNAPSHOT, MK_FRAME_OWNER_REQ,
+	MK_FRAME_OWNER_RES };
 #define TYPES (sizeof(types) / sizeof(*types))
 
 /* Half of the numbers are short. */
@@ -47,12 +47,12 @@ static struct mk_str some_cells(struct mk_dice *d)
 }
 
 /* Only what this type carries; everything else is 0. */
-static void fill(struct mk_dice *d, enum mk_control_type type, struct mk_control *c)
+static void fill(struct mk_dice *d, enum mk_frame_type type, struct mk_control *c)
 {
 	memset(c, 0, sizeof(*c));
 	c->type = type;
 	switch (type) {
-	case MK_CONTROL_HELLO:
+	case MK_FRAME_HELLO:
 		c->who = some_node(d);
 		c->minor_min = (uint32_t)number(d);
 		c->minor_max = (uint32_t)number(d);
@@ -62,46 +62,46 @@ static void fill(struct mk_dice *d, enum mk_control_type type, struct mk_control
 		for (size_t k = 0; k < sizeof(c->cluster); k++)
 			c->cluster[k] = (uint8_t)number(d);
 		break;
-	case MK_CONTROL_HELLO_ACK:
+	case MK_FRAME_HELLO_ACK:
 		c->who = some_node(d);
 		c->refusal = (uint32_t)number(d);
 		c->minor = (uint32_t)number(d);
 		c->known_epoch = number(d);
 		break;
-	case MK_CONTROL_PROBE_RES:
+	case MK_FRAME_PROBE_RES:
 		c->age_ms = (uint32_t)number(d);
 		c->who = some_node(d);
 		break;
-	case MK_CONTROL_PROBE_REQ:
+	case MK_FRAME_PROBE_REQ:
 		c->who = some_node(d);
 		break;
-	case MK_CONTROL_PING:
-	case MK_CONTROL_ALIVE:
+	case MK_FRAME_PING:
+	case MK_FRAME_ALIVE:
 		c->list_n = (uint32_t)mk_dice_in(d, 0, mk_dice_is(d, 10) ? MK_NODES_MAX : 3);
 		for (uint32_t k = 0; k < c->list_n; k++)
 			c->list[k] = some_node(d);
 		break;
-	case MK_CONTROL_LEAVE:
+	case MK_FRAME_LEAVE:
 		break;
-	case MK_CONTROL_OPS:
+	case MK_FRAME_OPS:
 		c->is_last = (uint32_t)number(d);
 		c->sum = number(d);
 		c->seq = number(d);
 		c->cells = some_cells(d);
 		break;
-	case MK_CONTROL_COPY:
+	case MK_FRAME_SNAPSHOT:
 		c->is_first = (uint32_t)number(d);
 		c->cells = some_cells(d);
 		c->seq = number(d);
 		break;
-	case MK_CONTROL_FOLLOW:
+	case MK_FRAME_FOLLOW:
 		c->seq = number(d);
 		break;
-	case MK_CONTROL_HOMES:
+	case MK_FRAME_OWNER_RES:
 		c->is_ready = (uint32_t)number(d);
 		c->cells = some_cells(d);
 		break;
-	case MK_CONTROL_CLAIM:
+	case MK_FRAME_OWNER_REQ:
 		c->cells = some_cells(d);
 		break;
 	}
@@ -239,7 +239,7 @@ static void test_versions_and_types_that_are_not_known(void **state)
 	struct mk_buf b = { 0 };
 
 	(void)state;
-	fill(&d, MK_CONTROL_HELLO, &c);
+	fill(&d, MK_FRAME_HELLO, &c);
 	mk_control_write(&b, &c);
 	b.p[MK_FRAME_HEAD + 4]++;
 	assert_int_equal(read_frame(&b, &got), -MK_EVERSION);

@@ -9,6 +9,7 @@
 #define MK_CLUSTER_WIRE_FRAME_H
 
 #include "base/buf.h"
+#include "cluster/wire/types.h"
 
 #define MK_FRAME_HEAD 16
 /* The longest body on a link for control. */

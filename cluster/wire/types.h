@@ -1,0 +1,56 @@
+/*
+ * wire/types.h - all frame types that cluster nodes exchange
+ *
+ * Keep the table in the order of the numbers. A number never changes and is never reused. A node skips a type
+ * that it does not know, unless the frame has the flag MK_FRAME_CRITICAL. Before you send a type that is newer
+ * than MK_WIRE_MINOR_MIN, check the peer's version with mk_node_knows.
+ *
+ * The columns: name, number, direction, the minor version that introduced the type, meaning.
+ *	out	from the node that opened the connection; on a channel that is the sender
+ *	back	from the node that accepted it; on a channel that is the receiver
+ *	both	from either node
+ */
+#ifndef MK_CLUSTER_WIRE_TYPES_H
+#define MK_CLUSTER_WIRE_TYPES_H
+
+/* Both nodes need the same major version. They use the highest minor version that both know. */
+#define MK_WIRE_MAJOR 1
+#define MK_WIRE_MINOR 3
+#define MK_WIRE_MINOR_MIN 1            /* the oldest that is still understood */
+
+enum mk_frame_type {
+	/* The first frames of every connection (control.h). */
+	MK_FRAME_HELLO = 1,            /* out   1  name, epoch, versions, and the kind of link           */
+	MK_FRAME_HELLO_ACK = 2,        /* back  1  accepts or refuses the link                           */
+
+	/* Control links: membership (control.h). */
+	MK_FRAME_PING = 3,             /* both  1  heartbeat, with the nodes that the sender suspects    */
+	MK_FRAME_PROBE_REQ = 5,        /* both  1  asks when the peer last heard from a third node       */
+	MK_FRAME_PROBE_RES = 6,        /* both  1  the answer                                            */
+	MK_FRAME_ALIVE = 8,            /* both  1  the nodes that the sender has links to                */
+	MK_FRAME_LEAVE = 10,           /* both  1  the sender shuts down on purpose                      */
+
+	/* Data links: directory and ownership (control.h). */
+	MK_FRAME_OPS = 16,             /* both  1  changes to the sender's directory entries             */
+	MK_FRAME_OWNER_REQ = 17,       /* both  1  ownership requests, to the default owner              */
+	MK_FRAME_OWNER_RES = 18,       /* both  1  their answers, and whether the sender is ready        */
+	MK_FRAME_FOLLOW = 19,          /* both  1  subscribes to directory changes after a given one     */
+	MK_FRAME_SNAPSHOT = 21,        /* both  1  a part of all directory entries of the sender         */
+
+	/* Channels (channel/channel.c). Frames that go out are numbered, but for BEGIN. */
+	MK_FRAME_STANZA = 32,          /* out   1  a stanza for an address whose home is the receiver    */
+	MK_FRAME_ACK = 33,             /* back  1  the last frame received, and the last one processed   */
+	MK_FRAME_BEGIN = 34,           /* out   1  first after the handshake: the sender's generation    */
+	MK_FRAME_FORWARDED = 35,       /* back  1  the first frames still in flight to a third node      */
+	MK_FRAME_PROXY = 48,           /* out   1  data or an event of a proxied client stream           */
+	MK_FRAME_INVALIDATE = 49,      /* out   1  an account has changed: password, suspension, removal */
+	MK_FRAME_MESSAGE = 50,         /* out   1  a message between plugins (meerkat/cluster.h)         */
+	/* 51 to 54 come from nodes before minor version 3. Newer nodes only skip them. */
+	MK_FRAME_COPY_BY_UID = 51,     /* out   1  a replica of an undelivered message, by its id        */
+	MK_FRAME_COPY_ENDS = 52,       /* out   1  drops such replicas                                   */
+	MK_FRAME_COPY_REPLAYED = 53,   /* out   1  replicas that the sender delivered in a failover      */
+	MK_FRAME_COPY = 54,            /* out   2  as 51, by id and addresses                            */
+	MK_FRAME_REPLICA = 55,         /* out   3  the replica service (meerkat/replica.h)               */
+};
+
+#endif
