@@ -1,13 +1,13 @@
 /*
  * channel/channel.c - see channel.h
  *
- * A worker has a mouth for each peer, and an ear for each worker of a peer that speaks to it. Both
- * outlive links, and end with the peer's process.
+ * A worker has a sender for each peer, and a receiver for each worker of a peer that sends to it. Both
+ * outlive their links, and end with the peer's process.
  *
- * Frames of an ear's owner count from 1. The answer is a frame ACK on the same link: up to which
- * number all has arrived (and is in the journal, where that was promised), and up to which number
- * all that is awaited is done. If frames were passed on to a third node and have not arrived there, a frame
- * PASSING before it names the first of them.
+ * A sender numbers its frames from 1. The receiver answers on the same link with an ACK frame, which has two
+ * sequence numbers: the last frame that it received (and journaled, if the sender asked for that), and the
+ * last one up to which all awaited frames are processed. If it forwarded frames to a third node and they are
+ * still in flight, a FORWARDED frame before the ACK names the first of them.
  */
 #include "cluster/channel/channel.h"
 
@@ -22,18 +22,18 @@
 #include "tls/tls.h"
 #include "base/ban.h"
 
-#define BODY_MAX  (1u << 30)           /* a stanza of any limit, and its head   */
-#define QUEUE_MAX (64u << 20)          /* bytes that wait for one peer          */
-#define LINK_WAIT 10000                /* ms without a link, while something waits */
-#define KEEP_AGAIN 100                 /* ms until the journal is tried again   */
-#define SEQ_GAP   (1u << 24)           /* a process may still say frames after it has handed over */
-#define LAST_WORDS 100                 /* ms to read what a lost node had taken, and said */
+#define BODY_MAX  (1u << 30)           /* fits a stanza of any configured size */
+#define QUEUE_MAX (64u << 20)          /* bytes queued for one peer */
+#define LINK_WAIT 10000                /* ms that frames wait for a link */
+#define JOURNAL_RETRY 100              /* ms until a failed journal write is retried */
+#define SEQ_GAP   (1u << 24)           /* the old process may still send frames after it packed its state */
+#define GRACE_PERIOD 100               /* ms to read the last frames and acks of a lost peer */
 
-struct said {
+struct unacked {
 	struct mk_list node;
 	uint64_t seq;
-	void *keeper;
-	struct mk_trip *trip;          /* or NULL; gone when seq is taken       */
+	void *context;
+	struct mk_flight *flight;      /* or NULL; may be freed once the peer has received seq */
 	bool is_awaited;
 	size_t n;
 	char frame[];
@@ -41,62 +41,64 @@ struct said {
 
 struct link {
 	struct mk_conn conn;
-	struct mk_buf in;              /* the beginning of a frame              */
-	struct mouth *mouth;           /* one of both                           */
-	struct ear *ear;
-	bool has_begun;                /* of an ear: BEGIN has come             */
-	uint64_t seq;                  /* and this frame after it               */
+	struct mk_buf in;              /* an incomplete frame */
+	struct sender *sender;         /* a link has a sender or a receiver */
+	struct receiver *receiver;
+	bool has_begun;                /* receiver: BEGIN has arrived */
+	uint64_t seq;                  /* receiver: the last frame on this link */
 };
 
-struct mouth {
+struct sender {
 	int peer;
-	uint64_t life;                 /* its numbers begin anew with another one */
-	struct link *link;             /* NULL: it is being dialled             */
-	struct mk_list said;           /* not taken yet                         */
+	uint64_t generation;           /* a new one restarts the sequence numbers */
+	struct link *link;             /* NULL while it is being dialled */
+	struct mk_list unacked;        /* oldest first */
 	size_t bytes;
 	uint64_t seq;
-	struct mk_wtimer patience;
-	bool is_lost;                  /* the node is, but its last words may still be in link */
-	bool is_inherited;             /* and has had no link since             */
-	struct mk_trips trips;
-	struct mk_trips unfinished;    /* of a lost one: awaited, so it may come back */
+	struct mk_wtimer timeout;
+	bool is_lost;                  /* the peer is lost, but link may hold its last acks */
+	bool is_inherited;             /* from an upgrade, and has had no link since */
+	struct mk_flights flights;
+	struct mk_flights unfinished;  /* awaited frames to a lost peer, which may be rerouted */
 	bool has_unfinished;
-	uint64_t taken, passing[MK_ORDER_HOPS];        /* as the peer has told  */
+	uint64_t received, forwarded[MK_ORDER_HOPS];   /* as the peer reported them */
 };
 
-struct unkept {
+struct unjournaled {
 	struct mk_list node;
 	uint64_t seq;
 	struct mk_stanza *stanza;
-	int64_t position;              /* in the journal; < 0: not yet          */
+	int64_t position;              /* in the journal; < 0: not written yet */
 };
 
-struct ear {
-	struct ear *next;
+struct receiver {
+	struct receiver *next;
 	int peer;
-	unsigned worker;               /* of the peer                           */
+	unsigned worker;               /* the peer's worker */
 	struct link *link;
-	uint64_t life;                 /* of the mouth                          */
-	uint64_t seq, acked, done;     /* heard, and told                       */
-	int64_t position;              /* in the journal, of what was heard     */
-	uint64_t syncing;              /* number that waits for it; 0 = none    */
+	uint64_t generation;           /* the sender's */
+	uint64_t seq, acked, done;     /* the last frame; the numbers of the last ACK */
+	int64_t position;              /* in the journal, of the last stanza written */
+	uint64_t syncing;              /* the frame that waits for a journal sync; 0: none */
 	uint64_t synced;
-	struct mk_list unkept;         /* what the journal had no room for, until it is on disk */
-	struct mk_wtimer again, last;          /* last: the node is lost, and it ends soon */
+	struct mk_list unjournaled;    /* stanzas that the journal refused, until they are on disk */
+	struct mk_wtimer retry, grace;         /* grace runs while the peer is lost */
 	struct mk_task ack, sync;
 	struct mk_commits commits;
-	struct mk_passing passing;
-	uint64_t told_passing[MK_ORDER_HOPS];
+	struct mk_forwarded forwarded;
+	uint64_t reported[MK_ORDER_HOPS];
 };
 
 static struct mk_channel_ops ops;
-/* Workers that have not given back yet what they said to lost nodes; how often each was lost, and
- * for how many of these times this worker has done so. */
-static _Atomic uint32_t losing, losses[MK_NODES_MAX];
-static _Thread_local uint32_t given_back[MK_NODES_MAX];
-static _Thread_local struct mouth *mouths[MK_NODES_MAX];
-static _Thread_local struct ear *ears;
-static _Thread_local struct ear *hearing;      /* whose frame is being handled  */
+/*
+ * rerouting counts the workers that have yet to reroute their frames for a lost peer. losses counts how often
+ * each peer was lost, and rerouted how many of those losses this worker has handled.
+ */
+static _Atomic uint32_t rerouting, losses[MK_NODES_MAX];
+static _Thread_local uint32_t rerouted[MK_NODES_MAX];
+static _Thread_local struct sender *senders[MK_NODES_MAX];
+static _Thread_local struct receiver *receivers;
+static _Thread_local struct receiver *current; /* the receiver whose frame is being handled */
 
 void mk_channels_init(const struct mk_channel_ops *o) { ops = *o; }
 
@@ -112,64 +114,70 @@ static void link_done(struct mk_conn *c)
 
 static void link_end(struct link *l)
 {
-	if (l->mouth != NULL)
-		l->mouth->link = NULL;
-	if (l->ear != NULL)
-		l->ear->link = NULL;
-	l->mouth = NULL;
-	l->ear = NULL;
+	if (l->sender != NULL)
+		l->sender->link = NULL;
+	if (l->receiver != NULL)
+		l->receiver->link = NULL;
+	l->sender = NULL;
+	l->receiver = NULL;
 	mk_conn_close(&l->conn, 0, link_done);
 }
 
-/* ---- speaking ------------------------------------------------------------------ */
+/* ---- sending -------------------------------------------------------------------- */
 
-static void said_free(struct mouth *m, struct said *s)
+static void unacked_free(struct sender *tx, struct unacked *s)
 {
 	mk_list_remove(&s->node);
-	m->bytes -= s->n;
+	tx->bytes -= s->n;
 	mk_free(s);
 }
 
 void mk_channel_going_down(int peer)
 {
-	atomic_fetch_add(&losing, mk_worker_count);
+	atomic_fetch_add(&rerouting, mk_worker_count);
 	atomic_fetch_add(&losses[peer], 1);
 }
 
-bool mk_channels_are_rerouting(void) { return atomic_load_explicit(&losing, memory_order_relaxed) != 0; }
+bool mk_channels_are_rerouting(void) { return atomic_load_explicit(&rerouting, memory_order_relaxed) != 0; }
 
-static void loss_is_over(int peer)
+static void count_rerouted(int peer)
 {
-	given_back[peer]++;
-	atomic_fetch_sub(&losing, 1);
+	rerouted[peer]++;
+	atomic_fetch_sub(&rerouting, 1);
 }
 
-/* What is said now comes back soon. If the node only stands still, it must not hear it, too. */
-static bool is_given_up(int peer)
+/*
+ * The peer is being declared lost, so frames queued now will be rerouted. Don't send them: a peer that is
+ * only stalled would process them as well.
+ */
+static bool is_going_down(int peer)
 {
-	return mk_channels_are_rerouting() && given_back[peer] != atomic_load(&losses[peer]);
+	return mk_channels_are_rerouting() && rerouted[peer] != atomic_load(&losses[peer]);
 }
 
-static void note_unfinished(struct mouth *m)
+static void note_unfinished(struct sender *tx)
 {
-	m->has_unfinished = true;
-	MK_LIST_EACH(n, &m->said) {
-		const struct said *s = MK_CONTAINER(n, struct said, node);
+	tx->has_unfinished = true;
+	MK_LIST_EACH(n, &tx->unacked) {
+		const struct unacked *s = MK_CONTAINER(n, struct unacked, node);
 
 		if (s->is_awaited)
-			mk_trips_keep(&m->unfinished, m->peer, s->keeper);
+			mk_flights_keep(&tx->unfinished, tx->peer, s->context);
 	}
 }
 
 struct mk_away *mk_channel_wait(uint64_t entity, unsigned hops, int peer)
 {
 	for (int k = 0; MK_UNLIKELY(mk_channels_are_rerouting()) && k < MK_NODES_MAX; k++)
-		if (mouths[k] != NULL && !mouths[k]->has_unfinished && is_given_up(k))
-			note_unfinished(mouths[k]);
+		if (senders[k] != NULL && !senders[k]->has_unfinished && is_going_down(k))
+			note_unfinished(senders[k]);
 	return mk_order_wait(entity, hops, peer);
 }
 
-/* What the kernel still has would arrive when the network is back, behind later stanzas on other ways. */
+/*
+ * Discards the kernel's send buffer. Otherwise its frames would arrive when the network heals, after later
+ * stanzas that took another route.
+ */
 static void link_abort(struct link *l)
 {
 	const struct linger at_once = { .l_onoff = 1 };
@@ -178,75 +186,75 @@ static void link_abort(struct link *l)
 	link_end(l);
 }
 
-/* Whatever was said finds another way. It may come back here, if the peer is there again. */
-static void give_back(struct mouth *m)
+/* Reroutes all unacknowledged frames. If the peer is back by now, they may be queued here again. */
+static void reroute(struct sender *tx)
 {
 	struct mk_list *n, lost;
-	struct mk_trips trips;
-	uint64_t taken = m->taken;
-	bool is_cut = m->is_inherited;
+	struct mk_flights flights;
+	uint64_t received = tx->received;
+	bool is_cut = tx->is_inherited;
 
-	if (m->is_lost)
-		loss_is_over(m->peer);
-	mk_wtimer_stop(&m->patience);
-	if (m->link != NULL)
-		link_abort(m->link);
+	if (tx->is_lost)
+		count_rerouted(tx->peer);
+	mk_wtimer_stop(&tx->timeout);
+	if (tx->link != NULL)
+		link_abort(tx->link);
 	mk_list_init(&lost);
-	mk_list_move(&lost, &m->said);
-	mk_trips_init(&trips);
-	mk_trips_lost(&m->trips, &trips);
-	mk_trips_lost(&m->unfinished, &trips);
-	memset(m->passing, 0, sizeof m->passing);
-	m->bytes = 0;
-	m->seq = m->taken = 0;
-	m->life++;
-	m->is_lost = m->has_unfinished = m->is_inherited = false;
+	mk_list_move(&lost, &tx->unacked);
+	mk_flights_init(&flights);
+	mk_flights_lost(&tx->flights, &flights);
+	mk_flights_lost(&tx->unfinished, &flights);
+	memset(tx->forwarded, 0, sizeof tx->forwarded);
+	tx->bytes = 0;
+	tx->seq = tx->received = 0;
+	tx->generation++;
+	tx->is_lost = tx->has_unfinished = tx->is_inherited = false;
 	while ((n = mk_list_pop(&lost)) != NULL) {
-		struct said *s = MK_CONTAINER(n, struct said, node);
+		struct unacked *s = MK_CONTAINER(n, struct unacked, node);
 
-		if (s->keeper != NULL)
-			mk_trip_again(s->seq > taken ? s->trip : NULL, ops.lost, s->keeper);
-		is_cut |= s->keeper == NULL;
+		if (s->context != NULL)
+			mk_flight_reroute(s->seq > received ? s->flight : NULL, ops.lost, s->context);
+		is_cut |= s->context == NULL;
 		mk_free(s);
 	}
-	mk_trips_end(&trips);
+	mk_flights_end(&flights);
 	if (is_cut)
-		ops.cut(m->peer);
+		ops.cut(tx->peer);
 }
 
-static void too_long(struct mk_wtimer *t)
+static void on_timeout(struct mk_wtimer *t)
 {
-	struct mouth *m = MK_CONTAINER(t, struct mouth, patience);
+	struct sender *tx = MK_CONTAINER(t, struct sender, timeout);
 
-	if (m->link == NULL || m->is_lost)
-		give_back(m);
+	if (tx->link == NULL || tx->is_lost)
+		reroute(tx);
 }
 
-/* There is no link: another one may come soon. */
-static void be_patient(struct mouth *m)
+/* Limits how long queued frames wait for a new link. */
+static void wait_for_link(struct sender *tx)
 {
-	if ((!mk_list_empty(&m->said) || m->is_inherited) && !mk_wtimer_is_running(&m->patience))
-		mk_wtimer_start(&m->patience, LINK_WAIT, too_long);
+	if ((!mk_list_empty(&tx->unacked) || tx->is_inherited) && !mk_wtimer_is_running(&tx->timeout))
+		mk_wtimer_start(&tx->timeout, LINK_WAIT, on_timeout);
 }
 
-static void ear_drop(struct ear *e);
+static void receiver_drop(struct receiver *rx);
 
 static void link_break(struct link *l)
 {
-	struct mouth *m = l->mouth;
-	struct ear *e = l->ear;
+	struct sender *tx = l->sender;
+	struct receiver *rx = l->receiver;
 
 	link_end(l);
-	if (e != NULL && mk_wtimer_is_running(&e->last))
-		ear_drop(e);
-	if (m == NULL)
+	if (rx != NULL && mk_wtimer_is_running(&rx->grace))
+		receiver_drop(rx);
+	if (tx == NULL)
 		return;
-	if (m->is_lost) {
-		give_back(m);
+	if (tx->is_lost) {
+		reroute(tx);
 		return;
 	}
-	be_patient(m);
-	ops.broken(m->peer, mk_self->index);
+	wait_for_link(tx);
+	ops.broken(tx->peer, mk_self->index);
 }
 
 static void on_closed(struct mk_conn *c, enum mk_conn_close why)
@@ -255,62 +263,63 @@ static void on_closed(struct mk_conn *c, enum mk_conn_close why)
 
 	(void)why;
 	mk_conn_hear_out(c);
-	if (l->mouth != NULL || l->ear != NULL)
+	if (l->sender != NULL || l->receiver != NULL)
 		link_break(l);
 }
 
-static struct mouth *mouth_of(int peer)
+static struct sender *sender_of(int peer)
 {
-	struct mouth *m = mouths[peer];
+	struct sender *tx = senders[peer];
 
-	if (m == NULL) {
-		m = mouths[peer] = mk_alloc(sizeof *m);
-		m->peer = peer;
-		m->life = (uint64_t)mk_now_usec();
-		mk_list_init(&m->said);
-		mk_trips_init(&m->trips);
-		mk_trips_init(&m->unfinished);
+	if (tx == NULL) {
+		tx = senders[peer] = mk_alloc(sizeof *tx);
+		tx->peer = peer;
+		tx->generation = (uint64_t)mk_now_usec();
+		mk_list_init(&tx->unacked);
+		mk_flights_init(&tx->flights);
+		mk_flights_init(&tx->unfinished);
 	}
-	return m;
+	return tx;
 }
 
-bool mk_channel_is_full(int peer) { return mouth_of(peer)->bytes > QUEUE_MAX; }
+bool mk_channel_is_full(int peer) { return sender_of(peer)->bytes > QUEUE_MAX; }
 
-/* For a frame of n bytes. */
-static struct said *said_add(struct mouth *m, uint64_t seq, size_t n)
+/* Queues room for a frame of n bytes. */
+static struct unacked *unacked_add(struct sender *tx, uint64_t seq, size_t n)
 {
-	struct said *s = mk_alloc(sizeof *s + n);
+	struct unacked *s = mk_alloc(sizeof *s + n);
 
 	s->seq = seq;
 	s->n = n;
-	mk_list_push(&m->said, &s->node);
-	m->bytes += n;
+	mk_list_push(&tx->unacked, &s->node);
+	tx->bytes += n;
 	return s;
 }
 
-void mk_channel_send(int peer, uint8_t type, struct mk_str body, void *keeper, bool is_awaited)
+void mk_channel_send(int peer, uint8_t type, struct mk_str body, void *context, bool is_awaited)
 {
-	struct mouth *m = mouth_of(peer);
-	struct said *s = said_add(m, ++m->seq, MK_FRAME_HEAD + body.n);
+	struct sender *tx = sender_of(peer);
+	struct unacked *s = unacked_add(tx, ++tx->seq, MK_FRAME_HEAD + body.n);
 
-	s->keeper = keeper;
+	s->context = context;
 	s->is_awaited = is_awaited;
-	mk_frame_head(s->frame, &(struct mk_frame){ .type = type, .seq = m->seq, .body = body });
+	mk_frame_head(s->frame, &(struct mk_frame){ .type = type, .seq = tx->seq, .body = body });
 	memcpy(s->frame + MK_FRAME_HEAD, body.p, body.n);
-	if (m->link == NULL)
-		be_patient(m);
-	else if (MK_LIKELY(!is_given_up(peer)))
-		mk_conn_send(&m->link->conn, s->frame, s->n);
+	if (tx->link == NULL)
+		wait_for_link(tx);
+	else if (MK_LIKELY(!is_going_down(peer)))
+		mk_conn_send(&tx->link->conn, s->frame, s->n);
 }
 
 void mk_channel_track(int peer, const struct mk_parcel *p)
 {
-	struct mouth *m = mouths[peer];
+	struct sender *tx = senders[peer];
 
-	MK_CONTAINER(m->said.prev, struct said, node)->trip = mk_trips_add(&m->trips, peer, m->seq, p);
+	MK_CONTAINER(tx->unacked.prev, struct unacked, node)->flight =
+		mk_flights_add(&tx->flights, peer, tx->seq, p);
 }
 
-static bool on_passing(struct mouth *m, const struct mk_frame *f)
+static bool on_forwarded(struct sender *tx, const struct mk_frame *f)
 {
 	struct mk_fields b = mk_fields_of(f->body);
 	uint64_t first[MK_ORDER_HOPS];
@@ -319,52 +328,52 @@ static bool on_passing(struct mouth *m, const struct mk_frame *f)
 		first[k] = mk_field_int(&b, UINT64_MAX);
 	if (mk_fields_end(&b) < 0)
 		return false;
-	memcpy(m->passing, first, sizeof first);
+	memcpy(tx->forwarded, first, sizeof first);
 	return true;
 }
 
-static bool on_ack(struct mouth *m, const struct mk_frame *f)
+static bool on_ack(struct sender *tx, const struct mk_frame *f)
 {
 	struct mk_fields b = mk_fields_of(f->body);
-	uint64_t taken = mk_field_int(&b, UINT64_MAX), done = mk_field_int(&b, UINT64_MAX);
+	uint64_t received = mk_field_int(&b, UINT64_MAX), done = mk_field_int(&b, UINT64_MAX);
 
-	if (mk_fields_end(&b) < 0 || taken > m->seq)
+	if (mk_fields_end(&b) < 0 || received > tx->seq)
 		return false;
-	if (taken > m->taken)
-		m->taken = taken;
-	MK_LIST_EACH(n, &m->said) {
-		struct said *s = MK_CONTAINER(n, struct said, node);
-		void *keeper = s->keeper;
+	if (received > tx->received)
+		tx->received = received;
+	MK_LIST_EACH(n, &tx->unacked) {
+		struct unacked *s = MK_CONTAINER(n, struct unacked, node);
+		void *context = s->context;
 
-		if (s->seq > taken)
+		if (s->seq > received)
 			break;
 		if (s->is_awaited && s->seq > done)
 			continue;
-		said_free(m, s);
-		if (keeper != NULL)
-			ops.acked(keeper);
+		unacked_free(tx, s);
+		if (context != NULL)
+			ops.acked(context);
 	}
-	mk_trips_arrived(&m->trips, m->taken, m->passing);
+	mk_flights_arrived(&tx->flights, tx->received, tx->forwarded);
 	return true;
 }
 
-static void hear_answers(struct mk_worker *w, void *arg)
+static void read_acks(struct mk_worker *w, void *arg)
 {
 	bool holds = mk_order_holds(NULL);
 
 	(void)w;
 	for (int k = 0; k < MK_NODES_MAX; k++) {
-		const struct mouth *m = mouths[k];
+		const struct sender *tx = senders[k];
 
-		if (m == NULL || (mk_list_empty(&m->said) && !holds))
+		if (tx == NULL || (mk_list_empty(&tx->unacked) && !holds))
 			continue;
-		if (m->link != NULL)
-			mk_conn_read(&m->link->conn);
-		*(bool *)arg &= mk_list_empty(&m->said);
+		if (tx->link != NULL)
+			mk_conn_read(&tx->link->conn);
+		*(bool *)arg &= mk_list_empty(&tx->unacked);
 	}
-	for (const struct ear *e = ears; e != NULL; e = e->next)
-		*(bool *)arg &= mk_list_empty(&e->unkept);
-	/* What waited may have been said just now. */
+	for (const struct receiver *rx = receivers; rx != NULL; rx = rx->next)
+		*(bool *)arg &= mk_list_empty(&rx->unjournaled);
+	/* Reading the acks may have released held parcels, whose frames are now unacknowledged. */
 	*(bool *)arg &= !holds;
 }
 
@@ -372,91 +381,94 @@ bool mk_channels_are_at_rest(void)
 {
 	bool is_at_rest = true;
 
-	mk_workers_call(hear_answers, &is_at_rest);
+	mk_workers_call(read_acks, &is_at_rest);
 	return is_at_rest;
 }
 
-/* ---- hearing ------------------------------------------------------------------- */
+/* ---- receiving ------------------------------------------------------------------ */
 
-static struct ear *ear_of(int peer, unsigned worker)
+static struct receiver *receiver_of(int peer, unsigned worker)
 {
-	for (struct ear *e = ears; e != NULL; e = e->next)
-		if (e->peer == peer && e->worker == worker)
-			return e;
+	for (struct receiver *rx = receivers; rx != NULL; rx = rx->next)
+		if (rx->peer == peer && rx->worker == worker)
+			return rx;
 	return NULL;
 }
 
-/* If it is not what the other side knows. */
-static void add_passing(struct ear *e, struct mk_buf *b)
+/* Adds a FORWARDED frame if its numbers have changed, or if the link is new. */
+static void add_forwarded(struct receiver *rx, struct mk_buf *b)
 {
-	bool is_new = e->acked == UINT64_MAX;
+	bool is_new = rx->acked == UINT64_MAX;
 	size_t at;
 
 	for (unsigned k = 0; k < MK_ORDER_HOPS; k++) {
-		uint64_t first = mk_passing_first(&e->passing, k);
+		uint64_t first = mk_forwarded_first(&rx->forwarded, k);
 
-		is_new |= first != e->told_passing[k];
-		e->told_passing[k] = first;
+		is_new |= first != rx->reported[k];
+		rx->reported[k] = first;
 	}
 	if (!is_new)
 		return;
 	at = mk_frame_begin(b, &(struct mk_frame){ .type = MK_FRAME_FORWARDED });
 	for (int k = 0; k < MK_ORDER_HOPS; k++)
-		mk_field_add_int(b, e->told_passing[k]);
+		mk_field_add_int(b, rx->reported[k]);
 	mk_frame_end(b, at);
 }
 
-static void say_ack(struct mk_task *t)
+static void send_ack(struct mk_task *t)
 {
-	struct ear *e = MK_CONTAINER(t, struct ear, ack);
-	uint64_t taken = e->seq, done;
+	struct receiver *rx = MK_CONTAINER(t, struct receiver, ack);
+	uint64_t received = rx->seq, done;
 	struct mk_buf *b = &mk_self->scratch;
 	size_t at;
 
-	if (e->position > mk_journal_synced(MK_DURABLE_WAL)) {
-		taken = e->synced;
-		if (e->syncing == 0) {
-			e->syncing = e->seq;
-			mk_journal_wait(e->position, &e->sync);
+	if (rx->position > mk_journal_synced(MK_DURABLE_WAL)) {
+		received = rx->synced;
+		if (rx->syncing == 0) {
+			rx->syncing = rx->seq;
+			mk_journal_wait(rx->position, &rx->sync);
 		}
 	}
-	/* Numbers wrap in there; no more than a few thousand are under way. */
-	done = e->seq - (uint32_t)((uint32_t)e->seq - mk_commits_reached(&e->commits, (uint32_t)e->seq));
-	if (done < e->seq)
-		mk_commits_wait(&e->commits);
-	if (!mk_list_empty(&e->unkept)) {
-		const struct unkept *first = MK_CONTAINER(mk_list_first(&e->unkept), struct unkept, node);
+	/*
+	 * mk_commits has 32-bit numbers, which wrap. That is safe, as only thousands are pending at a time.
+	 */
+	done = rx->seq - (uint32_t)((uint32_t)rx->seq - mk_commits_reached(&rx->commits, (uint32_t)rx->seq));
+	if (done < rx->seq)
+		mk_commits_wait(&rx->commits);
+	if (!mk_list_empty(&rx->unjournaled)) {
+		const struct unjournaled *first =
+			MK_CONTAINER(mk_list_first(&rx->unjournaled), struct unjournaled, node);
 
-		if (first->seq <= taken)
-			taken = first->seq - 1;
+		if (first->seq <= received)
+			received = first->seq - 1;
 	}
-	if (e->link == NULL || !e->link->has_begun)
+	if (rx->link == NULL || !rx->link->has_begun)
 		return;
 	mk_buf_clear(b);
-	add_passing(e, b);
-	if (b->n == 0 && taken == e->acked && done == e->done)
+	add_forwarded(rx, b);
+	if (b->n == 0 && received == rx->acked && done == rx->done)
 		return;
-	e->acked = taken;
-	e->done = done;
+	rx->acked = received;
+	rx->done = done;
 	at = mk_frame_begin(b, &(struct mk_frame){ .type = MK_FRAME_ACK });
-	mk_field_add_int(b, taken);
+	mk_field_add_int(b, received);
 	mk_field_add_int(b, done);
 	mk_frame_end(b, at);
-	mk_conn_send(&e->link->conn, b->p, b->n);
+	mk_conn_send(&rx->link->conn, b->p, b->n);
 }
 
-static void is_synced(struct mk_task *t)
+static void on_synced(struct mk_task *t)
 {
-	struct ear *e = MK_CONTAINER(t, struct ear, sync);
+	struct receiver *rx = MK_CONTAINER(t, struct receiver, sync);
 
-	e->synced = e->syncing;
-	e->syncing = 0;
-	mk_worker_at_turn_end(&e->ack);
+	rx->synced = rx->syncing;
+	rx->syncing = 0;
+	mk_worker_at_turn_end(&rx->ack);
 }
 
-static void is_done(struct mk_commits *c)
+static void on_processed(struct mk_commits *c)
 {
-	mk_worker_at_turn_end(&MK_CONTAINER(c, struct ear, commits)->ack);
+	mk_worker_at_turn_end(&MK_CONTAINER(c, struct receiver, commits)->ack);
 }
 
 void mk_channel_await(struct mk_stanza *s)
@@ -464,126 +476,130 @@ void mk_channel_await(struct mk_stanza *s)
 	struct mk_stanza *original = mk_stanza_ref(mk_stanza_ticket(s));
 
 	original->awaiter = (uint16_t)(mk_self->index + 1);
-	mk_commits_add(&hearing->commits, (uint32_t)hearing->seq, original);
+	mk_commits_add(&current->commits, (uint32_t)current->seq, original);
 	mk_stanza_ticket_done(original);
 	mk_stanza_unref(&original);
 }
 
-static void unkept_end(struct unkept *u)
+static void unjournaled_free(struct unjournaled *u)
 {
 	mk_list_remove(&u->node);
 	mk_stanza_unref(&u->stanza);
 	mk_free(u);
 }
 
-static int64_t keep(struct ear *e, struct mk_stanza *s)
+static int64_t journal_write(struct receiver *rx, struct mk_stanza *s)
 {
 	int64_t position = mk_journal_write(s);
 
-	if (position > e->position)
-		e->position = position;
+	if (position > rx->position)
+		rx->position = position;
 	return position;
 }
 
-/* Or nobody needs it any more. What came after it may be on disk long before. */
-static bool is_kept(struct ear *e, struct unkept *u)
+/*
+ * True if the stanza is on disk, or if nothing else refers to it. Later stanzas may be on disk long before.
+ */
+static bool is_journaled(struct receiver *rx, struct unjournaled *u)
 {
 	if (atomic_load(&u->stanza->refs) == 1)
 		return true;
 	if (u->position < 0)
-		u->position = keep(e, u->stanza);
+		u->position = journal_write(rx, u->stanza);
 	return u->position >= 0 && u->position <= mk_journal_synced(MK_DURABLE_WAL);
 }
 
-static void keep_again(struct mk_wtimer *t)
+static void retry_journal(struct mk_wtimer *t)
 {
-	struct ear *e = MK_CONTAINER(t, struct ear, again);
+	struct receiver *rx = MK_CONTAINER(t, struct receiver, retry);
 
-	MK_LIST_EACH(n, &e->unkept) {
-		struct unkept *u = MK_CONTAINER(n, struct unkept, node);
+	MK_LIST_EACH(n, &rx->unjournaled) {
+		struct unjournaled *u = MK_CONTAINER(n, struct unjournaled, node);
 
-		if (is_kept(e, u))
-			unkept_end(u);
+		if (is_journaled(rx, u))
+			unjournaled_free(u);
 		else if (u->position < 0)
 			break;
 	}
-	if (!mk_list_empty(&e->unkept))
-		mk_wtimer_start(t, KEEP_AGAIN, keep_again);
-	mk_worker_at_turn_end(&e->ack);
+	if (!mk_list_empty(&rx->unjournaled))
+		mk_wtimer_start(t, JOURNAL_RETRY, retry_journal);
+	mk_worker_at_turn_end(&rx->ack);
 }
 
 void mk_channel_journal(struct mk_stanza *s)
 {
-	struct ear *e = hearing;
-	struct unkept *u;
+	struct receiver *rx = current;
+	struct unjournaled *u;
 
-	if (!mk_journal_is_open() || keep(e, s) >= 0)
+	if (!mk_journal_is_open() || journal_write(rx, s) >= 0)
 		return;
 	u = mk_alloc(sizeof *u);
-	u->seq = e->seq;
+	u->seq = rx->seq;
 	u->stanza = mk_stanza_ref(s);
 	u->position = -1;
-	mk_list_push(&e->unkept, &u->node);
-	if (!mk_wtimer_is_running(&e->again))
-		mk_wtimer_start(&e->again, KEEP_AGAIN, keep_again);
+	mk_list_push(&rx->unjournaled, &u->node);
+	if (!mk_wtimer_is_running(&rx->retry))
+		mk_wtimer_start(&rx->retry, JOURNAL_RETRY, retry_journal);
 }
 
-static void forget_unkept(struct ear *e)
+static void forget_unjournaled(struct receiver *rx)
 {
-	mk_wtimer_stop(&e->again);
-	while (!mk_list_empty(&e->unkept))
-		unkept_end(MK_CONTAINER(mk_list_first(&e->unkept), struct unkept, node));
+	mk_wtimer_stop(&rx->retry);
+	while (!mk_list_empty(&rx->unjournaled))
+		unjournaled_free(MK_CONTAINER(mk_list_first(&rx->unjournaled), struct unjournaled, node));
 }
 
-/* The other side goes on, or begins anew: then it took us for lost. */
-static bool begin(struct ear *e, const struct mk_frame *f)
+/* A new generation means that the sender has declared this node lost, and numbers its frames from 1 again. */
+static bool on_begin(struct receiver *rx, const struct mk_frame *f)
 {
 	struct mk_fields b = mk_fields_of(f->body);
-	uint64_t life = mk_field_int(&b, UINT64_MAX);
+	uint64_t generation = mk_field_int(&b, UINT64_MAX);
 
-	if (mk_fields_end(&b) < 0 || e->link->has_begun)
+	if (mk_fields_end(&b) < 0 || rx->link->has_begun)
 		return false;
-	e->link->has_begun = true;
-	if (life != e->life) {
-		if (e->life != 0)
-			ops.cut(e->peer);
-		mk_commits_end(&e->commits);
-		forget_unkept(e);
-		mk_passing_end(&e->passing);
-		mk_journal_unwait(&e->sync);
-		e->seq = e->synced = e->syncing = 0;
-		e->life = life;
+	rx->link->has_begun = true;
+	if (generation != rx->generation) {
+		if (rx->generation != 0)
+			ops.cut(rx->peer);
+		mk_commits_end(&rx->commits);
+		forget_unjournaled(rx);
+		mk_forwarded_end(&rx->forwarded);
+		mk_journal_unwait(&rx->sync);
+		rx->seq = rx->synced = rx->syncing = 0;
+		rx->generation = generation;
 	}
-	e->acked = UINT64_MAX;
-	mk_worker_at_turn_end(&e->ack);
+	rx->acked = UINT64_MAX;
+	mk_worker_at_turn_end(&rx->ack);
 	return true;
 }
 
-/* False: no node sends it. */
+/* Returns false if the frame is malformed. */
 static bool on_frame(struct link *l, const struct mk_frame *f)
 {
-	struct ear *e = l->ear;
+	struct receiver *rx = l->receiver;
 	bool is_good;
 
-	if (l->mouth != NULL && f->type == MK_FRAME_FORWARDED)
-		return on_passing(l->mouth, f);
-	if (l->mouth != NULL)
-		return f->type == MK_FRAME_ACK ? on_ack(l->mouth, f) : !(f->flags & MK_FRAME_CRITICAL);
+	if (l->sender != NULL && f->type == MK_FRAME_FORWARDED)
+		return on_forwarded(l->sender, f);
+	if (l->sender != NULL)
+		return f->type == MK_FRAME_ACK ? on_ack(l->sender, f) : !(f->flags & MK_FRAME_CRITICAL);
 	if (f->type == MK_FRAME_BEGIN)
-		return begin(e, f);
+		return on_begin(rx, f);
 	if (!l->has_begun || f->seq <= l->seq)
 		return false;
 	l->seq = f->seq;
-	/* Repeated, as the link before this one broke. So a bad frame ends one link only. */
-	if (f->seq <= e->seq)
+	/*
+	 * Skip what the sender repeats after a broken link. A malformed frame therefore closes only one link.
+	 */
+	if (f->seq <= rx->seq)
 		return true;
-	e->seq = f->seq;
-	hearing = e;
-	mk_order_hears(&e->passing, f->seq);
-	is_good = ops.received(e->peer, f);
-	mk_order_hears(NULL, 0);
-	hearing = NULL;
-	mk_worker_at_turn_end(&e->ack);
+	rx->seq = f->seq;
+	current = rx;
+	mk_order_set_current(&rx->forwarded, f->seq);
+	is_good = ops.received(rx->peer, f);
+	mk_order_set_current(NULL, 0);
+	current = NULL;
+	mk_worker_at_turn_end(&rx->ack);
 	return is_good;
 }
 
@@ -599,7 +615,7 @@ static void on_data(struct mk_conn *c, const char *p, size_t n)
 		p = l->in.p;
 		n = l->in.n;
 	}
-	while ((l->mouth != NULL || l->ear != NULL) &&
+	while ((l->sender != NULL || l->receiver != NULL) &&
 	       (r = mk_frame_read(p + used, n - used, BODY_MAX, &f)) > 0) {
 		used += (size_t)r;
 		if (!on_frame(l, &f)) {
@@ -607,10 +623,10 @@ static void on_data(struct mk_conn *c, const char *p, size_t n)
 			break;
 		}
 	}
-	if (l->mouth == NULL && l->ear == NULL)
+	if (l->sender == NULL && l->receiver == NULL)
 		return;
 	if (r < 0) {
-		ops.malformed(l->mouth != NULL ? l->mouth->peer : l->ear->peer);
+		ops.malformed(l->sender != NULL ? l->sender->peer : l->receiver->peer);
 		link_break(l);
 		return;
 	}
@@ -626,9 +642,9 @@ static void on_data(struct mk_conn *c, const char *p, size_t n)
 
 static const struct mk_conn_ops conn_ops = { .data = on_data, .closed = on_closed };
 
-/* ---- what the control thread tells ----------------------------------------------- */
+/* ---- events from the control thread --------------------------------------------- */
 
-struct news {
+struct event {
 	struct mk_msg msg;
 	int peer, fd;
 	unsigned worker;
@@ -636,171 +652,177 @@ struct news {
 	void *tls;
 };
 
-static void tell(unsigned worker, void (*fn)(struct mk_msg *m), struct news what)
+static void post_event(unsigned worker, void (*fn)(struct mk_msg *tx), struct event what)
 {
-	struct news *n = mk_alloc(sizeof *n);
+	struct event *n = mk_alloc(sizeof *n);
 
 	*n = what;
 	n->msg.fn = fn;
 	mk_worker_post(mk_worker(worker), &n->msg);
 }
 
-static void ear_end(struct ear *e)
+static void receiver_free(struct receiver *rx)
 {
-	if (e->link != NULL)
-		link_end(e->link);
-	mk_list_remove(&e->ack.node);
-	mk_journal_unwait(&e->sync);
-	mk_list_remove(&e->commits.node);
-	mk_commits_end(&e->commits);
-	forget_unkept(e);
-	mk_passing_end(&e->passing);
-	mk_wtimer_stop(&e->last);
-	mk_free(e);
+	if (rx->link != NULL)
+		link_end(rx->link);
+	mk_list_remove(&rx->ack.node);
+	mk_journal_unwait(&rx->sync);
+	mk_list_remove(&rx->commits.node);
+	mk_commits_end(&rx->commits);
+	forget_unjournaled(rx);
+	mk_forwarded_end(&rx->forwarded);
+	mk_wtimer_stop(&rx->grace);
+	mk_free(rx);
 }
 
-static void ear_drop(struct ear *e)
+static void receiver_drop(struct receiver *rx)
 {
-	struct ear **p = &ears;
+	struct receiver **p = &receivers;
 
-	while (*p != e)
+	while (*p != rx)
 		p = &(*p)->next;
-	*p = e->next;
-	ear_end(e);
+	*p = rx->next;
+	receiver_free(rx);
 }
 
-static void heard_all(struct mk_wtimer *t) { ear_drop(MK_CONTAINER(t, struct ear, last)); }
+static void on_grace_end(struct mk_wtimer *t) { receiver_drop(MK_CONTAINER(t, struct receiver, grace)); }
 
-/* What the peer had said before it was lost counts, as it may have told others that it did. */
-static void hear_last_words(int peer)
+/*
+ * Frames that the peer sent before it was lost are still handled, since it may have told others that it sent
+ * them.
+ */
+static void start_grace_period(int peer)
 {
-	for (struct ear *e = ears, *next; e != NULL; e = next) {
-		next = e->next;
-		if (e->peer != peer)
+	for (struct receiver *rx = receivers, *next; rx != NULL; rx = next) {
+		next = rx->next;
+		if (rx->peer != peer)
 			continue;
-		if (e->link == NULL)
-			ear_drop(e);
-		else if (!mk_wtimer_is_running(&e->last))
-			mk_wtimer_start(&e->last, LAST_WORDS, heard_all);
+		if (rx->link == NULL)
+			receiver_drop(rx);
+		else if (!mk_wtimer_is_running(&rx->grace))
+			mk_wtimer_start(&rx->grace, GRACE_PERIOD, on_grace_end);
 	}
 }
 
 static void on_down(struct mk_msg *msg)
 {
-	struct news *n = MK_CONTAINER(msg, struct news, msg);
-	struct mouth *m = mouths[n->peer];
+	struct event *n = MK_CONTAINER(msg, struct event, msg);
+	struct sender *tx = senders[n->peer];
 
-	hear_last_words(n->peer);
-	if (m == NULL)
-		loss_is_over(n->peer);
+	start_grace_period(n->peer);
+	if (tx == NULL)
+		count_rerouted(n->peer);
 	mk_free(n);
-	if (m == NULL)
+	if (tx == NULL)
 		return;
-	if (m->is_lost)
-		give_back(m);
-	m->is_lost = true;
-	if (m->link == NULL || mk_list_empty(&m->said))
-		give_back(m);
+	if (tx->is_lost)
+		reroute(tx);
+	tx->is_lost = true;
+	if (tx->link == NULL || mk_list_empty(&tx->unacked))
+		reroute(tx);
 	else
-		mk_wtimer_start(&m->patience, LAST_WORDS, too_long);
+		mk_wtimer_start(&tx->timeout, GRACE_PERIOD, on_timeout);
 }
 
-static void begin_speaking(struct mouth *m, struct link *l)
+static void start_sending(struct sender *tx, struct link *l)
 {
 	struct mk_buf b = { 0 };
 	size_t at = mk_frame_begin(&b, &(struct mk_frame){ .type = MK_FRAME_BEGIN });
 
-	if (m->is_lost)
-		give_back(m);
-	if (m->link != NULL)
-		link_end(m->link);
-	mk_wtimer_stop(&m->patience);
-	m->is_inherited = false;
-	m->link = l;
-	l->mouth = m;
+	if (tx->is_lost)
+		reroute(tx);
+	if (tx->link != NULL)
+		link_end(tx->link);
+	mk_wtimer_stop(&tx->timeout);
+	tx->is_inherited = false;
+	tx->link = l;
+	l->sender = tx;
 	mk_conn_start(&l->conn);
-	mk_field_add_int(&b, m->life);
+	mk_field_add_int(&b, tx->generation);
 	mk_frame_end(&b, at);
 	mk_conn_send(&l->conn, b.p, b.n);
 	mk_buf_free(&b);
-	MK_LIST_EACH(n, &m->said) {
-		const struct said *s = MK_CONTAINER(n, struct said, node);
+	MK_LIST_EACH(n, &tx->unacked) {
+		const struct unacked *s = MK_CONTAINER(n, struct unacked, node);
 		mk_conn_send(&l->conn, s->frame, s->n);
 	}
 }
 
-static struct ear *ear_new(int peer, unsigned worker)
+static struct receiver *receiver_new(int peer, unsigned worker)
 {
-	struct ear *e = mk_alloc(sizeof *e);
+	struct receiver *rx = mk_alloc(sizeof *rx);
 
-	e->peer = peer;
-	e->worker = worker;
-	e->ack.run = say_ack;
-	e->sync.run = is_synced;
-	e->commits.again = is_done;
-	mk_list_init(&e->unkept);
-	mk_passing_init(&e->passing, &e->ack);
-	e->next = ears;
-	ears = e;
-	return e;
+	rx->peer = peer;
+	rx->worker = worker;
+	rx->ack.run = send_ack;
+	rx->sync.run = on_synced;
+	rx->commits.again = on_processed;
+	mk_list_init(&rx->unjournaled);
+	mk_forwarded_init(&rx->forwarded, &rx->ack);
+	rx->next = receivers;
+	receivers = rx;
+	return rx;
 }
 
-static void begin_hearing(int peer, unsigned worker, struct link *l)
+static void start_receiving(int peer, unsigned worker, struct link *l)
 {
-	struct ear *e = ear_of(peer, worker);
+	struct receiver *rx = receiver_of(peer, worker);
 
-	if (e != NULL && mk_wtimer_is_running(&e->last)) {
-		ear_drop(e);
-		e = NULL;
+	if (rx != NULL && mk_wtimer_is_running(&rx->grace)) {
+		receiver_drop(rx);
+		rx = NULL;
 	}
-	if (e == NULL)
-		e = ear_new(peer, worker);
-	if (e->link != NULL)
-		link_end(e->link);
-	e->link = l;
-	l->ear = e;
+	if (rx == NULL)
+		rx = receiver_new(peer, worker);
+	if (rx->link != NULL)
+		link_end(rx->link);
+	rx->link = l;
+	l->receiver = rx;
 	mk_conn_start(&l->conn);
 }
 
 static void on_link(struct mk_msg *msg)
 {
-	struct news *n = MK_CONTAINER(msg, struct news, msg);
+	struct event *n = MK_CONTAINER(msg, struct event, msg);
 	struct link *l = mk_alloc(sizeof *l);
 
 	mk_conn_init(&l->conn, n->fd, &conn_ops, 0);
 	mk_conn_adopt_tls(&l->conn, mk_tls_adopt(n->tls, n->fd));
 	if (n->is_ours)
-		begin_speaking(mouth_of(n->peer), l);
+		start_sending(sender_of(n->peer), l);
 	else
-		begin_hearing(n->peer, n->worker, l);
+		start_receiving(n->peer, n->worker, l);
 	mk_free(n);
 }
 
 void mk_channel_down(int peer)
 {
 	for (unsigned k = 0; k < mk_worker_count; k++)
-		tell(k, on_down, (struct news){ .peer = peer });
+		post_event(k, on_down, (struct event){ .peer = peer });
 }
 
 void mk_channel_link(int peer, unsigned worker, bool is_ours, int fd, void *tls)
 {
-	tell(is_ours ? worker : worker % mk_worker_count, on_link, (struct news){ .peer = peer,
+	post_event(is_ours ? worker : worker % mk_worker_count, on_link, (struct event){ .peer = peer,
 		.worker = worker, .is_ours = is_ours, .fd = fd, .tls = tls });
 }
 
-/* ---- to another process, and from there --------------------------------------------- */
+/* ---- handover in an upgrade ----------------------------------------------------- */
 
-enum packed { END, MOUTH, EAR };
+enum packed { END, SENDER, RECEIVER };
 
-/* What is said and not taken, packing has caused. What has a keeper is in the journal. */
-static void mouth_pack(const struct mouth *m, struct mk_pack *p)
+/*
+ * Frames that are still unacknowledged were sent while the upgrade serialised sessions. Skip those that carry
+ * a parcel: the journal has their stanzas.
+ */
+static void sender_pack(const struct sender *tx, struct mk_pack *p)
 {
-	mk_pack_int(p, (int64_t)m->life);
-	mk_pack_int(p, (int64_t)m->seq);
-	MK_LIST_EACH(n, &m->said) {
-		const struct said *s = MK_CONTAINER(n, struct said, node);
+	mk_pack_int(p, (int64_t)tx->generation);
+	mk_pack_int(p, (int64_t)tx->seq);
+	MK_LIST_EACH(n, &tx->unacked) {
+		const struct unacked *s = MK_CONTAINER(n, struct unacked, node);
 
-		if (s->keeper != NULL)
+		if (s->context != NULL)
 			continue;
 		mk_pack_str(p, (struct mk_str){ s->frame, s->n });
 		mk_pack_int(p, (int64_t)s->seq);
@@ -808,33 +830,33 @@ static void mouth_pack(const struct mouth *m, struct mk_pack *p)
 	mk_pack_str(p, MK_STR_NONE);
 }
 
-static void mouth_unpack(struct mouth *m, struct mk_unpack *u)
+static void sender_unpack(struct sender *tx, struct mk_unpack *u)
 {
-	m->life = (uint64_t)mk_unpack_int(u, 0, INT64_MAX);
-	m->seq = (uint64_t)mk_unpack_int(u, 0, INT64_MAX) + SEQ_GAP;
+	tx->generation = (uint64_t)mk_unpack_int(u, 0, INT64_MAX);
+	tx->seq = (uint64_t)mk_unpack_int(u, 0, INT64_MAX) + SEQ_GAP;
 	for (struct mk_str frame = mk_unpack_str(u); frame.p != NULL; frame = mk_unpack_str(u))
-		memcpy(said_add(m, (uint64_t)mk_unpack_int(u, 0, INT64_MAX), frame.n)->frame, frame.p,
+		memcpy(unacked_add(tx, (uint64_t)mk_unpack_int(u, 0, INT64_MAX), frame.n)->frame, frame.p,
 			frame.n);
-	/* If the peer has gone meanwhile, nobody else tells. */
-	m->is_inherited = true;
-	be_patient(m);
+	/* If the peer died during the upgrade, no event reports that, so the timeout has to. */
+	tx->is_inherited = true;
+	wait_for_link(tx);
 }
 
 void mk_channels_pack(struct mk_pack *p)
 {
 	for (int k = 0; k < MK_NODES_MAX; k++) {
-		if (mouths[k] == NULL)
+		if (senders[k] == NULL)
 			continue;
-		mk_pack_int(p, MOUTH);
+		mk_pack_int(p, SENDER);
 		ops.pack_peer(k, p);
-		mouth_pack(mouths[k], p);
+		sender_pack(senders[k], p);
 	}
-	for (const struct ear *e = ears; e != NULL; e = e->next) {
-		mk_pack_int(p, EAR);
-		ops.pack_peer(e->peer, p);
-		mk_pack_int(p, e->worker);
-		mk_pack_int(p, (int64_t)e->life);
-		mk_pack_int(p, (int64_t)e->seq);
+	for (const struct receiver *rx = receivers; rx != NULL; rx = rx->next) {
+		mk_pack_int(p, RECEIVER);
+		ops.pack_peer(rx->peer, p);
+		mk_pack_int(p, rx->worker);
+		mk_pack_int(p, (int64_t)rx->generation);
+		mk_pack_int(p, (int64_t)rx->seq);
 	}
 	mk_pack_int(p, END);
 }
@@ -842,46 +864,47 @@ void mk_channels_pack(struct mk_pack *p)
 void mk_channels_unpack(struct mk_unpack *u)
 {
 	enum packed what;
-	struct ear *e;
+	struct receiver *rx;
 	int peer;
 
-	while ((what = (enum packed)mk_unpack_int(u, END, EAR)) != END && (peer = ops.unpack_peer(u)) >= 0) {
-		if (what == MOUTH) {
-			mouth_unpack(mouth_of(peer), u);
+	while ((what = (enum packed)mk_unpack_int(u, END, RECEIVER)) != END &&
+		(peer = ops.unpack_peer(u)) >= 0) {
+		if (what == SENDER) {
+			sender_unpack(sender_of(peer), u);
 			continue;
 		}
-		e = ear_new(peer, (unsigned)mk_unpack_int(u, 0, UINT16_MAX));
-		e->life = (uint64_t)mk_unpack_int(u, INT64_MIN, INT64_MAX);
-		e->seq = e->synced = (uint64_t)mk_unpack_int(u, INT64_MIN, INT64_MAX);
+		rx = receiver_new(peer, (unsigned)mk_unpack_int(u, 0, UINT16_MAX));
+		rx->generation = (uint64_t)mk_unpack_int(u, INT64_MIN, INT64_MAX);
+		rx->seq = rx->synced = (uint64_t)mk_unpack_int(u, INT64_MIN, INT64_MAX);
 	}
 }
 
-/* ---- the end ------------------------------------------------------------------- */
+/* ---- shutdown ------------------------------------------------------------------- */
 
 void mk_channels_close(struct mk_worker *w, void *arg)
 {
 	(void)w;
 	(void)arg;
-	while (ears != NULL)
-		ear_drop(ears);
+	while (receivers != NULL)
+		receiver_drop(receivers);
 	mk_order_close(ops.dropped);
 	for (int k = 0; k < MK_NODES_MAX; k++) {
 		struct mk_list *n;
 
-		if (mouths[k] == NULL)
+		if (senders[k] == NULL)
 			continue;
-		mk_wtimer_stop(&mouths[k]->patience);
-		if (mouths[k]->link != NULL)
-			link_end(mouths[k]->link);
-		while ((n = mk_list_pop(&mouths[k]->said)) != NULL) {
-			struct said *s = MK_CONTAINER(n, struct said, node);
-			if (s->keeper != NULL)
-				ops.acked(s->keeper);
+		mk_wtimer_stop(&senders[k]->timeout);
+		if (senders[k]->link != NULL)
+			link_end(senders[k]->link);
+		while ((n = mk_list_pop(&senders[k]->unacked)) != NULL) {
+			struct unacked *s = MK_CONTAINER(n, struct unacked, node);
+			if (s->context != NULL)
+				ops.acked(s->context);
 			mk_free(s);
 		}
-		mk_trips_end(&mouths[k]->trips);
-		mk_trips_end(&mouths[k]->unfinished);
-		mk_free(mouths[k]);
-		mouths[k] = NULL;
+		mk_flights_end(&senders[k]->flights);
+		mk_flights_end(&senders[k]->unfinished);
+		mk_free(senders[k]);
+		senders[k] = NULL;
 	}
 }

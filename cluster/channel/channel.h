@@ -1,9 +1,9 @@
 /*
- * channel/channel.h - what workers of two nodes say to each other, in order and once
+ * channel/channel.h - reliable, ordered delivery of frames from a worker to another node
  *
- * Each worker speaks to each other node over a link of its own. What it says is kept until the
- * other side has taken it, so a link that breaks loses nothing: a new one goes on. Only when the
- * node itself is lost, what it has not taken comes back.
+ * Each worker has its own link to each peer. It keeps a frame until the peer acknowledges it, and resends it
+ * if the link breaks; the peer drops duplicates. If the peer itself is lost, unacknowledged frames are
+ * returned to the caller.
  */
 #ifndef MK_CLUSTER_CHANNEL_CHANNEL_H
 #define MK_CLUSTER_CHANNEL_CHANNEL_H
@@ -14,65 +14,80 @@
 #include "session/parcel.h"
 
 struct mk_channel_ops {
-	/* A frame has come; borrowed. False: no node sends such a one, and its link ends. A worker. */
+	/* Handles a frame, which is borrowed. Returns false if it is malformed, which closes the link. */
 	bool (*received)(int peer, const struct mk_frame *f);
-	/* A link of that peer ends because of what came on it. */
+	/* A link of that peer was closed because of a malformed frame. */
 	void (*malformed)(int peer);
-	/* The other node has taken what is the keeper's, or was lost first. The worker that said it. */
-	void (*acked)(void *keeper);
-	void (*lost)(void *keeper);
-	/* This worker stops, and a parcel that waited (order.h) goes nowhere. */
+	/*
+	 * The peer has acknowledged the frame with this context, or was lost before it did. On the worker
+	 * that sent the frame.
+	 */
+	void (*acked)(void *context);
+	void (*lost)(void *context);
+	/* The worker stops, so a parcel that was held for ordering (order.h) is dropped. */
 	void (*dropped)(struct mk_parcel *p);
-	/* Frames that nobody keeps were lost, though the node may be there: what they belong to can't go
-	 * on. Both sides hear it. */
+	/*
+	 * Frames without a context were lost, although the peer may still be running. Whatever depends on
+	 * them, such as proxied streams, must end. Called on both nodes.
+	 */
 	void (*cut)(int peer);
-	/* The link for this worker's words broke. */
+	/* This worker's outgoing link to the peer broke, and has to be dialled again. */
 	void (*broken)(int peer, unsigned worker);
-	/* A peer, for another process. Below 0: u has failed. */
+	/* Serialise a peer for an upgrade. unpack_peer returns below 0 after it has failed u. */
 	void (*pack_peer)(int peer, struct mk_pack *p);
 	int  (*unpack_peer)(struct mk_unpack *u);
 };
-/* Before there are workers. */
+/* Call before the workers start. */
 void mk_channels_init(const struct mk_channel_ops *ops);
-/* Ends all that this worker has, before it stops. What was not taken is in the journal. */
+/* Frees the channels of a worker that stops. Unacknowledged stanzas remain in the journal. */
 void mk_channels_close(struct mk_worker *w, void *arg);
 
-/* A moment before the homes of that peer are elsewhere; mk_channel_down follows. Control thread. */
+/* Call just before the directory stops naming the peer as a home; mk_channel_down follows. Control thread. */
 void mk_channel_going_down(int peer);
-/* What a lost node has not taken may come back soon, on some worker. Any thread. */
+/* True while some worker has yet to reroute its frames for a lost peer. Any thread. */
 bool mk_channels_are_rerouting(void);
-/* The process of that peer is gone, or hidden: nobody says anything to it from now on. For all
- * workers. Control thread. */
+/* The peer has exited or is unreachable: all workers reroute their frames for it. Control thread. */
 void mk_channel_down(int peer);
-/* A link that is greeted: the one for what this node's worker says, or one of the peer's worker.
- * fd and tls as in node/node.h. Control thread. */
+/*
+ * Hands a link to its worker after the handshake. is_ours: this node's worker sends on it; otherwise the
+ * peer's worker does. For fd and tls see node/node.h. Control thread.
+ */
 void mk_channel_link(int peer, unsigned worker, bool is_ours, int fd, void *tls);
 
 /*
- * Says a frame, whose body is copied, on this worker; at once, or when there is a link. keeper: what
- * taken or lost gets back; NULL: nobody asks. is_awaited: taken comes not when it has arrived, but
- * when it was seen to (mk_channel_await).
+ * Sends a frame from this worker, now or as soon as there is a link. The body is copied. context is passed to
+ * ops.acked or ops.lost; with NULL neither is called. If is_awaited, ops.acked waits until the peer has
+ * processed the frame (mk_channel_await), not only received it.
  */
-void mk_channel_send(int peer, uint8_t type, struct mk_str body, void *keeper, bool is_awaited);
-/* The last frame to that peer is this parcel for a home: what follows must not overtake it (order.h). */
+void mk_channel_send(int peer, uint8_t type, struct mk_str body, void *context, bool is_awaited);
+/*
+ * Records that the frame just sent to the peer carries p, so that later parcels don't overtake it (order.h).
+ */
 void mk_channel_track(int peer, const struct mk_parcel *p);
-/* The way for a parcel that has to wait for such earlier ones, or NULL: it may go to that peer, or stay here
- * (below 0). To be asked after the entity's home was looked up. */
+/*
+ * Returns a route that holds a parcel until earlier ones for the entity have arrived, or NULL if the parcel
+ * may go to peer now (below 0: stay on this node). Call it after looking up the entity's home node.
+ */
 struct mk_away *mk_channel_wait(uint64_t entity, unsigned hops, int peer);
-/* So much waits for that peer that nothing should be added which can be refused. */
+/* True if the queue for the peer is over its limit. Callers should then bounce what they can. */
 bool mk_channel_is_full(int peer);
-/* Whether all that was said has been taken and seen to, and the journal has all that was heard. It reads the
- * answers itself, as workers are hushed. Main thread. */
+/*
+ * True if all sent frames are acknowledged and all received stanzas are journaled. It reads the acks itself,
+ * because the workers are paused for an upgrade. Main thread.
+ */
 bool mk_channels_are_at_rest(void);
-/* Where this worker stands with all peers, at rest. The worker of the same number in the next process goes
- * on from there: so peers repeat nothing that was heard, and nothing is cut. */
+/*
+ * Serialise this worker's sequence numbers for an upgrade, once the channels are at rest. The worker with the
+ * same index in the new process continues from them, so no frame is repeated or lost.
+ */
 void mk_channels_pack(struct mk_pack *p);
 void mk_channels_unpack(struct mk_unpack *u);
-/* In heard: the frame is a stanza, whose sender waits until all is done for it: its tickets. s:
- * sealed, awaited, not routed yet. */
+/*
+ * Call in ops.received if the sender waits until the stanza is processed, that is, until its pending
+ * completions (tickets) have ended. s is sealed, marked as awaited, and not routed yet.
+ */
 void mk_channel_await(struct mk_stanza *s);
-/* In heard: the other side may forget the frame when the journal has this stanza (sealed), or nobody
- * needs it any more. */
+/* Call in ops.received to delay the ack until the sealed stanza is in the journal or no longer needed. */
 void mk_channel_journal(struct mk_stanza *s);
 
 #endif

@@ -1,8 +1,9 @@
 /*
  * channel/order.c - see order.h
  *
- * A trip is a parcel that was said to a peer, and has not arrived at its last node. A way is the peer to
- * which all trips for one entity have gone. It ends with the last of them: the next parcel may take any.
+ * A flight is a parcel that was sent to a peer and has not reached its final node. A path is the peer to
+ * which all flights for one entity went. It ends with its last flight, after which the next parcel may go to
+ * any node.
  */
 #include "cluster/channel/order.h"
 
@@ -11,94 +12,94 @@
 #include "loop/worker.h"
 #include "base/ban.h"
 
-#define WAIT_MAX 15000                 /* ms: then it is better out of order than not at all */
-#define HELD_MAX (10 * MK_QUEUE_OTHERS)        /* for one entity                */
-#define PLACES   65536
+#define WAIT_MAX 15000                 /* ms; after that, out of order is better than never */
+#define HELD_MAX (10 * MK_QUEUE_OTHERS)        /* parcels held for one entity */
+#define BUCKETS   65536
 
-/* A frame of another node, until the parcel that was made of it has arrived. */
-struct debt { struct mk_list node; struct mk_passing *of; uint64_t seq; mk_usec since; };
+/* A received frame whose parcel was forwarded, and has not reached its final node. */
+struct forward { struct mk_list node; struct mk_forwarded *of; uint64_t seq; mk_usec since; };
 
-struct way {
+struct path {
 	struct mk_map_node by_key;     /* the hash is the key                   */
 	int peer;
-	uint32_t trips;
-	bool is_over;                  /* it is not in the map any more         */
+	uint32_t flights;
+	bool is_closed;                /* removed from the map */
 	struct wait *wait;             /* NULL: nothing is held                 */
 };
-struct mk_trip { struct mk_list node; uint64_t seq; struct way *way; struct debt *debt; };
+struct mk_flight { struct mk_list node; uint64_t seq; struct path *path; struct forward *forward; };
 
-struct wait { struct mk_list node, held; uint32_t n; struct mk_wtimer timer; struct way *way; };
-struct held { struct mk_list node; struct mk_parcel *parcel; struct debt *debt; };
+struct wait { struct mk_list node, held; uint32_t n; struct mk_wtimer timer; struct path *path; };
+struct held { struct mk_list node; struct mk_parcel *parcel; struct forward *forward; };
 
 static uint64_t (*fingerprint_of)(const struct mk_jid *bare);
-static _Atomic uint32_t under_way[PLACES];     /* ways of all workers           */
+static _Atomic uint32_t in_flight[BUCKETS];    /* paths of all workers, by hash bucket */
 static _Thread_local struct {
-	struct mk_map ways;
+	struct mk_map paths;
 	struct mk_list waits;
-	struct mk_passing *hearing;    /* whose frame is being handled, and its number */
+	struct mk_forwarded *current;  /* the receiver and number of the frame being handled */
 	uint64_t seq;
-	struct debt *carried;          /* of the parcel that is being routed again */
+	struct forward *carried;       /* belongs to the parcel that is being rerouted */
 } here;
 
 void mk_order_init(uint64_t (*fingerprint)(const struct mk_jid *bare)) { fingerprint_of = fingerprint; }
 
-/* ---- what this node passes on ------------------------------------------------------ */
+/* ---- frames that this node forwards --------------------------------------------- */
 
-void mk_passing_init(struct mk_passing *p, struct mk_task *changed)
+void mk_forwarded_init(struct mk_forwarded *p, struct mk_task *changed)
 {
 	for (int k = 0; k < MK_ORDER_HOPS; k++)
 		mk_list_init(&p->frames[k]);
 	p->changed = changed;
 }
 
-void mk_passing_end(struct mk_passing *p)
+void mk_forwarded_end(struct mk_forwarded *p)
 {
 	struct mk_list *n;
 
 	for (int k = 0; k < MK_ORDER_HOPS; k++)
 		while ((n = mk_list_pop(&p->frames[k])) != NULL)
-			MK_CONTAINER(n, struct debt, node)->of = NULL;
+			MK_CONTAINER(n, struct forward, node)->of = NULL;
 }
 
-uint64_t mk_passing_first(struct mk_passing *p, unsigned hops)
+uint64_t mk_forwarded_first(struct mk_forwarded *p, unsigned hops)
 {
 	MK_LIST_EACH(n, &p->frames[hops]) {
-		struct debt *d = MK_CONTAINER(n, struct debt, node);
+		struct forward *d = MK_CONTAINER(n, struct forward, node);
 
 		if (mk_now_usec() - d->since < WAIT_MAX * INT64_C(1000))
 			return d->seq;
-		/* Else the other node remembers all that it has said since, without end. */
+		/* Give up on it. Otherwise the sender would track all later frames forever. */
 		mk_list_remove(n);
 		d->of = NULL;
 	}
 	return 0;
 }
 
-void mk_order_hears(struct mk_passing *p, uint64_t seq)
+void mk_order_set_current(struct mk_forwarded *p, uint64_t seq)
 {
-	here.hearing = p;
+	here.current = p;
 	here.seq = seq;
 }
 
-/* NULL: no other node waits for p. */
-static struct debt *debt_of(const struct mk_parcel *p)
+/* Returns NULL if no other node waits for p to arrive. */
+static struct forward *forward_of(const struct mk_parcel *p)
 {
-	struct debt *d = here.carried;
+	struct forward *d = here.carried;
 
 	if (MK_LIKELY(p->hops == 0))
 		return NULL;
 	here.carried = NULL;
-	if (d != NULL || here.hearing == NULL)
+	if (d != NULL || here.current == NULL)
 		return d;
 	d = mk_alloc(sizeof *d);
-	d->of = here.hearing;
+	d->of = here.current;
 	d->seq = here.seq;
 	d->since = mk_now_usec();
 	mk_list_push(&d->of->frames[p->hops - 1], &d->node);
 	return d;
 }
 
-static void pay(struct debt *d)
+static void forward_end(struct forward *d)
 {
 	if (d != NULL && d->of != NULL) {
 		mk_list_remove(&d->node);
@@ -107,16 +108,16 @@ static void pay(struct debt *d)
 	mk_free(d);
 }
 
-/* The debt goes along, unless the parcel stays on this node. */
-static void route_again(struct debt *d, void (*fn)(void *parcel), void *parcel)
+/* d stays with the parcel if that is sent or held again, and ends if the parcel is handled on this node. */
+static void route_again(struct forward *d, void (*fn)(void *parcel), void *parcel)
 {
 	here.carried = d;
 	fn(parcel);
-	pay(here.carried);
+	forward_end(here.carried);
 	here.carried = NULL;
 }
 
-/* ---- ways -------------------------------------------------------------------------- */
+/* ---- paths ---------------------------------------------------------------------- */
 
 static uint64_t key_of(uint64_t entity, unsigned hops) { return entity | (uint64_t)hops << 56; }
 
@@ -126,37 +127,37 @@ static bool is_same(const struct mk_map_node *n, const void *key, size_t key_n)
 	return true;
 }
 
-static struct way *way_of(uint64_t key)
+static struct path *path_of(uint64_t key)
 {
-	struct mk_map_node *n = here.ways.count != 0 ? mk_map_find(&here.ways, key, NULL, 0) : NULL;
+	struct mk_map_node *n = here.paths.count != 0 ? mk_map_find(&here.paths, key, NULL, 0) : NULL;
 
-	return n != NULL ? MK_CONTAINER(n, struct way, by_key) : NULL;
+	return n != NULL ? MK_CONTAINER(n, struct path, by_key) : NULL;
 }
 
-static struct way *way_new(uint64_t key, int peer)
+static struct path *path_new(uint64_t key, int peer)
 {
-	struct way *w = mk_alloc(sizeof *w);
+	struct path *w = mk_alloc(sizeof *w);
 
-	if (here.ways.eq == NULL) {
-		mk_map_init(&here.ways, is_same);
+	if (here.paths.eq == NULL) {
+		mk_map_init(&here.paths, is_same);
 		mk_list_init(&here.waits);
 	}
 	w->peer = peer;
-	mk_map_insert(&here.ways, &w->by_key, key);
-	atomic_fetch_add(&under_way[key % PLACES], 1);
+	mk_map_insert(&here.paths, &w->by_key, key);
+	atomic_fetch_add(&in_flight[key % BUCKETS], 1);
 	return w;
 }
 
-static void way_close(struct way *w)
+static void path_close(struct path *w)
 {
-	if (!w->is_over)
-		mk_map_remove(&here.ways, &w->by_key);
-	w->is_over = true;
+	if (!w->is_closed)
+		mk_map_remove(&here.paths, &w->by_key);
+	w->is_closed = true;
 }
 
-bool mk_order_is_in_flight(uint64_t entity) { return atomic_load(&under_way[entity % PLACES]) != 0; }
+bool mk_order_is_in_flight(uint64_t entity) { return atomic_load(&in_flight[entity % BUCKETS]) != 0; }
 
-/* ---- parcels that wait ------------------------------------------------------------- */
+/* ---- held parcels --------------------------------------------------------------- */
 
 static void follow(void *parcel)
 {
@@ -165,22 +166,22 @@ static void follow(void *parcel)
 	p->kind->follow(p);
 }
 
-/* drop NULL: they go on. */
+/* Routes the held parcels, or passes them to drop if that is not NULL. */
 static void wait_end(struct wait *x, void (*drop)(struct mk_parcel *p))
 {
 	struct mk_list *n;
 
-	x->way->wait = NULL;
-	way_close(x->way);
+	x->path->wait = NULL;
+	path_close(x->path);
 	mk_list_remove(&x->node);
 	mk_wtimer_stop(&x->timer);
 	while ((n = mk_list_pop(&x->held)) != NULL) {
 		struct held *h = MK_CONTAINER(n, struct held, node);
 
 		if (drop == NULL) {
-			route_again(h->debt, follow, h->parcel);
+			route_again(h->forward, follow, h->parcel);
 		} else {
-			pay(h->debt);
+			forward_end(h->forward);
 			drop(h->parcel);
 		}
 		mk_free(h);
@@ -188,27 +189,28 @@ static void wait_end(struct wait *x, void (*drop)(struct mk_parcel *p))
 	mk_free(x);
 }
 
-static void too_long(struct mk_wtimer *t)
+static void on_timeout(struct mk_wtimer *t)
 {
 	struct wait *x = MK_CONTAINER(t, struct wait, timer);
 
-	mk_metric_bump(mk_metric_id("meerkat_cluster_unordered_total", "Stanzas that went on without waiting "
-		"any longer for earlier ones on another way.", MK_COUNTER, NULL), x->n);
+	mk_metric_bump(mk_metric_id("meerkat_cluster_unordered_total",
+		"Stanzas that were sent without waiting "
+		"any longer for earlier ones on another route.", MK_COUNTER, NULL), x->n);
 	wait_end(x, NULL);
 }
 
 static void hold(struct mk_away *a, struct mk_parcel *p)
 {
-	struct way *w = way_of(key_of(fingerprint_of(mk_parcel_entity(p)), p->hops));
+	struct path *w = path_of(key_of(fingerprint_of(mk_parcel_entity(p)), p->hops));
 	struct held *h;
 
 	(void)a;
 	if (w->wait == NULL) {
 		w->wait = mk_alloc(sizeof *w->wait);
-		w->wait->way = w;
+		w->wait->path = w;
 		mk_list_init(&w->wait->held);
 		mk_list_push(&here.waits, &w->wait->node);
-		mk_wtimer_start(&w->wait->timer, WAIT_MAX, too_long);
+		mk_wtimer_start(&w->wait->timer, WAIT_MAX, on_timeout);
 	}
 	if (w->wait->n >= HELD_MAX && p->kind->refuse != NULL && p->stanza->match != MK_M_ANSWER) {
 		p->kind->refuse(p);
@@ -216,7 +218,7 @@ static void hold(struct mk_away *a, struct mk_parcel *p)
 	}
 	h = mk_alloc(sizeof *h);
 	h->parcel = p;
-	h->debt = debt_of(p);
+	h->forward = forward_of(p);
 	mk_list_push(&w->wait->held, &h->node);
 	w->wait->n++;
 }
@@ -224,14 +226,14 @@ static void hold(struct mk_away *a, struct mk_parcel *p)
 struct mk_away *mk_order_wait(uint64_t entity, unsigned hops, int peer)
 {
 	static struct mk_away waits = { hold };
-	const struct way *w = hops < MK_ORDER_HOPS ? way_of(key_of(entity, hops)) : NULL;
+	const struct path *w = hops < MK_ORDER_HOPS ? path_of(key_of(entity, hops)) : NULL;
 
 	return MK_UNLIKELY(w != NULL && (w->peer != peer || w->wait != NULL)) ? &waits : NULL;
 }
 
 bool mk_order_holds(const struct mk_jid *sender)
 {
-	if (here.ways.eq == NULL)
+	if (here.paths.eq == NULL)
 		return false;
 	MK_LIST_EACH(x, &here.waits)
 		MK_LIST_EACH(n, &MK_CONTAINER(x, struct wait, node)->held) {
@@ -247,105 +249,107 @@ bool mk_order_holds(const struct mk_jid *sender)
 static bool close_one(struct mk_map_node *n, void *arg)
 {
 	(void)arg;
-	way_close(MK_CONTAINER(n, struct way, by_key));
+	path_close(MK_CONTAINER(n, struct path, by_key));
 	return true;
 }
 
 void mk_order_close(void (*fn)(struct mk_parcel *p))
 {
-	if (here.ways.eq == NULL)
+	if (here.paths.eq == NULL)
 		return;
 	while (!mk_list_empty(&here.waits))
 		wait_end(MK_CONTAINER(mk_list_first(&here.waits), struct wait, node), fn);
-	mk_map_each(&here.ways, close_one, NULL);
-	mk_map_fini(&here.ways);
-	here.ways = (struct mk_map){ 0 };
+	mk_map_each(&here.paths, close_one, NULL);
+	mk_map_fini(&here.paths);
+	here.paths = (struct mk_map){ 0 };
 }
 
-/* ---- trips ------------------------------------------------------------------------- */
+/* ---- flights -------------------------------------------------------------------- */
 
-void mk_trips_init(struct mk_trips *t)
+void mk_flights_init(struct mk_flights *t)
 {
 	for (int k = 0; k < MK_ORDER_HOPS; k++)
 		mk_list_init(&t->of[k]);
 }
 
-static struct mk_trip *trip_new(struct mk_trips *t, int peer, const struct mk_parcel *p)
+static struct mk_flight *flight_new(struct mk_flights *t, int peer, const struct mk_parcel *p)
 {
 	uint64_t key = key_of(fingerprint_of(mk_parcel_entity(p)), p->hops);
-	struct way *w = way_of(key);
-	struct mk_trip *trip;
+	struct path *w = path_of(key);
+	struct mk_flight *flight;
 
-	/* An address that a plugin claims on one node has no home, and is not waited for. */
+	/*
+	 * Not tracked: too many hops, or a second peer, as for an address that a plugin claims on one node.
+	 */
 	if (p->hops >= MK_ORDER_HOPS || (w != NULL && w->peer != peer))
 		return NULL;
-	trip = mk_alloc(sizeof *trip);
-	trip->way = w != NULL ? w : way_new(key, peer);
-	trip->way->trips++;
-	mk_list_push(&t->of[p->hops], &trip->node);
-	return trip;
+	flight = mk_alloc(sizeof *flight);
+	flight->path = w != NULL ? w : path_new(key, peer);
+	flight->path->flights++;
+	mk_list_push(&t->of[p->hops], &flight->node);
+	return flight;
 }
 
-void mk_trips_keep(struct mk_trips *t, int peer, const struct mk_parcel *p) { trip_new(t, peer, p); }
+void mk_flights_keep(struct mk_flights *t, int peer, const struct mk_parcel *p) { flight_new(t, peer, p); }
 
-struct mk_trip *mk_trips_add(struct mk_trips *t, int peer, uint64_t seq, const struct mk_parcel *p)
+struct mk_flight *mk_flights_add(struct mk_flights *t, int peer, uint64_t seq, const struct mk_parcel *p)
 {
-	struct mk_trip *trip = trip_new(t, peer, p);
+	struct mk_flight *flight = flight_new(t, peer, p);
 
-	if (trip != NULL) {
-		trip->seq = seq;
-		trip->debt = debt_of(p);
+	if (flight != NULL) {
+		flight->seq = seq;
+		flight->forward = forward_of(p);
 	}
-	return trip;
+	return flight;
 }
 
-static void trip_end(struct mk_trip *trip)
+static void flight_end(struct mk_flight *flight)
 {
-	struct way *w = trip->way;
+	struct path *w = flight->path;
 
-	mk_list_remove(&trip->node);
-	pay(trip->debt);
-	mk_free(trip);
-	if (--w->trips != 0)
+	mk_list_remove(&flight->node);
+	forward_end(flight->forward);
+	mk_free(flight);
+	if (--w->flights != 0)
 		return;
-	way_close(w);
+	path_close(w);
 	if (w->wait != NULL)
 		wait_end(w->wait, NULL);
-	atomic_fetch_sub(&under_way[w->by_key.hash % PLACES], 1);
+	atomic_fetch_sub(&in_flight[w->by_key.hash % BUCKETS], 1);
 	mk_free(w);
 }
 
-static void end_up_to(struct mk_list *trips, uint64_t seq)
+static void end_up_to(struct mk_list *flights, uint64_t seq)
 {
-	while (!mk_list_empty(trips) && MK_CONTAINER(trips->next, struct mk_trip, node)->seq <= seq)
-		trip_end(MK_CONTAINER(trips->next, struct mk_trip, node));
+	while (!mk_list_empty(flights) && MK_CONTAINER(flights->next, struct mk_flight, node)->seq <= seq)
+		flight_end(MK_CONTAINER(flights->next, struct mk_flight, node));
 }
 
-void mk_trips_arrived(struct mk_trips *t, uint64_t taken, const uint64_t first[MK_ORDER_HOPS])
+void mk_flights_arrived(struct mk_flights *t, uint64_t received, const uint64_t first[MK_ORDER_HOPS])
 {
 	for (int k = 0; k < MK_ORDER_HOPS; k++)
-		end_up_to(&t->of[k], first[k] != 0 && first[k] <= taken ? first[k] - 1 : taken);
+		end_up_to(&t->of[k], first[k] != 0 && first[k] <= received ? first[k] - 1 : received);
 }
 
-void mk_trips_lost(struct mk_trips *t, struct mk_trips *lost)
+void mk_flights_lost(struct mk_flights *t, struct mk_flights *lost)
 {
 	for (int k = 0; k < MK_ORDER_HOPS; k++) {
 		MK_LIST_EACH(n, &t->of[k])
-			way_close(MK_CONTAINER(n, struct mk_trip, node)->way);
+			path_close(MK_CONTAINER(n, struct mk_flight, node)->path);
 		mk_list_move(&lost->of[k], &t->of[k]);
 	}
 }
 
-void mk_trip_again(struct mk_trip *trip, void (*fn)(void *keeper), void *keeper)
+void mk_flight_reroute(struct mk_flight *flight, void (*fn)(void *context), void *context)
 {
-	struct debt *d = trip != NULL ? trip->debt : NULL;
+	struct forward *d = flight != NULL ? flight->forward : NULL;
 
-	if (trip != NULL)
-		trip->debt = NULL;
-	route_again(d, fn, keeper);
+	if (flight != NULL)
+		flight->forward = NULL;
+	route_again(d, fn, context);
 }
 
-void mk_trips_end(struct mk_trips *t)
+void mk_flights_end(struct mk_flights *t)
 {
 	for (int k = 0; k < MK_ORDER_HOPS; k++)
 		end_up_to(&t->of[k], UINT64_MAX);

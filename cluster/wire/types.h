@@ -1,9 +1,9 @@
 /*
  * wire/types.h - all frame types that cluster nodes exchange
  *
- * Keep the table in the order of the numbers. A number never changes and is never reused. A node skips a type
- * that it does not know, unless the frame has the flag MK_FRAME_CRITICAL. Before you send a type that is newer
- * than MK_WIRE_MINOR_MIN, check the peer's version with mk_node_knows.
+ * Keep the table in the order of the numbers. A number never changes and is never reused. A node skips a
+ * type that it does not know, unless the frame has the flag MK_FRAME_CRITICAL. Before you send a type that is
+ * newer than MK_WIRE_MINOR_MIN, check the peer's version with mk_node_knows.
  *
  * The columns: name, number, direction, the minor version that introduced the type, meaning.
  *	out	from the node that opened the connection; on a channel that is the sender
