@@ -5,17 +5,27 @@
 #define MK_CLUSTER_ADAPTER_ADAPTER_H
 
 #include <meerkat/cluster.h>
+#include "base/cluster_ops.h"
 #include "cluster/node/node.h"
 #include "cluster/wire/frame.h"
 #include "session/parcel.h"
 
+/* Functions without a comment are members of struct mk_cluster_ops, which describes them. */
+
+/* init.c */
+bool mk_adapter_replicates_sessions(void);
+
 /* forward.c: the way to a peer; NULL for MK_NODE_HERE. */
-struct mk_away *mk_adapter_away(int peer);
+struct mk_away *mk_adapter_route_to_node(int peer);
 /* The same while parcels of a lost node come back, or its sessions are unpacked: the home worker
  * finds the way. */
 struct mk_away *mk_adapter_away_later(void);
 /* Sets what the core offers, and what lanes tell. Before there are listeners. */
 void mk_adapter_post_begin(void);
+void mk_adapter_send_proxy_frame(struct mk_away *node, const struct mk_far_word *w);
+const char *mk_adapter_client_address(const struct mk_away *node);
+void mk_adapter_pack_route(const struct mk_away *node, struct mk_pack *p);
+struct mk_away *mk_adapter_unpack_route(struct mk_unpack *u);
 void mk_adapter_peer_lost(int peer);      /* control thread                        */
 /* Nothing goes to other nodes any more. */
 void mk_adapter_post_end(struct mk_worker *w, void *arg);
@@ -24,11 +34,15 @@ void mk_adapter_post_end(struct mk_worker *w, void *arg);
 struct mk_stanza *mk_adapter_stanza(struct mk_str xml, uint64_t flags);
 
 /* news.c. Who hears a frame, here and below, returns false if no node sends such a one. */
-void mk_adapter_news_begin(void);
+void mk_adapter_broadcast_account(const struct mk_account_news *what);
 bool mk_adapter_news(const struct mk_frame *f);
 
 /* nodes.c */
-void mk_adapter_nodes_begin(void);
+bool mk_adapter_is_up(int node);
+void mk_adapter_each_peer(bool (*fn)(void *arg, int node), void *arg);
+bool mk_adapter_is_open_anywhere(const struct mk_jid *bare);
+struct mk_away *mk_adapter_route_in_order(const struct mk_jid *bare, unsigned hops, int node);
+bool mk_adapter_runs_shared_timers(const struct mk_inst *i);
 /* Those that are there. */
 void mk_adapter_each(void (*fn)(int peer, void *arg), void *arg);
 /* A parcel of mk_messages (route/nodes.h), which the lane keeps. */
@@ -46,10 +60,15 @@ void mk_adapter_copies_begin(void);       /* the journal is open                
 void mk_adapter_copies_end(void);         /* of this worker                        */
 bool mk_adapter_copies_heard(int peer, const struct mk_frame *f);
 void mk_adapter_copies_peer_is(int peer, bool up);        /* control thread; after mk_adapter_peer_is */
+void mk_adapter_replicate_message(struct mk_stanza *s);
+void mk_adapter_message_retired(const struct mk_stanza_record *r);
 bool mk_adapter_was_handed_on(const struct mk_stanza *s);
 
 /* standby.c */
-void mk_adapter_standby_begin(void);
+void mk_adapter_session_changed(struct mk_session *s);
+void mk_adapter_session_queued(struct mk_session *s, struct mk_stanza *st);
+void mk_adapter_session_holds(const struct mk_session *s, int64_t uid);
+bool mk_adapter_session_had(const struct mk_session *s, const struct mk_stanza *st);
 void mk_adapter_standby_end(void);        /* of this worker                        */
 /* Accounts get a new copy if their heir is another node than before, or this peer. Any thread. */
 void mk_adapter_standby_renew(int peer);
@@ -76,14 +95,17 @@ struct mk_adapter_later { struct mk_list node; void (*drop)(struct mk_adapter_la
 void mk_adapter_later(struct mk_adapter_later *l, void (*drop)(struct mk_adapter_later *l));
 /* It is open here no more, or about to go. False: not yet, as somebody is just logging in. */
 bool mk_adapter_give_back(uint64_t account);
-struct mk_away *mk_adapter_away_of(const struct mk_jid *entity, unsigned hops);
+struct mk_away *mk_adapter_route_to_home(const struct mk_jid *entity, unsigned hops);
 /* Asks for it at once. */
 void mk_adapter_claim(const struct mk_jid *account, void (*found)(void *arg, struct mk_away *node),
 	void *arg);
 /* For a login: waits while it moves from here, or to here. */
-void mk_adapter_find(const struct mk_jid *account, void (*found)(void *arg, struct mk_away *node),
+void mk_adapter_find_home(const struct mk_jid *account, void (*found)(void *arg, struct mk_away *node),
 	void *arg);
-void mk_adapter_settled(const struct mk_jid *account);
+void mk_adapter_login_ended(const struct mk_jid *account);
+void mk_adapter_entity_kept(const struct mk_jid *who);
+void mk_adapter_entity_held(const struct mk_jid *who, bool is_held);
+void mk_adapter_entity_ended(const struct mk_jid *who);
 void mk_adapter_homes_begin(void);
 void mk_adapter_homes_end(void);          /* of this worker, before it stops       */
 /* As in node/node.h. Control thread. */

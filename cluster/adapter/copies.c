@@ -34,7 +34,7 @@
 
 static _Atomic int partner = MK_NODE_NONE;
 static _Atomic uint64_t life;          /* of its copies: grows with each new partner */
-static void (*retire)(const struct mk_stanza_record *r);       /* the journal's */
+static bool is_on;                     /* the setting cluster.copies            */
 static _Thread_local struct { struct mk_buf text, ends; struct mk_task tell; } here;
 
 static uint64_t address_hash(const struct mk_jid *j)
@@ -49,12 +49,14 @@ static uint64_t key_of(const struct mk_stanza *s)
 	       UINT64_C(1) << 63;
 }
 
-static void copy(struct mk_stanza *s)
+void mk_adapter_replicate_message(struct mk_stanza *s)
 {
 	int to = atomic_load_explicit(&partner, memory_order_relaxed);
 	uint64_t none = 0, key;
 	bool has_keys;
 
+	if (!is_on)
+		return;
 	while (s != NULL && s->journal == NULL)
 		s = s->original;
 	if (to < 0 || mk_self == NULL || s == NULL || s->match != MK_M_MESSAGE || mk_channel_is_full(to) ||
@@ -106,7 +108,7 @@ static void end_of_job(struct mk_msg *m)
 }
 
 /* Nobody needs it any more. Any thread. */
-static void on_retired(const struct mk_stanza_record *r)
+void mk_adapter_message_retired(const struct mk_stanza_record *r)
 {
 	struct end *e;
 
@@ -120,7 +122,6 @@ static void on_retired(const struct mk_stanza_record *r)
 			mk_worker_post(mk_worker(0), &e->msg);
 		}
 	}
-	retire(r);
 }
 
 /* The next one by name, so that each node has another partner. */
@@ -522,11 +523,7 @@ void mk_adapter_copies_begin(void)
 		pthread_mutex_init(&shelves[k].lock, NULL);
 		mk_map_init(&shelves[k].by_key, key_eq);
 	}
-	retire = mk_stanza_retire;
-	if (retire == NULL)            /* there is no journal                   */
-		return;
-	mk_stanza_retire = on_retired;
-	mk_stanza_is_owed = copy;
+	is_on = true;
 }
 
 void mk_adapter_copies_end(void)

@@ -27,7 +27,7 @@ static _Thread_local struct mk_buf body;
 
 static int peer_of(const struct mk_away *a) { return MK_CONTAINER(a, const struct way, away)->peer; }
 
-struct mk_away *mk_adapter_away(int peer) { return peer == MK_NODE_HERE ? NULL : &ways[peer].away; }
+struct mk_away *mk_adapter_route_to_node(int peer) { return peer == MK_NODE_HERE ? NULL : &ways[peer].away; }
 
 /* ---- stanzas ------------------------------------------------------------------- */
 
@@ -190,7 +190,7 @@ static void on_lost(void *keeper)
 
 /* ---- clients' streams ------------------------------------------------------------ */
 
-static void say(struct mk_away *node, const struct mk_far_word *w)
+void mk_adapter_send_proxy_frame(struct mk_away *node, const struct mk_far_word *w)
 {
 	mk_buf_clear(&body);
 	mk_field_add_int(&body, w->kind);
@@ -201,7 +201,7 @@ static void say(struct mk_away *node, const struct mk_far_word *w)
 	mk_channel_send(peer_of(node), MK_FRAME_PROXY, (struct mk_str){ body.p, body.n }, NULL, false);
 }
 
-static const char *address(const struct mk_away *node)
+const char *mk_adapter_client_address(const struct mk_away *node)
 {
 	return mk_adapter_address(node != NULL ? peer_of(node) : MK_NODE_HERE);
 }
@@ -223,9 +223,9 @@ static int unpack_peer(struct mk_unpack *u)
 	return peer;
 }
 
-static void pack_node(const struct mk_away *node, struct mk_pack *p) { pack_peer(peer_of(node), p); }
+void mk_adapter_pack_route(const struct mk_away *node, struct mk_pack *p) { pack_peer(peer_of(node), p); }
 
-static struct mk_away *unpack_node(struct mk_unpack *u)
+struct mk_away *mk_adapter_unpack_route(struct mk_unpack *u)
 {
 	int peer = unpack_peer(u);
 
@@ -303,14 +303,9 @@ void mk_adapter_post_begin(void)
 	static const struct mk_channel_ops lanes = { .received = on_frame, .acked = on_taken, .lost = on_lost,
 		.dropped = parcel_free, .cut = cut, .broken = mk_node_channel_lost,
 		.malformed = mk_node_report_malformed, .pack_peer = pack_peer, .unpack_peer = unpack_peer };
-	static const struct mk_far_ops far = { .find = mk_adapter_find, .settled = mk_adapter_settled,
-		.say = say, .address = address, .pack_node = pack_node, .unpack_node = unpack_node,
-		.pack_words = mk_channels_pack, .unpack_words = mk_channels_unpack };
 
 	for (int k = 0; k < MK_NODES_MAX; k++)
 		ways[k] = (struct way){ { take }, k };
 	mk_channels_init(&lanes);
 	mk_order_init(mk_node_fingerprint);
-	mk_far = &far;
-	mk_away_of = mk_adapter_away_of;
 }

@@ -36,7 +36,7 @@ static _Atomic uint32_t held[MARKS];   /* jobs at work for an account           
 static struct bucket *bucket_of(uint64_t account) { return &buckets[account % BUCKETS]; }
 static uint32_t now_ms(void) { return (uint32_t)(mk_now_usec() / 1000); }
 
-struct mk_away *mk_adapter_away_of(const struct mk_jid *entity, unsigned hops)
+struct mk_away *mk_adapter_route_to_home(const struct mk_jid *entity, unsigned hops)
 {
 	uint64_t account = mk_node_fingerprint(entity);
 	struct mk_away *wait;
@@ -52,14 +52,14 @@ struct mk_away *mk_adapter_away_of(const struct mk_jid *entity, unsigned hops)
 	wait = mk_channel_wait(account, hops, home);
 	if (MK_UNLIKELY(wait != NULL))
 		return wait;
-	if (home == MK_NODE_HERE && MK_UNLIKELY(mk_session_copies != NULL) && mk_adapter_is_coming(account))
+	if (home == MK_NODE_HERE && mk_adapter_replicates_sessions() && mk_adapter_is_coming(account))
 		return mk_adapter_away_later();
 	if (home == MK_NODE_HERE)
 		atomic_store_explicit(&marks[account % MARKS], now_ms() | 1, memory_order_relaxed);
-	return mk_adapter_away(home);
+	return mk_adapter_route_to_node(home);
 }
 
-static void note_job(const struct mk_jid *who, bool is_held)
+void mk_adapter_entity_held(const struct mk_jid *who, bool is_held)
 {
 	_Atomic uint32_t *n = &held[mk_node_fingerprint(who) % MARKS];
 
@@ -112,7 +112,7 @@ static void answered(struct mk_ownership_request *c)
 
 	if (c->home != MK_NODE_HERE)
 		login_over(c->account);
-	x->found(x->arg, mk_adapter_away(c->home));
+	x->found(x->arg, mk_adapter_route_to_node(c->home));
 	mk_free(x);
 }
 
@@ -169,11 +169,11 @@ static void look_elsewhere(struct mk_wtimer *t)
 	if (home == MK_NODE_HERE)
 		mk_adapter_claim(s->account, s->found, s->arg);
 	else
-		s->found(s->arg, mk_adapter_away(home));
+		s->found(s->arg, mk_adapter_route_to_node(home));
 	search_end(s);
 }
 
-void mk_adapter_find(const struct mk_jid *account, void (*found)(void *arg, struct mk_away *node),
+void mk_adapter_find_home(const struct mk_jid *account, void (*found)(void *arg, struct mk_away *node),
 	void *arg)
 {
 	struct search *s;
@@ -269,7 +269,7 @@ static void begin_to_leave(struct leaving *l)
 static void at_home(struct mk_msg *m) { begin_to_leave(MK_CONTAINER(m, struct leaving, msg)); }
 
 /* Maybe nothing is open of it any more. */
-static void look_whether_over(const struct mk_jid *who)
+void mk_adapter_entity_ended(const struct mk_jid *who)
 {
 	struct mk_worker *home = mk_home_of(who);
 	struct leaving *l;
@@ -285,10 +285,10 @@ static void look_whether_over(const struct mk_jid *who)
 		mk_worker_post(home, &l->msg);
 }
 
-void mk_adapter_settled(const struct mk_jid *account)
+void mk_adapter_login_ended(const struct mk_jid *account)
 {
 	login_over(mk_node_fingerprint(account));
-	look_whether_over(account);
+	mk_adapter_entity_ended(account);
 }
 
 /* ---- rooms and remote domains ---------------------------------------------------- */
@@ -302,12 +302,15 @@ static void let_go(void *arg, struct mk_away *node)
 	if (node != NULL && e != NULL)
 		mk_slots_let_go(e);
 	if (node == NULL)
-		mk_adapter_settled(who);
+		mk_adapter_login_ended(who);
 	mk_jid_unref(&who);
 }
 
 /* Its registrar opens it without asking, but may not stay the registrar. */
-static void stays(const struct mk_jid *who) { mk_adapter_find(who, let_go, mk_jid_ref(who)); }
+void mk_adapter_entity_kept(const struct mk_jid *who)
+{
+	mk_adapter_find_home(who, let_go, mk_jid_ref(who));
+}
 
 /* ---- what the control thread wants ------------------------------------------------ */
 
@@ -463,7 +466,4 @@ void mk_adapter_homes_begin(void)
 {
 	for (int k = 0; k < BUCKETS; k++)
 		pthread_mutex_init(&buckets[k].lock, NULL);
-	mk_entity_ended = look_whether_over;
-	mk_entity_is_held = note_job;
-	mk_entity_stays = stays;
 }

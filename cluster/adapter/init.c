@@ -7,12 +7,14 @@
 #include "cluster/channel/channel.h"
 #include "cluster/node/id.h"
 #include "ctl/cmd.h"
-#include "main/clustering.h"
+#include "route/nodes.h"
 #include "session/session.h"
 #include "stream/far.h"
 #include "base/ban.h"
 
 static bool has_copies, has_standbys;  /* the settings                          */
+
+bool mk_adapter_replicates_sessions(void) { return has_standbys; }
 
 static void on_up(int peer, const char *name, uint64_t epoch)
 {
@@ -47,7 +49,7 @@ static void on_down(int peer)
 		mk_adapter_copies_peer_is(peer, false);
 }
 
-static int open_node(const struct mk_config *c, struct mk_diag *d)
+static int mk_adapter_open(const struct mk_config *c, struct mk_diag *d)
 {
 	int r = mk_node_open(c, d);
 
@@ -56,15 +58,13 @@ static int open_node(const struct mk_config *c, struct mk_diag *d)
 	has_copies = c->cluster.copies;
 	mk_adapter_homes_begin();
 	mk_adapter_post_begin();
-	mk_adapter_news_begin();
-	mk_adapter_nodes_begin();
+	mk_claims_begin();
+	mk_flush_begin();
 	mk_adapter_move_begin();
 	mk_adapter_drain_begin(c->cluster.public_address);
 	has_standbys = c->cluster.session_copies;
-	if (has_standbys) {
+	if (has_standbys)
 		mk_adapter_heir_begin();
-		mk_adapter_standby_begin();
-	}
 	return 0;
 }
 
@@ -77,7 +77,7 @@ static bool keep(struct mk_entity *e, void *arg)
 
 static void keep_all(struct mk_worker *w, void *arg) { mk_entities_each(w, keep, arg); }
 
-static int start(struct mk_diag *d)
+static int mk_adapter_start(struct mk_diag *d)
 {
 	static const struct mk_node_events events = { .peer_up = on_up, .peer_going_down = on_goes,
 		.peer_down = on_down,
@@ -91,23 +91,66 @@ static int start(struct mk_diag *d)
 	return mk_node_start(&events, d);
 }
 
-static void stop(bool is_replaced)
+static void mk_adapter_stop(bool is_replaced)
 {
 	mk_node_stop(is_replaced);
 	mk_workers_call(mk_adapter_post_end, NULL);
 }
 
-static bool is_at_rest(void) { return mk_far_is_at_rest() && mk_channels_are_at_rest(); }
+static bool mk_adapter_is_at_rest(void) { return mk_far_is_at_rest() && mk_channels_are_at_rest(); }
 
 static const struct mk_table *const tables[] = { &mk_node_id_table, &mk_ended_table, NULL };
-static const struct mk_clustering part = { .tables = tables, .open = open_node, .start = start,
-	.await = mk_node_await, .was_handed_on = mk_adapter_was_handed_on,
-	.leave = mk_node_leave, .stop = stop, .renew = mk_node_renew,
-	.is_at_rest = is_at_rest, .lend = mk_node_lend, .inherit = mk_node_inherit };
+
+static const struct mk_cluster_ops ops = {
+	.tables = tables,
+	.open = mk_adapter_open,
+	.start = mk_adapter_start,
+	.node_await = mk_node_await,
+	.node_renew = mk_node_renew,
+	.node_leave = mk_node_leave,
+	.stop = mk_adapter_stop,
+	.is_at_rest = mk_adapter_is_at_rest,
+	.node_lend = mk_node_lend,
+	.node_inherit = mk_node_inherit,
+	.node_name = mk_node_name,
+	.each_peer = mk_adapter_each_peer,
+	.is_up = mk_adapter_is_up,
+	.node_name_lost = mk_node_name_lost,
+	.runs_shared_timers = mk_adapter_runs_shared_timers,
+	.node_home_of = mk_node_home_of,
+	.node_successor_of = mk_node_successor_of,
+	.node_was_at = mk_node_was_at,
+	.is_open_anywhere = mk_adapter_is_open_anywhere,
+	.route_to_node = mk_adapter_route_to_node,
+	.route_to_home = mk_adapter_route_to_home,
+	.route_in_order = mk_adapter_route_in_order,
+	.claim_changed = mk_claim_changed,
+	.find_home = mk_adapter_find_home,
+	.login_ended = mk_adapter_login_ended,
+	.entity_kept = mk_adapter_entity_kept,
+	.entity_held = mk_adapter_entity_held,
+	.entity_ended = mk_adapter_entity_ended,
+	.broadcast_account = mk_adapter_broadcast_account,
+	.flush_nodes = mk_flush_nodes,
+	.replicate_message = mk_adapter_replicate_message,
+	.message_retired = mk_adapter_message_retired,
+	.was_handed_on = mk_adapter_was_handed_on,
+	.replicates_sessions = mk_adapter_replicates_sessions,
+	.session_changed = mk_adapter_session_changed,
+	.session_queued = mk_adapter_session_queued,
+	.session_holds = mk_adapter_session_holds,
+	.session_had = mk_adapter_session_had,
+	.send_proxy_frame = mk_adapter_send_proxy_frame,
+	.client_address = mk_adapter_client_address,
+	.pack_route = mk_adapter_pack_route,
+	.unpack_route = mk_adapter_unpack_route,
+	.channels_pack = mk_channels_pack,
+	.channels_unpack = mk_channels_unpack,
+};
 
 __attribute__((constructor)) static void offer(void)
 {
-	mk_clustering = &part;
+	mk_cluster_linked = &ops;
 	mk_commands_add(mk_node_commands);
 	mk_commands_add(mk_adapter_commands);
 }

@@ -34,7 +34,7 @@ static void tell_all(struct mk_msg *m)
 
 static struct mk_str text_of(const char *z) { return z != NULL ? mk_strz(z) : MK_STR_NONE; }
 
-static void tell(const struct mk_account_news *what)
+void mk_adapter_broadcast_account(const struct mk_account_news *what)
 {
 	struct news *n;
 
@@ -138,5 +138,3 @@ bool mk_adapter_news(const struct mk_frame *f)
 	mk_worker_post(mk_home_of(h->user), &h->msg);
 	return true;
 }
-
-void mk_adapter_news_begin(void) { mk_account_tell = tell; }

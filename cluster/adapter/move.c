@@ -282,7 +282,8 @@ static void disconnect(struct mk_entity *e, int to)
 	mk_entity_keep(e);
 	for (struct mk_session *s = e->sessions, *next; s != NULL; s = next) {
 		next = s->next;
-		if (s->stream == NULL || (to >= 0 && mk_far_redirect(s->stream, mk_adapter_away(to))))
+		if (s->stream == NULL || (to >= 0 && mk_far_redirect(s->stream,
+		    mk_adapter_route_to_node(to))))
 			continue;
 		mk_stream_send_error(s->stream, "system-shutdown", NULL, NULL, NULL);
 		mk_stream_shut(s->stream, MK_CLOSE_LOST);
@@ -473,7 +474,7 @@ static void is_kept(struct mk_task *t)
 	struct mk_jid *who = mk_jid_ref(c->who);
 
 	comer_end(c, c->n == 0 || c->entity->sessions != NULL ? 0 : -MK_ENOENT);
-	mk_adapter_settled(who);
+	mk_adapter_login_ended(who);
 	mk_jid_unref(&who);
 }
 

@@ -23,19 +23,19 @@ _Static_assert(MK_NODE_HERE == MK_CLUSTER_HERE && MK_NODE_NAME_MAX < MK_CLUSTER_
 
 static _Atomic bool is_up[MK_NODES_MAX];
 
-static bool is_there(int node) { return node >= 0 && node < MK_NODES_MAX && atomic_load(&is_up[node]); }
+bool mk_adapter_is_up(int node) { return node >= 0 && node < MK_NODES_MAX && atomic_load(&is_up[node]); }
 
-static void each(bool (*fn)(void *arg, int node), void *arg)
+void mk_adapter_each_peer(bool (*fn)(void *arg, int node), void *arg)
 {
 	for (int k = 0; k < MK_NODES_MAX; k++)
-		if (is_there(k) && !fn(arg, k))
+		if (mk_adapter_is_up(k) && !fn(arg, k))
 			return;
 }
 
 void mk_adapter_each(void (*fn)(int peer, void *arg), void *arg)
 {
 	for (int k = 0; k < MK_NODES_MAX; k++)
-		if (is_there(k))
+		if (mk_adapter_is_up(k))
 			fn(k, arg);
 }
 
@@ -47,7 +47,7 @@ void mk_adapter_peer_is(int peer, bool up)
 
 void mk_adapter_moved(void) { mk_nodes_event(MK_CLUSTER_MOVED, MK_CLUSTER_NONE); }
 
-static bool is_somewhere(const struct mk_jid *bare)
+bool mk_adapter_is_open_anywhere(const struct mk_jid *bare)
 {
 	bool is_open;
 
@@ -55,7 +55,7 @@ static bool is_somewhere(const struct mk_jid *bare)
 	return is_open;
 }
 
-static struct mk_away *wait_for(const struct mk_jid *bare, unsigned hops, int node)
+struct mk_away *mk_adapter_route_in_order(const struct mk_jid *bare, unsigned hops, int node)
 {
 	return mk_channel_wait(mk_node_fingerprint(bare), hops, node);
 }
@@ -119,7 +119,7 @@ void mk_adapter_message_ends(int peer, const struct mk_parcel *p)
 	if (MK_LIKELY(atomic_load(&has_missed[peer]) == MISSED_NOTHING) || left > WAITING_MAX / 2)
 		return;
 	missed = atomic_exchange(&has_missed[peer], MISSED_NOTHING);
-	if (missed == MISSED_HOMES || (missed == MISSED_SOME && is_there(peer)))
+	if (missed == MISSED_HOMES || (missed == MISSED_SOME && mk_adapter_is_up(peer)))
 		mk_nodes_event(MK_CLUSTER_MISSED, peer);
 }
 
@@ -193,7 +193,7 @@ bool mk_adapter_message_heard(int peer, const struct mk_frame *f)
 /* ---- what one node does for all ----------------------------------------------------- */
 
 /* Each of these has a home, as an account does. */
-static bool is_ours(const struct mk_inst *i)
+bool mk_adapter_runs_shared_timers(const struct mk_inst *i)
 {
 	struct mk_buf b = { 0 };
 	bool is_open;
@@ -203,17 +203,4 @@ static bool is_ours(const struct mk_inst *i)
 	node = mk_node_look_for(mk_node_hash((struct mk_str){ b.p, b.n }), &is_open);
 	mk_buf_free(&b);
 	return node == MK_NODE_HERE;
-}
-
-void mk_adapter_nodes_begin(void)
-{
-	static const struct mk_nodes_ops ops = { .name = mk_node_name, .each = each, .is_up = is_there,
-		.way = mk_adapter_away, .home = mk_node_home_of, .heir = mk_node_successor_of,
-		.is_open = is_somewhere, .was_at = mk_node_was_at, .wait = wait_for,
-		.lost = mk_node_name_lost };
-
-	mk_nodes = &ops;
-	mk_claims_begin();
-	mk_flush_begin();
-	mk_every_is_ours = is_ours;
 }

@@ -243,7 +243,7 @@ static void copy(struct mk_task *t)
 
 /* ---- what the core tells ----------------------------------------------------------- */
 
-static void on_changed(struct mk_session *s)
+void mk_adapter_session_changed(struct mk_session *s)
 {
 	struct standby *b;
 
@@ -259,7 +259,7 @@ static void on_changed(struct mk_session *s)
 			came_free(MK_CONTAINER(n, struct came, node));
 }
 
-static void on_took(struct mk_session *s, struct mk_stanza *st)
+void mk_adapter_session_queued(struct mk_session *s, struct mk_stanza *st)
 {
 	struct standby *b = find(s->jid);
 	struct came *c;
@@ -277,7 +277,7 @@ static void on_took(struct mk_session *s, struct mk_stanza *st)
 	mk_list_push(&b->came, &c->node);
 }
 
-static void on_holds(const struct mk_session *s, int64_t uid)
+void mk_adapter_session_holds(const struct mk_session *s, int64_t uid)
 {
 	const uint64_t keys[] = { key_of(s, uid), (uint64_t)uid };
 
@@ -293,7 +293,7 @@ static bool has(const struct mk_buf *keys, uint64_t key)
 }
 
 /* What is in the queue of one session comes again for the whole account (copies.c). */
-static bool had(const struct mk_session *s, const struct mk_stanza *st)
+bool mk_adapter_session_had(const struct mk_session *s, const struct mk_stanza *st)
 {
 	const struct standby *b = find(s->jid);
 
@@ -371,14 +371,6 @@ void mk_adapter_standby_renew(int peer)
 		*r = (struct renewal){ { NULL, renew_here }, peer };
 		mk_worker_post(mk_worker(k), &r->msg);
 	}
-}
-
-void mk_adapter_standby_begin(void)
-{
-	static const struct mk_copy_ops ops = { .changed = on_changed, .took = on_took, .holds = on_holds,
-		.had = had };
-
-	mk_session_copies = &ops;
 }
 
 static bool end_one(struct mk_map_node *n, void *arg)

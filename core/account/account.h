@@ -42,8 +42,6 @@ struct mk_account_news {
 	struct mk_stanza *last;        /* ENDS: what one of its sessions gets before */
 	int64_t since_ms;              /* SUSPENDED                             */
 };
-/* Set by what connects nodes; NULL: there is only this one. Borrows. Any thread but a worker. */
-extern void (*mk_account_tell)(const struct mk_account_news *n);
 /* What another node has told; borrowed. The home worker of the user. */
 void mk_account_told(const struct mk_account_news *n);
 

@@ -13,6 +13,7 @@
 #include <unistd.h>
 #include <cmocka.h>
 
+#include "base/cluster_ops.h"
 #include "base/log.h"
 #include "conf/node.h"
 #include "domain/claim.h"
@@ -911,13 +912,13 @@ static void test_only_sessions_that_began_before_end_later(void **state)
 	mk_jid_parsez("romeo@example.org/orchard", &who);
 	assert_int_equal(mk_ended_note(STORE, who, "policy-violation", "a reason"), 0);
 	assert_string_equal(trail, "");        /* there are no other nodes      */
-	mk_account_tell = tell_nobody;
+	mk_cluster = &(const struct mk_cluster_ops){ .broadcast_account = tell_nobody };
 	sessions[0].since_ms = mk_wall_ms() - 60000;
 	sessions[1].since_ms = mk_wall_ms() + 60000;
 	sessions[0].jid = sessions[1].jid = who;
 	assert_int_equal(mk_ended_note(STORE, who, "policy-violation", "a reason"), 0);
 	assert_int_equal(mk_ended_read(STORE), 0);
-	mk_account_tell = NULL;
+	mk_cluster = NULL;
 	assert_string_equal(trail, "ended close ");
 	sessions[0].jid = sessions[1].jid = NULL;
 	mk_jid_unref(&who);

@@ -7,6 +7,7 @@
  */
 #include "account/inner.h"
 
+#include "base/cluster_ops.h"
 #include "loop/worker.h"
 #include "session/session.h"
 #include "base/ban.h"
@@ -53,7 +54,7 @@ int mk_ended_note(struct mk_store *st, const struct mk_jid *who, const char *con
 	const struct mk_value row[COLUMNS] = { mk_textz("*"), mk_int(mk_uid()), mk_textz(mk_jid_full(who)),
 		mk_textz(condition), why != NULL ? mk_textz(why) : mk_absent() };
 
-	if (mk_account_tell == NULL)
+	if (mk_cluster == NULL)
 		return 0;
 	clean(st);
 	return result_of(mk_put(st, &mk_ended_table, row, MK_ANY));
@@ -146,7 +147,7 @@ int mk_ended_read(struct mk_store *st)
 	const struct mk_range range = { .size = sizeof range, .after = &after, .limit = PAGE };
 	struct mk_rows rows = { .more = true };
 
-	if (mk_account_tell == NULL || mk_worker_count == 0)
+	if (mk_cluster == NULL || mk_worker_count == 0)
 		return 0;
 	while (rows.more) {
 		enum mk_store_status s = mk_query(st, &mk_ended_table, &scope, &range, &rows);

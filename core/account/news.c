@@ -5,12 +5,11 @@
  */
 #include "account/inner.h"
 
+#include "base/cluster_ops.h"
 #include "loop/worker.h"
 #include "session/session.h"
 #include "store/journal.h"
 #include "base/ban.h"
-
-void (*mk_account_tell)(const struct mk_account_news *n);
 
 static void end_session(struct mk_session *s, const struct mk_account_news *n)
 {
@@ -62,8 +61,8 @@ void mk_account_end_here(struct mk_jid *const *user, size_t n, const char *condi
 
 static void tell(const struct mk_account_news *n)
 {
-	if (mk_account_tell != NULL)
-		mk_account_tell(n);
+	if (mk_cluster != NULL)
+		mk_cluster->broadcast_account(n);
 }
 
 void mk_account_end_all(const struct mk_jid *user, const char *condition, const char *text,

@@ -10,6 +10,7 @@
 #include <pthread.h>
 
 #include "account/rights.h"
+#include "base/cluster_ops.h"
 #include "base/map.h"
 #include "jid/jid.h"
 #include "base/ban.h"
@@ -157,8 +158,9 @@ void mk_suspended_each(void (*fn)(void *arg, const struct mk_jid *user, int64_t 
 void mk_suspended_end(const struct mk_jid *user)
 {
 	mk_suspended_forget(user);
-	if (mk_account_tell != NULL)
-		mk_account_tell(&(struct mk_account_news){ .kind = MK_ACCOUNT_RESUMED, .user = user });
+	if (mk_cluster != NULL)
+		mk_cluster->broadcast_account(&(struct mk_account_news){ .kind = MK_ACCOUNT_RESUMED, .user =
+			user });
 }
 
 int mk_account_suspend(struct mk_store *st, const struct mk_jid *user, const char *reason)
@@ -180,8 +182,9 @@ int mk_account_suspend(struct mk_store *st, const struct mk_jid *user, const cha
 		return s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
 	/* First no login succeeds, then what is open ends. */
 	mk_suspended_add(user, now, why);
-	if (mk_account_tell != NULL)
-		mk_account_tell(&(struct mk_account_news){ .kind = MK_ACCOUNT_SUSPENDED, .user = user,
+	if (mk_cluster != NULL)
+		mk_cluster->broadcast_account(&(struct mk_account_news){ .kind = MK_ACCOUNT_SUSPENDED, .user =
+			user,
 			.text = reason, .since_ms = now });
 	noted = mk_ended_note(st, user, "policy-violation", why_ended);
 	mk_account_end_all(user, "policy-violation", why_ended, NULL);

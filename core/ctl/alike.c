@@ -9,6 +9,7 @@
 #include <pthread.h>
 #include <stdlib.h>
 
+#include "base/cluster_ops.h"
 #include "plugin/dispatch.h"
 #include "route/nodes.h"
 #include "base/ban.h"
@@ -62,7 +63,7 @@ static void tell(int node)
 
 void mk_alike_changed(void)
 {
-	if (mk_nodes == NULL)
+	if (mk_cluster == NULL)
 		return;
 	pthread_mutex_lock(&all.lock);
 	mk_free(all.here);
@@ -91,7 +92,7 @@ static void on_plugins(struct mk_inst *i, const struct mk_cluster_msg *m, struct
 	struct mk_cluster_question *q)
 {
 	(void)i, (void)e, (void)q;
-	if (m->node >= 0 && mk_nodes->is_up(m->node))
+	if (m->node >= 0 && mk_cluster->is_up(m->node))
 		set(m->node, mk_strndup(m->bytes.p, m->bytes.n));
 }
 

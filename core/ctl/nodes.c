@@ -14,6 +14,7 @@
 #include <unistd.h>
 #include <meerkat/log.h>
 #include "account/rights.h"
+#include "base/cluster_ops.h"
 #include "loop/job.h"
 #include "loop/worker.h"
 #include "route/nodes.h"
@@ -278,7 +279,7 @@ void mk_cmd_tell_nodes(struct mk_cmd *c, const char *command, json_t *args)
 	struct told *t = NULL;
 	size_t n = 0;
 
-	if (mk_nodes != NULL)
+	if (mk_cluster != NULL)
 		t = ask_nodes(command, args, mk_cmd_asked_by(c), NULL, &n);
 	for (size_t k = 0; k < n; k++)
 		if (!is_ok(&t[k]))
@@ -293,8 +294,8 @@ bool mk_cmd_warn_of_lost(struct mk_cmd *c, const struct mk_jid *who)
 	struct mk_buf names = { 0 };
 	bool is_any;
 
-	if (mk_nodes != NULL)
-		mk_nodes->lost(&names);
+	if (mk_cluster != NULL)
+		mk_cluster->node_name_lost(&names);
 	is_any = names.n != 0;
 	if (is_any)
 		mk_buf_printf(&c->warning, "%snode %s can't be reached: sessions of %s there end when it is "
@@ -336,7 +337,7 @@ static struct mk_jid *far_address(const struct mk_command *c, const json_t *args
 
 bool mk_cmd_is_elsewhere(const struct mk_command *c, const json_t *args, struct mk_jid **about_out)
 {
-	enum mk_cmd_place place = mk_nodes != NULL ? place_of(c) : MK_CMD_HERE;
+	enum mk_cmd_place place = mk_cluster != NULL ? place_of(c) : MK_CMD_HERE;
 
 	*about_out = place == MK_CMD_HOME ? far_address(c, args) : NULL;
 	return place == MK_CMD_ALL || *about_out != NULL;

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <meerkat/jid.h>
 #include <meerkat/json.h>
+#include "base/cluster_ops.h"
 #include "ctl/cmd.h"
 #include "ctl/nodes.h"
 #include "ctl/server.h"
@@ -334,7 +335,7 @@ static const struct mk_look *look_of(const char *name)
 
 	while (l->command != NULL && strcmp(l->command->name, name) != 0)
 		l++;
-	return l->command != NULL && mk_nodes == NULL ? l : NULL;
+	return l->command != NULL && mk_cluster == NULL ? l : NULL;
 }
 
 static bool is_short_page(const json_t *args)
@@ -472,7 +473,7 @@ void mk_commands_start(const struct mk_server *server)
 {
 	mk_server = server;
 	mk_cmd_pool = mk_pool_new("ctl", THREADS, job_thread_init, job_thread_fini, NULL);
-	if (mk_nodes != NULL)
+	if (mk_cluster != NULL)
 		mk_cmd_nodes_start(mk_pool_new("ctl-nodes", FOR_NODES, job_thread_init, job_thread_fini,
 			NULL));
 	mk_portable_start();

@@ -54,8 +54,6 @@ bool mk_claim_is_reserved(const struct mk_jid *j);
 size_t mk_claim_label(const char *host);
 /* Calls fn for each address that is claimed so, and no other opens or closes meanwhile. */
 void mk_claims_each(void (*fn)(void *arg, const char *host), void *arg);
-/* Told of each change, in order. Set by what connects nodes, or NULL. May not block. */
-extern void (*_Atomic mk_claim_changed)(const char *host, bool is_open);
 
 /* domain/far.c: the same on other nodes. */
 #define MK_CLAIMED_NOWHERE (-2)

@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/cluster_ops.h"
 #include "domain/claim.h"
 #include "loop/worker.h"
 #include "base/ban.h"
@@ -28,15 +29,12 @@ struct names {
 static _Atomic(struct names *) names;                  /* NULL: none            */
 _Atomic uint32_t mk_claimed_users;
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;       /* of writers    */
-void (*_Atomic mk_claim_changed)(const char *host, bool is_open);
 
 /* Under the lock. */
 static void tell(const struct named *x, bool is_open)
 {
-	void (*changed)(const char *, bool) = atomic_load(&mk_claim_changed);
-
-	if (changed != NULL)
-		changed(x->entry.r->claim.host, is_open);
+	if (mk_cluster != NULL)
+		mk_cluster->claim_changed(x->entry.r->claim.host, is_open);
 }
 
 /* The first place whose hash is not below. */

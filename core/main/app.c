@@ -16,6 +16,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/cluster_ops.h"
 #include "base/log.h"
 #include "base/uid.h"
 #include "ctl/ctl.h"
@@ -23,7 +24,6 @@
 #include "ctl/server.h"
 #include "domain/domain.h"
 #include "loop/worker.h"
-#include "main/clustering.h"
 #include "main/notify.h"
 #include "net/handshake.h"
 #include "route/route.h"
@@ -38,7 +38,6 @@
 #define DAY_MS 86400000
 
 struct mk_app mk_app;
-const struct mk_clustering *mk_clustering;
 static bool is_node;                   /* of a cluster                          */
 
 const struct mk_config *mk_app_config(void) { return mk_app.config; }
@@ -83,7 +82,7 @@ const char *mk_server_version(void) { return MK_VERSION; }
 
 int mk_app_renew_node(const struct mk_config *c, struct mk_diag *d)
 {
-	return is_node && c->cluster.name != NULL ? mk_clustering->renew(c, d) : 0;
+	return is_node && c->cluster.name != NULL ? mk_cluster->node_renew(c, d) : 0;
 }
 
 void mk_app_set_limits(const struct mk_config *c)
@@ -137,7 +136,7 @@ static void replay_one(void *arg, struct mk_stanza *s)
 {
 	uint64_t *n = arg;
 
-	if (!is_node || !mk_clustering->was_handed_on(s)) {
+	if (!is_node || !mk_cluster->was_handed_on(s)) {
 		(*n)++;
 		mk_stanza_seal(s);
 		mk_recover(s);
@@ -196,7 +195,7 @@ static void await_nodes(void)
 
 	mk_journal_stats(&st);
 	if (is_node && st.live != 0)
-		mk_clustering->await();
+		mk_cluster->node_await();
 }
 
 #define REPLAY_WAIT_USEC (5 * 1000000)
@@ -250,7 +249,7 @@ static int open_listeners(const struct mk_config *c, struct mk_diag *d)
 	for (size_t i = 0; r == 0 && i < c->listener_count; i++)
 		r = mk_listener_probe(c->listeners[i].address, (uint16_t)c->listeners[i].port, d);
 	if (r == 0 && !mk_takeover_is_due()) {
-		r = is_node ? mk_clustering->start(d) : 0;
+		r = is_node ? mk_cluster->start(d) : 0;
 		if (r == 0)
 			replay_journal();
 	}
@@ -315,11 +314,11 @@ static int go_on_as_server(struct mk_diag *d)
 
 	mk_takeover_end(is_node);
 	mk_journal_own();
-	r = is_node ? mk_clustering->start(d) : 0;
+	r = is_node ? mk_cluster->start(d) : 0;
 	if (r == 0) {
 		/* Whom sessions write to may be online elsewhere. */
 		if (is_node)
-			mk_clustering->await();
+			mk_cluster->node_await();
 		log_replay(mk_moving_end());
 		mk_workers_hush(false);
 		mk_ctl_pause(false);
@@ -354,7 +353,9 @@ static int start_all(struct mk_patience *p, struct mk_diag *d)
 	    (r = mk_restore_fill(d)) < 0 || (r = mk_account_init(c->data_dir, d)) < 0)
 		return r;
 	is_node = c->cluster.name != NULL;
-	if (is_node && (r = mk_clustering->open(c, d)) < 0)
+	if (is_node)
+		mk_cluster = mk_cluster_linked;
+	if (is_node && (r = mk_cluster->open(c, d)) < 0)
 		return r;
 	for (size_t i = 0; i < c->domain_count; i++)
 		if ((r = mk_domain_add_configured(mk_strz(c->domains[i].name), c->domains[i].type)) < 0) {
@@ -568,10 +569,10 @@ void mk_app_stop(void)
 	if (mk_app.workers)
 		end_streams(drains, mk_now_usec() + mk_app.config->shutdown_ms * 1000 - spent);
 	if (is_node)
-		mk_clustering->leave();
+		mk_cluster->node_leave();
 	mk_app_stop_plugins();
 	if (is_node) {                         /* a reload may have removed the section */
-		mk_clustering->stop(false);
+		mk_cluster->stop(false);
 		mk_cmd_nodes_stop();
 	}
 	is_node = false;

@@ -30,7 +30,7 @@ enum mk_word {
 	MK_WORD_YOURS,
 	MK_WORD_TAKEN,
 	/* Before READY: this program can go on as the same node of a cluster; number: its workers, or 0.
-	 * From the old one: who that is (clustering.h): number: its epoch; text; the socket where it
+	 * From the old one: who that is (cluster_ops.h): number: its epoch; text; the socket where it
 	 * listens. */
 	MK_WORD_NODE,
 	/* The old one's first word. text: the key of its hashes, two numbers in hexadecimal. With it each

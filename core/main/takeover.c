@@ -12,10 +12,10 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "base/cluster_ops.h"
 #include "base/log.h"
 #include "base/map.h"
 #include "loop/worker.h"
-#include "main/clustering.h"
 #include "main/handover.h"
 #include "net/listen.h"
 #include "stream/far.h"
@@ -65,7 +65,7 @@ int mk_takeover_first_fd(void) { return first_fd; }
 int mk_takeover_begin(struct mk_diag *d)
 {
 	struct mk_said *said = mk_alloc(sizeof *said);
-	int r = mk_say(old, MK_WORD_NODE, mk_far != NULL ? mk_worker_count : 0, NULL, NULL, 0);
+	int r = mk_say(old, MK_WORD_NODE, mk_cluster != NULL ? mk_worker_count : 0, NULL, NULL, 0);
 
 	if (r == 0)
 		r = mk_say(old, MK_WORD_READY, MK_HANDOVER_VERSION, MK_VERSION, NULL, 0);
@@ -74,7 +74,7 @@ int mk_takeover_begin(struct mk_diag *d)
 		if (said->word == MK_WORD_LISTENER)
 			mk_listener_inherit(said->text, (uint16_t)said->number, said->fds, said->fds_n);
 		else if (said->word == MK_WORD_NODE && said->fds_n == 1)
-			mk_clustering->inherit((uint64_t)said->number, said->text, said->fds[0]);
+			mk_cluster->node_inherit((uint64_t)said->number, said->text, said->fds[0]);
 		else
 			mk_moving_hear(said);
 	}

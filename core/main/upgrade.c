@@ -18,11 +18,11 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/cluster_ops.h"
 #include "base/log.h"
 #include "base/map.h"
 #include "ctl/ctl.h"
 #include "loop/worker.h"
-#include "main/clustering.h"
 #include "main/handover.h"
 #include "main/losses.h"
 #include "main/notify.h"
@@ -317,7 +317,7 @@ void mk_upgrade_cancel(void)
 /* Nothing is under way any more, and all is on disk. */
 static bool is_at_rest(void)
 {
-	return (mk_app.config->cluster.name == NULL || mk_clustering->is_at_rest()) &&
+	return (mk_app.config->cluster.name == NULL || mk_cluster->is_at_rest()) &&
 	       mk_append_queued() == 0 && mk_workers_are_quiet() && !mk_journal_is_waited_for() &&
 	       mk_append_queued() == 0;
 }
@@ -417,7 +417,7 @@ static int64_t give_accounts(void)
 	int fd;
 
 	if (mk_app.config->cluster.name != NULL && upgrade.goes_on_as_node) {
-		epoch = mk_clustering->lend(text, &fd);
+		epoch = mk_cluster->node_lend(text, &fd);
 		mk_say(upgrade.fd, MK_WORD_NODE, (int64_t)epoch, text, &fd, 1);
 	}
 	return mk_moving_give(upgrade.fd);
@@ -538,7 +538,7 @@ int mk_upgrade_leave(char **argv)
 	mk_workers_hear_last();
 	mk_workers_call_together(part, NULL);
 	if (mk_app.config->cluster.name != NULL)
-		mk_clustering->stop(upgrade.goes_on_as_node);
+		mk_cluster->stop(upgrade.goes_on_as_node);
 	close(upgrade.fd);                     /* the new one may be that node  */
 	mk_app_wait_for_streams(END_MS);
 	mk_log(NULL, MK_NOTICE, "the new program has taken over", "pid=%d", (int)upgrade.child);

@@ -7,8 +7,8 @@
 
 #include "account/account.h"
 #include "account/removal.h"
+#include "base/cluster_ops.h"
 #include "domain/domain.h"
-#include "main/clustering.h"
 #include "base/ban.h"
 
 const struct mk_config_type *mk_type_conf(const struct mk_config *c, const char *name)
@@ -125,7 +125,7 @@ void mk_app_tables_each(void (*fn)(void *arg, const struct mk_table *t, const ch
 {
 	for (const struct mk_table *const *t = own; *t != NULL; t++)
 		fn(arg, *t, "");
-	for (const struct mk_table *const *t = mk_clustering->tables; *t != NULL; t++)
+	for (const struct mk_table *const *t = mk_cluster_linked->tables; *t != NULL; t++)
 		fn(arg, *t, "");
 	MK_LIST_EACH(x, &mk_modules) {
 		const struct mk_plugin *p = MK_CONTAINER(x, struct mk_module, node)->plugin;
@@ -145,6 +145,6 @@ const struct mk_table **mk_app_tables(const struct mk_config *c)
 			t = tables_add(t, &n, m->plugin->tables);
 	}
 	if (c->cluster.name != NULL)
-		t = tables_add(t, &n, mk_clustering->tables);
+		t = tables_add(t, &n, mk_cluster_linked->tables);
 	return t;
 }

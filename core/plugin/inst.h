@@ -169,9 +169,6 @@ void mk_timers_drop(struct mk_inst *i);
 /* plugin/wait.c: tells those who wait on this worker for i that nothing will come. */
 void mk_waits_drop(struct mk_inst *i);
 void mk_everies_start(struct mk_inst *i);
-/* Whether this node does what one node does for all (mk_cluster_every). Set by what connects nodes;
- * NULL: there is only this one. Worker 0. */
-extern bool (*mk_every_is_ours)(const struct mk_inst *i);
 void mk_everies_stop(struct mk_inst *i);
 
 #endif

@@ -6,6 +6,7 @@
  */
 #include "plugin/inst.h"
 
+#include "base/cluster_ops.h"
 #include "loop/worker.h"
 #include "store/store.h"
 #include "base/ban.h"
@@ -197,7 +198,6 @@ struct mk_reg_every {
 	bool running, ended;           /* worker 0's; ended: end has come       */
 };
 
-bool (*mk_every_is_ours)(const struct mk_inst *i);
 static void every_due(struct mk_wtimer *t);
 
 static void every_run(struct mk_job *j, void *thread_data)
@@ -225,7 +225,7 @@ static void every_due(struct mk_wtimer *t)
 
 	if (atomic_load(&e->stopped))
 		return;
-	if (e->is_for_all && mk_every_is_ours != NULL && !mk_every_is_ours(e->inst)) {
+	if (e->is_for_all && mk_cluster != NULL && !mk_cluster->runs_shared_timers(e->inst)) {
 		mk_wtimer_start(t, e->period_ms, every_due);
 		return;
 	}

@@ -6,6 +6,7 @@
  */
 #include "session/test_house.h"
 
+#include "base/cluster_ops.h"
 #include "route/route.h"
 
 static uint32_t thing_slot;
@@ -504,6 +505,10 @@ static struct mk_away *away_of(const struct mk_jid *entity, unsigned hops)
 	(void)hops;
 	return mk_str_eqz(mk_jid_local(entity), "far") ? &other : NULL;
 }
+static void ignore_entity(const struct mk_jid *bare) { (void)bare; }
+static void ignore_job(const struct mk_jid *bare, bool is_held) { (void)bare, (void)is_held; }
+static const struct mk_cluster_ops cluster = { .route_to_home = away_of, .entity_kept = ignore_entity,
+	.entity_held = ignore_job, .entity_ended = ignore_entity };
 
 static void test_a_thing_lives_at_another_node(void **state)
 {
@@ -513,7 +518,7 @@ static void test_a_thing_lives_at_another_node(void **state)
 	(void)state;
 	bind_begin(&a);
 	expect_trail("a=r");
-	mk_away_of = away_of;
+	mk_cluster = &cluster;
 	send_from(&a, "<message to='far@things.example.org/x' id='1'/>");
 	expect_trail("away:1:far@things.example.org/x");
 	send_from(&a, "<message to='far@things.example.org' id='lost'/>");
@@ -523,7 +528,7 @@ static void test_a_thing_lives_at_another_node(void **state)
 	/* The service itself is where its sender is. */
 	send_from(&a, "<iq type='get' to='things.example.org' id='3'><x xmlns='urn:x'/></iq>");
 	expect_trail("iq:3:-1 a<3");
-	mk_away_of = NULL;
+	mk_cluster = NULL;
 	send_from(&a, "<message to='far@things.example.org' id='4'/>");
 	expect_trail("load:4 loaded stanza:4:3");
 	stop(i);
@@ -553,7 +558,7 @@ static void test_who_has_a_message_does_not_get_it_again(void **state)
 	expect_trail("a=r");
 	bind_begin(&b);
 	expect_trail("b=r");
-	mk_away_of = away_of;
+	mk_cluster = &cluster;
 	for (int k = 0; k < 2; k++)
 		for (int64_t number = 1; number <= 2; number++)
 			send_number(number, room, to_a);
@@ -561,7 +566,7 @@ static void test_who_has_a_message_does_not_get_it_again(void **state)
 	expect_trail("a<1 a<2 a<3");
 	send_number(1, room, to_b);
 	expect_trail("b<1");
-	mk_away_of = NULL;
+	mk_cluster = NULL;
 	mk_jid_unref(&room);
 	mk_jid_unref(&to_a);
 	mk_jid_unref(&to_b);

@@ -6,6 +6,7 @@
  */
 #include "route/nodes.h"
 
+#include "base/cluster_ops.h"
 #include "domain/claim.h"
 #include "loop/worker.h"
 #include "base/ban.h"
@@ -33,11 +34,7 @@ static void tell_later(int node, const char *host, bool is_open)
 	mk_worker_post(mk_worker(0), &t->msg);
 }
 
-static void on_change(const char *host, bool is_open)
-{
-	if (mk_nodes != NULL)
-		tell_later(MK_CLUSTER_ALL, host, is_open);
-}
+void mk_claim_changed(const char *host, bool is_open) { tell_later(MK_CLUSTER_ALL, host, is_open); }
 
 static void tell_new(void *arg, const char *host) { tell_later(*(int *)arg, host, true); }
 
@@ -57,7 +54,7 @@ static void on_claim(struct mk_inst *i, const struct mk_cluster_msg *m, struct m
 {
 	(void)i, (void)e, (void)q;
 	/* The last words of a node may come when it is known to be lost. */
-	if (m->node >= 0 && mk_nodes->is_up(m->node) && m->bytes.n > 1)
+	if (m->node >= 0 && mk_cluster->is_up(m->node) && m->bytes.n > 1)
 		mk_claim_far(m->node, (struct mk_str){ m->bytes.p + 1, m->bytes.n - 1 },
 			m->bytes.p[0] == '+');
 }
@@ -66,5 +63,4 @@ void mk_claims_begin(void)
 {
 	mk_cluster_handle(NULL, "claim", 1, on_claim);
 	mk_cluster_watch(NULL, on_node);
-	mk_claim_changed = on_change;
 }

@@ -62,7 +62,7 @@ static void on_flush(struct mk_inst *i, const struct mk_cluster_msg *m, struct m
 }
 
 /* A node that is lost, or of an older version, is not waited for. */
-static bool flush_nodes(const struct mk_jid *about)
+bool mk_flush_nodes(const struct mk_jid *about)
 {
 	const struct mk_cluster_msg m = { .size = sizeof m, .version = 1, .name = "flush",
 		.node = MK_CLUSTER_ALL, .about = about };
@@ -81,7 +81,6 @@ static bool flush_nodes(const struct mk_jid *about)
 void mk_flush_begin(void)
 {
 	mk_cluster_handle(NULL, "flush", 1, on_flush);
-	mk_append_flush_nodes = flush_nodes;
 }
 
 void mk_flush_worker_fini(void)

@@ -7,6 +7,7 @@
 #include "route/nodes.h"
 
 #include <pthread.h>
+#include "base/cluster_ops.h"
 #include "base/metric.h"
 #include "domain/claim.h"
 #include "loop/worker.h"
@@ -16,21 +17,19 @@
 
 #define HOPS_MAX 3                     /* of nodes that don't agree on who is the home */
 
-const struct mk_nodes_ops *mk_nodes;
-
 /* ---- nodes ---------------------------------------------------------------------- */
 
 void mk_cluster_name(int node, char name_out[MK_CLUSTER_NAME])
 {
 	name_out[0] = '\0';
-	if (mk_nodes != NULL && node >= MK_CLUSTER_HERE)
-		mk_nodes->name(node, name_out);
+	if (mk_cluster != NULL && node >= MK_CLUSTER_HERE)
+		mk_cluster->node_name(node, name_out);
 }
 
 void mk_cluster_each(bool (*fn)(void *arg, int node), void *arg)
 {
-	if (mk_nodes != NULL)
-		mk_nodes->each(fn, arg);
+	if (mk_cluster != NULL)
+		mk_cluster->each_peer(fn, arg);
 }
 
 int mk_cluster_home(const struct mk_jid *bare)
@@ -38,22 +37,24 @@ int mk_cluster_home(const struct mk_jid *bare)
 	struct mk_claim_at at;
 	int node;
 
-	if (mk_nodes == NULL || (mk_claim_any(bare, &at) && at.is_named))
+	if (mk_cluster == NULL || (mk_claim_any(bare, &at) && at.is_named))
 		return MK_CLUSTER_HERE;
 	node = mk_claim_far_find(bare);
-	return node != MK_CLAIMED_NOWHERE ? node : mk_nodes->home(bare);
+	return node != MK_CLAIMED_NOWHERE ? node : mk_cluster->node_home_of(bare);
 }
 
 int mk_cluster_heir(const struct mk_jid *bare)
 {
-	return mk_nodes != NULL ? mk_nodes->heir(bare) : MK_CLUSTER_NONE;
+	return mk_cluster != NULL ? mk_cluster->node_successor_of(bare) : MK_CLUSTER_NONE;
 }
 
-bool mk_cluster_is_open(const struct mk_jid *bare) { return mk_nodes == NULL || mk_nodes->is_open(bare); }
+bool mk_cluster_is_open(const struct mk_jid *bare) { return mk_cluster == NULL ||
+	mk_cluster->is_open_anywhere(bare); }
 
 bool mk_cluster_was_at(const struct mk_jid *bare, int node)
 {
-	return mk_nodes != NULL && (node >= 0 || node == MK_CLUSTER_ALL) && mk_nodes->was_at(bare, node);
+	return mk_cluster != NULL && (node >= 0 || node == MK_CLUSTER_ALL) && mk_cluster->node_was_at(bare,
+		node);
 }
 
 /* ---- what instances register ------------------------------------------------------ */
@@ -394,14 +395,15 @@ static void send_back(struct mk_parcel *p, int node, uint8_t err)
 static void send(struct mk_parcel *p, int node)
 {
 	const struct mk_node_word *s = p->data;
-	struct mk_away *wait = mk_nodes != NULL && s->is_for_home ?
-		mk_nodes->wait(p->to, p->hops, node) : NULL;
+	struct mk_away *wait = mk_cluster != NULL && s->is_for_home ?
+		mk_cluster->route_in_order(p->to, p->hops, node) : NULL;
 
 	p->dest.worker = p->to != NULL ? mk_home_of(p->to) : mk_self != NULL ? mk_self : mk_worker(0);
-	if (node != MK_CLUSTER_HERE && (mk_nodes == NULL || (!s->is_for_home && !mk_nodes->is_up(node)))) {
+	if (node != MK_CLUSTER_HERE && (mk_cluster == NULL || (!s->is_for_home &&
+	    !mk_cluster->is_up(node)))) {
 		send_back(p, node, MK_ECLOSED);
 	} else if (node != MK_CLUSTER_HERE || wait != NULL) {
-		p->dest.away = wait != NULL ? wait : mk_nodes->way(node);
+		p->dest.away = wait != NULL ? wait : mk_cluster->route_to_node(node);
 		mk_parcel_follows(p);
 		p->dest.away->take(p->dest.away, p);
 	} else if (s->kind == MK_SAID_ANSWER) {

@@ -11,24 +11,6 @@
 #include <meerkat/cluster.h>
 #include "session/parcel.h"
 
-struct mk_nodes_ops {
-	void (*name)(int node, char out[MK_CLUSTER_NAME]);
-	/* Each node that is there, until fn returns false. */
-	void (*each)(bool (*fn)(void *arg, int node), void *arg);
-	bool (*is_up)(int node);
-	struct mk_away *(*way)(int node);      /* of one that is or was there   */
-	int  (*home)(const struct mk_jid *bare);
-	int  (*heir)(const struct mk_jid *bare);
-	bool (*is_open)(const struct mk_jid *bare);
-	bool (*was_at)(const struct mk_jid *bare, int node);
-	/* NULL: what is for that home may go to the node now. Otherwise the way on which it waits for what
-	 * went to another one before. */
-	struct mk_away *(*wait)(const struct mk_jid *bare, unsigned hops, int node);
-	/* Adds the names of those that can't be reached, and did not say goodbye. Not for workers. */
-	void (*lost)(struct mk_buf *names);
-};
-/* Set by what connects nodes, before there are plugins. NULL: there is only this one. */
-extern const struct mk_nodes_ops *mk_nodes;
 /* Something has become of a node. Any thread. */
 void mk_nodes_event(enum mk_cluster_event what, int node);
 /* Another node has taken this one for lost, and told it nothing meanwhile: caches forget everything. Who
@@ -65,10 +47,12 @@ void mk_message_arrived(struct mk_node_word *s, const struct mk_jid *about, unsi
 typedef void mk_nodes_drop_fn(struct mk_inst *i, const char *name, struct mk_str key);
 int mk_nodes_cache(struct mk_inst *i, const char *name, mk_nodes_drop_fn *drop);
 
-/* route/claims.c. Main thread, as mk_nodes is set. */
+/* route/claims.c. Main thread, as the cluster opens. */
 void mk_claims_begin(void);
+void mk_claim_changed(const char *host, bool is_open);
 /* route/flush.c. Likewise. */
 void mk_flush_begin(void);
+bool mk_flush_nodes(const struct mk_jid *about);
 void mk_flush_worker_fini(void);
 
 /* route/wait.c */

@@ -5,6 +5,7 @@
  * queue of this worker, or the mailbox of another. Both are FIFO, so order
  * holds between two entities. The receiver is never called directly.
  */
+#include "base/cluster_ops.h"
 #include "route/route.h"
 #include "route/nodes.h"
 #include "route/stage.h"
@@ -111,8 +112,6 @@ static __attribute__((noinline)) void bounce_unroutable(struct mk_stanza *s, con
 		mk_bounce_from(s, to, MK_ERR_REMOTE_SERVER_NOT_FOUND, NULL);
 }
 
-struct mk_away *(*mk_away_of)(const struct mk_jid *entity, unsigned hops);
-
 /* A plugin on another node has claimed it while it runs. */
 static bool is_claimed_far(const struct mk_jid *to, struct mk_destination *out)
 {
@@ -121,7 +120,7 @@ static bool is_claimed_far(const struct mk_jid *to, struct mk_destination *out)
 	if (MK_LIKELY(node == MK_CLAIMED_NOWHERE))
 		return false;
 	out->worker = mk_home_of(to);
-	out->away = mk_nodes->way(node);
+	out->away = mk_cluster->route_to_node(node);
 	return true;
 }
 
@@ -152,8 +151,8 @@ static bool find_destination(const struct mk_stanza *s, const struct mk_jid *to,
 		return true;
 	}
 	out->worker = mk_home_of(home);
-	if (MK_UNLIKELY(mk_away_of != NULL) && !(is_claimed && claim.is_named))
-		out->away = mk_away_of(home, hops);
+	if (MK_UNLIKELY(mk_cluster != NULL) && !(is_claimed && claim.is_named))
+		out->away = mk_cluster->route_to_home(home, hops);
 	return true;
 }
 
@@ -189,7 +188,7 @@ static void send_parcel(const struct mk_parcel_kind *kind, struct mk_stanza *s,
 		return;
 	}
 	MK_PROBE(stanza_routed, s->kind, MK_PROBE_JID(s->from), MK_PROBE_JID(to));
-	if (MK_UNLIKELY(mk_away_of != NULL) && !may_go(p, hops)) {
+	if (MK_UNLIKELY(mk_cluster != NULL) && !may_go(p, hops)) {
 		mk_parcel_free(p);
 		return;
 	}

@@ -11,9 +11,6 @@
 void mk_routes_worker_init(void);
 void mk_routes_worker_fini(void);
 
-/* The node that is the home of an account, a room, a remote domain, or another entity of a claim.
- * NULL: this one. hops: of the parcel for it. Set by what connects nodes, before there are workers. */
-extern struct mk_away *(*mk_away_of)(const struct mk_jid *entity, unsigned hops);
 /* What a parcel that goes to another node is for. Nodes tell each other these numbers. */
 enum mk_errand { MK_ERRAND_DELIVER, MK_ERRAND_REDELIVER, MK_ERRAND_RECOVER, MK_ERRAND_ONCE };
 enum mk_errand mk_errand_of(const struct mk_parcel *p);

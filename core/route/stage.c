@@ -7,6 +7,7 @@
 #include "route/stage.h"
 
 #include <meerkat/delivery.h>
+#include "base/cluster_ops.h"
 #include "route/route.h"
 #include "store/journal.h"
 #include "base/ban.h"
@@ -99,10 +100,10 @@ bool mk_ev_accept(struct mk_ev_stanza *ev, int64_t newest)
 	mk_stanza_seal(s);
 	if (!is_tracked(s, ev->to))
 		return false;
-	if (newest != 0 && mk_away_of == NULL && mk_stage_of(s) == MK_STAGE_ROUTED &&
+	if (newest != 0 && mk_cluster == NULL && mk_stage_of(s) == MK_STAGE_ROUTED &&
 	    ((s->flags & MK_STANZA_REPLAYED) || mk_stanza_uid(s) < newest) && renew_uid(ev, mk_uid()))
 		return true;
-	if (newest == 0 && mk_away_of == NULL && share_uid(ev))
+	if (newest == 0 && mk_cluster == NULL && share_uid(ev))
 		return true;
 	set_progress(s, MK_STAGE_ACCEPTED);
 	return false;

@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 #include "base/bytes.h"
+#include "base/cluster_ops.h"
 #include "domain/claim.h"
 #include "loop/worker.h"
 #include "session/backlog.h"
@@ -14,10 +15,6 @@
 #include "base/ban.h"
 
 #define TURN_PARCELS 100               /* that waited, handed on in one turn: others want theirs, too */
-
-void (*mk_entity_ended)(const struct mk_jid *bare);
-void (*mk_entity_stays)(const struct mk_jid *bare);
-void (*mk_entity_is_held)(const struct mk_jid *bare, bool is_held);
 
 static bool jid_eq(const struct mk_map_node *n, const void *key, size_t key_n)
 {
@@ -128,8 +125,8 @@ struct mk_session *mk_entity_session(const struct mk_entity *e, struct mk_str re
 void mk_entity_hold(struct mk_entity *e)
 {
 	MK_CHECK(e, MK_ENTITY_MAGIC);
-	if (MK_UNLIKELY(mk_entity_is_held != NULL) && e->held == 0)
-		mk_entity_is_held(e->jid, true);
+	if (MK_UNLIKELY(mk_cluster != NULL) && e->held == 0)
+		mk_cluster->entity_held(e->jid, true);
 	e->held++;
 }
 
@@ -244,8 +241,8 @@ void mk_entity_release(struct mk_entity *e)
 		e->held++;
 	}
 	e->held--;
-	if (MK_UNLIKELY(mk_entity_is_held != NULL) && e->held == 0)
-		mk_entity_is_held(e->jid, false);
+	if (MK_UNLIKELY(mk_cluster != NULL) && e->held == 0)
+		mk_cluster->entity_held(e->jid, false);
 	if (e->queue != NULL && e->queue_n == 0) {
 		mk_free(e->queue);
 		e->queue = NULL;
@@ -257,8 +254,8 @@ static __attribute__((noinline)) void end(struct mk_entity *e)
 {
 	mk_map_remove(&mk_tables()->entities, &e->node);
 	mk_slots_end(&e->slots, MK_SLOT_ENTITY);
-	if (MK_UNLIKELY(mk_entity_ended != NULL))
-		mk_entity_ended(e->jid);
+	if (MK_UNLIKELY(mk_cluster != NULL))
+		mk_cluster->entity_ended(e->jid);
 	mk_jid_unref(&e->jid);
 	mk_free(e->queue);
 	e->magic = 0;

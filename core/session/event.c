@@ -9,6 +9,7 @@
 #include "session/event.h"
 
 #include <meerkat/form.h>
+#include "base/cluster_ops.h"
 #include "loop/worker.h"
 #include "plugin/async.h"
 #include "store/store.h"
@@ -88,7 +89,7 @@ _Thread_local struct mk_stanza *mk_handled;
 /* NULL: nobody waits for it, or there are no other nodes. */
 static struct mk_stanza *handling(const struct mk_event *e)
 {
-	if (MK_LIKELY(mk_entity_stays == NULL) || e->hook != MK_EVENT_CLAIM ||
+	if (MK_LIKELY(mk_cluster == NULL) || e->hook != MK_EVENT_CLAIM ||
 	    e->ev.stanza->awaited == MK_AWAITED_NOT)
 		return NULL;
 	return mk_handled = mk_stanza_ref(mk_stanza_ticket(e->ev.stanza));

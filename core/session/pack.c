@@ -6,6 +6,7 @@
  */
 #include "session/pack.h"
 
+#include "base/cluster_ops.h"
 #include "domain/claim.h"
 #include "loop/worker.h"
 #include "session/backlog.h"
@@ -355,7 +356,7 @@ static int unpack_data(struct mk_inst *i, const struct mk_slot *how, struct mk_e
 	r = how->unpack(i, e, s, data, u, version);
 	for (size_t at = 0; s != NULL && (s->flags & MK_SES_COPIED) && at < uids.n; at += sizeof uid) {
 		memcpy(&uid, uids.p + at, sizeof uid);
-		mk_session_copies->holds(s, uid);
+		mk_cluster->session_holds(s, uid);
 	}
 	u->uids = NULL;
 	mk_buf_free(&uids);

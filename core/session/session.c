@@ -8,6 +8,7 @@
 
 #include <meerkat/delivery.h>
 
+#include "base/cluster_ops.h"
 #include "base/metric.h"
 #include "base/probe.h"
 #include "loop/worker.h"
@@ -24,7 +25,6 @@
 #include "base/ban.h"
 
 const struct mk_transport_ops *mk_transport;
-const struct mk_copy_ops *mk_session_copies;
 
 struct mk_ack_state {
 	struct mk_session *session;
@@ -373,9 +373,9 @@ static void out_then(struct mk_event *e, enum mk_verdict v)
 	struct mk_session *s = e->ev.session;
 
 	if (MK_UNLIKELY(s->flags & MK_SES_COPIED)) {
-		mk_session_copies->changed(s);
+		mk_cluster->session_changed(s);
 		if (v == MK_NEXT || e->h == e->end)
-			mk_session_copies->took(s, e->ev.stanza);
+			mk_cluster->session_queued(s, e->ev.stanza);
 	}
 	if (v == MK_NEXT && s->stream != NULL)
 		mk_transport->send(s->stream, e->ev.stanza, e->ev.to);
@@ -415,7 +415,7 @@ static bool deliver(struct mk_session *s, struct mk_stanza *st, const struct mk_
 	if (to == NULL)
 		to = st->to != NULL ? st->to : s->jid;
 	if (MK_UNLIKELY(s->flags & (MK_SES_INHERITED | MK_SES_BACKLOG | MK_SES_PAUSED))) {
-		if ((s->flags & MK_SES_INHERITED) && mk_session_copies->had(s, st))
+		if ((s->flags & MK_SES_INHERITED) && mk_cluster->session_had(s, st))
 			return true;
 		if (mk_backlog_is_needed(s)) {
 			if (when_full != FULL_ADMIT && !mk_backlog_admits(s, st, origin))
@@ -491,7 +491,7 @@ void mk_session_may_resume(struct mk_session *s)
 {
 	MK_CHECK(s, MK_SESSION_MAGIC);
 	s->flags |= MK_SES_RESUMABLE;
-	if (mk_session_copies != NULL)
+	if (mk_cluster != NULL && mk_cluster->replicates_sessions())
 		s->flags |= MK_SES_COPIED;
 	mk_session_changed(s);
 }
@@ -590,8 +590,6 @@ void mk_acks_unpack(struct mk_session *s, struct mk_unpack *u)
 	s->acks->want = (uint32_t)mk_unpack_int(u, 0, UINT32_MAX);
 }
 
-void (*mk_stanza_is_owed)(struct mk_stanza *s);
-
 void mk_stanza_keep(struct mk_stanza *s)
 {
 	mk_stanza_seal(s);
@@ -599,8 +597,8 @@ void mk_stanza_keep(struct mk_stanza *s)
 		return;
 	if (!mk_stanza_is_kept(s))
 		mk_journal_write(s);
-	if (MK_UNLIKELY(mk_stanza_is_owed != NULL))
-		mk_stanza_is_owed(s);
+	if (MK_UNLIKELY(mk_cluster != NULL))
+		mk_cluster->replicate_message(s);
 }
 
 /* ---- in ------------------------------------------------------------------------- */

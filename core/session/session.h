@@ -8,6 +8,7 @@
 #define MK_SESSION_SESSION_H
 
 #include <meerkat/plugin.h>
+#include "base/cluster_ops.h"
 #include "base/map.h"
 #include "domain/domain.h"
 #include "session/step.h"
@@ -70,7 +71,7 @@ enum mk_session_flag {
 	MK_SES_DAMAGED = 128,          /* nor all that is known of it           */
 	/* session/pack.c: packed with its connection */
 	MK_SES_PACKED = 256,
-	MK_SES_COPIED = 512,           /* mk_session_copies hears of it         */
+	MK_SES_COPIED = 512,           /* another node has a replica of it      */
 	MK_SES_INHERITED = 1024,       /* made from the copy of a lost node's   */
 	MK_SES_UNCLAIMED = 2048,       /* and its client has not come yet       */
 	MK_SES_RESUMABLE = 4096,       /* mk_session_may_resume was called      */
@@ -109,30 +110,10 @@ void mk_sessions_each(struct mk_worker *w, bool (*fn)(struct mk_session *s, void
                       void *arg);
 
 struct mk_worker *mk_home_of(const struct mk_jid *j);
-/* Set by what connects nodes, before there are entities; or NULL. An entity has ended; one without
- * sessions is kept open by a slot from now on. Its home worker. */
-extern void (*mk_entity_ended)(const struct mk_jid *bare);
-extern void (*mk_entity_stays)(const struct mk_jid *bare);
-/* A job is at work for it, or is no longer. */
-extern void (*mk_entity_is_held)(const struct mk_jid *bare, bool is_held);
-/* Set likewise: somebody here keeps it for its recipient (mk_stanza_keep). A worker. */
-extern void (*mk_stanza_is_owed)(struct mk_stanza *s);
-/* Set likewise, if another node keeps copies of sessions that can be resumed. */
-struct mk_copy_ops {
-	/* What is withheld of its output (stream/stream.h) waits for the next copy. */
-	void (*changed)(struct mk_session *s);
-	/* After changed: st has reached the last handler of stanza_out, which keeps it for the client. */
-	void (*took)(struct mk_session *s, struct mk_stanza *st);
-	/* s is being inherited, with the stanza of that uid in its queue. */
-	void (*holds)(const struct mk_session *s, int64_t uid);
-	/* Whether s, which is inherited, got st on the lost node. */
-	bool (*had)(const struct mk_session *s, const struct mk_stanza *st);
-};
-extern const struct mk_copy_ops *mk_session_copies;
 static inline void mk_session_changed(struct mk_session *s)
 {
 	if (MK_UNLIKELY(s->flags & MK_SES_COPIED))
-		mk_session_copies->changed(s);
+		mk_cluster->session_changed(s);
 }
 struct mk_entity *mk_entity_get(const struct mk_jid *bare);    /* makes it  */
 void mk_entity_check(struct mk_entity *e);     /* ends it if nothing is left */

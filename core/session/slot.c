@@ -3,6 +3,7 @@
  */
 #include "session/session.h"
 
+#include "base/cluster_ops.h"
 #include "loop/worker.h"
 #include "base/ban.h"
 
@@ -27,8 +28,8 @@ void *mk_entity_slot(struct mk_entity *e, uint32_t slot)
 	MK_CHECK(e, MK_ENTITY_MAGIC);
 	if (mk_slot_keeps(slot) && mk_slots_peek(e->slots, slot) == NULL) {
 		mk_entity_keep(e);
-		if (MK_UNLIKELY(mk_entity_stays != NULL))
-			mk_entity_stays(e->jid);
+		if (MK_UNLIKELY(mk_cluster != NULL))
+			mk_cluster->entity_kept(e->jid);
 	}
 	return mk_slots_get(&e->slots, MK_SLOT_ENTITY, slot);
 }

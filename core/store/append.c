@@ -21,6 +21,7 @@
 #include <malloc.h>
 #include <time.h>
 
+#include "base/cluster_ops.h"
 #include "xml/stanza.h"
 #include "base/assert.h"
 #include "base/log.h"
@@ -435,13 +436,11 @@ enum mk_store_status mk_append_flush(void)
 	return worst;
 }
 
-bool (*mk_append_flush_nodes)(const struct mk_jid *about);
-
 enum mk_store_status mk_append_flush_all(const struct mk_jid *about)
 {
 	enum mk_store_status s = mk_append_flush();
 
-	return s != MK_STORE_OK || mk_append_flush_nodes == NULL || mk_append_flush_nodes(about) ? s
+	return s != MK_STORE_OK || mk_cluster == NULL || mk_cluster->flush_nodes(about) ? s
 		: MK_STORE_RETRY;
 }
 

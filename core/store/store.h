@@ -75,8 +75,6 @@ bool mk_append_is_past(const struct mk_append_point *p);
 enum mk_store_status mk_append_flush(void);
 /* The same on all nodes of a cluster. about: the account that it is for, or NULL. */
 enum mk_store_status mk_append_flush_all(const struct mk_jid *about);
-/* Set in a cluster, before there are plugins. False: a node that is there has not written its rows. */
-extern bool (*mk_append_flush_nodes)(const struct mk_jid *about);
 /* What is queued now is written without waiting for more. Any thread. */
 void mk_append_hurry(void);
 /* Queued for all backends: rows, and memory. */

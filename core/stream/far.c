@@ -5,14 +5,13 @@
  */
 #include "stream/far.h"
 
+#include "base/cluster_ops.h"
 #include "loop/worker.h"
 #include "xml/pack.h"
 #include "base/ban.h"
 
 #define VERSION 1
 #define ID_GAP  (1u << 20)             /* the old process may still give out some ids */
-
-const struct mk_far_ops *mk_far;
 
 static _Thread_local struct mk_map ends;
 static _Thread_local uint32_t last_id;
@@ -52,13 +51,14 @@ void mk_far_say(struct mk_far_end *e, enum mk_far_kind kind, uint64_t n, struct 
 	struct mk_far_word w = { (uint8_t)kind, e->other.worker, e->other.id, n, text };
 
 	e->said += text.n;
-	mk_far->say(e->away, &w);
+	mk_cluster->send_proxy_frame(e->away, &w);
 }
 
 /* To a front or guest whose other side is not there. */
 static void say_lost(struct mk_away *node, struct mk_far_place to)
 {
-	mk_far->say(node, &(struct mk_far_word){ MK_FAR_END, to.worker, to.id, 1, MK_STR_NONE });
+	mk_cluster->send_proxy_frame(node, &(struct mk_far_word){ MK_FAR_END, to.worker, to.id, 1,
+		MK_STR_NONE });
 }
 
 /* ---- to the right worker --------------------------------------------------------- */
@@ -138,7 +138,8 @@ void mk_far_heard(struct mk_away *node, const struct mk_far_word *w)
 /* A client over WebSocket or BOSH would need a URI. One with direct TLS can't use the port for STARTTLS. */
 static const char *address_for(const struct mk_stream *st, const struct mk_away *node)
 {
-	const char *address = mk_far != NULL && !mk_stream_is_framed(st) ? mk_far->address(node) : NULL;
+	const char *address = mk_cluster != NULL && !mk_stream_is_framed(st) ?
+		mk_cluster->client_address(node) : NULL;
 	const char *colon = address != NULL ? strrchr(address, ':') : NULL;
 
 	if (colon == NULL || strchr(colon, ']') != NULL || st->acceptor->tls_mode != MK_TLS_DIRECT)
@@ -166,7 +167,7 @@ void mk_far_end_pack(const struct mk_far_end *e, struct mk_pack *p)
 {
 	mk_pack_int(p, mk_self->index);
 	mk_pack_int(p, e->id);
-	mk_far->pack_node(e->away, p);
+	mk_cluster->pack_route(e->away, p);
 	mk_pack_int(p, e->other.worker);
 	mk_pack_int(p, e->other.id);
 	mk_pack_int(p, (int64_t)e->said);
@@ -178,7 +179,7 @@ void mk_far_end_unpack(struct mk_far_end *e, struct mk_unpack *u)
 	/* Words for it come to the worker that it had. */
 	mk_unpack_int(u, mk_self->index, mk_self->index);
 	e->id = (uint32_t)mk_unpack_int(u, 0, UINT32_MAX);
-	e->away = mk_far->unpack_node(u);
+	e->away = mk_cluster->unpack_route(u);
 	e->other.worker = (uint16_t)mk_unpack_int(u, 0, UINT16_MAX);
 	e->other.id = (uint32_t)mk_unpack_int(u, 0, UINT32_MAX);
 	e->said = (uint64_t)mk_unpack_int(u, 0, INT64_MAX);
@@ -215,7 +216,7 @@ void mk_far_pack(struct mk_pack *p)
 	mk_pack_int(p, VERSION);
 	mk_pack_int(p, last_id);
 	part = mk_pack_part(p);
-	mk_far->pack_words(p);
+	mk_cluster->channels_pack(p);
 	mk_pack_part_end(p, part);
 	mk_pack_int(p, ends.count);
 	mk_map_each(&ends, pack_one, p);
@@ -255,7 +256,7 @@ int mk_far_unpack(struct mk_str bytes, int *fds, uint32_t fds_n)
 	mk_unpack_int(&u, 1, VERSION);
 	last_id = (uint32_t)mk_unpack_int(&u, 0, UINT32_MAX) + ID_GAP;
 	part = mk_unpack_part(&u);
-	mk_far->unpack_words(&part);
+	mk_cluster->channels_unpack(&part);
 	u.has_failed |= part.has_failed;
 	n = mk_unpack_count(&u);
 	listed.v = mk_alloc((n + 1) * sizeof *listed.v);

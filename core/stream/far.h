@@ -36,27 +36,6 @@ struct mk_far_word {
 	struct mk_str text;            /* borrowed                              */
 };
 
-struct mk_far_ops {
-	/* Finds the home of an account; found(arg, node) runs on this worker, at once or later.
-	 * NULL: this node, whose it is until mk_far_ops.left. */
-	void (*find)(const struct mk_jid *account, void (*found)(void *arg, struct mk_away *node),
-		void *arg);
-	/* An account that was found to be at home here: its login is over, and either it has an open
-	 * entity now, on this worker, or nothing came of it. */
-	void (*settled)(const struct mk_jid *account);
-	void (*say)(struct mk_away *node, const struct mk_far_word *w);
-	/* Where clients reach that node, or this one (NULL): HOST or HOST:PORT. NULL: that is not known. */
-	const char *(*address)(const struct mk_away *node);
-	/* For an upgrade: a node, which the new process has not met yet (NULL: u has failed), and where this
-	 * worker stands with all of them. */
-	void (*pack_node)(const struct mk_away *node, struct mk_pack *p);
-	struct mk_away *(*unpack_node)(struct mk_unpack *u);
-	void (*pack_words)(struct mk_pack *p);
-	void (*unpack_words)(struct mk_unpack *u);
-};
-/* Set by what connects nodes, before there are workers; NULL: there is only this one. */
-extern const struct mk_far_ops *mk_far;
-
 /* A word from node has come to this worker, which may be any: it is seen to by the right one, in
  * order. */
 void mk_far_heard(struct mk_away *node, const struct mk_far_word *w);

@@ -7,6 +7,7 @@
 #include "stream/far.h"
 
 #include <meerkat/pack.h>
+#include "base/cluster_ops.h"
 #include "loop/worker.h"
 #include "base/ban.h"
 
@@ -70,7 +71,7 @@ void mk_front_begin(struct mk_stream *st, struct mk_away *node)
 	st->busy++;
 	mk_far_add(&f->end, node, true);
 	w.id = f->end.id;
-	mk_far->say(node, &w);
+	mk_cluster->send_proxy_frame(node, &w);
 }
 
 void mk_front_input(struct mk_stream *st, const char *p, size_t n)

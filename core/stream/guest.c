@@ -7,6 +7,7 @@
 #include "stream/far.h"
 
 #include <meerkat/pack.h>
+#include "base/cluster_ops.h"
 #include "loop/worker.h"
 #include "base/ban.h"
 
@@ -215,7 +216,8 @@ bool mk_far_is_at_rest(void) { return atomic_load(&coming_n) == 0; }
 
 static void refuse(const struct coming *c)
 {
-	mk_far->say(c->node, &(struct mk_far_word){ MK_FAR_END, c->front.worker, c->front.id, 0,
+	mk_cluster->send_proxy_frame(c->node, &(struct mk_far_word){ MK_FAR_END, c->front.worker, c->front.id,
+		0,
 		MK_STR_NONE });
 }
 
@@ -249,7 +251,7 @@ static void found(void *arg, struct mk_away *node)
 	if (node != NULL || domain == NULL || c->client == NULL || mk_streams_are_ending()) {
 		refuse(c);
 		if (node == NULL)
-			mk_far->settled(c->account);
+			mk_cluster->login_ended(c->account);
 	} else {
 		begin(c, domain);
 	}
@@ -270,7 +272,7 @@ void mk_guest_open(struct mk_away *node, const struct mk_far_word *w, const stru
 	                 &e) == 0)
 		c->client = e;
 	atomic_fetch_add(&coming_n, 1);
-	mk_far->find(account, found, c);
+	mk_cluster->find_home(account, found, c);
 }
 
 /* ---- to another process, and from there --------------------------------------------- */

@@ -11,6 +11,7 @@
 
 #include <unistd.h>
 
+#include "base/cluster_ops.h"
 #include "base/metric.h"
 #include "loop/worker.h"
 #include "net/limit.h"
@@ -254,7 +255,7 @@ struct mk_stream *mk_stream_unpack_connection(struct mk_unpack *u)
 struct mk_stream *mk_stream_unpack(struct mk_session *s, struct mk_unpack *u)
 {
 	enum form form = unpack_form(u);
-	struct mk_stream *st = form == GUEST && mk_far != NULL ? mk_guest_unpack(u)
+	struct mk_stream *st = form == GUEST && mk_cluster != NULL ? mk_guest_unpack(u)
 	                                                       : unpack_connection(form, u);
 
 	if (st == NULL)

@@ -6,6 +6,7 @@
  */
 #include "stream/stream.h"
 
+#include "base/cluster_ops.h"
 #include "base/log.h"
 #include "base/metric.h"
 #include "loop/worker.h"
@@ -235,7 +236,7 @@ static void login_free(struct mk_stream *st)
 	mk_sasl_drop(st);
 	if (MK_UNLIKELY(st->flags & MK_ST_HOME)) {
 		st->flags &= (uint16_t)~MK_ST_HOME;
-		mk_far->settled(st->jid);
+		mk_cluster->login_ended(st->jid);
 	}
 	st->login = NULL;
 	mk_list_remove(&l->list);
@@ -755,7 +756,7 @@ static void found(void *arg, struct mk_away *node)
 
 	if (st->phase == MK_PHASE_CLOSED) {
 		if (node == NULL)
-			mk_far->settled(st->jid);
+			mk_cluster->login_ended(st->jid);
 	} else if (node == NULL) {
 		mk_list_remove(&st->login->list);
 		st->flags |= MK_ST_HOME;
@@ -769,13 +770,13 @@ static void found(void *arg, struct mk_away *node)
 void mk_stream_look_for_home(struct mk_stream *st)
 {
 	st->busy++;
-	mk_far->find(st->jid, found, st);
+	mk_cluster->find_home(st->jid, found, st);
 }
 
 void mk_stream_go_home(struct mk_stream *st, void (*fn)(struct mk_stream *st))
 {
 	preauth_leave(st);
-	if (MK_LIKELY(mk_far == NULL)) {
+	if (MK_LIKELY(mk_cluster == NULL)) {
 		go_home(st, fn);
 		return;
 	}

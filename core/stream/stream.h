@@ -11,6 +11,7 @@
 
 #include <meerkat/auth.h>
 #include <meerkat/transport.h>
+#include "base/cluster_ops.h"
 #include "conf/config.h"
 #include "net/conn.h"
 #include "net/listen.h"
@@ -336,7 +337,7 @@ static inline void mk_stream_put_now(struct mk_stream *st, const char *p, size_t
 /* One element; with a link, a message. */
 static inline void mk_stream_put(struct mk_stream *st, const char *p, size_t n)
 {
-	if (MK_LIKELY(mk_session_copies == NULL) || !mk_stream_withhold(st, p, n))
+	if (MK_LIKELY(mk_cluster == NULL) || !mk_stream_withhold(st, p, n))
 		mk_stream_put_now(st, p, n);
 }
 /* The default namespace where elements are written: none in a message of its own. */

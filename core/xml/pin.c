@@ -6,6 +6,7 @@
  */
 #include "xml/pin.h"
 
+#include "base/cluster_ops.h"
 #include "xml/stanza.h"
 #include "base/ban.h"
 
@@ -19,8 +20,11 @@ void (*mk_stanza_retire)(const struct mk_stanza_record *r);
 
 static void retire(const struct mk_stanza_record *r)
 {
-	if (r->journal != NULL && mk_stanza_retire != NULL)
-		mk_stanza_retire(r);
+	if (r->journal == NULL || mk_stanza_retire == NULL)
+		return;
+	if (r->copy_key != 0 && mk_cluster != NULL)
+		mk_cluster->message_retired(r);
+	mk_stanza_retire(r);
 }
 
 struct mk_pin *mk_stanza_pin(struct mk_stanza *s)
