@@ -14,6 +14,8 @@ libcluster_a_SOURCES = cluster/env.h \
 	cluster/node/sockets.h \
 	cluster/wire/control.c cluster/wire/control.h cluster/wire/field.c cluster/wire/field.h \
 	cluster/wire/frame.c cluster/wire/frame.h cluster/wire/types.h
+libcluster_a_SOURCES += cluster/adapter/healing.c cluster/adapter/reconcile.c cluster/adapter/reconcile.h
+pkginclude_HEADERS += core/include/meerkat/reconcile.h
 libcluster_a_CPPFLAGS = $(CORE_CPPFLAGS)
 libcluster_a_CFLAGS = $(CORE_CFLAGS) $(EVENT_CFLAGS)
 EXTRA_DIST += cluster/README.md cluster/directory/README.md cluster/home/README.md \

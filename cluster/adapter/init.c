@@ -4,6 +4,7 @@
 #include "cluster/adapter/adapter.h"
 
 #include "account/account.h"
+#include "cluster/adapter/reconcile.h"
 #include "cluster/channel/channel.h"
 #include "cluster/node/id.h"
 #include "ctl/cmd.h"
@@ -60,6 +61,7 @@ static int mk_adapter_open(const struct mk_config *c, struct mk_diag *d)
 	mk_adapter_post_begin();
 	mk_claims_begin();
 	mk_flush_begin();
+	mk_healing_begin(&c->cluster);
 	mk_adapter_move_begin();
 	mk_adapter_drain_begin(c->cluster.public_address);
 	has_standbys = c->cluster.session_copies;
