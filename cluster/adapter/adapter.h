@@ -34,7 +34,7 @@ void mk_adapter_post_end(struct mk_worker *w, void *arg);
 struct mk_stanza *mk_adapter_stanza(struct mk_str xml, uint64_t flags);
 
 /* news.c. Who hears a frame, here and below, returns false if no node sends such a one. */
-void mk_adapter_broadcast_account(const struct mk_account_news *what);
+void mk_adapter_broadcast_account(const struct mk_account_change *what);
 bool mk_adapter_news(const struct mk_frame *f);
 
 /* nodes.c */

@@ -34,7 +34,7 @@ static void tell_all(struct mk_msg *m)
 
 static struct mk_str text_of(const char *z) { return z != NULL ? mk_strz(z) : MK_STR_NONE; }
 
-void mk_adapter_broadcast_account(const struct mk_account_news *what)
+void mk_adapter_broadcast_account(const struct mk_account_change *what)
 {
 	struct news *n;
 
@@ -62,7 +62,7 @@ void mk_adapter_broadcast_account(const struct mk_account_news *what)
 
 struct heard {
 	struct mk_msg msg;
-	struct mk_account_news what;
+	struct mk_account_change what;
 	struct mk_jid *user;
 	char *condition, *text;
 };
@@ -100,7 +100,7 @@ static void at_home(struct mk_msg *m)
 {
 	struct heard *h = MK_CONTAINER(m, struct heard, msg);
 
-	mk_account_told(&h->what);
+	mk_account_apply_change(&h->what);
 	if (h->what.kind == MK_ACCOUNT_REMOVED)
 		start_marking(h->user);
 	if (h->what.last != NULL)

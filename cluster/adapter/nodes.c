@@ -80,22 +80,22 @@ enum missed { MISSED_NOTHING, MISSED_SOME, MISSED_HOMES };
 static _Atomic size_t waiting[MK_NODES_MAX];
 static _Atomic uint8_t has_missed[MK_NODES_MAX];
 
-static size_t size_of(const struct mk_node_word *s)
+static size_t size_of(const struct mk_node_message *s)
 {
 	return sizeof *s + s->plugin.n + s->type.n + s->name.n + s->bytes.n;
 }
 
 /* What the core says is little, and nodes can't do without it. What is for a home finds the next one, if
  * this one is lost. */
-static bool may_wait(int peer, const struct mk_node_word *s)
+static bool may_wait(int peer, const struct mk_node_message *s)
 {
-	bool is_told_home = s->kind == MK_SAID_TELL && s->is_for_home;
+	bool is_told_home = s->kind == MK_NODE_NOTIFY && s->is_for_home;
 
 	return atomic_load(&waiting[peer]) + size_of(s) <= (is_told_home ? HOMES_MAX : WAITING_MAX) ||
-	       (s->kind == MK_SAID_ANSWER ? s->bytes.n <= ANSWER_SHORT : s->plugin.n == 0);
+	       (s->kind == MK_NODE_REPLY ? s->bytes.n <= ANSWER_SHORT : s->plugin.n == 0);
 }
 
-static void note_missed(int peer, const struct mk_node_word *s)
+static void note_missed(int peer, const struct mk_node_message *s)
 {
 	uint8_t what = s->is_for_home ? MISSED_HOMES : MISSED_SOME, was = atomic_load(&has_missed[peer]);
 	char name[MK_CLUSTER_NAME];
@@ -125,14 +125,14 @@ void mk_adapter_message_ends(int peer, const struct mk_parcel *p)
 
 void mk_adapter_message(int peer, struct mk_parcel *p)
 {
-	struct mk_node_word *s = p->data;
+	struct mk_node_message *s = p->data;
 	struct mk_buf b = { 0 };
 
 	if (MK_UNLIKELY(!may_wait(peer, s))) {
 		mk_metric_bump(mk_metric_id("meerkat_cluster_dropped_total", "Messages between plugins that "
 			"were dropped, as too much waited for the other node.", MK_COUNTER, NULL), 1);
-		if (s->kind != MK_SAID_ANSWER) {
-			if (s->kind == MK_SAID_TELL)
+		if (s->kind != MK_NODE_REPLY) {
+			if (s->kind == MK_NODE_NOTIFY)
 				note_missed(peer, s);
 			mk_message_refuse(p, peer);
 			return;
@@ -163,7 +163,7 @@ void mk_adapter_message(int peer, struct mk_parcel *p)
 bool mk_adapter_message_heard(int peer, const struct mk_frame *f)
 {
 	struct mk_fields b = mk_fields_of(f->body);
-	struct mk_node_word s = { .kind = (uint8_t)mk_field_int(&b, MK_SAID_ANSWER), .from = peer };
+	struct mk_node_message s = { .kind = (uint8_t)mk_field_int(&b, MK_NODE_REPLY), .from = peer };
 	struct mk_jid *about = NULL;
 	struct mk_str origin, to;
 	unsigned hops;
@@ -185,7 +185,7 @@ bool mk_adapter_message_heard(int peer, const struct mk_frame *f)
 		return false;
 	if (origin.n != 0)
 		s.from = mk_node_named(origin);
-	mk_message_arrived(mk_said_new(&s), about, hops);
+	mk_message_arrived(mk_node_message_new(&s), about, hops);
 	mk_jid_unref(&about);
 	return true;
 }

@@ -32,18 +32,18 @@ void mk_account_set_hash_rate(int64_t per_second);
 void mk_account_forget(const struct mk_jid *user);
 void mk_account_forget_all(void);
 
-/* What other nodes have to hear of an account. They tell each other these numbers. */
+/* A change of an account that all nodes must apply. These numbers go between nodes. */
 enum mk_account_event { MK_ACCOUNT_CHANGED = 1, MK_ACCOUNT_ENDS, MK_ACCOUNT_SUSPENDED,
 	MK_ACCOUNT_RESUMED, MK_ACCOUNT_REMOVED };
-struct mk_account_news {
+struct mk_account_change {
 	uint8_t kind;                  /* enum mk_account_event                 */
 	const struct mk_jid *user;
 	const char *condition, *text;  /* with ENDS: of the stream error; SUSPENDED: text is the reason */
 	struct mk_stanza *last;        /* ENDS: what one of its sessions gets before */
 	int64_t since_ms;              /* SUSPENDED                             */
 };
-/* What another node has told; borrowed. The home worker of the user. */
-void mk_account_told(const struct mk_account_news *n);
+/* Applies a change that a peer has broadcast. Borrows n. The user's home worker. */
+void mk_account_apply_change(const struct mk_account_change *n);
 
 /*
  * In a cluster: sessions that are open now have to end, also on nodes that can't be told, which read that

@@ -901,7 +901,7 @@ static void count_one(void *arg, const struct mk_jid *user, int64_t since_ms, co
 	assert_string_equal(reason, "a reason");
 	++*(int *)arg;
 }
-static void tell_nobody(const struct mk_account_news *n) { (void)n; }
+static void tell_nobody(const struct mk_account_change *n) { (void)n; }
 
 /* In a cluster: this node reads it when it is back. */
 static void test_only_sessions_that_began_before_end_later(void **state)

@@ -67,11 +67,11 @@ enum mk_auth_answer mk_account_exists_in(const struct mk_dispatch *d, struct mk_
 void mk_account_notify(const struct mk_dispatch *d, enum mk_hook hook, struct mk_store *st,
 	const struct mk_jid *user);
 
-/* ---- news.c: on all nodes --------------------------------------------------------- */
+/* ---- invalidate.c: on all nodes --------------------------------------------------- */
 
 /* Its credentials are others, or gone. */
 void mk_account_changed(const struct mk_jid *user);
-/* Ends its sessions and logins; see struct mk_account_news. Any thread but a worker. */
+/* Ends its sessions and logins; see struct mk_account_change. Any thread but a worker. */
 void mk_account_end_all(const struct mk_jid *user, const char *condition, const char *text,
 	struct mk_stanza *last);
 /* The same of n users, on this node only. */

@@ -159,8 +159,8 @@ void mk_suspended_end(const struct mk_jid *user)
 {
 	mk_suspended_forget(user);
 	if (mk_cluster != NULL)
-		mk_cluster->broadcast_account(&(struct mk_account_news){ .kind = MK_ACCOUNT_RESUMED, .user =
-			user });
+		mk_cluster->broadcast_account(&(struct mk_account_change){ .kind = MK_ACCOUNT_RESUMED,
+			.user = user });
 }
 
 int mk_account_suspend(struct mk_store *st, const struct mk_jid *user, const char *reason)
@@ -183,9 +183,8 @@ int mk_account_suspend(struct mk_store *st, const struct mk_jid *user, const cha
 	/* First no login succeeds, then what is open ends. */
 	mk_suspended_add(user, now, why);
 	if (mk_cluster != NULL)
-		mk_cluster->broadcast_account(&(struct mk_account_news){ .kind = MK_ACCOUNT_SUSPENDED, .user =
-			user,
-			.text = reason, .since_ms = now });
+		mk_cluster->broadcast_account(&(struct mk_account_change){ .kind = MK_ACCOUNT_SUSPENDED,
+			.user = user, .text = reason, .since_ms = now });
 	noted = mk_ended_note(st, user, "policy-violation", why_ended);
 	mk_account_end_all(user, "policy-violation", why_ended, NULL);
 	mk_rights_changed(user, MK_CHANGE_SUSPENDED);

@@ -12,7 +12,7 @@
 
 #include <meerkat/types.h>
 
-struct mk_account_news;
+struct mk_account_change;
 struct mk_away;
 struct mk_buf;
 struct mk_config;
@@ -99,8 +99,9 @@ struct mk_cluster_ops {
 	/* ---- shared state ---- */
 
 	/* Sends a change of an account to all peers. Borrows n. Not for workers. */
-	void (*broadcast_account)(const struct mk_account_news *n);
-	/* Waits until all nodes have written their queued rows. False: a reachable node has not. Jobs only. */
+	void (*broadcast_account)(const struct mk_account_change *n);
+	/* Waits until all nodes have written their queued rows. False if a reachable one has not. Jobs
+	 * only. */
 	bool (*flush_nodes)(const struct mk_jid *about);
 
 	/* ---- replicas of undelivered messages ---- */

@@ -1,9 +1,9 @@
 /*
- * route/nodes.h - what plugins tell themselves on other nodes (public half: meerkat/cluster.h)
+ * route/nodes.h - messages from a plugin to itself on other nodes (public half: meerkat/cluster.h)
  *
- * A message travels as a parcel does, so it keeps its place among stanzas. What connects nodes
- * carries it, and tells which nodes there are. The core has handlers of its own: those of the
- * instance NULL.
+ * A message travels in an envelope (struct mk_parcel), so it keeps its order among stanzas. The cluster
+ * carries it. On a single server all messages are for this node. The core registers its own handlers with
+ * the instance NULL.
  */
 #ifndef MK_ROUTE_NODES_H
 #define MK_ROUTE_NODES_H
@@ -11,37 +11,37 @@
 #include <meerkat/cluster.h>
 #include "session/parcel.h"
 
-/* Something has become of a node. Any thread. */
+/* Calls the watchers (mk_cluster_watch) on every worker. Any thread. */
 void mk_nodes_event(enum mk_cluster_event what, int node);
-/* Another node has taken this one for lost, and told it nothing meanwhile: caches forget everything. Who
- * stood still does not know that by itself. Any thread. */
+/* Empties all caches, because a peer had declared this node lost and sent it no invalidations. A stalled
+ * node can't detect that itself, so the peer reports it. Any thread. */
 void mk_nodes_missed(void);
 
-/* Nodes tell each other these numbers. */
-enum mk_said_kind { MK_SAID_TELL = 1, MK_SAID_ASK, MK_SAID_ANSWER };
-struct mk_node_word {
-	uint8_t kind;                  /* enum mk_said_kind                     */
+/* These numbers go between nodes. */
+enum mk_node_message_kind { MK_NODE_NOTIFY = 1, MK_NODE_REQUEST, MK_NODE_REPLY };
+struct mk_node_message {
+	uint8_t kind;                  /* enum mk_node_message_kind                     */
 	bool is_for_home;
-	uint8_t err;                   /* of an answer                          */
-	uint16_t worker;               /* who waits for an answer               */
+	uint8_t err;                   /* of a reply */
+	uint16_t worker;               /* that waits for the reply */
 	uint32_t id;
-	int from;                      /* who has said it                       */
+	int from;                      /* the sending node */
 	uint32_t version;
-	struct mk_str plugin, type, name, bytes;       /* what follows          */
+	struct mk_str plugin, type, name, bytes;       /* point into text */
 	char text[];
 };
-/* A copy of what, with its texts; mk_free. */
-struct mk_node_word *mk_said_new(const struct mk_node_word *what);
+/* A copy of what, with its strings; mk_free. */
+struct mk_node_message *mk_node_message_new(const struct mk_node_message *what);
 
-/* The kind of parcels whose data is a struct mk_node_word. */
+/* The kind of the envelopes whose data is a struct mk_node_message. */
 extern const struct mk_parcel_kind mk_messages;
 void mk_message_free(struct mk_parcel *p);
-/* The node has not taken p. Takes p. */
+/* The node was lost before it acknowledged p. Takes p. */
 void mk_message_lost(struct mk_parcel *p, int node);
-/* Too much waits for the node: who asks hears it. Takes p. */
+/* Too much is queued for the node. A request fails with -MK_ELIMIT. Takes p. */
 void mk_message_refuse(struct mk_parcel *p, int node);
-/* One has come from another node; takes s. about may be NULL. Any worker. */
-void mk_message_arrived(struct mk_node_word *s, const struct mk_jid *about, unsigned hops);
+/* Delivers a message from a peer. Takes s. about may be NULL. Any worker. */
+void mk_message_arrived(struct mk_node_message *s, const struct mk_jid *about, unsigned hops);
 
 /* mk_cluster_cache for a function that serves several caches. */
 typedef void mk_nodes_drop_fn(struct mk_inst *i, const char *name, struct mk_str key);
@@ -63,10 +63,9 @@ struct mk_node_replies { struct mk_node_reply *v; size_t n; };
 struct mk_node_replies mk_nodes_ask(const struct mk_cluster_msg *m, int64_t limit_ms);
 void mk_node_replies_fini(struct mk_node_replies *r);
 
-/* How many questions between nodes have no answer yet: this one's, and those that it was asked. Any
- * thread. */
+/* How many requests have no reply yet, of this node and to it. Any thread. */
 uint32_t mk_nodes_pending(void);
-/* For an upgrade: who waits for one of these is told that the other side is gone. Main thread. */
+/* For an upgrade: fails all those requests with -MK_ECLOSED. Main thread. */
 void mk_nodes_give_up(void);
 
 void mk_nodes_worker_init(void);

@@ -1,7 +1,7 @@
 /*
- * account/news.c - what all nodes have to know of a change to an account
+ * account/invalidate.c - applies a change of an account to the caches, sessions and plugins in memory
  *
- * The node that made the change tells the others, whose caches and sessions it can't reach.
+ * In a cluster, the node that made the change broadcasts it, and each peer applies it too.
  */
 #include "account/inner.h"
 
@@ -11,7 +11,7 @@
 #include "store/journal.h"
 #include "base/ban.h"
 
-static void end_session(struct mk_session *s, const struct mk_account_news *n)
+static void end_session(struct mk_session *s, const struct mk_account_change *n)
 {
 	if (n->last != NULL && mk_jid_eq(n->last->to, s->jid) && mk_session_is_open(s))
 		mk_session_deliver(s, n->last, NULL);
@@ -19,7 +19,7 @@ static void end_session(struct mk_session *s, const struct mk_account_news *n)
 }
 
 /* Its home worker. */
-static void end_sessions(const struct mk_account_news *n)
+static void end_sessions(const struct mk_account_change *n)
 {
 	struct mk_entity *e = mk_entity_find(n->user);
 	struct mk_session *s, *next;
@@ -28,7 +28,7 @@ static void end_sessions(const struct mk_account_news *n)
 		mk_account_ends(n->user);
 	if (e == NULL)
 		return;
-	mk_entity_keep(e);             /* the last one's end is not e's, yet    */
+	mk_entity_keep(e);             /* e must outlive its last session */
 	for (s = mk_entity_sessions(e); s != NULL; s = next) {
 		next = mk_session_next(s);
 		end_session(s, n);
@@ -36,16 +36,16 @@ static void end_sessions(const struct mk_account_news *n)
 	mk_entity_unkeep(e);
 }
 
-struct ending { struct mk_account_news news; struct mk_jid *const *user; size_t n; };
+struct ending { struct mk_account_change change; struct mk_jid *const *user; size_t n; };
 
 static void at_home(struct mk_worker *w, void *arg)
 {
 	struct ending *x = arg;
 
 	for (size_t k = 0; k < x->n; k++) {
-		x->news.user = x->user[k];
+		x->change.user = x->user[k];
 		if (mk_home_of(x->user[k]) == w)
-			end_sessions(&x->news);
+			end_sessions(&x->change);
 	}
 }
 
@@ -59,7 +59,7 @@ void mk_account_end_here(struct mk_jid *const *user, size_t n, const char *condi
 		mk_workers_call(at_home, &x);
 }
 
-static void tell(const struct mk_account_news *n)
+static void broadcast(const struct mk_account_change *n)
 {
 	if (mk_cluster != NULL)
 		mk_cluster->broadcast_account(n);
@@ -72,14 +72,14 @@ void mk_account_end_all(const struct mk_jid *user, const char *condition, const 
 
 	mk_account_end_here(&one, 1, condition, text, last);
 	mk_jid_unref(&one);
-	tell(&(struct mk_account_news){ .kind = MK_ACCOUNT_ENDS, .user = user, .condition = condition,
+	broadcast(&(struct mk_account_change){ .kind = MK_ACCOUNT_ENDS, .user = user, .condition = condition,
 		.text = text, .last = last });
 }
 
 void mk_account_changed(const struct mk_jid *user)
 {
 	mk_account_forget(user);
-	tell(&(struct mk_account_news){ .kind = MK_ACCOUNT_CHANGED, .user = user });
+	broadcast(&(struct mk_account_change){ .kind = MK_ACCOUNT_CHANGED, .user = user });
 }
 
 /* Its home worker. */
@@ -96,7 +96,7 @@ static void plugins_forget(const struct mk_jid *user)
 
 static void removed_here(struct mk_worker *w, void *arg)
 {
-	const struct mk_account_news *n = arg;
+	const struct mk_account_change *n = arg;
 
 	if (mk_home_of(n->user) == w)
 		plugins_forget(n->user);
@@ -104,15 +104,15 @@ static void removed_here(struct mk_worker *w, void *arg)
 
 void mk_account_removed(const struct mk_jid *user)
 {
-	struct mk_account_news n = { .kind = MK_ACCOUNT_REMOVED, .user = user };
+	struct mk_account_change n = { .kind = MK_ACCOUNT_REMOVED, .user = user };
 
 	if (mk_worker_count != 0)
 		mk_workers_call(removed_here, &n);
 	mk_journal_forget_account(user, INT64_MAX);
-	tell(&n);
+	broadcast(&n);
 }
 
-void mk_account_told(const struct mk_account_news *n)
+void mk_account_apply_change(const struct mk_account_change *n)
 {
 	switch (n->kind) {
 	case MK_ACCOUNT_CHANGED:
