@@ -23,7 +23,7 @@ struct mk_env_events {
 
 struct mk_env_ops {
 	mk_usec (*now)(struct mk_env *e);
-	void (*chance)(struct mk_env *e, void *out, size_t n);
+	void (*random_bytes)(struct mk_env *e, void *out, size_t n);
 	void (*wake)(struct mk_env *e, mk_usec at);
 	int (*listen)(struct mk_env *e, const char *address);
 	struct mk_pipe *(*dial)(struct mk_env *e, const char *address, void *link);
@@ -44,7 +44,7 @@ struct mk_env {
 static inline mk_usec mk_env_now(struct mk_env *e) { return e->ops->now(e); }
 static inline void mk_env_random(struct mk_env *e, void *out, size_t n)
 {
-	e->ops->chance(e, out, n);
+	e->ops->random_bytes(e, out, n);
 }
 /* There is one alarm: a new time replaces the old one. */
 static inline void mk_env_wake(struct mk_env *e, mk_usec at) { e->ops->wake(e, at); }

@@ -45,7 +45,7 @@ struct mk_share {
 	struct mk_share_conf conf;
 	struct mk_share_watch watch;           /* all NULL: nobody does       */
 	struct remote remote[MK_NODES_MAX];
-	struct mk_cell *log;           /* change n is at n % conf.remembered    */
+	struct mk_cell *log;           /* change n is at n % conf.log_size    */
 	uint64_t seq, sum;
 	uint8_t use[MK_OWNERS];        /* enum use                              */
 	unsigned old;                  /* so many are OLD or SWEPT              */
@@ -291,7 +291,7 @@ static void on_copy(struct mk_share *s, struct remote *r, const struct mk_contro
 
 static bool is_remembered(const struct mk_share *s, uint64_t next)
 {
-	return next <= s->seq + 1 && s->seq + 1 - next <= s->conf.remembered;
+	return next <= s->seq + 1 && s->seq + 1 - next <= s->conf.log_size;
 }
 
 static void begin_copy(struct mk_share *s, struct remote *r)
@@ -347,7 +347,7 @@ static bool send_ops(struct mk_share *s, struct remote *r, mk_usec now)
 	n = n < CELLS_MAX ? n : CELLS_MAX;
 	mk_buf_clear(&s->cells);
 	for (uint64_t k = r->next; k < r->next + n; k++)
-		mk_cells_add(&s->cells, s->log[k % s->conf.remembered]);
+		mk_cells_add(&s->cells, s->log[k % s->conf.log_size]);
 	s->out.type = MK_FRAME_OPS;
 	s->out.seq = r->next;
 	s->out.is_last = r->next + n == s->seq + 1;
@@ -404,7 +404,7 @@ static void change(struct mk_share *s, struct mk_cell c)
 
 	apply(s->conf.directory, &own, c);
 	s->sum = own.sum;
-	s->log[++s->seq % s->conf.remembered] = c;
+	s->log[++s->seq % s->conf.log_size] = c;
 }
 
 void mk_share_put(struct mk_share *s, const struct mk_place *p) { change(s, mk_place_pack(p)); }
@@ -421,9 +421,9 @@ struct mk_share *mk_share_new(const struct mk_share_conf *c)
 {
 	struct mk_share *s = mk_alloc(sizeof(*s));
 
-	mk_assert(c->remembered > 0 && (c->remembered & (c->remembered - 1)) == 0);
+	mk_assert(c->log_size > 0 && (c->log_size & (c->log_size - 1)) == 0);
 	s->conf = *c;
-	s->log = mk_alloc(c->remembered * sizeof(*s->log));
+	s->log = mk_alloc(c->log_size * sizeof(*s->log));
 	s->use[0] = USED;
 	mk_directory_show(c->directory, 0, true);
 	return s;

@@ -16,7 +16,7 @@
 
 struct mk_share_conf {
 	struct mk_directory *directory;        /* others write only as mk_share_owner */
-	uint32_t remembered;                   /* changes, for who comes back; a power of two */
+	uint32_t log_size;                   /* changes, for who comes back; a power of two */
 	void *arg;
 	/* To that node. False: there is no room on the link now. Once there is, mk_share_flush
 	 * is called. */

@@ -277,7 +277,7 @@ static void doubt(struct mk_homes *h, uint64_t account)
 
 static void take(struct mk_homes *h, uint64_t account)
 {
-	mk_usec age = (mk_env_now(h->conf.env) - h->began) * h->conf.patience;
+	mk_usec age = (mk_env_now(h->conf.env) - h->began) * h->conf.timeout_factor;
 	int64_t seconds = age / (1000 * MS) + h->conf.clock;
 	struct mk_place p = { .account = account, .flags = HOME,
 		.resource = seconds < UINT32_MAX ? (uint32_t)seconds : UINT32_MAX }, other;
@@ -690,13 +690,13 @@ static void get_ready(struct mk_homes *h, mk_usec now)
 	change_readiness(h, true);
 }
 
-static void look_at_claims(struct mk_homes *h, struct mk_list *list, mk_usec now, mk_usec patience)
+static void look_at_claims(struct mk_homes *h, struct mk_list *list, mk_usec now, mk_usec timeout_factor)
 {
 	struct mk_list due;
 
 	mk_list_init(&due);
 	MK_LIST_EACH(n, list) {
-		if (now - MK_CONTAINER(n, struct claim, node)->at < patience)
+		if (now - MK_CONTAINER(n, struct claim, node)->at < timeout_factor)
 			break;
 		mk_list_remove(n);
 		mk_list_push(&due, n);
@@ -798,7 +798,7 @@ struct mk_homes *mk_homes_new(const struct mk_homes_conf *c)
 	struct mk_share_watch watch = { h, on_shown, on_appeared };
 
 	h->conf = *c;
-	h->conf.patience += c->patience == 0;
+	h->conf.timeout_factor += c->timeout_factor == 0;
 	h->hash = hash_of(c->name);
 	h->began = h->calm = mk_env_now(c->env);
 	mk_map_init(&h->claims, has_account);

@@ -27,7 +27,7 @@ struct mk_homes_conf {
 	const char *name;                      /* of this node                */
 	/* The wall clock, in seconds since 1970. It only decides who had something first. */
 	uint32_t clock;
-	uint32_t patience;                     /* so many seconds pass in one of the env's; 0: 1 */
+	uint32_t timeout_factor;                     /* so many seconds pass in one of the env's; 0: 1 */
 	/* So many others are there already: an earlier process knew them. 0: nobody can tell. */
 	int others;
 

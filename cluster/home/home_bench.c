@@ -91,7 +91,7 @@ static void begin(void)
 
 		n->directory = mk_directory_new();
 		n->share = mk_share_new(&(struct mk_share_conf){ .directory = n->directory,
-			.remembered = 1024, .arg = n, .send = share_to });
+			.log_size = 1024, .arg = n, .send = share_to });
 		n->homes = mk_homes_new(&(struct mk_homes_conf){ .env = &env, .directory = n->directory,
 			.share = n->share, .name = k == 0 ? "a" : "b", .arg = n, .send = send_to,
 			.answered = on_answered, .settle = on_settle });

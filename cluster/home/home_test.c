@@ -148,7 +148,7 @@ static void make_nodes(bool has_old_one, int others)
 
 		*n = (struct node){ .directory = mk_directory_new(), .is_old = has_old_one && k == NODES - 1 };
 		n->share = mk_share_new(&(struct mk_share_conf){ .directory = n->directory,
-			.remembered = 4096, .arg = n, .send = share_to });
+			.log_size = 4096, .arg = n, .send = share_to });
 		n->homes = mk_homes_new(&(struct mk_homes_conf){ .env = &env, .directory = n->directory,
 			.share = n->share, .name = name, .clock = 1000, .arg = n, .send = send_to,
 			.answered = on_answered, .settle = on_settle, .lost = on_lost, .others = others });

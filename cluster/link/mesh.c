@@ -31,7 +31,7 @@ struct place {
 	char name[MK_NODE_NAME_MAX + 1];       /* "": nobody has answered yet */
 	bool is_seed;
 	enum mk_refusal refusal;               /* the last one that was told  */
-	uint32_t turn;                         /* of the last link            */
+	uint32_t serial;                         /* of the last link            */
 	mk_usec since, next, again;
 	struct link *dialling;                 /* NULL: nothing is under way  */
 };
@@ -50,7 +50,7 @@ struct link {
 	bool is_open;
 	char name[MK_NODE_NAME_MAX + 1];
 	uint64_t epoch;
-	uint32_t turn;
+	uint32_t serial;
 };
 
 struct mk_mesh {
@@ -264,7 +264,7 @@ static bool is_better(const struct link *a, const struct link *b)
 	const char *a_by = a->is_dialled ? a->mesh->name : a->name;
 	const char *b_by = b->is_dialled ? b->mesh->name : b->name;
 
-	return a->turn != b->turn ? a->turn > b->turn : strcmp(a_by, b_by) < 0;
+	return a->serial != b->serial ? a->serial > b->serial : strcmp(a_by, b_by) < 0;
 }
 
 static void tell_of(struct mk_mesh *m, const struct mk_who *who, struct link *l)
@@ -318,7 +318,7 @@ static void open_link(struct link *l, const struct mk_who *who)
 		l->place->dialling = NULL;
 	l->place = NULL;
 	p = place_set(m, who, l->kind);
-	p->turn = l->turn > p->turn ? l->turn : p->turn;
+	p->serial = l->serial > p->serial ? l->serial : p->serial;
 	p->again = 0;
 	l->heard = now_of(m);
 	if (l->kind == MK_LINK_DATA) {
@@ -362,7 +362,7 @@ static void on_hello(struct link *l, int r)
 		end(l);
 		return;
 	}
-	l->turn = in->turn;
+	l->serial = in->serial;
 	l->kind = (enum mk_link_kind)in->kind;
 	open_link(l, &in->who);
 }
@@ -463,7 +463,7 @@ static void on_frame(struct link *l, const struct mk_frame *f)
 		end_broken(l);
 	else if (l->kind == MK_LINK_DATA) {
 		if (r == 0)
-			m->conf.heard(m->conf.arg, l->name, &m->in);
+			m->conf.received(m->conf.arg, l->name, &m->in);
 	} else {
 		if (r == 0 && m->in.type == MK_FRAME_ALIVE)
 			on_alive(m);
@@ -519,7 +519,7 @@ static void on_ready(void *node, void *link)
 	flush(l);
 	if (l->is_full && l->out.n == 0 && l->is_open) {
 		l->is_full = false;
-		m->conf.roomy(m->conf.arg);
+		m->conf.writable(m->conf.arg);
 	}
 	while (l->pipe != NULL) {
 		r = mk_env_receive(m->conf.env, l->pipe, mk_buf_need(&l->in, 4096), 4096);
@@ -579,7 +579,7 @@ static void dial(struct mk_mesh *m, struct place *p)
 	l->place = p;
 	l->is_dialled = true;
 	l->kind = p->kind;
-	l->turn = of_name != NULL ? ++of_name->turn : 0;
+	l->serial = of_name != NULL ? ++of_name->serial : 0;
 	p->dialling = l;
 	l->pipe = mk_env_dial(m->conf.env, p->address, l);
 	m->out.type = MK_FRAME_HELLO;
@@ -588,7 +588,7 @@ static void dial(struct mk_mesh *m, struct place *p)
 	m->out.minor_max = MK_WIRE_MINOR;
 	m->out.who = mk_mesh_self(m);
 	m->out.kind = l->kind;
-	m->out.turn = l->turn;
+	m->out.serial = l->serial;
 	write_to(l, &m->out);
 }
 

@@ -36,8 +36,8 @@ struct mk_mesh_conf {
 	 * frame has come, there is room again. */
 	void (*linked)(void *arg, const char *name, uint64_t epoch);
 	void (*unlinked)(void *arg, const char *name);
-	void (*heard)(void *arg, const char *name, const struct mk_control *c);
-	void (*roomy)(void *arg);
+	void (*received)(void *arg, const char *name, const struct mk_control *c);
+	void (*writable)(void *arg);
 	/* Somebody of the cluster sent what no node sends, and that link has ended. May be NULL. */
 	void (*broken)(void *arg, const char *address);
 };
@@ -48,7 +48,7 @@ int mk_mesh_new(const struct mk_mesh_conf *c, struct mk_mesh **out);
 /* Tells all others that this node ends on purpose. From then on it has no links. */
 void mk_mesh_leave(struct mk_mesh *m);
 void mk_mesh_free(struct mk_mesh **m);
-/* Over the link for data. False: there is none, or no room: `linked` or `roomy` follow. */
+/* Over the link for data. False: there is none, or no room: `linked` or `writable` follow. */
 bool mk_mesh_send(struct mk_mesh *m, const char *name, const struct mk_control *c);
 const struct mk_members *mk_mesh_members(const struct mk_mesh *m);
 /* See mk_members_set_extra_time. */

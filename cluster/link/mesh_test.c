@@ -242,8 +242,8 @@ static void start(struct run *r, unsigned node, bool is_clone)
 	struct life *l = &r->life[r->lives++];
 	struct mk_mesh_conf c = { .cluster = "test", .arg = l, .changed = on_changed,
 		.refused = on_refused, .renewed = on_renewed, .linked = on_linked,
-		.unlinked = on_unlinked, .heard = on_heard, .roomy = on_roomy };
-	struct mk_share_conf share = { .remembered = 16u << r->lives % 5, .arg = l, .send = send_data };
+		.unlinked = on_unlinked, .received = on_heard, .writable = on_roomy };
+	struct mk_share_conf share = { .log_size = 16u << r->lives % 5, .arg = l, .send = send_data };
 	char name[16], address[16], seed[NODES][16];
 	const char *seeds[NODES];
 

@@ -1,11 +1,11 @@
 /*
- * node/auth.c - certificates of the cluster's own CA, and its secret
+ * node/auth.c - see auth.h
  *
- * The proof is a MAC over what only the two ends of this TLS session know (RFC 8446 7.5), so it
- * is worth nothing elsewhere. There are two MACs: by the secret, and by the one before it. So
- * nodes can get a new secret one after the other.
+ * The proof is a MAC over a key exported from this TLS session (RFC 8446 7.5), so it can't be replayed on
+ * another. It holds two MACs, with the current secret and with the previous one, so that the secret can be
+ * rotated node by node.
  *
- * A pass does not change, but for those that it has replaced. Any thread.
+ * A struct mk_peer_auth is immutable, except for its link to the one that it replaced. Any thread.
  */
 #include <gnutls/crypto.h>
 #include <gnutls/x509.h>
@@ -16,7 +16,7 @@
 
 #define MAC        32
 #define SECRET_MIN 16
-/* TLS 1.3 alone, which hides certificates, and has no renegotiation. */
+/* Only TLS 1.3, which encrypts certificates and has no renegotiation. */
 #define PRIORITIES "NORMAL:-VERS-ALL:+VERS-TLS1.3"
 /* A certificate of a few KB is enough for a node. */
 #define MESSAGE_MAX 4096
@@ -25,8 +25,8 @@ struct mk_peer_auth {
 	gnutls_certificate_credentials_t credentials;
 	gnutls_priority_t priorities;
 	char *secret[2];               /* the second one may be NULL            */
-	uint8_t sum[MAC];              /* over all that it is made of           */
-	struct mk_peer_auth *before;        /* GnuTLS needs it until all of its sessions have ended */
+	uint8_t sum[MAC];              /* hash of the files and secrets, to detect a change */
+	struct mk_peer_auth *before;   /* the replaced one, which existing sessions still use */
 };
 
 _Static_assert(MK_PEER_PROOF == 1 + 2 * MAC, "a kind and two MACs");
@@ -111,7 +111,7 @@ static void add_file(gnutls_hash_hd_t sum, const char *path)
 	gnutls_free(text.data);
 }
 
-/* Also of what is not there, so that no two differ by what is where. */
+/* Absent texts are hashed too, so that moving a value to another field changes the hash. */
 static void add_text(gnutls_hash_hd_t sum, const char *text)
 {
 	gnutls_hash(sum, text != NULL ? text : "", text != NULL ? strlen(text) + 1 : 0);
@@ -193,7 +193,7 @@ void mk_peer_auth_free(struct mk_peer_auth **p)
 
 gnutls_session_t mk_peer_auth_session(const struct mk_peer_auth *p, int fd, bool is_dialled)
 {
-	/* Only certificates for that end of a connection will do. GnuTLS keeps the pointer. */
+	/* The certificate's key purpose must fit its end of the connection. GnuTLS keeps the pointer. */
 	static unsigned char listens[] = GNUTLS_KP_TLS_WWW_SERVER, dials[] = GNUTLS_KP_TLS_WWW_CLIENT;
 	static gnutls_typed_vdata_st purpose[2] = {
 		{ GNUTLS_DT_KEY_PURPOSE_OID, dials, 0 }, { GNUTLS_DT_KEY_PURPOSE_OID, listens, 0 } };
@@ -226,7 +226,7 @@ static void mac(const char *secret, gnutls_session_t tls, uint8_t kind, bool is_
 	if (gnutls_prf_rfc5705(tls, sizeof(label) - 1, label, 0, NULL, sizeof(what.channel),
 	                       (char *)what.channel) < 0 ||
 	    gnutls_hmac_fast(GNUTLS_MAC_SHA256, secret, strlen(secret), &what, sizeof(what), out) < 0)
-		mk_random(out, MAC);           /* proves nothing                */
+		mk_random(out, MAC);           /* makes the check fail */
 }
 
 void mk_peer_auth_prove(const struct mk_peer_auth *p, gnutls_session_t tls, enum mk_peer_auth_kind kind,
@@ -248,7 +248,7 @@ int mk_peer_auth_check(const struct mk_peer_auth *p, gnutls_session_t tls, bool 
 
 	for (int k = 0; k < 2 && p->secret[k] != NULL; k++) {
 		mac(p->secret[k], tls, in[0], is_dialled, own);
-		/* Both are looked at, whatever the first one says. */
+		/* Compare both MACs, so that the time does not depend on which one matches. */
 		is_good |= mk_equal_ct(own, in + 1, MAC);
 		is_good |= mk_equal_ct(own, in + 1 + MAC, MAC);
 	}

@@ -1,11 +1,12 @@
 /*
  * node/node.h - this process as a node of the cluster
  *
- * A control thread knows the other nodes, and which of them has which account, room or remote
- * domain. Workers ask it, and get links of their own to each other node.
+ * A control thread tracks the other nodes, and which node is the home of each account, room and remote
+ * domain. Workers send it requests, and get their own link to each other node.
  *
- * Another node is a number below MK_NODES_MAX, its peer. It is the same for all processes of that
- * name, as long as this process runs.
+ * A peer is a number below MK_NODES_MAX that stands for another node. While this process runs, it is the same
+ * for all processes of that node. An "account" argument is the fingerprint of an account, room or remote
+ * domain.
  */
 #ifndef MK_CLUSTER_NODE_NODE_H
 #define MK_CLUSTER_NODE_NODE_H
@@ -18,112 +19,128 @@
 #define MK_NODE_HERE MK_HOME_HERE      /* instead of a peer: this node      */
 #define MK_NODE_NONE (-2)              /* no node at all                    */
 
-/* What the control thread tells. None of these may block. lane may be NULL: no links are made. */
+/* Events, called on the control thread. None may block. If channel is NULL, no channels are dialled. */
 struct mk_node_events {
-	/* A process of that name is there. If it replaces an earlier one, that one went down first. */
+	/* A process of that node is up. If it replaces an earlier one, peer_down was called first. */
 	void (*peer_up)(int peer, const char *name, uint64_t epoch);
-	/* The next is about to come: its accounts still are at home there. May be NULL. */
+	/* Called just before peer_down, while the directory still shows the peer's accounts. May be NULL. */
 	void (*peer_going_down)(int peer, bool is_on_purpose);
-	/* It is hidden, dead, or has left: what it has not taken needs another way. */
+	/* The peer is unreachable, dead, or has left. Its unacknowledged frames have to be rerouted. */
 	void (*peer_down)(int peer);
 	/*
-	 * A link of kind LANE is open: one that this node's worker dialled and speaks on (is_ours), or
-	 * one on which that worker hears a worker of the peer. fd, which does not block, and tls, a
-	 * gnutls_session_t that reads and writes fd, belong to who is called. Nothing of tls is unread.
+	 * A channel link is open. If is_ours, this node's worker sends on it; otherwise the peer's worker
+	 * does. The callee takes fd, which is non-blocking, and tls, a gnutls_session_t on fd with no
+	 * buffered input.
 	 */
 	void (*channel)(int peer, unsigned worker, bool is_ours, int fd, void *tls);
-	/* Another node is to get the account: what is under way for it here has to end, and what it
-	 * stored to be written. Then mk_node_settled(ticket). */
+	/*
+	 * Another node is about to own the account. Finish the work in progress for it, flush its writes to
+	 * storage, then call mk_node_settled(ticket).
+	 */
 	void (*settle)(uint64_t account, uint64_t ticket);
-	/* Two nodes had it, and this one gives way: all that is open of it here has to end. Then
-	 * mk_node_release(account). */
+	/*
+	 * Two nodes owned the account, and this one loses it. Close all that is open of it here, then call
+	 * mk_node_release(account).
+	 */
 	void (*lost)(uint64_t account);
-	/* Others than before may be the homes of what is open nowhere. May be NULL. */
+	/*
+	 * The set of default owners has changed, so what is open nowhere may have a new home node. May be
+	 * NULL.
+	 */
 	void (*moved)(void);
-	/* As in home/home.h. May be NULL. */
+	/* See home/home.h. May be NULL. */
 	bool (*is_expected)(uint64_t account);
 };
 
 /*
- * Reads certificate, secret and what the last start left in data_dir, and takes this node's number
- * from storage, which is open. Nobody hears of this node yet. 0, or -MK_E... after a line in d.
- * Main thread, before the first mk_uid.
+ * Reads the certificate, the secret and the state file, and gets this node's id from storage, which must be
+ * open. Does not contact other nodes. Returns 0, or -MK_E... after adding an error to d. Main thread, before
+ * the first mk_uid.
  */
 int  mk_node_open(const struct mk_config *c, struct mk_diag *d);
-/* Listens, and starts the control thread. Workers run. 0, or -MK_E... after a line in d. */
+/* Listens, and starts the control thread. Workers must be running. Returns as mk_node_open does. */
 int  mk_node_start(const struct mk_node_events *ev, struct mk_diag *d);
-/* New links use the certificate and the secret that c names now. -MK_EINVAL after a line in d: all stays as
- * it was. Main thread. */
+/*
+ * Makes new links use the certificate and the secret that c names. On -MK_EINVAL, d has the error and nothing
+ * has changed. Main thread.
+ */
 int  mk_node_renew(const struct mk_config *c, struct mk_diag *d);
-/* Tells all others that this node ends on purpose; from then on it has no links. Any thread. */
+/* Tells all peers that this node shuts down on purpose, and closes its links. Any thread. */
 void mk_node_leave(void);
-/* The same, and ends the control thread, while workers still run. Also after a start that failed.
- * is_replaced: another process goes on as this node, and nobody is told. */
+/*
+ * Leaves the cluster and ends the control thread, while workers still run. Also call it after a failed start.
+ * If is_replaced, a new process continues as this node, and peers are not told.
+ */
 void mk_node_stop(bool is_replaced);
 
-/* What a process needs to go on as this node: its epoch, a text of at most MK_NODE_IDENTITY bytes, and the
- * socket where it listens, which stays this one's. */
+/*
+ * For an upgrade: returns this node's epoch, with its identity as text and its listening socket. The caller
+ * does not own the socket.
+ */
 #define MK_NODE_IDENTITY (MK_NODE_NAME_MAX + MK_NODE_ADDRESS_MAX + 24)
 uint64_t mk_node_lend(char text[MK_NODE_IDENTITY], int *fd_out);
-/* That other process, between open and start: takes fd. If it has other settings, it becomes a new node. */
+/*
+ * In the new process, between mk_node_open and mk_node_start. Takes fd. If the name or the address has
+ * changed, the process starts as a new node instead.
+ */
 void mk_node_inherit(uint64_t epoch, const char *text, int fd);
-/* The same: this is open here already. */
+/* In the same period: records an account that the previous process had open. */
 void mk_node_inherit_account(uint64_t account);
-/* The same, on any thread: the peer that a node of this name will be, or MK_NODE_NONE. */
+/* In the same period, on any thread: reserves the peer for a node of this name. MK_NODE_NONE on failure. */
 int  mk_node_expect(struct mk_str name);
-/* In peer_going_down: this node opens an account of that peer, without asking. */
+/* In peer_going_down: takes over an account of that peer, without an ownership request. */
 void mk_node_adopt(uint64_t account);
 bool mk_node_is_running(void);
-/* What is open nowhere belongs to other nodes from now on. Any thread. */
+/* This node stops being a default owner: what is open nowhere belongs to other nodes. Any thread. */
 void mk_node_retire(void);
 
-/* Whether the peer reads frames of this minor version; yes before there is a lane. Any thread. */
+/* True if the peer speaks this minor version of the wire, and also before its first channel. Any thread. */
 bool mk_node_knows(int peer, uint32_t minor);
 
-/* The same on all nodes; below 2^56. Any thread. */
+/* A hash below 2^56 that is equal on all nodes. Any thread. */
 uint64_t mk_node_fingerprint(const struct mk_jid *bare);
-uint64_t mk_node_hash(struct mk_str text);     /* the same of any text      */
-/* Where it is open, or else where it would be opened: MK_NODE_HERE or a peer. Any thread that
- * mk_quiesce knows. */
+uint64_t mk_node_hash(struct mk_str text);     /* the same hash of any text */
+/*
+ * Returns the node where the address is open, or else its default owner: MK_NODE_HERE or a peer. Any thread
+ * that is registered with mk_quiesce.
+ */
 int  mk_node_home_of(const struct mk_jid *bare);
-/* The same by its fingerprint; is_open_out: whether it is open there. */
+/* The same by fingerprint. *is_open_out is false if the result is only the default owner. */
 int  mk_node_look_for(uint64_t account, bool *is_open_out);
-/* Whether that peer had it open when it was lost; below 0: any peer. */
+/* True if that peer had the address open when it was lost. Below 0 means any peer. */
 bool mk_node_was_at(const struct mk_jid *bare, int peer);
-/* Where it would be opened if its home were gone; MK_HOME_NONE: there is no other node. */
+/* Returns the node that would be the home if the present one were lost; MK_HOME_NONE if there is none. */
 int  mk_node_successor_of(const struct mk_jid *bare);
-/* Waits until this node knows all that the others have open, or up to 5 s. Not for workers. */
+/* Waits up to 5 s until this node has the directory entries of all peers. Not for workers. */
 void mk_node_await(void);
-/* Whether this node has it open, even if it has to give way to another one. */
+/* True if this node has the account open, even if it is about to lose it to another node. */
 bool mk_node_has(uint64_t account);
 
-/* Asks for an account, so that this node is its home. `done` runs on the worker that asked, always,
- * and once. */
+/* A request to become an account's home node. done runs exactly once, on the requesting worker. */
 struct mk_ownership_request {
 	struct mk_msg msg;
-	struct mk_list node;           /* the control thread's                  */
+	struct mk_list node;           /* control thread only */
 	uint64_t account;
-	/* MK_NODE_HERE: the directory says so already. Otherwise the peer that has it. */
+	/* The result: MK_NODE_HERE, which the directory already shows, or the peer that owns the account. */
 	int home;
 	struct mk_worker *worker;      /* set by mk_node_acquire                  */
 	void (*done)(struct mk_ownership_request *c);
 };
-void mk_node_acquire(struct mk_ownership_request *c);           /* a worker          */
-/* Nothing of the account is open here any more. Any thread. */
+void mk_node_acquire(struct mk_ownership_request *c);           /* workers only */
+/* Gives up an account of which nothing is open here any more. Any thread. */
 void mk_node_release(uint64_t account);
 void mk_node_settled(uint64_t ticket);                 /* any thread        */
-/* The link for this worker's words broke, or was given up: another one is dialled, after a while
- * that grows. Any thread. */
+/* This worker's outgoing channel link broke. A new one is dialled, with backoff. Any thread. */
 void mk_node_channel_lost(int peer, unsigned worker);
-/* A lane of that peer ends because of what came on it: counts and logs that. Any thread. */
+/* Counts and logs a channel link that was closed because of a malformed frame. Any thread. */
 void mk_node_report_malformed(int peer);
-/* Higher than any before, also of this node's earlier processes, whatever its clock does. Control thread. */
+/* Returns increasing numbers, also across restarts and changes of the wall clock. Control thread. */
 uint64_t mk_node_next_serial(void);
 
-/* This node, or the name of a peer; and the peer of a name, or MK_NODE_NONE. Any thread. */
+/* Convert between a peer (or MK_NODE_HERE) and its name. An unknown name is MK_NODE_NONE. Any thread. */
 void mk_node_name(int peer, char out[MK_NODE_NAME_MAX + 1]);
 int  mk_node_named(struct mk_str name);
-/* Adds the names of those that can't be reached, and did not say goodbye. Not for workers. */
+/* Appends the names of nodes that are unreachable or dead, but not of those that left. Not for workers. */
 void mk_node_name_lost(struct mk_buf *names);
 
 struct mk_command;

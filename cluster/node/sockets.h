@@ -1,9 +1,9 @@
 /*
- * node/sockets.h - the world of env.h on real sockets
+ * node/sockets.h - env.h implemented on TCP, TLS and libevent
  *
- * One thread runs it (mk_sockets_turn) and all that lives on it. Every connection is TLS, and
- * what runs here hears of one only when the other side has proved who it is (node/auth.h). There
- * is an env for the mesh and one for lanes, so that each has a node of its own.
+ * One thread runs the loop (mk_sockets_turn) and all callbacks. A connection is reported only after the other
+ * side has authenticated (node/auth.h). There are two envs, one for the mesh and one for channels, each with
+ * its own callbacks.
  */
 #ifndef MK_CLUSTER_NODE_SOCKETS_H
 #define MK_CLUSTER_NODE_SOCKETS_H
@@ -13,43 +13,47 @@
 #include "loop/job.h"
 
 struct mk_sockets;
-/* pass lives longer; names is a pool in which names are looked up. 0, -MK_EIO, or -MK_ENOENT:
- * there is no libevent. */
-int  mk_sockets_new(const struct mk_peer_auth *pass, struct mk_pool *names, struct mk_sockets **out);
-/* Connections that begin from now on use this one. The old one lives as long. */
-void mk_sockets_renew(struct mk_sockets *s, const struct mk_peer_auth *pass);
-/* Ends what is left. The thread has ended, or is this one; nobody uses the pool any more. */
+/*
+ * auth must outlive the result. DNS lookups run in the pool. Returns 0, -MK_EIO, or -MK_ENOENT without
+ * libevent.
+ */
+int  mk_sockets_new(const struct mk_peer_auth *auth, struct mk_pool *names, struct mk_sockets **out);
+/* New connections use auth from now on. The previous one must stay valid for the existing connections. */
+void mk_sockets_renew(struct mk_sockets *s, const struct mk_peer_auth *auth);
+/* Closes all connections. The loop must not be running, and the pool must be idle. */
 void mk_sockets_free(struct mk_sockets **s);
-/* Listens at the address of the first mk_env_listen, for all kinds. */
+/* All kinds of connection share one listener, at the address of the first mk_env_listen. */
 struct mk_env *mk_sockets_env(struct mk_sockets *s, enum mk_peer_auth_kind kind);
 
-/* If an address does not answer, a third node may carry the connection. Without these, none does. */
+/* If an address does not answer, a third node may relay the connection. Without these ops, none does. */
 struct mk_relay_ops {
-	/* The address of a node that may reach that one; NULL: there is none. */
-	const char *(*between)(const char *address);
-	/* Whether this node connects others to that address. */
+	/* Returns the address of a node that may reach that address, or NULL. */
+	const char *(*relay_for)(const char *address);
+	/* True if this node relays connections to that address. */
 	bool (*reaches)(const char *address);
 };
 void mk_sockets_relay(struct mk_sockets *s, const struct mk_relay_ops *ops);
 
-/* Where it listens; and to listen there instead of at a new one, before mk_env_listen. Taken. */
+/* For an upgrade: get the listening socket, and hand one over before mk_env_listen. */
 int  mk_sockets_listener(const struct mk_sockets *s);
 void mk_sockets_inherit(struct mk_sockets *s, int listener);
 
-/* For all that lives on it, time goes by so many times more slowly. Before there is an env in use. */
-void mk_sockets_slow(struct mk_sockets *s, int64_t patience);
-mk_usec mk_sockets_now(const struct mk_sockets *s);    /* of the envs           */
-/* Waits for something to happen, until then at the latest, and does it. */
+/* Slows the envs' clock by this factor, which stretches all timeouts. Call before an env is used. */
+void mk_sockets_set_timeout_factor(struct mk_sockets *s, int64_t factor);
+mk_usec mk_sockets_now(const struct mk_sockets *s);    /* the envs' clock */
+/* One loop iteration: waits for events, at most until the given time, and handles them. */
 void mk_sockets_turn(struct mk_sockets *s, mk_usec until);
-/* What was closed may still have something to send. */
+/* True while a closed connection may still have data to send. */
 bool mk_sockets_is_sending(const struct mk_sockets *s);
-/* m->fn(m) runs in a turn. Any thread. */
+/* Runs m->fn(m) in the loop. Any thread. */
 void mk_sockets_post(struct mk_sockets *s, struct mk_msg *m);
-/* Runs what was posted, once the thread has ended. */
+/* Runs the messages that are still queued. For use after the loop has ended. */
 void mk_sockets_drain(struct mk_sockets *s);
 
-/* Takes the connection away from the env: p is gone, and *tls_out reads and writes the socket that is
- * returned. -MK_EAGAIN: some of what was sent is still here; `ready` is called when it is not. */
+/*
+ * Detaches the connection from the env and frees p. Returns the socket, with its TLS session in *tls_out.
+ * Returns -MK_EAGAIN while output is still buffered; `ready` is called once it is sent.
+ */
 int  mk_sockets_take(struct mk_pipe *p, gnutls_session_t *tls_out);
 
 #endif

@@ -1,7 +1,5 @@
 /*
- * node/sockets_test.c - two nodes on this machine, by real connections
- *
- * Both run on this thread, in turns.
+ * node/sockets_test.c - two nodes on this machine, over real connections
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -26,16 +24,16 @@
 #include "conf/node.h"
 #include "base/ban.h"
 
-#define PATIENCE 20000000              /* for what has to happen                */
+#define DEADLINE 20000000              /* us until an expected event counts as missing */
 
 struct one {
 	char address[32], dir[96];
 	int port;
-	struct mk_peer_auth *pass;
+	struct mk_peer_auth *auth;
 	struct mk_sockets *sockets;
 	struct mk_mesh *mesh;
-	struct mk_dialer *lanes;
-	struct { int fd; gnutls_session_t tls; } said[2], heard[2];    /* lanes, by worker */
+	struct mk_dialer *dialer;
+	struct { int fd; gnutls_session_t tls; } outgoing[2], incoming[2]; /* channels, by worker */
 	int broken, refused;
 };
 
@@ -70,7 +68,7 @@ static void give(struct one *x, const char *name, const char *ca)
 	mk_diag_fini(&d);
 }
 
-static struct mk_peer_auth *pass_of(const char *dir, const char *name, const char *secret, const char *before)
+static struct mk_peer_auth *auth_of(const char *dir, const char *name, const char *secret, const char *before)
 {
 	char *ca = mk_node_path(dir, MK_NODE_CA), *own = mk_node_path(dir, MK_NODE_OWN);
 	const struct mk_peer_auth_conf conf = { .name = name, .ca = ca, .certificate = own, .secret = secret,
@@ -92,8 +90,8 @@ static void on_changed(void *arg, const struct mk_member *m, enum mk_member_stat
 	struct one *x = arg;
 
 	(void)was;
-	if (x->lanes != NULL && m->state == MK_MEMBER_ALIVE)
-		mk_dialer_up(x->lanes, 0, m->name);
+	if (x->dialer != NULL && m->state == MK_MEMBER_ALIVE)
+		mk_dialer_up(x->dialer, 0, m->name);
 }
 static void on_refused(void *arg, const char *address, enum mk_refusal why)
 {
@@ -103,25 +101,25 @@ static void on_refused(void *arg, const char *address, enum mk_refusal why)
 static void on_renewed(void *arg, uint64_t epoch) { (void)arg, (void)epoch; }
 static void on_linked(void *arg, const char *name, uint64_t epoch) { (void)arg, (void)name, (void)epoch; }
 static void on_unlinked(void *arg, const char *name) { (void)arg, (void)name; }
-static void on_heard(void *arg, const char *name, const struct mk_control *c) { (void)arg, (void)name, (void)c; }
-static void on_roomy(void *arg) { (void)arg; }
+static void on_received(void *arg, const char *name, const struct mk_control *c) { (void)arg, (void)name, (void)c; }
+static void on_writable(void *arg) { (void)arg; }
 static void on_broken(void *arg, const char *address)
 {
 	(void)address;
 	((struct one *)arg)->broken++;
 }
 
-static void start(struct one *x, const char *name, struct mk_peer_auth *pass, const char *seed)
+static void start(struct one *x, const char *name, struct mk_peer_auth *auth, const char *seed)
 {
 	struct mk_mesh_conf c = { .name = name, .epoch = 1, .arg = x, .changed = on_changed,
 		.refused = on_refused, .renewed = on_renewed, .linked = on_linked, .unlinked = on_unlinked,
-		.heard = on_heard, .roomy = on_roomy, .broken = on_broken, .seeds = &seed,
+		.received = on_received, .writable = on_writable, .broken = on_broken, .seeds = &seed,
 		.seeds_n = seed != NULL };
 	uint32_t chance;
 
-	assert_non_null(pass);
-	x->pass = pass;
-	assert_int_equal(mk_sockets_new(pass, names, &x->sockets), 0);
+	assert_non_null(auth);
+	x->auth = auth;
+	assert_int_equal(mk_sockets_new(auth, names, &x->sockets), 0);
 	c.env = mk_sockets_env(x->sockets, MK_PEER_MESH);
 	c.address = x->address;
 	do {
@@ -134,12 +132,12 @@ static void start(struct one *x, const char *name, struct mk_peer_auth *pass, co
 
 static void stop(struct one *x)
 {
-	mk_dialer_free(&x->lanes);
+	mk_dialer_free(&x->dialer);
 	mk_mesh_free(&x->mesh);
 	if (x->sockets != NULL)
 		mk_sockets_drain(x->sockets);
 	mk_sockets_free(&x->sockets);
-	mk_peer_auth_free(&x->pass);
+	mk_peer_auth_free(&x->auth);
 	*x = (struct one){ 0 };
 }
 
@@ -160,11 +158,11 @@ static bool sees(const struct one *x, const char *name)
 
 static void turn_until_linked(void)
 {
-	for (mk_usec end = mk_now_usec() + PATIENCE; !sees(&a, "b") || !sees(&b, "a"); turn())
+	for (mk_usec end = mk_now_usec() + DEADLINE; !sees(&a, "b") || !sees(&b, "a"); turn())
 		assert_true(mk_now_usec() < end);
 }
 
-/* Long enough for what must not happen to be tried several times. */
+/* Runs long enough for several attempts at something that must not succeed. */
 static void turn_a_while(void)
 {
 	for (mk_usec end = mk_now_usec() + 700000; mk_now_usec() < end; )
@@ -180,10 +178,10 @@ static void test_nodes_of_one_cluster_find_each_other(void **state)
 	(void)state;
 	give(&a, "a", "x");
 	give(&b, "b", "x");
-	start(&a, "a", pass_of(a.dir, "a", secret, NULL), NULL);
-	start(&b, "b", pass_of(b.dir, "b", secret, NULL), a.address);
+	start(&a, "a", auth_of(a.dir, "a", secret, NULL), NULL);
+	start(&b, "b", auth_of(b.dir, "b", secret, NULL), a.address);
 	turn_until_linked();
-	/* It says goodbye, which arrives although the connection is closed right behind it. */
+	/* The LEAVE frame arrives although the connection is closed at once. */
 	mk_mesh_leave(b.mesh);
 	while (sees(&a, "b"))
 		turn();
@@ -197,8 +195,8 @@ static void test_a_secret_is_changed_one_node_after_the_other(void **state)
 	(void)state;
 	give(&a, "a", "x");
 	give(&b, "b", "x");
-	start(&a, "a", pass_of(a.dir, "a", other_secret, secret), NULL);
-	start(&b, "b", pass_of(b.dir, "b", secret, NULL), a.address);
+	start(&a, "a", auth_of(a.dir, "a", other_secret, secret), NULL);
+	start(&b, "b", auth_of(b.dir, "b", secret, NULL), a.address);
 	turn_until_linked();
 	stop(&a);
 	stop(&b);
@@ -210,7 +208,7 @@ static int peer_of(void *arg, const char *name)
 	return 0;
 }
 
-static bool on_lane(void *arg, int peer, unsigned worker, bool is_ours, struct mk_pipe *pipe)
+static bool on_channel(void *arg, int peer, unsigned worker, bool is_ours, struct mk_pipe *pipe)
 {
 	struct one *x = arg;
 	gnutls_session_t tls;
@@ -219,11 +217,11 @@ static bool on_lane(void *arg, int peer, unsigned worker, bool is_ours, struct m
 	assert_int_equal(peer, 0);
 	assert_true(worker < 2 && fd >= 0);
 	if (is_ours) {
-		x->said[worker].fd = fd;
-		x->said[worker].tls = tls;
+		x->outgoing[worker].fd = fd;
+		x->outgoing[worker].tls = tls;
 	} else {
-		x->heard[worker].fd = fd;
-		x->heard[worker].tls = tls;
+		x->incoming[worker].fd = fd;
+		x->incoming[worker].tls = tls;
 	}
 	return true;
 }
@@ -232,9 +230,9 @@ static void add_lanes(struct one *x)
 {
 	static const uint8_t cluster[MK_CLUSTER_ID];
 	const struct mk_dialer_conf c = { .env = mk_sockets_env(x->sockets, MK_PEER_CHANNEL), .mesh = x->mesh,
-		.cluster = cluster, .workers = 2, .arg = x, .open = on_lane, .peer_of = peer_of };
+		.cluster = cluster, .workers = 2, .arg = x, .open = on_channel, .peer_of = peer_of };
 
-	x->lanes = mk_dialer_new(&c);
+	x->dialer = mk_dialer_new(&c);
 }
 
 static void say(struct one *from, struct one *to, unsigned worker)
@@ -242,18 +240,18 @@ static void say(struct one *from, struct one *to, unsigned worker)
 	char text[16] = "";
 	ssize_t n;
 
-	while (from->said[worker].fd == 0 || to->heard[worker].fd == 0)
+	while (from->outgoing[worker].fd == 0 || to->incoming[worker].fd == 0)
 		turn();
-	assert_int_equal(gnutls_record_send(from->said[worker].tls, "hello", 5), 5);
-	while ((n = gnutls_record_recv(to->heard[worker].tls, text, sizeof(text))) == GNUTLS_E_AGAIN)
+	assert_int_equal(gnutls_record_send(from->outgoing[worker].tls, "hello", 5), 5);
+	while ((n = gnutls_record_recv(to->incoming[worker].tls, text, sizeof(text))) == GNUTLS_E_AGAIN)
 		;
 	assert_int_equal(n, 5);
 	assert_string_equal(text, "hello");
-	gnutls_deinit(from->said[worker].tls);
-	gnutls_deinit(to->heard[worker].tls);
-	close(from->said[worker].fd);
-	close(to->heard[worker].fd);
-	from->said[worker].fd = to->heard[worker].fd = 0;
+	gnutls_deinit(from->outgoing[worker].tls);
+	gnutls_deinit(to->incoming[worker].tls);
+	close(from->outgoing[worker].fd);
+	close(to->incoming[worker].fd);
+	from->outgoing[worker].fd = to->incoming[worker].fd = 0;
 }
 
 static void test_each_worker_gets_a_link_of_its_own(void **state)
@@ -261,16 +259,16 @@ static void test_each_worker_gets_a_link_of_its_own(void **state)
 	(void)state;
 	give(&a, "a", "x");
 	give(&b, "b", "x");
-	start(&a, "a", pass_of(a.dir, "a", secret, NULL), NULL);
-	start(&b, "b", pass_of(b.dir, "b", secret, NULL), a.address);
+	start(&a, "a", auth_of(a.dir, "a", secret, NULL), NULL);
+	start(&b, "b", auth_of(b.dir, "b", secret, NULL), a.address);
 	add_lanes(&a);
 	add_lanes(&b);
 	for (unsigned worker = 0; worker < 2; worker++) {
 		say(&a, &b, worker);
 		say(&b, &a, worker);
 	}
-	/* Another one, once it is missed. */
-	mk_dialer_lost(a.lanes, 0, 1);
+	/* A link that is reported as lost is dialled again. */
+	mk_dialer_lost(a.dialer, 0, 1);
 	say(&a, &b, 1);
 	stop(&a);
 	stop(&b);
@@ -283,16 +281,16 @@ static void test_a_seed_may_be_a_name(void **state)
 	(void)state;
 	give(&a, "a", "x");
 	give(&b, "b", "x");
-	start(&a, "a", pass_of(a.dir, "a", secret, NULL), NULL);
+	start(&a, "a", auth_of(a.dir, "a", secret, NULL), NULL);
 	snprintf(seed, sizeof(seed), "localhost:%d", a.port);
-	start(&b, "b", pass_of(b.dir, "b", secret, NULL), seed);
+	start(&b, "b", auth_of(b.dir, "b", secret, NULL), seed);
 	turn_until_linked();
 	stop(&a);
 	stop(&b);
 }
 
-/* A member whose process is not ours. */
-static int gossip;                             /* how much of it was sent       */
+/* A fake member that sends a malformed frame. */
+static int garbage_sent;                       /* how much of it was sent       */
 
 static void *on_accepted(void *node, struct mk_pipe *pipe)
 {
@@ -307,11 +305,11 @@ static void on_ready(void *node, void *link)
 
 	mk_random(nonsense, sizeof(nonsense));
 	nonsense[3] = 0x7f;                    /* a length that no frame has    */
-	if (*pipe != NULL && gossip == 0)
-		gossip = mk_env_send(node, *pipe, nonsense, sizeof(nonsense));
+	if (*pipe != NULL && garbage_sent == 0)
+		garbage_sent = mk_env_send(node, *pipe, nonsense, sizeof(nonsense));
 }
 
-static void test_nonsense_of_a_member_ends_its_link(void **state)
+static void test_a_malformed_frame_closes_the_link(void **state)
 {
 	static const struct mk_env_events events = { on_woken, on_accepted, on_ready };
 	struct mk_pipe *pipe = NULL;
@@ -320,26 +318,26 @@ static void test_nonsense_of_a_member_ends_its_link(void **state)
 	(void)state;
 	give(&a, "a", "x");
 	give(&b, "b", "x");
-	start(&a, "a", pass_of(a.dir, "a", secret, NULL), NULL);
-	b.pass = pass_of(b.dir, "b", secret, NULL);
-	assert_int_equal(mk_sockets_new(b.pass, names, &b.sockets), 0);
+	start(&a, "a", auth_of(a.dir, "a", secret, NULL), NULL);
+	b.auth = auth_of(b.dir, "b", secret, NULL);
+	assert_int_equal(mk_sockets_new(b.auth, names, &b.sockets), 0);
 	env = mk_sockets_env(b.sockets, MK_PEER_MESH);
 	env->events = &events;
 	env->node = env;
 	pipe = mk_env_dial(env, a.address, &pipe);
 	while (a.broken == 0)
 		turn();
-	assert_true(gossip > 0);
+	assert_true(garbage_sent > 0);
 	assert_int_equal(mk_members_count(mk_mesh_members(a.mesh)), 0);
 	stop(&a);
 	stop(&b);
 }
 
-static void stay_apart(struct mk_peer_auth *pass, const char *name)
+static void stay_apart(struct mk_peer_auth *auth, const char *name)
 {
 	give(&a, "a", "x");
-	start(&a, "a", pass_of(a.dir, "a", secret, NULL), NULL);
-	start(&b, name, pass, a.address);
+	start(&a, "a", auth_of(a.dir, "a", secret, NULL), NULL);
+	start(&b, name, auth, a.address);
 	turn_a_while();
 	assert_int_equal(mk_members_count(mk_mesh_members(a.mesh)), 0);
 	assert_int_equal(mk_members_count(mk_mesh_members(b.mesh)), 0);
@@ -349,11 +347,11 @@ static void test_another_secret_or_ca_is_refused(void **state)
 {
 	(void)state;
 	give(&b, "b", "x");
-	stay_apart(pass_of(b.dir, "b", other_secret, NULL), "b");
+	stay_apart(auth_of(b.dir, "b", other_secret, NULL), "b");
 	stop(&a);
 	stop(&b);
 	give(&b, "b", "y");
-	stay_apart(pass_of(b.dir, "b", secret, NULL), "b");
+	stay_apart(auth_of(b.dir, "b", secret, NULL), "b");
 	stop(&a);
 	stop(&b);
 }
@@ -362,9 +360,9 @@ static void test_a_node_has_the_name_in_its_certificate(void **state)
 {
 	(void)state;
 	give(&b, "b", "x");
-	assert_null(pass_of(b.dir, "c", secret, NULL));
-	/* One that lies. */
-	stay_apart(pass_of(b.dir, "b", secret, NULL), "c");
+	assert_null(auth_of(b.dir, "c", secret, NULL));
+	/* A node whose certificate has another name. */
+	stay_apart(auth_of(b.dir, "b", secret, NULL), "c");
 	assert_true(a.broken > 0);
 	stop(&a);
 	stop(&b);
@@ -393,15 +391,15 @@ static bool is_hung_up_on(int fd)
 	}
 }
 
-static void test_few_may_knock_at_once_and_say_little(void **state)
+static void test_unauthenticated_connections_are_limited(void **state)
 {
-	/* A handshake that begins, and is too long. */
+	/* The start of a TLS handshake that is too long. */
 	const uint8_t much[8000] = { 0x16, 3, 1, 0x3f, 0, 1, 0, 0x3e, 0xfc };
 	int fd[17];
 
 	(void)state;
 	give(&a, "a", "x");
-	start(&a, "a", pass_of(a.dir, "a", secret, NULL), NULL);
+	start(&a, "a", auth_of(a.dir, "a", secret, NULL), NULL);
 	for (int k = 0; k < 17; k++)
 		fd[k] = dial(&a);
 	while (!is_hung_up_on(fd[0]))
@@ -416,13 +414,13 @@ static void test_few_may_knock_at_once_and_say_little(void **state)
 	stop(&a);
 }
 
-static void test_who_says_nothing_is_hung_up_on(void **state)
+static void test_a_silent_connection_is_closed(void **state)
 {
 	int fd;
 
 	(void)state;
 	give(&a, "a", "x");
-	start(&a, "a", pass_of(a.dir, "a", secret, NULL), NULL);
+	start(&a, "a", auth_of(a.dir, "a", secret, NULL), NULL);
 	fd = dial(&a);
 	while (!is_hung_up_on(fd))
 		turn();
@@ -447,11 +445,11 @@ static ssize_t receive(gnutls_session_t tls, void *out, size_t n)
 	return r;
 }
 
-/* Whether a connects to b for somebody of the cluster. */
+/* True if a relays a connection from another member to b. */
 static bool relays_to_b(void)
 {
 	int fd = dial(&a), r;
-	gnutls_session_t tls = mk_peer_auth_session(b.pass, fd, true);
+	gnutls_session_t tls = mk_peer_auth_session(b.auth, fd, true);
 	uint8_t proof[MK_PEER_PROOF];
 	bool is_connected;
 
@@ -459,7 +457,7 @@ static bool relays_to_b(void)
 	while ((r = gnutls_handshake(tls)) == GNUTLS_E_AGAIN)
 		turn();
 	assert_int_equal(r, 0);
-	mk_peer_auth_prove(b.pass, tls, MK_PEER_RELAY, true, proof);
+	mk_peer_auth_prove(b.auth, tls, MK_PEER_RELAY, true, proof);
 	assert_int_equal(gnutls_record_send(tls, proof, sizeof(proof)), sizeof(proof));
 	assert_int_equal(receive(tls, proof, sizeof(proof)), sizeof(proof));
 	assert_true(gnutls_record_send(tls, b.address, strlen(b.address)) > 0);
@@ -469,15 +467,15 @@ static bool relays_to_b(void)
 	return is_connected;
 }
 
-static void test_a_node_relays_only_to_whom_it_reaches(void **state)
+static void test_a_node_relays_only_to_reachable_members(void **state)
 {
 	static const struct mk_relay_ops ops = { nobody_between, is_reached };
 
 	(void)state;
 	give(&a, "a", "x");
 	give(&b, "b", "x");
-	start(&a, "a", pass_of(a.dir, "a", secret, NULL), NULL);
-	start(&b, "b", pass_of(b.dir, "b", secret, NULL), NULL);
+	start(&a, "a", auth_of(a.dir, "a", secret, NULL), NULL);
+	start(&b, "b", auth_of(b.dir, "b", secret, NULL), NULL);
 	assert_false(relays_to_b());
 	mk_sockets_relay(a.sockets, &ops);
 	assert_false(relays_to_b());
@@ -522,12 +520,12 @@ int main(void)
 		cmocka_unit_test(test_a_secret_is_changed_one_node_after_the_other),
 		cmocka_unit_test(test_each_worker_gets_a_link_of_its_own),
 		cmocka_unit_test(test_a_seed_may_be_a_name),
-		cmocka_unit_test(test_nonsense_of_a_member_ends_its_link),
+		cmocka_unit_test(test_a_malformed_frame_closes_the_link),
 		cmocka_unit_test(test_another_secret_or_ca_is_refused),
 		cmocka_unit_test(test_a_node_has_the_name_in_its_certificate),
-		cmocka_unit_test(test_few_may_knock_at_once_and_say_little),
-		cmocka_unit_test(test_who_says_nothing_is_hung_up_on),
-		cmocka_unit_test(test_a_node_relays_only_to_whom_it_reaches),
+		cmocka_unit_test(test_unauthenticated_connections_are_limited),
+		cmocka_unit_test(test_a_silent_connection_is_closed),
+		cmocka_unit_test(test_a_node_relays_only_to_reachable_members),
 		cmocka_unit_test(test_a_damaged_token_is_refused),
 	};
 

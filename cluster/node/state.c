@@ -1,7 +1,7 @@
 /*
- * node/state.c - what a node remembers of its last start
+ * node/state.c - see state.h
  *
- * A text file: "epoch NUMBER", then "node ADDRESS" for each of the others.
+ * The file is text: a line "epoch NUMBER", then a line "node ADDRESS" for each other node.
  */
 #include <errno.h>
 #include <fcntl.h>

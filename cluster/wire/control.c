@@ -29,7 +29,7 @@ struct field { enum kind kind; size_t at; };
 /* The order is that of the wire. Old nodes skip what is added behind the last field. */
 static const struct field fields[][9] = {
 	[MK_FRAME_HELLO] = { { MAGIC, 0 }, F(INT, minor_min), F(INT, minor_max),
-		F(CLUSTER, cluster), F(WHO, who), F(INT, kind), F(INT, turn), F(INT, worker) },
+		F(CLUSTER, cluster), F(WHO, who), F(INT, kind), F(INT, serial), F(INT, worker) },
 	[MK_FRAME_HELLO_ACK] = { { MAGIC, 0 }, F(INT, refusal), F(INT, minor), F(WHO, who),
 		F(U64, known_epoch) },
 	[MK_FRAME_PING] = { F(LIST, list) },

@@ -44,7 +44,7 @@ struct mk_control {
 	uint8_t cluster[MK_CLUSTER_ID];
 	uint32_t minor_min, minor_max;
 	uint32_t kind;                 /* enum mk_link_kind                     */
-	uint32_t turn;                 /* higher for each link between these two processes */
+	uint32_t serial;               /* higher for each link between these two processes */
 	uint32_t worker;               /* LANE: who speaks, on the sender's side */
 	/* HELLO_ACK */
 	uint32_t refusal;              /* enum mk_refusal                       */

@@ -56,7 +56,7 @@ static void fill(struct mk_dice *d, enum mk_frame_type type, struct mk_control *
 		c->who = some_node(d);
 		c->minor_min = (uint32_t)number(d);
 		c->minor_max = (uint32_t)number(d);
-		c->turn = (uint32_t)number(d);
+		c->serial = (uint32_t)number(d);
 		c->worker = (uint32_t)number(d);
 		c->kind = (uint32_t)number(d);
 		for (size_t k = 0; k < sizeof(c->cluster); k++)
@@ -104,6 +104,8 @@ static void fill(struct mk_dice *d, enum mk_frame_type type, struct mk_control *
 	case MK_FRAME_OWNER_REQ:
 		c->cells = some_cells(d);
 		break;
+	default:
+		fail_msg("%d is no control frame", type);
 	}
 }
 
@@ -121,7 +123,7 @@ static void assert_same(const struct mk_control *a, const struct mk_control *b)
 	assert_memory_equal(a->cluster, b->cluster, sizeof(a->cluster));
 	assert_int_equal(a->minor_min, b->minor_min);
 	assert_int_equal(a->minor_max, b->minor_max);
-	assert_int_equal(a->turn, b->turn);
+	assert_int_equal(a->serial, b->serial);
 	assert_int_equal(a->worker, b->worker);
 	assert_int_equal(a->refusal, b->refusal);
 	assert_int_equal(a->minor, b->minor);

@@ -38,7 +38,7 @@ def some():
 
 def test_three_nodes_find_each_other(three):
     assert states(three[2]) == {"a": "alive", "b": "alive", "c": "here"}
-    assert not [s.name for s in three if "can't be kept" in s.log()]
+    assert not [s.name for s in three if "can't be saved" in s.log()]
     deadline = time.monotonic() + 60
     while not all(row["in_step"] for row in three[1].ctl_json("cluster", "status")):
         assert time.monotonic() < deadline

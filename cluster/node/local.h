@@ -1,0 +1,80 @@
+/*
+ * node/local.h - the state of this node, for the files that implement node.h
+ */
+#ifndef MK_CLUSTER_NODE_LOCAL_H
+#define MK_CLUSTER_NODE_LOCAL_H
+
+#include <pthread.h>
+#include "base/list.h"
+#include "cluster/node/dialer.h"
+#include "cluster/node/inner.h"
+#include "cluster/node/sockets.h"
+#include "cluster/node/state.h"
+
+struct peer {
+	char name[MK_NODE_NAME_MAX + 1];       /* "": the slot is free */
+	bool is_up;
+};
+
+/* Workers may still read these after the control thread has ended. */
+struct tables { struct mk_directory *directory; struct mk_share *share; struct mk_homes *homes; };
+
+struct mk_local_node {
+	/* Set by mk_node_open. */
+	const struct mk_config_cluster *conf;  /* valid until the start; a reload frees it */
+	char name[MK_NODE_NAME_MAX + 1], address[MK_NODE_ADDRESS_MAX + 1];
+	int64_t timeout_factor;
+	char *file;                            /* path of the state file */
+	uint8_t cluster[MK_CLUSTER_ID];
+	uint64_t key[2];                       /* hash key for fingerprints */
+	uint64_t epoch;
+	struct mk_node_state state;
+	struct mk_peer_auth *auth;
+	/* Inherited from the previous process in an upgrade. */
+	int listener;                          /* -1: none */
+	int others;
+	struct { uint64_t *v; size_t n; } open;
+	/* Set by mk_node_start; control thread only. */
+	const struct mk_node_events *events;
+	struct mk_pool *pool;                  /* for DNS lookups and the state file */
+	struct mk_sockets *sockets;
+	struct mk_mesh *mesh;
+	struct mk_dialer *dialer;
+	struct tables tables;
+	struct mk_list requests;               /* ownership requests without an answer */
+	char trouble[256];
+	bool is_leaving;
+	int others_up;
+	/* Shared with other threads. */
+	pthread_t thread;
+	_Atomic bool is_over, is_replaced;
+	_Atomic(struct mk_homes *) homes;
+	_Atomic uint32_t minor[MK_NODES_MAX];  /* wire version by peer; 0 before its first channel */
+	pthread_mutex_t lock;                  /* protects the two fields below */
+	struct peer peer[MK_NODES_MAX];        /* written by the control thread */
+	bool is_running;                       /* the control thread accepts requests */
+};
+extern struct mk_local_node mk_local;
+
+/* requests.c */
+/* Runs m->fn on the control thread. Returns false if that has ended. */
+bool mk_node_post(struct mk_msg *m);
+/* Sends LEAVE to all peers, once. Control thread. */
+void mk_node_send_leave(void);
+/* Completes an ownership request on its worker. */
+void mk_node_answer(struct mk_ownership_request *c, int home);
+
+/* peers.c: these set the callbacks through which each part reports to this node. */
+void mk_node_wire_mesh(struct mk_mesh_conf *c);
+void mk_node_wire_tables(struct mk_share_conf *share, struct mk_homes_conf *homes);
+void mk_node_wire_dialer(struct mk_dialer_conf *c);
+extern const struct mk_relay_ops mk_node_relay_ops;
+
+/* open.c */
+/* Saves the epoch, and the addresses of all nodes that were seen within the last hour. */
+void mk_node_save_state(void);
+
+/* inherit.c: enters the accounts of the previous process in the new directory. */
+void mk_node_adopt_inherited(void);
+
+#endif

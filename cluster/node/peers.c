@@ -1,0 +1,315 @@
+/*
+ * node/peers.c - the table of peers, and the events that mesh, homes and dialer report about them
+ *
+ * The callbacks run on the control thread.
+ */
+#include <stdio.h>
+#include <meerkat/log.h>
+#include "base/assert.h"
+#include "base/metric.h"
+#include "cluster/node/local.h"
+#include "base/ban.h"
+
+static int peer_of(void *arg, const char *name)
+{
+	(void)arg;
+	for (int k = 0; k < MK_NODES_MAX; k++)
+		if (mk_streq(mk_local.peer[k].name, name))
+			return k;
+	return -1;
+}
+
+/* There is a slot for each possible member. Slots of forgotten members are reused. */
+static int peer_new(const char *name)
+{
+	int k = peer_of(NULL, "");
+
+	for (int i = 0; k < 0 && i < MK_NODES_MAX; i++)
+		if (mk_members_find(mk_mesh_members(mk_local.mesh), mk_strz(mk_local.peer[i].name)) == NULL)
+			k = i;
+	mk_assert(k >= 0);
+	pthread_mutex_lock(&mk_local.lock);
+	snprintf(mk_local.peer[k].name, sizeof(mk_local.peer[k].name), "%s", name);
+	pthread_mutex_unlock(&mk_local.lock);
+	return k;
+}
+
+int mk_node_expect(struct mk_str name)
+{
+	int k = 0;
+
+	if (name.n == 0 || name.n > MK_NODE_NAME_MAX)
+		return MK_NODE_NONE;
+	pthread_mutex_lock(&mk_local.lock);
+	while (k < MK_NODES_MAX && mk_local.peer[k].name[0] != '\0' &&
+		!mk_str_eqz(name, mk_local.peer[k].name))
+		k++;
+	if (k < MK_NODES_MAX)
+		memcpy(mk_local.peer[k].name, name.p, name.n);
+	pthread_mutex_unlock(&mk_local.lock);
+	return k < MK_NODES_MAX ? k : MK_NODE_NONE;
+}
+
+void mk_node_name(int peer, char out[MK_NODE_NAME_MAX + 1])
+{
+	pthread_mutex_lock(&mk_local.lock);
+	snprintf(out, MK_NODE_NAME_MAX + 1, "%s", peer == MK_NODE_HERE ? mk_local.name :
+		mk_local.peer[peer].name);
+	pthread_mutex_unlock(&mk_local.lock);
+}
+
+int mk_node_named(struct mk_str name)
+{
+	int found = mk_str_eqz(name, mk_local.name) ? MK_NODE_HERE : MK_NODE_NONE;
+
+	pthread_mutex_lock(&mk_local.lock);
+	for (int k = 0; k < MK_NODES_MAX && found == MK_NODE_NONE; k++)
+		if (mk_str_eqz(name, mk_local.peer[k].name))
+			found = k;
+	pthread_mutex_unlock(&mk_local.lock);
+	return found;
+}
+
+void mk_node_adopt(uint64_t account) { mk_homes_adopt(mk_local.tables.homes, account); }
+
+/* ---- events of the mesh --------------------------------------------------------- */
+
+static void log_change(const struct mk_member *m, bool was_up, bool is_up)
+{
+	if (is_up && !was_up)
+		mk_log(NULL, MK_NOTICE, "a node is up", "node=%s", m->name);
+	else if (m->state == MK_MEMBER_LEFT)
+		mk_log(NULL, MK_NOTICE, "a node has left", "node=%s", m->name);
+	else if (!is_up && was_up)
+		mk_log(NULL, MK_WARN, "a node can't be reached", "node=%s", m->name);
+}
+
+static void on_changed(void *arg, const struct mk_member *m, enum mk_member_state was)
+{
+	int k = peer_of(NULL, m->name);
+	bool is_up = mk_member_is_visible(m);
+
+	(void)arg, (void)was;
+	if (k < 0)
+		k = peer_new(m->name);
+	if (mk_local.peer[k].is_up && !is_up && mk_local.events->peer_going_down != NULL)
+		mk_local.events->peer_going_down(k, m->state == MK_MEMBER_LEFT);
+	mk_share_changed(mk_local.tables.share, m);
+	mk_homes_changed(mk_local.tables.homes, k, m);
+	log_change(m, mk_local.peer[k].is_up, is_up);
+	if (is_up == mk_local.peer[k].is_up)
+		return;
+	mk_local.peer[k].is_up = is_up;
+	mk_local.others_up += is_up ? 1 : -1;
+	if (is_up) {
+		mk_local.trouble[0] = '\0';
+		mk_local.events->peer_up(k, m->name, m->epoch);
+		mk_dialer_up(mk_local.dialer, k, m->name);
+		mk_node_save_state();
+	} else {
+		mk_dialer_down(mk_local.dialer, k);
+		mk_local.events->peer_down(k);
+	}
+}
+
+static void on_refused(void *arg, const char *address, enum mk_refusal why)
+{
+	static const char *const reasons[] = {
+		[MK_REFUSED_CLUSTER] = "it uses other storage, so it belongs to another cluster",
+		[MK_REFUSED_VERSION] = "the two nodes have no protocol version in common",
+		[MK_REFUSED_NAME] = "another process has the name of this node, and is alive: a copy?",
+		[MK_REFUSED_EPOCH] = "it knows a later process of this node",
+		[MK_REFUSED_FULL] = "the cluster is full",
+	};
+	const char *text = (size_t)why < sizeof(reasons) / sizeof(*reasons) && reasons[why] != NULL ?
+		reasons[why] : "it gives a reason that this version does not know";
+
+	(void)arg;
+	if (why == MK_REFUSED_NOT || why == MK_REFUSED_SELF)
+		return;
+	mk_log(NULL, why == MK_REFUSED_EPOCH ? MK_NOTICE : MK_ERROR, "a node refuses this one",
+		"address=%s reason=%s", address, text);
+	if (why != MK_REFUSED_EPOCH)
+		snprintf(mk_local.trouble, sizeof(mk_local.trouble), "%.80s refuses this node: %s", address,
+			text);
+}
+
+static void on_renewed(void *arg, uint64_t epoch)
+{
+	(void)arg;
+	mk_local.epoch = epoch;
+	mk_node_save_state();
+}
+
+static void on_linked(void *arg, const char *name, uint64_t epoch)
+{
+	(void)arg;
+	mk_share_linked(mk_local.tables.share, name, epoch);
+	mk_homes_linked(mk_local.tables.homes, peer_of(NULL, name));
+}
+
+static void on_unlinked(void *arg, const char *name)
+{
+	(void)arg;
+	mk_share_unlinked(mk_local.tables.share, name);
+	mk_homes_unlinked(mk_local.tables.homes, peer_of(NULL, name));
+}
+
+static void on_received(void *arg, const char *name, const struct mk_control *c)
+{
+	(void)arg;
+	mk_share_heard(mk_local.tables.share, name, c);
+	mk_homes_heard(mk_local.tables.homes, peer_of(NULL, name), c);
+}
+
+/* Nothing to do: each loop iteration ends with a flush. */
+static void on_writable(void *arg) { (void)arg; }
+
+/* from is the node's address or name. */
+static void on_broken(void *arg, const char *from)
+{
+	(void)arg;
+	mk_metric_bump(mk_metric_id("meerkat_cluster_broken_total",
+		"Links to other nodes that were closed because of a malformed frame.", MK_COUNTER, NULL), 1);
+	mk_log(NULL, MK_WARN, "malformed frame from a cluster node; link closed", "from=%s", from);
+}
+
+void mk_node_report_malformed(int peer)
+{
+	char name[MK_NODE_NAME_MAX + 1];
+
+	mk_node_name(peer, name);
+	on_broken(NULL, name);
+}
+
+void mk_node_wire_mesh(struct mk_mesh_conf *c)
+{
+	c->changed = on_changed;
+	c->refused = on_refused;
+	c->renewed = on_renewed;
+	c->linked = on_linked;
+	c->unlinked = on_unlinked;
+	c->received = on_received;
+	c->writable = on_writable;
+	c->broken = on_broken;
+}
+
+/* ---- events of the directory and the homes -------------------------------------- */
+
+static bool share_send(void *arg, const char *to, const struct mk_control *c)
+{
+	(void)arg;
+	return mk_mesh_send(mk_local.mesh, to, c);
+}
+
+static bool homes_send(void *arg, int peer, const struct mk_control *c)
+{
+	(void)arg;
+	return mk_mesh_send(mk_local.mesh, mk_local.peer[peer].name, c);
+}
+
+static void on_answered(void *arg, void *request, int home)
+{
+	(void)arg;
+	mk_node_answer(request, home);
+}
+
+static void on_settle(void *arg, uint64_t account, uint64_t ticket)
+{
+	(void)arg;
+	mk_local.events->settle(account, ticket);
+}
+
+static void on_lost(void *arg, uint64_t account)
+{
+	(void)arg;
+	mk_local.events->lost(account);
+}
+
+static void on_moved(void *arg)
+{
+	(void)arg;
+	if (mk_local.events->moved != NULL)
+		mk_local.events->moved();
+}
+
+static bool is_expected(void *arg, uint64_t account)
+{
+	(void)arg;
+	return mk_local.events->is_expected != NULL && mk_local.events->is_expected(account);
+}
+
+void mk_node_wire_tables(struct mk_share_conf *share, struct mk_homes_conf *homes)
+{
+	share->send = share_send;
+	homes->send = homes_send;
+	homes->answered = on_answered;
+	homes->settle = on_settle;
+	homes->lost = on_lost;
+	homes->moved = on_moved;
+	homes->is_expected = is_expected;
+}
+
+/* ---- channels ------------------------------------------------------------------- */
+
+static bool on_channel(void *arg, int peer, unsigned worker, bool is_ours, struct mk_pipe *pipe)
+{
+	gnutls_session_t tls;
+	int fd = mk_sockets_take(pipe, &tls);
+
+	(void)arg;
+	if (fd < 0)
+		return false;
+	atomic_store(&mk_local.minor[peer], mk_dialer_minor(mk_local.dialer, peer));
+	mk_local.events->channel(peer, worker, is_ours, fd, tls);
+	return true;
+}
+
+bool mk_node_knows(int peer, uint32_t minor)
+{
+	uint32_t known = atomic_load_explicit(&mk_local.minor[peer], memory_order_relaxed);
+
+	return known == 0 || known >= minor;
+}
+
+void mk_node_wire_dialer(struct mk_dialer_conf *c)
+{
+	c->open = on_channel;
+	c->peer_of = peer_of;
+	c->broken = on_broken;
+}
+
+/* ---- relays --------------------------------------------------------------------- */
+
+static const struct mk_member *member_at(const char *address)
+{
+	const struct mk_members *members = mk_mesh_members(mk_local.mesh);
+
+	for (size_t k = 0; k < mk_members_count(members); k++) {
+		const struct mk_member *m = mk_members_at(members, k);
+
+		if (mk_streq(mk_mesh_address(mk_local.mesh, m->name), address))
+			return m;
+	}
+	return NULL;
+}
+
+static const char *relay_for(const char *address)
+{
+	const struct mk_member *m = member_at(address);
+
+	/* The failure detector keeps probing it through the other nodes, and none of them reaches it. */
+	if (m != NULL && m->state == MK_MEMBER_UNREACHABLE)
+		return NULL;
+	m = mk_members_between(mk_mesh_members(mk_local.mesh), mk_strz(m != NULL ? m->name : ""));
+	return m != NULL ? mk_mesh_address(mk_local.mesh, m->name) : NULL;
+}
+
+static bool reaches(const char *address)
+{
+	const struct mk_member *m = member_at(address);
+
+	return m != NULL && !mk_members_is_silent(mk_mesh_members(mk_local.mesh), mk_strz(m->name));
+}
+
+const struct mk_relay_ops mk_node_relay_ops = { relay_for, reaches };
