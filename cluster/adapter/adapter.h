@@ -22,10 +22,7 @@ struct mk_away *mk_adapter_route_to_node(int peer);
 struct mk_away *mk_adapter_away_later(void);
 /* Sets what the core offers, and what lanes tell. Before there are listeners. */
 void mk_adapter_post_begin(void);
-void mk_adapter_send_proxy_frame(struct mk_away *node, const struct mk_far_word *w);
-const char *mk_adapter_client_address(const struct mk_away *node);
-void mk_adapter_pack_route(const struct mk_away *node, struct mk_pack *p);
-struct mk_away *mk_adapter_unpack_route(struct mk_unpack *u);
+void mk_adapter_proxy_stream(struct mk_stream *st, struct mk_away *node);
 void mk_adapter_peer_lost(int peer);      /* control thread                        */
 /* Nothing goes to other nodes any more. */
 void mk_adapter_post_end(struct mk_worker *w, void *arg);
@@ -52,6 +49,24 @@ void mk_adapter_message_ends(int peer, const struct mk_parcel *p);
 bool mk_adapter_message_heard(int peer, const struct mk_frame *f);
 void mk_adapter_peer_is(int peer, bool up);       /* control thread                */
 void mk_adapter_moved(void);                      /* control thread                */
+
+/* claims.c */
+void mk_adapter_claims_init(void);
+void mk_adapter_claim_changed(const char *host, bool is_open);
+
+/* claim_table.c */
+void mk_adapter_set_claim(int node, struct mk_str host, bool is_open);
+void mk_adapter_drop_claims(int node);
+int  mk_adapter_find_claim(const struct mk_jid *j);
+
+/* withheld.c */
+bool mk_withheld_add(struct mk_stream *st, const char *p, size_t n);
+uint32_t mk_withheld_bytes(const struct mk_stream *st);
+void mk_withheld_flush(struct mk_stream *st);
+/* mk_stream_let_out writes the output that was withheld at the last mk_stream_mark. */
+void mk_stream_mark(struct mk_stream *st);
+void mk_stream_let_out(struct mk_stream *st);
+void mk_withheld_worker_fini(void);
 
 /* copies.c */
 /* Like mk_journal_forget_account, for the copies that this node keeps for others. Jobs only. */
@@ -131,6 +146,6 @@ bool mk_adapter_is_drained(void);         /* this node gives everything away; an
 void mk_adapter_drain_begin(const char *public_address);
 /* Where clients reach this node, or a peer; NULL: nobody knows. Those of peers are known while this node is
  * drained. Workers. */
-const char *mk_adapter_address(int peer);
+const char *mk_adapter_client_address(int peer);
 
 #endif

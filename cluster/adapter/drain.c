@@ -10,11 +10,11 @@
 
 #include <poll.h>
 #include <stdio.h>
+#include "cluster/proxy/proxy.h"
 #include "ctl/commands/commands.h"
 #include "loop/worker.h"
 #include "plugin/dispatch.h"
 #include "session/session.h"
-#include "stream/far.h"
 #include "base/ban.h"
 
 #define READY_MS 500                   /* until all nodes know that this one is no registrar */
@@ -76,7 +76,7 @@ static void turn(struct mk_wtimer *t)
 	here()->has_no_rooms = f.wants_rooms == (f.n == 0);
 	/* Clients of accounts that are at home elsewhere come last. */
 	if (!f.wants_rooms && f.n == 0) {
-		mk_far_close_all("system-shutdown");
+		mk_proxies_close_all("system-shutdown");
 		atomic_store(&has_more[mk_self->index], false);
 	}
 	mk_wtimer_start(t, TURN_MS, turn);
@@ -91,7 +91,7 @@ static void begin(struct mk_msg *m)
 
 /* ---- public addresses ---------------------------------------------------------------- */
 
-const char *mk_adapter_address(int peer)
+const char *mk_adapter_client_address(int peer)
 {
 	const char *address = peer == MK_NODE_HERE ? own_address : here()->has_begun ? addresses[peer] : "";
 

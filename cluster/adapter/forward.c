@@ -9,13 +9,14 @@
 #include "base/uid.h"
 #include "cluster/channel/channel.h"
 #include "cluster/channel/order.h"
+#include "cluster/node/pack.h"
+#include "cluster/proxy/proxy.h"
 #include "cluster/wire/control.h"
 #include "cluster/wire/field.h"
 #include "loop/worker.h"
 #include "route/nodes.h"
 #include "route/route.h"
 #include "store/journal.h"
-#include "stream/far.h"
 #include "xml/parse.h"
 #include "base/ban.h"
 
@@ -188,63 +189,11 @@ static void on_lost(void *keeper)
 	}
 }
 
-/* ---- clients' streams ------------------------------------------------------------ */
+/* ---- frames and peers ----------------------------------------------------------- */
 
-void mk_adapter_send_proxy_frame(struct mk_away *node, const struct mk_far_word *w)
+void mk_adapter_proxy_stream(struct mk_stream *st, struct mk_away *node)
 {
-	mk_buf_clear(&body);
-	mk_field_add_int(&body, w->kind);
-	mk_field_add_int(&body, w->worker);
-	mk_field_add_int(&body, w->id);
-	mk_field_add_int(&body, w->n);
-	mk_field_add_str(&body, w->text);
-	mk_channel_send(peer_of(node), MK_FRAME_PROXY, (struct mk_str){ body.p, body.n }, NULL, false);
-}
-
-const char *mk_adapter_client_address(const struct mk_away *node)
-{
-	return mk_adapter_address(node != NULL ? peer_of(node) : MK_NODE_HERE);
-}
-
-static void pack_peer(int peer, struct mk_pack *p)
-{
-	char name[MK_NODE_NAME_MAX + 1];
-
-	mk_node_name(peer, name);
-	mk_pack_str(p, mk_strz(name));
-}
-
-static int unpack_peer(struct mk_unpack *u)
-{
-	int peer = mk_node_expect(mk_unpack_str(u));
-
-	if (peer < 0)
-		mk_unpack_fail(u);
-	return peer;
-}
-
-void mk_adapter_pack_route(const struct mk_away *node, struct mk_pack *p) { pack_peer(peer_of(node), p); }
-
-struct mk_away *mk_adapter_unpack_route(struct mk_unpack *u)
-{
-	int peer = unpack_peer(u);
-
-	return peer >= 0 ? &ways[peer].away : NULL;
-}
-
-static bool on_far(int peer, const struct mk_frame *f)
-{
-	struct mk_fields b = mk_fields_of(f->body);
-	struct mk_far_word w = { .kind = (uint8_t)mk_field_int(&b, UINT8_MAX) };
-
-	w.worker = (uint16_t)mk_field_int(&b, UINT16_MAX);
-	w.id = (uint32_t)mk_field_int(&b, UINT32_MAX);
-	w.n = mk_field_int(&b, UINT64_MAX);
-	w.text = mk_field_str(&b, UINT32_MAX);
-	if (mk_fields_end(&b) < 0)
-		return false;
-	mk_far_heard(&ways[peer].away, &w);
-	return true;
+	mk_proxy_conn_open(st, peer_of(node));
 }
 
 static bool on_frame(int peer, const struct mk_frame *f)
@@ -252,7 +201,7 @@ static bool on_frame(int peer, const struct mk_frame *f)
 	if (f->type == MK_FRAME_STANZA)
 		return on_stanza(f);
 	if (f->type == MK_FRAME_PROXY)
-		return on_far(peer, f);
+		return mk_proxies_receive(peer, f);
 	if (f->type == MK_FRAME_INVALIDATE)
 		return mk_adapter_news(f);
 	if (f->type == MK_FRAME_MESSAGE)
@@ -268,7 +217,7 @@ static void end_streams(struct mk_msg *m)
 {
 	struct loss *l = MK_CONTAINER(m, struct loss, msg);
 
-	mk_far_lost(&ways[l->peer].away);
+	mk_proxies_peer_lost(l->peer);
 	mk_free(l);
 }
 
@@ -302,7 +251,8 @@ void mk_adapter_post_begin(void)
 {
 	static const struct mk_channel_ops lanes = { .received = on_frame, .acked = on_taken, .lost = on_lost,
 		.dropped = parcel_free, .cut = cut, .broken = mk_node_channel_lost,
-		.malformed = mk_node_report_malformed, .pack_peer = pack_peer, .unpack_peer = unpack_peer };
+		.malformed = mk_node_report_malformed, .pack_peer = mk_node_pack, .unpack_peer =
+			mk_node_unpack };
 
 	for (int k = 0; k < MK_NODES_MAX; k++)
 		ways[k] = (struct way){ { take }, k };

@@ -5,12 +5,13 @@
 
 #include "account/account.h"
 #include "cluster/adapter/reconcile.h"
+#include "cluster/admin/admin.h"
 #include "cluster/channel/channel.h"
 #include "cluster/node/id.h"
+#include "cluster/proxy/proxy.h"
 #include "ctl/cmd.h"
 #include "route/nodes.h"
 #include "session/session.h"
-#include "stream/far.h"
 #include "base/ban.h"
 
 static bool has_copies, has_standbys;  /* the settings                          */
@@ -59,8 +60,8 @@ static int mk_adapter_open(const struct mk_config *c, struct mk_diag *d)
 	has_copies = c->cluster.copies;
 	mk_adapter_homes_begin();
 	mk_adapter_post_begin();
-	mk_claims_begin();
-	mk_flush_begin();
+	mk_adapter_claims_init();
+	mk_flush_init();
 	mk_healing_begin(&c->cluster);
 	mk_adapter_move_begin();
 	mk_adapter_drain_begin(c->cluster.public_address);
@@ -99,7 +100,14 @@ static void mk_adapter_stop(bool is_replaced)
 	mk_workers_call(mk_adapter_post_end, NULL);
 }
 
-static bool mk_adapter_is_at_rest(void) { return mk_far_is_at_rest() && mk_channels_are_at_rest(); }
+static void mk_adapter_worker_fini(void)
+{
+	mk_proxies_worker_fini();
+	mk_withheld_worker_fini();
+	mk_flush_worker_fini();
+}
+
+static bool mk_adapter_is_at_rest(void) { return mk_proxies_are_at_rest() && mk_channels_are_at_rest(); }
 
 static const struct mk_table *const tables[] = { &mk_node_id_table, &mk_ended_table, NULL };
 
@@ -111,6 +119,7 @@ static const struct mk_cluster_ops ops = {
 	.node_renew = mk_node_renew,
 	.node_leave = mk_node_leave,
 	.stop = mk_adapter_stop,
+	.worker_fini = mk_adapter_worker_fini,
 	.is_at_rest = mk_adapter_is_at_rest,
 	.node_lend = mk_node_lend,
 	.node_inherit = mk_node_inherit,
@@ -126,7 +135,8 @@ static const struct mk_cluster_ops ops = {
 	.route_to_node = mk_adapter_route_to_node,
 	.route_to_home = mk_adapter_route_to_home,
 	.route_in_order = mk_adapter_route_in_order,
-	.claim_changed = mk_claim_changed,
+	.claim_changed = mk_adapter_claim_changed,
+	.find_claim = mk_adapter_find_claim,
 	.find_home = mk_adapter_find_home,
 	.login_ended = mk_adapter_login_ended,
 	.entity_kept = mk_adapter_entity_kept,
@@ -142,12 +152,29 @@ static const struct mk_cluster_ops ops = {
 	.session_queued = mk_adapter_session_queued,
 	.session_holds = mk_adapter_session_holds,
 	.session_had = mk_adapter_session_had,
-	.send_proxy_frame = mk_adapter_send_proxy_frame,
+	.withheld_add = mk_withheld_add,
+	.withheld_bytes = mk_withheld_bytes,
+	.withheld_flush = mk_withheld_flush,
 	.client_address = mk_adapter_client_address,
-	.pack_route = mk_adapter_pack_route,
-	.unpack_route = mk_adapter_unpack_route,
-	.channels_pack = mk_channels_pack,
-	.channels_unpack = mk_channels_unpack,
+	.proxy_stream = mk_adapter_proxy_stream,
+	.proxy_conn_input = mk_proxy_conn_input,
+	.proxy_conn_drained = mk_proxy_conn_drained,
+	.proxy_conn_close = mk_proxy_conn_close,
+	.proxies_close_all = mk_proxies_close_all,
+	.is_proxied = mk_is_proxied,
+	.proxied_pack = mk_proxied_pack,
+	.proxied_unpack = mk_proxied_unpack,
+	.proxies_pack = mk_proxies_pack,
+	.proxies_cancel_pack = mk_proxies_cancel_pack,
+	.proxies_each_unpacked = mk_proxies_each_unpacked,
+	.proxies_unpack = mk_proxies_unpack,
+	.proxies_resume = mk_proxies_resume,
+	.admin_start = mk_admin_start,
+	.admin_stop = mk_admin_stop,
+	.admin_is_remote = mk_admin_is_remote,
+	.admin_run_remote = mk_admin_run_remote,
+	.admin_broadcast = mk_admin_broadcast,
+	.admin_plugins_changed = mk_admin_plugins_changed,
 };
 
 __attribute__((constructor)) static void offer(void)

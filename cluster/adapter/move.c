@@ -13,12 +13,12 @@
 #include <stdio.h>
 
 #include "cluster/channel/order.h"
+#include "cluster/proxy/proxy.h"
 #include "loop/worker.h"
 #include "route/nodes.h"
 #include "session/pack.h"
 #include "store/journal.h"
 #include "store/store.h"
-#include "stream/far.h"
 #include "base/ban.h"
 
 #define SOON     2                     /* ms                                    */
@@ -282,8 +282,7 @@ static void disconnect(struct mk_entity *e, int to)
 	mk_entity_keep(e);
 	for (struct mk_session *s = e->sessions, *next; s != NULL; s = next) {
 		next = s->next;
-		if (s->stream == NULL || (to >= 0 && mk_far_redirect(s->stream,
-		    mk_adapter_route_to_node(to))))
+		if (s->stream == NULL || (to >= 0 && mk_proxy_redirect(s->stream, to)))
 			continue;
 		mk_stream_send_error(s->stream, "system-shutdown", NULL, NULL, NULL);
 		mk_stream_shut(s->stream, MK_CLOSE_LOST);

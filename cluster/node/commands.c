@@ -2,11 +2,11 @@
  * node/commands.c - meerkatctl cluster ...
  */
 #include <unistd.h>
+#include "cluster/admin/admin.h"
 #include "cluster/node/ca.h"
 #include "cluster/node/inner.h"
 #include "cluster/node/id.h"
 #include "ctl/commands/commands.h"
-#include "ctl/nodes.h"
 #include "route/nodes.h"
 #include "base/ban.h"
 
@@ -36,7 +36,7 @@ COMMAND(cluster_status, "cluster status", "GET /cluster",
 	UNUSED;
 	if (mk_node_look(&v) < 0)
 		return alone(c);
-	mk_alike_tell(&differ);
+	mk_admin_plugins_diff(&differ);
 	mk_cmd_text(c, "%s", mk_buf_z(&differ));
 	mk_buf_free(&differ);
 	for (size_t k = 0; k < v.n; k++) {

@@ -12,18 +12,23 @@
 
 #include <meerkat/types.h>
 
+struct json_t;
 struct mk_account_change;
 struct mk_away;
 struct mk_buf;
+struct mk_cmd;
+struct mk_cmd_asker;
+struct mk_command;
 struct mk_config;
 struct mk_diag;
-struct mk_far_word;
 struct mk_inst;
 struct mk_jid;
 struct mk_pack;
+struct mk_pool;
 struct mk_session;
 struct mk_stanza;
 struct mk_stanza_record;
+struct mk_stream;
 struct mk_table;
 struct mk_unpack;
 
@@ -47,6 +52,8 @@ struct mk_cluster_ops {
 	/* Called while workers still run, also after a failed start. is_replaced: another process continues
 	 * as this node, so the peers are not told. */
 	void (*stop)(bool is_replaced);
+	/* Frees what the cluster keeps for this worker, which is ending. */
+	void (*worker_fini)(void);
 	/* True if the peers have acknowledged every frame. Workers are paused. */
 	bool (*is_at_rest)(void);
 	/* Describes this node for the process that replaces it, and returns the epoch. text has MK_WORD_TEXT
@@ -82,6 +89,8 @@ struct mk_cluster_ops {
 	struct mk_away *(*route_in_order)(const struct mk_jid *bare, unsigned hops, int node);
 	/* A plugin has claimed or released an address at run time. Called in order; must not block. */
 	void (*claim_changed)(const char *host, bool is_open);
+	/* As mk_claim_far_find. */
+	int  (*find_claim)(const struct mk_jid *j);
 
 	/* ---- ownership of accounts and rooms. The entity's home worker. ---- */
 
@@ -115,7 +124,7 @@ struct mk_cluster_ops {
 
 	/* ---- replicas of resumable sessions. The session's worker. ---- */
 
-	/* The setting cluster.session_copies. If it is off, the other members here are never called. */
+	/* The setting cluster.session_copies. If it is off, no session_ member is called. */
 	bool (*replicates_sessions)(void);
 	/* s has changed. Its gated output waits for the next replica. */
 	void (*session_changed)(struct mk_session *s);
@@ -125,17 +134,62 @@ struct mk_cluster_ops {
 	void (*session_holds)(const struct mk_session *s, int64_t uid);
 	/* True if s, which was restored from a replica, already got st on the lost node. */
 	bool (*session_had)(const struct mk_session *s, const struct mk_stanza *st);
+	/* Gates output until the backup node has a replica. False: the element need not wait. */
+	bool (*withheld_add)(struct mk_stream *st, const char *p, size_t n);
+	/* These two are for streams with MK_ST_WITHHELD: see mk_stream_withheld and mk_stream_let_all_out. */
+	uint32_t (*withheld_bytes)(const struct mk_stream *st);
+	void (*withheld_flush)(struct mk_stream *st);
 
-	/* ---- clients that are connected to another node than their session (stream/far.h) ---- */
+	/* ---- clients that are connected to another node than their session. The stream's worker. ---- */
 
-	void (*send_proxy_frame)(struct mk_away *node, const struct mk_far_word *w);
-	/* Where clients reach that node, or this one (NULL): HOST or HOST:PORT. NULL if unknown. */
-	const char *(*client_address)(const struct mk_away *node);
-	/* For an upgrade. unpack_route returns NULL if u has failed. */
-	void (*pack_route)(const struct mk_away *node, struct mk_pack *p);
-	struct mk_away *(*unpack_route)(struct mk_unpack *u);
-	void (*channels_pack)(struct mk_pack *p);
-	void (*channels_unpack)(struct mk_unpack *u);
+	/* Where clients reach a node: HOST or HOST:PORT. NULL if unknown. */
+	const char *(*client_address)(int node);
+	/* Offers st, which is authenticated and blocked, to its home node. If that accepts, st becomes a
+	 * proxy connection (MK_PHASE_FRONT). */
+	void (*proxy_stream)(struct mk_stream *st, struct mk_away *node);
+	/* The client of a proxy connection has sent bytes, or a message. */
+	void (*proxy_conn_input)(struct mk_stream *st, const char *p, size_t n);
+	/* It has read the output that was queued for it. */
+	void (*proxy_conn_drained)(struct mk_stream *st);
+	void (*proxy_conn_close)(struct mk_stream *st);
+	/* Ends this worker's proxy connections with that stream error, unless they are packed. */
+	void (*proxies_close_all)(const char *condition);
+	/* True if st has its session here and its connection on another node. */
+	bool (*is_proxied)(const struct mk_stream *st);
+
+	/* ---- the same in an upgrade. Each worker, for its own. ---- */
+
+	void (*proxied_pack)(const struct mk_stream *st, struct mk_pack *p);
+	/* Returns the stream, bound but without its session; or NULL. */
+	struct mk_stream *(*proxied_unpack)(struct mk_unpack *u);
+	/* Packs the proxy connections and the channels' sequence numbers. Call it after packing sessions. */
+	void (*proxies_pack)(struct mk_pack *p);
+	/* The upgrade has failed, so the packed connections stay. */
+	void (*proxies_cancel_pack)(void);
+	/* Calls fn for each proxy connection that has a session on another node and is not packed. */
+	void (*proxies_each_unpacked)(void (*fn)(struct mk_stream *st, void *arg), void *arg);
+	/* On the worker with the same index in the new process, before its entities. As mk_entity_unpack. */
+	int  (*proxies_unpack)(struct mk_str bytes, int *fds, uint32_t fds_n);
+	/* Serves the unpacked connections, and tells the peers of those that were not handed over. */
+	void (*proxies_resume)(void);
+
+	/* ---- commands ---- */
+
+	/* Runs the commands of peers on these threads, and takes them. Main thread, before start. */
+	void (*admin_start)(struct mk_pool *threads);
+	/* Finishes those commands. Main thread, after stop. */
+	void (*admin_stop)(void);
+	/* True if c runs on other nodes: on the home node of *about_out, or on all if that is NULL. */
+	bool (*admin_is_remote)(const struct mk_command *c, const struct json_t *args,
+		struct mk_jid **about_out);
+	/* Runs c there. Takes about. It may block for minutes, so the job must be inside no plugin. */
+	struct json_t *(*admin_run_remote)(const struct mk_command *c, const struct json_t *args,
+		const struct mk_cmd_asker *asker, struct mk_jid *about);
+	/* Runs a command on all nodes after c has changed shared state, and names the nodes that failed in
+	 * c's warning. Takes args. Jobs only. */
+	void (*admin_broadcast)(struct mk_cmd *c, const char *command, struct json_t *args);
+	/* The set of running plugins may have changed. Main thread. */
+	void (*admin_plugins_changed)(void);
 };
 
 /* The operations, if cluster/ is linked to this program. Set before main(). */

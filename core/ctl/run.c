@@ -11,7 +11,6 @@
 #include <meerkat/json.h>
 #include "base/cluster_ops.h"
 #include "ctl/cmd.h"
-#include "ctl/nodes.h"
 #include "ctl/server.h"
 #include "domain/domain.h"
 #include "loop/job.h"
@@ -218,12 +217,13 @@ json_t *mk_cmd_run(const char *name, const json_t *args, const struct mk_caller 
 	}
 	if (!from->is_node && (why = mk_cmd_refusal(s.command, args, &from->asker)) != NULL) {
 		o = mk_cmd_refused("not-allowed", why);
-	} else if (!from->is_node && mk_cmd_is_elsewhere(s.command, args, &about)) {
+	} else if (!from->is_node && mk_cluster != NULL &&
+	           mk_cluster->admin_is_remote(s.command, args, &about)) {
 		/* It may take long, and the plugin may be stopped meanwhile. */
 		if (s.inst != NULL)
 			mk_inst_leave(s.inst);
 		s.inst = NULL;
-		o = mk_cmd_elsewhere(s.command, args, &from->asker, about);
+		o = mk_cluster->admin_run_remote(s.command, args, &from->asker, about);
 	} else {
 		o = run_here(&s, from, st);
 	}
@@ -474,7 +474,7 @@ void mk_commands_start(const struct mk_server *server)
 	mk_server = server;
 	mk_cmd_pool = mk_pool_new("ctl", THREADS, job_thread_init, job_thread_fini, NULL);
 	if (mk_cluster != NULL)
-		mk_cmd_nodes_start(mk_pool_new("ctl-nodes", FOR_NODES, job_thread_init, job_thread_fini,
+		mk_cluster->admin_start(mk_pool_new("ctl-nodes", FOR_NODES, job_thread_init, job_thread_fini,
 			NULL));
 	mk_portable_start();
 	mk_ctl_metrics();

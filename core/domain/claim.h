@@ -5,6 +5,7 @@
 #define MK_DOMAIN_CLAIM_H
 
 #include "domain/domain.h"
+#include "base/cluster_ops.h"
 
 struct mk_claim_at {
 	const struct mk_claim_entry *claim;    /* of dispatch                       */
@@ -55,17 +56,11 @@ size_t mk_claim_label(const char *host);
 /* Calls fn for each address that is claimed so, and no other opens or closes meanwhile. */
 void mk_claims_each(void (*fn)(void *arg, const char *host), void *arg);
 
-/* domain/far.c: the same on other nodes. */
 #define MK_CLAIMED_NOWHERE (-2)
-void mk_claim_far(int node, struct mk_str host, bool is_open);
-void mk_claim_far_lost(int node);
-int  mk_claim_far_look(const struct mk_jid *j);
-extern _Atomic uint32_t mk_claims_far; /* how many                              */
-/* The node where j, or its domain, is claimed, or MK_CLAIMED_NOWHERE. */
+/* The peer on which a plugin has claimed j, or its domain, at run time; or MK_CLAIMED_NOWHERE. */
 static inline int mk_claim_far_find(const struct mk_jid *j)
 {
-	return MK_LIKELY(atomic_load_explicit(&mk_claims_far, memory_order_relaxed) == 0)
-		? MK_CLAIMED_NOWHERE : mk_claim_far_look(j);
+	return MK_LIKELY(mk_cluster == NULL) ? MK_CLAIMED_NOWHERE : mk_cluster->find_claim(j);
 }
 
 #endif

@@ -20,7 +20,6 @@
 #include "base/log.h"
 #include "base/uid.h"
 #include "ctl/ctl.h"
-#include "ctl/nodes.h"
 #include "ctl/server.h"
 #include "domain/domain.h"
 #include "loop/worker.h"
@@ -109,6 +108,8 @@ static void worker_init(struct mk_worker *w)
 static void worker_fini(struct mk_worker *w)
 {
 	mk_streams_worker_fini(w);
+	if (mk_cluster != NULL)
+		mk_cluster->worker_fini();
 	mk_routes_worker_fini();
 	mk_sessions_worker_fini(w);
 	mk_jid_thread_end();
@@ -385,7 +386,8 @@ static int start_all(struct mk_patience *p, struct mk_diag *d)
 		return r;
 	if (takes_over && (r = go_on_as_server(d)) < 0)
 		return r;
-	mk_alike_changed();
+	if (mk_cluster != NULL)
+		mk_cluster->admin_plugins_changed();
 	mk_app.serves = true;
 	return 0;
 }
@@ -573,7 +575,7 @@ void mk_app_stop(void)
 	mk_app_stop_plugins();
 	if (is_node) {                         /* a reload may have removed the section */
 		mk_cluster->stop(false);
-		mk_cmd_nodes_stop();
+		mk_cluster->admin_stop();
 	}
 	is_node = false;
 	if (mk_app.workers) {

@@ -97,7 +97,7 @@ int  mk_takeover_first_fd(void);       /* readable: it has ended; -1: it is this
 
 struct mk_said;
 /* The old side, when nothing is under way: packs all, and everything stays as it is here. with_far: also
- * clients who are shared with other nodes (stream/far.h). Returns how many entities were busy, and so are
+ * clients who are shared with other nodes (cluster/proxy). Returns how many entities were busy, and so are
  * not packed as a whole. */
 int64_t mk_moving_pack(bool with_far);
 /* What was packed goes to who is at the other end. How many entities there are, or -MK_E...: the other

@@ -3,9 +3,9 @@
  */
 #include "main/losses.h"
 
+#include "base/cluster_ops.h"
 #include "loop/worker.h"
 #include "session/pack.h"
-#include "stream/far.h"
 #include "stream/stream.h"
 #include "tls/tls.h"
 #include "base/ban.h"
@@ -85,7 +85,8 @@ static void count_worker(struct mk_worker *w, void *arg)
 	c->scratch = mk_pack_new(true);
 	c->losses->clients[MK_LOSS_LOGIN] += mk_streams_logging_in();
 	mk_entities_each(w, count_entity, c);
-	mk_far_each_unpacked_front(count_proxy, c);
+	if (mk_cluster != NULL)
+		mk_cluster->proxies_each_unpacked(count_proxy, c);
 	mk_pack_free(&c->scratch);
 }
 

@@ -18,13 +18,13 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
+#include "base/cluster_ops.h"
 #include "base/log.h"
 #include "loop/worker.h"
 #include "main/handover.h"
 #include "route/route.h"
 #include "session/pack.h"
 #include "store/journal.h"
-#include "stream/far.h"
 #include "xml/moved.h"
 #include "base/ban.h"
 
@@ -101,7 +101,7 @@ static void pack_mine(struct mk_worker *w, void *arg)
 	if (l->word == MK_WORD_ENTITIES) {
 		mk_entities_each(w, pack_one, l);
 	} else {
-		(l->word == MK_WORD_FAR ? mk_far_pack : mk_worker_slots_pack)(l->pack);
+		(l->word == MK_WORD_FAR ? mk_cluster->proxies_pack : mk_worker_slots_pack)(l->pack);
 		l->n = write_record(l);
 		add_fds(l);
 	}
@@ -192,7 +192,8 @@ static bool keep_one(struct mk_entity *e, void *arg)
 static void keep_mine(struct mk_worker *w, void *arg)
 {
 	mk_entities_each(w, keep_one, arg);
-	mk_far_stays_here();
+	if (mk_cluster != NULL)
+		mk_cluster->proxies_cancel_pack();
 }
 
 void mk_moving_take_back(void)
@@ -296,8 +297,9 @@ static void open_parts(struct mk_worker *w, void *arg)
 
 static int unpack(const struct part *part, const struct record *r)
 {
-	return part->word == MK_WORD_FAR ? mk_far_unpack(r->bytes, r->fds, r->fds_n)
-	                                 : mk_entity_unpack(r->bytes, r->fds, r->fds_n);
+	if (part->word != MK_WORD_FAR)
+		return mk_entity_unpack(r->bytes, r->fds, r->fds_n);
+	return mk_cluster != NULL ? mk_cluster->proxies_unpack(r->bytes, r->fds, r->fds_n) : -MK_EINVAL;
 }
 
 /* With another number of workers, the accounts of any old worker may be here. */
@@ -366,7 +368,8 @@ void mk_moving_take(void)
 static void serve(struct mk_worker *w, void *arg)
 {
 	(void)w, (void)arg;
-	mk_far_go_on();
+	if (mk_cluster != NULL)
+		mk_cluster->proxies_resume();
 	mk_entities_go_on();
 }
 

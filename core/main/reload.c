@@ -4,9 +4,9 @@
  * Everything is read and checked before anything changes. Main thread.
  */
 #include "main/inside.h"
-#include "ctl/nodes.h"
 
 #include "account/rights.h"
+#include "base/cluster_ops.h"
 #include "base/log.h"
 #include "ctl/server.h"
 #include "domain/domain.h"
@@ -196,7 +196,8 @@ int mk_app_reload(unsigned how, struct mk_diag *d,
 		failed = r;
 	mk_app.config = c;
 	mk_quiesce(config_gone, old);
-	mk_alike_changed();
+	if (mk_cluster != NULL)
+		mk_cluster->admin_plugins_changed();
 	mk_rights_check_all();
 	mk_log(NULL, failed < 0 ? MK_ERROR : MK_NOTICE, "settings reloaded", "result=%s",
 		failed < 0 ? "partly" : "all");

@@ -18,7 +18,6 @@
 #include "loop/worker.h"
 #include "main/handover.h"
 #include "net/listen.h"
-#include "stream/far.h"
 #include "base/ban.h"
 
 #define YOURS_MS 60000                 /* the old one is long dead then         */

@@ -47,22 +47,6 @@ void mk_message_arrived(struct mk_node_message *s, const struct mk_jid *about, u
 typedef void mk_nodes_drop_fn(struct mk_inst *i, const char *name, struct mk_str key);
 int mk_nodes_cache(struct mk_inst *i, const char *name, mk_nodes_drop_fn *drop);
 
-/* route/claims.c. Main thread, as the cluster opens. */
-void mk_claims_begin(void);
-void mk_claim_changed(const char *host, bool is_open);
-/* route/flush.c. Likewise. */
-void mk_flush_begin(void);
-bool mk_flush_nodes(const struct mk_jid *about);
-void mk_flush_worker_fini(void);
-
-/* route/wait.c */
-struct mk_node_reply { char node[MK_CLUSTER_NAME]; int err; char *text; };     /* text: NULL with err */
-struct mk_node_replies { struct mk_node_reply *v; size_t n; };
-/* mk_cluster_ask of the core, for a thread that may block. The home worker of m->about asks, so the question
- * follows what that one has told. No replies: the server is stopping. */
-struct mk_node_replies mk_nodes_ask(const struct mk_cluster_msg *m, int64_t limit_ms);
-void mk_node_replies_fini(struct mk_node_replies *r);
-
 /* How many requests have no reply yet, of this node and to it. Any thread. */
 uint32_t mk_nodes_pending(void);
 /* For an upgrade: fails all those requests with -MK_ECLOSED. Main thread. */

@@ -9,7 +9,6 @@
 
 #include "loop/worker.h"
 #include "net/limit.h"
-#include "stream/far.h"
 #include "base/ban.h"
 
 struct apart {

@@ -7,8 +7,8 @@
  */
 #include "stream/stream.h"
 
+#include "base/cluster_ops.h"
 #include "loop/worker.h"
-#include "stream/far.h"
 #include "xml/plain.h"
 #include "base/ban.h"
 
@@ -466,7 +466,7 @@ void mk_input_data(struct mk_stream *st, const char *p, size_t n)
 
 	if (MK_UNLIKELY(st->phase >= MK_PHASE_CLOSED)) {
 		if (st->phase == MK_PHASE_FRONT)
-			mk_front_input(st, p, n);
+			mk_cluster->proxy_conn_input(st, p, n);
 		if (secret)
 			explicit_bzero((char *)came.p, came.n);
 		return;
@@ -572,7 +572,7 @@ void mk_stream_message(struct mk_stream *st, const char *p, size_t n)
 	if (mk_stream_is_deaf(st))
 		return;
 	if (MK_UNLIKELY(st->phase == MK_PHASE_FRONT)) {
-		mk_front_input(st, p, n);
+		mk_cluster->proxy_conn_input(st, p, n);
 		return;
 	}
 	was_secret = st->flags & MK_ST_SECRET;
@@ -628,7 +628,7 @@ size_t mk_stream_messages(struct mk_stream *st, const char *p, size_t n)
 		if (r == MK_SCAN_ELEMENT && p[at + 1] == '?')
 			r = MK_SCAN_RESTRICTED;
 		if (r == MK_SCAN_ELEMENT && MK_UNLIKELY(st->phase == MK_PHASE_FRONT))
-			mk_front_input(st, p + at, used);
+			mk_cluster->proxy_conn_input(st, p + at, used);
 		else if (r == MK_SCAN_ELEMENT)
 			on_element(st, p + at, used);
 		else if (r != MK_SCAN_SPACE)

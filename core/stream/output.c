@@ -6,10 +6,10 @@
  */
 #include "stream/stream.h"
 
+#include "base/cluster_ops.h"
 #include "base/metric.h"
 #include "loop/worker.h"
 #include "session/backlog.h"
-#include "stream/far.h"
 #include "base/ban.h"
 
 void mk_stream_writez(struct mk_stream *st, const char *xml)
@@ -69,7 +69,7 @@ void mk_stream_drained(struct mk_stream *st)
 	if (st->session != NULL)
 		mk_backlog_wake(st->session);
 	else if (st->phase == MK_PHASE_FRONT)
-		mk_front_drained(st);
+		mk_cluster->proxy_conn_drained(st);
 }
 
 static __attribute__((noinline)) void check_congestion(struct mk_stream *st)

@@ -15,7 +15,6 @@
 #include "base/metric.h"
 #include "loop/worker.h"
 #include "net/limit.h"
-#include "stream/far.h"
 #include "xml/pack.h"
 #include "base/ban.h"
 
@@ -98,7 +97,7 @@ int mk_stream_pack(struct mk_stream *st, struct mk_pack *p)
 	mk_stream_let_all_out(st);
 	if (p->with_far && mk_stream_is_guest(st)) {
 		mk_pack_int(p, GUEST);
-		mk_guest_pack(st, p);
+		mk_cluster->proxied_pack(st, p);
 		return 0;
 	}
 	return mk_stream_pack_connection(st, p);
@@ -255,8 +254,8 @@ struct mk_stream *mk_stream_unpack_connection(struct mk_unpack *u)
 struct mk_stream *mk_stream_unpack(struct mk_session *s, struct mk_unpack *u)
 {
 	enum form form = unpack_form(u);
-	struct mk_stream *st = form == GUEST && mk_cluster != NULL ? mk_guest_unpack(u)
-	                                                       : unpack_connection(form, u);
+	struct mk_stream *st = form == GUEST && mk_cluster != NULL ? mk_cluster->proxied_unpack(u)
+		: unpack_connection(form, u);
 
 	if (st == NULL)
 		return NULL;

@@ -16,7 +16,6 @@
 #include "session/backlog.h"
 #include "session/tables.h"
 #include "store/store.h"
-#include "stream/far.h"
 #include "base/ban.h"
 
 static _Thread_local struct mk_list preauth;   /* oldest first              */
@@ -100,7 +99,6 @@ void mk_streams_worker_init(struct mk_worker *w)
 	mk_list_init(&preauth);
 	mk_list_init(&loose);
 	mk_links_worker_init();
-	mk_far_worker_init();
 	mk_input_worker_init();
 }
 
@@ -108,8 +106,6 @@ void mk_streams_worker_fini(struct mk_worker *w)
 {
 	(void)w;
 	mk_input_worker_fini();
-	mk_far_worker_fini();
-	mk_withheld_worker_fini();
 }
 
 uint32_t mk_streams_preauth(void) { return preauth_n; }
@@ -318,7 +314,7 @@ void mk_stream_shut(struct mk_stream *st, enum mk_close_reason why)
 		return;
 	s = st->session;
 	if (MK_UNLIKELY(st->phase == MK_PHASE_FRONT))
-		mk_front_end(st);
+		mk_cluster->proxy_conn_close(st);
 	st->phase = MK_PHASE_CLOSED;
 	preauth_leave(st);
 	login_free(st);
@@ -762,7 +758,7 @@ static void found(void *arg, struct mk_away *node)
 		st->flags |= MK_ST_HOME;
 		go_home(st, st->login->arrived);
 	} else {
-		mk_front_begin(st, node);
+		mk_cluster->proxy_stream(st, node);
 	}
 	mk_stream_leave(st);
 }
@@ -771,6 +767,23 @@ void mk_stream_look_for_home(struct mk_stream *st)
 {
 	st->busy++;
 	mk_cluster->find_home(st->jid, found, st);
+}
+
+/* A client over WebSocket or BOSH would need a URI. One with direct TLS can't use the port for STARTTLS. */
+const char *mk_stream_node_address(const struct mk_stream *st, int node)
+{
+	const char *address = mk_cluster != NULL && !mk_stream_is_framed(st)
+		? mk_cluster->client_address(node) : NULL;
+	const char *colon = address != NULL ? strrchr(address, ':') : NULL;
+
+	if (colon == NULL || strchr(colon, ']') != NULL || st->acceptor->tls_mode != MK_TLS_DIRECT)
+		return address;
+	return mk_arena_strndup(&mk_self->turn, address, (size_t)(colon - address));
+}
+
+const char *mk_stream_location(const struct mk_stream *st)
+{
+	return mk_stream_node_address(st, MK_CLUSTER_HERE);
 }
 
 void mk_stream_go_home(struct mk_stream *st, void (*fn)(struct mk_stream *st))
@@ -811,7 +824,8 @@ static void close_logins(const char *condition)
 	is_ending = true;
 	while ((n = mk_list_first(&loose)) != NULL)
 		mk_stream_fail(MK_CONTAINER(n, struct mk_login, list)->stream, condition, NULL);
-	mk_far_close_all(condition);
+	if (mk_cluster != NULL)
+		mk_cluster->proxies_close_all(condition);
 }
 
 void mk_streams_close_all(const char *condition)

@@ -64,7 +64,7 @@ enum mk_stream_phase {
 	MK_PHASE_AUTHED,               /* features sent after authentication    */
 	MK_PHASE_BOUND,
 	MK_PHASE_CLOSED,
-	MK_PHASE_FRONT,                /* only its connection is here: far.h    */
+	MK_PHASE_FRONT,                /* only its connection is here: a proxy  */
 };
 enum mk_stream_flag {
 	MK_ST_HEADER_SENT = 1 << 0,
@@ -78,8 +78,8 @@ enum mk_stream_flag {
 	MK_ST_SECRET = 1 << 8,         /* its input may hold a password: wiped  */
 	MK_ST_LOST = 1 << 9,           /* the connection broke: nothing arrives */
 	MK_ST_BYTES = 1 << 10,         /* over a link, but written as over TCP  */
-	MK_ST_HOME = 1 << 11,          /* far.h has found its account to be at home here */
-	MK_ST_WITHHELD = 1 << 12,      /* withheld.c has output of it           */
+	MK_ST_HOME = 1 << 11,          /* this node is its account's home node   */
+	MK_ST_WITHHELD = 1 << 12,      /* output waits for a replica            */
 };
 
 /* What a plugin keeps with a stream that has not logged in (mk_stream_note). */
@@ -296,19 +296,22 @@ void mk_apart_used(struct mk_link *l);
 /* Bytes that it wrote in this turn, which framing->unsent need not count. */
 uint32_t mk_apart_fresh(const struct mk_link *l);
 
-/* withheld.c. False: the element need not wait for a copy of the session. */
-bool mk_stream_withhold(struct mk_stream *st, const char *p, size_t n);
-/* Its bytes if they are many, else 0. */
-uint32_t mk_stream_withheld(const struct mk_stream *st);
-/* All that is withheld by now is written by the next mk_stream_let_out. */
-void mk_stream_mark(struct mk_stream *st);
-void mk_stream_let_out(struct mk_stream *st);
+/* In a cluster, output may wait until the backup node has a replica of the session. This writes it now. */
 static inline void mk_stream_let_all_out(struct mk_stream *st)
 {
-	mk_stream_mark(st);
-	mk_stream_let_out(st);
+	if (MK_UNLIKELY(st->flags & MK_ST_WITHHELD))
+		mk_cluster->withheld_flush(st);
 }
-void mk_withheld_worker_fini(void);
+/* The bytes of such output if they are many, else 0. */
+static inline uint32_t mk_stream_withheld(const struct mk_stream *st)
+{
+	return MK_UNLIKELY(st->flags & MK_ST_WITHHELD) ? mk_cluster->withheld_bytes(st) : 0;
+}
+/* Whether the client is connected to another node. */
+static inline bool mk_stream_is_guest(const struct mk_stream *st)
+{
+	return mk_cluster != NULL && mk_cluster->is_proxied(st);
+}
 
 /* output.c */
 /*
@@ -337,7 +340,7 @@ static inline void mk_stream_put_now(struct mk_stream *st, const char *p, size_t
 /* One element; with a link, a message. */
 static inline void mk_stream_put(struct mk_stream *st, const char *p, size_t n)
 {
-	if (MK_LIKELY(mk_cluster == NULL) || !mk_stream_withhold(st, p, n))
+	if (MK_LIKELY(mk_cluster == NULL) || !mk_cluster->withheld_add(st, p, n))
 		mk_stream_put_now(st, p, n);
 }
 /* The default namespace where elements are written: none in a message of its own. */
@@ -410,7 +413,9 @@ void mk_sasl2_finish(struct mk_stream *st);
 /* <session/> of RFC 3921, a no-op, and a second bind, to the server or oneself. */
 bool mk_session_iq(struct mk_session *ses, struct mk_stanza *s);
 
-/* stream.c, for far.h */
+/* stream.c, for cluster/proxy */
+/* The address at which st's client reaches that node, valid in this loop iteration; NULL if unknown. */
+const char *mk_stream_node_address(const struct mk_stream *st, int node);
 /* Only its connection stays; pace takes the place of its own, and is freed with it. */
 void mk_stream_become_front(struct mk_stream *st, struct mk_pace *pace);
 /* st has logged in, and its home is asked for again. */

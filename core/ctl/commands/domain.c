@@ -2,11 +2,11 @@
  * ctl/commands/domain.c - domains that are added and removed at run time
  */
 #include "ctl/commands/commands.h"
-#include "ctl/nodes.h"
 
 #include <pthread.h>
 #include <stdlib.h>
 
+#include "base/cluster_ops.h"
 #include "domain/claim.h"
 #include "domain/domain.h"
 #include "account/account.h"
@@ -296,7 +296,8 @@ COMMAND(domain_refresh, "domain refresh", "POST /domains/refresh",
 /* After a change: the others serve it, too, when this returns. */
 static int tell_nodes(struct mk_cmd *c, const char *domains)
 {
-	mk_cmd_tell_nodes(c, "domain refresh", json_pack("{s:s}", "domains", domains));
+	if (mk_cluster != NULL)
+		mk_cluster->admin_broadcast(c, "domain refresh", json_pack("{s:s}", "domains", domains));
 	return 0;
 }
 

@@ -2,11 +2,11 @@
  * ctl/commands/plugin.c - plugins, their settings and their handlers
  */
 #include "ctl/commands/commands.h"
-#include "ctl/nodes.h"
 
 #include <meerkat/transport.h>
 #include <stdio.h>
 
+#include "base/cluster_ops.h"
 #include "domain/domain.h"
 #include "session/trace.h"
 #include "stream/stream.h"
@@ -15,7 +15,8 @@
 /* r: what it came to. The other nodes may run something else now. */
 static int changed(int r)
 {
-	mk_alike_changed();
+	if (mk_cluster != NULL)
+		mk_cluster->admin_plugins_changed();
 	return r;
 }
 static int do_start(struct mk_cmd *c, struct mk_diag *d)

@@ -2,9 +2,9 @@
  * ctl/commands/session.c - who is online
  */
 #include "ctl/commands/commands.h"
-#include "ctl/nodes.h"
 
 #include "account/account.h"
+#include "base/cluster_ops.h"
 #include "domain/domain.h"
 #include "loop/worker.h"
 #include "session/session.h"
@@ -179,6 +179,22 @@ USER_COMMAND(session_info, "session info", "GET /sessions/details",
 	return l.n != 0 ? 0 : mk_cmd_fail(c, -MK_ENOENT, "%s has no session", mk_jid_full(l.jid));
 }
 
+/* Warns of unreachable nodes, whose sessions of who end when they are back. False: there are none. */
+static bool warn_of_unreachable(struct mk_cmd *c, const struct mk_jid *who)
+{
+	struct mk_buf names = { 0 };
+	bool is_any;
+
+	if (mk_cluster != NULL)
+		mk_cluster->node_name_lost(&names);
+	is_any = names.n != 0;
+	if (is_any)
+		mk_buf_printf(&c->warning, "%snode %s can't be reached: sessions of %s there end when it is "
+			"back", c->warning.n != 0 ? "\n" : "", mk_buf_z(&names), mk_jid_full(who));
+	mk_buf_free(&names);
+	return is_any;
+}
+
 USER_COMMAND(session_kick, "session kick", "DELETE /sessions",
 	"Ends a session, or all sessions of a user.",
 	args_session)
@@ -187,7 +203,7 @@ USER_COMMAND(session_kick, "session kick", "DELETE /sessions",
 	int64_t n = mk_kick(c, st, j, "ended by an administrator");
 
 	UNUSED;
-	if (n == 0 && !mk_cmd_warn_of_lost(c, j))
+	if (n == 0 && !warn_of_unreachable(c, j))
 		return mk_cmd_fail(c, -MK_ENOENT, "%s has no session", mk_jid_full(j));
 	mk_cmd_int(c, "ended", n);
 	return 0;

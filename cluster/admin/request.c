@@ -1,17 +1,17 @@
 /*
- * route/wait.c - a job asks other nodes, and waits for their answers
+ * admin/request.c - lets a job send a request to other nodes, and block for the replies
  *
- * A worker asks for it. The job may give up first, as when the server stops: the last of the two frees
- * the question.
+ * A worker sends it for the job. The job may give up first, as when the server stops, so the last of the
+ * two frees the request.
  */
-#include "route/nodes.h"
+#include "cluster/admin/admin.h"
 
 #include "base/thread.h"
 #include "loop/worker.h"
 #include "session/session.h"
 #include "base/ban.h"
 
-struct question {
+struct request {
 	struct mk_msg msg;
 	struct mk_cluster_msg what;
 	struct mk_jid *about;
@@ -19,7 +19,7 @@ struct question {
 	int64_t limit_ms;
 	pthread_mutex_t lock;
 	pthread_cond_t changed;
-	bool is_answered, is_left;
+	bool is_answered, is_abandoned;
 	struct mk_node_replies replies;
 };
 
@@ -31,7 +31,7 @@ void mk_node_replies_fini(struct mk_node_replies *r)
 	*r = (struct mk_node_replies){ 0 };
 }
 
-static void question_free(struct question *q)
+static void request_free(struct request *q)
 {
 	mk_node_replies_fini(&q->replies);
 	mk_free(q->bytes);
@@ -44,8 +44,8 @@ static void question_free(struct question *q)
 static void answered(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *data)
 {
 	struct mk_node_replies all = { mk_alloc((n + 1) * sizeof *all.v), n };
-	struct question *q = data;
-	bool is_left;
+	struct request *q = data;
+	bool is_abandoned;
 
 	(void)i;
 	for (size_t k = 0; k < n; k++) {
@@ -57,16 +57,16 @@ static void answered(struct mk_inst *i, const struct mk_cluster_reply *replies, 
 	pthread_mutex_lock(&q->lock);
 	q->replies = all;
 	q->is_answered = true;
-	is_left = q->is_left;
+	is_abandoned = q->is_abandoned;
 	pthread_cond_signal(&q->changed);
 	pthread_mutex_unlock(&q->lock);
-	if (is_left)
-		question_free(q);
+	if (is_abandoned)
+		request_free(q);
 }
 
 static void ask(struct mk_msg *m)
 {
-	struct question *q = MK_CONTAINER(m, struct question, msg);
+	struct request *q = MK_CONTAINER(m, struct request, msg);
 
 	mk_cluster_ask(NULL, &q->what, q->limit_ms, answered, q);
 }
@@ -74,7 +74,7 @@ static void ask(struct mk_msg *m)
 struct mk_node_replies mk_nodes_ask(const struct mk_cluster_msg *m, int64_t limit_ms)
 {
 	const mk_usec until = mk_now_usec() + 2 * limit_ms * 1000;
-	struct question *q = mk_alloc(sizeof *q);
+	struct request *q = mk_alloc(sizeof *q);
 	struct mk_node_replies replies;
 	bool is_answered;
 
@@ -90,11 +90,11 @@ struct mk_node_replies mk_nodes_ask(const struct mk_cluster_msg *m, int64_t limi
 	while (!q->is_answered && mk_cond_wait(&q->changed, &q->lock, until))
 		;
 	is_answered = q->is_answered;
-	q->is_left = true;
+	q->is_abandoned = true;
 	replies = q->replies;
 	q->replies = (struct mk_node_replies){ 0 };
 	pthread_mutex_unlock(&q->lock);
 	if (is_answered)
-		question_free(q);
+		request_free(q);
 	return replies;
 }

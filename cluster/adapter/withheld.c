@@ -1,20 +1,21 @@
 /*
- * stream/withheld.c - output that waits until another node has a copy of its session
+ * adapter/withheld.c - gates a client's output until the backup node has a replica of its session
  *
- * XEP-0198 counts stanzas in both directions. A client must not learn of a stanza or a count that the copy
- * lacks: it could not resume that copy.
+ * XEP-0198 counts stanzas in both directions. A client must not learn of a stanza or a count that the
+ * replica lacks, because it could not resume that replica.
  */
-#include "stream/stream.h"
+#include "cluster/adapter/adapter.h"
 
+#include "stream/stream.h"
 #include "base/ban.h"
 
-#define PLENTY 65536                   /* bytes; with more the client counts as slow */
+#define SLOW_BYTES 65536                   /* with more, the client counts as slow */
 
 struct withheld {
 	struct mk_map_node node;
 	const struct mk_stream *stream;
 	struct mk_buf elements;        /* each behind its length, a size_t      */
-	size_t marked;                 /* bytes of them                         */
+	size_t marked;                 /* bytes that the pending replica covers */
 };
 static _Thread_local struct mk_map all;
 
@@ -33,7 +34,7 @@ static struct withheld *find(const struct mk_stream *st)
 		? MK_CONTAINER(mk_map_find(&all, hash_of(st), st, 0), struct withheld, node) : NULL;
 }
 
-bool mk_stream_withhold(struct mk_stream *st, const char *p, size_t n)
+bool mk_withheld_add(struct mk_stream *st, const char *p, size_t n)
 {
 	struct withheld *w = find(st);
 
@@ -54,11 +55,11 @@ bool mk_stream_withhold(struct mk_stream *st, const char *p, size_t n)
 	return true;
 }
 
-uint32_t mk_stream_withheld(const struct mk_stream *st)
+uint32_t mk_withheld_bytes(const struct mk_stream *st)
 {
 	const struct withheld *w = find(st);
 
-	return w != NULL && (w->elements.n > PLENTY || w->elements.n > mk_stream_mark_bytes(st) / 2)
+	return w != NULL && (w->elements.n > SLOW_BYTES || w->elements.n > mk_stream_mark_bytes(st) / 2)
 		? (uint32_t)w->elements.n : 0;
 }
 
@@ -78,7 +79,7 @@ void mk_stream_let_out(struct mk_stream *st)
 
 	if (w == NULL || w->marked == 0)
 		return;
-	/* Taken out first: writing may end the stream. */
+	/* Detach the bytes first, because writing may end the stream. */
 	out = w->elements;
 	w->elements = (struct mk_buf){ 0 };
 	if (w->marked < out.n) {
@@ -97,6 +98,12 @@ void mk_stream_let_out(struct mk_stream *st)
 	}
 	mk_buf_free(&out);
 	mk_stream_drained(st);
+}
+
+void mk_withheld_flush(struct mk_stream *st)
+{
+	mk_stream_mark(st);
+	mk_stream_let_out(st);
 }
 
 void mk_withheld_worker_fini(void) { mk_map_fini(&all); }

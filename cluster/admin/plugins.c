@@ -1,17 +1,15 @@
 /*
- * ctl/alike.c - whether all nodes run the same plugins on the same host types
+ * admin/plugins.c - compares the plugins that run on this node with those of its peers
  *
- * Each node tells the others what runs on it, when that changes or when they come. So `cluster status`
- * can compare without asking.
+ * A node sends its list when that changes or a peer comes up, so `cluster status` can compare without
+ * asking.
  */
-#include "ctl/nodes.h"
+#include "cluster/admin/admin.h"
 
 #include <pthread.h>
 #include <stdlib.h>
 
-#include "base/cluster_ops.h"
 #include "plugin/dispatch.h"
-#include "route/nodes.h"
 #include "base/ban.h"
 
 /* Sorted lines "PLUGIN VERSION on host type TYPE". */
@@ -23,7 +21,7 @@ static int by_text(const void *a, const void *b)
 	return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-static char *what_runs(void)
+static char *list_plugins(void)
 {
 	struct mk_buf b = { 0 };
 	char **line = NULL, *text;
@@ -55,24 +53,22 @@ static char *what_runs(void)
 }
 
 /* Under the lock. */
-static void tell(int node)
+static void send_list(int node)
 {
 	mk_cluster_tell(NULL, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg), .version = 1,
 		.name = "plugins", .node = node, .bytes = mk_strz(all.here) });
 }
 
-void mk_alike_changed(void)
+void mk_admin_plugins_changed(void)
 {
-	if (mk_cluster == NULL)
-		return;
 	pthread_mutex_lock(&all.lock);
 	mk_free(all.here);
-	all.here = what_runs();
-	tell(MK_CLUSTER_ALL);
+	all.here = list_plugins();
+	send_list(MK_CLUSTER_ALL);
 	pthread_mutex_unlock(&all.lock);
 }
 
-/* text NULL: nothing is known of it. */
+/* Takes text. NULL forgets the node's list. */
 static void set(int node, char *text)
 {
 	pthread_mutex_lock(&all.lock);
@@ -105,7 +101,7 @@ static void on_node(struct mk_inst *i, enum mk_cluster_event what, int node)
 		set(node, NULL);
 	pthread_mutex_lock(&all.lock);
 	if (what == MK_CLUSTER_UP && all.here != NULL)
-		tell(node);
+		send_list(node);
 	pthread_mutex_unlock(&all.lock);
 }
 
@@ -122,7 +118,7 @@ static bool has_line(const char *text, struct mk_str line)
 }
 
 /* Lines of a that b lacks. */
-static void lacking(const char *a, const char *b, const char *before, const char *name, const char *after,
+static void add_missing(const char *a, const char *b, const char *before, const char *name, const char *after,
 	struct mk_buf *out)
 {
 	while (*a != '\0') {
@@ -134,26 +130,26 @@ static void lacking(const char *a, const char *b, const char *before, const char
 	}
 }
 
-void mk_alike_tell(struct mk_buf *out)
+void mk_admin_plugins_diff(struct mk_buf *out)
 {
 	pthread_mutex_lock(&all.lock);
 	for (size_t k = 0; k < all.n && all.here != NULL; k++) {
 		char name[MK_CLUSTER_NAME];
 
 		mk_cluster_name(all.v[k].node, name);
-		lacking(all.here, all.v[k].text, "node ", name, " does not run, as this one does: ", out);
-		lacking(all.v[k].text, all.here, "node ", name, " runs, and this one does not: ", out);
+		add_missing(all.here, all.v[k].text, "node ", name, " does not run, as this one does: ", out);
+		add_missing(all.v[k].text, all.here, "node ", name, " runs, and this one does not: ", out);
 	}
 	pthread_mutex_unlock(&all.lock);
 }
 
-void mk_alike_start(void)
+void mk_admin_plugins_start(void)
 {
 	mk_cluster_handle(NULL, "plugins", 1, on_plugins);
 	mk_cluster_watch(NULL, on_node);
 }
 
-void mk_alike_stop(void)
+void mk_admin_plugins_stop(void)
 {
 	while (all.n > 0)
 		set(all.v[0].node, NULL);

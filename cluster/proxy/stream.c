@@ -1,37 +1,37 @@
 /*
- * stream/guest.c - the stream of a client who is connected to another node
+ * proxy/stream.c - the stream of a client that is connected to another node
  *
- * It is one that no connection carries (apart.c). The other node has logged its client in, and
- * hands on what that sends.
+ * It is a connectionless stream (core/stream/apart.c). The peer has authenticated the client, and forwards
+ * its input.
  */
-#include "stream/far.h"
+#include "cluster/proxy/inner.h"
 
 #include <meerkat/pack.h>
 #include "base/cluster_ops.h"
 #include "loop/worker.h"
 #include "base/ban.h"
 
-#define TELL 16384                     /* after so many bytes, that they are used */
+#define REPORT_BYTES 16384                     /* input between two CONSUMED frames */
 
-struct guest {
-	struct mk_far_end end;
+struct proxied {
+	struct mk_proxy_end end;
 	struct mk_stream *stream;
-	struct mk_list kept;           /* of messages, while the stream takes none */
-	uint64_t told;                 /* so many bytes of it are used          */
-	uint64_t took;                 /* bytes that the client has taken, as heard */
-	bool is_slow;                  /* it took no more then                  */
-	bool is_asked;                 /* the other node waits to hear what is used */
-	bool is_told;                  /* the other side knows that it is over  */
+	struct mk_list queued;           /* of struct message, while the stream is blocked */
+	uint64_t consumed;                 /* bytes of input, as last reported */
+	uint64_t written;                 /* bytes of output that the client has read */
+	bool is_blocked;                  /* the client reads no more for now */
+	bool wants_report;                 /* the peer waits for CONSUMED */
+	bool peer_knows;                  /* that the stream has ended */
 };
 struct message { struct mk_list node; size_t n; char text[]; };
 
-static struct guest *guest_at(struct mk_far_end *e) { return MK_CONTAINER(e, struct guest, end); }
+static struct proxied *proxied_at(struct mk_proxy_end *e) { return MK_CONTAINER(e, struct proxied, end); }
 
 /* ---- to the client --------------------------------------------------------------- */
 
 static void on_write(struct mk_link *l, const char *xml, size_t n)
 {
-	mk_far_say(&((struct guest *)l->data)->end, MK_FAR_BYTES, 0, (struct mk_str){ xml, n });
+	mk_proxy_end_send(&((struct proxied *)l->data)->end, MK_PROXY_DATA, 0, (struct mk_str){ xml, n });
 }
 
 static void on_ping(struct mk_link *l)
@@ -41,11 +41,11 @@ static void on_ping(struct mk_link *l)
 
 static uint32_t on_unsent(struct mk_link *l)
 {
-	const struct guest *g = l->data;
-	uint64_t n = g->end.said - g->took;
+	const struct proxied *g = l->data;
+	uint64_t n = g->end.sent - g->written;
 
-	/* The connection may have as much again in its queue. */
-	return g->is_slow || n > l->conn.out.limit / 2 ? (uint32_t)n : 0;
+	/* The proxy connection may hold the other half of the limit. */
+	return g->is_blocked || n > l->conn.out.limit / 2 ? (uint32_t)n : 0;
 }
 
 static void message_free(struct message *m)
@@ -56,40 +56,41 @@ static void message_free(struct message *m)
 
 static void on_end(struct mk_link *l, bool lost)
 {
-	struct guest *g = l->data;
+	struct proxied *g = l->data;
 	struct mk_list *n;
 
-	mk_far_remove(&g->end);
-	if (!g->is_told)
-		mk_far_say(&g->end, MK_FAR_END, lost, MK_STR_NONE);
-	while ((n = mk_list_pop(&g->kept)) != NULL)
+	mk_proxy_end_remove(&g->end);
+	if (!g->peer_knows)
+		mk_proxy_end_send(&g->end, MK_PROXY_CLOSE, lost, MK_STR_NONE);
+	while ((n = mk_list_pop(&g->queued)) != NULL)
 		message_free(MK_CONTAINER(n, struct message, node));
 	mk_free(g);
 }
 
 /* ---- from the client ------------------------------------------------------------- */
 
-/* The other node may send as much again. */
+/* Reports the consumed input, which lets the peer send more. */
 static void on_flush(struct mk_link *l)
 {
-	struct guest *g = l->data;
+	struct proxied *g = l->data;
 
-	if (g->end.heard - g->told < (g->is_asked ? 1 : TELL) || !mk_stream_takes(g->stream))
+	if (g->end.received - g->consumed < (g->wants_report ? 1 : REPORT_BYTES) ||
+	    !mk_stream_takes(g->stream))
 		return;
-	g->told = g->end.heard;
-	g->is_asked = false;
-	mk_far_say(&g->end, MK_FAR_USED, g->told, MK_STR_NONE);
+	g->consumed = g->end.received;
+	g->wants_report = false;
+	mk_proxy_end_send(&g->end, MK_PROXY_CONSUMED, g->consumed, MK_STR_NONE);
 }
 
 static void on_resume(struct mk_link *l)
 {
-	struct guest *g = l->data;
+	struct proxied *g = l->data;
 	struct mk_stream *st = g->stream;
 	struct mk_list *n;
 
-	/* What a message does may end the stream, and g. */
+	/* Handling a message may end the stream and free g. */
 	st->busy++;
-	while (mk_stream_takes(st) && (n = mk_list_pop(&g->kept)) != NULL) {
+	while (mk_stream_takes(st) && (n = mk_list_pop(&g->queued)) != NULL) {
 		struct message *m = MK_CONTAINER(n, struct message, node);
 		mk_stream_message(st, m->text, m->n);
 		message_free(m);
@@ -97,60 +98,60 @@ static void on_resume(struct mk_link *l)
 	mk_stream_leave(st);
 }
 
-static void keep(struct guest *g, struct mk_str text)
+static void enqueue(struct proxied *g, struct mk_str text)
 {
 	struct message *m = mk_alloc(sizeof *m + text.n);
 
 	m->n = text.n;
 	memcpy(m->text, text.p, text.n);
-	mk_list_push(&g->kept, &m->node);
+	mk_list_push(&g->queued, &m->node);
 }
 
-static void input(struct guest *g, const struct mk_far_word *w)
+static void input(struct proxied *g, const struct mk_proxy_frame *w)
 {
 	struct mk_stream *st = g->stream;
 
-	g->end.heard += w->text.n;
-	g->is_asked |= w->n == 1;
+	g->end.received += w->text.n;
+	g->wants_report |= w->n == 1;
 	mk_apart_used(st->link);
 	st->busy++;
 	if (!mk_stream_is_framed(st))
 		mk_input_data(st, w->text.p, w->text.n);
-	else if (!mk_list_empty(&g->kept) || !mk_stream_takes(st))
-		keep(g, w->text);
+	else if (!mk_list_empty(&g->queued) || !mk_stream_takes(st))
+		enqueue(g, w->text);
 	else
 		mk_stream_message(st, w->text.p, w->text.n);
 	mk_stream_leave(st);
 }
 
-void mk_guest_heard(struct mk_far_end *e, const struct mk_far_word *w)
+void mk_proxied_receive(struct mk_proxy_end *e, const struct mk_proxy_frame *w)
 {
-	struct guest *g = guest_at(e);
+	struct proxied *g = proxied_at(e);
 
-	if (w->kind == MK_FAR_BYTES) {
+	if (w->kind == MK_PROXY_DATA) {
 		input(g, w);
-	} else if (w->kind == MK_FAR_TOOK || w->kind == MK_FAR_SLOW) {
-		g->took = w->n < e->said ? w->n : e->said;
-		g->is_slow = w->kind == MK_FAR_SLOW;
+	} else if (w->kind == MK_PROXY_WRITTEN || w->kind == MK_PROXY_BLOCKED) {
+		g->written = w->n < e->sent ? w->n : e->sent;
+		g->is_blocked = w->kind == MK_PROXY_BLOCKED;
 		mk_stream_drained(g->stream);
-	} else if (w->kind == MK_FAR_END) {
-		mk_guest_lost(e);
+	} else if (w->kind == MK_PROXY_CLOSE) {
+		mk_proxied_abort(e);
 	}
 }
 
-void mk_guest_lost(struct mk_far_end *e)
+void mk_proxied_abort(struct mk_proxy_end *e)
 {
-	struct guest *g = guest_at(e);
+	struct proxied *g = proxied_at(e);
 
-	g->is_told = true;
-	/* It said that it ends, which is about to be seen to, with all before it. */
+	g->peer_knows = true;
+	/* The client has closed the stream, and that is about to be processed after its earlier input. */
 	if (g->stream->flags & MK_ST_PEER_CLOSED)
 		return;
 	g->stream->flags |= MK_ST_LOST;
 	mk_stream_shut(g->stream, MK_CLOSE_LOST);
 }
 
-/* ---- the beginning --------------------------------------------------------------- */
+/* ---- opening ------------------------------------------------------------------- */
 
 static const struct mk_framing framing = { .size = sizeof framing, .write = on_write,
 	.ping = on_ping, .resume = on_resume, .end = on_end, .unsent = on_unsent, .flush = on_flush };
@@ -163,8 +164,8 @@ static int64_t number(const struct mk_elem *e, const char *name, int64_t otherwi
 	return text != NULL && mk_parse_int(mk_strz(text), -1, INT64_MAX, &n) == 0 ? n : otherwise;
 }
 
-/* The listener that it came to is the other node's: here only its shaper counts. rate below 0: it has
- * none. A reference. */
+/* Returns a reference to a stand-in for the peer's listener, of which only the shaper matters here. rate
+ * is below 0 if it has no shaper. */
 static struct mk_acceptor *acceptor_new(bool is_direct, int64_t rate, int64_t burst)
 {
 	struct mk_acceptor *c = mk_alloc(sizeof *c);
@@ -178,13 +179,13 @@ static struct mk_acceptor *acceptor_new(bool is_direct, int64_t rate, int64_t bu
 	return c;
 }
 
-/* A guest without a stream yet, and its link. */
+/* A link with its struct proxied, but without a stream yet. */
 static struct mk_link *link_new(const struct mk_addr *peer, bool is_encrypted, int64_t keepalive_ms)
 {
 	struct mk_link *l = mk_apart_link(peer, is_encrypted);
-	struct guest *g = mk_alloc(sizeof *g);
+	struct proxied *g = mk_alloc(sizeof *g);
 
-	mk_list_init(&g->kept);
+	mk_list_init(&g->queued);
 	l->framing = &framing;
 	l->data = g;
 	l->keepalive_ms = keepalive_ms;
@@ -201,104 +202,105 @@ static struct mk_addr address_of(const struct mk_elem *e)
 	return a;
 }
 
-/* What came with OPEN, while it is asked whose home it is. */
-struct coming {
-	struct mk_away *node;
-	struct mk_far_place front;
+/* An OPEN frame, kept while the account's home node is looked up. */
+struct offer {
+	int peer;
+	struct mk_proxy_address conn;
 	struct mk_jid *account;
 	struct mk_arena *arena;
 	const struct mk_elem *client;  /* NULL: it can't be read                */
 };
 
-static _Atomic uint32_t coming_n;
+static _Atomic uint32_t offers;
 
-bool mk_far_is_at_rest(void) { return atomic_load(&coming_n) == 0; }
+bool mk_proxies_are_at_rest(void) { return atomic_load(&offers) == 0; }
 
-static void refuse(const struct coming *c)
+static void refuse(const struct offer *c)
 {
-	mk_cluster->send_proxy_frame(c->node, &(struct mk_far_word){ MK_FAR_END, c->front.worker, c->front.id,
+	mk_proxy_send(c->peer, &(struct mk_proxy_frame){ MK_PROXY_CLOSE, c->conn.worker, c->conn.id,
 		0,
 		MK_STR_NONE });
 }
 
-static void begin(const struct coming *c, struct mk_domain *domain)
+static void accept_offer(const struct offer *c, struct mk_domain *domain)
 {
 	struct mk_addr peer = address_of(c->client);
 	struct mk_acceptor *acceptor = acceptor_new(mk_elem_attr(c->client, "direct") != NULL,
 		number(c->client, "rate", -1), number(c->client, "burst", 0));
 	struct mk_link *l = link_new(&peer, mk_elem_attr(c->client, "secure") != NULL,
 		number(c->client, "keepalive", -1));
-	struct guest *g = l->data;
+	struct proxied *g = l->data;
 
-	g->end.other = c->front;
-	mk_far_add(&g->end, c->node, false);
+	g->end.other = c->conn;
+	mk_proxy_end_add(&g->end, c->peer, false);
 	g->stream = mk_stream_new_guest(l, acceptor, c->account, domain);
 	mk_acceptor_unref(&acceptor);
 	if (mk_elem_attr(c->client, "framed") == NULL)
 		g->stream->flags |= MK_ST_BYTES;
 	mk_stream_told_set(g->stream, MK_TOLD_LANG, mk_elem_attr(c->client, "lang"));
 	mk_stream_told_set(g->stream, MK_TOLD_SEED, mk_elem_attr(c->client, "seed"));
-	mk_far_say(&g->end, MK_FAR_TAKEN, (uint64_t)mk_self->index << 32 | g->end.id, MK_STR_NONE);
+	mk_proxy_end_send(&g->end, MK_PROXY_ACCEPTED, (uint64_t)mk_self->index << 32 | g->end.id,
+		MK_STR_NONE);
 	mk_sasl_take_over(g->stream, c->client);
 }
 
 static void found(void *arg, struct mk_away *node)
 {
-	struct coming *c = arg;
+	struct offer *c = arg;
 	struct mk_domain *domain = mk_domain_of(c->account);
 
-	/* It may have moved on since the other node asked. */
+	/* The account may have moved since the peer looked it up. */
 	if (node != NULL || domain == NULL || c->client == NULL || mk_streams_are_ending()) {
 		refuse(c);
 		if (node == NULL)
 			mk_cluster->login_ended(c->account);
 	} else {
-		begin(c, domain);
+		accept_offer(c, domain);
 	}
 	mk_jid_unref(&c->account);
 	mk_arena_free(&c->arena);
 	mk_free(c);
-	atomic_fetch_sub(&coming_n, 1);
+	atomic_fetch_sub(&offers, 1);
 }
 
-void mk_guest_open(struct mk_away *node, const struct mk_far_word *w, const struct mk_jid *account)
+void mk_proxied_open(int peer, const struct mk_proxy_frame *w, const struct mk_jid *account)
 {
 	const char *xml = (const char *)memchr(w->text.p, '\n', w->text.n) + 1;
-	struct coming *c = mk_alloc(sizeof *c);
+	struct offer *c = mk_alloc(sizeof *c);
 	struct mk_elem *e;
 
-	*c = (struct coming){ node, { w->worker, w->id }, mk_jid_ref(account), mk_arena_new(), NULL };
+	*c = (struct offer){ peer, { w->worker, w->id }, mk_jid_ref(account), mk_arena_new(), NULL };
 	if (mk_elem_read(c->arena, (struct mk_str){ xml, w->text.n - (size_t)(xml - w->text.p) },
 	                 &e) == 0)
 		c->client = e;
-	atomic_fetch_add(&coming_n, 1);
+	atomic_fetch_add(&offers, 1);
 	mk_cluster->find_home(account, found, c);
 }
 
-/* ---- to another process, and from there --------------------------------------------- */
+/* ---- upgrade ------------------------------------------------------------------- */
 
-bool mk_stream_is_guest(const struct mk_stream *st)
+bool mk_is_proxied(const struct mk_stream *st)
 {
 	return st->link != NULL && st->link->framing == &framing;
 }
 
-void mk_guest_pack(const struct mk_stream *st, struct mk_pack *p)
+void mk_proxied_pack(const struct mk_stream *st, struct mk_pack *p)
 {
-	const struct guest *g = st->link->data;
+	const struct proxied *g = st->link->data;
 	const struct mk_acceptor *c = st->acceptor;
 
-	mk_far_end_pack(&g->end, p);
+	mk_proxy_end_pack(&g->end, p);
 	mk_pack_int(p, mk_stream_is_encrypted(st));
 	mk_pack_int(p, st->link->keepalive_ms);
 	mk_pack_int(p, c->tls_mode == MK_TLS_DIRECT);
 	mk_pack_int(p, c->is_shaped ? c->shaper.stanza_rate : -1);
 	mk_pack_int(p, c->shaper.stanza_burst);
 	mk_stream_pack_client(st, p);
-	mk_pack_int(p, (int64_t)g->told);
-	mk_pack_int(p, (int64_t)g->took);
-	mk_pack_int(p, g->is_slow);
-	mk_pack_int(p, g->is_asked);
-	MK_LIST_EACH(n, &g->kept) {
+	mk_pack_int(p, (int64_t)g->consumed);
+	mk_pack_int(p, (int64_t)g->written);
+	mk_pack_int(p, g->is_blocked);
+	mk_pack_int(p, g->wants_report);
+	MK_LIST_EACH(n, &g->queued) {
 		const struct message *m = MK_CONTAINER(n, struct message, node);
 		mk_pack_str(p, (struct mk_str){ m->text, m->n });
 	}
@@ -313,32 +315,32 @@ static struct mk_acceptor *unpack_acceptor(struct mk_unpack *u)
 	return acceptor_new(is_direct, rate, mk_unpack_int(u, -1, INT64_MAX));
 }
 
-struct mk_stream *mk_guest_unpack(struct mk_unpack *u)
+struct mk_stream *mk_proxied_unpack(struct mk_unpack *u)
 {
 	static const struct mk_addr unknown;
-	struct mk_far_end end = { 0 };
+	struct mk_proxy_end end = { 0 };
 	struct mk_link *l;
-	struct guest *g;
+	struct proxied *g;
 	bool is_encrypted;
 
-	mk_far_end_unpack(&end, u);
+	mk_proxy_end_unpack(&end, u);
 	is_encrypted = mk_unpack_int(u, 0, 1);
 	if (!mk_unpack_ok(u))
 		return NULL;
 	l = link_new(&unknown, is_encrypted, mk_unpack_int(u, -1, INT64_MAX / 1000));
 	g = l->data;
 	g->end = end;
-	mk_far_put_back(&g->end);
+	mk_proxy_end_insert(&g->end);
 	g->stream = mk_stream_came_over(l);
 	g->stream->acceptor = unpack_acceptor(u);
 	mk_stream_unpack_client(g->stream, u);
 	l->peer = g->stream->peer;
-	g->told = (uint64_t)mk_unpack_int(u, 0, (int64_t)end.heard);
-	g->took = (uint64_t)mk_unpack_int(u, 0, (int64_t)end.said);
-	g->is_slow = mk_unpack_int(u, 0, 1);
-	g->is_asked = mk_unpack_int(u, 0, 1);
+	g->consumed = (uint64_t)mk_unpack_int(u, 0, (int64_t)end.received);
+	g->written = (uint64_t)mk_unpack_int(u, 0, (int64_t)end.sent);
+	g->is_blocked = mk_unpack_int(u, 0, 1);
+	g->wants_report = mk_unpack_int(u, 0, 1);
 	for (struct mk_str text = mk_unpack_str(u); text.p != NULL; text = mk_unpack_str(u))
-		keep(g, text);
+		enqueue(g, text);
 	if (mk_unpack_ok(u))
 		return g->stream;
 	g->stream->flags |= MK_ST_LOST;

@@ -1,17 +1,17 @@
 /*
- * route/flush.c - all nodes write the rows that wait there
+ * admin/flush.c - has all nodes write their queued rows
  *
- * Write-behind keeps rows on the node that made them. Who erases or exports an account or a domain has
- * to wait for those of all nodes. Workers answer, and no job: so nodes can't wait for each other.
+ * Write-behind queues a row on the node that made it. Erasing or exporting an account or a domain must wait
+ * for the rows of all nodes. Workers answer the request, not jobs, so nodes can't wait for each other.
  */
-#include "route/nodes.h"
+#include "cluster/admin/admin.h"
 
 #include "loop/worker.h"
 #include "store/store.h"
 #include "base/ban.h"
 
 #define LIMIT_MS 10000
-#define LOOK_MS  5
+#define POLL_MS  5
 
 struct flush {
 	struct mk_list node;
@@ -30,7 +30,7 @@ static void answer(struct flush *f, int err)
 	mk_free(f);
 }
 
-static void look(struct mk_wtimer *t)
+static void poll_rows(struct mk_wtimer *t)
 {
 	struct flush *f = MK_CONTAINER(t, struct flush, timer);
 
@@ -39,7 +39,7 @@ static void look(struct mk_wtimer *t)
 	else if (mk_self->now >= f->until)
 		answer(f, -MK_ETIMEOUT);
 	else
-		mk_wtimer_start(t, LOOK_MS, look);
+		mk_wtimer_start(t, POLL_MS, poll_rows);
 }
 
 static void on_flush(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
@@ -58,7 +58,7 @@ static void on_flush(struct mk_inst *i, const struct mk_cluster_msg *m, struct m
 	mk_list_push(&waiting, &f->node);
 	mk_append_point(&f->rows);
 	mk_append_hurry();
-	look(&f->timer);
+	poll_rows(&f->timer);
 }
 
 /* A node that is lost, or of an older version, is not waited for. */
@@ -78,7 +78,7 @@ bool mk_flush_nodes(const struct mk_jid *about)
 	return is_done;
 }
 
-void mk_flush_begin(void)
+void mk_flush_init(void)
 {
 	mk_cluster_handle(NULL, "flush", 1, on_flush);
 }
