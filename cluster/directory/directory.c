@@ -1,17 +1,17 @@
 /*
- * directory/directory.c - the table of fingerprints
+ * directory/directory.c - see directory.h
  *
- * 4096 parts, chosen by the first bits of the account. Each is an array, sorted by account, with
- * gaps: an entry's own place follows from its account, and what would stand there already has
- * moved it to the right. So a look ends at the first gap or larger account, and a part that
- * is full grows alone, within microseconds.
+ * The table has 4096 parts, chosen by the first bits of the fingerprint. Each part is an ordered hash table
+ * with linear probing: an entry sits at its ideal slot or to the right of it, sorted by fingerprint. A lookup
+ * therefore ends at the first gap or larger fingerprint, and a full part grows on its own, within
+ * microseconds.
  *
- * Arrays of one size stand side by side in a rack, which is one mapping. So a large table lies in huge
- * pages, and a look misses the cache once: 8 bytes tell where its part is, and the cells that it may need
- * are fetched together. When a part leaves a rack, the last one takes its place.
+ * Parts of one size lie side by side in a slab, which is one mapping. So a large table can use huge pages,
+ * and a lookup has one cache miss: an 8-byte locator finds the part, and the cells that it may need are
+ * prefetched together. When a part leaves a slab, the slab's last part fills the hole.
  *
- * Who looks reads the part's spot before and after. If it is odd or has changed, somebody has
- * written meanwhile, and the look begins anew. A rack is unmapped once nobody can be in it.
+ * The locator is also a sequence lock. A reader loads it before and after a lookup, and retries if it is odd
+ * or has changed. A slab is unmapped once no reader can be in it (mk_quiesce).
  */
 #include <stdatomic.h>
 #include <string.h>
@@ -25,55 +25,57 @@
 #define CAP_MIN   4u
 #define FULL      88u                  /* percent: then a part grows by an eighth */
 #define EMPTY     30u                  /* percent: then it shrinks          */
-#define RACKS     140                  /* each for parts an eighth larger than the one before */
-#define HALF      6                    /* racks down to half the size           */
+#define SLABS     140                  /* each for parts an eighth larger than the previous one */
+#define HALF      6                    /* this many slabs down, parts have half the size */
 #define HUGE_PAGE (2u << 20)
-#define HUGE_MIN  (64u << 20)          /* a smaller rack would waste too much of its last huge page */
-#define PAGE      (64u << 10)          /* no machine has larger ordinary ones   */
+#define HUGE_MIN  (64u << 20)          /* a smaller slab would waste too much of its last huge page */
+#define PAGE      (64u << 10)          /* the largest ordinary page size of any machine */
 
 /* account << 8 | priority + 128; resource | owner << 32 | flags << 44 | 1 << 63. All zero: a gap. */
 struct cell { _Atomic uint64_t a, b; };
 
-struct room { char *p; size_t bytes; };
+struct mapping { char *p; size_t bytes; };
 
-struct rack {
-	struct cell *_Atomic cells;    /* has room for all parts; NULL: it is empty */
-	uint32_t cap;                  /* own places of a part; some more cells follow */
+struct slab {
+	struct cell *_Atomic cells;    /* has room for all parts; NULL if the slab is empty */
+	uint32_t cap;                  /* ideal slots of a part; overflow cells follow */
 	uint32_t n;                    /* parts                                 */
-	uint16_t *part;                /* which stands where                    */
-	struct room *room;             /* the mapping                           */
+	uint16_t *part;                /* the part at each index */
+	struct mapping *mapping;
 };
 
 struct mk_directory {
-	/* Of each part: rack << 56 | its index there << 40 | turn. Rack 0: it has no cells. The turn is odd
-	 * while the part is being changed. */
-	_Atomic uint64_t spot[PARTS];
-	struct rack rack[RACKS];
+	/*
+	 * For each part: slab << 56 | index in the slab << 40 | version. Slab 0 means no cells. The version
+	 * is odd while the part is being changed.
+	 */
+	_Atomic uint64_t locator[PARTS];
+	struct slab slab[SLABS];
 	_Atomic bool is_visible[MK_OWNERS];
 	uint32_t entries[PARTS];
 	size_t count;
 };
-#define TURN ((UINT64_C(1) << 40) - 1)
+#define VERSION_MASK ((UINT64_C(1) << 40) - 1)
 
-/* A part as the thread that writes sees it, until the next resize. */
-struct part { uint32_t number, rack, cap; struct cell *cells; };
+/* The writer's view of a part, valid until the next resize. */
+struct part { uint32_t number, slab, cap; struct cell *cells; };
 
 #define GET(x)    atomic_load_explicit(&(x), memory_order_acquire)
 #define SET(x, v) atomic_store_explicit(&(x), (v), memory_order_release)
 
-/* Entries that had to move to the right find room behind the last own place. */
+/* Entries that were pushed to the right need room after the last ideal slot. */
 static uint32_t cells_of(uint32_t cap) { return cap + cap / 64 + 12; }
 
-static uint32_t home_of(uint64_t a, uint32_t cap)
+static uint32_t ideal_slot(uint64_t a, uint32_t cap)
 {
 	return (uint32_t)(((a >> 20 & UINT32_MAX) * cap) >> 32);
 }
 
-static uint32_t rack_at(uint64_t spot) { return (uint32_t)(spot >> 56); }
-static uint32_t index_at(uint64_t spot) { return spot >> 40 & UINT16_MAX; }
-static size_t bytes_of(const struct rack *r) { return cells_of(r->cap) * sizeof(struct cell); }
+static uint32_t slab_at(uint64_t locator) { return (uint32_t)(locator >> 56); }
+static uint32_t index_at(uint64_t locator) { return locator >> 40 & UINT16_MAX; }
+static size_t bytes_of(const struct slab *r) { return cells_of(r->cap) * sizeof(struct cell); }
 
-static struct cell *cells_at(const struct rack *r, uint32_t index)
+static struct cell *cells_at(const struct slab *r, uint32_t index)
 {
 	struct cell *all = GET(r->cells);
 
@@ -82,10 +84,10 @@ static struct cell *cells_at(const struct rack *r, uint32_t index)
 
 static struct part part_at(const struct mk_directory *d, uint64_t number)
 {
-	uint64_t spot = GET(d->spot[number]);
-	const struct rack *r = &d->rack[rack_at(spot)];
+	uint64_t locator = GET(d->locator[number]);
+	const struct slab *r = &d->slab[slab_at(locator)];
 
-	return (struct part){ (uint32_t)number, rack_at(spot), r->cap, cells_at(r, index_at(spot)) };
+	return (struct part){ (uint32_t)number, slab_at(locator), r->cap, cells_at(r, index_at(locator)) };
 }
 
 static uint64_t a_of(const struct mk_place *p)
@@ -119,13 +121,13 @@ struct mk_place mk_place_unpack(struct mk_cell c, uint16_t owner)
 	return p;
 }
 
-/* ---- racks --------------------------------------------------------------------- */
+/* ---- slabs ---------------------------------------------------------------------- */
 
-static size_t page_of(const struct rack *r) { return bytes_of(r) >= HUGE_MIN / PARTS ? HUGE_PAGE : PAGE; }
+static size_t page_of(const struct slab *r) { return bytes_of(r) >= HUGE_MIN / PARTS ? HUGE_PAGE : PAGE; }
 static size_t rounded(size_t n, size_t page) { return (n + page - 1) / page * page; }
 
-/* Only what is used takes memory. */
-static void rack_open(struct rack *r)
+/* Reserves address space only; pages take memory when they are used. */
+static void slab_open(struct slab *r)
 {
 	size_t page = page_of(r), bytes = rounded(PARTS * bytes_of(r), page);
 	char *p = mmap(NULL, bytes + page, PROT_READ | PROT_WRITE,
@@ -133,24 +135,24 @@ static void rack_open(struct rack *r)
 		-1, 0);
 
 	mk_assert(p != MAP_FAILED);    /* out of memory                         */
-	r->room = mk_alloc(sizeof(*r->room));
-	*r->room = (struct room){ p, bytes + page };
+	r->mapping = mk_alloc(sizeof(*r->mapping));
+	*r->mapping = (struct mapping){ p, bytes + page };
 	r->part = mk_alloc(PARTS * sizeof(*r->part));
 	p += rounded((uintptr_t)p, page) - (uintptr_t)p;
 	madvise(p, bytes, page == HUGE_PAGE ? MADV_HUGEPAGE : MADV_NOHUGEPAGE);
 	SET(r->cells, (struct cell *)(void *)p);
 }
 
-static void unmap(void *room)
+static void unmap(void *mapping)
 {
-	struct room *m = room;
+	struct mapping *m = mapping;
 
 	munmap(m->p, m->bytes);
 	mk_free(m);
 }
 
-/* Gives back the memory of what would be its next part. */
-static void rack_trim(struct rack *r)
+/* Returns the memory after the slab's last part to the system. */
+static void slab_trim(struct slab *r)
 {
 	char *all = (char *)GET(r->cells);
 	size_t from = rounded(r->n * bytes_of(r), page_of(r));
@@ -159,20 +161,20 @@ static void rack_trim(struct rack *r)
 	if (r->n == 0) {
 		SET(r->cells, NULL);
 		mk_free(r->part);
-		mk_quiesce(unmap, r->room);
+		mk_quiesce(unmap, r->mapping);
 	} else if (from < to) {
 		madvise(all + from, to - from, MADV_DONTNEED);
 	}
 }
 
-/* ---- the whole ----------------------------------------------------------------- */
+/* ---- life cycle ----------------------------------------------------------------- */
 
 struct mk_directory *mk_directory_new(void)
 {
 	struct mk_directory *d = mk_alloc(sizeof(*d));
 
-	for (uint32_t k = 1, cap = CAP_MIN; k < RACKS; k++, cap += cap / 8 + 1)
-		d->rack[k].cap = cap;
+	for (uint32_t k = 1, cap = CAP_MIN; k < SLABS; k++, cap += cap / 8 + 1)
+		d->slab[k].cap = cap;
 	return d;
 }
 
@@ -180,11 +182,11 @@ void mk_directory_free(struct mk_directory **d)
 {
 	if (*d == NULL)
 		return;
-	for (struct rack *r = (*d)->rack; r < (*d)->rack + RACKS; r++) {
+	for (struct slab *r = (*d)->slab; r < (*d)->slab + SLABS; r++) {
 		if (GET(r->cells) == NULL)
 			continue;
 		mk_free(r->part);
-		unmap(r->room);
+		unmap(r->mapping);
 	}
 	mk_free(*d);
 	*d = NULL;
@@ -200,12 +202,12 @@ void mk_directory_show(struct mk_directory *d, uint16_t owner, bool is_visible)
 
 /* ---- changing a part ----------------------------------------------------------- */
 
-/* Before and after each change. */
-static void turn(struct mk_directory *d, uint32_t number)
+/* Call before and after each change. */
+static void bump_version(struct mk_directory *d, uint32_t number)
 {
-	uint64_t spot = GET(d->spot[number]);
+	uint64_t locator = GET(d->locator[number]);
 
-	SET(d->spot[number], (spot & ~TURN) | ((spot + 1) & TURN));
+	SET(d->locator[number], (locator & ~VERSION_MASK) | ((locator + 1) & VERSION_MASK));
 }
 
 static void copy(struct cell *to, struct cell *from)
@@ -220,42 +222,41 @@ static void clear(struct cell *c)
 	SET(c->a, 0);
 }
 
-/* The part's cells are there from now on. */
-static void settle(struct mk_directory *d, uint32_t number, uint32_t rack, uint32_t index)
+/* Publishes the new position of a part's cells. */
+static void set_locator(struct mk_directory *d, uint32_t number, uint32_t slab, uint32_t index)
 {
-	d->rack[rack].part[index] = (uint16_t)number;
-	SET(d->spot[number], (uint64_t)rack << 56 | (uint64_t)index << 40 |
-		((GET(d->spot[number]) + 2) & TURN));
+	d->slab[slab].part[index] = (uint16_t)number;
+	SET(d->locator[number], (uint64_t)slab << 56 | (uint64_t)index << 40 |
+		((GET(d->locator[number]) + 2) & VERSION_MASK));
 }
 
-/* A part has left that place. Who still reads there finds that its spot has changed. */
-static void close_up(struct mk_directory *d, uint64_t spot)
+/* A part has left this position. A reader that is still there retries, as the locator has changed. */
+static void fill_hole(struct mk_directory *d, uint64_t locator)
 {
-	struct rack *r = &d->rack[rack_at(spot)];
-	struct cell *hole = cells_at(r, index_at(spot)), *last = cells_at(r, --r->n);
+	struct slab *r = &d->slab[slab_at(locator)];
+	struct cell *hole = cells_at(r, index_at(locator)), *last = cells_at(r, --r->n);
 
 	if (hole != last) {
 		for (uint32_t k = 0, n = cells_of(r->cap); k < n; k++)
 			copy(&hole[k], &last[k]);
-		settle(d, r->part[r->n], rack_at(spot), index_at(spot));
+		set_locator(d, r->part[r->n], slab_at(locator), index_at(locator));
 	}
-	rack_trim(r);
+	slab_trim(r);
 }
 
-/* Fills all of cells, which are for cap places. False: the entries don't fit, as too many have the same
- * place. */
-static bool spread(const struct part *p, struct cell *cells, uint32_t cap)
+/* Copies the part into cells, which have cap ideal slots. Returns false if the entries overflow. */
+static bool rehash(const struct part *p, struct cell *cells, uint32_t cap)
 {
 	uint32_t next = 0, n = cells_of(cap), old_n = p->cells != NULL ? cells_of(p->cap) : 0;
 
 	for (uint32_t k = 0; k < n; k++)
 		clear(&cells[k]);
 	for (uint32_t k = 0; k < old_n; k++) {
-		uint32_t home = home_of(GET(p->cells[k].a), cap);
+		uint32_t ideal = ideal_slot(GET(p->cells[k].a), cap);
 
 		if (GET(p->cells[k].b) == 0)
 			continue;
-		next = next > home ? next : home;
+		next = next > ideal ? next : ideal;
 		if (next == n)
 			return false;
 		copy(&cells[next++], &p->cells[k]);
@@ -263,44 +264,44 @@ static bool spread(const struct part *p, struct cell *cells, uint32_t cap)
 	return true;
 }
 
-/* Takes it to another rack. False: it does not fit there. */
-static bool resize(struct mk_directory *d, struct part *p, uint32_t rack)
+/* Moves the part to another slab. Returns false if it does not fit there. */
+static bool resize(struct mk_directory *d, struct part *p, uint32_t slab)
 {
-	uint64_t spot = GET(d->spot[p->number]);
-	struct rack *r = &d->rack[rack];
+	uint64_t locator = GET(d->locator[p->number]);
+	struct slab *r = &d->slab[slab];
 
-	mk_assert(rack < RACKS);
+	mk_assert(slab < SLABS);
 	if (r->n == 0)
-		rack_open(r);
-	if (!spread(p, cells_at(r, r->n), r->cap)) {
-		rack_trim(r);
+		slab_open(r);
+	if (!rehash(p, cells_at(r, r->n), r->cap)) {
+		slab_trim(r);
 		return false;
 	}
-	settle(d, p->number, rack, r->n++);
+	set_locator(d, p->number, slab, r->n++);
 	if (p->cells != NULL)
-		close_up(d, spot);
+		fill_hole(d, locator);
 	*p = part_at(d, p->number);
 	return true;
 }
 
 static void grow(struct mk_directory *d, struct part *p)
 {
-	for (uint32_t rack = p->rack + 1; !resize(d, p, rack);)
-		rack++;
+	for (uint32_t slab = p->slab + 1; !resize(d, p, slab);)
+		slab++;
 }
 
-/* The first cell that is a gap, or of the same account or a larger one. */
+/* Returns the first cell that is a gap, or has the same or a larger fingerprint. */
 static uint32_t seek(struct part *p, uint64_t a)
 {
 	struct cell *cells = p->cells;
 	uint32_t k, n = cells_of(p->cap);
 
-	for (k = home_of(a, p->cap); k < n && GET(cells[k].b) != 0 && GET(cells[k].a) >> 8 < a >> 8;)
+	for (k = ideal_slot(a, p->cap); k < n && GET(cells[k].b) != 0 && GET(cells[k].a) >> 8 < a >> 8;)
 		k++;
 	return k;
 }
 
-/* The cell of that owner's entry; NULL if there is none. */
+/* Returns the cell with the same account, resource and owner, or NULL. */
 static struct cell *cell_of(struct part *p, uint64_t a, uint64_t b)
 {
 	const uint64_t same = (UINT64_C(1) << 44) - 1;         /* resource and owner */
@@ -326,10 +327,10 @@ bool mk_directory_put(struct mk_directory *d, const struct mk_place *place, stru
 
 	if (c != NULL) {
 		*was = place_of(GET(c->a), GET(c->b));
-		turn(d, p->number);
+		bump_version(d, p->number);
 		SET(c->a, a);
 		SET(c->b, b);
-		turn(d, p->number);
+		bump_version(d, p->number);
 		return true;
 	}
 	if (d->entries[p->number] >= (uint64_t)p->cap * FULL / 100)
@@ -343,36 +344,36 @@ bool mk_directory_put(struct mk_directory *d, const struct mk_place *place, stru
 			break;
 		grow(d, p);
 	}
-	turn(d, p->number);
+	bump_version(d, p->number);
 	for (; gap > k; gap--)
 		copy(&c[gap], &c[gap - 1]);
 	SET(c[k].a, a);
 	SET(c[k].b, b);
-	turn(d, p->number);
+	bump_version(d, p->number);
 	d->entries[p->number]++;
 	d->count++;
 	return false;
 }
 
-/* Who stands to the right of its own place moves up. */
-static void take_out(struct mk_directory *d, struct part *p, struct cell *c)
+/* Following entries that are to the right of their ideal slots move left. */
+static void remove_cell(struct mk_directory *d, struct part *p, struct cell *c)
 {
 	struct cell *cells = p->cells;
 	uint32_t k = (uint32_t)(c - cells) + 1, cap = p->cap;
 
-	turn(d, p->number);
-	for (; k < cells_of(cap) && GET(cells[k].b) != 0 && home_of(GET(cells[k].a), cap) < k; k++)
+	bump_version(d, p->number);
+	for (; k < cells_of(cap) && GET(cells[k].b) != 0 && ideal_slot(GET(cells[k].a), cap) < k; k++)
 		copy(&cells[k - 1], &cells[k]);
 	clear(&cells[k - 1]);
-	turn(d, p->number);
+	bump_version(d, p->number);
 	d->entries[p->number]--;
 	d->count--;
 }
 
 static void shrink(struct mk_directory *d, struct part *p)
 {
-	if (p->rack > 1 && d->entries[p->number] < (uint64_t)p->cap * EMPTY / 100)
-		resize(d, p, p->rack > HALF ? p->rack - HALF : 1);
+	if (p->slab > 1 && d->entries[p->number] < (uint64_t)p->cap * EMPTY / 100)
+		resize(d, p, p->slab > HALF ? p->slab - HALF : 1);
 }
 
 bool mk_directory_remove(struct mk_directory *d, const struct mk_place *place, struct mk_place *was)
@@ -383,7 +384,7 @@ bool mk_directory_remove(struct mk_directory *d, const struct mk_place *place, s
 	if (c == NULL)
 		return false;
 	*was = place_of(GET(c->a), GET(c->b));
-	take_out(d, p, c);
+	remove_cell(d, p, c);
 	shrink(d, p);
 	return true;
 }
@@ -397,38 +398,38 @@ bool mk_directory_part(struct mk_directory *d, uint32_t *part,
 	for (uint32_t k = 0; cells != NULL && k < cells_of(p->cap);) {
 		struct mk_place place = place_of(GET(cells[k].a), GET(cells[k].b));
 
-		/* What moves up after a removal comes next. */
+		/* After a removal, the next entry has moved into this cell. */
 		if (GET(cells[k].b) == 0 || fn(&place, arg))
 			k++;
 		else
-			take_out(d, p, &cells[k]);
+			remove_cell(d, p, &cells[k]);
 	}
 	if (cells != NULL)
 		shrink(d, p);
 	return ++*part < PARTS;
 }
 
-/* ---- looking ------------------------------------------------------------------- */
+/* ---- lookups -------------------------------------------------------------------- */
 
 static inline int find(const struct mk_directory *d, uint64_t account, bool is_visible,
 	struct mk_place *out, int max)
 {
-	uint64_t a = account << 8, spot, cell_a, cell_b;
+	uint64_t a = account << 8, locator, cell_a, cell_b;
 	int n;
 
 	do {
-		const struct rack *r;
+		const struct slab *r;
 		const struct cell *c, *end;
 
 		n = 0;
-		spot = GET(d->spot[a >> 52]);
-		r = &d->rack[rack_at(spot)];
-		c = cells_at(r, index_at(spot));
+		locator = GET(d->locator[a >> 52]);
+		r = &d->slab[slab_at(locator)];
+		c = cells_at(r, index_at(locator));
 		if (c == NULL)
 			continue;
 		end = c + cells_of(r->cap);
-		c += home_of(a, r->cap);
-		/* Most looks end within three lines of the cache. At least 12 cells follow each own place. */
+		c += ideal_slot(a, r->cap);
+		/* Most lookups end within three cache lines. At least 12 cells follow each ideal slot. */
 		__builtin_prefetch(c + 4);
 		__builtin_prefetch(c + 8);
 		__builtin_prefetch(c + 12);
@@ -441,7 +442,7 @@ static inline int find(const struct mk_directory *d, uint64_t account, bool is_v
 			    GET(d->is_visible[cell_b >> 32 & (MK_OWNERS - 1)]) == is_visible)
 				out[n++] = place_of(cell_a, cell_b);
 		}
-	} while (spot % 2 != 0 || GET(d->spot[a >> 52]) != spot);
+	} while (locator % 2 != 0 || GET(d->locator[a >> 52]) != locator);
 	return n;
 }
 

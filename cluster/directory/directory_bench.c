@@ -1,11 +1,11 @@
 /*
- * directory/directory_bench.c - memory and processor time of ten million sessions
+ * directory/directory_bench.c - memory and CPU time of a directory with ten million entries
  *
  *	directory_bench [SESSIONS]
  *
- * A worker looks up one recipient, and needs the answer to go on. So here each look waits for the one before
- * it: the processor can't overlap their misses. The limit is one such read of memory of the table's size.
- * Each figure is that of the best of several rounds, as other programs disturb the caches.
+ * A worker needs the result of a lookup before it can continue. So each lookup here depends on the previous
+ * one, and the CPU can't overlap their cache misses. The lower bound is one such read from memory of the
+ * table's size. Each figure is the best of several rounds, because other programs disturb the caches.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,7 +17,7 @@
 #include "cluster/wire/control.h"
 
 #define ROUNDS 15
-#define LOOKS  200000                  /* in a round                            */
+#define LOOKUPS  200000                /* in a round                            */
 
 static size_t sessions;
 static struct mk_directory *directory;
@@ -32,7 +32,7 @@ static uint64_t mixed(uint64_t x)
 /* A number below n, which is below 2^32. */
 static size_t below(uint64_t x, size_t n) { return (size_t)((mixed(x) >> 32) * n >> 32); }
 
-/* As node/node.c makes it of a bare JID. */
+/* A fingerprint, as node/lookup.c computes it from a bare JID. */
 static uint64_t fingerprint(uint64_t user)
 {
 	static const uint64_t key[2] = { 1, 2 };
@@ -41,7 +41,7 @@ static uint64_t fingerprint(uint64_t user)
 	return mk_hash_keyed(key, &jid, sizeof(jid)) >> 8;
 }
 
-/* Each of these does one thing, with the result of the last one in x. */
+/* Each of these runs one operation that depends on the previous result, x. */
 static uint64_t only_hash(uint64_t x) { return fingerprint(below(x, sessions)); }
 static uint64_t only_read(uint64_t x) { return plain.v[below(x, plain.n)]; }
 
@@ -58,7 +58,7 @@ static uint64_t look_for(uint64_t account, int wanted)
 static uint64_t find(uint64_t x) { return look_for(fingerprint(below(x, sessions)), 1); }
 static uint64_t find_nothing(uint64_t x) { return look_for(fingerprint(sessions + below(x, sessions)), 0); }
 
-/* Of this thread: others may be busy. */
+/* CPU time of this thread, so that other load does not count. */
 static double cpu_ns(void)
 {
 	struct timespec t;
@@ -76,9 +76,9 @@ static double best_ns(uint64_t (*fn)(uint64_t x))
 		double begun = cpu_ns(), ns;
 		uint64_t x = 0;
 
-		for (int k = 0; k < LOOKS; k++)
+		for (int k = 0; k < LOOKUPS; k++)
 			x = fn(x + (++count << 32));
-		ns = (cpu_ns() - begun) / LOOKS;
+		ns = (cpu_ns() - begun) / LOOKUPS;
 		best = ns < best ? ns : best;
 	}
 	return best;

@@ -13,7 +13,7 @@
 #include "cluster/sim/dice.h"
 #include "loop/quiesce.h"
 
-/* Accounts that stand in the same part, near each other. */
+/* Accounts that are neighbours in the same part. */
 static uint64_t account_of(unsigned k) { return (uint64_t)k << 40 | k % 3; }
 
 static bool is_same(const struct mk_place *a, const struct mk_place *b)
@@ -49,7 +49,7 @@ static void assert_found(const struct mk_directory *t, const struct mk_place *al
 	int got = mk_directory_find(t, account, found, 16), want = 0;
 
 	for (int k = 0; k < n; k++)
-		want += all[k].account == account && all[k].owner != 3;        /* it is hidden */
+		want += all[k].account == account && all[k].owner != 3;        /* owner 3 is hidden */
 	assert_int_equal(got, want);
 	for (int k = 0; k < got; k++) {
 		int at = index_of(all, n, &found[k]);
@@ -105,7 +105,7 @@ static bool is_not_of(const struct mk_place *p, void *arg)
 	return p->owner != *(const uint16_t *)arg;
 }
 
-static void test_a_node_is_hidden_at_once_and_swept_later(void **state)
+static void test_an_owner_is_hidden_at_once_and_swept_later(void **state)
 {
 	struct mk_directory *t = mk_directory_new();
 	struct mk_place found[4];
@@ -161,7 +161,7 @@ static void *look(void *arg)
 	return (void *)missed;
 }
 
-static void test_who_looks_sees_no_half_of_a_change(void **state)
+static void test_a_reader_sees_no_partial_change(void **state)
 {
 	struct mk_dice d = { 1 };
 	pthread_t readers[2];
@@ -194,8 +194,8 @@ static void test_who_looks_sees_no_half_of_a_change(void **state)
 	mk_directory_free(&shared);
 }
 
-/* All parts grow, and take each other's places in their racks. */
-static void test_who_looks_finds_a_part_that_is_moved(void **state)
+/* All parts grow, and fill each other's holes in their slabs. */
+static void test_a_reader_finds_a_part_that_is_moved(void **state)
 {
 	pthread_t reader;
 	struct mk_place was;
@@ -228,9 +228,9 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_it_holds_what_a_list_would_hold),
-		cmocka_unit_test(test_a_node_is_hidden_at_once_and_swept_later),
-		cmocka_unit_test(test_who_looks_sees_no_half_of_a_change),
-		cmocka_unit_test(test_who_looks_finds_a_part_that_is_moved),
+		cmocka_unit_test(test_an_owner_is_hidden_at_once_and_swept_later),
+		cmocka_unit_test(test_a_reader_sees_no_partial_change),
+		cmocka_unit_test(test_a_reader_finds_a_part_that_is_moved),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

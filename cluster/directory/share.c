@@ -1,9 +1,9 @@
 /*
- * directory/share.c - logs that only their owners write, and who follows them
+ * directory/share.c - see share.h
  *
- * Each frame of changes that brings a follower up to date has a sum over all sessions of its
- * sender. If the follower's own differs, it begins anew. A new set of entries is hidden until
- * the first such frame, so nobody sees half of a copy.
+ * A frame of changes that brings a follower up to date has a checksum over all entries of its sender. If the
+ * follower's checksum differs, it starts over. A new set of entries stays hidden until the first such frame,
+ * so lookups never see a partial snapshot.
  */
 #include <endian.h>
 #include "base/assert.h"
@@ -14,44 +14,44 @@
 #define CELLS_MAX   4000u              /* in a frame                        */
 #define FRAMES_MAX  16                 /* to one node in a flush            */
 #define PARTS_SWEPT 16                 /* in a flush                        */
-#define TELL        1000000            /* the sum at least once a second: the link works */
-#define THERE       (UINT64_C(1) << 63)        /* in mk_cell.b: not removed */
+#define SUM_INTERVAL        1000000    /* us; the checksum also shows that the link works */
+#define PRESENT       (UINT64_C(1) << 63)      /* in mk_cell.b: a put, not a removal */
 
-/* What one process told. */
+/* The entries of one process. */
 struct set {
-	uint16_t owner;                /* in the directory; 0 = there is none   */
-	uint64_t seq, sum;             /* of the last change; over all entries  */
+	uint16_t owner;                /* in the directory; 0: there is no set */
+	uint64_t seq, sum;             /* the last change; the checksum */
 };
 
 struct remote {
 	char name[MK_NODE_NAME_MAX + 1];       /* "": free                    */
 	uint64_t epoch;
 	bool is_linked, is_visible;
-	struct set shown, coming;
-	bool has_to_ask;               /* from where on                         */
-	/* What it hears from us. */
-	bool is_following, is_copying;
-	bool is_waiting;               /* for a frame with the sum              */
-	mk_usec told;                  /* when it got the last one              */
+	struct set shown, incoming;
+	bool must_ask;                 /* FOLLOW has yet to be sent */
+	/* The remote as a follower of this node. */
+	bool is_following, in_snapshot;
+	bool needs_sum;                /* it is owed a frame with the checksum */
+	mk_usec sum_sent;              /* when it got the last one              */
 	uint64_t next;                 /* the first change that it needs        */
-	uint32_t part;                 /* of the directory, while it gets a copy */
-	struct mk_buf cells;           /* of the copy, not yet sent             */
-	bool is_first, is_last;        /* frame of the copy                     */
+	uint32_t part;                 /* the next part of the directory for its snapshot */
+	struct mk_buf cells;           /* of the snapshot, not sent yet */
+	bool is_first, is_last;        /* frame of the snapshot */
 };
 
 enum use { FREE, USED, OLD, SWEPT };
 
 struct mk_share {
 	struct mk_share_conf conf;
-	struct mk_share_watch watch;           /* all NULL: nobody does       */
+	struct mk_share_watch watch;           /* all NULL: no watcher */
 	struct remote remote[MK_NODES_MAX];
 	struct mk_cell *log;           /* change n is at n % conf.log_size    */
 	uint64_t seq, sum;
 	uint8_t use[MK_OWNERS];        /* enum use                              */
-	unsigned old;                  /* so many are OLD or SWEPT              */
+	unsigned old;                  /* owners that are OLD or SWEPT */
 	uint32_t sweep;                /* the next part                         */
 	struct mk_buf cells;
-	struct mk_control out;         /* too large for a stack                 */
+	struct mk_control out;         /* too large for the stack */
 };
 
 static uint64_t mix(struct mk_cell c)
@@ -78,21 +78,20 @@ struct mk_cell mk_cells_at(struct mk_str cells, size_t k)
 	return (struct mk_cell){ le64toh(le[0]), le64toh(le[1]) };
 }
 
-/* Makes the change to a set of entries, and to their sum. */
+/* Applies a change to a set of entries and to its checksum. */
 static void apply(struct mk_directory *d, struct set *set, struct mk_cell c)
 {
 	struct mk_place p = mk_place_unpack(c, set->owner), was;
 
-	if ((c.b & THERE) != 0 ? mk_directory_put(d, &p, &was) : mk_directory_remove(d, &p, &was))
+	if ((c.b & PRESENT) != 0 ? mk_directory_put(d, &p, &was) : mk_directory_remove(d, &p, &was))
 		set->sum -= mix(mk_place_pack(&was));
-	if ((c.b & THERE) != 0)
+	if ((c.b & PRESENT) != 0)
 		set->sum += mix(mk_place_pack(&p));
 }
 
 /* ---- owners in the directory --------------------------------------------------- */
 
-/* There is none if another node makes us begin anew all the time: then it has to wait until old
- * ones are swept. */
+/* If a peer keeps making us start over, all owners may be in use. Its set then has to wait for the sweep. */
 static struct set set_new(struct mk_share *s)
 {
 	uint16_t owner = 1;
@@ -114,7 +113,7 @@ static void set_drop(struct mk_share *s, struct set *set)
 	*set = (struct set){ 0 };
 }
 
-static bool is_kept(const struct mk_place *p, void *arg)
+static bool is_live(const struct mk_place *p, void *arg)
 {
 	return ((const struct mk_share *)arg)->use[p->owner] != SWEPT;
 }
@@ -125,7 +124,7 @@ static void sweep(struct mk_share *s)
 		if (s->sweep == 0)
 			for (uint16_t owner = 0; owner < MK_OWNERS; owner++)
 				s->use[owner] = s->use[owner] == OLD ? SWEPT : s->use[owner];
-		if (mk_directory_part(s->conf.directory, &s->sweep, is_kept, s))
+		if (mk_directory_part(s->conf.directory, &s->sweep, is_live, s))
 			continue;
 		s->sweep = 0;
 		for (uint16_t owner = 0; owner < MK_OWNERS; owner++) {
@@ -168,7 +167,7 @@ static struct remote *remote_of(const struct mk_share *s, const char *name)
 static void forget(struct mk_share *s, struct remote *r)
 {
 	set_drop(s, &r->shown);
-	set_drop(s, &r->coming);
+	set_drop(s, &r->incoming);
 	mk_buf_free(&r->cells);
 	*r = (struct remote){ 0 };
 }
@@ -198,15 +197,15 @@ void mk_share_changed(struct mk_share *s, const struct mk_member *m)
 static void ask(struct mk_share *s, struct remote *r)
 {
 	s->out.type = MK_FRAME_FOLLOW;
-	s->out.seq = r->coming.owner != 0 ? 0 : r->shown.seq;
-	r->has_to_ask = !s->conf.send(s->conf.arg, r->name, &s->out);
+	s->out.seq = r->incoming.owner != 0 ? 0 : r->shown.seq;
+	r->must_ask = !s->conf.send(s->conf.arg, r->name, &s->out);
 }
 
-static void follow(struct mk_share *s, struct remote *r, bool is_anew)
+static void follow(struct mk_share *s, struct remote *r, bool from_scratch)
 {
-	set_drop(s, &r->coming);
-	if (is_anew)
-		r->coming = set_new(s);
+	set_drop(s, &r->incoming);
+	if (from_scratch)
+		r->incoming = set_new(s);
 	ask(s, r);
 }
 
@@ -226,7 +225,7 @@ void mk_share_unlinked(struct mk_share *s, const char *name)
 	struct remote *r = remote_of(s, name);
 
 	if (r != NULL)
-		r->is_linked = r->has_to_ask = r->is_following = r->is_copying = false;
+		r->is_linked = r->must_ask = r->is_following = r->in_snapshot = false;
 }
 
 bool mk_share_is_complete(const struct mk_share *s, const char *name)
@@ -240,18 +239,19 @@ bool mk_share_is_complete(const struct mk_share *s, const char *name)
 
 static void on_ops(struct mk_share *s, struct remote *r, const struct mk_control *c)
 {
-	struct set *set = r->coming.owner != 0 ? &r->coming : &r->shown;
+	struct set *set = r->incoming.owner != 0 ? &r->incoming : &r->shown;
 	size_t n = c->cells.n / sizeof(struct mk_cell);
 	struct mk_place place;
 
-	/* Others than expected answer an earlier question. */
+	/* Any other sequence number answers an earlier FOLLOW. */
 	if (set->owner == 0 || c->seq != set->seq + 1)
 		return;
 	for (size_t k = 0; k < n; k++) {
 		struct mk_cell cell = mk_cells_at(c->cells, k);
 
 		apply(s->conf.directory, set, cell);
-		if ((cell.b & THERE) == 0 || set != &r->shown || !r->is_visible || s->watch.appeared == NULL)
+		if ((cell.b & PRESENT) == 0 || set != &r->shown || !r->is_visible ||
+			s->watch.appeared == NULL)
 			continue;
 		place = mk_place_unpack(cell, set->owner);
 		s->watch.appeared(s->watch.arg, &place);
@@ -260,43 +260,43 @@ static void on_ops(struct mk_share *s, struct remote *r, const struct mk_control
 	if (!c->is_last)
 		return;
 	if (c->sum != set->sum) {
-		/* What was shown until now is better than nothing. */
+		/* Start over, but keep the present set visible until the new one is complete. */
 		follow(s, r, true);
 		return;
 	}
-	if (set == &r->coming) {
+	if (set == &r->incoming) {
 		struct set old = r->shown;
 
 		r->shown = *set;
-		r->coming = (struct set){ 0 };
+		r->incoming = (struct set){ 0 };
 		show(s, r, r->is_visible);
 		set_drop(s, &old);
 	}
 }
 
-static void on_copy(struct mk_share *s, struct remote *r, const struct mk_control *c)
+static void on_snapshot(struct mk_share *s, struct remote *r, const struct mk_control *c)
 {
 	if (c->is_first) {
-		set_drop(s, &r->coming);
-		r->coming = set_new(s);
+		set_drop(s, &r->incoming);
+		r->incoming = set_new(s);
 	}
-	if (r->coming.owner == 0)
+	if (r->incoming.owner == 0)
 		return;
 	for (size_t k = 0; k < c->cells.n / sizeof(struct mk_cell); k++)
-		apply(s->conf.directory, &r->coming, mk_cells_at(c->cells, k));
-	r->coming.seq = c->seq;
+		apply(s->conf.directory, &r->incoming, mk_cells_at(c->cells, k));
+	r->incoming.seq = c->seq;
 }
 
 /* ---- being followed ------------------------------------------------------------ */
 
-static bool is_remembered(const struct mk_share *s, uint64_t next)
+static bool is_in_log(const struct mk_share *s, uint64_t next)
 {
 	return next <= s->seq + 1 && s->seq + 1 - next <= s->conf.log_size;
 }
 
-static void begin_copy(struct mk_share *s, struct remote *r)
+static void begin_snapshot(struct mk_share *s, struct remote *r)
 {
-	r->is_copying = r->is_first = true;
+	r->in_snapshot = r->is_first = true;
 	r->is_last = false;
 	r->part = 0;
 	r->next = s->seq + 1;
@@ -305,11 +305,11 @@ static void begin_copy(struct mk_share *s, struct remote *r)
 
 static void on_follow(struct mk_share *s, struct remote *r, const struct mk_control *c)
 {
-	r->is_following = r->is_waiting = true;
-	r->is_copying = false;
+	r->is_following = r->needs_sum = true;
+	r->in_snapshot = false;
 	r->next = c->seq + 1;
-	if (!is_remembered(s, r->next))
-		begin_copy(s, r);
+	if (!is_in_log(s, r->next))
+		begin_snapshot(s, r);
 }
 
 static bool collect(const struct mk_place *p, void *arg)
@@ -319,7 +319,7 @@ static bool collect(const struct mk_place *p, void *arg)
 	return true;
 }
 
-static bool send_copy(struct mk_share *s, struct remote *r)
+static bool send_snapshot(struct mk_share *s, struct remote *r)
 {
 	size_t max = CELLS_MAX * sizeof(struct mk_cell), n;
 
@@ -336,7 +336,7 @@ static bool send_copy(struct mk_share *s, struct remote *r)
 	if (n > 0)
 		memmove(r->cells.p, r->cells.p + n, r->cells.n - n);
 	r->cells.n -= n;
-	r->is_copying = !r->is_last || r->cells.n > 0;
+	r->in_snapshot = !r->is_last || r->cells.n > 0;
 	return true;
 }
 
@@ -356,8 +356,8 @@ static bool send_ops(struct mk_share *s, struct remote *r, mk_usec now)
 	if (!s->conf.send(s->conf.arg, r->name, &s->out))
 		return false;
 	r->next += n;
-	r->is_waiting = !s->out.is_last;
-	r->told = now;
+	r->needs_sum = !s->out.is_last;
+	r->sum_sent = now;
 	return true;
 }
 
@@ -366,23 +366,23 @@ void mk_share_flush(struct mk_share *s, mk_usec now)
 	for (int k = 0; k < MK_NODES_MAX; k++) {
 		struct remote *r = &s->remote[k];
 
-		if (r->is_linked && r->shown.owner == 0 && r->coming.owner == 0 && s->old == 0)
+		if (r->is_linked && r->shown.owner == 0 && r->incoming.owner == 0 && s->old == 0)
 			follow(s, r, true);
-		if (r->has_to_ask)
+		if (r->must_ask)
 			ask(s, r);
-		r->is_waiting |= now - r->told >= TELL;
+		r->needs_sum |= now - r->sum_sent >= SUM_INTERVAL;
 		for (int frames = 0; r->is_following && frames < FRAMES_MAX; frames++) {
-			if (!is_remembered(s, r->next))
-				begin_copy(s, r);
-			if (r->is_copying ? !send_copy(s, r) :
-			    (r->next > s->seq && !r->is_waiting) || !send_ops(s, r, now))
+			if (!is_in_log(s, r->next))
+				begin_snapshot(s, r);
+			if (r->in_snapshot ? !send_snapshot(s, r) :
+			    (r->next > s->seq && !r->needs_sum) || !send_ops(s, r, now))
 				break;
 		}
 	}
 	sweep(s);
 }
 
-void mk_share_heard(struct mk_share *s, const char *from, const struct mk_control *c)
+void mk_share_receive(struct mk_share *s, const char *from, const struct mk_control *c)
 {
 	struct remote *r = remote_of(s, from);
 
@@ -393,10 +393,10 @@ void mk_share_heard(struct mk_share *s, const char *from, const struct mk_contro
 	else if (c->type == MK_FRAME_OPS)
 		on_ops(s, r, c);
 	else if (c->type == MK_FRAME_SNAPSHOT)
-		on_copy(s, r, c);
+		on_snapshot(s, r, c);
 }
 
-/* ---- own sessions -------------------------------------------------------------- */
+/* ---- entries of this node ------------------------------------------------------- */
 
 static void change(struct mk_share *s, struct mk_cell c)
 {
@@ -413,7 +413,7 @@ void mk_share_remove(struct mk_share *s, const struct mk_place *p)
 {
 	struct mk_cell c = mk_place_pack(p);
 
-	c.b &= ~THERE;
+	c.b &= ~PRESENT;
 	change(s, c);
 }
 

@@ -1,12 +1,11 @@
 /*
- * directory/share.h - each node tells all others where its sessions are
+ * directory/share.h - replicates each node's directory entries to all other nodes
  *
- * A node numbers what it changes. Others ask for all that comes after the last number that they
- * have. If that is too long ago, they get a copy first, while life goes on. Only one process
- * writes about its sessions, so nothing has to be merged, and nobody waits for a join.
+ * A node numbers its changes and keeps the latest in a log. A follower asks for all changes after the last
+ * number that it has. If those are no longer in the log, it first gets a snapshot, while changes continue.
+ * Each entry has a single writer, so nothing is merged, and a join blocks nobody.
  *
- * It opens no connection: who does tells it which processes have a link for data with this one,
- * and member/ tells which of them are alive.
+ * This code opens no connections. The caller reports data links, and member/ reports which nodes are alive.
  */
 #ifndef MK_CLUSTER_DIRECTORY_SHARE_H
 #define MK_CLUSTER_DIRECTORY_SHARE_H
@@ -15,11 +14,10 @@
 #include "cluster/member/member.h"
 
 struct mk_share_conf {
-	struct mk_directory *directory;        /* others write only as mk_share_owner */
-	uint32_t log_size;                   /* changes, for who comes back; a power of two */
+	struct mk_directory *directory;        /* other writers must use mk_share_owner */
+	uint32_t log_size;             /* changes kept for followers; a power of two */
 	void *arg;
-	/* To that node. False: there is no room on the link now. Once there is, mk_share_flush
-	 * is called. */
+	/* Sends to that node. Returns false if the link is full; the caller flushes once it has room. */
 	bool (*send)(void *arg, const char *to, const struct mk_control *c);
 };
 
@@ -27,39 +25,44 @@ struct mk_share;
 struct mk_share *mk_share_new(const struct mk_share_conf *c);
 void mk_share_free(struct mk_share **s);
 
-/* A session of this node is there, has another priority or other flags, or has ended. The
- * owner in p is not read. Others hear of it at the next mk_share_flush. */
+/*
+ * Add, change or remove an entry of this node. p->owner is ignored. The next mk_share_flush sends the change.
+ */
 void mk_share_put(struct mk_share *s, const struct mk_place *p);
 void mk_share_remove(struct mk_share *s, const struct mk_place *p);
 
-/* That process has a new link for data with this one. */
+/* Reports a new data link to that process. */
 void mk_share_linked(struct mk_share *s, const char *name, uint64_t epoch);
 void mk_share_unlinked(struct mk_share *s, const char *name);
-/* It is alive, hidden or forgotten. */
+/* Reports a member's new state: its entries are shown, hidden or dropped accordingly. */
 void mk_share_changed(struct mk_share *s, const struct mk_member *m);
-void mk_share_heard(struct mk_share *s, const char *from, const struct mk_control *c);
-/* Sends what there is room for, and takes away some of what nobody needs any more. To be called
- * a few milliseconds after a change, so that many travel together, and several times a second. */
+void mk_share_receive(struct mk_share *s, const char *from, const struct mk_control *c);
+/*
+ * Sends what the links have room for, and sweeps some dropped entries. Call it within a few milliseconds of a
+ * change, and several times a second.
+ */
 void mk_share_flush(struct mk_share *s, mk_usec now);
 
-/* For who acts on what other nodes tell. */
+/* Callbacks about the entries of other nodes. */
 struct mk_share_watch {
 	void *arg;
-	/* All entries of that node are the owner's, and are about to be visible. */
+	/* The node's entries have this owner, and are about to become visible. */
 	void (*shown)(void *arg, const char *name, uint16_t owner);
-	/* It has one more, or has changed one, and that is visible. */
+	/* A visible entry of another node was added or changed. */
 	void (*appeared)(void *arg, const struct mk_place *p);
 };
-void mk_share_watch(struct mk_share *s, const struct mk_share_watch *w);       /* once */
-/* A visible owner for entries that no other node is told. The caller puts and removes them in the
- * directory itself. */
+void mk_share_watch(struct mk_share *s, const struct mk_share_watch *w);       /* one watcher only */
+/*
+ * Returns a visible owner for local entries, which are not replicated. The caller puts them into the
+ * directory and removes them itself.
+ */
 uint16_t mk_share_owner(struct mk_share *s);
 
-/* Cells as frames have them. */
+/* Write and read cells in their wire format. */
 void mk_cells_add(struct mk_buf *b, struct mk_cell c);
 struct mk_cell mk_cells_at(struct mk_str cells, size_t k);
 
-/* Whether this node knows all that a process had told when it was last heard. */
+/* True if this node has a complete set of that node's entries. */
 bool mk_share_is_complete(const struct mk_share *s, const char *name);
 
 #endif

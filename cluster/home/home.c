@@ -1,8 +1,9 @@
 /*
- * home/home.c - registrars, claims, grants, and who gives way
+ * home/home.c - ownership requests, grants and conflicts
  *
- * A registrar remembers what it has granted until the directory shows it. These grants stand in
- * the directory, too, where other nodes don't see them: so each look-up here follows them.
+ * A default owner remembers each grant until the new home's own entry appears in the directory. Grants are
+ * directory entries too, though local ones that are not replicated, so every lookup on this node follows
+ * them.
  */
 #include <meerkat/hash.h>
 #include <stdatomic.h>
@@ -14,34 +15,35 @@
 #include "base/ban.h"
 
 #define MS         INT64_C(1000)
-#define CALM       (500 * MS)          /* a new process has found all others then */
-#define CALM_SOON  (50 * MS)           /* the same, if it knows how many there are */
-#define MISSING    (3000 * MS)         /* then it goes on without some of those */
-#define AGAIN      (50 * MS)           /* until a claim without an answer is made again */
-#define UNANSWERED (4000 * MS)         /* more than SETTLE: the registrar won't answer */
-#define INSIST     (1000 * MS)         /* then any node that is ready has to answer */
-#define GIVE_UP    (5000 * MS)         /* then nobody is asked any more     */
-#define SETTLE     (3000 * MS)         /* to end what is under way, and for the directory to show a grant */
-#define HANDOVER   (150 * MS)          /* of an account to another registrar */
-#define DOUBT      (200 * MS)          /* two have it, but the end of one may be under way */
-#define IDLE       (250 * MS)          /* from one flush to the next        */
-#define PARTS      128                 /* of the directory, in a flush      */
-#define PAUSE      (5 * MS)            /* before the next of these          */
+#define STABLE       (500 * MS)        /* without a membership change: a new process has found all nodes */
+#define STABLE_KNOWN  (50 * MS)        /* the same, if it knows how many there are */
+#define MISSING_WAIT    (3000 * MS)    /* then it stops waiting for the missing ones */
+#define RETRY      (50 * MS)           /* until a deferred request is retried */
+#define UNANSWERED (4000 * MS)         /* until a sent request is retried; longer than SETTLE */
+#define FORCE_AFTER     (1000 * MS)    /* then any ready node must decide the request */
+#define GIVE_UP    (5000 * MS)         /* then this node takes the account without an answer */
+/* for settling an account, and for a grant to appear in the directory */
+#define SETTLE     (3000 * MS)
+#define HANDOVER   (150 * MS)          /* before a new default owner decides on an account */
+#define CONFLICT_DELAY      (200 * MS) /* one of two owners may be about to release the account */
+#define IDLE       (250 * MS)          /* between two flushes */
+#define PARTS      128                 /* of the directory, scanned for conflicts in one flush */
+#define PAUSE      (5 * MS)            /* between two such flushes */
 #define CELLS_MAX  4000u               /* in a frame                        */
-#define ANSWERS_MAX (CELLS_MAX * 16 * 64)     /* bytes for who doesn't read */
+#define ANSWERS_MAX (CELLS_MAX * 16 * 64)     /* bytes queued for a peer that does not read */
 
 #define NOBODY     MK_HOME_NONE        /* instead of a peer                 */
-#define SOON       (-3)                /* the one that asks, but it has to wait */
+#define PENDING       (-3)             /* granted to the requester once the account is settled */
 
-/* Answers, in place of the hash of a name. */
+/* Special answers, sent in place of the hash of the owner's name. */
 #define ASK_AGAIN  0u
-#define YOU_SOON   1u
+#define GRANT_PENDING   1u
 
-/* In the flags of an entry: the lower, the better. Its resource is when it was claimed. */
-enum right {
+/* The flags of a directory entry; the lower value wins. Its resource field is the time of acquisition. */
+enum entry_state {
 	HOME,
-	GRANTED,                       /* soon; resource is the peer that got it */
-	GIVES_WAY,                     /* and ends soon                         */
+	GRANTED,                       /* not open yet; resource is the peer that was granted it */
+	YIELDING,                      /* lost a conflict, and is being closed */
 };
 
 struct peer {
@@ -49,57 +51,57 @@ struct peer {
 	_Atomic uint64_t hash;                 /* of the name; any thread     */
 	uint64_t epoch;
 	bool is_visible, is_linked, is_ready;
-	bool has_to_hear;                      /* whether this node is ready  */
-	struct mk_buf claims, answers;         /* cells to send               */
+	bool must_send_ready;                  /* it has yet to be told whether this node is ready */
+	struct mk_buf requests, answers;       /* cells to send               */
 };
 
-/* Of an account; others for the same have no map node and no list node of their own. */
-struct claim {
+/* An ownership request. Further ones for the same account hang on `same`, and are in no map or list. */
+struct request {
 	struct mk_map_node by_account;
-	struct mk_list node;                   /* in asked or later           */
-	struct claim *same;
+	struct mk_list node;                   /* in sent or deferred */
+	struct request *same;
 	uint64_t account;
-	void *ask;
-	mk_usec since, at;                     /* made; asked or put off      */
-	int peer;                              /* that was asked              */
-	bool is_chosen;                        /* the answer will be: here    */
+	void *context;
+	mk_usec since, at;                     /* when it was made; when it was last sent or deferred */
+	int peer;                              /* to which it was sent */
+	bool is_pending;                       /* GRANT_PENDING has arrived */
 };
 
 struct grant {
 	struct mk_map_node by_account;
 	struct mk_list node;
-	uint64_t account, ticket;              /* 0: settled                  */
+	uint64_t account, ticket;              /* ticket 0: the account is settled */
 	mk_usec at;
 	int peer;
-	bool insists;
+	bool is_forced;
 };
 
-struct doubt { struct mk_list node; uint64_t account; mk_usec at; };
+struct conflict { struct mk_list node; uint64_t account; mk_usec at; };
 
-/* The nodes that may be registrars. */
+/* The nodes that can be default owners. */
 struct ready { int n; struct { uint64_t hash; int peer; } node[MK_NODES_MAX]; };
 
 struct mk_homes {
 	struct mk_homes_conf conf;
 	uint64_t hash;                         /* of this node's name         */
 	bool is_ready, is_retired;
-	mk_usec began, calm;                   /* when a node came or went    */
-	struct mk_map claims, grants;
+	mk_usec began, last_change;            /* last_change: when a node last came or went */
+	struct mk_map requests, grants;
 	/* Oldest first. */
-	struct mk_list asked, later, granted, doubts;
+	struct mk_list sent, deferred, granted, conflicts;
 	uint8_t tickets;
-	uint32_t part, parts;                  /* of the directory: the next, and how many to look at */
-	uint64_t account;                      /* the last one there          */
-	struct mk_control out;                 /* too large for a stack       */
+	uint32_t part, parts;                  /* conflict scan: the next part, and how many are left */
+	uint64_t account;                      /* the last account that the scan saw */
+	struct mk_control out;                 /* too large for the stack */
 	struct peer peer[MK_NODES_MAX];
-	int peers;                             /* all known ones are below    */
-	struct ready before;                   /* the last change             */
+	int peers;                             /* the highest known peer, plus one */
+	struct ready before;                   /* the ready nodes before the last change */
 	mk_usec changed;
-	/* any thread */
+	/* Read by any thread. */
 	struct ready *_Atomic ready;
-	_Atomic bool is_registrar;             /* ready has this node         */
+	_Atomic bool is_default_owner;         /* this node is in ready */
 	_Atomic int16_t peer_of[MK_OWNERS];
-	uint16_t owner;                        /* of grants                   */
+	uint16_t owner;                        /* the directory owner of grants */
 };
 
 static inline uint64_t mix(uint64_t x)
@@ -109,7 +111,7 @@ static inline uint64_t mix(uint64_t x)
 	return x ^ x >> 32;
 }
 
-/* The same on all nodes, whatever their versions. */
+/* Must be equal on all nodes and in all versions. */
 static uint64_t hash_of(const char *name) { return mix(mk_fnv64(MK_FNV64_INIT, mk_strz(name))); }
 
 /* ---- any thread ---------------------------------------------------------------- */
@@ -128,7 +130,7 @@ static uint64_t hash_at(const struct mk_homes *h, int peer)
 		atomic_load_explicit(&h->peer[peer].hash, memory_order_relaxed);
 }
 
-/* Of two entries for one account, all nodes prefer the same. */
+/* All nodes prefer the same one of two entries for an account. */
 static bool is_better(const struct mk_homes *h, const struct mk_place *a, const struct mk_place *b)
 {
 	if (a->flags != b->flags)
@@ -138,14 +140,14 @@ static bool is_better(const struct mk_homes *h, const struct mk_place *a, const 
 	return hash_at(h, peer_at(h, a)) < hash_at(h, peer_at(h, b));
 }
 
-/* The best entry that is not of that peer. */
-static bool find(const struct mk_homes *h, uint64_t account, int but, struct mk_place *out)
+/* Finds the best entry, ignoring those of the peer `except`. */
+static bool find(const struct mk_homes *h, uint64_t account, int except, struct mk_place *out)
 {
 	struct mk_place p[MK_NODES_MAX];
 	bool is_found = false;
 
 	for (int k = mk_directory_find(h->conf.directory, account, p, MK_NODES_MAX); k-- > 0;) {
-		if (peer_at(h, &p[k]) == but || (is_found && !is_better(h, &p[k], out)))
+		if (peer_at(h, &p[k]) == except || (is_found && !is_better(h, &p[k], out)))
 			continue;
 		*out = p[k];
 		is_found = true;
@@ -153,10 +155,12 @@ static bool find(const struct mk_homes *h, uint64_t account, int but, struct mk_
 	return is_found;
 }
 
-/* The winner of a rendezvous hash: if a node goes, only its own accounts move. but: a peer that
- * can't be it, or NOBODY. */
+/*
+ * Rendezvous hashing: if a node goes, only its own accounts move. except is a peer to leave out, or NOBODY.
+ * If is_linked, only peers with a data link count.
+ */
 static int winner(const struct mk_homes *h, const struct ready *r, uint64_t account, bool is_linked,
-	int but)
+	int except)
 {
 	uint64_t best = 0;
 	int peer = NOBODY;
@@ -164,7 +168,7 @@ static int winner(const struct mk_homes *h, const struct ready *r, uint64_t acco
 	for (int k = 0; k < r->n; k++) {
 		uint64_t score = mix(account ^ r->node[k].hash);
 
-		if (score < best || r->node[k].peer == but ||
+		if (score < best || r->node[k].peer == except ||
 		    (is_linked && r->node[k].peer != MK_HOME_HERE &&
 		    !h->peer[r->node[k].peer].is_linked))
 			continue;
@@ -174,7 +178,7 @@ static int winner(const struct mk_homes *h, const struct ready *r, uint64_t acco
 	return peer;
 }
 
-static int registrar_of(const struct mk_homes *h, uint64_t account, bool is_linked)
+static int default_owner_of(const struct mk_homes *h, uint64_t account, bool is_linked)
 {
 	return winner(h, atomic_load_explicit(&h->ready, memory_order_acquire), account, is_linked,
 		NOBODY);
@@ -188,7 +192,7 @@ int mk_homes_look_for(const struct mk_homes *h, uint64_t account, bool *is_open_
 	*is_open_out = find(h, account, NOBODY, &p);
 	if (*is_open_out)
 		return peer_at(h, &p);
-	peer = registrar_of(h, account, false);
+	peer = default_owner_of(h, account, false);
 	return peer == NOBODY ? MK_HOME_HERE : peer;
 }
 
@@ -208,7 +212,7 @@ int mk_homes_successor(const struct mk_homes *h, uint64_t account)
 		mk_homes_find(h, account));
 }
 
-bool mk_homes_is_ready(const struct mk_homes *h) { return atomic_load(&h->is_registrar); }
+bool mk_homes_is_ready(const struct mk_homes *h) { return atomic_load(&h->is_default_owner); }
 
 static void publish(struct mk_homes *h)
 {
@@ -229,7 +233,7 @@ static void publish(struct mk_homes *h)
 		r->node[r->n++].peer = k;
 	}
 	atomic_store_explicit(&h->ready, r, memory_order_release);
-	atomic_store(&h->is_registrar, h->is_ready);
+	atomic_store(&h->is_default_owner, h->is_ready);
 	if (old != NULL)
 		mk_quiesce(mk_free, old);
 	if (h->conf.moved != NULL && old != NULL)
@@ -258,21 +262,21 @@ bool mk_homes_has(const struct mk_homes *h, uint64_t account)
 	return find_own(h, account, &own);
 }
 
-/* Whether this node is its home, and another one is as well. */
-static bool is_double(const struct mk_homes *h, uint64_t account, struct mk_place *own,
+/* True if both this node and another one are the account's home. */
+static bool is_conflict(const struct mk_homes *h, uint64_t account, struct mk_place *own,
                       struct mk_place *other)
 {
 	return find_own(h, account, own) && own->flags == HOME &&
 		find(h, account, MK_HOME_HERE, other) && other->flags == HOME;
 }
 
-static void doubt(struct mk_homes *h, uint64_t account)
+static void note_conflict(struct mk_homes *h, uint64_t account)
 {
-	struct doubt *d = mk_alloc(sizeof(*d));
+	struct conflict *d = mk_alloc(sizeof(*d));
 
 	d->account = account;
 	d->at = mk_env_now(h->conf.env);
-	mk_list_push(&h->doubts, &d->node);
+	mk_list_push(&h->conflicts, &d->node);
 }
 
 static void take(struct mk_homes *h, uint64_t account)
@@ -283,8 +287,8 @@ static void take(struct mk_homes *h, uint64_t account)
 		.resource = seconds < UINT32_MAX ? (uint32_t)seconds : UINT32_MAX }, other;
 
 	mk_share_put(h->conf.share, &p);
-	if (is_double(h, account, &p, &other))
-		doubt(h, account);
+	if (is_conflict(h, account, &p, &other))
+		note_conflict(h, account);
 }
 
 void mk_homes_adopt(struct mk_homes *h, uint64_t account) { take(h, account); }
@@ -297,19 +301,19 @@ void mk_homes_release(struct mk_homes *h, uint64_t account)
 		mk_share_remove(h->conf.share, &p);
 }
 
-/* Who had it first keeps it. */
-static void decide(struct mk_homes *h, uint64_t account)
+/* The node that had the account first keeps it. */
+static void resolve_conflict(struct mk_homes *h, uint64_t account)
 {
 	struct mk_place own, other;
 
-	if (!is_double(h, account, &own, &other) || is_better(h, &own, &other))
+	if (!is_conflict(h, account, &own, &other) || is_better(h, &own, &other))
 		return;
-	own.flags = GIVES_WAY;
+	own.flags = YIELDING;
 	mk_share_put(h->conf.share, &own);
 	h->conf.lost(h->conf.arg, account);
 }
 
-/* ---- being the registrar ------------------------------------------------------- */
+/* ---- acting as the default owner ------------------------------------------------ */
 
 static bool has_account(const struct mk_map_node *n, const void *key, size_t key_n)
 {
@@ -345,15 +349,17 @@ static void grant_free(struct mk_homes *h, struct grant *g)
 static void reply(struct mk_homes *h, int peer, uint64_t account, int home)
 {
 	mk_cells_add(&h->peer[peer].answers, (struct mk_cell){ account,
-		home == NOBODY ? ASK_AGAIN : home == SOON ? YOU_SOON : hash_at(h, home) });
+		home == NOBODY ? ASK_AGAIN : home == PENDING ? GRANT_PENDING : hash_at(h, home) });
 }
 
-/* What an earlier registrar has granted may not stand in the directory yet. */
-static bool is_registrar(const struct mk_homes *h, uint64_t account, bool insists)
+/*
+ * A node that has just become the default owner waits, as the previous one's grants may not be visible yet.
+ */
+static bool is_default_owner(const struct mk_homes *h, uint64_t account, bool is_forced)
 {
-	if (!h->is_ready || insists)
+	if (!h->is_ready || is_forced)
 		return h->is_ready;
-	return registrar_of(h, account, false) == MK_HOME_HERE &&
+	return default_owner_of(h, account, false) == MK_HOME_HERE &&
 		(mk_env_now(h->conf.env) - h->changed >= HANDOVER ||
 		 winner(h, &h->before, account, false, NOBODY) == MK_HOME_HERE);
 }
@@ -362,8 +368,8 @@ static void settled(struct mk_homes *h, struct grant *g)
 {
 	struct mk_place p;
 
-	/* Meanwhile, another node may have become its registrar, or its home. */
-	if (!is_registrar(h, g->account, g->insists) || find(h, g->account, g->peer, &p)) {
+	/* Meanwhile another node may have become the default owner, or the home. */
+	if (!is_default_owner(h, g->account, g->is_forced) || find(h, g->account, g->peer, &p)) {
 		reply(h, g->peer, g->account, NOBODY);
 		grant_free(h, g);
 		return;
@@ -379,19 +385,19 @@ void mk_homes_settled(struct mk_homes *h, uint64_t ticket)
 {
 	struct grant *g = grant_of(h, ticket >> 8);
 
-	/* It may have taken so long that nobody waits for it any more. */
+	/* The grant may have timed out already. */
 	if (g != NULL && g->ticket == ticket)
 		settled(h, g);
 }
 
-static void grant(struct mk_homes *h, uint64_t account, int peer, bool insists)
+static void grant(struct mk_homes *h, uint64_t account, int peer, bool is_forced)
 {
 	struct grant *g = mk_alloc(sizeof(*g));
 	struct mk_place p, was;
 
 	g->account = account;
 	g->peer = peer;
-	g->insists = insists;
+	g->is_forced = is_forced;
 	g->at = mk_env_now(h->conf.env);
 	h->tickets += h->tickets == UINT8_MAX ? 2 : 1;         /* never 0     */
 	g->ticket = account << 8 | h->tickets;
@@ -399,38 +405,40 @@ static void grant(struct mk_homes *h, uint64_t account, int peer, bool insists)
 	mk_list_push(&h->granted, &g->node);
 	p = place_of(h, g);
 	mk_directory_put(h->conf.directory, &p, &was);
-	reply(h, peer, account, SOON);
+	reply(h, peer, account, PENDING);
 	h->conf.settle(h->conf.arg, account, g->ticket);
 }
 
-/* Who is to have what `from` claims. NOBODY: this node can't tell. SOON: it has been told. */
-static int judge(struct mk_homes *h, int from, uint64_t account, bool insists)
+/*
+ * Decides the request of `from`. Returns the owner, NOBODY to have it retried, or PENDING if it was answered.
+ */
+static int decide_owner(struct mk_homes *h, int from, uint64_t account, bool is_forced)
 {
 	struct grant *g = grant_of(h, account);
 	struct mk_place p;
 
-	if (!is_registrar(h, account, insists))
+	if (!is_default_owner(h, account, is_forced))
 		return NOBODY;
 	if (g != NULL && g->peer == from) {
-		/* The first answer was lost. */
+		/* A repeated request: the first answer was lost. */
 		if (g->ticket == 0)
 			settled(h, g);
 		else
-			reply(h, from, account, SOON);
-		return SOON;
+			reply(h, from, account, PENDING);
+		return PENDING;
 	}
-	/* What it has itself has ended, or it would not ask. */
+	/* An entry of the requester itself is stale, or it would not ask. */
 	if (find(h, account, from, &p))
-		return p.flags == GIVES_WAY ? NOBODY : peer_at(h, &p);
+		return p.flags == YIELDING ? NOBODY : peer_at(h, &p);
 	if (from == MK_HOME_HERE)
 		return MK_HOME_HERE;
 	if (h->conf.is_expected != NULL && h->conf.is_expected(h->conf.arg, account))
 		return NOBODY;
-	grant(h, account, from, insists);
-	return SOON;
+	grant(h, account, from, is_forced);
+	return PENDING;
 }
 
-static void on_claims(struct mk_homes *h, int peer, struct mk_str cells)
+static void on_requests(struct mk_homes *h, int peer, struct mk_str cells)
 {
 	for (size_t k = 0; k < cells.n / 16 && h->peer[peer].answers.n < ANSWERS_MAX; k++) {
 		struct mk_cell c = mk_cells_at(cells, k);
@@ -438,83 +446,84 @@ static void on_claims(struct mk_homes *h, int peer, struct mk_str cells)
 
 		if (c.a >> 56 != 0)
 			continue;
-		home = judge(h, peer, c.a, c.b != 0);
-		if (home != SOON)
+		home = decide_owner(h, peer, c.a, c.b != 0);
+		if (home != PENDING)
 			reply(h, peer, c.a, home);
 	}
 }
 
-/* ---- claims of this node ------------------------------------------------------- */
+/* ---- requests of this node ------------------------------------------------------ */
 
-static struct claim *claim_of(const struct mk_homes *h, uint64_t account)
+static struct request *request_of(const struct mk_homes *h, uint64_t account)
 {
-	struct mk_map_node *n = mk_map_find(&h->claims, account, NULL, 0);
+	struct mk_map_node *n = mk_map_find(&h->requests, account, NULL, 0);
 
-	return n == NULL ? NULL : MK_CONTAINER(n, struct claim, by_account);
+	return n == NULL ? NULL : MK_CONTAINER(n, struct request, by_account);
 }
 
-/* Whether this node treats the account as its own already. */
-static void choose(struct mk_homes *h, struct claim *c, bool is_chosen)
+/* While a grant is pending, lookups on this node already name it as the home. */
+static void set_pending(struct mk_homes *h, struct request *c, bool is_pending)
 {
 	struct mk_place p = { .account = c->account, .owner = h->owner, .flags = GRANTED,
 		.resource = (uint32_t)MK_HOME_HERE }, was;
 
-	if (is_chosen)
+	if (is_pending)
 		mk_directory_put(h->conf.directory, &p, &was);
-	else if (c->is_chosen)
+	else if (c->is_pending)
 		mk_directory_remove(h->conf.directory, &p, &was);
-	c->is_chosen = is_chosen;
+	c->is_pending = is_pending;
 }
 
-static void answer(struct mk_homes *h, struct claim *c, int home)
+static void answer(struct mk_homes *h, struct request *c, int home)
 {
-	choose(h, c, false);
+	set_pending(h, c, false);
 	mk_list_remove(&c->node);
-	mk_map_remove(&h->claims, &c->by_account);
+	mk_map_remove(&h->requests, &c->by_account);
 	while (c != NULL) {
-		struct claim *same = c->same;
+		struct request *same = c->same;
 
-		h->conf.answered(h->conf.arg, c->ask, home);
+		h->conf.answered(h->conf.arg, c->context, home);
 		mk_free(c);
 		c = same;
 	}
 }
 
-static void put_off(struct mk_homes *h, struct claim *c)
+static void defer(struct mk_homes *h, struct request *c)
 {
-	choose(h, c, false);
+	set_pending(h, c, false);
 	mk_list_remove(&c->node);
 	c->peer = NOBODY;
 	c->at = mk_env_now(h->conf.env);
-	mk_list_push(&h->later, &c->node);
+	mk_list_push(&h->deferred, &c->node);
 }
 
-/* That peer won't answer. */
-static void put_off_all(struct mk_homes *h, int peer)
+/* Defers the requests that were sent to a peer which will not answer. */
+static void defer_all(struct mk_homes *h, int peer)
 {
-	MK_LIST_EACH(n, &h->asked)
-		if (MK_CONTAINER(n, struct claim, node)->peer == peer)
-			put_off(h, MK_CONTAINER(n, struct claim, node));
+	MK_LIST_EACH(n, &h->sent)
+		if (MK_CONTAINER(n, struct request, node)->peer == peer)
+			defer(h, MK_CONTAINER(n, struct request, node));
 }
 
-/* Answers it, asks for it, or puts it off. */
-static void pursue(struct mk_homes *h, struct claim *c)
+/* Answers the request, sends it to the default owner, or defers it. */
+static void advance(struct mk_homes *h, struct request *c)
 {
 	mk_usec age = mk_env_now(h->conf.env) - c->since;
 	struct mk_place p;
 	int peer;
 
-	put_off(h, c);
-	if (find(h, c->account, NOBODY, &p) && p.flags != GIVES_WAY) {
+	defer(h, c);
+	if (find(h, c->account, NOBODY, &p) && p.flags != YIELDING) {
 		answer(h, c, peer_at(h, &p));
 		return;
 	}
-	/* What gives way here has to end first. */
+	/* This node is still closing the account after a conflict. */
 	if (find_own(h, c->account, &p))
 		return;
-	peer = registrar_of(h, c->account, age >= INSIST);
+	peer = default_owner_of(h, c->account, age >= FORCE_AFTER);
 	if (age >= GIVE_UP || peer == MK_HOME_HERE) {
-		peer = age >= GIVE_UP ? MK_HOME_HERE : judge(h, MK_HOME_HERE, c->account, age >= INSIST);
+		peer = age >= GIVE_UP ? MK_HOME_HERE :
+			decide_owner(h, MK_HOME_HERE, c->account, age >= FORCE_AFTER);
 		if (peer == MK_HOME_HERE)
 			take(h, c->account);
 		if (peer != NOBODY)
@@ -525,38 +534,38 @@ static void pursue(struct mk_homes *h, struct claim *c)
 		return;
 	mk_list_remove(&c->node);
 	c->peer = peer;
-	mk_list_push(&h->asked, &c->node);
-	mk_cells_add(&h->peer[peer].claims, (struct mk_cell){ c->account, age >= INSIST });
+	mk_list_push(&h->sent, &c->node);
+	mk_cells_add(&h->peer[peer].requests, (struct mk_cell){ c->account, age >= FORCE_AFTER });
 }
 
-void mk_homes_acquire(struct mk_homes *h, uint64_t account, void *ask)
+void mk_homes_acquire(struct mk_homes *h, uint64_t account, void *context)
 {
-	struct claim *c = mk_alloc(sizeof(*c)), *first = claim_of(h, account);
+	struct request *c = mk_alloc(sizeof(*c)), *first = request_of(h, account);
 
 	mk_assert(account >> 56 == 0);
 	c->account = account;
-	c->ask = ask;
+	c->context = context;
 	c->since = mk_env_now(h->conf.env);
 	if (first != NULL) {
 		c->same = first->same;
 		first->same = c;
 		return;
 	}
-	mk_map_insert(&h->claims, &c->by_account, account);
-	pursue(h, c);
+	mk_map_insert(&h->requests, &c->by_account, account);
+	advance(h, c);
 }
 
-static void on_homes(struct mk_homes *h, int from, struct mk_str cells)
+static void on_answers(struct mk_homes *h, int from, struct mk_str cells)
 {
 	for (size_t k = 0; k < cells.n / 16; k++) {
 		struct mk_cell cell = mk_cells_at(cells, k);
-		struct claim *c = claim_of(h, cell.a);
+		struct request *c = request_of(h, cell.a);
 		int peer = NOBODY;
 
 		if (c == NULL || c->peer != from)
-			continue;              /* it has asked another one since      */
-		if (cell.b == YOU_SOON) {
-			choose(h, c, true);
+			continue;              /* it was sent to another peer since */
+		if (cell.b == GRANT_PENDING) {
+			set_pending(h, c, true);
 			continue;
 		}
 		if (cell.b == h->hash) {
@@ -570,11 +579,11 @@ static void on_homes(struct mk_homes *h, int from, struct mk_str cells)
 		if (peer != NOBODY)
 			answer(h, c, peer);
 		else
-			put_off(h, c);
+			defer(h, c);
 	}
 }
 
-/* ---- what others tell ---------------------------------------------------------- */
+/* ---- events from other nodes ---------------------------------------------------- */
 
 static void on_shown(void *arg, const char *name, uint16_t owner)
 {
@@ -594,25 +603,25 @@ static void on_appeared(void *arg, const struct mk_place *p)
 
 	if (g != NULL && g->peer == peer_at(h, p))
 		grant_free(h, g);
-	if (is_double(h, p->account, &own, &other))
-		doubt(h, p->account);
+	if (is_conflict(h, p->account, &own, &other))
+		note_conflict(h, p->account);
 }
 
 void mk_homes_unlinked(struct mk_homes *h, int peer)
 {
 	struct peer *p = &h->peer[peer];
 
-	p->is_linked = p->has_to_hear = false;
-	mk_buf_free(&p->claims);
+	p->is_linked = p->must_send_ready = false;
+	mk_buf_free(&p->requests);
 	mk_buf_free(&p->answers);
-	put_off_all(h, peer);
+	defer_all(h, peer);
 }
 
 void mk_homes_linked(struct mk_homes *h, int peer)
 {
 	mk_homes_unlinked(h, peer);
 	h->peer[peer].is_linked = true;
-	h->peer[peer].has_to_hear = h->is_ready;
+	h->peer[peer].must_send_ready = h->is_ready;
 }
 
 void mk_homes_changed(struct mk_homes *h, int peer, const struct mk_member *m)
@@ -629,40 +638,40 @@ void mk_homes_changed(struct mk_homes *h, int peer, const struct mk_member *m)
 	p->is_visible = mk_member_is_visible(m);
 	if (p->is_visible == was)
 		return;
-	h->calm = mk_env_now(h->conf.env);
+	h->last_change = mk_env_now(h->conf.env);
 	publish(h);
 	if (p->is_visible)
 		return;
 	MK_LIST_EACH(n, &h->granted)
 		if (MK_CONTAINER(n, struct grant, node)->peer == peer)
 			grant_free(h, MK_CONTAINER(n, struct grant, node));
-	put_off_all(h, peer);
+	defer_all(h, peer);
 }
 
-void mk_homes_heard(struct mk_homes *h, int peer, const struct mk_control *c)
+void mk_homes_receive(struct mk_homes *h, int peer, const struct mk_control *c)
 {
 	struct peer *p = &h->peer[peer];
 
 	if (!p->is_linked)
 		return;
 	if (c->type == MK_FRAME_OWNER_REQ)
-		on_claims(h, peer, c->cells);
+		on_requests(h, peer, c->cells);
 	if (c->type != MK_FRAME_OWNER_RES)
 		return;
 	if (p->is_ready != (c->is_ready != 0)) {
 		p->is_ready = c->is_ready != 0;
 		publish(h);
 	}
-	on_homes(h, peer, c->cells);
+	on_answers(h, peer, c->cells);
 }
 
-/* ---- time ---------------------------------------------------------------------- */
+/* ---- timeouts and flushing ------------------------------------------------------ */
 
 static void change_readiness(struct mk_homes *h, bool is_ready)
 {
 	h->is_ready = is_ready;
 	for (int k = 0; k < h->peers; k++)
-		h->peer[k].has_to_hear = h->peer[k].is_linked;
+		h->peer[k].must_send_ready = h->peer[k].is_linked;
 	publish(h);
 }
 
@@ -673,39 +682,42 @@ void mk_homes_retire(struct mk_homes *h)
 		change_readiness(h, false);
 }
 
-/* A new process is ready once it knows all that the others have told. */
+/* A new process is ready once it has the directory entries of all peers. */
 static void get_ready(struct mk_homes *h, mk_usec now)
 {
 	int others = 0;
+	bool is_early;
 
-	if (h->is_ready || h->is_retired || now - h->calm < CALM_SOON)
+	if (h->is_ready || h->is_retired || now - h->last_change < STABLE_KNOWN)
 		return;
 	for (int k = 0; k < h->peers; k++) {
 		if (h->peer[k].is_visible && !mk_share_is_complete(h->conf.share, h->peer[k].name))
 			return;
 		others += h->peer[k].is_visible;
 	}
-	if (h->conf.others == 0 ? now - h->calm < CALM : others < h->conf.others && now - h->began < MISSING)
+	is_early = h->conf.others == 0 ? now - h->last_change < STABLE :
+		others < h->conf.others && now - h->began < MISSING_WAIT;
+	if (is_early)
 		return;
 	change_readiness(h, true);
 }
 
-static void look_at_claims(struct mk_homes *h, struct mk_list *list, mk_usec now, mk_usec timeout_factor)
+static void check_requests(struct mk_homes *h, struct mk_list *list, mk_usec now, mk_usec timeout)
 {
 	struct mk_list due;
 
 	mk_list_init(&due);
 	MK_LIST_EACH(n, list) {
-		if (now - MK_CONTAINER(n, struct claim, node)->at < timeout_factor)
+		if (now - MK_CONTAINER(n, struct request, node)->at < timeout)
 			break;
 		mk_list_remove(n);
 		mk_list_push(&due, n);
 	}
 	while (!mk_list_empty(&due))
-		pursue(h, MK_CONTAINER(mk_list_first(&due), struct claim, node));
+		advance(h, MK_CONTAINER(mk_list_first(&due), struct request, node));
 }
 
-static void look_at_grants(struct mk_homes *h, mk_usec now)
+static void check_grants(struct mk_homes *h, mk_usec now)
 {
 	MK_LIST_EACH(n, &h->granted) {
 		struct grant *g = MK_CONTAINER(n, struct grant, node);
@@ -719,29 +731,29 @@ static void look_at_grants(struct mk_homes *h, mk_usec now)
 	}
 }
 
-static void look_at_doubts(struct mk_homes *h, mk_usec now)
+static void check_conflicts(struct mk_homes *h, mk_usec now)
 {
-	MK_LIST_EACH(n, &h->doubts) {
-		struct doubt *d = MK_CONTAINER(n, struct doubt, node);
+	MK_LIST_EACH(n, &h->conflicts) {
+		struct conflict *d = MK_CONTAINER(n, struct conflict, node);
 		uint64_t account = d->account;
 
-		if (now - d->at < DOUBT)
+		if (now - d->at < CONFLICT_DELAY)
 			break;
 		mk_list_remove(n);
 		mk_free(d);
-		decide(h, account);
+		resolve_conflict(h, account);
 	}
 }
 
-/* Entries of one account follow each other. */
-static bool compare(const struct mk_place *p, void *arg)
+/* Called for each entry of the scan. Entries of one account are adjacent. */
+static bool find_conflict(const struct mk_place *p, void *arg)
 {
 	struct mk_homes *h = arg;
 	struct mk_place own, other;
 
-	/* The entry before this one was for the same account. */
-	if (p->account == h->account && is_double(h, p->account, &own, &other))
-		doubt(h, p->account);
+	/* Two entries in a row for one account may be a conflict. */
+	if (p->account == h->account && is_conflict(h, p->account, &own, &other))
+		note_conflict(h, p->account);
 	h->account = p->account;
 	return true;
 }
@@ -750,9 +762,9 @@ static void send_cells(struct mk_homes *h, int peer, enum mk_frame_type type, st
 {
 	struct peer *p = &h->peer[peer];
 
-	if (cells->n == 0 && !p->has_to_hear)
+	if (cells->n == 0 && !p->must_send_ready)
 		return;
-	while (cells->n > 0 || (type == MK_FRAME_OWNER_RES && p->has_to_hear)) {
+	while (cells->n > 0 || (type == MK_FRAME_OWNER_RES && p->must_send_ready)) {
 		size_t n = cells->n < CELLS_MAX * 16 ? cells->n : CELLS_MAX * 16;
 
 		h->out.type = type;
@@ -761,7 +773,7 @@ static void send_cells(struct mk_homes *h, int peer, enum mk_frame_type type, st
 		if (!h->conf.send(h->conf.arg, peer, &h->out))
 			return;
 		if (type == MK_FRAME_OWNER_RES)
-			p->has_to_hear = false;
+			p->must_send_ready = false;
 		if (n > 0)
 			memmove(cells->p, cells->p + n, cells->n - n);
 		cells->n -= n;
@@ -772,25 +784,25 @@ static void send_cells(struct mk_homes *h, int peer, enum mk_frame_type type, st
 mk_usec mk_homes_flush(struct mk_homes *h, mk_usec now)
 {
 	get_ready(h, now);
-	look_at_claims(h, &h->asked, now, UNANSWERED);
-	look_at_claims(h, &h->later, now, AGAIN);
-	look_at_grants(h, now);
-	look_at_doubts(h, now);
+	check_requests(h, &h->sent, now, UNANSWERED);
+	check_requests(h, &h->deferred, now, RETRY);
+	check_grants(h, now);
+	check_conflicts(h, now);
 	for (int k = 0; k < PARTS && h->parts > 0; k++, h->parts--)
-		if (!mk_directory_part(h->conf.directory, &h->part, compare, h))
+		if (!mk_directory_part(h->conf.directory, &h->part, find_conflict, h))
 			h->part = 0;
 	for (int k = 0; k < h->peers; k++) {
 		if (!h->peer[k].is_linked)
 			continue;
 		send_cells(h, k, MK_FRAME_OWNER_RES, &h->peer[k].answers);
-		send_cells(h, k, MK_FRAME_OWNER_REQ, &h->peer[k].claims);
+		send_cells(h, k, MK_FRAME_OWNER_REQ, &h->peer[k].requests);
 	}
 	if (h->parts > 0)
 		return now + PAUSE;
-	return now + (mk_list_empty(&h->later) && mk_list_empty(&h->doubts) ? IDLE : AGAIN);
+	return now + (mk_list_empty(&h->deferred) && mk_list_empty(&h->conflicts) ? IDLE : RETRY);
 }
 
-/* ---- the whole ----------------------------------------------------------------- */
+/* ---- life cycle ----------------------------------------------------------------- */
 
 struct mk_homes *mk_homes_new(const struct mk_homes_conf *c)
 {
@@ -800,26 +812,26 @@ struct mk_homes *mk_homes_new(const struct mk_homes_conf *c)
 	h->conf = *c;
 	h->conf.timeout_factor += c->timeout_factor == 0;
 	h->hash = hash_of(c->name);
-	h->began = h->calm = mk_env_now(c->env);
-	mk_map_init(&h->claims, has_account);
+	h->began = h->last_change = mk_env_now(c->env);
+	mk_map_init(&h->requests, has_account);
 	mk_map_init(&h->grants, has_account);
-	mk_list_init(&h->asked);
-	mk_list_init(&h->later);
+	mk_list_init(&h->sent);
+	mk_list_init(&h->deferred);
 	mk_list_init(&h->granted);
-	mk_list_init(&h->doubts);
+	mk_list_init(&h->conflicts);
 	h->owner = mk_share_owner(c->share);
 	mk_share_watch(c->share, &watch);
 	publish(h);
 	return h;
 }
 
-static bool claim_free(struct mk_map_node *n, void *arg)
+static bool request_free(struct mk_map_node *n, void *arg)
 {
-	struct claim *c = MK_CONTAINER(n, struct claim, by_account);
+	struct request *c = MK_CONTAINER(n, struct request, by_account);
 
-	mk_map_remove(&((struct mk_homes *)arg)->claims, n);
+	mk_map_remove(&((struct mk_homes *)arg)->requests, n);
 	while (c != NULL) {
-		struct claim *same = c->same;
+		struct request *same = c->same;
 
 		mk_free(c);
 		c = same;
@@ -834,15 +846,15 @@ void mk_homes_free(struct mk_homes **h)
 	if (*h == NULL)
 		return;
 	mk_share_watch((*h)->conf.share, &nobody);
-	mk_map_each(&(*h)->claims, claim_free, *h);
-	mk_map_fini(&(*h)->claims);
+	mk_map_each(&(*h)->requests, request_free, *h);
+	mk_map_fini(&(*h)->requests);
 	MK_LIST_EACH(n, &(*h)->granted)
 		mk_free(MK_CONTAINER(n, struct grant, node));
 	mk_map_fini(&(*h)->grants);
-	MK_LIST_EACH(n, &(*h)->doubts)
-		mk_free(MK_CONTAINER(n, struct doubt, node));
+	MK_LIST_EACH(n, &(*h)->conflicts)
+		mk_free(MK_CONTAINER(n, struct conflict, node));
 	for (int k = 0; k < (*h)->peers; k++) {
-		mk_buf_free(&(*h)->peer[k].claims);
+		mk_buf_free(&(*h)->peer[k].requests);
 		mk_buf_free(&(*h)->peer[k].answers);
 	}
 	mk_free(atomic_load(&(*h)->ready));

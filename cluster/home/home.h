@@ -1,16 +1,16 @@
 /*
- * home/home.h - which node is the home of an account, a room or a remote domain
+ * home/home.h - decides which node is the home of an account, a room or a remote domain
  *
- * What is open somewhere has an entry in the directory. What is open nowhere belongs to its
- * registrar: one of the nodes that are ready, chosen by a hash, so that all choose the same. A node
- * that wants to open something asks the registrar, which says who has it, or lets it. So there is
- * one home for each, as long as the nodes agree on who is there. If they did not, and two have
- * the same, the one that had it first keeps it.
+ * An address that is open on some node has an entry in the directory. One that is open nowhere belongs to its
+ * default owner: one of the ready nodes, chosen by a hash, so that all nodes choose the same. A node that
+ * wants to open an address sends an ownership request to the default owner, which grants it or names the
+ * present home. So each address has one home node as long as the nodes agree on membership. If they did not,
+ * and two nodes own the same address, the one that had it first keeps it.
  *
- * An account here is the fingerprint of any of these, as in the directory. Another node is a peer: a
- * number below MK_NODES_MAX, which the caller chose for its name, and keeps.
+ * "account" here is the fingerprint of any such address. A peer is a number below MK_NODES_MAX that the
+ * caller assigns to another node's name.
  *
- * It opens no connection: who does calls it beside directory/share.h, with the same news.
+ * This code opens no connections. The caller passes it the mesh's events, as it does for directory/share.h.
  */
 #ifndef MK_CLUSTER_HOME_HOME_H
 #define MK_CLUSTER_HOME_HOME_H
@@ -21,79 +21,92 @@
 #define MK_HOME_NONE (-2)
 
 struct mk_homes_conf {
-	struct mk_env *env;                    /* for time                    */
+	struct mk_env *env;                    /* for the clock */
 	struct mk_directory *directory;
-	struct mk_share *share;                /* lives longer                */
+	struct mk_share *share;                /* must outlive the homes */
 	const char *name;                      /* of this node                */
-	/* The wall clock, in seconds since 1970. It only decides who had something first. */
+	/* The wall clock, in seconds since 1970. Used only to decide which node had an account first. */
 	uint32_t clock;
-	uint32_t timeout_factor;                     /* so many seconds pass in one of the env's; 0: 1 */
-	/* So many others are there already: an earlier process knew them. 0: nobody can tell. */
+	uint32_t timeout_factor;                     /* real seconds per second of the env; 0 means 1 */
+	/* After an upgrade, the number of peers that the previous process knew. 0 if unknown. */
 	int others;
 
-	/* None of these may call mk_homes_free. */
+	/* Callbacks. None may call mk_homes_free. */
 	void *arg;
-	/* To that peer. False: there is no room on the link now. Once there is, mk_homes_flush is
-	 * called. */
+	/*
+	 * Sends a frame to the peer. Returns false if the link is full; the caller flushes once it has room.
+	 */
 	bool (*send)(void *arg, int peer, const struct mk_control *c);
-	/* Who is the home. MK_HOME_HERE: the directory says so already. It may come before
-	 * mk_homes_acquire returns. */
-	void (*answered)(void *arg, void *ask, int home);
-	/* Another node is to get the account. mk_homes_find names that node already, here and
-	 * there. What is under way for the account here has to end, and what it stored to be written;
-	 * then mk_homes_settled. If that takes more than 3 s, the other node does not wait for it. */
+	/*
+	 * The answer to mk_homes_acquire, possibly before that returns. If home is MK_HOME_HERE, the
+	 * directory already shows it.
+	 */
+	void (*answered)(void *arg, void *context, int home);
+	/*
+	 * Another node is about to own the account, and mk_homes_find already names it on both nodes. Finish
+	 * the work in progress for the account, flush its writes, then call mk_homes_settled. The other node
+	 * waits at most 3 s for that.
+	 */
 	void (*settle)(void *arg, uint64_t account, uint64_t ticket);
-	/* Another node has it, too, and keeps it: all that is open of it here has to end, then
-	 * mk_homes_release. It is told once. */
+	/*
+	 * Another node owns the account too, and keeps it. Close all that is open of it here, then call
+	 * mk_homes_release. Called once.
+	 */
 	void (*lost)(void *arg, uint64_t account);
-	/* The nodes that can be registrars are others than before. May be NULL. */
+	/* The set of default owners has changed. May be NULL. */
 	void (*moved)(void *arg);
-	/* This node is about to claim the account, which another one hands to it: others have to ask
-	 * again. May be NULL. */
+	/*
+	 * Returns true if another node is handing the account to this one, so that requests of third nodes
+	 * must be retried. May be NULL.
+	 */
 	bool (*is_expected)(void *arg, uint64_t account);
 };
 
 struct mk_homes;
 struct mk_homes *mk_homes_new(const struct mk_homes_conf *c);
-void mk_homes_free(struct mk_homes **h);               /* claims get no answer any more */
+void mk_homes_free(struct mk_homes **h);               /* pending requests get no answer */
 
 /* ---- the thread that writes the directory -------------------------------------- */
 
-/* This node wants to open the account. `answered` is called once, with this ask: within
- * milliseconds if all is well, within 10 s if nothing is. If another peer is named, it had the
- * account a moment ago; should it have none, it claims it itself. */
-void mk_homes_acquire(struct mk_homes *h, uint64_t account, void *ask);
-/* Nothing of it is open here any more, and all that it stored is written. A claim that comes
- * after this is a new one. */
+/*
+ * Requests ownership of the account. `answered` is called once with this context: normally within
+ * milliseconds, and always within 10 s. If the answer is a peer, that peer owned the account a moment ago; if
+ * it no longer does, it requests the account itself.
+ */
+void mk_homes_acquire(struct mk_homes *h, uint64_t account, void *context);
+/* Gives up an account that is closed here, and whose writes are flushed. */
 void mk_homes_release(struct mk_homes *h, uint64_t account);
 void mk_homes_settled(struct mk_homes *h, uint64_t ticket);
-/* It is open here already, since an earlier process of this node. */
+/* Takes an account without a request: it is inherited in an upgrade, or taken over from a lost node. */
 void mk_homes_adopt(struct mk_homes *h, uint64_t account);
-/* This node is a registrar no more: what is open nowhere belongs to others. */
+/* This node stops being a default owner. */
 void mk_homes_retire(struct mk_homes *h);
 
-/* What the mesh tells: after the same was told to the share. */
+/* Events of the mesh. Pass each to the share first. */
 void mk_homes_changed(struct mk_homes *h, int peer, const struct mk_member *m);
 void mk_homes_linked(struct mk_homes *h, int peer);
 void mk_homes_unlinked(struct mk_homes *h, int peer);
-void mk_homes_heard(struct mk_homes *h, int peer, const struct mk_control *c);
-/* Sends what there is room for. To be called before mk_share_flush, at the end of a turn in which
- * anything happened, so that many claims travel together, and at the time that it returned. */
+void mk_homes_receive(struct mk_homes *h, int peer, const struct mk_control *c);
+/*
+ * Runs timeouts, and sends what the links have room for. Call it before mk_share_flush, after each loop
+ * iteration, so that requests are batched, and again at the time that it returns.
+ */
 mk_usec mk_homes_flush(struct mk_homes *h, mk_usec now);
 
-/* ---- any thread that mk_quiesce knows ------------------------------------------- */
+/* ---- any thread that is registered with mk_quiesce ------------------------------ */
 
-/* Where it is open, or else its registrar (*is_open_out is false): a peer or MK_HOME_HERE. The nodes may
- * differ on it for some milliseconds. */
+/*
+ * Returns the node where the account is open, or else its default owner (*is_open_out is false): a peer or
+ * MK_HOME_HERE. Nodes may disagree on it for some milliseconds.
+ */
 int mk_homes_look_for(const struct mk_homes *h, uint64_t account, bool *is_open_out);
-/* Whether that peer had it when it was lost, and is neither back nor forgotten; below 0: any peer. */
+/* True if that peer owned the account when it became unreachable, and still is. Below 0 means any peer. */
 bool mk_homes_was_at(const struct mk_homes *h, uint64_t account, int peer);
-/* Where it would be opened if its home were gone: a peer, MK_HOME_HERE, or MK_HOME_NONE. */
+/* Returns the next home node if the present one were lost: a peer, MK_HOME_HERE, or MK_HOME_NONE. */
 int mk_homes_successor(const struct mk_homes *h, uint64_t account);
-/* Whether this node is a registrar: it knows all that the others have open. Also for threads that
- * mk_quiesce does not know. */
+/* True if this node acts as a default owner, which requires the complete directory. Any thread at all. */
 bool mk_homes_is_ready(const struct mk_homes *h);
-/* Whether this node has it, even if another one has it, too, and keeps it. */
+/* True if this node owns the account, even if it is about to lose it in a conflict. */
 bool mk_homes_has(const struct mk_homes *h, uint64_t account);
 static inline int mk_homes_find(const struct mk_homes *h, uint64_t account)
 {

@@ -1,10 +1,10 @@
 /*
- * home/home_bench.c - processor time to claim accounts, and to find their homes
+ * home/home_bench.c - CPU time of ownership requests and of lookups
  *
  *	home_bench [ACCOUNTS [NODES]]
  *
- * Two nodes claim accounts from each other. The time is that of both. Then one of them looks for
- * accounts, as if there were more nodes.
+ * Two nodes request accounts from each other; the time is that of both. Then one of them looks up accounts,
+ * as if there were more nodes.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,7 +12,7 @@
 #include "cluster/home/home.h"
 #include "cluster/sim/dice.h"
 
-#define TOGETHER 100                   /* claims in a turn                  */
+#define TOGETHER 100                   /* requests in one batch */
 
 struct node {
 	struct mk_directory *directory;
@@ -50,9 +50,9 @@ static bool share_to(void *arg, const char *to, const struct mk_control *c)
 	return send_to(arg, 0, c);
 }
 
-static void on_answered(void *arg, void *ask, int home)
+static void on_answered(void *arg, void *context, int home)
 {
-	(void)ask;
+	(void)context;
 	((struct node *)arg)->taken += home == MK_HOME_HERE;
 }
 
@@ -62,7 +62,7 @@ static void on_settle(void *arg, uint64_t account, uint64_t ticket)
 	mk_homes_settled(((struct node *)arg)->homes, ticket);
 }
 
-/* Both say what they have to say, and hear it. */
+/* Both nodes flush, and receive each other's frames. */
 static void turn(void)
 {
 	static struct mk_control c;
@@ -77,8 +77,8 @@ static void turn(void)
 		for (size_t at = 0; at < n->out.n; at += MK_FRAME_HEAD + f.body.n) {
 			mk_frame_read(n->out.p + at, n->out.n - at, MK_FRAME_CONTROL_MAX, &f);
 			mk_control_read(&f, &c);
-			mk_share_heard(other->share, k == 0 ? "a" : "b", &c);
-			mk_homes_heard(other->homes, k, &c);
+			mk_share_receive(other->share, k == 0 ? "a" : "b", &c);
+			mk_homes_receive(other->homes, k, &c);
 		}
 		mk_buf_clear(&n->out);
 	}
@@ -108,7 +108,7 @@ static void begin(void)
 		turn();
 }
 
-/* Of this thread: others may be busy. */
+/* CPU time of this thread, so that other load does not count. */
 static double cpu_ns(void)
 {
 	struct timespec t;
@@ -117,7 +117,7 @@ static double cpu_ns(void)
 	return (double)t.tv_sec * 1e9 + (double)t.tv_nsec;
 }
 
-static void claim_all(size_t n)
+static void acquire_all(size_t n)
 {
 	struct mk_dice dice = { 1 };
 	size_t frames = node[0].frames + node[1].frames;
@@ -130,7 +130,7 @@ static void claim_all(size_t n)
 	}
 	for (int k = 0; k < 10; k++)
 		turn();
-	printf("claim: %.0f ns, %.2f frames, %zu got\n", (cpu_ns() - begun) / (double)n,
+	printf("ownership request: %.0f ns, %.2f frames, %zu got\n", (cpu_ns() - begun) / (double)n,
 		(double)(node[0].frames + node[1].frames - frames) / (double)n,
 		node[0].taken + node[1].taken);
 }
@@ -154,14 +154,14 @@ int main(int argc, char **argv)
 	int nodes = argc > 2 ? (int)strtol(argv[2], NULL, 10) : 10;
 
 	begin();
-	claim_all(n);
+	acquire_all(n);
 	for (int k = 2; k < nodes; k++) {
 		struct mk_member m = { .epoch = 1 };
 
 		snprintf(m.name, sizeof(m.name), "node-%d", k);
 		mk_homes_changed(node[0].homes, k, &m);
 		mk_homes_linked(node[0].homes, k);
-		mk_homes_heard(node[0].homes, k, &ready);
+		mk_homes_receive(node[0].homes, k, &ready);
 	}
 	find_all(1, n, "what is open");
 	find_all(2, n, "what is not");

@@ -1,7 +1,7 @@
 /*
- * home/home_test.c - what the simulator can't see: how much is sent, who wins, bad input
+ * home/home_test.c - what the simulator does not check: frame counts, the winner of a conflict, bad input
  *
- * Three nodes in one process. Time stands still, unless a test lets it pass.
+ * Three nodes run in one process. Time advances only when a test advances it.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -22,10 +22,10 @@ struct node {
 	struct mk_directory *directory;
 	struct mk_share *share;
 	struct mk_homes *homes;
-	bool is_old;                   /* of a version that knows no homes      */
-	bool is_busy;                  /* settles nothing by itself             */
+	bool is_old;                   /* a version without ownership frames */
+	bool is_busy;                  /* does not settle accounts by itself */
 	uint64_t ticket, lost;
-	unsigned claims, answers;      /* frames that it sent                   */
+	unsigned requests, answers;    /* frames that it sent                   */
 };
 
 static struct node node[NODES];
@@ -48,7 +48,7 @@ static bool send_to(void *arg, int peer, const struct mk_control *c)
 {
 	struct node *n = arg;
 
-	n->claims += c->type == MK_FRAME_OWNER_REQ;
+	n->requests += c->type == MK_FRAME_OWNER_REQ;
 	n->answers += c->type == MK_FRAME_OWNER_RES;
 	mk_control_write(&wire[n - node][peer], c);
 	return true;
@@ -59,11 +59,11 @@ static bool share_to(void *arg, const char *to, const struct mk_control *c)
 	return send_to(arg, to[0] - 'a', c);
 }
 
-static void on_answered(void *arg, void *ask, int home)
+static void on_answered(void *arg, void *context, int home)
 {
 	(void)arg;
-	assert_int_equal(*(int *)ask, NOT_ANSWERED);
-	*(int *)ask = home;
+	assert_int_equal(*(int *)context, NOT_ANSWERED);
+	*(int *)context = home;
 }
 
 static void on_settle(void *arg, uint64_t account, uint64_t ticket)
@@ -84,7 +84,7 @@ static void on_lost(void *arg, uint64_t account)
 	n->lost = account;
 }
 
-static void hear(int from, int to)
+static void receive(int from, int to)
 {
 	static struct mk_control c;
 	struct mk_buf b = wire[from][to];
@@ -98,9 +98,9 @@ static void hear(int from, int to)
 		assert_true(r > 0);
 		at += (size_t)r;
 		assert_int_equal(mk_control_read(&f, &c), 0);
-		mk_share_heard(node[to].share, name, &c);
+		mk_share_receive(node[to].share, name, &c);
 		if (!node[to].is_old)
-			mk_homes_heard(node[to].homes, from, &c);
+			mk_homes_receive(node[to].homes, from, &c);
 	}
 	mk_buf_free(&b);
 }
@@ -114,7 +114,7 @@ static void pass(mk_usec time)
 			mk_share_flush(node[k].share, now);
 		}
 		for (int k = 0; k < NODES * NODES; k++)
-			hear(k / NODES, k % NODES);
+			receive(k / NODES, k % NODES);
 	}
 }
 
@@ -174,45 +174,45 @@ static void end(void)
 		mk_buf_free(&wire[k / NODES][k % NODES]);
 }
 
-/* The first account that has this registrar. */
-static uint64_t account_with(int registrar)
+/* Returns the first account with this default owner. */
+static uint64_t account_with(int default_owner)
 {
 	unsigned k = 0;
 
-	while (mk_homes_find(node[(registrar + 1) % NODES].homes, account_of(k)) != registrar)
+	while (mk_homes_find(node[(default_owner + 1) % NODES].homes, account_of(k)) != default_owner)
 		k++;
 	return account_of(k);
 }
 
 /* ---- tests --------------------------------------------------------------------- */
 
-static void test_claims_that_come_together_travel_together(void **state)
+static void test_concurrent_requests_are_batched(void **state)
 {
-	enum { CLAIMS = 3000 };
-	static int home[CLAIMS];
-	unsigned claims, answers;
+	enum { REQUESTS = 3000 };
+	static int home[REQUESTS];
+	unsigned requests, answers;
 
 	(void)state;
 	begin(false);
-	claims = node[0].claims;
+	requests = node[0].requests;
 	answers = node[1].answers;
-	for (unsigned k = 0; k < CLAIMS; k++) {
+	for (unsigned k = 0; k < REQUESTS; k++) {
 		home[k] = NOT_ANSWERED;
 		mk_homes_acquire(node[0].homes, account_of(k), &home[k]);
 	}
 	pass(5 * MS);
-	for (unsigned k = 0; k < CLAIMS; k++) {
+	for (unsigned k = 0; k < REQUESTS; k++) {
 		assert_int_equal(home[k], MK_HOME_HERE);
 		assert_int_equal(mk_homes_find(node[0].homes, account_of(k)), MK_HOME_HERE);
 		assert_int_equal(mk_homes_find(node[1].homes, account_of(k)), 0);
 	}
 	/* One to each other node, and one back. */
-	assert_int_equal(node[0].claims - claims, 2);
+	assert_int_equal(node[0].requests - requests, 2);
 	assert_int_equal(node[1].answers - answers, 1);
 	end();
 }
 
-static void test_each_node_is_registrar_of_its_part(void **state)
+static void test_each_node_is_default_owner_of_its_share(void **state)
 {
 	unsigned of[NODES] = { 0 };
 
@@ -246,24 +246,24 @@ static void test_default_owners_are_the_same_in_every_version(void **state)
 	end();
 }
 
-static void test_all_nodes_know_who_is_next(void **state)
+static void test_all_nodes_agree_on_the_successor(void **state)
 {
-	int heir[3000];
+	int successor[3000];
 
 	(void)state;
 	begin(false);
 	for (unsigned k = 0; k < 3000; k++) {
-		heir[k] = mk_homes_successor(node[1].homes, account_of(k));
-		assert_int_not_equal(heir[k], mk_homes_find(node[1].homes, account_of(k)));
+		successor[k] = mk_homes_successor(node[1].homes, account_of(k));
+		assert_int_not_equal(successor[k], mk_homes_find(node[1].homes, account_of(k)));
 		assert_int_equal(mk_homes_successor(node[0].homes, account_of(k)),
-			heir[k] == 0 ? MK_HOME_HERE : heir[k] == MK_HOME_HERE ? 1 : heir[k]);
+			successor[k] == 0 ? MK_HOME_HERE : successor[k] == MK_HOME_HERE ? 1 : successor[k]);
 	}
-	/* The home of some goes. */
+	/* The home node of some accounts is lost. */
 	meet(1, 2, MK_MEMBER_DEAD);
 	for (unsigned k = 0; k < 3000; k++) {
 		int home = mk_homes_find(node[1].homes, account_of(k));
 
-		assert_true(home == heir[k] || mk_homes_successor(node[1].homes, account_of(k)) ==
+		assert_true(home == successor[k] || mk_homes_successor(node[1].homes, account_of(k)) ==
 			(home == 0 ? MK_HOME_HERE : 0));
 	}
 	meet(1, 0, MK_MEMBER_DEAD);
@@ -271,7 +271,7 @@ static void test_all_nodes_know_who_is_next(void **state)
 	end();
 }
 
-static void test_a_registrar_settles_before_another_node_opens(void **state)
+static void test_the_default_owner_settles_before_another_node_opens(void **state)
 {
 	int home = NOT_ANSWERED, other = NOT_ANSWERED;
 	uint64_t account;
@@ -282,12 +282,12 @@ static void test_a_registrar_settles_before_another_node_opens(void **state)
 	node[1].is_busy = true;
 	mk_homes_acquire(node[0].homes, account, &home);
 	pass(100 * MS);
-	/* What comes for it from now on goes to the other node, which has to wait. */
+	/* From now on its stanzas go to the other node, whose request is still pending. */
 	assert_int_equal(home, NOT_ANSWERED);
 	assert_int_equal(mk_homes_find(node[1].homes, account), 0);
 	assert_int_equal(mk_homes_find(node[0].homes, account), MK_HOME_HERE);
 	mk_homes_acquire(node[2].homes, account, &other);
-	mk_homes_settled(node[1].homes, node[1].ticket + 1);           /* another one */
+	mk_homes_settled(node[1].homes, node[1].ticket + 1);           /* a wrong ticket */
 	pass(10 * MS);
 	assert_int_equal(home, NOT_ANSWERED);
 	assert_int_equal(other, 0);
@@ -298,7 +298,7 @@ static void test_a_registrar_settles_before_another_node_opens(void **state)
 	mk_homes_release(node[0].homes, account);
 	pass(10 * MS);
 	assert_int_equal(mk_homes_find(node[0].homes, account), 1);
-	/* A registrar that never comes to an end is not waited for. */
+	/* A default owner that never settles is not waited for. */
 	home = NOT_ANSWERED;
 	mk_homes_acquire(node[0].homes, account, &home);
 	pass(3100 * MS);
@@ -306,7 +306,7 @@ static void test_a_registrar_settles_before_another_node_opens(void **state)
 	end();
 }
 
-static void test_who_had_it_first_keeps_it(void **state)
+static void test_the_first_owner_wins_a_conflict(void **state)
 {
 	(void)state;
 	for (int first = 0; first < 2; first++) {
@@ -339,7 +339,7 @@ static void test_who_had_it_first_keeps_it(void **state)
 	}
 }
 
-static void test_claims_of_one_node_share_an_answer(void **state)
+static void test_requests_of_one_node_share_an_answer(void **state)
 {
 	int home[3] = { NOT_ANSWERED, NOT_ANSWERED, NOT_ANSWERED };
 	uint64_t account;
@@ -362,7 +362,7 @@ static void test_claims_of_one_node_share_an_answer(void **state)
 	assert_int_equal(home[0], NOT_ANSWERED);
 }
 
-static void test_an_older_version_is_no_registrar(void **state)
+static void test_an_older_version_is_no_default_owner(void **state)
 {
 	(void)state;
 	begin(true);
@@ -394,7 +394,7 @@ static void test_after_an_upgrade_a_node_waits_for_those_that_were_there(void **
 	end();
 }
 
-static void test_nonsense_of_a_node_does_no_harm(void **state)
+static void test_malformed_cells_do_no_harm(void **state)
 {
 	static struct mk_control c;
 	struct mk_dice d = { 1 };
@@ -412,15 +412,15 @@ static void test_nonsense_of_a_node_does_no_harm(void **state)
 				account_of((unsigned)mk_dice_in(&d, 0, 100)), mk_dice_u64(&d) >> mk_dice_in(&d, 0, 63) });
 		c = (struct mk_control){ .type = mk_dice_is(&d, 50) ? MK_FRAME_OWNER_REQ : MK_FRAME_OWNER_RES,
 			.is_ready = mk_dice_is(&d, 90), .cells = { cells.p, cells.n } };
-		mk_homes_heard(node[0].homes, (int)mk_dice_in(&d, 1, 2), &c);
+		mk_homes_receive(node[0].homes, (int)mk_dice_in(&d, 1, 2), &c);
 		mk_buf_free(&cells);
 		if (k % 100 == 0)
 			pass(MS);
 	}
 	/* All of it is forgotten. */
 	c = (struct mk_control){ .type = MK_FRAME_OWNER_RES, .is_ready = 1 };
-	mk_homes_heard(node[0].homes, 1, &c);
-	mk_homes_heard(node[0].homes, 2, &c);
+	mk_homes_receive(node[0].homes, 1, &c);
+	mk_homes_receive(node[0].homes, 2, &c);
 	pass(7000 * MS);
 	assert_int_equal(home, MK_HOME_HERE);
 	assert_int_equal(mk_directory_count(node[0].directory), 1);
@@ -468,16 +468,16 @@ static void test_any_thread_may_look_while_nodes_come_and_go(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(test_claims_that_come_together_travel_together),
-		cmocka_unit_test(test_each_node_is_registrar_of_its_part),
+		cmocka_unit_test(test_concurrent_requests_are_batched),
+		cmocka_unit_test(test_each_node_is_default_owner_of_its_share),
 		cmocka_unit_test(test_default_owners_are_the_same_in_every_version),
-		cmocka_unit_test(test_all_nodes_know_who_is_next),
-		cmocka_unit_test(test_a_registrar_settles_before_another_node_opens),
-		cmocka_unit_test(test_who_had_it_first_keeps_it),
-		cmocka_unit_test(test_claims_of_one_node_share_an_answer),
-		cmocka_unit_test(test_an_older_version_is_no_registrar),
+		cmocka_unit_test(test_all_nodes_agree_on_the_successor),
+		cmocka_unit_test(test_the_default_owner_settles_before_another_node_opens),
+		cmocka_unit_test(test_the_first_owner_wins_a_conflict),
+		cmocka_unit_test(test_requests_of_one_node_share_an_answer),
+		cmocka_unit_test(test_an_older_version_is_no_default_owner),
 		cmocka_unit_test(test_after_an_upgrade_a_node_waits_for_those_that_were_there),
-		cmocka_unit_test(test_nonsense_of_a_node_does_no_harm),
+		cmocka_unit_test(test_malformed_cells_do_no_harm),
 		cmocka_unit_test(test_any_thread_may_look_while_nodes_come_and_go),
 	};
 

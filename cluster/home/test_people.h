@@ -1,8 +1,8 @@
 /*
- * home/test_people.h - people who log in and out, for nodes in the simulator
+ * home/test_people.h - simulated users who log in and out
  *
- * One process has one struct people. It does what a server does: it claims an account when
- * somebody logs in, ends it a while after the last one has gone, or when it is told to.
+ * Each simulated process has one struct people. Like a server, it requests an account at a login, and
+ * releases it some time after the last logout, or after it has lost a conflict.
  */
 #ifndef MK_CLUSTER_HOME_TEST_PEOPLE_H
 #define MK_CLUSTER_HOME_TEST_PEOPLE_H
@@ -15,35 +15,35 @@ enum { PEOPLE = 30, PEOPLE_SETTLES = 200 };
 
 struct person {
 	struct people *of;
-	bool is_open, is_lost;                 /* here; and has to end        */
-	bool is_expected;                      /* another node sends somebody here */
-	mk_usec opened, ends;                  /* 0: stays                    */
-	unsigned asks;                         /* without an answer           */
-	mk_usec asked;
+	bool is_open, is_lost;                 /* open here; lost a conflict and must be closed */
+	bool is_expected;                      /* another node has redirected a login here */
+	mk_usec opened, ends;                  /* ends 0: it stays open */
+	unsigned requests;                     /* without an answer           */
+	mk_usec requested;
 };
 
 struct people {
 	struct mk_world *w;
 	struct mk_homes *homes;
-	mk_usec woke;                          /* the process stood still     */
-	bool keeps_all;                        /* nobody else gets what it has */
+	mk_usec resumed;                       /* when the process last resumed from a stall */
+	bool keeps_all;                        /* losing a conflict is an error */
 	struct person person[PEOPLE];
 	struct { uint64_t ticket; mk_usec at; } settle[PEOPLE_SETTLES];
 	unsigned settles;
 	const char *wrong;
-	/* Somebody at this node has to be served by that one. */
+	/* Redirects a login to that peer. */
 	void *arg;
 	void (*send)(void *arg, int peer, unsigned k);
 };
 
 static uint64_t person_account(unsigned k) { return (k + 1) * UINT64_C(0xd6e8feb86659fd93) >> 8; }
 
-static void person_answered(void *arg, void *ask, int home)
+static void person_answered(void *arg, void *context, int home)
 {
 	struct people *p = arg;
-	struct person *x = ask;
+	struct person *x = context;
 
-	if (x->asks-- == 0)
+	if (x->requests-- == 0)
 		p->wrong = "got an answer without a question";
 	if (home != MK_HOME_HERE) {
 		p->send(p->arg, home, (unsigned)(x - p->person));
@@ -63,7 +63,7 @@ static void person_settle(void *arg, uint64_t account, uint64_t ticket)
 	struct mk_dice *d = mk_world_dice(p->w);
 
 	(void)account;
-	/* Most have nothing under way. Some take for ever. */
+	/* Most accounts have no work in progress. A few take very long. */
 	if (mk_dice_is(d, 60) || p->settles == PEOPLE_SETTLES) {
 		mk_homes_settled(p->homes, ticket);
 		return;
@@ -98,12 +98,12 @@ static void person_comes(struct people *p, unsigned k)
 		x->ends = 0;
 		return;
 	}
-	if (x->asks++ == 0)
-		x->asked = mk_world_now(p->w);
+	if (x->requests++ == 0)
+		x->requested = mk_world_now(p->w);
 	mk_homes_acquire(p->homes, person_account(k), x);
 }
 
-/* What happened since the last call, and who comes and goes. */
+/* Runs what is due, and lets random users log in and out. */
 static void people_live(struct people *p, bool is_quiet)
 {
 	struct mk_dice *d = mk_world_dice(p->w);
@@ -129,7 +129,8 @@ static void people_live(struct people *p, bool is_quiet)
 		if (x->is_expected)
 			person_comes(p, k);
 		x->is_expected = false;
-		if (x->asks > 0 && now - (x->asked > p->woke ? x->asked : p->woke) > 10200000)
+		if (x->requests > 0 &&
+		    now - (x->requested > p->resumed ? x->requested : p->resumed) > 10200000)
 			p->wrong = "got no answer";
 	}
 	for (int n = 0; n < 2 && !is_quiet; n++) {

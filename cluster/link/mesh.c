@@ -1,8 +1,8 @@
 /*
- * link/mesh.c - dialling, greeting, and frames on links for control
+ * link/mesh.c - dialling, the handshake, and frames on control and data links
  *
- * Each frame here is repeated or replaced by a later one, so a link that ends loses nothing
- * that matters. One that is ended stays in memory until the call from the env is over.
+ * Every control frame is repeated or superseded by a later one, so a link that closes loses nothing that
+ * matters. A closed link is freed only when the env's callback returns.
  */
 #include <meerkat/backoff.h>
 
@@ -12,41 +12,43 @@
 #include "base/ban.h"
 
 #define MS            INT64_C(1000)
-#define DIAL_TIMEOUT  (1000 * MS)      /* until the other side has said who it is */
-#define GREET_TIMEOUT (5000 * MS)      /* the same, for who dialled us      */
-#define GREETING_MAX  64               /* who dialled us, and has not said it yet */
-#define AGAIN_MIN     (50 * MS)        /* until the next attempt, twice as long each time */
-#define AGAIN_MAX     (2000 * MS)
-#define YIELD         (5000 * MS)      /* more than all others need to dial */
-#define PLACE_ENDS    (60000 * MS)     /* heard of, but never reached       */
-#define DATA_SILENT   (5000 * MS)      /* each side says something every second */
-#define SELF_AGAIN    (60000 * MS)     /* a seed is this node: names may change */
+#define DIAL_TIMEOUT  (1000 * MS)      /* until HELLO_ACK arrives */
+#define HELLO_TIMEOUT (5000 * MS)      /* until HELLO arrives on an accepted link */
+#define HANDSHAKES_MAX  64             /* accepted links without a HELLO */
+#define RETRY_MIN     (50 * MS)        /* backoff between dials */
+#define RETRY_MAX     (2000 * MS)
+#define YIELD         (5000 * MS)      /* after losing its name; enough for all peers to redial */
+#define TARGET_EXPIRY    (60000 * MS)  /* for a node that was announced but never reached */
+#define DATA_SILENT   (5000 * MS)      /* each side sends at least once a second */
+#define SELF_RETRY    (60000 * MS)     /* for a seed that is this node; DNS may change */
 
-/* Somewhere to dial: a seed, or a node that is known by name. Each node that has had a link has a
- * place for each kind of link. */
-struct place {
+/*
+ * An address to dial: a seed, or a node known by name. A node that has had a link has a target for each kind
+ * of link.
+ */
+struct target {
 	struct mk_list node;
 	enum mk_link_kind kind;
 	char address[MK_NODE_ADDRESS_MAX + 1];
-	char name[MK_NODE_NAME_MAX + 1];       /* "": nobody has answered yet */
+	char name[MK_NODE_NAME_MAX + 1];       /* "": no answer yet */
 	bool is_seed;
-	enum mk_refusal refusal;               /* the last one that was told  */
+	enum mk_refusal refusal;               /* the last one reported */
 	uint32_t serial;                         /* of the last link            */
-	mk_usec since, next, again;
-	struct link *dialling;                 /* NULL: nothing is under way  */
+	mk_usec since, next, backoff;
+	struct link *dialling;                 /* NULL: no dial in progress */
 };
 
 struct link {
 	struct mk_list node;
 	struct mk_mesh *mesh;
-	struct mk_pipe *pipe;                  /* NULL: it has ended          */
-	struct place *place;                   /* while it is being dialled   */
+	struct mk_pipe *pipe;                  /* NULL: closed */
+	struct target *target;                 /* while it is being dialled   */
 	bool is_dialled;                       /* by this node                */
 	enum mk_link_kind kind;
-	mk_usec since, heard;
-	bool is_full;                          /* something was not taken     */
+	mk_usec since, last_input;
+	bool is_full;                          /* a send was refused for lack of room */
 	struct mk_buf in, out;
-	/* Since both sides know each other. */
+	/* Set when the handshake is complete. */
 	bool is_open;
 	char name[MK_NODE_NAME_MAX + 1];
 	uint64_t epoch;
@@ -54,15 +56,15 @@ struct link {
 };
 
 struct mk_mesh {
-	struct mk_mesh_conf conf;              /* seeds are in places          */
+	struct mk_mesh_conf conf;              /* its seeds are copied to targets */
 	char name[MK_NODE_NAME_MAX + 1], address[MK_NODE_ADDRESS_MAX + 1];
 	uint64_t epoch;
 	struct mk_members *members;
-	struct mk_list links, places;
-	bool has_ended;                        /* some of the links            */
-	size_t places_n;                       /* without seeds                */
-	mk_usec quiet_until;                   /* neither dials nor accepts    */
-	struct mk_control in, out;             /* too large for a stack        */
+	struct mk_list links, targets;
+	bool has_ended;                        /* some link waits to be freed */
+	size_t targets_n;                      /* not counting seeds */
+	mk_usec quiet_until;                   /* until then it neither dials nor accepts */
+	struct mk_control in, out;             /* too large for the stack */
 };
 
 static mk_usec now_of(const struct mk_mesh *m) { return mk_env_now(m->conf.env); }
@@ -81,10 +83,10 @@ static struct link *link_with(struct mk_mesh *m, const char *name, enum mk_link_
 	return NULL;
 }
 
-static struct place *place_with(const struct mk_mesh *m, struct mk_str name, enum mk_link_kind kind)
+static struct target *target_with(const struct mk_mesh *m, struct mk_str name, enum mk_link_kind kind)
 {
-	MK_LIST_EACH(n, &m->places) {
-		struct place *p = MK_CONTAINER(n, struct place, node);
+	MK_LIST_EACH(n, &m->targets) {
+		struct target *p = MK_CONTAINER(n, struct target, node);
 
 		if (!p->is_seed && p->kind == kind && mk_str_eqz(name, p->name))
 			return p;
@@ -94,53 +96,53 @@ static struct place *place_with(const struct mk_mesh *m, struct mk_str name, enu
 
 const char *mk_mesh_address(const struct mk_mesh *m, const char *name)
 {
-	const struct place *p = place_with(m, mk_strz(name), MK_LINK_CONTROL);
+	const struct target *p = target_with(m, mk_strz(name), MK_LINK_CONTROL);
 
 	return p != NULL ? p->address : NULL;
 }
 
-static struct place *place_add(struct mk_mesh *m, struct mk_str address)
+static struct target *target_add(struct mk_mesh *m, struct mk_str address)
 {
-	struct place *p = mk_alloc(sizeof(*p));
+	struct target *p = mk_alloc(sizeof(*p));
 
 	memcpy(p->address, address.p, address.n);
 	p->since = p->next = now_of(m);
-	mk_list_push(&m->places, &p->node);
+	mk_list_push(&m->targets, &p->node);
 	return p;
 }
 
-/* Where the node of that name is now. */
-static struct place *place_set(struct mk_mesh *m, const struct mk_who *who, enum mk_link_kind kind)
+/* Records the current address of a node. */
+static struct target *target_set(struct mk_mesh *m, const struct mk_who *who, enum mk_link_kind kind)
 {
-	struct place *p = place_with(m, who->name, kind);
+	struct target *p = target_with(m, who->name, kind);
 
 	if (p == NULL) {
-		p = place_add(m, who->address);
+		p = target_add(m, who->address);
 		p->kind = kind;
 		memcpy(p->name, who->name.p, who->name.n);
-		m->places_n++;
+		m->targets_n++;
 	}
 	memset(p->address, 0, sizeof(p->address));
 	memcpy(p->address, who->address.p, who->address.n);
 	return p;
 }
 
-static void dial_soon(struct mk_mesh *m, struct place *p)
+static void dial_soon(struct mk_mesh *m, struct target *p)
 {
 	p->next = now_of(m);
-	p->again = 0;
+	p->backoff = 0;
 }
 
-static void dial_later(struct mk_mesh *m, struct place *p)
+static void dial_later(struct mk_mesh *m, struct target *p)
 {
-	uint32_t chance;
+	uint32_t random_part;
 
-	mk_env_random(m->conf.env, &chance, sizeof(chance));
-	p->again = mk_backoff_next(AGAIN_MIN, AGAIN_MAX, p->again);
-	p->next = now_of(m) + p->again / 2 + chance % p->again;
+	mk_env_random(m->conf.env, &random_part, sizeof(random_part));
+	p->backoff = mk_backoff_next(RETRY_MIN, RETRY_MAX, p->backoff);
+	p->next = now_of(m) + p->backoff / 2 + random_part % p->backoff;
 }
 
-/* ---- bytes ------------------------------------------------------------------- */
+/* ---- sending and closing -------------------------------------------------------- */
 
 static void end(struct link *l)
 {
@@ -151,24 +153,24 @@ static void end(struct link *l)
 	mk_env_close(m->conf.env, l->pipe);
 	l->pipe = NULL;
 	m->has_ended = true;
-	if (l->place != NULL) {
-		l->place->dialling = NULL;
-		dial_later(m, l->place);
-		l->place = NULL;
+	if (l->target != NULL) {
+		l->target->dialling = NULL;
+		dial_later(m, l->target);
+		l->target = NULL;
 	}
 	if (!l->is_open)
 		return;
 	l->is_open = false;
-	dial_soon(m, place_with(m, mk_strz(l->name), l->kind));
+	dial_soon(m, target_with(m, mk_strz(l->name), l->kind));
 	if (l->kind == MK_LINK_CONTROL)
 		mk_members_unlinked(m->members, mk_strz(l->name));
 	else
 		m->conf.unlinked(m->conf.arg, l->name);
 }
 
-static void end_broken(struct link *l)
+static void end_malformed(struct link *l)
 {
-	const struct place *p = l->is_open ? place_with(l->mesh, mk_strz(l->name), l->kind) : l->place;
+	const struct target *p = l->is_open ? target_with(l->mesh, mk_strz(l->name), l->kind) : l->target;
 
 	if (l->mesh->conf.broken != NULL)
 		l->mesh->conf.broken(l->mesh->conf.arg, p != NULL ? p->address : "");
@@ -190,12 +192,12 @@ static void flush(struct link *l)
 		memmove(l->out.p, l->out.p + sent, l->out.n - sent);
 		l->out.n -= sent;
 	}
-	/* Why it ended is told with the last that was received. */
+	/* An error is handled when receive reports it, after the remaining input. */
 }
 
 static void write_to(struct link *l, const struct mk_control *c)
 {
-	/* Who doesn't read gets the next heartbeat instead. */
+	/* If the peer does not read, drop the frame: the next heartbeat replaces it. */
 	if (l->pipe == NULL || l->out.n > MK_FRAME_CONTROL_MAX)
 		return;
 	mk_control_write(&l->out, c);
@@ -228,7 +230,7 @@ bool mk_mesh_send(struct mk_mesh *m, const char *name, const struct mk_control *
 	return true;
 }
 
-/* ---- greeting ---------------------------------------------------------------- */
+/* ---- the handshake -------------------------------------------------------------- */
 
 struct mk_who mk_mesh_self(const struct mk_mesh *m)
 {
@@ -241,7 +243,7 @@ static void end_all(struct mk_mesh *m)
 		end(MK_CONTAINER(n, struct link, node));
 }
 
-static void say_goodbye(struct mk_mesh *m)
+static void send_leave(struct mk_mesh *m)
 {
 	m->out.type = MK_FRAME_LEAVE;
 	send_to(m, NULL, &m->out);
@@ -250,15 +252,15 @@ static void say_goodbye(struct mk_mesh *m)
 
 static void renew(struct mk_mesh *m, uint64_t known)
 {
-	uint32_t chance;
+	uint32_t random_part;
 
-	mk_env_random(m->conf.env, &chance, sizeof(chance));
-	m->epoch = ((known >> 32) + 1) << 32 | chance;
+	mk_env_random(m->conf.env, &random_part, sizeof(random_part));
+	m->epoch = ((known >> 32) + 1) << 32 | random_part;
 	m->conf.renewed(m->conf.arg, m->epoch);
 	end_all(m);
 }
 
-/* Of two links between the same processes, both sides prefer the same one. */
+/* Both sides prefer the same one of two links between them. */
 static bool is_better(const struct link *a, const struct link *b)
 {
 	const char *a_by = a->is_dialled ? a->mesh->name : a->name;
@@ -267,9 +269,9 @@ static bool is_better(const struct link *a, const struct link *b)
 	return a->serial != b->serial ? a->serial > b->serial : strcmp(a_by, b_by) < 0;
 }
 
-static void tell_of(struct mk_mesh *m, const struct mk_who *who, struct link *l)
+static void announce(struct mk_mesh *m, const struct mk_who *who, struct link *l)
 {
-	/* Who is there, for the new one; the new one, for all others. */
+	/* Tell the new node about all others, and all others about the new node. */
 	m->out.type = MK_FRAME_ALIVE;
 	m->out.list_n = 0;
 	MK_LIST_EACH(n, &m->links) {
@@ -277,7 +279,7 @@ static void tell_of(struct mk_mesh *m, const struct mk_who *who, struct link *l)
 
 		if (other->is_open && other->kind == MK_LINK_CONTROL && other != l)
 			m->out.list[m->out.list_n++] = (struct mk_who){ mk_strz(other->name),
-				mk_strz(place_with(m, mk_strz(other->name), MK_LINK_CONTROL)->address),
+				mk_strz(target_with(m, mk_strz(other->name), MK_LINK_CONTROL)->address),
 				other->epoch };
 	}
 	write_to(l, &m->out);
@@ -295,12 +297,12 @@ static void open_link(struct link *l, const struct mk_who *who)
 {
 	struct mk_mesh *m = l->mesh;
 	struct link *old;
-	struct place *p;
+	struct target *p;
 
 	memcpy(l->name, who->name.p, who->name.n);
 	l->epoch = who->epoch;
 	old = link_with(m, l->name, MK_LINK_CONTROL);
-	/* Members are those with a link for control. */
+	/* A data link requires a control link to the same process. */
 	if (l->kind == MK_LINK_DATA && (old == NULL || old->epoch != l->epoch)) {
 		end(l);
 		return;
@@ -311,26 +313,26 @@ static void open_link(struct link *l, const struct mk_who *who)
 		return;
 	}
 	if (old != NULL) {
-		old->is_open = false;                  /* the node still has a link */
+		old->is_open = false;                  /* so that the node is not reported as unlinked */
 		end(old);
 	}
-	if (l->place != NULL)
-		l->place->dialling = NULL;
-	l->place = NULL;
-	p = place_set(m, who, l->kind);
+	if (l->target != NULL)
+		l->target->dialling = NULL;
+	l->target = NULL;
+	p = target_set(m, who, l->kind);
 	p->serial = l->serial > p->serial ? l->serial : p->serial;
-	p->again = 0;
-	l->heard = now_of(m);
+	p->backoff = 0;
+	l->last_input = now_of(m);
 	if (l->kind == MK_LINK_DATA) {
 		l->is_open = true;
 		m->conf.linked(m->conf.arg, l->name, l->epoch);
 		return;
 	}
-	dial_soon(m, place_set(m, who, MK_LINK_DATA));
-	/* This may end the links of an earlier process. */
+	dial_soon(m, target_set(m, who, MK_LINK_DATA));
+	/* This may close the links of an earlier process of that node. */
 	mk_members_linked(m->members, who);
 	l->is_open = true;
-	tell_of(m, who, l);
+	announce(m, who, l);
 }
 
 static void on_hello(struct link *l, int r)
@@ -341,7 +343,7 @@ static void on_hello(struct link *l, int r)
 
 	if (r != -MK_EVERSION && (r < 0 || in->who.address.n == 0 || in->kind > MK_LINK_DATA ||
 	                          !mk_env_names(m->conf.env, l->pipe, in->who.name))) {
-		end_broken(l);
+		end_malformed(l);
 		return;
 	}
 	if (r == -MK_EVERSION || in->minor_min > MK_WIRE_MINOR || in->minor_max < MK_WIRE_MINOR_MIN)
@@ -370,22 +372,24 @@ static void on_hello(struct link *l, int r)
 static void on_refused(struct link *l, enum mk_refusal why, uint64_t known)
 {
 	struct mk_mesh *m = l->mesh;
-	struct place *p = l->place;
+	struct target *p = l->target;
 
 	if (why != p->refusal && why != MK_REFUSED_SELF)
 		m->conf.refused(m->conf.arg, p->address, why);
 	p->refusal = why;
 	end(l);
 	if (why == MK_REFUSED_SELF)
-		p->next = now_of(m) + SELF_AGAIN;
+		p->next = now_of(m) + SELF_RETRY;
 	if (known <= m->epoch)
 		return;
 	if (why == MK_REFUSED_EPOCH)
 		renew(m, known);
 	if (why == MK_REFUSED_NAME) {
-		/* Some may have taken us for the holder of the name while a part of the
-		 * cluster was cut off. The later process keeps it. */
-		say_goodbye(m);
+		/*
+		 * A later process has this name. Some peers may have accepted this one during a split, so
+		 * leave them.
+		 */
+		send_leave(m);
 		m->quiet_until = now_of(m) + YIELD;
 	}
 }
@@ -401,11 +405,11 @@ static void on_hello_ack(struct link *l, int r)
 		return;
 	}
 	if (r < 0 || in->who.address.n == 0 || !mk_env_names(m->conf.env, l->pipe, in->who.name)) {
-		end_broken(l);
+		end_malformed(l);
 		return;
 	}
-	memset(l->place->name, 0, sizeof(l->place->name));
-	memcpy(l->place->name, in->who.name.p, in->who.name.n);
+	memset(l->target->name, 0, sizeof(l->target->name));
+	memcpy(l->target->name, in->who.name.p, in->who.name.n);
 	if (in->refusal != MK_REFUSED_NOT)
 		on_refused(l, in->refusal, in->known_epoch);
 	else if (in->minor < MK_WIRE_MINOR_MIN || in->minor > MK_WIRE_MINOR ||
@@ -413,7 +417,7 @@ static void on_hello_ack(struct link *l, int r)
 	         mk_members_judge(m->members, &in->who, &known) != MK_REFUSED_NOT)
 		end(l);
 	else {
-		l->place->refusal = MK_REFUSED_NOT;
+		l->target->refusal = MK_REFUSED_NOT;
 		open_link(l, &in->who);
 	}
 }
@@ -431,18 +435,18 @@ static void on_changed(void *arg, const struct mk_member *member, enum mk_member
 
 /* ---- frames ------------------------------------------------------------------ */
 
-/* Others have links with these. */
+/* The peer has links to the listed nodes: dial those that this node lacks. */
 static void on_alive(struct mk_mesh *m)
 {
 	for (uint32_t k = 0; k < m->in.list_n; k++) {
 		const struct mk_who *who = &m->in.list[k];
-		const struct place *p = place_with(m, who->name, MK_LINK_CONTROL);
+		const struct target *p = target_with(m, who->name, MK_LINK_CONTROL);
 
 		if (mk_str_eqz(who->name, m->name) || who->address.n == 0 ||
-		    (p == NULL && m->places_n >= 2 * MK_NODES_MAX) ||
+		    (p == NULL && m->targets_n >= 2 * MK_NODES_MAX) ||
 		    (p != NULL && link_with(m, p->name, MK_LINK_CONTROL) != NULL))
 			continue;
-		dial_soon(m, place_set(m, who, MK_LINK_CONTROL));
+		dial_soon(m, target_set(m, who, MK_LINK_CONTROL));
 	}
 }
 
@@ -450,24 +454,24 @@ static void on_frame(struct link *l, const struct mk_frame *f)
 {
 	struct mk_mesh *m = l->mesh;
 	int r = mk_control_read(f, &m->in);
-	unsigned greeting = l->is_dialled ? MK_FRAME_HELLO_ACK : MK_FRAME_HELLO;
+	unsigned first = l->is_dialled ? MK_FRAME_HELLO_ACK : MK_FRAME_HELLO;
 
-	if (!l->is_open && f->type != greeting)
-		end_broken(l);
+	if (!l->is_open && f->type != first)
+		end_malformed(l);
 	else if (!l->is_open && l->is_dialled)
 		on_hello_ack(l, r);
 	else if (!l->is_open)
 		on_hello(l, r);
 	else if (r == -MK_ENOENT ? f->flags & MK_FRAME_CRITICAL : r < 0 ||
 	         m->in.type == MK_FRAME_HELLO || m->in.type == MK_FRAME_HELLO_ACK)
-		end_broken(l);
+		end_malformed(l);
 	else if (l->kind == MK_LINK_DATA) {
 		if (r == 0)
 			m->conf.received(m->conf.arg, l->name, &m->in);
 	} else {
 		if (r == 0 && m->in.type == MK_FRAME_ALIVE)
 			on_alive(m);
-		mk_members_heard(m->members, mk_strz(l->name), r == 0 ? &m->in : NULL);
+		mk_members_receive(m->members, mk_strz(l->name), r == 0 ? &m->in : NULL);
 	}
 }
 
@@ -481,7 +485,7 @@ static void read_frames(struct link *l)
 		r = mk_frame_read(l->in.p + used, l->in.n - used, MK_FRAME_CONTROL_MAX, &f);
 		if (r <= 0) {
 			if (r < 0)
-				end_broken(l);
+				end_malformed(l);
 			break;
 		}
 		used += (size_t)r;
@@ -491,7 +495,7 @@ static void read_frames(struct link *l)
 	l->in.n -= used;
 }
 
-/* ---- what the env tells ------------------------------------------------------ */
+/* ---- events of the env ---------------------------------------------------------- */
 
 static void free_ended(struct mk_mesh *m)
 {
@@ -526,11 +530,11 @@ static void on_ready(void *node, void *link)
 		if (r <= 0)
 			break;
 		l->in.n += (size_t)r;
-		l->heard = now_of(m);
+		l->last_input = now_of(m);
 		read_frames(l);
 	}
 	if (r < 0) {
-		const char *name = l->place != NULL ? l->place->name : "";
+		const char *name = l->target != NULL ? l->target->name : "";
 
 		end(l);
 		if (r == -MK_ENOENT && *name != '\0')
@@ -553,7 +557,7 @@ static void *on_accepted(void *node, struct mk_pipe *pipe)
 {
 	struct mk_mesh *m = node;
 	struct link *l = link_new(m), *oldest = NULL;
-	unsigned greeting = 0;
+	unsigned handshakes = 0;
 
 	l->pipe = pipe;
 	MK_LIST_EACH(n, &m->links) {
@@ -562,21 +566,21 @@ static void *on_accepted(void *node, struct mk_pipe *pipe)
 		if (other->pipe == NULL || other->is_open || other->is_dialled)
 			continue;
 		oldest = oldest != NULL ? oldest : other;
-		greeting++;
+		handshakes++;
 	}
-	if (greeting > GREETING_MAX)
+	if (handshakes > HANDSHAKES_MAX)
 		end(oldest);
 	if (now_of(m) < m->quiet_until)
 		end(l);
 	return l;
 }
 
-static void dial(struct mk_mesh *m, struct place *p)
+static void dial(struct mk_mesh *m, struct target *p)
 {
-	struct place *of_name = *p->name != '\0' ? place_with(m, mk_strz(p->name), p->kind) : NULL;
+	struct target *of_name = *p->name != '\0' ? target_with(m, mk_strz(p->name), p->kind) : NULL;
 	struct link *l = link_new(m);
 
-	l->place = p;
+	l->target = p;
 	l->is_dialled = true;
 	l->kind = p->kind;
 	l->serial = of_name != NULL ? ++of_name->serial : 0;
@@ -592,32 +596,32 @@ static void dial(struct mk_mesh *m, struct place *p)
 	write_to(l, &m->out);
 }
 
-static bool is_wanted(struct mk_mesh *m, const struct place *p)
+static bool is_wanted(struct mk_mesh *m, const struct target *p)
 {
 	const struct mk_member *member = mk_members_find(m->members, mk_strz(p->name));
-	const struct place *same = p->is_seed ? place_with(m, mk_strz(p->name), p->kind) : NULL;
+	const struct target *same = p->is_seed ? target_with(m, mk_strz(p->name), p->kind) : NULL;
 
-	/* The smaller name dials. */
+	/* The node with the smaller name dials the data link. */
 	if (p->kind == MK_LINK_DATA)
 		return strcmp(m->name, p->name) < 0 && link_with(m, p->name, MK_LINK_CONTROL) != NULL &&
 			link_with(m, p->name, MK_LINK_DATA) == NULL;
-	/* Who has left may come back, and find no seed alive. */
+	/* Keep dialling a node that has left: it may return when none of its seeds is alive. */
 	if (member == NULL || member->state == MK_MEMBER_LEFT)
 		return true;
 	return (!member->is_linked || mk_members_is_silent(m->members, mk_strz(p->name))) &&
 		(same == NULL || !mk_streq(same->address, p->address));
 }
 
-static void look_at(struct mk_mesh *m, struct place *p, mk_usec now)
+static void check_target(struct mk_mesh *m, struct target *p, mk_usec now)
 {
 	if (p->dialling != NULL) {
 		if (now - p->dialling->since >= DIAL_TIMEOUT)
 			end(p->dialling);
-	} else if (!p->is_seed && now - p->since >= PLACE_ENDS &&
+	} else if (!p->is_seed && now - p->since >= TARGET_EXPIRY &&
 	           mk_members_find(m->members, mk_strz(p->name)) == NULL) {
 		mk_list_remove(&p->node);
 		mk_free(p);
-		m->places_n--;
+		m->targets_n--;
 	} else if (now >= p->next && now >= m->quiet_until && is_wanted(m, p)) {
 		dial(m, p);
 	}
@@ -631,18 +635,18 @@ static void on_woken(void *node)
 	MK_LIST_EACH(n, &m->links) {
 		struct link *l = MK_CONTAINER(n, struct link, node);
 
-		if (!l->is_dialled && !l->is_open && now - l->since >= GREET_TIMEOUT)
+		if (!l->is_dialled && !l->is_open && now - l->since >= HELLO_TIMEOUT)
 			end(l);
-		if (l->is_open && l->kind == MK_LINK_DATA && now - l->heard >= DATA_SILENT)
+		if (l->is_open && l->kind == MK_LINK_DATA && now - l->last_input >= DATA_SILENT)
 			end(l);
 	}
-	MK_LIST_EACH(n, &m->places)
-		look_at(m, MK_CONTAINER(n, struct place, node), now);
+	MK_LIST_EACH(n, &m->targets)
+		check_target(m, MK_CONTAINER(n, struct target, node), now);
 	free_ended(m);
 	mk_env_wake(m->conf.env, next);
 }
 
-/* ---- the whole --------------------------------------------------------------- */
+/* ---- life cycle ----------------------------------------------------------------- */
 
 int mk_mesh_new(const struct mk_mesh_conf *c, struct mk_mesh **out)
 {
@@ -661,9 +665,9 @@ int mk_mesh_new(const struct mk_mesh_conf *c, struct mk_mesh **out)
 	m->epoch = c->epoch;
 	m->quiet_until = INT64_MIN;
 	mk_list_init(&m->links);
-	mk_list_init(&m->places);
+	mk_list_init(&m->targets);
 	for (size_t k = 0; k < c->seeds_n; k++)
-		place_add(m, mk_strz(c->seeds[k]))->is_seed = true;
+		target_add(m, mk_strz(c->seeds[k]))->is_seed = true;
 	members.name = m->name;
 	members.arg = m;
 	m->members = mk_members_new(&members);
@@ -676,7 +680,7 @@ int mk_mesh_new(const struct mk_mesh_conf *c, struct mk_mesh **out)
 
 void mk_mesh_leave(struct mk_mesh *m)
 {
-	say_goodbye(m);
+	send_leave(m);
 	m->quiet_until = INT64_MAX;
 }
 
@@ -686,8 +690,8 @@ void mk_mesh_free(struct mk_mesh **m)
 		return;
 	end_all(*m);
 	free_ended(*m);
-	MK_LIST_EACH(n, &(*m)->places)
-		mk_free(MK_CONTAINER(n, struct place, node));
+	MK_LIST_EACH(n, &(*m)->targets)
+		mk_free(MK_CONTAINER(n, struct target, node));
 	mk_members_free(&(*m)->members);
 	mk_free(*m);
 	*m = NULL;

@@ -1,9 +1,9 @@
 /*
- * link/mesh.h - links between each two nodes: one for control, one for data
+ * link/mesh.h - a control link and a data link between each two nodes
  *
- * A node dials its seeds, and whom other nodes have a link with. The first frame of each side
- * says who it is; then both keep the link that both find better. What the mesh hears about
- * nodes it gives to member/, which decides who is alive.
+ * A node dials its seeds, and the nodes that its peers have links to. The first frame from each side
+ * identifies it. If two links result, both sides keep the same one. Frames on control links go to member/,
+ * which decides which nodes are alive.
  */
 #ifndef MK_CLUSTER_LINK_MESH_H
 #define MK_CLUSTER_LINK_MESH_H
@@ -13,49 +13,57 @@
 
 struct mk_mesh_conf {
 	struct mk_env *env;
-	uint8_t cluster[MK_CLUSTER_ID];        /* nodes of others are refused   */
+	uint8_t cluster[MK_CLUSTER_ID];        /* nodes with another cluster id are refused */
 	const char *name;                      /* of this node; copied          */
-	const char *address;                   /* where it listens, and others dial it; copied */
-	/* Addresses of other nodes, copied. An earlier process may have known more of them than
-	 * people have written down: without these, a node is alone if its seeds are gone. */
+	const char *address;                   /* where this node listens; copied */
+	/*
+	 * Addresses of other nodes; copied. Include those that the previous process knew, or the node stays
+	 * alone when its configured seeds are down.
+	 */
 	const char *const *seeds;
 	size_t seeds_n;
-	/* Higher than that of any earlier process of this name: the number of starts << 32,
-	 * and 32 bits by chance. */
+	/*
+	 * Higher than that of any earlier process of this name: the number of starts << 32, and 32 random
+	 * bits.
+	 */
 	uint64_t epoch;
 
 	void *arg;
 	void (*changed)(void *arg, const struct mk_member *m, enum mk_member_state was);
 	/* The node at that address refused this one. The mesh keeps trying. */
 	void (*refused)(void *arg, const char *address, enum mk_refusal why);
-	/* Others know a later process of this name, so this one has a new epoch. The next start
-	 * needs a higher one. */
+	/*
+	 * Peers know a higher epoch for this name, so this process took a new one. Save it for the next
+	 * start.
+	 */
 	void (*renewed)(void *arg, uint64_t epoch);
 
-	/* The link for data with a member: it is new (or replaces the old one), it has ended, a
-	 * frame has come, there is room again. */
+	/*
+	 * Events of the data link to a member: opened (or replaced), closed, a frame arrived, room to send
+	 * again.
+	 */
 	void (*linked)(void *arg, const char *name, uint64_t epoch);
 	void (*unlinked)(void *arg, const char *name);
 	void (*received)(void *arg, const char *name, const struct mk_control *c);
 	void (*writable)(void *arg);
-	/* Somebody of the cluster sent what no node sends, and that link has ended. May be NULL. */
+	/* A link was closed because of a malformed frame. May be NULL. */
 	void (*broken)(void *arg, const char *address);
 };
 
 struct mk_mesh;
-/* -MK_ECONFLICT: somebody else listens at that address. */
+/* Returns -MK_ECONFLICT if the address is in use. */
 int mk_mesh_new(const struct mk_mesh_conf *c, struct mk_mesh **out);
-/* Tells all others that this node ends on purpose. From then on it has no links. */
+/* Sends LEAVE to all peers, closes all links, and opens no new ones. */
 void mk_mesh_leave(struct mk_mesh *m);
 void mk_mesh_free(struct mk_mesh **m);
-/* Over the link for data. False: there is none, or no room: `linked` or `writable` follow. */
+/* Sends on the data link. Returns false if there is none or it is full; `linked` or `writable` follows. */
 bool mk_mesh_send(struct mk_mesh *m, const char *name, const struct mk_control *c);
 const struct mk_members *mk_mesh_members(const struct mk_mesh *m);
 /* See mk_members_set_extra_time. */
 void mk_mesh_set_extra_time(struct mk_mesh *m, mk_usec time);
-/* This process. */
+/* Name, address and epoch of this process. */
 struct mk_who mk_mesh_self(const struct mk_mesh *m);
-/* Where others dial a node that has had a link; NULL: nobody knows. */
+/* Returns the address of a node, or NULL if it is unknown. */
 const char *mk_mesh_address(const struct mk_mesh *m, const char *name);
 
 #endif

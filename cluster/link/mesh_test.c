@@ -1,13 +1,12 @@
 /*
- * link/mesh_test.c - who is alive, in a simulated cluster where things go wrong
+ * link/mesh_test.c - membership, directory and ownership in a simulated cluster with faults
  *
- *	mesh_test [FIRST [COUNT [NODES]]]      runs so many seeds from that one on
- *	mesh_test stalls HOURS                 for so many hours of a node, each stands still again and again
+ *	mesh_test [FIRST [COUNT [NODES]]]       runs COUNT seeds, starting at FIRST
+ *	mesh_test stalls HOURS                  runs that many node-hours of repeated stalls
  *
- * A seed makes a plan: how many nodes, and what happens to them at which time. All the while,
- * and at the end when everything has been well for some time, the views of the nodes are
- * compared with the truth. If they differ, the plan is made as short as possible and printed.
- * The last line tells how soon nodes without power were hidden by all others.
+ * A seed gives a plan: the number of nodes, and which faults hit them when. The nodes' views are compared
+ * with the truth throughout, and again after a quiet period at the end. If they differ, the plan is minimised
+ * and printed. The last line of output tells how fast a power loss was detected.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -19,78 +18,81 @@
 
 #define MS       INT64_C(1000)
 #define SECOND   (1000 * MS)
-#define STEP     (10 * MS)             /* from one look to the next         */
-#define HIDDEN   (2200 * MS)           /* a dead node, by all others        */
-#define STALL    (1000 * MS)           /* does not make a node look dead    */
-#define SETTLED  (12 * SECOND)         /* after the last trouble, all views are right */
-#define NODES    30                    /* eight, if nobody asks for more    */
-#define TROUBLES 10
-#define LIVES    64                    /* processes in one run              */
-#define SESSIONS 40                    /* of a node                         */
+#define STEP     (10 * MS)             /* between two checks */
+#define DETECTED   (2200 * MS)         /* until all nodes find a dead one unreachable */
+#define STALL    (1000 * MS)           /* a stall this long must not look like a failure */
+#define SETTLED  (12 * SECOND)         /* after the last fault, until all views are right */
+#define NODES    30                    /* the maximum; at most eight by default */
+#define FAULTS 10
+#define PROCESSES    64                /* processes in one run              */
+#define SESSIONS 40                    /* per node */
 #define ACCOUNTS 100
-#define TOLD     (150 * MS)            /* to all others                     */
-#define STRANGER 63                    /* a machine                         */
-#define HEARD    (1300 * MS)           /* each node says something every second */
-#define AGREED   (2 * SECOND)          /* nodes that hear each other, on homes */
-#define LAST     (7 * SECOND)          /* before the end, nobody logs in any more */
+#define REPLICATED     (150 * MS)      /* until all nodes have a change */
+#define STRANGER 63                    /* the machine that sends garbage */
+#define SILENCE    (1300 * MS)         /* each node sends at least once a second */
+#define AGREED   (2 * SECOND)          /* until connected nodes agree on homes */
+#define LAST     (7 * SECOND)          /* no logins this long before the end */
 
-/* Each has its own end: the node is started again, the cut heals. */
+/* Each fault has its own repair: the node restarts, the cut heals. */
 #define KINDS(X) \
 	X(KILL, "is killed") X(POWER, "loses its power") X(LOSE_DATA, "is killed and loses its data") \
-	X(LEAVE, "leaves") X(STALL_SHORT, "stands still") X(STALL_LONG, "stands still") \
-	X(SLOW, "stands still again and again") X(CUT, "is cut off from") \
+	X(LEAVE, "leaves") X(STALL_SHORT, "stalls") X(STALL_LONG, "stalls") \
+	X(SLOW, "stalls repeatedly") X(CUT, "is cut off from") \
 	X(ONE_WAY, "can't reach") X(SPLIT, "and half of the others are cut off from the rest") \
-	X(CLOG, "has a connection that swallows everything, with") X(DELAY, "is far away from") \
-	X(CLONE, "has a clone") X(NOISE, "is dialled by somebody who talks nonsense")
+	X(BLACKHOLE, "has a connection that drops everything, with") X(DELAY, "is far away from") \
+	X(CLONE, "has a clone") X(NOISE, "is dialled by a stranger that sends garbage")
 #define KIND(id, text) id,
 enum kind { KINDS(KIND) KINDS_N };
 #define TEXT(id, text) text,
 static const char *const texts[] = { KINDS(TEXT) };
 
-struct trouble { enum kind kind; unsigned a, b; mk_usec at, length; bool is_off; };
-struct plan { uint64_t seed; unsigned nodes, n; struct trouble trouble[TROUBLES]; };
+struct fault { enum kind kind; unsigned a, b; mk_usec at, length; bool is_off; };
+struct plan { uint64_t seed; unsigned nodes, n; struct fault fault[FAULTS]; };
 
 /* One process. */
-struct life {
+struct process {
 	struct run *run;
 	unsigned node, host;
 	uint64_t epoch;
 	struct mk_env *env;
 	struct mk_mesh *mesh;                  /* NULL: it has ended          */
 	mk_usec began, ended;
-	mk_usec seen;                          /* by anybody, the last time   */
+	mk_usec seen;                          /* when any node last saw it as alive */
 	bool is_paused, is_clone, has_no_power;
-	bool has_rival;                        /* with the same name          */
+	bool has_rival;                        /* another process has the same name */
 	struct mk_directory *directory;
 	struct mk_share *share;
 	struct mk_place session[SESSIONS];
 	mk_usec changed[SESSIONS];
 	int sessions;
 	struct people people;
-	mk_usec heard[STRANGER + 1];           /* by peer                     */
-	mk_usec deaf[STRANGER + 1];            /* when one of both did not hear the other */
+	mk_usec last_frame[STRANGER + 1];      /* by peer                     */
+	mk_usec disconnected[STRANGER + 1];    /* when the two were last not connected both ways */
 };
 
-struct stranger { struct mk_dice dice; struct mk_pipe *pipe; bool has_spoken; };
+struct stranger { struct mk_dice dice; struct mk_pipe *pipe; bool has_sent; };
 
 struct run {
 	struct mk_world *w;
 	const struct plan *plan;
-	struct life life[LIVES];
-	struct stranger stranger[TROUBLES];
-	unsigned lives, strangers, starts[NODES];
-	/* When the last trouble ends that may make a living node look dead, or slow down
-	 * others who look for dead ones. */
+	struct process process[PROCESSES];
+	struct stranger stranger[FAULTS];
+	unsigned processes, strangers, starts[NODES];
+	/*
+	 * The end of the last fault that may make a live node look dead, and of the last one that may delay
+	 * detection.
+	 */
 	mk_usec harm, slowness;
-	mk_usec unrest;                        /* when any trouble began or ended */
-	mk_usec deaf;                          /* when any two nodes did not hear each other */
-	mk_usec single[PEOPLE];                /* when no two that agree had that account */
-	uint64_t bytes;                        /* sent until the last second  */
-	char wrong[200];                       /* what was found first        */
+	mk_usec last_fault;                    /* when any fault last began or ended */
+	mk_usec disconnected;                  /* when any two nodes were last not connected */
+	/* when the account last had no conflict between connected nodes */
+	mk_usec single[PEOPLE];
+	uint64_t bytes;                        /* sent before the last second */
+	char wrong[200];                       /* the first violation */
 };
 
-static mk_usec hidden[100000];                 /* after so long, by the last one */
-static unsigned hidden_n;
+static mk_usec detection[100000];              /* detection times, until the last node noticed */
+static unsigned detection_n;
 
 static void name_of(char out[16], unsigned node) { snprintf(out, 16, "node-%u", node); }
 static int peer_of(const char *name)
@@ -113,36 +115,36 @@ static void wrong(struct run *r, const char *fmt, ...)
 	mk_buf_free(&b);
 }
 
-static struct life *life_of(struct run *r, const char *name, uint64_t epoch)
+static struct process *process_of(struct run *r, const char *name, uint64_t epoch)
 {
 	char own[16];
 
-	for (unsigned k = 0; k < r->lives; k++) {
-		if (r->life[k].epoch != epoch)
+	for (unsigned k = 0; k < r->processes; k++) {
+		if (r->process[k].epoch != epoch)
 			continue;
-		name_of(own, r->life[k].node);
+		name_of(own, r->process[k].node);
 		if (mk_streq(own, name))
-			return &r->life[k];
+			return &r->process[k];
 	}
 	return NULL;
 }
 
-static struct life *running(struct run *r, unsigned node)
+static struct process *running(struct run *r, unsigned node)
 {
-	for (unsigned k = 0; k < r->lives; k++)
-		if (r->life[k].node == node && r->life[k].mesh != NULL && !r->life[k].is_clone)
-			return &r->life[k];
+	for (unsigned k = 0; k < r->processes; k++)
+		if (r->process[k].node == node && r->process[k].mesh != NULL && !r->process[k].is_clone)
+			return &r->process[k];
 	return NULL;
 }
 
 static void on_changed(void *arg, const struct mk_member *m, enum mk_member_state was)
 {
-	struct life *l = arg, *of = life_of(l->run, m->name, m->epoch), *holder;
+	struct process *l = arg, *of = process_of(l->run, m->name, m->epoch), *holder;
 	mk_usec now = mk_world_now(l->run->w);
 
 	mk_share_changed(l->share, m);
 	mk_homes_changed(l->people.homes, peer_of(m->name), m);
-	/* Of two with the same name, one has no links, and sees nobody. */
+	/* Of two processes with the same name, one has no links and sees no members. */
 	if (of == NULL || of->mesh == NULL || l->has_rival || of->has_rival ||
 	    now - l->run->harm < 5 * SECOND)
 		return;
@@ -155,7 +157,7 @@ static void on_changed(void *arg, const struct mk_member *m, enum mk_member_stat
 
 static void on_refused(void *arg, const char *address, enum mk_refusal why)
 {
-	struct life *l = arg;
+	struct process *l = arg;
 
 	(void)address;
 	l->has_rival |= why == MK_REFUSED_NAME;
@@ -163,7 +165,7 @@ static void on_refused(void *arg, const char *address, enum mk_refusal why)
 
 static void on_renewed(void *arg, uint64_t epoch)
 {
-	struct life *l = arg;
+	struct process *l = arg;
 
 	l->epoch = epoch;
 	l->run->starts[l->node] = (unsigned)(epoch >> 32);
@@ -171,7 +173,7 @@ static void on_renewed(void *arg, uint64_t epoch)
 
 static void on_linked(void *arg, const char *name, uint64_t epoch)
 {
-	struct life *l = arg;
+	struct process *l = arg;
 
 	mk_share_linked(l->share, name, epoch);
 	mk_homes_linked(l->people.homes, peer_of(name));
@@ -179,32 +181,32 @@ static void on_linked(void *arg, const char *name, uint64_t epoch)
 
 static void on_unlinked(void *arg, const char *name)
 {
-	struct life *l = arg;
+	struct process *l = arg;
 
 	mk_share_unlinked(l->share, name);
 	mk_homes_unlinked(l->people.homes, peer_of(name));
 }
 
-static void on_heard(void *arg, const char *name, const struct mk_control *c)
+static void on_received(void *arg, const char *name, const struct mk_control *c)
 {
-	struct life *l = arg;
+	struct process *l = arg;
 
-	l->heard[peer_of(name)] = mk_world_now(l->run->w);
-	mk_share_heard(l->share, name, c);
-	mk_homes_heard(l->people.homes, peer_of(name), c);
+	l->last_frame[peer_of(name)] = mk_world_now(l->run->w);
+	mk_share_receive(l->share, name, c);
+	mk_homes_receive(l->people.homes, peer_of(name), c);
 }
 
-static void flush(struct life *l)
+static void flush(struct process *l)
 {
 	mk_homes_flush(l->people.homes, mk_env_now(l->env));
 	mk_share_flush(l->share, mk_env_now(l->env));
 }
 
-static void on_roomy(void *arg) { flush(arg); }
+static void on_writable(void *arg) { flush(arg); }
 
 static bool send_data(void *arg, const char *to, const struct mk_control *c)
 {
-	struct life *l = arg;
+	struct process *l = arg;
 
 	return mk_mesh_send(l->mesh, to, c);
 }
@@ -212,49 +214,49 @@ static bool send_data(void *arg, const char *to, const struct mk_control *c)
 static bool send_homes(void *arg, int peer, const struct mk_control *c)
 {
 	struct people *p = arg;
-	struct life *l = p->arg;
+	struct process *l = p->arg;
 	char name[16];
 
 	name_of(name, (unsigned)peer);
 	return mk_mesh_send(l->mesh, peer == STRANGER ? "stranger" : name, c);
 }
 
-/* Somebody at this node is served by that one. */
+/* Redirects a login to that peer. */
 static void send_person(void *arg, int peer, unsigned k)
 {
-	struct life *of = running(((struct life *)arg)->run, (unsigned)peer);
+	struct process *of = running(((struct process *)arg)->run, (unsigned)peer);
 
 	if (of != NULL)
 		of->people.person[k].is_expected = true;
 }
 
-/* As long as nodes only come and go, or stand still for a moment, they agree on who is there. */
+/* Nodes agree on membership as long as they only start, stop or stall briefly. */
 static bool may_disagree(const struct plan *p)
 {
 	for (unsigned k = 0; k < p->n; k++)
-		if (p->trouble[k].kind > STALL_SHORT)
+		if (p->fault[k].kind > STALL_SHORT)
 			return true;
 	return false;
 }
 
 static void start(struct run *r, unsigned node, bool is_clone)
 {
-	struct life *l = &r->life[r->lives++];
+	struct process *l = &r->process[r->processes++];
 	struct mk_mesh_conf c = { .cluster = "test", .arg = l, .changed = on_changed,
 		.refused = on_refused, .renewed = on_renewed, .linked = on_linked,
-		.unlinked = on_unlinked, .received = on_heard, .writable = on_roomy };
-	struct mk_share_conf share = { .log_size = 16u << r->lives % 5, .arg = l, .send = send_data };
+		.unlinked = on_unlinked, .received = on_received, .writable = on_writable };
+	struct mk_share_conf share = { .log_size = 16u << r->processes % 5, .arg = l, .send = send_data };
 	char name[16], address[16], seed[NODES][16];
 	const char *seeds[NODES];
 
-	mk_assert(r->lives <= LIVES);
-	*l = (struct life){ .run = r, .node = node, .host = is_clone ? NODES + node : node,
+	mk_assert(r->processes <= PROCESSES);
+	*l = (struct process){ .run = r, .node = node, .host = is_clone ? NODES + node : node,
 		.is_clone = is_clone, .began = mk_world_now(r->w) };
 	l->env = mk_world_start(r->w, l->host);
 	l->epoch = (uint64_t)++r->starts[node] << 32 | (mk_dice_u64(mk_world_dice(r->w)) & UINT32_MAX);
 	name_of(name, node);
 	mk_world_address(address, l->host);
-	/* At first two are known. Who starts again remembers all. */
+	/* At the first start a node has two seeds. After a restart it remembers all nodes. */
 	c.seeds_n = l->began == 0 ? 2 : r->plan->nodes;
 	for (unsigned k = 0; k < c.seeds_n; k++) {
 		mk_world_address(seed[k], k);
@@ -273,12 +275,12 @@ static void start(struct run *r, unsigned node, bool is_clone)
 	l->people.keeps_all = !may_disagree(r->plan);
 	people_begin(&l->people, &(struct mk_homes_conf){ .env = l->env, .directory = l->directory,
 		.share = l->share, .name = name, .send = send_homes,
-		/* Not all clocks are right. */
+		/* Wall clocks differ. */
 		.clock = (uint32_t)(l->began / SECOND) + 1000 + node % 3 });
 	mk_assert(mk_mesh_new(&c, &l->mesh) == 0);
 }
 
-static void stop(struct run *r, struct life *l, enum kind how)
+static void stop(struct run *r, struct process *l, enum kind how)
 {
 	struct mk_mesh *m = l->mesh;
 
@@ -291,14 +293,14 @@ static void stop(struct run *r, struct life *l, enum kind how)
 		mk_world_power(r->w, l->host, false);
 	else
 		mk_world_kill(l->env);
-	/* Its connections are no longer its own. */
+	/* The simulated machine has closed its connections already. */
 	mk_mesh_free(&m);
 	mk_homes_free(&l->people.homes);
 	mk_share_free(&l->share);
 	mk_directory_free(&l->directory);
 }
 
-/* ---- troubles ---------------------------------------------------------------- */
+/* ---- faults --------------------------------------------------------------------- */
 
 static void cut(struct run *r, unsigned a, unsigned b, bool is_off, bool is_both)
 {
@@ -307,17 +309,17 @@ static void cut(struct run *r, unsigned a, unsigned b, bool is_off, bool is_both
 		mk_world_cut(r->w, b, a, is_off);
 }
 
-static void pause_life(struct life *l, bool is_paused)
+static void pause_process(struct process *l, bool is_paused)
 {
 	if (l == NULL || l->is_paused == is_paused)
 		return;
 	l->is_paused = is_paused;
-	l->people.woke = mk_world_now(l->run->w);
+	l->people.resumed = mk_world_now(l->run->w);
 	mk_world_pause(l->env, is_paused);
 }
 
-/* Bytes, a node of another cluster, or one of this cluster that then says broken things. */
-static void talk_nonsense(void *node, void *link)
+/* Sends random bytes, the HELLO of another cluster, or a valid HELLO followed by damaged frames. */
+static void send_garbage(void *node, void *link)
 {
 	static struct mk_control c;
 	struct mk_env *e = node;
@@ -342,8 +344,8 @@ static void talk_nonsense(void *node, void *link)
 		if (mk_dice_is(d, 20))
 			b.p[mk_dice_in(d, (int64_t)at, (int64_t)b.n - 1)] = (char)mk_dice_u64(d);
 	}
-	if (!x->has_spoken && mk_env_send(e, x->pipe, b.p, b.n) != 0) {
-		x->has_spoken = true;
+	if (!x->has_sent && mk_env_send(e, x->pipe, b.p, b.n) != 0) {
+		x->has_sent = true;
 		mk_env_close(e, x->pipe);
 	}
 	mk_buf_free(&b);
@@ -351,7 +353,7 @@ static void talk_nonsense(void *node, void *link)
 
 static void send_stranger(struct run *r, unsigned to)
 {
-	static const struct mk_env_events events = { .ready = talk_nonsense };
+	static const struct mk_env_events events = { .ready = send_garbage };
 	struct mk_env *e = mk_world_start(r->w, STRANGER);
 	struct stranger *x = &r->stranger[r->strangers++];
 	char address[16];
@@ -363,15 +365,15 @@ static void send_stranger(struct run *r, unsigned to)
 	x->pipe = mk_env_dial(e, address, x);
 }
 
-static bool is_left(const struct run *r, const struct trouble *t, unsigned node)
+static bool is_left(const struct run *r, const struct fault *t, unsigned node)
 {
 	return (node + t->a) % r->plan->nodes < r->plan->nodes / 2;
 }
 
-/* Begins or ends it. Returns when to call it again, 0 = never. */
-static mk_usec turn(struct run *r, struct trouble *t)
+/* Begins or ends the fault. Returns when to call it again, or 0. */
+static mk_usec step_fault(struct run *r, struct fault *t)
 {
-	struct life *l = running(r, t->a);
+	struct process *l = running(r, t->a);
 	mk_usec now = mk_world_now(r->w), end = t->at + t->length;
 	bool is_end = now >= end;
 
@@ -381,7 +383,7 @@ static mk_usec turn(struct run *r, struct trouble *t)
 	case LOSE_DATA:
 	case LEAVE:
 		if (!is_end && l != NULL) {
-			pause_life(l, false);
+			pause_process(l, false);
 			stop(r, l, t->kind);
 			t->is_off = true;
 		} else if (is_end && t->is_off) {
@@ -394,14 +396,14 @@ static mk_usec turn(struct run *r, struct trouble *t)
 		break;
 	case STALL_SHORT:
 	case STALL_LONG:
-		pause_life(l, !is_end);
+		pause_process(l, !is_end);
 		break;
 	case SLOW:
 		if (is_end || l == NULL || l->is_paused) {
-			pause_life(l, false);
+			pause_process(l, false);
 			return is_end ? 0 : now + mk_dice_in(mk_world_dice(r->w), 10, 1000) * MS;
 		}
-		pause_life(l, true);
+		pause_process(l, true);
 		end = now + mk_dice_in(mk_world_dice(r->w), 50, 400) * MS;
 		break;
 	case CUT:
@@ -414,18 +416,18 @@ static mk_usec turn(struct run *r, struct trouble *t)
 				if (is_left(r, t, k) != is_left(r, t, j))
 					cut(r, k, j, !is_end, true);
 		break;
-	case CLOG:
+	case BLACKHOLE:
 		if (!is_end)
-			mk_world_clog(r->w, t->a, t->b);
+			mk_world_blackhole(r->w, t->a, t->b);
 		break;
 	case DELAY:
 		mk_world_delay(r->w, t->a, t->b, is_end ? 0 : 50 * MS);
 		mk_world_delay(r->w, t->b, t->a, is_end ? 0 : 80 * MS);
 		break;
 	case CLONE:
-		for (unsigned k = 0; k < r->lives; k++)
-			if (r->life[k].is_clone && r->life[k].node == t->a && r->life[k].mesh != NULL)
-				stop(r, &r->life[k], KILL);
+		for (unsigned k = 0; k < r->processes; k++)
+			if (r->process[k].is_clone && r->process[k].node == t->a && r->process[k].mesh != NULL)
+				stop(r, &r->process[k], KILL);
 		if (!is_end)
 			start(r, t->a, true);
 		break;
@@ -436,7 +438,7 @@ static mk_usec turn(struct run *r, struct trouble *t)
 	case KINDS_N:
 		break;
 	}
-	r->unrest = now;
+	r->last_fault = now;
 	if (t->kind >= STALL_SHORT && t->kind < CLONE && r->slowness < t->at + t->length)
 		r->slowness = t->at + t->length;
 	if (t->kind >= STALL_LONG && t->kind != SLOW && t->kind < CLONE)
@@ -444,9 +446,9 @@ static mk_usec turn(struct run *r, struct trouble *t)
 	return is_end ? 0 : end;
 }
 
-/* ---- what must be true ------------------------------------------------------- */
+/* ---- invariants ----------------------------------------------------------------- */
 
-static bool knows(const struct life *l, const struct mk_place *p)
+static bool knows(const struct process *l, const struct mk_place *p)
 {
 	struct mk_place found[SESSIONS * NODES];
 	int n = mk_directory_find(l->directory, p->account, found, SESSIONS * NODES);
@@ -456,8 +458,8 @@ static bool knows(const struct life *l, const struct mk_place *p)
 	return n > 0;
 }
 
-/* No ghosts: who is dead is hidden in time, with its sessions. */
-static void look_for_ghosts(struct run *r, const struct life *l, struct life *of)
+/* A dead node becomes unreachable in time, and its sessions disappear from lookups. */
+static void check_dead_node(struct run *r, const struct process *l, struct process *of)
 {
 	const struct mk_members *m = mk_mesh_members(l->mesh);
 	const struct mk_member *x;
@@ -472,7 +474,7 @@ static void look_for_ghosts(struct run *r, const struct life *l, struct life *of
 		of->seen = now;
 	since = since > of->ended ? since : of->ended;
 	since = since > l->began ? since : l->began;
-	if (now - since <= HIDDEN + mk_members_strain(m) * 700 * MS)
+	if (now - since <= DETECTED + mk_members_strain(m) * 700 * MS)
 		return;
 	if (is_visible)
 		wrong(r, "node-%u still sees node-%u, which is dead", l->node, of->node);
@@ -480,11 +482,11 @@ static void look_for_ghosts(struct run *r, const struct life *l, struct life *of
 		wrong(r, "node-%u still knows a session of node-%u, which is dead", l->node, of->node);
 }
 
-/* Everybody sees everybody else who is there, and nobody else. */
+/* Each node sees all running nodes, and no others. */
 static void compare_views(struct run *r)
 {
 	for (unsigned a = 0; a < r->plan->nodes; a++) {
-		struct life *l = running(r, a);
+		struct process *l = running(r, a);
 		const struct mk_members *m = mk_mesh_members(l->mesh);
 		unsigned visible = 0;
 
@@ -512,8 +514,8 @@ static void compare_views(struct run *r)
 
 static uint64_t account_of(unsigned k) { return k * UINT64_C(0x9e3779b97f4a7c15) >> 8; }
 
-/* People log in and out, and have other priorities. */
-static void live(struct run *r, struct life *l)
+/* Users log in, log out and change their priorities. */
+static void change_sessions(struct run *r, struct process *l)
 {
 	struct mk_dice *d = mk_world_dice(r->w);
 	int k = l->sessions > 0 ? (int)mk_dice_in(d, 0, l->sessions - 1) : 0;
@@ -521,7 +523,7 @@ static void live(struct run *r, struct life *l)
 
 	if (what == 0 && l->sessions < SESSIONS) {
 		k = l->sessions++;
-		/* home/ leaves entries with such flags alone. */
+		/* home/ ignores entries with these flags. */
 		l->session[k] = (struct mk_place){ .resource = (uint32_t)mk_dice_u64(d), .flags = 7,
 			.account = account_of((unsigned)mk_dice_in(d, 1, ACCOUNTS)) };
 	} else if (what == 1 && l->sessions > 0) {
@@ -537,15 +539,15 @@ static void live(struct run *r, struct life *l)
 	mk_share_put(l->share, &l->session[k]);
 }
 
-/* Each session of one node is where the other looks for it. */
-static void look_for_sessions(struct run *r, const struct life *l, const struct life *of)
+/* l has all sessions of the node `of` in its directory. */
+static void check_sessions(struct run *r, const struct process *l, const struct process *of)
 {
 	for (int k = 0; k < of->sessions; k++)
-		if (mk_world_now(r->w) - of->changed[k] >= TOLD && !knows(l, &of->session[k]))
+		if (mk_world_now(r->w) - of->changed[k] >= REPLICATED && !knows(l, &of->session[k]))
 			wrong(r, "node-%u does not know a session of node-%u", l->node, of->node);
 }
 
-/* Nothing else is there. */
+/* No directory has additional entries. */
 static void count_sessions(struct run *r)
 {
 	struct mk_place found[SESSIONS * NODES];
@@ -565,7 +567,7 @@ static void count_sessions(struct run *r)
 
 /* ---- homes ------------------------------------------------------------------- */
 
-static bool hears(const struct run *r, const struct life *l, const struct life *of)
+static bool is_connected(const struct run *r, const struct process *l, const struct process *of)
 {
 	const struct mk_member *m;
 	char name[16];
@@ -573,26 +575,26 @@ static bool hears(const struct run *r, const struct life *l, const struct life *
 	name_of(name, of->node);
 	m = mk_members_find(mk_mesh_members(l->mesh), mk_strz(name));
 	return m != NULL && m->epoch == of->epoch && mk_member_is_visible(m) &&
-		mk_world_now(r->w) - l->heard[of->node] < HEARD;
+		mk_world_now(r->w) - l->last_frame[of->node] < SILENCE;
 }
 
-/* Nobody else that this node agrees with has the same. */
-static void look_for_doubles(struct run *r, unsigned k)
+/* No two connected nodes own the same account. */
+static void check_conflicts(struct run *r, unsigned k)
 {
 	mk_usec now = mk_world_now(r->w);
 	bool is_double = false;
 
 	for (unsigned a = 0; a < r->plan->nodes; a++) {
-		const struct life *l = running(r, a);
+		const struct process *l = running(r, a);
 
 		for (unsigned b = 0; l != NULL && l->people.person[k].is_open && b < a; b++) {
-			const struct life *of = running(r, b);
+			const struct process *of = running(r, b);
 
 			if (of == NULL || !of->people.person[k].is_open)
 				continue;
-			if (now - r->deaf > AGREED)
+			if (now - r->disconnected > AGREED)
 				wrong(r, "node-%u and node-%u both have account %u", a, b, k);
-			is_double |= now - l->deaf[b] > AGREED;
+			is_double |= now - l->disconnected[b] > AGREED;
 		}
 	}
 	if (!is_double)
@@ -601,35 +603,35 @@ static void look_for_doubles(struct run *r, unsigned k)
 		wrong(r, "two nodes still have account %u", k);
 }
 
-static void look_at_homes(struct run *r)
+static void check_homes(struct run *r)
 {
 	mk_usec now = mk_world_now(r->w);
 
 	for (unsigned a = 0; a < r->plan->nodes; a++) {
-		struct life *l = running(r, a);
+		struct process *l = running(r, a);
 
 		for (unsigned b = 0; l != NULL && b < a; b++) {
-			struct life *of = running(r, b);
+			struct process *of = running(r, b);
 
-			if (of == NULL || (hears(r, l, of) && hears(r, of, l)))
+			if (of == NULL || (is_connected(r, l, of) && is_connected(r, of, l)))
 				continue;
-			l->deaf[b] = of->deaf[a] = r->deaf = now;
+			l->disconnected[b] = of->disconnected[a] = r->disconnected = now;
 		}
 		if (l != NULL && l->people.wrong != NULL)
 			wrong(r, "somebody at node-%u %s", a, l->people.wrong);
 	}
-	/* They notice a while after it began. */
+	/* Nodes notice a cut only some time after it began. */
 	for (unsigned k = 0; k < r->plan->n; k++) {
-		const struct trouble *t = &r->plan->trouble[k];
+		const struct fault *t = &r->plan->fault[k];
 
-		if (t->kind >= CUT && t->kind <= CLOG && now >= t->at && now < t->at + t->length + HEARD)
-			r->deaf = now;
+		if (t->kind >= CUT && t->kind <= BLACKHOLE && now >= t->at && now < t->at + t->length + SILENCE)
+			r->disconnected = now;
 	}
 	for (unsigned k = 0; k < PEOPLE; k++)
-		look_for_doubles(r, k);
+		check_conflicts(r, k);
 }
 
-/* All nodes say the same of everybody, and know nothing else. */
+/* All nodes agree on the home of each account, and have no stale entries. */
 static void compare_homes(struct run *r)
 {
 	for (unsigned k = 0; k < PEOPLE; k++) {
@@ -638,7 +640,7 @@ static void compare_homes(struct run *r)
 		for (unsigned a = 0; a < r->plan->nodes; a++)
 			open += running(r, a)->people.person[k].is_open;
 		for (unsigned a = 0; a < r->plan->nodes; a++) {
-			const struct life *l = running(r, a);
+			const struct process *l = running(r, a);
 			int found = mk_homes_find(l->people.homes, person_account(k));
 			struct mk_place p[NODES];
 
@@ -654,53 +656,53 @@ static void compare_homes(struct run *r)
 	}
 }
 
-static void live_and_look(struct run *r, bool is_quiet, bool is_late)
+static void step_and_check(struct run *r, bool is_quiet, bool is_late)
 {
 	mk_usec now = mk_world_now(r->w);
 	struct mk_dice *d = mk_world_dice(r->w);
-	const struct life *a, *b;
+	const struct process *a, *b;
 
-	for (unsigned k = 0; k < r->lives; k++) {
-		struct life *l = &r->life[k];
+	for (unsigned k = 0; k < r->processes; k++) {
+		struct process *l = &r->process[k];
 
 		if (l->mesh == NULL || l->is_paused)
 			continue;
 		if (!is_quiet && !l->is_clone)
-			live(r, l);
+			change_sessions(r, l);
 		people_live(&l->people, is_late);
 		flush(l);
-		for (unsigned j = 0; j < r->lives; j++)
-			if (r->life[j].mesh == NULL)
-				look_for_ghosts(r, l, &r->life[j]);
+		for (unsigned j = 0; j < r->processes; j++)
+			if (r->process[j].mesh == NULL)
+				check_dead_node(r, l, &r->process[j]);
 	}
-	look_at_homes(r);
+	check_homes(r);
 	a = running(r, (unsigned)mk_dice_in(d, 0, r->plan->nodes - 1));
 	b = running(r, (unsigned)mk_dice_in(d, 0, r->plan->nodes - 1));
 	if (a != NULL && b != NULL && !a->has_rival && !b->has_rival &&
-	    now - r->unrest > 8 * SECOND && now - r->slowness > 8 * SECOND)
-		look_for_sessions(r, a, b);
+	    now - r->last_fault > 8 * SECOND && now - r->slowness > 8 * SECOND)
+		check_sessions(r, a, b);
 }
 
-/* When all is well, there are heartbeats and little else: 5 a second to each, 17 bytes. */
-static void weigh(struct run *r)
+/* A healthy cluster sends little besides heartbeats: five of 17 bytes a second to each peer. */
+static void check_traffic(struct run *r)
 {
 	uint64_t links = r->plan->nodes * (r->plan->nodes - 1), bytes = mk_world_bytes(r->w) - r->bytes;
 
-	/* A stranger who was a node for a moment is accused for a minute. */
+	/* A stranger that was a member for a moment is listed in heartbeats for a minute. */
 	if (r->strangers == 0 && bytes > 2 * links * 5 * 17)
 		wrong(r, "%llu bytes in a quiet second", (unsigned long long)bytes);
 }
 
 static void note_times(struct run *r)
 {
-	for (unsigned k = 0; k < r->lives; k++) {
-		const struct life *l = &r->life[k], *next = running(r, l->node);
+	for (unsigned k = 0; k < r->processes; k++) {
+		const struct process *l = &r->process[k], *next = running(r, l->node);
 
-		/* A new process also ends what others see of the old one. */
+		/* Skip cases in which a restart, not the detector, ended the old process. */
 		if (l->has_no_power && l->seen > l->ended && r->slowness == 0 &&
 		    next->began > l->seen + 100 * MS &&
-		    hidden_n < sizeof(hidden) / sizeof(*hidden))
-			hidden[hidden_n++] = l->seen - l->ended;
+		    detection_n < sizeof(detection) / sizeof(*detection))
+			detection[detection_n++] = l->seen - l->ended;
 	}
 }
 
@@ -717,13 +719,13 @@ static struct plan plan_of(uint64_t seed, unsigned nodes)
 {
 	struct mk_dice d = { seed };
 	struct plan p = { .seed = seed, .nodes = nodes != 0 ? nodes : (unsigned)mk_dice_in(&d, 2, 8) };
-	/* A third of the seeds knows only what must not harm, a third only deaths. */
+	/* A third of the seeds has only harmless stalls, and a third only crashes and shutdowns. */
 	enum kind first = seed % 3 == 0 ? STALL_SHORT : 0;
 	enum kind last = seed % 3 == 0 ? STALL_SHORT : seed % 3 == 1 ? LEAVE : KINDS_N - 1;
 
-	p.n = (unsigned)mk_dice_in(&d, 1, TROUBLES);
+	p.n = (unsigned)mk_dice_in(&d, 1, FAULTS);
 	for (unsigned k = 0; k < p.n; k++) {
-		struct trouble *t = &p.trouble[k];
+		struct fault *t = &p.fault[k];
 
 		t->kind = (enum kind)mk_dice_in(&d, first, last);
 		t->a = (unsigned)mk_dice_in(&d, 0, p.nodes - 1);
@@ -735,12 +737,12 @@ static struct plan plan_of(uint64_t seed, unsigned nodes)
 	return p;
 }
 
-/* True if all went well; otherwise says what did not. */
+/* Returns false if an invariant was violated, which out then describes. */
 static bool run(const struct plan *plan, char out[200])
 {
 	static struct run r;
-	struct plan p = *plan;                 /* the troubles remember something */
-	mk_usec next[TROUBLES] = { 0 }, end = 10 * SECOND;
+	struct plan p = *plan;                 /* a run changes its faults */
+	mk_usec next[FAULTS] = { 0 }, end = 10 * SECOND;
 
 	memset(&r, 0, sizeof(r));
 	r.plan = &p;
@@ -748,8 +750,8 @@ static bool run(const struct plan *plan, char out[200])
 	for (unsigned k = 0; k < p.nodes; k++)
 		start(&r, k, false);
 	for (unsigned k = 0; k < p.n; k++) {
-		next[k] = p.trouble[k].at;
-		end = end > next[k] + p.trouble[k].length ? end : next[k] + p.trouble[k].length;
+		next[k] = p.fault[k].at;
+		end = end > next[k] + p.fault[k].length ? end : next[k] + p.fault[k].length;
 	}
 	end -= end % STEP;
 	for (mk_usec now = 0; now < end + SETTLED && r.wrong[0] == '\0'; now += STEP) {
@@ -758,32 +760,32 @@ static bool run(const struct plan *plan, char out[200])
 			r.bytes = mk_world_bytes(r.w);
 		for (unsigned k = 0; k < p.n; k++)
 			if (next[k] != 0 && now >= next[k])
-				next[k] = turn(&r, &p.trouble[k]);
-		live_and_look(&r, now >= end + SETTLED - SECOND, now >= end + SETTLED - LAST);
+				next[k] = step_fault(&r, &p.fault[k]);
+		step_and_check(&r, now >= end + SETTLED - SECOND, now >= end + SETTLED - LAST);
 	}
 	if (r.wrong[0] == '\0') {
 		compare_views(&r);
 		count_sessions(&r);
 		compare_homes(&r);
-		weigh(&r);
+		check_traffic(&r);
 		note_times(&r);
 	}
-	for (unsigned k = 0; k < r.lives; k++)
-		if (r.life[k].mesh != NULL)
-			stop(&r, &r.life[k], KILL);
+	for (unsigned k = 0; k < r.processes; k++)
+		if (r.process[k].mesh != NULL)
+			stop(&r, &r.process[k], KILL);
 	mk_world_free(&r.w);
 	memcpy(out, r.wrong, sizeof(r.wrong));
 	return r.wrong[0] == '\0';
 }
 
-/* Without every trouble that the mistake does not need. */
+/* Removes every fault that the violation does not depend on. */
 static void shorten(struct plan *p, char out[200])
 {
 	for (unsigned k = 0; k < p->n;) {
 		struct plan less = *p;
 		char what[200];
 
-		memmove(&less.trouble[k], &less.trouble[k + 1], (less.n - k - 1) * sizeof(*less.trouble));
+		memmove(&less.fault[k], &less.fault[k + 1], (less.n - k - 1) * sizeof(*less.fault));
 		less.n--;
 		if (run(&less, what)) {
 			k++;
@@ -798,18 +800,18 @@ static void print_plan(const struct plan *p, const char *what)
 {
 	printf("seed %llu, %u nodes\n", (unsigned long long)p->seed, p->nodes);
 	for (unsigned k = 0; k < p->n; k++) {
-		const struct trouble *t = &p->trouble[k];
+		const struct fault *t = &p->fault[k];
 
 		printf("%8.3f to %.3f s: node-%u %s", (double)t->at / SECOND,
 			(double)(t->at + t->length) / SECOND, t->a, texts[t->kind]);
-		if (t->kind == CUT || t->kind == ONE_WAY || t->kind == CLOG || t->kind == DELAY)
+		if (t->kind == CUT || t->kind == ONE_WAY || t->kind == BLACKHOLE || t->kind == DELAY)
 			printf(" node-%u", t->b);
 		printf("\n");
 	}
 	printf("%s\n\n", what);
 }
 
-/* False alarms: nothing is wrong but that nodes stand still for 50 to 400 ms, with 10 to 1000 ms between. */
+/* Looks for false alarms: the only faults are stalls of 50 to 400 ms, 10 to 1000 ms apart. */
 static int stalls(double hours)
 {
 	enum { MANY = 5, TIME = 600 };
@@ -820,7 +822,7 @@ static int stalls(double hours)
 		char what[200];
 
 		for (unsigned k = 0; k < MANY; k++)
-			p.trouble[k] = (struct trouble){ .kind = SLOW, .a = k, .b = (k + 1) % MANY,
+			p.fault[k] = (struct fault){ .kind = SLOW, .a = k, .b = (k + 1) % MANY,
 				.at = 5 * SECOND, .length = TIME * SECOND };
 		if (!run(&p, what)) {
 			print_plan(&p, what);
@@ -828,7 +830,7 @@ static int stalls(double hours)
 		}
 		done += MANY * TIME / 3600.0;
 	}
-	printf("%.0f hours of a node that stands still again and again: nobody was taken for dead\n", done);
+	printf("%.0f hours of a node that stalls repeatedly: none was declared unreachable\n", done);
 	return 0;
 }
 
@@ -853,12 +855,12 @@ int main(int argc, char **argv)
 		print_plan(&p, what);
 	}
 	printf("%llu seeds, %u failed\n", (unsigned long long)count, failed);
-	if (hidden_n > 0) {
-		const mk_usec *median = &hidden[hidden_n / 2], *longest = &hidden[hidden_n - 1];
+	if (detection_n > 0) {
+		const mk_usec *median = &detection[detection_n / 2], *longest = &detection[detection_n - 1];
 
-		qsort(hidden, hidden_n, sizeof(*hidden), by_size);
-		printf("without power %u times, hidden by all after %.2f s (median), %.2f s (longest)\n",
-			hidden_n, (double)*median / SECOND, (double)*longest / SECOND);
+		qsort(detection, detection_n, sizeof(*detection), by_size);
+		printf("without power %u times, unreachable for all after %.2f s (median), %.2f s (longest)\n",
+			detection_n, (double)*median / SECOND, (double)*longest / SECOND);
 	}
 	return failed > 0;
 }

@@ -1,34 +1,37 @@
 /*
- * member/member.c - heartbeats, suspicion, witnesses
+ * member/member.c - heartbeats, suspicion and indirect probes
  *
- * SWIM with the corrections of Lifeguard, for nodes that all have links with each other. Each
- * heartbeat lists everybody whom its sender accuses. So an accusation is repeated until its
- * reason has gone, and is known before one's own suspicion begins. It only makes a suspicion
- * shorter: whom I hear, or a witness hears, is alive, whatever others say.
+ * SWIM with the corrections of Lifeguard, for a full mesh. Each heartbeat lists all nodes that its sender
+ * suspects (accuses). So an accusation is repeated while its cause lasts, and is known before this node's own
+ * suspicion begins. Accusations only shorten a suspicion: a node that this one or a witness receives frames
+ * from is alive, whatever others report.
  */
 #include "base/assert.h"
 #include "cluster/member/member.h"
 #include "base/ban.h"
 
 #define MS           INT64_C(1000)
-#define TICK         (50 * MS)         /* more or less, by a tenth          */
-#define TICKS_A_BEAT 4
-#define ASK          (450 * MS)        /* two heartbeats are missing: who has heard it? */
-#define ASK_AGAIN    (200 * MS)
-#define MISS         (700 * MS)        /* nobody has: suspect               */
-#define STILL        (400 * MS)        /* more, before another process gets its name */
+#define TICK         (50 * MS)         /* with a jitter of a tenth */
+#define TICKS_PER_HEARTBEAT 4
+#define PROBE_AFTER          (450 * MS) /* two heartbeats are missing: ask other nodes */
+#define PROBE_INTERVAL    (200 * MS)
+#define SUSPECT_AFTER         (700 * MS) /* without a frame or a witness */
+#define NAME_GRACE        (400 * MS)   /* longer, before another process may take its name */
 #define GRACE        (60000 * MS)      /* from UNREACHABLE to DEAD          */
 #define FORGET       (3600000 * MS)
-#define LATE         (300 * MS)        /* a tick that late is a strain      */
-#define ASLEEP       (500 * MS)        /* we can't tell who was silent meanwhile */
+#define LATE         (300 * MS)        /* a tick this late raises the strain */
+#define STALLED       (500 * MS)       /* after such a stall, silence proves nothing */
 #define STRAIN_MAX   8
-#define STRAIN_ENDS  (2000 * MS)       /* one less, after so long without a new one */
-#define WITNESSES    3                 /* asked at a time                   */
-#define ACCUSERS     3                 /* so many are as good as all        */
+#define STRAIN_ENDS  (2000 * MS)       /* the strain falls by one after this long */
+#define WITNESSES    3                 /* probed at a time */
+#define ACCUSERS     3                 /* more do not shorten a suspicion further */
 #define LONG_AGO     (INT64_MIN / 2)
 
-/* How long a suspect has to be heard: 4 s - 3.25 s * ln(accusers + 1) / ln(who could + 1). */
-static const mk_usec patience[ACCUSERS + 1][ACCUSERS + 1] = {
+/*
+ * How long a node stays SUSPECT, by possible and actual accusers: 4 s - 3.25 s * ln(actual + 1) / ln(possible
+ * + 1).
+ */
+static const mk_usec suspect_time[ACCUSERS + 1][ACCUSERS + 1] = {
 	{ 750 * MS },
 	{ 4000 * MS, 750 * MS },
 	{ 4000 * MS, 1949 * MS, 750 * MS },
@@ -40,27 +43,28 @@ struct set { uint64_t bits[MK_NODES_MAX / 64]; };
 
 struct entry {
 	struct mk_member m;
-	mk_usec heard;                 /* when a frame came from itself         */
-	mk_usec witnessed;             /* when somebody else heard it           */
-	mk_usec gone;                  /* its machine said so; hearing it before means nothing */
-	mk_usec asked;
-	int witness;                   /* slot of who heard it; -1 = nobody     */
+	mk_usec last_frame;            /* when a frame from it last arrived */
+	mk_usec witnessed;             /* when another node last received one */
+	/* when its machine refused a connection; earlier witnesses don't count */
+	mk_usec gone;
+	mk_usec probed;
+	int witness;                   /* slot of the last witness; -1: none */
 	struct set accusers;           /* by their last heartbeat               */
-	struct set deniers;            /* were asked, and don't hear it         */
+	struct set deniers;            /* were probed, and don't reach it */
 };
 
 struct mk_members {
 	struct mk_members_conf conf;
 	struct entry *slot[MK_NODES_MAX];
 	size_t count;
-	mk_usec extra_time;            /* that a suspect has to be heard        */
-	mk_usec tick;                  /* when it is due                        */
+	mk_usec extra_time;            /* added to each suspicion */
+	mk_usec tick;                  /* when the next one is due */
 	unsigned ticks;
-	mk_usec woke;                  /* from a sleep in which nobody was heard */
-	mk_usec accused;               /* when somebody last accused this node  */
+	mk_usec resumed;               /* when the last stall of this process ended */
+	mk_usec accused;               /* when another node last accused this one */
 	unsigned strain;
-	mk_usec strained;              /* when that changed                     */
-	struct mk_control out;         /* too large for a stack                 */
+	mk_usec strained;              /* when the strain last changed */
+	struct mk_control out;         /* too large for the stack */
 };
 
 static bool has(const struct set *s, int k) { return s->bits[k / 64] >> k % 64 & 1; }
@@ -77,7 +81,7 @@ struct mk_members *mk_members_new(const struct mk_members_conf *c)
 
 	m->conf = *c;
 	m->tick = m->strained = mk_env_now(c->env);
-	m->woke = m->accused = LONG_AGO;
+	m->resumed = m->accused = LONG_AGO;
 	return m;
 }
 
@@ -99,7 +103,7 @@ static int slot_of(const struct mk_members *m, struct mk_str name)
 	return -1;
 }
 
-/* NULL unless it is the same process. */
+/* Returns NULL unless name and epoch both match. */
 static struct entry *entry_of(const struct mk_members *m, const struct mk_who *who)
 {
 	int k = slot_of(m, who->name);
@@ -148,21 +152,21 @@ static void change(struct mk_members *m, struct entry *e, enum mk_member_state s
 
 static mk_usec latest(mk_usec a, mk_usec b) { return a > b ? a : b; }
 
-/* A node that is late itself gives others more time. */
-static mk_usec miss(const struct mk_members *m) { return MISS * (1 + m->strain); }
+/* A node that stalls itself gives others more time. */
+static mk_usec suspect_after(const struct mk_members *m) { return SUSPECT_AFTER * (1 + m->strain); }
 
-/* Whether it reaches this node by itself. */
-static bool is_heard(const struct mk_members *m, const struct entry *e, mk_usec now)
+/* True if frames from it arrive directly. */
+static bool is_reachable(const struct mk_members *m, const struct entry *e, mk_usec now)
 {
 	return e->m.is_linked && mk_member_is_visible(&e->m) &&
-		now - latest(e->heard, m->woke) < miss(m);
+		now - latest(e->last_frame, m->resumed) < suspect_after(m);
 }
 
 bool mk_members_is_silent(const struct mk_members *m, struct mk_str name)
 {
 	int k = slot_of(m, name);
 
-	return k >= 0 && !is_heard(m, m->slot[k], mk_env_now(m->conf.env));
+	return k >= 0 && !is_reachable(m, m->slot[k], mk_env_now(m->conf.env));
 }
 
 const struct mk_member *mk_members_between(const struct mk_members *m, struct mk_str name)
@@ -171,15 +175,15 @@ const struct mk_member *mk_members_between(const struct mk_members *m, struct mk
 	const struct entry *e = k >= 0 && mk_member_is_visible(&m->slot[k]->m) ? m->slot[k] : NULL;
 	const struct mk_member *found = NULL;
 	mk_usec now = mk_env_now(m->conf.env);
-	unsigned chance, count = 0;
+	unsigned jitter, count = 0;
 
-	/* By chance, so that the next attempt may do better, and all share the work. */
+	/* Choose at random, so that a retry may find a better relay, and the load is shared. */
 	for (int y = 0; y < MK_NODES_MAX; y++) {
-		if (y == k || m->slot[y] == NULL || !is_heard(m, m->slot[y], now) ||
+		if (y == k || m->slot[y] == NULL || !is_reachable(m, m->slot[y], now) ||
 		    (e != NULL && has(&e->accusers, y)))
 			continue;
-		mk_env_random(m->conf.env, &chance, sizeof(chance));
-		if (chance % ++count == 0)
+		mk_env_random(m->conf.env, &jitter, sizeof(jitter));
+		if (jitter % ++count == 0)
 			found = &m->slot[y]->m;
 	}
 	return found;
@@ -197,18 +201,18 @@ enum mk_refusal mk_members_judge(const struct mk_members *m, const struct mk_who
 	if (e == NULL)
 		return m->count < MK_NODES_MAX - 1 ? MK_REFUSED_NOT : MK_REFUSED_FULL;
 	*known_epoch_out = e->m.epoch;
-	/* Who has left may still have been dialling. */
+	/* A process that has left may still have had a dial in progress. */
 	if (who->epoch == e->m.epoch)
 		return e->m.state == MK_MEMBER_LEFT ? MK_REFUSED_EPOCH : MK_REFUSED_NOT;
-	/* A process that stands still for a moment keeps its name. */
-	if (mk_member_is_visible(&e->m) && (now - e->witnessed < MISS ||
-	    (e->m.is_linked && now - latest(e->heard, m->woke) < miss(m) + STILL)))
+	/* A process that stalls briefly keeps its name. */
+	if (mk_member_is_visible(&e->m) && (now - e->witnessed < SUSPECT_AFTER ||
+	    (e->m.is_linked && now - latest(e->last_frame, m->resumed) < suspect_after(m) + NAME_GRACE)))
 		return MK_REFUSED_NAME;
 	return who->epoch < e->m.epoch ? MK_REFUSED_EPOCH : MK_REFUSED_NOT;
 }
 
-/* Slot k has another process now, or none. What was said by and about the old one is void. */
-static void forget_words(struct mk_members *m, int k)
+/* Slot k has a new process, or none. Drops what the old one reported about others. */
+static void forget_reports(struct mk_members *m, int k)
 {
 	for (int x = 0; x < MK_NODES_MAX; x++) {
 		if (m->slot[x] == NULL)
@@ -243,14 +247,14 @@ void mk_members_linked(struct mk_members *m, const struct mk_who *who)
 		if (e->m.state != MK_MEMBER_LEFT)
 			change(m, e, MK_MEMBER_DEAD);
 		if (k >= 0)
-			forget_words(m, k);
+			forget_reports(m, k);
 		e->accusers = e->deniers = (struct set){ 0 };
 		e->m.epoch = who->epoch;
-		e->witnessed = e->gone = e->asked = LONG_AGO;
+		e->witnessed = e->gone = e->probed = LONG_AGO;
 		e->witness = -1;
 	}
 	e->m.is_linked = true;
-	e->heard = mk_env_now(m->conf.env);
+	e->last_frame = mk_env_now(m->conf.env);
 	change(m, e, MK_MEMBER_ALIVE);
 }
 
@@ -267,18 +271,18 @@ void mk_members_gone(struct mk_members *m, struct mk_str name)
 	int k = slot_of(m, name);
 	struct entry *e = k < 0 ? NULL : m->slot[k];
 
-	/* Said once. If a witness hears it later, only the way to its machine is closed. */
-	if (e == NULL || e->m.is_linked || e->gone >= e->heard)
+	/* This counts once. If a witness reaches the node later, only our route to it is blocked. */
+	if (e == NULL || e->m.is_linked || e->gone >= e->last_frame)
 		return;
 	e->gone = mk_env_now(m->conf.env);
-	e->heard = e->witnessed = LONG_AGO;
+	e->last_frame = e->witnessed = LONG_AGO;
 	if (mk_member_is_visible(&e->m))
 		change(m, e, MK_MEMBER_UNREACHABLE);
 }
 
 /* ---- messages ---------------------------------------------------------------- */
 
-static void beat(struct mk_members *m)
+static void heartbeat(struct mk_members *m)
 {
 	m->out.type = MK_FRAME_PING;
 	m->out.list_n = 0;
@@ -295,7 +299,7 @@ static void beat(struct mk_members *m)
 
 static void on_ping(struct mk_members *m, int from, const struct mk_control *c, mk_usec now)
 {
-	bool is_news = false;
+	bool is_new = false;
 
 	for (int k = 0; k < MK_NODES_MAX; k++)
 		if (m->slot[k] != NULL)
@@ -306,24 +310,24 @@ static void on_ping(struct mk_members *m, int from, const struct mk_control *c, 
 		if (e != NULL)
 			put(&e->accusers, from, true);
 		if (mk_str_eqz(c->list[n].name, m->conf.name)) {
-			is_news = now - m->accused >= MISS;
+			is_new = now - m->accused >= SUSPECT_AFTER;
 			m->accused = now;
 		}
 	}
-	/* Show at once that it is wrong. There may be a reason for it here, though. */
-	if (is_news) {
+	/* Refute the accusation at once. It may be caused by a stall here, so raise the strain too. */
+	if (is_new) {
 		strain(m, now);
-		beat(m);
+		heartbeat(m);
 	}
 }
 
-static void on_question(struct mk_members *m, int from, const struct mk_control *c, mk_usec now)
+static void on_probe(struct mk_members *m, int from, const struct mk_control *c, mk_usec now)
 {
 	const struct entry *e = entry_of(m, &c->who);
-	mk_usec age = e != NULL ? now - e->heard : INT64_MAX;
+	mk_usec age = e != NULL ? now - e->last_frame : INT64_MAX;
 
-	/* Who has slept can't tell. */
-	if (age >= MISS && now - m->woke < MISS)
+	/* After a stall of its own, this node can't tell whether the other one was silent. */
+	if (age >= SUSPECT_AFTER && now - m->resumed < SUSPECT_AFTER)
 		return;
 	m->out.type = MK_FRAME_PROBE_RES;
 	m->out.who = c->who;
@@ -331,104 +335,108 @@ static void on_question(struct mk_members *m, int from, const struct mk_control 
 	m->conf.send(m->conf.arg, &m->slot[from]->m, &m->out);
 }
 
-static void on_answer(struct mk_members *m, int from, const struct mk_control *c, mk_usec now)
+static void on_probe_result(struct mk_members *m, int from, const struct mk_control *c, mk_usec now)
 {
 	struct entry *e = entry_of(m, &c->who);
 	mk_usec when = now - c->age_ms * MS;
 
 	if (e == NULL)
 		return;
-	put(&e->deniers, from, c->age_ms * MS >= MISS);
-	if (c->age_ms * MS < MISS && when > latest(e->witnessed, e->gone)) {
+	put(&e->deniers, from, c->age_ms * MS >= SUSPECT_AFTER);
+	if (c->age_ms * MS < SUSPECT_AFTER && when > latest(e->witnessed, e->gone)) {
 		e->witnessed = when;
 		e->witness = from;
 	}
 }
 
-void mk_members_heard(struct mk_members *m, struct mk_str name, const struct mk_control *c)
+void mk_members_receive(struct mk_members *m, struct mk_str name, const struct mk_control *c)
 {
 	int from = slot_of(m, name);
 	mk_usec now = mk_env_now(m->conf.env);
 
 	if (from < 0 || m->slot[from]->m.state == MK_MEMBER_LEFT)
 		return;
-	m->slot[from]->heard = now;
+	m->slot[from]->last_frame = now;
 	change(m, m->slot[from], MK_MEMBER_ALIVE);
 	if (c == NULL)
 		return;
 	if (c->type == MK_FRAME_PING)
 		on_ping(m, from, c, now);
 	else if (c->type == MK_FRAME_PROBE_REQ)
-		on_question(m, from, c, now);
+		on_probe(m, from, c, now);
 	else if (c->type == MK_FRAME_PROBE_RES)
-		on_answer(m, from, c, now);
+		on_probe_result(m, from, c, now);
 	else if (c->type == MK_FRAME_LEAVE)
 		change(m, m->slot[from], MK_MEMBER_LEFT);
 }
 
-/* Who could have heard slot k: the last witness first, then whoever has not said no. */
-static void ask(struct mk_members *m, int k, mk_usec now)
+/* Asks other nodes about slot k: the last witness first, then any that have not denied reaching it. */
+static void probe(struct mk_members *m, int k, mk_usec now)
 {
 	struct entry *e = m->slot[k];
-	unsigned begin, asked = 0;
+	unsigned begin, probed = 0;
 
-	e->asked = now;
-	/* After a while, others may have a link with it again. */
+	e->probed = now;
+	/* Those that denied it may have a link to it again by now. */
 	if (e->m.state == MK_MEMBER_UNREACHABLE)
 		e->deniers = (struct set){ 0 };
 	mk_env_random(m->conf.env, &begin, sizeof(begin));
 	m->out.type = MK_FRAME_PROBE_REQ;
 	m->out.who = (struct mk_who){ .name = mk_strz(e->m.name), .epoch = e->m.epoch };
-	for (int n = -1; n < MK_NODES_MAX && asked < WITNESSES; n++) {
+	for (int n = -1; n < MK_NODES_MAX && probed < WITNESSES; n++) {
 		int y = n < 0 ? e->witness : (int)((begin + (unsigned)n) % MK_NODES_MAX);
 
-		if (y < 0 || y == k || m->slot[y] == NULL || !is_heard(m, m->slot[y], now) ||
+		if (y < 0 || y == k || m->slot[y] == NULL || !is_reachable(m, m->slot[y], now) ||
 		    (n >= 0 && (y == e->witness || has(&e->accusers, y) || has(&e->deniers, y))))
 			continue;
 		m->conf.send(m->conf.arg, &m->slot[y]->m, &m->out);
-		asked++;
+		probed++;
 	}
 }
 
-/* ---- time -------------------------------------------------------------------- */
+/* ---- timers --------------------------------------------------------------------- */
 
 void mk_members_set_extra_time(struct mk_members *m, mk_usec time) { m->extra_time = time; }
 
-static mk_usec patience_with(const struct mk_members *m, int k, mk_usec now)
+static mk_usec suspect_time_of(const struct mk_members *m, int k, mk_usec now)
 {
 	const struct entry *e = m->slot[k];
 	unsigned could = 0, did = 0;
 
 	for (int y = 0; y < MK_NODES_MAX; y++) {
-		if (y == k || m->slot[y] == NULL || !is_heard(m, m->slot[y], now))
+		if (y == k || m->slot[y] == NULL || !is_reachable(m, m->slot[y], now))
 			continue;
 		could++;
 		did += has(&e->accusers, y) || has(&e->deniers, y);
 	}
 	could = could < ACCUSERS ? could : ACCUSERS;
-	return patience[could][did < could ? did : could] + m->extra_time;
+	return suspect_time[could][did < could ? did : could] + m->extra_time;
 }
 
-/* True if everybody should hear of it at once. */
-static bool look_at(struct mk_members *m, int k, mk_usec now)
+/* Returns true if a heartbeat should announce a new suspicion at once. */
+static bool check_member(struct mk_members *m, int k, mk_usec now)
 {
 	struct entry *e = m->slot[k];
-	mk_usec silence = now - latest(m->woke, latest(e->heard, e->witnessed));
+	mk_usec silence = now - latest(m->resumed, latest(e->last_frame, e->witnessed));
 
 	if (e->m.state >= MK_MEMBER_DEAD) {
 		if (now - e->m.since >= FORGET && !e->m.is_linked) {
-			forget_words(m, k);
+			forget_reports(m, k);
 			mk_free(e);
 			m->slot[k] = NULL;
 			m->count--;
 		}
 		return false;
 	}
-	if (now - latest(m->woke, e->heard) >= ASK && now - e->asked >= ASK_AGAIN)
-		ask(m, k, now);
-	if (silence < miss(m)) {
-		/* After a sleep, hidden nodes stay hidden until they are heard. */
-		if (e->m.state == MK_MEMBER_SUSPECT || now - latest(e->heard, e->witnessed) < miss(m))
+	if (now - latest(m->resumed, e->last_frame) >= PROBE_AFTER && now - e->probed >= PROBE_INTERVAL)
+		probe(m, k, now);
+	if (silence < suspect_after(m)) {
+		/*
+		 * After a stall of this process, unreachable nodes stay so until a frame or a witness
+		 * arrives.
+		 */
+		if (e->m.state == MK_MEMBER_SUSPECT ||
+		    now - latest(e->last_frame, e->witnessed) < suspect_after(m))
 			change(m, e, MK_MEMBER_ALIVE);
 		return false;
 	}
@@ -436,7 +444,7 @@ static bool look_at(struct mk_members *m, int k, mk_usec now)
 		change(m, e, MK_MEMBER_SUSPECT);
 		return true;
 	}
-	if (e->m.state == MK_MEMBER_SUSPECT && now - e->m.since >= patience_with(m, k, now))
+	if (e->m.state == MK_MEMBER_SUSPECT && now - e->m.since >= suspect_time_of(m, k, now))
 		change(m, e, MK_MEMBER_UNREACHABLE);
 	else if (e->m.state == MK_MEMBER_UNREACHABLE && now - e->m.since >= GRACE)
 		change(m, e, MK_MEMBER_DEAD);
@@ -447,7 +455,7 @@ mk_usec mk_members_run(struct mk_members *m)
 {
 	mk_usec now = mk_env_now(m->conf.env), late = now - m->tick;
 	bool is_urgent = false;
-	uint16_t chance;
+	uint16_t jitter;
 
 	if (late < 0)
 		return m->tick;
@@ -457,15 +465,15 @@ mk_usec mk_members_run(struct mk_members *m)
 		m->strain--;
 		m->strained = now;
 	}
-	if (late >= ASLEEP)
-		m->woke = now;
-	/* After a pause, what has come meanwhile is read first. */
+	if (late >= STALLED)
+		m->resumed = now;
+	/* After a stall, read the frames that arrived meanwhile before judging anybody. */
 	for (int k = 0; k < MK_NODES_MAX && late < LATE; k++)
 		if (m->slot[k] != NULL)
-			is_urgent |= look_at(m, k, now);
-	if (++m->ticks >= TICKS_A_BEAT || is_urgent || late >= LATE)
-		beat(m);
-	mk_env_random(m->conf.env, &chance, sizeof(chance));
-	m->tick = now + TICK * 9 / 10 + chance % (TICK / 5);
+			is_urgent |= check_member(m, k, now);
+	if (++m->ticks >= TICKS_PER_HEARTBEAT || is_urgent || late >= LATE)
+		heartbeat(m);
+	mk_env_random(m->conf.env, &jitter, sizeof(jitter));
+	m->tick = now + TICK * 9 / 10 + jitter % (TICK / 5);
 	return m->tick;
 }

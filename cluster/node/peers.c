@@ -158,8 +158,8 @@ static void on_unlinked(void *arg, const char *name)
 static void on_received(void *arg, const char *name, const struct mk_control *c)
 {
 	(void)arg;
-	mk_share_heard(mk_local.tables.share, name, c);
-	mk_homes_heard(mk_local.tables.homes, peer_of(NULL, name), c);
+	mk_share_receive(mk_local.tables.share, name, c);
+	mk_homes_receive(mk_local.tables.homes, peer_of(NULL, name), c);
 }
 
 /* Nothing to do: each loop iteration ends with a flush. */

@@ -1,7 +1,7 @@
 /*
- * sim/dice.h - chance that a seed repeats (SplitMix64)
+ * sim/dice.h - a seeded random number generator (SplitMix64)
  *
- * For tests and the simulator: whoever sees some of these numbers knows all others.
+ * For tests and the simulator only: its output is predictable.
  */
 #ifndef MK_CLUSTER_SIM_DICE_H
 #define MK_CLUSTER_SIM_DICE_H

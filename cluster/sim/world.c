@@ -1,8 +1,8 @@
 /*
- * sim/world.c - the simulator
+ * sim/world.c - see world.h
  *
- * Everything that happens is an event in a heap. Nothing is freed before the world is, so
- * events may be about what has ended.
+ * All that happens is an event in a heap. Nothing is freed before the world is, so an event may refer to a
+ * closed connection or a dead process.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,21 +13,21 @@
 #include "base/ban.h"
 
 #define MS          INT64_C(1000)
-#define RESEND      (200 * MS)         /* TCP's first try; then twice as long */
+#define RESEND      (200 * MS)         /* TCP's first retransmission timeout, which then doubles */
 #define RESEND_SYN  (1000 * MS)
 #define UNANSWERED  (3000 * MS)        /* TCP_USER_TIMEOUT                  */
 #define WINDOW      65536
 
 struct process {
-	struct mk_env env;             /* first                                 */
+	struct mk_env env;             /* must be first */
 	struct mk_list node;
 	struct mk_world *world;
 	unsigned host;
 	bool is_alive, is_paused, is_listening;
 	bool has_missed_wake;          /* while it was paused                   */
-	unsigned wakes;                /* only the last alarm counts            */
-	mk_usec clock;                 /* what it showed when the world began   */
-	int64_t ppm;                   /* so much faster than the world's       */
+	unsigned wakes;                /* only the latest timer counts */
+	mk_usec clock;                 /* its offset from the world's clock */
+	int64_t ppm;                   /* its drift */
 };
 
 /* One end of a connection. */
@@ -38,21 +38,21 @@ struct mk_pipe {
 	struct mk_pipe *other;
 	unsigned host;
 	bool is_connected;
-	bool is_accepted;              /* its process knows it                  */
-	bool is_unknown;               /* to its own machine, which answers RST */
-	bool is_clogged;
-	bool is_ready, is_waiting;     /* an event is under way; it has been told "no room" */
-	int over;                      /* why it ended                          */
-	struct mk_buf in;              /* arrived                               */
-	struct mk_list way;            /* of struct packet, to the other end    */
-	size_t way_n;
+	bool is_accepted;              /* its process has been told of it */
+	bool is_unknown;               /* its machine has dropped it, and answers with RST */
+	bool is_blackholed;
+	bool is_ready, is_waiting;     /* READY is scheduled; a send returned 0 */
+	int error;                     /* why it ended                          */
+	struct mk_buf in;              /* received, and not read yet */
+	struct mk_list in_flight;      /* of struct packet, to the other end    */
+	size_t in_flight_n;
 	mk_usec resend, due;
 };
 
 enum kind { DATA, CONNECTED, REFUSED, FIN, RST };
 struct packet { struct mk_list node; enum kind kind; mk_usec sent, due; struct mk_buf bytes; };
 
-enum what { WAKE, READY, DIAL, ARRIVE, UNHEARD };
+enum what { WAKE, READY, DIAL, ARRIVE, UNACKED };
 struct event { mk_usec at; uint64_t n; enum what what; void *of; unsigned arg; };
 
 struct mk_world {
@@ -74,7 +74,7 @@ static bool is_before(const struct event *a, const struct event *b)
 	return a->at != b->at ? a->at < b->at : a->n < b->n;
 }
 
-static void happen(struct mk_world *w, mk_usec at, enum what what, void *of, unsigned arg)
+static void schedule(struct mk_world *w, mk_usec at, enum what what, void *of, unsigned arg)
 {
 	struct event e = { at, w->events_made++, what, of, arg };
 	size_t k = w->heap_n++;
@@ -109,8 +109,8 @@ static struct event next_event(struct mk_world *w)
 	return first;
 }
 
-/* Soon, in whatever order. */
-static void tell(struct mk_pipe *p)
+/* Schedules READY after a short random delay, so that the order of callbacks varies. */
+static void notify(struct mk_pipe *p)
 {
 	struct mk_world *w;
 
@@ -118,7 +118,7 @@ static void tell(struct mk_pipe *p)
 		return;
 	p->is_ready = true;
 	w = p->owner->world;
-	happen(w, w->now + mk_dice_in(&w->dice, 1, 100), READY, p, 0);
+	schedule(w, w->now + mk_dice_in(&w->dice, 1, 100), READY, p, 0);
 }
 
 /* ---- the network ------------------------------------------------------------- */
@@ -128,7 +128,7 @@ static bool is_blocked(const struct mk_world *w, unsigned from, unsigned to)
 	return w->cuts[from][to] > 0 || w->is_off[from] || w->is_off[to];
 }
 
-static mk_usec travel(struct mk_world *w, unsigned from, unsigned to)
+static mk_usec latency(struct mk_world *w, unsigned from, unsigned to)
 {
 	return mk_dice_in(&w->dice, 50, 500) + w->delay[from][to];
 }
@@ -139,7 +139,7 @@ static struct mk_pipe *pipe_new(struct mk_world *w, struct process *owner, unsig
 
 	p->owner = owner;
 	p->host = host;
-	mk_list_init(&p->way);
+	mk_list_init(&p->in_flight);
 	mk_list_push(&w->pipes, &p->node);
 	return p;
 }
@@ -150,43 +150,43 @@ static void put(struct mk_world *w, struct mk_pipe *from, enum kind kind, const 
 
 	k->kind = kind;
 	k->sent = w->now;
-	k->due = w->now + travel(w, from->host, from->other->host);
-	/* One connection keeps its order. */
+	k->due = w->now + latency(w, from->host, from->other->host);
+	/* Packets of one connection stay in order. */
 	k->due = from->due = k->due > from->due ? k->due : from->due;
 	if (n > 0)
 		mk_buf_add(&k->bytes, bytes, n);
-	from->way_n += n;
+	from->in_flight_n += n;
 	w->bytes += n;
-	if (mk_list_empty(&from->way))
-		happen(w, k->due, ARRIVE, from, 0);
-	mk_list_push(&from->way, &k->node);
+	if (mk_list_empty(&from->in_flight))
+		schedule(w, k->due, ARRIVE, from, 0);
+	mk_list_push(&from->in_flight, &k->node);
 }
 
 static void packet_free(struct mk_pipe *from, struct packet *k)
 {
 	mk_list_remove(&k->node);
-	from->way_n -= k->bytes.n;
+	from->in_flight_n -= k->bytes.n;
 	mk_buf_free(&k->bytes);
 	mk_free(k);
 }
 
-static void drop_way(struct mk_pipe *from)
+static void drop_in_flight(struct mk_pipe *from)
 {
-	MK_LIST_EACH(n, &from->way)
+	MK_LIST_EACH(n, &from->in_flight)
 		packet_free(from, MK_CONTAINER(n, struct packet, node));
 }
 
-/* The machine gives the connection up, and tells its process, not the other side. */
+/* The machine drops the connection. It tells its own process, but not the other side. */
 static void fail(struct mk_pipe *p, int why)
 {
-	drop_way(p);
+	drop_in_flight(p);
 	p->is_unknown = true;
-	if (p->over == 0)
-		p->over = why;
-	tell(p);
+	if (p->error == 0)
+		p->error = why;
+	notify(p);
 }
 
-static void take(struct mk_world *w, struct mk_pipe *to, struct packet *k)
+static void deliver(struct mk_world *w, struct mk_pipe *to, struct packet *k)
 {
 	if (to->is_unknown || (to->owner == NULL && k->kind == DATA)) {
 		if (k->kind == DATA || k->kind == CONNECTED)
@@ -197,26 +197,26 @@ static void take(struct mk_world *w, struct mk_pipe *to, struct packet *k)
 		mk_buf_add(&to->in, k->bytes.p, k->bytes.n);
 	else if (k->kind == CONNECTED)
 		to->is_connected = true;
-	else if (to->over == 0)
-		to->over = k->kind == REFUSED ? -MK_ENOENT : -MK_ECLOSED;
+	else if (to->error == 0)
+		to->error = k->kind == REFUSED ? -MK_ENOENT : -MK_ECLOSED;
 	if (k->kind == RST || k->kind == REFUSED)
 		to->is_unknown = true;
-	tell(to);
+	notify(to);
 }
 
 static void arrive(struct mk_world *w, struct mk_pipe *from)
 {
-	struct packet *k = mk_list_empty(&from->way) ? NULL :
-		MK_CONTAINER(mk_list_first(&from->way), struct packet, node);
+	struct packet *k = mk_list_empty(&from->in_flight) ? NULL :
+		MK_CONTAINER(mk_list_first(&from->in_flight), struct packet, node);
 	unsigned a = from->host, b = from->other->host;
 
 	if (k == NULL)
 		return;                        /* dropped meanwhile                 */
-	if (w->now < k->due) {                 /* the event was for a dropped one   */
-		happen(w, k->due, ARRIVE, from, 0);
+	if (w->now < k->due) {                 /* the event was for a dropped packet */
+		schedule(w, k->due, ARRIVE, from, 0);
 		return;
 	}
-	if (is_blocked(w, a, b) || from->is_clogged) {
+	if (is_blocked(w, a, b) || from->is_blackholed) {
 		if (w->now - k->sent >= UNANSWERED || from->is_unknown) {
 			fail(from, -MK_ETIMEOUT);
 			return;
@@ -224,18 +224,18 @@ static void arrive(struct mk_world *w, struct mk_pipe *from)
 		from->resend = from->resend == 0 ? RESEND : from->resend * 2;
 		if (w->now + from->resend > k->sent + UNANSWERED)
 			from->resend = k->sent + UNANSWERED - w->now;
-		happen(w, w->now + from->resend, ARRIVE, from, 0);
+		schedule(w, w->now + from->resend, ARRIVE, from, 0);
 		return;
 	}
 	from->resend = 0;
-	/* It is there, but maybe that can't be said. */
+	/* The packet arrives, but its acknowledgement may not. */
 	if (is_blocked(w, b, a))
-		happen(w, k->sent + UNANSWERED, UNHEARD, from, 0);
-	take(w, from->other, k);
+		schedule(w, k->sent + UNANSWERED, UNACKED, from, 0);
+	deliver(w, from->other, k);
 	packet_free(from, k);
-	if (!mk_list_empty(&from->way)) {
-		k = MK_CONTAINER(mk_list_first(&from->way), struct packet, node);
-		happen(w, k->due > w->now ? k->due : w->now, ARRIVE, from, 0);
+	if (!mk_list_empty(&from->in_flight)) {
+		k = MK_CONTAINER(mk_list_first(&from->in_flight), struct packet, node);
+		schedule(w, k->due > w->now ? k->due : w->now, ARRIVE, from, 0);
 	}
 }
 
@@ -246,7 +246,7 @@ static void connect_to(struct mk_world *w, struct mk_pipe *p, unsigned host, uns
 	if (p->owner == NULL)
 		return;
 	if (is_blocked(w, p->host, host) || is_blocked(w, host, p->host)) {
-		happen(w, w->now + (RESEND_SYN << tries), DIAL, p, host | (tries + 1) << 16);
+		schedule(w, w->now + (RESEND_SYN << tries), DIAL, p, host | (tries + 1) << 16);
 		return;
 	}
 	MK_LIST_EACH(n, &w->processes) {
@@ -260,7 +260,7 @@ static void connect_to(struct mk_world *w, struct mk_pipe *p, unsigned host, uns
 	p->other->is_connected = listener != NULL;
 	p->other->is_unknown = listener == NULL;
 	put(w, p->other, listener != NULL ? CONNECTED : REFUSED, NULL, 0);
-	tell(p->other);
+	notify(p->other);
 }
 
 /* ---- envs -------------------------------------------------------------------- */
@@ -287,7 +287,7 @@ static void env_wake(struct mk_env *e, mk_usec at)
 	mk_usec in = at - env_now(e);
 
 	in = in <= 0 ? 0 : in * 1000000 / (1000000 + x->ppm) + 1;
-	happen(x->world, x->world->now + in, WAKE, x, ++x->wakes);
+	schedule(x->world, x->world->now + in, WAKE, x, ++x->wakes);
 }
 
 static int env_listen(struct mk_env *e, const char *address)
@@ -316,7 +316,7 @@ static struct mk_pipe *env_dial(struct mk_env *e, const char *address, void *lin
 	mk_assert(host < MK_WORLD_HOSTS);
 	p->link = link;
 	p->is_accepted = true;
-	happen(x->world, x->world->now + travel(x->world, x->host, host), DIAL, p, host);
+	schedule(x->world, x->world->now + latency(x->world, x->host, host), DIAL, p, host);
 	return p;
 }
 
@@ -325,15 +325,15 @@ static int env_send(struct mk_pipe *p, const void *bytes, size_t n)
 	struct mk_world *w = p->owner->world;
 	size_t used;
 
-	if (p->over < 0 && p->is_unknown)
-		return p->over;
+	if (p->error < 0 && p->is_unknown)
+		return p->error;
 	if (!p->is_connected)
 		return 0;
-	used = p->way_n + p->other->in.n;
+	used = p->in_flight_n + p->other->in.n;
 	if (used >= WINDOW || mk_dice_is(&w->dice, 2)) {
 		p->is_waiting = true;
 		if (used < WINDOW)
-			tell(p);
+			notify(p);
 		return 0;
 	}
 	n = n < WINDOW - used ? n : WINDOW - used;
@@ -348,7 +348,7 @@ static int env_receive(struct mk_pipe *p, void *out, size_t n)
 	struct mk_world *w = p->owner->world;
 
 	if (p->in.n == 0)
-		return p->over;
+		return p->error;
 	n = n < p->in.n ? n : p->in.n;
 	if (mk_dice_is(&w->dice, 5))
 		n = (size_t)mk_dice_in(&w->dice, 1, (int64_t)n);
@@ -357,7 +357,7 @@ static int env_receive(struct mk_pipe *p, void *out, size_t n)
 	p->in.n -= n;
 	if (p->other->is_waiting) {
 		p->other->is_waiting = false;
-		tell(p->other);
+		notify(p->other);
 	}
 	return (int)n;
 }
@@ -367,10 +367,10 @@ static void env_close(struct mk_pipe *p)
 	struct mk_world *w;
 
 	if (p->owner == NULL)
-		return;                        /* its machine has done it           */
+		return;                        /* its machine has closed it already */
 	w = p->owner->world;
 	p->owner = NULL;
-	/* Before it is connected, the other side knows nothing. */
+	/* Before it is connected, the other side does not know of it. */
 	if (p->other != NULL && !p->is_unknown)
 		put(w, p, p->in.n > 0 ? RST : FIN, NULL, 0);
 }
@@ -382,7 +382,7 @@ static void ready(struct mk_pipe *p)
 	struct process *x = p->owner;
 
 	if (x == NULL || x->is_paused)
-		return;                        /* told again when it goes on        */
+		return;                        /* reported again when it resumes */
 	p->is_ready = false;
 	if (!p->is_accepted) {
 		p->is_accepted = true;
@@ -421,7 +421,7 @@ void mk_world_run(struct mk_world *w, mk_usec until)
 		case ARRIVE:
 			arrive(w, p);
 			break;
-		case UNHEARD:
+		case UNACKED:
 			if (is_blocked(w, p->other->host, p->host) && !p->is_unknown)
 				fail(p, -MK_ETIMEOUT);
 			break;
@@ -430,7 +430,7 @@ void mk_world_run(struct mk_world *w, mk_usec until)
 	w->now = until;
 }
 
-/* Nobody lies here. */
+/* The simulator has no authentication. */
 static bool env_names(struct mk_pipe *p, struct mk_str node)
 {
 	(void)p, (void)node;
@@ -476,13 +476,13 @@ void mk_world_pause(struct mk_env *e, bool is_paused)
 	if (is_paused)
 		return;
 	if (x->has_missed_wake)
-		happen(w, w->now + mk_dice_in(&w->dice, 1, 100), WAKE, x, x->wakes);
+		schedule(w, w->now + mk_dice_in(&w->dice, 1, 100), WAKE, x, x->wakes);
 	MK_LIST_EACH(n, &w->pipes) {
 		struct mk_pipe *p = MK_CONTAINER(n, struct mk_pipe, node);
 
 		if (p->owner == x && p->is_ready) {
 			p->is_ready = false;
-			tell(p);
+			notify(p);
 		}
 	}
 }
@@ -494,7 +494,7 @@ void mk_world_power(struct mk_world *w, unsigned host, bool is_on)
 		struct mk_pipe *p = MK_CONTAINER(n, struct mk_pipe, node);
 
 		if (p->host == host) {
-			drop_way(p);
+			drop_in_flight(p);
 			p->owner = NULL;
 			p->is_unknown = true;
 		}
@@ -512,14 +512,14 @@ void mk_world_cut(struct mk_world *w, unsigned from, unsigned to, bool is_cut)
 	w->cuts[from][to] = (uint8_t)(w->cuts[from][to] + (is_cut ? 1 : -1));
 }
 
-void mk_world_clog(struct mk_world *w, unsigned a, unsigned b)
+void mk_world_blackhole(struct mk_world *w, unsigned a, unsigned b)
 {
 	MK_LIST_EACH(n, &w->pipes) {
 		struct mk_pipe *p = MK_CONTAINER(n, struct mk_pipe, node);
 
 		if (p->other != NULL && ((p->host == a && p->other->host == b) ||
 		    (p->host == b && p->other->host == a)))
-			p->is_clogged = true;
+			p->is_blackholed = true;
 	}
 }
 
@@ -528,7 +528,7 @@ void mk_world_delay(struct mk_world *w, unsigned from, unsigned to, mk_usec more
 	w->delay[from][to] = more;
 }
 
-/* ---- the whole --------------------------------------------------------------- */
+/* ---- life cycle ----------------------------------------------------------------- */
 
 struct mk_world *mk_world_new(uint64_t seed)
 {
@@ -547,7 +547,7 @@ void mk_world_free(struct mk_world **w)
 	MK_LIST_EACH(n, &(*w)->pipes) {
 		struct mk_pipe *p = MK_CONTAINER(n, struct mk_pipe, node);
 
-		drop_way(p);
+		drop_in_flight(p);
 		mk_buf_free(&p->in);
 		mk_free(p);
 	}

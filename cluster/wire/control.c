@@ -1,5 +1,5 @@
 /*
- * wire/control.c - the frames between nodes
+ * wire/control.c - see control.h
  *
  * Any thread; no state.
  */
@@ -8,7 +8,7 @@
 #include "cluster/wire/field.h"
 #include "base/ban.h"
 
-/* A node as one field: name, address, epoch, each at its longest. */
+/* The longest encoding of a struct mk_who. */
 #define WHO_MAX (1 + MK_NODE_NAME_MAX + 2 + MK_NODE_ADDRESS_MAX + 8)
 _Static_assert(2 + MK_NODES_MAX * (2 + WHO_MAX) <= MK_FRAME_CONTROL_MAX, "a full list fits");
 
@@ -16,8 +16,8 @@ enum kind {
 	END,
 	MAGIC,                         /* "MKC1" and the major version          */
 	CLUSTER,
-	INT,                           /* 32 bits, in the struct as well        */
-	U64,                           /* mostly large                          */
+	INT,                           /* uint32_t in the struct, LEB128 on the wire */
+	U64,                           /* eight bytes, for numbers that are usually large */
 	CELLS,
 	WHO,
 	LIST,
@@ -26,7 +26,7 @@ enum kind {
 struct field { enum kind kind; size_t at; };
 #define F(kind, member) { kind, offsetof(struct mk_control, member) }
 
-/* The order is that of the wire. Old nodes skip what is added behind the last field. */
+/* Fields in wire order. Older nodes skip what is appended after the last one. */
 static const struct field fields[][9] = {
 	[MK_FRAME_HELLO] = { { MAGIC, 0 }, F(INT, minor_min), F(INT, minor_max),
 		F(CLUSTER, cluster), F(WHO, who), F(INT, kind), F(INT, serial), F(INT, worker) },
@@ -71,7 +71,7 @@ static bool address_is_valid(struct mk_str address)
 	return address.n <= MK_NODE_ADDRESS_MAX;
 }
 
-/* It has a length, so that newer nodes can tell more of each node. */
+/* It has a length prefix, so that newer versions can add fields to it. */
 static void read_who(struct mk_fields *f, struct mk_who *out)
 {
 	struct mk_fields part = mk_fields_of(mk_field_str(f, MK_FRAME_CONTROL_MAX));
@@ -105,7 +105,7 @@ int mk_control_read(const struct mk_frame *frame, struct mk_control *out)
 
 	if (!is_known(frame->type))
 		return -MK_ENOENT;
-	/* Long lists are left as they are behind their last entry. */
+	/* The list is large, so only the entries that are read are written. */
 	memset(out, 0, offsetof(struct mk_control, list));
 	out->type = frame->type;
 	for (const struct field *x = fields[frame->type]; x->kind != END; x++) {

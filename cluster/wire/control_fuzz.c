@@ -1,7 +1,7 @@
 /*
- * wire/control_fuzz.c - whatever bytes come from another node
+ * wire/control_fuzz.c - arbitrary bytes from another node
  *
- * What is taken can be written again, and then says the same.
+ * A frame that is accepted must survive a round trip.
  */
 #include "base/assert.h"
 #include "cluster/wire/control.h"

@@ -1,7 +1,7 @@
 /*
- * wire/control_test.c - frames for control: what is written is read back, and nothing else is
+ * wire/control_test.c - control frames survive a round trip, and malformed ones are refused
  *
- * Frames are made by chance, from seeds that a failure names.
+ * Frames are generated at random. A failure names its seed.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -196,8 +196,7 @@ static void test_a_shorter_body_is_refused(void **state)
 	}
 }
 
-/* Whatever a changed byte makes of a frame, it is refused, or within the limits that
- * mk_control_write asserts. */
+/* With any byte changed, a frame is either refused or within the limits that mk_control_write asserts. */
 static void test_a_changed_byte_does_no_harm(void **state)
 {
 	static struct mk_control c, got, again;

@@ -7,7 +7,7 @@
 #include "cluster/wire/field.h"
 #include "base/ban.h"
 
-static void spoil(struct mk_fields *f)
+static void set_bad(struct mk_fields *f)
 {
 	f->is_bad = true;
 	f->p = f->end;
@@ -26,12 +26,12 @@ uint64_t mk_field_int(struct mk_fields *f, uint64_t max)
 		v |= (uint64_t)(c & 127) << shift;
 		if (c >= 128)
 			continue;
-		/* A last byte of 0 says nothing: the number has a shorter form. */
+		/* A last byte of 0 means that the number has a shorter form. */
 		if ((c == 0 && shift > 0) || v > max)
 			break;
 		return v;
 	}
-	spoil(f);
+	set_bad(f);
 	return 0;
 }
 
@@ -40,7 +40,7 @@ struct mk_str mk_field_bytes(struct mk_fields *f, size_t n)
 	struct mk_str s = { (const char *)f->p, n };
 
 	if (f->is_bad || (size_t)(f->end - f->p) < n) {
-		spoil(f);
+		set_bad(f);
 		return MK_STR_NONE;
 	}
 	f->p += n;
@@ -68,7 +68,7 @@ uint64_t mk_field_tagged(struct mk_fields *f, uint8_t tag)
 		return 0;
 	f->p++;
 	if (mk_field_int(f, 8) != 8)
-		spoil(f);
+		set_bad(f);
 	return mk_field_u64(f);
 }
 

@@ -1,5 +1,5 @@
 /*
- * wire/frame.c - heads of frames
+ * wire/frame.c - frame headers
  *
  * Any thread; no state.
  */
@@ -8,9 +8,9 @@
 #include "cluster/wire/frame.h"
 #include "base/ban.h"
 
-struct head { uint32_t body_n; uint8_t type, flags; uint16_t lane; uint64_t seq; };
+struct head { uint32_t body_n; uint8_t type, flags; uint16_t reserved; uint64_t seq; };
 _Static_assert(sizeof(struct head) == MK_FRAME_HEAD, "other versions read it at these places");
-_Static_assert(offsetof(struct head, type) == 4 && offsetof(struct head, lane) == 6 &&
+_Static_assert(offsetof(struct head, type) == 4 && offsetof(struct head, reserved) == 6 &&
 	offsetof(struct head, seq) == 8, "other versions read it at these places");
 
 int mk_frame_read(const void *p, size_t n, uint32_t body_max, struct mk_frame *out)
@@ -28,7 +28,7 @@ int mk_frame_read(const void *p, size_t n, uint32_t body_max, struct mk_frame *o
 	if (n - sizeof(h) < body_n)
 		return 0;
 	*out = (struct mk_frame){
-		.type = h.type, .flags = h.flags, .lane = le16toh(h.lane), .seq = le64toh(h.seq),
+		.type = h.type, .flags = h.flags, .reserved = le16toh(h.reserved), .seq = le64toh(h.seq),
 		.body = { (const char *)p + sizeof(h), body_n },
 	};
 	return (int)(sizeof(h) + body_n);
@@ -37,7 +37,7 @@ int mk_frame_read(const void *p, size_t n, uint32_t body_max, struct mk_frame *o
 void mk_frame_head(void *out, const struct mk_frame *f)
 {
 	struct head h = { .body_n = htole32((uint32_t)f->body.n), .type = f->type, .flags = f->flags,
-		.lane = htole16(f->lane), .seq = htole64(f->seq) };
+		.reserved = htole16(f->reserved), .seq = htole64(f->seq) };
 
 	memcpy(out, &h, sizeof(h));
 }

@@ -1,9 +1,9 @@
 /*
- * wire/frame.h - how bytes between nodes are cut into frames
+ * wire/frame.h - splits the byte stream between two nodes into frames
  *
- * A frame is a head of 16 bytes and a body. The head, little endian:
+ * A frame is a header of 16 bytes and a body. The header is little endian:
  *
- *	u32 length of the body | u8 type | u8 flags | u16 lane | u64 seq
+ *	u32 length of the body | u8 type (types.h) | u8 flags | u16 reserved | u64 seq
  */
 #ifndef MK_CLUSTER_WIRE_FRAME_H
 #define MK_CLUSTER_WIRE_FRAME_H
@@ -12,30 +12,28 @@
 #include "cluster/wire/types.h"
 
 #define MK_FRAME_HEAD 16
-/* The longest body on a link for control. */
+/* The longest body on a control link or a data link. */
 #define MK_FRAME_CONTROL_MAX 65536u
 
 enum mk_frame_flag {
-	MK_FRAME_CRITICAL = 1,         /* who does not know the type closes the link;
-	                                  without it, the frame is skipped      */
+	MK_FRAME_CRITICAL = 1,         /* an unknown type closes the link instead of being skipped */
 };
 
 struct mk_frame {
-	uint8_t type, flags;           /* flags that nobody knows have no effect */
-	uint16_t lane;
+	uint8_t type, flags;           /* unknown flags are ignored */
+	uint16_t reserved;
 	uint64_t seq;
 	struct mk_str body;            /* borrowed                              */
 };
 
 /*
- * The first frame of n bytes. Returns its size; 0 if some of it is missing; -MK_EINVAL if its
- * body is longer than body_max, which the head alone tells.
+ * Parses the first frame in n bytes. Returns its size, 0 if it is incomplete, or -MK_EINVAL as soon as the
+ * header announces a body longer than body_max.
  */
 int mk_frame_read(const void *p, size_t n, uint32_t body_max, struct mk_frame *out);
-/* The head of f, whose body is known, as MK_FRAME_HEAD bytes. */
+/* Writes the header of f, MK_FRAME_HEAD bytes, with the length of f->body. */
 void mk_frame_head(void *out, const struct mk_frame *f);
-/* Begins a frame at the end of b. The body follows it, then mk_frame_end with what this
- * returned. f->body is not read. */
+/* Starts a frame at the end of b, ignoring f->body. Append the body, then pass the result to mk_frame_end. */
 size_t mk_frame_begin(struct mk_buf *b, const struct mk_frame *f);
 void mk_frame_end(struct mk_buf *b, size_t at);
 

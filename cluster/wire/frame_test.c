@@ -1,5 +1,5 @@
 /*
- * wire/frame_test.c - numbers, texts and heads, as they are and as they must not be
+ * wire/frame_test.c - valid and malformed fields and frame headers
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -92,11 +92,11 @@ static void test_a_field_that_older_nodes_do_not_send(void **state)
 	assert_int_equal(mk_fields_end(&f), -MK_EINVAL);
 }
 
-static void test_a_head_is_where_others_look_for_it(void **state)
+static void test_the_header_layout_is_fixed(void **state)
 {
 	static const struct mk_str bytes = BYTES("\x03\0\0\0" "\x05" "\x01" "\x02\x01"
 		"\x08\x07\x06\x05\x04\x03\x02\x01" "abc");
-	struct mk_frame f = { .type = 5, .flags = 1, .lane = 258,
+	struct mk_frame f = { .type = 5, .flags = 1, .reserved = 258,
 		.seq = UINT64_C(0x0102030405060708) }, got;
 	struct mk_buf b = { 0 };
 	size_t at;
@@ -113,7 +113,7 @@ static void test_a_head_is_where_others_look_for_it(void **state)
 	assert_int_equal(mk_frame_read(b.p, b.n, 3, &got), 19);
 	assert_int_equal(got.type, f.type);
 	assert_int_equal(got.flags, f.flags);
-	assert_int_equal(got.lane, f.lane);
+	assert_int_equal(got.reserved, f.reserved);
 	assert_int_equal(got.seq, f.seq);
 	assert_true(mk_str_eqz(got.body, "abc"));
 	/* The head is enough to refuse what is too long. */
@@ -128,7 +128,7 @@ int main(void)
 		cmocka_unit_test(test_a_reader_stays_bad_after_a_mistake),
 		cmocka_unit_test(test_fields_of_newer_nodes_are_skipped),
 		cmocka_unit_test(test_a_field_that_older_nodes_do_not_send),
-		cmocka_unit_test(test_a_head_is_where_others_look_for_it),
+		cmocka_unit_test(test_the_header_layout_is_fixed),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
