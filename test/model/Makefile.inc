@@ -1,4 +1,5 @@
 EXTRA_DIST += test/model/README.md test/model/run test/model/__init__.py test/model/cast.py \
+	test/model/cluster.py test/model/cluster_model.py test/model/cluster_story.py \
 	test/model/checks.py test/model/connection.py test/model/deployment.py test/model/device.py \
 	test/model/failure.py test/model/federation.py \
 	test/model/known_faults.py test/model/model.py test/model/outside.py \

@@ -1,6 +1,7 @@
 """A seeded, model-based test of the whole server. See README.md."""
 
+from .cluster_story import ClusterStory
 from .failure import Failure
 from .story import Story
 
-__all__ = ["Failure", "Story"]
+__all__ = ["ClusterStory", "Failure", "Story"]

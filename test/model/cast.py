@@ -11,6 +11,9 @@ MUC_ROOMS = [PERSISTENT, TEMPORARY]
 MEMBERS = ["ann", "bob"]
 LIGHT_ROOMS = ["team", "crew"]
 
+# Of a cluster.
+NODES = ["a", "b", "c"]
+
 PUSH_SERVICE = "push.client.example"
 
 ADDRESS = {a: "%s@%s" % (a, domain) for a, domain in ACCOUNTS.items()}

@@ -90,6 +90,14 @@ def rosters(story):
                 yield Failure("roster", "%s has %s as '%s', not '%s'" % (device.name, other, got, wanted))
 
 
+def block_lists(story):
+    for device, _ in connected(story):
+        wanted = story.model.accounts[device.account].blocks
+        if device.blocked != wanted:
+            yield Failure("block list", "%s has %s, not %s" % (
+                device.name, sorted(device.blocked), sorted(wanted)))
+
+
 def pep(story):
     for device, session in connected(story):
         for publisher, item in session.pep.items():
@@ -169,6 +177,6 @@ def archives(story):
 
 
 SAFETY = [nothing_forbidden, one_id, no_needless_errors]
-PROGRESS = [delivery, rosters, presence, pep, occupants, inboxes, pushes]
+PROGRESS = [delivery, rosters, block_lists, presence, pep, occupants, inboxes, pushes]
 # These come last: events are sent late, and a whole archive would hide what paging has missed.
 AT_THE_END = [events, archives]

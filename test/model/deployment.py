@@ -46,6 +46,13 @@ def plugins_of(server):
     return server.config["host_types"]["people"]["plugins"]
 
 
+def change_a_setting(server):
+    """One that no story depends on, so that a reload reconfigures a plugin."""
+    sm = plugins_of(server)["sm"]
+    plugins_of(server)["sm"] = dict(sm, request_every=13 - sm.get("request_every", 10))
+    server.write_config()
+
+
 class OneServer:
     """plugins: {name: settings} that replace the usual ones; None leaves a plugin out.
 
@@ -63,6 +70,7 @@ class OneServer:
         shutil.copytree(certificate(), os.path.join(folder, "certs"))
         server = mk.Server(folder=folder)
         server.own_folder = True
+        server.inside = contextlib.nullcontext       # clients connect within this context
         component.listen(server)
         wanted = {**mk.plugins.defaults(first=True), **PLUGINS, "events": {"url": self.sink.url}, **plugins}
         config = server.config
@@ -80,9 +88,12 @@ class OneServer:
     def nodes(self, domain=None):
         return [self.servers[domain]] if domain else list(dict.fromkeys(self.servers.values()))
 
-    def start(self):
+    def _start_servers(self):
         for server in self.nodes():
             server.start()
+
+    def start(self):
+        self._start_servers()
         self.ctl("account register", jid="host@" + DOMAIN, password=SECRET)
         self.ctl("muc create", room=ADDRESS[PERSISTENT], owner="host@" + DOMAIN)
 
@@ -93,6 +104,10 @@ class OneServer:
     def node_for(self, device):
         """The mk.Server to which a device connects next."""
         return self.servers[ACCOUNTS[owner(device)]]
+
+    def server_for(self, domain):
+        """The mk.Server that takes commands about a domain."""
+        return self.servers[domain]
 
     def addresses_at(self, server):
         """The accounts and rooms of a server."""
@@ -105,7 +120,7 @@ class OneServer:
         """Speaks meerkatctl's protocol, which saves a process for each command."""
         with socket.socket(socket.AF_UNIX) as s:
             s.settimeout(2 * TIMEOUT)
-            s.connect(self.servers[domain].path("ctl"))
+            s.connect(self.server_for(domain).path("ctl"))
             s.sendall(json.dumps({"command": command, "args": args}).encode() + b"\n")
             with s.makefile() as f:
                 return json.loads(f.readline() or '{"ok": false, "error": "no answer"}')
@@ -117,11 +132,8 @@ class OneServer:
         return answer.get("rows", [])
 
     def reload(self, domain):
-        """With a changed setting that no story depends on, so that a plugin is reconfigured."""
         for server in self.nodes(domain):
-            sm = plugins_of(server)["sm"]
-            plugins_of(server)["sm"] = dict(sm, request_every=13 - sm.get("request_every", 10))
-            server.write_config()
+            change_a_setting(server)
             self.ctl("reload", next(iter(server.config["domains"])))
 
     def upgrade(self, domain):
@@ -156,6 +168,11 @@ class OneServer:
                 raise Failure("database", "the server does not use the database again")
             time.sleep(0.02)
 
+    def _close_sink(self):
+        self.sink.socket.shutdown(socket.SHUT_RDWR)      # ends the poll that shutdown() waits for
+        self.sink.shutdown()
+        self.sink.server_close()
+
     def close(self):
         try:
             if self.proxy:
@@ -164,8 +181,6 @@ class OneServer:
                 for server in self.nodes():
                     stack.callback(server.close)
         finally:
-            self.sink.socket.shutdown(socket.SHUT_RDWR)      # ends the poll that shutdown() waits for
-            self.sink.shutdown()
-            self.sink.server_close()
+            self._close_sink()
             if self.proxy:
                 self.proxy.close()

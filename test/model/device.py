@@ -6,7 +6,7 @@ import socket
 import uuid
 
 from mk import NS, Account, AuthFailed, Client, StreamClosed, child, element, name, ns, text, to_str
-from mk.blocking import condition
+from mk.blocking import BLOCKING, condition
 from mk.client import TIMEOUT
 
 from .cast import ACCOUNTS, ADDRESS, LIGHT_ROOMS, MUC_ROOMS, name_of, owner
@@ -47,16 +47,19 @@ class Device(Connection):
         self.unfenced = []       # (address, text) of the messages since the last fence
         self.synced = set()      # archives that were read to their end; live ids count only for these
         self.roster, self.presence, self.pep, self.inbox = {}, {}, {}, {}
+        self.blocked = set()
         self.occupants = {room: set() for room in MUC_ROOMS}
+        self.created = set()     # rooms that have answered its last join with status 201
 
     # ---- logging in and out ---------------------------------------------------
 
     def _connect(self, node):
         self.client = Client(node, Account(self.account, ACCOUNTS[self.account], SECRET))
-        if self.name.endswith("phone"):
-            self.client.connect_tls()
-        else:
-            self.client.connect(node.port_plain)
+        with node.inside():
+            if self.name.endswith("phone"):
+                self.client.connect_tls()
+            else:
+                self.client.connect(node.port_plain)
         self.client.open()
         return self.client
 
@@ -204,7 +207,9 @@ class Device(Connection):
             self.synced.clear()
         self.fence([ADDRESS[self.account]])
 
-    def fetch_roster(self):
+    def fetch_lists(self):
+        """The roster and the block list. Pushes keep them up to date."""
+        self.result("get", "<blocklist xmlns='%s'/>" % BLOCKING)
         self.result("get", "<query xmlns='%s'/>" % NS.ROSTER)
 
     def read_archive(self, archive, from_start=False):
@@ -252,6 +257,12 @@ class Device(Connection):
     def _on_iq(self, el):
         for item in el.iterfind("{%s}query/{%s}item" % (NS.ROSTER, NS.ROSTER)):
             self.roster[name_of(item.get("jid"))] = subscription(item)
+        for command in el.iterfind("{%s}*" % BLOCKING) if el.get("type") != "error" else ():
+            names = {name_of(item.get("jid")) for item in command}
+            if name(command) == "unblock":
+                self.blocked -= names or set(self.blocked)
+            else:
+                self.blocked |= names
         if el.get("type") in ("get", "set"):
             query = child(el, "query", NS.DISCO_INFO)
             info = "" if query is None else element("query", NS.DISCO_INFO, INFO, node=query.get("node"))
@@ -264,6 +275,8 @@ class Device(Connection):
             return
         if peer in MUC_ROOMS:
             (self.occupants[peer].discard if type_ else self.occupants[peer].add)(resource)
+            if el.find("{*}x/{*}status[@code='201']") is not None:
+                self.created.add(peer)
         elif not type_:
             self.presence[address] = text(el, "status")
         else:

@@ -21,7 +21,8 @@ class PushService(Connection):
 
     def connect(self):
         self.close()
-        self.client = Component(self.node, self.node.component_port, PUSH_SERVICE).login(SECRET)
+        with self.node.inside():
+            self.client = Component(self.node, self.node.component_port, self.sender).login(SECRET)
 
     def close(self):
         if self.client:
@@ -34,6 +35,14 @@ class PushService(Connection):
         device = el.find(".//{*}publish").get("node")
         for body in el.iterfind(".//{*}field[@var='last-message-body']"):
             self.seen.add(text(body, "value"), owner(device), device, "push")
+
+
+class NodeProbe(PushService):
+    """A component with an address of its own, so that answers from all of a cluster come back to its node."""
+
+    def __init__(self, node):
+        super().__init__(node, None)
+        self.name, self.sender = "the probe at " + node.name, "probe-%s.client.example" % node.name
 
 
 def read_events(sink, seen):

@@ -10,6 +10,8 @@ from .steps import as_test, play
 
 # Seconds that checks wait while a plot is shrunk.
 SHRINKING_PATIENCE = 2
+# A cluster repairs what clients see only after `grace`, and after probes that have timeouts.
+CLUSTER_SHRINKING_PATIENCE = 12
 
 
 def failure_of(plot, **options):
@@ -26,11 +28,12 @@ def failure_of(plot, **options):
 def report(name, plot, failure, avoided, seconds, plugins=None):
     """Shrinks for that long at most. Returns the failure as a comment, and the story as a test."""
     deadline = time.monotonic() + seconds
+    patience = CLUSTER_SHRINKING_PATIENCE if plot.cluster else SHRINKING_PATIENCE
 
     def fails(candidate):
         if time.monotonic() > deadline:
             return False
-        found = failure_of(candidate, plugins=plugins, patience=SHRINKING_PATIENCE)
+        found = failure_of(candidate, plugins=plugins, patience=patience)
         if found is not None and found.kind == failure.kind:
             failures[tuple(candidate.steps)] = found
             return True

@@ -18,7 +18,7 @@ def shrink(plot, fails, avoided=()):
         tried.add(key)
         return fails(candidate)
 
-    if plot.database != "sqlite":
+    if plot.database != "sqlite" and not plot.cluster:
         candidate = possible(plot._replace(database="sqlite"), avoided)
         plot = candidate if is_better(candidate) else plot
     size = max(1, len(plot.steps) // 2)

@@ -4,16 +4,19 @@ A step is a tuple: the name of a method of Story (and of Model), and its argumen
 """
 
 import collections
+import itertools
 import random
 
 from mk.server import DOMAIN, OTHER
 
 from . import known_faults
-from .cast import ACCOUNTS, DEVICES, LIGHT_ROOMS, MUC_ROOMS, PERSISTENT, devices_of
+from .cast import ACCOUNTS, DEVICES, LIGHT_ROOMS, MUC_ROOMS, NODES, PERSISTENT, devices_of
+from .cluster_model import ClusterModel
+from .cluster_story import ClusterStory
 from .model import Model, NotNow
 from .story import Story
 
-Plot = collections.namedtuple("Plot", "database steps federated", defaults=[False])
+Plot = collections.namedtuple("Plot", "database steps federated cluster session_copies", defaults=[False] * 3)
 
 LENGTH = 70
 PEOPLE = list(ACCOUNTS)
@@ -66,6 +69,34 @@ MESSAGES = {"chat", "say", "whisper"}
 # A message that is left in flight is often followed by one of these.
 FAULTS = {"lose_connection", "login", "resume", "suspend", "remove", "upgrade", "kill", "database_away"}
 
+# In a cluster, these rows replace those of the same name. `restart` and `kill` are left out.
+IN_A_CLUSTER = [
+    ("login", 14, DEVICES, ["legacy", "bind2"], [True, True, True, False], NODES),
+    ("resume", 5, DEVICES, NODES),
+    ("reload", 1, NODES),
+    ("upgrade", 1.5, NODES + [None]),
+    ("drain", 1.5, NODES),
+    ("kill_node", 2, NODES),
+    ("lose_disk", 1.5, NODES),
+    ("start_node", 4, NODES),
+    ("pause", 2, NODES),
+    ("split", 2.5, NODES),
+    ("cut", 1, NODES, NODES),
+    ("database_away", 1.5, NODES + [None]),
+    ("database_back", 6),
+    ("heal", 6),
+    ("check", 1.5),
+]
+NODE_FAULTS = {"drain", "kill_node", "lose_disk", "pause", "split", "cut", "database_away"}
+FAULTS |= NODE_FAULTS
+# A cluster story begins with steps that make contacts and rooms, which a fault could then get wrong.
+FIRST_STEPS, SETTING_UP = 16, {"login", "befriend", "join", "add_members", "publish", "enable_push"}
+MOST_FAULTS_AT_ONCE = 2
+
+
+def model_for(plot):
+    return ClusterModel() if plot.cluster else Model(plot.database, plot.federated)
+
 
 def take(model, step, avoided):
     """Applies the step to the model, unless it is impossible now or meets a known fault."""
@@ -76,14 +107,14 @@ def take(model, step, avoided):
         getattr(model, name)(*args)
     except NotNow:
         return False
-    if getattr(getattr(Story, name), "settles", False):
+    if getattr(getattr(Story, name, None), "settles", False):
         model.settled()
     return True
 
 
 def possible(plot, avoided):
     """The plot without the steps that have become impossible because others were left out."""
-    model = Model(plot.database, plot.federated)
+    model = model_for(plot)
     return plot._replace(steps=[step for step in plot.steps if take(model, step, avoided)])
 
 
@@ -94,22 +125,42 @@ def across_servers(row):
     return (name, weight, *(REMOTE.get(tuple(c), c) for c in choices))
 
 
-def generate(seed, length=LENGTH, avoided=None, federated=False):
-    """The same seed gives the same plot. On one server, one seed in five runs on PostgreSQL."""
+def rows_for(plot):
+    if plot.cluster:
+        replaced = {row[0] for row in IN_A_CLUSTER} | {"restart", "kill"}
+        return IN_A_CLUSTER + [row for row in STEPS if row[0] not in replaced]
+    return map(across_servers, STEPS) if plot.federated else STEPS
+
+
+def has_room_for_a_fault(plot):
+    since_heal = itertools.takewhile(lambda step: step[0] != "heal", reversed(plot.steps))
+    return sum(step[0] in NODE_FAULTS for step in since_heal) < MOST_FAULTS_AT_ONCE
+
+
+def generate(seed, length=LENGTH, avoided=None, federated=False, cluster=False):
+    """The same seed gives the same plot. On one server, one seed in five runs on PostgreSQL. In a cluster,
+    even seeds have `session_copies`."""
     avoided = known_faults.of(federated) if avoided is None else avoided
     rng = random.Random(seed)
     plot = Plot("pgsql" if seed % 5 == 0 and not federated else "sqlite", [], federated)
-    model = Model(plot.database, federated)
+    if cluster:
+        plot = Plot("pgsql", [], cluster=True, session_copies=seed % 2 == 0)
+    model = model_for(plot)
     # Each seed stresses some kinds of steps and neglects others, which finds more than an even mix.
     table = [(row, row[1] * (1 if row[0] == "login" else rng.choice([0.3, 1, 1, 2])))
-             for row in (map(across_servers, STEPS) if federated else STEPS)]
+             for row in rows_for(plot)]
     while len(plot.steps) < length:
         last = plot.steps[-1] if plot.steps else ("",)
         rows = table
         if len(plot.steps) < 4:
             rows = table[:1]
+        elif cluster and len(plot.steps) < FIRST_STEPS:
+            rows = [(row, 3 if row[0] in ("befriend", "join") else 1)
+                    for row, _ in table if row[0] in SETTING_UP]
         elif last[0] in MESSAGES and last[-1] != "settle" and rng.random() < 0.6:
             rows = [entry for entry in table if entry[0][0] in FAULTS | MESSAGES]
+        if cluster and not has_room_for_a_fault(plot):
+            rows = [entry for entry in rows if entry[0][0] not in NODE_FAULTS]
         (name, _, *choices), = rng.choices(*zip(*rows))
         for _ in range(30):
             step = (name, *(rng.choice(c) for c in choices))
@@ -119,9 +170,16 @@ def generate(seed, length=LENGTH, avoided=None, federated=False):
     return plot
 
 
-def play(plot, **options):
-    with Story(plot.database, federated=plot.federated, **options) as story:
+def play(plot, trace=None, **options):
+    """trace: a function that is called with each step before it is taken."""
+    if plot.cluster:
+        story = ClusterStory(plot.session_copies, **options)
+    else:
+        story = Story(plot.database, federated=plot.federated, **options)
+    with story:
         for name, *args in plot.steps:
+            if trace:
+                trace((name, *args))
             getattr(story, name)(*args)
 
 
@@ -130,10 +188,11 @@ def as_test(plot, name, **options):
     def source(value):
         return repr(value).replace("'", '"')
 
-    arguments = [source(plot.database)] * (plot.database != "sqlite")
-    options["federated"] = plot.federated
+    arguments = [source(plot.database)] * (plot.database != "sqlite" and not plot.cluster)
+    options.update(federated=plot.federated, session_copies=plot.session_copies)
     arguments += ["%s=%s" % (key, source(value)) for key, value in options.items() if value]
-    lines = ["from model import Story", "", "", "def test_%s():" % name,
-             "    with Story(%s) as s:" % ", ".join(arguments)]
+    story = "ClusterStory" if plot.cluster else "Story"
+    lines = ["from model import " + story, "", "", "def test_%s():" % name,
+             "    with %s(%s) as s:" % (story, ", ".join(arguments))]
     lines += ["        s.%s(%s)" % (step[0], ", ".join(map(source, step[1:]))) for step in plot.steps]
     return "\n".join(lines + ["        pass"] * (not plot.steps)) + "\n"

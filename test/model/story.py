@@ -58,8 +58,11 @@ class Story:
     federated: each domain has a server of its own."""
 
     def __init__(self, database="sqlite", plugins=None, patience=TIMEOUT, federated=False):
-        self.model, self.seen, self.patience = Model(database, federated), Seen(), patience
-        self.deployment = (TwoServers if federated else OneServer)(database, plugins or {})
+        deployment = (TwoServers if federated else OneServer)(database, plugins or {})
+        self._set_up(Model(database, federated), deployment, patience)
+
+    def _set_up(self, model, deployment, patience):
+        self.model, self.deployment, self.seen, self.patience = model, deployment, Seen(), patience
         self.devices = {d: Device(d, self.seen) for d in DEVICES}
         self.push_services = [PushService(node, self.seen) for node in self.deployment.nodes()]
         self.is_settled, self.database_is_cut = True, False
@@ -120,6 +123,10 @@ class Story:
         self.model.settled()
         self.is_settled = True
 
+    def _try_again(self):
+        """Called when a check of progress has failed before its deadline."""
+        time.sleep(0.1)
+
     def verify(self, progress):
         deadline = time.monotonic() + self.patience
         while True:
@@ -135,7 +142,7 @@ class Story:
                 return
             if time.monotonic() > deadline:
                 raise behind
-            time.sleep(0.1)
+            self._try_again()
 
     @settling
     def check(self):
@@ -185,6 +192,9 @@ class Story:
     @overlapping
     def login(self, name, protocol="legacy", sm=True):
         """If the database is away, the device tries all the same, and the database then comes back."""
+        self._log_in(name, protocol, sm)
+
+    def _log_in(self, name, protocol, sm):
         device, node, is_in = self.devices[name], self.deployment.node_for(name), False
         if self.database_is_cut:
             try:
@@ -196,7 +206,7 @@ class Story:
             self._restore_database()
         if not is_in:
             device.login(node, protocol, sm)
-        device.fetch_roster()
+        device.fetch_lists()
         if not is_in:
             device.send_presence("online")
         self._sync(name)
@@ -280,16 +290,22 @@ class Story:
 
     # ---- rooms --------------------------------------------------------------
 
+    def _is_new_room(self, device, room):
+        return self.model.occupants(room) == {device.name}
+
     @settling
     def join(self, name, room):
-        device = self.devices[name]
+        self._enter(self.devices[name], room)
+
+    def _enter(self, device, room):
         device.catch_up()
+        device.created.discard(room)
         device.occupants[room].clear()
         device.send(element("presence", None, "<x xmlns='%s'><history maxstanzas='0'/></x>" % MUC,
-                            to="%s/%s" % (ADDRESS[room], owner(name))))
+                            to="%s/%s" % (ADDRESS[room], device.account)))
         if room == PERSISTENT:
             device.read_archive(room)
-        elif self.model.occupants(room) == {name}:
+        elif self._is_new_room(device, room):
             device.result("set", "<query xmlns='%s#owner'><x xmlns='jabber:x:data' type='submit'/></query>"
                           % MUC, ADDRESS[room])
         device.fence([ADDRESS[room]])

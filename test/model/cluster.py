@@ -1,0 +1,208 @@
+"""Three nodes on one PostgreSQL. Each has a network namespace of its own, and a relay to the database."""
+
+import atexit
+import contextlib
+import functools
+import os
+import shutil
+import socket
+import time
+
+from mk import database
+from mk.client import TIMEOUT
+from mk.nodes import CA, SLOW_DETECTOR, Nodes, states, where
+from mk.process import freeze, thaw
+from mk.relay import Relay
+from mk.server import DOMAIN, OTHER
+from mk.split import Machines
+
+from .cast import ADDRESS, NODES
+from .deployment import PLUGINS, OneServer, change_a_setting
+from .failure import Failure
+
+CLUSTER_PLUGINS = {
+    # The push service connects to every node.
+    "component": {**PLUGINS["component"], "several": "failover"},
+    "muc": {"grace": "1s"},
+    "presence": {"grace": "1s"},
+}
+
+
+def wait_for(what, condition):
+    deadline = time.monotonic() + 2 * TIMEOUT
+    while not condition():
+        if time.monotonic() > deadline:
+            raise Failure("cluster", "waited in vain until " + what)
+        time.sleep(0.05)
+
+
+@functools.lru_cache(None)
+def node_certificates():
+    """The file of the CA, and that of each node."""
+    ca = CA()
+    atexit.register(ca.close)
+    return ca.file, {name: ca.give(name) for name in NODES}
+
+
+class ThreeNodes(OneServer):
+    """network: the model's Network, which says what is broken. Nodes are named as in cast.NODES.
+
+    The failure detector is slowed down except while until_faults_are_noticed() waits for it. So a node that
+    stalls on a loaded machine is not declared unreachable."""
+
+    DOMAINS = []
+
+    def __init__(self, network, plugins, session_copies):
+        self.network, self.machines = network, Machines(len(NODES))
+        super().__init__("pgsql", plugins)
+        self.members, self.proxies, self.sink_relays, self.via = {}, {}, [], {}
+        for name in NODES:
+            self._add_node(name, {**CLUSTER_PLUGINS, **plugins}, session_copies)
+
+    def _add_node(self, name, plugins, session_copies):
+        k, db = NODES.index(name), database.shared("pgsql")
+        server = self.members[name] = self._configure((DOMAIN, OTHER), "sqlite", plugins)
+        server.name, server.inside = name, functools.partial(self.machines.inside, k)
+        self.proxies[name] = database.Proxy(db)
+        schema = os.path.basename(self.members[NODES[0]].folder)
+        server.config["storage"].update(default="pgsql", backends={
+            "pgsql": {"threads": 2, **db.settings_for(schema, host=self.proxies[name].host)}})
+        addresses = ["%s:5290" % self.machines.address(n) for n in range(len(NODES))]
+        ca, certificates = node_certificates()
+        server.config["cluster"] = {
+            "name": name, "address": addresses.pop(k), "seeds": addresses, "secret": Nodes.secret, "ca": ca,
+            "certificate": certificates[name], "failover_delay": SLOW_DETECTOR,
+            "session_copies": session_copies}
+        sink = self.sink.socket.getsockname()
+        with server.inside():
+            listener = socket.create_server(sink)
+        self.sink_relays.append(Relay(listener, sink))
+
+    def nodes(self, name=None):
+        return [self.members[n] for n in self.network.running() if name in (None, n)]
+
+    def node_for(self, device):
+        return self.members[self.via.get(device) or self.network.usable()[0]]
+
+    def server_for(self, name):
+        """Commands go to the named node, or else to any that has the database."""
+        return self.members.get(name) or self.members[self.network.usable()[0]]
+
+    def addresses_at(self, server):
+        return list(ADDRESS.values())
+
+    def home_of(self, name, node):
+        """The home node of an account or a room, in the view of that node."""
+        return where(self.members[node], ADDRESS[name])
+
+    def _start_servers(self):
+        # The first node creates the tables.
+        self.start_nodes(NODES[:1])
+        self.start_nodes(NODES[1:])
+        self.until_faults_are_noticed()
+        self.until_nodes_agree()
+
+    def start_nodes(self, names):
+        for server in (self.members[n] for n in names):
+            with server.inside():
+                server.start(wait=False)
+        for name in names:
+            self.members[name].wait_ready()
+
+    # ---- waiting ------------------------------------------------------------
+
+    def _views_are_right(self):
+        def reached(name):
+            return {n for n, state in states(self.members[name]).items()
+                    if state in ("here", "alive", "silent")}
+        return all(reached(name) == self.network.side_of(name) for name in self.network.running())
+
+    def _set_failover_delay(self, delay):
+        for server in self.nodes():
+            server.config["cluster"]["failover_delay"] = delay
+            server.write_config()
+            self.ctl("reload", server.name)
+
+    def until_faults_are_noticed(self):
+        """Until each running node counts exactly the nodes of its side as members."""
+        needs_detector = (self.network.cuts or self.network.paused) and not self._views_are_right()
+        if needs_detector:
+            self._set_failover_delay("0")
+        wait_for("each node sees the nodes of its side", self._views_are_right)
+        if needs_detector:
+            self._set_failover_delay(SLOW_DETECTOR)
+
+    def until_nodes_agree(self):
+        """On the home node of each account and room, and on who takes part in choosing new ones."""
+        def agree():
+            homes = [[self.home_of(name, node) for name in ADDRESS] for node in self.network.running()]
+            return all(h == homes[0] for h in homes)
+
+        def counts_on_all(server):
+            missing = set(self.network.running())
+            for k in range(60):
+                missing.discard(where(server, "nobody%d@%s" % (k, DOMAIN)))
+                if not missing:
+                    return True
+            return False
+
+        for server in self.nodes():
+            wait_for("%s counts on all nodes" % server.name, functools.partial(counts_on_all, server))
+        wait_for("the nodes agree on all homes", agree)
+
+    # ---- the operator, and faults -------------------------------------------
+
+    def reload(self, name):
+        for server in self.nodes(name):
+            change_a_setting(server)
+            self.ctl("reload", server.name)
+
+    def upgrade(self, name):
+        """One node after the other."""
+        for server in self.nodes(name):
+            self.ctl("upgrade", server.name)
+            self.until_faults_are_noticed()
+
+    def drain(self, name):
+        self.ctl("cluster drain", name)
+        self.members[name].stop()
+
+    def kill_node(self, name):
+        self.members[name].kill()
+
+    def lose_disk(self, name):
+        self.kill_node(name)
+        shutil.rmtree(self.members[name].path("data"))
+
+    def pause(self, name):
+        freeze(self.members[name].pid)
+
+    def go_on(self, name):
+        thaw(self.members[name].pid)
+
+    def set_way(self, source, target, up):
+        self.machines.way(NODES.index(source), NODES.index(target), up)
+
+    def database_away(self, names):
+        for name in names:
+            self.proxies[name].refuse = True
+            self.proxies[name].cut()
+
+    def database_back(self, names):
+        for name in names:
+            self.proxies[name].refuse = False
+
+    def until_database_is_used(self):
+        for server in self.nodes():
+            wait_for("%s uses the database" % server.name,
+                     lambda: self.request("account count", server.name)["ok"])
+
+    def close(self):
+        """After a failure, some nodes are paused or cut off. Those could not stop in order."""
+        with contextlib.ExitStack() as stack:
+            stack.callback(self._close_sink)
+            for thing in [self.machines, *self.proxies.values(), *self.sink_relays, *self.members.values()]:
+                stack.callback(thing.close)
+            if self.network.cuts or self.network.paused or self.network.without_database:
+                for server in self.members.values():
+                    server.kill()
