@@ -1,4 +1,4 @@
-"""Frames that are cut, huge, of another version, replayed or forged end their lane, and are counted. The
+"""Frames that are cut, huge, of another version, replayed or forged end their channel, and are counted. The
 node goes on. A member sends them, with its certificate and the secret."""
 
 import itertools
@@ -8,8 +8,8 @@ import pytest
 
 from mk import name, text
 from mk.database import KIND
-from mk.member import (ACK, BEGIN, COPY, COPY_BY_UID, COPY_ENDS, CRITICAL, FAR, HANDED_ON, HELLO, MESSAGE,
-                       NEWS, STANZA, Lane, frame, number, string, u64)
+from mk.member import (ACK, BEGIN, COPY, COPY_BY_UID, COPY_ENDS, COPY_REPLAYED, CRITICAL, HELLO, INVALIDATE,
+                       MESSAGE, PROXY, STANZA, Channel, frame, number, string, u64)
 from mk.nodes import Nodes, states
 
 pytestmark = pytest.mark.skipif(KIND != "pgsql", reason="reads the cluster's id with psql")
@@ -33,9 +33,9 @@ def people(nodes):
 
 
 @pytest.fixture
-def lane(nodes, people):
-    """lane(): a new one from b to a. Afterwards both are as well as before."""
-    yield lambda: Lane(nodes, of=nodes[1], to=nodes[0])
+def channel(nodes, people):
+    """channel(): a new one from b to a. Afterwards both are as well as before."""
+    yield lambda: Channel(nodes, of=nodes[1], to=nodes[0])
     assert states(nodes[0]) == {"a": "here", "b": "alive"}
     for one, other in people, people[::-1]:
         one.message(other.jid, "still there")
@@ -69,20 +69,20 @@ def news(kind=1, user="a@meerkat.test", last=""):
     return number(kind) + string(user) + string("") + string("") + number(0) + string(last)
 
 
-WHOLE = {"stanza": (STANZA, stanza()), "stream": (FAR, far(3)), "news": (NEWS, news()),
+WHOLE = {"stanza": (STANZA, stanza()), "stream": (PROXY, far(3)), "news": (INVALIDATE, news()),
          "message": (MESSAGE, message()), "copy": (COPY, 4 * u64(1) + b"x"),
          "copy of an older node": (COPY_BY_UID, 3 * u64(1) + b"x"),
          "stanza with a clock": (STANZA, stanza() + number(1) + number(8) + u64(2 ** 64 - 1)),
-         "end of a copy": (COPY_ENDS, 2 * u64(1)), "handed on": (HANDED_ON, u64(1))}
+         "end of a copy": (COPY_ENDS, 2 * u64(1)), "handed on": (COPY_REPLAYED, u64(1))}
 BAD = {
     **{"cut " + what: BEGUN + frame(kind, body[:-1], 1) for what, (kind, body) in WHOLE.items()},
     "cut beginning": frame(BEGIN, b""),
     "huge": BEGUN + frame(STANZA, b"", 1, length=2 ** 32 - 1),
     "huge text in a frame": BEGUN + frame(STANZA, stanza(xml="")[:-8] + u64(2 ** 64 - 1), 1),
     "newer, and critical": BEGUN + frame(200, b"", 1, flags=CRITICAL),
-    "replayed": BEGUN + 2 * frame(FAR, far(3), 1),
+    "replayed": BEGUN + 2 * frame(PROXY, far(3), 1),
     "replayed beginning": 2 * BEGUN,
-    "no beginning": frame(FAR, far(3), 1),
+    "no beginning": frame(PROXY, far(3), 1),
     "an answer from who speaks": BEGUN + frame(ACK, number(1) + number(1)),
     "no errand": BEGUN + frame(STANZA, stanza(errand=99), 1),
     "no recipient": BEGUN + frame(STANZA, stanza(to="@"), 1),
@@ -90,21 +90,21 @@ BAD = {
     "no stanza": BEGUN + frame(STANZA, stanza(xml="<a xmlns='b'/>"), 1),
     "no sender": BEGUN + frame(STANZA, stanza(xml="<presence xmlns='jabber:client' type='probe'/>"), 1),
     "for nobody's home": BEGUN + frame(MESSAGE, message(is_for_home=1), 1),
-    "news of nobody": BEGUN + frame(NEWS, news(user="@"), 1),
+    "news of nobody": BEGUN + frame(INVALIDATE, news(user="@"), 1),
 }
 
 
 @pytest.mark.parametrize("what", BAD)
-def test_a_bad_frame_ends_its_lane(nodes, lane, what):
-    before, x = broken(nodes[0]), lane().greet(next(workers))
+def test_a_bad_frame_ends_its_channel(nodes, channel, what):
+    before, x = broken(nodes[0]), channel().greet(next(workers))
     x.send(BAD[what])
     x.until_ended()
     assert broken(nodes[0]) == before + 1
 
 
 @pytest.mark.parametrize("what", ["cut", "huge", "major", "minor", "another's name", "hasty"])
-def test_a_bad_greeting_ends_its_lane(nodes, lane, what):
-    before, x, k = broken(nodes[0]), lane(), next(workers)
+def test_a_bad_handshake_ends_its_channel(nodes, channel, what):
+    before, x, k = broken(nodes[0]), channel(), next(workers)
     x.send({"cut": frame(HELLO, x.hello(k)[:-1]), "huge": frame(HELLO, b"", length=2 ** 20),
             "major": frame(HELLO, x.hello(k, major=2)), "minor": frame(HELLO, x.hello(k, minor=99)),
             "another's name": frame(HELLO, x.hello(k, who=nodes[0])),
@@ -113,29 +113,29 @@ def test_a_bad_greeting_ends_its_lane(nodes, lane, what):
     assert broken(nodes[0]) == before + 1
 
 
-def test_what_a_newer_node_may_say_is_no_fault(nodes, lane):
+def test_what_a_newer_node_may_say_is_no_fault(nodes, channel):
     """Also that each frame which is cut above is good when it is whole."""
-    before, x = broken(nodes[0]), lane().greet(next(workers))
+    before, x = broken(nodes[0]), channel().greet(next(workers))
     frames = [*WHOLE.values(), (200, b"newer"), (STANZA, stanza() + number(9) + string("a newer field"))]
     x.send(BEGUN + b"".join(frame(kind, body, k + 1) for k, (kind, body) in enumerate(frames)))
-    x.until_taken(len(frames))
+    x.until_acked(len(frames))
     assert broken(nodes[0]) == before
 
 
-def test_a_new_link_repeats_and_nothing_comes_twice(nodes, lane, people):
+def test_a_new_link_repeats_and_nothing_comes_twice(nodes, channel, people):
     """The first link ends in the middle of a frame, as a crash would leave it."""
     reader, worker, before = people[0], next(workers), broken(nodes[0])
     one, two, three = (frame(STANZA, chat(reader.jid, str(k), k), k) for k in (1, 2, 3))
-    x = lane().greet(worker)
+    x = channel().greet(worker)
     x.send(BEGUN + one + two[:30])
-    x.until_taken(1)
+    x.until_acked(1)
     x.sock.close()
-    lane().greet(worker).send(BEGUN + one + two + three)
+    channel().greet(worker).send(BEGUN + one + two + three)
     assert [text(reader.until(lambda e: name(e) == "message"), "body") for _ in range(3)] == ["1", "2", "3"]
     assert broken(nodes[0]) == before
 
 
-def test_frames_that_make_no_sense_do_not_end_the_node(nodes, lane, connect):
+def test_frames_that_make_no_sense_do_not_end_the_node(nodes, channel, connect):
     """Each is well formed, but names what is not there, or leaves out what always is."""
     client = connect(nodes[0].account(), server=nodes[0], presence="")
     domain = nodes[0].domain
@@ -147,15 +147,16 @@ def test_frames_that_make_no_sense_do_not_end_the_node(nodes, lane, connect):
               for said in ("", "to='%s'" % to, "from='%s'" % client.jid, "from='%s' to='%s'" % (domain, to))
               if "from" in said or kind == "message" or type_ in ("error", "result")]
     logins = ["%s\n%s" % (p, x) for p in places for x in ("", "<client/>")]
-    frames += [(FAR, far(kind, worker, id_, 2 ** 63, words)) for kind in range(9) for worker in (0, 999)
+    frames += [(PROXY, far(kind, worker, id_, 2 ** 63, words)) for kind in range(9) for worker in (0, 999)
                for id_ in (2, 3) for words in ["", *logins]]
-    frames += [(NEWS, news(kind, who, last)) for kind in range(6) for who in places[2:] for last in ("", "<")]
+    frames += [(INVALIDATE, news(kind, who, last)) for kind in range(6) for who in places[2:]
+               for last in ("", "<")]
     handlers = [("", "", h) for h in ("entity-comes", "entity-given", "entity-mark", "entity-all",
                                       "standby-copy", "public-address")]
     handlers += [("presence", "people", h) for h in ("will", "will-due", "will-void")]
     frames += [(MESSAGE, message(kind, bool(about), 999, origin, about, *handler, payload))
                for kind in range(4) for origin in ("", "a", "nobody") for about in ("", *places[2:4])
                for handler in handlers for payload in ("", "no such thing")]
-    x = lane().greet(next(workers))
+    x = channel().greet(next(workers))
     x.send(BEGUN + b"".join(frame(kind, body, k + 1) for k, (kind, body) in enumerate(frames)))
-    x.until_taken(len(frames))
+    x.until_acked(len(frames))

@@ -145,7 +145,7 @@ def test_an_account_that_two_nodes_have_gets_one_home_again(connect):
             until_home(s, user.jid, "b")
         connect(friend, server=n[0], presence="").message(user.jid, "to all")
         assert [body(c) for c in (first, back)] == ["to all"] * 2
-        # The other node has given it up: when all are gone, it belongs to its registrar.
+        # The other node has given it up: when all are gone, it belongs to its default owner.
         first.close()
         back.close()
         until_given_back(n, user)

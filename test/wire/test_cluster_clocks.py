@@ -168,7 +168,7 @@ def test_copies_count_after_the_clock_was_set_back(nodes, sm, connect, session_c
     take(c, "after")
     c.handled -= 1
     h = c.h()
-    # The copies have left before this, on the same lanes.
+    # The copies have left before this, on the same channels.
     for s in n[:2]:
         connect(n[0].account(), server=s).settle(c.account.jid)
     n[2].kill()

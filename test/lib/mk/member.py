@@ -1,5 +1,5 @@
-"""A member of a cluster, played by a test: it opens a lane to a node with another node's certificate and the
-secret, and says what the test likes (cluster/wire/README.md, cluster/channel/channel.c)."""
+"""A test plays a cluster member: it opens a channel to a node with another node's certificate and the
+secret, and sends arbitrary frames (cluster/wire/types.h, cluster/channel/channel.c)."""
 
 import base64
 import hashlib
@@ -12,8 +12,8 @@ from typing import Any, Optional, Tuple
 
 from .client import TIMEOUT
 
-HELLO, HELLO_ACK, STANZA, ACK, BEGIN, FAR, NEWS, MESSAGE, COPY_BY_UID, COPY_ENDS, HANDED_ON, COPY = (
-    1, 2, 32, 33, 34, 48, 49, 50, 51, 52, 53, 54)
+HELLO, HELLO_ACK, STANZA, ACK, BEGIN, PROXY, INVALIDATE, MESSAGE = 1, 2, 32, 33, 34, 48, 49, 50
+COPY_BY_UID, COPY_ENDS, COPY_REPLAYED, COPY = 51, 52, 53, 54
 CRITICAL = 1
 
 
@@ -43,7 +43,7 @@ def exported(secret: bytes, label: bytes, digest: str) -> bytes:
     return expand(expand(secret, label, len(nothing)), b"exporter", 32)
 
 
-class Lane:
+class Channel:
     """To the node `to`, with the certificate of the node `of`. Both are of `nodes`."""
 
     def __init__(self, nodes: Any, of: Any, to: Any) -> None:
@@ -57,8 +57,8 @@ class Lane:
             self.sock = context.wrap_socket(socket.create_connection((host, int(port)), TIMEOUT),
                                             server_hostname=to.name)
             secret, = (bytes.fromhex(line.split()[2]) for line in keys if line.startswith("EXPORTER_SECRET"))
-        channel = exported(secret, b"EXPORTER-meerkat-cluster", "sha%d" % (len(secret) * 8))
-        self.sock.sendall(b"\1" + 2 * hmac.digest(nodes.secret.encode(), channel + b"\1\1", "sha256"))
+        binding = exported(secret, b"EXPORTER-meerkat-cluster", "sha%d" % (len(secret) * 8))
+        self.sock.sendall(b"\1" + 2 * hmac.digest(nodes.secret.encode(), binding + b"\1\1", "sha256"))
         self.read(65)
 
     def hello(self, worker: int, who: Any = None, major: int = 1, minor: int = 1) -> bytes:
@@ -73,7 +73,7 @@ class Lane:
         return (b"MKC1" + number(major) + 2 * number(minor) + bytes(self.nodes.id) +
                 number(len(sender)) + sender + number(2) + number(0) + number(worker))
 
-    def greet(self, worker: int) -> "Lane":
+    def greet(self, worker: int) -> "Channel":
         self.send(frame(HELLO, self.hello(worker)))
         assert self.take()[0] == HELLO_ACK
         return self
@@ -94,7 +94,7 @@ class Lane:
         length, kind = struct.unpack("<IB11x", self.read(16))
         return kind, self.read(length)
 
-    def until_taken(self, seq: int) -> None:
+    def until_acked(self, seq: int) -> None:
         while True:
             kind, body = self.take()
             if kind == ACK and body.startswith(number(seq)):
