@@ -6,13 +6,16 @@
 #include <meerkat/cache.h>
 #include <meerkat/hash.h>
 
+#include "peers.h"
+
 #define CACHE   "calls"
+#define SHARED  "call"                 /* the message to other nodes            */
 #define RING_MS 60000                  /* Monal ignores older proposals         */
 #define ID_MAX  256
 
 struct call {
 	struct mk_jid *caller;         /* ref                                   */
-	bool is_over;
+	bool is_over, has_rung;
 	uint32_t n;
 	uint64_t *devices;             /* hashes of the nodes that were notified */
 };
@@ -24,14 +27,6 @@ static void call_free(void *value)
 	mk_jid_unref(&c->caller);
 	mk_free(c->devices);
 	mk_free(c);
-}
-
-int calls_start(struct mk_inst *i)
-{
-	static const struct mk_cache_spec cache = { .size = sizeof cache, .name = CACHE, .max_bytes = 4 << 20,
-		.max_age_ms = INT64_C(2) * RING_MS, .free = call_free };
-
-	return mk_cache_add(i, &cache);
 }
 
 const struct mk_elem *call_element(const struct mk_stanza *s)
@@ -144,6 +139,16 @@ const struct mk_jid *call_caller(const struct mk_inst *i, const struct mk_jid *u
 	return c != NULL ? c->caller : NULL;
 }
 
+/* The same on all nodes, and below 2^63. */
+static uint64_t device_hash(const char *node) { return mk_fnv64(MK_FNV64_INIT, mk_strz(node)) >> 1; }
+
+static void add_device(struct call *c, uint64_t hash)
+{
+	c->devices = mk_realloc(c->devices, (c->n + 1) * sizeof *c->devices);
+	c->devices[c->n++] = hash;
+	c->has_rung = true;
+}
+
 /* The index of the device, or c->n. */
 static uint32_t device_index(const struct call *c, uint64_t hash)
 {
@@ -158,22 +163,84 @@ void call_note_device(const struct mk_inst *i, const struct mk_jid *user, const 
 	const char *node)
 {
 	struct call *c = find(i, user, s);
-	uint64_t hash = mk_fnv64(mk_jid_hash(user), mk_strz(node));
+	uint64_t hash = device_hash(node);
 
-	if (c == NULL || device_index(c, hash) < c->n)
-		return;
-	c->devices = mk_realloc(c->devices, (c->n + 1) * sizeof *c->devices);
-	c->devices[c->n++] = hash;
+	if (c != NULL && device_index(c, hash) == c->n)
+		add_device(c, hash);
 }
 
 bool call_take_device(const struct mk_inst *i, const struct mk_jid *user, const struct mk_stanza *s,
 	const char *node)
 {
 	struct call *c = find(i, user, s);
-	uint32_t k = c != NULL ? device_index(c, mk_fnv64(mk_jid_hash(user), mk_strz(node))) : 0;
+	uint32_t k = c != NULL ? device_index(c, device_hash(node)) : 0;
 
 	if (c == NULL || !c->is_over || k == c->n)
 		return false;
 	c->devices[k] = c->devices[--c->n];
 	return true;
+}
+
+/* ---- other nodes ---- */
+
+/* <call id caller [over]> with a <device hash/> for each device that rings. */
+void call_share(struct mk_inst *i, const struct mk_jid *user, const struct mk_stanza *s)
+{
+	const struct call *c = find(i, user, s);
+	struct mk_arena *a = mk_turn_arena();
+	struct mk_elem *e;
+
+	if (c == NULL || !c->has_rung)
+		return;
+	e = mk_elem_new(a, "call", NS_CALL);
+	mk_elem_set(e, "id", mk_elem_attr(call_element(s), "id"));
+	mk_elem_set(e, "caller", mk_jid_full(c->caller));
+	mk_elem_set(e, "over", c->is_over ? "true" : NULL);
+	for (uint32_t k = 0; k < c->n; k++)
+		mk_elem_set(mk_elem_add(e, "device", NULL), "hash",
+			mk_arena_printf(a, "%lld", (long long)c->devices[k]));
+	peers_tell(i, SHARED, user, mk_elem_write(a, e));
+}
+
+static void take_state(struct call *c, const struct mk_elem *e)
+{
+	int64_t hash;
+
+	c->has_rung = true;
+	c->is_over |= mk_elem_attr(e, "over") != NULL;
+	c->n = 0;
+	for (const struct mk_elem *d = mk_elem_first(e); d != NULL; d = mk_elem_next(d))
+		if (mk_parse_int(mk_strz(mk_elem_attr(d, "hash")), 0, INT64_MAX, &hash) == 0)
+			add_device(c, (uint64_t)hash);
+}
+
+static void on_shared(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *entity,
+	struct mk_cluster_question *q)
+{
+	struct mk_jid *caller;
+	struct mk_elem *e;
+	struct mk_str key;
+	void *call;
+
+	(void)entity;
+	if (q != NULL)
+		mk_cluster_answer(&q, 0, MK_STR_NONE);
+	if (m->about == NULL || mk_elem_read(mk_turn_arena(), m->bytes, &e) < 0 ||
+	    mk_elem_attr(e, "id") == NULL || mk_jid_parse(mk_strz(mk_elem_attr(e, "caller")), &caller) < 0)
+		return;
+	key = key_of(m->about, e);
+	if (!mk_cache_get(i, CACHE, key, &call))
+		add(i, key, caller);
+	mk_jid_unref(&caller);
+	if (mk_cache_get(i, CACHE, key, &call))
+		take_state(call, e);
+}
+
+int calls_start(struct mk_inst *i)
+{
+	static const struct mk_cache_spec cache = { .size = sizeof cache, .name = CACHE, .max_bytes = 4 << 20,
+		.max_age_ms = INT64_C(2) * RING_MS, .free = call_free };
+	int r = mk_cluster_handle(i, SHARED, 1, on_shared);
+
+	return r < 0 ? r : mk_cache_add(i, &cache);
 }

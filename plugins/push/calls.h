@@ -1,7 +1,9 @@
 /*
  * push/calls.h - calls (XEP-0353): which messages start and end the ringing, and which devices ring
  *
- * A call is remembered on its account's worker for as long as a phone may ring for it.
+ * A call is remembered on its account's worker for as long as a phone may ring for it. The phone that
+ * wakes up may log in at any node, which then becomes the account's home. So all nodes get a copy of a call
+ * for which a device rings.
  */
 #ifndef PUSH_CALLS_H
 #define PUSH_CALLS_H
@@ -36,5 +38,7 @@ void call_note_device(const struct mk_inst *i, const struct mk_jid *user, const 
 /* Whether the call is over, and that device was notified of its proposal. True only once. */
 bool call_take_device(const struct mk_inst *i, const struct mk_jid *user, const struct mk_stanza *s,
 	const char *node);
+/* Sends the state of the call to the other nodes, if a device has been notified of it. */
+void call_share(struct mk_inst *i, const struct mk_jid *user, const struct mk_stanza *s);
 
 #endif

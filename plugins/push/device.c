@@ -95,7 +95,15 @@ static int failure(enum mk_store_status s)
 	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : -MK_EIO;
 }
 
-int device_enable(struct mk_store *st, const struct mk_jid *user, const struct device *d, int64_t max)
+static bool has_same_request(const struct mk_value *stored, const struct mk_value *row)
+{
+	return stored[D_ERRORS].as.i == 0 &&
+	       mk_str_eq(mk_value_str(&stored[D_CLIENT]), mk_value_str(&row[D_CLIENT])) &&
+	       mk_str_eq(mk_value_str(&stored[D_ENABLE]), mk_value_str(&row[D_ENABLE]));
+}
+
+int device_enable(struct mk_store *st, const struct mk_jid *user, const struct device *d, int64_t max,
+	bool *is_same_out)
 {
 	const struct mk_value row[D_COLUMNS] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)),
 		mk_textz(d->service), mk_textz(d->node), mk_textz(d->client),
@@ -106,8 +114,12 @@ int device_enable(struct mk_store *st, const struct mk_jid *user, const struct d
 
 	if (read_all(st, user, &rows) != MK_STORE_OK)
 		return -MK_EIO;
+	*is_same_out = false;
 	for (uint32_t n = 0; n < rows.n; n++) {
-		is_new &= !is_of(rows.row[n].v, d->service, d->node);
+		if (is_of(rows.row[n].v, d->service, d->node)) {
+			is_new = false;
+			*is_same_out = has_same_request(rows.row[n].v, row);
+		}
 		if (first == NULL || rows.row[n].v[D_SINCE].as.i < first[D_SINCE].as.i)
 			first = rows.row[n].v;
 	}

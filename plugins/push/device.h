@@ -29,8 +29,10 @@ int devices_load(struct mk_inst *i, struct mk_store *st, const struct mk_jid *us
 	struct devices **out);
 /* Whether the client with this full JID has enabled a device: 1, 0 or -MK_EIO. */
 int device_exists(struct mk_store *st, const struct mk_jid *client);
-/* Beyond max devices the one that was enabled first goes. */
-int device_enable(struct mk_store *st, const struct mk_jid *user, const struct device *d, int64_t max);
+/* Beyond max devices the one that was enabled first goes. *is_same_out: it was stored like this
+ * already, without errors. */
+int device_enable(struct mk_store *st, const struct mk_jid *user, const struct device *d, int64_t max,
+	bool *is_same_out);
 /* node NULL: all at that service. */
 int device_disable(struct mk_store *st, const struct mk_jid *user, const char *service, const char *node);
 /* One more error in a row, or none any more. How many there were before, -1: it is not

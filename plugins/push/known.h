@@ -12,6 +12,8 @@
 
 #include "device.h"
 
+#define KNOWN_CHANGED "changed"        /* the cluster message that calls known_forget */
+
 int known_load(struct mk_module *m);
 int known_start(struct mk_inst *i);
 /* NULL: they have to be read. e: the open entity of user, or NULL. */
@@ -28,5 +30,7 @@ void known_note_sent(struct mk_entity *e, const struct mk_jid *room, const struc
 bool known_was_sent(const struct mk_entity *e, const struct mk_stanza *s);
 /* They have changed. */
 void known_forget(struct mk_inst *i, const struct mk_jid *user);
+/* Has the other nodes forget them: each may have been the account's home, and may be so again. Any thread. */
+void known_forget_elsewhere(struct mk_inst *i, const struct mk_jid *user);
 
 #endif

@@ -49,7 +49,7 @@ static void sent_free(struct sent *x)
 	mk_free(x);
 }
 
-void devices_changed(struct mk_inst *i, const struct mk_jid *user)
+void devices_changed_here(struct mk_inst *i, const struct mk_jid *user)
 {
 	struct mk_inst *giver;
 	const struct mk_sm_svc *sm = mk_service_get(i, "sm", 1, &giver);
@@ -58,6 +58,12 @@ void devices_changed(struct mk_inst *i, const struct mk_jid *user)
 	known_forget(i, user);
 	if (e != NULL && sm != NULL && sm->size > offsetof(struct mk_sm_svc, review) && sm->review != NULL)
 		sm->review(giver, e);
+}
+
+void devices_changed(struct mk_inst *i, const struct mk_jid *user)
+{
+	known_forget_elsewhere(i, user);
+	devices_changed_here(i, user);
 }
 
 static void has_counted(struct mk_inst *i, void *data)

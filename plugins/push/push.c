@@ -199,6 +199,8 @@ static void notify(struct mk_inst *i, const struct notice *n, const struct devic
 			call_note_device(i, n->user, n->message, d->node);
 		batch_add(b, d, n->user, &p);
 	}
+	if (p.step != CALL_NONE)
+		call_share(i, n->user, n->message);
 	batch_send(i, b);
 }
 
@@ -462,11 +464,27 @@ static void changed(struct mk_inst *i, struct mk_iq_req *r, int err)
 	}
 }
 
+struct enabling { struct device device; bool is_same; };
+
 static int enable(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 {
 	const struct push_conf *c = mk_inst_conf(i);
+	struct enabling *x = *mk_iq_data(r);
 
-	return device_enable(st, mk_iq_to(r), *mk_iq_data(r), c->max_devices);
+	return device_enable(st, mk_iq_to(r), &x->device, c->max_devices, &x->is_same);
+}
+
+/* Most clients repeat the same request at each login, which other nodes need not hear of. */
+static void enabled(struct mk_inst *i, struct mk_iq_req *r, int err)
+{
+	const struct enabling *x = *mk_iq_data(r);
+
+	if (err == 0 && x->is_same) {
+		devices_changed_here(i, mk_iq_to(r));
+		mk_iq_result(r, NULL);
+	} else {
+		changed(i, r, err);
+	}
 }
 
 /* 5: whose address is it, prepared; NULL: no address. */
@@ -493,7 +511,8 @@ static enum mk_verdict on_enable(struct mk_inst *i, struct mk_iq_req *r)
 	const struct mk_elem *e = mk_iq_payload(r), *form = mk_elem_child(e, "x", MK_NS_FORM);
 	struct mk_str client = mk_jid_resource(mk_iq_from(r));
 	struct mk_arena *a = mk_iq_arena(r);
-	struct device *d = mk_arena_alloc(a, sizeof *d);
+	struct enabling *x = mk_arena_alloc(a, sizeof *x);
+	struct device *d = &x->device;
 
 	(void)i;
 	d->service = service_of(r);
@@ -508,8 +527,8 @@ static enum mk_verdict on_enable(struct mk_inst *i, struct mk_iq_req *r)
 		return refuse(r, payload_check(e));
 	d->client = mk_arena_strndup(a, client.n != 0 ? client.p : "", client.n);
 	d->enable = e;
-	*mk_iq_data(r) = d;
-	return mk_iq_job_then(r, enable, changed);
+	*mk_iq_data(r) = x;
+	return mk_iq_job_then(r, enable, enabled);
 }
 
 static int disable(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
@@ -556,13 +575,13 @@ static bool wants(struct mk_inst *i, const struct mk_jid *service, const char *n
 	return mk_jid_local(service).n != 0 && strcmp(node, CHATS_NODE) == 0;
 }
 
-/* The account's home keeps them in memory. */
+/* They are cached with the devices. */
 static void chats_changed(struct mk_inst *i, struct mk_store *st, enum mk_pubsub_event what,
 	const struct mk_jid *service, const char *node, const struct mk_pubsub_item *item,
 	const struct mk_jid *by)
 {
-	const struct mk_cluster_msg m = { .size = sizeof m, .version = 1, .name = "changed",
-		.node = MK_CLUSTER_HOME, .about = service };
+	const struct mk_cluster_msg m = { .size = sizeof m, .version = 1, .name = KNOWN_CHANGED,
+		.node = MK_CLUSTER_ALL, .about = service };
 
 	(void)st;
 	(void)what;
@@ -570,16 +589,6 @@ static void chats_changed(struct mk_inst *i, struct mk_store *st, enum mk_pubsub
 	(void)item;
 	(void)by;
 	mk_cluster_tell(i, &m);
-}
-
-static void on_changed(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
-{
-	(void)e;
-	if (q != NULL)
-		mk_cluster_answer(&q, 0, MK_STR_NONE);
-	if (m->about != NULL)
-		known_forget(i, m->about);
 }
 
 static void on_rights_changed(struct mk_inst *i, const struct mk_rights_change *c)
@@ -638,7 +647,6 @@ static int start(struct mk_inst *i)
 	    (r = mk_quota_add(i, &quota)) < 0 ||
 	    (r = mk_iq_handle(i, &enables)) < 0 ||
 	    (r = mk_iq_handle(i, &disables)) < 0 ||
-	    (r = mk_cluster_handle(i, "changed", 1, on_changed)) < 0 ||
 	    (r = mk_cluster_handle(i, "said", 1, on_said)) < 0 ||
 	    (r = mk_service_offer(i, "pubsub-watch", 1, &watch)) < 0 ||
 	    (r = mk_service_offer(i, "room-notices", 1, &rooms)) < 0 ||

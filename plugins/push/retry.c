@@ -5,6 +5,7 @@
 
 #include <meerkat/async.h>
 #include <meerkat/backoff.h>
+#include <meerkat/cluster.h>
 #include <meerkat/rights.h>
 
 #include "publish.h"
@@ -12,6 +13,8 @@
 #define FIRST_MS     2000
 #define MAX_MS       60000
 #define CALL_RETRIES 4                 /* 30 s at most: a later ring would find the caller gone */
+#define MOVED        "retry"           /* the message to the account's new home */
+#define MOVED_MS     10000
 #define QUEUE_BYTES  (4 << 20)         /* for each worker                       */
 
 struct queue {
@@ -139,14 +142,78 @@ static void has_read(struct mk_inst *i, void *data)
 	mk_free(a);
 }
 
-static void on_timer(struct mk_inst *i, void *data)
+static void attempt(struct mk_inst *i, struct retry *r)
 {
 	struct attempt *a = mk_alloc(sizeof *a);
 
-	a->retry = data;
-	a->retry->timer = NULL;
-	dequeue(a->retry);
+	a->retry = r;
 	mk_job(i, read_devices, has_read, a);
+}
+
+/* If the home has not taken the retry, it is better to notify once too often. */
+static void on_handed_over(struct mk_inst *i, const struct mk_cluster_reply *reply, size_t n, void *data)
+{
+	struct retry *r = data;
+
+	if (n != 0 && reply->err < 0)
+		attempt(i, r);
+	else
+		retry_free(&r);
+}
+
+/* Only the account's home knows whether the device is connected, and gets the app server's answer. */
+static void hand_over(struct mk_inst *i, struct retry *r)
+{
+	struct mk_arena *a = mk_turn_arena();
+	struct mk_elem *e = mk_elem_new(a, "retry", NS);
+
+	mk_elem_set(e, "service", r->service);
+	mk_elem_set(e, "node", r->node);
+	mk_elem_set(e, "client", r->client);
+	mk_elem_set(e, "step", mk_arena_printf(a, "%d", (int)r->step));
+	mk_elem_set(e, "count", mk_arena_printf(a, "%u", r->count));
+	mk_elem_text_add(e, mk_strz(r->xml));
+	mk_cluster_ask(i, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg), .version = 1,
+		.name = MOVED, .node = MK_CLUSTER_HOME, .about = r->user, .bytes = mk_elem_write(a, e) },
+		MOVED_MS, on_handed_over, r);
+}
+
+static char *copy(struct mk_str s) { return mk_strndup(s.n != 0 ? s.p : "", s.n); }
+
+static void on_moved(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *entity,
+	struct mk_cluster_question *q)
+{
+	struct mk_elem *e;
+	struct retry *r;
+	int64_t step, count;
+	bool is_valid = m->about != NULL && mk_elem_read(mk_turn_arena(), m->bytes, &e) == 0 &&
+		mk_parse_int(mk_strz(mk_elem_attr(e, "step")), CALL_NONE, CALL_ANSWERED, &step) == 0 &&
+		mk_parse_int(mk_strz(mk_elem_attr(e, "count")), 0, INT32_MAX, &count) == 0;
+
+	(void)entity;
+	if (q != NULL)
+		mk_cluster_answer(&q, is_valid ? 0 : -MK_EINVAL, MK_STR_NONE);
+	if (!is_valid)
+		return;
+	r = mk_alloc(sizeof *r);
+	*r = (struct retry){ .user = mk_jid_ref(m->about), .xml = copy(mk_elem_text(e)),
+		.service = copy(mk_strz(mk_elem_attr(e, "service"))),
+		.node = copy(mk_strz(mk_elem_attr(e, "node"))),
+		.client = copy(mk_strz(mk_elem_attr(e, "client"))),
+		.step = (enum call_step)step, .count = (uint32_t)count };
+	attempt(i, r);
+}
+
+static void on_timer(struct mk_inst *i, void *data)
+{
+	struct retry *r = data;
+
+	r->timer = NULL;
+	dequeue(r);
+	if (mk_cluster_home(r->user) == MK_CLUSTER_HERE)
+		attempt(i, r);
+	else
+		hand_over(i, r);
 }
 
 void retry_later(struct mk_inst *i, struct retry **rp)
@@ -220,6 +287,8 @@ int retry_start(struct mk_inst *i)
 {
 	int r = mk_on_session_open(i, MK_PRIO_LAST, on_connected);
 
+	if (r == 0)
+		r = mk_cluster_handle(i, MOVED, 1, on_moved);
 	return r < 0 ? r : mk_on_session_resumed(i, MK_PRIO_LAST, on_connected);
 }
 
