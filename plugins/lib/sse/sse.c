@@ -278,6 +278,14 @@ static void go_on(struct stream *s)
 	mk_job(s->inst, read_news, on_read, x);
 }
 
+static bool is_in_cluster(void)
+{
+	char name[MK_CLUSTER_NAME];
+
+	mk_cluster_name(MK_CLUSTER_HERE, name);
+	return name[0] != '\0';
+}
+
 struct asked { struct mk_jid *me; uint64_t number; };
 
 /* From now on the home tells. What came before that is in the archive. */
@@ -285,12 +293,10 @@ static void on_heard(struct mk_inst *i, const struct mk_cluster_reply *reply, si
 {
 	struct asked *x = data;
 	struct stream *s = reply != NULL && n != 0 && reply->err == 0 ? find(x->me, x->number) : NULL;
-	char node[MK_CLUSTER_NAME];
 
 	(void)i;
 	/* A home that was lost has told nobody. */
-	mk_cluster_name(MK_CLUSTER_HERE, node);
-	if (s != NULL && (!s->is_heard || node[0] != '\0')) {
+	if (s != NULL && (!s->is_heard || is_in_cluster())) {
 		s->is_heard = true;
 		s->has_news = true;
 		go_on(s);
@@ -299,14 +305,37 @@ static void on_heard(struct mk_inst *i, const struct mk_cluster_reply *reply, si
 	mk_free(x);
 }
 
+/* Tells all nodes of the stream (watch.c), and waits for the answer of the one that is the home now. */
 static void ask_home(const struct stream *s)
 {
+	struct mk_cluster_msg m = { .size = sizeof m, .version = 1, .name = "watch", .node = MK_CLUSTER_ALL,
+		.about = s->me };
 	struct asked *x = mk_alloc(sizeof *x);
 
 	*x = (struct asked){ mk_jid_ref(s->me), s->number };
-	mk_cluster_ask(s->inst, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg),
-		.version = 1, .name = "watch", .node = MK_CLUSTER_HOME, .about = s->me }, SSE_BEAT_MS,
-		on_heard, x);
+	if (is_in_cluster())
+		mk_cluster_tell(s->inst, &m);
+	m.node = MK_CLUSTER_HOME;
+	mk_cluster_ask(s->inst, &m, SSE_BEAT_MS, on_heard, x);
+}
+
+/* A node may not know of this worker's streams, or its notices may have been lost. The answer of each
+ * account's home makes the stream read the archive. */
+static void ask_homes_again(struct mk_inst *i, struct mk_str key)
+{
+	(void)i, (void)key;
+	pthread_mutex_lock(&lock);
+	MK_MAP_EACH(n, &streams)
+		if (stream_of(n)->worker == mk_worker_here())
+			ask_home(stream_of(n));
+	pthread_mutex_unlock(&lock);
+}
+
+static void on_node(struct mk_inst *i, enum mk_cluster_event what, int node)
+{
+	(void)node;
+	if (what == MK_CLUSTER_LOST || what == MK_CLUSTER_MISSED)
+		ask_homes_again(i, MK_STR_NONE);
 }
 
 static void beat(struct mk_inst *i, void *data)
@@ -521,6 +550,11 @@ int sse_start(struct mk_inst *i)
 
 	if (r == 0)
 		r = mk_rights_watch(i, &watcher);
+	/* Caches are dropped when a node comes up or is upgraded, and when this one was taken for lost. */
+	if (r == 0)
+		r = mk_cluster_cache(i, "streams", ask_homes_again);
+	if (r == 0)
+		r = mk_cluster_watch(i, on_node);
 	return r < 0 ? r : watch_start(i);
 }
 

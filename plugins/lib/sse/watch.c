@@ -1,7 +1,8 @@
 /*
- * sse/watch.c - who wants to hear of an account: at its home, which may be another node
+ * sse/watch.c - which nodes have a stream of an account
  *
- * It knows so for LEASE_MS; streams renew that.
+ * Every node keeps that list, because any of them becomes the account's home when a client logs in there. An
+ * entry lasts LEASE_MS; streams renew it.
  */
 #include "sse.h"
 
@@ -11,7 +12,6 @@
 #include <stdatomic.h>
 
 #define LEASE_MS (3 * SSE_BEAT_MS)
-#define NODES    8                     /* that hear of one account              */
 #define NS_AFFILIATIONS "urn:xmpp:muclight:0#affiliations"
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
@@ -62,7 +62,7 @@ static void expire(mk_usec now)
 struct settling {
 	struct mk_jid *me;
 	int64_t id;
-	int node[NODES];
+	int *node;
 	uint32_t n;
 	struct mk_cluster_question *question;  /* or NULL                       */
 };
@@ -100,6 +100,7 @@ static void settled(struct mk_inst *i, void *data)
 	if (x->question != NULL)
 		mk_cluster_answer(&x->question, 0, MK_STR_NONE);
 	mk_jid_unref(&x->me);
+	mk_free(x->node);
 	mk_free(x);
 }
 
@@ -125,7 +126,8 @@ static void on_watch(struct mk_inst *i, const struct mk_cluster_msg *m, struct m
 	mk_list_remove(&w->by_age);
 	mk_list_push(&leases, &w->by_age);
 	pthread_mutex_unlock(&lock);
-	if (m->node == MK_CLUSTER_HERE) {
+	/* Only the home is asked for an answer. */
+	if (m->node == MK_CLUSTER_HERE || q == NULL) {
 		if (q != NULL)
 			mk_cluster_answer(&q, 0, MK_STR_NONE);
 		return;
@@ -161,7 +163,8 @@ static void on_accepted(struct mk_inst *i, const struct mk_ev_stanza *ev)
 		return;
 	pthread_mutex_lock(&lock);
 	expire(mk_now_usec());
-	for (struct watch *w = NULL; x.n < NODES && (w = watch_next(ev->to, w)) != NULL;) {
+	for (struct watch *w = NULL; (w = watch_next(ev->to, w)) != NULL;) {
+		x.node = mk_realloc(x.node, (x.n + 1) * sizeof *x.node);
 		x.node[x.n++] = w->node;
 		if (x.me == NULL)
 			x.me = mk_jid_ref(w->jid);
@@ -182,6 +185,7 @@ static void on_accepted(struct mk_inst *i, const struct mk_ev_stanza *ev)
 		mk_job(i, settle, settled, later);
 	} else {
 		mk_jid_unref(&x.me);
+		mk_free(x.node);
 	}
 }
 
