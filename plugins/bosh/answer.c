@@ -53,12 +53,9 @@ void answer_unref(struct answer **ap)
 
 struct mk_str answer_text(const struct answer *a) { return (struct mk_str){ a->bytes + a->type_n, a->n }; }
 
-static void send(struct mk_inst *i, void *data)
+/* Takes a. */
+static void fill(const struct request *r, struct answer *a)
 {
-	struct request *r = data;
-	struct answer *a = r->answer;
-
-	(void)i;
 	r->http->status(r->req, a->status);
 	/* The client's wish, so anything; what can't be a field is left out. */
 	r->http->set(r->req, "Content-Type", a->bytes);
@@ -66,6 +63,14 @@ static void send(struct mk_inst *i, void *data)
 	r->http->set(r->req, "Content-Security-Policy", "sandbox");
 	r->http->write(r->req, answer_text(a));
 	answer_unref(&a);
+}
+
+static void send(struct mk_inst *i, void *data)
+{
+	struct request *r = data;
+
+	(void)i;
+	fill(r, r->answer);
 	r->http->answer(r->req);
 }
 
@@ -108,6 +113,11 @@ void session_refuse(struct mk_inst *i, struct request *r, const char *condition,
 {
 	mk_metric_add(i, M_FAILED, 1);
 	answer_give(i, r, answer_last(TEXT_XML, condition, is_legacy, ""));
+}
+
+void answer_node_gone(const struct mk_http *h, struct mk_http_req *r)
+{
+	fill(*h->own(r), answer_last(TEXT_XML, "item-not-found", false, ""));
 }
 
 /* The attributes of the first answer (XEP-0124 7.2, XEP-0206 4). */

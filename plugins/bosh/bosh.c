@@ -49,6 +49,8 @@ static void on_request(struct mk_inst *i, const struct mk_http *h, struct mk_htt
 	*h->own(r) = q;
 	if (body_read(h->arena(r), h->body(r), &q->body) < 0)
 		session_refuse(i, q, "bad-request", false);
+	else if (q->body.sid == NULL && h->link(r) == NULL)    /* no node forwards such a request */
+		session_refuse(i, q, "bad-request", false);
 	else if (q->body.sid == NULL)
 		session_begin(i, q);
 	else
@@ -107,8 +109,9 @@ static int start(struct mk_inst *i)
 
 	o->path = mk_strdup(s->path);
 	o->route = (struct mk_http_route){ .methods = MK_HTTP_GET | MK_HTTP_POST | MK_HTTP_OPTIONS,
-		.flags = MK_HTTP_ALL_ORIGINS, .name = "bosh", .path = o->path,
+		.flags = MK_HTTP_ALL_ORIGINS | MK_HTTP_FORWARDS, .name = "bosh", .path = o->path,
 		.body_max = (uint32_t)s->max_body, .fn = on_request, .lost = on_lost,
+		.node_gone = answer_node_gone,
 		.rel = "urn:xmpp:alt-connections:xbosh", .scheme = "https" };
 	o->routes = (struct mk_http_routes){ sizeof o->routes, 1, sizeof o->route, &o->route };
 	mk_inst_set_data(i, o);

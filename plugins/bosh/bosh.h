@@ -15,6 +15,13 @@ struct settings {
 	int64_t max_wait, inactivity, max_pause, polling, max_body;
 };
 
+/* ---- sid.c ---- */
+
+#define SID_SIZE 41                    /* with the NUL                          */
+void sid_make(char sid_out[SID_SIZE]);
+/* The other node that made this sid, or MK_CLUSTER_NONE if no reachable one did. */
+int sid_node(const char *sid);
+
 enum metric { M_OPEN, M_ACCEPTED, M_FAILED };
 
 /* ---- body.c: <body/> --------------------------------------------------------------- */
@@ -54,6 +61,9 @@ struct mk_str answer_text(const struct answer *a);
 void answer_give(struct mk_inst *i, struct request *r, struct answer *a);
 /* r has its answer. The next request of its connection may come from within. */
 void answer_at_once(struct mk_inst *i, struct request *r);
+
+/* mk_http_route.node_gone */
+void answer_node_gone(const struct mk_http *h, struct mk_http_req *r);
 
 /* ---- session.c, table.c: sessions ------------------------------------------------------ */
 

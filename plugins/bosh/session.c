@@ -305,7 +305,7 @@ static struct session *session_asked_for(struct mk_inst *i, const struct request
 	s->rid = b->rid - 1;
 	s->pause_ms = -1;
 	s->answered = r->came;
-	mk_token(s->sid, sizeof s->sid, 20);
+	sid_make(s->sid);
 	return s;
 }
 

@@ -29,7 +29,7 @@ struct session {
 	bool is_over;                  /* not in the table any more             */
 	/* fixed */
 	struct mk_inst *inst;
-	char sid[36];
+	char sid[SID_SIZE];
 	char *type;                    /* of answers                            */
 	bool is_encrypted, is_legacy, has_acks;
 	uint8_t hold, minor;

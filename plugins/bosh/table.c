@@ -6,7 +6,11 @@
  */
 #include "session.h"
 
+#include <meerkat/cluster.h>
 #include <pthread.h>
+
+/* For the way to the session's node and back, beyond the longest time that a request waits there. */
+#define FORWARD_MARGIN_MS 10000
 
 /* A sid selects one of them. Its lock also guards the first fields of its sessions. */
 #define SHARDS 64
@@ -176,10 +180,24 @@ static void send_errand(struct session *s, unsigned worker)
 		mk_worker_ask(s->inst, worker, wake, s);
 }
 
+/* The session of r is not on this node. */
+static void forward(struct mk_inst *i, struct request *r)
+{
+	const struct settings *c = mk_inst_conf(i);
+	int node = r->http->size > offsetof(struct mk_http, forward) ? sid_node(r->body.sid)
+		: MK_CLUSTER_NONE;
+	int err = node >= 0 ? r->http->forward(r->req, node, c->max_wait + FORWARD_MARGIN_MS) : -MK_ENOENT;
+
+	if (err < 0)
+		session_refuse(i, r, err == -MK_ELIMIT ? "policy-violation" : "item-not-found", false);
+}
+
 void session_continue(struct mk_inst *i, struct request *r)
 {
 	pthread_mutex_t *lock = &shard_of(r->body.sid)->lock;
-	struct mk_link *l = r->http->link(r->req);
+	const struct mk_http *h = r->http;
+	struct mk_http_req *req = r->req;
+	struct mk_link *l = h->link(req);      /* NULL: another node has forwarded r */
 	bool wakes = false, is_known = false, is_at_home = false;
 	unsigned worker = 0;
 	struct session *s;
@@ -187,7 +205,7 @@ void session_continue(struct mk_inst *i, struct request *r)
 	pthread_mutex_lock(lock);
 	s = find(r->body.sid);
 	/* What began encrypted goes on so; the session isn't to blame (XEP-0124 19.1). */
-	if (s != NULL && s->is_encrypted && !mk_link_is_encrypted(l))
+	if (s != NULL && s->is_encrypted && !(l != NULL ? mk_link_is_encrypted(l) : h->is_encrypted(req)))
 		s = NULL;
 	if (s != NULL) {
 		r->next = NULL;
@@ -200,13 +218,15 @@ void session_continue(struct mk_inst *i, struct request *r)
 	}
 	pthread_mutex_unlock(lock);
 	if (s == NULL) {
-		session_refuse(i, r, "item-not-found", false);
+		forward(i, r);
 		return;
 	}
-	if (is_known)
+	if (is_known && l != NULL)
 		mk_link_authenticated(l);
-	if (is_at_home && r->http->size > offsetof(struct mk_http, next_on))
-		r->http->next_on(r->req, worker);
+	else if (is_known)
+		h->authenticated(req);
+	if (is_at_home && h->size > offsetof(struct mk_http, next_on))
+		h->next_on(req, worker);
 	if (wakes)
 		send_errand(s, worker);
 }

@@ -100,6 +100,8 @@ static void conn_free(struct conn *c)
 		r->conn = NULL;
 		if (r->waits)
 			;
+		else if (r->relay != NULL)
+			http_relay_hang_up(r);
 		else if (is_streamed(r) && r->route->stream->lost != NULL)
 			r->route->stream->lost(r->giver, &http_functions, r);
 		else if (hears_end(r))
@@ -257,11 +259,25 @@ void http_cut(struct mk_http_req *r)
 	close_now(r->conn);
 }
 
+void http_abort(struct mk_http_req *r)
+{
+	struct conn *c = r->conn;
+
+	if (c != NULL) {
+		http_proxy_leave(r);
+		c->req = NULL;
+		close_now(c);
+	}
+	http_req_free(&r);
+}
+
 void http_answer(struct mk_http_req *r)
 {
 	struct conn *c = r->conn;
 
 	if (c == NULL) {
+		if (http_is_relayed_here(r))
+			http_relay_answer(r);
 		http_req_free(&r);
 		return;
 	}

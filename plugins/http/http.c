@@ -111,7 +111,12 @@ static const struct mk_metric requests = { sizeof requests, MK_COUNTER, "request
 	"Requests answered." };
 static const struct mk_metric bad = { sizeof bad, MK_COUNTER, "refused_total",
 	"Requests that were not HTTP/1.1, too large, or too slow." };
-static const struct mk_metric *const metrics[] = { [M_REQUESTS] = &requests, [M_BAD] = &bad, NULL };
+static const struct mk_metric forwarded = { sizeof forwarded, MK_COUNTER, "forwarded_total",
+	"Requests that were passed on to another node of the cluster." };
+static const struct mk_metric forward_failed = { sizeof forward_failed, MK_COUNTER, "forward_failed_total",
+	"Requests that were passed on to another node, and got no response from it." };
+static const struct mk_metric *const metrics[] = { [M_REQUESTS] = &requests, [M_BAD] = &bad,
+	[M_FORWARDED] = &forwarded, [M_FORWARD_FAILED] = &forward_failed, NULL };
 
 static const char *const gives[] = { "svc:http/1", NULL };
 
@@ -121,6 +126,8 @@ static int start(struct mk_inst *i)
 
 	if (r == 0)
 		r = http_recheck_start(i);
+	if (r == 0)
+		r = http_relay_start(i);
 	return r < 0 ? r : mk_service_offer(i, "http-routes", 1, &http_own_routes);
 }
 

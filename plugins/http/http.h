@@ -14,7 +14,7 @@ struct settings {
 	int64_t header_timeout, body_timeout, idle_timeout;
 };
 
-enum metric { M_REQUESTS, M_BAD };
+enum metric { M_REQUESTS, M_BAD, M_FORWARDED, M_FORWARD_FAILED };
 
 /* ---- request.c: a request, from its head to its answer -------------------------------- */
 
@@ -48,6 +48,7 @@ struct mk_http_req {
 	struct mk_cmd_asker asker;
 	uint32_t changes;              /* http_rights_changes, when it came     */
 	struct http_login *login;      /* of an event stream: recheck.c         */
+	struct http_relay *relay;      /* it goes to another node, or came from one: relay.c */
 	/* a stream's */
 	void *own;
 	bool is_open;                  /* its body has not come to its end      */
@@ -94,6 +95,8 @@ bool http_send(struct mk_http_req *r, struct mk_str piece);
 bool http_send_now(struct mk_http_req *r, struct mk_str piece);
 /* Ends an answer that has begun, and its connection. The handler's lost() runs. */
 void http_cut(struct mk_http_req *r);
+/* Closes the connection without an answer, and frees r. */
+void http_abort(struct mk_http_req *r);
 void http_hold(struct mk_http_req *r, bool holds);
 void http_next_on(struct mk_http_req *r, unsigned worker);
 struct mk_link *http_upgrade(struct mk_http_req *r, const char *protocol, struct mk_str *rest_out);
@@ -133,6 +136,18 @@ bool http_recheck_send(struct mk_http_req *r, struct mk_str piece);
 /* True: pieces are held back, and http_answer will be called again after the check. */
 bool http_recheck_delays_answer(struct mk_http_req *r);
 
+/* ---- relay.c: requests that another node serves -------------------------------------------- */
+
+int  http_relay_start(struct mk_inst *i);
+int  http_forward(struct mk_http_req *r, int node, int64_t limit_ms);
+bool http_is_encrypted(const struct mk_http_req *r);
+void http_authenticated(struct mk_http_req *r);
+/* Whether r came from another node. Then http_relay_answer sends its answer back. */
+bool http_is_relayed_here(const struct mk_http_req *r);
+void http_relay_answer(struct mk_http_req *r);
+/* The client of a request that went to another node is gone. */
+void http_relay_hang_up(const struct mk_http_req *r);
+
 /* ---- ready.c: the route /ready ------------------------------------------------------------- */
 
 void http_on_ready(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r);
@@ -144,5 +159,7 @@ extern const struct mk_http_routes http_own_routes;
 /* Finds the route, checks method and authentication. 0, or the status to answer
  * with (fields that belong to it are set), or HTTP_WAITS. */
 int http_route(struct mk_inst *i, const struct settings *s, struct mk_http_req *r);
+/* Only finds the route, for a request that another node's listener has admitted. */
+bool http_route_relayed(struct mk_inst *i, struct mk_http_req *r);
 
 #endif

@@ -153,6 +153,15 @@ int http_route(struct mk_inst *i, const struct settings *s, struct mk_http_req *
 	return http_authorize(i, s, r);
 }
 
+bool http_route_relayed(struct mk_inst *i, struct mk_http_req *r)
+{
+	static const struct settings all_routes;
+	struct search x = { .conf = &all_routes, .req = r };
+
+	find(i, &x);
+	return x.found != 0;
+}
+
 /* ---- health ------------------------------------------------------------------------------ */
 
 static void on_health(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)

@@ -42,6 +42,8 @@ enum mk_http_route_flag {
 	                                * chooses the host type whose route it is */
 	MK_HTTP_WHOLE_BODY = 16,       /* since 1.61: only the answer of a route with a stream is in pieces.
 	                                * fn is called when body() is complete  */
+	MK_HTTP_FORWARDS = 32,         /* since 1.62: fn may call forward(), and serves requests that other
+	                                * nodes have forwarded. Needs MK_HTTP_OPEN and no stream */
 };
 
 /*
@@ -109,6 +111,24 @@ struct mk_http {
 	/* The client's next requests are best served on this worker: its connection goes there when r is
 	 * answered. A connection moves a few times at most, as it may be a proxy's. Not in jobs. */
 	void (*next_on)(struct mk_http_req *r, unsigned worker);
+	/* ---- since 1.62; not in jobs ---- */
+	/*
+	 * Instead of answer(), for a route with MK_HTTP_FORWARDS whose state is on another node
+	 * (meerkat/cluster.h): the same route serves r there, and the client gets that response. There link()
+	 * is NULL, and the route's lost() runs if the client or this node goes.
+	 *
+	 * If the node is lost or lacks the route, the route's node_gone writes the response. If the node is
+	 * upgraded or overloaded, or does not respond within limit_ms, the client's connection is closed.
+	 * In all these cases the request may have been served.
+	 *
+	 * 0: r is taken. Otherwise the caller still has to answer. -MK_EINVAL: the route does not allow
+	 * it, or r was forwarded already; -MK_ELIMIT: r is larger than MK_CLUSTER_BYTES; -MK_ECLOSED: the
+	 * client is gone.
+	 */
+	int (*forward)(struct mk_http_req *r, int node, int64_t limit_ms);
+	/* mk_link_is_encrypted and mk_link_authenticated for the client's connection, on any node. */
+	bool (*is_encrypted)(const struct mk_http_req *r);
+	void (*authenticated)(struct mk_http_req *r);
 };
 
 /*
@@ -155,6 +175,9 @@ struct mk_http_route {
 	/* Since 1.50. Writes the body of an answer by which the http plugin refuses a request, with its
 	 * Content-Type; NULL: as flags say. */
 	void (*refused)(const struct mk_http *h, struct mk_http_req *r, int status);
+	/* Since 1.62. Sets status, fields and body after forward() has failed for good, but does not call
+	 * answer(). It may run after the plugin has stopped. NULL: the status is 503. */
+	void (*node_gone)(const struct mk_http *h, struct mk_http_req *r);
 };
 /* For a plugin's check(): whether a setting can be the path of a route. Since 1.22. */
 static inline bool mk_http_path_ok(const char *path)
