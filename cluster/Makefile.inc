@@ -3,8 +3,8 @@ noinst_LIBRARIES += libcluster.a
 libcluster_a_SOURCES = cluster/env.h \
 	cluster/directory/directory.c cluster/directory/directory.h cluster/directory/share.c \
 	cluster/directory/share.h cluster/home/home.c cluster/home/home.h \
-	cluster/adapter/copies.c cluster/adapter/drain.c cluster/adapter/heir.c cluster/adapter/homes.c cluster/adapter/adapter.h cluster/adapter/move.c \
-	cluster/adapter/invalidate.c cluster/adapter/nodes.c cluster/adapter/init.c cluster/adapter/forward.c cluster/adapter/standby.c \
+	cluster/adapter/drain.c cluster/adapter/homes.c cluster/adapter/adapter.h cluster/adapter/move.c \
+	cluster/adapter/invalidate.c cluster/adapter/nodes.c cluster/adapter/init.c cluster/adapter/forward.c \
 	cluster/channel/channel.c cluster/channel/channel.h cluster/channel/order.c cluster/channel/order.h \
 	cluster/link/mesh.c cluster/link/mesh.h cluster/member/member.c cluster/member/member.h \
 	cluster/node/ca.c cluster/node/ca.h cluster/node/commands.c cluster/node/files.c cluster/node/inner.h \
@@ -25,6 +25,12 @@ libcluster_a_SOURCES += cluster/adapter/claim_table.c cluster/adapter/claims.c c
 	cluster/proxy/connection.c cluster/proxy/inner.h cluster/proxy/proxy.h cluster/proxy/stream.c \
 	cluster/proxy/table.c
 EXTRA_DIST += cluster/admin/README.md cluster/proxy/README.md
+libcluster_a_SOURCES += cluster/replica/backup.c cluster/replica/confirm.c cluster/replica/internal.h \
+	cluster/replica/primary.c cluster/replica/protocol.c cluster/replica/replica.h cluster/replica/set.c \
+	cluster/adapter/message_failover.c cluster/adapter/message_replicas.c cluster/adapter/replicas.h \
+	cluster/adapter/session_failover.c cluster/adapter/session_ids.c cluster/adapter/session_ids.h \
+	cluster/adapter/session_replicas.c
+EXTRA_DIST += cluster/replica/README.md
 libcluster_a_CPPFLAGS = $(CORE_CPPFLAGS)
 libcluster_a_CFLAGS = $(CORE_CFLAGS) $(EVENT_CFLAGS)
 EXTRA_DIST += cluster/README.md cluster/directory/README.md cluster/home/README.md \

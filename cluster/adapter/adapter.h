@@ -12,9 +12,6 @@
 
 /* Functions without a comment are members of struct mk_cluster_ops, which describes them. */
 
-/* init.c */
-bool mk_adapter_replicates_sessions(void);
-
 /* forward.c: the way to a peer; NULL for MK_NODE_HERE. */
 struct mk_away *mk_adapter_route_to_node(int peer);
 /* The same while parcels of a lost node come back, or its sessions are unpacked: the home worker
@@ -67,41 +64,6 @@ void mk_withheld_flush(struct mk_stream *st);
 void mk_stream_mark(struct mk_stream *st);
 void mk_stream_let_out(struct mk_stream *st);
 void mk_withheld_worker_fini(void);
-
-/* copies.c */
-/* Like mk_journal_forget_account, for the copies that this node keeps for others. Jobs only. */
-void mk_adapter_copies_forget_account(const struct mk_jid *user, int64_t until_ms);
-void mk_adapter_copies_begin(void);       /* the journal is open                   */
-void mk_adapter_copies_end(void);         /* of this worker                        */
-bool mk_adapter_copies_heard(int peer, const struct mk_frame *f);
-void mk_adapter_copies_peer_is(int peer, bool up);        /* control thread; after mk_adapter_peer_is */
-void mk_adapter_replicate_message(struct mk_stanza *s);
-void mk_adapter_message_retired(const struct mk_stanza_record *r);
-bool mk_adapter_was_handed_on(const struct mk_stanza *s);
-
-/* standby.c */
-void mk_adapter_session_changed(struct mk_session *s);
-void mk_adapter_session_queued(struct mk_session *s, struct mk_stanza *st);
-void mk_adapter_session_holds(const struct mk_session *s, int64_t uid);
-bool mk_adapter_session_had(const struct mk_session *s, const struct mk_stanza *st);
-void mk_adapter_standby_end(void);        /* of this worker                        */
-/* Accounts get a new copy if their heir is another node than before, or this peer. Any thread. */
-void mk_adapter_standby_renew(int peer);
-/* Gives e, which is held, the sessions of a copy. */
-void mk_adapter_standby_open(struct mk_entity *e, struct mk_str account);
-/* e, which is kept, goes on elsewhere after all. Inherited sessions that nobody has resumed end without a
- * word, and what came for them goes there. */
-void mk_adapter_standby_gives_way(struct mk_entity *e);
-
-/* heir.c */
-void mk_adapter_heir_begin(void);
-/* Gives the peer a copy; account.n 0 takes it back. done may be NULL; else as in mk_cluster_ask. */
-void mk_adapter_tell_heir(int peer, const struct mk_jid *who, struct mk_str account, int64_t limit_ms,
-	void (*done)(struct mk_inst *i, const struct mk_cluster_reply *r, size_t n, void *data), void *data);
-void mk_adapter_heir_peer_up(int peer);  /* control thread; after mk_adapter_peer_is */
-void mk_adapter_heir_peer_goes(int peer, bool is_on_purpose);     /* control thread */
-/* Its worker is about to unpack it, or another one that looks like it; any thread. */
-bool mk_adapter_is_coming(uint64_t account);
 
 /* homes.c */
 /* What this worker does later, in a list: if the worker ends first, it calls drop, which takes l out of

@@ -7,6 +7,7 @@
 #include "cluster/adapter/adapter.h"
 
 #include "base/uid.h"
+#include "cluster/adapter/replicas.h"
 #include "cluster/channel/channel.h"
 #include "cluster/channel/order.h"
 #include "cluster/node/pack.h"
@@ -16,12 +17,13 @@
 #include "loop/worker.h"
 #include "route/nodes.h"
 #include "route/route.h"
+#include "route/stage.h"
 #include "store/journal.h"
 #include "xml/parse.h"
 #include "base/ban.h"
 
 enum { KEPT = 1, RENAMED = 2, REPLAYED = 4 };
-enum { TAG_CLOCK = 1 };
+enum { TAG_CLOCK = 1, TAG_STAGE };
 
 static struct way { struct mk_away away; int peer; } ways[MK_NODES_MAX];
 static _Thread_local struct mk_buf body;
@@ -96,6 +98,8 @@ static void take(struct mk_away *a, struct mk_parcel *p)
 	memcpy(body.p + at, &(uint64_t){ htole64(body.n - at - 8) }, 8);
 	if (s->match & MK_M_MESSAGE)
 		mk_field_add_tagged(&body, TAG_CLOCK, (uint64_t)mk_uid_clock());
+	if (mk_errand_of(p) == MK_ERRAND_RECOVER || mk_errand_of(p) == MK_ERRAND_REDELIVER)
+		mk_field_add_tagged(&body, TAG_STAGE, mk_stanza_stage(s));
 	mk_channel_send(peer_of(a), MK_FRAME_STANZA, (struct mk_str){ body.p, body.n }, p,
 		awaited != MK_AWAITED_NOT);
 	mk_channel_track(peer_of(a), p);
@@ -128,6 +132,7 @@ static bool on_stanza(const struct mk_frame *f)
 	int64_t uid = (int64_t)mk_field_u64(&b), time_ms = (int64_t)mk_field_int(&b, INT64_MAX);
 	struct mk_str to_text = mk_field_str(&b, 3071), xml = mk_field_bytes(&b, mk_field_u64(&b));
 	int64_t clock_ms = (int64_t)(mk_field_tagged(&b, TAG_CLOCK) & INT64_MAX);
+	uint8_t stage = mk_field_tagged(&b, TAG_STAGE) & (MK_STAGE_FINISHED | MK_STAGE_RECIPIENT_ONLY);
 	struct mk_stanza *s = NULL;
 	struct mk_jid *to = NULL;
 	bool is_good;
@@ -141,6 +146,9 @@ static bool on_stanza(const struct mk_frame *f)
 	if (is_good) {
 		s->uid = uid;
 		s->time_ms = time_ms;
+		/* The sender's node has a record of its own for the sender's handlers. */
+		s->stage = errand != MK_ERRAND_RECOVER && s->to != NULL ? stage | MK_STAGE_RECIPIENT_ONLY
+			: stage;
 		if (s->match & MK_M_MESSAGE)
 			mk_uid_heard(uid, clock_ms);
 		else
@@ -172,6 +180,8 @@ static void on_taken(void *keeper)
 
 	if (p->kind == &mk_messages)
 		mk_adapter_message_ends(peer_of(p->dest.away), p);
+	else if (mk_stanza_is_kept(p->stanza))
+		mk_stage_forwarded(p->stanza, p->to);
 	parcel_free(p);
 }
 
@@ -206,8 +216,8 @@ static bool on_frame(int peer, const struct mk_frame *f)
 		return mk_adapter_news(f);
 	if (f->type == MK_FRAME_MESSAGE)
 		return mk_adapter_message_heard(peer, f);
-	if (f->type >= MK_FRAME_COPY_BY_UID && f->type <= MK_FRAME_COPY)
-		return mk_adapter_copies_heard(peer, f);
+	if (f->type == MK_FRAME_REPLICA)
+		return mk_replicas_receive(peer, f);
 	return !(f->flags & MK_FRAME_CRITICAL);
 }
 
@@ -232,6 +242,12 @@ static void cut(int peer)
 	}
 }
 
+static void on_frames_lost(int peer)
+{
+	cut(peer);
+	mk_replicas_resynchronize(peer);
+}
+
 void mk_adapter_peer_lost(int peer)
 {
 	mk_channel_down(peer);
@@ -241,16 +257,18 @@ void mk_adapter_peer_lost(int peer)
 void mk_adapter_post_end(struct mk_worker *w, void *arg)
 {
 	mk_adapter_homes_end();
-	mk_adapter_standby_end();
+	mk_session_replicas_worker_end();
+	mk_message_replicas_worker_end();
+	mk_replicas_worker_end();
 	mk_channels_close(w, arg);
-	mk_adapter_copies_end();
 	mk_buf_free(&body);
 }
 
 void mk_adapter_post_begin(void)
 {
 	static const struct mk_channel_ops lanes = { .received = on_frame, .acked = on_taken, .lost = on_lost,
-		.dropped = parcel_free, .cut = cut, .broken = mk_node_channel_lost,
+		.dropped = parcel_free, .cut = on_frames_lost, .confirmed = mk_replicas_confirmed,
+		.broken = mk_node_channel_lost,
 		.malformed = mk_node_report_malformed, .pack_peer = mk_node_pack, .unpack_peer =
 			mk_node_unpack };
 

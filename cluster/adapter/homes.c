@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "cluster/adapter/replicas.h"
 #include "cluster/channel/channel.h"
 #include "cluster/channel/order.h"
 #include "loop/worker.h"
@@ -52,7 +53,7 @@ struct mk_away *mk_adapter_route_to_home(const struct mk_jid *entity, unsigned h
 	wait = mk_channel_wait(account, hops, home);
 	if (MK_UNLIKELY(wait != NULL))
 		return wait;
-	if (home == MK_NODE_HERE && mk_adapter_replicates_sessions() && mk_adapter_is_coming(account))
+	if (home == MK_NODE_HERE && mk_session_failover_is_pending(account))
 		return mk_adapter_away_later();
 	if (home == MK_NODE_HERE)
 		atomic_store_explicit(&marks[account % MARKS], now_ms() | 1, memory_order_relaxed);
@@ -395,7 +396,7 @@ static bool end_if_lost(struct mk_entity *e, void *arg)
 		return true;
 	mk_entity_keep(e);
 	mk_slots_let_go(e);
-	mk_adapter_standby_gives_way(e);
+	mk_session_replicas_yield(e);
 	/* Its clients come back, and find the other node. */
 	for (s = e->sessions; s != NULL; s = next) {
 		next = s->next;

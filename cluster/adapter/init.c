@@ -5,6 +5,7 @@
 
 #include "account/account.h"
 #include "cluster/adapter/reconcile.h"
+#include "cluster/adapter/replicas.h"
 #include "cluster/admin/admin.h"
 #include "cluster/channel/channel.h"
 #include "cluster/node/id.h"
@@ -14,41 +15,41 @@
 #include "session/session.h"
 #include "base/ban.h"
 
-static bool has_copies, has_standbys;  /* the settings                          */
-
-bool mk_adapter_replicates_sessions(void) { return has_standbys; }
-
 static void on_up(int peer, const char *name, uint64_t epoch)
 {
 	(void)name;
 	(void)epoch;
 	mk_adapter_peer_is(peer, true);
-	if (has_copies)
-		mk_adapter_copies_peer_is(peer, true);
-	if (has_standbys)
-		mk_adapter_heir_peer_up(peer);
+	mk_replicas_peer_up(peer);
+	mk_message_failover_peer_up(peer);
+}
+
+/* Only now is the peer's protocol version known, which decides whether it can be a backup node. */
+static void on_channel(int peer, unsigned worker, bool is_ours, int fd, void *tls)
+{
+	mk_channel_link(peer, worker, is_ours, fd, tls);
+	if (is_ours && worker == 0)
+		mk_replicas_rebalance();
 }
 
 static void on_goes(int peer, bool is_on_purpose)
 {
 	mk_channel_going_down(peer);
-	if (has_standbys)
-		mk_adapter_heir_peer_goes(peer, is_on_purpose);
+	if (mk_adapter_replicates_sessions() && !is_on_purpose)
+		mk_session_failover_begin(peer);
 }
 
 static void on_moved(void)
 {
 	mk_adapter_moved();
-	if (has_standbys)
-		mk_adapter_standby_renew(MK_NODE_HERE);
+	mk_replicas_rebalance();
 }
 
 static void on_down(int peer)
 {
 	mk_adapter_peer_lost(peer);
 	mk_adapter_peer_is(peer, false);
-	if (has_copies)
-		mk_adapter_copies_peer_is(peer, false);
+	mk_replicas_peer_down(peer);
 }
 
 static int mk_adapter_open(const struct mk_config *c, struct mk_diag *d)
@@ -57,7 +58,6 @@ static int mk_adapter_open(const struct mk_config *c, struct mk_diag *d)
 
 	if (r < 0)
 		return r;
-	has_copies = c->cluster.copies;
 	mk_adapter_homes_begin();
 	mk_adapter_post_begin();
 	mk_adapter_claims_init();
@@ -65,9 +65,9 @@ static int mk_adapter_open(const struct mk_config *c, struct mk_diag *d)
 	mk_healing_begin(&c->cluster);
 	mk_adapter_move_begin();
 	mk_adapter_drain_begin(c->cluster.public_address);
-	has_standbys = c->cluster.session_copies;
-	if (has_standbys)
-		mk_adapter_heir_begin();
+	mk_replicas_init();
+	mk_message_replicas_init(c->cluster.copies);
+	mk_session_replicas_init(c->cluster.session_copies);
 	return 0;
 }
 
@@ -84,11 +84,9 @@ static int mk_adapter_start(struct mk_diag *d)
 {
 	static const struct mk_node_events events = { .peer_up = on_up, .peer_going_down = on_goes,
 		.peer_down = on_down,
-		.channel = mk_channel_link, .settle = mk_adapter_settle, .lost = mk_adapter_lost,
+		.channel = on_channel, .settle = mk_adapter_settle, .lost = mk_adapter_lost,
 		.moved = on_moved, .is_expected = mk_adapter_is_expected };
 
-	if (has_copies)
-		mk_adapter_copies_begin();
 	/* An earlier process had them. */
 	mk_workers_call(keep_all, NULL);
 	return mk_node_start(&events, d);
@@ -107,7 +105,11 @@ static void mk_adapter_worker_fini(void)
 	mk_flush_worker_fini();
 }
 
-static bool mk_adapter_is_at_rest(void) { return mk_proxies_are_at_rest() && mk_channels_are_at_rest(); }
+static bool mk_adapter_is_at_rest(void)
+{
+	mk_replicas_pause();
+	return mk_proxies_are_at_rest() && mk_channels_are_at_rest();
+}
 
 static const struct mk_table *const tables[] = { &mk_node_id_table, &mk_ended_table, NULL };
 
@@ -144,11 +146,24 @@ static const struct mk_cluster_ops ops = {
 	.entity_ended = mk_adapter_entity_ended,
 	.broadcast_account = mk_adapter_broadcast_account,
 	.flush_nodes = mk_flush_nodes,
-	.replicate_message = mk_adapter_replicate_message,
+	.replicas_register = mk_replicas_register,
+	.replicas_open = mk_replicas_open,
+	.replicas_changed = mk_replicas_changed,
+	.replicas_flush = mk_replicas_flush,
+	.replicas_put = mk_replicas_put,
+	.replicas_append = mk_replicas_append,
+	.replicas_backup = mk_replicas_backup,
+	.replicas_drop = mk_replicas_drop,
+	.replicas_release = mk_replicas_release,
+	.replicas_exists = mk_replicas_exists,
+	.replicas_take = mk_replicas_take,
+	.message_journaled = mk_adapter_message_journaled,
+	.message_advanced = mk_adapter_message_advanced,
 	.message_retired = mk_adapter_message_retired,
-	.was_handed_on = mk_adapter_was_handed_on,
+	.was_replayed = mk_adapter_was_replayed,
 	.replicates_sessions = mk_adapter_replicates_sessions,
 	.session_changed = mk_adapter_session_changed,
+	.session_received = mk_adapter_session_received,
 	.session_queued = mk_adapter_session_queued,
 	.session_holds = mk_adapter_session_holds,
 	.session_had = mk_adapter_session_had,

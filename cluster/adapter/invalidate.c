@@ -4,6 +4,7 @@
 #include "cluster/adapter/adapter.h"
 
 #include "account/account.h"
+#include "cluster/adapter/replicas.h"
 #include "cluster/channel/channel.h"
 #include "cluster/wire/control.h"
 #include "cluster/wire/field.h"
@@ -57,7 +58,7 @@ void mk_adapter_broadcast_account(const struct mk_account_change *what)
 	n->msg.fn = tell_all;
 	mk_worker_post(mk_home_of(what->user), &n->msg);
 	if (what->kind == MK_ACCOUNT_REMOVED)
-		mk_adapter_copies_forget_account(what->user, INT64_MAX);
+		mk_message_failover_forget_account(what->user, INT64_MAX);
 }
 
 struct heard {
@@ -76,7 +77,7 @@ static void mark_stanzas(struct mk_job *job, void *thread_data)
 
 	(void)thread_data;
 	mk_journal_forget_account(r->user, r->heard_ms);
-	mk_adapter_copies_forget_account(r->user, r->heard_ms);
+	mk_message_failover_forget_account(r->user, r->heard_ms);
 }
 
 static void removal_free(struct mk_job *job)

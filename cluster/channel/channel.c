@@ -27,7 +27,8 @@
 #define LINK_WAIT 10000                /* ms that frames wait for a link */
 #define JOURNAL_RETRY 100              /* ms until a failed journal write is retried */
 #define SEQ_GAP   (1u << 24)           /* the old process may still send frames after it packed its state */
-#define GRACE_PERIOD 100               /* ms to read the last frames and acks of a lost peer */
+
+enum { TAG_CONFIRMED = 1 };            /* of an ACK */
 
 struct unacked {
 	struct mk_list node;
@@ -81,6 +82,7 @@ struct receiver {
 	int64_t position;              /* in the journal, of the last stanza written */
 	uint64_t syncing;              /* the frame that waits for a journal sync; 0: none */
 	uint64_t synced;
+	bool must_confirm;             /* a frame since the last ACK asks for it */
 	struct mk_list unjournaled;    /* stanzas that the journal refused, until they are on disk */
 	struct mk_wtimer retry, grace;         /* grace runs while the peer is lost */
 	struct mk_task ack, sync;
@@ -296,7 +298,7 @@ static struct unacked *unacked_add(struct sender *tx, uint64_t seq, size_t n)
 	return s;
 }
 
-void mk_channel_send(int peer, uint8_t type, struct mk_str body, void *context, bool is_awaited)
+uint64_t mk_channel_send(int peer, uint8_t type, struct mk_str body, void *context, bool is_awaited)
 {
 	struct sender *tx = sender_of(peer);
 	struct unacked *s = unacked_add(tx, ++tx->seq, MK_FRAME_HEAD + body.n);
@@ -309,6 +311,7 @@ void mk_channel_send(int peer, uint8_t type, struct mk_str body, void *context, 
 		wait_for_link(tx);
 	else if (MK_LIKELY(!is_going_down(peer)))
 		mk_conn_send(&tx->link->conn, s->frame, s->n);
+	return tx->seq;
 }
 
 void mk_channel_track(int peer, const struct mk_parcel *p)
@@ -336,9 +339,11 @@ static bool on_ack(struct sender *tx, const struct mk_frame *f)
 {
 	struct mk_fields b = mk_fields_of(f->body);
 	uint64_t received = mk_field_int(&b, UINT64_MAX), done = mk_field_int(&b, UINT64_MAX);
+	uint64_t confirmed = mk_field_tagged(&b, TAG_CONFIRMED);
 
-	if (mk_fields_end(&b) < 0 || received > tx->seq)
+	if (mk_fields_end(&b) < 0 || received > tx->seq || confirmed > tx->seq)
 		return false;
+	ops.confirmed(tx->peer, confirmed > received ? confirmed : received);
 	if (received > tx->received)
 		tx->received = received;
 	MK_LIST_EACH(n, &tx->unacked) {
@@ -446,13 +451,16 @@ static void send_ack(struct mk_task *t)
 		return;
 	mk_buf_clear(b);
 	add_forwarded(rx, b);
-	if (b->n == 0 && received == rx->acked && done == rx->done)
+	if (b->n == 0 && received == rx->acked && done == rx->done && !rx->must_confirm)
 		return;
 	rx->acked = received;
 	rx->done = done;
 	at = mk_frame_begin(b, &(struct mk_frame){ .type = MK_FRAME_ACK });
 	mk_field_add_int(b, received);
 	mk_field_add_int(b, done);
+	if (rx->must_confirm && received < rx->seq)
+		mk_field_add_tagged(b, TAG_CONFIRMED, rx->seq);
+	rx->must_confirm = false;
 	mk_frame_end(b, at);
 	mk_conn_send(&rx->link->conn, b->p, b->n);
 }
@@ -470,6 +478,8 @@ static void on_processed(struct mk_commits *c)
 {
 	mk_worker_at_turn_end(&MK_CONTAINER(c, struct receiver, commits)->ack);
 }
+
+void mk_channel_confirm(void) { current->must_confirm = true; }
 
 void mk_channel_await(struct mk_stanza *s)
 {
@@ -700,7 +710,7 @@ static void start_grace_period(int peer)
 		if (rx->link == NULL)
 			receiver_drop(rx);
 		else if (!mk_wtimer_is_running(&rx->grace))
-			mk_wtimer_start(&rx->grace, GRACE_PERIOD, on_grace_end);
+			mk_wtimer_start(&rx->grace, MK_CHANNEL_GRACE_MS, on_grace_end);
 	}
 }
 
@@ -721,7 +731,7 @@ static void on_down(struct mk_msg *msg)
 	if (tx->link == NULL || mk_list_empty(&tx->unacked))
 		reroute(tx);
 	else
-		mk_wtimer_start(&tx->timeout, GRACE_PERIOD, on_timeout);
+		mk_wtimer_start(&tx->timeout, MK_CHANNEL_GRACE_MS, on_timeout);
 }
 
 static void start_sending(struct sender *tx, struct link *l)

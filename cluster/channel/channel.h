@@ -13,6 +13,8 @@
 #include "session/commit.h"
 #include "session/parcel.h"
 
+#define MK_CHANNEL_GRACE_MS 100        /* to read the last frames and acks of a lost peer */
+
 struct mk_channel_ops {
 	/* Handles a frame, which is borrowed. Returns false if it is malformed, which closes the link. */
 	bool (*received)(int peer, const struct mk_frame *f);
@@ -24,6 +26,8 @@ struct mk_channel_ops {
 	 */
 	void (*acked)(void *context);
 	void (*lost)(void *context);
+	/* The peer has read this worker's frames up to that number. They may not be acknowledged yet. */
+	void (*confirmed)(int peer, uint64_t seq);
 	/* The worker stops, so a parcel that was held for ordering (order.h) is dropped. */
 	void (*dropped)(struct mk_parcel *p);
 	/*
@@ -58,8 +62,12 @@ void mk_channel_link(int peer, unsigned worker, bool is_ours, int fd, void *tls)
  * Sends a frame from this worker, now or as soon as there is a link. The body is copied. context is passed to
  * ops.acked or ops.lost; with NULL neither is called. If is_awaited, ops.acked waits until the peer has
  * processed the frame (mk_channel_await), not only received it.
+ * Returns the frame's sequence number.
  */
-void mk_channel_send(int peer, uint8_t type, struct mk_str body, void *context, bool is_awaited);
+uint64_t mk_channel_send(int peer, uint8_t type, struct mk_str body, void *context, bool is_awaited);
+/* In received: the sender hears at once that this frame was read, even if its acknowledgement has to wait for
+ * earlier frames. Those may wait for a replica of their own, so two nodes would wait for each other. */
+void mk_channel_confirm(void);
 /*
  * Records that the frame just sent to the peer carries p, so that later parcels don't overtake it (order.h).
  */

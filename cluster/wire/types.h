@@ -17,6 +17,7 @@
 #define MK_WIRE_MAJOR 1
 #define MK_WIRE_MINOR 3
 #define MK_WIRE_MINOR_MIN 1            /* the oldest that is still understood */
+#define MK_REPLICAS_SINCE 3            /* the first with the replica service */
 
 enum mk_frame_type {
 	/* The first frames of every connection (control.h). */

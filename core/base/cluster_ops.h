@@ -25,9 +25,12 @@ struct mk_inst;
 struct mk_jid;
 struct mk_pack;
 struct mk_pool;
+struct mk_replica;
+struct mk_replica_item;
+struct mk_replica_ops;
+struct mk_replica_set;
 struct mk_session;
 struct mk_stanza;
-struct mk_stanza_record;
 struct mk_stream;
 struct mk_table;
 struct mk_unpack;
@@ -113,14 +116,33 @@ struct mk_cluster_ops {
 	 * only. */
 	bool (*flush_nodes)(const struct mk_jid *about);
 
-	/* ---- replicas of undelivered messages ---- */
+	/* ---- the replica service: as in meerkat/replica.h, but no handle is NULL ---- */
 
-	/* s is in the journal, and waits here for its recipient (mk_stanza_keep). Workers. */
-	void (*replicate_message)(struct mk_stanza *s);
-	/* The message of a record with a copy_key is no longer needed. Any thread. */
-	void (*message_retired)(const struct mk_stanza_record *r);
+	int  (*replicas_register)(struct mk_inst *i, const struct mk_replica_ops *ops,
+		struct mk_replica_set **out);
+	struct mk_replica *(*replicas_open)(struct mk_replica_set *set, const struct mk_jid *about,
+		struct mk_str key, void *data);
+	void (*replicas_changed)(struct mk_replica *r);
+	void (*replicas_flush)(struct mk_replica *r);
+	void (*replicas_put)(struct mk_replica *r, struct mk_str bytes);
+	void (*replicas_append)(struct mk_replica *r, struct mk_str bytes);
+	int  (*replicas_backup)(const struct mk_replica *r);
+	void (*replicas_drop)(struct mk_replica *r);
+	void (*replicas_release)(struct mk_replica *r);
+	bool (*replicas_exists)(struct mk_replica_set *set, const struct mk_jid *about, struct mk_str key);
+	bool (*replicas_take)(struct mk_replica_set *set, const struct mk_jid *about, struct mk_str key,
+		struct mk_replica_item *out);
+
+	/* ---- replicas of the journal's records ---- */
+
+	/* s has a record of its own at that position of this worker, and may get s->replica. The main thread
+	 * passes 0 for a record that it has found at the start. */
+	void (*message_journaled)(struct mk_stanza *s, int64_t position);
+	/* The record of s->replica has another enum mk_stage, or is no longer needed. Any thread. */
+	void (*message_advanced)(void *replica, uint8_t stage);
+	void (*message_retired)(void *replica);
 	/* True if a peer replayed s while this node was down, so the journal's replay must skip it. */
-	bool (*was_handed_on)(const struct mk_stanza *s);
+	bool (*was_replayed)(const struct mk_stanza *s);
 
 	/* ---- replicas of resumable sessions. The session's worker. ---- */
 
@@ -128,6 +150,8 @@ struct mk_cluster_ops {
 	bool (*replicates_sessions)(void);
 	/* s has changed. Its gated output waits for the next replica. */
 	void (*session_changed)(struct mk_session *s);
+	/* The client of s has sent st, which no handler has seen yet. This may hold the account. */
+	void (*session_received)(struct mk_session *s, struct mk_stanza *st);
 	/* After session_changed: the last handler of stanza_out has queued st for the client. */
 	void (*session_queued)(struct mk_session *s, struct mk_stanza *st);
 	/* s is being restored from a replica that has the stanza with this uid in its queue. */

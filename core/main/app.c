@@ -137,9 +137,11 @@ static void replay_one(void *arg, struct mk_stanza *s)
 {
 	uint64_t *n = arg;
 
-	if (!is_node || !mk_cluster->was_handed_on(s)) {
+	if (!is_node || !mk_cluster->was_replayed(s)) {
 		(*n)++;
 		mk_stanza_seal(s);
+		if (is_node)
+			mk_cluster->message_journaled(s, 0);
 		mk_recover(s);
 	}
 	mk_stanza_unref(&s);

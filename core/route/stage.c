@@ -63,6 +63,15 @@ void mk_stage_returned(struct mk_stanza *s, const struct mk_jid *to)
 		set_progress(s, MK_STAGE_FINISHED);
 }
 
+/* Only the record changes: a handler here may still hold s, and route it again. */
+void mk_stage_forwarded(struct mk_stanza *s, const struct mk_jid *to)
+{
+	if (!is_tracked(s, to))
+		return;
+	for (; s != NULL; s = mk_stanza_stage_parent(s))
+		mk_journal_set_stage(s, MK_STAGE_FINISHED);
+}
+
 /*
  * The copy gets a record of its own. The old record stays for the sender's rows, and is not delivered
  * by a replay. False: the journal has no room, so the message keeps its id.

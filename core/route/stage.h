@@ -21,6 +21,8 @@ void mk_stage_routed(struct mk_stanza *s, const struct mk_jid *to);
 void mk_stage_judged(struct mk_stanza *s, const struct mk_jid *to, enum mk_verdict v);
 /* The first delivery of s has failed, and its sender gets an error. */
 void mk_stage_returned(struct mk_stanza *s, const struct mk_jid *to);
+/* Another node has s in its journal now, so a replay here must not deliver it. */
+void mk_stage_forwarded(struct mk_stanza *s, const struct mk_jid *to);
 
 /* A room sends a private message to each client of the occupant (XEP-0045 7.5). Returns the uid of the copy
  * that another client of this account got first, or 0. At the account's home (accepted.c). */

@@ -597,8 +597,6 @@ void mk_stanza_keep(struct mk_stanza *s)
 		return;
 	if (!mk_stanza_is_kept(s))
 		mk_journal_write(s);
-	if (MK_UNLIKELY(mk_cluster != NULL))
-		mk_cluster->replicate_message(s);
 }
 
 /* ---- in ------------------------------------------------------------------------- */
@@ -726,6 +724,8 @@ bool mk_session_in(struct mk_session *ses, struct mk_stanza *s)
 	mk_session_ref(ses);
 	e->kept++;
 	ses->in_pending++;
+	if (MK_UNLIKELY(ses->flags & MK_SES_COPIED))
+		mk_cluster->session_received(ses, s);
 	if (MK_LIKELY(e->held == 0)) {
 		in_now(ses, s);
 	} else {

@@ -26,6 +26,7 @@
 #include <unistd.h>
 #include <meerkat/backoff.h>
 #include <meerkat/conf.h>
+#include "base/cluster_ops.h"
 #include "base/assert.h"
 #include "base/log.h"
 #include "base/metric.h"
@@ -53,6 +54,7 @@ struct log {
 	_Alignas(64) struct mk_segment *current;
 	struct mk_list waits;          /* of struct wait                        */
 	struct wait *free_wait;        /* one kept for the next time            */
+	int64_t held_from;             /* mk_journal_hold                       */
 	mk_usec retry_at;              /* no new file before                    */
 	unsigned index;
 	/* any thread */
@@ -255,8 +257,11 @@ void mk_journal_set_stage(const struct mk_stanza *s, uint8_t stage)
 {
 	struct mk_record *r = __atomic_load_n(&s->journal, __ATOMIC_ACQUIRE);
 
-	if (r != NULL && may_change_marks())
-		update_stage(r, stage);
+	if (r == NULL || !may_change_marks())
+		return;
+	update_stage(r, stage);
+	if (MK_UNLIKELY(s->replica != NULL))
+		mk_cluster->message_advanced(s->replica, stage);
 }
 
 /* Whether the n bytes at p are the address of the account, bare or with a resource. */
@@ -451,6 +456,8 @@ int64_t mk_journal_write_own(struct mk_stanza *s)
 	if (!__atomic_compare_exchange_n(&s->journal, &none, r, false, __ATOMIC_ACQ_REL,
 	                                 __ATOMIC_ACQUIRE))
 		retire_record(r);
+	else if (MK_UNLIKELY(mk_cluster != NULL))
+		mk_cluster->message_journaled(s, atomic_load(&l->written) + 1);
 	return next_position(l);
 }
 
@@ -588,6 +595,16 @@ static void save_suspects(struct log *l)
 
 /* ---- waiting -------------------------------------------------------------------- */
 
+/* The newest position that counts as durable. l's worker. */
+static int64_t durable(struct log *l)
+{
+	int64_t synced = atomic_load(&l->synced);
+
+	if (MK_UNLIKELY(l->held_from != 0) && l->held_from <= synced && !atomic_load(&j.is_frozen))
+		return l->held_from - 1;
+	return synced;
+}
+
 int64_t mk_journal_synced(enum mk_durability mode)
 {
 	struct log *l;
@@ -595,13 +612,13 @@ int64_t mk_journal_synced(enum mk_durability mode)
 	if (!mk_journal_is_open())
 		return 0;
 	l = self_log();
-	return atomic_load_explicit(mode == MK_DURABLE_ASYNC ? &l->written : &l->synced,
-	                            memory_order_acquire);
+	return mode == MK_DURABLE_ASYNC ? atomic_load_explicit(&l->written, memory_order_acquire)
+	                                : durable(l);
 }
 
 static void end_waits(struct log *l)
 {
-	int64_t synced = atomic_load(&l->synced);
+	int64_t synced = durable(l);
 
 	MK_LIST_EACH(n, &l->waits) {
 		struct wait *w = MK_CONTAINER(n, struct wait, node);
@@ -614,6 +631,21 @@ static void end_waits(struct log *l)
 		l->free_wait = w;
 	}
 	atomic_store(&l->has_waits, !mk_list_empty(&l->waits));
+}
+
+void mk_journal_hold(int64_t position)
+{
+	struct log *l;
+	int64_t before;
+
+	if (!mk_journal_is_open())
+		return;
+	l = self_log();
+	before = l->held_from;
+	l->held_from = position;
+	if (before != 0 && before != position && before <= atomic_load(&l->synced) &&
+	    !atomic_load(&j.is_frozen))
+		end_waits(l);
 }
 
 void mk_journal_wait(int64_t position, struct mk_task *t)

@@ -94,6 +94,9 @@ int64_t mk_journal_synced(enum mk_durability mode);
  * at the end of this turn's queue if it is that already. Belongs to the caller;
  * it must not be in use elsewhere meanwhile. */
 void mk_journal_wait(int64_t position, struct mk_task *t);
+/* On this worker, positions from this one on do not count as durable, until the next call; 0: all count. A
+ * node of a cluster holds back the records that its backup node has not confirmed yet. */
+void mk_journal_hold(int64_t position);
 /* t does not run, if it waits so, or is about to run. The same worker. */
 void mk_journal_unwait(struct mk_task *t);
 struct mk_journal_stats { uint64_t records, live, bytes, segments, syncs, errors; };

@@ -20,11 +20,12 @@ void (*mk_stanza_retire)(const struct mk_stanza_record *r);
 
 static void retire(const struct mk_stanza_record *r)
 {
-	if (r->journal == NULL || mk_stanza_retire == NULL)
+	if (r->journal == NULL)
 		return;
-	if (r->copy_key != 0 && mk_cluster != NULL)
-		mk_cluster->message_retired(r);
-	mk_stanza_retire(r);
+	if (r->replica != NULL)
+		mk_cluster->message_retired(r->replica);
+	if (mk_stanza_retire != NULL)
+		mk_stanza_retire(r);
 }
 
 struct mk_pin *mk_stanza_pin(struct mk_stanza *s)
@@ -58,7 +59,7 @@ void mk_pin_drop(struct mk_pin **pin)
 
 void mk_stanza_leave_record(struct mk_stanza *s)
 {
-	struct mk_stanza_record record = { s->journal, s->copy_key };
+	struct mk_stanza_record record = { s->journal, s->replica };
 	struct mk_pin *pin = s->pin;
 
 	if (pin == NULL) {

@@ -15,7 +15,7 @@ struct mk_pin;
 /* What is left of a stanza that has ended. */
 struct mk_stanza_record {
 	void *journal;                 /* store/journal.c: where it stands      */
-	uint64_t copy_key;             /* by which another node has it, or 0    */
+	void *replica;                 /* of the record, on a node of a cluster; or NULL */
 };
 /* Called, on any thread, when nobody needs a record any more. Set by store/. */
 extern void (*mk_stanza_retire)(const struct mk_stanza_record *r);

@@ -41,7 +41,7 @@ struct mk_stanza {
 	int64_t time_ms;
 	int64_t uid;                   /* 0 = nobody asked yet; atomic          */
 	void *journal;                 /* store/journal.c: where it stands      */
-	_Atomic uint64_t copy_key;     /* of one in the journal: by which another node has it, or 0 */
+	_Atomic(void *) replica;       /* of its record, on a node of a cluster; or NULL */
 	struct mk_stanza *original;    /* ref of a shallow copy, or NULL        */
 	_Atomic uint32_t tickets;      /* of an original: what must be over before
 	                                * its sender hears that it was taken    */

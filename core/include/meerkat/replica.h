@@ -35,9 +35,9 @@ struct mk_replica_ops {
 	/* ---- on the primary; data is the argument of mk_replica_open ---- */
 
 	/*
-	 * Replicates the item now. If is_full, the backup node has nothing: begin with mk_replica_put. Otherwise
-	 * put, or append what has changed. If it sends nothing although is_full, the item has no replica until
-	 * the next mk_replica_changed. It may call mk_replica_drop. Not called while there is no backup node.
+	 * Replicates the item now. If is_full, the backup node has nothing: begin with mk_replica_put.
+	 * Otherwise put, or append what has changed. If it sends nothing although is_full, the item has no
+	 * replica until the next write. It may call mk_replica_drop. Not called without a backup node.
 	 */
 	void (*write)(struct mk_inst *i, struct mk_replica *r, void *data, bool is_full);
 
@@ -52,8 +52,8 @@ struct mk_replica_ops {
 	void (*discard)(struct mk_inst *i, void *state);
 	/*
 	 * The primary is lost, and all that it sent has been applied. The service forgets the item, and
-	 * item->state belongs to the plugin. This node may not be the new home: see mk_cluster_home. A primary
-	 * that was only unreachable still has the item.
+	 * item->state belongs to the plugin. This node may not be the new home: see mk_cluster_home. A
+	 * primary that was only unreachable still has the item.
 	 */
 	void (*take_over)(struct mk_inst *i, const struct mk_replica_item *item);
 	/* May be NULL. item->bytes were appended to a replica that mk_replica_take has removed since. */

@@ -1,0 +1,245 @@
+/*
+ * adapter/message_replicas.c - a replica of each live record of the journal
+ *
+ * A record is live while its message waits for the recipient, for another node, or for its archive rows to be
+ * written. The journal reports a position as durable only when the backup node has confirmed the records up
+ * to it. So a message is on two nodes before a client or a peer gets its acknowledgement.
+ *
+ * An item belongs to the worker that wrote the record. Other threads change its atomic fields, and post.
+ */
+#include "cluster/adapter/replicas.h"
+
+#include "store/journal.h"
+#include "base/ban.h"
+
+struct message {
+	_Atomic uint32_t refs;         /* of the record, of the owner, and of each posted update */
+	_Atomic uint8_t stage;
+	_Atomic bool is_retired;
+	struct mk_worker *owner;
+	/* The rest is the owner's. */
+	struct mk_list node;           /* in here.all                           */
+	struct mk_list unconfirmed;    /* in here.unsent, then here.unconfirmed */
+	struct mk_replica_wait wait;
+	struct mk_replica *replica;    /* NULL before it is opened, and after it has ended */
+	int64_t position;
+	uint8_t sent_stage;
+	bool has_ended;
+	size_t n;
+	char bytes[];                  /* n bytes, and room for the stage       */
+};
+
+static struct mk_replica_set *set;
+static bool is_enabled;
+static _Atomic bool has_stopped;
+static _Thread_local struct {
+	struct mk_list all;
+	struct mk_list unconfirmed, unsent;    /* by position                   */
+	struct mk_task send;
+	uint64_t last_key;
+} here;
+
+static void unref(struct message *m)
+{
+	if (atomic_fetch_sub(&m->refs, 1) == 1)
+		mk_free(m);
+}
+
+/* ---- holding back acknowledgements ----------------------------------------------------- */
+
+static void update_hold(void)
+{
+	struct mk_list *first = mk_list_first(&here.unconfirmed);
+
+	if (first == NULL)
+		first = mk_list_first(&here.unsent);
+	mk_journal_hold(first != NULL ? MK_CONTAINER(first, struct message, unconfirmed)->position : 0);
+}
+
+static void stop_holding(struct message *m)
+{
+	if (!mk_list_linked(&m->unconfirmed))
+		return;
+	mk_list_remove(&m->wait.task.node);
+	mk_list_remove(&m->unconfirmed);
+	update_hold();
+}
+
+static void on_confirmed(struct mk_task *t) { stop_holding(MK_CONTAINER(t, struct message, wait.task)); }
+
+/* At the end of the loop iteration, so that records which are retired by then cost no frame. */
+static void send_new(struct mk_task *t)
+{
+	struct mk_list *n;
+
+	(void)t;
+	while ((n = mk_list_pop(&here.unsent)) != NULL) {
+		struct message *m = MK_CONTAINER(n, struct message, unconfirmed);
+
+		mk_replicas_flush(m->replica);
+		m->wait.task.run = on_confirmed;
+		if (mk_replicas_wait(mk_replicas_backup(m->replica), &m->wait))
+			mk_list_push(&here.unconfirmed, n);
+	}
+	update_hold();
+}
+
+/* ---- the owner's side ------------------------------------------------------------------ */
+
+static void write_message(struct mk_inst *i, struct mk_replica *r, void *message, bool is_full)
+{
+	struct message *m = message;
+	uint8_t stage = atomic_load(&m->stage);
+
+	(void)i;
+	m->bytes[m->n] = (char)stage;
+	if (is_full)
+		mk_replicas_put(r, (struct mk_str){ m->bytes, m->n + 1 });
+	else if (stage != m->sent_stage)
+		mk_replicas_append(r, (struct mk_str){ m->bytes + m->n, 1 });
+	m->sent_stage = stage;
+}
+
+static void open_message(struct message *m)
+{
+	uint64_t key = ++here.last_key * mk_worker_count + mk_self->index;
+
+	if (here.all.next == NULL) {
+		mk_list_init(&here.all);
+		mk_list_init(&here.unconfirmed);
+		mk_list_init(&here.unsent);
+		here.send.run = send_new;
+	}
+	atomic_fetch_add(&m->refs, 1);
+	mk_list_push(&here.all, &m->node);
+	m->replica = mk_replicas_open(set, NULL, (struct mk_str){ (const char *)&key, sizeof key }, m);
+	if (m->position == 0)
+		return;
+	mk_list_push(&here.unsent, &m->unconfirmed);
+	mk_worker_at_turn_end(&here.send);
+	update_hold();
+}
+
+/* A frozen journal keeps its records for the next start, and the backup node keeps theirs for a failover. */
+static void end_message(struct message *m)
+{
+	m->has_ended = true;
+	if (m->replica == NULL)
+		return;
+	stop_holding(m);
+	mk_list_remove(&m->node);
+	if (atomic_load(&m->is_retired) && !mk_journal_is_frozen())
+		mk_replicas_drop(m->replica);
+	else
+		mk_replicas_release(m->replica);
+	m->replica = NULL;
+	/* The caller has a reference, too. */
+	atomic_fetch_sub(&m->refs, 1);
+}
+
+static void update(struct message *m)
+{
+	if (m->has_ended)
+		return;
+	if (atomic_load(&m->is_retired) || atomic_load(&has_stopped))
+		end_message(m);
+	else if (m->replica == NULL)
+		open_message(m);
+	else
+		mk_replicas_changed(m->replica);
+}
+
+struct posted { struct mk_msg msg; struct message *message; };
+
+static void update_posted(struct mk_msg *msg)
+{
+	struct posted *p = MK_CONTAINER(msg, struct posted, msg);
+
+	update(p->message);
+	unref(p->message);
+	mk_free(p);
+}
+
+/* Any thread that has a reference. */
+static void notify_owner(struct message *m)
+{
+	struct posted *p;
+
+	if (mk_self == m->owner) {
+		update(m);
+	} else if (!atomic_load(&has_stopped)) {
+		p = mk_alloc(sizeof *p);
+		*p = (struct posted){ { NULL, update_posted }, m };
+		atomic_fetch_add(&m->refs, 1);
+		mk_worker_post(m->owner, &p->msg);
+	}
+}
+
+/* ---- what the journal reports ------------------------------------------------------------ */
+
+void mk_adapter_message_journaled(struct mk_stanza *s, int64_t position)
+{
+	struct mk_buf own = { 0 }, *b = mk_self != NULL ? &mk_self->scratch : &own;
+	struct message *m;
+
+	if (!is_enabled || s->kind != MK_MESSAGE)
+		return;
+	mk_buf_clear(b);
+	mk_message_replica_encode(b, s);
+	m = mk_alloc(sizeof *m + b->n + 1);
+	atomic_init(&m->refs, 1);
+	atomic_init(&m->stage, mk_stanza_stage(s));
+	m->owner = mk_self != NULL ? mk_self : mk_worker(0);
+	m->position = position;
+	m->n = b->n;
+	memcpy(m->bytes, b->p, b->n);
+	mk_buf_free(&own);
+	atomic_store(&s->replica, m);
+	notify_owner(m);
+}
+
+void mk_adapter_message_advanced(void *replica, uint8_t stage)
+{
+	struct message *m = replica;
+	uint8_t before = atomic_load(&m->stage);
+
+	/* As in the journal, this flag is never cleared. */
+	stage |= before & MK_STAGE_RECIPIENT_ONLY;
+	if (stage == before)
+		return;
+	atomic_store(&m->stage, stage);
+	notify_owner(m);
+}
+
+void mk_adapter_message_retired(void *replica)
+{
+	struct message *m = replica;
+
+	atomic_store(&m->is_retired, true);
+	notify_owner(m);
+	unref(m);
+}
+
+void mk_message_replicas_init(bool is_on)
+{
+	static struct mk_replica_ops ops = { .size = sizeof ops, .version = 1, .name = "journal",
+		.write = write_message };
+
+	is_enabled = is_on;
+	set = mk_message_failover_init(&ops);
+}
+
+void mk_message_replicas_worker_end(void)
+{
+	struct mk_list *n;
+
+	atomic_store(&has_stopped, true);
+	mk_list_remove(&here.send.node);
+	while (here.all.next != NULL && (n = mk_list_pop(&here.all)) != NULL) {
+		struct message *m = MK_CONTAINER(n, struct message, node);
+
+		atomic_fetch_add(&m->refs, 1);
+		end_message(m);
+		unref(m);
+	}
+}

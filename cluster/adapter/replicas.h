@@ -1,0 +1,58 @@
+/*
+ * adapter/replicas.h - the core's two users of the replica service: the journal, and resumable sessions
+ *
+ * Functions without a comment are members of struct mk_cluster_ops, which describes them.
+ */
+#ifndef MK_CLUSTER_ADAPTER_REPLICAS_H
+#define MK_CLUSTER_ADAPTER_REPLICAS_H
+
+#include "cluster/adapter/adapter.h"
+#include "cluster/replica/replica.h"
+
+/* ---- message_replicas.c: the primary's side ------------------------------------------- */
+
+/* is_on: the setting cluster.copies. Without it, this node still keeps the replicas of others. */
+void mk_message_replicas_init(bool is_on);
+void mk_message_replicas_worker_end(void);
+void mk_adapter_message_journaled(struct mk_stanza *s, int64_t position);
+void mk_adapter_message_advanced(void *replica, uint8_t stage);
+void mk_adapter_message_retired(void *replica);
+
+/* ---- message_failover.c: the backup node's side ----------------------------------------- */
+
+/* Adds a message's replica, without its stage, to b. Stages follow as single bytes: the last one counts. */
+void mk_message_replica_encode(struct mk_buf *b, const struct mk_stanza *s);
+/* Completes ops with the backup side, and registers the set. */
+struct mk_replica_set *mk_message_failover_init(struct mk_replica_ops *ops);
+void mk_message_failover_peer_up(int peer);    /* control thread                */
+/* Like mk_journal_forget_account, for the replicas that this node keeps for others. Jobs only. */
+void mk_message_failover_forget_account(const struct mk_jid *user, int64_t until_ms);
+bool mk_adapter_was_replayed(const struct mk_stanza *s);
+
+/* ---- session_replicas.c: the primary's side ------------------------------------------- */
+
+/* is_on: the setting cluster.session_copies. */
+void mk_session_replicas_init(bool is_on);
+void mk_session_replicas_worker_end(void);
+bool mk_adapter_replicates_sessions(void);
+void mk_adapter_session_changed(struct mk_session *s);
+void mk_adapter_session_received(struct mk_session *s, struct mk_stanza *st);
+void mk_adapter_session_queued(struct mk_session *s, struct mk_stanza *st);
+void mk_adapter_session_holds(const struct mk_session *s, int64_t uid);
+bool mk_adapter_session_had(const struct mk_session *s, const struct mk_stanza *st);
+/* Gives e, which is held, the sessions of a replica. */
+void mk_session_replicas_restore(struct mk_entity *e, struct mk_str replica);
+/* e, which is kept, goes on at another node after all. Restored sessions that no client has resumed end
+ * silently, and the stanzas that came for them go to that node. */
+void mk_session_replicas_yield(struct mk_entity *e);
+
+/* ---- session_failover.c: the backup node's side ----------------------------------------- */
+
+/* Completes ops with the backup side, and registers the set. */
+struct mk_replica_set *mk_session_failover_init(struct mk_replica_ops *ops);
+/* The peer is about to be declared lost, and has not left on purpose. Control thread. */
+void mk_session_failover_begin(int peer);
+/* True if this node has taken the account over, but its worker has not restored it yet. Any thread. */
+bool mk_session_failover_is_pending(uint64_t account);
+
+#endif
