@@ -55,6 +55,8 @@ static struct {
 
 static int64_t now_ms(void) { return mk_now_usec() / 1000; }
 
+int64_t mk_cluster_detection_ms(void) { return DETECTION_MS * here.patience + here.failover_delay; }
+
 static void note_change(void)
 {
 	here.changed_ms = now_ms();
@@ -119,7 +121,7 @@ static void reconcile_now(void)
 {
 	struct mk_missed missed = here.missed;
 
-	missed.since_ms += mk_wall_ms() - now_ms() - DETECTION_MS * here.patience - here.failover_delay;
+	missed.since_ms += mk_wall_ms() - now_ms() - mk_cluster_detection_ms();
 	if (missed.causes & MK_RECONCILE_CUT_OFF)
 		mk_log(NULL, MK_NOTICE, "this node was cut off; reconciling its accounts and rooms", NULL);
 	mk_reconcile_all(missed);

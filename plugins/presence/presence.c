@@ -590,7 +590,15 @@ static bool is_pending(struct mk_inst *i, const struct mk_session *s, int min_pr
 	return presence != NULL && read_priority(presence, &priority) && priority >= min_priority;
 }
 
-static const struct mk_presence_svc service = { sizeof service, last, tell, leave, is_pending };
+static const struct mk_jid *directed_at(struct mk_inst *i, const struct mk_session *s, uint32_t k)
+{
+	const struct presence *p = presence_peek(s);
+
+	(void)i;
+	return p != NULL && k < names_count(p->directed) ? p->directed->v[k] : NULL;
+}
+
+static const struct mk_presence_svc service = { sizeof service, last, tell, leave, is_pending, directed_at };
 
 static void features(struct mk_inst *i, struct mk_stream *st, struct mk_elem *e)
 {

@@ -66,6 +66,10 @@ struct mk_reconcile_ops {
 /* From start(), once for an instance; ops must stay valid while i runs. */
 MK_API int mk_reconcile_register(struct mk_inst *i, const struct mk_reconcile_ops *ops);
 
+/* In a cluster: for how long a node may be silent, at most, before it is declared lost. What was sent to it
+ * in that time may not have arrived. Any thread. */
+MK_API int64_t mk_cluster_detection_ms(void);
+
 /*
  * For run, or for done: return its result. work runs in a job, and then done on this worker; meanwhile
  * stanzas for the entity wait. done runs exactly once, without work if i is stopping, and its result counts

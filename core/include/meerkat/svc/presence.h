@@ -25,6 +25,9 @@ struct mk_presence_svc {
 	/* Since 1.61: whether the client of s has sent initial presence with at least this priority, which
 	 * failed because storage was away and will be repeated. At the home of s. */
 	bool (*is_pending)(struct mk_inst *i, const struct mk_session *s, int min_priority);
+	/* Since 1.62: address number k, from 0, of those that have the directed presence of s; borrowed. NULL
+	 * after the last one. At the home of s. */
+	const struct mk_jid *(*directed)(struct mk_inst *i, const struct mk_session *s, uint32_t k);
 };
 
 MK_END_DECLS
