@@ -59,10 +59,10 @@ def login_at(nodes, connect, server, account, resource):
     return c
 
 
-def logout(nodes, client, home):
+def logout(nodes, client):
     client.close()
     for s in nodes.servers:
-        until_home(s, client.account.jid, home.name)
+        until(lambda: s.ctl("cluster", "where", "--open", client.account.jid, check=False).returncode != 0)
 
 
 # ---- push ----
@@ -79,22 +79,22 @@ def app(nodes):
 
 def test_devices_that_changed_at_another_node(nodes, connect, app):
     user, sender = nodes[0].account(), connect(nodes[0].account(), server=nodes[0])
-    home, other = homes(nodes, user)
+    _, other = homes(nodes, user)
     for name in ("first", "second", "third"):
         phone = login_at(nodes, connect, other, user, "phone")
         phone.iq("set", "<disable xmlns='%s' jid='%s'/>" % (NS, SERVICE))
         enable(phone, name)
-        logout(nodes, phone, home)
+        logout(nodes, phone)
         sender.message(user.jid, "hello")
         assert node(app.published()) == name
 
 
 def test_a_phone_stops_ringing_when_the_call_is_answered_at_another_node(nodes, connect, app):
     user, caller = nodes[0].account(), connect(nodes[0].account(), server=nodes[0], presence="")
-    home, other = homes(nodes, user)
+    _, other = homes(nodes, user)
     phone = login_at(nodes, connect, other, user, "phone")
     enable(phone, inner=SISKIN)
-    logout(nodes, phone, home)
+    logout(nodes, phone)
     propose(caller, user.jid)
     assert "media" in decrypt(app.published())[1]
     say(login_at(nodes, connect, other, user, "desk"), caller.jid, "proceed")
@@ -107,7 +107,7 @@ def test_a_retry_follows_the_account(nodes, connect, app):
     home, other = homes(nodes, user)
     phone = login_at(nodes, connect, other, user, "phone")
     enable(phone, "late")
-    logout(nodes, phone, home)
+    logout(nodes, phone)
     sender.message(user.jid, "hello")
     failed = metric(home, "meerkat_push_failed_total")
     app.refuses("wait", "resource-constraint")
@@ -121,7 +121,6 @@ def test_a_retry_follows_the_account(nodes, connect, app):
 def test_events_come_wherever_the_account_is_at_home(nodes, connect):
     """Without notice from the home, a stream finds a message only after its next keep-alive comment."""
     user, sender = nodes[0].account(), connect(nodes[0].account(), server=nodes[0])
-    home, _ = homes(nodes, user)
     for s in nodes.servers:
         stream = Events(nodes[0].http, user)
         stream.text = ""
@@ -131,7 +130,7 @@ def test_events_come_wherever_the_account_is_at_home(nodes, connect):
         assert not stream.text.startswith(":")
         assert stream.next()[2]["body"] == s.name
         stream.close()
-        logout(nodes, phone, home)
+        logout(nodes, phone)
         until_ids_are_later()
 
 
