@@ -13,7 +13,7 @@ from mk.nodes import Nodes, states
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from test_clock import FAKETIME  # noqa: E402
-from test_cluster_standby import is_chat, resume, take  # noqa: E402
+from test_cluster_replicas import is_chat, resume, take  # noqa: E402
 from test_mam import query  # noqa: E402
 
 pytestmark = pytest.mark.skipif(FAKETIME is None, reason="needs libfaketime")

@@ -1,0 +1,277 @@
+"""Replicas on a backup node: acknowledged messages survive the loss of a node with its disk, and with
+cluster.session_copies a session is resumed after its node has crashed (XEP-0198 5)."""
+
+import contextlib
+import shutil
+import threading
+import time
+
+import pytest
+
+from mk import NS, StreamClosed, child, database, name, ns, text
+from mk.muc import Room, bodies
+from mk.nodes import Nodes, until_sees, where
+from mk.process import freeze, thaw
+from mk.sm import failed
+
+
+@pytest.fixture(scope="module")
+def nodes():
+    """The third one reaches the database through nodes.proxy."""
+    n = Nodes(3, {"cluster": {"session_copies": True},
+                  "host_types": {"people": {"plugins": {"mam": {}, "muc": {"message_rate": 0}}}}})
+    n.proxy = database.Proxy(n.db)
+    n[2].config["storage"]["backends"][database.KIND].update(n.db.settings_for(n.schema, host=n.proxy.host))
+    n.start().agree()
+    yield n
+    n.close()
+    n.proxy.close()
+
+
+@pytest.fixture
+def third(nodes):
+    """The node that a test may kill."""
+    if not nodes[2].alive():
+        nodes[2].start()
+        nodes.meet()
+        nodes.agree()
+    return nodes[2]
+
+
+@pytest.fixture
+def phone(nodes, sm):
+    """phone(k): a client of that node whose session can be resumed."""
+    def make(k, account=None):
+        c = sm(account or nodes[0].account(), server=nodes[k]).login(presence="")
+        c.enable()
+        return c
+    return make
+
+
+def metric(server, what):
+    [value] = [line.split()[1] for line in server.ctl("metrics").stdout.splitlines()
+               if line.startswith("meerkat_cluster_%s " % what)]
+    return float(value)
+
+
+def until(condition):
+    deadline = time.monotonic() + 60
+    while not condition():
+        assert time.monotonic() < deadline
+        time.sleep(0.02)
+
+
+def until_copies(nodes, wanted):
+    """Until the first two nodes have replicas of so many accounts."""
+    until(lambda: wanted == sum(metric(s, "session_copies") for s in nodes[:2]))
+
+
+def stanza_id(message):
+    return child(message, "stanza-id", "urn:xmpp:sid:0").get("id")
+
+
+def archive(c):
+    """[(id, text)] of the client's own archive."""
+    c.send("<iq type='set' id='archive'><query xmlns='urn:xmpp:mam:2'/></iq>")
+    rows = []
+    while (el := c.recv()).get("id") != "archive":
+        if (result := child(el, "result", "urn:xmpp:mam:2")) is not None:
+            rows.append((result.get("id"), result.findtext(".//{%s}body" % NS.CLIENT)))
+    return rows
+
+
+@contextlib.contextmanager
+def database_away(nodes):
+    """For the third node."""
+    nodes.proxy.refuse = True
+    nodes.proxy.cut()
+    try:
+        yield
+    finally:
+        nodes.proxy.refuse = False
+
+
+def is_chat(el):
+    return name(el) == "message" and ns(el) == NS.CLIENT and text(el, "body") is not None
+
+
+def take(c, last):
+    """Texts of messages, up to this one."""
+    got = []
+    while last not in got:
+        got.append(text(c.until(is_chat), "body"))
+    return got
+
+
+def resume(sm, old, server, h):
+    """h: what the server has to say that it had handled."""
+    back = sm(old.account, server=server).authenticate()
+    answer = back.resume_of(old)
+    assert (name(answer), answer.get("h")) == ("resumed", str(h))
+    return back
+
+
+@pytest.mark.usefixtures("detector")
+def test_a_node_that_only_stood_still_keeps_its_sessions(nodes, third, phone, connect):
+    """Nobody sees the client leave, and it gets what its copy got meanwhile."""
+    c, friend = phone(2), connect(nodes[0].account(), server=nodes[0], presence="")
+    c.send("<presence to='%s'/>" % friend.jid)
+    c.h(at_least=1)
+    friend.until(lambda e: name(e) == "presence" and e.get("from") == str(c.jid))
+    until_copies(nodes, 1)
+    freeze(third.pid)
+    try:
+        for s in nodes[:2]:
+            until_sees(s, c="unreachable")
+        friend.message(c.jid, "meanwhile")
+        friend.settle(c.account.jid)
+    finally:
+        thaw(third.pid)
+    assert take(c, "meanwhile") == ["meanwhile"]
+    c.message(friend.jid, "still here")
+    assert is_chat(friend.recv())
+    c.close()
+    until_copies(nodes, 0)
+
+
+def test_a_session_goes_on_as_it_was(nodes, third, phone, sm, connect):
+    """Counts, presence, carbons and its room are kept. What it had not acknowledged comes once, also after
+    its old node is back. A session that had ended stays so."""
+    friend = connect(nodes[0].account(), server=nodes[0], presence="")
+    c, gone = phone(2), phone(2)
+    gone.close()
+    c.nick, friend.nick = "c", "friend"
+    room = Room("cave@conference." + third.domain)
+    room.create(friend)
+    room.enter(c)
+    room.settled(friend, c)
+    assert c.iq("set", "<enable xmlns='urn:xmpp:carbons:2'/>").get("type") == "result"
+    c.send("<presence to='%s'/>" % friend.jid)
+    friend.until(lambda e: name(e) == "presence" and e.get("from") == str(c.jid))
+    c.answers = False
+    for body in ("seen", "unseen"):
+        friend.message(c.jid, body)
+    take(c, "unseen")
+    c.handled -= 1
+    h = c.h()
+
+    third.kill()
+    friend.message(c.account.jid, "meanwhile")
+    back = resume(sm, c, nodes[1], h)
+    assert take(back, "meanwhile") == ["unseen", "meanwhile"]
+    failed(sm(gone.account, server=nodes[1]).authenticate().resume_of(gone), "item-not-found")
+    third.start()
+    nodes.meet()
+    nodes.agree()
+    room.say(friend, "in the room")
+    assert take(back, "in the room") == ["in the room"]
+    assert bodies([friend.recv()]) == ["in the room"]
+    connect(c.account, server=nodes[0]).message(friend.jid, "from the desk")
+    assert is_chat(friend.recv())
+    back.until(lambda e: e.find("{urn:xmpp:carbons:2}sent") is not None)
+    back.close()
+    friend.until(lambda e: (e.get("from"), e.get("type")) == (str(c.jid), "unavailable"))
+    until_copies(nodes, 0)
+
+
+def test_a_message_that_is_sent_again_keeps_its_id(nodes, third, phone, sm, connect):
+    """The database is away for the node, so the room can't answer, and no later stanza counts as handled."""
+    c, friend = phone(2), connect(nodes[0].account(), server=nodes[0], presence="")
+    c.message(friend.jid, "first")
+    take(friend, "first")
+    h = c.h(at_least=1)
+    room = next(r for r in ("hall%d@conference.%s" % (k, third.domain) for k in range(100))
+                if where(third, r) == third.name)
+    with database_away(nodes):
+        c.message(room, "hello?", type_="groupchat")
+        c.message(friend.jid, "twice", id_="again")
+        first = friend.until(is_chat)
+        third.kill()
+    back = resume(sm, c, nodes[1], h)
+    back.message(friend.jid, "twice", id_="again")
+    back.message(friend.jid, "last")
+    got = [first]
+    while text(got[-1], "body") != "last":
+        got.append(friend.until(is_chat))
+    assert {stanza_id(m) for m in got if text(m, "body") == "twice"} == {stanza_id(first)}
+    for client in (friend, back):
+        assert [body for _, body in archive(client)].count("twice") == 1
+    back.close()
+    until_copies(nodes, 0)
+
+
+def test_acknowledged_rows_survive_a_lost_disk(nodes, third, sm, connect):
+    """The rows wait for the database, and the first backup node has lost its replicas in an upgrade."""
+    alice = sm(nodes[0].account(), server=third).login(presence="")
+    alice.enable(resume=False)
+    bob, carol = (connect(nodes[0].account(), server=s, presence="") for s in (third, nodes[1]))
+    for c in (bob, carol):
+        alice.message(c.jid, "hello")
+        take(c, "hello")
+        assert len(archive(c)) == 1
+    until(lambda: metric(nodes[0], "copies") == 0)
+    with database_away(nodes):
+        for c in (bob, carol):
+            alice.message(c.jid, "precious")
+        ids = [stanza_id(c.until(is_chat)) for c in (bob, carol)]
+        alice.h(at_least=4)
+        assert metric(nodes[0], "copies") == 2
+        nodes[0].ctl("upgrade")
+        until(lambda: metric(nodes[0], "copies") == 2)
+        third.kill()
+    shutil.rmtree(third.path("data", "journal"))
+    alice, bob = (connect(c.account, server=nodes[1]) for c in (alice, bob))
+    until(lambda: [body for _, body in archive(alice)].count("precious") == 2)
+    until(lambda: len(archive(bob)) == 2)
+    assert [archive(c)[1:] for c in (bob, carol)] == [[(id_, "precious")] for id_ in ids]
+
+
+@pytest.mark.heavy
+def test_a_stalled_backup_node_does_not_stop_acknowledgements(nodes, third, phone):
+    """The metrics show the lag meanwhile, and that all is replicated afterwards."""
+    c = phone(2)
+    for s in nodes[:2]:
+        freeze(s.pid)
+    try:
+        c.message(c.jid, "to myself")
+        assert c.h(at_least=1) == 1
+        assert metric(third, "replication_lag_seconds") > 1
+    finally:
+        for s in nodes[:2]:
+            thaw(s.pid)
+    until(lambda: metric(third, "replication_lag_seconds") == metric(third, "unreplicated_items") == 0)
+    c.close()
+    until_copies(nodes, 0)
+
+
+def test_a_ledger_of_a_crash(nodes, third, phone, sm, connect):
+    """Somebody writes without a pause: each client gets everything, once and in order. Before, the backup
+    nodes were upgraded, and got the replicas again."""
+    people = [phone(2) for _ in range(8)]
+    for s in nodes[:2]:
+        s.ctl("upgrade")
+    until_copies(nodes, len(people))
+    # Only a sender with stream management is promised anything about a message in flight.
+    speaker = sm(nodes[0].account(), server=nodes[0]).login()
+    speaker.enable(resume=False)
+    killing = threading.Thread(target=third.kill)
+    got = {c: [] for c in people}
+    for count in range(200):
+        for c in people:
+            speaker.message(c.jid, str(count))
+        if count == 50:
+            for c in people:
+                got[c] += take(c, "40")
+            killing.start()
+        time.sleep(0.001)
+    killing.join()
+    for k, c in enumerate(people):
+        c.answers = False
+        with pytest.raises((StreamClosed, OSError)):
+            while True:
+                got[c].append(text(c.until(is_chat), "body"))
+        back = resume(sm, c, nodes[k % 2], 0)
+        speaker.message(c.jid, "end")
+        assert got[c] + take(back, "end") == [*map(str, range(200)), "end"]
+        back.close()
+    until_copies(nodes, 0)
