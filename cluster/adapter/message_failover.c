@@ -131,6 +131,7 @@ void mk_message_failover_forget_account(const struct mk_jid *user, int64_t until
 struct taken { struct decoded d; char xml[]; };
 /* For each peer: what the workers have taken over so far, and the keys that it has not been told yet. */
 static struct { struct mk_buf taken, replayed; } of_peer[MK_NODES_MAX];
+static _Atomic bool is_replayed[MK_NODES_MAX];
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 
 static struct mk_buf take_buffer(struct mk_buf *shared)
@@ -183,7 +184,7 @@ static void replay_one(const struct decoded *d)
 	mk_stanza_unref(&s);
 }
 
-struct replay { struct mk_msg msg; struct mk_buf taken; size_t at; };
+struct replay { struct mk_msg msg; struct mk_buf taken; size_t at; int peer; };
 
 static void replay_some(struct mk_msg *m)
 {
@@ -199,6 +200,7 @@ static void replay_some(struct mk_msg *m)
 		mk_worker_post(mk_self, m);
 		return;
 	}
+	atomic_store(&is_replayed[r->peer], !mk_adapter_is_up(r->peer));
 	mk_buf_free(&r->taken);
 	mk_free(r);
 }
@@ -210,7 +212,9 @@ static int by_uid(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-void mk_message_failover_peer_up(int peer)
+bool mk_message_failover_is_done(int peer) { return atomic_load(&is_replayed[peer]); }
+
+static void report_replayed(int peer)
 {
 	const size_t most = KEYS_PER_NOTICE * sizeof(uint64_t);
 	struct mk_buf keys = take_buffer(&of_peer[peer].replayed);
@@ -222,6 +226,12 @@ void mk_message_failover_peer_up(int peer)
 	mk_buf_free(&keys);
 }
 
+void mk_message_failover_peer_up(int peer)
+{
+	atomic_store(&is_replayed[peer], false);
+	report_replayed(peer);
+}
+
 static void replay(int peer)
 {
 	struct mk_buf taken = take_buffer(&of_peer[peer].taken);
@@ -229,17 +239,19 @@ static void replay(int peer)
 	char name[MK_CLUSTER_NAME];
 	struct replay *r;
 
-	if (n == 0)
+	if (n == 0) {
+		atomic_store(&is_replayed[peer], !mk_adapter_is_up(peer));
 		return;
+	}
 	mk_node_name(peer, name);
 	mk_log(NULL, MK_NOTICE, "failover: replaying the journal of a lost node", "node=%s messages=%zu",
 		name, n);
 	qsort(taken.p, n, sizeof(struct taken *), by_uid);
 	r = mk_alloc(sizeof *r);
-	*r = (struct replay){ .msg.fn = replay_some, .taken = taken };
+	*r = (struct replay){ .msg.fn = replay_some, .taken = taken, .peer = peer };
 	replay_some(&r->msg);
 	if (mk_adapter_is_up(peer))
-		mk_message_failover_peer_up(peer);
+		report_replayed(peer);
 }
 
 /* ---- this node is back --------------------------------------------------------------------- */

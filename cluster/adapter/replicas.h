@@ -25,6 +25,8 @@ void mk_message_replica_encode(struct mk_buf *b, const struct mk_stanza *s);
 /* Completes ops with the backup side, and registers the set. */
 struct mk_replica_set *mk_message_failover_init(struct mk_replica_ops *ops);
 void mk_message_failover_peer_up(int peer);    /* control thread                */
+/* True if the peer is lost, and this node has replayed its replicas. Any thread. */
+bool mk_message_failover_is_done(int peer);
 /* Like mk_journal_forget_account, for the replicas that this node keeps for others. Jobs only. */
 void mk_message_failover_forget_account(const struct mk_jid *user, int64_t until_ms);
 bool mk_adapter_was_replayed(const struct mk_stanza *s);

@@ -4,8 +4,9 @@
  * The control thread takes ownership of the accounts just before it declares their node lost, so no login
  * elsewhere can be first. Each account's worker then restores the sessions, which wait for their clients.
  *
- * The account is held for GATHER_MS. Meanwhile the messages that the lost node had not queued yet arrive from
- * the journal's replay and from the other nodes' channels. They are sorted by id before they are delivered.
+ * Messages that the lost node had not queued yet arrive from the replay of its journal and from the other
+ * nodes' channels, in any order. So the accounts are held until all nodes report that they have finished
+ * their failover, and a little longer. Then what has arrived is sorted by id, and delivered.
  */
 #include "cluster/adapter/replicas.h"
 
@@ -17,13 +18,16 @@
 #include "session/session.h"
 #include "base/ban.h"
 
-#define GATHER_MS 500
+#define IS_DONE "failover-is-done"      /* the question; its bytes are the lost node's name */
+#define ASK_EVERY_MS 50
+#define ASK_FOR_MS 3000                /* a node may stall, or still reach the lost one */
+#define IN_FLIGHT_MS 200               /* for messages that take another way than the answer */
 
 struct account {
 	struct mk_map_node node;       /* in pending; its hash is the fingerprint */
 	struct mk_msg msg;
-	struct mk_adapter_later later;
-	struct mk_wtimer timer;
+	struct mk_list held;           /* in here.accounts                      */
+	int peer;
 	struct mk_jid *jid;
 	struct mk_entity *entity;      /* held while its messages are gathered  */
 };
@@ -32,6 +36,16 @@ static struct mk_replica_set *set;
 /* Accounts that are taken over, but not restored yet. */
 static struct { pthread_mutex_t lock; struct mk_map map; _Atomic uint32_t count; } pending = {
 	.lock = PTHREAD_MUTEX_INITIALIZER };
+
+/* If a second node is lost meanwhile, the gathering goes on for that one. */
+static _Thread_local struct {
+	struct mk_list accounts;
+	struct mk_adapter_later later;
+	struct mk_wtimer timer;
+	int peer;
+	mk_usec until;
+	bool is_gathering, is_asking;
+} here;
 
 static bool has_same_hash(const struct mk_map_node *n, const void *key, size_t size)
 {
@@ -64,20 +78,81 @@ static void set_pending(struct account *a, bool is_pending)
 
 static void end_gathering(struct mk_adapter_later *l)
 {
-	struct account *a = MK_CONTAINER(l, struct account, later);
-	struct mk_entity *e = a->entity;
+	struct mk_list *n;
 
 	mk_list_remove(&l->node);
-	mk_wtimer_stop(&a->timer);
-	mk_jid_unref(&a->jid);
-	mk_free(a);
-	mk_entity_sort(e);
-	mk_entity_release(e);
+	mk_wtimer_stop(&here.timer);
+	here.is_gathering = false;
+	while ((n = mk_list_pop(&here.accounts)) != NULL) {
+		struct account *a = MK_CONTAINER(n, struct account, held);
+
+		mk_entity_sort(a->entity);
+		mk_entity_release(a->entity);
+		mk_jid_unref(&a->jid);
+		mk_free(a);
+	}
 }
 
 static void on_gathered(struct mk_wtimer *t)
 {
-	end_gathering(&MK_CONTAINER(t, struct account, timer)->later);
+	(void)t;
+	end_gathering(&here.later);
+}
+
+static void on_question(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+	struct mk_cluster_question *q)
+{
+	int peer = mk_node_named(m->bytes);
+
+	(void)i, (void)e;
+	if (q != NULL)
+		mk_cluster_answer(&q, peer < 0 || mk_message_failover_is_done(peer) ? 0 : -MK_EAGAIN,
+			MK_STR_NONE);
+}
+
+static void ask(struct mk_wtimer *t);
+
+static void on_answers(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *data)
+{
+	bool is_done = true;
+
+	(void)i, (void)data;
+	here.is_asking = false;
+	if (!here.is_gathering)
+		return;
+	for (size_t k = 0; k < n; k++)
+		is_done &= replies[k].err != -MK_EAGAIN;
+	if (is_done || mk_self->now >= here.until)
+		mk_wtimer_start(&here.timer, IN_FLIGHT_MS, on_gathered);
+	else
+		mk_wtimer_start(&here.timer, ASK_EVERY_MS, ask);
+}
+
+static void ask(struct mk_wtimer *t)
+{
+	char name[MK_CLUSTER_NAME];
+
+	(void)t;
+	if (here.is_asking)
+		return;
+	here.is_asking = true;
+	mk_node_name(here.peer, name);
+	mk_cluster_ask(NULL, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg), .version = 1,
+		.name = IS_DONE, .node = MK_CLUSTER_ALL, .bytes = mk_strz(name) }, ASK_FOR_MS, on_answers,
+		NULL);
+}
+
+static void gather(struct account *a)
+{
+	if (!here.is_gathering) {
+		mk_list_init(&here.accounts);
+		mk_adapter_later(&here.later, end_gathering);
+		here.is_gathering = true;
+	}
+	mk_list_push(&here.accounts, &a->held);
+	here.peer = a->peer;
+	here.until = mk_self->now + ASK_FOR_MS * INT64_C(1000);
+	mk_wtimer_start(&here.timer, ASK_EVERY_MS, ask);
 }
 
 static void restore(struct mk_msg *m)
@@ -90,8 +165,7 @@ static void restore(struct mk_msg *m)
 	if (mk_replicas_take(set, a->jid, MK_STR_NONE, &item))
 		mk_session_replicas_restore(a->entity, item.bytes);
 	set_pending(a, false);
-	mk_adapter_later(&a->later, end_gathering);
-	mk_wtimer_start(&a->timer, GATHER_MS, on_gathered);
+	gather(a);
 }
 
 struct loss { int peer; size_t accounts; };
@@ -109,6 +183,7 @@ static void adopt(void *loss, const struct mk_jid *about, struct mk_buf *bytes)
 	l->accounts++;
 	a = mk_alloc(sizeof *a);
 	a->jid = mk_jid_ref(about);
+	a->peer = l->peer;
 	a->msg.fn = restore;
 	set_pending(a, true);
 	mk_node_adopt(mk_node_fingerprint(about));
@@ -132,6 +207,7 @@ static void take_over(struct mk_inst *i, const struct mk_replica_item *item) { (
 struct mk_replica_set *mk_session_failover_init(struct mk_replica_ops *ops)
 {
 	ops->take_over = take_over;
+	mk_cluster_handle(NULL, IS_DONE, 1, on_question);
 	mk_map_init(&pending.map, has_same_hash);
 	set = mk_replicas_register_core(ops, mk_metric_id("meerkat_cluster_session_copies",
 		"Accounts of other nodes whose sessions have a replica here.", MK_GAUGE, NULL), NULL);
