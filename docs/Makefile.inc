@@ -2,3 +2,5 @@
 # so that links out of it work there.
 manualdir = $(datadir)/doc/meerkat-doc/docs
 dist_manual_DATA = docs/README.md
+dist_manual_DATA += docs/cluster-failover.md
+dist_manual_DATA += docs/durability.md

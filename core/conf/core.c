@@ -296,12 +296,13 @@ static const struct mk_conf_item cluster_items[] = {
 	TEXT(struct mk_config_cluster, MK_CONF_SECRET, "secret_before", secret_before, LIVE, NULL, NULL,
 		"The secret before the present one. It stays good until all nodes have the new one."),
 	BOOL(struct mk_config_cluster, "copies", copies, RESTART, "yes",
-		"Another node has a copy of each message that waits here for its recipient, and sends it on "
-		"if this node is lost. Otherwise it waits until this node is back."),
+		"Another node has a replica of each message that waits here for its recipient or for its "
+		"archive rows, and replays it if this node is lost. Otherwise it waits until this node is "
+		"back, and is lost with its disk."),
 	BOOL(struct mk_config_cluster, "session_copies", session_copies, RESTART, "no",
 		"Another node has a copy of each session that can be resumed (XEP-0198), so its client "
-		"resumes it even if this node is lost. Each stanza to such a client waits for that node's "
-		"answer. The same for all nodes."),
+		"resumes it even if this node is lost. Each stanza to such a client, and each message from "
+		"it, waits for that node's answer. The same for all nodes."),
 	INT(struct mk_config_cluster, "patience", patience, RESTART, "1", "1..60",
 		"All times between nodes are so many times as long. 1: a node that is gone is hidden within "
 		"two seconds. More is for nodes far from each other, or on very busy machines; the same for "
