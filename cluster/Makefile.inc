@@ -24,7 +24,10 @@ libcluster_a_SOURCES += cluster/adapter/claim_table.c cluster/adapter/claims.c c
 	cluster/admin/plugins.c cluster/admin/request.c cluster/node/pack.h \
 	cluster/proxy/connection.c cluster/proxy/inner.h cluster/proxy/proxy.h cluster/proxy/stream.c \
 	cluster/proxy/table.c
+libcluster_a_SOURCES += cluster/adapter/acquire.c cluster/adapter/conflict.c cluster/adapter/later.c \
+	cluster/adapter/release.c cluster/adapter/settle.c
 EXTRA_DIST += cluster/admin/README.md cluster/proxy/README.md
+include cluster/table/Makefile.inc
 libcluster_a_SOURCES += cluster/replica/backup.c cluster/replica/confirm.c cluster/replica/internal.h \
 	cluster/replica/primary.c cluster/replica/protocol.c cluster/replica/replica.h cluster/replica/set.c \
 	cluster/adapter/message_failover.c cluster/adapter/message_replicas.c cluster/adapter/replicas.h \

@@ -65,34 +65,39 @@ void mk_stream_mark(struct mk_stream *st);
 void mk_stream_let_out(struct mk_stream *st);
 void mk_withheld_worker_fini(void);
 
-/* homes.c */
-/* What this worker does later, in a list: if the worker ends first, it calls drop, which takes l out of
- * the list. */
+/* later.c */
+/* Work that this worker does later. If the worker stops first, it calls drop, which must unlink l->node. */
 struct mk_adapter_later { struct mk_list node; void (*drop)(struct mk_adapter_later *l); };
 void mk_adapter_later(struct mk_adapter_later *l, void (*drop)(struct mk_adapter_later *l));
-/* It is open here no more, or about to go. False: not yet, as somebody is just logging in. */
-bool mk_adapter_give_back(uint64_t account);
+void mk_adapter_later_drop_all(void);
+
+/* homes.c */
 struct mk_away *mk_adapter_route_to_home(const struct mk_jid *entity, unsigned hops);
-/* Asks for it at once. */
-void mk_adapter_claim(const struct mk_jid *account, void (*found)(void *arg, struct mk_away *node),
-	void *arg);
-/* For a login: waits while it moves from here, or to here. */
-void mk_adapter_find_home(const struct mk_jid *account, void (*found)(void *arg, struct mk_away *node),
-	void *arg);
+bool mk_adapter_is_duplicate(const struct mk_stanza *s, const struct mk_jid *to);
+
+/* acquire.c */
+void mk_adapter_find_home(const struct mk_jid *account, mk_home_found_fn *found, void *arg);
+/* As mk_adapter_find_home, but it does not wait while the account moves. */
+void mk_adapter_acquire(const struct mk_jid *who, mk_home_found_fn *found, void *arg);
 void mk_adapter_login_ended(const struct mk_jid *account);
 void mk_adapter_entity_kept(const struct mk_jid *who);
-void mk_adapter_entity_held(const struct mk_jid *who, bool is_held);
+/* Gives up the ownership. Returns false, and does nothing, while a login is in progress. */
+bool mk_adapter_try_release(uint64_t account);
+
+/* release.c */
 void mk_adapter_entity_ended(const struct mk_jid *who);
-void mk_adapter_homes_begin(void);
-void mk_adapter_homes_end(void);          /* of this worker, before it stops       */
-/* As in node/node.h. Control thread. */
-void mk_adapter_settle(uint64_t account, uint64_t ticket);
-void mk_adapter_lost(uint64_t account);
+
+/* settle.c */
+void mk_adapter_entity_held(const struct mk_jid *who, bool is_held);
+void mk_adapter_settle(uint64_t account, uint64_t ticket);     /* mk_node_events.settle */
+
+/* conflict.c */
+void mk_adapter_lost(uint64_t account);                        /* mk_node_events.lost */
 
 /* move.c: to the node that is the home next; nothing if it is on its way. Its home worker. */
 void mk_adapter_move_account(const struct mk_entity *e);
 void mk_adapter_move_room(const struct mk_entity *e);
-/* On its way, or another one that looks like it; any thread. */
+/* True while it moves from here to another node. Any thread. */
 bool mk_adapter_is_going(uint64_t account);
 /* The same: on its way here, and not unpacked yet. */
 bool mk_adapter_is_expected(uint64_t account);

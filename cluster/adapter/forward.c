@@ -256,7 +256,7 @@ void mk_adapter_peer_lost(int peer)
 
 void mk_adapter_post_end(struct mk_worker *w, void *arg)
 {
-	mk_adapter_homes_end();
+	mk_adapter_later_drop_all();
 	mk_session_replicas_worker_end();
 	mk_message_replicas_worker_end();
 	mk_replicas_worker_end();

@@ -58,7 +58,6 @@ static int mk_adapter_open(const struct mk_config *c, struct mk_diag *d)
 
 	if (r < 0)
 		return r;
-	mk_adapter_homes_begin();
 	mk_adapter_post_begin();
 	mk_adapter_claims_init();
 	mk_flush_init();
@@ -137,6 +136,7 @@ static const struct mk_cluster_ops ops = {
 	.route_to_node = mk_adapter_route_to_node,
 	.route_to_home = mk_adapter_route_to_home,
 	.route_in_order = mk_adapter_route_in_order,
+	.is_duplicate = mk_adapter_is_duplicate,
 	.claim_changed = mk_adapter_claim_changed,
 	.find_claim = mk_adapter_find_claim,
 	.find_home = mk_adapter_find_home,

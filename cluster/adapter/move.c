@@ -14,6 +14,7 @@
 
 #include "cluster/channel/order.h"
 #include "cluster/proxy/proxy.h"
+#include "cluster/table/counts.h"
 #include "loop/worker.h"
 #include "route/nodes.h"
 #include "session/pack.h"
@@ -34,15 +35,14 @@
 #define ALL     "entity-all"           /* to the new home: all has followed     */
 enum { VERSION = 1 };
 
-#define PLACES 65536
-static _Atomic uint32_t going[PLACES], expected[PLACES];
+static struct mk_counts going = MK_COUNTS_INIT, expected = MK_COUNTS_INIT;
 static _Atomic uint64_t accounts, rooms, on_way, failed;
 /* Of this worker. */
 static _Thread_local struct { struct mk_list leavers, comers; bool is_over; } here;
 
-bool mk_adapter_is_going(uint64_t account) { return atomic_load(&going[account % PLACES]) != 0; }
+bool mk_adapter_is_going(uint64_t account) { return mk_counts_has(&going, account); }
 
-bool mk_adapter_is_expected(uint64_t account) { return atomic_load(&expected[account % PLACES]) != 0; }
+bool mk_adapter_is_expected(uint64_t account) { return mk_counts_has(&expected, account); }
 
 struct mk_adapter_moved mk_adapter_moved_so_far(void)
 {
@@ -84,7 +84,7 @@ static void leaver_end(struct leaver *l)
 	mk_list_remove(&l->later.node);
 	mk_list_remove(&l->node);
 	mk_wtimer_stop(&l->timer);
-	atomic_fetch_sub(&going[l->account % PLACES], 1);
+	mk_counts_decrement(&going, l->account);
 	atomic_fetch_sub(&on_way, 1);
 	mk_jid_unref(&l->who);
 	mk_free(l);
@@ -202,7 +202,7 @@ static void give(struct mk_wtimer *t)
 	struct leaver *l = MK_CONTAINER(t, struct leaver, timer);
 
 	if (!l->is_given)
-		l->is_given = mk_adapter_give_back(l->account);
+		l->is_given = mk_adapter_try_release(l->account);
 	if (!l->is_given || mk_node_has(l->account)) {
 		mk_wtimer_start(t, 1, give);
 		return;
@@ -253,7 +253,7 @@ static void begin(const struct mk_entity *e, bool is_room, void (*go)(struct mk_
 	l->is_room = is_room;
 	l->since = mk_now_usec();
 	mk_append_point(&l->rows);
-	atomic_fetch_add(&going[account % PLACES], 1);
+	mk_counts_increment(&going, account);
 	atomic_fetch_add(&on_way, 1);
 	mk_adapter_later(&l->later, leaver_drop);
 	add(&here.leavers, &l->node);
@@ -429,12 +429,12 @@ struct comer {
 
 static void expect(struct comer *c, bool is_expected)
 {
-	_Atomic uint32_t *n = &expected[mk_node_fingerprint(c->who) % PLACES];
+	const uint64_t account = mk_node_fingerprint(c->who);
 
 	if (is_expected && !c->is_expected)
-		atomic_fetch_add(n, 1);
+		mk_counts_increment(&expected, account);
 	else if (!is_expected && c->is_expected)
-		atomic_fetch_sub(n, 1);
+		mk_counts_decrement(&expected, account);
 	c->is_expected = is_expected;
 }
 
@@ -526,7 +526,7 @@ static void look_whether_given(struct mk_wtimer *t)
 		return;
 	}
 	c->is_claimed = true;
-	mk_adapter_claim(c->who, found, c);
+	mk_adapter_acquire(c->who, found, c);
 }
 
 static void on_comes(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,

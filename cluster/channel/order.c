@@ -9,12 +9,12 @@
 
 #include "base/map.h"
 #include "base/metric.h"
+#include "cluster/table/counts.h"
 #include "loop/worker.h"
 #include "base/ban.h"
 
 #define WAIT_MAX 15000                 /* ms; after that, out of order is better than never */
 #define HELD_MAX (10 * MK_QUEUE_OTHERS)        /* parcels held for one entity */
-#define BUCKETS   65536
 
 /* A received frame whose parcel was forwarded, and has not reached its final node. */
 struct forward { struct mk_list node; struct mk_forwarded *of; uint64_t seq; mk_usec since; };
@@ -32,7 +32,7 @@ struct wait { struct mk_list node, held; uint32_t n; struct mk_wtimer timer; str
 struct held { struct mk_list node; struct mk_parcel *parcel; struct forward *forward; };
 
 static uint64_t (*fingerprint_of)(const struct mk_jid *bare);
-static _Atomic uint32_t in_flight[BUCKETS];    /* paths of all workers, by hash bucket */
+static struct mk_counts in_flight = MK_COUNTS_INIT;    /* paths of all workers, by entity */
 static _Thread_local struct {
 	struct mk_map paths;
 	struct mk_list waits;
@@ -120,6 +120,7 @@ static void route_again(struct forward *d, void (*fn)(void *parcel), void *parce
 /* ---- paths ---------------------------------------------------------------------- */
 
 static uint64_t key_of(uint64_t entity, unsigned hops) { return entity | (uint64_t)hops << 56; }
+static uint64_t entity_of(uint64_t key) { return key & ((UINT64_C(1) << 56) - 1); }
 
 static bool is_same(const struct mk_map_node *n, const void *key, size_t key_n)
 {
@@ -144,7 +145,7 @@ static struct path *path_new(uint64_t key, int peer)
 	}
 	w->peer = peer;
 	mk_map_insert(&here.paths, &w->by_key, key);
-	atomic_fetch_add(&in_flight[key % BUCKETS], 1);
+	mk_counts_increment(&in_flight, entity_of(key));
 	return w;
 }
 
@@ -155,7 +156,7 @@ static void path_close(struct path *w)
 	w->is_closed = true;
 }
 
-bool mk_order_is_in_flight(uint64_t entity) { return atomic_load(&in_flight[entity % BUCKETS]) != 0; }
+bool mk_order_is_in_flight(uint64_t entity) { return mk_counts_has(&in_flight, entity); }
 
 /* ---- held parcels --------------------------------------------------------------- */
 
@@ -315,7 +316,7 @@ static void flight_end(struct mk_flight *flight)
 	path_close(w);
 	if (w->wait != NULL)
 		wait_end(w->wait, NULL);
-	atomic_fetch_sub(&in_flight[w->by_key.hash % BUCKETS], 1);
+	mk_counts_decrement(&in_flight, entity_of(w->by_key.hash));
 	mk_free(w);
 }
 

@@ -90,6 +90,8 @@ struct mk_cluster_ops {
 	/* NULL if a message for that entity may go to the node now. Otherwise a route that holds it until
 	 * earlier messages, which went to another node, have arrived. */
 	struct mk_away *(*route_in_order)(const struct mk_jid *bare, unsigned hops, int node);
+	/* For mk_send_once: records that s goes to that client. True if it went there before. */
+	bool (*is_duplicate)(const struct mk_stanza *s, const struct mk_jid *to);
 	/* A plugin has claimed or released an address at run time. Called in order; must not block. */
 	void (*claim_changed)(const char *host, bool is_open);
 	/* As mk_claim_far_find. */

@@ -165,7 +165,7 @@ static __attribute__((noinline)) bool may_go(struct mk_parcel *p, unsigned hops)
 	if (hops >= HOPS_MAX)
 		p->dest.away = NULL;
 	if (p->dest.away == NULL)
-		return p->kind != &onces || !mk_once_more(s, p->to);
+		return p->kind != &onces || !mk_cluster->is_duplicate(s, p->to);
 	/* Only a handler knows what becomes of it, and its node may be lost before that. */
 	if (p->dest.domain == NULL && s->match == MK_M_MESSAGE && s->from != NULL &&
 	    s->awaited == MK_AWAITED_NOT && p->kind == &deliveries)

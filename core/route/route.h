@@ -20,9 +20,6 @@ void mk_route_arrived(struct mk_stanza **s, const struct mk_jid *to, enum mk_err
 /* p has waited, or went to a node that is lost: to whoever is its home now. Takes p. */
 void mk_route_again(struct mk_parcel *p);
 
-/* route/once.c: whether s has been on its way to that client before. Any thread. */
-bool mk_once_more(const struct mk_stanza *s, const struct mk_jid *to);
-
 /* Takes *s (sealed here). to: where it goes (borrowed), not NULL. Any thread. */
 void mk_route(struct mk_stanza **s, const struct mk_jid *to);
 /* What the journal handed back at start (sealed; borrowed): stanza_recovered at its

@@ -238,6 +238,9 @@ void mk_entity_release(struct mk_entity *e)
 		e->kept++;
 		mk_parcel_run(p);
 		e->kept--;
+		/* With held at 0, a new hold was reported as the first one. It joins ours instead. */
+		if (MK_UNLIKELY(mk_cluster != NULL) && e->held != 0)
+			mk_cluster->entity_held(e->jid, false);
 		e->held++;
 	}
 	e->held--;

@@ -3,6 +3,7 @@
  *
  * Clients and plugins that take notes (test_house.h), on real workers.
  */
+#include "base/cluster_ops.h"
 #include "session/test_house.h"
 #include "base/ban.h"
 
@@ -282,6 +283,44 @@ static void unkeep(void *arg) { mk_entity_unkeep(mk_entity_find(arg)); }
 static void hold(void *arg) { mk_entity_hold(mk_entity_find(arg)); }
 static void release(void *arg) { mk_entity_release(mk_entity_find(arg)); }
 
+static _Atomic int jobs;               /* as the cluster counts them */
+static void count_job(const struct mk_jid *bare, bool is_held) { (void)bare; jobs += is_held ? 1 : -1; }
+static void run_holding(struct mk_parcel *p, struct mk_entity *e)
+{
+	mk_entity_hold(e);
+	mk_parcel_free(p);
+}
+static void send_holding(void *arg)
+{
+	static const struct mk_parcel_kind holding = { .run = run_holding };
+	struct mk_parcel *p = mk_parcel_new(&holding);
+
+	p->to = mk_jid_ref(arg);
+	mk_parcel_run(p);
+}
+
+/* A client sends requests without waiting between them, and each one needs a job. */
+static void test_the_cluster_hears_of_the_end_of_queued_jobs(void **state)
+{
+	static const struct mk_cluster_ops cluster = { .entity_held = count_job };
+	struct client a = client_new("a", "u@example.org", "r");
+
+	(void)state;
+	bind_begin(&a);
+	expect_trail("a=r");
+	mk_cluster = &cluster;
+	for (int k = 0; k < 3; k++)
+		at_home(a.bare, send_holding, a.bare);
+	for (int k = 0; k < 3; k++) {
+		assert_int_equal(jobs, 1);
+		at_home(a.bare, release, a.bare);
+	}
+	mk_cluster = NULL;
+	assert_int_equal(jobs, 0);
+	gone(&a, MK_CLOSE_LOST);
+	mk_jid_unref(&a.bare);
+}
+
 static void test_an_entity_is_there_while_somebody_wants_it(void **state)
 {
 	struct client a = client_new("a", "u@example.org", "r");
@@ -510,6 +549,7 @@ int main(void)
 		cmocka_unit_test(test_the_client_hears_when_what_is_stored_has_been_read),
 		cmocka_unit_test(test_a_kept_session_ends_with_its_keeper),
 		cmocka_unit_test(test_an_entity_is_there_while_somebody_wants_it),
+		cmocka_unit_test(test_the_cluster_hears_of_the_end_of_queued_jobs),
 		cmocka_unit_test(test_an_entity_is_found_at_its_home_only),
 		cmocka_unit_test(test_a_full_queue_stops_reading),
 		cmocka_unit_test(test_others_can_not_fill_a_queue_without_end),
