@@ -14,6 +14,7 @@ pkginclude_HEADERS += core/include/meerkat/backoff.h core/include/meerkat/cache.
 	core/include/meerkat/list.h core/include/meerkat/map.h
 pkginclude_HEADERS += core/include/meerkat/backlog.h core/include/meerkat/sid.h
 pkginclude_HEADERS += core/include/meerkat/error.h
+pkginclude_HEADERS += core/include/meerkat/append.h core/include/meerkat/reads.h
 pkgincludesvcdir = $(pkgincludedir)/svc
 pkgincludesvc_HEADERS = core/include/meerkat/svc/adhoc.h core/include/meerkat/svc/archive.h \
 	core/include/meerkat/svc/blocking.h core/include/meerkat/svc/caps.h \

@@ -76,8 +76,8 @@ struct mk_config_backend {             /* storage.backends: NAME:           */
 	const char *name;              /* as tables refer to it                 */
 	const char *plugin;            /* "sqlite"; default: the name           */
 	const struct mk_node *node;    /* what the plugin's schema describes:
-	                                * without plugin and threads; or NULL   */
-	int64_t threads;
+	                                * without the core's settings; or NULL  */
+	int64_t threads, connections, idle_ms;
 };
 struct mk_config_shaper {              /* shapers: NAME:                        */
 	const char *name;

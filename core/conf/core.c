@@ -190,7 +190,12 @@ static const struct mk_conf_item backend_items[] = {
 	TEXT(struct mk_config_backend, MK_CONF_STRING, "plugin", plugin, RESTART, NULL, NULL,
 		"Plugin of this backend. Not set: the plugin with the name of the entry."),
 	INT(struct mk_config_backend, "threads", threads, RESTART, "4", "1..256",
-		"Threads, each with a connection."),
+		"Threads for jobs, each of which uses one connection at a time."),
+	INT(struct mk_config_backend, "connections", connections, RESTART, "0", "0|2..1024",
+		"Largest number of connections to a database server. They are opened as the load needs them. "
+		"0: threads + 2."),
+	TIME(struct mk_config_backend, "idle_timeout", idle_ms, RESTART, "4s", "10ms..365d",
+		"How long a connection to a database server stays open without use. Two always stay open."),
 	{ 0 }
 };
 SCHEMA(mk_backend_schema, struct mk_config_backend, backend_items);

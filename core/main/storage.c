@@ -119,6 +119,8 @@ int mk_app_open_stores(const struct mk_config *c, struct mk_patience *p, struct 
 		mk_running_add(m, mk_global_type, inst);
 		b[i] = (struct mk_store_backend_conf){ .name = c->backends[i].name,
 			.backend = m->plugin->backend, .inst = inst, .conf = values,
+			.connections = (unsigned)c->backends[i].connections,
+			.idle_ms = c->backends[i].idle_ms,
 			.threads = (unsigned)(c->backends[i].threads != 0 ? c->backends[i].threads
 			                                                  : c->jobs) };
 	}

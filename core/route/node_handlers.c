@@ -8,6 +8,7 @@
 #include <pthread.h>
 #include "loop/worker.h"
 #include "plugin/dispatch.h"
+#include "store/store.h"
 #include "base/ban.h"
 
 static struct mk_list handlers = { &handlers, &handlers };
@@ -56,6 +57,7 @@ static bool is_cache(const struct mk_node_handler *h) { return h->drop != NULL |
 
 static void drop_key(const struct mk_node_handler *h, struct mk_str key)
 {
+	mk_login_reads_forget(NULL);
 	if (h->drop != NULL)
 		h->drop(h->inst, key);
 	else

@@ -9,6 +9,7 @@
 #include "base/metric.h"
 #include "loop/worker.h"
 #include "session/session.h"
+#include "store/store.h"
 #include "base/ban.h"
 
 #define HOPS_MAX 3                     /* bounds forwarding while nodes disagree on the home */
@@ -198,6 +199,8 @@ static void handle(const struct mk_node_message *s, const struct mk_jid *about, 
 		struct mk_cluster_msg m = { .size = sizeof m, .version = s->version, .name = name,
 			.node = s->from, .about = about, .bytes = s->bytes };
 
+		if (about != NULL)
+			mk_login_reads_forget(about);
 		if (e != NULL)
 			mk_entity_keep(e);
 		h.fn(h.inst, &m, e, q);

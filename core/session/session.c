@@ -207,6 +207,8 @@ void mk_session_bind(struct mk_stream *st, const struct mk_jid *bare, struct mk_
 		evict_dormant(e);
 	if (e->sessions_n >= atomic_load(&e->domain->type->max_resources))
 		goto fail;
+	if (e->sessions_n == 0)
+		mk_login_reads_begin(e->jid);
 	s = mk_session_add(e, full, st);
 	e->kept--;
 	mk_transport->carry(st, s);

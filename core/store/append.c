@@ -63,8 +63,12 @@ struct mk_append_row {
 	const struct mk_table *table;
 	struct mk_pin *pin;            /* of its stanza, or NULL                */
 	struct mk_stanza *ticket;      /* ref: whose ticket this is, or NULL    */
-	size_t bytes;                  /* memory that waits with it             */
-	struct late *late;             /* or NULL                               */
+	uint32_t bytes;                /* memory that waits with it             */
+	bool is_watched;
+	union {
+		struct late *late;     /* or NULL                               */
+		struct watch *watch;   /* if is_watched                         */
+	};
 	struct mk_value v[];           /* bytes follow                          */
 };
 
@@ -76,8 +80,20 @@ struct late {
 	bool is_made, is_void;         /* void: the values do not fit           */
 };
 
+/* Of a row of mk_append_watched; lies behind its values. */
+struct watch {
+	mk_append_watch_fn *fn;
+	_Alignas(8) char data[];
+};
+
+static struct late *late_of(const struct mk_append_row *row)
+{
+	return row->is_watched ? NULL : row->late;
+}
+
 static _Atomic int64_t queued, queued_bytes;
 static int64_t queue_limit = 200000, bytes_limit = INT64_MAX, gather_ms;
+static _Atomic bool has_watched_rows;  /* ever; spares other servers a pass over each batch */
 static uint32_t metric_bytes, metric_held_back;
 
 static void metrics_read(void *arg)
@@ -221,14 +237,16 @@ static struct mk_append_row *row_new(size_t bytes)
 	return row;
 }
 
-static struct mk_append_row *row_copy(const struct mk_table_info *info, const struct mk_value *v)
+/* Leaves `extra` bytes free behind the values. */
+static struct mk_append_row *row_copy(const struct mk_table_info *info, const struct mk_value *v,
+	size_t extra)
 {
-	size_t bytes = sizeof(struct mk_append_row) + info->columns * sizeof *v;
+	size_t bytes = sizeof(struct mk_append_row) + info->columns * sizeof *v + extra;
 
 	for (uint32_t i = 0; i < info->columns; i++)
 		bytes += mk_value_str(&v[i]).n;
 	struct mk_append_row *row = row_new(bytes);
-	char *p = (char *)&row->v[info->columns];
+	char *p = (char *)&row->v[info->columns] + extra;
 	for (uint32_t i = 0; i < info->columns; i++) {
 		struct mk_str s = mk_value_str(&v[i]);
 		row->v[i] = v[i];
@@ -240,7 +258,7 @@ static struct mk_append_row *row_copy(const struct mk_table_info *info, const st
 		p += s.n;
 	}
 	row->table = info->table;
-	row->bytes = bytes;
+	row->bytes = (uint32_t)bytes;
 	return row;
 }
 
@@ -251,7 +269,7 @@ static void row_tie(struct mk_append_row *row, struct mk_stanza *s)
 		row->ticket = mk_stanza_ref(mk_stanza_ticket(s));
 		/* The stanza waits with its rows then; the first one counts it. */
 		if (atomic_load_explicit(&s->pin, memory_order_relaxed) == NULL)
-			row->bytes += mk_arena_bytes(s->arena);
+			row->bytes += (uint32_t)mk_arena_bytes(s->arena);
 	}
 	row->pin = mk_stanza_pin(s);
 }
@@ -262,7 +280,7 @@ static void row_free(struct mk_append_row *row)
 		mk_stanza_ticket_done(row->ticket);
 		mk_stanza_unref(&row->ticket);
 	}
-	if (row->late != NULL)
+	if (late_of(row) != NULL)
 		row->late->free(row->late->data);
 	mk_pin_drop(&row->pin);
 	block_release(row->block);
@@ -307,8 +325,9 @@ static void enqueue(struct mk_store_backend *b, struct mk_append_row *row)
 	pthread_mutex_unlock(&b->append_lock);
 }
 
-void mk_append(struct mk_inst *i, const struct mk_ev_stanza *ev,
-	const struct mk_table *t, const struct mk_value *v)
+/* fn may be NULL. */
+static inline void append(struct mk_inst *i, const struct mk_ev_stanza *ev, const struct mk_table *t,
+	const struct mk_value *v, mk_append_watch_fn *fn, const void *data, size_t bytes)
 {
 	const struct mk_table_info *info = mk_table_find(t);
 
@@ -318,10 +337,31 @@ void mk_append(struct mk_inst *i, const struct mk_ev_stanza *ev,
 				"declaration");
 		return;
 	}
-	struct mk_append_row *row = row_copy(info, v);
+	struct mk_append_row *row = row_copy(info, v, fn != NULL ? sizeof(struct watch) + bytes : 0);
+	if (fn != NULL) {
+		row->is_watched = true;
+		row->watch = (struct watch *)&row->v[info->columns];
+		row->watch->fn = fn;
+		if (bytes != 0)
+			memcpy(row->watch->data, data, bytes);
+	}
 	if (ev != NULL && ev->stanza != NULL)
 		row_tie(row, ev->stanza);
 	enqueue(info->backend, row);
+}
+
+void mk_append(struct mk_inst *i, const struct mk_ev_stanza *ev,
+	const struct mk_table *t, const struct mk_value *v)
+{
+	append(i, ev, t, v, NULL, NULL, 0);
+}
+
+void mk_append_watched(struct mk_inst *i, const struct mk_ev_stanza *ev, const struct mk_table *t,
+	const struct mk_value *row, mk_append_watch_fn *fn, const void *data, size_t bytes)
+{
+	if (!atomic_load_explicit(&has_watched_rows, memory_order_relaxed))
+		atomic_store(&has_watched_rows, true);
+	append(i, ev, t, row, fn, data, bytes);
 }
 
 void mk_append_late(struct mk_inst *i, const struct mk_table *t, size_t bytes,
@@ -337,7 +377,7 @@ void mk_append_late(struct mk_inst *i, const struct mk_table *t, size_t bytes,
 	}
 	row = row_new(sizeof *row + info->columns * sizeof *row->v + sizeof *row->late);
 	row->table = info->table;
-	row->bytes = sizeof *row + info->columns * sizeof *row->v + bytes;
+	row->bytes = (uint32_t)(sizeof *row + info->columns * sizeof *row->v + bytes);
 	row->late = (struct late *)&row->v[info->columns];
 	*row->late = (struct late){ .fill = fill, .free = free, .data = data };
 	enqueue(info->backend, row);
@@ -373,6 +413,7 @@ enum mk_store_status mk_append_wait(struct mk_store *st, const struct mk_table *
 	const struct mk_table_info *info = mk_table_find(t);
 
 	MK_CHECK(st, MK_STORE_MAGIC);
+	mk_reads_ahead_wait(st, mark);
 	return info != NULL ? backend_wait(info->backend, mark) : MK_STORE_INVALID;
 }
 
@@ -476,7 +517,7 @@ static enum mk_store_status write_rows(struct mk_store *st, struct mk_store_back
 	mk_usec began;
 
 	for (unsigned i = 0; i < n; i++)
-		if (rows[i]->late == NULL || !rows[i]->late->is_void)
+		if (late_of(rows[i]) == NULL || !rows[i]->late->is_void)
 			w[m++] = (struct mk_write){ .op = MK_WRITE_PUT, .table = rows[i]->table,
 				.row = rows[i]->v, .expect = MK_NEW };
 	if (m == 0) {
@@ -536,6 +577,45 @@ static bool batch_write(struct mk_store *st, struct mk_store_backend *b,
 				"backend=%s table=%s status=%d", b->name, rows[i]->table->name, (int)s);
 	}
 	return true;
+}
+
+/* Shows the watched rows to their functions, each function's together. False: the batch has to be
+ * attempted again. */
+static bool batch_show(struct mk_store *st, struct mk_append_row **rows, unsigned n, bool is_written)
+{
+	enum mk_store_status s = MK_STORE_OK;
+	struct mk_appended *shown = NULL;
+	bool *is_shown = NULL, has_failed = false;
+
+	for (unsigned first = 0; first < n && !has_failed; first++) {
+		uint32_t m = 0;
+
+		if (!rows[first]->is_watched || (is_shown != NULL && is_shown[first]))
+			continue;
+		if (shown == NULL) {
+			shown = mk_alloc(n * sizeof *shown);
+			is_shown = mk_alloc(n * sizeof *is_shown);
+		}
+		for (unsigned k = first; k < n; k++)
+			if (rows[k]->is_watched && rows[k]->watch->fn == rows[first]->watch->fn) {
+				shown[m++] = (struct mk_appended){ rows[k]->v, rows[k]->watch->data };
+				is_shown[k] = true;
+			}
+		s = rows[first]->watch->fn(st, shown, m, is_written);
+		has_failed = s == MK_STORE_RETRY || s == MK_STORE_UNCERTAIN;
+		mk_store_job_end(st);
+	}
+	mk_free(is_shown);
+	mk_free(shown);
+	return !has_failed;
+}
+
+static bool batch_attempt(struct mk_store *st, struct mk_store_backend *b, struct mk_append_row **rows,
+	unsigned n)
+{
+	if (!atomic_load_explicit(&has_watched_rows, memory_order_relaxed))
+		return batch_write(st, b, rows, n);
+	return batch_show(st, rows, n, false) && batch_write(st, b, rows, n) && batch_show(st, rows, n, true);
 }
 
 /* The largest queue that a writer has seen, until its memory went back: what is kept for the
@@ -619,7 +699,7 @@ static unsigned rows_take(struct mk_store_backend *b, struct mk_list *taken,
 		if (node == NULL)
 			break;
 		rows[n] = MK_CONTAINER(node, struct mk_append_row, node);
-		if (rows[n]->late != NULL && !rows[n]->late->is_made)
+		if (late_of(rows[n]) != NULL && !rows[n]->late->is_made)
 			late_make(b, rows[n]);
 		n++;
 	}
@@ -651,10 +731,11 @@ static void *writer(void *arg)
 	bool stop = false, gave_up = false;
 	unsigned n, lost = 0;
 
+	st->is_writer = true;
 	mk_list_init(&taken);
 	while ((n = rows_take(b, &taken, rows, &peak, &stop)) > 0 || !stop) {
 		int64_t delay = 50;
-		while (n > 0 && !gave_up && !batch_write(st, b, rows, n)) {
+		while (n > 0 && !gave_up && !batch_attempt(st, b, rows, n)) {
 			gave_up = stop;
 			if (!stop)
 				stop = wait_ms(b, delay);

@@ -10,6 +10,8 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
+#include <meerkat/append.h>
+
 #include "store/store.h"
 #include "base/arena.h"
 #include "base/list.h"
@@ -44,6 +46,7 @@ struct mk_store_backend {
 	struct mk_inst *inst;
 	const void *conf;
 	unsigned threads;
+	struct mk_conns *conns;        /* NULL: each thread has its own connection */
 	struct mk_backend_db *db;
 	struct mk_pool *pool;
 	uint32_t metric_ops[MK_OP_COUNT_], metric_usec, metric_failures,
@@ -74,7 +77,9 @@ struct mk_store_backend {
 struct mk_store {
 	uint32_t magic;
 	struct mk_arena arena;
-	struct mk_backend_conn **conn; /* by backend index; NULL = not open     */
+	struct mk_backend_conn **conn; /* by backend index; NULL = none is held */
+	bool is_writer;                /* of write-behind                       */
+	struct mk_reads_ahead *ahead;  /* in the arena, or NULL                 */
 };
 
 /* ---- table.c --------------------------------------------------------------- */
@@ -104,6 +109,13 @@ static inline void mk_row_seen(const struct mk_table_info *i, const struct mk_va
 	if (i->table->flags & MK_TABLE_TIME)
 		mk_uid_seen(row[i->parts].as.i);
 }
+static inline void mk_rows_seen(const struct mk_table_info *i, const struct mk_rows *rows)
+{
+	if (rows->n != 0) {
+		mk_row_seen(i, rows->row[0].v);
+		mk_row_seen(i, rows->row[rows->n - 1].v);
+	}
+}
 /* NULL: nobody declared it. Any thread. */
 const struct mk_table_info *mk_table_find(const struct mk_table *t);
 /* Every table that is in use (the newest of a name). */
@@ -117,6 +129,52 @@ struct mk_backend_conn *mk_store_enter(struct mk_store *st, struct mk_store_back
 /* Counts, feeds the breaker, drops a connection that failed; returns s. */
 enum mk_store_status mk_store_leave(struct mk_store *st, struct mk_store_backend *b,
 	enum mk_store_op op, mk_usec began, enum mk_store_status s);
+
+/* mk_store_leave after a round trip that began with this read. */
+enum mk_store_status mk_store_leave_read(struct mk_store *st, const struct mk_read *r, mk_usec began,
+	enum mk_store_status s);
+/* Checks the arguments of r, and makes a whole copy of its range. */
+enum mk_store_status mk_read_check(struct mk_store *st, const struct mk_read *r, struct mk_range *range_out);
+
+/* ---- conns.c --------------------------------------------------------------- */
+
+/* Sets b->conns. limit: at least 2. -MK_EIO: its thread can't be started. */
+int  mk_conns_start(struct mk_store_backend *b, unsigned limit, int64_t idle_ms);
+/* When no thread holds a connection. */
+void mk_conns_stop(struct mk_store_backend *b);
+/* Blocks while all are in use. -MK_ETIMEOUT: none became free. -MK_EIO: a new one can't be opened. */
+int  mk_conns_take(struct mk_conns *p, bool is_writer, struct mk_backend_conn **out);
+/* A connection that has failed is closed. */
+void mk_conns_release(struct mk_conns *p, bool is_writer, struct mk_backend_conn *conn, bool has_failed);
+/* The pool's thread calls mk_login_reads_expire from now on, until that returns 0. */
+void mk_conns_expire_logins(struct mk_conns *p);
+
+/* ---- reads.c --------------------------------------------------------------- */
+
+bool mk_backend_reads_many(const struct mk_backend *be);
+/* With their bytes. NULL for NULL. */
+struct mk_value *mk_values_copy(struct mk_arena *a, const struct mk_value *v, uint32_t n);
+/* Runs checked reads of one backend; the rows are put in a. */
+enum mk_store_status mk_reads_send(struct mk_store *st, struct mk_store_backend *b, struct mk_read *reads,
+	uint32_t n, struct mk_arena *a);
+/* True: the checked read r was announced or belongs to a login, and has its status and result now. */
+bool mk_read_is_answered(struct mk_store *st, const struct mk_table_info *i, struct mk_read *r,
+	enum mk_store_status *status_out);
+/* The job wants to see the appended rows up to mark: drops results that may lack them. */
+void mk_reads_ahead_wait(struct mk_store *st, uint64_t mark);
+
+/* ---- login.c --------------------------------------------------------------- */
+
+/* b: the default backend. Main thread. */
+void mk_login_reads_open(struct mk_store_backend *b);
+void mk_login_reads_close(void);
+/* As mk_read_is_answered. */
+bool mk_login_read(struct mk_store *st, const struct mk_table_info *i, struct mk_read *r,
+	enum mk_store_status *status_out);
+/* After a write to rows whose first `columns` values are those of key. */
+void mk_login_reads_written(const struct mk_table_info *i, const struct mk_value *key, uint32_t columns);
+/* Frees old entries. Returns when to call it again; 0: none is left. */
+mk_usec mk_login_reads_expire(void);
 
 /* ---- append.c -------------------------------------------------------------- */
 

@@ -19,6 +19,8 @@
 #define BREAKER_FIRST   (100 * 1000)   /* usec it stays open at first ...   */
 #define BREAKER_LONGEST (4 * 1000 * 1000)      /* ... and at most           */
 
+#define IDLE_MS         4000           /* if the configuration names no idle_timeout */
+
 /* Open addressing by the table's address; never full. */
 struct table_map {
 	struct table_map *older;
@@ -425,12 +427,18 @@ int mk_stores_open(const struct mk_config *c, const struct mk_store_backend_conf
 	for (unsigned i = 0; !dry_run && r == 0 && i < set.count; i++) {
 		struct mk_store_backend *x = &set.backends[i];
 		x->pool = mk_pool_new(x->name, x->threads, thread_init, thread_fini, NULL);
-		r = mk_append_start(x);
+		if (x->be->caps & MK_CAP_SHARED)
+			r = mk_conns_start(x, b[i].connections != 0 ? b[i].connections : x->threads + 2,
+				b[i].idle_ms > 0 ? b[i].idle_ms : IDLE_MS);
+		if (r == 0)
+			r = mk_append_start(x);
 		if (r < 0)
 			mk_diag_add(d, "storage backend %s: a thread can't be started", x->name);
 	}
-	if (r == 0 && !dry_run)
+	if (r == 0 && !dry_run) {
+		mk_login_reads_open(&set.backends[set.dflt]);
 		return 0;
+	}
 fail:
 	mk_stores_close();
 	return r;
@@ -449,7 +457,9 @@ void mk_stores_close(void)
 	pthread_mutex_unlock(&cpu_lock);
 	for (unsigned i = 0; i < set.count; i++)
 		mk_append_stop(&set.backends[i]);
+	mk_login_reads_close();
 	for (unsigned i = 0; i < set.count; i++) {
+		mk_conns_stop(&set.backends[i]);
 		if (set.backends[i].db != NULL)
 			set.backends[i].be->db_close(set.backends[i].db);
 		pthread_mutex_destroy(&set.backends[i].breaker_lock);
@@ -552,6 +562,7 @@ void mk_store_free(struct mk_store **stp)
 void mk_store_job_end(struct mk_store *st)
 {
 	MK_CHECK(st, MK_STORE_MAGIC);
+	st->ahead = NULL;
 	mk_arena_reset(&st->arena);
 }
 
@@ -667,16 +678,22 @@ static void breaker_note(struct mk_store_backend *b, bool failed, uint64_t owner
 struct mk_backend_conn *mk_store_enter(struct mk_store *st, struct mk_store_backend *b,
 	mk_usec *began_out)
 {
+	int r = 0;
+
 	MK_CHECK(st, MK_STORE_MAGIC);
 	if (!breaker_pass(b))
 		return NULL;
 	if (st->conn == NULL)
 		st->conn = mk_alloc(set.count * sizeof *st->conn);
-	if (st->conn[b->index] == NULL &&
-	    b->be->conn_open(b->db, &st->conn[b->index]) < 0) {
+	if (b->conns != NULL)
+		r = mk_conns_take(b->conns, st->is_writer, &st->conn[b->index]);
+	else if (st->conn[b->index] == NULL)
+		r = b->be->conn_open(b->db, &st->conn[b->index]);
+	if (r < 0) {
 		st->conn[b->index] = NULL;
 		mk_metric_bump(b->metric_failures, 1);
-		breaker_note(b, true, OWNER_NONE);
+		/* Slow calls of one user can hold all connections, which is no outage. */
+		breaker_note(b, true, b->conns != NULL && r == -MK_ETIMEOUT ? OWNER_SEARCH : OWNER_NONE);
 		return NULL;
 	}
 	*began_out = mk_now_usec();
@@ -696,18 +713,33 @@ static enum mk_store_status leave(struct mk_store *st, struct mk_store_backend *
 	mk_metric_bump(b->metric_ops[op], 1);
 	mk_metric_see(b->metric_usec, mk_now_usec() - began);
 	breaker_note(b, failed, owner);
-	if (failed) {
+	if (failed)
 		mk_metric_bump(b->metric_failures, 1);
+	if (b->conns != NULL)
+		mk_conns_release(b->conns, st->is_writer, st->conn[b->index], failed);
+	else if (failed)
 		b->be->conn_close(st->conn[b->index]);
+	if (b->conns != NULL || failed)
 		st->conn[b->index] = NULL;
-	}
+	if (op != MK_OP_GET && op != MK_OP_QUERY && op != MK_OP_COUNT)
+		st->ahead = NULL;
 	return s;
 }
 
 enum mk_store_status mk_store_leave(struct mk_store *st, struct mk_store_backend *b,
 	enum mk_store_op op, mk_usec began, enum mk_store_status s)
 {
+	if (op == MK_OP_WRITE || op == MK_OP_DROP)
+		mk_login_reads_forget(NULL);
 	return leave(st, b, op, began, s, OWNER_NONE);
+}
+
+enum mk_store_status mk_store_leave_read(struct mk_store *st, const struct mk_read *r, mk_usec began,
+	enum mk_store_status s)
+{
+	const struct mk_table_info *i = mk_table_find(r->table);
+
+	return leave(st, i->backend, MK_OP_QUERY, began, s, is_failure(s) ? owner_of(i, r->key) : OWNER_NONE);
 }
 
 struct question { struct mk_job job; struct mk_store_backend *backend; };
@@ -822,6 +854,42 @@ static enum mk_store_status range_check(struct mk_store *st, const struct mk_tab
 	return MK_STORE_OK;
 }
 
+enum mk_store_status mk_read_check(struct mk_store *st, const struct mk_read *r, struct mk_range *range_out)
+{
+	FIND(i, r->table);
+	if (r->op < MK_READ_GET || r->op > MK_READ_COUNT)
+		return invalid(r->table, "an unknown kind of read");
+	enum mk_store_status s = r->op == MK_READ_GET ? key_check(i, r->key) : partition_check(i, r->key);
+	if (s == MK_STORE_OK)
+		s = range_check(st, i, r->op == MK_READ_GET ? NULL : r->range, range_out);
+	if (s == MK_STORE_OK && r->op == MK_READ_QUERY && range_out->limit == 0)
+		range_out->limit = 100;
+	return s;
+}
+
+/* Returns s, the status of a write to rows whose first `columns` values are those of key. */
+static enum mk_store_status written(const struct mk_table_info *i, const struct mk_value *key,
+	uint32_t columns, enum mk_store_status s)
+{
+	mk_login_reads_written(i, key, columns);
+	return s;
+}
+
+static enum mk_store_status batch_written(const struct mk_write *w, uint32_t n, enum mk_store_status s)
+{
+	for (uint32_t x = 0; x < n; x++) {
+		const struct mk_table_info *i = mk_table_find(w[x].table);
+		mk_login_reads_written(i, w[x].row, i->keys);
+	}
+	return s;
+}
+
+/* Whether a read may have been made ahead. */
+static bool has_reads_ahead(const struct mk_store *st, const struct mk_table_info *i)
+{
+	return st->ahead != NULL || i->backend->conns != NULL;
+}
+
 enum mk_store_status mk_get(struct mk_store *st, const struct mk_table *t,
 	const struct mk_value *key, struct mk_row *row_out)
 {
@@ -829,6 +897,13 @@ enum mk_store_status mk_get(struct mk_store *st, const struct mk_table *t,
 	enum mk_store_status s = key_check(i, key);
 	if (s != MK_STORE_OK)
 		return s;
+	struct mk_read read = { .op = MK_READ_GET, .table = t, .key = key };
+	if (has_reads_ahead(st, i) && mk_read_is_answered(st, i, &read, &s)) {
+		if (s != MK_STORE_OK || read.rows.n == 0)
+			return s != MK_STORE_OK ? s : MK_STORE_NOTFOUND;
+		*row_out = read.rows.row[0];
+		return s;
+	}
 	CALL(st, i, MK_OP_GET, owner_of(i, key), be->get(conn, t, key, &st->arena, row_out));
 }
 
@@ -896,7 +971,22 @@ enum mk_store_status mk_batch(struct mk_store *st, const struct mk_write *w,
 	}
 	uint32_t failed = 0;
 	CALL(st, first, MK_OP_WRITE, owner_of(first, w[0].row),
-		be->write(conn, w, n, failed_out != NULL ? failed_out : &failed));
+		batch_written(w, n, be->write(conn, w, n, failed_out != NULL ? failed_out : &failed)));
+}
+
+enum mk_store_status mk_insert_many(struct mk_store *st, const struct mk_table *t,
+	const struct mk_value *const *rows, uint32_t n)
+{
+	if (n == 0)
+		return MK_STORE_OK;
+	FIND(i, t);
+	struct mk_write *w = mk_arena_alloc(&st->arena, n * sizeof *w);
+	for (uint32_t x = 0; x < n; x++) {
+		w[x] = (struct mk_write){ .op = MK_WRITE_PUT, .table = t, .row = rows[x], .expect = MK_NEW };
+		if (write_check(i, &w[x]) != MK_STORE_OK)
+			return MK_STORE_INVALID;
+	}
+	CALL(st, i, MK_OP_APPEND, OWNER_NONE, batch_written(w, n, be->append(conn, w, n)));
 }
 
 enum mk_store_status mk_put(struct mk_store *st, const struct mk_table *t,
@@ -930,16 +1020,14 @@ enum mk_store_status mk_add(struct mk_store *st, const struct mk_table *t,
 	if (c == i->columns || t->columns[c].type != MK_INT)
 		return invalid(t, "adding to what is not an INT column outside the key");
 	CALL(st, i, MK_OP_ADD, owner_of(i, key),
-		be->add(conn, t, key, c, n, sum_out != NULL ? sum_out : &sum));
+		written(i, key, i->keys, be->add(conn, t, key, c, n, sum_out != NULL ? sum_out : &sum)));
 }
 
 static enum mk_store_status rows_seen(const struct mk_table_info *i, enum mk_store_status s,
 	const struct mk_rows *rows)
 {
-	if (s == MK_STORE_OK && rows->n != 0) {
-		mk_row_seen(i, rows->row[0].v);
-		mk_row_seen(i, rows->row[rows->n - 1].v);
-	}
+	if (s == MK_STORE_OK)
+		mk_rows_seen(i, rows);
 	return s;
 }
 
@@ -955,6 +1043,12 @@ enum mk_store_status mk_query(struct mk_store *st, const struct mk_table *t,
 		return s;
 	if (range.limit == 0)
 		range.limit = 100;
+	struct mk_read read = { .op = MK_READ_QUERY, .table = t, .key = partition, .range = &range };
+	if (has_reads_ahead(st, i) && mk_read_is_answered(st, i, &read, &s)) {
+		if (s == MK_STORE_OK)
+			*rows_out = read.rows;
+		return s;
+	}
 	CALL(st, i, MK_OP_QUERY, range_owner(i, partition, &range), rows_seen(i,
 		be->query(conn, t, partition, &range, &st->arena, rows_out), rows_out));
 }
@@ -969,6 +1063,12 @@ enum mk_store_status mk_count_rows(struct mk_store *st, const struct mk_table *t
 		s = range_check(st, i, r, &range);
 	if (s != MK_STORE_OK)
 		return s;
+	struct mk_read read = { .op = MK_READ_COUNT, .table = t, .key = partition, .range = &range };
+	if (st->ahead != NULL && mk_read_is_answered(st, i, &read, &s)) {
+		if (s == MK_STORE_OK)
+			*count_out = read.count;
+		return s;
+	}
 	CALL(st, i, MK_OP_COUNT, range_owner(i, partition, &range),
 		be->count(conn, t, partition, &range, count_out));
 }
@@ -986,7 +1086,7 @@ enum mk_store_status mk_take(struct mk_store *st, const struct mk_table *t,
 	if (range.limit == 0)
 		range.limit = 100;
 	CALL(st, i, MK_OP_TAKE, range_owner(i, partition, &range),
-		be->take(conn, t, partition, &range, &st->arena, rows_out));
+		written(i, partition, i->parts, be->take(conn, t, partition, &range, &st->arena, rows_out)));
 }
 
 enum mk_store_status mk_delete_range(struct mk_store *st, const struct mk_table *t,
@@ -1000,8 +1100,8 @@ enum mk_store_status mk_delete_range(struct mk_store *st, const struct mk_table 
 		s = range_check(st, i, r, &range);
 	if (s != MK_STORE_OK)
 		return s;
-	CALL(st, i, MK_OP_ERASE, range_owner(i, partition, &range),
-		be->delete_range(conn, t, partition, &range, count_out != NULL ? count_out : &count));
+	CALL(st, i, MK_OP_ERASE, range_owner(i, partition, &range), written(i, partition, i->parts,
+		be->delete_range(conn, t, partition, &range, count_out != NULL ? count_out : &count)));
 }
 
 enum mk_store_status mk_scan(struct mk_store *st, const struct mk_table *t,

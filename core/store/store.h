@@ -2,10 +2,10 @@
  * store/store.h - backends, pools, and what a job holds
  *
  * A configured backend is a database (backend.h), a bounded pool of job
- * threads with a connection each, and a breaker. A table belongs to one of
- * them by configuration. struct mk_store is a job thread's: it reaches every
- * backend (its own pool's by its own connection, others by one opened when
- * first needed).
+ * threads, and a breaker. A table belongs to one of them by configuration.
+ * struct mk_store is a job thread's: it reaches every backend, a database
+ * server through shared connections (conns.c), others by a connection of its
+ * own that is opened when first needed.
  */
 #ifndef MK_STORE_STORE_H
 #define MK_STORE_STORE_H
@@ -22,6 +22,8 @@ struct mk_store_backend_conf {
 	struct mk_inst *inst;
 	const void *conf;
 	unsigned threads;
+	unsigned connections;          /* at most; 0: threads + 2               */
+	int64_t idle_ms;               /* until a surplus connection is closed  */
 };
 
 /* Whether each table has a backend that can keep it. Opens no database, so an instance may be
@@ -49,6 +51,10 @@ struct mk_pool *mk_store_pool_new(const char *name, unsigned threads);
 /* For a job of any pool: thread_data of mk_job.run is a struct mk_store *.
  * Call at the end of each job: frees its rows. */
 void mk_store_job_end(struct mk_store *st);
+/* The first session of an account is being bound (mk_read_at_login). Any thread. */
+void mk_login_reads_begin(const struct mk_jid *account);
+/* Another node may have changed the rows of this account, or with NULL of any. Any thread. */
+void mk_login_reads_forget(const struct mk_jid *account);
 /* A store for the main thread and tests (blocks). Free it before
  * mk_stores_close. */
 struct mk_store *mk_store_new(void);

@@ -7,6 +7,7 @@
 #include "blocking.h"
 
 #include <meerkat/quota.h>
+#include <meerkat/reads.h>
 
 static const struct mk_conf_item items[] = {
 	MK_CONF_FIELD(struct blocking_conf, privacy_lists, bool, MK_CONF_BOOL, 0, "yes", NULL,
@@ -170,6 +171,8 @@ static int start(struct mk_inst *i)
 
 	owners_start(i);
 	r = memory_start(i);
+	if (r >= 0)
+		r = mk_read_at_login(&blocking_table);
 	if (r >= 0)
 		r = guard_start(i);
 	if (r >= 0)

@@ -7,6 +7,7 @@
  */
 #include "roster.h"
 
+#include <meerkat/reads.h>
 #include <stdlib.h>
 
 static const struct mk_conf_item items[] = {
@@ -413,6 +414,10 @@ static int start(struct mk_inst *i)
 		.name = "query", .fn = on_iq };
 	int r = mk_iq_handle(i, &iq);
 
+	if (r >= 0)
+		r = mk_read_at_login(&roster_version_table);
+	if (r >= 0)
+		r = mk_read_at_login(&roster_table);
 	if (r >= 0)
 		r = roster_far_start(i);
 	if (r >= 0)

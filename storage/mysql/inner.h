@@ -2,8 +2,8 @@
  * mysql/inner.h - inside of the backend for MariaDB and MySQL
  *
  * Everything is a round trip (conn.c): statements that are sent as one text, run by the
- * server until one fails, and answered before a deadline. A connection is one job
- * thread's; nothing but the settings is shared.
+ * server until one fails, and answered before a deadline. A connection is used by one
+ * thread at a time; nothing but the settings is shared.
  */
 #ifndef MYSQL_INNER_H
 #define MYSQL_INNER_H

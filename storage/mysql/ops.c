@@ -186,6 +186,33 @@ enum mk_store_status op_count(struct mk_backend_conn *c, const struct mk_table *
 	return status;
 }
 
+struct pipeline { struct mk_read *reads; struct mk_arena *arena; };
+
+static void pipeline_read(void *arg, unsigned index, const struct answer *a)
+{
+	const struct pipeline *p = arg;
+	struct mk_read *r = &p->reads[index];
+	struct reading x = reading_of(r->table, p->arena, r->op == MK_READ_GET ? 1 : r->range->limit);
+
+	(r->op == MK_READ_COUNT ? count_read : rows_read)(&x, 0, a);
+	r->rows = x.rows;
+	r->count = x.count;
+}
+
+enum mk_store_status op_read_many(struct mk_backend_conn *c, struct mk_read *reads, uint32_t n,
+	struct mk_arena *a)
+{
+	struct sql_call q;
+
+	if (!trip_begin(c, TRIP_QUERY, 1))
+		return MK_STORE_RETRY;
+	for (uint32_t k = 0; k < n; k++) {
+		call_read(&q, &reads[k]);
+		trip_call(c, reads[k].table, &q);
+	}
+	return trip_end(c, END_READS, pipeline_read, &(struct pipeline){ reads, a });
+}
+
 enum mk_store_status op_scan(struct mk_backend_conn *c, const struct mk_table *t,
 	struct mk_str domain, const struct mk_value *after, uint32_t limit, struct mk_arena *a,
 	struct mk_rows *out)

@@ -3,7 +3,7 @@
  *
  * Everything is a round trip (conn.c): statements that are sent together, run
  * by the server as one transaction, and read together, before a deadline. A
- * connection is one job thread's; nothing but the settings is shared.
+ * connection is used by one thread at a time; nothing but the settings is shared.
  */
 #ifndef PGSQL_PGSQL_H
 #define PGSQL_PGSQL_H

@@ -43,6 +43,18 @@ void call_range(struct sql_call *q, const struct mk_table *t, enum sql_stmt kind
 		q->v[q->n++] = mk_int(limit);
 }
 
+void call_read(struct sql_call *q, const struct mk_read *r)
+{
+	if (r->op == MK_READ_GET) {
+		begin(q, STMT_GET);
+		add(q, r->key, sql_measure(r->table).keys);
+	} else {
+		bool is_query = r->op == MK_READ_QUERY;
+		call_range(q, r->table, is_query ? STMT_ROWS : STMT_COUNT, r->key, r->range, r->range->search,
+			(int64_t)r->range->limit + is_query);
+	}
+}
+
 bool call_scan(struct sql_call *q, const struct mk_table *t, struct mk_str domain,
 	const struct mk_value *after, int64_t limit)
 {

@@ -7,6 +7,8 @@
 #ifndef SQL_CALL_H
 #define SQL_CALL_H
 
+#include <meerkat/reads.h>
+
 #include "sql.h"
 
 #define CALL_VALUES 136                /* 4 x 32 columns, and what goes with them */
@@ -22,6 +24,8 @@ struct sql_call {
 void call_range(struct sql_call *q, const struct mk_table *t, enum sql_stmt kind,
 	const struct mk_value *partition, const struct mk_range *r, const char *search,
 	int64_t limit);
+/* The statement of a read. Of a query it asks for one row more than the limit. */
+void call_read(struct sql_call *q, const struct mk_read *r);
 /* False: nothing can follow after. */
 bool call_scan(struct sql_call *q, const struct mk_table *t, struct mk_str domain,
 	const struct mk_value *after, int64_t limit);

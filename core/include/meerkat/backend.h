@@ -6,6 +6,7 @@
  * against the declarations before it calls, so a backend only translates.
  * Functions are called on job threads, several at once, each with a
  * connection that the core pools (open/close); they block, with a deadline.
+ * With MK_CAP_SHARED, a connection may be used by another thread in each call.
  * storage/suite proves a backend.
  */
 #ifndef MK_BACKEND_H
@@ -13,6 +14,7 @@
 
 #include <meerkat/store.h>
 #include <meerkat/conf.h>
+#include <meerkat/reads.h>
 
 MK_BEGIN_DECLS
 
@@ -115,6 +117,10 @@ struct mk_backend {
 	 * also of those that nobody declared. */
 	enum mk_store_status (*tables)(struct mk_backend_conn *, void (*fn)(void *arg, const char *name),
 		void *arg);
+	/* since 1.62, may be NULL: runs n reads in their order, in one round trip, and fills in their
+	 * results, which are zeroed. Each has a whole range. A row that is not there is no failure. */
+	enum mk_store_status (*read_many)(struct mk_backend_conn *, struct mk_read *reads, uint32_t n,
+		struct mk_arena *);
 };
 
 MK_END_DECLS

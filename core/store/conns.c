@@ -1,0 +1,232 @@
+/*
+ * store/conns.c - the connections to a database server, shared by all threads
+ *
+ * A thread holds a connection for one call. The connection that was used last is handed out first, so that
+ * surplus ones become idle, and a thread of the pool closes them. One connection within the limit is
+ * reserved for write-behind, which holds up all senders if it can't write.
+ *
+ * Backends without MK_CAP_SHARED have no pool: each thread keeps a connection of its own.
+ */
+#include "store/inner.h"
+
+#include "base/metric.h"
+#include "base/thread.h"
+#include "base/ban.h"
+
+#define KEPT        2                      /* connections that stay open when idle  */
+/* Periodic jobs of an idle server often start together. They wait for each other instead of opening
+ * connections, unless a call takes long or many calls have to wait. */
+#define GROW_USEC   (20 * 1000)
+#define GROW_WAITS  20                     /* within a second                       */
+#define WAIT_USEC   (10 * 1000 * 1000)     /* for a connection, at the limit        */
+#define SLICE_USEC  (100 * 1000)           /* until a waiter looks at the breaker   */
+
+struct idle { struct mk_backend_conn *conn; mk_usec since; };
+
+struct mk_conns {
+	struct mk_store_backend *backend;
+	unsigned limit;
+	mk_usec idle_usec;
+	uint32_t metric_open, metric_waits;
+	pthread_t thread;
+	/* under the lock */
+	pthread_mutex_t lock;
+	pthread_cond_t released, changed;
+	unsigned open;                 /* including those that are being opened */
+	unsigned used_by_jobs;
+	unsigned recent_waits;
+	mk_usec recent_since;
+	bool is_stopping, has_logins;
+	unsigned idle_n;
+	struct idle idle[];            /* the oldest first                      */
+};
+
+/* ---- closing idle connections ----------------------------------------------------------- */
+
+/* Under the lock, which it releases while it closes one. Returns when to call it again; 0: no need. */
+static mk_usec close_idle(struct mk_conns *p)
+{
+	while (p->open > KEPT && p->idle_n != 0) {
+		struct mk_backend_conn *conn = p->idle[0].conn;
+
+		if (mk_now_usec() < p->idle[0].since + p->idle_usec)
+			return p->idle[0].since + p->idle_usec;
+		memmove(p->idle, p->idle + 1, --p->idle_n * sizeof *p->idle);
+		pthread_mutex_unlock(&p->lock);
+		p->backend->be->conn_close(conn);
+		mk_metric_bump(p->metric_open, -1);
+		pthread_mutex_lock(&p->lock);
+		p->open--;
+		pthread_cond_broadcast(&p->released);
+	}
+	return p->open > KEPT ? mk_now_usec() + p->idle_usec : 0;
+}
+
+static void *housekeeper(void *arg)
+{
+	struct mk_conns *p = arg;
+
+	pthread_mutex_lock(&p->lock);
+	while (!p->is_stopping) {
+		mk_usec next = close_idle(p), logins = p->has_logins ? mk_login_reads_expire() : 0;
+
+		p->has_logins = logins != 0;
+		if (next == 0 || (logins != 0 && logins < next))
+			next = logins;
+		if (p->is_stopping)
+			break;
+		if (next == 0)
+			pthread_cond_wait(&p->changed, &p->lock);
+		else
+			mk_cond_wait(&p->changed, &p->lock, next);
+	}
+	pthread_mutex_unlock(&p->lock);
+	return NULL;
+}
+
+void mk_conns_expire_logins(struct mk_conns *p)
+{
+	pthread_mutex_lock(&p->lock);
+	p->has_logins = true;
+	pthread_cond_signal(&p->changed);
+	pthread_mutex_unlock(&p->lock);
+}
+
+/* ---- taking and releasing ---------------------------------------------------------------- */
+
+static bool is_busy(struct mk_conns *p, mk_usec now)
+{
+	if (now - p->recent_since > 1000000) {
+		p->recent_since = now;
+		p->recent_waits = 0;
+	}
+	return ++p->recent_waits > GROW_WAITS;
+}
+
+static bool may_take(const struct mk_conns *p, bool is_writer)
+{
+	return is_writer || p->used_by_jobs + 1 < p->limit;
+}
+
+/* Under the lock: waits until the caller may take an idle connection or open one. False: it has waited too
+ * long, or the backend has stopped answering meanwhile. */
+static bool wait_for_turn(struct mk_conns *p, bool is_writer)
+{
+	mk_usec began, now, grow_at;
+
+	if (may_take(p, is_writer) && (p->idle_n != 0 || p->open < KEPT))
+		return true;
+	began = now = mk_now_usec();
+	grow_at = is_busy(p, now) ? now : now + GROW_USEC;
+	mk_metric_bump(p->metric_waits, 1);
+	while (!may_take(p, is_writer) ||
+	       (p->idle_n == 0 && p->open >= KEPT && (p->open >= p->limit || now < grow_at))) {
+		if (now - began >= WAIT_USEC ||
+		    (now - began >= SLICE_USEC && atomic_load(&p->backend->open_until) != 0))
+			return false;
+		mk_cond_wait(&p->released, &p->lock, now < grow_at ? grow_at : now + SLICE_USEC);
+		now = mk_now_usec();
+	}
+	return true;
+}
+
+/* conn NULL: it was closed, or could not be opened. */
+static void put_back(struct mk_conns *p, struct mk_backend_conn *conn, bool is_writer)
+{
+	pthread_mutex_lock(&p->lock);
+	p->used_by_jobs -= !is_writer;
+	if (conn != NULL)
+		p->idle[p->idle_n++] = (struct idle){ conn, mk_now_usec() };
+	else
+		p->open--;
+	pthread_cond_broadcast(&p->released);
+	pthread_mutex_unlock(&p->lock);
+}
+
+int mk_conns_take(struct mk_conns *p, bool is_writer, struct mk_backend_conn **out)
+{
+	struct mk_backend_conn *conn = NULL;
+
+	pthread_mutex_lock(&p->lock);
+	if (!wait_for_turn(p, is_writer)) {
+		pthread_mutex_unlock(&p->lock);
+		return -MK_ETIMEOUT;
+	}
+	p->used_by_jobs += !is_writer;
+	if (p->idle_n != 0)
+		conn = p->idle[--p->idle_n].conn;
+	else if (++p->open > KEPT)
+		pthread_cond_signal(&p->changed);
+	pthread_mutex_unlock(&p->lock);
+	if (conn == NULL) {
+		if (p->backend->be->conn_open(p->backend->db, &conn) < 0) {
+			put_back(p, NULL, is_writer);
+			return -MK_EIO;
+		}
+		mk_metric_bump(p->metric_open, 1);
+	}
+	*out = conn;
+	return 0;
+}
+
+void mk_conns_release(struct mk_conns *p, bool is_writer, struct mk_backend_conn *conn, bool has_failed)
+{
+	if (has_failed) {
+		p->backend->be->conn_close(conn);
+		mk_metric_bump(p->metric_open, -1);
+	}
+	put_back(p, has_failed ? NULL : conn, is_writer);
+}
+
+/* ---- the pool ----------------------------------------------------------------------------- */
+
+static void pool_free(struct mk_conns *p)
+{
+	for (unsigned k = 0; k < p->idle_n; k++)
+		p->backend->be->conn_close(p->idle[k].conn);
+	mk_metric_bump(p->metric_open, -(int64_t)p->idle_n);
+	pthread_cond_destroy(&p->changed);
+	pthread_cond_destroy(&p->released);
+	pthread_mutex_destroy(&p->lock);
+	mk_free(p);
+}
+
+int mk_conns_start(struct mk_store_backend *b, unsigned limit, int64_t idle_ms)
+{
+	struct mk_conns *p = mk_alloc(sizeof *p + limit * sizeof *p->idle);
+	struct mk_buf label = { 0 };
+
+	p->backend = b;
+	p->limit = limit;
+	p->idle_usec = idle_ms * 1000;
+	mk_metric_label(&label, "backend", mk_strz(b->name));
+	p->metric_open = mk_metric_id("meerkat_storage_connections",
+		"Open connections to a database server", MK_GAUGE, mk_buf_z(&label));
+	p->metric_waits = mk_metric_id("meerkat_storage_connection_waits_total",
+		"Storage calls that found no free connection", MK_COUNTER, mk_buf_z(&label));
+	mk_buf_free(&label);
+	pthread_mutex_init(&p->lock, NULL);
+	pthread_cond_init(&p->released, NULL);
+	pthread_cond_init(&p->changed, NULL);
+	if (mk_thread_start(&p->thread, "connections", housekeeper, p) < 0) {
+		pool_free(p);
+		return -MK_EIO;
+	}
+	b->conns = p;
+	return 0;
+}
+
+void mk_conns_stop(struct mk_store_backend *b)
+{
+	struct mk_conns *p = b->conns;
+
+	if (p == NULL)
+		return;
+	pthread_mutex_lock(&p->lock);
+	p->is_stopping = true;
+	pthread_cond_signal(&p->changed);
+	pthread_mutex_unlock(&p->lock);
+	pthread_join(p->thread, NULL);
+	pool_free(p);
+	b->conns = NULL;
+}
