@@ -10,9 +10,10 @@
  * The recipient's side must know whether the sender's has stored the message: shared[]
  * remembers the last few thousand. What it forgot is stored again, in the row.
  */
+#include <meerkat/reads.h>
 #include <stdatomic.h>
 
-#include "mam.h"
+#include "moved.h"
 
 #define DAY_MS    INT64_C(86400000)
 #define DAYS_STEP 1000
@@ -287,7 +288,7 @@ struct mk_str stored_text(struct mk_arena *a, const struct mk_stanza *s,
 }
 
 static void rows_append(struct mk_inst *i, const struct mk_ev_stanza *ev, struct owner o,
-	const struct entry *e, struct mk_str text, bool is_counted)
+	const struct entry *e, struct mk_str text, bool is_counted, bool may_move)
 {
 	struct mk_value row[BOX_COLUMNS] = { mk_text(o.domain), mk_text(o.user), mk_int(e->id),
 		mk_text(e->with), mk_int(e->flags),
@@ -297,7 +298,10 @@ static void rows_append(struct mk_inst *i, const struct mk_ev_stanza *ev, struct
 	uint64_t owner = owner_hash(o);
 
 	day_note(i, ev, o, owner, e);
-	mk_append(i, ev, &archive_box, row);
+	if (may_move)
+		late_append(i, ev, owner, row, e);
+	else
+		mk_append(i, ev, &archive_box, row);
 	if (is_counted)
 		runs_see(i, ev, o, e->id);
 	if (text.n != 0) {
@@ -310,12 +314,12 @@ static void rows_append(struct mk_inst *i, const struct mk_ev_stanza *ev, struct
 void box_append(struct mk_inst *i, const struct mk_ev_stanza *ev, struct owner o,
 	const struct entry *e, struct mk_str text)
 {
-	rows_append(i, ev, o, e, text, true);
+	rows_append(i, ev, o, e, text, true, atomic_load_explicit(&is_clustered, memory_order_relaxed));
 }
 
 void box_import(struct mk_inst *i, struct owner o, const struct entry *e, struct mk_str text, bool is_new)
 {
-	rows_append(i, NULL, o, e, text, !is_new);
+	rows_append(i, NULL, o, e, text, !is_new, false);
 }
 
 struct mk_str words_of(struct mk_arena *a, const struct mk_elem *message)
@@ -410,8 +414,8 @@ static void bounds_make(struct bounds *b, const struct box_range *r)
 		b->equals[BOX_PEER] = mk_text(r->with);        /* archive_text's, too   */
 		b->range.equals = b->equals;
 	}
-	if (r->waits) {
-		b->equals[BOX_FLAGS] = mk_int(BOX_WAITS);
+	if (r->waits || r->received) {
+		b->equals[BOX_FLAGS] = mk_int(r->waits ? BOX_WAITS : 0);
 		b->range.equals = b->equals;
 	}
 }
@@ -624,17 +628,33 @@ enum mk_store_status box_count(struct mk_store *st, struct owner o, const struct
 		r->search != NULL ? &archive_text : &archive_box, partition, &b.range, out);
 }
 
+bool box_ahead(struct mk_store *st, struct owner o, const struct box_range *r, bool is_count)
+{
+	struct mk_value partition[] = { mk_text(o.domain), mk_text(o.user) };
+	struct bounds b;
+
+	bounds_make(&b, r);
+	return mk_read_ahead(st, &(struct mk_read){ .op = is_count ? MK_READ_COUNT : MK_READ_QUERY,
+		.table = &archive_box, .key = partition, .range = &b.range });
+}
+
+enum mk_store_status box_find_written(struct mk_store *st, struct owner o, const int64_t *ids, uint32_t n,
+	struct box_page *out)
+{
+	struct mk_row *rows;
+	enum mk_store_status s = rows_get(st, o, ids, n, &rows);
+
+	if (s == MK_STORE_OK)
+		page_make(st, rows, n, false, out);
+	return s;
+}
+
 enum mk_store_status box_find(struct mk_store *st, struct owner o, const int64_t *ids, uint32_t n,
 	struct box_page *out)
 {
 	enum mk_store_status s = see_appended(st, o);
-	struct mk_row *rows;
 
-	if (s == MK_STORE_OK)
-		s = rows_get(st, o, ids, n, &rows);
-	if (s == MK_STORE_OK)
-		page_make(st, rows, n, false, out);
-	return s;
+	return s == MK_STORE_OK ? box_find_written(st, o, ids, n, out) : s;
 }
 
 enum mk_store_status box_get(struct mk_store *st, struct owner o, const int64_t *ids, uint32_t n,
@@ -907,6 +927,8 @@ int svc_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner
 		s = mk_delete_range(st, &archive_text, partition, NULL, NULL);
 	if (s == MK_STORE_OK)
 		s = runs_delete(st, o, INT64_MAX);
+	if (s == MK_STORE_OK)
+		s = moved_delete(st, o, INT64_MAX);
 	if (s == MK_STORE_OK)
 		s = mk_delete_range(st, &archive_box, partition, NULL, NULL);
 	return code_of(s);

@@ -8,7 +8,7 @@
  *
  * The account is held meanwhile, so that nothing comes between the two.
  */
-#include "mam.h"
+#include "moved.h"
 
 #define PAGE 500                       /* of a job                              */
 
@@ -28,16 +28,31 @@ static void id_add(void *arg, const struct mk_archive_entry *entry)
 	b->id[b->n++] = entry->id;
 }
 
+/* The client gets what waits only by reading on from its last id. False: storage failed. */
+static bool put_in_reach(struct bound *b, struct mk_store *st)
+{
+	struct owner o = owner_of_account(b->account);
+	bool has_moved = false;
+
+	if (is_clustered && late_move_waiting(st, o, b->id, b->n, b->n < PAGE, &has_moved) != MK_STORE_OK)
+		return false;
+	if (has_moved)
+		b->is_read = ends_read(st, o, &b->ends) == MK_STORE_OK;
+	return b->is_read;
+}
+
 static void work(struct mk_inst *i, struct mk_store *st, void *data)
 {
 	struct bound *b = data;
 	int64_t after = b->n != 0 ? b->id[b->n - 1] : 0;
 
-	if (!b->is_read)
+	if (!b->is_read) {
+		svc_waiting_ahead(i, st, b->account, after, PAGE);
 		b->is_read = ends_read(st, owner_of_account(b->account), &b->ends) == MK_STORE_OK;
+	}
 	b->n = 0;
 	b->more = b->is_read && b->ends.id[1] != 0 &&
-		svc_waiting(i, st, b->account, after, PAGE, id_add, b) > 0 &&
+		svc_waiting(i, st, b->account, after, PAGE, id_add, b) > 0 && put_in_reach(b, st) &&
 		svc_delivered(i, st, b->account, b->id, b->n) == 0;
 }
 

@@ -6,7 +6,7 @@
  */
 #include <meerkat/auth.h>
 
-#include "mam.h"
+#include "moved.h"
 
 #include <meerkat/svc/rooms.h>
 
@@ -326,6 +326,8 @@ COMMAND(purge, "mam purge", "DELETE /archives/{address}/messages", MK_CMD_FOR_DO
 		s = days_delete_of(st, o, r.before != INT64_MAX ? r.before : mk_uid());
 	if (s == MK_STORE_OK && with == NULL && !page.more)
 		s = runs_delete(st, o, r.before);
+	if (s == MK_STORE_OK && with == NULL && !page.more)
+		s = moved_delete(st, o, r.before);
 	mk_log(i, MK_NOTICE, "archive purged", "owner=%s messages=%lld",
 		mk_jid_full(mk_cmd_arg_jid(c, "address")), (long long)removed);
 	if (s != MK_STORE_OK)

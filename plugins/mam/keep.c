@@ -9,14 +9,14 @@
  * an archive has no holes. What goes because of one user's quota the other's row takes over;
  * what goes by age is as old in both.
  */
-#include "mam.h"
+#include "moved.h"
 
 #define OWNERS   200                   /* in a step                             */
 #define BATCH    500
 #define BATCHES  40                    /* deletions in a step                   */
 #define PAUSE_MS (60 * 60 * 1000)
 
-enum phase { TEXT, BOX, RUNS, DAYS, QUOTA, END };
+enum phase { TEXT, BOX, RUNS, MOVED, DAYS, QUOTA, END };
 
 #define PLACE 4                        /* values of a place, at most            */
 struct keep {
@@ -176,6 +176,8 @@ static bool keep_owner(struct mk_inst *i, struct mk_store *st, struct owner o,
 		s = days_delete_of(st, o, before);
 	if (s == MK_STORE_OK)
 		s = runs_delete(st, o, before);
+	if (s == MK_STORE_OK)
+		s = moved_delete(st, o, before);
 	return s == MK_STORE_OK && *batches > 0;
 }
 
@@ -206,7 +208,7 @@ static bool walk_owners(struct mk_inst *i, struct mk_store *st, struct keep *k,
 static bool expire(struct mk_inst *i, struct mk_store *st, struct keep *k)
 {
 	const struct mk_table *t = k->phase == TEXT ? &archive_text :
-		k->phase == BOX ? &archive_box : &archive_runs;
+		k->phase == BOX ? &archive_box : k->phase == RUNS ? &archive_runs : &archive_moved;
 	struct mk_expiry e = { .size = sizeof e, .before = k->before, .wanted = is_ours, .arg = i,
 		.after = place_get(k) };
 
@@ -244,6 +246,7 @@ static bool walk(struct mk_inst *i, struct mk_store *st, struct keep *k, const s
 	case TEXT:
 	case BOX:
 	case RUNS:
+	case MOVED:
 		return c->retention != 0 && expire(i, st, k);
 	case DAYS:
 		return c->retention != 0 && walk_days(i, st, k);

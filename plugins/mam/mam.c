@@ -12,9 +12,10 @@
  * for retractions.
  */
 #include <meerkat/auth.h>
+#include <meerkat/reads.h>
 #include <meerkat/svc/roster.h>
 
-#include "mam.h"
+#include "moved.h"
 
 #define KEEP_EVERY_MS (5 * 1000)
 
@@ -57,7 +58,8 @@ static const struct mk_metric *const metrics[] = { &m_stored, &m_queries, &m_res
 	&m_quota, &m_retracted, &m_refused, &m_overtaken, NULL };
 
 static const struct mk_table *const tables[] = { &archive_box, &archive_days,
-	&archive_text, &archive_prefs, &archive_cursor, &archive_waiting, &archive_runs, NULL };
+	&archive_text, &archive_prefs, &archive_cursor, &archive_waiting, &archive_runs, &archive_moved,
+	&archive_writers, NULL };
 
 /* ---- what is archived ------------------------------------------------------------- */
 
@@ -353,7 +355,7 @@ static int start(struct mk_inst *i)
 		.waiting = svc_waiting, .delivered = svc_delivered,
 		.waiting_count = svc_waiting_count, .waiting_drop = svc_waiting_drop,
 		.wait_all = svc_wait_all, .append_sent = svc_append_sent,
-		.retention = svc_retention,
+		.retention = svc_retention, .waiting_ahead = svc_waiting_ahead,
 		.append_again = svc_append_again, .wait_inline = svc_wait_inline };
 	struct mam *m = mk_alloc(sizeof *m);
 	int r;
@@ -368,6 +370,7 @@ static int start(struct mk_inst *i)
 	    (r = mk_on_account_removed(i, MK_PRIO_COPY, on_removed)) < 0 ||
 	    (r = start_requests(i)) < 0 || (r = start_features(i)) < 0 ||
 	    (r = bound_start(i)) < 0 || (r = prefs_start(i)) < 0 || (r = portable_start(i)) < 0 ||
+	    (r = nodes_start(i)) < 0 || (r = mk_read_at_login(&archive_cursor)) < 0 ||
 	    (r = mk_service_offer(i, "archive", 1, &svc)) < 0 ||
 	    (r = mk_quota_add(i, &archive_quota)) < 0 ||
 	    (r = mk_cluster_every(i, KEEP_EVERY_MS, keep_step)) < 0) {

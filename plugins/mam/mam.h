@@ -5,7 +5,7 @@
  * delivered, order.c keeps ids ascending, query.c speaks the protocol, bound.c greets who binds by
  * Bind 2, prefs.c knows whose messages are kept, keep.c lets old ones go, retract.c takes back what its
  * author retracts, ctl.c has commands for operators, portable.c reads and writes whole archives, mam.c
- * is the plugin.
+ * is the plugin. moved.h has what only a cluster needs.
  */
 #ifndef MAM_H
 #define MAM_H
@@ -96,6 +96,7 @@ struct box_range {
 	struct mk_str with;            /* bare; n 0 = any                       */
 	const char *search;            /* or NULL                               */
 	bool waits;                    /* only those with no flag but BOX_WAITS */
+	bool received;                 /* only those with no flag               */
 	uint32_t limit;                /* of counting, too; there 0 = none      */
 	bool backward;
 };
@@ -109,11 +110,16 @@ enum mk_store_status box_rows(struct mk_store *st, struct owner o, const struct 
 	struct box_page *out);
 enum mk_store_status box_count(struct mk_store *st, struct owner o, const struct box_range *r,
 	uint64_t *out);
+/* Announces box_rows or box_count (mk_read_ahead) of a range without `with` and `search`. */
+bool box_ahead(struct mk_store *st, struct owner o, const struct box_range *r, bool is_count);
 /* Those that are there, in the order of ids: n of them. */
 enum mk_store_status box_get(struct mk_store *st, struct owner o, const int64_t *ids, uint32_t n,
 	struct box_page *out);
 /* The same without what is shared; and that. */
 enum mk_store_status box_find(struct mk_store *st, struct owner o, const int64_t *ids, uint32_t n,
+	struct box_page *out);
+/* box_find without waiting for rows that are queued. */
+enum mk_store_status box_find_written(struct mk_store *st, struct owner o, const int64_t *ids, uint32_t n,
 	struct box_page *out);
 enum mk_store_status box_bodies(struct mk_store *st, struct owner o, struct entry *e, uint32_t n);
 enum mk_store_status box_replace(struct mk_store *st, struct owner o, const struct entry *e,
@@ -165,12 +171,19 @@ int svc_wait_all(struct mk_inst *i, struct mk_store *st, const struct mk_jid *ac
 int svc_waiting(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
 	int64_t after, uint32_t limit,
 	void (*fn)(void *arg, const struct mk_archive_entry *entry), void *arg);
+void svc_waiting_ahead(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account, int64_t after,
+	uint32_t limit);
 int svc_delivered(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
 	const int64_t *id, uint32_t n);
 int svc_waiting_count(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
 	uint64_t *n_out);
 int svc_waiting_drop(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
 	uint32_t limit, uint64_t *n_out);
+/* Up to where an account's messages were delivered. In the job's arena. */
+struct cursors { struct mk_rows rows; };
+enum mk_store_status cursors_read(struct mk_store *st, struct owner o, struct cursors *c);
+/* Whether a row with BOX_WAITS and this id counts as delivered. */
+bool cursors_have_passed(const struct cursors *c, int64_t id);
 void waits_load(void);
 struct waits;                          /* what the journal handed back          */
 struct waits *waits_new(void);

@@ -7,7 +7,7 @@
  * in the request's arena. A page ends at PAGE_BYTES, whatever the asker wanted:
  * that, and OPEN_MAX, bound what one asker can make us hold.
  */
-#include "mam.h"
+#include "moved.h"
 
 #include <meerkat/backlog.h>
 
@@ -23,11 +23,13 @@ struct query {
 	struct mk_jid *owner;          /* ref; bare                             */
 	const char *xmlns;             /* of the request, and so of the answer  */
 	const char *queryid;           /* or NULL                               */
-	struct box_range range;        /* the page is in it                     */
-	struct box_range set;          /* of all results (XEP-0059)             */
+	struct box_range range;        /* what the form asks for, but for known ids */
+	struct window set;             /* of all results (XEP-0059)             */
+	struct window page;            /* the page is in it                     */
 	const struct mk_jid *with;     /* full: more than the index knows; ref  */
 	int64_t known[4];              /* ids that must be there                */
-	uint32_t known_n;
+	bool is_after[4];              /* results follow it; otherwise they precede it */
+	uint32_t known_n, form_n;      /* the first form_n are of the form      */
 	int64_t *ids;                  /* or NULL: these                        */
 	uint32_t ids_n;
 	uint32_t max;
@@ -44,6 +46,7 @@ struct query {
 	void *view_arg;
 	struct mk_session *session;    /* counted in its slot, or NULL; borrowed */
 	/* the job's */
+	struct moves *moves;
 	struct mk_stanza **result;     /* max of them                           */
 	int64_t *result_id;
 	uint32_t n;
@@ -62,11 +65,11 @@ static bool id_parse(struct mk_str s, int64_t *out)
 	return mk_parse_int(s, 1, INT64_MAX, out) == 0;
 }
 
-static uint16_t known_add(struct query *q, struct mk_str text, int64_t *id)
+static uint16_t known_add(struct query *q, struct mk_str text, bool is_after)
 {
-	if (!id_parse(text, id))
+	if (!id_parse(text, &q->known[q->known_n]))
 		return MK_ERR_ITEM_NOT_FOUND;
-	q->known[q->known_n++] = *id;
+	q->is_after[q->known_n++] = is_after;
 	return 0;
 }
 
@@ -160,8 +163,6 @@ static uint16_t read_field(struct query *q, const struct mk_elem *field, struct 
 {
 	const char *var = mk_elem_attr(field, "var");
 	struct mk_str value = mk_elem_child_text(field, "value", MK_NS_FORM);
-	uint16_t error;
-	int64_t id;
 
 	if (var == NULL)
 		return MK_ERR_BAD_REQUEST;
@@ -174,13 +175,7 @@ static uint16_t read_field(struct query *q, const struct mk_elem *field, struct 
 	if (mk_streq(var, "after-id") || mk_streq(var, "before-id")) {
 		if (q->known_n == 2)
 			return MK_ERR_BAD_REQUEST;     /* said twice                    */
-		if ((error = known_add(q, value, &id)) != 0)
-			return error;
-		if (mk_streq(var, "after-id"))
-			after(q, id);
-		else
-			before(q, id);
-		return 0;
+		return known_add(q, value, mk_streq(var, "after-id"));
 	}
 	if (mk_streq(var, "ids"))
 		return q->ids == NULL ? read_ids(q, field, a) : MK_ERR_BAD_REQUEST;
@@ -219,11 +214,10 @@ static uint16_t read_set(struct query *q, const struct mk_elem *payload, int64_t
 {
 	struct mk_rsm rsm = { .size = sizeof rsm };
 	uint16_t error = mk_rsm_read(payload, &rsm);
-	int64_t id;
 
 	if (error != 0)
 		return error;
-	q->set = q->range;
+	q->form_n = q->known_n;
 	q->is_count = rsm.max == 0;
 	if (rsm.max >= 0)
 		q->max = (uint32_t)(rsm.max < most ? rsm.max : most);
@@ -232,19 +226,13 @@ static uint16_t read_set(struct query *q, const struct mk_elem *payload, int64_t
 	q->is_first = rsm.index <= 0 && rsm.after.n == 0 && !rsm.backward;
 	q->is_last = rsm.backward && rsm.before.n == 0 && rsm.after.n == 0;
 	q->range.backward = rsm.backward;
-	if (rsm.after.n != 0) {
-		if ((error = known_add(q, rsm.after, &id)) != 0)
-			return error;
-		after(q, id);
-		q->edge = id;
-	}
-	if (rsm.before.n != 0) {
-		if ((error = known_add(q, rsm.before, &id)) != 0)
-			return error;
-		before(q, id);
-		q->edge = id;
-	}
-	return 0;
+	if (rsm.after.n != 0)
+		error = known_add(q, rsm.after, true);
+	if (error == 0 && rsm.before.n != 0)
+		error = known_add(q, rsm.before, false);
+	if (q->known_n > q->form_n)
+		q->edge = q->known[q->known_n - 1];
+	return error;
 }
 
 /* ---- the job ------------------------------------------------------------------------ */
@@ -335,9 +323,21 @@ static void turn_around(struct query *q)
 	}
 }
 
-static bool is_between(int64_t id, const struct box_range *r)
+static bool is_between(const struct query *q, int64_t id, const struct window *w)
 {
-	return id > r->after && id < r->before;
+	return id > q->range.after && id < q->range.before && window_has(w, q->moves, id);
+}
+
+/* Of at most IDS_MAX entries. */
+static void sort_by_position(const struct moves *m, struct entry *e, uint32_t n)
+{
+	for (uint32_t k = 1; k < n; k++)
+		for (uint32_t x = k; x > 0 &&
+		     position_compare(position_of(m, e[x].id), position_of(m, e[x - 1].id)) < 0; x--) {
+			struct entry t = e[x];
+			e[x] = e[x - 1];
+			e[x - 1] = t;
+		}
 }
 
 static enum mk_store_status read_these(struct query *q, struct mk_iq_req *r, struct mk_store *st,
@@ -351,20 +351,22 @@ static enum mk_store_status read_these(struct query *q, struct mk_iq_req *r, str
 	for (uint32_t k = 0; k < q->ids_n; k++)
 		if (k == 0 || q->ids[k] != q->ids[n - 1])
 			q->ids[n++] = q->ids[k];
+	q->ids_n = n;
 	s = box_get(st, o, q->ids, n, &page);
 	if (s != MK_STORE_OK || page.n < n)
 		return s != MK_STORE_OK ? s : MK_STORE_NOTFOUND;
 	n = 0;
 	for (uint32_t k = 0; k < page.n; k++)
-		if (is_between(page.e[k].id, &q->set) &&
+		if (is_between(q, page.e[k].id, &q->set) &&
 		    (q->range.with.n == 0 || mk_str_eq(q->range.with, page.e[k].with)))
 			page.e[n++] = page.e[k];
+	sort_by_position(q->moves, page.e, n);
 	q->is_complete = true;
 	for (uint32_t k = 0; k < n; k++) {
 		struct entry *e = &page.e[q->range.backward ? n - 1 - k : k];
-		if (is_between(e->id, &q->range) && q->n < q->max)
+		if (is_between(q, e->id, &q->page) && q->n < q->max)
 			result_make(q, r, e);
-		else if (is_between(e->id, &q->range))
+		else if (is_between(q, e->id, &q->page))
 			q->is_complete = false;
 	}
 	if (q->range.backward)
@@ -383,6 +385,7 @@ static enum mk_store_status read_page(struct query *q, struct mk_iq_req *r, stru
 	struct owner o)
 {
 	struct box_range range = q->range;
+	struct window left = q->page;
 	struct box_page page = { .more = true };
 	size_t bytes = 0;
 	enum mk_store_status s = MK_STORE_OK;
@@ -392,17 +395,16 @@ static enum mk_store_status read_page(struct query *q, struct mk_iq_req *r, stru
 	/* Of rows that may be none of the results, one more tells whether there is more. */
 	while (q->n < want && bytes < PAGE_BYTES && page.more) {
 		range.limit = filters ? READ_MAX : q->max - q->n;
-		s = box_read(st, o, &range, &page);
+		s = window_rows(st, o, q->moves, &range, &left, &page);
+		if (s == MK_STORE_OK)
+			s = box_bodies(st, o, page.e, page.n);
 		if (s != MK_STORE_OK)
 			return s;
 		for (k = 0; k < page.n && q->n < want && bytes < PAGE_BYTES; k++)
 			bytes += result_make(q, r, &page.e[k]);
 		if (page.n == 0)
 			break;
-		if (range.backward)
-			range.before = page.e[k - 1].id;
-		else
-			range.after = page.e[k - 1].id;
+		*(range.backward ? &left.before : &left.after) = position_of(q->moves, page.e[k - 1].id);
 	}
 	q->is_complete = !page.more && k == page.n;
 	if (q->n > q->max) {
@@ -414,10 +416,21 @@ static enum mk_store_status read_page(struct query *q, struct mk_iq_req *r, stru
 	return s;
 }
 
+/* Sets q->count; above COUNT_MAX: there are more than that. */
+static enum mk_store_status count_results(struct query *q, struct mk_store *st, struct owner o)
+{
+	struct box_range r = window_range(&q->set, &q->range);
+	enum mk_store_status s = count_set(st, o, &r, &q->count);
+
+	return s == MK_STORE_OK && q->count <= COUNT_MAX
+		? window_recount(st, o, q->moves, &q->range, &q->set, &q->count) : s;
+}
+
 /* Skips the results before q->start (XEP-0059 2.6). */
 static enum mk_store_status skip(struct query *q, struct mk_store *st, struct owner o)
 {
-	enum mk_store_status s = count_set(st, o, &q->set, &q->count);
+	enum mk_store_status s = count_results(q, st, o);
+	struct box_range range = q->range;
 	int64_t left = q->start;
 	struct box_page page;
 
@@ -429,16 +442,16 @@ static enum mk_store_status skip(struct query *q, struct mk_store *st, struct ow
 		return s;
 	}
 	for (page.more = true; left > 0 && page.more; left -= page.n) {
-		q->range.limit = left < SKIP_MAX ? (uint32_t)left : SKIP_MAX;
-		s = box_rows(st, o, &q->range, &page);
+		range.limit = left < SKIP_MAX ? (uint32_t)left : SKIP_MAX;
+		s = window_rows(st, o, q->moves, &range, &q->page, &page);
 		if (s != MK_STORE_OK)
 			return s;
 		if (page.n == 0)
 			break;
-		q->range.after = page.e[page.n - 1].id;
+		q->page.after = position_of(q->moves, page.e[page.n - 1].id);
 	}
 	if (left > 0)
-		q->range.after = INT64_MAX;            /* there are not so many         */
+		q->page.after.base = INT64_MAX;        /* there are not so many         */
 	return s;
 }
 
@@ -447,7 +460,7 @@ static enum mk_store_status place(struct query *q, struct mk_store *st, struct o
 {
 	enum mk_store_status s = MK_STORE_OK;
 	int64_t end[2], index[2];
-	struct box_range r = q->set;
+	struct box_range set = window_range(&q->set, &q->range);
 	uint64_t n;
 
 	if (q->ids != NULL || q->is_simple)
@@ -457,7 +470,7 @@ static enum mk_store_status place(struct query *q, struct mk_store *st, struct o
 		q->count = q->n;
 		q->index = 0;
 	} else if (can_count(q)) {
-		s = count_set(st, o, &q->set, &q->count);
+		s = count_results(q, st, o);
 		q->has_count = s == MK_STORE_OK && q->count <= COUNT_MAX;
 	}
 	if (s != MK_STORE_OK || q->n == 0)
@@ -470,13 +483,16 @@ static enum mk_store_status place(struct query *q, struct mk_store *st, struct o
 		q->index = q->start;
 	else if (q->index < 0 && q->is_last && q->has_count && q->mark == box_mark(o))
 		q->index = (int64_t)q->count - q->n;   /* nothing came behind the page  */
-	else if (q->index < 0 && q->edge != 0 && can_count(q) &&
-	         count_index(o, &q->set, q->edge, &index[0]))
+	else if (q->index < 0 && q->edge != 0 && can_count(q) && q->moves->n == 0 &&
+	         count_index(o, &set, q->edge, &index[0]))
 		q->index = q->range.backward ? index[0] - q->n : index[0] + 1;
 	if (q->index < 0 && q->has_count) {
-		if (end[0] < r.before)
-			r.before = end[0];
+		struct window earlier = q->set;
+		window_before(&earlier, q->moves, end[0]);
+		struct box_range r = window_range(&earlier, &q->range);
 		s = count_range(st, o, &r, &n);
+		if (s == MK_STORE_OK)
+			s = window_recount(st, o, q->moves, &q->range, &earlier, &n);
 		if (s == MK_STORE_OK)
 			q->index = (int64_t)n;
 	}
@@ -485,28 +501,56 @@ static enum mk_store_status place(struct query *q, struct mk_store *st, struct o
 		q->count = (uint64_t)q->index + q->n;
 	index[0] = q->index;
 	index[1] = q->index + q->n - 1;
-	if (q->index >= 0 && can_count(q))
-		count_note(o, &q->set, end, index);
+	if (q->index >= 0 && can_count(q) && q->moves->n == 0)
+		count_note(o, &set, end, index);
 	return s;
 }
 
-static int job(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
+static void results_clear(struct query *q)
 {
+	for (uint32_t k = 0; k < q->n; k++)
+		if (q->result[k] != NULL)
+			mk_stanza_unref(&q->result[k]);
+	q->n = 0;
+}
+
+static void windows_make(struct query *q, const struct mk_jid *reader, struct owner o)
+{
+	q->set = q->page = WINDOW_ALL;
+	for (uint32_t k = 0; k < q->known_n; k++) {
+		if (q->is_after[k])
+			window_after(&q->page, q->moves, o, reader, q->known[k]);
+		else
+			window_before(&q->page, q->moves, q->known[k]);
+		if (k < q->form_n)
+			q->set = q->page;
+	}
+}
+
+/* Reads the answer with these moves, in the place of an earlier one. arg: the request. */
+static enum mk_store_status read_answer(struct mk_store *st, struct moves *moves, void *arg)
+{
+	struct mk_iq_req *r = arg;
 	struct query *q = *mk_iq_data(r);
 	struct owner o = owner_of(q->owner);
-	enum mk_store_status s;
+	enum mk_store_status s = MK_STORE_OK;
 
-	(void)i;
+	results_clear(q);
+	q->moves = mk_arena_alloc(mk_store_arena(st), sizeof *moves);
+	*q->moves = *moves;
 	q->mark = box_mark(o);
-	s = read_known(q, st, o);
-	if (s == MK_STORE_OK && q->is_count && q->ids == NULL) {
-		s = box_count(st, o, &q->set, &q->count);
+	q->index = -1;
+	q->has_count = false;
+	windows_make(q, mk_iq_from(r), o);
+	if (q->is_count && q->ids == NULL) {
+		struct box_range set = window_range(&q->set, &q->range);
+		s = box_count(st, o, &set, &q->count);
+		if (s == MK_STORE_OK)
+			s = window_recount(st, o, q->moves, &q->range, &q->set, &q->count);
 		q->has_count = true;
-	} else if (s == MK_STORE_OK && q->start > 0 && !can_count(q)) {
+	} else if (q->start > 0 && !can_count(q)) {
 		q->error = MK_ERR_FEATURE_NOT_IMPLEMENTED;
-	} else if (s == MK_STORE_OK) {
-		q->result = mk_arena_alloc(mk_iq_arena(r), (q->max + 1) * sizeof *q->result);
-		q->result_id = mk_arena_alloc(mk_iq_arena(r), (q->max + 1) * sizeof *q->result_id);
+	} else {
 		if (q->start > 0)
 			s = skip(q, st, o);
 		if (s == MK_STORE_OK && q->error == 0)
@@ -514,6 +558,50 @@ static int job(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 		if (s == MK_STORE_OK && q->error == 0)
 			s = place(q, st, o);
 	}
+	return s;
+}
+
+/* In a cluster: reads the answer again if a moved row concerns it. Most answers have none. */
+static enum mk_store_status follow_moves(struct query *q, struct mk_iq_req *r, struct mk_store *st,
+	struct owner o)
+{
+	struct box_range read = window_range(&q->page, &q->range);
+	bool is_cut = q->n != 0 && !q->is_complete && q->ids == NULL;
+	int64_t low = q->start > 0 ? q->range.after : read.after, lowest = low, high = read.before;
+	struct moves moves;
+	enum mk_store_status s;
+
+	if (is_cut && q->range.backward)
+		low = q->result_id[0];
+	else if (is_cut)
+		high = q->result_id[q->n - 1];
+	for (uint32_t k = 0; k < q->known_n; k++) {
+		low = q->known[k] < low ? q->known[k] : low;
+		high = q->known[k] > high ? q->known[k] : high;
+	}
+	s = moves_read(st, o, low, &moves);
+	if (s == MK_STORE_OK && moves_touch(&moves, low, high))
+		s = moves_with(st, o, low < lowest ? low : lowest, read_answer, r);
+	for (uint32_t k = 0; s == MK_STORE_OK && k < q->n; k++)
+		moves_note_served(q->moves, o, mk_iq_from(r), q->result_id[k]);
+	if (s == MK_STORE_OK && q->n != 0)
+		late_note_read(o, position_of(q->moves, q->result_id[q->n - 1]).base);
+	return s;
+}
+
+static int job(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
+{
+	struct query *q = *mk_iq_data(r);
+	struct owner o = owner_of(q->owner);
+	enum mk_store_status s = read_known(q, st, o);
+
+	(void)i;
+	q->result = mk_arena_alloc(mk_iq_arena(r), (q->max + 1) * sizeof *q->result);
+	q->result_id = mk_arena_alloc(mk_iq_arena(r), (q->max + 1) * sizeof *q->result_id);
+	if (s == MK_STORE_OK)
+		s = read_answer(st, &(struct moves){ 0 }, r);
+	if (s == MK_STORE_OK && q->error == 0 && is_clustered)
+		s = follow_moves(q, r, st, o);
 	if (s == MK_STORE_INVALID && q->range.search != NULL)
 		q->error = MK_ERR_BAD_REQUEST;         /* no word in it                 */
 	else if (s != MK_STORE_OK)
@@ -590,10 +678,7 @@ static struct mk_elem *fin_make(const struct query *q, struct mk_arena *a)
 
 static void query_end(struct query *q)
 {
-	for (uint32_t k = 0; k < q->n; k++)
-		if (q->result[k] != NULL)
-			mk_stanza_unref(&q->result[k]);
-	q->n = 0;
+	results_clear(q);
 	mk_jid_unref(&q->owner);
 	if (q->with != NULL)
 		mk_jid_unref((struct mk_jid **)&q->with);
@@ -657,12 +742,18 @@ enum mk_store_status ends_read(struct mk_store *st, struct owner o, struct ends 
 	memset(out, 0, sizeof *out);
 	for (int k = 0; k < 2; k++) {
 		range.backward = k == 1;
+		box_ahead(st, o, &range, false);
+	}
+	if (is_clustered)
+		moved_ends_ahead(st, o);
+	for (int k = 0; k < 2; k++) {
+		range.backward = k == 1;
 		enum mk_store_status s = box_rows(st, o, &range, &page);
 		if (s != MK_STORE_OK || page.n == 0)
 			return s;
 		out->id[k] = page.e[0].id;
 	}
-	return MK_STORE_OK;
+	return is_clustered ? moved_ends(st, o, out) : MK_STORE_OK;
 }
 
 void ends_tell(const struct ends *ends, struct mk_elem *metadata)

@@ -20,6 +20,7 @@
  */
 #include <meerkat/delivery.h>
 #include <meerkat/hash.h>
+#include <meerkat/reads.h>
 #include <pthread.h>
 #include <stdatomic.h>
 
@@ -148,13 +149,12 @@ bool waits_was_delivered(const struct mk_ev_stanza *ev)
 
 static int64_t node_of(int64_t id) { return id >> 12 & 1023; }
 
-struct cursors { struct mk_rows rows; };
+static const struct mk_range all_cursors = { .size = sizeof all_cursors, .limit = 1024 };
 
-static enum mk_store_status cursors_read(struct mk_store *st, struct owner o, struct cursors *c)
+enum mk_store_status cursors_read(struct mk_store *st, struct owner o, struct cursors *c)
 {
 	struct mk_value partition[] = { mk_text(o.domain), mk_text(o.user) };
-	struct mk_range all = { .size = sizeof all, .limit = 1024 };
-	enum mk_store_status s = mk_query(st, &archive_cursor, partition, &all, &c->rows);
+	enum mk_store_status s = mk_query(st, &archive_cursor, partition, &all_cursors, &c->rows);
 
 	/* What comes from now on must be behind it, even if the clock was ahead once. */
 	for (uint32_t k = 0; s == MK_STORE_OK && k < c->rows.n; k++)
@@ -183,6 +183,11 @@ static int64_t lowest(const struct cursors *c)
 		return 0;
 	low = mk_uid_at(mk_uid_wall_ms(low) - SKEW_MS);
 	return low > 0 ? low : 0;
+}
+
+bool cursors_have_passed(const struct cursors *c, int64_t id)
+{
+	return id <= cursor_of(c, node_of(id)) || id <= lowest(c);
 }
 
 /* Up to id, as part of a batch; nothing if it is there already. How many writes: 0, 1. */
@@ -616,6 +621,33 @@ static enum mk_store_status waiting_rows(struct mk_inst *i, struct mk_store *st,
 	if (*n > limit)
 		*n = limit;
 	return s;
+}
+
+void svc_waiting_ahead(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account, int64_t after,
+	uint32_t limit)
+{
+	struct owner o = owner_of_account(account);
+	struct mk_value partition[] = { mk_text(o.domain), mk_text(o.user) }, zero = mk_int(0);
+	struct mk_range list = { .size = sizeof list, .after = &zero, .limit = limit };
+	struct mk_read read = { .op = MK_READ_QUERY, .table = &archive_cursor, .key = partition,
+		.range = &all_cursors };
+	struct box_range r = { .before = INT64_MAX, .limit = PASS };
+	struct cursors c;
+
+	(void)i;
+	/* The other reads depend on the cursors, which a login has fetched already. */
+	if (!mk_read_ahead(st, &read) || see_appended(st, o) != MK_STORE_OK ||
+	    cursors_read(st, o, &c) != MK_STORE_OK)
+		return;
+	r.after = lowest(&c);
+	if (after == 0)
+		box_ahead(st, o, &r, true);
+	r = (struct box_range){ .after = r.after > after ? r.after : after, .before = INT64_MAX,
+		.waits = true, .limit = limit };
+	box_ahead(st, o, &r, false);
+	read.table = &archive_waiting;
+	read.range = &list;
+	mk_read_ahead(st, &read);
 }
 
 int svc_waiting(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,

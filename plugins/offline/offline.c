@@ -12,6 +12,8 @@
  */
 #include "offline.h"
 
+#include <meerkat/reads.h>
+
 #include <meerkat/backlog.h>
 #include <meerkat/delivery.h>
 
@@ -233,6 +235,21 @@ static enum mk_store_status rows_read(struct delivery *d, struct mk_store *st)
 	return status;
 }
 
+/* Most logins find nothing in either place, so both are read in one round trip. */
+static void reads_announce(struct delivery *d, struct mk_store *st, const struct mk_archive_svc *svc,
+	struct mk_inst *archive)
+{
+	const struct mk_jid *to = mk_session_jid(d->session);
+	struct mk_value partition[] = { mk_text(mk_jid_domain(to)), mk_text(mk_jid_local(to)) };
+	struct mk_range first = { .size = sizeof first, .limit = d->limit };
+
+	if (svc == NULL || svc->size <= offsetof(struct mk_archive_svc, waiting_ahead))
+		return;
+	svc->waiting_ahead(archive, st, to, d->after, d->limit);
+	mk_read_ahead(st, &(struct mk_read){ .op = MK_READ_QUERY, .table = &offline_message,
+		.key = partition, .range = &first });
+}
+
 static enum mk_store_status rows_delete(struct delivery *d, struct mk_store *st)
 {
 	const struct mk_jid *to = mk_session_jid(d->session);
@@ -277,6 +294,8 @@ static void turn_page(struct mk_inst *i, struct mk_store *st, void *data)
 	size_t bytes = 0;
 
 	d->status = MK_STORE_OK;
+	if (d->n == 0)
+		reads_announce(d, st, svc, inst);
 	if (d->n != 0 && d->is_archive) {
 		if (svc != NULL)
 			d->status = status_of(svc->delivered(inst, st, to, d->page->uid, d->n));

@@ -9,12 +9,12 @@ import pytest
 from mk import name, text
 from mk.light import Light
 from mk.muc import Room, bodies
-from mk.nodes import Nodes, states
+from mk.nodes import Nodes, states, until_home, where
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from test_clock import FAKETIME  # noqa: E402
 from test_cluster_replicas import is_chat, resume, take  # noqa: E402
-from test_mam import query  # noqa: E402
+from test_mam import query, rsm  # noqa: E402
 
 pytestmark = pytest.mark.skipif(FAKETIME is None, reason="needs libfaketime")
 
@@ -174,3 +174,24 @@ def test_copies_count_after_the_clock_was_set_back(nodes, sm, connect, session_c
     n[2].kill()
     back = resume(sm, c, n[0], h) if session_copies else connect(c.account, server=n[0], presence="")
     take(back, "after")
+
+
+def test_a_message_from_a_slow_clock_follows_what_a_client_has_read(nodes, connect):
+    """The recipient is away, so each message is stored by a node that has not seen the one before it."""
+    n = nodes(["+0"] * 3)
+    senders = [connect(n[0].account(), server=s) for s in n]
+    names = ("away%d" % k for k in range(100))
+    account = n[0].account(next(x for x in names if where(n[0], "%s@%s" % (x, n[0].domain)) == "c"))
+    set_clock(n[0], "+1d")
+    bob = connect(account, server=n[0], presence="")
+    senders[0].message(bob.jid, "fast")
+    bob.until(is_chat)
+    last = query(bob).last
+    bob.close()
+    until_home(n[1], account.jid, "c")
+    senders[1].message(account.jid, "slow")
+    senders[1].settle(account.jid)
+    bob = connect(account, server=n[1])
+    page = query(bob, rsm(after=last))
+    assert page.bodies == ["slow"]
+    assert query(bob, rsm(after=page.last)).ids == [] and query(bob).bodies == ["fast", "slow"]

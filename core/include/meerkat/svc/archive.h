@@ -6,6 +6,7 @@
  * service. An owner is a bare JID of an account or of a claimed host (claim.h), with
  * whose domain its archive goes. Entries are in the order of their ids, which are
  * mk_stanza_uid()s: they carry the time, and the same id again is the same entry.
+ * (In a cluster, query() returns a row that was written late behind the earlier ones.)
  * Functions take the instance that mk_service_get gave.
  */
 #ifndef MK_SVC_ARCHIVE_H
@@ -153,6 +154,10 @@ struct mk_archive_svc {
 	/* Since 1.61, any thread: for how many milliseconds entries are kept; 0: for ever. A plugin that
 	 * stores copies of messages should not keep them longer. */
 	int64_t (*retention)(struct mk_inst *i);
+	/* Since 1.62, in a job that holds the account: announces the reads of waiting() with the same
+	 * arguments, so that they share a round trip with the caller's own (mk_read_ahead). */
+	void (*waiting_ahead)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+		int64_t after, uint32_t limit);
 };
 #define MK_NS_ARCHIVED "urn:meerkat:muc:archived"
 
