@@ -3,7 +3,7 @@
 README.md lists these exceptions under "What no design can give". Keep the two in step.
 """
 
-from .cast import ACCOUNTS, LIGHT_ROOMS, NODES, owner
+from .cast import ACCOUNTS, LIGHT_ROOMS, NODES, devices_of, owner
 from .model import Model, need
 
 
@@ -76,6 +76,11 @@ class ClusterModel(Model):
         """Whether another side has changed that, so that the device's side may not know."""
         return self.changed_on.get(frozenset(key), self._side(device)) != self._side(device)
 
+    def readable_rooms(self, device):
+        return [room for room in super().readable_rooms(device)
+                if self.network.has_storage(self.node_of[device])
+                and not self._is_stale(device, room) and not self._is_stale(device, owner(device), room)]
+
     def _need_storage(self, device):
         need(self.is_connected(device) and self.network.has_storage(self.node_of[device]))
         return owner(device), self.accounts[owner(device)]
@@ -106,6 +111,12 @@ class ClusterModel(Model):
         for m in self.in_flight() if self.faults else ():
             if m.kind == "muc":
                 m.live &= self.occupants(m.to)
+
+    def was_on_both_sides(self, account):
+        """A message counts as delivered when a device on its side has it. The others have to page."""
+        for m in self.in_flight():
+            if m.kind != "muc":
+                m.live.difference_update(devices_of(account))
 
     def removed_from_room(self, device, room):
         self.sessions[device].rooms.discard(room)
@@ -390,6 +401,7 @@ class ClusterModel(Model):
 
     def repair(self):
         self.network.repair()
+        self.changed_on = {}
         self.database_up = True
         self._fault("start")
 
@@ -400,7 +412,7 @@ class ClusterModel(Model):
         need(not network.down or len(network.down) == 1 and self.lost_nodes() <= 1)
 
     def disturbance_ended(self):
-        self.faults, self.changed_on = [], {}
+        self.faults = []
         self.settled()
 
     # A story takes the parts of these two steps itself, and waits for the nodes between them.

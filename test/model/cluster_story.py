@@ -39,6 +39,7 @@ def if_possible(step):
         try:
             if device in self.dropped and name not in ("login", "resume"):
                 self._come_back(device)
+            self._note_removals()
             step(self, *args)
         except NotNow:
             self.left_out.append((name, *args))
@@ -63,6 +64,7 @@ class ClusterStory(Story):
         self.exposed = set()     # devices that may lose their connection
         self.fragile = set()     # devices that may lose their session, too
         self.ghosts = set()      # devices whose former session may live on at another side of a split
+        self.split_accounts = set()                      # those with places on two sides of a split
         self.places = collections.defaultdict(set)       # account -> nodes with its home or its connections
 
     # ---- settling and checking ----------------------------------------------
@@ -79,6 +81,17 @@ class ClusterStory(Story):
             connection.fence(ADDRESS.values())
         for service in services:
             service.read_available()
+
+    def _observe(self):
+        super()._observe()
+        self._note_removals()
+
+    def _note_removals(self):
+        """A room may remove an occupant whose node it has missed for `grace`, if it tells the occupant."""
+        for device in self.connected() if self.model.lost_nodes() else ():
+            for room in device.removed_from & self.model.sessions[device.name].rooms:
+                self.model.removed_from_room(device.name, room)
+                device.synced.discard(room)
 
     def _try_again(self):
         """Rows from a lost node, or from one without the database, reach the archive late."""
@@ -104,6 +117,9 @@ class ClusterStory(Story):
                 self._restore_sessions()
                 if model.lost_nodes() > 1:
                     self._enter_rooms_again()
+                for account in self.split_accounts:
+                    model.was_on_both_sides(account)
+                self._sync_all()
                 self._page_all()
                 self.verify(checks.PROGRESS)
                 break
@@ -178,6 +194,7 @@ class ClusterStory(Story):
         for account, nodes in self.places.items():
             if len({network.side_of(n) for n in nodes - network.down}) > 1:
                 devices = set(devices_of(account)) & set(self.deployment.via)
+                self.split_accounts.add(account)
                 self.exposed |= devices
                 self.fragile |= devices
                 self.ghosts |= devices & set(self.model.sessions)

@@ -50,6 +50,7 @@ class Device(Connection):
         self.blocked = set()
         self.occupants = {room: set() for room in MUC_ROOMS}
         self.created = set()     # rooms that have answered its last join with status 201
+        self.removed_from = set()  # rooms that have removed it with status 333, a technical reason
 
     # ---- logging in and out ---------------------------------------------------
 
@@ -277,6 +278,8 @@ class Device(Connection):
             (self.occupants[peer].discard if type_ else self.occupants[peer].add)(resource)
             if el.find("{*}x/{*}status[@code='201']") is not None:
                 self.created.add(peer)
+            if type_ and {"110", "333"} <= {s.get("code") for s in el.iterfind("{*}x/{*}status")}:
+                self.removed_from.add(peer)
         elif not type_:
             self.presence[address] = text(el, "status")
         else:

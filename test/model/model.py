@@ -125,6 +125,11 @@ class Model:
     def occupants(self, room):
         return {d for d, s in self.sessions.items() if room in s.rooms}
 
+    def readable_rooms(self, device):
+        """The MUC Light rooms whose archives the device can read."""
+        me = owner(device)
+        return [r for r in LIGHT_ROOMS if me in self.light[r] and not self.blocks(me, r)]
+
     def in_flight(self):
         return [m for m in self.messages if m.epoch == self.epoch]
 

@@ -123,6 +123,9 @@ class Story:
         self.model.settled()
         self.is_settled = True
 
+    def _observe(self):
+        read_events(self.deployment.sink, self.seen)
+
     def _try_again(self):
         """Called when a check of progress has failed before its deadline."""
         time.sleep(0.1)
@@ -133,7 +136,7 @@ class Story:
             self._fence_everything()
             for device in self.connected():
                 device.catch_up()
-            read_events(self.deployment.sink, self.seen)
+            self._observe()
             behind = next((f for check in progress for f in check(self)), None)
             for check in checks.SAFETY:
                 for failure in check(self):
@@ -176,8 +179,7 @@ class Story:
         device, me = self.devices[name], owner(name)
         if not self.model.sessions[name].status:
             return
-        rooms = [r for r in LIGHT_ROOMS if me in self.model.light[r] and not self.model.blocks(me, r)]
-        for archive in [me, *rooms]:
+        for archive in [me, *self.model.readable_rooms(name)]:
             if archive not in device.synced:
                 device.read_archive(archive)
 
@@ -300,6 +302,7 @@ class Story:
     def _enter(self, device, room):
         device.catch_up()
         device.created.discard(room)
+        device.removed_from.discard(room)
         device.occupants[room].clear()
         device.send(element("presence", None, "<x xmlns='%s'><history maxstanzas='0'/></x>" % MUC,
                             to="%s/%s" % (ADDRESS[room], device.account)))
