@@ -77,7 +77,10 @@ def presence(story):
         wanted = {story.devices[d].jid: s.status for d, s in model.sessions.items()
                   if s.status and model.sees(device.account, owner(d))}
         if session.status and device.presence != wanted:
-            yield Failure("presence", "%s sees %s, not %s" % (device.name, device.presence, wanted))
+            wrong = ["%s as %s, not %s" % (jid, device.presence.get(jid), wanted.get(jid))
+                     for jid in sorted({*wanted, *device.presence})
+                     if device.presence.get(jid) != wanted.get(jid)]
+            yield Failure("presence", "%s sees %s" % (device.name, "; ".join(wrong)))
 
 
 def rosters(story):
