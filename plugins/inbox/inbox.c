@@ -126,7 +126,7 @@ static enum mk_verdict on_in(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	bool is_to_room = mk_stanza_type(ev->stanza) == MK_TYPE_GROUPCHAT;
 	struct look l;
-	struct news n = { .account = ev->from, .is_own = true };
+	struct news n = { .account = ev->from, .is_own = true, .is_replay = mk_ev_is_replay(ev) };
 
 	if (!is_for_inbox(i, ev->stanza, &l))
 		return MK_NEXT;
@@ -191,7 +191,7 @@ struct stranger {
 	const char *read;              /* borrowed from message                 */
 	size_t with_n;
 	int64_t id;
-	bool is_own, is_over, is_there;
+	bool is_own, is_over, is_replay, is_there;
 };
 
 static void exists_job(struct mk_inst *i, struct mk_store *st, void *data)
@@ -216,7 +216,7 @@ static void exists_done(struct mk_inst *i, void *data)
 	struct stranger *s = data;
 	struct news n = { .account = s->account, .with = { s->with, s->with_n }, .id = s->id,
 		.message = s->message, .read = s->read, .is_moderation = s->read != NULL,
-		.is_own = s->is_own, .is_over = s->is_over };
+		.is_own = s->is_own, .is_over = s->is_over, .is_replay = s->is_replay };
 
 	if (s->is_there && news_note(i, &n))
 		archive_look(i, mk_entity_find(n.account), n.with);
@@ -245,6 +245,7 @@ static void note(struct mk_inst *i, const struct news *n, bool is_known)
 	s->read = n->read;
 	s->is_own = n->is_own;
 	s->is_over = n->is_over;
+	s->is_replay = n->is_replay;
 	/* Of a plugin that stops: rather one too much than one too few. */
 	s->is_there = true;
 	mk_job(i, exists_job, exists_done, s);
@@ -267,7 +268,7 @@ static bool read_notice(struct mk_inst *i, const struct mk_ev_stanza *ev, enum m
 
 static void on_accepted(struct mk_inst *i, const struct mk_ev_stanza *ev)
 {
-	struct news n = { .account = ev->to, .message = ev->stanza };
+	struct news n = { .account = ev->to, .message = ev->stanza, .is_replay = mk_ev_is_replay(ev) };
 	bool is_known = ev->entity != NULL && mk_entity_sessions(ev->entity) != NULL;
 	enum mk_room_notice role;
 	struct look l;

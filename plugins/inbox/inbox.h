@@ -42,6 +42,7 @@ struct news {
 	bool is_moderation;            /* message replaces the last one, if that has the id `read` */
 	bool is_own;                   /* the user has said it                  */
 	bool is_over;                  /* the conversation goes                 */
+	bool is_replay;                /* mk_ev_is_replay: it may have been counted before */
 };
 
 int  news_load(struct mk_module *m);

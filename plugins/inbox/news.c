@@ -239,12 +239,15 @@ static void message_put(struct note *n, const struct news *w)
 		n->kept[n->kept_n++] = old;
 }
 
+/* From this node's journal after a restart, or from the journal of a lost node. */
+static bool is_again(const struct news *w) { return w->is_replay || w->id <= first_id; }
+
 /* Whether w could become part of an open note. */
 static bool merge(struct note *n, const struct news *w)
 {
 	struct mk_stanza *s = w->message != NULL ? w->message : w->marker;
 
-	if (w->is_over || w->is_moderation || w->id <= first_id ||
+	if (w->is_over || w->is_moderation || is_again(w) ||
 	    n->flags & (NEWS_IS_AGAIN | NEWS_IS_MODERATION) || n->kept_n == KEPT ||
 	    mk_stanza_bytes(s) > KEPT_BYTES)
 		return false;
@@ -275,7 +278,7 @@ static struct note *note_new(const struct news *w, uint64_t hash)
 	n->account = mk_jid_ref(w->account);
 	n->with_n = (uint32_t)w->with.n;
 	memcpy(n->with, w->with.p, w->with.n);
-	n->flags = (w->is_over ? NEWS_IS_OVER : 0) | (w->id <= first_id ? NEWS_IS_AGAIN : 0) |
+	n->flags = (w->is_over ? NEWS_IS_OVER : 0) | (is_again(w) ? NEWS_IS_AGAIN : 0) |
 		(w->is_moderation ? NEWS_IS_MODERATION : 0);
 	if (w->marker != NULL)
 		n->kept[n->kept_n++] = mk_stanza_ref(w->marker);
