@@ -7,6 +7,7 @@
  */
 #include "light.h"
 
+#include <meerkat/reconcile.h>
 #include <stdatomic.h>
 #include <stdio.h>
 
@@ -207,7 +208,23 @@ static void on_changed(struct mk_inst *i, const struct mk_cluster_msg *m, struct
 		p->known = version;
 }
 
-int rooms_start(struct mk_inst *i) { return mk_cluster_handle(i, CHANGED, 1, on_changed); }
+/* Another node may have changed the room without telling this one, so it is read again when it is needed. */
+static int reconcile(struct mk_inst *i, struct mk_reconcile *r)
+{
+	(void)i;
+	if (mk_entity_slot_peek(r->entity, place_slot) != NULL)
+		mk_entity_slot_clear(r->entity, place_slot);
+	return 0;
+}
+
+int rooms_start(struct mk_inst *i)
+{
+	static const struct mk_reconcile_ops ops = { .size = sizeof ops, .priority = MK_RECONCILE_RULES,
+		.causes = MK_RECONCILE_CUT_OFF | MK_RECONCILE_DROPPED, .run = reconcile };
+	int err = mk_reconcile_register(i, &ops);
+
+	return err < 0 ? err : mk_cluster_handle(i, CHANGED, 1, on_changed);
+}
 
 void room_changed(struct mk_inst *i, const struct mk_jid *room, int64_t version)
 {
