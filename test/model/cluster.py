@@ -4,6 +4,7 @@ import atexit
 import contextlib
 import functools
 import os
+import re
 import shutil
 import socket
 import time
@@ -20,6 +21,8 @@ from .cast import ADDRESS, NODES
 from .deployment import PLUGINS, OneServer, change_a_setting
 from .failure import Failure
 
+RECONCILING = "this node was cut off; reconciling"
+
 CLUSTER_PLUGINS = {
     # The push service connects to every node.
     "component": {**PLUGINS["component"], "several": "failover"},
@@ -34,6 +37,16 @@ def wait_for(what, condition):
         if time.monotonic() > deadline:
             raise Failure("cluster", "waited in vain until " + what)
         time.sleep(0.05)
+
+
+@functools.lru_cache(None)
+def why_not_possible():
+    """None if this user can make network namespaces."""
+    try:
+        Machines(0).close()
+    except OSError as e:
+        return "no network namespaces: %s" % e
+    return None
 
 
 @functools.lru_cache(None)
@@ -150,6 +163,32 @@ class ThreeNodes(OneServer):
             wait_for("%s counts on all nodes" % server.name, functools.partial(counts_on_all, server))
         wait_for("the nodes agree on all homes", agree)
 
+    def _reconciliations(self, name):
+        return self.members[name].log().count(RECONCILING)
+
+    def cut_off_nodes(self):
+        """The nodes that run or are paused, and that another node has given up. For until_reconciled()."""
+        given_up = {name for server in self.nodes() for name, state in states(server).items()
+                    if state in ("unreachable", "dead")}
+        return {name: self._reconciliations(name) for name in given_up - self.network.down}
+
+    def _until_zero(self, metric):
+        def is_zero(server):
+            return not re.search(r"^%s(\{.*\})? [1-9]" % metric, server.command("metrics")["text"], re.M)
+
+        for server in self.nodes():
+            wait_for("%s is 0 on %s" % (metric, server.name), functools.partial(is_zero, server))
+
+    def until_reconciled(self, cut_off):
+        """Until these nodes have read again what the other side may have changed."""
+        wait_for("%s have reconciled" % sorted(cut_off),
+                 lambda: all(self._reconciliations(name) > before for name, before in cut_off.items()))
+        self._until_zero("meerkat_cluster_reconcile_pending")
+
+    def until_replicated(self):
+        if len(self.nodes()) > 1:
+            self._until_zero("meerkat_cluster_unreplicated_items")
+
     # ---- the operator, and faults -------------------------------------------
 
     def reload(self, name):
@@ -162,6 +201,7 @@ class ThreeNodes(OneServer):
         for server in self.nodes(name):
             self.ctl("upgrade", server.name)
             self.until_faults_are_noticed()
+            self.until_replicated()
 
     def drain(self, name):
         self.ctl("cluster drain", name)

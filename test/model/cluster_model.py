@@ -143,10 +143,9 @@ class ClusterModel(Model):
     def _weaken(self, m):
         """What the faults so far mean for a message that is in flight."""
         m.pushes.clear()
-        if self.lost_nodes():
-            m.may_repeat = True
-            if m.kind == "private":
-                self._may_bounce(m)
+        m.may_repeat |= self.lost_nodes() > 0
+        if m.kind == "private" and self.lost_nodes():
+            self._may_bounce(m)
         if m.kind in ("muc", "private") and (self.was_split() or self.lost_nodes() > 1):
             self._may_bounce(m)
             m.may_vanish |= self.lost_nodes() > 1
@@ -325,6 +324,8 @@ class ClusterModel(Model):
         if self.network.is_split() and not self.was_split():
             self.faults.append("split")
         self._push_service_reconnects()
+        for m in self.messages if self.lost_nodes() else ():
+            m.may_repeat = True
         for m in self.in_flight():
             self._weaken(m)
 
@@ -344,7 +345,7 @@ class ClusterModel(Model):
 
     def lose_disk(self, node):
         self._need_another_node(node)
-        is_second_fault = self.lost_nodes() or self.network.down or self.network.cuts
+        is_second_fault = set(self.faults) - {"database"} or self.network.down
         self.network.down.add(node)
         self._crash("disk", node)
         for m in self.messages:
@@ -356,7 +357,7 @@ class ClusterModel(Model):
         self._fault(kind)
         self._clients_leave(node)
         for m in self.messages:
-            m.crashed = m.may_repeat = True
+            m.crashed = True
             self._may_reach_next_owner(m)
 
     def pause(self, node):

@@ -104,11 +104,12 @@ class ClusterStory(Story):
             for archive in list(device.synced):
                 device.read_archive(archive)
 
-    def _converge(self):
+    def _converge(self, cut_off=None):
         """Ends a disturbance: devices find out what is left of their sessions, and all checks run."""
         model = self.model
         self.deployment.until_faults_are_noticed()
         self.deployment.until_database_is_used()
+        self.deployment.until_reconciled(cut_off or {})
         self.deployment.until_nodes_agree()
         self.is_noticed = True
         for _ in range(len(DEVICES)):
@@ -129,6 +130,7 @@ class ClusterStory(Story):
                     raise
         else:
             raise Failure("disconnected", "devices are disconnected again and again")
+        self.deployment.until_replicated()
         self._new_disturbance()
         model.disturbance_ended()
         self.is_settled = False
@@ -158,6 +160,7 @@ class ClusterStory(Story):
             return
         network, deployment = self.model.network, self.deployment
         down, paused, cuts = sorted(network.down), network.paused, network.cuts
+        cut_off = deployment.cut_off_nodes()
         self.model.repair()
         deployment.database_back(NODES)
         for source, target in cuts:
@@ -167,7 +170,7 @@ class ClusterStory(Story):
         deployment.start_nodes(down)
         for node in down:
             self._connect_push_services(node)
-        self._converge()
+        self._converge(cut_off)
 
     def finish(self):
         self.heal()

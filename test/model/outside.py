@@ -1,13 +1,19 @@
 """The systems outside the server that hear of messages: a push service and an event sink."""
 
 import json
+import select
+import time
 
 from mk import element, name, text
+from mk.client import TIMEOUT
 from mk.component import Component
 
 from .cast import PUSH_SERVICE, name_of, owner
 from .connection import Connection
 from .deployment import SECRET
+from .failure import Failure
+
+ASK_AGAIN = 2    # seconds
 
 
 class PushService(Connection):
@@ -43,6 +49,19 @@ class NodeProbe(PushService):
     def __init__(self, node):
         super().__init__(node, None)
         self.name, self.sender = "the probe at " + node.name, "probe-%s.client.example" % node.name
+
+    def fence(self, addresses):
+        """Asks again if no answer comes. A request is lost with its node, and so is an answer while the nodes
+        tell each other anew where components are connected."""
+        deadline, asked = time.monotonic() + TIMEOUT, {}
+        while waiting := set(addresses) - {asked[id_] for id_ in self.answers if id_ in asked}:
+            if time.monotonic() > deadline:
+                raise Failure("no answer", "%s: from %s" % (self.name, sorted(waiting)))
+            asked.update({self.request("get", "<query xmlns='mk:settle'/>", to): to for to in waiting})
+            while waiting and select.select([self.client.sock], [], [], ASK_AGAIN)[0]:
+                self.read_available()
+                waiting -= {asked[id_] for id_ in self.answers if id_ in asked}
+        self.answers.clear()
 
 
 def read_events(sink, seen):

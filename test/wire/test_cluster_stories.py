@@ -1,0 +1,34 @@
+"""Faults that the model-based test has found on three nodes (test/model/README.md)."""
+
+import pytest
+
+from model import ClusterStory
+from model.cluster import why_not_possible
+
+pytestmark = pytest.mark.skipif(bool(why_not_possible()), reason=why_not_possible() or "")
+
+
+def test_a_message_that_a_failover_replays_is_unread_once():
+    with ClusterStory() as s:
+        s.login("ann/phone", "legacy", True, "a")
+        s.login("bob/phone", "legacy", True, "b")
+        s.login("bob/laptop", "legacy", True, "b")
+        s.lose_connection("bob/phone", False)        # so the message stays in the journal
+        s.chat("ann/phone", "bob", "ack")
+        s.check()
+        s.kill_node("b")
+
+
+@pytest.mark.heavy
+def test_a_light_room_learns_of_members_that_the_other_side_has_added():
+    with ClusterStory() as s:
+        s.login("ann/phone", "legacy", True, "a")
+        s.login("bob/phone", "legacy", True, "b")
+        s.add_members("ann/phone", "team", "bob")
+        s.say("ann/phone", "team", "settle")
+        home = s.deployment.home_of("team", "a")
+        s.split(home)
+        s.add_members("bob/phone" if home == "a" else "ann/phone", "team", "cat")
+        s.heal()
+        s.login("cat/phone", "legacy", True, "c")
+        s.say("cat/phone", "team", "settle")
