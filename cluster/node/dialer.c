@@ -17,6 +17,7 @@
 #define RETRY_MIN    (50 * MS)
 #define RETRY_MAX    (2000 * MS)
 #define STABLE_TIME         (10000 * MS) /* a link that lasted this long resets the backoff */
+#define DIALS_MAX     4                /* in progress to one peer */
 #define TICK         (50 * MS)
 
 struct handshake {                     /* a link until it is handed over */
@@ -109,6 +110,8 @@ static void hand_over(struct handshake *x)
 		x->slot->state = HANDED_OVER;
 		x->slot->handshake = NULL;
 		x->slot->since = now_of(l);
+		/* Another worker may be waiting for its dial. */
+		mk_env_wake(l->conf.env, now_of(l));
 	}
 	x->slot = NULL;
 }
@@ -264,6 +267,25 @@ static void dial(struct mk_dialer *l, int peer, unsigned worker)
 	mk_control_write(&x->out, &l->out);
 }
 
+/*
+ * A joining node has a TLS handshake for each worker of each peer. If all ran at once they would take longer
+ * than DIAL_TIMEOUT together, and start over without end.
+ */
+static void dial_due(struct mk_dialer *l, int peer, mk_usec now)
+{
+	const struct slot *slots = l->slot[peer];
+	unsigned dials = 0;
+
+	for (unsigned k = 0; k < l->conf.workers; k++)
+		dials += slots[k].state == DIALLING;
+	for (unsigned k = 0; k < l->conf.workers && dials < DIALS_MAX; k++) {
+		if (slots[k].state != WANTED || now < slots[k].next)
+			continue;
+		dial(l, peer, k);
+		dials++;
+	}
+}
+
 static void on_woken(void *node)
 {
 	struct mk_dialer *l = node;
@@ -277,9 +299,8 @@ static void on_woken(void *node)
 	}
 	free_ended(l);
 	for (int peer = 0; peer < MK_NODES_MAX; peer++)
-		for (unsigned k = 0; l->slot[peer] != NULL && k < l->conf.workers; k++)
-			if (l->slot[peer][k].state == WANTED && now >= l->slot[peer][k].next)
-				dial(l, peer, k);
+		if (l->slot[peer] != NULL)
+			dial_due(l, peer, now);
 	mk_env_wake(l->conf.env, now + TICK);
 }
 

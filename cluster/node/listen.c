@@ -7,14 +7,20 @@
 #include "cluster/node/pipe.h"
 #include "base/ban.h"
 
-#define UNAUTHENTICATED_MAX  16        /* accepted connections */
-#define BACKLOG       128
+#define UNAUTHENTICATED_MAX 16         /* accepted connections, besides those expected from members */
+#define EXPECTED_MAX        1024
+#define BACKLOG             EXPECTED_MAX
+
+void mk_sockets_expect(struct mk_sockets *s, unsigned connections)
+{
+	s->expected = connections < EXPECTED_MAX ? connections : EXPECTED_MAX;
+}
 
 /* Above the limit of unauthenticated connections, closes the oldest one. */
 static void make_room(struct mk_sockets *s)
 {
 	struct mk_pipe *oldest = NULL;
-	int unauthenticated = 0;
+	unsigned unauthenticated = 0;
 
 	MK_LIST_EACH(n, &s->pipes) {
 		struct mk_pipe *p = MK_CONTAINER(n, struct mk_pipe, node);
@@ -24,7 +30,7 @@ static void make_room(struct mk_sockets *s)
 		oldest = oldest != NULL ? oldest : p;
 		unauthenticated++;
 	}
-	if (unauthenticated <= UNAUTHENTICATED_MAX)
+	if (unauthenticated <= UNAUTHENTICATED_MAX + s->expected)
 		return;
 	mk_pipe_refuse(oldest, TOO_MANY, "too many connections wait for authentication");
 	mk_pipe_free(oldest);

@@ -101,6 +101,8 @@ static void on_changed(void *arg, const struct mk_member *m, enum mk_member_stat
 		return;
 	mk_local.peer[k].is_up = is_up;
 	mk_local.others_up += is_up ? 1 : -1;
+	/* When this node joins, each peer dials a data link and a channel per worker. Assume equal nodes. */
+	mk_sockets_expect(mk_local.sockets, (unsigned)mk_local.others_up * (1 + mk_worker_count));
 	if (is_up) {
 		mk_local.trouble[0] = '\0';
 		mk_local.events->peer_up(k, m->name, m->epoch);

@@ -9,6 +9,7 @@
 #include "base/ban.h"
 
 #define UNANSWERED_MS 3000             /* TCP_USER_TIMEOUT */
+#define RECEIVE_MAX   32768            /* bytes from one connection in one loop iteration */
 
 static void on_socket(evutil_socket_t fd, short what, void *arg);
 
@@ -142,12 +143,21 @@ int mk_pipe_receive(struct mk_pipe *p, void *out, size_t n)
 		return p->error;
 	if (p->stage < OPEN)
 		return 0;
+	/*
+	 * A joining node gets megabytes of directory from each peer, and must send heartbeats meanwhile. The
+	 * socket stays readable, so the next loop iteration continues. What GnuTLS has buffered would not
+	 * wake the loop.
+	 */
+	if (p->received >= RECEIVE_MAX && gnutls_record_check_pending(p->tls) == 0)
+		return 0;
 	errno = 0;
 	do
 		r = gnutls_record_recv(p->tls, out, n);
 	while (r == GNUTLS_E_INTERRUPTED);
-	if (r > 0)
+	if (r > 0) {
+		p->received += (size_t)r;
 		return (int)r;
+	}
 	if (r == GNUTLS_E_AGAIN)
 		return 0;
 	p->error = r == 0 ? -MK_ECLOSED : mk_pipe_error_of(errno);
@@ -218,6 +228,7 @@ static void on_socket(evutil_socket_t fd, short what, void *arg)
 	int r;
 
 	(void)fd, (void)what;
+	p->received = 0;
 	if (p->relay != NULL) {
 		if (!mk_relay_copy(p))
 			mk_pipe_free(p);

@@ -43,6 +43,7 @@ struct mk_pipe {
 	enum stage stage;
 	bool is_dialled;
 	bool is_unsent;                /* GnuTLS holds a record that the socket did not take */
+	size_t received;               /* bytes in this loop iteration */
 	int error;                     /* why it ended; 0 while it works */
 	mk_usec since;                 /* when it was accepted or closed        */
 	struct lookup *lookup;
@@ -91,6 +92,7 @@ struct mk_sockets {
 	struct mk_list pipes;
 	mk_usec logged[2][4];          /* when each kind of refusal was last logged */
 	int64_t timeout_factor;
+	unsigned expected;             /* see mk_sockets_expect */
 };
 
 enum refusal { BAD_CREDENTIALS, TOO_LATE, TOO_MUCH, TOO_MANY, REFUSALS };

@@ -34,6 +34,9 @@ struct mk_relay_ops {
 };
 void mk_sockets_relay(struct mk_sockets *s, const struct mk_relay_ops *ops);
 
+/* Members may dial this many connections at once, so allow that many more to be unauthenticated. */
+void mk_sockets_expect(struct mk_sockets *s, unsigned connections);
+
 /* For an upgrade: get the listening socket, and hand one over before mk_env_listen. */
 int  mk_sockets_listener(const struct mk_sockets *s);
 void mk_sockets_inherit(struct mk_sockets *s, int listener);

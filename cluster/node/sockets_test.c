@@ -25,6 +25,7 @@
 #include "base/ban.h"
 
 #define DEADLINE 20000000              /* us until an expected event counts as missing */
+#define WORKERS  6                     /* more than the dialer dials at once */
 
 struct one {
 	char address[32], dir[96];
@@ -33,8 +34,8 @@ struct one {
 	struct mk_sockets *sockets;
 	struct mk_mesh *mesh;
 	struct mk_dialer *dialer;
-	struct { int fd; gnutls_session_t tls; } outgoing[2], incoming[2]; /* channels, by worker */
-	int broken, refused;
+	struct { int fd; gnutls_session_t tls; } outgoing[WORKERS], incoming[WORKERS]; /* channels, by worker */
+	int broken, refused, received;
 };
 
 static char root[] = "/tmp/cluster-sockets-XXXXXX";
@@ -101,7 +102,11 @@ static void on_refused(void *arg, const char *address, enum mk_refusal why)
 static void on_renewed(void *arg, uint64_t epoch) { (void)arg, (void)epoch; }
 static void on_linked(void *arg, const char *name, uint64_t epoch) { (void)arg, (void)name, (void)epoch; }
 static void on_unlinked(void *arg, const char *name) { (void)arg, (void)name; }
-static void on_received(void *arg, const char *name, const struct mk_control *c) { (void)arg, (void)name, (void)c; }
+static void on_received(void *arg, const char *name, const struct mk_control *c)
+{
+	(void)name, (void)c;
+	((struct one *)arg)->received++;
+}
 static void on_writable(void *arg) { (void)arg; }
 static void on_broken(void *arg, const char *address)
 {
@@ -215,7 +220,7 @@ static bool on_channel(void *arg, int peer, unsigned worker, bool is_ours, struc
 	int fd = mk_sockets_take(pipe, &tls);
 
 	assert_int_equal(peer, 0);
-	assert_true(worker < 2 && fd >= 0);
+	assert_true(worker < WORKERS && fd >= 0);
 	if (is_ours) {
 		x->outgoing[worker].fd = fd;
 		x->outgoing[worker].tls = tls;
@@ -226,16 +231,16 @@ static bool on_channel(void *arg, int peer, unsigned worker, bool is_ours, struc
 	return true;
 }
 
-static void add_lanes(struct one *x)
+static void add_dialer(struct one *x)
 {
 	static const uint8_t cluster[MK_CLUSTER_ID];
 	const struct mk_dialer_conf c = { .env = mk_sockets_env(x->sockets, MK_PEER_CHANNEL), .mesh = x->mesh,
-		.cluster = cluster, .workers = 2, .arg = x, .open = on_channel, .peer_of = peer_of };
+		.cluster = cluster, .workers = WORKERS, .arg = x, .open = on_channel, .peer_of = peer_of };
 
 	x->dialer = mk_dialer_new(&c);
 }
 
-static void say(struct one *from, struct one *to, unsigned worker)
+static void use_channel(struct one *from, struct one *to, unsigned worker)
 {
 	char text[16] = "";
 	ssize_t n;
@@ -261,15 +266,15 @@ static void test_each_worker_gets_a_link_of_its_own(void **state)
 	give(&b, "b", "x");
 	start(&a, "a", auth_of(a.dir, "a", secret, NULL), NULL);
 	start(&b, "b", auth_of(b.dir, "b", secret, NULL), a.address);
-	add_lanes(&a);
-	add_lanes(&b);
-	for (unsigned worker = 0; worker < 2; worker++) {
-		say(&a, &b, worker);
-		say(&b, &a, worker);
+	add_dialer(&a);
+	add_dialer(&b);
+	for (unsigned worker = 0; worker < WORKERS; worker++) {
+		use_channel(&a, &b, worker);
+		use_channel(&b, &a, worker);
 	}
 	/* A link that is reported as lost is dialled again. */
 	mk_dialer_lost(a.dialer, 0, 1);
-	say(&a, &b, 1);
+	use_channel(&a, &b, 1);
 	stop(&a);
 	stop(&b);
 }
@@ -414,6 +419,50 @@ static void test_unauthenticated_connections_are_limited(void **state)
 	stop(&a);
 }
 
+static void test_members_raise_the_limit_of_unauthenticated_connections(void **state)
+{
+	enum { EXPECTED = 10, COUNT = 17 + EXPECTED };
+	int fd[COUNT];
+
+	(void)state;
+	give(&a, "a", "x");
+	start(&a, "a", auth_of(a.dir, "a", secret, NULL), NULL);
+	mk_sockets_expect(a.sockets, EXPECTED);
+	for (int k = 0; k < COUNT; k++)
+		fd[k] = dial(&a);
+	while (!is_hung_up_on(fd[0]))
+		turn();
+	assert_false(is_hung_up_on(fd[1]));
+	for (int k = 0; k < COUNT; k++)
+		close(fd[k]);
+	stop(&a);
+}
+
+/* Otherwise a node that receives a large directory sends no heartbeats for seconds. */
+static void test_a_loop_iteration_reads_little_from_one_link(void **state)
+{
+	static const char cells[16000];
+	static const struct mk_control c = { .type = MK_FRAME_SNAPSHOT, .cells = { cells, sizeof(cells) } };
+	mk_usec end = mk_now_usec() + DEADLINE;
+
+	(void)state;
+	give(&a, "a", "x");
+	give(&b, "b", "x");
+	start(&a, "a", auth_of(a.dir, "a", secret, NULL), NULL);
+	start(&b, "b", auth_of(b.dir, "b", secret, NULL), a.address);
+	while (a.received < 200) {
+		int before = a.received;
+
+		for (int k = 0; k < 50 && mk_mesh_send(b.mesh, "a", &c); k++)
+			continue;
+		turn();
+		assert_in_range(a.received - before, 0, 4);
+		assert_true(mk_now_usec() < end);
+	}
+	stop(&a);
+	stop(&b);
+}
+
 static void test_a_silent_connection_is_closed(void **state)
 {
 	int fd;
@@ -524,6 +573,8 @@ int main(void)
 		cmocka_unit_test(test_another_secret_or_ca_is_refused),
 		cmocka_unit_test(test_a_node_has_the_name_in_its_certificate),
 		cmocka_unit_test(test_unauthenticated_connections_are_limited),
+		cmocka_unit_test(test_members_raise_the_limit_of_unauthenticated_connections),
+		cmocka_unit_test(test_a_loop_iteration_reads_little_from_one_link),
 		cmocka_unit_test(test_a_silent_connection_is_closed),
 		cmocka_unit_test(test_a_node_relays_only_to_reachable_members),
 		cmocka_unit_test(test_a_damaged_token_is_refused),
