@@ -63,7 +63,14 @@ cluster_home_home_bench_CPPFLAGS = $(CORE_CPPFLAGS)
 cluster_home_home_bench_CFLAGS = $(AM_CFLAGS)
 cluster_home_home_bench_LDADD = libcluster.a libcore.a $(CORE_LIBS)
 
-# Does the simulator find mistakes? Takes longer than a test should.
+# The simulated peer of test/bench/capacity.
+noinst_PROGRAMS += cluster/node/peer_bench
+cluster_node_peer_bench_SOURCES = cluster/node/peer_bench.c cluster/sim/dice.h
+cluster_node_peer_bench_CPPFLAGS = $(CORE_CPPFLAGS)
+cluster_node_peer_bench_CFLAGS = $(CORE_CFLAGS)
+cluster_node_peer_bench_LDADD = libcluster.a libcore.a $(CORE_LIBS)
+
+# Checks that the simulator finds injected bugs. Too slow for "make check".
 .PHONY: check-mutants
 check-mutants: cluster/link/mesh_test
 	CC='$(CC)' FLAGS='$(DEFS) $(DEFAULT_INCLUDES) $(CORE_CPPFLAGS) $(AM_CFLAGS) -O1 -w' \
