@@ -7,9 +7,10 @@
  */
 #include "light.h"
 
-#include <meerkat/reconcile.h>
 #include <stdatomic.h>
 #include <stdio.h>
+
+#include <meerkat/reconcile.h>
 
 struct place {
 	struct mk_inst *inst;
@@ -208,22 +209,46 @@ static void on_changed(struct mk_inst *i, const struct mk_cluster_msg *m, struct
 		p->known = version;
 }
 
-/* Another node may have changed the room without telling this one, so it is read again when it is needed. */
-static int reconcile(struct mk_inst *i, struct mk_reconcile *r)
+struct rereading { const struct mk_jid *jid; void *room; int err; };
+
+static void reread(struct mk_inst *i, struct mk_store *st, void *data)
 {
+	struct rereading *x = data;
+
+	x->err = room_load(i, st, x->jid, NULL, &x->room);
+}
+
+static int was_reread(struct mk_inst *i, struct mk_reconcile *ev, void *data)
+{
+	struct rereading *x = data;
+	int err = x->err;
+
+	if (err == 0)
+		room_loaded(i, ev->entity, x->room);
+	mk_free(x);
+	return err;
+}
+
+/* The other side of a split may have changed the room. The cached one stays in use until storage answers. */
+static int reconcile(struct mk_inst *i, struct mk_reconcile *ev)
+{
+	struct rereading *x;
+
 	(void)i;
-	if (mk_entity_slot_peek(r->entity, place_slot) != NULL)
-		mk_entity_slot_clear(r->entity, place_slot);
-	return 0;
+	if (room_peek(ev->entity) == NULL)
+		return 0;
+	x = mk_alloc(sizeof *x);
+	*x = (struct rereading){ mk_entity_jid(ev->entity), NULL, -MK_ECLOSED };
+	return mk_reconcile_job(ev, reread, was_reread, x);
 }
 
 int rooms_start(struct mk_inst *i)
 {
 	static const struct mk_reconcile_ops ops = { .size = sizeof ops, .priority = MK_RECONCILE_RULES,
 		.causes = MK_RECONCILE_CUT_OFF | MK_RECONCILE_DROPPED, .run = reconcile };
-	int err = mk_reconcile_register(i, &ops);
+	int err = mk_cluster_handle(i, CHANGED, 1, on_changed);
 
-	return err < 0 ? err : mk_cluster_handle(i, CHANGED, 1, on_changed);
+	return err < 0 ? err : mk_reconcile_register(i, &ops);
 }
 
 void room_changed(struct mk_inst *i, const struct mk_jid *room, int64_t version)

@@ -2,13 +2,15 @@ plugin_PROGRAMS += modules/muc.so
 modules_muc_so_SOURCES = plugins/muc/activity.c plugins/muc/activity.h plugins/muc/admin.c plugins/muc/admin.h plugins/muc/archive.c \
 	plugins/muc/arrive.c \
 	plugins/muc/absent.c plugins/muc/avatar.c plugins/muc/change.c plugins/muc/copy.c plugins/muc/copy.h plugins/muc/ctl.c plugins/muc/disco.c plugins/muc/form.c \
-	plugins/muc/form.h plugins/muc/guard.c plugins/muc/hats.c plugins/muc/hats.h plugins/muc/hats_commands.c plugins/muc/heir.c plugins/muc/invite.c \
+	plugins/muc/form.h plugins/muc/guard.c plugins/muc/hats.c plugins/muc/hats.h plugins/muc/hats_commands.c plugins/muc/invite.c \
 	plugins/muc/listing.c plugins/muc/mav.c plugins/muc/mav.h plugins/muc/merge.c plugins/muc/message.c plugins/muc/muc.c plugins/muc/nicks.c plugins/muc/nicks.h plugins/muc/pack.c \
 	plugins/muc/owner.c plugins/muc/portable.c plugins/muc/presence.c plugins/muc/register.c plugins/muc/retract.c \
 	plugins/muc/room.c plugins/muc/room.h plugins/muc/rules.c plugins/muc/rules.h \
 	plugins/muc/slow.c plugins/muc/slow.h plugins/muc/store.c \
 	plugins/muc/visit.c plugins/muc/voice.c plugins/muc/watch.c plugins/muc/notice.c \
-	plugins/muc/tombstone.c
+	plugins/muc/tombstone.c plugins/muc/cluster.c plugins/muc/cluster.h plugins/muc/deferred.c \
+	plugins/muc/failover.c plugins/muc/recent.c plugins/muc/reload.c plugins/muc/replica.c \
+	plugins/muc/selfping.c
 modules_muc_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
 modules_muc_so_CFLAGS = $(PLUGIN_CFLAGS) $(GNUTLS_CFLAGS)
 modules_muc_so_LDFLAGS = $(PLUGIN_LINK)
@@ -23,7 +25,8 @@ plugins_muc_absent_test_CPPFLAGS = $(TEST_CPPFLAGS)
 plugins_muc_absent_test_CFLAGS = $(TEST_CFLAGS)
 plugins_muc_absent_test_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=mk_inst_conf -Wl,--wrap=mk_domain_type \
 	-Wl,--wrap=mk_cluster_is_open -Wl,--wrap=mk_entity_find -Wl,--wrap=mk_cluster_ask \
-	-Wl,--wrap=mk_timer_start -Wl,--wrap=mk_timer_stop -Wl,--wrap=mk_turn_arena
+	-Wl,--wrap=mk_timer_start -Wl,--wrap=mk_timer_stop -Wl,--wrap=mk_turn_arena \
+	-Wl,--wrap=mk_timer_left -Wl,--wrap=mk_now_usec
 plugins_muc_absent_test_LDADD = $(TEST_LIBS)
 
 plugins_muc_activity_test_SOURCES = plugins/muc/activity_test.c plugins/muc/activity.c

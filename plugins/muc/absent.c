@@ -1,33 +1,33 @@
 /*
- * muc/absent.c - clients of users who were at home on a node that is lost
+ * muc/absent.c - clients whose home node is lost
  *
- * Nobody has heard of their end, and most of them come back at once. So they stay in the room
- * for a while, and are sent nothing but private messages, which are stored for them. Who enters anew
- * takes the place of his earlier client. If the node was only cut off, its clients get what was said
- * without them, and see who has come, gone or changed.
+ * The room can't tell a crash from a network split, so such clients stay occupants for the time `grace`. They
+ * are sent only private messages, which are stored for them. A client that turns out to be connected still
+ * gets what it has missed (recent.c). The others are removed with status 333.
  *
- * That a user is connected tells nothing of this client of his: another one may have the same resource
- * by now. So the home of the user is asked whether its client is in the room. While somebody is
- * absent, the room looks again and again, ever more seldom: how long nodes need to agree on who is
- * at home where, nobody knows.
+ * An open account proves nothing: another client may have the same resource by now. So the room asks the
+ * user's home node whether that session is in the room, and repeats the question with a growing delay.
+ * During a split an account can be open on both sides, so "no" is not final before the grace period ends.
  */
 #include "room.h"
 
 #include <meerkat/backoff.h>
-#include <meerkat/svc/presence.h>
 
-enum { LOOK_MS = 1000, ANSWER_MS = 10 * 1000 };
-
-/* A nickname whose presence the others have seen change. */
-struct change { struct mk_map_item item; char nick[]; };
+enum { LOOK_MS = 1000, MAX_LOOK_MS = 8000, ANSWER_MS = 10 * 1000 };
+/* The grace period of a client that its home node does not know after the nodes have met again. */
+enum { VERIFY_MS = 4000 };
+/* For so long after a node failure, a stanza may bounce because it went to the wrong node. */
+enum { BOUNCES_MS = 60 * 1000 };
+enum { TICK_MS = 100 };                /* the unit of seat.deadline             */
 
 struct absence {
-	uint32_t n;                    /* seats that are absent                 */
-	int64_t since;                 /* they got all messages up to this id   */
-	int64_t pause;                 /* ms until the next look                */
-	struct mk_map changes;
+	uint32_t n;                    /* absent seats                          */
+	uint32_t deadline;             /* of the timer `over`                   */
+	int64_t delay_ms;              /* until the next look                   */
 	struct mk_timer *over, *look;
 };
+
+static uint32_t now_ticks(void) { return (uint32_t)(mk_now_usec() / 1000 / TICK_MS); }
 
 void absence_end(struct room *r)
 {
@@ -35,9 +35,6 @@ void absence_end(struct room *r)
 		return;
 	mk_timer_stop(&r->absence->over);
 	mk_timer_stop(&r->absence->look);
-	MK_MAP_EACH(n, &r->absence->changes)
-		mk_free(MK_CONTAINER(n, struct change, item.node));
-	mk_map_fini(&r->absence->changes);
 	mk_free(r->absence);
 	r->absence = NULL;
 }
@@ -46,211 +43,119 @@ void absent_gone(struct room *r, struct seat *s)
 {
 	if (!s->is_absent)
 		return;
-	s->is_absent = false;
+	s->is_absent = s->is_denied = false;
+	replica_client(r, s->occupant);
 	/* NULL: the room ends. */
 	if (r->absence != NULL && --r->absence->n == 0)
 		absence_end(r);
 }
 
-void absent_missed(struct room *r, const struct occupant *o)
+static void come_back(struct room *r, struct seat *s)
 {
-	struct mk_str nick = occupant_nick(o);
-	struct change *c;
-
-	if (mk_map_get(&r->absence->changes, nick) != NULL)
-		return;
-	c = mk_alloc(sizeof *c + nick.n + 1);
-	memcpy(c->nick, nick.p, nick.n);
-	mk_map_add(&r->absence->changes, &c->item, mk_strz(c->nick));
-}
-
-/* ---- who is back --------------------------------------------------------------------- */
-
-static void show_change(struct room *r, struct seat *to, struct mk_str nick)
-{
-	struct occupant *o = room_occupant(r, nick);
-	struct mk_jid *address = NULL;
-	struct mk_stanza *s;
-
-	if (o == to->occupant) {
-		presence_own(r, to, &(struct entry){ .id = NULL });
-		return;
-	}
-	if (o != NULL && presence_is_visible(r, o->role))
-		s = presence_shown(r, o, room_shows_jids(r, to->occupant));
-	else if (mk_jid_with_resource(r->jid, nick, &address) == 0)
-		s = presence_past(address, NULL, false);
-	else
-		return;
-	seat_send(to, s);
-	mk_stanza_unref(&s);
-	mk_jid_unref(&address);
-}
-
-static void is_back(struct room *r, struct seat *s)
-{
-	int64_t since = r->absence->since;
-
-	s->is_absent = false;
-	MK_MAP_EACH(n, &r->absence->changes)
-		show_change(r, s, MK_CONTAINER(n, struct change, item.node)->item.key);
-	s->is_absent = true;
 	absent_gone(r, s);
-	history_send_after(r, s, since);
+	recent_send_presence(r, s);
+	recent_send_messages(r, s);
 }
 
-struct question { struct mk_jid *room, *client; };
+/* ---- the end of the grace period ----------------------------------------------------- */
 
-static void answered(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *data)
+/* Users of other servers, and gateways, have no home node here. */
+static bool is_local(const struct mk_jid *client) { return mk_domain_type(client) != NULL; }
+
+static bool is_closed(const struct mk_jid *client) { return is_local(client) && !mk_cluster_is_open(client); }
+
+/* In case it is connected. If this does not reach it, its home node tells it later (selfping.c). */
+static void tell_removed(const struct room *r, const struct seat *s)
 {
-	struct question *q = data;
-	struct room *r = replies != NULL ? room_peek(mk_entity_find(q->room)) : NULL;
-	struct seat *s = r != NULL ? room_seat(r, q->client) : NULL;
+	struct mk_jid *address;
+	struct mk_stanza *st;
 
-	(void)i;
-	/* Who can't tell is of an earlier version. */
-	if (s != NULL && s->is_absent && n == 1 && (replies[0].err == 0 || replies[0].err == -MK_EVERSION))
-		is_back(r, s);
-	mk_jid_unref(&q->room);
-	mk_jid_unref(&q->client);
-	mk_free(q);
-}
-
-static void ask(struct room *r, const struct seat *s)
-{
-	struct question *q = mk_alloc(sizeof *q);
-	struct mk_jid *user = mk_jid_to_bare(s->jid);
-	struct mk_str resource = mk_jid_resource(s->jid);
-	const char *text = mk_arena_printf(mk_turn_arena(), "%s\n%.*s", mk_jid_full(r->jid),
-		(int)resource.n, resource.p);
-
-	q->room = mk_jid_ref(r->jid);
-	q->client = mk_jid_ref(s->jid);
-	mk_cluster_ask(r->inst, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg),
-		.version = 1, .name = ABSENT, .node = MK_CLUSTER_HOME, .about = user,
-		.bytes = mk_strz(text) }, ANSWER_MS, answered, q);
-	mk_jid_unref(&user);
-}
-
-/* ---- at the user's home -------------------------------------------------------------- */
-
-struct search { struct mk_session *session; struct mk_str room; bool is_served, is_found; };
-
-static bool note_room(const struct mk_jid *to, void *arg)
-{
-	struct search *x = arg;
-
-	x->is_found |= mk_str_eq(mk_jid_bare(to), x->room);
-	return false;                          /* it leaves none                */
-}
-
-static bool look_at_directed(struct mk_inst *giver, const void *fns, void *arg)
-{
-	const struct mk_presence_svc *svc = fns;
-	struct search *x = arg;
-
-	x->is_served = true;
-	svc->leave(giver, x->session, note_room, x);
-	return false;
-}
-
-void absent_asked(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
-	struct mk_cluster_question *q)
-{
-	const char *end = m->bytes.n != 0 ? memchr(m->bytes.p, '\n', m->bytes.n) : NULL;
-	struct search x = { .session = NULL };
-
-	if (q == NULL)
+	if (s->is_denied || is_closed(s->jid))
 		return;
-	if (end != NULL && e != NULL) {
-		x.room = (struct mk_str){ m->bytes.p, (size_t)(end - m->bytes.p) };
-		x.session = mk_entity_session(e, (struct mk_str){ end + 1, m->bytes.n - x.room.n - 1 });
-	}
-	if (x.session != NULL)
-		mk_service_each(i, mk_jid_domain(m->about), "presence", 1, look_at_directed, &x);
-	mk_cluster_answer(&q, x.session != NULL && (x.is_found || !x.is_served) ? 0 : -MK_EAGAIN,
-		MK_STR_NONE);
-}
-
-/* ---- time ---------------------------------------------------------------------------- */
-
-/* Users of other servers, and gateways, are connected to nobody here. */
-static bool is_lost(const struct mk_jid *client)
-{
-	return mk_domain_type(client) != NULL && !mk_cluster_is_open(client);
-}
-
-/* Its user may have logged in elsewhere already. */
-static bool went_with(const struct mk_jid *client, int node)
-{
-	return is_lost(client) || mk_cluster_was_at(client, node);
-}
-
-/* In case it is connected, and nobody could tell. */
-static void tell_itself(const struct room *r, const struct seat *s)
-{
-	struct mk_jid *address = occupant_address(r, s->occupant);
-	struct mk_stanza *st = presence_past(address, NULL, true);
-
+	address = occupant_address(r, s->occupant);
+	st = presence_past(address, NULL, true);
 	mk_send_to(st, s->jid);
 	mk_stanza_unref(&st);
 	mk_jid_unref(&address);
 }
 
-/* They have not come back. */
+static void over(struct mk_inst *i, void *data);
+
+static void watch_deadline(struct room *r, uint32_t deadline)
+{
+	struct absence *a = r->absence;
+	int64_t ticks = (int64_t)deadline - now_ticks();
+
+	if (a->over != NULL && a->deadline <= deadline)
+		return;
+	mk_timer_stop(&a->over);
+	a->deadline = deadline;
+	a->over = mk_timer_start(r->inst, ticks > 0 ? ticks * TICK_MS : 0, over, r);
+}
+
 static void over(struct mk_inst *i, void *data)
 {
 	struct room *r = data;
 
 	(void)i;
 	r->absence->over = NULL;
-	/* The last seat takes the place of one that goes. */
+	/* Backwards, because the last seat takes the place of one that is removed. */
 	for (uint32_t k = r->seats_n; k-- > 0;) {
+		struct seat *s = r->seats[k];
 		bool is_last = r->seats_n == 1;
-		if (!r->seats[k]->is_absent)
+
+		if (!s->is_absent)
 			continue;
-		if (!is_lost(r->seats[k]->jid))
-			tell_itself(r, r->seats[k]);
-		presence_gone(r, r->seats[k]);
+		if (s->deadline > now_ticks()) {
+			watch_deadline(r, s->deadline);
+			continue;
+		}
+		tell_removed(r, s);
+		presence_gone(r, s);
 		if (is_last)
-			return;        /* and with it, the room may be gone         */
+			return;        /* the room may be gone                      */
 	}
 }
 
-static void look(struct mk_inst *i, void *data)
-{
-	struct room *r = data;
+/* ---- marking ------------------------------------------------------------------------- */
 
-	r->absence->pause = mk_backoff(r->absence->pause, INT32_MAX, 1);
-	r->absence->look = mk_timer_start(i, r->absence->pause, look, r);
-	for (uint32_t k = 0; k < r->seats_n; k++)
-		if (r->seats[k]->is_absent && !is_lost(r->seats[k]->jid))
-			ask(r, r->seats[k]);
+/* An earlier deadline stays. */
+static void mark_for(struct room *r, struct seat *s, int64_t ms)
+{
+	uint64_t deadline = now_ticks() + (uint64_t)ms / TICK_MS + 1;
+
+	if (r->absence == NULL) {
+		r->absence = mk_alloc(sizeof *r->absence);
+		absent_look_soon(r);
+	}
+	if (!s->is_absent || deadline < s->deadline)
+		s->deadline = deadline < UINT32_MAX ? (uint32_t)deadline : UINT32_MAX;
+	r->absence->n += !s->is_absent;
+	s->is_absent = true;
+	replica_client(r, s->occupant);
+	watch_deadline(r, s->deadline);
 }
 
-void absent_look_soon(struct room *r)
+void absent_mark(struct room *r, struct seat *s)
 {
-	if (r->absence == NULL)
-		return;
-	r->absence->pause = LOOK_MS;
-	mk_timer_stop(&r->absence->look);
-	r->absence->look = mk_timer_start(r->inst, LOOK_MS, look, r);
+	mark_for(r, s, ((const struct muc_conf *)mk_inst_conf(r->inst))->grace);
+}
+
+static void note_received(struct seat *s)
+{
+	int64_t settled = recent_settled_id();
+
+	if (!s->is_absent && s->since < settled)
+		s->since = settled;
 }
 
 void absent_look_at(struct room *r, struct seat *s, int node)
 {
-	const struct muc_conf *c = mk_inst_conf(r->inst);
-
-	if (s->is_absent || !went_with(s->jid, node))
+	/* The user may have logged in elsewhere already. */
+	if (s->is_absent || !(is_closed(s->jid) || mk_cluster_was_at(s->jid, node)))
 		return;
-	if (r->absence == NULL) {
-		r->absence = mk_alloc(sizeof *r->absence);
-		r->absence->since = history_settled(r);
-		r->absence->over = mk_timer_start(r->inst, c->grace, over, r);
-		absent_look_soon(r);
-	}
-	s->is_absent = true;
-	r->absence->n++;
+	note_received(s);
+	absent_mark(r, s);
 }
 
 void absent_look(struct room *r, int node)
@@ -259,30 +164,142 @@ void absent_look(struct room *r, int node)
 		absent_look_at(r, r->seats[k], node);
 }
 
+bool absent_bounced(struct room *r, struct seat *s)
+{
+	if (r->cluster == NULL || !is_local(s->jid) ||
+	    (cluster_quiet_ms() > BOUNCES_MS && !mk_cluster_was_at(s->jid, MK_CLUSTER_ALL)))
+		return false;
+	note_received(s);
+	absent_mark(r, s);
+	absent_look_soon(r);
+	return true;
+}
+
+/* ---- asking the users' home nodes ---------------------------------------------------- */
+
+struct question { struct mk_jid *room, *client; int64_t since; bool is_verifying; };
+
+static void note_answer(struct room *r, struct seat *s, int err, bool is_verifying)
+{
+	/* -MK_EVERSION: that node is too old to tell. */
+	if (err == 0 || err == -MK_EVERSION) {
+		if (s->is_absent)
+			come_back(r, s);
+	} else if (err == -MK_EAGAIN) {
+		if (is_verifying) {
+			note_received(s);
+			mark_for(r, s, VERIFY_MS);
+			absent_look_soon(r);
+		}
+		s->is_denied = s->is_absent;
+	}
+}
+
+static void answered(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *data)
+{
+	struct question *q = data;
+	struct room *r = n == 1 ? room_peek(mk_entity_find(q->room)) : NULL;
+	struct seat *s = r != NULL ? room_seat(r, q->client) : NULL;
+
+	(void)i;
+	/* With another `since`, the client has entered again or was marked after the question. */
+	if (s != NULL && s->since == q->since)
+		note_answer(r, s, replies[0].err, q->is_verifying);
+	mk_jid_unref(&q->room);
+	mk_jid_unref(&q->client);
+	mk_free(q);
+}
+
+static void ask(struct room *r, const struct seat *s, bool is_verifying)
+{
+	struct question *q = mk_alloc(sizeof *q);
+	struct mk_jid *user = mk_jid_to_bare(s->jid);
+	struct mk_str resource = mk_jid_resource(s->jid);
+	const char *text = mk_arena_printf(mk_turn_arena(), "%s\n%.*s", mk_jid_full(r->jid),
+		(int)resource.n, resource.p);
+
+	*q = (struct question){ mk_jid_ref(r->jid), mk_jid_ref(s->jid), s->since, is_verifying };
+	mk_cluster_ask(r->inst, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg),
+		.version = 1, .name = STILL_IN, .node = MK_CLUSTER_HOME, .about = user,
+		.bytes = mk_strz(text) }, ANSWER_MS, answered, q);
+	mk_jid_unref(&user);
+}
+
+static void look(struct mk_inst *i, void *data)
+{
+	struct room *r = data;
+
+	r->absence->delay_ms = mk_backoff_next(LOOK_MS, MAX_LOOK_MS, r->absence->delay_ms);
+	r->absence->look = mk_timer_start(i, r->absence->delay_ms, look, r);
+	for (uint32_t k = 0; k < r->seats_n; k++)
+		if (r->seats[k]->is_absent && !is_closed(r->seats[k]->jid))
+			ask(r, r->seats[k], false);
+}
+
+void absent_look_soon(struct room *r)
+{
+	if (r->absence == NULL)
+		return;
+	r->absence->delay_ms = 0;
+	if (r->absence->look != NULL && mk_timer_left(r->absence->look) <= LOOK_MS)
+		return;
+	mk_timer_stop(&r->absence->look);
+	r->absence->look = mk_timer_start(r->inst, LOOK_MS, look, r);
+}
+
+void absent_verify(struct room *r)
+{
+	/* While a node is missing, its absent clients keep their whole grace period. */
+	for (uint32_t k = 0; k < r->seats_n; k++)
+		if (is_local(r->seats[k]->jid) && !(r->seats[k]->is_absent && cluster_lacks_node()))
+			ask(r, r->seats[k], true);
+}
+
+/* ---- what clients do ----------------------------------------------------------------- */
+
 void absent_spoke(struct room *r, const struct mk_stanza *s)
 {
 	struct seat *seat = room_seat(r, mk_stanza_from(s));
 
 	if (seat == NULL || !seat->is_absent)
 		return;
-	/* Who enters anew is given all that, and who leaves needs none of it. */
-	if (mk_stanza_kind(s) != MK_PRESENCE)
-		is_back(r, seat);
-	else
+	/* A client that enters again gets the state of the room anyway, and one that leaves needs none. */
+	if (mk_stanza_kind(s) == MK_PRESENCE && (mk_stanza_type(s) == MK_TYPE_UNAVAILABLE ||
+	                                         mk_elem_child(mk_stanza_elem(s), "x", NS_MUC) != NULL)) {
 		absent_gone(r, seat);
+		seat->since = mk_stanza_uid(s);
+		seat->has_gap = false;
+	} else {
+		/* The stanza proves nothing: it may be older than the client's leaving. */
+		ask(r, seat, false);
+	}
+}
+
+/* s shares its nickname with another client, so the other occupants see nothing of this. */
+static void remove_quietly(struct room *r, struct seat *s)
+{
+	tell_removed(r, s);
+	watch_left(r, s->jid, s->occupant->nick, MK_LEAVE_LOST, NULL);
+	room_leave(r, s);
 }
 
 void absent_replaced(struct room *r, const struct seat *by)
 {
-	for (uint32_t k = r->seats_n; k-- > 0 && r->absence != NULL;) {
-		struct seat *s = r->seats[k];
-		if (!s->is_absent || !mk_jid_bare_eq(s->jid, by->jid))
-			continue;
-		if (s->occupant == by->occupant) {
-			watch_left(r, s->jid, s->occupant->nick, MK_LEAVE_LOST, NULL);
-			room_leave(r, s);
-		} else {
-			presence_gone(r, s);
-		}
+	if (!r->conf.several_clients && by->next != NULL && by->next->is_absent)
+		remove_quietly(r, by->next);
+}
+
+void absent_leaving(struct room *r, const struct seat *leaving)
+{
+	/* When a split heals, the sessions of one side end, and the absent ones are about to be back. */
+	if (!cluster_lacks_node() && cluster_quiet_ms() < VERIFY_MS)
+		return;
+	for (const struct seat *s = leaving->occupant->seats; s != NULL; s = s->next)
+		if (s != leaving && !s->is_absent)
+			return;
+	for (struct seat *s = leaving->occupant->seats, *next; s != NULL; s = next) {
+		next = s->next;
+		if (s != leaving)
+			remove_quietly(r, s);
 	}
 }

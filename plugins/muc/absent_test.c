@@ -16,6 +16,8 @@
 static struct muc_conf conf = { .grace = 60000 };
 static struct room room;
 static bool is_online;                 /* any account, as far as this node knows */
+static mk_usec now;
+static int64_t quiet_ms;
 static int questions, heard, gone, shown;
 static void (*done)(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *data);
 static void *done_data;
@@ -30,6 +32,8 @@ void __wrap_mk_cluster_ask(struct mk_inst *i, const struct mk_cluster_msg *m, in
 	void (*fn)(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *data), void *data);
 struct mk_timer *__wrap_mk_timer_start(struct mk_inst *i, int64_t delay_ms, mk_timer_fn *fn, void *data);
 void __wrap_mk_timer_stop(struct mk_timer **t);
+int64_t __wrap_mk_timer_left(const struct mk_timer *t);
+mk_usec __wrap_mk_now_usec(void);
 struct mk_arena *__wrap_mk_turn_arena(void);
 
 const void *__wrap_mk_inst_conf(const struct mk_inst *i) { (void)i; return &conf; }
@@ -71,6 +75,9 @@ void __wrap_mk_timer_stop(struct mk_timer **t)
 	*t = NULL;
 }
 
+int64_t __wrap_mk_timer_left(const struct mk_timer *t) { return t->delay_ms; }
+mk_usec __wrap_mk_now_usec(void) { return now; }
+
 static struct mk_arena *arena;
 struct mk_arena *__wrap_mk_turn_arena(void) { return arena; }
 
@@ -80,12 +87,6 @@ struct seat *room_seat(const struct room *r, const struct mk_jid *full)
 	(void)full;
 	return r->seats_n != 0 ? r->seats[0] : NULL;
 }
-struct occupant *room_occupant(const struct room *r, struct mk_str nick)
-{
-	(void)r, (void)nick;
-	return NULL;
-}
-bool room_shows_jids(const struct room *r, const struct occupant *to) { (void)r, (void)to; return false; }
 struct mk_jid *occupant_address(const struct room *r, const struct occupant *o)
 {
 	(void)o;
@@ -97,26 +98,22 @@ void watch_left(const struct room *r, const struct mk_jid *client, const char *n
 	(void)r, (void)client, (void)nick, (void)reason, (void)actor;
 }
 void room_leave(struct room *r, struct seat *s) { (void)r, (void)s; }
-bool presence_is_visible(const struct room *r, enum role role) { (void)r, (void)role; return true; }
-void presence_own(struct room *r, const struct seat *s, const struct entry *e) { (void)r, (void)s, (void)e; }
-struct mk_stanza *presence_shown(struct room *r, struct occupant *o, bool with_jid)
-{
-	(void)r, (void)o, (void)with_jid;
-	return NULL;
-}
 struct mk_stanza *presence_past(const struct mk_jid *address, const char *now, bool is_own)
 {
 	(void)now, (void)is_own;
 	return mk_stanza_new(MK_PRESENCE, "unavailable", address, NULL);
 }
-void seat_send(const struct seat *to, struct mk_stanza *s) { (void)s; shown += !to->is_absent; }
-int64_t history_settled(const struct room *r) { (void)r; return 7; }
+void replica_client(struct room *r, struct occupant *o) { (void)r, (void)o; }
+bool cluster_lacks_node(void) { return false; }
+int64_t cluster_quiet_ms(void) { return quiet_ms; }
+int64_t recent_settled_id(void) { return 7; }
+void recent_send_presence(struct room *r, struct seat *s) { (void)r; shown += !s->is_absent; }
 
-void history_send_after(struct room *r, struct seat *s, int64_t id)
+void recent_send_messages(struct room *r, struct seat *s)
 {
 	(void)r;
 	assert_false(s->is_absent);
-	assert_int_equal(id, 7);
+	assert_int_equal(s->since, 7);
 	heard++;
 }
 
@@ -129,14 +126,16 @@ void presence_gone(struct room *r, struct seat *s)
 
 /* ---- stories -------------------------------------------------------------------------- */
 
-/* The timer that looks, or that ends it; how long it was to wait. */
+/* Runs the timer that looks, or the one that ends the grace period, whose delay is not in whole seconds.
+ * Returns the delay. */
 static int64_t time_passes(bool is_over)
 {
-	int k = timers[1] != NULL && (timers[1]->delay_ms == conf.grace) == is_over;
+	int k = timers[1] != NULL && (timers[1]->delay_ms % 1000 != 0) == is_over;
 	struct mk_timer t = *timers[k];
 
 	mk_free(timers[k]);
 	timers[k] = NULL;
+	now += t.delay_ms * 1000;
 	t.fn(NULL, t.data);
 	return t.delay_ms;
 }
@@ -148,8 +147,9 @@ static void answer(int err)
 	done(NULL, &r, 1, done_data);
 }
 
-static struct seat *bob_is_lost(void)
+static struct seat *bob_is_in(void)
 {
+	static struct room_cluster cluster;
 	static struct seat seat, *seats[] = { &seat };
 	static struct occupant bob;
 
@@ -157,11 +157,18 @@ static struct seat *bob_is_lost(void)
 	is_online = false;
 	seat = (struct seat){ .occupant = &bob };
 	mk_jid_parsez("bob@example.org/phone", &seat.jid);
-	room = (struct room){ .seats = seats, .seats_n = 1 };
+	room = (struct room){ .seats = seats, .seats_n = 1, .cluster = &cluster };
 	mk_jid_parsez("room@muc.example.org", &room.jid);
-	absent_look(&room, 0);
-	assert_true(seat.is_absent);
 	return &seat;
+}
+
+static struct seat *bob_is_lost(void)
+{
+	struct seat *bob = bob_is_in();
+
+	absent_look(&room, 0);
+	assert_true(bob->is_absent);
+	return bob;
 }
 
 static void end(struct seat *s)
@@ -179,6 +186,7 @@ static void test_who_is_known_late_hears_what_was_said(void **state)
 
 	(void)state;
 	pause = time_passes(false);
+	time_passes(false);
 	assert_int_equal(questions, 0);
 	/* It takes as long as it takes, until this node knows who is online on the other one. */
 	assert_true(time_passes(false) > pause);
@@ -188,6 +196,7 @@ static void test_who_is_known_late_hears_what_was_said(void **state)
 	answer(0);
 	assert_false(bob->is_absent);
 	assert_int_equal(heard, 1);
+	assert_int_equal(shown, 1);
 	assert_null(room.absence);
 	end(bob);
 }
@@ -211,20 +220,37 @@ static void test_another_client_of_that_name_is_not_in_the_room(void **state)
 	end(bob);
 }
 
-static void test_who_comes_back_sees_who_has_left(void **state)
+static void test_a_client_that_left_during_a_split_is_removed_soon(void **state)
 {
-	struct seat *bob = bob_is_lost();
-	struct occupant *other = mk_alloc(sizeof *other + 6);
+	struct seat *bob = bob_is_in();
 
 	(void)state;
-	memcpy(other->nick, "alice", 6);
-	absent_missed(&room, other);
-	absent_missed(&room, other);
-	mk_free(other);
 	is_online = true;
+	absent_verify(&room);
+	answer(0);
+	assert_false(bob->is_absent);
+	absent_verify(&room);
+	answer(-MK_EAGAIN);
+	assert_true(bob->is_absent);
+	assert_true(time_passes(true) < conf.grace / 10);
+	assert_int_equal(gone, 1);
+	end(bob);
+}
+
+static void test_a_bounce_removes_nobody_just_after_a_node_failure(void **state)
+{
+	struct seat *bob = bob_is_in();
+
+	(void)state;
+	is_online = true;
+	quiet_ms = INT64_MAX;
+	assert_false(absent_bounced(&room, bob));
+	quiet_ms = 1000;
+	assert_true(absent_bounced(&room, bob));
 	time_passes(false);
 	answer(0);
-	assert_int_equal(shown, 1);
+	assert_int_equal(heard, 1);
+	assert_int_equal(gone, 0);
 	end(bob);
 }
 
@@ -236,7 +262,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_who_is_known_late_hears_what_was_said),
 		cmocka_unit_test(test_another_client_of_that_name_is_not_in_the_room),
-		cmocka_unit_test(test_who_comes_back_sees_who_has_left),
+		cmocka_unit_test(test_a_client_that_left_during_a_split_is_removed_soon),
+		cmocka_unit_test(test_a_bounce_removes_nobody_just_after_a_node_failure),
 	};
 
 	return cmocka_run_group_tests(tests, begin, finish);

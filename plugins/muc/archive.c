@@ -225,7 +225,7 @@ bool archive_recover(struct room *r, const struct mk_ev_stanza *ev)
 	s = e.id > history_last(r) ? as_sent(&e) : NULL;
 	if (s != NULL) {
 		history_add(r, s, mk_uid_time(e.id), 0);
-		heir_said(r, NULL, 0, s, true);
+		replica_message(r, NULL, 0, s, true);
 		mk_stanza_unref(&s);
 	}
 	return true;

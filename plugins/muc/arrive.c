@@ -32,6 +32,7 @@ struct arrival {
 	uint32_t at;                   /* next is occupant `at` of this role    */
 	uint8_t role;
 	bool is_in;                    /* has its own presence: now what waits  */
+	bool is_catching_up;           /* it may have some of what waits        */
 	struct mk_stanza **waiting;    /* refs; history, subject, live ones     */
 	uint32_t first, n, size;       /* first to send, behind the last        */
 	size_t bytes;                  /* of live ones                          */
@@ -112,7 +113,10 @@ static bool send_burst(struct arrival *a, size_t most)
 	while (a->is_in && a->first < a->n && bytes < most) {
 		struct mk_stanza *st = a->waiting[a->first++];
 		bytes += mk_stanza_bytes(st);
-		mk_send_to(st, a->seat->jid);
+		if (a->is_catching_up && mk_stanza_kind(st) == MK_MESSAGE)
+			mk_send_once(st, a->seat->jid);
+		else
+			mk_send_to(st, a->seat->jid);
 		mk_stanza_unref(&st);
 	}
 	return a->is_in && a->first == a->n;
@@ -282,8 +286,10 @@ void arrival_unpack(struct room *r, struct seat *s, struct mk_unpack *u)
 bool arrival_begin(struct room *r, struct seat *s, const struct entry *e)
 {
 	struct arrival *a = arrival_of(s);
-	bool is_new = a == NULL;
+	bool is_new = a == NULL || a->is_catching_up;
 
+	if (a != NULL && a->is_catching_up)
+		let_go(a);
 	if (is_new) {
 		a = mk_alloc(sizeof *a);
 		a->room = r;
@@ -300,6 +306,18 @@ bool arrival_begin(struct room *r, struct seat *s, const struct entry *e)
 	a->at = 0;
 	a->is_in = false;
 	return is_new;
+}
+
+bool arrival_catch_up(struct room *r, struct seat *s)
+{
+	struct arrival *a;
+
+	if (arrival_of(s) != NULL)
+		return false;
+	arrival_begin(r, s, &(struct entry){ .id = NULL });
+	a = arrival_of(s);
+	a->is_in = a->is_catching_up = true;
+	return true;
 }
 
 void arrival_go(struct seat *s)

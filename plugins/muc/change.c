@@ -274,7 +274,7 @@ static void take_over(struct room *r, struct room_change *c)
 		r->is_locked = false;
 	if (!c->is_destroyed) {
 		listing_update(r);
-		heir_head(r);
+		replica_head(r);
 	}
 }
 

@@ -6,10 +6,10 @@
 #include <stdio.h>
 
 enum kind { BEGIN = 'b', HEAD = 'h', CLIENT = 'c', GONE = 'g', MESSAGE = 'm', LOOSE = 'l',
-	RETRACTED = 'r' };
-#define NUMBERED "bhmlr"               /* kinds whose key is a number           */
+	RETRACTED = 'r', STORED = 'p', SINCE = 's', RECENT = 'x', NICK = 'n', DROPPED = 'd' };
+#define NUMBERED "bhmlrxnd"            /* kinds whose key is a number           */
 enum { NUMBERS = 120 };                /* bytes of some numbers in a line       */
-/* What may have been taken, but not confirmed. */
+/* Messages this recent may not have been acknowledged to their senders. */
 enum { RECENT_MS = 10 * 1000, MOST_RECENT = 10000 };
 
 /* ---- writing ------------------------------------------------------------------------- */
@@ -33,12 +33,16 @@ static void add(struct text *t, struct mk_str s)
 }
 
 /* value is in two parts, of which each may be empty. */
-static void add_thing(struct text *t, enum kind kind, struct mk_str key, struct mk_str first,
+static void add_record(struct text *t, enum kind kind, struct mk_str key, struct mk_str first,
 	struct mk_str second)
 {
 	char line[NUMBERS];
 	int n = snprintf(line, sizeof line, "%c %zu %zu\n", kind, key.n, first.n + second.n);
 
+	if (t->limit != 0 && t->n + (size_t)n + key.n + first.n + second.n > t->limit) {
+		t->is_truncated = true;
+		return;
+	}
 	add(t, (struct mk_str){ line, (size_t)n });
 	add(t, key);
 	add(t, first);
@@ -54,14 +58,19 @@ void text_add_begin(struct text *t, int64_t since, bool is_changed)
 {
 	char n[NUMBERS];
 
-	add_thing(t, BEGIN, number(n, since), is_changed ? MK_STR("1") : MK_STR("0"), MK_STR_NONE);
+	add_record(t, BEGIN, number(n, since), is_changed ? MK_STR("1") : MK_STR("0"), MK_STR_NONE);
 }
 
 void text_add_head(struct text *t, struct mk_str xml, uint32_t most)
 {
 	char n[NUMBERS];
 
-	add_thing(t, HEAD, number(n, most), xml, MK_STR_NONE);
+	add_record(t, HEAD, number(n, most), xml, MK_STR_NONE);
+}
+
+void text_add_stored(struct text *t, struct mk_str xml)
+{
+	add_record(t, STORED, MK_STR_NONE, xml, MK_STR_NONE);
 }
 
 void text_add_client(struct text *t, const struct copied_client *c)
@@ -74,17 +83,18 @@ void text_add_client(struct text *t, const struct copied_client *c)
 		c->is_seen, c->is_absent) });
 	add(&line, mk_strz(c->nick));
 	add(&line, MK_STR("\n"));
-	add_thing(t, CLIENT, mk_strz(mk_jid_full(c->jid)), (struct mk_str){ line.p, line.n },
+	add_record(t, CLIENT, mk_strz(mk_jid_full(c->jid)), (struct mk_str){ line.p, line.n },
 		mk_strz(c->presence));
+	add_record(t, SINCE, mk_strz(mk_jid_full(c->jid)), number(n, c->since), MK_STR_NONE);
 	text_free(&line);
 }
 
 void text_add_gone(struct text *t, const struct mk_jid *client)
 {
-	add_thing(t, GONE, mk_strz(mk_jid_full(client)), MK_STR_NONE, MK_STR_NONE);
+	add_record(t, GONE, mk_strz(mk_jid_full(client)), MK_STR_NONE, MK_STR_NONE);
 }
 
-void text_add_message(struct text *t, const struct copied_message *m)
+static void add_message(struct text *t, enum kind kind, const struct copied_message *m)
 {
 	struct text line = { 0 };
 	char n[NUMBERS], id[NUMBERS];
@@ -93,16 +103,37 @@ void text_add_message(struct text *t, const struct copied_message *m)
 		(long long)m->time_ms, (long long)m->source, m->role, m->affil) });
 	add(&line, mk_strz(m->author));
 	add(&line, MK_STR("\n"));
-	add_thing(t, m->is_kept ? MESSAGE : LOOSE, number(id, m->id),
-		(struct mk_str){ line.p, line.n }, m->xml);
+	add_record(t, kind, number(id, m->id), (struct mk_str){ line.p, line.n }, m->xml);
 	text_free(&line);
+}
+
+void text_add_message(struct text *t, const struct copied_message *m)
+{
+	add_message(t, m->is_kept ? MESSAGE : LOOSE, m);
+}
+
+void text_add_recent(struct text *t, int64_t id, int64_t time_ms, struct mk_str xml)
+{
+	add_message(t, RECENT, &(struct copied_message){ .id = id, .time_ms = time_ms, .xml = xml });
+}
+
+void text_add_nick(struct text *t, int64_t id, int64_t presence_id, struct mk_str nick)
+{
+	add_message(t, NICK, &(struct copied_message){ .id = id, .source = presence_id, .xml = nick });
+}
+
+void text_add_dropped(struct text *t, int64_t id)
+{
+	char n[NUMBERS];
+
+	add_record(t, DROPPED, number(n, id), MK_STR_NONE, MK_STR_NONE);
 }
 
 void text_add_retracted(struct text *t, int64_t id)
 {
 	char n[NUMBERS];
 
-	add_thing(t, RETRACTED, number(n, id), MK_STR_NONE, MK_STR_NONE);
+	add_record(t, RETRACTED, number(n, id), MK_STR_NONE, MK_STR_NONE);
 }
 
 void copy_write(const struct copy *c, struct text *t)
@@ -110,19 +141,24 @@ void copy_write(const struct copy *c, struct text *t)
 	text_add_begin(t, c->since, c->is_changed);
 	if (c->head != NULL)
 		text_add_head(t, mk_strz(c->head), c->most);
+	if (c->stored != NULL)
+		text_add_stored(t, mk_strz(c->stored));
 	MK_MAP_EACH(n, &c->clients)
 		text_add_client(t, MK_CONTAINER(n, struct copied_client, item.node));
+	text_add_dropped(t, c->dropped_id);
+	for (const struct copied_message *m = c->recent.oldest; m != NULL; m = m->next)
+		add_message(t, RECENT, m);
+	for (const struct copied_message *m = c->nicks.oldest; m != NULL; m = m->next)
+		add_message(t, NICK, m);
 	for (const struct copied_message *m = c->kept.oldest; m != NULL; m = m->next)
 		text_add_message(t, m);
 	for (const struct copied_message *m = c->loose.oldest; m != NULL; m = m->next)
 		text_add_message(t, m);
 }
 
-bool copy_is_begin(struct mk_str text) { return text.n != 0 && *text.p == BEGIN; }
-
 /* ---- reading ------------------------------------------------------------------------- */
 
-/* Cuts off what is in front of the first c; all of it, if there is none. */
+/* Removes and returns the text before the first c, or all of it if there is none. */
 static struct mk_str cut(struct mk_str *s, char c)
 {
 	const char *end = s->n != 0 ? memchr(s->p, c, s->n) : NULL;
@@ -181,14 +217,17 @@ static void drop_oldest(struct copied_messages *l)
 	message_free(m);
 }
 
-/* Keeps these, and what was said in the last seconds. */
-static void trim(struct copied_messages *l, uint32_t most)
+/* Keeps the newest `most` messages, and those of the last seconds. */
+static void trim(struct copy *c, struct copied_messages *l, uint32_t most)
 {
 	int64_t now_ms = l->newest != NULL ? l->newest->time_ms : 0;
 
 	while (l->oldest != NULL && l->n > most &&
-	       (now_ms - l->oldest->time_ms > RECENT_MS || l->n > MOST_RECENT))
+	       (now_ms - l->oldest->time_ms > RECENT_MS || l->n > MOST_RECENT)) {
+		if (l == &c->kept && l->oldest->id > c->trimmed_id)
+			c->trimmed_id = l->oldest->id;
 		drop_oldest(l);
+	}
 }
 
 const struct copied_message *copy_said(const struct copy *c, int64_t source)
@@ -211,14 +250,39 @@ static void forget(struct copy *c)
 		drop_oldest(&c->kept);
 	while (c->loose.n != 0)
 		drop_oldest(&c->loose);
+	while (c->recent.n != 0)
+		drop_oldest(&c->recent);
+	while (c->nicks.n != 0)
+		drop_oldest(&c->nicks);
 	mk_free(c->head);
-	c->head = NULL;
+	mk_free(c->stored);
+	c->head = c->stored = NULL;
+	c->trimmed_id = c->dropped_id = 0;
 }
 
 void copy_clear(struct copy *c)
 {
 	forget(c);
 	mk_jid_unref(&c->room);
+}
+
+struct copy *copy_new(const struct mk_jid *room)
+{
+	struct copy *c = mk_alloc(sizeof *c);
+
+	c->room = mk_jid_to_bare(room);
+	return c;
+}
+
+void copy_free(struct copy **c)
+{
+	while (*c != NULL) {
+		struct copy *first = *c;
+
+		*c = first->next;
+		copy_clear(first);
+		mk_free(first);
+	}
 }
 
 static char *copied(struct mk_str s) { return mk_strndup(s.n != 0 ? s.p : "", s.n); }
@@ -252,6 +316,13 @@ static bool read_gone(struct copy *c, struct mk_str key)
 	forget_client(c, jid);
 	mk_jid_unref(&jid);
 	return true;
+}
+
+static bool read_since(struct copy *c, struct mk_str key, struct mk_str value)
+{
+	struct copied_client *x = MK_MAP_GET(&c->clients, key, struct copied_client, item);
+
+	return x == NULL || mk_parse_int(value, 0, INT64_MAX, &x->since) == 0;
 }
 
 static bool read_message(struct copied_messages *l, bool is_kept, int64_t id, struct mk_str value)
@@ -297,13 +368,15 @@ static bool read_head(struct copy *c, int64_t most, struct mk_str value)
 	if (most > UINT32_MAX)
 		return false;
 	mk_free(c->head);
+	mk_free(c->stored);
 	c->head = copied(value);
+	c->stored = NULL;
 	c->most = (uint32_t)most;
-	trim(&c->kept, c->most);
+	trim(c, &c->kept, c->most);
 	return true;
 }
 
-static bool read_thing(struct copy *c, char kind, struct mk_str key, struct mk_str value)
+static bool read_record(struct copy *c, char kind, struct mk_str key, struct mk_str value)
 {
 	bool is_ok = true;
 	int64_t n = 0;
@@ -312,6 +385,12 @@ static bool read_thing(struct copy *c, char kind, struct mk_str key, struct mk_s
 		return read_client(c, key, value);
 	if (kind == GONE)
 		return read_gone(c, key);
+	if (kind == SINCE)
+		return read_since(c, key, value);
+	if (kind == STORED) {
+		mk_free(c->stored);
+		c->stored = copied(value);
+	}
 	if (memchr(NUMBERED, kind, sizeof NUMBERED - 1) == NULL)
 		return true;
 	if (mk_parse_int(key, 0, INT64_MAX, &n) < 0)
@@ -324,10 +403,14 @@ static bool read_thing(struct copy *c, char kind, struct mk_str key, struct mk_s
 		is_ok = read_head(c, n, value);
 	} else if (kind == MESSAGE) {
 		is_ok = read_message(&c->kept, true, n, value);
-		trim(&c->kept, c->most);
+		trim(c, &c->kept, c->most);
 	} else if (kind == LOOSE) {
 		is_ok = read_message(&c->loose, false, n, value);
-		trim(&c->loose, 0);
+		trim(c, &c->loose, 0);
+	} else if (kind == RECENT || kind == NICK) {
+		is_ok = read_message(kind == RECENT ? &c->recent : &c->nicks, false, n, value);
+	} else if (kind == DROPPED) {
+		c->dropped_id = n;
 	} else {
 		read_retracted(&c->kept, n);
 	}
@@ -347,7 +430,7 @@ int copy_read(struct copy *c, struct mk_str text)
 		value = (struct mk_str){ text.p + key_n, (size_t)value_n };
 		text.p += key_n + value_n;
 		text.n -= (size_t)(key_n + value_n);
-		if (!read_thing(c, *kind.p, key, value))
+		if (!read_record(c, *kind.p, key, value))
 			return -MK_EINVAL;
 	}
 	return 0;

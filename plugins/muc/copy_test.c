@@ -68,6 +68,39 @@ static void test_all_of_a_room_arrives(void **state)
 	mk_jid_unref(&home);
 }
 
+static void test_what_a_merge_needs_survives_being_passed_on(void **state)
+{
+	struct mk_jid *pda = jid("hag66@shakespeare.lit/pda");
+	struct copy first = { 0 }, c = { 0 };
+	struct text t = { 0 };
+
+	(void)state;
+	text_add_head(&t, MK_STR_NONE, 1);
+	text_add_stored(&t, MK_STR("<room/>"));
+	text_add_client(&t, &(struct copied_client){ .jid = pda, .nick = "a", .since = 77 });
+	text_add_dropped(&t, 3);
+	for (int k = 4; k <= 6; k++)
+		text_add_recent(&t, k, 60000 * k, MK_STR("<message/>"));
+	text_add_nick(&t, 9, 8, MK_STR("third witch"));
+	hear(&first, &t);
+	copy_write(&first, &t);
+	hear(&c, &t);
+	assert_string_equal(c.stored, "<room/>");
+	assert_int_equal(copy_client(&c, pda)->since, 77);
+	assert_true(c.dropped_id == 3 && c.recent.n == 3 && c.recent.oldest->id == 4);
+	assert_true(c.nicks.oldest->source == 8 && mk_str_eqz(c.nicks.oldest->xml, "third witch"));
+
+	text_add_head(&t, MK_STR("<room/>"), 1);       /* it has become temporary */
+	hear(&c, &t);
+	assert_null(c.stored);
+	t.limit = 20;
+	text_add_recent(&t, 7, 0, MK_STR("<message><body>too long</body></message>"));
+	assert_true(t.n == 0 && t.is_truncated);
+	copy_clear(&first);
+	copy_clear(&c);
+	mk_jid_unref(&pda);
+}
+
 static void test_changes_follow(void **state)
 {
 	struct mk_jid *pda = jid("hag66@shakespeare.lit/pda");
@@ -155,6 +188,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_all_of_a_room_arrives),
+		cmocka_unit_test(test_what_a_merge_needs_survives_being_passed_on),
 		cmocka_unit_test(test_changes_follow),
 		cmocka_unit_test(test_what_was_just_said_stays),
 		cmocka_unit_test(test_what_a_newer_version_adds_is_passed_over),

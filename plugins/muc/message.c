@@ -16,7 +16,6 @@
 
 #define NS_PING "urn:xmpp:ping"
 #define ASK_MS  (60 * 1000)
-#define LATE_MS (10 * 1000)            /* see history_settled                   */
 
 /* ---- passing on ---------------------------------------------------------------------- */
 
@@ -58,7 +57,7 @@ bool is_forged(const struct mk_jid *room, const struct mk_elem *e)
 
 void message_comes_of(const struct room *r, struct mk_stanza *made, const struct mk_stanza *s)
 {
-	if (r->telling != NULL)
+	if (r->cluster != NULL)
 		mk_stanza_set_uid(made, mk_stanza_uid(s));
 }
 
@@ -139,13 +138,6 @@ int64_t history_last(const struct room *r)
 	return r->history_n != 0 ? mk_stanza_uid(history_at(r, r->history_n - 1)->stanza) : 0;
 }
 
-int64_t history_settled(const struct room *r)
-{
-	int64_t last = history_last(r);
-
-	return last != 0 ? mk_uid_at(mk_uid_wall_ms(last) - LATE_MS) : 0;
-}
-
 struct message *history_find(const struct room *r, int64_t id, int64_t source)
 {
 	for (uint32_t k = r->history_n; k-- > 0;) {
@@ -195,7 +187,7 @@ bool history_remove(struct room *r, int64_t id, const char *author)
 		e = mk_elem_child(mk_stanza_elem(m->stanza), "occupant-id", NS_OCCUPANT);
 		if (author != NULL && (e == NULL || !mk_streq(mk_elem_attr(e, "id"), author)))
 			return false;
-		heir_retracted(r, id);
+		replica_retracted(r, id);
 		mk_stanza_unref(&m->stanza);
 		for (; k + 1 < r->history_n; k++)
 			r->history[(r->history_at + k) % r->history_size] =
@@ -227,13 +219,6 @@ struct mk_stanza *history_late(struct room *r, struct message *m)
 {
 	make_delayed(r, m);
 	return m->stanza;
-}
-
-void history_send_after(struct room *r, struct seat *s, int64_t id)
-{
-	for (uint32_t k = 0; k < r->history_n; k++)
-		if (mk_stanza_uid(history_at(r, k)->stanza) > id)
-			seat_send(s, history_late(r, history_at(r, k)));
 }
 
 static int64_t chars(const struct mk_stanza *s)
@@ -331,7 +316,7 @@ static void subject_changed(struct room *r, struct mk_ev_stanza *ev, struct room
 	add_occupant_id(mk_stanza_root(st), r, s->occupant);
 	message_add_id(st, r->jid);
 	room_send(r, st, TO_ALL);
-	heir_said(r, s, mk_stanza_uid(ev->stanza), st, false);
+	replica_message(r, s, mk_stanza_uid(ev->stanza), st, false);
 	if (room_is_archived(r))
 		archive_add(r, ev, s, st);
 	mk_stanza_unref(&st);
@@ -387,6 +372,15 @@ static bool is_to_archive(const struct mk_elem *root)
 	       mk_elem_child(root, NULL, "urn:xmpp:chat-markers:0") != NULL;
 }
 
+bool message_is_history(const struct mk_stanza *s) { return is_to_keep(mk_stanza_elem(s)); }
+
+bool message_is_lasting(const struct mk_stanza *s)
+{
+	/* Also what must not be stored: it is only delivered late. */
+	return mk_stanza_kind(s) == MK_MESSAGE && (is_to_archive(mk_stanza_elem(s)) ||
+	       mk_elem_child(mk_stanza_elem(s), "body", NULL) != NULL || mk_jid_is_bare(mk_stanza_from(s)));
+}
+
 static bool is_too_long(struct mk_inst *i, const struct mk_stanza *s)
 {
 	const struct muc_conf *c = mk_inst_conf(i);
@@ -418,9 +412,9 @@ static bool is_too_soon(struct room *r, const struct seat *s, const struct mk_st
 }
 
 /* The answer's type is wait, unlike that of other policies (RFC 6120 8.3.3). */
-static void refuse_too_soon(struct room *r, struct mk_ev_stanza *ev)
+static void refuse_too_soon(struct room *r, const struct mk_stanza *said)
 {
-	struct mk_stanza *s = mk_stanza_error(ev->stanza, MK_ERR_POLICY_VIOLATION,
+	struct mk_stanza *s = mk_stanza_error(said, MK_ERR_POLICY_VIOLATION,
 		mk_arena_printf(mk_turn_arena(), "You have exceeded the limit imposed by the slow mode in "
 			"this room. You have to wait %lld seconds between messages. Please try again later.",
 			(long long)r->conf.slow_mode_s));
@@ -435,35 +429,42 @@ static void refuse_too_soon(struct room *r, struct mk_ev_stanza *ev)
 	mk_send(&s);
 }
 
-static enum mk_verdict to_all(struct room *r, struct seat *s, struct mk_ev_stanza *ev)
+static bool sets_subject(const struct mk_elem *root)
 {
-	const struct mk_elem *root = mk_stanza_elem(ev->stanza);
-	int64_t source = r->telling != NULL ? mk_stanza_uid(ev->stanza) : 0;
+	return mk_elem_child(root, "subject", NULL) != NULL && mk_elem_child(root, "body", NULL) == NULL &&
+	       mk_elem_child(root, "thread", NULL) == NULL;
+}
+
+/* ev is the event of `said`, or NULL if that was deferred. */
+static enum mk_verdict to_all(struct room *r, struct seat *s, const struct mk_stanza *said,
+	struct mk_ev_stanza *ev)
+{
+	const struct mk_elem *root = mk_stanza_elem(said);
+	int64_t source = r->cluster != NULL ? mk_stanza_uid(said) : 0;
 	const char *why = NULL;
 	uint16_t error;
 	struct mk_stanza *st;
 
 	archive_tell(r);               /* before it is said                         */
-	if (heir_has_said(r, source))
+	if (failover_is_repeat(r, source))
 		return MK_DONE;
 	if (s->occupant->role < ROLE_PARTICIPANT) {
 		error = MK_ERR_FORBIDDEN;
 		why = "You have no voice in this room.";
 	} else {
-		error = may_speak(r, s, ev->stanza, &why);
+		error = may_speak(r, s, said, &why);
 	}
-	if (error == 0 && mk_elem_child(root, "subject", NULL) != NULL &&
-	    mk_elem_child(root, "body", NULL) == NULL && mk_elem_child(root, "thread", NULL) == NULL)
+	if (error == 0 && ev != NULL && sets_subject(root))
 		return change_subject(r, s, ev);
 	if (error != 0) {
-		room_refuse(r->inst, ev->stanza, ev->to, error, why);
+		room_refuse(r->inst, said, r->jid, error, why);
 		return MK_DONE;
 	}
-	if (is_too_soon(r, s, ev->stanza)) {
-		refuse_too_soon(r, ev);
+	if (is_too_soon(r, s, said)) {
+		refuse_too_soon(r, said);
 		return MK_DONE;
 	}
-	st = from_occupant(r, s->occupant, ev->stanza, "groupchat", NULL);
+	st = from_occupant(r, s->occupant, said, "groupchat", NULL);
 	add_occupant_id(mk_stanza_root(st), r, s->occupant);
 	message_add_id(st, r->jid);
 	mk_metric_add(r->inst, MESSAGES, 1);
@@ -475,12 +476,17 @@ static enum mk_verdict to_all(struct room *r, struct seat *s, struct mk_ev_stanz
 	room_send(r, st, TO_ALL);
 	if (is_to_keep(root))
 		history_add(r, st, mk_stanza_time(st), source);
-	heir_said(r, is_to_archive(root) ? s : NULL, source, st, is_to_keep(root));
+	replica_message(r, is_to_archive(root) ? s : NULL, source, st, is_to_keep(root));
 	if (is_to_archive(root) && r->is_known_archived)
 		archive_add(r, ev, s, st);
 	watch_said(r, s, st);
 	mk_stanza_unref(&st);
 	return MK_DONE;
+}
+
+void message_say_deferred(struct room *r, struct seat *s, struct mk_stanza *said)
+{
+	to_all(r, s, said, NULL);
 }
 
 /* ---- private messages (7.5) ---------------------------------------------------------- */
@@ -548,8 +554,13 @@ enum mk_verdict message_handle(struct mk_inst *i, struct room *r, struct mk_ev_s
 			presence_ghost(r, ev->stanza);
 		return MK_DONE;
 	}
-	if (archive_recover(r, ev) || heir_woke(ev))
+	if (archive_recover(r, ev) || failover_is_wakeup(ev) || deferred_recover(ev))
 		return MK_DONE;
+	if (s == NULL && is_to_room && type == MK_TYPE_GROUPCHAT &&
+	    !sets_subject(mk_stanza_elem(ev->stanza)) && deferred_take(i, ev))
+		return MK_DONE;
+	if (s != NULL && r->cluster != NULL)
+		deferred_flush(r);
 	if (!room_exists_for(r, ev->from)) {
 		room_refuse(i, ev->stanza, ev->to, MK_ERR_ITEM_NOT_FOUND, NULL);
 		return MK_DONE;
@@ -562,12 +573,11 @@ enum mk_verdict message_handle(struct mk_inst *i, struct room *r, struct mk_ev_s
 			return v;
 	}
 	if (s == NULL)
-		room_refuse(i, ev->stanza, ev->to, MK_ERR_NOT_ACCEPTABLE,
-			"Join the room first.");
+		room_refuse(i, ev->stanza, ev->to, MK_ERR_NOT_ACCEPTABLE, JOIN_FIRST_TEXT);
 	else if (!is_to_room)
 		return to_one(r, s, ev);
 	else if (type == MK_TYPE_GROUPCHAT)
-		return to_all(r, s, ev);
+		return to_all(r, s, ev->stanza, ev);
 	else
 		room_refuse(i, ev->stanza, ev->to, MK_ERR_BAD_REQUEST, NULL);
 	return MK_DONE;

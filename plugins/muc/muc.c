@@ -105,8 +105,13 @@ METRIC(m_floods, MK_COUNTER, "floods_total", "Stanzas refused because an occupan
 	"rate.");
 METRIC(m_loaded, MK_COUNTER, "loaded_total", "Rooms read from storage.");
 METRIC(m_failed, MK_COUNTER, "failed_total", "Reads and changes that storage failed.");
+METRIC(m_gaps, MK_COUNTER, "gaps_total", "Notices to occupants that they have missed messages during a node "
+	"failure.");
+METRIC(m_orphans, MK_COUNTER, "orphans_total", "Clients that were told after a node failure that a room no "
+	"longer has them.");
 static const struct mk_metric *const metrics[] = { &m_rooms, &m_occupants, &m_messages,
-	&m_deliveries, &m_presences, &m_created, &m_refused, &m_floods, &m_loaded, &m_failed, NULL };
+	&m_deliveries, &m_presences, &m_created, &m_refused, &m_floods, &m_loaded, &m_failed, &m_gaps,
+	&m_orphans, NULL };
 
 void config_init(struct config *c, const struct muc_conf *m)
 {
@@ -127,7 +132,7 @@ void config_init(struct config *c, const struct muc_conf *m)
 }
 
 /* What rooms on all workers share. */
-struct shared { struct listings *listings; struct nicks *nicks; bool is_clustered; };
+struct shared { struct listings *listings; struct nicks *nicks; struct mk_replica_set *replicas; };
 
 struct listings *muc_listings(const struct mk_inst *i)
 {
@@ -139,10 +144,12 @@ struct nicks *muc_nicks(const struct mk_inst *i)
 	return ((const struct shared *)mk_inst_data(i))->nicks;
 }
 
-bool muc_is_clustered(const struct mk_inst *i)
+struct mk_replica_set *muc_replicas(const struct mk_inst *i)
 {
-	return ((const struct shared *)mk_inst_data(i))->is_clustered;
+	return ((const struct shared *)mk_inst_data(i))->replicas;
 }
+
+bool muc_is_clustered(const struct mk_inst *i) { return muc_replicas(i) != NULL; }
 
 /* ---- stanzas ------------------------------------------------------------------------- */
 
@@ -167,11 +174,10 @@ static bool needs_room(struct mk_inst *i, struct mk_entity *e, const struct mk_s
 {
 	enum mk_stanza_type type = mk_stanza_type(s);
 
-	(void)i;
+	if (room_peek(e) == NULL && muc_is_clustered(i) && failover_open(i, e))
+		return true;
 	if (room_peek(e) != NULL)
 		return false;
-	if (heir_has(mk_entity_jid(e)))
-		return true;
 	switch (mk_stanza_kind(s)) {
 	case MK_PRESENCE: return type == MK_TYPE_NONE;
 	case MK_MESSAGE: return type != MK_TYPE_ERROR;
@@ -310,7 +316,7 @@ static const struct mk_quota rooms_quota = { .size = sizeof rooms_quota, .name =
 static bool drain_step(struct mk_inst *i, enum mk_drain_stage stage)
 {
 	for (struct room *r = rooms_first(); stage == MK_DRAIN_FAREWELL && r != NULL; r = r->next)
-		if (r->inst == i && r->seats_n != 0 && !heir_exists(r))
+		if (r->inst == i && r->seats_n != 0 && !replica_has_successor(r))
 			room_tell_stop(r);
 	return true;
 }
@@ -321,7 +327,7 @@ static int start(struct mk_inst *i)
 	const struct muc_conf *c = mk_inst_conf(i);
 	const struct mk_claim claim = { .size = sizeof claim, .host = c->host, .stanza = on_stanza,
 		.needs_load = needs_room, .load = room_load, .loaded = room_loaded };
-	bool is_clustered = false;
+	struct mk_replica_set *replicas = NULL;
 	int err = mk_claim_add(i, &claim);
 
 	for (size_t k = 0; err == 0 && k < sizeof service_iqs / sizeof *service_iqs; k++)
@@ -339,7 +345,7 @@ static int start(struct mk_inst *i)
 	if (err == 0)
 		err = mk_cluster_handle(i, ARRIVAL, 1, arrival_look);
 	if (err == 0)
-		err = mk_cluster_handle(i, ABSENT, 1, absent_asked);
+		err = mk_cluster_handle(i, STILL_IN, 1, selfping_asked);
 	if (err == 0)
 		err = mk_cluster_handle(i, OPERATOR, 1, operator_ask);
 	if (err == 0)
@@ -355,14 +361,14 @@ static int start(struct mk_inst *i)
 	if (err == 0)
 		err = visit_start(i);
 	if (err == 0)
-		err = heir_start(i, &is_clustered);
+		err = cluster_start(i, &replicas);
 	if (err == 0)
 		err = mk_cluster_handle(i, LISTING, 1, listing_asked);
 	if (err == 0)
 		err = mk_cluster_cache(i, NICKS, nicks_forget);
 	if (err == 0) {
 		struct shared *s = mk_alloc(sizeof *s);
-		*s = (struct shared){ listings_new(), nicks_new(), is_clustered };
+		*s = (struct shared){ listings_new(), nicks_new(), replicas };
 		mk_inst_set_data(i, s);
 	}
 	return err;
@@ -382,4 +388,5 @@ MK_PLUGIN(muc, "muc", .flags = MK_PLUGIN_PER_TYPE,
 	.summary = "Chat rooms (XEP-0045).",
 	.needs = needs, .conf = &schema, .tables = muc_tables, .metrics = metrics,
 	.commands = muc_commands,
-	.check = check, .load = room_load_slots, .start = start, .stop = stop)
+	.check = check, .load = room_load_slots, .start = start, .stop = stop,
+	.worker_stop = cluster_worker_stop)

@@ -186,8 +186,8 @@ static void tell_others(struct room *r, const struct shown *p)
 	struct mk_stanza *s[2] = { NULL, NULL };
 	struct occupant *o = (struct occupant *)p->occupant;
 
-	if (r->absence != NULL)
-		absent_missed(r, o);
+	if (r->cluster != NULL)
+		recent_add_nick(r, occupant_nick(o), 0);
 	for (uint32_t k = 0; k < r->seats_n; k++) {
 		const struct seat *to = r->seats[k];
 		int with_jid;
@@ -260,6 +260,12 @@ void occupant_tell(struct room *r, struct occupant *o, const struct why *w)
 	if (presence_is_visible(r, o->role))
 		tell_others(r, &p);
 	tell_self(r, p, NULL);
+}
+
+void presence_tell_others(struct room *r, struct occupant *o)
+{
+	if (presence_is_visible(r, o->role))
+		tell_others(r, &(struct shown){ .occupant = o, .seat = o->seats, .role = o->role });
 }
 
 /* p's occupant is not to be seen any longer, or not under this name; its role is shown as
@@ -406,7 +412,9 @@ void room_show_anew(struct room *r, uint8_t broadcast, bool whois_changed)
 
 /* ---- keeping what a client told ------------------------------------------------------ */
 
-static void keep_payload(struct room *r, struct seat *s, const struct mk_elem *from)
+/* from: the root of st, or what may be shown of it. */
+static void keep_payload(struct room *r, struct seat *s, const struct mk_stanza *st,
+	const struct mk_elem *from)
 {
 	struct mk_arena *a = mk_turn_arena();
 	struct mk_elem *root = mk_elem_new(a, "presence", NULL);
@@ -415,7 +423,9 @@ static void keep_payload(struct room *r, struct seat *s, const struct mk_elem *f
 	mk_free(s->presence);
 	s->presence = NULL;
 	occupant_stale(s->occupant);
-	heir_client(r, s->occupant);
+	replica_client(r, s->occupant);
+	if (r->cluster != NULL && presence_is_visible(r, s->occupant->role))
+		recent_add_nick(r, occupant_nick(s->occupant), mk_stanza_uid(st));
 	add_payload(root, a, r->jid, from);
 	if (mk_elem_first(root) == NULL)
 		return;
@@ -544,11 +554,13 @@ static void enter(struct room *r, const struct mk_ev_stanza *ev, bool is_new_roo
 	s = room_enter(r, ev->from, ev->to, a,
 		rules_first_role(a, room_mutes(r)));
 
+	if (r->cluster != NULL)
+		s->since = mk_stanza_uid(ev->stanza);
 	watch_entered(r, s);
 	if (r->absence != NULL)
 		absent_replaced(r, s);
 	seat_may_send(r, s, MK_PRESENCE);
-	keep_payload(r, s, mk_stanza_elem(ev->stanza));
+	keep_payload(r, s, ev->stanza, mk_stanza_elem(ev->stanza));
 	welcome(r, s, ev, x, is_new_room, false);
 }
 
@@ -676,7 +688,7 @@ static void change_nick(struct room *r, struct seat *s, struct mk_ev_stanza *ev)
 		if (!is_alone)
 			occupant_tell(r, o, NULL);
 	}
-	keep_payload(r, s, mk_stanza_elem(ev->stanza));
+	keep_payload(r, s, ev->stanza, mk_stanza_elem(ev->stanza));
 	if (join_of(ev) != NULL) {
 		welcome(r, s, ev, join_of(ev), false, false);
 		return;
@@ -725,7 +737,7 @@ static void update(struct room *r, struct seat *s, struct mk_ev_stanza *ev)
 	bool is_same;
 
 	s->presence = NULL;
-	keep_payload(r, s, without_status(r, s, mk_stanza_elem(ev->stanza)));
+	keep_payload(r, s, ev->stanza, without_status(r, s, mk_stanza_elem(ev->stanza)));
 	is_same = mk_streq(before, s->presence);
 	mk_free(before);
 	if (x != NULL) {               /* it lost track: everything anew (7.1.1) */
@@ -751,6 +763,8 @@ static void leave(struct room *r, struct seat *s, const struct mk_stanza *answer
 		.payload = answers != NULL ? mk_stanza_elem(answers) : NULL, .answers = answers,
 		.why = w };
 
+	if (r->absence != NULL && answers != NULL)
+		absent_leaving(r, s);
 	if (r->is_locked && r->seats_n == 1) {
 		destroy(r, NULL, NULL, NULL, answers);         /* 10.1.3        */
 		return;
@@ -795,7 +809,7 @@ void presence_ghost(struct room *r, const struct mk_stanza *s)
 {
 	struct seat *seat = room_seat(r, mk_stanza_from(s));
 
-	if (seat != NULL && !seat->is_absent && is_ghost(s))
+	if (seat != NULL && !seat->is_absent && is_ghost(s) && !absent_bounced(r, seat))
 		presence_gone(r, seat);
 }
 
@@ -824,7 +838,7 @@ static void kick_stranger(struct mk_inst *i, const struct mk_ev_stanza *ev)
 	item = mk_elem_add(x, "item", NULL);
 	mk_elem_set(item, "affiliation", "none");
 	mk_elem_set(item, "role", "none");
-	mk_elem_add_text(item, "reason", NULL, MK_STR("Join the room first."));
+	mk_elem_add_text(item, "reason", NULL, MK_STR(JOIN_FIRST_TEXT));
 	add_codes(x, codes, NULL);
 	if (mk_stanza_id(ev->stanza) != NULL)
 		mk_stanza_set_id(s, mk_stanza_id(ev->stanza));

@@ -218,7 +218,7 @@ static void place_fini(void *data)
 	listing_remove(r);
 	mk_metric_add(r->inst, ROOMS, -1);
 	absence_end(r);
-	if (!heir_end(r) && r->seats_n != 0)
+	if (!cluster_close(r) && r->seats_n != 0)
 		room_tell_stop(r);
 	for (uint32_t k = 0; r->arriving != 0; k++)
 		arrival_end(r->seats[k]);
@@ -253,7 +253,7 @@ int room_load_slots(struct mk_module *m)
 		.name = "room", .version = 1, .pack = place_pack, .unpack = place_unpack };
 
 	int err = mk_slot_register(m, &place, &place_slot);
-	return err < 0 ? err : heir_load(m);
+	return err < 0 ? err : selfping_load(m);
 }
 
 struct room *room_open(struct mk_inst *i, struct mk_entity *e)
@@ -278,7 +278,7 @@ struct room *room_open(struct mk_inst *i, struct mk_entity *e)
 	open_rooms = r;
 	mk_metric_add(i, ROOMS, 1);
 	if (muc_is_clustered(i))
-		heir_begin(r);
+		cluster_open(r);
 	return r;
 }
 
@@ -399,7 +399,7 @@ void occupant_set_role(struct room *r, struct occupant *o, enum role role)
 	crowd_remove(r, o);
 	o->role = (uint8_t)role;
 	crowd_add(r, o);
-	heir_client(r, o);
+	replica_client(r, o);
 }
 
 static struct occupant *occupant_new(struct room *r, const struct mk_jid *address, enum affil a,
@@ -444,7 +444,7 @@ struct seat *room_enter(struct room *r, const struct mk_jid *jid, const struct m
 	}
 	s->at = r->seats_n;
 	r->seats[r->seats_n++] = s;
-	heir_client(r, o);
+	replica_client(r, o);
 	mk_metric_add(r->inst, OCCUPANTS, 1);
 	mk_timer_stop(&r->idle);
 	return s;
@@ -464,12 +464,12 @@ void room_leave(struct room *r, struct seat *s)
 {
 	arrival_end(s);
 	absent_gone(r, s);
-	heir_gone(r, s->jid);
+	replica_left(r, s->jid);
 	unseat(s);
 	if (s->occupant->seats == NULL)
 		occupant_free(r, s->occupant);
 	else
-		heir_client(r, s->occupant);
+		replica_client(r, s->occupant);
 	mk_map_remove(&r->seats_by_jid, &s->node);
 	r->seats[s->at] = r->seats[--r->seats_n];
 	r->seats[s->at]->at = s->at;
@@ -488,7 +488,7 @@ void room_rename(struct room *r, struct occupant *o, const struct mk_jid *addres
 	for (struct seat *s = o->seats; s != NULL; s = s->next)
 		s->occupant = o;
 	mk_map_insert(&r->by_nick, &o->node, mk_hash_str(occupant_nick(o)));
-	heir_client(r, o);
+	replica_client(r, o);
 }
 
 void room_move(struct room *r, struct seat *s, const struct mk_jid *address)
@@ -503,11 +503,11 @@ void room_move(struct room *r, struct seat *s, const struct mk_jid *address)
 	s->next = to->seats;
 	to->seats = s;
 	occupant_stale(to);
-	heir_client(r, to);
+	replica_client(r, to);
 	if (from->seats == NULL)
 		occupant_free(r, from);
 	else
-		heir_client(r, from);
+		replica_client(r, from);
 }
 
 void room_affils_clear(struct room *r)
@@ -545,7 +545,7 @@ void room_set_affil(struct room *r, const struct mk_jid *bare, enum affil a, con
 bool seat_may_send(struct room *r, struct seat *s, enum mk_stanza_kind kind)
 {
 	const struct muc_conf *c = mk_inst_conf(r->inst);
-	uint16_t now = (uint16_t)(mk_now_usec() / 1000000) & 0x7fff;
+	uint16_t now = (uint16_t)(mk_now_usec() / 1000000) & 0x1fff;
 	uint16_t *n = kind == MK_PRESENCE ? &s->presences :
 		kind == MK_IQ ? &s->requests : &s->messages;
 	int64_t most = kind == MK_PRESENCE ? c->presence_rate :
@@ -619,6 +619,8 @@ void room_send(struct room *r, struct mk_stanza *s, int whom)
 			send_now(seat, s);
 		sent++;
 	}
+	if (r->cluster != NULL && whom == TO_ALL && message_is_lasting(s))
+		recent_add_message(r, s, mk_stanza_time(s));
 	if (mk_stanza_kind(s) == MK_MESSAGE)
 		mk_metric_add(r->inst, DELIVERIES, sent);
 	else
@@ -627,11 +629,14 @@ void room_send(struct room *r, struct mk_stanza *s, int whom)
 
 void occupant_send(const struct occupant *o, struct mk_stanza *s)
 {
-	for (const struct seat *seat = o->seats; seat != NULL; seat = seat->next)
-		if (seat->is_absent)
-			mk_send_to(s, seat->jid);      /* it is stored for the user     */
-		else
-			seat_send(seat, s);
+	bool is_sent = false;
+
+	for (const struct seat *seat = o->seats; seat != NULL; seat = seat->next) {
+		is_sent |= !seat->is_absent;
+		seat_send(seat, s);
+	}
+	if (!is_sent)
+		mk_send_to(s, o->seats->jid);  /* it is stored for the user             */
 }
 
 static void set_by(struct mk_elem *root, const struct mk_jid *room, const char *type)

@@ -10,9 +10,7 @@
  * change.c     changes that last: written, then taken over into memory
  * store.c      rows: reading and writing them
  * tombstone.c  keeps the address of a destroyed room from being created again
- * heir.c       the room's copy on another node, which opens it if this one is lost
- * merge.c      a room that two nodes had
- * absent.c     clients of who was at home on a lost node
+ * cluster.h    lists the files that only a cluster needs
  * disco.c      service discovery of service, rooms and occupants
  * listing.c    which rooms the service has
  * archive.c    the room's archive
@@ -32,7 +30,6 @@
  * hats_commands.c  managing hats (XEP-0317); hats.c: hats in memory and in presence
  * mav.c, slow.c, activity.c  versions of affiliations (XEP-0463), slow mode (XEP-0500), how
  *              much is said (XEP-0502); pure
- * copy.c      a room as text; pure
  *
  * A room is the slot of its entity, at whose home worker all of it runs: no
  * function here locks. In storage are rooms that are persistent; a room in
@@ -49,6 +46,8 @@
 #include <meerkat/cluster.h>
 #include <meerkat/map.h>
 #include <meerkat/plugin.h>
+#include <meerkat/reconcile.h>
+#include <meerkat/replica.h>
 
 #include "activity.h"
 #include "copy.h"
@@ -101,7 +100,7 @@ struct muc_conf {
 };
 
 enum muc_metric { ROOMS, OCCUPANTS, MESSAGES, DELIVERIES, PRESENCES, CREATED, REFUSED, FLOODS,
-	LOADED, FAILED };
+	LOADED, FAILED, GAPS, ORPHANS };
 
 /* What a new room begins with. */
 void config_init(struct config *c, const struct muc_conf *m);
@@ -116,10 +115,14 @@ struct seat {
 	struct occupant *occupant;
 	struct seat *next;             /* of the same occupant                  */
 	char *presence;                /* payload of its last, as XML; or NULL  */
+	int64_t since;                 /* in a cluster: it needs no message up to this id */
 	uint32_t at;
+	uint32_t deadline;             /* absent.c: the end of its grace period */
 	uint16_t messages, presences, requests;        /* in second `second`    */
-	uint16_t second : 15;          /* its last bits                         */
+	uint16_t second : 13;          /* its last bits                         */
 	uint16_t is_absent : 1;        /* absent.c                              */
+	uint16_t is_denied : 1;        /* its home node says that it is not in the room */
+	uint16_t has_gap : 1;          /* it has missed messages that recent.c lacks */
 };
 /* A nickname and who has it: one user, with one or more clients. */
 struct occupant {
@@ -130,7 +133,7 @@ struct occupant {
 	struct arrival *arrivals;      /* arrive.c: of its seats; or NULL       */
 	uint32_t at;
 	uint8_t role, affil;           /* enum role (occupant_set_role), enum affil */
-	bool is_told;                  /* the heir knows it as it is (heir.c)   */
+	bool is_replicated;            /* the backup node has it as it is       */
 	char nick[];                   /* prepared                              */
 };
 /* Occupant ids that were asked for lately: who speaks will speak again. */
@@ -204,7 +207,7 @@ struct room {
 	struct mk_timer *idle;
 	struct mk_timer *cooling;      /* runs while there are shown ones       */
 	struct listing *listing;       /* disco.c; NULL: not listed from memory */
-	struct telling *telling;       /* heir.c; NULL: there are no other nodes */
+	struct room_cluster *cluster;  /* NULL: this server is no node of a cluster */
 	struct absence *absence;       /* absent.c; NULL: nobody is absent      */
 };
 
@@ -320,6 +323,8 @@ struct why {
 enum mk_verdict presence_handle(struct mk_inst *i, struct room *r, struct mk_ev_stanza *ev);
 /* o's presence to all, with its role and affiliation as they are now. */
 void occupant_tell(struct room *r, struct occupant *o, const struct why *w);
+/* The same to all but o's own clients, if its role is shown. */
+void presence_tell_others(struct room *r, struct occupant *o);
 /* o is made to leave (kicked 307, banned 301, 321, 322, 332): all are told, o has
  * role none then. room_check is the caller's. */
 void room_remove(struct room *r, struct occupant *o, const struct why *w);
@@ -370,6 +375,9 @@ void room_destroy(struct room *r, const char *alternative, const char *password,
  * and they wait already. e is copied.
  */
 bool arrival_begin(struct room *r, struct seat *s, const struct entry *e);
+/* True: messages for s are queued until arrival_go, and then sent in bursts, each at most once
+ * (mk_send_once). False: s has such a queue already. */
+bool arrival_catch_up(struct room *r, struct seat *s);
 void arrival_go(struct seat *s);
 /* Whether s has been told of o, so that it is to hear what changes. */
 bool arrival_knows(const struct seat *s, const struct occupant *o);
@@ -397,6 +405,12 @@ void room_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_unpack *u);
 /* ---- message.c ----------------------------------------------------------------------- */
 
 enum mk_verdict message_handle(struct mk_inst *i, struct room *r, struct mk_ev_stanza *ev);
+#define JOIN_FIRST_TEXT "Join the room first."
+/* Handles a groupchat message of s whose event has ended (deferred.c). It must not set the subject. */
+void message_say_deferred(struct room *r, struct seat *s, struct mk_stanza *said);
+/* Of a message to all: whether it belongs in the history; whether a client that missed it needs it. */
+bool message_is_history(const struct mk_stanza *s);
+bool message_is_lasting(const struct mk_stanza *s);
 /* To a seat that has just entered: the history it asked for (join may be NULL), then
  * the subject. */
 void history_send(struct room *r, struct seat *s, const struct mk_elem *join);
@@ -412,15 +426,8 @@ uint32_t history_most(const struct room *r);
 struct message *history_find(const struct room *r, int64_t id, int64_t source);
 /* As who missed it gets it: with <delay/>; borrowed. */
 struct mk_stanza *history_late(struct room *r, struct message *m);
-/* To s what was said after the message with this id. */
-void history_send_after(struct room *r, struct seat *s, int64_t id);
 /* The id of the newest message; 0: there is none. */
 int64_t history_last(const struct room *r);
-/*
- * Who was sent all up to now has all up to this id; 0: there is none. In a cluster, a message has its id from
- * the node where it came in, and may arrive some seconds later if a node is lost meanwhile.
- */
-int64_t history_settled(const struct room *r);
 /* The message with this stanza-id goes, if author (an occupant id; NULL: anybody) has
  * said it; whether it was there. */
 bool history_remove(struct room *r, int64_t id, const char *author);
@@ -510,8 +517,8 @@ void activity_save(struct room *r);
 /* What storage would have of a room that has no rows, as XML in a. */
 struct mk_str store_pack(struct mk_arena *a, const struct room *r);
 /* r takes over what room_load has read, or else what store_pack wrote of another one (NULL:
- * nothing). Takes state, which may be NULL. */
-void room_refresh(struct room *r, void *state, const char *packed);
+ * nothing). Takes state, which may be NULL. False: there was neither. Nobody is told. */
+bool room_refresh(struct room *r, void *state, const char *packed);
 void room_unload(void *state);         /* of room_load, that nobody needs   */
 /* Reads a room, and opens it in e's slot: as struct mk_claim wants it. */
 int  room_load(struct mk_inst *i, struct mk_store *st, const struct mk_jid *bare,
@@ -582,65 +589,7 @@ int  archive_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *
 /* The same for an address that rarely has an archive: it reads first, and writes only if there is one. */
 int  archive_erase_leftover(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room);
 
-/* ---- heir.c -------------------------------------------------------------------------- */
-
-int  heir_load(struct mk_module *m);
-/* is_clustered_out: whether this server is a node of a cluster. */
-int  heir_start(struct mk_inst *i, bool *is_clustered_out);
-/* r has been opened: its heir is told all of it, and then what these tell. */
-void heir_begin(struct room *r);
-/* r ends, with its occupants; whether another node goes on with them. */
-bool heir_end(struct room *r);
-/* Whether another node would go on with r if this one stopped now. */
-bool heir_exists(const struct room *r);
-void heir_anew(struct room *r);        /* much has changed                      */
-void heir_head(struct room *r);        /* what is configured, the subject       */
-void heir_client(struct room *r, struct occupant *o);  /* something of it, or of its clients */
-void heir_gone(struct room *r, const struct mk_jid *client);
-/* sent went to all. author: who has said it by the stanza `source`, or NULL; is_kept: it is of the
- * history. */
-void heir_said(struct room *r, const struct seat *author, int64_t source, const struct mk_stanza *sent,
-	bool is_kept);
-/* Whether the lost home of the room had taken this one, whose sender never heard of it. Some may not
- * have got it, so all get it again, with the same id. */
-bool heir_has_said(struct room *r, int64_t source);
-void heir_retracted(struct room *r, int64_t id);
-/* Whether this node has a copy of a room that is not open here; and to take it. */
-bool heir_has(const struct mk_jid *room);
-struct copy *heir_take(const struct mk_jid *room);     /* or NULL               */
-void heir_free(struct copy **c);
-/* r, which was opened for it, goes on as the copy has it. Nobody is told. Takes *c. */
-void room_inherit(struct room *r, struct copy **c);
-/* Open, with its id; NULL: it can't be read. */
-struct mk_stanza *copied_stanza(const struct copied_message *m);
-/* Whether ev was only sent to have the room opened. */
-bool heir_woke(const struct mk_ev_stanza *ev);
-
-/* ---- merge.c ------------------------------------------------------------------------- */
-
-/* Takes in what another home of the room had (copy.h), in a job for which e, the room's, is
- * held. */
-void room_merge(struct mk_inst *i, struct mk_entity *e, struct mk_str text);
-
-/* ---- absent.c ------------------------------------------------------------------------ */
-
-/* A node is lost: finds out which clients went with it. MK_CLUSTER_ALL: nobody knows which node. */
-void absent_look(struct room *r, int node);
-void absent_look_at(struct room *r, struct seat *s, int node);
-/* A node is there (again): looks who is back, if anybody is absent. */
-void absent_look_soon(struct room *r);
-/* s came from a client; r->absence is not NULL. */
-void absent_spoke(struct room *r, const struct mk_stanza *s);
-/* The user has entered anew: its clients that are absent go. r->absence is not NULL. */
-void absent_replaced(struct room *r, const struct seat *by);
-/* All others see another presence of o, or that it goes. r->absence is not NULL. */
-void absent_missed(struct room *r, const struct occupant *o);
-/* Asked by the rooms of all nodes, under this name: whether a client is in the room. */
-#define ABSENT "still-in"
-mk_cluster_fn absent_asked;
-/* s is absent no longer, or goes; fine if it was not. */
-void absent_gone(struct room *r, struct seat *s);
-void absence_end(struct room *r);      /* of the room                           */
+#include "cluster.h"
 
 /* ---- watch.c ------------------------------------------------------------------------- */
 
@@ -699,6 +648,7 @@ void host_items(struct mk_inst *i, const struct mk_jid *about, const char *node,
 struct listings *muc_listings(const struct mk_inst *i);
 struct nicks *muc_nicks(const struct mk_inst *i);
 bool muc_is_clustered(const struct mk_inst *i);
+struct mk_replica_set *muc_replicas(const struct mk_inst *i);
 
 /* ---- what administration implements -------------------------------------------------- */
 

@@ -34,6 +34,8 @@ void __wrap_mk_metric_add(struct mk_inst *i, uint32_t index, int64_t n)
 
 void listing_remove(struct room *r) { (void)r; }
 void room_tell_stop(struct room *r) { (void)r; }
+bool message_is_lasting(const struct mk_stanza *s) { (void)s; return false; }
+void recent_add_message(struct room *r, struct mk_stanza *s, int64_t time_ms) { (void)r, (void)s, (void)time_ms; }
 void history_clear(struct room *r) { (void)r; }
 bool archive_is_offered(struct mk_inst *i) { (void)i; return false; }
 void config_init(struct config *c, const struct muc_conf *m) { (void)c; (void)m; }
@@ -49,11 +51,11 @@ void room_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_unpack *u) { 
 void absent_gone(struct room *r, struct seat *s) { (void)r; (void)s; }
 void absence_end(struct room *r) { (void)r; }
 bool muc_is_clustered(const struct mk_inst *i) { (void)i; return false; }
-int heir_load(struct mk_module *m) { (void)m; return 0; }
-void heir_begin(struct room *r) { (void)r; }
-bool heir_end(struct room *r) { (void)r; return false; }
-void heir_client(struct room *r, struct occupant *o) { (void)r; (void)o; }
-void heir_gone(struct room *r, const struct mk_jid *client) { (void)r; (void)client; }
+int selfping_load(struct mk_module *m) { (void)m; return 0; }
+void cluster_open(struct room *r) { (void)r; }
+bool cluster_close(struct room *r) { (void)r; return false; }
+void replica_client(struct room *r, struct occupant *o) { (void)r; (void)o; }
+void replica_left(struct room *r, const struct mk_jid *client) { (void)r; (void)client; }
 
 /* ---- a room -------------------------------------------------------------------------- */
 

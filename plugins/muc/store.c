@@ -499,14 +499,16 @@ static void take_over(struct room *r, struct loaded *l)
 
 void room_loaded(struct mk_inst *i, struct mk_entity *e, void *state)
 {
-	struct copy *c = heir_take(mk_entity_jid(e));
+	struct copy *c = muc_is_clustered(i) ? failover_take(mk_entity_jid(e)) : NULL;
 	struct loaded *l = state;
 	struct room *r;
 
 	if (l == NULL && c != NULL)
-		l = unpack(i, mk_entity_jid(e), c->head);
+		l = unpack(i, mk_entity_jid(e), c->stored != NULL ? c->stored : c->head);
+	if (l != NULL && state == NULL)
+		l->is_found = c->stored != NULL;
 	if (l == NULL) {
-		heir_free(&c);
+		copy_free(&c);
 		return;
 	}
 	r = room_open(i, e);
@@ -515,14 +517,14 @@ void room_loaded(struct mk_inst *i, struct mk_entity *e, void *state)
 	r->activity = l->activity;
 	listing_update(r);
 	if (c != NULL)
-		room_inherit(r, &c);
+		failover_restore(r, &c);
 	else
 		for (uint32_t k = 0; k < l->history_n; k++)
 			history_add(r, l->history[k].stanza, l->history[k].time_ms, 0);
 	mk_metric_add(i, LOADED, 1);
 	room_check(r);
 	load_free(&l);
-	heir_free(&c);
+	copy_free(&c);
 }
 
 void room_unload(void *state)
@@ -532,28 +534,22 @@ void room_unload(void *state)
 	load_free(&l);
 }
 
-/* Whoever may no longer be in the room was sent away by the other node. */
-static void renew_affil(struct room *r, struct occupant *o, void *arg)
-{
-	enum affil a = room_affil(r, o->seats->jid);
-
-	(void)arg;
-	if (a != o->affil && a != AFFIL_OUTCAST)
-		occupant_set(r, o, a, rules_role_after((enum role)o->role, (enum affil)o->affil, a,
-			room_mutes(r)), NULL);
-}
-
-void room_refresh(struct room *r, void *state, const char *packed)
+bool room_refresh(struct room *r, void *state, const char *packed)
 {
 	struct loaded *l = state != NULL ? state : unpack(r->inst, r->jid, packed);
 
+	/* With another secret it is another room, which somebody created at this address during a split. */
+	if (l != NULL && state == NULL && memcmp(l->secret, r->secret, sizeof r->secret) != 0)
+		load_free(&l);
 	if (l == NULL)
-		return;
+		return false;
 	room_affils_clear(r);
 	take_over(r, l);
+	if (l->is_found && r->activity.hour == 0)
+		r->activity = l->activity;
 	listing_update(r);
-	room_occupants_each(r, renew_affil, NULL);
 	load_free(&l);
+	return true;
 }
 
 /* ---- lists --------------------------------------------------------------------------- */
@@ -632,7 +628,7 @@ int store_owned(struct mk_store *st, const struct mk_jid *room, const struct mk_
 static void forget(struct room *r, const struct mk_jid *user)
 {
 	room_set_affil(r, user, AFFIL_NONE, NULL, NULL);
-	heir_head(r);
+	replica_head(r);
 }
 
 /* No row leads to a room that is not stored, so each worker looks through its own. */
@@ -704,7 +700,7 @@ static void forget_hats(struct mk_inst *i, const struct mk_rights_change *c)
 {
 	for (struct room *r = c->reason == MK_CHANGE_REMOVED ? rooms_first() : NULL; r != NULL; r = r->next)
 		if (r->inst == i && hats_take_all(r->hats, c->who))
-			heir_head(r);
+			replica_head(r);
 }
 
 static int erase_hats_of_room(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c,

@@ -9,10 +9,11 @@ import time
 
 import pytest
 
-from mk import NS, StreamClosed, Timeout, child, element, name, ns, text, to_str
+from mk import NS, StreamClosed, Timeout, child, element, light, name, ns, text, to_str
 from mk.database import KIND
 from mk.muc import Room, bodies, codes, delay, is_subject, nick, presences
-from mk.nodes import Nodes, until_sees, where
+from mk.nodes import Nodes, until_home, until_sees, where
+from mk.process import freeze
 
 _numbers = itertools.count(1)
 GRACE = "15s"                          # for clients of a lost node
@@ -237,6 +238,125 @@ def test_who_entered_meanwhile_gets_what_the_old_home_says_as_it_wakes(nodes, th
         room.say(stopped, "I am awake.")
     for c in stopped, witch, late:
         c.until(lambda e: text(e, "body") == "I am awake.")
+
+
+def collect(room, c, texts):
+    """What c gets from the room until it has had all these texts, in whatever order."""
+    got, missing = [], set(texts)
+    while missing:
+        el = c.recv(60)
+        if room.is_mine(el):
+            assert el.get("type") != "error", to_str(el)
+            got.append(el)
+            missing.discard(text(el, "body"))
+    return got
+
+
+def is_removal(room, el):
+    return room.is_mine(el) and el.get("type") == "unavailable" and 110 in codes(el)
+
+
+@pytest.mark.parametrize("stalls", ["the occupant's node", "the room's home"])
+def test_a_client_catches_up_on_more_than_the_history(nodes, third, person, connect, stalls):
+    """Also if another client of the user enters meanwhile. A ban on the other side counts, too."""
+    room = room_at(third if stalls == "the room's home" else nodes[0])
+    witch, desk, banned = person("witch", 0), person("desk", 2), person("banned", 2)
+    room.create(witch, persistentroom=1)
+    room.enter(desk, banned)
+    room.settled(witch, desk, banned)
+    texts = ["m%d" % k for k in range(60)]
+    with nodes.lost(third):
+        for body in texts:
+            room.say(witch, body)
+        heard(room, witch, texts[-1])
+        room.set(witch, jid=banned.account.jid, affiliation="outcast")
+        phone = connect(desk.account, server=nodes[1], presence="")
+        room.join(phone, "desk")
+    assert [b for b in bodies(collect(room, desk, texts)) if b in texts] == texts
+    banned.until(lambda e: is_removal(room, e), 60)
+    room.say(witch, "afterwards")
+    collect(room, desk, ["afterwards"])
+
+
+@pytest.mark.heavy
+def test_a_client_is_told_of_messages_that_the_room_could_not_keep(nodes, third, person):
+    room = room_at(nodes[0])
+    witch, desk = person("witch", 0), person("desk", 2)
+    room.create(witch)
+    room.enter(desk)
+    room.settled(witch, desk)
+    with nodes.lost(third):
+        for k in range(150):
+            room.said(witch, "%d %s" % (k, "x" * 60000))
+        room.said(witch, "the last")
+    got = [e for e in heard(room, desk, "the last") if bodies([e])]
+    assert got[0].get("from") == room.jid and "could not be delivered" in text(got[0], "body")
+    numbers = [int(b.split()[0]) for b in bodies(got[1:-1])]
+    assert numbers == list(range(numbers[0], 150)) and numbers[0] > 0
+
+
+@pytest.mark.skipif(KIND != "pgsql", reason="locks a table of PostgreSQL")
+def test_a_stored_room_fails_over_without_its_rows(nodes, third, person):
+    room = room_at(third)
+    witch, other = person("witch", 0), person("other", 1)
+    room.create(witch, persistentroom=1)
+    room.enter(other)
+    room.said(witch, "before", other)
+    with nodes.db.locked(nodes.schema, "muc_room"):
+        third.kill()
+        room.say(witch, "meanwhile")
+        collect(room, other, ["meanwhile"])
+
+
+@pytest.mark.heavy
+def test_occupants_are_told_if_a_room_is_lost_with_its_replica(nodes, third, person):
+    """The room's backup node is found by trying: only a room with its replica on b is lost."""
+    witch = person("witch", 0)
+    for _ in range(30):
+        rooms = [room_at(third) for _ in range(4)]
+        for room in rooms:
+            room.create(witch)
+            room.said(witch, "replicated")
+        freeze(third.pid)
+        nodes[1].kill()
+        third.kill()
+        until_sees(nodes[0], b="unreachable", c="unreachable")
+        for s in nodes.servers[1:]:
+            s.start()
+        nodes.meet()
+        nodes.agree()
+        for room in rooms:
+            room.say(witch, "afterwards")
+        told, open_ = set(), set(rooms)
+        while open_:
+            el = witch.recv(60)
+            for room in list(open_):
+                if is_removal(room, el):
+                    assert 333 in codes(el)
+                    told.add(room)
+                    open_.remove(room)
+                elif room.is_mine(el) and el.get("type") != "error" and text(el, "body") == "afterwards":
+                    open_.remove(room)
+        if told:
+            break
+    assert 201 in told.pop().join(witch).codes
+
+
+def test_a_light_room_learns_what_changed_while_its_home_stalled(nodes, third, connect):
+    stage = light.Light(nodes[0], nodes[0].account, connect)
+    owner, before, after = stage.people(3)
+    room = next(r for r in iter(lambda: stage.room(owner, before), None) if where(third, r.jid) == "c")
+    room.say(owner, "cached")
+    before.until(lambda e: text(e, "body") == "cached")
+    with nodes.lost(third):
+        assert room.affect(owner, none=[before], member=[after]) is None
+    nodes.meet()
+    until_home(nodes[0], room.jid, "c")
+    deadline = time.monotonic() + 60
+    while room.ask(after, "get", "info").get("type") != "result":
+        assert time.monotonic() < deadline
+        time.sleep(0.1)
+    assert room.ask(before, "get", "info").get("type") == "error"
 
 
 # ---- what was said is neither lost nor doubled -------------------------------------------

@@ -1,0 +1,119 @@
+/*
+ * muc/cluster.c - reacts to nodes that are lost or come back
+ *
+ * Each worker keeps its own view of the lost nodes, which all instances of the plugin share.
+ */
+#include "room.h"
+
+#include <stdatomic.h>
+
+enum { NODES = 1024 };                 /* ids have 10 bits for the node         */
+
+/* In an instance's first seconds, caches are dropped only because the node meets its peers. */
+enum { STARTING_MS = 5000 };
+
+static _Thread_local struct {
+	uint64_t lost[NODES / 64];
+	uint32_t lost_n;
+	mk_usec last;                  /* of the last event; 0: there was none  */
+} faults;
+static _Atomic mk_usec started;
+
+bool cluster_lacks_node(void) { return faults.lost_n != 0; }
+
+int64_t cluster_quiet_ms(void) { return faults.last != 0 ? (mk_now_usec() - faults.last) / 1000 : INT64_MAX; }
+
+static void note_node(int node, bool is_lost)
+{
+	uint64_t *word = &faults.lost[node % NODES / 64], bit = UINT64_C(1) << node % 64;
+
+	if (((*word & bit) != 0) == is_lost)
+		return;
+	*word ^= bit;
+	faults.lost_n = is_lost ? faults.lost_n + 1 : faults.lost_n - 1;
+	faults.last = mk_now_usec();
+}
+
+/* The first sign for a stalled node that it was declared lost. Reconciliation comes only after the merge. */
+static void on_caches_dropped(struct mk_inst *i, struct mk_str key)
+{
+	(void)i, (void)key;
+	if (mk_now_usec() - atomic_load(&started) > STARTING_MS * INT64_C(1000))
+		faults.last = mk_now_usec();
+}
+
+static void on_node(struct mk_inst *i, enum mk_cluster_event what, int node)
+{
+	if (what != MK_CLUSTER_LOST && what != MK_CLUSTER_UP)
+		return;
+	note_node(node, what == MK_CLUSTER_LOST);
+	for (struct room *r = rooms_first(); r != NULL; r = r->next) {
+		if (r->inst != i)
+			continue;
+		if (what == MK_CLUSTER_LOST)
+			absent_look(r, node);
+		else
+			absent_look_soon(r);
+	}
+}
+
+static int reconcile(struct mk_inst *i, struct mk_reconcile *ev)
+{
+	struct room *r = room_peek(ev->entity);
+
+	if (r == NULL) {
+		selfping_reconcile(i, ev);
+		return 0;
+	}
+	absent_look_soon(r);
+	if (ev->causes & (MK_RECONCILE_CUT_OFF | MK_RECONCILE_DROPPED)) {
+		reload_start(r);
+		absent_verify(r);
+	}
+	return 0;
+}
+
+void cluster_open(struct room *r)
+{
+	r->cluster = mk_alloc(sizeof *r->cluster);
+	recent_init(r);
+	r->cluster->replica = mk_replica_open(muc_replicas(r->inst), r->jid, MK_STR_NONE, r);
+}
+
+bool cluster_close(struct room *r)
+{
+	bool is_continued;
+
+	if (r->cluster == NULL)
+		return false;
+	is_continued = replica_close(r);
+	failover_close(r);
+	reload_stop(r);
+	recent_clear(r);
+	mk_free(r->cluster);
+	r->cluster = NULL;
+	return is_continued;
+}
+
+void cluster_worker_stop(struct mk_inst *i)
+{
+	failover_stop(i);
+	deferred_stop(i);
+}
+
+int cluster_start(struct mk_inst *i, struct mk_replica_set **replicas_out)
+{
+	static const struct mk_reconcile_ops ops = { .size = sizeof ops, .causes = MK_RECONCILE_ANY,
+		.priority = MK_RECONCILE_STATE, .run = reconcile };
+	int err = failover_start(i, replicas_out);
+
+	if (err < 0 || *replicas_out == NULL)
+		return err;
+	atomic_store(&started, mk_now_usec());
+	err = mk_cluster_cache(i, "faults", on_caches_dropped);
+	if (err == 0)
+		err = selfping_start(i);
+	if (err == 0)
+		err = mk_reconcile_register(i, &ops);
+	return err < 0 ? err : mk_cluster_watch(i, on_node);
+}

@@ -1,0 +1,188 @@
+/*
+ * muc/cluster.h - what a room needs in a cluster (docs/cluster-rooms.md); included by room.h
+ *
+ * cluster.c    node events and reconciliation: decides which of the files below acts
+ * replica.c    keeps the room's replica on the backup node up to date
+ * failover.c   opens a room from a replica, or from what its previous home node handed over
+ * merge.c      makes one room of two after a split
+ * reload.c     reads an open room from storage again
+ * absent.c     clients whose home node is lost
+ * recent.c     the last messages and presence changes, for clients that missed them
+ * deferred.c   messages whose sender may become an occupant by a merge
+ * selfping.c   at a user's home: tells clients about rooms that have lost them
+ * copy.c       a room as text (pure)
+ *
+ * All of it runs on the home worker of the room, except selfping.c. A server that is no node of a cluster
+ * allocates none of this: room.cluster is NULL.
+ */
+#ifndef MUC_CLUSTER_H
+#define MUC_CLUSTER_H
+
+struct recent_log {
+	struct mk_list entries;        /* oldest first                          */
+	struct mk_map by_id, by_nick;
+	size_t bytes;
+	int64_t expired_id;            /* newest message that nobody needed any more */
+	int64_t dropped_id;            /* newest message that was evicted although it may be needed */
+	int64_t dropped_nick_id;       /* the same for presence changes         */
+	struct mk_timer *timer;
+};
+
+struct room_cluster {
+	int64_t since;                 /* messages up to this id came from the previous home node */
+	bool was_changed;              /* the head, since the room was opened here */
+	uint32_t changes;              /* counts changes of the head            */
+	/* replica.c */
+	struct mk_replica *replica;
+	struct text unsent;
+	bool needs_full, needs_head, needs_clients;
+	/* failover.c */
+	struct copy *previous;         /* what the room was opened from, for a minute */
+	struct mk_timer *previous_timer;
+	/* reload.c */
+	struct reload *reload;         /* NULL: no job is running               */
+	struct mk_timer *reload_timer;
+	int64_t reload_delay_ms;
+	struct recent_log recent;
+};
+
+/* ---- cluster.c ----------------------------------------------------------------------- */
+
+/* *replicas_out is NULL if this server is no node of a cluster. */
+int  cluster_start(struct mk_inst *i, struct mk_replica_set **replicas_out);
+void cluster_worker_stop(struct mk_inst *i);
+void cluster_open(struct room *r);
+/* r ends. True if another node continues it, so that its occupants need not be told. */
+bool cluster_close(struct room *r);
+/* Whether a node was lost and has not come back. */
+bool cluster_lacks_node(void);
+/* Milliseconds since a node was lost or came back, or this one was cut off; INT64_MAX: never. */
+int64_t cluster_quiet_ms(void);
+
+/* ---- replica.c ----------------------------------------------------------------------- */
+
+void replica_write(struct mk_inst *i, struct mk_replica *replica, void *data, bool is_full);
+/* As cluster_close. */
+bool replica_close(struct room *r);
+/* Whether another node would continue r if this one stopped now. */
+bool replica_has_successor(const struct room *r);
+/* These report changes, and do nothing if r->cluster is NULL. */
+void replica_resend(struct room *r);   /* everything                            */
+void replica_head(struct room *r);     /* configuration, affiliations, subject  */
+void replica_client(struct room *r, struct occupant *o);
+void replica_left(struct room *r, const struct mk_jid *client);
+/* sent went to all. author: the sender of the stanza `source`, or NULL. is_kept: it is in the history. */
+void replica_message(struct room *r, const struct seat *author, int64_t source, const struct mk_stanza *sent,
+	bool is_kept);
+void replica_retracted(struct room *r, int64_t id);
+
+/* ---- failover.c ---------------------------------------------------------------------- */
+
+int  failover_start(struct mk_inst *i, struct mk_replica_set **replicas_out);
+/* Frees the pending copies of i, whose timers have ended. */
+void failover_stop(struct mk_inst *i);
+/* These send a room to its home node, which merges or opens it. */
+void failover_send_copy(struct mk_inst *i, const struct mk_jid *room, const struct copy *c);
+void failover_send(struct mk_inst *i, const struct mk_jid *room, const struct text *t);
+/* e's room is not open. Opens it if this node has a complete copy. True if it has one that needs the rows
+ * from storage: then failover_take gives it. */
+bool failover_open(struct mk_inst *i, struct mk_entity *e);
+struct copy *failover_take(const struct mk_jid *room);         /* or NULL       */
+/* r was opened for *c, and gets its occupants and history. Takes *c. */
+void failover_restore(struct room *r, struct copy **c);
+void failover_close(struct room *r);
+/* True if the room has accepted the stanza with this id before, on whatever node. If that was the lost home
+ * node, some occupants may lack the message, so it is sent again with the same id. */
+bool failover_is_repeat(struct room *r, int64_t source);
+/* True if ev was only sent to have the room opened. */
+bool failover_is_wakeup(const struct mk_ev_stanza *ev);
+/* Open, with its id; NULL if it can't be parsed. */
+struct mk_stanza *copied_stanza(const struct copied_message *m);
+/* Seats x under its nickname, without telling anybody. NULL if the nickname is invalid. */
+struct seat *copied_seat(struct room *r, const struct copied_client *x, enum affil a, enum role role);
+
+/* ---- merge.c, reload.c --------------------------------------------------------------- */
+
+/* Merges another node's version of e's room (copy.h) into it. e is held while storage is read. */
+void room_merge(struct mk_inst *i, struct mk_entity *e, struct mk_str text);
+/* Reads r's rows in the background, repeating until that succeeds. The room goes on meanwhile. */
+void reload_start(struct room *r);
+void reload_stop(struct room *r);
+/*
+ * Applies what room_load has read (takes state), or else the head that another node sent (may be NULL), and
+ * tells the occupants what has changed. False if the room was destroyed on another node: r is gone then.
+ */
+bool reload_apply(struct room *r, void *state, const char *packed);
+
+/* ---- absent.c ------------------------------------------------------------------------ */
+
+/* Marks the clients of a lost node as absent. MK_CLUSTER_ALL: of any lost node. */
+void absent_look(struct room *r, int node);
+void absent_look_at(struct room *r, struct seat *s, int node);
+/* Marks s as absent for the time `grace`. It has all messages up to s->since. */
+void absent_mark(struct room *r, struct seat *s);
+/* Asks soon whether absent clients are back. */
+void absent_look_soon(struct room *r);
+/* Asks for every client of this server whether it is still in the room, and removes those that are not. */
+void absent_verify(struct room *r);
+/* A stanza for s has bounced. True if a node failure may be the cause: s is absent now. */
+bool absent_bounced(struct room *r, struct seat *s);
+/* s came from a client; r->absence is not NULL. */
+void absent_spoke(struct room *r, const struct mk_stanza *s);
+/* A client has entered. If a nickname can't be shared, its absent client goes. r->absence is not NULL. */
+void absent_replaced(struct room *r, const struct seat *by);
+/* A client leaves. If it was the last of its nickname that is not absent, the absent ones go too, so that
+ * the user does not seem to stay. r->absence is not NULL. */
+void absent_leaving(struct room *r, const struct seat *leaving);
+/* s is no longer absent, or leaves. Does nothing if it was not absent. */
+void absent_gone(struct room *r, struct seat *s);
+void absence_end(struct room *r);
+
+/* ---- recent.c ------------------------------------------------------------------------ */
+
+void recent_init(struct room *r);
+void recent_clear(struct room *r);
+/* A client whose node is declared lost now has got all messages up to this id. */
+int64_t recent_settled_id(void);
+/* These two need r->cluster. s went to all, and is referenced unless the log has its id already. */
+void recent_add_message(struct room *r, struct mk_stanza *s, int64_t time_ms);
+/* The occupant with this nickname has come, gone or changed. presence_id: of its stanza, or 0. */
+void recent_add_nick(struct room *r, struct mk_str nick, int64_t presence_id);
+/* Ids that tell when a nickname last changed, and when its client last sent presence; 0: not lately. */
+struct nick_change { int64_t id, presence_id; };
+void recent_restore_nick(struct room *r, struct mk_str nick, struct nick_change change);
+/* NULL if the log has no message with this id. */
+struct message *recent_message(const struct room *r, int64_t id);
+struct nick_change recent_nick(const struct room *r, struct mk_str nick);
+/* Until recent_unmark, recent_send_messages skips the message with this id. */
+void recent_mark(struct room *r, int64_t id);
+void recent_unmark(struct room *r);
+/* Send s what has happened since s->since. */
+void recent_send_presence(struct room *r, struct seat *s);
+void recent_send_messages(struct room *r, struct seat *s);
+/* Tells s that it has missed messages which the room no longer has in memory. */
+void recent_send_gap(struct room *r, struct seat *s);
+void recent_write(const struct room *r, struct text *t);
+
+/* ---- deferred.c ---------------------------------------------------------------------- */
+
+/* ev is a groupchat message from a client that is no occupant. True if it was deferred. */
+bool deferred_take(struct mk_inst *i, struct mk_ev_stanza *ev);
+/* True if ev is the journal record of a deferred message, which is sent to the room again. */
+bool deferred_recover(const struct mk_ev_stanza *ev);
+/* Refuses the deferred messages of i, whose timers have ended. */
+void deferred_stop(struct mk_inst *i);
+/* Sends the deferred messages of those who are occupants of r by now. */
+void deferred_flush(struct room *r);
+
+/* ---- selfping.c ---------------------------------------------------------------------- */
+
+int  selfping_load(struct mk_module *m);
+int  selfping_start(struct mk_inst *i);
+/* Checks the rooms of all sessions of an account. */
+void selfping_reconcile(struct mk_inst *i, const struct mk_reconcile *ev);
+/* Rooms ask a user's home under this name whether a client is in the room: "room\nresource". */
+#define STILL_IN "still-in"
+mk_cluster_fn selfping_asked;
+
+#endif

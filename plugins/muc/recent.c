@@ -1,0 +1,286 @@
+/*
+ * muc/recent.c - the last messages and presence changes of a room, for clients that missed them
+ *
+ * A node is declared lost some seconds after it stopped receiving, so each room logs what it sent in that
+ * time. While a client is absent or a node is missing, the log keeps growing: absent.c and merge.c send from
+ * it. It references the stanzas, and has one entry for each nickname whose presence changed.
+ *
+ * If a limit evicts a message that a client still needs, that client gets a notice about the gap.
+ */
+#include "room.h"
+
+#define GAP_TEXT "The connection between this room and you was interrupted, and some messages could not " \
+	"be delivered."
+
+enum { ROOM_BYTES = 8 << 20, WORKER_BYTES = 64 << 20 };
+/* A room may use this much even if its worker is at the limit. */
+enum { RESERVED_BYTES = 64 << 10 };
+/* Entries are held so long after a node was lost, and after the last one has come back. */
+enum { SPLIT_MS = 10 * 60 * 1000, HEALING_MS = 30 * 1000 };
+enum { MARGIN_MS = 4000 };
+
+struct recent {
+	struct mk_list node;
+	struct mk_map_item item;       /* by_id or by_nick                      */
+	int64_t id;
+	int64_t presence_id;           /* nick: of its client's last presence, or 0 */
+	mk_usec added;
+	struct message message;        /* stanza NULL: the entry is for nick    */
+	size_t bytes;
+	bool is_marked;
+	char nick[];
+};
+
+static _Thread_local size_t worker_bytes;
+
+static int64_t window_ms(void) { return mk_cluster_detection_ms() + MARGIN_MS; }
+
+int64_t recent_settled_id(void) { return mk_uid_since(mk_wall_ms() - window_ms()); }
+
+static struct mk_str id_key(const int64_t *id) { return (struct mk_str){ (const char *)id, sizeof *id }; }
+
+/* ---- eviction ------------------------------------------------------------------------ */
+
+static struct recent *oldest(struct recent_log *log)
+{
+	return mk_list_empty(&log->entries) ? NULL : MK_CONTAINER(log->entries.next, struct recent, node);
+}
+
+static void entry_free(struct recent_log *log, struct recent *e)
+{
+	mk_list_remove(&e->node);
+	mk_map_remove(e->message.stanza != NULL ? &log->by_id : &log->by_nick, &e->item.node);
+	log->bytes -= e->bytes;
+	worker_bytes -= e->bytes;
+	if (e->message.stanza != NULL)
+		mk_stanza_unref(&e->message.stanza);
+	mk_free(e);
+}
+
+static void evict(struct recent_log *log, struct recent *e, bool may_be_needed)
+{
+	int64_t *newest = e->message.stanza == NULL ? &log->dropped_nick_id
+		: may_be_needed ? &log->dropped_id : &log->expired_id;
+
+	if (e->id > *newest && (may_be_needed || e->message.stanza != NULL))
+		*newest = e->id;
+	entry_free(log, e);
+}
+
+static bool is_held(const struct room *r)
+{
+	return r->absence != NULL || cluster_quiet_ms() < (cluster_lacks_node() ? SPLIT_MS : HEALING_MS);
+}
+
+static void expire(struct mk_inst *i, void *data)
+{
+	struct room *r = data;
+	struct recent_log *log = &r->cluster->recent;
+	mk_usec before = mk_now_usec() - window_ms() * 1000;
+	struct recent *e;
+
+	log->timer = NULL;
+	while (!is_held(r) && (e = oldest(log)) != NULL && e->added < before)
+		evict(log, e, cluster_lacks_node());
+	if (oldest(log) != NULL) {
+		log->timer = mk_timer_start(i, window_ms() / 2, expire, r);
+	} else {
+		mk_map_fini(&log->by_id);
+		mk_map_fini(&log->by_nick);
+	}
+}
+
+void recent_init(struct room *r) { mk_list_init(&r->cluster->recent.entries); }
+
+void recent_clear(struct room *r)
+{
+	struct recent_log *log = &r->cluster->recent;
+
+	MK_LIST_EACH(n, &log->entries)
+		entry_free(log, MK_CONTAINER(n, struct recent, node));
+	mk_map_fini(&log->by_id);
+	mk_map_fini(&log->by_nick);
+	mk_timer_stop(&log->timer);
+}
+
+/* ---- adding and finding -------------------------------------------------------------- */
+
+static bool is_too_large(const struct recent_log *log)
+{
+	return log->bytes > (worker_bytes > WORKER_BYTES ? RESERVED_BYTES : ROOM_BYTES);
+}
+
+static void add(struct room *r, struct recent *e)
+{
+	struct recent_log *log = &r->cluster->recent;
+
+	e->added = mk_now_usec();
+	mk_list_push(&log->entries, &e->node);
+	log->bytes += e->bytes;
+	worker_bytes += e->bytes;
+	while (is_too_large(log) && oldest(log) != e)
+		evict(log, oldest(log), true);
+	if (log->timer == NULL)
+		log->timer = mk_timer_start(r->inst, window_ms(), expire, r);
+}
+
+static struct recent *by_id(const struct room *r, int64_t id)
+{
+	return MK_MAP_GET(&r->cluster->recent.by_id, id_key(&id), struct recent, item);
+}
+
+static struct recent *by_nick(const struct room *r, struct mk_str nick)
+{
+	return MK_MAP_GET(&r->cluster->recent.by_nick, nick, struct recent, item);
+}
+
+void recent_add_message(struct room *r, struct mk_stanza *s, int64_t time_ms)
+{
+	struct recent *e;
+
+	if (by_id(r, mk_stanza_uid(s)) != NULL)
+		return;
+	e = mk_alloc(sizeof *e);
+	e->id = mk_stanza_uid(s);
+	e->message = (struct message){ .stanza = mk_stanza_ref(s), .time_ms = time_ms };
+	e->bytes = sizeof *e + mk_stanza_bytes(s);
+	mk_map_add(&r->cluster->recent.by_id, &e->item, id_key(&e->id));
+	add(r, e);
+}
+
+void recent_restore_nick(struct room *r, struct mk_str nick, struct nick_change change)
+{
+	struct recent *e = by_nick(r, nick);
+
+	if (e != NULL)
+		entry_free(&r->cluster->recent, e);
+	e = mk_alloc(sizeof *e + nick.n + 1);
+	e->id = change.id;
+	e->presence_id = change.presence_id;
+	e->bytes = sizeof *e + nick.n + 1;
+	memcpy(e->nick, nick.p, nick.n);
+	mk_map_add(&r->cluster->recent.by_nick, &e->item, (struct mk_str){ e->nick, nick.n });
+	add(r, e);
+}
+
+void recent_add_nick(struct room *r, struct mk_str nick, int64_t presence_id)
+{
+	recent_restore_nick(r, nick, (struct nick_change){ mk_uid(),
+		presence_id != 0 ? presence_id : recent_nick(r, nick).presence_id });
+}
+
+struct message *recent_message(const struct room *r, int64_t id)
+{
+	struct recent *e = by_id(r, id);
+
+	return e != NULL ? &e->message : NULL;
+}
+
+struct nick_change recent_nick(const struct room *r, struct mk_str nick)
+{
+	const struct recent *e = by_nick(r, nick);
+
+	return e != NULL ? (struct nick_change){ e->id, e->presence_id } : (struct nick_change){ 0, 0 };
+}
+
+void recent_mark(struct room *r, int64_t id)
+{
+	struct recent *e = by_id(r, id);
+
+	if (e != NULL)
+		e->is_marked = true;
+}
+
+void recent_unmark(struct room *r)
+{
+	MK_LIST_EACH(n, &r->cluster->recent.entries)
+		MK_CONTAINER(n, struct recent, node)->is_marked = false;
+}
+
+void recent_write(const struct room *r, struct text *t)
+{
+	struct recent_log *log = &r->cluster->recent;
+
+	text_add_dropped(t, log->dropped_id);
+	MK_LIST_EACH(n, &log->entries) {
+		const struct recent *e = MK_CONTAINER(n, struct recent, node);
+
+		if (e->message.stanza == NULL)
+			text_add_nick(t, e->id, e->presence_id, e->item.key);
+		else
+			text_add_recent(t, e->id, e->message.time_ms,
+				mk_stanza_write(mk_turn_arena(), e->message.stanza));
+	}
+}
+
+/* ---- catching up --------------------------------------------------------------------- */
+
+static void send_presence_of(struct room *r, struct seat *to, struct mk_str nick)
+{
+	struct occupant *o = room_occupant(r, nick);
+	struct mk_jid *address = NULL;
+	struct mk_stanza *s;
+
+	if (o == to->occupant) {
+		presence_own(r, to, &(struct entry){ .id = NULL });
+		return;
+	}
+	if (o != NULL && presence_is_visible(r, o->role))
+		s = presence_shown(r, o, room_shows_jids(r, to->occupant));
+	else if (mk_jid_with_resource(r->jid, nick, &address) == 0)
+		s = presence_past(address, NULL, false);
+	else
+		return;
+	seat_send(to, s);
+	mk_stanza_unref(&s);
+	mk_jid_unref(&address);
+}
+
+static void send_unlogged(struct room *r, struct occupant *o, void *seat)
+{
+	if (presence_is_visible(r, o->role) && by_nick(r, occupant_nick(o)) == NULL)
+		send_presence_of(r, seat, occupant_nick(o));
+}
+
+void recent_send_presence(struct room *r, struct seat *s)
+{
+	struct recent_log *log = &r->cluster->recent;
+
+	if (s->since < log->dropped_nick_id)
+		room_occupants_each(r, send_unlogged, s);
+	MK_LIST_EACH(n, &log->entries) {
+		const struct recent *e = MK_CONTAINER(n, struct recent, node);
+
+		if (e->message.stanza == NULL && e->id > s->since)
+			send_presence_of(r, s, e->item.key);
+	}
+}
+
+void recent_send_gap(struct room *r, struct seat *s)
+{
+	struct mk_stanza *notice = mk_stanza_new(MK_MESSAGE, "groupchat", r->jid, NULL);
+
+	mk_elem_add_text(mk_stanza_root(notice), "body", NULL, mk_strz(room_is_archived(r)
+		? GAP_TEXT " They are in the room's archive." : GAP_TEXT));
+	seat_send(s, notice);
+	mk_stanza_unref(&notice);
+	mk_metric_add(r->inst, GAPS, 1);
+}
+
+void recent_send_messages(struct room *r, struct seat *s)
+{
+	struct recent_log *log = &r->cluster->recent;
+	bool is_paced = arrival_catch_up(r, s);
+
+	if (s->has_gap || s->since < log->dropped_id)
+		recent_send_gap(r, s);
+	s->has_gap = false;
+	MK_LIST_EACH(n, &log->entries) {
+		struct recent *e = MK_CONTAINER(n, struct recent, node);
+
+		if (e->message.stanza != NULL && e->id > s->since && !e->is_marked)
+			seat_send(s, history_late(r, &e->message));
+	}
+	if (is_paced)
+		arrival_go(s);
+}

@@ -1,0 +1,132 @@
+/*
+ * muc/reload.c - brings an open room up to date with storage
+ *
+ * Another node may have changed the rows: the room's previous home, or the other side of a split. The room is
+ * not held while they are read, so that it keeps working when the database is down. If the room changes
+ * meanwhile, the result is discarded and the rows are read again.
+ */
+#include "room.h"
+
+#include <meerkat/backoff.h>
+
+enum { RETRY_MS = 500, MAX_RETRY_MS = 8000 };
+
+struct reload {
+	struct room *room;             /* NULL: the result is not needed any more */
+	struct mk_jid *jid;
+	uint32_t changes;              /* room_cluster.changes at the start     */
+	void *state;
+	int err;
+};
+
+/* ---- telling the occupants ----------------------------------------------------------- */
+
+static void renew_affil(struct room *r, struct occupant *o, void *arg)
+{
+	enum affil was = (enum affil)o->affil, a = room_affil(r, o->seats->jid);
+
+	(void)arg;
+	if (a == AFFIL_OUTCAST || (a == AFFIL_NONE && r->conf.is_members_only)) {
+		int code = a == AFFIL_OUTCAST ? 301 : a != was ? 321 : 322;
+
+		o->affil = (uint8_t)a;
+		room_remove(r, o, &(struct why){ .codes = { code } });
+	} else if (a != was) {
+		occupant_set(r, o, a, rules_role_after((enum role)o->role, was, a, room_mutes(r)), NULL);
+	}
+}
+
+static void tell_changes(struct room *r, const struct config *before, int64_t subject_ms)
+{
+	int codes[4] = { 0 };
+
+	archive_tell(r);
+	config_changes(before, &r->conf, codes);
+	if (codes[0] != 0)
+		room_tell_codes(r, codes);
+	room_show_anew(r, before->broadcast, before->whois != r->conf.whois);
+	room_occupants_each(r, renew_affil, NULL);
+	for (uint32_t k = 0; r->subject_ms != subject_ms && k < r->seats_n; k++)
+		subject_send(r, r->seats[k]);
+}
+
+bool reload_apply(struct room *r, void *state, const char *packed)
+{
+	int64_t subject_ms = r->subject_ms, affil_version = r->affil_version;
+	struct config before = { 0 };
+
+	config_copy(&before, &r->conf);
+	if (room_refresh(r, state, packed)) {
+		if (r->affil_version != affil_version)
+			mav_free(&r->mav);
+		tell_changes(r, &before, subject_ms);
+		r->cluster->changes++;
+		r->cluster->needs_head = true;
+		mk_replica_changed(r->cluster->replica);
+	} else if (r->is_stored) {
+		config_clear(&before);
+		room_destroy(r, NULL, NULL, NULL);
+		return false;
+	}
+	config_clear(&before);
+	return true;
+}
+
+/* ---- reading ------------------------------------------------------------------------- */
+
+static void retry(struct mk_inst *i, void *data)
+{
+	struct room *r = data;
+
+	(void)i;
+	r->cluster->reload_timer = NULL;
+	reload_start(r);
+}
+
+static void read_rows(struct mk_inst *i, struct mk_store *st, void *data)
+{
+	struct reload *l = data;
+
+	l->err = room_load(i, st, l->jid, NULL, &l->state);
+}
+
+static void rows_read(struct mk_inst *i, void *data)
+{
+	struct reload *l = data;
+	struct room *r = l->room;
+	struct room_cluster *c = r != NULL ? r->cluster : NULL;
+
+	if (c != NULL)
+		c->reload = NULL;
+	if (c != NULL && l->err == 0 && c->changes == l->changes && r->changing == 0) {
+		c->reload_delay_ms = 0;
+		if (reload_apply(r, l->state, NULL))
+			room_check(r);
+	} else {
+		room_unload(l->state);
+		if (c != NULL) {
+			c->reload_delay_ms = mk_backoff_next(RETRY_MS, MAX_RETRY_MS, c->reload_delay_ms);
+			c->reload_timer = mk_timer_start(i, mk_jitter(c->reload_delay_ms), retry, r);
+		}
+	}
+	mk_jid_unref(&l->jid);
+	mk_free(l);
+}
+
+void reload_stop(struct room *r)
+{
+	if (r->cluster->reload != NULL)
+		r->cluster->reload->room = NULL;
+	r->cluster->reload = NULL;
+	mk_timer_stop(&r->cluster->reload_timer);
+}
+
+void reload_start(struct room *r)
+{
+	struct reload *l = mk_alloc(sizeof *l);
+
+	reload_stop(r);
+	*l = (struct reload){ r, mk_jid_ref(r->jid), r->cluster->changes, NULL, -MK_ECLOSED };
+	r->cluster->reload = l;
+	mk_job(r->inst, read_rows, rows_read, l);
+}
