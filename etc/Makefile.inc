@@ -60,3 +60,6 @@ dashboarddir = $(datadir)/meerkat/grafana
 dist_rules_DATA = etc/prometheus/meerkat.rules.yml
 rulesdir = $(datadir)/meerkat/prometheus
 EXTRA_DIST += etc/prometheus/meerkat.test.yml
+# A load balancer in front of a cluster.
+dist_haproxy_DATA = etc/haproxy/haproxy.cfg
+haproxydir = $(datadir)/meerkat/haproxy

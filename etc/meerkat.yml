@@ -41,7 +41,7 @@ storage:
   #   fast: { plugin: memory }        # forgets all at a stop
   # tables: { roster: fast }
 
-# A node of a cluster; `meerkatctl cluster join` prints this section. Its storage must be pgsql or mysql.
+# A node of a cluster; `meerkatctl cluster join` writes this to conf.d/. Its storage must be pgsql or mysql.
 # cluster:
 #   name: one                         # its certificate has the same name
 #   address: 10.0.0.1:5290            # where the others reach it

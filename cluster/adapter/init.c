@@ -8,6 +8,9 @@
 #include "cluster/adapter/replicas.h"
 #include "cluster/admin/admin.h"
 #include "cluster/channel/channel.h"
+#include "cluster/node/certificates.h"
+#include "cluster/node/exchange.h"
+#include "cluster/node/heartbeat.h"
 #include "cluster/node/id.h"
 #include "cluster/proxy/proxy.h"
 #include "ctl/cmd.h"
@@ -52,6 +55,8 @@ static void on_down(int peer)
 	mk_replicas_peer_down(peer);
 }
 
+static bool is_open;                   /* false if the node was refused at its start */
+
 static int mk_adapter_open(const struct mk_config *c, struct mk_diag *d)
 {
 	int r = mk_node_open(c, d);
@@ -63,6 +68,8 @@ static int mk_adapter_open(const struct mk_config *c, struct mk_diag *d)
 	mk_flush_init();
 	mk_healing_begin(&c->cluster);
 	mk_adapter_move_begin();
+	mk_exchange_start(c);
+	is_open = true;
 	mk_adapter_drain_begin(c->cluster.public_address);
 	mk_replicas_init();
 	mk_message_replicas_init(c->cluster.copies);
@@ -93,8 +100,11 @@ static int mk_adapter_start(struct mk_diag *d)
 
 static void mk_adapter_stop(bool is_replaced)
 {
+	mk_exchange_stop();
+	mk_heartbeat_stop(is_replaced);
 	mk_node_stop(is_replaced);
-	mk_workers_call(mk_adapter_post_end, NULL);
+	if (is_open)
+		mk_workers_call(mk_adapter_post_end, NULL);
 }
 
 static void mk_adapter_worker_fini(void)
@@ -124,6 +134,10 @@ static const struct mk_cluster_ops ops = {
 	.is_at_rest = mk_adapter_is_at_rest,
 	.node_lend = mk_node_lend,
 	.node_inherit = mk_node_inherit,
+	.node_check_alone = mk_node_check_alone,
+	.node_table_restored = mk_node_table_restored,
+	.certificates_choose = mk_certificates_choose,
+	.certificates_commit = mk_certificates_commit,
 	.node_name = mk_node_name,
 	.each_peer = mk_adapter_each_peer,
 	.is_up = mk_adapter_is_up,

@@ -1,18 +1,20 @@
 /*
  * node/commands.c - meerkatctl cluster ...
  */
-#include <unistd.h>
 #include "cluster/admin/admin.h"
-#include "cluster/node/ca.h"
+#include "cluster/node/certificates.h"
+#include "cluster/node/exchange.h"
 #include "cluster/node/inner.h"
 #include "cluster/node/id.h"
+#include "cluster/node/token.h"
 #include "ctl/commands/commands.h"
 #include "route/nodes.h"
+#include "store/backup_paths.h"
 #include "base/ban.h"
 
 #define PORT 5290
 
-static int alone(struct mk_cmd *c)
+static int not_a_node(struct mk_cmd *c)
 {
 	return mk_cmd_fail(c, -MK_ENOENT, "this server is no node of a cluster: its settings have no "
 		"section 'cluster'");
@@ -42,7 +44,7 @@ COMMAND(cluster_status, "cluster status", "GET /cluster",
 
 	UNUSED;
 	if (mk_node_look(&v) < 0)
-		return alone(c);
+		return not_a_node(c);
 	mk_admin_plugins_diff(&differ);
 	mk_cmd_text(c, "%s", mk_buf_z(&differ));
 	mk_buf_free(&differ);
@@ -66,7 +68,7 @@ COMMAND(cluster_status, "cluster status", "GET /cluster",
 	return 0;
 }
 
-/* All nodes have one table, of who is where; directory/README.md. */
+/* The only table is the directory (directory/README.md). */
 #define ENTRY_BYTES 20
 
 COMMAND(cluster_tables, "cluster tables", "GET /cluster/tables",
@@ -78,7 +80,7 @@ COMMAND(cluster_tables, "cluster tables", "GET /cluster/tables",
 
 	UNUSED;
 	if (mk_node_look(&v) < 0)
-		return alone(c);
+		return not_a_node(c);
 	for (size_t k = 0; k < v.n; k++)
 		if (v.node[k].is_here || (v.node[k].is_complete && v.node[k].state == MK_MEMBER_ALIVE))
 			mk_buf_printf(&nodes, "%s%s", nodes.n != 0 ? "," : "", v.node[k].name);
@@ -92,8 +94,8 @@ COMMAND(cluster_tables, "cluster tables", "GET /cluster/tables",
 	return 0;
 }
 
-/* Adds a port where there is none, and brackets to an IPv6 address. False: that is no address. */
-static bool complete(struct mk_buf *out, const char *address)
+/* Adds a port where there is none, and brackets to an IPv6 address. False if it is not an address. */
+static bool complete_address(struct mk_buf *out, const char *address)
 {
 	const char *colon = strrchr(address, ':');
 	int64_t port = PORT;
@@ -111,11 +113,12 @@ static bool complete(struct mk_buf *out, const char *address)
 static const struct mk_arg args_ca[] = {
 	{ "node", MK_ARG_TEXT, false, "the new node's name: letters, digits, '.', '_', '-'" },
 	{ "address", MK_ARG_TEXT, false, "HOST or HOST:PORT, where the other nodes reach it (port 5290)" },
+	{ "replace", MK_ARG_FLAG, true, "create a new CA and secret; all nodes then need new tokens" },
 	{ 0 }
 };
 COMMAND(cluster_ca, "cluster ca", "POST /cluster/ca",
 	"Prints the token with which a new node joins. The first call makes the "
-	"cluster's CA. Who has a token can become a node.", args_ca)
+	"cluster's CA. Anyone who has a token can become a node.", args_ca)
 {
 	const char *name = mk_cmd_arg(c, "node"), *address = mk_cmd_arg(c, "address");
 	struct mk_buf at = { 0 }, token = { 0 };
@@ -126,58 +129,78 @@ COMMAND(cluster_ca, "cluster ca", "POST /cluster/ca",
 	if (!mk_node_name_is_valid(mk_strz(name)))
 		return mk_cmd_fail(c, -MK_EINVAL, "a node's name has letters, digits, '.', '_' and '-', "
 			"at most %d", MK_NODE_NAME_MAX);
-	if (!complete(&at, address))
+	if (!complete_address(&at, address))
 		r = mk_cmd_fail(c, -MK_EINVAL, "that is no address: %s", address);
-	else if ((r = mk_ca_issue(mk_server->config()->data_dir, name, mk_buf_z(&at), &token, &d)) < 0)
+	else if ((r = mk_join_token_issue(mk_server->config(), st, &(struct mk_join_request){ name,
+	                                  mk_buf_z(&at), mk_cmd_flag(c, "replace") }, &token, &d)) < 0)
 		mk_cmd_fail(c, r, "%s", mk_diag_text(&d));
 	else
 		mk_cmd_text(c, "%s\n", mk_buf_z(&token));
-	if (token.p != NULL)
-		explicit_bzero(token.p, token.n);
-	mk_buf_free(&token);
+	mk_node_wipe(&token);
 	mk_buf_free(&at);
 	mk_diag_fini(&d);
 	return r;
 }
 
+static void show_config_path(struct mk_cmd *c)
+{
+	char *path = mk_path_absolute(mk_server->config()->path);
+
+	mk_cmd_str(c, "config", path);
+	mk_free(path);
+}
+
+/* meerkatctl writes the file, unless it gets --print (core/ctl/join.c). */
 static const struct mk_arg args_join[] = {
-	{ "token", MK_ARG_SECRET, false, "what 'cluster ca' printed on another node" }, { 0 }
+	{ "token", MK_ARG_SECRET, false, "what 'cluster ca' printed on another node" },
+	{ "print", MK_ARG_FLAG, true, "only print the settings, instead of writing conf.d/cluster.yml" },
+	{ "dry-run", MK_ARG_FLAG, true, "only check the token and the storage" }, { 0 }
 };
 COMMAND(cluster_join, "cluster join", "POST /cluster/join",
-	"Takes a certificate and a secret from a token, and prints the "
-	"settings with which this server is a node from its next start on.", args_join)
+	"Checks the storage, and takes a certificate, a secret and settings from a token. "
+	"The server is a node from its next start on.", args_join)
 {
+	bool is_dry_run = mk_cmd_flag(c, "dry-run");
 	struct mk_buf settings = { 0 };
 	struct mk_diag d = { 0 };
-	int r;
+	int r = mk_join_token_use(mk_server->config(), st, mk_strz(mk_cmd_arg(c, "token")), is_dry_run,
+		&settings, &d);
 
 	UNUSED;
-	r = mk_ca_join(mk_server->config()->data_dir, mk_strz(mk_cmd_arg(c, "token")), &settings, &d);
 	if (r < 0)
 		mk_cmd_fail(c, r, "%s", mk_diag_text(&d));
 	else
 		mk_cmd_text(c, "%s", mk_buf_z(&settings));
+	if (r == 0 && is_dry_run)
+		show_config_path(c);
 	mk_buf_free(&settings);
 	mk_diag_fini(&d);
 	return r;
 }
 
+static void erase_certificates(void *arg)
+{
+	(void)arg;
+	mk_certificates_erase();
+}
+
 COMMAND(cluster_leave, "cluster leave", "POST /cluster/leave",
 	"Tells the other nodes that this one leaves, and stops the server. "
-	"What it was given to be a node is removed: to come back it needs a new token.", NULL)
+	"Its keys for the cluster are deleted: to come back it needs a new token.", NULL)
 {
-	static const char *const files[] = { MK_NODE_OWN, MK_NODE_SECRET, MK_NODE_STATE };
+	const char *data_dir = mk_server->config()->data_dir;
 
 	UNUSED;
 	if (!mk_node_is_running())
-		return alone(c);
+		return not_a_node(c);
 	mk_node_leave();
-	for (size_t k = 0; k < sizeof(files) / sizeof(*files); k++) {
-		char *path = mk_node_path(mk_server->config()->data_dir, files[k]);
-
-		unlink(path);
-		mk_free(path);
-	}
+	mk_node_remove_file(data_dir, MK_NODE_OWN);
+	mk_node_remove_file(data_dir, MK_NODE_SECRET);
+	mk_node_remove_file(data_dir, MK_NODE_STATE);
+	/* Never the only copy. */
+	if (mk_exchange_peer_has_ca_key())
+		mk_node_remove_file(data_dir, MK_NODE_CA_KEY);
+	mk_server->call(erase_certificates, NULL);
 	mk_server->quit();
 	mk_cmd_text(c, "stopping; remove the section 'cluster' from the settings before the next start\n");
 	return 0;
@@ -196,7 +219,7 @@ COMMAND(cluster_forget, "cluster forget", "DELETE /cluster/nodes/{node}",
 
 	UNUSED;
 	if (mk_node_look(&v) < 0)
-		return alone(c);
+		return not_a_node(c);
 	for (size_t k = 0; k < v.n; k++)
 		is_there |= mk_streq(v.node[k].name, name) && v.node[k].state <= MK_MEMBER_SUSPECT;
 	mk_free(v.node);
@@ -205,7 +228,7 @@ COMMAND(cluster_forget, "cluster forget", "DELETE /cluster/nodes/{node}",
 			name);
 	r = mk_node_id_forget(st, name);
 	return r == 0 ? 0 : mk_cmd_fail(c, r, r == -MK_ENOENT ? "there was no node %s" :
-		"storage is away; %s is not forgotten", name);
+		"storage is unavailable; %s is not forgotten", name);
 }
 
 static const struct mk_arg args_where[] = {
@@ -221,7 +244,7 @@ COMMAND(cluster_where, "cluster where", "GET /cluster/where",
 
 	UNUSED;
 	if (!mk_node_is_running())
-		return alone(c);
+		return not_a_node(c);
 	if (mk_cmd_flag(c, "open") && !mk_cluster_is_open(jid))
 		return mk_cmd_fail(c, -MK_ENOENT, "%s is open nowhere", mk_jid_full(jid));
 	mk_cluster_name(mk_cluster_home(jid), name);

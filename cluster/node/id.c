@@ -1,21 +1,22 @@
 /*
- * node/id.c - numbers of nodes, in a table
+ * node/id.c - the table cluster_node: node ids, and values that all nodes must agree on
  *
- * Whoever writes a new row has it: MK_NEW lets one of several win. A process that is killed between
- * two steps leaves nothing that the next one could not go on with.
+ * Rows are inserted with MK_NEW, so one of several concurrent writers wins. Each step is a single write, so
+ * a process that is killed leaves nothing half done. heartbeat.c has a partition of its own in this table.
  */
 #include "base/buf.h"
 #include "cluster/node/id.h"
+#include "cluster/node/heartbeat.h"
+#include "store/shared.h"
 #include "base/ban.h"
 
-#define NUMBERS 1024
 #define CLUSTER (-1)                   /* the row with the cluster's id         */
-#define SECRET  (-2)                   /* that with the secret of all nodes     */
+#define SECRET  (-2)                   /* the row with the installation's secret */
 #define SHARED_MAX 32
 _Static_assert(MK_CLUSTER_ID <= SHARED_MAX && MK_SECRET_LEN <= SHARED_MAX, "each has room");
 
 static const struct mk_column columns[] = {
-	{ "scope", MK_TEXT, MK_COL_PARTITION },        /* "*", which is no domain */
+	{ "scope", MK_TEXT, MK_COL_PARTITION },        /* begins with "*", so it is not a domain */
 	{ "number", MK_INT, MK_COL_SORT },
 	{ "name", MK_TEXT, 0 },
 	{ NULL, 0, 0 }
@@ -26,15 +27,15 @@ const struct mk_table mk_node_id_table = { .size = sizeof(struct mk_table), .ver
 
 static struct mk_value scope(void) { return mk_textz("*"); }
 
-static enum mk_store_status all(struct mk_store *st, struct mk_rows *out)
+static enum mk_store_status read_all(struct mk_store *st, struct mk_rows *out)
 {
-	const struct mk_range range = { .size = sizeof(range), .limit = NUMBERS + 2 };
+	const struct mk_range range = { .size = sizeof(range), .limit = MK_NODE_IDS + 2 };
 	struct mk_value partition = scope();
 
 	return mk_query(st, &mk_node_id_table, &partition, &range, out);
 }
 
-static enum mk_store_status take(struct mk_store *st, int number, struct mk_str name)
+static enum mk_store_status insert(struct mk_store *st, int number, struct mk_str name)
 {
 	struct mk_value row[3] = { scope(), mk_int(number), mk_text(name) };
 
@@ -45,8 +46,8 @@ int mk_node_id_of(struct mk_store *st, const char *name)
 {
 	for (;;) {
 		struct mk_rows rows;
-		enum mk_store_status s = all(st, &rows);
-		int free_one = 0;
+		enum mk_store_status s = read_all(st, &rows);
+		int unused = 0;
 
 		if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
 			return -MK_EAGAIN;
@@ -55,21 +56,21 @@ int mk_node_id_of(struct mk_store *st, const char *name)
 
 			if (v[1].as.i >= 0 && mk_str_eqz(mk_value_str(&v[2]), name))
 				return (int)v[1].as.i;
-			free_one += v[1].as.i == free_one;     /* they come in order */
+			unused += v[1].as.i == unused;     /* rows are sorted */
 		}
-		if (free_one >= NUMBERS)
+		if (unused >= MK_NODE_IDS)
 			return -MK_ELIMIT;
-		/* Somebody may have been faster, or it may have worked without an answer. */
-		s = take(st, free_one, mk_strz(name));
+		/* On a conflict, read again: another node was faster, or an unanswered write succeeded. */
+		s = insert(st, unused, mk_strz(name));
 		if (s == MK_STORE_OK)
-			return free_one;
+			return unused;
 		if (s != MK_STORE_CONFLICT)
 			return -MK_EAGAIN;
 	}
 }
 
-/* What a node has stored for all of them: n bytes, or own if nobody has. */
-static int shared(struct mk_store *st, int number, size_t n, const uint8_t *own, uint8_t *out)
+/* Reads a value of n bytes. If there is none yet, stores own. */
+static int agree_on(struct mk_store *st, int number, size_t n, const uint8_t *own, uint8_t *out)
 {
 	const struct mk_value key[2] = { scope(), mk_int(number) };
 	uint8_t bytes[SHARED_MAX + 3];
@@ -90,7 +91,7 @@ static int shared(struct mk_store *st, int number, size_t n, const uint8_t *own,
 		}
 		if (s != MK_STORE_NOTFOUND)
 			return -MK_EAGAIN;
-		s = take(st, number, mk_strz(text));
+		s = insert(st, number, mk_strz(text));
 		if (s != MK_STORE_OK && s != MK_STORE_CONFLICT)
 			return -MK_EAGAIN;
 	}
@@ -102,18 +103,18 @@ int mk_node_cluster_id(struct mk_store *st, uint8_t id_out[MK_CLUSTER_ID])
 	uint8_t id[MK_CLUSTER_ID];
 
 	mk_random(id, sizeof(id));
-	return shared(st, CLUSTER, sizeof(id), id, id_out);
+	return agree_on(st, CLUSTER, sizeof(id), id, id_out);
 }
 
 int mk_node_shared_secret(struct mk_store *st, const uint8_t own[MK_SECRET_LEN], uint8_t out[MK_SECRET_LEN])
 {
-	return shared(st, SECRET, MK_SECRET_LEN, own, out);
+	return agree_on(st, SECRET, MK_SECRET_LEN, own, out);
 }
 
 int mk_node_id_forget(struct mk_store *st, const char *name)
 {
 	struct mk_rows rows;
-	enum mk_store_status s = all(st, &rows);
+	enum mk_store_status s = read_all(st, &rows);
 
 	for (uint32_t k = 0; s == MK_STORE_OK && k < rows.n; k++) {
 		const struct mk_value *v = rows.row[k].v;
@@ -124,4 +125,65 @@ int mk_node_id_forget(struct mk_store *st, const char *name)
 		return mk_delete(st, &mk_node_id_table, key) == MK_STORE_OK ? 0 : -MK_EAGAIN;
 	}
 	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? -MK_ENOENT : -MK_EAGAIN;
+}
+
+/* ---- the cluster's CA --------------------------------------------------------------- */
+
+#define CA_SCOPE "*ca"                 /* one row; its name is the fingerprint, or "" after a restore */
+#define CA_ROW   (-1)
+
+int mk_node_ca_get(struct mk_store *st, struct mk_node_ca *out)
+{
+	const struct mk_value key[] = { mk_textz(CA_SCOPE), mk_int(CA_ROW) };
+	struct mk_row row;
+	struct mk_rows rows = { 0 };
+	enum mk_store_status s = mk_get(st, &mk_node_id_table, key, &row);
+
+	*out = (struct mk_node_ca){ .version = MK_NEW };
+	if (s == MK_STORE_OK) {
+		struct mk_str text = mk_value_str(&row.v[2]);
+
+		if (text.n == MK_CA_FINGERPRINT)
+			memcpy(out->fingerprint, text.p, text.n);
+		out->version = row.version;
+	} else if (s == MK_STORE_NOTFOUND) {
+		s = read_all(st, &rows);
+		out->is_unknown = s == MK_STORE_OK && rows.n > 0 && rows.row[rows.n - 1].v[1].as.i >= 0;
+	}
+	return s <= MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
+}
+
+int mk_node_ca_put(struct mk_store *st, const char *fingerprint, uint64_t version)
+{
+	const struct mk_value row[] = { mk_textz(CA_SCOPE), mk_int(CA_ROW), mk_textz(fingerprint) };
+	enum mk_store_status s = mk_put(st, &mk_node_id_table, row, version);
+
+	return s == MK_STORE_OK ? 0 : s == MK_STORE_CONFLICT ? -MK_ECONFLICT : -MK_EAGAIN;
+}
+
+/* ---- the table as a whole ------------------------------------------------------------ */
+
+bool mk_node_table_exists(void) { return mk_stores_have_table(mk_node_id_table.name); }
+
+int mk_node_table_declare(struct mk_diag *d)
+{
+	return mk_stores_declare((const struct mk_table *const[]){ &mk_node_id_table, NULL }, d);
+}
+
+int mk_node_table_restored(struct mk_diag *d)
+{
+	struct mk_store *st;
+	int r;
+
+	if (!mk_node_table_exists())
+		return 0;
+	if ((r = mk_node_table_declare(d)) < 0)
+		return r;
+	st = mk_store_new();
+	r = mk_heartbeat_clear(st) <= MK_STORE_NOTFOUND ? mk_node_ca_put(st, "", MK_ANY) : -MK_EAGAIN;
+	if (r < 0)
+		mk_diag_add(d, "table %s can't be written", mk_node_id_table.name);
+	mk_store_job_end(st);
+	mk_store_free(&st);
+	return r;
 }

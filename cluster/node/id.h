@@ -1,27 +1,46 @@
 /*
- * node/id.h - what all nodes agree on by the storage that they share
+ * node/id.h - what all nodes agree on through the storage that they share
  *
- * Each name gets a number, which is in every id that the node makes. And the cluster has an id, which
- * only nodes on the same storage know.
+ * Each node name gets a number, which is part of every message id that the node makes. The cluster has an
+ * id, which only nodes on the same storage know, and one CA. All functions block.
  */
-#ifndef MK_CLUSTER_NODE_NUMBER_H
-#define MK_CLUSTER_NODE_NUMBER_H
+#ifndef MK_CLUSTER_NODE_ID_H
+#define MK_CLUSTER_NODE_ID_H
 
 #include <meerkat/store.h>
 #include "account/account.h"
 #include "cluster/wire/control.h"
 
-extern const struct mk_table mk_node_id_table;
+#define MK_NODE_IDS 1024
 
-/* The name's number, below 1024; it gets the lowest free one if it has none. -MK_EAGAIN, -MK_ELIMIT
- * (1024 names have one). On a thread that may block. */
+extern const struct mk_table mk_node_id_table;
+/* For a server that is not a node, and so has not declared the table. */
+bool mk_node_table_exists(void);
+int  mk_node_table_declare(struct mk_diag *d);
+/* Storage has been filled from a backup, whose heartbeats and CA say nothing about the present. Removes
+ * them: the next node to start records its CA. 0, or -MK_E... with a line in d. */
+int  mk_node_table_restored(struct mk_diag *d);
+
+/* Returns the name's id, below MK_NODE_IDS; a new name gets the lowest unused one. -MK_EAGAIN, or -MK_ELIMIT
+ * if all are in use. */
 int mk_node_id_of(struct mk_store *st, const char *name);
 /* 0 or -MK_EAGAIN. */
 int mk_node_cluster_id(struct mk_store *st, uint8_t id_out[MK_CLUSTER_ID]);
-/* The secret of the installation (account/account.h) that all nodes use: that of the first. Existing
- * answers and resources stay as they are there. 0, -MK_EAGAIN, -MK_EINVAL. */
+/* The installation's secret (account/account.h). All nodes use that of the first, so that what is derived
+ * from it stays valid. 0, -MK_EAGAIN, -MK_EINVAL. */
 int mk_node_shared_secret(struct mk_store *st, const uint8_t own[MK_SECRET_LEN], uint8_t out[MK_SECRET_LEN]);
-/* Its number is free for another name. -MK_ENOENT, -MK_EAGAIN. */
+/* Frees the name's id for another name. 0, -MK_ENOENT, -MK_EAGAIN. */
 int mk_node_id_forget(struct mk_store *st, const char *name);
+
+#define MK_CA_FINGERPRINT 44           /* characters: SHA-256 of the certificate, in base64 */
+struct mk_node_ca {
+	char fingerprint[MK_CA_FINGERPRINT + 1];       /* "": none is recorded */
+	bool is_unknown;               /* nodes have run without recording theirs */
+	uint64_t version;              /* for mk_node_ca_put */
+};
+/* 0 or -MK_EAGAIN. */
+int mk_node_ca_get(struct mk_store *st, struct mk_node_ca *out);
+/* version: as read, or MK_ANY. 0, -MK_EAGAIN, or -MK_ECONFLICT if the record has changed meanwhile. */
+int mk_node_ca_put(struct mk_store *st, const char *fingerprint, uint64_t version);
 
 #endif

@@ -28,12 +28,19 @@ int mk_node_look(struct mk_node_view *out);
 /* Returns the path of a file in data_dir/cluster. The caller frees it. */
 char *mk_node_path(const char *data_dir, const char *name);
 #define MK_NODE_CA     "ca.pem"        /* certificate of the cluster's CA       */
-#define MK_NODE_CA_KEY "ca.key"        /* on the node that made it              */
-#define MK_NODE_ISSUED "issued"        /* there, too: "name address" of all nodes */
+#define MK_NODE_CA_KEY "ca.key"        /* the same with its private key         */
+#define MK_NODE_ISSUED "issued"        /* "name address" of each token made here */
 #define MK_NODE_OWN    "node.pem"      /* this node's certificate and key       */
 #define MK_NODE_SECRET "secret"
 #define MK_NODE_STATE   "nodes"         /* see state.h */
 /* 0, or -1 with errno. */
 int mk_node_make_folder(const char *data_dir);
+/* These return 0, or -MK_EIO with a line in d. Reading a missing file gives -MK_ENOENT without a line. The
+ * caller passes *out to free(). */
+int mk_node_read_file(const char *data_dir, const char *name, char **out, size_t *n_out, struct mk_diag *d);
+int mk_node_write_file(const char *data_dir, const char *name, const void *p, size_t n, struct mk_diag *d);
+void mk_node_remove_file(const char *data_dir, const char *name);
+/* Frees a buffer that has held a key or a secret. */
+void mk_node_wipe(struct mk_buf *b);
 
 #endif

@@ -9,6 +9,8 @@
 #include <meerkat/log.h>
 #include "base/file.h"
 #include "base/uid.h"
+#include "cluster/node/ca.h"
+#include "cluster/node/heartbeat.h"
 #include "cluster/node/id.h"
 #include "cluster/node/local.h"
 #include "store/store.h"
@@ -161,19 +163,26 @@ int mk_node_renew(const struct mk_config *c, struct mk_diag *d)
 
 /* ---- opening -------------------------------------------------------------------- */
 
-static int open_shared(const char *name, struct mk_diag *d)
+static int open_shared(const struct mk_config *c, struct mk_diag *d)
 {
 	uint8_t secret[MK_SECRET_LEN];
 	struct mk_store *st = mk_store_new();
-	int r = mk_node_cluster_id(st, mk_local.cluster);
+	int r = mk_ca_register(c, st, d), id = 0;
 
+	if (r < 0) {
+		mk_store_free(&st);
+		return r;
+	}
+	r = mk_node_cluster_id(st, mk_local.cluster);
 	if (r == 0)
 		r = mk_node_shared_secret(st, mk_account_secret(), secret);
 	if (r == 0)
 		mk_account_set_secret(secret);
 	explicit_bzero(secret, sizeof(secret));
 	if (r == 0)
-		r = mk_node_id_of(st, name);
+		r = id = mk_node_id_of(st, c->cluster.name);
+	if (r >= 0)
+		r = mk_heartbeat_start(st, &c->cluster, id);
 	mk_store_free(&st);
 	if (r == -MK_ELIMIT)
 		mk_diag_add(d, "the cluster has had 1024 nodes; 'meerkatctl cluster forget' gives up a name");
@@ -181,7 +190,7 @@ static int open_shared(const char *name, struct mk_diag *d)
 		mk_diag_add(d, "the id of this node can't be read from storage: %s", mk_strerror(-r));
 	if (r < 0)
 		return r;
-	mk_uid_set_node((unsigned)r);
+	mk_uid_set_node((unsigned)id);
 	memcpy(mk_local.key, mk_local.cluster, sizeof(mk_local.key));
 	return 0;
 }
@@ -201,5 +210,5 @@ int mk_node_open(const struct mk_config *c, struct mk_diag *d)
 	}
 	if (r == 0)
 		r = open_state(d);
-	return r == 0 ? open_shared(c->cluster.name, d) : r;
+	return r == 0 ? open_shared(c, d) : r;
 }

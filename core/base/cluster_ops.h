@@ -33,6 +33,7 @@ struct mk_session;
 struct mk_stanza;
 struct mk_stream;
 struct mk_table;
+struct mk_tls_cert_conf;
 struct mk_unpack;
 
 /* Receives the route to an account's home node, or NULL if that is this node. */
@@ -64,6 +65,18 @@ struct mk_cluster_ops {
 	uint64_t (*node_lend)(char *text, int *fd_out);
 	/* The same in the new process, between open and start. Takes fd. */
 	void (*node_inherit)(uint64_t epoch, const char *text, int fd);
+
+	/* ---- set-up. The first three are also called through mk_cluster_linked, if no node runs. ---- */
+
+	/* 0 if no other node uses this server's storage. May block for seconds. */
+	int  (*node_check_alone)(const struct mk_config *c, struct mk_diag *d);
+	/* Storage has been filled from a backup. */
+	int  (*node_table_restored)(struct mk_diag *d);
+	/* Replaces the paths of certificates for which another node has a better one. Main thread. */
+	void (*certificates_choose)(const struct mk_config *c, struct mk_tls_cert_conf *v, size_t n,
+		bool is_all);
+	/* The certificates of the last certificates_choose are in use now. Main thread. */
+	void (*certificates_commit)(void);
 
 	/* ---- nodes, numbered as in meerkat/cluster.h. Any thread. ---- */
 

@@ -96,6 +96,8 @@ struct mk_config_cluster {             /* cluster:                              
 	bool copies, session_copies;
 	int64_t patience;
 	int64_t failover_delay;        /* ms                                    */
+	int64_t storage_heartbeat;     /* ms                                    */
+	bool share_certificates;
 };
 struct mk_config {
 	struct mk_arena *arena;        /* of all of it                          */

@@ -308,6 +308,12 @@ static const struct mk_conf_item cluster_items[] = {
 		"Another node has a copy of each session that can be resumed (XEP-0198), so its client "
 		"resumes it even if this node is lost. Each stanza to such a client, and each message from "
 		"it, waits for that node's answer. The same for all nodes."),
+	BOOL(struct mk_config_cluster, "share_certificates", share_certificates, RESTART, "yes",
+		"Exchange the domains' certificates and their keys with other nodes, and serve the one that "
+		"was installed last on any of them."),
+	TIME(struct mk_config_cluster, "storage_heartbeat", storage_heartbeat, RESTART, "5s", "100ms..20s",
+		"How often this node notes in the database that it runs. A server without this section, and "
+		"a restore, refuse the database until three periods have passed without a note."),
 	INT(struct mk_config_cluster, "patience", patience, RESTART, "1", "1..60",
 		"All times between nodes are so many times as long. 1: a node that is gone is hidden within "
 		"two seconds. More is for nodes far from each other, or on very busy machines; the same for "

@@ -762,6 +762,13 @@ static int run(const json_t *table, int argc, char **argv, bool as_json)
 		json_decref(args);
 		return r;
 	}
+	if (strcmp(field(c, "name"), "cluster join") == 0 && !remote_is_open() &&
+	    argument(c, "dry-run", strlen("dry-run")) != NULL && json_object_get(args, "dry-run") == NULL &&
+	    json_object_get(args, "print") == NULL) {
+		r = join_cluster(args, as_json);
+		json_decref(args);
+		return r;
+	}
 	json_t *answer = from_stdin != NULL ? ask_in_parts(field(c, "name"), args, from_stdin)
 		: ask(field(c, "name"), json_incref(args));
 	json_decref(args);
@@ -823,18 +830,26 @@ static bool needs_no_server(const struct line *l)
 	        strcmp(l->words[1], "settings") == 0);
 }
 
+/* Whether meerkatd can do it for a stopped server. A socket alone names no configuration. */
+static bool works_offline(const struct line *l)
+{
+	return l->n > 1 && strcmp(l->words[0], "cluster") == 0 &&
+	       (strcmp(l->words[1], "ca") == 0 || strcmp(l->words[1], "join") == 0) &&
+	       l->host == NULL && (l->config != NULL || l->path == default_path);
+}
+
 static int talk(const struct line *l)
 {
 	bool unpacks = l->host == NULL && l->n == 2 && strcmp(l->words[0], "restore") == 0 &&
 		restore_has_files(l->words[1]);
-	int r = l->host == NULL ? connect_server(l->path, unpacks || needs_no_server(l))
+	int r = l->host == NULL ? connect_server(l->path, unpacks || needs_no_server(l) || works_offline(l))
 		: remote_open(l->host, l->token, l->ca) ? 0 : EXIT_USAGE;
 
-	if (r != 0 && l->host == NULL && needs_no_server(l))
+	if ((r != 0 && l->host == NULL && needs_no_server(l)) || (r == EXIT_NO_SERVER && works_offline(l)))
 		r = connect_description(l->config);
 	if (r == EXIT_NO_SERVER && unpacks)
 		return restore_without_server(l->words[1]);
-	if (r != 0 && unpacks)
+	if (r != 0 && (unpacks || works_offline(l)))
 		r = connect_server(l->path, false);    /* tells why                     */
 	if (r != 0)
 		return r;

@@ -59,6 +59,11 @@ bool restore_has_files(const char *path);
 int restore_with_files(json_t *args, bool as_json);
 int restore_without_server(const char *path);
 
+/* ---- join.c --------------------------------------------------------------------------- */
+
+/* Runs `cluster join` and writes its settings. Returns the status to end with. */
+int join_cluster(json_t *args, bool as_json);
+
 /* ---- top.c: `top`, live ------------------------------------------------------------- */
 
 /* The argument that only this program knows, as in the table of commands. */

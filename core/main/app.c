@@ -60,6 +60,10 @@ bool mk_server_is_serving(const char **why_out)
 		*why_out = "accounts and rooms go to other nodes";
 		return false;
 	}
+	if (mk_app.awaits_certificate) {
+		*why_out = "waiting for a certificate from another node";
+		return false;
+	}
 	*why_out = "ready";
 	return true;
 }
@@ -113,6 +117,16 @@ static void worker_fini(struct mk_worker *w)
 	mk_routes_worker_fini();
 	mk_sessions_worker_fini(w);
 	mk_jid_thread_end();
+}
+
+int mk_app_start_workers(unsigned count, struct mk_diag *d)
+{
+	int r = mk_workers_start(count, worker_init, worker_fini);
+
+	if (r < 0)
+		mk_diag_add(d, "workers can't be started: %s", mk_strerror(-r));
+	mk_app.workers = r >= 0;
+	return r;
 }
 
 static int make_dir(const char *path, struct mk_diag *d)
@@ -239,6 +253,7 @@ static int open_certificates(const struct mk_config *c, struct mk_diag *d)
 	mk_free(certs);
 	if (r < 0)
 		return r;
+	mk_app_share_certificates();
 	mk_tls_store_log(mk_app.tls);
 	mk_tls_store_show(mk_app.tls);
 	mk_app_warn_of_names(c, mk_app.tls);
@@ -329,6 +344,18 @@ static int go_on_as_server(struct mk_diag *d)
 	return r;
 }
 
+/* Nodes would not see this server's sessions, and it would not see theirs. */
+static int check_no_cluster(const struct mk_config *c, struct mk_diag *d)
+{
+	int r = c->cluster.name != NULL || mk_app.is_forced ? 0 : mk_cluster_linked->node_check_alone(c, d);
+
+	if (r == -MK_ECONFLICT)
+		mk_diag_add(d, "this server has no section 'cluster', so its users and the cluster's would "
+			"not reach each other. Make it a node with 'meerkatctl cluster join', or give it "
+			"another database. 'meerkatd --force' starts it anyway");
+	return r;
+}
+
 static int start_all(struct mk_patience *p, struct mk_diag *d)
 {
 	struct mk_config *c = mk_app.config;
@@ -345,14 +372,12 @@ static int start_all(struct mk_patience *p, struct mk_diag *d)
 	for (size_t i = 0; i < c->type_count; i++)
 		mk_type_settings(mk_host_type_add(c->types[i].name), &c->types[i]);
 	mk_app_set_limits(c);
-	if ((r = mk_workers_start(mk_app_workers(c), worker_init, worker_fini)) < 0) {
-		mk_diag_add(d, "workers can't be started: %s", mk_strerror(-r));
+	if ((r = mk_app_start_workers(mk_app_workers(c), d)) < 0)
 		return r;
-	}
-	mk_app.workers = true;
 	if (c->watchdog_ms != 0)
 		mk_watchdog_start(c->watchdog_ms);
 	if ((r = mk_app_check_plugins(c, d)) < 0 || (r = mk_app_open_stores(c, p, d)) < 0 ||
+	    (r = check_no_cluster(c, d)) < 0 ||
 	    (r = mk_restore_fill(d)) < 0 || (r = mk_account_init(c->data_dir, d)) < 0)
 		return r;
 	is_node = c->cluster.name != NULL;

@@ -6,6 +6,7 @@
  */
 #include "main/inside.h"
 
+#include "base/cluster_ops.h"
 #include "domain/domain.h"
 #include "base/ban.h"
 
@@ -44,8 +45,26 @@ struct mk_tls_cert_conf *mk_app_certificates(const struct mk_config *c, size_t *
 				.line = d->node != NULL ? d->node->line : 0 });
 	}
 	mk_domain_each(add_stored_certificate, &all);
+	if (mk_cluster != NULL)
+		mk_cluster->certificates_choose(c, all.v, all.n, true);
 	*n_out = all.n;
 	return all.v;
+}
+
+static bool has_tls_listener(const struct mk_config *c)
+{
+	for (size_t i = 0; i < c->listener_count; i++)
+		if (c->listeners[i].tls != MK_TLS_NONE)
+			return true;
+	return false;
+}
+
+void mk_app_share_certificates(void)
+{
+	if (mk_cluster == NULL)
+		return;
+	mk_cluster->certificates_commit();
+	mk_app.awaits_certificate = has_tls_listener(mk_app.config) && mk_tls_store_is_empty(mk_app.tls);
 }
 
 /* n certificates are there for them. */
@@ -64,10 +83,8 @@ static int check_listeners(const struct mk_config *c, size_t n, struct mk_diag *
 
 void mk_app_warn_of_names(const struct mk_config *c, struct mk_tls_store *s)
 {
-	bool has_tls = false;
+	bool has_tls = has_tls_listener(c);
 
-	for (size_t i = 0; i < c->listener_count; i++)
-		has_tls |= c->listeners[i].tls != MK_TLS_NONE;
 	for (size_t i = 0; i < c->domain_count && has_tls; i++)
 		if (!mk_tls_store_names(s, c->domains[i].name))
 			mk_log(NULL, MK_WARN, "a domain has no certificate, and no other "
@@ -101,8 +118,11 @@ int mk_app_check_certificates(const struct mk_config *c, struct mk_diag *d)
 	size_t n;
 	struct mk_tls_cert_conf *certs = mk_app_certificates(c, &n);
 	struct mk_tls_store *tried = NULL;
-	struct expiry e = { c, d, mk_tls_store_new(certs, n, d, &tried) };
+	struct expiry e = { c, d, 0 };
 
+	if (c->cluster.name != NULL)
+		mk_cluster_linked->certificates_choose(c, certs, n, true);
+	e.r = mk_tls_store_new(certs, n, d, &tried);
 	if (tried != NULL) {
 		mk_tls_store_each(tried, look_at_expiry, &e);
 		if (!mk_tls_store_is_empty(tried))
@@ -139,6 +159,7 @@ int mk_app_renew(void (*fn)(void *arg, const char *domain, int64_t from_not_afte
 		return r;
 	mk_tls_change_each(change, fn, arg);
 	mk_tls_change_make(&change);
+	mk_app_share_certificates();
 	return mk_app_renew_node(mk_app.config, d);
 }
 
@@ -152,6 +173,8 @@ int mk_app_certificate(const char *domain, const char *certificate, const char *
 
 	if (certificate == NULL && (dom == NULL || dom->certificate == NULL))
 		return 0;
+	if (mk_cluster != NULL && !is_trial)
+		mk_cluster->certificates_choose(mk_app.config, &conf, 1, false);
 	if ((r = mk_tls_change_one(mk_app.tls, &conf, d, &change)) < 0)
 		return r;
 	if (is_trial) {
@@ -159,6 +182,7 @@ int mk_app_certificate(const char *domain, const char *certificate, const char *
 		return 0;
 	}
 	mk_tls_change_make(&change);
+	mk_app_share_certificates();
 	mk_domain_set_certificate(mk_strz(domain), certificate, key);
 	return 0;
 }

@@ -173,7 +173,7 @@ const struct passwd *mk_app_user(const struct mk_config *c)
 }
 
 /* Root may read all, so it becomes the server's user. A name, or NULL: no change. */
-static char *become_server(const struct mk_config *c)
+char *mk_app_become_user(const struct mk_config *c)
 {
 	const struct passwd *p = mk_app_user(c);
 	char *name;
@@ -252,7 +252,7 @@ int mk_app_check(const char *conf_path, struct mk_diag *d)
 	mk_calls_begin();
 	if (r < 0)
 		return r;
-	user = become_server(c);
+	user = mk_app_become_user(c);
 	if (user != NULL) {            /* the files may be closed to it         */
 		mk_config_free(&c);
 		r = mk_config_read(conf_path, d, &c);

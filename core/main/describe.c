@@ -4,6 +4,7 @@
  * meerkatd --describe loads all plugins that are installed and starts none. Then it answers
  * requests on standard input like the control socket does (ctl/ctl.c), but only for commands
  * that need nothing that runs: the table of all commands, the settings of plugins, and their columns.
+ * It also runs `cluster ca` and `cluster join`, for which it opens storage (offline.c).
  * meerkatd --settings prints settings as lines.
  */
 #include "main/inside.h"
@@ -18,10 +19,12 @@
 #include "ctl/cmd.h"
 #include "ctl/server.h"
 #include "domain/domain.h"
+#include "store/store.h"
 #include "stream/stream.h"
 #include "base/ban.h"
 
 static const char *const answered[] = { "commands", "plugin settings", "storage addresses", NULL };
+static const char *const with_storage[] = { "cluster ca", "cluster join", NULL };
 static struct mk_conf_list dirs;
 
 static bool call_here(void (*fn)(void *arg), void *arg)
@@ -36,7 +39,7 @@ static int module_of(const char *name, struct mk_module **out, struct mk_diag *d
 }
 
 static const struct mk_server nothing_runs = { .call = call_here, .module = module_of,
-	.tables = mk_app_tables_each, .is_description = true };
+	.config = mk_app_config, .tables = mk_app_tables_each, .is_description = true };
 
 static void load_all(void)
 {
@@ -60,15 +63,32 @@ static void load_all(void)
 	}
 }
 
-static bool is_answered(const char *name)
+static bool is_among(const char *const *names, const char *name)
 {
-	for (const char *const *z = answered; *z != NULL; z++)
+	for (const char *const *z = names; *z != NULL; z++)
 		if (strcmp(*z, name) == 0)
 			return true;
 	return false;
 }
 
-static json_t *answer(const char *line)
+static void run_with_storage(struct mk_cmd *call, const char *conf_path)
+{
+	struct mk_diag d = { 0 };
+	int r = mk_offline_open(conf_path, &d);
+
+	if (r < 0) {
+		mk_cmd_fail(call, r, "%s", mk_diag_text(&d));
+	} else {
+		struct mk_store *st = mk_store_new();
+
+		call->command->run(NULL, call, st);
+		mk_store_job_end(st);
+		mk_store_free(&st);
+	}
+	mk_diag_fini(&d);
+}
+
+static json_t *answer(const char *line, const char *conf_path)
 {
 	json_t *o = json_loads(line, JSON_REJECT_DUPLICATES, NULL), *result = NULL;
 	const char *name = json_string_value(json_object_get(o, "command"));
@@ -76,9 +96,13 @@ static json_t *answer(const char *line)
 	for (const struct mk_command *const *const *file = mk_core_commands; *file != NULL; file++)
 		for (const struct mk_command *const *c = *file; *c != NULL; c++) {
 			struct mk_cmd call;
-			if (name == NULL || strcmp((*c)->name, name) != 0 || !is_answered(name))
+			if (name == NULL || strcmp((*c)->name, name) != 0 ||
+			    !(is_among(answered, name) || is_among(with_storage, name)))
 				continue;
-			if (mk_cmd_begin(&call, *c, json_object_get(o, "args")) == 0)
+			bool is_begun = mk_cmd_begin(&call, *c, json_object_get(o, "args")) == 0;
+			if (is_begun && is_among(with_storage, name))
+				run_with_storage(&call, conf_path);
+			else if (is_begun)
 				(*c)->run(NULL, &call, NULL);
 			result = mk_cmd_end(&call);
 		}
@@ -104,7 +128,7 @@ int mk_app_describe(const char *conf_path)
 	mk_server = &nothing_runs;
 	load_all();
 	while (getline(&line, &cap, stdin) > 0) {
-		json_t *o = answer(line);
+		json_t *o = answer(line, conf_path);
 		json_dumpf(o, stdout, JSON_COMPACT);
 		json_decref(o);
 		putchar('\n');
@@ -112,6 +136,7 @@ int mk_app_describe(const char *conf_path)
 			break;
 	}
 	free(line);
+	mk_offline_close();
 	if (c != NULL)
 		mk_config_free(&c);
 	return 0;

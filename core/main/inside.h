@@ -15,7 +15,9 @@ struct mk_app {
 	struct mk_tls_store *tls;
 	mk_usec started;
 	bool workers, stores, journal, ctl;
+	bool is_forced;                /* meerkatd --force                      */
 	_Atomic bool serves;           /* between start and stop                */
+	_Atomic bool awaits_certificate;       /* a node with TLS listeners has none yet */
 	_Atomic bool turns_away;       /* mk_app_turn_away                      */
 };
 extern struct mk_app mk_app;
@@ -24,6 +26,7 @@ extern struct mk_app mk_app;
 
 int  mk_app_open_log(const struct mk_config *c, struct mk_diag *d);
 void mk_app_set_limits(const struct mk_config *c);
+int  mk_app_start_workers(unsigned count, struct mk_diag *d);
 /* Until those that were closed have said all, or so long. */
 void mk_app_wait_for_streams(int64_t limit_ms);
 
@@ -31,6 +34,8 @@ void mk_app_wait_for_streams(int64_t limit_ms);
 
 /* The certificates of c's domains, and of those that were added at run time; mk_free. */
 struct mk_tls_cert_conf *mk_app_certificates(const struct mk_config *c, size_t *n_out);
+/* Those that were read last are in use now. A node offers them to the others. */
+void mk_app_share_certificates(void);
 /* Reads them all and changes nothing. Those that have expired are mistakes, too. */
 int  mk_app_check_certificates(const struct mk_config *c, struct mk_diag *d);
 /* Logs the domains of c whose clients will get a certificate that is not for them. */
@@ -162,6 +167,14 @@ int  mk_app_check_plugins(const struct mk_config *c, struct mk_diag *d);
 /* Root asks who runs the server: whoever owns its data, or before its first start the user of the
  * installation. NULL: nobody else, or who asks is not root. Valid until the next call. */
 const struct passwd *mk_app_user(const struct mk_config *c);
+/* Root becomes that user. Returns the name, which the caller frees, or NULL if nothing has changed. */
+char *mk_app_become_user(const struct mk_config *c);
+
+/* ---- offline.c ---------------------------------------------------------------------- */
+
+/* Reads the configuration and opens storage, unless that is done. 0, or -MK_E... with a line in d. */
+int  mk_offline_open(const char *conf_path, struct mk_diag *d);
+void mk_offline_close(void);
 
 /* ---- plugins.c ---------------------------------------------------------------------- */
 

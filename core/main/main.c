@@ -22,11 +22,12 @@
 
 static void usage(FILE *f)
 {
-	fputs("usage: meerkatd [-c FILE] [-f] [--check | --control-socket | --describe |\n"
+	fputs("usage: meerkatd [-c FILE] [-f] [--force] [--check | --control-socket | --describe |\n"
 	      "                 --setup DOMAIN | --unpack BACKUP]\n"
 	      "       meerkatd --settings [PLUGIN.so] | --version | --help\n"
 	      "  -c, --config FILE   configuration (" MK_SYSCONF_DIR "/meerkat.yml)\n"
 	      "  -f, --foreground    accepted; it never goes to the background\n"
+	      "      --force         start without a section 'cluster' although nodes use the database\n"
 	      "      --check         check the configuration and its plugins, start nothing\n"
 	      "      --control-socket  print where meerkatctl finds a server of this configuration\n"
 	      "      --describe      answer meerkatctl about commands and settings, start nothing\n"
@@ -84,6 +85,7 @@ int main(int argc, char **argv)
 	static const struct option options[] = {
 		{ "config", required_argument, NULL, 'c' },
 		{ "foreground", no_argument, NULL, 'f' },
+		{ "force", no_argument, NULL, 'F' },
 		{ "check", no_argument, NULL, 'k' },
 		{ "control-socket", no_argument, NULL, 'S' },
 		{ "describe", no_argument, NULL, 'd' },
@@ -105,6 +107,7 @@ int main(int argc, char **argv)
 		switch (c) {
 		case 'c': path = named = optarg; break;
 		case 'f': break;
+		case 'F': mk_app.is_forced = true; break;
 		case 'k': check = true; break;
 		case 'S': socket_only = true; break;
 		case 'd': describe = true; break;

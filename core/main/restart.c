@@ -18,6 +18,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/cluster_ops.h"
 #include "base/log.h"
 #include "ctl/ctl.h"
 #include "main/notify.h"
@@ -156,7 +157,8 @@ void mk_restore_keep(void)
 	if (!restore.is_due || restore.file < 0)
 		return;
 	char *path = path_in_data(KEPT), *part = path_in_data(KEPT ".part");
-	if (keep(path, part, &d) < 0) {
+	/* A node may have started since the command checked. */
+	if (mk_cluster_linked->node_check_alone(mk_app.config, &d) < 0 || keep(path, part, &d) < 0) {
 		restore.why_not = mk_strdup(mk_diag_text(&d));
 		remove_from_data(ROOM);
 	}
@@ -212,6 +214,8 @@ static int fill(int fd, const char *what, struct mk_backup_sum *sum, struct mk_d
 
 	if (r == 0)
 		r = mk_backup_restore(fd, &b, sum, d);
+	if (r == 0)
+		r = mk_cluster_linked->node_table_restored(d);
 	if (r == 0 && data_sync() < 0) {
 		mk_diag_add(d, "%s can't be synced", mk_app.config->data_dir);
 		r = -MK_EIO;

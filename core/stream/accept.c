@@ -229,7 +229,8 @@ int mk_acceptor_start(const struct mk_config_listener *l, const struct mk_config
 			.alpn_required = m == NULL && l->tls == MK_TLS_DIRECT, .tickets = c->tls_tickets,
 			.compact = c->tls_compact,
 			.asks = l->client_certificates || asks_certificate(s->transport) };
-		if (mk_tls_store_is_empty(tls)) {
+		/* A node may still get certificates from its peers. */
+		if (mk_tls_store_is_empty(tls) && !c->cluster.share_certificates) {
 			mk_diag_add(d, "listener %s: TLS needs a certificate of a domain", s->name);
 			r = -MK_EINVAL;
 			goto fail;

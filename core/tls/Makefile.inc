@@ -1,5 +1,5 @@
 libcore_a_SOURCES += core/tls/bundle.c core/tls/client.c core/tls/priorities.c core/tls/client.h core/tls/files.c \
-	core/tls/files.h core/tls/hash.c core/tls/issue.c core/tls/issue.h core/tls/peer.c core/tls/peer.h core/tls/record.c core/tls/record.h core/tls/scram_keys.c core/tls/store.c core/tls/store.h \
+	core/tls/files.h core/tls/hash.c core/tls/export.c core/tls/export.h core/tls/issue.c core/tls/issue.h core/tls/peer.c core/tls/peer.h core/tls/record.c core/tls/record.h core/tls/scram_keys.c core/tls/store.c core/tls/store.h \
 	core/tls/tls.c core/tls/tls.h
 EXTRA_DIST += core/tls/README.md core/tls/record_fuzz.c core/tls/record_fuzz.seeds
 

@@ -48,7 +48,10 @@ struct mk_tls_heap {
 int mk_tls_complain(const struct mk_tls_cert_conf *conf, struct mk_diag *d, const char *path,
 	const char *what)
 {
-	if (conf->may_fail)
+	if (conf->may_fail && conf->is_awaited)
+		mk_log(NULL, MK_WARN, "a certificate is missing until another node sends it",
+			"domain=%s path=%s", conf->domain, path);
+	else if (conf->may_fail)
 		mk_log(NULL, MK_ERROR, "a certificate can't be used", "domain=%s path=%s reason=%s",
 			conf->domain, path, what);
 	else if (conf->file != NULL)

@@ -58,3 +58,11 @@ int mk_issue(enum mk_issue_kind kind, const char *name, gnutls_x509_crt_t by_crt
 		gnutls_x509_crt_sign2(crt, by_crt, by_key, GNUTLS_DIG_SHA256, 0) < 0
 		? -MK_EIO : 0;
 }
+
+/* Other programs don't date a certificate back by a day on top of ten years. */
+bool mk_issue_is_placeholder(gnutls_x509_crt_t crt)
+{
+	return gnutls_x509_crt_check_issuer(crt, crt) != 0 &&
+		gnutls_x509_crt_get_expiration_time(crt) - gnutls_x509_crt_get_activation_time(crt) ==
+		YEARS + MK_ISSUE_DAY;
+}

@@ -5,6 +5,7 @@
 #define MK_TLS_ISSUE_H
 
 #include <gnutls/x509.h>
+#include <stdbool.h>
 
 #define MK_ISSUE_DAY (24 * 3600)
 
@@ -20,5 +21,7 @@ enum mk_issue_kind {
  */
 int mk_issue(enum mk_issue_kind kind, const char *name, gnutls_x509_crt_t by_crt,
 	gnutls_x509_privkey_t by_key, gnutls_x509_crt_t crt, gnutls_x509_privkey_t key);
+/* True if crt is a self-signed certificate of kind MK_ISSUE_DOMAIN. */
+bool mk_issue_is_placeholder(gnutls_x509_crt_t crt);
 
 #endif

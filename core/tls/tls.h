@@ -29,6 +29,7 @@ struct mk_tls_cert_conf {
 	const char *file;              /* where it was configured, or NULL      */
 	int line;
 	bool may_fail;                 /* then it is logged, and the old one kept */
+	bool is_awaited;               /* with may_fail: another node may send it */
 };
 struct mk_tls_conf {
 	const char *priorities;        /* GnuTLS string; NULL = ours            */

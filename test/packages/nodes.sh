@@ -72,10 +72,7 @@ mkdir -p /run/sshd
 on one /usr/sbin/sshd
 
 for node in one two three; do
-	start "$node"
 	on "$node" sh -ec "$(grep "meerkatctl cluster ca $node " README.md)"
-	on "$node" meerkatctl stop
-	wait $!
 	start "$node"
 done
 for node in one two three; do

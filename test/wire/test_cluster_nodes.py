@@ -167,7 +167,7 @@ def test_nodes_with_other_storage_are_another_cluster(some):
 
 
 def test_a_token_makes_a_node(some):
-    """`cluster ca` on one server, `cluster join` on the next: no file is copied by hand."""
+    """With servers that run, and with the output redirected into the file that `cluster join` writes."""
     n = some(0)
     first, second = (Server({"storage": n.storage()}) for _ in range(2))
     n.servers += [first, second]
@@ -179,11 +179,12 @@ def test_a_token_makes_a_node(some):
         with open(s.path("conf.d", "cluster.yml"), "w") as settings:
             subprocess.run([os.path.join(s.build, "meerkatctl"), "-s", s.path("ctl"), "cluster",
                             "join", "-"], input=token, text=True, stdout=settings, check=True)
-        s.restart()
+    first.restart()
+    second.restart()
     until_sees(first, two="alive")
     until_sees(second, one="alive")
     assert os.stat(second.path("data", "cluster", "secret")).st_mode & 0o77 == 0
-    assert not os.path.exists(second.path("data", "cluster", "ca.key"))
+    second.wait_log("key of the cluster's CA received")
     # A node whose clock has fallen back to 1970 still accepts the others.
     subprocess.run(["openssl", "verify", "-attime", "60", "-CAfile", second.path("data", "cluster", "ca.pem"),
                     second.path("data", "cluster", "node.pem")], check=True)
@@ -193,6 +194,8 @@ def test_a_token_makes_a_node(some):
     second.ctl("cluster", "leave")
     assert second.process.wait(60) == 0
     second.process = None
+    assert os.listdir(second.path("data", "cluster", "certificates")) == ["index"]
+    assert not os.path.exists(second.path("data", "cluster", "ca.key"))
     until_sees(first, two="left")
     first.ctl("cluster", "forget", "two")
     assert "there was no node two" in first.ctl("cluster", "forget", "two", check=False).stderr
@@ -206,12 +209,19 @@ def test_commands_of_a_server_that_is_alone(make_server):
     assert "that is no token" in refused
 
 
+@pytest.fixture(scope="module")
+def single():
+    s = Server().start()
+    yield s
+    s.close()
+
+
 @pytest.mark.parametrize("given, address", [
     ("10.0.0.1", "10.0.0.1:5290"), ("node.example:1", "node.example:1"),
     ("2001:db8::1", "[2001:db8::1]:5290"), ("[::1]", "[::1]:5290"), ("[::1]:7", "[::1]:7"),
     ("x:y", None), (":1", None), ("a b", None), ("", None)])
-def test_an_address_gets_a_port(server, given, address):
-    answer = server.ctl("cluster", "ca", "z", given, check=False)
+def test_an_address_gets_a_port(single, given, address):
+    answer = single.ctl("cluster", "ca", "z", given, check=False)
     if address is None:
         assert "that is no address" in answer.stderr
     else:

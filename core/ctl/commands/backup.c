@@ -11,6 +11,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/cluster_ops.h"
 #include "base/metric.h"
 #include "ctl/ctl.h"
 #include "domain/domain.h"
@@ -218,6 +219,9 @@ static int may_restore(struct mk_cmd *c, struct mk_store *st, int fd, struct mk_
 
 	if (r < 0)
 		mk_cmd_fail(c, r, "%s", mk_diag_text(&d));
+	else if ((r = mk_cluster_linked->node_check_alone(mk_server->config(), &d)) < 0)
+		mk_cmd_fail(c, r, "%sa restore replaces the data of all nodes, so stop all others first",
+			mk_buf_z(&d.text));
 	mk_diag_fini(&d);
 	if (r == 0 && !mk_cmd_flag(c, "force") && (r = mk_backup_place(st, &used)) < 0)
 		return mk_cmd_fail(c, r, "storage does not answer");
