@@ -2,7 +2,7 @@
  * node/peer_bench.c - a simulated cluster node with many sessions, for test/bench/capacity
  *
  *	peer_bench NAME ADDRESS CA CERTIFICATE SECRET CLUSTER-ID SESSIONS LOGINS-PER-SECOND WORKERS
- *	           REAL-NAME REAL-ADDRESS OTHER-NAME...
+ *	           TIMEOUT-FACTOR REAL-NAME REAL-ADDRESS OTHER-NAME...
  *
  * It runs a node's own mesh, directory and ownership code over TLS, but its sessions are only directory
  * entries. Each login adds one and ends the oldest. Frames on channels are acknowledged and dropped.
@@ -35,8 +35,8 @@
 #define CHANNELS_MAX 256
 #define REAL         0                 /* the peer of the real node */
 
-enum { NAME = 1, ADDRESS, CA, CERTIFICATE, SECRET, CLUSTER_ID, SESSIONS, RATE, WORKERS, REAL_NAME, REAL_ADDRESS,
-	OTHERS };
+enum { NAME = 1, ADDRESS, CA, CERTIFICATE, SECRET, CLUSTER_ID, SESSIONS, RATE, WORKERS,
+	TIMEOUT_FACTOR, REAL_NAME, REAL_ADDRESS, OTHERS };
 
 /* worker is -1 on a channel from the real node. */
 struct channel { int fd, worker; gnutls_session_t tls; struct mk_buf in; };
@@ -278,7 +278,7 @@ static void load_sessions(char **argv)
 	/* Become ready while alone: later it would wait for the entries of the other simulated peers. */
 	while (!mk_homes_is_ready(self.homes)) {
 		poll(NULL, 0, 10);
-		mk_homes_flush(self.homes, mk_now_usec());
+		mk_homes_flush(self.homes, mk_sockets_now(self.sockets));
 	}
 }
 
@@ -339,12 +339,12 @@ static void print_counts(void)
 
 static _Noreturn void run(double rate)
 {
-	mk_usec began = mk_now_usec(), next_batch = began;
+	mk_usec began = mk_now_usec(), next_batch = 0;
 
 	for (int64_t logins = 0;;) {
-		mk_usec now = mk_now_usec();
+		mk_usec now = mk_sockets_now(self.sockets), age = mk_now_usec() - began;
 
-		for (; (double)logins < rate * (double)(now - began) / SECOND; logins++)
+		for (; (double)logins < rate * (double)age / SECOND; logins++)
 			log_in_and_out();
 		mk_homes_flush(self.homes, now);
 		if (now >= next_batch) {
@@ -380,6 +380,7 @@ int main(int argc, char **argv)
 		fprintf(stderr, "the certificate, the secret or libevent can't be used\n");
 		return 1;
 	}
+	mk_sockets_set_timeout_factor(self.sockets, strtol(argv[TIMEOUT_FACTOR], NULL, 10));
 	load_sessions(argv);
 	assume_others(argc, argv);
 	if (join(argv) < 0) {
