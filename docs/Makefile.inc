@@ -8,3 +8,4 @@ dist_manual_DATA += docs/archive-order.md
 dist_manual_DATA += docs/cluster-database.md
 dist_manual_DATA += docs/cluster-rooms.md
 dist_manual_DATA += docs/cluster-setup.md
+dist_manual_DATA += docs/capacity.md
