@@ -2,7 +2,8 @@
  * base/rate.c - how often somebody may do something
  *
  * Buckets of a few places each; the hash of the key, which nobody can foresee, tells
- * which. A place of which the window is over is free.
+ * which. A place of which the window is over is free. When a bucket is full, the table doubles, up to
+ * BUCKETS_MAX. Only then does a new key replace the oldest one of its bucket.
  */
 #include <meerkat/rate.h>
 
@@ -13,13 +14,14 @@
 #include "base/map.h"
 #include "base/ban.h"
 
-enum { BUCKETS = 1024, PLACES = 4 };
+enum { BUCKETS_MIN = 256, BUCKETS_MAX = 32768, PLACES = 16 };  /* 128 KB to 16 MB */
 
 struct place { uint64_t hash; int64_t since_ms, until_ms, count; };
 struct mk_rate {
 	pthread_mutex_t lock;
 	struct place all;
-	struct place place[BUCKETS][PLACES];
+	struct place (*place)[PLACES];
+	size_t buckets;
 };
 
 struct mk_rate *mk_rate_new(void)
@@ -27,6 +29,8 @@ struct mk_rate *mk_rate_new(void)
 	struct mk_rate *l = mk_alloc(sizeof *l);
 
 	pthread_mutex_init(&l->lock, NULL);
+	l->buckets = BUCKETS_MIN;
+	l->place = mk_alloc(l->buckets * sizeof *l->place);
 	return l;
 }
 
@@ -35,26 +39,53 @@ void mk_rate_free(struct mk_rate **l)
 	if (*l == NULL)
 		return;
 	pthread_mutex_destroy(&(*l)->lock);
+	mk_free((*l)->place);
 	mk_free(*l);
 	*l = NULL;
 }
 
-/* That of a key: its own, or else a free one, or the oldest. */
-static struct place *place_of(struct mk_rate *l, const char *key, int64_t now_ms)
+/* Each bucket splits into two, so every entry keeps its position within its bucket. */
+static void grow(struct mk_rate *l)
 {
-	uint64_t h = mk_hash_bytes(key, strlen(key)) | 1;      /* 0: nobody's    */
-	struct place *free = NULL;
+	struct place (*old)[PLACES] = l->place;
 
-	for (struct place *x = l->place[(h >> 1) % BUCKETS], *end = x + PLACES; x < end; x++) {
+	l->place = mk_alloc(2 * l->buckets * sizeof *l->place);
+	for (size_t b = 0; b < l->buckets; b++)
+		for (int k = 0; k < PLACES; k++)
+			if (old[b][k].hash != 0)
+				l->place[(old[b][k].hash >> 1) % (2 * l->buckets)][k] = old[b][k];
+	l->buckets *= 2;
+	mk_free(old);
+}
+
+/* The place that has this hash, or else a free one of its bucket, or else the oldest. */
+static struct place *find(struct mk_rate *l, uint64_t hash, int64_t now_ms)
+{
+	struct place *bucket = l->place[(hash >> 1) % l->buckets], *best = bucket;
+
+	for (struct place *x = bucket; x < bucket + PLACES; x++) {
 		if (x->hash != 0 && x->until_ms <= now_ms)
 			memset(x, 0, sizeof *x);
-		if (x->hash == h)
+		if (x->hash == hash)
 			return x;
-		if (free == NULL || x->hash == 0 || (free->hash != 0 && x->since_ms < free->since_ms))
-			free = x;
+		if (x->hash == 0 || (best->hash != 0 && x->since_ms < best->since_ms))
+			best = x;
 	}
-	*free = (struct place){ .hash = h };
-	return free;
+	return best;
+}
+
+static struct place *place_of(struct mk_rate *l, const char *key, int64_t now_ms)
+{
+	uint64_t hash = mk_hash_bytes(key, strlen(key)) | 1;   /* 0 marks a free place */
+	struct place *p = find(l, hash, now_ms);
+
+	while (p->hash != hash && p->hash != 0 && l->buckets < BUCKETS_MAX) {
+		grow(l);
+		p = find(l, hash, now_ms);
+	}
+	if (p->hash != hash)
+		*p = (struct place){ .hash = hash };
+	return p;
 }
 
 bool mk_rate_take(struct mk_rate *l, const char *key, int64_t max, int64_t window_ms,

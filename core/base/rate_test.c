@@ -62,16 +62,30 @@ static void test_a_lower_limit_counts_at_once(void **state)
 	mk_rate_free(&l);
 }
 
+/* The table grows, so a busy server does not forget a sender that is over its limit. */
+static void test_many_keys_are_all_remembered(void **state)
+{
+	struct mk_rate *l = mk_rate_new();
+	char key[32];
+
+	(void)state;
+	for (int i = 0; i < 2 * 20000; i++) {
+		snprintf(key, sizeof key, "key%d", i % 20000);
+		assert_int_equal(mk_rate_take(l, key, 1, 1000000, i), i < 20000);
+	}
+	mk_rate_free(&l);
+}
+
 static void test_many_keys_take_the_oldest_places(void **state)
 {
 	struct mk_rate *l = mk_rate_new();
 	char key[32];
 
 	(void)state;
-	for (int i = 0; i < 100000; i++) {
+	for (int i = 0; i < 600000; i++) {
 		snprintf(key, sizeof key, "key%d", i);
-		assert_true(mk_rate_take(l, key, 1, 1000000, i));
-		assert_false(mk_rate_take(l, key, 1, 1000000, i));
+		assert_true(mk_rate_take(l, key, 1, 10000000, i));
+		assert_false(mk_rate_take(l, key, 1, 10000000, i));
 	}
 	mk_rate_free(&l);
 }
@@ -116,6 +130,7 @@ int main(void)
 		cmocka_unit_test(test_keys_are_counted_apart),
 		cmocka_unit_test(test_zero_is_no_limit),
 		cmocka_unit_test(test_a_lower_limit_counts_at_once),
+		cmocka_unit_test(test_many_keys_are_all_remembered),
 		cmocka_unit_test(test_many_keys_take_the_oldest_places),
 		cmocka_unit_test(test_the_count_of_all_is_never_forgotten),
 		cmocka_unit_test(test_what_an_address_counts_as),

@@ -8,7 +8,7 @@
 
 MK_BEGIN_DECLS
 
-/* A fixed amount of memory: with more keys at once than fit, the ones counted longest ago are
+/* It takes at most 16 MB. With more than about 200,000 keys at once, the ones counted longest ago may be
  * forgotten. All calls from any thread. */
 struct mk_rate;
 MK_API struct mk_rate *mk_rate_new(void);
