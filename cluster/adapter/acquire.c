@@ -102,7 +102,7 @@ static void poll_home(struct mk_wtimer *t)
 	bool is_open;
 	int home = mk_node_look_for(account, &is_open);
 
-	if (mk_adapter_is_going(account) || mk_adapter_is_expected(account)) {
+	if (mk_adapter_is_leaving(account) || mk_adapter_is_expected(account)) {
 		mk_wtimer_start(t, POLL_MS, poll_home);
 		return;
 	}

@@ -1,5 +1,5 @@
 /*
- * adapter/adapter.h - the parts of this folder among themselves
+ * adapter/adapter.h - what the files of this folder share
  */
 #ifndef MK_CLUSTER_ADAPTER_ADAPTER_H
 #define MK_CLUSTER_ADAPTER_ADAPTER_H
@@ -12,24 +12,25 @@
 
 /* Functions without a comment are members of struct mk_cluster_ops, which describes them. */
 
-/* forward.c: the way to a peer; NULL for MK_NODE_HERE. */
+/* forward.c */
+/* The route to a peer; NULL for MK_NODE_HERE. */
 struct mk_away *mk_adapter_route_to_node(int peer);
-/* The same while parcels of a lost node come back, or its sessions are unpacked: the home worker
- * finds the way. */
-struct mk_away *mk_adapter_away_later(void);
-/* Sets what the core offers, and what lanes tell. Before there are listeners. */
-void mk_adapter_post_begin(void);
+/* A route that passes the envelope to the recipient's home worker, which looks up the home node again. For
+ * the time in which a lost peer's envelopes are rerouted, or its sessions restored. */
+struct mk_away *mk_adapter_route_later(void);
+/* Connects the channels to this folder. Before there are listeners. */
+void mk_adapter_forward_init(void);
 void mk_adapter_proxy_stream(struct mk_stream *st, struct mk_away *node);
 void mk_adapter_peer_lost(int peer);      /* control thread                        */
-/* Nothing goes to other nodes any more. */
-void mk_adapter_post_end(struct mk_worker *w, void *arg);
+/* Stops this worker's traffic with other nodes. */
+void mk_adapter_forward_stop(struct mk_worker *w, void *arg);
 
-/* As it was on the other node; NULL: another version's, or broken. */
+/* Parses a stanza from a peer. NULL if it is malformed. */
 struct mk_stanza *mk_adapter_stanza(struct mk_str xml, uint64_t flags);
 
-/* news.c. Who hears a frame, here and below, returns false if no node sends such a one. */
+/* invalidate.c. The frame handlers here and below return false if the frame is malformed. */
 void mk_adapter_broadcast_account(const struct mk_account_change *what);
-bool mk_adapter_news(const struct mk_frame *f);
+bool mk_adapter_receive_change(const struct mk_frame *f);
 
 /* nodes.c */
 bool mk_adapter_is_up(int node);
@@ -37,14 +38,14 @@ void mk_adapter_each_peer(bool (*fn)(void *arg, int node), void *arg);
 bool mk_adapter_is_open_anywhere(const struct mk_jid *bare);
 struct mk_away *mk_adapter_route_in_order(const struct mk_jid *bare, unsigned hops, int node);
 bool mk_adapter_runs_shared_timers(const struct mk_inst *i);
-/* Those that are there. */
+/* Calls fn for each reachable peer. */
 void mk_adapter_each(void (*fn)(int peer, void *arg), void *arg);
-/* A parcel of mk_messages (route/nodes.h), which the lane keeps. */
-void mk_adapter_message(int peer, struct mk_parcel *p);
-/* It waits no more, and is about to be freed, or sent elsewhere. */
-void mk_adapter_message_ends(int peer, const struct mk_parcel *p);
-bool mk_adapter_message_heard(int peer, const struct mk_frame *f);
-void mk_adapter_peer_is(int peer, bool up);       /* control thread                */
+/* Sends an envelope of the kind mk_messages (route/nodes.h). The channel keeps it until the ack. */
+void mk_adapter_send_message(int peer, struct mk_parcel *p);
+/* The envelope has left the queue, and is about to be freed or rerouted. */
+void mk_adapter_message_dequeued(int peer, const struct mk_parcel *p);
+bool mk_adapter_receive_message(int peer, const struct mk_frame *f);
+void mk_adapter_set_up(int peer, bool up);       /* control thread                */
 void mk_adapter_moved(void);                      /* control thread                */
 
 /* claims.c */
@@ -94,25 +95,24 @@ void mk_adapter_settle(uint64_t account, uint64_t ticket);     /* mk_node_events
 /* conflict.c */
 void mk_adapter_lost(uint64_t account);                        /* mk_node_events.lost */
 
-/* move.c: to the node that is the home next; nothing if it is on its way. Its home worker. */
+/* move.c. These two move e to its successor node, unless it is moving already. The entity's home worker. */
 void mk_adapter_move_account(const struct mk_entity *e);
 void mk_adapter_move_room(const struct mk_entity *e);
 /* True while it moves from here to another node. Any thread. */
-bool mk_adapter_is_going(uint64_t account);
-/* The same: on its way here, and not unpacked yet. */
+bool mk_adapter_is_leaving(uint64_t account);
+/* True while an account moves here and is not unpacked yet. Any thread. */
 bool mk_adapter_is_expected(uint64_t account);
-/* How many have gone or are on their way, and how many sessions could not go along. Any thread. */
-struct mk_adapter_moved { uint64_t accounts, rooms, on_way, failed; };
-struct mk_adapter_moved mk_adapter_moved_so_far(void);
+/* The moves that are done, in progress, or failed so that their sessions ended. Any thread. */
+struct mk_move_counts { uint64_t accounts, rooms, in_progress, failed; };
+struct mk_move_counts mk_adapter_move_counts(void);
 void mk_adapter_move_begin(void);
 
 /* drain.c */
 extern const struct mk_command *const mk_adapter_commands[];      /* ends with NULL */
-bool mk_adapter_is_drained(void);         /* this node gives everything away; any thread */
+bool mk_adapter_is_drained(void);         /* true once a drain has begun; any thread */
 /* public_address: the setting, or NULL. */
 void mk_adapter_drain_begin(const char *public_address);
-/* Where clients reach this node, or a peer; NULL: nobody knows. Those of peers are known while this node is
- * drained. Workers. */
+/* The addresses of peers are known only during a drain. */
 const char *mk_adapter_client_address(int peer);
 
 #endif

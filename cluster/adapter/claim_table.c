@@ -21,7 +21,7 @@ struct table {
 	} v[];
 };
 static _Atomic(struct table *) all;
-static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;       /* of writers    */
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;       /* of writers */
 
 static void table_free(void *p)
 {
@@ -72,7 +72,7 @@ void mk_adapter_drop_claims(int node) { change(node, MK_STR_NONE, false); }
 static bool matches(const struct mk_jid *j, const struct claim *c)
 {
 	struct mk_str name = mk_jid_domain(j), host = { c->host, c->host_n };
-	size_t n = c->label_n + 1;     /* with its dot                          */
+	size_t n = c->label_n + 1;     /* with its dot */
 
 	if (c->label_n == 0)
 		return mk_str_eq(name, host) || mk_str_eq(mk_jid_bare(j), host);

@@ -10,7 +10,7 @@
 #include "loop/worker.h"
 #include "base/ban.h"
 
-struct notice { struct mk_msg msg; int node; char text[]; };      /* "+" or "-", and the address */
+struct notice { struct mk_msg msg; int node; char text[]; };   /* "+" or "-", and the address */
 
 static void send_notice(struct mk_msg *m)
 {

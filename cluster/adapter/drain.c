@@ -1,10 +1,8 @@
 /*
- * adapter/drain.c - gives all that is open here to other nodes, before this one is stopped
+ * adapter/drain.c - the command `cluster drain`: moves everything to other nodes before this one stops
  *
- * Each worker looks for its rooms first, then for its accounts, and lets a few go at a time: their clients
- * log in again elsewhere. This goes on until the process ends.
- *
- * Before that, it asks the other nodes for their public addresses, to which it sends those clients.
+ * Each worker moves its rooms and then its accounts, a few at a time (move.c), until the process ends.
+ * Before that, the peers are asked for their public addresses, to which clients are redirected.
  */
 #include "cluster/adapter/adapter.h"
 
@@ -17,23 +15,23 @@
 #include "session/session.h"
 #include "base/ban.h"
 
-#define READY_MS 500                   /* until all nodes know that this one is no registrar */
-#define TURN_MS  20
-#define AT_ONCE  10                    /* accounts or rooms of a worker         */
+#define READY_MS 500                   /* until all peers know that this is no default owner */
+#define STEP_MS  20
+#define AT_ONCE  10                    /* accounts or rooms of a worker */
 #define WORKERS  256
 #define WAIT_S   600
 #define ASK_MS   2000                  /* for the other nodes' public addresses */
 
-/* A question of the core to itself. A node that has none, or is drained, answers -MK_ENOENT. */
+/* A request between nodes. One without a public address, or that drains itself, answers -MK_ENOENT. */
 #define ADDRESS "public-address"
 enum { VERSION = 1 };
 
-/* Of this node, and of its peers. "": none. */
+/* The public addresses of this node and its peers; "" if unknown. */
 typedef char address_text[MK_NODE_ADDRESS_MAX + 1];
 static address_text own_address, addresses[MK_NODES_MAX];
 
 static _Atomic bool is_drained;
-static _Atomic bool has_more[WORKERS]; /* as far as that worker knows           */
+static _Atomic bool has_more[WORKERS]; /* that worker has more to move */
 
 bool mk_adapter_is_drained(void) { return atomic_load_explicit(&is_drained, memory_order_relaxed); }
 
@@ -47,7 +45,7 @@ static bool is_room(const struct mk_entity *e)
 
 struct found { bool wants_rooms; uint32_t n; struct mk_entity *entity[AT_ONCE]; };
 
-static bool look_at(struct mk_entity *e, void *arg)
+static bool collect(struct mk_entity *e, void *arg)
 {
 	struct found *f = arg;
 
@@ -63,30 +61,30 @@ static struct here { struct mk_wtimer timer; bool has_begun, has_no_rooms; } *he
 	return &h;
 }
 
-static void turn(struct mk_wtimer *t)
+static void step(struct mk_wtimer *t)
 {
 	struct found f = { .wants_rooms = !here()->has_no_rooms };
 
-	mk_entities_each(mk_self, look_at, &f);
+	mk_entities_each(mk_self, collect, &f);
 	for (uint32_t k = 0; k < f.n; k++)
 		if (f.wants_rooms)
 			mk_adapter_move_room(f.entity[k]);
 		else
 			mk_adapter_move_account(f.entity[k]);
 	here()->has_no_rooms = f.wants_rooms == (f.n == 0);
-	/* Clients of accounts that are at home elsewhere come last. */
+	/* Proxy connections are closed last. */
 	if (!f.wants_rooms && f.n == 0) {
 		mk_proxies_close_all("system-shutdown");
 		atomic_store(&has_more[mk_self->index], false);
 	}
-	mk_wtimer_start(t, TURN_MS, turn);
+	mk_wtimer_start(t, STEP_MS, step);
 }
 
 static void begin(struct mk_msg *m)
 {
 	mk_free(m);
 	here()->has_begun = true;
-	mk_wtimer_start(&here()->timer, TURN_MS, turn);
+	mk_wtimer_start(&here()->timer, STEP_MS, step);
 }
 
 /* ---- public addresses ---------------------------------------------------------------- */
@@ -107,7 +105,7 @@ static void on_address(struct mk_inst *i, const struct mk_cluster_msg *m, struct
 			mk_strz(own_address));
 }
 
-static void has_addresses(struct mk_inst *i, const struct mk_cluster_reply *r, size_t n, void *data)
+static void on_addresses(struct mk_inst *i, const struct mk_cluster_reply *r, size_t n, void *data)
 {
 	(void)i, (void)data;
 	if (r == NULL)
@@ -130,7 +128,7 @@ static void ask_for_addresses(struct mk_worker *w, void *arg)
 	if (w->index == 0)
 		mk_cluster_ask(NULL, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg),
 			.version = VERSION, .name = ADDRESS, .node = MK_CLUSTER_ALL },
-				ASK_MS, has_addresses, NULL);
+				ASK_MS, on_addresses, NULL);
 }
 
 void mk_adapter_drain_begin(const char *public_address)
@@ -141,9 +139,9 @@ void mk_adapter_drain_begin(const char *public_address)
 
 /* ---- the command --------------------------------------------------------------------- */
 
-static bool is_over(void)
+static bool is_done(void)
 {
-	bool is_busy = mk_adapter_moved_so_far().on_way != 0;
+	bool is_busy = mk_adapter_move_counts().in_progress != 0;
 
 	for (unsigned k = 0; k < mk_worker_count; k++)
 		is_busy |= atomic_load(&has_more[k]);
@@ -160,7 +158,7 @@ static void turn_away(void *arg)
 static void begin_all(void *arg)
 {
 	(void)arg;
-	if (mk_adapter_is_drained())      /* by another command, meanwhile         */
+	if (mk_adapter_is_drained())   /* by another command, meanwhile */
 		return;
 	for (unsigned k = 0; k < mk_worker_count; k++)
 		atomic_store(&has_more[k], true);
@@ -168,7 +166,7 @@ static void begin_all(void *arg)
 	mk_workers_call(ask_for_addresses, NULL);
 }
 
-static bool note(void *arg, int node)
+static bool note_peer(void *arg, int node)
 {
 	(void)node;
 	*(bool *)arg = true;
@@ -185,12 +183,12 @@ COMMAND(cluster_drain, "cluster drain", "POST /cluster/drain",
 	int64_t wait_s = mk_cmd_arg_int(c, "wait", WAIT_S);
 	mk_usec until = mk_now_usec() + wait_s * 1000000;
 	bool has_others = false;
-	struct mk_adapter_moved m;
+	struct mk_move_counts m;
 
 	UNUSED;
 	if (wait_s < 1 || wait_s > 86400)
 		return mk_cmd_fail(c, -MK_EINVAL, "'wait' is a number from 1 to 86400");
-	mk_cluster_each(note, &has_others);
+	mk_cluster_each(note_peer, &has_others);
 	if (!has_others)
 		return mk_cmd_fail(c, -MK_ENOENT, "there is no other node that could take over");
 	if (!mk_adapter_is_drained()) {
@@ -200,11 +198,11 @@ COMMAND(cluster_drain, "cluster drain", "POST /cluster/drain",
 		if (!mk_server->call(begin_all, NULL))
 			return mk_cmd_fail(c, -MK_ECLOSED, "the server is stopping");
 	}
-	while (!is_over() && mk_now_usec() < until)
-		poll(NULL, 0, TURN_MS);
-	if (!is_over())
+	while (!is_done() && mk_now_usec() < until)
+		poll(NULL, 0, STEP_MS);
+	if (!is_done())
 		return mk_cmd_fail(c, -MK_ETIMEOUT, "some accounts or rooms are still here; it goes on");
-	m = mk_adapter_moved_so_far();
+	m = mk_adapter_move_counts();
 	mk_cmd_row(c);
 	mk_cmd_int(c, "accounts", (int64_t)m.accounts);
 	mk_cmd_int(c, "rooms", (int64_t)m.rooms);

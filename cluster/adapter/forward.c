@@ -1,8 +1,8 @@
 /*
- * adapter/forward.c - stanzas, and clients' streams, on their way to other nodes
+ * adapter/forward.c - sends stanzas to other nodes, and dispatches the frames that come from them
  *
- * A stanza goes as the journal stores it, with its id and time. It stays here, with its record in the
- * journal, until the other node has it, in its own journal if it was in ours.
+ * A stanza is sent as the journal stores it, with its id and time. It stays here, with its journal record,
+ * until the peer acknowledges it. If it was journaled here, the peer journals it first.
  */
 #include "cluster/adapter/adapter.h"
 
@@ -22,28 +22,29 @@
 #include "xml/parse.h"
 #include "base/ban.h"
 
-enum { KEPT = 1, RENAMED = 2, REPLAYED = 4 };
+enum { JOURNALED = 1, RENAMED = 2, REPLAYED = 4 };
 enum { TAG_CLOCK = 1, TAG_STAGE };
 
-static struct way { struct mk_away away; int peer; } ways[MK_NODES_MAX];
+static struct route { struct mk_away away; int peer; } routes[MK_NODES_MAX];
 static _Thread_local struct mk_buf body;
 
-static int peer_of(const struct mk_away *a) { return MK_CONTAINER(a, const struct way, away)->peer; }
+static int peer_of(const struct mk_away *a) { return MK_CONTAINER(a, const struct route, away)->peer; }
 
-struct mk_away *mk_adapter_route_to_node(int peer) { return peer == MK_NODE_HERE ? NULL : &ways[peer].away; }
+struct mk_away *mk_adapter_route_to_node(int peer) { return peer == MK_NODE_HERE ?
+	NULL : &routes[peer].away; }
 
 /* ---- stanzas ------------------------------------------------------------------- */
 
-static void find_way(struct mk_msg *m) { mk_route_again(MK_CONTAINER(m, struct mk_parcel, msg)); }
+static void route_again(struct mk_msg *m) { mk_route_again(MK_CONTAINER(m, struct mk_parcel, msg)); }
 
 static void take_to_worker(struct mk_away *a, struct mk_parcel *p)
 {
 	(void)a;
-	p->msg.fn = find_way;
+	p->msg.fn = route_again;
 	mk_worker_post(p->dest.worker, &p->msg);
 }
 
-struct mk_away *mk_adapter_away_later(void)
+struct mk_away *mk_adapter_route_later(void)
 {
 	static struct mk_away later = { take_to_worker };
 
@@ -54,7 +55,7 @@ static void take_here(struct mk_msg *m)
 {
 	struct mk_parcel *p = MK_CONTAINER(m, struct mk_parcel, msg);
 
-	/* Its home may be another one by now. */
+	/* The home node may have changed meanwhile. */
 	if (!p->kind->follow(p))
 		p->dest.away->take(p->dest.away, p);
 }
@@ -66,24 +67,26 @@ static void take(struct mk_away *a, struct mk_parcel *p)
 	size_t at;
 
 	if (mk_self == NULL) {
-		/* Jobs have no links. Those to one recipient take the same way. */
+		/* Job threads have no channels. They use the recipient's home worker, which keeps the
+		 * order. */
 		p->msg.fn = take_here;
 		mk_worker_post(p->dest.worker, &p->msg);
 		return;
 	}
 	if (p->kind == &mk_messages) {
-		mk_adapter_message(peer_of(a), p);
+		mk_adapter_send_message(peer_of(a), p);
 		return;
 	}
 	if (p->kind->refuse != NULL && mk_channel_is_full(peer_of(a)) && s->match != MK_M_ANSWER) {
 		p->kind->refuse(p);
 		return;
 	}
-	/* A part of what is awaited has only to arrive. */
+	/* A stanza that a handler sent on behalf of an awaited message is complete when the peer has
+	 * received it. Only the awaited message waits until the peer has processed it. */
 	awaited = p->ticket != NULL ? s->awaited : MK_AWAITED_NOT;
 	mk_buf_clear(&body);
 	mk_field_add_int(&body, mk_errand_of(p));
-	mk_field_add_int(&body, (mk_stanza_is_kept(s) ? KEPT : 0) |
+	mk_field_add_int(&body, (mk_stanza_is_kept(s) ? JOURNALED : 0) |
 		(s->flags & MK_STANZA_RENAMED ? RENAMED : 0) |
 		(s->flags & MK_STANZA_REPLAYED ? REPLAYED : 0));
 	mk_field_add_int(&body, awaited);
@@ -91,7 +94,7 @@ static void take(struct mk_away *a, struct mk_parcel *p)
 	mk_field_add_u64(&body, (uint64_t)mk_stanza_uid(s));
 	mk_field_add_int(&body, (uint64_t)s->time_ms);
 	mk_field_add_str(&body, mk_strz(mk_jid_full(p->to)));
-	/* Its length is known when it is written. */
+	/* The length is filled in after the stanza is rendered. */
 	at = body.n;
 	mk_field_add_u64(&body, 0);
 	mk_stanza_render_alone(&body, s, NULL);
@@ -139,7 +142,7 @@ static bool on_stanza(const struct mk_frame *f)
 
 	if (mk_fields_end(&b) == 0 && mk_jid_parse(to_text, &to) == 0)
 		s = mk_adapter_stanza(xml, flags);
-	/* Handlers count on a sender of presence and of requests. */
+	/* Handlers rely on presence and requests having a sender. */
 	if (s != NULL && s->from == NULL && !(s->match & (MK_M_MESSAGE | MK_M_ANSWER | MK_M_ERROR)))
 		mk_stanza_unref(&s);
 	is_good = s != NULL;
@@ -154,7 +157,7 @@ static bool on_stanza(const struct mk_frame *f)
 		else
 			mk_uid_seen(uid);
 		mk_stanza_seal(s);
-		if (flags & KEPT)
+		if (flags & JOURNALED)
 			mk_channel_journal(s);
 		if (awaited != MK_AWAITED_NOT) {
 			s->awaited = (uint8_t)awaited;
@@ -174,25 +177,25 @@ static void parcel_free(struct mk_parcel *p)
 		mk_parcel_free(p);
 }
 
-static void on_taken(void *keeper)
+static void on_acked(void *context)
 {
-	struct mk_parcel *p = keeper;
+	struct mk_parcel *p = context;
 
 	if (p->kind == &mk_messages)
-		mk_adapter_message_ends(peer_of(p->dest.away), p);
+		mk_adapter_message_dequeued(peer_of(p->dest.away), p);
 	else if (mk_stanza_is_kept(p->stanza))
 		mk_stage_forwarded(p->stanza, p->to);
 	parcel_free(p);
 }
 
-static void on_lost(void *keeper)
+static void on_lost(void *context)
 {
-	struct mk_parcel *p = keeper;
+	struct mk_parcel *p = context;
 
 	int peer = peer_of(p->dest.away);
 
 	if (p->kind == &mk_messages) {
-		mk_adapter_message_ends(peer, p);
+		mk_adapter_message_dequeued(peer, p);
 		mk_message_lost(p, peer);
 	} else {
 		mk_route_again(p);
@@ -213,9 +216,9 @@ static bool on_frame(int peer, const struct mk_frame *f)
 	if (f->type == MK_FRAME_PROXY)
 		return mk_proxies_receive(peer, f);
 	if (f->type == MK_FRAME_INVALIDATE)
-		return mk_adapter_news(f);
+		return mk_adapter_receive_change(f);
 	if (f->type == MK_FRAME_MESSAGE)
-		return mk_adapter_message_heard(peer, f);
+		return mk_adapter_receive_message(peer, f);
 	if (f->type == MK_FRAME_REPLICA)
 		return mk_replicas_receive(peer, f);
 	return !(f->flags & MK_FRAME_CRITICAL);
@@ -223,7 +226,7 @@ static bool on_frame(int peer, const struct mk_frame *f)
 
 struct loss { struct mk_msg msg; int peer; };
 
-static void end_streams(struct mk_msg *m)
+static void end_proxies(struct mk_msg *m)
 {
 	struct loss *l = MK_CONTAINER(m, struct loss, msg);
 
@@ -237,7 +240,7 @@ static void cut(int peer)
 		struct loss *l = mk_alloc(sizeof *l);
 
 		l->peer = peer;
-		l->msg.fn = end_streams;
+		l->msg.fn = end_proxies;
 		mk_worker_post(mk_worker(k), &l->msg);
 	}
 }
@@ -254,7 +257,7 @@ void mk_adapter_peer_lost(int peer)
 	cut(peer);
 }
 
-void mk_adapter_post_end(struct mk_worker *w, void *arg)
+void mk_adapter_forward_stop(struct mk_worker *w, void *arg)
 {
 	mk_adapter_later_drop_all();
 	mk_session_replicas_worker_end();
@@ -264,16 +267,16 @@ void mk_adapter_post_end(struct mk_worker *w, void *arg)
 	mk_buf_free(&body);
 }
 
-void mk_adapter_post_begin(void)
+void mk_adapter_forward_init(void)
 {
-	static const struct mk_channel_ops lanes = { .received = on_frame, .acked = on_taken, .lost = on_lost,
+	static const struct mk_channel_ops ops = { .received = on_frame, .acked = on_acked, .lost = on_lost,
 		.dropped = parcel_free, .cut = on_frames_lost, .confirmed = mk_replicas_confirmed,
 		.broken = mk_node_channel_lost,
 		.malformed = mk_node_report_malformed, .pack_peer = mk_node_pack, .unpack_peer =
 			mk_node_unpack };
 
 	for (int k = 0; k < MK_NODES_MAX; k++)
-		ways[k] = (struct way){ { take }, k };
-	mk_channels_init(&lanes);
+		routes[k] = (struct route){ { take }, k };
+	mk_channels_init(&ops);
 	mk_order_init(mk_node_fingerprint);
 }

@@ -23,17 +23,17 @@ struct mk_away *mk_adapter_route_to_home(const struct mk_jid *entity, unsigned h
 	int home;
 
 	if (MK_UNLIKELY(mk_self == NULL) && mk_channels_are_rerouting())
-		return mk_adapter_away_later();
+		return mk_adapter_route_later();
 	home = mk_node_look_for(account, &is_open);
 	/* The recipient's home worker may have forwarded earlier stanzas of this job, so this one must
 	 * queue there too. */
 	if (MK_UNLIKELY(mk_self == NULL) && home == MK_NODE_HERE && mk_order_is_in_flight(account))
-		return mk_adapter_away_later();
+		return mk_adapter_route_later();
 	wait = mk_channel_wait(account, hops, home);
 	if (MK_UNLIKELY(wait != NULL))
 		return wait;
 	if (home == MK_NODE_HERE && mk_session_failover_is_pending(account))
-		return mk_adapter_away_later();
+		return mk_adapter_route_later();
 	if (home == MK_NODE_HERE)
 		mk_activity_record(account, is_open);
 	return mk_adapter_route_to_node(home);

@@ -1,5 +1,5 @@
 /*
- * adapter/init.c - offers the cluster to the server that this is linked to
+ * adapter/init.c - fills struct mk_cluster_ops, and starts and stops the cluster
  */
 #include "cluster/adapter/adapter.h"
 
@@ -22,7 +22,7 @@ static void on_up(int peer, const char *name, uint64_t epoch)
 {
 	(void)name;
 	(void)epoch;
-	mk_adapter_peer_is(peer, true);
+	mk_adapter_set_up(peer, true);
 	mk_replicas_peer_up(peer);
 	mk_message_failover_peer_up(peer);
 }
@@ -35,7 +35,7 @@ static void on_channel(int peer, unsigned worker, bool is_ours, int fd, void *tl
 		mk_replicas_rebalance();
 }
 
-static void on_goes(int peer, bool is_on_purpose)
+static void on_going_down(int peer, bool is_on_purpose)
 {
 	mk_channel_going_down(peer);
 	if (mk_adapter_replicates_sessions() && !is_on_purpose)
@@ -51,7 +51,7 @@ static void on_moved(void)
 static void on_down(int peer)
 {
 	mk_adapter_peer_lost(peer);
-	mk_adapter_peer_is(peer, false);
+	mk_adapter_set_up(peer, false);
 	mk_replicas_peer_down(peer);
 }
 
@@ -63,7 +63,7 @@ static int mk_adapter_open(const struct mk_config *c, struct mk_diag *d)
 
 	if (r < 0)
 		return r;
-	mk_adapter_post_begin();
+	mk_adapter_forward_init();
 	mk_adapter_claims_init();
 	mk_flush_init();
 	mk_healing_begin(&c->cluster);
@@ -77,24 +77,24 @@ static int mk_adapter_open(const struct mk_config *c, struct mk_diag *d)
 	return 0;
 }
 
-static bool keep(struct mk_entity *e, void *arg)
+static bool inherit(struct mk_entity *e, void *arg)
 {
 	(void)arg;
 	mk_node_inherit_account(mk_node_fingerprint(e->jid));
 	return true;
 }
 
-static void keep_all(struct mk_worker *w, void *arg) { mk_entities_each(w, keep, arg); }
+static void inherit_all(struct mk_worker *w, void *arg) { mk_entities_each(w, inherit, arg); }
 
 static int mk_adapter_start(struct mk_diag *d)
 {
-	static const struct mk_node_events events = { .peer_up = on_up, .peer_going_down = on_goes,
+	static const struct mk_node_events events = { .peer_up = on_up, .peer_going_down = on_going_down,
 		.peer_down = on_down,
 		.channel = on_channel, .settle = mk_adapter_settle, .lost = mk_adapter_lost,
 		.moved = on_moved, .is_expected = mk_adapter_is_expected };
 
-	/* An earlier process had them. */
-	mk_workers_call(keep_all, NULL);
+	/* After an upgrade, this process owns the entities that it has unpacked. */
+	mk_workers_call(inherit_all, NULL);
 	return mk_node_start(&events, d);
 }
 
@@ -104,7 +104,7 @@ static void mk_adapter_stop(bool is_replaced)
 	mk_heartbeat_stop(is_replaced);
 	mk_node_stop(is_replaced);
 	if (is_open)
-		mk_workers_call(mk_adapter_post_end, NULL);
+		mk_workers_call(mk_adapter_forward_stop, NULL);
 }
 
 static void mk_adapter_worker_fini(void)
@@ -206,7 +206,7 @@ static const struct mk_cluster_ops ops = {
 	.admin_plugins_changed = mk_admin_plugins_changed,
 };
 
-__attribute__((constructor)) static void offer(void)
+__attribute__((constructor)) static void register_ops(void)
 {
 	mk_cluster_linked = &ops;
 	mk_commands_add(mk_node_commands);

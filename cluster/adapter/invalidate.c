@@ -1,5 +1,6 @@
 /*
- * adapter/invalidate.c - changes to accounts, told to all other nodes
+ * adapter/invalidate.c - broadcasts changes of accounts, and applies those of peers
+ * (core/account/invalidate.c)
  */
 #include "cluster/adapter/adapter.h"
 
@@ -14,20 +15,20 @@
 #include "store/store.h"
 #include "base/ban.h"
 
-struct news { struct mk_msg msg; struct mk_buf body; };
+struct broadcast { struct mk_msg msg; struct mk_buf body; };
 
-static void tell_one(int peer, void *arg)
+static void send_to_peer(int peer, void *arg)
 {
-	const struct news *n = arg;
+	const struct broadcast *n = arg;
 
 	mk_channel_send(peer, MK_FRAME_INVALIDATE, (struct mk_str){ n->body.p, n->body.n }, NULL, false);
 }
 
-static void tell_all(struct mk_msg *m)
+static void send_to_all(struct mk_msg *m)
 {
-	struct news *n = MK_CONTAINER(m, struct news, msg);
+	struct broadcast *n = MK_CONTAINER(m, struct broadcast, msg);
 
-	mk_adapter_each(tell_one, n);
+	mk_adapter_each(send_to_peer, n);
 	explicit_bzero(n->body.p, n->body.cap);
 	mk_buf_free(&n->body);
 	mk_free(n);
@@ -37,7 +38,7 @@ static struct mk_str text_of(const char *z) { return z != NULL ? mk_strz(z) : MK
 
 void mk_adapter_broadcast_account(const struct mk_account_change *what)
 {
-	struct news *n;
+	struct broadcast *n;
 
 	if (mk_worker_count == 0)
 		return;
@@ -55,29 +56,29 @@ void mk_adapter_broadcast_account(const struct mk_account_change *what)
 	} else {
 		mk_field_add_str(&n->body, MK_STR_NONE);
 	}
-	n->msg.fn = tell_all;
+	n->msg.fn = send_to_all;
 	mk_worker_post(mk_home_of(what->user), &n->msg);
 	if (what->kind == MK_ACCOUNT_REMOVED)
 		mk_message_failover_forget_account(what->user, INT64_MAX);
 }
 
-struct heard {
+struct received {
 	struct mk_msg msg;
 	struct mk_account_change what;
 	struct mk_jid *user;
 	char *condition, *text;
 };
 
-/* The journal and the copies on this node may have stanzas of an account that another node has removed. */
-struct removal { struct mk_job job; struct mk_jid *user; int64_t heard_ms; };
+/* The journal and the replicas on this node may have stanzas of an account that another node has removed. */
+struct removal { struct mk_job job; struct mk_jid *user; int64_t received_ms; };
 
 static void mark_stanzas(struct mk_job *job, void *thread_data)
 {
 	const struct removal *r = MK_CONTAINER(job, struct removal, job);
 
 	(void)thread_data;
-	mk_journal_forget_account(r->user, r->heard_ms);
-	mk_message_failover_forget_account(r->user, r->heard_ms);
+	mk_journal_forget_account(r->user, r->received_ms);
+	mk_message_failover_forget_account(r->user, r->received_ms);
 }
 
 static void removal_free(struct mk_job *job)
@@ -97,9 +98,9 @@ static void start_marking(const struct mk_jid *user)
 	mk_pool_submit(mk_cpu_pool(), &r->job);
 }
 
-static void at_home(struct mk_msg *m)
+static void apply(struct mk_msg *m)
 {
-	struct heard *h = MK_CONTAINER(m, struct heard, msg);
+	struct received *h = MK_CONTAINER(m, struct received, msg);
 
 	mk_account_apply_change(&h->what);
 	if (h->what.kind == MK_ACCOUNT_REMOVED)
@@ -114,10 +115,10 @@ static void at_home(struct mk_msg *m)
 
 static char *copy(struct mk_str s) { return s.n != 0 ? mk_strndup(s.p, s.n) : NULL; }
 
-bool mk_adapter_news(const struct mk_frame *f)
+bool mk_adapter_receive_change(const struct mk_frame *f)
 {
 	struct mk_fields b = mk_fields_of(f->body);
-	struct heard *h = mk_alloc(sizeof *h);
+	struct received *h = mk_alloc(sizeof *h);
 	struct mk_str user, last;
 
 	h->what.kind = (uint8_t)mk_field_int(&b, UINT8_MAX);
@@ -135,7 +136,7 @@ bool mk_adapter_news(const struct mk_frame *f)
 	h->what.user = h->user;
 	if (last.n != 0 && (h->what.last = mk_adapter_stanza(last, 0)) != NULL)
 		mk_stanza_seal(h->what.last);
-	h->msg.fn = at_home;
+	h->msg.fn = apply;
 	mk_worker_post(mk_home_of(h->user), &h->msg);
 	return true;
 }

@@ -1,17 +1,18 @@
 /*
- * adapter/move.c - accounts and rooms go to another node, while this one runs
+ * adapter/move.c - moves an account or a room to another node while this one runs
  *
- * 1. Clients of an account are disconnected. Sessions that wait for their clients (XEP-0198) are packed;
- *    the others end as always. Of a room, all rows are written.
- * 2. The next home gets what was packed, and holds the entity: stanzas and logins wait there.
- * 3. This node gives it back. A plugin that keeps a room here tells the new home what it knows.
- * 4. Others may not know that yet. What still comes here follows, until each worker of each node has said
- *    that it sends no more, and all has arrived. Then the new home puts all in order, and goes on.
+ * 1. An account's clients are disconnected. Resumable sessions (XEP-0198) are packed, and the others end. A
+ *    room waits until its rows are written.
+ * 2. The successor gets the packed state (OFFER), and holds the entity, so stanzas and logins queue there.
+ * 3. This node releases the entity. A room's plugin sends its state to the successor itself.
+ * 4. Peers may still send here. This node forwards those stanzas until every worker of every node has sent
+ *    MARK and all have arrived. After COMPLETE the successor sorts its queue and continues.
  */
 #include "cluster/adapter/adapter.h"
 
 #include <stdio.h>
 
+#include "base/log.h"
 #include "cluster/channel/order.h"
 #include "cluster/proxy/proxy.h"
 #include "cluster/table/counts.h"
@@ -22,32 +23,32 @@
 #include "store/store.h"
 #include "base/ban.h"
 
-#define SOON     2                     /* ms                                    */
-#define PATIENCE (5000 * INT64_C(1000))        /* for what is under way to end  */
-#define MARKS_IN (2000 * INT64_C(1000))        /* for workers of all nodes to speak */
-#define FOLLOW   (50 * INT64_C(1000))  /* for what nobody has counted on        */
-#define ASK_MS   15000
+#define POLL_MS    2
+#define BUSY_USEC  (5000 * INT64_C(1000))      /* for work in progress to end */
+#define MARKS_USEC (2000 * INT64_C(1000))      /* for the MARK of every worker */
+#define GRACE_USEC (50 * INT64_C(1000))        /* for stanzas that come after the marks */
+#define ASK_MS     15000
 
-/* Messages of the core to itself. */
-#define COMES   "entity-comes"         /* to the next home; bytes: an account   */
-#define GIVEN   "entity-given"         /* to all nodes: this one is its home no more */
-#define MARK    "entity-mark"          /* from their workers, behind what they have sent here */
-#define ALL     "entity-all"           /* to the new home: all has followed     */
+/* Messages between nodes. */
+#define OFFER    "entity-comes"        /* to the successor; bytes: a packed account */
+#define RELEASED "entity-given"        /* to all nodes: the sender is no longer the home */
+#define MARK     "entity-mark"         /* from each worker, behind its last stanza for here */
+#define COMPLETE "entity-all"          /* to the successor: everything is forwarded */
 enum { VERSION = 1 };
 
-static struct mk_counts going = MK_COUNTS_INIT, expected = MK_COUNTS_INIT;
-static _Atomic uint64_t accounts, rooms, on_way, failed;
+static struct mk_counts leaving = MK_COUNTS_INIT, expected = MK_COUNTS_INIT;
+static _Atomic uint64_t accounts, rooms, in_progress, failed;
 /* Of this worker. */
-static _Thread_local struct { struct mk_list leavers, comers; bool is_over; } here;
+static _Thread_local struct { struct mk_list departures, arrivals; bool is_stopping; } here;
 
-bool mk_adapter_is_going(uint64_t account) { return mk_counts_has(&going, account); }
+bool mk_adapter_is_leaving(uint64_t account) { return mk_counts_has(&leaving, account); }
 
 bool mk_adapter_is_expected(uint64_t account) { return mk_counts_has(&expected, account); }
 
-struct mk_adapter_moved mk_adapter_moved_so_far(void)
+struct mk_move_counts mk_adapter_move_counts(void)
 {
-	return (struct mk_adapter_moved){ atomic_load(&accounts), atomic_load(&rooms), atomic_load(&on_way),
-		atomic_load(&failed) };
+	return (struct mk_move_counts){ atomic_load(&accounts), atomic_load(&rooms),
+		atomic_load(&in_progress), atomic_load(&failed) };
 }
 
 static void add(struct mk_list *to, struct mk_list *node)
@@ -57,74 +58,81 @@ static void add(struct mk_list *to, struct mk_list *node)
 	mk_list_push(to, node);
 }
 
-/* ---- what goes ------------------------------------------------------------------- */
+/* ---- the node that the entity leaves ------------------------------------------- */
 
-struct leaver {
+struct departure {
 	struct mk_adapter_later later;
-	struct mk_list node;           /* here.leavers                          */
+	struct mk_list node;           /* here.departures */
 	struct mk_wtimer timer;
 	struct mk_jid *who;
 	uint64_t account;
-	struct mk_entity *entity;      /* NULL: it is not held yet              */
-	struct mk_append_point rows;   /* as of the beginning                   */
-	mk_usec since;                 /* of this part of the way               */
-	int to;                        /* who holds it; < 0: nobody             */
-	uint32_t marks, wanted;        /* of workers                            */
+	struct mk_entity *entity;      /* NULL: it is not held yet */
+	struct mk_append_point rows;   /* as of the beginning */
+	mk_usec since;                 /* the start of the current step */
+	int to;                        /* the successor; below 0: none */
+	uint32_t marks, wanted;        /* MARK messages */
 	bool is_room;
-	bool is_asked;                 /* an answer has to come                 */
-	bool is_given, is_known, is_told;      /* parts 3 and 4                 */
+	bool is_asked;                 /* a reply is pending */
+	bool is_released, is_announced, is_complete;   /* steps 3 and 4 */
 };
 
-typedef void answered_fn(struct mk_inst *i, const struct mk_cluster_reply *r, size_t n, void *leaver);
+static void count_failure(const struct departure *l, const char *step, int err)
+{
+	atomic_fetch_add(&failed, 1);
+	mk_log(NULL, MK_WARN, "an account could not move to another node; its sessions end",
+		"user=%s step=%s error=\"%s\"", mk_jid_full(l->who), step, mk_strerror(-err));
+}
 
-static void leaver_end(struct leaver *l)
+typedef void answered_fn(struct mk_inst *i, const struct mk_cluster_reply *r, size_t n, void *departure);
+
+static void departure_end(struct departure *l)
 {
 	struct mk_entity *e = l->entity;
 
 	mk_list_remove(&l->later.node);
 	mk_list_remove(&l->node);
 	mk_wtimer_stop(&l->timer);
-	mk_counts_decrement(&going, l->account);
-	atomic_fetch_sub(&on_way, 1);
+	mk_counts_decrement(&leaving, l->account);
+	atomic_fetch_sub(&in_progress, 1);
 	mk_jid_unref(&l->who);
 	mk_free(l);
 	if (e != NULL)
 		mk_entity_release(e);
 }
 
-static void leaver_drop(struct mk_adapter_later *x)
+static void departure_drop(struct mk_adapter_later *x)
 {
-	struct leaver *l = MK_CONTAINER(x, struct leaver, later);
+	struct departure *l = MK_CONTAINER(x, struct departure, later);
 
 	mk_wtimer_stop(&l->timer);
-	if (l->is_asked)               /* its answer comes in any case          */
+	if (l->is_asked)               /* the reply callback always runs, and frees l */
 		mk_list_remove(&x->node);
 	else
-		leaver_end(l);
+		departure_end(l);
 }
 
-static void ask(struct leaver *l, int node, const char *name, struct mk_str bytes, answered_fn *done)
+static void ask(struct departure *l, int node, const char *name, struct mk_str bytes, answered_fn *done)
 {
 	l->is_asked = true;
 	mk_cluster_ask(NULL, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg),
 		.version = VERSION, .name = name, .node = node,
-		.about = mk_streq(name, COMES) ? l->who : NULL, .bytes = bytes }, ASK_MS, done, l);
+		.about = mk_streq(name, OFFER) ? l->who : NULL, .bytes = bytes }, ASK_MS, done, l);
 }
 
-static struct mk_str name_of(const struct leaver *l) { return mk_strz(mk_jid_full(l->who)); }
+static struct mk_str name_of(const struct departure *l) { return mk_strz(mk_jid_full(l->who)); }
 
-/* Whether l has ended with its worker. */
-static bool is_over(struct leaver *l, const struct mk_cluster_reply *replies)
+/* Frees l and returns true if the request ended because the worker stops. */
+static bool was_cancelled(struct departure *l, const struct mk_cluster_reply *replies)
 {
 	l->is_asked = false;
 	if (replies == NULL)
-		leaver_end(l);
+		departure_end(l);
 	return replies == NULL;
 }
 
-/* ---- 4. what follows ------------------------------------------------------------- */
+/* ---- 4. forwarding ------------------------------------------------------------- */
 
-/* What they have not delivered goes back to routing, unless it has gone along. */
+/* Their undelivered stanzas are routed again, unless they moved with the session. */
 static void end_sessions(struct mk_entity *e, enum mk_close_reason why)
 {
 	for (struct mk_session *s = e->sessions, *next; s != NULL; s = next) {
@@ -133,119 +141,122 @@ static void end_sessions(struct mk_entity *e, enum mk_close_reason why)
 	}
 }
 
-static void goes_on(struct mk_inst *i, const struct mk_cluster_reply *r, size_t n, void *leaver)
+static void on_completed(struct mk_inst *i, const struct mk_cluster_reply *r, size_t n, void *departure)
 {
-	struct leaver *l = leaver;
+	struct departure *l = departure;
 
 	(void)i, (void)n;
-	if (is_over(l, r))
+	if (was_cancelled(l, r))
 		return;
-	atomic_fetch_add(l->is_room ? &rooms : r->err == 0 ? &accounts : &failed, 1);
+	if (l->is_room || r->err == 0)
+		atomic_fetch_add(l->is_room ? &rooms : &accounts, 1);
+	else
+		count_failure(l, "complete", r->err);
 	end_sessions(l->entity, r->err == 0 ? MK_CLOSE_MOVED : MK_CLOSE_KICKED);
 	l->since = mk_now_usec();
 }
 
-/* What has followed may still be on a detour: the new home sends it back as long as it does not know that it
- * is the home, and later ones wait there for it (channel/order.h). */
-static bool has_all_arrived(const struct leaver *l)
+/* A forwarded stanza may be on a detour: the successor sends it back until it knows that it is the home,
+ * and later ones wait for it (channel/order.h). */
+static bool has_all_arrived(const struct departure *l)
 {
 	return l->marks >= l->wanted && !mk_order_is_in_flight(l->account);
 }
 
-static void send_after(struct mk_wtimer *t)
+static void forward_rest(struct mk_wtimer *t)
 {
-	struct leaver *l = MK_CONTAINER(t, struct leaver, timer);
+	struct departure *l = MK_CONTAINER(t, struct departure, timer);
 	mk_usec age = mk_now_usec() - l->since;
 
 	mk_entity_forward(l->entity);
-	if (l->is_known && !l->is_told && (has_all_arrived(l) || age > MARKS_IN)) {
-		l->is_told = true;
-		ask(l, l->to, ALL, name_of(l), goes_on);
+	if (l->is_announced && !l->is_complete && (has_all_arrived(l) || age > MARKS_USEC)) {
+		l->is_complete = true;
+		ask(l, l->to, COMPLETE, name_of(l), on_completed);
 	}
-	if (l->is_asked || !l->is_told || age < FOLLOW)
-		mk_wtimer_start(t, SOON, send_after);
+	if (l->is_asked || !l->is_complete || age < GRACE_USEC)
+		mk_wtimer_start(t, POLL_MS, forward_rest);
 	else
-		leaver_end(l);
+		departure_end(l);
 }
 
 static void on_mark(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
 	struct mk_cluster_question *q)
 {
 	(void)i, (void)q;
-	for (struct mk_list *n = here.leavers.next; n != NULL && n != &here.leavers; n = n->next) {
-		struct leaver *l = MK_CONTAINER(n, struct leaver, node);
+	for (struct mk_list *n = here.departures.next; n != NULL && n != &here.departures; n = n->next) {
+		struct departure *l = MK_CONTAINER(n, struct departure, node);
 		if (l->entity == e && mk_jid_eq(l->who, m->about))
 			l->marks++;
 	}
 }
 
-static void all_know(struct mk_inst *i, const struct mk_cluster_reply *r, size_t n, void *leaver)
+static void on_announced(struct mk_inst *i, const struct mk_cluster_reply *r, size_t n, void *departure)
 {
-	struct leaver *l = leaver;
+	struct departure *l = departure;
 
 	(void)i;
-	if (is_over(l, r))
+	if (was_cancelled(l, r))
 		return;
 	for (size_t k = 0; k < n; k++) {
 		int64_t workers;
 		if (r[k].err == 0 && mk_parse_int(r[k].bytes, 0, UINT16_MAX, &workers) == 0)
 			l->wanted += (uint32_t)workers;
 	}
-	l->is_known = true;
+	l->is_announced = true;
 	l->since = mk_now_usec();
 }
 
-/* ---- 3. this node is its home no more -------------------------------------------- */
+/* ---- 3. the release ------------------------------------------------------------ */
 
-static void give(struct mk_wtimer *t)
+static void release(struct mk_wtimer *t)
 {
-	struct leaver *l = MK_CONTAINER(t, struct leaver, timer);
+	struct departure *l = MK_CONTAINER(t, struct departure, timer);
 
-	if (!l->is_given)
-		l->is_given = mk_adapter_try_release(l->account);
-	if (!l->is_given || mk_node_has(l->account)) {
-		mk_wtimer_start(t, 1, give);
+	if (!l->is_released)
+		l->is_released = mk_adapter_try_release(l->account);
+	if (!l->is_released || mk_node_has(l->account)) {
+		mk_wtimer_start(t, 1, release);
 		return;
 	}
 	mk_slots_let_go(l->entity);
-	ask(l, MK_CLUSTER_ALL, GIVEN, name_of(l), all_know);
-	send_after(t);
+	ask(l, MK_CLUSTER_ALL, RELEASED, name_of(l), on_announced);
+	forward_rest(t);
 }
 
-/* ---- 2. the next home ------------------------------------------------------------ */
+/* ---- 2. the offer -------------------------------------------------------------- */
 
-static void is_held_there(struct mk_inst *i, const struct mk_cluster_reply *r, size_t n, void *leaver)
+static void on_offer_answered(struct mk_inst *i, const struct mk_cluster_reply *r, size_t n, void *departure)
 {
-	struct leaver *l = leaver;
+	struct departure *l = departure;
 
 	(void)i, (void)n;
-	if (is_over(l, r))
+	if (was_cancelled(l, r))
 		return;
 	if (r->err == 0 || l->is_room) {
-		give(&l->timer);
+		release(&l->timer);
 		return;
 	}
-	/* An older version, for example. */
-	atomic_fetch_add(&failed, 1);
+	/* The successor has refused, for example because it is an older version. */
+	count_failure(l, "offer", r->err);
 	end_sessions(l->entity, MK_CLOSE_KICKED);
-	leaver_end(l);
+	departure_end(l);
 }
 
-static void offer(struct leaver *l, struct mk_entity *e, struct mk_str bytes)
+static void offer(struct departure *l, struct mk_entity *e, struct mk_str bytes)
 {
 	mk_entity_hold(e);
 	l->entity = e;
-	ask(l, l->to, COMES, bytes, is_held_there);
+	ask(l, l->to, OFFER, bytes, on_offer_answered);
 }
 
-/* ---- 1. what is under way here --------------------------------------------------- */
+/* ---- 1. preparation ------------------------------------------------------------ */
 
 static void begin(const struct mk_entity *e, bool is_room, void (*go)(struct mk_wtimer *t))
 {
 	uint64_t account = mk_node_fingerprint(e->jid);
-	struct leaver *l;
+	struct departure *l;
 
-	if (mk_adapter_is_going(account))
+	if (mk_adapter_is_leaving(account))
 		return;
 	l = mk_alloc(sizeof *l);
 	l->who = mk_jid_ref(e->jid);
@@ -253,28 +264,28 @@ static void begin(const struct mk_entity *e, bool is_room, void (*go)(struct mk_
 	l->is_room = is_room;
 	l->since = mk_now_usec();
 	mk_append_point(&l->rows);
-	mk_counts_increment(&going, account);
-	atomic_fetch_add(&on_way, 1);
-	mk_adapter_later(&l->later, leaver_drop);
-	add(&here.leavers, &l->node);
+	mk_counts_increment(&leaving, account);
+	atomic_fetch_add(&in_progress, 1);
+	mk_adapter_later(&l->later, departure_drop);
+	add(&here.departures, &l->node);
 	mk_wtimer_start(&l->timer, 1, go);
 }
 
-static void room_goes(struct mk_wtimer *t)
+static void prepare_room(struct mk_wtimer *t)
 {
-	struct leaver *l = MK_CONTAINER(t, struct leaver, timer);
+	struct departure *l = MK_CONTAINER(t, struct departure, timer);
 	struct mk_entity *e = mk_entity_find(l->who);
 
 	l->to = mk_node_successor_of(l->who);
 	if (e == NULL || l->to < 0)
-		leaver_end(l);
+		departure_end(l);
 	else if (!mk_append_is_past(&l->rows) || e->held != 0 || e->queue_n != 0 || mk_order_holds(l->who))
-		mk_wtimer_start(t, SOON, room_goes);
+		mk_wtimer_start(t, POLL_MS, prepare_room);
 	else
 		offer(l, e, MK_STR_NONE);
 }
 
-void mk_adapter_move_room(const struct mk_entity *e) { begin(e, true, room_goes); }
+void mk_adapter_move_room(const struct mk_entity *e) { begin(e, true, prepare_room); }
 
 /* to: the node that its clients should try first; below 0: none. */
 static void disconnect(struct mk_entity *e, int to)
@@ -290,9 +301,9 @@ static void disconnect(struct mk_entity *e, int to)
 	mk_entity_unkeep(e);
 }
 
-static void account_goes(struct mk_wtimer *t)
+static void prepare_account(struct mk_wtimer *t)
 {
-	struct leaver *l = MK_CONTAINER(t, struct leaver, timer);
+	struct departure *l = MK_CONTAINER(t, struct departure, timer);
 	struct mk_entity *e = mk_entity_find(l->who);
 	struct mk_pack *p;
 	int r;
@@ -303,47 +314,48 @@ static void account_goes(struct mk_wtimer *t)
 		e = mk_entity_find(l->who);
 	}
 	if (e == NULL || e->sessions == NULL || l->to < 0) {
-		leaver_end(l);
+		departure_end(l);
 		return;
 	}
-	/* What it sends from its next home would overtake that. */
+	/* Stanzas of this account are held here for ordering. What it sends from the successor would
+	 * overtake them. */
 	if (mk_order_holds(l->who)) {
 		l->since = mk_now_usec();
-		mk_wtimer_start(t, SOON, account_goes);
+		mk_wtimer_start(t, POLL_MS, prepare_account);
 		return;
 	}
 	p = mk_pack_new(false);
 	r = mk_entity_pack(e, p);
 	if (r == 0 && p->n <= MK_CLUSTER_BYTES) {
 		offer(l, e, (struct mk_str){ p->p, p->n });
-	} else if (r == -MK_EAGAIN && mk_now_usec() - l->since < PATIENCE) {
-		mk_wtimer_start(t, SOON, account_goes);
+	} else if (r == -MK_EAGAIN && mk_now_usec() - l->since < BUSY_USEC) {
+		mk_wtimer_start(t, POLL_MS, prepare_account);
 	} else {
-		atomic_fetch_add(&failed, 1);
+		count_failure(l, "pack", r < 0 ? r : -MK_ELIMIT);
 		mk_entity_keep(e);
 		end_sessions(e, MK_CLOSE_KICKED);
 		mk_entity_unkeep(e);
-		leaver_end(l);
+		departure_end(l);
 	}
 	mk_pack_free(&p);
 }
 
-void mk_adapter_move_account(const struct mk_entity *e) { begin(e, false, account_goes); }
+void mk_adapter_move_account(const struct mk_entity *e) { begin(e, false, prepare_account); }
 
-/* ---- what the other nodes do ----------------------------------------------------- */
+/* ---- all other nodes ----------------------------------------------------------- */
 
-/* Until this one knows that the home has changed. */
-struct witness {
+/* Waits until this node's directory shows the release. Then each worker sends MARK. */
+struct observer {
 	struct mk_adapter_later later;
 	struct mk_wtimer timer;
 	struct mk_jid *who;
-	int home;                      /* that has given it back                */
+	int home;                      /* the node that released it */
 	mk_usec since;
 	struct mk_cluster_question *question;
 };
 struct mark { struct mk_msg msg; struct mk_jid *who; int home; };
 
-static void witness_end(struct witness *w, int err)
+static void observer_end(struct observer *w, int err)
 {
 	char workers[16];
 
@@ -355,9 +367,9 @@ static void witness_end(struct witness *w, int err)
 	mk_free(w);
 }
 
-static void witness_drop(struct mk_adapter_later *x)
+static void observer_drop(struct mk_adapter_later *x)
 {
-	witness_end(MK_CONTAINER(x, struct witness, later), -MK_ECLOSED);
+	observer_end(MK_CONTAINER(x, struct observer, later), -MK_ECLOSED);
 }
 
 static void send_mark(struct mk_msg *x)
@@ -370,14 +382,14 @@ static void send_mark(struct mk_msg *x)
 	mk_free(m);
 }
 
-static void look_whether_known(struct mk_wtimer *t)
+static void poll_directory(struct mk_wtimer *t)
 {
-	struct witness *w = MK_CONTAINER(t, struct witness, timer);
+	struct observer *w = MK_CONTAINER(t, struct observer, timer);
 	bool is_open;
 
 	if (mk_node_look_for(mk_node_fingerprint(w->who), &is_open) == w->home &&
-	    mk_now_usec() - w->since < PATIENCE) {
-		mk_wtimer_start(t, 1, look_whether_known);
+	    mk_now_usec() - w->since < BUSY_USEC) {
+		mk_wtimer_start(t, 1, poll_directory);
 		return;
 	}
 	for (unsigned k = 0; k < mk_worker_count; k++) {
@@ -385,14 +397,14 @@ static void look_whether_known(struct mk_wtimer *t)
 		*m = (struct mark){ { NULL, send_mark }, mk_jid_ref(w->who), w->home };
 		mk_worker_post(mk_worker(k), &m->msg);
 	}
-	witness_end(w, 0);
+	observer_end(w, 0);
 }
 
-static void on_given(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_released(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
 	struct mk_cluster_question *q)
 {
 	struct mk_jid *who = NULL;
-	struct witness *w;
+	struct observer *w;
 
 	(void)i, (void)e;
 	if (q == NULL || mk_jid_parse(m->bytes, &who) < 0) {
@@ -405,29 +417,29 @@ static void on_given(struct mk_inst *i, const struct mk_cluster_msg *m, struct m
 	w->home = m->node;
 	w->since = mk_now_usec();
 	w->question = q;
-	mk_adapter_later(&w->later, witness_drop);
-	look_whether_known(&w->timer);
+	mk_adapter_later(&w->later, observer_drop);
+	poll_directory(&w->timer);
 }
 
-/* ---- what comes ------------------------------------------------------------------ */
+/* ---- the successor ------------------------------------------------------------- */
 
-struct comer {
+struct arrival {
 	struct mk_adapter_later later;
-	struct mk_list node;           /* here.comers                           */
+	struct mk_list node;           /* here.arrivals */
 	struct mk_wtimer timer;
 	struct mk_task task;
 	struct mk_jid *who;
-	struct mk_entity *entity;      /* held                                  */
+	struct mk_entity *entity;      /* held */
 	int from;
 	bool is_expected;
-	bool is_claimed;               /* an answer has to come                 */
+	bool is_acquiring;             /* the ownership request is pending */
 	mk_usec since;
-	struct mk_cluster_question *question;  /* of ALL                        */
+	struct mk_cluster_question *question;  /* of COMPLETE */
 	size_t n;
-	char bytes[];                  /* 0: a room                             */
+	char bytes[];                  /* empty for a room */
 };
 
-static void expect(struct comer *c, bool is_expected)
+static void expect(struct arrival *c, bool is_expected)
 {
 	const uint64_t account = mk_node_fingerprint(c->who);
 
@@ -438,7 +450,7 @@ static void expect(struct comer *c, bool is_expected)
 	c->is_expected = is_expected;
 }
 
-static void comer_end(struct comer *c, int err)
+static void arrival_end(struct arrival *c, int err)
 {
 	struct mk_entity *e = c->entity;
 
@@ -455,55 +467,55 @@ static void comer_end(struct comer *c, int err)
 	mk_entity_release(e);
 }
 
-static void comer_drop(struct mk_adapter_later *x)
+static void arrival_drop(struct mk_adapter_later *x)
 {
-	struct comer *c = MK_CONTAINER(x, struct comer, later);
+	struct arrival *c = MK_CONTAINER(x, struct arrival, later);
 
-	here.is_over = true;
-	if (c->is_claimed)
+	here.is_stopping = true;
+	if (c->is_acquiring)
 		mk_list_remove(&x->node);
 	else
-		comer_end(c, -MK_ECLOSED);
+		arrival_end(c, -MK_ECLOSED);
 }
 
-/* Its stanzas are on this node's disk, so the other one may forget them. */
-static void is_kept(struct mk_task *t)
+/* The entity's stanzas are in this node's journal, so the old home may drop them. */
+static void on_journaled(struct mk_task *t)
 {
-	struct comer *c = MK_CONTAINER(t, struct comer, task);
+	struct arrival *c = MK_CONTAINER(t, struct arrival, task);
 	struct mk_jid *who = mk_jid_ref(c->who);
 
-	comer_end(c, c->n == 0 || c->entity->sessions != NULL ? 0 : -MK_ENOENT);
+	arrival_end(c, c->n == 0 || c->entity->sessions != NULL ? 0 : -MK_ENOENT);
 	mk_adapter_login_ended(who);
 	mk_jid_unref(&who);
 }
 
-static void look_whether_all(struct mk_wtimer *t)
+static void poll_complete(struct mk_wtimer *t)
 {
-	struct comer *c = MK_CONTAINER(t, struct comer, timer);
+	struct arrival *c = MK_CONTAINER(t, struct arrival, timer);
 
-	/* Or the other node is lost. */
-	if (c->question == NULL && mk_now_usec() - c->since < PATIENCE) {
-		mk_wtimer_start(t, SOON, look_whether_all);
+	/* Without COMPLETE it continues after a while, because the old home may be lost. */
+	if (c->question == NULL && mk_now_usec() - c->since < BUSY_USEC) {
+		mk_wtimer_start(t, POLL_MS, poll_complete);
 		return;
 	}
 	mk_entity_sort(c->entity);
-	c->task.run = is_kept;
+	c->task.run = on_journaled;
 	mk_journal_wait(mk_journal_synced(MK_DURABLE_ASYNC), &c->task);
 }
 
-static void found(void *arg, struct mk_away *node)
+static void on_acquired(void *arg, struct mk_away *node)
 {
-	struct comer *c = arg;
+	struct arrival *c = arg;
 
-	c->is_claimed = false;
-	if (here.is_over) {
-		comer_end(c, -MK_ECLOSED);
+	c->is_acquiring = false;
+	if (here.is_stopping) {
+		arrival_end(c, -MK_ECLOSED);
 		return;
 	}
-	/* Somebody has logged in meanwhile, and that node was asked first. */
+	/* A login on another node acquired the account first. */
 	if (node != NULL) {
 		mk_entity_forward(c->entity);
-		comer_end(c, -MK_ECONFLICT);
+		arrival_end(c, -MK_ECONFLICT);
 		return;
 	}
 	if (c->n != 0) {
@@ -512,27 +524,27 @@ static void found(void *arg, struct mk_away *node)
 	}
 	expect(c, false);
 	c->since = mk_now_usec();
-	look_whether_all(&c->timer);
+	poll_complete(&c->timer);
 }
 
-static void look_whether_given(struct mk_wtimer *t)
+static void poll_released(struct mk_wtimer *t)
 {
-	struct comer *c = MK_CONTAINER(t, struct comer, timer);
+	struct arrival *c = MK_CONTAINER(t, struct arrival, timer);
 	bool is_open;
 
 	if (mk_node_look_for(mk_node_fingerprint(c->who), &is_open) == c->from && is_open &&
-	    mk_now_usec() - c->since < 2 * PATIENCE) {
-		mk_wtimer_start(t, 1, look_whether_given);
+	    mk_now_usec() - c->since < 2 * BUSY_USEC) {
+		mk_wtimer_start(t, 1, poll_released);
 		return;
 	}
-	c->is_claimed = true;
-	mk_adapter_acquire(c->who, found, c);
+	c->is_acquiring = true;
+	mk_adapter_acquire(c->who, on_acquired, c);
 }
 
-static void on_comes(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_offer(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
 	struct mk_cluster_question *q)
 {
-	struct comer *c;
+	struct arrival *c;
 	int r = 0;
 
 	(void)i;
@@ -540,15 +552,18 @@ static void on_comes(struct mk_inst *i, const struct mk_cluster_msg *m, struct m
 		return;
 	if (m->bytes.n != 0 && mk_packed_home(m->bytes) != mk_self)
 		r = -MK_EINVAL;
-	else if (here.is_over || mk_streams_are_ending())
+	else if (here.is_stopping || mk_streams_are_ending())
 		r = -MK_ECLOSED;
 	else if (mk_adapter_is_drained() || (m->bytes.n != 0 && mk_domain_of(m->about) == NULL))
 		r = -MK_ENOENT;
 	else if (e != NULL && e->sessions != NULL)
 		r = -MK_ECONFLICT;
 	mk_cluster_answer(&q, r, MK_STR_NONE);
-	if (r < 0)
+	if (r < 0) {
+		mk_log(NULL, MK_WARN, "an account or room from a draining node was refused",
+			"jid=%s error=\"%s\"", mk_jid_full(m->about), mk_strerror(-r));
 		return;
+	}
 	c = mk_alloc(sizeof *c + m->bytes.n);
 	c->who = mk_jid_to_bare(m->about);
 	c->entity = mk_entity_get(c->who);
@@ -559,22 +574,22 @@ static void on_comes(struct mk_inst *i, const struct mk_cluster_msg *m, struct m
 		memcpy(c->bytes, m->bytes.p, c->n);
 	mk_entity_hold(c->entity);
 	expect(c, c->n != 0);
-	mk_adapter_later(&c->later, comer_drop);
-	add(&here.comers, &c->node);
-	look_whether_given(&c->timer);
+	mk_adapter_later(&c->later, arrival_drop);
+	add(&here.arrivals, &c->node);
+	poll_released(&c->timer);
 }
 
-struct all { struct mk_msg msg; struct mk_jid *who; struct mk_cluster_question *question; };
+struct completion { struct mk_msg msg; struct mk_jid *who; struct mk_cluster_question *question; };
 
-static void all_came(struct mk_msg *x)
+static void complete_here(struct mk_msg *x)
 {
-	struct all *a = MK_CONTAINER(x, struct all, msg);
+	struct completion *a = MK_CONTAINER(x, struct completion, msg);
 
-	for (struct mk_list *n = here.comers.next; n != NULL && n != &here.comers; n = n->next) {
-		struct comer *c = MK_CONTAINER(n, struct comer, node);
+	for (struct mk_list *n = here.arrivals.next; n != NULL && n != &here.arrivals; n = n->next) {
+		struct arrival *c = MK_CONTAINER(n, struct arrival, node);
 		if (!mk_jid_eq(c->who, a->who) || c->question != NULL)
 			continue;
-		/* What came before it in this turn is in the queue when the timer looks. */
+		/* The timer sees this after the stanzas that came before it are queued. */
 		c->question = a->question;
 		a->question = NULL;
 		break;
@@ -585,11 +600,11 @@ static void all_came(struct mk_msg *x)
 	mk_free(a);
 }
 
-static void on_all(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+static void on_complete(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
 	struct mk_cluster_question *q)
 {
 	struct mk_jid *who = NULL;
-	struct all *a;
+	struct completion *a;
 
 	(void)i, (void)e;
 	if (q == NULL || mk_jid_parse(m->bytes, &who) < 0) {
@@ -600,14 +615,14 @@ static void on_all(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_
 	a = mk_alloc(sizeof *a);
 	a->who = who;
 	a->question = q;
-	a->msg.fn = all_came;
+	a->msg.fn = complete_here;
 	mk_worker_post(mk_home_of(who), &a->msg);
 }
 
 void mk_adapter_move_begin(void)
 {
-	mk_cluster_handle(NULL, COMES, VERSION, on_comes);
-	mk_cluster_handle(NULL, GIVEN, VERSION, on_given);
+	mk_cluster_handle(NULL, OFFER, VERSION, on_offer);
+	mk_cluster_handle(NULL, RELEASED, VERSION, on_released);
 	mk_cluster_handle(NULL, MARK, VERSION, on_mark);
-	mk_cluster_handle(NULL, ALL, VERSION, on_all);
+	mk_cluster_handle(NULL, COMPLETE, VERSION, on_complete);
 }

@@ -1,5 +1,5 @@
 /*
- * adapter/nodes.c - the other nodes as plugins see them, and what plugins tell each other there
+ * adapter/nodes.c - tracks which peers are up, and carries the messages of plugins between nodes
  */
 #include "cluster/adapter/adapter.h"
 
@@ -17,9 +17,9 @@
 _Static_assert(MK_NODE_HERE == MK_CLUSTER_HERE && MK_NODE_NAME_MAX < MK_CLUSTER_NAME,
 	"plugins know nodes by the same numbers and names");
 
-#define WAITING_MAX  (128u << 20)      /* bytes of plugins' messages for a node that does not read */
-#define HOMES_MAX    (256u << 20)      /* the same; more than that is not even kept for a home */
-#define ANSWER_SHORT 4096              /* it always goes                        */
+#define QUEUED_MAX  (128u << 20)       /* bytes of plugins' messages for one peer */
+#define HOMES_MAX   (256u << 20)       /* the same for notifications to a home node */
+#define SHORT_REPLY 4096               /* such a reply is never dropped */
 
 static _Atomic bool is_up[MK_NODES_MAX];
 
@@ -39,7 +39,7 @@ void mk_adapter_each(void (*fn)(int peer, void *arg), void *arg)
 			fn(k, arg);
 }
 
-void mk_adapter_peer_is(int peer, bool up)
+void mk_adapter_set_up(int peer, bool up)
 {
 	atomic_store(&is_up[peer], up);
 	mk_nodes_event(up ? MK_CLUSTER_UP : MK_CLUSTER_LOST, peer);
@@ -62,22 +62,22 @@ struct mk_away *mk_adapter_route_in_order(const struct mk_jid *bare, unsigned ho
 
 /* ---- messages -------------------------------------------------------------------- */
 
-/* The sender of a frame, or who has asked him. */
+/* Adds the node where the message began: "" for the sender of this frame. */
 static void add_origin(struct mk_buf *b, int from)
 {
 	char name[MK_CLUSTER_NAME] = "";
 
 	if (from == MK_NODE_NONE)
-		snprintf(name, sizeof name, "?");      /* this node has not met it yet  */
+		snprintf(name, sizeof name, "?");      /* unknown to this node */
 	else if (from != MK_CLUSTER_HERE)
 		mk_node_name(from, name);
 	mk_field_add_str(b, mk_strz(name));
 }
 
-/* Bytes of messages that wait for each node, of all workers; and whether some were dropped. What was for
- * a home is missed even if that is on another node by now. */
+/* For each peer: the bytes of messages that all workers have queued, and whether some were dropped. A
+ * dropped message for a home node is reported even if the home has moved since. */
 enum missed { MISSED_NOTHING, MISSED_SOME, MISSED_HOMES };
-static _Atomic size_t waiting[MK_NODES_MAX];
+static _Atomic size_t queued[MK_NODES_MAX];
 static _Atomic uint8_t has_missed[MK_NODES_MAX];
 
 static size_t size_of(const struct mk_node_message *s)
@@ -85,14 +85,14 @@ static size_t size_of(const struct mk_node_message *s)
 	return sizeof *s + s->plugin.n + s->type.n + s->name.n + s->bytes.n;
 }
 
-/* What the core says is little, and nodes can't do without it. What is for a home finds the next one, if
- * this one is lost. */
-static bool may_wait(int peer, const struct mk_node_message *s)
+/* The core's own messages are few and essential, so they are never dropped. Notifications to a home node
+ * get more room, because they go to the successor if this peer is lost. */
+static bool may_queue(int peer, const struct mk_node_message *s)
 {
-	bool is_told_home = s->kind == MK_NODE_NOTIFY && s->is_for_home;
+	bool is_home_notification = s->kind == MK_NODE_NOTIFY && s->is_for_home;
 
-	return atomic_load(&waiting[peer]) + size_of(s) <= (is_told_home ? HOMES_MAX : WAITING_MAX) ||
-	       (s->kind == MK_NODE_REPLY ? s->bytes.n <= ANSWER_SHORT : s->plugin.n == 0);
+	return atomic_load(&queued[peer]) + size_of(s) <= (is_home_notification ? HOMES_MAX : QUEUED_MAX) ||
+	       (s->kind == MK_NODE_REPLY ? s->bytes.n <= SHORT_REPLY : s->plugin.n == 0);
 }
 
 static void note_missed(int peer, const struct mk_node_message *s)
@@ -106,29 +106,29 @@ static void note_missed(int peer, const struct mk_node_message *s)
 		return;
 	mk_node_name(peer, name);
 	mk_log(NULL, MK_ERROR, s->is_for_home
-		? "a node does not read, and too much waits there for accounts and rooms: more is dropped"
-		: "a node does not read, and too much waits for it: more from plugins is dropped",
+		? "the queue for a node is full; messages for its accounts and rooms are dropped"
+		: "the queue for a node is full; messages from plugins are dropped",
 		"node=%s plugin=%.*s", name, (int)s->plugin.n, s->plugin.p);
 }
 
-void mk_adapter_message_ends(int peer, const struct mk_parcel *p)
+void mk_adapter_message_dequeued(int peer, const struct mk_parcel *p)
 {
-	size_t n = size_of(p->data), left = atomic_fetch_sub(&waiting[peer], n) - n;
+	size_t n = size_of(p->data), left = atomic_fetch_sub(&queued[peer], n) - n;
 	uint8_t missed;
 
-	if (MK_LIKELY(atomic_load(&has_missed[peer]) == MISSED_NOTHING) || left > WAITING_MAX / 2)
+	if (MK_LIKELY(atomic_load(&has_missed[peer]) == MISSED_NOTHING) || left > QUEUED_MAX / 2)
 		return;
 	missed = atomic_exchange(&has_missed[peer], MISSED_NOTHING);
 	if (missed == MISSED_HOMES || (missed == MISSED_SOME && mk_adapter_is_up(peer)))
 		mk_nodes_event(MK_CLUSTER_MISSED, peer);
 }
 
-void mk_adapter_message(int peer, struct mk_parcel *p)
+void mk_adapter_send_message(int peer, struct mk_parcel *p)
 {
 	struct mk_node_message *s = p->data;
 	struct mk_buf b = { 0 };
 
-	if (MK_UNLIKELY(!may_wait(peer, s))) {
+	if (MK_UNLIKELY(!may_queue(peer, s))) {
 		mk_metric_bump(mk_metric_id("meerkat_cluster_dropped_total", "Messages between plugins that "
 			"were dropped, as too much waited for the other node.", MK_COUNTER, NULL), 1);
 		if (s->kind != MK_NODE_REPLY) {
@@ -140,7 +140,7 @@ void mk_adapter_message(int peer, struct mk_parcel *p)
 		s->err = MK_ELIMIT;
 		s->bytes.n = 0;
 	}
-	atomic_fetch_add(&waiting[peer], size_of(s));
+	atomic_fetch_add(&queued[peer], size_of(s));
 	mk_field_add_int(&b, s->kind);
 	mk_field_add_int(&b, s->is_for_home);
 	mk_field_add_int(&b, s->err);
@@ -160,7 +160,7 @@ void mk_adapter_message(int peer, struct mk_parcel *p)
 	mk_buf_free(&b);
 }
 
-bool mk_adapter_message_heard(int peer, const struct mk_frame *f)
+bool mk_adapter_receive_message(int peer, const struct mk_frame *f)
 {
 	struct mk_fields b = mk_fields_of(f->body);
 	struct mk_node_message s = { .kind = (uint8_t)mk_field_int(&b, MK_NODE_REPLY), .from = peer };
@@ -190,9 +190,9 @@ bool mk_adapter_message_heard(int peer, const struct mk_frame *f)
 	return true;
 }
 
-/* ---- what one node does for all ----------------------------------------------------- */
+/* ---- cluster-wide timers ------------------------------------------------------- */
 
-/* Each of these has a home, as an account does. */
+/* An instance's timers have a home node, chosen by hash like that of an account. */
 bool mk_adapter_runs_shared_timers(const struct mk_inst *i)
 {
 	struct mk_buf b = { 0 };

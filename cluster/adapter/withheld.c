@@ -9,12 +9,12 @@
 #include "stream/stream.h"
 #include "base/ban.h"
 
-#define SLOW_BYTES 65536                   /* with more, the client counts as slow */
+#define SLOW_BYTES 65536               /* with more, the client counts as slow */
 
 struct withheld {
 	struct mk_map_node node;
 	const struct mk_stream *stream;
-	struct mk_buf elements;        /* each behind its length, a size_t      */
+	struct mk_buf elements;        /* each behind its length, a size_t */
 	size_t marked;                 /* bytes that the pending replica covers */
 };
 static _Thread_local struct mk_map all;

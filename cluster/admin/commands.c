@@ -18,9 +18,9 @@
 #include "route/nodes.h"
 #include "base/ban.h"
 
-#define LIMIT_ALL  10000               /* ms                                    */
-#define LIMIT_HOME 120000
-#define LIMIT_LOST 10000               /* for a new home node after a loss */
+#define LIMIT_ALL     10000            /* ms */
+#define LIMIT_HOME    120000
+#define LIMIT_LOST    10000            /* for a new home node after a loss */
 #define REFRESH_AGAIN 1000             /* ms, while storage is unavailable */
 
 /* ---- sending a command, from a job --------------------------------------------- */
@@ -186,7 +186,7 @@ json_t *mk_admin_run_remote(const struct mk_command *c, const json_t *args, cons
 
 /* ---- commands from peers ------------------------------------------------------- */
 
-static struct mk_pool *pool;           /* NULL: this node stops                 */
+static struct mk_pool *pool;           /* NULL: this node stops */
 static void refresh_soon(void);
 
 struct request {
@@ -240,7 +240,7 @@ static void on_command(struct mk_inst *i, const struct mk_cluster_msg *m, struct
 }
 
 static _Atomic bool refreshes_soon;
-static struct mk_wtimer again;         /* worker 0's                            */
+static struct mk_wtimer again;         /* worker 0's */
 
 static void refresh_again(struct mk_wtimer *t)
 {

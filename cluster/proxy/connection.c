@@ -17,12 +17,12 @@
 struct proxy_conn {
 	struct mk_pace pace;
 	struct mk_proxy_end end;
-	struct mk_task report;           /* runs after output was written */
-	uint64_t consumed;                 /* bytes of input that the peer has processed */
-	uint64_t written;                 /* bytes of output that the client has read, as reported */
-	bool is_blocked;                  /* as reported */
+	struct mk_task report;         /* runs after output was written */
+	uint64_t consumed;             /* bytes of input that the peer has processed */
+	uint64_t written;              /* bytes of output that the client has read, as reported */
+	bool is_blocked;               /* as reported */
 	bool is_accepted;
-	bool peer_knows;                  /* that the stream has ended */
+	bool peer_knows;               /* that the stream has ended */
 };
 
 static struct proxy_conn *conn_of(const struct mk_stream *st)

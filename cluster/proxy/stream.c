@@ -11,17 +11,17 @@
 #include "loop/worker.h"
 #include "base/ban.h"
 
-#define REPORT_BYTES 16384                     /* input between two CONSUMED frames */
+#define REPORT_BYTES 16384             /* input between two CONSUMED frames */
 
 struct proxied {
 	struct mk_proxy_end end;
 	struct mk_stream *stream;
-	struct mk_list queued;           /* of struct message, while the stream is blocked */
-	uint64_t consumed;                 /* bytes of input, as last reported */
-	uint64_t written;                 /* bytes of output that the client has read */
-	bool is_blocked;                  /* the client reads no more for now */
-	bool wants_report;                 /* the peer waits for CONSUMED */
-	bool peer_knows;                  /* that the stream has ended */
+	struct mk_list queued;         /* of struct message, while the stream is blocked */
+	uint64_t consumed;             /* bytes of input, as last reported */
+	uint64_t written;              /* bytes of output that the client has read */
+	bool is_blocked;               /* the client reads no more for now */
+	bool wants_report;             /* the peer waits for CONSUMED */
+	bool peer_knows;               /* that the stream has ended */
 };
 struct message { struct mk_list node; size_t n; char text[]; };
 
@@ -208,7 +208,7 @@ struct offer {
 	struct mk_proxy_address conn;
 	struct mk_jid *account;
 	struct mk_arena *arena;
-	const struct mk_elem *client;  /* NULL: it can't be read                */
+	const struct mk_elem *client;  /* NULL: it can't be read */
 };
 
 static _Atomic uint32_t offers;

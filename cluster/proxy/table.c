@@ -85,7 +85,7 @@ static void send_lost(int peer, struct mk_proxy_address to)
 struct posted {
 	struct mk_msg msg;
 	int from;
-	struct mk_jid *account;        /* with OPEN                             */
+	struct mk_jid *account;        /* with OPEN */
 	struct mk_proxy_frame w;
 	char text[];
 };
@@ -119,7 +119,7 @@ static void arrived(struct mk_msg *m)
 	dispatch(x->from, &x->w, x->account);
 	if (x->account != NULL)
 		mk_jid_unref(&x->account);
-	explicit_bzero(x->text, x->w.text.n);  /* it may hold a new password        */
+	explicit_bzero(x->text, x->w.text.n);  /* it may hold a new password */
 	mk_free(x);
 }
 

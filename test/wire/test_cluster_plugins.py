@@ -132,7 +132,7 @@ def test_what_waits_for_a_node_has_a_limit(nodes, connect):
         assert time.monotonic() < deadline
     assert ask(c, "say", to="b")["b"].startswith(" from a")
     log = nodes[0].log()
-    assert "too much waits for it" in log and "too much waits there for accounts and rooms" in log
+    assert "messages from plugins are dropped" in log and "its accounts and rooms are dropped" in log
 
 
 def test_one_node_works_for_all(nodes, connect):
