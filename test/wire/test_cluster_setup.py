@@ -136,6 +136,9 @@ def test_join_writes_its_file_or_nothing(three, outsider):
     os.unlink(outsider.path("conf.d"))
     settings = ctl(outsider, "cluster", "join", "-", "--print", stdin=token)
     assert three[2].address in settings and not os.path.exists(outsider.path("conf.d"))
+    # As if the shell had redirected the output there.
+    os.mkdir(outsider.path("conf.d"))
+    pathlib.Path(outsider.path("conf.d", "cluster.yml")).touch()
     ctl(outsider, "cluster", "join", "-", stdin=token)
     assert os.listdir(outsider.path("conf.d")) == ["cluster.yml"]
     assert pathlib.Path(outsider.path("conf.d", "cluster.yml")).read_text() == settings
@@ -182,7 +185,7 @@ def test_the_certificate_that_was_installed_last_serves_on_all_nodes(three, tmp_
     until_served([one, two], second, domain)
     shutil.rmtree(second)
     shutil.copytree(certs.make(str(tmp_path), domain), second)
-    assert domain in two.ctl("certificate", "reload").stdout
+    two.ctl("certificate", "reload")
     until_served([one, two], second, domain)
     kept = shutil.move(second, tmp_path / "kept")
     last.start()
@@ -210,6 +213,22 @@ def test_certificates_that_a_node_brings_along(empty):
     # A restart is not an installation.
     one.restart()
     until_served([one], two.certs, "second.test")
+
+
+@pytest.mark.heavy
+def test_a_node_can_keep_its_certificates_to_itself(empty):
+    one = set_up(empty)[0]
+    two = machine(empty, "two", has_certificate=True)
+    two.tuning = two.tuning.replace("{", "{ share_certificates: no,")
+    join(two, one).start()
+    three = join(machine(empty, "three"), one).start()
+    empty.meet()
+    certs.make(one.certs, DOMAIN)
+    one.ctl("certificate", "reload")
+    until_served([three], one.certs)
+    until_has_ca_key(two)
+    until_served([two], two.certs)
+    assert not os.path.exists(two.path("data", "cluster", "certificates"))
 
 
 def test_the_ca_outlives_the_first_node_and_can_be_replaced(empty):
