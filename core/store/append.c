@@ -527,6 +527,7 @@ static enum mk_store_status write_rows(struct mk_store *st, struct mk_store_back
 	struct mk_backend_conn *conn = mk_store_enter(st, b, &began);
 	enum mk_store_status s = conn == NULL ? MK_STORE_RETRY :
 		mk_store_leave(st, b, MK_OP_APPEND, began, b->be->append(conn, w, m));
+	b->append_may_be_written |= s == MK_STORE_OK || s == MK_STORE_UNCERTAIN;
 	mk_store_job_end(st);
 	mk_free(w);
 	return s;
@@ -581,7 +582,8 @@ static bool batch_write(struct mk_store *st, struct mk_store_backend *b,
 
 /* Shows the watched rows to their functions, each function's together. False: the batch has to be
  * attempted again. */
-static bool batch_show(struct mk_store *st, struct mk_append_row **rows, unsigned n, bool is_written)
+static bool batch_show(struct mk_store *st, struct mk_append_row **rows, unsigned n,
+	enum mk_append_stage stage)
 {
 	enum mk_store_status s = MK_STORE_OK;
 	struct mk_appended *shown = NULL;
@@ -601,7 +603,7 @@ static bool batch_show(struct mk_store *st, struct mk_append_row **rows, unsigne
 				shown[m++] = (struct mk_appended){ rows[k]->v, rows[k]->watch->data };
 				is_shown[k] = true;
 			}
-		s = rows[first]->watch->fn(st, shown, m, is_written);
+		s = rows[first]->watch->fn(st, shown, m, stage);
 		has_failed = s == MK_STORE_RETRY || s == MK_STORE_UNCERTAIN;
 		mk_store_job_end(st);
 	}
@@ -613,9 +615,12 @@ static bool batch_show(struct mk_store *st, struct mk_append_row **rows, unsigne
 static bool batch_attempt(struct mk_store *st, struct mk_store_backend *b, struct mk_append_row **rows,
 	unsigned n)
 {
+	enum mk_append_stage stage = b->append_may_be_written ? MK_APPEND_UNCERTAIN : MK_APPEND_UNWRITTEN;
+
 	if (!atomic_load_explicit(&has_watched_rows, memory_order_relaxed))
 		return batch_write(st, b, rows, n);
-	return batch_show(st, rows, n, false) && batch_write(st, b, rows, n) && batch_show(st, rows, n, true);
+	return batch_show(st, rows, n, stage) && batch_write(st, b, rows, n) &&
+		batch_show(st, rows, n, MK_APPEND_WRITTEN);
 }
 
 /* The largest queue that a writer has seen, until its memory went back: what is kept for the
@@ -735,6 +740,7 @@ static void *writer(void *arg)
 	mk_list_init(&taken);
 	while ((n = rows_take(b, &taken, rows, &peak, &stop)) > 0 || !stop) {
 		int64_t delay = 50;
+		b->append_may_be_written = false;
 		while (n > 0 && !gave_up && !batch_attempt(st, b, rows, n)) {
 			gave_up = stop;
 			if (!stop)

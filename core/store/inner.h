@@ -71,6 +71,7 @@ struct mk_store_backend {
 	bool append_idle;              /* waits for a first row                 */
 	pthread_t append_thread;
 	bool append_started;
+	bool append_may_be_written;    /* the writer's: of its current batch    */
 	_Atomic unsigned append_queued;/* with those being written              */
 };
 

@@ -34,7 +34,7 @@ struct pending {
 	bool is_replay, is_old, waits;
 	bool is_noted;                 /* in `places`                           */
 	bool needs_check;
-	bool is_sent;                  /* an attempt to write it was made       */
+	bool is_sent;                  /* this node may have written it         */
 	bool is_repeated;              /* the archive has the id already        */
 	bool is_passed;                /* it waits, but the cursor is beyond it */
 };
@@ -175,7 +175,7 @@ static struct pending *group_find(const struct group *g, int64_t id)
 	return low < g->n && g->by_id[low]->id == id ? g->by_id[low] : NULL;
 }
 
-/* A row that is there before its first attempt is a replay's or a repeated one, and keeps its position. */
+/* A row that was written before, or by another node after a failover, keeps its position. */
 static void note_present(const struct group *g, int64_t id)
 {
 	struct pending *r = group_find(g, id);
@@ -313,6 +313,7 @@ static enum mk_store_status find_passed(struct mk_store *st, const struct group 
 	bool is_read = false;
 
 	for (uint32_t k = 0; k < g->n && s == MK_STORE_OK; k++) {
+		g->row[k]->is_passed &= !g->row[k]->is_repeated;
 		if (g->move[k].id == 0 || !g->row[k]->waits)
 			continue;
 		if (!is_read)
@@ -373,22 +374,25 @@ static enum mk_store_status check(struct mk_store *st, const struct mk_appended 
 
 /* mk_append_watch_fn */
 static enum mk_store_status watch(struct mk_store *st, const struct mk_appended *rows, uint32_t n,
-	bool is_written)
+	enum mk_append_stage stage)
 {
 	static mk_usec progress;       /* when this last returned OK            */
 	static mk_usec interrupted;    /* when the last interruption was noticed */
 	const struct pending *first = rows[0].data;
+	const bool is_written = stage == MK_APPEND_WRITTEN, is_retry = first->is_noted && !is_written;
 	mk_usec since = progress > first->appended ? progress : first->appended;
 	bool is_split, is_contested, is_wanted;
 	enum mk_store_status s = nodes_are_split(st, is_written, &is_split);
 	mk_usec now = mk_now_usec();
 
 	/* A long queue alone is no interruption: reading would make it longer. */
-	if (now - since > INTERRUPTED_USEC || (first->is_sent && !is_written) || s != MK_STORE_OK)
+	if (now - since > INTERRUPTED_USEC || is_retry || s != MK_STORE_OK)
 		interrupted = now;
 	if (s != MK_STORE_OK)
 		return s;
 	note_rows(rows, n);
+	for (uint32_t k = 0; k < n && stage != MK_APPEND_UNWRITTEN; k++)
+		((struct pending *)rows[k].data)->is_sent = true;
 	is_wanted = is_contested = is_split || first->appended <= interrupted;
 	for (uint32_t k = 0; k < n && !is_wanted; k++)
 		is_wanted = ((const struct pending *)rows[k].data)->needs_check ||
@@ -399,8 +403,6 @@ static enum mk_store_status watch(struct mk_store *st, const struct mk_appended 
 		s = list_passed(st, rows, n);
 	if (s != MK_STORE_OK)
 		return s;
-	for (uint32_t k = 0; k < n; k++)
-		((struct pending *)rows[k].data)->is_sent = true;
 	/* If the node stalls while it reads, the call after the write has to notice it. Reading all
 	 * archives of a batch takes long by itself, and they are read again anyway. */
 	if (is_written || is_contested || !is_wanted)

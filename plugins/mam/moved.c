@@ -197,8 +197,9 @@ enum mk_store_status moves_with(struct mk_store *st, struct owner o, int64_t aft
 /* ---- windows ----------------------------------------------------------------------------------- */
 
 /* Which reader was given which moved row in a page. A reader that is forgotten gets some rows again. */
-#define SERVED 16384
-static _Atomic uint64_t served[SERVED];
+#define SETS 8192
+#define WAYS 4                         /* in a set; the newest is first         */
+static _Atomic uint64_t served[SETS][WAYS];
 
 static uint64_t served_hash(struct owner o, const struct mk_jid *reader, const struct move *m)
 {
@@ -206,15 +207,24 @@ static uint64_t served_hash(struct owner o, const struct mk_jid *reader, const s
 		(struct mk_str){ (const char *)&m->at.seq, sizeof m->at.seq }) | 1;
 }
 
+static bool was_served(uint64_t hash)
+{
+	for (int k = 0; k < WAYS; k++)
+		if (served[(hash >> 32) % SETS][k] == hash)
+			return true;
+	return false;
+}
+
 void moves_note_served(const struct moves *m, struct owner o, const struct mk_jid *reader, int64_t id)
 {
 	const struct move *moved = moves_find(m, id);
+	uint64_t hash = moved != NULL && !moved->is_exact ? served_hash(o, reader, moved) : 0;
+	_Atomic uint64_t *set = served[(hash >> 32) % SETS];
 
-	if (moved != NULL && !moved->is_exact) {
-		uint64_t h = served_hash(o, reader, moved);
-
-		served[(h >> 32) % SERVED] = h;
-	}
+	if (hash == 0 || was_served(hash))
+		return;
+	for (int k = 0; k < WAYS; k++)
+		hash = atomic_exchange(&set[k], hash);
 }
 
 void window_after(struct window *w, const struct moves *m, struct owner o, const struct mk_jid *reader,
@@ -223,13 +233,9 @@ void window_after(struct window *w, const struct moves *m, struct owner o, const
 	const struct move *moved = moves_find(m, id);
 	struct position at = position_of(m, id);
 
-	if (moved != NULL && !moved->is_exact) {
-		uint64_t h = served_hash(o, reader, moved);
-
-		if (served[(h >> 32) % SERVED] != h) {
-			at = (struct position){ id, 0 };
-			w->resumed = moved;
-		}
+	if (moved != NULL && !moved->is_exact && !was_served(served_hash(o, reader, moved))) {
+		at = (struct position){ id, 0 };
+		w->resumed = moved;
 	}
 	if (position_compare(at, w->after) > 0)
 		w->after = at;
