@@ -36,6 +36,7 @@ struct pending {
 	bool needs_check;
 	bool is_sent;                  /* this node may have written it         */
 	bool is_repeated;              /* the archive has the id already        */
+	bool has_entry;                /* in archive_moved                      */
 	bool is_passed;                /* it waits, but the cursor is beyond it */
 };
 
@@ -209,7 +210,7 @@ static enum mk_store_status find_present(struct mk_store *st, const struct group
 	return s;
 }
 
-static void decide(struct group *g, const struct mk_rows *last, bool is_split)
+static void decide(struct group *g, const struct mk_rows *last, bool is_split, bool is_written)
 {
 	int64_t base = 0;
 
@@ -227,11 +228,15 @@ static void decide(struct group *g, const struct mk_rows *last, bool is_split)
 			continue;
 		if (r->base >= base) {
 			base = r->base;
-			continue;
+			/* An entry that leaves the row where it is marks it for late_move_waiting. */
+			if (!is_split || !r->waits || r->has_entry)
+				continue;
 		}
-		/* During a split, or if a node was lost, another node may have delivered the message, too. */
+		/* During a split, or if a node was lost, another node may have delivered the message, too.
+		 * Once a row can be read, a client may have its id from the old position. */
 		g->move[k] = (struct move){ .id = r->id, .at.base = base,
-			.is_exact = !r->is_replay && !is_split && (!g->is_contested || r->waits) };
+			.is_exact = !r->is_replay && !is_split && !is_written &&
+				(!g->is_contested || r->waits) };
 		g->has_moves = true;
 	}
 }
@@ -314,7 +319,7 @@ static enum mk_store_status find_passed(struct mk_store *st, const struct group 
 
 	for (uint32_t k = 0; k < g->n && s == MK_STORE_OK; k++) {
 		g->row[k]->is_passed &= !g->row[k]->is_repeated;
-		if (g->move[k].id == 0 || !g->row[k]->waits)
+		if (g->move[k].id == g->move[k].at.base || !g->row[k]->waits)
 			continue;
 		if (!is_read)
 			s = cursors_read(st, g->o, &c);
@@ -354,8 +359,7 @@ static enum mk_store_status check(struct mk_store *st, const struct mk_appended 
 	s = mk_read_many(st, reads, groups);
 	for (uint32_t k = 0; k < groups && s == MK_STORE_OK; k++) {
 		s = find_present(st, &g[k], &reads[k].rows);
-		/* Once a row can be read, a client may have its id from the old position. */
-		decide(&g[k], &reads[k].rows, is_split || is_written);
+		decide(&g[k], &reads[k].rows, is_split, is_written);
 		if (s == MK_STORE_OK && !is_written)
 			s = find_passed(st, &g[k]);
 	}
@@ -365,8 +369,10 @@ static enum mk_store_status check(struct mk_store *st, const struct mk_appended 
 		note_highest(g[k].row[0]->owner, g[k].end);
 		for (uint32_t x = 0; x < g[k].n; x++) {
 			g[k].row[x]->needs_check = false;
-			if (g[k].move[x].id != 0)
-				g[k].row[x]->base = g[k].move[x].at.base;
+			if (g[k].move[x].id == 0)
+				continue;
+			g[k].row[x]->base = g[k].move[x].at.base;
+			g[k].row[x]->has_entry = true;
 		}
 	}
 	return s;
@@ -455,16 +461,19 @@ enum mk_store_status late_move_waiting(struct mk_store *st, struct owner o, cons
 	struct moves moves = { 0 };
 	struct move m = { 0 };
 	uint32_t written = 0;
-	enum mk_store_status s = last_delivered(st, o, ids, n, is_all, &m.at.base);
+	enum mk_store_status s = moves_read(st, o, ids[0], &moves);
 
-	if (s == MK_STORE_OK && m.at.base != 0)
-		s = moves_read(st, o, ids[0], &moves);
+	if (s == MK_STORE_OK && moves.n != 0)
+		s = last_delivered(st, o, ids, n, is_all, &m.at.base);
 	if (s == MK_STORE_OK && m.at.base != 0)
 		s = box_find(st, o, ids, n, &page);
 	m.at.seq = moves.newest;
 	for (uint32_t k = 0; k < page.n; k++) {
+		const struct move *entry = moves_find(&moves, page.e[k].id);
+
 		m.id = page.e[k].id;
-		if ((page.e[k].flags & BOX_WAITS) && position_of(&moves, m.id).base < m.at.base)
+		if ((page.e[k].flags & BOX_WAITS) && entry != NULL && !entry->is_exact &&
+		    entry->at.base < m.at.base)
 			rows[written++] = moved_row(st, o, &m);
 	}
 	*moved_out = written != 0;

@@ -41,8 +41,8 @@ void late_append(struct mk_inst *i, const struct mk_ev_stanza *ev, uint64_t owne
 /* A client is being given this id from the archive. Any thread. */
 void late_note_read(struct owner o, int64_t id);
 /*
- * In a job: moves those of n waiting messages that have a lower id than a message that was delivered. ids
- * ascend; is_all: no more wait. *moved_out: there were some.
+ * In a job: moves those of n waiting messages that were stored during a fault behind the last message that
+ * was delivered. ids ascend; is_all: no more wait. *moved_out: there were some.
  */
 enum mk_store_status late_move_waiting(struct mk_store *st, struct owner o, const int64_t *ids, uint32_t n,
 	bool is_all, bool *moved_out);

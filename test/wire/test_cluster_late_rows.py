@@ -143,13 +143,15 @@ def test_the_database_is_away_for_the_node_that_stores_a_message(nodes, connect)
     assert query(bob, form(words="words")).bodies == ["newer words", "late words"]
     assert query(bob, form(with_=alice.bare) + rsm(after=reader.ids[-2])).bodies[-1] == "late words"
     assert query(bob, form(with_=carol.bare) + rsm(after=reader.ids[-2])).bodies in ([], ["newer words"])
-    assert bind2(connect, nodes[0], account)[1] == [reader.ids[0], reader.ids[-1]]
+    bound = bind2(connect, nodes[0], account)[1]
+    ids = query(bob).ids
+    assert bound == [ids[0], ids[-1]]
 
     alice.send("<message to='%s' type='chat' id='r'><retract xmlns='urn:xmpp:message-retract:1' id='late'/>"
                "<body>retracted</body></message>" % bob.jid)
     got(bob, "retracted")
     page = query(bob)
-    assert page.ids[:-1] == reader.ids and "late words" not in page.bodies
+    assert page.ids[:-1] == ids and "late words" not in page.bodies
     assert moved_rows(nodes, account.user) != 0
     assert "archive_moved" in nodes[0].ctl("storage", "export", account.jid).stdout
     nodes[0].ctl("account", "unregister", account.jid)
@@ -157,17 +159,20 @@ def test_the_database_is_away_for_the_node_that_stores_a_message(nodes, connect)
 
 
 def test_bind_2_finds_a_waiting_message_that_later_ones_have_passed(nodes, connect):
-    """As after a split: one message waits, and Bob's client has got a later one."""
+    """One message is stored while a node is lost, and Bob's client gets a later one."""
     account, alice = nodes[0].account(), connect(nodes[0].account(), server=nodes[0])
-    alice.message(account.jid, "waiting")
-    alice.settle(account.jid)
-    bob = connect(account, server=nodes[0])
-    last = say(alice, bob, "delivered")
-    bob.close()
-    bob, (_, end) = bind2(connect, nodes[0], account)
-    page = query(bob, rsm(after=last))
-    assert (page.bodies, page.ids) == (["waiting"], [end])
-    assert query(bob, rsm(after=end)).ids == []
+    with nodes.lost(nodes[1]):
+        alice.message(account.jid, "waiting")
+        alice.settle(account.jid)
+        bob = connect(account, server=nodes[0])
+        last = say(alice, bob, "delivered")
+        bob.close()
+        bob, (_, end) = bind2(connect, nodes[0], account)
+        page = query(bob, rsm(after=last))
+        assert (page.bodies, page.ids) == (["waiting"], [end])
+        assert query(bob, rsm(after=end)).ids == []
+    nodes.meet()
+    nodes.agree()
     nodes[0].ctl("mam", "purge", account.jid, "0")
     assert moved_rows(nodes, account.user) == 0
 
