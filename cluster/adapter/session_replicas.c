@@ -3,8 +3,8 @@
  *
  * When such a session changes, its account is packed and put. Output to the client waits until the backup
  * node has confirmed that. So the backup node either knows all that the client has seen, or has no replica:
- * an account that can't be packed now withdraws its replica. One snapshot of an account is unconfirmed at a
- * time, and the next one has all that changed meanwhile.
+ * an account that can't be packed for BUSY_USEC withdraws its replica. One snapshot of an account is
+ * unconfirmed at a time, and the next one has all that changed meanwhile.
  *
  * A message from the client waits, too, until the backup node knows the id that it gets (session_ids.h).
  */
@@ -22,6 +22,8 @@
 #define BYTES_PER_MS 10000             /* of the snapshots of one account       */
 #define RETRY_MIN 10                   /* ms until an incomplete snapshot is made again */
 #define RETRY_MAX 1000
+#define BUSY_USEC 100000               /* output waits so long for a job that prevents packing */
+#define BUSY_POLL_MS 2
 
 /* A stanza for a restored session that no client has resumed yet. */
 struct arrival { struct mk_list node; struct mk_stanza *stanza; struct mk_jid *to; };
@@ -31,7 +33,8 @@ struct account {
 	struct mk_jid *jid;
 	struct mk_replica *replica;
 	struct mk_task task;
-	struct mk_wtimer timer;
+	struct mk_wtimer timer, busy;
+	mk_usec busy_since;            /* when packing began to fail; or 0      */
 	struct mk_replica_wait snapshot, input;
 	struct mk_entity *held;        /* while input is waited for             */
 	bool is_unconfirmed;           /* the last snapshot                     */
@@ -104,6 +107,7 @@ static void account_free(struct account *a)
 	mk_list_remove(&a->snapshot.task.node);
 	mk_list_remove(&a->input.task.node);
 	mk_wtimer_stop(&a->timer);
+	mk_wtimer_stop_exact(&a->busy);
 	MK_LIST_EACH(n, &a->arrivals)
 		arrival_free(MK_CONTAINER(n, struct arrival, node));
 	mk_session_ids_fini(&a->ids);
@@ -171,8 +175,8 @@ static void on_snapshot_confirmed(struct mk_task *t)
 		snapshot_soon(a);
 }
 
-/* Adds nothing if the account can't have a replica now. */
-static void encode(struct account *a, struct mk_buf *out)
+/* Adds nothing if the account can't have a replica now. -MK_EAGAIN: a job prevents it. */
+static int encode(struct account *a, struct mk_buf *out)
 {
 	const struct mk_entity *e = mk_entity_find(a->jid);
 	struct mk_pack *p = mk_pack_new(false);
@@ -188,6 +192,23 @@ static void encode(struct account *a, struct mk_buf *out)
 	a->bytes = p->n < SNAPSHOT_MAX ? (uint32_t)p->n : SNAPSHOT_MAX;
 	a->is_incomplete |= r == -MK_EAGAIN;
 	mk_pack_free(&p);
+	return r;
+}
+
+static void on_busy_poll(struct mk_wtimer *t) { snapshot_soon(MK_CONTAINER(t, struct account, busy)); }
+
+/* Most jobs are short. While the client sees nothing new, the last replica stays valid. */
+static bool waits_for_job(struct account *a, bool is_busy)
+{
+	mk_wtimer_stop_exact(&a->busy);
+	if (!is_busy)
+		a->busy_since = 0;
+	else if (a->busy_since == 0)
+		a->busy_since = mk_self->now;
+	if (!is_busy || mk_replicas_backup(a->replica) < 0 || mk_self->now - a->busy_since >= BUSY_USEC)
+		return false;
+	mk_wtimer_start_exact(&a->busy, BUSY_POLL_MS, on_busy_poll);
+	return true;
 }
 
 static void make_snapshot(struct mk_task *t)
@@ -198,8 +219,11 @@ static void make_snapshot(struct mk_task *t)
 
 	mk_wtimer_stop(&a->timer);
 	a->has_changed = a->is_incomplete = false;
+	if (waits_for_job(a, encode(a, &b) == -MK_EAGAIN)) {
+		mk_buf_free(&b);
+		return;
+	}
 	each_stream(a, mk_stream_mark);
-	encode(a, &b);
 	if (b.n != 0)
 		mk_replicas_put(a->replica, (struct mk_str){ b.p, b.n });
 	else
