@@ -56,11 +56,17 @@ def say(sender, recipient, body):
     return got(recipient, body)
 
 
+def until_written(nodes, account):
+    """An export waits for the rows of all nodes, and fails while one of them is backing off."""
+    deadline = time.monotonic() + 60
+    while nodes[0].ctl("storage", "export", account.jid, check=False).returncode != 0:
+        assert time.monotonic() < deadline
+
+
 def store(nodes, sender, account, body):
-    """Returns when the row is written: an export waits for all nodes."""
     sender.message(account.jid, body)
     sender.settle(account.jid)
-    nodes[0].ctl("storage", "export", account.jid)
+    until_written(nodes, account)
 
 
 class Reader:
@@ -197,10 +203,10 @@ def test_a_node_stalls_with_a_message_that_waits(nodes, connect):
             bob.close()
             reader = Reader(connect(account, server=nodes[0])).read_until("newer")
     nodes.meet()
+    until_written(nodes, account)
     reader.read_until("first", "late")
     check_order(reader.client, reader.ids)
     if "late" not in seen:
-        nodes[1].ctl("storage", "export", account.jid)
         reader.client.available(wait=False)
         got(reader.client, "late")
     nodes.agree()

@@ -107,7 +107,9 @@ def test_a_room_goes_on_when_its_node_is_killed(nodes, third, person, is_persist
     assert text(j.subject, "subject") == "Fire Burn and Cauldron Bubble!"
     if is_persistent:
         rows = room.archive(witch)
-        assert list(rows)[1:] == ids and is_subject(next(iter(rows.values())))
+        # Rows that the failover writes stand behind those that are there already.
+        subject, *said = sorted(rows, key=int)
+        assert said == ids and is_subject(rows[subject])
 
 
 def test_operators_can_ask_about_a_room_while_its_node_is_lost(nodes, third, person):
@@ -514,5 +516,5 @@ def test_a_ledger_of_two_whose_node_is_killed(nodes, third, sm, who):
         assert not set(x.acked + other.acked) - set(rows)
         assert {i: rows[i] for i in x.got} == x.got
         for y in (one, two):
-            numbers = [int(i[4:]) for i in rows if i.startswith(y.nick)]
+            numbers = [int(i[4:]) for i in sorted(rows, key=lambda i: int(rows[i])) if i.startswith(y.nick)]
             assert numbers == sorted(numbers)
