@@ -53,6 +53,7 @@ pkginclude_HEADERS =
 
 include core/Makefile.inc
 include cluster/Makefile.inc
+include cluster/adapter/Makefile.inc
 include plugins/Makefile.inc
 include auth/Makefile.inc
 include storage/Makefile.inc

@@ -4,6 +4,8 @@
 #include "cluster/adapter/adapter.h"
 
 #include "account/account.h"
+#include "cluster/adapter/counts.h"
+#include "cluster/adapter/isolation.h"
 #include "cluster/adapter/reconcile.h"
 #include "cluster/adapter/replicas.h"
 #include "cluster/admin/admin.h"
@@ -38,6 +40,7 @@ static void on_channel(int peer, unsigned worker, bool is_ours, int fd, void *tl
 static void on_going_down(int peer, bool is_on_purpose)
 {
 	mk_channel_going_down(peer);
+	mk_isolation_peer_goes(peer, is_on_purpose);
 	if (mk_adapter_replicates_sessions() && !is_on_purpose)
 		mk_session_failover_begin(peer);
 }
@@ -66,6 +69,7 @@ static int mk_adapter_open(const struct mk_config *c, struct mk_diag *d)
 	mk_adapter_forward_init();
 	mk_adapter_claims_init();
 	mk_flush_init();
+	mk_isolation_set_limit(c->cluster.max_isolation);
 	mk_healing_begin(&c->cluster);
 	mk_adapter_move_begin();
 	mk_exchange_start(c);
@@ -95,13 +99,28 @@ static int mk_adapter_start(struct mk_diag *d)
 
 	/* After an upgrade, this process owns the entities that it has unpacked. */
 	mk_workers_call(inherit_all, NULL);
+	mk_counts_start();
+	mk_workers_call(mk_isolation_start, NULL);
 	return mk_node_start(&events, d);
+}
+
+static int mk_adapter_renew(const struct mk_config *c, struct mk_diag *d)
+{
+	int r = mk_node_renew(c, d);
+
+	if (r == 0)
+		mk_isolation_set_limit(c->cluster.max_isolation);
+	return r;
 }
 
 static void mk_adapter_stop(bool is_replaced)
 {
 	mk_exchange_stop();
 	mk_heartbeat_stop(is_replaced);
+	if (is_open) {
+		mk_workers_call(mk_isolation_stop, NULL);
+		mk_workers_call(mk_counts_stop, NULL);
+	}
 	mk_node_stop(is_replaced);
 	if (is_open)
 		mk_workers_call(mk_adapter_forward_stop, NULL);
@@ -127,7 +146,7 @@ static const struct mk_cluster_ops ops = {
 	.open = mk_adapter_open,
 	.start = mk_adapter_start,
 	.node_await = mk_node_await,
-	.node_renew = mk_node_renew,
+	.renew = mk_adapter_renew,
 	.node_leave = mk_node_leave,
 	.stop = mk_adapter_stop,
 	.worker_fini = mk_adapter_worker_fini,
@@ -160,6 +179,7 @@ static const struct mk_cluster_ops ops = {
 	.entity_ended = mk_adapter_entity_ended,
 	.broadcast_account = mk_adapter_broadcast_account,
 	.flush_nodes = mk_flush_nodes,
+	.share_count = mk_adapter_share_count,
 	.replicas_register = mk_replicas_register,
 	.replicas_open = mk_replicas_open,
 	.replicas_changed = mk_replicas_changed,

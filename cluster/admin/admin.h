@@ -18,6 +18,10 @@ bool mk_admin_is_remote(const struct mk_command *c, const json_t *args, struct m
 json_t *mk_admin_run_remote(const struct mk_command *c, const json_t *args, const struct mk_cmd_asker *asker,
 	struct mk_jid *about);
 void mk_admin_broadcast(struct mk_cmd *c, const char *command, json_t *args);
+/* Runs `domain refresh` in the background, and repeats it while storage is unavailable. Workers. */
+void mk_admin_refresh_soon(void);
+/* When a peer last reported that this node may have missed changes; 0: never. Any thread. */
+mk_usec mk_admin_last_missed(void);
 
 /* ---- merge.c ------------------------------------------------------------------------ */
 

@@ -187,7 +187,6 @@ json_t *mk_admin_run_remote(const struct mk_command *c, const json_t *args, cons
 /* ---- commands from peers ------------------------------------------------------- */
 
 static struct mk_pool *pool;           /* NULL: this node stops */
-static void refresh_soon(void);
 
 struct request {
 	struct mk_job job;
@@ -242,10 +241,14 @@ static void on_command(struct mk_inst *i, const struct mk_cluster_msg *m, struct
 static _Atomic bool refreshes_soon;
 static struct mk_wtimer again;         /* worker 0's */
 
+static _Atomic mk_usec last_missed;
+
+mk_usec mk_admin_last_missed(void) { return atomic_load(&last_missed); }
+
 static void refresh_again(struct mk_wtimer *t)
 {
 	(void)t;
-	refresh_soon();
+	mk_admin_refresh_soon();
 }
 
 static void retry_refresh(struct mk_msg *m)
@@ -274,7 +277,7 @@ static void refresh(struct mk_job *j, void *thread_data)
 	mk_free(r);
 }
 
-static void refresh_soon(void)
+void mk_admin_refresh_soon(void)
 {
 	struct request *r;
 
@@ -296,8 +299,9 @@ static void on_changes(struct mk_inst *i, const struct mk_cluster_msg *m, struct
 	/* Ids that the peer stored are compared with this node's clock, so catch up with them. */
 	if (mk_parse_int(m->bytes, 1, INT64_MAX, &id) == 0)
 		mk_uid_seen(id);
+	atomic_store(&last_missed, mk_now_usec());
 	mk_nodes_missed();
-	refresh_soon();
+	mk_admin_refresh_soon();
 }
 
 /* The peer gets every invalidation from now on. It must read from storage what changed before, or while it

@@ -1,6 +1,8 @@
 /*
  * node/commands.c - meerkatctl cluster ...
  */
+#include <meerkat/server.h>
+#include "account/account.h"
 #include "cluster/admin/admin.h"
 #include "cluster/node/certificates.h"
 #include "cluster/node/exchange.h"
@@ -45,6 +47,8 @@ COMMAND(cluster_status, "cluster status", "GET /cluster",
 	UNUSED;
 	if (mk_node_look(&v) < 0)
 		return not_a_node(c);
+	if (mk_logins_are_refused())
+		mk_buf_printf(&differ, "not ready: %s\n", MK_LOGINS_REFUSED);
 	mk_admin_plugins_diff(&differ);
 	mk_cmd_text(c, "%s", mk_buf_z(&differ));
 	mk_buf_free(&differ);

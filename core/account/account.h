@@ -106,4 +106,13 @@ int mk_account_keys(struct mk_store *st, const struct mk_jid *user, struct mk_st
 bool mk_account_can_add(struct mk_str domain);
 int mk_account_add_many(struct mk_store *st, struct mk_source_account *accounts, uint32_t n, bool replace);
 
+/* A full `domain refresh` that began at this time has read storage; the latest such time, or 0. Any
+ * thread. */
+void mk_accounts_note_refresh(mk_usec began);
+mk_usec mk_accounts_last_refresh(void);
+/* Sets when mk_logins_are_refused (meerkat/server.h) becomes true; 0: never. Any thread. */
+void mk_logins_accept_until(mk_usec until);
+#define MK_LOGINS_REFUSED "this node may have missed changes to accounts, and refuses logins until it has " \
+	"read them from storage"
+
 #endif

@@ -50,7 +50,7 @@ struct mk_cluster_ops {
 	/* Blocks until this node knows where all accounts are, or has looked for peers long enough. */
 	void (*node_await)(void);
 	/* The settings, or the files that they name, may have changed. */
-	int  (*node_renew)(const struct mk_config *c, struct mk_diag *d);
+	int  (*renew)(const struct mk_config *c, struct mk_diag *d);
 	/* Tells the peers to take over what is open here. */
 	void (*node_leave)(void);
 	/* Called while workers still run, also after a failed start. is_replaced: another process continues
@@ -130,6 +130,9 @@ struct mk_cluster_ops {
 	/* Waits until all nodes have written their queued rows. False if a reachable one has not. Jobs
 	 * only. */
 	bool (*flush_nodes)(const struct mk_jid *about);
+	/* Has the peers count an attempt, too: in their shared rate of this name (meerkat/rate.h), or in
+	 * MK_LIMIT_WRONG_PASSWORDS, whose key is an IP address. Any thread. */
+	void (*share_count)(const char *name, const char *key, int64_t window_ms);
 
 	/* ---- the replica service: as in meerkat/replica.h, but no handle is NULL ---- */
 

@@ -5,12 +5,14 @@
  * which. A place of which the window is over is free. When a bucket is full, the table doubles, up to
  * BUCKETS_MAX. Only then does a new key replace the oldest one of its bucket.
  */
-#include <meerkat/rate.h>
+#include "base/rate.h"
 
 #include <arpa/inet.h>
 #include <pthread.h>
 #include <stdio.h>
 
+#include "base/cluster_ops.h"
+#include "base/list.h"
 #include "base/map.h"
 #include "base/ban.h"
 
@@ -19,10 +21,15 @@ enum { BUCKETS_MIN = 256, BUCKETS_MAX = 32768, PLACES = 16 };  /* 128 KB to 16 M
 struct place { uint64_t hash; int64_t since_ms, until_ms, count; };
 struct mk_rate {
 	pthread_mutex_t lock;
+	char *name;                    /* NULL: other nodes do not count in it  */
+	struct mk_list node;           /* in shared                             */
 	struct place all;
 	struct place (*place)[PLACES];
 	size_t buckets;
 };
+
+static pthread_mutex_t shared_lock = PTHREAD_MUTEX_INITIALIZER;
+static struct mk_list shared = { &shared, &shared };
 
 struct mk_rate *mk_rate_new(void)
 {
@@ -34,10 +41,27 @@ struct mk_rate *mk_rate_new(void)
 	return l;
 }
 
+struct mk_rate *mk_rate_new_shared(const char *name)
+{
+	struct mk_rate *l = mk_rate_new();
+
+	l->name = mk_strdup(name);
+	pthread_mutex_lock(&shared_lock);
+	mk_list_push(&shared, &l->node);
+	pthread_mutex_unlock(&shared_lock);
+	return l;
+}
+
 void mk_rate_free(struct mk_rate **l)
 {
 	if (*l == NULL)
 		return;
+	if ((*l)->name != NULL) {
+		pthread_mutex_lock(&shared_lock);
+		mk_list_remove(&(*l)->node);
+		pthread_mutex_unlock(&shared_lock);
+		mk_free((*l)->name);
+	}
 	pthread_mutex_destroy(&(*l)->lock);
 	mk_free((*l)->place);
 	mk_free(*l);
@@ -88,14 +112,11 @@ static struct place *place_of(struct mk_rate *l, const char *key, int64_t now_ms
 	return p;
 }
 
-bool mk_rate_take(struct mk_rate *l, const char *key, int64_t max, int64_t window_ms,
-	int64_t now_ms)
+static bool take(struct mk_rate *l, const char *key, int64_t max, int64_t window_ms, int64_t now_ms)
 {
 	struct place *p;
 	bool ok;
 
-	if (max == 0)
-		return true;
 	pthread_mutex_lock(&l->lock);
 	p = key != NULL ? place_of(l, key, now_ms) : &l->all;
 	if (p->count == 0 || p->until_ms <= now_ms) {
@@ -107,6 +128,30 @@ bool mk_rate_take(struct mk_rate *l, const char *key, int64_t max, int64_t windo
 	p->count += ok;
 	pthread_mutex_unlock(&l->lock);
 	return ok;
+}
+
+bool mk_rate_take(struct mk_rate *l, const char *key, int64_t max, int64_t window_ms,
+	int64_t now_ms)
+{
+	if (max == 0)
+		return true;
+	if (!take(l, key, max, window_ms, now_ms))
+		return false;
+	if (l->name != NULL && mk_cluster != NULL)
+		mk_cluster->share_count(l->name, key, window_ms);
+	return true;
+}
+
+void mk_rate_add_remote(const char *name, const char *key, int64_t window_ms, int64_t now_ms)
+{
+	pthread_mutex_lock(&shared_lock);
+	MK_LIST_EACH(n, &shared) {
+		struct mk_rate *l = MK_CONTAINER(n, struct mk_rate, node);
+
+		if (mk_streq(l->name, name))
+			take(l, key, INT64_MAX, window_ms, now_ms);
+	}
+	pthread_mutex_unlock(&shared_lock);
 }
 
 void mk_rate_key_of_address(char out[MK_RATE_KEY], const char *address)

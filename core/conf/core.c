@@ -322,6 +322,10 @@ static const struct mk_conf_item cluster_items[] = {
 		"A node that has gone silent is declared unreachable this much later than usual; stanzas "
 		"for it wait meanwhile. For machines that stall for seconds. A node whose process has ended "
 		"is still noticed at once."),
+	TIME(struct mk_config_cluster, "max_isolation", max_isolation, LIVE, "30s", "0|2s..24h",
+		"A node that can't reach another node may miss new passwords, suspensions and revoked "
+		"tokens. It reads them from storage twice within this time. If it can't do that either, it "
+		"refuses logins and is not ready until it has caught up. 0: it neither reads nor refuses."),
 	{ 0 }
 };
 SCHEMA(mk_cluster_schema, struct mk_config_cluster, cluster_items);

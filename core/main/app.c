@@ -64,6 +64,10 @@ bool mk_server_is_serving(const char **why_out)
 		*why_out = "waiting for a certificate from another node";
 		return false;
 	}
+	if (mk_logins_are_refused()) {
+		*why_out = MK_LOGINS_REFUSED;
+		return false;
+	}
 	*why_out = "ready";
 	return true;
 }
@@ -85,7 +89,7 @@ const char *mk_server_version(void) { return MK_VERSION; }
 
 int mk_app_renew_node(const struct mk_config *c, struct mk_diag *d)
 {
-	return is_node && c->cluster.name != NULL ? mk_cluster->node_renew(c, d) : 0;
+	return is_node && c->cluster.name != NULL ? mk_cluster->renew(c, d) : 0;
 }
 
 void mk_app_set_limits(const struct mk_config *c)

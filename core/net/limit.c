@@ -99,28 +99,37 @@ static bool sweep_one(struct mk_map_node *n, void *arg)
 	return true;
 }
 
+/* The address's entry, which is made if there is none; its shard is locked. */
+static struct addr_entry *entry_made(const struct mk_addr *a, uint32_t rate, mk_usec now,
+                                     struct shard **s_out)
+{
+	struct in6_addr net;
+	uint64_t hash;
+	struct shard *s = shard_of(a, &net, &hash);
+	struct addr_entry *e = entry_find(s, &net, hash);
+
+	*s_out = s;
+	if (e != NULL)
+		return e;
+	if (now - s->swept >= SWEEP_USEC) {
+		struct sweep w = { &s->map, now };
+		mk_map_each(&s->map, sweep_one, &w);
+		s->swept = now;
+	}
+	e = mk_alloc(sizeof *e);
+	e->net = net;
+	mk_shaper_init(&e->bucket, rate, rate);
+	mk_map_insert(&s->map, &e->node, hash);
+	return e;
+}
+
 enum mk_limit_result mk_limit_enter(const struct mk_addr *a, uint32_t max,
                                     uint32_t rate, mk_usec now)
 {
 	enum mk_limit_result r = MK_LIMIT_OK;
-	struct addr_entry *e;
-	struct in6_addr net;
 	struct shard *s;
-	uint64_t hash;
+	struct addr_entry *e = entry_made(a, rate, now, &s);
 
-	s = shard_of(a, &net, &hash);
-	e = entry_find(s, &net, hash);
-	if (e == NULL) {
-		if (now - s->swept >= SWEEP_USEC) {
-			struct sweep w = { &s->map, now };
-			mk_map_each(&s->map, sweep_one, &w);
-			s->swept = now;
-		}
-		e = mk_alloc(sizeof *e);
-		e->net = net;
-		mk_shaper_init(&e->bucket, rate, rate);
-		mk_map_insert(&s->map, &e->node, hash);
-	}
 	if (rate != e->bucket.rate)    /* another listener, or a reload         */
 		mk_shaper_init(&e->bucket, rate, rate);
 	if (max != 0 && e->count >= max) {
@@ -192,10 +201,9 @@ mk_usec mk_limit_guess_wait(const struct mk_addr *a, uint32_t max, mk_usec now)
 void mk_limit_guessed_wrong(const struct mk_addr *a, uint32_t max, mk_usec now)
 {
 	struct shard *s;
-	struct addr_entry *e = entry_of(a, &s);
+	struct addr_entry *e = entry_made(a, 0, now, &s);
 
-	if (e != NULL)
-		e->forgiven = (e->forgiven > now ? e->forgiven : now) + MINUTE_USEC / max;
+	e->forgiven = (e->forgiven > now ? e->forgiven : now) + MINUTE_USEC / max;
 	pthread_mutex_unlock(&s->lock);
 }
 

@@ -23,9 +23,10 @@ void mk_limit_leave(const struct mk_addr *a);
 bool mk_limit_wait(const struct mk_addr *a, uint32_t max);
 void mk_limit_waited(const struct mk_addr *a);
 /* Wrong passwords of a, of which it has max in a minute: how long until it may try one
- * (0 = now); it tried a wrong one. Only while a has a connection. */
+ * (0 = now); it tried a wrong one, here or at another node. */
 mk_usec mk_limit_guess_wait(const struct mk_addr *a, uint32_t max, mk_usec now);
 void mk_limit_guessed_wrong(const struct mk_addr *a, uint32_t max, mk_usec now);
+#define MK_LIMIT_WRONG_PASSWORDS "wrong-passwords"     /* their name between nodes */
 /* How many there are now; entries in the table (tests). */
 uint32_t mk_limit_count(const struct mk_addr *a);
 uint32_t mk_limit_entries(void);

@@ -592,6 +592,8 @@ uint32_t mk_link_guess_wait(const struct mk_link *l)
 void mk_link_guessed_wrong(const struct mk_link *l)
 {
 	mk_limit_guessed_wrong(&l->peer, (uint32_t)mk_limits()->wrong_passwords, mk_now_usec());
+	if (mk_cluster != NULL)
+		mk_cluster->share_count(MK_LIMIT_WRONG_PASSWORDS, mk_link_remote(l), 0);
 }
 
 void mk_link_authenticated(struct mk_link *l)

@@ -8,6 +8,7 @@
  * (stream.c).
  */
 #include <meerkat/auth.h>
+#include <meerkat/server.h>
 #include "stream/stream.h"
 
 #include <stdlib.h>
@@ -813,6 +814,11 @@ static void step(struct mk_stream *st, struct mk_str data, bool has_data)
 {
 	struct mk_sasl *x = st->login->sasl;
 
+	if (mk_logins_are_refused()) {
+		mk_sasl_note(x, "failure-reason", "this node may have missed changes to accounts");
+		fail(st, ns_of(x), "temporary-auth-failure");
+		return;
+	}
 	x->data.p = mk_arena_strndup(x->arena, data.p, data.n);
 	x->data.n = data.n;
 	x->has_data = has_data;

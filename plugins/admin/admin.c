@@ -360,14 +360,13 @@ static int start(struct mk_inst *i)
 	int r = mk_service_offer(i, "administrators", 1, &administrators);
 
 	if (r == 0)
-		r = admin_code_start(i);
-	return r < 0 ? r : mk_service_offer(i, "adhoc-commands", 1, &commands);
+		r = mk_service_offer(i, "adhoc-commands", 1, &commands);
+	return r < 0 ? r : admin_code_start(i);
 }
 
 static void stop(struct mk_inst *i)
 {
-	(void)i;
-	admin_code_stop();
+	admin_code_stop(i);
 }
 
 static const char *const needs[] = { "adhoc", NULL };

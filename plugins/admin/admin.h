@@ -44,7 +44,7 @@ enum mk_auth_answer admin_code(struct mk_inst *i, struct mk_store *st, struct mk
 extern const struct mk_table admin_code_table;
 extern const struct mk_command admin_command_code, admin_command_code_remove;
 int  admin_code_start(struct mk_inst *i);
-void admin_code_stop(void);
+void admin_code_stop(struct mk_inst *i);
 /* Not 0: this session has to give a code first, and the call has failed. */
 int  admin_lacks_code(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_call *c,
 	struct mk_store *st);

@@ -7,11 +7,13 @@
  */
 #include "admin.h"
 
+#include <meerkat/rate.h>
 #include <meerkat/rights.h>
 #include <pthread.h>
 
 #include "../lib/totp/totp.h"
 
+#define TRIES 20                       /* codes that an account may enter in a minute */
 #define CALLS 256                      /* sessions that have given a code; the oldest goes */
 
 static const struct mk_column columns[] = {
@@ -44,11 +46,15 @@ enum mk_auth_answer admin_code(struct mk_inst *i, struct mk_store *st, struct mk
 	const char *secret;
 	enum mk_auth_answer has = secret_of(st, who, &secret);
 
-	(void)i;
 	if (has != MK_AUTH_YES)
 		return has == MK_AUTH_UNKNOWN ? MK_AUTH_YES : has;
-	return code == NULL ? MK_AUTH_UNKNOWN
-		: totp_check(a, secret, mk_jid_full(who), code, grant_out) ? MK_AUTH_YES : MK_AUTH_NO;
+	if (code == NULL)
+		return MK_AUTH_UNKNOWN;
+	if (!totp_check(a, secret, mk_jid_full(who), code, grant_out))
+		return MK_AUTH_NO;
+	if (*grant_out != NULL)
+		totp_share_use(i, code);
+	return MK_AUTH_YES;
 }
 
 /* ---- sessions that have given a code --------------------------------------------------------- */
@@ -107,11 +113,18 @@ int admin_code_start(struct mk_inst *i)
 	static const struct mk_rights_watcher watcher = { sizeof watcher, on_changed, admin_setter_revoke };
 	int r = mk_rights_watch(i, &watcher);
 
-	return r < 0 ? r : mk_on_session_close(i, MK_PRIO_LAST, on_close);
+	if (r == 0)
+		r = totp_start(i);
+	if (r == 0)
+		r = mk_on_session_close(i, MK_PRIO_LAST, on_close);
+	if (r == 0)
+		mk_inst_set_data(i, mk_rate_new_shared("admin/codes"));
+	return r;
 }
 
-void admin_code_stop(void)
+void admin_code_stop(struct mk_inst *i)
 {
+	mk_rate_free(&(struct mk_rate *){ mk_inst_data(i) });
 	for (uint32_t k = 0; k < CALLS; k++)
 		mk_jid_unref(&given.jid[k]);
 }
@@ -152,6 +165,10 @@ int run_code(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_call *
 		return 0;
 	}
 	who = mk_jid_to_bare(h->from(c));
+	if (!mk_rate_take(mk_inst_data(i), mk_jid_full(who), TRIES, 60000, mk_now_usec() / 1000)) {
+		mk_jid_unref(&who);
+		return h->fail(c, MK_ERR_RESOURCE_CONSTRAINT, "Too many codes. Try again in a minute.");
+	}
 	is = admin_code(i, st, h->arena(c), who, code, &grant);
 	mk_jid_unref(&who);
 	if (is == MK_AUTH_YES)

@@ -7,6 +7,7 @@
  */
 #include "http.h"
 
+#include <meerkat/server.h>
 #include <meerkat/svc/logins.h>
 #include <strings.h>
 
@@ -95,13 +96,15 @@ static enum mk_auth_answer look_for_account(struct mk_inst *i, struct mk_http_re
 	/* As in XMPP: a password that others could read is not taken. */
 	if (!mk_link_is_encrypted(http_conn_link(r->conn)) && !r->has_trusted_peer)
 		return MK_AUTH_UNKNOWN;
+	if (mk_logins_are_refused())
+		return MK_AUTH_LATER;
 	/* Who administers something may need a code, and storage knows. */
 	return mk_account_plain_cached(r->account, r->secret) == 1 && !administers(i, r->account)
 		? MK_AUTH_YES : MK_AUTH_ELSEWHERE;
 }
 
 /* The administrator's second factor: a code, or what an answer to a request with one has granted. */
-static enum mk_auth_answer look_for_code(const struct settings *s, struct mk_http_req *r)
+static enum mk_auth_answer look_for_code(struct mk_inst *i, const struct settings *s, struct mk_http_req *r)
 {
 	const char *code = http_functions.header(r, "Meerkat-Code"), *grant;
 
@@ -110,8 +113,10 @@ static enum mk_auth_answer look_for_code(const struct settings *s, struct mk_htt
 	r->lacks_code = code == NULL;
 	if (code == NULL || !totp_check(r->arena, s->admin_code, s->admin_user, code, &grant))
 		return MK_AUTH_NO;
-	if (grant != NULL)
+	if (grant != NULL) {
+		totp_share_use(i, code);
 		http_functions.set(r, "Meerkat-Grant", grant);
+	}
 	return MK_AUTH_YES;
 }
 
@@ -150,7 +155,7 @@ static enum mk_auth_answer look(struct mk_inst *i, struct mk_http_req *r, const 
 	if (strncasecmp(given, "Bearer ", 7) == 0) {
 		r->is_bearer = true;
 		r->secret = mk_strz(mk_arena_strdup(r->arena, given + 7));
-		return look_for_token(i, r, NULL);
+		return mk_logins_are_refused() ? MK_AUTH_LATER : look_for_token(i, r, NULL);
 	}
 	if (strncasecmp(given, "Basic ", 6) != 0 || !read_basic(r, given + 6, &user))
 		return MK_AUTH_NO;
@@ -163,7 +168,7 @@ static enum mk_auth_answer look(struct mk_inst *i, struct mk_http_req *r, const 
 		bool password_fits = same_secret(r->secret, s->admin_password);
 		if (user_fits && password_fits) {
 			r->asker.name = s->admin_user;
-			return look_for_code(s, r);
+			return look_for_code(i, s, r);
 		}
 	}
 	return r->route->auth == MK_HTTP_ACCOUNT ? look_for_account(i, r, user) : MK_AUTH_NO;

@@ -592,8 +592,12 @@ static int start(struct mk_inst *i)
 		r = mk_stream_feature(i, MK_STREAM_OPEN, on_features);
 	if (r == 0)
 		r = mk_disco_feature(i, MK_DISCO_HOST, NS);
-	if (r == 0)
-		mk_inst_set_data(i, mk_rate_new());
+	if (r == 0) {
+		struct mk_arena *a = mk_arena_new();
+
+		mk_inst_set_data(i, mk_rate_new_shared(mk_arena_printf(a, "register/%s", mk_inst_type(i))));
+		mk_arena_free(&a);
+	}
 	return r;
 }
 

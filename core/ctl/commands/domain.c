@@ -276,6 +276,7 @@ COMMAND(domain_refresh, "domain refresh", "POST /domains/refresh",
 	"do so by themselves.", args_domain_refresh)
 {
 	const char *words = mk_cmd_arg(c, "domains");
+	mk_usec began = mk_now_usec();
 	int r, loaded;
 
 	UNUSED;
@@ -290,6 +291,8 @@ COMMAND(domain_refresh, "domain refresh", "POST /domains/refresh",
 		mk_rights_check_all();
 	if (loaded < 0)
 		return mk_cmd_fail(c, loaded, "storage does not answer now");
+	if (words == NULL && r != -MK_EAGAIN)
+		mk_accounts_note_refresh(began);
 	return r;
 }
 

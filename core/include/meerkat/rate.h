@@ -12,6 +12,13 @@ MK_BEGIN_DECLS
  * forgotten. All calls from any thread. */
 struct mk_rate;
 MK_API struct mk_rate *mk_rate_new(void);
+/*
+ * Since 1.62: the same, but the nodes of a cluster count together in their rates of this name, such as
+ * "PLUGIN/HOST-TYPE". mk_rate_take does not wait for them, so attempts at several nodes within the same
+ * moment can exceed the limit. A node knows only what was counted while it was
+ * running and reachable.
+ */
+MK_API struct mk_rate *mk_rate_new_shared(const char *name);
 /* Clears *r, which may be NULL. */
 MK_API void mk_rate_free(struct mk_rate **r);
 /*

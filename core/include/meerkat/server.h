@@ -18,6 +18,12 @@ MK_API struct mk_str mk_metrics_write_plain(struct mk_arena *a);
 MK_API bool mk_server_is_ready(const char **why_out);
 /* Since 1.61: the same without storage, which clients that resume or log in from the cache don't need. */
 MK_API bool mk_server_is_serving(const char **why_out);
+/*
+ * Since 1.62. True while this node of a cluster may have missed changes to passwords, tokens and suspensions
+ * for longer than cluster.max_isolation. The server is not serving then, and refuses SASL and HTTP logins. A
+ * plugin that checks stored credentials in another way answers with a temporary failure, too. Any thread.
+ */
+MK_API bool mk_logins_are_refused(void);
 MK_API const char *mk_server_version(void);
 /* The file with the certificates of the authorities that this system trusts (PEM), for who
  * connects to other servers by a library that has to be told; NULL: none was found. Any

@@ -1,5 +1,5 @@
 # Compiled into the plugins that take codes of authenticator apps.
-totp_sources = plugins/lib/totp/totp.c plugins/lib/totp/totp.h
+totp_sources = plugins/lib/totp/share.c plugins/lib/totp/totp.c plugins/lib/totp/totp.h
 
 EXTRA_DIST += plugins/lib/totp/README.md $(totp_sources)
 

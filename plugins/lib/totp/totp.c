@@ -8,12 +8,13 @@
 
 #include <pthread.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #define PERIOD  30                     /* s                                     */
 #define KEY_MIN 10                     /* bytes                                 */
 #define GRANTED (12 * 3600)            /* s that a right code counts            */
 #define BYTES   32                     /* letters of a new secret: 160 bits     */
-#define USED    16                     /* more than can count at one time, of several listeners */
+#define USED    64                     /* more than can count at one time, of several listeners */
 
 static const char letters[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
 
@@ -56,24 +57,30 @@ static void code_of(struct mk_str key, uint64_t step, char out[7])
 	snprintf(out, 7, "%06u", n % 1000000);
 }
 
-/* False: it was used already. */
-static bool use(const char code[7], uint64_t step)
+/* False: it was used already. A code is valid for three periods, and the clocks may differ by one. */
+static bool use(const char *code, int64_t now)
 {
 	static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-	static struct { uint64_t step; char code[7]; } used[USED];
+	static struct { int64_t at; char code[6]; } used[USED];
 	static unsigned next;
 	bool is_new = true;
 
 	pthread_mutex_lock(&lock);
 	for (unsigned k = 0; k < USED; k++)
-		is_new &= used[k].step != step || memcmp(used[k].code, code, 7) != 0;
+		is_new &= llabs(now - used[k].at) > 4 * PERIOD || memcmp(used[k].code, code, 6) != 0;
 	if (is_new) {
-		used[next].step = step;
-		memcpy(used[next].code, code, 7);
+		used[next].at = now;
+		memcpy(used[next].code, code, 6);
 		next = (next + 1) % USED;
 	}
 	pthread_mutex_unlock(&lock);
 	return is_new;
+}
+
+void totp_mark_used(const char *code, int64_t now)
+{
+	if (strlen(code) == 6)
+		use(code, now);
 }
 
 bool totp_is_right(struct mk_str key, const char *code, int64_t now)
@@ -86,7 +93,7 @@ bool totp_is_right(struct mk_str key, const char *code, int64_t now)
 	for (int k = 0; k < 3; k++, step++) {
 		code_of(key, step, right);
 		if (mk_equal_ct(code, right, 6))
-			return use(right, step);
+			return use(right, now);
 	}
 	return false;
 }

@@ -18,6 +18,12 @@ bool totp_is_right(struct mk_str key, const char *code, int64_t now);
 bool totp_check(struct mk_arena *a, const char *secret, const char *user, const char *code,
 	const char **grant_out);
 
+/* From now on the code counts as used. Any thread. */
+void totp_mark_used(const char *code, int64_t now);
+/* share.c. From start(); and after totp_check has given a grant, so that other nodes refuse that code. */
+int  totp_start(struct mk_inst *i);
+void totp_share_use(struct mk_inst *i, const char *code);
+
 /* A new secret, in a. */
 const char *totp_new(struct mk_arena *a);
 

@@ -1,0 +1,2 @@
+libcluster_a_SOURCES += cluster/adapter/counts.c cluster/adapter/counts.h \
+	cluster/adapter/isolation.c cluster/adapter/isolation.h
