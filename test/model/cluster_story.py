@@ -116,8 +116,6 @@ class ClusterStory(Story):
             try:
                 self._find_disconnected()
                 self._restore_sessions()
-                if model.lost_nodes() > 1:
-                    self._enter_rooms_again()
                 for account in self.split_accounts:
                     model.was_on_both_sides(account)
                 self._sync_all()
@@ -143,12 +141,6 @@ class ClusterStory(Story):
                 self._resume(name, node)
             if name in self.ghosts and name not in self.model.sessions:
                 self._come_back(name)
-
-    def _enter_rooms_again(self):
-        """A room is lost with its home and its backup node. Clients find that out by XEP-0410."""
-        for device in self.connected():
-            for room in sorted(self.model.sessions[device.name].rooms):
-                self._enter(device, room)
 
     def check(self):
         self.model.need_agreement()
@@ -272,12 +264,16 @@ class ClusterStory(Story):
 
     # ---- sessions and rooms -------------------------------------------------
 
-    def login(self, name, protocol="legacy", sm=True, node=NODES[0]):
+    def _usual_node(self, name):
+        return self.model.network.next_usable(NODES[DEVICES.index(name) % len(NODES)])
+
+    def login(self, name, protocol="legacy", sm=True, node=None):
+        node = node or self._usual_node(name)
         self.model.login(name, protocol, sm, node)
         self._connects(name, node)
         self._log_in(name, protocol, sm)
 
-    def resume(self, name, node=NODES[0]):
+    def resume(self, name, node=None):
         """A device whose session was lost in a fault logs in instead."""
         if name not in self.model.sessions and name not in self.dropped:
             raise NotNow
@@ -300,8 +296,12 @@ class ClusterStory(Story):
         self._notice_faults()
 
     def _has_replicas(self):
-        network = self.model.network
-        return self.session_copies and not (self.model.faults or network.down)
+        """An account has no replica while a job runs for it, so only idle ones are sure to have one."""
+        model = self.model
+        if not self.session_copies or model.faults or model.network.down:
+            return False
+        self.deployment.until_replicated()
+        return self.is_settled and not model.in_flight()
 
     def drain(self, node):
         self._lose_node("drain", node, True)

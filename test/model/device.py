@@ -50,7 +50,7 @@ class Device(Connection):
         self.blocked = set()
         self.occupants = {room: set() for room in MUC_ROOMS}
         self.created = set()     # rooms that have answered its last join with status 201
-        self.removed_from = set()  # rooms that have removed it with status 333, a technical reason
+        self.removed_from = set()  # rooms that have removed it for a technical reason
 
     # ---- logging in and out ---------------------------------------------------
 
@@ -276,9 +276,10 @@ class Device(Connection):
             return
         if peer in MUC_ROOMS:
             (self.occupants[peer].discard if type_ else self.occupants[peer].add)(resource)
-            if el.find("{*}x/{*}status[@code='201']") is not None:
+            codes = {status.get("code") for status in el.iterfind("{*}x/{*}status")}
+            if "201" in codes:
                 self.created.add(peer)
-            if type_ and {"110", "333"} <= {s.get("code") for s in el.iterfind("{*}x/{*}status")}:
+            if type_ and "110" in codes and codes & {"332", "333"}:
                 self.removed_from.add(peer)
         elif not type_:
             self.presence[address] = text(el, "status")

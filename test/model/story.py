@@ -297,9 +297,7 @@ class Story:
 
     @settling
     def join(self, name, room):
-        self._enter(self.devices[name], room)
-
-    def _enter(self, device, room):
+        device = self.devices[name]
         device.catch_up()
         device.created.discard(room)
         device.removed_from.discard(room)
