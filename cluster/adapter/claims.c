@@ -3,6 +3,9 @@
  *
  * Stanzas for such an address go to the node that has the claim (claim_table.c). Worker 0 sends all
  * notices, so that they arrive in order.
+ *
+ * A node that sees a peer come up also asks for that peer's claims. The peer may not announce them by itself:
+ * it does not know that it was declared lost while it stalled, or that this node was upgraded.
  */
 #include "cluster/adapter/adapter.h"
 
@@ -10,7 +13,9 @@
 #include "loop/worker.h"
 #include "base/ban.h"
 
-struct notice { struct mk_msg msg; int node; char text[]; };   /* "+" or "-", and the address */
+struct notice { struct mk_msg msg; int node; char text[]; };   /* "+" or "-" and the address; or ASK */
+
+#define ASK "?"                        /* older nodes ignore it                 */
 
 static void send_notice(struct mk_msg *m)
 {
@@ -47,14 +52,21 @@ static void on_node(struct mk_inst *i, enum mk_cluster_event what, int node)
 		return;
 	if (what == MK_CLUSTER_LOST)
 		mk_adapter_drop_claims(node);
-	if (what == MK_CLUSTER_UP)
-		mk_claims_each(announce, &node);
+	if (what != MK_CLUSTER_UP)
+		return;
+	mk_claims_each(announce, &node);
+	mk_cluster_tell(NULL, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg), .version = 1,
+		.name = "claim", .node = node, .bytes = MK_STR(ASK) });
 }
 
 static void on_claim(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
 	struct mk_cluster_question *q)
 {
+	int node = m->node;
+
 	(void)i, (void)e, (void)q;
+	if (node >= 0 && mk_str_eqz(m->bytes, ASK))
+		mk_claims_each(announce, &node);
 	/* Messages of a peer may still arrive in the grace period after it was declared lost. */
 	if (m->node >= 0 && mk_adapter_is_up(m->node) && m->bytes.n > 1)
 		mk_adapter_set_claim(m->node, (struct mk_str){ m->bytes.p + 1, m->bytes.n - 1 },

@@ -20,6 +20,17 @@ def test_a_message_that_a_failover_replays_is_unread_once():
 
 
 @pytest.mark.heavy
+def test_components_of_a_node_that_stalled_are_reached_again():
+    """The story's probes are components, and it waits for the answers to their requests."""
+    with ClusterStory() as s:
+        s.login("ann/phone", "legacy", True, "a")
+        s.pause("c")
+        s.chat("ann/phone", "bob", "settle")
+        s.heal()
+        s.upgrade("a")
+
+
+@pytest.mark.heavy
 def test_a_light_room_learns_of_members_that_the_other_side_has_added():
     with ClusterStory() as s:
         s.login("ann/phone", "legacy", True, "a")
