@@ -111,6 +111,10 @@ bool waits_note(struct mk_inst *i, const struct mk_ev_stanza *ev)
 	/* The journal's come in any order, and go through waits_late(). */
 	if (id > first_id && !is_newest(hash, id))
 		return false;
+	/* A failover replays it. The lost node may have written its row without BOX_WAITS, and appending
+	 * does not change that row. So it goes into the list. */
+	if (id > first_id && mk_ev_is_replay(ev))
+		return false;
 	/* The sender may have no acknowledgements: until the row is written the journal
 	 * has it. */
 	mk_stanza_keep(ev->stanza);
