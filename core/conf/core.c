@@ -154,7 +154,7 @@ static const struct mk_conf_item limits_items[] = {
 		"Passwords that this node hashes per second."),
 	INT(C, "wrong_passwords", limits.wrong_passwords, LIVE, "20", "1..1000000",
 		"Wrong administrator passwords by HTTP from one IP address (IPv6: from one /64) "
-		"per minute. With more, it has to wait."),
+		"per minute, at all nodes of a cluster together. With more, it has to wait."),
 	{ 0 }
 };
 SCHEMA(mk_limits_schema, C, limits_items);
