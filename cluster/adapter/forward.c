@@ -8,6 +8,7 @@
 
 #include "base/uid.h"
 #include "cluster/adapter/replicas.h"
+#include "cluster/adapter/reconcile.h"
 #include "cluster/channel/channel.h"
 #include "cluster/channel/order.h"
 #include "cluster/node/pack.h"
@@ -247,6 +248,7 @@ static void cut(int peer)
 
 static void on_frames_lost(int peer)
 {
+	mk_healing_frames_lost(peer);
 	cut(peer);
 	mk_replicas_resynchronize(peer);
 }

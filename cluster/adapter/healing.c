@@ -6,6 +6,9 @@
  * moment, has the whole directory, and has written the rows that it had queued. If that takes too long,
  * entities are reconciled anyway, and once more when the nodes have settled.
  *
+ * A peer that fell silent may have served accounts out of reach, and then ended without a report. So this
+ * node assumes that it was cut off if the peer comes back as another process, or stays away for a minute.
+ *
  * All state belongs to worker 0.
  */
 #include "cluster/adapter/reconcile.h"
@@ -31,11 +34,18 @@ enum {
 	ANSWER_MS = 3000,
 	SETTLE_MAX_MS = 10000,
 	BACKLOG_MS = 600000,
+	VANISHED_MS = 60000,
 };
 
 struct peer {
 	bool is_up, was_up, was_met_at_start;
 	int64_t lost_ms;
+	uint64_t epoch;                /* when it last came up                  */
+	/* From a loss by silence until that same process answers a report. */
+	uint64_t silent_epoch;         /* 0: there is no such loss              */
+	int64_t silent_ms;
+	struct mk_wtimer vanished;
+	struct mk_adapter_later cleanup;       /* linked while that timer runs  */
 	struct mk_missed to_report;    /* until the peer has confirmed it       */
 	uint32_t reports;              /* counts additions to to_report         */
 	uint32_t sent;                 /* its value when the last report went   */
@@ -184,6 +194,18 @@ static void note_missed(uint32_t causes, int64_t since_ms)
 
 static void send_report(struct peer *p);
 
+static void stop_waiting(struct mk_adapter_later *l)
+{
+	mk_list_remove(&l->node);
+	mk_wtimer_stop(&MK_CONTAINER(l, struct peer, cleanup)->vanished);
+}
+
+static void end_silence(struct peer *p)
+{
+	stop_waiting(&p->cleanup);
+	p->silent_epoch = 0;
+}
+
 static void report_answered(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *data)
 {
 	struct peer *p = data;
@@ -193,6 +215,8 @@ static void report_answered(struct mk_inst *i, const struct mk_cluster_reply *re
 	p->sent = 0;
 	if (replies == NULL)
 		return;
+	if (replies->err == 0 || replies->err == -MK_EVERSION)
+		end_silence(p);
 	if (is_latest && (replies->err == 0 || replies->err == -MK_EVERSION))
 		p->to_report.causes = 0;
 	else if (p->is_up && mk_node_is_running() && replies->err != -MK_EINVAL)
@@ -258,9 +282,35 @@ static void on_report(struct mk_inst *i, const struct mk_cluster_msg *m, struct 
 
 /* ---- changes of membership -------------------------------------------------------- */
 
-static void peer_is_up(struct peer *p)
+static void has_vanished(struct mk_wtimer *t)
+{
+	struct peer *p = MK_CONTAINER(t, struct peer, vanished);
+
+	stop_waiting(&p->cleanup);
+	note_missed(MK_RECONCILE_CUT_OFF, p->silent_ms);
+}
+
+static void peer_is_lost(struct peer *p, int node)
+{
+	p->is_up = false;
+	p->lost_ms = now_ms();
+	note_missed(MK_RECONCILE_NODE_LOST, p->lost_ms);
+	if (mk_node_fell_silent(node) && p->silent_epoch == 0) {
+		p->silent_epoch = p->epoch;
+		p->silent_ms = p->lost_ms;
+		mk_adapter_later(&p->cleanup, stop_waiting);
+		mk_wtimer_start(&p->vanished, VANISHED_MS, has_vanished);
+	}
+}
+
+static void peer_is_up(struct peer *p, int node)
 {
 	p->is_up = true;
+	p->epoch = mk_node_peer_epoch(node);
+	if (p->silent_epoch != 0 && p->silent_epoch != p->epoch) {
+		note_missed(MK_RECONCILE_CUT_OFF, p->silent_ms);
+		end_silence(p);
+	}
 	if (p->was_up) {
 		note_missed(MK_RECONCILE_NODE_BACK, p->lost_ms);
 		report(p, MK_RECONCILE_CUT_OFF, p->lost_ms);
@@ -284,11 +334,9 @@ static void on_node(struct mk_inst *i, enum mk_cluster_event what, int node)
 	if (p == NULL)
 		return;
 	if (what == MK_CLUSTER_UP) {
-		peer_is_up(p);
+		peer_is_up(p, node);
 	} else if (what == MK_CLUSTER_LOST) {
-		p->is_up = false;
-		p->lost_ms = now_ms();
-		note_missed(MK_RECONCILE_NODE_LOST, p->lost_ms);
+		peer_is_lost(p, node);
 	} else if (what == MK_CLUSTER_MISSED) {
 		/* The time of the first drop is not recorded, so assume a long backlog. */
 		int64_t since_ms = now_ms() - BACKLOG_MS;
@@ -297,6 +345,31 @@ static void on_node(struct mk_inst *i, enum mk_cluster_event what, int node)
 		note_missed(MK_RECONCILE_DROPPED, since_ms);
 		report(p, MK_RECONCILE_DROPPED, since_ms);
 	}
+}
+
+struct reset { struct mk_msg msg; int peer; };
+
+/* A peer before wire version 3 sends no report, and may have given up on this node long ago. */
+static void take_reset(struct mk_msg *m)
+{
+	struct reset *r = MK_CONTAINER(m, struct reset, msg);
+
+	if (mk_adapter_is_up(r->peer) && mk_node_knows(r->peer, 3))
+		note_missed(MK_RECONCILE_DROPPED, now_ms());
+	else if (mk_adapter_is_up(r->peer))
+		note_missed(MK_RECONCILE_CUT_OFF, now_ms() - BACKLOG_MS);
+	mk_free(r);
+}
+
+void mk_healing_frames_lost(int peer)
+{
+	struct reset *r;
+
+	if (!mk_adapter_is_up(peer))
+		return;
+	r = mk_alloc(sizeof *r);
+	*r = (struct reset){ .msg.fn = take_reset, .peer = peer };
+	mk_worker_post(mk_worker(0), &r->msg);
 }
 
 void mk_healing_begin(const struct mk_config_cluster *c)

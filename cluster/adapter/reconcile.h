@@ -24,5 +24,7 @@ void mk_reconcile_all(struct mk_missed missed);
 /* healing.c. Main thread, before there are plugins; calls mk_reconcile_begin. */
 struct mk_config_cluster;
 void mk_healing_begin(const struct mk_config_cluster *c);
+/* A channel from or to the peer has dropped frames. Any worker. */
+void mk_healing_frames_lost(int peer);
 
 #endif

@@ -14,6 +14,8 @@
 struct peer {
 	char name[MK_NODE_NAME_MAX + 1];       /* "": the slot is free */
 	bool is_up;
+	_Atomic bool fell_silent;
+	_Atomic uint64_t epoch;
 };
 
 /* Workers may still read these after the control thread has ended. */

@@ -96,6 +96,10 @@ void mk_node_retire(void);
 
 /* True if the peer speaks this minor version of the wire, and also before its first channel. Any thread. */
 bool mk_node_knows(int peer, uint32_t minor);
+/* The epoch of the peer's process that is up, or was up last. Any thread. */
+uint64_t mk_node_peer_epoch(int peer);
+/* True if the peer's last loss was by silence, and not because it left or was found dead. Any thread. */
+bool mk_node_fell_silent(int peer);
 
 /* A hash below 2^56 that is equal on all nodes. Any thread. */
 uint64_t mk_node_fingerprint(const struct mk_jid *bare);

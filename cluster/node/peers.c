@@ -89,9 +89,13 @@ static void on_changed(void *arg, const struct mk_member *m, enum mk_member_stat
 	int k = peer_of(NULL, m->name);
 	bool is_up = mk_member_is_visible(m);
 
-	(void)arg, (void)was;
+	(void)arg;
 	if (k < 0)
 		k = peer_new(m->name);
+	if (mk_local.peer[k].is_up && !is_up)
+		mk_local.peer[k].fell_silent = was == MK_MEMBER_SUSPECT && m->state != MK_MEMBER_LEFT;
+	if (is_up)
+		mk_local.peer[k].epoch = m->epoch;
 	if (mk_local.peer[k].is_up && !is_up && mk_local.events->peer_going_down != NULL)
 		mk_local.events->peer_going_down(k, m->state == MK_MEMBER_LEFT);
 	mk_share_changed(mk_local.tables.share, m);
@@ -266,6 +270,10 @@ static bool on_channel(void *arg, int peer, unsigned worker, bool is_ours, struc
 	mk_local.events->channel(peer, worker, is_ours, fd, tls);
 	return true;
 }
+
+uint64_t mk_node_peer_epoch(int peer) { return mk_local.peer[peer].epoch; }
+
+bool mk_node_fell_silent(int peer) { return mk_local.peer[peer].fell_silent; }
 
 bool mk_node_knows(int peer, uint32_t minor)
 {

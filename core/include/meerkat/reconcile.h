@@ -79,5 +79,20 @@ MK_API int mk_reconcile_job(struct mk_reconcile *r,
 	void (*work)(struct mk_inst *i, struct mk_store *st, void *data),
 	int (*done)(struct mk_inst *i, struct mk_reconcile *r, void *data), void *data);
 
+/* ---- remembering what clients have -------------------------------------------------- */
+
+/* False on a server that is no node of a cluster, where a plugin need not remember anything for this event.
+ * From start() on, any thread. */
+MK_API bool mk_reconcile_is_active(void);
+
+/*
+ * Each worker remembers about 250,000 recent deliveries, so that a handler can skip what a client has.
+ * key is a hash of the recipient and of the thing sent, and version a hash of its content, or 0. was_sent is
+ * true if the last note for the key had this version. Old notes are evicted, and none survives an upgrade or
+ * follows an account to another node: false means "perhaps not". Workers only.
+ */
+MK_API void mk_reconcile_note_sent(uint64_t key, uint64_t version);
+MK_API bool mk_reconcile_was_sent(uint64_t key, uint64_t version);
+
 MK_END_DECLS
 #endif
