@@ -3,6 +3,11 @@
  *
  * A cache has one part for each worker, or a single part behind a lock. A ticket is the sum of two
  * counters that only grow: one for the whole cache, and one of STRIPES that the key's hash selects.
+ *
+ * MK_CACHE_AT_HOME: a change is told to the address's home node and to its default owner, which is the home
+ * while the address is open nowhere. So the default owner may keep an entry until the set of nodes changes.
+ * Another node is told only while it is the home, so its entry is valid only as long as a session that was
+ * open when the entry was put.
  */
 #include <meerkat/cache.h>
 
@@ -13,6 +18,7 @@
 #include "loop/worker.h"
 #include "plugin/dispatch.h"
 #include "route/nodes.h"
+#include "session/session.h"
 #include "base/ban.h"
 
 #define STRIPES 1024
@@ -23,6 +29,7 @@ struct entry {
 	struct mk_list by_use;
 	void *value;
 	mk_usec expires;
+	int64_t session;               /* since_ms of the session that it depends on, or 0 */
 	size_t bytes, key_n;
 	char key[];
 };
@@ -138,6 +145,70 @@ static void make_room(struct cache *c, struct part *p, size_t bytes, mk_usec now
 	}
 }
 
+/* ---- MK_CACHE_AT_HOME -------------------------------------------------------------- */
+
+static bool is_at_home(const struct cache *c)
+{
+	return mk_cluster != NULL && (c->spec.flags & MK_CACHE_AT_HOME);
+}
+
+static bool has_session(struct mk_str key, int64_t since_ms)
+{
+	struct mk_jid *bare = NULL;
+	const struct mk_entity *e = mk_jid_parse(key, &bare) == 0 ? mk_entity_find(bare) : NULL;
+	const struct mk_session *s = e != NULL ? e->sessions : NULL;
+
+	mk_jid_unref(&bare);
+	while (s != NULL && s->since_ms != since_ms)
+		s = s->next;
+	return s != NULL;
+}
+
+/* The value for entry.session, or -1 if this node would miss changes of the key. */
+static int64_t session_for(struct mk_str key)
+{
+	struct mk_jid *bare = NULL;
+	int64_t session = -1;
+
+	if (mk_jid_parse(key, &bare) == 0 && mk_cluster_home(bare) == MK_CLUSTER_HERE) {
+		const struct mk_entity *e = mk_entity_find(bare);
+
+		if (e != NULL && e->sessions != NULL)
+			session = e->sessions->since_ms;
+		else if (!mk_cluster_is_open(bare))
+			session = 0;
+	}
+	mk_jid_unref(&bare);
+	return session;
+}
+
+struct notice { struct mk_inst *inst; struct mk_cluster_msg msg; int home, successor; };
+
+/* The successor of a home that is not the default owner is the default owner. Nodes before wire version 3
+ * keep entries whoever is the home. */
+static bool tell_peer(void *arg, int node)
+{
+	struct notice *n = arg;
+
+	n->msg.node = node;
+	if (node != n->home && (node == n->successor || !mk_cluster->node_knows(node, 3)))
+		mk_cluster_tell(n->inst, &n->msg);
+	return true;
+}
+
+static void tell_homes(struct mk_inst *i, const char *name, const struct mk_jid *bare)
+{
+	struct notice n = { i, { .size = sizeof n.msg, .name = name, .node = MK_CLUSTER_HERE,
+		.bytes = mk_jid_bare(bare) }, mk_cluster_home(bare), mk_cluster_heir(bare) };
+
+	mk_cluster_tell(i, &n.msg);
+	mk_cluster_each(tell_peer, &n);
+	n.msg.node = MK_CLUSTER_HOME;
+	n.msg.about = bare;
+	if (n.home != MK_CLUSTER_HERE)
+		mk_cluster_tell(i, &n.msg);
+}
+
 /* ---- reading and writing ---------------------------------------------------------- */
 
 static bool get(struct cache *c, struct mk_str key, bool takes_stale, void **value_out)
@@ -147,6 +218,8 @@ static bool get(struct cache *c, struct mk_str key, bool takes_stale, void **val
 	struct entry *e = entry_find(p, hash, key);
 	bool is_hit = e != NULL && (takes_stale || e->expires == NEVER || e->expires > mk_now_usec());
 
+	if (is_hit && e->session != 0 && !takes_stale)
+		is_hit = has_session(key, e->session);
 	if (is_hit) {
 		mk_list_remove(&e->by_use);
 		mk_list_push(&p->by_use, &e->by_use);
@@ -185,9 +258,10 @@ bool mk_cache_put_for(struct mk_inst *i, const char *name, struct mk_str key, vo
 	mk_usec now = mk_now_usec();
 	struct part *p = part_enter(c);
 	size_t max_bytes = c->max_bytes, total = sizeof(struct entry) + key.n + bytes;
+	int64_t session = is_at_home(c) ? session_for(key) : 0;
 	struct entry *e;
 
-	if (ticket != ticket_of(c, hash)) {
+	if (ticket != ticket_of(c, hash) || session < 0) {
 		part_leave(c);
 		return false;
 	}
@@ -203,6 +277,7 @@ bool mk_cache_put_for(struct mk_inst *i, const char *name, struct mk_str key, vo
 	e = mk_alloc(sizeof *e + key.n);
 	e->value = value;
 	e->expires = age_ms <= 0 ? now : age_ms < (NEVER - now) / 1000 ? now + 1000 * age_ms : NEVER;
+	e->session = session;
 	e->bytes = total;
 	e->key_n = key.n;
 	if (key.n != 0)
@@ -265,9 +340,26 @@ void mk_cache_remove(struct mk_inst *i, const char *name, struct mk_str key)
 void mk_cache_forget(struct mk_inst *i, const char *name, struct mk_str key)
 {
 	struct cache *c = cache_of(i, name);
+	struct mk_jid *bare = NULL;
 
 	invalidate(c, affected(c, key));
-	mk_cluster_forget(i, name, key);
+	if (is_at_home(c) && key.n != 0 && mk_jid_parse(key, &bare) == 0)
+		tell_homes(i, name, bare);
+	else
+		mk_cluster_forget(i, name, key);
+	mk_jid_unref(&bare);
+}
+
+/* Default owners have changed. On each worker. */
+static void on_node(struct mk_inst *i, enum mk_cluster_event what, int node)
+{
+	(void)node;
+	MK_LIST_EACH(n, &i->caches) {
+		struct cache *c = MK_CONTAINER(n, struct cache, reg.node);
+
+		if (what == MK_CLUSTER_MOVED && is_at_home(c))
+			invalidate(c, MK_STR_NONE);
+	}
 }
 
 /* On each worker of each node. */
@@ -313,10 +405,14 @@ int mk_cache_add(struct mk_inst *i, const struct mk_cache_spec *spec)
 
 	memcpy(&s, spec, spec->size < sizeof s ? spec->size : sizeof s);
 	if (s.name == NULL || s.max_bytes == 0 || s.max_age_ms < 0 ||
-	    (s.flags & ~(uint32_t)(MK_CACHE_SHARED | MK_CACHE_FORGET_ALL | MK_CACHE_KEEP_STALE)) ||
+	    (s.flags & ~(uint32_t)(MK_CACHE_SHARED | MK_CACHE_FORGET_ALL | MK_CACHE_KEEP_STALE |
+	                           MK_CACHE_AT_HOME)) ||
+	    ((s.flags & MK_CACHE_AT_HOME) && (s.flags & (MK_CACHE_SHARED | MK_CACHE_FORGET_ALL))) ||
 	    ((s.flags & MK_CACHE_SHARED) && s.free != NULL && s.copy == NULL))
 		return -MK_EINVAL;
 	r = mk_nodes_cache(i, s.name, on_forget);
+	if (r == 0 && (s.flags & MK_CACHE_AT_HOME))
+		r = mk_cluster_watch(i, on_node);
 	if (r < 0)
 		return r;
 	parts = s.flags & MK_CACHE_SHARED ? 1 : mk_worker_count;

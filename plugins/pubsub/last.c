@@ -3,7 +3,7 @@
  *
  * Each client that comes to be there asks all its contacts' accounts, most of which have no node that it
  * wants. So each worker keeps of the accounts that were asked lately which nodes they have, and the last
- * items that somebody wanted. Who writes a node tells all workers to forget the account.
+ * items that somebody wanted. Who writes a node tells the account's home to forget them.
  */
 #include "last.h"
 
@@ -372,7 +372,8 @@ void last_worker_stop(struct mk_inst *i) { mk_cache_remove(i, CACHE, MK_STR_NONE
 int last_start(struct mk_inst *i)
 {
 	static const struct mk_cache_spec cache = { .size = sizeof cache, .name = CACHE,
-		.max_bytes = BYTES_MIN, .free = account_unref, .copy = account_ref, .forgotten = forgotten };
+		.flags = MK_CACHE_AT_HOME, .max_bytes = BYTES_MIN,
+		.free = account_unref, .copy = account_ref, .forgotten = forgotten };
 
 	return mk_cache_add(i, &cache);
 }

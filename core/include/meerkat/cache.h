@@ -38,6 +38,12 @@ enum mk_cache_flags {
 	MK_CACHE_FORGET_ALL = 2,
 	/* Expired entries stay until the cache is full, for mk_cache_get_stale. */
 	MK_CACHE_KEEP_STALE = 4,
+	/*
+	 * Since 1.62; not with SHARED or FORGET_ALL. Keys are bare addresses, and an entry is used only on
+	 * the home worker of its address. mk_cache_forget then tells at most three nodes instead of all, and
+	 * only those run `forgotten`. mk_cache_put refuses an entry that this node would not hear about.
+	 */
+	MK_CACHE_AT_HOME = 8,
 };
 
 struct mk_cache_spec {
