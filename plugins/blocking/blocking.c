@@ -169,8 +169,11 @@ static int start(struct mk_inst *i)
 	const struct blocking_conf *c = mk_inst_conf(i);
 	int r;
 
-	owners_start(i);
-	r = memory_start(i);
+	r = owners_start(i);
+	if (r >= 0)
+		r = memory_start(i);
+	if (r >= 0)
+		r = reconcile_start(i);
 	if (r >= 0)
 		r = mk_read_at_login(&blocking_table);
 	if (r >= 0)

@@ -7,6 +7,7 @@
  * owners.c     which accounts may have lists, without asking storage
  * guard.c      what is stopped, and how who sent it hears of it
  * change.c     a change of the lists, and who is told
+ * reconcile.c  changes that another node of the cluster has made
  * privacy.c    privacy lists (XEP-0016)
  * report.c     reports of abuse (XEP-0377)
  * portable.c   lists that come from another server, or go there (XEP-0227)
@@ -36,7 +37,9 @@ bool memory_find(const struct mk_inst *i, const struct mk_entity *e, const struc
 	const struct lists **out);
 /* The same, also if it is out of date. */
 const struct lists *memory_last(const struct mk_entity *e);
-/* The same for an account that may be offline. NULL: memory has no lists of it. */
+/* In a cluster: whether memory_last is known, also if it is NULL. */
+bool memory_has_last(const struct mk_entity *e);
+/* The same as memory_last for an account that may be offline. NULL: memory has no lists of it. */
 const struct lists *memory_stale(const struct mk_inst *i, const struct mk_entity *e,
 	const struct mk_jid *account);
 /* A mark to be taken before lists are read, and given with them: if some have changed since, they are
@@ -44,7 +47,7 @@ const struct lists *memory_stale(const struct mk_inst *i, const struct mk_entity
 uint64_t memory_mark(const struct mk_inst *i, const struct mk_jid *account);
 void memory_put(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *account,
 	struct lists **l, uint64_t mark);
-/* All nodes forget what they know of account. Any thread. */
+/* The nodes that may be its home forget what they know of account. Any thread. */
 void memory_forget(struct mk_inst *i, const struct mk_jid *account);
 
 /* In a job: the lists as an element of the job's arena, and the version of their row. They are written
@@ -61,15 +64,17 @@ int lists_read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *acco
 
 /* ---- owners.c ------------------------------------------------------------------------- */
 
-void owners_start(struct mk_inst *i);
+int  owners_start(struct mk_inst *i);
 void owners_stop(struct mk_inst *i);
 /* Starts the scan of the table, unless it has run. On a worker. */
 void owners_scan(struct mk_inst *i);
 /* The next owners_scan runs again. Any thread, like those below. */
 void owners_rescan(struct mk_inst *i);
 void owners_add(const struct mk_jid *account);
-/* Whether the scan has ended, so that owners_may_have has no false negatives. */
-bool owners_are_known(const struct mk_inst *i);
+/* The account may have got its first list: the other nodes learn that in about a minute. */
+void owners_announce(struct mk_inst *i, const struct mk_jid *account);
+/* Whether the account certainly has no lists. On workers and in jobs. */
+bool owners_exclude(const struct mk_inst *i, const struct mk_jid *account);
 bool owners_may_have(const struct mk_jid *account);
 
 /* ---- guard.c -------------------------------------------------------------------------- */
@@ -110,11 +115,19 @@ struct change {
 struct change *change_new(struct mk_iq_req *r);
 void change_free(struct change **c);
 enum mk_verdict change_run(struct mk_iq_req *r, struct change *c);
+/* Pushes payload, unless it is NULL, to all sessions of e, or only to those that use privacy lists. */
+void change_push(const struct mk_entity *e, const struct mk_elem *payload, bool is_for_all);
 /* Only s goes by another list now. */
 void change_tell_presence(struct mk_inst *i, struct mk_session *s, const struct lists *before,
 	const char *active_before, const struct lists *after, const char *active_after);
 
 #define LISTS_MAX (256u << 10)         /* bytes of all lists of a user          */
+
+/* ---- reconcile.c ----------------------------------------------------------------------- */
+
+int reconcile_start(struct mk_inst *i);
+/* Call it before memory_put, with lists that were read from storage. e and now may be NULL. */
+void reconcile_tell(struct mk_inst *i, const struct mk_entity *e, const struct lists *now);
 
 /* ---- privacy.c, report.c, portable.c ------------------------------------------------------------------ */
 

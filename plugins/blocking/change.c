@@ -226,24 +226,22 @@ void change_tell_presence(struct mk_inst *i, struct mk_session *s, const struct 
 
 /* ---- at the account's home ------------------------------------------------------------------------ */
 
-static struct mk_stanza *push_new(const struct change *c, const struct mk_elem *payload)
+static struct mk_stanza *push_new(const struct mk_jid *account, const struct mk_elem *payload)
 {
-	struct mk_stanza *s = mk_stanza_new(MK_IQ, "set", c->account, NULL);
+	struct mk_stanza *s = mk_stanza_new(MK_IQ, "set", account, NULL);
 
 	mk_stanza_set_id(s, "push");
 	mk_elem_adopt(mk_stanza_root(s), mk_elem_copy(mk_stanza_arena(s), payload));
 	return s;
 }
 
-/* To each of the user's sessions, or only to those that use privacy lists. */
-static void push(const struct mk_entity *e, const struct change *c, const struct mk_elem *payload,
-	bool is_for_all)
+void change_push(const struct mk_entity *e, const struct mk_elem *payload, bool is_for_all)
 {
 	struct mk_stanza *s;
 
 	if (payload == NULL)
 		return;
-	s = push_new(c, payload);
+	s = push_new(mk_entity_jid(e), payload);
 	for (struct mk_session *ses = mk_entity_sessions(e); ses != NULL; ses = mk_session_next(ses))
 		if (mk_session_is_open(ses) && (is_for_all || active_is_used(ses)))
 			mk_session_send(ses, s);
@@ -255,11 +253,11 @@ static void tell(struct mk_inst *i, const struct mk_entity *e, const struct chan
 {
 	struct mk_elem *query = document_new(c->arena);
 
-	push(e, c, c->block, true);
-	push(e, c, c->unblock, true);
+	change_push(e, c->block, true);
+	change_push(e, c->unblock, true);
 	if (c->list != NULL) {
 		mk_elem_set(mk_elem_add(query, "list", NULL), "name", c->list);
-		push(e, c, query, mk_elem_is(c->request, NULL, NS_PRIVACY));
+		change_push(e, query, mk_elem_is(c->request, NULL, NS_PRIVACY));
 	}
 	for (struct mk_session *s = mk_entity_sessions(e); s != NULL; s = mk_session_next(s))
 		change_tell_presence(i, s, c->before, active_of(s), after, active_of(s));
@@ -278,6 +276,7 @@ static void done(struct mk_inst *i, struct mk_iq_req *r, int err)
 		mk_iq_error(r, c->error, c->error_text);
 	} else {
 		mk_metric_add(i, CHANGES, 1);
+		reconcile_tell(i, e, c->before);
 		memory_put(i, e, c->account, &c->after, c->mark);
 		if (c->refused_reports != 0)
 			reports_refuse(i, r);

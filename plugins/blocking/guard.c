@@ -6,7 +6,6 @@
  */
 #include "blocking.h"
 
-#include <meerkat/cluster.h>
 #include <meerkat/svc/rooms.h>
 
 #define NS_MUC_USER "http://jabber.org/protocol/muc#user"
@@ -144,6 +143,7 @@ static enum mk_verdict load_done(struct mk_inst *i, struct mk_ev_stanza *ev, voi
 	enum mk_verdict v = MK_FAIL;
 
 	if (l->err >= 0) {
+		reconcile_tell(i, e, lists);
 		memory_put(i, e, l->account, &l->lists, l->mark);
 		v = l->then(i, ev, lists);
 	} else if ((lists = memory_stale(i, e, l->account)) != NULL) {
@@ -375,22 +375,10 @@ static int knows(struct mk_inst *i, const struct mk_jid *account, const struct m
 
 	if (memory_find(i, mk_entity_find(account), account, &l))
 		return l == NULL || is_own(account, other) || session_allows(l, NULL, other, what);
-	return owners_are_known(i) && !owners_may_have(account) ? 1 : -MK_EAGAIN;
+	return owners_exclude(i, account) ? 1 : -MK_EAGAIN;
 }
 
-/* Only the home node learns of an account's first list before the client has its answer. */
-static bool has_lists(struct mk_inst *i, const struct mk_jid *account)
-{
-	struct mk_jid *bare;
-	bool is_home;
-
-	if (!owners_are_known(i) || owners_may_have(account))
-		return true;
-	bare = mk_jid_to_bare(account);
-	is_home = mk_cluster_home(bare) == MK_CLUSTER_HERE;
-	mk_jid_unref(&bare);
-	return !is_home;
-}
+static bool has_lists(struct mk_inst *i, const struct mk_jid *account) { return !owners_exclude(i, account); }
 
 int guard_start(struct mk_inst *i)
 {

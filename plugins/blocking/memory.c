@@ -4,12 +4,13 @@
  * An account has one row, and none without lists. It is read when the first stanza comes from or for
  * the account. Then a slot of the open entity has what was found, or, if there are no lists, the core skips
  * the account (mk_entity_skip). Of one who is away, the worker's cache has it, for
- * a minute. Whoever changes a row lets all nodes forget it. What is out of date stays
+ * a minute. Whoever changes a row lets the home node forget it. What is out of date stays
  * readable until the new one is there.
  */
 #include <stdatomic.h>
 
 #include <meerkat/cache.h>
+#include <meerkat/reconcile.h>
 #include <meerkat/svc/roster.h>
 
 #include "blocking.h"
@@ -153,6 +154,11 @@ const struct lists *memory_last(const struct mk_entity *e)
 	return k != NULL ? k->lists : NULL;
 }
 
+bool memory_has_last(const struct mk_entity *e)
+{
+	return e != NULL && mk_entity_slot_peek(e, entity_slot) != NULL;
+}
+
 const struct lists *memory_stale(const struct mk_inst *i, const struct mk_entity *e,
 	const struct mk_jid *account)
 {
@@ -182,10 +188,11 @@ void memory_put(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *acc
 		return;
 	}
 	mk_entity_heed(i, e);
-	if (*l == NULL) {
+	if (*l == NULL && now != 0)
+		mk_entity_skip(i, e);
+	/* In a cluster, reconcile.c needs to know that there were no lists. */
+	if (*l == NULL && !mk_reconcile_is_active()) {
 		mk_entity_slot_clear(e, entity_slot);
-		if (now != 0)
-			mk_entity_skip(i, e);
 		return;
 	}
 	k = mk_entity_slot(e, entity_slot);
@@ -194,7 +201,7 @@ void memory_put(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *acc
 	*l = NULL;
 }
 
-/* On each worker of each node. */
+/* On each worker of the nodes that are told. */
 static void drop(struct mk_inst *i, struct mk_str key)
 {
 	struct mk_jid *account = NULL;
@@ -223,6 +230,7 @@ static void drop(struct mk_inst *i, struct mk_str key)
 void memory_forget(struct mk_inst *i, const struct mk_jid *account)
 {
 	mk_cache_forget(i, CACHE, mk_jid_bare(account));
+	owners_announce(i, account);
 }
 
 /* ---- contacts that change ------------------------------------------------------------------ */
@@ -254,7 +262,7 @@ int memory_start(struct mk_inst *i)
 {
 	static const struct mk_roster_watch_svc watch = { sizeof watch, wants, changed };
 	static const struct mk_cache_spec cache = { .size = sizeof cache, .name = CACHE,
-		.flags = MK_CACHE_KEEP_STALE, .max_bytes = 8 << 20, .max_entries = 4096,
+		.flags = MK_CACHE_KEEP_STALE | MK_CACHE_AT_HOME, .max_bytes = 8 << 20, .max_entries = 4096,
 		.max_age_ms = 60 * 1000, .free = cached_free, .forgotten = drop };
 	int r = mk_cache_add(i, &cache);
 

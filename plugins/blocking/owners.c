@@ -3,15 +3,25 @@
  *
  * One bit for each hash of an account, shared by all threads. A bit is set by a scan of the table after
  * the start, and whenever lists are read or changed. No bit is cleared, so false positives occur.
+ *
+ * In a cluster, a change is told at once only to the account's home and default owner. The other nodes get
+ * the changed accounts in batches, and use their bits only while storage is unavailable.
  */
+#include <pthread.h>
 #include <stdatomic.h>
 
+#include <meerkat/cluster.h>
 #include <meerkat/hash.h>
+#include <meerkat/reconcile.h>
 
 #include "blocking.h"
 
 #define BITS (1u << 22)
 #define PAGE 200                       /* rows that one job reads               */
+#define OWNERS      "owners"           /* message: bare addresses, a line each  */
+#define BATCH_MS    60000              /* how long a batch collects changes     */
+#define LOOK_MS     10000
+#define BATCH_BYTES (1u << 20)         /* a batch of this size is sent early    */
 
 static _Atomic uint64_t bits[BITS / 64];
 
@@ -37,7 +47,13 @@ bool owners_may_have(const struct mk_jid *account)
 /* ---- the scan ------------------------------------------------------------------------------ */
 
 enum { UNKNOWN, SCANNING, KNOWN };
-struct owners { _Atomic int state; };
+struct owners {
+	_Atomic int state;
+	pthread_mutex_t lock;          /* for the batch                         */
+	char *batch;
+	size_t batch_n, batch_room;
+	mk_usec batch_due;
+};
 struct scan { char *domain, *user; bool has_more; };   /* the last key; NULL at first */
 
 static void scan_page(struct mk_inst *i, struct mk_store *st, void *data)
@@ -102,11 +118,105 @@ void owners_rescan(struct mk_inst *i)
 	atomic_store(&((struct owners *)mk_inst_data(i))->state, UNKNOWN);
 }
 
-bool owners_are_known(const struct mk_inst *i)
+/* A node hears of every change at once only as the default owner: for accounts that are open nowhere. */
+bool owners_exclude(const struct mk_inst *i, const struct mk_jid *account)
 {
-	return atomic_load(&((struct owners *)mk_inst_data(i))->state) == KNOWN;
+	struct mk_jid *bare;
+	bool is_default_owner;
+
+	if (atomic_load(&((struct owners *)mk_inst_data(i))->state) != KNOWN || owners_may_have(account))
+		return false;
+	if (!mk_reconcile_is_active())
+		return true;
+	bare = mk_jid_to_bare(account);
+	is_default_owner = mk_cluster_home(bare) == MK_CLUSTER_HERE && !mk_cluster_is_open(bare);
+	mk_jid_unref(&bare);
+	return is_default_owner;
 }
 
-void owners_start(struct mk_inst *i) { mk_inst_set_data(i, mk_alloc(sizeof(struct owners))); }
+/* ---- other nodes --------------------------------------------------------------------------- */
 
-void owners_stop(struct mk_inst *i) { mk_free(mk_inst_data(i)); }
+static void send_if_due(struct mk_inst *i, struct mk_store *st)
+{
+	struct owners *o = mk_inst_data(i);
+
+	(void)st;
+	pthread_mutex_lock(&o->lock);
+	if (o->batch_n >= BATCH_BYTES || (o->batch_n != 0 && mk_now_usec() >= o->batch_due)) {
+		mk_cluster_tell(i, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg),
+			.version = 1, .name = OWNERS, .node = MK_CLUSTER_ALL,
+			.bytes = { o->batch, o->batch_n } });
+		o->batch_n = 0;
+	}
+	pthread_mutex_unlock(&o->lock);
+}
+
+void owners_announce(struct mk_inst *i, const struct mk_jid *account)
+{
+	struct owners *o = mk_inst_data(i);
+	struct mk_str bare = mk_jid_bare(account);
+
+	if (!mk_reconcile_is_active())
+		return;
+	pthread_mutex_lock(&o->lock);
+	if (o->batch_n == 0)
+		o->batch_due = mk_now_usec() + BATCH_MS * INT64_C(1000);
+	if (o->batch_n + bare.n + 1 > o->batch_room) {
+		o->batch_room = 2 * (o->batch_n + bare.n + 1);
+		o->batch = mk_realloc(o->batch, o->batch_room);
+	}
+	memcpy(o->batch + o->batch_n, bare.p, bare.n);
+	o->batch_n += bare.n;
+	o->batch[o->batch_n++] = '\n';
+	pthread_mutex_unlock(&o->lock);
+	send_if_due(i, NULL);
+}
+
+static void on_batch(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+	struct mk_cluster_question *q)
+{
+	const char *line = m->bytes.p, *end = line + m->bytes.n, *next;
+
+	(void)i, (void)e;
+	for (; line < end && (next = memchr(line, '\n', (size_t)(end - line))) != NULL; line = next + 1) {
+		struct mk_jid *account = NULL;
+
+		if (mk_jid_parse((struct mk_str){ line, (size_t)(next - line) }, &account) == 0)
+			owners_add(account);
+		mk_jid_unref(&account);
+	}
+	if (q != NULL)
+		mk_cluster_answer(&q, 0, MK_STR_NONE);
+}
+
+/* This node may be the default owner of other accounts now, and a lost node may not have sent its batch. */
+static void on_node(struct mk_inst *i, enum mk_cluster_event what, int node)
+{
+	(void)node;
+	if (what == MK_CLUSTER_MOVED && mk_worker_here() == 0)
+		owners_rescan(i);
+}
+
+int owners_start(struct mk_inst *i)
+{
+	struct owners *o = mk_alloc(sizeof *o);
+	int r;
+
+	pthread_mutex_init(&o->lock, NULL);
+	mk_inst_set_data(i, o);
+	if (!mk_reconcile_is_active())
+		return 0;
+	r = mk_cluster_handle(i, OWNERS, 1, on_batch);
+	if (r >= 0)
+		r = mk_cluster_watch(i, on_node);
+	return r < 0 ? r : mk_every(i, LOOK_MS, send_if_due);
+}
+
+void owners_stop(struct mk_inst *i)
+{
+	struct owners *o = mk_inst_data(i);
+
+	pthread_mutex_destroy(&o->lock);
+	mk_free(o->batch);
+	mk_free(o);
+}

@@ -135,6 +135,7 @@ static void activate_done(struct mk_inst *i, struct mk_iq_req *r, int err)
 		return;
 	}
 	before = active_of(s) != NULL ? mk_strdup(active_of(s)) : NULL;
+	reconcile_tell(i, mk_session_entity(s), lists);
 	memory_put(i, mk_session_entity(s), mk_iq_to(r), &a->lists, a->mark);
 	active_set(s, a->name);
 	change_tell_presence(i, s, lists, before, lists, a->name);

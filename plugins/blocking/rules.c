@@ -21,6 +21,7 @@ struct rule {
 	uint32_t hash;
 	uint8_t type, subscription, what;
 	bool denies;
+	bool blocks;                   /* it is an item of the block list       */
 };
 struct list {
 	struct list *next;
@@ -75,6 +76,7 @@ static bool rule_make(struct mk_arena *a, const struct mk_elem *item, struct rul
 
 	r->denies = mk_streq(mk_elem_attr(item, "action"), "deny");
 	r->what = what_of(item);
+	r->blocks = item_blocks(item) != NULL;
 	if (mk_streq(type, "jid")) {
 		r->type = RULE_ADDRESS;
 		if (value == NULL || mk_jid_parsez(value, &r->jid) < 0)
@@ -188,6 +190,50 @@ static int bare_order(const void *key, const void *contact)
 	int o = strncmp(bare.p, address, bare.n);
 
 	return o != 0 ? o : address[bare.n] == '\0' ? 0 : -1;
+}
+
+/* ---- comparing -------------------------------------------------------------------------- */
+
+static uint64_t list_hash(const struct list *list)
+{
+	uint64_t h = mk_fnv64(MK_FNV64_INIT, mk_strz(list->name));
+
+	for (const struct rule *r = list->rule; r < list->rule + list->n; r++) {
+		h = mk_fnv64(h, mk_strz(r->jid != NULL ? mk_jid_full(r->jid) : r->group));
+		h = mk_fnv64_step(mk_fnv64_step(h, r->type), r->subscription);
+		h = mk_fnv64_step(mk_fnv64_step(h, r->what), r->denies);
+	}
+	return h | 1;
+}
+
+uint64_t lists_hash(const struct lists *l)
+{
+	uint64_t h = 0;
+
+	for (const struct list *list = l != NULL ? l->first : NULL; list != NULL; list = list->next)
+		h = mk_fnv64_step(mk_fnv64_step(h, list_hash(list)), list == l->dflt);
+	return h;
+}
+
+uint64_t lists_hash_of(const struct lists *l, const char *name)
+{
+	for (const struct list *list = l != NULL ? l->first : NULL; list != NULL; list = list->next)
+		if (strcmp(list->name, name) == 0)
+			return list_hash(list);
+	return 0;
+}
+
+void lists_each(const struct lists *l, void (*fn)(const char *name, uint64_t hash, void *arg), void *arg)
+{
+	for (const struct list *list = l != NULL ? l->first : NULL; list != NULL; list = list->next)
+		fn(list->name, list_hash(list), arg);
+}
+
+void lists_each_blocked(const struct lists *l, void (*fn)(const char *jid, void *arg), void *arg)
+{
+	for (uint32_t k = 0; l != NULL && l->dflt != NULL && k < l->dflt->n; k++)
+		if (l->dflt->rule[k].blocks)
+			fn(mk_jid_full(l->dflt->rule[k].jid), arg);
 }
 
 /* ---- asking ----------------------------------------------------------------------------- */

@@ -29,6 +29,14 @@ void lists_add_contact(struct lists *l, const char *contact, uint32_t subscripti
 /* After the last one. */
 void lists_sort_contacts(struct lists *l);
 
+/* Comparing two versions. l may be NULL in these. Hashes leave out the contacts, and are 0 if there is no
+ * such list. */
+uint64_t lists_hash(const struct lists *l);
+uint64_t lists_hash_of(const struct lists *l, const char *name);
+void lists_each(const struct lists *l, void (*fn)(const char *name, uint64_t hash, void *arg), void *arg);
+/* The block list (XEP-0191). jid lives as long as l. */
+void lists_each_blocked(const struct lists *l, void (*fn)(const char *jid, void *arg), void *arg);
+
 /* The active list of that name, or, without one, the default list; NULL: none. */
 const struct list *lists_in_force(const struct lists *l, const char *active);
 /* What the first rule says that fits (XEP-0016 2.2); without any, yes. list may be NULL. */

@@ -6,7 +6,8 @@
  * An empty one takes no more than its version.
  * It is as new as the last write that came by: one that doesn't follow it
  * (other nodes and other plugins' jobs write as well) throws it away, and who
- * needs it loads it anew. Whether a session is interested is its own slot.
+ * needs it loads it anew. In a cluster it is read again at once instead, because
+ * clients have missed a push, too. Whether a session is interested is its own slot.
  */
 #include <meerkat/upgrade.h>
 
@@ -32,6 +33,22 @@ _Static_assert(sizeof(struct mk_roster) <= 24, "an idle session needs more memor
 struct session_slot { bool is_interested; };
 
 static uint32_t entity_slot, session_slot;
+static void (*_Atomic renew)(struct mk_inst *i, struct mk_entity *e);
+
+void roster_set_renew(void (*fn)(struct mk_inst *i, struct mk_entity *e)) { renew = fn; }
+
+static void renew_posted(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user, void *data)
+{
+	(void)user, (void)data;
+	if (e != NULL && mk_entity_sessions(e) != NULL)
+		renew(i, e);
+}
+
+static void renew_soon(struct mk_inst *i, const struct mk_entity *e)
+{
+	if (renew != NULL)
+		mk_entity_post(i, mk_entity_jid(e), renew_posted, NULL, NULL);
+}
 
 /* ---- one roster ---------------------------------------------------------------------- */
 
@@ -224,9 +241,10 @@ static int roster_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_sessi
 {
 	struct mk_roster *r = data;
 
-	(void)i, (void)s, (void)version;
+	(void)s, (void)version;
 	if (mk_unpack_int(u, 0, 1) == 0) {
 		mk_entity_slot_clear(e, entity_slot);
+		renew_soon(i, e);
 		return 0;
 	}
 	r->version = mk_unpack_int(u, INT64_MIN, INT64_MAX);
@@ -471,19 +489,22 @@ static void end_subscriptions(const struct mk_entity *e, const struct mk_roster_
 		send_type(c->user, "unsubscribed", c->contact);
 }
 
-static void update(struct mk_entity *e, const struct mk_roster_change *c)
+static void update(struct mk_inst *i, struct mk_entity *e, const struct mk_roster_change *c)
 {
 	struct mk_roster *r = e != NULL ? mk_entity_slot_peek(e, entity_slot) : NULL;
 	struct mk_str contact = mk_jid_bare(c->contact);
 
 	if (r == NULL)
 		return;
-	if (c->seq != r->seq + 1) {
+	if (c->seq == r->seq + 1) {
+		r->seq = c->seq;
+		r->version = c->version;
+	} else if (renew != NULL && mk_entity_sessions(e) != NULL) {
+		renew_soon(i, e);
+	} else {
 		mk_entity_slot_clear(e, entity_slot);
 		return;
 	}
-	r->seq = c->seq;
-	r->version = c->version;
 	roster_set(r, mk_arena_strndup(c->arena, contact.p, contact.n), c->flags);
 }
 
@@ -500,7 +521,7 @@ void roster_apply(struct mk_inst *i, struct mk_entity *e, struct mk_roster_chang
 
 	if (c == NULL)
 		return;
-	update(e, c);
+	update(i, e, c);
 	if (c->is_push)
 		roster_tell(i, e, c);
 	/* A request that was refused left nothing else either; its answer is the

@@ -1,16 +1,18 @@
 /*
- * roster/renew.c - a user's contacts have become others, by another plugin's will
+ * roster/renew.c - reads a roster again, and tells clients and contacts the difference
  *
+ * That is needed when another plugin gives other contacts, or when another node has changed the roster.
  * The roster is read anew while the user's entity is held, and compared with what memory has. Each
  * difference is told like a change of the user's own. As the contact's roster changes at another time,
  * both sides send their presence and ask for the other's: who comes second gets an answer.
  */
 #include "roster.h"
 
+#include <meerkat/reconcile.h>
 #include <meerkat/svc/blocking.h>
 #include <meerkat/svc/presence.h>
 
-struct line { struct line *next; const struct mk_roster_item *item; };
+struct line { struct line *next; const struct mk_roster_item *item; struct mk_str request; };
 struct renewal {
 	struct mk_arena *arena;        /* holds it                              */
 	struct mk_jid *user;           /* ref                                   */
@@ -25,6 +27,9 @@ static void keep(const struct mk_roster_item *item, void *arg)
 
 	roster_set(r->roster, item->contact, item->flags);
 	l->item = roster_item_keep(r->arena, item);
+	if (item->request.n != 0)
+		l->request = (struct mk_str){ mk_arena_strndup(r->arena, item->request.p, item->request.n),
+			item->request.n };
 	l->next = r->first;
 	r->first = l;
 }
@@ -79,74 +84,144 @@ static void exchange(struct mk_inst *i, const struct mk_entity *e, const struct 
 	}
 }
 
-/* item NULL: the contact is gone. */
-static void tell(struct mk_inst *i, const struct mk_entity *e, const struct renewal *r,
-	const struct mk_jid *contact, uint32_t had, const struct mk_roster_item *item)
+/* A subscription request that the user's clients have not seen. */
+static void show_request(const struct mk_entity *e, struct mk_str xml)
 {
-	struct mk_roster_change *c = roster_change_new(r->user, contact);
+	struct mk_elem *elem = NULL;
+	struct mk_stanza *st = NULL;
 
-	c->version = -1;
-	c->old_flags = had;
-	if (item != NULL) {
-		c->flags = item->flags;
-		c->name = item->name;
-		c->groups = item->groups;
-		c->groups_n = item->groups_n;
-	}
-	roster_tell(i, e, c);
-	exchange(i, e, contact, had, c->flags);
-	roster_change_free(&c);
+	if (mk_elem_read(mk_turn_arena(), xml, &elem) < 0 || mk_stanza_from_elem(elem, &st) < 0)
+		return;
+	for (struct mk_session *s = mk_entity_sessions(e); s != NULL; s = mk_session_next(s))
+		if (mk_session_is_open(s) && mk_session_is_available(s))
+			mk_session_send(s, st);
+	mk_stanza_unref(&st);
 }
 
-struct comparing { struct mk_inst *inst; const struct mk_entity *entity; const struct renewal *r; };
+struct comparing {
+	struct mk_inst *inst;
+	const struct mk_entity *entity;
+	const struct renewal *r;
+	int64_t version;               /* for all pushes but the last; -1: they have none */
+	struct mk_roster_change *held; /* told when it is known whether it is the last */
+};
+
+/* Only the last push has the new version, so a client that misses some is not taken for up to date. */
+static void tell_held(struct comparing *c, bool is_last)
+{
+	if (c->held == NULL)
+		return;
+	c->held->version = is_last && c->version >= 0 ? roster_version(c->r->roster) : c->version;
+	roster_tell(c->inst, c->entity, c->held);
+	exchange(c->inst, c->entity, c->held->contact, c->held->old_flags, c->held->flags);
+	roster_change_free(&c->held);
+}
+
+/* item NULL: the contact is gone. */
+static void tell(struct comparing *c, const struct mk_jid *contact, uint32_t had,
+	const struct mk_roster_item *item)
+{
+	tell_held(c, false);
+	c->held = roster_change_new(c->r->user, contact);
+	c->held->old_flags = had;
+	if (item != NULL) {
+		c->held->flags = item->flags;
+		c->held->name = item->name;
+		c->held->groups = item->groups;
+		c->held->groups_n = item->groups_n;
+	}
+}
 
 static void tell_gone(const struct mk_jid *contact, uint32_t had, void *arg)
 {
-	const struct comparing *c = arg;
+	struct comparing *c = arg;
 
-	if ((had & MK_ROSTER_LISTED) && roster_find(c->r->roster, mk_jid_bare(contact)) == 0)
-		tell(c->inst, c->entity, c->r, contact, had, NULL);
+	if (had & ~roster_find(c->r->roster, mk_jid_bare(contact)) & MK_ROSTER_LISTED)
+		tell(c, contact, had, NULL);
 }
 
 static void compare(struct mk_inst *i, struct mk_entity *e, struct renewal *r)
 {
-	struct comparing c = { i, e, r };
+	int64_t old = roster_version(roster_of(e));
+	struct comparing c = { i, e, r, old != roster_version(r->roster) ? old : -1, NULL };
 
 	roster_each(i, e, UINT32_MAX, tell_gone, &c);
 	for (const struct line *l = r->first; l != NULL; l = l->next) {
-		uint32_t had = roster_find(roster_of(e), mk_strz(l->item->contact));
+		uint32_t had = roster_find(roster_of(e), mk_strz(l->item->contact)), has = l->item->flags;
+		bool is_changed = ((had ^ has) & ~(uint32_t)MK_ROSTER_PENDING) || l->item->version > old;
 		struct mk_jid *contact = NULL;
-		if (had == l->item->flags || !(l->item->flags & MK_ROSTER_LISTED) ||
-		    mk_jid_parsez(l->item->contact, &contact) < 0)
-			continue;
-		tell(i, e, r, contact, had, l->item);
+
+		if (has & ~had & MK_ROSTER_PENDING)
+			show_request(e, l->request);
+		if (is_changed && (has & MK_ROSTER_LISTED) && mk_jid_parsez(l->item->contact, &contact) == 0)
+			tell(&c, contact, had, l->item);
 		mk_jid_unref(&contact);
 	}
+	tell_held(&c, true);
 	roster_replace(e, &r->roster);
 }
 
-static void done(struct mk_inst *i, void *data)
-{
-	struct renewal *r = data;
-	struct mk_entity *e = mk_entity_find(r->user);
-	struct mk_arena *a = r->arena;
+/* ---- renewing ---------------------------------------------------------------------------- */
 
-	/* What is not in memory was told to nobody, and is read when somebody needs it. */
-	if (r->roster != NULL && roster_of(e) != NULL)
-		compare(i, e, r);
-	roster_free(&r->roster);
-	mk_jid_unref(&r->user);
-	mk_arena_free(&a);
-	mk_entity_release(e);
-}
-
-void roster_renew(struct mk_inst *i, struct mk_entity *e)
+static struct renewal *renewal_new(const struct mk_entity *e)
 {
 	struct mk_arena *a = mk_arena_new();
 	struct renewal *r = mk_arena_alloc(a, sizeof *r);
 
 	r->arena = a;
 	r->user = mk_jid_ref(mk_entity_jid(e));
+	return r;
+}
+
+/* Takes r. -MK_EAGAIN: the roster could not be read. */
+static int finish(struct mk_inst *i, struct mk_entity *e, struct renewal *r)
+{
+	struct mk_arena *a = r->arena;
+	int err = r->roster != NULL ? 0 : -MK_EAGAIN;
+
+	/* Without a roster in memory there is nothing to compare with. A node keeps this one for later. */
+	if (err == 0 && roster_of(e) != NULL)
+		compare(i, e, r);
+	else if (mk_reconcile_is_active())
+		roster_attach(i, e, &r->roster);
+	roster_free(&r->roster);
+	mk_jid_unref(&r->user);
+	mk_arena_free(&a);
+	return err;
+}
+
+static void done(struct mk_inst *i, void *data)
+{
+	struct mk_entity *e = mk_entity_find(((struct renewal *)data)->user);
+
+	finish(i, e, data);
+	mk_entity_release(e);
+}
+
+void roster_renew(struct mk_inst *i, struct mk_entity *e)
+{
 	mk_entity_hold(e);
-	mk_job(i, work, done, r);
+	mk_job(i, work, done, renewal_new(e));
+}
+
+static int reconciled(struct mk_inst *i, struct mk_reconcile *r, void *data)
+{
+	return finish(i, r->entity, data);
+}
+
+static int reconcile(struct mk_inst *i, struct mk_reconcile *r)
+{
+	(void)i;
+	if (mk_entity_sessions(r->entity) == NULL)
+		return 0;
+	return mk_reconcile_job(r, work, reconciled, renewal_new(r->entity));
+}
+
+int roster_reconcile_start(struct mk_inst *i)
+{
+	static const struct mk_reconcile_ops ops = { sizeof ops, MK_RECONCILE_CUT_OFF | MK_RECONCILE_DROPPED,
+		MK_RECONCILE_RULES, reconcile };
+
+	roster_set_renew(mk_reconcile_is_active() ? roster_renew : NULL);
+	return mk_reconcile_register(i, &ops);
 }

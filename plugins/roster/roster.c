@@ -423,6 +423,8 @@ static int start(struct mk_inst *i)
 	if (r >= 0)
 		r = roster_portable_start(i);
 	if (r >= 0)
+		r = roster_reconcile_start(i);
+	if (r >= 0)
 		r = roster_commands_start(i);
 	if (r >= 0)
 		r = mk_service_offer(i, "roster", 1, &service);

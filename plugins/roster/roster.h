@@ -6,7 +6,7 @@
  * memory.c   rosters in memory and pushes, at the user's home worker
  * far.c      changes of rosters whose home is another node
  * portable.c contacts that come from another server, or go there
- * renew.c    a user's contacts have become others, by another plugin's will
+ * renew.c    reads a roster again, and tells clients and contacts the difference
  * removal.c  cancels the subscriptions of an account that is removed
  * roster.c   the protocol
  */
@@ -109,6 +109,8 @@ void roster_set(struct mk_roster *r, const char *contact, uint32_t flags);
 uint32_t roster_find(const struct mk_roster *r, struct mk_str contact);
 int64_t roster_version(const struct mk_roster *r);
 
+/* renew: in a cluster, roster_renew, for rosters in memory that have missed a change; otherwise NULL. */
+void roster_set_renew(void (*renew)(struct mk_inst *i, struct mk_entity *e));
 int roster_load_slots(struct mk_module *m);
 const struct mk_roster *roster_of(const struct mk_entity *e);
 void roster_be_interested(struct mk_session *s);
@@ -147,6 +149,7 @@ void roster_account_removed(struct mk_inst *i, const struct mk_ev_account *ev, s
 /* ---- renew.c -------------------------------------------------------------------- */
 
 void roster_renew(struct mk_inst *i, struct mk_entity *e);
+int roster_reconcile_start(struct mk_inst *i);
 
 /* ---- portable.c ----------------------------------------------------------------- */
 
