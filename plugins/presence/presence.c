@@ -31,14 +31,23 @@ static const struct mk_metric m_requests = { sizeof m_requests, MK_COUNTER, "req
 static const struct mk_metric m_refused = { sizeof m_refused, MK_COUNTER,
 	"requests_refused_total", "Subscription requests dropped because too many waited for an "
 		"answer." };
-static const struct mk_metric m_wills = { sizeof m_wills, MK_GAUGE, "wills",
+static const struct mk_metric m_replicas = { sizeof m_replicas, MK_GAUGE, "wills",
 	"Sessions of other nodes whose end this one tells if their node is lost." };
 static const struct mk_metric *const metrics[] = { &m_broadcasts, &m_probes, &m_requests,
-	&m_refused, &m_wills, NULL };
+	&m_refused, &m_replicas, NULL };
 
 const struct mk_roster_svc *rosters(struct mk_inst *i, struct mk_inst **roster_inst)
 {
 	return mk_service_get(i, "roster", 1, roster_inst);
+}
+
+bool has_flag(struct mk_inst *i, const struct mk_entity *e, const struct mk_jid *contact, uint32_t any)
+{
+	struct mk_inst *ri;
+	const struct mk_roster_svc *r = rosters(i, &ri);
+	int flags = r != NULL ? r->flags(ri, e, contact) : -1;
+
+	return flags >= 0 && ((uint32_t)flags & any) != 0;
 }
 
 /* ---- broadcasts ------------------------------------------------------------------------ */
@@ -106,7 +115,8 @@ static void become_available(struct mk_inst *i, struct mk_session *s, struct mk_
 	if (!is_first)
 		return;
 	retry_end(s);
-	will_changed(i, s, NULL);
+	replica_changed(i, s, NULL);
+	seen_new_session(mk_session_entity(s));
 	greet(i, s);
 }
 
@@ -183,7 +193,7 @@ static void become_unavailable(struct mk_inst *i, struct mk_session *s, struct m
 	}
 	leave_directed(i, s, st, was_available);
 	presence_clear(s);
-	will_end(i, s);
+	replica_end(s);
 }
 
 /* Text of <priority/>: -128..127, 0 without one (4.7.2.3). */
@@ -330,7 +340,7 @@ static enum mk_verdict directed(struct mk_inst *i, struct mk_ev_stanza *ev)
 		p = presence_peek(ev->session);
 		if (p != NULL)
 			names_remove(&p->directed, ev->to);
-		will_changed(i, ev->session, ev->to);
+		replica_changed(i, ev->session, ev->to);
 		return MK_NEXT;
 	}
 	p = presence_of(ev->session);
@@ -339,7 +349,7 @@ static enum mk_verdict directed(struct mk_inst *i, struct mk_ev_stanza *ev)
 		return MK_FAIL;
 	}
 	if (!names_has(p->directed, ev->to))
-		will_changed(i, ev->session, ev->to);
+		replica_changed(i, ev->session, ev->to);
 	names_add(&p->directed, ev->to);
 	bare = mk_jid_to_bare(ev->to);
 	names_remove(&p->stopped, bare);
@@ -505,7 +515,7 @@ static enum mk_verdict on_error(struct mk_inst *i, struct mk_ev_stanza *ev)
 	if (names_has(p->directed, ev->from)) {
 		if (!is_passing(ev->stanza))
 			names_remove(&p->directed, ev->from);
-		will_changed(i, s, ev->from);
+		replica_changed(i, s, ev->from);
 		return MK_NEXT;
 	}
 	bare = mk_jid_to_bare(ev->from);
@@ -527,7 +537,8 @@ static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 	default:
 		break;
 	}
-	lost_note(i, ev);
+	if (seen_note(i, ev))
+		return MK_DROP;
 	/* 8.5.2.1.2: to all available resources; the core gives what is for one
 	 * resource to that one, and drops what nobody takes. */
 	if (mk_jid_is_bare(ev->to) && ev->entity != NULL)
@@ -543,7 +554,7 @@ static void on_close(struct mk_inst *i, const struct mk_ev_session *ev)
 	const struct presence *p = presence_peek(ev->session);
 	struct mk_stanza *st;
 
-	will_end(i, ev->session);
+	replica_end(ev->session);
 	if (ev->reason == MK_CLOSE_MOVED ||
 	    (!mk_session_is_available(ev->session) && (p == NULL || p->directed == NULL)))
 		return;
@@ -570,7 +581,7 @@ static void leave(struct mk_inst *i, struct mk_session *s,
 	struct presence *p = presence_peek(s);
 
 	/* Who calls this has changed whom s may tell. */
-	will_changed(i, s, NULL);
+	replica_changed(i, s, NULL);
 	/* Backwards: the last one takes the place of one that is removed. */
 	for (uint32_t k = p != NULL ? names_count(p->directed) : 0; k > 0; k--) {
 		struct mk_jid *to = mk_jid_ref(p->directed->v[k - 1]);
@@ -627,8 +638,10 @@ static int start(struct mk_inst *i)
 	if (r >= 0)
 		r = lost_start(i);
 	if (r >= 0)
+		r = reconcile_start(i);
+	if (r >= 0)
 		r = retry_start(i);
-	return r < 0 ? r : will_start(i);
+	return r < 0 ? r : replica_start(i);
 }
 
 static const char *const needs[] = { "svc:roster/1", NULL };
@@ -638,4 +651,4 @@ MK_PLUGIN(presence, "presence", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0",
 	.license = "BSD-2-Clause", .summary = "Presence and subscriptions (RFC 6121 3, 4).",
 	.needs = needs, .gives = gives, .conf = &schema, .metrics = metrics, .load = presence_load_slots,
 	.commands = presence_commands,
-	.start = start, .worker_start = will_worker_start, .worker_stop = will_worker_stop)
+	.start = start, .worker_stop = failover_worker_stop)

@@ -6,9 +6,11 @@
  * session.c    what is known of a session: its presence, who was told
  * retry.c      repeats an initial presence that failed because storage was away
  * ask.c        asks for the presence of contacts
+ * seen.c       in a cluster, the clients of others that an account has seen
  * lost.c       contacts whose node of the cluster is lost
- * will.c       who else has to hear of a client's end if its node is lost
- * heir.c       keeps that for other nodes
+ * replica.c    who else has to hear of a client's end if its node is lost
+ * failover.c   tells them, on the backup node
+ * reconcile.c  presence that was missed while nodes could not reach each other
  * text.c       presence as text, shared by sessions that say the same
  * commands.c   commands for operators
  * presence.c   presence (RFC 6121 4), and the plugin
@@ -16,17 +18,19 @@
 #ifndef PRESENCE_H
 #define PRESENCE_H
 
-#include <meerkat/cluster.h>
+#include <meerkat/replica.h>
 #include <meerkat/svc/blocking.h>
 #include <meerkat/svc/roster.h>
 
 struct presence_conf { int64_t max_directed, max_request, grace; };
 
-enum presence_metric { BROADCASTS, PROBES, REQUESTS, REQUESTS_REFUSED, WILLS };
+enum presence_metric { BROADCASTS, PROBES, REQUESTS, REQUESTS_REFUSED, REPLICAS };
 
 /* The host type's rosters, and the instance they take. Never NULL: the plugin
  * needs the service. */
 const struct mk_roster_svc *rosters(struct mk_inst *i, struct mk_inst **roster_inst);
+/* Whether the roster of e is in memory, and has the contact with one of these flags. */
+bool has_flag(struct mk_inst *i, const struct mk_entity *e, const struct mk_jid *contact, uint32_t any);
 
 /* ---- state.c ---------------------------------------------------------------------- */
 
@@ -108,40 +112,39 @@ int  ask_load_slots(struct mk_module *m);
 /* Those whose presence s may see. */
 void ask_contacts(struct mk_inst *i, struct mk_session *s);
 
-/* ---- lost.c ------------------------------------------------------------------------ */
+/* ---- seen.c, lost.c, reconcile.c ---------------------------------------------------- */
 
-/* Whether this server is a node of a cluster. */
-bool is_node(void);
-int  lost_load_slots(struct mk_module *m);
+int  seen_load_slots(struct mk_module *m);
+/* ev is available or unavailable presence for a user. True: it only answers a probe of the server's, and
+ * the user's clients have it already. */
+bool seen_note(struct mk_inst *i, const struct mk_ev_stanza *ev);
+/* A session of e has become available. */
+void seen_new_session(const struct mk_entity *e);
 int  lost_start(struct mk_inst *i);
-/* ev is available or unavailable presence for a user. */
-void lost_note(struct mk_inst *i, const struct mk_ev_stanza *ev);
+int  reconcile_start(struct mk_inst *i);
 
-/* ---- will.c ------------------------------------------------------------------------ */
+/* ---- replica.c --------------------------------------------------------------------- */
 
-/* Messages between nodes. Each is a will. */
-#define WILL_KEEP "will"               /* to the heir                           */
-#define WILL_DUE  "will-due"           /* to the account's home: its node is lost */
-#define WILL_VOID "will-void"          /* the same: that node is back           */
-enum { WILL_VERSION = 1 };
-void will_tell(struct mk_inst *i, const char *name, int node, const struct mk_jid *client,
-	struct mk_str will);
-/* Takes the first line of *rest: a reference; NULL at the end, or if it is none. */
-struct mk_jid *will_line(struct mk_str *rest, char *kind_out);
-/* Others than before may know of s. to: only this one, by directed presence; or NULL. */
-void will_changed(struct mk_inst *i, struct mk_session *s, const struct mk_jid *to);
-void will_end(struct mk_inst *i, struct mk_session *s);
-int  will_load_slots(struct mk_module *m);
-int  will_start(struct mk_inst *i);
-int  will_worker_start(struct mk_inst *i);
-void will_worker_stop(struct mk_inst *i);
+/* The first letter of a line of a presence replica. */
+enum { REPLICA_CONTACT = 'c', REPLICA_DIRECTED = 'd' };
+/* Whether j is a room or another service of this server. Those handle lost nodes themselves. */
+bool is_service(const struct mk_jid *j);
+/* Other addresses may have the presence of s now. to: only this one, by directed presence; or NULL. */
+void replica_changed(struct mk_inst *i, struct mk_session *s, const struct mk_jid *to);
+void replica_end(struct mk_session *s);
+int  replica_load_slots(struct mk_module *m);
+int  replica_start(struct mk_inst *i);
 
-/* ---- heir.c ------------------------------------------------------------------------ */
+/* ---- failover.c -------------------------------------------------------------------- */
 
-mk_cluster_fn heir_keep;
-void heir_forget(const struct mk_jid *client);
-void heir_hears(struct mk_inst *i, enum mk_cluster_event what, int node);
-void heir_worker_stop(struct mk_inst *i);
+/* apply, discard and take_over of struct mk_replica_ops. */
+void *failover_keep(struct mk_inst *i, const struct mk_replica_item *item);
+void failover_discard(struct mk_inst *i, void *state);
+void failover_begin(struct mk_inst *i, const struct mk_replica_item *item);
+/* The session continues on this node. */
+void failover_cancel(struct mk_inst *i, const struct mk_jid *client);
+int  failover_start(struct mk_inst *i);
+void failover_worker_stop(struct mk_inst *i);
 
 /* ---- commands.c -------------------------------------------------------------------- */
 

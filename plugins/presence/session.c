@@ -140,9 +140,9 @@ int presence_load_slots(struct mk_module *m)
 	if (r == 0)
 		r = retry_load_slots(m);
 	if (r >= 0)
-		r = lost_load_slots(m);
+		r = seen_load_slots(m);
 	if (r >= 0)
-		r = will_load_slots(m);
+		r = replica_load_slots(m);
 	return r < 0 ? r : mk_slot_register(m, &s, &slot);
 }
 

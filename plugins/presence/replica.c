@@ -1,0 +1,188 @@
+/*
+ * presence/replica.c - whom to send unavailable presence if a session's node is lost
+ *
+ * Contacts on this server notice that themselves (lost.c). Those on other servers can't, nor can recipients
+ * of directed presence. So a session that has told such addresses replicates their list to the backup
+ * node (meerkat/replica.h), where failover.c takes it over.
+ *
+ * A presence replica is lines of text: the client, then each address behind a letter for its kind.
+ *
+ * On the session's home worker. A server that is no node of a cluster has no replicas.
+ */
+#include "presence.h"
+
+#include <meerkat/claim.h>
+
+struct item { struct mk_replica *replica; };
+static uint32_t slot;
+
+/* ---- writing it ------------------------------------------------------------------------ */
+
+struct list { char *p; size_t n, size; struct veil veil; const struct names *stopped; };
+
+static void add_line(struct list *l, char kind, const struct mk_jid *jid)
+{
+	struct mk_str text = mk_strz(mk_jid_full(jid));
+
+	if (l->n + text.n + 2 > MK_CLUSTER_BYTES)
+		return;
+	if (l->n + text.n + 2 > l->size) {
+		l->size = 2 * (l->n + text.n + 2);
+		l->p = mk_realloc(l->p, l->size);
+	}
+	l->p[l->n++] = kind;
+	memcpy(l->p + l->n, text.p, text.n);
+	l->n += text.n;
+	l->p[l->n++] = '\n';
+}
+
+static void add_contact(const struct mk_jid *contact, uint32_t flags, void *list)
+{
+	struct list *l = list;
+
+	(void)flags;
+	if (!mk_claim_is_here(contact) && !names_has(l->stopped, contact) && veil_lets(&l->veil, contact))
+		add_line(l, REPLICA_CONTACT, contact);
+}
+
+bool is_service(const struct mk_jid *j) { return mk_domain_type(j) == NULL && mk_claim_is_here(j); }
+
+static void add_addresses(struct mk_inst *i, const struct mk_session *s, struct list *l)
+{
+	const struct presence *p = presence_peek(s);
+	bool is_available = mk_session_is_available(s);
+	struct mk_inst *ri;
+	const struct mk_roster_svc *r = rosters(i, &ri);
+
+	if (p == NULL || r == NULL)
+		return;
+	l->veil = veil_of(i, s, MK_BLOCKING_PRESENCE_OUT);
+	l->stopped = p->stopped;
+	if (is_available)
+		r->each(ri, mk_session_entity(s), MK_ROSTER_FROM, add_contact, l);
+	for (uint32_t k = 0; k < names_count(p->directed); k++) {
+		const struct mk_jid *to = p->directed->v[k];
+		bool is_contact = is_available && has_flag(i, mk_session_entity(s), to, MK_ROSTER_FROM);
+
+		if (!is_service(to) && !is_contact)
+			add_line(l, REPLICA_DIRECTED, to);
+	}
+}
+
+static void write_replica(struct mk_inst *i, struct mk_replica *r, void *session, bool is_full)
+{
+	struct list l = { 0 };
+	size_t head;
+
+	(void)is_full;
+	add_line(&l, ' ', mk_session_jid(session));
+	head = l.n;
+	add_addresses(i, session, &l);
+	if (l.n == head)
+		replica_end(session);
+	else
+		mk_replica_put(r, (struct mk_str){ l.p, l.n });
+	mk_free(l.p);
+}
+
+/* ---- when it changes ------------------------------------------------------------------- */
+
+void replica_changed(struct mk_inst *i, struct mk_session *s, const struct mk_jid *to)
+{
+	struct mk_replica_set *set = mk_inst_data(i);
+	struct item *item;
+
+	if (set == NULL || !mk_session_is_open(s) || (to != NULL && is_service(to)))
+		return;
+	item = mk_session_slot(s, slot);
+	if (item->replica != NULL)
+		mk_replica_changed(item->replica);
+	else
+		item->replica = mk_replica_open(set, mk_entity_jid(mk_session_entity(s)),
+			mk_jid_resource(mk_session_jid(s)), s);
+}
+
+void replica_end(struct mk_session *s)
+{
+	if (mk_session_slot_peek(s, slot) != NULL)
+		mk_session_slot_clear(s, slot);
+}
+
+static bool wants_changes(struct mk_inst *i, const struct mk_jid *user)
+{
+	return mk_inst_data(i) != NULL && mk_entity_find(user) != NULL;
+}
+
+static void on_roster(struct mk_inst *i, const struct mk_jid *user, const struct mk_elem *query)
+{
+	(void)query;
+	for (struct mk_session *s = mk_entity_sessions(mk_entity_find(user)); s != NULL;
+	     s = mk_session_next(s))
+		replica_changed(i, s, NULL);
+}
+
+/* ---- the slot, and the instance -------------------------------------------------------- */
+
+static void fini(void *item) { mk_replica_drop(&((struct item *)item)->replica); }
+
+static int pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s, const void *data,
+	struct mk_pack *p)
+{
+	(void)i, (void)e, (void)s, (void)data, (void)p;
+	return 0;
+}
+
+static void session_drop(void *data)
+{
+	struct mk_session *s = data;
+
+	mk_session_unref(&s);
+}
+
+static void replicate_again(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user, void *session)
+{
+	(void)e, (void)user;
+	replica_changed(i, session, NULL);
+	session_drop(session);
+}
+
+/* Queued behind the job that reads the roster of an account that has moved. */
+static void wait_for_roster(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user, void *session)
+{
+	(void)e;
+	mk_entity_post(i, user, replicate_again, session, session_drop);
+}
+
+/* The session continues on this node, so a replica that this node has of it is obsolete. */
+static int unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, void *data,
+	struct mk_unpack *u, uint32_t version)
+{
+	(void)data, (void)u, (void)version;
+	failover_cancel(i, mk_session_jid(s));
+	mk_entity_post(i, mk_entity_jid(e), wait_for_roster, mk_session_ref(s), session_drop);
+	return 0;
+}
+
+int replica_load_slots(struct mk_module *m)
+{
+	static const struct mk_slot s = { .size = sizeof s, .scope = MK_SLOT_SESSION,
+		.bytes = sizeof(struct item), .fini = fini,
+		.name = "will", .version = 1, .pack = pack, .unpack = unpack };
+
+	return mk_slot_register(m, &s, &slot);
+}
+
+int replica_start(struct mk_inst *i)
+{
+	static const struct mk_roster_watch_svc watch = { sizeof watch, wants_changes, on_roster };
+	static const struct mk_replica_ops ops = { .size = sizeof ops, .version = 1, .name = "presence",
+		.write = write_replica, .apply = failover_keep, .discard = failover_discard,
+		.take_over = failover_begin };
+	struct mk_replica_set *set = NULL;
+	int r = mk_service_offer(i, "roster-watch", 1, &watch);
+
+	if (r >= 0)
+		r = mk_replica_register(i, &ops, &set);
+	mk_inst_set_data(i, set);
+	return r < 0 ? r : failover_start(i);
+}

@@ -1,0 +1,253 @@
+/*
+ * presence/seen.c - see seen.h
+ */
+#include "seen.h"
+
+#include <meerkat/hash.h>
+#include <meerkat/reconcile.h>
+
+enum { FEDERATED_MAX = 10000 };        /* clients of other servers are not added to a longer list */
+
+static uint32_t slot;
+
+struct seen *seen_peek(const struct mk_entity *e) { return mk_entity_slot_peek(e, slot); }
+
+struct seen *seen_of(struct mk_inst *i, struct mk_entity *e)
+{
+	struct seen *s = mk_entity_slot(e, slot);
+
+	if (s->inst == NULL) {
+		*s = (struct seen){ .inst = i, .user = mk_entity_jid(e) };
+		lost_add(s);
+	}
+	return s;
+}
+
+static void fini(void *data)
+{
+	struct seen *s = data;
+
+	if (s->inst == NULL)
+		return;
+	lost_remove(s);
+	while (s->n > 0)
+		mk_jid_unref(&s->v[--s->n].jid);
+	mk_free(s->v);
+}
+
+/* ---- the list ------------------------------------------------------------------------- */
+
+static uint32_t lower_bound(const struct seen *s, uint64_t hash)
+{
+	uint32_t low = 0, high = s->n;
+
+	while (low < high) {
+		uint32_t middle = low + (high - low) / 2;
+
+		if (mk_jid_hash(s->v[middle].jid) < hash)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
+}
+
+struct seen_client *seen_next(const struct seen *s, const struct mk_jid *account, uint32_t *at)
+{
+	uint64_t hash = mk_jid_hash(account);
+
+	if (s == NULL)
+		return NULL;
+	if (*at == 0)
+		*at = lower_bound(s, hash);
+	while (*at < s->n && mk_jid_hash(s->v[*at].jid) == hash)
+		if (mk_jid_bare_eq(s->v[(*at)++].jid, account))
+			return &s->v[*at - 1];
+	return NULL;
+}
+
+static struct seen_client *find(const struct seen *s, const struct mk_jid *jid)
+{
+	struct seen_client *c;
+	uint32_t at = 0;
+
+	while ((c = seen_next(s, jid, &at)) != NULL && !mk_jid_eq(c->jid, jid))
+		;
+	return c;
+}
+
+static struct seen_client *add(struct seen *s, const struct mk_jid *jid)
+{
+	uint32_t at = lower_bound(s, mk_jid_hash(jid));
+
+	if (s->n == s->size) {
+		s->size += s->size / 2 + 1;
+		s->v = mk_realloc(s->v, s->size * sizeof *s->v);
+	}
+	memmove(&s->v[at + 1], &s->v[at], (s->n++ - at) * sizeof *s->v);
+	s->v[at] = (struct seen_client){ .jid = mk_jid_ref(jid) };
+	return &s->v[at];
+}
+
+void seen_forget(struct seen *s, uint32_t at)
+{
+	mk_jid_unref(&s->v[at].jid);
+	memmove(&s->v[at], &s->v[at + 1], (--s->n - at) * sizeof *s->v);
+}
+
+void seen_become(struct seen_client *c, enum seen_state state)
+{
+	c->state = state & 3;
+	c->since_ms = state != THERE ? seen_now_ms() : 0;
+}
+
+/* ---- presence that the account gets --------------------------------------------------- */
+
+uint32_t seen_hash(const struct mk_stanza *presence)
+{
+	uint32_t hash = MK_FNV32_INIT;
+
+	for (const struct mk_elem *e = mk_elem_first(mk_stanza_elem(presence)); e != NULL;
+	     e = mk_elem_next(e))
+		if (!mk_elem_is(e, "delay", "urn:xmpp:delay") && !mk_elem_is(e, "x", "jabber:x:delay"))
+			hash = mk_fnv32(hash, mk_elem_write(mk_turn_arena(), e));
+	return hash >> 5 | 1;
+}
+
+static bool has_several_available(const struct mk_entity *e)
+{
+	int n = 0;
+
+	for (const struct mk_session *s = mk_entity_sessions(e); s != NULL; s = mk_session_next(s))
+		n += mk_session_is_available(s);
+	return n > 1;
+}
+
+/* An enum seen_kind, or -1 if the sender is not to be remembered. */
+static int kind_of(struct mk_inst *i, const struct mk_ev_stanza *ev, const struct seen *s, bool is_new)
+{
+	const struct presence_conf *conf = mk_inst_conf(i);
+	uint32_t n = s != NULL && is_new ? s->n : 0;
+	bool is_subscribed = has_flag(i, ev->entity, ev->from, MK_ROSTER_TO);
+
+	if (mk_domain_type(ev->from) == NULL)
+		return is_subscribed && n < FEDERATED_MAX ? FEDERATED_CONTACT : -1;
+	if (is_subscribed)
+		return LOCAL_CONTACT;
+	return n < conf->max_directed && !mk_jid_bare_eq(ev->from, ev->to) ? LOCAL_DIRECTED : -1;
+}
+
+static bool note_available(struct mk_inst *i, const struct mk_ev_stanza *ev)
+{
+	struct seen *s = seen_peek(ev->entity);
+	struct seen_client *c = find(s, ev->from);
+	int kind = kind_of(i, ev, s, c == NULL);
+	bool is_for_all = mk_jid_is_bare(ev->to), is_repeated;
+	uint32_t hash;
+
+	if (kind < 0)
+		return false;
+	if (c == NULL)
+		c = add(seen_of(i, ev->entity), ev->from);
+	hash = seen_hash(ev->stanza);
+	is_repeated = c->state == PROBED && is_for_all && c->hash == hash && !c->is_unconfirmed;
+	if (!is_for_all && (c->hash != hash || c->state == HIDDEN) && has_several_available(ev->entity))
+		hash = 0;
+	c->hash = hash & 0x7ffffff;
+	c->kind = (unsigned)kind & 3;
+	c->is_unconfirmed = false;
+	seen_become(c, THERE);
+	return is_repeated;
+}
+
+/* Another server answers the probe of reconcile.c for a contact who is offline. */
+static bool note_offline(const struct mk_ev_stanza *ev)
+{
+	const struct seen *s = seen_peek(ev->entity);
+	const struct seen_client *c;
+
+	if (s == NULL || s->probed_ms == 0 || seen_now_ms() - s->probed_ms > FEDERATED_ANSWER_MS ||
+	    !mk_jid_is_bare(ev->to) || mk_domain_type(ev->from) != NULL)
+		return false;
+	for (uint32_t at = 0; (c = seen_next(s, ev->from, &at)) != NULL;)
+		presence_send(c->jid, "unavailable", s->user);
+	return mk_elem_child(mk_stanza_elem(ev->stanza), "status", NULL) == NULL &&
+	       mk_jid_local(ev->from).n != 0;
+}
+
+bool seen_note(struct mk_inst *i, const struct mk_ev_stanza *ev)
+{
+	struct seen *s;
+	struct seen_client *c;
+
+	if (!mk_reconcile_is_active() || ev->entity == NULL || ev->from == NULL)
+		return false;
+	if (mk_stanza_type(ev->stanza) == MK_TYPE_NONE)
+		return !mk_jid_is_bare(ev->from) && note_available(i, ev);
+	if (mk_jid_is_bare(ev->from))
+		return note_offline(ev);
+	s = seen_peek(ev->entity);
+	c = find(s, ev->from);
+	if (c != NULL && c->state != HIDDEN)
+		seen_forget(s, (uint32_t)(c - s->v));
+	return false;
+}
+
+void seen_new_session(const struct mk_entity *e)
+{
+	const struct seen *s = seen_peek(e);
+
+	for (uint32_t k = 0; s != NULL && k < s->n; k++)
+		s->v[k].is_unconfirmed = true;
+}
+
+/* ---- to another process --------------------------------------------------------------- */
+
+/* Version 1 has only contacts on this server. */
+static int pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *session,
+	const void *data, struct mk_pack *p)
+{
+	const struct seen *s = data;
+	uint32_t n = 0;
+
+	(void)i, (void)e, (void)session;
+	for (uint32_t k = 0; k < s->n; k++)
+		n += s->v[k].kind == LOCAL_CONTACT;
+	mk_pack_int(p, n);
+	for (uint32_t k = 0; k < s->n; k++) {
+		if (s->v[k].kind != LOCAL_CONTACT)
+			continue;
+		mk_pack_jid(p, s->v[k].jid);
+		mk_pack_int(p, s->v[k].state);
+	}
+	return 0;
+}
+
+/* The account may have come because its node was lost, and its contacts' with it. */
+static int unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *session, void *data,
+	struct mk_unpack *u, uint32_t version)
+{
+	struct seen *s = seen_of(i, e);
+
+	(void)session, (void)data, (void)version;
+	for (uint32_t n = mk_unpack_count(u); n > 0; n--) {
+		struct mk_jid *jid = mk_unpack_jid(u);
+		enum seen_state state = (enum seen_state)mk_unpack_int(u, THERE, HIDDEN);
+
+		if (jid != NULL && find(s, jid) == NULL)
+			seen_become(add(s, jid), state);
+		mk_jid_unref(&jid);
+	}
+	s->losses--;
+	lost_watch(s);
+	return 0;
+}
+
+int seen_load_slots(struct mk_module *m)
+{
+	static const struct mk_slot of_entity = { .size = sizeof of_entity, .scope = MK_SLOT_ENTITY,
+		.bytes = sizeof(struct seen), .fini = fini, .name = "seen", .version = 1, .pack = pack,
+		.unpack = unpack };
+
+	return mk_slot_register(m, &of_entity, &slot);
+}
