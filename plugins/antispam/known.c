@@ -5,6 +5,7 @@
  * since he logged in is a slot, too: a few hashes, so that a conversation costs no storage call.
  */
 #include <meerkat/cluster.h>
+#include <meerkat/reconcile.h>
 #include <meerkat/svc/roster.h>
 
 #include "antispam.h"
@@ -123,10 +124,24 @@ int known_erase(struct mk_inst *i, struct mk_store *st, const struct mk_value *p
 	/* Also after a failure: the row may be gone, and a second removal would not find this user. */
 	if (mk_jid_make(mk_value_str(&key[1]), mk_value_str(&key[0]), MK_STR_NONE, &user) == 0) {
 		mk_cluster_tell(i, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg),
-			.version = 1, .name = FORGET, .node = MK_CLUSTER_ALL, .about = user });
+			.version = 1, .name = FORGET, .node = MK_CLUSTER_HOME, .about = user });
 		mk_jid_unref(&user);
 	}
 	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : failure(s);
 }
 
-int known_start(struct mk_inst *i) { return mk_cluster_handle(i, FORGET, 1, on_forget); }
+static int reconcile(struct mk_inst *i, struct mk_reconcile *r)
+{
+	(void)i;
+	known_forget(r->entity);
+	return 0;
+}
+
+int known_start(struct mk_inst *i)
+{
+	static const struct mk_reconcile_ops ops = { sizeof ops, MK_RECONCILE_CUT_OFF | MK_RECONCILE_DROPPED,
+		MK_RECONCILE_RULES, reconcile };
+	int r = mk_cluster_handle(i, FORGET, 1, on_forget);
+
+	return r < 0 ? r : mk_reconcile_register(i, &ops);
+}

@@ -2,11 +2,13 @@
  * offline/split.c - messages that were stored while their recipient was connected to a node out of reach
  *
  * Each worker remembers for whom it has stored lately. When a node is there again, the homes of those who
- * are online hear of it, and deliver. Who is forgotten by then gets the messages at the next login.
+ * are online hear of it, and deliver. That is quick, and works with nodes of older versions. The event of
+ * meerkat/reconcile.h covers the accounts that the table has forgotten, or whose storing node has restarted.
  */
 #include "offline.h"
 
 #include <meerkat/cluster.h>
+#include <meerkat/reconcile.h>
 
 #define WAITS "waits"                  /* to the home of an account             */
 enum { VERSION = 1 };
@@ -108,9 +110,19 @@ int split_load(struct mk_module *m)
 	return mk_slot_register(m, &of_worker, &slot);
 }
 
+static int reconcile(struct mk_inst *i, struct mk_reconcile *r)
+{
+	deliver_again(i, r->entity);
+	return 0;
+}
+
 int split_start(struct mk_inst *i)
 {
+	static const struct mk_reconcile_ops ops = { sizeof ops, MK_RECONCILE_CUT_OFF, MK_RECONCILE_CONTENT,
+		reconcile };
 	int r = mk_cluster_handle(i, WAITS, VERSION, on_waits);
 
+	if (r >= 0)
+		r = mk_reconcile_register(i, &ops);
 	return r < 0 ? r : mk_cluster_watch(i, on_node);
 }

@@ -307,6 +307,7 @@ int node_purge(struct call *c, const char *name)
 	}
 	if (err < 0)
 		return err;
+	removed_note(c, name, NULL);
 	s = event_new(c, &n, &event);
 	mk_elem_set(mk_elem_add(event, "purge", NULL), "node", name);
 	event_send(c, &n, &s);

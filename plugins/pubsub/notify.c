@@ -541,20 +541,25 @@ void event_send(struct call *c, const struct node *node, struct mk_stanza **s)
 
 /* ---- to one, or to owners: in jobs ----------------------------------------------------------- */
 
-struct mk_stanza *event_of_last(struct call *c, const struct node *n)
+struct mk_stanza *event_of_item(struct call *c, const struct node *n, const struct item *item)
 {
 	struct mk_elem *event, *items;
-	struct mk_stanza *s;
+	struct mk_stanza *s = event_new(c, n, &event);
+
+	items = mk_elem_add(event, "items", NULL);
+	mk_elem_set(items, "node", n->name);
+	item_elem(mk_stanza_arena(s), items, n, item, n->config.has_payloads);
+	mk_delay_add(mk_stanza_root(s), MK_STR_NONE, mk_uid_time(item->seq));
+	return s;
+}
+
+struct mk_stanza *event_of_last(struct call *c, const struct node *n)
+{
 	struct item item;
 
 	if (n->last == 0 || n->last < oldest_seq(n) || item_at(c, n->name, n->last, &item) < 0)
 		return NULL;
-	s = event_new(c, n, &event);
-	items = mk_elem_add(event, "items", NULL);
-	mk_elem_set(items, "node", n->name);
-	item_elem(mk_stanza_arena(s), items, n, &item, n->config.has_payloads);
-	mk_delay_add(mk_stanza_root(s), MK_STR_NONE, mk_uid_time(item.seq));
-	return s;
+	return event_of_item(c, n, &item);
 }
 
 void event_last(struct call *c, const struct node *n, const struct mk_jid *to, const char *subid)

@@ -665,6 +665,8 @@ int pep_start(struct mk_inst *i)
 		r = mk_on_stanza_deliver(i, MK_PRIO_ROUTE - 20, MK_M_SUBSCRIPTION, on_subscribed);
 	if (r >= 0)
 		r = mk_service_offer(i, "caps-watch", 1, &watch);
+	if (r >= 0)
+		r = reconcile_start(i);
 	return r >= 0 ? mk_cluster_handle(i, ASK, 1, on_ask) : r;
 }
 

@@ -88,6 +88,15 @@ extern const struct mk_quota nodes_quota, service_nodes_quota, items_quota, serv
 /* request.c: the seq of the item that XEP-0059 names; id.n 0 leaves *seq_out as it is. */
 int place_of_id(struct call *c, const char *node, struct mk_str id, int64_t *seq_out);
 
+/* ---- removed.c, reconcile.c ---- */
+
+extern const struct mk_table removed_table;
+/* In a cluster, records that subscribers are told of a retraction; id NULL: of a purge. */
+void removed_note(struct call *c, const char *node, const char *id);
+/* The element of a row of removed_table, which may be missing, without entries before that seq. */
+struct mk_elem *removed_since(struct mk_arena *a, const struct mk_row *row, int64_t since);
+int reconcile_start(struct mk_inst *i);
+
 /* ---- used.c ---- */
 
 extern const struct mk_table service_used_table;
@@ -151,6 +160,8 @@ struct affiliate { const char *node, *jid; enum affil affil; };
 
 /* -MK_ENOENT: there is none; also of the others that read one row. */
 int node_get(struct call *c, const char *name, struct node *out);
+/* node.last of a row of node_table. */
+int64_t node_row_last(const struct mk_row *row);
 /* -MK_ECONFLICT: somebody has changed it since it was read; also below. before: the collections that it
  * was in, or NULL: they have not changed. */
 int node_put(struct call *c, const struct node *n, const struct texts *before);
@@ -202,6 +213,9 @@ int subs_read(struct call *c, const char *node, const char **after, uint32_t lim
 int subs_count(struct call *c, const char *node, uint32_t limit, uint64_t *n_out);
 /* Of a user at a node, or, node NULL, at all nodes of the place. */
 int subs_of(struct call *c, const char *node, struct mk_str user, struct sub **out, uint32_t *n_out);
+/* Of a user at all places of c's domain. account: the place; "" for the service. s lives in c's arena. */
+int subs_in_domain(struct call *c, struct mk_str user,
+	void (*fn)(void *arg, const char *account, const struct sub *s), void *arg);
 
 int tie_get(struct call *c, const char *node, const char *who, struct tie *out);
 int tie_put(struct call *c, const char *node, const char *who, int64_t since);
@@ -332,6 +346,8 @@ void event_collections(struct call *c, const struct node *n, const struct mk_sta
 /* The same for an event about n's place in one collection, which it may have left. */
 void event_collection(struct call *c, const struct node *n, const char *collection,
 	const struct mk_stanza *s);
+/* An item that was published earlier, with its time. */
+struct mk_stanza *event_of_item(struct call *c, const struct node *n, const struct item *item);
 /* The last item, with its time; NULL: there is none. */
 struct mk_stanza *event_of_last(struct call *c, const struct node *n);
 /* It goes to somebody new, if the node's configuration says so. subid: of the subscription, or NULL. */

@@ -13,6 +13,8 @@
  */
 #include "pubsub.h"
 
+#include <meerkat/reconcile.h>
+
 #include "pep.h"
 
 enum { N_DOMAIN, N_USER, N_NODE, N_CONFIG, N_CREATOR, N_CREATED, N_ITEMS, N_LAST, N_COLUMNS };
@@ -150,7 +152,7 @@ static const struct mk_table tie_table = { .size = sizeof tie_table, .version = 
 		{ "node", MK_ADDRESS_NONE, NULL }) };
 
 const struct mk_table *const pubsub_tables[] = { &node_table, &item_table, &place_table, &child_table,
-	&used_table, &service_used_table, &affil_table, &sub_table, &tie_table, NULL };
+	&used_table, &service_used_table, &affil_table, &sub_table, &tie_table, &removed_table, NULL };
 
 /* Behind all names of nodes and JIDs: the last character that there is. */
 #define BEHIND_ALL "\xf4\x8f\xbf\xbf"
@@ -198,6 +200,8 @@ static void node_of(struct call *c, const struct mk_row *row, struct node *n)
 		.last = row->v[N_LAST].as.i, .version = row->version };
 	config_read(&n->config, c->arena, mk_value_str(&row->v[N_CONFIG]), c->at.is_account);
 }
+
+int64_t node_row_last(const struct mk_row *row) { return row->v[N_LAST].as.i; }
 
 static void node_row(struct call *c, const struct node *n, struct mk_value *v)
 {
@@ -657,6 +661,8 @@ int node_erase(struct call *c, const struct node *n)
 		err = erase_rows(c, &tie_table, n->name);
 	if (err == 0)
 		err = items_erase(c, n->name);
+	if (err == 0 && mk_reconcile_is_active())
+		err = status_rows(c, mk_delete(c->st, &removed_table, key));
 	if (err < 0)
 		return err;
 	writes = child_writes(c, n, &n->config.collections, &none, MK_WRITE_DELETE, w);
@@ -940,6 +946,25 @@ int subs_of(struct call *c, const char *node, struct mk_str user, struct sub **o
 	*n_out = 0;
 	if (err == 0)
 		subs_add(c, node, &rows, out, n_out);
+	return err;
+}
+
+int subs_in_domain(struct call *c, struct mk_str user,
+	void (*fn)(void *arg, const char *account, const struct sub *s), void *arg)
+{
+	const struct mk_value equals[S_COLUMNS] = { [S_USER] = mk_text(user) };
+	const struct mk_range r = { .size = sizeof r, .equals = equals, .limit = 10000 };
+	const struct mk_value domain = mk_text(c->at.domain);
+	struct mk_rows rows;
+	int err = query_all(c, &sub_table, &domain, r, &rows);
+
+	for (uint32_t k = 0; err == 0 && k < rows.n; k++) {
+		struct sub *s = mk_arena_alloc(c->arena, sizeof *s);
+
+		sub_of(c, &rows.row[k], s);
+		if (!is_over(s))
+			fn(arg, text(c, &rows.row[k].v[S_ACCOUNT]), s);
+	}
 	return err;
 }
 

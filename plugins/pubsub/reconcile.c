@@ -1,0 +1,405 @@
+/*
+ * pubsub/reconcile.c - events that an account's clients missed while its node was cut off
+ *
+ * A job looks at the nodes that the clients hear of: those of the account and its contacts that their
+ * capabilities name, and those that the account has subscribed to. It makes an event of each item and each
+ * retraction (removed.c) since the fault began. A node of a cluster notes which version of each item a
+ * session has got, so only the others are sent.
+ */
+#include "pubsub.h"
+
+#include <meerkat/hash.h>
+#include <meerkat/reconcile.h>
+#include <meerkat/svc/blocking.h>
+#include <meerkat/svc/caps.h>
+#include <meerkat/svc/roster.h>
+
+#include "pep.h"
+
+#define NOTIFY "+notify"
+enum { WANTED_MAX = 200, ITEMS_MAX = 100 /* the newest, of one node */, KEYS = 1000 /* in one read */ };
+
+/* ---- what a session has got ---------------------------------------------------------------- */
+
+enum { RETRACTED = 1, PURGED = 1 };    /* versions                              */
+
+/* id NULL: the node as a whole, whose version is PURGED if the last event was a purge. */
+static uint64_t key_of(const struct mk_session *s, const struct mk_jid *from, const char *node,
+	const char *id)
+{
+	const struct mk_jid *to = mk_session_jid(s);
+	uint64_t h = mk_fnv64(mk_jid_hash(to), mk_jid_resource(to));
+
+	h = mk_fnv64(mk_fnv64_step(h, mk_jid_hash(from)), mk_strz(node));
+	return mk_fnv64(mk_fnv64_step(h, 0x100), mk_strz(id));
+}
+
+/* Of an <item/> or a <retract/>. */
+static uint64_t version_of(const struct mk_elem *e)
+{
+	const struct mk_elem *payload = mk_elem_first(e);
+
+	if (mk_elem_is(e, "retract", NULL))
+		return RETRACTED;
+	return payload != NULL ? mk_hash_str(mk_elem_write(mk_turn_arena(), payload)) : 0;
+}
+
+static const struct mk_elem *content_of(const struct mk_stanza *s)
+{
+	const struct mk_elem *event = mk_elem_child(mk_stanza_elem(s), "event", NS_EVENT);
+
+	return event != NULL ? mk_elem_first(event) : NULL;
+}
+
+static enum mk_verdict on_out(struct mk_inst *i, struct mk_ev_stanza *ev)
+{
+	const struct mk_elem *what = content_of(ev->stanza);
+	const char *node = what != NULL && ev->from != NULL ? mk_elem_attr(what, "node") : NULL;
+
+	(void)i;
+	if (node == NULL || !mk_jid_is_bare(ev->from))
+		return MK_NEXT;
+	mk_reconcile_note_sent(key_of(ev->session, ev->from, node, NULL),
+		mk_elem_is(what, "purge", NULL) ? PURGED : 0);
+	for (const struct mk_elem *e = mk_elem_first(what); e != NULL; e = mk_elem_next(e))
+		if (mk_elem_attr(e, "id") != NULL)
+			mk_reconcile_note_sent(key_of(ev->session, ev->from, node, mk_elem_attr(e, "id")),
+				version_of(e));
+	return MK_NEXT;
+}
+
+/* ---- in the job ---------------------------------------------------------------------------- */
+
+struct event {
+	struct event *next;
+	struct mk_stanza *message;
+	const char *subscriber;        /* NULL: for clients whose capabilities name the node */
+	bool is_for_new_sessions;      /* an older last item                    */
+	bool follows_purge;
+};
+
+/* A node to look at. */
+struct source {
+	const struct mk_jid *owner;
+	const char *node;
+	const struct sub *sub;         /* or NULL                               */
+	bool is_new_contact;
+};
+
+struct catch_up {
+	struct mk_arena *arena;        /* holds it                              */
+	struct mk_jid *account;
+	int64_t since;                 /* a seq                                 */
+	bool has_new_session;
+	const char *wanted[WANTED_MAX];
+	uint32_t wanted_n;
+	int err;
+	struct event *first, **end;
+	/* while the job runs */
+	struct mk_inst *inst;
+	struct mk_store *st;
+	struct source *source;         /* KEYS of them                          */
+	uint32_t sources;
+	struct owner { struct owner *next; struct mk_jid *jid; } *owners;
+};
+
+static struct event *add_event(struct catch_up *u, const struct source *from, struct mk_stanza *message)
+{
+	struct event *e = mk_arena_alloc(u->arena, sizeof *e);
+
+	e->message = message;
+	if (from->sub != NULL)
+		e->subscriber = mk_arena_strdup(u->arena, from->sub->jid);
+	*u->end = e;
+	u->end = &e->next;
+	return e;
+}
+
+/* Returns whether the node was purged. */
+static bool add_removals(struct catch_up *u, struct call *c, const struct source *from, const struct node *n,
+	const struct mk_elem *removed)
+{
+	bool is_purged = false;
+
+	for (const struct mk_elem *e = mk_elem_first(removed); e != NULL; e = mk_elem_next(e)) {
+		const char *id = mk_elem_attr(e, "id");
+		struct mk_elem *event, *what;
+		struct mk_stanza *s = event_new(c, n, &event);
+
+		what = mk_elem_add(event, id != NULL ? "items" : "purge", NULL);
+		mk_elem_set(what, "node", n->name);
+		if (id != NULL)
+			mk_elem_set(mk_elem_add(what, "retract", NULL), "id", id);
+		is_purged |= id == NULL;
+		add_event(u, from, s);
+	}
+	return is_purged;
+}
+
+static int add_items(struct catch_up *u, struct call *c, const struct source *from, const struct node *n,
+	bool is_purged)
+{
+	int64_t oldest = oldest_seq(n);
+	const struct span span = { .after = oldest > u->since ? oldest : u->since, .backward = true,
+		.limit = ITEMS_MAX };
+	struct mk_stanza *last;
+	struct item *items;
+	uint32_t count = 0;
+	bool more;
+	int err = n->last > u->since ? items_read(c, n->name, &span, &items, &count, &more) : 0;
+
+	while (err == 0 && count > 0)
+		add_event(u, from, event_of_item(c, n, &items[--count]))->follows_purge = is_purged;
+	if (n->last <= u->since && from->sub == NULL && n->config.send_last == LAST_ON_PRESENCE &&
+	    (last = event_of_last(c, n)) != NULL)
+		add_event(u, from, last)->is_for_new_sessions = !from->is_new_contact;
+	return err;
+}
+
+/* 1 if the account gets the events of the node, 0, or an error. The same rules as in notify.c. */
+static int may_hear(struct call *c, const struct source *from, const struct node *n)
+{
+	struct who w;
+	int err;
+
+	if (!n->config.notifies)
+		return 0;
+	if (mk_jid_eq(from->owner, c->by))
+		return 1;
+	if (from->sub == NULL && n->config.access > ACCESS_ROSTER)
+		return 0;
+	err = who_asks(c, n, &w);
+	if (err < 0 || who_may_read(&n->config, &w) != NULL)
+		return err;
+	return mk_blocking_check(c->inst, c->st, from->owner, c->by, MK_BLOCKING_PRESENCE_OUT);
+}
+
+static int look_at(struct catch_up *u, const struct source *from, const struct mk_elem *removed)
+{
+	struct mk_inst *its = pep_inst_of(u->inst, from->owner);
+	struct call c;
+	struct node n;
+	int r;
+
+	if (!call_begin(&c, its != NULL ? its : u->inst, u->st, from->owner, u->account))
+		return 0;
+	r = node_get(&c, from->node, &n);
+	if (r == 0)
+		r = may_hear(&c, from, &n);
+	if (r <= 0)
+		return r == -MK_ENOENT ? 0 : r;
+	return add_items(u, &c, from, &n, add_removals(u, &c, from, &n, removed));
+}
+
+/* Two reads tell which of the sources have changed. Few have. */
+static int look_at_sources(struct catch_up *u)
+{
+	struct mk_arena *a = mk_store_arena(u->st);
+	uint32_t n = u->sources;
+	struct mk_value (*key)[3] = mk_arena_alloc(a, n * sizeof *key);
+	const struct mk_value **keys = mk_arena_alloc(a, n * sizeof *keys);
+	struct mk_row *nodes = mk_arena_alloc(a, n * sizeof *nodes);
+	struct mk_row *rows = mk_arena_alloc(a, n * sizeof *rows);
+	int err = 0;
+
+	u->sources = 0;
+	for (uint32_t k = 0; k < n; k++) {
+		const struct mk_jid *owner = u->source[k].owner;
+		bool is_account = mk_jid_local(owner).n != 0;
+
+		key[k][0] = mk_text(is_account ? mk_jid_domain(owner) : mk_claim_domain(owner));
+		key[k][1] = mk_text(mk_jid_local(owner));
+		key[k][2] = mk_textz(u->source[k].node);
+		keys[k] = key[k];
+	}
+	if (mk_get_many(u->st, &node_table, keys, n, nodes) != MK_STORE_OK ||
+	    mk_get_many(u->st, &removed_table, keys, n, rows) != MK_STORE_OK)
+		return -MK_EAGAIN;
+	for (uint32_t k = 0; err == 0 && k < n; k++) {
+		const struct mk_elem *removed;
+
+		if (nodes[k].v == NULL)
+			continue;
+		removed = removed_since(a, &rows[k], u->since);
+		if (node_row_last(&nodes[k]) > u->since || mk_elem_first(removed) != NULL ||
+		    u->has_new_session || u->source[k].is_new_contact)
+			err = look_at(u, &u->source[k], removed);
+	}
+	return err;
+}
+
+static void add_source(struct catch_up *u, struct source s)
+{
+	if (u->err < 0)
+		return;
+	u->source[u->sources++] = s;
+	if (u->sources == KEYS)
+		u->err = look_at_sources(u);
+}
+
+/* Takes jid, which lives until the end of the job. */
+static const struct mk_jid *keep_owner(struct catch_up *u, struct mk_jid *jid)
+{
+	struct owner *o = mk_arena_alloc(mk_store_arena(u->st), sizeof *o);
+
+	*o = (struct owner){ u->owners, jid };
+	u->owners = o;
+	return jid;
+}
+
+static void add_account(struct catch_up *u, const struct mk_jid *owner, bool is_new_contact)
+{
+	for (uint32_t k = 0; k < u->wanted_n; k++)
+		add_source(u, (struct source){ owner, u->wanted[k], NULL, is_new_contact });
+}
+
+static void add_contact(const struct mk_roster_item *item, void *arg)
+{
+	struct catch_up *u = arg;
+	struct mk_jid *contact = NULL;
+
+	if (mk_jid_parsez(item->contact, &contact) == 0 && pep_is_served(u->inst, keep_owner(u, contact)) &&
+	    mk_jid_local(contact).n != 0)
+		add_account(u, contact, item->version > u->since);
+}
+
+static void add_subscription(void *arg, const char *account, const struct sub *sub)
+{
+	struct catch_up *u = arg;
+	const struct pubsub_conf *conf = mk_inst_conf(u->inst);
+	struct mk_jid *owner = NULL;
+
+	if (sub->is_pending || sub->is_silent || sub->shows != 0)
+		return;
+	if ((*account != '\0' ? mk_jid_parsez(account, &owner)
+	                      : mk_claim_address(conf->host, mk_jid_domain(u->account), &owner)) == 0)
+		add_source(u, (struct source){ keep_owner(u, owner), sub->node, sub, false });
+}
+
+static void find_events(struct mk_inst *i, struct mk_store *st, void *data)
+{
+	struct catch_up *u = data;
+	struct mk_inst *ri;
+	const struct mk_roster_svc *roster = mk_service_get(i, "roster", 1, &ri);
+	struct call c;
+	int err = 0;
+
+	u->inst = i;
+	u->st = st;
+	u->source = mk_arena_alloc(mk_store_arena(st), KEYS * sizeof *u->source);
+	u->err = 0;
+	add_account(u, u->account, false);
+	if (roster != NULL && u->wanted_n != 0)
+		err = roster->items(ri, st, u->account, MK_ROSTER_TO, add_contact, u);
+	if (err == 0 && call_begin(&c, i, st, u->account, NULL))
+		err = subs_in_domain(&c, mk_jid_bare(u->account), add_subscription, u);
+	if (u->err == 0)
+		u->err = err == 0 && u->sources != 0 ? look_at_sources(u) : err;
+	for (struct owner *o = u->owners; o != NULL; o = o->next)
+		mk_jid_unref(&o->jid);
+}
+
+/* ---- at the account's home ----------------------------------------------------------------- */
+
+static bool hears(struct mk_inst *i, const struct mk_session *s, const struct event *e, const char *node)
+{
+	struct mk_inst *ci;
+	const struct mk_caps_svc *caps = mk_service_get(i, "caps", 1, &ci);
+	const struct mk_jid *client = mk_session_jid(s);
+
+	if (e->subscriber == NULL)
+		return caps != NULL && mk_session_is_available(s) && caps->session_has(ci, s,
+			mk_strz(mk_arena_printf(mk_turn_arena(), "%s" NOTIFY, node))) == MK_CAPS_YES;
+	return mk_streq(e->subscriber, mk_jid_full(client)) ||
+	       (sub_is_for(e->subscriber, client) && mk_session_is_available(s) &&
+	        mk_session_priority(s) >= 0);
+}
+
+static bool has_got(const struct mk_session *s, const struct event *e, const struct mk_elem *what)
+{
+	const struct mk_jid *from = mk_stanza_from(e->message);
+	const struct mk_elem *item = mk_elem_first(what);
+	const char *node = mk_elem_attr(what, "node");
+
+	if (item == NULL)
+		return mk_reconcile_was_sent(key_of(s, from, node, NULL), PURGED);
+	return !e->follows_purge &&
+	       mk_reconcile_was_sent(key_of(s, from, node, mk_elem_attr(item, "id")), version_of(item));
+}
+
+static void give(struct mk_inst *i, const struct mk_reconcile *r, const struct event *e)
+{
+	const struct mk_elem *what = content_of(e->message);
+
+	for (struct mk_session *s = mk_entity_sessions(r->entity), *next; s != NULL; s = next) {
+		next = mk_session_next(s);
+		if (e->is_for_new_sessions && mk_session_since_ms(s) < r->since_ms)
+			continue;
+		if (!mk_session_is_open(s) || !hears(i, s, e, mk_elem_attr(what, "node")) ||
+		    has_got(s, e, what))
+			continue;
+		mk_metric_add(i, NOTIFIED, 1);
+		mk_session_send(s, e->message);
+	}
+}
+
+static int have_events(struct mk_inst *i, struct mk_reconcile *r, void *data)
+{
+	struct catch_up *u = data;
+	struct mk_arena *a = u->arena;
+	int err = u->err;
+
+	for (struct event *e = u->first; e != NULL; e = e->next) {
+		if (err == 0)
+			give(i, r, e);
+		mk_stanza_unref(&e->message);
+	}
+	mk_jid_unref(&u->account);
+	mk_arena_free(&a);
+	return err;
+}
+
+static void add_wanted(void *arg, struct mk_str feature)
+{
+	struct catch_up *u = arg;
+	struct mk_str node = { feature.p, feature.n - (sizeof NOTIFY - 1) };
+
+	for (uint32_t k = 0; k < u->wanted_n; k++)
+		if (mk_str_eqz(node, u->wanted[k]))
+			return;
+	if (u->wanted_n < WANTED_MAX && node.n != 0 && node.n <= LONGEST_NAME)
+		u->wanted[u->wanted_n++] = mk_arena_strndup(u->arena, node.p, node.n);
+}
+
+static int run(struct mk_inst *i, struct mk_reconcile *r)
+{
+	struct mk_inst *ci;
+	const struct mk_caps_svc *caps = mk_service_get(i, "caps", 1, &ci);
+	struct mk_arena *a;
+	struct catch_up *u;
+
+	if (mk_entity_sessions(r->entity) == NULL)
+		return 0;
+	a = mk_arena_new();
+	u = mk_arena_alloc(a, sizeof *u);
+	u->arena = a;
+	u->account = mk_jid_ref(mk_entity_jid(r->entity));
+	u->since = mk_uid_at(r->since_ms);
+	u->end = &u->first;
+	u->err = -MK_ECLOSED;
+	for (const struct mk_session *s = mk_entity_sessions(r->entity); s != NULL; s = mk_session_next(s)) {
+		u->has_new_session |= mk_session_since_ms(s) >= r->since_ms;
+		if (caps != NULL && mk_session_is_available(s))
+			caps->session_each(ci, s, MK_STR(NOTIFY), add_wanted, u);
+	}
+	return mk_reconcile_job(r, find_events, have_events, u);
+}
+
+int reconcile_start(struct mk_inst *i)
+{
+	static const struct mk_reconcile_ops ops = { sizeof ops, MK_RECONCILE_CUT_OFF | MK_RECONCILE_DROPPED,
+		MK_RECONCILE_CONTENT + 10, run };
+	int r = mk_reconcile_is_active() ? mk_on_stanza_out(i, MK_PRIO_GUARD - 49, MK_M_MESSAGE, on_out) : 0;
+
+	return r < 0 ? r : mk_reconcile_register(i, &ops);
+}
