@@ -10,3 +10,4 @@ dist_manual_DATA += docs/cluster-database.md
 dist_manual_DATA += docs/cluster-rooms.md
 dist_manual_DATA += docs/cluster-setup.md
 dist_manual_DATA += docs/capacity.md
+dist_manual_DATA += docs/cluster-healing.md
