@@ -19,8 +19,7 @@ libcluster_a_SOURCES = cluster/env.h \
 	cluster/node/requests.c cluster/node/view.c \
 	cluster/wire/control.c cluster/wire/control.h cluster/wire/field.c cluster/wire/field.h \
 	cluster/wire/frame.c cluster/wire/frame.h cluster/wire/types.h
-libcluster_a_SOURCES += cluster/adapter/healing.c cluster/adapter/reconcile.c cluster/adapter/reconcile.h \
-	cluster/adapter/sent.c
+libcluster_a_SOURCES += cluster/adapter/healing.c cluster/adapter/reconcile.c cluster/adapter/reconcile.h
 pkginclude_HEADERS += core/include/meerkat/reconcile.h
 libcluster_a_SOURCES += cluster/adapter/claim_table.c cluster/adapter/claims.c cluster/adapter/withheld.c \
 	cluster/admin/admin.h cluster/admin/commands.c cluster/admin/flush.c cluster/admin/merge.c \
