@@ -11,3 +11,4 @@ dist_manual_DATA += docs/cluster-rooms.md
 dist_manual_DATA += docs/cluster-setup.md
 dist_manual_DATA += docs/capacity.md
 dist_manual_DATA += docs/cluster-healing.md
+dist_manual_DATA += docs/load-balancers.md docs/logins-during-faults.md
