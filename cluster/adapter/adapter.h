@@ -25,7 +25,12 @@ void mk_adapter_peer_lost(int peer);      /* control thread                     
 /* Stops this worker's traffic with other nodes. */
 void mk_adapter_forward_stop(struct mk_worker *w, void *arg);
 
-/* Parses a stanza from a peer. NULL if it is malformed. */
+/* stanza_frames.c: sends p's stanza on this worker's channel, which keeps p as the frame's context. */
+void mk_adapter_send_stanza(int peer, struct mk_parcel *p);
+/* Routes the stanza of a STANZA or FANOUT frame. False if the frame is malformed. */
+bool mk_adapter_receive_stanza(const struct mk_frame *f);
+void mk_adapter_stanza_frames_end(void);
+/* Parses a stanza that another node has serialised. NULL if it is malformed. */
 struct mk_stanza *mk_adapter_stanza(struct mk_str xml, uint64_t flags);
 
 /* invalidate.c. The frame handlers here and below return false if the frame is malformed. */

@@ -1,12 +1,11 @@
 /*
  * adapter/forward.c - sends stanzas to other nodes, and dispatches the frames that come from them
  *
- * A stanza is sent as the journal stores it, with its id and time. It stays here, with its journal record,
- * until the peer acknowledges it. If it was journaled here, the peer journals it first.
+ * A stanza stays here, with its journal record, until the peer acknowledges it. If it was journaled here,
+ * the peer journals it first. stanza_frames.c has the format.
  */
 #include "cluster/adapter/adapter.h"
 
-#include "base/uid.h"
 #include "cluster/adapter/replicas.h"
 #include "cluster/adapter/reconcile.h"
 #include "cluster/channel/channel.h"
@@ -14,20 +13,14 @@
 #include "cluster/node/pack.h"
 #include "cluster/proxy/proxy.h"
 #include "cluster/wire/control.h"
-#include "cluster/wire/field.h"
 #include "loop/worker.h"
 #include "route/nodes.h"
 #include "route/route.h"
 #include "route/stage.h"
 #include "store/journal.h"
-#include "xml/parse.h"
 #include "base/ban.h"
 
-enum { JOURNALED = 1, RENAMED = 2, REPLAYED = 4 };
-enum { TAG_CLOCK = 1, TAG_STAGE };
-
 static struct route { struct mk_away away; int peer; } routes[MK_NODES_MAX];
-static _Thread_local struct mk_buf body;
 
 static int peer_of(const struct mk_away *a) { return MK_CONTAINER(a, const struct route, away)->peer; }
 
@@ -64,8 +57,6 @@ static void take_here(struct mk_msg *m)
 static void take(struct mk_away *a, struct mk_parcel *p)
 {
 	const struct mk_stanza *s = p->stanza;
-	uint8_t awaited;
-	size_t at;
 
 	if (mk_self == NULL) {
 		/* Job threads have no channels. They use the recipient's home worker, which keeps the
@@ -82,92 +73,7 @@ static void take(struct mk_away *a, struct mk_parcel *p)
 		p->kind->refuse(p);
 		return;
 	}
-	/* A stanza that a handler sent on behalf of an awaited message is complete when the peer has
-	 * received it. Only the awaited message waits until the peer has processed it. */
-	awaited = p->ticket != NULL ? s->awaited : MK_AWAITED_NOT;
-	mk_buf_clear(&body);
-	mk_field_add_int(&body, mk_errand_of(p));
-	mk_field_add_int(&body, (mk_stanza_is_kept(s) ? JOURNALED : 0) |
-		(s->flags & MK_STANZA_RENAMED ? RENAMED : 0) |
-		(s->flags & MK_STANZA_REPLAYED ? REPLAYED : 0));
-	mk_field_add_int(&body, awaited);
-	mk_field_add_int(&body, p->hops);
-	mk_field_add_u64(&body, (uint64_t)mk_stanza_uid(s));
-	mk_field_add_int(&body, (uint64_t)s->time_ms);
-	mk_field_add_str(&body, mk_strz(mk_jid_full(p->to)));
-	/* The length is filled in after the stanza is rendered. */
-	at = body.n;
-	mk_field_add_u64(&body, 0);
-	mk_stanza_render_alone(&body, s, NULL);
-	memcpy(body.p + at, &(uint64_t){ htole64(body.n - at - 8) }, 8);
-	if (s->match & MK_M_MESSAGE)
-		mk_field_add_tagged(&body, TAG_CLOCK, (uint64_t)mk_uid_clock());
-	if (mk_errand_of(p) == MK_ERRAND_RECOVER || mk_errand_of(p) == MK_ERRAND_REDELIVER)
-		mk_field_add_tagged(&body, TAG_STAGE, mk_stanza_stage(s));
-	mk_channel_send(peer_of(a), MK_FRAME_STANZA, (struct mk_str){ body.p, body.n }, p,
-		awaited != MK_AWAITED_NOT);
-	mk_channel_track(peer_of(a), p);
-}
-
-struct mk_stanza *mk_adapter_stanza(struct mk_str xml, uint64_t flags)
-{
-	struct mk_stanza *s = mk_stanza_alloc();
-	struct mk_elem *root;
-
-	if (mk_parse_elem(mk_input_parser(), MK_NS_CLIENT, MK_PARSE_ALONE, s->arena, xml.p, xml.n,
-	                  &root) < 0 ||
-	    mk_stanza_adopt(s, root, NULL) < 0 || mk_stanza_read_addresses(s) < 0) {
-		mk_stanza_unref(&s);
-		return NULL;
-	}
-	if (flags & RENAMED)
-		s->flags |= MK_STANZA_RENAMED;
-	if (flags & REPLAYED)
-		s->flags |= MK_STANZA_REPLAYED;
-	return s;
-}
-
-static bool on_stanza(const struct mk_frame *f)
-{
-	struct mk_fields b = mk_fields_of(f->body);
-	enum mk_errand errand = (enum mk_errand)mk_field_int(&b, MK_ERRAND_ONCE);
-	uint64_t flags = mk_field_int(&b, UINT64_MAX), awaited = mk_field_int(&b, MK_AWAITED_ROWS);
-	unsigned hops = (unsigned)mk_field_int(&b, UINT8_MAX - 1);
-	int64_t uid = (int64_t)mk_field_u64(&b), time_ms = (int64_t)mk_field_int(&b, INT64_MAX);
-	struct mk_str to_text = mk_field_str(&b, 3071), xml = mk_field_bytes(&b, mk_field_u64(&b));
-	int64_t clock_ms = (int64_t)(mk_field_tagged(&b, TAG_CLOCK) & INT64_MAX);
-	uint8_t stage = mk_field_tagged(&b, TAG_STAGE) & (MK_STAGE_FINISHED | MK_STAGE_RECIPIENT_ONLY);
-	struct mk_stanza *s = NULL;
-	struct mk_jid *to = NULL;
-	bool is_good;
-
-	if (mk_fields_end(&b) == 0 && mk_jid_parse(to_text, &to) == 0)
-		s = mk_adapter_stanza(xml, flags);
-	/* Handlers rely on presence and requests having a sender. */
-	if (s != NULL && s->from == NULL && !(s->match & (MK_M_MESSAGE | MK_M_ANSWER | MK_M_ERROR)))
-		mk_stanza_unref(&s);
-	is_good = s != NULL;
-	if (is_good) {
-		s->uid = uid;
-		s->time_ms = time_ms;
-		/* The sender's node has a record of its own for the sender's handlers. */
-		s->stage = errand != MK_ERRAND_RECOVER && s->to != NULL ? stage | MK_STAGE_RECIPIENT_ONLY
-			: stage;
-		if (s->match & MK_M_MESSAGE)
-			mk_uid_heard(uid, clock_ms);
-		else
-			mk_uid_seen(uid);
-		mk_stanza_seal(s);
-		if (flags & JOURNALED)
-			mk_channel_journal(s);
-		if (awaited != MK_AWAITED_NOT) {
-			s->awaited = (uint8_t)awaited;
-			mk_channel_await(s);
-		}
-		mk_route_arrived(&s, to, errand, hops);
-	}
-	mk_jid_unref(&to);
-	return is_good;
+	mk_adapter_send_stanza(peer_of(a), p);
 }
 
 static void parcel_free(struct mk_parcel *p)
@@ -212,8 +118,8 @@ void mk_adapter_proxy_stream(struct mk_stream *st, struct mk_away *node)
 
 static bool on_frame(int peer, const struct mk_frame *f)
 {
-	if (f->type == MK_FRAME_STANZA)
-		return on_stanza(f);
+	if (f->type == MK_FRAME_STANZA || f->type == MK_FRAME_FANOUT)
+		return mk_adapter_receive_stanza(f);
 	if (f->type == MK_FRAME_PROXY)
 		return mk_proxies_receive(peer, f);
 	if (f->type == MK_FRAME_INVALIDATE)
@@ -266,7 +172,7 @@ void mk_adapter_forward_stop(struct mk_worker *w, void *arg)
 	mk_message_replicas_worker_end();
 	mk_replicas_worker_end();
 	mk_channels_close(w, arg);
-	mk_buf_free(&body);
+	mk_adapter_stanza_frames_end();
 }
 
 void mk_adapter_forward_init(void)

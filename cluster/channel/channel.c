@@ -26,16 +26,19 @@
 #define QUEUE_MAX (64u << 20)          /* bytes queued for one peer */
 #define LINK_WAIT 10000                /* ms that frames wait for a link */
 #define JOURNAL_RETRY 100              /* ms until a failed journal write is retried */
+#define PART_COST 256                  /* bytes that a part of an extended frame counts in the queue */
 #define SEQ_GAP   (1u << 24)           /* the old process may still send frames after it packed its state */
 
 enum { TAG_CONFIRMED = 1 };            /* of an ACK */
 
+/* A frame, or a part of one that can be extended. A part has no bytes, and comes before its frame. */
 struct unacked {
 	struct mk_list node;
 	uint64_t seq;
 	void *context;
 	struct mk_flight *flight;      /* or NULL; may be freed once the peer has received seq */
 	bool is_awaited;
+	bool has_parts;                /* the entries before it have its contexts */
 	size_t n;
 	char frame[];
 };
@@ -56,6 +59,9 @@ struct sender {
 	struct mk_list unacked;        /* oldest first */
 	size_t bytes;
 	uint64_t seq;
+	struct mk_buf open;            /* the body of frame seq while it can be extended */
+	uint8_t open_type;             /* 0: no frame is open */
+	struct mk_task close;
 	struct mk_wtimer timeout;
 	bool is_lost;                  /* the peer is lost, but link may hold its last acks */
 	bool is_inherited;             /* from an upgrade, and has had no link since */
@@ -127,10 +133,14 @@ static void link_end(struct link *l)
 
 /* ---- sending -------------------------------------------------------------------- */
 
+static size_t cost_of(const struct unacked *s) { return s->n != 0 ? s->n : PART_COST; }
+
+static void close_frame(struct sender *tx);
+
 static void unacked_free(struct sender *tx, struct unacked *s)
 {
 	mk_list_remove(&s->node);
-	tx->bytes -= s->n;
+	tx->bytes -= cost_of(s);
 	mk_free(s);
 }
 
@@ -196,6 +206,7 @@ static void reroute(struct sender *tx)
 	uint64_t received = tx->received;
 	bool is_cut = tx->is_inherited;
 
+	close_frame(tx);
 	if (tx->is_lost)
 		count_rerouted(tx->peer);
 	mk_wtimer_stop(&tx->timeout);
@@ -216,7 +227,7 @@ static void reroute(struct sender *tx)
 
 		if (s->context != NULL)
 			mk_flight_reroute(s->seq > received ? s->flight : NULL, ops.lost, s->context);
-		is_cut |= s->context == NULL;
+		is_cut |= s->context == NULL && !s->has_parts;
 		mk_free(s);
 	}
 	mk_flights_end(&flights);
@@ -294,32 +305,100 @@ static struct unacked *unacked_add(struct sender *tx, uint64_t seq, size_t n)
 	s->seq = seq;
 	s->n = n;
 	mk_list_push(&tx->unacked, &s->node);
-	tx->bytes += n;
+	tx->bytes += cost_of(s);
 	return s;
 }
 
-uint64_t mk_channel_send(int peer, uint8_t type, struct mk_str body, void *context, bool is_awaited)
+static struct unacked *last_unacked(struct sender *tx)
 {
-	struct sender *tx = sender_of(peer);
-	struct unacked *s = unacked_add(tx, ++tx->seq, MK_FRAME_HEAD + body.n);
+	return MK_CONTAINER(tx->unacked.prev, struct unacked, node);
+}
 
-	s->context = context;
-	s->is_awaited = is_awaited;
+/* Queues the frame with the number tx->seq, and sends it if there is a link. */
+static struct unacked *send_frame(struct sender *tx, uint8_t type, struct mk_str body)
+{
+	struct unacked *s = unacked_add(tx, tx->seq, MK_FRAME_HEAD + body.n);
+
 	mk_frame_head(s->frame, &(struct mk_frame){ .type = type, .seq = tx->seq, .body = body });
 	memcpy(s->frame + MK_FRAME_HEAD, body.p, body.n);
 	if (tx->link == NULL)
 		wait_for_link(tx);
-	else if (MK_LIKELY(!is_going_down(peer)))
+	else if (MK_LIKELY(!is_going_down(tx->peer)))
 		mk_conn_send(&tx->link->conn, s->frame, s->n);
+	return s;
+}
+
+/* Sends the open frame, if there is one. */
+static void close_frame(struct sender *tx)
+{
+	uint8_t type = tx->open_type;
+
+	if (MK_LIKELY(type == 0))
+		return;
+	tx->open_type = 0;
+	mk_list_remove(&tx->close.node);
+	send_frame(tx, type, (struct mk_str){ tx->open.p, tx->open.n })->has_parts = true;
+	mk_buf_free(&tx->open);
+}
+
+static void close_at_turn_end(struct mk_task *t) { close_frame(MK_CONTAINER(t, struct sender, close)); }
+
+uint64_t mk_channel_send(int peer, uint8_t type, struct mk_str body, void *context, bool is_awaited)
+{
+	struct sender *tx = sender_of(peer);
+	struct unacked *s;
+
+	close_frame(tx);
+	tx->seq++;
+	s = send_frame(tx, type, body);
+	s->context = context;
+	s->is_awaited = is_awaited;
 	return tx->seq;
+}
+
+static void add_part(struct sender *tx, uint8_t type, struct mk_str bytes, void *context, bool is_awaited)
+{
+	struct unacked *s = unacked_add(tx, tx->seq, 0);
+
+	s->context = context;
+	s->is_awaited = is_awaited;
+	tx->open_type = type;
+	mk_buf_add(&tx->open, bytes.p, bytes.n);
+}
+
+void mk_channel_send_open(int peer, uint8_t type, struct mk_str body, void *context, bool is_awaited)
+{
+	struct sender *tx = sender_of(peer);
+
+	/* The peer's version is known only once there is a link. */
+	if (tx->link == NULL) {
+		mk_channel_send(peer, type, body, context, is_awaited);
+		return;
+	}
+	close_frame(tx);
+	tx->seq++;
+	add_part(tx, type, body, context, is_awaited);
+	tx->close.run = close_at_turn_end;
+	mk_worker_at_turn_end(&tx->close);
+}
+
+void *mk_channel_open_context(int peer)
+{
+	struct sender *tx = senders[peer];
+
+	return tx != NULL && tx->open_type != 0 ? last_unacked(tx)->context : NULL;
+}
+
+void mk_channel_extend(int peer, uint8_t type, struct mk_str bytes, void *context)
+{
+	add_part(senders[peer], type, bytes, context, last_unacked(senders[peer])->is_awaited);
 }
 
 void mk_channel_track(int peer, const struct mk_parcel *p)
 {
 	struct sender *tx = senders[peer];
 
-	MK_CONTAINER(tx->unacked.prev, struct unacked, node)->flight =
-		mk_flights_add(&tx->flights, peer, tx->seq, p);
+	last_unacked(tx)->flight = mk_flights_add(&tx->flights, peer, tx->seq, p);
 }
 
 static bool on_forwarded(struct sender *tx, const struct mk_frame *f)
@@ -341,6 +420,7 @@ static bool on_ack(struct sender *tx, const struct mk_frame *f)
 	uint64_t received = mk_field_int(&b, UINT64_MAX), done = mk_field_int(&b, UINT64_MAX);
 	uint64_t confirmed = mk_field_tagged(&b, TAG_CONFIRMED);
 
+	close_frame(tx);
 	if (mk_fields_end(&b) < 0 || received > tx->seq || confirmed > tx->seq)
 		return false;
 	ops.confirmed(tx->peer, confirmed > received ? confirmed : received);
@@ -372,6 +452,7 @@ static void read_acks(struct mk_worker *w, void *arg)
 
 		if (tx == NULL || (mk_list_empty(&tx->unacked) && !holds))
 			continue;
+		close_frame(senders[k]);
 		if (tx->link != NULL)
 			mk_conn_read(&tx->link->conn);
 		*(bool *)arg &= mk_list_empty(&tx->unacked);
@@ -741,6 +822,7 @@ static void start_sending(struct sender *tx, struct link *l)
 
 	if (tx->is_lost)
 		reroute(tx);
+	close_frame(tx);
 	if (tx->link != NULL)
 		link_end(tx->link);
 	mk_wtimer_stop(&tx->timeout);
@@ -754,7 +836,9 @@ static void start_sending(struct sender *tx, struct link *l)
 	mk_buf_free(&b);
 	MK_LIST_EACH(n, &tx->unacked) {
 		const struct unacked *s = MK_CONTAINER(n, struct unacked, node);
-		mk_conn_send(&l->conn, s->frame, s->n);
+
+		if (s->n != 0)
+			mk_conn_send(&l->conn, s->frame, s->n);
 	}
 }
 
@@ -832,7 +916,7 @@ static void sender_pack(const struct sender *tx, struct mk_pack *p)
 	MK_LIST_EACH(n, &tx->unacked) {
 		const struct unacked *s = MK_CONTAINER(n, struct unacked, node);
 
-		if (s->context != NULL)
+		if (s->context != NULL || s->has_parts)
 			continue;
 		mk_pack_str(p, (struct mk_str){ s->frame, s->n });
 		mk_pack_int(p, (int64_t)s->seq);
@@ -903,6 +987,7 @@ void mk_channels_close(struct mk_worker *w, void *arg)
 
 		if (senders[k] == NULL)
 			continue;
+		close_frame(senders[k]);
 		mk_wtimer_stop(&senders[k]->timeout);
 		if (senders[k]->link != NULL)
 			link_end(senders[k]->link);

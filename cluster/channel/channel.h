@@ -65,11 +65,20 @@ void mk_channel_link(int peer, unsigned worker, bool is_ours, int fd, void *tls)
  * Returns the frame's sequence number.
  */
 uint64_t mk_channel_send(int peer, uint8_t type, struct mk_str body, void *context, bool is_awaited);
+/*
+ * The same, but the frame stays open until the next one for the peer, or the end of this loop iteration.
+ * Meanwhile mk_channel_extend appends a part to its body, and sets its type. Each part has its own context,
+ * which must not be NULL, and is acknowledged or rerouted like a frame.
+ */
+void mk_channel_send_open(int peer, uint8_t type, struct mk_str body, void *context, bool is_awaited);
+/* The context of the open frame's last part, or NULL if no frame is open. */
+void *mk_channel_open_context(int peer);
+void mk_channel_extend(int peer, uint8_t type, struct mk_str bytes, void *context);
 /* In received: the sender hears at once that this frame was read, even if its acknowledgement has to wait for
  * earlier frames. Those may wait for a replica of their own, so two nodes would wait for each other. */
 void mk_channel_confirm(void);
 /*
- * Records that the frame just sent to the peer carries p, so that later parcels don't overtake it (order.h).
+ * Records that the frame or part just sent carries p, so that later parcels don't overtake it (order.h).
  */
 void mk_channel_track(int peer, const struct mk_parcel *p);
 /*

@@ -52,6 +52,7 @@ enum mk_frame_type {
 	MK_FRAME_COPY_REPLAYED = 53,   /* out   1  replicas that the sender delivered in a failover      */
 	MK_FRAME_COPY = 54,            /* out   2  as 51, by id and addresses                            */
 	MK_FRAME_REPLICA = 55,         /* out   3  the replica service (meerkat/replica.h)               */
+	MK_FRAME_FANOUT = 60,          /* out   3  as 32, followed by more recipients of the stanza      */
 };
 
 #endif

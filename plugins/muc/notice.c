@@ -18,6 +18,8 @@ struct sending {
 	const struct mk_jid *author;
 	uint32_t members;
 	enum mk_room_audience audience;
+	const struct mk_jid **absent;  /* their notices go last                 */
+	uint32_t absent_n;
 	struct mk_stanza *record, *notice[MK_ROOM_NOTICE_ABSENT + 1];  /* refs; made on first use */
 };
 
@@ -85,7 +87,10 @@ static void send_one(struct affil_entry *a, void *arg)
 		return;
 	if (x->notice[role] == NULL)
 		x->notice[role] = notice_new(x, role);
-	mk_send_to(x->notice[role], a->jid);
+	if (role == MK_ROOM_NOTICE_ABSENT)
+		x->absent[x->absent_n++] = a->jid;
+	else
+		mk_send_to(x->notice[role], a->jid);
 }
 
 static bool is_wanted(struct sending *x)
@@ -94,9 +99,13 @@ static bool is_wanted(struct sending *x)
 	return x->audience != MK_ROOM_NOBODY && x->members != 0;
 }
 
+/* One notice after the other, so that a cluster sends each to a node once. */
 static void send_all(struct sending *x)
 {
+	x->absent = mk_arena_alloc(mk_turn_arena(), x->members * sizeof *x->absent);
 	room_affils_each(x->room, send_one, x);
+	for (uint32_t k = 0; k < x->absent_n; k++)
+		mk_send_to(x->notice[MK_ROOM_NOTICE_ABSENT], x->absent[k]);
 	for (size_t k = 0; k < sizeof x->notice / sizeof x->notice[0]; k++)
 		if (x->notice[k] != NULL)
 			mk_stanza_unref(&x->notice[k]);

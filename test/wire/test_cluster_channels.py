@@ -8,8 +8,8 @@ import pytest
 
 from mk import name, text
 from mk.database import KIND
-from mk.member import (ACK, BEGIN, COPY, COPY_BY_UID, COPY_ENDS, COPY_REPLAYED, CRITICAL, HELLO, INVALIDATE,
-                       MESSAGE, PROXY, STANZA, Channel, frame, number, string, u64)
+from mk.member import (ACK, BEGIN, COPY, COPY_BY_UID, COPY_ENDS, COPY_REPLAYED, CRITICAL, FANOUT, HELLO,
+                       INVALIDATE, MESSAGE, PROXY, STANZA, Channel, frame, number, string, u64)
 from mk.nodes import Nodes, states
 
 pytestmark = pytest.mark.skipif(KIND != "pgsql", reason="reads the cluster's id with psql")
@@ -55,6 +55,13 @@ def chat(to, body, uid):
     return stanza(to, xml % (to, body), uid=uid)
 
 
+SHARED, OWN_COPY = 16, 17
+
+
+def recipient(tag, jid):
+    return number(tag) + string(jid)
+
+
 def message(kind=1, is_for_home=0, worker=0, origin="", about="", plugin="", type_="", handler="",
             payload=""):
     return (b"".join(map(number, (kind, is_for_home, 0, worker, 7, 1, 0))) +
@@ -75,6 +82,7 @@ WHOLE = {"stanza": (STANZA, stanza()), "stream": (PROXY, far(3)), "news": (INVAL
          "stanza with a clock": (STANZA, stanza() + number(1) + number(8) + u64(2 ** 64 - 1)),
          "end of a copy": (COPY_ENDS, 2 * u64(1)), "handed on": (COPY_REPLAYED, u64(1))}
 BAD = {
+    "a bad recipient": BEGUN + frame(FANOUT, stanza() + recipient(SHARED, "@"), 1),
     **{"cut " + what: BEGUN + frame(kind, body[:-1], 1) for what, (kind, body) in WHOLE.items()},
     "cut beginning": frame(BEGIN, b""),
     "huge": BEGUN + frame(STANZA, b"", 1, length=2 ** 32 - 1),
@@ -133,6 +141,18 @@ def test_a_new_link_repeats_and_nothing_comes_twice(nodes, channel, people):
     channel().greet(worker).send(BEGUN + one + two + three)
     assert [text(reader.until(lambda e: name(e) == "message"), "body") for _ in range(3)] == ["1", "2", "3"]
     assert broken(nodes[0]) == before
+
+
+def test_a_fanout_frame_reaches_each_recipient(nodes, channel, people):
+    """One of them is at home on the other node, so the stanza is forwarded."""
+    one, other = people
+    more = recipient(SHARED, str(other.jid)) + recipient(99, "of a newer version")
+    channel().greet(next(workers)).send(
+        BEGUN + frame(FANOUT, chat(one.jid, "all", 11) + more, 1) +
+        frame(FANOUT, chat(one.jid, "next", 12) + recipient(OWN_COPY, str(other.jid)), 2))
+    for c in people:
+        got = [c.until(lambda e: name(e) == "message") for _ in range(2)]
+        assert [(text(e, "body"), e.get("to")) for e in got] == [("all", str(c.jid)), ("next", str(c.jid))]
 
 
 def test_frames_that_make_no_sense_do_not_end_the_node(nodes, channel, connect):

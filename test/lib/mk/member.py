@@ -13,6 +13,7 @@ from typing import Any, Optional, Tuple
 from .client import TIMEOUT
 
 HELLO, HELLO_ACK, STANZA, ACK, BEGIN, PROXY, INVALIDATE, MESSAGE = 1, 2, 32, 33, 34, 48, 49, 50
+FANOUT = 60
 COPY_BY_UID, COPY_ENDS, COPY_REPLAYED, COPY = 51, 52, 53, 54
 CRITICAL = 1
 

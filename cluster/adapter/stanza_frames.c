@@ -1,0 +1,270 @@
+/*
+ * adapter/stanza_frames.c - writes and reads the frames that carry stanzas
+ *
+ * A STANZA frame has a stanza as the journal stores it, with its id, its time and one recipient. If the same
+ * stanza is sent to the same node next, as by a room or a presence broadcast, only the recipient is appended,
+ * and the frame becomes a FANOUT frame. Any other frame for that node ends it, so the order is unchanged.
+ * Each recipient keeps its own envelope, which is acknowledged and rerouted separately.
+ */
+#include "cluster/adapter/adapter.h"
+
+#include "base/uid.h"
+#include "cluster/channel/channel.h"
+#include "cluster/wire/field.h"
+#include "loop/worker.h"
+#include "route/route.h"
+#include "route/stage.h"
+#include "stream/stream.h"
+#include "xml/parse.h"
+#include "base/ban.h"
+
+enum { JOURNALED = 1, RENAMED = 2, REPLAYED = 4 };
+enum {
+	TAG_CLOCK = 1,
+	TAG_STAGE = 2,
+	/* In a FANOUT frame, with the address of a recipient. */
+	TAG_SHARED = 16,               /* it gets the same stanza as the recipient before it */
+	TAG_COPY = 17,                 /* it gets a copy that is addressed to it */
+};
+enum { FANOUT_MINOR = 3, JID_MAX = 3071 };
+
+static _Thread_local struct mk_buf body;
+
+void mk_adapter_stanza_frames_end(void) { mk_buf_free(&body); }
+
+/* ---- sending ------------------------------------------------------------------- */
+
+static uint64_t flags_of(const struct mk_stanza *s)
+{
+	return (mk_stanza_is_kept(s) ? JOURNALED : 0) | (s->flags & MK_STANZA_RENAMED ? RENAMED : 0) |
+	       (s->flags & MK_STANZA_REPLAYED ? REPLAYED : 0);
+}
+
+/* A stanza that a handler sent on behalf of an awaited message is complete when the peer has received it. */
+static uint8_t awaited_of(const struct mk_parcel *p)
+{
+	return p->ticket != NULL ? p->stanza->awaited : MK_AWAITED_NOT;
+}
+
+static bool is_first_delivery(const struct mk_parcel *p)
+{
+	return mk_errand_of(p) == MK_ERRAND_DELIVER || mk_errand_of(p) == MK_ERRAND_ONCE;
+}
+
+/* MUC Light gives each member a journaled message of its own. */
+static bool may_have_copies(const struct mk_parcel *p)
+{
+	const struct mk_stanza *s = p->stanza;
+
+	return s->type == MK_TYPE_GROUPCHAT && mk_errand_of(p) == MK_ERRAND_ONCE && s->to != NULL &&
+	       mk_jid_eq(s->to, p->to);
+}
+
+static bool may_fan_out(const struct mk_parcel *p)
+{
+	const struct mk_stanza *s = p->stanza;
+
+	return (s->to == NULL || (s->flags & MK_STANZA_FANOUT) || s->type == MK_TYPE_GROUPCHAT) &&
+	       is_first_delivery(p);
+}
+
+static bool differ_only_in_to(const struct mk_stanza *a, const struct mk_stanza *b)
+{
+	size_t n;
+
+	if (mk_stanza_uid(a) != mk_stanza_uid(b) || flags_of(a) != flags_of(b))
+		return false;
+	mk_buf_clear(&body);
+	mk_stanza_render_alone(&body, a, a->to);
+	n = body.n;
+	mk_stanza_render_alone(&body, b, a->to);
+	return body.n == 2 * n && memcmp(body.p, body.p + n, n) == 0;
+}
+
+/* The tag under which p can follow `last` in a frame, or 0. */
+static int tag_after(const struct mk_parcel *last, const struct mk_parcel *p)
+{
+	if (last == NULL || last->kind != p->kind || last->hops != p->hops ||
+	    awaited_of(last) != awaited_of(p))
+		return 0;
+	if (last->stanza == p->stanza)
+		return TAG_SHARED;
+	if (may_have_copies(last) && may_have_copies(p) && differ_only_in_to(last->stanza, p->stanza))
+		return TAG_COPY;
+	return 0;
+}
+
+static struct mk_str write_stanza(const struct mk_parcel *p)
+{
+	const struct mk_stanza *s = p->stanza;
+	size_t at;
+
+	mk_buf_clear(&body);
+	mk_field_add_int(&body, mk_errand_of(p));
+	mk_field_add_int(&body, flags_of(s));
+	mk_field_add_int(&body, awaited_of(p));
+	mk_field_add_int(&body, p->hops);
+	mk_field_add_u64(&body, (uint64_t)mk_stanza_uid(s));
+	mk_field_add_int(&body, (uint64_t)s->time_ms);
+	mk_field_add_str(&body, mk_strz(mk_jid_full(p->to)));
+	/* The length of the XML is filled in afterwards. */
+	at = body.n;
+	mk_field_add_u64(&body, 0);
+	mk_stanza_render_alone(&body, s, NULL);
+	memcpy(body.p + at, &(uint64_t){ htole64(body.n - at - 8) }, 8);
+	if (s->match & MK_M_MESSAGE)
+		mk_field_add_tagged(&body, TAG_CLOCK, (uint64_t)mk_uid_clock());
+	if (!is_first_delivery(p))
+		mk_field_add_tagged(&body, TAG_STAGE, mk_stanza_stage(s));
+	return (struct mk_str){ body.p, body.n };
+}
+
+void mk_adapter_send_stanza(int peer, struct mk_parcel *p)
+{
+	bool is_awaited = awaited_of(p) != MK_AWAITED_NOT;
+	int tag;
+
+	if (!may_fan_out(p) || !mk_node_knows(peer, FANOUT_MINOR)) {
+		mk_channel_send(peer, MK_FRAME_STANZA, write_stanza(p), p, is_awaited);
+	} else if ((tag = tag_after(mk_channel_open_context(peer), p)) == 0) {
+		mk_channel_send_open(peer, MK_FRAME_STANZA, write_stanza(p), p, is_awaited);
+	} else {
+		mk_buf_clear(&body);
+		mk_field_add_int(&body, (uint64_t)tag);
+		mk_field_add_str(&body, mk_strz(mk_jid_full(p->to)));
+		mk_channel_extend(peer, MK_FRAME_FANOUT, (struct mk_str){ body.p, body.n }, p);
+	}
+	mk_channel_track(peer, p);
+}
+
+/* ---- receiving ----------------------------------------------------------------- */
+
+struct mk_stanza *mk_adapter_stanza(struct mk_str xml, uint64_t flags)
+{
+	struct mk_stanza *s = mk_stanza_alloc();
+	struct mk_elem *root;
+
+	if (mk_parse_elem(mk_input_parser(), MK_NS_CLIENT, MK_PARSE_ALONE, s->arena, xml.p, xml.n,
+	                  &root) < 0 ||
+	    mk_stanza_adopt(s, root, NULL) < 0 || mk_stanza_read_addresses(s) < 0) {
+		mk_stanza_unref(&s);
+		return NULL;
+	}
+	if (flags & RENAMED)
+		s->flags |= MK_STANZA_RENAMED;
+	if (flags & REPLAYED)
+		s->flags |= MK_STANZA_REPLAYED;
+	return s;
+}
+
+struct received {
+	enum mk_errand errand;
+	uint64_t flags;
+	uint8_t awaited, stage;
+	unsigned hops;
+	int64_t uid, time_ms, clock_ms;
+	struct mk_str to, xml;
+	struct mk_fields more;         /* the other recipients; empty in a STANZA frame */
+};
+
+static bool read_frame(const struct mk_frame *f, struct received *r)
+{
+	struct mk_fields b = mk_fields_of(f->body);
+
+	r->errand = (enum mk_errand)mk_field_int(&b, MK_ERRAND_ONCE);
+	r->flags = mk_field_int(&b, UINT64_MAX);
+	r->awaited = (uint8_t)mk_field_int(&b, MK_AWAITED_ROWS);
+	r->hops = (unsigned)mk_field_int(&b, UINT8_MAX - 1);
+	r->uid = (int64_t)mk_field_u64(&b);
+	r->time_ms = (int64_t)mk_field_int(&b, INT64_MAX);
+	r->to = mk_field_str(&b, JID_MAX);
+	r->xml = mk_field_bytes(&b, mk_field_u64(&b));
+	r->clock_ms = (int64_t)(mk_field_tagged(&b, TAG_CLOCK) & INT64_MAX);
+	r->stage = mk_field_tagged(&b, TAG_STAGE) & (MK_STAGE_FINISHED | MK_STAGE_RECIPIENT_ONLY);
+	r->more = b;
+	if (f->type != MK_FRAME_FANOUT)
+		r->more.p = r->more.end;
+	return mk_fields_end(&b) == 0;
+}
+
+/* Reads the next recipient into r->to. Returns its tag, or 0 after the last one. */
+static uint64_t next_recipient(struct received *r)
+{
+	while (r->more.p < r->more.end) {
+		uint64_t tag = mk_field_int(&r->more, UINT64_MAX);
+
+		r->to = mk_field_str(&r->more, SIZE_MAX);
+		if (tag == TAG_SHARED || tag == TAG_COPY)
+			return tag;
+	}
+	return 0;
+}
+
+/* Returns the frame's stanza, sealed, or NULL if it is malformed. to, if not NULL, replaces its address. */
+static struct mk_stanza *accept_stanza(const struct received *r, const struct mk_jid *to, bool is_shared)
+{
+	struct mk_stanza *s = mk_adapter_stanza(r->xml, r->flags);
+
+	/* Handlers rely on presence and requests having a sender. */
+	if (s != NULL && s->from == NULL && !(s->match & (MK_M_MESSAGE | MK_M_ANSWER | MK_M_ERROR)))
+		mk_stanza_unref(&s);
+	if (s == NULL)
+		return NULL;
+	if (to != NULL)
+		mk_stanza_set_to(s, to);
+	if (is_shared)
+		s->flags |= MK_STANZA_FANOUT;
+	s->uid = r->uid;
+	s->time_ms = r->time_ms;
+	/* The sender's node has a record of its own for the sender's handlers. */
+	s->stage = r->errand != MK_ERRAND_RECOVER && s->to != NULL ? r->stage | MK_STAGE_RECIPIENT_ONLY
+		: r->stage;
+	if (s->match & MK_M_MESSAGE)
+		mk_uid_heard(r->uid, r->clock_ms);
+	else
+		mk_uid_seen(r->uid);
+	mk_stanza_seal(s);
+	if (r->flags & JOURNALED)
+		mk_channel_journal(s);
+	if (r->awaited != MK_AWAITED_NOT) {
+		s->awaited = r->awaited;
+		mk_channel_await(s);
+	}
+	return s;
+}
+
+/* Routes the stanza to r->to, and to the recipients after it that share it. Leaves r at the next one. */
+static bool route_stanza(struct received *r, uint64_t *tag)
+{
+	struct mk_stanza *s = NULL;
+	struct mk_jid *to = NULL;
+
+	while (r->to.n <= JID_MAX && mk_jid_parse(r->to, &to) == 0) {
+		bool is_copy = *tag == TAG_COPY;
+		struct mk_stanza *routed;
+
+		*tag = next_recipient(r);
+		if (s == NULL && (s = accept_stanza(r, is_copy ? to : NULL, *tag == TAG_SHARED)) == NULL)
+			break;
+		routed = *tag == TAG_SHARED ? mk_stanza_ref(s) : s;
+		mk_route_arrived(&routed, to, r->errand, r->hops);
+		mk_jid_unref(&to);
+		if (*tag != TAG_SHARED)
+			return true;
+	}
+	mk_jid_unref(&to);
+	if (s != NULL)
+		mk_stanza_unref(&s);
+	return false;
+}
+
+bool mk_adapter_receive_stanza(const struct mk_frame *f)
+{
+	struct received r;
+	uint64_t tag = 0;
+	bool is_valid = read_frame(f, &r) && route_stanza(&r, &tag);
+
+	while (is_valid && tag != 0)
+		is_valid = route_stanza(&r, &tag);
+	return is_valid;
+}
