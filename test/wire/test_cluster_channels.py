@@ -77,10 +77,11 @@ def news(kind=1, user="a@meerkat.test", last=""):
 
 
 WHOLE = {"stanza": (STANZA, stanza()), "stream": (PROXY, far(3)), "news": (INVALIDATE, news()),
-         "message": (MESSAGE, message()), "copy": (COPY, 4 * u64(1) + b"x"),
-         "copy of an older node": (COPY_BY_UID, 3 * u64(1) + b"x"),
-         "stanza with a clock": (STANZA, stanza() + number(1) + number(8) + u64(2 ** 64 - 1)),
-         "end of a copy": (COPY_ENDS, 2 * u64(1)), "handed on": (COPY_REPLAYED, u64(1))}
+         "message": (MESSAGE, message()),
+         "stanza with a clock": (STANZA, stanza() + number(1) + number(8) + u64(2 ** 64 - 1))}
+# Nodes before wire version 3 send these. They are skipped unread, so a cut one is no fault.
+OBSOLETE = [(COPY, 4 * u64(1) + b"x"), (COPY_BY_UID, 3 * u64(1) + b"x"), (COPY_ENDS, 2 * u64(1)),
+            (COPY_REPLAYED, u64(1))]
 BAD = {
     "a bad recipient": BEGUN + frame(FANOUT, stanza() + recipient(SHARED, "@"), 1),
     **{"cut " + what: BEGUN + frame(kind, body[:-1], 1) for what, (kind, body) in WHOLE.items()},
@@ -124,7 +125,8 @@ def test_a_bad_handshake_ends_its_channel(nodes, channel, what):
 def test_what_a_newer_node_may_say_is_no_fault(nodes, channel):
     """Also that each frame which is cut above is good when it is whole."""
     before, x = broken(nodes[0]), channel().greet(next(workers))
-    frames = [*WHOLE.values(), (200, b"newer"), (STANZA, stanza() + number(9) + string("a newer field"))]
+    frames = [*WHOLE.values(), *OBSOLETE, (200, b"newer"),
+              (STANZA, stanza() + number(9) + string("a newer field"))]
     x.send(BEGUN + b"".join(frame(kind, body, k + 1) for k, (kind, body) in enumerate(frames)))
     x.until_acked(len(frames))
     assert broken(nodes[0]) == before
