@@ -147,8 +147,8 @@ static void have_answers(struct mk_inst *i, const struct mk_cluster_reply *repli
 	(void)i, (void)data;
 	here.is_asking = false;
 	/* Nodes of an older version don't know the question. */
-	for (size_t k = 0; k < n; k++)
-		are_settled &= replies[k].err == 0 || replies[k].err == -MK_EVERSION;
+	for (size_t k = 0; are_settled && k < n; k++)
+		are_settled = replies[k].err == 0 || replies[k].err == -MK_EVERSION;
 	if (!are_settled)
 		return;
 	reconcile_now();
