@@ -109,9 +109,7 @@ class ThreeNodes(OneServer):
         return where(self.members[node], ADDRESS[name])
 
     def _start_servers(self):
-        # The first node creates the tables.
-        self.start_nodes(NODES[:1])
-        self.start_nodes(NODES[1:])
+        self.start_nodes(NODES)
         self.until_faults_are_noticed()
         self.until_nodes_agree()
 

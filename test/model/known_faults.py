@@ -1,7 +1,8 @@
 """Faults of the server that are known and not fixed yet. The generator leaves out the steps that meet them.
 
 Each entry is a function of the model before the step, the step's name and its arguments. It returns whether
-the step would meet the fault. Its scope is "server" (a single server has the fault) or "federation".
+the step would meet the fault. Its scope is "server" (a single server has the fault), "federation"
+or "cluster".
 Whoever fixes a fault deletes its entry. `--meet NAME` runs seeds without an entry.
 """
 
@@ -17,6 +18,14 @@ def fault(scope):
     return add
 
 
-def of(federated):
-    """Federated servers have the faults of a single server, too."""
-    return [f for f in FAULTS if federated or f.scope == "server"]
+def of(federated, cluster=False):
+    """Federated servers and clusters have the faults of a single server, too."""
+    wanted = {"server": True, "federation": federated, "cluster": cluster}
+    return [f for f in FAULTS if wanted[f.scope]]
+
+
+@fault("cluster")
+def stalled_relay(model, name, args):
+    """Channels that a third node relays hang while that node stalls. They keep that route for up to a minute
+    after the cut has ended."""
+    return name == "pause" and args[0] in model.relays

@@ -140,7 +140,7 @@ def has_room_for_a_fault(plot):
 def generate(seed, length=LENGTH, avoided=None, federated=False, cluster=False):
     """The same seed gives the same plot. On one server, one seed in five runs on PostgreSQL. In a cluster,
     even seeds have `session_copies`."""
-    avoided = known_faults.of(federated) if avoided is None else avoided
+    avoided = known_faults.of(federated, cluster) if avoided is None else avoided
     rng = random.Random(seed)
     plot = Plot("pgsql" if seed % 5 == 0 and not federated else "sqlite", [], federated)
     if cluster:

@@ -92,7 +92,9 @@ EXAMPLE_FAULT = known_faults.Fault("example", "server", lambda model, step, args
 @pytest.mark.parametrize("fault", known_faults.FAULTS + [EXAMPLE_FAULT], ids=lambda f: f.name)
 def test_a_known_fault_is_avoided_and_would_be_met(fault):
     def meets(avoided):
-        plots = (steps.generate(seed, 150, avoided) for seed in range(0, 2000 if not avoided else 50, 5))
+        where = {"federated": fault.scope == "federation", "cluster": fault.scope == "cluster"}
+        seeds = range(0, 2000 if not avoided else 50, 5)
+        plots = (steps.generate(seed, 150, avoided, **where) for seed in seeds)
         return any(steps.possible(plot, [fault]) != plot for plot in plots)
     assert meets([]) and not meets([fault])
 

@@ -3,25 +3,37 @@
 import pytest
 
 from model import known_faults, runner, steps
+from model.cluster import why_not_possible
 
-SEEDS = range(1, 41)
-FEDERATED_SEEDS = range(1, 13)
 SHRINKING_SECONDS = 60
 
 
-def play(seed, federated):
-    plot = steps.generate(seed, federated=federated)
+def seeds(always, last):
+    """The other seeds up to the last one run only with CI_FULL=1."""
+    return [pytest.param(seed, marks=[] if seed in always else pytest.mark.heavy)
+            for seed in sorted({*always, *range(1, last + 1)})]
+
+
+def play(seed, federated=False, cluster=False):
+    plot = steps.generate(seed, federated=federated, cluster=cluster)
     failure = runner.failure_of(plot)
     if failure:
-        pytest.fail(runner.report("seed_%d" % seed, plot, failure, known_faults.of(federated),
+        pytest.fail(runner.report("seed_%d" % seed, plot, failure, known_faults.of(federated, cluster),
                                   SHRINKING_SECONDS), pytrace=False)
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", seeds(range(1, 31), 40))
 def test_seed(seed):
-    play(seed, False)
+    play(seed)
 
 
-@pytest.mark.parametrize("seed", FEDERATED_SEEDS)
+@pytest.mark.parametrize("seed", seeds(range(1, 9), 12))
 def test_federated_seed(seed):
-    play(seed, True)
+    play(seed, federated=True)
+
+
+@pytest.mark.parametrize("seed", seeds([8, 13], 20))
+def test_cluster_seed(seed):
+    if why_not_possible():
+        pytest.skip(why_not_possible())
+    play(seed, cluster=True)
