@@ -18,6 +18,11 @@ struct mk_backup_sum;
  */
 void mk_commands_start(const struct mk_server *server);
 void mk_commands_stop(void);
+/* The server refuses to serve, for this reason, which must stay. Only the commands that lead out of that are
+ * run, until mk_commands_stop. Before mk_ctl_start. */
+void mk_commands_restrict(const char *reason);
+/* That reason, or NULL. Any thread. */
+const char *mk_commands_restriction(void);
 /*
  * Listens on a unix socket (mode 0600; peers of uid 0 or our own, by SO_PEERCRED) with a
  * thread of its own. A socket that nobody answers at is replaced. 0, or after a line in d

@@ -202,15 +202,33 @@ static json_t *run_here(const struct search *s, const struct mk_caller *from, st
 	return o;
 }
 
+static _Atomic(const char *) restriction;
+
+void mk_commands_restrict(const char *reason) { restriction = reason; }
+const char *mk_commands_restriction(void) { return restriction; }
+
+static bool is_restricted(const char *name)
+{
+	static const char *const allowed[] = { "status", "stop", "restart", "check-config", "commands",
+		"cluster join" };
+
+	for (size_t k = 0; k < sizeof allowed / sizeof *allowed; k++)
+		if (mk_streq(name, allowed[k]))
+			return false;
+	return restriction != NULL;
+}
+
 json_t *mk_cmd_run(const char *name, const json_t *args, const struct mk_caller *from,
 	struct mk_store *st)
 {
 	struct search s = { .name = name, .args = args };
-	const char *why = find(&s);
 	struct mk_jid *about;
+	const char *why;
 	json_t *o;
 
-	if (why != NULL) {
+	if (is_restricted(name))
+		return mk_cmd_refused("failed", restriction);
+	if ((why = find(&s)) != NULL) {
 		if (from->is_missing != NULL)
 			*from->is_missing = true;
 		return mk_cmd_refused(s.command != NULL ? "failed" : "not-found", why);
@@ -482,6 +500,7 @@ void mk_commands_start(const struct mk_server *server)
 
 void mk_commands_stop(void)
 {
+	restriction = NULL;
 	mk_pool_free(&mk_cmd_pool);
 	mk_portable_stop();
 }

@@ -348,15 +348,29 @@ static int go_on_as_server(struct mk_diag *d)
 	return r;
 }
 
-/* Nodes would not see this server's sessions, and it would not see theirs. */
-static int check_no_cluster(const struct mk_config *c, struct mk_diag *d)
-{
-	int r = c->cluster.name != NULL || mk_app.is_forced ? 0 : mk_cluster_linked->node_check_alone(c, d);
+#define IN_USE "this server has no section 'cluster', and refuses to serve the database of a running " \
+	"cluster. Make it a node with 'meerkatctl cluster join' and restart it, or give it another " \
+	"database. 'meerkatd --force' serves anyway"
 
-	if (r == -MK_ECONFLICT)
-		mk_diag_add(d, "this server has no section 'cluster', so its users and the cluster's would "
-			"not reach each other. Make it a node with 'meerkatctl cluster join', or give it "
-			"another database. 'meerkatd --force' starts it anyway");
+/*
+ * Nodes would not see this server's sessions, and it would not see theirs. So it starts no plugin and opens
+ * no listener. It does not exit, because scripts start a new node before they run `cluster join` on it.
+ */
+static int wait_for_join(const struct mk_config *c, struct mk_diag *d)
+{
+	int r;
+
+	if (mk_takeover_is_due()) {
+		mk_diag_add(d, IN_USE);
+		return -MK_ECONFLICT;
+	}
+	mk_log(NULL, MK_ERROR, IN_USE, "reason=%s", mk_diag_text(d));
+	mk_diag_fini(d);
+	*d = (struct mk_diag){ 0 };
+	mk_commands_start(&for_ctl);
+	mk_commands_restrict(IN_USE);
+	r = mk_ctl_start(c->control_socket, d);
+	mk_app.ctl = r == 0;
 	return r;
 }
 
@@ -380,9 +394,12 @@ static int start_all(struct mk_patience *p, struct mk_diag *d)
 		return r;
 	if (c->watchdog_ms != 0)
 		mk_watchdog_start(c->watchdog_ms);
-	if ((r = mk_app_check_plugins(c, d)) < 0 || (r = mk_app_open_stores(c, p, d)) < 0 ||
-	    (r = check_no_cluster(c, d)) < 0 ||
-	    (r = mk_restore_fill(d)) < 0 || (r = mk_account_init(c->data_dir, d)) < 0)
+	if ((r = mk_app_check_plugins(c, d)) < 0 || (r = mk_app_open_stores(c, p, d)) < 0)
+		return r;
+	if (c->cluster.name == NULL && !mk_app.is_forced &&
+	    (r = mk_cluster_linked->node_check_alone(c, d)) < 0)
+		return r == -MK_ECONFLICT ? wait_for_join(c, d) : r;
+	if ((r = mk_restore_fill(d)) < 0 || (r = mk_account_init(c->data_dir, d)) < 0)
 		return r;
 	is_node = c->cluster.name != NULL;
 	if (is_node)
@@ -458,6 +475,8 @@ int mk_app_start(const char *conf_path, struct mk_diag *d)
 		mk_app_stop();
 		return p.is_asked_to_stop ? 1 : r;
 	}
+	if (!mk_app.serves)
+		return 0;
 	mk_log(NULL, MK_NOTICE, "server is ready", "version=%s workers=%u start_ms=%lld", MK_VERSION,
 		mk_worker_count, (long long)(mk_now_usec() - mk_app.started) / 1000);
 	return 0;
@@ -475,7 +494,9 @@ static void on_hup(void)
 {
 	struct mk_diag d = { 0 };
 
-	if (mk_app_reload(0, &d, NULL, NULL) < 0)
+	if (!mk_app.serves)
+		mk_log(NULL, MK_ERROR, IN_USE, NULL);
+	else if (mk_app_reload(0, &d, NULL, NULL) < 0)
 		mk_log(NULL, MK_ERROR, "reload refused; the old settings stay", "reason=%s",
 			mk_buf_z(&d.text));
 	mk_diag_fini(&d);
@@ -492,7 +513,7 @@ void mk_app_run(void)
 	sigaddset(&set, SIGHUP);
 	sigaddset(&set, SIGUSR1);
 	sfd = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
-	mk_notify("READY=1\nSTATUS=");
+	mk_notify(mk_app.serves ? "READY=1\nSTATUS=" : "READY=1\nSTATUS=" IN_USE);
 	bool quit = false;
 	mk_usec warned = mk_now_usec();        /* the start did                  */
 	while (!quit && !mk_calls_quit()) {
@@ -504,7 +525,7 @@ void mk_app_run(void)
 			break;
 		/* Whoever started the server takes it for gone. */
 		quit = p[3].revents != 0;
-		if (mk_now_usec() - warned >= DAY_MS * INT64_C(1000)) {
+		if (mk_app.serves && mk_now_usec() - warned >= DAY_MS * INT64_C(1000)) {
 			warned = mk_now_usec();
 			mk_tls_store_warn(mk_app.tls);
 		}

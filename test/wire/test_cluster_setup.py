@@ -145,13 +145,23 @@ def test_join_writes_its_file_or_nothing(three, outsider):
 
 
 def test_a_server_without_the_section_refuses_the_database_of_a_running_cluster(three, outsider):
-    with pytest.raises(AssertionError, match="of a cluster is running on this database"):
-        outsider.start()
+    """It keeps its control socket, because scripts for older versions start a node before it joins."""
+    outsider.start()
+    assert "of a cluster is running on this database" in outsider.log()
+    assert "refuses to serve" in outsider.ctl("status").stdout
+    for words in (("account", "register", "eve@" + outsider.domain, "a password"), ("reload",), ("upgrade",)):
+        assert "refuses to serve" in outsider.ctl(*words, check=False).stderr
+    with pytest.raises(ConnectionRefusedError):
+        outsider.client().connect()
+    token = ctl(three[0], "cluster", "ca", outsider.name, outsider.address)
+    assert three[0].address in ctl(outsider, "cluster", "join", "-", "--dry-run", stdin=token)
+    outsider.stop()
     ctl(outsider, "check-config")
     forced = subprocess.Popen([os.path.join(outsider.build, "meerkatd"), "--force", "-c",
                                outsider.path("meerkat.yml")], stderr=subprocess.DEVNULL)
     try:
         eventually(lambda: forced.poll() is not None or outsider.ctl("status", check=False).returncode == 0)
+        assert "refuses" not in outsider.ctl("status").stdout
     finally:
         forced.terminate()
     assert forced.wait(60) == 0

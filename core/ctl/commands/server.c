@@ -33,6 +33,8 @@ COMMAND(status, "status", "GET /status", "Tells whether the server runs, since w
 	mk_cmd_int(c, "uptime_s", (mk_now_usec() - mk_server->started()) / 1000000);
 	mk_cmd_str(c, "config", mk_server->config()->path);
 	mk_cmd_str(c, "waits_for_restart", later.n != 0 ? mk_buf_z(&later) : NULL);
+	if (mk_commands_restriction() != NULL)
+		mk_cmd_str(c, "not_serving", mk_commands_restriction());
 	mk_buf_free(&later);
 	return 0;
 }
