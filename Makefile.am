@@ -53,7 +53,6 @@ pkginclude_HEADERS =
 
 include core/Makefile.inc
 include cluster/Makefile.inc
-include cluster/adapter/Makefile.inc
 include plugins/Makefile.inc
 include auth/Makefile.inc
 include storage/Makefile.inc

@@ -93,7 +93,7 @@ static void inherit_all(struct mk_worker *w, void *arg) { mk_entities_each(w, in
 static int mk_adapter_start(struct mk_diag *d)
 {
 	static const struct mk_node_events events = { .peer_up = on_up, .peer_going_down = on_going_down,
-		.peer_down = on_down,
+		.peer_down = on_down, .redial = mk_channel_redial,
 		.channel = on_channel, .settle = mk_adapter_settle, .lost = mk_adapter_lost,
 		.moved = on_moved, .is_expected = mk_adapter_is_expected };
 

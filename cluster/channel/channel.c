@@ -889,6 +889,22 @@ static void on_link(struct mk_msg *msg)
 	mk_free(n);
 }
 
+static void on_redial(struct mk_msg *msg)
+{
+	struct event *n = MK_CONTAINER(msg, struct event, msg);
+	const struct sender *tx = senders[n->peer];
+
+	if (tx != NULL && tx->link != NULL)
+		link_break(tx->link);
+	mk_free(n);
+}
+
+void mk_channel_redial(int peer)
+{
+	for (unsigned k = 0; k < mk_worker_count; k++)
+		post_event(k, on_redial, (struct event){ .peer = peer });
+}
+
 void mk_channel_down(int peer)
 {
 	for (unsigned k = 0; k < mk_worker_count; k++)

@@ -14,6 +14,7 @@
 struct peer {
 	char name[MK_NODE_NAME_MAX + 1];       /* "": the slot is free */
 	bool is_up;
+	bool is_relayed;               /* a channel to it has gone through a third node */
 	_Atomic bool fell_silent;
 	_Atomic uint64_t epoch;
 };

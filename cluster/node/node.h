@@ -27,6 +27,8 @@ struct mk_node_events {
 	void (*peer_going_down)(int peer, bool is_on_purpose);
 	/* The peer is unreachable, dead, or has left. Its unacknowledged frames have to be rerouted. */
 	void (*peer_down)(int peer);
+	/* The links of the channels to that peer may hang, and have to be dialled again. May be NULL. */
+	void (*redial)(int peer);
 	/*
 	 * A channel link is open. If is_ours, this node's worker sends on it; otherwise the peer's worker
 	 * does. The callee takes fd, which is non-blocking, and tls, a gnutls_session_t on fd with no

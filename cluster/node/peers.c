@@ -84,6 +84,16 @@ static void log_change(const struct mk_member *m, bool was_up, bool is_up)
 		mk_log(NULL, MK_WARN, "a node can't be reached", "node=%s", m->name);
 }
 
+/* The lost node may have been a relay. If it only stalls, its connections stay open, and carry nothing. */
+static void redial_relayed(void)
+{
+	for (int k = 0; k < MK_NODES_MAX; k++) {
+		if (mk_local.peer[k].is_relayed && mk_local.peer[k].is_up && mk_local.events->redial != NULL)
+			mk_local.events->redial(k);
+		mk_local.peer[k].is_relayed = false;
+	}
+}
+
 static void on_changed(void *arg, const struct mk_member *m, enum mk_member_state was)
 {
 	int k = peer_of(NULL, m->name);
@@ -115,6 +125,7 @@ static void on_changed(void *arg, const struct mk_member *m, enum mk_member_stat
 	} else {
 		mk_dialer_down(mk_local.dialer, k);
 		mk_local.events->peer_down(k);
+		redial_relayed();
 	}
 }
 
@@ -261,11 +272,13 @@ void mk_node_wire_tables(struct mk_share_conf *share, struct mk_homes_conf *home
 static bool on_channel(void *arg, int peer, unsigned worker, bool is_ours, struct mk_pipe *pipe)
 {
 	gnutls_session_t tls;
+	bool is_relayed = mk_sockets_is_relayed(pipe);
 	int fd = mk_sockets_take(pipe, &tls);
 
 	(void)arg;
 	if (fd < 0)
 		return false;
+	mk_local.peer[peer].is_relayed |= is_relayed;
 	atomic_store(&mk_local.minor[peer], mk_dialer_minor(mk_local.dialer, peer));
 	mk_local.events->channel(peer, worker, is_ours, fd, tls);
 	return true;

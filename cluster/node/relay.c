@@ -18,6 +18,8 @@ void mk_relay_count(int change)
 		"others, which don't reach each other.", MK_GAUGE, NULL), change);
 }
 
+bool mk_sockets_is_relayed(const struct mk_pipe *p) { return p->route == RELAYED; }
+
 bool mk_relay_dial(struct mk_pipe *p)
 {
 	const struct mk_relay_ops *ops = p->sockets->relays;

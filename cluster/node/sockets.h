@@ -58,5 +58,7 @@ void mk_sockets_drain(struct mk_sockets *s);
  * Returns -MK_EAGAIN while output is still buffered; `ready` is called once it is sent.
  */
 int  mk_sockets_take(struct mk_pipe *p, gnutls_session_t *tls_out);
+/* True if this node has dialled the connection through a third one. */
+bool mk_sockets_is_relayed(const struct mk_pipe *p);
 
 #endif

@@ -54,7 +54,6 @@ class ClusterModel(Model):
         self.node_of = {}        # device -> the node of its last connection
         self.faults = []         # of this disturbance
         self.changed_on = {}     # during a split: what was changed -> the side that changed it
-        self.relays = set()      # nodes that have relayed between the other two
         self.orphans = set()     # texts whose sender's session has ended
 
     # ---- questions ----------------------------------------------------------
@@ -380,7 +379,6 @@ class ClusterModel(Model):
         need(source != target and {source, target} <= set(network.running()))
         need((source, target) not in network.cuts)
         sides = network.side_of(source)
-        self.relays |= sides - {source, target}
         network.cuts.add((source, target))
         self._fault("cut" if network.side_of(source) == sides else "split")
 

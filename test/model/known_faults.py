@@ -25,13 +25,6 @@ def of(federated, cluster=False):
 
 
 @fault("cluster")
-def stalled_relay(model, name, args):
-    """Channels that a third node relays hang while that node stalls. They keep that route for up to a minute
-    after the cut has ended."""
-    return name == "pause" and args[0] in model.relays
-
-
-@fault("cluster")
 def absent_occupant_stays(model, name, args):
     """A packed room does not say which occupants are absent. If it is upgraded or moved during their `grace`,
     they are never removed."""

@@ -139,7 +139,10 @@
  *       Additions to most services: see "1.61" in svc/.
  *       For all plugins: mk_ev_deliver leaves a message untaken if the session's backlog is full,
  *       mk_session_unsent counts the backlog, and HTTP routes also match with a trailing slash.
- *  1.62 New headers, which plugin.h does not include: reconcile.h, replica.h.
+ *  1.62 New headers, which plugin.h does not include: append.h, reads.h, reconcile.h, replica.h.
+ *       MK_CACHE_AT_HOME; mk_rate_new_shared; mk_logins_are_refused; mk_backend.read_many.
+ *       Forwarding of HTTP requests to another node, and other additions: see "1.62" in svc/.
+ *       For all plugins: connections of an MK_CAP_SHARED backend may change threads between calls.
  */
 #ifndef MK_ABI_H
 #define MK_ABI_H
