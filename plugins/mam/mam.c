@@ -13,6 +13,7 @@
  */
 #include <meerkat/auth.h>
 #include <meerkat/reads.h>
+#include <meerkat/reconcile.h>
 #include <meerkat/svc/roster.h>
 
 #include "moved.h"
@@ -280,6 +281,17 @@ static void on_removed(struct mk_inst *i, const struct mk_ev_account *ev)
 	prefs_forget(mk_entity_find(ev->jid), ev->jid);
 }
 
+/* Another node may have changed the preferences while it acted as the account's home. */
+static int reconcile(struct mk_inst *i, struct mk_reconcile *r)
+{
+	(void)i;
+	prefs_forget(r->entity, mk_entity_jid(r->entity));
+	return 0;
+}
+
+static const struct mk_reconcile_ops reconcile_ops = { sizeof reconcile_ops, MK_RECONCILE_CUT_OFF,
+	MK_RECONCILE_RULES, reconcile };
+
 /* ---- life -------------------------------------------------------------------------------- */
 
 static int load(struct mk_module *m)
@@ -369,6 +381,7 @@ static int start(struct mk_inst *i)
 	    (r = mk_on_stanza_deliver(i, MK_PRIO_COPY, MK_M_MESSAGE, on_deliver)) < 0 ||
 	    (r = mk_on_account_removed(i, MK_PRIO_COPY, on_removed)) < 0 ||
 	    (r = start_requests(i)) < 0 || (r = start_features(i)) < 0 ||
+	    (r = mk_reconcile_register(i, &reconcile_ops)) < 0 ||
 	    (r = bound_start(i)) < 0 || (r = prefs_start(i)) < 0 || (r = portable_start(i)) < 0 ||
 	    (r = nodes_start(i)) < 0 || (r = mk_read_at_login(&archive_cursor)) < 0 ||
 	    (r = mk_service_offer(i, "archive", 1, &svc)) < 0 ||

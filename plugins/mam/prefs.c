@@ -5,7 +5,6 @@
  * a slot of the open entity, or, of one who is away, in a small table of the
  * worker, for KEEP_MS. That an entry is there also means that the account exists.
  */
-#include <meerkat/reconcile.h>
 #include <meerkat/svc/adhoc.h>
 #include <meerkat/svc/roster.h>
 
@@ -466,22 +465,11 @@ static bool may_configure(struct mk_inst *i, const struct mk_jid *asker)
 	return conf->preferences;
 }
 
-/* Another node may have changed them while it acted as the account's home. */
-static int reconcile(struct mk_inst *i, struct mk_reconcile *r)
-{
-	(void)i;
-	prefs_forget(r->entity, mk_entity_jid(r->entity));
-	return 0;
-}
-
 int prefs_start(struct mk_inst *i)
 {
-	static const struct mk_reconcile_ops ops = { sizeof ops, MK_RECONCILE_CUT_OFF, MK_RECONCILE_RULES,
-		reconcile };
 	static const struct mk_adhoc_command command[] = { { .where = MK_ADHOC_ACCOUNT,
 		.node = CONFIGURE, .name = "Message archive", .may = may_configure, .run = configure } };
 	static const struct mk_adhoc_commands commands = MK_ADHOC_COMMANDS(command);
-	int r = mk_reconcile_register(i, &ops);
 
-	return r < 0 ? r : mk_service_offer(i, "adhoc-commands", 1, &commands);
+	return mk_service_offer(i, "adhoc-commands", 1, &commands);
 }
