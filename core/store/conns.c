@@ -5,7 +5,8 @@
  * surplus ones become idle, and a thread of the pool closes them. One connection within the limit is
  * reserved for write-behind, which holds up all senders if it can't write.
  *
- * Backends without MK_CAP_SHARED have no pool: each thread keeps a connection of its own.
+ * Backends without MK_CAP_SHARED, or built before ABI 1.62, have no pool: each thread keeps a connection of
+ * its own.
  */
 #include "store/inner.h"
 

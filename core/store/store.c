@@ -427,7 +427,8 @@ int mk_stores_open(const struct mk_config *c, const struct mk_store_backend_conf
 	for (unsigned i = 0; !dry_run && r == 0 && i < set.count; i++) {
 		struct mk_store_backend *x = &set.backends[i];
 		x->pool = mk_pool_new(x->name, x->threads, thread_init, thread_fini, NULL);
-		if (x->be->caps & MK_CAP_SHARED)
+		/* Backends from before 1.62 may rely on a connection staying with one thread. */
+		if ((x->be->caps & MK_CAP_SHARED) && x->be->size > offsetof(struct mk_backend, read_many))
 			r = mk_conns_start(x, b[i].connections != 0 ? b[i].connections : x->threads + 2,
 				b[i].idle_ms > 0 ? b[i].idle_ms : IDLE_MS);
 		if (r == 0)

@@ -641,6 +641,40 @@ static void test_a_cluster_needs_storage_that_all_nodes_see(void **state)
 	mk_diag_fini(&d);
 }
 
+static unsigned conns_for_two_stores(uint32_t backend_size)
+{
+	struct mk_backend shared = fake_backend;
+	const struct mk_store_backend_conf b = { .name = "first", .backend = &shared, .threads = 1 };
+	struct mk_config c = { .storage_default = "first", .append_queue = 2000, .append_memory = 4 << 20 };
+	const struct mk_value key[] = { mk_textz("example.org"), mk_int(1) };
+	struct mk_diag d = { 0 };
+	struct mk_store *st[2];
+	struct mk_row row;
+
+	mk_stores_close();
+	shared.size = backend_size;
+	shared.caps |= MK_CAP_SHARED;
+	fake.conns = 0;
+	fake.status = MK_STORE_NOTFOUND;
+	assert_int_equal(mk_stores_open(&c, &b, 1, tables, false, &d), 0);
+	for (int k = 0; k < 2; k++) {
+		st[k] = mk_store_new();
+		assert_int_equal(mk_get(st[k], &row_table, key, &row), MK_STORE_NOTFOUND);
+	}
+	for (int k = 0; k < 2; k++)
+		mk_store_free(&st[k]);
+	mk_stores_close();
+	mk_diag_fini(&d);
+	return fake.conns;
+}
+
+static void test_connections_of_an_older_backend_are_not_shared(void **state)
+{
+	(void)state;
+	assert_int_equal(conns_for_two_stores(sizeof(struct mk_backend)), 1);
+	assert_int_equal(conns_for_two_stores(offsetof(struct mk_backend, read_many)), 2);
+}
+
 static void test_backends_can_be_listed(void **state)
 {
 	struct mk_buf b = { 0 };
@@ -692,6 +726,7 @@ int main(void)
 		TEST(test_closing_with_a_backend_away_ends),
 		TEST(test_tables_are_checked_without_a_database),
 		TEST(test_a_cluster_needs_storage_that_all_nodes_see),
+		TEST(test_connections_of_an_older_backend_are_not_shared),
 		TEST(test_backends_can_be_listed),
 		TEST(test_statuses_become_stanza_errors),
 	};
