@@ -254,7 +254,7 @@ static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 	/* It was archived the first time. */
 	if (mk_ev_is_redelivery(ev) || ev->from == NULL)
 		return MK_NEXT;
-	return waits_was_delivered(ev) ? MK_DROP : on_message(i, ev, false);
+	return waits_was_delivered(i, ev) ? MK_DROP : on_message(i, ev, false);
 }
 
 static int svc_wait_inline(struct mk_inst *i, const struct mk_ev_stanza *ev)

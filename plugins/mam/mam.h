@@ -155,13 +155,22 @@ int order_find(const struct mk_jid *account, int64_t id);
 /* In stanza_deliver, before anybody uses the message's id: makes it final. */
 void order_accept(struct mk_inst *i, struct mk_ev_stanza *ev, bool is_archived);
 
+/* ---- idset.c -------------------------------------------------------------------- */
+
+/* Zeroed: empty. */
+struct id_set { uint64_t *key; uint32_t n, room; };
+void id_set_add(struct id_set *s, uint64_t key);
+bool id_set_has(const struct id_set *s, uint64_t key);
+/* Frees its memory. */
+void id_set_clear(struct id_set *s);
+
 /* ---- waits.c -------------------------------------------------------------------- */
 
 /* Whether a message to account, which is archived now, is to be marked as waiting;
  * notes it if so. At the account's home. */
 bool waits_note(struct mk_inst *i, const struct mk_ev_stanza *ev);
 /* Whether a message that the journal handed back was delivered from here meanwhile. */
-bool waits_was_delivered(const struct mk_ev_stanza *ev);
+bool waits_was_delivered(struct mk_inst *i, const struct mk_ev_stanza *ev);
 /* Lists the message of ev, which is in the archive, as waiting. By write-behind. */
 void waits_append(struct mk_inst *i, const struct mk_ev_stanza *ev);
 bool svc_is_waiting(struct mk_inst *i, const struct mk_jid *account, int64_t id);

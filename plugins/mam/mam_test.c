@@ -132,6 +132,25 @@ static void test_shared_rows_are_remembered_for_their_recipient(void **state)
 	mk_jid_unref(&b);
 }
 
+static void test_a_set_forgets_no_key(void **state)
+{
+	struct id_set s = { 0 };
+
+	(void)state;
+	assert_false(id_set_has(&s, 1));
+	for (uint64_t k = 1; k <= 100000; k++) {
+		id_set_add(&s, k << 22);
+		id_set_add(&s, k << 22);
+	}
+	assert_int_equal(s.n, 100000);
+	for (uint64_t k = 1; k <= 100000; k++) {
+		assert_true(id_set_has(&s, k << 22));
+		assert_false(id_set_has(&s, k << 22 | 1));
+	}
+	id_set_clear(&s);
+	assert_false(id_set_has(&s, 1 << 22));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -140,6 +159,7 @@ int main(void)
 		cmocka_unit_test(test_preferences),
 		cmocka_unit_test(test_words_are_of_bodies_and_subjects),
 		cmocka_unit_test(test_shared_rows_are_remembered_for_their_recipient),
+		cmocka_unit_test(test_a_set_forgets_no_key),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

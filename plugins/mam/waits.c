@@ -131,24 +131,6 @@ bool svc_is_waiting(struct mk_inst *i, const struct mk_jid *account, int64_t id)
 	return atomic_compare_exchange_strong(place_of(id), &mine, 0);
 }
 
-/* Of what is from before the start, what was delivered since: the journal may hand it back
- * only now. The last few thousand; where one is forgotten, its message comes twice. */
-#define OLD 32768
-static _Atomic uint64_t old[OLD];
-
-static _Atomic uint64_t *old_place(int64_t id)
-{
-	return &old[((uint64_t)id * UINT64_C(0x9e3779b97f4a7c15)) >> 49];
-}
-
-bool waits_was_delivered(const struct mk_ev_stanza *ev)
-{
-	int64_t id = mk_stanza_uid(ev->stanza);
-
-	return id <= first_id && atomic_load_explicit(old_place(id), memory_order_acquire) ==
-		((uint64_t)id ^ account_hash(ev->to));
-}
-
 /* ---- cursors ------------------------------------------------------------------------ */
 
 static int64_t node_of(int64_t id) { return id >> 12 & 1023; }
@@ -292,6 +274,8 @@ struct waits {
 	const struct mk_jid *busy;     /* whose are being marked by the job     */
 	bool has_job;                  /* or a timer that starts it             */
 	bool ran, failed;              /* the job's, for its done               */
+	struct id_set delivered;       /* see note_delivered                    */
+	mk_usec replayed;              /* when the journal was last active      */
 };
 
 struct waits *waits_new(void)
@@ -302,6 +286,7 @@ struct waits *waits_new(void)
 	pthread_cond_init(&w->marked, NULL);
 	w->end = &w->first;
 	w->refs = 1;
+	w->replayed = mk_now_usec();
 	return w;
 }
 
@@ -320,6 +305,7 @@ static void waits_unref(struct waits *w)
 {
 	if (atomic_fetch_sub(&w->refs, 1) != 1)
 		return;
+	id_set_clear(&w->delivered);
 	pthread_cond_destroy(&w->marked);
 	pthread_mutex_destroy(&w->lock);
 	mk_free(w);
@@ -495,6 +481,50 @@ static enum mk_store_status late_settle(struct mk_inst *i, struct mk_store *st,
 	return s;
 }
 
+/* ---- messages that were delivered before the journal replays them ---------------------- */
+
+#define DELIVERED_MAX      (1u << 22)  /* 64 MB                                 */
+#define DELIVERED_MAX_IDLE (1u << 15)  /* if no replay is going on              */
+#define REPLAY_IDLE_USEC   (INT64_C(600) * 1000000)
+
+/* Remembers those of n ascending ids that are from before the start, so that a replay skips them. */
+static void note_delivered(struct mk_inst *i, uint64_t hash, const int64_t *id, uint32_t n)
+{
+	struct waits *w = waits_of(i);
+	bool is_idle, has_overflowed = false;
+
+	if (n == 0 || id[0] > first_id)
+		return;
+	pthread_mutex_lock(&w->lock);
+	is_idle = mk_now_usec() - w->replayed > REPLAY_IDLE_USEC;
+	if (w->delivered.n + n > (is_idle ? DELIVERED_MAX_IDLE : DELIVERED_MAX)) {
+		id_set_clear(&w->delivered);
+		has_overflowed = !is_idle;
+	}
+	for (uint32_t k = 0; k < n && id[k] <= first_id; k++)
+		id_set_add(&w->delivered, (uint64_t)id[k] ^ hash);
+	pthread_mutex_unlock(&w->lock);
+	if (has_overflowed)
+		mk_log(i, MK_WARN, "too many deliveries to remember; a replay may repeat some", "limit=%u",
+			DELIVERED_MAX);
+}
+
+bool waits_was_delivered(struct mk_inst *i, const struct mk_ev_stanza *ev)
+{
+	int64_t id = mk_stanza_uid(ev->stanza);
+	struct waits *w;
+	bool is_delivered;
+
+	if (id > first_id)
+		return false;
+	w = waits_of(i);
+	pthread_mutex_lock(&w->lock);
+	w->replayed = mk_now_usec();
+	is_delivered = id_set_has(&w->delivered, (uint64_t)id ^ account_hash(ev->to));
+	pthread_mutex_unlock(&w->lock);
+	return is_delivered;
+}
+
 /* ---- the service ---------------------------------------------------------------------- */
 
 int svc_wait(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account, int64_t id)
@@ -638,10 +668,10 @@ void svc_waiting_ahead(struct mk_inst *i, struct mk_store *st, const struct mk_j
 	struct box_range r = { .before = INT64_MAX, .limit = PASS };
 	struct cursors c;
 
-	(void)i;
-	/* The other reads depend on the cursors, which a login has fetched already. */
-	if (!mk_read_ahead(st, &read) || see_appended(st, o) != MK_STORE_OK ||
-	    cursors_read(st, o, &c) != MK_STORE_OK)
+	/* The list must not be read while late_job still adds to it. The other reads depend on the cursors,
+	 * which a login has fetched already. */
+	if (late_settle(i, st, account) != MK_STORE_OK || !mk_read_ahead(st, &read) ||
+	    see_appended(st, o) != MK_STORE_OK || cursors_read(st, o, &c) != MK_STORE_OK)
 		return;
 	r.after = lowest(&c);
 	if (after == 0)
@@ -732,15 +762,14 @@ int svc_delivered(struct mk_inst *i, struct mk_store *st, const struct mk_jid *a
 	enum mk_store_status s = n != 0 ? MK_STORE_CONFLICT : MK_STORE_OK;
 	uint64_t hash = account_hash(account);
 
-	(void)i;
 	/* What is on its way with a lower id does not wait by itself then. */
 	if (n != 0)
 		is_newest(hash, id[n - 1]);
 	/* Another node may have moved a cursor. */
 	for (int tries = 0; tries < 5 && s == MK_STORE_CONFLICT; tries++)
 		s = take_out(st, owner_of_account(account), id, n);
-	for (uint32_t k = 0; s == MK_STORE_OK && k < n && id[k] <= first_id; k++)
-		atomic_store_explicit(old_place(id[k]), (uint64_t)id[k] ^ hash, memory_order_release);
+	if (s == MK_STORE_OK)
+		note_delivered(i, hash, id, n);
 	return code_of(s);
 }
 
