@@ -303,3 +303,42 @@ void absent_leaving(struct room *r, const struct seat *leaving)
 			remove_quietly(r, s);
 	}
 }
+
+/* ---- upgrade ------------------------------------------------------------------------- */
+
+void absent_pack(const struct room *r, struct mk_pack *p)
+{
+	mk_pack_int(p, r->seats_n);
+	for (uint32_t k = 0; k < r->seats_n; k++) {
+		const struct seat *s = r->seats[k];
+
+		mk_pack_jid(p, s->jid);
+		mk_pack_int(p, s->since);
+		mk_pack_int(p, s->has_gap);
+		mk_pack_int(p, s->is_absent);
+		if (!s->is_absent)
+			continue;
+		mk_pack_int(p, s->is_denied);
+		mk_pack_int(p, s->deadline > now_ticks() ? s->deadline - now_ticks() : 0);
+	}
+}
+
+void absent_unpack(struct room *r, struct mk_unpack *u)
+{
+	for (uint32_t n = mk_unpack_count(u); n > 0 && mk_unpack_ok(u); n--) {
+		struct mk_jid *client = mk_unpack_jid(u);
+		struct seat *s = client != NULL ? room_seat(r, client) : NULL;
+
+		mk_jid_unref(&client);
+		if (s == NULL) {
+			mk_unpack_fail(u);
+			return;
+		}
+		s->since = mk_unpack_int(u, 0, INT64_MAX);
+		s->has_gap = mk_unpack_int(u, 0, 1) != 0;
+		if (mk_unpack_int(u, 0, 1) == 0)
+			continue;
+		s->is_denied = mk_unpack_int(u, 0, 1) != 0;
+		mark_for(r, s, mk_unpack_int(u, 0, UINT32_MAX) * TICK_MS);
+	}
+}

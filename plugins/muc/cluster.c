@@ -67,7 +67,7 @@ static int reconcile(struct mk_inst *i, struct mk_reconcile *ev)
 	}
 	absent_look_soon(r);
 	if (ev->causes & (MK_RECONCILE_CUT_OFF | MK_RECONCILE_DROPPED)) {
-		reload_start(r);
+		reload_after_split(r, mk_uid_since(ev->since_ms));
 		absent_verify(r);
 	}
 	return 0;
@@ -90,9 +90,36 @@ bool cluster_close(struct room *r)
 	failover_close(r);
 	reload_stop(r);
 	recent_clear(r);
+	mk_free(r->cluster->base);
 	mk_free(r->cluster);
 	r->cluster = NULL;
 	return is_continued;
+}
+
+void cluster_pack(const struct room *r, struct mk_pack *p)
+{
+	mk_pack_int(p, r->cluster != NULL);
+	if (r->cluster == NULL)
+		return;
+	mk_pack_int(p, r->cluster->since);
+	mk_pack_int(p, r->cluster->was_changed);
+	mk_pack_str(p, mk_strz(r->cluster->base));
+	absent_pack(r, p);
+	recent_pack(r, p);
+}
+
+void cluster_unpack(struct room *r, struct mk_unpack *u)
+{
+	struct mk_str base;
+
+	if (mk_unpack_int(u, 0, 1) == 0 || r->cluster == NULL)
+		return;
+	r->cluster->since = mk_unpack_int(u, 0, INT64_MAX);
+	r->cluster->was_changed = mk_unpack_int(u, 0, 1);
+	base = mk_unpack_str(u);
+	r->cluster->base = base.n != 0 ? mk_strndup(base.p, base.n) : NULL;
+	absent_unpack(r, u);
+	recent_unpack(r, u);
 }
 
 void cluster_worker_stop(struct mk_inst *i)

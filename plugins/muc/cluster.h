@@ -5,6 +5,7 @@
  * replica.c    keeps the room's replica on the backup node up to date
  * failover.c   opens a room from a replica, or from what its previous home node handed over
  * merge.c      makes one room of two after a split
+ * merge_head.c merges the configuration and affiliations of a temporary room
  * reload.c     reads an open room from storage again
  * absent.c     clients whose home node is lost
  * recent.c     the last messages and presence changes, for clients that missed them
@@ -30,7 +31,8 @@ struct recent_log {
 
 struct room_cluster {
 	int64_t since;                 /* messages up to this id came from the previous home node */
-	bool was_changed;              /* the head, since the room was opened here */
+	bool was_changed;              /* the head, since the room was created or failed over */
+	char *base;                    /* a temporary room's head at its last failover, or NULL */
 	uint32_t changes;              /* counts changes of the head            */
 	/* replica.c */
 	struct mk_replica *replica;
@@ -43,6 +45,7 @@ struct room_cluster {
 	struct reload *reload;         /* NULL: no job is running               */
 	struct mk_timer *reload_timer;
 	int64_t reload_delay_ms;
+	int64_t removals_since;        /* it may have missed account removals after this id; 0: none */
 	struct recent_log recent;
 };
 
@@ -54,6 +57,9 @@ void cluster_worker_stop(struct mk_inst *i);
 void cluster_open(struct room *r);
 /* r ends. True if another node continues it, so that its occupants need not be told. */
 bool cluster_close(struct room *r);
+/* For an upgrade, after the rest of the room. */
+void cluster_pack(const struct room *r, struct mk_pack *p);
+void cluster_unpack(struct room *r, struct mk_unpack *u);
 /* Whether a node was lost and has not come back. */
 bool cluster_lacks_node(void);
 /* Milliseconds since a node was lost or came back, or this one was cut off; INT64_MAX: never. */
@@ -101,12 +107,17 @@ struct mk_stanza *copied_stanza(const struct copied_message *m);
 /* Seats x under its nickname, without telling anybody. NULL if the nickname is invalid. */
 struct seat *copied_seat(struct room *r, const struct copied_client *x, enum affil a, enum role role);
 
-/* ---- merge.c, reload.c --------------------------------------------------------------- */
+/* ---- merge.c, merge_head.c, reload.c ------------------------------------------------- */
 
 /* Merges another node's version of e's room (copy.h) into it. e is held while storage is read. */
 void room_merge(struct mk_inst *i, struct mk_entity *e, struct mk_str text);
+/* Both sides' changes of a temporary room, as store_pack writes them; in the turn's arena. NULL if c has no
+ * version of this room. */
+const char *merged_head(const struct room *r, const struct copy *c);
 /* Reads r's rows in the background, repeating until that succeeds. The room goes on meanwhile. */
 void reload_start(struct room *r);
+/* The same. A temporary room also forgets the accounts that were removed after the id `since`. */
+void reload_after_split(struct room *r, int64_t since);
 void reload_stop(struct room *r);
 /*
  * Applies what room_load has read (takes state), or else the head that another node sent (may be NULL), and
@@ -137,6 +148,9 @@ void absent_leaving(struct room *r, const struct seat *leaving);
 /* s is no longer absent, or leaves. Does nothing if it was not absent. */
 void absent_gone(struct room *r, struct seat *s);
 void absence_end(struct room *r);
+/* What each client has received, and how much is left of the grace period of absent ones. */
+void absent_pack(const struct room *r, struct mk_pack *p);
+void absent_unpack(struct room *r, struct mk_unpack *u);
 
 /* ---- recent.c ------------------------------------------------------------------------ */
 
@@ -163,6 +177,8 @@ void recent_send_messages(struct room *r, struct seat *s);
 /* Tells s that it has missed messages which the room no longer has in memory. */
 void recent_send_gap(struct room *r, struct seat *s);
 void recent_write(const struct room *r, struct text *t);
+void recent_pack(const struct room *r, struct mk_pack *p);
+void recent_unpack(struct room *r, struct mk_unpack *u);
 
 /* ---- deferred.c ---------------------------------------------------------------------- */
 

@@ -6,7 +6,7 @@
 #include <stdio.h>
 
 enum kind { BEGIN = 'b', HEAD = 'h', CLIENT = 'c', GONE = 'g', MESSAGE = 'm', LOOSE = 'l',
-	RETRACTED = 'r', STORED = 'p', SINCE = 's', RECENT = 'x', NICK = 'n', DROPPED = 'd' };
+	RETRACTED = 'r', STORED = 'p', SINCE = 's', RECENT = 'x', NICK = 'n', DROPPED = 'd', BASE = 'a' };
 #define NUMBERED "bhmlrxnd"            /* kinds whose key is a number           */
 enum { NUMBERS = 120 };                /* bytes of some numbers in a line       */
 /* Messages this recent may not have been acknowledged to their senders. */
@@ -71,6 +71,11 @@ void text_add_head(struct text *t, struct mk_str xml, uint32_t most)
 void text_add_stored(struct text *t, struct mk_str xml)
 {
 	add_record(t, STORED, MK_STR_NONE, xml, MK_STR_NONE);
+}
+
+void text_add_base(struct text *t, struct mk_str xml)
+{
+	add_record(t, BASE, MK_STR_NONE, xml, MK_STR_NONE);
 }
 
 void text_add_client(struct text *t, const struct copied_client *c)
@@ -143,6 +148,8 @@ void copy_write(const struct copy *c, struct text *t)
 		text_add_head(t, mk_strz(c->head), c->most);
 	if (c->stored != NULL)
 		text_add_stored(t, mk_strz(c->stored));
+	if (c->base != NULL)
+		text_add_base(t, mk_strz(c->base));
 	MK_MAP_EACH(n, &c->clients)
 		text_add_client(t, MK_CONTAINER(n, struct copied_client, item.node));
 	text_add_dropped(t, c->dropped_id);
@@ -256,7 +263,8 @@ static void forget(struct copy *c)
 		drop_oldest(&c->nicks);
 	mk_free(c->head);
 	mk_free(c->stored);
-	c->head = c->stored = NULL;
+	mk_free(c->base);
+	c->head = c->stored = c->base = NULL;
 	c->trimmed_id = c->dropped_id = 0;
 }
 
@@ -387,9 +395,11 @@ static bool read_record(struct copy *c, char kind, struct mk_str key, struct mk_
 		return read_gone(c, key);
 	if (kind == SINCE)
 		return read_since(c, key, value);
-	if (kind == STORED) {
-		mk_free(c->stored);
-		c->stored = copied(value);
+	if (kind == STORED || kind == BASE) {
+		char **xml = kind == STORED ? &c->stored : &c->base;
+
+		mk_free(*xml);
+		*xml = copied(value);
 	}
 	if (memchr(NUMBERED, kind, sizeof NUMBERED - 1) == NULL)
 		return true;

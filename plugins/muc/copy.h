@@ -46,6 +46,8 @@ void text_add_begin(struct text *t, int64_t since, bool is_changed);
 void text_add_head(struct text *t, struct mk_str xml, uint32_t most);
 /* After an empty head: store_pack of a stored room. */
 void text_add_stored(struct text *t, struct mk_str xml);
+/* store_pack of a temporary room as it was at its last failover. */
+void text_add_base(struct text *t, struct mk_str xml);
 void text_add_client(struct text *t, const struct copied_client *c);
 void text_add_gone(struct text *t, const struct mk_jid *client);
 void text_add_message(struct text *t, const struct copied_message *m);
@@ -64,7 +66,7 @@ struct copy {
 	bool is_replica;               /* its node was lost, and did not hand it over */
 	int64_t since;                 /* messages up to this id are from an earlier home node */
 	bool is_changed;               /* the head has changed since then       */
-	char *head, *stored;           /* or NULL                               */
+	char *head, *stored, *base;    /* or NULL                               */
 	struct mk_map clients;
 	uint32_t most;
 	/* The history, and other messages. Both lists also keep those of the last seconds, whose senders may

@@ -257,6 +257,16 @@ static void send_again(struct room *r, int64_t id)
 			seat_send(r->seats[k], history_late(r, m));
 }
 
+/* After a failover, the previous home may still have the room. A room that was handed over is the same. */
+static void restore_base(struct room *r, const struct copy *c)
+{
+	const char *base = c->is_replica ? c->head : c->base;
+
+	if (base != NULL && *base != '\0')
+		r->cluster->base = mk_strdup(base);
+	r->cluster->was_changed = c->is_changed && !c->is_replica;
+}
+
 static void forget_previous(struct mk_inst *i, void *data)
 {
 	struct room_cluster *c = data;
@@ -279,7 +289,9 @@ void failover_restore(struct room *r, struct copy **copy)
 			if (MK_CONTAINER(n, struct copied_client, item.node)->is_seen == is_seen)
 				restore_client(r, c, MK_CONTAINER(n, struct copied_client, item.node));
 	r->is_known_archived = room_is_archived(r);
+	r->cluster->recent.dropped_id = c->dropped_id;
 	restore_messages(r, c);
+	restore_base(r, c);
 	r->cluster->since = recent_settled_id();
 	r->cluster->previous = c;
 	r->cluster->previous_timer = mk_timer_start(r->inst, WRITTEN_MS, forget_previous, r->cluster);

@@ -272,6 +272,9 @@ static void merge(struct room *r, struct copy *c)
 	for (uint32_t k = 0; r->subject_ms > mk_uid_time(c->since) && k < r->seats_n; k++)
 		if (r->subject != NULL)
 			subject_send(r, r->seats[k]);
+	/* The other room's affiliations may include an account that was removed on this side. */
+	if (!r->is_stored && c->is_changed && c->since != 0)
+		reload_after_split(r, c->since);
 	replica_resend(r);
 	deferred_flush(r);
 	absent_verify(r);
@@ -280,7 +283,8 @@ static void merge(struct room *r, struct copy *c)
 /* Configuration, affiliations and subject. False if the room was destroyed: r is gone. */
 static bool merge_head(struct room *r, struct merging *m)
 {
-	const char *head = m->copy.is_changed ? m->copy.head : NULL;
+	const char *head = !m->copy.is_changed ? NULL : r->is_stored ? m->copy.head
+		: merged_head(r, &m->copy);
 
 	if (m->err == 0)
 		return reload_apply(r, m->loaded, head);

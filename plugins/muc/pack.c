@@ -257,10 +257,11 @@ int room_pack(const struct room *r, struct mk_pack *p)
 	for (int role = ROLE_NONE; role <= ROLE_MODERATOR; role++)
 		for (uint32_t k = 0; k < r->of_role[role].n; k++)
 			occupant_pack(r->of_role[role].v[k], p);
+	cluster_pack(r, p);
 	return 0;
 }
 
-void room_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_unpack *u)
+void room_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_unpack *u, uint32_t version)
 {
 	struct room *r = room_open(i, e);
 
@@ -271,6 +272,8 @@ void room_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_unpack *u)
 	history_unpack(r, u);
 	for (uint32_t n = mk_unpack_count(u); n > 0 && mk_unpack_ok(u); n--)
 		occupant_unpack(r, u);
+	if (version >= 2)
+		cluster_unpack(r, u);
 	if (!mk_unpack_ok(u))
 		return;
 	listing_update(r);

@@ -213,6 +213,42 @@ void recent_write(const struct room *r, struct text *t)
 	}
 }
 
+/* ---- upgrade ------------------------------------------------------------------------- */
+
+void recent_pack(const struct room *r, struct mk_pack *p)
+{
+	struct text t = { 0 };
+
+	recent_write(r, &t);
+	mk_pack_int(p, r->cluster->recent.expired_id);
+	mk_pack_int(p, r->cluster->recent.dropped_nick_id);
+	mk_pack_str(p, (struct mk_str){ t.p, t.n });
+	text_free(&t);
+}
+
+void recent_unpack(struct room *r, struct mk_unpack *u)
+{
+	struct recent_log *log = &r->cluster->recent;
+	struct copy c = { 0 };
+
+	log->expired_id = mk_unpack_int(u, 0, INT64_MAX);
+	log->dropped_nick_id = mk_unpack_int(u, 0, INT64_MAX);
+	if (copy_read(&c, mk_unpack_str(u)) < 0)
+		mk_unpack_fail(u);
+	log->dropped_id = c.dropped_id;
+	for (const struct copied_message *m = c.recent.oldest; m != NULL; m = m->next) {
+		struct mk_stanza *s = copied_stanza(m);
+
+		if (s == NULL)
+			continue;
+		recent_add_message(r, s, m->time_ms);
+		mk_stanza_unref(&s);
+	}
+	for (const struct copied_message *m = c.nicks.oldest; m != NULL; m = m->next)
+		recent_restore_nick(r, m->xml, (struct nick_change){ m->id, m->source });
+	copy_clear(&c);
+}
+
 /* ---- catching up --------------------------------------------------------------------- */
 
 static void send_presence_of(struct room *r, struct seat *to, struct mk_str nick)

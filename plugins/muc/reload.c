@@ -4,12 +4,17 @@
  * Another node may have changed the rows: the room's previous home, or the other side of a split. The room is
  * not held while they are read, so that it keeps working when the database is down. If the room changes
  * meanwhile, the result is discarded and the rows are read again.
+ *
+ * A temporary room has no rows. It asks storage which of its affiliated accounts were removed meanwhile.
  */
 #include "room.h"
 
 #include <meerkat/backoff.h>
+#include <meerkat/rights.h>
 
 enum { RETRY_MS = 500, MAX_RETRY_MS = 8000 };
+
+struct account { struct mk_jid *jid; bool is_removed; };
 
 struct reload {
 	struct room *room;             /* NULL: the result is not needed any more */
@@ -17,7 +22,44 @@ struct reload {
 	uint32_t changes;              /* room_cluster.changes at the start     */
 	void *state;
 	int err;
+	int64_t removals_since;
+	struct account *accounts;
+	uint32_t accounts_n;
 };
+
+/* ---- removed accounts ---------------------------------------------------------------- */
+
+static void add_account(struct affil_entry *a, void *reload)
+{
+	struct reload *l = reload;
+
+	if (mk_jid_local(a->jid).n != 0)
+		l->accounts[l->accounts_n++].jid = mk_jid_ref(a->jid);
+}
+
+/* Job. */
+static int find_removed(struct reload *l, struct mk_store *st)
+{
+	for (uint32_t k = 0; k < l->accounts_n; k++) {
+		int found = mk_account_removed_since(st, l->accounts[k].jid, l->removals_since);
+
+		if (found < 0)
+			return found;
+		l->accounts[k].is_removed = found != 0;
+	}
+	return 0;
+}
+
+static void forget_removed(struct room *r, const struct reload *l)
+{
+	r->cluster->removals_since = 0;
+	for (uint32_t k = 0; k < l->accounts_n; k++) {
+		if (!l->accounts[k].is_removed)
+			continue;
+		hats_take_all(r->hats, l->accounts[k].jid);
+		room_forget_account(r, l->accounts[k].jid);
+	}
+}
 
 /* ---- telling the occupants ----------------------------------------------------------- */
 
@@ -88,6 +130,8 @@ static void read_rows(struct mk_inst *i, struct mk_store *st, void *data)
 	struct reload *l = data;
 
 	l->err = room_load(i, st, l->jid, NULL, &l->state);
+	if (l->err == 0)
+		l->err = find_removed(l, st);
 }
 
 static void rows_read(struct mk_inst *i, void *data)
@@ -100,6 +144,7 @@ static void rows_read(struct mk_inst *i, void *data)
 		c->reload = NULL;
 	if (c != NULL && l->err == 0 && c->changes == l->changes && r->changing == 0) {
 		c->reload_delay_ms = 0;
+		forget_removed(r, l);
 		if (reload_apply(r, l->state, NULL))
 			room_check(r);
 	} else {
@@ -109,6 +154,9 @@ static void rows_read(struct mk_inst *i, void *data)
 			c->reload_timer = mk_timer_start(i, mk_jitter(c->reload_delay_ms), retry, r);
 		}
 	}
+	for (uint32_t k = 0; k < l->accounts_n; k++)
+		mk_jid_unref(&l->accounts[k].jid);
+	mk_free(l->accounts);
 	mk_jid_unref(&l->jid);
 	mk_free(l);
 }
@@ -126,7 +174,19 @@ void reload_start(struct room *r)
 	struct reload *l = mk_alloc(sizeof *l);
 
 	reload_stop(r);
-	*l = (struct reload){ r, mk_jid_ref(r->jid), r->cluster->changes, NULL, -MK_ECLOSED };
+	*l = (struct reload){ .room = r, .jid = mk_jid_ref(r->jid), .changes = r->cluster->changes,
+		.err = -MK_ECLOSED, .removals_since = r->cluster->removals_since };
+	if (!r->is_stored && l->removals_since != 0 && r->affils.count != 0) {
+		l->accounts = mk_alloc(r->affils.count * sizeof *l->accounts);
+		room_affils_each(r, add_account, l);
+	}
 	r->cluster->reload = l;
 	mk_job(r->inst, read_rows, rows_read, l);
+}
+
+void reload_after_split(struct room *r, int64_t since)
+{
+	if (r->cluster->removals_since == 0 || since < r->cluster->removals_since)
+		r->cluster->removals_since = since;
+	reload_start(r);
 }

@@ -72,6 +72,8 @@ static void write_room(struct writer *w)
 
 	text_add_begin(w->text, r->cluster->since, r->cluster->was_changed);
 	write_head(w);
+	if (!w->is_chunked && r->cluster->base != NULL)
+		text_add_base(w->text, mk_strz(r->cluster->base));
 	write_occupants(w, true);
 	recent_write(r, w->text);
 	for (uint32_t k = 0; k < r->history_n; k++) {

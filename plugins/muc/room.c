@@ -241,8 +241,7 @@ static int place_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_sessio
 {
 	(void)s;
 	(void)data;
-	(void)version;
-	room_unpack(i, e, u);
+	room_unpack(i, e, u, version);
 	return 0;
 }
 
@@ -250,7 +249,7 @@ int room_load_slots(struct mk_module *m)
 {
 	static const struct mk_slot place = { .size = sizeof place,
 		.scope = MK_SLOT_ENTITY | MK_SLOT_KEEPS, .bytes = sizeof(struct place), .fini = place_fini,
-		.name = "room", .version = 1, .pack = place_pack, .unpack = place_unpack };
+		.name = "room", .version = 2, .pack = place_pack, .unpack = place_unpack };
 
 	int err = mk_slot_register(m, &place, &place_slot);
 	return err < 0 ? err : selfping_load(m);

@@ -400,7 +400,7 @@ void arrival_unpack(struct room *r, struct seat *s, struct mk_unpack *u);
 
 /* To another process: 0 or -MK_EAGAIN; there, in e's slot. */
 int  room_pack(const struct room *r, struct mk_pack *p);
-void room_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_unpack *u);
+void room_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_unpack *u, uint32_t version);
 
 /* ---- message.c ----------------------------------------------------------------------- */
 
@@ -516,6 +516,9 @@ void activity_save(struct room *r);
 
 /* What storage would have of a room that has no rows, as XML in a. */
 struct mk_str store_pack(struct mk_arena *a, const struct room *r);
+/* The attributes of its root: these columns, and the extras. */
+const struct mk_column *store_pack_columns(void);
+#define STORE_PACK_EXTRAS "locked", "persistent", "temporary_archive", "vcard", "avatar"
 /* r takes over what room_load has read, or else what store_pack wrote of another one (NULL:
  * nothing). Takes state, which may be NULL. False: there was neither. Nobody is told. */
 bool room_refresh(struct room *r, void *state, const char *packed);
@@ -536,6 +539,7 @@ int  store_owned(struct mk_store *st, const struct mk_jid *room, const struct mk
 	uint64_t *out);
 /* From now on, rooms in memory forget the affiliations of accounts that are removed. */
 int  removal_start(struct mk_inst *i);
+void room_forget_account(struct room *r, const struct mk_jid *user);
 extern const struct mk_table *const muc_tables[];
 
 /* ---- tombstone.c --------------------------------------------------------------------- */

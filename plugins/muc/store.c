@@ -252,6 +252,8 @@ static void pack_affil(struct affil_entry *e, void *arg)
 	row_pack(mk_elem_add(x->parent, "affiliation", NULL), affil_columns, v);
 }
 
+const struct mk_column *store_pack_columns(void) { return room_columns; }
+
 struct mk_str store_pack(struct mk_arena *a, const struct room *r)
 {
 	struct mk_elem *e = mk_elem_new(a, "room", NULL);
@@ -625,7 +627,7 @@ int store_owned(struct mk_store *st, const struct mk_jid *room, const struct mk_
 
 /* The rows go with the user (mk_table.user); what is in memory goes as well: who takes the
  * name next is somebody else. */
-static void forget(struct room *r, const struct mk_jid *user)
+void room_forget_account(struct room *r, const struct mk_jid *user)
 {
 	room_set_affil(r, user, AFFIL_NONE, NULL, NULL);
 	replica_head(r);
@@ -640,7 +642,7 @@ static void forget_in_temporary_rooms(struct mk_inst *i, struct mk_str key)
 		return;
 	for (struct room *r = rooms_first(); r != NULL; r = r->next)
 		if (r->inst == i && !r->is_stored && room_affil_entry(r, user) != NULL)
-			forget(r, user);
+			room_forget_account(r, user);
 	mk_jid_unref(&user);
 }
 
@@ -653,7 +655,7 @@ static void affil_forget(struct mk_inst *i, const struct mk_cluster_msg *m, stru
 	(void)i;
 	(void)q;
 	if (r != NULL && mk_jid_parse(m->bytes, &user) == 0)
-		forget(r, user);
+		room_forget_account(r, user);
 	mk_jid_unref(&user);
 }
 

@@ -9,11 +9,12 @@ import time
 
 import pytest
 
-from mk import NS, StreamClosed, Timeout, child, element, light, name, ns, text, to_str
+from mk import NS, StreamClosed, Timeout, child, database, element, light, name, ns, text, to_str
 from mk.database import KIND
 from mk.muc import Room, bodies, codes, delay, is_subject, nick, presences
 from mk.nodes import Nodes, until_home, until_sees, where
 from mk.process import freeze
+from mk.split import Machines
 
 _numbers = itertools.count(1)
 GRACE = "15s"                          # for clients of a lost node
@@ -278,6 +279,110 @@ def test_a_client_catches_up_on_more_than_the_history(nodes, third, person, conn
     banned.until(lambda e: is_removal(room, e), 60)
     room.say(witch, "afterwards")
     collect(room, desk, ["afterwards"])
+
+
+@pytest.mark.parametrize("move", ["upgrade", pytest.param("drain", marks=pytest.mark.heavy)])
+def test_a_room_that_moves_remembers_what_a_client_has_missed(nodes, third, person, wait_for_clients, move):
+    wait_for_clients("10m")
+    home = nodes[1]
+    room = room_at(home)
+    witch, desk = person("witch", 0), person("desk", 2)
+    room.create(witch)
+    room.enter(desk)
+    room.settled(witch, desk)
+    texts = ["m%d" % k for k in range(30)]
+    with nodes.lost(third):
+        for body in texts:
+            room.said(witch, body)
+        home.ctl(*(("cluster", "drain") if move == "drain" else ("upgrade",)))
+        room.said(witch, "moved")
+    got = collect(room, desk, texts + ["moved"])
+    assert list(dict.fromkeys(bodies(got))) == texts + ["moved"]
+    if move == "drain":
+        home.stop()
+        home.start()
+        nodes.meet()
+
+
+@pytest.mark.heavy
+def test_an_absent_occupant_is_removed_after_an_upgrade(nodes, third, person, wait_for_clients):
+    wait_for_clients("5s")
+    room = room_at(nodes[0])
+    witch, gone = person("witch", 0), person("gone", 2)
+    room.create(witch)
+    room.enter(gone)
+    room.settled(witch, gone)
+    third.kill()
+    until_sees(nodes[0], c="unreachable")
+    nodes[0].ctl("upgrade")
+    left = witch.until(lambda e: room.is_mine(e) and e.get("type") == "unavailable", 60)
+    assert nick(left) == "gone" and codes(left) == {333}
+
+
+def until_listed(room, owner, affiliation, jids):
+    deadline = time.monotonic() + 60
+    while (got := sorted(room.jids(owner, affiliation))) != sorted(jids):
+        assert time.monotonic() < deadline, got
+        time.sleep(0.1)
+
+
+@pytest.mark.heavy
+def test_a_temporary_room_keeps_the_changes_of_both_sides_of_a_split(connect):
+    try:
+        machines = Machines(2)
+    except OSError as e:
+        pytest.skip(str(e))
+    db = database.of(KIND)
+    nodes = Nodes(2, {"host_types": {"people": {"plugins": {"muc": {"grace": "10m"}}}}}, db=db, detector=True)
+    try:
+        machines.start(nodes)
+        nodes.agree()
+        owners = []
+        for k in (0, 1):
+            with machines.inside(k):
+                owners.append(connect(nodes[0].account(), server=nodes[k], presence=""))
+            owners[k].nick = "owner%d" % k
+        room = room_at(nodes[0])
+        room.create(owners[0])
+        room.set(owners[0], jid=owners[1].account.jid, affiliation="owner")
+        for jid in "pardoned0@example.net", "pardoned1@example.net":
+            room.set(owners[0], jid=jid, affiliation="outcast")
+        room.enter(owners[1])
+        room.said(owners[0], "replicated", owners[1])
+        machines.link(1, up=False)
+        until_sees(nodes[0], b="unreachable")
+        until_sees(nodes[1], a="unreachable")
+        for k, owner in enumerate(owners):
+            room.set(owner, jid="banned%d@example.net" % k, affiliation="outcast")
+            room.set(owner, jid="pardoned%d@example.net" % k, affiliation="none")
+            room.set(owner, jid="disputed%d@example.net" % k, affiliation="outcast")
+            room.set(owner, jid="disputed%d@example.net" % (1 - k), affiliation="member")
+        room.configure(owners[0], roomname="A Dark Cave")
+        room.configure(owners[1], roomdesc="Thunder")
+        machines.link(1, up=True)
+        nodes.meet()
+        for owner in owners:
+            until_listed(room, owner, "outcast",
+                         ["%s%d@example.net" % (who, k) for who in ("banned", "disputed") for k in (0, 1)])
+            config = room.config(owner)
+            assert config["muc#roomconfig_roomname"] == ["A Dark Cave"]
+            assert config["muc#roomconfig_roomdesc"] == ["Thunder"]
+    finally:
+        nodes.close()
+        machines.close()
+        db.close()
+
+
+def test_a_temporary_room_forgets_an_account_that_was_removed_while_its_home_stalled(nodes, third, person):
+    room = room_at(third)
+    witch, stays, removed = person("witch", 2), nodes[0].account(), nodes[0].account()
+    room.create(witch)
+    for account in stays, removed:
+        room.set(witch, jid=account.jid, affiliation="member")
+    with nodes.lost(third):
+        nodes[0].ctl("account", "unregister", str(removed.jid))
+    nodes.meet()
+    until_listed(room, witch, "member", [str(stays.jid)])
 
 
 @pytest.mark.heavy
