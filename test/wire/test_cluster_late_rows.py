@@ -261,3 +261,36 @@ def test_a_node_is_killed_with_rows_that_wait(nodes, connect, sm):
         device = connect(reader.client.account, server=nodes[0])
         assert query(device, rsm(after=live[reader.to]), to=reader.to).bodies.count("newer") == 1
     nodes.agree()
+
+
+def until_metric(server, metric, at_least):
+    deadline = time.monotonic() + 60
+    while sum_of(server, metric) < at_least:
+        assert time.monotonic() < deadline, metric
+
+
+def sum_of(server, metric):
+    lines = server.ctl("metrics").stdout.splitlines()
+    return sum(float(x.split()[-1]) for x in lines if x.startswith((metric + " ", metric + "{")))
+
+
+def test_a_replayed_message_waits_although_its_row_was_written(nodes, connect, sm):
+    """The lost node archived it as delivered. Its recipient comes only after the failover."""
+    alice, bob = (sm(nodes[0].account(), server=nodes[1]).login(presence="") for _ in range(2))
+    for c in alice, bob:
+        c.enable()
+    bob.answers = False
+    before = alice.h()
+    say(alice, bob, "unacknowledged")
+    alice.h(at_least=before + 1)
+    until_written(nodes, bob.account)
+    until_metric(nodes[0], "meerkat_cluster_copies", 1)
+    stored = sum_of(nodes[0], "meerkat_offline_stored_total")
+    nodes[1].kill()
+    try:
+        until_metric(nodes[0], "meerkat_offline_stored_total", stored + 1)
+        got(connect(bob.account, server=nodes[0], presence=""), "unacknowledged")
+    finally:
+        nodes[1].start()
+        nodes.meet()
+        nodes.agree()
