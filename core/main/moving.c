@@ -332,6 +332,9 @@ static void keep_for_queues(void *arg, struct mk_stanza *s)
 {
 	(void)arg;
 	mk_moved_kept(s);
+	/* The backup node discards the replicas of the old process when it meets this one. */
+	if (mk_cluster != NULL)
+		mk_cluster->message_journaled(s, 0);
 }
 
 void mk_moving_begin(void)

@@ -228,6 +228,23 @@ def test_acknowledged_rows_survive_a_lost_disk(nodes, third, sm, connect):
     assert [archive(c)[1:] for c in (bob, carol)] == [[(id_, "precious")] for id_ in ids]
 
 
+def test_an_upgraded_node_replicates_its_journal_again(nodes, third, phone):
+    """The backup node discards the replicas of the old process."""
+    c = phone(2)
+    c.answers = False
+    until(lambda: metric(nodes[0], "copies") == 0)
+    c.message(c.jid, "not acknowledged")
+    take(c, "not acknowledged")
+    until(lambda: metric(nodes[0], "copies") == 1)
+    third.ctl("upgrade")
+    until(lambda: metric(third, "unreplicated_items") == metric(third, "replication_lag_seconds") == 0)
+    until(lambda: metric(nodes[0], "copies") == 1)
+    c.ack()
+    until(lambda: metric(nodes[0], "copies") == 0)
+    c.close()
+    until_copies(nodes, 0)
+
+
 @pytest.mark.heavy
 def test_a_stalled_backup_node_does_not_stop_acknowledgements(nodes, third, phone):
     """The metrics show the lag meanwhile, and that all is replicated afterwards."""
