@@ -13,7 +13,15 @@
 #define LOG_INTERVAL    (60000 * MS)
 
 static const char *const reasons[REFUSALS] = { "certificate-or-secret", "too-late", "too-much",
-	"too-many" };
+	"too-many", "closed" };
+
+static const char *summary_of(const struct mk_pipe *p, enum refusal why)
+{
+	if (why == CLOSED_EARLY)
+		return "a cluster connection was closed before authentication";
+	return p->is_dialled ? "another node is not of this cluster, or has rejected this node"
+		: "a connection to the cluster's port was refused";
+}
 
 void mk_pipe_refuse(struct mk_pipe *p, enum refusal why, const char *text)
 {
@@ -29,9 +37,19 @@ void mk_pipe_refuse(struct mk_pipe *p, enum refusal why, const char *text)
 	*logged = now;
 	getnameinfo((struct sockaddr *)&p->other, size_of(&p->other), host, sizeof(host), port, sizeof(port),
 		NI_NUMERICHOST | NI_NUMERICSERV);
-	mk_log(NULL, MK_WARN, p->is_dialled ? "another node is not of this cluster, or has rejected this node"
-		: "a connection to the cluster's port was refused", "address=%s port=%s reason=%s text=%s",
-		host, port, reasons[why], text);
+	mk_log(NULL, MK_WARN, summary_of(p, why), "address=%s port=%s reason=%s text=%s", host, port,
+		reasons[why], text);
+}
+
+/* error is a result of GnuTLS, or 0 for the end of the stream. text describes any other failure. */
+static void refuse_after_error(struct mk_pipe *p, int error, const char *text)
+{
+	if (error == 0 || error == GNUTLS_E_PULL_ERROR || error == GNUTLS_E_PUSH_ERROR ||
+	    error == GNUTLS_E_PREMATURE_TERMINATION)
+		mk_pipe_refuse(p, CLOSED_EARLY,
+			"the other side has stopped or timed out, or its log says why it rejects this node");
+	else
+		mk_pipe_refuse(p, BAD_CREDENTIALS, text);
 }
 
 static const char *describe_failure(gnutls_session_t tls, int error)
@@ -69,10 +87,7 @@ static int tls_handshake(struct mk_pipe *p)
 	if (r == 0)
 		return 1;
 	if (r != GNUTLS_E_AGAIN) {
-		bool is_closed = r == GNUTLS_E_PULL_ERROR || r == GNUTLS_E_PREMATURE_TERMINATION;
-
-		mk_pipe_refuse(p, BAD_CREDENTIALS,
-			is_closed ? "it closed the connection" : describe_failure(p->tls, r));
+		refuse_after_error(p, r, describe_failure(p->tls, r));
 		return -MK_ECLOSED;
 	}
 	if (gnutls_record_get_direction(p->tls) == 1)
@@ -100,9 +115,8 @@ static int exchange_proofs(struct mk_pipe *p)
 			return 0;
 		if (r <= 0) {
 			/* In TLS 1.3 the dialling side learns only now that its certificate was rejected. */
-			mk_pipe_refuse(p, BAD_CREDENTIALS, r == 0 ? "it closed the connection" :
-				r != GNUTLS_E_FATAL_ALERT_RECEIVED ? gnutls_strerror((int)r) :
-				gnutls_alert_get_name(gnutls_alert_get(p->tls)));
+			refuse_after_error(p, (int)r, r != GNUTLS_E_FATAL_ALERT_RECEIVED
+				? gnutls_strerror((int)r) : gnutls_alert_get_name(gnutls_alert_get(p->tls)));
 			return -MK_ECLOSED;
 		}
 		p->proof_in_n += (size_t)r;

@@ -79,6 +79,8 @@ struct lookup {
 	int found_n;
 };
 
+enum refusal { BAD_CREDENTIALS, TOO_LATE, TOO_MUCH, TOO_MANY, CLOSED_EARLY, REFUSALS };
+
 struct mk_sockets {
 	const struct mk_peer_auth *auth;
 	struct mk_pool *names;
@@ -90,12 +92,10 @@ struct mk_sockets {
 	struct side side[MK_PEER_RELAY];
 	const struct mk_relay_ops *relays;     /* may be NULL                   */
 	struct mk_list pipes;
-	mk_usec logged[2][4];          /* when each kind of refusal was last logged */
+	mk_usec logged[2][REFUSALS];   /* when each kind of refusal was last logged */
 	int64_t timeout_factor;
 	unsigned expected;             /* see mk_sockets_expect */
 };
-
-enum refusal { BAD_CREDENTIALS, TOO_LATE, TOO_MUCH, TOO_MANY, REFUSALS };
 
 static inline socklen_t size_of(const struct sockaddr_storage *a)
 {

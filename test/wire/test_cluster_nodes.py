@@ -3,6 +3,7 @@
 import base64
 import os
 import shutil
+import socket
 import subprocess
 import time
 
@@ -139,6 +140,12 @@ def test_a_copy_of_a_machine_is_refused(some):
     assert "refuses this node: another process has the name of this node, and is alive" in said
     assert states(n[0]) == {"a": "here", "b": "alive"}
     assert states(n[1]) == {"a": "alive", "b": "here"}
+
+
+def test_a_connection_that_is_closed_early_is_not_blamed_on_credentials(three):
+    host, port = three[0].config["cluster"]["address"].split(":")
+    socket.create_connection((host, int(port))).close()
+    three[0].wait_log("a cluster connection was closed before authentication.*reason=closed")
 
 
 def test_strangers_are_refused(some):
