@@ -44,6 +44,9 @@ void *failover_keep(struct mk_inst *i, const struct mk_replica_item *item)
 {
 	struct kept *k = mk_alloc(sizeof *k + item->bytes.n);
 
+	/* No node appends to a presence replica. If one does, the new bytes replace the old. */
+	if (item->state != NULL)
+		failover_discard(i, item->state);
 	*k = (struct kept){ .inst = i, .n = item->bytes.n };
 	if (k->n != 0)
 		memcpy(k->text, item->bytes.p, k->n);

@@ -9,7 +9,8 @@ import pytest
 from mk import name, text
 from mk.database import KIND
 from mk.member import (ACK, BEGIN, COPY, COPY_BY_UID, COPY_ENDS, COPY_REPLAYED, CRITICAL, FANOUT, HELLO,
-                       INVALIDATE, MESSAGE, PROXY, STANZA, Channel, frame, number, string, u64)
+                       INVALIDATE, MESSAGE, PROXY, REPLICA, STANZA, Channel, frame, node_hash, number, string,
+                       u64)
 from mk.nodes import Nodes, states
 
 pytestmark = pytest.mark.skipif(KIND != "pgsql", reason="reads the cluster's id with psql")
@@ -42,8 +43,12 @@ def channel(nodes, people):
         assert text(other.until(lambda e: name(e) == "message"), "body") == "still there"
 
 
+def metric(server, what):
+    return sum(map(int, re.findall(r"(?m)^meerkat_cluster_%s (\d+)" % what, server.ctl("metrics").stdout)))
+
+
 def broken(server):
-    return sum(map(int, re.findall(r"(?m)^meerkat_cluster_broken_total (\d+)", server.ctl("metrics").stdout)))
+    return metric(server, "broken_total")
 
 
 def stanza(to="a@meerkat.test", xml="<message xmlns='jabber:client'/>", errand=0, uid=1):
@@ -76,8 +81,15 @@ def news(kind=1, user="a@meerkat.test", last=""):
     return number(kind) + string(user) + string("") + string("") + number(0) + string(last)
 
 
+PUT, APPEND, DROP, RESEND, PAUSE = range(1, 6)
+
+
+def replica(op=PUT, generation=0, set_=0, about="", key="", payload=""):
+    return number(op) + u64(generation) + u64(set_) + b"".join(map(string, (about, key, payload)))
+
+
 WHOLE = {"stanza": (STANZA, stanza()), "stream": (PROXY, far(3)), "news": (INVALIDATE, news()),
-         "message": (MESSAGE, message()),
+         "message": (MESSAGE, message()), "replica": (REPLICA, replica()),
          "stanza with a clock": (STANZA, stanza() + number(1) + number(8) + u64(2 ** 64 - 1))}
 # Nodes before wire version 3 send these. They are skipped unread, so a cut one is no fault.
 OBSOLETE = [(COPY, 4 * u64(1) + b"x"), (COPY_BY_UID, 3 * u64(1) + b"x"), (COPY_ENDS, 2 * u64(1)),
@@ -99,6 +111,8 @@ BAD = {
     "no stanza": BEGUN + frame(STANZA, stanza(xml="<a xmlns='b'/>"), 1),
     "no sender": BEGUN + frame(STANZA, stanza(xml="<presence xmlns='jabber:client' type='probe'/>"), 1),
     "for nobody's home": BEGUN + frame(MESSAGE, message(is_for_home=1), 1),
+    "a replica of nobody": BEGUN + frame(REPLICA, replica(about="@"), 1),
+    "a replica without a generation": BEGUN + frame(REPLICA, number(RESEND), 1),
     "news of nobody": BEGUN + frame(INVALIDATE, news(user="@"), 1),
 }
 
@@ -174,11 +188,30 @@ def test_frames_that_make_no_sense_do_not_end_the_node(nodes, channel, connect):
     frames += [(INVALIDATE, news(kind, who, last)) for kind in range(6) for who in places[2:]
                for last in ("", "<")]
     handlers = [("", "", h) for h in ("entity-comes", "entity-given", "entity-mark", "entity-all",
-                                      "standby-copy", "public-address")]
-    handlers += [("presence", "people", h) for h in ("will", "will-due", "will-void")]
+                                      "public-address", "journal-replayed", "failover-is-done", "missed",
+                                      "settled", "reconcile", "counts", "credentials.offer",
+                                      "credentials.certificate", "no-such-handler")]
+    handlers += [("presence", "people", h) for h in ("will-due", "digest")]
     frames += [(MESSAGE, message(kind, bool(about), 999, origin, about, *handler, payload))
                for kind in range(4) for origin in ("", "a", "nobody") for about in ("", *places[2:4])
                for handler in handlers for payload in ("", "no such thing")]
     x = channel().greet(next(workers))
     x.send(BEGUN + b"".join(frame(kind, body, k + 1) for k, (kind, body) in enumerate(frames)))
     x.until_acked(len(frames))
+
+
+def test_replicas_that_make_no_sense_do_not_end_the_node(nodes, channel, people):
+    """Each is put, extended and dropped, and then gets bytes that are late."""
+    x, domain = channel().greet(next(workers)), nodes[0].domain
+    names = ["//journal/1", "//sessions/1", "presence/people/presence/1", "muc/people/room/1"]
+    places = [str(people[0].jid), "nobody@" + domain, domain, "room@conference." + domain, "no.test"]
+    frames = [replica(op, 2 ** 63, node_hash(nodes.id, set_), about, key, payload)
+              for set_ in names for about in places for key in ("", "key")
+              for payload in ("", "no such thing") for op in (PUT, PUT, APPEND, DROP, DROP, APPEND)]
+    frames += [replica(op) for op in (0, RESEND, PAUSE, 255)]
+    # Only these are refused, which also shows that the node knows the sets above.
+    refused = [replica(set_=node_hash(nodes.id, set_)) for set_ in names[2:] + ["no such set"]]
+    before = broken(nodes[0]), metric(nodes[0], "replicas_refused_total") + len(refused)
+    x.send(BEGUN + b"".join(frame(REPLICA, body, k + 1) for k, body in enumerate(frames + refused)))
+    x.until_acked(len(frames + refused))
+    assert (broken(nodes[0]), metric(nodes[0], "replicas_refused_total")) == before

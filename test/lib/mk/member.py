@@ -13,7 +13,7 @@ from typing import Any, Optional, Tuple
 from .client import TIMEOUT
 
 HELLO, HELLO_ACK, STANZA, ACK, BEGIN, PROXY, INVALIDATE, MESSAGE = 1, 2, 32, 33, 34, 48, 49, 50
-FANOUT = 60
+REPLICA, FANOUT = 55, 60
 COPY_BY_UID, COPY_ENDS, COPY_REPLAYED, COPY = 51, 52, 53, 54
 CRITICAL = 1
 
@@ -32,6 +32,30 @@ def string(text: str) -> bytes:
 
 def frame(kind: int, body: bytes, seq: int = 0, flags: int = 0, length: Optional[int] = None) -> bytes:
     return struct.pack("<IBBHQ", len(body) if length is None else length, kind, flags, 0, seq) + body
+
+
+def node_hash(cluster_id: bytes, text: str) -> int:
+    """As mk_node_hash: the upper 56 bits of SipHash-1-3, with the cluster's id as the key."""
+    mask, data = 2 ** 64 - 1, text.encode()
+    key = struct.unpack("<2Q", cluster_id)
+    v = [key[k % 2] ^ c for k, c in enumerate(struct.unpack(">4Q", b"somepseudorandomlygeneratedbytes"))]
+
+    def rotate(x: int, n: int) -> int:
+        return (x << n | x >> 64 - n) & mask
+
+    def mix() -> None:
+        for a, b, n, m in (0, 1, 13, 32), (2, 3, 16, 0), (0, 3, 21, 0), (2, 1, 17, 32):
+            total = (v[a] + v[b]) & mask
+            v[a], v[b] = rotate(total, m), rotate(v[b], n) ^ total
+
+    for word, in struct.iter_unpack("<Q", data + bytes(7 - len(data) % 8) + bytes([len(data) % 256])):
+        v[3] ^= word
+        mix()
+        v[0] ^= word
+    v[2] ^= 255
+    for _ in range(3):
+        mix()
+    return (v[0] ^ v[1] ^ v[2] ^ v[3]) >> 8
 
 
 def exported(secret: bytes, label: bytes, digest: str) -> bytes:
