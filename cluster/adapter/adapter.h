@@ -22,7 +22,7 @@ struct mk_away *mk_adapter_route_later(void);
 void mk_adapter_forward_init(void);
 void mk_adapter_proxy_stream(struct mk_stream *st, struct mk_away *node);
 void mk_adapter_peer_lost(int peer);      /* control thread                        */
-/* Stops this worker's traffic with other nodes. */
+/* Stops this worker's traffic with other nodes. A second call frees what was queued since the first. */
 void mk_adapter_forward_stop(struct mk_worker *w, void *arg);
 
 /* stanza_frames.c: sends p's stanza on this worker's channel, which keeps p as the frame's context. */
@@ -66,9 +66,9 @@ int  mk_adapter_find_claim(const struct mk_jid *j);
 bool mk_withheld_add(struct mk_stream *st, const char *p, size_t n);
 uint32_t mk_withheld_bytes(const struct mk_stream *st);
 void mk_withheld_flush(struct mk_stream *st);
-/* mk_stream_let_out writes the output that was withheld at the last mk_stream_mark. */
-void mk_stream_mark(struct mk_stream *st);
-void mk_stream_let_out(struct mk_stream *st);
+/* mk_withheld_release writes the output that was withheld at the last mk_withheld_mark. */
+void mk_withheld_mark(struct mk_stream *st);
+void mk_withheld_release(struct mk_stream *st);
 void mk_withheld_worker_fini(void);
 
 /* later.c */

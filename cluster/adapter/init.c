@@ -128,6 +128,9 @@ static void mk_adapter_stop(bool is_replaced)
 
 static void mk_adapter_worker_fini(void)
 {
+	/* Messages and jobs that ran after mk_adapter_stop may have queued frames or other work. */
+	if (is_open)
+		mk_adapter_forward_stop(mk_self, NULL);
 	mk_proxies_worker_fini();
 	mk_withheld_worker_fini();
 	mk_flush_worker_fini();

@@ -160,8 +160,8 @@ static void on_snapshot_confirmed(struct mk_task *t)
 	uint32_t pause_ms = a->bytes / BYTES_PER_MS;
 
 	a->is_unconfirmed = false;
-	/* A session that ended meanwhile may have output left, which the next snapshot lets out. */
-	if (!each_stream(a, mk_stream_let_out) && !a->has_changed) {
+	/* A session that ended meanwhile may have output left, which the next snapshot releases. */
+	if (!each_stream(a, mk_withheld_release) && !a->has_changed) {
 		account_free(a);
 		return;
 	}
@@ -223,7 +223,7 @@ static void make_snapshot(struct mk_task *t)
 		mk_buf_free(&b);
 		return;
 	}
-	each_stream(a, mk_stream_mark);
+	each_stream(a, mk_withheld_mark);
 	if (b.n != 0)
 		mk_replicas_put(a->replica, (struct mk_str){ b.p, b.n });
 	else

@@ -9,7 +9,7 @@
 #include "stream/stream.h"
 #include "base/ban.h"
 
-#define SLOW_BYTES 65536               /* with more, the client counts as slow */
+#define SLOW_BYTES 65536               /* with more withheld, the client counts as slow */
 
 struct withheld {
 	struct mk_map_node node;
@@ -27,7 +27,7 @@ static bool is_of(const struct mk_map_node *n, const void *stream, size_t size)
 
 static uint64_t hash_of(const struct mk_stream *st) { return st->jid->bare_hash >> 8; }
 
-/* NULL: nothing waits. */
+/* NULL if no output of the stream is withheld. */
 static struct withheld *find(const struct mk_stream *st)
 {
 	return st->flags & MK_ST_WITHHELD
@@ -63,7 +63,7 @@ uint32_t mk_withheld_bytes(const struct mk_stream *st)
 		? (uint32_t)w->elements.n : 0;
 }
 
-void mk_stream_mark(struct mk_stream *st)
+void mk_withheld_mark(struct mk_stream *st)
 {
 	struct withheld *w = find(st);
 
@@ -71,7 +71,7 @@ void mk_stream_mark(struct mk_stream *st)
 		w->marked = w->elements.n;
 }
 
-void mk_stream_let_out(struct mk_stream *st)
+void mk_withheld_release(struct mk_stream *st)
 {
 	struct withheld *w = find(st);
 	struct mk_buf out;
@@ -102,8 +102,8 @@ void mk_stream_let_out(struct mk_stream *st)
 
 void mk_withheld_flush(struct mk_stream *st)
 {
-	mk_stream_mark(st);
-	mk_stream_let_out(st);
+	mk_withheld_mark(st);
+	mk_withheld_release(st);
 }
 
 void mk_withheld_worker_fini(void) { mk_map_fini(&all); }
