@@ -42,6 +42,8 @@ void mk_adapter_each(void (*fn)(int peer, void *arg), void *arg)
 void mk_adapter_set_up(int peer, bool up)
 {
 	atomic_store(&is_up[peer], up);
+	if (up)
+		mk_channel_up(peer);
 	mk_nodes_event(up ? MK_CLUSTER_UP : MK_CLUSTER_LOST, peer);
 }
 

@@ -815,6 +815,20 @@ static void on_down(struct mk_msg *msg)
 		mk_wtimer_start(&tx->timeout, MK_CHANNEL_GRACE_MS, on_timeout);
 }
 
+/* Ends the sender's grace period. Otherwise frames queued from now on would be rerouted with the old ones. */
+static void on_up(struct mk_msg *msg)
+{
+	struct event *n = MK_CONTAINER(msg, struct event, msg);
+	struct sender *tx = senders[n->peer];
+
+	mk_free(n);
+	if (tx != NULL && tx->is_lost && tx->link != NULL)
+		mk_conn_read(&tx->link->conn);
+	/* Reading the last acks may have found the link closed, and rerouted already. */
+	if (tx != NULL && tx->is_lost)
+		reroute(tx);
+}
+
 static void start_sending(struct sender *tx, struct link *l)
 {
 	struct mk_buf b = { 0 };
@@ -903,6 +917,12 @@ void mk_channel_redial(int peer)
 {
 	for (unsigned k = 0; k < mk_worker_count; k++)
 		post_event(k, on_redial, (struct event){ .peer = peer });
+}
+
+void mk_channel_up(int peer)
+{
+	for (unsigned k = 0; k < mk_worker_count; k++)
+		post_event(k, on_up, (struct event){ .peer = peer });
 }
 
 void mk_channel_down(int peer)

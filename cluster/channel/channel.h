@@ -52,6 +52,8 @@ void mk_channel_going_down(int peer);
 bool mk_channels_are_rerouting(void);
 /* The peer has exited or is unreachable: all workers reroute their frames for it. Control thread. */
 void mk_channel_down(int peer);
+/* The peer is up, perhaps again. Call it before the workers hear of that and send to it. Control thread. */
+void mk_channel_up(int peer);
 /* Ends the links on which the workers send to that peer. New ones repeat what is missing. Control thread. */
 void mk_channel_redial(int peer);
 /*
