@@ -342,16 +342,31 @@ void mk_session_replicas_restore(struct mk_entity *e, struct mk_str replica)
 	mk_entity_go_on(e);
 }
 
+/*
+ * A storable groupchat message (MUC Light) was sent to the account, and has no carbon copies. It goes to the
+ * account again, so that sessions which the replica did not know get it, too.
+ */
+static bool is_for_account(const struct mk_stanza *st)
+{
+	return st->type == MK_TYPE_GROUPCHAT && mk_stanza_storable(st);
+}
+
 void mk_session_replicas_yield(struct mk_entity *e)
 {
 	struct account *a = find(e->jid);
+	int64_t last_uid = 0;
 
 	if (a == NULL)
 		return;
 	MK_LIST_EACH(n, &a->arrivals) {
 		struct arrival *x = MK_CONTAINER(n, struct arrival, node);
 
-		mk_redeliver(x->stanza, x->to);
+		if (!is_for_account(x->stanza)) {
+			mk_redeliver(x->stanza, x->to);
+		} else if (mk_stanza_uid(x->stanza) != last_uid) {     /* each session has queued it */
+			last_uid = mk_stanza_uid(x->stanza);
+			mk_redeliver(x->stanza, e->jid);
+		}
 		arrival_free(x);
 	}
 	for (struct mk_session *s = e->sessions, *next; s != NULL; s = next) {

@@ -43,3 +43,19 @@ def test_a_light_room_learns_of_members_that_the_other_side_has_added():
         s.heal()
         s.login("cat/phone", "legacy", True, "c")
         s.say("cat/phone", "team", "settle")
+
+
+@pytest.mark.heavy
+def test_a_light_message_that_a_session_replica_took_reaches_newer_sessions():
+    with ClusterStory(session_copies=True) as s:
+        s.login("cat/phone", "legacy", True, "a")
+        home = s.deployment.home_of("cat", "a")
+        s.logout("cat/phone")
+        s.login("cat/phone", "legacy", True, home)
+        s.add_members("cat/phone", "team", "ann")
+        s.check()
+        s.split(home)
+        s.login("cat/laptop", "legacy", True, home)
+        s.login("ann/phone", "legacy", True, "b" if home == "a" else "a")
+        s.say("ann/phone", "team", "settle")
+        s.heal()
