@@ -22,10 +22,3 @@ def of(federated, cluster=False):
     """Federated servers and clusters have the faults of a single server, too."""
     wanted = {"server": True, "federation": federated, "cluster": cluster}
     return [f for f in FAULTS if wanted[f.scope]]
-
-
-@fault("cluster")
-def absent_occupant_stays(model, name, args):
-    """A packed room does not say which occupants are absent. If it is upgraded or moved during their `grace`,
-    they are never removed."""
-    return name in ("upgrade", "drain") and model.lost_nodes() > 0
