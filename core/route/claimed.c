@@ -64,6 +64,38 @@ struct load {
 	int err;
 };
 
+/* Replayed stanzas whose entity could not be loaded. They were acknowledged long ago, and some are the only
+ * record of an archive row, so they wait for storage instead of being returned. */
+#define REPLAY_AGAIN_MS 1000
+static _Thread_local struct { struct mk_list parcels; struct mk_wtimer timer; } postponed;
+
+static void replay_again(struct mk_wtimer *t)
+{
+	struct mk_list *n;
+
+	(void)t;
+	while ((n = mk_list_pop(&postponed.parcels)) != NULL)
+		mk_route_again(MK_CONTAINER(n, struct mk_parcel, task.node));
+}
+
+static void postpone(struct mk_parcel *p)
+{
+	if (postponed.parcels.next == NULL)
+		mk_list_init(&postponed.parcels);
+	mk_list_push(&postponed.parcels, &p->task.node);
+	if (!mk_wtimer_is_running(&postponed.timer))
+		mk_wtimer_start(&postponed.timer, REPLAY_AGAIN_MS, replay_again);
+}
+
+void mk_claimed_worker_fini(void)
+{
+	struct mk_list *n;
+
+	mk_wtimer_stop(&postponed.timer);
+	while (postponed.parcels.next != NULL && (n = mk_list_pop(&postponed.parcels)) != NULL)
+		mk_parcel_free(MK_CONTAINER(n, struct mk_parcel, task.node));
+}
+
 static void load_run(struct mk_job *j, void *thread_data)
 {
 	struct load *l = MK_CONTAINER(j, struct load, job);
@@ -82,6 +114,8 @@ static void load_done(struct mk_job *j)
 		l->claim.loaded(l->inst, e, l->state);
 		p->is_loaded = true;
 		mk_entity_queue_first(e, p);
+	} else if (l->err == -MK_EAGAIN && (p->stanza->flags & MK_STANZA_REPLAYED) && p->ticket == NULL) {
+		postpone(p);
 	} else {
 		mk_bounce_later(p->stanza, p->to);
 		mk_parcel_free(p);

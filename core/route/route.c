@@ -576,6 +576,7 @@ void mk_routes_worker_init(void)
 
 void mk_routes_worker_fini(void)
 {
+	mk_claimed_worker_fini();
 	mk_nodes_worker_fini();
 	mk_iq_worker_fini();
 }

@@ -55,6 +55,7 @@ bool mk_filter_recovered(struct mk_stanza *s);
 /* route/claimed.c: what becomes of a stanza to a claimed address, at its home; e: the
  * entity there, or NULL. Takes p. */
 void mk_claimed(struct mk_parcel *p, const struct mk_claim_at *at, struct mk_entity *e);
+void mk_claimed_worker_fini(void);
 /* The entity that the claim names for s, to the service itself; a reference, or NULL. */
 struct mk_jid *mk_claimed_entity(const struct mk_claim_at *at, const struct mk_stanza *s,
 	const struct mk_jid *to);

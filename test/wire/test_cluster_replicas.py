@@ -9,6 +9,7 @@ import time
 import pytest
 
 from mk import NS, StreamClosed, child, database, name, ns, text
+from mk.light import Light
 from mk.muc import Room, bodies
 from mk.nodes import Nodes, until_sees, where
 from mk.process import freeze, thaw
@@ -17,15 +18,17 @@ from mk.sm import failed
 
 @pytest.fixture(scope="module")
 def nodes():
-    """The third one reaches the database through nodes.proxy."""
+    """Each reaches the database through one of nodes.proxies."""
     n = Nodes(3, {"cluster": {"session_copies": True},
                   "host_types": {"people": {"plugins": {"mam": {}, "muc": {"message_rate": 0}}}}})
-    n.proxy = database.Proxy(n.db)
-    n[2].config["storage"]["backends"][database.KIND].update(n.db.settings_for(n.schema, host=n.proxy.host))
+    n.proxies = [database.Proxy(n.db) for _ in n]
+    for s, proxy in zip(n, n.proxies):
+        s.config["storage"]["backends"][database.KIND].update(n.db.settings_for(n.schema, host=proxy.host))
     n.start().agree()
     yield n
     n.close()
-    n.proxy.close()
+    for proxy in n.proxies:
+        proxy.close()
 
 
 @pytest.fixture
@@ -70,9 +73,15 @@ def stanza_id(message):
     return child(message, "stanza-id", "urn:xmpp:sid:0").get("id")
 
 
-def archive(c):
-    """[(id, text)] of the client's own archive."""
-    c.send("<iq type='set' id='archive'><query xmlns='urn:xmpp:mam:2'/></iq>")
+def failed_loads(server):
+    return sum(float(line.split()[-1]) for line in server.ctl("metrics").stdout.splitlines()
+               if line.startswith("meerkat_muc_light_") and "fail" in line.split()[0])
+
+
+def archive(c, room=None):
+    """[(id, text)] of the client's own archive, or of a room's."""
+    c.send("<iq type='set' id='archive' to='%s'><query xmlns='urn:xmpp:mam:2'/></iq>" % (
+        room or c.account.jid))
     rows = []
     while (el := c.recv()).get("id") != "archive":
         if (result := child(el, "result", "urn:xmpp:mam:2")) is not None:
@@ -83,12 +92,12 @@ def archive(c):
 @contextlib.contextmanager
 def database_away(nodes):
     """For the third node."""
-    nodes.proxy.refuse = True
-    nodes.proxy.cut()
+    nodes.proxies[2].refuse = True
+    nodes.proxies[2].cut()
     try:
         yield
     finally:
-        nodes.proxy.refuse = False
+        nodes.proxies[2].refuse = False
 
 
 def is_chat(el):
@@ -241,6 +250,69 @@ def test_an_upgraded_node_replicates_its_journal_again(nodes, third, phone):
     until(lambda: metric(nodes[0], "copies") == 1)
     c.ack()
     until(lambda: metric(nodes[0], "copies") == 0)
+    c.close()
+    until_copies(nodes, 0)
+
+
+def test_the_rows_of_a_room_wait_for_the_database(nodes, third, sm, connect):
+    """The node is killed with rows that wait, and so is the database of the node that replays them."""
+    owner = sm(nodes[0].account(), server=third).login(presence="")
+    rooms = (Light(nodes[0], nodes[0].account, connect).room(owner) for _ in range(100))
+    room = next(r for r in rooms if where(third, r.jid) == third.name)
+    owner.enable(resume=False)
+    room.say(owner, "hello")
+    take(owner, "hello")
+    h = owner.h(at_least=1)
+    with database_away(nodes):
+        room.say(owner, "precious")
+        take(owner, "precious")
+        owner.h(at_least=h + 1)
+        for proxy in nodes.proxies[:2]:
+            proxy.refuse = True
+            proxy.cut()
+        try:
+            third.kill()
+            until(lambda: any(failed_loads(s) for s in nodes[:2]))
+        finally:
+            for proxy in nodes.proxies[:2]:
+                proxy.refuse = False
+    until(lambda: all(s.ctl("account", "check", owner.account.jid, check=False).returncode == 0
+                      for s in nodes[:2]))
+    back = connect(owner.account, server=nodes[0])
+    until(lambda: "precious" in [body for _, body in archive(back, room.jid)])
+
+
+def test_a_client_that_is_ahead_of_its_replica_can_log_in(nodes, third, phone, sm):
+    """As after a split. A stream error would make the client try to resume for ever."""
+    c = phone(2)
+    until_copies(nodes, 1)
+    third.kill()
+    failed(sm(c.account, server=nodes[1]).authenticate().resume_of(c, h=c.handled + 50), "item-not-found")
+    until_copies(nodes, 0)
+
+
+def test_an_upgrade_writes_withheld_output_once(nodes, third, phone, connect):
+    """Large replicas are made with pauses, so output waits when the upgrade begins."""
+    c, friend = phone(2), connect(nodes[0].account(), server=nodes[0])
+    c.answers = False
+    is_over, sent = threading.Event(), []
+
+    def write():
+        while not is_over.wait(0.02) and len(sent) < 400:
+            sent.append("%d %s" % (len(sent), "x" * (20000 if len(sent) < 2 else 1)))
+            friend.message(c.jid, sent[-1])
+
+    writer = threading.Thread(target=write)
+    writer.start()
+    try:
+        got = [text(c.until(is_chat), "body") for _ in range(3)]
+        third.ctl("upgrade")
+    finally:
+        is_over.set()
+        writer.join()
+    friend.message(c.jid, "end")
+    assert got + take(c, "end") == [*sent, "end"]
+    c.ack()
     c.close()
     until_copies(nodes, 0)
 
