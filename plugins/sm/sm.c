@@ -747,6 +747,13 @@ static void resume(struct mk_inst *i, struct mk_stream *st, const struct mk_elem
 		mk_session_end(s, NULL, NULL);
 		return;
 	}
+	/* This is a replica from before a split, in which the client has gone on at the other side. */
+	if (sm->may_be_stale && !sm_queue_can_be(&sm->out, h)) {
+		mk_metric_add(i, RESUME_FAILED, 1);
+		fail(st, reply, "item-not-found", NULL);
+		mk_session_end(s, NULL, NULL);
+		return;
+	}
 	/* The session itself has done nothing wrong: it stays. With SASL2 the login goes on
 	 * (9.2), else the stream ends (6). */
 	if (!sm_queue_can_be(&sm->out, h)) {
@@ -762,6 +769,7 @@ static void resume(struct mk_inst *i, struct mk_stream *st, const struct mk_elem
 		fail(st, reply, "item-not-found", NULL);
 		return;
 	}
+	sm->may_be_stale = false;
 	mk_timer_stop(&sm->timer);
 	if (sm->flags & DETACHED)
 		mk_metric_add(i, DETACHED_NOW, -1);
@@ -1076,8 +1084,11 @@ static int sm_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *
 	struct sm *sm = data;
 	int64_t left_ms, grace_ms;
 	struct mk_str id;
+	char node[MK_CLUSTER_NAME];
 	uint8_t flags;
 
+	mk_cluster_name(MK_CLUSTER_HERE, node);
+	sm->may_be_stale = node[0] != '\0';
 	sm->inst = i;
 	flags = (uint8_t)mk_unpack_int(u, 0, RESUMABLE | DETACHED);
 	id = mk_unpack_str(u);

@@ -36,6 +36,7 @@ struct sm {
 	char id[ID_SIZE];              /* zeros behind it                       */
 	uint8_t flags, resuming;
 	bool owes_ack;                 /* <a/> with answer_h, once durable      */
+	bool may_be_stale;             /* unpacked on a node of a cluster, and not resumed since */
 	uint32_t answer_h, resumed_h;
 	uint32_t requested;            /* out.sent at the last <r/>             */
 	mk_usec asked_at;              /* <r/> without an answer; 0 = none      */
