@@ -69,6 +69,9 @@ void mk_withheld_flush(struct mk_stream *st);
 /* mk_withheld_release writes the output that was withheld at the last mk_withheld_mark. */
 void mk_withheld_mark(struct mk_stream *st);
 void mk_withheld_release(struct mk_stream *st);
+/* Writes the output of all streams. An upgrade does so before it packs them: output that is written while a
+ * stream is packed would be sent by both processes. True if there was any. Main thread. */
+bool mk_withheld_flush_all(void);
 void mk_withheld_worker_fini(void);
 
 /* later.c */

@@ -7,13 +7,14 @@
 #include "cluster/adapter/adapter.h"
 
 #include "stream/stream.h"
+#include "loop/worker.h"
 #include "base/ban.h"
 
 #define SLOW_BYTES 65536               /* with more withheld, the client counts as slow */
 
 struct withheld {
 	struct mk_map_node node;
-	const struct mk_stream *stream;
+	struct mk_stream *stream;
 	struct mk_buf elements;        /* each behind its length, a size_t */
 	size_t marked;                 /* bytes that the pending replica covers */
 };
@@ -104,6 +105,23 @@ void mk_withheld_flush(struct mk_stream *st)
 {
 	mk_withheld_mark(st);
 	mk_withheld_release(st);
+}
+
+static void flush_all(struct mk_worker *w, void *had_any)
+{
+	(void)w;
+	*(bool *)had_any |= all.count != 0;
+	/* A stream that is flushed may withhold more, and then stays in the map. */
+	for (uint32_t n = all.count; n > 0 && all.count != 0; n--)
+		mk_withheld_flush(MK_CONTAINER(mk_map_next(&all, NULL), struct withheld, node)->stream);
+}
+
+bool mk_withheld_flush_all(void)
+{
+	bool had_any = false;
+
+	mk_workers_call(flush_all, &had_any);
+	return had_any;
 }
 
 void mk_withheld_worker_fini(void) { mk_map_fini(&all); }

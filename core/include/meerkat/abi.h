@@ -142,7 +142,7 @@
  *  1.62 New headers, which plugin.h does not include: append.h, reads.h, reconcile.h, replica.h.
  *       MK_CACHE_AT_HOME; mk_rate_new_shared; mk_logins_are_refused; mk_backend.read_many.
  *       Forwarding of HTTP requests to another node, and other additions: see "1.62" in svc/.
- *       For all plugins: connections of an MK_CAP_SHARED backend may change threads between calls.
+ *       Connections of an MK_CAP_SHARED backend built for 1.62 may change threads between calls.
  */
 #ifndef MK_ABI_H
 #define MK_ABI_H
