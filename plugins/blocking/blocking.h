@@ -49,6 +49,10 @@ void memory_put(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *acc
 	struct lists **l, uint64_t mark);
 /* The nodes that may be its home forget what they know of account. Any thread. */
 void memory_forget(struct mk_inst *i, const struct mk_jid *account);
+/* memory_forget after a change that may not be stored. If there were no lists, memory_had_none says so until
+ * they are read again. */
+void memory_change_failed(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *account);
+bool memory_had_none(const struct mk_entity *e);
 
 /* In a job: the lists as an element of the job's arena, and the version of their row. They are written
  * as text; n 0: there are none any more. */

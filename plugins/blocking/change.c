@@ -271,7 +271,7 @@ static void done(struct mk_inst *i, struct mk_iq_req *r, int err)
 
 	if (err < 0) {
 		/* Nobody knows what stands there now. */
-		memory_forget(i, c->account);
+		memory_change_failed(i, e, c->account);
 	} else if (c->error != 0) {
 		mk_iq_error(r, c->error, c->error_text);
 	} else {

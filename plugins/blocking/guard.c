@@ -146,7 +146,7 @@ static enum mk_verdict load_done(struct mk_inst *i, struct mk_ev_stanza *ev, voi
 		reconcile_tell(i, e, lists);
 		memory_put(i, e, l->account, &l->lists, l->mark);
 		v = l->then(i, ev, lists);
-	} else if ((lists = memory_stale(i, e, l->account)) != NULL) {
+	} else if ((lists = memory_stale(i, e, l->account)) != NULL || memory_had_none(e)) {
 		v = l->then(i, ev, lists);
 	} else if (may_pass_unjudged(ev, l->account)) {
 		v = MK_NEXT;

@@ -105,7 +105,11 @@ int lists_read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *acco
 /* Grows when everything is; what has another number is out of date. Never 0. */
 static _Atomic uint32_t age = 1;
 
-struct known { struct lists *lists; uint32_t age; };   /* age 0: out of date */
+struct known {
+	struct lists *lists;
+	uint32_t age;                  /* 0: out of date                        */
+	bool had_none;                 /* there were no lists when a change failed */
+};
 static uint32_t entity_slot;
 
 static void known_fini(void *data) { lists_free(&((struct known *)data)->lists); }
@@ -159,6 +163,22 @@ bool memory_has_last(const struct mk_entity *e)
 	return e != NULL && mk_entity_slot_peek(e, entity_slot) != NULL;
 }
 
+void memory_change_failed(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *account)
+{
+	const struct lists *l;
+
+	if (e != NULL && mk_entity_sessions(e) != NULL && memory_find(i, e, account, &l) && l == NULL)
+		((struct known *)mk_entity_slot(e, entity_slot))->had_none = true;
+	memory_forget(i, account);
+}
+
+bool memory_had_none(const struct mk_entity *e)
+{
+	const struct known *k = e != NULL ? mk_entity_slot_peek(e, entity_slot) : NULL;
+
+	return k != NULL && k->had_none;
+}
+
 const struct lists *memory_stale(const struct mk_inst *i, const struct mk_entity *e,
 	const struct mk_jid *account)
 {
@@ -197,7 +217,7 @@ void memory_put(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *acc
 	}
 	k = mk_entity_slot(e, entity_slot);
 	lists_free(&k->lists);
-	*k = (struct known){ *l, now };
+	*k = (struct known){ *l, now, false };
 	*l = NULL;
 }
 

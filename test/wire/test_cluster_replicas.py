@@ -318,6 +318,18 @@ def test_an_upgrade_writes_withheld_output_once(nodes, third, phone, connect):
 
 
 @pytest.mark.heavy
+def test_a_block_that_can_not_be_stored_stops_no_messages(nodes, third, connect):
+    c, friend = (connect(nodes[0].account(), server=s, presence="") for s in (third, nodes[0]))
+    friend.message(c.jid, "before")
+    take(c, "before")
+    with database_away(nodes):
+        answer = c.iq("set", "<block xmlns='urn:xmpp:blocking'><item jid='spam@example.org'/></block>")
+        assert answer.get("type") == "error"
+        friend.message(c.jid, "after")
+        assert take(c, "after") == ["after"]
+
+
+@pytest.mark.heavy
 def test_a_stalled_backup_node_does_not_stop_acknowledgements(nodes, third, phone):
     """The metrics show the lag meanwhile, and that all is replicated afterwards."""
     c = phone(2)
