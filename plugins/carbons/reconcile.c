@@ -4,6 +4,7 @@
  * The user's other devices may have sent and received messages on the other side of a split. Those are in
  * the archive. So a node of a cluster notes the id of each message that it handles itself. After a fault it
  * gives each session the others: as the message if it was addressed to it, otherwise as a carbon copy.
+ * Then it does the same with the archives of the account's MUC Light rooms.
  *
  * At the user's home.
  */
@@ -12,6 +13,7 @@
 #include <meerkat/hash.h>
 #include <meerkat/reconcile.h>
 #include <meerkat/svc/archive.h>
+#include <meerkat/svc/rooms.h>
 
 #include "carbons.h"
 
@@ -68,7 +70,10 @@ static int64_t arrival_of(const struct mk_session *s)
 
 struct catch_up {
 	struct mk_jid *account;
-	int64_t after;                 /* the last id that was read             */
+	struct mk_jid **rooms;         /* whose archives are read after the account's */
+	uint32_t rooms_n, room;        /* room 0: the account's is being read   */
+	bool has_rooms;                /* they were looked up                   */
+	int64_t since, after;          /* ids: where each archive begins; the last that was read */
 	uint32_t given;
 	bool has_waiting;              /* some were left to offline delivery    */
 	/* of one page */
@@ -108,18 +113,45 @@ static void add_entry(void *arg, const struct mk_archive_entry *entry)
 	}
 }
 
+static void add_room(void *arg, const struct mk_jid *room)
+{
+	struct catch_up *c = arg;
+
+	c->rooms = mk_realloc(c->rooms, (c->rooms_n + 1) * sizeof(struct mk_jid *));
+	c->rooms[c->rooms_n++] = mk_jid_ref(room);
+}
+
+struct lookup { struct catch_up *catch_up; struct mk_store *store; int err; };
+
+static bool add_rooms(struct mk_inst *giver, const void *fns, void *arg)
+{
+	const struct mk_room_readers_svc *svc = fns;
+	struct lookup *l = arg;
+
+	if (svc->size > offsetof(struct mk_room_readers_svc, rooms_of) && svc->rooms_of != NULL)
+		l->err = svc->rooms_of(giver, l->store, l->catch_up->account, add_room, l->catch_up);
+	return l->err >= 0;
+}
+
 static void read_page(struct mk_inst *i, struct mk_store *st, void *data)
 {
 	struct catch_up *c = data;
 	const struct mk_archive_range range = { .size = sizeof range, .after = c->after, .limit = PAGE,
 		.is_forward = true };
+	struct lookup rooms = { c, st, 0 };
 	struct mk_inst *ai;
 	const struct mk_archive_svc *archive = mk_service_get(i, "archive", 1, &ai);
 
+	if (!c->has_rooms)
+		mk_service_each(i, mk_jid_domain(c->account), "room-readers", 1, add_rooms, &rooms);
+	c->has_rooms = true;
 	c->waiting_n = 0;
-	c->err = archive != NULL ? archive->waiting(ai, st, c->account, 0, WAITING_MAX, add_waiting, c) : 0;
+	c->err = rooms.err;
+	if (archive != NULL && c->err >= 0 && c->room == 0)
+		c->err = archive->waiting(ai, st, c->account, 0, WAITING_MAX, add_waiting, c);
 	if (archive != NULL && c->err >= 0)
-		c->err = archive->range(ai, st, c->account, &range, add_entry, c);
+		c->err = archive->range(ai, st, c->room == 0 ? c->account : c->rooms[c->room - 1], &range,
+			add_entry, c);
 }
 
 /* ---- giving ---------------------------------------------------------------------- */
@@ -177,6 +209,28 @@ static bool give(struct mk_inst *i, struct mk_entity *e, struct mk_stanza *messa
 	return is_given;
 }
 
+/* A message of a member, from a room's archive. Whether any session got it. */
+static bool give_from_room(struct mk_entity *e, struct mk_stanza *message)
+{
+	const struct mk_jid *account = mk_entity_jid(e), *from = mk_stanza_from(message);
+	int64_t id = mk_stanza_uid(message);
+	bool is_given = false;
+
+	if (from == NULL || mk_jid_is_bare(from) || mk_reconcile_was_sent(key_of(account, id), 0))
+		return false;
+	mk_reconcile_note_sent(key_of(account, id), 0);
+	mk_delay_add(mk_stanza_root(message), mk_jid_domain(account), mk_uid_time(id));
+	mk_stanza_set_stored(message, true);
+	for (struct mk_session *s = mk_entity_sessions(e), *next; s != NULL; s = next) {
+		next = mk_session_next(s);
+		if (!takes_bare(s) || !has_missed(s, message))
+			continue;
+		is_given = true;
+		mk_session_send_only(s, message);
+	}
+	return is_given;
+}
+
 /* Whether offline delivery has a session to give waiting messages to, and another one would miss them. */
 static bool needs_copies_later(const struct mk_entity *e)
 {
@@ -195,18 +249,27 @@ static int have_page(struct mk_inst *i, struct mk_reconcile *r, void *data)
 	int err = c->err;
 
 	for (uint32_t k = 0; k < c->n; k++) {
-		c->given += give(i, r->entity, c->message[k]);
+		c->given += c->room == 0 ? give(i, r->entity, c->message[k])
+			: give_from_room(r->entity, c->message[k]);
 		mk_stanza_unref(&c->message[k]);
 	}
 	c->n = 0;
 	c->err = -MK_ECLOSED;
 	if (err == PAGE && c->given < MESSAGES_MAX)
 		return mk_reconcile_job(r, read_page, have_page, c);
+	if (err >= 0 && err < PAGE && c->room < c->rooms_n) {
+		c->room++;
+		c->after = c->since;
+		return mk_reconcile_job(r, read_page, have_page, c);
+	}
 	if (err == PAGE)
 		mk_log(i, MK_WARN, "a user has missed too many messages; the others are only in the archive",
 			"user=%s", mk_jid_full(c->account));
 	else if (err >= 0 && c->has_waiting && needs_copies_later(r->entity))
 		err = -MK_EAGAIN;
+	for (uint32_t k = 0; k < c->rooms_n; k++)
+		mk_jid_unref(&c->rooms[k]);
+	mk_free(c->rooms);
 	mk_jid_unref(&c->account);
 	mk_free(c);
 	return err < 0 ? err : 0;
@@ -224,7 +287,7 @@ static int run(struct mk_inst *i, struct mk_reconcile *r)
 		return 0;
 	c = mk_alloc(sizeof *c);
 	c->account = mk_jid_ref(mk_entity_jid(r->entity));
-	c->after = mk_uid_at(first_ms > r->since_ms ? first_ms : r->since_ms);
+	c->after = c->since = mk_uid_at(first_ms > r->since_ms ? first_ms : r->since_ms);
 	c->err = -MK_ECLOSED;
 	return mk_reconcile_job(r, read_page, have_page, c);
 }

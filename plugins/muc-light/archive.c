@@ -75,9 +75,30 @@ static int may_read(struct mk_inst *i, struct mk_store *st, const struct mk_jid 
 	return err;
 }
 
+static int each_room(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	void (*fn)(void *arg, const struct mk_jid *room), void *arg)
+{
+	const struct light_conf *c = mk_inst_conf(i);
+	struct mk_jid *service = NULL, *room = NULL;
+	struct mk_str *rooms = NULL;
+	uint32_t n = 0;
+	int err;
+
+	if (mk_claim_address(c->host, mk_jid_domain(user), &service) < 0)
+		return 0;
+	err = rooms_of(st, service, user, &rooms, &n);
+	mk_jid_unref(&service);
+	for (uint32_t k = 0; err == 0 && k < n; k++) {
+		if (mk_jid_parse(rooms[k], &room) == 0)
+			fn(arg, room);
+		mk_jid_unref(&room);
+	}
+	return err;
+}
+
 int archive_start(struct mk_inst *i)
 {
-	static const struct mk_room_readers_svc svc = { sizeof svc, may_read };
+	static const struct mk_room_readers_svc svc = { sizeof svc, may_read, each_room };
 
 	return mk_service_offer(i, "room-readers", 1, &svc);
 }

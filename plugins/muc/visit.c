@@ -193,7 +193,7 @@ static int may_read(struct mk_inst *i, struct mk_store *st, const struct mk_jid 
 
 int visit_start(struct mk_inst *i)
 {
-	static const struct mk_room_readers_svc svc = { sizeof svc, may_read };
+	static const struct mk_room_readers_svc svc = { .size = sizeof svc, .may_read = may_read };
 
 	return mk_service_offer(i, "room-readers", 1, &svc);
 }

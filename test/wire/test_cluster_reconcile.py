@@ -16,6 +16,7 @@ from mk import NS, child, database, name, server as mk_server, text, to_str
 from mk.blocking import block, pushes, unblock
 from mk.client import Client
 from mk.contacts import befriend
+from mk.light import Light
 from mk.nodes import Nodes, until_sees
 from mk.pubsub import EVENT, Node, Stage, ok
 from mk.split import Machines
@@ -135,6 +136,10 @@ def before_the_pause(w, nodes, login):
         view.wait(event(node, "item", "old"))
     ok(w.marks.publish(w.desk, "old@rooms.test", "<conference xmlns='%s'/>" % BOOKMARKS))
     view.wait(event(w.marks, "item", "old@rooms.test"))
+    w.room = Light(nodes[0], nodes[0].account, None).room(w.quiet, ben)
+    w.room.say(w.quiet, "before")
+    for c in w.desk, w.tablet:
+        c.until(body("before"))
     w.quiet.message(w.desk.bare, "before")
     view.wait(body("before"))
     w.tablet.until(body("before"))
@@ -163,6 +168,8 @@ def during_the_pause(w, login):
     ok(w.marks.publish(phone, "new@rooms.test", "<conference xmlns='%s'/>" % BOOKMARKS))
     ok(phone.iq("set", "<vCard xmlns='vcard-temp'><PHOTO><TYPE>image/png</TYPE><BINVAL>%s</BINVAL></PHOTO>"
                 "</vCard>" % base64.b64encode(PICTURE).decode()))
+    w.room.say(w.quiet, "in the room")
+    phone.until(body("in the room"))
     phone.message(w.asker.jid, "from the phone")
     w.asker.until(body("from the phone"))
     w.busy.message(phone.jid, "to the phone")
@@ -260,6 +267,14 @@ def test_messages_of_the_other_side(healed):
             message = view.wait(body(words))
             assert text(message, "body") == words
             assert child(message, "stanza-id", "urn:xmpp:sid:0") is not None
+
+
+def test_messages_of_a_light_room(healed):
+    for who in "desk", "tablet":
+        message = healed.sees[who].wait(body("in the room"))
+        assert message.get("type") == "groupchat"
+        assert child(message, "stanza-id", "urn:xmpp:sid:0").get("by") == healed.room.jid
+        assert not healed.sees[who].all(body("before"))
 
 
 def test_clients_get_nothing_twice_and_nothing_private(healed):

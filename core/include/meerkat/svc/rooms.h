@@ -101,6 +101,10 @@ struct mk_room_readers_svc {
 	 */
 	int (*may_read)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
 		const struct mk_jid *who, bool *hides_out);
+	/* Since 1.62, in a job; may be NULL. Calls fn for each room that sends its messages to the account of
+	 * user, whether a client has entered it or not. 0, -MK_EAGAIN, -MK_EIO. */
+	int (*rooms_of)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+		void (*fn)(void *arg, const struct mk_jid *room), void *arg);
 };
 #define MK_NS_ROOM_AUTHOR "http://jabber.org/protocol/muc#user"
 
