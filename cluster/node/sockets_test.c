@@ -50,22 +50,33 @@ static int remove_one(const char *path, const struct stat *st, int type, struct 
 	return remove(path);
 }
 
+/* Each CA is made at its first use. */
+static struct { const char *name; struct mk_ca_pair pair; } cas[4];
+
+static const struct mk_ca_pair *ca_named(const char *name)
+{
+	size_t k = 0;
+
+	while (cas[k].name != NULL && strcmp(cas[k].name, name) != 0)
+		assert_true(++k < sizeof cas / sizeof *cas);
+	if (cas[k].name == NULL) {
+		cas[k].name = name;
+		assert_int_equal(mk_ca_pair_issue(&cas[k].pair, name, &cas[k].pair), 0);
+	}
+	return &cas[k].pair;
+}
+
 static void give(struct one *x, const char *name, const char *ca)
 {
-	struct mk_buf token = { 0 }, settings = { 0 };
+	struct mk_ca_pair own = { 0 };
 	struct mk_diag d = { 0 };
 
 	snprintf(x->dir, sizeof(x->dir), "%s/%s-of-%s", root, name, ca);
 	mkdir(x->dir, 0700);
-	struct mk_buf path = { 0 };
-	mk_buf_printf(&path, "%s/%s", root, ca);
-	mkdir(mk_buf_z(&path), 0700);
-	assert_int_equal(mk_ca_issue(mk_buf_z(&path), name, "127.0.0.1:1", &token, &d), 0);
-	assert_int_equal(mk_ca_join(x->dir, (struct mk_str){ token.p, token.n }, &settings, &d), 0);
-	assert_non_null(strstr(mk_buf_z(&settings), "address: \"127.0.0.1:1\""));
-	mk_buf_free(&path);
-	mk_buf_free(&token);
-	mk_buf_free(&settings);
+	assert_int_equal(mk_ca_pair_issue(&own, name, ca_named(ca)), 0);
+	assert_int_equal(mk_ca_pair_write(x->dir, MK_NODE_CA, ca_named(ca), false, &d), 0);
+	assert_int_equal(mk_ca_pair_write(x->dir, MK_NODE_OWN, &own, true, &d), 0);
+	mk_ca_pair_free(&own);
 	mk_diag_fini(&d);
 }
 
@@ -534,20 +545,6 @@ static void test_a_node_relays_only_to_reachable_members(void **state)
 	stop(&b);
 }
 
-static void test_a_damaged_token_is_refused(void **state)
-{
-	struct mk_buf token = { 0 }, settings = { 0 };
-	struct mk_diag d = { 0 };
-
-	(void)state;
-	assert_int_equal(mk_ca_issue(root, "a", "127.0.0.1:1", &token, &d), 0);
-	for (size_t n = 0; n < token.n; n += 7)
-		assert_int_equal(mk_ca_join(root, (struct mk_str){ token.p, n }, &settings, &d), -MK_EINVAL);
-	mk_buf_free(&token);
-	mk_buf_free(&settings);
-	mk_diag_fini(&d);
-}
-
 static int begin(void **state)
 {
 	(void)state;
@@ -559,6 +556,8 @@ static int finish(void **state)
 {
 	(void)state;
 	mk_pool_free(&names);
+	for (size_t k = 0; k < sizeof cas / sizeof *cas; k++)
+		mk_ca_pair_free(&cas[k].pair);
 	return nftw(root, remove_one, 8, FTW_DEPTH | FTW_PHYS);
 }
 
@@ -577,7 +576,6 @@ int main(void)
 		cmocka_unit_test(test_a_loop_iteration_reads_little_from_one_link),
 		cmocka_unit_test(test_a_silent_connection_is_closed),
 		cmocka_unit_test(test_a_node_relays_only_to_reachable_members),
-		cmocka_unit_test(test_a_damaged_token_is_refused),
 	};
 
 	return cmocka_run_group_tests(tests, begin, finish);

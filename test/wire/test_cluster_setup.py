@@ -167,6 +167,13 @@ def test_a_server_without_the_section_refuses_the_database_of_a_running_cluster(
     assert forced.wait(60) == 0
 
 
+def test_a_token_that_is_cut_is_refused(three, outsider):
+    token = ctl(three[0], "cluster", "ca", outsider.name, outsider.address).strip()
+    for length in (7, 40, len(token) // 3, len(token) // 2 // 4 * 4, len(token) - 40):
+        assert "token" in ctl(outsider, "cluster", "join", "-", stdin=token[:length], check=False)
+    assert not has_joined(outsider)
+
+
 def test_a_second_ca_is_refused(three, outsider):
     words = "cluster", "ca", outsider.name, outsider.address
     assert "already has a CA" in ctl(outsider, *words, check=False)

@@ -72,9 +72,12 @@ def run(tmp_path):
     folder = str(tmp_path / "r")
 
     def start(*more, dir=folder):
-        if not locks:
-            locks.append(Ports.take())
-            locks.append(Ports.take())
+        while not locks:
+            port, lock = Ports.take()
+            # The ports of direct TLS and HTTPS follow from the first one.
+            others = [Ports.lock(port + 1), Ports.lock(port + 59)]
+            if all(others):
+                locks.extend([(port, lock), *others])
         q = Quickstart(dir, locks[0][0] - 22, *more)
         made.append(q)
         return q

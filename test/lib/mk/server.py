@@ -70,18 +70,25 @@ class Ports:
     _next = itertools.count(20000 + os.getpid() % 10000)
 
     @classmethod
-    def take(cls):
+    def lock(cls, port):
+        """The lock of that port, or None if it is taken."""
         os.makedirs(cls.folder, exist_ok=True)
+        lock = open(os.path.join(cls.folder, str(port)), "w")
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            with socket.socket() as s:
+                s.bind(("127.0.0.1", port))
+            return lock
+        except OSError:
+            lock.close()
+            return None
+
+    @classmethod
+    def take(cls):
         for _ in range(10000):
             port = 20000 + (next(cls._next) - 20000) % 11000
-            lock = open(os.path.join(cls.folder, str(port)), "w")
-            try:
-                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                with socket.socket() as s:
-                    s.bind(("127.0.0.1", port))
+            if lock := cls.lock(port):
                 return port, lock
-            except OSError:
-                lock.close()
         raise RuntimeError("no free port")
 
 
