@@ -144,16 +144,21 @@ def test_a_stop_waits_for_acknowledgements(stage, later, connect):
     assert bodies(there.accept_dialback(), 1) == ["1"]
 
 
-def test_a_stop_keeps_what_could_not_be_sent(network, connect):
-    """It is sent after the next start."""
+def test_a_stop_keeps_what_could_not_be_sent(network, connect, later):
+    """It is sent after the next start. The client and the peer hang up: a connection that is
+    still closing at the time limit of a stop is left to the kernel, which LeakSanitizer reports."""
     s, there = network.server(HERE), network.play(THERE)
     network.know(s, THERE, there.place)
     s.config["server"]["shutdown"] = "500ms"
     juliet = connect(s.start().account("juliet"), server=s, presence="")
     juliet.message(ROMEO, "0")
     silent = there.accept()
-    s.restart()
+    juliet.kill()
+    done = later(s.stop)
+    read_end(silent)
     silent.kill()
+    done.result()
+    s.start()
     assert bodies(there.accept_dialback(), 1) == ["0"]
 
 
