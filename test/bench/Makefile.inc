@@ -7,10 +7,18 @@ BENCH_PARTS = \
 	test/bench/scram.c test/bench/scram.h \
 	test/bench/stamp.h \
 	test/bench/token.c test/bench/token.h
+BENCH_STATS = \
+	test/bench/scenario/html.c \
+	test/bench/scenario/limit.c \
+	test/bench/scenario/merge.c \
+	test/bench/scenario/plot.c \
+	test/bench/scenario/print.c \
+	test/bench/scenario/stats.c test/bench/scenario/stats.h \
+	test/bench/scenario/summary.c test/bench/scenario/summary.h
 BENCH_CPPFLAGS = -D_GNU_SOURCE -DMK_VERSION='"$(PACKAGE_VERSION)"'
 
 bin_PROGRAMS += meerkat-bench
-meerkat_bench_SOURCES = $(BENCH_PARTS) \
+meerkat_bench_SOURCES = $(BENCH_PARTS) $(BENCH_STATS) \
 	test/bench/archive.c \
 	test/bench/bosh.c \
 	test/bench/chat.c \
@@ -26,8 +34,8 @@ meerkat_bench_SOURCES = $(BENCH_PARTS) \
 	test/bench/presence.c \
 	test/bench/ws.c
 meerkat_bench_CPPFLAGS = $(BENCH_CPPFLAGS)
-meerkat_bench_CFLAGS = $(AM_CFLAGS) $(GNUTLS_CFLAGS)
-meerkat_bench_LDADD = $(GNUTLS_LIBS)
+meerkat_bench_CFLAGS = $(AM_CFLAGS) $(GNUTLS_CFLAGS) $(JANSSON_CFLAGS)
+meerkat_bench_LDADD = $(GNUTLS_LIBS) $(JANSSON_LIBS) -lm
 noinst_PROGRAMS += test/bench/relay
 test_bench_relay_SOURCES = test/bench/relay.c
 test_bench_relay_CPPFLAGS = -D_GNU_SOURCE
@@ -35,6 +43,7 @@ dist_man_MANS += man/meerkat-bench.1
 EXTRA_DIST += test/bench/README.md test/bench/capacity test/bench/crowds.py test/bench/far test/bench/fanout test/bench/levels \
 	test/bench/faults test/bench/million test/bench/moving.py test/bench/nodes test/bench/peers.py test/bench/room-traffic \
 	test/bench/tokens.py test/bench/web.py
+EXTRA_DIST += test/bench/scenario/README.md
 
 if HAVE_CMOCKA
 check_PROGRAMS += test/bench/bench_test
@@ -42,4 +51,10 @@ test_bench_bench_test_SOURCES = $(BENCH_PARTS) test/bench/bench_test.c
 test_bench_bench_test_CPPFLAGS = $(BENCH_CPPFLAGS)
 test_bench_bench_test_CFLAGS = $(AM_CFLAGS) $(GNUTLS_CFLAGS) $(CMOCKA_CFLAGS)
 test_bench_bench_test_LDADD = $(GNUTLS_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += test/bench/scenario/stats_test
+test_bench_scenario_stats_test_SOURCES = $(BENCH_STATS) test/bench/hist.c test/bench/proc.c \
+	test/bench/scenario/stats_test.c
+test_bench_scenario_stats_test_CPPFLAGS = $(BENCH_CPPFLAGS)
+test_bench_scenario_stats_test_CFLAGS = $(meerkat_bench_CFLAGS) $(CMOCKA_CFLAGS)
+test_bench_scenario_stats_test_LDADD = $(meerkat_bench_LDADD) $(CMOCKA_LIBS)
 endif

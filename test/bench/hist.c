@@ -38,6 +38,16 @@ void hist_add(struct hist *h, uint64_t value)
 		h->max = value;
 }
 
+void hist_merge(struct hist *h, const struct hist *other)
+{
+	for (unsigned int i = 0; i < HIST_BUCKETS; i++)
+		h->bucket[i] += other->bucket[i];
+	h->count += other->count;
+	h->sum += other->sum;
+	if (other->max > h->max)
+		h->max = other->max;
+}
+
 uint64_t hist_quantile(const struct hist *h, double q)
 {
 	uint64_t want, seen = 0, top;

@@ -24,6 +24,9 @@ struct hist {
 /* Counts one value; those above 2^42 are counted in the last bucket. */
 void hist_add(struct hist *h, uint64_t value);
 
+/* Counts all values of other in h, too. */
+void hist_merge(struct hist *h, const struct hist *other);
+
 /*
  * The smallest recorded bound that at least q (0..1) of the values don't
  * exceed; never above the true maximum; 0 when empty.

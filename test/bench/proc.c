@@ -33,22 +33,34 @@ static int64_t cpu_us(pid_t pid)
 	                 (unsigned long long)sysconf(_SC_CLK_TCK));
 }
 
-static int64_t pss_kib(pid_t pid)
+/* The number after key, in a file of /proc/PID whose lines are "key value". */
+static int64_t field(pid_t pid, const char *file, const char *key)
 {
 	char path[64], line[256];
-	long long kib = -1;
+	long long value = -1;
 	FILE *f;
 
-	snprintf(path, sizeof(path), "/proc/%d/smaps_rollup", (int)pid);
+	snprintf(path, sizeof(path), "/proc/%d/%s", (int)pid, file);
 	f = fopen(path, "re");
 	if (!f)
 		return -1;
 	while (fgets(line, sizeof(line), f)) {
-		if (sscanf(line, "Pss: %lld kB", &kib) == 1)
+		if (strncmp(line, key, strlen(key)) == 0 &&
+		    sscanf(line + strlen(key), "%lld", &value) == 1)
 			break;
 	}
 	fclose(f);
-	return kib;
+	return value;
+}
+
+static int64_t pss_kib(pid_t pid)
+{
+	return field(pid, "smaps_rollup", "Pss:");
+}
+
+static int64_t anon_kib(pid_t pid)
+{
+	return field(pid, "status", "RssAnon:");
 }
 
 static int64_t sum(const pid_t *pids, size_t n, int64_t (*one)(pid_t pid))
@@ -74,4 +86,9 @@ int64_t proc_cpu_us(const pid_t *pids, size_t n)
 int64_t proc_pss_kib(const pid_t *pids, size_t n)
 {
 	return sum(pids, n, pss_kib);
+}
+
+int64_t proc_anon_kib(const pid_t *pids, size_t n)
+{
+	return sum(pids, n, anon_kib);
 }

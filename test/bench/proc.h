@@ -20,4 +20,10 @@ int64_t proc_cpu_us(const pid_t *pids, size_t n);
  */
 int64_t proc_pss_kib(const pid_t *pids, size_t n);
 
+/*
+ * Resident anonymous memory of the processes in KiB; -1 when one can't be read.
+ * Cheap enough for each second: the kernel walks no page table for it.
+ */
+int64_t proc_anon_kib(const pid_t *pids, size_t n);
+
 #endif
