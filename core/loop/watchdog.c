@@ -16,36 +16,38 @@ static bool is_stopping;               /* under the lock                    */
 static pthread_t thread;
 static int64_t limit_usec;
 
-static void look(int64_t *reported)
+/* Returns the earliest time at which a turn that is not reported yet can reach the limit. */
+static mk_usec look(int64_t *reported)
 {
-	mk_usec now = mk_now_usec();
+	mk_usec now = mk_now_usec(), next = now + limit_usec;
 
 	for (unsigned i = 0; i < mk_worker_count; i++) {
 		struct mk_worker *w = mk_worker(i);
 		int64_t since = atomic_load_explicit(&w->busy_since, memory_order_relaxed);
 		const char *doing = atomic_load_explicit(&w->doing, memory_order_relaxed);
 
-		if (since == 0 || now - since < limit_usec || since == reported[i])
+		if (since == 0 || since == reported[i])
 			continue;
+		if (now - since < limit_usec) {
+			next = since + limit_usec < next ? since + limit_usec : next;
+			continue;
+		}
 		reported[i] = since;
 		mk_log(NULL, MK_WARN, "a worker hangs",
 		       "worker=%u ms=%lld doing=%s", i, (long long)(now - since) / 1000,
 		       doing != NULL ? doing : "core");
 	}
+	return next;
 }
 
 static void *watch(void *arg)
 {
 	int64_t *reported = mk_alloc(mk_worker_count * sizeof(*reported));
-	int64_t nap_usec = limit_usec / 4 < 10000 ? 10000 : limit_usec / 4;
 
 	(void)arg;
 	pthread_mutex_lock(&lock);
-	while (!is_stopping) {
-		mk_cond_wait(&stop_cond, &lock, mk_now_usec() + nap_usec);
-		if (!is_stopping)
-			look(reported);
-	}
+	while (!is_stopping)
+		mk_cond_wait(&stop_cond, &lock, look(reported));
 	pthread_mutex_unlock(&lock);
 	mk_free(reported);
 	return NULL;
