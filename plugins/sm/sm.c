@@ -12,6 +12,7 @@
  */
 #include <meerkat/backlog.h>
 #include <meerkat/delivery.h>
+#include <meerkat/svc/csi.h>
 #include <meerkat/svc/offline.h>
 #include <meerkat/svc/sm.h>
 
@@ -44,6 +45,9 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_MS(struct sm_conf, request_delay, "250ms", "0..1m",
 		"How long after a stanza the client is asked to acknowledge, if fewer stanzas "
 		"follow."),
+	MK_CONF_MS(struct sm_conf, broadcast_request_delay, "10s", "0..1m",
+		"The same after presence, headlines and messages of MUC rooms, which are not delivered "
+		"again when a session ends. At least request_delay, and at most ack_timeout."),
 	MK_CONF_MS(struct sm_conf, ack_timeout, "1m", "1s..1h",
 		"A connection counts as lost if nothing comes in for this long after the client "
 		"was asked."),
@@ -263,6 +267,52 @@ void sm_expire(struct mk_inst *i, struct mk_session *s)
 	mk_session_end(s, NULL, NULL);
 }
 
+/* How many more stanzas that could wait, such as stored ones, the queue should take. */
+static int room_in_queue(const struct sm *sm, const struct sm_conf *c)
+{
+	int64_t most = c->max_unacked / 2, bytes = c->max_unacked_bytes / 2;
+
+	most = most < 1 ? 1 : most < ROOM ? most : ROOM;
+	bytes = bytes < ROOM_BYTES ? bytes : ROOM_BYTES;
+	most -= sm_queue_n(&sm->out);
+	return most > 0 && sm->out.bytes < (size_t)bytes ? (int)most : 0;
+}
+
+/* Stanzas that go to many, and that are dropped if the session ends before it has acknowledged them. */
+static bool is_broadcast(const struct mk_ev_stanza *ev)
+{
+	enum mk_stanza_type type;
+
+	if (ev->match != MK_M_MESSAGE)
+		return ev->match == MK_M_PRESENCE;
+	type = mk_stanza_type(ev->stanza);
+	return (type == MK_TYPE_GROUPCHAT || type == MK_TYPE_HEADLINE) && !mk_stanza_storable(ev->stanza);
+}
+
+static bool is_inactive(struct mk_inst *i, const struct mk_session *s)
+{
+	struct mk_inst *csi_inst;
+	const struct mk_csi_svc *csi = mk_service_get(i, "csi", 1, &csi_inst);
+
+	return csi != NULL && csi->is_inactive(csi_inst, s);
+}
+
+/*
+ * An <r/> and its answer cost more than the delivery of a room's message, so broadcasts wait to share one.
+ * An inactive phone is asked soon all the same: a late <r/> would wake its radio a second time.
+ */
+static void ask_later(struct sm *sm, struct mk_session *s)
+{
+	const struct sm_conf *c = mk_inst_conf(sm->inst);
+	int64_t ms = c->broadcast_request_delay;
+
+	if (ms > c->ack_timeout)
+		ms = c->ack_timeout;
+	if (sm->wants_ack_soon || ms < c->request_delay || is_inactive(sm->inst, s))
+		ms = c->request_delay;
+	timer(sm, s, ms);
+}
+
 static void ask(struct sm *sm, struct mk_session *s)
 {
 	const struct sm_conf *c = mk_inst_conf(sm->inst);
@@ -271,6 +321,7 @@ static void ask(struct sm *sm, struct mk_session *s)
 		return;
 	say(mk_session_stream(s), "r", 0, false);
 	sm->requested = sm->out.sent;
+	sm->wants_ack_soon = false;
 	if (sm->asked_at == 0) {
 		sm->asked_at = mk_now_usec();
 		timer(sm, s, c->ack_timeout);
@@ -457,12 +508,17 @@ static enum mk_verdict on_out(struct mk_inst *i, struct mk_ev_stanza *ev)
 		ask(sm, s);
 	mk_stanza_keep(ev->stanza);
 	sm_queue_push(&sm->out, ev->stanza, ev->to, other_of(ev));
+	if (is_next && !sm->wants_ack_soon && (!is_broadcast(ev) || room_in_queue(sm, c) == 0)) {
+		sm->wants_ack_soon = true;
+		if (sm->asked_at == 0) /* it may run for broadcast_request_delay    */
+			mk_timer_stop(&sm->timer);
+	}
 	check_limits(sm, s);
 	if (!is_next)
 		return MK_DONE;        /* its turn comes: resend()                  */
 	sm->out.sent++;
 	if (sm->timer == NULL)
-		timer(sm, s, c->request_delay);
+		ask_later(sm, s);
 	return MK_NEXT;
 }
 
@@ -657,12 +713,19 @@ static void on_a(struct mk_inst *i, struct mk_stream *st, const struct mk_elem *
 		made_progress(sm, s);
 	sm->asked_at = 0;
 	mk_timer_stop(&sm->timer);
-	if (sm_queue_n(&sm->out) == 0)
+	if (sm_queue_n(&sm->out) == 0) {
+		sm->wants_ack_soon = false;
 		return;
+	}
 	resend(sm, s);
-	if (sm->timer == NULL)
-		timer(sm, s, sm->out.sent == sm->requested ? c->ack_timeout
-			: sm->grace != NULL ? 0 : c->request_delay);
+	if (sm->timer != NULL)
+		return;
+	if (sm->out.sent == sm->requested)
+		timer(sm, s, c->ack_timeout);
+	else if (sm->grace != NULL)
+		timer(sm, s, 0);
+	else
+		ask_later(sm, s);
 }
 
 /* ---- resume ---------------------------------------------------------------------------- */
@@ -1104,6 +1167,8 @@ static int sm_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *
 	left_ms = mk_unpack_int(u, -1, INT64_MAX / 1000);
 	grace_ms = mk_unpack_int(u, -1, GRACE_MS);
 	unpack_queue(e, &sm->out, u);
+	/* While an <r/> has no answer, its timer runs, and the kind of the later stanzas is not known. */
+	sm->wants_ack_soon = sm->asked_at != 0;
 	if (version >= 2)
 		hibernate_unpack(sm, s, u);
 	if (!mk_unpack_ok(u))          /* the core routes the queue             */
@@ -1126,18 +1191,11 @@ static int sm_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *
 
 static int svc_room(struct mk_inst *i, const struct mk_session *s)
 {
-	const struct sm_conf *c = mk_inst_conf(i);
 	const struct sm *sm = sm_of(s);
-	int64_t most = c->max_unacked / 2, bytes = c->max_unacked_bytes / 2;
 
 	if (sm == NULL || (sm->flags & OVER))
 		return -MK_ENOENT;
-	if (sm->flags & LOADING)
-		return 0;
-	most = most < 1 ? 1 : most < ROOM ? most : ROOM;
-	bytes = bytes < ROOM_BYTES ? bytes : ROOM_BYTES;
-	most -= sm_queue_n(&sm->out);
-	return most > 0 && sm->out.bytes < (size_t)bytes ? (int)most : 0;
+	return sm->flags & LOADING ? 0 : room_in_queue(sm, mk_inst_conf(i));
 }
 
 static void svc_unacked(struct mk_inst *i, const struct mk_session *s,

@@ -9,7 +9,7 @@
 #define SPOOL_MAX 1000000              /* the largest max_spooled               */
 
 struct sm_conf {
-	int64_t resume_timeout, request_delay, ack_timeout, remember;
+	int64_t resume_timeout, request_delay, broadcast_request_delay, ack_timeout, remember;
 	int64_t request_every, max_unacked, max_unacked_bytes;
 	int64_t hibernate_timeout, max_spooled, max_spooled_bytes;
 };
@@ -37,6 +37,7 @@ struct sm {
 	uint8_t flags, resuming;
 	bool owes_ack;                 /* <a/> with answer_h, once durable      */
 	bool may_be_stale;             /* unpacked on a node of a cluster, and not resumed since */
+	bool wants_ack_soon;           /* a stanza since the last <r/> has only request_delay */
 	uint32_t answer_h, resumed_h;
 	uint32_t requested;            /* out.sent at the last <r/>             */
 	mk_usec asked_at;              /* <r/> without an answer; 0 = none      */

@@ -1,0 +1,66 @@
+"""XEP-0198 4: when the server asks for an acknowledgement, by the kind of stanza and the client's state."""
+
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import pytest
+
+from mk import NS, Client, Server, name
+from mk.sm import SmClient
+
+Pair = tuple[SmClient, Client]
+BROADCASTS = ["<presence to='%s'/>", "<message type='headline' to='%s'><body>x</body></message>",
+              "<message type='groupchat' to='%s'><body>x</body></message>"]
+
+
+@pytest.fixture
+def pair(make_server: Callable[..., Server], sm: Any) -> Iterator[Callable[..., Pair]]:
+    """A client that sees each <r/>, and a sender. No test waits for the minute of a broadcast."""
+    senders = []
+
+    def make(**settings: object) -> Pair:
+        settings = {"request_delay": 0, "broadcast_request_delay": "1m", **settings}
+        server = make_server({"host_types": {"people": {"plugins": {"sm": settings}}}})
+        client = sm(server.account(), server).login()
+        client.enable()
+        client.shows = True
+        senders.append(server.client(server.account()).login())
+        return client, senders[-1]
+
+    yield make
+    for sender in senders:
+        sender.kill()
+
+
+def test_broadcasts_wait_for_the_request_of_a_chat_message(pair: Callable[..., Pair]) -> None:
+    client, sender = pair()
+    # The request for this second client shows that request_delay has passed for the first one.
+    clock = SmClient(client.server, client.account).login()
+    clock.enable()
+    clock.shows = True
+    for stanza in BROADCASTS:
+        sender.send(stanza % client.jid)
+    sender.message(clock.jid, "x")
+    clock.until(lambda e: name(e) == "r")
+    sender.message(client.jid, "x")
+    assert [name(client.recv()) for _ in range(5)] == ["presence", "message", "message", "message", "r"]
+    clock.kill()
+
+
+@pytest.mark.parametrize("settings", [{"broadcast_request_delay": "100ms"}, {"ack_timeout": "1s"},
+                                      {"max_unacked": 2}], ids=lambda settings: next(iter(settings)))
+def test_a_broadcast_alone_is_asked_for(pair: Callable[..., Pair], settings: dict[str, object]) -> None:
+    """With max_unacked the queue is half full, and offline storage would wait for the answer."""
+    client, sender = pair(**settings)
+    sender.send(BROADCASTS[0] % client.jid)
+    client.expect("presence")
+    client.expect("r", NS.SM)
+
+
+def test_an_inactive_client_is_asked_while_its_radio_is_on(pair: Callable[..., Pair]) -> None:
+    client, sender = pair()
+    client.send("<inactive xmlns='urn:xmpp:csi:0'/>")
+    client.h()
+    sender.send(BROADCASTS[2] % client.jid)
+    client.expect("message")
+    client.expect("r", NS.SM)
