@@ -9,6 +9,7 @@ dist_manual_DATA += docs/archive-order.md
 dist_manual_DATA += docs/cluster-database.md
 dist_manual_DATA += docs/cluster-rooms.md
 dist_manual_DATA += docs/cluster-setup.md
+dist_manual_DATA += docs/performance.md
 dist_manual_DATA += docs/capacity.md
 dist_manual_DATA += docs/cluster-healing.md
 dist_manual_DATA += docs/load-balancers.md docs/logins-during-faults.md

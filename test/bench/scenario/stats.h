@@ -29,10 +29,10 @@ enum stats_kind {
 };
 
 enum stats_limit_kind {
-	STATS_LIMIT_LATENCY,    /* the quantile of metric is at most max milliseconds; fails without samples */
-	STATS_LIMIT_COUNT,      /* the counter metric is at most max                                         */
-	STATS_LIMIT_SHARE,      /* metric / total is at most max (0..1), as for errors of all requests       */
-	STATS_LIMIT_LOSS,       /* (total - metric) / total is at most max, as for delivered of expected     */
+	STATS_LIMIT_LATENCY,    /* the quantile of metric is at most max milliseconds; needs samples    */
+	STATS_LIMIT_COUNT,      /* the counter metric is at most max                                    */
+	STATS_LIMIT_SHARE,      /* metric / total is at most max (0..1), as for errors of all requests  */
+	STATS_LIMIT_LOSS,       /* (total - metric) / total is at most max, as for delivered of expected */
 };
 
 /*
