@@ -21,11 +21,13 @@ char *mk_node_path(const char *data_dir, const char *name)
 
 int mk_node_make_folder(const char *data_dir)
 {
-	char *path = mk_node_path(data_dir, "");
-	int r = mkdir(path, 0700);
+	struct mk_buf path = { 0 };
+	int r;
 
-	mk_free(path);
-	return r == 0 || errno == EEXIST ? 0 : -1;
+	mk_buf_printf(&path, "%s/cluster", data_dir);
+	r = mk_folder_make(mk_buf_z(&path), 0700);
+	mk_buf_free(&path);
+	return r;
 }
 
 static int fault(struct mk_diag *d, const char *path, const char *why)

@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 #include "base/ban.h"
 
@@ -163,8 +164,7 @@ const char *mk_file_error(int error)
 	}
 }
 
-/* The name is on the disk, too. */
-static int sync_folder(const char *path)
+int mk_file_sync_name(const char *path)
 {
 	const char *slash = strrchr(path, '/');
 	char *folder = slash != NULL && slash != path ? strndup(path, (size_t)(slash - path)) : NULL;
@@ -176,6 +176,13 @@ static int sync_folder(const char *path)
 		close(fd);
 	free(folder);
 	return r;
+}
+
+int mk_folder_make(const char *path, mode_t mode)
+{
+	if (mkdir(path, mode) < 0)
+		return errno == EEXIST ? 0 : -1;
+	return mk_file_sync_name(path);
 }
 
 int mk_file_replace(const char *path, const void *p, size_t n)
@@ -190,7 +197,7 @@ int mk_file_replace(const char *path, const void *p, size_t n)
 		fd = open(part, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0600);
 	}
 	if (fd >= 0 && write(fd, p, n) == (ssize_t)n && fsync(fd) == 0 && rename(part, path) == 0)
-		r = sync_folder(path);
+		r = mk_file_sync_name(path);
 	error = errno;
 	if (fd >= 0)
 		close(fd);

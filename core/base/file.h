@@ -7,6 +7,7 @@
 #define MK_BASE_FILE_H
 
 #include <stddef.h>
+#include <sys/types.h>
 
 /*
  * All of fd as UTF-8: a byte-order mark is left out, UTF-16 is converted (it is
@@ -22,5 +23,9 @@ const char *mk_file_error(int error);
 /* The file at path holds these n bytes, and only its owner may read it; or it stays as it was, and
  * the answer is -1 with errno. It is on the disk, its name, too. */
 int mk_file_replace(const char *path, const void *p, size_t n);
+/* Syncs the folder that holds path, so that the name survives a power cut. 0, or -1 with errno. */
+int mk_file_sync_name(const char *path);
+/* Makes a folder unless it exists, and syncs its name. path has no slash at its end. 0, or -1 with errno. */
+int mk_folder_make(const char *path, mode_t mode);
 
 #endif

@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "base/cluster_ops.h"
+#include "base/file.h"
 #include "base/log.h"
 #include "base/uid.h"
 #include "ctl/ctl.h"
@@ -135,7 +136,7 @@ int mk_app_start_workers(unsigned count, struct mk_diag *d)
 
 static int make_dir(const char *path, struct mk_diag *d)
 {
-	if (mkdir(path, 0750) == 0 || errno == EEXIST)
+	if (mk_folder_make(path, 0750) == 0)
 		return 0;
 	mk_diag_add(d, "%s: can't be made: %s", path, strerror(errno));
 	return -MK_EIO;
@@ -198,8 +199,12 @@ static int open_journal(const struct mk_config *c, struct mk_diag *d)
 		.max_bytes = c->journal_max, .sync_ms = c->journal_sync_ms,
 		.workers = mk_worker_count, .is_lent = mk_takeover_is_due() };
 	int r = mk_journal_open(&jc, d);
-	mk_buf_free(&dir);
 	mk_app.journal = r == 0;
+	/* The journal's folder and the file `clock` beside it may be new. */
+	if (r == 0 && !jc.is_lent && mk_file_sync_name(jc.dir) < 0)
+		mk_log(NULL, MK_WARN, "the data folder can't be synced", "dir=%s error=%s", c->data_dir,
+			strerror(errno));
+	mk_buf_free(&dir);
 	return r;
 }
 

@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <sys/stat.h>
 #include <unistd.h>
+#include "base/file.h"
 #include "base/ban.h"
 
 /* Before the first start, the service manager has not made the folder yet. */
@@ -19,6 +20,8 @@ static int make_data_dir(const struct mk_config *c, struct mk_diag *d)
 
 	if (r == 0 && user != NULL)
 		r = chown(c->data_dir, user->pw_uid, user->pw_gid);
+	if (r == 0)
+		r = mk_file_sync_name(c->data_dir);
 	if (r == 0 || errno == EEXIST)
 		return 0;
 	mk_diag_add(d, "%s: %s", c->data_dir, strerror(errno));

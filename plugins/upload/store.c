@@ -106,13 +106,29 @@ static const struct mk_files_svc *outside(struct mk_inst *i, struct mk_inst **gi
 	return mk_service_get(i, "files", 1, giver_out);
 }
 
+/* Names are on disk then as well. */
+static bool sync_folder(const char *path)
+{
+	int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	bool is_done = fd >= 0 && fsync(fd) == 0;
+
+	if (fd >= 0)
+		close(fd);
+	return is_done;
+}
+
+/* The name of a new folder is synced, or a power cut could take the folder with its files. */
+static bool make_folder(struct mk_arena *a, const char *path)
+{
+	return mkdir(path, 0750) == 0 ? sync_folder(mk_arena_printf(a, "%s/..", path)) : errno == EEXIST;
+}
+
 static bool make_folders(struct mk_inst *i, struct mk_arena *a, const char *domain, const char *user)
 {
 	const char *path = root(i, a);
 
-	return (mkdir(path, 0750) == 0 || errno == EEXIST) &&
-	       (mkdir(mk_arena_printf(a, "%s/%s", path, domain), 0750) == 0 || errno == EEXIST) &&
-	       (mkdir(folder_of(i, a, domain, user), 0750) == 0 || errno == EEXIST);
+	return make_folder(a, path) && make_folder(a, mk_arena_printf(a, "%s/%s", path, domain)) &&
+	       make_folder(a, folder_of(i, a, domain, user));
 }
 
 /* ---- rows ------------------------------------------------------------------------------------ */
@@ -293,17 +309,6 @@ int upload_create(struct mk_inst *i, struct mk_store *st, const struct upload_sl
 	else
 		*fd_out = fd;
 	return r;
-}
-
-/* Names are on disk then as well. */
-static bool sync_folder(const char *path)
-{
-	int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	bool is_done = fd >= 0 && fsync(fd) == 0;
-
-	if (fd >= 0)
-		close(fd);
-	return is_done;
 }
 
 /* Puts what is in part where it is read; -MK_EIO. */
