@@ -44,6 +44,7 @@ EXTRA_DIST += test/bench/README.md test/bench/capacity test/bench/crowds.py test
 	test/bench/faults test/bench/million test/bench/moving.py test/bench/nodes test/bench/peers.py test/bench/room-traffic \
 	test/bench/tokens.py test/bench/web.py
 EXTRA_DIST += test/bench/scenario/README.md
+EXTRA_DIST += test/bench/power-cuts test/bench/cut_ledger.py
 
 if HAVE_CMOCKA
 check_PROGRAMS += test/bench/bench_test

@@ -208,6 +208,12 @@ modules_test_sluggish_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS) -D_GNU_SOURCE
 modules_test_sluggish_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_test_sluggish_so_LDFLAGS = $(PLUGIN_LINK)
 
+TEST_MODULES += modules-test/disk-recorder.so
+modules_test_disk_recorder_so_SOURCES = test/plugins/disk-recorder.c
+modules_test_disk_recorder_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS) -D_GNU_SOURCE
+modules_test_disk_recorder_so_CFLAGS = $(PLUGIN_CFLAGS)
+modules_test_disk_recorder_so_LDFLAGS = $(PLUGIN_LINK)
+
 TEST_MODULES += modules-test/observer.so
 modules_test_observer_so_SOURCES = test/plugins/observer.c
 modules_test_observer_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS)

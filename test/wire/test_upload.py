@@ -10,6 +10,7 @@ import pytest
 
 import mk
 from mk import child, name, ns, text
+from mk.disk import Recorder
 from mk.http import Http
 from mk.nodes import Nodes
 from mk.play import is_as
@@ -448,3 +449,18 @@ def test_ns_is_not_for_others(alice):
     """What is no request gets an answer, too."""
     a = alice.iq("set", "<request xmlns='%s' filename='a' size='1'/>" % NS, to="upload.meerkat.test")
     assert condition(a) == "service-unavailable" and ns(child(a, "error")[0]) == STANZAS
+
+
+def test_the_first_file_of_a_user_survives_a_power_cut(connect):
+    """The names of the new folders have to be synced, too."""
+    s = with_upload()
+    try:
+        if s.sanitized:
+            pytest.skip("a sanitizer wants to be loaded first")
+        recorder = Recorder(s)
+        s.start()
+        path = upload(s, connect(s.account(), server=s), b"a picture")
+        recorder.power_cut()
+        assert get(s.start(), path).body == b"a picture"
+    finally:
+        s.close()

@@ -22,6 +22,7 @@ component.py components (XEP-0114)
 contacts.py subscriptions between two users
 blocking.py block lists (XEP-0191)
 light.py    rooms of MUC Light
+disk.py     records writes and syncs, and computes what a power cut leaves of them
 relay.py    spoils connections that go through it
 terminal.py programs in a terminal, and what a person types there
 database.py what tests do to a database server; postgres.py, mariadb.py and redis.py start one
