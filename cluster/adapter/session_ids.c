@@ -138,7 +138,7 @@ static int64_t take_expected(struct mk_session_ids *ids, const struct received *
 void mk_session_ids_received(struct mk_session_ids *ids, const struct mk_session *s, struct mk_stanza *st,
 	struct mk_buf *out)
 {
-	const struct mk_elem *body = mk_elem_child(st->root, "body", NULL);
+	const struct mk_elem *body = mk_elem_child(mk_stanza_elem(st), "body", NULL);
 	struct received r = { .session = session_hash(s),
 		.number = mk_session_in_count(s) + mk_session_in_pending(s) };
 

@@ -6,7 +6,7 @@ libcore_a_SOURCES += \
 	core/base/metric.h core/base/metric_text.c core/base/probe.h core/base/random.c core/base/rate.c core/base/recent.c \
 	core/base/recent.h core/base/text.c core/base/thread.c \
 	core/base/thread.h core/base/time.c core/base/uid.c core/base/uid.h
-libcore_a_SOURCES += core/base/cluster_ops.c core/base/cluster_ops.h core/base/rate.h
+libcore_a_SOURCES += core/base/cluster_ops.c core/base/cluster_ops.h core/base/intern.c core/base/rate.h
 EXTRA_DIST += core/base/README.md
 
 if HAVE_CMOCKA

@@ -26,11 +26,11 @@ int64_t mk_first_copy(const struct mk_stanza *s, const struct mk_jid *to)
 	mk_usec now;
 
 	if (mk_jid_is_bare(to) || s->type == MK_TYPE_GROUPCHAT || s->from == NULL ||
-	    mk_elem_child(s->root, "x", NS_MUC_USER) == NULL)
+	    mk_elem_child(mk_stanza_elem(s), "x", NS_MUC_USER) == NULL)
 		return 0;
 	const uint64_t parts[] = { mk_jid_hash(to), mk_hash_bytes(s->from->text, s->from->full_n),
 		mk_hash_str(mk_strz(s->id != NULL ? s->id : "")),
-		mk_fnv64(MK_FNV64_INIT, mk_elem_child_text(s->root, "body", NULL)) };
+		mk_fnv64(MK_FNV64_INIT, mk_elem_child_text(mk_stanza_elem(s), "body", NULL)) };
 	message = mk_hash_bytes(parts, sizeof parts);
 	resource = mk_hash_str(mk_jid_resource(to));
 	r = &recent[message % RECENT];

@@ -300,7 +300,7 @@ static void stamp(struct mk_stanza **sp, const struct mk_jid *to)
 	struct mk_stanza *s = *sp;
 	int64_t since;
 
-	if (mk_delay_find(s->root, domain, &since) == 0)
+	if (mk_delay_find(mk_stanza_elem(s), domain, &since) == 0)
 		return;
 	s = mk_stanza_edit(sp);
 	mk_delay_add(s->root, domain, s->time_ms);

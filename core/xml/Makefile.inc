@@ -1,6 +1,6 @@
 libcore_a_SOURCES += \
 	core/xml/chars.c core/xml/chars.h core/xml/delay.c core/xml/document.c core/xml/document.h core/xml/elem.c core/xml/elem.h \
-	core/xml/form.c core/xml/rsm.c \
+	core/xml/compact.c core/xml/form.c core/xml/rsm.c \
 	core/xml/known.c core/xml/known.h core/xml/moved.c core/xml/moved.h core/xml/pack.c core/xml/pack.h \
 	core/xml/parse.c core/xml/parse.h \
 	core/xml/pin.c core/xml/pin.h core/xml/plain.c core/xml/plain.h \
@@ -17,7 +17,11 @@ core_xml_xml_bench_LDADD = libcore.a $(CORE_LIBS)
 
 if HAVE_CMOCKA
 check_PROGRAMS += core/xml/document_test core/xml/elem_test core/xml/form_test core/xml/pack_test core/xml/parse_test core/xml/scan_test \
-	core/xml/stanza_test
+	core/xml/stanza_test core/xml/compact_test
+core_xml_compact_test_SOURCES = core/xml/compact_test.c
+core_xml_compact_test_CPPFLAGS = $(TEST_CPPFLAGS)
+core_xml_compact_test_CFLAGS = $(TEST_CFLAGS)
+core_xml_compact_test_LDADD = $(TEST_LIBS)
 core_xml_document_test_SOURCES = core/xml/document_test.c
 core_xml_document_test_CPPFLAGS = $(TEST_CPPFLAGS)
 core_xml_document_test_CFLAGS = $(TEST_CFLAGS)

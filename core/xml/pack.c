@@ -108,12 +108,16 @@ void mk_pack_elem(struct mk_pack *p, const struct mk_elem *e)
 
 void mk_pack_stanza(struct mk_pack *p, const struct mk_stanza *s)
 {
+	struct mk_arena *a;
+
 	mk_pack_int(p, s != NULL ? mk_stanza_uid(s) : 0);
 	if (s == NULL)
 		return;
 	mk_pack_int(p, mk_stanza_time(s));
 	mk_pack_int(p, mk_stanza_is_renamed(s));
-	mk_pack_elem(p, mk_stanza_elem(s));
+	a = mk_arena_new();
+	mk_pack_str(p, mk_stanza_is_compact(s) ? mk_stanza_write(a, s) : mk_elem_write(a, s->root));
+	mk_arena_free(&a);
 }
 
 #define PART_HEAD 4

@@ -14,12 +14,14 @@
 
 /* ---- kinds and types ------------------------------------------------------------- */
 
-static const char *const kind_names[] = {
-	[MK_MESSAGE] = "message", [MK_PRESENCE] = "presence", [MK_IQ] = "iq",
+#define NAME(lit) { lit, sizeof(lit) - 1 }
+static const struct mk_str kind_names[] = {
+	[MK_MESSAGE] = NAME("message"), [MK_PRESENCE] = NAME("presence"), [MK_IQ] = NAME("iq"),
 };
 
+struct mk_str mk_stanza_name(const struct mk_stanza *s) { return kind_names[s->kind]; }
+
 #define K(k) (1u << (k))
-#define NAME(lit) { lit, sizeof(lit) - 1 }
 static const struct { struct mk_str name; uint8_t kinds, match; } types[] = {
 	[MK_TYPE_ERROR] = { NAME("error"), K(MK_MESSAGE) | K(MK_PRESENCE) | K(MK_IQ), MK_M_ERROR },
 	[MK_TYPE_CHAT] = { NAME("chat"), K(MK_MESSAGE), MK_M_MESSAGE },
@@ -124,7 +126,7 @@ int mk_stanza_adopt(struct mk_stanza *s, struct mk_elem *root, struct mk_given *
 	uint8_t kind = MK_MESSAGE;
 	struct mk_given unused;
 
-	while (kind <= MK_IQ && !mk_streq(root->name, kind_names[kind]))
+	while (kind <= MK_IQ && !mk_streq(root->name, kind_names[kind].p))
 		kind++;
 	if (kind > MK_IQ || !mk_streq(mk_elem_xmlns(root), MK_NS_CLIENT))
 		return -MK_EINVAL;
@@ -144,6 +146,7 @@ struct mk_stanza *mk_stanza_ref(const struct mk_stanza *s)
 
 static void wire_drop(struct mk_stanza *s)
 {
+	struct mk_stanza *compact;
 	struct mk_shared *wire;
 
 	if (atomic_load_explicit(&s->wire, memory_order_relaxed) == NULL)
@@ -151,6 +154,8 @@ static void wire_drop(struct mk_stanza *s)
 	wire = atomic_exchange_explicit(&s->wire, NULL, memory_order_acq_rel);
 	if (wire != NULL)
 		mk_shared_unref(&wire);
+	compact = atomic_exchange_explicit(&s->compact, NULL, memory_order_acq_rel);
+	mk_stanza_unref(&compact);
 }
 
 static inline bool is_last(struct mk_stanza *s)
@@ -174,7 +179,10 @@ static __attribute__((noinline)) void end(struct mk_stanza *s)
 		struct mk_arena *a = s->arena;
 		if (s->flags & MK_STANZA_SECRET)
 			mk_arena_wipe(a);
-		mk_arena_free(&a);
+		if (MK_UNLIKELY(mk_stanza_is_compact(s)))
+			mk_stanza_compact_free(s);
+		else
+			mk_arena_free(&a);
 		s = original;
 	} while (s != NULL && is_last(s));
 }
@@ -354,7 +362,9 @@ enum mk_stanza_type mk_stanza_type(const struct mk_stanza *s)
 
 const struct mk_elem *mk_stanza_elem(const struct mk_stanza *s)
 {
-	return s->root;
+	const struct mk_elem *root = __atomic_load_n(&s->root, __ATOMIC_ACQUIRE);
+
+	return MK_LIKELY(root != NULL) ? root : mk_stanza_expand(s);
 }
 
 const char *mk_stanza_id(const struct mk_stanza *s)
@@ -442,7 +452,7 @@ size_t mk_stanza_bytes(const struct mk_stanza *s)
 	size_t n = 0;
 
 	for (; s != NULL; s = s->original)
-		n += mk_arena_bytes(s->arena);
+		n += mk_stanza_is_compact(s) ? mk_stanza_expanded_bytes(s) : mk_arena_bytes(s->arena);
 	return n;
 }
 
@@ -468,7 +478,7 @@ struct mk_stanza *mk_stanza_new(enum mk_stanza_kind kind, const char *type,
 
 	mk_assert(kind >= MK_MESSAGE && kind <= MK_IQ);
 	s->kind = (uint8_t)kind;
-	s->root = mk_elem_new(s->arena, kind_names[kind], MK_NS_CLIENT);
+	s->root = mk_elem_new(s->arena, kind_names[kind].p, MK_NS_CLIENT);
 	if (type != NULL)
 		mk_elem_set(s->root, "type", type);
 	if (from != NULL)
@@ -517,7 +527,7 @@ struct mk_stanza *mk_stanza_edit_children(struct mk_stanza **sp)
 	struct mk_stanza *s = *sp, *copy;
 
 	/* Nobody can take a reference while ours is the only one. */
-	if (atomic_load_explicit(&s->refs, memory_order_acquire) == 1) {
+	if (atomic_load_explicit(&s->refs, memory_order_acquire) == 1 && !mk_stanza_is_compact(s)) {
 		wire_drop(s);
 		s->flags &= (uint8_t)~MK_STANZA_SEALED;
 		return s;
@@ -529,7 +539,7 @@ struct mk_stanza *mk_stanza_edit_children(struct mk_stanza **sp)
 	/* The copy is one recipient's version: not for many. */
 	copy->flags = s->flags & (uint8_t)~(MK_STANZA_SEALED | MK_STANZA_FANOUT);
 	copy->awaited = s->awaited;
-	copy->root = mk_elem_copy_top(copy->arena, s->root);
+	copy->root = mk_elem_copy_top(copy->arena, mk_stanza_elem(s));
 	copy->from = s->from != NULL ? mk_jid_ref(s->from) : NULL;
 	copy->to = s->to != NULL ? mk_jid_ref(s->to) : NULL;
 	copy->id = s->id;
@@ -592,11 +602,25 @@ struct mk_stanza *mk_stanza_error(const struct mk_stanza *s, uint16_t error, con
 
 /* ---- rendering ------------------------------------------------------------------------ */
 
-struct mk_str mk_stanza_write(struct mk_arena *a, const struct mk_stanza *s)
+static struct mk_str write_compact(struct mk_arena *a, const struct mk_stanza *s)
 {
-	struct mk_elem *root = s->root;
+	struct mk_buf b = { NULL, 0, 0 };
 	struct mk_str text;
 
+	mk_stanza_render_alone(&b, s, NULL);
+	text = (struct mk_str){ mk_arena_strndup(a, b.p, b.n), b.n };
+	mk_buf_free(&b);
+	return text;
+}
+
+struct mk_str mk_stanza_write(struct mk_arena *a, const struct mk_stanza *s)
+{
+	struct mk_elem *root;
+	struct mk_str text;
+
+	if (mk_stanza_is_compact(s))
+		return write_compact(a, s);
+	root = s->root;
 	if (root->source != NULL)
 		return (struct mk_str){ root->source, root->source_n };
 	/* Others may be reading one that is sealed. */
@@ -630,13 +654,15 @@ static struct mk_shared *wire_of(struct mk_stanza *s)
 	return wire;
 }
 
+struct mk_shared *mk_stanza_wire(const struct mk_stanza *s) { return wire_of((struct mk_stanza *)s); }
+
 static inline __attribute__((always_inline)) void render(struct mk_buf *b,
 	const struct mk_stanza *s, const struct mk_jid *to, bool alone)
 {
 	if (to == NULL)
 		to = s->to;
 	mk_buf_addc(b, '<');
-	mk_buf_add(b, s->root->name, s->root->name_n);
+	mk_buf_add(b, kind_names[s->kind].p, kind_names[s->kind].n);
 	if (alone)
 		MK_BUF_LIT(b, " xmlns='jabber:client'");
 	if (to != NULL) {
@@ -648,7 +674,7 @@ static inline __attribute__((always_inline)) void render(struct mk_buf *b,
 		mk_buf_addc(b, '\'');
 	}
 	if ((s->flags & (MK_STANZA_FANOUT | MK_STANZA_SEALED)) ==
-	    (MK_STANZA_FANOUT | MK_STANZA_SEALED)) {
+	    (MK_STANZA_FANOUT | MK_STANZA_SEALED) || mk_stanza_is_compact(s)) {
 		const struct mk_shared *wire = wire_of((struct mk_stanza *)s);
 		mk_buf_add(b, wire->bytes, wire->n);
 	} else {

@@ -6,6 +6,7 @@
  * somebody else holds too make a shallow copy of its top (what is in its
  * children is shared; the copy holds a reference to the original, and with it
  * the original's journal record: its uid is the same, its journal NULL).
+ * A compact stanza (compact.c) has no arena of its own, and no root until somebody asks for it.
  */
 #ifndef MK_XML_STANZA_H
 #define MK_XML_STANZA_H
@@ -35,7 +36,7 @@ struct mk_stanza {
 	uint8_t kind, type, flags;
 	uint8_t match;                 /* its one mk_match bit                  */
 	struct mk_arena *arena;
-	struct mk_elem *root;
+	struct mk_elem *root;          /* of one that may be compact: use mk_stanza_elem */
 	struct mk_jid *from, *to;      /* refs; NULL = none                     */
 	const char *id, *lang;
 	int64_t time_ms;
@@ -52,7 +53,18 @@ struct mk_stanza {
 	                                * sender's home; 0: that one            */
 	_Atomic(struct mk_shared *) wire; /* rendering without name and 'to'    */
 	_Atomic(struct mk_pin *) pin;  /* ref, or NULL                          */
+	_Atomic(struct mk_stanza *) compact; /* ref: its compact form, or NULL; never without wire */
 };
+
+/* The arena of all compact stanzas. It stays empty. */
+extern struct mk_arena mk_stanza_no_arena;
+static inline bool mk_stanza_is_compact(const struct mk_stanza *s) { return s->arena == &mk_stanza_no_arena; }
+/* Between stanza.c and compact.c. The wire of a sealed stanza is borrowed, and rendered at the first call. */
+struct mk_str mk_stanza_name(const struct mk_stanza *s);
+struct mk_shared *mk_stanza_wire(const struct mk_stanza *s);
+struct mk_elem *mk_stanza_expand(const struct mk_stanza *s);
+size_t mk_stanza_expanded_bytes(const struct mk_stanza *s);
+void mk_stanza_compact_free(struct mk_stanza *s);
 
 /* Whether groupchat messages from there to the bare address of an account are stored like other
  * messages (mk_claim_writes_to_accounts). Set by route/. */

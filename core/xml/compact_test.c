@@ -1,0 +1,200 @@
+/*
+ * xml/compact_test.c - compact stanzas and interned strings (meerkat/compact.h)
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <cmocka.h>
+#include <pthread.h>
+
+#include <meerkat/compact.h>
+
+#include "xml/stanza.h"
+
+#define EVENT "<message xmlns='jabber:client' to='b@x.example/o&apos;k' from='a@x.example' type='headline' " \
+	"id='i1' xml:lang='de'><event xmlns='urn:e'><item id='1'>1 &lt; 2</item></event><body>x</body></message>"
+
+static struct mk_arena *arena;
+
+static struct mk_stanza *stanza(const char *xml)
+{
+	struct mk_stanza *s = mk_stanza_alloc();
+	struct mk_elem *e;
+
+	assert_int_equal(mk_elem_read(s->arena, mk_strz(xml), &e), 0);
+	assert_int_equal(mk_stanza_adopt(s, e, NULL), 0);
+	assert_int_equal(mk_stanza_read_addresses(s), 0);
+	return s;
+}
+
+static struct mk_stanza *compact(const char *xml)
+{
+	struct mk_stanza *s = stanza(xml), *c = mk_stanza_compact(s);
+
+	mk_stanza_unref(&s);
+	assert_true(mk_stanza_is_compact(c));
+	return c;
+}
+
+static void test_it_outlives_its_original_and_is_written_without_a_tree(void **state)
+{
+	struct mk_stanza *s = stanza(EVENT), *c = mk_stanza_compact(s), *again = mk_stanza_compact(s);
+
+	(void)state;
+	assert_ptr_equal(c, again);
+	assert_int_equal(mk_stanza_uid(c), mk_stanza_uid(s));
+	assert_int_equal(mk_stanza_time(c), mk_stanza_time(s));
+	mk_stanza_unref(&s);
+	assert_int_equal(mk_stanza_type(c), MK_TYPE_HEADLINE);
+	assert_string_equal(mk_stanza_id(c), "i1");
+	assert_string_equal(mk_stanza_lang(c), "de");
+	assert_string_equal(mk_jid_full(mk_stanza_from(c)), "a@x.example");
+	assert_string_equal(mk_stanza_write(arena, c).p, EVENT);
+	assert_string_equal(mk_elem_write(arena, mk_stanza_copy_elem(arena, c)).p, EVENT);
+	assert_null(mk_stanza_child(c, NULL, "urn:another"));
+	assert_in_range(mk_stanza_bytes_now(c), 1, sizeof EVENT + sizeof *c);
+	mk_stanza_unref(&c);
+	mk_stanza_unref(&again);
+}
+
+static void test_the_tree_of_a_clone_ends_with_it(void **state)
+{
+	struct mk_stanza *c = compact(EVENT), *clone = mk_stanza_clone(c), *again;
+	size_t bytes = mk_stanza_bytes_now(c);
+
+	(void)state;
+	assert_string_equal(mk_elem_write(arena, mk_stanza_elem(clone)).p, EVENT);
+	assert_true(mk_stanza_bytes_now(clone) > bytes);
+	assert_int_equal(mk_stanza_bytes(clone), mk_stanza_bytes(c));
+	assert_int_equal(mk_stanza_bytes_now(c), bytes);
+	again = mk_stanza_compact(clone);
+	assert_int_equal(mk_stanza_bytes_now(again), bytes);
+	assert_int_equal(mk_stanza_uid(again), mk_stanza_uid(c));
+	mk_stanza_unref(&again);
+	mk_stanza_unref(&clone);
+	mk_stanza_unref(&c);
+}
+
+/* A guard must not miss a child because of the way in which its sender wrote the namespace. */
+static void test_a_child_is_found_however_it_was_written(void **state)
+{
+	static const struct { const char *child, *xmlns; } cases[] = {
+		{ "<c xmlns='urn:c'/>", "urn:c" },
+		{ "<c xmlns=\"urn:c\"/>", "urn:c" },
+		{ "<c xmlns='ur&#110;:c'/>", "urn:c" },
+		{ "<p:c xmlns:p='urn:c'/>", "urn:c" },
+		{ "<c xmlns='urn:a&amp;b'/>", "urn:a&b" },
+		{ "<c xmlns='urn:a&quot;b'/>", "urn:a\"b" },
+		{ "<c xmlns=''/>", "" },
+		{ "<c/>", "jabber:client" },
+	};
+
+	(void)state;
+	for (size_t k = 0; k < sizeof cases / sizeof *cases; k++) {
+		struct mk_stanza *c = compact(mk_arena_printf(arena,
+			"<presence xmlns='jabber:client'>%s</presence>", cases[k].child));
+
+		if (mk_stanza_child(c, "c", cases[k].xmlns) == NULL)
+			fail_msg("%s is not found", cases[k].child);
+		assert_null(mk_stanza_child(c, "d", cases[k].xmlns));
+		mk_stanza_unref(&c);
+	}
+}
+
+static void test_edits_do_not_reach_the_compact_form(void **state)
+{
+	struct mk_stanza *s = stanza(EVENT), *c = mk_stanza_compact(s), *edited;
+
+	(void)state;
+	mk_elem_add(mk_stanza_edit(&s)->root, "new", "urn:new");
+	edited = mk_stanza_compact(s);
+	assert_non_null(mk_stanza_child(edited, "new", "urn:new"));
+	assert_string_equal(mk_stanza_write(arena, c).p, EVENT);
+	/* Even its only holder gets a copy. */
+	mk_elem_add(mk_stanza_edit(&c)->root, "new", "urn:new");
+	assert_false(mk_stanza_is_compact(c));
+	assert_string_equal(mk_stanza_write(arena, c).p, mk_stanza_write(arena, edited).p);
+	mk_stanza_unref(&s);
+	mk_stanza_unref(&c);
+	mk_stanza_unref(&edited);
+}
+
+static void test_what_the_journal_protects_keeps_its_object(void **state)
+{
+	struct mk_stanza *s = stanza("<message xmlns='jabber:client' type='chat'><body>x</body></message>");
+	struct mk_stanza *c = mk_stanza_compact(s), *clone = mk_stanza_clone(c);
+
+	(void)state;
+	assert_ptr_equal(c, s);
+	assert_ptr_equal(clone, s);
+	mk_stanza_unref(&s);
+	mk_stanza_unref(&c);
+	mk_stanza_unref(&clone);
+}
+
+static void *read_and_compact(void *c)
+{
+	const struct mk_elem *root = mk_stanza_elem(c);
+	struct mk_stanza *again = mk_stanza_compact(c);
+	const char *z = mk_intern(mk_strz(mk_elem_name(root)));
+
+	mk_intern_release(&z);
+	mk_stanza_unref(&again);
+	return (void *)root;
+}
+
+static void test_threads_get_one_tree(void **state)
+{
+	(void)state;
+	for (int round = 0; round < 20; round++) {
+		struct mk_stanza *c = compact(EVENT);
+		pthread_t threads[4];
+		void *roots[4];
+
+		for (int k = 0; k < 4; k++)
+			assert_int_equal(pthread_create(&threads[k], NULL, read_and_compact, c), 0);
+		for (int k = 0; k < 4; k++)
+			pthread_join(threads[k], &roots[k]);
+		for (int k = 0; k < 4; k++)
+			assert_ptr_equal(roots[k], mk_stanza_elem(c));
+		mk_stanza_unref(&c);
+	}
+}
+
+static void test_equal_strings_are_one(void **state)
+{
+	const char *a = mk_intern((struct mk_str){ "onetwo", 3 }), *b = mk_intern(MK_STR("one"));
+	const char *other = mk_intern(MK_STR("onetwo")), *none = mk_intern(MK_STR_NONE);
+
+	(void)state;
+	assert_ptr_equal(a, b);
+	assert_null(none);
+	mk_intern_release(&a);
+	assert_null(a);
+	assert_string_equal(b, "one");
+	assert_string_equal(other, "onetwo");
+	mk_intern_release(&b);
+	mk_intern_release(&other);
+	mk_intern_release(&none);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_it_outlives_its_original_and_is_written_without_a_tree),
+		cmocka_unit_test(test_the_tree_of_a_clone_ends_with_it),
+		cmocka_unit_test(test_a_child_is_found_however_it_was_written),
+		cmocka_unit_test(test_edits_do_not_reach_the_compact_form),
+		cmocka_unit_test(test_what_the_journal_protects_keeps_its_object),
+		cmocka_unit_test(test_threads_get_one_tree),
+		cmocka_unit_test(test_equal_strings_are_one),
+	};
+	int r;
+
+	arena = mk_arena_new();
+	r = cmocka_run_group_tests(tests, NULL, NULL);
+	mk_arena_free(&arena);
+	mk_jid_thread_end();
+	return r;
+}
