@@ -3,12 +3,14 @@
  *
  * At the user's home worker. A roster in memory is an entity's slot: sorted
  * addresses with a byte of flags each, nothing else; it ends with the entity.
- * An empty one takes no more than its version.
+ * Most contacts are at one domain, so the list has the domain of its first contact once, and
+ * the addresses there end with their '@'. An empty one takes no more than its version.
  * It is as new as the last write that came by: one that doesn't follow it
  * (other nodes and other plugins' jobs write as well) throws it away, and who
  * needs it loads it anew. In a cluster it is read again at once instead, because
  * clients have missed a push, too. Whether a session is interested is its own slot.
  */
+#include <meerkat/compact.h>
 #include <meerkat/upgrade.h>
 
 #include "roster.h"
@@ -19,7 +21,8 @@ struct contact {
 	uint8_t flags;
 };
 struct contacts {
-	char *text;                    /* all addresses, in no order            */
+	char *text;                    /* all addresses, shortened, in no order */
+	struct mk_str domain;          /* interned: what shortening leaves out  */
 	uint32_t text_n, text_size;
 	uint32_t n, size;
 	struct contact v[];            /* sorted by address                     */
@@ -63,8 +66,10 @@ struct mk_roster *roster_new(const struct roster_state *s)
 
 static void contacts_free(struct mk_roster *r)
 {
-	if (r->list != NULL)
+	if (r->list != NULL) {
 		mk_free(r->list->text);
+		mk_intern_release(&r->list->domain.p);
+	}
 	mk_free(r->list);
 	r->list = NULL;
 }
@@ -84,6 +89,31 @@ static struct mk_str address(const struct contacts *l, uint32_t at)
 	return (struct mk_str){ l->text + l->v[at].at, l->v[at].n };
 }
 
+/* The address as l has it. No whole address ends with '@'. */
+static struct mk_str shortened(const struct contacts *l, struct mk_str contact)
+{
+	size_t n = l != NULL ? l->domain.n : 0;
+
+	if (n != 0 && contact.n > n && contact.p[contact.n - n - 1] == '@' &&
+	    memcmp(contact.p + contact.n - n, l->domain.p, n) == 0)
+		contact.n -= n;
+	return contact;
+}
+
+#define ADDRESS_MAX 2047               /* of a bare JID (RFC 7622 3.1)          */
+
+/* Valid as long as l and buffer. */
+static struct mk_str whole_address(const struct contacts *l, uint32_t at, char buffer[ADDRESS_MAX])
+{
+	struct mk_str s = address(l, at);
+
+	if (s.n == 0 || s.p[s.n - 1] != '@' || s.n + l->domain.n > ADDRESS_MAX)
+		return s;
+	memcpy(buffer, s.p, s.n);
+	memcpy(buffer + s.n, l->domain.p, l->domain.n);
+	return (struct mk_str){ buffer, s.n + l->domain.n };
+}
+
 static int order(struct mk_str a, struct mk_str b)
 {
 	int r = memcmp(a.p, b.p, a.n < b.n ? a.n : b.n);
@@ -97,6 +127,7 @@ static uint32_t place(const struct contacts *l, struct mk_str contact, bool *fou
 	uint32_t low = 0, high = l != NULL ? l->n : 0;
 
 	*found = false;
+	contact = shortened(l, contact);
 	while (low < high) {
 		uint32_t mid = low + (high - low) / 2;
 		int o = order(contact, address(l, mid));
@@ -120,16 +151,25 @@ uint32_t roster_find(const struct mk_roster *r, struct mk_str contact)
 	return found ? r->list->v[at].flags : 0;
 }
 
+static struct contacts *contacts_new(struct mk_roster *r, struct mk_str first)
+{
+	const char *sign = memchr(first.p, '@', first.n);
+	struct mk_str domain = first;
+
+	if (sign != NULL)
+		domain = (struct mk_str){ sign + 1, first.n - (size_t)(sign + 1 - first.p) };
+	r->list = mk_alloc(sizeof *r->list);
+	r->list->domain = (struct mk_str){ mk_intern(domain), domain.n };
+	return r->list;
+}
+
 /* Room for so many contacts, and for the text of all. */
 static struct contacts *resize(struct mk_roster *r, uint32_t size, uint32_t text_size)
 {
 	struct contacts *l = r->list;
-	bool is_new = l == NULL;
 
-	if (is_new || l->size != size)
+	if (l->size != size)
 		l = mk_realloc(l, sizeof *l + size * sizeof *l->v);
-	if (is_new)
-		*l = (struct contacts){ 0 };
 	if (l->text_size != text_size)
 		l->text = mk_realloc(l->text, text_size);
 	l->size = size;
@@ -139,12 +179,13 @@ static struct contacts *resize(struct mk_roster *r, uint32_t size, uint32_t text
 
 static void insert(struct mk_roster *r, uint32_t at, struct mk_str contact, uint32_t flags)
 {
-	struct contacts *l = r->list;
-	uint32_t size = l != NULL ? l->size : 0, text_size = l != NULL ? l->text_size : 0;
+	struct contacts *l = r->list != NULL ? r->list : contacts_new(r, contact);
+	uint32_t size = l->size, text_size = l->text_size;
 
-	if (l == NULL || l->n == size)
+	contact = shortened(l, contact);
+	if (l->n == size)
 		size += size / 4 + 4;
-	if (l == NULL || text_size - l->text_n < contact.n)
+	if (text_size - l->text_n < contact.n)
 		text_size += text_size / 4 + (uint32_t)contact.n + 64;
 	l = resize(r, size, text_size);
 	memmove(&l->v[at + 1], &l->v[at], (l->n - at) * sizeof *l->v);
@@ -221,6 +262,7 @@ static int roster_pack(struct mk_inst *i, const struct mk_entity *e, const struc
 	const void *data, struct mk_pack *p)
 {
 	const struct mk_roster *r = data;
+	char buffer[ADDRESS_MAX];
 
 	(void)i, (void)e, (void)s;
 	mk_pack_int(p, mk_pack_is_for_upgrade(p));
@@ -230,7 +272,7 @@ static int roster_pack(struct mk_inst *i, const struct mk_entity *e, const struc
 	mk_pack_int(p, r->seq);
 	mk_pack_int(p, r->list != NULL ? r->list->n : 0);
 	for (uint32_t k = 0; r->list != NULL && k < r->list->n; k++) {
-		mk_pack_str(p, address(r->list, k));
+		mk_pack_str(p, whole_address(r->list, k, buffer));
 		mk_pack_int(p, r->list->v[k].flags);
 	}
 	return 0;
@@ -305,6 +347,7 @@ bool roster_each(struct mk_inst *i, const struct mk_entity *e, uint32_t flags,
 	void (*fn)(const struct mk_jid *contact, uint32_t flags, void *arg), void *arg)
 {
 	const struct mk_roster *r = roster_of(e);
+	char buffer[ADDRESS_MAX];
 
 	(void)i;
 	if (r == NULL)
@@ -312,7 +355,7 @@ bool roster_each(struct mk_inst *i, const struct mk_entity *e, uint32_t flags,
 	for (uint32_t k = 0; r->list != NULL && k < r->list->n; k++) {
 		uint32_t has = r->list->v[k].flags;
 		struct mk_jid *j = NULL;
-		if (!(has & flags) || mk_jid_parse(address(r->list, k), &j) < 0)
+		if (!(has & flags) || mk_jid_parse(whole_address(r->list, k, buffer), &j) < 0)
 			continue;
 		fn(j, has, arg);
 		mk_jid_unref(&j);
