@@ -12,6 +12,7 @@
 
 #define AWAY      4096                 /* places of a worker's table            */
 #define WAYS      4
+#define AWAY_BYTES (8u << 20)          /* of all lists in that table            */
 #define KEEP_MS   (60 * 1000)
 #define TEXT_MAX  (64u << 10)          /* of one list                           */
 
@@ -36,7 +37,7 @@ const char *prefs_word(const struct prefs *p) { return words[p->dflt]; }
 /* ---- in memory ---------------------------------------------------------------------- */
 
 struct away { struct mk_jid *account; mk_usec since; struct prefs p; };
-struct table { struct away *place; };
+struct table { struct away *place; size_t bytes; };
 static uint32_t entity_slot, worker_slot;
 
 void prefs_clear(struct prefs *p)
@@ -48,19 +49,27 @@ void prefs_clear(struct prefs *p)
 
 static void entity_fini(void *data) { prefs_clear(data); }
 
-static void away_clear(struct away *w)
+static size_t bytes_of(const struct prefs *p) { return mk_strz(p->always).n + mk_strz(p->never).n; }
+
+static void away_clear(struct table *t, struct away *w)
 {
+	t->bytes -= bytes_of(&w->p);
 	if (w->account != NULL)
 		mk_jid_unref(&w->account);
 	prefs_clear(&w->p);
+}
+
+static void table_clear(struct table *t)
+{
+	for (uint32_t k = 0; t->place != NULL && k < AWAY; k++)
+		away_clear(t, &t->place[k]);
 }
 
 static void worker_fini(void *data)
 {
 	struct table *t = data;
 
-	for (uint32_t k = 0; t->place != NULL && k < AWAY; k++)
-		away_clear(&t->place[k]);
+	table_clear(t);
 	mk_free(t->place);
 }
 
@@ -116,13 +125,14 @@ const struct prefs *prefs_peek(const struct mk_entity *e, const struct mk_jid *a
 
 const struct prefs *prefs_put(struct mk_entity *e, const struct mk_jid *account, struct prefs *p)
 {
+	struct table *t = mk_worker_slot(worker_slot);
 	struct away *w;
 
 	p->is_known = true;
 	if (is_here(e)) {
 		struct prefs *mine = mk_entity_slot(e, entity_slot);
 		if ((w = away_find(account)) != NULL)
-			away_clear(w);
+			away_clear(t, w);
 		prefs_clear(mine);
 		*mine = *p;
 		memset(p, 0, sizeof *p);
@@ -136,7 +146,10 @@ const struct prefs *prefs_put(struct mk_entity *e, const struct mk_jid *account,
 			if (ways[k].account == NULL || (w->account != NULL && ways[k].since < w->since))
 				w = &ways[k];
 	}
-	away_clear(w);
+	away_clear(t, w);
+	if (t->bytes + bytes_of(p) > AWAY_BYTES)
+		table_clear(t);
+	t->bytes += bytes_of(p);
 	w->account = mk_jid_to_bare(account);
 	w->since = mk_now_usec();
 	w->p = *p;
@@ -149,7 +162,7 @@ void prefs_forget(struct mk_entity *e, const struct mk_jid *account)
 	struct away *w = away_find(account);
 
 	if (w != NULL)
-		away_clear(w);
+		away_clear(mk_worker_slot(worker_slot), w);
 	if (e != NULL && mk_entity_slot_peek(e, entity_slot) != NULL)
 		mk_entity_slot_clear(e, entity_slot);
 }

@@ -34,9 +34,10 @@ void devices_free(struct devices **d)
 
 	if (a != NULL)
 		chats_clear(&(*d)->chats);
+	else
+		mk_free(*d);
 	*d = NULL;
-	if (a != NULL)
-		mk_arena_free(&a);
+	mk_arena_free(&a);
 }
 
 static enum mk_store_status read_all(struct mk_store *st, const struct mk_jid *user, struct mk_rows *rows)
@@ -55,6 +56,10 @@ int devices_load(struct mk_inst *i, struct mk_store *st, const struct mk_jid *us
 
 	if (read_all(st, user, &rows) != MK_STORE_OK)
 		return -MK_EIO;
+	if (rows.n == 0) {
+		*out = mk_alloc(sizeof **out);
+		return 0;
+	}
 	a = mk_arena_new();
 	d = mk_arena_alloc(a, sizeof *d);
 	d->arena = a;

@@ -15,7 +15,7 @@ struct device {
 	int64_t errors;                /* in a row                              */
 };
 struct devices {
-	struct mk_arena *arena;
+	struct mk_arena *arena;        /* holds all this; NULL if storage has no device */
 	uint32_t n;
 	struct device *v;
 	struct chats chats;            /* of the user; read if he has a device  */

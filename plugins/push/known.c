@@ -80,6 +80,11 @@ uint64_t known_state(const struct mk_inst *i, const struct mk_jid *user)
 	return mk_cache_ticket(i, CACHE, mk_jid_bare(user));
 }
 
+static size_t bytes_of(const struct devices *d)
+{
+	return d->arena != NULL ? mk_arena_bytes(d->arena) : sizeof *d;
+}
+
 void known_keep(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user, struct devices **d,
 	uint64_t state)
 {
@@ -92,7 +97,7 @@ void known_keep(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *use
 		h->devices = *d;
 		if ((*d)->n == 0)
 			mk_entity_skip(i, e);
-	} else if (!mk_cache_put(i, CACHE, mk_jid_bare(user), *d, mk_arena_bytes((*d)->arena), state)) {
+	} else if (!mk_cache_put(i, CACHE, mk_jid_bare(user), *d, bytes_of(*d), state)) {
 		return;
 	}
 	*d = NULL;
