@@ -6,6 +6,7 @@
  */
 #include "blocking.h"
 
+#include <meerkat/compact.h>
 #include <meerkat/svc/rooms.h>
 
 #define NS_MUC_USER "http://jabber.org/protocol/muc#user"
@@ -194,16 +195,16 @@ static uint32_t what_in(uint16_t match)
  * The user on whose behalf a room sends this message: who invites or declines (XEP-0045 7.8.2), or the
  * author in a notice of a non-anonymous room. A reference, or NULL.
  */
-static struct mk_jid *actor_of(const struct mk_elem *message)
+static struct mk_jid *actor_of(const struct mk_stanza *message)
 {
-	const struct mk_elem *x = mk_elem_child(message, "x", NS_MUC_USER), *e = NULL;
+	const struct mk_elem *x = mk_stanza_child(message, "x", NS_MUC_USER), *e = NULL;
 	const char *from;
 	struct mk_jid *j = NULL;
 
 	if (x != NULL && (e = mk_elem_child(x, "invite", NULL)) == NULL)
 		e = mk_elem_child(x, "decline", NULL);
 	if (e == NULL)
-		e = mk_elem_child(message, "notice", MK_NS_ROOM_NOTICE);
+		e = mk_stanza_child(message, "notice", MK_NS_ROOM_NOTICE);
 	from = e != NULL ? mk_elem_attr(e, "from") : NULL;
 	return from != NULL && mk_jid_parsez(from, &j) == 0 ? j : NULL;
 }
@@ -227,7 +228,7 @@ static enum mk_verdict judge_in(struct mk_inst *i, struct mk_ev_stanza *ev, cons
 		ev->error = MK_ERR_SERVICE_UNAVAILABLE;
 		return MK_FAIL;
 	}
-	actor = ev->match == MK_M_MESSAGE ? actor_of(mk_stanza_elem(ev->stanza)) : NULL;
+	actor = ev->match == MK_M_MESSAGE ? actor_of(ev->stanza) : NULL;
 	if (actor == NULL)
 		return MK_NEXT;
 	is_allowed = is_own(ev->to, actor) || any_allows(l, e, ev->to, actor, what);
@@ -293,7 +294,7 @@ static enum mk_verdict on_out(struct mk_inst *i, struct mk_ev_stanza *ev)
 	copied = is_own(ev->to, ev->from) ? copied_sender(ev->stanza) : NULL;
 	from = copied != NULL ? copied : ev->from;
 	is_allowed = is_own(ev->to, from) || session_allows(l, ev->session, from, what_in(ev->match));
-	actor = is_allowed && ev->match == MK_M_MESSAGE ? actor_of(mk_stanza_elem(ev->stanza)) : NULL;
+	actor = is_allowed && ev->match == MK_M_MESSAGE ? actor_of(ev->stanza) : NULL;
 	if (actor != NULL && !is_own(ev->to, actor))
 		is_allowed = session_allows(l, ev->session, actor, MK_BLOCKING_MESSAGE_IN);
 	mk_jid_unref(&actor);

@@ -6,6 +6,7 @@
  * look at each. Copies are handed to sessions, never routed: so one that comes
  * by routing is forged, or of a session that is over, and goes no further (S-07).
  */
+#include <meerkat/compact.h>
 #include <meerkat/backlog.h>
 #include <meerkat/hash.h>
 
@@ -247,7 +248,7 @@ static enum mk_verdict on_guard(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	const struct mk_elem *c;
 
-	for (c = mk_elem_first(mk_stanza_elem(ev->stanza)); c != NULL; c = mk_elem_next(c))
+	for (c = mk_stanza_child(ev->stanza, NULL, NS_CARBONS); c != NULL; c = mk_elem_next(c))
 		if (mk_streq(mk_elem_xmlns(c), NS_CARBONS) &&
 		    (mk_elem_is(c, "sent", NULL) || mk_elem_is(c, "received", NULL)))
 			break;

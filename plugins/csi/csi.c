@@ -7,6 +7,7 @@
  * has counted (XEP-0198) what waits here, and it takes nothing that a client must not lose. Everything
  * is on the session's worker.
  */
+#include <meerkat/compact.h>
 #include <meerkat/svc/csi.h>
 
 #include "kind.h"
@@ -63,7 +64,8 @@ static void hold(struct csi *c, struct mk_stanza *s, const struct mk_jid *to, en
 		c->cap = c->cap != 0 ? 2 * c->cap : 8;
 		c->held = mk_realloc(c->held, c->cap * sizeof *c->held);
 	}
-	c->held[c->n++] = (struct held){ mk_stanza_ref(s), mk_jid_ref(to), kind };
+	c->held[c->n++] = (struct held){ kind != CSI_NOW ? mk_stanza_compact(s) : mk_stanza_ref(s),
+		mk_jid_ref(to), kind };
 }
 
 /* What is older than s, and says the same of the same sender. */

@@ -11,6 +11,7 @@
  * what the user wants kept (prefs.c), or whether it exists, is not in memory, and
  * for retractions.
  */
+#include <meerkat/compact.h>
 #include <meerkat/auth.h>
 #include <meerkat/reads.h>
 #include <meerkat/reconcile.h>
@@ -77,7 +78,7 @@ bool is_marker(const struct mk_elem *e)
 
 static bool is_archived(const struct mam_conf *c, const struct mk_stanza *s, bool is_in)
 {
-	if (mk_elem_child(mk_stanza_elem(s), "no-permanent-store", NS_HINTS) != NULL)
+	if (mk_stanza_child(s, "no-permanent-store", NS_HINTS) != NULL)
 		return false;
 	if (mk_stanza_type(s) == MK_TYPE_GROUPCHAT)
 		/* What one sends to a room comes back from it. */

@@ -182,7 +182,7 @@ struct seat *copied_seat(struct room *r, const struct copied_client *x, enum aff
 	if (mk_jid_with_resource(r->jid, mk_strz(x->nick), &address) < 0)
 		return NULL;
 	s = room_enter(r, x->jid, address, a, role <= ROLE_MODERATOR ? role : ROLE_NONE);
-	s->presence = x->presence != NULL ? mk_strdup(x->presence) : NULL;
+	s->presence = mk_intern(mk_strz(x->presence));
 	s->since = x->since;
 	mk_jid_unref(&address);
 	return s;

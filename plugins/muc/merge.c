@@ -115,8 +115,8 @@ static void update_client(struct room *r, const struct copy *c, struct seat *s, 
 		is_updated = true;
 	}
 	if (is_newer_there && !mk_streq(s->presence, x->presence)) {
-		mk_free(s->presence);
-		s->presence = x->presence != NULL ? mk_strdup(x->presence) : NULL;
+		mk_intern_release(&s->presence);
+		s->presence = mk_intern(mk_strz(x->presence));
 		is_updated = true;
 	}
 	if (there.id >= here.id && x->affil == s->occupant->affil && x->role != s->occupant->role &&

@@ -172,7 +172,7 @@ void history_add(struct room *r, struct mk_stanza *s, int64_t time_ms, int64_t s
 	}
 	for (k = r->history_n++; k > 0 && mk_stanza_uid(history_at(r, k - 1)->stanza) > id; k--)
 		*history_at(r, k) = *history_at(r, k - 1);
-	*history_at(r, k) = (struct message){ .stanza = mk_stanza_ref(s), .time_ms = time_ms,
+	*history_at(r, k) = (struct message){ .stanza = mk_stanza_compact(s), .time_ms = time_ms,
 		.source = source };
 }
 
@@ -184,7 +184,8 @@ bool history_remove(struct room *r, int64_t id, const char *author)
 
 		if (mk_stanza_uid(m->stanza) != id)
 			continue;
-		e = mk_elem_child(mk_stanza_elem(m->stanza), "occupant-id", NS_OCCUPANT);
+		e = mk_stanza_copy_elem(mk_turn_arena(), m->stanza);
+		e = mk_elem_child(e, "occupant-id", NS_OCCUPANT);
 		if (author != NULL && (e == NULL || !mk_streq(mk_elem_attr(e, "id"), author)))
 			return false;
 		replica_retracted(r, id);
@@ -203,15 +204,22 @@ static void make_delayed(struct room *r, struct message *m)
 {
 	struct mk_str room = mk_strz(mk_jid_full(r->jid));
 	struct mk_stanza *s;
+	struct mk_arena *a;
+	struct mk_elem *e;
 	int64_t since;
 
-	if (m->is_delayed || mk_delay_find(mk_stanza_elem(m->stanza), room, &since) == 0 ||
-	    mk_stanza_from_elem(mk_stanza_elem(m->stanza), &s) < 0)
+	if (m->is_delayed)
 		return;
-	mk_delay_add(mk_stanza_root(s), room, m->time_ms);
-	mk_stanza_set_uid(s, mk_stanza_uid(m->stanza));
-	mk_stanza_unref(&m->stanza);
-	m->stanza = s;
+	a = mk_arena_new();
+	e = mk_stanza_copy_elem(a, m->stanza);
+	if (mk_delay_find(e, room, &since) != 0 && mk_stanza_from_elem(e, &s) == 0) {
+		mk_delay_add(mk_stanza_root(s), room, m->time_ms);
+		mk_stanza_set_uid(s, mk_stanza_uid(m->stanza));
+		mk_stanza_unref(&m->stanza);
+		m->stanza = mk_stanza_compact(s);
+		mk_stanza_unref(&s);
+	}
+	mk_arena_free(&a);
 	m->is_delayed = true;
 }
 
@@ -223,7 +231,7 @@ struct mk_stanza *history_late(struct room *r, struct message *m)
 
 static int64_t chars(const struct mk_stanza *s)
 {
-	struct mk_str text = mk_elem_write(mk_turn_arena(), mk_stanza_elem(s));
+	struct mk_str text = mk_stanza_write(mk_turn_arena(), s);
 	int64_t n = 0;
 
 	for (size_t k = 0; k < text.n; k++)
@@ -269,8 +277,10 @@ void history_send(struct room *r, struct seat *s, const struct mk_elem *join)
 	}
 	for (uint32_t k = first; k < r->history_n; k++) {
 		struct message *m = &r->history[(r->history_at + k) % r->history_size];
-		make_delayed(r, m);
-		seat_send(s, m->stanza);
+		struct mk_stanza *clone = mk_stanza_clone(history_late(r, m));
+
+		seat_send(s, clone);
+		mk_stanza_unref(&clone);
 	}
 }
 

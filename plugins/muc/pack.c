@@ -212,17 +212,15 @@ static void seat_unpack(struct room *r, const struct mk_jid *address, enum affil
 	struct mk_unpack *u)
 {
 	struct mk_jid *jid = mk_unpack_jid(u);
-	char *presence = text_unpack(u);
+	struct mk_str presence = mk_unpack_str(u);
 
 	if (jid == NULL || mk_jid_is_bare(jid) || room_seat(r, jid) != NULL)
 		mk_unpack_fail(u);
 	if (mk_unpack_ok(u)) {
 		struct seat *s = room_enter(r, jid, address, a, role);
-		s->presence = presence;
-		presence = NULL;
+		s->presence = mk_intern(presence);
 		arrival_unpack(r, s, u);
 	}
-	mk_free(presence);
 	mk_jid_unref(&jid);
 }
 

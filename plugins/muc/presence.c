@@ -120,9 +120,9 @@ static struct mk_stanza *build(const struct room *r, const struct shown *p, bool
 /* ---- what is shown to many ----------------------------------------------------------- */
 
 /* Who enters is shown everybody: that is built once for all who come while it is as it
- * is. It costs some kilobytes each, so it is kept for no longer than people come, and
- * not in rooms where few would see it twice. */
-enum { COOL_MS = 20 * 1000, MOST_SHOWN = 2000 };
+ * is. It costs about 600 bytes each, so it goes when nobody has entered for a whole
+ * cool_ms, and is not kept in rooms where few would see it twice. */
+enum { COOL_MIN_MS = 2000, COOL_MAX_MS = 20 * 1000, COOL_MS_EACH = 50, MOST_SHOWN = 2000 };
 
 void occupant_stale(struct occupant *o)
 {
@@ -133,6 +133,14 @@ void occupant_stale(struct occupant *o)
 			mk_stanza_unref(&o->shown[k]);
 	mk_free(o->shown);
 	o->shown = NULL;
+}
+
+/* The more occupants, the more it costs to build their presence again. */
+static int64_t cool_ms(const struct room *r)
+{
+	int64_t ms = (int64_t)r->by_nick.count * COOL_MS_EACH;
+
+	return ms < COOL_MIN_MS ? COOL_MIN_MS : ms < COOL_MAX_MS ? ms : COOL_MAX_MS;
 }
 
 static void cool_one(struct room *r, struct occupant *o, void *arg)
@@ -146,26 +154,30 @@ static void cool(struct mk_inst *i, void *data)
 {
 	struct room *r = data;
 
-	(void)i;
-	r->cooling = NULL;
-	room_occupants_each(r, cool_one, NULL);
+	r->cooling = r->is_shown_used ? mk_timer_start(i, cool_ms(r), cool, r) : NULL;
+	if (!r->is_shown_used)
+		room_occupants_each(r, cool_one, NULL);
+	r->is_shown_used = false;
 }
 
 struct mk_stanza *presence_shown(struct room *r, struct occupant *o, bool with_jid)
 {
 	struct shown p = { .occupant = o, .seat = o->seats, .role = o->role };
+	struct mk_stanza *s;
 
+	r->is_shown_used = true;
 	if (o->shown != NULL && o->shown[with_jid] != NULL)
 		return mk_stanza_ref(o->shown[with_jid]);
-	struct mk_stanza *s = build(r, &p, with_jid);
-	if (r->by_nick.count <= MOST_SHOWN) {
-		if (o->shown == NULL)
-			o->shown = mk_alloc(2 * sizeof *o->shown);
-		o->shown[with_jid] = mk_stanza_ref(s);
-		if (r->cooling == NULL)
-			r->cooling = mk_timer_start(r->inst, COOL_MS, cool, r);
-	}
-	return s;
+	s = build(r, &p, with_jid);
+	if (r->by_nick.count > MOST_SHOWN)
+		return s;
+	if (o->shown == NULL)
+		o->shown = mk_alloc(2 * sizeof *o->shown);
+	o->shown[with_jid] = mk_stanza_compact(s);
+	mk_stanza_unref(&s);
+	if (r->cooling == NULL)
+		r->cooling = mk_timer_start(r->inst, cool_ms(r), cool, r);
+	return mk_stanza_ref(o->shown[with_jid]);
 }
 
 bool presence_is_visible(const struct room *r, enum role role)
@@ -185,6 +197,8 @@ static void tell_others(struct room *r, const struct shown *p)
 {
 	struct mk_stanza *s[2] = { NULL, NULL };
 	struct occupant *o = (struct occupant *)p->occupant;
+	/* Only the form that most newcomers get is worth keeping. */
+	bool is_public = r->conf.whois == WHOIS_ANYONE;
 
 	if (r->cluster != NULL)
 		recent_add_nick(r, occupant_nick(o), 0);
@@ -195,8 +209,8 @@ static void tell_others(struct room *r, const struct shown *p)
 			continue;
 		with_jid = room_shows_jids(r, to->occupant);
 		if (s[with_jid] == NULL)
-			s[with_jid] = is_plain(p) ? presence_shown(r, o, with_jid)
-			                          : build(r, p, with_jid);
+			s[with_jid] = is_plain(p) && with_jid == is_public ? presence_shown(r, o, with_jid)
+			                                                   : build(r, p, with_jid);
 		seat_send(to, s[with_jid]);
 	}
 	for (int k = 0; k < 2; k++)
@@ -418,19 +432,15 @@ static void keep_payload(struct room *r, struct seat *s, const struct mk_stanza 
 {
 	struct mk_arena *a = mk_turn_arena();
 	struct mk_elem *root = mk_elem_new(a, "presence", NULL);
-	struct mk_str text;
 
-	mk_free(s->presence);
-	s->presence = NULL;
+	mk_intern_release(&s->presence);
 	occupant_stale(s->occupant);
 	replica_client(r, s->occupant);
 	if (r->cluster != NULL && presence_is_visible(r, s->occupant->role))
 		recent_add_nick(r, occupant_nick(s->occupant), mk_stanza_uid(st));
 	add_payload(root, a, r->jid, from);
-	if (mk_elem_first(root) == NULL)
-		return;
-	text = mk_elem_write(a, root);
-	s->presence = mk_strndup(text.p, text.n);
+	if (mk_elem_first(root) != NULL)
+		s->presence = mk_intern(mk_elem_write(a, root));
 }
 
 /* ---- entering ------------------------------------------------------------------------ */
@@ -733,13 +743,13 @@ static void to_front(struct seat *s)
 static void update(struct room *r, struct seat *s, struct mk_ev_stanza *ev)
 {
 	const struct mk_elem *x = join_of(ev);
-	char *before = s->presence;
+	const char *before = s->presence;
 	bool is_same;
 
 	s->presence = NULL;
 	keep_payload(r, s, ev->stanza, without_status(r, s, mk_stanza_elem(ev->stanza)));
 	is_same = mk_streq(before, s->presence);
-	mk_free(before);
+	mk_intern_release(&before);
 	if (x != NULL) {               /* it lost track: everything anew (7.1.1) */
 		welcome(r, s, ev, x, false, is_same);
 		return;

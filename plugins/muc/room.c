@@ -474,7 +474,7 @@ void room_leave(struct room *r, struct seat *s)
 	r->seats[s->at]->at = s->at;
 	mk_metric_add(r->inst, OCCUPANTS, -1);
 	mk_jid_unref(&s->jid);
-	mk_free(s->presence);
+	mk_intern_release(&s->presence);
 	mk_free(s);
 }
 

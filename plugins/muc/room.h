@@ -44,6 +44,7 @@
 #define MUC_ROOM_H
 
 #include <meerkat/cluster.h>
+#include <meerkat/compact.h>
 #include <meerkat/map.h>
 #include <meerkat/plugin.h>
 #include <meerkat/reconcile.h>
@@ -114,7 +115,7 @@ struct seat {
 	struct mk_jid *jid;            /* ref: full JID, the session's own      */
 	struct occupant *occupant;
 	struct seat *next;             /* of the same occupant                  */
-	char *presence;                /* payload of its last, as XML; or NULL  */
+	const char *presence;          /* payload of its last, as interned XML; or NULL */
 	int64_t since;                 /* in a cluster: it needs no message up to this id */
 	uint32_t at;
 	uint32_t deadline;             /* absent.c: the end of its grace period */
@@ -154,7 +155,7 @@ enum { HOUR_MS = 60 * 60 * 1000 };
 enum bother { ASKED_VOICE, ASKED_MEMBERSHIP, DECLINED, ASKED_KINDS };
 
 struct message {               /* of the history; newest last           */
-	struct mk_stanza *stanza;      /* ref; from the occupant                */
+	struct mk_stanza *stanza;      /* ref; from the occupant; compact in room.history */
 	int64_t time_ms;
 	int64_t source;                /* id of what its author sent, or 0      */
 	bool is_delayed;               /* has its <delay/>                      */
@@ -206,6 +207,7 @@ struct room {
 	struct mav *mav;               /* how it came to that, or NULL          */
 	struct mk_timer *idle;
 	struct mk_timer *cooling;      /* runs while there are shown ones       */
+	bool is_shown_used;            /* since that timer started              */
 	struct listing *listing;       /* disco.c; NULL: not listed from memory */
 	struct room_cluster *cluster;  /* NULL: this server is no node of a cluster */
 	struct absence *absence;       /* absent.c; NULL: nobody is absent      */

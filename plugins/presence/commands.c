@@ -53,7 +53,7 @@ static void look(struct mk_inst *i, struct mk_session *s, void *data)
 		return;
 	/* There may be a million of them in this turn. */
 	a = mk_arena_new();
-	if (mk_elem_read(a, text_of(p->last), &e) == 0)
+	if (mk_elem_read(a, mk_strz(p->last), &e) == 0)
 		add_row(l, a, s, e);
 	mk_arena_free(&a);
 }

@@ -11,13 +11,13 @@
  * replica.c    who else has to hear of a client's end if its node is lost
  * failover.c   tells them, on the backup node
  * reconcile.c  presence that was missed while nodes could not reach each other
- * text.c       presence as text, shared by sessions that say the same
  * commands.c   commands for operators
  * presence.c   presence (RFC 6121 4), and the plugin
  */
 #ifndef PRESENCE_H
 #define PRESENCE_H
 
+#include <meerkat/compact.h>
 #include <meerkat/replica.h>
 #include <meerkat/svc/blocking.h>
 #include <meerkat/svc/roster.h>
@@ -69,7 +69,7 @@ void names_add(struct names **s, const struct mk_jid *j);
 void names_remove(struct names **s, const struct mk_jid *j);
 
 struct presence {
-	struct text *last;             /* the last one sent to all, or NULL     */
+	const char *last;              /* the last one sent to all: interned XML without 'from', or NULL */
 	struct names *directed;        /* told by directed presence (4.6)       */
 	struct names *stopped;         /* bare JIDs that answered with an error */
 };
@@ -149,14 +149,5 @@ void failover_worker_stop(struct mk_inst *i);
 /* ---- commands.c -------------------------------------------------------------------- */
 
 extern const struct mk_command *const presence_commands[];
-
-/* ---- text.c ------------------------------------------------------------------------ */
-
-/* Counted; never changes. One worker's. */
-struct text;
-int  text_load_slots(struct mk_module *m);
-struct text *text_new(struct mk_str xml);
-struct mk_str text_of(const struct text *t);
-void text_free(struct text **t);
 
 #endif

@@ -75,7 +75,7 @@ static void fini(void *data)
 {
 	struct presence *p = data;
 
-	text_free(&p->last);
+	mk_intern_release(&p->last);
 	names_free(&p->directed);
 	names_free(&p->stopped);
 }
@@ -105,7 +105,7 @@ static int pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_se
 	(void)i;
 	(void)e;
 	(void)s;
-	mk_pack_str(p, of->last != NULL ? text_of(of->last) : MK_STR_NONE);
+	mk_pack_str(p, mk_strz(of->last));
 	names_pack(of->directed, p);
 	names_pack(of->stopped, p);
 	return 0;
@@ -115,14 +115,12 @@ static int unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, 
 	struct mk_unpack *u, uint32_t version)
 {
 	struct presence *of = data;
-	struct mk_str last = mk_unpack_str(u);
 
 	(void)i;
 	(void)e;
 	(void)s;
 	(void)version;
-	if (last.p != NULL)
-		of->last = text_new(last);
+	of->last = mk_intern(mk_unpack_str(u));
 	names_unpack(&of->directed, u);
 	names_unpack(&of->stopped, u);
 	return 0;
@@ -133,10 +131,8 @@ int presence_load_slots(struct mk_module *m)
 	static const struct mk_slot s = { .size = sizeof s, .scope = MK_SLOT_SESSION,
 		.bytes = sizeof(struct presence), .fini = fini, .name = "presence", .version = 1,
 		.pack = pack, .unpack = unpack };
-	int r = text_load_slots(m);
+	int r = ask_load_slots(m);
 
-	if (r >= 0)
-		r = ask_load_slots(m);
 	if (r == 0)
 		r = retry_load_slots(m);
 	if (r >= 0)
@@ -161,8 +157,8 @@ void presence_keep(struct mk_session *s, const struct mk_stanza *st)
 	struct mk_elem *e = mk_elem_copy(mk_turn_arena(), mk_stanza_elem(st));
 
 	mk_elem_set(e, "from", NULL);
-	text_free(&p->last);
-	p->last = text_new(mk_elem_write(mk_turn_arena(), e));
+	mk_intern_release(&p->last);
+	p->last = mk_intern(mk_elem_write(mk_turn_arena(), e));
 }
 
 struct mk_stanza *presence_last(const struct mk_session *s)
@@ -171,7 +167,7 @@ struct mk_stanza *presence_last(const struct mk_session *s)
 	struct mk_stanza *st = NULL;
 	struct mk_elem *e = NULL;
 
-	if (p == NULL || p->last == NULL || mk_elem_read(mk_turn_arena(), text_of(p->last), &e) < 0)
+	if (p == NULL || p->last == NULL || mk_elem_read(mk_turn_arena(), mk_strz(p->last), &e) < 0)
 		return NULL;
 	mk_elem_set(e, "from", mk_jid_full(mk_session_jid(s)));
 	return mk_stanza_from_elem(e, &st) < 0 ? NULL : st;

@@ -8,6 +8,7 @@
 #include "last.h"
 
 #include <meerkat/cache.h>
+#include <meerkat/compact.h>
 #include <meerkat/map.h>
 #include <meerkat/svc/blocking.h>
 
@@ -20,11 +21,11 @@ enum { MOST_NODES = 1000, TRIES = 3 };
 enum { BYTES_EACH = 16 << 10, BYTES_MIN = 16 << 20 };
 
 struct last {
-	char *node;
+	const char *node;              /* interned                              */
 	int64_t access;
 	int64_t seq;                   /* of the item                           */
 	bool is_loaded;
-	struct mk_stanza *message;     /* NULL: there is no item                */
+	struct mk_stanza *message;     /* compact; NULL: there is no item       */
 };
 struct waiting {
 	struct waiting *next;
@@ -55,7 +56,7 @@ static void account_unref(void *data)
 	if (a == NULL || --a->refs != 0)
 		return;
 	for (uint32_t k = 0; k < a->n; k++) {
-		mk_free(a->v[k].node);
+		mk_intern_release(&a->v[k].node);
 		mk_stanza_unref(&a->v[k].message);
 	}
 	mk_jid_unref(&a->jid);
@@ -115,10 +116,12 @@ static void load_work(struct mk_inst *i, struct mk_store *st, void *data)
 			continue;
 		bool is = is_wanted(l, nodes[k].name);
 		struct mk_stanza *message = is ? event_of_last(&c, &nodes[k]) : NULL;
+		struct last *last = &a->v[a->n++];
 
-		a->v[a->n++] = (struct last){ mk_strdup(nodes[k].name), nodes[k].config.access,
-			nodes[k].last, is, message };
-		a->bytes += strlen(nodes[k].name) + (message != NULL ? mk_stanza_bytes(message) : 0);
+		*last = (struct last){ mk_intern(mk_strz(nodes[k].name)), nodes[k].config.access,
+			nodes[k].last, is, message != NULL ? mk_stanza_compact(message) : NULL };
+		a->bytes += strlen(last->node) + (message != NULL ? mk_stanza_bytes_now(last->message) : 0);
+		mk_stanza_unref(&message);
 	}
 }
 
@@ -284,6 +287,14 @@ static int may_hear(struct mk_inst *i, const struct account *a, const struct mk_
 		? svc->knows(giver, a->jid, client, MK_BLOCKING_PRESENCE_OUT) : -MK_EAGAIN;
 }
 
+static void send_clone(const struct mk_stanza *message, const struct mk_jid *client)
+{
+	struct mk_stanza *clone = mk_stanza_clone(message);
+
+	mk_send_to(clone, client);
+	mk_stanza_unref(&clone);
+}
+
 static void give(struct mk_inst *i, const struct account *a, const struct interest *w, int64_t asked)
 {
 	bool is_own = mk_jid_bare_eq(a->jid, w->client);
@@ -295,7 +306,7 @@ static void give(struct mk_inst *i, const struct account *a, const struct intere
 			continue;
 		if (may == 1 && (is_own || l->access == ACCESS_OPEN ||
 		                 (l->access == ACCESS_PRESENCE && w->sees_presence)))
-			mk_send_to(l->message, w->client);
+			send_clone(l->message, w->client);
 		else if (l->access == ACCESS_OPEN || l->access == ACCESS_PRESENCE ||
 		         l->access == ACCESS_ROSTER)
 			check_then_give(i, a, w->client, l->node, asked);

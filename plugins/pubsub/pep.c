@@ -10,6 +10,7 @@
  */
 #include "pep.h"
 
+#include <meerkat/compact.h>
 #include <meerkat/hash.h>
 #include <meerkat/svc/caps.h>
 #include <meerkat/svc/roster.h>
@@ -24,7 +25,7 @@
 enum { MOST_NODES = 100 /* that one client hears of */, MOST_FAR = 10000, GREETED = 4096 };
 
 struct client { uint64_t asked; };     /* hash of the nodes it asked for; 0: has not */
-struct far { struct mk_stanza **v; uint32_t n, room; };        /* presence of clients elsewhere */
+struct far { struct mk_stanza **v; uint32_t n, room; };        /* compact presence of clients elsewhere */
 /* Clients elsewhere that have the last items. */
 struct greeted {
 	uint64_t v[GREETED];           /* hashes; the lowest bit is REPEATED    */
@@ -88,12 +89,12 @@ bool pep_is_served(struct mk_inst *i, const struct mk_jid *account)
 struct parts {
 	const char *node;              /* NULL: it is about no node, or about a subscription, of which
 	                                * everybody hears who has one           */
-	bool has_headers, has_own;     /* own: of NS_OWN                        */
+	bool has_headers;
 };
 
 static struct parts parts_of(const struct mk_stanza *s)
 {
-	struct parts p = { NULL, false, false };
+	struct parts p = { NULL, false };
 
 	for (const struct mk_elem *e = mk_elem_first(mk_stanza_elem(s)); e != NULL; e = mk_elem_next(e)) {
 		const char *xmlns = mk_elem_xmlns(e);
@@ -104,7 +105,6 @@ static struct parts parts_of(const struct mk_stanza *s)
 			continue;
 		}
 		p.has_headers |= mk_streq(xmlns, NS_SHIM);
-		p.has_own |= mk_streq(xmlns, NS_OWN);
 	}
 	return p;
 }
@@ -125,11 +125,13 @@ static enum mk_verdict on_event(struct mk_inst *i, struct mk_ev_stanza *ev)
 	if (!mk_jid_is_bare(ev->from))
 		return mk_jid_is_bare(ev->to) && mk_jid_bare_eq(ev->from, ev->to) ? approval_message(i, ev)
 			: MK_NEXT;
-	p = parts_of(ev->stanza);
-	if (p.has_own)
+	if (mk_stanza_child(ev->stanza, NULL, NS_OWN) != NULL)
 		return shows_is_marked(ev->stanza) ? shows_deliver(i, ev) : tie_message(ev);
+	if (!mk_jid_is_bare(ev->to) || mk_jid_local(ev->from).n == 0)
+		return MK_NEXT;
+	p = parts_of(ev->stanza);
 	n = p.node != NULL ? strlen(p.node) : 0;
-	if (!mk_jid_is_bare(ev->to) || mk_jid_local(ev->from).n == 0 || n == 0 || n > LONGEST_NAME)
+	if (n == 0 || n > LONGEST_NAME)
 		return MK_NEXT;
 	memcpy(feature, p.node, n);
 	memcpy(feature + n, NOTIFY, sizeof NOTIFY);
@@ -354,7 +356,7 @@ static void far_keep(struct mk_entity *e, struct mk_stanza *s)
 
 	if (at != NULL) {
 		mk_stanza_unref(at);
-		*at = mk_stanza_ref(s);
+		*at = mk_stanza_compact(s);
 		return;
 	}
 	if (f->n == MOST_FAR)
@@ -363,7 +365,7 @@ static void far_keep(struct mk_entity *e, struct mk_stanza *s)
 		f->room = f->room + f->room / 2 + 2;
 		f->v = mk_realloc(f->v, f->room * sizeof *f->v);
 	}
-	f->v[f->n++] = mk_stanza_ref(s);
+	f->v[f->n++] = mk_stanza_compact(s);
 }
 
 static void far_drop(struct mk_entity *e, const struct mk_jid *client)
@@ -386,15 +388,18 @@ void far_send(struct mk_inst *i, const struct mk_entity *e, const struct mk_jid 
 	struct mk_str feature = mk_strz(mk_arena_printf(mk_turn_arena(), "%s" NOTIFY, node));
 
 	for (uint32_t k = 0; f != NULL && c != NULL && k < f->n; k++) {
-		enum mk_caps_answer wants = mk_jid_bare_eq(mk_stanza_from(f->v[k]), contact)
-			? c->presence_has(ci, f->v[k], feature) : MK_CAPS_NO;
+		if (!mk_jid_bare_eq(mk_stanza_from(f->v[k]), contact))
+			continue;
+		struct mk_stanza *presence = mk_stanza_clone(f->v[k]);
+		enum mk_caps_answer wants = c->presence_has(ci, presence, feature);
 
 		/* Capabilities are unknown after an upgrade, or once they have left the cache. The client
 		 * gets the last items when they are known again. */
 		if (wants == MK_CAPS_YES)
-			mk_send_to(message, mk_stanza_from(f->v[k]));
+			mk_send_to(message, mk_stanza_from(presence));
 		else if (wants == MK_CAPS_UNKNOWN && c->size > offsetof(struct mk_caps_svc, presence_look_up))
-			c->presence_look_up(ci, mk_entity_jid(e), f->v[k]);
+			c->presence_look_up(ci, mk_entity_jid(e), presence);
+		mk_stanza_unref(&presence);
 	}
 }
 
@@ -403,9 +408,14 @@ int64_t far_shows(const struct mk_entity *e, const struct mk_jid *who)
 	const struct far *f = e != NULL ? mk_entity_slot_peek(e, far_slot) : NULL;
 	int64_t shows = 0;
 
-	for (uint32_t k = 0; f != NULL && k < f->n; k++)
-		if (sub_is_for(mk_jid_full(who), mk_stanza_from(f->v[k])))
-			shows |= show_of(f->v[k]);
+	for (uint32_t k = 0; f != NULL && k < f->n; k++) {
+		if (!sub_is_for(mk_jid_full(who), mk_stanza_from(f->v[k])))
+			continue;
+		struct mk_stanza *presence = mk_stanza_clone(f->v[k]);
+
+		shows |= show_of(presence);
+		mk_stanza_unref(&presence);
+	}
 	return shows;
 }
 
@@ -467,12 +477,16 @@ static void far_probed(struct mk_inst *i, const struct mk_ev_stanza *ev)
 	if (!(*at & REPEATED))
 		return;
 	*at &= ~(uint64_t)REPEATED;
-	if (f != NULL && (kept = far_find(f, ev->from)) != NULL)
-		far_greet(i, ev->to, *kept);
-	else if (g->repeated != NULL && mk_jid_eq(mk_stanza_from(g->repeated), ev->from))
+	if (f != NULL && (kept = far_find(f, ev->from)) != NULL) {
+		struct mk_stanza *presence = mk_stanza_clone(*kept);
+
+		far_greet(i, ev->to, presence);
+		mk_stanza_unref(&presence);
+	} else if (g->repeated != NULL && mk_jid_eq(mk_stanza_from(g->repeated), ev->from)) {
 		far_greet(i, ev->to, g->repeated);
-	else
+	} else {
 		*at = 0;               /* its next presence brings them         */
+	}
 }
 
 static void greeted_fini(void *data) { mk_stanza_unref(&((struct greeted *)data)->repeated); }

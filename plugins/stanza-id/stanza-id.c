@@ -7,6 +7,7 @@
  * wherever a copy of it turns up; it grows with time, so that an archive can use
  * it as its key.
  */
+#include <meerkat/compact.h>
 #include <meerkat/plugin.h>
 #include <meerkat/sid.h>
 
@@ -50,7 +51,7 @@ static bool is_forged(const struct mk_elem *c, void *arg)
 static void strip(struct mk_inst *i, struct mk_ev_stanza *ev, const struct mk_jid *account)
 {
 	struct claim claim = { account, ev->from };
-	const struct mk_elem *c = mk_elem_child(mk_stanza_elem(ev->stanza), "stanza-id", NS);
+	const struct mk_elem *c = mk_stanza_child(ev->stanza, "stanza-id", NS);
 	struct mk_jid *own;
 	unsigned n;
 
