@@ -56,14 +56,16 @@ static void write_table(FILE *out, const struct table *t)
 		fputs("</h2>\n", out);
 	}
 	fputs("<table>\n", out);
-	for (size_t i = 0; i < t->n_cells; i++) {
-		const char *tag = i < t->n_columns ? "th" : "td";
-		size_t column = i % t->n_columns;
+	for (size_t row = 0; row < t->n_cells; row += t->n_columns) {
+		const char *tag = row == 0 ? "th" : "td";
 
-		fprintf(out, "%s<%s%s>", column == 0 ? "<tr>" : "", tag,
-		        column < t->n_text_columns ? "" : " class=\"number\"");
-		html_text(out, t->cells[i]);
-		fprintf(out, "</%s>%s", tag, column + 1 == t->n_columns ? "</tr>\n" : "");
+		fputs("<tr>", out);
+		for (size_t i = 0; i < t->n_columns; i++) {
+			fprintf(out, "<%s%s>", tag, i < t->n_text_columns ? "" : " class=\"number\"");
+			html_text(out, t->cells[row + i]);
+			fprintf(out, "</%s>", tag);
+		}
+		fputs("</tr>\n", out);
 	}
 	fputs("</table>\n", out);
 }
