@@ -107,6 +107,12 @@ class Other:
         with open(self.path("log"), errors="replace") as f:
             return f.read()[-6000:]
 
+    def wait(self, words):
+        deadline = time.monotonic() + 60
+        while words not in self.log():
+            assert self.process.poll() is None and time.monotonic() < deadline, self.log()
+            time.sleep(0.05)
+
     def close(self):
         if self.process:
             self.process.terminate()
@@ -236,12 +242,6 @@ clear_ns.
                  EJABBERD_CONFIG_PATH=config, EJABBERD_LOG_PATH=self.path("ejabberd.log"))
         self.wait("all are registered")
         return self
-
-    def wait(self, words):
-        deadline = time.monotonic() + 60
-        while words not in self.log():
-            assert self.process.poll() is None and time.monotonic() < deadline, self.log()
-            time.sleep(0.05)
 
     def export(self):
         """As `ejabberdctl export_piefxis`, and `dump` into dump.txt; it would look for a server of the
