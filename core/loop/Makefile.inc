@@ -1,4 +1,5 @@
 libcore_a_SOURCES += \
+	core/loop/defer.c core/loop/defer.h \
 	core/loop/job.c core/loop/job.h core/loop/mailbox.c core/loop/mailbox.h \
 	core/loop/quiesce.c core/loop/quiesce.h core/loop/timer.c core/loop/timer.h \
 	core/loop/watch.c core/loop/watch.h core/loop/watchdog.c \

@@ -51,6 +51,7 @@ void mk_wheel_init(struct mk_wheel *w)
 		for (unsigned i = 0; i < SLOTS; i++)
 			mk_list_init(&w->slot[l][i]);
 	}
+	mk_list_init(&w->due);
 	mk_list_init(&w->exact);
 	w->tick = w->wake = 0;
 	w->count = 0;
@@ -64,7 +65,7 @@ void mk_wheel_fini(struct mk_wheel *w)
 				;
 		}
 	}
-	while (mk_list_pop(&w->exact) != NULL)
+	while (mk_list_pop(&w->due) != NULL || mk_list_pop(&w->exact) != NULL)
 		;
 	w->count = 0;
 }
@@ -75,6 +76,8 @@ int mk_wheel_wait(const struct mk_wheel *w, mk_usec now)
 {
 	mk_usec due = (mk_usec)(w->wake * MK_TICK_USEC);
 
+	if (!mk_list_empty(&w->due))
+		return 0;
 	if (!mk_list_empty(&w->exact) && (w->wake == 0 || due_of(w->exact.next) < due))
 		due = due_of(w->exact.next);
 	else if (w->wake == 0)
@@ -97,32 +100,42 @@ static void deal(struct mk_wheel *w, struct mk_list *slot)
 static void step(struct mk_wheel *w)
 {
 	uint64_t tick = ++w->tick;
-	struct mk_list due, *n;
-	struct mk_wtimer *t;
 
 	for (unsigned l = 1; l < LEVELS && (tick & ((UINT64_C(1) << 6 * l) - 1)) == 0; l++)
 		deal(w, &w->slot[l][tick >> 6 * l & (SLOTS - 1)]);
-	mk_list_init(&due);
-	mk_list_move(&due, &w->slot[0][tick & (SLOTS - 1)]);
-	while ((n = mk_list_pop(&due)) != NULL) {
-		t = MK_CONTAINER(n, struct mk_wtimer, node);
+	mk_list_move(&w->due, &w->slot[0][tick & (SLOTS - 1)]);
+}
+
+/* False: the time is over, and timers are left. */
+static bool run_due(struct mk_wheel *w, mk_usec deadline)
+{
+	struct mk_list *n;
+
+	while ((n = mk_list_pop(&w->due)) != NULL) {
+		struct mk_wtimer *t = MK_CONTAINER(n, struct mk_wtimer, node);
+
 		w->count--;
 		t->fn(t);
+		if (!mk_list_empty(&w->due) && mk_now_usec() > deadline)
+			return false;
 	}
+	return true;
 }
 
 void mk_wheel_run(struct mk_wheel *w, mk_usec now)
 {
 	uint64_t until = (uint64_t)now / MK_TICK_USEC;
+	mk_usec deadline;
 
 	while (!mk_list_empty(&w->exact) && due_of(w->exact.next) <= now) {
 		struct mk_wtimer *t = MK_CONTAINER(mk_list_pop(&w->exact), struct mk_wtimer, node);
 		t->fn(t);
 	}
-	if (w->wake == 0 || until < w->wake)
+	if (mk_list_empty(&w->due) && (w->wake == 0 || until < w->wake))
 		return;
 	w->wake = 0;
-	while (w->count > 0 && w->tick < until)
+	deadline = mk_now_usec() + MK_TURN_TIMERS_USEC;
+	while (run_due(w, deadline) && w->count > 0 && w->tick < until)
 		step(w);
 	w->wake = w->count > 0 ? next_tick(w) : 0;
 }

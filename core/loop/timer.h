@@ -3,7 +3,8 @@
  *
  * O(1) to start and stop. It wakes the worker only when something is due, or
  * every 6.4 s while there are timers for later. A timer never fires early, and
- * late by up to 100 ms. Owner's worker only.
+ * late by up to 100 ms. If thousands are due at once, they take several turns.
+ * Owner's worker only.
  */
 #ifndef MK_LOOP_TIMER_H
 #define MK_LOOP_TIMER_H
@@ -22,9 +23,11 @@ struct mk_wheel {
 	uint64_t tick;                 /* 100 ms each, monotonic                */
 	uint32_t count;
 	uint64_t wake;                 /* tick to run at; 0 = none              */
+	struct mk_list due;            /* their tick has come, oldest first     */
 	struct mk_list exact;          /* beside the wheel, soonest first       */
 };
 #define MK_TICK_USEC 100000
+#define MK_TURN_TIMERS_USEC 5000       /* then the rest waits for the next turn */
 void mk_wheel_init(struct mk_wheel *w);
 /* Timers that are running are forgotten. */
 void mk_wheel_fini(struct mk_wheel *w);

@@ -47,7 +47,9 @@ static int tear_down(void **state)
 static void advance(int64_t ms)
 {
 	fake.now += ms * 1000;
-	mk_wheel_run(&fake.wheel, fake.now);
+	do
+		mk_wheel_run(&fake.wheel, fake.now);
+	while (!mk_list_empty(&fake.wheel.due));
 }
 
 static void on_probe(struct mk_wtimer *t)
@@ -190,6 +192,31 @@ static void test_long_delays(void **state)
 	assert_int_equal(fake.wheel.count, 1);
 }
 
+static void on_slow_probe(struct mk_wtimer *t)
+{
+	for (mk_usec end = mk_now_usec() + MK_TURN_TIMERS_USEC; mk_now_usec() <= end;)
+		;
+	on_probe(t);
+}
+
+/* As when the sessions of thousands of lost connections expire together. */
+static void test_slow_timers_of_one_tick_take_several_turns(void **state)
+{
+	(void)state;
+	for (int i = 0; i < 4; i++)
+		mk_wtimer_start(&probes[i].t, 1000, on_slow_probe);
+	start(&probes[4], 1500);
+	fake.now += 2000000;
+	mk_wheel_run(&fake.wheel, fake.now);
+	assert_int_equal(order_n, 1);
+	assert_int_equal(mk_wheel_wait(&fake.wheel, fake.now), 0);
+	mk_wtimer_stop(&probes[2].t);
+	advance(0);
+	assert_int_equal(order_n, 4);
+	assert_memory_equal(order, ((int[]){ 0, 1, 3, 4 }), 4 * sizeof *order);
+	assert_int_equal(mk_wheel_wait(&fake.wheel, fake.now), -1);
+}
+
 /* A small generator with a fixed seed: a failure can be repeated. */
 static uint64_t seed;
 static uint64_t draw(uint64_t below)
@@ -304,6 +331,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_a_timer_may_start_itself_again, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_wheel_that_stood_still_is_right_again,
 		                                set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_slow_timers_of_one_tick_take_several_turns, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_long_delays, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_thousand_timers_against_a_model, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_exact_timers_do_not_wait_for_a_tick, set_up, tear_down),

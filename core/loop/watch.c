@@ -79,6 +79,7 @@ void mk_poll_wait(struct mk_poll *p, int ms)
 	mk_assert(n >= 0 || errno == EINTR);
 	p->at = 0;
 	p->n = n > 0 ? (unsigned)n : 0;
+	p->is_full = n == MK_WATCH_BATCH;
 }
 
 static unsigned events_of(const struct mk_watch *w, uint32_t got)

@@ -59,6 +59,7 @@ void mk_watch_again(struct mk_watch *w);
 struct mk_poll {
 	int fd;
 	unsigned at, n;                /* of got: at work, how many             */
+	bool is_full;                  /* the last wait filled got              */
 	struct epoll_event got[MK_WATCH_BATCH];
 };
 /* 0 or -MK_EIO. */

@@ -11,6 +11,7 @@
 #include "base/assert.h"
 #include "base/metric.h"
 #include "base/thread.h"
+#include "loop/defer.h"
 #include "loop/quiesce.h"
 #include "loop/worker.h"
 
@@ -117,6 +118,11 @@ static bool has_tasks(const struct mk_worker *w)
 	return !mk_list_empty(&w->run) || !mk_list_empty(&w->turn_end) || w->backlog_n > 0;
 }
 
+bool mk_worker_is_behind(void)
+{
+	return mk_self->poll.is_full || mk_self->backlog_n > MK_TURN_BACKLOG;
+}
+
 /* Only for messages. */
 static void wait_for_kick(struct mk_worker *w, bool may_wait)
 {
@@ -134,7 +140,8 @@ static bool turn(struct own *o, bool may_wait)
 	unsigned messages;
 	bool any;
 
-	may_wait = may_wait && !has_tasks(w) && mk_mailbox_watch(&w->mailbox);
+	may_wait = may_wait && !has_tasks(w) && !(hears == ALL && mk_deferred_any()) &&
+		mk_mailbox_watch(&w->mailbox);
 	atomic_store_explicit(&w->busy_since, 0, memory_order_relaxed);
 	if (MK_UNLIKELY(hears == NOTHING))
 		wait_for_kick(w, may_wait);
@@ -148,6 +155,8 @@ static bool turn(struct own *o, bool may_wait)
 			mk_poll_keep_last(&w->poll);
 		mk_wheel_run(&w->wheel, w->now);
 		mk_poll_run(&w->poll);
+		if (hears == ALL && mk_deferred_any())
+			mk_deferred_run(mk_worker_is_behind());
 	}
 	messages = run_mailbox(w);
 	if (MK_UNLIKELY(hears == NOTHING))

@@ -81,6 +81,8 @@ void mk_worker_at_turn_end(struct mk_task *t);
  * without waiting. t is in no list; only mk_worker_backlog_remove takes it back. */
 void mk_worker_backlog_add(struct mk_task *t);
 void mk_worker_backlog_remove(struct mk_task *t);
+/* Whether this turn leaves events, or a part of the backlog, to the next one. */
+bool mk_worker_is_behind(void);
 /* fn on every worker in turn, waiting for each; not from a worker. */
 void mk_workers_call(void (*fn)(struct mk_worker *w, void *arg), void *arg);
 /* The same on all workers at the same time. */

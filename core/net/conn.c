@@ -18,6 +18,7 @@
 #include <unistd.h>
 #include <meerkat/pack.h>
 #include "base/metric.h"
+#include "loop/defer.h"
 #include "net/conn.h"
 #include "net/handshake.h"
 #include "tls/tls.h"
@@ -113,6 +114,7 @@ static void extra_free(struct mk_conn *c)
 	if (c->extra == NULL)
 		return;
 	mk_wtimer_stop(&c->extra->timer);
+	mk_defer_cancel(&c->extra->read);
 	mk_free(c->extra->trip);
 	mk_free(c->extra);
 	c->extra = NULL;
@@ -134,6 +136,11 @@ static void tend_in_this_turn(struct mk_conn *c)
 
 static bool is_aside(const struct mk_conn *c) { return c->extra != NULL && c->extra->aside != NULL; }
 
+bool mk_conn_is_deferred(const struct mk_conn *c)
+{
+	return c->extra != NULL && mk_list_linked(&c->extra->read.node);
+}
+
 static void on_timer(struct mk_wtimer *t);
 
 /* Its timer runs if there is a deadline; it goes when nothing is left in it. */
@@ -148,7 +155,7 @@ static void tend_extra(struct mk_conn *c)
 		wait = until_ms(x->stall_ms);
 	if (wait != INT32_MAX)
 		mk_wtimer_start(&x->timer, wait > 0 ? wait : 0, on_timer);
-	else if (x->in.rate == 0 && x->trip == NULL && x->aside == NULL)
+	else if (x->in.rate == 0 && x->trip == NULL && x->aside == NULL && !mk_conn_is_deferred(c))
 		extra_free(c);
 	else
 		mk_wtimer_stop(&x->timer);
@@ -581,7 +588,8 @@ static void read_tls(struct mk_conn *c)
 			return;
 		mk_tls_feed(c->tls, cipher, n);
 	}
-	if ((c->flags & HANDSHAKE) && !mk_handshake_may(c))
+	/* A newcomer has waited for its time in the deferred queue. */
+	if ((c->flags & HANDSHAKE) && !c->is_newcomer && !mk_handshake_may(c))
 		stand_in_line(c);
 	else
 		use_records(c);
@@ -626,7 +634,7 @@ static void read_in(struct mk_conn *c)
 	}
 }
 
-static bool has_input(const struct mk_conn *c)
+bool mk_conn_has_input(const struct mk_conn *c)
 {
 	int n = 0;
 
@@ -638,7 +646,7 @@ void mk_conn_hear_out(struct mk_conn *c)
 	unsigned broken = c->flags & BROKEN;
 
 	c->flags &= (uint16_t)~broken;
-	while (takes_data(c) && !(c->flags & ENDED) && has_input(c))
+	while (takes_data(c) && !(c->flags & ENDED) && mk_conn_has_input(c))
 		read_in(c);
 	c->flags |= (uint16_t)broken;
 }
@@ -774,6 +782,7 @@ static void depart(struct mk_conn *c)
 		mk_tls_leave(c->tls);
 	mk_watch_set(&c->watch, 0);    /* a late stall may have set it again    */
 	mk_wtimer_stop(&c->extra->timer);
+	mk_defer_cancel(&c->extra->read);      /* the other worker's watch reports it again */
 	mk_list_remove(&c->flush.node);
 	mk_worker_post(t->to, &t->msg);
 }
@@ -947,17 +956,47 @@ static void on_event_now(struct mk_conn *c, unsigned what)
 		mk_watch_again(&c->watch);
 }
 
-static void on_event(struct mk_watch *w, unsigned what)
+static inline void handle_event(struct mk_conn *c, unsigned what)
 {
-	struct mk_conn *c = MK_CONTAINER(w, struct mk_conn, watch);
-
 	if (MK_UNLIKELY(is_metered()))
 		metered(c, on_event_now, what);
 	else
 		on_event_now(c, what);
 }
 
-void mk_conn_read(struct mk_conn *c) { on_event(&c->watch, MK_WATCH_IN); }
+static void read_deferred(struct mk_task *t)
+{
+	struct mk_conn_extra *x = MK_CONTAINER(t, struct mk_conn_extra, read);
+
+	handle_event(x->conn, x->events);
+}
+
+/* The end of a connection waits only while the worker is busy, as when thousands break at once. */
+static bool should_defer(struct mk_conn *c, unsigned what)
+{
+	/* A watch that also waits to write is not by edge, so it would report the input in each turn. */
+	if (!wants_input(c) || (c->flags & (CLOSING | STALLED)) || c->ops->may_defer == NULL)
+		return false;
+	return (c->is_newcomer || mk_worker_is_behind() || mk_deferred_any()) &&
+	       c->ops->may_defer(c, what & MK_WATCH_END);
+}
+
+static void on_event(struct mk_watch *w, unsigned what)
+{
+	struct mk_conn *c = MK_CONTAINER(w, struct mk_conn, watch);
+
+	if (MK_UNLIKELY(c->is_newcomer || (what & MK_WATCH_END)) && should_defer(c, what)) {
+		struct mk_conn_extra *x = extra_of(c);
+
+		x->events = (uint8_t)what;
+		x->read.run = read_deferred;
+		mk_defer(&x->read);
+		return;
+	}
+	handle_event(c, what);
+}
+
+void mk_conn_read(struct mk_conn *c) { handle_event(c, MK_WATCH_IN); }
 
 static void on_soon(struct mk_watch *w, unsigned step)
 {

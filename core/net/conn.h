@@ -40,6 +40,9 @@ struct mk_conn_ops {
 	/* As of mk_watch_ops, for the owner's memory, a step less; NULL if it needs
 	 * none. */
 	void (*soon)(struct mk_conn *c, unsigned step);
+	/* Whether input may wait behind that of other connections (loop/defer.h). It is asked for the input
+	 * of a newcomer, and for input with the peer's end behind it (has_ended). NULL: never. */
+	bool (*may_defer)(struct mk_conn *c, bool has_ended);
 };
 
 /*
@@ -62,6 +65,8 @@ struct mk_conn_extra {
 	struct mk_shaper in;           /* bytes; rate 0: no limit               */
 	struct mk_conn_trip *trip;     /* on the way to another worker          */
 	struct mk_aside *aside;        /* has its TLS session (net/handshake.h) */
+	struct mk_task read;           /* in the worker's deferred queue, or not */
+	uint8_t events;                /* for which read was deferred           */
 };
 struct mk_conn {
 	struct mk_watch watch;
@@ -79,6 +84,7 @@ struct mk_conn {
 	bool has_spoken;               /* since output was last queued          */
 	bool may_wait : 1;             /* mk_conn_may_wait                      */
 	bool is_in_backlog : 1;        /* flush is (loop/worker.h)              */
+	bool is_newcomer : 1;          /* the owner's; see ops->may_defer       */
 	bool has_read_all : 1;         /* the last recv left nothing            */
 	struct mk_conn_extra *extra;   /* NULL mostly                           */
 };
@@ -117,6 +123,10 @@ void mk_conn_send(struct mk_conn *c, const void *p, size_t n);
 void mk_conn_send_shared(struct mk_conn *c, struct mk_shared *s);
 /* While this is set, what is sent may leave some turns later, if many connections have such output. */
 static inline void mk_conn_may_wait(struct mk_conn *c, bool may) { c->may_wait = may; }
+/* Whether input has come that data() has not got yet. It may cost a system call. */
+bool mk_conn_has_input(const struct mk_conn *c);
+/* Whether input waits in the worker's deferred queue. */
+bool mk_conn_is_deferred(const struct mk_conn *c);
 /* In closed(): what had come in before the connection broke goes to data() first. */
 void mk_conn_hear_out(struct mk_conn *c);
 /* Writes what is there now (else the turn's end does). Calls nobody back. */

@@ -16,6 +16,7 @@
 #include <cmocka.h>
 #include "base/log.h"
 #include "conf/node.h"
+#include "loop/defer.h"
 #include "net/conn.h"
 #include "tls/test_certs.h"
 #include "tls/tls.h"
@@ -32,6 +33,7 @@ struct end {
 	int closed, done, secured, moved;
 	enum mk_conn_close why;
 	struct mk_worker *data_on;     /* where data() ran last                 */
+	uint64_t data_turn;            /* and in which turn                     */
 	/* what the callbacks do */
 	bool echoes, is_inside;
 	struct mk_worker *move_to;
@@ -95,6 +97,7 @@ static void on_data(struct mk_conn *c, const char *p, size_t n)
 	pthread_mutex_lock(&e->lock);
 	mk_buf_add(&e->got, p, used);
 	e->data_on = mk_self;
+	e->data_turn = mk_self->turns;
 	pthread_mutex_unlock(&e->lock);
 	e->is_inside = false;
 }
@@ -120,7 +123,14 @@ static void on_closed(struct mk_conn *c, enum mk_conn_close why)
 	mk_conn_close(c, e->linger_ms, on_done);
 }
 
-static const struct mk_conn_ops ops = { .data = on_data, .secured = on_secured, .closed = on_closed };
+static bool may_defer(struct mk_conn *c, bool has_ended)
+{
+	(void)has_ended;
+	return c->is_newcomer;
+}
+
+static const struct mk_conn_ops ops = { .data = on_data, .secured = on_secured, .closed = on_closed,
+	.may_defer = may_defer };
 
 /* ---- doing things on a worker ------------------------------------------------------ */
 
@@ -375,6 +385,37 @@ static void test_output_to_many_takes_several_turns(void **state)
 	expect_end(many[MANY - 3]);
 	peer_expect(many[MANY - 2], "a!b", 3);
 	peer_expect(many[MANY - 1], "ab", 2);
+	for (int i = 0; i < MANY; i++)
+		end_free(many[i]);
+}
+
+/* On the worker, so that it finds all input at once. The last connection is an established one. */
+static void do_send_to_newcomers(struct end *e, const void *arg)
+{
+	(void)e, (void)arg;
+	for (int i = 0; i < MANY; i++) {
+		many[i]->conn.is_newcomer = i < MANY - 1;
+		mk_assert(send(many[i]->peer, "x", 1, 0) == 1);
+	}
+}
+
+static void test_newcomers_are_read_in_order_and_after_others(void **state)
+{
+	int overtaken = 0;
+
+	(void)state;
+	for (int i = 0; i < MANY; i++)
+		many[i] = end_new(0, false);
+	on_worker(0, many[0], do_send_to_newcomers, NULL);
+	for (int i = 0; i < MANY; i++)
+		until(got_n(many[i]) == 1);
+	for (int i = 1; i < MANY - 1; i++) {
+		assert_true(many[i]->data_turn >= many[i - 1]->data_turn);
+		if (i >= MK_TURN_DEFERRED)
+			assert_true(many[i]->data_turn > many[i - MK_TURN_DEFERRED]->data_turn);
+		overtaken += many[i]->data_turn >= many[MANY - 1]->data_turn;
+	}
+	assert_true(overtaken > MANY / 2);
 	for (int i = 0; i < MANY; i++)
 		end_free(many[i]);
 }
@@ -1160,6 +1201,7 @@ int main(void)
 		cmocka_unit_test(test_what_comes_in_goes_out),
 		cmocka_unit_test(test_a_turn_is_one_write),
 		cmocka_unit_test(test_output_to_many_takes_several_turns),
+		cmocka_unit_test(test_newcomers_are_read_in_order_and_after_others),
 		cmocka_unit_test(test_an_idle_connection_holds_nothing),
 		cmocka_unit_test(test_long_output_arrives_whole),
 		cmocka_unit_test(test_close_writes_what_is_queued),

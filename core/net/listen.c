@@ -23,7 +23,7 @@
 #include "base/ban.h"
 
 #define ACCEPTS_PER_TURN 64
-#define PAUSE_MS 100                   /* without descriptors or memory     */
+#define PAUSE_MS 100                   /* without descriptors, memory or room */
 #define PROXY_MS 5000                  /* for a whole header                */
 #define SHED_LOG_USEC 10000000         /* between two log lines             */
 
@@ -43,6 +43,7 @@ struct mk_listener {
 	struct mk_list node;           /* of all that run; the main thread's    */
 	char *name, *address;
 	bool (*is_exempt)(const struct mk_listener *l, const struct mk_addr *peer);
+	bool (*is_full)(void);
 	void (*accepted)(struct mk_listener *l, int fd, const struct mk_addr *peer);
 	void *arg;
 	struct mk_prefix *trusted;
@@ -254,8 +255,13 @@ static void on_accept(struct mk_watch *w, unsigned events)
 	lane->turn = turn;
 	for (int i = 0; i < lane->most; i++) {
 		struct mk_addr peer;
-		int fd = accept_one(lane, &peer);
+		int fd;
 
+		if (lane->l->is_full != NULL && lane->l->is_full()) {
+			lane_pause(lane);
+			return;
+		}
+		fd = accept_one(lane, &peer);
 		if (fd >= 0) {
 			if (lane->l->proxy && is_trusted(lane->l, &peer))
 				newcomer_add(lane, fd, &peer);
@@ -536,6 +542,7 @@ int mk_listener_start(const struct mk_listener_conf *conf, struct mk_diag *d,
 	l->address = mk_strdup(address);
 	l->name = mk_strdup(conf->name != NULL ? conf->name : "listener");
 	l->is_exempt = conf->is_exempt;
+	l->is_full = conf->is_full;
 	l->accepted = conf->accepted;
 	l->arg = conf->arg;
 	l->per_address = conf->per_address;

@@ -24,6 +24,9 @@ struct mk_listener_conf {
 	uint32_t accepts_per_second;   /* per address; 0 = any                  */
 	/* May be NULL: whether these two limits do not apply to peer. On the accepting worker. */
 	bool (*is_exempt)(const struct mk_listener *l, const struct mk_addr *peer);
+	/* May be NULL: whether the owner has no room for another connection on this worker. Then clients
+	 * wait in the kernel, and it is asked again after a pause. */
+	bool (*is_full)(void);
 	/* On the accepting worker. fd taken: non-blocking, TCP_NODELAY. peer:
 	 * borrowed; what the PROXY header said, if there was one. */
 	void (*accepted)(struct mk_listener *l, int fd, const struct mk_addr *peer);

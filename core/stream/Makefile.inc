@@ -1,5 +1,5 @@
-libcore_a_SOURCES += core/stream/accept.c core/stream/apart.c core/stream/bind.c core/stream/busy.c core/stream/client.c \
-	core/stream/failure.c \
+libcore_a_SOURCES += core/stream/accept.c core/stream/admit.c core/stream/apart.c core/stream/bind.c \
+	core/stream/busy.c core/stream/client.c core/stream/failure.c \
 	core/stream/input.c core/stream/link.c core/stream/output.c core/stream/pack.c core/stream/sasl.c \
 	core/stream/share.c core/stream/share.h \
 	core/stream/stream.c core/stream/stream.h core/stream/upgrade.c core/stream/xmlstream.c

@@ -52,7 +52,7 @@ static void accepted(struct mk_listener *l, int fd, const struct mk_addr *peer)
 	if (c->transport != NULL)
 		mk_link_accept(c, fd, peer);
 	else
-		mk_stream_new(c, fd, peer);
+		mk_admit(c, fd, peer);
 }
 
 static void find_shaper(struct mk_acceptor *s, const char *name, const struct mk_config *c)
@@ -252,6 +252,7 @@ int mk_acceptor_start(const struct mk_config_listener *l, const struct mk_config
 		.per_address = (uint32_t)c->limits.connections_per_address,
 		.accepts_per_second = (uint32_t)c->limits.accepts_per_second,
 		.is_exempt = is_exempt, .accepted = accepted, .arg = s,
+		.is_full = m == NULL ? mk_admission_is_full : NULL,
 	};
 	r = mk_listener_start(&lc, d, &s->listener);
 	mk_free(from);

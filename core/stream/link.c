@@ -215,8 +215,13 @@ static void on_drained(struct mk_conn *c)
 
 static void on_secured(struct mk_conn *c) { mk_xmlstream_reached(link_of(c)); }
 
+static bool may_defer(struct mk_conn *c, bool has_ended)
+{
+	return link_of(c)->stream != NULL && mk_stream_may_defer(link_of(c)->stream, has_ended);
+}
+
 const struct mk_conn_ops mk_link_conn_ops = { .data = on_data, .secured = on_secured, .closed = on_closed,
-	.drained = on_drained };
+	.drained = on_drained, .may_defer = may_defer };
 
 /* ---- coming, going, moving ------------------------------------------------------------------ */
 
@@ -248,7 +253,6 @@ static struct mk_link *link_new(int fd, const struct mk_addr *peer)
 
 void mk_link_accept(struct mk_acceptor *c, int fd, const struct mk_addr *peer)
 {
-	const struct mk_config_limits *lim = mk_limits();
 	struct mk_inst *i = atomic_load_explicit(&c->inst, memory_order_acquire);
 	struct mk_config_shaper r = mk_acceptor_rates(c);
 	struct mk_link *l;
@@ -267,7 +271,7 @@ void mk_link_accept(struct mk_acceptor *c, int fd, const struct mk_addr *peer)
 	l->is_idle = true;
 	idle_n++;
 	/* As with streams before login: the oldest makes room (S-09). */
-	if (lim->preauth_total > 0 && idle_n > (uint32_t)lim->preauth_total / mk_worker_count) {
+	if (mk_preauth_exceeds_limit(idle_n)) {
 		struct mk_link *oldest = oldest_idle();
 		if (oldest != l)
 			end_telling(oldest, MK_LINK_STOPPED);

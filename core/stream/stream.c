@@ -9,6 +9,7 @@
 #include "base/cluster_ops.h"
 #include "base/log.h"
 #include "base/metric.h"
+#include "loop/defer.h"
 #include "loop/worker.h"
 #include "net/limit.h"
 #include "route/route.h"
@@ -17,6 +18,8 @@
 #include "session/tables.h"
 #include "store/store.h"
 #include "base/ban.h"
+
+#define NEWCOMER_MS 5000               /* of a session that began among other logins */
 
 static _Thread_local struct mk_list preauth;   /* oldest first              */
 static _Thread_local uint32_t preauth_n;
@@ -87,6 +90,9 @@ void mk_limits_set(const struct mk_config_limits *l)
 		mk_failures_init();
 		mk_stream_metrics.open = mk_metric_id("meerkat_streams_open", "Client streams open now.",
 			MK_GAUGE, "");
+		mk_stream_metrics.waiting = mk_metric_id("meerkat_clients_waiting",
+			"New connections that wait until their worker has time for another login.",
+			MK_GAUGE, "");
 		mk_stream_metrics.errors = mk_metric_id("meerkat_stream_errors_total",
 			"Streams closed with a stream error.", MK_COUNTER, "");
 		stanza_metrics();
@@ -110,9 +116,16 @@ void mk_streams_worker_fini(struct mk_worker *w)
 
 uint32_t mk_streams_preauth(void) { return preauth_n; }
 
+bool mk_preauth_exceeds_limit(uint32_t count)
+{
+	int64_t total = mk_limits()->preauth_total;
+
+	return total > 0 && count > (uint32_t)total / mk_worker_count;
+}
+
 uint32_t mk_streams_logging_in(void)
 {
-	uint32_t count = preauth_n;
+	uint32_t count = preauth_n + mk_admission_waiting();
 
 	MK_LIST_EACH(n, &loose)
 		count++;
@@ -156,10 +169,30 @@ bool mk_stream_is_from(const struct mk_stream *st, const char *network)
 	return mk_addr_is_in(&st->peer, network);
 }
 struct mk_arena *mk_turn_arena(void) { return &mk_self->turn; }
+
+/* A link may keep input where the stream can't see it. */
+static bool has_unread_input(const struct mk_stream *st)
+{
+	return ((st->flags & MK_ST_BLOCKED) && (st->partial != NULL || st->link != NULL)) ||
+	       mk_conn_has_input(st->conn);
+}
+
+/* A client is not silent just because the server is late in reading. */
+static mk_usec active_usec(const struct mk_stream *st)
+{
+	return has_unread_input(st) ? mk_now_usec() : st->last_in;
+}
+
+bool mk_session_has_unread_input(const struct mk_session *s)
+{
+	return s->stream != NULL && has_unread_input(s->stream);
+}
+
 mk_usec mk_session_active_usec(const struct mk_session *s)
 {
-	return s->stream != NULL ? s->stream->last_in : 0;
+	return s->stream != NULL ? active_usec(s->stream) : 0;
 }
+
 bool mk_stream_may_plain(const struct mk_stream *st)
 {
 	return mk_stream_is_encrypted(st) || st->acceptor->plain_without_tls;
@@ -418,7 +451,7 @@ static void keepalive_due(struct mk_wtimer *t)
 {
 	struct mk_stream *st = MK_CONTAINER(t, struct mk_pace, timer)->stream;
 	const struct mk_config_limits *l = mk_limits();
-	mk_usec now = mk_now_usec(), idle = now - st->last_in;
+	mk_usec active = l->idle_timeout_ms != 0 ? active_usec(st) : 0, idle = mk_now_usec() - active;
 	int64_t next = keepalive_of(st);
 
 	if (l->idle_timeout_ms != 0 && idle >= l->idle_timeout_ms * 1000) {
@@ -439,6 +472,12 @@ static void auth_timeout(struct mk_wtimer *t)
 {
 	struct mk_stream *st = MK_CONTAINER(t, struct mk_login, timer)->stream;
 
+	/* It waits for the server. Only once, so that a drip feed can't hold a stream (S-09). */
+	if (mk_conn_is_deferred(st->conn) && !st->login->has_extra_time) {
+		st->login->has_extra_time = true;
+		mk_wtimer_start(t, mk_limits()->auth_timeout_ms, auth_timeout);
+		return;
+	}
 	mk_stream_fail(st, "connection-timeout", "authentication took too long");
 }
 
@@ -484,6 +523,8 @@ void mk_stream_bound(struct mk_stream *st)
 	static const char msg[] = "client connected";
 
 	st->phase = MK_PHASE_BOUND;
+	if (!mk_deferred_any())
+		st->conn->is_newcomer = false;
 	mk_list_remove(&st->login->list);
 	mk_wtimer_stop(&st->login->timer);
 	if (mk_conn_is_secure(st->conn))
@@ -600,6 +641,29 @@ static void soon(struct mk_conn *c, unsigned step)
 	mk_prefetch(s->slots, 64);
 }
 
+/*
+ * Most of a login's work follows the bind: roster, presence, joins. So a session that began among other
+ * logins stays a newcomer for some seconds. While an end waits, stanzas still go to the dead connection.
+ * That loses nothing only if the session keeps them for a resumption.
+ */
+bool mk_stream_may_defer(struct mk_stream *st, bool has_ended)
+{
+	int64_t age_ms;
+
+	if (st->session == NULL)
+		return st->login != NULL;
+	if (has_ended)
+		return st->session->flags & MK_SES_RESUMABLE;
+	age_ms = mk_wall_ms() - st->session->since_ms;
+	st->conn->is_newcomer = age_ms >= 0 && age_ms < NEWCOMER_MS;
+	return st->conn->is_newcomer;
+}
+
+static bool may_defer(struct mk_conn *c, bool has_ended)
+{
+	return mk_stream_may_defer(stream_of(c), has_ended);
+}
+
 static void on_data(struct mk_conn *c, const char *p, size_t n)
 {
 	mk_input_data(stream_of(c), p, n);
@@ -610,7 +674,8 @@ static void on_secured(struct mk_conn *c) { mk_client_secured(stream_of(c)); }
 static void on_drained(struct mk_conn *c) { mk_stream_drained(stream_of(c)); }
 
 const struct mk_conn_ops mk_stream_conn_ops = {
-	.data = on_data, .secured = on_secured, .closed = on_closed, .drained = on_drained, .soon = soon
+	.data = on_data, .secured = on_secured, .closed = on_closed, .drained = on_drained, .soon = soon,
+	.may_defer = may_defer
 };
 
 /* ---- coming and moving ------------------------------------------------------------------- */
@@ -632,14 +697,13 @@ static void begin(struct mk_stream *st, struct mk_acceptor *c, const struct mk_a
 /* Known among those who have not logged in. */
 static void begin_unknown(struct mk_stream *st, struct mk_acceptor *c, const struct mk_addr *peer)
 {
-	const struct mk_config_limits *l = mk_limits();
-
 	begin(st, c, peer);
+	st->conn->is_newcomer = true;
 	st->flags |= MK_ST_PREAUTH | MK_ST_SECRET;
 	mk_list_push(&preauth, &st->login->list);
 	preauth_n++;
 	/* Full: the oldest that has not authenticated makes room (S-09). */
-	if (l->preauth_total > 0 && preauth_n > (uint32_t)l->preauth_total / mk_worker_count) {
+	if (mk_preauth_exceeds_limit(preauth_n)) {
 		struct mk_list *n = mk_list_first(&preauth);
 		struct mk_stream *oldest = MK_CONTAINER(n, struct mk_login, list)->stream;
 		if (oldest != st)
@@ -720,6 +784,7 @@ void mk_stream_become_front(struct mk_stream *st, struct mk_pace *pace)
 	pace_free(st);
 	st->pace = pace;
 	st->phase = MK_PHASE_FRONT;
+	st->conn->is_newcomer = false;
 	/* Whatever passes is overwritten. */
 	st->flags |= MK_ST_SECRET;
 	if (mk_conn_is_secure(st->conn))
@@ -819,6 +884,7 @@ static void close_logins(const char *condition)
 {
 	struct mk_list *n;
 
+	mk_admission_close_all();
 	while ((n = mk_list_first(&preauth)) != NULL)
 		mk_stream_fail(MK_CONTAINER(n, struct mk_login, list)->stream, condition, NULL);
 	is_ending = true;

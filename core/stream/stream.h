@@ -99,6 +99,7 @@ struct mk_login {
 	struct mk_note *notes;
 	void (*arrived)(struct mk_stream *st); /* at home, after a move         */
 	uint16_t attempts;             /* failed ones, in thirds: sasl.c        */
+	bool has_extra_time;           /* its timer was renewed                 */
 	uint8_t inline_waits;          /* a bind waits by mk_inline_wait        */
 };
 /* What a client told of itself, for as long as it is here. The seed is what the parser has to
@@ -184,7 +185,7 @@ const struct mk_config_limits *mk_limits(void);
 void mk_limits_set(const struct mk_config_limits *l);
 
 /* in, out: by enum mk_stanza_kind. */
-struct mk_stream_metrics { uint32_t open, errors, in[4], out[4]; };
+struct mk_stream_metrics { uint32_t open, waiting, errors, in[4], out[4]; };
 extern struct mk_stream_metrics mk_stream_metrics;
 
 /* stream.c */
@@ -233,11 +234,23 @@ void mk_streams_close_all(const char *condition);
 /* That has happened on this worker. */
 bool mk_streams_are_ending(void);
 uint32_t mk_streams_preauth(void);
+/* Whether so many connections that have not logged in exceed this worker's part of limits.preauth_total. */
+bool mk_preauth_exceeds_limit(uint32_t count);
+/* As mk_conn_ops.may_defer. */
+bool mk_stream_may_defer(struct mk_stream *st, bool has_ended);
 /* Closed, but their last bytes are not written yet. */
 uint32_t mk_streams_lingering(void);
 bool mk_stream_may_plain(const struct mk_stream *st);
 void mk_streams_worker_init(struct mk_worker *w);
 void mk_streams_worker_fini(struct mk_worker *w);
+
+/* admit.c; all of it concerns this worker */
+/* mk_stream_new, now or when the worker has time for another login. */
+void mk_admit(struct mk_acceptor *c, int fd, const struct mk_addr *peer);
+uint32_t mk_admission_waiting(void);
+/* Whether more clients wait than half of limits.preauth_total allows. */
+bool mk_admission_is_full(void);
+void mk_admission_close_all(void);
 
 /* failure.c */
 enum mk_failed_stage { MK_FAILED_TLS, MK_FAILED_STREAM, MK_FAILED_SASL };

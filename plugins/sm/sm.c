@@ -396,11 +396,16 @@ static void on_grace(struct mk_inst *i, void *session)
 	struct sm *sm = sm_of(s);
 
 	sm->grace = NULL;
-	if (mk_session_is_open(s) && is_full(sm)) {
-		sm->flags |= DOOMED;
-		if (!hibernate_try(sm, s))
-			sm_end_full(i, s);
+	if (!mk_session_is_open(s) || !is_full(sm))
+		return;
+	/* The acknowledgement may wait behind stanzas that the server is late in reading. */
+	if (mk_session_has_unread_input(s)) {
+		sm->grace = mk_timer_start(i, GRACE_MS, on_grace, s);
+		return;
 	}
+	sm->flags |= DOOMED;
+	if (!hibernate_try(sm, s))
+		sm_end_full(i, s);
 }
 
 /* The time for the next acknowledgement allows for reading the queue over a slow line. */

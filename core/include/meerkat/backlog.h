@@ -26,6 +26,13 @@ MK_BEGIN_DECLS
  */
 MK_API void mk_session_pause(struct mk_session *s, bool is_paused);
 
+/*
+ * Whether the client has sent something that the server has not handled yet, as in an overload. An answer
+ * that is overdue may be in there, so a plugin should not end the session for its lack. During that time
+ * mk_session_active_usec returns the present. Both may cost a system call. Since 1.63.
+ */
+MK_API bool mk_session_has_unread_input(const struct mk_session *s);
+
 /* mk_session_send for a stanza that the server has made from one of origin, such as a carbon copy. It
  * counts against origin's share of the backlog, not against that of the server. */
 MK_API void mk_session_forward(struct mk_session *s, struct mk_stanza *stanza, const struct mk_jid *origin);

@@ -1,0 +1,101 @@
+/*
+ * stream/admit.c - new clients wait until their worker has time for them
+ *
+ * While a worker has deferred work (loop/defer.h), a client that it accepts gets no stream yet. It waits
+ * here, unread, and its time to log in does not run. One task stands in the worker's queue for all who
+ * wait, and admits a few each time that it has passed through the queue. So the number of logins under way
+ * stays small, each of them is quick, and they begin at the rate at which they end.
+ *
+ * Each worker has its own list.
+ */
+#include "stream/stream.h"
+
+#include <poll.h>
+#include <unistd.h>
+
+#include "base/metric.h"
+#include "loop/defer.h"
+#include "net/limit.h"
+#include "base/ban.h"
+
+#define ADMITTED_AT_ONCE 8
+#define PATIENCE_USEC 1000000          /* after so long, a client may have given up */
+
+struct arrival {
+	struct mk_list node;
+	struct mk_acceptor *acceptor;  /* ref                                   */
+	struct mk_addr peer;
+	int fd;
+	mk_usec since;
+};
+
+static void admit_some(struct mk_task *t);
+
+static _Thread_local struct {
+	struct mk_list list;           /* oldest first; valid if count > 0      */
+	uint32_t count;
+	struct mk_task task;
+} waiting = { .task.run = admit_some };
+
+uint32_t mk_admission_waiting(void) { return waiting.count; }
+
+/* Streams do not count here. Otherwise those who never log in could keep the listeners paused (S-09). */
+bool mk_admission_is_full(void) { return mk_preauth_exceeds_limit(2 * waiting.count); }
+
+/* Its handshake would take the time of a client that is still there. */
+static bool has_given_up(const struct arrival *a)
+{
+	struct pollfd p = { .fd = a->fd, .events = POLLRDHUP };
+
+	return mk_self->now - a->since > PATIENCE_USEC && poll(&p, 1, 0) > 0;
+}
+
+static void take_first(bool may_admit)
+{
+	struct arrival *a = MK_CONTAINER(mk_list_pop(&waiting.list), struct arrival, node);
+
+	waiting.count--;
+	mk_metric_bump(mk_stream_metrics.waiting, -1);
+	if (may_admit && !has_given_up(a)) {
+		mk_stream_new(a->acceptor, a->fd, &a->peer);
+	} else {
+		close(a->fd);
+		mk_limit_waited(&a->peer);
+		mk_listener_gone(&a->peer);
+	}
+	mk_acceptor_unref(&a->acceptor);
+	mk_free(a);
+}
+
+static void admit_some(struct mk_task *t)
+{
+	for (int i = 0; i < ADMITTED_AT_ONCE && waiting.count > 0; i++)
+		take_first(true);
+	if (waiting.count > 0)
+		mk_defer(t);
+}
+
+void mk_admit(struct mk_acceptor *c, int fd, const struct mk_addr *peer)
+{
+	struct arrival *a;
+
+	if (!mk_deferred_any()) {
+		mk_stream_new(c, fd, peer);
+		return;
+	}
+	a = mk_alloc(sizeof *a);
+	*a = (struct arrival){ .acceptor = c, .peer = *peer, .fd = fd, .since = mk_self->now };
+	atomic_fetch_add(&c->refs, 1);
+	if (waiting.count++ == 0)
+		mk_list_init(&waiting.list);
+	mk_list_push(&waiting.list, &a->node);
+	mk_metric_bump(mk_stream_metrics.waiting, 1);
+	mk_defer(&waiting.task);
+}
+
+void mk_admission_close_all(void)
+{
+	while (waiting.count > 0)
+		take_first(false);
+	mk_defer_cancel(&waiting.task);
+}
