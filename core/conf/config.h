@@ -126,6 +126,7 @@ struct mk_config {
 	int64_t start_wait_ms;         /* for a backend that is away            */
 	int64_t journal_segment, journal_max;          /* bytes                 */
 	int64_t journal_sync_ms;       /* longest wait of a group fdatasync     */
+	int64_t journal_ack_delay_ms;
 	const struct mk_config_type *types; size_t type_count;
 	const struct mk_config_domain *domains; size_t domain_count;
 	const struct mk_config_domain *const *domains_by_name;

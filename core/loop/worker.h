@@ -30,6 +30,7 @@ struct mk_worker {
 	struct mk_list turn_end;       /* of mk_task, once per turn             */
 	struct mk_list backlog;        /* of mk_task, FIFO, a part per turn     */
 	unsigned backlog_n;
+	void (*before_output)(void);   /* mk_worker_before_output               */
 	struct mk_wheel wheel;
 	struct mk_arena turn;          /* reset at the end of each turn         */
 	struct mk_buf scratch;         /* for one function's use at a time      */
@@ -76,6 +77,19 @@ void mk_worker_run(struct mk_task *t);
  * begins without waiting. t may be in the list already: no-op. A task is taken
  * back by mk_list_remove(&t->node). */
 void mk_worker_at_turn_end(struct mk_task *t);
+/* fn runs once before this worker's next output, at the latest at the end of the turn. There is room for one
+ * function, which is the journal's. */
+static inline void mk_worker_before_output(void (*fn)(void)) { mk_self->before_output = fn; }
+/* To be called before any write to a socket. */
+static inline void mk_worker_prepare_output(void)
+{
+	void (*fn)(void) = mk_self->before_output;
+
+	if (fn != NULL) {
+		mk_self->before_output = NULL;
+		fn();
+	}
+}
 /* For what may wait while the worker is busy. Behind the tasks for its end, each turn runs the
  * oldest of the backlog: MK_TURN_BACKLOG, or a sixteenth if that is more. The next turn then begins
  * without waiting. t is in no list; only mk_worker_backlog_remove takes it back. */

@@ -327,6 +327,7 @@ static void write_out(struct mk_conn *c)
 {
 	if (c->out.head == NULL || c->flags & (STALLED | BROKEN | HANDSHAKE))
 		return;
+	mk_worker_prepare_output();
 	if (c->tls != NULL)
 		write_tls(c);
 	else

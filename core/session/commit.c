@@ -137,7 +137,7 @@ static void keeping_wait(struct mk_tables *t)
 	const struct keeping *last = MK_CONTAINER(t->keeping.prev, struct keeping, node);
 
 	t->is_keeping = true;
-	mk_journal_wait(last->position, &t->keeping_task);
+	mk_journal_wait_for_ack(last->position, &t->keeping_task);
 }
 
 static void keeping_synced(struct mk_task *task)
@@ -181,8 +181,14 @@ struct mk_stanza *mk_ev_keep(const struct mk_ev_stanza *ev, struct mk_stanza *s)
 			o->awaited = MK_AWAITED_ROWS;
 		return ev->stanza;
 	}
+	/* The sender's worker may acknowledge it before this turn ends. */
+	if (awaited == MK_AWAITED_HANDLED)
+		mk_journal_flush();
 	if (awaited == MK_AWAITED_HANDLED || position <= mk_journal_synced(MK_DURABLE_WAL))
 		return s;
+	/* Another node's channel waits, and with it all messages behind this one. */
+	if (mk_stanza_ticket(ev->stanza)->awaiter != 0)
+		mk_journal_hurry();
 	k = mk_alloc(sizeof *k);
 	k->position = position;
 	k->original = mk_stanza_ref(mk_stanza_ticket(ev->stanza));

@@ -60,6 +60,8 @@ void mk_job_kept(struct mk_inst *i, const struct mk_session *s,
 	MK_CHECK(s, MK_SESSION_MAGIC);
 	if (position <= mk_journal_synced((enum mk_durability)s->durability) ||
 	    !mk_inst_enter(i)) {
+		/* The job may delete the other copy before this turn ends. */
+		mk_journal_flush();
 		mk_job(i, fn, done, data);
 		return;
 	}
@@ -111,6 +113,9 @@ void mk_kept_then(struct mk_inst *i, const struct mk_jid *to,
 
 	*k = (struct kept_wait){ .done = done, .data = data, .task.run = is_kept };
 	k->wait = mk_wait_begin(i, tell, k, wait_free);
+	/* done may tell another worker, which acknowledges before this turn ends. */
+	if (durability == MK_DURABLE_ASYNC)
+		mk_journal_flush();
 	k->is_late = position > mk_journal_synced(durability) && mk_journal_is_frozen();
 	if (k->is_late || position <= mk_journal_synced(durability))
 		mk_worker_run(&k->task);

@@ -35,6 +35,7 @@ struct mk_ack_state {
 	struct mk_commits commits;     /* that wait for more than the journal   */
 	int64_t last_pos;              /* journal position of the last stanza   */
 	int64_t wait_pos;
+	mk_usec answered_at;           /* when session_durable last fired       */
 	uint32_t wait_count;           /* in_count at wait_pos                  */
 	uint32_t durable_count;        /* known to be durable                   */
 	uint32_t want;                 /* session_durable is wanted at this count */
@@ -546,9 +547,12 @@ void mk_session_want_durable(struct mk_session *s, uint32_t count)
 		return;
 	if (reached(mk_session_in_durable(s), count)) {
 		s->flags &= (uint16_t)~MK_SES_WANT_DURABLE;
+		a->answered_at = mk_self->now;
 		notify(s, MK_HOOK_session_durable);
 		return;
 	}
+	if (!(s->flags & MK_SES_WANT_DURABLE))
+		mk_journal_ack_wanted(a->answered_at);
 	a->want = count;
 	s->flags |= MK_SES_WANT_DURABLE;
 	mk_commits_wait(&a->commits);
@@ -561,7 +565,7 @@ void mk_session_want_durable(struct mk_session *s, uint32_t count)
 	a->wait_count = a->in_count;
 	a->task.run = durable_now;
 	mk_session_ref(s);
-	mk_journal_wait(a->wait_pos, &a->task);
+	mk_journal_wait_for_ack(a->wait_pos, &a->task);
 }
 
 int mk_acks_pack(struct mk_session *s, struct mk_pack *p)

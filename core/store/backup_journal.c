@@ -22,13 +22,12 @@
 
 #define PIECE_BYTES (4u << 20)
 
-/* "w<worker>-<number>.mkj"; 0: another file. */
+/* 0: another file. */
 static uint64_t number_of(const char *name)
 {
-	const char *dash = strchr(name, '-'), *end = strrchr(name, '.');
+	uint64_t number;
 
-	return name[0] == 'w' && dash != NULL && end != NULL && mk_streq(end, ".mkj")
-		? strtoull(dash + 1, NULL, 10) : 0;
+	return mk_segment_name_parse(name, &number) ? number : 0;
 }
 
 static int by_number(const struct dirent **a, const struct dirent **b)
@@ -71,46 +70,41 @@ static char *path_of(const char *dir, const char *name)
 
 struct copying { struct mk_backup_out *o; uint64_t *stanzas; };
 
-static void put_record(void *arg, const struct mk_record *r)
+static void put_record(void *arg, uint32_t offset, uint8_t mark, const struct mk_record_data *r)
 {
 	struct copying *c = arg;
 	struct mk_buf *b = &c->o->piece;
-	size_t ends = (size_t)r->from_n + r->to_n;
 
+	(void)offset;
+	(void)mark;
+	if (r == NULL)
+		return;
 	mk_put_u64(b, (uint64_t)r->uid);
 	mk_put_u64(b, (uint64_t)r->time_ms);
-	mk_put_bytes(b, (struct mk_str){ r->payload, r->from_n });
-	mk_put_bytes(b, (struct mk_str){ r->payload + r->from_n, r->to_n });
-	mk_put_bytes(b, (struct mk_str){ r->payload + ends, r->len - ends });
+	mk_put_bytes(b, r->from);
+	mk_put_bytes(b, r->to);
+	mk_put_bytes(b, r->xml);
 	++*c->stanzas;
 }
 
-/* A file that is gone was moved or empty. */
+/* A file that is gone was moved or empty. One without a valid header has no records for a replay either. */
 static int put_file(struct copying *c, const char *path, struct mk_diag *d)
 {
+	struct mk_segment_scan scan;
 	struct stat st;
-	int fd = open(path, O_RDONLY | O_CLOEXEC), r = 0;
-	size_t n = 0;
+	int fd = open(path, O_RDONLY | O_CLOEXEC), r = -MK_EIO;
 
 	if (fd < 0 && errno == ENOENT)
 		return 0;
-	if (fd < 0 || fstat(fd, &st) < 0 || st.st_size > MK_SEGMENT_MAX) {
-		mk_diag_add(d, "the journal's file %s can't be read", path);
-		r = -MK_EIO;
-	} else {
-		char *bytes = mk_alloc((size_t)st.st_size + 1);
-		ssize_t got = 1;
-		while (n < (size_t)st.st_size && got > 0) {
-			got = pread(fd, bytes + n, (size_t)st.st_size - n, (off_t)n);
-			n += got > 0 ? (size_t)got : 0;
-		}
-		if (got < 0) {
-			mk_diag_add(d, "the journal's file %s can't be read: %s", path, strerror(errno));
-			r = -MK_EIO;
-		}
-		mk_segment_read(bytes, (uint32_t)n, put_record, c);
-		mk_free(bytes);
-	}
+	if (fd >= 0 && fstat(fd, &st) == 0 && st.st_size <= 2 * MK_SEGMENT_MAX)
+		r = mk_segment_scan_head(fd, (uint32_t)st.st_size, &scan);
+	if (r == 0)
+		r = mk_segment_scan(fd, (uint32_t)st.st_size, &scan, put_record, c);
+	if (r == -MK_ENOENT || r == -MK_EINVAL)
+		r = 0;
+	if (r < 0)
+		mk_diag_add(d, "the journal's file %s can't be read: %s", path,
+			r == -MK_EVERSION ? "another version of meerkat wrote it" : strerror(errno));
 	if (fd >= 0)
 		close(fd);
 	return r;
@@ -149,19 +143,22 @@ int mk_backup_journal(const char *dir, struct mk_backup_out *o, uint64_t *stanza
 
 /* ---- back ---------------------------------------------------------------------------------- */
 
-struct stanza { uint64_t uid, time_ms; struct mk_str from, to, xml; };
-
-static bool take_stanza(struct mk_str *piece, struct stanza *s)
+static bool take_stanza(struct mk_str *piece, struct mk_record_data *s)
 {
-	return mk_take_u64(piece, &s->uid) && mk_take_u64(piece, &s->time_ms) &&
-		mk_take_bytes(piece, &s->from) && mk_take_bytes(piece, &s->to) &&
+	uint64_t uid, time_ms;
+
+	if (!mk_take_u64(piece, &uid) || !mk_take_u64(piece, &time_ms))
+		return false;
+	s->uid = (int64_t)uid;
+	s->time_ms = (int64_t)time_ms;
+	return mk_take_bytes(piece, &s->from) && mk_take_bytes(piece, &s->to) &&
 		mk_take_bytes(piece, &s->xml) && s->from.n <= UINT16_MAX && s->to.n <= UINT16_MAX &&
 		s->xml.n != 0;
 }
 
 bool mk_backup_journal_ok(struct mk_str piece, uint64_t *stanzas)
 {
-	struct stanza s;
+	struct mk_record_data s;
 
 	while (piece.n != 0) {
 		if (!take_stanza(&piece, &s))
@@ -190,26 +187,25 @@ int mk_backup_journal_clear(const char *dir, struct mk_diag *d)
 
 int mk_backup_journal_make(const char *dir, struct mk_str piece, struct mk_diag *d)
 {
-	size_t bytes = MK_SEGMENT_HEAD + sizeof(struct mk_record);
+	size_t bytes = 0;
 	struct mk_segments all;
-	struct stanza s;
+	struct mk_record_data s;
 	int r;
 
 	for (struct mk_str p = piece; p.n != 0 && take_stanza(&p, &s); )
-		bytes += MK_RECORD_BYTES(s.from.n + s.to.n + s.xml.n);
-	bytes = (bytes + MK_SEGMENT_MIN - 1) / MK_SEGMENT_MIN * MK_SEGMENT_MIN;
+		bytes += mk_record_bytes(&s);
+	bytes = mk_segment_bytes_for(bytes);
 	r = mk_segments_open(&all, dir, (uint32_t)bytes, (int64_t)bytes, 1, d);
 	if (r < 0)
 		return r;
 	/* What is there already counts as well. */
-	struct mk_segment *g = mk_segment_new(&all, INT64_MAX, &r);
+	struct mk_segment *g = mk_segment_new(&all, (uint32_t)bytes, INT64_MAX, &r);
 	if (g != NULL && (r = mk_segment_arm(&all, g, 0)) == 0) {
 		while (piece.n != 0 && take_stanza(&piece, &s)) {
-			mk_uid_seen((int64_t)s.uid);
-			mk_segment_put(g, (int64_t)s.uid, (int64_t)s.time_ms, s.from.p, (uint16_t)s.from.n,
-				s.to.p, (uint16_t)s.to.n, s.xml.p, (uint32_t)s.xml.n);
+			mk_uid_seen(s.uid);
+			mk_segment_put(g, &s, MK_MARK_LIVE);
 		}
-		r = fsync(g->fd) < 0 ? -MK_EIO : 0;
+		r = mk_segment_sync(g) != 0 || fsync(all.dir_fd) < 0 ? -MK_EIO : 0;
 	}
 	if (r < 0)
 		mk_diag_add(d, "the journal's stanzas can't be written to %s", dir);

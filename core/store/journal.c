@@ -4,7 +4,11 @@
  * A worker has a log: the segment it writes, positions, tasks that wait. One
  * sync thread serves all logs: it syncs what has been written (a round), and
  * keeps house (makes spare segments, reuses empty ones, has crowded ones
- * moved). Retiring sets a mark in the record, on whatever thread.
+ * moved). Retiring sets the record's mark, on whatever thread.
+ *
+ * A worker collects the records of a turn, and writes them before its first output, or at the end of the
+ * turn (flush). Records that it retires meanwhile stay live until then, because a new record may be what
+ * replaces them. A round writes what the workers have not written yet.
  *
  * Moving: live records of a segment are copied to the end of the log, and the
  * segment gets a table of where they went, for those who are tied to the old
@@ -15,7 +19,7 @@
  * mk_forward.is_retired.
  *
  * Locks: round (what the sync thread does; freeze and close do it as well),
- * then lock (waking, posting), or the lock of the segments.
+ * then lock (waking, posting), or the lock of the segments, or that of one segment.
  */
 #include "store/journal.h"
 
@@ -34,6 +38,7 @@
 #include "base/thread.h"
 #include "base/uid.h"
 #include "store/segment.h"
+#include "store/segment_load.h"
 #include "base/ban.h"
 
 #define RETRY_USEC     1000000         /* after a file couldn't be made     */
@@ -42,6 +47,8 @@
 #define SPARE_AT(bytes)  ((bytes) / 4) /* used so far: ask for the next     */
 #define SPARSE(bytes)    ((bytes) / 4) /* live: worth moving                */
 #define CROWDED(bytes)   ((bytes) / 4 * 3)     /* and when there is no room */
+#define READ_ONE  2048                 /* bytes to read ahead for a single record */
+#define READ_MANY (64 * 1024)          /* and for records in their order    */
 
 struct wait {
 	struct mk_list node;
@@ -57,6 +64,8 @@ struct log {
 	int64_t held_from;             /* mk_journal_hold                       */
 	mk_usec retry_at;              /* no new file before                    */
 	unsigned index;
+	bool has_unwritten;            /* flush is due                          */
+	struct mk_buf to_retire;       /* of mk_mark *: retired after the flush */
 	/* any thread */
 	_Atomic int64_t written;       /* position of the newest record         */
 	_Atomic(struct mk_segment *) spare;
@@ -79,7 +88,7 @@ static struct {
 	struct mk_segments segments;
 	struct log *logs;
 	unsigned workers;
-	int64_t sync_usec;
+	int64_t sync_usec, ack_delay_usec;
 	_Atomic bool is_open, is_frozen, is_lent;
 	_Atomic bool is_given_away;    /* another process may use the files     */
 
@@ -88,8 +97,9 @@ static struct {
 	pthread_cond_t wake;
 	bool is_stopping, is_mute;     /* under lock                            */
 	_Atomic bool wants_round, wants_house;
+	_Atomic bool wants_late_round; /* within ack_delay_usec                 */
+	_Atomic mk_usec hurry_until;   /* no acknowledgement is delayed before  */
 	/* under round */
-	struct mk_segment *making;     /* a spare that is being filled          */
 	mk_usec backoff;
 	_Atomic mk_usec round_end, retry_at;
 
@@ -102,8 +112,9 @@ static struct {
 
 struct live {
 	int64_t uid;
-	struct mk_record *record;
-	struct mk_segment *segment;
+	mk_mark *record;
+	char *addresses;               /* from, then to                         */
+	uint16_t from_n, to_n;
 	unsigned place;                /* newer ones are greater                */
 };
 
@@ -141,7 +152,7 @@ static void let_go(struct mk_segment *g)
 /* ---- retiring ------------------------------------------------------------------ */
 
 /* Tables are in the order of addresses. */
-static struct mk_forward *forward_find(struct mk_forwards *f, const struct mk_record *r)
+static struct mk_forward *forward_find(struct mk_forwards *f, const mk_mark *r)
 {
 	uint32_t from = 0, to = f->n;
 
@@ -158,16 +169,16 @@ static struct mk_forward *forward_find(struct mk_forwards *f, const struct mk_re
 	return NULL;
 }
 
-static void retire_record(struct mk_record *r)
+static void retire_record(mk_mark *r)
 {
 	while (r != NULL) {
 		struct mk_segment *g = mk_segment_of(&j.segments, r);
-		struct mk_record *copy = NULL;
+		mk_mark *copy = NULL;
 		struct mk_forwards *fs;
 		struct mk_forward *f;
 
 		/* The mark, then the table; the mover the other way round. */
-		atomic_exchange(&r->mark, MK_MARK_RETIRED);
+		atomic_exchange(r, MK_MARK_RETIRED);
 		fs = atomic_load(&g->forwards);
 		f = fs != NULL ? forward_find(fs, r) : NULL;
 		if (f != NULL && !atomic_exchange(&f->is_retired, true))
@@ -182,7 +193,32 @@ static void retire(const struct mk_stanza_record *r)
 	if (!atomic_load_explicit(&j.is_open, memory_order_relaxed) ||
 	    atomic_load_explicit(&j.is_frozen, memory_order_relaxed))
 		return;
-	retire_record(r->journal);
+	if (mk_self != NULL && mk_self->index < j.workers && self_log()->has_unwritten)
+		mk_buf_add(&self_log()->to_retire, &r->journal, sizeof(r->journal));
+	else
+		retire_record(r->journal);
+}
+
+/* ---- writing what a turn has collected ---------------------------------------------- */
+
+static void flush(struct log *l)
+{
+	mk_mark **marks = (mk_mark **)l->to_retire.p;
+	size_t n = l->to_retire.n / sizeof(*marks);
+
+	/* The round finds the segment torn, and has its records copied. */
+	if (!mk_segment_flush(l->current))
+		wake(&j.wants_round);
+	l->has_unwritten = false;
+	for (size_t i = 0; i < n; i++)
+		retire_record(marks[i]);
+	mk_buf_clear(&l->to_retire);
+}
+
+void mk_journal_flush(void)
+{
+	if (mk_journal_is_open() && self_log()->has_unwritten)
+		flush(self_log());
 }
 
 /* ---- stages -------------------------------------------------------------------- */
@@ -200,7 +236,10 @@ static const uint8_t stage_marks[] = {
 	[MK_STAGE_RECIPIENT_ONLY | MK_STAGE_FINISHED] = 0xe8,
 };
 
-static bool is_live(uint8_t mark) { return mark != MK_MARK_RETIRED && mark != MK_MARK_MOVED; }
+static bool is_live(uint8_t mark)
+{
+	return mark != MK_MARK_NONE && mark != MK_MARK_RETIRED && mark != MK_MARK_MOVED;
+}
 
 static uint8_t stage_of_mark(uint8_t mark)
 {
@@ -212,9 +251,9 @@ static uint8_t stage_of_mark(uint8_t mark)
 }
 
 /* Of a record that an earlier process wrote. */
-static uint8_t stage_of(const struct mk_record *r)
+static uint8_t stage_of(const mk_mark *r)
 {
-	uint8_t stage = stage_of_mark(atomic_load(&r->mark));
+	uint8_t stage = stage_of_mark(atomic_load(r));
 
 	if (mk_uid_machine_crashed() && (stage & ~MK_STAGE_RECIPIENT_ONLY) != MK_STAGE_ACCEPTED)
 		stage &= MK_STAGE_RECIPIENT_ONLY;
@@ -223,23 +262,21 @@ static uint8_t stage_of(const struct mk_record *r)
 
 /* Changes the stage of r, or of its copy if r was moved. MK_STAGE_RECIPIENT_ONLY is never cleared, and
  * the progress stays if stage has none. Returns the record that was changed, or NULL if it is retired. */
-static struct mk_record *update_stage(struct mk_record *r, uint8_t stage)
+static mk_mark *update_stage(mk_mark *r, uint8_t stage)
 {
 	uint8_t kept = stage == MK_STAGE_RECIPIENT_ONLY ? UINT8_MAX : MK_STAGE_RECIPIENT_ONLY;
 
 	while (r != NULL) {
 		struct mk_segment *g = mk_segment_of(&j.segments, r);
-		uint8_t mark = atomic_load(&r->mark);
+		uint8_t mark = atomic_load(r);
 		struct mk_forwards *fs;
 		struct mk_forward *f;
 
 		if (is_live(mark)) {
-			if (!atomic_compare_exchange_strong(&r->mark, &mark,
+			if (atomic_compare_exchange_strong(r, &mark,
 				stage_marks[stage | (stage_of_mark(mark) & kept)]))
-				continue;
-			/* A moved segment may have been replaced by zeros, which read as live marks. */
-			if (!atomic_load(&g->is_moved))
 				return r;
+			continue;
 		}
 		fs = mark != MK_MARK_RETIRED ? atomic_load(&g->forwards) : NULL;
 		f = fs != NULL ? forward_find(fs, r) : NULL;
@@ -255,7 +292,7 @@ static bool may_change_marks(void)
 
 void mk_journal_set_stage(const struct mk_stanza *s, uint8_t stage)
 {
-	struct mk_record *r = __atomic_load_n(&s->journal, __ATOMIC_ACQUIRE);
+	mk_mark *r = __atomic_load_n(&s->journal, __ATOMIC_ACQUIRE);
 
 	if (r == NULL || !may_change_marks())
 		return;
@@ -264,37 +301,35 @@ void mk_journal_set_stage(const struct mk_stanza *s, uint8_t stage)
 		mk_cluster->message_advanced(s->replica, stage);
 }
 
-/* Whether the n bytes at p are the address of the account, bare or with a resource. */
-static bool is_address_of(const char *p, size_t n, struct mk_str bare)
+/* Whether this is the address of the account, bare or with a resource. */
+static bool is_address_of(struct mk_str a, struct mk_str bare)
 {
-	return n >= bare.n && memcmp(p, bare.p, bare.n) == 0 && (n == bare.n || p[bare.n] == '/');
+	return a.n >= bare.n && memcmp(a.p, bare.p, bare.n) == 0 && (a.n == bare.n || a.p[bare.n] == '/');
 }
 
-/* Under round, so g is not reused. Its worker may be appending: a record's length is stored last. */
+/* Under round, so g is not reused. A record that can't be read can't be replayed either. */
 static void forget_account_in(struct mk_segment *g, struct mk_str bare, int64_t until_ms)
 {
-	size_t at = MK_SEGMENT_HEAD;
+	struct mk_segment_reader reader = mk_segment_reader(g, READ_MANY);
 
-	while (at + sizeof(struct mk_record) <= g->bytes) {
-		struct mk_record *r = (struct mk_record *)(g->base + at);
-		uint32_t len = atomic_load_explicit(&r->len, memory_order_acquire);
-		uint8_t stage = MK_STAGE_UNKNOWN;
+	for (uint32_t at = mk_records_begin(g->bytes); at < reader.end; at += MK_RECORD_ALIGN) {
+		mk_mark *r = mk_segment_mark(g, at);
+		uint8_t mark = atomic_load(r), stage = MK_STAGE_UNKNOWN;
+		struct mk_record_data d;
 
-		if (len == 0 || len > g->bytes - at - sizeof(*r) || (uint32_t)r->from_n + r->to_n > len)
-			return;
-		at += MK_RECORD_BYTES(len);
-		if (r->kind != MK_RECORD_STANZA || atomic_load(&r->mark) == MK_MARK_RETIRED ||
-		    r->time_ms > until_ms)
+		if (mark == MK_MARK_NONE || mark == MK_MARK_RETIRED ||
+		    mk_segment_read_at(&reader, at, &d) < 0 || d.time_ms > until_ms)
 			continue;
-		if (is_address_of(r->payload, r->from_n, bare))
+		if (is_address_of(d.from, bare))
 			stage |= MK_STAGE_RECIPIENT_ONLY;
-		if (is_address_of(r->payload + r->from_n, r->to_n, bare))
+		if (is_address_of(d.to, bare))
 			stage |= MK_STAGE_FINISHED;
 		if (stage != MK_STAGE_UNKNOWN && (r = update_stage(r, stage)) != NULL) {
 			atomic_store(&mk_segment_of(&j.segments, r)->is_dirty, true);
 			wake(&j.wants_round);
 		}
 	}
+	mk_buf_free(&reader.window);
 }
 
 void mk_journal_forget_account(const struct mk_jid *user, int64_t until_ms)
@@ -324,7 +359,7 @@ static int next_segment(struct log *l, int64_t limit)
 		now = mk_now_usec();
 		if (now < l->retry_at)
 			return -MK_EIO;
-		g = mk_segment_new(&j.segments, limit, &r);
+		g = mk_segment_new(&j.segments, j.segments.segment_bytes, limit, &r);
 		if (g != NULL && mk_segment_arm(&j.segments, g, l->index) < 0) {
 			mk_segment_free(&j.segments, g);
 			g = NULL;
@@ -341,6 +376,8 @@ static int next_segment(struct log *l, int64_t limit)
 	atomic_store(&g->state, MK_SEGMENT_USED);
 	l->current = g;
 	if (old != NULL) {
+		if (!mk_segment_flush(old))
+			wake(&j.wants_round);
 		atomic_store(&old->is_current, false);
 		let_go(old);
 	}
@@ -357,7 +394,7 @@ static void ask_for_spare(struct log *l)
 	wake(&j.wants_house);
 }
 
-/* What is written there doesn't reach the disk, which is full. */
+/* What is written there doesn't reach the disk. */
 static bool is_torn(const struct mk_segment *g)
 {
 	return atomic_load_explicit(&g->is_torn, memory_order_relaxed);
@@ -368,8 +405,8 @@ static int room_for(struct log *l, size_t bytes)
 	struct mk_segment *g = l->current;
 	int r;
 
-	if (MK_UNLIKELY(g->bytes - g->used < bytes || is_torn(g))) {
-		if (bytes > j.segments.segment_bytes - MK_SEGMENT_HEAD)
+	if (MK_UNLIKELY(mk_segment_room(g) < bytes || is_torn(g))) {
+		if (bytes > mk_segments_capacity(&j.segments))
 			return -MK_ELIMIT;
 		r = next_segment(l, j.segments.max_bytes);
 		/* What was moved here may have filled it past where one asks. */
@@ -388,37 +425,61 @@ static int64_t next_position(struct log *l)
 {
 	int64_t position = atomic_load_explicit(&l->written, memory_order_relaxed) + 1;
 
-	atomic_store_explicit(&l->current->is_dirty, true, memory_order_release);
 	atomic_store_explicit(&l->written, position, memory_order_release);
 	return position;
 }
 
-/* A record of s, live in the current segment, in *out. */
-static int put(struct log *l, struct mk_stanza *s, const struct mk_buf *xml, struct mk_record **out)
+static struct mk_str text_of(const struct mk_jid *jid)
 {
-	size_t from_n = s->from != NULL ? s->from->full_n : 0;
-	size_t to_n = s->to != NULL ? s->to->full_n : 0;
-	int64_t uid = mk_stanza_uid(s);
+	return jid != NULL ? (struct mk_str){ jid->text, jid->full_n } : (struct mk_str){ 0 };
+}
+
+/* A record of s, live in the current segment, in *out. */
+static int put(struct log *l, struct mk_stanza *s, const struct mk_buf *xml, mk_mark **out)
+{
+	const struct mk_record_data d = { mk_stanza_uid(s), s->time_ms, text_of(s->from), text_of(s->to),
+		{ xml->p, xml->n } };
 
 	for (int tries = 0; tries < 2; tries++) {
-		int err = room_for(l, MK_RECORD_BYTES(from_n + to_n + xml->n));
-		struct mk_record *r;
+		int err = room_for(l, mk_record_bytes(&d));
 
 		if (err < 0)
 			return err;
-		r = mk_segment_put(l->current, uid, s->time_ms,
-			from_n > 0 ? s->from->text : NULL, (uint16_t)from_n,
-			to_n > 0 ? s->to->text : NULL, (uint16_t)to_n, xml->p, (uint32_t)xml->n);
-		if (MK_LIKELY(!is_torn(l->current))) {
-			atomic_store_explicit(&r->mark, stage_marks[mk_stanza_stage(s)],
-				memory_order_relaxed);
+		*out = mk_segment_put(l->current, &d, stage_marks[mk_stanza_stage(s)]);
+		if (MK_LIKELY(*out != NULL)) {
 			atomic_fetch_add_explicit(&l->current->live, 1, memory_order_relaxed);
-			*out = r;
+			l->has_unwritten = true;
+			mk_worker_before_output(mk_journal_flush);
 			return 0;
 		}
-		atomic_store(&r->mark, MK_MARK_RETIRED);
 	}
 	return -MK_EIO;
+}
+
+static int64_t write_record(struct mk_stanza *s)
+{
+	struct log *l = self_log();
+	struct mk_buf *xml = &mk_self->scratch;
+	mk_mark *r;
+	void *none = NULL;
+	int err;
+
+	if (MK_UNLIKELY(atomic_load_explicit(&l->is_stuck, memory_order_relaxed)))
+		return -MK_EIO;
+	mk_buf_clear(xml);
+	mk_elem_render(xml, s->root, "");
+	if (xml->n > MK_SEGMENT_MAX)
+		return -MK_ELIMIT;
+	err = put(l, s, xml, &r);
+	if (err < 0)
+		return err;
+	MK_PROBE(stanza_stored, s->kind, MK_PROBE_JID(s->from), MK_PROBE_JID(s->to));
+	if (!__atomic_compare_exchange_n(&s->journal, &none, (void *)r, false, __ATOMIC_ACQ_REL,
+	                                 __ATOMIC_ACQUIRE))
+		retire_record(r);
+	else if (MK_UNLIKELY(mk_cluster != NULL))
+		mk_cluster->message_journaled(s, atomic_load(&l->written) + 1);
+	return next_position(l);
 }
 
 int64_t mk_journal_write(struct mk_stanza *s)
@@ -428,75 +489,89 @@ int64_t mk_journal_write(struct mk_stanza *s)
 	mk_assert(s->flags & MK_STANZA_SEALED);
 	/* Another worker may hold it, and be writing it too: it has one record (or
 	 * its original has), and a position here that is durable when that is. */
-	return mk_stanza_is_kept(s) ? next_position(self_log()) : mk_journal_write_own(s);
+	for (const struct mk_stanza *o = s; o != NULL; o = o->original) {
+		const mk_mark *r = __atomic_load_n(&o->journal, __ATOMIC_ACQUIRE);
+
+		if (r == NULL)
+			continue;
+		if (mk_segment_of(&j.segments, r)->worker != mk_self->index)
+			mk_segment_flush(mk_segment_of(&j.segments, r));
+		return next_position(self_log());
+	}
+	return write_record(s);
 }
 
 int64_t mk_journal_write_own(struct mk_stanza *s)
 {
-	struct log *l;
-	struct mk_buf *xml;
-	struct mk_record *r;
-	void *none = NULL;
-	int err;
+	int64_t position = mk_journal_is_open() ? write_record(s) : -MK_ECLOSED;
 
-	if (!mk_journal_is_open())
-		return -MK_ECLOSED;
-	l = self_log();
-	if (MK_UNLIKELY(atomic_load_explicit(&l->is_stuck, memory_order_relaxed)))
-		return -MK_EIO;
-	xml = &mk_self->scratch;
-	mk_buf_clear(xml);
-	mk_elem_render(xml, s->root, "");
-	if (xml->n > MK_SEGMENT_MAX)
-		return -MK_ELIMIT;
-	err = put(l, s, xml, &r);
-	if (err < 0)
-		return err;
-	MK_PROBE(stanza_stored, s->kind, MK_PROBE_JID(s->from), MK_PROBE_JID(s->to));
-	if (!__atomic_compare_exchange_n(&s->journal, &none, r, false, __ATOMIC_ACQ_REL,
-	                                 __ATOMIC_ACQUIRE))
-		retire_record(r);
-	else if (MK_UNLIKELY(mk_cluster != NULL))
-		mk_cluster->message_journaled(s, atomic_load(&l->written) + 1);
-	return next_position(l);
+	/* The caller goes on to change the stage of the other record, which takes effect at once. */
+	mk_journal_flush();
+	return position;
 }
 
 /* ---- moving ------------------------------------------------------------------------- */
 
-/* What is live in g: how many records, and bytes in *bytes_out. false: it has
- * been damaged. */
-static bool measure(const struct mk_segment *g, uint32_t *n_out, size_t *bytes_out)
+/* The records that are live in g, as forwards without a target; their size in *bytes_out. NULL: one of
+ * them is damaged. */
+static struct mk_forwards *live_records(struct mk_segment *g, struct mk_segment_reader *reader,
+	size_t *bytes_out)
 {
-	struct mk_record *r;
-	uint32_t at;
-	bool is_end;
+	/* A record leaves g->live after its mark has changed, so no more than these are found. */
+	uint32_t most = atomic_load(&g->live);
+	struct mk_forwards *fs = mk_alloc(sizeof(*fs) + most * sizeof(fs->of[0]));
 
-	*n_out = 0;
 	*bytes_out = 0;
-	for (at = MK_SEGMENT_HEAD; at < g->used; at += (uint32_t)MK_RECORD_BYTES(r->len)) {
-		r = mk_segment_at(g->base, at, g->used, g->seed, &is_end);
-		if (r == NULL)
-			return false;
-		if (r->kind == MK_RECORD_STANZA && is_live(atomic_load(&r->mark))) {
-			++*n_out;
-			*bytes_out += MK_RECORD_BYTES(r->len);
+	for (uint32_t at = mk_records_begin(g->bytes); at < reader->end; at += MK_RECORD_ALIGN) {
+		struct mk_record_data d;
+
+		if (!is_live(atomic_load(mk_segment_mark(g, at))))
+			continue;
+		if (fs->n == most || mk_segment_read_at(reader, at, &d) < 0) {
+			count_error();
+			mk_log(NULL, MK_ERROR, "a journal record is damaged, so its file can't be copied",
+			       "file=%s/%s offset=%u", j.segments.dir, g->name, at);
+			mk_free(fs);
+			return NULL;
 		}
+		fs->of[fs->n++].from = mk_segment_mark(g, at);
+		*bytes_out += mk_record_bytes(&d);
 	}
-	return true;
+	return fs;
+}
+
+/* Writes a copy of each record to the segment `to`, which has room for them. false: it has failed, and the
+ * copies are retired. */
+static bool copy_records(struct mk_segment *g, struct mk_segment_reader *reader, struct mk_forwards *fs,
+	struct mk_segment *to)
+{
+	struct mk_record_data d;
+	uint32_t n = 0;
+
+	while (n < fs->n && mk_segment_read_at(reader, mk_segment_offset(g, fs->of[n].from), &d) == 0 &&
+	       (fs->of[n].to = mk_segment_put(to, &d, MK_MARK_LIVE)) != NULL) {
+		atomic_fetch_add(&to->live, 1);
+		n++;
+	}
+	if (mk_segment_flush(to) && n == fs->n)
+		return true;
+	while (n > 0)
+		retire_record(fs->of[--n].to);
+	return false;
 }
 
 /* The copy gets the stage, and the record is marked as moved. false: the record has been retired. */
 static bool hand_over(struct mk_forward *f)
 {
-	uint8_t mark = atomic_load(&f->from->mark), copied = MK_MARK_LIVE;
+	uint8_t mark = atomic_load(f->from), copied = MK_MARK_LIVE;
 
 	while (is_live(mark)) {
 		/* This fails if the copy has just been retired. */
-		if (atomic_compare_exchange_strong(&f->to->mark, &copied, mark))
+		if (atomic_compare_exchange_strong(f->to, &copied, mark))
 			copied = mark;
 		else
 			return false;
-		if (atomic_compare_exchange_strong(&f->from->mark, &mark, MK_MARK_MOVED))
+		if (atomic_compare_exchange_strong(f->from, &mark, MK_MARK_MOVED))
 			return true;
 	}
 	return false;
@@ -510,54 +585,37 @@ static bool hand_over(struct mk_forward *f)
  */
 static int move(struct log *l, struct mk_segment *g)
 {
-	struct mk_forwards *fs = NULL;
-	struct mk_record *r;
-	uint32_t n, at, i = 0;
+	struct mk_segment_reader reader;
+	struct mk_forwards *fs;
 	size_t bytes;
 	int err = 0;
 
 	mk_assert(g->worker == l->index);
 	atomic_fetch_add(&g->live, 1);         /* it stays until we are done    */
-	if (!measure(g, &n, &bytes) ||
-	    bytes > j.segments.segment_bytes - MK_SEGMENT_HEAD) {
+	reader = mk_segment_reader(g, READ_MANY);
+	fs = live_records(g, &reader, &bytes);
+	if (fs == NULL || bytes > mk_segments_capacity(&j.segments))
 		err = -MK_EINVAL;
-		goto done;
-	}
 	/* A segment has all that a segment had. What is being moved may exceed
 	 * max_bytes a little, for a while: it makes room. */
-	if (atomic_load(&l->current->is_suspect) || is_torn(l->current) ||
-	    l->current->bytes - l->current->used < bytes)
+	else if (atomic_load(&l->current->is_suspect) || is_torn(l->current) ||
+	         mk_segment_room(l->current) < bytes)
 		err = next_segment(l, j.segments.max_bytes +
 			(int64_t)j.segments.segment_bytes * 2 * j.workers);
-	if (err < 0)
-		goto done;
-	fs = mk_alloc(sizeof(*fs) + n * sizeof(fs->of[0]));
-	for (at = MK_SEGMENT_HEAD; at < g->used && i < n; at += (uint32_t)MK_RECORD_BYTES(r->len)) {
-		r = (struct mk_record *)(g->base + at);
-		if (r->kind != MK_RECORD_STANZA || !is_live(atomic_load(&r->mark)))
-			continue;
-		fs->of[i].from = r;
-		fs->of[i].to = mk_segment_put(l->current, r->uid, r->time_ms, r->payload, r->from_n,
-			r->payload + r->from_n, r->to_n, r->payload + r->from_n + r->to_n,
-			r->len - r->from_n - r->to_n);
-		atomic_fetch_add(&l->current->live, 1);
-		i++;
-	}
-	fs->n = i;
-	if (is_torn(l->current)) {
-		/* The disk is full: the copies are of no use. */
-		for (i = 0; i < fs->n; i++)
-			retire_record(fs->of[i].to);
-		mk_free(fs);
+	if (err == 0 && !copy_records(g, &reader, fs, l->current))
 		err = -MK_EIO;
+	mk_buf_free(&reader.window);
+	if (err < 0) {
+		mk_free(fs);
 		goto done;
 	}
 	atomic_store(&g->forwards, fs);
-	for (i = 0; i < fs->n; i++) {
+	for (uint32_t i = 0; i < fs->n; i++) {
 		/* Retired while we copied it? */
 		if (!hand_over(&fs->of[i]) && !atomic_exchange(&fs->of[i].is_retired, true))
 			retire_record(fs->of[i].to);
 	}
+	atomic_store(&l->current->is_dirty, true);
 	g->moved_at = next_position(l);
 	atomic_store(&g->is_moved, true);
 	wake(&j.wants_round);
@@ -648,7 +706,8 @@ void mk_journal_hold(int64_t position)
 		end_waits(l);
 }
 
-void mk_journal_wait(int64_t position, struct mk_task *t)
+/* request: the flag that asks the sync thread for a round. */
+static void wait_for(int64_t position, struct mk_task *t, _Atomic bool *request)
 {
 	struct log *l;
 	struct wait *w;
@@ -668,7 +727,36 @@ void mk_journal_wait(int64_t position, struct mk_task *t)
 	if (atomic_load(&l->synced) >= position)
 		end_waits(l);
 	else
+		wake(request);
+}
+
+void mk_journal_wait(int64_t position, struct mk_task *t)
+{
+	wait_for(position, t, &j.wants_round);
+}
+
+void mk_journal_wait_for_ack(int64_t position, struct mk_task *t)
+{
+	bool may_delay = mk_self->now >= atomic_load_explicit(&j.hurry_until, memory_order_relaxed);
+
+	wait_for(position, t, may_delay ? &j.wants_late_round : &j.wants_round);
+}
+
+void mk_journal_hurry(void)
+{
+	mk_usec now = mk_self->now;
+
+	/* All workers read this, so it is not written more often than necessary. */
+	if (atomic_load_explicit(&j.hurry_until, memory_order_relaxed) < now + j.ack_delay_usec / 2)
+		atomic_store(&j.hurry_until, now + j.ack_delay_usec);
+	if (atomic_load(&j.wants_late_round))
 		wake(&j.wants_round);
+}
+
+void mk_journal_ack_wanted(mk_usec previous_ack)
+{
+	if (mk_journal_is_open() && mk_self->now - previous_ack < j.ack_delay_usec)
+		mk_journal_hurry();
 }
 
 void mk_journal_unwait(struct mk_task *t)
@@ -737,8 +825,10 @@ static void sync_round(void)
 {
 	bool ok = true, any_moved = false, any_suspect = false, any_synced = false;
 	mk_usec began = mk_now_usec();
+	int error;
 
 	atomic_store(&j.wants_round, false);
+	atomic_store(&j.wants_late_round, false);
 	/* Who has something to save, then positions, then what is dirty, then the
 	 * news: a position may stand for a record in another worker's log. */
 	for (unsigned i = 0; i < j.workers; i++)
@@ -765,9 +855,9 @@ static void sync_round(void)
 		if (atomic_load(&g->is_suspect) || g->is_dropped ||
 		    !atomic_exchange(&g->is_dirty, false))
 			continue;
-		/* Of a torn one, some of what it should write never reaches it. */
-		if (mk_journal_fdatasync(g->fd) < 0 || atomic_load(&g->is_torn)) {
-			suspect(g, atomic_load(&g->is_torn) ? ENOSPC : errno);
+		error = mk_segment_sync(g);
+		if (error != 0) {
+			suspect(g, error);
 			any_suspect = true;
 		} else {
 			any_synced = true;
@@ -829,50 +919,41 @@ static void sweep(void)
 		if (atomic_load(&g->state) != MK_SEGMENT_USED)
 			continue;
 		l = &j.logs[g->worker];
+		/* Before is_moved: a move that ends between the two would make g look empty. */
+		if (atomic_load(&l->victim) == g)
+			continue;
 		if (atomic_load(&g->is_moved)) {
 			if (g->moved_at <= atomic_load(&l->synced))
 				mk_segment_drop(&j.segments, g);
 			if (atomic_load(&g->live) == 0)
 				mk_segment_free(&j.segments, g);
-		} else if (atomic_load(&g->live) == 0 && !atomic_load(&g->is_suspect) &&
-		           atomic_load(&l->victim) != g) {
+		} else if (atomic_load(&g->live) == 0 && !atomic_load(&g->is_suspect)) {
 			l = needy();
-			if (l == NULL || atomic_load(&g->is_torn) ||
-			    g->bytes != j.segments.segment_bytes || !give_spare(g, l))
+			if (l == NULL || atomic_load(&g->is_torn) || g->is_loaded || !give_spare(g, l))
 				mk_segment_free(&j.segments, g);
 		}
 	}
 }
 
-/* A step towards a spare for who needs one. true: there is more to do. */
+/* Makes a spare for a log that needs one. true: there is more to do. */
 static bool make_spare(void)
 {
 	struct log *l = needy();
-	int r;
+	struct mk_segment *g;
+	int r = -MK_EIO;
 
-	if (j.making == NULL) {
-		if (l == NULL || mk_now_usec() < atomic_load(&j.retry_at))
-			return false;
-		j.making = mk_segment_new(&j.segments, j.segments.max_bytes, &r);
-		if (j.making == NULL) {
-			if (r == -MK_EIO)
-				atomic_store(&j.retry_at, mk_now_usec() + RETRY_USEC);
-			return false;
-		}
-	}
-	r = mk_segment_fill(j.making);
-	if (r == 0)
-		return true;
-	if (r < 0) {
+	if (l == NULL || mk_now_usec() < atomic_load(&j.retry_at))
+		return false;
+	g = mk_segment_new(&j.segments, j.segments.segment_bytes, j.segments.max_bytes, &r);
+	if (g != NULL && give_spare(g, l))
+		return needy() != NULL;
+	if (g != NULL) {
 		count_error();
-		mk_log(NULL, MK_ERROR, "a journal file can't be filled", "file=%s/%s error=%s",
-		       j.segments.dir, j.making->name, strerror(errno));
-		atomic_store(&j.retry_at, mk_now_usec() + RETRY_USEC);
+		mk_segment_free(&j.segments, g);
 	}
-	if (r < 0 || l == NULL || !give_spare(j.making, l))
-		mk_segment_free(&j.segments, j.making);
-	j.making = NULL;
-	return r > 0 && needy() != NULL;
+	if (r == -MK_EIO)
+		atomic_store(&j.retry_at, mk_now_usec() + RETRY_USEC);
+	return false;
 }
 
 /* The log's segment that moving frees most of, if there is one worth it. */
@@ -929,7 +1010,7 @@ static bool keep_house(void)
 	for (unsigned i = 0; i < j.workers; i++) {
 		struct log *l = &j.logs[i];
 
-		atomic_store(&l->is_starved, atomic_load(&l->has_asked) && j.making == NULL &&
+		atomic_store(&l->is_starved, atomic_load(&l->has_asked) &&
 			atomic_load(&l->spare) == NULL && !mk_segments_has_room(&j.segments));
 		if (atomic_load(&l->has_suspects))
 			post(l);
@@ -960,8 +1041,8 @@ static void sleep_until(mk_usec until)
 
 static void *sync_main(void *arg)
 {
-	mk_usec now, due, house_at = 0;
-	bool more = false;
+	mk_usec now, due, house_at = 0, late_at = 0;
+	bool more = false, is_wanted;
 
 	(void)arg;
 	pthread_mutex_lock(&j.lock);
@@ -972,7 +1053,16 @@ static void *sync_main(void *arg)
 		due = atomic_load(&j.round_end) + j.sync_usec;
 		if (due < atomic_load(&j.retry_at))
 			due = atomic_load(&j.retry_at);
-		if (atomic_load(&j.wants_round) && now >= due) {
+		if (!atomic_load(&j.wants_late_round))
+			late_at = 0;
+		else if (late_at == 0)
+			late_at = now + j.ack_delay_usec;
+		is_wanted = atomic_load(&j.wants_round);
+		if (!is_wanted && due < late_at)
+			due = late_at;
+		is_wanted |= late_at != 0;
+		if (is_wanted && now >= due) {
+			late_at = 0;
 			pthread_mutex_unlock(&j.lock);
 			pthread_mutex_lock(&j.round);
 			sync_round();
@@ -986,7 +1076,7 @@ static void *sync_main(void *arg)
 			pthread_mutex_unlock(&j.round);
 			pthread_mutex_lock(&j.lock);
 		} else {
-			mk_usec until = atomic_load(&j.wants_round) ? due : 0;
+			mk_usec until = is_wanted ? due : 0;
 
 			if (house_at != 0 && (until == 0 || house_at < until))
 				until = house_at;
@@ -999,34 +1089,53 @@ static void *sync_main(void *arg)
 
 /* ---- open, replay, close ---------------------------------------------------------- */
 
-static void on_loaded(void *arg, struct mk_segment *g, struct mk_record *r)
+static void on_loaded(void *arg, mk_mark *r, const struct mk_record_data *d)
 {
-	struct live *v;
+	struct mk_segment *g = mk_segment_of(&j.segments, r);
+	uint8_t mark = atomic_load(r);
+	char *addresses = mk_alloc(d->from.n + d->to.n + 1);
 
 	(void)arg;
+	if (mark != MK_MARK_MOVED && stage_marks[stage_of_mark(mark)] != mark) {
+		count_error();
+		mk_log(NULL, MK_ERROR, "the mark of a journal record is damaged; its stanza may come twice",
+		       "file=%s/%s offset=%u", j.segments.dir, g->name, mk_segment_offset(g, r));
+	}
+	/* Its copy may not have reached the disk. If it has, drop_doubles retires this one. */
+	if (mark == MK_MARK_MOVED)
+		atomic_store(r, MK_MARK_LIVE);
+	/* Somebody must move what old files hold, whoever wrote them. */
+	g->worker = (unsigned)(g - j.segments.of) % j.workers;
 	if (j.live_n == j.live_cap) {
 		j.live_cap = j.live_cap == 0 ? 1024 : j.live_cap * 2;
 		j.live = mk_realloc(j.live, j.live_cap * sizeof(*j.live));
 	}
-	v = &j.live[j.live_n];
-	v->uid = r->uid;
-	v->record = r;
-	v->segment = g;
-	v->place = (unsigned)j.live_n++;
+	memcpy(addresses, d->from.p, d->from.n);
+	memcpy(addresses + d->from.n, d->to.p, d->to.n);
+	j.live[j.live_n] = (struct live){ d->uid, r, addresses, (uint16_t)d->from.n, (uint16_t)d->to.n,
+		(unsigned)j.live_n };
+	j.live_n++;
+}
+
+static void live_free(void)
+{
+	for (size_t i = 0; i < j.live_n; i++)
+		mk_free(j.live[i].addresses);
+	mk_free(j.live);
+	j.live = NULL;
+	j.live_n = j.live_cap = 0;
 }
 
 /* Whether they are of one stanza to one address. What a room made of a client's has the same id. */
 static int compare(const struct live *x, const struct live *y)
 {
-	const struct mk_record *a = x->record, *b = y->record;
-
 	if (x->uid != y->uid)
 		return x->uid < y->uid ? -1 : 1;
-	if (a->from_n != b->from_n)
-		return a->from_n < b->from_n ? -1 : 1;
-	if (a->to_n != b->to_n)
-		return a->to_n < b->to_n ? -1 : 1;
-	return memcmp(a->payload, b->payload, (size_t)a->from_n + a->to_n);
+	if (x->from_n != y->from_n)
+		return x->from_n < y->from_n ? -1 : 1;
+	if (x->to_n != y->to_n)
+		return x->to_n < y->to_n ? -1 : 1;
+	return memcmp(x->addresses, y->addresses, (size_t)x->from_n + x->to_n);
 }
 
 static int by_uid(const void *a, const void *b)
@@ -1048,6 +1157,7 @@ static void drop_doubles(void)
 	for (size_t i = 0; i < j.live_n; i++) {
 		if (n > 0 && compare(&j.live[n - 1], &j.live[i]) == 0) {
 			retire_record(j.live[n - 1].record);
+			mk_free(j.live[n - 1].addresses);
 			n--;
 		}
 		j.live[n++] = j.live[i];
@@ -1105,12 +1215,11 @@ static void logs_free(void)
 		while ((n = mk_list_pop(&l->waits)) != NULL)
 			mk_free(MK_CONTAINER(n, struct wait, node));
 		mk_free(l->free_wait);
+		mk_buf_free(&l->to_retire);
 	}
 	free(j.logs);
 	j.logs = NULL;
-	mk_free(j.live);
-	j.live = NULL;
-	j.live_n = j.live_cap = 0;
+	live_free();
 }
 
 int mk_journal_open(const struct mk_journal_conf *c, struct mk_diag *d)
@@ -1133,6 +1242,7 @@ int mk_journal_open(const struct mk_journal_conf *c, struct mk_diag *d)
 	j.workers = c->workers;
 	atomic_store(&j.is_lent, c->is_lent);
 	j.sync_usec = c->sync_ms * 1000;
+	j.ack_delay_usec = c->ack_delay_ms * 1000;
 	j.logs = aligned_alloc(64, c->workers * sizeof(*j.logs));
 	mk_assert(j.logs != NULL);
 	memset(j.logs, 0, c->workers * sizeof(*j.logs));
@@ -1153,10 +1263,6 @@ int mk_journal_open(const struct mk_journal_conf *c, struct mk_diag *d)
 		goto fail;
 	for (; bad > 0; bad--)
 		count_error();
-	/* Somebody must move what old files hold, whoever wrote them. */
-	for (size_t i = 0; i < j.live_n; i++)
-		j.live[i].segment->worker =
-			(unsigned)(j.live[i].segment - j.segments.of) % j.workers;
 	drop_doubles();
 	for (unsigned i = 0; i < j.workers; i++) {
 		r = next_segment(&j.logs[i], INT64_MAX);
@@ -1166,6 +1272,8 @@ int mk_journal_open(const struct mk_journal_conf *c, struct mk_diag *d)
 			goto fail;
 		}
 	}
+	/* Files of version 1 have been copied, and can go. */
+	atomic_store(&j.wants_house, true);
 	r = mk_thread_start(&j.thread, "journal", sync_main, NULL);
 	if (r < 0) {
 		mk_diag_add(d, "the journal's thread can't be started");
@@ -1181,18 +1289,16 @@ fail:
 }
 
 /* NULL: it is whole, but not a stanza that we can read. */
-static struct mk_stanza *stanza_from(struct mk_record *r)
+static struct mk_stanza *stanza_from(mk_mark *r, const struct mk_record_data *d)
 {
 	struct mk_stanza *s = mk_stanza_alloc();
 	struct mk_jid *from = NULL, *to = NULL;
-	const char *p = r->payload;
-	struct mk_str xml = { p + r->from_n + r->to_n, r->len - r->from_n - r->to_n };
 	struct mk_elem *root;
 	bool ok;
 
-	ok = mk_elem_read(s->arena, xml, &root) == 0 && mk_stanza_adopt(s, root, NULL) == 0 &&
-	     (r->from_n == 0 || mk_jid_parse((struct mk_str){ p, r->from_n }, &from) == 0) &&
-	     (r->to_n == 0 || mk_jid_parse((struct mk_str){ p + r->from_n, r->to_n }, &to) == 0);
+	ok = mk_elem_read(s->arena, d->xml, &root) == 0 && mk_stanza_adopt(s, root, NULL) == 0 &&
+	     (d->from.n == 0 || mk_jid_parse(d->from, &from) == 0) &&
+	     (d->to.n == 0 || mk_jid_parse(d->to, &to) == 0);
 	if (!ok) {
 		mk_stanza_unref(&s);
 	} else {
@@ -1200,39 +1306,45 @@ static struct mk_stanza *stanza_from(struct mk_record *r)
 			mk_stanza_set_from(s, from);
 		if (to != NULL)
 			mk_stanza_set_to(s, to);
-		s->uid = r->uid;
-		s->time_ms = r->time_ms;
+		s->uid = d->uid;
+		s->time_ms = d->time_ms;
 		s->flags |= MK_STANZA_REPLAYED;
 		s->stage = stage_of(r);
-		s->journal = r;
+		s->journal = (void *)r;
 	}
 	mk_jid_unref(&from);
 	mk_jid_unref(&to);
 	return s;
 }
 
+static void replay_record(const struct live *v, void (*fn)(void *arg, struct mk_stanza *s), void *arg)
+{
+	struct mk_segment *g = mk_segment_of(&j.segments, v->record);
+	struct mk_segment_reader reader = mk_segment_reader(g, READ_ONE);
+	struct mk_record_data d;
+	int r = mk_segment_read_at(&reader, mk_segment_offset(g, v->record), &d);
+	struct mk_stanza *s = r == 0 ? stanza_from(v->record, &d) : NULL;
+
+	mk_buf_free(&reader.window);
+	if (s != NULL) {
+		fn(arg, s);
+		return;
+	}
+	count_error();
+	mk_log(NULL, MK_ERROR, r == 0 ? "a stanza of the journal can't be read, and is lost" :
+	       "a journal record can't be read now; it is kept for the next start",
+	       "uid=%lld file=%s/%s", (long long)v->uid, j.segments.dir, g->name);
+	if (r == 0)
+		retire_record(v->record);
+}
+
 int mk_journal_replay(void (*fn)(void *arg, struct mk_stanza *s), void *arg)
 {
-	size_t n = j.live_n;
-
-	for (size_t i = 0; i < n; i++) {
-		struct mk_stanza *s = stanza_from(j.live[i].record);
-
-		if (s != NULL) {
-			fn(arg, s);
-			continue;
-		}
-		count_error();
-		mk_log(NULL, MK_ERROR, "a stanza of the journal can't be read, and is lost",
-		       "uid=%lld file=%s/%s", (long long)j.live[i].uid, j.segments.dir,
-		       j.live[i].segment->name);
-		retire_record(j.live[i].record);
-	}
+	for (size_t i = 0; i < j.live_n; i++)
+		replay_record(&j.live[i], fn, arg);
 	/* Until now nothing was moved: the list points at records. */
 	pthread_mutex_lock(&j.round);
-	mk_free(j.live);
-	j.live = NULL;
-	j.live_n = j.live_cap = 0;
+	live_free();
 	pthread_mutex_unlock(&j.round);
 	return 0;
 }
@@ -1289,9 +1401,6 @@ static void give_up_spares(void)
 			mk_segment_free(&j.segments, g);
 		atomic_store(&j.logs[i].has_asked, false);
 	}
-	if (j.making != NULL)
-		mk_segment_free(&j.segments, j.making);
-	j.making = NULL;
 }
 
 /* What is live gets a new place. was: the segments of before, n of them. */
@@ -1347,6 +1456,8 @@ void mk_journal_close(void)
 	pthread_join(j.thread, NULL);
 
 	pthread_mutex_lock(&j.round);
+	for (unsigned i = 0; i < j.workers; i++)
+		flush(&j.logs[i]);
 	sync_round();
 	for (unsigned i = 0; i < j.workers; i++)
 		if (atomic_load(&j.logs[i].has_suspects) && !atomic_load(&j.logs[i].is_lost)) {

@@ -1,12 +1,11 @@
 /*
  * store/journal.h - stanzas this node has taken responsibility for
  *
- * Append-only segments per worker, mapped into memory: a record survives the
- * death of the process as soon as it is written, and the machine's after a
+ * Append-only segments per worker. The records of a turn are appended by one write, before the turn's output
+ * is sent. From then on they survive the death of the process, and that of the machine after a
  * group fdatasync. A record is retired when the stanza's last reference goes;
  * a segment with no live record is reused. At start, live records are handed
- * back in order. Records: length, CRC-32C, kind, uid, time, addresses, XML.
- * A torn tail ends at the first bad checksum. An fdatasync error is never
+ * back in order; damaged ones are reported and skipped. An fdatasync error is never
  * retried on the same file: its live records are written anew elsewhere.
  */
 #ifndef MK_STORE_JOURNAL_H
@@ -25,12 +24,13 @@ struct mk_journal_conf {
 	unsigned workers;
 	bool is_lent;                  /* its owner may take it back: until mk_journal_own,
 	                                * no file is moved or removed           */
+	int64_t ack_delay_ms;          /* mk_journal_wait_for_ack               */
 };
 /* When the journal in dir was last written to (ms since 1970); 0: never. Before it is
  * opened. */
 int64_t mk_journal_written(const char *dir);
 /* Reads what is there. -MK_EINVAL (max_bytes too small), -MK_ECONFLICT (another
- * process has the directory), -MK_EVERSION, -MK_EIO. Files whose head is damaged
+ * process has the directory), -MK_EVERSION, -MK_EIO. Files without a valid head
  * are set aside as *.bad. Main thread, before workers write; the number of
  * workers may have changed since. */
 int  mk_journal_open(const struct mk_journal_conf *c, struct mk_diag *d);
@@ -71,8 +71,11 @@ bool mk_journal_full(void);
  * when a segment ends and no spare is there.
  */
 int64_t mk_journal_write(struct mk_stanza *s);
-/* The same, but s gets a record of its own even if it is a copy of one that has a record. */
+/* The same, but s gets a record of its own even if it is a copy of one that has a record. It is flushed. */
 int64_t mk_journal_write_own(struct mk_stanza *s);
+/* Writes this worker's new records to the file now. The worker does that by itself before any output and at
+ * the end of the turn, so this is only for telling another thread that they survive the process. */
+void mk_journal_flush(void);
 /*
  * Notes an enum mk_stage in the record of s itself, if it has one. A replay gives it back. The note
  * survives the process, but is not synced: after a crash of the machine only MK_STAGE_ACCEPTED and
@@ -82,7 +85,7 @@ void mk_journal_set_stage(const struct mk_stanza *s, uint8_t stage);
 /*
  * For a removed account, so that a replay gives the next owner of the name nothing: the records that
  * it sent become MK_STAGE_RECIPIENT_ONLY, and those addressed to it MK_STAGE_FINISHED. Stanzas
- * newer than until_ms are left alone, as they may be the next owner's. Reads the header of every record
+ * newer than until_ms are left alone, as they may be the next owner's. Reads every live record
  * and waits for a running sync, so it is not for worker threads.
  */
 void mk_journal_forget_account(const struct mk_jid *user, int64_t until_ms);
@@ -94,6 +97,16 @@ int64_t mk_journal_synced(enum mk_durability mode);
  * at the end of this turn's queue if it is that already. Belongs to the caller;
  * it must not be in use elsewhere meanwhile. */
 void mk_journal_wait(int64_t position, struct mk_task *t);
+/*
+ * The same for a client's acknowledgement, which holds up no delivery. The sync may come up to ack_delay_ms
+ * later, so that more messages share it: each sync costs a block on the disk, and more CPU than a message.
+ */
+void mk_journal_wait_for_ack(int64_t position, struct mk_task *t);
+/* No acknowledgement is delayed now, or for the next ack_delay_ms. Worker threads. */
+void mk_journal_hurry(void);
+/* A client wants an acknowledgement, and got its previous one at this time. If that was just now, it probably
+ * sends only when it has one, so the journal hurries. Worker threads. */
+void mk_journal_ack_wanted(mk_usec previous_ack);
 /* On this worker, positions from this one on do not count as durable, until the next call; 0: all count. A
  * node of a cluster holds back the records that its backup node has not confirmed yet. */
 void mk_journal_hold(int64_t position);

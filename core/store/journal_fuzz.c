@@ -145,22 +145,29 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 		file_n = n - 1;
 		memcpy(file, p + 1, file_n);
 	} else if (p[0] % 3 == 1) {
-		struct mk_segment g = { .base = file, .bytes = sizeof(file),
-			.used = MK_SEGMENT_HEAD };
+		struct mk_buf records = { 0 };
+		uint32_t seed;
 
-		memcpy(&g.seed, file + SEED_AT, sizeof(g.seed));
+		memcpy(&seed, file + SEED_AT, sizeof(seed));
 		for (size_t at = 1; at + 4 <= n;) {
 			uint16_t from_n = p[at], to_n = p[at + 1];
 			uint32_t xml_n = p[at + 2] + 256u * (p[at + 3] & 3);
 			const char *text = (const char *)p + at + 4;
+			struct mk_record_data d = { .uid = (int64_t)at, .from.n = from_n, .to.n = to_n,
+				.xml.n = xml_n };
 
-			if (at + 4 + from_n + to_n + xml_n > n || from_n + to_n + xml_n == 0)
+			if (at + 4 + from_n + to_n + xml_n > n || from_n + to_n + xml_n == 0 ||
+			    records.n + mk_record_bytes(&d) > mk_records_end(IMAGE) - mk_records_begin(IMAGE))
 				break;
-			mk_segment_put(&g, (int64_t)at, 0, text, from_n, text + from_n, to_n,
-				text + from_n + to_n, xml_n);
+			d.from.p = text;
+			d.to.p = text + from_n;
+			d.xml.p = text + from_n + to_n;
+			mk_record_encode(&records, &d, seed);
 			at += 4 + (size_t)from_n + to_n + xml_n;
 		}
-		file_n = g.used;
+		if (records.n > 0)
+			memcpy(file + mk_records_begin(IMAGE), records.p, records.n);
+		mk_buf_free(&records);
 	} else {
 		is_ours = true;
 		for (size_t i = 1; i + 3 <= n; i += 3) {

@@ -85,6 +85,7 @@ static int setup(void **state)
 	assert_non_null(mkdtemp(dir));
 	mk_log_capture(quiet);
 	mk_journal_fdatasync = fdatasync;
+	mk_journal_pwrite = pwrite;
 	assert_int_equal(mk_jid_parsez("juliet@example.com/balcony", &from_jid), 0);
 	assert_int_equal(mk_jid_parsez("romeo@example.net", &to_jid), 0);
 	return 0;
@@ -102,7 +103,7 @@ static int teardown(void **state)
 
 static int try_open(unsigned workers, int64_t segment, int64_t max, int64_t sync_ms)
 {
-	struct mk_journal_conf c = { dir, segment, max, sync_ms, workers, false };
+	struct mk_journal_conf c = { dir, segment, max, sync_ms, workers, false, 0 };
 
 	return mk_journal_open(&c, NULL);
 }
@@ -577,7 +578,7 @@ static void test_a_lent_journal_can_be_taken_back(void **state)
 	if (child == 0) {
 		if (read(pipe_fd[0], &c, 1) != 1)
 			_exit(2);
-		_exit(mk_journal_open(&(struct mk_journal_conf){ dir, 16384, 1 << 20, 1, 3, true }, NULL) == 0 &&
+		_exit(mk_journal_open(&(struct mk_journal_conf){ dir, 16384, 1 << 20, 1, 3, true, 0 }, NULL) == 0 &&
 		      replay(true) == 100 ? 0 : 1);
 	}
 	assert_int_equal(mk_workers_start(2, NULL, NULL), 0);
@@ -634,7 +635,7 @@ static void test_a_stage_follows_its_record(void **state)
 	assert_int_equal(mk_journal_take_back(), 0);
 	mk_workers_hush(false);
 	/* Until the first segment is dropped: its memory is zeros then. */
-	WAIT_FOR(atomic_load(&((struct mk_record *)held[0]->journal)->len) == 0);
+	WAIT_FOR(atomic_load((mk_mark *)held[0]->journal) == MK_MARK_NONE);
 	for (unsigned i = 32; i < 64; i++)
 		mk_journal_set_stage(held[i], (uint8_t)(i % 8));
 	mk_journal_freeze();
@@ -943,10 +944,136 @@ static void file_cut(int dir_fd, const char *name, off_t bytes)
 	close(fd);
 }
 
-/* A store into a page that the file has no place for raises SIGBUS. */
-static void test_a_page_without_a_place_on_disk(void **state)
+static _Atomic int writes, writes_to_fail;
+
+/* A failing write stores half of its bytes. */
+static ssize_t counted_pwrite(int fd, const void *p, size_t n, off_t offset)
+{
+	atomic_fetch_add(&writes, 1);
+	if (atomic_load(&writes_to_fail) == 0)
+		return pwrite(fd, p, n, offset);
+	if (atomic_fetch_sub(&writes_to_fail, 1) > 1)
+		return pwrite(fd, p, n / 2, offset);
+	errno = ENOSPC;
+	return -1;
+}
+
+static void test_records_of_a_failed_write_go_to_another_file(void **state)
 {
 	struct range r = { 0, 30, 0, 0 };
+	struct mk_journal_stats st;
+	struct task t;
+
+	(void)state;
+	mk_journal_pwrite = counted_pwrite;
+	assert_int_equal(mk_workers_start(1, NULL, NULL), 0);
+	open_with(1, 1 << 17, 1 << 20, 0);
+	for (unsigned step = 0; step < 3; step++) {
+		atomic_store(&writes_to_fail, step == 1 ? 2 : 0);
+		r = (struct range){ step * 30, step * 30 + 30, r.last, 0 };
+		on_worker(0, write_range, &r);
+		assert_int_equal(r.done, 30);
+		t = task_for(r.last);
+		on_worker(0, task_wait, &t);
+		WAIT_FOR(atomic_load(&t.done));
+	}
+	mk_journal_stats(&st);
+	assert_int_equal(st.errors, 1);
+	assert_int_equal(st.live, 90);
+	drop_range(0, 90, 2);
+	mk_journal_freeze();
+	drop_range(0, 90, 1);
+	mk_workers_stop();
+	mk_journal_close();
+	assert_int_equal(look(1), 45);
+}
+
+static void write_then_output(void *arg)
+{
+	struct range r = { 1, 21, 0, 0 };
+	mk_mark *old = held[0]->journal;
+	int *seen_then = arg;
+
+	atomic_store(&writes, 0);
+	write_range(&r);
+	mk_stanza_unref(&held[0]);
+	seen_then[0] = atomic_load(&writes);
+	seen_then[1] = atomic_load(old);
+	mk_worker_prepare_output();
+	seen_then[2] = atomic_load(&writes);
+	seen_then[3] = atomic_load(old);
+}
+
+/* A new record may replace one that is retired in the same turn, so that one stays live until the write. */
+static void test_a_turn_takes_one_write(void **state)
+{
+	struct range r = { 0, 1, 0, 0 };
+	int seen_then[4];
+
+	(void)state;
+	mk_journal_pwrite = counted_pwrite;
+	assert_int_equal(mk_workers_start(1, NULL, NULL), 0);
+	open_with(1, 1 << 17, 1 << 20, 0);
+	on_worker(0, write_range, &r);
+	on_worker(0, write_then_output, seen_then);
+	assert_int_equal(seen_then[0], 0);
+	assert_int_equal(seen_then[1], MK_MARK_LIVE);
+	assert_int_equal(seen_then[2], 1);
+	assert_int_equal(seen_then[3], MK_MARK_RETIRED);
+	mk_journal_freeze();
+	drop_range(0, 21, 1);
+	mk_workers_stop();
+	mk_journal_close();
+	assert_int_equal(look(1), 20);
+}
+
+static void ack_wait(void *arg)
+{
+	struct task *x = arg;
+
+	x->t.run = task_run;
+	mk_journal_ack_wanted(mk_self->now - INT64_C(7200000000));
+	mk_journal_wait_for_ack(x->position, &x->t);
+}
+static void ask_again_at_once(void *arg)
+{
+	(void)arg;
+	mk_journal_ack_wanted(mk_self->now);
+}
+
+/* The delay is an hour, so only the client that asks again at once can cause the sync. */
+static void test_acknowledgements_share_a_sync(void **state)
+{
+	struct mk_journal_conf c = { dir, 1 << 17, 1 << 20, 0, 1, false, 3600000 };
+	struct mk_journal_stats st;
+	struct task t[10];
+
+	(void)state;
+	assert_int_equal(mk_workers_start(1, NULL, NULL), 0);
+	assert_int_equal(mk_journal_open(&c, NULL), 0);
+	for (unsigned i = 0; i < 10; i++) {
+		struct range r = { i, i + 1, 0, 0 };
+
+		on_worker(0, write_range, &r);
+		t[i] = task_for(r.last);
+		on_worker(0, ack_wait, &t[i]);
+	}
+	mk_journal_stats(&st);
+	assert_int_equal(st.syncs, 0);
+	on_worker(0, ask_again_at_once, NULL);
+	WAIT_FOR(atomic_load(&t[9].done));
+	mk_journal_stats(&st);
+	assert_int_equal(st.syncs, 1);
+	mk_journal_freeze();
+	drop_range(0, 10, 1);
+	mk_workers_stop();
+	mk_journal_close();
+}
+
+/* A store into a page of marks that the file has no place for raises SIGBUS. */
+static void test_a_mark_without_a_place_on_disk(void **state)
+{
+	struct range r = { 0, 400, 0, 0 };
 	struct mk_journal_stats st;
 	struct dirent *e;
 	struct task t;
@@ -954,23 +1081,19 @@ static void test_a_page_without_a_place_on_disk(void **state)
 
 	(void)state;
 	assert_int_equal(mk_workers_start(1, NULL, NULL), 0);
-	open_with(1, 1 << 17, 1 << 20, 0);
-	on_worker(0, write_range, &r);
-	t = task_for(r.last);
-	on_worker(0, task_wait, &t);
-	WAIT_FOR(atomic_load(&t.done));
+	open_with(1, 1 << 18, 2 << 20, 0);
 	d = opendir(dir);
 	while ((e = readdir(d)) != NULL)
 		if (e->d_name[0] == 'w')
-			file_cut(dirfd(d), e->d_name, 1 << 15);
+			file_cut(dirfd(d), e->d_name, 0);
 	closedir(d);
-	r = (struct range){ 30, 400, r.last, 0 };
 	on_worker(0, write_range, &r);
-	assert_int_equal(r.done, 370);
+	assert_int_equal(r.done, 400);
 	t = task_for(r.last);
 	on_worker(0, task_wait, &t);
 	WAIT_FOR(atomic_load(&t.done));
 	mk_journal_stats(&st);
+	assert_int_equal(st.errors, 1);
 	assert_int_equal(st.live, 400);
 	drop_range(0, 400, 2);
 	mk_journal_freeze();
@@ -1158,14 +1281,19 @@ static int no_sync(int fd)
 }
 
 enum { IMAGE = 16384, IN_IMAGE = 5 };
-static char image[IMAGE];
+static _Alignas(8) char image[IMAGE];
 static uint32_t image_at[IN_IMAGE + 1];        /* offset of each record, and the end */
+
+/* Without its padding. */
+static uint32_t record_end(unsigned i)
+{
+	return image_at[i] + sizeof(struct mk_record) + ((struct mk_record *)(image + image_at[i]))->len;
+}
 
 /* A file with IN_IMAGE records. */
 static void image_make(void)
 {
 	struct range r = { 0, IN_IMAGE, 0, 0 };
-	struct mk_record *first;
 	char path[128];
 	DIR *d;
 	struct dirent *e;
@@ -1176,12 +1304,9 @@ static void image_make(void)
 	open_with(1, IMAGE, 1 << 20, 0);
 	on_worker(0, write_range, &r);
 	mk_journal_freeze();
-	first = held[0]->journal;
 	for (unsigned i = 0; i < IN_IMAGE; i++)
-		image_at[i] = MK_SEGMENT_HEAD +
-			(uint32_t)((char *)held[i]->journal - (char *)first);
-	image_at[IN_IMAGE] = image_at[IN_IMAGE - 1] + (uint32_t)MK_RECORD_BYTES(
-		((struct mk_record *)held[IN_IMAGE - 1]->journal)->len);
+		image_at[i] = mk_records_begin(IMAGE) +
+			(uint32_t)((char *)held[i]->journal - (char *)held[0]->journal) * MK_RECORD_ALIGN;
 	drop_range(0, IN_IMAGE, 1);
 	mk_workers_stop();
 	mk_journal_close();
@@ -1196,13 +1321,13 @@ static void image_make(void)
 	assert_true(fd >= 0);
 	assert_int_equal(read(fd, image, IMAGE), IMAGE);
 	close(fd);
+	image_at[IN_IMAGE] = record_end(IN_IMAGE - 1);
 }
 
-/* Starts from these bytes; how many records come back, all as they were. */
-static unsigned start_from(const char *bytes, size_t n)
+/* These bytes are the only file. */
+static void file_put(const char *bytes, size_t n)
 {
 	char path[128];
-	unsigned count;
 	int fd;
 
 	dir_empty();
@@ -1211,8 +1336,21 @@ static unsigned start_from(const char *bytes, size_t n)
 	assert_true(fd >= 0);
 	assert_int_equal(write(fd, bytes, n), n);
 	close(fd);
+}
+
+static uint64_t errors_at_start;
+
+/* Starts from these bytes; how many records come back, all as they were. */
+static unsigned start_from(const char *bytes, size_t n)
+{
+	struct mk_journal_stats st;
+	unsigned count;
+
+	file_put(bytes, n);
 	open_with(1, 4096, 1 << 20, 0);
 	count = replay(false);
+	mk_journal_stats(&st);
+	errors_at_start = st.errors;
 	mk_journal_close();
 	return count;
 }
@@ -1220,14 +1358,12 @@ static unsigned start_from(const char *bytes, size_t n)
 static void test_a_torn_tail_is_left_out(void **state)
 {
 	static char torn[IMAGE];
-	unsigned last_len;
 
 	(void)state;
 	image_make();
 	assert_int_equal(start_from(image, IMAGE), IN_IMAGE);
-	last_len = ((struct mk_record *)(image + image_at[IN_IMAGE - 1]))->len;
 	for (uint32_t at = image_at[IN_IMAGE - 1]; at <= image_at[IN_IMAGE]; at++) {
-		bool whole = at >= image_at[IN_IMAGE - 1] + sizeof(struct mk_record) + last_len;
+		bool whole = at == image_at[IN_IMAGE];
 
 		/* The rest is what was there before: nothing, or anything, or the
 		 * file ends. */
@@ -1247,53 +1383,112 @@ static void test_a_torn_tail_is_left_out(void **state)
 	}
 }
 
-static void test_a_flipped_bit_alters_no_stanza(void **state)
+static bool is_within(uint32_t at, uint32_t from, size_t n) { return at >= from && at - from < n; }
+
+/* Of headers, marks and records, each byte in turn. */
+static void test_a_flipped_bit_is_reported_and_costs_one_record_at_most(void **state)
 {
 	static char flipped[IMAGE];
 	unsigned bit = 0;
 
 	(void)state;
 	image_make();
-	for (uint32_t at = 0; at < image_at[IN_IMAGE] + 64; at++) {
-		unsigned whole = 0, n;
+	for (uint32_t at = 0; at < IMAGE; at = at == image_at[IN_IMAGE] + 64 ? mk_records_end(IMAGE) : at + 1) {
+		bool matters = is_within(at, 0, sizeof(struct mk_segment_head)) ||
+			is_within(at, mk_records_end(IMAGE), sizeof(struct mk_segment_head));
 
 		bit = (bit + 3) % 8;
 		memcpy(flipped, image, IMAGE);
 		flipped[at] ^= (char)(1 << bit);
-		n = start_from(flipped, IMAGE);
-		/* Those before it come back in any case. */
-		while (at >= MK_SEGMENT_HEAD && whole < IN_IMAGE && image_at[whole + 1] <= at)
-			whole++;
-		assert_true(n >= whole);
-		for (unsigned i = 0; i < whole; i++)
-			assert_true(seen[i]);
-		/* A head that can't be believed stays for a person to see. */
-		if (at >= 8 && at < 44)
-			assert_int_equal(dir_files(".bad"), 1);
-		/* No single bit retires a record. */
-		for (unsigned i = 0; i < IN_IMAGE; i++)
-			if (at == image_at[i] + offsetof(struct mk_record, mark))
-				assert_int_equal(n, IN_IMAGE);
+		start_from(flipped, IMAGE);
+		for (unsigned i = 0; i < IN_IMAGE; i++) {
+			bool is_hit = is_within(at, image_at[i], record_end(i) - image_at[i]) &&
+				at != image_at[i] + offsetof(struct mk_record, v1_mark);
+
+			assert_int_equal(seen[i], !is_hit);
+			matters |= is_hit || at == mk_mark_offset(image_at[i]);
+		}
+		assert_true(errors_at_start > 0 || !matters);
 	}
+}
+
+/* Zeros look like the end of the records, but the marks say that more follow. */
+static void test_a_lost_sector_costs_only_its_records(void **state)
+{
+	static char damaged[IMAGE];
+
+	(void)state;
+	image_make();
+	for (uint32_t at = 0; at < image_at[IN_IMAGE]; at += 512) {
+		bool has_marks = is_within(mk_mark_offset(image_at[0]), at, 512);
+
+		memcpy(damaged, image, IMAGE);
+		memset(damaged + at, 0, 512);
+		start_from(damaged, IMAGE);
+		for (unsigned i = 0; i < IN_IMAGE; i++)
+			assert_int_equal(seen[i], has_marks || record_end(i) <= at || image_at[i] >= at + 512);
+	}
+}
+
+static void test_a_file_without_a_valid_header_is_kept(void **state)
+{
+	(void)state;
+	image_make();
+	image[20] ^= 1;
+	image[mk_records_end(IMAGE) + 20] ^= 1;
+	assert_int_equal(start_from(image, IMAGE), 0);
+	assert_int_equal(errors_at_start, 1);
+	assert_int_equal(dir_files(".bad"), 1);
+}
+
+static void set_version(char *file, uint32_t version)
+{
+	struct mk_segment_head *h = (struct mk_segment_head *)file;
+
+	h->version = version;
+	h->crc = mk_crc32c(0, file + 8, 36);
+}
+
+/* Record 1 is retired and record 2 damaged. The file stays while the old process may take it back. */
+static void test_a_file_of_version_1_is_converted(void **state)
+{
+	static _Alignas(8) char old[IMAGE];
+	struct mk_journal_conf lent = { dir, 4096, 1 << 20, 0, 1, true, 0 };
+	uint32_t at = MK_SEGMENT_HEAD;
+
+	(void)state;
+	image_make();
+	memcpy(old, image, MK_SEGMENT_HEAD);
+	set_version(old, 1);
+	for (unsigned i = 0; i < IN_IMAGE; i++) {
+		struct mk_record *r = memcpy(old + at, image + image_at[i], record_end(i) - image_at[i]);
+
+		r->v1_mark = i == 1 ? MK_MARK_RETIRED : 0;
+		r->payload[50] ^= i == 2;
+		at += (record_end(i) - image_at[i] + 7) & ~7u;
+	}
+	file_put(old, IMAGE);
+	assert_int_equal(mk_journal_open(&lent, NULL), 0);
+	assert_int_equal(replay(true), 3);
+	assert_true(seen[0] && seen[3] && seen[4]);
+	assert_int_equal(dir_files("w0-000000000001.mkj"), 1);
+	mk_journal_own();
+	WAIT_FOR(dir_files("w0-000000000001.mkj") == 0);
+	drop_range(0, 1, 1);
+	mk_journal_freeze();
+	drop_range(0, IN_IMAGE, 1);
+	mk_journal_close();
+	assert_int_equal(look(1), 2);
 }
 
 static void test_another_version_is_refused(void **state)
 {
-	struct mk_journal_conf c = { dir, 4096, 1 << 20, 0, 1, false };
-	char path[128];
-	int fd;
+	struct mk_journal_conf c = { dir, 4096, 1 << 20, 0, 1, false, 0 };
 
 	(void)state;
 	image_make();
-	/* The version, and its checksum made right. */
-	image[8] = 2;
-	uint32_t crc = mk_crc32c(0, image + 8, 36);
-	memcpy(image + 44, &crc, sizeof(crc));
-	dir_empty();
-	snprintf(path, sizeof(path), "%s/w0-000000000001.mkj", dir);
-	fd = open(path, O_WRONLY | O_CREAT, 0600);
-	assert_int_equal(write(fd, image, IMAGE), IMAGE);
-	close(fd);
+	set_version(image, MK_SEGMENT_VERSION + 1);
+	file_put(image, IMAGE);
 	assert_int_equal(mk_journal_open(&c, NULL), -MK_EVERSION);
 	assert_int_equal(dir_files(".mkj"), 1);
 }
@@ -1311,6 +1506,7 @@ static void drop_there(struct mk_msg *m)
 	struct post *p = MK_CONTAINER(m, struct post, m);
 
 	mk_stanza_unref(&p->s);
+	mk_worker_prepare_output();
 	atomic_store(&fate[p->number], RETIRED);
 	free(p);
 }
@@ -1326,6 +1522,7 @@ static struct child children[2];
 static void child_write(struct mk_task *t)
 {
 	struct child *c = MK_CONTAINER(t, struct child, t);
+	unsigned written[20], n = 0;
 
 	for (unsigned i = 0; i < 20 && c->next < c->from + CHILD_STANZAS / 2; i++) {
 		unsigned slot = (c->seed = c->seed * 1103515245 + 12345) >> 16 & 63;
@@ -1342,7 +1539,7 @@ static void child_write(struct mk_task *t)
 			c->ring[slot] = NULL;
 		}
 		if (mk_journal_write(s) > 0) {
-			atomic_store(&fate[c->next], WRITTEN);
+			written[n++] = c->next;
 			c->ring[slot] = s;
 			c->number[slot] = c->next;
 		} else {
@@ -1350,6 +1547,10 @@ static void child_write(struct mk_task *t)
 		}
 		c->next++;
 	}
+	/* What a client would be told. */
+	mk_worker_prepare_output();
+	for (unsigned i = 0; i < n; i++)
+		atomic_compare_exchange_strong(&fate[written[i]], &(uint8_t){ NONE }, WRITTEN);
 	atomic_store(begun, 1);
 	mk_worker_at_turn_end(&c->t);
 }
@@ -1451,6 +1652,8 @@ int main(void)
 		T(test_what_was_not_retired_comes_back),
 		T(test_a_large_file_comes_back_whole),
 		T(test_a_wait_ends_when_it_is_durable),
+		T(test_a_turn_takes_one_write),
+		T(test_acknowledgements_share_a_sync),
 		T(test_a_wait_can_be_taken_back),
 		T(test_a_stanza_has_one_record),
 		T(test_copies_to_others_are_kept_for_each),
@@ -1465,11 +1668,15 @@ int main(void)
 		T(test_few_stanzas_do_not_hold_many_files),
 		T(test_a_failed_sync_is_not_tried_again_elsewhere_it_is),
 		T(test_nothing_is_durable_while_the_disk_fails),
-		T(test_a_page_without_a_place_on_disk),
+		T(test_records_of_a_failed_write_go_to_another_file),
+		T(test_a_mark_without_a_place_on_disk),
 		cmocka_unit_test_setup_teardown(test_a_full_btrfs, setup, teardown_btrfs),
 		T(test_letting_go_and_moving_at_once),
 		T(test_a_torn_tail_is_left_out),
-		T(test_a_flipped_bit_alters_no_stanza),
+		T(test_a_flipped_bit_is_reported_and_costs_one_record_at_most),
+		T(test_a_lost_sector_costs_only_its_records),
+		T(test_a_file_without_a_valid_header_is_kept),
+		T(test_a_file_of_version_1_is_converted),
 		T(test_another_version_is_refused),
 		T(test_what_was_written_survives_kill),
 	};

@@ -1,24 +1,17 @@
 /*
- * store/segment.h - the journal's files, mapped into memory
+ * store/segment.h - the journal's files while they are in use (format: segment_file.h)
  *
- * A segment is a file of fixed size: a head, then records one behind the other
- * at multiples of 8. Its records are found by address: all segments are mapped
- * into slots of one reserved range, so that whoever holds a record finds the
- * segment by a shift. Numbers are in the machine's byte order; the magic tells
- * a file of another one.
+ * Records are collected in memory and appended by one write. They are not written through a mapping: a
+ * small store there dirties a whole folio, which can be 2 MB, and each sync writes all of it.
  *
- * Whatever instant a process dies at, what it stored is a prefix: a record's
- * length is stored last, and the place behind it is closed before (length 0).
- * When the machine dies, pages are lost in any order: the checksum finds the
- * first record that isn't whole, and everything behind it is left out; none of
- * that had been synced. A file used again gets a new seed for the checksums, so
- * that what it held before is no record now.
+ * Only the marks are mapped, in single pages. Any thread can change one without a system call, and the change
+ * survives the process at once. A stanza points to its record's mark. All marks are mapped into slots of one
+ * reserved range, so a shift finds the segment.
  *
- * A store into the mapping may find no place on the disk, even though the file's blocks exist
- * (btrfs). base/guard.c then puts memory in the place of that page, and the segment is torn:
- * what is written to it from then on is not durable, and has to go elsewhere.
+ * A segment is torn if a write has failed, or if a mark has found no place on the disk, even though the
+ * file's blocks exist (btrfs; base/guard.c puts memory in the place of that page). Its records must be moved.
  *
- * States: FREE (no file), MAKING (being filled), SPARE (ready for its worker),
+ * States: FREE (no file), MAKING (no header yet), SPARE (ready for its worker),
  * USED. The sync thread makes, reuses and removes; a worker without a spare
  * makes one for itself. A slot is free again once no stanza is tied to one of
  * its records.
@@ -27,42 +20,17 @@
 #define MK_STORE_SEGMENT_H
 
 #include <pthread.h>
-#include <stdatomic.h>
-#include <stdbool.h>
-#include <stdint.h>
+#include <sys/types.h>
+#include "store/segment_file.h"
 
 struct mk_diag;
-
-struct mk_record {
-	_Atomic uint32_t len;          /* of the payload; 0 = no record here    */
-	uint32_t crc;                  /* of len, and from kind to the end      */
-	_Atomic uint8_t mark;          /* MK_MARK_*; not in crc                 */
-	uint8_t kind;                  /* MK_RECORD_*                           */
-	uint16_t from_n, to_n;
-	uint16_t zero;
-	int64_t uid, time_ms;
-	char payload[];                /* from, to, XML; none ends in a NUL     */
-};
-#define MK_RECORD_STANZA 1
-#define MK_RECORD_BYTES(payload_n) \
-	((sizeof(struct mk_record) + (size_t)(payload_n) + 7) & ~(size_t)7)
-
-/* Far from each other, so that a bit that flips doesn't lose a stanza: what is
- * not RETIRED is live to a reader. */
-#define MK_MARK_LIVE    0x00           /* other live marks tell a stage: journal.c */
-#define MK_MARK_MOVED   0x3c           /* a copy stands elsewhere           */
-#define MK_MARK_RETIRED 0xff
-
-#define MK_SEGMENT_HEAD 64             /* where the first record stands     */
-#define MK_SEGMENT_MIN  4096           /* bytes                             */
-#define MK_SEGMENT_MAX  (INT64_C(1) << 30)
 
 enum mk_segment_state { MK_SEGMENT_FREE, MK_SEGMENT_MAKING, MK_SEGMENT_SPARE,
 	MK_SEGMENT_USED };
 
 /* Where the records went that were live when a segment was given up. */
 struct mk_forward {
-	struct mk_record *from, *to;
+	mk_mark *from, *to;
 	_Atomic bool is_retired;       /* whoever sets it retires `to`          */
 };
 struct mk_forwards { uint32_t n; struct mk_forward of[]; };
@@ -70,14 +38,20 @@ struct mk_forwards { uint32_t n; struct mk_forward of[]; };
 struct mk_segment {
 	/* fixed while it is not FREE */
 	int fd;                        /* -1 once its file is given up          */
-	char *base;                    /* its slot                              */
+	char *base;                    /* its slot: the header and the marks    */
 	uint32_t bytes;
 	/* fixed while USED */
 	char name[48];                 /* in the directory                      */
 	uint32_t seed;
 	unsigned worker;               /* who writes it, or moves its records   */
+	bool is_loaded;                /* an earlier process wrote it: never reused */
+	/* Under lock. Only its worker changes used and records, so it may read them without. */
+	pthread_mutex_t lock;
+	uint32_t used, records;        /* used: the offset of the next record   */
+	struct mk_buf unwritten;       /* the records just before used          */
+	uint32_t zeroed;               /* the file has zeros from its last record up to here */
+	int write_error;               /* errno of a failed write; unwritten then stays as it is */
 	/* its worker's */
-	uint32_t used, records;        /* bytes, head included                  */
 	int64_t moved_at;              /* position of its worker; set before is_moved */
 	/* any thread */
 	_Atomic uint8_t state;
@@ -91,7 +65,8 @@ struct mk_segment {
 	_Atomic bool is_torn;          /* pages of it can't reach the disk      */
 	_Atomic uint8_t *replaced;     /* which (base/guard.h)                  */
 	/* sync thread's */
-	uint32_t filled;               /* while MAKING                          */
+	uint32_t synced;               /* used, at the last sync                */
+	bool is_reused;                /* it has been filled before             */
 	bool is_dropped;               /* the file is gone, the slot is not     */
 };
 
@@ -110,8 +85,9 @@ struct mk_segments {
 	_Atomic bool dir_is_dirty;
 };
 
-/* fdatasync; tests put faults here. */
+/* fdatasync and pwrite; tests put faults here. */
 extern int (*mk_journal_fdatasync)(int fd);
+extern ssize_t (*mk_journal_pwrite)(int fd, const void *p, size_t n, off_t offset);
 
 /* Makes the directory if it is missing and locks it; -MK_ECONFLICT: another
  * process has it, -MK_EIO. workers bounds how many segments may be beyond
@@ -125,21 +101,34 @@ int  mk_segments_take_back(struct mk_segments *s);
 /* Unmaps all. Files stay as they are. */
 void mk_segments_close(struct mk_segments *s);
 
-/*
- * Reads every file there is: fn for each record that is whole and not retired,
- * file by file, in order (r: the mapped one). Files without one are removed.
- * bad_out: how many files ended before their time. 0, -MK_EIO (a file can't be
- * read: nothing may be taken for lost), -MK_EVERSION.
- */
-int  mk_segments_load(struct mk_segments *s,
-	void (*fn)(void *arg, struct mk_segment *g, struct mk_record *r), void *arg,
-	unsigned *bad_out, struct mk_diag *d);
-
-/* The segment that a record is in. */
-static inline struct mk_segment *mk_segment_of(const struct mk_segments *s,
-                                               const struct mk_record *r)
+/* The segment that a mark is in. */
+static inline struct mk_segment *mk_segment_of(const struct mk_segments *s, const mk_mark *m)
 {
-	return &s->of[(size_t)((const char *)r - s->area) >> s->shift];
+	return &s->of[(size_t)((const char *)m - s->area) >> s->shift];
+}
+/* The mark of the record at an offset, and the reverse. */
+static inline mk_mark *mk_segment_mark(const struct mk_segment *g, uint32_t offset)
+{
+	return (mk_mark *)(g->base + mk_mark_offset(offset));
+}
+static inline uint32_t mk_segment_offset(const struct mk_segment *g, const mk_mark *m)
+{
+	return (uint32_t)((const char *)m - g->base - MK_SEGMENT_HEAD) * MK_RECORD_ALIGN;
+}
+/* Bytes of records that still fit. Its worker. */
+static inline uint32_t mk_segment_room(const struct mk_segment *g)
+{
+	return mk_records_end(g->bytes) - g->used;
+}
+/* Bytes of records that fit into a new segment. */
+static inline uint32_t mk_segments_capacity(const struct mk_segments *s)
+{
+	return mk_records_end(s->segment_bytes) - mk_records_begin(s->segment_bytes);
+}
+/* Whether the marks of a file of this size fit into a slot. */
+static inline bool mk_segments_can_map(const struct mk_segments *s, uint32_t bytes)
+{
+	return mk_records_begin(bytes) <= (size_t)1 << s->shift;
 }
 /* Whether there may be one more. */
 static inline bool mk_segments_has_room(struct mk_segments *s)
@@ -153,10 +142,11 @@ static inline bool mk_segments_has_room(struct mk_segments *s)
 	     g < g##_end; g++)
 /* A new file in state MAKING; NULL and *err_out = -MK_ELIMIT (more than limit
  * bytes in all, or no slot) or -MK_EIO (disk full ...; logged). Any thread. */
-struct mk_segment *mk_segment_new(struct mk_segments *s, int64_t limit, int *err_out);
-/* Writes zeros to a part of it, so that its blocks exist and later syncs write
- * data only. 1 = all is written and synced, 0 = call again, -MK_EIO. */
-int  mk_segment_fill(struct mk_segment *g);
+struct mk_segment *mk_segment_new(struct mk_segments *s, uint32_t bytes, int64_t limit, int *err_out);
+/* A slot in state USED for an existing file; takes fd. NULL: its marks can't be mapped (errno). */
+struct mk_segment *mk_segment_adopt(struct mk_segments *s, const char *name, int fd, uint32_t bytes);
+/* Whether name is that of a segment, and its number. */
+bool mk_segment_name_parse(const char *name, uint64_t *seq_out);
 /* Empty, under a new name and seed, for this worker; state SPARE. -MK_EIO if it
  * can't be renamed, or written to. */
 int  mk_segment_arm(struct mk_segments *s, struct mk_segment *g, unsigned worker);
@@ -165,18 +155,14 @@ void mk_segment_drop(struct mk_segments *s, struct mk_segment *g);
 /* Drops it, unless that is done, and frees the slot. Nobody is tied to it. */
 void mk_segment_free(struct mk_segments *s, struct mk_segment *g);
 
-/* The record at this offset, if it is whole; else NULL, and *is_end_out says
- * whether records simply end here. end: bytes that may be read. */
-struct mk_record *mk_segment_at(const char *base, uint32_t at, uint32_t end, uint32_t seed,
-	bool *is_end_out);
-/* For who reads a file beside the journal that writes it: fn for each record in a copy of
- * its bytes that is whole and not retired. A file without a valid head has none. */
-void mk_segment_read(const char *bytes, uint32_t n,
-	void (*fn)(void *arg, const struct mk_record *r), void *arg);
-/* Puts a record at the end of g, which has room for it. xml may be scattered:
- * from, to and XML are given one by one. */
-struct mk_record *mk_segment_put(struct mk_segment *g, int64_t uid, int64_t time_ms,
-	const char *from, uint16_t from_n, const char *to, uint16_t to_n,
-	const char *xml, uint32_t xml_n);
+/* Adds a record to the end of g, which has room for it. It is in memory until mk_segment_flush. NULL: g is
+ * torn. Its worker. */
+mk_mark *mk_segment_put(struct mk_segment *g, const struct mk_record_data *d, uint8_t mark);
+/* Writes the records that are in memory. false: g is torn. Any thread. */
+bool mk_segment_flush(struct mk_segment *g);
+/* Flushes and syncs. 0, or an errno: then g must never be synced again. One thread at a time. */
+int  mk_segment_sync(struct mk_segment *g);
+/* A reader for the records that g has now, written or not. Any thread that keeps g from being dropped. */
+struct mk_segment_reader mk_segment_reader(struct mk_segment *g, uint32_t ahead);
 
 #endif
