@@ -284,6 +284,7 @@ fi
 %files bench
 %license COPYING
 %{_bindir}/meerkat-bench
+%{_datadir}/meerkat-bench
 %{_mandir}/man1/meerkat-bench.1*
 
 %files devel

@@ -15,10 +15,33 @@ BENCH_STATS = \
 	test/bench/scenario/print.c \
 	test/bench/scenario/stats.c test/bench/scenario/stats.h \
 	test/bench/scenario/summary.c test/bench/scenario/summary.h
+BENCH_PLAN = \
+	test/bench/scenario/document.c test/bench/scenario/document.h \
+	test/bench/scenario/plan.c test/bench/scenario/plan.h \
+	test/bench/scenario/script.c
+BENCH_RUN = \
+	test/bench/scenario/commands.c \
+	test/bench/scenario/contacts.c \
+	test/bench/scenario/cost.c \
+	test/bench/scenario/ledger.c \
+	test/bench/scenario/messages.c \
+	test/bench/scenario/metrics.c \
+	test/bench/scenario/outbox.c \
+	test/bench/scenario/phases.c \
+	test/bench/scenario/population.c \
+	test/bench/scenario/presence.c \
+	test/bench/scenario/requests.c \
+	test/bench/scenario/rooms.c \
+	test/bench/scenario/run.c test/bench/scenario/run.h \
+	test/bench/scenario/setup.c \
+	test/bench/scenario/task.c \
+	test/bench/scenario/timers.c test/bench/scenario/timers.h \
+	test/bench/scenario/user.c \
+	test/bench/scenario/xml.c test/bench/scenario/xml.h
 BENCH_CPPFLAGS = -D_GNU_SOURCE -DMK_VERSION='"$(PACKAGE_VERSION)"'
 
 bin_PROGRAMS += meerkat-bench
-meerkat_bench_SOURCES = $(BENCH_PARTS) $(BENCH_STATS) \
+meerkat_bench_SOURCES = $(BENCH_PARTS) $(BENCH_STATS) $(BENCH_PLAN) $(BENCH_RUN) \
 	test/bench/archive.c \
 	test/bench/bosh.c \
 	test/bench/chat.c \
@@ -33,9 +56,18 @@ meerkat_bench_SOURCES = $(BENCH_PARTS) $(BENCH_STATS) \
 	test/bench/pep.c \
 	test/bench/presence.c \
 	test/bench/ws.c
-meerkat_bench_CPPFLAGS = $(BENCH_CPPFLAGS)
-meerkat_bench_CFLAGS = $(AM_CFLAGS) $(GNUTLS_CFLAGS) $(JANSSON_CFLAGS)
-meerkat_bench_LDADD = $(GNUTLS_LIBS) $(JANSSON_LIBS) -lm
+meerkat_bench_CPPFLAGS = $(BENCH_CPPFLAGS) -DSCENARIO_DIR='"$(scenariodir)"'
+meerkat_bench_CFLAGS = $(AM_CFLAGS) $(GNUTLS_CFLAGS) $(JANSSON_CFLAGS) $(YAML_CFLAGS)
+meerkat_bench_LDADD = $(GNUTLS_LIBS) $(JANSSON_LIBS) $(YAML_LIBS) -lm
+scenariodir = $(datadir)/meerkat-bench
+dist_scenario_DATA = \
+	test/bench/scenarios/archive.yml \
+	test/bench/scenarios/chat.yml \
+	test/bench/scenarios/inbox.yml \
+	test/bench/scenarios/muc.yml \
+	test/bench/scenarios/muc-light.yml \
+	test/bench/scenarios/phones.yml \
+	test/bench/scenarios/room-archive.yml
 noinst_PROGRAMS += test/bench/relay
 test_bench_relay_SOURCES = test/bench/relay.c
 test_bench_relay_CPPFLAGS = -D_GNU_SOURCE

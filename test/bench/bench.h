@@ -24,6 +24,7 @@
 
 #define TARGETS_MAX 16
 #define PIDS_MAX 16
+#define SETS_MAX 64
 #define NAME_MAX_BYTES 128
 #define NEVER UINT64_MAX
 #define NS_PER_S 1000000000ull
@@ -95,6 +96,20 @@ struct options {
 	bool json;
 	bool help;
 	bool version;
+	unsigned int send_buffer;       /* bytes; 0: the system's            */
+	/* scenario */
+	const char *scenario;           /* the file                          */
+	const char *set[SETS_MAX];      /* NAME=VALUE                        */
+	size_t n_set;
+	unsigned int part, parts;       /* part is counted from 1            */
+	const char *light_service;      /* NULL: muclight.DOMAIN             */
+	const char *account_command;
+	const char *domain_command;
+	const char *series;
+	const char *html;
+	bool setup_only;
+	bool skip_setup;
+	bool is_given[128];             /* by the index in options.c's table */
 };
 
 /*
@@ -102,6 +117,9 @@ struct options {
  * 0, or -1 after saying on stderr what is wrong.
  */
 int options_read(struct options *o, int argc, char **argv);
+
+/* Whether the command line has the option with this name. */
+bool options_given(const struct options *o, const char *name);
 
 /* Prints the usage to stdout. */
 void options_usage(void);
@@ -123,7 +141,9 @@ enum conn_state {
 	CONN_UPGRADE,           /* WebSocket asked for                       */
 	CONN_FEATURES,          /* header sent, waiting for stream features  */
 	CONN_PROCEED,           /* <starttls/> sent                          */
+	CONN_REGISTER,          /* XEP-0077 request sent                     */
 	CONN_AUTH,
+	CONN_RESUME,            /* <resume/> sent                            */
 	CONN_BIND,
 	CONN_SM,                /* <enable/> sent                            */
 	CONN_SYNC,              /* --modern: what it asked for is to come    */
@@ -148,6 +168,11 @@ struct conn {
 	uint8_t answers;        /* --modern: of its questions                */
 	uint32_t results;       /* --modern: of its archive                  */
 	bool is_deaf;           /* has forgotten its TLS                     */
+	bool registers;         /* set by the mode: create the account first */
+	bool has_registered;    /* the account is new                        */
+	bool resumes;           /* set by the mode: resume a broken stream   */
+	bool is_resumed;
+	bool is_refused;        /* the login failed, and would fail again    */
 	uint32_t events;        /* what epoll watches for                    */
 	uint32_t user;          /* counted from 0, without --first-user      */
 	uint32_t sm_in;         /* stanzas handled (XEP-0198 4)              */
@@ -161,6 +186,8 @@ struct conn {
 	struct scram *scram;    /* only while authenticating                 */
 	struct bosh *bosh;      /* with --bosh                               */
 	char *jid;              /* full JID, as written by the server        */
+	char *resume_id;        /* of the stream; outlives the socket        */
+	const char *domain;     /* set by the mode; NULL: by the options     */
 	uint64_t started;
 	uint64_t deadline;      /* of the login or of the close              */
 	/* the mode's own */
@@ -174,6 +201,7 @@ struct conn {
 #define BENCH_ERRORS(X) \
 	X(CONNECT, "connect", "connections refused or lost while connecting") \
 	X(TLS, "tls", "TLS failures") \
+	X(REGISTER, "register", "registration failures") \
 	X(AUTH, "auth", "authentication failures") \
 	X(BIND, "bind", "binding failures") \
 	X(SM, "sm", "stream management failures") \
@@ -183,6 +211,7 @@ struct conn {
 	X(XML, "xml", "unreadable streams") \
 	X(MESSAGE, "message", "message errors") \
 	X(ROOM, "room", "joins refused, occupants removed") \
+	X(STEP, "step", "failed steps") \
 	X(FULL, "full", "messages not sent, output full")
 
 enum bench_error {
@@ -195,6 +224,8 @@ enum bench_error {
 /* One way of loading a server. All calls come from the loop. */
 struct mode {
 	const char *name;
+	/* Optional: completes b->o before it is used. 0, or -1 after a message. */
+	int (*configure)(struct bench *b);
 	/* Makes b->state; the slots are there, none is open. */
 	void (*start)(struct bench *b);
 	/* Once each turn; returns when it wants to run again at the latest. */
@@ -203,6 +234,8 @@ struct mode {
 	void (*ready)(struct bench *b, struct conn *c);
 	/* A message, presence or iq for a session that is ready. */
 	void (*stanza)(struct bench *b, struct conn *c, const char *s, size_t len);
+	/* Optional: c->sm_acked has been set by the server's acknowledgement. */
+	void (*acked)(struct bench *b, struct conn *c);
 	/* A socket is gone; was_ready, and is_error unless we closed it. */
 	void (*closed)(struct bench *b, struct conn *c, bool was_ready, bool is_error);
 	/* The loop ends before the mode is done: closes what is measured. */
@@ -210,10 +243,16 @@ struct mode {
 	/* One line for the terminal. */
 	void (*progress)(struct bench *b, char *out, size_t cap);
 	void (*report)(struct bench *b, struct report *r);
+	/*
+	 * Instead of stop, progress and report, for a mode with output of its own:
+	 * handles SIGINT, SIGTERM and SIGUSR1; ends the sessions and returns the exit status.
+	 */
+	void (*interrupt)(struct bench *b, int signal_number);
+	int (*finish)(struct bench *b);
 };
 
 extern const struct mode idle_mode, chat_mode, login_mode, muc_mode, archive_mode, offline_mode,
-	pep_mode, presence_mode;
+	pep_mode, presence_mode, scenario_mode;
 
 struct bench {
 	struct options o;
@@ -276,6 +315,15 @@ const char *conn_domain(const struct bench *b, const struct conn *c);
  * comes. Needs a conn_flush like conn_put.
  */
 void conn_close(struct bench *b, struct conn *c);
+
+/* Ends the connection with a TCP reset, as a lost network does; not an error. */
+void conn_reset(struct bench *b, struct conn *c);
+
+/* With stream management, acknowledges what has come. Needs a conn_flush. */
+void conn_acknowledge(struct bench *b, struct conn *c);
+
+/* The next login does not resume the stream. */
+void conn_forget_stream(struct conn *c);
 
 /* A session that only stays needs no TLS state: what comes for it is not read any more. */
 void conn_forget_tls(struct conn *c);
@@ -355,6 +403,8 @@ void buf_reserve(struct buf *b, size_t n);
 /* Counts an error; the first of its kind is printed. text need not end. */
 void bench_error(struct bench *b, enum bench_error kind, const struct conn *c,
                  const char *text, size_t len);
+void bench_error_text(struct bench *b, enum bench_error kind, const struct conn *c,
+                      const char *text);
 
 /* CPU time of the server so far in microseconds; -1 when not known. */
 int64_t bench_server_cpu(const struct bench *b);

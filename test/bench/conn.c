@@ -49,6 +49,13 @@ static void watch(struct bench *b, struct conn *c, uint32_t events)
 	c->events = events;
 }
 
+void conn_forget_stream(struct conn *c)
+{
+	free(c->resume_id);
+	free(c->jid);
+	c->resume_id = c->jid = NULL;
+}
+
 void conn_drop(struct bench *b, struct conn *c, bool is_error)
 {
 	bool was_ready = c->state == CONN_READY || c->state == CONN_CLOSING;
@@ -82,8 +89,8 @@ void conn_drop(struct bench *b, struct conn *c, bool is_error)
 	buf_free(&c->out);
 	free(c->scram);
 	c->scram = NULL;
-	free(c->jid);
-	c->jid = NULL;
+	if (!c->resume_id)
+		conn_forget_stream(c);
 	bosh_free(c);
 	b->mode->closed(b, c, was_ready, is_error);
 }
@@ -93,6 +100,17 @@ void conn_fail(struct bench *b, struct conn *c, enum bench_error kind,
 {
 	bench_error(b, kind, c, text, len);
 	conn_drop(b, c, true);
+}
+
+void conn_reset(struct bench *b, struct conn *c)
+{
+	struct linger at_once = { .l_onoff = 1 };
+
+	setsockopt(c->fd, SOL_SOCKET, SO_LINGER, &at_once, sizeof(at_once));
+	if (c->tls)
+		gnutls_deinit(c->tls);
+	c->tls = NULL;
+	conn_drop(b, c, false);
 }
 
 void conn_fail_text(struct bench *b, struct conn *c, enum bench_error kind,
@@ -438,6 +456,8 @@ static int choose_source(struct bench *b, struct conn *c)
 /* Users take the targets in turn. */
 const char *conn_domain(const struct bench *b, const struct conn *c)
 {
+	if (c->domain)
+		return c->domain;
 	return b->o.mate_domain && c->user % 2 == 1 ? b->o.mate_domain : b->o.domain;
 }
 
@@ -451,7 +471,7 @@ void conn_open(struct bench *b, struct conn *c, uint32_t user)
 	c->user = user;
 	c->state = CONN_CONNECT;
 	c->is_authenticated = c->is_secure = c->tls_pending = c->is_sm = c->is_deaf = false;
-	c->sm_in = c->sm_out = c->sm_acked = 0;
+	c->is_resumed = c->is_refused = false;
 	c->events = c->out_sent = 0;
 	c->token = (struct token){ 0 };
 	c->started = b->now = bench_clock();
@@ -463,6 +483,8 @@ void conn_open(struct bench *b, struct conn *c, uint32_t user)
 		return;
 	}
 	setsockopt(c->fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
+	if (b->o.send_buffer)
+		setsockopt(c->fd, SOL_SOCKET, SO_SNDBUF, &b->o.send_buffer, sizeof(b->o.send_buffer));
 	if (b->source_count && to->ss_family == AF_INET && choose_source(b, c) < 0) {
 		fail_errno(b, c, BENCH_E_CONNECT, errno);
 		return;

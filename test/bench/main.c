@@ -7,6 +7,7 @@
  */
 #include "bench.h"
 #include "proc.h"
+#include "scenario/stats.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -35,8 +36,7 @@ static volatile sig_atomic_t interrupted;
 
 static void on_signal(int sig)
 {
-	(void)sig;
-	interrupted = 1;
+	interrupted = sig;
 }
 
 uint64_t bench_clock(void)
@@ -94,6 +94,12 @@ void bench_error(struct bench *b, enum bench_error kind, const struct conn *c,
 	snprintf(first, sizeof(b->first_error[0]), "%.*s", n, text);
 	fprintf(stderr, "%smeerkat-bench: %s: first of %s: %s\n",
 	        isatty(2) ? "\r\033[K" : "", user, error_names[kind].label, first);
+}
+
+void bench_error_text(struct bench *b, enum bench_error kind, const struct conn *c,
+                      const char *text)
+{
+	bench_error(b, kind, c, text, strlen(text));
 }
 
 /* ---- preparation ---- */
@@ -196,8 +202,8 @@ static int raise_limits(struct bench *b)
 	if (b->n_conns + OTHER_FILES <= rl.rlim_cur)
 		return 0;
 	fprintf(stderr, "meerkat-bench: %u sessions need more than the %llu open files "
-	        "allowed here;\nrun several generators, each with its own --first-user\n",
-	        b->n_conns, (unsigned long long)rl.rlim_cur);
+	        "allowed here;\nrun several generators, each with its own %s\n",
+	        b->n_conns, (unsigned long long)rl.rlim_cur, b->o.scenario ? "--part" : "--first-user");
 	return -1;
 }
 
@@ -217,7 +223,7 @@ static int choose_mode(struct bench *b)
 {
 	static const struct mode *const modes[] = {
 		&idle_mode, &chat_mode, &login_mode, &muc_mode,
-		&archive_mode, &offline_mode, &pep_mode, &presence_mode };
+		&archive_mode, &offline_mode, &pep_mode, &presence_mode, &scenario_mode };
 
 	for (size_t i = 0; i < sizeof(modes) / sizeof(modes[0]); i++) {
 		if (strcmp(b->o.mode, modes[i]->name) == 0)
@@ -230,6 +236,8 @@ static int prepare(struct bench *b)
 {
 	struct epoll_event ev = { .events = EPOLLIN, .data.ptr = NULL };
 
+	if (choose_mode(b) < 0 || (b->mode->configure && b->mode->configure(b) < 0))
+		return -1;
 	for (size_t i = 0; i < b->o.n_connect; i++) {
 		if (resolve(b, i) < 0)
 			return -1;
@@ -238,8 +246,7 @@ static int prepare(struct bench *b)
 		if (proc_cpu_us(&b->o.server_pid[i], 1) < 0)
 			return fail("--server-pid", "no such process");
 	}
-	if (choose_mode(b) < 0 || choose_sources(b) < 0 || prepare_tls(b) < 0 ||
-	    pin(b->o.pin) < 0)
+	if (choose_sources(b) < 0 || prepare_tls(b) < 0 || pin(b->o.pin) < 0)
 		return -1;
 	b->is_scram = strcmp(b->o.mech, "PLAIN") != 0;
 	b->hash = strcmp(b->o.mech, "SCRAM-SHA-256") == 0 ? SCRAM_SHA256 : SCRAM_SHA1;
@@ -289,11 +296,17 @@ static void show_progress(struct bench *b)
 static void run(struct bench *b)
 {
 	struct epoll_event ev[EVENTS];
-	bool is_terminal = isatty(2);
+	bool is_terminal = isatty(2) && b->mode->progress;
 	uint64_t next, second = b->now + NS_PER_S, ticks;
 	int n;
 
-	while (!b->is_done && !interrupted) {
+	while (!b->is_done) {
+		if (interrupted) {
+			if (!b->mode->interrupt)
+				break;
+			b->mode->interrupt(b, interrupted);
+			interrupted = 0;
+		}
 		next = b->mode->tick(b);
 		if (b->is_done)
 			break;
@@ -377,6 +390,8 @@ int main(int argc, char **argv)
 	struct rusage usage;
 	uint64_t worked;
 
+	if (argc > 1 && strcmp(argv[1], "merge") == 0)
+		return merge_main(argc - 1, argv + 1);
 	if (options_read(&b.o, argc, argv) < 0)
 		return 2;
 	if (b.o.help) {
@@ -391,9 +406,13 @@ int main(int argc, char **argv)
 		return 2;
 	sigaction(SIGINT, &sa, NULL);
 	sigaction(SIGTERM, &sa, NULL);
+	if (b.mode->interrupt)
+		sigaction(SIGUSR1, &sa, NULL);
 	signal(SIGPIPE, SIG_IGN);
 
 	run(&b);
+	if (b.mode->finish)
+		return b.mode->finish(&b);
 	worked = b.n_logins;
 	getrusage(RUSAGE_SELF, &usage);
 	report_text(&r, "mode", "mode", b.mode->name);

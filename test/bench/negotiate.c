@@ -115,15 +115,10 @@ static void auth_scram(struct bench *b, struct conn *c, const char *user)
 	auth_send(b, c, text);
 }
 
-static void auth_start(struct bench *b, struct conn *c, const char *features, size_t len)
+static void auth_start(struct bench *b, struct conn *c)
 {
-	char user[NAME_MAX_BYTES], password[NAME_MAX_BYTES], offer[32];
+	char user[NAME_MAX_BYTES], password[NAME_MAX_BYTES];
 
-	snprintf(offer, sizeof(offer), ">%s<", b->o.mech);
-	if (!contains(features, len, offer)) {
-		conn_fail(b, c, BENCH_E_AUTH, features, len);
-		return;
-	}
 	if (options_name(b->o.user_format, b->o.first_user + c->user, user,
 	                 sizeof(user)) < 0 ||
 	    options_name(b->o.password_format, b->o.first_user + c->user, password,
@@ -202,6 +197,38 @@ static void auth_success(struct bench *b, struct conn *c, const char *s, size_t 
 		conn_header(b, c);
 }
 
+/* Ends a login that the server has turned down. */
+static void refused(struct bench *b, struct conn *c, enum bench_error kind, const char *s, size_t len)
+{
+	c->is_refused = contains(s, len, "<not-authorized") || contains(s, len, "<host-unknown");
+	conn_fail(b, c, kind, s, len);
+}
+
+/* ---- in-band registration (XEP-0077) ---- */
+
+static void register_start(struct bench *b, struct conn *c)
+{
+	char user[NAME_MAX_BYTES] = "", password[NAME_MAX_BYTES] = "";
+
+	options_name(b->o.user_format, b->o.first_user + c->user, user, sizeof(user));
+	options_name(b->o.password_format, b->o.first_user + c->user, password, sizeof(password));
+	c->state = CONN_REGISTER;
+	say(b, c, "<iq type='set' id='register'><query xmlns='jabber:iq:register'><username>%s</username>"
+	    "<password>%s</password></query></iq>", user, password);
+}
+
+/* After an error the account may exist all the same; the login shows it. */
+static void registered(struct bench *b, struct conn *c, const char *s, size_t len)
+{
+	const char *error = memmem(s, len, "<error", 6);
+
+	c->registers = false;
+	c->has_registered = !error;
+	if (error && !contains(s, len, "<conflict"))
+		bench_error(b, BENCH_E_REGISTER, c, error, len - (size_t)(error - s));
+	auth_start(b, c);
+}
+
 /* ---- binding and after ---- */
 
 static void session_ready(struct bench *b, struct conn *c)
@@ -236,6 +263,7 @@ static void bound(struct bench *b, struct conn *c, const char *s, size_t len)
 	c->jid = bench_grow(NULL, (size_t)(to - from) + 1);
 	memcpy(c->jid, from, (size_t)(to - from));
 	c->jid[to - from] = '\0';
+	c->sm_in = c->sm_out = c->sm_acked = 0;
 	if (!b->o.sm) {
 		session_ready(b, c);
 		return;
@@ -245,8 +273,22 @@ static void bound(struct bench *b, struct conn *c, const char *s, size_t len)
 	                               : "<enable xmlns='" SM_NS "'/>");
 }
 
+static void bind_start(struct bench *b, struct conn *c)
+{
+	c->state = CONN_BIND;
+	if (b->o.resource)
+		say(b, c, "<iq type='set' id='bind'><bind "
+		    "xmlns='urn:ietf:params:xml:ns:xmpp-bind'><resource>%s</resource>"
+		    "</bind></iq>", b->o.resource);
+	else
+		conn_puts(b, c, "<iq type='set' id='bind'><bind "
+		          "xmlns='urn:ietf:params:xml:ns:xmpp-bind'/></iq>");
+}
+
 static void features(struct bench *b, struct conn *c, const char *s, size_t len)
 {
+	char offer[32];
+
 	if (!token_is(s, len, "stream:features") && !token_is(s, len, "features"))
 		return;
 	if (b->o.starttls && !c->is_secure) {
@@ -259,21 +301,25 @@ static void features(struct bench *b, struct conn *c, const char *s, size_t len)
 		return;
 	}
 	if (!c->is_authenticated) {
-		auth_start(b, c, s, len);
+		snprintf(offer, sizeof(offer), ">%s<", b->o.mech);
+		if (!contains(s, len, offer))
+			conn_fail(b, c, BENCH_E_AUTH, s, len);
+		else if (c->registers)
+			register_start(b, c);
+		else
+			auth_start(b, c);
+		return;
+	}
+	if (c->resume_id) {
+		c->state = CONN_RESUME;
+		say(b, c, "<resume xmlns='" SM_NS "' previd=%s h='%u'/>", c->resume_id, c->sm_in);
 		return;
 	}
 	if (!contains(s, len, "urn:ietf:params:xml:ns:xmpp-bind")) {
 		conn_fail(b, c, BENCH_E_BIND, s, len);
 		return;
 	}
-	c->state = CONN_BIND;
-	if (b->o.resource)
-		say(b, c, "<iq type='set' id='bind'><bind "
-		    "xmlns='urn:ietf:params:xml:ns:xmpp-bind'><resource>%s</resource>"
-		    "</bind></iq>", b->o.resource);
-	else
-		conn_puts(b, c, "<iq type='set' id='bind'><bind "
-		          "xmlns='urn:ietf:params:xml:ns:xmpp-bind'/></iq>");
+	bind_start(b, c);
 }
 
 /* ---- a session that is ready ---- */
@@ -309,6 +355,40 @@ static void acked(struct bench *b, struct conn *c, const char *s, size_t len)
 		return;
 	}
 	c->sm_acked = n;
+	if (b->mode->acked)
+		b->mode->acked(b, c);
+}
+
+void conn_acknowledge(struct bench *b, struct conn *c)
+{
+	if (c->is_sm)
+		say(b, c, "<a xmlns='" SM_NS "' h='%u'/>", c->sm_in);
+}
+
+static void sm_enabled(struct bench *b, struct conn *c, const char *s, size_t len)
+{
+	struct token_attr id;
+
+	/* with its quotes, for which it is escaped */
+	if (c->resumes && b->o.sm_resume && token_attr_find(s, len, "id", &id))
+		c->resume_id = strndup(id.value - 1, id.value_len + 2);
+	c->is_sm = true;
+	session_ready(b, c);
+}
+
+/* <failed/> may tell, too, how many stanzas the server has handled (XEP-0198 5). */
+static void resume_answered(struct bench *b, struct conn *c, const char *s, size_t len)
+{
+	if (token_is(s, len, "resumed")) {
+		acked(b, c, s, len);
+		c->sm_out = c->sm_acked;        /* the mode sends the others again */
+		c->is_sm = c->is_resumed = true;
+		session_ready(b, c);
+	} else if (token_is(s, len, "failed")) {
+		acked(b, c, s, len);
+		conn_forget_stream(c);
+		bind_start(b, c);
+	}
 }
 
 static void ready_element(struct bench *b, struct conn *c, const char *s, size_t len)
@@ -325,8 +405,8 @@ static void ready_element(struct bench *b, struct conn *c, const char *s, size_t
 		b->mode->stanza(b, c, s, len);
 		return;
 	case 'r':
-		if (c->is_sm && token_is(s, len, "r"))
-			say(b, c, "<a xmlns='" SM_NS "' h='%u'/>", c->sm_in);
+		if (token_is(s, len, "r"))
+			conn_acknowledge(b, c);
 		return;
 	case 'a':
 		if (c->is_sm && token_is(s, len, "a"))
@@ -354,7 +434,7 @@ void negotiate_element(struct bench *b, struct conn *c, enum token_kind kind,
 	if (c->state == CONN_CLOSING)
 		return;
 	if (token_is(s, len, "stream:error")) {
-		conn_fail(b, c, BENCH_E_STREAM, s, len);
+		refused(b, c, BENCH_E_STREAM, s, len);
 		return;
 	}
 	switch ((enum conn_state)c->state) {
@@ -373,7 +453,13 @@ void negotiate_element(struct bench *b, struct conn *c, enum token_kind kind,
 		else if (token_is(s, len, "challenge"))
 			auth_challenge(b, c, s, len);
 		else
-			conn_fail(b, c, BENCH_E_AUTH, s, len);
+			refused(b, c, BENCH_E_AUTH, s, len);
+		return;
+	case CONN_REGISTER:
+		registered(b, c, s, len);
+		return;
+	case CONN_RESUME:
+		resume_answered(b, c, s, len);
 		return;
 	case CONN_BIND:
 		bound(b, c, s, len);
@@ -383,12 +469,10 @@ void negotiate_element(struct bench *b, struct conn *c, enum token_kind kind,
 			session_ready(b, c);
 		return;
 	case CONN_SM:
-		if (token_is(s, len, "enabled")) {
-			c->is_sm = true;
-			session_ready(b, c);
-		} else if (token_is(s, len, "failed")) {
+		if (token_is(s, len, "enabled"))
+			sm_enabled(b, c, s, len);
+		else if (token_is(s, len, "failed"))
 			conn_fail(b, c, BENCH_E_SM, s, len);
-		}
 		return;
 	default:
 		return;

@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum kind { FLAG, TEXT, COUNT, INT, REAL, PIDS, TARGET };
+enum kind { FLAG, TEXT, COUNT, INT, REAL, PIDS, TARGET, SETTING, PART };
 
 #define AT(f) offsetof(struct options, f)
 
@@ -47,6 +47,7 @@ static const struct {
 	{ "ca", TEXT, AT(ca), "FILE", "trusted certificates for --verify (system's)" },
 	{ "source-range", TEXT, AT(source_range), "A-B|none",
 	  "local IPv4 addresses (127.0.1.1-127.0.1.250 to loopback)" },
+	{ "send-buffer", COUNT, AT(send_buffer), "BYTES", "SO_SNDBUF of each socket (the system's)" },
 	{ "rate", REAL, AT(rate), "N", "logins, in chat and muc messages, started per second" },
 	{ "concurrency", COUNT, AT(concurrency), "N", "logins under way at once (64)" },
 	{ "timeout", REAL, AT(timeout), "S", "seconds a login may take (30)" },
@@ -73,8 +74,9 @@ static const struct {
 	{ "churn", COUNT, AT(churn), "K", "muc: of each room, who come and go; nobody talks;\n"
 	  "                               presence: who come and go (10)" },
 	{ "speakers", COUNT, AT(speakers), "K", "muc: of each room, who talk (all)" },
-	{ "quiet", FLAG, AT(quiet), NULL, "muc: broadcast presence of moderators only" },
-	{ "service", TEXT, AT(service), "NAME", "muc: where rooms are (conference.DOMAIN)" },
+	{ "quiet", FLAG, AT(quiet), NULL, "muc: broadcast presence of moderators only;\n"
+	  "                               scenario: no progress line" },
+	{ "service", TEXT, AT(service), "NAME", "muc, scenario: where rooms are (conference.DOMAIN)" },
 	{ "messages", COUNT, AT(messages), "N", "chat, muc: stop after N deliveries, not after\n"
 	  "                               --seconds; offline: so many (500 of a pair)" },
 	{ "publishers", COUNT, AT(publishers), "P", "pep: users who publish (1)" },
@@ -84,6 +86,17 @@ static const struct {
 	{ "seconds", REAL, AT(seconds), "T", "not idle: length of the measurement (10)" },
 	{ "warmup", REAL, AT(warmup), "S", "not idle: seconds before it (1)" },
 	{ "logins", COUNT, AT(logins), "N", "login: stop after N, not after --seconds" },
+	{ "set", SETTING, AT(set), "NAME=VALUE", "scenario: override a variable; may be repeated" },
+	{ "part", PART, AT(part), "K/N", "scenario: run the K-th of N shares of the users" },
+	{ "setup-only", FLAG, AT(setup_only), NULL, "scenario: only create accounts, contacts and rooms" },
+	{ "skip-setup", FLAG, AT(skip_setup), NULL, "scenario: they exist from an earlier run" },
+	{ "account-command", TEXT, AT(account_command), "CMD",
+	  "scenario: creates $BENCH_USER@$BENCH_DOMAIN with $BENCH_PASSWORD\n"
+	  "                               (in-band registration)" },
+	{ "domain-command", TEXT, AT(domain_command), "CMD", "scenario: creates $BENCH_DOMAIN" },
+	{ "light-service", TEXT, AT(light_service), "NAME", "scenario: MUC Light rooms (muclight.DOMAIN)" },
+	{ "series", TEXT, AT(series), "FILE", "scenario: write a line of JSON each second; - is stdout" },
+	{ "html", TEXT, AT(html), "FILE", "scenario: write a report with plots" },
 	{ "server-pid", PIDS, AT(server_pid), "PID[,PID]", "processes to measure" },
 	{ "pin", INT, AT(pin), "CPU", "run on this CPU only" },
 	{ "json", FLAG, AT(json), NULL, "result as a JSON object" },
@@ -92,6 +105,16 @@ static const struct {
 };
 
 #define N_OPTIONS (sizeof(table) / sizeof(table[0]))
+_Static_assert(N_OPTIONS <= sizeof(((struct options *)0)->is_given), "is_given is too short");
+
+bool options_given(const struct options *o, const char *name)
+{
+	for (size_t i = 0; i < N_OPTIONS; i++) {
+		if (strcmp(table[i].name, name) == 0)
+			return o->is_given[i];
+	}
+	return false;
+}
 
 int options_name(const char *format, unsigned int n, char *out, size_t cap)
 {
@@ -126,7 +149,9 @@ int options_name(const char *format, unsigned int n, char *out, size_t cap)
 
 void options_usage(void)
 {
-	puts("usage: meerkat-bench idle|chat|login|muc|archive|offline|pep|presence [options]\n\n"
+	puts("usage: meerkat-bench idle|chat|login|muc|archive|offline|pep|presence [options]\n"
+	     "       meerkat-bench scenario FILE [options]\n"
+	     "       meerkat-bench merge [--html FILE] [--json] SERIES...\n\n"
 	     "  idle   log in N sessions and keep them: memory and login rate\n"
 	     "  chat   pairs exchange messages: rate, latency, CPU\n"
 	     "  login  connect, authenticate, bind, close, over and over\n"
@@ -134,7 +159,9 @@ void options_usage(void)
 	     "  archive  pages of an archive (XEP-0313)\n"
 	     "  offline  messages stored for who is away, and delivered at login\n"
 	     "  pep    users publish to all their contacts (XEP-0163)\n"
-	     "  presence  friends come and go, and all the others see it\n");
+	     "  presence  friends come and go, and all the others see it\n"
+	     "  scenario  groups of users run the steps of a file: meerkat-bench-scenario(5)\n"
+	     "  merge  add the --series of all parts of a scenario, and check its limits\n");
 	for (size_t i = 0; i < N_OPTIONS; i++) {
 		char left[64];
 
@@ -169,6 +196,18 @@ static int read_pids(struct options *o, const char *text)
 	}
 }
 
+static int read_part(struct options *o, const char *text)
+{
+	char *end;
+	long part = strtol(text, &end, 10), parts = *end == '/' ? strtol(end + 1, &end, 10) : 0;
+
+	if (*end || part < 1 || part > parts || parts > 10000)
+		return -1;
+	o->part = (unsigned int)part;
+	o->parts = (unsigned int)parts;
+	return 0;
+}
+
 static int take(struct options *o, size_t i, const char *text)
 {
 	void *field = (char *)o + table[i].at;
@@ -177,6 +216,7 @@ static int take(struct options *o, size_t i, const char *text)
 	long n;
 	double d;
 
+	o->is_given[i] = true;
 	switch (table[i].kind) {
 	case FLAG:
 		if (table[i].at)
@@ -209,6 +249,13 @@ static int take(struct options *o, size_t i, const char *text)
 			return bad_value(name, text);
 		o->connect[o->n_connect++] = text;
 		return 0;
+	case SETTING:
+		if (o->n_set == SETS_MAX)
+			return bad_value(name, text);
+		o->set[o->n_set++] = text;
+		return 0;
+	case PART:
+		return read_part(o, text) < 0 ? bad_value(name, text) : 0;
 	}
 	return -1;
 }
@@ -219,6 +266,32 @@ static int complain(const char *text)
 	return -1;
 }
 
+/* An option that a scenario would ignore, or that only a scenario has, is an error. */
+static int settle_scenario(const struct options *o)
+{
+	static const char own[] = " set part setup-only skip-setup account-command domain-command "
+		"light-service series html ";
+	static const char shared[] = " connect domain user-format password-format first-user resource mech "
+		"starttls direct-tls websocket bosh tls-priority tls-resume verify no-verify ca source-range "
+		"send-buffer concurrency timeout quiet service server-pid pin json ";
+	char word[NAME_MAX_BYTES];
+
+	for (size_t i = 0; i < N_OPTIONS; i++) {
+		snprintf(word, sizeof(word), " %s ", table[i].name);
+		if (!o->is_given[i] || strstr(shared, word) || !strstr(own, word) == !o->scenario)
+			continue;
+		fprintf(stderr, "meerkat-bench: --%s %s\n", table[i].name, o->scenario
+		        ? "is not for a scenario; change its variables with --set NAME=VALUE"
+		        : "is only for a scenario");
+		return -1;
+	}
+	if (o->setup_only && o->skip_setup)
+		return complain("--setup-only and --skip-setup exclude each other");
+	if (o->light_service && options_name(o->light_service, 1, word, sizeof(word)) <= 0)
+		return bad_value("light-service", o->light_service);
+	return 0;
+}
+
 /* What one option demands of another. */
 static int settle(struct options *o)
 {
@@ -226,6 +299,8 @@ static int settle(struct options *o)
 	const char *path;
 	bool comes_and_goes = strcmp(o->mode, "presence") == 0;
 
+	if (settle_scenario(o) < 0)
+		return -1;
 	if (strcmp(o->mech, "PLAIN") != 0 && strcmp(o->mech, "SCRAM-SHA-1") != 0 &&
 	    strcmp(o->mech, "SCRAM-SHA-256") != 0)
 		return bad_value("mech", o->mech);
@@ -326,7 +401,7 @@ int options_read(struct options *o, int argc, char **argv)
 		.concurrency = 64, .timeout = 30, .sm_every = 10, .hold = 5,
 		.settle = 1, .archive = 100000, .page = 50, .window = 1, .bytes = 100, .rooms = 10,
 		.occupants = 50, .publishers = 1, .contacts = 100,
-		.seconds = 10, .warmup = 1, .pin = -1,
+		.seconds = 10, .warmup = 1, .pin = -1, .part = 1, .parts = 1,
 	};
 	memset(longs, 0, sizeof(longs));
 	for (size_t i = 0; i < N_OPTIONS; i++) {
@@ -339,8 +414,13 @@ int options_read(struct options *o, int argc, char **argv)
 	}
 	if (o->help || o->version)
 		return 0;
-	if (optind + 1 != argc)
+	if (optind < argc && strcmp(argv[optind], "scenario") == 0) {
+		if (optind + 2 != argc)
+			return complain("give one scenario: a file, or a name such as phones");
+		o->scenario = argv[optind + 1];
+	} else if (optind + 1 != argc) {
 		return complain("give one mode, such as chat (see --help)");
+	}
 	o->mode = argv[optind];
 	if (o->n_connect == 0)
 		o->connect[o->n_connect++] = "127.0.0.1";

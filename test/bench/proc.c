@@ -63,6 +63,16 @@ static int64_t anon_kib(pid_t pid)
 	return field(pid, "status", "RssAnon:");
 }
 
+static int64_t pss_anon_kib(pid_t pid)
+{
+	return field(pid, "smaps_rollup", "Pss_Anon:");
+}
+
+static int64_t written_bytes(pid_t pid)
+{
+	return field(pid, "io", "write_bytes:");
+}
+
 static int64_t sum(const pid_t *pids, size_t n, int64_t (*one)(pid_t pid))
 {
 	int64_t total = 0, v;
@@ -91,4 +101,14 @@ int64_t proc_pss_kib(const pid_t *pids, size_t n)
 int64_t proc_anon_kib(const pid_t *pids, size_t n)
 {
 	return sum(pids, n, anon_kib);
+}
+
+int64_t proc_pss_anon_kib(const pid_t *pids, size_t n)
+{
+	return sum(pids, n, pss_anon_kib);
+}
+
+int64_t proc_written_bytes(const pid_t *pids, size_t n)
+{
+	return sum(pids, n, written_bytes);
 }

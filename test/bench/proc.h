@@ -26,4 +26,10 @@ int64_t proc_pss_kib(const pid_t *pids, size_t n);
  */
 int64_t proc_anon_kib(const pid_t *pids, size_t n);
 
+/* Like proc_pss_kib, without pages of files. */
+int64_t proc_pss_anon_kib(const pid_t *pids, size_t n);
+
+/* Bytes that the processes have caused to be written to disks; -1 when one can't be read. */
+int64_t proc_written_bytes(const pid_t *pids, size_t n);
+
 #endif

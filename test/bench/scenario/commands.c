@@ -1,0 +1,96 @@
+/*
+ * scenario/commands.c - runs the operator's commands that create domains and accounts
+ *
+ * Names go into the environment, so nothing has to be quoted for the shell. A command that fails is only
+ * reported, since its domain or account may exist from an earlier run: the login shows whether it does.
+ */
+#include "run.h"
+
+#include <spawn.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define COMMANDS_AT_ONCE 4
+
+struct batch {
+	const char *option, *command;
+	uint32_t started, running, failed;
+};
+
+static void wait_for_one(struct batch *b)
+{
+	int status = 0;
+
+	b->failed += wait(&status) < 0 || status != 0;
+	b->running--;
+}
+
+static void spawn(struct batch *b)
+{
+	char *argv[] = { "sh", "-c", (char *)b->command, NULL };
+	posix_spawn_file_actions_t actions;
+	pid_t pid;
+
+	if (b->running == COMMANDS_AT_ONCE)
+		wait_for_one(b);
+	/* Our standard output is for the result. */
+	posix_spawn_file_actions_init(&actions);
+	posix_spawn_file_actions_adddup2(&actions, STDERR_FILENO, STDOUT_FILENO);
+	b->started++;
+	if (posix_spawn(&pid, "/bin/sh", &actions, NULL, argv, environ) == 0)
+		b->running++;
+	else
+		b->failed++;
+	posix_spawn_file_actions_destroy(&actions);
+}
+
+static void finish(struct batch *b)
+{
+	while (b->running > 0)
+		wait_for_one(b);
+	if (b->failed > 0)
+		fprintf(stderr, "meerkat-bench: %s failed %u of %u times; going on, as they may exist\n",
+		        b->option, b->failed, b->started);
+}
+
+static bool is_first_of_domain(const struct run *r, const struct circle *c)
+{
+	for (const struct circle *other = r->circles; other < c; other++) {
+		if (strcmp(other->domain, c->domain) == 0)
+			return false;
+	}
+	return true;
+}
+
+static void set_name(const char *variable, const char *format, uint32_t number)
+{
+	char name[NAME_MAX_BYTES] = "";
+
+	options_name(format, number, name, sizeof(name));
+	setenv(variable, name, 1);
+}
+
+void commands_run(struct run *r)
+{
+	const struct options *o = &r->bench->o;
+	struct batch domains = { .option = "--domain-command", .command = o->domain_command };
+	struct batch accounts = { .option = "--account-command", .command = o->account_command };
+
+	for (const struct circle *c = r->circles; domains.command && c < r->circles + r->n_circles; c++) {
+		if (!is_first_of_domain(r, c))
+			continue;
+		setenv("BENCH_DOMAIN", c->domain, 1);
+		spawn(&domains);
+	}
+	finish(&domains);
+	for (const struct user *u = r->users; accounts.command && u < r->users + r->n_users; u++) {
+		setenv("BENCH_DOMAIN", u->circle->domain, 1);
+		set_name("BENCH_USER", o->user_format, o->first_user + u->index);
+		set_name("BENCH_PASSWORD", o->password_format, o->first_user + u->index);
+		spawn(&accounts);
+	}
+	finish(&accounts);
+}

@@ -1,0 +1,65 @@
+# Users read their own archives (XEP-0313) from beginning to end, page by page.
+#
+# Users arrive at a rate, wait, do the same thing a number of times, wait again and log out. Their circles
+# are spread over the domains, which --domain-command can create.
+
+variables:
+  users: 1000
+  arrival_rate: 50        # users a second
+  domains: 10
+  circle: 10
+  wait: 1m
+  repeats: 60
+  interval: 10s
+  history: 20             # messages that each user writes first
+  page: 10
+  max_latency: 200ms
+
+domain: domain%d.example
+domains: $domains
+stream_management: acks
+
+groups:
+  - name: users
+    users: $users
+    circle: $circle
+    on_login: [ presence ]
+
+phases:
+  - name: log_in
+    activities:
+      - { group: users, concurrency: 20, steps: [ login ] }
+  - name: write
+    activities:
+      - group: users
+        arrival_rate: $arrival_rate
+        steps:
+          - repeat:
+              times: $history
+              steps: [ chat, pause: $interval / 100 ]
+  - name: log_out
+    activities:
+      - { group: users, concurrency: 20, steps: [ logout ] }
+
+  - name: read
+    cost_per: archive
+    activities:
+      - group: users
+        arrival_rate: $arrival_rate
+        steps:
+          - login
+          - pause: $wait
+          - repeat:
+              times: $repeats
+              steps:
+                - archive: { from: oldest, page: $page, pages: 0 }
+                - pause: $interval
+          - pause: $wait
+          - logout
+
+limits:
+  - { count: lost, max: 0 }
+  - { count: duplicates, max: 0 }
+  - { count: refused, max: 0 }
+  - { count: failed, max: 0 }
+  - { latency: archive, percentile: 99, max: $max_latency }

@@ -1,0 +1,48 @@
+# One-to-one chat with the other members of a circle.
+#
+# Users arrive at a rate, wait, do the same thing a number of times, wait again and log out. Their circles
+# are spread over the domains, which --domain-command can create.
+
+variables:
+  users: 1000
+  arrival_rate: 50        # users a second
+  domains: 10
+  circle: 10
+  wait: 1m
+  repeats: 60
+  interval: 10s
+  max_latency: 200ms
+
+domain: domain%d.example
+domains: $domains
+stream_management: acks
+
+groups:
+  - name: users
+    users: $users
+    circle: $circle
+    on_login: [ presence ]
+
+phases:
+  - name: talk
+    cost_per: messages
+    activities:
+      - group: users
+        arrival_rate: $arrival_rate
+        steps:
+          - login
+          - pause: $wait
+          - repeat:
+              times: $repeats
+              steps:
+                - chat: { bytes: 100 }
+                - pause: $interval
+          - pause: $wait
+          - logout
+
+limits:
+  - { count: lost, max: 0 }
+  - { count: duplicates, max: 0 }
+  - { count: refused, max: 0 }
+  - { count: failed, max: 0 }
+  - { latency: delivery, percentile: 99, max: $max_latency }

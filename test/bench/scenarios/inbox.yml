@@ -1,0 +1,66 @@
+# Users read their inboxes, which list one-to-one chats and MUC Light rooms.
+#
+# Users arrive at a rate, wait, do the same thing a number of times, wait again and log out. Their circles
+# are spread over the domains, which --domain-command can create.
+
+variables:
+  users: 1000
+  arrival_rate: 50        # users a second
+  domains: 10
+  circle: 10
+  wait: 1m
+  repeats: 60
+  interval: 10s
+  history: 20             # chat and room messages that each user writes first
+  rooms: 5                # of each circle
+  max_latency: 200ms
+
+domain: domain%d.example
+domains: $domains
+stream_management: acks
+
+groups:
+  - name: users
+    users: $users
+    circle: $circle
+    light_rooms: $rooms
+    on_login: [ presence ]
+
+phases:
+  - name: log_in
+    activities:
+      - { group: users, concurrency: 20, steps: [ login ] }
+  - name: write
+    activities:
+      - group: users
+        arrival_rate: $arrival_rate
+        steps:
+          - repeat:
+              times: $history
+              steps: [ chat, light_message, pause: $interval / 100 ]
+  - name: log_out
+    activities:
+      - { group: users, concurrency: 20, steps: [ logout ] }
+
+  - name: read
+    cost_per: inbox
+    activities:
+      - group: users
+        arrival_rate: $arrival_rate
+        steps:
+          - login
+          - pause: $wait
+          - repeat:
+              times: $repeats
+              steps:
+                - inbox: { page: 50 }
+                - pause: $interval
+          - pause: $wait
+          - logout
+
+limits:
+  - { count: lost, max: 0 }
+  - { count: duplicates, max: 0 }
+  - { count: refused, max: 0 }
+  - { count: failed, max: 0 }
+  - { latency: inbox, percentile: 99, max: $max_latency }
