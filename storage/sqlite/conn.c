@@ -8,9 +8,25 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+/* The writer's cache holds the pages of a large batch. A reader's is emptied by every commit, and the
+ * kernel has the same pages, so it only needs to hold the upper pages of the tables that a login reads. */
+#define WRITER_CACHE (8 << 20)
+#define READER_CACHE (256 << 10)
+
 int conn_exec(struct mk_backend_conn *c, const char *sql)
 {
 	return sqlite3_exec(c->h, sql, NULL, NULL, NULL);
+}
+
+int64_t conn_ask(struct mk_backend_conn *c, const char *sql)
+{
+	sqlite3_stmt *s = NULL;
+	int64_t n = -1;
+
+	if (sqlite3_prepare_v2(c->h, sql, -1, &s, NULL) == SQLITE_OK && sqlite3_step(s) == SQLITE_ROW)
+		n = sqlite3_column_int64(s, 0);
+	sqlite3_finalize(s);
+	return n;
 }
 
 /* text is a literal with one number in it. */
@@ -22,28 +38,41 @@ static int pragma(struct mk_backend_conn *c, const char *text, int64_t value)
 	return conn_exec(c, sql);
 }
 
+/* A little less than the size to which the log is cut, so that it need not grow again each time. */
+static int64_t checkpoint_pages(struct mk_backend_conn *c)
+{
+	int64_t page_size = conn_ask(c, "PRAGMA page_size");
+
+	return 16000 * 4096 / (page_size > 0 ? page_size : 4096);
+}
+
 int conn_init(struct mk_backend_conn *c, struct mk_backend_db *db, bool writes)
 {
 	int rc = sqlite3_open_v2(db->path, &c->h, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE |
 		SQLITE_OPEN_NOMUTEX | SQLITE_OPEN_PRIVATECACHE, NULL);
+	int64_t cache = db->cache != 0 ? db->cache : writes ? WRITER_CACHE : READER_CACHE;
 
 	c->db = db;
 	if (rc == SQLITE_OK) {
 		sqlite3_extended_result_codes(c->h, 1);
 		sqlite3_busy_timeout(c->h, (int)db->busy_timeout);
-		rc = conn_exec(c, "PRAGMA journal_mode = WAL");
 	}
+	/* It has an effect only before the first write to a file. */
+	if (rc == SQLITE_OK && writes && db->page_size != 0)
+		rc = pragma(c, "page_size", db->page_size);
+	if (rc == SQLITE_OK)
+		rc = conn_exec(c, "PRAGMA journal_mode = WAL");
 	if (rc == SQLITE_OK)
 		rc = conn_exec(c, writes && db->synchronous == 0 ? "PRAGMA synchronous = FULL"
 		                                                 : "PRAGMA synchronous = NORMAL");
 	if (rc == SQLITE_OK)
-		rc = pragma(c, "cache_size", -(db->cache / 1024));
+		rc = pragma(c, "cache_size", -(cache / 1024));
 	if (rc == SQLITE_OK)
 		rc = pragma(c, "mmap_size", db->mmap);
 	/* The log is copied back in larger pieces than by default, and gives
 	 * its disk space back after a rush. */
 	if (rc == SQLITE_OK && writes)
-		rc = pragma(c, "wal_autocheckpoint", 16000);
+		rc = pragma(c, "wal_autocheckpoint", checkpoint_pages(c));
 	if (rc == SQLITE_OK && writes)
 		rc = pragma(c, "journal_size_limit", 64 << 20);
 	if (rc == SQLITE_OK && writes)

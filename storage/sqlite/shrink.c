@@ -13,18 +13,6 @@
 #define FREE_SHARE 8                   /* nor less than this part of the file   */
 #define INCREMENTAL 2
 
-/* The number that a pragma answers with, or -1. */
-static int64_t ask(struct mk_backend_conn *c, const char *sql)
-{
-	sqlite3_stmt *s = NULL;
-	int64_t n = -1;
-
-	if (sqlite3_prepare_v2(c->h, sql, -1, &s, NULL) == SQLITE_OK && sqlite3_step(s) == SQLITE_ROW)
-		n = sqlite3_column_int64(s, 0);
-	sqlite3_finalize(s);
-	return n;
-}
-
 /* The file gets shorter when the log is copied back. A reader may prevent that; nobody waits for it. */
 static enum mk_store_status truncate_files(struct mk_backend_conn *c)
 {
@@ -66,9 +54,9 @@ static enum mk_store_status rewrite(struct mk_backend_conn *c, int64_t used, int
 enum mk_store_status shrink_step(struct mk_backend_conn *c, struct request *r)
 {
 	struct sweeper *w = &c->db->sweeper;
-	int64_t unused = ask(c, "PRAGMA freelist_count"), all = ask(c, "PRAGMA page_count"),
-		size = ask(c, "PRAGMA page_size");
-	bool is_incremental = ask(c, "PRAGMA auto_vacuum") == INCREMENTAL;
+	int64_t unused = conn_ask(c, "PRAGMA freelist_count"), all = conn_ask(c, "PRAGMA page_count"),
+		size = conn_ask(c, "PRAGMA page_size");
+	bool is_incremental = conn_ask(c, "PRAGMA auto_vacuum") == INCREMENTAL;
 
 	(void)r;
 	if (!w->is_shrinking && (unused * size < FREE_BYTES || unused < all / FREE_SHARE))

@@ -109,6 +109,7 @@ static int db_open(struct mk_inst *i, const void *conf, const struct mk_table *c
 	db->cache = sc->cache;
 	db->mmap = sc->mmap;
 	db->max_rewrite = sc->max_rewrite;
+	db->page_size = sc->page_size;
 	db->last = &db->first;
 	pthread_mutex_init(&db->lock, NULL);
 	pthread_cond_init(&db->writer.wake, NULL);
@@ -209,8 +210,12 @@ static const struct mk_conf_item items[] = {
 		"of the server."),
 	MK_CONF_FIELD(struct sqlite_conf, busy_timeout, int64_t, MK_CONF_DURATION, 0, "5s",
 		"0..1m", "How long a write waits for another program that uses the file."),
-	MK_CONF_FIELD(struct sqlite_conf, cache, int64_t, MK_CONF_SIZE, 0, "8MB", "64KB..16GB",
-		"Page cache of each connection. Each job thread has one, and the writer has one."),
+	MK_CONF_FIELD(struct sqlite_conf, cache, int64_t, MK_CONF_SIZE, 0, "0", "0|64KB..16GB",
+		"Page cache of each connection. Each job thread has one, and the writer has one. 0: 8MB for "
+		"the writer, 256KB for the others."),
+	MK_CONF_FIELD(struct sqlite_conf, page_size, int64_t, MK_CONF_SIZE, 0, "8KB",
+		"1KB|2KB|4KB|8KB|16KB|32KB|64KB",
+		"Size of the pages of a new file. An existing file keeps its own."),
 	MK_CONF_FIELD(struct sqlite_conf, mmap, int64_t, MK_CONF_SIZE, 0, "0", "0..1TB",
 		"Part of the file that is read by memory mapping. Each write has it mapped anew, "
 		"which takes longer the more of it there is."),

@@ -20,7 +20,8 @@ struct sqlite_conf {
 	const char *file;
 	int synchronous;               /* 0 full, 1 normal                      */
 	int64_t busy_timeout;          /* ms                                    */
-	int64_t cache, mmap, max_rewrite;      /* bytes                         */
+	int64_t cache, mmap, max_rewrite;      /* bytes; cache 0: see conn.c    */
+	int64_t page_size;             /* bytes, of a new file; 0: SQLite's default */
 };
 extern const struct sql_dialect sqlite_dialect;
 
@@ -74,7 +75,7 @@ struct mk_backend_db {
 	struct mk_inst *inst;
 	char *path;
 	int synchronous;
-	int64_t busy_timeout, cache, mmap, max_rewrite;
+	int64_t busy_timeout, cache, mmap, max_rewrite, page_size;
 	pthread_mutex_t lock;          /* of the waiting requests               */
 	struct request *first, **last;
 	bool is_led;
@@ -89,6 +90,8 @@ int  conn_init(struct mk_backend_conn *c, struct mk_backend_db *db, bool writes)
 void conn_fini(struct mk_backend_conn *c);
 /* Text to run once, without parameters. */
 int  conn_exec(struct mk_backend_conn *c, const char *sql);
+/* The number that a pragma answers with, or -1. */
+int64_t conn_ask(struct mk_backend_conn *c, const char *sql);
 /*
  * A statement of t, prepared once for each (kind, bits, columns): bits are
  * those of sql_range (STMT_ROWS, _COUNT, _ERASE) or has_domain | has_after << 1
