@@ -467,7 +467,7 @@ static int64_t write_record(struct mk_stanza *s)
 	if (MK_UNLIKELY(atomic_load_explicit(&l->is_stuck, memory_order_relaxed)))
 		return -MK_EIO;
 	mk_buf_clear(xml);
-	mk_elem_render(xml, s->root, "");
+	mk_elem_render(xml, mk_stanza_elem(s), "");
 	if (xml->n > MK_SEGMENT_MAX)
 		return -MK_ELIMIT;
 	err = put(l, s, xml, &r);

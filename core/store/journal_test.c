@@ -1430,6 +1430,24 @@ static void test_a_lost_sector_costs_only_its_records(void **state)
 	}
 }
 
+/* A power cut has kept the mark but not the copy. Taking the journal back moves the record again. */
+static void test_a_record_whose_copy_was_lost_is_moved_again(void **state)
+{
+	(void)state;
+	image_make();
+	image[mk_mark_offset(image_at[2])] = MK_MARK_MOVED;
+	file_put(image, IMAGE);
+	open_with(1, IMAGE, 1 << 20, 0);
+	assert_int_equal(replay(true), IN_IMAGE);
+	mk_journal_lend();
+	assert_int_equal(mk_journal_take_back(), 0);
+	WAIT_FOR(dir_files("w0-000000000001.mkj") == 0);
+	mk_journal_freeze();
+	drop_range(0, IN_IMAGE, 1);
+	mk_journal_close();
+	assert_int_equal(look(1), IN_IMAGE);
+}
+
 static void test_a_file_without_a_valid_header_is_kept(void **state)
 {
 	(void)state;
@@ -1675,6 +1693,7 @@ int main(void)
 		T(test_a_torn_tail_is_left_out),
 		T(test_a_flipped_bit_is_reported_and_costs_one_record_at_most),
 		T(test_a_lost_sector_costs_only_its_records),
+		T(test_a_record_whose_copy_was_lost_is_moved_again),
 		T(test_a_file_without_a_valid_header_is_kept),
 		T(test_a_file_of_version_1_is_converted),
 		T(test_another_version_is_refused),
