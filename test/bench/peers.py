@@ -1,13 +1,19 @@
 #!/usr/bin/env python3
-"""Measures Meerkat, Prosody and ejabberd in one run, by a load generator that is not ours: Tsung.
+"""Measures Meerkat, Prosody and ejabberd in one run, and prints a Markdown table.
 
-    test/bench/peers.py --build build [--tls] [meerkat prosody ejabberd]
+    test/bench/peers.py --phones [--set users=2000] [--set rate=50] [meerkat prosody ejabberd]
+    test/bench/peers.py [--tls] [meerkat prosody ejabberd]
 
-Each server has the first core and no archive; Tsung has the second core. Clients log in by PLAIN. The last
-column is the same chat by meerkat-bench, which is faster than Tsung and so can keep a server busy.
-Prints a Markdown table. It needs Debian's tsung, prosody, lua-unbound, ejabberd and nsd.
+With --phones, the load is the phone scenario of meerkat-bench. The server is restarted after the set-up, so
+that the memory of the set-up hides none of the people's. A message's bytes count until the server has
+stopped. The exit status is 1 if a server breaks a limit of the scenario. The other servers need Debian's
+prosody, lua-unbound and ejabberd.
 
-Tsung's Erlang listens on all addresses, with a password that everybody knows. So all of this runs in a
+Without it, the load comes from a generator that is not ours: Tsung. Each server has the first core and no
+archive; Tsung has the second core. Clients log in by PLAIN. The last column is the same chat by
+meerkat-bench, which is faster than Tsung and so can keep a server busy. It needs Debian's tsung and nsd, too.
+
+Tsung's Erlang listens on all addresses, with a password that everybody knows. So that form runs in a
 network of its own that has only loopback.
 """
 
@@ -31,6 +37,7 @@ from typing import NamedTuple
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.realpath(__file__))))
 sys.dont_write_bytecode = True
 sys.path.insert(0, os.path.join(ROOT, "test", "lib"))
+import phone_costs  # noqa: E402
 from mk import certs, dns  # noqa: E402
 
 DOMAIN, PASSWORD = "localhost", "secret"
@@ -198,7 +205,6 @@ def measure(server: Measured) -> tuple[float, float, float, float]:
 
 
 def main() -> None:
-    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     os.sched_setaffinity(0, {1})
     print("| server | KiB of an idle session | logins | messages | messages by meerkat-bench |")
     print("|---|---|---|---|---|")
@@ -211,16 +217,30 @@ if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("servers", nargs="*", help="all three, unless told")
     parser.add_argument("--build", default="build", help="where meerkatd is")
-    parser.add_argument("--tls", action="store_true", help="clients use STARTTLS")
-    parser.add_argument("--users", type=int, default=4000, help="who log in, and who stay")
-    parser.add_argument("--rate", type=int, default=250, help="logins per second")
-    parser.add_argument("--messages", type=int, default=100000, help="of the chat")
+    parser.add_argument("--phones", action="store_true", help="run the phone scenario")
+    parser.add_argument("--set", action="append", default=[], metavar="NAME=VALUE",
+                        help="phones: a variable of scenarios/phones.yml; here rate is 100 unless set")
+    parser.add_argument("--reports", metavar="FOLDER", help="phones: write SERVER.html there")
+    parser.add_argument("--tls", action="store_true", help="Tsung: clients use STARTTLS")
+    parser.add_argument("--users", type=int, default=4000, help="Tsung: who log in, and who stay")
+    parser.add_argument("--rate", type=int, default=250, help="Tsung: logins per second")
+    parser.add_argument("--messages", type=int, default=100000, help="Tsung: of the chat")
     parser.add_argument("--inside", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_args()
     options.build = os.path.realpath(options.build)
     if set(options.servers) - set(SERVERS):
         parser.error("servers are " + ", ".join(SERVERS))
-    if options.inside:
+    for option in ("tls", "users", "rate", "messages") if options.phones else ("set", "reports"):
+        if getattr(options, option) != parser.get_default(option):
+            parser.error(f"--{option} " + ("is for Tsung" if options.phones else "needs --phones"))
+    if not all("=" in setting for setting in options.set):
+        parser.error("--set takes NAME=VALUE")
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    if options.phones:
+        variables = {"rate": "100", **dict(setting.split("=", 1) for setting in options.set)}
+        sys.exit(not phone_costs.compare(options.servers or list(SERVERS), options.build, variables,
+                                         options.reports))
+    elif options.inside:
         main()
     else:
         # As the first process of its own, too: Erlang's epmd would stay else.

@@ -1,0 +1,127 @@
+"""Meerkat, Prosody and ejabberd with the settings that the phone scenario needs.
+
+Each serves DOMAIN by direct TLS on loopback, with one worker or scheduler, and has stream management,
+carbons, block lists, PEP, archives and archived rooms. Anybody may register, and no rate limit applies: all
+phones come from one machine. Each class has start(), restart(), close(), pid and port_tls.
+"""
+
+import json
+import os
+import tempfile
+from collections.abc import Mapping
+from typing import Any
+
+from mk import Server, certs, others
+from mk.server import DOMAIN
+
+SCENARIO = os.path.join(os.path.dirname(os.path.realpath(__file__)), "scenarios", "phones.yml")
+
+
+def scenario_command(build: str, port: int, variables: Mapping[str, object]) -> list[str]:
+    """The command that runs the phone scenario on such a server."""
+    return [os.path.join(build, "meerkat-bench"), "scenario", SCENARIO, "--connect", f"127.0.0.1:{port}",
+            "--domain", DOMAIN, *(f"--set={name}={value}" for name, value in variables.items())]
+
+
+class Meerkat(Server):
+    PLUGINS = ("avatar blocking bookmarks caps carbons csi disco fast last mam mds message offline ping "
+               "presence private pubsub push roster sm stanza-id time vcard vcard4 version").split()
+
+    def default_config(self) -> dict[str, Any]:
+        plugins: dict[str, Any] = {name: {} for name in self.PLUGINS}
+        plugins["muc"] = {"message_rate": 0, "presence_rate": 0}
+        plugins["register"] = {"registration": True, "password_min": 1, "per_address": 1000000,
+                               "total": 1000000}
+        return {
+            "server": {"workers": 1, "data_dir": self.path("data"), "run_dir": self.folder,
+                       "control_socket": self.path("ctl"),
+                       "plugin_dirs": [os.path.join(self.build, "modules")]},
+            "log": {"level": "notice"},
+            "limits": {"preauth_per_address": 0, "password_hashes": 100000},
+            "host_types": {"people": {"auth": ["internal"], "plugins": plugins}},
+            "domains": {DOMAIN: {"type": "people", "certificate": self.certs}},
+            "listeners": [{"kind": "c2s", "address": "127.0.0.1", "port": self.port_tls, "tls": "direct"}],
+        }
+
+
+class Peer(others.Other):
+    """A server from Debian's packages."""
+
+    def __init__(self) -> None:
+        with tempfile.TemporaryDirectory(prefix="mk-certs-") as folder:
+            made = os.path.join(folder, "certs")
+            certs.make(made, DOMAIN, "*." + DOMAIN)
+            super().__init__(DOMAIN, "127.0.0.1", made, os.path.join(made, "fullchain.pem"))
+        self.port_tls = self.port
+
+    @property
+    def pid(self) -> int:
+        return int(self.process.pid)
+
+    def start(self) -> None:
+        raise NotImplementedError
+
+    def restart(self) -> None:
+        self.process.terminate()
+        self.process.wait()
+        self.start()
+
+
+class Prosody(Peer):
+    MODULES = ("blocklist bookmarks carbons csi_simple disco mam pep ping private register roster "
+               "saslauth smacks tls vcard4 vcard_legacy").split()
+
+    def start(self) -> None:
+        tls = f'{{ certificate = "{self.pem}", key = "{self.pem}" }}'
+        config = self.write("prosody.cfg.lua", f"""
+run_as_root = true
+data_path = "{self.folder}"
+certificates = "{self.folder}"
+log = {{ warn = "*console" }}
+network_backend = "epoll"
+gc = {{ mode = "generational" }}
+interfaces = {{ "127.0.0.1" }}
+c2s_ports = {{}}
+c2s_direct_tls_ports = {{ {self.port} }}
+ssl = {tls}
+c2s_direct_tls_ssl = {tls}
+modules_enabled = {{ {", ".join(map(json.dumps, self.MODULES))} }}
+modules_disabled = {{ "s2s" }}
+authentication = "internal_hashed"
+allow_registration = true
+default_archive_policy = true
+smacks_max_queue_size = 10000
+VirtualHost "{DOMAIN}"
+Component "conference.{DOMAIN}" "muc"
+    modules_enabled = {{ "muc_mam" }}
+""")
+        self.run(others.PROSODY, "--config", config, "-F")
+
+
+class Ejabberd(Peer):
+    MODULES: dict[str, dict[str, Any]] = {
+        **{name: {} for name in ("adhoc blocking caps carboncopy client_state disco last offline ping "
+                                 "privacy private push vcard vcard_xupdate").split()},
+        "mam": {"default": "always", "assume_mam_usage": True},
+        "muc": {"access_create": "all", "access_persistent": "all", "default_room_options": {"mam": True}},
+        "pubsub": {"plugins": ["flat", "pep"]},
+        "register": {"access": "all", "ip_access": "all"},
+        "roster": {"versioning": True},
+        "stream_mgmt": {"max_ack_queue": 100000},
+    }
+    # Idle Erlang schedulers spin by default, which would count as CPU time.
+    NO_BUSY_WAIT = ("+sbwt", "none", "+sbwtdcpu", "none", "+sbwtdio", "none")
+
+    def start(self) -> None:
+        config = self.write("ejabberd.yml", json.dumps({
+            "hosts": [DOMAIN], "loglevel": "warning", "certfiles": [self.pem], "acme": {"auto": False},
+            "s2s_access": "none", "auth_password_format": "scram", "registration_timeout": "infinity",
+            "listen": [{"module": "ejabberd_c2s", "ip": "127.0.0.1", "port": self.port, "tls": True,
+                        "shaper": "none", "backlog": 4096}],
+            "modules": {"mod_" + name: settings for name, settings in self.MODULES.items()}}, indent=1))
+        self.write("log", "")
+        self.run("erl", "-noinput", "+S", "1", *self.NO_BUSY_WAIT, "-mnesia", "dir", f'"{self.path("db")}"',
+                 "-s", "ejabberd", "-eval", 'io:format("ejabberd is ready~n").', HOME=self.folder,
+                 ERL_LIBS=others.EJABBERD, ERL_CRASH_DUMP="/dev/null", EJABBERD_CONFIG_PATH=config,
+                 EJABBERD_LOG_PATH=self.path("ejabberd.log"))
+        self.wait("ejabberd is ready")
