@@ -186,12 +186,12 @@ struct mk_stanza *mk_ev_keep(const struct mk_ev_stanza *ev, struct mk_stanza *s)
 		mk_journal_flush();
 	if (awaited == MK_AWAITED_HANDLED || position <= mk_journal_synced(MK_DURABLE_WAL))
 		return s;
-	/* Another node's channel waits, and with it all messages behind this one. */
-	if (mk_stanza_ticket(ev->stanza)->awaiter != 0)
-		mk_journal_hurry();
 	k = mk_alloc(sizeof *k);
 	k->position = position;
 	k->original = mk_stanza_ref(mk_stanza_ticket(ev->stanza));
+	/* Another node's channel waits, and with it all messages behind this one. */
+	if (k->original->awaiter != 0)
+		mk_journal_hurry();
 	mk_list_push(&t->keeping, &k->node);
 	if (!t->is_keeping)
 		keeping_wait(t);
