@@ -3,16 +3,18 @@
  */
 #include "queue.h"
 
+#include <meerkat/compact.h>
+
 #define FIRST_SIZE 4
+#define SHRINK_TO  16
 
 static struct sm_out *slot(const struct sm_queue *q, uint32_t n)
 {
 	return &q->ring[n & (q->size - 1)];
 }
 
-static void grow(struct sm_queue *q)
+static void resize(struct sm_queue *q, uint32_t size)
 {
-	uint32_t size = q->size != 0 ? q->size * 2 : FIRST_SIZE;
 	struct sm_out *ring = mk_alloc(size * sizeof *ring);
 
 	for (uint32_t n = q->acked + 1; n != q->total + 1; n++)
@@ -26,7 +28,7 @@ void sm_queue_push(struct sm_queue *q, struct mk_stanza *s, const struct mk_jid 
 	struct mk_session *other)
 {
 	if (sm_queue_n(q) == q->size)
-		grow(q);
+		resize(q, q->size != 0 ? q->size * 2 : FIRST_SIZE);
 	q->total++;
 	q->is_round |= q->total == 0;
 	*slot(q, q->total) = (struct sm_out){ mk_stanza_ref(s), mk_jid_ref(to),
@@ -79,5 +81,18 @@ int sm_queue_ack(struct sm_queue *q, uint32_t h)
 		return -MK_EINVAL;
 	for (; sm_after(h, q->acked) && sm_queue_pop(q, &o); n++)
 		sm_out_free(&o);
+	/* The last few stanzas of a burst may wait long for their acknowledgement. */
+	if (q->size > SHRINK_TO && sm_queue_n(q) <= SHRINK_TO)
+		resize(q, SHRINK_TO);
 	return n;
+}
+
+void sm_queue_compact(struct sm_queue *q, uint32_t first)
+{
+	for (uint32_t n = first; n != q->total + 1; n++) {
+		struct mk_stanza *compact = mk_stanza_compact(slot(q, n)->stanza);
+
+		mk_stanza_unref(&slot(q, n)->stanza);
+		slot(q, n)->stanza = compact;
+	}
 }

@@ -44,5 +44,8 @@ bool sm_queue_can_be(const struct sm_queue *q, uint32_t h);
  * is older than what is known. -MK_EINVAL: h is more than were sent.
  */
 int  sm_queue_ack(struct sm_queue *q, uint32_t h);
+/* Replaces the stanzas from number first on by their compact forms, because they will wait for long.
+ * acked < first <= total + 1. bytes stays as it is. */
+void sm_queue_compact(struct sm_queue *q, uint32_t first);
 
 #endif

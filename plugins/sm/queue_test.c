@@ -5,6 +5,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <cmocka.h>
+#include <meerkat/compact.h>
 #include "queue.h"
 
 static struct mk_jid *to;
@@ -121,6 +122,20 @@ static void test_ring_grows_wherever_it_begins(void **state)
 	}
 }
 
+static void test_the_rest_of_a_burst_takes_little_memory(void **state)
+{
+	struct sm_queue q = { 0 };
+
+	(void)state;
+	push(&q, 1, 300);
+	assert_int_equal(sm_queue_ack(&q, 295), 295);
+	assert_in_range(q.size, 5, 16);
+	sm_queue_compact(&q, q.acked + 1);
+	for (uint32_t n = 296; n <= 300; n++)
+		assert_in_range(mk_stanza_bytes_now(sm_queue_at(&q, n)->stanza), 1, 200);
+	expect(&q, 296, 5);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -129,6 +144,7 @@ int main(void)
 		cmocka_unit_test(test_only_what_was_sent_can_be_handled),
 		cmocka_unit_test(test_numbers_wrap_at_2_to_the_32),
 		cmocka_unit_test(test_ring_grows_wherever_it_begins),
+		cmocka_unit_test(test_the_rest_of_a_burst_takes_little_memory),
 	};
 
 	if (mk_jid_parsez("romeo@montague.example/orchard", &to) < 0)

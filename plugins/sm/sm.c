@@ -11,6 +11,7 @@
  * is as durable as the host type demands, never more.
  */
 #include <meerkat/backlog.h>
+#include <meerkat/compact.h>
 #include <meerkat/delivery.h>
 #include <meerkat/svc/csi.h>
 #include <meerkat/svc/offline.h>
@@ -513,6 +514,8 @@ static enum mk_verdict on_out(struct mk_inst *i, struct mk_ev_stanza *ev)
 		ask(sm, s);
 	mk_stanza_keep(ev->stanza);
 	sm_queue_push(&sm->out, ev->stanza, ev->to, other_of(ev));
+	if (sm->flags & DETACHED)
+		sm_queue_compact(&sm->out, sm->out.total);
 	if (is_next && !sm->wants_ack_soon && (!is_broadcast(ev) || room_in_queue(sm, c) == 0)) {
 		sm->wants_ack_soon = true;
 		if (sm->asked_at == 0) /* it may run for broadcast_request_delay    */
@@ -538,7 +541,7 @@ static bool has_delay(const struct mk_elem *e, struct mk_str domain)
 
 struct mk_elem *sm_late_copy(struct mk_arena *a, const struct sm_out *o)
 {
-	struct mk_elem *e = mk_elem_copy(a, mk_stanza_elem(o->stanza));
+	struct mk_elem *e = mk_stanza_copy_elem(a, o->stanza);
 	struct mk_str domain = mk_jid_domain(o->to);
 	enum mk_stanza_kind kind = mk_stanza_kind(o->stanza);
 	enum mk_stanza_type type = mk_stanza_type(o->stanza);
@@ -945,6 +948,7 @@ static enum mk_verdict on_lost(struct mk_inst *i, struct mk_ev_session *ev)
 	if (sm->max_ms != 0 && sm->max_ms < ms)
 		ms = sm->max_ms;
 	sm->flags |= DETACHED;
+	sm_queue_compact(&sm->out, sm->out.acked + 1);
 	mk_metric_add(i, DETACHED_NOW, 1);
 	timer(sm, ev->session, ms);
 	/* Each loss adds a backlog to the queue, so a queue that stays full must not be resumed again. */
@@ -1181,8 +1185,10 @@ static int sm_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *
 	sm->flags |= flags;
 	if (flags & RESUMABLE)
 		mk_session_may_resume(s);
-	if (flags & DETACHED)
+	if (flags & DETACHED) {
 		mk_metric_add(i, DETACHED_NOW, 1);
+		sm_queue_compact(&sm->out, sm->out.acked + 1);
+	}
 	if (left_ms >= 0)
 		timer(sm, s, left_ms);
 	if (sm->owes_ack)              /* its <r/> may have had no answer       */
