@@ -31,8 +31,13 @@ static const struct compact *compact_of(const struct mk_stanza *s)
 	return MK_CONTAINER(s, struct compact, stanza);
 }
 
-/* The length is the cheapest hash, and tells the usual namespaces apart. */
-static uint32_t xmlns_bit(const char *xmlns) { return UINT32_C(1) << strlen(xmlns) % 32; }
+/* The length and the last byte are a cheap hash that tells the usual namespaces apart. */
+static uint32_t xmlns_bit(const char *xmlns)
+{
+	size_t n = strlen(xmlns);
+
+	return UINT32_C(1) << (n != 0 ? (n + (uint8_t)xmlns[n - 1]) % 32 : 0);
+}
 
 static uint32_t xmlns_bits(const struct mk_stanza *s)
 {
@@ -137,6 +142,26 @@ const struct mk_elem *mk_stanza_child(const struct mk_stanza *s, const char *nam
 struct mk_elem *mk_stanza_copy_elem(struct mk_arena *a, const struct mk_stanza *s)
 {
 	return has_tree(s) ? mk_elem_copy(a, mk_stanza_elem(s)) : parse(a, s);
+}
+
+int mk_stanza_read(struct mk_str xml, const struct mk_jid *from, struct mk_stanza **out)
+{
+	struct mk_stanza *s = mk_stanza_alloc();
+	struct mk_elem *root;
+	int r = mk_elem_read(s->arena, xml, &root);
+
+	if (r == 0)
+		r = mk_stanza_adopt(s, root, NULL);
+	if (r == 0)
+		r = mk_stanza_read_addresses(s);
+	if (r < 0) {
+		mk_stanza_unref(&s);
+		return r;
+	}
+	if (from != NULL)
+		mk_stanza_set_from(s, from);
+	*out = s;
+	return 0;
 }
 
 size_t mk_stanza_expanded_bytes(const struct mk_stanza *s) { return compact_of(s)->expanded_bytes; }

@@ -9,6 +9,7 @@
 #include <pthread.h>
 
 #include <meerkat/compact.h>
+#include <meerkat/svc/rooms.h>
 
 #include "xml/stanza.h"
 
@@ -19,12 +20,9 @@ static struct mk_arena *arena;
 
 static struct mk_stanza *stanza(const char *xml)
 {
-	struct mk_stanza *s = mk_stanza_alloc();
-	struct mk_elem *e;
+	struct mk_stanza *s = NULL;
 
-	assert_int_equal(mk_elem_read(s->arena, mk_strz(xml), &e), 0);
-	assert_int_equal(mk_stanza_adopt(s, e, NULL), 0);
-	assert_int_equal(mk_stanza_read_addresses(s), 0);
+	assert_int_equal(mk_stanza_read(mk_strz(xml), NULL, &s), 0);
 	return s;
 }
 
@@ -100,6 +98,38 @@ static void test_a_child_is_found_however_it_was_written(void **state)
 		assert_null(mk_stanza_child(c, "d", cases[k].xmlns));
 		mk_stanza_unref(&c);
 	}
+}
+
+/* A collision in xmlns_bit would make each login parse the last items of all contacts. */
+static void test_guards_do_not_parse_a_last_item(void **state)
+{
+	static const char *const wanted[] = { "urn:xmpp:sid:0", "urn:xmpp:hints", "urn:xmpp:carbons:2",
+		"urn:meerkat:pubsub", "http://jabber.org/protocol/muc#user", MK_NS_ROOM_NOTICE };
+	struct mk_stanza *c = compact("<message xmlns='jabber:client' type='headline'>"
+		"<event xmlns='http://jabber.org/protocol/pubsub#event'/><delay xmlns='urn:xmpp:delay'/>"
+		"</message>");
+
+	(void)state;
+	for (size_t k = 0; k < sizeof wanted / sizeof *wanted; k++)
+		assert_null(mk_stanza_child(c, NULL, wanted[k]));
+	assert_null(c->root);
+	mk_stanza_unref(&c);
+}
+
+static void test_text_is_read_with_another_sender(void **state)
+{
+	struct mk_stanza *s = NULL;
+	struct mk_jid *from;
+
+	(void)state;
+	assert_int_equal(mk_jid_parsez("c@x.example/r", &from), 0);
+	assert_int_equal(mk_stanza_read(MK_STR("<presence"), from, &s), -MK_EXML);
+	assert_int_equal(mk_stanza_read(MK_STR("<other xmlns='jabber:client'/>"), from, &s), -MK_EINVAL);
+	assert_null(s);
+	assert_int_equal(mk_stanza_read(MK_STR(EVENT), from, &s), 0);
+	assert_non_null(strstr(mk_stanza_write(arena, s).p, " from='c@x.example/r' type='headline'"));
+	mk_stanza_unref(&s);
+	mk_jid_unref(&from);
 }
 
 static void test_edits_do_not_reach_the_compact_form(void **state)
@@ -185,6 +215,8 @@ int main(void)
 		cmocka_unit_test(test_it_outlives_its_original_and_is_written_without_a_tree),
 		cmocka_unit_test(test_the_tree_of_a_clone_ends_with_it),
 		cmocka_unit_test(test_a_child_is_found_however_it_was_written),
+		cmocka_unit_test(test_guards_do_not_parse_a_last_item),
+		cmocka_unit_test(test_text_is_read_with_another_sender),
 		cmocka_unit_test(test_edits_do_not_reach_the_compact_form),
 		cmocka_unit_test(test_what_the_journal_protects_keeps_its_object),
 		cmocka_unit_test(test_threads_get_one_tree),

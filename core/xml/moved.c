@@ -4,6 +4,7 @@
 #include "xml/moved.h"
 
 #include <pthread.h>
+#include <meerkat/compact.h>
 #include "base/list.h"
 #include "base/map.h"
 #include "base/ban.h"
@@ -84,14 +85,10 @@ void mk_moved_kept(struct mk_stanza *s)
 /* Open. */
 static struct mk_stanza *read_stanza(int64_t uid, int64_t time_ms, struct mk_str xml)
 {
-	struct mk_stanza *s = mk_stanza_alloc();
-	struct mk_elem *root;
+	struct mk_stanza *s;
 
-	if (mk_elem_read(s->arena, xml, &root) < 0 || mk_stanza_adopt(s, root, NULL) < 0 ||
-	    mk_stanza_read_addresses(s) < 0) {
-		mk_stanza_unref(&s);
+	if (mk_stanza_read(xml, NULL, &s) < 0)
 		return NULL;
-	}
 	s->uid = uid;
 	s->time_ms = time_ms;
 	return s;

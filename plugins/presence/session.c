@@ -165,12 +165,10 @@ struct mk_stanza *presence_last(const struct mk_session *s)
 {
 	const struct presence *p = presence_peek(s);
 	struct mk_stanza *st = NULL;
-	struct mk_elem *e = NULL;
 
-	if (p == NULL || p->last == NULL || mk_elem_read(mk_turn_arena(), mk_strz(p->last), &e) < 0)
+	if (p == NULL || p->last == NULL)
 		return NULL;
-	mk_elem_set(e, "from", mk_jid_full(mk_session_jid(s)));
-	return mk_stanza_from_elem(e, &st) < 0 ? NULL : st;
+	return mk_stanza_read(mk_strz(p->last), mk_session_jid(s), &st) < 0 ? NULL : st;
 }
 
 /* ---- sending -------------------------------------------------------------------------------- */

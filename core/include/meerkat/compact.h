@@ -39,6 +39,9 @@ MK_API struct mk_elem *mk_stanza_copy_elem(struct mk_arena *a, const struct mk_s
 /* The memory that s holds now, for a cache that gives out only clones. Queues use mk_stanza_bytes, which
  * never changes and counts the tree that a compact stanza may get. */
 MK_API size_t mk_stanza_bytes_now(const struct mk_stanza *s);
+/* An open stanza from text that mk_stanza_write gave. from, unless NULL, replaces the text's, so that
+ * several senders can share one text. -MK_EXML, -MK_EINVAL, -MK_EJID. */
+MK_API int mk_stanza_read(struct mk_str xml, const struct mk_jid *from, struct mk_stanza **out);
 
 /*
  * A counted, NUL-terminated copy of s that all callers with an equal string share; NULL if s.p is NULL.
