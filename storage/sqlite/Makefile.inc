@@ -1,7 +1,7 @@
 sqlite_sources = storage/sqlite/append.c storage/sqlite/conn.c storage/sqlite/ops.c \
 	storage/sqlite/schema.c storage/sqlite/sqlite.c storage/sqlite/sqlite.h storage/sqlite/sweep.c \
 	storage/sqlite/shrink.c storage/sqlite/writer.c storage/sql/call.c storage/sql/call.h storage/sql/ops.h \
-	storage/sql/sql.c storage/sql/sql.h
+	storage/sql/sql.c storage/sql/sql.h storage/sqlite/damage.c storage/sqlite/damage.h storage/sqlite/wal.c
 
 plugin_PROGRAMS += modules/sqlite.so
 modules_sqlite_so_SOURCES = $(sqlite_sources)
@@ -13,7 +13,11 @@ modules_sqlite_so_LDADD = $(SQLITE_LIBS) -lpthread
 EXTRA_DIST += storage/sqlite/README.md storage/sql/README.md
 
 if HAVE_CMOCKA
-check_PROGRAMS += storage/sqlite/sqlite_suite storage/sqlite/sqlite_test
+check_PROGRAMS += storage/sqlite/sqlite_suite storage/sqlite/sqlite_test storage/sqlite/damage_test
+storage_sqlite_damage_test_SOURCES = $(sqlite_sources) storage/sqlite/damage_test.c
+storage_sqlite_damage_test_CPPFLAGS = $(TEST_CPPFLAGS)
+storage_sqlite_damage_test_CFLAGS = $(TEST_CFLAGS) $(SQLITE_CFLAGS)
+storage_sqlite_damage_test_LDADD = $(TEST_LIBS) $(SQLITE_LIBS)
 storage_sqlite_sqlite_test_SOURCES = $(sqlite_sources) storage/sqlite/sqlite_test.c
 storage_sqlite_sqlite_test_CPPFLAGS = $(TEST_CPPFLAGS)
 storage_sqlite_sqlite_test_CFLAGS = $(TEST_CFLAGS) $(SQLITE_CFLAGS)

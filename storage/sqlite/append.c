@@ -10,7 +10,7 @@
  * they go by a number made from them, and rows of the same by their order; so do all rows
  * of a table where those of one partition can be in the way of another's.
  */
-#include "sqlite.h"
+#include "damage.h"
 
 #include <stdio.h>
 
@@ -259,9 +259,20 @@ static enum mk_store_status append_run(struct mk_backend_conn *c, struct request
 	return s;
 }
 
-enum mk_store_status op_append(struct mk_backend_conn *c, const struct mk_write *w, uint32_t n)
+enum mk_store_status append_submit(struct mk_backend_conn *c, const struct mk_write *w, uint32_t n,
+	bool *met_damage_out)
 {
 	struct append_request q = { .r.run = append_run, .w = w, .n = n };
+	enum mk_store_status s = write_submit(c, &q.r);
 
-	return write_submit(c, &q.r);
+	*met_damage_out = q.r.met_damage;
+	return s;
+}
+
+enum mk_store_status op_append(struct mk_backend_conn *c, const struct mk_write *w, uint32_t n)
+{
+	bool met_damage;
+	enum mk_store_status s = append_submit(c, w, n, &met_damage);
+
+	return met_damage ? append_around_damage(c, w, n) : s;
 }

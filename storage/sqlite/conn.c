@@ -3,7 +3,7 @@
  *
  * A connection is used by one thread at a time.
  */
-#include "sqlite.h"
+#include "damage.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -208,6 +208,10 @@ enum mk_store_status status_of(struct mk_backend_conn *c, int rc)
 	case SQLITE_MISMATCH:
 	case SQLITE_RANGE:
 		return MK_STORE_INVALID;
+	}
+	if (is_damage(rc)) {
+		damage_report(c);
+		return MK_STORE_RETRY;
 	}
 	/* One line a second: a full disk fails every call. */
 	mk_usec now = mk_now_usec(), last = atomic_load(&c->db->complained);

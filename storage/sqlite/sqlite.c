@@ -4,7 +4,7 @@
  * A database lives from db_open to db_close; the core opens connections for
  * its job threads in between.
  */
-#include "sqlite.h"
+#include "damage.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -125,7 +125,13 @@ static int db_open(struct mk_inst *i, const void *conf, const struct mk_table *c
 		mk_backup_declare_file(db->path, MK_BACKUP_SKIP);
 		r = file_make(db->path, d);
 		if (r == 0)
+			r = wal_check(db, d);
+		if (r == 0)
 			r = schema_open(db, tables, d);
+		if (r < 0 && (db->writer.met_damage || is_damage(sqlite3_errcode(db->writer.h))))
+			mk_diag_add(d, "%s is damaged: " DAMAGE_ADVICE, db->path);
+		if (r == 0)
+			set_aside_restore(&db->writer);
 		if (r == 0)
 			sweep_go_on(db);
 	}
@@ -237,4 +243,5 @@ static int load(struct mk_module *m)
 
 MK_PLUGIN(sqlite, "sqlite",
 	.version = "1.0", .summary = "Storage in a SQLite file", .license = "BSD-2-Clause",
-	.flags = MK_PLUGIN_GLOBAL, .conf = &schema, .load = load, .backend = &backend)
+	.flags = MK_PLUGIN_GLOBAL, .conf = &schema, .load = load, .backend = &backend,
+	.metrics = damage_metrics)

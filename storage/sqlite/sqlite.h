@@ -47,6 +47,7 @@ struct mk_backend_conn {
 	struct stmt stmt[STMT_SLOTS];
 	pthread_cond_t wake;           /* of its request, under db->lock        */
 	const struct place *appended, *appended_end;   /* what ROWS_TABLE has   */
+	bool met_damage;               /* set by status_of                      */
 };
 
 /* A write that waits to be part of a transaction; on its caller's stack. */
@@ -59,6 +60,7 @@ struct request {
 	bool one_statement;            /* undoes itself if it fails             */
 	bool is_outside;               /* runs behind the transaction, not in it */
 	bool done, leads;
+	bool met_damage;               /* it failed because of a damaged page   */
 };
 
 /* The thread of sweep.c. */
@@ -81,6 +83,7 @@ struct mk_backend_db {
 	bool is_led;
 	struct mk_backend_conn writer; /* of the request that leads             */
 	_Atomic mk_usec complained;    /* last time a failure was logged        */
+	_Atomic mk_usec reported_damage, reported_aside;       /* the same, of damage.c */
 	struct sweeper sweeper;
 };
 
@@ -154,5 +157,8 @@ enum mk_store_status shrink_step(struct mk_backend_conn *c, struct request *r);
 #define ROWS_TABLE "meerkat_rows"
 /* An SQLite code. */
 int rows_table_make(struct mk_backend_conn *c);
+/* Appends all rows or none. */
+enum mk_store_status append_submit(struct mk_backend_conn *c, const struct mk_write *w, uint32_t n,
+	bool *met_damage_out);
 
 #endif

@@ -32,8 +32,8 @@ static bool run_one(struct mk_backend_conn *w, struct request *r, bool can_undo)
 		return false;
 	}
 	r->status = r->run(w, r);
-	/* Some errors (a full disk) roll everything back by themselves. */
-	if (sqlite3_get_autocommit(w->h))
+	/* Some errors (a full disk) roll everything back by themselves. Damage prevents a commit. */
+	if (sqlite3_get_autocommit(w->h) || (w->met_damage && !can_undo))
 		return false;
 	if (!has_savepoint)
 		return true;
@@ -85,6 +85,26 @@ static void run_all(struct mk_backend_db *db, struct request *first)
 	conn_fini(w);
 }
 
+/* As run_all, but a request that meets a damaged page does not make the others fail. */
+static void run_together(struct mk_backend_db *db, struct request *first)
+{
+	db->writer.met_damage = false;
+	run_all(db, first);
+	if (!db->writer.met_damage || first->next == NULL) {
+		first->met_damage = db->writer.met_damage;
+		return;
+	}
+	for (struct request *r = first; r != NULL; r = r->next) {
+		struct request *next = r->next;
+
+		r->next = NULL;
+		db->writer.met_damage = false;
+		run_all(db, r);
+		r->met_damage = db->writer.met_damage;
+		r->next = next;
+	}
+}
+
 /* Takes the request that runs outside a transaction out of the list. Only one thread makes such. */
 static struct request *take_outside(struct request **list)
 {
@@ -105,7 +125,7 @@ static void run_list(struct mk_backend_db *db, struct request **list)
 	struct mk_backend_conn *w = &db->writer;
 
 	if (*list != NULL)
-		run_all(db, *list);
+		run_together(db, *list);
 	if (outside == NULL)
 		return;
 	outside->status = w->h != NULL || conn_init(w, db, true) == 0 ? outside->run(w, outside)

@@ -162,7 +162,8 @@ class Workload:
             for s in self.sessions:
                 selector.register(s.client.sock, selectors.EVENT_READ, s)
             while not is_done():
-                assert time.monotonic() < deadline, "the server does not answer"
+                assert time.monotonic() < deadline, "no answer; sent and acknowledged: %s" % [
+                    (s.jid, len(s.sent), s.acknowledged) for s in self.sessions]
                 for key, _ in selector.select(0.001):
                     key.data.read()
 

@@ -1,9 +1,9 @@
 /*
  * test/plugins/disk-recorder.c - records the writes and syncs of a process in one folder (LD_PRELOAD)
  *
- * RECORDER_FOLDER is the folder, and RECORDER_TRACE the file to which events are appended. test/lib/mk/disk.py
- * reads them. RECORDER_BOOT_ID names a file that replaces the kernel's boot id, so that a later start without
- * this library looks like one after a reboot.
+ * RECORDER_FOLDER is the folder, and RECORDER_TRACE the file to which events are appended for
+ * test/lib/mk/disk.py. RECORDER_BOOT_ID names a file that replaces the kernel's boot id, so that a later
+ * start without this library looks like one after a reboot.
  *
  * Stores into a shared mapping make no call. So mapped files are compared with a copy before each sync, and
  * before each write to them. A sync does not reach the disk: it only takes SYNC_MS, so that an answer which

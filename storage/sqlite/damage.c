@@ -1,0 +1,202 @@
+/*
+ * sqlite/damage.c - a damaged page fails only the calls that need it
+ *
+ * Such a call answers RETRY. Write-behind would repeat its batch for ever, and all other rows would wait
+ * behind it. So the rows that belong on a damaged page are set aside, in a new table with the same columns.
+ * They are durable there, and the first start after a repair moves them to their own table.
+ */
+#include "damage.h"
+
+#define ASIDE       "meerkat_aside_"   /* before the name of the table          */
+#define REPORT_USEC (60 * 1000000)
+
+const struct mk_metric *const damage_metrics[] = {
+	[METRIC_DAMAGE] = &(const struct mk_metric){ sizeof(struct mk_metric), MK_COUNTER, "damage_total",
+		"Times the database or its WAL was found damaged" },
+	[METRIC_SET_ASIDE] = &(const struct mk_metric){ sizeof(struct mk_metric), MK_COUNTER,
+		"rows_set_aside_total", "Rows that wait in another table, because their page is damaged" },
+	NULL
+};
+
+void damage_count(struct mk_backend_db *db, uint32_t metric, int64_t n)
+{
+	if (db->inst != NULL)
+		mk_metric_add(db->inst, metric, n);
+}
+
+bool is_damage(int rc)
+{
+	return (rc & 0xff) == SQLITE_CORRUPT || (rc & 0xff) == SQLITE_NOTADB;
+}
+
+/* True at most once in REPORT_USEC. */
+static bool is_due(_Atomic mk_usec *reported)
+{
+	mk_usec now = mk_now_usec(), last = atomic_load(reported);
+
+	return (last == 0 || now - last > REPORT_USEC) &&
+	       atomic_compare_exchange_strong(reported, &last, now);
+}
+
+void damage_report(struct mk_backend_conn *c)
+{
+	c->met_damage = true;
+	damage_count(c->db, METRIC_DAMAGE, 1);
+	if (is_due(&c->db->reported_damage))
+		mk_log(c->db->inst, MK_ERROR, "the database is damaged; " DAMAGE_ADVICE, "file=%s reason=%s",
+			c->db->path, sqlite3_errmsg(c->h));
+}
+
+/* ---- setting rows aside -------------------------------------------------------------- */
+
+struct aside_request {
+	struct request r;
+	const struct mk_write **rows;
+	uint32_t n;
+	bool has_written;              /* other rows of the batch               */
+};
+
+static enum mk_store_status row_set_aside(struct mk_backend_conn *c, const struct mk_write *w)
+{
+	const struct mk_table *t = w->table;
+	uint32_t columns = sql_measure(t).columns;
+	sqlite3_stmt *s = NULL;
+	enum mk_store_status status;
+
+	sql_begin(&c->gen, &sqlite_dialect);
+	sql_add(&c->gen, "CREATE TABLE IF NOT EXISTS ");
+	sql_name(&c->gen, ASIDE, t->name);
+	sql_add(&c->gen, " AS SELECT ");
+	for (uint32_t k = 0; k < columns; k++) {
+		sql_name(&c->gen, t->columns[k].name, NULL);
+		sql_add(&c->gen, ", ");
+	}
+	sql_add(&c->gen, "_version FROM ");
+	sql_name(&c->gen, t->name, NULL);
+	sql_add(&c->gen, " WHERE false");
+	status = status_of(c, conn_exec(c, c->gen.p));
+	if (status != MK_STORE_OK)
+		return status;
+
+	sql_begin(&c->gen, &sqlite_dialect);
+	sql_add(&c->gen, "INSERT INTO ");
+	sql_name(&c->gen, ASIDE, t->name);
+	sql_add(&c->gen, " VALUES ");
+	sql_row(&c->gen, t);
+	if (sqlite3_prepare_v2(c->h, c->gen.p, -1, &s, NULL) == SQLITE_OK)
+		sqlite3_bind_int64(s, stmt_bind(s, 1, w->row, columns), mk_uid());
+	status = stmt_run(c, s);
+	sqlite3_finalize(s);
+	return status;
+}
+
+static enum mk_store_status aside_run(struct mk_backend_conn *c, struct request *r)
+{
+	const struct aside_request *q = (struct aside_request *)r;
+
+	/* Any other status would make write-behind give the rows up. */
+	for (uint32_t k = 0; k < q->n; k++)
+		if (row_set_aside(c, q->rows[k]) != MK_STORE_OK)
+			return MK_STORE_RETRY;
+	return MK_STORE_OK;
+}
+
+/* Halves the rows until each part is written, or is one row that meets damage. q collects these. */
+static enum mk_store_status bisect(struct mk_backend_conn *c, const struct mk_write *w, uint32_t n,
+	struct aside_request *q)
+{
+	enum mk_store_status s = MK_STORE_OK;
+
+	for (uint32_t at = 0, step = (n + 1) / 2; at < n && s == MK_STORE_OK;) {
+		bool met_damage;
+
+		step = step < n - at ? step : n - at;
+		s = append_submit(c, w + at, step, &met_damage);
+		q->has_written |= s == MK_STORE_OK;
+		if (s == MK_STORE_OK) {
+			at += step;
+			step *= 2;
+		} else if (met_damage && step > 1) {
+			step /= 2;
+			s = MK_STORE_OK;
+		} else if (met_damage) {
+			q->rows[q->n++] = &w[at++];
+			s = MK_STORE_OK;
+		}
+	}
+	return s;
+}
+
+enum mk_store_status append_around_damage(struct mk_backend_conn *c, const struct mk_write *w, uint32_t n)
+{
+	struct aside_request q = { .r.run = aside_run, .rows = mk_alloc(n * sizeof(void *)) };
+	enum mk_store_status s = bisect(c, w, n, &q);
+
+	if (s == MK_STORE_OK && q.n != 0)
+		s = write_submit(c, &q.r);
+	if (s == MK_STORE_OK && q.n != 0) {
+		damage_count(c->db, METRIC_SET_ASIDE, q.n);
+		if (is_due(&c->db->reported_aside))
+			mk_log(c->db->inst, MK_ERROR,
+				"rows for a damaged page are set aside until the database is repaired",
+				"file=%s table=%s rows=%u", c->db->path, q.rows[0]->table->name, q.n);
+	}
+	mk_free((void *)q.rows);
+	return s == MK_STORE_RETRY && q.has_written ? MK_STORE_UNCERTAIN : s;
+}
+
+/* ---- taking them back ---------------------------------------------------------------- */
+
+/* The table may have got more columns since, so those of `aside` are named. */
+static void table_restore(struct mk_backend_conn *c, const char *aside)
+{
+	const char *table = aside + strlen(ASIDE);
+	sqlite3_stmt *s = NULL;
+	int rc;
+
+	sql_begin(&c->gen, &sqlite_dialect);
+	sql_add(&c->gen, "BEGIN IMMEDIATE; INSERT OR IGNORE INTO ");
+	sql_name(&c->gen, table, NULL);
+	sqlite3_prepare_v2(c->h, "SELECT name FROM pragma_table_info(?) ORDER BY cid", -1, &s, NULL);
+	sqlite3_bind_text(s, 1, aside, -1, SQLITE_STATIC);
+	for (const char *before = " ("; sqlite3_step(s) == SQLITE_ROW; before = ", ") {
+		sql_add(&c->gen, before);
+		sql_name(&c->gen, (const char *)sqlite3_column_text(s, 0), NULL);
+	}
+	sqlite3_finalize(s);
+	sql_add(&c->gen, ") SELECT * FROM ");
+	sql_name(&c->gen, aside, NULL);
+	sql_add(&c->gen, "; DROP TABLE ");
+	sql_name(&c->gen, aside, NULL);
+	sql_add(&c->gen, "; COMMIT");
+	rc = conn_exec(c, c->gen.p);
+	if (status_of(c, rc) == MK_STORE_OK)
+		mk_log(c->db->inst, MK_NOTICE, "rows that were set aside are back in their table",
+			"file=%s table=%s", c->db->path, table);
+	else if (!sqlite3_get_autocommit(c->h))
+		conn_exec(c, "ROLLBACK");
+}
+
+/* The name of the next table with rows that were set aside, in a; NULL after the last. */
+static const char *next_aside(struct mk_backend_conn *c, struct mk_arena *a, const char *after)
+{
+	const char *name = NULL;
+	sqlite3_stmt *s = NULL;
+
+	sqlite3_prepare_v2(c->h, "SELECT name FROM sqlite_master WHERE name GLOB '" ASIDE "*' AND name > ? "
+		"ORDER BY name", -1, &s, NULL);
+	sqlite3_bind_text(s, 1, after, -1, SQLITE_STATIC);
+	if (sqlite3_step(s) == SQLITE_ROW)
+		name = mk_arena_strdup(a, (const char *)sqlite3_column_text(s, 0));
+	sqlite3_finalize(s);
+	return name;
+}
+
+void set_aside_restore(struct mk_backend_conn *writer)
+{
+	struct mk_arena *a = mk_arena_new();
+
+	for (const char *name = ""; (name = next_aside(writer, a, name)) != NULL;)
+		table_restore(writer, name);
+	mk_arena_free(&a);
+}
