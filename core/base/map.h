@@ -23,5 +23,14 @@ static inline struct mk_map_node *mk_map_first(const struct mk_map *m, uint64_t 
 {
 	return m->slot != NULL ? m->slot[hash & m->mask] : NULL;
 }
+/* For maps whose key is the hash itself. They need no mk_map_init. */
+static inline struct mk_map_node *mk_map_find_hash(const struct mk_map *m, uint64_t hash)
+{
+	struct mk_map_node *n = mk_map_first(m, hash);
+
+	while (n != NULL && n->hash != hash)
+		n = n->next;
+	return n;
+}
 
 #endif

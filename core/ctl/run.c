@@ -13,6 +13,7 @@
 #include "ctl/cmd.h"
 #include "ctl/server.h"
 #include "domain/domain.h"
+#include "loop/cause.h"
 #include "loop/job.h"
 #include "portable/portable.h"
 #include "route/nodes.h"
@@ -424,8 +425,11 @@ static struct asked *asked_new(const struct mk_cmd_asker *asker, const char *nam
 
 static void asked_begin(struct mk_inst *i, struct asked *a)
 {
+	uint64_t previous = mk_cause_swap(a->asker.account != NULL ? a->asker.account->bare_hash : mk_cause);
+
 	a->wait = mk_wait_begin(i, asked_tell, a, asked_free);
 	mk_pool_submit(mk_cmd_pool, &a->job);
+	mk_cause_swap(previous);
 }
 
 void mk_command_ask_within(struct mk_inst *i, const struct mk_cmd_asker *asker,

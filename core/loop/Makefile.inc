@@ -1,3 +1,4 @@
+libcore_a_SOURCES += core/loop/cause.c core/loop/cause.h
 libcore_a_SOURCES += \
 	core/loop/defer.c core/loop/defer.h \
 	core/loop/job.c core/loop/job.h core/loop/mailbox.c core/loop/mailbox.h \
@@ -20,4 +21,9 @@ core_loop_worker_test_SOURCES = core/loop/worker_test.c
 core_loop_worker_test_CPPFLAGS = $(TEST_CPPFLAGS)
 core_loop_worker_test_CFLAGS = $(TEST_CFLAGS)
 core_loop_worker_test_LDADD = $(TEST_LIBS)
+check_PROGRAMS += core/loop/cause_test
+core_loop_cause_test_SOURCES = core/loop/cause_test.c
+core_loop_cause_test_CPPFLAGS = $(TEST_CPPFLAGS)
+core_loop_cause_test_CFLAGS = $(TEST_CFLAGS)
+core_loop_cause_test_LDADD = $(TEST_LIBS)
 endif

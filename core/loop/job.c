@@ -6,8 +6,10 @@
  */
 #include <meerkat/log.h>
 #include "base/assert.h"
+#include "base/map.h"
 #include "base/metric.h"
 #include "base/thread.h"
+#include "loop/cause.h"
 #include "loop/job.h"
 #include "loop/quiesce.h"
 
@@ -24,8 +26,16 @@ struct mk_pool {
 	pthread_mutex_t lock;
 	pthread_cond_t cond;
 	struct mk_list queue;          /* of mk_job, FIFO                       */
-	unsigned queued, started, idle;
+	struct mk_map flows;
+	unsigned queued, deferred, started, idle;
 	bool is_closing;
+};
+
+/* The jobs of one cause in a pool. */
+struct flow {
+	struct mk_map_node node;       /* by cause                              */
+	unsigned admitted;             /* in the pool's queue, or running       */
+	struct mk_list urgent, others; /* of mk_job: deferred                   */
 };
 
 static _Thread_local const struct mk_pool *pool_of_thread;
@@ -43,15 +53,26 @@ bool mk_in_pool(const struct mk_pool *p)
 static void job_back(struct mk_msg *m)
 {
 	struct mk_job *j = MK_CONTAINER(m, struct mk_job, msg);
+	uint64_t previous = mk_cause_swap(j->cause);
 
 	j->done(j);
+	mk_cause_swap(previous);
 	mk_worker_job_home();
+}
+
+static void back_from_pool(struct mk_msg *m)
+{
+	uint64_t cause = MK_CONTAINER(m, struct mk_job, msg)->cause;
+
+	job_back(m);
+	mk_cause_remove(cause, MK_PENDING_JOB);
 }
 
 void mk_job_begin(struct mk_job *j)
 {
 	mk_assert(mk_self != NULL);
 	j->home = mk_self;
+	j->cause = mk_cause;
 	mk_worker_job_left();
 }
 
@@ -67,18 +88,98 @@ static void run(struct mk_pool *p, struct mk_job *j, void *data)
 	bool has_done = j->done != NULL;
 
 	mk_metric_see(p->wait_metric, mk_now_usec() - j->since);
+	mk_cause = j->cause;
 	j->run(j, data);
 	if (has_done) {                        /* else j may be gone        */
-		j->msg.fn = job_back;
+		j->msg.fn = back_from_pool;
 		mk_worker_post(home, &j->msg);
 	}
 }
+
+/* ---- the queue; under the lock ---------------------------------------------------- */
+
+static void *job_thread(void *arg);
+
+/* False if the job needs a new thread, and that could not be started. */
+static bool enqueue(struct mk_pool *p, struct mk_list *job)
+{
+	mk_list_push(&p->queue, job);
+	p->queued++;
+	if (p->queued <= p->idle || p->started == p->max || p->is_closing)
+		return true;
+	if (mk_thread_start(&p->thread[p->started], p->name, job_thread, p) != 0) {
+		/* Without a first one nothing would ever be done. */
+		mk_assert(p->started > 0);
+		return false;
+	}
+	p->started++;
+	return true;
+}
+
+/* NULL: the job is not subject to a share. */
+static struct flow *flow_of(struct mk_pool *p, const struct mk_job *j)
+{
+	struct mk_map_node *n;
+	struct flow *f;
+
+	if (j->cause == 0 || p->max == 1)
+		return NULL;
+	if ((n = mk_map_find_hash(&p->flows, j->cause)) != NULL)
+		return MK_CONTAINER(n, struct flow, node);
+	f = mk_alloc(sizeof *f);
+	mk_list_init(&f->urgent);
+	mk_list_init(&f->others);
+	mk_map_insert(&p->flows, &f->node, j->cause);
+	return f;
+}
+
+static bool may_admit(const struct mk_pool *p, const struct flow *f)
+{
+	return f->admitted < p->max / 2 || (f->admitted < p->max && !mk_cause_has_rivals(f->node.hash));
+}
+
+/* Returns the flow's next deferred job, which now counts as admitted, or NULL. */
+static struct mk_list *admit(struct mk_pool *p, struct flow *f)
+{
+	struct mk_list *n = NULL;
+
+	if (may_admit(p, f))
+		n = mk_list_pop(mk_list_empty(&f->urgent) ? &f->others : &f->urgent);
+	if (n != NULL) {
+		f->admitted++;
+		p->deferred--;
+	}
+	return n;
+}
+
+/* A job of f has ended on this thread, which takes the next one from the queue by itself. */
+static void flow_go_on(struct mk_pool *p, struct flow *f)
+{
+	struct mk_list *n;
+
+	f->admitted--;
+	if ((n = admit(p, f)) != NULL) {
+		mk_list_push(&p->queue, n);
+		p->queued++;
+	}
+	while ((n = admit(p, f)) != NULL) {    /* its rivals have gone      */
+		enqueue(p, n);
+		pthread_cond_signal(&p->cond);
+	}
+	if (f->admitted == 0) {
+		mk_map_remove(&p->flows, &f->node);
+		mk_free(f);
+	}
+}
+
+/* ---- pools ------------------------------------------------------------------------ */
 
 static void *job_thread(void *arg)
 {
 	struct mk_pool *p = arg;
 	struct mk_quiet quiet;
 	struct mk_list *n;
+	struct flow *f;
 	void *data;
 
 	pool_of_thread = p;
@@ -98,10 +199,13 @@ static void *job_thread(void *arg)
 		if (n == NULL)
 			break;
 		p->queued--;
+		f = flow_of(p, MK_CONTAINER(n, struct mk_job, node));
 		pthread_mutex_unlock(&p->lock);
 		run(p, MK_CONTAINER(n, struct mk_job, node), data);
 		mk_quiet_pass(&quiet);
 		pthread_mutex_lock(&p->lock);
+		if (f != NULL)
+			flow_go_on(p, f);
 	}
 	pthread_mutex_unlock(&p->lock);
 	if (p->thread_fini != NULL)
@@ -148,6 +252,7 @@ void mk_pool_free(struct mk_pool **p)
 	for (unsigned i = 0; i < gone->started; i++)
 		pthread_join(gone->thread[i], NULL);
 	mk_assert(mk_list_empty(&gone->queue));
+	mk_map_fini(&gone->flows);
 	pthread_cond_destroy(&gone->cond);
 	pthread_mutex_destroy(&gone->lock);
 	mk_free(gone->thread);
@@ -158,30 +263,31 @@ void mk_pool_free(struct mk_pool **p)
 void mk_pool_submit(struct mk_pool *p, struct mk_job *j)
 {
 	bool is_short = false, has_done = j->done != NULL;
+	struct mk_list *next = &j->node;
+	struct flow *f;
 
 	mk_assert(!has_done || mk_self != NULL);
 	j->home = mk_self;
 	j->since = mk_now_usec();
+	j->cause = has_done ? mk_cause : 0;
+	mk_cause_add(j->cause, MK_PENDING_JOB);
 	if (has_done)
 		mk_worker_job_left();
 	pthread_mutex_lock(&p->lock);
 	mk_assert(!p->is_closing);
-	mk_list_push(&p->queue, &j->node);
-	p->queued++;
-	if (p->queued > p->idle && p->started < p->max) {
-		if (mk_thread_start(&p->thread[p->started], p->name, job_thread, p) == 0)
-			p->started++;
-		else
-			is_short = true;
-		/* Without a first one nothing would ever be done. */
-		mk_assert(p->started > 0);
+	if ((f = flow_of(p, j)) != NULL) {
+		mk_list_push(j->is_urgent ? &f->urgent : &f->others, &j->node);
+		p->deferred++;
+		next = admit(p, f);
 	}
+	if (next != NULL)
+		is_short = !enqueue(p, next);
 	/* Who wakes while the lock is held sleeps again at once. But a job without a done may
 	 * be the pool's last, which ends behind it. */
 	if (!has_done)
 		pthread_cond_signal(&p->cond);
 	pthread_mutex_unlock(&p->lock);
-	if (has_done)
+	if (has_done && next != NULL)
 		pthread_cond_signal(&p->cond);
 	if (is_short)
 		mk_log(NULL, MK_WARN, "a job thread could not be started", "pool=%s", p->name);
@@ -192,7 +298,7 @@ unsigned mk_pool_queued(struct mk_pool *p)
 	unsigned n;
 
 	pthread_mutex_lock(&p->lock);
-	n = p->queued;
+	n = p->queued + p->deferred;
 	pthread_mutex_unlock(&p->lock);
 	return n;
 }

@@ -3,6 +3,10 @@
  *
  * A pool has a bounded number of threads, started when needed, and a FIFO of
  * jobs. Each thread has data made by thread_init (a struct mk_store *).
+ *
+ * The jobs of one account (loop/cause.h) enter the FIFO a few at a time, so others don't queue behind
+ * them: as many as the pool has threads, or half as many while other accounts have work, too. A pool with
+ * one thread keeps the order of all jobs.
  */
 #ifndef MK_LOOP_JOB_H
 #define MK_LOOP_JOB_H
@@ -15,6 +19,8 @@ struct mk_job {
 	struct mk_list node;
 	struct mk_worker *home;        /* set by mk_pool_submit                 */
 	mk_usec since;                 /* likewise: when                        */
+	uint64_t cause;                /* likewise                              */
+	bool is_urgent;                /* others wait for it: it overtakes the other jobs of its cause */
 	void (*run)(struct mk_job *j, void *thread_data);
 	void (*done)(struct mk_job *j);/* on home; NULL: run frees j            */
 };

@@ -6,8 +6,9 @@
  */
 #include "plugin/inst.h"
 
+#include <meerkat/fair.h>
 #include "base/cluster_ops.h"
-#include "loop/worker.h"
+#include "loop/cause.h"
 #include "store/store.h"
 #include "base/ban.h"
 
@@ -146,6 +147,16 @@ void mk_job(struct mk_inst *i, void (*fn)(struct mk_inst *, struct mk_store *, v
 	o->job.run = own_run;
 	o->job.done = own_done;
 	mk_pool_submit(i->pool, &o->job);
+}
+
+void mk_job_for(struct mk_inst *i, const struct mk_jid *account,
+	void (*fn)(struct mk_inst *, struct mk_store *, void *), void (*done)(struct mk_inst *, void *),
+	void *data)
+{
+	uint64_t previous = mk_cause_swap(account != NULL ? mk_jid_hash(account) : 0);
+
+	mk_job(i, fn, done, data);
+	mk_cause_swap(previous);
 }
 
 /* ---- mk_worker_ask --------------------------------------------------------------- */

@@ -6,7 +6,7 @@
  */
 #include "plugin/inst.h"
 
-#include "loop/worker.h"
+#include "loop/cause.h"
 #include "base/ban.h"
 
 struct mk_wait {
@@ -17,6 +17,7 @@ struct mk_wait {
 	void (*done)(struct mk_inst *i, void *answer, void *data);
 	void (*free)(void *answer);
 	void *data, *answer;
+	uint64_t cause;
 };
 static _Thread_local struct mk_list waits;     /* of this worker; begins with the first */
 
@@ -34,6 +35,7 @@ struct mk_wait *mk_wait_begin(struct mk_inst *i,
 	w->done = done;
 	w->free = free;
 	w->data = data;
+	w->cause = mk_cause;
 	mk_list_push(&waits, &w->node);
 	return w;
 }
@@ -43,8 +45,10 @@ static void arrive(struct mk_msg *m)
 	struct mk_wait *w = MK_CONTAINER(m, struct mk_wait, msg);
 
 	if (w->inst != NULL) {
+		uint64_t previous = mk_cause_swap(w->cause);
 		mk_list_remove(&w->node);
 		w->done(w->inst, w->answer, w->data);
+		mk_cause_swap(previous);
 	}
 	w->free(w->answer);
 	mk_free(w);

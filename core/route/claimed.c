@@ -134,7 +134,8 @@ static bool load(struct mk_parcel *p, const struct mk_claim_at *at, struct mk_en
 		return false;
 	l = mk_alloc(sizeof *l);
 	*l = (struct load){ .parcel = p, .entity = e, .inst = at->claim->inst,
-		.claim = at->claim->r->claim, .job = { .run = load_run, .done = load_done } };
+		.claim = at->claim->r->claim,
+		.job = { .run = load_run, .done = load_done, .is_urgent = true } };
 	mk_entity_hold(e);
 	mk_pool_submit(l->inst->pool, &l->job);
 	return true;

@@ -329,6 +329,7 @@ static void submit(struct mk_iq_req *r)
 		if (r->held != NULL)
 			mk_entity_hold(r->held);
 	}
+	r->job.is_urgent = r->held != NULL;
 	if (r->done_fn == async_done)
 		mk_async_run(r->inst, &r->job, r->async.start, r->async.data);
 	else

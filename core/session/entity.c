@@ -7,7 +7,7 @@
 #include "base/bytes.h"
 #include "base/cluster_ops.h"
 #include "domain/claim.h"
-#include "loop/worker.h"
+#include "loop/cause.h"
 #include "session/backlog.h"
 #include "session/commit.h"
 #include "session/parcel.h"
@@ -15,6 +15,7 @@
 #include "base/ban.h"
 
 #define TURN_PARCELS 100               /* that waited, handed on in one turn: others want theirs, too */
+#define FAN_OUT_PER_PARCEL 4           /* so many parcels that they send count as one more */
 
 static bool jid_eq(const struct mk_map_node *n, const void *key, size_t key_n)
 {
@@ -130,24 +131,25 @@ void mk_entity_hold(struct mk_entity *e)
 	e->held++;
 }
 
-static struct mk_list *queue_of(struct mk_entity *e)
+static struct mk_list *queue_for(struct mk_entity *e, const struct mk_parcel *p)
 {
 	if (e->queue == NULL) {
 		e->queue = mk_alloc(sizeof *e->queue);
 		mk_list_init(e->queue);
 	}
 	e->queue_n++;
+	mk_cause_add(p->cause, MK_PENDING_PARCEL);
 	return e->queue;
 }
 
 void mk_entity_queue(struct mk_entity *e, struct mk_parcel *p)
 {
-	mk_list_push(queue_of(e), &p->task.node);
+	mk_list_push(queue_for(e, p), &p->task.node);
 }
 
 void mk_entity_queue_first(struct mk_entity *e, struct mk_parcel *p)
 {
-	mk_list_unshift(queue_of(e), &p->task.node);
+	mk_list_unshift(queue_for(e, p), &p->task.node);
 }
 
 void mk_entity_forward(struct mk_entity *e)
@@ -161,6 +163,7 @@ void mk_entity_forward(struct mk_entity *e)
 	e->queue_n = 0;
 	while ((n = mk_list_pop(&waiting)) != NULL) {
 		struct mk_parcel *p = MK_CONTAINER(n, struct mk_parcel, task.node);
+		mk_cause_remove(p->cause, MK_PENDING_PARCEL);
 		if (p->kind->follow == NULL || !p->kind->follow(p))
 			p->kind->run(p, e);
 	}
@@ -218,7 +221,7 @@ static void release_later(struct mk_entity *e)
 
 void mk_entity_release(struct mk_entity *e)
 {
-	unsigned done = 0;
+	unsigned done = 0, made = mk_parcels_made;
 
 	MK_CHECK(e, MK_ENTITY_MAGIC);
 	mk_assert(e->held > 0);
@@ -226,7 +229,8 @@ void mk_entity_release(struct mk_entity *e)
 	 * new overtakes it and the entity can't end in between. */
 	while (e->held == 1 && e->queue != NULL) {
 		struct mk_list *n;
-		if (done++ == TURN_PARCELS && e->queue_n != 0) {
+		unsigned fan_out = (mk_parcels_made - made) / FAN_OUT_PER_PARCEL;
+		if (done++ + fan_out >= TURN_PARCELS && e->queue_n != 0) {
 			release_later(e);
 			return;
 		}
@@ -234,6 +238,7 @@ void mk_entity_release(struct mk_entity *e)
 			break;
 		struct mk_parcel *p = MK_CONTAINER(n, struct mk_parcel, task.node);
 		e->queue_n--;
+		mk_cause_remove(p->cause, MK_PENDING_PARCEL);
 		e->held = 0;
 		e->kept++;
 		mk_parcel_run(p);

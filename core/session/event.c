@@ -179,6 +179,7 @@ static void submit(struct parked *p)
 		const struct async_call *c = p->e.data;
 		mk_async_run(p->inst, &p->job, c->start, c->data);
 	} else {
+		p->job.is_urgent = p->entity != NULL;
 		mk_pool_submit(p->inst->pool, &p->job);
 	}
 }

@@ -4,7 +4,7 @@
 #include "session/parcel.h"
 
 #include "base/assert.h"
-#include "loop/worker.h"
+#include "loop/cause.h"
 #include "session/busy.h"
 #include "session/tables.h"
 #include "base/ban.h"
@@ -12,6 +12,7 @@
 #define FREE_MAX 8192                  /* 1.4 MB a thread at most: a turn of a room with many
                                         * speakers has thousands              */
 static _Thread_local struct { struct mk_list list; uint32_t n; } spare;
+_Thread_local unsigned mk_parcels_made;
 
 struct mk_parcel *mk_parcel_new(const struct mk_parcel_kind *kind)
 {
@@ -25,6 +26,8 @@ struct mk_parcel *mk_parcel_new(const struct mk_parcel_kind *kind)
 		p = mk_alloc(sizeof *p);
 	}
 	p->kind = kind;
+	p->cause = mk_cause;
+	mk_parcels_made++;
 	return p;
 }
 
@@ -121,8 +124,11 @@ static __attribute__((noinline)) void run_watched(struct mk_parcel *p)
 
 void mk_parcel_run(struct mk_parcel *p)
 {
+	uint64_t previous = mk_cause_swap(p->cause);
+
 	if (MK_UNLIKELY(mk_is_watched()))
 		run_watched(p);
 	else
 		run(p);
+	mk_cause_swap(previous);
 }

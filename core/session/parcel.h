@@ -50,6 +50,7 @@ struct mk_parcel {
 	struct mk_session *session;    /* came in from it (ref), or NULL        */
 	struct mk_stanza *ticket;      /* of a stanza whose sender waits for its
 	                                * delivery, too (ref), or NULL          */
+	uint64_t cause;                /* loop/cause.h                          */
 	bool is_loaded;                /* the entity's state was read for it (meerkat/claim.h) */
 	bool is_filtered;              /* it has passed stanza_service or s2s_out */
 	bool is_refused;               /* by a session whose backlog is full    */
@@ -68,6 +69,8 @@ static inline const struct mk_jid *mk_parcel_entity(const struct mk_parcel *p)
 
 /* From a free list of this thread. */
 struct mk_parcel *mk_parcel_new(const struct mk_parcel_kind *kind);
+/* How many this thread has made; wraps. The difference over a call tells its fan-out. */
+extern _Thread_local unsigned mk_parcels_made;
 void mk_parcel_free(struct mk_parcel *p);
 void mk_parcels_thread_end(void);
 /* p goes to another node: who waits for what is handled here (mk_handled) waits for p, too. */

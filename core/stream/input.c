@@ -8,15 +8,25 @@
 #include "stream/stream.h"
 
 #include "base/cluster_ops.h"
-#include "loop/worker.h"
+#include "loop/cause.h"
+#include "session/parcel.h"
 #include "xml/plain.h"
 #include "base/ban.h"
+
+/* So many bytes of an element, or parcels that it causes, add 1 to its cost (share.h). */
+#define BYTES_PER_COST 1024
+#define PARCELS_PER_COST 8
 
 static _Thread_local struct mk_parser *parser;
 
 void mk_input_worker_init(void) { parser = mk_parser_new(); }
-void mk_input_worker_fini(void) { mk_parser_free(&parser); }
 struct mk_parser *mk_input_parser(void) { return parser; }
+
+void mk_input_worker_fini(void)
+{
+	mk_shares_worker_fini();
+	mk_parser_free(&parser);
+}
 
 /* ---- turns, and the end ---------------------------------------------------------------------- */
 
@@ -64,13 +74,13 @@ static void next_part(struct mk_share *s)
 }
 
 /* What is left of its input waits until others have had their turn. */
-static void count_for_turn(struct mk_stream *st)
+static void count_for_turn(struct mk_stream *st, size_t cost)
 {
-	if (!mk_share_is_used(&st->share) || (st->flags & MK_ST_BLOCKED) || st->phase != MK_PHASE_BOUND)
+	if (!mk_share_is_used(&st->share, mk_cause, cost) || mk_stream_is_deaf(st))
 		return;
 	mk_stream_block(st);
 	st->busy++;
-	mk_share_wait(&st->share, next_part);
+	mk_share_wait(&st->share, mk_cause, next_part);
 }
 
 static void end_now(struct mk_task *t)
@@ -198,9 +208,12 @@ static int parse_secret(struct mk_stream *st, struct mk_stanza *s, const char *p
 	return r;
 }
 
-/* s, if there is one, has e in its arena, and is taken. */
-static void on_read(struct mk_stream *st, struct mk_stanza *s, struct mk_elem *e)
+/* s, if there is one, has e in its arena, and is taken. bytes: of e as it came. */
+static void on_read(struct mk_stream *st, struct mk_stanza *s, struct mk_elem *e, size_t bytes)
 {
+	uint64_t previous = mk_cause_swap(st->jid->bare_hash);
+	bool was_bound = st->phase == MK_PHASE_BOUND;
+	unsigned made = mk_parcels_made, cost = 1;
 	struct mk_given given;
 
 	if (s == NULL || mk_stanza_adopt(s, e, &given) < 0) {
@@ -208,16 +221,20 @@ static void on_read(struct mk_stream *st, struct mk_stanza *s, struct mk_elem *e
 			mk_client_nonza(st, e);
 		if (s != NULL)
 			mk_stanza_unref(&s);
-	} else if (st->phase == MK_PHASE_BOUND) {
+	} else if (was_bound) {
 		/* An answer on its way out may end it. */
 		struct mk_session *ses = mk_session_ref(st->session);
 		mk_client_stanza(st, ses, s, &given);
-		count_for_turn(st);
+		cost = MK_STANZA_COST;
 		mk_session_unref(&ses);
 	} else if (!mk_bind_iq(st, s)) {
 		mk_stanza_unref(&s);
 		mk_stream_fail(st, "not-authorized", NULL);
 	}
+	cost += (mk_parcels_made - made) / PARCELS_PER_COST;
+	if (was_bound && st->phase == MK_PHASE_BOUND)
+		count_for_turn(st, cost + bytes / BYTES_PER_COST);
+	mk_cause_swap(previous);
 }
 
 static void on_element(struct mk_stream *st, const char *p, size_t n)
@@ -249,7 +266,7 @@ static void on_element(struct mk_stream *st, const char *p, size_t n)
 		mk_stream_fail(st, "not-well-formed", NULL);
 		return;
 	}
-	on_read(st, s, e);
+	on_read(st, s, e, n);
 }
 
 /* Nearly all that a session sends is all there and written in the usual way: that is checked
@@ -349,7 +366,7 @@ static size_t handle(struct mk_stream *st, const char *p, size_t n, struct mk_sc
 		size_t used = 0;
 		scan_limits(st, &lim);
 		if (pos == start && (used = read_plain(st, &lim, p + pos, n - pos, &s, &e)) != 0) {
-			on_read(st, s, e);
+			on_read(st, s, e, used);
 			start = pos += used;
 			continue;
 		}
@@ -590,7 +607,7 @@ void mk_stream_message(struct mk_stream *st, const char *p, size_t n)
 		r = mk_scan_feed(&scan, &lim, p, n, &used);
 	}
 	if (s != NULL) {
-		on_read(st, s, e);
+		on_read(st, s, e, n);
 	} else if (r == MK_SCAN_ELEMENT && used == n) {
 		before = element_begin(p, n);
 		on_element(st, p + before, n - before);

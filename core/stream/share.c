@@ -1,82 +1,276 @@
 /*
- * stream/share.c - how much of a worker's turn one stream gets
+ * stream/share.c - see share.h
  *
  * Stanzas are routed later than they are read, by tasks in the run queue. Those of one part stand there
- * together, so a task before them and one behind them tell what they have taken.
+ * together, so a task before them and one behind them tell what they have taken. The same holds for the
+ * tasks that these add in turn, such as a room's deliveries: the next generation.
  */
 #include "stream/share.h"
 
+#include <poll.h>
+#include "base/map.h"
+#include "base/metric.h"
+#include "loop/cause.h"
+#include "loop/job.h"
+#include "store/store.h"
 #include "stream/stream.h"
 #include "base/ban.h"
 
 #define FIRST_STANZAS 16
-#define PART_USEC 50
+#define PART_USEC 50                   /* to read a part, and for its first generation */
+#define FAN_OUT_USEC 500               /* for all generations                   */
+#define GENERATIONS_MAX 8
+#define REMEMBER_MS 1000               /* an account, after its last part       */
+#define PROGRESS_MS 100                /* mk_cause_check_progress               */
+/* The write-behind queue may grow by this much while an account with rivals is busy. */
+#define ROWS_AHEAD 256
+#define BYTES_AHEAD (1 << 20)
+#define ROWS_WAIT_USEC 500000          /* then the database counts as stalled   */
 
-/* Of a stream that has more to say. */
-struct rest {
-	struct mk_task task, before, behind;
+struct waiter {
+	struct mk_list node;
 	struct mk_share *share;
 	void (*go_on)(struct mk_share *s);
-	uint16_t n;                    /* stanzas of a part                     */
-	mk_usec read, routed_since;    /* of the last part                      */
 };
 
-static _Thread_local struct rest *running;
+/* An account that has used up a share lately, or a stream without an account. */
+struct sender {
+	struct mk_map_node node;       /* by cause, or by the address of the share */
+	uint64_t cause;
+	struct mk_list waiters;
+	bool is_scheduled;             /* next_part will run                    */
+	struct mk_task task;
+	struct mk_wtimer timer;
+	struct mk_msg has_room;
+	/* the last part */
+	uint16_t n;                    /* its stanzas, then those of the next   */
+	uint8_t generations;
+	struct mk_task before, behind;
+	mk_usec first_usec, all_usec, routed_since;
+	/* the write-behind queue */
+	int64_t least_rows, least_bytes;       /* since it last waited          */
+	struct mk_append_point awaited;
+	struct mk_job job;
+	bool has_job;
+};
+
+static _Thread_local struct mk_map senders;
+
+static struct sender *find(uint64_t key)
+{
+	struct mk_map_node *n = mk_map_find_hash(&senders, key);
+
+	return n != NULL ? MK_CONTAINER(n, struct sender, node) : NULL;
+}
+
+static int64_t least(int64_t a, int64_t b) { return a < b ? a : b; }
 
 static uint16_t within_limit(int64_t n)
 {
-	int64_t most = mk_limits()->turn_stanzas;
-
-	return (uint16_t)(n < 1 ? 1 : n < most ? n : most);
+	return (uint16_t)(n < 1 ? 1 : least(n, mk_limits()->turn_stanzas));
 }
 
-uint16_t mk_share_first(void) { return within_limit(FIRST_STANZAS); }
+static uint16_t allowance(uint64_t cause, int64_t stanzas)
+{
+	return within_limit(cause != 0 ? least(stanzas, mk_cause_room(cause)) : stanzas) * MK_STANZA_COST;
+}
+
+uint16_t mk_share_first(uint64_t cause)
+{
+	const struct sender *x = find(cause);
+
+	if (MK_LIKELY(x == NULL))
+		return allowance(cause, FIRST_STANZAS);
+	return x->is_scheduled ? 1 : allowance(cause, least(x->n, FIRST_STANZAS));
+}
+
+/* ---- the time that a part takes --------------------------------------------------------------- */
 
 static void before_routing(struct mk_task *t)
 {
-	MK_CONTAINER(t, struct rest, before)->routed_since = mk_now_usec();
+	MK_CONTAINER(t, struct sender, before)->routed_since = mk_now_usec();
+	mk_worker_run(t);
 }
 
 static void behind_routing(struct mk_task *t)
 {
-	struct rest *r = MK_CONTAINER(t, struct rest, behind);
+	struct sender *x = MK_CONTAINER(t, struct sender, behind);
+	mk_usec took = mk_now_usec() - x->routed_since;
 
-	r->n = within_limit((int64_t)r->n * PART_USEC / (r->read + mk_now_usec() - r->routed_since + 1));
+	x->all_usec += took;
+	if (x->generations++ == 0)
+		x->first_usec += took;
+	if (mk_self->run.prev != &x->before.node && x->generations < GENERATIONS_MAX) {
+		mk_worker_run(t);
+		return;
+	}
+	mk_list_remove(&x->before.node);
+	x->n = within_limit(least((int64_t)x->n * PART_USEC / (x->first_usec + 1),
+		(int64_t)x->n * FAN_OUT_USEC / (x->all_usec + 1)));
 }
+
+static void read_part(struct sender *x)
+{
+	struct waiter *w = MK_CONTAINER(mk_list_pop(&x->waiters), struct waiter, node);
+	mk_usec began = mk_now_usec();
+
+	w->share->turn = (uint32_t)atomic_load_explicit(&mk_self->turns, memory_order_relaxed);
+	w->share->left = allowance(x->cause, x->n);
+	x->n = w->share->left / MK_STANZA_COST;
+	mk_worker_run(&x->before);
+	w->go_on(w->share);
+	mk_free(w);
+	x->first_usec = x->all_usec = mk_now_usec() - began;
+	x->generations = 0;
+	mk_worker_run(&x->behind);
+}
+
+/* ---- back-pressure ---------------------------------------------------------------------------- */
+
+static void count_pause(void)
+{
+	static _Thread_local uint32_t id;
+
+	if (id == 0)
+		id = mk_metric_id("meerkat_sender_pauses_total",
+			"Times that reading from an account paused until its earlier work was done.",
+			MK_COUNTER, NULL);
+	mk_metric_bump(id, 1);
+}
+
+static void check_progress(struct mk_wtimer *t)
+{
+	mk_cause_check_progress(MK_CONTAINER(t, struct sender, timer)->cause);
+	mk_wtimer_start(t, PROGRESS_MS, check_progress);
+}
+
+static void has_room(struct mk_msg *m)
+{
+	struct sender *x = MK_CONTAINER(m, struct sender, has_room);
+
+	mk_wtimer_stop(&x->timer);
+	mk_worker_at_turn_end(&x->task);
+}
+
+static bool waits_for_room(struct sender *x)
+{
+	if (mk_cause_room(x->cause) > 0 || !mk_cause_wait(x->cause, &x->has_room))
+		return false;
+	count_pause();
+	mk_wtimer_start(&x->timer, PROGRESS_MS, check_progress);
+	return true;
+}
+
+/* A job and not a timer, because timers stand still during an upgrade, which waits for the streams. */
+static void await_rows(struct mk_job *j, void *thread_data)
+{
+	const struct sender *x = MK_CONTAINER(j, struct sender, job);
+
+	(void)thread_data;
+	while (!mk_append_is_past(&x->awaited) && mk_now_usec() - j->since < ROWS_WAIT_USEC)
+		poll(NULL, 0, 1);
+}
+
+static void awaited_rows(struct mk_job *j)
+{
+	struct sender *x = MK_CONTAINER(j, struct sender, job);
+
+	x->has_job = false;
+	x->least_rows = x->least_bytes = INT64_MAX;
+	mk_worker_at_turn_end(&x->task);
+}
+
+/* Readers of an archive wait for all rows that were queued before theirs, and writers wait for the batch
+ * that holds the database's lock. So the queue has to stay short while other accounts use the database. */
+static bool waits_for_rows(struct sender *x)
+{
+	int64_t rows = mk_append_queued(), bytes = mk_append_queued_bytes();
+
+	x->least_rows = least(x->least_rows, rows);
+	x->least_bytes = least(x->least_bytes, bytes);
+	if ((rows - x->least_rows < ROWS_AHEAD && bytes - x->least_bytes < BYTES_AHEAD) ||
+	    !mk_cause_has_rivals(x->cause))
+		return false;
+	/* The last wait has timed out. During an outage only the queue's own limits apply. */
+	if (!mk_append_is_past(&x->awaited))
+		return false;
+	mk_append_point(&x->awaited);
+	mk_append_hurry();
+	count_pause();
+	x->has_job = true;
+	x->job = (struct mk_job){ .run = await_rows, .done = awaited_rows };
+	mk_pool_submit(mk_store_pool(NULL), &x->job);
+	return true;
+}
+
+/* ---- parts ------------------------------------------------------------------------------------ */
+
+static void sender_free(struct sender *x)
+{
+	mk_map_remove(&senders, &x->node);
+	mk_free(x);
+}
+
+static void forget(struct mk_wtimer *t) { sender_free(MK_CONTAINER(t, struct sender, timer)); }
 
 static void next_part(struct mk_task *t)
 {
-	struct rest *r = MK_CONTAINER(t, struct rest, task);
-	mk_usec began = mk_now_usec();
+	struct sender *x = MK_CONTAINER(t, struct sender, task);
 
-	/* The run queue may be longer than a turn. */
-	mk_list_remove(&r->before.node);
-	mk_list_remove(&r->behind.node);
-	*r->share = (struct mk_share){ (uint32_t)atomic_load_explicit(&mk_self->turns, memory_order_relaxed),
-		r->n };
-	mk_worker_run(&r->before);
-	running = r;
-	r->go_on(r->share);
-	running = NULL;
-	if (mk_list_linked(&r->task.node)) {
-		r->read = mk_now_usec() - began;
-		mk_worker_run(&r->behind);
+	if (mk_list_linked(&x->behind.node)) {         /* the run queue was longer than a turn */
+		mk_worker_at_turn_end(t);
+	} else if (!mk_list_empty(&x->waiters)) {
+		if (x->cause != 0 && (waits_for_room(x) || waits_for_rows(x)))
+			return;
+		read_part(x);
+		mk_worker_at_turn_end(t);
+	} else if (x->cause != 0) {
+		x->is_scheduled = false;
+		mk_wtimer_start(&x->timer, REMEMBER_MS, forget);
 	} else {
-		mk_list_remove(&r->before.node);
-		mk_free(r);
+		sender_free(x);
 	}
 }
 
-void mk_share_wait(struct mk_share *s, void (*go_on)(struct mk_share *s))
+void mk_share_wait(struct mk_share *s, uint64_t cause, void (*go_on)(struct mk_share *s))
 {
-	struct rest *r = running;
+	uint64_t key = cause != 0 ? cause : (uintptr_t)s / sizeof *s;
+	struct sender *x = find(key);
+	struct waiter *w = mk_alloc(sizeof *w);
 
-	if (r != NULL && r->share == s) {
-		running = NULL;
-	} else {
-		r = mk_alloc(sizeof *r);
-		*r = (struct rest){ .task.run = next_part, .before.run = before_routing,
-			.behind.run = behind_routing, .share = s, .go_on = go_on, .n = mk_share_first() };
+	if (x == NULL) {
+		x = mk_alloc(sizeof *x);
+		*x = (struct sender){ .cause = cause, .task.run = next_part, .has_room.fn = has_room,
+			.n = FIRST_STANZAS, .before.run = before_routing, .behind.run = behind_routing,
+			.least_rows = INT64_MAX, .least_bytes = INT64_MAX };
+		mk_list_init(&x->waiters);
+		mk_map_insert(&senders, &x->node, key);
 	}
-	mk_worker_at_turn_end(&r->task);
+	*w = (struct waiter){ .share = s, .go_on = go_on };
+	mk_list_push(&x->waiters, &w->node);
+	if (!x->is_scheduled) {
+		x->is_scheduled = true;
+		mk_wtimer_stop(&x->timer);
+		mk_worker_at_turn_end(&x->task);
+	}
+}
+
+void mk_shares_worker_fini(void)
+{
+	MK_MAP_EACH(n, &senders) {
+		struct sender *x = MK_CONTAINER(n, struct sender, node);
+		struct mk_list *w;
+
+		mk_cause_cancel(x->cause);
+		/* The streams are closed by now, and this frees them. */
+		while ((w = mk_list_pop(&x->waiters)) != NULL) {
+			struct waiter *last = MK_CONTAINER(w, struct waiter, node);
+			last->go_on(last->share);
+			mk_free(last);
+		}
+		mk_wtimer_stop(&x->timer);
+		if (!x->has_job)       /* a job that outlasts the stop still reads it */
+			mk_free(x);
+	}
+	mk_map_fini(&senders);
 }

@@ -464,9 +464,9 @@ static void hold_if_due(struct mk_xmlstream *x, bool has_more)
 	if (x->too_fast > 0) {
 		mk_wtimer_start(&x->timer, x->too_fast / 1000 + 1, rate_allows);
 		x->too_fast = 0;
-	} else if (mk_share_is_used(&x->share) && has_more) {
+	} else if (mk_share_is_used(&x->share, 0, MK_STANZA_COST) && has_more) {
 		x->waits_for_turn = true;
-		mk_share_wait(&x->share, next_part);
+		mk_share_wait(&x->share, 0, next_part);
 	} else {
 		return;
 	}

@@ -8,6 +8,7 @@
  */
 #include "http.h"
 
+#include <meerkat/fair.h>
 #include <stdio.h>
 
 #define MOVES_MAX 4                    /* of a connection                       */
@@ -373,7 +374,7 @@ static void serve(struct conn *c, int status)
 	} else {
 		r->status = 0;
 		r->in_job = true;
-		mk_job(r->giver, job_run, job_done, r);
+		mk_job_for(r->giver, r->account, job_run, job_done, r);
 	}
 }
 

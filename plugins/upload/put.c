@@ -8,6 +8,7 @@
 #include "upload.h"
 
 #include <errno.h>
+#include <meerkat/fair.h>
 #include <meerkat/rights.h>
 #include <unistd.h>
 
@@ -17,6 +18,7 @@ struct put {
 	const struct mk_http *h;
 	struct mk_http_req *r;
 	struct upload_slot slot;       /* strings are of r's arena              */
+	struct mk_jid *owner;          /* NULL: a domain or a component         */
 	struct piece in, out;          /* comes; is being written               */
 	int fd;                        /* -1: not open                          */
 	int err;                       /* of the last job                       */
@@ -79,16 +81,15 @@ static int is_before_reset(struct mk_store *st, const struct upload_slot *s)
 
 /* A slot is only a signature, so it is checked here whether its account may still upload: 0, -MK_EPERM or
  * -MK_EAGAIN. The slots of a domain or a component have no account. */
-static int check_account(struct mk_store *st, const struct upload_slot *s)
+static int check_account(struct mk_store *st, const struct put *p)
 {
-	struct mk_jid *user = NULL;
-	int r = 0;
+	int r;
 
-	if (*s->user != '\0' && mk_jid_make(mk_strz(s->user), mk_strz(s->domain), MK_STR_NONE, &user) == 0)
-		r = mk_account_is_active(user) ? mk_account_removed_since(st, user, s->id) : 1;
-	if (user != NULL && r == 0)
-		r = is_before_reset(st, s);
-	mk_jid_unref(&user);
+	if (p->owner == NULL)
+		return 0;
+	r = mk_account_is_active(p->owner) ? mk_account_removed_since(st, p->owner, p->slot.id) : 1;
+	if (r == 0)
+		r = is_before_reset(st, &p->slot);
 	return r > 0 ? -MK_EPERM : r;
 }
 
@@ -97,7 +98,7 @@ static void create(struct mk_inst *i, struct mk_store *st, void *data)
 	struct put *p = data;
 
 	p->has_run = true;
-	p->err = check_account(st, &p->slot);
+	p->err = check_account(st, p);
 	if (p->err == 0)
 		p->err = upload_create(i, st, &p->slot, &p->fd);
 }
@@ -128,7 +129,7 @@ static void finish(struct mk_inst *i, struct mk_store *st, void *data)
 	struct put *p = data;
 
 	p->has_run = true;
-	p->err = check_account(st, &p->slot);
+	p->err = check_account(st, p);
 	if (p->err == 0)
 		p->err = upload_finish(i, st, &p->slot, p->fd);
 	else
@@ -170,6 +171,7 @@ static void end(struct put *p)
 		close(p->fd);
 	mk_free(p->in.p);
 	mk_free(p->out.p);
+	mk_jid_unref(&p->owner);
 	mk_free(p);
 	upload_refuse(h, r, status, words_for(status));
 }
@@ -211,7 +213,7 @@ static void run(struct put *p, void (*fn)(struct mk_inst *, struct mk_store *, v
 {
 	p->is_busy = true;
 	p->has_run = false;
-	mk_job(p->inst, fn, then, p);
+	mk_job_for(p->inst, p->owner, fn, then, p);
 }
 
 static void hold(struct put *p, bool holds)
@@ -331,6 +333,8 @@ void upload_put(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *
 	}
 	p = mk_alloc(sizeof *p);
 	*p = (struct put){ .inst = i, .h = h, .r = r, .slot = s, .fd = -1 };
+	if (*s.user != '\0')
+		mk_jid_make(mk_strz(s.user), mk_strz(s.domain), MK_STR_NONE, &p->owner);
 	*h->own(r) = p;
 	hold(p, true);
 	run(p, create, done);

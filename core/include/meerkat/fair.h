@@ -1,0 +1,22 @@
+/*
+ * meerkat/fair.h - jobs that count for an account (since 1.63)
+ *
+ * Job threads are shared fairly among accounts. A job counts for the account whose stanza has led to it,
+ * without any help from the plugin. Work that begins elsewhere, as with an HTTP request, has to name its
+ * account. What the job and its `done` cause in turn counts for the same account.
+ */
+#ifndef MK_FAIR_H
+#define MK_FAIR_H
+
+#include <meerkat/plugin.h>
+
+MK_BEGIN_DECLS
+
+/* As mk_job. account is borrowed. With NULL the job counts for nobody, which suits work that a plugin does
+ * for all users together. */
+MK_API void mk_job_for(struct mk_inst *i, const struct mk_jid *account,
+	void (*fn)(struct mk_inst *i, struct mk_store *st, void *data),
+	void (*done)(struct mk_inst *i, void *data), void *data);
+
+MK_END_DECLS
+#endif

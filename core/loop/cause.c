@@ -1,0 +1,181 @@
+/*
+ * loop/cause.c - see cause.h
+ *
+ * An account has a record only while it has pending work.
+ */
+#include "loop/cause.h"
+
+#include "base/assert.h"
+#include "base/map.h"
+#include "base/ban.h"
+
+#define RIVALRY_USEC 1000000
+#define JOBS_MAX 1024                  /* of one account, however wide its window has become */
+#define BUCKETS 1024
+
+struct record {
+	struct mk_map_node node;       /* by cause                              */
+	unsigned pending, jobs;        /* jobs are part of pending              */
+	unsigned widened;              /* the window after a stall              */
+	bool has_progressed;
+	struct mk_worker *worker;      /* waits with msg, or NULL               */
+	struct mk_msg *msg;
+};
+
+_Thread_local uint64_t mk_cause;
+
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+static struct mk_map records;
+/* Written under the lock, and read without it. */
+static _Atomic unsigned pending_in_bucket[BUCKETS];
+static struct {
+	_Atomic uint64_t cause;
+	_Atomic mk_usec at, other_at;  /* when it had work, and when another cause did */
+} latest;
+
+static struct record *find(uint64_t cause)
+{
+	struct mk_map_node *n = mk_map_find_hash(&records, cause);
+
+	return n != NULL ? MK_CONTAINER(n, struct record, node) : NULL;
+}
+
+static void note_activity(uint64_t cause)
+{
+	if (latest.cause != cause) {
+		latest.other_at = latest.at;
+		latest.cause = cause;
+	}
+	latest.at = mk_self->now;
+}
+
+bool mk_cause_has_rivals(uint64_t cause)
+{
+	mk_usec at = latest.cause == cause ? latest.other_at : latest.at;
+
+	return at != 0 && (mk_self != NULL ? mk_self->now : mk_now_usec()) - at < RIVALRY_USEC;
+}
+
+static unsigned usual_window(uint64_t cause)
+{
+	return mk_cause_has_rivals(cause) ? MK_WINDOW_SHARED : MK_WINDOW_ALONE;
+}
+
+static unsigned window_of(const struct record *r)
+{
+	unsigned usual = usual_window(r->node.hash);
+
+	return r->widened > usual ? r->widened : usual;
+}
+
+static unsigned room_of(const struct record *r)
+{
+	unsigned window = window_of(r);
+
+	return r->pending < window && r->jobs < JOBS_MAX ? window - r->pending : 0;
+}
+
+static void wake_if_due(struct record *r)
+{
+	if (r->worker != NULL && r->pending <= window_of(r) / 2 && r->jobs < JOBS_MAX) {
+		mk_worker_post(r->worker, r->msg);
+		r->worker = NULL;
+	}
+}
+
+void mk_cause_add(uint64_t cause, enum mk_pending kind)
+{
+	struct record *r;
+
+	if (cause == 0)
+		return;
+	pthread_mutex_lock(&lock);
+	note_activity(cause);
+	if ((r = find(cause)) == NULL) {
+		r = mk_alloc(sizeof *r);
+		mk_map_insert(&records, &r->node, cause);
+	}
+	r->pending++;
+	r->jobs += kind == MK_PENDING_JOB;
+	pending_in_bucket[cause % BUCKETS]++;
+	pthread_mutex_unlock(&lock);
+}
+
+void mk_cause_remove(uint64_t cause, enum mk_pending kind)
+{
+	struct record *r;
+
+	if (cause == 0)
+		return;
+	pthread_mutex_lock(&lock);
+	r = find(cause);
+	mk_assert(r != NULL);
+	r->pending--;
+	r->jobs -= kind == MK_PENDING_JOB;
+	pending_in_bucket[cause % BUCKETS]--;
+	/* By 2, so that an account can't keep the wide window by refilling it. */
+	r->widened = r->widened > 2 ? r->widened - 2 : 0;
+	r->has_progressed = true;
+	wake_if_due(r);
+	if (r->pending == 0) {
+		mk_map_remove(&records, &r->node);
+		mk_free(r);
+	}
+	pthread_mutex_unlock(&lock);
+}
+
+unsigned mk_cause_room(uint64_t cause)
+{
+	unsigned room = usual_window(cause);
+	const struct record *r;
+
+	if (MK_LIKELY(pending_in_bucket[cause % BUCKETS] == 0))
+		return room;
+	pthread_mutex_lock(&lock);
+	if ((r = find(cause)) != NULL)
+		room = room_of(r);
+	pthread_mutex_unlock(&lock);
+	return room;
+}
+
+bool mk_cause_wait(uint64_t cause, struct mk_msg *m)
+{
+	struct record *r;
+	bool waits;
+
+	pthread_mutex_lock(&lock);
+	r = find(cause);
+	waits = r != NULL && room_of(r) == 0;
+	if (waits) {
+		mk_assert(r->worker == NULL);
+		r->worker = mk_self;
+		r->msg = m;
+		r->has_progressed = false;
+	}
+	pthread_mutex_unlock(&lock);
+	return waits;
+}
+
+void mk_cause_cancel(uint64_t cause)
+{
+	struct record *r;
+
+	pthread_mutex_lock(&lock);
+	if ((r = find(cause)) != NULL)
+		r->worker = NULL;
+	pthread_mutex_unlock(&lock);
+}
+
+void mk_cause_check_progress(uint64_t cause)
+{
+	struct record *r;
+
+	pthread_mutex_lock(&lock);
+	if ((r = find(cause)) != NULL) {
+		if (!r->has_progressed)
+			r->widened = 2 * r->pending;
+		r->has_progressed = false;
+		wake_if_due(r);
+	}
+	pthread_mutex_unlock(&lock);
+}
