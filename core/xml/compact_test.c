@@ -104,7 +104,8 @@ static void test_a_child_is_found_however_it_was_written(void **state)
 static void test_guards_do_not_parse_a_last_item(void **state)
 {
 	static const char *const wanted[] = { "urn:xmpp:sid:0", "urn:xmpp:hints", "urn:xmpp:carbons:2",
-		"urn:meerkat:pubsub", "http://jabber.org/protocol/muc#user", MK_NS_ROOM_NOTICE };
+		"urn:meerkat:pubsub", "http://jabber.org/protocol/muc#user", MK_NS_ROOM_NOTICE,
+		"http://jabber.org/protocol/pubsub", "http://jabber.org/protocol/amp" };
 	struct mk_stanza *c = compact("<message xmlns='jabber:client' type='headline'>"
 		"<event xmlns='http://jabber.org/protocol/pubsub#event'/><delay xmlns='urn:xmpp:delay'/>"
 		"</message>");

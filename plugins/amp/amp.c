@@ -5,6 +5,7 @@
  * or delivered, it is found out what would become of it, and the first rule that fits decides. Keeps
  * no state. Who may not see the recipient's presence is told nothing that depends on it.
  */
+#include <meerkat/compact.h>
 #include <meerkat/delivery.h>
 #include <meerkat/plugin.h>
 #include <meerkat/svc/roster.h>
@@ -47,7 +48,7 @@ static bool is_one_of(const char *word, const char *const *all, size_t n)
 /* The rules of a message, unless it tells what became of another one. */
 static const struct mk_elem *rules_of(const struct mk_stanza *s)
 {
-	const struct mk_elem *amp = mk_elem_child(mk_stanza_elem(s), "amp", NS_AMP);
+	const struct mk_elem *amp = mk_stanza_child(s, "amp", NS_AMP);
 
 	return amp != NULL && mk_elem_attr(amp, "status") == NULL ? amp : NULL;
 }

@@ -1,5 +1,7 @@
 #include "notice.h"
 
+#include <meerkat/compact.h>
+
 #include <strings.h>
 
 #define NS_HINTS   "urn:xmpp:hints"
@@ -215,7 +217,7 @@ bool push_is_over(const struct mk_stanza *answer)
 
 bool push_is_stopped(const struct mk_stanza *s, const char **node_out)
 {
-	const struct mk_elem *e = mk_elem_child(mk_stanza_elem(s), "pubsub", NS_PUBSUB);
+	const struct mk_elem *e = mk_stanza_child(s, "pubsub", NS_PUBSUB);
 	const struct mk_elem *a = e != NULL ? mk_elem_child(e, "affiliation", NULL) : NULL;
 	const char *now = a != NULL ? mk_elem_attr(a, "affiliation") : NULL;
 
