@@ -23,6 +23,7 @@ BENCH_RUN = \
 	test/bench/scenario/commands.c \
 	test/bench/scenario/contacts.c \
 	test/bench/scenario/cost.c \
+	test/bench/scenario/export.c \
 	test/bench/scenario/ledger.c \
 	test/bench/scenario/messages.c \
 	test/bench/scenario/metrics.c \

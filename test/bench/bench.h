@@ -104,6 +104,7 @@ struct options {
 	unsigned int part, parts;       /* part is counted from 1            */
 	const char *light_service;      /* NULL: muclight.DOMAIN             */
 	const char *account_command;
+	const char *import_command;
 	const char *domain_command;
 	const char *series;
 	const char *html;
@@ -379,6 +380,9 @@ void bosh_frame(struct bench *b, struct conn *c, struct buf *out);
 /* All that came is handled: a request has to wait at the server. */
 void bosh_poll(struct bench *b, struct conn *c);
 size_t bosh_feed(struct bench *b, struct conn *c, const char *s, size_t len);
+
+/* Where the SCRAM keys of a user are cached. */
+struct scram_keys *bench_keys(struct bench *b, uint32_t user);
 
 /* One complete element, or the header or the end of the stream. */
 void negotiate_element(struct bench *b, struct conn *c, enum token_kind kind,

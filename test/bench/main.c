@@ -402,13 +402,13 @@ int main(int argc, char **argv)
 		puts("meerkat-bench " MK_VERSION);
 		return 0;
 	}
+	signal(SIGPIPE, SIG_IGN);
 	if (prepare(&b) < 0)
 		return 2;
 	sigaction(SIGINT, &sa, NULL);
 	sigaction(SIGTERM, &sa, NULL);
 	if (b.mode->interrupt)
 		sigaction(SIGUSR1, &sa, NULL);
-	signal(SIGPIPE, SIG_IGN);
 
 	run(&b);
 	if (b.mode->finish)

@@ -133,6 +133,17 @@ static void auth_start(struct bench *b, struct conn *c)
 		auth_plain(b, c, user, password);
 }
 
+struct scram_keys *bench_keys(struct bench *b, uint32_t user)
+{
+	if (!b->keys[user]) {
+		b->keys[user] = bench_zeroed(1, sizeof(*b->keys[0]));
+		/* all have one password: with one salt, too, these are right */
+		if (b->latest_keys && !strchr(b->o.password_format, '%'))
+			*b->keys[user] = *b->latest_keys;
+	}
+	return b->keys[user];
+}
+
 static void auth_challenge(struct bench *b, struct conn *c, const char *s, size_t len)
 {
 	char msg[2 * SCRAM_TEXT_MAX], reply[2 * SCRAM_TEXT_MAX], text[4 * SCRAM_TEXT_MAX];
@@ -152,15 +163,9 @@ static void auth_challenge(struct bench *b, struct conn *c, const char *s, size_
 		respond(b, c, "");
 		return;
 	}
-	if (!b->keys[c->user]) {
-		b->keys[c->user] = bench_zeroed(1, sizeof(*b->keys[0]));
-		/* all have one password: with one salt, too, these are right */
-		if (b->latest_keys && !strchr(b->o.password_format, '%'))
-			*b->keys[c->user] = *b->latest_keys;
-	}
 	options_name(b->o.password_format, b->o.first_user + c->user, password,
 	             sizeof(password));
-	n = scram_final(c->scram, b->keys[c->user], password, msg, (size_t)n, reply,
+	n = scram_final(c->scram, bench_keys(b, c->user), password, msg, (size_t)n, reply,
 	                sizeof(reply));
 	if (n < 0 || base64_encode(reply, (size_t)n, text, sizeof(text)) < 0)
 		goto bad;

@@ -93,6 +93,8 @@ static const struct {
 	{ "account-command", TEXT, AT(account_command), "CMD",
 	  "scenario: creates $BENCH_USER@$BENCH_DOMAIN with $BENCH_PASSWORD\n"
 	  "                               (in-band registration)" },
+	{ "import-command", TEXT, AT(import_command), "CMD",
+	  "scenario: imports accounts and rosters (XEP-0227) from its stdin" },
 	{ "domain-command", TEXT, AT(domain_command), "CMD", "scenario: creates $BENCH_DOMAIN" },
 	{ "light-service", TEXT, AT(light_service), "NAME", "scenario: MUC Light rooms (muclight.DOMAIN)" },
 	{ "series", TEXT, AT(series), "FILE", "scenario: write a line of JSON each second; - is stdout" },
@@ -270,7 +272,7 @@ static int complain(const char *text)
 static int settle_scenario(const struct options *o)
 {
 	static const char own[] = " set part setup-only skip-setup account-command domain-command "
-		"light-service series html ";
+		"import-command light-service series html ";
 	static const char shared[] = " connect domain user-format password-format first-user resource mech "
 		"starttls direct-tls websocket bosh tls-priority tls-resume verify no-verify ca source-range "
 		"send-buffer concurrency timeout quiet service server-pid pin json ";
@@ -287,6 +289,8 @@ static int settle_scenario(const struct options *o)
 	}
 	if (o->setup_only && o->skip_setup)
 		return complain("--setup-only and --skip-setup exclude each other");
+	if (o->account_command && o->import_command)
+		return complain("--account-command and --import-command exclude each other");
 	if (o->light_service && options_name(o->light_service, 1, word, sizeof(word)) <= 0)
 		return bad_value("light-service", o->light_service);
 	return 0;

@@ -120,9 +120,9 @@ static bool field(const char **pos, const char *stop, char name,
 	return true;
 }
 
-static int keys_make(struct scram_keys *k, enum scram_hash hash,
-                     const char *password, const uint8_t *salt, size_t salt_len,
-                     uint32_t iterations)
+int scram_keys_make(struct scram_keys *k, enum scram_hash hash,
+                    const char *password, const uint8_t *salt, size_t salt_len,
+                    uint32_t iterations)
 {
 	gnutls_datum_t pw = { (unsigned char *)password, (unsigned int)strlen(password) };
 	gnutls_datum_t st = { (unsigned char *)salt, (unsigned int)salt_len };
@@ -169,8 +169,8 @@ int scram_final(struct scram *s, struct scram_keys *keys, const char *password,
 	iterations = strtoul(digits, NULL, 10);
 	if (iterations == 0 || iterations > ITERATIONS_MAX)
 		return -1;
-	if (keys_make(keys, s->hash, password, salt, (size_t)salt_len,
-	              (uint32_t)iterations) < 0)
+	if (scram_keys_make(keys, s->hash, password, salt, (size_t)salt_len,
+	                    (uint32_t)iterations) < 0)
 		return -1;
 
 	without = snprintf(out, cap, "c=biws,r=%.*s", (int)nonce_len, nonce);

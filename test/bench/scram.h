@@ -30,6 +30,11 @@ struct scram_keys {
 	uint8_t server_key[SCRAM_HASH_MAX];
 };
 
+/* Computes the keys, unless k has them for this salt and count. 0 or -1. */
+int scram_keys_make(struct scram_keys *k, enum scram_hash hash,
+                    const char *password, const uint8_t *salt, size_t salt_len,
+                    uint32_t iterations);
+
 /* One exchange. */
 struct scram {
 	enum scram_hash hash;

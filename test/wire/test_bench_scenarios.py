@@ -1,5 +1,6 @@
 """`meerkat-bench scenario` against a real server: the shipped scenarios, and what its ledger reports."""
 
+import concurrent.futures
 import contextlib
 import json
 import os
@@ -67,22 +68,20 @@ def test_phones(open_server):
 
 
 @pytest.mark.parametrize("name, variables, counter, least", [
-    ("chat", {"wait": "100ms"}, "received", 0),
-    ("muc", {"rooms": 2}, "received", 8),
-    ("muc-light", {"rooms": 2}, "received", 8),
+    ("chat", {}, "received", 4 * 2),
+    ("muc", {"rooms": 2}, "received", 4 * 2 * 2),
+    ("muc-light", {"rooms": 2}, "received", 4 * 2 * 2),
     ("archive", {"history": 3, "page": 2}, "archive_results", 4 * 2 * 6),
     ("room-archive", {"history": 3, "page": 2, "rooms": 2}, "archive_results", 4 * 2 * 6),
     ("inbox", {"history": 1, "rooms": 1}, "inbox_results", 4 * 2 * 2),
 ])
 def test_shipped(open_server, name, variables, counter, least):
-    """On domains that the run creates."""
+    """4 users do their step twice, on domains that the run creates."""
     add = "%s domain add $BENCH_DOMAIN people %s" % (ctl(open_server), open_server.certs)
     counters = run(command(open_server, SCENARIOS / (name + ".yml"), "--domain-command", add,
                            "--domain", name + "%d.example", **TINY | variables))["counters"]
     assert counters[counter] >= least
-    # A chat step is skipped if the partner has not logged in yet.
-    assert counters["messages"] + counters["skipped"] >= 8
-    assert counters["received"] == counters["expected"]
+    assert counters["received"] == counters["expected"] and counters["skipped"] == 0
     assert name + "2.example" in open_server.ctl("domain", "list").stdout
 
 
@@ -95,12 +94,35 @@ def test_a_broken_limit_fails_the_run(open_server):
 def test_parts_share_the_users(open_server, tmp_path):
     """With accounts that a command creates."""
     register = ctl(open_server) + " account register $BENCH_USER@$BENCH_DOMAIN $BENCH_PASSWORD"
-    for part in (1, 2):
-        run(command(open_server, SCENARIOS / "muc-light.yml", "--domain", open_server.strange,
-                    "--account-command", register, "--part", "%d/2" % part, "--series", tmp_path / str(part),
-                    **TINY | {"domains": 1, "users": 6}))
-        lines = (tmp_path / str(part)).read_text()
-        assert lines
+    parts = [command(open_server, SCENARIOS / "chat.yml", "--domain", open_server.strange,
+                     "--account-command", register, "--part", "%d/2" % k, "--series", tmp_path / str(k),
+                     **TINY | {"domains": 1, "users": 6}) for k in (1, 2)]
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        assert [summary["counters"]["prepared"] for summary in pool.map(run, parts)] == [4, 2]
+    merged = run([parts[0][0], "merge", "--json", tmp_path / "1", tmp_path / "2"])
+    assert merged["latencies"]["delivery"]["count"] == 6 * 2
+
+
+def test_accounts_and_rosters_are_imported(open_server):
+    """This domain has no in-band registration."""
+    run(command(open_server, SCENARIOS / "phones.yml", "--domain", open_server.strange, "--setup-only",
+                "--user-format", "imported%d", "--import-command", ctl(open_server) + " account import -",
+                users=3))
+    assert open_server.ctl("roster", "list", "imported3@" + open_server.strange).stdout.count("both") == 2
+
+
+@pytest.mark.parametrize("options, status, words", [
+    ([], 1, "allow in-band registration"),
+    (["--skip-setup"], 1, "nobody could log in"),
+    (["--set", "user=1"], 2, "there is no variable 'user'"),
+    (["--rate", "1"], 2, "--set NAME=VALUE"),
+    (["--part", "2/2"], 2, "use fewer parts"),
+])
+def test_a_run_that_cannot_work_says_why(open_server, options, status, words):
+    p = subprocess.run(command(open_server, SCENARIOS / "phones.yml", "--domain", open_server.strange,
+                               *options, users=2, duration=0, settle=0),
+                       capture_output=True, text=True, timeout=300)
+    assert p.returncode == status and words in p.stderr, p.stderr
 
 
 # The test acts during the phase `hold`, and ends it with SIGUSR1.

@@ -6,10 +6,9 @@
  */
 #include "run.h"
 
+#include <fcntl.h>
 #include <spawn.h>
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -28,7 +27,8 @@ static void wait_for_one(struct batch *b)
 	b->running--;
 }
 
-static void spawn(struct batch *b)
+/* input becomes the standard input of the command. */
+static void spawn(struct batch *b, int input)
 {
 	char *argv[] = { "sh", "-c", (char *)b->command, NULL };
 	posix_spawn_file_actions_t actions;
@@ -39,6 +39,7 @@ static void spawn(struct batch *b)
 	/* Our standard output is for the result. */
 	posix_spawn_file_actions_init(&actions);
 	posix_spawn_file_actions_adddup2(&actions, STDERR_FILENO, STDOUT_FILENO);
+	posix_spawn_file_actions_adddup2(&actions, input, STDIN_FILENO);
 	b->started++;
 	if (posix_spawn(&pid, "/bin/sh", &actions, NULL, argv, environ) == 0)
 		b->running++;
@@ -56,21 +57,29 @@ static void finish(struct batch *b)
 		        b->option, b->failed, b->started);
 }
 
-static bool is_first_of_domain(const struct run *r, const struct circle *c)
-{
-	for (const struct circle *other = r->circles; other < c; other++) {
-		if (strcmp(other->domain, c->domain) == 0)
-			return false;
-	}
-	return true;
-}
-
 static void set_name(const char *variable, const char *format, uint32_t number)
 {
 	char name[NAME_MAX_BYTES] = "";
 
 	options_name(format, number, name, sizeof(name));
 	setenv(variable, name, 1);
+}
+
+static void import(struct run *r)
+{
+	struct batch b = { .option = "--import-command", .command = r->bench->o.import_command };
+	int ends[2];
+	FILE *out = pipe2(ends, O_CLOEXEC) == 0 ? fdopen(ends[1], "w") : NULL;
+
+	if (!out) {
+		perror("meerkat-bench: pipe");
+		exit(STATS_ERROR);
+	}
+	spawn(&b, ends[0]);
+	close(ends[0]);
+	export_accounts(r, out);
+	fclose(out);
+	finish(&b);
 }
 
 void commands_run(struct run *r)
@@ -80,17 +89,19 @@ void commands_run(struct run *r)
 	struct batch accounts = { .option = "--account-command", .command = o->account_command };
 
 	for (const struct circle *c = r->circles; domains.command && c < r->circles + r->n_circles; c++) {
-		if (!is_first_of_domain(r, c))
+		if (!circle_is_first_of_domain(r, c))
 			continue;
 		setenv("BENCH_DOMAIN", c->domain, 1);
-		spawn(&domains);
+		spawn(&domains, STDIN_FILENO);
 	}
 	finish(&domains);
 	for (const struct user *u = r->users; accounts.command && u < r->users + r->n_users; u++) {
 		setenv("BENCH_DOMAIN", u->circle->domain, 1);
 		set_name("BENCH_USER", o->user_format, o->first_user + u->index);
 		set_name("BENCH_PASSWORD", o->password_format, o->first_user + u->index);
-		spawn(&accounts);
+		spawn(&accounts, STDIN_FILENO);
 	}
 	finish(&accounts);
+	if (o->import_command)
+		import(r);
 }

@@ -244,6 +244,13 @@ static bool check_phase(struct document *d, yaml_node_t *node, const struct plan
 	return document_fail(d, node, "there is no phase '%s'; the phases are: %s", name, known);
 }
 
+static bool is_loss(const char *name)
+{
+	const char *metric = strrchr(name, '.') ? strrchr(name, '.') + 1 : name;
+
+	return strcmp(metric, "lost") == 0 || strcmp(metric, "lost_acknowledged") == 0;
+}
+
 static bool read_limit(struct document *d, yaml_node_t *node, struct plan *plan)
 {
 	struct limit_names *names = &plan->limit_names[plan->n_limits];
@@ -262,6 +269,8 @@ static bool read_limit(struct document *d, yaml_node_t *node, struct plan *plan)
 	    (is_share && !check_metric(d, node, plan, names->total, false)) ||
 	    (names->phase[0] && !check_phase(d, node, plan, names->phase)))
 		return false;
+	if (names->phase[0] && is_loss(names->metric))
+		return document_fail(d, node, "loss is known only at the end of the run; remove 'phase'");
 	plan->limits[plan->n_limits++] = (struct stats_limit){
 		.kind = is_latency ? STATS_LIMIT_LATENCY : is_share ? STATS_LIMIT_SHARE : STATS_LIMIT_COUNT,
 		.metric = names->metric,

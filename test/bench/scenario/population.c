@@ -66,6 +66,15 @@ bool population_create(struct run *r)
 	return true;
 }
 
+bool circle_is_first_of_domain(const struct run *r, const struct circle *c)
+{
+	for (const struct circle *other = r->circles; other < c; other++) {
+		if (strcmp(other->domain, c->domain) == 0)
+			return false;
+	}
+	return true;
+}
+
 const char *user_address(const struct user *u, char *out)
 {
 	const struct options *o = &u->run->bench->o;

@@ -192,6 +192,10 @@ static int finish(struct bench *b)
 	struct run *r = b->state;
 	int status;
 
+	if (b->n_logins == 0 && !r->is_aborted) {
+		fputs("meerkat-bench: nobody could log in\n", stderr);
+		r->is_aborted = true;
+	}
 	ledger_close(r);
 	setup_free(r);
 	for (uint32_t i = 0; i < r->n_users; i++) {

@@ -16,6 +16,7 @@
 #include "timers.h"
 #include "xml.h"
 
+#include <stdio.h>
 #include <sys/queue.h>
 #include <time.h>
 
@@ -75,12 +76,19 @@ enum step_result {
 	STEP_DONE,
 	STEP_WAITS,             /* for a stanza, which goes to the step's handler   */
 	STEP_CONNECTS,          /* it is done when the user is online               */
+	STEP_CLOSES,            /* it is done when the user is offline              */
 	STEP_POLLS,             /* it is started again shortly                      */
 	STEP_SKIPPED,           /* the user, or a partner, is not there             */
 	STEP_FAILED,
 };
 
-enum task_state { TASK_READY, TASK_WAITS_FOR_STANZA, TASK_WAITS_FOR_LOGIN, TASK_PARKED };
+enum task_state {
+	TASK_READY,
+	TASK_WAITS_FOR_STANZA,
+	TASK_WAITS_FOR_LOGIN,
+	TASK_WAITS_FOR_CLOSE,
+	TASK_PARKED,            /* its step begins when the user is online */
+};
 
 struct task {
 	LIST_ENTRY(task) link;
@@ -177,6 +185,7 @@ uint64_t run_timeout(const struct run *r);
 
 /* Makes the circles and users of this part. False after a message. */
 bool population_create(struct run *r);
+bool circle_is_first_of_domain(const struct run *r, const struct circle *c);
 /* These return out, which has ADDRESS_MAX bytes. */
 const char *user_address(const struct user *u, char *out);
 const char *room_address(const struct user *u, int of, uint32_t room, char *out);
@@ -199,10 +208,11 @@ void phases_start(struct run *r);
 /* Ends the tasks of the present phase and starts no more of them. The phase drains as usual. */
 void phases_cut_short(struct run *r);
 
-/* ---- commands.c, setup.c ---- */
+/* ---- commands.c, export.c, setup.c ---- */
 
-/* Runs --domain-command and --account-command, and waits for them. */
+/* Runs --domain-command, --account-command and --import-command, and waits for them. */
 void commands_run(struct run *r);
+void export_accounts(struct run *r, FILE *out);
 /* Calls phases_start when accounts, contacts, PEP nodes and rooms exist. */
 void setup_start(struct run *r);
 void setup_free(struct run *r);

@@ -111,8 +111,8 @@ static void member_done(void *owner, bool has_failed)
 
 	p->running--;
 	if (has_failed)
-		give_up(p->run, "allow in-band registration or give an --account-command, and check that the "
-		        "server offers what the scenario uses");
+		give_up(p->run, "allow in-band registration, or give --import-command or "
+		        "--account-command; and check that the server offers what the scenario uses");
 	else if (p->started < p->circle->size || p->running > 0)
 		start_members(p, p->run->bench->now);
 	else if (p->stage == VERIFY)
@@ -134,7 +134,7 @@ static void admit_circles(struct run *r)
 
 		for (struct user *u = c->members; u < c->members + c->size; u++) {
 			u->subscriptions = bench_zeroed(c->size, 1);
-			u->conn->registers = !o->account_command;
+			u->conn->registers = !o->account_command && !o->import_command;
 		}
 		*p = (struct preparation){ .run = r, .circle = c };
 		s->circles_under_way++;

@@ -26,7 +26,7 @@ static const struct {
 	step_stanza_fn *answer, *presence;
 } kinds[STEP_KINDS] = {
 	[STEP_LOGIN] = { NEEDS_NOTHING, step_login, NULL, NULL },
-	[STEP_LOGOUT] = { NEEDS_NOTHING, step_logout, NULL, NULL },
+	[STEP_LOGOUT] = { NEEDS_LOGIN, step_logout, NULL, NULL },
 	[STEP_RESUME] = { NEEDS_SESSION, step_break, NULL, NULL },
 	[STEP_RECONNECT] = { NEEDS_SESSION, step_break, NULL, NULL },
 	[STEP_PRESENCE] = { NEEDS_SESSION, step_presence, NULL, own_presence_seen },
@@ -115,6 +115,9 @@ static void proceed(struct task *t, enum step_result result)
 	case STEP_CONNECTS:
 		wait_until(t, TASK_WAITS_FOR_LOGIN, now + task_step(t)->duration + timeout);
 		return;
+	case STEP_CLOSES:
+		wait_until(t, TASK_WAITS_FOR_CLOSE, now + timeout);
+		return;
 	case STEP_POLLS:
 		wait_until(t, TASK_READY, now + POLL_INTERVAL);
 		return;
@@ -157,8 +160,8 @@ static void on_timer(void *owner)
 	struct task *t = owner, ended;
 
 	if (t->state != TASK_READY) {
-		proceed(t, task_fail(t, t->state == TASK_WAITS_FOR_STANZA ? "no answer within --timeout"
-		                        : "not online within --timeout", (struct span){ 0 }));
+		proceed(t, task_fail(t, t->user->state == USER_CONNECTING ? "no connection within --timeout"
+		                        : "no answer within --timeout", (struct span){ 0 }));
 	} else if (t->position < t->script->n_steps) {
 		begin_step(t);
 	} else {
@@ -225,7 +228,8 @@ void tasks_wake(struct user *u)
 	LIST_FOREACH(t, &u->tasks, link) {
 		if (t->state == TASK_PARKED)
 			wait_until(t, TASK_READY, user_now(u));
-		else if (t->state == TASK_WAITS_FOR_LOGIN && u->state == USER_ONLINE)
+		else if ((t->state == TASK_WAITS_FOR_LOGIN && u->state == USER_ONLINE) ||
+		         (t->state == TASK_WAITS_FOR_CLOSE && u->state == USER_OFFLINE))
 			proceed(t, STEP_DONE);
 		else if (t->state == TASK_WAITS_FOR_LOGIN && u->state == USER_OFFLINE)
 			proceed(t, task_fail(t, "could not log in", (struct span){ 0 }));

@@ -91,9 +91,10 @@ static void go_online(struct user *u)
 static void restored(void *owner, bool has_failed)
 {
 	struct user *u = owner;
+	bool is_incomplete = has_failed || (u->is_in_rooms && !u->has_joined);
 
 	u->starting = NULL;
-	if (u->state == USER_CONNECTING || (has_failed && u->restore_attempts++ < RESTORE_ATTEMPTS)) {
+	if (u->state == USER_CONNECTING || (is_incomplete && u->restore_attempts++ < RESTORE_ATTEMPTS)) {
 		u->starting = task_start(u, &restore, next_attempt(u), restored, u);
 		return;
 	}
@@ -183,11 +184,6 @@ enum step_result step_logout(struct task *t)
 	struct user *u = t->user;
 	bool is_busy = u->state != USER_ONLINE || u->awaited || u->queued_messages;
 
-	if (u->state == USER_OFFLINE)
-		return t->count ? STEP_DONE : STEP_SKIPPED;
-	t->count = 1;
-	if (u->state == USER_CLOSING)
-		return STEP_POLLS;
 	u->is_available = u->is_in_rooms = false;
 	if (is_busy && user_now(u) < t->due + u->run->plan.drain)
 		return STEP_POLLS;
@@ -198,12 +194,12 @@ enum step_result step_logout(struct task *t)
 	if (u->conn->state == CONN_READY) {
 		conn_acknowledge(u->run->bench, u->conn);
 		conn_close(u->run->bench, u->conn);
-	} else if (u->conn->state != CONN_DEAD) {
-		conn_reset(u->run->bench, u->conn);
-	} else {
-		go_offline(u);
+		return STEP_CLOSES;
 	}
-	return STEP_POLLS;
+	if (u->conn->state != CONN_DEAD)
+		conn_reset(u->run->bench, u->conn);
+	go_offline(u);
+	return task_fail(t, "no connection", (struct span){ 0 });
 }
 
 /* resume and reconnect */

@@ -26,9 +26,11 @@ groups:
     on_login: [ presence ]
 
 phases:
-  - name: log_in
+  - name: arrive
+    cost_per: login
     activities:
-      - { group: users, concurrency: 20, steps: [ login ] }
+      - { group: users, arrival_rate: $arrival_rate, steps: [ login ] }
+
   - name: write
     activities:
       - group: users
@@ -37,9 +39,6 @@ phases:
           - repeat:
               times: $history
               steps: [ chat, pause: $interval / 100 ]
-  - name: log_out
-    activities:
-      - { group: users, concurrency: 20, steps: [ logout ] }
 
   - name: read
     cost_per: archive
@@ -47,7 +46,6 @@ phases:
       - group: users
         arrival_rate: $arrival_rate
         steps:
-          - login
           - pause: $wait
           - repeat:
               times: $repeats
@@ -55,7 +53,10 @@ phases:
                 - archive: { from: oldest, page: $page, pages: 0 }
                 - pause: $interval
           - pause: $wait
-          - logout
+
+  - name: depart
+    activities:
+      - { group: users, arrival_rate: $arrival_rate, steps: [ logout ] }
 
 limits:
   - { count: lost, max: 0 }

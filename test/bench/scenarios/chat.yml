@@ -24,13 +24,17 @@ groups:
     on_login: [ presence ]
 
 phases:
+  - name: arrive
+    cost_per: login
+    activities:
+      - { group: users, arrival_rate: $arrival_rate, steps: [ login ] }
+
   - name: talk
     cost_per: messages
     activities:
       - group: users
         arrival_rate: $arrival_rate
         steps:
-          - login
           - pause: $wait
           - repeat:
               times: $repeats
@@ -38,7 +42,10 @@ phases:
                 - chat: { bytes: 100 }
                 - pause: $interval
           - pause: $wait
-          - logout
+
+  - name: depart
+    activities:
+      - { group: users, arrival_rate: $arrival_rate, steps: [ logout ] }
 
 limits:
   - { count: lost, max: 0 }

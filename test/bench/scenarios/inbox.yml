@@ -27,9 +27,11 @@ groups:
     on_login: [ presence ]
 
 phases:
-  - name: log_in
+  - name: arrive
+    cost_per: login
     activities:
-      - { group: users, concurrency: 20, steps: [ login ] }
+      - { group: users, arrival_rate: $arrival_rate, steps: [ login ] }
+
   - name: write
     activities:
       - group: users
@@ -38,9 +40,6 @@ phases:
           - repeat:
               times: $history
               steps: [ chat, light_message, pause: $interval / 100 ]
-  - name: log_out
-    activities:
-      - { group: users, concurrency: 20, steps: [ logout ] }
 
   - name: read
     cost_per: inbox
@@ -48,7 +47,6 @@ phases:
       - group: users
         arrival_rate: $arrival_rate
         steps:
-          - login
           - pause: $wait
           - repeat:
               times: $repeats
@@ -56,7 +54,10 @@ phases:
                 - inbox: { page: 50 }
                 - pause: $interval
           - pause: $wait
-          - logout
+
+  - name: depart
+    activities:
+      - { group: users, arrival_rate: $arrival_rate, steps: [ logout ] }
 
 limits:
   - { count: lost, max: 0 }

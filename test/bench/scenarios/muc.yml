@@ -26,13 +26,17 @@ groups:
     on_login: [ presence, join ]
 
 phases:
+  - name: arrive
+    cost_per: login
+    activities:
+      - { group: users, arrival_rate: $arrival_rate, steps: [ login ] }
+
   - name: talk
     cost_per: messages
     activities:
       - group: users
         arrival_rate: $arrival_rate
         steps:
-          - login
           - pause: $wait
           - repeat:
               times: $repeats
@@ -40,7 +44,10 @@ phases:
                 - muc_message: { bytes: 100 }
                 - pause: $interval
           - pause: $wait
-          - logout
+
+  - name: depart
+    activities:
+      - { group: users, arrival_rate: $arrival_rate, steps: [ logout ] }
 
 limits:
   - { count: lost, max: 0 }

@@ -28,9 +28,11 @@ groups:
     on_login: [ presence ]
 
 phases:
-  - name: log_in
+  - name: arrive
+    cost_per: login
     activities:
-      - { group: users, concurrency: 20, steps: [ login ] }
+      - { group: users, arrival_rate: $arrival_rate, steps: [ login ] }
+
   - name: write
     activities:
       - group: users
@@ -39,9 +41,6 @@ phases:
           - repeat:
               times: $history
               steps: [ light_message, pause: $interval / 100 ]
-  - name: log_out
-    activities:
-      - { group: users, concurrency: 20, steps: [ logout ] }
 
   - name: read
     cost_per: archive
@@ -49,7 +48,6 @@ phases:
       - group: users
         arrival_rate: $arrival_rate
         steps:
-          - login
           - pause: $wait
           - repeat:
               times: $repeats
@@ -57,7 +55,10 @@ phases:
                 - archive: { of: light_rooms, from: oldest, page: $page, pages: 0 }
                 - pause: $interval
           - pause: $wait
-          - logout
+
+  - name: depart
+    activities:
+      - { group: users, arrival_rate: $arrival_rate, steps: [ logout ] }
 
 limits:
   - { count: lost, max: 0 }
