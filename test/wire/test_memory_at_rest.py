@@ -3,7 +3,8 @@
 import re
 from typing import Any
 
-from mk import child, to_str
+from mk import child, name, text, to_str
+from mk.muc import Stage, bodies, nick
 from mk.pubsub import EVENT, Node, ok
 
 NODE = "urn:example:devices"
@@ -24,3 +25,30 @@ def test_a_last_item_is_cached_as_text(make_server: Any, pubsub: Any) -> None:
     assert events[0] == events[1] and events[0].count("device id=") == 200
     sizes = re.findall(r'(?m)^meerkat_cache_bytes\{.*cache="last".*\} (\d+)$', server.ctl("metrics").stdout)
     assert len(PAYLOAD) < sum(map(int, sizes)) < len(PAYLOAD) + 1500
+
+
+def test_what_waits_of_a_room_survives_an_upgrade(make_server: Any, connect: Any, sm: Any) -> None:
+    """The history, the occupants' presence, and the queue of a client that is disconnected."""
+    server = make_server({})
+    owner, late = (connect(server.account(), server=server, presence="") for _ in range(2))
+    room = Stage(server, server.account, connect).address()
+    room.create(owner, "owner")
+    phone = sm(server.account(), server=server).authenticate()
+    phone.bind("phone")
+    phone.enable()
+    room.join(phone, "phone")
+    phone.kill()
+    room.presence(owner, "<status>a &lt; b</status>")
+    room.said(owner, "before")
+    server.ctl("upgrade", "--strict")
+    room.said(owner, "after")
+
+    back = sm(phone.account, server=server).authenticate()
+    assert name(back.resume_of(phone)) == "resumed"
+    presence, *messages = (back.until(lambda e: name(e) in ("presence", "message")) for _ in range(3))
+    assert (nick(presence), text(presence, "status")) == ("owner", "a < b")
+    assert bodies(messages) == ["before", "after"]
+    assert {e.get("to") for e in (presence, *messages)} == {phone.jid}
+    joined = room.join(late, "late")
+    assert bodies(joined.history) == ["before", "after"]
+    assert [text(p, "status") for p in joined.others if nick(p) == "owner"] == ["a < b"]
