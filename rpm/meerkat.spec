@@ -286,6 +286,7 @@ fi
 %{_bindir}/meerkat-bench
 %{_datadir}/meerkat-bench
 %{_mandir}/man1/meerkat-bench.1*
+%{_mandir}/man5/meerkat-bench-scenario.5*
 
 %files devel
 %license COPYING

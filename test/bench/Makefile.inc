@@ -72,7 +72,7 @@ dist_scenario_DATA = \
 noinst_PROGRAMS += test/bench/relay
 test_bench_relay_SOURCES = test/bench/relay.c
 test_bench_relay_CPPFLAGS = -D_GNU_SOURCE
-dist_man_MANS += man/meerkat-bench.1
+dist_man_MANS += man/meerkat-bench.1 man/meerkat-bench-scenario.5
 EXTRA_DIST += test/bench/README.md test/bench/capacity test/bench/crowds.py test/bench/far test/bench/fanout test/bench/levels \
 	test/bench/faults test/bench/million test/bench/moving.py test/bench/nodes test/bench/peers.py test/bench/room-traffic \
 	test/bench/tokens.py test/bench/web.py
@@ -86,6 +86,11 @@ test_bench_bench_test_SOURCES = $(BENCH_PARTS) test/bench/bench_test.c
 test_bench_bench_test_CPPFLAGS = $(BENCH_CPPFLAGS)
 test_bench_bench_test_CFLAGS = $(AM_CFLAGS) $(GNUTLS_CFLAGS) $(CMOCKA_CFLAGS)
 test_bench_bench_test_LDADD = $(GNUTLS_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += test/bench/scenario/plan_test
+test_bench_scenario_plan_test_SOURCES = $(BENCH_PLAN) test/bench/scenario/timers.c test/bench/scenario/plan_test.c
+test_bench_scenario_plan_test_CPPFLAGS = $(BENCH_CPPFLAGS)
+test_bench_scenario_plan_test_CFLAGS = $(meerkat_bench_CFLAGS) $(CMOCKA_CFLAGS)
+test_bench_scenario_plan_test_LDADD = $(YAML_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += test/bench/scenario/stats_test
 test_bench_scenario_stats_test_SOURCES = $(BENCH_STATS) test/bench/hist.c test/bench/proc.c \
 	test/bench/scenario/stats_test.c
