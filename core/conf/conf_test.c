@@ -192,7 +192,7 @@ static const struct mistake mistakes[] = {
 	{ "storage: { journal: { max: 1MB, segment: 1MB } }\n", "m.yml:1:28: setting "
 	  "'storage.journal.max': is too small: it must hold at least two segments\n" },
 	{ "storage: { journal: { sink: 1ms } }\n", "m.yml:1:23: setting 'storage.journal.sink': unknown; "
-	  "did you mean 'sync'? (allowed: segment, max, sync)\n" },
+	  "did you mean 'sync'? (allowed: segment, max, sync, ack_delay)\n" },
 	/* host types and domains */
 	{ "host_types: people\n", "m.yml:1:13: setting 'host_types': expected entries by name, found a word\n" },
 	{ "host_types: { 1st: }\n", "m.yml:1:15: setting 'host_types.1st': not a name: use a-z, 0-9, '_' "
@@ -380,6 +380,7 @@ static void test_defaults_are_those_of_S_09(void **state)
 	assert_null(c->backends[0].node);
 	assert_int_equal(c->append_queue, 200000);
 	assert_int_equal(c->append_wait_ms, 500);
+	assert_int_equal(c->archive_wait_ms, 60000);
 	assert_int_equal(c->start_wait_ms, 24 * 3600 * 1000);
 	assert_int_equal(c->journal_segment, 16 << 20);
 	assert_int_equal(c->journal_max, INT64_C(2) << 30);

@@ -239,6 +239,9 @@ static void storage(struct build *b)
 	size_t k = 0;
 
 	fill(b, &mk_storage_schema, also, n, "storage", c);
+	/* An operator who has set only append_wait has limited the wait of all rows. */
+	if (mk_node_get(n, "append_wait") != NULL && mk_node_get(n, "archive_wait") == NULL)
+		c->archive_wait_ms = 0;
 	fill(b, &mk_journal_schema, NULL, mk_node_get(n, "journal"), "storage.journal", c);
 	if (c->journal_max != 0 && c->journal_max < 2 * c->journal_segment)
 		REFUSE(b, mk_node_get(mk_node_get(n, "journal"), "max"), "storage.journal", "max",

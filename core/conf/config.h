@@ -123,6 +123,7 @@ struct mk_config {
 	int64_t append_queue;          /* rows waiting for write-behind         */
 	int64_t append_memory;         /* bytes of them and their stanzas       */
 	int64_t append_wait_ms;        /* how long the first of a batch waits   */
+	int64_t archive_wait_ms;       /* the same for deferred rows; 0: none is */
 	int64_t start_wait_ms;         /* for a backend that is away            */
 	int64_t journal_segment, journal_max;          /* bytes                 */
 	int64_t journal_sync_ms;       /* longest wait of a group fdatasync     */

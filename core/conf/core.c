@@ -168,6 +168,10 @@ static const struct mk_conf_item storage_items[] = {
 		"Memory that these rows may take. With more, senders wait."),
 	TIME(C, "append_wait", append_wait_ms, RESTART, "500ms", "0..1s",
 		"How long write-behind waits for more rows before it writes."),
+	TIME(C, "archive_wait", archive_wait_ms, RESTART, "1m", "0..10m",
+		"How long rows of archives may wait in the journal, so that SQLite writes more of them at "
+		"once. Queries see them without delay. 0: no longer than other rows; that is the default "
+		"if append_wait is set."),
 	TIME(C, "start_wait", start_wait_ms, RESTART, "1d", "0..365d",
 		"How long the start waits for a database that can't be reached yet. 0: not at "
 		"all."),

@@ -36,7 +36,7 @@ static inline void advance(struct mk_stanza *s, uint8_t progress)
 {
 	uint8_t before = mk_stanza_stage(s), stage = progress | (before & MK_STAGE_RECIPIENT_ONLY);
 
-	if ((before & ~MK_STAGE_RECIPIENT_ONLY) == MK_STAGE_ACCEPTED)
+	if ((before & ~MK_STAGE_RECIPIENT_ONLY) == MK_STAGE_ACCEPTED || (before & MK_STAGE_DELIVERED))
 		return;
 	if (s->original == NULL && __atomic_load_n(&s->journal, __ATOMIC_RELAXED) == NULL)
 		atomic_store_explicit(&s->stage, stage, memory_order_relaxed);
@@ -116,6 +116,25 @@ bool mk_ev_accept(struct mk_ev_stanza *ev, int64_t newest)
 		return true;
 	set_progress(s, MK_STAGE_ACCEPTED);
 	return false;
+}
+
+bool mk_ev_is_journaled(const struct mk_ev_stanza *ev)
+{
+	const struct mk_stanza *s = ev->stanza;
+
+	if ((s->flags & MK_STANZA_REPLAYED) || s->type == MK_TYPE_GROUPCHAT || s->to == NULL ||
+	    (s->to != ev->to && !mk_jid_bare_eq(s->to, ev->to)))
+		return false;
+	if (ev->session != NULL)
+		return (ev->session->flags & MK_SES_ACKS) && mk_journal_is_open() && mk_stanza_storable(s);
+	while (s != NULL && __atomic_load_n(&s->journal, __ATOMIC_ACQUIRE) == NULL)
+		s = mk_stanza_stage_parent(s);
+	return s != NULL;
+}
+
+bool mk_ev_replays_rows_only(const struct mk_ev_stanza *ev)
+{
+	return (ev->stanza->flags & MK_STANZA_REPLAYED) && (mk_stanza_stage(ev->stanza) & MK_STAGE_DELIVERED);
 }
 
 void mk_stanza_set_stored(struct mk_stanza *s, bool is_accepted)

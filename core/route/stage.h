@@ -9,10 +9,10 @@
 
 #include "session/session.h"
 
-/* The enum mk_stage of s, without MK_STAGE_RECIPIENT_ONLY. */
+/* The enum mk_stage of s, without its flags. */
 static inline uint8_t mk_stage_of(const struct mk_stanza *s)
 {
-	return mk_stanza_stage(s) & (uint8_t)~MK_STAGE_RECIPIENT_ONLY;
+	return mk_stanza_stage(s) & (uint8_t)~(MK_STAGE_RECIPIENT_ONLY | MK_STAGE_DELIVERED);
 }
 
 /* s (sealed) is sent to `to`. Any thread. */

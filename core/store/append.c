@@ -12,16 +12,20 @@
  * its order, for as long as the backend fails. The values of a late row
  * (mk_append_late) are made when that thread takes it.
  *
+ * Rows of mk_append_deferred take the same way, but that thread then sets them aside (deferred.h). It writes
+ * a partition when a call needs it, and all of them after storage.archive_wait or when they are too many.
+ *
  * Senders wait when too many rows are queued, or when these take too
  * much memory. When memory runs short, senders of large stanzas wait first.
  */
-#include "store/inner.h"
+#include "store/deferred.h"
 
 #include <meerkat/backoff.h>
 #include <malloc.h>
 #include <time.h>
 
 #include "base/cluster_ops.h"
+#include "store/journal.h"
 #include "xml/stanza.h"
 #include "base/assert.h"
 #include "base/log.h"
@@ -29,6 +33,9 @@
 #include "base/ban.h"
 
 #define APPEND_BATCH   32000
+#define SWEEP_BATCH    4000            /* other writes wait for the database meanwhile */
+#define DEFERRED_BYTES (32 << 20)      /* at most                           */
+#define JOURNAL_USEC   (500 * 1000)    /* between checks whether deferred rows fill the journal */
 #define BLOCK_SIZE     (64 << 10)      /* of rows of one thread             */
 #define APPEND_BACKOFF_MAX (2 * 1000)  /* ms                                */
 #define WAIT_MAX       (10 * 1000)     /* ms, of mk_append_wait             */
@@ -42,38 +49,23 @@
 #define SPARES_MAX     256
 
 /* Rows of one thread, one behind the other; goes when all of them are gone. */
-struct block {
+struct mk_append_block {
 	_Atomic uint32_t users;        /* rows, and the thread that fills it    */
 	uint32_t size, used;
 	_Alignas(16) char data[];
 };
-static _Thread_local struct block *filling;
+static _Thread_local struct mk_append_block *filling;
 /* Freed, for the next that needs one; the data of each points to the next. */
 static struct {
 	pthread_mutex_t lock;
-	struct block *first;
+	struct mk_append_block *first;
 	unsigned n;
 } spares = { PTHREAD_MUTEX_INITIALIZER, NULL, 0 };
 static pthread_key_t filling_key;      /* lets it go with its thread            */
 static pthread_once_t filling_once = PTHREAD_ONCE_INIT;
 
-struct mk_append_row {
-	struct mk_list node;
-	struct block *block;
-	const struct mk_table *table;
-	struct mk_pin *pin;            /* of its stanza, or NULL                */
-	struct mk_stanza *ticket;      /* ref: whose ticket this is, or NULL    */
-	uint32_t bytes;                /* memory that waits with it             */
-	bool is_watched;
-	union {
-		struct late *late;     /* or NULL                               */
-		struct watch *watch;   /* if is_watched                         */
-	};
-	struct mk_value v[];           /* bytes follow                          */
-};
-
 /* Of a row whose values are made when it is taken; lies behind them. */
-struct late {
+struct mk_append_late {
 	void (*fill)(void *data, struct mk_value *row);
 	void (*free)(void *data);
 	void *data;
@@ -81,18 +73,19 @@ struct late {
 };
 
 /* Of a row of mk_append_watched; lies behind its values. */
-struct watch {
+struct mk_append_watch {
 	mk_append_watch_fn *fn;
 	_Alignas(8) char data[];
 };
 
-static struct late *late_of(const struct mk_append_row *row)
+static struct mk_append_late *late_of(const struct mk_append_row *row)
 {
 	return row->is_watched ? NULL : row->late;
 }
 
 static _Atomic int64_t queued, queued_bytes;
 static int64_t queue_limit = 200000, bytes_limit = INT64_MAX, gather_ms;
+static int64_t defer_ms, defer_rows, defer_bytes;      /* a sweep begins at any of these */
 static _Atomic bool has_watched_rows;  /* ever; spares other servers a pass over each batch */
 static uint32_t metric_bytes, metric_held_back;
 
@@ -102,13 +95,22 @@ static void metrics_read(void *arg)
 	mk_metric_set(metric_bytes, atomic_load(&queued_bytes));
 }
 
-void mk_append_open(int64_t limit, int64_t memory, int64_t wait_ms)
+static int64_t least(int64_t a, int64_t b) { return a < b ? a : b; }
+
+void mk_append_open(const struct mk_config *c)
 {
 	static bool is_made;
 
-	queue_limit = limit;
-	bytes_limit = memory;
-	gather_ms = wait_ms;
+	queue_limit = c->append_queue > 0 ? c->append_queue : 200000;
+	bytes_limit = c->append_memory > 0 ? c->append_memory : INT64_MAX;
+	gather_ms = c->append_wait_ms;
+	/* Other nodes read the database, and can't ask for the rows that wait here. */
+	defer_ms = c->cluster.name == NULL && c->archive_wait_ms > gather_ms ? c->archive_wait_ms : 0;
+	/* Far below the limits at which senders wait. */
+	defer_rows = least(APPEND_BATCH, queue_limit / 4);
+	defer_bytes = least(DEFERRED_BYTES, bytes_limit / 8);
+	if (c->journal_max > 0)
+		defer_bytes = least(defer_bytes, c->journal_max / 8);
 	atomic_store(&queued, 0);
 	atomic_store(&queued_bytes, 0);
 	metric_bytes = mk_metric_id("meerkat_storage_append_bytes",
@@ -153,11 +155,14 @@ unsigned mk_append_queued(void)
 	return (unsigned)atomic_load(&queued);
 }
 
-static struct block **next_spare(struct block *b) { return (struct block **)b->data; }
+static struct mk_append_block **next_spare(struct mk_append_block *b)
+{
+	return (struct mk_append_block **)b->data;
+}
 
 static void block_release(void *block)
 {
-	struct block *b = block;
+	struct mk_append_block *b = block;
 
 	if (atomic_fetch_sub_explicit(&b->users, 1, memory_order_acq_rel) != 1)
 		return;
@@ -173,10 +178,10 @@ static void block_release(void *block)
 		mk_free(b);
 }
 
-static struct block *spare_take(void)
+static struct mk_append_block *spare_take(void)
 {
 	pthread_mutex_lock(&spares.lock);
-	struct block *b = spares.first;
+	struct mk_append_block *b = spares.first;
 	if (b != NULL) {
 		spares.first = *next_spare(b);
 		spares.n--;
@@ -187,7 +192,7 @@ static struct block *spare_take(void)
 
 static void spares_free(void)
 {
-	struct block *b;
+	struct mk_append_block *b;
 
 	while ((b = spare_take()) != NULL)
 		mk_free(b);
@@ -199,9 +204,9 @@ static void filling_init(void)
 		mk_assert_failed("the process has no thread-specific key left", __FILE__, __LINE__);
 }
 
-static struct block *block_new(size_t size)
+static struct mk_append_block *block_new(size_t size)
 {
-	struct block *b = size == BLOCK_SIZE ? spare_take() : NULL;
+	struct mk_append_block *b = size == BLOCK_SIZE ? spare_take() : NULL;
 
 	if (b == NULL)
 		b = mk_realloc(NULL, sizeof *b + size);
@@ -215,7 +220,7 @@ static struct block *block_new(size_t size)
  * each would take and give back the allocator's locks. */
 static struct mk_append_row *row_new(size_t bytes)
 {
-	struct block *b = filling;
+	struct mk_append_block *b = filling;
 	struct mk_append_row *row;
 
 	bytes = (bytes + 15) & ~(size_t)15;
@@ -282,7 +287,10 @@ static void row_free(struct mk_append_row *row)
 	}
 	if (late_of(row) != NULL)
 		row->late->free(row->late->data);
-	mk_pin_drop(&row->pin);
+	if (row->is_pin_weak)
+		mk_pin_drop_weak(&row->pin);
+	else
+		mk_pin_drop(&row->pin);
 	block_release(row->block);
 }
 
@@ -294,6 +302,15 @@ static void deadline(struct timespec *until, int64_t ms)
 	if (until->tv_nsec >= 1000000000) {
 		until->tv_sec++;
 		until->tv_nsec -= 1000000000;
+	}
+}
+
+/* Under the lock. */
+static void wake_writer(struct mk_store_backend *b)
+{
+	if (b->append_waiting) {
+		b->append_waiting = false;
+		pthread_cond_signal(&b->append_wake);
 	}
 }
 
@@ -318,16 +335,15 @@ static void enqueue(struct mk_store_backend *b, struct mk_append_row *row)
 	b->append_last++;
 	if (row->ticket != NULL)
 		b->append_wanted = b->append_last;     /* its sender waits for it       */
-	if (b->append_waiting && (b->append_idle || is_enough(b))) {
-		b->append_waiting = false;
-		pthread_cond_signal(&b->append_wake);
-	}
+	if (b->append_waiting && (b->append_idle || is_enough(b)))
+		wake_writer(b);
 	pthread_mutex_unlock(&b->append_lock);
 }
 
 /* fn may be NULL. */
 static inline void append(struct mk_inst *i, const struct mk_ev_stanza *ev, const struct mk_table *t,
-	const struct mk_value *v, mk_append_watch_fn *fn, const void *data, size_t bytes)
+	const struct mk_value *v, enum mk_replay replay, mk_append_watch_fn *fn, const void *data,
+	size_t bytes)
 {
 	const struct mk_table_info *info = mk_table_find(t);
 
@@ -337,23 +353,31 @@ static inline void append(struct mk_inst *i, const struct mk_ev_stanza *ev, cons
 				"declaration");
 		return;
 	}
-	struct mk_append_row *row = row_copy(info, v, fn != NULL ? sizeof(struct watch) + bytes : 0);
+	struct mk_append_row *row = row_copy(info, v, fn != NULL ? sizeof *row->watch + bytes : 0);
 	if (fn != NULL) {
 		row->is_watched = true;
-		row->watch = (struct watch *)&row->v[info->columns];
+		row->watch = (struct mk_append_watch *)&row->v[info->columns];
 		row->watch->fn = fn;
 		if (bytes != 0)
 			memcpy(row->watch->data, data, bytes);
 	}
 	if (ev != NULL && ev->stanza != NULL)
 		row_tie(row, ev->stanza);
+	if (row->pin != NULL && row->ticket == NULL)
+		row->replay = (uint8_t)replay;
 	enqueue(info->backend, row);
 }
 
 void mk_append(struct mk_inst *i, const struct mk_ev_stanza *ev,
 	const struct mk_table *t, const struct mk_value *v)
 {
-	append(i, ev, t, v, NULL, NULL, 0);
+	append(i, ev, t, v, MK_REPLAY_NONE, NULL, NULL, 0);
+}
+
+void mk_append_deferred(struct mk_inst *i, const struct mk_ev_stanza *ev, const struct mk_table *t,
+	const struct mk_value *row, enum mk_replay replay)
+{
+	append(i, ev, t, row, replay, NULL, NULL, 0);
 }
 
 void mk_append_watched(struct mk_inst *i, const struct mk_ev_stanza *ev, const struct mk_table *t,
@@ -361,7 +385,7 @@ void mk_append_watched(struct mk_inst *i, const struct mk_ev_stanza *ev, const s
 {
 	if (!atomic_load_explicit(&has_watched_rows, memory_order_relaxed))
 		atomic_store(&has_watched_rows, true);
-	append(i, ev, t, row, fn, data, bytes);
+	append(i, ev, t, row, MK_REPLAY_NONE, fn, data, bytes);
 }
 
 void mk_append_late(struct mk_inst *i, const struct mk_table *t, size_t bytes,
@@ -378,8 +402,8 @@ void mk_append_late(struct mk_inst *i, const struct mk_table *t, size_t bytes,
 	row = row_new(sizeof *row + info->columns * sizeof *row->v + sizeof *row->late);
 	row->table = info->table;
 	row->bytes = (uint32_t)(sizeof *row + info->columns * sizeof *row->v + bytes);
-	row->late = (struct late *)&row->v[info->columns];
-	*row->late = (struct late){ .fill = fill, .free = free, .data = data };
+	row->late = (struct mk_append_late *)&row->v[info->columns];
+	*row->late = (struct mk_append_late){ .fill = fill, .free = free, .data = data };
 	enqueue(info->backend, row);
 }
 
@@ -405,7 +429,47 @@ uint64_t mk_append_mark(const struct mk_table *t)
 	return atomic_load_explicit(&info->backend->append_last, memory_order_acquire);
 }
 
-static enum mk_store_status backend_wait(struct mk_store_backend *b, uint64_t mark);
+/* ---- waiting for rows ------------------------------------------------------------ */
+
+/* Under the lock: the writer does not wait for more rows than these. is_flush: nor does it defer them. */
+static void want(struct mk_store_backend *b, uint64_t mark, bool is_flush)
+{
+	if (b->append_wanted < mark)
+		b->append_wanted = mark;
+	if (is_flush && b->append_flush_wanted < mark)
+		b->append_flush_wanted = mark;
+	wake_writer(b);
+}
+
+/* Under the lock: waits for the end of a batch, or a short while. False: the caller has to give up. */
+static bool await_batch(struct mk_store_backend *b, mk_usec began)
+{
+	struct timespec slice;
+
+	/* Of one that is known to be away nobody waits: its threads are few. */
+	if (atomic_load(&b->open_until) != 0 || mk_now_usec() >= began + WAIT_MAX * INT64_C(1000))
+		return false;
+	deadline(&slice, WAIT_SLICE);
+	pthread_cond_timedwait(&b->append_written, &b->append_lock, &slice);
+	return true;
+}
+
+/* is_flush: the rows up to mark must be in the database. Otherwise they may be deferred. */
+static enum mk_store_status backend_wait(struct mk_store_backend *b, uint64_t mark, bool is_flush)
+{
+	_Atomic uint64_t *reached = is_flush ? &b->append_stored : &b->append_durable;
+	bool may_wait = true;
+
+	if (atomic_load_explicit(reached, memory_order_acquire) >= mark)
+		return MK_STORE_OK;
+	mk_usec began = mk_now_usec();
+	pthread_mutex_lock(&b->append_lock);
+	want(b, mark, is_flush);
+	while (may_wait && atomic_load(reached) < mark)
+		may_wait = await_batch(b, began);
+	pthread_mutex_unlock(&b->append_lock);
+	return may_wait ? MK_STORE_OK : MK_STORE_RETRY;
+}
 
 enum mk_store_status mk_append_wait(struct mk_store *st, const struct mk_table *t,
 	uint64_t mark)
@@ -414,7 +478,44 @@ enum mk_store_status mk_append_wait(struct mk_store *st, const struct mk_table *
 
 	MK_CHECK(st, MK_STORE_MAGIC);
 	mk_reads_ahead_wait(st, mark);
-	return info != NULL ? backend_wait(info->backend, mark) : MK_STORE_INVALID;
+	return info != NULL ? backend_wait(info->backend, mark, false) : MK_STORE_INVALID;
+}
+
+bool mk_append_defers(const struct mk_table_info *i)
+{
+	return i->backend->deferred != NULL && mk_deferred_has_table(i->backend->deferred, i->table);
+}
+
+enum mk_store_status mk_append_wait_partitions(struct mk_store *st, const struct mk_table_info *i,
+	const struct mk_value *const *keys, uint32_t n)
+{
+	struct mk_store_backend *b = i->backend;
+	uint32_t wanted = 0;
+	bool may_wait = true;
+
+	if (!mk_append_defers(i) || st->is_writer)
+		return MK_STORE_OK;
+	struct mk_deferred_wait *waits = mk_arena_alloc(&st->arena, n * sizeof *waits + 1);
+	for (uint32_t k = 0; k < n; k++)
+		wanted += mk_deferred_want(b->deferred, i, keys[k], &waits[wanted]);
+	if (wanted == 0)
+		return MK_STORE_OK;
+	mk_usec began = mk_now_usec();
+	pthread_mutex_lock(&b->append_lock);
+	b->append_has_reader = true;
+	wake_writer(b);
+	for (uint32_t k = 0; k < wanted; k++)
+		while (may_wait && !mk_deferred_is_written(b->deferred, &waits[k]))
+			may_wait = await_batch(b, began);
+	pthread_mutex_unlock(&b->append_lock);
+	return may_wait ? MK_STORE_OK : MK_STORE_RETRY;
+}
+
+enum mk_store_status mk_append_wait_table(struct mk_store *st, const struct mk_table_info *i)
+{
+	if (!mk_append_defers(i) || st->is_writer)
+		return MK_STORE_OK;
+	return backend_wait(i->backend, atomic_load(&i->backend->append_durable), true);
 }
 
 static unsigned backends_seen(void)
@@ -433,20 +534,9 @@ void mk_append_point(struct mk_append_point *out)
 bool mk_append_is_past(const struct mk_append_point *p)
 {
 	for (unsigned k = 0; k < backends_seen(); k++)
-		if (atomic_load(&mk_store_backend_at(k)->append_durable) < p->last[k])
+		if (atomic_load(&mk_store_backend_at(k)->append_stored) < p->last[k])
 			return false;
 	return true;
-}
-
-/* Under the lock: the writer does not wait for more rows than these. */
-static void want(struct mk_store_backend *b, uint64_t mark)
-{
-	if (b->append_wanted < mark)
-		b->append_wanted = mark;
-	if (b->append_waiting) {
-		b->append_waiting = false;
-		pthread_cond_signal(&b->append_wake);
-	}
 }
 
 void mk_append_hurry(void)
@@ -455,8 +545,8 @@ void mk_append_hurry(void)
 		struct mk_store_backend *b = mk_store_backend_at(k);
 
 		pthread_mutex_lock(&b->append_lock);
-		if (b->append_last > b->append_taken)
-			want(b, b->append_last);
+		if (b->append_last > b->append_stored)
+			want(b, b->append_last, true);
 		pthread_mutex_unlock(&b->append_lock);
 	}
 }
@@ -467,10 +557,7 @@ enum mk_store_status mk_append_flush(void)
 
 	for (unsigned k = 0; k < mk_store_backend_count(); k++) {
 		struct mk_store_backend *b = mk_store_backend_at(k);
-		pthread_mutex_lock(&b->append_lock);
-		uint64_t mark = b->append_last;
-		pthread_mutex_unlock(&b->append_lock);
-		enum mk_store_status s = backend_wait(b, mark);
+		enum mk_store_status s = backend_wait(b, atomic_load(&b->append_last), true);
 		if (s != MK_STORE_OK)
 			worst = s;
 	}
@@ -483,28 +570,6 @@ enum mk_store_status mk_append_flush_all(const struct mk_jid *about)
 
 	return s != MK_STORE_OK || mk_cluster == NULL || mk_cluster->flush_nodes(about) ? s
 		: MK_STORE_RETRY;
-}
-
-static enum mk_store_status backend_wait(struct mk_store_backend *b, uint64_t mark)
-{
-	mk_usec until = mk_now_usec() + WAIT_MAX * INT64_C(1000);
-	struct timespec slice;
-
-	if (atomic_load_explicit(&b->append_durable, memory_order_acquire) >= mark)
-		return MK_STORE_OK;
-	pthread_mutex_lock(&b->append_lock);
-	while (atomic_load(&b->append_durable) < mark) {
-		/* Of one that is known to be away nobody waits: its threads are few. */
-		if (atomic_load(&b->open_until) != 0 || mk_now_usec() >= until) {
-			pthread_mutex_unlock(&b->append_lock);
-			return MK_STORE_RETRY;
-		}
-		want(b, mark);
-		deadline(&slice, WAIT_SLICE);
-		pthread_cond_timedwait(&b->append_written, &b->append_lock, &slice);
-	}
-	pthread_mutex_unlock(&b->append_lock);
-	return MK_STORE_OK;
 }
 
 /* ---- the writer ----------------------------------------------------------------- */
@@ -533,7 +598,7 @@ static enum mk_store_status write_rows(struct mk_store *st, struct mk_store_back
 	return s;
 }
 
-static void rows_done(struct mk_store_backend *b, struct mk_append_row **rows, unsigned n)
+static void rows_free(struct mk_store_backend *b, struct mk_append_row **rows, unsigned n)
 {
 	int64_t bytes = 0;
 
@@ -550,10 +615,6 @@ static void rows_done(struct mk_store_backend *b, struct mk_append_row **rows, u
 	atomic_fetch_sub(&queued, n);
 	atomic_fetch_sub(&b->append_queued, n);
 	mk_metric_bump(b->metric_queued, -(int64_t)n);
-	pthread_mutex_lock(&b->append_lock);
-	atomic_fetch_add(&b->append_durable, n);
-	pthread_cond_broadcast(&b->append_written);
-	pthread_mutex_unlock(&b->append_lock);
 }
 
 /*
@@ -649,66 +710,158 @@ static void peak_end(struct peak *p)
 	p->bytes = 0;
 }
 
-/* Under the lock: until there are rows, or the end, or memory is to be given back. */
-static void wait_for_rows(struct mk_store_backend *b, const struct peak *p)
-{
-	struct timespec until;
-	int r = 0;
+/* The state of a backend's writing thread. */
+struct writer {
+	struct mk_store_backend *b;
+	struct mk_list taken;          /* out of the queue all at once, as its lock is the workers' */
+	struct mk_append_batch arrived, batch;
+	uint64_t handled;              /* rows ever put into a batch or deferred */
+	uint64_t flush_wanted;         /* copy of the backend's                 */
+	uint64_t sweep_mark;           /* handled, when the last sweep began    */
+	/* Since the oldest row that waits for the next sweep. All rows count, also those that are written
+	 * already, because they share their blocks with deferred ones. */
+	struct { int64_t rows, bytes; mk_usec until; } deferring;
+	struct peak peak;
+	bool stop;
+};
 
-	deadline(&until, TRIM_USEC / 1000);
-	while (r == 0 && mk_list_empty(&b->append_rows) && !b->append_stop) {
-		b->append_waiting = b->append_idle = true;
-		if (p->bytes == 0)
-			pthread_cond_wait(&b->append_wake, &b->append_lock);
-		else
-			r = pthread_cond_timedwait(&b->append_wake, &b->append_lock, &until);
-	}
+#define NEVER INT64_MAX
+
+static bool has_deferred(const struct writer *w)
+{
+	return w->b->deferred != NULL && mk_deferred_has_waiting(w->b->deferred);
 }
 
-/* Waits for rows or for the end; how many were taken. taken: what was taken out of
- * the queue before, all at once, as its lock is the workers'. */
-static unsigned rows_take(struct mk_store_backend *b, struct mk_list *taken,
-	struct mk_append_row **rows, struct peak *peak, bool *stop_out)
+static bool is_sweeping(const struct writer *w)
 {
-	unsigned n = 0;
-	struct timespec until;
-	int r = 0;
+	return w->b->deferred != NULL && mk_deferred_is_sweeping(w->b->deferred);
+}
 
-	peak_end(peak);
+/* Under the lock: whether there is work, apart from the queue. */
+static bool has_work(const struct writer *w)
+{
+	const struct mk_store_backend *b = w->b;
+
+	return !mk_list_empty(&w->taken) || b->append_stop || b->append_has_reader || is_sweeping(w) ||
+		(has_deferred(w) && b->append_flush_wanted > b->append_stored);
+}
+
+/* When to check the deferred rows again, or to give memory back. */
+static mk_usec next_check(const struct writer *w, mk_usec now)
+{
+	if (has_deferred(w))
+		return least(w->deferring.until, now + JOURNAL_USEC);
+	return w->peak.bytes != 0 ? w->peak.at + TRIM_USEC : NEVER;
+}
+
+/* Waits until there may be work. Takes the queue when it is long enough, or at *gather_until. */
+static void await_work(struct writer *w, mk_usec *gather_until)
+{
+	struct mk_store_backend *b = w->b;
+	mk_usec now = mk_now_usec(), check = next_check(w, now);
+	struct timespec until;
+
 	pthread_mutex_lock(&b->append_lock);
-	while (mk_list_empty(taken) && mk_list_empty(&b->append_rows) && !b->append_stop) {
-		wait_for_rows(b, peak);
-		if (mk_list_empty(&b->append_rows) && !b->append_stop) {
-			pthread_mutex_unlock(&b->append_lock);
-			peak_end(peak);
-			pthread_mutex_lock(&b->append_lock);
+	for (;; now = mk_now_usec()) {
+		b->append_idle = mk_list_empty(&b->append_rows);
+		if (!b->append_idle && *gather_until == NEVER)
+			*gather_until = now + gather_ms * 1000;
+		if (!b->append_idle && mk_list_empty(&w->taken) &&
+		    (is_enough(b) || b->append_stop || now >= *gather_until)) {
+			mk_list_move(&w->taken, &b->append_rows);
+			b->append_taken = b->append_last;
+			*gather_until = NEVER;
+		}
+		if (has_work(w) || now >= check)
+			break;
+		b->append_waiting = true;
+		if (least(check, *gather_until) == NEVER) {
+			pthread_cond_wait(&b->append_wake, &b->append_lock);
+		} else {
+			deadline(&until, (least(check, *gather_until) - now + 999) / 1000);
+			pthread_cond_timedwait(&b->append_wake, &b->append_lock, &until);
 		}
 	}
-	b->append_idle = false;
-	deadline(&until, gather_ms);
-	while (r == 0 && gather_ms > 0 && mk_list_empty(taken) && !is_enough(b) &&
-	       !b->append_stop) {
-		b->append_waiting = true;
-		r = pthread_cond_timedwait(&b->append_wake, &b->append_lock, &until);
-	}
-	b->append_waiting = false;
-	if (mk_list_empty(taken) && !mk_list_empty(&b->append_rows)) {
-		mk_list_move(taken, &b->append_rows);
-		b->append_taken = b->append_last;
-	}
-	*stop_out = b->append_stop;
+	b->append_waiting = b->append_has_reader = false;
+	w->flush_wanted = b->append_flush_wanted;
+	w->stop = b->append_stop;
 	pthread_mutex_unlock(&b->append_lock);
-	peak_see(peak);
-	while (n < APPEND_BATCH) {
-		struct mk_list *node = mk_list_pop(taken);
-		if (node == NULL)
-			break;
-		rows[n] = MK_CONTAINER(node, struct mk_append_row, node);
-		if (late_of(rows[n]) != NULL && !rows[n]->late->is_made)
-			late_make(b, rows[n]);
-		n++;
+}
+
+/* Moves the next rows that were taken out of the queue to `to`. Returns their memory. */
+static int64_t rows_take(struct writer *w, struct mk_append_batch *to)
+{
+	struct mk_list *node;
+	int64_t bytes = 0;
+
+	while (to->n < APPEND_BATCH && (node = mk_list_pop(&w->taken)) != NULL) {
+		struct mk_append_row *row = MK_CONTAINER(node, struct mk_append_row, node);
+
+		if (late_of(row) != NULL && !row->late->is_made)
+			late_make(w->b, row);
+		bytes += row->bytes;
+		mk_append_batch_add(to, row);
 	}
-	return n;
+	w->handled += to->n;
+	return bytes;
+}
+
+static bool is_sweep_due(const struct writer *w)
+{
+	return w->stop || w->flush_wanted > atomic_load(&w->b->append_stored) ||
+		w->deferring.rows >= defer_rows || w->deferring.bytes >= defer_bytes ||
+		mk_now_usec() >= w->deferring.until || (mk_journal_is_open() && mk_journal_full());
+}
+
+/* Chooses the rows that are written next. */
+static void batch_make(struct writer *w)
+{
+	struct mk_deferred *d = w->b->deferred;
+
+	w->batch.n = w->arrived.n = 0;
+	if (d == NULL) {
+		rows_take(w, &w->batch);
+		return;
+	}
+	if (!has_deferred(w)) {
+		w->deferring.rows = w->deferring.bytes = 0;
+		w->deferring.until = mk_now_usec() + (defer_ms - gather_ms) * 1000;
+	}
+	w->deferring.bytes += rows_take(w, &w->arrived);
+	w->deferring.rows += w->arrived.n;
+	/* At saturation each batch is large enough as it is. */
+	if (!has_deferred(w) && !is_sweeping(w) && is_sweep_due(w)) {
+		struct mk_append_batch empty = w->batch;
+
+		w->batch = w->arrived;
+		w->arrived = empty;
+		return;
+	}
+	mk_deferred_add(d, w->arrived.rows, w->arrived.n, &w->batch);
+	mk_deferred_take_wanted(d, &w->batch);
+	if (has_deferred(w) && !is_sweeping(w) && is_sweep_due(w)) {
+		mk_deferred_begin_sweep(d);
+		w->sweep_mark = w->handled;
+	}
+	/* At least as many as have arrived, so that the sweep ends under any load. */
+	mk_deferred_take_swept(d, w->arrived.n > SWEEP_BATCH ? w->arrived.n : SWEEP_BATCH, &w->batch);
+}
+
+static void batch_done(struct writer *w)
+{
+	struct mk_store_backend *b = w->b;
+
+	rows_free(b, w->batch.rows, w->batch.n);
+	if (b->deferred != NULL)
+		mk_deferred_written(b->deferred);
+	pthread_mutex_lock(&b->append_lock);
+	if (!is_sweeping(w) && !has_deferred(w))
+		w->sweep_mark = w->handled;
+	if (!is_sweeping(w))
+		atomic_store(&b->append_stored, w->sweep_mark);
+	atomic_store(&b->append_durable, w->handled);
+	pthread_cond_broadcast(&b->append_written);
+	pthread_mutex_unlock(&b->append_lock);
 }
 
 /* True: it is time to stop. */
@@ -728,33 +881,40 @@ static bool wait_ms(struct mk_store_backend *b, int64_t ms)
 
 static void *writer(void *arg)
 {
+	struct writer w = { .b = arg };
 	struct mk_store_backend *b = arg;
 	struct mk_store *st = mk_store_new();
-	struct mk_append_row **rows = mk_alloc(APPEND_BATCH * sizeof *rows);
-	struct mk_list taken;
-	struct peak peak = { 0 };
-	bool stop = false, gave_up = false;
-	unsigned n, lost = 0;
+	mk_usec gather_until = NEVER;
+	bool gave_up = false, is_last = false;
+	unsigned lost = 0;
 
 	st->is_writer = true;
-	mk_list_init(&taken);
-	while ((n = rows_take(b, &taken, rows, &peak, &stop)) > 0 || !stop) {
+	mk_list_init(&w.taken);
+	while (!is_last) {
 		int64_t delay = 50;
+
+		peak_end(&w.peak);
+		await_work(&w, &gather_until);
+		batch_make(&w);
+		if (w.batch.n > 0)
+			peak_see(&w.peak);
+		is_last = w.stop && w.batch.n == 0;
 		b->append_may_be_written = false;
-		while (n > 0 && !gave_up && !batch_attempt(st, b, rows, n)) {
-			gave_up = stop;
-			if (!stop)
-				stop = wait_ms(b, delay);
+		while (w.batch.n > 0 && !gave_up && !batch_attempt(st, b, w.batch.rows, w.batch.n)) {
+			gave_up = w.stop;
+			if (!w.stop)
+				w.stop = wait_ms(b, delay);
 			delay = mk_backoff(delay, APPEND_BACKOFF_MAX, 1);
 		}
-		lost += gave_up ? n : 0;
-		rows_done(b, rows, n);
+		lost += gave_up ? w.batch.n : 0;
+		batch_done(&w);
 	}
 	if (lost > 0)
 		mk_log(b->inst, MK_WARN, "a backend did not answer at the end; the journal keeps "
 			"its rows for the next start",
 			"backend=%s rows=%u", b->name, lost);
-	mk_free(rows);
+	mk_free(w.arrived.rows);
+	mk_free(w.batch.rows);
 	mk_store_free(&st);
 	mk_arena_thread_end();
 	spares_free();
@@ -772,10 +932,13 @@ int mk_append_start(struct mk_store_backend *b)
 	pthread_cond_init(&b->append_wake, &attr);
 	pthread_cond_init(&b->append_written, &attr);
 	pthread_condattr_destroy(&attr);
-	if (pthread_create(&b->append_thread, NULL, writer, b) != 0)
-		return -MK_EIO;
-	b->append_started = true;
-	return 0;
+	/* A database server outlives the journal's disk, and other programs read it. Memory gains nothing. */
+	if (defer_ms > 0 && (b->be->caps & (MK_CAP_DURABLE | MK_CAP_SHARED)) == MK_CAP_DURABLE)
+		b->deferred = mk_deferred_new();
+	b->append_started = pthread_create(&b->append_thread, NULL, writer, b) == 0;
+	if (!b->append_started)
+		mk_deferred_free(&b->deferred);
+	return b->append_started ? 0 : -MK_EIO;
 }
 
 void mk_append_stop(struct mk_store_backend *b)
@@ -787,6 +950,7 @@ void mk_append_stop(struct mk_store_backend *b)
 	pthread_cond_signal(&b->append_wake);
 	pthread_mutex_unlock(&b->append_lock);
 	pthread_join(b->append_thread, NULL);
+	mk_deferred_free(&b->deferred);
 	pthread_mutex_destroy(&b->append_lock);
 	pthread_cond_destroy(&b->append_wake);
 	pthread_cond_destroy(&b->append_written);

@@ -2,7 +2,7 @@
  * store/inner.h - what the files of this folder share
  *
  * table.c checks declarations and values, store.c holds backends and makes
- * calls, append.c writes behind, admin.c works over all declarations.
+ * calls, append.c writes behind (with deferred.c), admin.c works over all declarations.
  */
 #ifndef MK_STORE_INNER_H
 #define MK_STORE_INNER_H
@@ -65,7 +65,11 @@ struct mk_store_backend {
 	_Atomic uint64_t append_last;  /* rows ever queued                      */
 	uint64_t append_taken;         /* ... and taken to be written           */
 	uint64_t append_wanted;        /* somebody waits for it                 */
-	_Atomic uint64_t append_durable;       /* rows ever written: any thread */
+	uint64_t append_flush_wanted;  /* somebody waits for append_stored to get there */
+	_Atomic uint64_t append_durable;       /* rows ever written or deferred: any thread */
+	_Atomic uint64_t append_stored;        /* up to here none is deferred any more: any thread */
+	struct mk_deferred *deferred;  /* NULL: this backend defers no rows     */
+	bool append_has_reader;        /* who waits for a deferred partition    */
 	pthread_cond_t append_written;
 	bool append_waiting, append_stop;
 	bool append_idle;              /* waits for a first row                 */
@@ -179,10 +183,18 @@ mk_usec mk_login_reads_expire(void);
 
 /* ---- append.c -------------------------------------------------------------- */
 
-/* limit, memory: rows and bytes of all backends together; wait_ms: for company. */
-void mk_append_open(int64_t limit, int64_t memory, int64_t wait_ms);
+void mk_append_open(const struct mk_config *c);
 int  mk_append_start(struct mk_store_backend *b);
 /* Writes what is queued, once more if that fails, and ends the thread. */
 void mk_append_stop(struct mk_store_backend *b);
+/* Whether calls have to wait for deferred rows of this table. */
+bool mk_append_defers(const struct mk_table_info *i);
+/* Waits until the deferred rows of the partitions that n keys begin with are written. RETRY as for
+ * mk_append_wait. */
+enum mk_store_status mk_append_wait_partitions(struct mk_store *st, const struct mk_table_info *i,
+	const struct mk_value *const *keys, uint32_t n);
+/* The same for all deferred rows of the backend, if the table has any. A deletion needs that: while another
+ * row of the same message is deferred, a replay would bring the deleted row back. */
+enum mk_store_status mk_append_wait_table(struct mk_store *st, const struct mk_table_info *i);
 
 #endif

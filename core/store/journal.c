@@ -234,6 +234,10 @@ static const uint8_t stage_marks[] = {
 	[MK_STAGE_RECIPIENT_ONLY | MK_STAGE_ROUTED] = 0x06,
 	[MK_STAGE_RECIPIENT_ONLY | MK_STAGE_ACCEPTED] = 0x09,
 	[MK_STAGE_RECIPIENT_ONLY | MK_STAGE_FINISHED] = 0xe8,
+	[MK_STAGE_DELIVERED | MK_STAGE_ACCEPTED] = 0xf5,
+	[MK_STAGE_DELIVERED | MK_STAGE_FINISHED] = 0xf3,
+	[MK_STAGE_DELIVERED | MK_STAGE_RECIPIENT_ONLY | MK_STAGE_ACCEPTED] = 0xf9,
+	[MK_STAGE_DELIVERED | MK_STAGE_RECIPIENT_ONLY | MK_STAGE_FINISHED] = 0xf6,
 };
 
 static bool is_live(uint8_t mark)
@@ -243,7 +247,7 @@ static bool is_live(uint8_t mark)
 
 static uint8_t stage_of_mark(uint8_t mark)
 {
-	uint8_t stage = sizeof stage_marks - 1;
+	uint8_t stage = mark != MK_MARK_NONE ? sizeof stage_marks - 1 : MK_STAGE_UNKNOWN;
 
 	while (stage != MK_STAGE_UNKNOWN && stage_marks[stage] != mark)
 		stage--;
@@ -255,17 +259,31 @@ static uint8_t stage_of(const mk_mark *r)
 {
 	uint8_t stage = stage_of_mark(atomic_load(r));
 
-	if (mk_uid_machine_crashed() && (stage & ~MK_STAGE_RECIPIENT_ONLY) != MK_STAGE_ACCEPTED)
+	if (mk_uid_machine_crashed() && !(stage & MK_STAGE_DELIVERED) &&
+	    (stage & ~MK_STAGE_RECIPIENT_ONLY) != MK_STAGE_ACCEPTED)
 		stage &= MK_STAGE_RECIPIENT_ONLY;
 	return stage;
 }
 
-/* Changes the stage of r, or of its copy if r was moved. MK_STAGE_RECIPIENT_ONLY is never cleared, and
- * the progress stays if stage has none. Returns the record that was changed, or NULL if it is retired. */
+/* MK_STAGE_RECIPIENT_ONLY is never cleared, and the progress stays if `change` has none. */
+static uint8_t stage_after(uint8_t before, uint8_t change)
+{
+	uint8_t progress = before & ~(MK_STAGE_RECIPIENT_ONLY | MK_STAGE_DELIVERED);
+
+	if (change == MK_STAGE_RECIPIENT_ONLY)
+		return before | change;
+	/* A finished message may have a copy with another id, whose record is not on disk yet. A message that
+	 * no account has accepted, such as a room's own record, needs its whole replay. */
+	if ((change & MK_STAGE_DELIVERED) && (progress == MK_STAGE_FINISHED ||
+	    (change == (MK_STAGE_DELIVERED | MK_STAGE_ACCEPTED) && progress != MK_STAGE_ACCEPTED)))
+		return before;
+	return change | (before & MK_STAGE_RECIPIENT_ONLY);
+}
+
+/* Changes the stage of r, or of its copy if r was moved. Returns the record that was changed, or NULL if it
+ * is retired. */
 static mk_mark *update_stage(mk_mark *r, uint8_t stage)
 {
-	uint8_t kept = stage == MK_STAGE_RECIPIENT_ONLY ? UINT8_MAX : MK_STAGE_RECIPIENT_ONLY;
-
 	while (r != NULL) {
 		struct mk_segment *g = mk_segment_of(&j.segments, r);
 		uint8_t mark = atomic_load(r);
@@ -274,7 +292,7 @@ static mk_mark *update_stage(mk_mark *r, uint8_t stage)
 
 		if (is_live(mark)) {
 			if (atomic_compare_exchange_strong(r, &mark,
-				stage_marks[stage | (stage_of_mark(mark) & kept)]))
+				stage_marks[stage_after(stage_of_mark(mark), stage)]))
 				return r;
 			continue;
 		}
@@ -299,6 +317,18 @@ void mk_journal_set_stage(const struct mk_stanza *s, uint8_t stage)
 	update_stage(r, stage);
 	if (MK_UNLIKELY(s->replica != NULL))
 		mk_cluster->message_advanced(s->replica, stage);
+}
+
+/* Like retiring, this must not take effect before the records that replace the stanza are written. */
+static void settle(const struct mk_stanza_record *r, bool is_for_recipient)
+{
+	if (!atomic_load_explicit(&j.is_open, memory_order_relaxed) ||
+	    atomic_load_explicit(&j.is_frozen, memory_order_relaxed))
+		return;
+	if (mk_self != NULL && mk_self->index < j.workers)
+		mk_journal_flush();
+	update_stage(r->journal,
+		MK_STAGE_DELIVERED | (is_for_recipient ? MK_STAGE_ACCEPTED : MK_STAGE_FINISHED));
 }
 
 /* Whether this is the address of the account, bare or with a resource. */
@@ -1280,6 +1310,7 @@ int mk_journal_open(const struct mk_journal_conf *c, struct mk_diag *d)
 		goto fail;
 	}
 	mk_stanza_retire = retire;
+	mk_stanza_settle = settle;
 	atomic_store(&j.is_open, true);
 	return 0;
 fail:

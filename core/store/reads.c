@@ -58,8 +58,10 @@ enum mk_store_status mk_reads_send(struct mk_store *st, struct mk_store_backend 
 {
 	enum mk_store_status s = MK_STORE_OK;
 	mk_usec began;
-	struct mk_backend_conn *conn = mk_store_enter(st, b, &began);
 
+	for (uint32_t k = 0; k < n && s == MK_STORE_OK && b->deferred != NULL; k++)
+		s = mk_append_wait_partitions(st, mk_table_find(reads[k].table), &reads[k].key, 1);
+	struct mk_backend_conn *conn = s == MK_STORE_OK ? mk_store_enter(st, b, &began) : NULL;
 	if (conn == NULL)
 		return MK_STORE_RETRY;
 	if (mk_backend_reads_many(b->be))

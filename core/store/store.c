@@ -379,8 +379,7 @@ static int set_make(const struct mk_config *c, const struct mk_store_backend_con
 	set.backends = mk_alloc((n + 1) * sizeof *set.backends);
 	set.is_clustered = c->cluster.name != NULL;
 	set.has_said_alone = false;
-	mk_append_open(c->append_queue > 0 ? c->append_queue : 200000,
-		c->append_memory > 0 ? c->append_memory : INT64_MAX, c->append_wait_ms);
+	mk_append_open(c);
 	for (size_t i = 0; i < n && r == 0; i++)
 		r = backend_add(&b[i], d);
 	return r == 0 ? map_read(c, d) : r;
@@ -896,6 +895,8 @@ enum mk_store_status mk_get(struct mk_store *st, const struct mk_table *t,
 {
 	FIND(i, t);
 	enum mk_store_status s = key_check(i, key);
+	if (s == MK_STORE_OK)
+		s = mk_append_wait_partitions(st, i, &key, 1);
 	if (s != MK_STORE_OK)
 		return s;
 	struct mk_read read = { .op = MK_READ_GET, .table = t, .key = key };
@@ -923,6 +924,38 @@ static enum mk_store_status get_each(struct mk_backend_conn *conn, const struct 
 	return s;
 }
 
+static enum mk_store_status get_written(struct mk_store *st, const struct mk_table_info *i,
+	const struct mk_value *const *keys, uint32_t n, struct mk_row *rows_out)
+{
+	CALL(st, i, MK_OP_GET, owner_of(i, keys[0]),
+		be->size >= offsetof(struct mk_backend, get_many) + sizeof be->get_many &&
+		be->get_many != NULL
+			? be->get_many(conn, i->table, keys, n, &st->arena, rows_out)
+			: get_each(conn, be, i->table, keys, n, &st->arena, rows_out));
+}
+
+/* Appending changes no row that is there. So only the partitions of missing rows have to be written. */
+static enum mk_store_status get_deferred(struct mk_store *st, const struct mk_table_info *i,
+	const struct mk_value *const *keys, uint32_t n, struct mk_row *rows)
+{
+	const struct mk_value **missing = mk_arena_alloc(&st->arena, n * sizeof *missing);
+	uint32_t m = 0;
+
+	for (uint32_t x = 0; x < n; x++)
+		if (rows[x].v == NULL)
+			missing[m++] = keys[x];
+	if (m == 0)
+		return MK_STORE_OK;
+	struct mk_row *found = mk_arena_alloc(&st->arena, m * sizeof *found);
+	enum mk_store_status s = mk_append_wait_partitions(st, i, missing, m);
+	if (s == MK_STORE_OK)
+		s = get_written(st, i, missing, m, found);
+	for (uint32_t x = 0; s == MK_STORE_OK && x < n; x++)
+		if (rows[x].v == NULL)
+			rows[x] = *found++;
+	return s;
+}
+
 enum mk_store_status mk_get_many(struct mk_store *st, const struct mk_table *t,
 	const struct mk_value *const *keys, uint32_t n, struct mk_row *rows_out)
 {
@@ -934,11 +967,8 @@ enum mk_store_status mk_get_many(struct mk_store *st, const struct mk_table *t,
 	for (uint32_t x = 0; x < n; x++)
 		if (key_check(i, keys[x]) != MK_STORE_OK)
 			return MK_STORE_INVALID;
-	CALL(st, i, MK_OP_GET, owner_of(i, keys[0]),
-		be->size >= offsetof(struct mk_backend, get_many) + sizeof be->get_many &&
-		be->get_many != NULL
-			? be->get_many(conn, t, keys, n, &st->arena, rows_out)
-			: get_each(conn, be, t, keys, n, &st->arena, rows_out));
+	enum mk_store_status s = get_written(st, i, keys, n, rows_out);
+	return s == MK_STORE_OK && mk_append_defers(i) ? get_deferred(st, i, keys, n, rows_out) : s;
 }
 
 static enum mk_store_status write_check(const struct mk_table_info *i, const struct mk_write *w)
@@ -969,6 +999,11 @@ enum mk_store_status mk_batch(struct mk_store *st, const struct mk_write *w,
 			return invalid(i->table, "a batch over several partitions or backends");
 		if (w[x].op == MK_WRITE_PUT)
 			mk_row_seen(i, w[x].row);
+		if (x == 0 || w[x].table != w[x - 1].table || w[x].op != w[x - 1].op)
+			s = w[x].op == MK_WRITE_PUT ? mk_append_wait_partitions(st, i, &w[x].row, 1)
+				: mk_append_wait_table(st, i);
+		if (s != MK_STORE_OK)
+			return s;
 	}
 	uint32_t failed = 0;
 	CALL(st, first, MK_OP_WRITE, owner_of(first, w[0].row),
@@ -987,6 +1022,9 @@ enum mk_store_status mk_insert_many(struct mk_store *st, const struct mk_table *
 		if (write_check(i, &w[x]) != MK_STORE_OK)
 			return MK_STORE_INVALID;
 	}
+	enum mk_store_status s = mk_append_wait_partitions(st, i, rows, n);
+	if (s != MK_STORE_OK)
+		return s;
 	CALL(st, i, MK_OP_APPEND, OWNER_NONE, batch_written(w, n, be->append(conn, w, n)));
 }
 
@@ -1014,6 +1052,8 @@ enum mk_store_status mk_add(struct mk_store *st, const struct mk_table *t,
 	uint32_t c = i->keys;
 	int64_t sum = 0;
 
+	if (s == MK_STORE_OK)
+		s = mk_append_wait_partitions(st, i, &key, 1);
 	if (s != MK_STORE_OK)
 		return s;
 	while (c < i->columns && strcmp(t->columns[c].name, column) != 0)
@@ -1040,6 +1080,8 @@ enum mk_store_status mk_query(struct mk_store *st, const struct mk_table *t,
 	enum mk_store_status s = partition_check(i, partition);
 	if (s == MK_STORE_OK)
 		s = range_check(st, i, r, &range);
+	if (s == MK_STORE_OK)
+		s = mk_append_wait_partitions(st, i, &partition, 1);
 	if (s != MK_STORE_OK)
 		return s;
 	if (range.limit == 0)
@@ -1062,6 +1104,8 @@ enum mk_store_status mk_count_rows(struct mk_store *st, const struct mk_table *t
 	enum mk_store_status s = partition_check(i, partition);
 	if (s == MK_STORE_OK)
 		s = range_check(st, i, r, &range);
+	if (s == MK_STORE_OK)
+		s = mk_append_wait_partitions(st, i, &partition, 1);
 	if (s != MK_STORE_OK)
 		return s;
 	struct mk_read read = { .op = MK_READ_COUNT, .table = t, .key = partition, .range = &range };
@@ -1082,6 +1126,8 @@ enum mk_store_status mk_take(struct mk_store *st, const struct mk_table *t,
 	enum mk_store_status s = partition_check(i, partition);
 	if (s == MK_STORE_OK)
 		s = range_check(st, i, r, &range);
+	if (s == MK_STORE_OK)
+		s = mk_append_wait_table(st, i);
 	if (s != MK_STORE_OK)
 		return s;
 	if (range.limit == 0)
@@ -1099,6 +1145,8 @@ enum mk_store_status mk_delete_range(struct mk_store *st, const struct mk_table 
 	enum mk_store_status s = partition_check(i, partition);
 	if (s == MK_STORE_OK)
 		s = range_check(st, i, r, &range);
+	if (s == MK_STORE_OK)
+		s = mk_append_wait_table(st, i);
 	if (s != MK_STORE_OK)
 		return s;
 	CALL(st, i, MK_OP_ERASE, range_owner(i, partition, &range), written(i, partition, i->parts,
@@ -1119,6 +1167,8 @@ enum mk_store_status mk_scan(struct mk_store *st, const struct mk_table *t,
 		return invalid(t, "the domain is not text");
 	if (after != NULL && domain.n != 0 && !mk_values_equal(&d, after, 1))
 		return invalid(t, "a scan after a key of another domain");
+	if ((s = mk_append_wait_table(st, i)) != MK_STORE_OK)
+		return s;
 	limit = limit == 0 ? 100 : limit > MK_LIMIT_MAX ? MK_LIMIT_MAX : limit;
 	CALL(st, i, MK_OP_SCAN, OWNER_NONE,
 		be->scan(conn, t, domain, after, limit, &st->arena, rows_out));
@@ -1185,5 +1235,8 @@ enum mk_store_status mk_expire(struct mk_store *st, const struct mk_table *t,
 	if (i->backend->be->size <= offsetof(struct mk_backend, expire) ||
 	    i->backend->be->expire == NULL)
 		return expire_walk(st, i, e);
+	enum mk_store_status s = mk_append_wait_table(st, i);
+	if (s != MK_STORE_OK)
+		return s;
 	CALL(st, i, MK_OP_EXPIRE, OWNER_NONE, be->expire(conn, t, e, &st->arena));
 }

@@ -457,6 +457,7 @@ static void test_a_record_is_kept_until_the_rows_of_its_stanza_are_durable(void 
 	struct mk_ev_stanza ev = { .stanza = s };
 
 	(void)state;
+	retired = 0;
 	mk_stanza_retire = retire;
 	fake.status = MK_STORE_RETRY;
 	mk_append(NULL, &ev, &row_table, row);
@@ -565,6 +566,167 @@ static void test_who_waits_for_rows_ends_their_wait(void **state)
 	assert_true(wait_until(queue_is_empty));
 	assert_int_equal(fake.rows, 510);
 	assert_true(fake.ordered);
+	mk_store_free(&st);
+}
+
+/* ---- deferred rows ---------------------------------------------------------------- */
+
+#define HOUR_MS (60 * 60 * 1000)
+
+static struct mk_store *open_deferring(struct mk_config c, uint32_t caps)
+{
+	static struct mk_backend backend;
+	struct mk_store_backend_conf b = { .name = "first", .backend = &backend, .threads = 1 };
+	struct mk_diag d = { 0 };
+
+	backend = fake_backend;
+	backend.caps |= caps;
+	c.storage_default = "first";
+	mk_stores_close();
+	assert_int_equal(mk_stores_open(&c, &b, 1, tables, false, &d), 0);
+	return mk_store_new();
+}
+
+static struct mk_store *open_deferring_long(void)
+{
+	return open_deferring((struct mk_config){ .archive_wait_ms = HOUR_MS, .append_queue = 2000 },
+		MK_CAP_DURABLE);
+}
+
+/* Returns when the row is written or deferred. */
+static void append_deferred(struct mk_store *st, const char *partition, int64_t n, enum mk_replay replay)
+{
+	struct mk_value row[] = { mk_textz(partition), mk_int(n) };
+	struct mk_ev_stanza ev = { .stanza = mk_stanza_new(MK_MESSAGE, NULL, NULL, NULL) };
+
+	mk_append_deferred(NULL, &ev, &row_table, row, replay);
+	mk_stanza_unref(&ev.stanza);
+	assert_int_equal(mk_append_wait(st, &row_table, mk_append_mark(&row_table)), MK_STORE_OK);
+}
+
+static void test_a_reader_has_only_its_partition_written(void **state)
+{
+	struct mk_store *st = open_deferring_long();
+	struct mk_value key[] = { mk_textz("e"), mk_int(2) };
+	struct mk_row row;
+
+	(void)state;
+	append_deferred(st, "d", 1, MK_REPLAY_SENDER);
+	append_deferred(st, "e", 4, MK_REPLAY_SENDER);
+	append_deferred(st, "d", 3, MK_REPLAY_RECIPIENT);
+	assert_int_equal(mk_get(st, &other_table, key, &row), MK_STORE_OK);
+	assert_int_equal(fake.rows, 0);
+	assert_int_equal(get(st), MK_STORE_OK);
+	assert_int_equal(fake.rows, 2);
+	assert_int_equal(get(st), MK_STORE_OK);
+	assert_int_equal(mk_append_queued(), 1);
+	assert_int_equal(mk_append_flush(), MK_STORE_OK);
+	assert_int_equal(fake.rows, 3);
+	assert_true(fake.ordered);
+	mk_store_free(&st);
+}
+
+static void test_a_row_that_must_not_wait_takes_its_partition_along(void **state)
+{
+	struct mk_store *st = open_deferring_long();
+
+	(void)state;
+	append_deferred(st, "d", 1, MK_REPLAY_SENDER);
+	append_deferred(st, "e", 3, MK_REPLAY_SENDER);
+	append_deferred(st, "d", 2, MK_REPLAY_NONE);
+	assert_int_equal(fake.rows, 2);
+	mk_store_free(&st);
+	mk_stores_close();
+	assert_int_equal(fake.rows, 3);
+	assert_true(fake.ordered);
+}
+
+static void test_deferred_rows_are_written_sorted_when_they_are_many(void **state)
+{
+	struct mk_store *st = open_deferring_long();
+	char partition[8];
+
+	(void)state;
+	/* A quarter of append_queue. */
+	for (int i = 500; i > 0; i--) {
+		assert_int_equal(fake.rows, 0);
+		snprintf(partition, sizeof partition, "%03d", i);
+		append_deferred(st, partition, i, MK_REPLAY_SENDER);
+	}
+	assert_true(wait_until(queue_is_empty));
+	assert_int_equal(fake.rows, 500);
+	assert_true(fake.ordered);
+	mk_store_free(&st);
+}
+
+static void test_deferred_rows_are_written_in_time(void **state)
+{
+	struct mk_store *st = open_deferring((struct mk_config){ .archive_wait_ms = 20 }, MK_CAP_DURABLE);
+
+	(void)state;
+	append_deferred(st, "d", 1, MK_REPLAY_SENDER);
+	assert_true(wait_until(queue_is_empty));
+	assert_int_equal(fake.rows, 1);
+	mk_store_free(&st);
+}
+
+static void test_rows_for_a_database_server_are_not_deferred(void **state)
+{
+	struct mk_store *st = open_deferring((struct mk_config){ .archive_wait_ms = HOUR_MS },
+		MK_CAP_DURABLE | MK_CAP_SHARED);
+
+	(void)state;
+	append_deferred(st, "d", 1, MK_REPLAY_SENDER);
+	assert_int_equal(fake.rows, 1);
+	mk_store_free(&st);
+}
+
+static void test_a_reader_is_told_when_deferred_rows_can_not_be_written(void **state)
+{
+	struct mk_store *st = open_deferring_long();
+
+	(void)state;
+	append_deferred(st, "d", 1, MK_REPLAY_SENDER);
+	fake.status = MK_STORE_RETRY;
+	assert_int_equal(get(st), MK_STORE_RETRY);
+	fake.status = MK_STORE_OK;
+	assert_true(wait_until(queue_is_empty));
+	assert_int_equal(fake.rows, 1);
+	mk_store_free(&st);
+}
+
+static _Atomic int settled, settled_for_recipient;
+
+static void settle(const struct mk_stanza_record *r, bool is_for_recipient)
+{
+	settled += r->journal == &retired;
+	settled_for_recipient += is_for_recipient;
+}
+
+static void test_a_record_is_settled_when_only_deferred_rows_need_it(void **state)
+{
+	struct mk_store *st = open_deferring_long();
+	struct mk_value own[] = { mk_textz("d"), mk_int(1) }, other[] = { mk_textz("e"), mk_int(1) };
+	struct mk_ev_stanza ev = { .stanza = mk_stanza_new(MK_MESSAGE, NULL, NULL, NULL) };
+
+	(void)state;
+	retired = 0;
+	mk_stanza_retire = retire;
+	mk_stanza_settle = settle;
+	mk_append_deferred(NULL, &ev, &row_table, own, MK_REPLAY_DELIVERY);
+	mk_append_deferred(NULL, &ev, &row_table, other, MK_REPLAY_RECIPIENT);
+	ev.stanza->journal = (void *)&retired;
+	mk_stanza_unref(&ev.stanza);
+	assert_int_equal(mk_append_wait(st, &row_table, mk_append_mark(&row_table)), MK_STORE_OK);
+	assert_int_equal(settled, 0);
+	assert_int_equal(get(st), MK_STORE_OK);
+	assert_int_equal(settled, 1);
+	assert_int_equal(settled_for_recipient, 1);
+	assert_int_equal(retired, 0);
+	assert_int_equal(mk_append_flush(), MK_STORE_OK);
+	assert_int_equal(retired, 1);
+	mk_stanza_retire = NULL;
+	mk_stanza_settle = NULL;
 	mk_store_free(&st);
 }
 
@@ -716,6 +878,13 @@ int main(void)
 		TEST(test_conflicts_do_not_trip_the_breaker),
 		TEST(test_appended_rows_wait_for_the_backend_in_order),
 		TEST(test_who_waits_for_rows_ends_their_wait),
+		TEST(test_a_reader_has_only_its_partition_written),
+		TEST(test_a_row_that_must_not_wait_takes_its_partition_along),
+		TEST(test_deferred_rows_are_written_sorted_when_they_are_many),
+		TEST(test_deferred_rows_are_written_in_time),
+		TEST(test_rows_for_a_database_server_are_not_deferred),
+		TEST(test_a_reader_is_told_when_deferred_rows_can_not_be_written),
+		TEST(test_a_record_is_settled_when_only_deferred_rows_need_it),
 		TEST(test_nobody_waits_for_a_backend_that_is_away),
 		TEST(test_memory_of_rows_is_bounded),
 		TEST(test_an_impossible_row_does_not_stop_others),

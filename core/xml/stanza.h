@@ -86,6 +86,8 @@ enum mk_stage {
 	MK_STAGE_FINISHED,             /* refused, or replaced by a copy with another id */
 	/* A flag besides: the sender's side knows it by another id, or is done with it. */
 	MK_STAGE_RECIPIENT_ONLY = 4,
+	/* A flag with ACCEPTED or FINISHED: the stanza has ended, and only deferred rows need its record. */
+	MK_STAGE_DELIVERED = 8,
 };
 
 /* The stanza that s is an edited copy of, if that is the same message to the same account; or NULL. */

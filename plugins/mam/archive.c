@@ -10,6 +10,8 @@
  * The recipient's side must know whether the sender's has stored the message: shared[]
  * remembers the last few thousand. What it forgot is stored again, in the row.
  */
+#include <meerkat/append.h>
+#include <meerkat/delivery.h>
 #include <meerkat/reads.h>
 #include <stdatomic.h>
 
@@ -240,7 +242,7 @@ void days_forget(void)
 }
 
 static void day_note(struct mk_inst *i, const struct mk_ev_stanza *ev, struct owner o,
-	uint64_t owner, const struct entry *e)
+	uint64_t owner, const struct entry *e, enum mk_replay replay)
 {
 	uint64_t hour = (uint64_t)(mk_uid_wall_ms(e->id) / (60 * 60 * 1000));
 	uint64_t h = hash_more(owner, e->with) ^
@@ -252,7 +254,7 @@ static void day_note(struct mk_inst *i, const struct mk_ev_stanza *ev, struct ow
 
 	if (atomic_load_explicit(place, memory_order_relaxed) == h)
 		return;
-	mk_append(i, ev, &archive_days, row);
+	mk_append_deferred(i, ev, &archive_days, row, replay);
 	atomic_store_explicit(place, h, memory_order_relaxed);
 }
 
@@ -287,6 +289,17 @@ struct mk_str stored_text(struct mk_arena *a, const struct mk_stanza *s,
 	return mk_elem_write(a, copy);
 }
 
+/* How the entry's rows would come back after a crash. */
+static enum mk_replay replay_of(const struct mk_ev_stanza *ev, const struct entry *e)
+{
+	if (ev == NULL || ev->stanza == NULL || !mk_ev_is_journaled(ev))
+		return MK_REPLAY_NONE;
+	/* Only what a client sent comes to stanza_recovered. */
+	if (e->flags & BOX_OUT)
+		return ev->session != NULL ? MK_REPLAY_SENDER : MK_REPLAY_NONE;
+	return e->flags & BOX_WAITS ? MK_REPLAY_DELIVERY : MK_REPLAY_RECIPIENT;
+}
+
 static void rows_append(struct mk_inst *i, const struct mk_ev_stanza *ev, struct owner o,
 	const struct entry *e, struct mk_str text, bool is_counted, bool may_move)
 {
@@ -296,17 +309,20 @@ static void rows_append(struct mk_inst *i, const struct mk_ev_stanza *ev, struct
 		e->is_shared ? mk_absent() : mk_text(e->xml) };
 
 	uint64_t owner = owner_hash(o);
+	enum mk_replay replay = replay_of(ev, e);
+	/* A login has only the box written. The other rows must not make a replay deliver it again. */
+	enum mk_replay others = replay == MK_REPLAY_DELIVERY ? MK_REPLAY_RECIPIENT : replay;
 
-	day_note(i, ev, o, owner, e);
+	day_note(i, ev, o, owner, e, others);
 	if (may_move)
 		late_append(i, ev, owner, row, e);
 	else
-		mk_append(i, ev, &archive_box, row);
+		mk_append_deferred(i, ev, &archive_box, row, replay);
 	if (is_counted)
 		runs_see(i, ev, o, e->id);
 	if (text.n != 0) {
 		struct mk_value words[] = { row[0], row[1], row[2], row[3], mk_text(text) };
-		mk_append(i, ev, &archive_text, words);
+		mk_append_deferred(i, ev, &archive_text, words, others);
 	}
 	atomic_store_explicit(mark_of(owner), mk_append_mark(&archive_box), memory_order_release);
 }
@@ -731,6 +747,14 @@ static enum mk_store_status hand_over(struct mk_store *st, struct owner o, const
 	return s;
 }
 
+/* mk_batch answers NOTFOUND for a single deletion of a row that is not there. */
+static enum mk_store_status rows_delete(struct mk_store *st, const struct mk_write *w, uint32_t n)
+{
+	enum mk_store_status s = mk_batch(st, w, n, NULL);
+
+	return s == MK_STORE_NOTFOUND ? MK_STORE_OK : s;
+}
+
 enum mk_store_status box_delete(struct mk_store *st, struct owner o, const struct entry *e,
 	uint32_t n)
 {
@@ -747,12 +771,12 @@ enum mk_store_status box_delete(struct mk_store *st, struct owner o, const struc
 	}
 	count_forget();
 	/* Rows go last, so that what fails is done again. */
-	s = mk_batch(st, w, n, NULL);
+	s = rows_delete(st, w, n);
 	for (uint32_t k = 0; s == MK_STORE_OK && k < n; k++)
 		s = hand_over(st, o, &e[k]);
 	for (uint32_t k = 0; k < n; k++)
 		w[k].table = &archive_box;
-	return s == MK_STORE_OK ? mk_batch(st, w, n, NULL) : s;
+	return s == MK_STORE_OK ? rows_delete(st, w, n) : s;
 }
 
 enum mk_store_status box_blank(struct mk_store *st, struct owner o, const struct entry *e,
@@ -769,7 +793,7 @@ enum mk_store_status box_blank(struct mk_store *st, struct owner o, const struct
 		memcpy(row[k], v, sizeof v);
 		w[k] = (struct mk_write){ MK_WRITE_DELETE, &archive_text, row[k], MK_ANY };
 	}
-	s = mk_batch(st, w, n, NULL);
+	s = rows_delete(st, w, n);
 	for (uint32_t k = 0; s == MK_STORE_OK && k < n; k++) {
 		s = hand_over(st, o, &e[k]);
 		w[k] = (struct mk_write){ MK_WRITE_PUT, &archive_box, row[k], MK_ANY };

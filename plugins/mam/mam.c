@@ -13,6 +13,7 @@
  */
 #include <meerkat/compact.h>
 #include <meerkat/auth.h>
+#include <meerkat/delivery.h>
 #include <meerkat/reads.h>
 #include <meerkat/reconcile.h>
 #include <meerkat/svc/roster.h>
@@ -115,7 +116,7 @@ static void archive(struct mk_inst *i, struct mk_ev_stanza *ev, bool is_in)
 			shared_note(e.id, other, e.xml.n);
 	} else {
 		e.is_shared = can_share(other, mine) && shared_noted(e.id, mine, &e.size);
-		if (waits_note(i, ev))
+		if (!mk_ev_replays_rows_only(ev) && waits_note(i, ev))
 			e.flags |= BOX_WAITS;
 		if (!e.is_shared)
 			e.xml = stored_text(a, ev->stanza, mine);
@@ -168,7 +169,7 @@ static void look_up(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store 
 		mk_jid_unref(&contact);
 	}
 	w->wants = want != 0;
-	if (w->wants && is_retraction(ev->stanza))
+	if (w->wants && is_retraction(ev->stanza) && !mk_ev_replays_rows_only(ev))
 		retract(i, st, ev, w->is_in);
 }
 
@@ -208,7 +209,7 @@ static enum mk_verdict retract_out(struct mk_inst *i, struct mk_ev_stanza *ev, s
 static enum mk_verdict archive_and_go_on(struct mk_inst *i, struct mk_ev_stanza *ev, bool is_in)
 {
 	archive(i, ev, is_in);
-	if (!is_retraction(ev->stanza))
+	if (!is_retraction(ev->stanza) || mk_ev_replays_rows_only(ev))
 		return MK_NEXT;
 	return mk_ev_job(ev, is_in ? retract_in : retract_out);
 }
@@ -243,8 +244,20 @@ static enum mk_verdict on_in(struct mk_inst *i, struct mk_ev_stanza *ev)
 	return on_message(i, ev, true);
 }
 
+/* Later handlers have dealt with such a message before the crash. */
+static enum mk_verdict on_recovered(struct mk_inst *i, struct mk_ev_stanza *ev)
+{
+	(void)i;
+	return mk_ev_replays_rows_only(ev) ? MK_DONE : MK_NEXT;
+}
+
 static enum mk_verdict on_accept(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
+	/* It comes here only if the recipient had a row of it, so the preferences need not be read. */
+	if (mk_ev_replays_rows_only(ev)) {
+		archive(i, ev, false);
+		return MK_DONE;
+	}
 	if (mk_stanza_storable(ev->stanza) && !mk_ev_is_redelivery(ev) && ev->from != NULL)
 		order_accept(i, ev, is_archived(mk_inst_conf(i), ev->stanza, false));
 	return MK_NEXT;
@@ -378,6 +391,7 @@ static int start(struct mk_inst *i)
 	mk_inst_set_data(i, m);
 	if ((r = mk_on_stanza_in(i, MK_PRIO_LAST, MK_M_MESSAGE, on_in)) < 0 ||
 	    (r = mk_on_stanza_recovered(i, MK_PRIO_COPY, MK_M_MESSAGE, on_in)) < 0 ||
+	    (r = mk_on_stanza_recovered(i, MK_PRIO_COPY, MK_M_MESSAGE, on_recovered)) < 0 ||
 	    (r = mk_on_stanza_deliver(i, MK_PRIO_REWRITE - 1, MK_M_MESSAGE, on_accept)) < 0 ||
 	    (r = mk_on_stanza_deliver(i, MK_PRIO_COPY, MK_M_MESSAGE, on_deliver)) < 0 ||
 	    (r = mk_on_account_removed(i, MK_PRIO_COPY, on_removed)) < 0 ||

@@ -18,6 +18,7 @@
  *
  * The account's home; jobs hold the account, but for the one with the journal's.
  */
+#include <meerkat/append.h>
 #include <meerkat/delivery.h>
 #include <meerkat/hash.h>
 #include <meerkat/reads.h>
@@ -217,7 +218,8 @@ void waits_append(struct mk_inst *i, const struct mk_ev_stanza *ev)
 
 	/* The sender may have no acknowledgements: the journal has the message until the row is written. */
 	mk_stanza_keep(ev->stanza);
-	mk_append(i, ev, &archive_waiting, row);
+	mk_append_deferred(i, ev, &archive_waiting, row,
+		mk_ev_is_journaled(ev) ? MK_REPLAY_DELIVERY : MK_REPLAY_NONE);
 	box_note_appended(o, &archive_waiting);
 }
 

@@ -1,5 +1,5 @@
 /*
- * meerkat/append.h - looking at write-behind rows at the time they are written. Since 1.62
+ * meerkat/append.h - when write-behind rows are written: looking at them then, deferring them. Since 1.62
  *
  * A row of mk_append is written up to storage.append_wait later, or much later if the database is
  * unavailable. Other nodes may have written in between. A plugin that depends on the order of rows
@@ -42,6 +42,28 @@ MK_API void mk_append_watched(struct mk_inst *i, const struct mk_ev_stanza *ev, 
  * there already is left as it is. */
 MK_API enum mk_store_status mk_insert_many(struct mk_store *st, const struct mk_table *t,
 	const struct mk_value *const *rows, uint32_t n);
+
+/* Since 1.63. What a replay after a crash has to repeat, so that a deferred row is appended again. */
+enum mk_replay {
+	MK_REPLAY_NONE,                /* no replay would append it, so it is not deferred */
+	MK_REPLAY_SENDER,              /* stanza_recovered                      */
+	MK_REPLAY_RECIPIENT,           /* stanza_deliver, with a check of mk_ev_replays_rows_only */
+	MK_REPLAY_DELIVERY,            /* all: without the row the message does not count as delivered */
+};
+
+/*
+ * Since 1.63. mk_append for a row that may stay in the journal for storage.archive_wait, so that it is
+ * written together with later rows of its partition. That saves most of the writes to a table with many
+ * partitions. The caller checks first that the journal has the message (mk_ev_is_journaled).
+ *
+ * After mk_append_wait every call sees the row as usual, because a call that reads or writes a partition
+ * first waits until its deferred rows are written. A scan or a deletion waits for all deferred rows. The
+ * rows of a partition are written in their order, but other rows may overtake them.
+ *
+ * In a cluster, and with a database server, it is the same as mk_append.
+ */
+MK_API void mk_append_deferred(struct mk_inst *i, const struct mk_ev_stanza *ev, const struct mk_table *t,
+	const struct mk_value *row, enum mk_replay replay);
 
 MK_END_DECLS
 #endif

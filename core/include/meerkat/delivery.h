@@ -53,5 +53,19 @@ MK_API void mk_stanza_set_stored(struct mk_stanza *s, bool is_accepted);
 MK_API void mk_session_set_dormant(struct mk_session *s, bool is_dormant);
 MK_API bool mk_session_is_dormant(const struct mk_session *s);
 
+/*
+ * Since 1.63. Whether a crash would bring the message back to this point, because the journal has it: from
+ * stanza_in to stanza_recovered, from other hooks to ev->to. In stanza_in the record is written when the
+ * chain lets the message pass. False for a message that is being replayed.
+ */
+MK_API bool mk_ev_is_journaled(const struct mk_ev_stanza *ev);
+
+/*
+ * Since 1.63. True for a replayed message that was completely handled before the crash. The journal kept it
+ * only for rows of mk_append_deferred. Their plugin appends them again, and then ends the chain with
+ * MK_DONE, so that the message is not delivered twice.
+ */
+MK_API bool mk_ev_replays_rows_only(const struct mk_ev_stanza *ev);
+
 MK_END_DECLS
 #endif

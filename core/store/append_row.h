@@ -1,0 +1,40 @@
+/*
+ * store/append_row.h - a row that waits for write-behind, and the batch in which it is written
+ *
+ * Shared by append.c and deferred.c.
+ */
+#ifndef MK_STORE_APPEND_ROW_H
+#define MK_STORE_APPEND_ROW_H
+
+#include "store/inner.h"
+
+struct mk_append_row {
+	struct mk_list node;
+	struct mk_append_block *block;
+	const struct mk_table *table;
+	struct mk_pin *pin;            /* of its stanza, or NULL                */
+	struct mk_stanza *ticket;      /* ref: whose ticket this is, or NULL    */
+	uint32_t bytes;                /* memory that waits with it             */
+	uint8_t replay;                /* enum mk_replay; NONE: it must not be deferred */
+	bool is_pin_weak;
+	bool is_watched;
+	union {
+		struct mk_append_late *late;   /* or NULL                       */
+		struct mk_append_watch *watch; /* if is_watched                 */
+	};
+	struct mk_value v[];           /* bytes follow                          */
+};
+
+/* Zeroed: empty. */
+struct mk_append_batch { struct mk_append_row **rows; unsigned n, room; };
+
+static inline void mk_append_batch_add(struct mk_append_batch *batch, struct mk_append_row *row)
+{
+	if (batch->n == batch->room) {
+		batch->room = batch->room * 2 + 256;
+		batch->rows = mk_realloc(batch->rows, batch->room * sizeof *batch->rows);
+	}
+	batch->rows[batch->n++] = row;
+}
+
+#endif
