@@ -181,6 +181,7 @@ void http_begin(struct mk_http_req *r, int64_t length)
 	struct conn *c = r->conn;
 	struct mk_str head;
 
+	http_release(r);
 	r->has_begun = true;
 	r->left = length >= 0 ? length : r->head.minor > 0 ? -1 : -2;
 	if (c == NULL)
@@ -392,11 +393,22 @@ static void open_stream(struct conn *c)
 		mk_link_send(c->link, "HTTP/1.1 100 Continue\r\n\r\n", 25);
 }
 
+static void suspend(struct conn *c)
+{
+	mk_timer_stop(&c->timer);
+	c->state = BUSY;
+	c->req->waits = true;
+}
+
 /* With what comes behind the head, now that http_route has said what is to become of it. */
 static bool go_on(struct conn *c, int status)
 {
 	struct mk_http_req *r = c->req;
 
+	if (status == 0 && !http_admit(c->inst, r)) {
+		suspend(c);
+		return false;
+	}
 	if (r->head.length <= 0 && !r->head.chunked) {
 		serve(c, status);
 		return true;
@@ -452,9 +464,7 @@ static bool read_head(struct conn *c)
 		status = http_route(c->inst, c->conf, c->req);
 	if (status != HTTP_WAITS)
 		return go_on(c, status);
-	mk_timer_stop(&c->timer);
-	c->state = BUSY;
-	c->req->waits = true;
+	suspend(c);
 	http_ask_storage(c->inst, c->req);
 	return false;
 }

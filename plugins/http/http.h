@@ -4,6 +4,7 @@
 #ifndef HTTP_HTTP_H
 #define HTTP_HTTP_H
 
+#include <meerkat/list.h>
 #include <meerkat/svc/http.h>
 #include "parse.h"
 
@@ -41,7 +42,7 @@ struct mk_http_req {
 	bool lacks_code;               /* the password was right                */
 	bool lacks_account;            /* no source knows the user              */
 	bool is_domains;               /* the password was that of account's domain */
-	bool waits;                    /* for who.c: its handler does not know of it */
+	bool waits;                    /* for who.c or admit.c: its handler does not know of it */
 	const char *name;              /* the user name of Basic, or NULL       */
 	struct mk_str secret;          /* a password or token; wiped            */
 	struct mk_jid *account;
@@ -49,6 +50,8 @@ struct mk_http_req {
 	uint32_t changes;              /* http_rights_changes, when it came     */
 	struct http_login *login;      /* of an event stream: recheck.c         */
 	struct http_relay *relay;      /* it goes to another node, or came from one: relay.c */
+	struct http_admission *admission;      /* it counts there as in progress: admit.c */
+	struct mk_list waiting;        /* until then                            */
 	/* a stream's */
 	void *own;
 	bool is_open;                  /* its body has not come to its end      */
@@ -103,7 +106,7 @@ struct mk_link *http_upgrade(struct mk_http_req *r, const char *protocol, struct
 struct mk_link *http_conn_link(const struct conn *c);
 struct mk_inst *http_conn_inst(const struct conn *c);
 
-/* After http_ask_storage: r->known says more, or its connection is gone. */
+/* r has waited for http_ask_storage or http_admit, and may go on. Its connection may be gone. */
 void http_known(struct mk_http_req *r);
 
 /* ---- proxy.c: requests that come through a reverse proxy ------------------------------------ */
@@ -122,6 +125,13 @@ int http_authorize(struct mk_inst *i, const struct settings *s, struct mk_http_r
 #define HTTP_WAITS (-1)
 void http_ask_storage(struct mk_inst *i, struct mk_http_req *r);
 void http_forget_who(struct mk_http_req *r);
+
+/* ---- admit.c: a few requests of an account at a time ----------------------------------------- */
+
+/* False: r has to wait, until http_known. */
+bool http_admit(struct mk_inst *i, struct mk_http_req *r);
+/* r is no longer in progress, if it was. */
+void http_release(struct mk_http_req *r);
 
 /* ---- recheck.c: an event stream ends with its login ------------------------------------------ */
 

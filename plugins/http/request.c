@@ -126,6 +126,7 @@ void http_req_free(struct mk_http_req **rp)
 	*rp = NULL;
 	if (r == NULL)
 		return;
+	http_release(r);
 	http_recheck_end(r);
 	http_forget_who(r);
 	/* It may have held a password. */
