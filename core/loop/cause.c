@@ -12,6 +12,8 @@
 #define RIVALRY_USEC 1000000
 #define JOBS_MAX 1024                  /* of one account, however wide its window has become */
 #define BUCKETS 1024
+#define USUAL_FAN_OUT 16               /* of a job; the window is in inverse proportion to more */
+#define WINDOW_MIN 2
 
 struct record {
 	struct mk_map_node node;       /* by cause                              */
@@ -23,6 +25,7 @@ struct record {
 };
 
 _Thread_local uint64_t mk_cause;
+_Thread_local unsigned mk_fan_out;
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct mk_map records;
@@ -32,6 +35,8 @@ static struct {
 	_Atomic uint64_t cause;
 	_Atomic mk_usec at, other_at;  /* when it had work, and when another cause did */
 } latest;
+/* A decaying maximum. It outlives the records; accounts that share a bucket only get a narrower window. */
+static _Atomic unsigned fan_out_in_bucket[BUCKETS];
 
 static struct record *find(uint64_t cause)
 {
@@ -56,9 +61,23 @@ bool mk_cause_has_rivals(uint64_t cause)
 	return at != 0 && (mk_self != NULL ? mk_self->now : mk_now_usec()) - at < RIVALRY_USEC;
 }
 
+void mk_cause_note_fan_out(uint64_t cause, unsigned fan_out)
+{
+	unsigned before = fan_out_in_bucket[cause % BUCKETS], decayed = before - before / 4;
+
+	if (cause != 0 && (fan_out > USUAL_FAN_OUT || before > USUAL_FAN_OUT))
+		fan_out_in_bucket[cause % BUCKETS] = fan_out > decayed ? fan_out : decayed;
+}
+
 static unsigned usual_window(uint64_t cause)
 {
-	return mk_cause_has_rivals(cause) ? MK_WINDOW_SHARED : MK_WINDOW_ALONE;
+	unsigned window = mk_cause_has_rivals(cause) ? MK_WINDOW_SHARED : MK_WINDOW_ALONE;
+	unsigned fan_out = fan_out_in_bucket[cause % BUCKETS];
+
+	if (MK_LIKELY(fan_out <= USUAL_FAN_OUT))
+		return window;
+	window = window * USUAL_FAN_OUT / fan_out;
+	return window > WINDOW_MIN ? window : WINDOW_MIN;
 }
 
 static unsigned window_of(const struct record *r)

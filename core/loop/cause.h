@@ -24,6 +24,12 @@ static inline uint64_t mk_cause_swap(uint64_t cause)
 	return previous;
 }
 
+/* Counts the parcels and deliveries of this thread, and wraps. The difference over a call is its fan-out. */
+extern _Thread_local unsigned mk_fan_out;
+/* One of the account's jobs had this fan-out. A large one narrows its window for the next jobs, whose results
+ * would otherwise reach the worker in one long turn. */
+void mk_cause_note_fan_out(uint64_t cause, unsigned fan_out);
+
 /* Pending work: a job until its `done`, or a parcel while it waits for a held entity. Workers only. */
 enum mk_pending { MK_PENDING_JOB, MK_PENDING_PARCEL };
 void mk_cause_add(uint64_t cause, enum mk_pending kind);

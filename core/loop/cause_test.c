@@ -124,6 +124,27 @@ static void test_a_stall_widens_the_window_for_a_while(void **state)
 	on_worker(widens);
 }
 
+static void weighs(struct mk_worker *w, void *arg)
+{
+	unsigned usual = mk_cause_room(BUSY);
+
+	(void)w, (void)arg;
+	mk_cause_note_fan_out(BUSY, 64);
+	assert_int_equal(mk_cause_room(BUSY), usual / 4);
+	mk_cause_note_fan_out(BUSY, 100000);
+	mk_cause_note_fan_out(BUSY, 1);
+	assert_int_equal(mk_cause_room(BUSY), 2);
+	for (int k = 0; k < 50; k++)
+		mk_cause_note_fan_out(BUSY, 1);
+	assert_int_equal(mk_cause_room(BUSY), usual);
+}
+
+static void test_jobs_with_a_large_fan_out_narrow_the_window(void **state)
+{
+	(void)state;
+	on_worker(weighs);
+}
+
 /* ---- job pools -------------------------------------------------------------------- */
 
 static struct mk_pool *pool;
@@ -218,6 +239,7 @@ int main(void)
 		cmocka_unit_test(test_the_window_is_narrow_while_there_are_rivals),
 		cmocka_unit_test(test_a_waiter_wakes_at_half_of_the_window),
 		cmocka_unit_test(test_a_stall_widens_the_window_for_a_while),
+		cmocka_unit_test(test_jobs_with_a_large_fan_out_narrow_the_window),
 		cmocka_unit_test(test_a_flood_leaves_threads_to_others),
 		cmocka_unit_test(test_an_account_alone_gets_all_threads),
 	};

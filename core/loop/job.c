@@ -62,9 +62,12 @@ static void job_back(struct mk_msg *m)
 
 static void back_from_pool(struct mk_msg *m)
 {
-	uint64_t cause = MK_CONTAINER(m, struct mk_job, msg)->cause;
+	const struct mk_job *j = MK_CONTAINER(m, struct mk_job, msg);
+	uint64_t cause = j->cause;
+	unsigned of_run = j->fan_out, before = mk_fan_out;
 
 	job_back(m);
+	mk_cause_note_fan_out(cause, of_run + mk_fan_out - before);
 	mk_cause_remove(cause, MK_PENDING_JOB);
 }
 
@@ -89,8 +92,10 @@ static void run(struct mk_pool *p, struct mk_job *j, void *data)
 
 	mk_metric_see(p->wait_metric, mk_now_usec() - j->since);
 	mk_cause = j->cause;
+	mk_fan_out = 0;
 	j->run(j, data);
 	if (has_done) {                        /* else j may be gone        */
+		j->fan_out = mk_fan_out;
 		j->msg.fn = back_from_pool;
 		mk_worker_post(home, &j->msg);
 	}

@@ -15,7 +15,7 @@
 #include "base/ban.h"
 
 #define TURN_PARCELS 100               /* that waited, handed on in one turn: others want theirs, too */
-#define FAN_OUT_PER_PARCEL 4           /* so many parcels that they send count as one more */
+#define FAN_OUT_PER_PARCEL 4           /* so much of their fan-out counts as one more */
 
 static bool jid_eq(const struct mk_map_node *n, const void *key, size_t key_n)
 {
@@ -221,7 +221,7 @@ static void release_later(struct mk_entity *e)
 
 void mk_entity_release(struct mk_entity *e)
 {
-	unsigned done = 0, made = mk_parcels_made;
+	unsigned done = 0, made = mk_fan_out;
 
 	MK_CHECK(e, MK_ENTITY_MAGIC);
 	mk_assert(e->held > 0);
@@ -229,7 +229,7 @@ void mk_entity_release(struct mk_entity *e)
 	 * new overtakes it and the entity can't end in between. */
 	while (e->held == 1 && e->queue != NULL) {
 		struct mk_list *n;
-		unsigned fan_out = (mk_parcels_made - made) / FAN_OUT_PER_PARCEL;
+		unsigned fan_out = (mk_fan_out - made) / FAN_OUT_PER_PARCEL;
 		if (done++ + fan_out >= TURN_PARCELS && e->queue_n != 0) {
 			release_later(e);
 			return;

@@ -12,7 +12,6 @@
 #define FREE_MAX 8192                  /* 1.4 MB a thread at most: a turn of a room with many
                                         * speakers has thousands              */
 static _Thread_local struct { struct mk_list list; uint32_t n; } spare;
-_Thread_local unsigned mk_parcels_made;
 
 struct mk_parcel *mk_parcel_new(const struct mk_parcel_kind *kind)
 {
@@ -27,7 +26,7 @@ struct mk_parcel *mk_parcel_new(const struct mk_parcel_kind *kind)
 	}
 	p->kind = kind;
 	p->cause = mk_cause;
-	mk_parcels_made++;
+	mk_fan_out++;
 	return p;
 }
 

@@ -69,8 +69,6 @@ static inline const struct mk_jid *mk_parcel_entity(const struct mk_parcel *p)
 
 /* From a free list of this thread. */
 struct mk_parcel *mk_parcel_new(const struct mk_parcel_kind *kind);
-/* How many this thread has made; wraps. The difference over a call tells its fan-out. */
-extern _Thread_local unsigned mk_parcels_made;
 void mk_parcel_free(struct mk_parcel *p);
 void mk_parcels_thread_end(void);
 /* p goes to another node: who waits for what is handled here (mk_handled) waits for p, too. */

@@ -11,7 +11,7 @@
 #include "base/cluster_ops.h"
 #include "base/metric.h"
 #include "base/probe.h"
-#include "loop/worker.h"
+#include "loop/cause.h"
 #include "session/backlog.h"
 #include "session/busy.h"
 #include "session/commit.h"
@@ -414,6 +414,7 @@ static bool deliver(struct mk_session *s, struct mk_stanza *st, const struct mk_
 
 	MK_CHECK(s, MK_SESSION_MAGIC);
 	MK_PROBE(stanza_delivered, st->kind, MK_PROBE_JID(st->from), MK_PROBE_JID(s->jid));
+	mk_fan_out++;
 	mk_stanza_seal(st);
 	if (to == NULL)
 		to = st->to != NULL ? st->to : s->jid;

@@ -9,13 +9,12 @@
 
 #include "base/cluster_ops.h"
 #include "loop/cause.h"
-#include "session/parcel.h"
 #include "xml/plain.h"
 #include "base/ban.h"
 
-/* So many bytes of an element, or parcels that it causes, add 1 to its cost (share.h). */
+/* So many bytes of an element, or so much fan-out, add 1 to its cost (share.h). */
 #define BYTES_PER_COST 1024
-#define PARCELS_PER_COST 8
+#define FAN_OUT_PER_COST 8
 
 static _Thread_local struct mk_parser *parser;
 
@@ -74,13 +73,13 @@ static void next_part(struct mk_share *s)
 }
 
 /* What is left of its input waits until others have had their turn. */
-static void count_for_turn(struct mk_stream *st, size_t cost)
+static void wait_for_turn(struct mk_stream *st)
 {
-	if (!mk_share_is_used(&st->share, mk_cause, cost) || mk_stream_is_deaf(st))
+	if (mk_stream_is_deaf(st))
 		return;
 	mk_stream_block(st);
 	st->busy++;
-	mk_share_wait(&st->share, mk_cause, next_part);
+	mk_share_wait(&st->share, st->jid->bare_hash, next_part);
 }
 
 static void end_now(struct mk_task *t)
@@ -213,7 +212,7 @@ static void on_read(struct mk_stream *st, struct mk_stanza *s, struct mk_elem *e
 {
 	uint64_t previous = mk_cause_swap(st->jid->bare_hash);
 	bool was_bound = st->phase == MK_PHASE_BOUND;
-	unsigned made = mk_parcels_made, cost = 1;
+	unsigned made = mk_fan_out, cost = 1;
 	struct mk_given given;
 
 	if (s == NULL || mk_stanza_adopt(s, e, &given) < 0) {
@@ -231,9 +230,10 @@ static void on_read(struct mk_stream *st, struct mk_stanza *s, struct mk_elem *e
 		mk_stanza_unref(&s);
 		mk_stream_fail(st, "not-authorized", NULL);
 	}
-	cost += (mk_parcels_made - made) / PARCELS_PER_COST;
-	if (was_bound && st->phase == MK_PHASE_BOUND)
-		count_for_turn(st, cost + bytes / BYTES_PER_COST);
+	cost += (mk_fan_out - made) / FAN_OUT_PER_COST;
+	if (was_bound && st->phase == MK_PHASE_BOUND &&
+	    mk_share_is_used(&st->share, mk_cause, cost + bytes / BYTES_PER_COST))
+		wait_for_turn(st);
 	mk_cause_swap(previous);
 }
 
@@ -496,6 +496,9 @@ void mk_input_data(struct mk_stream *st, const char *p, size_t n)
 		left = n = st->partial->buf.n;
 		scanned = st->partial->scanned;
 		scan = st->partial->scan;
+		/* Otherwise all streams of a busy account could complete a large stanza at the same time. */
+		if (st->phase == MK_PHASE_BOUND && mk_share_is_in_parts(st->jid->bare_hash))
+			wait_for_turn(st);
 	} else {
 		mk_scan_init_at(&scan, st->phase != MK_PHASE_HEADER);
 	}

@@ -24,7 +24,7 @@
 #define PROGRESS_MS 100                /* mk_cause_check_progress               */
 /* The write-behind queue may grow by this much while an account with rivals is busy. */
 #define ROWS_AHEAD 256
-#define BYTES_AHEAD (1 << 20)
+#define BYTES_AHEAD (256 << 10)
 #define ROWS_WAIT_USEC 500000          /* then the database counts as stalled   */
 
 struct waiter {
@@ -82,6 +82,13 @@ uint16_t mk_share_first(uint64_t cause)
 	if (MK_LIKELY(x == NULL))
 		return allowance(cause, FIRST_STANZAS);
 	return x->is_scheduled ? 1 : allowance(cause, least(x->n, FIRST_STANZAS));
+}
+
+bool mk_share_is_in_parts(uint64_t cause)
+{
+	const struct sender *x = find(cause);
+
+	return x != NULL && x->is_scheduled;
 }
 
 /* ---- the time that a part takes --------------------------------------------------------------- */

@@ -37,6 +37,8 @@ static inline bool mk_share_is_used(struct mk_share *s, uint64_t cause, size_t c
 	return s->left == 0;
 }
 
+/* True while streams of the account take turns. */
+bool mk_share_is_in_parts(uint64_t cause);
 /* go_on(s) runs once, when others have had their turn. Until then s has to stay, and on this worker. */
 void mk_share_wait(struct mk_share *s, uint64_t cause, void (*go_on)(struct mk_share *s));
 
