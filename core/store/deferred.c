@@ -74,7 +74,8 @@ static unsigned table_index(const struct mk_deferred *d, const struct mk_table *
 	const char *name;
 	unsigned k = 0;
 
-	while (k < TABLES_MAX && (name = d->tables[k]) != NULL && name != t->name && strcmp(name, t->name) != 0)
+	while (k < TABLES_MAX && (name = d->tables[k]) != NULL && name != t->name &&
+	       strcmp(name, t->name) != 0)
 		k++;
 	return k;
 }
