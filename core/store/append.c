@@ -84,6 +84,7 @@ static struct mk_append_late *late_of(const struct mk_append_row *row)
 }
 
 static _Atomic int64_t queued, queued_bytes;
+static _Atomic int64_t deferred, deferred_bytes;       /* a part of them */
 static int64_t queue_limit = 200000, bytes_limit = INT64_MAX, gather_ms;
 static int64_t defer_ms, defer_rows, defer_bytes;      /* a sweep begins at any of these */
 static _Atomic bool has_watched_rows;  /* ever; spares other servers a pass over each batch */
@@ -153,6 +154,26 @@ int64_t mk_append_queued_bytes(void)
 unsigned mk_append_queued(void)
 {
 	return (unsigned)atomic_load(&queued);
+}
+
+void mk_append_backlog(int64_t *rows_out, int64_t *bytes_out)
+{
+	*rows_out = atomic_load(&queued) - atomic_load(&deferred);
+	*bytes_out = atomic_load(&queued_bytes) - atomic_load(&deferred_bytes);
+}
+
+/* Adds the deferred ones of n rows to the counters, or with sign -1 subtracts them. */
+static void count_deferred(struct mk_append_row *const *rows, unsigned n, int sign)
+{
+	int64_t count = 0, bytes = 0;
+
+	for (unsigned i = 0; i < n; i++)
+		if (rows[i]->was_deferred) {
+			count++;
+			bytes += rows[i]->bytes;
+		}
+	atomic_fetch_add(&deferred, sign * count);
+	atomic_fetch_add(&deferred_bytes, sign * bytes);
 }
 
 static struct mk_append_block **next_spare(struct mk_append_block *b)
@@ -287,7 +308,7 @@ static void row_free(struct mk_append_row *row)
 	}
 	if (late_of(row) != NULL)
 		row->late->free(row->late->data);
-	if (row->is_pin_weak)
+	if (mk_append_pin_is_weak(row))
 		mk_pin_drop_weak(&row->pin);
 	else
 		mk_pin_drop(&row->pin);
@@ -534,22 +555,26 @@ void mk_append_point(struct mk_append_point *out)
 bool mk_append_is_past(const struct mk_append_point *p)
 {
 	for (unsigned k = 0; k < backends_seen(); k++)
-		if (atomic_load(&mk_store_backend_at(k)->append_stored) < p->last[k])
+		if (atomic_load(&mk_store_backend_at(k)->append_durable) < p->last[k])
 			return false;
 	return true;
 }
 
-void mk_append_hurry(void)
+static void hurry(bool is_flush)
 {
 	for (unsigned k = 0; k < mk_store_backend_count(); k++) {
 		struct mk_store_backend *b = mk_store_backend_at(k);
 
 		pthread_mutex_lock(&b->append_lock);
 		if (b->append_last > b->append_stored)
-			want(b, b->append_last, true);
+			want(b, b->append_last, is_flush);
 		pthread_mutex_unlock(&b->append_lock);
 	}
 }
+
+void mk_append_hurry(void) { hurry(true); }
+
+void mk_append_hurry_backlog(void) { hurry(false); }
 
 enum mk_store_status mk_append_flush(void)
 {
@@ -838,6 +863,7 @@ static void batch_make(struct writer *w)
 		return;
 	}
 	mk_deferred_add(d, w->arrived.rows, w->arrived.n, &w->batch);
+	count_deferred(w->arrived.rows, w->arrived.n, 1);
 	mk_deferred_take_wanted(d, &w->batch);
 	if (has_deferred(w) && !is_sweeping(w) && is_sweep_due(w)) {
 		mk_deferred_begin_sweep(d);
@@ -851,6 +877,8 @@ static void batch_done(struct writer *w)
 {
 	struct mk_store_backend *b = w->b;
 
+	if (b->deferred != NULL && atomic_load(&deferred) != 0)
+		count_deferred(w->batch.rows, w->batch.n, -1);
 	rows_free(b, w->batch.rows, w->batch.n);
 	if (b->deferred != NULL)
 		mk_deferred_written(b->deferred);

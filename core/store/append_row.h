@@ -16,7 +16,7 @@ struct mk_append_row {
 	struct mk_stanza *ticket;      /* ref: whose ticket this is, or NULL    */
 	uint32_t bytes;                /* memory that waits with it             */
 	uint8_t replay;                /* enum mk_replay; NONE: it must not be deferred */
-	bool is_pin_weak;
+	bool was_deferred;
 	bool is_watched;
 	union {
 		struct mk_append_late *late;   /* or NULL                       */
@@ -24,6 +24,11 @@ struct mk_append_row {
 	};
 	struct mk_value v[];           /* bytes follow                          */
 };
+
+static inline bool mk_append_pin_is_weak(const struct mk_append_row *row)
+{
+	return row->was_deferred && row->replay != MK_REPLAY_DELIVERY;
+}
 
 /* Zeroed: empty. */
 struct mk_append_batch { struct mk_append_row **rows; unsigned n, room; };

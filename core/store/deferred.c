@@ -13,6 +13,8 @@
 #include "base/ban.h"
 
 #define TABLES_MAX 16                  /* rows of further tables are not deferred */
+/* So many rows fill pages by themselves. More would only make one transaction long. */
+#define PARTITION_ROWS 256
 
 struct partition {
 	/* under the lock */
@@ -22,6 +24,7 @@ struct partition {
 	bool is_taken;
 	/* of the thread that writes */
 	uint32_t columns;              /* of its key                            */
+	uint32_t n;                    /* of rows                               */
 	struct mk_list node;           /* in waiting, swept or taken            */
 	struct mk_list rows;           /* oldest first; empty once it is taken  */
 };
@@ -152,6 +155,8 @@ static bool defer(struct mk_deferred *d, struct mk_append_row *row, struct mk_ap
 	uint64_t hash = partition_hash(table, row->v, columns);
 	struct partition *p = find(d, hash);
 
+	if (p != NULL && p->n >= PARTITION_ROWS)
+		may_wait = false;
 	if (p != NULL && !p->is_taken && !may_wait)
 		take(d, p, batch);
 	if (!may_wait || (p != NULL && p->is_taken))
@@ -159,6 +164,7 @@ static bool defer(struct mk_deferred *d, struct mk_append_row *row, struct mk_ap
 	if (p == NULL)
 		p = partition_new(d, hash, columns);
 	mk_list_push(&p->rows, &row->node);
+	p->n++;
 	return true;
 }
 
@@ -171,12 +177,11 @@ void mk_deferred_add(struct mk_deferred *d, struct mk_append_row *const *rows, u
 		pthread_mutex_lock(&d->lock);
 		bool is_deferred = defer(d, row, batch);
 		pthread_mutex_unlock(&d->lock);
-		if (!is_deferred) {
+		row->was_deferred = is_deferred;
+		if (!is_deferred)
 			mk_append_batch_add(batch, row);
-		} else if (row->replay != MK_REPLAY_DELIVERY) {
+		else if (mk_append_pin_is_weak(row))
 			mk_pin_weaken(row->pin, row->replay == MK_REPLAY_RECIPIENT);
-			row->is_pin_weak = true;
-		}
 	}
 }
 

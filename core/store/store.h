@@ -72,7 +72,8 @@ bool mk_append_is_crowded(void);
 /* Whether who sent a stanza of so many bytes may go on. As memory runs short, senders of large
  * stanzas wait first, so that one who floods does not stop all others. */
 bool mk_append_has_room(size_t bytes);
-/* How far write-behind had got at some moment, and whether all rows of then are written now. */
+/* How far write-behind had got at some moment, and whether all rows of then are written or deferred now.
+ * A node of a cluster defers none. */
 #define MK_BACKENDS_SEEN 8
 struct mk_append_point { uint64_t last[MK_BACKENDS_SEEN]; };
 void mk_append_point(struct mk_append_point *out);
@@ -83,6 +84,10 @@ enum mk_store_status mk_append_flush(void);
 enum mk_store_status mk_append_flush_all(const struct mk_jid *about);
 /* What is queued now is written without waiting for more. Any thread. */
 void mk_append_hurry(void);
+/* The backlog is what is queued and not deferred: the rows that a reader of any partition may wait for. */
+void mk_append_backlog(int64_t *rows_out, int64_t *bytes_out);
+/* mk_append_hurry, but rows that may be deferred are. */
+void mk_append_hurry_backlog(void);
 /* Queued for all backends: rows, and memory. */
 unsigned mk_append_queued(void);
 int64_t mk_append_queued_bytes(void);

@@ -659,6 +659,26 @@ static void test_deferred_rows_are_written_sorted_when_they_are_many(void **stat
 	mk_store_free(&st);
 }
 
+static void test_deferred_rows_are_no_backlog_and_a_partition_keeps_few(void **state)
+{
+	struct mk_store *st = open_deferring_long();
+	int64_t rows, bytes;
+
+	(void)state;
+	append_deferred(st, "e", 1000, MK_REPLAY_SENDER);
+	for (int i = 1; i <= 257; i++) {
+		assert_int_equal(fake.rows, 0);
+		append_deferred(st, "d", i, MK_REPLAY_SENDER);
+	}
+	assert_int_equal(fake.rows, 257);
+	assert_true(fake.ordered);
+	assert_int_equal(mk_append_queued(), 1);
+	mk_append_backlog(&rows, &bytes);
+	assert_int_equal(rows, 0);
+	assert_int_equal(bytes, 0);
+	mk_store_free(&st);
+}
+
 static void test_deferred_rows_are_written_in_time(void **state)
 {
 	struct mk_store *st = open_deferring((struct mk_config){ .archive_wait_ms = 20 }, MK_CAP_DURABLE);
@@ -881,6 +901,7 @@ int main(void)
 		TEST(test_a_reader_has_only_its_partition_written),
 		TEST(test_a_row_that_must_not_wait_takes_its_partition_along),
 		TEST(test_deferred_rows_are_written_sorted_when_they_are_many),
+		TEST(test_deferred_rows_are_no_backlog_and_a_partition_keeps_few),
 		TEST(test_deferred_rows_are_written_in_time),
 		TEST(test_rows_for_a_database_server_are_not_deferred),
 		TEST(test_a_reader_is_told_when_deferred_rows_can_not_be_written),

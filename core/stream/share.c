@@ -191,8 +191,9 @@ static void awaited_rows(struct mk_job *j)
  * that holds the database's lock. So the queue has to stay short while other accounts use the database. */
 static bool waits_for_rows(struct sender *x)
 {
-	int64_t rows = mk_append_queued(), bytes = mk_append_queued_bytes();
+	int64_t rows, bytes;
 
+	mk_append_backlog(&rows, &bytes);
 	x->least_rows = least(x->least_rows, rows);
 	x->least_bytes = least(x->least_bytes, bytes);
 	if ((rows - x->least_rows < ROWS_AHEAD && bytes - x->least_bytes < BYTES_AHEAD) ||
@@ -202,7 +203,7 @@ static bool waits_for_rows(struct sender *x)
 	if (!mk_append_is_past(&x->awaited))
 		return false;
 	mk_append_point(&x->awaited);
-	mk_append_hurry();
+	mk_append_hurry_backlog();
 	count_pause();
 	x->has_job = true;
 	x->job = (struct mk_job){ .run = await_rows, .done = awaited_rows };
