@@ -21,11 +21,12 @@ def test_phones_lose_nothing_and_nothing_leaks_through_three_rounds_of_faults():
 
 
 @pytest.mark.parametrize("floors, counters, holds", [
-    ([(4000, 100), (8000, 110), (8500, 112)], {}, True),           # caches and pools fill in the first round
-    ([(8000, 110), (8000, 110), (8500, 110), (9000, 110)], {}, False),
-    ([(8000, 110), (8000, 111), (8000, 112), (8000, 113), (8000, 114)], {}, False),
-    ([(8000, 110)] * 3, {"lost": 1}, False),
-    ([(8000, 110)] * 3, {"sent": 0, "received": 0}, False)])
+    ([(4000, 100), (9000, 105), (20000, 110), (24000, 112)], {}, True),     # two rounds warm the server up
+    ([(90000, 110)] * 3 + [(98000, 110)], {}, True),
+    ([(20000, 110)] * 3 + [(22500, 110), (25000, 110)], {}, False),
+    ([(8000, 110 + n) for n in range(6)], {}, False),
+    ([(8000, 110)] * 4, {"lost": 1}, False),
+    ([(8000, 110)] * 4, {"sent": 0, "received": 0}, False)])
 def test_the_verdict_fails_on_growth_and_on_loss(monkeypatch, floors, counters, holds):
     monkeypatch.syspath_prepend(BENCH)
     soak = runpy.run_path(os.path.join(BENCH, "soak"))
