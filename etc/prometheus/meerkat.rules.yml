@@ -44,6 +44,14 @@ groups:
           summary: "{{ $labels.instance }} can't write its journal, or has found damage in it."
           description: "Look at the disk of the data folder: is it full, does the kernel report errors?"
 
+      # The counter can be above 0 from the start, which increase() would not see.
+      - alert: MeerkatDatabaseDamaged
+        expr: meerkat_sqlite_damage_total > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has found damage in its SQLite database."
+          description: "The log tells what is damaged, and docs/durability.md what to do."
+
       - alert: MeerkatCertificateExpires
         expr: meerkat_certificate_expiry_timestamp_seconds - time() < 7 * 86400
         labels: { severity: warning }

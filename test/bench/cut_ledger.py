@@ -1,5 +1,6 @@
 """The workload of power-cuts, its ledger, and the check of a restarted server against that ledger."""
 
+import collections
 import dataclasses
 import itertools
 import random
@@ -212,7 +213,10 @@ class Check:
         self.found: set[Item] = set()
         self.problems: set[Problem] = set()
         self.clients: dict[str, Client] = {}
-        self.stanza_ids: dict[tuple[str, str], str | None] = {}
+        # By archive and message: all ids that were seen, and the one in the archive.
+        self.stanza_ids: dict[Item, set[str | None]] = collections.defaultdict(set)
+        self.archive_ids: dict[Item, str] = {}
+        self.first_ids_again = 0
         for at, item, id_ in ledger.arrivals:
             if at <= position:
                 self.see_id(item, id_)
@@ -232,6 +236,7 @@ class Check:
         finally:
             for client in self.clients.values():
                 client.kill()
+        self.compare_ids()
         return sorted(self.problems | {Problem("lost", item) for item in self.due - self.found})
 
     def each(self, kinds: tuple[str, ...], read: Callable[[str], None]) -> None:
@@ -250,10 +255,21 @@ class Check:
             self.problems.add(Problem("altered", item))
 
     def see_id(self, item: Item, id_: str | None) -> None:
-        """A message has one id for its recipient, however often it is delivered, and in the archive."""
         owner = {"room": ROOM, "light": LIGHT_ROOM}.get(item.id.split("-")[0], item.owner)
-        if self.stanza_ids.setdefault((owner, item.id), id_) != id_ and item.id in self.acknowledged:
-            self.problems.add(Problem("another stanza-id", item))
+        self.stanza_ids[Item("archive", owner, item.id)].add(id_)
+
+    def compare_ids(self) -> None:
+        """A message has one id for its recipient, however often it is delivered, and in the archive. The one
+        exception is in docs/durability.md: a cut has undone the new id of an overtaken message."""
+        for item, ids in self.stanza_ids.items():
+            if len(ids) == 1 or item.id not in self.acknowledged:
+                continue
+            archived = [self.archive_ids.get(Item("archive", jid, item.id)) for jid in ACCOUNTS]
+            kept = self.archive_ids.get(item)
+            if len(ids) == 2 and kept and archived.count(kept) == 2 and kept == min(map(str, ids)):
+                self.first_ids_again += 1
+            else:
+                self.problems.add(Problem("another stanza-id", item))
 
     def read_account(self, jid: str) -> None:
         client = self.clients[jid] = log_in(self.server, jid)
@@ -282,6 +298,7 @@ class Check:
             if text(message, "body"):
                 self.see(item, text(message, "body"))
                 self.see_id(item, archive_id)
+                self.archive_ids[item] = archive_id
                 if item in seen:
                     self.problems.add(Problem("twice", item))
                 seen.add(item)

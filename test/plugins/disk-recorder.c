@@ -226,7 +226,7 @@ static ssize_t write_parts(int fd, const struct iovec *parts, int count, off64_t
 		return written;
 	if (offset == -1 && written > 0)
 		offset = lseek(fd, 0, SEEK_CUR) - written;
-	for (ssize_t done = 0; done < written; parts++) {
+	for (ssize_t done = 0; done < written && count > 0; parts++, count--) {
 		size_t left = (size_t)(written - done), n = parts->iov_len < left ? parts->iov_len : left;
 
 		record_write(inode, (size_t)(offset + done), parts->iov_base, n);

@@ -19,6 +19,7 @@ RULES = os.path.join(ETC, "prometheus", "meerkat.rules.yml")
 def labels():
     """Of each metric that a server has."""
     s = mk.Server({"server": {"measure": 1}, "host_types": {"people": {"plugins": {"mam": {}}}}})
+    s.config["storage"] = {"default": "sqlite"}    # an alert is about its metric
     s.start()
     try:
         client = s.client(s.account()).login(presence="")

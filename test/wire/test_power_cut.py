@@ -1,9 +1,11 @@
-"""Single power cuts at chosen moments. test/bench/power-cuts makes many at random ones."""
+"""Single power cuts and flipped bits at chosen places. test/bench/power-cuts makes many at random ones."""
+
+import re
 
 import pytest
 
-from mk import text
-from mk.disk import Recorder
+from mk import NS, child, muc, text
+from mk.disk import Kind, Recorder, read_image, write_image
 from mk.sm import SmClient
 
 
@@ -28,3 +30,83 @@ def test_the_journal_of_the_first_start_survives(make_server, connect):
         recorder.power_cut()
     server.start()
     assert text(connect(bob, server=server, presence="").expect("message"), "body") == "the first"
+
+
+def test_a_commit_that_a_killed_process_has_not_synced_is_synced_at_the_start(make_server):
+    """Its rows are visible. The journal's replay would take them for durable, and retire their records."""
+    server = make_server(start=False)
+    recorder = recorded(server)
+    server.account()
+    recorder.kill()
+    begin = recorder.position()
+    server.start()
+    recorder.kill()
+    wal = recorder.inode("meerkat.db-wal")
+    kinds = [e.kind for e in recorder.events() if e.position >= begin and e.inode == wal]
+    assert kinds[:2] == [Kind.SYNC_BEGIN, Kind.SYNC_END]
+
+
+# ---- damage in the database ---------------------------------------------------------------
+
+LEAF_PAGE = 0x0a
+
+
+def archive(client):
+    """The bodies in the client's archive, with None for an entry without a message. None after an error."""
+    answer = client.iq("set", "<query xmlns='%s'/>" % muc.MUC.MAM)
+    results = [r for el in client.barrier() if (r := child(el, "result", muc.MUC.MAM)) is not None]
+    if answer.get("type") != "result":
+        return None
+    return [r.findtext(".//{%s}body" % NS.CLIENT) for r in results]
+
+
+def damage(server, change):
+    """change gets the database file of the stopped server as a bytearray."""
+    server.stop()
+    image = read_image(server.path("data"))
+    database = bytearray(image["meerkat.db"])
+    change(database)
+    write_image({**image, "meerkat.db": bytes(database)}, server.path("data"))
+    server.start()
+
+
+def write_to_oneself(connect, server, account, bodies):
+    with connect(account, server=server, presence="") as client:
+        for body in bodies:
+            client.message(client.jid, body)
+        return archive(client)
+
+
+def test_a_stored_stanza_that_is_no_xml_costs_only_itself(make_server, connect):
+    server = make_server({"storage": {"default": "sqlite"}})
+    alice = server.account()
+    write_to_oneself(connect, server, alice, ["one", "two", "three"])
+
+    def flip(database):
+        assert b"<body>two" in database
+        database[:] = database.replace(b"<body>two", b"<body>\xf4wo")
+    damage(server, flip)
+    assert write_to_oneself(connect, server, alice, ["four"]) == ["one", None, "three", "four"]
+    server.wait_log("an archived message is damaged")
+
+
+def test_a_damaged_page_stops_only_the_archive_that_it_belongs_to(make_server, connect):
+    server = make_server({"storage": {"default": "sqlite"}})
+    alice, bob, carol = (server.account(user) for user in ("alice", "bob", "carol"))
+    # Rows are sorted by user. The pages around the end of alice's archive get damaged.
+    doomed, filler = ["d" * 600] * 3, ["x" * 600] * 30
+    for account, bodies in ((alice, doomed), (bob, doomed + filler), (carol, filler)):
+        write_to_oneself(connect, server, account, bodies)
+
+    def flip(database):
+        size = int.from_bytes(database[16:18], "big")
+        for at in range(0, len(database), size):
+            if database[at] == LEAF_PAGE and database.count(doomed[0].encode(), at, at + size) > 1:
+                database[at] ^= 0x40
+    damage(server, flip)
+    assert write_to_oneself(connect, server, alice, ["new"]) is None
+    assert write_to_oneself(connect, server, carol, ["new"]) == [*filler, "new"]
+    server.wait_log("the database is damaged; restore a backup")
+    metrics = server.ctl("metrics", "--plain").stdout
+    assert re.search(r"^meerkat_sqlite_damage_total\S* [1-9]", metrics, re.M)
+    assert re.search(r"^meerkat_sqlite_rows_set_aside_total\S* [1-9]", metrics, re.M)
