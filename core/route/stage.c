@@ -85,7 +85,7 @@ static bool renew_uid(struct mk_ev_stanza *ev, int64_t uid)
 	atomic_store_explicit(&copy->stage, MK_STAGE_ACCEPTED | MK_STAGE_RECIPIENT_ONLY,
 		memory_order_relaxed);
 	mk_stanza_seal(copy);
-	if (mk_stanza_is_kept(old) && mk_journal_write_own(copy) < 0) {
+	if (mk_stanza_is_kept(old) && mk_journal_replace(old, copy) < 0) {
 		mk_stanza_unref(&copy);
 		return false;
 	}

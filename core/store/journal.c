@@ -55,6 +55,16 @@ struct wait {
 	int64_t position;
 	struct mk_task *task;
 };
+/*
+ * A record whose message has got a copy with another uid. Its mark may say so only when the copy is
+ * synced, and the copy may be retired only when that mark is synced. So it takes two rounds.
+ */
+struct replaced {
+	struct mk_list node;
+	mk_mark *record;
+	struct mk_pin *pin, *copy_pin;
+	bool is_marked;
+};
 /* What a worker has. Aligned, so that workers don't share cache lines. */
 struct log {
 	/* its worker's */
@@ -96,11 +106,13 @@ static struct {
 	pthread_mutex_t round, lock;
 	pthread_cond_t wake;
 	bool is_stopping, is_mute;     /* under lock                            */
+	struct mk_list newly_replaced; /* of struct replaced, under lock        */
 	_Atomic bool wants_round, wants_house;
 	_Atomic bool wants_late_round; /* within ack_delay_usec                 */
 	_Atomic mk_usec hurry_until;   /* no acknowledgement is delayed before  */
 	/* under round */
 	mk_usec backoff;
+	struct mk_list replaced;
 	_Atomic mk_usec round_end, retry_at;
 
 	struct live *live;             /* between open and replay               */
@@ -111,7 +123,7 @@ static struct {
 } j;
 
 struct live {
-	int64_t uid;
+	int64_t uid, replaces;
 	mk_mark *record;
 	char *addresses;               /* from, then to                         */
 	uint16_t from_n, to_n;
@@ -223,6 +235,9 @@ void mk_journal_flush(void)
 
 /* ---- stages -------------------------------------------------------------------- */
 
+/* With MK_STAGE_FINISHED, in marks only: nothing that a crash of the machine can undo has caused it. */
+enum { STAGE_CERTAIN = 16 };
+
 /* The mark of a live record for each enum mk_stage. These values are stored. Those that keep a
  * stanza from being delivered differ from the others in four bits or more. */
 static const uint8_t stage_marks[] = {
@@ -238,6 +253,8 @@ static const uint8_t stage_marks[] = {
 	[MK_STAGE_DELIVERED | MK_STAGE_FINISHED] = 0xf3,
 	[MK_STAGE_DELIVERED | MK_STAGE_RECIPIENT_ONLY | MK_STAGE_ACCEPTED] = 0xf9,
 	[MK_STAGE_DELIVERED | MK_STAGE_RECIPIENT_ONLY | MK_STAGE_FINISHED] = 0xf6,
+	[STAGE_CERTAIN | MK_STAGE_FINISHED] = 0xd4,
+	[STAGE_CERTAIN | MK_STAGE_RECIPIENT_ONLY | MK_STAGE_FINISHED] = 0xb1,
 };
 
 static bool is_live(uint8_t mark)
@@ -259,6 +276,8 @@ static uint8_t stage_of(const mk_mark *r)
 {
 	uint8_t stage = stage_of_mark(atomic_load(r));
 
+	if (stage & STAGE_CERTAIN)
+		return stage & ~STAGE_CERTAIN;
 	if (mk_uid_machine_crashed() && !(stage & MK_STAGE_DELIVERED) &&
 	    (stage & ~MK_STAGE_RECIPIENT_ONLY) != MK_STAGE_ACCEPTED)
 		stage &= MK_STAGE_RECIPIENT_ONLY;
@@ -272,6 +291,9 @@ static uint8_t stage_after(uint8_t before, uint8_t change)
 
 	if (change == MK_STAGE_RECIPIENT_ONLY)
 		return before | change;
+	if (before & STAGE_CERTAIN)
+		return (change & MK_STAGE_DELIVERED ? before ^ STAGE_CERTAIN ^ MK_STAGE_DELIVERED : before) |
+			(change & MK_STAGE_RECIPIENT_ONLY);
 	/* A finished message may have a copy with another id, whose record is not on disk yet. A message that
 	 * no account has accepted, such as a room's own record, needs its whole replay. */
 	if ((change & MK_STAGE_DELIVERED) && (progress == MK_STAGE_FINISHED ||
@@ -331,6 +353,14 @@ static void settle(const struct mk_stanza_record *r, bool is_for_recipient)
 		MK_STAGE_DELIVERED | (is_for_recipient ? MK_STAGE_ACCEPTED : MK_STAGE_FINISHED));
 }
 
+/* As update_stage, and the next round syncs the mark. Under round. */
+static void update_stage_durably(mk_mark *r, uint8_t stage)
+{
+	r = update_stage(r, stage);
+	if (r != NULL)
+		atomic_store(&mk_segment_of(&j.segments, r)->is_dirty, true);
+}
+
 /* Whether this is the address of the account, bare or with a resource. */
 static bool is_address_of(struct mk_str a, struct mk_str bare)
 {
@@ -353,9 +383,9 @@ static void forget_account_in(struct mk_segment *g, struct mk_str bare, int64_t 
 		if (is_address_of(d.from, bare))
 			stage |= MK_STAGE_RECIPIENT_ONLY;
 		if (is_address_of(d.to, bare))
-			stage |= MK_STAGE_FINISHED;
-		if (stage != MK_STAGE_UNKNOWN && (r = update_stage(r, stage)) != NULL) {
-			atomic_store(&mk_segment_of(&j.segments, r)->is_dirty, true);
+			stage |= MK_STAGE_FINISHED | STAGE_CERTAIN;
+		if (stage != MK_STAGE_UNKNOWN) {
+			update_stage_durably(r, stage);
 			wake(&j.wants_round);
 		}
 	}
@@ -465,10 +495,10 @@ static struct mk_str text_of(const struct mk_jid *jid)
 }
 
 /* A record of s, live in the current segment, in *out. */
-static int put(struct log *l, struct mk_stanza *s, const struct mk_buf *xml, mk_mark **out)
+static int put(struct log *l, struct mk_stanza *s, const struct mk_buf *xml, int64_t replaces, mk_mark **out)
 {
 	const struct mk_record_data d = { mk_stanza_uid(s), s->time_ms, text_of(s->from), text_of(s->to),
-		{ xml->p, xml->n } };
+		{ xml->p, xml->n }, mk_stanza_stage(s) & MK_STAGE_RECIPIENT_ONLY, replaces };
 
 	for (int tries = 0; tries < 2; tries++) {
 		int err = room_for(l, mk_record_bytes(&d));
@@ -486,7 +516,7 @@ static int put(struct log *l, struct mk_stanza *s, const struct mk_buf *xml, mk_
 	return -MK_EIO;
 }
 
-static int64_t write_record(struct mk_stanza *s)
+static int64_t write_record(struct mk_stanza *s, int64_t replaces)
 {
 	struct log *l = self_log();
 	struct mk_buf *xml = &mk_self->scratch;
@@ -500,7 +530,7 @@ static int64_t write_record(struct mk_stanza *s)
 	mk_elem_render(xml, mk_stanza_elem(s), "");
 	if (xml->n > MK_SEGMENT_MAX)
 		return -MK_ELIMIT;
-	err = put(l, s, xml, &r);
+	err = put(l, s, xml, replaces, &r);
 	if (err < 0)
 		return err;
 	MK_PROBE(stanza_stored, s->kind, MK_PROBE_JID(s->from), MK_PROBE_JID(s->to));
@@ -528,16 +558,77 @@ int64_t mk_journal_write(struct mk_stanza *s)
 			mk_segment_flush(mk_segment_of(&j.segments, r));
 		return next_position(self_log());
 	}
-	return write_record(s);
+	return write_record(s, 0);
 }
 
 int64_t mk_journal_write_own(struct mk_stanza *s)
 {
-	int64_t position = mk_journal_is_open() ? write_record(s) : -MK_ECLOSED;
+	int64_t position = mk_journal_is_open() ? write_record(s, 0) : -MK_ECLOSED;
 
 	/* The caller goes on to change the stage of the other record, which takes effect at once. */
 	mk_journal_flush();
 	return position;
+}
+
+/* ---- replacing a message by a copy with another uid ---------------------------------- */
+
+int64_t mk_journal_replace(struct mk_stanza *old, struct mk_stanza *copy)
+{
+	int64_t position = mk_journal_is_open() ? write_record(copy, mk_stanza_uid(old)) : -MK_ECLOSED;
+
+	if (position < 0)
+		return position;
+	mk_journal_flush();
+	for (; old != NULL; old = mk_stanza_stage_parent(old)) {
+		mk_mark *r = __atomic_load_n(&old->journal, __ATOMIC_ACQUIRE);
+		struct replaced *p;
+
+		if (r == NULL)
+			continue;
+		p = mk_alloc(sizeof(*p));
+		*p = (struct replaced){ .record = r, .pin = mk_stanza_pin(old),
+			.copy_pin = mk_stanza_pin(copy) };
+		pthread_mutex_lock(&j.lock);
+		mk_list_push(&j.newly_replaced, &p->node);
+		pthread_mutex_unlock(&j.lock);
+	}
+	wake(&j.wants_late_round);
+	return position;
+}
+
+/* Before a round, which syncs their copies. */
+static void replaced_take(void)
+{
+	struct mk_list *n;
+
+	pthread_mutex_lock(&j.lock);
+	while ((n = mk_list_pop(&j.newly_replaced)) != NULL)
+		mk_list_push(&j.replaced, n);
+	pthread_mutex_unlock(&j.lock);
+}
+
+static void replaced_free(struct replaced *p)
+{
+	mk_list_remove(&p->node);
+	mk_pin_drop(&p->pin);
+	mk_pin_drop(&p->copy_pin);
+	mk_free(p);
+}
+
+/* After a round in which all syncs have succeeded. */
+static void replaced_advance(void)
+{
+	MK_LIST_EACH(n, &j.replaced) {
+		struct replaced *p = MK_CONTAINER(n, struct replaced, node);
+
+		if (p->is_marked) {
+			replaced_free(p);
+			continue;
+		}
+		update_stage_durably(p->record, MK_STAGE_FINISHED | STAGE_CERTAIN);
+		p->is_marked = true;
+		wake(&j.wants_late_round);
+	}
 }
 
 /* ---- moving ------------------------------------------------------------------------- */
@@ -853,12 +944,13 @@ static void suspect(struct mk_segment *g, int error)
 /* Under round. */
 static void sync_round(void)
 {
-	bool ok = true, any_moved = false, any_suspect = false, any_synced = false;
+	bool ok = true, any_moved = false, any_suspect = false, any_synced = false, all_ok = true;
 	mk_usec began = mk_now_usec();
 	int error;
 
 	atomic_store(&j.wants_round, false);
 	atomic_store(&j.wants_late_round, false);
+	replaced_take();
 	/* Who has something to save, then positions, then what is dirty, then the
 	 * news: a position may stand for a record in another worker's log. */
 	for (unsigned i = 0; i < j.workers; i++)
@@ -900,9 +992,13 @@ static void sync_round(void)
 
 		if (ok && l->round_ok)
 			atomic_store(&l->synced, l->round_position);
+		else
+			all_ok = false;
 		if (atomic_load(&l->has_waits))
 			post(l);
 	}
+	if (all_ok)
+		replaced_advance();
 	atomic_store(&j.round_end, mk_now_usec());
 	mk_metric_see(j.metric_usec, atomic_load(&j.round_end) - began);
 	/* The first failure is acted on at once; a disk that goes on failing gets
@@ -1134,6 +1230,10 @@ static void on_loaded(void *arg, mk_mark *r, const struct mk_record_data *d)
 	/* Its copy may not have reached the disk. If it has, drop_doubles retires this one. */
 	if (mark == MK_MARK_MOVED)
 		atomic_store(r, MK_MARK_LIVE);
+	if (d->replaces != 0 && atomic_load(r) == MK_MARK_LIVE)
+		update_stage(r, MK_STAGE_ACCEPTED);
+	if (d->is_recipient_only && stage_marks[stage_of_mark(atomic_load(r))] == atomic_load(r))
+		update_stage(r, MK_STAGE_RECIPIENT_ONLY);
 	/* Somebody must move what old files hold, whoever wrote them. */
 	g->worker = (unsigned)(g - j.segments.of) % j.workers;
 	if (j.live_n == j.live_cap) {
@@ -1142,8 +1242,8 @@ static void on_loaded(void *arg, mk_mark *r, const struct mk_record_data *d)
 	}
 	memcpy(addresses, d->from.p, d->from.n);
 	memcpy(addresses + d->from.n, d->to.p, d->to.n);
-	j.live[j.live_n] = (struct live){ d->uid, r, addresses, (uint16_t)d->from.n, (uint16_t)d->to.n,
-		(unsigned)j.live_n };
+	j.live[j.live_n] = (struct live){ d->uid, d->replaces, r, addresses, (uint16_t)d->from.n,
+		(uint16_t)d->to.n, (unsigned)j.live_n };
 	j.live_n++;
 }
 
@@ -1193,6 +1293,33 @@ static void drop_doubles(void)
 		j.live[n++] = j.live[i];
 	}
 	j.live_n = n;
+}
+
+static int by_message(const void *a, const void *b) { return compare(a, b); }
+
+/* Completes what mk_journal_replace has begun in an earlier process, whose copies may not be synced yet. */
+static void finish_replaced(void)
+{
+	bool is_synced = false;
+
+	for (size_t i = 0; i < j.live_n; i++) {
+		struct live key = j.live[i];
+		const struct live *old;
+
+		key.uid = key.replaces;
+		old = key.uid != 0 ? bsearch(&key, j.live, j.live_n, sizeof(key), by_message) : NULL;
+		if (old == NULL)
+			continue;
+		if (!is_synced) {
+			MK_SEGMENTS_EACH(g, &j.segments)
+				atomic_store(&g->is_dirty, atomic_load(&g->state) == MK_SEGMENT_USED);
+			sync_round();
+			is_synced = true;
+		}
+		update_stage_durably(old->record, MK_STAGE_FINISHED | STAGE_CERTAIN);
+	}
+	if (is_synced)
+		sync_round();
 }
 
 static void stats_on_read(void *arg)
@@ -1279,6 +1406,8 @@ int mk_journal_open(const struct mk_journal_conf *c, struct mk_diag *d)
 	metrics_make();
 	pthread_mutex_init(&j.round, NULL);
 	pthread_mutex_init(&j.lock, NULL);
+	mk_list_init(&j.newly_replaced);
+	mk_list_init(&j.replaced);
 	pthread_condattr_init(&attr);
 	pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
 	pthread_cond_init(&j.wake, &attr);
@@ -1302,6 +1431,7 @@ int mk_journal_open(const struct mk_journal_conf *c, struct mk_diag *d)
 			goto fail;
 		}
 	}
+	finish_replaced();
 	/* Files of version 1 have been copied, and can go. */
 	atomic_store(&j.wants_house, true);
 	r = mk_thread_start(&j.thread, "journal", sync_main, NULL);
@@ -1496,6 +1626,8 @@ void mk_journal_close(void)
 			sync_round();
 		}
 	atomic_store(&j.is_open, false);
+	MK_LIST_EACH(n, &j.replaced)
+		replaced_free(MK_CONTAINER(n, struct replaced, node));
 	/* The marks go with the files; what holds nothing goes as a whole. */
 	for (unsigned i = 0; i < j.workers; i++) {
 		struct mk_segment *g = j.logs[i].current;

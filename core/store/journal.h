@@ -73,6 +73,11 @@ bool mk_journal_full(void);
 int64_t mk_journal_write(struct mk_stanza *s);
 /* The same, but s gets a record of its own even if it is a copy of one that has a record. It is flushed. */
 int64_t mk_journal_write_own(struct mk_stanza *s);
+/*
+ * The same for a copy of `old` with another uid, which goes to the recipient in its place. After a crash of
+ * the machine, old is replayed as MK_STAGE_FINISHED if the copy had reached the disk, and otherwise not.
+ */
+int64_t mk_journal_replace(struct mk_stanza *old, struct mk_stanza *copy);
 /* Writes this worker's new records to the file now. The worker does that by itself before any output and at
  * the end of the turn, so this is only for telling another thread that they survive the process. */
 void mk_journal_flush(void);

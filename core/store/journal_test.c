@@ -24,6 +24,7 @@
 #include <time.h>
 #include <unistd.h>
 #include "base/log.h"
+#include "base/uid.h"
 #include "conf/node.h"
 #include "store/crc32c.h"
 #include "store/journal.h"
@@ -691,6 +692,105 @@ static void test_records_of_a_removed_account_are_marked(void **state)
 	assert_int_equal(mk_journal_replay(on_replay_after_removal, &n), 0);
 	assert_int_equal(n, 64);
 	mk_journal_close();
+}
+
+/* ---- after a crash of the machine ------------------------------------------------------ */
+
+/* Replays the journal as if the machine had crashed, or not: the file `clock` has another boot id then. */
+static void set_machine_crashed(bool has_crashed)
+{
+	char path[128];
+	int fd;
+
+	snprintf(path, sizeof(path), "%s/clock", dir);
+	assert_int_equal(mk_uid_open(path, 0), 0);
+	if (has_crashed) {
+		fd = open(path, O_WRONLY);
+		assert_int_equal(pwrite(fd, "another", 7, 32), 7);
+		close(fd);
+		assert_int_equal(mk_uid_open(path, 0), 0);
+	}
+	assert_int_equal(mk_uid_machine_crashed(), has_crashed);
+	unlink(path);
+}
+
+static void note_stage(void *arg, struct mk_stanza *s)
+{
+	uint8_t *stages = arg;
+
+	stages[stanza_check(s)] = mk_stanza_stage(s);
+	mk_stanza_unref(&s);
+}
+
+/* Ends the journal, and tells the stages of stanzas 0 and 1 after a crash; UINT8_MAX: not replayed. */
+static void crash_and_expect(bool loses_marks, uint8_t first, uint8_t second)
+{
+	uint8_t stages[] = { UINT8_MAX, UINT8_MAX };
+
+	mk_journal_freeze();
+	for (unsigned i = 0; loses_marks && i < 2; i++)
+		atomic_store((mk_mark *)held[i]->journal, MK_MARK_NONE);
+	drop_range(0, 2, 1);
+	mk_workers_stop();
+	mk_journal_close();
+	set_machine_crashed(true);
+	open_with(1, 16384, 1 << 20, 0);
+	assert_int_equal(mk_journal_replay(note_stage, stages), 0);
+	mk_journal_close();
+	set_machine_crashed(false);
+	assert_int_equal(stages[0], first);
+	assert_int_equal(stages[1], second);
+}
+
+static void write_replacement(void *arg)
+{
+	(void)arg;
+	held[1] = stanza_make(1);
+	held[1]->stage = MK_STAGE_ACCEPTED | MK_STAGE_RECIPIENT_ONLY;
+	assert_true(mk_journal_replace(held[0], held[1]) > 0);
+}
+
+/* Stanza 0 is written on one worker, and replaced by stanza 1 on the other. */
+static void write_and_replace(void)
+{
+	assert_int_equal(mk_workers_start(2, NULL, NULL), 0);
+	open_with(2, 16384, 1 << 20, 0);
+	replay(false);
+	on_worker(0, write_range, &(struct range){ .to = 1 });
+	on_worker(1, write_replacement, NULL);
+}
+
+static void test_a_replaced_record_is_found_by_its_copy(void **state)
+{
+	(void)state;
+	write_and_replace();
+	WAIT_FOR(atomic_load((mk_mark *)held[0]->journal) != MK_MARK_LIVE);
+	crash_and_expect(true, MK_STAGE_FINISHED, MK_STAGE_ACCEPTED | MK_STAGE_RECIPIENT_ONLY);
+}
+
+static void test_a_replaced_record_stays_finished_when_its_copy_is_gone(void **state)
+{
+	mk_mark *copy;
+
+	(void)state;
+	write_and_replace();
+	copy = held[1]->journal;
+	mk_stanza_unref(&held[1]);
+	WAIT_FOR(atomic_load(copy) == MK_MARK_RETIRED);
+	crash_and_expect(false, MK_STAGE_FINISHED, UINT8_MAX);
+}
+
+static void test_a_removed_account_gets_nothing_after_a_crash(void **state)
+{
+	(void)state;
+	assert_int_equal(mk_workers_start(2, NULL, NULL), 0);
+	open_with(2, 16384, 1 << 20, 0);
+	replay(false);
+	on_worker(0, write_range, &(struct range){ .to = 2 });
+	forget_account("romeo@example.net", 0);
+	/* This may have been a refusal whose error message is lost. */
+	mk_journal_set_stage(held[1], MK_STAGE_FINISHED);
+	crash_and_expect(false, MK_STAGE_FINISHED, MK_STAGE_UNKNOWN);
 }
 
 /* ---- segments come and go ------------------------------------------------------------ */
@@ -1680,6 +1780,9 @@ int main(void)
 		T(test_a_lent_journal_can_be_taken_back),
 		T(test_a_stage_follows_its_record),
 		T(test_records_of_a_removed_account_are_marked),
+		T(test_a_replaced_record_is_found_by_its_copy),
+		T(test_a_replaced_record_stays_finished_when_its_copy_is_gone),
+		T(test_a_removed_account_gets_nothing_after_a_crash),
 		T(test_empty_segments_are_used_again),
 		T(test_a_full_journal_refuses_and_recovers),
 		T(test_what_no_segment_can_hold_is_refused),

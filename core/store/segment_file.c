@@ -54,10 +54,14 @@ void mk_record_encode(struct mk_buf *out, const struct mk_record_data *d, uint32
 	struct mk_record *r = (struct mk_record *)p;
 
 	memset(p + bytes - MK_RECORD_ALIGN, 0, MK_RECORD_ALIGN);
-	*r = (struct mk_record){ .len = (uint32_t)(d->from.n + d->to.n + d->xml.n), .kind = MK_RECORD_STANZA,
+	*r = (struct mk_record){ .len = (uint32_t)mk_record_payload_bytes(d), .kind = MK_RECORD_STANZA,
 		.from_n = (uint16_t)d->from.n, .to_n = (uint16_t)d->to.n, .uid = d->uid,
-		.time_ms = d->time_ms };
-	put_text(put_text(put_text(r->payload, d->from), d->to), d->xml);
+		.time_ms = d->time_ms, .flags = d->is_recipient_only ? MK_RECORD_RECIPIENT_ONLY : 0 };
+	p = put_text(put_text(put_text(r->payload, d->from), d->to), d->xml);
+	if (d->replaces != 0) {
+		r->flags |= MK_RECORD_REPLACES;
+		memcpy(p, &d->replaces, sizeof d->replaces);
+	}
 	r->crc = record_crc(r, seed);
 	out->n += bytes;
 }
@@ -127,23 +131,28 @@ static bool has_room(const struct mk_segment_reader *r, uint32_t offset, size_t 
 int mk_segment_read_at(struct mk_segment_reader *r, uint32_t offset, struct mk_record_data *out)
 {
 	const struct mk_record *p;
-	uint32_t len;
+	uint32_t len, trailer;
 
 	if (!has_room(r, offset, 0))
 		return -MK_EINVAL;
 	if ((p = bytes_at(r, offset, sizeof *p)) == NULL)
 		return -MK_EIO;
 	len = p->len;
-	if (len == 0 || p->kind != MK_RECORD_STANZA || p->zero != 0 || !has_room(r, offset, len))
+	if (len == 0 || p->kind != MK_RECORD_STANZA || !has_room(r, offset, len) ||
+	    (p->flags & ~(MK_RECORD_RECIPIENT_ONLY | MK_RECORD_REPLACES)) != 0)
 		return -MK_EINVAL;
 	if ((p = bytes_at(r, offset, sizeof *p + len)) == NULL)
 		return -MK_EIO;
+	trailer = p->flags & MK_RECORD_REPLACES ? sizeof out->replaces : 0;
 	/* A backup reads a file that is in use, so the second read may have brought another length. */
-	if (p->len != len || (uint32_t)p->from_n + p->to_n > len || record_crc(p, r->seed) != p->crc)
+	if (p->len != len || (uint32_t)p->from_n + p->to_n + trailer > len ||
+	    record_crc(p, r->seed) != p->crc)
 		return -MK_EINVAL;
 	*out = (struct mk_record_data){ p->uid, p->time_ms, { p->payload, p->from_n },
 		{ p->payload + p->from_n, p->to_n },
-		{ p->payload + p->from_n + p->to_n, len - p->from_n - p->to_n } };
+		{ p->payload + p->from_n + p->to_n, len - p->from_n - p->to_n - trailer },
+		p->flags & MK_RECORD_RECIPIENT_ONLY, 0 };
+	memcpy(&out->replaces, p->payload + len - trailer, trailer);
 	return 0;
 }
 

@@ -40,17 +40,22 @@ struct mk_record {
 	uint8_t v1_mark;
 	uint8_t kind;                  /* MK_RECORD_STANZA                      */
 	uint16_t from_n, to_n;
-	uint16_t zero;
+	uint16_t flags;                /* MK_RECORD_*; 0 in version 1           */
 	int64_t uid, time_ms;
 	char payload[];                /* from, to, XML; none ends in a NUL     */
 };
 #define MK_RECORD_STANZA 1
+/* What a replay has to know even if the record's mark has not reached the disk. */
+#define MK_RECORD_RECIPIENT_ONLY 1u    /* written with MK_STAGE_RECIPIENT_ONLY  */
+#define MK_RECORD_REPLACES       2u    /* the payload ends with the uid that the message had before */
 #define MK_RECORD_ALIGN 32u
 
 /* The contents of a record. */
 struct mk_record_data {
 	int64_t uid, time_ms;
 	struct mk_str from, to, xml;   /* from and to: at most UINT16_MAX bytes */
+	bool is_recipient_only;
+	int64_t replaces;              /* a uid, or 0                           */
 };
 
 /* Any two marks differ in two bits or more, so a flipped bit is noticed and retires no record. */
@@ -73,10 +78,14 @@ static inline uint32_t mk_mark_offset(uint32_t record_offset)
 /* The smallest file that has room for so many bytes of records. */
 uint32_t mk_segment_bytes_for(size_t record_bytes);
 
+static inline size_t mk_record_payload_bytes(const struct mk_record_data *d)
+{
+	return d->from.n + d->to.n + d->xml.n + (d->replaces != 0 ? sizeof d->replaces : 0);
+}
 /* With its header and padding. */
 static inline size_t mk_record_bytes(const struct mk_record_data *d)
 {
-	size_t n = sizeof(struct mk_record) + d->from.n + d->to.n + d->xml.n;
+	size_t n = sizeof(struct mk_record) + mk_record_payload_bytes(d);
 
 	return (n + MK_RECORD_ALIGN - 1) & ~(size_t)(MK_RECORD_ALIGN - 1);
 }
