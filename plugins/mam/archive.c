@@ -859,8 +859,14 @@ struct mk_elem *entry_message(struct mk_arena *a, struct owner o, const struct e
 {
 	struct mk_elem *message = NULL;
 
-	if (e->xml.n == 0 || mk_elem_read(a, e->xml, &message) < 0)
+	if (e->xml.n == 0)
 		return NULL;
+	if (mk_elem_read(a, e->xml, &message) < 0) {
+		mk_log(NULL, MK_ERROR, "an archived message is damaged, and is left out",
+			"domain=%.*s user=%.*s id=%lld", (int)o.domain.n, o.domain.p, (int)o.user.n, o.user.p,
+			(long long)e->id);
+		return NULL;
+	}
 	for (struct mk_elem *c = mk_elem_first(message), *next; c != NULL; c = next) {
 		next = mk_elem_next(c);
 		if (is_forged_id(c, o))
