@@ -110,13 +110,14 @@ static const struct mk_conf_item limits_items[] = {
 		"limit."),
 	INT(C, "preauth_total", limits.preauth_total, LIVE, "0", "0..10000000",
 		"Unauthenticated connections in all. 0: a fifth of the open files that the "
-		"process may have."),
+		"process may have. Half as many more may wait, unread, while the server is busy."),
 	INT(C, "connections_per_address", limits.connections_per_address, LIVE, "0",
 		"0..10000000", "Connections from one IP address. 0: no limit."),
 	INT(C, "accepts_per_second", limits.accepts_per_second, LIVE, "0", "0..1000000",
 		"New connections from one IP address per second. 0: no limit."),
 	INT(C, "handshakes", limits.handshakes, LIVE, "10000", "1..10000000",
-		"TLS handshakes at the same time (20 KB each). As many more wait for their turn. "
+		"TLS handshakes at the same time (20 KB each). At listeners other than c2s, "
+		"as many more wait for their turn. "
 		"Beyond that, the client that has been silent for longest is disconnected."),
 	SIZE(C, "output", limits.out_bytes, LIVE, "1MB", "4KB..1GB",
 		"Output buffer of one connection. Stanzas for a client go to its backlog while a quarter "

@@ -41,6 +41,15 @@ void __wrap_mk_journal_wait(int64_t position, struct mk_task *t)
 	wait_at = position;
 	waiting = t;
 }
+void __wrap_mk_journal_wait_for_ack(int64_t position, struct mk_task *t);
+void __wrap_mk_journal_wait_for_ack(int64_t position, struct mk_task *t)
+{
+	__wrap_mk_journal_wait(position, t);
+}
+void __wrap_mk_journal_ack_wanted(mk_usec previous_ack);
+void __wrap_mk_journal_ack_wanted(mk_usec previous_ack) { (void)previous_ack; }
+void __wrap_mk_journal_flush(void);
+void __wrap_mk_journal_flush(void) {}
 static bool is_frozen, is_stopping;
 static unsigned inside, jobs, fn_runs, done_runs;
 

@@ -131,18 +131,18 @@
  *       For all plugins: rows found by mk_table.user are erased in every domain, and guards in
  *       stanza_deliver do not judge a replayed message again that they have accepted.
  *  1.61 New headers, which plugin.h does not include: backlog.h, backup.h, drain.h, error.h, reserve.h,
- *       rights.h. mk_send_checked.
- *       Lists in pages and spooled answers (mk_cmd_more, mk_command_ask_within, mk_cmd_spool_*).
+ *       rights.h. mk_send_checked. Paged and spooled lists (mk_cmd_more, _spool_*, mk_command_ask_within).
  *       Dormant sessions (delivery.h, svc/sm.h); mk_blocking_check; mk_server_is_serving; mk_json_share.
- *       Reverse proxies (mk_transport.proxies, mk_link_set_remote).
+ *       Reverse proxies (mk_transport.proxies, mk_link_set_remote). Additions marked "1.61" in svc/.
  *       XML streams: skipped elements, and an upgrade that keeps them open (mk_xmlstream_pack).
- *       Additions to most services: see "1.61" in svc/.
  *       For all plugins: mk_ev_deliver leaves a message untaken if the session's backlog is full,
  *       mk_session_unsent counts the backlog, and HTTP routes also match with a trailing slash.
  *  1.62 New headers, which plugin.h does not include: append.h, reads.h, reconcile.h, replica.h.
  *       MK_CACHE_AT_HOME; mk_rate_new_shared; mk_logins_are_refused; mk_backend.read_many.
  *       Forwarding of HTTP requests to another node, and other additions: see "1.62" in svc/.
  *       Connections of an MK_CAP_SHARED backend built for 1.62 may change threads between calls.
+ *  1.63 New headers, which plugin.h does not include: compact.h, fair.h. mk_session_has_unread_input.
+ *       Deferred rows (mk_append_deferred, mk_ev_is_journaled, mk_ev_replays_rows_only).
  */
 #ifndef MK_ABI_H
 #define MK_ABI_H
@@ -152,7 +152,7 @@
 #include <stdint.h>
 
 #define MK_ABI_MAJOR     1u    /* changes when an old plugin can't run    */
-#define MK_ABI_MINOR     62u   /* grows with every addition               */
+#define MK_ABI_MINOR     63u   /* grows with every addition               */
 #ifndef MK_ABI_TARGET          /* oldest core minor the author needs      */
 #define MK_ABI_TARGET MK_ABI_MINOR
 #endif
