@@ -100,6 +100,7 @@ void __wrap_mk_event_run(struct mk_event *e, const struct mk_dispatch *d)
 
 static struct mk_host_type type;
 static struct mk_domain domain = { .type = &type };
+static struct mk_worker worker;
 static struct mk_entity entity;
 static struct mk_session *ses;
 static struct mk_jid *you;
@@ -107,6 +108,7 @@ static struct mk_jid *you;
 static int set_up(void **state)
 {
 	(void)state;
+	mk_self = &worker;
 	written = synced = wait_at = 0;
 	waiting = NULL;
 	durable_events = routed = parked_n = 0;
