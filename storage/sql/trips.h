@@ -26,7 +26,7 @@ enum trip { SQL_TRIPS(SQL_TRIP_ENUM) TRIP_COUNT_ };
 /* Metrics: a histogram and a counter of failures per kind, then these. */
 enum { METRIC_CONNECTS = 2 * TRIP_COUNT_, METRIC_REPEATS, METRIC_COUNT_ };
 
-#define ATTEMPTS 6                     /* of a transaction that met a deadlock  */
+#define ATTEMPTS 9                     /* of a transaction that met a deadlock  */
 /* Before it is run again: counts that, and waits a moment. i may be NULL. */
 void trip_pause(struct mk_inst *i, int attempt);
 
