@@ -149,8 +149,7 @@ static bool take_stanza(struct mk_str *piece, struct mk_record_data *s)
 
 	if (!mk_take_u64(piece, &uid) || !mk_take_u64(piece, &time_ms))
 		return false;
-	s->uid = (int64_t)uid;
-	s->time_ms = (int64_t)time_ms;
+	*s = (struct mk_record_data){ .uid = (int64_t)uid, .time_ms = (int64_t)time_ms };
 	return mk_take_bytes(piece, &s->from) && mk_take_bytes(piece, &s->to) &&
 		mk_take_bytes(piece, &s->xml) && s->from.n <= UINT16_MAX && s->to.n <= UINT16_MAX &&
 		s->xml.n != 0;
