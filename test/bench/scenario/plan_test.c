@@ -215,7 +215,8 @@ static size_t mutate(char *text, size_t len, uint64_t *seed)
 
 static void a_damaged_file_gives_an_error_or_a_sound_plan(void **state)
 {
-	uint64_t seed = getenv("SEED") ? strtoull(getenv("SEED"), NULL, 10) : 1;
+	const char *given = getenv("SEED");
+	uint64_t seed = given != NULL ? strtoull(given, NULL, 10) : 1;
 	int accepted = 0;
 
 	(void)state;
@@ -224,7 +225,7 @@ static void a_damaged_file_gives_an_error_or_a_sound_plan(void **state)
 		size_t len = strlen(whole);
 		struct plan p;
 
-		memcpy(text, whole, len);
+		memcpy(text, whole, len + 1);
 		for (int i = 0; i <= round % 3; i++)
 			len = mutate(text, len, &seed);
 		if (plan_parse(&p, "x.yml", text, len, NULL, 0)) {

@@ -10,6 +10,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* The build sets this to where the scenarios are installed. */
+#ifndef SCENARIO_DIR
+#define SCENARIO_DIR "test/bench/scenarios"
+#endif
+
 #define FILE_MAX 65536
 #define TIMERS_PER_ITERATION 256        /* then sockets are read */
 
