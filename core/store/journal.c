@@ -1,5 +1,5 @@
 /*
- * store/journal.c - who writes what when, what is durable, what may go
+ * store/journal.c - the workers' side of the journal: writing, retiring, moving, waiting
  *
  * A worker has a log: the segment it writes, positions, tasks that wait. One
  * sync thread serves all logs: it syncs what has been written (a round), and
@@ -21,144 +21,51 @@
  * Locks: round (what the sync thread does; freeze and close do it as well),
  * then lock (waking, posting), or the lock of the segments, or that of one segment.
  */
-#include "store/journal.h"
+#include "store/journal_inner.h"
 
-#include <errno.h>
-#include <pthread.h>
-#include <stdlib.h>
-#include <time.h>
-#include <unistd.h>
-#include <meerkat/backoff.h>
-#include <meerkat/conf.h>
 #include "base/cluster_ops.h"
 #include "base/assert.h"
 #include "base/log.h"
 #include "base/metric.h"
 #include "base/probe.h"
-#include "base/thread.h"
 #include "base/uid.h"
-#include "store/segment.h"
-#include "store/segment_load.h"
 #include "base/ban.h"
 
-#define RETRY_USEC     1000000         /* after a file couldn't be made     */
-#define BACKOFF_FIRST  100000          /* after a second failure in a row   */
-#define BACKOFF_MAX    10000000
 #define SPARE_AT(bytes)  ((bytes) / 4) /* used so far: ask for the next     */
-#define SPARSE(bytes)    ((bytes) / 4) /* live: worth moving                */
-#define CROWDED(bytes)   ((bytes) / 4 * 3)     /* and when there is no room */
-#define READ_ONE  2048                 /* bytes to read ahead for a single record */
 #define READ_MANY (64 * 1024)          /* and for records in their order    */
 
-struct wait {
-	struct mk_list node;
-	int64_t position;
-	struct mk_task *task;
-};
-/*
- * A record whose message has got a copy with another uid. Its mark may say so only when the copy is
- * synced, and the copy may be retired only when that mark is synced. So it takes two rounds.
- */
-struct replaced {
-	struct mk_list node;
-	mk_mark *record;
-	struct mk_pin *pin, *copy_pin;
-	bool is_marked;
-};
-/* What a worker has. Aligned, so that workers don't share cache lines. */
-struct log {
-	/* its worker's */
-	_Alignas(64) struct mk_segment *current;
-	struct mk_list waits;          /* of struct wait                        */
-	struct wait *free_wait;        /* one kept for the next time            */
-	int64_t held_from;             /* mk_journal_hold                       */
-	mk_usec retry_at;              /* no new file before                    */
-	unsigned index;
-	bool has_unwritten;            /* flush is due                          */
-	struct mk_buf to_retire;       /* of mk_mark *: retired after the flush */
-	/* any thread */
-	_Atomic int64_t written;       /* position of the newest record         */
-	_Atomic(struct mk_segment *) spare;
-	_Atomic(struct mk_segment *) victim;   /* to be moved                   */
-	_Atomic bool has_asked;        /* for a spare                           */
-	_Atomic bool is_starved;       /* and gets none: max_bytes              */
-	_Atomic bool is_stuck;         /* can't save what is suspect            */
-	_Atomic bool is_lost;          /* or has found it damaged: for good     */
-	_Atomic bool has_waits;
-	_Atomic bool has_suspects;     /* segments to be saved                  */
-	/* sync thread's */
-	_Alignas(64) _Atomic int64_t synced;
-	struct mk_msg msg;
-	_Atomic bool is_posted;
-	int64_t round_position;        /* what this round will have synced      */
-	bool round_ok;
-};
-
-static struct {
-	struct mk_segments segments;
-	struct log *logs;
-	unsigned workers;
-	int64_t sync_usec, ack_delay_usec;
-	_Atomic bool is_open, is_frozen, is_lent;
-	_Atomic bool is_given_away;    /* another process may use the files     */
-
-	pthread_t thread;
-	pthread_mutex_t round, lock;
-	pthread_cond_t wake;
-	bool is_stopping, is_mute;     /* under lock                            */
-	struct mk_list newly_replaced; /* of struct replaced, under lock        */
-	_Atomic bool wants_round, wants_house;
-	_Atomic bool wants_late_round; /* within ack_delay_usec                 */
-	_Atomic mk_usec hurry_until;   /* no acknowledgement is delayed before  */
-	/* under round */
-	mk_usec backoff;
-	struct mk_list replaced;
-	_Atomic mk_usec round_end, retry_at;
-
-	struct live *live;             /* between open and replay               */
-	size_t live_n, live_cap;
-
-	_Atomic uint64_t syncs, errors, bad_files;
-	uint32_t metric_syncs, metric_errors, metric_usec, metric_live, metric_bytes;
-} j;
-
-struct live {
-	int64_t uid, replaces;
-	mk_mark *record;
-	char *addresses;               /* from, then to                         */
-	uint16_t from_n, to_n;
-	unsigned place;                /* newer ones are greater                */
-};
+struct mk_journal mk_journal;
+static struct mk_journal *const j = &mk_journal;
 
 /* ---- small things -------------------------------------------------------------- */
 
 static struct log *self_log(void)
 {
-	mk_assert(mk_self != NULL && mk_self->index < j.workers);
-	return &j.logs[mk_self->index];
+	mk_assert(mk_self != NULL && mk_self->index < j->workers);
+	return &j->logs[mk_self->index];
 }
 
 /* The sync thread is to look at *flag. */
-static void wake(_Atomic bool *flag)
+void mk_journal_wake(_Atomic bool *flag)
 {
 	if (atomic_exchange(flag, true))
 		return;
-	pthread_mutex_lock(&j.lock);
-	pthread_cond_signal(&j.wake);
-	pthread_mutex_unlock(&j.lock);
+	pthread_mutex_lock(&j->lock);
+	pthread_cond_signal(&j->wake);
+	pthread_mutex_unlock(&j->lock);
 }
 
-static void count_error(void)
+void mk_journal_count_error(void)
 {
-	atomic_fetch_add(&j.errors, 1);
-	mk_metric_bump(j.metric_errors, 1);
+	atomic_fetch_add(&j->errors, 1);
+	mk_metric_bump(j->metric_errors, 1);
 }
 
 /* One stanza less; the last one to let a segment go has it looked after. */
 static void let_go(struct mk_segment *g)
 {
 	if (atomic_fetch_sub(&g->live, 1) == 1)
-		wake(&j.wants_house);
+		mk_journal_wake(&j->wants_house);
 }
 
 /* ---- retiring ------------------------------------------------------------------ */
@@ -181,10 +88,10 @@ static struct mk_forward *forward_find(struct mk_forwards *f, const mk_mark *r)
 	return NULL;
 }
 
-static void retire_record(mk_mark *r)
+void mk_journal_retire_record(mk_mark *r)
 {
 	while (r != NULL) {
-		struct mk_segment *g = mk_segment_of(&j.segments, r);
+		struct mk_segment *g = mk_segment_of(&j->segments, r);
 		mk_mark *copy = NULL;
 		struct mk_forwards *fs;
 		struct mk_forward *f;
@@ -200,43 +107,40 @@ static void retire_record(mk_mark *r)
 	}
 }
 
-static void retire(const struct mk_stanza_record *r)
+void mk_journal_on_retire(const struct mk_stanza_record *r)
 {
-	if (!atomic_load_explicit(&j.is_open, memory_order_relaxed) ||
-	    atomic_load_explicit(&j.is_frozen, memory_order_relaxed))
+	if (!atomic_load_explicit(&j->is_open, memory_order_relaxed) ||
+	    atomic_load_explicit(&j->is_frozen, memory_order_relaxed))
 		return;
-	if (mk_self != NULL && mk_self->index < j.workers && self_log()->has_unwritten)
+	if (mk_self != NULL && mk_self->index < j->workers && self_log()->has_unwritten)
 		mk_buf_add(&self_log()->to_retire, &r->journal, sizeof(r->journal));
 	else
-		retire_record(r->journal);
+		mk_journal_retire_record(r->journal);
 }
 
 /* ---- writing what a turn has collected ---------------------------------------------- */
 
-static void flush(struct log *l)
+void mk_journal_flush_log(struct log *l)
 {
 	mk_mark **marks = (mk_mark **)l->to_retire.p;
 	size_t n = l->to_retire.n / sizeof(*marks);
 
 	/* The round finds the segment torn, and has its records copied. */
 	if (!mk_segment_flush(l->current))
-		wake(&j.wants_round);
+		mk_journal_wake(&j->wants_round);
 	l->has_unwritten = false;
 	for (size_t i = 0; i < n; i++)
-		retire_record(marks[i]);
+		mk_journal_retire_record(marks[i]);
 	mk_buf_clear(&l->to_retire);
 }
 
 void mk_journal_flush(void)
 {
 	if (mk_journal_is_open() && self_log()->has_unwritten)
-		flush(self_log());
+		mk_journal_flush_log(self_log());
 }
 
 /* ---- stages -------------------------------------------------------------------- */
-
-/* With MK_STAGE_FINISHED, in marks only: nothing that a crash of the machine can undo has caused it. */
-enum { STAGE_CERTAIN = 16 };
 
 /* The mark of a live record for each enum mk_stage. These values are stored. Those that keep a
  * stanza from being delivered differ from the others in four bits or more. */
@@ -272,7 +176,7 @@ static uint8_t stage_of_mark(uint8_t mark)
 }
 
 /* Of a record that an earlier process wrote. */
-static uint8_t stage_of(const mk_mark *r)
+uint8_t mk_journal_loaded_stage(const mk_mark *r)
 {
 	uint8_t stage = stage_of_mark(atomic_load(r));
 
@@ -307,7 +211,7 @@ static uint8_t stage_after(uint8_t before, uint8_t change)
 static mk_mark *update_stage(mk_mark *r, uint8_t stage)
 {
 	while (r != NULL) {
-		struct mk_segment *g = mk_segment_of(&j.segments, r);
+		struct mk_segment *g = mk_segment_of(&j->segments, r);
 		uint8_t mark = atomic_load(r);
 		struct mk_forwards *fs;
 		struct mk_forward *f;
@@ -325,9 +229,28 @@ static mk_mark *update_stage(mk_mark *r, uint8_t stage)
 	return NULL;
 }
 
+void mk_journal_check_mark(mk_mark *r, const struct mk_record_data *d)
+{
+	struct mk_segment *g = mk_segment_of(&j->segments, r);
+	uint8_t mark = atomic_load(r);
+
+	if (mark != MK_MARK_MOVED && stage_marks[stage_of_mark(mark)] != mark) {
+		mk_journal_count_error();
+		mk_log(NULL, MK_ERROR, "the mark of a journal record is damaged; its stanza may come twice",
+		       "file=%s/%s offset=%u", j->segments.dir, g->name, mk_segment_offset(g, r));
+	}
+	/* Its copy may not have reached the disk. If it has, drop_doubles retires this one. */
+	if (mark == MK_MARK_MOVED)
+		atomic_store(r, MK_MARK_LIVE);
+	if (d->replaces != 0 && atomic_load(r) == MK_MARK_LIVE)
+		update_stage(r, MK_STAGE_ACCEPTED);
+	if (d->is_recipient_only && stage_marks[stage_of_mark(atomic_load(r))] == atomic_load(r))
+		update_stage(r, MK_STAGE_RECIPIENT_ONLY);
+}
+
 static bool may_change_marks(void)
 {
-	return mk_journal_is_open() && !atomic_load_explicit(&j.is_given_away, memory_order_relaxed);
+	return mk_journal_is_open() && !atomic_load_explicit(&j->is_given_away, memory_order_relaxed);
 }
 
 void mk_journal_set_stage(const struct mk_stanza *s, uint8_t stage)
@@ -342,23 +265,23 @@ void mk_journal_set_stage(const struct mk_stanza *s, uint8_t stage)
 }
 
 /* Like retiring, this must not take effect before the records that replace the stanza are written. */
-static void settle(const struct mk_stanza_record *r, bool is_for_recipient)
+void mk_journal_on_settle(const struct mk_stanza_record *r, bool is_for_recipient)
 {
-	if (!atomic_load_explicit(&j.is_open, memory_order_relaxed) ||
-	    atomic_load_explicit(&j.is_frozen, memory_order_relaxed))
+	if (!atomic_load_explicit(&j->is_open, memory_order_relaxed) ||
+	    atomic_load_explicit(&j->is_frozen, memory_order_relaxed))
 		return;
-	if (mk_self != NULL && mk_self->index < j.workers)
+	if (mk_self != NULL && mk_self->index < j->workers)
 		mk_journal_flush();
 	update_stage(r->journal,
 		MK_STAGE_DELIVERED | (is_for_recipient ? MK_STAGE_ACCEPTED : MK_STAGE_FINISHED));
 }
 
 /* As update_stage, and the next round syncs the mark. Under round. */
-static void update_stage_durably(mk_mark *r, uint8_t stage)
+void mk_journal_mark_durably(mk_mark *r, uint8_t stage)
 {
 	r = update_stage(r, stage);
 	if (r != NULL)
-		atomic_store(&mk_segment_of(&j.segments, r)->is_dirty, true);
+		atomic_store(&mk_segment_of(&j->segments, r)->is_dirty, true);
 }
 
 /* Whether this is the address of the account, bare or with a resource. */
@@ -385,8 +308,8 @@ static void forget_account_in(struct mk_segment *g, struct mk_str bare, int64_t 
 		if (is_address_of(d.to, bare))
 			stage |= MK_STAGE_FINISHED | STAGE_CERTAIN;
 		if (stage != MK_STAGE_UNKNOWN) {
-			update_stage_durably(r, stage);
-			wake(&j.wants_round);
+			mk_journal_mark_durably(r, stage);
+			mk_journal_wake(&j->wants_round);
 		}
 	}
 	mk_buf_free(&reader.window);
@@ -396,20 +319,20 @@ void mk_journal_forget_account(const struct mk_jid *user, int64_t until_ms)
 {
 	if (!may_change_marks())
 		return;
-	pthread_mutex_lock(&j.round);
-	MK_SEGMENTS_EACH(g, &j.segments) {
+	pthread_mutex_lock(&j->round);
+	MK_SEGMENTS_EACH(g, &j->segments) {
 		if (atomic_load(&g->state) == MK_SEGMENT_USED && !g->is_dropped &&
 		    atomic_load(&g->live) > atomic_load(&g->is_current))
 			forget_account_in(g, mk_jid_bare(user), until_ms);
 	}
-	pthread_mutex_unlock(&j.round);
+	pthread_mutex_unlock(&j->round);
 }
 
 /* ---- the end of a log ------------------------------------------------------------ */
 
 /* The log goes on in a new segment, if all stay within limit bytes. Its worker,
  * or open and close. */
-static int next_segment(struct log *l, int64_t limit)
+int mk_journal_next_segment(struct log *l, int64_t limit)
 {
 	struct mk_segment *g = atomic_exchange(&l->spare, NULL), *old = l->current;
 	mk_usec now;
@@ -419,9 +342,9 @@ static int next_segment(struct log *l, int64_t limit)
 		now = mk_now_usec();
 		if (now < l->retry_at)
 			return -MK_EIO;
-		g = mk_segment_new(&j.segments, j.segments.segment_bytes, limit, &r);
-		if (g != NULL && mk_segment_arm(&j.segments, g, l->index) < 0) {
-			mk_segment_free(&j.segments, g);
+		g = mk_segment_new(&j->segments, j->segments.segment_bytes, limit, &r);
+		if (g != NULL && mk_segment_arm(&j->segments, g, l->index) < 0) {
+			mk_segment_free(&j->segments, g);
 			g = NULL;
 		}
 		if (g == NULL) {
@@ -437,7 +360,7 @@ static int next_segment(struct log *l, int64_t limit)
 	l->current = g;
 	if (old != NULL) {
 		if (!mk_segment_flush(old))
-			wake(&j.wants_round);
+			mk_journal_wake(&j->wants_round);
 		atomic_store(&old->is_current, false);
 		let_go(old);
 	}
@@ -451,7 +374,7 @@ static void ask_for_spare(struct log *l)
 	if (atomic_load_explicit(&l->has_asked, memory_order_relaxed))
 		return;
 	atomic_store(&l->has_asked, true);
-	wake(&j.wants_house);
+	mk_journal_wake(&j->wants_house);
 }
 
 /* What is written there doesn't reach the disk. */
@@ -466,9 +389,9 @@ static int room_for(struct log *l, size_t bytes)
 	int r;
 
 	if (MK_UNLIKELY(mk_segment_room(g) < bytes || is_torn(g))) {
-		if (bytes > mk_segments_capacity(&j.segments))
+		if (bytes > mk_segments_capacity(&j->segments))
 			return -MK_ELIMIT;
-		r = next_segment(l, j.segments.max_bytes);
+		r = mk_journal_next_segment(l, j->segments.max_bytes);
 		/* What was moved here may have filled it past where one asks. */
 		if (r < 0)
 			ask_for_spare(l);
@@ -536,7 +459,7 @@ static int64_t write_record(struct mk_stanza *s, int64_t replaces)
 	MK_PROBE(stanza_stored, s->kind, MK_PROBE_JID(s->from), MK_PROBE_JID(s->to));
 	if (!__atomic_compare_exchange_n(&s->journal, &none, (void *)r, false, __ATOMIC_ACQ_REL,
 	                                 __ATOMIC_ACQUIRE))
-		retire_record(r);
+		mk_journal_retire_record(r);
 	else if (MK_UNLIKELY(mk_cluster != NULL))
 		mk_cluster->message_journaled(s, atomic_load(&l->written) + 1);
 	return next_position(l);
@@ -554,8 +477,8 @@ int64_t mk_journal_write(struct mk_stanza *s)
 
 		if (r == NULL)
 			continue;
-		if (mk_segment_of(&j.segments, r)->worker != mk_self->index)
-			mk_segment_flush(mk_segment_of(&j.segments, r));
+		if (mk_segment_of(&j->segments, r)->worker != mk_self->index)
+			mk_segment_flush(mk_segment_of(&j->segments, r));
 		return next_position(self_log());
 	}
 	return write_record(s, 0);
@@ -588,26 +511,26 @@ int64_t mk_journal_replace(struct mk_stanza *old, struct mk_stanza *copy)
 		p = mk_alloc(sizeof(*p));
 		*p = (struct replaced){ .record = r, .pin = mk_stanza_pin(old),
 			.copy_pin = mk_stanza_pin(copy) };
-		pthread_mutex_lock(&j.lock);
-		mk_list_push(&j.newly_replaced, &p->node);
-		pthread_mutex_unlock(&j.lock);
+		pthread_mutex_lock(&j->lock);
+		mk_list_push(&j->newly_replaced, &p->node);
+		pthread_mutex_unlock(&j->lock);
 	}
-	wake(&j.wants_late_round);
+	mk_journal_wake(&j->wants_late_round);
 	return position;
 }
 
 /* Before a round, which syncs their copies. */
-static void replaced_take(void)
+void mk_journal_replaced_take(void)
 {
 	struct mk_list *n;
 
-	pthread_mutex_lock(&j.lock);
-	while ((n = mk_list_pop(&j.newly_replaced)) != NULL)
-		mk_list_push(&j.replaced, n);
-	pthread_mutex_unlock(&j.lock);
+	pthread_mutex_lock(&j->lock);
+	while ((n = mk_list_pop(&j->newly_replaced)) != NULL)
+		mk_list_push(&j->replaced, n);
+	pthread_mutex_unlock(&j->lock);
 }
 
-static void replaced_free(struct replaced *p)
+void mk_journal_replaced_free(struct replaced *p)
 {
 	mk_list_remove(&p->node);
 	mk_pin_drop(&p->pin);
@@ -616,18 +539,18 @@ static void replaced_free(struct replaced *p)
 }
 
 /* After a round in which all syncs have succeeded. */
-static void replaced_advance(void)
+void mk_journal_replaced_advance(void)
 {
-	MK_LIST_EACH(n, &j.replaced) {
+	MK_LIST_EACH(n, &j->replaced) {
 		struct replaced *p = MK_CONTAINER(n, struct replaced, node);
 
 		if (p->is_marked) {
-			replaced_free(p);
+			mk_journal_replaced_free(p);
 			continue;
 		}
-		update_stage_durably(p->record, MK_STAGE_FINISHED | STAGE_CERTAIN);
+		mk_journal_mark_durably(p->record, MK_STAGE_FINISHED | STAGE_CERTAIN);
 		p->is_marked = true;
-		wake(&j.wants_late_round);
+		mk_journal_wake(&j->wants_late_round);
 	}
 }
 
@@ -649,9 +572,9 @@ static struct mk_forwards *live_records(struct mk_segment *g, struct mk_segment_
 		if (!is_live(atomic_load(mk_segment_mark(g, at))))
 			continue;
 		if (fs->n == most || mk_segment_read_at(reader, at, &d) < 0) {
-			count_error();
+			mk_journal_count_error();
 			mk_log(NULL, MK_ERROR, "a journal record is damaged, so its file can't be copied",
-			       "file=%s/%s offset=%u", j.segments.dir, g->name, at);
+			       "file=%s/%s offset=%u", j->segments.dir, g->name, at);
 			mk_free(fs);
 			return NULL;
 		}
@@ -677,7 +600,7 @@ static bool copy_records(struct mk_segment *g, struct mk_segment_reader *reader,
 	if (mk_segment_flush(to) && n == fs->n)
 		return true;
 	while (n > 0)
-		retire_record(fs->of[--n].to);
+		mk_journal_retire_record(fs->of[--n].to);
 	return false;
 }
 
@@ -704,7 +627,7 @@ static bool hand_over(struct mk_forward *f)
  * no room, later perhaps; -MK_EINVAL: g is damaged, or too big. l's worker, or
  * close.
  */
-static int move(struct log *l, struct mk_segment *g)
+int mk_journal_move(struct log *l, struct mk_segment *g)
 {
 	struct mk_segment_reader reader;
 	struct mk_forwards *fs;
@@ -715,14 +638,14 @@ static int move(struct log *l, struct mk_segment *g)
 	atomic_fetch_add(&g->live, 1);         /* it stays until we are done    */
 	reader = mk_segment_reader(g, READ_MANY);
 	fs = live_records(g, &reader, &bytes);
-	if (fs == NULL || bytes > mk_segments_capacity(&j.segments))
+	if (fs == NULL || bytes > mk_segments_capacity(&j->segments))
 		err = -MK_EINVAL;
 	/* A segment has all that a segment had. What is being moved may exceed
 	 * max_bytes a little, for a while: it makes room. */
 	else if (atomic_load(&l->current->is_suspect) || is_torn(l->current) ||
 	         mk_segment_room(l->current) < bytes)
-		err = next_segment(l, j.segments.max_bytes +
-			(int64_t)j.segments.segment_bytes * 2 * j.workers);
+		err = mk_journal_next_segment(l, j->segments.max_bytes +
+			(int64_t)j->segments.segment_bytes * 2 * j->workers);
 	if (err == 0 && !copy_records(g, &reader, fs, l->current))
 		err = -MK_EIO;
 	mk_buf_free(&reader.window);
@@ -734,33 +657,33 @@ static int move(struct log *l, struct mk_segment *g)
 	for (uint32_t i = 0; i < fs->n; i++) {
 		/* Retired while we copied it? */
 		if (!hand_over(&fs->of[i]) && !atomic_exchange(&fs->of[i].is_retired, true))
-			retire_record(fs->of[i].to);
+			mk_journal_retire_record(fs->of[i].to);
 	}
 	atomic_store(&l->current->is_dirty, true);
 	g->moved_at = next_position(l);
 	atomic_store(&g->is_moved, true);
-	wake(&j.wants_round);
+	mk_journal_wake(&j->wants_round);
 done:
 	let_go(g);
 	return err;
 }
 
-static void save_suspects(struct log *l)
+void mk_journal_save_suspects(struct log *l)
 {
 	int err = 0;
 
 	atomic_store(&l->has_suspects, false);
-	MK_SEGMENTS_EACH(g, &j.segments) {
+	MK_SEGMENTS_EACH(g, &j->segments) {
 		if (err < 0)
 			break;
 		if (atomic_load(&g->state) != MK_SEGMENT_USED || !atomic_load(&g->is_suspect) ||
 		    atomic_load(&g->is_moved) || g->worker != l->index)
 			continue;
-		err = move(l, g);
+		err = mk_journal_move(l, g);
 		mk_log(NULL, err < 0 ? MK_ERROR : MK_NOTICE, err < 0 ?
 		       "stanzas of a journal file that can't be synced could not be copied" :
 		       "stanzas of a journal file that can't be synced have been copied",
-		       "file=%s/%s reason=%s", j.segments.dir, g->name,
+		       "file=%s/%s reason=%s", j->segments.dir, g->name,
 		       err < 0 ? mk_strerror(-err) : "none");
 	}
 	/* What is damaged has no whole copy: nothing of this worker is promised
@@ -779,7 +702,7 @@ static int64_t durable(struct log *l)
 {
 	int64_t synced = atomic_load(&l->synced);
 
-	if (MK_UNLIKELY(l->held_from != 0) && l->held_from <= synced && !atomic_load(&j.is_frozen))
+	if (MK_UNLIKELY(l->held_from != 0) && l->held_from <= synced && !atomic_load(&j->is_frozen))
 		return l->held_from - 1;
 	return synced;
 }
@@ -823,7 +746,7 @@ void mk_journal_hold(int64_t position)
 	before = l->held_from;
 	l->held_from = position;
 	if (before != 0 && before != position && before <= atomic_load(&l->synced) &&
-	    !atomic_load(&j.is_frozen))
+	    !atomic_load(&j->is_frozen))
 		end_waits(l);
 }
 
@@ -848,19 +771,19 @@ static void wait_for(int64_t position, struct mk_task *t, _Atomic bool *request)
 	if (atomic_load(&l->synced) >= position)
 		end_waits(l);
 	else
-		wake(request);
+		mk_journal_wake(request);
 }
 
 void mk_journal_wait(int64_t position, struct mk_task *t)
 {
-	wait_for(position, t, &j.wants_round);
+	wait_for(position, t, &j->wants_round);
 }
 
 void mk_journal_wait_for_ack(int64_t position, struct mk_task *t)
 {
-	bool may_delay = mk_self->now >= atomic_load_explicit(&j.hurry_until, memory_order_relaxed);
+	bool may_delay = mk_self->now >= atomic_load_explicit(&j->hurry_until, memory_order_relaxed);
 
-	wait_for(position, t, may_delay ? &j.wants_late_round : &j.wants_round);
+	wait_for(position, t, may_delay ? &j->wants_late_round : &j->wants_round);
 }
 
 void mk_journal_hurry(void)
@@ -868,15 +791,15 @@ void mk_journal_hurry(void)
 	mk_usec now = mk_self->now;
 
 	/* All workers read this, so it is not written more often than necessary. */
-	if (atomic_load_explicit(&j.hurry_until, memory_order_relaxed) < now + j.ack_delay_usec / 2)
-		atomic_store(&j.hurry_until, now + j.ack_delay_usec);
-	if (atomic_load(&j.wants_late_round))
-		wake(&j.wants_round);
+	if (atomic_load_explicit(&j->hurry_until, memory_order_relaxed) < now + j->ack_delay_usec / 2)
+		atomic_store(&j->hurry_until, now + j->ack_delay_usec);
+	if (atomic_load(&j->wants_late_round))
+		mk_journal_wake(&j->wants_round);
 }
 
 void mk_journal_ack_wanted(mk_usec previous_ack)
 {
-	if (mk_journal_is_open() && mk_self->now - previous_ack < j.ack_delay_usec)
+	if (mk_journal_is_open() && mk_self->now - previous_ack < j->ack_delay_usec)
 		mk_journal_hurry();
 }
 
@@ -896,7 +819,7 @@ void mk_journal_unwait(struct mk_task *t)
 }
 
 /* On the worker, when the sync thread has something for it. */
-static void on_message(struct mk_msg *m)
+void mk_journal_on_message(struct mk_msg *m)
 {
 	struct log *l = MK_CONTAINER(m, struct log, msg);
 	struct mk_segment *victim;
@@ -905,769 +828,43 @@ static void on_message(struct mk_msg *m)
 	atomic_store(&l->is_posted, false);
 	victim = atomic_load(&l->victim);
 	if (atomic_load(&l->has_suspects) && !atomic_load(&l->is_lost))
-		save_suspects(l);
+		mk_journal_save_suspects(l);
 	if (victim != NULL) {
-		int r = atomic_load(&victim->is_suspect) ? 0 : move(l, victim);
+		int r = atomic_load(&victim->is_suspect) ? 0 : mk_journal_move(l, victim);
 
 		if (r == -MK_EINVAL)
 			atomic_store(&victim->is_pinned, true);
 		atomic_store(&l->victim, NULL);
 		/* There may be another; without room now, in a while. */
 		if (r == 0 || r == -MK_EINVAL)
-			wake(&j.wants_house);
+			mk_journal_wake(&j->wants_house);
 	}
 	end_waits(l);
 }
 
-static void post(struct log *l)
+void mk_journal_post(struct log *l)
 {
-	pthread_mutex_lock(&j.lock);
-	if (!j.is_mute && l->index < mk_worker_count && !atomic_exchange(&l->is_posted, true))
+	pthread_mutex_lock(&j->lock);
+	if (!j->is_mute && l->index < mk_worker_count && !atomic_exchange(&l->is_posted, true))
 		mk_worker_post(mk_worker(l->index), &l->msg);
-	pthread_mutex_unlock(&j.lock);
+	pthread_mutex_unlock(&j->lock);
 }
 
-/* ---- a round of syncs ------------------------------------------------------------ */
-
-static void suspect(struct mk_segment *g, int error)
-{
-	struct log *l = &j.logs[g->worker];
-
-	count_error();
-	mk_log(NULL, MK_ERROR, "a journal file can't be synced: its stanzas are copied to another",
-	       "file=%s/%s error=%s", j.segments.dir, g->name, strerror(error));
-	l->round_ok = false;
-	atomic_store(&g->is_suspect, true);
-	atomic_store(&l->has_suspects, true);
-}
-
-/* Under round. */
-static void sync_round(void)
-{
-	bool ok = true, any_moved = false, any_suspect = false, any_synced = false, all_ok = true;
-	mk_usec began = mk_now_usec();
-	int error;
-
-	atomic_store(&j.wants_round, false);
-	atomic_store(&j.wants_late_round, false);
-	replaced_take();
-	/* Who has something to save, then positions, then what is dirty, then the
-	 * news: a position may stand for a record in another worker's log. */
-	for (unsigned i = 0; i < j.workers; i++)
-		j.logs[i].round_ok = true;
-	MK_SEGMENTS_EACH(g, &j.segments) {
-		if (atomic_load(&g->state) == MK_SEGMENT_USED && atomic_load(&g->is_suspect) &&
-		    !atomic_load(&g->is_moved))
-			j.logs[g->worker].round_ok = false;
-	}
-	for (unsigned i = 0; i < j.workers; i++)
-		j.logs[i].round_position =
-			atomic_load_explicit(&j.logs[i].written, memory_order_acquire);
-	if (atomic_exchange(&j.segments.dir_is_dirty, false) && fsync(j.segments.dir_fd) < 0) {
-		mk_log(NULL, MK_ERROR, "the journal's directory can't be synced", "dir=%s error=%s",
-		       j.segments.dir, strerror(errno));
-		count_error();
-		atomic_store(&j.segments.dir_is_dirty, true);
-		ok = false;
-	}
-	MK_SEGMENTS_EACH(g, &j.segments) {
-		if (atomic_load(&g->state) != MK_SEGMENT_USED)
-			continue;
-		any_moved |= atomic_load(&g->is_moved) && !g->is_dropped;
-		if (atomic_load(&g->is_suspect) || g->is_dropped ||
-		    !atomic_exchange(&g->is_dirty, false))
-			continue;
-		error = mk_segment_sync(g);
-		if (error != 0) {
-			suspect(g, error);
-			any_suspect = true;
-		} else {
-			any_synced = true;
-		}
-		atomic_fetch_add(&j.syncs, 1);
-		mk_metric_bump(j.metric_syncs, 1);
-	}
-	for (unsigned i = 0; i < j.workers; i++) {
-		struct log *l = &j.logs[i];
-
-		if (ok && l->round_ok)
-			atomic_store(&l->synced, l->round_position);
-		else
-			all_ok = false;
-		if (atomic_load(&l->has_waits))
-			post(l);
-	}
-	if (all_ok)
-		replaced_advance();
-	atomic_store(&j.round_end, mk_now_usec());
-	mk_metric_see(j.metric_usec, atomic_load(&j.round_end) - began);
-	/* The first failure is acted on at once; a disk that goes on failing gets
-	 * time. */
-	if (!ok || any_suspect) {
-		if (j.backoff > 0)
-			atomic_store(&j.retry_at, atomic_load(&j.round_end) + j.backoff);
-		j.backoff = mk_backoff_next(BACKOFF_FIRST, BACKOFF_MAX, j.backoff);
-		if (!ok)
-			atomic_store(&j.wants_round, true);
-	} else if (any_synced) {
-		j.backoff = 0;
-	}
-	if (any_moved || any_suspect)
-		atomic_store(&j.wants_house, true);
-}
-
-/* ---- the house ------------------------------------------------------------------- */
-
-/* Who waits for a spare; NULL = nobody. */
-static struct log *needy(void)
-{
-	for (unsigned i = 0; i < j.workers; i++)
-		if (atomic_load(&j.logs[i].has_asked) && atomic_load(&j.logs[i].spare) == NULL)
-			return &j.logs[i];
-	return NULL;
-}
-
-static bool give_spare(struct mk_segment *g, struct log *l)
-{
-	if (mk_segment_arm(&j.segments, g, l->index) < 0)
-		return false;
-	atomic_store(&l->is_starved, false);
-	atomic_store(&l->spare, g);
-	return true;
-}
-
-/* Segments that nobody is tied to, and files whose records have been moved. */
-static void sweep(void)
-{
-	MK_SEGMENTS_EACH(g, &j.segments) {
-		struct log *l;
-
-		if (atomic_load(&g->state) != MK_SEGMENT_USED)
-			continue;
-		l = &j.logs[g->worker];
-		/* Before is_moved: a move that ends between the two would make g look empty. */
-		if (atomic_load(&l->victim) == g)
-			continue;
-		if (atomic_load(&g->is_moved)) {
-			if (g->moved_at <= atomic_load(&l->synced))
-				mk_segment_drop(&j.segments, g);
-			if (atomic_load(&g->live) == 0)
-				mk_segment_free(&j.segments, g);
-		} else if (atomic_load(&g->live) == 0 && !atomic_load(&g->is_suspect)) {
-			l = needy();
-			if (l == NULL || atomic_load(&g->is_torn) || g->is_loaded || !give_spare(g, l))
-				mk_segment_free(&j.segments, g);
-		}
-	}
-}
-
-/* Makes a spare for a log that needs one. true: there is more to do. */
-static bool make_spare(void)
-{
-	struct log *l = needy();
-	struct mk_segment *g;
-	int r = -MK_EIO;
-
-	if (l == NULL || mk_now_usec() < atomic_load(&j.retry_at))
-		return false;
-	g = mk_segment_new(&j.segments, j.segments.segment_bytes, j.segments.max_bytes, &r);
-	if (g != NULL && give_spare(g, l))
-		return needy() != NULL;
-	if (g != NULL) {
-		count_error();
-		mk_segment_free(&j.segments, g);
-	}
-	if (r == -MK_EIO)
-		atomic_store(&j.retry_at, mk_now_usec() + RETRY_USEC);
-	return false;
-}
-
-/* The log's segment that moving frees most of, if there is one worth it. */
-static struct mk_segment *sparsest(const struct log *l)
-{
-	struct mk_segment *best = NULL;
-	uint64_t best_bytes = mk_segments_has_room(&j.segments) ?
-		SPARSE(j.segments.segment_bytes) : CROWDED(j.segments.segment_bytes);
-
-	MK_SEGMENTS_EACH(g, &j.segments) {
-		uint64_t bytes;
-
-		if (atomic_load(&g->state) != MK_SEGMENT_USED || atomic_load(&g->is_current) ||
-		    atomic_load(&g->is_suspect) || atomic_load(&g->is_moved) ||
-		    atomic_load(&g->is_pinned) || g->worker != l->index || g->records == 0)
-			continue;
-		bytes = (uint64_t)g->used * atomic_load(&g->live) / g->records;
-		if (bytes < best_bytes) {
-			best = g;
-			best_bytes = bytes;
-		}
-	}
-	return best;
-}
-
-/* Above half of what is allowed, few stanzas must not hold a whole file; at the
- * end of it, what is live must fill most of it. */
-static void choose_victims(void)
-{
-	if (atomic_load(&j.segments.bytes) <= j.segments.max_bytes / 2 || j.live != NULL)
-		return;
-	for (unsigned i = 0; i < j.workers; i++) {
-		struct log *l = &j.logs[i];
-		struct mk_segment *g;
-
-		if (atomic_load(&l->victim) != NULL || (g = sparsest(l)) == NULL)
-			continue;
-		atomic_store(&l->victim, g);
-		post(l);
-	}
-}
-
-/* Under round. true: call again soon. */
-static bool keep_house(void)
-{
-	bool more;
-
-	atomic_store(&j.wants_house, false);
-	if (atomic_load(&j.is_lent))
-		return false;
-	sweep();
-	more = make_spare();
-	choose_victims();
-	for (unsigned i = 0; i < j.workers; i++) {
-		struct log *l = &j.logs[i];
-
-		atomic_store(&l->is_starved, atomic_load(&l->has_asked) &&
-			atomic_load(&l->spare) == NULL && !mk_segments_has_room(&j.segments));
-		if (atomic_load(&l->has_suspects))
-			post(l);
-	}
-	return more;
-}
-
-/* ---- the sync thread ---------------------------------------------------------------- */
-
-static bool has_trouble(void)
-{
-	for (unsigned i = 0; i < j.workers; i++)
-		if (atomic_load(&j.logs[i].has_suspects))
-			return true;
-	return needy() != NULL;
-}
-
-/* Under lock. until 0 = for ever. */
-static void sleep_until(mk_usec until)
-{
-	struct timespec ts = { until / 1000000, until % 1000000 * 1000 };
-
-	if (until == 0)
-		pthread_cond_wait(&j.wake, &j.lock);
-	else
-		pthread_cond_timedwait(&j.wake, &j.lock, &ts);
-}
-
-static void *sync_main(void *arg)
-{
-	mk_usec now, due, house_at = 0, late_at = 0;
-	bool more = false, is_wanted;
-
-	(void)arg;
-	pthread_mutex_lock(&j.lock);
-	while (!j.is_stopping) {
-		now = mk_now_usec();
-		/* The first one after a pause goes at once; while they come thick and
-		 * fast, one waits for the company of others. */
-		due = atomic_load(&j.round_end) + j.sync_usec;
-		if (due < atomic_load(&j.retry_at))
-			due = atomic_load(&j.retry_at);
-		if (!atomic_load(&j.wants_late_round))
-			late_at = 0;
-		else if (late_at == 0)
-			late_at = now + j.ack_delay_usec;
-		is_wanted = atomic_load(&j.wants_round);
-		if (!is_wanted && due < late_at)
-			due = late_at;
-		is_wanted |= late_at != 0;
-		if (is_wanted && now >= due) {
-			late_at = 0;
-			pthread_mutex_unlock(&j.lock);
-			pthread_mutex_lock(&j.round);
-			sync_round();
-			pthread_mutex_unlock(&j.round);
-			pthread_mutex_lock(&j.lock);
-		} else if (atomic_load(&j.wants_house) || more || (house_at != 0 && now >= house_at)) {
-			pthread_mutex_unlock(&j.lock);
-			pthread_mutex_lock(&j.round);
-			more = keep_house();
-			house_at = has_trouble() ? mk_now_usec() + RETRY_USEC : 0;
-			pthread_mutex_unlock(&j.round);
-			pthread_mutex_lock(&j.lock);
-		} else {
-			mk_usec until = is_wanted ? due : 0;
-
-			if (house_at != 0 && (until == 0 || house_at < until))
-				until = house_at;
-			sleep_until(until);
-		}
-	}
-	pthread_mutex_unlock(&j.lock);
-	return NULL;
-}
-
-/* ---- open, replay, close ---------------------------------------------------------- */
-
-static void on_loaded(void *arg, mk_mark *r, const struct mk_record_data *d)
-{
-	struct mk_segment *g = mk_segment_of(&j.segments, r);
-	uint8_t mark = atomic_load(r);
-	char *addresses = mk_alloc(d->from.n + d->to.n + 1);
-
-	(void)arg;
-	if (mark != MK_MARK_MOVED && stage_marks[stage_of_mark(mark)] != mark) {
-		count_error();
-		mk_log(NULL, MK_ERROR, "the mark of a journal record is damaged; its stanza may come twice",
-		       "file=%s/%s offset=%u", j.segments.dir, g->name, mk_segment_offset(g, r));
-	}
-	/* Its copy may not have reached the disk. If it has, drop_doubles retires this one. */
-	if (mark == MK_MARK_MOVED)
-		atomic_store(r, MK_MARK_LIVE);
-	if (d->replaces != 0 && atomic_load(r) == MK_MARK_LIVE)
-		update_stage(r, MK_STAGE_ACCEPTED);
-	if (d->is_recipient_only && stage_marks[stage_of_mark(atomic_load(r))] == atomic_load(r))
-		update_stage(r, MK_STAGE_RECIPIENT_ONLY);
-	/* Somebody must move what old files hold, whoever wrote them. */
-	g->worker = (unsigned)(g - j.segments.of) % j.workers;
-	if (j.live_n == j.live_cap) {
-		j.live_cap = j.live_cap == 0 ? 1024 : j.live_cap * 2;
-		j.live = mk_realloc(j.live, j.live_cap * sizeof(*j.live));
-	}
-	memcpy(addresses, d->from.p, d->from.n);
-	memcpy(addresses + d->from.n, d->to.p, d->to.n);
-	j.live[j.live_n] = (struct live){ d->uid, d->replaces, r, addresses, (uint16_t)d->from.n,
-		(uint16_t)d->to.n, (unsigned)j.live_n };
-	j.live_n++;
-}
-
-static void live_free(void)
-{
-	for (size_t i = 0; i < j.live_n; i++)
-		mk_free(j.live[i].addresses);
-	mk_free(j.live);
-	j.live = NULL;
-	j.live_n = j.live_cap = 0;
-}
-
-/* Whether they are of one stanza to one address. What a room made of a client's has the same id. */
-static int compare(const struct live *x, const struct live *y)
-{
-	if (x->uid != y->uid)
-		return x->uid < y->uid ? -1 : 1;
-	if (x->from_n != y->from_n)
-		return x->from_n < y->from_n ? -1 : 1;
-	if (x->to_n != y->to_n)
-		return x->to_n < y->to_n ? -1 : 1;
-	return memcmp(x->addresses, y->addresses, (size_t)x->from_n + x->to_n);
-}
-
-static int by_uid(const void *a, const void *b)
-{
-	const struct live *x = a, *y = b;
-	int r = compare(x, y);
-
-	return r != 0 ? r : x->place < y->place ? -1 : x->place > y->place;
-}
-
-/* A stanza may have two records: one that was being moved, and its copy; or one
- * that two workers wrote at once, or edited each for itself. */
-static void drop_doubles(void)
-{
-	size_t n = 0;
-
-	if (j.live_n > 0)
-		qsort(j.live, j.live_n, sizeof(*j.live), by_uid);
-	for (size_t i = 0; i < j.live_n; i++) {
-		if (n > 0 && compare(&j.live[n - 1], &j.live[i]) == 0) {
-			retire_record(j.live[n - 1].record);
-			mk_free(j.live[n - 1].addresses);
-			n--;
-		}
-		j.live[n++] = j.live[i];
-	}
-	j.live_n = n;
-}
-
-static int by_message(const void *a, const void *b) { return compare(a, b); }
-
-/* Completes what mk_journal_replace has begun in an earlier process, whose copies may not be synced yet. */
-static void finish_replaced(void)
-{
-	bool is_synced = false;
-
-	for (size_t i = 0; i < j.live_n; i++) {
-		struct live key = j.live[i];
-		const struct live *old;
-
-		key.uid = key.replaces;
-		old = key.uid != 0 ? bsearch(&key, j.live, j.live_n, sizeof(key), by_message) : NULL;
-		if (old == NULL)
-			continue;
-		if (!is_synced) {
-			MK_SEGMENTS_EACH(g, &j.segments)
-				atomic_store(&g->is_dirty, atomic_load(&g->state) == MK_SEGMENT_USED);
-			sync_round();
-			is_synced = true;
-		}
-		update_stage_durably(old->record, MK_STAGE_FINISHED | STAGE_CERTAIN);
-	}
-	if (is_synced)
-		sync_round();
-}
-
-static void stats_on_read(void *arg)
-{
-	struct mk_journal_stats st;
-
-	(void)arg;
-	if (!mk_journal_is_open())
-		return;
-	mk_journal_stats(&st);
-	mk_metric_set(j.metric_live, (int64_t)st.live);
-	mk_metric_set(j.metric_bytes, (int64_t)st.bytes);
-}
-
-static void metrics_make(void)
-{
-	static bool is_made;
-
-	j.metric_syncs = mk_metric_id("meerkat_journal_syncs_total",
-		"Times a journal file was synced", MK_COUNTER, NULL);
-	j.metric_errors = mk_metric_id("meerkat_journal_errors_total",
-		"Failed syncs and damaged records of the journal", MK_COUNTER, NULL);
-	j.metric_usec = mk_metric_id("meerkat_journal_sync_usec",
-		"Time of a round of syncs", MK_HISTOGRAM, NULL);
-	j.metric_live = mk_metric_id("meerkat_journal_live",
-		"Stanzas the journal would hand back after a crash", MK_GAUGE, NULL);
-	j.metric_bytes = mk_metric_id("meerkat_journal_bytes",
-		"Size of all journal files", MK_GAUGE, NULL);
-	if (!is_made)
-		mk_metric_on_read(stats_on_read, NULL);
-	is_made = true;
-}
-
-/* Two segments per worker must fit in max_bytes: smaller ones, if need be. */
-static int64_t segment_size(const struct mk_journal_conf *c)
-{
-	int64_t most = c->max_bytes / (2 * (int64_t)c->workers);
-	int64_t bytes = c->segment_bytes < most ? c->segment_bytes : most;
-
-	bytes = bytes < MK_SEGMENT_MAX ? bytes : MK_SEGMENT_MAX;
-	return bytes & ~(int64_t)(MK_SEGMENT_MIN - 1);
-}
-
-static void logs_free(void)
-{
-	for (unsigned i = 0; i < j.workers; i++) {
-		struct log *l = &j.logs[i];
-		struct mk_list *n;
-
-		while ((n = mk_list_pop(&l->waits)) != NULL)
-			mk_free(MK_CONTAINER(n, struct wait, node));
-		mk_free(l->free_wait);
-		mk_buf_free(&l->to_retire);
-	}
-	free(j.logs);
-	j.logs = NULL;
-	live_free();
-}
-
-int mk_journal_open(const struct mk_journal_conf *c, struct mk_diag *d)
-{
-	pthread_condattr_t attr;
-	int64_t bytes = segment_size(c);
-	unsigned bad = 0;
-	int r;
-
-	mk_assert(!mk_journal_is_open() && c->workers > 0);
-	if (bytes < MK_SEGMENT_MIN) {
-		mk_diag_add(d, "the journal's size (%lld bytes) must hold two files of %d bytes "
-			"for each of %u workers", (long long)c->max_bytes, MK_SEGMENT_MIN, c->workers);
-		return -MK_EINVAL;
-	}
-	memset(&j, 0, sizeof(j));
-	r = mk_segments_open(&j.segments, c->dir, (uint32_t)bytes, c->max_bytes, c->workers, d);
-	if (r < 0)
-		return r;
-	j.workers = c->workers;
-	atomic_store(&j.is_lent, c->is_lent);
-	j.sync_usec = c->sync_ms * 1000;
-	j.ack_delay_usec = c->ack_delay_ms * 1000;
-	j.logs = aligned_alloc(64, c->workers * sizeof(*j.logs));
-	mk_assert(j.logs != NULL);
-	memset(j.logs, 0, c->workers * sizeof(*j.logs));
-	metrics_make();
-	pthread_mutex_init(&j.round, NULL);
-	pthread_mutex_init(&j.lock, NULL);
-	mk_list_init(&j.newly_replaced);
-	mk_list_init(&j.replaced);
-	pthread_condattr_init(&attr);
-	pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
-	pthread_cond_init(&j.wake, &attr);
-	pthread_condattr_destroy(&attr);
-	for (unsigned i = 0; i < j.workers; i++) {
-		j.logs[i].index = i;
-		j.logs[i].msg.fn = on_message;
-		mk_list_init(&j.logs[i].waits);
-	}
-	r = mk_segments_load(&j.segments, on_loaded, NULL, &bad, d);
-	if (r < 0)
-		goto fail;
-	for (; bad > 0; bad--)
-		count_error();
-	drop_doubles();
-	for (unsigned i = 0; i < j.workers; i++) {
-		r = next_segment(&j.logs[i], INT64_MAX);
-		if (r < 0) {
-			mk_diag_add(d, "no journal file of %lld bytes can be made in %s",
-				(long long)bytes, c->dir);
-			goto fail;
-		}
-	}
-	finish_replaced();
-	/* Files of version 1 have been copied, and can go. */
-	atomic_store(&j.wants_house, true);
-	r = mk_thread_start(&j.thread, "journal", sync_main, NULL);
-	if (r < 0) {
-		mk_diag_add(d, "the journal's thread can't be started");
-		goto fail;
-	}
-	mk_stanza_retire = retire;
-	mk_stanza_settle = settle;
-	atomic_store(&j.is_open, true);
-	return 0;
-fail:
-	logs_free();
-	mk_segments_close(&j.segments);
-	return r;
-}
-
-/* NULL: it is whole, but not a stanza that we can read. */
-static struct mk_stanza *stanza_from(mk_mark *r, const struct mk_record_data *d)
-{
-	struct mk_stanza *s = mk_stanza_alloc();
-	struct mk_jid *from = NULL, *to = NULL;
-	struct mk_elem *root;
-	bool ok;
-
-	ok = mk_elem_read(s->arena, d->xml, &root) == 0 && mk_stanza_adopt(s, root, NULL) == 0 &&
-	     (d->from.n == 0 || mk_jid_parse(d->from, &from) == 0) &&
-	     (d->to.n == 0 || mk_jid_parse(d->to, &to) == 0);
-	if (!ok) {
-		mk_stanza_unref(&s);
-	} else {
-		if (from != NULL)
-			mk_stanza_set_from(s, from);
-		if (to != NULL)
-			mk_stanza_set_to(s, to);
-		s->uid = d->uid;
-		s->time_ms = d->time_ms;
-		s->flags |= MK_STANZA_REPLAYED;
-		s->stage = stage_of(r);
-		s->journal = (void *)r;
-	}
-	mk_jid_unref(&from);
-	mk_jid_unref(&to);
-	return s;
-}
-
-static void replay_record(const struct live *v, void (*fn)(void *arg, struct mk_stanza *s), void *arg)
-{
-	struct mk_segment *g = mk_segment_of(&j.segments, v->record);
-	struct mk_segment_reader reader = mk_segment_reader(g, READ_ONE);
-	struct mk_record_data d;
-	int r = mk_segment_read_at(&reader, mk_segment_offset(g, v->record), &d);
-	struct mk_stanza *s = r == 0 ? stanza_from(v->record, &d) : NULL;
-
-	mk_buf_free(&reader.window);
-	if (s != NULL) {
-		fn(arg, s);
-		return;
-	}
-	count_error();
-	mk_log(NULL, MK_ERROR, r == 0 ? "a stanza of the journal can't be read, and is lost" :
-	       "a journal record can't be read now; it is kept for the next start",
-	       "uid=%lld file=%s/%s", (long long)v->uid, j.segments.dir, g->name);
-	if (r == 0)
-		retire_record(v->record);
-}
-
-int mk_journal_replay(void (*fn)(void *arg, struct mk_stanza *s), void *arg)
-{
-	for (size_t i = 0; i < j.live_n; i++)
-		replay_record(&j.live[i], fn, arg);
-	/* Until now nothing was moved: the list points at records. */
-	pthread_mutex_lock(&j.round);
-	live_free();
-	pthread_mutex_unlock(&j.round);
-	return 0;
-}
-
-void mk_journal_freeze(void)
-{
-	if (!mk_journal_is_open())
-		return;
-	atomic_store(&j.is_frozen, true);
-	pthread_mutex_lock(&j.round);
-	sync_round();
-	pthread_mutex_unlock(&j.round);
-	pthread_mutex_lock(&j.lock);
-	j.is_mute = true;
-	pthread_mutex_unlock(&j.lock);
-}
-
-bool mk_journal_is_frozen(void)
-{
-	return atomic_load(&j.is_frozen);
-}
-
-/* ---- another process has it for a while --------------------------------------------- */
-
-bool mk_journal_is_waited_for(void)
-{
-	for (unsigned i = 0; mk_journal_is_open() && i < j.workers; i++)
-		if (atomic_load(&j.logs[i].has_waits))
-			return true;
-	return false;
-}
-
-void mk_journal_own(void)
-{
-	atomic_store(&j.is_lent, false);
-	wake(&j.wants_house);
-}
-
-void mk_journal_lend(void)
-{
-	mk_journal_freeze();
-	atomic_store(&j.is_given_away, true);
-	pthread_mutex_lock(&j.round);          /* the sync thread rests         */
-	mk_segments_lend(&j.segments);
-}
-
-/* Its file may be gone, as the other process removes those that hold nothing. */
-static void give_up_spares(void)
-{
-	for (unsigned i = 0; i < j.workers; i++) {
-		struct mk_segment *g = atomic_exchange(&j.logs[i].spare, NULL);
-
-		if (g != NULL)
-			mk_segment_free(&j.segments, g);
-		atomic_store(&j.logs[i].has_asked, false);
-	}
-}
-
-/* What is live gets a new place. was: the segments of before, n of them. */
-static int write_anew(struct mk_segment **was, unsigned n)
-{
-	int r = 0;
-
-	for (unsigned i = 0; i < n; i++) {
-		if (atomic_load(&was[i]->live) == 0)
-			mk_segment_free(&j.segments, was[i]);
-		else if (move(&j.logs[was[i]->worker], was[i]) < 0)
-			r = -MK_EIO;
-	}
-	return r;
-}
-
-int mk_journal_take_back(void)
-{
-	struct mk_segment **was = mk_alloc(atomic_load(&j.segments.top) * sizeof(*was));
-	int r = mk_segments_take_back(&j.segments);
-	unsigned n = 0;
-
-	if (r == 0)
-		give_up_spares();
-	MK_SEGMENTS_EACH(g, &j.segments) {
-		if (atomic_load(&g->state) == MK_SEGMENT_USED && !atomic_load(&g->is_moved))
-			was[n++] = g;
-	}
-	for (unsigned i = 0; i < j.workers && r == 0; i++)
-		r = next_segment(&j.logs[i], INT64_MAX);
-	if (r == 0)
-		r = write_anew(was, n);
-	mk_free(was);
-	sync_round();
-	pthread_mutex_lock(&j.lock);
-	j.is_mute = false;
-	pthread_mutex_unlock(&j.lock);
-	atomic_store(&j.is_given_away, false);
-	atomic_store(&j.is_frozen, false);
-	atomic_store(&j.wants_house, true);
-	pthread_mutex_unlock(&j.round);
-	return r;
-}
-
-void mk_journal_close(void)
-{
-	if (!mk_journal_is_open())
-		return;
-	pthread_mutex_lock(&j.lock);
-	j.is_stopping = j.is_mute = true;
-	pthread_cond_signal(&j.wake);
-	pthread_mutex_unlock(&j.lock);
-	pthread_join(j.thread, NULL);
-
-	pthread_mutex_lock(&j.round);
-	for (unsigned i = 0; i < j.workers; i++)
-		flush(&j.logs[i]);
-	sync_round();
-	for (unsigned i = 0; i < j.workers; i++)
-		if (atomic_load(&j.logs[i].has_suspects) && !atomic_load(&j.logs[i].is_lost)) {
-			save_suspects(&j.logs[i]);
-			sync_round();
-		}
-	atomic_store(&j.is_open, false);
-	MK_LIST_EACH(n, &j.replaced)
-		replaced_free(MK_CONTAINER(n, struct replaced, node));
-	/* The marks go with the files; what holds nothing goes as a whole. */
-	for (unsigned i = 0; i < j.workers; i++) {
-		struct mk_segment *g = j.logs[i].current;
-
-		atomic_store(&g->is_current, false);
-		atomic_fetch_sub(&g->live, 1);
-	}
-	MK_SEGMENTS_EACH(g, &j.segments) {
-		uint8_t state = atomic_load(&g->state);
-
-		if (state == MK_SEGMENT_FREE || g->is_dropped)
-			continue;
-		if (atomic_load(&g->is_moved) ? g->moved_at <= atomic_load(&j.logs[g->worker].synced) :
-		    state != MK_SEGMENT_USED || atomic_load(&g->live) == 0)
-			mk_segment_drop(&j.segments, g);
-		else if (!atomic_load(&g->is_suspect) && mk_journal_fdatasync(g->fd) < 0)
-			mk_log(NULL, MK_ERROR, "a journal file can't be synced at the end",
-			       "file=%s/%s error=%s", j.segments.dir, g->name, strerror(errno));
-	}
-	logs_free();
-	mk_segments_close(&j.segments);
-	pthread_mutex_unlock(&j.round);
-	pthread_mutex_destroy(&j.round);
-	pthread_mutex_destroy(&j.lock);
-	pthread_cond_destroy(&j.wake);
-}
+/* ---- state ----------------------------------------------------------------------- */
 
 bool mk_journal_is_open(void)
 {
-	return atomic_load_explicit(&j.is_open, memory_order_acquire);
+	return atomic_load_explicit(&j->is_open, memory_order_acquire);
 }
 
 bool mk_journal_full(void)
 {
 	if (!mk_journal_is_open())
 		return false;
-	if (mk_self != NULL && mk_self->index < j.workers)
+	if (mk_self != NULL && mk_self->index < j->workers)
 		return atomic_load_explicit(&self_log()->is_starved, memory_order_relaxed);
-	for (unsigned i = 0; i < j.workers; i++)
-		if (atomic_load_explicit(&j.logs[i].is_starved, memory_order_relaxed))
+	for (unsigned i = 0; i < j->workers; i++)
+		if (atomic_load_explicit(&j->logs[i].is_starved, memory_order_relaxed))
 			return true;
 	return false;
 }
@@ -1677,15 +874,15 @@ void mk_journal_stats(struct mk_journal_stats *out)
 	memset(out, 0, sizeof(*out));
 	if (!mk_journal_is_open())
 		return;
-	for (unsigned i = 0; i < j.workers; i++)
-		out->records += (uint64_t)atomic_load(&j.logs[i].written);
-	MK_SEGMENTS_EACH(g, &j.segments) {
+	for (unsigned i = 0; i < j->workers; i++)
+		out->records += (uint64_t)atomic_load(&j->logs[i].written);
+	MK_SEGMENTS_EACH(g, &j->segments) {
 		if (atomic_load(&g->state) == MK_SEGMENT_FREE || atomic_load(&g->is_moved))
 			continue;
 		out->segments++;
 		out->live += atomic_load(&g->live) - atomic_load(&g->is_current);
 	}
-	out->bytes = (uint64_t)atomic_load(&j.segments.bytes);
-	out->syncs = atomic_load(&j.syncs);
-	out->errors = atomic_load(&j.errors);
+	out->bytes = (uint64_t)atomic_load(&j->segments.bytes);
+	out->syncs = atomic_load(&j->syncs);
+	out->errors = atomic_load(&j->errors);
 }

@@ -1,0 +1,111 @@
+/* store/journal_inner.h - what the files of the journal share; journal.c explains the design */
+#ifndef MK_STORE_JOURNAL_INNER_H
+#define MK_STORE_JOURNAL_INNER_H
+
+#include <pthread.h>
+#include "store/journal.h"
+#include "store/segment.h"
+
+#define RETRY_USEC     1000000         /* after a file couldn't be made     */
+
+/* With MK_STAGE_FINISHED, in marks only: nothing that a crash of the machine can undo has caused it. */
+enum { STAGE_CERTAIN = 16 };
+
+struct wait {
+	struct mk_list node;
+	int64_t position;
+	struct mk_task *task;
+};
+/*
+ * A record whose message has got a copy with another uid. Its mark may say so only when the copy is
+ * synced, and the copy may be retired only when that mark is synced. So it takes two rounds.
+ */
+struct replaced {
+	struct mk_list node;
+	mk_mark *record;
+	struct mk_pin *pin, *copy_pin;
+	bool is_marked;
+};
+/* What a worker has. Aligned, so that workers don't share cache lines. */
+struct log {
+	/* its worker's */
+	_Alignas(64) struct mk_segment *current;
+	struct mk_list waits;          /* of struct wait                        */
+	struct wait *free_wait;        /* one kept for the next time            */
+	int64_t held_from;             /* mk_journal_hold                       */
+	mk_usec retry_at;              /* no new file before                    */
+	unsigned index;
+	bool has_unwritten;            /* flush is due                          */
+	struct mk_buf to_retire;       /* of mk_mark *: retired after the flush */
+	/* any thread */
+	_Atomic int64_t written;       /* position of the newest record         */
+	_Atomic(struct mk_segment *) spare;
+	_Atomic(struct mk_segment *) victim;   /* to be moved                   */
+	_Atomic bool has_asked;        /* for a spare                           */
+	_Atomic bool is_starved;       /* and gets none: max_bytes              */
+	_Atomic bool is_stuck;         /* can't save what is suspect            */
+	_Atomic bool is_lost;          /* or has found it damaged: for good     */
+	_Atomic bool has_waits;
+	_Atomic bool has_suspects;     /* segments to be saved                  */
+	/* sync thread's */
+	_Alignas(64) _Atomic int64_t synced;
+	struct mk_msg msg;
+	_Atomic bool is_posted;
+	int64_t round_position;        /* what this round will have synced      */
+	bool round_ok;
+};
+
+struct mk_journal {
+	struct mk_segments segments;
+	struct log *logs;
+	unsigned workers;
+	int64_t sync_usec, ack_delay_usec;
+	_Atomic bool is_open, is_frozen, is_lent;
+	_Atomic bool is_given_away;    /* another process may use the files     */
+
+	pthread_t thread;
+	pthread_mutex_t round, lock;
+	pthread_cond_t wake;
+	bool is_stopping, is_mute;     /* under lock                            */
+	struct mk_list newly_replaced; /* of struct replaced, under lock        */
+	_Atomic bool wants_round, wants_house;
+	_Atomic bool wants_late_round; /* within ack_delay_usec                 */
+	_Atomic mk_usec hurry_until;   /* no acknowledgement is delayed before  */
+	/* under round */
+	mk_usec backoff;
+	struct mk_list replaced;
+	_Atomic mk_usec round_end, retry_at;
+
+	struct live *live;             /* between open and replay               */
+	size_t live_n, live_cap;
+
+	_Atomic uint64_t syncs, errors, bad_files;
+	uint32_t metric_syncs, metric_errors, metric_usec, metric_live, metric_bytes;
+};
+extern struct mk_journal mk_journal;
+
+/* journal.c */
+void mk_journal_wake(_Atomic bool *flag);
+void mk_journal_count_error(void);
+void mk_journal_retire_record(mk_mark *r);
+void mk_journal_on_retire(const struct mk_stanza_record *r);
+void mk_journal_flush_log(struct log *l);
+uint8_t mk_journal_loaded_stage(const mk_mark *r);
+void mk_journal_on_settle(const struct mk_stanza_record *r, bool is_for_recipient);
+void mk_journal_mark_durably(mk_mark *r, uint8_t stage);
+int mk_journal_next_segment(struct log *l, int64_t limit);
+void mk_journal_replaced_take(void);
+void mk_journal_replaced_free(struct replaced *p);
+void mk_journal_replaced_advance(void);
+int mk_journal_move(struct log *l, struct mk_segment *g);
+void mk_journal_save_suspects(struct log *l);
+void mk_journal_on_message(struct mk_msg *m);
+void mk_journal_post(struct log *l);
+/* Reports a damaged mark of a record that was loaded, and restores what the record itself tells. */
+void mk_journal_check_mark(mk_mark *r, const struct mk_record_data *d);
+
+/* journal_sync.c */
+void mk_journal_sync_round(void);
+void *mk_journal_sync_main(void *arg);
+
+#endif
