@@ -1,6 +1,7 @@
 # Backends, each a plugin; storage/suite proves them.
 EXTRA_DIST += storage/README.md storage/suite/README.md
 
+include storage/remote/Makefile.inc
 include storage/memory/Makefile.inc
 include storage/sqlite/Makefile.inc
 include storage/pgsql/Makefile.inc
