@@ -63,7 +63,7 @@ struct state {
 	_Atomic int64_t ahead_ms;      /* of new ids; never negative            */
 	char boot[40];                 /* of the machine when the file was opened */
 	_Atomic uint32_t is_closed;    /* in good order: last is exact          */
-	uint32_t zero;
+	uint32_t is_recovering;        /* from a crash, until mk_uid_recovered  */
 	struct era era[ERAS];
 };
 _Static_assert(sizeof(struct state) <= FILE_BYTES, "the state fits into its file");
@@ -349,6 +349,7 @@ static void state_begin(struct state *s)
 static bool has_crashed;
 
 bool mk_uid_machine_crashed(void) { return has_crashed; }
+void mk_uid_recovered(void) { state->is_recovering = false; }
 
 int mk_uid_open(const char *path, int64_t after_wall_ms)
 {
@@ -370,8 +371,10 @@ int mk_uid_open(const char *path, int64_t after_wall_ms)
 	else
 		s = (struct state){ .magic = MAGIC, .version = VERSION };
 	boot_read(boot);
-	has_crashed = atomic_load(&s.last) != 0 && !atomic_load(&s.is_closed) &&
-		memcmp(boot, s.boot, sizeof boot) != 0;
+	/* `last` may be 0 after a crash in the first run, since only the boot id was synced. */
+	has_crashed = s.is_recovering || ((atomic_load(&s.last) != 0 || s.boot[0] != 0) &&
+		!atomic_load(&s.is_closed) && memcmp(boot, s.boot, sizeof boot) != 0);
+	s.is_recovering = has_crashed;
 	if (has_crashed)
 		number_raise(&s, (atomic_load(&s.last) >> 12) + STALE_MS);
 	number_raise(&s, after_wall_ms - EPOCH_MS);

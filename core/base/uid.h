@@ -26,6 +26,8 @@ int  mk_uid_open(const char *path, int64_t after_wall_ms);
 /* Whether mk_uid_open found that the machine has restarted without an orderly stop of the server.
  * Then changes to mapped files that were not synced may be lost. */
 bool mk_uid_machine_crashed(void);
+/* Those files have been put right. Until this call, each further start reports the crash, too. */
+void mk_uid_recovered(void);
 /* For an orderly stop: what the file says is on the disk. Ids may still be made. */
 void mk_uid_close(void);
 

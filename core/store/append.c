@@ -614,6 +614,7 @@ static enum mk_store_status write_rows(struct mk_store *st, struct mk_store_back
 		mk_free(w);
 		return MK_STORE_OK;
 	}
+	mk_journal_await_copies();
 	struct mk_backend_conn *conn = mk_store_enter(st, b, &began);
 	enum mk_store_status s = conn == NULL ? MK_STORE_RETRY :
 		mk_store_leave(st, b, MK_OP_APPEND, began, b->be->append(conn, w, m));

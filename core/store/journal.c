@@ -23,6 +23,7 @@
  */
 #include "store/journal_inner.h"
 
+#include <time.h>
 #include "base/cluster_ops.h"
 #include "base/assert.h"
 #include "base/log.h"
@@ -178,14 +179,18 @@ static uint8_t stage_of_mark(uint8_t mark)
 /* Of a record that an earlier process wrote. */
 uint8_t mk_journal_loaded_stage(const mk_mark *r)
 {
+	return stage_of_mark(atomic_load(r)) & ~STAGE_CERTAIN;
+}
+
+/* After a crash of the machine, a mark may be older or newer than the database. The mark itself is reset,
+ * because this process may be killed before its replay ends, and the next one does not know of the crash. */
+static void reset_doubtful_stage(mk_mark *r)
+{
 	uint8_t stage = stage_of_mark(atomic_load(r));
 
-	if (stage & STAGE_CERTAIN)
-		return stage & ~STAGE_CERTAIN;
-	if (mk_uid_machine_crashed() && !(stage & MK_STAGE_DELIVERED) &&
+	if (!(stage & (STAGE_CERTAIN | MK_STAGE_DELIVERED)) &&
 	    (stage & ~MK_STAGE_RECIPIENT_ONLY) != MK_STAGE_ACCEPTED)
-		stage &= MK_STAGE_RECIPIENT_ONLY;
-	return stage;
+		atomic_store(r, stage_marks[stage & MK_STAGE_RECIPIENT_ONLY]);
 }
 
 /* MK_STAGE_RECIPIENT_ONLY is never cleared, and the progress stays if `change` has none. */
@@ -246,6 +251,8 @@ void mk_journal_check_mark(mk_mark *r, const struct mk_record_data *d)
 		update_stage(r, MK_STAGE_ACCEPTED);
 	if (d->is_recipient_only && stage_marks[stage_of_mark(atomic_load(r))] == atomic_load(r))
 		update_stage(r, MK_STAGE_RECIPIENT_ONLY);
+	if (mk_uid_machine_crashed())
+		reset_doubtful_stage(r);
 }
 
 static bool may_change_marks(void)
@@ -513,10 +520,26 @@ int64_t mk_journal_replace(struct mk_stanza *old, struct mk_stanza *copy)
 			.copy_pin = mk_stanza_pin(copy) };
 		pthread_mutex_lock(&j->lock);
 		mk_list_push(&j->newly_replaced, &p->node);
+		atomic_fetch_add(&j->copies, 1);
 		pthread_mutex_unlock(&j->lock);
 	}
 	mk_journal_wake(&j->wants_late_round);
 	return position;
+}
+
+void mk_journal_await_copies(void)
+{
+	uint64_t copies = atomic_load(&j->copies);
+	mk_usec until = 0;
+
+	while (atomic_load(&j->copies_synced) < copies && mk_journal_is_open() && !mk_journal_is_frozen()) {
+		if (until == 0)
+			until = mk_now_usec() + RETRY_USEC;
+		else if (mk_now_usec() > until)
+			return;
+		mk_journal_wake(&j->wants_round);
+		nanosleep(&(struct timespec){ .tv_nsec = 250000 }, NULL);
+	}
 }
 
 /* Before a round, which syncs their copies. */
@@ -527,6 +550,7 @@ void mk_journal_replaced_take(void)
 	pthread_mutex_lock(&j->lock);
 	while ((n = mk_list_pop(&j->newly_replaced)) != NULL)
 		mk_list_push(&j->replaced, n);
+	j->copies_in_round = atomic_load(&j->copies);
 	pthread_mutex_unlock(&j->lock);
 }
 
@@ -541,6 +565,7 @@ void mk_journal_replaced_free(struct replaced *p)
 /* After a round in which all syncs have succeeded. */
 void mk_journal_replaced_advance(void)
 {
+	atomic_store(&j->copies_synced, j->copies_in_round);
 	MK_LIST_EACH(n, &j->replaced) {
 		struct replaced *p = MK_CONTAINER(n, struct replaced, node);
 

@@ -78,6 +78,9 @@ int64_t mk_journal_write_own(struct mk_stanza *s);
  * the machine, old is replayed as MK_STAGE_FINISHED if the copy had reached the disk, and otherwise not.
  */
 int64_t mk_journal_replace(struct mk_stanza *old, struct mk_stanza *copy);
+/* Blocks until those copies are synced, or for a second if the disk fails. Write-behind calls it before a
+ * batch: if a copy's row outlived its record, the old record's replay would archive the message again. */
+void mk_journal_await_copies(void);
 /* Writes this worker's new records to the file now. The worker does that by itself before any output and at
  * the end of the turn, so this is only for telling another thread that they survive the process. */
 void mk_journal_flush(void);

@@ -68,12 +68,15 @@ struct mk_journal {
 	pthread_cond_t wake;
 	bool is_stopping, is_mute;     /* under lock                            */
 	struct mk_list newly_replaced; /* of struct replaced, under lock        */
+	_Atomic uint64_t copies;       /* how many were put there               */
 	_Atomic bool wants_round, wants_house;
 	_Atomic bool wants_late_round; /* within ack_delay_usec                 */
 	_Atomic mk_usec hurry_until;   /* no acknowledgement is delayed before  */
 	/* under round */
 	mk_usec backoff;
 	struct mk_list replaced;
+	uint64_t copies_in_round;
+	_Atomic uint64_t copies_synced;
 	_Atomic mk_usec round_end, retry_at;
 
 	struct live *live;             /* between open and replay               */

@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "base/metric.h"
 #include "base/thread.h"
+#include "base/uid.h"
 #include "store/segment_load.h"
 #include "base/ban.h"
 
@@ -221,6 +222,7 @@ int mk_journal_open(const struct mk_journal_conf *c, struct mk_diag *d)
 		goto fail;
 	for (; bad > 0; bad--)
 		mk_journal_count_error();
+	mk_uid_recovered();
 	drop_doubles();
 	for (unsigned i = 0; i < j->workers; i++) {
 		r = mk_journal_next_segment(&j->logs[i], INT64_MAX);

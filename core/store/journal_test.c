@@ -707,6 +707,8 @@ static void set_machine_crashed(bool has_crashed)
 	if (has_crashed) {
 		fd = open(path, O_WRONLY);
 		assert_int_equal(pwrite(fd, "another", 7, 32), 7);
+		/* As in a server's first run, the last id has not reached the disk. */
+		assert_int_equal(pwrite(fd, &(int64_t){ 0 }, 8, 16), 8);
 		close(fd);
 		assert_int_equal(mk_uid_open(path, 0), 0);
 	}
@@ -778,6 +780,49 @@ static void test_a_replaced_record_stays_finished_when_its_copy_is_gone(void **s
 	mk_stanza_unref(&held[1]);
 	WAIT_FOR(atomic_load(copy) == MK_MARK_RETIRED);
 	crash_and_expect(false, MK_STAGE_FINISHED, UINT8_MAX);
+}
+
+static void test_rows_wait_until_the_copy_is_synced(void **state)
+{
+	struct mk_journal_stats before, after;
+
+	(void)state;
+	assert_int_equal(mk_workers_start(2, NULL, NULL), 0);
+	assert_int_equal(mk_journal_open(&(struct mk_journal_conf){ .dir = dir, .workers = 2,
+		.segment_bytes = 16384, .max_bytes = 1 << 20, .ack_delay_ms = 3600000 }, NULL), 0);
+	replay(false);
+	on_worker(0, write_range, &(struct range){ .to = 1 });
+	on_worker(1, write_replacement, NULL);
+	mk_journal_stats(&before);
+	mk_journal_await_copies();
+	WAIT_FOR((mk_journal_stats(&after), after.syncs >= before.syncs + 2));
+	crash_and_expect(true, MK_STAGE_FINISHED, MK_STAGE_ACCEPTED | MK_STAGE_RECIPIENT_ONLY);
+}
+
+static void test_a_stage_stays_unknown_after_a_crash_and_a_kill(void **state)
+{
+	uint8_t stages[] = { UINT8_MAX, UINT8_MAX };
+
+	(void)state;
+	assert_int_equal(mk_workers_start(1, NULL, NULL), 0);
+	open_with(1, 16384, 1 << 20, 0);
+	replay(false);
+	on_worker(0, write_range, &(struct range){ .to = 2 });
+	mk_journal_set_stage(held[0], MK_STAGE_ROUTED);
+	mk_journal_set_stage(held[1], MK_STAGE_ACCEPTED);
+	mk_journal_freeze();
+	drop_range(0, 2, 1);
+	mk_workers_stop();
+	mk_journal_close();
+	set_machine_crashed(true);
+	open_with(1, 16384, 1 << 20, 0);
+	mk_journal_close();
+	set_machine_crashed(false);
+	open_with(1, 16384, 1 << 20, 0);
+	assert_int_equal(mk_journal_replay(note_stage, stages), 0);
+	mk_journal_close();
+	assert_int_equal(stages[0], MK_STAGE_UNKNOWN);
+	assert_int_equal(stages[1], MK_STAGE_ACCEPTED);
 }
 
 static void test_a_removed_account_gets_nothing_after_a_crash(void **state)
@@ -1782,6 +1827,8 @@ int main(void)
 		T(test_records_of_a_removed_account_are_marked),
 		T(test_a_replaced_record_is_found_by_its_copy),
 		T(test_a_replaced_record_stays_finished_when_its_copy_is_gone),
+		T(test_rows_wait_until_the_copy_is_synced),
+		T(test_a_stage_stays_unknown_after_a_crash_and_a_kill),
 		T(test_a_removed_account_gets_nothing_after_a_crash),
 		T(test_empty_segments_are_used_again),
 		T(test_a_full_journal_refuses_and_recovers),
