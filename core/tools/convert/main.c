@@ -44,7 +44,8 @@ int main(int argc, char **argv)
 	signal(SIGPIPE, SIG_IGN);
 	out_begin();
 	if (strstr(argv[1], "://") != NULL) {
-		convert_sql(argv[1], argv[2]);
+		if (!convert_remote(argv[1]))
+			convert_sql(argv[1], argv[2]);
 		out_end();
 		return 0;
 	}
