@@ -2,8 +2,10 @@
 remote_hosts = storage/remote/conf.c storage/remote/conf.h storage/remote/hosts.c storage/remote/hosts.h
 # Needs $(CURL_CFLAGS) and $(CURL_LIBS).
 remote_http = $(remote_hosts) storage/remote/http.c storage/remote/http.h $(libcurl_init)
+# Needs $(GNUTLS_CFLAGS) and $(GNUTLS_LIBS).
+remote_socket = storage/remote/socket.c storage/remote/socket.h
 
-EXTRA_DIST += storage/remote/README.md $(remote_http)
+EXTRA_DIST += storage/remote/README.md $(remote_http) $(remote_socket)
 
 if HAVE_CMOCKA
 if HAVE_CURL
