@@ -1,5 +1,6 @@
 # Compiled into the backends whose database runs on other hosts, and into meerkat-convert.
-remote_hosts = storage/remote/conf.c storage/remote/conf.h storage/remote/hosts.c storage/remote/hosts.h
+remote_hosts = storage/remote/conf.c storage/remote/conf.h storage/remote/hosts.c storage/remote/hosts.h \
+	storage/remote/metrics.h
 # Needs $(CURL_CFLAGS) and $(CURL_LIBS).
 remote_http = $(remote_hosts) storage/remote/http.c storage/remote/http.h $(libcurl_init)
 # Needs $(GNUTLS_CFLAGS) and $(GNUTLS_LIBS).

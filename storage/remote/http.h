@@ -7,10 +7,10 @@
 #ifndef REMOTE_HTTP_H
 #define REMOTE_HTTP_H
 
-#include <meerkat/metric.h>
 #include <meerkat/store.h>
 
 #include "hosts.h"
+#include "metrics.h"
 
 #define REMOTE_IN_FLIGHT 16            /* requests of one client at once        */
 #define REMOTE_ANSWER_MAX (512u << 20) /* bytes; a longer answer counts as none */
@@ -39,18 +39,6 @@ struct remote_request {
 	const char *reason;            /* why there is no answer; otherwise ""  */
 	bool is_misconfigured;         /* no answer because of a certificate: waiting will not help */
 };
-
-/* A backend that uses this client begins its array of metrics with REMOTE_METRICS. */
-enum { REMOTE_METRIC_TIME, REMOTE_METRIC_FAILURES, REMOTE_METRIC_FAILOVERS, REMOTE_METRIC_CONNECTS,
-	REMOTE_METRIC_COUNT };
-#define REMOTE_METRIC(kind, name, help) \
-	&(const struct mk_metric){ sizeof(struct mk_metric), kind, name, help }
-#define REMOTE_METRICS                                                                              \
-	REMOTE_METRIC(MK_HISTOGRAM, "request_seconds", "Time of requests that were answered."),         \
-	REMOTE_METRIC(MK_COUNTER, "request_failures_total",                                             \
-		"Requests that a host did not answer, or answered with 502, 503 or 504."),                  \
-	REMOTE_METRIC(MK_COUNTER, "failovers_total", "Requests that went on to another host."),         \
-	REMOTE_METRIC(MK_COUNTER, "connects_total", "Connections opened.")
 
 struct remote_http;
 
