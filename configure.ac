@@ -136,7 +136,7 @@ AS_IF([test "$have_pgsql" = no],
 AS_IF([test "$have_mysql" = no],
 	[AC_MSG_WARN([no libmariadb 3.1 or newer: the plugin mysql is left out])])
 AS_IF([test "$have_redis" = no],
-	[AC_MSG_WARN([no hiredis 0.14 or newer: the plugins redis and events-redis are left out])])
+	[AC_MSG_WARN([no hiredis 0.14 or newer: the plugins redis, events-redis and sessions-redis are left out])])
 AS_IF([test "$have_ldap" = no],
 	[AC_MSG_WARN([no libldap 2.5 or newer: the plugins ldap and shared-roster are left out])])
 AS_IF([test "$have_unbound" = no],
