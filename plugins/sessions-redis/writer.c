@@ -268,8 +268,11 @@ static void withdraw(struct writer *w)
 	int e = keys_revoke(&w->keys, w->keys.node);
 
 	scan_begin(&w->scan, w->keys.node);
-	while (e == 0 && w->scan.node[0] != '\0' && mk_now_usec() < until)
+	while (e == 0 && w->scan.node[0] != '\0') {
 		e = scan_step(w);
+		if (mk_now_usec() >= until)
+			break;
+	}
 }
 
 /* With the lock. The first failure is logged, and then about one a minute. */

@@ -1,8 +1,8 @@
 /*
- * convert/dump.c - what `ejabberdctl dump` has written: all tables of Mnesia as text
+ * convert/dump.c - all tables of Mnesia as text, from `ejabberdctl dump` or `mongooseimctl mnesia dump`
  *
- * It has one record behind the other, table by table. Each becomes a row of the kind that ejabberd's SQL
- * database would have, and sort(1) puts them in the order of domains and users, in files if they are many.
+ * The first term names the fields of each table, and the records follow. Each becomes a row for sorted.c.
+ * Where the two servers differ, the form of a value tells whose it is.
  */
 #include "tools/convert/convert.h"
 
@@ -76,7 +76,27 @@ static const char *source(struct mk_arena *a, const struct term *t)
 
 /* ---- records ------------------------------------------------------------------------------------- */
 
-/* {scram, StoredKey, ServerKey, Salt, Hash, Iterations}; older ones have no hash */
+/* MongooseIM's #{iteration_count => N, sha => #{salt => ...}, ...}, as the text that its SQL table has. */
+static const char *scram_text(struct mk_arena *a, const struct term *map)
+{
+	static const char *const hashes[][2] = { { "sha", "===SHA1===" }, { "sha224", "==SHA224==" },
+		{ "sha256", "==SHA256==" }, { "sha384", "==SHA384==" }, { "sha512", "==SHA512==" } };
+	const char *text = mk_arena_printf(a, "==MULTI_SCRAM==,%s",
+		term_text(a, term_get(map, "iteration_count")));
+
+	for (size_t k = 0; k < sizeof hashes / sizeof *hashes; k++) {
+		const struct term *keys = term_get(map, hashes[k][0]);
+
+		if (keys != NULL)
+			text = mk_arena_printf(a, "%s,%s%s|%s|%s", text, hashes[k][1],
+				term_text(a, term_get(keys, "salt")),
+				term_text(a, term_get(keys, "stored_key")),
+				term_text(a, term_get(keys, "server_key")));
+	}
+	return text;
+}
+
+/* A password; a map; or {scram, StoredKey, ServerKey, Salt, Hash, Iterations}, maybe without the hash. */
 static void add_passwd(struct mk_arena *a, const struct term *t)
 {
 	const struct term *us = field(t, "us"), *password = field(t, "password");
@@ -85,6 +105,8 @@ static void add_passwd(struct mk_arena *a, const struct term *t)
 		row(&tables.users, us, "", term_text(a, term_at(password, 1)),
 			term_text(a, term_at(password, 2)), term_text(a, term_at(password, 3)),
 			term_text(a, term_at(password, (unsigned)password->n - 1)));
+	else if (password != NULL && password->type == TERM_LIST)
+		row(&tables.users, us, "", "", scram_text(a, password));
 	else
 		row(&tables.users, us, "", term_text(a, password));
 }
@@ -149,6 +171,75 @@ static void add_room(struct mk_arena *a, const struct term *t)
 	row(&tables.rooms, field(t, "name_host"), "", source(a, field(t, "opts")));
 }
 
+static void add_last(struct mk_arena *a, const struct term *t)
+{
+	const struct term *when = field(t, "timestamp");
+
+	record_last(a, owner_of_term(a, field(t, "us")), when != NULL ? when->number : 0,
+		mk_strz(term_text(a, field(t, "status"))));
+}
+
+/* ---- records that only MongooseIM has ------------------------------------------------------------- */
+
+/* A user of the owner's domain; {Domain, User}; or {Domain, User, Resource}. */
+static const char *rule_jid(struct mk_arena *a, const struct term *rule, struct owner o)
+{
+	bool is_tuple = rule->type == TERM_TUPLE;
+	const char *host = is_tuple ? term_text(a, term_at(rule, 0)) : o.host;
+	const char *name = term_text(a, is_tuple ? term_at(rule, 1) : rule);
+	const char *resource = term_text(a, term_at(rule, 2));
+
+	return mk_arena_printf(a, "%s%s%s%s%s", name, *name != '\0' ? "@" : "", host,
+		*resource != '\0' ? "/" : "", resource);
+}
+
+static void add_mam_prefs(struct mk_arena *a, const struct term *t)
+{
+	const struct term *key = field(t, "host_user");
+	const struct owner o = { .host = term_text(a, term_at(key, 0)),
+		.name = term_text(a, term_at(key, 1)) };
+
+	sorted_row(&tables.prefs, o, "", "", term_text(a, field(t, "default_mode")));
+	for (const struct term *r = term_at(field(t, "always_rules"), 0); r != NULL; r = r->next)
+		sorted_row(&tables.prefs, o, "", rule_jid(a, r, o), "A");
+	for (const struct term *r = term_at(field(t, "never_rules"), 0); r != NULL; r = r->next)
+		sorted_row(&tables.prefs, o, "", rule_jid(a, r, o), "N");
+}
+
+static void add_light_room(struct mk_arena *a, const struct term *t)
+{
+	const struct term *room = field(t, "room");
+
+	row(&tables.light, room, "", "");
+	for (const struct term *u = term_at(field(t, "aff_users"), 0); u != NULL; u = u->next)
+		row(&tables.light_people, room, "", term_jid(a, term_at(u, 0)),
+			strcmp(term_text(a, term_at(u, 1)), "owner") == 0 ? "1" : "2");
+	for (const struct term *s = term_at(field(t, "config"), 0); s != NULL; s = s->next) {
+		const struct term *value = term_at(s, 1);
+
+		/* A number may have a fraction, which only its source has. */
+		row(&tables.light_settings, room, "", term_text(a, term_at(s, 0)),
+			value != NULL && value->type == TERM_NUMBER ? source(a, value) : term_text(a, value));
+	}
+}
+
+/* As the request that has enabled the device (XEP-0357 5). */
+static void add_push_device(struct mk_arena *a, const struct term *t)
+{
+	struct mk_elem *e = mk_elem_new(a, "enable", "urn:xmpp:push:0");
+	const struct term *option = term_at(field(t, "form"), 0);
+	struct mk_elem *form = option != NULL
+		? mk_form_add(e, "submit", "http://jabber.org/protocol/pubsub#publish-options") : NULL;
+
+	mk_elem_set(e, "jid", term_jid(a, field(t, "pubsub_jid")));
+	mk_elem_set(e, "node", term_text(a, field(t, "pubsub_node")));
+	for (; option != NULL; option = option->next)
+		if (strcmp(term_text(a, term_at(option, 0)), "FORM_TYPE") != 0)
+			mk_form_add_field(form, term_text(a, term_at(option, 0)), NULL, NULL,
+				term_text(a, term_at(option, 1)));
+	row(&tables.elements, field(t, "user_jid"), "", record_xml(a, e));
+}
+
 /* ---- personal nodes: their items name them by a number -------------------------------------------- */
 
 struct node { struct mk_map_node node; const char *id, *name; struct term *whose; };
@@ -166,8 +257,10 @@ static void add_node(struct mk_arena *a, const struct term *t)
 	const struct term *id = field(t, "nodeid"), *whose = term_at(id, 0);
 	struct node *n;
 
-	if (whose == NULL || whose->type != TERM_TUPLE || field(t, "id") == NULL)
-		return;                        /* not a personal one                    */
+	if (whose == NULL || whose->type != TERM_TUPLE || field(t, "id") == NULL) {
+		out_left("nodes of a pubsub service");
+		return;
+	}
 	row(&tables.nodes, whose, "", term_text(a, term_at(id, 1)), source(a, field(t, "options")));
 	n = mk_arena_alloc(forever, sizeof *n);
 	n->id = mk_arena_strdup(forever, term_text(a, field(t, "id")));
@@ -187,6 +280,8 @@ static void add_item(struct mk_arena *a, const struct term *t)
 	const struct node *n = found != NULL ? MK_CONTAINER(found, struct node, node) : NULL;
 	const struct term *payload = term_at(field(t, "payload"), 0);
 
+	if (n == NULL)
+		out_left("items of a pubsub service");
 	if (n == NULL || (payload != NULL && (xml = xml_of(a, payload, "")) == NULL))
 		return;
 	row(&tables.items, n->whose, mk_arena_printf(a, "%s %s", n->name,
@@ -206,7 +301,26 @@ static const struct table {
 	{ "offline_msg", add_waiting, false }, { "archive_msg", add_archived, false },
 	{ "archive_prefs", add_prefs, false }, { "muc_room", add_room, false },
 	{ "pubsub_node", add_node, false }, { "pubsub_item", add_item, true },
+	{ "last_activity", add_last, false }, { "mam_prefs", add_mam_prefs, false },
+	{ "muc_light_room", add_light_room, false }, { "push_subscription", add_push_device, false },
+	/* Indexes, versions and counters: nothing is lost without them. */
+	{ "muc_light_user_room", NULL, false }, { "pubsub_index", NULL, false },
+	{ "reg_users_counter", NULL, false }, { "roster_version", NULL, false },
+	{ "vcard_search", NULL, false },
 };
+
+static void read_record(struct mk_arena *a, const struct term *t, bool is_second)
+{
+	const char *name = t->first != NULL ? t->first->text : "";
+	const struct table *table = known, *end = known + sizeof known / sizeof *known;
+
+	while (table < end && strcmp(table->name, name) != 0)
+		table++;
+	if (table == end && !is_second)
+		out_left(mk_arena_printf(a, "records of the table %.64s", name_ok(name) ? name : "?"));
+	else if (table < end && table->is_second == is_second && table->fn != NULL)
+		table->fn(a, t);
+}
 
 static void read_records(const char *path, const char *p, const char *end, bool is_second)
 {
@@ -218,9 +332,8 @@ static void read_records(const char *path, const char *p, const char *end, bool 
 		r = term_next(a, &p, end, &t);
 		if (r < 0)
 			fail("%s is damaged, or cut off", path);
-		for (size_t k = 0; r > 0 && t->first != NULL && k < sizeof known / sizeof *known; k++)
-			if (known[k].is_second == is_second && strcmp(t->first->text, known[k].name) == 0)
-				known[k].fn(a, t);
+		if (r > 0)
+			read_record(a, t, is_second);
 		mk_arena_free(&a);
 	}
 }
