@@ -87,6 +87,14 @@ Requires:       %{name}%{?_isa} = %{version}-%{release}
 Lets Meerkat keep accounts and archives in MariaDB or MySQL. Servers that share
 such a database can be nodes of one cluster.
 
+%package opensearch
+Summary:        Archives and search in OpenSearch for the XMPP server Meerkat
+Requires:       %{name}%{?_isa} = %{version}-%{release}
+
+%description opensearch
+Lets Meerkat keep archives, or only their search index, in OpenSearch or
+Elasticsearch.
+
 %package ldap
 Summary:        Accounts and contacts of an LDAP directory for the XMPP server Meerkat
 Requires:       %{name}%{?_isa} = %{version}-%{release}
@@ -180,7 +188,7 @@ install -D -p -m 644 rpm/firewalld/meerkat.xml \
 for plugin in %{buildroot}%{plugindir}/*.so; do
     name=$(basename "$plugin" .so)
     case $name in
-    events-nats | events-rabbitmq | events-redis | ldap | mysql | pgsql | redis | sasl | sessions-redis | shared-roster | sql) ;;
+    events-nats | events-rabbitmq | events-redis | ldap | mysql | opensearch | pgsql | redis | sasl | sessions-redis | shared-roster | sql) ;;
     *) printf '%{plugindir}/%%s.so\n%{_mandir}/man7/meerkat-%%s.7*\n' "$name" "$name" ;;
     esac
 done >plugins.files
@@ -250,6 +258,10 @@ fi
 %files mysql
 %{plugindir}/mysql.so
 %{_mandir}/man7/meerkat-mysql.7*
+
+%files opensearch
+%{plugindir}/opensearch.so
+%{_mandir}/man7/meerkat-opensearch.7*
 
 %files ldap
 %{plugindir}/ldap.so

@@ -7,6 +7,7 @@ include storage/sqlite/Makefile.inc
 include storage/pgsql/Makefile.inc
 include storage/mysql/Makefile.inc
 include storage/redis/Makefile.inc
+include storage/opensearch/Makefile.inc
 include storage/cassandra/Makefile.inc
 
 if HAVE_CMOCKA

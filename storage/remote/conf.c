@@ -1,10 +1,9 @@
 /*
- * remote/conf.c - checking the settings of a remote backend, and reading them from a URI
+ * remote/conf.c - checking the settings of a remote backend
  */
 #include "conf.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 
 #define DIGITS "0123456789"
 #define HEX_DIGITS DIGITS "abcdefABCDEF"
@@ -75,84 +74,4 @@ int remote_conf_check(const struct mk_conf_view *v, struct mk_diag *d)
 		return 0;
 	mk_conf_refuse(v, d, key, "%s", problem);
 	return -MK_EINVAL;
-}
-
-/* A % that is not followed by two hexadecimal digits stands for itself. */
-static char *percent_decode(struct mk_arena *a, const char *from, const char *end)
-{
-	char *text = mk_arena_strndup(a, from, (size_t)(end - from)), *to = text;
-
-	for (const char *p = text; *p != '\0'; p++) {
-		if (*p == '%' && strspn(p + 1, HEX_DIGITS) >= 2) {
-			*to++ = (char)strtol((char[]){ p[1], p[2], '\0' }, NULL, 16);
-			p += 2;
-		} else {
-			*to++ = *p;
-		}
-	}
-	*to = '\0';
-	return text;
-}
-
-/* Returns NULL, or what is wrong. */
-static const char *set(struct mk_arena *a, struct remote_conf *c, const char *key, const char *value)
-{
-	int64_t seconds;
-
-	if (mk_streq(key, "tls")) {
-		c->tls = mk_streq(value, "verify") ? REMOTE_TLS_VERIFY
-			: mk_streq(value, "require") ? REMOTE_TLS_REQUIRE : REMOTE_TLS_DISABLE;
-		if (c->tls == REMOTE_TLS_DISABLE && !mk_streq(value, "disable"))
-			return "tls must be disable, require or verify";
-	} else if (mk_streq(key, "timeout")) {
-		if (mk_parse_int(mk_strz(value), 1, 86400, &seconds) < 0)
-			return "timeout must be a number of seconds";
-		c->timeout = seconds * 1000;
-	} else if (mk_streq(key, "root_certificate")) {
-		c->root_certificate = value;
-	} else if (mk_streq(key, "certificate")) {
-		c->certificate = value;
-	} else if (mk_streq(key, "private_key")) {
-		c->private_key = value;
-	} else {
-		return mk_arena_printf(a, "%s is not one of tls, root_certificate, certificate, private_key "
-			"and timeout", key);
-	}
-	return NULL;
-}
-
-const char *remote_conf_from_uri(struct mk_arena *a, const char *uri, struct remote_conf *c,
-	const char **path_out)
-{
-	const char *p = strstr(uri, "://"), *at = NULL, *key, *problem;
-
-	if (p == NULL)
-		return "the address must begin with SCHEME://";
-	p += strlen("://");
-	const char *end = p + strcspn(p, "/?");
-	for (const char *k = p; k < end; k++)
-		if (*k == '@')
-			at = k;
-	if (at != NULL) {
-		const char *colon = memchr(p, ':', (size_t)(at - p));
-		c->user = percent_decode(a, p, colon != NULL ? colon : at);
-		c->password = colon != NULL ? percent_decode(a, colon + 1, at)
-			: getenv("MEERKAT_IMPORT_PASSWORD");
-		p = at + 1;
-	}
-	c->host = percent_decode(a, p, end);
-	p = end + (*end == '/');
-	end = p + strcspn(p, "?");
-	*path_out = percent_decode(a, p, end);
-	while (*end != '\0') {
-		p = end + 1;
-		end = p + strcspn(p, "&");
-		const char *equals = p + strcspn(p, "=&");
-		problem = set(a, c, percent_decode(a, p, equals),
-			percent_decode(a, equals + (*equals == '='), end));
-		if (problem != NULL)
-			return problem;
-	}
-	problem = problem_of(c, &key);
-	return problem != NULL ? mk_arena_printf(a, "%s %s", key, problem) : NULL;
 }

@@ -57,13 +57,4 @@ int remote_address_next(const struct remote_conf *c, const char **cursor, struct
 /* For the plugin's check(). 0, or -MK_EINVAL after mk_conf_refuse. */
 int remote_conf_check(const struct mk_conf_view *v, struct mk_diag *d);
 
-/*
- * For imports: reads SCHEME://[USER[:PASSWORD]@]HOST[,HOST...][/PATH][?SETTING=VALUE&...] over the
- * defaults in *c. The settings are tls, root_certificate, certificate, private_key and timeout (seconds).
- * Without a password in the URI, $MEERKAT_IMPORT_PASSWORD is used. *path_out is PATH, or "". All text is
- * percent-decoded, and lives in a. Returns NULL, or what is wrong.
- */
-const char *remote_conf_from_uri(struct mk_arena *a, const char *uri, struct remote_conf *c,
-	const char **path_out);
-
 #endif

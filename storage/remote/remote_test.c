@@ -205,31 +205,24 @@ static void test_silence_ends_at_the_time_limit(void **state)
 	assert_int_not_equal(post("/silent", true).outcome, REMOTE_ANSWERED);
 }
 
-static void test_a_uri_gives_settings(void **state)
+static void test_hosts_are_read_from_a_list(void **state)
 {
-	static const char *const bad[] = { "x", "x://", "x://a:0", "x://a:", "x://a b", "x://[::1", "x://a,,b",
-		"x://a?tls=yes", "x://a?what=1", "x://a?root_certificate=f", "x://a?timeout" };
+	static const char *const bad[] = { "a:0", "a:", "a:65536", "a b", "[::1", "::1", ",b", "a/b", "u@a" };
+	const char *cursor = "one, [::1]:7";
 	struct remote_address address;
-	const char *path;
 
 	(void)state;
 	conf.port = 9;
-	assert_null(remote_conf_from_uri(arena, "x://a%40b:p@%3a%@one, [::1]:7/key%20space?tls=verify&"
-		"root_certificate=/ca&timeout=3", &conf, &path));
-	assert_string_equal(conf.user, "a@b");
-	assert_string_equal(conf.password, "p@:%");
-	assert_string_equal(path, "key space");
-	assert_string_equal(conf.root_certificate, "/ca");
-	assert_int_equal(conf.timeout, 3000);
-	const char *cursor = conf.host;
 	assert_int_equal(remote_address_next(&conf, &cursor, &address), 1);
 	assert_string_equal(address.text, "one:9");
 	assert_int_equal(remote_address_next(&conf, &cursor, &address), 1);
 	assert_string_equal(address.text, "[::1]:7");
 	assert_string_equal(address.name, "::1");
 	assert_int_equal(remote_address_next(&conf, &cursor, &address), 0);
-	for (size_t k = 0; k < sizeof bad / sizeof *bad; k++)
-		assert_non_null(remote_conf_from_uri(arena, bad[k], &(struct remote_conf){ .port = 9 }, &path));
+	for (size_t k = 0; k < sizeof bad / sizeof *bad; k++) {
+		cursor = bad[k];
+		assert_int_equal(remote_address_next(&conf, &cursor, &address), -MK_EINVAL);
+	}
 }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -243,7 +236,7 @@ int main(void)
 		TEST(test_a_write_without_an_answer_is_not_repeated),
 		TEST(test_a_repeatable_request_tries_each_host),
 		TEST(test_silence_ends_at_the_time_limit),
-		TEST(test_a_uri_gives_settings),
+		TEST(test_hosts_are_read_from_a_list),
 	};
 
 	return cmocka_run_group_tests_name("remote", tests, NULL, NULL);

@@ -10,5 +10,12 @@ meerkat_convert_SOURCES = core/tools/convert/convert.h core/tools/convert/config
 meerkat_convert_CPPFLAGS = $(CORE_CPPFLAGS) -I$(srcdir)
 meerkat_convert_CFLAGS = $(CORE_CFLAGS) $(ZLIB_CFLAGS)
 meerkat_convert_LDADD = libcore.a $(CORE_LIBS) $(ZLIB_LIBS)
+if HAVE_CURL
+meerkat_convert_SOURCES += core/tools/convert/elasticsearch.c storage/remote/http.c storage/remote/http.h \
+	$(libcurl_init)
+meerkat_convert_CPPFLAGS += -DWITH_CURL
+meerkat_convert_CFLAGS += $(CURL_CFLAGS)
+meerkat_convert_LDADD += $(CURL_LIBS)
+endif
 dist_man_MANS += man/meerkat-convert.1
 EXTRA_DIST += core/tools/convert/README.md

@@ -28,6 +28,9 @@ static const struct reader {
 	const char *options;           /* its own, with spaces between          */
 	void (*read)(const struct remote *r);
 } readers[] = {
+#ifdef WITH_CURL
+	{ "elasticsearch", 9200, "index room_index", elasticsearch_read },
+#endif
 	{ NULL, 0, NULL, NULL },
 };
 
