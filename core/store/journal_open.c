@@ -97,10 +97,23 @@ static void drop_doubles(void)
 
 static int by_message(const void *a, const void *b) { return compare(a, b); }
 
-/* Completes what mk_journal_replace has begun in an earlier process, whose copies may not be synced yet. */
+/* A process that was killed leaves records and file names that are not synced. They must be on the disk
+ * before an older record is given up for one of them. */
+static void sync_loaded(void)
+{
+	MK_SEGMENTS_EACH(g, &j->segments) {
+		if (atomic_load(&g->state) != MK_SEGMENT_USED)
+			continue;
+		atomic_store(&g->is_dirty, true);
+		atomic_store(&j->segments.dir_is_dirty, true);
+	}
+	mk_journal_sync_round();
+}
+
+/* Completes what mk_journal_replace has begun in an earlier process. */
 static void finish_replaced(void)
 {
-	bool is_synced = false;
+	bool has_marked = false;
 
 	for (size_t i = 0; i < j->live_n; i++) {
 		struct live key = j->live[i];
@@ -110,15 +123,10 @@ static void finish_replaced(void)
 		old = key.uid != 0 ? bsearch(&key, j->live, j->live_n, sizeof(key), by_message) : NULL;
 		if (old == NULL)
 			continue;
-		if (!is_synced) {
-			MK_SEGMENTS_EACH(g, &j->segments)
-				atomic_store(&g->is_dirty, atomic_load(&g->state) == MK_SEGMENT_USED);
-			mk_journal_sync_round();
-			is_synced = true;
-		}
 		mk_journal_mark_durably(old->record, MK_STAGE_FINISHED | STAGE_CERTAIN);
+		has_marked = true;
 	}
-	if (is_synced)
+	if (has_marked)
 		mk_journal_sync_round();
 }
 
@@ -223,6 +231,7 @@ int mk_journal_open(const struct mk_journal_conf *c, struct mk_diag *d)
 	for (; bad > 0; bad--)
 		mk_journal_count_error();
 	mk_uid_recovered();
+	sync_loaded();
 	drop_doubles();
 	for (unsigned i = 0; i < j->workers; i++) {
 		r = mk_journal_next_segment(&j->logs[i], INT64_MAX);

@@ -825,6 +825,26 @@ static void test_a_stage_stays_unknown_after_a_crash_and_a_kill(void **state)
 	assert_int_equal(stages[1], MK_STAGE_ACCEPTED);
 }
 
+static void test_a_start_syncs_the_files_that_it_finds(void **state)
+{
+	struct mk_journal_stats st;
+
+	(void)state;
+	assert_int_equal(mk_workers_start(1, NULL, NULL), 0);
+	open_with(1, 16384, 1 << 20, 0);
+	replay(false);
+	on_worker(0, write_range, &(struct range){ .to = 2 });
+	mk_journal_freeze();
+	drop_range(0, 2, 1);
+	mk_workers_stop();
+	mk_journal_close();
+	open_with(1, 16384, 1 << 20, 0);
+	mk_journal_stats(&st);
+	mk_journal_close();
+	assert_int_equal(st.live, 2);
+	assert_int_equal(st.syncs, 1);
+}
+
 static void test_a_removed_account_gets_nothing_after_a_crash(void **state)
 {
 	(void)state;
@@ -1827,6 +1847,7 @@ int main(void)
 		T(test_a_replaced_record_stays_finished_when_its_copy_is_gone),
 		T(test_rows_wait_until_the_copy_is_synced),
 		T(test_a_stage_stays_unknown_after_a_crash_and_a_kill),
+		T(test_a_start_syncs_the_files_that_it_finds),
 		T(test_a_removed_account_gets_nothing_after_a_crash),
 		T(test_empty_segments_are_used_again),
 		T(test_a_full_journal_refuses_and_recovers),
