@@ -8,7 +8,6 @@
 
 #include <meerkat/async.h>
 
-#include "../lib/libcurl/init.h"
 #include "pool.h"
 #include "transfer.h"
 
@@ -213,7 +212,7 @@ static void call_many(struct mk_inst *i, const struct mk_http_client_batch *b)
 static int load(struct mk_module *m)
 {
 	(void)m;
-	return libcurl_init();
+	return transfer_init();
 }
 
 static int start(struct mk_inst *i)
