@@ -30,7 +30,8 @@ ROOM_MESSAGE = {"muc_message": {"bytes": 900, "encrypted": True}}
 
 def argument_parser(description: str) -> argparse.ArgumentParser:
     p = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
-    p.add_argument("--build", type=os.path.abspath, default=BUILD, help="the folder with the programs (%(default)s)")
+    p.add_argument("--build", type=os.path.abspath, default=BUILD,
+                   help="the folder with the programs (%(default)s)")
     p.add_argument("--data", metavar="DIR", help="keep the prepared people there, for later runs")
     p.add_argument("--short", action="store_true", help="a small run, whose verdict does not depend on speed")
     return p
