@@ -533,10 +533,13 @@ void mk_journal_await_copies(void)
 	mk_usec until = 0;
 
 	while (atomic_load(&j->copies_synced) < copies && mk_journal_is_open() && !mk_journal_is_frozen()) {
-		if (until == 0)
+		if (until == 0) {
 			until = mk_now_usec() + RETRY_USEC;
-		else if (mk_now_usec() > until)
+		} else if (mk_now_usec() > until) {
+			mk_log(NULL, MK_WARN, "the journal was not synced within a second; "
+			       "a power cut now could archive a message twice", "dir=%s", j->segments.dir);
 			return;
+		}
 		mk_journal_wake(&j->wants_round);
 		nanosleep(&(struct timespec){ .tv_nsec = 250000 }, NULL);
 	}

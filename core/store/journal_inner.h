@@ -68,7 +68,7 @@ struct mk_journal {
 	pthread_cond_t wake;
 	bool is_stopping, is_mute;     /* under lock                            */
 	struct mk_list newly_replaced; /* of struct replaced, under lock        */
-	_Atomic uint64_t copies;       /* how many were put there               */
+	_Atomic uint64_t copies;       /* count of all entries it has ever had  */
 	_Atomic bool wants_round, wants_house;
 	_Atomic bool wants_late_round; /* within ack_delay_usec                 */
 	_Atomic mk_usec hurry_until;   /* no acknowledgement is delayed before  */
