@@ -6,7 +6,7 @@
  * an account that can't be packed for BUSY_USEC withdraws its replica. One snapshot of an account is
  * unconfirmed at a time, and the next one has all that changed meanwhile.
  *
- * A message from the client waits, too, until the backup node knows the id that it gets (session_ids.h).
+ * A message from the client waits, too, until the backup node knows the message's id (session_ids.h).
  */
 #include "cluster/adapter/replicas.h"
 
