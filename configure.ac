@@ -83,6 +83,8 @@ PKG_CHECK_MODULES([MYSQL], [libmariadb >= 3.1], [have_mysql=yes], [have_mysql=no
 AM_CONDITIONAL([HAVE_MYSQL], [test "$have_mysql" = yes])
 PKG_CHECK_MODULES([REDIS], [hiredis >= 0.14], [have_redis=yes], [have_redis=no])
 AM_CONDITIONAL([HAVE_REDIS], [test "$have_redis" = yes])
+PKG_CHECK_MODULES([DQLITE], [dqlite >= 1.11], [have_dqlite=yes], [have_dqlite=no])
+AM_CONDITIONAL([HAVE_DQLITE], [test "$have_dqlite" = yes])
 PKG_CHECK_MODULES([LDAP], [ldap >= 2.5], [have_ldap=yes], [have_ldap=no])
 AM_CONDITIONAL([HAVE_LDAP], [test "$have_ldap" = yes])
 PKG_CHECK_MODULES([UNBOUND], [libunbound libevent], [have_unbound=yes], [have_unbound=no])
@@ -136,13 +138,15 @@ AS_IF([test "$have_pgsql" = no],
 AS_IF([test "$have_mysql" = no],
 	[AC_MSG_WARN([no libmariadb 3.1 or newer: the plugin mysql is left out])])
 AS_IF([test "$have_redis" = no],
-	[AC_MSG_WARN([no hiredis 0.14 or newer: the plugins redis and events-redis are left out])])
+	[AC_MSG_WARN([no hiredis 0.14 or newer: the plugins redis, events-redis and sessions-redis are left out])])
+AS_IF([test "$have_dqlite" = no],
+	[AC_MSG_WARN([no libdqlite 1.11 or newer: the plugin dqlite is left out])])
 AS_IF([test "$have_ldap" = no],
 	[AC_MSG_WARN([no libldap 2.5 or newer: the plugins ldap and shared-roster are left out])])
 AS_IF([test "$have_unbound" = no],
 	[AC_MSG_WARN([no libunbound, or no libevent: the plugin names is left out])])
 AS_IF([test "$have_curl" = no],
-	[AC_MSG_WARN([no libcurl: the plugins http-client, events, filter, http-users, jwt, oauthbearer, otel and posh are left out])])
+	[AC_MSG_WARN([no libcurl: the plugins http-client, events, filter, http-users, jwt, oauthbearer, opensearch, otel and posh are left out])])
 AS_IF([test "$have_webpush" = no],
 	[AC_MSG_WARN([no libcurl 7.88 or newer, or no nettle: the plugin webpush is left out])])
 AS_IF([test "$have_s3" = no],

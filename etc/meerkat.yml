@@ -91,6 +91,7 @@ host_types:
       # filter: { url: "https://moderation.example.org/" }      # a service decides on messages
       # shared-roster: { servers: [ "ldaps://ldap.example.org" ], base: "dc=example,dc=org" }    # colleagues
       # otel: { url: "http://127.0.0.1:4318/v1/traces" }      # traces for OpenTelemetry
+      # sessions-redis: { host: 127.0.0.1 }      # who is online, in MongooseIM's keys
       # inbox:                        # conversations with what is unread, as MongooseIM's clients want them
       # markers:                      # how far everybody has read, for the same clients
       # adhoc:                        # commands in clients' menus, e.g. of mam

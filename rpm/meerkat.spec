@@ -87,6 +87,14 @@ Requires:       %{name}%{?_isa} = %{version}-%{release}
 Lets Meerkat keep accounts and archives in MariaDB or MySQL. Servers that share
 such a database can be nodes of one cluster.
 
+%package opensearch
+Summary:        Archives and search in OpenSearch for the XMPP server Meerkat
+Requires:       %{name}%{?_isa} = %{version}-%{release}
+
+%description opensearch
+Lets Meerkat keep archives, or only their search index, in OpenSearch or
+Elasticsearch.
+
 %package ldap
 Summary:        Accounts and contacts of an LDAP directory for the XMPP server Meerkat
 Requires:       %{name}%{?_isa} = %{version}-%{release}
@@ -114,12 +122,12 @@ Requires:       %{name}%{?_isa} = %{version}-%{release}
 Lets Meerkat tell a RabbitMQ server who comes and goes, and what people write.
 
 %package redis
-Summary:        Storage in Redis and events to it for the XMPP server Meerkat
+Summary:        Storage, sessions and events in Redis for the XMPP server Meerkat
 Requires:       %{name}%{?_isa} = %{version}-%{release}
 
 %description redis
-Lets Meerkat keep chosen tables in Redis or Valkey, and put events into a
-stream there.
+Lets Meerkat keep chosen tables in Redis or Valkey, mirror its sessions there,
+and put events into a stream.
 
 %package sasl
 Summary:        Accounts of Kerberos or saslauthd for the XMPP server Meerkat
@@ -180,7 +188,7 @@ install -D -p -m 644 rpm/firewalld/meerkat.xml \
 for plugin in %{buildroot}%{plugindir}/*.so; do
     name=$(basename "$plugin" .so)
     case $name in
-    events-nats | events-rabbitmq | events-redis | ldap | mysql | pgsql | redis | sasl | shared-roster | sql) ;;
+    events-nats | events-rabbitmq | events-redis | ldap | mysql | opensearch | pgsql | redis | sasl | sessions-redis | shared-roster | sql) ;;
     *) printf '%{plugindir}/%%s.so\n%{_mandir}/man7/meerkat-%%s.7*\n' "$name" "$name" ;;
     esac
 done >plugins.files
@@ -251,6 +259,10 @@ fi
 %{plugindir}/mysql.so
 %{_mandir}/man7/meerkat-mysql.7*
 
+%files opensearch
+%{plugindir}/opensearch.so
+%{_mandir}/man7/meerkat-opensearch.7*
+
 %files ldap
 %{plugindir}/ldap.so
 %{plugindir}/shared-roster.so
@@ -272,6 +284,8 @@ fi
 %{_mandir}/man7/meerkat-events-redis.7*
 %{plugindir}/redis.so
 %{_mandir}/man7/meerkat-redis.7*
+%{plugindir}/sessions-redis.so
+%{_mandir}/man7/meerkat-sessions-redis.7*
 
 %files sasl
 %{plugindir}/sasl.so

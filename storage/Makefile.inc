@@ -1,11 +1,14 @@
 # Backends, each a plugin; storage/suite proves them.
 EXTRA_DIST += storage/README.md storage/suite/README.md
 
+include storage/remote/Makefile.inc
 include storage/memory/Makefile.inc
 include storage/sqlite/Makefile.inc
 include storage/pgsql/Makefile.inc
 include storage/mysql/Makefile.inc
 include storage/redis/Makefile.inc
+include storage/opensearch/Makefile.inc
+include storage/cassandra/Makefile.inc
 
 if HAVE_CMOCKA
 # The suite for backends from elsewhere. They find the interface in the program, as in meerkatd.

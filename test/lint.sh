@@ -74,7 +74,7 @@ rule 'XML parser options that resolve or load (S-01)' "$(places \
 	'\bXML_PARSE_(NOENT|DTDLOAD|DTDATTR|DTDVALID|XINCLUDE|HUGE)\b' "${code[@]}")"
 
 # Include lines hold strings, so not through places().
-# Storage backends may also include storage/sql/, and tests the headers of the core that they are linked with.
+# Storage backends may also include storage/sql/ and storage/remote/, and tests the headers of the core that they are linked with.
 mapfile -t modules < <(select_files '^(plugins|auth|storage)/' | grep -vE '^storage/(suite/|.*_(test|fuzz|suite|server)\.c$)')
 rule 'a plugin includes more than <meerkat/...>, libraries, its own folder and plugins/lib/' "$(
 	perl -ne '
@@ -83,13 +83,14 @@ rule 'a plugin includes more than <meerkat/...>, libraries, its own folder and p
 			my $path = $ARGV =~ s{[^/]+$}{$name}r;
 			1 while $path =~ s{[^/.]+/\.\./}{};
 			my $allowed = -e $path && (index($path, $own) == 0 || $path =~ m{^plugins/lib/}
-				|| $own =~ m{^storage/} && $path =~ m{^storage/sql/});
+				|| $own =~ m{^storage/} && $path =~ m{^storage/(sql|remote)/});
 			$allowed ||= $ARGV =~ /_(test|fuzz)\.c$/ && $name !~ /\.\./ && -e "core/$name";
 			print "  $ARGV:$.: $_" unless $allowed;
 		}
 		close ARGV if eof;' "${modules[@]}")"
-rule 'libcurl is used by plugins/http-client/ and core/ctl/ alone' "$(
-	grep -nE '#\s*include\s+<curl' "${all[@]}" /dev/null | grep -vE '^(plugins/http-client|core/ctl)/' | sed 's/^/  /')"
+rule 'libcurl is used by plugins/http-client/, storage/remote/ and core/ctl/ alone' "$(
+	grep -nE '#\s*include\s+<curl' "${all[@]}" /dev/null |
+		grep -vE '^(plugins/http-client|plugins/lib/libcurl|storage/remote|core/ctl)/' | sed 's/^/  /')"
 rule 'public headers include only each other and libc' "$(
 	for f in core/include/meerkat/*.h; do
 		grep -HnE '^\s*#\s*include\s+("|<(libxml|gnutls|event|sqlite|libpq|yaml|jansson|stringprep))' "$f" | sed 's/^/  /'

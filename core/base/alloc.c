@@ -14,9 +14,18 @@ static void *check(void *p)
 	return p;
 }
 
+/* glibc's cache of each thread serves malloc up to this size, but not calloc (before version 2.41). */
+#define THREAD_CACHED_MAX 1024
+
 void *mk_alloc(size_t bytes)
 {
-	return check(calloc(1, bytes + (bytes == 0)));
+	void *p;
+
+	if (bytes > THREAD_CACHED_MAX)
+		return check(calloc(1, bytes));
+	p = check(malloc(bytes + (bytes == 0)));
+	__asm__("" : "+r"(p));         /* or the compiler makes a calloc of both */
+	return memset(p, 0, bytes);
 }
 
 void *mk_realloc(void *p, size_t bytes)

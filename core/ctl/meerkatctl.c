@@ -932,7 +932,8 @@ static pid_t begin_import(struct line *l)
 	if (l->n < 2 || l->words[1][0] == '\0' || strncmp(l->words[1], "--", 2) == 0) {
 		fputs("usage: meerkatctl import PATH [ADDRESS] [--dry-run] [--update]\n"
 		      "PATH is Prosody's data folder, what another server has exported, or the database\n"
-		      "of an ejabberd or a MongooseIM: postgresql://... or mysql://...\n"
+		      "of an ejabberd or a MongooseIM: postgresql://..., mysql://..., cassandra://...,\n"
+		      "elasticsearch://... or riak://...; see meerkat-convert(1).\n"
 		      "       meerkatctl import config FILE\n"
 		      "makes a meerkat.yml of an ejabberd.yml or a mongooseim.toml.\n",
 		      stderr);

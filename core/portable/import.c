@@ -47,6 +47,7 @@ struct account {
 	uint8_t keys[MK_SCRAM_KEYS_MAX];
 	size_t keys_n;
 	bool is_at_work;               /* under the lock: a piece of it         */
+	bool must_exist;               /* MK_PORTABLE_EXISTING                  */
 	bool is_cut;                   /* the document ended within it: nobody knows what it had */
 	/* of the thread that has a piece of it */
 	enum state state;
@@ -200,13 +201,18 @@ static int ask(struct storing *t)
 		mk_store_job_end(t->st);
 	}
 	a->state = answer == MK_AUTH_UNKNOWN ? IS_NEW : IS_HERE;
+	if (a->state == IS_NEW && a->must_exist) {
+		a->state = IS_REFUSED;
+		mk_tally_add(&t->x->tally, "accounts", "left out: they don't exist here, and the source has "
+			"only additions to them; import the accounts first", 1, a->user);
+	}
 	if (a->state == IS_NEW && a->password == NULL && !mk_account_can_add(mk_jid_domain(a->user))) {
 		a->state = IS_REFUSED;
 		mk_tally_add(&t->x->tally, "accounts",
 			"left out: no credential source of the domain can create "
 			"them", 1, a->user);
 	}
-	if (a->state == IS_HERE && !t->x->c->update)
+	if (a->state == IS_HERE && !t->x->c->update && !a->must_exist)
 		mk_tally_add(&t->x->tally, "accounts", "left out: they are here already", 1, a->user);
 	return answer == MK_AUTH_LATER ? -MK_EAGAIN : 0;
 }
@@ -248,14 +254,19 @@ static int ask_for_room(struct storing *t)
 	if (!t->is_taken)
 		mk_tally_add(&t->x->tally, "rooms", "left out: the plugin at their address takes none", 1,
 			a->user);
-	if (a->state == IS_HERE && !t->x->c->update)
+	if (a->state == IS_NEW && a->must_exist) {
+		a->state = IS_REFUSED;
+		mk_tally_add(&t->x->tally, "rooms", "left out: they don't exist here, and the source has "
+			"only their archives; import the rooms first", 1, a->user);
+	}
+	if (a->state == IS_HERE && !t->x->c->update && !a->must_exist)
 		mk_tally_add(&t->x->tally, "rooms", "left out: they are here already", 1, a->user);
 	return t->result;
 }
 
 static bool is_wanted(const struct importing *x, const struct account *a)
 {
-	return !a->is_cut && (a->state == IS_NEW || (a->state == IS_HERE && x->c->update));
+	return !a->is_cut && (a->state == IS_NEW || (a->state == IS_HERE && (x->c->update || a->must_exist)));
 }
 
 static void piece_run(struct mk_job *j, void *thread_data)
@@ -447,7 +458,7 @@ static int read_children(struct importing *x, struct account *a, struct piece **
 			return mk_document_refuse(x->doc,
 				"this leads to another file (%s), which 'meerkatctl import' "
 				"reads", mk_elem_attr(e, "href"));
-		if (a->host == NULL && mk_elem_is(e, "scram-credentials", NS_SCRAM)) {
+		if (a->host == NULL && !a->must_exist && mk_elem_is(e, "scram-credentials", NS_SCRAM)) {
 			r = mk_document_read(x->doc, a->arena, &e);
 			if (r == 0)
 				read_credentials(x, a, e);
@@ -526,7 +537,9 @@ static int read_user(struct importing *x, const struct mk_elem *shown)
 		return 0;
 	}
 	struct account *a = account_new(user, x->domain);
-	read_password(x, a, mk_elem_copy(a->arena, shown));
+	a->must_exist = mk_streq(mk_elem_attr(shown, MK_PORTABLE_EXISTING), "true");
+	if (!a->must_exist)
+		read_password(x, a, mk_elem_copy(a->arena, shown));
 	return read_account(x, a);
 }
 
@@ -558,6 +571,7 @@ static int read_room(struct importing *x, const struct mk_elem *shown)
 		struct account *a = account_new(room, claim.domain);
 		a->host = claim.claim->inst;
 		a->room = mk_elem_copy(a->arena, shown);
+		a->must_exist = mk_streq(mk_elem_attr(shown, MK_PORTABLE_EXISTING), "true");
 		return read_account(x, a);
 	}
 	mk_jid_unref(&room);
@@ -700,6 +714,10 @@ static void make_rooms(struct importing *x)
 	for (uint32_t k = 0; k < x->n; k++) {
 		if (x->account[k]->host == NULL || !is_wanted(x, x->account[k]))
 			continue;
+		if (x->account[k]->must_exist) {
+			mk_tally_add(&x->tally, "rooms", stored(x, x->account[k]), 1, NULL);
+			continue;
+		}
 		struct room_job *p = mk_alloc(sizeof *p);
 		p->job.run = room_run;
 		p->storing = (struct storing){ .x = x, .a = x->account[k] };

@@ -46,8 +46,12 @@ void __wrap_mk_journal_wait_for_ack(int64_t position, struct mk_task *t)
 {
 	__wrap_mk_journal_wait(position, t);
 }
-void __wrap_mk_journal_ack_wanted(mk_usec previous_ack);
-void __wrap_mk_journal_ack_wanted(mk_usec previous_ack) { (void)previous_ack; }
+void __wrap_mk_journal_ack_wanted(mk_usec previous_ack, bool *was_prompt);
+void __wrap_mk_journal_ack_wanted(mk_usec previous_ack, bool *was_prompt)
+{
+	(void)previous_ack;
+	*was_prompt = false;
+}
 void __wrap_mk_journal_flush(void);
 void __wrap_mk_journal_flush(void) {}
 static bool is_frozen, is_stopping;

@@ -825,10 +825,13 @@ void mk_journal_hurry(void)
 		mk_journal_wake(&j->wants_round);
 }
 
-void mk_journal_ack_wanted(mk_usec previous_ack)
+void mk_journal_ack_wanted(mk_usec previous_ack, bool *was_prompt)
 {
-	if (mk_journal_is_open() && mk_self->now - previous_ack < j->ack_delay_usec)
+	bool is_prompt = mk_journal_is_open() && mk_self->now - previous_ack < j->ack_delay_usec;
+
+	if (is_prompt && *was_prompt)
 		mk_journal_hurry();
+	*was_prompt = is_prompt;
 }
 
 void mk_journal_unwait(struct mk_task *t)

@@ -112,9 +112,12 @@ void mk_journal_wait(int64_t position, struct mk_task *t);
 void mk_journal_wait_for_ack(int64_t position, struct mk_task *t);
 /* No acknowledgement is delayed now, or for the next ack_delay_ms. Worker threads. */
 void mk_journal_hurry(void);
-/* A client wants an acknowledgement, and got its previous one at this time. If that was just now, it probably
- * sends only when it has one, so the journal hurries. Worker threads. */
-void mk_journal_ack_wanted(mk_usec previous_ack);
+/*
+ * A client wants an acknowledgement, and got its previous one at this time. If that was just now, twice in a
+ * row, it probably sends only when it has one, so the journal hurries. Once is not enough: among many clients
+ * that happens by chance all the time. The caller keeps *was_prompt for the client. Worker threads.
+ */
+void mk_journal_ack_wanted(mk_usec previous_ack, bool *was_prompt);
 /* On this worker, positions from this one on do not count as durable, until the next call; 0: all count. A
  * node of a cluster holds back the records that its backup node has not confirmed yet. */
 void mk_journal_hold(int64_t position);

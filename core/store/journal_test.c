@@ -1197,25 +1197,23 @@ static void ack_wait(void *arg)
 	struct task *x = arg;
 
 	x->t.run = task_run;
-	mk_journal_ack_wanted(mk_self->now - INT64_C(7200000000));
+	mk_journal_ack_wanted(mk_self->now - INT64_C(7200000000), &(bool){ true });
 	mk_journal_wait_for_ack(x->position, &x->t);
 }
-static void ask_again_at_once(void *arg)
-{
-	(void)arg;
-	mk_journal_ack_wanted(mk_self->now);
-}
+static void ask_again_at_once(void *was_prompt) { mk_journal_ack_wanted(mk_self->now, was_prompt); }
 
-/* The delay is an hour, so only the client that asks again at once can cause the sync. */
+/* The delay is an hour, so only the client that twice asks again at once can cause the sync. */
 static void test_acknowledgements_share_a_sync(void **state)
 {
 	struct mk_journal_conf c = { dir, 1 << 17, 1 << 20, 0, 1, false, 3600000 };
 	struct mk_journal_stats st;
 	struct task t[10];
+	bool was_prompt = false;
 
 	(void)state;
 	assert_int_equal(mk_workers_start(1, NULL, NULL), 0);
 	assert_int_equal(mk_journal_open(&c, NULL), 0);
+	on_worker(0, ask_again_at_once, &was_prompt);
 	for (unsigned i = 0; i < 10; i++) {
 		struct range r = { i, i + 1, 0, 0 };
 
@@ -1225,7 +1223,7 @@ static void test_acknowledgements_share_a_sync(void **state)
 	}
 	mk_journal_stats(&st);
 	assert_int_equal(st.syncs, 0);
-	on_worker(0, ask_again_at_once, NULL);
+	on_worker(0, ask_again_at_once, &was_prompt);
 	WAIT_FOR(atomic_load(&t[9].done));
 	mk_journal_stats(&st);
 	assert_int_equal(st.syncs, 1);

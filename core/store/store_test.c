@@ -102,8 +102,10 @@ static const struct mk_backend fake_backend = { .size = sizeof fake_backend,
 #define COLUMNS(...) (const struct mk_column[]){ __VA_ARGS__, { 0 } }
 #define DOMAIN { "domain", MK_TEXT, MK_COL_PARTITION }
 static const struct mk_column row_columns[] = { DOMAIN, { "n", MK_INT, MK_COL_SORT }, { 0 } };
-static const struct mk_table row_table = { sizeof row_table, 1, "rows", row_columns, 0, NULL, NULL, NULL };
-static const struct mk_table other_table = { sizeof other_table, 1, "others", row_columns, 0, NULL, NULL, NULL };
+static const struct mk_table row_table = { .size = sizeof row_table, .version = 1, .name = "rows",
+	.columns = row_columns };
+static const struct mk_table other_table = { .size = sizeof other_table, .version = 1, .name = "others",
+	.columns = row_columns };
 static const struct mk_table *const tables[] = { &row_table, &other_table, NULL };
 
 static int open_fakes(const struct mk_config *c, struct mk_diag *d)
@@ -323,7 +325,8 @@ static void test_a_failing_backend_is_left_alone_and_tried_again(void **state)
 static void test_failures_of_one_user_count_once(void **state)
 {
 	static const struct mk_column columns[] = { DOMAIN, { "name", MK_TEXT, MK_COL_PARTITION }, { 0 } };
-	static const struct mk_table people = { sizeof people, 1, "people", columns, 0, NULL, NULL, NULL };
+	static const struct mk_table people = { .size = sizeof people, .version = 1, .name = "people",
+		.columns = columns };
 	static const struct mk_table *const more[] = { &people, NULL };
 	static const char *const names[] = { "a", "b", "c", "d", "e" };
 	struct mk_store_backend *b = mk_store_backend("first");
@@ -787,7 +790,8 @@ static void see_backend(void *arg, const char *name, const char *plugin, bool he
 static void test_tables_are_checked_without_a_database(void **state)
 {
 	static const struct mk_column words[] = { DOMAIN, { "s", MK_TEXT, MK_COL_SEARCH }, { 0 } };
-	static const struct mk_table searched = { sizeof searched, 1, "searched", words, 0, NULL, NULL, NULL };
+	static const struct mk_table searched = { .size = sizeof searched, .version = 1, .name = "searched",
+		.columns = words };
 	static const struct mk_table *const good[] = { &row_table, NULL };
 	static const struct mk_table *const bad[] = { &row_table, &searched, NULL };
 	const struct mk_store_backend_conf b[] = { { .name = "first", .backend = &fake_backend } };

@@ -8,7 +8,7 @@ modules_http_client_so_SOURCES = plugins/http-client/address.c plugins/http-clie
 	plugins/http-client/http-client.c plugins/http-client/origin.c plugins/http-client/origin.h \
 	plugins/http-client/pool.c plugins/http-client/pool.h plugins/http-client/request.c \
 	plugins/http-client/request.h plugins/http-client/share.c plugins/http-client/share.h \
-	plugins/http-client/transfer.c plugins/http-client/transfer.h
+	plugins/http-client/transfer.c plugins/http-client/transfer.h $(libcurl_init)
 modules_http_client_so_CPPFLAGS = $(PLUGIN_CPPFLAGS) -D_GNU_SOURCE
 modules_http_client_so_CFLAGS = $(PLUGIN_CFLAGS) $(CURL_CFLAGS)
 modules_http_client_so_LDFLAGS = $(PLUGIN_LINK)

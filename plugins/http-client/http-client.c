@@ -8,6 +8,7 @@
 
 #include <meerkat/async.h>
 
+#include "../lib/libcurl/init.h"
 #include "pool.h"
 #include "transfer.h"
 
@@ -212,7 +213,7 @@ static void call_many(struct mk_inst *i, const struct mk_http_client_batch *b)
 static int load(struct mk_module *m)
 {
 	(void)m;
-	return transfer_init();
+	return libcurl_init();
 }
 
 static int start(struct mk_inst *i)

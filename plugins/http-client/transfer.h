@@ -10,8 +10,6 @@
 
 #include "request.h"
 
-/* Once, before any other call. */
-int transfer_init(void);
 /* timeout_ms 0: no limit. False: it could not start, and r->res has the error. */
 bool transfer_start(struct request *r, CURLM *multi, int64_t timeout_ms);
 /* A request whose attempt has ended, with r->res filled in; or NULL. *is_transient_out: another attempt

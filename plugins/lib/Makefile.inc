@@ -5,6 +5,7 @@ include plugins/lib/auth-helper/Makefile.inc
 include plugins/lib/credentials/Makefile.inc
 include plugins/lib/http-client/Makefile.inc
 include plugins/lib/ldap-client/Makefile.inc
+include plugins/lib/libcurl/Makefile.inc
 include plugins/lib/redis-client/Makefile.inc
 include plugins/lib/sse/Makefile.inc
 include plugins/lib/totp/Makefile.inc

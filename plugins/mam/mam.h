@@ -301,6 +301,14 @@ void prefs_clear(struct prefs *p);
 /* In a job. */
 enum mk_store_status prefs_read(struct mk_store *st, const struct mk_jid *account,
 	struct prefs *out);
+/*
+ * Phones query their archive when they log in. That job also reads the preferences, which saves the first
+ * message a job of its own. begin and end run on the home worker, read in the job.
+ */
+struct prefs_preload { bool is_wanted, is_read; uint32_t forgotten; struct prefs p; };
+void prefs_preload_begin(struct prefs_preload *l, const struct mk_session *s);
+void prefs_preload_read(struct prefs_preload *l, struct mk_store *st, const struct mk_jid *account);
+void prefs_preload_end(struct prefs_preload *l, const struct mk_session *s);
 /* As a client sends and gets them. 0, or enum mk_stanza_error. */
 uint16_t prefs_parse(struct mk_inst *i, const struct mk_elem *e, struct prefs *out);
 struct mk_elem *prefs_elem(struct mk_arena *a, const char *xmlns, const struct prefs *p);

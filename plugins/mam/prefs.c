@@ -37,7 +37,11 @@ const char *prefs_word(const struct prefs *p) { return words[p->dflt]; }
 /* ---- in memory ---------------------------------------------------------------------- */
 
 struct away { struct mk_jid *account; mk_usec since; struct prefs p; };
-struct table { struct away *place; size_t bytes; };
+struct table {
+	struct away *place;
+	size_t bytes;
+	uint32_t forgotten;            /* counts calls of prefs_forget          */
+};
 static uint32_t entity_slot, worker_slot;
 
 void prefs_clear(struct prefs *p)
@@ -159,10 +163,12 @@ const struct prefs *prefs_put(struct mk_entity *e, const struct mk_jid *account,
 
 void prefs_forget(struct mk_entity *e, const struct mk_jid *account)
 {
+	struct table *t = mk_worker_slot(worker_slot);
 	struct away *w = away_find(account);
 
+	t->forgotten++;
 	if (w != NULL)
-		away_clear(mk_worker_slot(worker_slot), w);
+		away_clear(t, w);
 	if (e != NULL && mk_entity_slot_peek(e, entity_slot) != NULL)
 		mk_entity_slot_clear(e, entity_slot);
 }
@@ -203,6 +209,36 @@ enum mk_store_status prefs_write(struct mk_store *st, const struct mk_jid *accou
 		mk_textz(p->never != NULL ? p->never : "") };
 
 	return mk_put(st, &archive_prefs, row, MK_ANY);
+}
+
+/* ---- reading them with an archive query ------------------------------------------------ */
+
+void prefs_preload_begin(struct prefs_preload *l, const struct mk_session *s)
+{
+	const struct table *t = mk_worker_slot(worker_slot);
+	const struct mk_entity *e = mk_session_entity(s);
+
+	l->is_wanted = prefs_peek(e, mk_entity_jid(e)) == NULL;
+	l->forgotten = t->forgotten;
+}
+
+void prefs_preload_read(struct prefs_preload *l, struct mk_store *st, const struct mk_jid *account)
+{
+	if (l->is_wanted)
+		l->is_read = prefs_read(st, account, &l->p) == MK_STORE_OK;
+}
+
+void prefs_preload_end(struct prefs_preload *l, const struct mk_session *s)
+{
+	if (l->is_read && mk_session_is_open(s)) {
+		const struct table *t = mk_worker_slot(worker_slot);
+		struct mk_entity *e = mk_session_entity(s);
+
+		/* A query holds up no other stanza, so they may have been changed meanwhile. */
+		if (l->forgotten == t->forgotten && prefs_peek(e, mk_entity_jid(e)) == NULL)
+			prefs_put(e, mk_entity_jid(e), &l->p);
+	}
+	prefs_clear(&l->p);
 }
 
 /* ---- matching (XEP-0441 2.3) ----------------------------------------------------------- */

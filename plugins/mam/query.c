@@ -45,6 +45,7 @@ struct query {
 	mk_archive_view_fn *view;
 	void *view_arg;
 	struct mk_session *session;    /* counted in its slot, or NULL; borrowed */
+	struct prefs_preload prefs;
 	/* the job's */
 	struct moves *moves;
 	struct mk_stanza **result;     /* max of them                           */
@@ -602,6 +603,8 @@ static int job(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 		s = read_answer(st, &(struct moves){ 0 }, r);
 	if (s == MK_STORE_OK && q->error == 0 && is_clustered)
 		s = follow_moves(q, r, st, o);
+	if (s == MK_STORE_OK)
+		prefs_preload_read(&q->prefs, st, q->owner);
 	if (s == MK_STORE_INVALID && q->range.search != NULL)
 		q->error = MK_ERR_BAD_REQUEST;         /* no word in it                 */
 	else if (s != MK_STORE_OK)
@@ -679,6 +682,7 @@ static struct mk_elem *fin_make(const struct query *q, struct mk_arena *a)
 static void query_end(struct query *q)
 {
 	results_clear(q);
+	prefs_preload_end(&q->prefs, q->session);
 	mk_jid_unref(&q->owner);
 	if (q->with != NULL)
 		mk_jid_unref((struct mk_jid **)&q->with);
@@ -853,6 +857,8 @@ enum mk_verdict svc_query(struct mk_inst *i, struct mk_iq_req *r, const struct m
 		mk_iq_error(r, error, NULL);
 		return MK_DONE;
 	}
+	if (c->preferences && q->session != NULL && mk_jid_bare_eq(q->owner, mk_session_jid(q->session)))
+		prefs_preload_begin(&q->prefs, q->session);
 	mk_metric_add(i, QUERIES, 1);
 	return mk_iq_job_then(r, job, done);
 }

@@ -1,6 +1,9 @@
 #include "device.h"
 
+#include "publish.h"
+
 #define DEVICES_READ 1000
+#define ENABLE_MAX   16384             /* bytes of the element                  */
 
 enum { D_DOMAIN, D_USER, D_SERVICE, D_NODE, D_CLIENT, D_ENABLE, D_SINCE, D_ERRORS, D_COLUMNS };
 static const struct mk_column columns[] = {
@@ -38,6 +41,34 @@ void devices_free(struct devices **d)
 		mk_free(*d);
 	*d = NULL;
 	mk_arena_free(&a);
+}
+
+const char *device_service(struct mk_arena *a, const struct mk_elem *e)
+{
+	const char *text = mk_elem_attr(e, "jid"), *out;
+	struct mk_jid *j;
+
+	if (text == NULL || mk_jid_parsez(text, &j) < 0)
+		return NULL;
+	out = mk_arena_strdup(a, mk_jid_full(j));
+	mk_jid_unref(&j);
+	return out;
+}
+
+const char *device_parse(struct mk_arena *a, const struct mk_elem *enable, struct device *d)
+{
+	const struct mk_elem *form = mk_elem_child(enable, "x", MK_NS_FORM);
+
+	d->service = device_service(a, enable);
+	d->node = mk_elem_attr(enable, "node");
+	d->enable = enable;
+	if (d->service == NULL || d->node == NULL || *d->node == '\0')
+		return "jid and node are required";
+	if (form != NULL && !mk_form_is(form, NS_OPTIONS))
+		return "the form has to be one of publish-options";
+	if (mk_elem_write(a, enable).n > ENABLE_MAX || strlen(d->node) > 1023)
+		return "this is too long";
+	return payload_check(enable);
 }
 
 static enum mk_store_status read_all(struct mk_store *st, const struct mk_jid *user, struct mk_rows *rows)
@@ -93,6 +124,18 @@ static bool is_of(const struct mk_value *row, const char *service, const char *n
 {
 	return mk_str_eqz(mk_value_str(&row[D_SERVICE]), service) &&
 	       (node == NULL || mk_str_eqz(mk_value_str(&row[D_NODE]), node));
+}
+
+int device_has_room(struct mk_store *st, const struct mk_jid *user, const struct device *d, int64_t max)
+{
+	struct mk_rows rows;
+
+	if (read_all(st, user, &rows) != MK_STORE_OK)
+		return -MK_EIO;
+	for (uint32_t n = 0; n < rows.n; n++)
+		if (is_of(rows.row[n].v, d->service, d->node))
+			return -MK_EEXIST;
+	return rows.n < max ? 0 : -MK_ELIMIT;
 }
 
 static int failure(enum mk_store_status s)

@@ -24,11 +24,17 @@ struct devices {
 extern const struct mk_table device_table;
 
 void devices_free(struct devices **d);
+/* Sets service, node and enable of d from an <enable/> (XEP-0357 5). NULL, or what is wrong with it. */
+const char *device_parse(struct mk_arena *a, const struct mk_elem *enable, struct device *d);
+/* The prepared address in the attribute 'jid'; NULL if it is none. */
+const char *device_service(struct mk_arena *a, const struct mk_elem *e);
 /* In jobs; 0, or -MK_EIO. user: bare. */
 int devices_load(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	struct devices **out);
 /* Whether the client with this full JID has enabled a device: 1, 0 or -MK_EIO. */
 int device_exists(struct mk_store *st, const struct mk_jid *client);
+/* Whether d can be added without replacing a device: 0, -MK_EEXIST, -MK_ELIMIT or -MK_EIO. */
+int device_has_room(struct mk_store *st, const struct mk_jid *user, const struct device *d, int64_t max);
 /* Beyond max devices the one that was enabled first goes. *is_same_out: it was stored like this
  * already, without errors. */
 int device_enable(struct mk_store *st, const struct mk_jid *user, const struct device *d, int64_t max,
@@ -39,6 +45,9 @@ int device_disable(struct mk_store *st, const struct mk_jid *user, const char *s
  * enabled. */
 int64_t device_count_error(struct mk_store *st, const struct mk_jid *user, const char *service,
 	const char *node, bool is_error);
+
+/* portable.c */
+int device_import_start(struct mk_inst *i);
 
 extern const struct mk_command *const push_commands[];
 

@@ -21,7 +21,6 @@
 #include "retry.h"
 
 #define ROOM_MAX   1000                /* members of a room, each of whom costs a look at the devices */
-#define ENABLE_MAX 16384               /* bytes of the element              */
 
 static const struct mk_conf_item items[] = {
 	MK_CONF_E(struct push_conf, when, "device", "device|account",
@@ -487,19 +486,6 @@ static void enabled(struct mk_inst *i, struct mk_iq_req *r, int err)
 	}
 }
 
-/* 5: whose address is it, prepared; NULL: no address. */
-static const char *service_of(struct mk_iq_req *r)
-{
-	const char *text = mk_elem_attr(mk_iq_payload(r), "jid"), *out;
-	struct mk_jid *j;
-
-	if (text == NULL || mk_jid_parsez(text, &j) < 0)
-		return NULL;
-	out = mk_arena_strdup(mk_iq_arena(r), mk_jid_full(j));
-	mk_jid_unref(&j);
-	return out;
-}
-
 static enum mk_verdict refuse(struct mk_iq_req *r, const char *text)
 {
 	mk_iq_error(r, MK_ERR_BAD_REQUEST, text);
@@ -508,25 +494,15 @@ static enum mk_verdict refuse(struct mk_iq_req *r, const char *text)
 
 static enum mk_verdict on_enable(struct mk_inst *i, struct mk_iq_req *r)
 {
-	const struct mk_elem *e = mk_iq_payload(r), *form = mk_elem_child(e, "x", MK_NS_FORM);
 	struct mk_str client = mk_jid_resource(mk_iq_from(r));
 	struct mk_arena *a = mk_iq_arena(r);
 	struct enabling *x = mk_arena_alloc(a, sizeof *x);
-	struct device *d = &x->device;
+	const char *wrong = device_parse(a, mk_iq_payload(r), &x->device);
 
 	(void)i;
-	d->service = service_of(r);
-	d->node = mk_elem_attr(e, "node");
-	if (d->service == NULL || d->node == NULL || *d->node == '\0')
-		return refuse(r, "jid and node are required");
-	if (form != NULL && !mk_form_is(form, NS_OPTIONS))
-		return refuse(r, "the form has to be one of publish-options");
-	if (mk_elem_write(a, e).n > ENABLE_MAX || strlen(d->node) > 1023)
-		return refuse(r, "this is too long");
-	if (payload_check(e) != NULL)
-		return refuse(r, payload_check(e));
-	d->client = mk_arena_strndup(a, client.n != 0 ? client.p : "", client.n);
-	d->enable = e;
+	if (wrong != NULL)
+		return refuse(r, wrong);
+	x->device.client = mk_arena_strndup(a, client.n != 0 ? client.p : "", client.n);
 	*mk_iq_data(r) = x;
 	return mk_iq_job_then(r, enable, enabled);
 }
@@ -539,7 +515,7 @@ static int disable(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 
 static enum mk_verdict on_disable(struct mk_inst *i, struct mk_iq_req *r)
 {
-	const char *service = service_of(r);
+	const char *service = device_service(mk_iq_arena(r), mk_iq_payload(r));
 
 	(void)i;
 	if (service == NULL)
@@ -644,6 +620,7 @@ static int start(struct mk_inst *i)
 	    (r = mk_rights_watch(i, &rights)) < 0 ||
 	    (r = calls_start(i)) < 0 ||
 	    (r = retry_start(i)) < 0 ||
+	    (r = device_import_start(i)) < 0 ||
 	    (r = mk_quota_add(i, &quota)) < 0 ||
 	    (r = mk_iq_handle(i, &enables)) < 0 ||
 	    (r = mk_iq_handle(i, &disables)) < 0 ||

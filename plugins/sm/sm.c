@@ -205,7 +205,7 @@ static void say(struct mk_stream *st, const char *name, uint32_t h, bool with_h)
 	struct mk_elem *e = mk_elem_new(mk_turn_arena(), name, NS_SM);
 
 	if (with_h)
-		mk_elem_setf(e, "h", "%u", h);
+		mk_elem_set_int(e, "h", h);
 	mk_stream_write(st, e);
 }
 
@@ -314,19 +314,34 @@ static void ask_later(struct sm *sm, struct mk_session *s)
 	timer(sm, s, ms);
 }
 
+static uint32_t wrapping_ms(mk_usec t) { return (uint32_t)(t / 1000); }
+
 static void ask(struct sm *sm, struct mk_session *s)
 {
 	const struct sm_conf *c = mk_inst_conf(sm->inst);
+	mk_usec now;
 
 	if (c->request_every == 0)
 		return;
+	now = mk_now_usec();
 	say(mk_session_stream(s), "r", 0, false);
 	sm->requested = sm->out.sent;
+	sm->requested_ms = wrapping_ms(now);
 	sm->wants_ack_soon = false;
 	if (sm->asked_at == 0) {
-		sm->asked_at = mk_now_usec();
+		sm->asked_at = now;
 		timer(sm, s, c->ack_timeout);
 	}
+}
+
+/* Called behind an <a/>. An <r/> that is due soon shares its write, at most once in request_delay. */
+static void ask_early(struct sm *sm, struct mk_session *s)
+{
+	const struct sm_conf *c = mk_inst_conf(sm->inst);
+
+	if (sm->wants_ack_soon && sm->asked_at == 0 && sm->out.sent != sm->out.acked &&
+	    wrapping_ms(mk_now_usec()) - sm->requested_ms >= c->request_delay)
+		ask(sm, s);
 }
 
 static void on_timer(struct mk_inst *i, void *session)
@@ -458,7 +473,9 @@ static bool is_request_due(struct sm *sm, const struct sm_conf *c)
 {
 	uint32_t unasked = sm->out.sent - sm->requested;
 
-	if (unasked >= (uint32_t)c->request_every)
+	/* In a short burst of broadcasts, as at a login, one <r/> at a time is enough. */
+	if (unasked >= (uint32_t)c->request_every &&
+	    (sm->asked_at == 0 || sm->wants_ack_soon || sm->out.bytes > WINDOW_BYTES))
 		return true;
 	return unasked != 0 && (sm_queue_n(&sm->out) >= (uint32_t)c->max_unacked ||
 		(sm->out.bytes > SLOW_BYTES && sm_queue_at(&sm->out, sm->out.sent)->bytes > SLOW_BYTES));
@@ -611,6 +628,7 @@ static void enable(struct mk_inst *i, struct mk_stream *st, const struct mk_elem
 	}
 	sm = mk_session_slot(s, sm_slot);
 	sm->inst = i;
+	sm->requested_ms = wrapping_ms(mk_now_usec());
 	mk_session_acks_on(s);
 	mk_metric_add(i, ENABLED, 1);
 	answer = reply != NULL ? mk_elem_add(reply, "enabled", NS_SM)
@@ -643,9 +661,11 @@ static void on_enable(struct mk_inst *i, struct mk_stream *st, const struct mk_e
 static void acknowledge(struct sm *sm, struct mk_session *s)
 {
 	struct mk_stream *st = mk_session_stream(s);
+	unsigned answers = 1u + sm->more_requests;
 
 	mk_timer_stop(&sm->answer);
-	if (st != NULL)
+	sm->more_requests = 0;
+	for (; st != NULL && answers > 0; answers--)
 		say(st, "a", mk_session_in_durable(s), true);
 }
 
@@ -668,6 +688,7 @@ static void on_answer_due(struct mk_inst *i, void *session)
 /*
  * The disk usually has everything within milliseconds, and then one <a/> tells all. But nothing except
  * a timeout may withhold an answer (4). After that the client hears what is safe, and the rest later.
+ * Further <r/> wait with the first one, so that their answers leave in one write.
  */
 static void on_r(struct mk_inst *i, struct mk_stream *st, const struct mk_elem *e)
 {
@@ -681,13 +702,16 @@ static void on_r(struct mk_inst *i, struct mk_stream *st, const struct mk_elem *
 	}
 	if (sm->resuming == WAITS)
 		return;                /* <resumed/> is on its way and says more     */
-	answer_now(sm, s);
+	if (sm->more_requests == UINT8_MAX)
+		answer_now(sm, s);
+	sm->more_requests = sm->answer != NULL ? sm->more_requests + 1 : 0;
 	sm->answer_h = in_taken(s);
 	if (sm->answer_h == mk_session_in_durable(s)) {
 		acknowledge(sm, s);
 		return;
 	}
-	sm->answer = mk_timer_start(i, ANSWER_MS, on_answer_due, s);
+	if (sm->answer == NULL)
+		sm->answer = mk_timer_start(i, ANSWER_MS, on_answer_due, s);
 	if (!sm->owes_ack) {
 		sm->owes_ack = true;
 		mk_session_want_durable(s, sm->answer_h);
@@ -732,6 +756,8 @@ static void on_a(struct mk_inst *i, struct mk_stream *st, const struct mk_elem *
 		timer(sm, s, c->ack_timeout);
 	else if (sm->grace != NULL)
 		timer(sm, s, 0);
+	else if (sm->out.sent - sm->requested > (uint32_t)c->request_every && c->request_every != 0)
+		ask(sm, s);            /* the rest of a burst of broadcasts         */
 	else
 		ask_later(sm, s);
 }
@@ -854,6 +880,7 @@ static void resume(struct mk_inst *i, struct mk_stream *st, const struct mk_elem
 	sm->out.sent = sm->requested = sm->out.acked;
 	sm->asked_at = 0;
 	sm->owes_ack = false;
+	sm->more_requests = 0;
 	mk_timer_stop(&sm->answer);
 	/*
 	 * What the client must not send again has to be safe first, and what
@@ -905,6 +932,7 @@ static void on_durable(struct mk_inst *i, const struct mk_ev_session *ev)
 	if (!sm->owes_ack)
 		return;
 	acknowledge(sm, s);
+	ask_early(sm, s);
 	sm->owes_ack = sm_after(sm->answer_h, mk_session_in_durable(s));
 	if (sm->owes_ack)
 		mk_session_want_durable(s, sm->answer_h);

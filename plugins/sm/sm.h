@@ -38,8 +38,10 @@ struct sm {
 	bool owes_ack;                 /* <a/> with answer_h, once durable      */
 	bool may_be_stale;             /* unpacked on a node of a cluster, and not resumed since */
 	bool wants_ack_soon;           /* a stanza since the last <r/> has only request_delay */
+	uint8_t more_requests;         /* <r/> that wait with the one of `answer` */
 	uint32_t answer_h, resumed_h;
 	uint32_t requested;            /* out.sent at the last <r/>             */
+	uint32_t requested_ms;         /* when that was sent; wraps             */
 	mk_usec asked_at;              /* <r/> without an answer; 0 = none      */
 	int64_t max_ms;                /* the client's; 0 = none                */
 	struct mk_elem *reply;         /* <success/>, while resuming is WAITS   */

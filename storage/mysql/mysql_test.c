@@ -26,11 +26,12 @@ static const struct mk_column long_columns[] = { { "domain", MK_TEXT, PART },
 	{ "user", MK_TEXT, PART }, { "node", MK_TEXT, MK_COL_SORT }, { "item", MK_TEXT, MK_COL_SORT },
 	{ LONG, MK_TEXT, MK_COL_INDEX }, { "a_name_of_forty_eight_bytes_which_is_the_longes2",
 	MK_TEXT, MK_COL_INDEX }, { 0 } };
-static const struct mk_table longs = { sizeof longs, 1, LONG, long_columns, 0, NULL, NULL, NULL };
+static const struct mk_table longs = { .size = sizeof longs, .version = 1, .name = LONG,
+	.columns = long_columns };
 static const struct mk_column timed_columns[] = { { "domain", MK_TEXT, PART },
 	{ "user", MK_TEXT, PART }, { "id", MK_INT, MK_COL_SORT }, { 0 } };
-static const struct mk_table timed = { sizeof timed, 1, "timed", timed_columns, MK_TABLE_TIME, NULL,
-	NULL, NULL };
+static const struct mk_table timed = { .size = sizeof timed, .version = 1, .name = "timed",
+	.columns = timed_columns, .flags = MK_TABLE_TIME };
 static const struct mk_table *const tables[] = { &notes, &longs, &timed, NULL };
 
 static struct mysql_conf conf;

@@ -25,7 +25,8 @@ mk_plugin_entry_fn mk_plugin_entry_pgsql;
 static const struct mk_column long_columns[] = { { "domain", MK_TEXT, PART },
 	{ LONG, MK_TEXT, MK_COL_INDEX }, { "a_name_of_forty_eight_bytes_which_is_the_longes2",
 	MK_TEXT, MK_COL_INDEX }, { 0 } };
-static const struct mk_table longs = { sizeof longs, 1, LONG, long_columns, 0, NULL, NULL, NULL };
+static const struct mk_table longs = { .size = sizeof longs, .version = 1, .name = LONG,
+	.columns = long_columns };
 static const struct mk_table *const tables[] = { &notes, &longs, NULL };
 
 static struct pgsql_conf conf;
@@ -169,7 +170,8 @@ static void test_a_server_that_is_not_there_is_named(void **state)
 static const struct mk_column box_columns[] = { { "domain", MK_TEXT, PART },
 	{ "user", MK_TEXT, PART }, { "id", MK_INT, MK_COL_SORT },
 	{ "text", MK_TEXT, MK_COL_SEARCH }, { 0 } };
-static const struct mk_table box = { sizeof box, 1, "box", box_columns, MK_TABLE_TIME, NULL, NULL, NULL };
+static const struct mk_table box = { .size = sizeof box, .version = 1, .name = "box",
+	.columns = box_columns, .flags = MK_TABLE_TIME };
 
 static void box_declare(void)
 {
@@ -403,7 +405,8 @@ static void test_only_the_months_that_matter_are_read(void **state)
 
 static void test_a_table_without_partitions_is_refused(void **state)
 {
-	static const struct mk_table flat = { sizeof flat, 1, "box", box_columns, 0, NULL, NULL, NULL };
+	static const struct mk_table flat = { .size = sizeof flat, .version = 1, .name = "box",
+		.columns = box_columns };
 	const struct mk_table *const list[] = { &flat, NULL }, *const timed[] = { &box, NULL };
 	const struct mk_backend *be = served.backend;
 	struct mk_backend_db *db = NULL;
@@ -426,8 +429,10 @@ static void test_partitioned_tables_migrate(void **state)
 	static const struct mk_column fewer[] = { { "domain", MK_TEXT, PART },
 		{ "user", MK_TEXT, PART }, { "id", MK_INT, MK_COL_SORT },
 		{ "text", MK_TEXT, MK_COL_SEARCH }, { "extra", MK_TEXT, MK_COL_NULL }, { 0 } };
-	static const struct mk_table second = { sizeof second, 2, "box", more, MK_TABLE_TIME, NULL, NULL, NULL };
-	static const struct mk_table third = { sizeof third, 3, "box", fewer, MK_TABLE_TIME, NULL, NULL, NULL };
+	static const struct mk_table second = { .size = sizeof second, .version = 2, .name = "box",
+		.columns = more, .flags = MK_TABLE_TIME };
+	static const struct mk_table third = { .size = sizeof third, .version = 3, .name = "box",
+		.columns = fewer, .flags = MK_TABLE_TIME };
 	const struct mk_table *const list[][2] = { { &second, NULL }, { &third, NULL } };
 	static const char *const indexes[] = { "3", "2" };
 	const struct mk_backend *be = served.backend;
@@ -709,7 +714,8 @@ static void test_more_statements_than_a_connection_keeps(void **state)
 	open_or_fail();
 	for (int i = 0; i < 300; i++) {
 		snprintf(names[i], sizeof names[i], "t%d", i);
-		copies[i] = (struct mk_table){ sizeof notes, 1, names[i], notes.columns, 0, NULL, NULL, NULL };
+		copies[i] = (struct mk_table){ .size = sizeof notes, .version = 1, .name = names[i],
+			.columns = notes.columns };
 		list[i] = &copies[i];
 	}
 	assert_int_equal(mk_stores_declare(list, &d), 0);

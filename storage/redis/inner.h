@@ -12,17 +12,11 @@
 #include <meerkat/plugin.h>
 #include <meerkat/backend.h>
 
-#include "../../plugins/lib/redis-client/client.h"
+#include "../../plugins/lib/redis-client/master.h"
 
 struct redis_conf {
-	const char *host;              /* several: with commas                  */
-	int64_t port, database;
-	const char *user, *password, *prefix;
-	const char *sentinel_master;   /* set: host and port are Sentinels'     */
-	const char *sentinel_password;
-	int64_t timeout;               /* ms                                    */
-	int tls;                       /* enum redis_tls_mode                   */
-	const char *root_certificate, *certificate, *private_key;
+	struct redis_target target;
+	const char *prefix;
 };
 
 struct mk_backend_db {

@@ -405,7 +405,7 @@ int tables_apply(struct mk_backend_conn *c, const struct mk_table *const *tables
 	call_begin(c, "tables");
 	redisReply *records = call_end(c, false, &s);
 	if (records == NULL) {
-		mk_diag_add(d, "Redis at %s: %s", c->db->conf->host, c->reason);
+		mk_diag_add(d, "Redis at %s: %s", c->db->conf->target.host, c->reason);
 		return -MK_EAGAIN;
 	}
 	/* All faults of declarations are told, not only the first. */
@@ -445,7 +445,7 @@ static int declare(struct mk_backend_db *db, const struct mk_table *const *table
 		n++;
 	int r = conn_init(c, db);
 	if (r < 0)
-		mk_diag_add(d, "Redis at %s: %s", db->conf->host, c->reason);
+		mk_diag_add(d, "Redis at %s: %s", db->conf->target.host, c->reason);
 	else
 		r = tables_apply(c, tables, n, dry_run, d);
 	if (r == 0)

@@ -46,6 +46,7 @@ EXEMPT = {
     "inbox": "it keeps rows until they are written; every query reads storage",
     "otel": "it keeps spans until they are exported",
     "s2s": "its state is that of connections, which end when another node keeps the domain",
+    "sessions-redis": "a node whose lease was ended writes all of its sessions again",
 }
 
 

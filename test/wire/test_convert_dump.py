@@ -108,9 +108,9 @@ def run(tmp_path):
 @pytest.fixture
 def convert(run):
     """convert(records...): the document for a dump that has these and the account juliet."""
-    def convert(*records):
+    def convert(*records, left=()):
         p = run(dump(passwd("juliet"), *records))
-        assert (p.returncode, p.stderr) == (0, "")
+        assert (p.returncode, p.stderr) == (0, "".join("left out: %s\n" % what for what in left))
         return ET.fromstring(p.stdout)
     return convert
 
@@ -161,10 +161,10 @@ def test_text_arrives_unchanged(convert, written, text):
     assert convert(contact("romeo", groups=written)).findtext(".//{*}group") == text
 
 
-def test_other_tables_are_passed_over(convert):
+def test_other_tables_are_counted(convert):
     session = ("{session,{{1700,0,0},<0.612.0>},'a b',[-1|x],1.5e3,"
                "#{conn => c2s,check => #Fun<m.1.2>,ref => #Ref<0.1.2.3>,name => \"text\"}}")
-    document = convert(session, passwd("romeo"))
+    document = convert(session, passwd("romeo"), left=["1 records of the table session"])
     assert [u.get("name") for u in document.iterfind(".//{*}user")] == ["juliet", "romeo"]
 
 
@@ -225,7 +225,8 @@ def test_personal_nodes(convert):
         node("diary", 1, '{access_model,roster},{roster_groups_allowed,[<<"Family">>,<<"Friends">>]},'
              "{max_items,infinity},{notify_retract,false},{persist_items,true},{title,<<>>}"),
         node("mood", 2), node("news", 3, service=binary("pubsub." + DOMAIN)),
-        item("a", 1, 10), item("z", 1, 9), item("m", 2, 1), item("n", 3, 1))
+        item("a", 1, 10), item("z", 1, 9), item("m", 2, 1), item("n", 3, 1),
+        left=["1 nodes of a pubsub service", "1 items of a pubsub service"])
     assert fields(document.find(".//{*}configure[@node='diary']")) == {
         "FORM_TYPE": ["http://jabber.org/protocol/pubsub#node_config"], "pubsub#access_model": ["roster"],
         "pubsub#roster_groups_allowed": ["Family", "Friends"], "pubsub#max_items": ["max"],

@@ -937,6 +937,22 @@ def test_preference_roster(new):
     assert {r.message.get("from") for r in got} == {x.jid, me.jid}
 
 
+def test_preferences_that_a_query_has_read(new, mam, connect):
+    a, b, x = new(), new(), new()
+    prefs(b, "never", always=[a.bare])
+    b.close()
+    b = connect(b.account, server=mam)
+    assert query(b).bodies == []
+    for c in (a, x):
+        c.message(b.jid, c.bare)
+        b.expect("message")
+    assert query(b).bodies == [a.bare]
+    prefs(b, "always")
+    x.message(b.jid, "now")
+    b.expect("message")
+    assert query(b).bodies == [a.bare, "now"]
+
+
 def test_preferences_of_who_is_away(new, mam, connect):
     a, b = new(), new()
     prefs(b, "never")

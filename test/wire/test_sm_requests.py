@@ -64,3 +64,19 @@ def test_an_inactive_client_is_asked_while_its_radio_is_on(pair: Callable[..., P
     sender.send(BROADCASTS[2] % client.jid)
     client.expect("message")
     client.expect("r", NS.SM)
+
+
+def test_a_burst_of_broadcasts_has_one_request_at_a_time(pair: Callable[..., Pair]) -> None:
+    client, sender = pair(request_every=3)
+    sender.send(BROADCASTS[0] % client.jid * 12)
+    assert [name(client.recv()) for _ in range(13)] == ["presence"] * 3 + ["r"] + ["presence"] * 9
+    client.ack(3)
+    client.expect("r", NS.SM)
+
+
+def test_each_of_many_requests_is_answered(pair: Callable[..., Pair]) -> None:
+    """More of them than wait together for the disk."""
+    client, sender = pair()
+    client.send("<message to='%s'><body>x</body></message>" % sender.jid + "<r xmlns='%s'/>" % NS.SM * 600)
+    for _ in range(600):
+        client.expect("a", NS.SM)

@@ -143,6 +143,11 @@
  *       Connections of an MK_CAP_SHARED backend built for 1.62 may change threads between calls.
  *  1.63 New headers, which plugin.h does not include: compact.h, fair.h. mk_session_has_unread_input.
  *       Deferred rows (mk_append_deferred, mk_ev_is_journaled, mk_ev_replays_rows_only).
+ *  1.64 Backends that promise less than a SQL database: mk_table.needs, group, feature and duplicates;
+ *       mk_write_each, mk_scan_partition; MK_CAP_EXPLICIT and the other additions marked "1.64" in
+ *       backend.h and append.h. Tables and backends that do not use them are treated as before.
+ *       For all plugins: mk_batch with a single deletion of a missing row returns OK, as documented.
+ *       Other headers that plugin.h does not include mark their additions with "1.64".
  */
 #ifndef MK_ABI_H
 #define MK_ABI_H
@@ -152,7 +157,7 @@
 #include <stdint.h>
 
 #define MK_ABI_MAJOR     1u    /* changes when an old plugin can't run    */
-#define MK_ABI_MINOR     63u   /* grows with every addition               */
+#define MK_ABI_MINOR     64u   /* grows with every addition               */
 #ifndef MK_ABI_TARGET          /* oldest core minor the author needs      */
 #define MK_ABI_TARGET MK_ABI_MINOR
 #endif

@@ -52,6 +52,45 @@ struct mk_address {
 };
 /* For mk_table.addresses, in C at file scope. */
 #define MK_ADDRESSES(...) ((const struct mk_address[]){ __VA_ARGS__, { NULL, 0, NULL } })
+/*
+ * Since 1.64: what a table needs from its backend, apart from what its columns imply (SEARCH, UNIQUE).
+ * The fewer needs, the more backends can hold it. A call that exceeds the declaration is INVALID with
+ * every backend, so tests on any backend check the declaration.
+ */
+enum mk_need {
+	/* Set by MK_NEEDS. A table without it needs everything, and may be in a batch with any other. */
+	MK_NEED_EXPLICIT = 1,
+	/* mk_batch of several writes, which may include the other tables of its group. */
+	MK_NEED_BATCH = 2,
+	/* MK_NEW, versions and mk_add. Of concurrent writers only one wins, whatever happens to the cluster.
+	 * Without this need or the next one, a row's version is merely not 0. */
+	MK_NEED_CONDITIONS = 4,
+	/*
+	 * The same calls, but it is enough that writers take turns at the home node of the row's owner. The
+	 * core arranges that if the backend requires it. While a cluster is split, or just after it has lost
+	 * that node, two writers may both win, and the later write stays. The first two key columns name the
+	 * owner: the domain and the local part.
+	 */
+	MK_NEED_HOME_CONDITIONS = 8,
+	/* mk_scan returns partitions in key order. Implied for an OWNED table with more than two PARTITION
+	 * columns. */
+	MK_NEED_KEY_ORDER = 16,
+	/* Of concurrent deletions of one row, only one returns OK or counts it. Without this need, counts and
+	 * NOTFOUND may come from a read before the deletion. */
+	MK_NEED_DELETE_COUNT = 32,
+	MK_NEED_TAKE = 64,             /* mk_take                               */
+};
+#define MK_NEEDS(needs) (MK_NEED_EXPLICIT | (needs))
+/* Since 1.64: how a backend may handle an appended row whose key exists. Checking for the key costs some
+ * backends a read for each row. */
+enum mk_duplicates {
+	MK_DUPLICATES_CHECK = 0,       /* it checks, and leaves the stored row  */
+	/* It may overwrite the row, because rows with the same key are equivalent. */
+	MK_DUPLICATES_OVERWRITE,
+	/* TIME tables only. It may date the write back to the time of the row's id, so that it loses against
+	 * every change and deletion since. So a deleted id can't be appended again, except by an import. */
+	MK_DUPLICATES_BACKDATE,
+};
 struct mk_value;
 struct mk_table_link;
 struct mk_table {
@@ -74,6 +113,19 @@ struct mk_table {
 	 * `meerkatctl storage addresses` lists the columns, also those that are not declared.
 	 */
 	const struct mk_address *addresses;
+	/*
+	 * Since 1.64. Backends may lay out a table by its needs and its group, and then refuse a change of
+	 * either.
+	 */
+	uint32_t needs;                /* MK_NEEDS(enum mk_need); 0: everything */
+	uint32_t duplicates;           /* enum mk_duplicates                    */
+	/* With MK_NEED_BATCH: a name, formed like a table's, shared by the tables that are written in one
+	 * batch. They have PARTITION columns of the same types and are in one backend. NULL: its own name. */
+	const char *group;
+	/* The setting in section `storage` that maps this table to a backend, such as "archive"
+	 * (storage/README.md lists them), or NULL. `search` takes precedence for a table with SEARCH
+	 * columns. */
+	const char *feature;
 };
 /*
  * Rows of an OWNED table that lead to another row of the same table, in which what they
@@ -237,10 +289,17 @@ MK_API enum mk_store_status mk_expire_older(struct mk_inst *i, struct mk_store *
 	const struct mk_table *t, int64_t age_ms);
 
 /* All rows of a domain, in key order, for administration: after is a whole
- * key or NULL. domain.n 0 = all domains. */
+ * key or NULL. domain.n 0 = all domains.
+ * If the table's needs lack MK_NEED_KEY_ORDER (since 1.64), the partitions may come in any stable order, even
+ * those of different domains mixed. The rows of a partition still come together, in SORT order. after need
+ * not exist, but only its place within its own partition is known. */
 MK_API enum mk_store_status mk_scan(struct mk_store *st, const struct mk_table *t,
 	struct mk_str domain, const struct mk_value *after, uint32_t limit,
 	struct mk_rows *rows_out);
+/* Since 1.64: the first row of the partition that follows `after` in the order of mk_scan. after: values of
+ * the PARTITION columns, or NULL for the first partition. NOTFOUND: there is none. */
+MK_API enum mk_store_status mk_scan_partition(struct mk_store *st, const struct mk_table *t,
+	struct mk_str domain, const struct mk_value *after, struct mk_row *row_out);
 
 /* Several writes to one partition (its values; of one or more tables of one
  * backend), in order, in one transaction: all or nothing. Deleting what isn't
@@ -255,6 +314,15 @@ struct mk_write {
 };
 MK_API enum mk_store_status mk_batch(struct mk_store *st, const struct mk_write *w,
 	uint32_t n, uint32_t *failed_out);
+/*
+ * Since 1.64: up to 10000 writes that do not depend on each other, so their tables need no MK_NEED_BATCH and
+ * may be in different backends. All are to one partition (its values), and no row occurs twice. If the call
+ * fails, any of them may have been made, but those to a table only after all earlier ones to other tables.
+ * A write whose condition fails is skipped and marked in refused_out (n flags, or NULL); the result is then
+ * CONFLICT, after all others were made. Deleting a missing row is no failure.
+ */
+MK_API enum mk_store_status mk_write_each(struct mk_store *st, const struct mk_write *w,
+	uint32_t n, bool *refused_out);
 
 /* Scratch memory of the job. */
 MK_API struct mk_arena *mk_store_arena(struct mk_store *st);

@@ -1,10 +1,21 @@
 bin_PROGRAMS += meerkat-convert
-meerkat_convert_SOURCES = core/tools/convert/convert.h core/tools/convert/document.c core/tools/convert/dump.c core/tools/convert/input.c \
-	core/tools/convert/config.c core/tools/convert/lua.c core/tools/convert/main.c core/tools/convert/openfire.c core/tools/convert/out.c \
-	core/tools/convert/prosody.c core/tools/convert/room.c core/tools/convert/rows.c core/tools/convert/sql.c \
-	core/tools/convert/tables.c core/tools/convert/term.c core/tools/convert/toml.c
-meerkat_convert_CPPFLAGS = $(CORE_CPPFLAGS)
+meerkat_convert_SOURCES = core/tools/convert/convert.h core/tools/convert/config.c \
+	core/tools/convert/document.c core/tools/convert/dump.c core/tools/convert/input.c \
+	core/tools/convert/lua.c core/tools/convert/main.c core/tools/convert/openfire.c \
+	core/tools/convert/out.c core/tools/convert/prosody.c core/tools/convert/records.c \
+	core/tools/convert/remote.c core/tools/convert/room.c core/tools/convert/rows.c \
+	core/tools/convert/sorted.c core/tools/convert/sql.c core/tools/convert/tables.c \
+	core/tools/convert/term.c core/tools/convert/toml.c $(remote_hosts)
+# The readers of remote databases share their protocol code with the backends in storage/.
+meerkat_convert_CPPFLAGS = $(CORE_CPPFLAGS) -I$(srcdir)
 meerkat_convert_CFLAGS = $(CORE_CFLAGS) $(ZLIB_CFLAGS)
 meerkat_convert_LDADD = libcore.a $(CORE_LIBS) $(ZLIB_LIBS)
+if HAVE_CURL
+meerkat_convert_SOURCES += core/tools/convert/elasticsearch.c storage/remote/http.c storage/remote/http.h \
+	$(libcurl_init)
+meerkat_convert_CPPFLAGS += -DWITH_CURL
+meerkat_convert_CFLAGS += $(CURL_CFLAGS)
+meerkat_convert_LDADD += $(CURL_LIBS)
+endif
 dist_man_MANS += man/meerkat-convert.1
 EXTRA_DIST += core/tools/convert/README.md

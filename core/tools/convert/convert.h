@@ -14,6 +14,7 @@
 #include <meerkat/form.h>
 
 #include "portable/inner.h"
+#include "storage/remote/conf.h"
 
 /* ---- out.c ------------------------------------------------------------------------------- */
 
@@ -39,6 +40,8 @@ _Noreturn void fail(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
 /* A room; what follows is of it until room_end: settings by the name that the other server has for them
  * ("true", "false", or a text; a list is told one by one), people, the subject, and then what was said. */
 void room_begin(const char *jid);
+/* The same for a room that must exist already: only room_said and room_end follow. */
+void room_begin_existing(const char *jid);
 void room_option(const char *name, const char *value);
 void room_person(const char *jid, const char *affiliation, const char *nick, const char *reason);
 void room_subject(const char *text, const char *nick, int64_t wall_ms);
@@ -151,6 +154,7 @@ struct tables {
 	struct rows users;             /* password, server key, salt, iterations; or password, keys */
 	struct rows roster;            /* address, name, B|T|F|N, ask, groups between bytes 1 */
 	struct rows vcards;            /* XML                                   */
+	struct rows elements;          /* XML of another child of <user/>       */
 	struct rows private_data;      /* XML                                   */
 	struct rows lists;             /* of privacy: name, type, value, action, order, all, iq, message,
 	                                * presence in and out, the default list */
@@ -165,20 +169,81 @@ struct tables {
 	struct rows light;             /* rooms of MUC Light                    */
 	struct rows light_people;      /* address, 1 for an owner               */
 	struct rows light_settings;    /* name, value                           */
-	bool is_mongooseim;
+	bool is_mongooseim;            /* the ids in its archives are MongooseIM's */
 };
 #define TABLES (offsetof(struct tables, is_mongooseim) / sizeof(struct rows))
 extern struct tables tables;
 /* There are none yet. */
 void tables_begin(void);
+/* Writes the document's accounts and rooms. If `users` has no row of a domain, the other rows of that
+ * domain are written as additions to accounts that exist already; the same goes for rooms. */
 void tables_convert(void);
+/* A stanza from its stored bytes: XML, or an Erlang term in the external format. NULL after out_left. */
+struct mk_elem *stored_stanza(struct mk_arena *a, struct mk_str bytes);
+
+/* ---- sorted.c: rows in any order ------------------------------------------------------------------ */
+
+/* An account or a room. */
+struct owner { const char *name, *host; };
+struct owner owner_of_jid(struct mk_arena *a, struct mk_str jid);
+/* {Name, Domain, ...} */
+struct owner owner_of_term(struct mk_arena *a, const struct term *t);
+
+void sorted_begin(void);
+/* Adds a row with the columns that struct tables lists. An owner's rows are sorted by the text `order`. */
+#define sorted_row(table, owner, order, ...) \
+	sorted_put(table, owner, order, (const char *const []){ __VA_ARGS__, NULL })
+void sorted_put(const struct rows *table, struct owner o, const char *order, const char *const *column);
+/* A number as text that sorts as the number does. */
+const char *sorted_number(struct mk_arena *a, int64_t n);
+/* Ends the input, and calls tables_convert. */
+void sorted_convert(void);
+
+/* ---- records.c: rows from the records of ejabberd and MongooseIM ---------------------------------- */
+
+/* These call sorted_row, and count by out_left what they can't use. a: for this record only. */
+
+const char *record_xml(struct mk_arena *a, const struct mk_elem *e);
+/* t: a record `roster`. */
+void record_roster(struct mk_arena *a, struct owner o, const struct term *t);
+/* items: a list of records `listitem`. default_name: of the owner's default list, or "". */
+void record_privacy_list(struct mk_arena *a, struct owner o, const char *name, const struct term *items,
+	const char *default_name);
+/* message may be NULL. from: used if the message has no sender, or "". expire_usec: 0 for never. */
+void record_offline(struct mk_arena *a, struct owner o, struct mk_elem *message, const char *from,
+	int64_t usec, int64_t expire_usec);
+/* Last activity (XEP-0012), in seconds since 1970. */
+void record_last(struct mk_arena *a, struct owner o, int64_t seconds, struct mk_str status);
+/* An entry of MongooseIM's archives. id: microseconds times 256, plus a node's number. source: the sender's
+ * address. remote: the other party's. message: as for stored_stanza. */
+void record_archived(struct mk_arena *a, struct mk_str owner, int64_t id, struct mk_str source,
+	struct mk_str remote, struct mk_str message);
+/* sender: the account behind the nickname, or empty. */
+void record_room_message(struct mk_arena *a, struct mk_str room, int64_t id, struct mk_str nick,
+	struct mk_str sender, struct mk_str message);
+
+/* ---- remote.c: MongooseIM's data in databases that are read over the network ---------------------- */
+
+struct remote {
+	struct remote_conf conf;       /* hosts, login, TLS and time limit      */
+	const char *name;              /* for messages: scheme and hosts        */
+	const char *path;              /* without the first slash; may be ""    */
+	struct remote_option *options;
+};
+/* The value of one of the reader's own options. */
+const char *remote_option(const struct remote *r, const char *name, const char *otherwise);
+/* false: no reader has this scheme. */
+bool convert_remote(const char *url);
+
+/* The readers. Each adds all rows by sorted_row and record_*, or calls fail. */
+void elasticsearch_read(const struct remote *r);
 
 /* ---- sql.c, dump.c ------------------------------------------------------------------------------ */
 
 /* The PostgreSQL or MariaDB database of an ejabberd or a MongooseIM. domain: whose accounts they are, if the
  * database does not tell; or NULL. */
 void convert_sql(const char *uri, const char *domain);
-/* What `ejabberdctl dump` has written. false: it is none. */
+/* What `ejabberdctl dump` or `mongooseimctl mnesia dump` has written. false: it is none. */
 bool convert_dump(const char *path);
 /* The same for one that is compressed, or on standard input. false: nothing of `in` was read. */
 bool convert_dump_input(struct input *in, const char *path);

@@ -1,8 +1,8 @@
 /*
- * convert/dump.c - what `ejabberdctl dump` has written: all tables of Mnesia as text
+ * convert/dump.c - all tables of Mnesia as text, from `ejabberdctl dump` or `mongooseimctl mnesia dump`
  *
- * It has one record behind the other, table by table. Each becomes a row of the kind that ejabberd's SQL
- * database would have, and sort(1) puts them in the order of domains and users, in files if they are many.
+ * The first term names the fields of each table, and the records follow. Each becomes a row for sorted.c.
+ * Where the two servers differ, the form of a value tells whose it is.
  */
 #include "tools/convert/convert.h"
 
@@ -33,64 +33,40 @@ static const struct term *field(const struct term *record, const char *name)
 
 /* ---- rows -------------------------------------------------------------------------------------- */
 
-static FILE *sorting[TABLES];
+/* A row of the account or room {Name, Domain, ...}. */
+#define row(table, whose, ...) sorted_row(table, owner_of_term(a, whose), __VA_ARGS__)
 
-static FILE *to(const struct rows *r) { return sorting[r - &tables.users]; }
-
-static void put(FILE *f, const char *text)
+static struct mk_elem *elem_of(struct mk_arena *a, const struct term *t, const char *xmlns)
 {
-	for (; *text != '\0'; text++) {
-		if (*text == '\t' || *text == '\n' || *text == '\\')
-			putc('\\', f);
-		putc(*text == '\t' ? 't' : *text == '\n' ? 'n' : *text, f);
-	}
-}
+	struct mk_elem *e = term_elem(a, t, NULL, xmlns);
 
-/* A row of the user or room {Name, Domain, ...}; order is none of its columns, which end with NULL. */
-#define row(r, whose, order, ...) \
-	put_row(r, whose, order, (const char *const []){ __VA_ARGS__ })
-static void put_row(const struct rows *r, const struct term *whose, const char *order,
-	const char *const *column)
-{
-	FILE *f = to(r);
-
-	put(f, term_at(whose, 1) != NULL ? term_at(whose, 1)->text : "");
-	putc('\t', f);
-	put(f, term_at(whose, 0) != NULL ? term_at(whose, 0)->text : "");
-	putc('\t', f);
-	put(f, order);
-	for (; *column != NULL; column++) {
-		putc('\t', f);
-		put(f, *column);
-	}
-	putc('\n', f);
+	if (e == NULL)
+		out_left("stored elements that are no XML");
+	return e;
 }
 
 static const char *xml_of(struct mk_arena *a, const struct term *t, const char *xmlns)
 {
-	struct mk_elem *e = term_elem(a, t, NULL, xmlns);
-	struct mk_str xml = e != NULL ? mk_elem_write(a, e) : MK_STR_NONE;
+	struct mk_elem *e = elem_of(a, t, xmlns);
 
-	if (e == NULL)
-		out_left("stored elements that are no XML");
-	return e != NULL ? mk_arena_strndup(a, xml.p, xml.n) : NULL;
+	return e != NULL ? record_xml(a, e) : NULL;
 }
 
-static const char *number(struct mk_arena *a, int64_t n)
+/* {MegaSeconds, Seconds, MicroSeconds}, or MongooseIM's microseconds; 0 for anything else. */
+static int64_t usec_of(const struct term *t)
 {
-	return mk_arena_printf(a, "%020lld", (long long)n);
+	uint64_t usec = 0;
+
+	if (t != NULL && t->type == TERM_NUMBER)
+		return t->number;
+	for (unsigned k = 0; t != NULL && t->type == TERM_TUPLE && t->n == 3 && k < 3; k++)
+		usec = usec * 1000000 + (uint64_t)term_at(t, k)->number;
+	return (int64_t)usec;
 }
 
-/* {MegaSeconds, Seconds, MicroSeconds} */
 static const char *time_of(struct mk_arena *a, const struct term *t)
 {
-	int64_t usec = 0;
-
-	if (t == NULL || t->n != 3)
-		return "0";
-	for (unsigned k = 0; k < 3; k++)
-		usec = usec * 1000000 + term_at(t, k)->number;
-	return number(a, usec);
+	return sorted_number(a, usec_of(t));
 }
 
 static const char *source(struct mk_arena *a, const struct term *t)
@@ -100,7 +76,27 @@ static const char *source(struct mk_arena *a, const struct term *t)
 
 /* ---- records ------------------------------------------------------------------------------------- */
 
-/* {scram, StoredKey, ServerKey, Salt, Hash, Iterations}; older ones have no hash */
+/* MongooseIM's #{iteration_count => N, sha => #{salt => ...}, ...}, as the text that its SQL table has. */
+static const char *scram_text(struct mk_arena *a, const struct term *map)
+{
+	static const char *const hashes[][2] = { { "sha", "===SHA1===" }, { "sha224", "==SHA224==" },
+		{ "sha256", "==SHA256==" }, { "sha384", "==SHA384==" }, { "sha512", "==SHA512==" } };
+	const char *text = mk_arena_printf(a, "==MULTI_SCRAM==,%s",
+		term_text(a, term_get(map, "iteration_count")));
+
+	for (size_t k = 0; k < sizeof hashes / sizeof *hashes; k++) {
+		const struct term *keys = term_get(map, hashes[k][0]);
+
+		if (keys != NULL)
+			text = mk_arena_printf(a, "%s,%s%s|%s|%s", text, hashes[k][1],
+				term_text(a, term_get(keys, "salt")),
+				term_text(a, term_get(keys, "stored_key")),
+				term_text(a, term_get(keys, "server_key")));
+	}
+	return text;
+}
+
+/* A password; a map; or {scram, StoredKey, ServerKey, Salt, Hash, Iterations}, maybe without the hash. */
 static void add_passwd(struct mk_arena *a, const struct term *t)
 {
 	const struct term *us = field(t, "us"), *password = field(t, "password");
@@ -108,33 +104,16 @@ static void add_passwd(struct mk_arena *a, const struct term *t)
 	if (password != NULL && password->type == TERM_TUPLE)
 		row(&tables.users, us, "", term_text(a, term_at(password, 1)),
 			term_text(a, term_at(password, 2)), term_text(a, term_at(password, 3)),
-			term_text(a, term_at(password, (unsigned)password->n - 1)), NULL);
+			term_text(a, term_at(password, (unsigned)password->n - 1)));
+	else if (password != NULL && password->type == TERM_LIST)
+		row(&tables.users, us, "", "", scram_text(a, password));
 	else
-		row(&tables.users, us, "", term_text(a, password), NULL);
-}
-
-static const char *letter(const struct term *t, const char *names, const char *letters)
-{
-	static char one[2];
-	const char *at = t != NULL ? strstr(names, mk_streq(t->text, "") ? "?" : t->text) : NULL;
-	size_t word = 0;
-
-	for (const char *p = names; at != NULL && p < at; p++)
-		word += *p == ' ';
-	one[0] = at != NULL ? letters[word] : letters[0];
-	return one;
+		row(&tables.users, us, "", term_text(a, password));
 }
 
 static void add_roster(struct mk_arena *a, const struct term *t)
 {
-	const char *groups = "", *subscription, *ask;
-
-	for (const struct term *g = term_at(field(t, "groups"), 0); g != NULL; g = g->next)
-		groups = mk_arena_printf(a, "%s%s%s", groups, *groups != '\0' ? "\x01" : "", g->text);
-	subscription = mk_arena_strdup(a, letter(field(t, "subscription"), "none both from to", "NBFT"));
-	ask = mk_arena_strdup(a, letter(field(t, "ask"), "none subscribe unsubscribe both out in", "NSUBOI"));
-	row(&tables.roster, field(t, "us"), "", term_jid(a, field(t, "jid")), term_text(a, field(t, "name")),
-		subscription, ask, groups, NULL);
+	record_roster(a, owner_of_term(a, field(t, "us")), t);
 }
 
 static void add_vcard(struct mk_arena *a, const struct term *t)
@@ -142,7 +121,7 @@ static void add_vcard(struct mk_arena *a, const struct term *t)
 	const char *xml = xml_of(a, field(t, "vcard"), "vcard-temp");
 
 	if (xml != NULL)
-		row(&tables.vcards, field(t, "us"), "", xml, NULL);
+		row(&tables.vcards, field(t, "us"), "", xml);
 }
 
 static void add_private(struct mk_arena *a, const struct term *t)
@@ -150,36 +129,22 @@ static void add_private(struct mk_arena *a, const struct term *t)
 	const char *xml = xml_of(a, field(t, "xml"), "");
 
 	if (xml != NULL)
-		row(&tables.private_data, field(t, "usns"), "", xml, NULL);
+		row(&tables.private_data, field(t, "usns"), "", xml);
 }
 
-/* {listitem, Type, Value, Action, Order, All, Iq, Message, PresenceIn, PresenceOut} */
 static void add_lists(struct mk_arena *a, const struct term *t)
 {
 	const struct term *dflt = field(t, "default");
 
 	for (const struct term *l = term_at(field(t, "lists"), 0); l != NULL; l = l->next)
-		for (const struct term *i = term_at(term_at(l, 1), 0); i != NULL; i = i->next) {
-			const struct term *value = term_at(i, 2);
-			const char *name = term_text(a, term_at(l, 0)), *flag[5];
-			for (unsigned k = 0; k < 5; k++)
-				flag[k] = strcmp(term_text(a, term_at(i, 5 + k)), "true") == 0 ? "t" : "f";
-			row(&tables.lists, field(t, "us"), mk_arena_printf(a, "%s %s", name,
-				number(a, term_at(i, 4) != NULL ? term_at(i, 4)->number : 0)), name,
-				term_text(a, term_at(i, 1)), value != NULL && value->type == TERM_TUPLE
-				? term_jid(a, value) : term_text(a, value), term_text(a, term_at(i, 3)),
-				term_text(a, term_at(i, 4)), flag[0], flag[1], flag[2], flag[3], flag[4],
-				dflt != NULL && dflt->type == TERM_TEXT ? dflt->text : "", NULL);
-		}
+		record_privacy_list(a, owner_of_term(a, field(t, "us")), term_text(a, term_at(l, 0)),
+			term_at(l, 1), dflt != NULL && dflt->type == TERM_TEXT ? dflt->text : "");
 }
 
 static void add_waiting(struct mk_arena *a, const struct term *t)
 {
-	const char *xml = xml_of(a, field(t, "packet"), "jabber:client");
-	const char *when = time_of(a, field(t, "timestamp"));
-
-	if (xml != NULL)
-		row(&tables.offline, field(t, "us"), when, xml, when, NULL);
+	record_offline(a, owner_of_term(a, field(t, "us")), elem_of(a, field(t, "packet"), "jabber:client"),
+		term_jid(a, field(t, "from")), usec_of(field(t, "timestamp")), usec_of(field(t, "expire")));
 }
 
 static void add_archived(struct mk_arena *a, const struct term *t)
@@ -190,20 +155,89 @@ static void add_archived(struct mk_arena *a, const struct term *t)
 
 	if (xml != NULL && is_room)
 		row(&tables.said, field(t, "us"), when, when, xml, term_text(a, field(t, "nick")),
-			term_jid(a, field(t, "peer")), NULL);
+			term_jid(a, field(t, "peer")));
 	else if (xml != NULL)
-		row(&tables.archive, field(t, "us"), when, when, xml, NULL);
+		row(&tables.archive, field(t, "us"), when, when, xml);
 }
 
 static void add_prefs(struct mk_arena *a, const struct term *t)
 {
 	row(&tables.prefs, field(t, "us"), "", "", term_text(a, field(t, "default")),
-		source(a, field(t, "always")), source(a, field(t, "never")), NULL);
+		source(a, field(t, "always")), source(a, field(t, "never")));
 }
 
 static void add_room(struct mk_arena *a, const struct term *t)
 {
-	row(&tables.rooms, field(t, "name_host"), "", source(a, field(t, "opts")), NULL);
+	row(&tables.rooms, field(t, "name_host"), "", source(a, field(t, "opts")));
+}
+
+static void add_last(struct mk_arena *a, const struct term *t)
+{
+	const struct term *when = field(t, "timestamp");
+
+	record_last(a, owner_of_term(a, field(t, "us")), when != NULL ? when->number : 0,
+		mk_strz(term_text(a, field(t, "status"))));
+}
+
+/* ---- records that only MongooseIM has ------------------------------------------------------------- */
+
+/* A user of the owner's domain; {Domain, User}; or {Domain, User, Resource}. */
+static const char *rule_jid(struct mk_arena *a, const struct term *rule, struct owner o)
+{
+	bool is_tuple = rule->type == TERM_TUPLE;
+	const char *host = is_tuple ? term_text(a, term_at(rule, 0)) : o.host;
+	const char *name = term_text(a, is_tuple ? term_at(rule, 1) : rule);
+	const char *resource = term_text(a, term_at(rule, 2));
+
+	return mk_arena_printf(a, "%s%s%s%s%s", name, *name != '\0' ? "@" : "", host,
+		*resource != '\0' ? "/" : "", resource);
+}
+
+static void add_mam_prefs(struct mk_arena *a, const struct term *t)
+{
+	const struct term *key = field(t, "host_user");
+	const struct owner o = { .host = term_text(a, term_at(key, 0)),
+		.name = term_text(a, term_at(key, 1)) };
+
+	sorted_row(&tables.prefs, o, "", "", term_text(a, field(t, "default_mode")));
+	for (const struct term *r = term_at(field(t, "always_rules"), 0); r != NULL; r = r->next)
+		sorted_row(&tables.prefs, o, "", rule_jid(a, r, o), "A");
+	for (const struct term *r = term_at(field(t, "never_rules"), 0); r != NULL; r = r->next)
+		sorted_row(&tables.prefs, o, "", rule_jid(a, r, o), "N");
+}
+
+static void add_light_room(struct mk_arena *a, const struct term *t)
+{
+	const struct term *room = field(t, "room");
+
+	row(&tables.light, room, "", "");
+	for (const struct term *u = term_at(field(t, "aff_users"), 0); u != NULL; u = u->next)
+		row(&tables.light_people, room, "", term_jid(a, term_at(u, 0)),
+			strcmp(term_text(a, term_at(u, 1)), "owner") == 0 ? "1" : "2");
+	for (const struct term *s = term_at(field(t, "config"), 0); s != NULL; s = s->next) {
+		const struct term *value = term_at(s, 1);
+
+		/* A number may have a fraction, which only its source has. */
+		row(&tables.light_settings, room, "", term_text(a, term_at(s, 0)),
+			value != NULL && value->type == TERM_NUMBER ? source(a, value) : term_text(a, value));
+	}
+}
+
+/* As the request that has enabled the device (XEP-0357 5). */
+static void add_push_device(struct mk_arena *a, const struct term *t)
+{
+	struct mk_elem *e = mk_elem_new(a, "enable", "urn:xmpp:push:0");
+	const struct term *option = term_at(field(t, "form"), 0);
+	struct mk_elem *form = option != NULL
+		? mk_form_add(e, "submit", "http://jabber.org/protocol/pubsub#publish-options") : NULL;
+
+	mk_elem_set(e, "jid", term_jid(a, field(t, "pubsub_jid")));
+	mk_elem_set(e, "node", term_text(a, field(t, "pubsub_node")));
+	for (; option != NULL; option = option->next)
+		if (strcmp(term_text(a, term_at(option, 0)), "FORM_TYPE") != 0)
+			mk_form_add_field(form, term_text(a, term_at(option, 0)), NULL, NULL,
+				term_text(a, term_at(option, 1)));
+	row(&tables.elements, field(t, "user_jid"), "", record_xml(a, e));
 }
 
 /* ---- personal nodes: their items name them by a number -------------------------------------------- */
@@ -223,9 +257,11 @@ static void add_node(struct mk_arena *a, const struct term *t)
 	const struct term *id = field(t, "nodeid"), *whose = term_at(id, 0);
 	struct node *n;
 
-	if (whose == NULL || whose->type != TERM_TUPLE || field(t, "id") == NULL)
-		return;                        /* not a personal one                    */
-	row(&tables.nodes, whose, "", term_text(a, term_at(id, 1)), source(a, field(t, "options")), NULL);
+	if (whose == NULL || whose->type != TERM_TUPLE || field(t, "id") == NULL) {
+		out_left("nodes of a pubsub service");
+		return;
+	}
+	row(&tables.nodes, whose, "", term_text(a, term_at(id, 1)), source(a, field(t, "options")));
 	n = mk_arena_alloc(forever, sizeof *n);
 	n->id = mk_arena_strdup(forever, term_text(a, field(t, "id")));
 	n->name = mk_arena_strdup(forever, term_text(a, term_at(id, 1)));
@@ -244,11 +280,13 @@ static void add_item(struct mk_arena *a, const struct term *t)
 	const struct node *n = found != NULL ? MK_CONTAINER(found, struct node, node) : NULL;
 	const struct term *payload = term_at(field(t, "payload"), 0);
 
+	if (n == NULL)
+		out_left("items of a pubsub service");
 	if (n == NULL || (payload != NULL && (xml = xml_of(a, payload, "")) == NULL))
 		return;
 	row(&tables.items, n->whose, mk_arena_printf(a, "%s %s", n->name,
 		time_of(a, term_at(field(t, "modification"), 0))), n->name,
-		term_text(a, term_at(field(t, "itemid"), 0)), payload != NULL ? xml : "", NULL);
+		term_text(a, term_at(field(t, "itemid"), 0)), payload != NULL ? xml : "");
 }
 
 /* ---- the file -------------------------------------------------------------------------------------- */
@@ -263,7 +301,26 @@ static const struct table {
 	{ "offline_msg", add_waiting, false }, { "archive_msg", add_archived, false },
 	{ "archive_prefs", add_prefs, false }, { "muc_room", add_room, false },
 	{ "pubsub_node", add_node, false }, { "pubsub_item", add_item, true },
+	{ "last_activity", add_last, false }, { "mam_prefs", add_mam_prefs, false },
+	{ "muc_light_room", add_light_room, false }, { "push_subscription", add_push_device, false },
+	/* Indexes, versions and counters: nothing is lost without them. */
+	{ "muc_light_user_room", NULL, false }, { "pubsub_index", NULL, false },
+	{ "reg_users_counter", NULL, false }, { "roster_version", NULL, false },
+	{ "vcard_search", NULL, false },
 };
+
+static void read_record(struct mk_arena *a, const struct term *t, bool is_second)
+{
+	const char *name = t->first != NULL ? t->first->text : "";
+	const struct table *table = known, *end = known + sizeof known / sizeof *known;
+
+	while (table < end && strcmp(table->name, name) != 0)
+		table++;
+	if (table == end && !is_second)
+		out_left(mk_arena_printf(a, "records of the table %.64s", name_ok(name) ? name : "?"));
+	else if (table < end && table->is_second == is_second && table->fn != NULL)
+		table->fn(a, t);
+}
 
 static void read_records(const char *path, const char *p, const char *end, bool is_second)
 {
@@ -275,33 +332,9 @@ static void read_records(const char *path, const char *p, const char *end, bool 
 		r = term_next(a, &p, end, &t);
 		if (r < 0)
 			fail("%s is damaged, or cut off", path);
-		for (size_t k = 0; r > 0 && t->first != NULL && k < sizeof known / sizeof *known; k++)
-			if (known[k].is_second == is_second && strcmp(t->first->text, known[k].name) == 0)
-				known[k].fn(a, t);
+		if (r > 0)
+			read_record(a, t, is_second);
 		mk_arena_free(&a);
-	}
-}
-
-static void sort_begin(void)
-{
-	static const char *const argv[] = { "sort", NULL };
-	struct rows *all = &tables.users;
-
-	setenv("LC_ALL", "C", 1);
-	for (size_t k = 0; k < TABLES; k++) {
-		all[k].has_order = true;
-		rows_run(&all[k], argv, "the tables can't be sorted", &sorting[k]);
-	}
-}
-
-static void sort_end(void)
-{
-	struct rows *all = &tables.users;
-
-	for (size_t k = 0; k < TABLES; k++) {
-		if (ferror(sorting[k]) || fclose(sorting[k]) != 0)
-			fail("the tables can't be sorted: %s", strerror(errno));
-		rows_next(&all[k]);
 	}
 }
 
@@ -330,12 +363,10 @@ static bool convert_mapped(int fd, const char *path)
 		fail("%s is damaged", path);
 	defs = term_at(first, 1);
 	mk_map_init(&nodes, is_node);
-	tables_begin();
-	sort_begin();
+	sorted_begin();
 	read_records(path, p, end, false);
 	read_records(path, p, end, true);
-	sort_end();
-	tables_convert();
+	sorted_convert();
 	mk_map_fini(&nodes);
 	mk_arena_free(&forever);
 	munmap(all, (size_t)st.st_size);

@@ -19,9 +19,11 @@ static const char usage[] =
 	"  a file that Openfire's plugin \"User Import/Export\" has written. DOMAIN tells whose accounts it\n"
 	"    has\n"
 	"  - for a file on standard input\n"
-	"  a file that 'ejabberdctl dump' has written\n"
+	"  a file that 'ejabberdctl dump' or 'mongooseimctl mnesia dump' has written\n"
 	"  postgresql://... or mysql://..., the database of an ejabberd or a MongooseIM. DOMAIN tells whose\n"
 	"    accounts it has, if the database does not\n"
+	"  cassandra://..., elasticsearch://... or riak://..., other databases of a MongooseIM. The manual\n"
+	"    page has their options\n"
 	"Files may be compressed.\n"
 	"--config makes a meerkat.yml of an ejabberd.yml or a mongooseim.toml.\n";
 
@@ -44,7 +46,8 @@ int main(int argc, char **argv)
 	signal(SIGPIPE, SIG_IGN);
 	out_begin();
 	if (strstr(argv[1], "://") != NULL) {
-		convert_sql(argv[1], argv[2]);
+		if (!convert_remote(argv[1]))
+			convert_sql(argv[1], argv[2]);
 		out_end();
 		return 0;
 	}

@@ -20,7 +20,7 @@ static struct {
 	bool is_open;                  /* its archive                           */
 } room;
 
-void room_begin(const char *jid)
+static void begin(const char *jid, bool is_existing)
 {
 	struct mk_elem *tag;
 
@@ -30,9 +30,21 @@ void room_begin(const char *jid)
 	room.is_open = false;
 	tag = mk_elem_new(room.arena, "room", MK_NS_PORTABLE_ROOM);
 	mk_elem_set(tag, "jid", jid);
+	if (is_existing)
+		mk_elem_set(tag, MK_PORTABLE_EXISTING, "true");
 	out_user(tag);
 	room.form = mk_form_add(mk_elem_new(room.arena, "form", ""), "submit", NS_MUC "#roomconfig");
 	room.people = mk_elem_new(room.arena, "query", NS_MUC "#admin");
+}
+
+void room_begin(const char *jid)
+{
+	begin(jid, false);
+}
+
+void room_begin_existing(const char *jid)
+{
+	begin(jid, true);
 }
 
 /* ---- settings --------------------------------------------------------------------------------- */

@@ -283,8 +283,10 @@ void convert_sql(const char *uri, const char *domain)
 	forever = mk_arena_new();
 	if (strncmp(uri, "postgres", 8) == 0)
 		use_pgsql(uri);
-	else
+	else if (strncmp(uri, "mysql", 5) == 0 || strncmp(uri, "mariadb", 7) == 0)
 		use_mysql(uri);
+	else
+		fail("this build can't read %.*s://; see meerkat-convert(1)", (int)strcspn(uri, ":"), uri);
 	look();
 	tables_begin();
 	tables.is_mongooseim = has("users.pass_details");

@@ -170,24 +170,30 @@ static void put_lists(struct mk_arena *a, const char *host, const char *name)
 
 static int64_t number_of(const char *text) { return strtoll(text, NULL, 10); }
 
-/* MongooseIM's archives have terms or XML, here as hexadecimal digits. */
+struct mk_elem *stored_stanza(struct mk_arena *a, struct mk_str bytes)
+{
+	struct mk_elem *e;
+
+	if (bytes.n == 0 || (unsigned char)bytes.p[0] != 131)
+		return parsed_stanza(a, bytes.n != 0 ? mk_arena_strndup(a, bytes.p, bytes.n) : "");
+	e = term_elem(a, term_decode(a, bytes.p, bytes.n), NULL, "jabber:client");
+	if (e == NULL)
+		out_left("archived messages in a form that is not known");
+	return e;
+}
+
+/* The SQL programs give MongooseIM's archived messages as hexadecimal digits. */
 static struct mk_elem *decoded(struct mk_arena *a, const char *hex)
 {
 	size_t n = strlen(hex) / 2;
 	char *bytes = mk_arena_alloc(a, n + 1);
-	struct mk_elem *e;
 
 	for (size_t k = 0; k < n; k++) {
 		const char *digits = "0123456789abcdef", *high = strchr(digits, hex[2 * k] | 0x20),
 			*low = strchr(digits, hex[2 * k + 1] | 0x20);
 		bytes[k] = high != NULL && low != NULL ? (char)((high - digits) << 4 | (low - digits)) : 0;
 	}
-	if (n == 0 || (unsigned char)bytes[0] != 131)
-		return parsed_stanza(a, bytes);
-	e = term_elem(a, term_decode(a, bytes, n), NULL, "jabber:client");
-	if (e == NULL)
-		out_left("archived messages in a form that is not known");
-	return e;
+	return stored_stanza(a, (struct mk_str){ bytes, n });
 }
 
 /* An address may be told by what it has other than the archive's: "", "user", "domain:user"
@@ -232,7 +238,8 @@ static int64_t ms_of(const char *id)
 
 static struct mk_elem *said(struct mk_arena *a, const struct rows *r)
 {
-	return tables.is_mongooseim ? decoded(a, r->col[3]) : parsed_stanza(a, r->col[3]);
+	return tables.is_mongooseim && *r->col[3] != '<' ? decoded(a, r->col[3])
+		: parsed_stanza(a, r->col[3]);
 }
 
 static void put_archive(const char *host, const char *name)
@@ -266,13 +273,13 @@ static void put_prefs(struct mk_arena *a, const char *host, const char *name)
 
 	for (struct rows *r = &tables.prefs; rows_of(r, host, name); rows_next(r)) {
 		char **c = r->col;
-		if (tables.is_mongooseim && *c[2] != '\0') {
+		if (*c[2] != '\0') {
 			mk_elem_add_text(list[*c[3] == 'N'], "jid", NULL, mk_strz(c[2]));
 			continue;
 		}
 		mk_elem_set(e, "default", *c[3] == 'A' || *c[3] == 'a' ? "always"
 			: *c[3] == 'N' || *c[3] == 'n' ? "never" : "roster");
-		for (int k = 0; k < 2 && !tables.is_mongooseim; k++) {
+		for (int k = 0; k < 2; k++) {
 			const struct term *t = term_at(term_options(a, c[4 + k]), 0);
 			for (; t != NULL; t = t->next)
 				mk_elem_add_text(list[k], "jid", NULL, mk_strz(term_jid(a, t)));
@@ -465,29 +472,16 @@ static void put_light_room(void)
 
 /* ---- all of it --------------------------------------------------------------------------------- */
 
-/* All rows of users that belong to the one where it stands. */
-static void put_user(void)
+static void put_parts(struct mk_arena *a, const char *host, const char *name)
 {
-	struct mk_arena *a = mk_arena_new();
-	struct rows *users = &tables.users;
-	const char *host = mk_arena_strdup(a, users->col[0]), *name = mk_arena_strdup(a, users->col[1]);
-	struct mk_elem *tag = mk_elem_new(a, "user", NS_PIE), *vcard;
-	bool is_plain = *users->col[3] == '\0' && (tables.is_mongooseim || *users->col[4] == '\0');
+	struct rows *whole[] = { &tables.vcards, &tables.elements };
+	struct mk_elem *e;
 
-	mk_elem_set(tag, "name", name);
-	if (is_plain && *users->col[2] != '\0')
-		mk_elem_set(tag, "password", users->col[2]);
-	out_host(host);
-	out_user(tag);
-	for (; !users->is_over && rows_compare(users, host, name) == 0; rows_next(users))
-		if (!is_plain && tables.is_mongooseim)
-			put_mongooseim_keys(a, users->col[3]);
-		else if (!is_plain)
-			put_ejabberd_keys(a, users);
 	put_roster(a, host, name);
-	for (; rows_of(&tables.vcards, host, name); rows_next(&tables.vcards))
-		if ((vcard = parsed(a, tables.vcards.col[2])) != NULL)
-			mk_portable_put(out, vcard);
+	for (size_t k = 0; k < sizeof whole / sizeof *whole; k++)
+		for (; rows_of(whole[k], host, name); rows_next(whole[k]))
+			if ((e = parsed(a, whole[k]->col[2])) != NULL)
+				mk_portable_put(out, e);
 	put_private(a, host, name);
 	put_lists(a, host, name);
 	put_waiting(host, name);
@@ -495,8 +489,123 @@ static void put_user(void)
 	put_archive(host, name);
 	put_configs(a, host, name);
 	put_items(a, host, name);
+}
+
+/* All rows of users that belong to the one where it stands. */
+static void put_user(struct mk_arena *a, const char *host, const char *name)
+{
+	struct rows *users = &tables.users;
+	struct mk_elem *tag = mk_elem_new(a, "user", NS_PIE);
+	bool is_plain = *users->col[3] == '\0' && *users->col[4] == '\0';
+
+	mk_elem_set(tag, "name", name);
+	if (is_plain && *users->col[2] != '\0')
+		mk_elem_set(tag, "password", users->col[2]);
+	out_host(host);
+	out_user(tag);
+	for (; !users->is_over && rows_compare(users, host, name) == 0; rows_next(users))
+		if (strncmp(users->col[3], "==", 2) == 0)
+			put_mongooseim_keys(a, users->col[3]);
+		else if (!is_plain)
+			put_ejabberd_keys(a, users);
+	put_parts(a, host, name);
 	out_user_end();
-	mk_arena_free(&a);
+}
+
+static void put_existing_user(struct mk_arena *a, const char *host, const char *name)
+{
+	struct mk_elem *tag = mk_elem_new(a, "user", NS_PIE);
+
+	mk_elem_set(tag, "name", name);
+	mk_elem_set(tag, MK_PORTABLE_EXISTING, "true");
+	out_host(host);
+	out_user(tag);
+	put_parts(a, host, name);
+	out_user_end();
+}
+
+static void put_existing_room(struct mk_arena *a, const char *host, const char *name)
+{
+	out_host(host);
+	room_begin_existing(mk_arena_printf(a, "%s@%s", name, host));
+	put_said(host, name);
+	room_end();
+}
+
+/* Of the tables from first to last, the one whose row comes first; NULL: all have ended. */
+static struct rows *next_table(struct rows *first, const struct rows *last)
+{
+	struct rows *next = NULL;
+
+	for (struct rows *r = first; r <= last; r++)
+		if (!r->is_over && (next == NULL || rows_compare(r, next->col[0], next->col[1]) < 0))
+			next = r;
+	return next;
+}
+
+static bool is_at_host(const struct rows *r, const char *host)
+{
+	return !r->is_over && strcmp(r->col[0], host) == 0;
+}
+
+static bool is_at(const struct rows *r, const char *host, const char *name)
+{
+	return !r->is_over && rows_compare(r, host, name) == 0;
+}
+
+static void leave_out(struct rows *first, const struct rows *last, const char *host, const char *name,
+	const char *why)
+{
+	for (struct rows *r = first; r <= last; r++)
+		for (; is_at(r, host, name); rows_next(r))
+			out_left(why);
+}
+
+static void put_users(void)
+{
+	struct mk_buf listed = { 0 };      /* the last domain that had a row in `users` */
+
+	for (struct rows *r; (r = next_table(&tables.users, &tables.items)) != NULL; ) {
+		struct mk_arena *a = mk_arena_new();
+		const char *host = mk_arena_strdup(a, r->col[0]), *name = mk_arena_strdup(a, r->col[1]);
+
+		if (is_at_host(&tables.users, host)) {
+			mk_buf_clear(&listed);
+			mk_buf_addz(&listed, host);
+		}
+		if (is_at(&tables.users, host, name))
+			put_user(a, host, name);
+		else if (strcmp(mk_buf_z(&listed), host) != 0 && *name != '\0')
+			put_existing_user(a, host, name);
+		leave_out(&tables.users, &tables.items, host, name, "records that belong to no account");
+		mk_arena_free(&a);
+	}
+	mk_buf_free(&listed);
+}
+
+static void put_rooms(void)
+{
+	struct mk_buf listed = { 0 };      /* the last domain that had a row in `rooms` or `light` */
+
+	for (struct rows *r; (r = next_table(&tables.rooms, &tables.light_settings)) != NULL; ) {
+		struct mk_arena *a = mk_arena_new();
+		const char *host = mk_arena_strdup(a, r->col[0]), *name = mk_arena_strdup(a, r->col[1]);
+
+		if (is_at_host(&tables.rooms, host) || is_at_host(&tables.light, host)) {
+			mk_buf_clear(&listed);
+			mk_buf_addz(&listed, host);
+		}
+		if (is_at(&tables.rooms, host, name))
+			put_room();
+		else if (is_at(&tables.light, host, name))
+			put_light_room();
+		else if (strcmp(mk_buf_z(&listed), host) != 0 && is_at(&tables.said, host, name))
+			put_existing_room(a, host, name);
+		leave_out(&tables.rooms, &tables.light_settings, host, name,
+			"records that belong to no room");
+		mk_arena_free(&a);
+	}
+	mk_buf_free(&listed);
 }
 
 void tables_begin(void)
@@ -510,18 +619,6 @@ void tables_begin(void)
 
 void tables_convert(void)
 {
-	struct rows *all = (struct rows *)&tables.users;
-
-	while (!tables.users.is_over)
-		put_user();
-	while (!tables.rooms.is_over || !tables.light.is_over)
-		if (tables.light.is_over || (!tables.rooms.is_over &&
-		    rows_compare(&tables.rooms, tables.light.col[0], tables.light.col[1]) <= 0))
-			put_room();
-		else
-			put_light_room();
-	/* What is left is of users and rooms that are no more. */
-	for (size_t k = 0; k < TABLES; k++)
-		while (!all[k].is_over)
-			rows_next(&all[k]);
+	put_users();
+	put_rooms();
 }

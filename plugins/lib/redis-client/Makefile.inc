@@ -1,4 +1,5 @@
 # Compiled into the plugins that talk to Redis.
 redis_client = plugins/lib/redis-client/client.c plugins/lib/redis-client/client.h
+redis_master = $(redis_client) plugins/lib/redis-client/master.c plugins/lib/redis-client/master.h
 
-EXTRA_DIST += plugins/lib/redis-client/README.md $(redis_client)
+EXTRA_DIST += plugins/lib/redis-client/README.md $(redis_master)

@@ -29,11 +29,13 @@ ONCE = {name: {} for name in (
 # Plugins that the default server does not run, and why. test_harness.py checks that the list is complete.
 NOT_RUN = {
     **dict.fromkeys(("events-nats", "events-rabbitmq", "events-redis", "events-sns"), "needs a broker"),
+    "sessions-redis": "needs a Redis server",
     **dict.fromkeys(("filter", "http-users", "jwt", "oauthbearer", "otel", "s3"), "needs a web service"),
     **dict.fromkeys(("ldap", "shared-roster"), "needs an LDAP directory"),
     **dict.fromkeys(("names", "posh"), "needs a DNS resolver"),
     **dict.fromkeys(("external", "pam", "sasl", "sql"), "needs accounts that another system keeps"),
     **dict.fromkeys(("memory", "mysql", "pgsql", "redis"), "MEERKAT_TEST_STORAGE chooses the backend"),
+    "opensearch": "MEERKAT_TEST_STORAGE chooses the backend",
 }
 
 BASIC = ("blocking", "carbons", "disco", "fast", "message", "muc", "offline", "ping", "presence", "roster",

@@ -1,0 +1,146 @@
+/*
+ * redis-client/master.c - finds the master among several hosts or through Sentinels, and logs in
+ */
+#include "master.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+static bool is_set(const char *z)
+{
+	return z != NULL && *z != '\0';
+}
+
+int redis_ask(struct redis_client *c, redisReply **out, int n, const char **word)
+{
+	redisReply *r = redis_call(c, n, word);
+	int e = 0;
+
+	if (r == NULL)
+		return -MK_EAGAIN;
+	if (r->type == REDIS_REPLY_ERROR) {
+		bool waits = strncmp(r->str, "LOADING", 7) == 0 || strncmp(r->str, "MASTERDOWN", 10) == 0;
+
+		snprintf(c->error, sizeof c->error, "%s", r->str);
+		e = waits ? -MK_EAGAIN : -MK_EIO;
+	}
+	if (e == 0 && out != NULL)
+		*out = r;
+	else
+		freeReplyObject(r);
+	return e;
+}
+
+static int log_in(struct redis_client *c, const char *user, const char *password)
+{
+	if (!is_set(password))
+		return 0;
+	return is_set(user) ? REDIS_ASK(c, NULL, "AUTH", user, password)
+		: REDIS_ASK(c, NULL, "AUTH", password);
+}
+
+/*
+ * HELLO tells the role and needs no permission. ROLE is for servers that lack HELLO. A server that answers
+ * neither counts as the master: if it is not, it refuses the first write.
+ */
+static bool is_replica(struct redis_client *c)
+{
+	redisReply *r = redis_call(c, 2, (const char *[]){ "HELLO", "2" });
+	const char *role = NULL;
+
+	for (size_t i = 0; r != NULL && i + 1 < r->elements; i += 2)
+		if (mk_streq(r->element[i]->str, "role"))
+			role = r->element[i + 1]->str;
+	if (role == NULL) {
+		freeReplyObject(r);
+		r = redis_call(c, 1, (const char *[]){ "ROLE" });
+		role = r != NULL && r->elements > 0 ? r->element[0]->str : NULL;
+	}
+	bool is = role != NULL && strcmp(role, "master") != 0;
+
+	freeReplyObject(r);
+	return is;
+}
+
+static int dial(struct redis_client *c, const struct redis_target *t, const char *host, int port)
+{
+	const struct redis_tls tls = { t->tls, t->root_certificate, t->certificate, t->private_key };
+
+	redis_close(c);
+	return redis_open(c, host, port, t->timeout, &tls);
+}
+
+/* Leaves the Sentinel that c is connected to, for the master that it names. */
+static int follow_sentinel(struct redis_client *c, const struct redis_target *t)
+{
+	redisReply *r = NULL;
+	int e = log_in(c, NULL, t->sentinel_password);
+
+	if (e < 0 || (e = REDIS_ASK(c, &r, "SENTINEL", "get-master-addr-by-name", t->sentinel_master)) < 0)
+		return e;
+	if (r->elements == 2 && r->element[0]->type == REDIS_REPLY_STRING &&
+	    r->element[1]->type == REDIS_REPLY_STRING) {
+		e = dial(c, t, r->element[0]->str, (int)strtol(r->element[1]->str, NULL, 10));
+	} else {
+		snprintf(c->error, sizeof c->error,
+			"the Sentinel knows no master by the name in sentinel_master");
+		e = -MK_EIO;
+	}
+	freeReplyObject(r);
+	return e;
+}
+
+static int connect_to(struct redis_client *c, const struct redis_target *t, const char *host)
+{
+	char database[24];
+	int e = dial(c, t, host, (int)t->port);
+
+	snprintf(database, sizeof database, "%lld", (long long)t->database);
+	if (e == 0 && is_set(t->sentinel_master))
+		e = follow_sentinel(c, t);
+	if (e == 0)
+		e = log_in(c, t->user, t->password);
+	if (e == 0 && t->database != 0)
+		e = REDIS_ASK(c, NULL, "SELECT", database);
+	if (e == 0 && is_replica(c))
+		snprintf(c->error, sizeof c->error, "it is a replica");
+	return e == 0 && c->error[0] != '\0' ? -MK_EAGAIN : e;
+}
+
+int redis_open_master(struct redis_client *c, const struct redis_target *t)
+{
+	const char *list = t->host;
+	int worst = -MK_EAGAIN;
+	char host[256];
+
+	for (size_t n; *list != '\0'; list += n + (list[n] == ',')) {
+		list += strspn(list, " ");
+		n = strcspn(list, ",");
+		snprintf(host, sizeof host, "%.*s", (int)n, list);
+		int e = connect_to(c, t, host);
+
+		if (e == 0)
+			return 0;
+		if (e == -MK_EIO)
+			worst = e;
+	}
+	return worst;
+}
+
+int redis_target_check(const struct mk_conf_view *v, struct mk_diag *d, const struct redis_target *t,
+	const char *prefix)
+{
+	if (!is_set(t->host)) {
+		mk_conf_refuse(v, d, "host", "must name a server, or its socket");
+		return -MK_EINVAL;
+	}
+	if (prefix == NULL || strlen(prefix) > REDIS_PREFIX_MAX) {
+		mk_conf_refuse(v, d, "prefix", "may have %d bytes", REDIS_PREFIX_MAX);
+		return -MK_EINVAL;
+	}
+	if (t->tls == REDIS_TLS_DISABLE && (t->root_certificate != NULL || t->certificate != NULL)) {
+		mk_conf_refuse(v, d, "tls", "must be verify or require if a certificate is set");
+		return -MK_EINVAL;
+	}
+	return 0;
+}

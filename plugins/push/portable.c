@@ -1,0 +1,44 @@
+/*
+ * push/portable.c - devices that come from another server, as the <enable/> that registered them
+ */
+#include <meerkat/svc/portable.h>
+
+#include "known.h"
+#include "publish.h"
+
+static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, const struct mk_elem *e,
+	struct mk_portable *p)
+{
+	const struct push_conf *c = mk_inst_conf(i);
+	const struct mk_cluster_msg changed = { .size = sizeof changed, .version = 1, .name = KNOWN_CHANGED,
+		.node = MK_CLUSTER_ALL, .about = user };
+	struct device d = { .client = "" };
+	const char *why = device_parse(mk_store_arena(st), e, &d);
+	int r = why == NULL ? device_has_room(st, user, &d, c->max_devices) : 0;
+	bool is_same;
+
+	if (r == -MK_ELIMIT)
+		why = "the account has as many as max_devices allows";
+	if (why != NULL) {
+		mk_portable_left(p, 1, why);
+		return 0;
+	}
+	/* One that is enabled already keeps its row, which also names its client. */
+	if (r == 0 && !mk_portable_is_trial(p)) {
+		r = device_enable(st, user, &d, c->max_devices, &is_same);
+		mk_cluster_tell(i, &changed);
+	}
+	if (r < 0 && r != -MK_EEXIST)
+		return r;
+	mk_portable_took(p, 1);
+	return 0;
+}
+
+int device_import_start(struct mk_inst *i)
+{
+	static const struct mk_portable_takes takes[] = { { "enable", NS, 0 }, { 0 } };
+	static const struct mk_portable_svc svc = { .size = sizeof svc, .what = "push devices",
+		.takes = takes, .read = read };
+
+	return mk_service_offer(i, "portable", 1, &svc);
+}

@@ -1,0 +1,228 @@
+"""Cassandra nodes that tests start, from the jars of org.apache.cassandra:cassandra-all.
+
+    python3 -m mk.cassandra install FOLDER [VERSION]   fetches the jars with Maven
+    python3 -m mk.cassandra run COMMAND...             runs a command with MEERKAT_CASSANDRA set to a new node
+
+MEERKAT_CASSANDRA_JARS names that folder; without it, tests that need a node of their own are skipped.
+MEERKAT_CASSANDRA=ADDRESS:PORT names a running node for the other tests, which saves its start.
+"""
+
+import glob
+import json
+import os
+import socket
+import struct
+import subprocess
+import sys
+import tempfile
+import time
+
+from .database import Database
+from .relay import Relay
+from .server import Ports
+
+VERSION = "5.0.9"
+KEYSPACE = "meerkat"
+START_TIMEOUT = 600                    # a JVM on a busy machine
+# The packages of the JDK whose internals Cassandra uses.
+OPENS = ["java.base/" + p for p in (
+    "java.io", "java.lang", "java.lang.module", "java.lang.reflect", "java.math", "java.net", "java.nio",
+    "java.util", "java.util.concurrent", "java.util.concurrent.atomic", "jdk.internal.loader",
+    "jdk.internal.math", "jdk.internal.misc", "jdk.internal.module", "jdk.internal.ref",
+    "jdk.internal.reflect", "jdk.internal.util.jar", "sun.nio.ch")] + [
+    "jdk.management/com.sun.management.internal", "java.rmi/sun.rmi.registry", "java.rmi/sun.rmi.server",
+    "java.management.rmi/com.sun.jmx.remote.internal.rmi"]
+LOGGING = """<configuration><appender name="out" class="ch.qos.logback.core.ConsoleAppender">
+<encoder><pattern>%level %date %msg%n</pattern></encoder></appender>
+<root level="INFO"><appender-ref ref="out"/></root></configuration>"""
+
+
+class CqlError(Exception):
+    """The server's answer was an error."""
+
+
+class Session:
+    """Enough of CQL v4 to prepare and inspect a database. It shares no code with the backend."""
+
+    def __init__(self, address, port, login=None, tls=None):
+        self.socket = socket.create_connection((address, port), 120)
+        if tls:
+            self.socket = tls.wrap_socket(self.socket)
+        self.file = self.socket.makefile("rb")
+        opcode, _ = self.request(1, b"\0\1\0\x0bCQL_VERSION\0\x053.0.0")
+        if opcode == 3:
+            self.request(15, self.sized("\0{}\0{}".format(*login).encode()))
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.file.close()
+        self.socket.close()
+
+    @staticmethod
+    def sized(data):
+        return struct.pack(">i", len(data)) + data
+
+    def request(self, opcode, body):
+        self.socket.sendall(struct.pack(">BBhB", 4, 0, 0, opcode) + self.sized(body))
+        header = self.file.read(9)
+        if len(header) < 9:
+            raise ConnectionResetError
+        _, flags, _, opcode, size = struct.unpack(">BBhBi", header)
+        self.rest = memoryview(self.file.read(size))
+        for _ in range(self.number(2) if flags & 8 else 0):      # warnings
+            self.take(self.number(2))
+        if opcode == 0:
+            raise CqlError(self.number(4), self.take(self.number(2)).decode())
+        return opcode, flags
+
+    def take(self, n):
+        data, self.rest = self.rest[:n], self.rest[n:]
+        return bytes(data)
+
+    def number(self, n):
+        return int.from_bytes(self.take(n), "big", signed=n == 4)
+
+    def cell(self):
+        n = self.number(4)
+        return self.take(n) if n >= 0 else None
+
+    def query(self, text, *values):
+        """Runs a statement at QUORUM. Values are bytes, text or bigint; the result is rows of bytes."""
+        values = [v.encode() if isinstance(v, str) else struct.pack(">q", v) if isinstance(v, int) else v
+                  for v in values]
+        self.request(7, self.sized(text.encode()) + struct.pack(">HBH", 4, 3, len(values)) +
+                     b"".join(map(self.sized, values)))
+        if self.number(4) != 2:
+            return []
+        flags, columns = self.number(4), self.number(4)
+        assert flags & 6 == 4, "no metadata and no paging were asked for"
+        return [[self.cell() for _ in range(columns)] for _ in range(self.number(4))]
+
+
+class Endpoint:
+    """A running node, whoever started it."""
+
+    kind = "cassandra"
+
+    def __init__(self, address, port, login=None, tls=None):
+        self.address, self.port, self.login, self.tls = address, port, login, tls
+
+    def session(self):
+        return Session(self.address, self.port, self.login, self.tls)
+
+    def cql(self, text, *values):
+        with self.session() as session:
+            return session.query(text, *values)
+
+    def make_keyspace(self, name=KEYSPACE, replicas=1):
+        self.cql(f"CREATE KEYSPACE IF NOT EXISTS {name} WITH replication = "
+                 f"{{'class': 'NetworkTopologyStrategy', 'replication_factor': {replicas}}}")
+
+    def settings_for(self, prefix, **more):
+        return {"plugin": "cassandra", "host": self.address, "port": self.port, "prefix": prefix,
+                "timeout": "20s", **more}
+
+    def relay(self):
+        """A Relay in front of the node, and its port."""
+        listener = socket.create_server(("127.0.0.1", 0))
+        return Relay(listener, (self.address, self.port), socket.AF_INET), listener.getsockname()[1]
+
+
+class Cassandra(Database, Endpoint):
+    """One node. seed: the first node of the cluster that it joins as 127.0.0.`number`. settings: of
+    cassandra.yaml. login, tls: what session() needs with these settings."""
+
+    kind = "cassandra"
+
+    def __init__(self, seed=None, number=1, settings=None, login=None, tls=None, heap="512m", starts=True):
+        self.jars = sorted(glob.glob(os.environ.get("MEERKAT_CASSANDRA_JARS", "/nonexistent") + "/*.jar"))
+        if not self.jars:
+            import pytest              # not needed by what is no test
+            pytest.skip("no Cassandra: set MEERKAT_CASSANDRA_JARS")
+        Database.__init__(self, "mk-cassandra-")
+        self.ports = seed.ports if seed else [Ports.take(), Ports.take()]
+        Endpoint.__init__(self, f"127.0.0.{number}", self.ports[0][0], login, tls)
+        self.heap = heap
+        with open(self.path("logback.xml"), "w") as f:
+            f.write(LOGGING)
+        with open(self.path("cassandra.yaml"), "w") as f:
+            json.dump({
+                "cluster_name": "test", "num_tokens": 1, "initial_token": str((number - 2) * 2**64 // 3),
+                "partitioner": "org.apache.cassandra.dht.Murmur3Partitioner", "auto_bootstrap": False,
+                "endpoint_snitch": "SimpleSnitch", "listen_address": self.address,
+                "rpc_address": self.address, "native_transport_port": self.port,
+                "storage_port": self.ports[1][0], "commitlog_sync": "periodic",
+                "commitlog_sync_period": "10s", "commitlog_total_space": "1GiB", "paxos_variant": "v2",
+                "auto_snapshot": False, "seed_provider": [{
+                    "class_name": "org.apache.cassandra.locator.SimpleSeedProvider",
+                    "parameters": [{"seeds": (seed or self).address}]}],
+                # The machine may be busy with other tests.
+                **{f"{what}_timeout": "15s" for what in (
+                    "read_request", "range_request", "write_request", "cas_contention", "request")},
+                **(settings or {})}, f)
+        if starts:
+            self.start()
+
+    @classmethod
+    def other_user(cls):
+        return None                    # the jars may be in root's home
+
+    def run(self):
+        jamm, = (jar for jar in self.jars if os.path.basename(jar).startswith("jamm"))
+        properties = {
+            "cassandra.config": "file://" + self.path("cassandra.yaml"), "cassandra.storagedir": self.folder,
+            "cassandra-foreground": "yes", "logback.configurationFile": self.path("logback.xml"),
+            "cassandra.skip_wait_for_gossip_to_settle": 0, "cassandra.ring_delay_ms": 1000,
+            "cassandra.superuser_setup_delay_ms": 0, "cassandra.auth_bcrypt_gensalt_log2_rounds": 4,
+            "jdk.attach.allowAttachSelf": "true", "java.io.tmpdir": self.folder}
+        return self.spawn(
+            os.environ.get("MEERKAT_CASSANDRA_JAVA", "java"), "-Xms" + self.heap, "-Xmx" + self.heap,
+            "-XX:+UseSerialGC", "-XX:-UsePerfData",
+            *os.environ.get("MEERKAT_CASSANDRA_OPTIONS", "-XX:TieredStopAtLevel=1").split(),
+            "-javaagent:" + jamm, *(f"--add-opens={p}=ALL-UNNAMED" for p in OPENS),
+            *(f"-D{name}={value}" for name, value in properties.items()), "-cp", ":".join(self.jars),
+            "org.apache.cassandra.service.CassandraDaemon")
+
+    def start(self):
+        self.process = self.run()
+        deadline = time.monotonic() + START_TIMEOUT
+        while not self.answers():
+            assert self.process.poll() is None and time.monotonic() < deadline, self.log()
+            time.sleep(0.2)
+        return self
+
+    def answers(self):
+        try:
+            return bool(self.cql("SELECT key FROM system.local"))
+        except (OSError, CqlError):
+            return False
+
+
+def shared():
+    """The node in MEERKAT_CASSANDRA, or a new one; it has the keyspace."""
+    address, _, port = os.environ.get("MEERKAT_CASSANDRA", "").rpartition(":")
+    node = Endpoint(address, int(port)) if address else Cassandra(heap="1g")
+    node.make_keyspace()
+    return node
+
+
+def install(folder, version=VERSION):
+    with tempfile.TemporaryDirectory() as project:
+        with open(os.path.join(project, "pom.xml"), "w") as f:
+            f.write("<project><modelVersion>4.0.0</modelVersion><groupId>meerkat</groupId>"
+                    "<artifactId>cassandra</artifactId><version>1</version><dependencies><dependency>"
+                    "<groupId>org.apache.cassandra</groupId><artifactId>cassandra-all</artifactId>"
+                    f"<version>{version}</version></dependency></dependencies></project>")
+        return subprocess.call(["mvn", "-q", "-B", "dependency:copy-dependencies", "-DincludeScope=runtime",
+                                "-DoutputDirectory=" + os.path.abspath(folder)], cwd=project)
+
+
+def run(*command):
+    node = shared()
+    return subprocess.call(command, env={**os.environ, "MEERKAT_CASSANDRA": f"{node.address}:{node.port}"})
+
+
+if __name__ == "__main__":
+    sys.exit({"install": install, "run": run}[sys.argv[1]](*sys.argv[2:]))

@@ -1,0 +1,198 @@
+"""OpenSearch servers for tests.
+
+MEERKAT_OPENSEARCH_DIR names conda-forge's installation, from which servers are started. MEERKAT_OPENSEARCH
+is the HOST:PORT of a running OpenSearch or Elasticsearch, which shared() then takes instead. Without them
+such tests are skipped. To run a command while a server runs, with MEERKAT_OPENSEARCH set:
+
+    PYTHONPATH=test/lib python3 -m mk.opensearch COMMAND...
+"""
+
+import atexit
+import functools
+import hashlib
+import http.client
+import json
+import os
+import shutil
+import subprocess
+import sys
+import time
+
+from .database import Database
+from .server import Ports
+
+START_TIMEOUT = 600                    # a start takes 25 s of CPU time
+UID_EPOCH_MS = 1577836800000           # of core/base/uid.c
+
+
+def skip():
+    import pytest                      # not needed by what is no test
+    pytest.skip("no OpenSearch, see test/README.md")
+
+
+class Client:
+    """Asks the server at `host`, which is HOST:PORT."""
+
+    kind = "opensearch"
+
+    def __init__(self, host):
+        self.host = host
+
+    def request(self, method, path, body=None):
+        """The status, and the answer's JSON. A list as body is sent as lines."""
+        connection = http.client.HTTPConnection(self.host, timeout=300)
+        if body is not None:
+            body = "".join(json.dumps(x) + "\n" for x in (body if isinstance(body, list) else [body]))
+        try:
+            connection.request(method, path, body, {"Content-Type": "application/json"})
+            answer = connection.getresponse()
+            return answer.status, json.loads(answer.read())
+        finally:
+            connection.close()
+
+    def call(self, method, path, body=None):
+        status, answer = self.request(method, path, body)
+        assert status < 300, answer
+        return answer
+
+    def rows(self, index):
+        """The documents of an index, up to 10,000."""
+        self.call("POST", "/%s/_refresh" % index)
+        return [hit["_source"] for hit in self.call("GET", "/%s/_search?size=10000" % index)["hits"]["hits"]]
+
+    def count(self, index):
+        """The documents that searches see; -1 if the server can't tell."""
+        return self.request("GET", "/%s/_count" % index)[1].get("count", -1)
+
+    def fill_archive(self, prefix, account, times):
+        """Writes the messages n0, n1 ... at these times (ms) straight into an account's archive, in the
+        stored format of storage/opensearch/document.c."""
+        partition = hashlib.sha256(b"".join((len(x) + 2 ** 63).to_bytes(8, "big") + x for x in (
+            account.domain.encode(), account.user.encode()))).hexdigest()[:32]
+        for start in range(0, len(times), 5000):
+            lines = []
+            for k, ms in enumerate(times[start:start + 5000], start):
+                id_ = (ms - UID_EPOCH_MS) << 22
+                stanza = ("<message xmlns='jabber:client' type='chat' from='far@example.net/r' to='%s'>"
+                          "<body>n%d</body></message>" % (account.jid, k))
+                address = {"_id": "%s%016x" % (partition, id_ + 2 ** 63), "routing": partition[:8]}
+                lines += [{"create": address},
+                          {"PARTITION": partition, "domain": account.domain, "user": account.user, "id": id_,
+                           "peer": "far@example.net", "flags": 0, "size": len(stanza), "stanza": stanza}]
+            assert not self.call("POST", "/%sarchive_box/_bulk?filter_path=errors" % prefix, lines)["errors"]
+
+    def drop(self, prefix):
+        names = list(self.call("GET", "/%s*/_alias" % prefix))
+        if names:
+            self.call("DELETE", "/" + ",".join(names))
+
+    def settings_for(self, name, **more):
+        return {"plugin": "opensearch", "host": self.host, "prefix": prefix_of(name), "timeout": "2m", **more}
+
+
+def prefix_of(name):
+    return "mk%d-%s-" % (os.getpid(), name.lower())
+
+
+def link_or_copy(source, target):
+    try:
+        os.link(source, target)
+    except OSError:
+        shutil.copy2(source, target)
+
+
+class OpenSearch(Client, Database):
+    """One node. settings: more lines for opensearch.yml. is_tuned: with Java's optimising compiler, which
+    is for measurements, as it costs much CPU time at first."""
+
+    user = "opensearch"
+
+    def __init__(self, settings=None, heap="512m", is_tuned=False, start=True):
+        installed = os.environ.get("MEERKAT_OPENSEARCH_DIR") or skip()
+        Database.__init__(self, "mk-opensearch-")
+        (port, self.lock), (self.transport_port, self.transport_lock) = Ports.take(), Ports.take()
+        Client.__init__(self, "127.0.0.1:%d" % port)
+        self.java = "-Xms%s -Xmx%s" % (heap, heap) + ("" if is_tuned else " -XX:TieredStopAtLevel=1")
+        self.settings = {
+            "network.host": "127.0.0.1", "http.port": port, "transport.port": self.transport_port,
+            "path.data": self.path("own", "data"), "path.logs": self.path("own", "logs"),
+            "cluster.routing.allocation.disk.threshold_enabled": False,
+            **({"discovery.type": "single-node"} if settings is None else settings)}
+        # OpenSearch refuses to run as root, and another user may not be able to reach the installation.
+        shutil.copytree(installed, self.path("program"), symlinks=True, copy_function=link_or_copy)
+        self.home = self.path("program", "libexec", "opensearch")
+        os.makedirs(os.path.join(self.home, "plugins"), exist_ok=True)
+        shutil.copytree(os.path.join(self.home, "config"), self.path("own", "config"))
+        os.mkdir(self.path("own", "tmp"))
+        with open(self.path("own", "config", "jvm.options"), "r+") as f:
+            kept = [line for line in f if "logs/" not in line and "HeapDump" not in line]
+            f.seek(0)
+            f.truncate()
+            f.writelines(kept)
+        if start:
+            self.start()
+
+    def run(self):
+        with open(self.path("own", "config", "opensearch.yml"), "w") as f:
+            f.writelines("%s: %s\n" % (key, json.dumps(value)) for key, value in self.settings.items())
+        self.own(self.path("own"))
+        return self.spawn(
+            "env", "OPENSEARCH_JAVA_HOME=" + self.path("program", "lib", "jvm"),
+            "OPENSEARCH_PATH_CONF=" + self.path("own", "config"),
+            "OPENSEARCH_TMPDIR=" + self.path("own", "tmp"), "OPENSEARCH_JAVA_OPTS=" + self.java,
+            os.path.join(self.home, "bin", "opensearch"))
+
+    def start(self):
+        self.process = self.run()
+        return self.wait()
+
+    def wait(self):
+        deadline = time.monotonic() + START_TIMEOUT
+        while not self.answers():
+            assert self.process.poll() is None and time.monotonic() < deadline, self.log()
+            time.sleep(0.2)
+        return self
+
+    def answers(self):
+        try:
+            return self.request("GET", "/_cluster/health?wait_for_status=yellow&timeout=1s")[0] == 200
+        except OSError:
+            return False
+
+    def close(self):
+        super().close()
+        self.lock.close()
+        self.transport_lock.close()
+
+
+def start_all(nodes):
+    for node in nodes:
+        node.process = node.run()
+    for node in nodes:
+        node.wait()
+
+
+def cluster(n):
+    """A list of n running nodes that are one cluster."""
+    nodes = [OpenSearch({"node.name": "n%d" % k}, heap="256m", start=False) for k in range(n)]
+    for node in nodes:
+        node.settings.update({
+            "discovery.seed_hosts": ["127.0.0.1:%d" % x.transport_port for x in nodes],
+            "cluster.initial_cluster_manager_nodes": [x.settings["node.name"] for x in nodes]})
+    start_all(nodes)
+    nodes[0].call("GET", "/_cluster/health?wait_for_nodes=%d&timeout=4m" % n)
+    return nodes
+
+
+@functools.cache
+def shared():
+    """The server of this process."""
+    if "MEERKAT_OPENSEARCH" not in os.environ:
+        return OpenSearch()
+    client = Client(os.environ["MEERKAT_OPENSEARCH"])
+    atexit.register(client.drop, "mk%d-" % os.getpid())
+    return client
+
+
+if __name__ == "__main__":
+    sys.exit(subprocess.call(sys.argv[1:], env=dict(os.environ, MEERKAT_OPENSEARCH=shared().host)))
