@@ -3,6 +3,7 @@
 import atexit
 import ctypes
 import glob
+import importlib
 import os
 import pwd
 import shutil
@@ -172,7 +173,8 @@ _shared = {}
 
 
 def shared(kind):
-    """The one of this process."""
+    """The one of this process. Other kinds than pgsql and mysql have a module of their name."""
     if kind not in _shared:
-        _shared[kind] = of(kind)
+        _shared[kind] = (of(kind) if kind in ("pgsql", "mysql")
+                         else importlib.import_module("." + kind, __package__).shared())
     return _shared[kind]

@@ -2,9 +2,7 @@
 
 MEERKAT_OPENSEARCH_DIR names conda-forge's installation, from which servers are started. MEERKAT_OPENSEARCH
 is the HOST:PORT of a running OpenSearch or Elasticsearch, which shared() then takes instead. Without them
-such tests are skipped. To run a command while a server runs, with MEERKAT_OPENSEARCH set:
-
-    PYTHONPATH=test/lib python3 -m mk.opensearch COMMAND...
+such tests are skipped.
 """
 
 import atexit
@@ -14,8 +12,6 @@ import http.client
 import json
 import os
 import shutil
-import subprocess
-import sys
 import time
 
 from .database import Database
@@ -28,6 +24,15 @@ UID_EPOCH_MS = 1577836800000           # of core/base/uid.c
 def skip():
     import pytest                      # not needed by what is no test
     pytest.skip("no OpenSearch, see test/README.md")
+
+
+def uid_at(ms):
+    return (ms - UID_EPOCH_MS) << 22
+
+
+def archive_id(ms):
+    """What clients call the message that fill_archive has written for this time."""
+    return "%d" % uid_at(ms)
 
 
 class Client:
@@ -72,7 +77,7 @@ class Client:
         for start in range(0, len(times), 5000):
             lines = []
             for k, ms in enumerate(times[start:start + 5000], start):
-                id_ = (ms - UID_EPOCH_MS) << 22
+                id_ = uid_at(ms)
                 stanza = ("<message xmlns='jabber:client' type='chat' from='far@example.net/r' to='%s'>"
                           "<body>n%d</body></message>" % (account.jid, k))
                 address = {"_id": "%s%016x" % (partition, id_ + 2 ** 63), "routing": partition[:8]}
@@ -80,6 +85,27 @@ class Client:
                           {"PARTITION": partition, "domain": account.domain, "user": account.user, "id": id_,
                            "peer": "far@example.net", "flags": 0, "size": len(stanza), "stanza": stanza}]
             assert not self.call("POST", "/%sarchive_box/_bulk?filter_path=errors" % prefix, lines)["errors"]
+
+    def archive_rows(self, prefix, order, after, size):
+        return [hit["_source"] for hit in self.call("POST", "/%sarchive_box/_search" % prefix, {
+            "query": {"range": {"id": {"gt": after}}}, "sort": {"id": order}, "size": size,
+            "_source": ["id", "stanza"]})["hits"]["hits"]]
+
+    def newest_id(self, prefix):
+        self.call("POST", "/%sarchive_box/_refresh" % prefix)
+        return max((row["id"] for row in self.archive_rows(prefix, "desc", 0, 1)), default=0)
+
+    def archived_since(self, prefix, after):
+        """How many ids above `after` there are, and how many of them have two rows and a text."""
+        newest, has_text = self.newest_id(prefix), {}
+        while after < newest:
+            rows = self.archive_rows(prefix, "asc", after, 10000)
+            # The last id of a full page may have another row.
+            after = rows[-1]["id"] - (len(rows) == 10000)
+            for row in rows:
+                if row["id"] <= after:
+                    has_text.setdefault(row["id"], []).append(row["stanza"] is not None)
+        return len(has_text), sum(len(rows) == 2 and any(rows) for rows in has_text.values())
 
     def drop(self, prefix):
         names = list(self.call("GET", "/%s*/_alias" % prefix))
@@ -192,7 +218,3 @@ def shared():
     client = Client(os.environ["MEERKAT_OPENSEARCH"])
     atexit.register(client.drop, "mk%d-" % os.getpid())
     return client
-
-
-if __name__ == "__main__":
-    sys.exit(subprocess.call(sys.argv[1:], env=dict(os.environ, MEERKAT_OPENSEARCH=shared().host)))

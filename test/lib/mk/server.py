@@ -185,12 +185,12 @@ class Server:
         }
 
     def storage(self):
-        name = os.environ.get("MEERKAT_TEST_STORAGE", "sqlite")
-        if name not in ("pgsql", "mysql"):
-            return {"default": name}
+        default, *features = os.environ.get("MEERKAT_TEST_STORAGE", "sqlite").split(",")
+        chosen = {"default": default, **dict(f.split("=") for f in features)}
         # a schema for each folder: a second server there finds the first one's
-        return {"default": name, "backends": {name: database.shared(name).settings_for(
-            os.path.basename(self.folder))}}
+        backends = {kind: database.shared(kind).settings_for(os.path.basename(self.folder))
+                    for kind in chosen.values() if kind not in ("sqlite", "memory", "dqlite")}
+        return {**chosen, "backends": backends} if backends else chosen
 
     # ---- life ---------------------------------------------------------------
 
