@@ -236,6 +236,7 @@ const char *remote_option(const struct remote *r, const char *name, const char *
 bool convert_remote(const char *url);
 
 /* The readers. Each adds all rows by sorted_row and record_*, or calls fail. */
+void cassandra_read(const struct remote *r);
 void elasticsearch_read(const struct remote *r);
 
 /* ---- sql.c, dump.c ------------------------------------------------------------------------------ */

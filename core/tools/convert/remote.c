@@ -28,6 +28,7 @@ static const struct reader {
 	const char *options;           /* its own, with spaces between          */
 	void (*read)(const struct remote *r);
 } readers[] = {
+	{ "cassandra", 9042, "consistency", cassandra_read },
 #ifdef WITH_CURL
 	{ "elasticsearch", 9200, "index room_index", elasticsearch_read },
 #endif
