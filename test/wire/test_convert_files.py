@@ -214,6 +214,69 @@ def test_what_a_mongooseim_has_and_meerkat_lacks_is_named(config):
         assert note in made.stderr and note in made.stdout
 
 
+DATABASES = {
+    "cassandra": ("""
+[outgoing_pools.cassandra.default.connection]
+  servers = [{host = "db1.test", port = 9043}, {host = "::1"}]
+  auth.plain = {username = "chat", password = "a: b"}
+  tls = {verify_mode = "none", ciphers = "HIGH"}
+[outgoing_pools.cassandra.spare.connection]
+[modules.mod_mam]
+  backend = "cassandra"
+  pm = {}
+  muc.backend = "rdbms"
+""", ["  archive: cassandra\n", 'cassandra: { host: "db1.test:9043, [::1]", keyspace: mongooseim, '
+      'user: chat, password: "a: b", tls: require }'],
+        ["import cassandra://", "connection.tls.ciphers", "outgoing_pools.cassandra.spare", "not to rdbms"]),
+    "elasticsearch": ("""
+[outgoing_pools.elastic.default.connection]
+  host = "es.test"
+  port = 9201
+[modules.mod_mam]
+  pm.backend = "elasticsearch"
+""", ["  archive: opensearch\n", "opensearch: { host: es.test, port: 9201 }", "mam: { search: true }"],
+        ["import elasticsearch://"]),
+    "riak": ("""
+[outgoing_pools.riak.default.connection]
+  address = "kv.test"
+  port = 8087
+  credentials = {user = "chat", password = "secret"}
+[auth.riak]
+[modules]
+  mod_roster.backend = "riak"
+  mod_vcard.backend = "riak"
+  mod_private.backend = "riak"
+  mod_privacy.backend = "riak"
+  mod_blocking.backend = "riak"
+  mod_offline.backend = "riak"
+  mod_last.backend = "riak"
+  mod_mam.backend = "riak"
+""", ["auth: [ internal ]", "  accounts: riak\n", "  offline: riak\n",
+      "riak: { host: kv.test, user: chat, password: secret }"],
+        ["import riak://", "connection.port", "archives go to the default backend"]),
+    "redis": ("""sm_backend = "redis"
+[outgoing_pools.redis.default.connection]
+  host = "cache.test"
+  database = 2
+[outgoing_pools.rdbms.default.connection]
+  driver = "pgsql"
+[modules.mod_vcard]
+  backend = "ldap"
+""", ["sessions-redis: { host: cache.test, database: 2 }"],
+        ["JSON", "outgoing_pools.rdbms.default", "mod_vcard: backend ldap"]),
+    "mnesia": ("[auth.internal]\n[modules.mod_roster]\n", ["  default: dqlite\n"], ["mnesia dump"])}
+
+
+@pytest.mark.parametrize("database", DATABASES)
+def test_databases_of_a_mongooseim(config, database):
+    toml, parts, notes = DATABASES[database]
+    made = config("mongooseim.toml", HOSTS + toml)
+    for part in parts:
+        assert made.stdout.count(part) == 1, made.stdout
+    for note in notes:
+        assert note in made.stderr and note in made.stdout
+
+
 @pytest.mark.parametrize("toml, yaml", [
     (r'"a\"b\\c"', r'"a\"b\\c"'), (r"'a\tb'", r'"a\\tb"'), ('"""\r\none\ntwo"""', r'"one\x0atwo"'),
     ('"""one \\\n    two"""', '"one two"'), ('"""say "hi""""', r'"say \"hi\""'), ("'''it's'''", '"it\'s"'),

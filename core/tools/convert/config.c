@@ -36,7 +36,7 @@ static const struct module { const char *theirs, *ours, *settings; } modules[] =
 	{ "mod_http_upload", "upload", "host=host name=name max_size=max_size max_file_size=max_size" },
 	{ "mod_inbox", "inbox", "" },
 	{ "mod_last", "last", "" },
-	{ "mod_mam", "mam", "max_result_limit=max_page default_result_limit=page" },
+	{ "mod_mam", "mam", "max_result_limit=max_page default_result_limit=page full_text_search=search" },
 	{ "mod_muc", "muc", "host=host name=name max_users=max_users history_size=history" },
 	{ "mod_muc_light", "muc-light", "host=host equal_occupants=equal_occupants blocking=blocking "
 		"all_can_configure=all_can_configure all_can_invite=all_can_invite "
@@ -83,7 +83,7 @@ static const char *const hints[][2] = {
 
 static struct mk_arena *arena;
 static const struct mk_node *macros;   /* define_macro of an ejabberd.yml       */
-static struct mk_buf notes, listeners, components, hosts, sources;
+static struct mk_buf notes, listeners, components, hosts, sources, storage, backends;
 static struct plugin { const char *name; struct mk_buf settings; } plugins[64];
 static const char *level = "info", *certificate, *key, *stanza;
 
@@ -272,7 +272,7 @@ static void take_modules(const struct mk_node *all)
 
 static void take_source(const char *theirs)
 {
-	static const char own[] = " internal mnesia sql rdbms ";
+	static const char own[] = " internal mnesia sql rdbms riak ";
 	const char *source = strstr(own, mk_arena_printf(arena, " %s ", theirs)) != NULL ? "internal"
 		: strcmp(theirs, "ldap") == 0 ? "ldap" : NULL;
 
@@ -454,6 +454,177 @@ static void from_ejabberd(const struct mk_node *root)
 		"log_rotate_size ", "");
 }
 
+/* ---- MongooseIM's databases ------------------------------------------------------------------- */
+
+/* settings: "THEIRS=OURS ..." of a pool's connection. */
+static struct database {
+	const char *theirs, *pool, *ours, *settings, *advice;
+	bool is_used;
+} databases[] = {
+	{ "cassandra", "cassandra", "cassandra", "keyspace=keyspace username=user password=password",
+		"'meerkatctl import cassandra://HOST/KEYSPACE' brings the archives", false },
+	{ "elasticsearch", "elastic", "opensearch", "host=host port=port",
+		"Meerkat needs OpenSearch, or Elasticsearch from 7.10 on; "
+		"'meerkatctl import elasticsearch://HOST' brings the archives", false },
+	{ "riak", "riak", "riak", "address=host user=user password=password",
+		"Meerkat uses Riak's HTTP port, 8098 unless you name another; "
+		"'meerkatctl import riak://HOST' brings the data", false },
+	{ "redis", "redis", "sessions-redis", "host=host port=port database=database username=user "
+		"password=password", "the members of the sets are JSON; see the plugin sessions-redis", false },
+};
+enum { CASSANDRA, ELASTICSEARCH, RIAK, REDIS, DATABASES };
+
+/* The modules whose data we can keep in Riak, and our settings in the section `storage`. */
+static const char riak_features[] = "mod_roster=roster mod_vcard=vcard mod_private=private "
+	"mod_privacy=privacy mod_blocking=privacy mod_offline=offline";
+
+static void take_pool_tls(struct mk_buf *b, const struct mk_node *tls, const char *where)
+{
+	bool verifies = strcmp(get_text(tls, "verify_mode"), "none") != 0;
+
+	put_setting(b, "tls", verifies ? "verify" : "require");
+	if (verifies && *get_text(tls, "cacertfile") != '\0')
+		put_setting(b, "root_certificate", get_text(tls, "cacertfile"));
+	if (*get_text(tls, "certfile") != '\0')
+		put_setting(b, "certificate", get_text(tls, "certfile"));
+	if (*get_text(tls, "keyfile") != '\0')
+		put_setting(b, "private_key", get_text(tls, "keyfile"));
+	note_others(tls, " verify_mode cacertfile certfile keyfile ",
+		mk_arena_printf(arena, "%s.tls.", where));
+}
+
+/* Older versions have ip_address in the place of host. */
+static void take_pool_servers(struct mk_buf *b, const struct mk_node *servers)
+{
+	const char *all = "";
+
+	for (const struct mk_node *s = members(servers); s != NULL; s = s->next) {
+		const char *host = get_text(s, get(s, "host") != NULL ? "host" : "ip_address");
+		const char *port = get_text(s, "port");
+
+		all = mk_arena_printf(arena, strchr(host, ':') != NULL ? "%s%s[%s]%s%s" : "%s%s%s%s%s", all,
+			*all != '\0' ? ", " : "", host, *port != '\0' ? ":" : "", port);
+	}
+	if (*all != '\0')
+		put_setting(b, "host", all);
+}
+
+/* A login stands in the connection itself, in `credentials`, or in `auth.plain`. */
+static void take_pool_settings(struct mk_buf *b, const struct database *d, const struct mk_node *map,
+	const char *where)
+{
+	for (const struct mk_node *s = entries(map); s != NULL; s = s->next) {
+		const char *to = ours(d->settings, s->key);
+
+		if (to != NULL && *text_of(s) != '\0')
+			put_setting(b, to, text_of(s));
+		else if (to == NULL && strcmp(s->key, "tls") != 0 && strcmp(s->key, "servers") != 0 &&
+		         strcmp(s->key, "auth") != 0 && strcmp(s->key, "credentials") != 0)
+			note("%s.%s", where, s->key);
+	}
+}
+
+static void take_pool(struct mk_buf *b, struct database *d, const struct mk_node *root)
+{
+	const struct mk_node *c = get(get(get(get(root, "outgoing_pools"), d->pool), "default"), "connection");
+	const char *where = mk_arena_printf(arena, "outgoing_pools.%s.default.connection", d->pool);
+
+	d->is_used = true;
+	take_pool_servers(b, get(c, "servers"));
+	if (d == &databases[CASSANDRA] && get(c, "keyspace") == NULL)
+		put_setting(b, "keyspace", "mongooseim");
+	take_pool_settings(b, d, c, where);
+	take_pool_settings(b, d, get(c, "credentials"), where);
+	take_pool_settings(b, d, get(get(c, "auth"), "plain"), where);
+	if (get(c, "tls") != NULL)
+		take_pool_tls(b, get(c, "tls"), where);
+	note("%s: %s", d->theirs, d->advice);
+}
+
+static void map_feature(const char *feature, struct database *d, const struct mk_node *root)
+{
+	const char *line = mk_arena_printf(arena, "  %s: %s\n", feature, d->ours);
+	struct mk_buf b = { 0 };
+
+	if (strstr(mk_buf_z(&storage), line) == NULL)
+		mk_buf_addz(&storage, line);
+	if (d->is_used)
+		return;
+	take_pool(&b, d, root);
+	mk_buf_printf(&backends, "    %s: { %s }\n", d->ours, mk_buf_z(&b));
+	mk_buf_free(&b);
+}
+
+/* MongooseIM can choose one backend for the archives of users and another for those of rooms. */
+static void take_archive_backend(const struct mk_node *mam, const struct mk_node *root)
+{
+	const char *both = get(mam, "backend") != NULL ? get_text(mam, "backend") : "rdbms";
+	const struct mk_node *pm = get(mam, "pm"), *muc = get(mam, "muc");
+	const char *of_rooms = get(muc, "backend") != NULL ? get_text(muc, "backend") : both;
+	const char *theirs = get(pm, "backend") != NULL ? get_text(pm, "backend") : pm != NULL ? both : of_rooms;
+
+	if (muc != NULL && strcmp(theirs, of_rooms) != 0)
+		note("mod_mam: the archives of rooms go where those of users are, not to %s", of_rooms);
+	if (strcmp(theirs, "cassandra") == 0) {
+		map_feature("archive", &databases[CASSANDRA], root);
+	} else if (strcmp(theirs, "elasticsearch") == 0) {
+		map_feature("archive", &databases[ELASTICSEARCH], root);
+		if (get(mam, "full_text_search") == NULL)
+			put_setting(plugin("mam"), "search", "true");
+	} else if (strcmp(theirs, "rdbms") != 0) {
+		note("mod_mam: archives go to the default backend, not to %s", theirs);
+	}
+}
+
+/* Whether accounts or other lasting data are in Mnesia. */
+static bool uses_mnesia(const struct mk_node *root)
+{
+	static const char lasting[] = " mod_roster mod_vcard mod_private mod_privacy mod_blocking mod_offline "
+		"mod_last mod_muc mod_muc_light mod_pubsub ";
+
+	for (const struct mk_node *n = entries(get(root, "modules")); n != NULL; n = n->next)
+		if (strstr(lasting, mk_arena_printf(arena, " %s ", n->key)) != NULL &&
+		    strcmp(get_text(n, "backend"), "mnesia") == 0)
+			return true;
+	return get(get(root, "auth"), "internal") != NULL;
+}
+
+static void note_other_pools(const struct mk_node *pools)
+{
+	for (const struct mk_node *kind = entries(pools); kind != NULL; kind = kind->next) {
+		bool is_used = strcmp(kind->key, "ldap") == 0;
+
+		for (size_t k = 0; k < DATABASES; k++)
+			is_used |= databases[k].is_used && strcmp(kind->key, databases[k].pool) == 0;
+		note_others(kind, is_used ? " default " : "",
+			mk_arena_printf(arena, "outgoing_pools.%s.", kind->key));
+	}
+}
+
+static void take_databases(const struct mk_node *root)
+{
+	if (uses_mnesia(root)) {
+		MK_BUF_LIT(&storage, "  default: dqlite\n");
+		note("Mnesia: dqlite takes its place, and needs three nodes to survive the loss of one; "
+			"'meerkatctl import FILE' reads what 'mongooseimctl mnesia dump FILE' writes");
+	}
+	if (get(get(root, "auth"), "riak") != NULL)
+		map_feature("accounts", &databases[RIAK], root);
+	for (const struct mk_node *n = entries(get(root, "modules")); n != NULL; n = n->next) {
+		const char *theirs = get_text(n, "backend"), *feature = ours(riak_features, n->key);
+
+		if (strcmp(n->key, "mod_mam") == 0)
+			take_archive_backend(n, root);
+		else if (strcmp(theirs, "riak") == 0 && feature != NULL)
+			map_feature(feature, &databases[RIAK], root);
+		else if (strstr("  mnesia cets rdbms ", mk_arena_printf(arena, " %s ", theirs)) == NULL)
+			note("%s: backend %s", n->key, theirs);
+	}
+	if (strcmp(get_text(get(root, "general"), "sm_backend"), "redis") == 0)
+		take_pool(plugin(databases[REDIS].ours), &databases[REDIS], root);
+	note_other_pools(get(root, "outgoing_pools"));
+}
+
 /* ---- MongooseIM ------------------------------------------------------------------------------- */
 
 static void take_mongooseim_listener(const char *kind, const struct mk_node *n)
@@ -524,8 +695,9 @@ static void from_mongooseim(const struct mk_node *root)
 			get_text(ldap, "password"),
 			get_text(get(get(root, "auth"), "ldap"), "base"));
 	take_modules(get(root, "modules"));
-	note_others(general, " hosts loglevel default_server_domain ", "general.");
-	note_others(root, " general listen auth modules internal_databases services ", "");
+	take_databases(root);
+	note_others(general, " hosts loglevel default_server_domain sm_backend ", "general.");
+	note_others(root, " general listen auth modules internal_databases services outgoing_pools ", "");
 }
 
 /* ---- all of it -------------------------------------------------------------------------------- */
@@ -546,6 +718,10 @@ static void print(const char *path)
 		"level: %s }\n", level);
 	if (stanza != NULL && atol(stanza) >= 10000 && atol(stanza) <= 16 << 20)
 		mk_buf_printf(&b, "limits: { stanza: %ld }\n", atol(stanza));
+	if (storage.n > 0)
+		mk_buf_printf(&b, "storage:\n%s", mk_buf_z(&storage));
+	if (backends.n > 0)
+		mk_buf_printf(&b, "  backends:\n%s", mk_buf_z(&backends));
 	mk_buf_printf(&b, "host_types:\n  people:\n    auth: [ %s ]\n    plugins:\n",
 		sources.n > 0 ? mk_buf_z(&sources) : "internal");
 	for (struct plugin *p = plugins; p->name != NULL; p++)
@@ -607,7 +783,7 @@ void convert_config(const char *path)
 	mk_diag_fini(&d);
 	for (struct plugin *p = plugins; p->name != NULL; p++)
 		mk_buf_free(&p->settings);
-	struct mk_buf *all[] = { &notes, &listeners, &components, &hosts, &sources };
+	struct mk_buf *all[] = { &notes, &listeners, &components, &hosts, &sources, &storage, &backends };
 	for (size_t k = 0; k < sizeof all / sizeof *all; k++)
 		mk_buf_free(all[k]);
 	mk_arena_free(&arena);
