@@ -50,7 +50,7 @@ static void add_preference(struct mk_arena *a, const struct mk_str *cell)
 	struct mk_str address = cell[1], behaviour = cell[2];
 	const char *known = address.n == 0 ? "ANR" : "AN";
 
-	if (behaviour.n != 1 || memchr(known, *behaviour.p, strlen(known)) == NULL)
+	if (behaviour.n != 1 || *behaviour.p == '\0' || strchr(known, *behaviour.p) == NULL)
 		out_left("archive preferences in a form that is not known");
 	else
 		sorted_row(&tables.prefs, owner_of_jid(a, cell[0]), "",

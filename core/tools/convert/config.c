@@ -470,7 +470,8 @@ static struct database {
 		"Meerkat uses Riak's HTTP port, 8098 unless you name another; "
 		"'meerkatctl import riak://HOST' brings the data", false },
 	{ "redis", "redis", "sessions-redis", "host=host port=port database=database username=user "
-		"password=password", "the members of the sets are JSON; see the plugin sessions-redis", false },
+		"password=password",
+		"the members of the sets are JSON; see the plugin sessions-redis", false },
 };
 enum { CASSANDRA, ELASTICSEARCH, RIAK, REDIS, DATABASES };
 
@@ -526,7 +527,8 @@ static void take_pool_settings(struct mk_buf *b, const struct database *d, const
 
 static void take_pool(struct mk_buf *b, struct database *d, const struct mk_node *root)
 {
-	const struct mk_node *c = get(get(get(get(root, "outgoing_pools"), d->pool), "default"), "connection");
+	const struct mk_node *pools = get(get(root, "outgoing_pools"), d->pool);
+	const struct mk_node *c = get(get(pools, "default"), "connection");
 	const char *where = mk_arena_printf(arena, "outgoing_pools.%s.default.connection", d->pool);
 
 	d->is_used = true;
@@ -561,7 +563,8 @@ static void take_archive_backend(const struct mk_node *mam, const struct mk_node
 	const char *both = get(mam, "backend") != NULL ? get_text(mam, "backend") : "rdbms";
 	const struct mk_node *pm = get(mam, "pm"), *muc = get(mam, "muc");
 	const char *of_rooms = get(muc, "backend") != NULL ? get_text(muc, "backend") : both;
-	const char *theirs = get(pm, "backend") != NULL ? get_text(pm, "backend") : pm != NULL ? both : of_rooms;
+	const char *theirs = get(pm, "backend") != NULL ? get_text(pm, "backend")
+		: pm != NULL ? both : of_rooms;
 
 	if (muc != NULL && strcmp(theirs, of_rooms) != 0)
 		note("mod_mam: the archives of rooms go where those of users are, not to %s", of_rooms);
@@ -579,8 +582,8 @@ static void take_archive_backend(const struct mk_node *mam, const struct mk_node
 /* Whether accounts or other lasting data are in Mnesia. */
 static bool uses_mnesia(const struct mk_node *root)
 {
-	static const char lasting[] = " mod_roster mod_vcard mod_private mod_privacy mod_blocking mod_offline "
-		"mod_last mod_muc mod_muc_light mod_pubsub ";
+	static const char lasting[] = " mod_roster mod_vcard mod_private mod_privacy mod_blocking "
+		"mod_offline mod_last mod_muc mod_muc_light mod_pubsub ";
 
 	for (const struct mk_node *n = entries(get(root, "modules")); n != NULL; n = n->next)
 		if (strstr(lasting, mk_arena_printf(arena, " %s ", n->key)) != NULL &&
