@@ -156,7 +156,7 @@ static bool receive(struct cql_client *c, struct mk_arena *a, struct cql_reply *
 
 static int log_in(struct cql_client *c, struct mk_arena *a)
 {
-	struct cql_reply r;
+	struct cql_reply r = { 0 };
 
 	cql_write_startup(&c->out, 0);
 	if (!receive(c, a, &r))
@@ -251,7 +251,7 @@ static bool exchange(struct cql_client *c, struct cql_request *q, size_t n, stru
 	struct cql_request *flying[CQL_IN_FLIGHT] = { 0 };
 	int16_t idle[CQL_IN_FLIGHT];
 	size_t next = 0, idles = 0;
-	struct cql_reply r;
+	struct cql_reply r = { 0 };
 
 	for (size_t i = 0; i < n; i++)
 		if (!q[i].is_answered && !prepare(c, &q[i], a))
@@ -263,7 +263,8 @@ static bool exchange(struct cql_client *c, struct cql_request *q, size_t n, stru
 			if (q[next].is_answered)
 				continue;
 			flying[idle[--idles]] = &q[next];
-			cql_write_request(&c->out, idle[idles], q[next].statements, q[next].n, &q[next].options);
+			cql_write_request(&c->out, idle[idles], q[next].statements, q[next].n,
+				&q[next].options);
 			count(c, CQL_METRIC_REQUESTS);
 		}
 		if (idles == CQL_IN_FLIGHT)
@@ -307,7 +308,8 @@ static enum outcome review(struct cql_client *c, struct cql_request *q, size_t n
 		if (q->reply.opcode != CQL_ERROR)
 			continue;
 		/* A conditional write can be unavailable or overloaded in its last phase. */
-		q->is_uncertain |= !is_refusal(e) || (q->options.serial_consistency != 0 && e < CQL_SYNTAX_ERROR);
+		q->is_uncertain |= !is_refusal(e) ||
+			(q->options.serial_consistency != 0 && e < CQL_SYNTAX_ERROR);
 		if (e == CQL_UNPREPARED)
 			forget_prepared(c);
 		if (e != CQL_UNPREPARED || round == ROUNDS)
@@ -327,7 +329,8 @@ static enum outcome review(struct cql_client *c, struct cql_request *q, size_t n
 bool cql_run(struct cql_client *c, struct cql_request *q, size_t n, struct mk_arena *a)
 {
 	for (size_t i = 0; i < n; i++)
-		q[i] = (struct cql_request){ .statements = q[i].statements, .n = q[i].n, .options = q[i].options };
+		q[i] = (struct cql_request){ .statements = q[i].statements, .n = q[i].n,
+			.options = q[i].options };
 	if (n == 0)
 		return true;
 	int e = cql_connect(c);
