@@ -272,6 +272,9 @@ void mk_pool_submit(struct mk_pool *p, struct mk_job *j)
 	struct flow *f;
 
 	mk_assert(!has_done || mk_self != NULL);
+	/* What the job posts must not overtake what this worker has posted. */
+	if (mk_self != NULL && mk_self->held_posts.n != 0)
+		mk_worker_prepare_output();
 	j->home = mk_self;
 	j->since = mk_now_usec();
 	j->cause = has_done ? mk_cause : 0;

@@ -216,6 +216,7 @@ static void worker_free(struct own *o)
 		mk_mailbox_fini(&w->mailbox);
 	mk_arena_fini(&w->turn);
 	mk_buf_free(&w->scratch);
+	mk_buf_free(&w->held_posts);
 	mk_free(w->read_buf);
 	free(o);
 }
@@ -348,9 +349,27 @@ struct mk_worker *mk_worker(unsigned index)
 	return &workers[index]->w;
 }
 
+struct held_post { struct mk_worker *to; struct mk_msg *msg; };
+
 void mk_worker_post(struct mk_worker *w, struct mk_msg *m)
 {
-	mk_mailbox_put(&w->mailbox, m);
+	if (mk_self != NULL && mk_self->before_output != NULL)
+		mk_buf_add(&mk_self->held_posts, &(struct held_post){ w, m }, sizeof(struct held_post));
+	else
+		mk_mailbox_put(&w->mailbox, m);
+}
+
+void mk_worker_run_before_output(void)
+{
+	struct mk_buf *held = &mk_self->held_posts;
+	const struct held_post *posts;
+
+	mk_self->before_output();
+	mk_self->before_output = NULL;
+	posts = (const struct held_post *)held->p;
+	for (size_t i = 0; i < held->n / sizeof(*posts); i++)
+		mk_mailbox_put(&posts[i].to->mailbox, posts[i].msg);
+	mk_buf_clear(held);
 }
 
 void mk_worker_run(struct mk_task *t)

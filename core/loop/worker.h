@@ -31,6 +31,7 @@ struct mk_worker {
 	struct mk_list backlog;        /* of mk_task, FIFO, a part per turn     */
 	unsigned backlog_n;
 	void (*before_output)(void);   /* mk_worker_before_output               */
+	struct mk_buf held_posts;      /* messages that wait for before_output  */
 	struct mk_wheel wheel;
 	struct mk_arena turn;          /* reset at the end of each turn         */
 	struct mk_buf scratch;         /* for one function's use at a time      */
@@ -67,7 +68,8 @@ void mk_worker_job_left(void);
 void mk_worker_job_home(void);
 struct mk_worker *mk_worker(unsigned index);
 
-/* m->fn(m) runs on w; FIFO per sending thread. Any thread. */
+/* m->fn(m) runs on w; FIFO per sending thread. Any thread. From a worker it counts as output
+ * (mk_worker_before_output), because w may write to a socket at once. */
 void mk_worker_post(struct mk_worker *w, struct mk_msg *m);
 /* Runs t in this turn, after what is queued; in the next one when this turn has
  * run MK_TURN_TASKS. A t that is queued already stays where it is. Its own
@@ -80,15 +82,12 @@ void mk_worker_at_turn_end(struct mk_task *t);
 /* fn runs once before this worker's next output, at the latest at the end of the turn. There is room for one
  * function, which is the journal's. */
 static inline void mk_worker_before_output(void (*fn)(void)) { mk_self->before_output = fn; }
+void mk_worker_run_before_output(void);
 /* To be called before any write to a socket. */
 static inline void mk_worker_prepare_output(void)
 {
-	void (*fn)(void) = mk_self->before_output;
-
-	if (fn != NULL) {
-		mk_self->before_output = NULL;
-		fn();
-	}
+	if (mk_self->before_output != NULL)
+		mk_worker_run_before_output();
 }
 /* For what may wait while the worker is busy. Behind the tasks for its end, each turn runs the
  * oldest of the backlog: MK_TURN_BACKLOG, or a sixteenth if that is more. The next turn then begins

@@ -701,6 +701,53 @@ static void test_workers_can_be_called_together(void **state)
 	mk_workers_stop();
 }
 
+static _Atomic bool is_prepared;
+static _Atomic int posts_seen, posts_early;
+
+static void prepare(void)
+{
+	/* Time for the other worker to run what it has got too early. */
+	poll(NULL, 0, 50);
+	is_prepared = true;
+}
+
+static void see_post(struct mk_msg *m)
+{
+	if (!is_prepared || MK_CONTAINER(m, struct note, m)->i != posts_seen)
+		posts_early++;
+	posts_seen++;
+}
+
+static void post_before_and_after_output(struct mk_worker *w, void *arg)
+{
+	struct note *notes = arg;
+
+	if (w->index != 0)
+		return;
+	mk_worker_before_output(prepare);
+	mk_worker_post(mk_worker(1), &notes[0].m);
+	mk_worker_post(mk_worker(1), &notes[1].m);
+	mk_worker_prepare_output();
+	mk_worker_post(mk_worker(1), &notes[2].m);
+	/* Nothing is written to a socket after this one, so the end of the turn sends it. */
+	mk_worker_before_output(prepare);
+	mk_worker_post(mk_worker(1), &notes[3].m);
+}
+
+static void test_posts_wait_for_what_precedes_output(void **state)
+{
+	struct note notes[4];
+
+	(void)state;
+	for (int i = 0; i < 4; i++)
+		notes[i] = (struct note){ .m.fn = see_post, .i = i };
+	assert_int_equal(mk_workers_start(2, NULL, NULL), 0);
+	mk_workers_call_together(post_before_and_after_output, notes);
+	WAIT_FOR(posts_seen == 4);
+	mk_workers_stop();
+	assert_int_equal(posts_early, 0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -719,6 +766,7 @@ int main(void)
 		cmocka_unit_test(test_hushed_workers_only_end_what_they_do),
 		cmocka_unit_test(test_the_last_workers_hear_only_what_is_being_closed),
 		cmocka_unit_test(test_workers_can_be_called_together),
+		cmocka_unit_test(test_posts_wait_for_what_precedes_output),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

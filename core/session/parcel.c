@@ -86,10 +86,6 @@ void mk_parcel_send(struct mk_parcel *p)
 		p->task.run = run_task;
 		mk_worker_run(&p->task);
 	} else {
-		/* The answer to an IQ tells its client that earlier stanzas were handled. The other worker
-		 * may send it at once, so this one writes their journal records first. */
-		if (p->stanza != NULL && p->stanza->kind == MK_IQ && mk_self != NULL)
-			mk_worker_prepare_output();
 		p->msg.fn = arrived;
 		mk_worker_post(p->dest.worker, &p->msg);
 	}
