@@ -75,7 +75,7 @@ static void pass_on(struct mk_parcel *p, unsigned hook, struct mk_entity *e)
 
 	if (hook == MK_HOOK_s2s_in) {
 		if (p->kind == &recovered)
-			mk_redeliver(p->stanza, p->to);
+			mk_route_replayed(p->stanza, p->to);
 		else
 			mk_route(&p->stanza, p->to);
 	} else if (mk_claim_any(p->to, &at)) {         /* it may have been closed during a job */

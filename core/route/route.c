@@ -174,8 +174,8 @@ static __attribute__((noinline)) bool may_go(struct mk_parcel *p, unsigned hops)
 	return true;
 }
 
-/* Takes s, which is sealed. */
-static void send_parcel(const struct mk_parcel_kind *kind, struct mk_stanza *s,
+/* Takes s, which is sealed. NULL: it goes nowhere. */
+static inline struct mk_parcel *address_parcel(const struct mk_parcel_kind *kind, struct mk_stanza *s,
 	const struct mk_jid *to, unsigned hops)
 {
 	struct mk_parcel *p = mk_parcel_new(kind);
@@ -185,12 +185,12 @@ static void send_parcel(const struct mk_parcel_kind *kind, struct mk_stanza *s,
 	if (!find_destination(s, to, hops, &p->dest)) {
 		bounce_unroutable(s, to);
 		mk_parcel_free(p);
-		return;
+		return NULL;
 	}
 	MK_PROBE(stanza_routed, s->kind, MK_PROBE_JID(s->from), MK_PROBE_JID(to));
 	if (MK_UNLIKELY(mk_cluster != NULL) && !may_go(p, hops)) {
 		mk_parcel_free(p);
-		return;
+		return NULL;
 	}
 	if (kind == &deliveries || kind == &onces)
 		mk_stage_routed(s, to);
@@ -199,7 +199,16 @@ static void send_parcel(const struct mk_parcel_kind *kind, struct mk_stanza *s,
 		p->ticket = mk_stanza_ref(mk_stanza_ticket(s));
 	else if (MK_UNLIKELY(p->dest.away != NULL))
 		mk_parcel_follows(p);
-	mk_parcel_send(p);
+	return p;
+}
+
+static void send_parcel(const struct mk_parcel_kind *kind, struct mk_stanza *s,
+	const struct mk_jid *to, unsigned hops)
+{
+	struct mk_parcel *p = address_parcel(kind, s, to, hops);
+
+	if (p != NULL)
+		mk_parcel_send(p);
 }
 
 void mk_route(struct mk_stanza **sp, const struct mk_jid *to)
@@ -307,14 +316,21 @@ static void stamp(struct mk_stanza **sp, const struct mk_jid *to)
 	mk_stanza_seal(s);
 }
 
-void mk_redeliver(struct mk_stanza *s, const struct mk_jid *to)
+static void send_late(struct mk_stanza *s, const struct mk_jid *to, void (*send)(struct mk_parcel *p))
 {
 	struct mk_stanza *late = mk_stanza_ref(s);
+	struct mk_parcel *p;
 
 	if (s->match == MK_M_MESSAGE)
 		stamp(&late, to);
-	send_parcel(&redeliveries, late, to, 0);
+	p = address_parcel(&redeliveries, late, to, 0);
+	if (p != NULL)
+		send(p);
 }
+
+void mk_redeliver(struct mk_stanza *s, const struct mk_jid *to) { send_late(s, to, mk_parcel_give_back); }
+
+void mk_route_replayed(struct mk_stanza *s, const struct mk_jid *to) { send_late(s, to, mk_parcel_send); }
 
 /* Recoveries whose chain has not ended. Not exact in a cluster, where they go to other nodes. */
 static _Atomic int64_t recovering;
@@ -329,7 +345,7 @@ static void recover_then(struct mk_event *e, enum mk_verdict v)
 	p->stanza = e->ev.stanza;
 	/* The room has its own records of a groupchat message; this one was kept only for the handlers. */
 	if (p->stanza->type != MK_TYPE_GROUPCHAT && mk_stage_of(p->stanza) != MK_STAGE_FINISHED)
-		mk_redeliver(p->stanza, e->ev.to);
+		mk_route_replayed(p->stanza, e->ev.to);
 	mk_parcel_free(p);
 	atomic_fetch_sub(&recovering, 1);
 }
@@ -372,7 +388,7 @@ void mk_recover(struct mk_stanza *s)
 			return;
 		if (s->to != NULL && mk_stage_of(s) != MK_STAGE_FINISHED &&
 		    (mk_stage_of(s) == MK_STAGE_ACCEPTED || !mk_filter_recovered(s)))
-			mk_redeliver(s, s->to);
+			mk_route_replayed(s, s->to);
 		return;
 	}
 	atomic_fetch_add(&recovering, 1);
@@ -554,6 +570,7 @@ static void deliver(struct mk_parcel *p, struct mk_entity *e)
 	mk_event_init(&ev, MK_HOOK_stanza_deliver, deliver_then, p);
 	ev.ev = (struct mk_ev_stanza){ .stanza = s, .entity = e, .from = s->from, .to = p->to,
 		.match = s->match };
+	ev.may_yield = !p->is_given_back;
 	p->stanza = NULL;
 	/* The guards have let it pass before the crash. */
 	if (MK_UNLIKELY(s->flags & MK_STANZA_REPLAYED) && p->kind == &redeliveries &&

@@ -42,6 +42,9 @@ void mk_bounce_later(struct mk_stanza *s, const struct mk_jid *to);
 /* route/send.c: s is answered with that error, which mk_send_checked may wait for. Any thread. */
 void mk_send_note_refusal(const struct mk_stanza *s, uint16_t error, const char *text);
 
+/* As mk_redeliver, for a stanza from the journal. It goes ahead of nothing: a replay is in order. */
+void mk_route_replayed(struct mk_stanza *s, const struct mk_jid *to);
+
 /* Answers p, for which there is no room in a queue, with resource-constraint. Takes p. */
 void mk_route_refuse(struct mk_parcel *p);
 

@@ -147,6 +147,13 @@ void mk_entity_queue(struct mk_entity *e, struct mk_parcel *p)
 	mk_list_push(queue_for(e, p), &p->task.node);
 }
 
+void mk_entity_queue_before(struct mk_entity *e, struct mk_list *next, struct mk_parcel *p)
+{
+	struct mk_list *queue = queue_for(e, p);
+
+	mk_list_insert_before(next != NULL ? next : queue, &p->task.node);
+}
+
 void mk_entity_queue_first(struct mk_entity *e, struct mk_parcel *p)
 {
 	mk_list_unshift(queue_for(e, p), &p->task.node);

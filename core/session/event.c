@@ -13,6 +13,7 @@
 #include "loop/worker.h"
 #include "plugin/async.h"
 #include "store/store.h"
+#include "session/parcel.h"
 #include "session/trace.h"
 #include "base/ban.h"
 
@@ -184,6 +185,34 @@ static void submit(struct parked *p)
 	}
 }
 
+static void resume_delivery(struct mk_parcel *parcel, struct mk_entity *entity)
+{
+	struct parked *p = parcel->data;
+
+	mk_parcel_free(parcel);
+	mk_entity_hold(entity);
+	mk_entity_unkeep(entity);
+	advance(&p->e);
+}
+
+/* A session may have ended during the job of a delivery. What it gave back is older, so it goes first. */
+static bool yields_to_given_back(struct parked *p)
+{
+	static const struct mk_parcel_kind resumption = { .run = resume_delivery };
+	struct mk_parcel *parcel;
+
+	if (!p->e.may_yield || p->entity == NULL || !mk_entity_has_given_back(p->entity))
+		return false;
+	parcel = mk_parcel_new(&resumption);
+	parcel->to = mk_jid_ref(p->entity->jid);
+	parcel->dest.worker = mk_self;
+	parcel->data = p;
+	mk_parcel_give_back(parcel);
+	mk_entity_keep(p->entity);
+	mk_entity_release(p->entity);
+	return true;
+}
+
 static void job_done(struct mk_job *j)
 {
 	struct parked *p = MK_CONTAINER(j, struct parked, job);
@@ -215,10 +244,10 @@ static void job_done(struct mk_job *j)
 	p->inst = NULL;
 	e->h++;
 	/* "Wait" is no answer of a job's. */
-	if (v == MK_NEXT || v == MK_WAIT)
-		advance(e);
-	else
+	if (v != MK_NEXT && v != MK_WAIT)
 		finish(e, v);
+	else if (!yields_to_given_back(p))
+		advance(e);
 }
 
 /* e on the heap, with its entity held. */

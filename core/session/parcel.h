@@ -54,6 +54,7 @@ struct mk_parcel {
 	bool is_loaded;                /* the entity's state was read for it (meerkat/claim.h) */
 	bool is_filtered;              /* it has passed stanza_service or s2s_out */
 	bool is_refused;               /* by a session whose backlog is full    */
+	bool is_given_back;            /* mk_parcel_give_back                   */
 	uint8_t hops;                  /* nodes that sent it on                 */
 	mk_post_fn *post;              /* mk_entity_post's                      */
 	struct mk_inst *inst;
@@ -80,6 +81,11 @@ static inline void mk_parcel_follows(struct mk_parcel *p)
 /* Hands p to its destination: this worker's run queue, another one's mailbox, or a node. Takes
  * p. */
 void mk_parcel_send(struct mk_parcel *p);
+/* give_back.c: the same for a stanza that its entity has had before. On this worker it goes ahead of the
+ * newer ones that are on their way to that entity. */
+void mk_parcel_give_back(struct mk_parcel *p);
+/* give_back.c: whether such parcels wait for e. */
+bool mk_entity_has_given_back(const struct mk_entity *e);
 /* Does what p is for, now; queues it if its entity is held. Takes p. */
 void mk_parcel_run(struct mk_parcel *p);
 /* Appends to what waits for e, which is held. Takes p. */
@@ -91,6 +97,8 @@ void mk_entity_forward(struct mk_entity *e);
 void mk_entity_sort(struct mk_entity *e);
 /* As mk_entity_queue, but before all others. */
 void mk_entity_queue_first(struct mk_entity *e, struct mk_parcel *p);
+/* As mk_entity_queue, but before this node of its queue. NULL: at the end. */
+void mk_entity_queue_before(struct mk_entity *e, struct mk_list *next, struct mk_parcel *p);
 
 /* Stanzas of others that may wait for one entity. Then messages and requests are refused.
  * Presence and answers may be ten times as many. */

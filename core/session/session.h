@@ -184,6 +184,7 @@ struct mk_event {
 	uint8_t hook;
 	bool taken, parked, is_watched;        /* w is valid                    */
 	bool is_refused;               /* by a session whose backlog is full    */
+	bool may_yield;                /* after a job, to stanzas that were given back */
 	uint64_t serial;
 	void (*then)(struct mk_event *e, enum mk_verdict v);
 	void *arg;                     /* then's                                */
@@ -201,7 +202,7 @@ static inline void mk_event_init(struct mk_event *e, unsigned hook,
 	void (*then)(struct mk_event *e, enum mk_verdict v), void *arg)
 {
 	e->hook = (uint8_t)hook;
-	e->taken = e->parked = e->is_watched = e->is_refused = false;
+	e->taken = e->parked = e->is_watched = e->is_refused = e->may_yield = false;
 	e->then = then;
 	e->arg = arg;
 	e->job_fn = NULL;

@@ -4,6 +4,7 @@ are those of version 1.6.3. Resumption is in test_sm_resume.py."""
 import pytest
 
 from mk import NS, child, children, name, ns, text, to_str
+from mk.process import freeze, thaw
 from mk.sm import failed
 
 BIND2 = "<bind xmlns='%s'>%%s</bind>" % NS.BIND2
@@ -271,6 +272,27 @@ def test_unacked_messages_go_on_at_a_clean_end(c, account, connect, sm):
     for m in got:
         delay = children(m, "delay", NS.DELAY)
         assert len(delay) == 1 and delay[0].get("from") == "meerkat.test", to_str(m)
+
+
+@pytest.mark.parametrize("ends_first", [False, True])
+def test_unacked_messages_stay_ahead_of_newer_ones(make_server, sm, ends_first):
+    """The new message and the end of the stream reach the worker in one turn. If the message is first,
+    the session ends while antispam looks up its sender."""
+    server = make_server({"server": {"workers": 1}})
+    c = sm(server.account(), server).login()
+    c.enable()
+    c.answers = False
+    with server.client(c.account).login("other", presence="") as other, \
+            server.client(server.account()).login() as b:
+        for i in range(3):
+            b.message(c.jid, str(i))
+            c.until(lambda e: name(e) == "message")
+        freeze(server.pid)
+        steps = [lambda: b.message(c.jid, "3"), lambda: c.send("</stream:stream>")]
+        for step in reversed(steps) if ends_first else steps:
+            step()
+        thaw(server.pid)
+        assert [text(other.until(lambda e: name(e) == "message"), "body") for _ in range(4)] == list("0123")
 
 
 def test_acked_messages_do_not(c, account, connect):
