@@ -143,8 +143,10 @@ static bool report_damage(const struct file *f)
 	else if (f->stray_marks > 0)
 		mk_log(NULL, MK_ERROR, "a journal file has damaged marks; no record is lost",
 			"file=%s/%s marks=%u", dir, f->name, f->stray_marks);
+	/* Damage to the last record looks the same as a write that was interrupted. */
 	if (s->has_torn_tail)
-		mk_log(NULL, MK_WARN, "a journal file ends with an incomplete record",
+		mk_log(NULL, MK_WARN, "a journal file ends with an incomplete or damaged record, which is "
+			"skipped; unless the power has failed, check the disk",
 			"file=%s/%s offset=%u records=%u", dir, f->name, s->used, s->records);
 	return s->has_damaged_head || s->gaps > 0 || f->stray_marks > 0 || s->has_torn_tail;
 }
