@@ -13,6 +13,7 @@ import xml.etree.ElementTree as ET
 import pytest
 
 from mk.http import Http
+from mk.inbox import until
 
 XRD = "{http://docs.oasis-open.org/ns/xri/xrd-1.0}"
 
@@ -121,7 +122,8 @@ def test_metrics_tell_of_the_process_and_its_certificates(s):
     assert value("process_virtual_memory_bytes") > value("process_resident_memory_bytes")
     assert 0 < value("process_cpu_seconds_total") <= s.cpu_seconds() + 1
     assert 10 < value("process_open_fds") < value("process_max_fds")
-    assert abs(value("process_open_fds") - len(os.listdir("/proc/%d/fd" % s.pid))) < 5
+    # The server may still be closing the connections of the test before.
+    until(lambda: abs(value("process_open_fds") - len(os.listdir("/proc/%d/fd" % s.pid))) < 5)
     assert time.time() - 3600 < value("process_start_time_seconds") <= time.time()
     assert value('meerkat_build_info{version="[0-9.]+"}') == 1
     row = [r for r in s.ctl_json("certificate", "list") if r["domain"] == s.domain][0]
