@@ -69,6 +69,7 @@ static int mk_adapter_open(const struct mk_config *c, struct mk_diag *d)
 	mk_adapter_forward_init();
 	mk_adapter_claims_init();
 	mk_flush_init();
+	mk_locks_init();
 	mk_isolation_set_limit(c->cluster.max_isolation);
 	mk_healing_begin(&c->cluster);
 	mk_adapter_move_begin();
@@ -134,6 +135,7 @@ static void mk_adapter_worker_fini(void)
 	mk_proxies_worker_fini();
 	mk_withheld_worker_fini();
 	mk_flush_worker_fini();
+	mk_locks_worker_fini();
 }
 
 static bool mk_adapter_is_at_rest(void)
@@ -183,6 +185,8 @@ static const struct mk_cluster_ops ops = {
 	.entity_ended = mk_adapter_entity_ended,
 	.broadcast_account = mk_adapter_broadcast_account,
 	.flush_nodes = mk_flush_nodes,
+	.locks_take = mk_locks_take,
+	.locks_release = mk_locks_release,
 	.share_count = mk_adapter_share_count,
 	.replicas_register = mk_replicas_register,
 	.replicas_open = mk_replicas_open,

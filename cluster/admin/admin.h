@@ -50,6 +50,15 @@ bool mk_flush_nodes(const struct mk_jid *about);
 /* Fails the requests that this worker has not answered yet. */
 void mk_flush_worker_fini(void);
 
+/* ---- locks.c ------------------------------------------------------------------------ */
+
+/* Main thread, before plugins start. */
+void mk_locks_init(void);
+bool mk_locks_take(uint64_t owner, uint64_t token, mk_usec until);
+void mk_locks_release(uint64_t owner, uint64_t token);
+/* Ends the locks that this worker keeps. */
+void mk_locks_worker_fini(void);
+
 /* ---- request.c ---------------------------------------------------------------------- */
 
 struct mk_node_reply { char node[MK_CLUSTER_NAME]; int err; char *text; };     /* text: NULL with err */

@@ -132,6 +132,10 @@ struct mk_cluster_ops {
 	/* Waits until all nodes have written their queued rows. False if a reachable one has not. Jobs
 	 * only. */
 	bool (*flush_nodes)(const struct mk_jid *about);
+	/* Takes the cluster's lock of an owner of rows (store/turns.h). token tells this request from others.
+	 * False: it was not granted by that time. Not for workers. */
+	bool (*locks_take)(uint64_t owner, uint64_t token, mk_usec until);
+	void (*locks_release)(uint64_t owner, uint64_t token);
 	/* Has the peers count an attempt, too: in their shared rate of this name (meerkat/rate.h), or in
 	 * MK_LIMIT_WRONG_PASSWORDS, whose key is an IP address. Any thread. */
 	void (*share_count)(const char *name, const char *key, int64_t window_ms);

@@ -233,6 +233,9 @@ static void backend_named(struct build *b, struct mk_config_backend *v, size_t *
 static void storage(struct build *b)
 {
 	static const char *const also[] = { "backends", "tables", "journal", NULL };
+#define NAME(id, name, doc) name,
+	static const char *const features[] = { MK_FEATURES(NAME) };
+#undef NAME
 	struct mk_config *c = b->c;
 	const struct mk_node *n = mk_node_get(b->root, "storage"), *backends, *tables, *at;
 	struct mk_config_backend *v;
@@ -248,12 +251,16 @@ static void storage(struct build *b)
 		       "is too small: it must hold at least two segments");
 	backends = map_of(b, n, "storage", "backends");
 	tables = map_of(b, n, "storage", "tables");
-	v = mk_arena_alloc(b->arena, (count(backends) + count(tables) + 1) * sizeof *v);
+	v = mk_arena_alloc(b->arena, (count(backends) + count(tables) + MK_FEATURE_COUNT + 1) * sizeof *v);
 	for (at = backends != NULL ? backends->first : NULL; at != NULL; at = at->next)
 		backend(b, &v[k++], at);
 	at = mk_node_get(n, "default");
 	if (c->storage_default != NULL)
 		backend_named(b, v, &k, backends, c->storage_default, at, "storage", "default");
+	for (int f = 0; f < MK_FEATURE_COUNT; f++)
+		if (c->storage_feature[f] != NULL)
+			backend_named(b, v, &k, backends, c->storage_feature[f], mk_node_get(n, features[f]),
+				"storage", features[f]);
 	for (at = tables != NULL ? tables->first : NULL; at != NULL; at = at->next) {
 		if (at->kind != MK_NODE_SCALAR || *at->text == '\0')
 			REFUSE(b, at, "storage.tables", at->key, "expected the name of a backend");

@@ -11,6 +11,22 @@
 #include <meerkat/log.h>
 #include "conf/node.h"
 
+/* Settings of section `storage` that choose the backend of a feature's tables (mk_table.feature). */
+#define MK_FEATURES(X) \
+	X(ACCOUNTS, "accounts", "Backend of accounts and their password hashes.") \
+	X(ROSTER, "roster", "Backend of rosters.") \
+	X(VCARD, "vcard", "Backend of vCards.") \
+	X(PRIVATE, "private", "Backend of private XML data.") \
+	X(PRIVACY, "privacy", "Backend of block lists and privacy lists.") \
+	X(OFFLINE, "offline", "Backend of the messages that plugin offline keeps.") \
+	X(ARCHIVE, "archive", "Backend of the archives of accounts and rooms.") \
+	X(INBOX, "inbox", "Backend of inboxes.") \
+	X(ROOMS, "rooms", "Backend of the settings and members of rooms.") \
+	X(PUBSUB, "pubsub", "Backend of PubSub and PEP.") \
+	X(SEARCH, "search", "Backend of the search indexes of archives and vCards.")
+#define MK_FEATURE_ID(id, name, doc) MK_FEATURE_##id,
+enum mk_feature { MK_FEATURES(MK_FEATURE_ID) MK_FEATURE_COUNT };
+
 struct mk_config_plugin {              /* a plugin named by a host type     */
 	const char *name;
 	const struct mk_node *node;    /* its settings, or NULL                 */
@@ -117,6 +133,7 @@ struct mk_config {
 	bool tls_compact;
 	struct mk_config_limits limits;
 	const char *storage_default;
+	const char *storage_feature[MK_FEATURE_COUNT]; /* a backend, or NULL    */
 	const struct mk_config_backend *backends; size_t backend_count;
 	                               /* those named anywhere in storage       */
 	const struct mk_node *storage_tables;          /* table: backend        */

@@ -160,9 +160,12 @@ static const struct mk_conf_item limits_items[] = {
 };
 SCHEMA(mk_limits_schema, C, limits_items);
 
+#define FEATURE(id, name, doc) \
+	TEXT(C, MK_CONF_STRING, name, storage_feature[MK_FEATURE_##id], RESTART, NULL, NULL, doc),
 static const struct mk_conf_item storage_items[] = {
 	TEXT(C, MK_CONF_STRING, "default", storage_default, RESTART, "sqlite", NULL,
 		"Backend of all tables for which no other is named."),
+	MK_FEATURES(FEATURE)
 	INT(C, "append_queue", append_queue, RESTART, "200000", "64..10000000",
 		"Rows that may wait for write-behind. With more, senders wait."),
 	SIZE(C, "append_memory", append_memory, RESTART, "256MB", "1MB..",

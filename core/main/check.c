@@ -231,12 +231,20 @@ static int check_tables(const struct mk_config *c, struct mk_diag *d)
 {
 	struct mk_store_backend_conf *b = mk_alloc((c->backend_count + 1) * sizeof *b);
 	const struct mk_table **tables = mk_app_tables(c);
-	int r;
+	struct mk_arena *a = mk_arena_new();
+	int r = 0;
 
-	for (size_t i = 0; i < c->backend_count; i++)
-		b[i] = (struct mk_store_backend_conf){ .name = c->backends[i].name,
-			.backend = mk_module_find(c->backends[i].plugin)->plugin->backend };
-	r = mk_stores_check(c, b, c->backend_count, tables, d);
+	for (size_t i = 0; i < c->backend_count && r == 0; i++) {
+		const struct mk_plugin *p = mk_module_find(c->backends[i].plugin)->plugin;
+		void *values = NULL;
+
+		r = mk_conf_check_plugin(p, c->backends[i].node, "storage.backends", a, d, &values);
+		b[i] = (struct mk_store_backend_conf){ .name = c->backends[i].name, .backend = p->backend,
+			.conf = values };
+	}
+	if (r == 0)
+		r = mk_stores_check(c, b, c->backend_count, tables, d);
+	mk_arena_free(&a);
 	mk_free(tables);
 	mk_free(b);
 	return r;

@@ -8,7 +8,8 @@ libcore_a_SOURCES += core/store/address.c core/store/admin.c core/store/append.c
 	core/store/backup_paths.c core/store/backup_paths.h core/store/backup_tree.c core/store/backup_tree.h \
 	core/store/conns.c core/store/inner.h core/store/login.c core/store/reads.c core/store/restore.c \
 	core/store/append_row.h core/store/deferred.c core/store/deferred.h core/store/shared.c core/store/shared.h \
-	core/store/needs.c core/store/store.c core/store/table.c
+	core/store/copy.c core/store/mapping.c core/store/mapping.h core/store/turns.c core/store/turns.h \
+	core/store/usage.c core/store/write.c core/store/needs.c core/store/store.c core/store/table.c
 EXTRA_DIST += core/store/README.md core/store/backup_fuzz.c core/store/backup_fuzz.seeds \
 	core/store/journal_fuzz.c core/store/journal_fuzz.seeds
 

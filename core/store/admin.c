@@ -7,6 +7,8 @@
  */
 #include "store/inner.h"
 
+#include <search.h>
+
 #include <meerkat/jid.h>
 
 #include "base/ban.h"
@@ -24,10 +26,6 @@ struct work {
 	uint64_t rows;
 	int result;
 	size_t page_bytes;             /* export: of the page so far            */
-	/* copy */
-	struct mk_store_backend *from, *to;
-	void (*progress)(void *arg, const char *table, uint64_t rows);
-	struct mk_diag *diag;
 };
 
 /* The caller's rows stay: pages come and go in an arena of their own. */
@@ -174,9 +172,49 @@ static void export_named(struct work *w, const struct mk_table_info *t)
 	mk_store_job_end(w->st);
 }
 
+static int compare_texts(const void *a, const void *b) { return strcmp(a, b); }
+
+/* Without key order, the partitions of a domain lie anywhere, so all have to be seen. */
+static int each_mixed_domain(struct mk_store *st, const struct mk_table_info *t,
+	int (*fn)(void *arg, struct mk_store *st, struct mk_str domain), void *arg)
+{
+	struct mk_arena callers = pages_begin(st), *keys = NULL;
+	struct mk_value key[MK_COLUMNS_MAX], *after = NULL;
+	struct mk_rows rows = { .more = true };
+	enum mk_store_status s = MK_STORE_OK;
+	void *seen = NULL;
+	int result = 0;
+
+	while (rows.more &&
+	       (s = mk_scan_after_partition(st, t, MK_STR_NONE, after, PAGE, &rows)) == MK_STORE_OK &&
+	       rows.n != 0) {
+		for (uint32_t k = 0; k < rows.n; k++) {
+			struct mk_str domain = mk_value_str(&rows.row[k].v[0]);
+			char *name = mk_strndup(domain.p, domain.n);
+			char **kept = tsearch(name, &seen, compare_texts);
+			mk_assert(kept != NULL);
+			int r = *kept == name ? fn(arg, st, domain) : 0;
+			result = result < 0 ? result : r;
+			if (*kept != name)
+				mk_free(name);
+		}
+		key_keep(t, rows.row[rows.n - 1].v, key, &keys);
+		after = key;
+		mk_store_job_end(st);
+	}
+	tdestroy(seen, mk_free);
+	mk_arena_free(&keys);
+	pages_end(st, callers);
+	return result < 0 || s == MK_STORE_OK ? result : -MK_EIO;
+}
+
 int mk_store_each_domain(struct mk_store *st, const struct mk_table *t,
 	int (*fn)(void *arg, struct mk_store *st, struct mk_str domain), void *arg)
 {
+	const struct mk_table_info *found = mk_table_find(t);
+
+	if (found != NULL && !(found->backend->caps & MK_CAP_KEY_ORDER))
+		return each_mixed_domain(st, found, fn, arg);
 	struct mk_arena callers = pages_begin(st);
 	struct mk_value key[MK_COLUMNS_MAX], *after = NULL;
 	struct mk_buf domain = { 0 };
@@ -281,9 +319,13 @@ static void export_table(void *arg, const struct mk_table_info *t)
 		export_row(w, t, &row);
 	else if (s != MK_STORE_NOTFOUND)
 		w->result = -MK_EIO;
+	rows.more = t->keys > 2;
 	while (w->result == 0 && rows.more) {
+		struct mk_range rest = { .size = sizeof rest, .after = key + 2, .limit = limit };
 		mk_store_job_end(w->st);
-		if (mk_scan(w->st, t->table, w->domain, key, limit, &rows) != MK_STORE_OK) {
+		/* Only a table with several partitions for a user is sure to have key order. */
+		if ((t->parts == 2 ? mk_query(w->st, t->table, key, &rest, &rows)
+		     : mk_scan(w->st, t->table, w->domain, key, limit, &rows)) != MK_STORE_OK) {
 			w->result = -MK_EIO;
 			break;
 		}
@@ -426,31 +468,6 @@ int mk_store_erase_user(struct mk_store *st, const struct mk_jid *user, uint64_t
 	return w.result;
 }
 
-int mk_store_put_rows(struct mk_store *st, const struct mk_table *t,
-	const struct mk_value *const *rows, uint32_t n)
-{
-	const struct mk_table_info *info = mk_table_find(t);
-	struct mk_store_backend *b = info != NULL ? info->backend : NULL;
-	uint32_t failed = 0;
-	mk_usec began;
-
-	if (n == 0)
-		return 0;
-	mk_assert(b != NULL && n <= 10000);
-	struct mk_write *w = mk_alloc(n * sizeof *w);
-	for (uint32_t i = 0; i < n; i++) {
-		mk_assert(mk_values_ok(t, rows[i], 0, info->columns));
-		mk_row_seen(info, rows[i]);
-		w[i] = (struct mk_write){ .op = MK_WRITE_PUT, .table = t, .row = rows[i],
-			.expect = MK_ANY };
-	}
-	struct mk_backend_conn *conn = mk_store_enter(st, b, &began);
-	enum mk_store_status s = conn == NULL ? MK_STORE_RETRY :
-		mk_store_leave(st, b, MK_OP_WRITE, began, b->be->write(conn, w, n, &failed));
-	mk_free(w);
-	return s == MK_STORE_OK ? 0 : -MK_EIO;
-}
-
 static void look_into_table(void *arg, const struct mk_table_info *t)
 {
 	struct work *w = arg;
@@ -476,17 +493,38 @@ int mk_store_has_domain(struct mk_store *st, struct mk_str domain)
 	return w.result;
 }
 
+/* For a backend that does not count what it deletes. */
+static uint64_t count_domain(struct work *w, const struct mk_table_info *t)
+{
+	struct mk_value key[MK_COLUMNS_MAX], *after = NULL;
+	struct mk_rows rows = { .more = true };
+	struct mk_arena *keys = NULL;
+	uint64_t n = 0;
+
+	while (rows.more && mk_scan(w->st, t->table, w->domain, after, PAGE, &rows) == MK_STORE_OK &&
+	       rows.n != 0) {
+		n += rows.n;
+		key_keep(t, rows.row[rows.n - 1].v, key, &keys);
+		after = key;
+		mk_store_job_end(w->st);
+	}
+	mk_arena_free(&keys);
+	return n;
+}
+
 static void drop_table(void *arg, const struct mk_table_info *t)
 {
 	struct work *w = arg;
 	mk_usec began;
-	uint64_t n = 0;
+	bool counts = (t->backend->caps & MK_CAP_DELETE_COUNT) != 0;
+	uint64_t n = 0, counted = counts ? 0 : count_domain(w, t);
 
 	struct mk_backend_conn *conn = mk_store_enter(w->st, t->backend, &began);
 	if (conn == NULL || mk_store_leave(w->st, t->backend, MK_OP_DROP, began,
 	    t->backend->be->drop_domain(conn, t->table, w->domain, &n)) != MK_STORE_OK)
 		w->result = -MK_EIO;
-	w->rows += n;
+	else
+		w->rows += counts ? n : counted;
 	mk_store_job_end(w->st);
 }
 
@@ -504,106 +542,6 @@ int mk_store_drop_domain(struct mk_store *st, struct mk_str domain, uint64_t *ro
 	pages_end(st, callers);
 	if (rows_out != NULL)
 		*rows_out = w.rows;
-	return w.result;
-}
-
-/* ---- copying -------------------------------------------------------------------- */
-
-/* From a page (in the arena of st) to the other backend. */
-static enum mk_store_status page_write(struct work *w, const struct mk_table_info *t,
-	const struct mk_rows *rows)
-{
-	struct mk_write *writes =
-		mk_arena_alloc(mk_store_arena(w->st), rows->n * sizeof *writes);
-	mk_usec began;
-
-	for (uint32_t i = 0; i < rows->n; i++)
-		writes[i] = (struct mk_write){ .op = MK_WRITE_PUT, .table = t->table,
-			.row = rows->row[i].v, .expect = MK_NEW };
-	struct mk_backend_conn *conn = mk_store_enter(w->st, w->to, &began);
-	if (conn == NULL)
-		return MK_STORE_RETRY;
-	return mk_store_leave(w->st, w->to, MK_OP_APPEND, began,
-		w->to->be->append(conn, writes, rows->n));
-}
-
-static enum mk_store_status page_read(struct work *w, const struct mk_table_info *t,
-	const struct mk_value *after, struct mk_rows *rows)
-{
-	mk_usec began;
-
-	struct mk_backend_conn *conn = mk_store_enter(w->st, w->from, &began);
-	if (conn == NULL)
-		return MK_STORE_RETRY;
-	return mk_store_leave(w->st, w->from, MK_OP_SCAN, began,
-		w->from->be->scan(conn, t->table, MK_STR_NONE, after, PAGE,
-			mk_store_arena(w->st), rows));
-}
-
-static void copy_table(void *arg, const struct mk_table_info *t)
-{
-	struct work *w = arg;
-	const struct mk_table *one[] = { t->table, NULL };
-	struct mk_value key[MK_COLUMNS_MAX];
-	struct mk_arena *keys = NULL;
-	struct mk_rows rows = { .more = true };
-	uint64_t n = 0;
-
-	if (w->result != 0 || t->backend != w->from)
-		return;
-	if ((t->has_search && !(w->to->be->caps & MK_CAP_SEARCH)) ||
-	    (t->keys > t->parts && !(w->to->be->caps & MK_CAP_RANGE))) {
-		mk_diag_add(w->diag, "table %s needs a feature that backend %s does not have",
-			t->table->name, w->to->name);
-		w->result = -MK_EINVAL;
-		return;
-	}
-	w->result = w->to->be->db_declare(w->to->db, one, w->diag);
-	while (w->result == 0 && rows.more) {
-		enum mk_store_status s = page_read(w, t, keys != NULL ? key : NULL, &rows);
-		if (s == MK_STORE_OK && rows.n > 0)
-			s = page_write(w, t, &rows);
-		if (s != MK_STORE_OK) {
-			mk_diag_add(w->diag, "table %s: stopped after %llu rows; repeat the copy "
-				"to go on", t->table->name, (unsigned long long)n);
-			w->result = -MK_EIO;
-			break;
-		}
-		n += rows.n;
-		if (rows.more && rows.n > 0)
-			key_keep(t, rows.row[rows.n - 1].v, key, &keys);
-		mk_store_job_end(w->st);
-	}
-	if (w->result == 0 && w->progress != NULL)
-		w->progress(w->arg, t->table->name, n);
-	if (keys != NULL)
-		mk_arena_free(&keys);
-	mk_store_job_end(w->st);
-}
-
-int mk_store_copy(struct mk_store *st, const char *from, const char *to,
-	void (*progress)(void *arg, const char *table, uint64_t rows), void *arg,
-	struct mk_diag *d)
-{
-	struct work w = { .st = st, .from = mk_store_backend(from), .to = mk_store_backend(to),
-		.progress = progress, .arg = arg, .diag = d };
-
-	if (w.from == NULL || w.to == NULL) {
-		mk_diag_add(d, "there is no storage backend '%s'", w.from == NULL ? from : to);
-		return -MK_ENOENT;
-	}
-	if (w.from == w.to) {
-		mk_diag_add(d, "'%s' can't be copied to itself", from);
-		return -MK_EINVAL;
-	}
-	/* Rows that still wait for write-behind belong to the copy, too. */
-	if (mk_append_flush() != MK_STORE_OK && atomic_load(&w.from->append_queued) != 0) {
-		mk_diag_add(d, "'%s' does not accept the rows that wait to be written", from);
-		return -MK_EIO;
-	}
-	struct mk_arena callers = pages_begin(st);
-	mk_tables_each(copy_table, &w);
-	pages_end(st, callers);
 	return w.result;
 }
 

@@ -382,6 +382,7 @@ static inline void append(struct mk_inst *i, const struct mk_ev_stanza *ev, cons
 		if (bytes != 0)
 			memcpy(row->watch->data, data, bytes);
 	}
+	row->has_event = ev != NULL;
 	if (ev != NULL && ev->stanza != NULL)
 		row_tie(row, ev->stanza);
 	if (row->pin != NULL && row->ticket == NULL)
@@ -468,7 +469,8 @@ static bool await_batch(struct mk_store_backend *b, mk_usec began)
 	struct timespec slice;
 
 	/* Of one that is known to be away nobody waits: its threads are few. */
-	if (atomic_load(&b->open_until) != 0 || mk_now_usec() >= began + WAIT_MAX * INT64_C(1000))
+	if (atomic_load(&b->open_until) != 0 || atomic_load(&b->is_full) ||
+	    mk_now_usec() >= began + WAIT_MAX * INT64_C(1000))
 		return false;
 	deadline(&slice, WAIT_SLICE);
 	pthread_cond_timedwait(&b->append_written, &b->append_lock, &slice);
@@ -599,26 +601,31 @@ enum mk_store_status mk_append_flush_all(const struct mk_jid *about)
 
 /* ---- the writer ----------------------------------------------------------------- */
 
+static uint64_t expect_of(const struct mk_store_backend *b, const struct mk_append_row *row)
+{
+	return mk_append_expect(b, row->table, row->v, row->has_event);
+}
+
 static enum mk_store_status write_rows(struct mk_store *st, struct mk_store_backend *b,
 	struct mk_append_row *const *rows, unsigned n)
 {
 	struct mk_write *w = mk_alloc(n * sizeof *w);
+	bool has_times = (b->caps & MK_CAP_APPEND_TIMES) != 0;
 	uint32_t m = 0;
-	mk_usec began;
 
 	for (unsigned i = 0; i < n; i++)
 		if (late_of(rows[i]) == NULL || !rows[i]->late->is_void)
 			w[m++] = (struct mk_write){ .op = MK_WRITE_PUT, .table = rows[i]->table,
-				.row = rows[i]->v, .expect = MK_NEW };
+				.row = rows[i]->v,
+				.expect = has_times ? expect_of(b, rows[i]) : MK_NEW };
 	if (m == 0) {
 		mk_free(w);
 		return MK_STORE_OK;
 	}
 	mk_journal_await_copies();
-	struct mk_backend_conn *conn = mk_store_enter(st, b, &began);
-	enum mk_store_status s = conn == NULL ? MK_STORE_RETRY :
-		mk_store_leave(st, b, MK_OP_APPEND, began, b->be->append(conn, w, m));
-	b->append_may_be_written |= s == MK_STORE_OK || s == MK_STORE_UNCERTAIN;
+	enum mk_store_status s = mk_store_append(st, b, w, m);
+	b->append_may_be_written |= s == MK_STORE_OK || s == MK_STORE_UNCERTAIN ||
+		(s != MK_STORE_RETRY && !(b->caps & MK_CAP_TRANSACTIONS));
 	mk_store_job_end(st);
 	mk_free(w);
 	return s;
@@ -650,19 +657,20 @@ static void rows_free(struct mk_store_backend *b, struct mk_append_row **rows, u
 static bool batch_write(struct mk_store *st, struct mk_store_backend *b,
 	struct mk_append_row **rows, unsigned n)
 {
-	enum mk_store_status s = write_rows(st, b, rows, n);
-
-	if (s == MK_STORE_OK)
-		return true;
-	if (s == MK_STORE_RETRY || s == MK_STORE_UNCERTAIN)
-		return false;
-	for (unsigned i = 0; i < n; i++) {
-		s = write_rows(st, b, &rows[i], 1);
+	/* After a refusal the parts are halved, until the row that causes it is alone. */
+	for (unsigned at = 0, part = n; at < n;) {
+		enum mk_store_status s = write_rows(st, b, rows + at, part);
 		if (s == MK_STORE_RETRY || s == MK_STORE_UNCERTAIN)
 			return false;      /* all again: the same key twice is once  */
+		if (s != MK_STORE_OK && part > 1) {
+			part /= 2;
+			continue;
+		}
 		if (s != MK_STORE_OK)
 			mk_log(b->inst, MK_ERROR, "a backend refused a row; the row is lost",
-				"backend=%s table=%s status=%d", b->name, rows[i]->table->name, (int)s);
+				"backend=%s table=%s status=%d", b->name, rows[at]->table->name, (int)s);
+		at += part;
+		part = (unsigned)least(s == MK_STORE_OK ? 2 * (int64_t)part : 1, n - at);
 	}
 	return true;
 }

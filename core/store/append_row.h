@@ -18,6 +18,7 @@ struct mk_append_row {
 	uint8_t replay;                /* enum mk_replay; NONE: it must not be deferred */
 	bool was_deferred;
 	bool is_watched;
+	bool has_event;                /* false for example in an import        */
 	union {
 		struct mk_append_late *late;   /* or NULL                       */
 		struct mk_append_watch *watch; /* if is_watched                 */

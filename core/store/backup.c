@@ -47,6 +47,22 @@ static void put_left_out(void *arg, const char *table)
 	mk_backup_line(w->sum->left_out, sizeof w->sum->left_out, table, strlen(table));
 }
 
+/* In the head, because earlier versions skip lines that they don't know. */
+static void put_needs(void *arg, const struct mk_table_info *i)
+{
+	struct writing *w = arg;
+	const struct mk_table *t = i->table;
+	const char *feature = mk_table_feature(t);
+
+	if (i->needs & MK_NEED_EXPLICIT)
+		mk_buf_printf(&w->out.piece, "needs %s %u %u %s %s\n", t->name, t->needs, t->duplicates,
+			t->group != NULL ? t->group : "-", feature != NULL ? feature : "-");
+	if (!mk_backend_has_snapshots(i->backend->be)) {
+		mk_buf_printf(&w->out.piece, "no-snapshot %s\n", t->name);
+		mk_backup_line(w->sum->no_snapshot, sizeof w->sum->no_snapshot, t->name, strlen(t->name));
+	}
+}
+
 static int put_head(struct writing *w)
 {
 	struct mk_buf *b = &w->out.piece;
@@ -61,6 +77,7 @@ static int put_head(struct writing *w)
 	for (char *const *f = w->conf->belong; f != NULL && *f != NULL; f++)
 		mk_buf_printf(b, "belongs %s\n", *f);
 	mk_stores_forgotten(NULL, put_left_out, w);
+	mk_tables_each(put_needs, w);
 	return mk_backup_piece(&w->out, MK_PIECE_HEAD, w->diag);
 }
 
@@ -98,12 +115,6 @@ static int put_journal(struct writing *w)
 	return r;
 }
 
-static bool has_snapshots(const struct mk_backend *be)
-{
-	return be->size >= offsetof(struct mk_backend, snapshot_end) + sizeof be->snapshot_end &&
-		be->snapshot_begin != NULL && be->snapshot_end != NULL;
-}
-
 static int is_away(struct mk_diag *d, const struct mk_store_backend *b)
 {
 	mk_diag_add(d, "storage backend %s does not answer", b->name);
@@ -134,12 +145,10 @@ static int snapshots_begin(struct writing *w)
 			return is_away(w->diag, b);
 		}
 	}
-	w->sum->is_one_moment = true;
+	w->sum->is_one_moment = *w->sum->no_snapshot == '\0';
 	for (unsigned i = 0; i < n; i++) {
 		struct mk_store_backend *b = mk_store_backend_at(i);
-		if (!has_snapshots(b->be)) {
-			w->sum->is_one_moment = false;
-		} else if (b->be->snapshot_begin(w->conn[i]) != MK_STORE_OK) {
+		if (mk_backend_has_snapshots(b->be) && b->be->snapshot_begin(w->conn[i]) != MK_STORE_OK) {
 			conns_close(w, i);
 			return is_away(w->diag, b);
 		}
@@ -153,7 +162,7 @@ static void snapshots_end(struct writing *w)
 		const struct mk_backend *be = mk_store_backend_at(i)->be;
 		if (w->conn[i] == NULL)
 			continue;
-		if (has_snapshots(be))
+		if (mk_backend_has_snapshots(be))
 			be->snapshot_end(w->conn[i]);
 		be->conn_close(w->conn[i]);
 	}

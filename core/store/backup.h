@@ -37,6 +37,7 @@ struct mk_backup_sum {
 	char belong[2048];             /* names, a line each                    */
 	uint64_t belong_more;          /* names that did not fit                */
 	char left_out[1024];           /* tables, likewise                      */
+	char no_snapshot[2048];        /* tables that are not of one moment, likewise */
 };
 
 /*

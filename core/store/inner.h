@@ -2,7 +2,7 @@
  * store/inner.h - what the files of this folder share
  *
  * table.c checks declarations and values, store.c holds backends and makes
- * calls, append.c writes behind (with deferred.c), admin.c works over all declarations.
+ * calls (with write.c), append.c writes behind (with deferred.c), admin.c works over all declarations.
  */
 #ifndef MK_STORE_INNER_H
 #define MK_STORE_INNER_H
@@ -29,6 +29,8 @@ struct mk_table_info {
 	struct mk_store_backend *backend;
 	uint32_t columns, parts, keys; /* all; PARTITION; PARTITION and SORT    */
 	bool has_search;
+	uint32_t needs;                /* mk_table_needs                        */
+	const char *group;             /* NULL also if it declares no needs     */
 };
 
 enum mk_store_op { MK_OP_GET, MK_OP_QUERY, MK_OP_COUNT, MK_OP_TAKE, MK_OP_ERASE,
@@ -43,6 +45,7 @@ struct mk_store_backend {
 	unsigned index;
 	char *name;
 	const struct mk_backend *be;
+	uint32_t caps;                 /* mk_backend_caps                       */
 	struct mk_inst *inst;
 	const void *conf;
 	unsigned threads;
@@ -50,7 +53,11 @@ struct mk_store_backend {
 	struct mk_backend_db *db;
 	struct mk_pool *pool;
 	uint32_t metric_ops[MK_OP_COUNT_], metric_usec, metric_failures,
-		metric_open, metric_queued;
+		metric_open, metric_queued, metric_bytes, metric_limit;
+	/* size limit: any thread */
+	_Atomic bool is_nearly_full;
+	_Atomic bool is_full;          /* the last append found it so           */
+	_Atomic mk_usec full_logged_at;
 	/* breaker: any thread */
 	_Atomic uint32_t failures;     /* in a row                              */
 	_Atomic mk_usec open_until;    /* 0 = closed: calls go ahead            */
@@ -89,6 +96,7 @@ struct mk_store {
 
 /* ---- table.c --------------------------------------------------------------- */
 
+bool mk_table_name_ok(const char *z);
 /* Whether a declaration keeps the rules of meerkat/store.h; else a line in d. */
 int  mk_table_check(const struct mk_table *t, struct mk_diag *d);
 /* t->user, of a declaration that has room for one. */
@@ -104,6 +112,36 @@ bool mk_values_ok(const struct mk_table *t, const struct mk_value *v, uint32_t f
 bool mk_values_equal(const struct mk_value *a, const struct mk_value *b, uint32_t n);
 /* In lower case (ASCII), separated by single spaces; NULL if there is none. */
 const char *mk_search_words(const char *search, struct mk_arena *a);
+
+/* ---- needs.c --------------------------------------------------------------- */
+
+/* Whether a backend has this optional function. */
+#define MK_BACKEND_HAS(be, member) ((be)->size > offsetof(struct mk_backend, member) && (be)->member != NULL)
+/* With those that a backend without MK_CAP_EXPLICIT has. */
+uint32_t mk_backend_caps(const struct mk_backend *be);
+bool mk_backend_has_snapshots(const struct mk_backend *be);
+uint32_t mk_table_duplicates(const struct mk_table *t);
+bool mk_table_has_unique(const struct mk_table *t);
+/* What is wrong with the needs, group or duplicates of a declaration, or NULL. */
+const char *mk_table_needs_fault(const struct mk_table *t);
+/* If not, the reason is added to why, which may be NULL. */
+bool mk_backend_can_hold(const struct mk_store_backend *b, const struct mk_table_info *i, struct mk_buf *why);
+
+/* ---- usage.c --------------------------------------------------------------- */
+
+void mk_usage_open(struct mk_store_backend *b, const char *label);
+/* After a call of the backend that returned s. Returns the status for the caller. */
+enum mk_store_status mk_usage_note(struct mk_store_backend *b, enum mk_store_op op, enum mk_store_status s);
+
+/* ---- write.c --------------------------------------------------------------- */
+
+/* mk_write.expect for an appended row (MK_CAP_APPEND_TIMES). Only rows of a stanza may be backdated, so that
+ * an import works after an erasure. */
+uint64_t mk_append_expect(const struct mk_store_backend *b, const struct mk_table *t,
+	const struct mk_value *row, bool may_backdate);
+/* Appends checked rows to b, which need not be the backend that their tables are mapped to. */
+enum mk_store_status mk_store_append(struct mk_store *st, struct mk_store_backend *b,
+	const struct mk_write *w, uint32_t n);
 
 /* ---- store.c --------------------------------------------------------------- */
 
@@ -135,9 +173,26 @@ struct mk_backend_conn *mk_store_enter(struct mk_store *st, struct mk_store_back
 enum mk_store_status mk_store_leave(struct mk_store *st, struct mk_store_backend *b,
 	enum mk_store_op op, mk_usec began, enum mk_store_status s);
 
-/* mk_store_leave after a round trip that began with this read. */
-enum mk_store_status mk_store_leave_read(struct mk_store *st, const struct mk_read *r, mk_usec began,
-	enum mk_store_status s);
+/* mk_store_leave after a call about this partition. */
+enum mk_store_status mk_store_leave_at(struct mk_store *st, const struct mk_table_info *i,
+	const struct mk_value *partition, enum mk_store_op op, mk_usec began, enum mk_store_status s);
+/* Logs the caller's mistake; returns INVALID. */
+enum mk_store_status mk_store_invalid(const struct mk_table *t, const char *what);
+/* Declares info, or returns INVALID. */
+#define MK_FIND_TABLE(info, t)                                             \
+	const struct mk_table_info *info = mk_table_find(t);                   \
+	if ((info) == NULL)                                                    \
+		return mk_store_invalid(t, "it was not declared")
+enum mk_store_status mk_key_check(const struct mk_table_info *i, const struct mk_value *key);
+/* mk_get_many for checked keys, straight from b: without deferred rows or reads that were made ahead. */
+enum mk_store_status mk_store_get_stored(struct mk_store *st, const struct mk_table_info *i,
+	struct mk_store_backend *b, const struct mk_value *const *keys, uint32_t n, struct mk_row *rows_out);
+/* mk_scan from the end of a partition (values of the PARTITION columns, or NULL). */
+enum mk_store_status mk_scan_after_partition(struct mk_store *st, const struct mk_table_info *i,
+	struct mk_str domain, const struct mk_value *partition, uint32_t limit, struct mk_rows *rows_out);
+/* The backend that t is mapped to, or would be if it were declared. */
+struct mk_store_backend *mk_store_backend_for(const struct mk_table *t);
+
 /* Checks the arguments of r, and makes a whole copy of its range. */
 enum mk_store_status mk_read_check(struct mk_store *st, const struct mk_read *r, struct mk_range *range_out);
 

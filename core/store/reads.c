@@ -71,7 +71,7 @@ enum mk_store_status mk_reads_send(struct mk_store *st, struct mk_store_backend 
 			s = read_one(conn, b->be, &reads[k], a);
 	for (uint32_t k = 0; k < n && s == MK_STORE_OK; k++)
 		mk_rows_seen(mk_table_find(reads[k].table), &reads[k].rows);
-	return mk_store_leave_read(st, &reads[0], began, s);
+	return mk_store_leave_at(st, mk_table_find(reads[0].table), reads[0].key, MK_OP_QUERY, began, s);
 }
 
 /* A checked copy of r with a whole range, which is in the job's arena. */

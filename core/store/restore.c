@@ -25,6 +25,7 @@ struct reading {
 	struct mk_backup_sum sum;
 	struct mk_diag *diag;
 	struct mk_arena *arena;        /* of the declarations                   */
+	const char *head;              /* its lines, in the arena; or NULL      */
 	struct mk_table_info table;    /* whose rows come, as the backup has it */
 };
 
@@ -43,6 +44,7 @@ static void take_head(struct reading *r)
 {
 	const char *p = mk_buf_z(&r->in.piece), *end;
 
+	r->head = mk_arena_strdup(r->arena, p);
 	for (; (end = strchr(p, '\n')) != NULL; p = end + 1) {
 		sscanf(p, "created %lld", (long long *)&r->sum.created_ms);
 		sscanf(p, "server %31s", r->sum.version);
@@ -58,6 +60,9 @@ static void take_head(struct reading *r)
 		else if (strncmp(p, "left-out ", 9) == 0)
 			mk_backup_line(r->sum.left_out, sizeof r->sum.left_out, p + 9,
 				(size_t)(end - p - 9));
+		else if (strncmp(p, "no-snapshot ", 12) == 0)
+			mk_backup_line(r->sum.no_snapshot, sizeof r->sum.no_snapshot, p + 12,
+				(size_t)(end - p - 12));
 	}
 }
 
@@ -78,9 +83,27 @@ static const struct mk_table_info *declared(const char *name)
 	return s.found;
 }
 
+/* The declaration in the current piece, with the needs that the head has for it. NULL: it is damaged. */
+static struct mk_table *read_table(const struct reading *r, struct mk_arena *a)
+{
+	struct mk_table *t = mk_backup_take_table(content(r), a);
+	char group[50], feature[50];
+
+	if (t == NULL || r->head == NULL)
+		return t;
+	const char *start = mk_arena_printf(a, "\nneeds %s ", t->name), *line = strstr(r->head, start);
+	if (line == NULL)
+		return t;
+	if (sscanf(line + strlen(start), "%u %u %49s %49s", &t->needs, &t->duplicates, group, feature) != 4)
+		return NULL;
+	t->group = mk_streq(group, "-") ? NULL : mk_arena_strdup(a, group);
+	t->feature = mk_streq(feature, "-") ? NULL : mk_arena_strdup(a, feature);
+	return mk_table_needs_fault(t) == NULL ? t : NULL;
+}
+
 static int take_declaration(struct reading *r)
 {
-	struct mk_table *t = mk_backup_take_table(content(r), r->arena);
+	struct mk_table *t = read_table(r, r->arena);
 
 	if (t == NULL)
 		return damaged(r, "a declaration can't be read");
@@ -89,13 +112,29 @@ static int take_declaration(struct reading *r)
 	return 0;
 }
 
+/* Whether a table that no enabled plugin declares can be made here. */
+static int table_has_place(struct reading *r)
+{
+	const struct mk_store_backend *b = mk_store_backend_for(r->table.table);
+	struct mk_buf why = { 0 };
+
+	if (b == NULL || mk_backend_can_hold(b, &r->table, &why))
+		return 0;
+	mk_diag_add(r->diag, "%s; enable the plugin that it belongs to, or give it another backend in "
+		"storage.tables", mk_buf_z(&why));
+	mk_buf_free(&why);
+	return -MK_ECONFLICT;
+}
+
 /* Whether rows of the backup's table can be this server's. */
 static int table_fits(struct reading *r)
 {
 	const struct mk_table *t = r->table.table;
 	const struct mk_table_info *here = declared(t->name);
 
-	if (here == NULL || mk_table_follows(t, here->table))
+	if (here == NULL)
+		return table_has_place(r);
+	if (mk_table_follows(t, here->table))
 		return 0;
 	if (t->version > here->table->version) {
 		mk_diag_add(r->diag, "table %s is of a newer version in the backup (%u, here %u): update "
@@ -308,7 +347,7 @@ static int declare(struct restoring *x)
 
 	if (forever == NULL)
 		forever = mk_arena_new();
-	one[0] = mk_backup_take_table(content(&x->r), forever);
+	one[0] = read_table(&x->r, forever);
 	mk_assert(one[0] != NULL);     /* it was checked                        */
 	return mk_stores_declare(one, x->r.diag);
 }
@@ -317,16 +356,13 @@ static int write_rows(struct restoring *x, const struct mk_write *w, uint32_t n)
 {
 	struct mk_store_backend *b = x->to->backend;
 	enum mk_store_status s = MK_STORE_RETRY;
-	mk_usec began;
 
 	if (n == 0)
 		return 0;
 	for (int tries = 0; tries < 5 && (s == MK_STORE_RETRY || s == MK_STORE_UNCERTAIN); tries++) {
-		struct mk_backend_conn *conn;
 		if (tries != 0)
 			usleep(200000);
-		if ((conn = mk_store_enter(x->st, b, &began)) != NULL)
-			s = mk_store_leave(x->st, b, MK_OP_APPEND, began, b->be->append(conn, w, n));
+		s = mk_store_append(x->st, b, w, n);
 	}
 	x->written += n;
 	if (s == MK_STORE_OK)

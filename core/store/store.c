@@ -6,12 +6,13 @@
  * by one atomic load; older snapshots stay until mk_stores_close (there is one
  * per plugin that came late). A struct mk_store belongs to one thread.
  */
-#include "store/inner.h"
+#include "store/mapping.h"
 
 #include <unistd.h>
 
 #include <meerkat/hash.h>
 
+#include "store/turns.h"
 #include "base/log.h"
 #include "base/metric.h"
 #include "base/ban.h"
@@ -33,9 +34,7 @@ static struct {
 	unsigned count;
 	char *data_dir;
 	struct mk_arena *arena;        /* names, copies of configuration        */
-	struct { const char *table; unsigned backend; } *map;  /* storage.tables */
-	unsigned map_count, dflt;
-	bool is_clustered, has_said_alone;     /* say_alone()                   */
+	struct mk_mapping mapping;
 	_Atomic(struct table_map *) tables;
 } set;
 static pthread_mutex_t declare_lock = PTHREAD_MUTEX_INITIALIZER;
@@ -112,43 +111,17 @@ void mk_tables_each(void (*fn)(void *arg, const struct mk_table_info *t), void *
 			fn(arg, m->slot[i]);
 }
 
-static struct mk_store_backend *backend_of(const char *table)
+struct mk_store_backend *mk_store_backend_for(const struct mk_table *t)
 {
-	for (unsigned i = 0; i < set.map_count; i++)
-		if (strcmp(set.map[i].table, table) == 0)
-			return &set.backends[set.map[i].backend];
-	return &set.backends[set.dflt];
+	return mk_mapping_backend(&set.mapping, t);
 }
 
-/* Once for the default backend, which most tables are in. */
-static void say_alone(const struct mk_table_info *i, struct mk_diag *d)
+static int check_groups(const struct table_map *m, const struct mk_table_info *info, struct mk_diag *d)
 {
-	bool is_default = i->backend == &set.backends[set.dflt];
-
-	if (is_default && set.has_said_alone)
-		return;
-	set.has_said_alone |= is_default;
-	mk_diag_add(d, "a cluster needs storage that all nodes share, such as pgsql or mysql, "
-		"but only this node sees backend %s, which keeps %s%s", i->backend->name,
-		is_default ? "all" : "table ",
-		is_default ? "" : i->table->name);
-}
-
-static int caps_check(const struct mk_table_info *i, struct mk_diag *d)
-{
-	const struct mk_store_backend *b = i->backend;
-
-	if (i->has_search && !(b->be->caps & MK_CAP_SEARCH))
-		mk_diag_add(d, "table %s needs free text search, which backend %s doesn't have",
-			i->table->name, b->name);
-	else if (i->keys > i->parts && !(b->be->caps & MK_CAP_RANGE))
-		mk_diag_add(d, "table %s needs ordered ranges, which backend %s doesn't have",
-			i->table->name, b->name);
-	else if (set.is_clustered && !(b->be->caps & MK_CAP_SHARED))
-		say_alone(i, d);
-	else
-		return 0;
-	return -MK_EINVAL;
+	for (uint32_t k = 0; info->group != NULL && k <= m->mask; k++)
+		if (m->slot[k] != NULL && mk_mapping_check_group(info, m->slot[k], d) < 0)
+			return -MK_EINVAL;
+	return 0;
 }
 
 /*
@@ -176,8 +149,8 @@ static int map_declare(struct table_map *m, const struct mk_table *const *tables
 		}
 		struct mk_table_info *info = mk_arena_alloc(set.arena, sizeof *info);
 		mk_table_measure(t, info);
-		info->backend = backend_of(t->name);
-		if (caps_check(info, d) < 0) {
+		info->backend = other != NULL ? other->backend : mk_store_backend_for(t);
+		if (mk_mapping_check(&set.mapping, info, d) < 0 || check_groups(m, info, d) < 0) {
 			r = -MK_EINVAL;
 			continue;
 		}
@@ -299,6 +272,7 @@ static void metrics_make(struct mk_store_backend *b)
 		"1 while calls are refused because the backend does not answer", MK_GAUGE, l);
 	b->metric_queued = mk_metric_id("meerkat_storage_append_queued",
 		"Rows waiting for write-behind", MK_GAUGE, l);
+	mk_usage_open(b, l);
 	mk_buf_free(&own);
 	mk_buf_free(&label);
 }
@@ -321,6 +295,7 @@ static int backend_add(const struct mk_store_backend_conf *c, struct mk_diag *d)
 	b->index = set.count;
 	b->name = mk_arena_strdup(set.arena, c->name);
 	b->be = be;
+	b->caps = mk_backend_caps(be);
 	b->inst = c->inst;
 	b->conf = c->conf;
 	b->threads = c->threads > 0 ? c->threads : 4;
@@ -328,43 +303,6 @@ static int backend_add(const struct mk_store_backend_conf *c, struct mk_diag *d)
 	metrics_make(b);
 	set.count++;
 	return 0;
-}
-
-static int map_read(const struct mk_config *c, struct mk_diag *d)
-{
-	const struct mk_node *tables = c->storage_tables;
-	const char **names = mk_arena_alloc(set.arena, (set.count + 1) * sizeof *names);
-	unsigned n = 0;
-	int r = 0;
-
-	for (unsigned i = 0; i < set.count; i++)
-		names[i] = set.backends[i].name;
-	const struct mk_store_backend *dflt = c->storage_default != NULL
-		? mk_store_backend(c->storage_default) : set.count == 1 ? set.backends : NULL;
-	if (dflt == NULL) {
-		mk_diag_add(d, "storage.default: there is no backend '%s'",
-			c->storage_default != NULL ? c->storage_default : "");
-		return -MK_ENOENT;
-	}
-	set.dflt = dflt->index;
-	for (const struct mk_node *x = tables != NULL ? tables->first : NULL; x != NULL; x = x->next)
-		n++;
-	set.map = mk_arena_alloc(set.arena, (n + 1) * sizeof *set.map);
-	for (const struct mk_node *x = tables != NULL ? tables->first : NULL; x != NULL; x = x->next) {
-		const struct mk_store_backend *b =
-			x->kind == MK_NODE_SCALAR ? mk_store_backend(x->text) : NULL;
-		if (b == NULL) {
-			const char *near = x->kind == MK_NODE_SCALAR ? mk_nearest(x->text, names) : NULL;
-			mk_diag_at(d, x, "storage.tables.%s: no such backend%s%s%s", x->key,
-				near != NULL ? "; did you mean '" : "", near != NULL ? near : "",
-				near != NULL ? "'?" : "");
-			r = -MK_ENOENT;
-			continue;
-		}
-		set.map[set.map_count].table = mk_arena_strdup(set.arena, x->key);
-		set.map[set.map_count++].backend = b->index;
-	}
-	return r;
 }
 
 /* Backends, and which tables live in which; no database is opened. */
@@ -377,12 +315,10 @@ static int set_make(const struct mk_config *c, const struct mk_store_backend_con
 	set.arena = mk_arena_new();
 	set.data_dir = mk_arena_strdup(set.arena, c->data_dir != NULL ? c->data_dir : ".");
 	set.backends = mk_alloc((n + 1) * sizeof *set.backends);
-	set.is_clustered = c->cluster.name != NULL;
-	set.has_said_alone = false;
 	mk_append_open(c);
 	for (size_t i = 0; i < n && r == 0; i++)
 		r = backend_add(&b[i], d);
-	return r == 0 ? map_read(c, d) : r;
+	return r == 0 ? mk_mapping_read(&set.mapping, c, set.arena, d) : r;
 }
 
 static int tables_declare(const struct mk_table *const *tables, struct mk_diag *d)
@@ -400,6 +336,8 @@ int mk_stores_check(const struct mk_config *c, const struct mk_store_backend_con
 
 	if (r == 0)
 		r = tables_declare(tables, d);
+	if (r == 0)
+		mk_mapping_warn(&set.mapping);
 	mk_stores_close();
 	return r;
 }
@@ -436,7 +374,8 @@ int mk_stores_open(const struct mk_config *c, const struct mk_store_backend_conf
 			mk_diag_add(d, "storage backend %s: a thread can't be started", x->name);
 	}
 	if (r == 0 && !dry_run) {
-		mk_login_reads_open(&set.backends[set.dflt]);
+		mk_login_reads_open(set.mapping.fallback);
+		mk_mapping_warn(&set.mapping);
 		return 0;
 	}
 fail:
@@ -497,7 +436,7 @@ struct mk_pool *mk_store_pool(const struct mk_table *const *tables)
 	if (set.count == 0)
 		return mk_cpu_pool();
 	struct mk_store_backend *b = tables != NULL && tables[0] != NULL
-		? backend_of(tables[0]->name) : &set.backends[set.dflt];
+		? mk_store_backend_for(tables[0]) : set.mapping.fallback;
 	return b->pool != NULL ? b->pool : mk_cpu_pool();
 }
 
@@ -723,23 +662,21 @@ static enum mk_store_status leave(struct mk_store *st, struct mk_store_backend *
 		st->conn[b->index] = NULL;
 	if (op != MK_OP_GET && op != MK_OP_QUERY && op != MK_OP_COUNT)
 		st->ahead = NULL;
-	return s;
+	return mk_usage_note(b, op, s);
 }
 
 enum mk_store_status mk_store_leave(struct mk_store *st, struct mk_store_backend *b,
 	enum mk_store_op op, mk_usec began, enum mk_store_status s)
 {
-	if (op == MK_OP_WRITE || op == MK_OP_DROP)
+	if (op == MK_OP_DROP)
 		mk_login_reads_forget(NULL);
 	return leave(st, b, op, began, s, OWNER_NONE);
 }
 
-enum mk_store_status mk_store_leave_read(struct mk_store *st, const struct mk_read *r, mk_usec began,
-	enum mk_store_status s)
+enum mk_store_status mk_store_leave_at(struct mk_store *st, const struct mk_table_info *i,
+	const struct mk_value *partition, enum mk_store_op op, mk_usec began, enum mk_store_status s)
 {
-	const struct mk_table_info *i = mk_table_find(r->table);
-
-	return leave(st, i->backend, MK_OP_QUERY, began, s, is_failure(s) ? owner_of(i, r->key) : OWNER_NONE);
+	return leave(st, i->backend, op, began, s, is_failure(s) ? owner_of(i, partition) : OWNER_NONE);
 }
 
 struct question { struct mk_job job; struct mk_store_backend *backend; };
@@ -774,17 +711,13 @@ void mk_stores_ask(void)
 
 /* ---- calls --------------------------------------------------------------------- */
 
-static enum mk_store_status invalid(const struct mk_table *t, const char *what)
+enum mk_store_status mk_store_invalid(const struct mk_table *t, const char *what)
 {
 	mk_log(NULL, MK_ERROR, "storage call refused", "table=%s reason=%s",
 		t != NULL && t->name != NULL ? t->name : "", what);
 	return MK_STORE_INVALID;
 }
 
-#define FIND(info, t)                                                      \
-	const struct mk_table_info *info = mk_table_find(t);                   \
-	if (info == NULL)                                                      \
-		return invalid(t, "it was not declared")
 /* Runs expr with conn in hand, and returns its status. owner is only evaluated after a failure. */
 #define CALL(st, info, op, owner, expr) do {                               \
 	mk_usec began_;                                                        \
@@ -803,17 +736,17 @@ static uint64_t range_owner(const struct mk_table_info *i, const struct mk_value
 	return r->search != NULL ? OWNER_SEARCH : owner_of(i, partition);
 }
 
-static enum mk_store_status key_check(const struct mk_table_info *i, const struct mk_value *key)
+enum mk_store_status mk_key_check(const struct mk_table_info *i, const struct mk_value *key)
 {
 	return mk_values_ok(i->table, key, 0, i->keys) ? MK_STORE_OK
-		: invalid(i->table, "the key does not fit the declaration");
+		: mk_store_invalid(i->table, "the key does not fit the declaration");
 }
 
 static enum mk_store_status partition_check(const struct mk_table_info *i,
 	const struct mk_value *partition)
 {
 	return mk_values_ok(i->table, partition, 0, i->parts) ? MK_STORE_OK
-		: invalid(i->table, "the partition does not fit the declaration");
+		: mk_store_invalid(i->table, "the partition does not fit the declaration");
 }
 
 /* A whole, checked copy of r (may be NULL) in out. */
@@ -829,10 +762,10 @@ static enum mk_store_status range_check(struct mk_store *st, const struct mk_tab
 	if (out->limit > MK_LIMIT_MAX)
 		out->limit = MK_LIMIT_MAX;
 	if ((out->after != NULL || out->before != NULL) && i->keys == i->parts)
-		return invalid(t, "a range of a table without SORT columns");
+		return mk_store_invalid(t, "a range of a table without SORT columns");
 	if ((out->after != NULL && !mk_values_ok(t, out->after, i->parts, i->keys)) ||
 	    (out->before != NULL && !mk_values_ok(t, out->before, i->parts, i->keys)))
-		return invalid(t, "the range does not fit the declaration");
+		return mk_store_invalid(t, "the range does not fit the declaration");
 	bool any = false;
 	for (uint32_t c = 0; out->equals != NULL && c < i->columns; c++) {
 		if (out->equals[c].type == 0)
@@ -840,13 +773,13 @@ static enum mk_store_status range_check(struct mk_store *st, const struct mk_tab
 		any = true;
 		if (!(t->columns[c].flags & (MK_COL_INDEX | MK_COL_FILTER)) ||
 		    !mk_values_ok(t, &out->equals[c], c, c + 1))
-			return invalid(t, "a filter on a column without INDEX or FILTER");
+			return mk_store_invalid(t, "a filter on a column without INDEX or FILTER");
 	}
 	if (!any)
 		out->equals = NULL;
 	if (out->search != NULL) {
 		if (!i->has_search)
-			return invalid(t, "a search without SEARCH columns");
+			return mk_store_invalid(t, "a search without SEARCH columns");
 		out->search = mk_search_words(out->search, &st->arena);
 		if (out->search == NULL)     /* a person's input: not our mistake */
 			return MK_STORE_INVALID;
@@ -856,10 +789,11 @@ static enum mk_store_status range_check(struct mk_store *st, const struct mk_tab
 
 enum mk_store_status mk_read_check(struct mk_store *st, const struct mk_read *r, struct mk_range *range_out)
 {
-	FIND(i, r->table);
+	MK_FIND_TABLE(i, r->table);
 	if (r->op < MK_READ_GET || r->op > MK_READ_COUNT)
-		return invalid(r->table, "an unknown kind of read");
-	enum mk_store_status s = r->op == MK_READ_GET ? key_check(i, r->key) : partition_check(i, r->key);
+		return mk_store_invalid(r->table, "an unknown kind of read");
+	enum mk_store_status s = r->op == MK_READ_GET ? mk_key_check(i, r->key)
+		: partition_check(i, r->key);
 	if (s == MK_STORE_OK)
 		s = range_check(st, i, r->op == MK_READ_GET ? NULL : r->range, range_out);
 	if (s == MK_STORE_OK && r->op == MK_READ_QUERY && range_out->limit == 0)
@@ -875,15 +809,6 @@ static enum mk_store_status written(const struct mk_table_info *i, const struct 
 	return s;
 }
 
-static enum mk_store_status batch_written(const struct mk_write *w, uint32_t n, enum mk_store_status s)
-{
-	for (uint32_t x = 0; x < n; x++) {
-		const struct mk_table_info *i = mk_table_find(w[x].table);
-		mk_login_reads_written(i, w[x].row, i->keys);
-	}
-	return s;
-}
-
 /* Whether a read may have been made ahead. */
 static bool has_reads_ahead(const struct mk_store *st, const struct mk_table_info *i)
 {
@@ -893,8 +818,8 @@ static bool has_reads_ahead(const struct mk_store *st, const struct mk_table_inf
 enum mk_store_status mk_get(struct mk_store *st, const struct mk_table *t,
 	const struct mk_value *key, struct mk_row *row_out)
 {
-	FIND(i, t);
-	enum mk_store_status s = key_check(i, key);
+	MK_FIND_TABLE(i, t);
+	enum mk_store_status s = mk_key_check(i, key);
 	if (s == MK_STORE_OK)
 		s = mk_append_wait_partitions(st, i, &key, 1);
 	if (s != MK_STORE_OK)
@@ -924,14 +849,18 @@ static enum mk_store_status get_each(struct mk_backend_conn *conn, const struct 
 	return s;
 }
 
-static enum mk_store_status get_written(struct mk_store *st, const struct mk_table_info *i,
-	const struct mk_value *const *keys, uint32_t n, struct mk_row *rows_out)
+enum mk_store_status mk_store_get_stored(struct mk_store *st, const struct mk_table_info *i,
+	struct mk_store_backend *b, const struct mk_value *const *keys, uint32_t n, struct mk_row *rows_out)
 {
-	CALL(st, i, MK_OP_GET, owner_of(i, keys[0]),
-		be->size >= offsetof(struct mk_backend, get_many) + sizeof be->get_many &&
-		be->get_many != NULL
-			? be->get_many(conn, i->table, keys, n, &st->arena, rows_out)
-			: get_each(conn, be, i->table, keys, n, &st->arena, rows_out));
+	mk_usec began;
+	struct mk_backend_conn *conn = mk_store_enter(st, b, &began);
+
+	if (conn == NULL)
+		return MK_STORE_RETRY;
+	enum mk_store_status s = MK_BACKEND_HAS(b->be, get_many)
+		? b->be->get_many(conn, i->table, keys, n, &st->arena, rows_out)
+		: get_each(conn, b->be, i->table, keys, n, &st->arena, rows_out);
+	return leave(st, b, MK_OP_GET, began, s, is_failure(s) ? owner_of(i, keys[0]) : OWNER_NONE);
 }
 
 /* Appending changes no row that is there. So only the partitions of missing rows have to be written. */
@@ -949,7 +878,7 @@ static enum mk_store_status get_deferred(struct mk_store *st, const struct mk_ta
 	struct mk_row *found = mk_arena_alloc(&st->arena, m * sizeof *found);
 	enum mk_store_status s = mk_append_wait_partitions(st, i, missing, m);
 	if (s == MK_STORE_OK)
-		s = get_written(st, i, missing, m, found);
+		s = mk_store_get_stored(st, i, i->backend, missing, m, found);
 	for (uint32_t x = 0; s == MK_STORE_OK && x < n; x++)
 		if (rows[x].v == NULL)
 			rows[x] = *found++;
@@ -961,107 +890,14 @@ enum mk_store_status mk_get_many(struct mk_store *st, const struct mk_table *t,
 {
 	if (n == 0)
 		return MK_STORE_OK;
-	FIND(i, t);
+	MK_FIND_TABLE(i, t);
 	if (n > 1000)
-		return invalid(t, "too many keys at once");
+		return mk_store_invalid(t, "too many keys at once");
 	for (uint32_t x = 0; x < n; x++)
-		if (key_check(i, keys[x]) != MK_STORE_OK)
+		if (mk_key_check(i, keys[x]) != MK_STORE_OK)
 			return MK_STORE_INVALID;
-	enum mk_store_status s = get_written(st, i, keys, n, rows_out);
+	enum mk_store_status s = mk_store_get_stored(st, i, i->backend, keys, n, rows_out);
 	return s == MK_STORE_OK && mk_append_defers(i) ? get_deferred(st, i, keys, n, rows_out) : s;
-}
-
-static enum mk_store_status write_check(const struct mk_table_info *i, const struct mk_write *w)
-{
-	if (w->op == MK_WRITE_DELETE)
-		return key_check(i, w->row);
-	if (w->op != MK_WRITE_PUT)
-		return invalid(i->table, "an unknown kind of write");
-	return mk_values_ok(i->table, w->row, 0, i->columns) ? MK_STORE_OK
-		: invalid(i->table, "the row does not fit the declaration");
-}
-
-enum mk_store_status mk_batch(struct mk_store *st, const struct mk_write *w,
-	uint32_t n, uint32_t *failed_out)
-{
-	if (n == 0)
-		return MK_STORE_OK;
-	FIND(first, w[0].table);
-	if (n > MK_LIMIT_MAX)
-		return invalid(first->table, "a batch of too many writes");
-	for (uint32_t x = 0; x < n; x++) {
-		FIND(i, w[x].table);
-		enum mk_store_status s = write_check(i, &w[x]);
-		if (s != MK_STORE_OK)
-			return s;
-		if (i->backend != first->backend || i->parts != first->parts ||
-		    !mk_values_equal(w[0].row, w[x].row, i->parts))
-			return invalid(i->table, "a batch over several partitions or backends");
-		if (w[x].op == MK_WRITE_PUT)
-			mk_row_seen(i, w[x].row);
-		if (x == 0 || w[x].table != w[x - 1].table || w[x].op != w[x - 1].op)
-			s = w[x].op == MK_WRITE_PUT ? mk_append_wait_partitions(st, i, &w[x].row, 1)
-				: mk_append_wait_table(st, i);
-		if (s != MK_STORE_OK)
-			return s;
-	}
-	uint32_t failed = 0;
-	CALL(st, first, MK_OP_WRITE, owner_of(first, w[0].row),
-		batch_written(w, n, be->write(conn, w, n, failed_out != NULL ? failed_out : &failed)));
-}
-
-enum mk_store_status mk_insert_many(struct mk_store *st, const struct mk_table *t,
-	const struct mk_value *const *rows, uint32_t n)
-{
-	if (n == 0)
-		return MK_STORE_OK;
-	FIND(i, t);
-	struct mk_write *w = mk_arena_alloc(&st->arena, n * sizeof *w);
-	for (uint32_t x = 0; x < n; x++) {
-		w[x] = (struct mk_write){ .op = MK_WRITE_PUT, .table = t, .row = rows[x], .expect = MK_NEW };
-		if (write_check(i, &w[x]) != MK_STORE_OK)
-			return MK_STORE_INVALID;
-	}
-	enum mk_store_status s = mk_append_wait_partitions(st, i, rows, n);
-	if (s != MK_STORE_OK)
-		return s;
-	CALL(st, i, MK_OP_APPEND, OWNER_NONE, batch_written(w, n, be->append(conn, w, n)));
-}
-
-enum mk_store_status mk_put(struct mk_store *st, const struct mk_table *t,
-	const struct mk_value *row, uint64_t expect)
-{
-	struct mk_write w = { .op = MK_WRITE_PUT, .table = t, .row = row, .expect = expect };
-
-	return mk_batch(st, &w, 1, NULL);
-}
-
-enum mk_store_status mk_delete(struct mk_store *st, const struct mk_table *t,
-	const struct mk_value *key)
-{
-	struct mk_write w = { .op = MK_WRITE_DELETE, .table = t, .row = key };
-
-	return mk_batch(st, &w, 1, NULL);
-}
-
-enum mk_store_status mk_add(struct mk_store *st, const struct mk_table *t,
-	const struct mk_value *key, const char *column, int64_t n, int64_t *sum_out)
-{
-	FIND(i, t);
-	enum mk_store_status s = key_check(i, key);
-	uint32_t c = i->keys;
-	int64_t sum = 0;
-
-	if (s == MK_STORE_OK)
-		s = mk_append_wait_partitions(st, i, &key, 1);
-	if (s != MK_STORE_OK)
-		return s;
-	while (c < i->columns && strcmp(t->columns[c].name, column) != 0)
-		c++;
-	if (c == i->columns || t->columns[c].type != MK_INT)
-		return invalid(t, "adding to what is not an INT column outside the key");
-	CALL(st, i, MK_OP_ADD, owner_of(i, key),
-		written(i, key, i->keys, be->add(conn, t, key, c, n, sum_out != NULL ? sum_out : &sum)));
 }
 
 static enum mk_store_status rows_seen(const struct mk_table_info *i, enum mk_store_status s,
@@ -1075,7 +911,7 @@ static enum mk_store_status rows_seen(const struct mk_table_info *i, enum mk_sto
 enum mk_store_status mk_query(struct mk_store *st, const struct mk_table *t,
 	const struct mk_value *partition, const struct mk_range *r, struct mk_rows *rows_out)
 {
-	FIND(i, t);
+	MK_FIND_TABLE(i, t);
 	struct mk_range range;
 	enum mk_store_status s = partition_check(i, partition);
 	if (s == MK_STORE_OK)
@@ -1099,7 +935,7 @@ enum mk_store_status mk_query(struct mk_store *st, const struct mk_table *t,
 enum mk_store_status mk_count_rows(struct mk_store *st, const struct mk_table *t,
 	const struct mk_value *partition, const struct mk_range *r, uint64_t *count_out)
 {
-	FIND(i, t);
+	MK_FIND_TABLE(i, t);
 	struct mk_range range;
 	enum mk_store_status s = partition_check(i, partition);
 	if (s == MK_STORE_OK)
@@ -1121,11 +957,13 @@ enum mk_store_status mk_count_rows(struct mk_store *st, const struct mk_table *t
 enum mk_store_status mk_take(struct mk_store *st, const struct mk_table *t,
 	const struct mk_value *partition, const struct mk_range *r, struct mk_rows *rows_out)
 {
-	FIND(i, t);
+	MK_FIND_TABLE(i, t);
 	struct mk_range range;
 	enum mk_store_status s = partition_check(i, partition);
 	if (s == MK_STORE_OK)
 		s = range_check(st, i, r, &range);
+	if (s == MK_STORE_OK && !(i->needs & MK_NEED_TAKE))
+		s = mk_store_invalid(t, "taking, but the table does not declare that");
 	if (s == MK_STORE_OK)
 		s = mk_append_wait_table(st, i);
 	if (s != MK_STORE_OK)
@@ -1136,42 +974,110 @@ enum mk_store_status mk_take(struct mk_store *st, const struct mk_table *t,
 		written(i, partition, i->parts, be->take(conn, t, partition, &range, &st->arena, rows_out)));
 }
 
+static enum mk_store_status delete_range(struct mk_store *st, const struct mk_table_info *i,
+	const struct mk_value *partition, const struct mk_range *r, uint64_t *count_out)
+{
+	CALL(st, i, MK_OP_ERASE, range_owner(i, partition, r),
+		written(i, partition, i->parts, be->delete_range(conn, i->table, partition, r, count_out)));
+}
+
 enum mk_store_status mk_delete_range(struct mk_store *st, const struct mk_table *t,
 	const struct mk_value *partition, const struct mk_range *r, uint64_t *count_out)
 {
-	FIND(i, t);
+	MK_FIND_TABLE(i, t);
 	struct mk_range range;
-	uint64_t count = 0;
+	struct mk_turn turn = { 0 };
+	uint64_t counted = 0, deleted = 0;
+	bool counts = (i->backend->caps & MK_CAP_DELETE_COUNT) != 0;
 	enum mk_store_status s = partition_check(i, partition);
 	if (s == MK_STORE_OK)
 		s = range_check(st, i, r, &range);
 	if (s == MK_STORE_OK)
 		s = mk_append_wait_table(st, i);
+	if (s == MK_STORE_OK && !counts && count_out != NULL) {
+		st->ahead = NULL;
+		s = mk_count_rows(st, t, partition, &range, &counted);
+	}
 	if (s != MK_STORE_OK)
 		return s;
-	CALL(st, i, MK_OP_ERASE, range_owner(i, partition, &range), written(i, partition, i->parts,
-		be->delete_range(conn, t, partition, &range, count_out != NULL ? count_out : &count)));
+	if (!mk_turn_begin(&turn, i->backend, i, partition))
+		return MK_STORE_RETRY;
+	s = delete_range(st, i, partition, &range, &deleted);
+	mk_turn_end(&turn);
+	if (s == MK_STORE_OK && count_out != NULL)
+		*count_out = counts ? deleted : counted;
+	return s;
 }
 
 enum mk_store_status mk_scan(struct mk_store *st, const struct mk_table *t,
 	struct mk_str domain, const struct mk_value *after, uint32_t limit,
 	struct mk_rows *rows_out)
 {
-	FIND(i, t);
+	MK_FIND_TABLE(i, t);
 	struct mk_value d = mk_text(domain);
-	enum mk_store_status s = after != NULL ? key_check(i, after) : MK_STORE_OK;
+	enum mk_store_status s = after != NULL ? mk_key_check(i, after) : MK_STORE_OK;
 
 	if (s != MK_STORE_OK)
 		return s;
 	if (!mk_values_ok(t, &d, 0, 1))
-		return invalid(t, "the domain is not text");
+		return mk_store_invalid(t, "the domain is not text");
 	if (after != NULL && domain.n != 0 && !mk_values_equal(&d, after, 1))
-		return invalid(t, "a scan after a key of another domain");
+		return mk_store_invalid(t, "a scan after a key of another domain");
 	if ((s = mk_append_wait_table(st, i)) != MK_STORE_OK)
 		return s;
 	limit = limit == 0 ? 100 : limit > MK_LIMIT_MAX ? MK_LIMIT_MAX : limit;
 	CALL(st, i, MK_OP_SCAN, OWNER_NONE,
 		be->scan(conn, t, domain, after, limit, &st->arena, rows_out));
+}
+
+/* Fills in the SORT columns of a key that no row of its partition follows. */
+static enum mk_store_status partition_end(struct mk_store *st, const struct mk_table_info *i,
+	struct mk_value *key)
+{
+	struct mk_range last = { .size = sizeof last, .limit = 1, .backward = true };
+	struct mk_rows rows = { 0 };
+	bool has_greatest = true;
+
+	for (uint32_t c = i->parts; c < i->keys; c++) {
+		uint16_t type = i->table->columns[c].type;
+		has_greatest &= type == MK_INT;
+		key[c] = type == MK_INT ? mk_int(INT64_MAX) : type == MK_TEXT ? mk_textz("") : mk_blob("", 0);
+	}
+	enum mk_store_status s = has_greatest ? MK_STORE_OK : mk_query(st, i->table, key, &last, &rows);
+	if (s == MK_STORE_OK && rows.n != 0)
+		memcpy(key, rows.row[0].v, i->keys * sizeof *key);
+	return s;
+}
+
+enum mk_store_status mk_scan_after_partition(struct mk_store *st, const struct mk_table_info *i,
+	struct mk_str domain, const struct mk_value *partition, uint32_t limit, struct mk_rows *rows_out)
+{
+	struct mk_value key[MK_COLUMNS_MAX];
+
+	if (partition == NULL)
+		return mk_scan(st, i->table, domain, NULL, limit, rows_out);
+	memcpy(key, partition, i->parts * sizeof *key);
+	enum mk_store_status s = partition_end(st, i, key);
+	/* Rows may have been added to the partition meanwhile. */
+	while (s == MK_STORE_OK && (s = mk_scan(st, i->table, domain, key, limit, rows_out)) == MK_STORE_OK &&
+	       rows_out->n != 0 && mk_values_equal(rows_out->row[0].v, partition, i->parts))
+		memcpy(key, rows_out->row[0].v, i->keys * sizeof *key);
+	return s;
+}
+
+enum mk_store_status mk_scan_partition(struct mk_store *st, const struct mk_table *t,
+	struct mk_str domain, const struct mk_value *after, struct mk_row *row_out)
+{
+	MK_FIND_TABLE(i, t);
+	struct mk_rows rows;
+	enum mk_store_status s = after != NULL ? partition_check(i, after) : MK_STORE_OK;
+
+	if (s == MK_STORE_OK)
+		s = mk_scan_after_partition(st, i, domain, after, 1, &rows);
+	if (s != MK_STORE_OK || rows.n == 0)
+		return s != MK_STORE_OK ? s : MK_STORE_NOTFOUND;
+	*row_out = rows.row[0];
+	return MK_STORE_OK;
 }
 
 /* ---- retention ------------------------------------------------------------------- */
@@ -1184,7 +1090,7 @@ enum mk_store_status mk_scan(struct mk_store *st, const struct mk_table *t,
 static enum mk_store_status expire_walk(struct mk_store *st, const struct mk_table_info *i,
 	struct mk_expiry *e)
 {
-	struct mk_value last[MK_COLUMNS_MAX], bound = mk_int(e->before);
+	struct mk_value bound = mk_int(e->before);
 	struct mk_range old = { .size = sizeof old, .before = &bound, .limit = EXPIRE_ROWS };
 	const struct mk_value *after = e->after;
 	int times = EXPIRE_TIMES;
@@ -1192,12 +1098,7 @@ static enum mk_store_status expire_walk(struct mk_store *st, const struct mk_tab
 	for (int k = 0; k < EXPIRE_PARTITIONS && times > 0; k++) {
 		struct mk_rows rows;
 		uint64_t n = EXPIRE_ROWS;
-		if (after != NULL) {
-			memcpy(last, after, i->parts * sizeof *last);
-			last[i->parts] = mk_int(INT64_MAX);
-		}
-		enum mk_store_status s = mk_scan(st, i->table, MK_STR_NONE,
-			after != NULL ? last : NULL, 1, &rows);
+		enum mk_store_status s = mk_scan_after_partition(st, i, MK_STR_NONE, after, 1, &rows);
 		if (s != MK_STORE_OK)
 			return s;
 		if (rows.n == 0) {
@@ -1225,12 +1126,12 @@ static enum mk_store_status expire_walk(struct mk_store *st, const struct mk_tab
 enum mk_store_status mk_expire(struct mk_store *st, const struct mk_table *t,
 	struct mk_expiry *e)
 {
-	FIND(i, t);
+	MK_FIND_TABLE(i, t);
 
 	if (!(t->flags & MK_TABLE_TIME) || e->size < sizeof *e)
-		return invalid(t, "expiry of a table whose ids are no times");
+		return mk_store_invalid(t, "expiry of a table whose ids are no times");
 	if (e->after != NULL && !mk_values_ok(t, e->after, 0, i->parts))
-		return invalid(t, "the partition does not fit the declaration");
+		return mk_store_invalid(t, "the partition does not fit the declaration");
 	e->rows = 0;
 	if (i->backend->be->size <= offsetof(struct mk_backend, expire) ||
 	    i->backend->be->expire == NULL)

@@ -31,8 +31,7 @@ struct mk_store_backend_conf {
 int  mk_stores_check(const struct mk_config *c, const struct mk_store_backend_conf *b, size_t n,
 	const struct mk_table *const *tables, struct mk_diag *d);
 /*
- * Opens backends, maps tables (by name in conf's storage.tables, else the
- * default), checks what tables need (SEARCH, ranges) against capabilities.
+ * Opens backends, maps tables (mapping.h), checks what tables need against capabilities.
  * Main thread; tables NULL-terminated, may be extended by mk_stores_declare.
  * -MK_EAGAIN: nothing is wrong but that a backend can't be reached now; like
  * after every failure nothing is open, and it may be called again.
@@ -113,16 +112,20 @@ struct mk_address mk_table_address(const struct mk_table *t, uint32_t column);
 int mk_store_has_domain(struct mk_store *st, struct mk_str domain);
 int mk_store_drop_domain(struct mk_store *st, struct mk_str domain, uint64_t *rows_out);
 /* Rows of one table (insert or replace) whatever their partitions, n <= 10000,
- * in one transaction. 0 or -MK_EIO. */
+ * in one transaction if the backend has transactions. 0 or -MK_EIO. */
 int mk_store_put_rows(struct mk_store *st, const struct mk_table *t,
 	const struct mk_value *const *rows, uint32_t n);
-/* All tables of one backend into another, by configured names; progress after
- * each table. Rows that are there already stay as they are, so an
- * interrupted copy can be repeated. -MK_ENOENT, -MK_EINVAL (the other backend
- * can't have such a table), -MK_EIO. */
-int mk_store_copy(struct mk_store *st, const char *from, const char *to,
-	void (*progress)(void *arg, const char *table, uint64_t rows), void *arg,
-	struct mk_diag *d);
+struct mk_copy {
+	const char *from, *to;         /* configured names of backends          */
+	const char *only, *except;     /* features, separated by commas; or NULL */
+	/* After each table, or NULL. skipped: rows whose key or unique value was there already. */
+	void (*progress)(void *arg, const char *table, uint64_t copied, uint64_t skipped);
+	void *arg;
+};
+/* Copies the tables of one backend into another. Rows that are there already stay as they are, so an
+ * interrupted copy can be repeated. -MK_ENOENT, -MK_EINVAL (the other backend can't hold one of the tables;
+ * nothing was copied), -MK_EIO. */
+int mk_store_copy(const struct mk_copy *what, struct mk_diag *d);
 /* Calls fn for each table that a backend (NULL: any) has and nobody declares, as its plugin is
  * not loaded. Such tables are in no backup and no copy. On a thread that may block. */
 void mk_stores_forgotten(const char *backend, void (*fn)(void *arg, const char *table), void *arg);

@@ -9,7 +9,7 @@
 #include "base/bytes.h"
 #include "base/ban.h"
 
-static bool name_ok(const char *z)
+bool mk_table_name_ok(const char *z)
 {
 	if (z == NULL || *z < 'a' || *z > 'z' || strlen(z) > 48)
 		return false;
@@ -32,6 +32,8 @@ void mk_table_measure(const struct mk_table *t, struct mk_table_info *out)
 		if (c->flags & MK_COL_SEARCH)
 			out->has_search = true;
 	}
+	out->needs = mk_table_needs(t);
+	out->group = out->needs & MK_NEED_EXPLICIT ? mk_table_group(t) : NULL;
 }
 
 static int refuse(struct mk_diag *d, const struct mk_table *t, const char *column,
@@ -78,7 +80,7 @@ int mk_table_check(const struct mk_table *t, struct mk_diag *d)
 	uint32_t n = 0, parts = 0, sorts = 0;
 	bool is_time = (t->flags & MK_TABLE_TIME) != 0;
 
-	if (!name_ok(t->name)) {
+	if (!mk_table_name_ok(t->name)) {
 		mk_diag_add(d, "table '%s': not a valid name ([a-z][a-z0-9_]*, at most 48 "
 			"characters)",
 			t->name != NULL ? t->name : "");
@@ -89,7 +91,7 @@ int mk_table_check(const struct mk_table *t, struct mk_diag *d)
 	for (const struct mk_column *c = t->columns; c->name != NULL; c++, n++) {
 		if (n == MK_COLUMNS_MAX)
 			return refuse(d, t, NULL, "has more than 32 columns");
-		if (!name_ok(c->name))
+		if (!mk_table_name_ok(c->name))
 			return refuse(d, t, c->name, "not a valid name ([a-z][a-z0-9_]*, at most "
 				"48 characters)");
 		const char *fault = column_fault(t, n, c->flags & MK_COL_PARTITION ? 0 :
@@ -119,6 +121,8 @@ int mk_table_check(const struct mk_table *t, struct mk_diag *d)
 	}
 	if (is_time && sorts == 0)
 		return refuse(d, t, NULL, "TIME needs a SORT column, INT");
+	if (mk_table_needs_fault(t) != NULL)
+		return refuse(d, t, NULL, mk_table_needs_fault(t));
 	return mk_table_check_addresses(t, d);
 }
 

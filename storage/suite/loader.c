@@ -82,13 +82,8 @@ static void load(const char *file)
 
 static void init(int argc, char **argv)
 {
-	if (argc > 2 && strcmp(argv[1], "--only") == 0) {
-		cmocka_set_test_filter(argv[2]);
-		argc -= 2;
-		argv += 2;
-	}
 	if (argc < 2 || argc > 3 || argv[1][0] == '-') {
-		fputs("usage: " PROGRAM " [--only PATTERN] PLUGIN.so [SETTINGS]\n"
+		fputs("usage: " PROGRAM " [--only PATTERNS] [--except PATTERNS] PLUGIN.so [SETTINGS]\n"
 			"SETTINGS are YAML. @DIR@ stands for an empty folder, @NAME@ for a unique word.\n", stderr);
 		exit(2);
 	}

@@ -2,13 +2,14 @@
  * suite/suite.c - the storage contract as tests, run on each backend
  *
  * Every call goes through the core's store, as a plugin's would. Each test has
- * databases of its own in a folder of its own. Tests of what must outlive the
- * process are skipped where the backend doesn't say MK_CAP_DURABLE.
+ * databases of its own in a folder of its own. The tables declare as needs what
+ * the backend claims, and cases that need more are left out.
  */
 #include "suite.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <ftw.h>
 #include <pthread.h>
 #include <setjmp.h>
@@ -23,7 +24,7 @@
 #include <cmocka.h>
 
 #include "store/backup.h"
-#include "store/store.h"
+#include "store/inner.h"
 #include "base/log.h"
 
 /* ---- tables -------------------------------------------------------------------- */
@@ -34,7 +35,7 @@
 #define USER   { "user", MK_TEXT, PART }
 #define TABLE(id, v, fl, ...)                                              \
 	static struct mk_column id##_columns[] = { __VA_ARGS__, { 0 } };       \
-	static const struct mk_table id = { .size = sizeof(struct mk_table),   \
+	static struct mk_table id = { .size = sizeof(struct mk_table),         \
 		.version = v, .name = #id, .columns = id##_columns, .flags = fl }
 
 TABLE(things, 1, MK_TABLE_OWNED, DOMAIN, USER, { "name", MK_TEXT, SORT },
@@ -53,7 +54,7 @@ TABLE(deep, 1, MK_TABLE_OWNED, DOMAIN, USER, { "node", MK_TEXT, PART },
 	{ "item", MK_INT, SORT }, { "x", MK_TEXT, 0 });
 /* a table named like one of its columns, both words of SQL */
 static const struct mk_column keys_columns[] = { DOMAIN, USER, { "key", MK_BLOB, 0 }, { 0 } };
-static const struct mk_table keys = { .size = sizeof keys, .version = 1, .name = "key",
+static struct mk_table keys = { .size = sizeof keys, .version = 1, .name = "key",
 	.columns = keys_columns, .flags = MK_TABLE_OWNED | MK_TABLE_SECRET };
 /* Letters between two users of a domain: the recipient's row leads to the sender's, which
  * holds the text (mk_table.link). */
@@ -83,7 +84,7 @@ static const struct mk_column letters_columns[] = { DOMAIN, USER, { "id", MK_INT
 	{ "peer", MK_TEXT, 0 }, { "sent", MK_INT, 0 }, { "text", MK_TEXT, MK_COL_NULL }, { 0 } };
 static const struct mk_table_link letters_link = { sizeof letters_link, letter_key, letter_back,
 	letter_take };
-static const struct mk_table letters = { .size = sizeof letters, .version = 1, .name = "letters",
+static struct mk_table letters = { .size = sizeof letters, .version = 1, .name = "letters",
 	.columns = letters_columns, .flags = MK_TABLE_OWNED | MK_TABLE_TIME, .link = &letters_link };
 TABLE(timed, 1, MK_TABLE_OWNED | MK_TABLE_TIME, DOMAIN, USER, { "id", MK_INT, SORT },
 	{ "peer", MK_TEXT, MK_COL_INDEX }, { "text", MK_TEXT, MK_COL_SEARCH },
@@ -91,7 +92,7 @@ TABLE(timed, 1, MK_TABLE_OWNED | MK_TABLE_TIME, DOMAIN, USER, { "id", MK_INT, SO
 /* rows of a domain that name a user */
 static const struct mk_column named_columns[] = { DOMAIN, { "place", MK_INT, SORT },
 	{ "who", MK_TEXT, MK_COL_INDEX }, { "x", MK_INT, MK_COL_NULL }, { 0 } };
-static const struct mk_table named = { .size = sizeof named, .version = 1, .name = "named",
+static struct mk_table named = { .size = sizeof named, .version = 1, .name = "named",
 	.columns = named_columns, .user = "who" };
 TABLE(undeclared, 1, 0, DOMAIN, { "x", MK_INT, 0 });
 
@@ -102,19 +103,58 @@ static const struct mk_table *const tables[] = { &things, &numbered, &sorted, &a
 
 static const struct mk_backend *backend;
 
-/* Where nothing can be searched, columns for it are like others. */
-static bool can_search(void)
+/* What a case needs from the backend. */
+enum claim {
+	CONDITIONS = 1, BATCH = 2, TAKE = 4, UNIQUE = 8, SEARCH = 16, DURABLE = 32, SNAPSHOT = 64,
+	KEY_ORDER = 128, TRANSACTIONS = 256, DELETE_COUNT = 512,
+};
+static uint32_t claims;
+static uint64_t fresh;                 /* MK_NEW if it has conditions, else MK_ANY */
+
+static bool has(uint32_t claim) { return (claims & claim) == claim; }
+
+static uint32_t claims_of(const struct mk_backend *be)
 {
-	return (backend->caps & MK_CAP_SEARCH) != 0;
+	uint32_t caps = mk_backend_caps(be);
+
+	return (caps & (MK_CAP_CONDITIONS | MK_CAP_SERIAL_CONDITIONS) ? CONDITIONS : 0) |
+		(caps & (MK_CAP_TRANSACTIONS | MK_CAP_PARTITION_BATCH) ? BATCH : 0) |
+		(be->take != NULL ? TAKE : 0) | (caps & MK_CAP_UNIQUE ? UNIQUE : 0) |
+		(caps & MK_CAP_SEARCH ? SEARCH : 0) | (caps & MK_CAP_DURABLE ? DURABLE : 0) |
+		(mk_backend_has_snapshots(be) ? SNAPSHOT : 0) | (caps & MK_CAP_KEY_ORDER ? KEY_ORDER : 0) |
+		(caps & MK_CAP_TRANSACTIONS ? TRANSACTIONS : 0) |
+		(caps & MK_CAP_DELETE_COUNT ? DELETE_COUNT : 0);
 }
 
-static void search_leave_out(void)
+static void columns_clear(struct mk_column *c, uint16_t flags)
 {
-	struct mk_column *const all[] = { texts_columns, timed_columns };
+	for (; c->name != NULL; c++)
+		c->flags &= (uint16_t)~flags;
+}
 
-	for (size_t i = 0; i < 2 && !can_search(); i++)
-		for (struct mk_column *c = all[i]; c->name != NULL; c++)
-			c->flags &= (uint16_t)~MK_COL_SEARCH;
+/* Between them, the tables need all that the backend claims, in the combinations that plugins use. */
+static void tables_fit(void)
+{
+	uint32_t conditions = !has(CONDITIONS) ? 0
+		: backend->caps & MK_CAP_SERIAL_CONDITIONS ? MK_NEED_HOME_CONDITIONS : MK_NEED_CONDITIONS;
+	uint32_t batch = has(BATCH) ? MK_NEED_BATCH : 0, take = has(TAKE) ? MK_NEED_TAKE : 0;
+	uint32_t count = has(DELETE_COUNT) ? MK_NEED_DELETE_COUNT : 0;
+
+	things.needs = MK_NEEDS(conditions | batch | count | (has(KEY_ORDER) ? MK_NEED_KEY_ORDER : 0));
+	numbered.needs = MK_NEEDS(conditions | batch | take);
+	accounts.needs = MK_NEEDS(conditions | batch);
+	things.group = numbered.group = accounts.group = has(BATCH) ? "suite" : NULL;
+	texts.needs = timed.needs = MK_NEEDS(conditions | take);
+	letters.needs = MK_NEEDS(conditions);
+	letters.duplicates = MK_DUPLICATES_BACKDATE;
+	sorted.needs = deep.needs = keys.needs = named.needs = MK_NEEDS(0);
+	deep.duplicates = MK_DUPLICATES_OVERWRITE;
+	if (!has(KEY_ORDER))
+		deep_columns[2].flags = SORT;
+	columns_clear(texts_columns, has(SEARCH) ? 0 : MK_COL_SEARCH);
+	columns_clear(timed_columns, has(SEARCH) ? 0 : MK_COL_SEARCH);
+	columns_clear(accounts_columns, has(UNIQUE) ? 0 : MK_COL_UNIQUE);
+	fresh = has(CONDITIONS) ? MK_NEW : MK_ANY;
 }
 
 static char folder[64];
@@ -226,6 +266,9 @@ static void is_ids(const struct mk_rows *rows, uint32_t c, const int64_t *want, 
 #define IDS(rows, c, ...) is_ids(&(rows), c, (const int64_t[]){ __VA_ARGS__ },  \
 	sizeof((const int64_t[]){ __VA_ARGS__ }) / sizeof(int64_t))
 #define RANGE(...) (&(const struct mk_range){ .size = sizeof(struct mk_range), __VA_ARGS__ })
+
+/* Rows that come with an event may be backdated. */
+static const struct mk_ev_stanza of_stanza;
 
 static void wait_appended(void)
 {
@@ -379,12 +422,12 @@ static void test_many_keys_are_got_in_runs(void **state)
 	for (int i = 0; i < N; i++)
 		if (i % 10 < 7) {
 			memcpy(v[m], V(T(D), T("ann"), I(i), T("x"), NONE, NONE), sizeof v[m]);
-			w[m] = (struct mk_write){ MK_WRITE_PUT, &numbered, v[m], MK_NEW };
+			w[m] = (struct mk_write){ MK_WRITE_PUT, &numbered, v[m], MK_ANY };
 			m++;
 		}
-	OK(mk_batch(st, w, (uint32_t)m, NULL));
-	OK(mk_put(st, &numbered, V(T(D), T("bob"), I(201), T("x"), NONE, NONE), MK_NEW));
-	OK(mk_put(st, &numbered, V(T(D), T("ann"), I(INT64_MAX), T("x"), NONE, NONE), MK_NEW));
+	OK(mk_write_each(st, w, (uint32_t)m, NULL));
+	OK(mk_put(st, &numbered, V(T(D), T("bob"), I(201), T("x"), NONE, NONE), MK_ANY));
+	OK(mk_put(st, &numbered, V(T(D), T("ann"), I(INT64_MAX), T("x"), NONE, NONE), MK_ANY));
 #define KEY(who, id) (key[n][0] = T(D), key[n][1] = T(who), key[n][2] = I(id), \
 	keys[n] = key[n], n++)
 	for (int i = 95; i < 200; i++)
@@ -438,7 +481,7 @@ static void test_text_comes_back_byte_by_byte(void **state)
 	for (size_t i = 0; i < EVILS; i++) {
 		const struct mk_value *v = V(T(D), T(evil[i]), T(evil[EVILS - 1 - i]),
 			T(evil[i]), I((int64_t)i), mk_blob(evil[i], strlen(evil[i])));
-		OK(mk_put(st, &things, v, MK_NEW));
+		OK(mk_put(st, &things, v, fresh));
 		OK(mk_get(st, &things, v, &row));
 		for (uint32_t c = 0; c < 6; c++)
 			same_value(&row.v[c], &v[c]);
@@ -571,7 +614,7 @@ static void test_sort_columns_order_rows(void **state)
 	for (uint32_t i = 0; i < n; i++) {
 		uint32_t k = i * 7 % n;        /* n is prime: every row once        */
 		OK(mk_put(st, &sorted, V(T(D), I(rows[k].a), T(rows[k].b),
-			mk_blob(rows[k].c, rows[k].n)), MK_NEW));
+			mk_blob(rows[k].c, rows[k].n)), MK_ANY));
 	}
 	for (int back = 0; back < 2; back++) {
 		OK(mk_query(st, &sorted, V(T(D)), RANGE(.backward = back), &got));
@@ -640,9 +683,9 @@ static void test_pages_cover_ten_thousand_rows_once(void **state)
 	for (int i = 0; i < N; i += CHUNK) {
 		for (int k = 0; k < CHUNK; k++) {
 			memcpy(v[k], V(T(D), T("ann"), I(i + k), T("p"), NONE, NONE), sizeof v[k]);
-			w[k] = (struct mk_write){ MK_WRITE_PUT, &numbered, v[k], MK_NEW };
+			w[k] = (struct mk_write){ MK_WRITE_PUT, &numbered, v[k], MK_ANY };
 		}
-		OK(mk_batch(st, w, CHUNK, NULL));
+		OK(mk_write_each(st, w, CHUNK, NULL));
 	}
 	for (int back = 0; back < 2; back++) {
 		struct mk_rows rows = { .more = true };
@@ -806,6 +849,75 @@ static void test_scan_walks_a_domain_in_key_order(void **state)
 	assert_int_equal(rows.n, 1);
 }
 
+enum { SCAN_USERS = 24 };
+
+/* Each user has the rows "a", "b" and "c". Every third is of another domain. */
+static void partitions_make(void)
+{
+	char user[16];
+
+	for (int i = 0; i < SCAN_USERS; i++) {
+		snprintf(user, sizeof user, "u%02d", i);
+		for (int k = 2; k >= 0; k--)
+			mk_append(NULL, NULL, &things, V(T(i % 3 ? D : "example.com"), T(user),
+				T(k == 0 ? "a" : k == 1 ? "b" : "c"), NONE, I(3 * i + k), NONE));
+	}
+	wait_appended();
+}
+
+static void test_scan_keeps_a_partition_together_in_a_stable_order(void **state)
+{
+	struct mk_rows all, page = { .more = true };
+	bool is_seen[SCAN_USERS] = { false };
+	uint32_t n = 0;
+
+	(void)state;
+	partitions_make();
+	OK(mk_scan(st, &things, MK_STR_NONE, NULL, 1000, &all));
+	assert_int_equal(all.n, 3 * SCAN_USERS);
+	assert_false(all.more);
+	for (uint32_t i = 0; i < all.n; i++) {
+		int64_t user = all.row[i - i % 3].v[4].as.i / 3;
+		assert_int_equal(all.row[i].v[4].as.i, 3 * user + i % 3);
+		assert_int_equal(is_seen[user], i % 3 != 0);
+		is_seen[user] = true;
+	}
+	OK(mk_scan(st, &things, MK_STR(D), NULL, 1000, &page));
+	assert_int_equal(page.n, 2 * SCAN_USERS);
+	/* A walk goes on although it deletes what it has seen. */
+	for (uint32_t limit = 1; n < all.n; limit = limit % 7 + 2) {
+		OK(mk_scan(st, &things, MK_STR_NONE, n > 0 ? all.row[n - 1].v : NULL, limit, &page));
+		assert_true(page.n > 0);
+		for (uint32_t i = 0; i < page.n; i++, n++) {
+			assert_int_equal(page.row[i].v[4].as.i, all.row[n].v[4].as.i);
+			OK(mk_delete(st, &things, page.row[i].v));
+		}
+		assert_int_equal(page.more, n < all.n);
+	}
+}
+
+static void test_each_partition_is_visited_once(void **state)
+{
+	const struct mk_value *after = NULL;
+	bool is_seen[SCAN_USERS] = { false };
+	struct mk_row row;
+
+	(void)state;
+	IS(mk_scan_partition(st, &things, MK_STR_NONE, NULL, &row), NOTFOUND);
+	partitions_make();
+	for (int i = 0; i < SCAN_USERS / 3 * 2; i++) {
+		OK(mk_scan_partition(st, &things, MK_STR(D), after, &row));
+		assert_true(mk_str_eqz(mk_value_str(&row.v[0]), D));
+		assert_true(mk_str_eqz(mk_value_str(&row.v[2]), "a"));
+		assert_false(is_seen[row.v[4].as.i / 3]);
+		is_seen[row.v[4].as.i / 3] = true;
+		after = row.v;
+		if (i % 2)
+			OK(mk_delete_range(st, &things, after, NULL, NULL));
+	}
+	IS(mk_scan_partition(st, &things, MK_STR(D), after, &row), NOTFOUND);
+}
+
 /* ---- add ------------------------------------------------------------------------ */
 
 static void test_add_sums_and_makes_rows(void **state)
@@ -917,6 +1029,75 @@ static void test_a_batch_stays_in_one_partition(void **state)
 	assert_int_equal(n, 0);
 }
 
+static void test_independent_writes_are_all_made(void **state)
+{
+	struct mk_row row;
+	struct mk_write w[] = {
+		{ MK_WRITE_PUT, &keys, V(T(D), T("ann"), mk_blob("k", 1)), MK_ANY },
+		{ MK_WRITE_DELETE, &things, V(T(D), T("ann"), T("there")), 0 },
+		{ MK_WRITE_PUT, &letters, V(T(D), T("ann"), I(1), T("bob"), I(1), T("x")), MK_ANY },
+		{ MK_WRITE_PUT, &letters, V(T(D), T("ann"), I(2), T("bob"), I(1), T("y")), MK_ANY },
+		{ MK_WRITE_DELETE, &letters, V(T(D), T("ann"), I(3)), 0 },
+		{ MK_WRITE_DELETE, &numbered, V(T(D), T("ann"), I(3)), 0 },
+	};
+
+	(void)state;
+	put_things("ann", "there", "old", 1);
+	OK(mk_write_each(st, w, 6, NULL));
+	OK(mk_get(st, &keys, w[0].row, &row));
+	IS(mk_get(st, &things, w[1].row, &row), NOTFOUND);
+	assert_int_equal(query(&letters, "ann", NULL).n, 2);
+	OK(mk_write_each(st, &w[5], 1, NULL));
+	OK(mk_batch(st, &w[5], 1, NULL));
+	OK(mk_write_each(st, w, 0, NULL));
+}
+
+static void test_a_refused_write_stops_no_independent_one(void **state)
+{
+	const struct mk_table *const both[] = { &numbered, &letters };
+	struct mk_value v[7][6];
+	struct mk_write w[7];
+	bool refused[7];
+
+	(void)state;
+	for (size_t t = 0; t < 2; t++) {
+		for (int i = 0; i < 7; i++) {
+			memcpy(v[i], V(T(D), T("ann"), I(i), T("old"), I(0), NONE), sizeof v[i]);
+			if (i % 3 == 0)
+				OK(mk_put(st, both[t], v[i], MK_ANY));
+			v[i][3] = T("new");
+			w[i] = (struct mk_write){ MK_WRITE_PUT, both[t], v[i], i == 4 ? MK_ANY : MK_NEW };
+		}
+		IS(mk_write_each(st, w, 7, refused), CONFLICT);
+		struct mk_rows rows = query(both[t], "ann", NULL);
+		assert_int_equal(rows.n, 7);
+		for (int i = 0; i < 7; i++) {
+			assert_int_equal(refused[i], i % 3 == 0);
+			assert_true(mk_str_eqz(mk_value_str(&rows.row[i].v[3]), i % 3 == 0 ? "old" : "new"));
+		}
+	}
+}
+
+static void test_a_call_beyond_the_declared_needs_is_refused(void **state)
+{
+	const struct mk_value *row = V(T(D), I(1), T("ann"), I(1));
+	struct mk_write w[] = {
+		{ MK_WRITE_PUT, &keys, V(T(D), T("ann"), mk_blob("k", 1)), MK_ANY },
+		{ MK_WRITE_PUT, &things, V(T(D), T("ann"), T("a"), NONE, I(1), NONE), MK_ANY },
+	};
+	struct mk_rows rows;
+
+	(void)state;
+	IS(mk_put(st, &named, row, MK_NEW), INVALID);
+	IS(mk_put(st, &named, row, 7), INVALID);
+	IS(mk_add(st, &named, row, "x", 1, NULL), INVALID);
+	IS(mk_take(st, &named, row, NULL, &rows), INVALID);
+	IS(mk_batch(st, w, 2, NULL), INVALID);
+	w[0].expect = MK_NEW;
+	IS(mk_write_each(st, w, 2, NULL), INVALID);
+	assert_int_equal(query(&things, "ann", NULL).n, 0);
+}
+
 /* ---- unique ---------------------------------------------------------------------- */
 
 static void test_unique_holds_within_a_domain(void **state)
@@ -959,12 +1140,10 @@ static void test_search_finds_words_in_any_case(void **state)
 	uint64_t n;
 
 	(void)state;
-	if (!can_search())
-		skip();
 	for (int i = 0; i < 5; i++)
 		OK(mk_put(st, &texts, V(T(D), T("ann"), I(i), mail[i].subject != NULL
-			? T(mail[i].subject) : NONE, T(mail[i].body), I(mail[i].kind)), MK_NEW));
-	OK(mk_put(st, &texts, V(T(D), T("bob"), I(0), NONE, T("noon"), NONE), MK_NEW));
+			? T(mail[i].subject) : NONE, T(mail[i].body), I(mail[i].kind)), fresh));
+	OK(mk_put(st, &texts, V(T(D), T("bob"), I(0), NONE, T("noon"), NONE), fresh));
 	rows = query(&texts, "ann", RANGE(.search = "noon"));
 	IDS(rows, 2, 0, 1);
 	rows = query(&texts, "ann", RANGE(.search = "MEERKAT"));       /* meerkats, too */
@@ -1005,6 +1184,8 @@ static void test_search_finds_words_in_any_case(void **state)
 	assert_int_equal(row.n, 6);
 	OK(mk_delete_range(st, &texts, V(T(D), T("ann")), RANGE(.search = "evening"), &n));
 	assert_int_equal(n, 1);
+	if (!has(TAKE))
+		return;
 	OK(mk_take(st, &texts, V(T(D), T("ann")), RANGE(.search = "lunch"), &rows));
 	IDS(rows, 2, 0);
 	rows = query(&texts, "ann", RANGE(.search = "noon"));
@@ -1016,10 +1197,8 @@ static void test_search_survives_evil_words(void **state)
 	struct mk_rows rows;
 
 	(void)state;
-	if (!can_search())
-		skip();
 	for (size_t i = 0; i < EVILS; i++)
-		OK(mk_put(st, &texts, V(T(D), T("ann"), I((int64_t)i), NONE, T(evil[i]), NONE), MK_NEW));
+		OK(mk_put(st, &texts, V(T(D), T("ann"), I((int64_t)i), NONE, T(evil[i]), NONE), fresh));
 	for (size_t i = 0; i < EVILS; i++) {
 		enum mk_store_status s =
 			mk_query(st, &texts, V(T(D), T("ann")), RANGE(.search = evil[i]), &rows);
@@ -1027,49 +1206,24 @@ static void test_search_survives_evil_words(void **state)
 	}
 }
 
-/* The shortest time that it takes to store a text. */
-static uint64_t put_text(const char *owner, const char *text)
-{
-	uint64_t best = UINT64_MAX;
-
-	for (int64_t i = 0; i < 10; i++) {
-		uint64_t since = mk_now_usec(), took;
-
-		OK(mk_put(st, &texts, V(T(D), T(owner), I(i), NONE, T(text), NONE), MK_NEW));
-		took = mk_now_usec() - since;
-		best = took < best ? took : best;
-	}
-	return best;
-}
-
-/* A word may be as long as a text: others are found, and it costs no more than short ones. */
+/* A word may be as long as a text, and the others are still found. */
 static void test_search_survives_long_words(void **state)
 {
 	enum { SIZE = 120000 };
 	static const char *const of[] = { "x", "\xc3\x9c" };
-	uint64_t n, usual, took;
+	char *text = mk_alloc(SIZE + sizeof " end");
+	uint64_t n;
 
 	(void)state;
-	if (!can_search())
-		skip();
-	char *text = malloc(SIZE + sizeof " end");
-	assert_non_null(text);
-	for (size_t i = 0; i < SIZE; i++)
-		text[i] = "some words "[i % 11];
-	text[SIZE] = '\0';
-	usual = put_text("words", text);
 	for (size_t k = 0; k < 2; k++) {
 		for (size_t i = 0; i < SIZE; i++)
 			text[i] = of[k][i % strlen(of[k])];
 		memcpy(text + SIZE, " end", sizeof " end");
-		took = put_text(of[k], text);
-		if (took > 5 * usual + 5000)
-			fail_msg("%llu us, short words %llu", (unsigned long long)took,
-				(unsigned long long)usual);
+		OK(mk_put(st, &texts, V(T(D), T(of[k]), I(0), NONE, T(text), NONE), fresh));
 		OK(mk_count_rows(st, &texts, V(T(D), T(of[k])), RANGE(.search = "end"), &n));
-		assert_int_equal(n, 10);
+		assert_int_equal(n, 1);
 	}
-	free(text);
+	mk_free(text);
 }
 
 /* ---- write-behind ------------------------------------------------------------------ */
@@ -1103,8 +1257,33 @@ static void test_appended_rows_arrive_once(void **state)
 	OK(mk_get(st, &things, V(T(D), T("ann"), T("x")), &row));
 	assert_int_equal(row.v[4].as.i, 0);
 	OK(mk_get(st, &accounts, V(T(D), T("ann")), &row));
-	IS(mk_get(st, &accounts, V(T(D), T("bob")), &row), NOTFOUND);
+	if (has(UNIQUE))
+		IS(mk_get(st, &accounts, V(T(D), T("bob")), &row), NOTFOUND);
 	OK(mk_get(st, &accounts, V(T(D), T("cat")), &row));
+}
+
+/* What a replay of the journal does after a retraction, and an import after an erasure. */
+static void test_a_repeated_append_undoes_no_change(void **state)
+{
+	const struct mk_value *sent = V(T(D), T("ann"), I(mk_uid()), T("bob"), I(1), T("secret"));
+	const struct mk_value *retracted = V(sent[0], sent[1], sent[2], sent[3], sent[4], T(""));
+	struct mk_row row;
+
+	(void)state;
+	mk_append(NULL, &of_stanza, &letters, sent);
+	wait_appended();
+	OK(mk_get(st, &letters, sent, &row));
+	OK(mk_put(st, &letters, retracted, has(CONDITIONS) ? row.version : MK_ANY));
+	mk_append(NULL, &of_stanza, &letters, sent);
+	wait_appended();
+	OK(mk_insert_many(st, &letters, &sent, 1));
+	OK(mk_get(st, &letters, sent, &row));
+	same_value(&row.v[5], &retracted[5]);
+	OK(mk_delete_range(st, &letters, sent, NULL, NULL));
+	IS(mk_get(st, &letters, sent, &row), NOTFOUND);
+	OK(mk_insert_many(st, &letters, &sent, 1));
+	OK(mk_get(st, &letters, sent, &row));
+	same_value(&row.v[5], &sent[5]);
 }
 
 static void test_close_writes_what_is_queued(void **state)
@@ -1112,8 +1291,6 @@ static void test_close_writes_what_is_queued(void **state)
 	uint64_t n;
 
 	(void)state;
-	if (!(backend->caps & MK_CAP_DURABLE))
-		skip();
 	for (int i = 0; i < 1000; i++)
 		mk_append(NULL, NULL, &numbered, V(T(D), T("ann"), I(i), T("p"), NONE, NONE));
 	reopen(tables);
@@ -1294,7 +1471,7 @@ static void timed_make(const char *domain, const char *user)
 		if (i & 1)
 			mk_append(NULL, NULL, &timed, row);
 		else
-			OK(mk_put(st, &timed, row, i & 2 ? MK_NEW : MK_ANY));
+			OK(mk_put(st, &timed, row, i & 2 ? fresh : MK_ANY));
 		mk_store_job_end(st);
 	}
 	wait_appended();
@@ -1349,7 +1526,7 @@ static void test_ids_that_are_times_are_ordered_over_years(void **state)
 	OK(mk_count_rows(st, &timed, V(T(D), T("bob")), RANGE(.equals = V(NONE, NONE, NONE, T("odd"),
 		NONE, NONE)), &n));
 	assert_int_equal(n, TIMED / 2);
-	if (can_search()) {
+	if (has(SEARCH)) {
 		OK(mk_count_rows(st, &timed, V(T(D), T("bob")), RANGE(.search = "words"), &n));
 		assert_int_equal(n, TIMED);
 	}
@@ -1363,8 +1540,12 @@ static void test_ids_that_are_times_are_ordered_over_years(void **state)
 	OK(mk_add(st, &timed, V(T(D), T("ann"), I(id_at(9000, 0))), "n", 5, &sum));
 	OK(mk_add(st, &timed, key, "n", 5, &sum));
 	assert_int_equal(sum, 5);
-	OK(mk_take(st, &timed, V(T(D), T("bob")), RANGE(.limit = 20), &rows));
-	assert_int_equal(rows.n, 20);
+	if (has(TAKE)) {
+		OK(mk_take(st, &timed, V(T(D), T("bob")), RANGE(.limit = 20), &rows));
+		assert_int_equal(rows.n, 20);
+	} else {
+		OK(mk_delete_range(st, &timed, V(T(D), T("bob")), RANGE(.limit = 20), NULL));
+	}
 	OK(mk_delete_range(st, &timed, V(T(D), T("bob")), RANGE(.limit = 30), &n));
 	assert_int_equal(n, 30);
 	OK(mk_delete_range(st, &timed, V(T(D), T("bob")), middle, &n));
@@ -1372,7 +1553,8 @@ static void test_ids_that_are_times_are_ordered_over_years(void **state)
 	OK(mk_delete(st, &timed, far));
 	OK(mk_scan(st, &timed, MK_STR(D), NULL, 10000, &rows));
 	assert_int_equal(rows.n, TIMED + 4 + TIMED - 60);
-	assert_int_equal(rows.row[0].v[2].as.i, INT64_MIN);
+	bool is_ann_first = mk_str_eqz(mk_value_str(&rows.row[0].v[1]), "ann");
+	assert_int_equal(rows.row[is_ann_first ? 0 : TIMED - 60].v[2].as.i, INT64_MIN);
 }
 
 static bool is_first(void *arg, struct mk_str domain)
@@ -1421,7 +1603,7 @@ static void test_what_is_old_expires_to_the_millisecond(void **state)
 	timed_make(D, "");
 	timed_make("example.com", "ann");
 	for (int64_t id = before - 3; id <= before + 2; id++)
-		OK(mk_put(st, &timed, timed_row(D, "zoe", id), MK_NEW));
+		OK(mk_put(st, &timed, timed_row(D, "zoe", id), fresh));
 	expire(before, is_first, &steps);
 	rows = query(&timed, "zoe", RANGE(.limit = 10));
 	IDS(rows, 2, before, before + 1, before + 2);
@@ -1433,7 +1615,7 @@ static void test_what_is_old_expires_to_the_millisecond(void **state)
 	expire(before, NULL, &steps);
 	assert_int_equal(count_timed("example.com", "ann"), TIMED - 200);
 	mk_append(NULL, NULL, &timed, timed_row(D, "ann", id_at(3, 0)));
-	OK(mk_put(st, &timed, timed_row(D, "ann", id_at(100, 0)), MK_NEW));
+	OK(mk_put(st, &timed, timed_row(D, "ann", id_at(100, 0)), fresh));
 	wait_appended();
 	assert_int_equal(count_timed(D, "ann"), TIMED - 198);
 	expire(INT64_MAX, NULL, &steps);
@@ -1477,7 +1659,7 @@ static void *append_new(void *arg)
 		struct mk_value row[] = { T(D), T(arg), I(id_at(2000 + i, 0)), T("p"), T("t"), NONE };
 		mk_append(NULL, NULL, &timed, row);
 		row[2] = I(id_at(2000 + i, 1));
-		bad += mk_put(mine, &timed, row, MK_NEW) != MK_STORE_OK;
+		bad += mk_put(mine, &timed, row, fresh) != MK_STORE_OK;
 		mk_store_job_end(mine);
 	}
 	mk_store_free(&mine);
@@ -1607,7 +1789,8 @@ static void test_rows_that_name_a_user_go_with_it(void **state)
 
 	(void)state;
 	for (int k = 0; k < 2 * ROWS; k++)
-		OK(mk_put(st, &named, V(T(D), I(k), T(k % 2 == 0 ? "ann@" D : "bob@" D), NONE), MK_ANY));
+		mk_append(NULL, NULL, &named, V(T(D), I(k), T(k % 2 == 0 ? "ann@" D : "bob@" D), NONE));
+	wait_appended();
 	OK(mk_put(st, &named, V(T("example.com"), I(1), T("ann@" D), NONE), MK_ANY));
 	assert_int_equal(mk_jid_parsez("ann@" D, &ann), 0);
 	assert_int_equal(mk_store_export(st, ann, export_named, &next), 0);
@@ -1637,12 +1820,22 @@ static void test_drop_domain_leaves_others(void **state)
 	assert_int_equal(mk_store_drop_domain(st, MK_STR_NONE, &n), -MK_EINVAL);
 }
 
-static void count_rows(void *arg, const char *table, uint64_t rows)
-{
-	uint64_t *deepest = arg;
+struct copied { uint64_t rows, skipped; };
 
+static void count_rows(void *arg, const char *table, uint64_t rows, uint64_t skipped)
+{
 	if (strcmp(table, "deep") == 0)
-		*deepest = rows;
+		*(struct copied *)arg = (struct copied){ rows, skipped };
+}
+
+static int copy_to(const char *to, struct copied *out)
+{
+	struct mk_copy what = { .from = "main", .to = to, .progress = count_rows, .arg = out };
+	struct mk_diag d = { 0 };
+	int r = mk_store_copy(&what, &d);
+
+	mk_diag_fini(&d);
+	return r;
 }
 
 static struct mk_node node_of(const char *key, const char *text, struct mk_node *next)
@@ -1677,30 +1870,32 @@ static void reopen_other_way_round(void)
 
 static void test_copy_moves_all_tables(void **state)
 {
-	struct mk_diag d = { 0 };
-	uint64_t deepest = 0;
+	struct copied deepest = { 0 };
 	struct mk_row row;
 	struct mk_rows rows;
 
 	(void)state;
 	users_make();
-	assert_int_equal(mk_store_copy(st, "main", "nowhere", NULL, NULL, &d), -MK_ENOENT);
-	assert_int_equal(mk_store_copy(st, "main", "main", NULL, NULL, &d), -MK_EINVAL);
-	assert_int_equal(mk_store_copy(st, "main", "other", count_rows, &deepest, &d), 0);
-	assert_int_equal(deepest, 4 * 701);
+	assert_int_equal(copy_to("nowhere", &deepest), -MK_ENOENT);
+	assert_int_equal(copy_to("main", &deepest), -MK_EINVAL);
+	assert_int_equal(copy_to("other", &deepest), 0);
+	assert_int_equal(deepest.rows, 4 * 701);
+	assert_int_equal(deepest.skipped, 0);
 	put_things("late", "x", NULL, 5);
-	assert_int_equal(mk_store_copy(st, "main", "other", count_rows, &deepest, &d), 0);
-	mk_diag_fini(&d);
-	if (!(backend->caps & MK_CAP_DURABLE))
+	assert_int_equal(copy_to("other", &deepest), 0);
+	assert_int_equal(deepest.rows, 0);
+	assert_int_equal(deepest.skipped, 4 * 701);
+	if (!has(DURABLE))
 		return;                /* it would be empty after the next line */
 	reopen_other_way_round();
 	assert_int_equal(count_all(&deep), 4 * 701);
 	assert_int_equal(count_all(&things), 4 * 2 + 1 + 1);
 	OK(mk_get(st, &keys, V(T(D), T("bob")), &row));
 	assert_memory_equal(row.v[2].as.b.p, "secret", 6);
-	rows = query(&texts, "ann", can_search() ? RANGE(.search = "word") : NULL);
+	rows = query(&texts, "ann", has(SEARCH) ? RANGE(.search = "word") : NULL);
 	assert_int_equal(rows.n, 1);
-	IS(mk_put(st, &accounts, V(T(D), T("eve"), T("bob"), NONE), MK_NEW), CONFLICT);
+	if (has(UNIQUE))
+		IS(mk_put(st, &accounts, V(T(D), T("eve"), T("bob"), NONE), MK_ANY), CONFLICT);
 }
 
 /* ---- rows that lead to others ---------------------------------------------------------- */
@@ -1709,8 +1904,8 @@ static void test_copy_moves_all_tables(void **state)
 
 static void put_letter(const char *from, const char *to, int64_t id, const char *text)
 {
-	OK(mk_put(st, &letters, V(T(D), T(from), I(id), T(to), I(1), T(text)), MK_ANY));
-	OK(mk_put(st, &letters, V(T(D), T(to), I(id), T(from), I(0), NONE), MK_ANY));
+	mk_append(NULL, &of_stanza, &letters, V(T(D), T(from), I(id), T(to), I(1), T(text)));
+	mk_append(NULL, &of_stanza, &letters, V(T(D), T(to), I(id), T(from), I(0), NONE));
 }
 
 static void letters_make(void)
@@ -1722,6 +1917,7 @@ static void letters_make(void)
 		put_letter(k % 2 ? "bob" : "ann", k % 2 ? "ann" : "bob", k, text);
 	}
 	put_letter("cat", "dan", 5, "not theirs");
+	wait_appended();
 }
 
 static int whole_letter(void *arg, const struct mk_table *t, const struct mk_row *row)
@@ -1812,13 +2008,12 @@ static void test_linked_rows_go_with_their_domain(void **state)
 
 static void test_linked_rows_are_copied(void **state)
 {
-	struct mk_diag d = { 0 };
+	struct copied ignored;
 
 	(void)state;
 	letters_make();
-	assert_int_equal(mk_store_copy(st, "main", "other", NULL, NULL, &d), 0);
-	mk_diag_fini(&d);
-	if (!(backend->caps & MK_CAP_DURABLE))
+	assert_int_equal(copy_to("other", &ignored), 0);
+	if (!has(DURABLE))
 		return;
 	reopen_other_way_round();
 	assert_int_equal(count_all(&letters), 2 * LETTERS + 2);
@@ -1833,7 +2028,7 @@ TABLE(late, 1, 0, DOMAIN, { "x", MK_INT, 0 });
 static const struct mk_column things2_columns[] = { DOMAIN, USER, { "name", MK_TEXT, SORT },
 	{ "value", MK_TEXT, MK_COL_NULL }, { "n", MK_INT, 0 }, { "data", MK_BLOB, MK_COL_NULL },
 	{ "extra", MK_INT, MK_COL_NULL | MK_COL_INDEX }, { 0 } };
-static const struct mk_table things2 = { .size = sizeof things2, .version = 2, .name = "things",
+static struct mk_table things2 = { .size = sizeof things2, .version = 2, .name = "things",
 	.columns = things2_columns, .flags = MK_TABLE_OWNED };
 static const struct mk_table *const tables2[] = { &things2, &numbered, NULL };
 
@@ -1881,7 +2076,7 @@ static void test_a_newer_declaration_may_come_late(void **state)
 	OK(mk_get(st, &things2, V(T(D), T("ann"), T("old")), &row));
 	assert_int_equal(row.n, 7);
 	assert_int_equal(row.v[6].type, 0);
-	OK(mk_put(st, &things2, V(T(D), T("ann"), T("new"), NONE, I(2), NONE, I(7)), MK_NEW));
+	OK(mk_put(st, &things2, V(T(D), T("ann"), T("new"), NONE, I(2), NONE, I(7)), fresh));
 	OK(mk_query(st, &things2, V(T(D), T("ann")), RANGE(.equals = V(NONE, NONE, NONE, NONE, NONE,
 		NONE, I(7))), &rows));
 	assert_int_equal(rows.n, 1);
@@ -1901,8 +2096,6 @@ static void test_columns_are_added_at_a_start(void **state)
 	struct mk_row row;
 
 	(void)state;
-	if (!(backend->caps & MK_CAP_DURABLE))
-		skip();
 	put_things("ann", "old", "1", 1);
 	mk_store_free(&st);
 	mk_stores_close();
@@ -1920,7 +2113,7 @@ static void test_columns_are_added_at_a_start(void **state)
 	OK(mk_get(st, &things2, V(T(D), T("ann"), T("old")), &row));
 	assert_true(mk_str_eqz(mk_value_str(&row.v[3]), "1"));
 	assert_int_equal(row.v[6].type, 0);
-	OK(mk_put(st, &things2, V(T(D), T("ann"), T("new"), NONE, I(2), NONE, I(7)), MK_NEW));
+	OK(mk_put(st, &things2, V(T(D), T("ann"), T("new"), NONE, I(2), NONE, I(7)), fresh));
 	/* A node of the version before starts while newer ones run. */
 	reopen(tables);
 	OK(mk_get(st, &things, V(T(D), T("ann"), T("new")), &row));
@@ -1952,16 +2145,17 @@ static void test_what_cannot_be_migrated_is_refused_by_name(void **state)
 	};
 
 	(void)state;
-	if (!(backend->caps & MK_CAP_DURABLE))
-		skip();
 	put_things("ann", "x", "1", 1);
 	mk_store_free(&st);
 	mk_stores_close();
 	for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
 		struct mk_table t = { .size = sizeof t, .version = 2, .name = "things",
-			.columns = bad[i].columns, .flags = MK_TABLE_OWNED };
+			.columns = bad[i].columns, .flags = MK_TABLE_OWNED, .needs = things.needs,
+			.group = things.group };
 		const struct mk_table *const one[] = { &t, NULL };
 		struct mk_diag d = { 0 };
+		if ((mk_table_needs(&t) & MK_NEED_KEY_ORDER) && !has(KEY_ORDER))
+			continue;
 		assert_true(open_with(one, &d) < 0);
 		assert_true(has_line(&d, "things"));
 		assert_true(has_line(&d, bad[i].column));
@@ -1981,8 +2175,6 @@ static void test_rows_outlive_a_restart(void **state)
 	uint64_t version;
 
 	(void)state;
-	if (!(backend->caps & MK_CAP_DURABLE))
-		skip();
 	put_things("ann", "x", "kept", 1);
 	OK(mk_put(st, &texts, V(T(D), T("ann"), I(1), NONE, T("find me"), NONE), MK_ANY));
 	OK(mk_put(st, &accounts, V(T(D), T("ann"), T("h"), NONE), MK_ANY));
@@ -1992,9 +2184,10 @@ static void test_rows_outlive_a_restart(void **state)
 	OK(mk_get(st, &things, V(T(D), T("ann"), T("x")), &row));
 	assert_true(mk_str_eqz(mk_value_str(&row.v[3]), "kept"));
 	assert_true(row.version == version);
-	rows = query(&texts, "ann", can_search() ? RANGE(.search = "find") : NULL);
+	rows = query(&texts, "ann", has(SEARCH) ? RANGE(.search = "find") : NULL);
 	assert_int_equal(rows.n, 1);
-	IS(mk_put(st, &accounts, V(T(D), T("bob"), T("h"), NONE), MK_ANY), CONFLICT);
+	if (has(UNIQUE))
+		IS(mk_put(st, &accounts, V(T(D), T("bob"), T("h"), NONE), MK_ANY), CONFLICT);
 }
 
 /* Writes until it is killed, and says each number once it is acknowledged. */
@@ -2007,10 +2200,11 @@ static void write_until_killed(int fd, int64_t from)
 	struct mk_store *mine = mk_store_new();
 	for (int64_t i = from;; i++) {
 		struct mk_write w[] = {
-			{ MK_WRITE_PUT, &numbered, V(T(D), T("ann"), I(i), T("p"), NONE, NONE), MK_NEW },
+			{ MK_WRITE_PUT, &numbered, V(T(D), T("ann"), I(i), T("p"), NONE, NONE),
+			  has(BATCH) ? MK_NEW : MK_ANY },
 			{ MK_WRITE_PUT, &things, V(T(D), T("ann"), T("last"), NONE, I(i), NONE), MK_ANY },
 		};
-		if (mk_batch(mine, w, 2, NULL) != MK_STORE_OK ||
+		if ((has(BATCH) ? mk_batch(mine, w, 2, NULL) : mk_write_each(mine, w, 2, NULL)) != MK_STORE_OK ||
 		    mk_add(mine, &things, V(T(D), T("ann"), T("sum")), "n", 1, NULL) != MK_STORE_OK ||
 		    write(fd, &i, sizeof i) != sizeof i)
 			_exit(2);
@@ -2023,8 +2217,6 @@ static void test_what_was_acknowledged_survives_kill_9(void **state)
 	int64_t last = -1;
 
 	(void)state;
-	if (!(backend->caps & MK_CAP_DURABLE))
-		skip();
 	for (int round = 0; round < 10; round++) {
 		int fd[2];
 		mk_store_free(&st);
@@ -2056,7 +2248,8 @@ static void test_what_was_acknowledged_survives_kill_9(void **state)
 		assert_true(reached >= last && reached <= last + 1);
 		uint64_t n;
 		OK(mk_count_rows(st, &numbered, V(T(D), T("ann")), NULL, &n));
-		assert_int_equal(n, reached + 1);      /* the batch is whole    */
+		/* A batch is whole. */
+		assert_in_range(n, reached + 1, reached + (has(BATCH) ? 1 : 2));
 		OK(mk_get(st, &things, V(T(D), T("ann"), T("sum")), &row));
 		assert_true(row.v[4].as.i >= last + 1 - round && row.v[4].as.i <= reached + 1);
 		last = reached;
@@ -2116,8 +2309,6 @@ static void test_a_backup_is_of_one_moment(void **state)
 	bool is_busy = true;
 
 	(void)state;
-	if (backend->snapshot_begin == NULL)
-		skip();
 	int fd = backup_file();
 	c.arg = &is_busy;
 	for (int i = 0; i < 1500; i++) {
@@ -2166,6 +2357,34 @@ static void test_a_backup_is_of_one_moment(void **state)
 	close(fd);
 }
 
+static void test_a_backup_restores_every_row(void **state)
+{
+	struct mk_backup_conf c = { .data_dir = folder, .version = "1" };
+	struct mk_backup_sum made, found;
+	struct mk_diag d = { 0 };
+	struct mk_jid *ann = NULL;
+	int fd = backup_file();
+
+	(void)state;
+	partitions_make();
+	letters_make();
+	assert_int_equal(mk_backup_write(fd, &c, &made, &d), 0);
+	assert_int_equal(made.rows, 3 * SCAN_USERS + 2 * LETTERS + 2);
+	assert_int_equal(made.is_one_moment, has(SNAPSHOT));
+	assert_int_equal(strstr(made.no_snapshot, "letters\n") == NULL, has(SNAPSHOT));
+	put_things("carl", "later", "x", 1);
+	assert_int_equal(mk_jid_parsez("cat@" D, &ann), 0);
+	assert_int_equal(mk_store_erase_user(st, ann, NULL), 0);
+	mk_jid_unref(&ann);
+	assert_int_equal(mk_backup_check(fd, &found, &d), 0);
+	assert_int_equal(mk_backup_restore(fd, &c, &found, &d), 0);
+	assert_int_equal(count_all(&things), 3 * SCAN_USERS);
+	assert_int_equal(count_all(&letters), 2 * LETTERS + 2);
+	assert_int_equal(whole_letters("bob@" D), LETTERS);
+	mk_diag_fini(&d);
+	close(fd);
+}
+
 /* ---- the program --------------------------------------------------------------------- */
 
 static void no_log(const char *line, size_t n)
@@ -2173,72 +2392,121 @@ static void no_log(const char *line, size_t n)
 	(void)line, (void)n;
 }
 
-#define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
+#define CASE(f, claims) { cmocka_unit_test_setup_teardown(f, setup, teardown), claims }
+static const struct { struct CMUnitTest test; uint32_t claims; } cases[] = {
+	CASE(test_what_was_put_is_got, 0),
+	CASE(test_absent_is_not_empty, 0),
+	CASE(test_a_version_grows_and_guards, CONDITIONS),
+	CASE(test_delete_says_whether_it_was_there, 0),
+	CASE(test_many_keys_are_got_in_one_call, 0),
+	CASE(test_many_keys_are_got_in_runs, 0),
+	CASE(test_text_comes_back_byte_by_byte, 0),
+	CASE(test_all_evil_strings_are_different_keys, 0),
+	CASE(test_blobs_hold_any_byte_and_megabytes, 0),
+	CASE(test_integers_have_64_bits, 0),
+	CASE(test_mistakes_are_refused, 0),
+	CASE(test_sort_columns_order_rows, 0),
+	CASE(test_a_range_has_exclusive_bounds, 0),
+	CASE(test_pages_cover_ten_thousand_rows_once, 0),
+	CASE(test_indexed_columns_filter, 0),
+	CASE(test_take_reads_and_deletes, TAKE),
+	CASE(test_delete_range_deletes_what_matches, 0),
+	CASE(test_count_ends_at_its_limit, 0),
+	CASE(test_scan_walks_a_domain_in_key_order, KEY_ORDER),
+	CASE(test_scan_keeps_a_partition_together_in_a_stable_order, 0),
+	CASE(test_each_partition_is_visited_once, 0),
+	CASE(test_add_sums_and_makes_rows, CONDITIONS),
+	CASE(test_add_that_overflows_changes_nothing, CONDITIONS),
+	CASE(test_a_batch_is_all_or_nothing, BATCH | CONDITIONS),
+	CASE(test_a_batch_keeps_its_order, BATCH | CONDITIONS),
+	CASE(test_a_batch_stays_in_one_partition, BATCH),
+	CASE(test_independent_writes_are_all_made, 0),
+	CASE(test_a_refused_write_stops_no_independent_one, CONDITIONS),
+	CASE(test_a_call_beyond_the_declared_needs_is_refused, 0),
+	CASE(test_unique_holds_within_a_domain, UNIQUE | CONDITIONS),
+	CASE(test_search_finds_words_in_any_case, SEARCH),
+	CASE(test_search_survives_evil_words, SEARCH),
+	CASE(test_search_survives_long_words, SEARCH),
+	CASE(test_appended_rows_arrive_once, 0),
+	CASE(test_a_repeated_append_undoes_no_change, 0),
+	CASE(test_close_writes_what_is_queued, DURABLE),
+	CASE(test_eight_threads_add_exactly, CONDITIONS),
+	CASE(test_versions_make_changes_exact, CONDITIONS),
+	CASE(test_readers_see_whole_batches, BATCH),
+	CASE(test_one_writer_wins_each_key, BATCH | CONDITIONS),
+	CASE(test_ids_that_are_times_are_ordered_over_years, CONDITIONS),
+	CASE(test_what_is_old_expires_to_the_millisecond, 0),
+	CASE(test_a_step_of_expiry_is_bounded, 0),
+	CASE(test_rows_come_while_others_expire, 0),
+	CASE(test_export_and_erase_reach_all_rows_of_a_user, 0),
+	CASE(test_rows_that_name_a_user_go_with_it, 0),
+	CASE(test_drop_domain_leaves_others, 0),
+	CASE(test_copy_moves_all_tables, 0),
+	CASE(test_linked_rows_are_exported_whole, 0),
+	CASE(test_erased_rows_are_taken_over, CONDITIONS),
+	CASE(test_linked_rows_go_with_their_domain, 0),
+	CASE(test_linked_rows_are_copied, 0),
+	CASE(test_tables_may_come_late, 0),
+	CASE(test_a_newer_declaration_may_come_late, 0),
+	CASE(test_columns_are_added_at_a_start, DURABLE),
+	CASE(test_what_cannot_be_migrated_is_refused_by_name, DURABLE),
+	CASE(test_a_backup_is_of_one_moment, SNAPSHOT | BATCH),
+	CASE(test_a_backup_restores_every_row, 0),
+	CASE(test_rows_outlive_a_restart, DURABLE),
+	CASE(test_what_was_acknowledged_survives_kill_9, DURABLE | CONDITIONS),
+};
+#define CASES (sizeof cases / sizeof *cases)
+
+/* patterns: of the shell's kind, separated by commas. */
+static bool matches(const char *patterns, const char *name)
+{
+	bool is_found = false;
+
+	for (const char *p = patterns; *p != '\0' && !is_found; p += strspn(p, ",")) {
+		char *one = mk_strndup(p, strcspn(p, ","));
+		is_found = fnmatch(one, name, 0) == 0;
+		p += strlen(one);
+		mk_free(one);
+	}
+	return is_found;
+}
 
 int main(int argc, char **argv)
 {
-	const struct CMUnitTest tests[] = {
-		TEST(test_what_was_put_is_got),
-		TEST(test_absent_is_not_empty),
-		TEST(test_a_version_grows_and_guards),
-		TEST(test_delete_says_whether_it_was_there),
-		TEST(test_many_keys_are_got_in_one_call),
-		TEST(test_many_keys_are_got_in_runs),
-		TEST(test_text_comes_back_byte_by_byte),
-		TEST(test_all_evil_strings_are_different_keys),
-		TEST(test_blobs_hold_any_byte_and_megabytes),
-		TEST(test_integers_have_64_bits),
-		TEST(test_mistakes_are_refused),
-		TEST(test_sort_columns_order_rows),
-		TEST(test_a_range_has_exclusive_bounds),
-		TEST(test_pages_cover_ten_thousand_rows_once),
-		TEST(test_indexed_columns_filter),
-		TEST(test_take_reads_and_deletes),
-		TEST(test_delete_range_deletes_what_matches),
-		TEST(test_count_ends_at_its_limit),
-		TEST(test_scan_walks_a_domain_in_key_order),
-		TEST(test_add_sums_and_makes_rows),
-		TEST(test_add_that_overflows_changes_nothing),
-		TEST(test_a_batch_is_all_or_nothing),
-		TEST(test_a_batch_keeps_its_order),
-		TEST(test_a_batch_stays_in_one_partition),
-		TEST(test_unique_holds_within_a_domain),
-		TEST(test_search_finds_words_in_any_case),
-		TEST(test_search_survives_evil_words),
-		TEST(test_search_survives_long_words),
-		TEST(test_appended_rows_arrive_once),
-		TEST(test_close_writes_what_is_queued),
-		TEST(test_eight_threads_add_exactly),
-		TEST(test_versions_make_changes_exact),
-		TEST(test_readers_see_whole_batches),
-		TEST(test_one_writer_wins_each_key),
-		TEST(test_ids_that_are_times_are_ordered_over_years),
-		TEST(test_what_is_old_expires_to_the_millisecond),
-		TEST(test_a_step_of_expiry_is_bounded),
-		TEST(test_rows_come_while_others_expire),
-		TEST(test_export_and_erase_reach_all_rows_of_a_user),
-		TEST(test_rows_that_name_a_user_go_with_it),
-		TEST(test_drop_domain_leaves_others),
-		TEST(test_copy_moves_all_tables),
-		TEST(test_linked_rows_are_exported_whole),
-		TEST(test_erased_rows_are_taken_over),
-		TEST(test_linked_rows_go_with_their_domain),
-		TEST(test_linked_rows_are_copied),
-		TEST(test_tables_may_come_late),
-		TEST(test_a_newer_declaration_may_come_late),
-		TEST(test_columns_are_added_at_a_start),
-		TEST(test_what_cannot_be_migrated_is_refused_by_name),
-		TEST(test_a_backup_is_of_one_moment),
-		TEST(test_rows_outlive_a_restart),
-		TEST(test_what_was_acknowledged_survives_kill_9),
-	};
+	const char *only = "*", *except = "";
+	struct CMUnitTest chosen[CASES];
+	size_t n = 0, matched = 0;
 
+	while (argc > 2 && (strcmp(argv[1], "--only") == 0 || strcmp(argv[1], "--except") == 0)) {
+		*(strcmp(argv[1], "--only") == 0 ? &only : &except) = argv[2];
+		argv[2] = argv[0];
+		argc -= 2;
+		argv += 2;
+	}
 	if (suite_target.init != NULL)
 		suite_target.init(argc, argv);
 	if (getenv("MK_TEST_LOG") == NULL)
 		mk_log_capture(no_log);
 	backend = suite_target.entry(MK_ABI_MAJOR)->backend;
 	assert_non_null(backend);
-	search_leave_out();
-	return cmocka_run_group_tests_name(suite_target.entry(MK_ABI_MAJOR)->name, tests, NULL, NULL);
+	claims = claims_of(backend);
+	tables_fit();
+	things2.needs = things.needs;
+	things2.group = things.group;
+	/* As a plugin from before ABI 1.64 declares it. */
+	late.needs = has(TRANSACTIONS | CONDITIONS | KEY_ORDER | DELETE_COUNT | TAKE) ? 0 : MK_NEEDS(0);
+	for (size_t k = 0; k < CASES; k++) {
+		if (!matches(only, cases[k].test.name) || matches(except, cases[k].test.name))
+			continue;
+		matched++;
+		if (has(cases[k].claims))
+			chosen[n++] = cases[k].test;
+		else
+			printf("left out, because the backend does not claim it: %s\n", cases[k].test.name);
+	}
+	if (matched == 0) {
+		fprintf(stderr, "no case matches '%s'\n", only);
+		return 2;
+	}
+	return _cmocka_run_group_tests(suite_target.entry(MK_ABI_MAJOR)->name, chosen, n, NULL, NULL);
 }

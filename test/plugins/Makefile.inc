@@ -243,3 +243,15 @@ modules_test_observer_global_so_SOURCES = test/plugins/observer.c
 modules_test_observer_global_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS) -DOBSERVER_GLOBAL
 modules_test_observer_global_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_test_observer_global_so_LDFLAGS = $(PLUGIN_LINK)
+
+TEST_MODULES += modules-test/weak.so
+modules_test_weak_so_SOURCES = test/plugins/weak.c
+modules_test_weak_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS) -D_GNU_SOURCE
+modules_test_weak_so_CFLAGS = $(PLUGIN_CFLAGS)
+modules_test_weak_so_LDFLAGS = $(PLUGIN_LINK)
+
+TEST_MODULES += modules-test/weak-serial.so
+modules_test_weak_serial_so_SOURCES = test/plugins/weak.c
+modules_test_weak_serial_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS) -D_GNU_SOURCE -DWEAK_SERIAL
+modules_test_weak_serial_so_CFLAGS = $(PLUGIN_CFLAGS)
+modules_test_weak_serial_so_LDFLAGS = $(PLUGIN_LINK)

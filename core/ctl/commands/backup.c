@@ -88,8 +88,8 @@ static void tell_cmd(struct mk_cmd *c, const struct mk_backup_sum *s)
 		mk_cmd_json(c, key, json_incref(v));
 	json_decref(o);
 	if (!s->is_one_moment)
-		mk_cmd_text(c, "A storage backend can't show all tables as of one moment: the "
-			"backup may contain parts of later changes.\n");
+		mk_cmd_text(c, "The backup may contain parts of later changes, because a storage backend "
+			"can't show its tables as of one moment:\n%s", s->no_snapshot);
 	if (*s->left_out != '\0')
 		mk_cmd_text(c, "These tables are not in the backup, because the plugins that declare them "
 			"are not enabled:\n%s", s->left_out);

@@ -74,12 +74,13 @@ COMMAND(storage_addresses, "storage addresses", "GET /storage/addresses",
 	return mk_server->call(addresses_main, c) ? 0 : mk_cmd_stopping(c);
 }
 
-static void copied(void *arg, const char *table, uint64_t rows)
+static void copied(void *arg, const char *table, uint64_t rows, uint64_t skipped)
 {
 	struct mk_cmd *c = arg;
 	mk_cmd_row(c);
 	mk_cmd_str(c, "table", table);
 	mk_cmd_int(c, "rows", (int64_t)rows);
+	mk_cmd_int(c, "skipped", (int64_t)skipped);
 }
 static void not_copied(void *arg, const char *table)
 {
@@ -88,7 +89,9 @@ static void not_copied(void *arg, const char *table)
 }
 static const struct mk_arg args_copy[] = {
 	{ "from", MK_ARG_TEXT, false, "a configured backend" },
-	{ "to", MK_ARG_TEXT, false, "another one" }, { 0 }
+	{ "to", MK_ARG_TEXT, false, "another one" },
+	{ "only", MK_ARG_TEXT, true, "copy only these features, such as archive,offline" },
+	{ "except", MK_ARG_TEXT, true, "leave out these features, such as search" }, { 0 }
 };
 static const struct mk_arg_values values_copy[] = {
 	{ "from", NULL, "storage status", "backend" }, { "to", NULL, "storage status", "backend" }, { 0 }
@@ -97,12 +100,15 @@ COMMAND_OF(storage_copy, "storage copy", "POST /storage/copy",
 	"Copies all tables from one backend into another.",
 	args_copy, values_copy)
 {
+	const struct mk_copy what = { .from = mk_cmd_arg(c, "from"), .to = mk_cmd_arg(c, "to"),
+		.only = mk_cmd_arg(c, "only"), .except = mk_cmd_arg(c, "except"), .progress = copied,
+		.arg = c };
 	struct mk_diag d = { 0 };
 	int r;
 
 	UNUSED;
-	r = mk_store_copy(st, mk_cmd_arg(c, "from"), mk_cmd_arg(c, "to"), copied, c, &d);
-	if (r == 0)
+	r = mk_store_copy(&what, &d);
+	if (r == 0 && what.only == NULL)
 		mk_stores_forgotten(mk_cmd_arg(c, "from"), not_copied, c);
 	if (r < 0)
 		mk_cmd_fail(c, r, "%s", d.text.n != 0 ? mk_buf_z(&d.text) : mk_strerror(-r));

@@ -1,0 +1,59 @@
+/*
+ * store/usage.c - backends with a size limit: their metrics, and warnings before and when they are full
+ *
+ * Called after each call of a backend; any thread.
+ */
+#include "store/inner.h"
+
+#include "base/log.h"
+#include "base/metric.h"
+#include "base/ban.h"
+
+#define WARN_PERCENT  80
+#define CLEAR_PERCENT 75               /* below this, the next rise warns again */
+
+void mk_usage_open(struct mk_store_backend *b, const char *label)
+{
+	if (!MK_BACKEND_HAS(b->be, usage))
+		return;
+	b->metric_bytes = mk_metric_id("meerkat_storage_used_bytes",
+		"Size of a database that has a size limit", MK_GAUGE, label);
+	b->metric_limit = mk_metric_id("meerkat_storage_limit_bytes",
+		"Size at which that database takes no more rows", MK_GAUGE, label);
+}
+
+static void read_usage(struct mk_store_backend *b)
+{
+	uint64_t bytes = 0, limit = 0;
+
+	b->be->usage(b->db, &bytes, &limit);
+	mk_metric_set(b->metric_bytes, (int64_t)bytes);
+	mk_metric_set(b->metric_limit, (int64_t)limit);
+	if (limit == 0 || bytes * 100 < limit * CLEAR_PERCENT)
+		atomic_store(&b->is_nearly_full, false);
+	else if (bytes * 100 >= limit * WARN_PERCENT && !atomic_exchange(&b->is_nearly_full, true))
+		mk_log(b->inst, MK_WARN, "a storage backend is nearly full; raise its limit, delete old "
+			"messages, or move the archive to another backend",
+			"backend=%s bytes=%llu limit=%llu", b->name, (unsigned long long)bytes,
+			(unsigned long long)limit);
+}
+
+enum mk_store_status mk_usage_note(struct mk_store_backend *b, enum mk_store_op op, enum mk_store_status s)
+{
+	if (MK_BACKEND_HAS(b->be, usage))
+		read_usage(b);
+	if (s == MK_BACKEND_FULL) {
+		mk_usec now = mk_now_usec(), last = atomic_load(&b->full_logged_at);
+
+		if (op == MK_OP_APPEND)
+			atomic_store(&b->is_full, true);
+		if ((last == 0 || now - last >= 60 * INT64_C(1000000)) &&
+		    atomic_compare_exchange_strong(&b->full_logged_at, &last, now))
+			mk_log(b->inst, MK_ERROR, "a storage backend is full: writes fail, and messages "
+				"wait until there is room", "backend=%s", b->name);
+		return MK_STORE_RETRY;
+	}
+	if (op == MK_OP_APPEND)
+		atomic_store(&b->is_full, false);
+	return s;
+}
