@@ -49,7 +49,8 @@ static const struct mk_column columns[] = {
 	{ 0 }
 };
 static const struct mk_table numbers = { .size = sizeof numbers, .version = 1, .name = "auth_token",
-	.columns = columns, .flags = MK_TABLE_OWNED };
+	.columns = columns, .flags = MK_TABLE_OWNED,
+	.needs = MK_NEEDS(MK_NEED_CONDITIONS) };
 static const struct mk_table *const tables[] = { &numbers, NULL };
 
 enum kind { ACCESS, REFRESH, PROVISION };

@@ -22,6 +22,7 @@ static const struct mk_column columns[] = {
 enum { COL_NAME = 2, COL_WHAT, COL_DER, COLS };
 const struct mk_table own_table = { .size = sizeof own_table, .version = 1, .name = "certificate",
 	.columns = columns, .flags = MK_TABLE_OWNED,
+	.needs = MK_NEEDS(MK_NEED_BATCH | MK_NEED_CONDITIONS),
 	.addresses = MK_ADDRESSES({ "name certificate", MK_ADDRESS_NONE, NULL }) };
 
 static enum mk_store_status read_all(struct mk_store *st, const struct mk_jid *user, struct mk_rows *rows)

@@ -59,6 +59,7 @@ static const struct mk_column columns[] = {
 };
 const struct mk_table fast_tokens = { .size = sizeof fast_tokens, .version = 1,
 	.name = "fast_token", .columns = columns, .flags = MK_TABLE_OWNED | MK_TABLE_SECRET,
+	.needs = MK_NEEDS(MK_NEED_CONDITIONS),
 	.addresses = MK_ADDRESSES(
 		{ "client software device seed mechanism next_seed next_mechanism",
 		  MK_ADDRESS_NONE, NULL }) };

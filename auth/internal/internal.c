@@ -42,6 +42,7 @@ static const struct mk_column columns[] = {
 static const struct mk_table account = {
 	.size = sizeof account, .version = 1, .name = "account", .columns = columns,
 	.flags = MK_TABLE_SECRET,
+	.needs = MK_NEEDS(MK_NEED_HOME_CONDITIONS), .feature = "accounts",
 	.addresses = MK_ADDRESSES(
 		{ "user", MK_ADDRESS_HOME, NULL },
 		{ "keys", MK_ADDRESS_NONE, NULL }),
@@ -156,31 +157,20 @@ static int add_accounts(struct mk_inst *i, struct mk_store *st, struct mk_source
 {
 	struct mk_value (*v)[4] = mk_arena_alloc(mk_store_arena(st), n * sizeof *v + 1);
 	struct mk_write *w = mk_arena_alloc(mk_store_arena(st), n * sizeof *w + 1);
-	uint32_t *whose = mk_arena_alloc(mk_store_arena(st), n * sizeof *whose + 1), m = 0, failed;
-	enum mk_store_status s = MK_STORE_CONFLICT;
+	bool *exists = mk_arena_alloc(mk_store_arena(st), n * sizeof *exists + 1);
 
 	(void)i;
-	for (uint32_t k = 0; k < n; k++, m++) {
-		v[m][0] = mk_text(mk_jid_domain(a[k].user));
-		v[m][COL_USER] = mk_text(mk_jid_local(a[k].user));
-		v[m][COL_CREATED] = mk_int(replace ? created_at(st, a[k].user) : mk_wall_ms());
-		v[m][COL_KEYS] = mk_blob(a[k].keys.p, a[k].keys.n);
-		w[m] = (struct mk_write){ MK_WRITE_PUT, &account, v[m], replace ? MK_ANY : MK_NEW };
-		whose[m] = k;
-		a[k].result = 0;
+	for (uint32_t k = 0; k < n; k++) {
+		v[k][0] = mk_text(mk_jid_domain(a[k].user));
+		v[k][COL_USER] = mk_text(mk_jid_local(a[k].user));
+		v[k][COL_CREATED] = mk_int(replace ? created_at(st, a[k].user) : mk_wall_ms());
+		v[k][COL_KEYS] = mk_blob(a[k].keys.p, a[k].keys.n);
+		w[k] = (struct mk_write){ MK_WRITE_PUT, &account, v[k], replace ? MK_ANY : MK_NEW };
 	}
-	/* Without those that are here, one after the other. */
-	while (s == MK_STORE_CONFLICT && m > 0) {
-		failed = 0;
-		s = mk_batch(st, w, m, &failed);
-		if (s != MK_STORE_CONFLICT)
-			break;
-		a[whose[failed]].result = -MK_EEXIST;
-		m--;
-		memmove(&w[failed], &w[failed + 1], (m - failed) * sizeof *w);
-		memmove(&whose[failed], &whose[failed + 1], (m - failed) * sizeof *whose);
-	}
-	return m == 0 ? 0 : error_of(s);
+	enum mk_store_status s = mk_write_each(st, w, n, exists);
+	for (uint32_t k = 0; k < n; k++)
+		a[k].result = exists[k] ? -MK_EEXIST : 0;
+	return s == MK_STORE_CONFLICT ? 0 : error_of(s);
 }
 
 static int remove_account(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)

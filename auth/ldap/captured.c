@@ -19,6 +19,7 @@ enum { C_DOMAIN, C_USER, C_TYPE, C_CAPTURED, C_CHECKED, C_STAMP, C_KEYS, C_COUNT
 const struct mk_table ldap_keys = {
 	.size = sizeof ldap_keys, .version = 1, .name = "ldap_keys", .columns = columns,
 	.flags = MK_TABLE_OWNED | MK_TABLE_SECRET,
+	.needs = MK_NEEDS(0),
 	.addresses = MK_ADDRESSES({ "type stamp keys", MK_ADDRESS_NONE, NULL }),
 };
 

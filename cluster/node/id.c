@@ -23,6 +23,7 @@ static const struct mk_column columns[] = {
 };
 const struct mk_table mk_node_id_table = { .size = sizeof(struct mk_table), .version = 1,
 	.name = "cluster_node", .columns = columns,
+	.needs = MK_NEEDS(MK_NEED_CONDITIONS),
 	.addresses = MK_ADDRESSES({ "name", MK_ADDRESS_NONE, NULL }) };
 
 static struct mk_value scope(void) { return mk_textz("*"); }

@@ -28,6 +28,7 @@ static const struct mk_column columns[] = {
 };
 const struct mk_table mk_ended_table = { .size = sizeof mk_ended_table, .version = 1,
 	.name = "session_ended", .columns = columns,
+	.needs = MK_NEEDS(0),
 	.addresses = MK_ADDRESSES(
 		{ "who", MK_ADDRESS_KEPT, "tells nodes that were away to end the sessions; expires" },
 		{ "condition why", MK_ADDRESS_NONE, NULL }) };

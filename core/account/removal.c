@@ -23,6 +23,7 @@ static const struct mk_column columns[] = {
 };
 const struct mk_table mk_removed_table = { .size = sizeof mk_removed_table, .version = 1,
 	.name = "account_removed", .columns = columns,
+	.needs = MK_NEEDS(0),
 	.addresses = MK_ADDRESSES({ "name", MK_ADDRESS_KEPT, "a hash: older grants to the name are void" }) };
 
 static struct mk_value name_of(const struct mk_jid *user, char text[45])

@@ -24,6 +24,7 @@ static const struct mk_column columns[] = {
 };
 const struct mk_table mk_suspended_table = { .size = sizeof mk_suspended_table, .version = 1,
 	.name = "account_suspended", .columns = columns, .flags = MK_TABLE_OWNED,
+	.needs = MK_NEEDS(0),
 	.addresses = MK_ADDRESSES({ "reason", MK_ADDRESS_NONE, NULL }) };
 
 struct suspended {

@@ -83,12 +83,6 @@ static bool is_users(const struct work *w, const struct mk_row *row)
 		mk_str_eq(mk_value_str(&row->v[1]), w->user);
 }
 
-static const struct mk_table_link *link_of(const struct mk_table_info *t)
-{
-	return t->table->size >= offsetof(struct mk_table, link) + sizeof t->table->link
-		? t->table->link : NULL;
-}
-
 static void export_whole(struct work *w, const struct mk_table_info *t, const struct mk_row *row)
 {
 	for (uint32_t i = 0; i < row->n; i++)
@@ -110,7 +104,7 @@ static uint32_t next_page(struct work *w, uint32_t n)
 /* One row, with what it leads to. */
 static void export_row(struct work *w, const struct mk_table_info *t, const struct mk_row *row)
 {
-	const struct mk_table_link *l = link_of(t);
+	const struct mk_table_link *l = mk_table_link(t->table);
 	struct mk_value key[MK_COLUMNS_MAX], whole[MK_COLUMNS_MAX];
 	struct mk_row led;
 	enum mk_store_status s = MK_STORE_NOTFOUND;
@@ -397,7 +391,7 @@ static enum mk_store_status erase_links(struct work *w, const struct mk_table_in
 	while (s == MK_STORE_OK && rows.more) {
 		s = mk_query(w->st, t->table, partition, &r, &rows);
 		for (uint32_t i = 0; s == MK_STORE_OK && i < rows.n; i++)
-			s = hand_over(w, t, link_of(t), &rows.row[i]);
+			s = hand_over(w, t, mk_table_link(t->table), &rows.row[i]);
 		if (s != MK_STORE_OK || rows.n == 0 || t->keys == t->parts)
 			break;
 		key_keep(t, rows.row[rows.n - 1].v, after, &keys);
@@ -415,7 +409,7 @@ static void erase_partition(struct work *w, const struct mk_table_info *t,
 {
 	uint64_t n = 0;
 
-	if (link_of(t) != NULL && erase_links(w, t, partition) != MK_STORE_OK)
+	if (mk_table_link(t->table) != NULL && erase_links(w, t, partition) != MK_STORE_OK)
 		w->result = -MK_EIO;
 
 	if (mk_delete_range(w->st, t->table, partition, NULL, &n) != MK_STORE_OK)

@@ -99,6 +99,8 @@ struct mk_store {
 bool mk_table_name_ok(const char *z);
 /* Whether a declaration keeps the rules of meerkat/store.h; else a line in d. */
 int  mk_table_check(const struct mk_table *t, struct mk_diag *d);
+/* t->link, of a declaration that has room for one. */
+const struct mk_table_link *mk_table_link(const struct mk_table *t);
 /* t->user, of a declaration that has room for one. */
 const char *mk_table_user(const struct mk_table *t);
 /* address.c: whether mk_table.addresses fits the columns. */

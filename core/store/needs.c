@@ -95,7 +95,8 @@ static const char *missing(const struct mk_table_info *i, const struct mk_store_
 		  "scans in key order" },
 		{ (i->needs & MK_NEED_DELETE_COUNT) != 0, (b->caps & MK_CAP_DELETE_COUNT) != 0,
 		  "exact counts of deleted rows" },
-		{ (i->needs & MK_NEED_TAKE) != 0, b->be->take != NULL, "reading and deleting in one step" },
+		{ (i->needs & MK_NEED_TAKE) != 0, b->be->take != NULL || !(b->caps & MK_CAP_EXPLICIT),
+		  "reading and deleting in one step" },
 	};
 
 	for (size_t k = 0; k < sizeof all / sizeof *all; k++)

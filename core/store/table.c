@@ -70,6 +70,11 @@ static const char *column_fault(const struct mk_table *t, uint32_t at, uint32_t 
 	return NULL;
 }
 
+const struct mk_table_link *mk_table_link(const struct mk_table *t)
+{
+	return t->size >= offsetof(struct mk_table, link) + sizeof t->link ? t->link : NULL;
+}
+
 const char *mk_table_user(const struct mk_table *t)
 {
 	return t->size >= offsetof(struct mk_table, user) + sizeof t->user ? t->user : NULL;

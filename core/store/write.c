@@ -278,7 +278,7 @@ static bool shares_turn(const struct mk_store_backend *b, const struct mk_write 
 	return x->table == y->table && mk_values_equal(x->row, y->row, mk_owner_columns(i));
 }
 
-enum mk_store_status mk_store_append(struct mk_store *st, struct mk_store_backend *b,
+static enum mk_store_status append_in_turns(struct mk_store *st, struct mk_store_backend *b,
 	const struct mk_write *w, uint32_t n)
 {
 	enum mk_store_status s = MK_STORE_OK;
@@ -290,6 +290,35 @@ enum mk_store_status mk_store_append(struct mk_store *st, struct mk_store_backen
 		s = call_backend(st, b, mk_table_find(w[from].table), w + from, end - from, NULL);
 		s = after_steps(s, from > 0);
 	}
+	return s;
+}
+
+static bool leads_to_another(const struct mk_write *w)
+{
+	const struct mk_table_link *link = mk_table_link(w->table);
+	struct mk_value key[MK_COLUMNS_MAX];
+
+	return link != NULL && link->key(w->row, key);
+}
+
+/* Without a transaction, rows that lead to others (mk_table.link) go in a second call. Otherwise a reader
+ * could find one without the row that it leads to. */
+enum mk_store_status mk_store_append(struct mk_store *st, struct mk_store_backend *b,
+	const struct mk_write *w, uint32_t n)
+{
+	if ((b->caps & MK_CAP_TRANSACTIONS) || n == 0)
+		return append_in_turns(st, b, w, n);
+	struct mk_write *first = mk_alloc(2 * (size_t)n * sizeof *first), *second = first + n;
+	uint32_t firsts = 0, seconds = 0;
+	for (uint32_t x = 0; x < n; x++)
+		if (leads_to_another(&w[x]))
+			second[seconds++] = w[x];
+		else
+			first[firsts++] = w[x];
+	enum mk_store_status s = append_in_turns(st, b, first, firsts);
+	if (s == MK_STORE_OK)
+		s = after_steps(append_in_turns(st, b, second, seconds), firsts > 0);
+	mk_free(first);
 	return s;
 }
 

@@ -17,6 +17,7 @@ static const struct mk_column columns[] = {
 };
 static const struct mk_table table = { .size = sizeof table, .version = 1, .name = "admin_password",
 	.columns = columns, .flags = MK_TABLE_SECRET,
+	.needs = MK_NEEDS(0),
 	.addresses = MK_ADDRESSES({ "keys", MK_ADDRESS_NONE, NULL }) };
 const struct mk_table *const admin_tables[] = { &table, &admin_setter_table, &admin_code_table, NULL };
 

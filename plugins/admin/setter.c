@@ -16,6 +16,7 @@ static const struct mk_column columns[] = {
 };
 const struct mk_table admin_setter_table = { .size = sizeof admin_setter_table, .version = 1,
 	.name = "admin_password_setter", .columns = columns, .flags = MK_TABLE_SECRET,
+	.needs = MK_NEEDS(0),
 	.addresses = MK_ADDRESSES(
 		{ "setter", MK_ADDRESS_ERASED, NULL },
 		{ "password_domain", MK_ADDRESS_NONE, NULL }) };

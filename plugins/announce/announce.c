@@ -15,6 +15,7 @@ static const struct mk_column motd_columns[] = {
 };
 const struct mk_table motd_table = { .size = sizeof motd_table, .version = 1, .name = "announce_motd",
 	.columns = motd_columns,
+	.needs = MK_NEEDS(0),
 	.addresses = MK_ADDRESSES({ "subject text", MK_ADDRESS_NONE, NULL }) };
 static const struct mk_column seen_columns[] = {
 	{ "domain", MK_TEXT, MK_COL_PARTITION },
@@ -23,7 +24,8 @@ static const struct mk_column seen_columns[] = {
 	{ 0 }
 };
 const struct mk_table seen_table = { .size = sizeof seen_table, .version = 1, .name = "announce_seen",
-	.columns = seen_columns, .flags = MK_TABLE_OWNED };
+	.columns = seen_columns, .flags = MK_TABLE_OWNED,
+	.needs = MK_NEEDS(MK_NEED_HOME_CONDITIONS) };
 static const struct mk_table *const tables[] = { &motd_table, &seen_table, &broadcast_table, NULL };
 
 static const struct mk_metric sent = { sizeof sent, MK_COUNTER, "sent_total",

@@ -33,6 +33,7 @@ static const struct mk_column columns[] = {
 };
 const struct mk_table broadcast_table = { .size = sizeof broadcast_table, .version = 1,
 	.name = "announce_broadcast", .columns = columns,
+	.needs = MK_NEEDS(MK_NEED_CONDITIONS),
 	.addresses = MK_ADDRESSES(
 		{ "name subject text why node", MK_ADDRESS_NONE, NULL },
 		{ "sender last", MK_ADDRESS_KEPT, "the operator's record of a broadcast" }) };

@@ -23,6 +23,7 @@ static const struct mk_column columns[] = {
 enum { C_DOMAIN, C_USER, C_UID, C_SENDER, C_ANSWER, C_STANZA, C_COUNT };
 const struct mk_table held_table = { .size = sizeof held_table, .version = 1,
 	.name = "antispam_held", .columns = columns, .flags = MK_TABLE_OWNED | MK_TABLE_TIME,
+	.needs = MK_NEEDS(0),
 	.addresses = MK_ADDRESSES({ "sender", MK_ADDRESS_ERASED, NULL },
 		{ "stanza", MK_ADDRESS_KEPT, "a held message of another sender may mention it" }) };
 

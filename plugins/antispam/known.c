@@ -19,6 +19,7 @@ static const struct mk_column columns[] = {
 };
 const struct mk_table known_table = { .size = sizeof known_table, .version = 1,
 	.name = "antispam_known", .columns = columns, .flags = MK_TABLE_OWNED,
+	.needs = MK_NEEDS(0),
 	.addresses = MK_ADDRESSES({ "other", MK_ADDRESS_ERASED, NULL }) };
 
 #define RECENT 64

@@ -12,37 +12,31 @@
 typedef int erase_fn(struct mk_inst *i, struct mk_store *st, const struct mk_value *partition,
 	const struct mk_jid *removed);
 
-/* lowest: a value of t's sort column that is below all stored ones. */
 static int each_user(struct mk_inst *i, struct mk_store *st, const struct mk_table *t, struct mk_str domain,
-	struct mk_value lowest, erase_fn *erase, const struct mk_jid *removed)
+	erase_fn *erase, const struct mk_jid *removed)
 {
-	struct mk_value key[] = { mk_text(domain), mk_absent(), lowest }, *after = NULL;
+	struct mk_row row = { 0 };
 	enum mk_store_status s;
-	struct mk_rows rows;
 
-	while ((s = mk_scan(st, t, domain, after, 1, &rows)) == MK_STORE_OK && rows.n != 0) {
-		struct mk_str user = mk_value_str(&rows.row[0].v[1]);
-		int err = erase(i, st, rows.row[0].v, removed);
+	while ((s = mk_scan_partition(st, t, domain, row.v, &row)) == MK_STORE_OK) {
+		int err = erase(i, st, row.v, removed);
 
 		if (err < 0)
 			return err;
-		/* This name sorts after the user's, and before the next user's. */
-		key[1] = mk_textz(mk_arena_printf(mk_store_arena(st), "%.*s\x01", (int)user.n, user.p));
-		after = key;
 	}
-	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : -MK_EIO;
+	return s == MK_STORE_NOTFOUND ? 0 : -MK_EIO;
 }
 
 static int erase_known(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	struct mk_str domain)
 {
-	return each_user(i, st, &known_table, domain, mk_textz(""), known_erase, user);
+	return each_user(i, st, &known_table, domain, known_erase, user);
 }
 
 static int erase_held(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	struct mk_str domain)
 {
-	return each_user(i, st, &held_table, domain, mk_int(0), held_erase, user);
+	return each_user(i, st, &held_table, domain, held_erase, user);
 }
 
 /* The core erases the account's own rows. */

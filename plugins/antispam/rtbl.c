@@ -32,6 +32,7 @@ static const struct mk_column columns[] = {
 enum { C_DOMAIN, C_LIST, C_ITEM, C_SEEN, C_COUNT };
 const struct mk_table rtbl_table = { .size = sizeof rtbl_table, .version = 1,
 	.name = "antispam_rtbl", .columns = columns,
+	.needs = MK_NEEDS(0),
 	.addresses = MK_ADDRESSES({ "list item", MK_ADDRESS_NONE, NULL }) };
 
 /* ---- the name of a list: SERVICE/NODE --------------------------------------------------------- */
@@ -103,7 +104,7 @@ static enum mk_store_status write_items(struct mk_store *st, const char *list, c
 			row[C_SEEN] = mk_int(now);
 			w[k] = (struct mk_write){ op, &rtbl_table, row, MK_ANY };
 		}
-		s = mk_batch(st, w, n, NULL);
+		s = mk_write_each(st, w, n, NULL);
 	}
 	return s;
 }

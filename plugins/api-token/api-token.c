@@ -30,6 +30,7 @@ static const struct mk_column columns[] = {
 };
 const struct mk_table tokens = { .size = sizeof tokens, .version = 1, .name = "api_token",
 	.columns = columns, .flags = MK_TABLE_SECRET, .user = "user",
+	.needs = MK_NEEDS(MK_NEED_CONDITIONS),
 	.addresses = MK_ADDRESSES(
 		{ "user", MK_ADDRESS_HOME, NULL },
 		{ "id hash name commands", MK_ADDRESS_NONE, NULL }) };

@@ -22,6 +22,7 @@ static const struct mk_column columns[] = {
 };
 const struct mk_table makers = { .size = sizeof makers, .version = 1, .name = "api_token_maker",
 	.columns = columns, .flags = MK_TABLE_SECRET,
+	.needs = MK_NEEDS(0),
 	.addresses = MK_ADDRESSES(
 		{ "maker", MK_ADDRESS_ERASED, NULL },
 		{ "token_domain id maker_domain", MK_ADDRESS_NONE, NULL }) };

@@ -25,6 +25,7 @@ static const struct mk_column columns[] = {
 };
 const struct mk_table blocking_table = { .size = sizeof blocking_table, .version = 1,
 	.name = "privacy_lists", .columns = columns, .flags = MK_TABLE_OWNED,
+	.needs = MK_NEEDS(MK_NEED_HOME_CONDITIONS), .feature = "privacy",
 	.addresses = MK_ADDRESSES({ "lists", MK_ADDRESS_KEPT, "another user's rules that deny" }) };
 
 /* ---- in storage --------------------------------------------------------------------------- */

@@ -29,6 +29,7 @@ static const struct mk_column columns[] = {
 enum { C_DOMAIN, C_HASH, C_SEEN, C_HASHED, COLUMNS };
 const struct mk_table caps_table = { .size = sizeof caps_table, .version = 1,
 	.name = "caps", .columns = columns,
+	.needs = MK_NEEDS(0),
 	.addresses = MK_ADDRESSES({ "hash hashed", MK_ADDRESS_NONE, NULL }) };
 
 struct one {

@@ -27,6 +27,7 @@ static const struct mk_column columns[] = {
 };
 static const struct mk_table table = { .size = sizeof table, .version = 1, .name = "delegation",
 	.columns = columns, .flags = MK_TABLE_OWNED,
+	.needs = MK_NEEDS(MK_NEED_BATCH),
 	.addresses = MK_ADDRESSES(
 		{ "entity", MK_ADDRESS_KEPT, "another user's grant" },
 		{ "namespaces", MK_ADDRESS_NONE, NULL }) };

@@ -107,7 +107,7 @@ static bool finish(const struct queue *q, const struct entry *entries, uint32_t 
 	mk_metric_add(q->events, DROPPED, dropped);
 	if (dropped != 0)
 		mk_log(q->inst, MK_WARN, "events were refused, or too old", "n=%u", dropped);
-	return mk_batch(q->store, w, n, NULL) == MK_STORE_OK;
+	return mk_write_each(q->store, w, n, NULL) == MK_STORE_OK;
 }
 
 /* ---- in order ---------------------------------------------------------------------------------- */

@@ -26,6 +26,7 @@ static const struct mk_column news_columns[] = { OWNER,
 };
 const struct mk_table inbox_news = { .size = sizeof inbox_news, .version = 1, .name = "inbox_news",
 	.columns = news_columns, .flags = MK_TABLE_OWNED,
+	.needs = MK_NEEDS(MK_NEED_BATCH), .group = "inbox", .feature = "inbox",
 	.addresses = MK_ADDRESSES(
 		{ "peer message", MK_ADDRESS_KEPT, "another user's inbox" },
 		{ "marked", MK_ADDRESS_NONE, NULL }) };
@@ -44,12 +45,14 @@ enum { ID = 2, WITH, BOX, IS_UNREAD, UNREAD, MUTED, MESSAGE, COLUMNS };
 _Static_assert((int)MUTED == (int)ENTRY_MUTED && (int)MESSAGE == (int)ENTRY_MESSAGE, "see inbox.h");
 const struct mk_table inbox_entry = { .size = sizeof inbox_entry, .version = 1,
 	.name = "inbox_entry", .columns = entry_columns, .flags = MK_TABLE_OWNED,
+	.needs = MK_NEEDS(MK_NEED_BATCH | MK_NEED_CONDITIONS), .group = "inbox", .feature = "inbox",
 	.addresses = MK_ADDRESSES(
 		{ "peer message", MK_ADDRESS_KEPT, "another user's inbox" },
 		{ "box", MK_ADDRESS_NONE, NULL }) };
 /* Those in the bin: a table of its own, as it is emptied by age. */
 const struct mk_table inbox_bin = { .size = sizeof inbox_bin, .version = 1, .name = "inbox_bin",
 	.columns = entry_columns, .flags = MK_TABLE_OWNED | MK_TABLE_TIME,
+	.needs = MK_NEEDS(MK_NEED_BATCH | MK_NEED_CONDITIONS), .group = "inbox", .feature = "inbox",
 	.addresses = MK_ADDRESSES(
 		{ "peer message", MK_ADDRESS_KEPT, "another user's inbox" },
 		{ "box", MK_ADDRESS_NONE, NULL }) };
@@ -59,7 +62,8 @@ static const struct mk_column owner_columns[] = { OWNER,
 	{ 0 }
 };
 const struct mk_table inbox_owner = { .size = sizeof inbox_owner, .version = 1,
-	.name = "inbox_owner", .columns = owner_columns, .flags = MK_TABLE_OWNED };
+	.name = "inbox_owner", .columns = owner_columns, .flags = MK_TABLE_OWNED,
+	.needs = MK_NEEDS(MK_NEED_BATCH | MK_NEED_CONDITIONS), .group = "inbox", .feature = "inbox" };
 
 /* ---- one conversation --------------------------------------------------------------- */
 

@@ -23,6 +23,7 @@ static const struct mk_column columns[] = {
 enum { C_DOMAIN, C_TOKEN, C_INVITER, C_USERNAME, C_FLAGS, C_USES, C_EXPIRES, C_COUNT };
 const struct mk_table invite_table = { .size = sizeof invite_table, .version = 1, .name = "invite",
 	.columns = columns, .flags = MK_TABLE_SECRET, .user = "inviter",
+	.needs = MK_NEEDS(MK_NEED_CONDITIONS),
 	.addresses = MK_ADDRESSES(
 		{ "inviter", MK_ADDRESS_HOME, NULL },
 		{ "username", MK_ADDRESS_KEPT, "reserves a name for somebody's guest" },

@@ -29,6 +29,7 @@ static const struct mk_column columns[] = {
 };
 const struct mk_table last_table = { .size = sizeof last_table, .version = 1, .name = "last",
 	.columns = columns, .user = "user",
+	.needs = MK_NEEDS(MK_NEED_BATCH),
 	.addresses = MK_ADDRESSES(
 		{ "name user", MK_ADDRESS_HOME, NULL },
 		{ "status", MK_ADDRESS_NONE, NULL }) };

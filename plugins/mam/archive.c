@@ -40,9 +40,11 @@ static const struct mk_column text_columns[] = {
 	{ "words", MK_TEXT, MK_COL_SEARCH },
 	{ 0 }
 };
+enum { TEXT_WORDS = 4, TEXT_COLUMNS };
 const struct mk_table archive_text = { .size = sizeof archive_text, .version = 1,
 	.name = "archive_text", .columns = text_columns,
 	.flags = MK_TABLE_OWNED | MK_TABLE_TIME,
+	.needs = MK_NEEDS(0), .duplicates = MK_DUPLICATES_BACKDATE, .feature = "archive",
 	.addresses = MK_ADDRESSES(
 		{ "peer words", MK_ADDRESS_KEPT, "the archive of another user or of a room" }) };
 
@@ -60,6 +62,7 @@ static const struct mk_column days_columns[] = {
 };
 const struct mk_table archive_days = { .size = sizeof archive_days, .version = 1,
 	.name = "archive_days", .columns = days_columns, .flags = MK_TABLE_OWNED,
+	.needs = MK_NEEDS(0), .duplicates = MK_DUPLICATES_OVERWRITE, .feature = "archive",
 	.addresses = MK_ADDRESSES({ "peer", MK_ADDRESS_KEPT, "the archive of another user or of a room" }) };
 
 static int64_t day_of(int64_t id) { return mk_uid_wall_ms(id) / DAY_MS; }
@@ -107,6 +110,7 @@ static const struct mk_table_link box_link = { .size = sizeof box_link, .key = l
 const struct mk_table archive_box = { .size = sizeof archive_box, .version = 1,
 	.name = "archive_box", .columns = box_columns, .flags = MK_TABLE_OWNED | MK_TABLE_TIME,
 	.link = &box_link,
+	.needs = MK_NEEDS(MK_NEED_CONDITIONS), .duplicates = MK_DUPLICATES_BACKDATE, .feature = "archive",
 	.addresses = MK_ADDRESSES(
 		{ "peer stanza", MK_ADDRESS_KEPT, "the archive of another user or of a room" }) };
 
@@ -171,29 +175,56 @@ void archive_load(void)
 
 /* Of each owner (several share a place: they wait a little for each other). */
 #define MARKS 4096
-static _Atomic uint64_t marks[MARKS];
+static _Atomic uint64_t marks[MARKS], text_marks[MARKS], list_marks[MARKS];
+#define UNWRITTEN_MS (10 * 60 * 1000)
 
 /* owner: owner_hash(). */
-static _Atomic uint64_t *mark_of(uint64_t owner)
+static _Atomic uint64_t *mark_of(const struct mk_table *t, uint64_t owner)
 {
-	return &marks[(owner >> 32 ^ owner) % MARKS];
+	_Atomic uint64_t *all = t == &archive_text ? text_marks : t == &archive_waiting ? list_marks : marks;
+
+	return &all[(owner >> 32 ^ owner) % MARKS];
+}
+
+static void mark_set(const struct mk_table *t, uint64_t owner)
+{
+	atomic_store_explicit(mark_of(t, owner), mk_append_mark(t), memory_order_release);
 }
 
 uint64_t box_mark(struct owner o)
 {
-	return atomic_load_explicit(mark_of(owner_hash(o)), memory_order_acquire);
+	return atomic_load_explicit(mark_of(&archive_box, owner_hash(o)), memory_order_acquire);
 }
 
 void box_note_appended(struct owner o, const struct mk_table *t)
 {
-	atomic_store_explicit(mark_of(owner_hash(o)), mk_append_mark(t), memory_order_release);
+	mark_set(t, owner_hash(o));
+}
+
+enum mk_store_status see_appended_to(struct mk_store *st, struct owner o, const struct mk_table *t)
+{
+	uint64_t mark = atomic_load_explicit(mark_of(t, owner_hash(o)), memory_order_acquire);
+
+	return mark == 0 ? MK_STORE_OK : mk_append_wait(st, t, mark);
 }
 
 enum mk_store_status see_appended(struct mk_store *st, struct owner o)
 {
-	uint64_t mark = box_mark(o);
+	return see_appended_to(st, o, &archive_box);
+}
 
-	return mark == 0 ? MK_STORE_OK : mk_append_wait(st, &archive_box, mark);
+/* The same for the tables that a range is read from. */
+static enum mk_store_status see_range(struct mk_store *st, struct owner o, const struct box_range *r)
+{
+	enum mk_store_status s = see_appended(st, o);
+
+	return s == MK_STORE_OK && r->search != NULL ? see_appended_to(st, o, &archive_text) : s;
+}
+
+bool box_may_lack(int64_t id)
+{
+	return atomic_load_explicit(&is_clustered, memory_order_relaxed) &&
+		mk_uid_wall_ms(id) > mk_wall_ms() - UNWRITTEN_MS;
 }
 
 /* ---- appending ------------------------------------------------------------------------ */
@@ -323,8 +354,9 @@ static void rows_append(struct mk_inst *i, const struct mk_ev_stanza *ev, struct
 	if (text.n != 0) {
 		struct mk_value words[] = { row[0], row[1], row[2], row[3], mk_text(text) };
 		mk_append_deferred(i, ev, &archive_text, words, others);
+		mark_set(&archive_text, owner);
 	}
-	atomic_store_explicit(mark_of(owner), mk_append_mark(&archive_box), memory_order_release);
+	mark_set(&archive_box, owner);
 }
 
 void box_append(struct mk_inst *i, const struct mk_ev_stanza *ev, struct owner o,
@@ -552,7 +584,7 @@ static enum mk_store_status days_erase(struct mk_store *st, const struct mk_rows
 		if (is_wanted && x[3].as.i < first)
 			w[n++] = (struct mk_write){ MK_WRITE_DELETE, &archive_days, x, MK_ANY };
 	}
-	return mk_batch(st, w, n, NULL);
+	return mk_write_each(st, w, n, NULL);
 }
 
 enum mk_store_status days_delete_of(struct mk_store *st, struct owner o, int64_t before)
@@ -595,7 +627,7 @@ enum mk_store_status box_rows(struct mk_store *st, struct owner o, const struct 
 	struct box_page *out)
 {
 	struct mk_value partition[] = { mk_text(o.domain), mk_text(o.user) };
-	enum mk_store_status s = see_appended(st, o);
+	enum mk_store_status s = see_range(st, o, r);
 	struct mk_rows rows;
 	struct mk_row *found;
 	struct bounds b;
@@ -634,7 +666,7 @@ enum mk_store_status box_count(struct mk_store *st, struct owner o, const struct
 	uint64_t *out)
 {
 	struct mk_value partition[] = { mk_text(o.domain), mk_text(o.user) };
-	enum mk_store_status s = see_appended(st, o);
+	enum mk_store_status s = see_range(st, o, r);
 	struct bounds b;
 
 	if (s == MK_STORE_OK && r->with.n != 0 && r->search == NULL)
@@ -683,11 +715,36 @@ enum mk_store_status box_get(struct mk_store *st, struct owner o, const int64_t 
 
 /* ---- changing -------------------------------------------------------------------------- */
 
-enum mk_store_status text_delete(struct mk_store *st, struct owner o, int64_t id)
+/* Empties the words of n entries. The rows stay, or a replay of the journal would append them again. */
+static enum mk_store_status texts_empty(struct mk_store *st, struct owner o, const struct entry *e,
+	uint32_t n)
 {
-	struct mk_value key[] = { mk_text(o.domain), mk_text(o.user), mk_int(id) };
+	struct mk_arena *a = mk_store_arena(st);
+	struct mk_value (*row)[TEXT_COLUMNS] = mk_arena_alloc(a, n * sizeof *row + 1);
+	const struct mk_value **keys = mk_arena_alloc(a, n * sizeof *keys + 1);
+	struct mk_row *found = mk_arena_alloc(a, n * sizeof *found + 1);
+	struct mk_write *w = mk_arena_alloc(a, n * sizeof *w + 1);
+	enum mk_store_status s = see_appended_to(st, o, &archive_text);
 
-	return mk_delete(st, &archive_text, key);
+	for (uint32_t k = 0; k < n; k++) {
+		row[k][0] = mk_text(o.domain);
+		row[k][1] = mk_text(o.user);
+		row[k][BOX_ID] = mk_int(e[k].id);
+		row[k][BOX_PEER] = row[k][TEXT_WORDS] = mk_textz("");
+		keys[k] = row[k];
+	}
+	if (s == MK_STORE_OK)
+		s = mk_get_many(st, &archive_text, keys, n, found);
+	/* Without a row, a deletion still hides a backdated one that another node has yet to write. */
+	for (uint32_t k = 0; k < n && s == MK_STORE_OK; k++)
+		w[k] = (struct mk_write){ found[k].v != NULL ? MK_WRITE_PUT : MK_WRITE_DELETE, &archive_text,
+			row[k], MK_ANY };
+	return s == MK_STORE_OK ? mk_write_each(st, w, n, NULL) : s;
+}
+
+enum mk_store_status text_forget(struct mk_store *st, struct owner o, int64_t id)
+{
+	return texts_empty(st, o, &(struct entry){ .id = id }, 1);
 }
 
 /* The row under key gets another text. */
@@ -715,11 +772,11 @@ enum mk_store_status box_replace(struct mk_store *st, struct owner o, const stru
 {
 	struct mk_value own[] = { mk_text(o.domain), mk_text(o.user), mk_int(e->id) }, peer[3];
 	bool has_peer = peer_key(own[0], e->with, e->id, peer);
-	enum mk_store_status s = text_delete(st, o, e->id);
+	enum mk_store_status s = text_forget(st, o, e->id);
 
-	if (has_peer && (s == MK_STORE_OK || s == MK_STORE_NOTFOUND))
-		s = mk_delete(st, &archive_text, peer);
-	if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
+	if (has_peer && s == MK_STORE_OK)
+		s = text_forget(st, (struct owner){ o.domain, mk_value_str(&peer[1]) }, e->id);
+	if (s != MK_STORE_OK)
 		return s;
 	return text_put(st, e->is_shared && has_peer ? peer : own, xml);
 }
@@ -747,36 +804,23 @@ static enum mk_store_status hand_over(struct mk_store *st, struct owner o, const
 	return s;
 }
 
-/* mk_batch answers NOTFOUND for a single deletion of a row that is not there. */
-static enum mk_store_status rows_delete(struct mk_store *st, const struct mk_write *w, uint32_t n)
-{
-	enum mk_store_status s = mk_batch(st, w, n, NULL);
-
-	return s == MK_STORE_NOTFOUND ? MK_STORE_OK : s;
-}
-
 enum mk_store_status box_delete(struct mk_store *st, struct owner o, const struct entry *e,
 	uint32_t n)
 {
-	struct mk_arena *a = mk_store_arena(st);
-	struct mk_value (*key)[3] = mk_arena_alloc(a, n * sizeof *key + 1);
-	struct mk_write *w = mk_arena_alloc(a, n * sizeof *w + 1);
-	enum mk_store_status s;
+	if (n == 0)
+		return MK_STORE_OK;
+	/* One range: a database that marks deleted rows would have to read past each of them. */
+	struct mk_value partition[] = { mk_text(o.domain), mk_text(o.user) }, end = mk_int(e[n - 1].id + 1);
+	struct mk_range oldest = { .size = sizeof oldest, .before = &end };
+	enum mk_store_status s = see_appended_to(st, o, &archive_text);
 
-	for (uint32_t k = 0; k < n; k++) {
-		key[k][0] = mk_text(o.domain);
-		key[k][1] = mk_text(o.user);
-		key[k][2] = mk_int(e[k].id);
-		w[k] = (struct mk_write){ MK_WRITE_DELETE, &archive_text, key[k], MK_ANY };
-	}
 	count_forget();
 	/* Rows go last, so that what fails is done again. */
-	s = rows_delete(st, w, n);
+	if (s == MK_STORE_OK)
+		s = mk_delete_range(st, &archive_text, partition, &oldest, NULL);
 	for (uint32_t k = 0; s == MK_STORE_OK && k < n; k++)
 		s = hand_over(st, o, &e[k]);
-	for (uint32_t k = 0; k < n; k++)
-		w[k].table = &archive_box;
-	return s == MK_STORE_OK ? rows_delete(st, w, n) : s;
+	return s == MK_STORE_OK ? mk_delete_range(st, &archive_box, partition, &oldest, NULL) : s;
 }
 
 enum mk_store_status box_blank(struct mk_store *st, struct owner o, const struct entry *e,
@@ -785,20 +829,16 @@ enum mk_store_status box_blank(struct mk_store *st, struct owner o, const struct
 	struct mk_arena *a = mk_store_arena(st);
 	struct mk_value (*row)[BOX_COLUMNS] = mk_arena_alloc(a, n * sizeof *row + 1);
 	struct mk_write *w = mk_arena_alloc(a, n * sizeof *w + 1);
-	enum mk_store_status s = MK_STORE_OK;
+	enum mk_store_status s = texts_empty(st, o, e, n);
 
-	for (uint32_t k = 0; k < n; k++) {
+	for (uint32_t k = 0; s == MK_STORE_OK && k < n; k++) {
 		struct mk_value v[] = { mk_text(o.domain), mk_text(o.user), mk_int(e[k].id),
 			mk_text(e[k].with), mk_int(e[k].flags & ~BOX_WAITS), mk_int(0), mk_text(MK_STR("")) };
 		memcpy(row[k], v, sizeof v);
-		w[k] = (struct mk_write){ MK_WRITE_DELETE, &archive_text, row[k], MK_ANY };
-	}
-	s = rows_delete(st, w, n);
-	for (uint32_t k = 0; s == MK_STORE_OK && k < n; k++) {
 		s = hand_over(st, o, &e[k]);
 		w[k] = (struct mk_write){ MK_WRITE_PUT, &archive_box, row[k], MK_ANY };
 	}
-	return s == MK_STORE_OK ? mk_batch(st, w, n, NULL) : s;
+	return s == MK_STORE_OK ? mk_write_each(st, w, n, NULL) : s;
 }
 
 /* ---- the service ------------------------------------------------------------------------ */
@@ -951,6 +991,8 @@ int svc_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner
 	(void)i;
 	days_forget();
 	count_forget();
+	if (s == MK_STORE_OK)
+		s = see_appended_to(st, o, &archive_text);
 	if (s == MK_STORE_OK)
 		s = mk_delete_range(st, &archive_days, partition, NULL, NULL);
 	if (s == MK_STORE_OK)

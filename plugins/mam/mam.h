@@ -66,9 +66,14 @@ uint64_t owner_hash(struct owner o);
 uint64_t hash_more(uint64_t h, struct mk_str s);
 /* Changes whenever the owner gets an entry (and, rarely, when another does). */
 uint64_t box_mark(struct owner o);
-/* A row of the owner was appended to t: see_appended, in a job, waits until it is written. */
+/* A row of the owner was appended to t. see_appended_to, in a job, waits until such rows are written. The
+ * box, the search index and the list of what waits may be in three backends. */
 void box_note_appended(struct owner o, const struct mk_table *t);
+enum mk_store_status see_appended_to(struct mk_store *st, struct owner o, const struct mk_table *t);
+/* The same for archive_box. */
 enum mk_store_status see_appended(struct mk_store *st, struct owner o);
+/* Whether another node may still have to write the entry with this id, though its other rows are there. */
+bool box_may_lack(int64_t id);
 
 /* What is stored of a stanza: its text without what only this delivery added, in a. */
 struct mk_str stored_text(struct mk_arena *a, const struct mk_stanza *s,
@@ -124,8 +129,8 @@ enum mk_store_status box_find_written(struct mk_store *st, struct owner o, const
 enum mk_store_status box_bodies(struct mk_store *st, struct owner o, struct entry *e, uint32_t n);
 enum mk_store_status box_replace(struct mk_store *st, struct owner o, const struct entry *e,
 	struct mk_str xml);
-/* What is to be found of it by search. */
-enum mk_store_status text_delete(struct mk_store *st, struct owner o, int64_t id);
+/* Search no longer finds it. */
+enum mk_store_status text_forget(struct mk_store *st, struct owner o, int64_t id);
 int code_of(enum mk_store_status s);
 /* The message of an entry, parsed in a, without forged stanza ids. NULL: it is gone or damaged. */
 struct mk_elem *entry_message(struct mk_arena *a, struct owner o, const struct entry *e);
@@ -137,7 +142,8 @@ enum mk_store_status days_delete(struct mk_store *st, int64_t before,
 	bool *more);
 /* One owner's. */
 enum mk_store_status days_delete_of(struct mk_store *st, struct owner o, int64_t before);
-/* What others need of them they take over. */
+/* Deletes the owner's oldest entries, which e has in their order.
+ * What others need of them they take over. */
 enum mk_store_status box_delete(struct mk_store *st, struct owner o, const struct entry *e,
 	uint32_t n);
 /* The same, but their places stay: ids, times and peers (XEP-0313 3.2). */

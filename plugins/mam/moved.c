@@ -28,7 +28,8 @@ static const struct mk_column columns[] = {
 };
 enum { SEQ = 2, ID, BASE, EXACT, COLUMNS };
 const struct mk_table archive_moved = { .size = sizeof archive_moved, .version = 1,
-	.name = "archive_moved", .columns = columns, .flags = MK_TABLE_OWNED | MK_TABLE_TIME };
+	.name = "archive_moved", .columns = columns, .flags = MK_TABLE_OWNED | MK_TABLE_TIME,
+	.needs = MK_NEEDS(0), .feature = "archive" };
 
 /* ---- entries ----------------------------------------------------------------------------------- */
 

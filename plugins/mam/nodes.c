@@ -30,6 +30,7 @@ static const struct mk_column columns[] = {
 };
 const struct mk_table archive_writers = { .size = sizeof archive_writers, .version = 1,
 	.name = "archive_writers", .columns = columns,
+	.needs = MK_NEEDS(MK_NEED_CONDITIONS),
 	.addresses = MK_ADDRESSES({ "node", MK_ADDRESS_NONE, NULL }) };
 
 _Atomic bool is_clustered;

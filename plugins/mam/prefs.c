@@ -26,6 +26,7 @@ static const struct mk_column columns[] = {
 };
 const struct mk_table archive_prefs = { .size = sizeof archive_prefs, .version = 1,
 	.name = "archive_prefs", .columns = columns, .flags = MK_TABLE_OWNED,
+	.needs = MK_NEEDS(0),
 	.addresses = MK_ADDRESSES({ "always never", MK_ADDRESS_KEPT, "another user's preferences" }) };
 
 #define CONFIGURE "urn:xmpp:mam#configure"

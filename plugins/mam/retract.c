@@ -129,7 +129,7 @@ void retract(struct mk_inst *i, struct mk_store *st, const struct mk_ev_stanza *
 				continue;
 			if (is_tombstone(was))
 				/* By the other side's job; ours knows our words. */
-				text_delete(st, o, e->id);
+				text_forget(st, o, e->id);
 			else if (box_replace(st, o, e, mk_elem_write(a,
 			         tombstone(&w, was, ev->stanza, mine, a))) == MK_STORE_OK)
 				mk_metric_add(i, RETRACTED, 1);

@@ -28,7 +28,8 @@ static const struct mk_column columns[] = {
 };
 enum { ID = 2, LAST, N, COLUMNS };
 const struct mk_table archive_runs = { .size = sizeof archive_runs, .version = 1,
-	.name = "archive_runs", .columns = columns, .flags = MK_TABLE_OWNED | MK_TABLE_TIME };
+	.name = "archive_runs", .columns = columns, .flags = MK_TABLE_OWNED | MK_TABLE_TIME,
+	.needs = MK_NEEDS(MK_NEED_CONDITIONS), .feature = "archive" };
 
 void runs_see(struct mk_inst *i, const struct mk_ev_stanza *ev, struct owner o, int64_t id)
 {
@@ -52,26 +53,19 @@ static enum mk_store_status note(struct mk_store *st, struct owner o, int64_t af
 {
 	struct box_range r = { .after = after, .before = mk_uid_at(mk_wall_ms() - SETTLED_MS),
 		.limit = RUN };
-	struct mk_value row[NOTED_MAX][COLUMNS];
-	struct mk_write w[NOTED_MAX];
-	enum mk_store_status s;
+	enum mk_store_status s = MK_STORE_OK;
 	struct box_page page;
-	uint32_t n = 0;
 
-	while (n < NOTED_MAX) {
+	/* One by one: after a conflict, the other job's runs may end elsewhere than these would begin. */
+	for (uint32_t n = 0; n < NOTED_MAX && s == MK_STORE_OK; n++) {
 		s = box_rows(st, o, &r, &page);
-		if (s != MK_STORE_OK)
+		if (s != MK_STORE_OK || page.n < RUN)
 			return s;
-		if (page.n < RUN)
-			break;
-		struct mk_value v[COLUMNS] = { mk_text(o.domain), mk_text(o.user),
+		struct mk_value row[COLUMNS] = { mk_text(o.domain), mk_text(o.user),
 			mk_int(r.after + 1), mk_int(page.e[RUN - 1].id), mk_int(RUN) };
-		memcpy(row[n], v, sizeof v);
 		r.after = page.e[RUN - 1].id;
-		w[n] = (struct mk_write){ MK_WRITE_PUT, &archive_runs, row[n], MK_NEW };
-		n++;
+		s = mk_put(st, &archive_runs, row, MK_NEW);
 	}
-	s = n != 0 ? mk_batch(st, w, n, NULL) : MK_STORE_OK;
 	return s == MK_STORE_CONFLICT ? MK_STORE_OK : s;       /* another job did the same      */
 }
 

@@ -40,7 +40,8 @@ static const struct mk_column columns[] = {
 	{ 0 }
 };
 const struct mk_table archive_cursor = { .size = sizeof archive_cursor, .version = 1,
-	.name = "archive_cursor", .columns = columns, .flags = MK_TABLE_OWNED };
+	.name = "archive_cursor", .columns = columns, .flags = MK_TABLE_OWNED,
+	.needs = MK_NEEDS(MK_NEED_BATCH | MK_NEED_CONDITIONS), .group = "archive_queue" };
 
 static const struct mk_column waiting_columns[] = {
 	{ "domain", MK_TEXT, MK_COL_PARTITION },
@@ -49,7 +50,8 @@ static const struct mk_column waiting_columns[] = {
 	{ 0 }
 };
 const struct mk_table archive_waiting = { .size = sizeof archive_waiting, .version = 1,
-	.name = "archive_waiting", .columns = waiting_columns, .flags = MK_TABLE_OWNED };
+	.name = "archive_waiting", .columns = waiting_columns, .flags = MK_TABLE_OWNED,
+	.needs = MK_NEEDS(MK_NEED_BATCH), .group = "archive_queue", .duplicates = MK_DUPLICATES_OVERWRITE };
 
 /* ---- what was appended as waiting ------------------------------------------------- */
 
@@ -206,7 +208,7 @@ static enum mk_store_status list_read(struct mk_store *st, struct owner o, int64
 {
 	struct mk_value partition[] = { mk_text(o.domain), mk_text(o.user) }, bound = mk_int(after);
 	struct mk_range r = { .size = sizeof r, .after = &bound, .limit = limit };
-	enum mk_store_status s = see_appended(st, o);
+	enum mk_store_status s = see_appended_to(st, o, &archive_waiting);
 
 	return s == MK_STORE_OK ? mk_query(st, &archive_waiting, partition, &r, out) : s;
 }
@@ -628,7 +630,7 @@ static enum mk_store_status listed(struct mk_store *st, struct owner o, uint32_t
 	for (uint32_t k = 0, x = 0; k < rows.n; k++) {
 		if (x < page.n && page.e[x].id == ids[k])
 			x++;
-		else
+		else if (!box_may_lack(ids[k]))
 			list_write(st, o, MK_WRITE_DELETE, ids[k], &w[m++]);
 	}
 	return m != 0 ? mk_batch(st, w, m, NULL) : s;

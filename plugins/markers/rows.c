@@ -29,6 +29,7 @@ static const struct mk_column columns[] = {
 enum { DOMAIN, PEER, THREAD, SENDER, TYPE, ID, USER, MARKED, COLUMNS };
 const struct mk_table marker_table = { .size = sizeof marker_table, .version = 1, .name = "marker",
 	.columns = columns, .user = "user",
+	.needs = MK_NEEDS(0), .duplicates = MK_DUPLICATES_OVERWRITE,
 	.addresses = MK_ADDRESSES(
 		{ "peer sender", MK_ADDRESS_ERASED, NULL },
 		{ "thread type marked", MK_ADDRESS_NONE, NULL }) };
@@ -156,7 +157,7 @@ static void trim(struct mk_inst *i, struct mk_store *st, const struct side *s)
 		mk_metric_add(i, OVER_QUOTA, !all[gone].is_replaced);
 	}
 	if (gone != 0)
-		mk_batch(st, w, gone, NULL);
+		mk_write_each(st, w, gone, NULL);
 }
 
 /* ---- writing and reading ------------------------------------------------------------------ */
@@ -257,7 +258,7 @@ enum mk_store_status markers_read(struct mk_store *st, const struct side *s, int
 		*out = all;
 		memcpy(b.after, rows.row[rows.n - 1].v + PEER, sizeof b.after);
 		if (old_n != 0)
-			status = mk_batch(st, old, old_n, NULL);
+			status = mk_write_each(st, old, old_n, NULL);
 	}
 	*n_out = n;
 	return status;

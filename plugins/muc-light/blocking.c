@@ -18,6 +18,7 @@ static const struct mk_column columns[] = {
 const struct mk_table blocked_table = {
 	.size = sizeof blocked_table, .version = 1, .name = "muc_light_blocked", .columns = columns,
 	.user = "owner",
+	.needs = MK_NEEDS(MK_NEED_BATCH), .feature = "rooms",
 	.addresses = MK_ADDRESSES(
 		{ "user", MK_ADDRESS_ERASED, NULL },
 		{ "who", MK_ADDRESS_KEPT, "another user's block list" }),

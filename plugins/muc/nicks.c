@@ -28,6 +28,7 @@ static const struct mk_column columns[] = {
 const struct mk_table nicks_table = {
 	.size = sizeof nicks_table, .version = 1, .name = "muc_nick", .columns = columns,
 	.user = "jid",
+	.needs = MK_NEEDS(MK_NEED_CONDITIONS), .feature = "rooms",
 	.addresses = MK_ADDRESSES({ "nick", MK_ADDRESS_NONE, NULL }),
 };
 

@@ -51,6 +51,7 @@ static const struct mk_column room_columns[] = {
 };
 static const struct mk_table room_table = {
 	.size = sizeof room_table, .version = 4, .name = "muc_room", .columns = room_columns,
+	.needs = MK_NEEDS(MK_NEED_BATCH | MK_NEED_CONDITIONS), .group = "muc", .feature = "rooms",
 	.addresses = MK_ADDRESSES(
 		{ "room name description lang pubsub password subject subject_nick subject_id secret",
 		  MK_ADDRESS_NONE, NULL },
@@ -71,6 +72,7 @@ static const struct mk_column affil_columns[] = {
 static const struct mk_table affil_table = {
 	.size = sizeof affil_table, .version = 1, .name = "muc_affiliation",
 	.columns = affil_columns, .user = "user",
+	.needs = MK_NEEDS(MK_NEED_BATCH), .group = "muc", .feature = "rooms",
 	.addresses = MK_ADDRESSES(
 		{ "jid", MK_ADDRESS_ERASED, NULL },
 		{ "room nick reason", MK_ADDRESS_NONE, NULL }),
@@ -85,6 +87,7 @@ static const struct mk_column vcard_columns[] = {
 };
 static const struct mk_table vcard_table = {
 	.size = sizeof vcard_table, .version = 1, .name = "muc_vcard", .columns = vcard_columns,
+	.needs = MK_NEEDS(MK_NEED_BATCH), .group = "muc", .feature = "rooms",
 	.addresses = MK_ADDRESSES({ "room vcard avatar", MK_ADDRESS_NONE, NULL }),
 };
 /* XEP-0502; apart from the room, as it is written while the room goes on. */
@@ -99,6 +102,7 @@ static const struct mk_column activity_columns[] = {
 static const struct mk_table activity_table = {
 	.size = sizeof activity_table, .version = 1, .name = "muc_activity",
 	.columns = activity_columns,
+	.needs = MK_NEEDS(0), .feature = "rooms",
 	.addresses = MK_ADDRESSES({ "room messages", MK_ADDRESS_NONE, NULL }),
 };
 const struct mk_table *const muc_tables[] = { &room_table, &affil_table, &vcard_table,

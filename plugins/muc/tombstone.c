@@ -24,6 +24,7 @@ static const struct mk_column columns[] = {
 const struct mk_table tombstone_table = {
 	.size = sizeof tombstone_table, .version = 1, .name = "muc_tombstone", .columns = columns,
 	.user = "user",
+	.needs = MK_NEEDS(0), .feature = "rooms",
 	.addresses = MK_ADDRESSES(
 		{ "jid", MK_ADDRESS_ERASED, NULL },
 		{ "room venue reason", MK_ADDRESS_NONE, NULL }),
@@ -63,7 +64,7 @@ static void sweep(const struct muc_conf *c, struct mk_store *st, const struct mk
 			w[n++] = (struct mk_write){ MK_WRITE_DELETE, &tombstone_table, rows.row[k].v,
 				MK_ANY };
 	if (n != 0)
-		mk_batch(st, w, n, NULL);
+		mk_write_each(st, w, n, NULL);
 }
 
 /* Each new tombstone pays for the removal of expired ones on both sides of it. */
@@ -134,7 +135,7 @@ int tombstone_write(struct mk_inst *i, struct mk_store *st, const struct mk_jid 
 			"destroyed max_rooms rooms", "room=%s user=%s", mk_jid_full(room), mk_jid_full(by));
 	if (err != 0)
 		return err < 0 ? err : 0;
-	return failure(mk_batch(st, w, is_operator ? 1 : 2, NULL));
+	return failure(mk_write_each(st, w, is_operator ? 1 : 2, NULL));
 }
 
 static char *text_or_null(const struct mk_value *v)

@@ -24,6 +24,7 @@ static const struct mk_column columns[] = {
 const struct mk_table offline_message = {
 	.size = sizeof offline_message, .version = 1, .name = "offline_message",
 	.columns = columns, .flags = MK_TABLE_OWNED,
+	.needs = MK_NEEDS(0), .duplicates = MK_DUPLICATES_OVERWRITE, .feature = "offline",
 	.addresses = MK_ADDRESSES({ "stanza", MK_ADDRESS_KEPT, "a message that waits for another user" }),
 };
 
@@ -450,7 +451,7 @@ static void step_rows(struct mk_inst *i, struct mk_store *st, struct batch_one *
 		w[m] = (struct mk_write){ MK_WRITE_PUT, &offline_message, row[m], MK_ANY };
 		m++;
 	}
-	if (m == 0 || mk_batch(st, w, m, NULL) != MK_STORE_OK)
+	if (m == 0 || mk_write_each(st, w, m, NULL) != MK_STORE_OK)
 		return;
 	for (uint32_t k = 0, x = 0; k < n && x < m; k++)
 		if (!one[k].is_kept && mk_stanza_uid(one[k].stanza) == row[x][COL_UID].as.i) {

@@ -262,7 +262,7 @@ static enum mk_store_status rows_delete(struct delivery *d, struct mk_store *st)
 		keys[k][2] = mk_int(d->page->uid[k]);
 		writes[k] = (struct mk_write){ MK_WRITE_DELETE, &offline_message, keys[k], MK_ANY };
 	}
-	return mk_batch(st, writes, d->n, NULL);
+	return mk_write_each(st, writes, d->n, NULL);
 }
 
 /* The archive's, which has no ids of its own in them. */

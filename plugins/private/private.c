@@ -39,6 +39,7 @@ static const struct mk_column columns[] = {
 enum { C_DOMAIN, C_USER, C_ELEMENT, C_XML, COLUMNS };
 static const struct mk_table table = { .size = sizeof table, .version = 1, .name = "private",
 	.columns = columns, .flags = MK_TABLE_OWNED,
+	.needs = MK_NEEDS(MK_NEED_BATCH), .feature = "private",
 	.addresses = MK_ADDRESSES(
 		{ "xml", MK_ADDRESS_KEPT, "another user's private XML" },
 		{ "element", MK_ADDRESS_NONE, NULL }) };

@@ -20,6 +20,7 @@ static const struct mk_column columns[] = {
 };
 const struct mk_table removed_table = { .size = sizeof removed_table, .version = 1,
 	.name = "pubsub_removed", .columns = columns, .flags = MK_TABLE_OWNED,
+	.needs = MK_NEEDS(MK_NEED_CONDITIONS), .feature = "pubsub",
 	.addresses = MK_ADDRESSES(
 		{ "removed", MK_ADDRESS_KEPT, "ids of items of somebody else's node" },
 		{ "node", MK_ADDRESS_NONE, NULL }) };

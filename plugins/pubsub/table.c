@@ -31,6 +31,7 @@ static const struct mk_column node_columns[] = {
 };
 const struct mk_table node_table = { .size = sizeof node_table, .version = 1,
 	.name = "pubsub_node", .columns = node_columns, .flags = MK_TABLE_OWNED,
+	.needs = MK_NEEDS(MK_NEED_BATCH | MK_NEED_CONDITIONS), .group = "pubsub", .feature = "pubsub",
 	.addresses = MK_ADDRESSES(
 		{ "creator", MK_ADDRESS_ERASED, NULL },
 		{ "config", MK_ADDRESS_KEPT, "settings of somebody else's node" },
@@ -49,6 +50,7 @@ static const struct mk_column item_columns[] = {
 };
 static const struct mk_table item_table = { .size = sizeof item_table, .version = 1,
 	.name = "pubsub_item", .columns = item_columns, .flags = MK_TABLE_OWNED,
+	.needs = MK_NEEDS(MK_NEED_BATCH | MK_NEED_CONDITIONS), .group = "pubsub", .feature = "pubsub",
 	.addresses = MK_ADDRESSES(
 		{ "item publisher payload", MK_ADDRESS_KEPT, "an item of somebody else's node" },
 		{ "node", MK_ADDRESS_NONE, NULL }) };
@@ -65,6 +67,7 @@ static const struct mk_column place_columns[] = {
 };
 static const struct mk_table place_table = { .size = sizeof place_table, .version = 2,
 	.name = "pubsub_place", .columns = place_columns, .flags = MK_TABLE_OWNED,
+	.needs = MK_NEEDS(MK_NEED_BATCH), .group = "pubsub", .feature = "pubsub",
 	.addresses = MK_ADDRESSES(
 		{ "item", MK_ADDRESS_KEPT, "an item of somebody else's node" },
 		{ "node", MK_ADDRESS_NONE, NULL }) };
@@ -81,6 +84,7 @@ static const struct mk_column child_columns[] = {
 };
 static const struct mk_table child_table = { .size = sizeof child_table, .version = 1,
 	.name = "pubsub_child", .columns = child_columns, .flags = MK_TABLE_OWNED,
+	.needs = MK_NEEDS(MK_NEED_BATCH), .group = "pubsub", .feature = "pubsub",
 	.addresses = MK_ADDRESSES({ "collection node", MK_ADDRESS_NONE, NULL }) };
 
 /* How much an account stores. There is no row until it is counted. */
@@ -92,7 +96,8 @@ static const struct mk_column used_columns[] = {
 	{ 0 }
 };
 static const struct mk_table used_table = { .size = sizeof used_table, .version = 1,
-	.name = "pubsub_used", .columns = used_columns, .flags = MK_TABLE_OWNED };
+	.name = "pubsub_used", .columns = used_columns, .flags = MK_TABLE_OWNED,
+	.needs = MK_NEEDS(MK_NEED_BATCH | MK_NEED_CONDITIONS), .group = "pubsub", .feature = "pubsub" };
 
 enum { A_DOMAIN, A_ACCOUNT, A_NODE, A_JID, A_USER, A_AFFILIATION, A_COLUMNS };
 static const struct mk_column affil_columns[] = {
@@ -106,6 +111,7 @@ static const struct mk_column affil_columns[] = {
 };
 static const struct mk_table affil_table = { .size = sizeof affil_table, .version = 1,
 	.name = "pubsub_affiliation", .columns = affil_columns, .user = "user",
+	.needs = MK_NEEDS(0), .feature = "pubsub",
 	.addresses = MK_ADDRESSES(
 		{ "account jid", MK_ADDRESS_ERASED, NULL },
 		{ "node", MK_ADDRESS_NONE, NULL }) };
@@ -131,6 +137,7 @@ static const struct mk_column sub_columns[] = {
 };
 static const struct mk_table sub_table = { .size = sizeof sub_table, .version = 3,
 	.name = "pubsub_subscription", .columns = sub_columns, .user = "user",
+	.needs = MK_NEEDS(0), .feature = "pubsub",
 	.addresses = MK_ADDRESSES(
 		{ "account jid", MK_ADDRESS_ERASED, NULL },
 		{ "node subid", MK_ADDRESS_NONE, NULL }) };
@@ -147,6 +154,7 @@ static const struct mk_column tie_columns[] = {
 };
 static const struct mk_table tie_table = { .size = sizeof tie_table, .version = 1,
 	.name = "pubsub_tie", .columns = tie_columns, .user = "user",
+	.needs = MK_NEEDS(0), .feature = "pubsub",
 	.addresses = MK_ADDRESSES(
 		{ "account jid", MK_ADDRESS_ERASED, NULL },
 		{ "node", MK_ADDRESS_NONE, NULL }) };

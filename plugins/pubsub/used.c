@@ -19,6 +19,7 @@ static const struct mk_column columns[] = {
 };
 const struct mk_table service_used_table = { .size = sizeof service_used_table, .version = 1,
 	.name = "pubsub_service_used", .columns = columns, .flags = MK_TABLE_OWNED,
+	.needs = MK_NEEDS(MK_NEED_BATCH | MK_NEED_CONDITIONS), .group = "pubsub", .feature = "pubsub",
 	.addresses = MK_ADDRESSES({ "creator", MK_ADDRESS_ERASED, NULL }) };
 
 static int failure(enum mk_store_status s)

@@ -21,6 +21,7 @@ static const struct mk_column columns[] = {
 const struct mk_table device_table = {
 	.size = sizeof device_table, .version = 1, .name = "push_device", .columns = columns,
 	.flags = MK_TABLE_OWNED | MK_TABLE_SECRET,
+	.needs = MK_NEEDS(MK_NEED_CONDITIONS),
 	.addresses = MK_ADDRESSES({ "service node client enable", MK_ADDRESS_NONE, NULL }),
 };
 

@@ -27,6 +27,7 @@ enum { C_DOMAIN, C_USER, C_CONTACT, C_NAME, C_SUBSCRIPTION, C_ASK, C_APPROVED, C
 	C_GROUPS, C_VERSION, C_COUNT };
 const struct mk_table roster_table = { .size = sizeof roster_table, .version = 1,
 	.name = "roster", .columns = roster_columns, .flags = MK_TABLE_OWNED,
+	.needs = MK_NEEDS(MK_NEED_BATCH), .group = "roster", .feature = "roster",
 	.addresses = MK_ADDRESSES(
 		{ "contact name groups pending_in",
 		  MK_ADDRESS_KEPT, "another user's roster; the subscriptions are cancelled" }) };
@@ -43,7 +44,8 @@ static const struct mk_column version_columns[] = {
 };
 enum { V_DOMAIN, V_USER, V_VERSION, V_FLOOR, V_SEQ, V_ITEMS, V_REQUESTS, V_COUNT };
 const struct mk_table roster_version_table = { .size = sizeof roster_version_table, .version = 1,
-	.name = "roster_version", .columns = version_columns, .flags = MK_TABLE_OWNED };
+	.name = "roster_version", .columns = version_columns, .flags = MK_TABLE_OWNED,
+	.needs = MK_NEEDS(MK_NEED_BATCH | MK_NEED_HOME_CONDITIONS), .group = "roster", .feature = "roster" };
 
 #define LIVE (MK_ROSTER_TO | MK_ROSTER_FROM | MK_ROSTER_ASK | MK_ROSTER_APPROVED)
 #define SEEN (LIVE | MK_ROSTER_LISTED)

@@ -24,6 +24,7 @@ static const struct mk_column columns[] = {
 const struct mk_table spool_table = {
 	.size = sizeof spool_table, .version = 1, .name = "sm_spool", .columns = columns,
 	.flags = MK_TABLE_OWNED | MK_TABLE_TIME | MK_TABLE_SECRET,
+	.needs = MK_NEEDS(0), .duplicates = MK_DUPLICATES_OVERWRITE,
 	.addresses = MK_ADDRESSES({ "stanza", MK_ADDRESS_KEPT, "a stanza that waits for another user" }),
 };
 

@@ -46,7 +46,8 @@ static const struct mk_column reset_columns[] = {
 	{ 0 }
 };
 const struct mk_table upload_reset_table = { .size = sizeof upload_reset_table, .version = 1,
-	.name = "upload_reset", .columns = reset_columns, .flags = MK_TABLE_OWNED | MK_TABLE_SECRET };
+	.name = "upload_reset", .columns = reset_columns, .flags = MK_TABLE_OWNED | MK_TABLE_SECRET,
+	.needs = MK_NEEDS(0) };
 
 static int on_revoke(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c)
 {

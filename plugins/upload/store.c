@@ -38,6 +38,7 @@ static const struct mk_column columns[] = {
 const struct mk_table upload_table = {
 	.size = sizeof upload_table, .version = 1, .name = "upload_file", .columns = columns,
 	.user = "owner",
+	.needs = MK_NEEDS(MK_NEED_CONDITIONS),
 	.addresses = MK_ADDRESSES(
 		{ "owner", MK_ADDRESS_HOME, NULL },
 		{ "name type node", MK_ADDRESS_NONE, NULL }),

@@ -17,6 +17,7 @@ static const struct mk_column vcard_columns[] = {
 };
 const struct mk_table vcard_table = { .size = sizeof vcard_table, .version = 1, .name = "vcard",
 	.columns = vcard_columns, .user = "user",
+	.needs = MK_NEEDS(0), .feature = "vcard",
 	.addresses = MK_ADDRESSES(
 		{ "name user", MK_ADDRESS_HOME, NULL },
 		{ "vcard", MK_ADDRESS_KEPT, "another user's vCard" }) };
@@ -31,6 +32,7 @@ static const struct mk_column person_columns[] = {
 };
 const struct mk_table vcard_person_table = { .size = sizeof vcard_person_table, .version = 1,
 	.name = "vcard_person", .columns = person_columns, .user = "user",
+	.needs = MK_NEEDS(0), .feature = "vcard",
 	.addresses = MK_ADDRESSES(
 		{ "name user", MK_ADDRESS_HOME, NULL },
 		{ "fields", MK_ADDRESS_KEPT, "another user's vCard" },
@@ -121,7 +123,7 @@ int store_set(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 		p[C_FIELDS] = mk_text(fields_join(mk_store_arena(st), user, vcard));
 		w[0].op = w[1].op = MK_WRITE_PUT;
 	}
-	r = failure(mk_batch(st, w, is_account ? 2 : 1, NULL));
+	r = failure(mk_write_each(st, w, is_account ? 2 : 1, NULL));
 	if (r < 0)
 		return r;
 	mk_metric_add(i, STORED, 1);

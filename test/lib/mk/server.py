@@ -110,7 +110,7 @@ class Server:
         self.own_folder = folder is None
         self.domain = DOMAIN
         self.other, self.strange, self.anon = OTHER, STRANGE, ANON
-        self.env = env or {}
+        self.env = dict(env or {})
         self.process = None
         self.ready_socket = None
         self.locks = []

@@ -35,7 +35,8 @@ static const struct mk_address mk_events_addresses[] = {
 	{ "body", MK_ADDRESS_KEPT, "an event of another account, until it is delivered" },
 	{ NULL, 0, NULL } };
 #define MK_EVENTS_TABLE(table_name, table_columns) { .size = sizeof(struct mk_table), .version = 1, \
-	.name = table_name, .columns = table_columns, .user = "user", .addresses = mk_events_addresses }
+	.name = table_name, .columns = table_columns, .user = "user", .addresses = mk_events_addresses, \
+	.needs = MK_NEEDS(MK_NEED_KEY_ORDER), .duplicates = MK_DUPLICATES_OVERWRITE }
 
 enum mk_event_state {
 	MK_EVENT_WAITS = 0,
