@@ -81,7 +81,8 @@ static enum mk_store_status keep_missing(struct copying *c, const struct mk_tabl
 	const struct mk_value **rows, uint32_t *n)
 {
 	struct mk_row *there = mk_arena_alloc(&c->st->arena, *n * sizeof *there + 1);
-	enum mk_store_status s = *n != 0 ? mk_store_get_stored(c->st, t, c->to, rows, *n, there) : MK_STORE_OK;
+	enum mk_store_status s = *n == 0 ? MK_STORE_OK
+		: mk_store_get_stored(c->st, t, c->to, rows, *n, there);
 	uint32_t kept = 0;
 
 	for (uint32_t k = 0; k < *n && s == MK_STORE_OK; k++)

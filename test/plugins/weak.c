@@ -200,7 +200,8 @@ static enum mk_store_status op_append(struct mk_backend_conn *c, const struct mk
 static enum mk_store_status op_delete_range(struct mk_backend_conn *c, const struct mk_table *t,
 	const struct mk_value *partition, const struct mk_range *r, uint64_t *out)
 {
-	enum mk_store_status s = is_set("away") ? MK_STORE_RETRY : base->delete_range(c, t, partition, r, out);
+	enum mk_store_status s = is_set("away") ? MK_STORE_RETRY
+		: base->delete_range(c, t, partition, r, out);
 
 	*out = 0;
 	return s;
