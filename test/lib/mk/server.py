@@ -27,6 +27,8 @@ IS_INSTALLED = os.path.islink(os.path.join(KIT, "meerkatd"))
 BUILD = os.path.abspath(os.environ.get("MEERKAT_BUILD", KIT if IS_INSTALLED else os.path.join(ROOT, "build")))
 # Folders with plugins under test, which go before the shipped ones (fixtures.py).
 PLUGIN_DIRS = []
+# Storage backends with few capabilities (test/plugins/weak.c).
+WEAK = ("weak", "weak-serial")
 # A sanitizer build is some ten times slower.
 START_TIMEOUT = float(os.environ.get("MEERKAT_START_TIMEOUT", "60"))
 
@@ -123,10 +125,17 @@ class Server:
         self.nodes = []          # all of its cluster, if clients are to go to each
         self.app_server = None   # if there is one, each new account gets a device there
         self.config = self.default_config()
+        if self.config["storage"].get("backends", {}).keys() & set(WEAK):
+            self.allow_weak()
         for host_type in (changes or {}).get("host_types", {}).values():
             for name, settings in (host_type or {}).get("plugins", {}).items():
                 assert settings is not None, "turn %s off by mk.off(why)" % name
         merge(self.config, changes or {})
+
+    def allow_weak(self, base="sqlite"):
+        """Lets it load the backends of WEAK, which then work on top of that one. Before start."""
+        self.env["MEERKAT_WEAK_BASE"] = os.path.join(self.build, "modules", base + ".so")
+        self.config["server"]["plugin_dirs"].append(os.path.join(self.build, "modules-test"))
 
     def new_port(self):
         port, lock = Ports.take()
@@ -189,7 +198,8 @@ class Server:
         chosen = {"default": default, **dict(f.split("=") for f in features)}
         # a schema for each folder: a second server there finds the first one's
         backends = {kind: database.shared(kind).settings_for(os.path.basename(self.folder))
-                    for kind in chosen.values() if kind not in ("sqlite", "memory", "dqlite")}
+                    for kind in chosen.values() if kind not in ("sqlite", "memory", "dqlite", *WEAK)}
+        backends.update({kind: {"file": kind + ".db"} for kind in chosen.values() if kind in WEAK})
         return {**chosen, "backends": backends} if backends else chosen
 
     # ---- life ---------------------------------------------------------------
