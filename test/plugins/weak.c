@@ -27,6 +27,7 @@
 #define PAGE    50
 #define LIMIT   1000
 
+static const bool is_serial = ((CAPS) & MK_CAP_SERIAL_CONDITIONS) != 0;
 static const struct mk_backend *base;
 
 static void expect(bool holds, const struct mk_table *t, const char *what)
@@ -160,7 +161,7 @@ static enum mk_store_status op_write(struct mk_backend_conn *c, const struct mk_
 		return MK_STORE_RETRY;
 	if (w->op == MK_WRITE_PUT && is_set("full"))
 		return MK_BACKEND_FULL;
-	if (((CAPS) & MK_CAP_SERIAL_CONDITIONS) && n == 1 && is_conditional(w))
+	if (is_serial && n == 1 && is_conditional(w))
 		return write_racing(c, w, failed_out);
 	enum mk_store_status s = base->write(c, w, n, failed_out);
 	return s == MK_STORE_NOTFOUND ? MK_STORE_OK : s;
@@ -184,7 +185,7 @@ static enum mk_store_status op_append(struct mk_backend_conn *c, const struct mk
 		s = base->write(c, rows, m, &failed);
 	m = 0;
 	for (uint32_t k = is_partial ? n - 1 : 0; k < n; k++) {
-		expect(w[k].expect == MK_NEW || ((CAPS) & MK_CAP_APPEND_TIMES), w[k].table, "an append time");
+		expect(w[k].expect == MK_NEW || !is_serial, w[k].table, "an append time");
 		if (w[k].expect == MK_ANY)
 			continue;
 		expect(w[k].expect <= (uint64_t)mk_wall_ms() * 1000, w[k].table, "a time in the future");
