@@ -124,6 +124,7 @@ struct mk_config {
 	struct mk_conf_list plugin_dirs;       /* default: the built-in one     */
 	int64_t workers;               /* 0 = one per CPU                       */
 	int64_t jobs;                  /* threads per pool                      */
+	bool io_uring;
 	int64_t node_id;               /* 0..1023                               */
 	int64_t watchdog_ms, measure;
 	int64_t shutdown_ms;           /* for an orderly stop                   */

@@ -47,6 +47,8 @@ static const struct mk_conf_item server_items[] = {
 		"Threads that own connections. 0: one per processor."),
 	INT(C, "jobs", jobs, RESTART, "4", "1..256",
 		"Threads for blocking work outside the storage backends."),
+	BOOL(C, "io_uring", io_uring, RESTART, "yes",
+		"Workers write to many sockets by one system call, where the system allows io_uring."),
 	INT(C, "node_id", node_id, RESTART, "0", "0..1023",
 		"Number that each message id contains. In a cluster, storage gives each node its own."),
 	TIME(C, "watchdog", watchdog_ms, LIVE, "100ms", "0|10ms..10m",

@@ -164,6 +164,9 @@ static bool turn(struct own *o, bool may_wait)
 	any = run_tasks(w) || messages != 0 || has_tasks(w);
 	run_turn_end(w);
 	run_backlog(w);
+	if (w->last != NULL)
+		w->last();
+	w->last = NULL;
 	mk_worker_prepare_output();
 	mk_arena_reset(&w->turn);
 	atomic_store_explicit(&w->turns, atomic_load_explicit(&w->turns, memory_order_relaxed) + 1,

@@ -32,6 +32,7 @@ struct mk_worker {
 	unsigned backlog_n;
 	void (*before_output)(void);   /* mk_worker_before_output               */
 	struct mk_buf held_posts;      /* messages that wait for before_output  */
+	void (*last)(void);            /* mk_worker_last                        */
 	struct mk_wheel wheel;
 	struct mk_arena turn;          /* reset at the end of each turn         */
 	struct mk_buf scratch;         /* for one function's use at a time      */
@@ -94,6 +95,8 @@ static inline void mk_worker_prepare_output(void)
  * without waiting. t is in no list; only mk_worker_backlog_remove takes it back. */
 void mk_worker_backlog_add(struct mk_task *t);
 void mk_worker_backlog_remove(struct mk_task *t);
+/* fn runs once in this turn, behind the backlog. There is room for one function, which writes to sockets. */
+static inline void mk_worker_last(void (*fn)(void)) { mk_self->last = fn; }
 /* Whether this turn leaves events, or a part of the backlog, to the next one. */
 bool mk_worker_is_behind(void);
 /* fn on every worker in turn, waiting for each; not from a worker. */

@@ -26,6 +26,7 @@
 #include "loop/worker.h"
 #include "main/notify.h"
 #include "net/handshake.h"
+#include "net/ring.h"
 #include "route/route.h"
 #include "session/step.h"
 #include "account/account.h"
@@ -107,8 +108,12 @@ void mk_app_set_limits(const struct mk_config *c)
 
 /* ---- start ----------------------------------------------------------------------------- */
 
+static bool wants_rings;
+
 static void worker_init(struct mk_worker *w)
 {
+	if (wants_rings)
+		mk_ring_open();
 	mk_sessions_worker_init(w);
 	mk_routes_worker_init();
 	mk_streams_worker_init(w);
@@ -122,6 +127,7 @@ static void worker_fini(struct mk_worker *w)
 	mk_routes_worker_fini();
 	mk_sessions_worker_fini(w);
 	mk_jid_thread_end();
+	mk_ring_close();
 }
 
 int mk_app_start_workers(unsigned count, struct mk_diag *d)
@@ -396,6 +402,7 @@ static int start_all(struct mk_patience *p, struct mk_diag *d)
 	for (size_t i = 0; i < c->type_count; i++)
 		mk_type_settings(mk_host_type_add(c->types[i].name), &c->types[i]);
 	mk_app_set_limits(c);
+	wants_rings = c->io_uring && mk_ring_is_safe();
 	if ((r = mk_app_start_workers(mk_app_workers(c), d)) < 0)
 		return r;
 	if (c->watchdog_ms != 0)

@@ -1,7 +1,8 @@
 libcore_a_SOURCES += core/net/address.h core/net/conn.h core/net/connect.h core/net/handshake.h \
-	core/net/limit.h core/net/listen.h core/net/out.h core/net/proxy.h core/net/shaper.h \
+	core/net/limit.h core/net/listen.h core/net/out.h core/net/proxy.h core/net/ring.h \
+	core/net/shaper.h \
 	core/net/address.c core/net/conn.c core/net/connect.c core/net/handshake.c core/net/limit.c \
-	core/net/listen.c core/net/out.c core/net/proxy.c core/net/shaper.c
+	core/net/listen.c core/net/out.c core/net/proxy.c core/net/ring.c core/net/shaper.c
 EXTRA_DIST += core/net/README.md core/net/proxy_fuzz.c core/net/proxy_fuzz.seeds
 
 if HAVE_CMOCKA

@@ -21,6 +21,7 @@
 #include "loop/defer.h"
 #include "net/conn.h"
 #include "net/handshake.h"
+#include "net/ring.h"
 #include "tls/tls.h"
 #include "base/ban.h"
 
@@ -300,26 +301,25 @@ static void write_plain(struct mk_conn *c)
 	}
 }
 
+static void tls_wrote(struct mk_conn *c, enum mk_tls_result r, size_t put)
+{
+	if (r == MK_TLS_OK)
+		mk_out_consume(&c->out, put);
+	else if (r == MK_TLS_WANT_READ || r == MK_TLS_WANT_WRITE)
+		stall(c);
+	else
+		fail(c, MK_CONN_ERROR);
+}
+
 static void write_tls(struct mk_conn *c)
 {
-	while (c->out.head != NULL) {
+	for (enum mk_tls_result r = MK_TLS_OK; r == MK_TLS_OK && c->out.head != NULL;) {
 		struct iovec v[32];
 		size_t total, put = 0;
 		unsigned n = mk_out_pieces(&c->out, v, 32, &total);
 
-		switch (mk_tls_write(c->tls, v, n, &put)) {
-		case MK_TLS_OK:
-			mk_out_consume(&c->out, put);
-			break;
-		case MK_TLS_WANT_READ:
-		case MK_TLS_WANT_WRITE:
-			stall(c);
-			return;
-		case MK_TLS_CLOSED:
-		case MK_TLS_FAILED:
-			fail(c, MK_CONN_ERROR);
-			return;
-		}
+		r = mk_tls_write(c->tls, v, n, &put);
+		tls_wrote(c, r, put);
 	}
 }
 
@@ -914,6 +914,79 @@ static void at_turn_end_now(struct mk_conn *c, unsigned what)
 		settle(c);
 }
 
+/* Connections whose output leaves together, linked by their flush. Their at_turn_end_now follows that. */
+static _Thread_local struct mk_list batch;
+
+static bool only_writes(const struct mk_conn *c)
+{
+	return c->out.head != NULL && (c->flags & ~(PAUSED | SHAPED)) == STARTED;
+}
+
+/* False if the output is more than one block or record. Records are added to the worker's read buffer. */
+static bool prepare_send(struct mk_conn *c, struct mk_ring_send *s, size_t *buffer_n)
+{
+	char *records = mk_self->read_buf + *buffer_n;
+	struct iovec v;
+	size_t n;
+
+	if (!only_writes(c) || mk_out_pieces(&c->out, &v, 1, &n) != 1 || n != c->out.bytes)
+		return false;
+	*s = (struct mk_ring_send){ .fd = c->watch.fd, .p = v.iov_base, .n = n };
+	if (c->tls == NULL)
+		return true;
+	s->p = records;
+	s->n = mk_tls_encrypt(c->tls, v.iov_base, n, records, MK_READ_BUF - *buffer_n);
+	*buffer_n += s->n;
+	return s->n > 0;
+}
+
+static void finish_send(struct mk_conn *c, const struct mk_ring_send *s)
+{
+	if (c->tls != NULL) {
+		tls_wrote(c, mk_tls_sent(c->tls, s->p, s->n, c->out.bytes, s->result), c->out.bytes);
+	} else if (s->result < 0) {
+		fail_by(c, (int)-s->result);
+	} else {
+		mk_out_consume(&c->out, (size_t)s->result);
+		if (c->out.head != NULL)
+			stall(c);
+	}
+}
+
+/* Writes for the first connections of the batch, and returns how many it has looked at. */
+static unsigned send_together(void)
+{
+	struct mk_ring_send sends[MK_RING_SENDS];
+	struct mk_conn *senders[MK_RING_SENDS];
+	unsigned seen = 0, n = 0;
+	size_t buffer_n = 0;
+
+	mk_worker_prepare_output();
+	for (struct mk_list *l = batch.next; l != &batch && seen < MK_RING_SENDS; l = l->next, seen++) {
+		senders[n] = MK_CONTAINER(l, struct mk_conn, flush.node);
+		n += prepare_send(senders[n], &sends[n], &buffer_n);
+	}
+	mk_ring_send(sends, n);
+	for (unsigned i = 0; i < n; i++)
+		finish_send(senders[i], &sends[i]);
+	return seen;
+}
+
+static void write_batch(void)
+{
+	while (!mk_list_empty(&batch))
+		for (unsigned n = send_together(); n > 0 && !mk_list_empty(&batch); n--)
+			at_turn_end_now(MK_CONTAINER(mk_list_pop(&batch), struct mk_conn, flush.node), 0);
+}
+
+static void join_batch(struct mk_conn *c)
+{
+	if (batch.next == NULL)
+		mk_list_init(&batch);
+	mk_list_push(&batch, &c->flush.node);
+	mk_worker_last(write_batch);
+}
+
 static void at_turn_end(struct mk_task *task)
 {
 	struct mk_conn *c = MK_CONTAINER(task, struct mk_conn, flush);
@@ -921,6 +994,8 @@ static void at_turn_end(struct mk_task *task)
 	c->is_in_backlog = false;
 	if (MK_UNLIKELY(is_metered()))
 		metered(c, at_turn_end_now, 0);
+	else if (only_writes(c) && mk_ring_is_open())
+		join_batch(c);
 	else
 		at_turn_end_now(c, 0);
 }

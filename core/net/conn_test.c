@@ -18,6 +18,7 @@
 #include "conf/node.h"
 #include "loop/defer.h"
 #include "net/conn.h"
+#include "net/ring.h"
 #include "tls/test_certs.h"
 #include "tls/tls.h"
 
@@ -970,6 +971,47 @@ static void test_long_output_by_tls(void **state)
 	mk_free(p);
 }
 
+/* More connections than one system call serves. Every other one has TLS, and the peer of the first has gone. */
+enum { WRITERS = MK_RING_SENDS + 6, ROUNDS = 6, ROUND_BYTES = 3500 };
+
+static void do_send_to_writers(struct end *e, const void *arg)
+{
+	(void)e;
+	for (int i = 0; i < WRITERS; i++)
+		mk_conn_send(&many[i]->conn, (const char *)arg + i, ROUND_BYTES);
+}
+
+static void test_writes_to_many_full_sockets_arrive_whole(void **state)
+{
+	char *p = pattern(ROUNDS * ROUND_BYTES + WRITERS);
+	struct client clients[WRITERS];
+
+	(void)state;
+	for (int i = 0; i < WRITERS; i++) {
+		many[i] = end_new(0, true);
+		if (i % 2 == 1) {
+			on_worker(0, many[i], do_start_tls, NULL);
+			clients[i] = client_shake(many[i]);
+		}
+	}
+	assert_int_equal(shutdown(many[0]->peer, SHUT_RD), 0);
+	for (int round = 0; round < ROUNDS; round++)
+		on_worker(0, many[0], do_send_to_writers, p + round * ROUND_BYTES);
+	until(read_int(many[0], &many[0]->closed) == 1);
+	assert_int_equal(many[0]->why, MK_CONN_ERROR);
+	for (int i = 1; i < WRITERS; i++) {
+		if (i % 2 == 1) {
+			client_expect(&clients[i], p + i, ROUNDS * ROUND_BYTES);
+			client_free(&clients[i]);
+		} else {
+			peer_expect(many[i], p + i, ROUNDS * ROUND_BYTES);
+		}
+	}
+	for (int i = 0; i < WRITERS; i++)
+		end_free(many[i]);
+	mk_free(p);
+}
+
 static void test_long_input_by_tls(void **state)
 {
 	struct end *e = end_new(0, false);
@@ -1158,6 +1200,21 @@ static void test_leaving_within_the_handshake(void **state)
 static char dir[] = "/tmp/mk_conn_testXXXXXX";
 static char cert_path[80], key_path[80];
 
+static bool with_rings;
+
+static void worker_init(struct mk_worker *w)
+{
+	(void)w;
+	if (with_rings)
+		mk_ring_open();
+}
+
+static void worker_fini(struct mk_worker *w)
+{
+	(void)w;
+	mk_ring_close();
+}
+
 static int group_setup(void **state)
 {
 	struct mk_tls_cert_conf cert = { .domain = "x.example", .certificate = cert_path,
@@ -1177,7 +1234,7 @@ static int group_setup(void **state)
 	conf.compact = true;
 	if (mk_tls_config_new(store, &conf, &configs[1]) != 0)
 		return -1;
-	return mk_workers_start(2, NULL, NULL);
+	return mk_workers_start(2, worker_init, worker_fini);
 }
 
 static int group_teardown(void **state)
@@ -1226,6 +1283,7 @@ int main(void)
 		BOTH(test_starttls_after_a_plain_answer),
 		BOTH(test_output_before_tls_is_up_waits_for_it),
 		BOTH(test_long_output_by_tls),
+		BOTH(test_writes_to_many_full_sockets_arrive_whole),
 		BOTH(test_long_input_by_tls),
 		BOTH(test_nothing_counts_after_close_notify),
 		BOTH(test_a_move_takes_tls_records_along),
@@ -1234,5 +1292,9 @@ int main(void)
 		BOTH(test_no_tls_is_an_error),
 		BOTH(test_leaving_within_the_handshake),
 	};
-	return cmocka_run_group_tests(tests, group_setup, group_teardown);
+	int failed = cmocka_run_group_tests_name("send", tests, group_setup, group_teardown);
+
+	with_rings = mk_ring_is_safe();
+	memset(dir + strlen(dir) - 6, 'X', 6);
+	return failed + cmocka_run_group_tests_name("io_uring", tests, group_setup, group_teardown);
 }

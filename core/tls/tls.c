@@ -775,6 +775,17 @@ static enum mk_tls_result send_rest(struct mk_tls *t, size_t *data_n)
 	return MK_TLS_OK;
 }
 
+enum mk_tls_result mk_tls_sent(struct mk_tls *t, const char *records, size_t n, size_t data_n, ssize_t sent)
+{
+	if (sent < 0)
+		return not_written(t);
+	if ((size_t)sent == n)
+		return MK_TLS_OK;
+	t->rest = rest_new(records + sent, n - (size_t)sent, "", 0);
+	t->rest->data_n = (uint32_t)data_n;
+	return MK_TLS_WANT_WRITE;
+}
+
 /* Writes records that stand for data_n bytes. */
 static enum mk_tls_result send_records(struct mk_tls *t, const char *p, size_t n, size_t data_n)
 {
@@ -787,13 +798,19 @@ static enum mk_tls_result send_records(struct mk_tls *t, const char *p, size_t n
 		mk_free(old);
 		return send_rest(t, &data_n);
 	}
-	if (!send_some(t, p, n, &sent))
-		return not_written(t);
-	if (sent == n)
-		return MK_TLS_OK;
-	t->rest = rest_new(p + sent, n - sent, "", 0);
-	t->rest->data_n = (uint32_t)data_n;
-	return MK_TLS_WANT_WRITE;
+	return mk_tls_sent(t, p, n, data_n, send_some(t, p, n, &sent) ? (ssize_t)sent : -1);
+}
+
+size_t mk_tls_encrypt(struct mk_tls *t, const char *p, size_t n, char *out, size_t room)
+{
+	size_t at;
+
+	if (!is_compact(t) || t->rest != NULL || t->has_said_bye || n > RECORD_MAX ||
+	    room < MK_RECORD_UPDATE + MK_RECORD_HEAD + n + MK_RECORD_TAIL)
+		return 0;
+	at = mk_record_update(&t->record, out);
+	memcpy(out + at + MK_RECORD_HEAD, p, n);
+	return at + mk_record_write(&t->record, MK_RECORD_DATA, out + at, n);
 }
 
 static enum mk_tls_result write_records(struct mk_tls *t, struct pieces *from, size_t *put)

@@ -155,6 +155,11 @@ enum mk_tls_result mk_tls_read(struct mk_tls *t, char *p, size_t *got);
 /* The first *put bytes of n pieces, in as few records and writes as possible.
  * MK_TLS_WANT_WRITE: call again, with the same bytes in front, when fd is writable. */
 enum mk_tls_result mk_tls_write(struct mk_tls *t, const struct iovec *v, unsigned n, size_t *put);
+/* The same in two steps, for a caller that writes to the socket itself. The first makes records of all n
+ * bytes and returns their size; 0: that is not possible now, so use mk_tls_write. The second must follow
+ * before any other call. sent: bytes that the socket took; negative if it is broken. */
+size_t mk_tls_encrypt(struct mk_tls *t, const char *p, size_t n, char *out, size_t room);
+enum mk_tls_result mk_tls_sent(struct mk_tls *t, const char *records, size_t n, size_t data_n, ssize_t sent);
 /* Something to read needs no socket: fed or kept bytes, or decrypted ones. */
 bool mk_tls_pending(const struct mk_tls *t);
 /* The caller ends fd (SHUT_WR) as soon as all is written: it may leave with that. */
