@@ -55,6 +55,8 @@ static int store_password(struct mk_store *st, const struct mk_jid *user, struct
 		case MK_AUTH_LATER: return -MK_EAGAIN;
 		default: return -MK_EEXIST;
 		}
+		if (mk_removal_finish(st, user) < 0)
+			return -MK_EAGAIN;
 	}
 	for (uint32_t i = 0; i < d->source_count && r == -MK_ENOENT; i++) {
 		if (d->sources[i].s->set_password == NULL)
@@ -164,6 +166,24 @@ static int erase_everywhere(const struct mk_dispatch *d, struct mk_store *st, co
 	return erased < 0 ? erased : told < 0 ? told : revoked < 0 ? revoked : marked;
 }
 
+int mk_removal_finish(struct mk_store *st, const struct mk_jid *user)
+{
+	const struct mk_dispatch *d = mk_dispatch_of_domain(mk_jid_domain(user));
+	int r = d != NULL ? mk_removal_is_unfinished(st, user) : 0;
+	uint64_t rows = 0;
+
+	if (r <= 0)
+		return r;
+	if (erase_everywhere(d, st, user, &rows) < 0) {
+		mk_log(NULL, MK_WARN, "a name can't be used yet, because data of its removed account is left",
+			"user=%s", mk_jid_full(user));
+		return -MK_EAGAIN;
+	}
+	mk_log(NULL, MK_NOTICE, "the removal of an account is finished", "user=%s rows=%llu",
+		mk_jid_full(user), (unsigned long long)rows);
+	return mk_removal_end(st, user);
+}
+
 int mk_account_erase_all(struct mk_store *st, struct mk_str domain, uint64_t *rows_out)
 {
 	const struct mk_dispatch *d = mk_dispatch_of_domain(domain);
@@ -197,14 +217,20 @@ int mk_account_remove_saying(struct mk_store *st, const struct mk_jid *user,
 	const struct mk_dispatch *d = user->local_n != 0
 		? mk_dispatch_of_domain(mk_jid_domain(user)) : NULL;
 	uint64_t rows = 0;
-	int r, noted, erased;
+	int r, noted, erased, was_unfinished;
 
 	if (d == NULL)
 		return -MK_ENOENT;
+	/* Noted first: once the name is free, its next owner must not find what a failure leaves. */
+	was_unfinished = mk_removal_is_unfinished(st, user);
+	if (was_unfinished < 0 || (!was_unfinished && mk_removal_begin(st, user) < 0))
+		return -MK_EAGAIN;
 	r = remove_from_source(d, st, user);
 	mk_account_changed(user);
+	if (r == -MK_EPERM && !was_unfinished)
+		mk_removal_end(st, user);
 	if (r < 0 && r != -MK_ENOENT)
-		return r;
+		return r == -MK_EIO ? -MK_EAGAIN : r;
 	mk_suspended_end(user);
 	/* XEP-0077 3.2: what a client whose account is gone is told. */
 	if (last != NULL)
@@ -212,10 +238,17 @@ int mk_account_remove_saying(struct mk_store *st, const struct mk_jid *user,
 	noted = mk_ended_note(st, user, "not-authorized", NULL);
 	mk_account_end_all(user, "not-authorized", NULL, last);
 	erased = erase_everywhere(d, st, user, &rows);
-	if (r == 0)
+	if (erased < 0) {
+		mk_log(NULL, MK_WARN, "an account is removed, but data of it is left; remove it again",
+			"user=%s", mk_jid_full(user));
+		return -MK_EIO;
+	}
+	if (r == 0 || was_unfinished)
 		mk_log(NULL, MK_NOTICE, "account removed", "user=%s rows=%llu", mk_jid_full(user),
 			(unsigned long long)rows);
-	return erased < 0 ? erased : noted < 0 ? noted : r;
+	if (mk_removal_end(st, user) < 0 || noted < 0)
+		return -MK_EAGAIN;
+	return was_unfinished ? 0 : r;
 }
 
 int mk_account_remove(struct mk_store *st, const struct mk_jid *user)

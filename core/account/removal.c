@@ -57,6 +57,45 @@ int mk_account_removed_since(struct mk_store *st, const struct mk_jid *account, 
 	return row.v[REMOVED].as.i > since;
 }
 
+/* ---- removals that are not finished ---------------------------------------------------------- */
+
+static const struct mk_column removing_columns[] = {
+	[SCOPE] = { "scope", MK_TEXT, MK_COL_PARTITION },
+	[NAME] = { "name", MK_TEXT, MK_COL_PARTITION },
+	[REMOVED] = { "begun", MK_INT, 0 },                    /* mk_uid */
+	{ NULL, 0, 0 }
+};
+const struct mk_table mk_removing_table = { .size = sizeof mk_removing_table, .version = 1,
+	.name = "account_removing", .columns = removing_columns, .needs = MK_NEEDS(0),
+	.addresses = MK_ADDRESSES({ "name", MK_ADDRESS_ERASED, NULL }) };
+
+int mk_removal_begin(struct mk_store *st, const struct mk_jid *user)
+{
+	char text[45];
+	const struct mk_value row[] = { mk_textz("*"), name_of(user, text), mk_int(mk_uid()) };
+
+	return mk_put(st, &mk_removing_table, row, MK_ANY) == MK_STORE_OK ? 0 : -MK_EAGAIN;
+}
+
+int mk_removal_end(struct mk_store *st, const struct mk_jid *user)
+{
+	char text[45];
+	const struct mk_value key[] = { mk_textz("*"), name_of(user, text) };
+	enum mk_store_status s = mk_delete(st, &mk_removing_table, key);
+
+	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
+}
+
+int mk_removal_is_unfinished(struct mk_store *st, const struct mk_jid *user)
+{
+	char text[45];
+	const struct mk_value key[] = { mk_textz("*"), name_of(user, text) };
+	struct mk_row row;
+	enum mk_store_status s = mk_get(st, &mk_removing_table, key, &row);
+
+	return s == MK_STORE_OK ? 1 : s == MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
+}
+
 /* ---- telling plugins ------------------------------------------------------------------------- */
 
 /* The list of host types is the main thread's, so a job finds them by their domains. */

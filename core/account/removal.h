@@ -13,4 +13,15 @@ int mk_removal_notify(struct mk_store *st, const struct mk_jid *user);
 extern const struct mk_table mk_removed_table;
 int mk_removal_mark(struct mk_store *st, const struct mk_jid *user);
 
+/* Removals that have begun and may have left data, also as hashes. These return -MK_EAGAIN if storage
+ * fails. */
+extern const struct mk_table mk_removing_table;
+int mk_removal_begin(struct mk_store *st, const struct mk_jid *user);
+int mk_removal_end(struct mk_store *st, const struct mk_jid *user);
+/* 1 or 0. */
+int mk_removal_is_unfinished(struct mk_store *st, const struct mk_jid *user);
+/* Before a name that no source knows gets an account: erases what an unfinished removal has left. 0, or
+ * -MK_EAGAIN if data may still be there. In account/admin.c. */
+int mk_removal_finish(struct mk_store *st, const struct mk_jid *user);
+
 #endif

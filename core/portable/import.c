@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "account/removal.h"
 #include "domain/claim.h"
 #include "loop/job.h"
 #include "xml/document.h"
@@ -198,6 +199,9 @@ static int ask(struct storing *t)
 		if (k != 0)
 			usleep(TRY_USEC);
 		answer = mk_account_exists(t->st, a->user);
+		/* Now, because its data is imported before the account is created. */
+		if (answer == MK_AUTH_UNKNOWN && !t->x->c->is_trial && mk_removal_finish(t->st, a->user) < 0)
+			answer = MK_AUTH_LATER;
 		mk_store_job_end(t->st);
 	}
 	a->state = answer == MK_AUTH_UNKNOWN ? IS_NEW : IS_HERE;

@@ -98,7 +98,11 @@ OWNER_COMMAND(account_unregister, "account unregister", "DELETE /accounts/{jid}"
 	UNUSED;
 	if (r == 0 && (r = mk_account_remove(st, j)) < 0)
 		mk_cmd_fail(c, r, "%s: %s", mk_jid_full(j),
-			r == -MK_ENOENT ? "not registered" : mk_strerror(-r));
+			r == -MK_ENOENT ? "not registered"
+			: r == -MK_EIO ? "the account is removed, but some of its data is left, because "
+				"storage does not answer. Repeat this command; until then the name can't be "
+				"used"
+			: mk_strerror(-r));
 	return r;
 }
 
