@@ -39,7 +39,8 @@ storage:
   #   mysql: { host: db.example.org, password: { file: db-password } }
   #   redis: { host: /run/redis/redis-server.sock }    # for `tables` that need no search
   #   fast: { plugin: memory }        # forgets all at a stop
-  # tables: { roster: fast }
+  # archive: pgsql                    # a feature in another backend (docs/storage.md)
+  # tables: { caps: fast }
 
 # A node of a cluster; `meerkatctl cluster join` writes this to conf.d/. Its storage must be pgsql or mysql.
 # cluster:
