@@ -23,7 +23,8 @@
 #include "stream/stream.h"
 #include "base/ban.h"
 
-static const char *const answered[] = { "commands", "plugin settings", "storage addresses", NULL };
+static const char *const answered[] = { "commands", "plugin settings", "storage addresses",
+	"storage tables", NULL };
 static const char *const with_storage[] = { "cluster ca", "cluster join", NULL };
 static struct mk_conf_list dirs;
 

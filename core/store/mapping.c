@@ -92,12 +92,15 @@ struct mk_store_backend *mk_mapping_backend(const struct mk_mapping *m, const st
 {
 	struct mk_store_backend *b = named_backend(m, t);
 	int feature = mk_feature_find(mk_table_feature(t));
+	struct mk_store_backend *of_feature = feature >= 0 ? m->feature[feature] : NULL;
+	bool has_search = false;
 
-	for (const struct mk_column *c = t->columns; b == NULL && c->name != NULL; c++)
-		if (c->flags & MK_COL_SEARCH)
-			b = m->feature[MK_FEATURE_SEARCH];
-	if (b == NULL && feature >= 0)
-		b = m->feature[feature];
+	for (const struct mk_column *c = t->columns; c->name != NULL; c++)
+		has_search |= (c->flags & MK_COL_SEARCH) != 0;
+	if (b == NULL && has_search)
+		b = m->feature[MK_FEATURE_SEARCH];
+	if (b == NULL && of_feature != NULL && (!has_search || (of_feature->caps & MK_CAP_SEARCH)))
+		b = of_feature;
 	return b != NULL ? b : m->fallback;
 }
 
@@ -205,8 +208,8 @@ static void warn_if_unknown(const char *table, const struct names *names)
 			"effect; move it up into section storage", "name=%s", table);
 	else
 		mk_log(NULL, MK_WARN, "storage.tables names a table that no enabled plugin has, so the "
-			"entry has no effect; correct or remove it", "name=%s%s%s", table,
-			near != NULL ? " similar=" : "", near != NULL ? near : "");
+			"entry has no effect; correct or remove it", "name=%s similar=%s", table,
+			near != NULL ? near : "none");
 }
 
 void mk_mapping_warn(const struct mk_mapping *m)

@@ -101,6 +101,13 @@ const struct mk_table_info *mk_table_find(const struct mk_table *t)
 	return map_find(atomic_load_explicit(&set.tables, memory_order_acquire), t);
 }
 
+const char *mk_table_backend_name(const struct mk_table *t)
+{
+	const struct mk_table_info *i = mk_table_find(t);
+
+	return i != NULL ? i->backend->name : NULL;
+}
+
 void mk_tables_each(void (*fn)(void *arg, const struct mk_table_info *t), void *arg)
 {
 	struct table_map *m = atomic_load_explicit(&set.tables, memory_order_acquire);
@@ -349,7 +356,10 @@ int mk_stores_open(const struct mk_config *c, const struct mk_store_backend_conf
 
 	if (r < 0)
 		goto fail;
+	/* A refusal must not get lost among the tables that would be created. */
 	r = tables_declare(tables, d);
+	if (r < 0)
+		goto fail;
 	struct table_map *m = atomic_load(&set.tables);
 	for (unsigned i = 0; i < set.count; i++) {
 		struct mk_store_backend *x = &set.backends[i];

@@ -129,6 +129,8 @@ int mk_store_copy(const struct mk_copy *what, struct mk_diag *d);
 /* Calls fn for each table that a backend (NULL: any) has and nobody declares, as its plugin is
  * not loaded. Such tables are in no backup and no copy. On a thread that may block. */
 void mk_stores_forgotten(const char *backend, void (*fn)(void *arg, const char *table), void *arg);
+/* The name of the backend that keeps t; NULL if t is not in use. Any thread. */
+const char *mk_table_backend_name(const struct mk_table *t);
 /* What opening would create or migrate, as lines in d. */
 int mk_store_plan(struct mk_diag *d);
 void mk_stores_each(void (*fn)(void *arg, const char *name, const char *plugin,

@@ -29,7 +29,7 @@ static const struct mk_column columns[] = {
 };
 const struct mk_table last_table = { .size = sizeof last_table, .version = 1, .name = "last",
 	.columns = columns, .user = "user",
-	.needs = MK_NEEDS(MK_NEED_BATCH),
+	.needs = MK_NEEDS(0),
 	.addresses = MK_ADDRESSES(
 		{ "name user", MK_ADDRESS_HOME, NULL },
 		{ "status", MK_ADDRESS_NONE, NULL }) };
@@ -137,6 +137,8 @@ static int by_domain(const void *a, const void *b)
 
 	if (r == 0 && p.n != q.n)
 		r = p.n < q.n ? -1 : 1;
+	if (r == 0)
+		r = strcmp(mk_jid_full(x->user), mk_jid_full(y->user));
 	return r != 0 ? r : (x->time_ms > y->time_ms) - (x->time_ms < y->time_ms);
 }
 
@@ -158,13 +160,14 @@ static int write_some(struct mk_store *st, const struct list *l, uint32_t at)
 		const struct one *o = l->v[at + n];
 		if (!mk_str_eq(mk_jid_domain(o->user), mk_jid_domain(l->v[at]->user)))
 			break;
-		if (is_gone(st, o))
+		/* Of one user's entries only the last is written. */
+		if (is_gone(st, o) || (at + n + 1 < l->n && mk_jid_eq(o->user, l->v[at + n + 1]->user)))
 			continue;
 		row_make(row[rows], o->user, o->time_ms, (struct mk_str){ o->status, o->n });
 		w[rows] = (struct mk_write){ MK_WRITE_PUT, &last_table, row[rows], MK_ANY };
 		rows++;
 	}
-	r = rows != 0 ? failure(mk_batch(st, w, rows, NULL)) : 0;
+	r = rows != 0 ? failure(mk_write_each(st, w, rows, NULL)) : 0;
 	return r < 0 ? r : (int)n;
 }
 

@@ -3,10 +3,12 @@
  *
  * MEERKAT_WEAK_BASE names the file of the real backend, whose settings this one takes. Both builds have no
  * transactions, key order, counts of deletions, add, take or snapshots. `weak` has real conditions and append
- * times. `weak-serial` reads, compares and writes, so its conditions fail without the core's turns.
+ * times. `weak-serial` has no search. It reads, compares and writes, so its conditions fail without the
+ * core's turns.
  *
  * A call that the core must not make ends the process. Files in the data folder change the behaviour:
- * `weak.away` (nothing answers), `weak.full` (no room), `weak.partial` (an append writes only its last row).
+ * `weak.away` (nothing answers), `weak.full` (no room), `weak.partial` (an append writes only its last row),
+ * `weak.slow` (half a second passes between comparing and writing).
  */
 #include <dlfcn.h>
 #include <stdio.h>
@@ -148,7 +150,7 @@ static enum mk_store_status write_racing(struct mk_backend_conn *c, const struct
 	*failed_out = 0;
 	if (row.version != w->expect)
 		return MK_STORE_CONFLICT;
-	usleep(200);
+	usleep(is_set("slow") ? 500 * 1000 : 200);
 	plain.expect = MK_ANY;
 	return base->write(c, &plain, 1, failed_out);
 }
@@ -227,7 +229,8 @@ static enum mk_store_status op_ping(struct mk_backend_conn *c)
 static const char *refuses(const void *conf, const struct mk_table *t)
 {
 	(void)conf;
-	return strcmp(t->name, "test_note") == 0 ? "it takes no notes" : NULL;
+	return is_serial && strcmp(t->name, "domain") == 0 ? "it keeps no domains"
+		: NULL;
 }
 
 static void usage(struct mk_backend_db *db, uint64_t *bytes_out, uint64_t *limit_out)
@@ -253,7 +256,8 @@ const struct mk_plugin *mk_plugin_entry(uint32_t core_abi)
 	base = plugin.backend;
 	backend = (struct mk_backend){
 		.size = sizeof backend,
-		.caps = (base->caps & (MK_CAP_SEARCH | MK_CAP_RANGE | MK_CAP_DURABLE | MK_CAP_SHARED)) |
+		.caps = (base->caps & (MK_CAP_RANGE | MK_CAP_DURABLE | MK_CAP_SHARED)) |
+			(is_serial ? 0 : base->caps & MK_CAP_SEARCH) |
 			MK_CAP_EXPLICIT | MK_CAP_PARTITION_BATCH | CAPS,
 		.db_open = base->db_open, .db_declare = base->db_declare, .db_close = base->db_close,
 		.conn_open = base->conn_open, .conn_close = base->conn_close,

@@ -20,7 +20,7 @@ da account-usage session-info session-kick storage-export
 s domain-add domain-import domain-certificate domain-enable domain-disable domain-remove
 s domain-refresh domain-list domain-count domain-types
 s plugin-list plugin-start plugin-stop plugin-reload plugin-settings
-s storage-addresses storage-status storage-plan storage-copy storage-drop-domain
+s storage-addresses storage-status storage-plan storage-tables storage-copy storage-drop-domain
 s cluster-status cluster-ca cluster-join cluster-leave cluster-forget cluster-where cluster-drain
 s s2s-list s2s-reset s2s-why
 s cluster-metrics cluster-tables account-import-csv

@@ -46,6 +46,38 @@ COMMAND(storage_plan, "storage plan", "GET /storage/plan",
 	return mk_cmd_on_main(c, do_plan);
 }
 
+static void list_table(void *arg, const struct mk_table *t, const char *plugin)
+{
+	static const struct { uint32_t need; const char *name; } names[] = {
+		{ MK_NEED_BATCH, "batches" }, { MK_NEED_CONDITIONS, "conditions" },
+		{ MK_NEED_HOME_CONDITIONS, "home-conditions" }, { MK_NEED_KEY_ORDER, "key-order" },
+		{ MK_NEED_DELETE_COUNT, "delete-count" }, { MK_NEED_TAKE, "take" },
+	};
+	uint32_t needs = mk_table_needs(t);
+	struct mk_buf text = { 0 };
+	struct mk_cmd *c = arg;
+
+	for (size_t k = 0; k < sizeof names / sizeof *names; k++)
+		if (needs & names[k].need)
+			mk_buf_printf(&text, "%s%s", text.n != 0 ? " " : "", names[k].name);
+	mk_cmd_row(c);
+	mk_cmd_str(c, "table", t->name);
+	mk_cmd_str(c, "plugin", plugin);
+	mk_cmd_str(c, "feature", mk_table_feature(t));
+	mk_cmd_str(c, "backend", mk_table_backend_name(t));
+	mk_cmd_str(c, "group", mk_table_group(t));
+	mk_cmd_str(c, "needs",
+		!(needs & MK_NEED_EXPLICIT) ? "undeclared" : text.n != 0 ? mk_buf_z(&text) : "none");
+	mk_buf_free(&text);
+}
+static void tables_main(void *arg) { mk_server->tables(list_table, arg); }
+COMMAND(storage_tables, "storage tables", "GET /storage/tables",
+	"Lists the tables, with what they need and the backend that keeps them.", NULL)
+{
+	UNUSED;
+	return mk_server->call(tables_main, c) ? 0 : mk_cmd_stopping(c);
+}
+
 static void list_columns(void *arg, const struct mk_table *t, const char *plugin)
 {
 	static const char *const uses[] = { "undeclared", [MK_ADDRESS_NONE] = "no address",
@@ -220,6 +252,7 @@ COMMAND(storage_drop_domain, "storage drop-domain", "DELETE /domains/{domain}/da
 }
 
 const struct mk_command *const mk_commands_storage[] = {
-	&command_storage_status, &command_storage_plan, &command_storage_addresses, &command_storage_copy,
+	&command_storage_status, &command_storage_plan, &command_storage_tables, &command_storage_addresses,
+	&command_storage_copy,
 	&command_storage_export, &command_storage_erase, &command_storage_drop_domain, NULL
 };
