@@ -65,9 +65,11 @@ static void write_mapping(struct text *out, const struct mk_table *t)
 	sql_fini(&columns);
 	if (mk_streq(sort_field(t), FIELD_SORT))
 		text_add(out, ",\"" FIELD_SORT "\":{\"type\":\"keyword\",\"index\":false}");
+	/* Without index_prefixes, a search for "a" would visit all such words of all users. */
 	if (sql_measure(t).has_search)
 		text_add(out, ",\"" FIELD_WORDS "\":{\"type\":\"text\",\"analyzer\":\"words\","
-			"\"index_options\":\"docs\",\"norms\":false}");
+			"\"index_options\":\"docs\",\"norms\":false,"
+			"\"index_prefixes\":{\"min_chars\":1,\"max_chars\":3}}");
 	for (uint32_t k = 0; t->columns[k].name != NULL; k++) {
 		const struct mk_column *c = &t->columns[k];
 		if (!is_indexed(t, k) && !(c->flags & MK_COL_SEARCH))

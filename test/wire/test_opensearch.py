@@ -1,0 +1,401 @@
+"""Archives, or only their search index, in a real OpenSearch.
+
+The other tests of archives run on it with MEERKAT_TEST_STORAGE=sqlite,archive=opensearch or
+sqlite,search=opensearch. MEERKAT_FAULT_SECONDS: how long the server is away, 60 by default.
+"""
+
+import itertools
+import json
+import os
+import re
+import shutil
+import socket
+import subprocess
+import sys
+import threading
+import time
+
+import pytest
+
+from mk import certs, child, fence, name, opensearch
+from mk.server import BUILD, ROOT, Ports
+from mk.sm import SmClient
+
+sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+from test_mam import RETRACT, ask, form, query, rsm, talk  # noqa: E402
+
+AWAY = float(os.environ.get("MEERKAT_FAULT_SECONDS", "60"))
+HAPROXY = shutil.which("haproxy", path=os.environ["PATH"] + ":/usr/sbin")
+FEATURES = pytest.mark.parametrize("feature", ["archive", "search"])
+heavy = pytest.mark.heavy
+_names = ("t%d" % k for k in itertools.count())
+
+
+def changes(settings, feature="archive", **mam):
+    return {"storage": {feature: "opensearch", "backends": {"opensearch": settings}},
+            "host_types": {"people": {"plugins": {"mam": {"search": True, **mam}}}}}
+
+
+def without(settings, *names):
+    return {key: value for key, value in settings.items() if key not in names}
+
+
+def until(is_true, seconds=240):
+    deadline = time.monotonic() + seconds
+    while not is_true():
+        assert time.monotonic() < deadline
+        time.sleep(0.2)
+
+
+def check(server):
+    """The finished `meerkatd --check`."""
+    server.write_config()
+    return subprocess.run([os.path.join(BUILD, "meerkatd"), "--check", "-c", server.path("meerkat.yml")],
+                          capture_output=True, text=True, timeout=120)
+
+
+def metric(server, metric_name):
+    found = re.search(r"^meerkat_opensearch_%s\S* (\S+)" % metric_name, server.ctl("metrics").stdout, re.M)
+    return float(found[1])
+
+
+def pages(c, payload="", size=250):
+    """All bodies of a query, page by page."""
+    bodies, after = [], None
+    while True:
+        page = query(c, payload + rsm(size, after=after))
+        bodies += page.bodies
+        if page.complete:
+            return bodies
+        after = page.last
+
+
+@pytest.fixture
+def db():
+    """The shared server. db.settings has a prefix of the test's own, db.prefix."""
+    shared = opensearch.shared()
+    db = opensearch.Client(shared.host)
+    db.settings = db.settings_for(next(_names))
+    db.prefix = db.settings["prefix"]
+    yield db
+    db.drop(db.prefix)
+
+
+@pytest.fixture
+def serve(db, make_server):
+    return lambda feature="archive", **mam: make_server(changes(db.settings, feature, **mam))
+
+
+# ---- without a server ------------------------------------------------------------------------------
+
+@pytest.mark.parametrize("settings, why", [
+    ({"prefix": "Chat"}, "prefix"), ({"prefix": "a*"}, "prefix"), ({"prefix": "_a"}, "prefix"),
+    ({"api_key": "a", "user": "b"}, "api_key"), ({"host": "http://localhost"}, "host"),
+    ({"password": "a"}, "user")])
+def test_wrong_settings_are_refused(make_server, settings, why):
+    p = check(make_server(changes({"plugin": "opensearch", **settings}), start=False))
+    assert p.returncode != 0 and re.search(why + "'?:? must", p.stderr), p.stderr
+
+
+def test_it_is_refused_as_the_default_backend(make_server):
+    p = check(make_server({"storage": {"default": "opensearch"}}, start=False))
+    assert p.returncode != 0 and "roster" in p.stderr, p.stderr
+
+
+# ---- on one server ---------------------------------------------------------------------------------
+
+@heavy
+def test_storage_suite(db):
+    """Indexes are slow to create, and a node allows only 1,000. So cases share them, unless they change
+    tables or need a second database."""
+    with open(os.path.join(ROOT, "storage", "suite", "suite.c")) as f:
+        cases = re.findall(r"CASE\((test_\w+)", f.read())
+    passed, failures = 0, []
+    for case in cases:
+        prefix = db.prefix + ("own-@NAME@-" if re.search("cop[yi]|backup|late|added|migrat", case) else "x-")
+        settings = json.dumps({**without(db.settings, "plugin"), "prefix": prefix})
+        p = subprocess.run([os.path.join(BUILD, "meerkat-storage-suite"), "--only", case,
+                            os.path.join(BUILD, "modules", "opensearch.so"), settings],
+                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=900)
+        passed += "OK ] " + case in p.stdout
+        failures += [p.stdout] * (p.returncode != 0)
+        db.drop(db.prefix + "own-")
+        db.call("POST", "/%sx-*/_refresh" % db.prefix)
+        db.call("POST", "/%sx-*/_delete_by_query" % db.prefix, {"query": {"match_all": {}}})
+    assert not failures and passed >= 50, "\n".join(failures)
+
+
+@heavy
+@FEATURES
+def test_a_message_is_found_at_once(db, serve, online, feature):
+    """The indexes never refresh by themselves here."""
+    a, b = online(serve(feature), 2)
+    db.call("PUT", "/%s*/_settings" % db.prefix, {"refresh_interval": -1})
+    for k in range(10):
+        talk(a, b, 1, "see foo_word%d at example.org " % k)
+        for c in a, b:
+            assert len(query(c, form(words="WORD%d org" % k)).bodies) == 1
+            assert len(query(c).bodies) == k + 1
+    assert len(db.rows(db.prefix + "archive_text")) == 20
+    assert (db.count(db.prefix + "archive_box") == -1) == (feature == "search")
+
+
+@heavy
+def test_odd_words_block_nothing(serve, online):
+    s = serve()
+    a, b = online(s, 2)
+    bodies = ["x" * 60000 + " long", "\U0001d400" * 9000, '"\\ {} * ? OR \u202e \U0001f9a1', "last"]
+    for body in bodies:
+        a.message(b.jid, body)
+    fence(a, b)
+    assert query(b).bodies == bodies
+    many = " ".join(x + y for x in "abcdefghijklmnopqrs" for y in "abcdefghijklmnopq")
+    for words, found in (("x" * 1000, 0), ("lo", 0), ("\U0001d400" * 200, 1), ("or*", 2), ("l la last", 3),
+                         (many, None), ("a\u2026" * 250, None), (" ".join("x" * 512), 0)):
+        assert query(b, form(words=words)).bodies == ([] if found is None else [bodies[found]]), words[:20]
+    assert "a request to OpenSearch failed" not in s.log()
+
+
+@heavy
+@FEATURES
+def test_an_erasure_leaves_nothing(db, serve, online, feature):
+    """Also of rows that no refresh has shown yet. The other party keeps her archive."""
+    s = serve(feature)
+    a, b, c = online(s, 3)
+    db.call("PUT", "/%s*/_settings" % db.prefix, {"refresh_interval": -1})
+    talk(a, b, 30, "kept ")
+    talk(a, c, 30, "secret ")
+    assert "secret 29" in s.ctl("account", "export", "-", a.bare).stdout
+    talk(c, a, 5, "secret ")
+    for client in a, c:
+        s.ctl("account", "unregister", client.bare)
+    until(lambda: {row["user"] for row in db.rows(db.prefix + "*")} == {b.account.user})
+    assert "secret" not in json.dumps(db.rows(db.prefix + "*"))
+    assert query(b, form(words="kept")).bodies == ["kept %d" % k for k in range(30)]
+
+
+@heavy
+@FEATURES
+def test_a_retracted_text_stays_away_after_a_crash(db, serve, online, connect, feature):
+    s = serve(feature)
+    a, b = online(s, 2)
+    a.message(b.jid, "regretted", id_="first")
+    a.send("<message to='%s' type='chat' id='second'><retract xmlns='%s' id='first'/></message>" % (
+        b.jid, RETRACT))
+    fence(a, b)
+    until(lambda: child(query(b).results[0].message, "retracted", RETRACT) is not None)
+    s.restart(hard=True)
+    b = connect(b.account, server=s)
+    assert query(b, form(words="regretted")).bodies == [] and "regretted" not in query(b).bodies
+    assert "regretted" not in json.dumps(db.rows(db.prefix + "*"))
+
+
+@heavy
+def test_a_large_archive_is_paged_through_gaps(db, serve, online):
+    """Its pages are searched in windows of ids, which must not miss a message however they are spread."""
+    s = serve(max_page=1000)
+    a, = online(s, 1)
+    now = int(time.time() * 1000)
+    gaps = [1] * 3000 + [86400000] * 30 + [1000] * 2500 + [10 ** 10] + [2] * 1500
+    times = [now - sum(gaps) - 10000 + at for at in itertools.accumulate(gaps)]
+    db.fill_archive(db.prefix, a.account, times)
+    expected = ["n%d" % k for k in range(len(times))]
+    assert pages(a, size=700) == expected
+    bodies, before, is_complete = [], "", False
+    while not is_complete:
+        page = query(a, rsm(450, before=before))
+        bodies, before, is_complete = page.bodies + bodies, page.first, page.complete
+    assert bodies == expected
+    talk(a, a, 1, "new")
+    assert query(a, rsm(2, before="")).bodies == [expected[-1], "new0"]
+
+
+@heavy
+def test_retention(db, serve, connect):
+    s = serve(retention="30d")
+    account, now = s.account(), int(time.time() * 1000)
+    db.fill_archive(db.prefix, account, [now - 40 * 86400000 + k for k in range(6000)] + [now - 1000])
+    s.restart()
+    until(lambda: len(db.rows(db.prefix + "archive_box")) == 1)
+    assert query(connect(account, server=s)).bodies == ["n6000"]
+
+
+@heavy
+def test_archives_are_copied_there_and_back(db, make_server, online, connect):
+    config = changes(db.settings)
+    config["storage"]["archive"] = "sqlite"
+    s = make_server(config)
+    a, b = online(s, 2)
+    expected = []
+    for source, target in ("sqlite", "opensearch"), ("opensearch", "sqlite"):
+        talk(a, b, 3, "in %s " % source)
+        expected += ["in %s %d" % (source, k) for k in range(3)]
+        s.ctl("storage", "copy", source, target, "--only", "archive,search")
+        s.config["storage"]["archive"] = target
+        s.restart()
+        a, b = (connect(c.account, server=s, presence="") for c in (a, b))
+        assert query(b).bodies == expected and query(a, form(words=source)).bodies == expected[-3:]
+
+
+@heavy
+def test_backup_and_restore(db, serve, make_server, online, connect, tmp_path):
+    s = serve()
+    a, b = online(s, 2)
+    ids = talk(a, b, 5)
+    s.ctl("backup", tmp_path / "backup")
+    new = make_server(changes({**db.settings, "prefix": db.prefix + "new-"}))
+    new.ctl("restore", tmp_path / "backup")
+    assert query(connect(b.account, server=new), form(words="n")).ids == ids
+
+
+@heavy
+@pytest.mark.parametrize("begin, end", [
+    (("POST", "_close", None), ("POST", "_open", None)),
+    (("PUT", "_settings", {"blocks.write": True}), ("PUT", "_settings", {"blocks.write": False}))],
+    ids=["closed", "read-only"])
+def test_rows_wait_for_an_index_that_refuses_them(db, serve, online, begin, end):
+    """The answer to such a bulk request has the status 200, and the other index takes its rows."""
+    s = serve()
+    a, b = online(s, 2)
+    db.call(begin[0], "/%sarchive_text/%s" % (db.prefix, begin[1]), begin[2])
+    ids = talk(a, b, 20)
+    until(lambda: metric(s, "rows_failed_total") >= 40)
+    db.call(end[0], "/%sarchive_text/%s" % (db.prefix, end[1]), end[2])
+    until(lambda: len(ask(b, form(words="n"))[0]) == 20)
+    assert query(b).ids == ids
+
+
+# ---- TLS and login ---------------------------------------------------------------------------------
+
+@pytest.fixture
+def front(db, tmp_path):
+    """HAProxy with TLS and a login, as conda-forge's OpenSearch has no security plugin: settings for it."""
+    if not HAPROXY:
+        pytest.skip("no haproxy")
+    folder = certs.make(str(tmp_path / "certs"), "127.0.0.1")
+    shutil.copy(os.path.join(folder, "privkey.pem"), os.path.join(folder, "fullchain.pem.key"))
+    port, lock = Ports.take()
+    (tmp_path / "cfg").write_text("\n".join([
+        "global", " maxconn 100", "userlist users", " user meerkat insecure-password s3cret",
+        "listen front", " mode http", *(" timeout %s 2m" % t for t in ("client", "server", "connect")),
+        " bind 127.0.0.1:%d ssl crt %s/fullchain.pem" % (port, folder),
+        " acl has_key req.hdr(Authorization) -m str 'ApiKey a2V5'",
+        " http-request auth unless { http_auth(users) } or has_key", " server one " + db.host, ""]))
+
+    def listens():
+        with socket.socket() as s:
+            return s.connect_ex(("127.0.0.1", port)) == 0
+    with lock, subprocess.Popen([HAPROXY, "-db", "-f", tmp_path / "cfg"]) as haproxy:
+        try:
+            until(listens, 30)
+            yield {**db.settings, "host": "127.0.0.1:%d" % port, "tls": "verify", "user": "meerkat",
+                   "password": "s3cret", "root_certificate": os.path.join(folder, "fullchain.pem")}
+        finally:
+            haproxy.kill()
+
+
+@heavy
+def test_tls_and_login(front, make_server, online):
+    with_key = {**without(front, "user", "password", "root_certificate"), "api_key": "a2V5", "tls": "require"}
+    for settings in front, with_key:
+        a, b = online(make_server(changes(settings)), 2)
+        assert talk(a, b, 2) == query(b, form(words="n")).ids
+
+
+@heavy
+def test_a_wrong_login_or_certificate_ends_the_start(front, make_server):
+    for settings, why in (({**front, "password": "wr0ng"}, "the login was refused"),
+                          (without(front, "root_certificate"), "certificate"),
+                          ({**front, "host": front["host"].replace("127.0.0.1", "localhost")}, "name")):
+        s = make_server(changes(settings), start=False)
+        with pytest.raises(AssertionError, match="ended with status"):
+            s.start()
+        assert re.search("OpenSearch at .*" + why, s.log()) and settings["password"] not in s.log()
+
+
+# ---- failures --------------------------------------------------------------------------------------
+
+class Ledger:
+    """One user writes about 100 numbered messages a second to another, and has each acknowledged."""
+
+    def __init__(self, server, connect):
+        self.sender = SmClient(server, server.account())
+        self.sender.login()
+        self.sender.enable()
+        self.recipient = connect(server.account(), server=server, presence="")
+        self.acknowledged, self.failure, self.goes_on = 0, None, True
+        self.thread = threading.Thread(target=self.run, daemon=True)
+        self.thread.start()
+
+    def run(self):
+        try:
+            while self.goes_on:
+                for k in range(self.acknowledged, self.acknowledged + 10):
+                    last = self.sender.message(self.recipient.jid, "entry %d" % k)
+                self.sender.h(at_least=self.acknowledged + 10)
+                self.recipient.until(lambda e: name(e) == "message" and e.get("id") == last)
+                self.acknowledged += 10
+                time.sleep(0.1)
+        except Exception as e:
+            self.failure = e
+
+    def flow(self, seconds):
+        """Messages flow for so long."""
+        before = self.acknowledged
+        time.sleep(seconds)
+        until(lambda: self.failure or self.acknowledged > before)
+        assert not self.failure, self.failure
+
+    def check(self):
+        """Both archives and both indexes have each message once. The clients are the first connections."""
+        self.goes_on = False
+        self.thread.join()
+        assert not self.failure, self.failure
+        expected = ["entry %d" % k for k in range(self.acknowledged)]
+        for c in self.sender, self.recipient:
+            until(lambda c=c: len(ask(c, form(words=expected[-1]))[0]) == 1)
+            assert pages(c) == expected and pages(c, form(words="entry")) == expected
+        self.sender.kill()
+
+
+@heavy
+def test_nothing_is_lost_while_the_server_is_away(make_server, connect):
+    """One Meerkat has its archives there, and one only its search index."""
+    db = opensearch.OpenSearch()
+    try:
+        whole, index = (make_server(changes(db.settings_for(f), f)) for f in ("archive", "search"))
+        ledgers = [Ledger(s, connect) for s in (whole, index)]
+        ledgers[0].flow(3)
+        db.stop(db.crashes)
+        a, b = (connect(index.account(), server=index, presence="") for _ in range(2))
+        assert talk(a, b, 3) == query(b).ids
+        assert ask(b, form(words="n"))[1].get("type") == "error"
+        ledgers[0].flow(AWAY)
+        db.start()
+        for ledger in ledgers:
+            ledger.flow(2)
+            ledger.check()
+    finally:
+        db.close()
+
+
+@heavy
+def test_nothing_is_lost_when_a_node_dies(make_server, connect):
+    """Of three nodes, the one that has the archive's primary shard."""
+    nodes = opensearch.cluster(3)
+    try:
+        settings = nodes[0].settings_for("three", host=",".join(n.host for n in nodes))
+        s = make_server(changes(settings))
+        nodes[0].call("GET", "/_cluster/health?wait_for_status=green&timeout=4m")
+        ledger = Ledger(s, connect)
+        ledger.flow(5)
+        shards = nodes[0].call("GET", "/_cat/shards/%sarchive_box?format=json" % settings["prefix"])
+        primary, = (shard["node"] for shard in shards if shard["prirep"] == "p")
+        dead, = (n for n in nodes if n.settings["node.name"] == primary)
+        dead.stop(dead.crashes)
+        ledger.flow(15)
+        ledger.check()
+        assert metric(s, "failovers_total") > 0
+    finally:
+        for n in nodes:
+            n.close()
