@@ -264,7 +264,8 @@ DATABASES = {
   backend = "ldap"
 """, ["sessions-redis: { host: cache.test, database: 2 }"],
         ["JSON", "outgoing_pools.rdbms.default", "mod_vcard: backend ldap"]),
-    "mnesia": ("[auth.internal]\n[modules.mod_roster]\n", ["  default: dqlite\n"], ["mnesia dump"])}
+    "mnesia": ("[auth.internal]\n[modules.mod_mam]\n", ["  default: dqlite\n", "dqlite: { max_size: 1GB }"],
+               ["mnesia dump", "in memory"])}
 
 
 @pytest.mark.parametrize("database", DATABASES)

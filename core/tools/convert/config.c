@@ -611,6 +611,10 @@ static void take_databases(const struct mk_node *root)
 		note("Mnesia: dqlite takes its place, and needs three nodes to survive the loss of one; "
 			"'meerkatctl import FILE' reads what 'mongooseimctl mnesia dump FILE' writes");
 	}
+	if (uses_mnesia(root) && get(get(root, "modules"), "mod_mam") != NULL) {
+		MK_BUF_LIT(&backends, "    dqlite: { max_size: 1GB }\n");
+		note("mod_mam: dqlite keeps all data in memory; give large archives another backend");
+	}
 	if (get(get(root, "auth"), "riak") != NULL)
 		map_feature("accounts", &databases[RIAK], root);
 	for (const struct mk_node *n = entries(get(root, "modules")); n != NULL; n = n->next) {
