@@ -87,6 +87,13 @@ Requires:       %{name}%{?_isa} = %{version}-%{release}
 Lets Meerkat keep accounts and archives in MariaDB or MySQL. Servers that share
 such a database can be nodes of one cluster.
 
+%package cassandra
+Summary:        Storage in Cassandra for the XMPP server Meerkat
+Requires:       %{name}%{?_isa} = %{version}-%{release}
+
+%description cassandra
+Lets Meerkat keep accounts and archives in a cluster of Apache Cassandra.
+
 %package opensearch
 Summary:        Archives and search in OpenSearch for the XMPP server Meerkat
 Requires:       %{name}%{?_isa} = %{version}-%{release}
@@ -188,6 +195,7 @@ install -D -p -m 644 rpm/firewalld/meerkat.xml \
 for plugin in %{buildroot}%{plugindir}/*.so; do
     name=$(basename "$plugin" .so)
     case $name in
+    cassandra) ;;
     events-nats | events-rabbitmq | events-redis | ldap | mysql | opensearch | pgsql | redis | sasl | sessions-redis | shared-roster | sql) ;;
     *) printf '%{plugindir}/%%s.so\n%{_mandir}/man7/meerkat-%%s.7*\n' "$name" "$name" ;;
     esac
@@ -258,6 +266,10 @@ fi
 %files mysql
 %{plugindir}/mysql.so
 %{_mandir}/man7/meerkat-mysql.7*
+
+%files cassandra
+%{plugindir}/cassandra.so
+%{_mandir}/man7/meerkat-cassandra.7*
 
 %files opensearch
 %{plugindir}/opensearch.so

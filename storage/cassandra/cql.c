@@ -10,7 +10,9 @@
 #define TYPE_DEPTH 16                  /* of nested collections in metadata     */
 
 enum frame_flag { HAS_PAYLOAD = 4, HAS_WARNINGS = 8 };
-enum query_flag { VALUES = 1, SKIP_METADATA = 2, PAGE_SIZE = 4, PAGING_STATE = 8, SERIAL = 16 };
+enum query_flag {
+	VALUES = 1, SKIP_METADATA = 2, PAGE_SIZE = 4, PAGING_STATE = 8, SERIAL = 16, TIMESTAMP = 32,
+};
 enum rows_flag { ONE_TABLE = 1, MORE_PAGES = 2, NO_METADATA = 4 };
 enum result_kind { RESULT_ROWS = 2, RESULT_PREPARED = 4 };
 enum type { CUSTOM = 0, LIST = 0x20, MAP = 0x21, SET = 0x22, USER_TYPE = 0x30, TUPLE = 0x31 };
@@ -128,7 +130,7 @@ void cql_write_request(struct cql_buffer *b, int16_t stream, const struct cql_st
 	const struct cql_options *o)
 {
 	size_t body = frame_begin(b, stream, n != 1 ? CQL_BATCH : s->id.n != 0 ? CQL_EXECUTE : CQL_QUERY);
-	unsigned flags = o->serial_consistency != 0 ? SERIAL : 0;
+	unsigned flags = (o->serial_consistency != 0 ? SERIAL : 0) | (o->timestamp != 0 ? TIMESTAMP : 0);
 
 	if (n == 1) {
 		put_text_or_id(b, s);
@@ -153,6 +155,8 @@ void cql_write_request(struct cql_buffer *b, int16_t stream, const struct cql_st
 		put_string(b, o->paging_state, 4);
 	if (flags & SERIAL)
 		put_number(b, o->serial_consistency, 2);
+	if (flags & TIMESTAMP)
+		put_number(b, (uint64_t)o->timestamp, 8);
 	frame_end(b, body);
 }
 

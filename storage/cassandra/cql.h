@@ -43,6 +43,7 @@ struct cql_options {
 	uint16_t serial_consistency;   /* of a conditional write; 0: SERIAL     */
 	uint32_t page_size;            /* rows; 0: no paging                    */
 	struct mk_str paging_state;    /* of the previous page, or empty        */
+	int64_t timestamp;             /* of a write, in microseconds; 0: the coordinator's clock */
 };
 
 /* Strings point into the frame. */

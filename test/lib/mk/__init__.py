@@ -26,6 +26,7 @@ disk.py     records writes and syncs, and computes what a power cut leaves of th
 relay.py    spoils connections that go through it
 terminal.py programs in a terminal, and what a person types there
 database.py what tests do to a database server; postgres.py, mariadb.py and redis.py start one
+cassandra.py  starts nodes of Cassandra, and asks them
 opensearch.py  starts OpenSearch, and asks it
 """
 

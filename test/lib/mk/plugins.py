@@ -35,6 +35,7 @@ NOT_RUN = {
     **dict.fromkeys(("names", "posh"), "needs a DNS resolver"),
     **dict.fromkeys(("external", "pam", "sasl", "sql"), "needs accounts that another system keeps"),
     **dict.fromkeys(("memory", "mysql", "pgsql", "redis"), "MEERKAT_TEST_STORAGE chooses the backend"),
+    "cassandra": "MEERKAT_TEST_STORAGE chooses the backend",
     "opensearch": "MEERKAT_TEST_STORAGE chooses the backend",
 }
 
