@@ -91,7 +91,8 @@ static int db_open(struct mk_inst *i, const void *conf, const struct mk_table *c
 static const struct mk_backend backend = {
 	.size = sizeof backend,
 	.caps = MK_CAP_EXPLICIT | MK_CAP_RANGE | MK_CAP_DURABLE | MK_CAP_SHARED | MK_CAP_PARTITION_BATCH |
-		MK_CAP_CONDITIONS | MK_CAP_KEY_ORDER | MK_CAP_DELETE_COUNT | MK_CAP_APPEND_TIMES,
+		MK_CAP_CONDITIONS | MK_CAP_KEY_ORDER | MK_CAP_DELETE_COUNT | MK_CAP_APPEND_TIMES |
+		MK_CAP_SEARCH,
 	.db_open = db_open, .db_declare = db_declare, .db_close = db_close,
 	.conn_open = conn_open, .conn_close = conn_close,
 	.get = op_get, .get_many = op_get_many, .query = op_query, .count = op_count,

@@ -3,8 +3,6 @@
  */
 #include "inner.h"
 
-#include <time.h>
-
 #define SALT_BITS 10                   /* a version is a timestamp, followed by the salt */
 
 struct call call_begin(struct mk_backend_conn *c)
@@ -127,7 +125,7 @@ void request_make_transaction(struct call *k, struct cql_request *q)
 	call_count(k, METRIC_TRANSACTIONS, 1);
 }
 
-static enum mk_store_status log_failure(struct call *k, enum mk_store_status s, const char *reason)
+enum mk_store_status log_failure(struct call *k, enum mk_store_status s, const char *reason)
 {
 	if (s == MK_STORE_INVALID || mk_breaker_may_log(k->db->log_limit))
 		mk_log(k->db->inst, MK_ERROR, "a request to Cassandra failed", "reason=%s", reason);
@@ -184,14 +182,6 @@ enum mk_store_status run_writes(struct call *k, struct cql_request *q, size_t n)
 
 /* ---- timestamps -------------------------------------------------------------------- */
 
-static int64_t wall_usec(void)
-{
-	struct timespec now;
-
-	clock_gettime(CLOCK_REALTIME, &now);
-	return now.tv_sec * INT64_C(1000000) + now.tv_nsec / 1000;
-}
-
 static void clock_raise(struct mk_backend_db *db, int64_t to)
 {
 	int64_t last = atomic_load(&db->clock);
@@ -202,7 +192,7 @@ static void clock_raise(struct mk_backend_db *db, int64_t to)
 
 int64_t clock_next(struct mk_backend_db *db)
 {
-	clock_raise(db, wall_usec());
+	clock_raise(db, mk_wall_ms() * 1000);
 	return atomic_fetch_add(&db->clock, 1) + 1;
 }
 
@@ -211,7 +201,7 @@ void clock_see(struct mk_backend_db *db, uint64_t version)
 {
 	int64_t written = (int64_t)(version >> SALT_BITS);
 
-	if (written > atomic_load(&db->clock) && written < wall_usec() + MINUTE_USEC)
+	if (written > atomic_load(&db->clock) && written < mk_wall_ms() * 1000 + MINUTE_USEC)
 		clock_raise(db, written);
 }
 

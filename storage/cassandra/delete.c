@@ -36,7 +36,7 @@ static int64_t period_of(const struct layout *l, const struct mk_row *row)
 /* A range tombstone hides backdated rows for good, so it must not cover ids that are still to come. */
 static bool may_cover(const struct deletion *d, const struct mk_row *row, int64_t next_id)
 {
-	return d->range->equals == NULL && !d->layout->is_counted &&
+	return d->range->equals == NULL && d->range->search == NULL && !d->layout->is_counted &&
 		(!d->layout->is_backdated || id_of(d->layout, row) < next_id);
 }
 
@@ -105,8 +105,8 @@ static enum mk_store_status page_delete(struct call *k, struct deletion *d, stru
 	const struct layout *l = d->layout;
 	const struct mk_range *range = d->range;
 	uint32_t wanted = d->limit - d->n < PAGE_ROWS ? (uint32_t)(d->limit - d->n) : PAGE_ROWS;
-	struct reading r = { .layout = l, .equals = range->equals, .backward = range->backward,
-		.is_keys_only = d->taken == NULL, .limit = wanted + 1, .arena = a,
+	struct reading r = { .layout = l, .equals = range->equals, .search = range->search,
+		.backward = range->backward, .is_keys_only = d->taken == NULL, .limit = wanted + 1, .arena = a,
 		.rows = mk_arena_alloc(k->arena, (wanted + 1) * sizeof(struct mk_row)) };
 	enum mk_store_status s = read_owner(k, &r, d->owner,
 		*cursor != NULL && !range->backward ? *cursor : range->after,

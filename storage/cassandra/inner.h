@@ -131,6 +131,8 @@ void request_make_transaction(struct call *k, struct cql_request *q);
 /* Replies are in the call's arena. Failures are logged. */
 enum mk_store_status run_reads(struct call *k, struct cql_request *q, size_t n);
 enum mk_store_status run_writes(struct call *k, struct cql_request *q, size_t n);
+/* Returns s. */
+enum mk_store_status log_failure(struct call *k, enum mk_store_status s, const char *reason);
 enum mk_store_status log_invalid(struct call *k, const struct mk_table *t, const char *reason);
 enum mk_store_status log_damaged(struct call *k, const struct mk_table *t);
 /* A timestamp above all that this node has used or read. */
@@ -188,6 +190,8 @@ enum mk_store_status lists_periods(struct call *k, const struct place *owner, in
 struct reading {
 	const struct layout *layout;
 	const struct mk_value *equals; /* as in mk_range                        */
+	const char *search;            /* the same                              */
+	mk_usec deadline;              /* of a search; set by its first page    */
 	bool backward;
 	bool is_keys_only;             /* other columns may be left absent      */
 	uint64_t limit, n;

@@ -5,6 +5,8 @@
  */
 #include "inner.h"
 
+#include "../memory/words.h"
+
 #define FAN_OUT_MAX  32                /* slices that are read at once          */
 #define PERIODS_PAGE 64
 #define FILTER_PAGE  200               /* rows of a first page, with a filter   */
@@ -103,7 +105,12 @@ static bool matches(const struct reading *r, const struct mk_value *v)
 		    : !mk_str_eq(mk_value_str(e), mk_value_str(&v[c])))))
 			return false;
 	}
-	return true;
+	return r->search == NULL || has_words(r->layout->table, v, r->search);
+}
+
+static bool has_filter(const struct reading *r)
+{
+	return r->equals != NULL || r->search != NULL;
 }
 
 static enum mk_store_status page_collect(struct call *k, struct reading *r, const struct slice *s,
@@ -113,6 +120,11 @@ static enum mk_store_status page_collect(struct call *k, struct reading *r, cons
 	struct mk_value v[COLUMNS_MAX] = { 0 };
 
 	call_count(k, METRIC_ROWS_READ, reply->rows);
+	if (r->search != NULL && r->deadline == 0)
+		r->deadline = mk_now_usec() + k->db->conf->remote.timeout * 1000;
+	if (r->search != NULL && mk_now_usec() > r->deadline)
+		return log_failure(k, MK_STORE_RETRY,
+			"a search took too long; set storage.search to a backend with an index for words");
 	if (!key_decode(k->arena, s->place.owner, l->table, 0, l->shape.parts, v))
 		return log_damaged(k, l->table);
 	for (uint32_t i = 0; i < reply->rows && r->n < r->limit; i++) {
@@ -131,7 +143,7 @@ static uint32_t page_size(const struct reading *r, uint32_t with_filter)
 {
 	uint64_t rows = r->limit - r->n;
 
-	if (r->equals != NULL && rows < with_filter)
+	if (has_filter(r) && rows < with_filter)
 		rows = with_filter;
 	return rows < PAGE_ROWS ? (uint32_t)rows : PAGE_ROWS;
 }
@@ -208,7 +220,7 @@ static void tombstones_cover(struct call *k, struct requests *tidy, const struct
 static enum mk_store_status read_together(struct call *k, struct reading *r, struct slice *s, uint32_t n)
 {
 	const struct layout *l = r->layout;
-	uint32_t cells = r->is_keys_only && r->equals == NULL ? 0 : l->cells;
+	uint32_t cells = r->is_keys_only && !has_filter(r) ? 0 : l->cells;
 	struct requests pages = { 0 }, tidy = { 0 };
 	int64_t since = clock_next(k->db);
 	enum mk_store_status status = floors_apply(k, s, n);
@@ -298,6 +310,7 @@ static enum mk_store_status read_range(struct mk_backend_conn *c, const struct m
 
 	r->layout = layout_of(&k, t);
 	r->equals = range->equals;
+	r->search = range->search;
 	r->backward = range->backward;
 	enum mk_store_status s = owner_encode(&k, r->layout, partition, &owner);
 

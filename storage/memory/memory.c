@@ -12,6 +12,7 @@
 #include <meerkat/backend.h>
 
 #include "skip.h"
+#include "words.h"
 
 struct mem_table {
 	struct mem_table *next;
@@ -276,47 +277,6 @@ static struct mem_row *row_find(const struct mem_table *m, const struct mk_value
 
 /* ---- ranges -------------------------------------------------------------------- */
 
-static bool is_word_byte(unsigned char c)
-{
-	return c >= 0x80 || (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') ||
-		(c >= 'A' && c <= 'Z');
-}
-
-/* Whether any word of the text begins with word. */
-static bool has_word(struct mk_str text, struct mk_str word)
-{
-	for (size_t i = 0, n; i < text.n; i += n + 1) {
-		for (n = 0; i + n < text.n && is_word_byte((unsigned char)text.p[i + n]); n++)
-			;
-		size_t k = 0;
-		while (n >= word.n && k < word.n) {
-			char c = text.p[i + k];
-			if ((c >= 'A' && c <= 'Z' ? c + 32 : c) != word.p[k])
-				break;
-			k++;
-		}
-		if (n >= word.n && k == word.n)
-			return true;
-	}
-	return false;
-}
-
-static bool has_words(const struct mem_table *m, const struct mem_row *row, const char *words)
-{
-	while (*words != '\0') {
-		struct mk_str word = { words, strcspn(words, " ") };
-		bool found = false;
-		for (uint32_t i = m->keys; i < m->columns && !found; i++)
-			found = (m->t->columns[i].flags & MK_COL_SEARCH) &&
-				has_word(mk_value_str(&row->v[i]), word);
-		if (!found)
-			return false;
-		words += word.n;
-		words += *words == ' ';
-	}
-	return true;
-}
-
 /* A walk over the rows of one partition that match a range. */
 struct walk {
 	const struct mem_alias *a;
@@ -355,7 +315,7 @@ static bool walk_matches(const struct walk *w, const struct mem_row *row)
 		if (w->r->equals[i].type != 0 &&
 		    skip_value_cmp(&w->r->equals[i], &row->v[i]) != 0)
 			return false;
-	return w->r->search == NULL || has_words(w->a->table, row, w->r->search);
+	return w->r->search == NULL || has_words(w->a->table->t, row->v, w->r->search);
 }
 
 static struct mem_row *walk_next(struct walk *w)

@@ -8,6 +8,7 @@ MEERKAT_CASSANDRA=ADDRESS:PORT names a running node for the other tests, which s
 """
 
 import glob
+import itertools
 import json
 import os
 import socket
@@ -88,17 +89,46 @@ class Session:
         n = self.number(4)
         return self.take(n) if n >= 0 else None
 
+    @classmethod
+    def bound(cls, values):
+        """Values are bytes, text or bigint."""
+        return struct.pack(">H", len(values)) + b"".join(cls.sized(
+            v.encode() if isinstance(v, str) else struct.pack(">q", v) if isinstance(v, int) else v)
+            for v in values)
+
+    def batch(self, text, rows):
+        """Runs a statement for each list of values, in one request."""
+        self.request(9, self.sized(text.encode()))
+        self.number(4)
+        id_ = self.take(self.number(2))
+        start = struct.pack(">BH", 1, len(id_)) + id_
+        self.request(13, struct.pack(">BH", 1, len(rows)) + b"".join(start + self.bound(r) for r in rows) +
+                     struct.pack(">HB", 4, 0))
+
     def query(self, text, *values):
-        """Runs a statement at QUORUM. Values are bytes, text or bigint; the result is rows of bytes."""
-        values = [v.encode() if isinstance(v, str) else struct.pack(">q", v) if isinstance(v, int) else v
-                  for v in values]
-        self.request(7, self.sized(text.encode()) + struct.pack(">HBH", 4, 3, len(values)) +
-                     b"".join(map(self.sized, values)))
+        """Runs a statement at QUORUM; the result is rows of bytes."""
+        self.request(7, self.sized(text.encode()) + struct.pack(">HB", 4, 3) + self.bound(values))
         if self.number(4) != 2:
             return []
         flags, columns = self.number(4), self.number(4)
         assert flags & 6 == 4, "no metadata and no paging were asked for"
         return [[self.cell() for _ in range(columns)] for _ in range(self.number(4))]
+
+
+def uid_at(ms):
+    return (ms - 1577836800000) << 22
+
+
+def owner_key(*texts):
+    return b"".join(text.encode() + b"\0\1" for text in texts)
+
+
+def id_key(id_):
+    return b"\0" + (id_ + 2 ** 63).to_bytes(8, "big")
+
+
+def integer(cell):
+    return int.from_bytes(cell, "big", signed=True)
 
 
 class Endpoint:
@@ -123,6 +153,46 @@ class Endpoint:
     def settings_for(self, prefix, **more):
         return {"plugin": "cassandra", "host": self.address, "port": self.port, "prefix": prefix,
                 "timeout": "20s", **more}
+
+    # These know the stored format (storage/cassandra/README.md).
+
+    def owners(self, prefix, table):
+        return [owner for owner, in self.cql(
+            f"SELECT owner FROM {KEYSPACE}.meerkat_owners WHERE space = ? AND shard IN {tuple(range(16))}",
+            f"{prefix}:{table}")]
+
+    def timed_rows(self, prefix, table, owner, after=0, columns="c0, c1, c2, c3"):
+        """The key and these cells of each row with a higher id."""
+        where = "WHERE space = ? AND owner = ?"
+        with self.session() as s:
+            periods = s.query(f"SELECT period FROM {KEYSPACE}.meerkat_periods {where}",
+                              f"{prefix}:{table}", owner)
+            return [row for period, in periods for row in s.query(
+                f"SELECT key, {columns} FROM {KEYSPACE}.meerkat_timed_rows {where} AND period = ? "
+                "AND key > ?", f"{prefix}:{table}", owner, period, id_key(after))]
+
+    def fill_room(self, prefix, domain, room, times):
+        """Writes the messages n0, n1 ... at these times (ms) straight into a room's archive."""
+        space, owner = prefix + ":archive_box", owner_key(domain, room)
+        message = (f"\1<message xmlns='jabber:client' type='groupchat' from='{room}/far'><body>n%d</body>"
+                   "</message>").encode()
+        with self.session() as s:
+            for (period, _), part in itertools.groupby(
+                    enumerate(map(uid_at, times)), lambda pair: (pair[1] >> 51, pair[0] // 500)):
+                s.query(f"UPDATE {KEYSPACE}.meerkat_periods SET listed = 1 WHERE space = ? AND owner = ? "
+                        "AND period = ?", space, owner, period)
+                s.batch(f"UPDATE {KEYSPACE}.meerkat_timed_rows USING TIMESTAMP 1 SET version = 1, c0 = ?, "
+                        "c1 = ?, c2 = ?, c3 = ? WHERE space = ? AND owner = ? AND period = ? AND key = ?",
+                        [(b"\1far@example.net", 0, len(message), message % k, space, owner, period,
+                          id_key(id_)) for k, id_ in part])
+
+    def archive_texts(self, prefix, after):
+        """For each id above `after`, whether each of its rows has the text."""
+        found = {}
+        for owner in self.owners(prefix, "archive_box"):
+            for key, stanza in self.timed_rows(prefix, "archive_box", owner, after, "c3"):
+                found.setdefault(int.from_bytes(key, "big") - 2 ** 63, []).append(bool(stanza))
+        return found
 
     def relay(self):
         """A Relay in front of the node, and its port."""
@@ -187,6 +257,9 @@ class Cassandra(Database, Endpoint):
 
     def start(self):
         self.process = self.run()
+        return self.wait()
+
+    def wait(self):
         deadline = time.monotonic() + START_TIMEOUT
         while not self.answers():
             assert self.process.poll() is None and time.monotonic() < deadline, self.log()
@@ -198,6 +271,22 @@ class Cassandra(Database, Endpoint):
             return bool(self.cql("SELECT key FROM system.local"))
         except (OSError, CqlError):
             return False
+
+
+def cluster(count):
+    """Nodes that each have all rows of the keyspace."""
+    nodes = [Cassandra(starts=False)]
+    nodes += [Cassandra(nodes[0], number, starts=False) for number in range(2, count + 1)]
+    for node in nodes:
+        node.process = node.run()
+    for node in nodes:
+        node.wait()
+    deadline = time.monotonic() + START_TIMEOUT
+    while any(len(node.cql("SELECT peer FROM system.peers")) < count - 1 for node in nodes):
+        assert time.monotonic() < deadline, nodes[0].log()
+        time.sleep(0.5)
+    nodes[0].make_keyspace(replicas=count)
+    return nodes
 
 
 def shared():

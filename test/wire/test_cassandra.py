@@ -1,0 +1,373 @@
+"""Storage in a real Cassandra; mk/cassandra.py says where that comes from.
+
+The other wire tests run on it with MEERKAT_TEST_STORAGE=cassandra. MEERKAT_FAULT_SECONDS: how long the
+server is away, 60 by default.
+"""
+
+import itertools
+import json
+import os
+import re
+import shutil
+import ssl
+import subprocess
+import sys
+import threading
+import time
+
+import pytest
+
+from mk import cassandra, certs, child, database, fence, name
+from mk.cassandra import owner_key
+from mk.muc import Stage
+from mk.nodes import Nodes
+from mk.server import BUILD
+from mk.sm import SmClient
+
+sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+from test_mam import RETRACT, ask, query, rsm, talk  # noqa: E402
+
+AWAY = float(os.environ.get("MEERKAT_FAULT_SECONDS", "60"))
+DAY_MS = 86400000
+heavy = pytest.mark.heavy
+_prefixes = ("test-%d-%d-%d" % (time.time(), os.getpid(), k) for k in itertools.count())
+
+
+def storage(settings):
+    return {"default": "cassandra", "backends": {"cassandra": settings}}
+
+
+def changes(settings, **mam):
+    return {"storage": storage(settings), "host_types": {"people": {"plugins": {"mam": mam}}}}
+
+
+def until(is_true, seconds=240):
+    deadline = time.monotonic() + seconds
+    while not is_true():
+        assert time.monotonic() < deadline
+        time.sleep(0.2)
+
+
+def metric(server, metric_name):
+    found = re.findall(r"^meerkat_%s(?:\{\S*)? (\S+)" % metric_name, server.ctl("metrics").stdout, re.M)
+    assert found, metric_name
+    return sum(map(float, found))
+
+
+def written(server):
+    until(lambda: metric(server, "storage_append_queued") == 0)
+
+
+def pages(c, size=250):
+    """All bodies of an archive."""
+    bodies, after = [], None
+    while True:
+        page = query(c, rsm(size, after=after))
+        bodies += page.bodies
+        if page.complete:
+            return bodies
+        after = page.last
+
+
+def refusal(server):
+    """The log of a start that fails."""
+    with pytest.raises(AssertionError, match="ended with status"):
+        server.start()
+    return server.log()
+
+
+@pytest.fixture
+def db():
+    return database.shared("cassandra")
+
+
+@pytest.fixture
+def settings(db):
+    return db.settings_for(next(_prefixes))
+
+
+@pytest.fixture
+def relay(db, settings):
+    """The settings lead through it."""
+    relay, settings["port"] = db.relay()
+    settings["host"] = "127.0.0.1"
+    yield relay
+    relay.close()
+
+
+def stored(db, settings, *clients):
+    """All bytes of these users' archives."""
+    return b"".join(cell for c in clients for table, cells in (
+        ("archive_box", "c3"), ("archive_text", "c1")) for row in db.timed_rows(
+            settings["prefix"], table, owner_key(c.account.domain, c.account.user), 0, cells) for cell in row)
+
+
+# ---- without a server ------------------------------------------------------------------------------
+
+@pytest.mark.parametrize("wrong, why", [
+    ({"keyspace": "a.b"}, "keyspace"), ({"keyspace": 'a"'}, "keyspace"), ({"prefix": "a:b"}, "prefix"),
+    ({"host": "cql://localhost"}, "host"), ({"password": "a"}, "user"), ({}, None)])
+def test_settings_are_checked(make_server, wrong, why):
+    """Without a fault, it can hold the tables of all plugins."""
+    s = make_server(changes({"plugin": "cassandra", **wrong}), start=False)
+    s.write_config()
+    p = subprocess.run([os.path.join(BUILD, "meerkatd"), "--check", "-c", s.path("meerkat.yml")],
+                       capture_output=True, text=True, timeout=120)
+    assert (p.returncode == 0) == (why is None), p.stderr
+    assert why is None or re.search(why + "'?:? must", p.stderr), p.stderr
+
+
+# ---- on one server ---------------------------------------------------------------------------------
+
+@heavy
+def test_storage_suite(settings):
+    del settings["plugin"]
+    p = subprocess.run([os.path.join(BUILD, "meerkat-storage-suite"),
+                        os.path.join(BUILD, "modules", "cassandra.so"),
+                        json.dumps({**settings, "prefix": "@NAME@"})],
+                       stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=3600)
+    assert p.returncode == 0 and "OK ] test_one_writer_wins_each_key" in p.stdout, p.stdout[-8000:]
+
+
+@heavy
+def test_a_missing_keyspace_ends_the_start(settings, make_server):
+    s = make_server(changes({**settings, "keyspace": "missing"}), start=False)
+    assert "CREATE KEYSPACE" in refusal(s)
+
+
+@heavy
+def test_a_message_needs_no_transaction(settings, make_server, online):
+    s = make_server(changes(settings))
+    a, b = online(s, 2)
+    talk(a, b, 1)
+    written(s)
+    before = metric(s, "cassandra_transactions_total")
+    talk(a, b, 200)
+    written(s)
+    # The inbox merges its changes from time to time.
+    assert metric(s, "cassandra_transactions_total") - before < 10
+    assert len(pages(b)) == 201
+
+
+@heavy
+@pytest.mark.parametrize("how", ["retracted", "purged", "erased"])
+def test_a_replay_revives_no_text(db, settings, relay, make_server, online, connect, tmp_path, how):
+    """The journal of a moment when the message was not written yet is replayed after its text has gone."""
+    s = make_server(changes(settings, search=True))
+    a, b = online(s, 2)
+    talk(a, b, 1, "before")
+    written(s)
+    relay.refuse = True
+    relay.cut()
+    a.message(b.jid, "regretted", id_="first")
+    fence(a, b)
+    s.kill()
+    shutil.copytree(s.path("data"), tmp_path / "data")
+    relay.refuse = False
+    s.start()
+    a, b = (connect(c.account, server=s, presence="") for c in (a, b))
+    assert query(b).bodies == ["before0", "regretted"] and b"regretted" in stored(db, settings, a, b)
+
+    if how == "retracted":
+        a.send("<message to='%s' type='chat' id='second'><retract xmlns='%s' id='first'/></message>" % (
+            b.jid, RETRACT))
+        until(lambda: child(query(b).results[1].message, "retracted", RETRACT) is not None)
+    for c in (a, b) if how != "retracted" else ():
+        s.ctl(*("mam", "purge", c.bare, 0) if how == "purged" else ("account", "unregister", c.bare))
+    until(lambda: b"regretted" not in stored(db, settings, a, b))
+    for c in (a, b) if how == "erased" else ():
+        until(lambda c=c: not s.ctl("account", "register", c.bare, c.account.password,
+                                    check=False).returncode)
+    s.stop()
+
+    shutil.rmtree(s.path("data"))
+    shutil.copytree(tmp_path / "data", s.path("data"))
+    s.start()
+    until(lambda: metric(s, "mam_stored_total") > 0)
+    written(s)
+    assert b"regretted" not in stored(db, settings, a, b)
+    a, b = (connect(c.account, server=s, presence="") for c in (a, b))
+    talk(a, b, 1, "after")
+    bodies = query(b).bodies
+    assert "regretted" not in bodies and bodies[-1] == "after0"
+
+
+@heavy
+def test_a_large_room_is_paged_after_its_oldest_half_was_purged(db, settings, make_server, connect):
+    """More rows go than a read may meet tombstones. test/bench/levels measures the time of such pages."""
+    s = make_server(changes(settings))
+    stage = Stage(s, s.account, connect)
+    room, n = stage.room(persistentroom=1, enablelogging=1), 210000
+    middle = int(time.time() * 1000) - 10 * DAY_MS
+    db.fill_room(settings["prefix"], s.domain, room.jid,
+                 [middle - DAY_MS + k for k in range(n // 2)] + [middle + DAY_MS + k for k in range(n // 2)])
+    assert query(stage.owner, rsm(2), to=room.jid).bodies == ["n0", "n1"]
+    while s.ctl_json("mam", "purge", room.jid, 10)["more"]:
+        pass
+    query(stage.owner, rsm(1), to=room.jid)            # counts the archive again
+    before = metric(s, "cassandra_rows_read_total")
+    page = query(stage.owner, rsm(50), to=room.jid)
+    assert page.bodies == ["n%d" % k for k in range(n // 2, n // 2 + 50)]
+    assert query(stage.owner, rsm(50, before=page.ids[2]), to=room.jid).bodies == page.bodies[:2]
+    assert query(stage.owner, rsm(50, before=""), to=room.jid).bodies[-1] == "n%d" % (n - 1)
+    assert metric(s, "cassandra_rows_read_total") - before < 500
+
+
+@heavy
+def test_a_copy_goes_there_and_back(settings, make_server, online, connect):
+    """The second copy to Cassandra writes ids that a purge has deleted there."""
+    config = changes(settings)
+    config["storage"]["backends"]["sqlite"] = {}
+    s = make_server(config)
+    a, b = online(s, 2)
+    ids = talk(a, b, 5)
+    s.ctl("storage", "copy", "cassandra", "sqlite")
+    for c in a, b:
+        s.ctl("mam", "purge", c.bare, 0)
+    assert query(b).ids == []
+    s.config["storage"]["default"] = "sqlite"
+    s.restart()
+    assert query(connect(b.account, server=s)).ids == ids
+    s.ctl("storage", "copy", "sqlite", "cassandra")
+    s.config["storage"]["default"] = "cassandra"
+    s.restart()
+    assert query(connect(b.account, server=s)).ids == ids
+
+
+@heavy
+def test_backup_and_restore(db, settings, make_server, online, connect, tmp_path):
+    s = make_server(changes(settings))
+    a, b = online(s, 2)
+    ids = talk(a, b, 5)
+    s.ctl("backup", tmp_path / "backup")
+    new = make_server(changes(db.settings_for(next(_prefixes))))
+    new.ctl("restore", tmp_path / "backup")
+    assert query(connect(b.account, server=new)).ids == ids
+
+
+# ---- TLS and login ---------------------------------------------------------------------------------
+
+@heavy
+def test_tls_and_login(make_server, online, tmp_path):
+    folder = certs.make(str(tmp_path / "certs"), "127.0.0.1")
+    root = os.path.join(folder, "fullchain.pem")
+    subprocess.run(["openssl", "pkcs12", "-export", "-in", root, "-inkey", folder + "/privkey.pem",
+                    "-passout", "pass:secret", "-out", tmp_path / "keys.p12"], check=True)
+    context = ssl.create_default_context(cafile=root)
+    context.check_hostname = False
+    db = cassandra.Cassandra(login=("cassandra", "cassandra"), tls=context, settings={
+        "authenticator": "PasswordAuthenticator", "client_encryption_options": {
+            "enabled": True, "optional": False, "keystore": str(tmp_path / "keys.p12"),
+            "keystore_password": "secret", "store_type": "PKCS12"}})
+    try:
+        db.make_keyspace()
+        db.cql("CREATE ROLE meerkat WITH PASSWORD = 's3cret' AND LOGIN = true")
+        good = db.settings_for("tls", tls="verify", root_certificate=root, user="meerkat", password="s3cret")
+        s = make_server(changes(good))
+        a, b = online(s, 2)
+        assert talk(a, b, 2) == query(b).ids
+        for wrong, why in (({"password": "wr0ng"}, "password"), ({"root_certificate": None}, "certificate"),
+                           ({"user": None, "password": None}, "requires a login"),
+                           ({"host": "localhost"}, "name")):
+            given = {key: value for key, value in {**good, **wrong}.items() if value is not None}
+            log = refusal(make_server(changes(given), start=False))
+            assert re.search("Cassandra at .*" + why, log) and "wr0ng" not in log and "s3cret" not in log, log
+        s.stop()
+    finally:
+        db.close()
+
+
+# ---- failures --------------------------------------------------------------------------------------
+
+class Ledger:
+    """One user writes about 100 numbered messages a second to another, and has each acknowledged."""
+
+    def __init__(self, connect, server, other):
+        self.sender = SmClient(server, server.account())
+        self.sender.login()
+        self.sender.enable()
+        self.recipient = connect(other.account(), server=other, presence="")
+        self.acknowledged, self.failure, self.goes_on = 0, None, True
+        self.thread = threading.Thread(target=self.run, daemon=True)
+        self.thread.start()
+
+    def run(self):
+        try:
+            while self.goes_on:
+                for k in range(self.acknowledged, self.acknowledged + 10):
+                    last = self.sender.message(self.recipient.jid, "entry %d" % k)
+                self.sender.h(at_least=self.acknowledged + 10)
+                self.recipient.until(lambda e: name(e) == "message" and e.get("id") == last)
+                self.acknowledged += 10
+                time.sleep(0.1)
+        except Exception as e:
+            self.failure = e
+
+    def flow(self, seconds):
+        before = self.acknowledged
+        time.sleep(seconds)
+        until(lambda: self.failure or self.acknowledged > before)
+        assert not self.failure, self.failure
+
+    def stop(self):
+        self.goes_on = False
+        self.thread.join()
+        assert not self.failure, self.failure
+
+    def check(self):
+        """Both archives have each message once. The clients are the first connections."""
+        for c in self.sender, self.recipient:
+            until(lambda c=c: ask(c, rsm(1))[1].get("type") == "result")
+            assert pages(c) == ["entry %d" % k for k in range(self.acknowledged)]
+        self.sender.kill()
+
+
+@heavy
+def test_nothing_is_lost_while_the_server_is_away(make_server, connect):
+    """It is killed, so it must sync its commit log before it answers."""
+    db = cassandra.Cassandra(settings={"commitlog_sync": "batch", "commitlog_sync_period": "0ms"})
+    try:
+        db.make_keyspace()
+        s = make_server(changes(db.settings_for("away")))
+        ledger = Ledger(connect, s, s)
+        ledger.flow(3)
+        db.stop(db.crashes)
+        ledger.flow(AWAY)
+        db.start()
+        ledger.flow(2)
+        ledger.stop()
+        written(s)
+        ledger.check()
+        s.stop()
+    finally:
+        db.close()
+
+
+class NodesOnCassandra(Nodes):
+    def storage(self):
+        return storage(self.db[0].settings_for("three", host=",".join(node.address for node in self.db)))
+
+
+@heavy
+def test_three_nodes_lose_one_of_three_cassandra_nodes(connect, online):
+    dbs = cassandra.cluster(3)
+    nodes = NodesOnCassandra(3, {"host_types": {"people": {"plugins": {"mam": {}}}}}, db=dbs)
+    try:
+        nodes.start().agree()
+        ledgers = [Ledger(connect, nodes[k], nodes[(k + 1) % 3]) for k in range(3)]
+        ledgers[0].flow(5)
+        dbs[1].stop(dbs[1].crashes)
+        ledgers[0].flow(20)
+        a, b = online(nodes[0], 1) + online(nodes[1], 1)       # transactions go on, too
+        assert talk(a, b, 2) == query(b).ids
+        for ledger in ledgers:
+            ledger.stop()
+        for s in nodes.servers:
+            written(s)
+        for ledger in ledgers:
+            ledger.check()
+        assert sum(metric(s, "cassandra_request_failures_total") for s in nodes.servers) > 0
+    finally:
+        nodes.close()
+        for db in dbs:
+            db.close()
