@@ -8,8 +8,8 @@ EXTRA_DIST += storage/cassandra/README.md $(cql_client) \
 cassandra_sources = storage/cassandra/cassandra.c storage/cassandra/conn.c storage/cassandra/delete.c \
 	storage/cassandra/inner.h storage/cassandra/layout.c storage/cassandra/lists.c \
 	storage/cassandra/read.c storage/cassandra/scan.c storage/cassandra/schema.c \
-	storage/cassandra/write.c storage/memory/words.h storage/sql/sql.c storage/sql/sql.h \
-	$(cql_client) $(remote_hosts)
+	storage/cassandra/tombstones.c storage/cassandra/write.c storage/memory/words.h \
+	storage/sql/sql.c storage/sql/sql.h $(cql_client) $(remote_hosts)
 
 plugin_PROGRAMS += modules/cassandra.so
 modules_cassandra_so_SOURCES = $(cassandra_sources)

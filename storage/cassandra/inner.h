@@ -221,6 +221,11 @@ enum mk_store_status op_query(struct mk_backend_conn *c, const struct mk_table *
 enum mk_store_status op_count(struct mk_backend_conn *c, const struct mk_table *t,
 	const struct mk_value *partition, const struct mk_range *range, uint64_t *out);
 
+/* ---- tombstones.c ---- */
+
+/* Looks at the reply to a forward read of s, and acts if that has met many tombstones. */
+void tombstones_cover(struct call *k, const struct slice *s, const struct cql_reply *reply);
+
 /* ---- write.c ---- */
 
 /* Adds the request for statements that change one place. s has room for one more. */

@@ -14,14 +14,9 @@
 #define GRACE_USEC (15 * MINUTE_USEC)
 #define SHARDS     16                  /* as in the statement OWNERS            */
 
-/* FNV-1a: all nodes and versions must agree on it. */
 static struct mk_value shard_of(struct mk_str owner)
 {
-	uint32_t hash = 2166136261u;
-
-	for (size_t i = 0; i < owner.n; i++)
-		hash = (hash ^ (unsigned char)owner.p[i]) * 16777619u;
-	return mk_int((hash >> 16) % SHARDS);
+	return mk_int((mk_fnv32(MK_FNV32_INIT, owner) >> 16) % SHARDS);
 }
 
 struct cached { _Atomic uint64_t *at; uint64_t value; };

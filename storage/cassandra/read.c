@@ -1,7 +1,7 @@
 /*
  * cassandra/read.c - rows by key, and ranges of an owner's rows
  *
- * Readers also tidy up: they remove the list entries of empty partitions, and cover runs of tombstones.
+ * Readers also remove the list entries of partitions that they find empty.
  */
 #include "inner.h"
 
@@ -191,32 +191,6 @@ static enum mk_store_status floors_apply(struct call *k, struct slice *s, uint32
 	return status;
 }
 
-/*
- * A table that is used as a queue has a tombstone for each row that was taken, and a read fails at 100,000 of
- * them. The server warns at 1,000. Then one tombstone replaces those before the first row. It is two
- * minutes old by either clock, so that it hides no write that is under way.
- */
-static void tombstones_cover(struct call *k, struct requests *tidy, const struct slice *s,
-	const struct cql_reply *reply, int64_t since)
-{
-	struct mk_value bounds[] = { bytes(s->from),
-		bytes(reply->rows != 0 ? cql_cell(reply, 0, 0) : s->to) };
-	struct requests r = { 0 };
-
-	if (reply->warning.n == 0 || memmem(reply->warning.p, reply->warning.n, "tombstone", 9) == NULL ||
-	    (reply->rows == 0 && reply->paging_state.n != 0) || s->place.layout->is_backdated)
-		return;
-	struct cql_request *q = request_add_one(k, &r,
-		(struct cql_statement){ .text = "SELECT toUnixTimestamp(now()) FROM system.local" });
-
-	if (run_reads(k, q, 1) != MK_STORE_OK || q->reply.rows == 0)
-		return;
-	int64_t server_ms = cql_integer(cql_cell(&q->reply, 0, 0));
-
-	request_add_one(k, tidy, statement_at(k, ROWS_DELETE, &s->place, 0, bounds, 2))->options.timestamp =
-		(server_ms > 0 && server_ms < since / 1000 ? server_ms * 1000 : since) - 2 * MINUTE_USEC;
-}
-
 static enum mk_store_status read_together(struct call *k, struct reading *r, struct slice *s, uint32_t n)
 {
 	const struct layout *l = r->layout;
@@ -233,13 +207,13 @@ static enum mk_store_status read_together(struct call *k, struct reading *r, str
 	}
 	if (status == MK_STORE_OK)
 		status = run_reads(k, pages.q, pages.n);
+	for (uint32_t i = 0; i < pages.n && !r->backward; i++)
+		tombstones_cover(k, &s[i], &pages.q[i].reply);
 	for (uint32_t i = 0; i < pages.n && status == MK_STORE_OK && r->n < r->limit; i++) {
 		const struct cql_reply *reply = &pages.q[i].reply;
 
 		if (s[i].is_whole && reply->rows == 0 && reply->paging_state.n == 0)
 			(l->has_periods ? lists_remove_period : lists_remove_owner)(k, &tidy, &s[i], since);
-		if (!r->backward)
-			tombstones_cover(k, &tidy, &s[i], reply, since);
 		status = slice_collect(k, r, &s[i], pages.q[i]);
 	}
 	if (status == MK_STORE_OK)

@@ -17,7 +17,7 @@ import time
 
 import pytest
 
-from mk import cassandra, certs, child, database, fence, name
+from mk import Timeout, cassandra, certs, child, database, fence, name, off, text
 from mk.cassandra import owner_key
 from mk.muc import Stage
 from mk.nodes import Nodes
@@ -211,6 +211,35 @@ def test_a_large_room_is_paged_after_its_oldest_half_was_purged(db, settings, ma
     assert query(stage.owner, rsm(50, before=page.ids[2]), to=room.jid).bodies == page.bodies[:2]
     assert query(stage.owner, rsm(50, before=""), to=room.jid).bodies[-1] == "n%d" % (n - 1)
     assert metric(s, "cassandra_rows_read_total") - before < 500
+
+
+@heavy
+@pytest.mark.parametrize("n", [2000, 101000], ids=["warning", "failure"])
+def test_tombstones_before_a_queue_are_covered(db, settings, make_server, connect, n):
+    """The server warns of 1,000 tombstones in a read, and fails it at 100,000."""
+    s = make_server({"storage": storage(settings),
+                     "host_types": {"people": {"plugins": {"mam": off("it would keep the message")}}}})
+    a, away = connect(s.account(), server=s), s.account()
+    place = settings["prefix"] + ":offline_message", owner_key(away.domain, away.user)
+    where = "WHERE space = ? AND owner = ? AND period = 0"
+    with db.session() as session:
+        for start in range(0, n, 1000):
+            session.batch(f"DELETE FROM meerkat.meerkat_rows USING TIMESTAMP 1 {where} AND key = ?",
+                          [(*place, cassandra.id_key(1000 + k)) for k in range(start, start + 1000)])
+    a.message(away.jid, "behind them")
+    written(s)
+
+    def arrives():
+        b = connect(away, server=s)
+        b.send("<presence/>")
+        try:
+            return text(b.until(lambda e: name(e) == "message"), "body") == "behind them"
+        except Timeout:
+            return b.kill()
+    until(arrives)
+    with db.session() as session:
+        session.query(f"SELECT key FROM meerkat.meerkat_rows {where}", *place)
+        assert not session.warnings
 
 
 @heavy

@@ -72,8 +72,7 @@ class Session:
             raise ConnectionResetError
         _, flags, _, opcode, size = struct.unpack(">BBhBi", header)
         self.rest = memoryview(self.file.read(size))
-        for _ in range(self.number(2) if flags & 8 else 0):      # warnings
-            self.take(self.number(2))
+        self.warnings = [self.take(self.number(2)) for _ in range(self.number(2) if flags & 8 else 0)]
         if opcode == 0:
             raise CqlError(self.number(4), self.take(self.number(2)).decode())
         return opcode, flags
