@@ -51,6 +51,12 @@ static bool has_failed(const struct cql_reply *reply)
 	return reply->opcode == CQL_ERROR && reply->error == CQL_READ_FAILURE;
 }
 
+static bool has_warned(const struct cql_reply *reply)
+{
+	return reply->opcode == CQL_RESULT && reply->warning.n != 0 &&
+		memmem(reply->warning.p, reply->warning.n, "tombstone", 9) != NULL;
+}
+
 /* After a read from `from` to `to`: the key up to which it has shown that there is no row. */
 static struct mk_str empty_until(const struct cql_reply *reply, struct mk_str from, struct mk_str to)
 {
@@ -78,8 +84,9 @@ static struct mk_str empty_start_find(struct call *k, const struct slice *s)
 		from = empty_until(&q->reply, from, to);
 		if (!mk_str_eq(from, to))
 			break;
-		too_far = mk_str_eq(to, too_far) ? s->to : too_far;
-		to = too_far;
+		/* Behind many tombstones, the rest may be readable. */
+		too_far = has_warned(&q->reply) ? s->to : too_far;
+		to = has_warned(&q->reply) ? too_far : key_between(k->arena, from, too_far);
 	}
 	return from;
 }
@@ -87,8 +94,7 @@ static struct mk_str empty_start_find(struct call *k, const struct slice *s)
 /* A range tombstone of this age would hide backdated rows that come late. Those tables have floors. */
 void tombstones_cover(struct call *k, const struct slice *s, const struct cql_reply *reply)
 {
-	bool is_warned = reply->opcode == CQL_RESULT && reply->warning.n != 0 &&
-		memmem(reply->warning.p, reply->warning.n, "tombstone", 9) != NULL;
+	bool is_warned = has_warned(reply);
 	struct requests r = { 0 };
 
 	if (s->place.layout->is_backdated || !(is_warned || has_failed(reply)))

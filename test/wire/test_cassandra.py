@@ -17,7 +17,7 @@ import time
 
 import pytest
 
-from mk import Timeout, cassandra, certs, child, database, fence, name, off, text
+from mk import Timeout, cassandra, certs, child, database, name, off, text
 from mk.cassandra import owner_key
 from mk.muc import Stage
 from mk.nodes import Nodes
@@ -151,16 +151,19 @@ def test_a_message_needs_no_transaction(settings, make_server, online):
 
 @heavy
 @pytest.mark.parametrize("how", ["retracted", "purged", "erased"])
-def test_a_replay_revives_no_text(db, settings, relay, make_server, online, connect, tmp_path, how):
+def test_a_replay_revives_no_text(db, settings, relay, make_server, online, connect, sm, tmp_path, how):
     """The journal of a moment when the message was not written yet is replayed after its text has gone."""
     s = make_server(changes(settings, search=True))
-    a, b = online(s, 2)
-    talk(a, b, 1, "before")
+    a, (b,) = sm(s.account(), s), online(s, 1)
+    a.login()
+    a.enable()
+    a.message(b.jid, "before0")
+    a.h(at_least=1)
     written(s)
     relay.refuse = True
     relay.cut()
     a.message(b.jid, "regretted", id_="first")
-    fence(a, b)
+    a.h(at_least=2)
     s.kill()
     shutil.copytree(s.path("data"), tmp_path / "data")
     relay.refuse = False
@@ -221,11 +224,13 @@ def test_tombstones_before_a_queue_are_covered(db, settings, make_server, connec
                      "host_types": {"people": {"plugins": {"mam": off("it would keep the message")}}}})
     a, away = connect(s.account(), server=s), s.account()
     place = settings["prefix"] + ":offline_message", owner_key(away.domain, away.user)
+    yesterday = int(time.time() * 1000) - DAY_MS
     where = "WHERE space = ? AND owner = ? AND period = 0"
     with db.session() as session:
         for start in range(0, n, 1000):
             session.batch(f"DELETE FROM meerkat.meerkat_rows USING TIMESTAMP 1 {where} AND key = ?",
-                          [(*place, cassandra.id_key(1000 + k)) for k in range(start, start + 1000)])
+                          [(*place, cassandra.id_key(cassandra.uid_at(yesterday + 100 * k)))
+                           for k in range(start, start + 1000)])
     a.message(away.jid, "behind them")
     written(s)
 
