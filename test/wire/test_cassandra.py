@@ -359,7 +359,7 @@ class Ledger:
 @heavy
 def test_nothing_is_lost_while_the_server_is_away(make_server, connect):
     """It is killed, so it must sync its commit log before it answers."""
-    db = cassandra.Cassandra(settings={"commitlog_sync": "batch", "commitlog_sync_period": "0ms"})
+    db = cassandra.Cassandra(settings=cassandra.SYNC_ALWAYS)
     try:
         db.make_keyspace()
         s = make_server(changes(db.settings_for("away")))

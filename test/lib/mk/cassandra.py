@@ -33,6 +33,7 @@ OPENS = ["java.base/" + p for p in (
     "jdk.internal.reflect", "jdk.internal.util.jar", "sun.nio.ch")] + [
     "jdk.management/com.sun.management.internal", "java.rmi/sun.rmi.registry", "java.rmi/sun.rmi.server",
     "java.management.rmi/com.sun.jmx.remote.internal.rmi"]
+SYNC_ALWAYS = {"commitlog_sync": "batch", "commitlog_sync_period": "0ms"}
 LOGGING = """<configuration><appender name="out" class="ch.qos.logback.core.ConsoleAppender">
 <encoder><pattern>%level %date %msg%n</pattern></encoder></appender>
 <root level="INFO"><appender-ref ref="out"/></root></configuration>"""
@@ -201,11 +202,13 @@ class Endpoint:
 
 class Cassandra(Database, Endpoint):
     """One node. seed: the first node of the cluster that it joins as 127.0.0.`number`. settings: of
-    cassandra.yaml. login, tls: what session() needs with these settings."""
+    cassandra.yaml. login, tls: what session() needs with these settings. is_tuned: Java compiles for speed,
+    which makes the start slow."""
 
     kind = "cassandra"
 
-    def __init__(self, seed=None, number=1, settings=None, login=None, tls=None, heap="512m", starts=True):
+    def __init__(self, seed=None, number=1, settings=None, login=None, tls=None, heap="512m", starts=True,
+                 is_tuned=False):
         self.jars = sorted(glob.glob(os.environ.get("MEERKAT_CASSANDRA_JARS", "/nonexistent") + "/*.jar"))
         if not self.jars:
             import pytest              # not needed by what is no test
@@ -213,7 +216,7 @@ class Cassandra(Database, Endpoint):
         Database.__init__(self, "mk-cassandra-")
         self.ports = seed.ports if seed else [Ports.take(), Ports.take()]
         Endpoint.__init__(self, f"127.0.0.{number}", self.ports[0][0], login, tls)
-        self.heap = heap
+        self.heap, self.is_tuned = heap, is_tuned
         with open(self.path("logback.xml"), "w") as f:
             f.write(LOGGING)
         with open(self.path("cassandra.yaml"), "w") as f:
@@ -248,8 +251,7 @@ class Cassandra(Database, Endpoint):
             "jdk.attach.allowAttachSelf": "true", "java.io.tmpdir": self.folder}
         return self.spawn(
             os.environ.get("MEERKAT_CASSANDRA_JAVA", "java"), "-Xms" + self.heap, "-Xmx" + self.heap,
-            "-XX:+UseSerialGC", "-XX:-UsePerfData",
-            *os.environ.get("MEERKAT_CASSANDRA_OPTIONS", "-XX:TieredStopAtLevel=1").split(),
+            "-XX:+UseSerialGC", "-XX:-UsePerfData", "-XX:TieredStopAtLevel=%d" % (4 if self.is_tuned else 1),
             "-javaagent:" + jamm, *(f"--add-opens={p}=ALL-UNNAMED" for p in OPENS),
             *(f"-D{name}={value}" for name, value in properties.items()), "-cp", ":".join(self.jars),
             "org.apache.cassandra.service.CassandraDaemon")
