@@ -106,8 +106,8 @@ static enum mk_store_status page_delete(struct call *k, struct deletion *d, stru
 	const struct mk_range *range = d->range;
 	uint32_t wanted = d->limit - d->n < PAGE_ROWS ? (uint32_t)(d->limit - d->n) : PAGE_ROWS;
 	struct reading r = { .layout = l, .equals = range->equals, .search = range->search,
-		.backward = range->backward, .is_keys_only = d->taken == NULL, .limit = wanted + 1, .arena = a,
-		.rows = mk_arena_alloc(k->arena, (wanted + 1) * sizeof(struct mk_row)) };
+		.backward = range->backward, .is_keys_only = d->taken == NULL, .limit = wanted + 1,
+		.arena = a, .rows = mk_arena_alloc(k->arena, (wanted + 1) * sizeof(struct mk_row)) };
 	enum mk_store_status s = read_owner(k, &r, d->owner,
 		*cursor != NULL && !range->backward ? *cursor : range->after,
 		*cursor != NULL && range->backward ? *cursor : range->before);

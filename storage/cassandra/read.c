@@ -5,7 +5,7 @@
  */
 #include "inner.h"
 
-#include "../memory/words.h"
+#include "../sql/words.h"
 
 #define FAN_OUT_MAX  32                /* slices that are read at once          */
 #define PERIODS_PAGE 64

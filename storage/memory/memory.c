@@ -11,8 +11,8 @@
 #include <meerkat/plugin.h>
 #include <meerkat/backend.h>
 
+#include "../sql/words.h"
 #include "skip.h"
-#include "words.h"
 
 struct mem_table {
 	struct mem_table *next;

@@ -1,10 +1,10 @@
 /*
- * memory/words.h - free text search in one row, for backends that have no index for it
+ * sql/words.h - free text search in one row, for backends that have no index for it
  *
  * Only ASCII letters match in either case. Pure functions; any thread.
  */
-#ifndef MEMORY_WORDS_H
-#define MEMORY_WORDS_H
+#ifndef SQL_WORDS_H
+#define SQL_WORDS_H
 
 #include <meerkat/store.h>
 
