@@ -52,7 +52,8 @@ struct redis_conf server_conf(const char *prefix)
 		snprintf(path, sizeof path, "%s/socket", folder);
 		start();
 	}
-	return (struct redis_conf){ .host = path, .port = 6379, .prefix = prefix, .timeout = 5000 };
+	return (struct redis_conf){ .target = { .host = path, .port = 6379, .timeout = 5000 },
+		.prefix = prefix };
 }
 
 void server_settle(void)
