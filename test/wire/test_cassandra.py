@@ -228,8 +228,8 @@ def test_tombstones_before_a_queue_are_covered(db, settings, make_server, connec
     where = "WHERE space = ? AND owner = ? AND period = 0"
     with db.session() as session:
         for start in range(0, n, 1000):
-            session.batch(f"DELETE FROM meerkat.meerkat_rows USING TIMESTAMP 1 {where} AND key = ?",
-                          [(*place, cassandra.id_key(cassandra.uid_at(yesterday + 100 * k)))
+            session.batch(f"DELETE FROM meerkat.meerkat_rows USING TIMESTAMP 1 {where} AND key = ?", place,
+                          [session.encoded(cassandra.id_key(cassandra.uid_at(yesterday + 100 * k)))
                            for k in range(start, start + 1000)])
     a.message(away.jid, "behind them")
     written(s)

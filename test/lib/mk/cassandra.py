@@ -90,24 +90,27 @@ class Session:
         return self.take(n) if n >= 0 else None
 
     @classmethod
-    def bound(cls, values):
+    def encoded(cls, *values):
         """Values are bytes, text or bigint."""
-        return struct.pack(">H", len(values)) + b"".join(cls.sized(
+        return b"".join(cls.sized(
             v.encode() if isinstance(v, str) else struct.pack(">q", v) if isinstance(v, int) else v)
             for v in values)
 
-    def batch(self, text, rows):
-        """Runs a statement for each list of values, in one request."""
+    def batch(self, text, first, rows):
+        """Runs a statement for each row, in one request.
+
+        Rows are encoded, and follow the values `first`."""
         self.request(9, self.sized(text.encode()))
         self.number(4)
         id_ = self.take(self.number(2))
-        start = struct.pack(">BH", 1, len(id_)) + id_
-        self.request(13, struct.pack(">BH", 1, len(rows)) + b"".join(start + self.bound(r) for r in rows) +
-                     struct.pack(">HB", 4, 0))
+        start = (struct.pack(">BH", 1, len(id_)) + id_ + struct.pack(">H", text.count("?")) +
+                 self.encoded(*first))
+        self.request(13, struct.pack(">BH", 1, len(rows)) + start + start.join(rows) + b"\0\4\0")
 
     def query(self, text, *values):
         """Runs a statement at QUORUM; the result is rows of bytes."""
-        self.request(7, self.sized(text.encode()) + struct.pack(">HB", 4, 3) + self.bound(values))
+        self.request(7, self.sized(text.encode()) + struct.pack(">HBH", 4, 3, len(values)) +
+                     self.encoded(*values))
         if self.number(4) != 2:
             return []
         flags, columns = self.number(4), self.number(4)
@@ -181,10 +184,11 @@ class Endpoint:
                     enumerate(map(uid_at, times)), lambda pair: (pair[1] >> 51, pair[0] // 500)):
                 s.query(f"UPDATE {KEYSPACE}.meerkat_periods SET listed = 1 WHERE space = ? AND owner = ? "
                         "AND period = ?", space, owner, period)
+                place = s.encoded(space, owner, period)
                 s.batch(f"UPDATE {KEYSPACE}.meerkat_timed_rows USING TIMESTAMP 1 SET version = 1, c0 = ?, "
                         "c1 = ?, c2 = ?, c3 = ? WHERE space = ? AND owner = ? AND period = ? AND key = ?",
-                        [(b"\1far@example.net", 0, len(message), message % k, space, owner, period,
-                          id_key(id_)) for k, id_ in part])
+                        (b"\1far@example.net", 0, len(message)),
+                        [s.sized(message % k) + place + s.sized(id_key(id_)) for k, id_ in part])
 
     def archive_texts(self, prefix, after):
         """For each id above `after`, whether each of its rows has the text."""
@@ -248,6 +252,8 @@ class Cassandra(Database, Endpoint):
             "cassandra-foreground": "yes", "logback.configurationFile": self.path("logback.xml"),
             "cassandra.skip_wait_for_gossip_to_settle": 0, "cassandra.ring_delay_ms": 1000,
             "cassandra.superuser_setup_delay_ms": 0, "cassandra.auth_bcrypt_gensalt_log2_rounds": 4,
+            # Otherwise a node that starts before its seed gives up after ring_delay_ms.
+            "cassandra.allow_unsafe_join": "true",
             "jdk.attach.allowAttachSelf": "true", "java.io.tmpdir": self.folder}
         return self.spawn(
             os.environ.get("MEERKAT_CASSANDRA_JAVA", "java"), "-Xms" + self.heap, "-Xmx" + self.heap,
@@ -283,10 +289,14 @@ def cluster(count):
     for node in nodes:
         node.wait()
     deadline = time.monotonic() + START_TIMEOUT
-    while any(len(node.cql("SELECT peer FROM system.peers")) < count - 1 for node in nodes):
-        assert time.monotonic() < deadline, nodes[0].log()
-        time.sleep(0.5)
+
+    def until_each_has(text, rows):
+        while any(len(node.cql(text)) < rows for node in nodes):
+            assert time.monotonic() < deadline, nodes[0].log()
+            time.sleep(0.5)
+    until_each_has("SELECT peer FROM system.peers", count - 1)
     nodes[0].make_keyspace(replicas=count)
+    until_each_has(f"SELECT keyspace_name FROM system_schema.keyspaces WHERE keyspace_name = '{KEYSPACE}'", 1)
     return nodes
 
 
