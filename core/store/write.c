@@ -278,18 +278,30 @@ static bool shares_turn(const struct mk_store_backend *b, const struct mk_write 
 	return x->table == y->table && mk_values_equal(x->row, y->row, mk_owner_columns(i));
 }
 
+/* One call for each turn, also if the rows of owners alternate. Each owner's rows keep their order. */
 static enum mk_store_status append_in_turns(struct mk_store *st, struct mk_store_backend *b,
 	const struct mk_write *w, uint32_t n)
 {
 	enum mk_store_status s = MK_STORE_OK;
 
-	for (uint32_t from = 0, end; from < n && s == MK_STORE_OK; from = end) {
-		end = b->caps & MK_CAP_SERIAL_CONDITIONS ? from + 1 : n;
-		while (end < n && shares_turn(b, &w[from], &w[end]))
-			end++;
-		s = call_backend(st, b, mk_table_find(w[from].table), w + from, end - from, NULL);
-		s = after_steps(s, from > 0);
+	if (n == 0)
+		return s;
+	if (!(b->caps & MK_CAP_SERIAL_CONDITIONS))
+		return call_backend(st, b, mk_table_find(w->table), w, n, NULL);
+	struct mk_write *turn = mk_alloc(2 * (size_t)n * sizeof *turn), *rest = turn + n;
+	for (const struct mk_write *from = w; n > 0 && s == MK_STORE_OK; from = rest) {
+		uint32_t taken = 0, left = 0;
+
+		for (uint32_t x = 0; x < n; x++)
+			if (x == 0 || shares_turn(b, turn, &from[x]))
+				turn[taken++] = from[x];
+			else
+				rest[left++] = from[x];
+		s = call_backend(st, b, mk_table_find(turn->table), turn, taken, NULL);
+		s = after_steps(s, from != w);
+		n = left;
 	}
+	mk_free(turn);
 	return s;
 }
 
