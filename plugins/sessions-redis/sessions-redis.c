@@ -135,9 +135,11 @@ static int unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *s, 
 
 static void add_to_snapshot(struct mk_inst *i, struct mk_session *s, void *all)
 {
+	/* The queue is written after the snapshot, and may end with an older state of this session. */
+	if (mk_session_slot_peek(s, slot) != NULL)
+		note_if_changed(i, s);
 	int *last = mk_session_slot(s, slot);
 
-	(void)i;
 	*last = state_of(s);
 	changes_add(all, s, *last);
 }
