@@ -136,6 +136,14 @@ Requires:       %{name}%{?_isa} = %{version}-%{release}
 Lets Meerkat keep chosen tables in Redis or Valkey, mirror its sessions there,
 and put events into a stream.
 
+%package riak
+Summary:        Storage in Riak KV for the XMPP server Meerkat
+Requires:       %{name}%{?_isa} = %{version}-%{release}
+
+%description riak
+Lets Meerkat keep accounts, contacts, vCards, private data, privacy lists and
+offline messages in Riak KV or OpenRiak.
+
 %package sasl
 Summary:        Accounts of Kerberos or saslauthd for the XMPP server Meerkat
 Requires:       %{name}%{?_isa} = %{version}-%{release}
@@ -197,6 +205,7 @@ for plugin in %{buildroot}%{plugindir}/*.so; do
     case $name in
     cassandra) ;;
     events-nats | events-rabbitmq | events-redis | ldap | mysql | opensearch | pgsql | redis | sasl | sessions-redis | shared-roster | sql) ;;
+    riak) ;;
     *) printf '%{plugindir}/%%s.so\n%{_mandir}/man7/meerkat-%%s.7*\n' "$name" "$name" ;;
     esac
 done >plugins.files
@@ -298,6 +307,10 @@ fi
 %{_mandir}/man7/meerkat-redis.7*
 %{plugindir}/sessions-redis.so
 %{_mandir}/man7/meerkat-sessions-redis.7*
+
+%files riak
+%{plugindir}/riak.so
+%{_mandir}/man7/meerkat-riak.7*
 
 %files sasl
 %{plugindir}/sasl.so

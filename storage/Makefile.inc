@@ -9,6 +9,7 @@ include storage/mysql/Makefile.inc
 include storage/redis/Makefile.inc
 include storage/opensearch/Makefile.inc
 include storage/cassandra/Makefile.inc
+include storage/riak/Makefile.inc
 
 if HAVE_CMOCKA
 # The suite for backends from elsewhere. They find the interface in the program, as in meerkatd.

@@ -252,8 +252,8 @@ DATABASES = {
   mod_last.backend = "riak"
   mod_mam.backend = "riak"
 """, ["auth: [ internal ]", "  accounts: riak\n", "  offline: riak\n",
-      "riak: { host: kv.test, user: chat, password: secret }"],
-        ["import riak://", "connection.port", "archives go to the default backend"]),
+      "riak: { host: kv.test, port: 8087, user: chat, password: secret }"],
+        ["import riak://", "bucket type meerkat", "archives go to the default backend"]),
     "redis": ("""sm_backend = "redis"
 [outgoing_pools.redis.default.connection]
   host = "cache.test"

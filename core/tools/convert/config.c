@@ -466,8 +466,8 @@ static struct database {
 	{ "elasticsearch", "elastic", "opensearch", "host=host port=port",
 		"Meerkat needs OpenSearch, or Elasticsearch from 7.10 on; "
 		"'meerkatctl import elasticsearch://HOST' brings the archives", false },
-	{ "riak", "riak", "riak", "address=host user=user password=password",
-		"Meerkat uses Riak's HTTP port, 8098 unless you name another; "
+	{ "riak", "riak", "riak", "address=host port=port user=user password=password",
+		"create and activate the bucket type meerkat; "
 		"'meerkatctl import riak://HOST' brings the data", false },
 	{ "redis", "redis", "sessions-redis", "host=host port=port database=database username=user "
 		"password=password",

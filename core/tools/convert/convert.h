@@ -238,6 +238,7 @@ bool convert_remote(const char *url);
 /* The readers. Each adds all rows by sorted_row and record_*, or calls fail. */
 void cassandra_read(const struct remote *r);
 void elasticsearch_read(const struct remote *r);
+void riak_read(const struct remote *r);
 
 /* ---- sql.c, dump.c ------------------------------------------------------------------------------ */
 

@@ -32,6 +32,8 @@ static const struct reader {
 #ifdef WITH_CURL
 	{ "elasticsearch", 9200, "index room_index", elasticsearch_read },
 #endif
+	{ "riak", 8087, "users_type rosters_type vcard_type private_type last_type offline_type "
+		"privacy_lists_type privacy_defaults_type archive_type", riak_read },
 	{ NULL, 0, NULL, NULL },
 };
 

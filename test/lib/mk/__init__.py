@@ -28,6 +28,7 @@ terminal.py programs in a terminal, and what a person types there
 database.py what tests do to a database server; postgres.py, mariadb.py and redis.py start one
 cassandra.py  starts nodes of Cassandra, and asks them
 opensearch.py  starts OpenSearch, and asks it
+riak.py     a stand-in for Riak
 """
 
 from .client import Client, StreamClosed, StreamError, Timeout, AuthFailed, fence, settled

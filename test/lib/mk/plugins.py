@@ -37,6 +37,7 @@ NOT_RUN = {
     **dict.fromkeys(("memory", "mysql", "pgsql", "redis"), "MEERKAT_TEST_STORAGE chooses the backend"),
     "cassandra": "MEERKAT_TEST_STORAGE chooses the backend",
     "opensearch": "MEERKAT_TEST_STORAGE chooses the backend",
+    "riak": "MEERKAT_TEST_STORAGE chooses the backend",
 }
 
 BASIC = ("blocking", "carbons", "disco", "fast", "message", "muc", "offline", "ping", "presence", "roster",
