@@ -24,7 +24,7 @@ LONG_CASES = "*expir*,*over_years,*eight_threads*,*versions_make*,*whole_batches
 
 
 def storage(settings, features=FEATURES, default="sqlite"):
-    return {"storage": {"default": default, "search": default, **dict.fromkeys(features, "riak"),
+    return {"storage": {"default": default, **dict.fromkeys(features, "riak"),
                         "backends": {"riak": settings}}}
 
 
@@ -112,7 +112,7 @@ def test_an_erasure_leaves_no_object(db, make_server, connect):
 
 
 @mk.without("invite", why="it takes part in registration")
-@pytest.mark.parametrize("count", [1, 2])
+@pytest.mark.parametrize("count", [1, pytest.param(2, marks=pytest.mark.heavy)])
 def test_concurrent_registrations_of_one_name_have_one_winner(db, make_server, count):
     """Each write is slow, so without turns all writers would find the name free."""
     config = {"host_types": {"people": {"plugins": {"register": {"registration": True, "per_address": 0}}}}}
