@@ -359,6 +359,7 @@ static void test_defaults_are_those_of_S_09(void **state)
 	assert_int_equal(l->keepalive_ms, 0);
 	assert_int_equal(l->turn_bytes, 65536);
 	assert_int_equal(l->turn_stanzas, 100);
+	assert_int_equal(l->account_share, 20);
 	assert_int_equal(l->hash_rate, 200);
 	assert_int_equal(l->wrong_passwords, 20);
 	assert_string_equal(c->data_dir, "/var/lib/meerkat");

@@ -82,6 +82,7 @@ struct mk_config_limits {              /* limits: (reliability.md S-09)     */
 	int64_t keepalive_ms;          /* whitespace to an idle client; 0 = off */
 	int64_t idle_timeout_ms;       /* no byte from it; 0 = off              */
 	int64_t turn_bytes, turn_stanzas;
+	int64_t account_share;         /* per cent of a core; 0 = off           */
 	int64_t stanza_rate, stanza_burst;     /* per session; 0 = off          */
 	int64_t byte_rate, byte_burst;         /* per connection; 0 = off       */
 	int64_t peer_stanza_rate, peer_stanza_burst;   /* per stream of a server or component */

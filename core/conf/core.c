@@ -141,6 +141,9 @@ static const struct mk_conf_item limits_items[] = {
 	INT(C, "turn_stanzas", limits.turn_stanzas, LIVE, "100", "1..10000",
 		"Stanzas of a connection that are handled before others have their turn; "
 		"fewer if they take long."),
+	INT(C, "account_share", limits.account_share, LIVE, "20", "0..100",
+		"Per cent of one core that an account may use while others wait; writes to disk count, too. "
+		"Beyond it, the server reads its input more slowly. 0: no limit."),
 	INT(C, "stanza_rate", limits.stanza_rate, LIVE, "0", "0..1000000",
 		"Stanzas per second of a session. 0: no limit."),
 	INT(C, "stanza_burst", limits.stanza_burst, LIVE, "0", "0..10000000",

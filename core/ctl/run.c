@@ -428,7 +428,7 @@ static void asked_begin(struct mk_inst *i, struct asked *a)
 	uint64_t previous = mk_cause_swap(a->asker.account != NULL ? a->asker.account->bare_hash : mk_cause);
 
 	a->wait = mk_wait_begin(i, asked_tell, a, asked_free);
-	mk_pool_submit(mk_cmd_pool, &a->job);
+	mk_pool_submit_new(mk_cmd_pool, &a->job);
 	mk_cause_swap(previous);
 }
 

@@ -1,4 +1,4 @@
-libcore_a_SOURCES += core/loop/cause.c core/loop/cause.h
+libcore_a_SOURCES += core/loop/budget.c core/loop/budget.h core/loop/cause.c core/loop/cause.h
 libcore_a_SOURCES += \
 	core/loop/defer.c core/loop/defer.h \
 	core/loop/job.c core/loop/job.h core/loop/mailbox.c core/loop/mailbox.h \
@@ -21,7 +21,11 @@ core_loop_worker_test_SOURCES = core/loop/worker_test.c
 core_loop_worker_test_CPPFLAGS = $(TEST_CPPFLAGS)
 core_loop_worker_test_CFLAGS = $(TEST_CFLAGS)
 core_loop_worker_test_LDADD = $(TEST_LIBS)
-check_PROGRAMS += core/loop/cause_test
+check_PROGRAMS += core/loop/budget_test core/loop/cause_test
+core_loop_budget_test_SOURCES = core/loop/budget_test.c
+core_loop_budget_test_CPPFLAGS = $(TEST_CPPFLAGS)
+core_loop_budget_test_CFLAGS = $(TEST_CFLAGS)
+core_loop_budget_test_LDADD = $(TEST_LIBS)
 core_loop_cause_test_SOURCES = core/loop/cause_test.c
 core_loop_cause_test_CPPFLAGS = $(TEST_CPPFLAGS)
 core_loop_cause_test_CFLAGS = $(TEST_CFLAGS)

@@ -143,6 +143,16 @@ void mk_cause_remove(uint64_t cause, enum mk_pending kind)
 	pthread_mutex_unlock(&lock);
 }
 
+bool mk_cause_has_pending(uint64_t cause)
+{
+	bool has;
+
+	pthread_mutex_lock(&lock);
+	has = find(cause) != NULL;
+	pthread_mutex_unlock(&lock);
+	return has;
+}
+
 unsigned mk_cause_room(uint64_t cause)
 {
 	unsigned room = usual_window(cause);

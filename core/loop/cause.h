@@ -34,6 +34,7 @@ void mk_cause_note_fan_out(uint64_t cause, unsigned fan_out);
 enum mk_pending { MK_PENDING_JOB, MK_PENDING_PARCEL };
 void mk_cause_add(uint64_t cause, enum mk_pending kind);
 void mk_cause_remove(uint64_t cause, enum mk_pending kind);
+bool mk_cause_has_pending(uint64_t cause);
 
 /* True if another account has had pending work within the last second. */
 bool mk_cause_has_rivals(uint64_t cause);

@@ -6,9 +6,11 @@
  */
 #include <meerkat/log.h>
 #include "base/assert.h"
+#include "base/clock.h"
 #include "base/map.h"
 #include "base/metric.h"
 #include "base/thread.h"
+#include "loop/budget.h"
 #include "loop/cause.h"
 #include "loop/job.h"
 #include "loop/quiesce.h"
@@ -64,10 +66,14 @@ static void back_from_pool(struct mk_msg *m)
 {
 	const struct mk_job *j = MK_CONTAINER(m, struct mk_job, msg);
 	uint64_t cause = j->cause;
-	unsigned of_run = j->fan_out, before = mk_fan_out;
+	unsigned of_run = j->fan_out, before = mk_fan_out, fan_out;
+	mk_usec began = mk_now_usec();
 
+	mk_budget_note_job(cause, j->since, began);
 	job_back(m);
-	mk_cause_note_fan_out(cause, of_run + mk_fan_out - before);
+	fan_out = of_run + mk_fan_out - before;
+	mk_budget_charge(cause, mk_now_usec() - began + (mk_usec)fan_out * MK_COST_DELIVERY);
+	mk_cause_note_fan_out(cause, fan_out);
 	mk_cause_remove(cause, MK_PENDING_JOB);
 }
 
@@ -85,6 +91,16 @@ void mk_job_end(struct mk_job *j)
 	mk_worker_post(j->home, &j->msg);
 }
 
+/* CPU time and not the clock's: an account must not pay for a slow database, or for waiting behind others. */
+static mk_usec cpu_since_last_job(void)
+{
+	static _Thread_local mk_usec used;
+	mk_usec before = used;
+
+	used = mk_clock_cpu_ns() / 1000;
+	return used - before;
+}
+
 static void run(struct mk_pool *p, struct mk_job *j, void *data)
 {
 	struct mk_worker *home = j->home;
@@ -94,6 +110,7 @@ static void run(struct mk_pool *p, struct mk_job *j, void *data)
 	mk_cause = j->cause;
 	mk_fan_out = 0;
 	j->run(j, data);
+	mk_budget_charge(mk_cause, cpu_since_last_job());
 	if (has_done) {                        /* else j may be gone        */
 		j->fan_out = mk_fan_out;
 		j->msg.fn = back_from_pool;
@@ -140,6 +157,8 @@ static struct flow *flow_of(struct mk_pool *p, const struct mk_job *j)
 
 static bool may_admit(const struct mk_pool *p, const struct flow *f)
 {
+	if (f->admitted > 0 && mk_budget_is_paced(f->node.hash, mk_now_usec()))
+		return false;
 	return f->admitted < p->max / 2 || (f->admitted < p->max && !mk_cause_has_rivals(f->node.hash));
 }
 
@@ -299,6 +318,32 @@ void mk_pool_submit(struct mk_pool *p, struct mk_job *j)
 		pthread_cond_signal(&p->cond);
 	if (is_short)
 		mk_log(NULL, MK_WARN, "a job thread could not be started", "pool=%s", p->name);
+}
+
+struct delayed {
+	struct mk_task task;
+	struct mk_pool *pool;
+	struct mk_job *job;
+	uint64_t cause;
+};
+
+static void submit_delayed(struct mk_task *t)
+{
+	struct delayed *d = MK_CONTAINER(t, struct delayed, task);
+	uint64_t previous = mk_cause_swap(d->cause);
+
+	mk_pool_submit(d->pool, d->job);
+	mk_cause_swap(previous);
+	mk_free(d);
+}
+
+void mk_pool_submit_new(struct mk_pool *p, struct mk_job *j)
+{
+	struct delayed *d = mk_alloc(sizeof *d);
+
+	*d = (struct delayed){ .task.run = submit_delayed, .pool = p, .job = j, .cause = mk_cause };
+	if (!mk_budget_wait(d->cause, &d->task))
+		submit_delayed(&d->task);
 }
 
 unsigned mk_pool_queued(struct mk_pool *p)

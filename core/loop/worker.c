@@ -11,6 +11,7 @@
 #include "base/assert.h"
 #include "base/metric.h"
 #include "base/thread.h"
+#include "loop/budget.h"
 #include "loop/defer.h"
 #include "loop/quiesce.h"
 #include "loop/worker.h"
@@ -260,6 +261,7 @@ int mk_workers_start(unsigned n, void (*init)(struct mk_worker *w),
 	worker_init = init;
 	worker_fini = fini;
 	ready = 0;
+	mk_budgets_suspend(false);
 	atomic_store(&hearing, ALL);
 	atomic_store(&jobs_away, 0);
 	atomic_store(&is_stopping, false);
@@ -464,6 +466,7 @@ static void hear(enum hearing what)
 {
 	uint64_t steps = 0;
 
+	mk_budgets_suspend(what != ALL);
 	atomic_store(&hearing, what);
 	for (unsigned i = 0; i < mk_worker_count; i++)
 		mk_mailbox_kick(&workers[i]->w.mailbox);

@@ -23,6 +23,7 @@
 #include "ctl/ctl.h"
 #include "ctl/server.h"
 #include "domain/domain.h"
+#include "loop/budget.h"
 #include "loop/worker.h"
 #include "main/notify.h"
 #include "net/handshake.h"
@@ -617,6 +618,7 @@ void mk_app_stop(void)
 	mk_upgrade_cancel();
 	mk_app.serves = false;
 	mk_calls_refuse();
+	mk_budgets_stop();
 	if (mk_app.ctl)
 		mk_ctl_stop();
 	mk_app_stop_listeners(drains);

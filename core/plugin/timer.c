@@ -8,6 +8,7 @@
 
 #include <meerkat/fair.h>
 #include "base/cluster_ops.h"
+#include "loop/budget.h"
 #include "loop/cause.h"
 #include "store/store.h"
 #include "base/ban.h"
@@ -128,8 +129,8 @@ static void own_done(struct mk_job *j)
 	mk_free(o);
 }
 
-void mk_job(struct mk_inst *i, void (*fn)(struct mk_inst *, struct mk_store *, void *),
-	void (*done)(struct mk_inst *, void *), void *data)
+static void own_submit(struct mk_inst *i, void (*fn)(struct mk_inst *, struct mk_store *, void *),
+	void (*done)(struct mk_inst *, void *), void *data, void (*submit)(struct mk_pool *, struct mk_job *))
 {
 	struct own_job *o;
 
@@ -146,7 +147,13 @@ void mk_job(struct mk_inst *i, void (*fn)(struct mk_inst *, struct mk_store *, v
 	o->data = data;
 	o->job.run = own_run;
 	o->job.done = own_done;
-	mk_pool_submit(i->pool, &o->job);
+	submit(i->pool, &o->job);
+}
+
+void mk_job(struct mk_inst *i, void (*fn)(struct mk_inst *, struct mk_store *, void *),
+	void (*done)(struct mk_inst *, void *), void *data)
+{
+	own_submit(i, fn, done, data, mk_pool_submit);
 }
 
 void mk_job_for(struct mk_inst *i, const struct mk_jid *account,
@@ -155,8 +162,13 @@ void mk_job_for(struct mk_inst *i, const struct mk_jid *account,
 {
 	uint64_t previous = mk_cause_swap(account != NULL ? mk_jid_hash(account) : 0);
 
-	mk_job(i, fn, done, data);
+	own_submit(i, fn, done, data, mk_pool_submit_new);
 	mk_cause_swap(previous);
+}
+
+void mk_job_count_file(size_t bytes, unsigned syncs)
+{
+	mk_budget_charge(mk_cause, (mk_usec)(bytes / MK_FILE_BYTES_PER_USEC) + (mk_usec)syncs * MK_COST_WRITE);
 }
 
 /* ---- mk_worker_ask --------------------------------------------------------------- */

@@ -4,6 +4,7 @@
 #include "session/parcel.h"
 
 #include "base/assert.h"
+#include "loop/budget.h"
 #include "loop/cause.h"
 #include "session/busy.h"
 #include "session/tables.h"
@@ -124,10 +125,12 @@ static __attribute__((noinline)) void run_watched(struct mk_parcel *p)
 void mk_parcel_run(struct mk_parcel *p)
 {
 	uint64_t previous = mk_cause_swap(p->cause);
+	unsigned made = mk_fan_out;
 
 	if (MK_UNLIKELY(mk_is_watched()))
 		run_watched(p);
 	else
 		run(p);
+	mk_budget_charge_fan_out(mk_cause, mk_fan_out - made);
 	mk_cause_swap(previous);
 }

@@ -30,6 +30,8 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "base/metric.h"
+#include "loop/budget.h"
+#include "loop/cause.h"
 #include "base/ban.h"
 
 #define APPEND_BATCH   32000
@@ -351,6 +353,7 @@ static void enqueue(struct mk_store_backend *b, struct mk_append_row *row)
 	atomic_fetch_add_explicit(&queued_bytes, (int64_t)row->bytes, memory_order_relaxed);
 	atomic_fetch_add(&b->append_queued, 1);
 	mk_metric_bump(b->metric_queued, 1);
+	mk_budget_charge_rows(mk_cause, 1, row->bytes);
 	pthread_mutex_lock(&b->append_lock);
 	mk_list_push(&b->append_rows, &row->node);
 	b->append_last++;

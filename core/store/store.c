@@ -15,6 +15,8 @@
 #include "store/turns.h"
 #include "base/log.h"
 #include "base/metric.h"
+#include "loop/budget.h"
+#include "loop/cause.h"
 #include "base/ban.h"
 
 #define BREAKER_FIRST   (100 * 1000)   /* usec it stays open at first ...   */
@@ -816,6 +818,7 @@ static enum mk_store_status written(const struct mk_table_info *i, const struct 
 	uint32_t columns, enum mk_store_status s)
 {
 	mk_login_reads_written(i, key, columns);
+	mk_budget_charge(mk_cause, MK_COST_WRITE);
 	return s;
 }
 

@@ -10,6 +10,8 @@
 
 #include <meerkat/backoff.h>
 
+#include "loop/budget.h"
+#include "loop/cause.h"
 #include "base/ban.h"
 
 #define CONDITIONS (MK_NEED_CONDITIONS | MK_NEED_HOME_CONDITIONS)
@@ -28,6 +30,20 @@ static enum mk_store_status after_steps(enum mk_store_status s, bool has_written
 
 /* ---- one call of the backend --------------------------------------------------------------- */
 
+static void charge_account(const struct mk_write *w, uint32_t n)
+{
+	size_t bytes = 0;
+
+	for (uint32_t x = 0; x < n; x++) {
+		uint32_t columns = w[x].op == MK_WRITE_PUT ? mk_table_find(w[x].table)->columns : 0;
+
+		for (uint32_t c = 0; c < columns; c++)
+			bytes += mk_value_str(&w[x].row[c]).n;
+	}
+	mk_budget_charge(mk_cause, MK_COST_WRITE);
+	mk_budget_charge_rows(mk_cause, n, bytes);
+}
+
 /* i: of the first row. If turns apply to it, all rows have its owner. failed_out NULL: it is an append. */
 static enum mk_store_status call_backend(struct mk_store *st, struct mk_store_backend *b,
 	const struct mk_table_info *i, const struct mk_write *w, uint32_t n, uint32_t *failed_out)
@@ -45,6 +61,7 @@ static enum mk_store_status call_backend(struct mk_store *st, struct mk_store_ba
 		s = mk_store_leave_at(st, i, w->row, MK_OP_WRITE, began,
 			b->be->write(conn, w, n, failed_out));
 	mk_turn_end(&turn);
+	charge_account(w, n);
 	return s;
 }
 
@@ -430,6 +447,7 @@ enum mk_store_status mk_add(struct mk_store *st, const struct mk_table *t, const
 	if (conn == NULL)
 		return MK_STORE_RETRY;
 	s = b->be->add(conn, t, key, c, n, sum_out);
+	mk_budget_charge(mk_cause, MK_COST_WRITE);
 	mk_login_reads_written(i, key, i->keys);
 	return mk_store_leave_at(st, i, key, MK_OP_ADD, began, s);
 }

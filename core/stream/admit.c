@@ -6,6 +6,9 @@
  * wait, and admits a few each time that it has passed through the queue. So the number of logins under way
  * stays small, each of them is quick, and they begin at the rate at which they end.
  *
+ * Clients also wait while limits.preauth_total is reached by logins that make progress. If each new client
+ * closed the oldest login at once, a crowd that tries again could keep all of its members out for ever.
+ *
  * Each worker has its own list.
  */
 #include "stream/stream.h"
@@ -19,6 +22,7 @@
 #include "base/ban.h"
 
 #define ADMITTED_AT_ONCE 8
+#define RECHECK_MS 100                 /* whether the oldest login has stalled  */
 #define PATIENCE_USEC 1000000          /* after so long, a client may have given up */
 
 struct arrival {
@@ -35,6 +39,7 @@ static _Thread_local struct {
 	struct mk_list list;           /* oldest first; valid if count > 0      */
 	uint32_t count;
 	struct mk_task task;
+	struct mk_wtimer timer;        /* runs instead while there is no room   */
 } waiting = { .task.run = admit_some };
 
 uint32_t mk_admission_waiting(void) { return waiting.count; }
@@ -67,10 +72,27 @@ static void take_first(bool may_admit)
 	mk_free(a);
 }
 
+static void recheck(struct mk_wtimer *t)
+{
+	(void)t;
+	mk_defer(&waiting.task);
+}
+
+void mk_admission_has_room(void)
+{
+	if (waiting.count > 0)
+		mk_defer(&waiting.task);
+}
+
 static void admit_some(struct mk_task *t)
 {
-	for (int i = 0; i < ADMITTED_AT_ONCE && waiting.count > 0; i++)
+	for (int i = 0; i < ADMITTED_AT_ONCE && waiting.count > 0; i++) {
+		if (mk_preauth_is_busy()) {
+			mk_wtimer_start(&waiting.timer, RECHECK_MS, recheck);
+			return;
+		}
 		take_first(true);
+	}
 	if (waiting.count > 0)
 		mk_defer(t);
 }
@@ -79,7 +101,7 @@ void mk_admit(struct mk_acceptor *c, int fd, const struct mk_addr *peer)
 {
 	struct arrival *a;
 
-	if (!mk_deferred_any()) {
+	if (!mk_deferred_any() && waiting.count == 0 && !mk_preauth_is_busy()) {
 		mk_stream_new(c, fd, peer);
 		return;
 	}
@@ -98,4 +120,5 @@ void mk_admission_close_all(void)
 	while (waiting.count > 0)
 		take_first(false);
 	mk_defer_cancel(&waiting.task);
+	mk_wtimer_stop(&waiting.timer);
 }

@@ -8,6 +8,7 @@
 #include "stream/stream.h"
 
 #include "base/cluster_ops.h"
+#include "loop/budget.h"
 #include "loop/cause.h"
 #include "xml/plain.h"
 #include "base/ban.h"
@@ -186,6 +187,7 @@ static void on_early_element(struct mk_stream *st, const char *p, size_t n)
 	struct mk_arena *a = mk_arena_new();
 	struct mk_elem *e;
 
+	st->login->stepped = mk_self->now;
 	if (mk_parse_secret(MK_NS_CLIENT, mk_stream_seed(st), a, p, n, &e) < 0)
 		mk_stream_fail(st, "not-well-formed", NULL);
 	else if (!mk_stream_is_framed(st) || !on_frame(st, e))
@@ -230,6 +232,7 @@ static void on_read(struct mk_stream *st, struct mk_stanza *s, struct mk_elem *e
 		mk_stanza_unref(&s);
 		mk_stream_fail(st, "not-authorized", NULL);
 	}
+	mk_budget_charge_fan_out(mk_cause, mk_fan_out - made);
 	cost += (mk_fan_out - made) / FAN_OUT_PER_COST;
 	if (was_bound && st->phase == MK_PHASE_BOUND &&
 	    mk_share_is_used(&st->share, mk_cause, cost + bytes / BYTES_PER_COST))

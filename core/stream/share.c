@@ -10,6 +10,7 @@
 #include <poll.h>
 #include "base/map.h"
 #include "base/metric.h"
+#include "loop/budget.h"
 #include "loop/cause.h"
 #include "loop/job.h"
 #include "store/store.h"
@@ -42,6 +43,8 @@ struct sender {
 	struct mk_task task;
 	struct mk_wtimer timer;
 	struct mk_msg has_room;
+	struct mk_task has_budget;
+	bool has_waited_for_budget;    /* for the next part                     */
 	/* the last part */
 	uint16_t n;                    /* its stanzas, then those of the next   */
 	uint8_t generations;
@@ -72,6 +75,8 @@ static uint16_t within_limit(int64_t n)
 
 static uint16_t allowance(uint64_t cause, int64_t stanzas)
 {
+	if (MK_UNLIKELY(mk_budget_is_paced(cause, mk_self->now)))
+		return MK_STANZA_COST;
 	return within_limit(cause != 0 ? least(stanzas, mk_cause_room(cause)) : stanzas) * MK_STANZA_COST;
 }
 
@@ -112,6 +117,7 @@ static void behind_routing(struct mk_task *t)
 		return;
 	}
 	mk_list_remove(&x->before.node);
+	mk_budget_charge(x->cause, x->all_usec);
 	x->n = within_limit(least((int64_t)x->n * PART_USEC / (x->first_usec + 1),
 		(int64_t)x->n * FAN_OUT_USEC / (x->all_usec + 1)));
 }
@@ -166,6 +172,22 @@ static bool waits_for_room(struct sender *x)
 	count_pause();
 	mk_wtimer_start(&x->timer, PROGRESS_MS, check_progress);
 	return true;
+}
+
+static void has_budget(struct mk_task *t)
+{
+	struct sender *x = MK_CONTAINER(t, struct sender, has_budget);
+
+	x->has_waited_for_budget = true;
+	mk_worker_at_turn_end(&x->task);
+}
+
+static bool waits_for_budget(struct sender *x)
+{
+	bool has_waited = x->has_waited_for_budget;
+
+	x->has_waited_for_budget = false;
+	return !has_waited && mk_budget_wait(x->cause, &x->has_budget);
 }
 
 /* A job and not a timer, because timers stand still during an upgrade, which waits for the streams. */
@@ -228,7 +250,7 @@ static void next_part(struct mk_task *t)
 	if (mk_list_linked(&x->behind.node)) {         /* the run queue was longer than a turn */
 		mk_worker_at_turn_end(t);
 	} else if (!mk_list_empty(&x->waiters)) {
-		if (x->cause != 0 && (waits_for_room(x) || waits_for_rows(x)))
+		if (x->cause != 0 && (waits_for_room(x) || waits_for_rows(x) || waits_for_budget(x)))
 			return;
 		read_part(x);
 		mk_worker_at_turn_end(t);
@@ -250,7 +272,7 @@ void mk_share_wait(struct mk_share *s, uint64_t cause, void (*go_on)(struct mk_s
 		x = mk_alloc(sizeof *x);
 		*x = (struct sender){ .cause = cause, .task.run = next_part, .has_room.fn = has_room,
 			.n = FIRST_STANZAS, .before.run = before_routing, .behind.run = behind_routing,
-			.least_rows = INT64_MAX, .least_bytes = INT64_MAX };
+			.has_budget.run = has_budget, .least_rows = INT64_MAX, .least_bytes = INT64_MAX };
 		mk_list_init(&x->waiters);
 		mk_map_insert(&senders, &x->node, key);
 	}

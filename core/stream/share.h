@@ -4,8 +4,8 @@
  * A stream may bring a few stanzas in a turn without a look at the clock. The rest comes in parts. An
  * account gets one part per turn, however many streams it has. The time that it took to read and to route
  * one part decides how many stanzas the next one has; limits.turn_stanzas is the most. A part is put off
- * while the account's window of pending work is full (loop/cause.h), and while the rows that it has added to
- * the write-behind queue would delay other accounts.
+ * while the account's window of pending work is full (loop/cause.h), while the rows that it has added to
+ * the write-behind queue would delay other accounts, and while it is in debt (loop/budget.h).
  *
  * `cause` is the stream's account. With 0, the stream has a share of its own, and only time limits it.
  */

@@ -9,6 +9,7 @@
 #include "base/cluster_ops.h"
 #include "base/log.h"
 #include "base/metric.h"
+#include "loop/budget.h"
 #include "loop/defer.h"
 #include "loop/worker.h"
 #include "net/limit.h"
@@ -20,6 +21,9 @@
 #include "base/ban.h"
 
 #define NEWCOMER_MS 5000               /* of a session that began among other logins */
+/* A login need not make room for a new client until it has taken no step for so long, or is so old. */
+#define STALLED_USEC 2000000
+#define LOGIN_USEC 10000000
 
 static _Thread_local struct mk_list preauth;   /* oldest first              */
 static _Thread_local uint32_t preauth_n;
@@ -83,6 +87,7 @@ void mk_limits_set(const struct mk_config_limits *l)
 	if (old != NULL)
 		mk_quiesce(mk_free, (void *)old);
 	mk_account_set_hash_rate(l->hash_rate);
+	mk_budgets_set_share(l->account_share);
 	mk_backlog_limit(l->backlog_bytes, l->backlog_total_bytes);
 	if (mk_stream_metrics.open == 0) {                /* before there are workers      */
 		mk_account_ends = account_ends;
@@ -121,6 +126,24 @@ bool mk_preauth_exceeds_limit(uint32_t count)
 	int64_t total = mk_limits()->preauth_total;
 
 	return total > 0 && count > (uint32_t)total / mk_worker_count;
+}
+
+static struct mk_stream *oldest_preauth(void)
+{
+	return MK_CONTAINER(mk_list_first(&preauth), struct mk_login, list)->stream;
+}
+
+bool mk_preauth_is_busy(void)
+{
+	const struct mk_stream *st;
+
+	if (preauth_n == 0 || !mk_preauth_exceeds_limit(preauth_n + 1))
+		return false;
+	st = oldest_preauth();
+	if (mk_self->now - st->login->began >= LOGIN_USEC)
+		return false;
+	return mk_self->now - st->login->stepped < STALLED_USEC || (st->flags & MK_ST_BLOCKED) ||
+	       mk_conn_is_deferred(st->conn);
 }
 
 uint32_t mk_streams_logging_in(void)
@@ -231,6 +254,7 @@ static void preauth_leave(struct mk_stream *st)
 	mk_list_remove(&st->login->list);
 	preauth_n--;
 	mk_limit_waited(&st->peer);
+	mk_admission_has_room();
 }
 
 void mk_stream_note(struct mk_stream *st, const char *name, const char *text)
@@ -269,6 +293,7 @@ static void login_free(struct mk_stream *st)
 	}
 	st->login = NULL;
 	mk_list_remove(&l->list);
+	mk_list_remove(&l->at_home.node);
 	mk_wtimer_stop(&l->timer);
 	mk_free(l->from);
 	for (struct mk_note *note = l->notes, *next; note != NULL; note = next) {
@@ -689,7 +714,7 @@ static void begin(struct mk_stream *st, struct mk_acceptor *c, const struct mk_a
 	atomic_fetch_add(&c->refs, 1);
 	st->acceptor = c;
 	st->peer = *peer;
-	st->last_in = mk_self->now;
+	st->last_in = st->login->began = st->login->stepped = mk_self->now;
 	mk_metric_bump(mk_stream_metrics.open, 1);
 	mk_wtimer_start(&st->login->timer, mk_limits()->auth_timeout_ms, auth_timeout);
 }
@@ -703,12 +728,8 @@ static void begin_unknown(struct mk_stream *st, struct mk_acceptor *c, const str
 	mk_list_push(&preauth, &st->login->list);
 	preauth_n++;
 	/* Full: the oldest that has not authenticated makes room (S-09). */
-	if (mk_preauth_exceeds_limit(preauth_n)) {
-		struct mk_list *n = mk_list_first(&preauth);
-		struct mk_stream *oldest = MK_CONTAINER(n, struct mk_login, list)->stream;
-		if (oldest != st)
-			mk_stream_fail(oldest, "resource-constraint", NULL);
-	}
+	if (mk_preauth_exceeds_limit(preauth_n) && oldest_preauth() != st)
+		mk_stream_fail(oldest_preauth(), "resource-constraint", NULL);
 }
 
 struct mk_stream *mk_stream_new(struct mk_acceptor *c, int fd, const struct mk_addr *peer)
@@ -756,13 +777,27 @@ struct mk_stream *mk_stream_new_guest(struct mk_link *l, struct mk_acceptor *c,
 	return st;
 }
 
+static void go_on_at_home(struct mk_task *t)
+{
+	const struct mk_login *l = MK_CONTAINER(t, struct mk_login, at_home);
+
+	mk_budget_charge(l->stream->jid->bare_hash, MK_COST_LOGIN);
+	l->arrived(l->stream);
+}
+
 static void at_home(struct mk_stream *st, void (*fn)(struct mk_stream *st))
 {
-	mk_list_push(&loose, &st->login->list);
+	struct mk_login *l = st->login;
+
+	mk_list_push(&loose, &l->list);
+	l->arrived = fn;
+	l->at_home.run = go_on_at_home;
 	if (is_ending)                 /* it was on its way when the others were told */
 		mk_stream_fail(st, "system-shutdown", NULL);
+	else if (mk_budget_wait(st->jid->bare_hash, &l->at_home))
+		mk_stream_block(st);
 	else
-		fn(st);
+		go_on_at_home(&l->at_home);
 }
 
 static void at_other_worker(struct mk_stream *st)

@@ -98,6 +98,8 @@ struct mk_login {
 	char *from;                    /* of the header, or NULL                */
 	struct mk_note *notes;
 	void (*arrived)(struct mk_stream *st); /* at home, after a move         */
+	struct mk_task at_home;        /* calls that, when the account may go on */
+	mk_usec began, stepped;        /* when it was admitted; its last step before login */
 	uint16_t attempts;             /* failed ones, in thirds: sasl.c        */
 	bool has_extra_time;           /* its timer was renewed                 */
 	uint8_t inline_waits;          /* a bind waits by mk_inline_wait        */
@@ -236,6 +238,8 @@ bool mk_streams_are_ending(void);
 uint32_t mk_streams_preauth(void);
 /* Whether so many connections that have not logged in exceed this worker's part of limits.preauth_total. */
 bool mk_preauth_exceeds_limit(uint32_t count);
+/* Whether a new client would exceed that limit, and the oldest login must not be closed for it yet. */
+bool mk_preauth_is_busy(void);
 /* As mk_conn_ops.may_defer. */
 bool mk_stream_may_defer(struct mk_stream *st, bool has_ended);
 /* Closed, but their last bytes are not written yet. */
@@ -247,6 +251,8 @@ void mk_streams_worker_fini(struct mk_worker *w);
 /* admit.c; all of it concerns this worker */
 /* mk_stream_new, now or when the worker has time for another login. */
 void mk_admit(struct mk_acceptor *c, int fd, const struct mk_addr *peer);
+/* A connection has stopped counting for limits.preauth_total. */
+void mk_admission_has_room(void);
 uint32_t mk_admission_waiting(void);
 /* Whether more clients wait than half of limits.preauth_total allows. */
 bool mk_admission_is_full(void);

@@ -111,6 +111,7 @@ static void write_out(struct mk_inst *i, struct mk_store *st, void *data)
 
 	(void)st;
 	p->has_run = true;
+	mk_job_count_file(p->out.n, 0);
 	while (at < p->out.n) {
 		ssize_t n = write(p->fd, p->out.p + at, p->out.n - at);
 		if (n < 0 && errno == EINTR)
@@ -130,6 +131,7 @@ static void finish(struct mk_inst *i, struct mk_store *st, void *data)
 	struct put *p = data;
 
 	p->has_run = true;
+	mk_job_count_file(0, 2);       /* the file and its folder               */
 	p->err = check_account(st, p);
 	if (p->err == 0)
 		p->err = upload_finish(i, st, &p->slot, p->fd);

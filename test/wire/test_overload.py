@@ -1,5 +1,7 @@
 """A server that has more to do than it can: clients wait, and are not turned away or disconnected."""
 
+import select
+
 from mk import NS
 from mk.process import freeze, thaw
 from mk.tlsbind import client_hello
@@ -22,6 +24,25 @@ def test_a_crowd_waits_instead_of_pushing_out_those_who_came_first(make_server, 
         thaw(s.pid)
     assert [c.sock.recv(1) for c in crowd] == [TLS_HANDSHAKE] * len(crowd)
     assert "\nmeerkat_clients_waiting 0\n" in s.ctl("metrics").stdout
+
+
+def test_a_login_that_makes_progress_is_not_closed_for_a_new_client(make_server, connect):
+    """Otherwise a crowd that is larger than limits.preauth_total would never get in."""
+    s = make_server({"limits": {"preauth_total": 2}, "server": {"workers": 1}})
+    accounts, established = [s.account() for _ in range(3)], connect(s.account(), server=s)
+    first, second, late = (connect(server=s) for _ in accounts)
+    first.account, second.account, late.account = accounts
+    first.connect(s.port_plain).open()
+    second.connect(s.port_plain).open()
+    late.connect(s.port_plain).send(late.stream_header())
+    for _ in range(3):
+        established.ping()
+    assert not select.select([late.sock], [], [], 0)[0]
+    first.plain()
+    first.bind()
+    assert late.sock.recv(1)
+    second.plain()
+    second.bind()
 
 
 def test_an_acknowledgement_that_the_server_has_not_read_is_not_overdue(make_server, sm):

@@ -1,9 +1,12 @@
 """One account sends at line rate: the short form of test/bench/abuse, and the back-pressure behind it."""
 
 import os
+import contextlib
 import select
+import sqlite3
 import subprocess
 import sys
+import time
 
 import pytest
 
@@ -30,6 +33,69 @@ def test_more_requests_than_the_window_are_all_answered_in_order(account, connec
     for c in sessions:
         answers = [c.until(lambda e: name(e) == "iq") for _ in range(300)]
         assert [(a.get("id"), a.get("type")) for a in answers] == [(str(k), "result") for k in range(300)]
+
+
+STORE = "<iq type='set' id='%d'><query xmlns='jabber:iq:private'><x xmlns='urn:example'>%d</x></query></iq>"
+
+
+class Rivals:
+    """A busy account, whose 40 writes exceed what it can have saved, and another one."""
+
+    WRITES = 40
+
+    def __init__(self, make_server, connect, share):
+        self.server = make_server({"limits": {"account_share": share}, "storage": {"default": "sqlite"}})
+        self.busy, self.other = (connect(self.server.account(), server=self.server) for _ in range(2))
+
+    def make_other_wait(self):
+        time.sleep(0.2)                # until its earlier work is paid for
+        with contextlib.closing(sqlite3.connect(self.server.path("data", "meerkat.db"))) as db:
+            db.execute("BEGIN IMMEDIATE")
+            self.other.send(STORE % (0, time.monotonic_ns()))
+            time.sleep(0.05)
+        assert self.other.answer("0").get("type") == "result"
+
+    def begin_writes(self):
+        self.busy.send("".join(STORE % (k, time.monotonic_ns()) for k in range(self.WRITES)))
+
+    def end_writes(self):
+        answers = [self.busy.until(lambda e: name(e) == "iq") for _ in range(self.WRITES)]
+        assert [(a.get("id"), a.get("type")) for a in answers] == [
+            (str(k), "result") for k in range(self.WRITES)]
+
+    def is_delayed(self):
+        return "\nmeerkat_account_delays_total " in self.server.ctl("metrics").stdout
+
+    def until_delayed(self, meanwhile=lambda: None):
+        """Several times, since on a slow machine the other account may count as busy, too."""
+        for _ in range(20):
+            self.make_other_wait()
+            self.begin_writes()
+            is_delayed = self.is_delayed()
+            if is_delayed:
+                meanwhile()
+            self.end_writes()
+            if is_delayed:
+                return
+        pytest.fail("the account was never delayed")
+
+
+def test_an_account_beyond_its_share_is_delayed_and_loses_nothing(make_server, connect):
+    r = Rivals(make_server, connect, 5)
+    r.until_delayed(lambda: connect(r.busy.account, server=r.server).ping())
+
+
+def test_without_a_share_nobody_is_delayed(make_server, connect):
+    r = Rivals(make_server, connect, 0)
+    r.make_other_wait()
+    r.begin_writes()
+    r.end_writes()
+    assert not r.is_delayed()
+
+
+def test_a_delayed_account_stays_connected_in_an_upgrade(make_server, connect):
+    r = Rivals(make_server, connect, 5)
+    r.until_delayed(lambda: r.server.ctl("upgrade"))
 
 
 def test_http_requests_of_an_account_wait_for_those_in_progress():
