@@ -3,7 +3,8 @@
  *
  * A login costs as much as a hundred messages, and thousands may begin at once. Such work waits here, in
  * order, and each turn does a small part of it. So an established session waits for one part, however
- * long the queue is. A worker that is behind with its other work does less, but at least one task.
+ * long the queue is. A worker that is behind with its other work, or whose last turn was long, does less,
+ * but at least one task.
  *
  * Deferred tasks come from sockets, so a hushed worker does not run them. Each worker has its own queue.
  */

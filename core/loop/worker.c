@@ -18,6 +18,7 @@
 
 #define LAST_ROUNDS 4                  /* while stopping: each may have so many turns */
 #define LAST_TURNS 2000
+#define LONG_TURN_USEC 4000            /* the next turn then does less deferred work */
 
 struct own {
 	struct mk_worker w;            /* first                                 */
@@ -25,6 +26,7 @@ struct own {
 	struct mk_watch kick;
 	pthread_t thread;
 	bool is_started;
+	mk_usec last_turn_usec;
 	uint64_t hushed_steps;         /* what it did while hushed              */
 };
 
@@ -157,7 +159,7 @@ static bool turn(struct own *o, bool may_wait)
 		mk_wheel_run(&w->wheel, w->now);
 		mk_poll_run(&w->poll);
 		if (hears == ALL && mk_deferred_any())
-			mk_deferred_run(mk_worker_is_behind());
+			mk_deferred_run(mk_worker_is_behind() || o->last_turn_usec > LONG_TURN_USEC);
 	}
 	messages = run_mailbox(w);
 	if (MK_UNLIKELY(hears == NOTHING))
@@ -173,7 +175,8 @@ static bool turn(struct own *o, bool may_wait)
 	atomic_store_explicit(&w->turns, atomic_load_explicit(&w->turns, memory_order_relaxed) + 1,
 	                      memory_order_relaxed);
 	mk_quiet_pass(&o->quiet);
-	mk_metric_see(turn_metric, mk_now_usec() - w->now);
+	o->last_turn_usec = mk_now_usec() - w->now;
+	mk_metric_see(turn_metric, o->last_turn_usec);
 	return any;
 }
 

@@ -232,6 +232,8 @@ void mk_client_stanza(struct mk_stream *st, struct mk_session *ses, struct mk_st
 	struct mk_jid *to = NULL;
 
 	mk_metric_bump(mk_stream_metrics.in[s->kind], 1);
+	if (MK_UNLIKELY(st->conn->is_newcomer) && s->kind == MK_MESSAGE)
+		st->conn->is_newcomer = false;
 	if (given->from != NULL && !is_own(st, given->from->value)) {
 		mk_stanza_unref(&s);
 		mk_stream_fail(st, "invalid-from", NULL);

@@ -21,6 +21,7 @@
 #include "base/ban.h"
 
 #define NEWCOMER_MS 5000               /* of a session that began among other logins */
+#define CROWD_MS 120000                /* the same, while work is still deferred */
 /* A login need not make room for a new client until it has taken no step for so long, or is so old. */
 #define STALLED_USEC 2000000
 #define LOGIN_USEC 10000000
@@ -668,8 +669,9 @@ static void soon(struct mk_conn *c, unsigned step)
 
 /*
  * Most of a login's work follows the bind: roster, presence, joins. So a session that began among other
- * logins stays a newcomer for some seconds. While an end waits, stanzas still go to the dead connection.
- * That loses nothing only if the session keeps them for a resumption.
+ * logins stays a newcomer for some seconds, and longer in a crowd, where each of these steps waits. Its first
+ * message ends that (client.c). While an end waits, stanzas still go to the dead connection. That loses
+ * nothing only if the session keeps them for a resumption.
  */
 bool mk_stream_may_defer(struct mk_stream *st, bool has_ended)
 {
@@ -680,7 +682,7 @@ bool mk_stream_may_defer(struct mk_stream *st, bool has_ended)
 	if (has_ended)
 		return st->session->flags & MK_SES_RESUMABLE;
 	age_ms = mk_wall_ms() - st->session->since_ms;
-	st->conn->is_newcomer = age_ms >= 0 && age_ms < NEWCOMER_MS;
+	st->conn->is_newcomer = age_ms >= 0 && age_ms < (mk_deferred_any() ? CROWD_MS : NEWCOMER_MS);
 	return st->conn->is_newcomer;
 }
 
