@@ -23,7 +23,7 @@
 
 /* Estimates for work that is done later, for many accounts together, or by the disk. */
 #define MK_COST_DELIVERY 2
-#define MK_COST_LOGIN 500
+#define MK_COST_LOGIN 2000
 #define MK_COST_WRITE 1000             /* a transaction, with its sync          */
 #define MK_COST_ROW 50
 #define MK_ROW_BYTES_PER_USEC 32

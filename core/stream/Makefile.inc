@@ -11,4 +11,9 @@ core_stream_share_test_SOURCES = core/stream/share_test.c
 core_stream_share_test_CPPFLAGS = $(TEST_CPPFLAGS)
 core_stream_share_test_CFLAGS = $(TEST_CFLAGS)
 core_stream_share_test_LDADD = $(TEST_LIBS)
+check_PROGRAMS += core/stream/stream_test
+core_stream_stream_test_SOURCES = core/stream/stream_test.c
+core_stream_stream_test_CPPFLAGS = $(TEST_CPPFLAGS)
+core_stream_stream_test_CFLAGS = $(TEST_CFLAGS)
+core_stream_stream_test_LDADD = $(TEST_LIBS)
 endif
