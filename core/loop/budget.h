@@ -1,12 +1,12 @@
 /*
  * loop/budget.h - how much of the server's time an account may use while others wait
  *
- * Work is charged to its cause (cause.h) in microseconds. An account earns limits.account_share of the time
- * that passes, and can save what it earns in 200 ms. It is busy when half of that is used, and in debt when all
- * of it is. This matters only while others wait: a job of an account that is not busy was late within the last
- * 10 s, and such an account has had a job within the last second. Then a busy account is paced: its work begins
- * one piece at a time, and not at all during a debt. Work that has begun goes on, because it may hold what
- * others need.
+ * Work is charged to its cause (cause.h) in microseconds. An account earns limits.account_share of the
+ * time that passes, and can save what it earns in 200 ms. It is busy when half of that is used, and in
+ * debt when all of it is. This matters only while others wait: a job of an account that is not busy was
+ * late within the last 10 s, and such an account has had a job within the last second. Then a busy
+ * account is paced: its work begins one piece at a time, and not at all during a debt. Work that has
+ * begun goes on, because it may hold what others need.
  *
  * Any thread may call these functions, unless they say otherwise.
  */
@@ -58,9 +58,9 @@ bool mk_budget_is_paced(uint64_t cause, mk_usec now);
 /* How long the account's new work should wait; 0: not at all. */
 mk_usec mk_budget_delay(uint64_t cause, mk_usec now);
 
-/* False if new work may begin now. Otherwise t runs on this worker when it may. The tasks of an account run in
- * order. While it is paced, each also waits up to 100 ms for its pending work, whose cost is not known before
- * it ends. Workers only. */
+/* False if new work may begin now. Otherwise t runs on this worker when it may. The tasks of an account
+ * run in order. While it is paced, each also waits up to 100 ms for its pending work, whose cost is not
+ * known before it ends. Workers only. */
 bool mk_budget_wait(uint64_t cause, struct mk_task *t);
 
 /* While workers hear no timers, nothing may wait here: the waiting tasks run at once. Main thread. */

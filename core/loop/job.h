@@ -34,8 +34,8 @@ struct mk_pool *mk_pool_new(const char *name, unsigned threads,
 void mk_pool_free(struct mk_pool **p);
 /* From a worker (done runs there) or, with done NULL, from any thread. */
 void mk_pool_submit(struct mk_pool *p, struct mk_job *j);
-/* The same for a job with a done that begins new work for the current cause. It first waits while that account
- * is in debt (budget.h). */
+/* The same for a job with a done that begins new work for the current cause. It first waits while that
+ * account is in debt (budget.h). */
 void mk_pool_submit_new(struct mk_pool *p, struct mk_job *j);
 /* A job without a pool: from mk_job_begin (on a worker) it counts as under way, and after mk_job_end
  * (any thread) its done runs on that worker. run is not used. */

@@ -168,7 +168,7 @@ void mk_job_for(struct mk_inst *i, const struct mk_jid *account,
 
 void mk_job_count_file(size_t bytes, unsigned syncs)
 {
-	mk_budget_charge(mk_cause, (mk_usec)(bytes / MK_FILE_BYTES_PER_USEC) + (mk_usec)syncs * MK_COST_WRITE);
+	mk_budget_charge(mk_cause, (mk_usec)(bytes / MK_FILE_BYTES_PER_USEC + (size_t)syncs * MK_COST_WRITE));
 }
 
 /* ---- mk_worker_ask --------------------------------------------------------------- */

@@ -18,8 +18,8 @@ MK_API void mk_job_for(struct mk_inst *i, const struct mk_jid *account,
 	void (*fn)(struct mk_inst *i, struct mk_store *st, void *data),
 	void (*done)(struct mk_inst *i, void *data), void *data);
 
-/* Since 1.64. In a job that has written to files: counts that for the job's account. CPU time and the calls of
- * store.h are counted anyway. */
+/* Since 1.64. In a job that has written to files: counts that for the job's account. CPU time and the
+ * calls of store.h are counted anyway. */
 MK_API void mk_job_count_file(size_t bytes, unsigned syncs);
 
 MK_END_DECLS
