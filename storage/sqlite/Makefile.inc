@@ -1,7 +1,8 @@
 sqlite_sources = storage/sqlite/append.c storage/sqlite/conn.c storage/sqlite/ops.c \
 	storage/sqlite/schema.c storage/sqlite/sqlite.c storage/sqlite/sqlite.h storage/sqlite/sweep.c \
 	storage/sqlite/shrink.c storage/sqlite/writer.c storage/sql/call.c storage/sql/call.h storage/sql/ops.h \
-	storage/sql/sql.c storage/sql/sql.h storage/sqlite/damage.c storage/sqlite/damage.h storage/sqlite/wal.c
+	storage/sql/sql.c storage/sql/sql.h storage/sqlite/damage.c storage/sqlite/damage.h storage/sqlite/wal.c \
+	storage/sql/fts5.c storage/sql/fts5.h
 
 plugin_PROGRAMS += modules/sqlite.so
 modules_sqlite_so_SOURCES = $(sqlite_sources)

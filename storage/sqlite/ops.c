@@ -9,6 +9,8 @@
 
 #include <stdlib.h>
 
+#include "../sql/fts5.h"
+
 #define RUN 4                          /* keys for which walking is tried       */
 #define FAR 4                          /* rows between two of them: too many    */
 
@@ -124,35 +126,11 @@ static enum mk_store_status rows_read(struct mk_backend_conn *c, sqlite3_stmt *s
 	return MK_STORE_OK;
 }
 
-/* Words as FTS5 wants them, "a"* "b"*: of mk_alloc; NULL if there are none. In double quotes
- * they are strings, not operators; they hold no quote themselves. The star finds what begins
- * so, too. */
-static char *words_of(const struct mk_range *r)
-{
-	size_t o = 0;
-
-	if (r->search == NULL)
-		return NULL;
-	char *words = mk_alloc(4 * strlen(r->search) + 4);
-	words[o++] = '"';
-	for (const char *p = r->search; *p != '\0'; p++) {
-		if (*p == ' ') {
-			memcpy(words + o, "\"* \"", 4);
-			o += 4;
-		} else {
-			words[o++] = *p;
-		}
-	}
-	words[o++] = '"';
-	words[o++] = '*';
-	return words;
-}
-
 enum mk_store_status op_query(struct mk_backend_conn *c, const struct mk_table *t,
 	const struct mk_value *partition, const struct mk_range *r, struct mk_arena *a,
 	struct mk_rows *out)
 {
-	char *words = words_of(r);
+	char *words = fts5_words(r);
 	struct sql_call q;
 
 	call_range(&q, t, STMT_ROWS, partition, r, words, (int64_t)r->limit + 1);
@@ -166,7 +144,7 @@ enum mk_store_status op_query(struct mk_backend_conn *c, const struct mk_table *
 enum mk_store_status op_count(struct mk_backend_conn *c, const struct mk_table *t,
 	const struct mk_value *partition, const struct mk_range *r, uint64_t *out)
 {
-	char *words = words_of(r);
+	char *words = fts5_words(r);
 	enum mk_store_status status;
 	struct sql_call q;
 
@@ -320,7 +298,7 @@ static enum mk_store_status erased(struct mk_backend_conn *c, struct range_reque
 static enum mk_store_status erase_run(struct mk_backend_conn *c, struct request *r)
 {
 	struct range_request *q = (struct range_request *)r;
-	char *words = words_of(q->range);
+	char *words = fts5_words(q->range);
 	struct sql_call e;
 
 	call_range(&e, q->t, STMT_ERASE, q->partition, q->range, words, q->range->limit);

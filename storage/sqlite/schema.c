@@ -6,16 +6,7 @@
  */
 #include "sqlite.h"
 
-static void search(struct sql_gen *g, const struct mk_table *t)
-{
-	sql_add(g, "_rowid IN (SELECT rowid FROM ");
-	sql_name(g, t->name, ".fts");
-	sql_add(g, " WHERE ");
-	sql_name(g, t->name, ".fts");
-	sql_add(g, " MATCH ");
-	sql_param(g);
-	sql_add(g, ")");
-}
+#include "../sql/fts5.h"
 
 const struct sql_dialect sqlite_dialect = {
 	.quote = '"',
@@ -24,68 +15,10 @@ const struct sql_dialect sqlite_dialect = {
 	.table_tail = " WITHOUT ROWID",
 	.append_tail = " ON CONFLICT DO NOTHING",
 	.append_from = ROWS_TABLE,
-	.search = search,
+	.search = fts5_search,
 	.rowid_type = "INTEGER PRIMARY KEY",
 	.names_index = true,
 };
-
-/* prefix."a", prefix."b" of the SEARCH columns, each after a comma. */
-static void search_columns(struct sql_gen *g, const struct mk_table *t, const char *prefix)
-{
-	for (const struct mk_column *c = t->columns; c->name != NULL; c++)
-		if (c->flags & MK_COL_SEARCH) {
-			sql_add(g, ", ");
-			sql_add(g, prefix);
-			sql_name(g, c->name, NULL);
-		}
-}
-
-/* INSERT INTO "t.fts" of the old or the new row, for a trigger. */
-static void fts_change(struct sql_gen *g, const struct mk_table *t, bool removes)
-{
-	sql_add(g, " INSERT INTO ");
-	sql_name(g, t->name, ".fts");
-	sql_add(g, " (");
-	if (removes) {
-		sql_name(g, t->name, ".fts");
-		sql_add(g, ", ");
-	}
-	sql_add(g, "rowid");
-	search_columns(g, t, "");
-	sql_add(g, removes ? ") VALUES ('delete', old._rowid" : ") VALUES (new._rowid");
-	search_columns(g, t, removes ? "old." : "new.");
-	sql_add(g, ");");
-}
-
-static void fts_trigger(struct sql_gen *g, const struct mk_table *t, const char *suffix,
-	const char *when, bool removes, bool adds)
-{
-	sql_add(g, "; CREATE TRIGGER ");
-	sql_name(g, t->name, suffix);
-	sql_add(g, when);
-	sql_name(g, t->name, NULL);
-	sql_add(g, " BEGIN");
-	if (removes)
-		fts_change(g, t, true);
-	if (adds)
-		fts_change(g, t, false);
-	sql_add(g, " END");
-}
-
-/* The index of words holds no second copy of the text. */
-static void fts_create(struct sql_gen *g, const struct mk_table *t)
-{
-	sql_add(g, "CREATE VIRTUAL TABLE ");
-	sql_name(g, t->name, ".fts");
-	sql_add(g, " USING fts5(content=");
-	sql_name(g, t->name, NULL);
-	sql_add(g, ", content_rowid='_rowid', tokenize='unicode61'");
-	search_columns(g, t, "");
-	sql_add(g, ")");
-	fts_trigger(g, t, ".fts_insert", " AFTER INSERT ON ", false, true);
-	fts_trigger(g, t, ".fts_delete", " AFTER DELETE ON ", true, false);
-	fts_trigger(g, t, ".fts_update", " AFTER UPDATE ON ", true, true);
-}
 
 static int failed(struct mk_backend_conn *c, const struct mk_table *t, struct mk_diag *d)
 {
@@ -155,7 +88,7 @@ static int create(struct mk_backend_conn *c, const struct mk_table *t, struct mk
 		}
 	if (rc == SQLITE_OK && s.has_search) {
 		sql_begin(&c->gen, &sqlite_dialect);
-		fts_create(&c->gen, t);
+		fts5_create(&c->gen, t);
 		rc = run(c);
 	}
 	if (rc == SQLITE_OK)
