@@ -18,6 +18,7 @@ libcluster_a_SOURCES = cluster/env.h \
 	cluster/node/libevent.h cluster/node/listen.c cluster/node/pipe.c cluster/node/pipe.h cluster/node/relay.c \
 	cluster/node/inherit.c cluster/node/local.h cluster/node/lookup.c cluster/node/open.c cluster/node/peers.c \
 	cluster/node/requests.c cluster/node/view.c \
+	cluster/node/tunnel.c cluster/node/tunnel.h cluster/node/tunnels.c cluster/node/tunnels.h \
 	cluster/wire/control.c cluster/wire/control.h cluster/wire/field.c cluster/wire/field.h \
 	cluster/wire/frame.c cluster/wire/frame.h cluster/wire/types.h
 libcluster_a_SOURCES += cluster/adapter/healing.c cluster/adapter/reconcile.c cluster/adapter/reconcile.h

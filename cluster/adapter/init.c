@@ -14,6 +14,7 @@
 #include "cluster/node/exchange.h"
 #include "cluster/node/heartbeat.h"
 #include "cluster/node/id.h"
+#include "cluster/node/tunnels.h"
 #include "cluster/proxy/proxy.h"
 #include "ctl/cmd.h"
 #include "route/nodes.h"
@@ -162,6 +163,10 @@ static const struct mk_cluster_ops ops = {
 	.node_table_restored = mk_node_table_restored,
 	.certificates_choose = mk_certificates_choose,
 	.certificates_commit = mk_certificates_commit,
+	.tunnels_open = mk_tunnels_open,
+	.tunnels_listen = mk_tunnels_listen,
+	.tunnels_dial = mk_tunnels_dial,
+	.tunnels_close = mk_tunnels_close,
 	.node_name = mk_node_name,
 	.each_peer = mk_adapter_each_peer,
 	.is_up = mk_adapter_is_up,

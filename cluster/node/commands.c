@@ -12,6 +12,7 @@
 #include "ctl/commands/commands.h"
 #include "route/nodes.h"
 #include "store/backup_paths.h"
+#include "store/replicated.h"
 #include "base/ban.h"
 
 #define PORT 5290
@@ -36,6 +37,15 @@ static bool lacks_replicas(const struct mk_node_seen *n)
 	int peer = n->is_here || n->state != MK_MEMBER_ALIVE ? MK_NODE_NONE : mk_node_named(mk_strz(n->name));
 
 	return peer >= 0 && !mk_node_knows(peer, MK_REPLICAS_SINCE);
+}
+
+static void describe_database(struct mk_cmd *c)
+{
+	struct mk_diag d = { 0 };
+
+	mk_replicated_describe(&d);
+	mk_cmd_text(c, "%s", mk_buf_z(&d.text));
+	mk_diag_fini(&d);
 }
 
 COMMAND(cluster_status, "cluster status", "GET /cluster",
@@ -68,6 +78,7 @@ COMMAND(cluster_status, "cluster status", "GET /cluster",
 	}
 	if (v.trouble[0] != '\0')
 		mk_cmd_text(c, "%s\n", v.trouble);
+	describe_database(c);
 	mk_free(v.node);
 	return 0;
 }
@@ -188,15 +199,30 @@ static void erase_certificates(void *arg)
 	mk_certificates_erase();
 }
 
+/* node NULL: this one. */
+static int remove_from_database(struct mk_cmd *c, const char *node)
+{
+	struct mk_diag d = { 0 };
+	int r = mk_replicated_remove(node, &d);
+
+	if (r < 0)
+		mk_cmd_fail(c, r, "%s", mk_diag_text(&d));
+	mk_diag_fini(&d);
+	return r;
+}
+
 COMMAND(cluster_leave, "cluster leave", "POST /cluster/leave",
 	"Tells the other nodes that this one leaves, and stops the server. "
 	"Its keys for the cluster are deleted: to come back it needs a new token.", NULL)
 {
 	const char *data_dir = mk_server->config()->data_dir;
+	int r;
 
 	UNUSED;
 	if (!mk_node_is_running())
 		return not_a_node(c);
+	if ((r = remove_from_database(c, NULL)) < 0)
+		return r;
 	mk_node_leave();
 	mk_node_remove_file(data_dir, MK_NODE_OWN);
 	mk_node_remove_file(data_dir, MK_NODE_SECRET);
@@ -230,9 +256,26 @@ COMMAND(cluster_forget, "cluster forget", "DELETE /cluster/nodes/{node}",
 	if (is_there)
 		return mk_cmd_fail(c, -MK_ECONFLICT, "%s is there; only a node that is gone can be forgotten",
 			name);
+	if ((r = remove_from_database(c, name)) < 0)
+		return r;
 	r = mk_node_id_forget(st, name);
 	return r == 0 ? 0 : mk_cmd_fail(c, r, r == -MK_ENOENT ? "there was no node %s" :
 		"storage is unavailable; %s is not forgotten", name);
+}
+
+/* The backend has done the work while meerkatd opened storage for this command (core/main/describe.c). */
+COMMAND(cluster_recover, "cluster recover", "POST /cluster/recover",
+	"On a stopped node, makes its copy of the dqlite database the only one. Use it if the majority of "
+	"the nodes is lost for good.", NULL)
+{
+	UNUSED;
+	if (!mk_server->is_description)
+		return mk_cmd_fail(c, -MK_ECONFLICT, "the server is running; stop it first");
+	if (mk_replicated_identity() == 0)
+		return mk_cmd_fail(c, -MK_ENOENT, "this server's storage has no copy on each node, so there "
+			"is nothing to recover");
+	describe_database(c);
+	return 0;
 }
 
 static const struct mk_arg args_where[] = {
@@ -258,6 +301,6 @@ COMMAND(cluster_where, "cluster where", "GET /cluster/where",
 
 const struct mk_command *const mk_node_commands[] = {
 	&command_cluster_status, &command_cluster_tables, &command_cluster_ca, &command_cluster_join,
-	&command_cluster_leave,
+	&command_cluster_leave, &command_cluster_recover,
 	&command_cluster_forget, &command_cluster_where, NULL
 };

@@ -52,7 +52,7 @@ static void refuse_after_error(struct mk_pipe *p, int error, const char *text)
 		mk_pipe_refuse(p, BAD_CREDENTIALS, text);
 }
 
-static const char *describe_failure(gnutls_session_t tls, int error)
+const char *mk_handshake_describe_failure(gnutls_session_t tls, int error)
 {
 	unsigned status = error == GNUTLS_E_CERTIFICATE_VERIFICATION_ERROR ?
 		gnutls_session_get_verify_cert_status(tls) : 0;
@@ -87,7 +87,7 @@ static int tls_handshake(struct mk_pipe *p)
 	if (r == 0)
 		return 1;
 	if (r != GNUTLS_E_AGAIN) {
-		refuse_after_error(p, r, describe_failure(p->tls, r));
+		refuse_after_error(p, r, mk_handshake_describe_failure(p->tls, r));
 		return -MK_ECLOSED;
 	}
 	if (gnutls_record_get_direction(p->tls) == 1)
@@ -130,6 +130,8 @@ static int exchange_proofs(struct mk_pipe *p)
 		return -MK_ECLOSED;
 	if (p->route == REQUESTING || (!p->is_dialled && kind == MK_PEER_RELAY))
 		p->stage = RELAY_REQUEST;
+	else if (!p->is_dialled && kind == MK_PEER_TUNNEL)
+		p->is_tunnel = true;
 	else if (!p->is_dialled)
 		p->side = &p->sockets->side[kind];
 	return 1;

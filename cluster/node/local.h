@@ -59,6 +59,17 @@ struct mk_local_node {
 };
 extern struct mk_local_node mk_local;
 
+/* node.c */
+#define MK_NODE_SEEDS_MAX (256 + MK_NODES_MAX)
+/* Fills seeds from the settings, their file and the state. Returns how many there are. Some point into
+ * *text_out, which the caller passes to free(). */
+size_t mk_node_list_seeds(const struct mk_config_cluster *c, const struct mk_node_state *state,
+	const char *seeds[MK_NODE_SEEDS_MAX], char **text_out);
+/* mk_sockets_new, for a loop that also accepts tunnels. An error has a line in d. */
+int  mk_node_new_sockets(const struct mk_peer_auth *auth, struct mk_pool *names, int64_t timeout_factor,
+	struct mk_diag *d, struct mk_sockets **out);
+void mk_node_explain_listening(const char *address, int error, struct mk_diag *d);
+
 /* requests.c */
 /* Runs m->fn on the control thread. Returns false if that has ended. */
 bool mk_node_post(struct mk_msg *m);
@@ -74,6 +85,7 @@ void mk_node_wire_dialer(struct mk_dialer_conf *c);
 extern const struct mk_relay_ops mk_node_relay_ops;
 
 /* open.c */
+int  mk_node_load_auth(const struct mk_config *c, struct mk_diag *d, struct mk_peer_auth **out);
 /* Saves the epoch, and the addresses of all nodes that were seen within the last hour. */
 void mk_node_save_state(void);
 

@@ -12,6 +12,7 @@
 #include "base/file.h"
 #include "base/thread.h"
 #include "cluster/node/local.h"
+#include "cluster/node/tunnels.h"
 #include "base/ban.h"
 
 #define FLUSH      (100 * INT64_C(1000))       /* the longest time between two flushes */
@@ -19,7 +20,7 @@
 #define BATCH_MIN 8                            /* with fewer peers, changes are sent at once */
 #define LEAVE_TIME    (1000 * INT64_C(1000))   /* for sending what is left at a stop */
 #define LOG_SIZE (1u << 16)                    /* directory changes kept for peers that reconnect */
-#define SEEDS_MAX  256
+#define SEEDS_MAX  (MK_NODE_SEEDS_MAX - MK_NODES_MAX)
 #define SEEDS_BYTES (SEEDS_MAX * (MK_NODE_ADDRESS_MAX + 2))
 
 struct mk_local_node mk_local = { .lock = PTHREAD_MUTEX_INITIALIZER, .listener = -1 };
@@ -88,32 +89,60 @@ static char *read_seeds(const char *path, const char **seeds, size_t *n)
 	return text;
 }
 
+size_t mk_node_list_seeds(const struct mk_config_cluster *c, const struct mk_node_state *state,
+	const char *seeds[MK_NODE_SEEDS_MAX], char **text_out)
+{
+	size_t n = 0;
+
+	for (size_t k = 0; k < c->seeds.n && n < SEEDS_MAX; k++)
+		seeds[n++] = c->seeds.v[k];
+	*text_out = c->seeds_file != NULL ? read_seeds(c->seeds_file, seeds, &n) : NULL;
+	for (size_t k = 0; k < state->n; k++)
+		seeds[n++] = state->address[k];
+	return n;
+}
+
+void mk_node_explain_listening(const char *address, int error, struct mk_diag *d)
+{
+	mk_diag_add(d, "cluster.address: this node can't listen at %s: %s", address,
+		error == -MK_ECONFLICT ? "another program does" :
+		error == -MK_ENOENT ? "this machine has no such address" : mk_strerror(-error));
+}
+
+int mk_node_new_sockets(const struct mk_peer_auth *auth, struct mk_pool *names, int64_t timeout_factor,
+	struct mk_diag *d, struct mk_sockets **out)
+{
+	int r = mk_sockets_new(auth, names, out);
+
+	if (r < 0) {
+		mk_diag_add(d, "the cluster's thread can't be prepared: %s", r == -MK_ENOENT ?
+			"the library libevent_core 2.1 is not installed" : mk_strerror(-r));
+		return r;
+	}
+	mk_sockets_set_timeout_factor(*out, timeout_factor);
+	mk_sockets_on_tunnel(*out, mk_tunnels_accept);
+	return 0;
+}
+
 static int start_mesh(struct mk_diag *d)
 {
 	const struct mk_config_cluster *c = mk_local.conf;
 	struct mk_mesh_conf conf = { .env = mk_sockets_env(mk_local.sockets, MK_PEER_MESH), .name = c->name,
 		.address = c->address, .epoch = mk_local.epoch };
-	const char *seeds[SEEDS_MAX + MK_NODES_MAX];
+	const char *seeds[MK_NODE_SEEDS_MAX];
 	char *text = NULL;
 	int r;
 
 	mk_node_wire_mesh(&conf);
 	memcpy(conf.cluster, mk_local.cluster, MK_CLUSTER_ID);
-	for (size_t k = 0; k < c->seeds.n && conf.seeds_n < SEEDS_MAX; k++)
-		seeds[conf.seeds_n++] = c->seeds.v[k];
-	if (c->seeds_file != NULL)
-		text = read_seeds(c->seeds_file, seeds, &conf.seeds_n);
-	for (size_t k = 0; k < mk_local.state.n; k++)
-		seeds[conf.seeds_n++] = mk_local.state.address[k];
+	conf.seeds_n = mk_node_list_seeds(c, &mk_local.state, seeds, &text);
 	conf.seeds = seeds;
 	r = mk_mesh_new(&conf, &mk_local.mesh);
 	free(text);
 	if (r == 0)
 		mk_mesh_set_extra_time(mk_local.mesh, c->failover_delay * 1000 / mk_local.timeout_factor);
 	else
-		mk_diag_add(d, "cluster.address: this node can't listen at %s: %s", c->address,
-			r == -MK_ECONFLICT ? "another program does" :
-			r == -MK_ENOENT ? "this machine has no such address" : mk_strerror(-r));
+		mk_node_explain_listening(c->address, r, d);
 	return r;
 }
 
@@ -139,13 +168,11 @@ int mk_node_start(const struct mk_node_events *ev, struct mk_diag *d)
 	mk_local.events = ev;
 	mk_list_init(&mk_local.requests);
 	mk_local.pool = mk_pool_new("cluster", 2, NULL, NULL, NULL);
-	r = mk_sockets_new(mk_local.auth, mk_local.pool, &mk_local.sockets);
-	if (r < 0) {
-		mk_diag_add(d, "the cluster's thread can't be prepared: %s", r == -MK_ENOENT ?
-			"the library libevent_core 2.1 is not installed" : mk_strerror(-r));
+	r = mk_node_new_sockets(mk_local.auth, mk_local.pool, mk_local.timeout_factor, d, &mk_local.sockets);
+	if (r < 0)
 		return r;
-	}
-	mk_sockets_set_timeout_factor(mk_local.sockets, mk_local.timeout_factor);
+	if (mk_local.listener < 0)
+		mk_local.listener = mk_tunnels_stop_listening();
 	mk_sockets_inherit(mk_local.sockets, mk_local.listener);
 	mk_local.listener = -1;
 	make_tables();
@@ -211,7 +238,7 @@ void mk_node_stop(bool is_replaced)
 	mk_local.tables = (struct tables){ 0 };
 	mk_quiesce(free_tables, t);
 	mk_node_state_free(&mk_local.state);
-	mk_peer_auth_free(&mk_local.auth);
+	mk_tunnels_retire_auth(&mk_local.auth);
 	mk_free(mk_local.file);
 	mk_local.file = NULL;
 }

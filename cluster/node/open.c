@@ -13,6 +13,7 @@
 #include "cluster/node/heartbeat.h"
 #include "cluster/node/id.h"
 #include "cluster/node/local.h"
+#include "cluster/node/tunnels.h"
 #include "store/store.h"
 #include "base/ban.h"
 
@@ -104,7 +105,7 @@ static char *read_secret(const char *path, struct mk_diag *d)
 }
 
 /* Files that the settings don't name are read from where `meerkatctl cluster join` puts them. */
-static int load_auth(const struct mk_config *c, struct mk_diag *d, struct mk_peer_auth **out)
+int mk_node_load_auth(const struct mk_config *c, struct mk_diag *d, struct mk_peer_auth **out)
 {
 	const struct mk_config_cluster *cc = &c->cluster;
 	char *ca = mk_node_path(c->data_dir, MK_NODE_CA), *own = mk_node_path(c->data_dir, MK_NODE_OWN);
@@ -146,9 +147,9 @@ int mk_node_renew(const struct mk_config *c, struct mk_diag *d)
 {
 	struct renewal *n;
 	struct mk_peer_auth *auth = NULL;
-	int r = load_auth(c, d, &auth);
+	int r = mk_tunnels_renew(c, d);
 
-	if (r < 0)
+	if (r < 0 || (r = mk_node_load_auth(c, d, &auth)) < 0)
 		return r;
 	n = mk_alloc(sizeof(*n));
 	n->msg.fn = on_renewal;
@@ -197,7 +198,7 @@ static int open_shared(const struct mk_config *c, struct mk_diag *d)
 
 int mk_node_open(const struct mk_config *c, struct mk_diag *d)
 {
-	int r = load_auth(c, d, &mk_local.auth);
+	int r = mk_node_load_auth(c, d, &mk_local.auth);
 
 	mk_local.conf = &c->cluster;
 	snprintf(mk_local.name, sizeof(mk_local.name), "%s", c->cluster.name);

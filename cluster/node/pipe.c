@@ -222,6 +222,22 @@ int mk_sockets_take(struct mk_pipe *p, gnutls_session_t *tls_out)
 	return fd;
 }
 
+/* For an accepted connection that no env wants. Frees p. */
+static void give_away(struct mk_pipe *p)
+{
+	mk_tunnel_fn *take = p->is_tunnel ? p->sockets->on_tunnel : NULL;
+	gnutls_session_t tls = p->tls;
+	int fd = p->fd;
+
+	if (take != NULL) {
+		p->tls = NULL;
+		p->fd = -1;
+	}
+	mk_pipe_free(p);
+	if (take != NULL)
+		take(fd, tls);
+}
+
 static void on_socket(evutil_socket_t fd, short what, void *arg)
 {
 	struct mk_pipe *p = arg;
@@ -249,6 +265,10 @@ static void on_socket(evutil_socket_t fd, short what, void *arg)
 			return;
 		if (r < 0 && !p->is_dialled) {
 			mk_pipe_free(p);
+			return;
+		}
+		if (p->is_tunnel || p->side->env.events == NULL) {
+			give_away(p);
 			return;
 		}
 		if (r < 0) {

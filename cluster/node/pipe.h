@@ -41,7 +41,7 @@ struct mk_pipe {
 	struct side *side;             /* NULL: accepted, and not authenticated yet */
 	void *link;
 	enum stage stage;
-	bool is_dialled;
+	bool is_dialled, is_tunnel;
 	bool is_unsent;                /* GnuTLS holds a record that the socket did not take */
 	size_t received;               /* bytes in this loop iteration */
 	int error;                     /* why it ended; 0 while it works */
@@ -91,6 +91,7 @@ struct mk_sockets {
 	struct sockaddr_storage own;           /* the listening address */
 	struct side side[MK_PEER_RELAY];
 	const struct mk_relay_ops *relays;     /* may be NULL                   */
+	mk_tunnel_fn *on_tunnel;               /* may be NULL                   */
 	struct mk_list pipes;
 	mk_usec logged[2][REFUSALS];   /* when each kind of refusal was last logged */
 	int64_t timeout_factor;
@@ -132,6 +133,7 @@ int mk_sockets_listen(struct mk_env *e, const char *address);
 /* handshake.c */
 /* Advances the handshake. Returns 1 when the connection is open, 0 to wait, or -MK_E... */
 int mk_pipe_handshake(struct mk_pipe *p);
+const char *mk_handshake_describe_failure(gnutls_session_t tls, int error);
 /* Logs at most one line a minute for each reason, because a refused node keeps retrying. */
 void mk_pipe_refuse(struct mk_pipe *p, enum refusal why, const char *text);
 

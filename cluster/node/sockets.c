@@ -140,6 +140,8 @@ bool mk_sockets_is_sending(const struct mk_sockets *s)
 
 void mk_sockets_relay(struct mk_sockets *s, const struct mk_relay_ops *ops) { s->relays = ops; }
 
+void mk_sockets_on_tunnel(struct mk_sockets *s, mk_tunnel_fn *fn) { s->on_tunnel = fn; }
+
 void mk_sockets_renew(struct mk_sockets *s, const struct mk_peer_auth *auth) { s->auth = auth; }
 
 int mk_sockets_new(const struct mk_peer_auth *auth, struct mk_pool *names, struct mk_sockets **out)

@@ -3,7 +3,7 @@
  *
  * One thread runs the loop (mk_sockets_turn) and all callbacks. A connection is reported only after the other
  * side has authenticated (node/auth.h). There are two envs, one for the mesh and one for channels, each with
- * its own callbacks.
+ * its own callbacks. Connections for an env without callbacks are closed.
  */
 #ifndef MK_CLUSTER_NODE_SOCKETS_H
 #define MK_CLUSTER_NODE_SOCKETS_H
@@ -33,6 +33,10 @@ struct mk_relay_ops {
 	bool (*reaches)(const char *address);
 };
 void mk_sockets_relay(struct mk_sockets *s, const struct mk_relay_ops *ops);
+
+/* Takes an authenticated connection of the kind MK_PEER_TUNNEL. Without such a function, it is closed. */
+typedef void mk_tunnel_fn(int fd, gnutls_session_t tls);
+void mk_sockets_on_tunnel(struct mk_sockets *s, mk_tunnel_fn *fn);
 
 /* Members may dial this many connections at once, so allow that many more to be unauthenticated. */
 void mk_sockets_expect(struct mk_sockets *s, unsigned connections);

@@ -12,12 +12,14 @@
 #include "cluster/node/ca.h"
 #include "cluster/node/inner.h"
 #include "cluster/wire/field.h"
+#include "store/replicated.h"
 #include "store/shared.h"
 #include "base/ban.h"
 
 #define MARK      "meerkat1."
 #define TOKEN_MAX 49152
 #define TAG_IS_RECORDED 1              /* the issuer has recorded the CA in its database */
+#define TAG_DATABASE    2              /* mk_replicated_identity of the issuer */
 
 /* ---- issuing ------------------------------------------------------------------------- */
 
@@ -164,6 +166,7 @@ int mk_join_token_issue(const struct mk_config *c, struct mk_store *st, const st
 		mk_field_add_int(&b, seeds.n);
 		mk_buf_add(&b, mk_buf_z(&seeds.fields), seeds.fields.n);
 		mk_field_add_tagged(&b, TAG_IS_RECORDED, is_shared);
+		mk_field_add_tagged(&b, TAG_DATABASE, mk_replicated_identity());
 		mk_buf_addz(out, MARK);
 		mk_base64_encode(mk_buf_need(out, 4 * ((b.n + 2) / 3) + 1), b.p, b.n);
 		out->n += 4 * ((b.n + 2) / 3);
@@ -181,6 +184,7 @@ struct token {
 	struct mk_str seed[MK_NODES_MAX];
 	size_t seeds;
 	bool is_recorded;
+	uint64_t database;
 	struct mk_ca_pair ca, own;
 };
 
@@ -216,6 +220,7 @@ static bool parse(struct mk_str bytes, struct token *t)
 	for (size_t k = 0; k < t->seeds; k++)
 		t->seed[k] = take_address(&f);
 	t->is_recorded = mk_field_tagged(&f, TAG_IS_RECORDED) != 0;
+	t->database = mk_field_tagged(&f, TAG_DATABASE);
 	return mk_fields_end(&f) == 0 && mk_node_name_is_valid(t->name) &&
 		mk_ca_pair_init(&t->ca) == 0 && mk_ca_pair_init(&t->own) == 0 &&
 		gnutls_x509_crt_import(t->ca.crt, &ca, GNUTLS_X509_FMT_DER) == 0 &&
@@ -240,11 +245,21 @@ static int decode(struct mk_str text, struct mk_buf *bytes, struct token *t, str
 	return -MK_EINVAL;
 }
 
+/* True if this server gets its copy of the cluster's database only at its next start. */
+static bool needs_copy(const struct token *t)
+{
+	uint64_t own = mk_replicated_identity();
+
+	return t->database != 0 && own != 0 && own != t->database;
+}
+
 static int check_storage(struct mk_store *st, const struct token *t, struct mk_diag *d)
 {
 	int r = mk_stores_are_shared(d) ? mk_node_table_declare(d) : -MK_ECONFLICT;
 
-	return r < 0 ? r : mk_ca_check(st, t->ca.crt, t->is_recorded, d);
+	if (r < 0)
+		return r;
+	return needs_copy(t) ? mk_replicated_join(true, d) : mk_ca_check(st, t->ca.crt, t->is_recorded, d);
 }
 
 static int write_files(const char *data_dir, const struct token *t, struct mk_diag *d)
@@ -263,6 +278,9 @@ static int write_files(const char *data_dir, const struct token *t, struct mk_di
 
 static void add_settings(const struct token *t, struct mk_buf *out)
 {
+	if (t->database != 0)
+		mk_buf_addz(out, "# The nodes hold the database. It takes three to survive the loss of one.\n"
+			"# Without a majority of them, nobody can log in.\n");
 	mk_buf_printf(out, "cluster:\n  name: \"%.*s\"\n  address: \"%.*s\"\n  seeds: [", (int)t->name.n,
 		t->name.p, (int)t->address.n, t->address.p);
 	for (size_t k = 0; k < t->seeds; k++)
@@ -279,6 +297,8 @@ int mk_join_token_use(const struct mk_config *c, struct mk_store *st, struct mk_
 
 	if (r == 0)
 		r = check_storage(st, &t, d);
+	if (r == 0 && !is_dry_run && needs_copy(&t))
+		r = mk_replicated_join(false, d);
 	if (r == 0 && !is_dry_run)
 		r = write_files(c->data_dir, &t, d);
 	if (r == 0)

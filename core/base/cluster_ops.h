@@ -21,6 +21,7 @@ struct mk_cmd_asker;
 struct mk_command;
 struct mk_config;
 struct mk_diag;
+struct mk_greeting;
 struct mk_inst;
 struct mk_jid;
 struct mk_pack;
@@ -29,6 +30,7 @@ struct mk_replica;
 struct mk_replica_item;
 struct mk_replica_ops;
 struct mk_replica_set;
+struct mk_replicated_node;
 struct mk_session;
 struct mk_stanza;
 struct mk_stream;
@@ -77,6 +79,15 @@ struct mk_cluster_ops {
 		bool is_all);
 	/* The certificates of the last certificates_choose are in use now. Main thread. */
 	void (*certificates_commit)(void);
+
+	/* ---- tunnels (meerkat/replicated.h). Called through mk_cluster_linked. ---- */
+
+	/* is_upgrade: the old process has the cluster's port. Main thread. */
+	int  (*tunnels_open)(const struct mk_config *c, bool is_upgrade, struct mk_diag *d,
+		struct mk_replicated_node *node_out);
+	int  (*tunnels_listen)(struct mk_diag *d);
+	int  (*tunnels_dial)(const char *address, const struct mk_greeting *g, struct mk_greeting *out);
+	void (*tunnels_close)(void);
 
 	/* ---- nodes, numbered as in meerkat/cluster.h. Any thread. ---- */
 

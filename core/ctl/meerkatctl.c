@@ -834,7 +834,8 @@ static bool needs_no_server(const struct line *l)
 static bool works_offline(const struct line *l)
 {
 	return l->n > 1 && strcmp(l->words[0], "cluster") == 0 &&
-	       (strcmp(l->words[1], "ca") == 0 || strcmp(l->words[1], "join") == 0) &&
+	       (strcmp(l->words[1], "ca") == 0 || strcmp(l->words[1], "join") == 0 ||
+	        strcmp(l->words[1], "recover") == 0) &&
 	       l->host == NULL && (l->config != NULL || l->path == default_path);
 }
 

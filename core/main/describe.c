@@ -4,7 +4,7 @@
  * meerkatd --describe loads all plugins that are installed and starts none. Then it answers
  * requests on standard input like the control socket does (ctl/ctl.c), but only for commands
  * that need nothing that runs: the table of all commands, the settings of plugins, and their columns.
- * It also runs `cluster ca` and `cluster join`, for which it opens storage (offline.c).
+ * It also runs `cluster ca`, `cluster join` and `cluster recover`, for which it opens storage (offline.c).
  * meerkatd --settings prints settings as lines.
  */
 #include "main/inside.h"
@@ -19,13 +19,14 @@
 #include "ctl/cmd.h"
 #include "ctl/server.h"
 #include "domain/domain.h"
+#include "store/replicated.h"
 #include "store/store.h"
 #include "stream/stream.h"
 #include "base/ban.h"
 
 static const char *const answered[] = { "commands", "plugin settings", "storage addresses",
 	"storage tables", NULL };
-static const char *const with_storage[] = { "cluster ca", "cluster join", NULL };
+static const char *const with_storage[] = { "cluster ca", "cluster join", "cluster recover", NULL };
 static struct mk_conf_list dirs;
 
 static bool call_here(void (*fn)(void *arg), void *arg)
@@ -75,8 +76,11 @@ static bool is_among(const char *const *names, const char *name)
 static void run_with_storage(struct mk_cmd *call, const char *conf_path)
 {
 	struct mk_diag d = { 0 };
-	int r = mk_offline_open(conf_path, &d);
+	int r;
 
+	if (mk_streq(call->command->name, "cluster recover"))
+		mk_replicated_recover();
+	r = mk_offline_open(conf_path, &d);
 	if (r < 0) {
 		mk_cmd_fail(call, r, "%s", mk_diag_text(&d));
 	} else {

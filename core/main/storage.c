@@ -12,6 +12,7 @@
 #include "base/log.h"
 #include "domain/domain.h"
 #include "main/notify.h"
+#include "store/replicated.h"
 #include "store/store.h"
 #include "base/ban.h"
 
@@ -124,8 +125,10 @@ int mk_app_open_stores(const struct mk_config *c, struct mk_patience *p, struct 
 			.threads = (unsigned)(c->backends[i].threads != 0 ? c->backends[i].threads
 			                                                  : c->jobs) };
 	}
+	mk_replicated_prepare(c, mk_takeover_is_due());
 	if (r == 0)
 		r = stores_open_when_there(c, b, tables, p, d);
+	mk_replicated_prepare(NULL, false);
 	mk_app.stores = r == 0;
 	mk_free(b);
 	mk_free(tables);

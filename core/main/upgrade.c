@@ -31,6 +31,7 @@
 #include "route/nodes.h"
 #include "route/route.h"
 #include "store/journal.h"
+#include "store/replicated.h"
 #include "store/store.h"
 #include "stream/stream.h"
 #include "base/ban.h"
@@ -540,6 +541,7 @@ int mk_upgrade_leave(char **argv)
 	if (mk_app.config->cluster.name != NULL)
 		mk_cluster->stop(upgrade.goes_on_as_node);
 	close(upgrade.fd);                     /* the new one may be that node  */
+	mk_replicated_hand_over();
 	mk_app_wait_for_streams(END_MS);
 	mk_log(NULL, MK_NOTICE, "the new program has taken over", "pid=%d", (int)upgrade.child);
 	return mk_follow_begin(argv, upgrade.child);

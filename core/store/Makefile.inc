@@ -13,6 +13,9 @@ libcore_a_SOURCES += core/store/address.c core/store/admin.c core/store/append.c
 EXTRA_DIST += core/store/README.md core/store/backup_fuzz.c core/store/backup_fuzz.seeds \
 	core/store/journal_fuzz.c core/store/journal_fuzz.seeds
 
+libcore_a_SOURCES += core/store/replicated.c core/store/replicated.h
+pkginclude_HEADERS += core/include/meerkat/replicated.h
+
 if HAVE_CMOCKA
 check_PROGRAMS += core/store/store_test core/store/backup_file_test
 core_store_backup_file_test_SOURCES = core/store/backup_file_test.c

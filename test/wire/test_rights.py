@@ -23,7 +23,7 @@ s plugin-list plugin-start plugin-stop plugin-reload plugin-settings
 s storage-addresses storage-status storage-plan storage-tables storage-copy storage-drop-domain
 s cluster-status cluster-ca cluster-join cluster-leave cluster-forget cluster-where cluster-drain
 s s2s-list s2s-reset s2s-why
-s cluster-metrics cluster-tables account-import-csv
+s cluster-recover cluster-metrics cluster-tables account-import-csv
 d admin-password admin-code admin-code-remove
 s admin-password-remove
 do api-token-create
