@@ -37,12 +37,13 @@ storage:
   #   sqlite: { file: meerkat.db, threads: 4 }
   #   pgsql: { host: db.example.org, password: { file: db-password } }
   #   mysql: { host: db.example.org, password: { file: db-password } }
+  #   dqlite: { max_size: 512MB }     # the nodes of a cluster replicate it themselves
   #   redis: { host: /run/redis/redis-server.sock }    # for `tables` that need no search
   #   fast: { plugin: memory }        # forgets all at a stop
   # archive: pgsql                    # a feature in another backend (docs/storage.md)
   # tables: { caps: fast }
 
-# A node of a cluster; `meerkatctl cluster join` writes this to conf.d/. Its storage must be pgsql or mysql.
+# A node of a cluster; `meerkatctl cluster join` writes this to conf.d/. Its storage can't be sqlite.
 # cluster:
 #   name: one                         # its certificate has the same name
 #   address: 10.0.0.1:5290            # where the others reach it

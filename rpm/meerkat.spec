@@ -6,6 +6,8 @@
 %endif
 # No distribution has libnats. With a package of your own: rpmbuild --with nats
 %bcond_with nats
+# RHEL has no libdqlite. Where there is one: rpmbuild --with dqlite
+%bcond_with dqlite
 
 # The daemon is optimised across its files by its own build.
 %global _lto_cflags %{nil}
@@ -45,6 +47,9 @@ BuildRequires:  systemd-rpm-macros
 BuildRequires:  systemtap-sdt-devel
 BuildRequires:  unbound-devel
 BuildRequires:  zlib-devel
+%if %{with dqlite}
+BuildRequires:  pkgconfig(dqlite)
+%endif
 %if %{with nats}
 BuildRequires:  pkgconfig(libnats)
 %endif
@@ -77,6 +82,16 @@ Requires:       %{name}%{?_isa} = %{version}-%{release}
 %description pgsql
 Lets Meerkat keep accounts and archives in PostgreSQL. Servers that share such
 a database can be nodes of one cluster.
+%endif
+
+%if %{with dqlite}
+%package dqlite
+Summary:        A cluster without a database server for the XMPP server Meerkat
+Requires:       %{name}%{?_isa} = %{version}-%{release}
+
+%description dqlite
+Lets the nodes of a cluster keep accounts and archives in a database that they
+replicate among themselves. Three nodes survive the loss of any one.
 %endif
 
 %package mysql
@@ -203,7 +218,7 @@ install -D -p -m 644 rpm/firewalld/meerkat.xml \
 for plugin in %{buildroot}%{plugindir}/*.so; do
     name=$(basename "$plugin" .so)
     case $name in
-    cassandra) ;;
+    cassandra | dqlite) ;;
     events-nats | events-rabbitmq | events-redis | ldap | mysql | opensearch | pgsql | redis | sasl | sessions-redis | shared-roster | sql) ;;
     riak) ;;
     *) printf '%{plugindir}/%%s.so\n%{_mandir}/man7/meerkat-%%s.7*\n' "$name" "$name" ;;
@@ -270,6 +285,12 @@ fi
 %files pgsql
 %{plugindir}/pgsql.so
 %{_mandir}/man7/meerkat-pgsql.7*
+%endif
+
+%if %{with dqlite}
+%files dqlite
+%{plugindir}/dqlite.so
+%{_mandir}/man7/meerkat-dqlite.7*
 %endif
 
 %files mysql

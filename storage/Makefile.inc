@@ -4,6 +4,7 @@ EXTRA_DIST += storage/README.md storage/suite/README.md
 include storage/remote/Makefile.inc
 include storage/memory/Makefile.inc
 include storage/sqlite/Makefile.inc
+include storage/dqlite/Makefile.inc
 include storage/pgsql/Makefile.inc
 include storage/mysql/Makefile.inc
 include storage/redis/Makefile.inc

@@ -2483,6 +2483,9 @@ int main(int argc, char **argv)
 		argc -= 2;
 		argv += 2;
 	}
+	if (suite_target.slow != NULL && mk_streq(only, "*") && *except == '\0' &&
+	    !mk_streq(getenv("CI_FULL"), "1"))
+		except = suite_target.slow;
 	if (suite_target.init != NULL)
 		suite_target.init(argc, argv);
 	if (getenv("MK_TEST_LOG") == NULL)

@@ -18,6 +18,8 @@ struct suite_target {
 	void (*settle)(void);
 	/* Gets the command line before anything else is called; may be NULL. */
 	void (*init)(int argc, char **argv);
+	/* Patterns of cases that run only with CI_FULL=1 or --only; may be NULL. */
+	const char *slow;
 };
 /* Defined by the backend's own file. */
 extern const struct suite_target suite_target;

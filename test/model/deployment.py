@@ -78,7 +78,9 @@ class OneServer:
             "auth": ["internal"], "plugins": {k: v for k, v in wanted.items() if v is not None}}}
         config["domains"] = {d: config["domains"][d] for d in domains}
         config["storage"] = {"default": storage, "journal": {"segment": "1MB"}}
-        if storage != "sqlite":
+        if storage == "sqlite" and os.environ.get("MEERKAT_TEST_STORAGE") == "dqlite":
+            config["storage"].update(server.storage())
+        elif storage != "sqlite":
             db = database.shared(storage)
             self.proxy = database.Proxy(db)
             config["storage"]["backends"] = {

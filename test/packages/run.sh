@@ -239,7 +239,8 @@ step_rpm() {
 	make -C build -s dist-xz
 	mv "build/$release.tar.xz" "$work/rpm/"
 	rpmlint --strict -r rpm/meerkat.rpmlintrc rpm/meerkat.spec
-	rpmbuild -ta --with nats --nodeps --nocheck --load=test/packages/fedora.macros --define "_topdir $work/rpm" \
+	rpmbuild -ta --with nats --with dqlite --nodeps --nocheck --load=test/packages/fedora.macros \
+		--define "_topdir $work/rpm" \
 		--define 'optflags -O0 -g0 -fno-lto -pipe' "$work/rpm/$release.tar.xz"
 	rpmlint --strict -r test/packages/debian.rpmlintrc "$work"/rpm/RPMS/*/*.rpm
 }

@@ -29,6 +29,7 @@ ONCE = {name: {} for name in (
 # Plugins that the default server does not run, and why. test_harness.py checks that the list is complete.
 NOT_RUN = {
     **dict.fromkeys(("events-nats", "events-rabbitmq", "events-redis", "events-sns"), "needs a broker"),
+    "dqlite": "MEERKAT_TEST_STORAGE chooses the backend",
     "sessions-redis": "needs a Redis server",
     **dict.fromkeys(("filter", "http-users", "jwt", "oauthbearer", "otel", "s3"), "needs a web service"),
     **dict.fromkeys(("ldap", "shared-roster"), "needs an LDAP directory"),

@@ -200,6 +200,8 @@ class Server:
         backends = {kind: database.shared(kind).settings_for(os.path.basename(self.folder))
                     for kind in chosen.values() if kind not in ("sqlite", "memory", "dqlite", *WEAK)}
         backends.update({kind: {"file": kind + ".db"} for kind in chosen.values() if kind in WEAK})
+        if "dqlite" in chosen.values():
+            backends["dqlite"] = {"max_size": "1GB"}
         return {**chosen, "backends": backends} if backends else chosen
 
     # ---- life ---------------------------------------------------------------
