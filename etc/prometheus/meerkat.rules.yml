@@ -29,6 +29,14 @@ groups:
           summary: "{{ $labels.instance }} does not reach its database ({{ $labels.backend }})."
           description: "What was acknowledged is safe in the journal. `meerkatctl storage status` tells more."
 
+      - alert: MeerkatStorageNearlyFull
+        expr: meerkat_storage_used_bytes > 0.8 * (meerkat_storage_limit_bytes > 0)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The database {{ $labels.backend }} of {{ $labels.instance }} is at over 80 % of its size limit."
+          description: "At the limit, messages wait. Raise it, shorten `retention`, or move the archive to another backend."
+
       - alert: MeerkatWritesWait
         expr: sum by (instance) (meerkat_storage_append_bytes) > 64 * 1024 * 1024
         for: 5m

@@ -42,6 +42,8 @@ tests:
       - { series: 'process_max_fds{instance="a"}', values: '1000x60' }
       - { series: 'meerkat_storage_breaker_open{instance="a", backend="pgsql"}', values: '0x40 1x20' }
       - { series: 'meerkat_storage_append_bytes{instance="a"}', values: '134217728x60' }
+      - { series: 'meerkat_storage_used_bytes{instance="a", backend="dqlite"}', values: '81x60' }
+      - { series: 'meerkat_storage_limit_bytes{instance="a", backend="dqlite"}', values: '100x60' }
       - { series: 'meerkat_journal_errors_total{instance="a"}', values: '0x45 1x15' }
       - { series: 'meerkat_certificate_expiry_timestamp_seconds{instance="a", domain="x"}', values: '2400x60' }
       - { series: 'meerkat_login_failures_total{instance="a", reason="wrong password"}', values: '0+600x60' }
@@ -73,6 +75,7 @@ tests:
           - { labels: '{alertname="MeerkatDown"}', value: 1 }
           - { labels: '{alertname="MeerkatRestarts"}', value: 1 }
           - { labels: '{alertname="MeerkatStorageAway"}', value: 1 }
+          - { labels: '{alertname="MeerkatStorageNearlyFull"}', value: 1 }
           - { labels: '{alertname="MeerkatWritesWait"}', value: 1 }
           - { labels: '{alertname="MeerkatJournalFails"}', value: 1 }
           - { labels: '{alertname="MeerkatCertificateExpires"}', value: 1 }

@@ -10,10 +10,16 @@
 #define DELETE_ROWS 2000               /* in one transaction; the leader sends no heartbeat meanwhile */
 #define RESERVE     10                 /* appended rows leave a tenth of max_size to other writes */
 
-/* A node must be able to start on a full database, and its own rows are few. */
+/* With a full database, nodes must still start, and accounts be suspended or removed. Those rows are few. */
 static int64_t limit_of(const struct mk_backend_db *db, const struct mk_table *t)
 {
-	return mk_streq(t->name, "cluster_node") ? 0 : db->conf.max_size + db->conf.max_size / RESERVE;
+	static const char *const exempt[] = { "cluster_node", "session_ended", "account_removed",
+		"account_removing", "account_suspended" };
+
+	for (size_t k = 0; k < sizeof exempt / sizeof *exempt; k++)
+		if (mk_streq(t->name, exempt[k]))
+			return 0;
+	return db->conf.max_size + db->conf.max_size / RESERVE;
 }
 
 static enum mk_store_status call(struct mk_backend_db *db, struct link *l, const struct mk_table *t,

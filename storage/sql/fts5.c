@@ -82,8 +82,8 @@ char *fts5_words(const struct mk_range *r)
 	words[o++] = '"';
 	for (const char *p = r->search; *p != '\0'; p++) {
 		if (*p == ' ') {
-			memcpy(words + o, "\"* \"", 4);
-			o += 4;
+			for (const char *between = "\"* \""; *between != '\0'; between++)
+				words[o++] = *between;
 		} else {
 			words[o++] = *p;
 		}

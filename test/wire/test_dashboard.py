@@ -19,7 +19,8 @@ RULES = os.path.join(ETC, "prometheus", "meerkat.rules.yml")
 def labels():
     """Of each metric that a server has."""
     s = mk.Server({"server": {"measure": 1}, "host_types": {"people": {"plugins": {"mam": {}}}}})
-    s.config["storage"] = {"default": "sqlite"}    # an alert is about its metric
+    s.config["storage"] = {"default": "sqlite", "backends": {"sqlite": {}, "dqlite": {}},
+                           "accounts": "dqlite"}   # alerts are about their metrics
     s.start()
     try:
         client = s.client(s.account()).login(presence="")

@@ -19,7 +19,7 @@ from mk.server import DOMAIN
 from mk.sm import SmClient
 
 ROSTER = "jabber:iq:roster"
-ROOMY = {"host_types": {"people": {"plugins": {"roster": {"max_items": 100000},
+ROOMY = {"host_types": {"people": {"plugins": {"roster": {"max_items": 100000, "max_name": 20000},
                                                "offline": {"max_messages": 100000}}}}}
 AWAY_SECONDS = float(os.environ.get("MEERKAT_FAULT_SECONDS", "60"))
 
@@ -161,15 +161,18 @@ def test_a_full_database_warns_first_and_takes_deletions(make_server):
     s = make_server({**ROOMY, "storage": storage(max_size="1MB")})
     accounts = [s.account() for _ in range(2)]
     c, n = log_in(s, accounts[0]), 0
-    while add_contact(c, n, "x" * 1000):
+    while add_contact(c, n, "x" * 16000):
         n += 1
     assert 0 < s.log().index("backend is nearly full") < s.log().index("backend is full")
     assert 1 << 20 <= metric(s, "storage_used_bytes") < 2 << 20
     c.close()
     assert contacts(s, accounts[0]) == set(range(n))
-    s.command("account unregister", jid=accounts[0].jid)
+    # Plugins can't write their notes of a removal, so the command asks to be repeated. It has made room.
+    s.ctl("account", "unregister", accounts[0].jid, check=False)
     with log_in(s, accounts[1]) as c:
         eventually(lambda: add_contact(c, 0))
+    s.ctl("account", "unregister", accounts[0].jid, check=False)
+    s.account(accounts[0].user)
 
 
 def test_other_processes_cannot_use_the_socket_of_the_library(make_server):
@@ -267,6 +270,8 @@ def test_each_node_is_upgraded_under_load(cluster):
         for ledger in ledgers:
             ledger.goes_on()
         cluster.settle()
+    print("upgrades: writes waited for %.1f s" % max(ledger.longest_wait for ledger in ledgers))
+    assert not any(ledger.refused for ledger in ledgers)
     # The new processes hold the copies.
     eventually(lambda: sum(metric(s, "dqlite_is_leader") for s in cluster.servers) == 1)
     cluster.leader().kill()
@@ -274,7 +279,6 @@ def test_each_node_is_upgraded_under_load(cluster):
         ledger.stop()
     cluster.start([s for s in cluster.servers if not s.alive()])
     for ledger in ledgers:
-        print("upgrades: writes waited for %.1f s" % ledger.longest_wait)
         ledger.check(cluster[0])
 
 
