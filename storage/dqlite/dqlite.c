@@ -173,16 +173,30 @@ static int db_declare(struct mk_backend_db *db, const struct mk_table *const *ta
 	return r == -MK_EAGAIN ? unavailable(db, d) : r;
 }
 
-/* It starts nothing, so it can say nothing about a copy that is not open. */
-static int plan(struct mk_backend_db *db, const struct dqlite_conf *conf,
-	const struct mk_table *const *tables, struct mk_diag *d)
+static bool has_folder(const struct dqlite_conf *conf)
 {
 	struct mk_arena *a = mk_arena_new();
 	bool exists = access(folder_of(conf, a), F_OK) == 0;
-	int r = db == NULL && exists ? 0 : schema_apply(db, tables, true, d);
 
 	mk_arena_free(&a);
-	return r == -MK_EAGAIN && db != NULL ? unavailable(db, d) : r;
+	return exists;
+}
+
+/* Only a running node can read a copy, so one that is not open is started for the time. */
+static int plan(struct mk_inst *i, const struct dqlite_conf *conf, const struct mk_table *const *tables,
+	struct mk_diag *d)
+{
+	struct mk_backend_db *open = db_find(conf);
+
+	if (open == NULL && !has_folder(conf))
+		return schema_apply(NULL, tables, true, d);
+	struct mk_backend_db *db = open != NULL ? open : db_new(i, conf);
+	int r = open != NULL ? 0 : db_start(db, d);
+	if (r == 0 && (r = schema_apply(db, tables, true, d)) == -MK_EAGAIN)
+		unavailable(db, d);
+	if (open == NULL)
+		db_close(db);
+	return r;
 }
 
 static int db_open(struct mk_inst *i, const void *conf, const struct mk_table *const *tables, bool dry_run,
@@ -194,7 +208,7 @@ static int db_open(struct mk_inst *i, const void *conf, const struct mk_table *c
 	int r = 0;
 
 	if (dry_run)
-		return plan(db, conf, tables, d);
+		return plan(i, conf, tables, d);
 	if (db != NULL && db->is_open) {
 		mk_diag_add(d, "two backends have the folder %s", db->conf.folder);
 		return -MK_EINVAL;
