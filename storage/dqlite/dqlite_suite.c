@@ -74,4 +74,4 @@ static const void *conf(const char *dir)
 }
 
 const struct suite_target suite_target = { .entry = mk_plugin_entry_dqlite, .conf = conf, .init = init,
-	.slow = "*linked*,*taken_over,*expir*,*name_a_user*,*over_years,*one_writer_wins*" };
+	.slow = "*linked*,*taken_over,*expir*,*name_a_user*,*over_years,*one_writer_wins*,*kill_9" };
