@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <meerkat/pack.h>
 #include "base/assert.h"
+#include "loop/watch.h"
 #include "base/ban.h"
 
 enum { TINY, SMALL, BIG, KINDS, FOREIGN = KINDS };     /* FOREIGN: the bytes are shared */
@@ -28,6 +29,7 @@ static const struct { uint32_t bytes; unsigned cached; } kinds[KINDS] = {
 };
 /* Up to this many bytes a copy is cheaper than a block and a counter. */
 #define COPY_BELOW 1024
+#define PREFETCH_MAX 1024
 
 struct block_cache {
 	struct mk_out_block *free[KINDS];
@@ -145,18 +147,18 @@ static struct mk_out_block *block_for(size_t n)
 	return block_new(kind);
 }
 
-/* A larger block in the place of the tiny one that was the only one: one piece is written
- * by a plain send. */
+/* A larger block in the place of the only one: one piece is written by a plain send, which can share
+ * its system call with others. */
 static struct mk_out_block *outgrow(struct mk_out *out, size_t n)
 {
-	struct mk_out_block *tiny = out->head, *o = block_for(tiny->n + n);
+	struct mk_out_block *old = out->head, *o = block_for(old->n + n);
 
-	memcpy(o->bytes, tiny->p, tiny->n);
-	o->n = tiny->n;
-	o->room -= tiny->n;
+	memcpy(o->bytes, old->p, old->n);
+	o->n = old->n;
+	o->room -= old->n;
 	out->head = NULL;
 	push(out, o);
-	block_free(tiny);
+	block_free(old);
 	return o;
 }
 
@@ -167,7 +169,7 @@ void mk_out_copy(struct mk_out *out, const char *p, size_t n)
 		struct mk_out_block *o = last_of(out);
 		size_t part;
 
-		if (o != NULL && o->kind == TINY && o == out->head && o->room < n) {
+		if (o != NULL && o->kind < BIG && o == out->head && o->room < n) {
 			o = outgrow(out, n);
 		} else if (o == NULL || o->room == 0) {
 			o = o == NULL ? block_for(n) : block_new(BIG);
@@ -179,6 +181,9 @@ void mk_out_copy(struct mk_out *out, const char *p, size_t n)
 		o->room -= part;
 		p += part;
 		n -= part;
+		/* Output that gathers, as in a busy room, goes on with about as much again. */
+		if (o->n > part && part <= o->room && part <= PREFETCH_MAX)
+			mk_prefetch(o->p + o->n, part);
 	}
 }
 

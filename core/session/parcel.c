@@ -21,6 +21,8 @@ struct mk_parcel *mk_parcel_new(const struct mk_parcel_kind *kind)
 	if (spare.n > 0) {
 		p = MK_CONTAINER(mk_list_pop(&spare.list), struct mk_parcel, task.node);
 		spare.n--;
+		/* A room takes many in a row, and thousands of them do not stay in the processor's cache. */
+		mk_prefetch(spare.list.next, sizeof *p);
 		memset(p, 0, sizeof *p);
 	} else {
 		p = mk_alloc(sizeof *p);
@@ -68,6 +70,8 @@ void mk_parcels_thread_end(void)
 
 static void run_task(struct mk_task *t)
 {
+	/* The next task is probably a parcel, too. */
+	mk_prefetch(mk_self->run.next, sizeof(struct mk_parcel));
 	mk_parcel_run(MK_CONTAINER(t, struct mk_parcel, task));
 }
 

@@ -129,7 +129,7 @@ static __attribute__((noinline)) enum mk_verdict check_room(struct mk_inst *i, s
 
 static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
-	return has_recipient(ev) ? MK_NEXT : check_room(i, ev);
+	return !mk_stanza_storable(ev->stanza) || has_recipient(ev) ? MK_NEXT : check_room(i, ev);
 }
 
 int limit_load(struct mk_module *m)

@@ -378,19 +378,22 @@ static enum mk_verdict wake_done(struct mk_inst *i, struct mk_ev_stanza *ev, voi
 
 static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
-	const struct devices *known = known_find(i, ev->entity, ev->to);
+	const bool is_groupchat = mk_stanza_type(ev->stanza) == MK_TYPE_GROUPCHAT;
+	const struct devices *known;
 	struct waking *w;
 	const char *node;
 
-	if ((known != NULL && known->n == 0) || ev->from == NULL)
+	if (ev->from == NULL || (is_groupchat && !mk_jid_is_bare(ev->to)))
 		return MK_NEXT;
-	if (mk_stanza_type(ev->stanza) != MK_TYPE_GROUPCHAT) {
+	known = known_find(i, ev->entity, ev->to);
+	if (known != NULL && known->n == 0)
+		return MK_NEXT;
+	if (!is_groupchat) {
 		if (push_is_stopped(ev->stanza, &node) && !mk_ev_is_redelivery(ev))
 			publish_stop(i, ev->to, ev->from, node);
 		return MK_NEXT;
 	}
-	if (!mk_jid_is_bare(ev->to) || mk_domain_type(ev->from) != NULL ||
-	    mk_claim_writes_to_accounts(ev->from))
+	if (mk_domain_type(ev->from) != NULL || mk_claim_writes_to_accounts(ev->from))
 		return MK_NEXT;
 	if (known != NULL)
 		return wake_member(i, ev, known);
