@@ -506,7 +506,7 @@ def old_archive(make_server, connect):
     """Its server, its owner, a friend, and a function for SQL."""
     import sqlite3
     s = make_server({"host_types": {"people": {"plugins": {"mam": {}}}}})
-    if s.config["storage"]["default"] != "sqlite":
+    if s.backend_of("archive") != "sqlite":
         pytest.skip("writes into the SQLite file")
     a, b = (connect(s.account(), server=s, presence="") for _ in range(2))
     db = sqlite3.connect(s.path("data", "meerkat.db"), isolation_level=None, timeout=30)
@@ -548,6 +548,8 @@ def test_count_of_many_is_left_out(new):
         a.send("".join("<message to='%s' type='chat'><body>x</body></message>" % b.jid
                        for _ in range(500)))
         mk.fence(a, b)
+    # A query waits 10 s for queued rows, and a slow database may need longer for so many.
+    until(lambda: ask(b, rsm(2))[1].get("type") == "result", 300)
     p = query(b, rsm(2))
     assert p.count is None and p.index == "0"
     p = query(b, rsm(2, after=p.last))
@@ -996,7 +998,7 @@ def test_export_and_erase(new, mam):
 
 def bodies_of(server, word):
     import sqlite3
-    if server.config["storage"]["default"] != "sqlite":
+    if server.backend_of("archive") != "sqlite":
         pytest.skip("looks into the SQLite file")
     db = sqlite3.connect(server.path("data", "meerkat.db"))
     try:
@@ -1029,7 +1031,7 @@ def test_quota(make_server, connect):
     until(lambda: len(query(a).results) == 5)
     until(lambda: len(query(b).results) == 5)
     assert query(b).bodies == ["n%d" % k for k in range(7, 12)]
-    if s.config["storage"]["default"] == "sqlite":
+    if s.backend_of("archive") == "sqlite":
         assert bodies_of(s, "<body>n") == 5
 
 
@@ -1045,7 +1047,7 @@ def test_quota_of_one_takes_nothing_from_others(make_server, connect):
         assert query(b).bodies == ["b%d-%d" % (k, n) for n in range(3)]
         assert query(b, form(with_=a.bare) + rsm(2, before="")).bodies == \
             ["b%d-%d" % (k, n) for n in (1, 2)]
-    if s.config["storage"]["default"] == "sqlite":
+    if s.backend_of("archive") == "sqlite":
         assert bodies_of(s, "<body>b") == 12
 
 
@@ -1068,7 +1070,7 @@ def test_commit_is_acknowledged_when_the_database_has_it(make_server, connect, o
     from mk.sm import SmClient
     s = make_server({"storage": {"append_wait": "1s"}, "host_types": {"people": {
         "durability": "commit", "plugins": {"mam": {}}}}})
-    if s.config["storage"]["default"] != "sqlite":
+    if s.backend_of("archive") != "sqlite":
         pytest.skip("looks into the SQLite file")
     b = s.account()
     if online:
@@ -1092,7 +1094,7 @@ def test_request_is_answered_while_the_database_is_busy(make_server, connect):
     import sqlite3
     from mk.sm import SmClient
     s = make_server({"host_types": {"people": {"durability": "commit", "plugins": {"mam": {}}}}})
-    if s.config["storage"]["default"] != "sqlite":
+    if s.backend_of("archive") != "sqlite":
         pytest.skip("locks the SQLite file")
     b = connect(s.account(), server=s, presence="")
     a = SmClient(s, s.account())

@@ -35,7 +35,7 @@ def make_server(make_server):
 
 def rows_of(server, table):
     import sqlite3
-    if server.config["storage"]["default"] != "sqlite":
+    if server.backend_of("archive") != "sqlite":
         pytest.skip("looks into the SQLite file")
     db = sqlite3.connect(server.path("data", "meerkat.db"))
     try:

@@ -204,6 +204,9 @@ class Server:
             backends["dqlite"] = {"max_size": "1GB"}
         return {**chosen, "backends": backends} if backends else chosen
 
+    def backend_of(self, feature):
+        return self.config["storage"].get(feature, self.config["storage"]["default"])
+
     # ---- life ---------------------------------------------------------------
 
     def write_config(self):
