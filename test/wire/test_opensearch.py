@@ -18,6 +18,7 @@ import time
 import pytest
 
 from mk import certs, child, fence, name, opensearch
+from mk.relay import Relay
 from mk.server import BUILD, ROOT, Ports
 from mk.sm import SmClient
 
@@ -316,7 +317,7 @@ def test_a_wrong_login_or_certificate_ends_the_start(front, make_server):
 # ---- failures --------------------------------------------------------------------------------------
 
 class Ledger:
-    """One user writes about 100 numbered messages a second to another, and has each acknowledged."""
+    """One user writes up to 50 numbered messages a second to another, and has each acknowledged."""
 
     def __init__(self, server, connect):
         self.sender = SmClient(server, server.account())
@@ -335,7 +336,7 @@ class Ledger:
                 self.sender.h(at_least=self.acknowledged + 10)
                 self.recipient.until(lambda e: name(e) == "message" and e.get("id") == last)
                 self.acknowledged += 10
-                time.sleep(0.1)
+                time.sleep(0.2)
         except Exception as e:
             self.failure = e
 
@@ -359,24 +360,30 @@ class Ledger:
 
 
 @heavy
-def test_nothing_is_lost_while_the_server_is_away(make_server, connect):
+def test_nothing_is_lost_while_the_server_is_away(db, make_server, connect):
     """One Meerkat has its archives there, and one only its search index."""
-    db = opensearch.OpenSearch()
+    address, port = db.host.rsplit(":", 1)
+    relay = Relay(socket.create_server(("127.0.0.1", 0)), (address, int(port)))
     try:
-        whole, index = (make_server(changes(db.settings_for(f), f)) for f in ("archive", "search"))
+        settings = {**db.settings, "host": "127.0.0.1:%d" % relay.listener.getsockname()[1]}
+        whole, index = (make_server(changes({**settings, "prefix": db.prefix + f + "-"}, f))
+                        for f in ("archive", "search"))
         ledgers = [Ledger(s, connect) for s in (whole, index)]
         ledgers[0].flow(3)
-        db.stop(db.crashes)
+        relay.refuse = True
+        relay.cut()
         a, b = (connect(index.account(), server=index, presence="") for _ in range(2))
         assert talk(a, b, 3) == query(b).ids
         assert ask(b, form(words="n"))[1].get("type") == "error"
         ledgers[0].flow(AWAY)
-        db.start()
+        relay.refuse = False
         for ledger in ledgers:
             ledger.flow(2)
+            ledger.goes_on = False
+        for ledger in ledgers:
             ledger.check()
     finally:
-        db.close()
+        relay.close()
 
 
 @heavy
