@@ -189,6 +189,7 @@ static void jobs_wait_until(void (*release)(void))
 		await_job();
 		assert_ptr_equal(w.ended[k + 1], &w.jobs[k]);
 	}
+	mk_budgets_stop();
 	mk_workers_stop();
 	mk_pool_free(&w.pool);
 	sem_destroy(&w.has_ended);
