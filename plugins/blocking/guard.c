@@ -356,17 +356,28 @@ static bool allows(struct mk_inst *i, const struct mk_entity *e, const struct mk
 	return l == NULL || is_own(mk_entity_jid(e), other) || session_allows(l, s, other, what);
 }
 
-static int check(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
-	const struct mk_jid *other, enum mk_blocking_what what)
+static int check_many(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+	const struct mk_jid *const *others, uint32_t n, enum mk_blocking_what what, bool *allowed_out)
 {
 	struct lists *l = NULL;
 	int r = lists_read(i, st, account, &l);
 
 	if (r < 0)
 		return r;
-	r = l == NULL || is_own(account, other) || session_allows(l, NULL, other, what);
+	for (uint32_t k = 0; k < n; k++)
+		allowed_out[k] = l == NULL || is_own(account, others[k]) ||
+			session_allows(l, NULL, others[k], what);
 	lists_free(&l);
-	return r;
+	return 0;
+}
+
+static int check(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+	const struct mk_jid *other, enum mk_blocking_what what)
+{
+	bool is_allowed = false;
+	int r = check_many(i, st, account, &other, 1, what, &is_allowed);
+
+	return r < 0 ? r : is_allowed;
 }
 
 static int knows(struct mk_inst *i, const struct mk_jid *account, const struct mk_jid *other,
@@ -383,7 +394,8 @@ static bool has_lists(struct mk_inst *i, const struct mk_jid *account) { return 
 
 int guard_start(struct mk_inst *i)
 {
-	static const struct mk_blocking_svc service = { sizeof service, allows, check, knows, has_lists };
+	static const struct mk_blocking_svc service = { sizeof service, allows, check, knows, has_lists,
+		check_many };
 	int r = mk_on_stanza_deliver(i, MK_PRIO_GUARD - 10, MK_M_ALL | MK_M_SKIPS, on_deliver);
 
 	if (r >= 0)

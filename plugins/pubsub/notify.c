@@ -353,10 +353,16 @@ static void send_now(struct mk_inst *i, struct mk_entity *e, struct notice *n)
 /* Removes the subscribers and contacts that the account blocks. After an error, nobody of them is told. */
 static void drop_blocked(struct mk_inst *i, struct mk_store *st, struct notice *n)
 {
-	uint32_t kept = 0;
+	uint32_t kept = 0, all = n->n + n->contacts_n;
+	const struct mk_jid **others = mk_arena_alloc(mk_store_arena(st), all * sizeof *others + 1);
+	bool *allowed = mk_arena_alloc(mk_store_arena(st), all * sizeof *allowed + 1);
+	const bool *contact_allowed = allowed + n->n;
 
+	for (uint32_t k = 0; k < all; k++)
+		others[k] = k < n->n ? n->to[k].jid : n->contacts[k - n->n];
+	mk_blocking_check_many(i, st, n->service, others, all, MK_BLOCKING_PRESENCE_OUT, allowed);
 	for (uint32_t k = 0; k < n->n; k++) {
-		if (mk_blocking_check(i, st, n->service, n->to[k].jid, MK_BLOCKING_PRESENCE_OUT) == 1) {
+		if (allowed[k]) {
 			n->to[kept++] = n->to[k];
 		} else {
 			mk_jid_unref(&n->to[k].jid);
@@ -366,7 +372,7 @@ static void drop_blocked(struct mk_inst *i, struct mk_store *st, struct notice *
 	n->n = kept;
 	kept = 0;
 	for (uint32_t k = 0; k < n->contacts_n; k++) {
-		if (mk_blocking_check(i, st, n->service, n->contacts[k], MK_BLOCKING_PRESENCE_OUT) == 1)
+		if (contact_allowed[k])
 			n->contacts[kept++] = n->contacts[k];
 		else
 			mk_jid_unref(&n->contacts[k]);

@@ -175,6 +175,26 @@ def test_her_events_do_not_reach_him_while_she_is_offline(pubsub):
     assert [e for e in troll.settle(troll.bare) if child(e, "event", EVENT) is not None] == []
 
 
+def test_her_lists_are_read_once_for_all_subscribers(pubsub):
+    """A read for each of them took a gigabyte, with a long list and 1,000 contacts."""
+    def loads():
+        return sum(int(line.split()[-1]) for line in pubsub.server.ctl("metrics").stdout.splitlines()
+                   if line.startswith("meerkat_blocking_loads_total"))
+
+    anna, *others = (pubsub.person() for _ in range(9))
+    node = Node(anna.bare, "urn:xmpp:vcard4")
+    ok(node.create(anna, access_model="open"))
+    for other in others:
+        ok(node.subscribe(other))
+    block(anna, others[0].bare)
+    anna.close()
+    before = loads()
+    pubsub.server.ctl("vcard", "set", anna.bare, "<vCard xmlns='vcard-temp'><FN>Anna</FN></vCard>")
+    for other in others[1:]:
+        node.next(other)
+    assert 0 < before <= loads() <= before + 3
+
+
 # ---- what he can read, and what she is shown --------------------------------------------------
 
 

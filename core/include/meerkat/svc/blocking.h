@@ -42,6 +42,11 @@ struct mk_blocking_svc {
 		enum mk_blocking_what what);
 	/* Since 1.61, on workers and in jobs: false if the account is known to have no lists. */
 	bool (*has_lists)(struct mk_inst *i, const struct mk_jid *account);
+	/* Since 1.64. As check() for each of n addresses, with one read of the lists. 0, -MK_EAGAIN or
+	 * -MK_EIO. */
+	int (*check_many)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+		const struct mk_jid *const *others, uint32_t n, enum mk_blocking_what what,
+		bool *allowed_out);
 };
 
 struct mk_blocking_giver_ { const struct mk_blocking_svc *svc; struct mk_inst *inst; };
@@ -93,6 +98,26 @@ static inline int mk_blocking_check(struct mk_inst *i, struct mk_store *st, cons
 	r = g.svc->check(g.inst, st, bare, other, what);
 	mk_jid_unref(&bare);
 	return r;
+}
+
+/* Since 1.64: the same for n addresses, with one read of the lists. After an error, none is allowed. */
+static inline void mk_blocking_check_many(struct mk_inst *i, struct mk_store *st,
+	const struct mk_jid *account, const struct mk_jid *const *others, uint32_t n,
+	enum mk_blocking_what what, bool *allowed_out)
+{
+	struct mk_blocking_giver_ g = mk_blocking_find_(i, account);
+	struct mk_jid *bare;
+
+	if (g.svc == NULL || g.svc->size <= offsetof(struct mk_blocking_svc, check_many)) {
+		for (uint32_t k = 0; k < n; k++)
+			allowed_out[k] = mk_blocking_check(i, st, account, others[k], what) == 1;
+		return;
+	}
+	bare = mk_jid_to_bare(account);
+	if (g.svc->check_many(g.inst, st, bare, others, n, what, allowed_out) < 0)
+		for (uint32_t k = 0; k < n; k++)
+			allowed_out[k] = false;
+	mk_jid_unref(&bare);
 }
 
 MK_END_DECLS
