@@ -125,7 +125,7 @@ class Server:
         self.nodes = []          # all of its cluster, if clients are to go to each
         self.app_server = None   # if there is one, each new account gets a device there
         self.config = self.default_config()
-        if self.config["storage"].get("backends", {}).keys() & set(WEAK):
+        if self.config.get("storage", {}).get("backends", {}).keys() & set(WEAK):
             self.allow_weak()
         for host_type in (changes or {}).get("host_types", {}).values():
             for name, settings in (host_type or {}).get("plugins", {}).items():
