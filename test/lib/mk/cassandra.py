@@ -250,9 +250,9 @@ class Cassandra(Database, Endpoint):
         properties = {
             "cassandra.config": "file://" + self.path("cassandra.yaml"), "cassandra.storagedir": self.folder,
             "cassandra-foreground": "yes", "logback.configurationFile": self.path("logback.xml"),
-            "cassandra.skip_wait_for_gossip_to_settle": 0, "cassandra.ring_delay_ms": 1000,
+            "cassandra.skip_wait_for_gossip_to_settle": 0,
             "cassandra.superuser_setup_delay_ms": 0, "cassandra.auth_bcrypt_gensalt_log2_rounds": 4,
-            # Otherwise a node that starts before its seed gives up after ring_delay_ms.
+            # Otherwise a node that starts before its seed may give up.
             "cassandra.allow_unsafe_join": "true",
             "jdk.attach.allowAttachSelf": "true", "java.io.tmpdir": self.folder}
         return self.spawn(
