@@ -453,8 +453,9 @@ def test_a_missing_client_is_reported_by_the_check(own, tmp_path):
 
 
 def test_only_the_client_links_libcurl(shared):
+    """And the backend opensearch, which starts before plugins can offer a service."""
     def links_curl(*path):
         return b"libcurl" in subprocess.check_output(["readelf", "-d", os.path.join(shared.build, *path)])
     modules = [f for f in os.listdir(os.path.join(shared.build, "modules")) if f.endswith(".so")]
-    assert [f for f in modules if links_curl("modules", f)] == ["http-client.so"]
+    assert {f for f in modules if links_curl("modules", f)} == {"http-client.so", "opensearch.so"}
     assert not links_curl("meerkatd")
