@@ -102,18 +102,21 @@ enum mk_store_status mk_put(struct mk_store *st, const struct mk_table *t,
 }
 
 /* All or nothing. */
-enum mk_store_status mk_batch(struct mk_store *st, const struct mk_write *w, uint32_t n,
-	uint32_t *failed_out)
+enum mk_store_status mk_write_each(struct mk_store *st, const struct mk_write *w, uint32_t n,
+	bool *refused_out)
 {
-	for (uint32_t k = 0; k < n; k++)
-		if (w[k].expect == MK_NEW && row_at(w[k].row) >= 0) {
-			*failed_out = k;
-			return MK_STORE_CONFLICT;
-		}
-	for (uint32_t k = 0; k < n; k++)
-		if (mk_put(st, w[k].table, w[k].row, w[k].expect) != MK_STORE_OK)
-			return trouble;
-	return MK_STORE_OK;
+	enum mk_store_status all = MK_STORE_OK;
+
+	for (uint32_t k = 0; k < n; k++) {
+		enum mk_store_status s = mk_put(st, w[k].table, w[k].row, w[k].expect);
+
+		refused_out[k] = s == MK_STORE_CONFLICT;
+		if (refused_out[k])
+			all = s;
+		else if (s != MK_STORE_OK)
+			return s;
+	}
+	return all;
 }
 
 enum mk_store_status mk_delete(struct mk_store *st, const struct mk_table *t,

@@ -76,6 +76,9 @@ int mk_removal_notify(struct mk_store *st, const struct mk_jid *user)
 }
 
 int mk_removal_mark(struct mk_store *st, const struct mk_jid *user) { (void)st, (void)user; return 0; }
+int mk_removal_begin(struct mk_store *st, const struct mk_jid *user) { (void)st, (void)user; return 0; }
+int mk_removal_end(struct mk_store *st, const struct mk_jid *user) { (void)st, (void)user; return 0; }
+int mk_removal_is_unfinished(struct mk_store *st, const struct mk_jid *u) { (void)st, (void)u; return 0; }
 void mk_store_job_end(struct mk_store *st) { (void)st; }
 void mk_rights_changed(const struct mk_jid *who, enum mk_change_reason reason) { (void)who, (void)reason; }
 int mk_rights_revoke(struct mk_store *st, const struct mk_jid *who, enum mk_change_reason reason)

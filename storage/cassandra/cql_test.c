@@ -48,7 +48,7 @@ static void test_values_and_options_are_encoded(void **state)
 {
 	const struct mk_value v[] = { mk_int(-2), mk_absent(), mk_blob(NULL, 0), mk_textz("x") };
 	const struct cql_statement s[] = { { "q", v, 4, MK_STR("id") }, { "r", NULL, 0, MK_STR_NONE } };
-	const struct cql_options o = { CQL_LOCAL_QUORUM, CQL_LOCAL_SERIAL, 300, MK_STR("p") };
+	const struct cql_options o = { CQL_LOCAL_QUORUM, CQL_LOCAL_SERIAL, 300, MK_STR("p"), 0 };
 	struct cql_buffer b = { 0 };
 
 	(void)state;
