@@ -82,7 +82,8 @@ def test_each_table_declares_its_needs(make_server):
     assert {"domain", "cluster_node", "account", "archive_box", "event_waiting"} <= tables.keys()
     assert [t for t, r in tables.items() if r["needs"] == "undeclared"] == []
     # What a search engine lacks, no archive needs.
-    assert {r["needs"] for r in tables.values() if r["feature"] == "archive"} == {"none", "conditions"}
+    assert {r["needs"] for r in tables.values() if r["feature"] == "archive"} == {
+        "none", "conditions", "search"}
 
 
 # ---- mapping ----------------------------------------------------------------------------------------

@@ -46,6 +46,14 @@ COMMAND(storage_plan, "storage plan", "GET /storage/plan",
 	return mk_cmd_on_main(c, do_plan);
 }
 
+static bool has_search(const struct mk_table *t)
+{
+	for (const struct mk_column *c = t->columns; c->name != NULL; c++)
+		if (c->flags & MK_COL_SEARCH)
+			return true;
+	return false;
+}
+
 static void list_table(void *arg, const struct mk_table *t, const char *plugin)
 {
 	static const struct { uint32_t need; const char *name; } names[] = {
@@ -60,6 +68,8 @@ static void list_table(void *arg, const struct mk_table *t, const char *plugin)
 	for (size_t k = 0; k < sizeof names / sizeof *names; k++)
 		if (needs & names[k].need)
 			mk_buf_printf(&text, "%s%s", text.n != 0 ? " " : "", names[k].name);
+	if (has_search(t))
+		mk_buf_printf(&text, "%ssearch", text.n != 0 ? " " : "");
 	mk_cmd_row(c);
 	mk_cmd_str(c, "table", t->name);
 	mk_cmd_str(c, "plugin", plugin);
