@@ -112,7 +112,8 @@ static void member_done(void *owner, bool has_failed)
 	p->running--;
 	if (has_failed)
 		give_up(p->run, "allow in-band registration, or give --import-command or "
-		        "--account-command; and check that the server offers what the scenario uses");
+		        "--account-command; give --starttls or --direct-tls if the server requires TLS; "
+		        "and check that the server offers what the scenario uses");
 	else if (p->started < p->circle->size || p->running > 0)
 		start_members(p, p->run->bench->now);
 	else if (p->stage == VERIFY)

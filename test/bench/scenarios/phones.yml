@@ -7,7 +7,7 @@
 
 variables:
   users: 480
-  rate: 50                # messages a second
+  rate: 100               # messages a second
   duration: 20s           # of the messages
   circle: 40
   resuming: 50%           # of the users
