@@ -218,9 +218,7 @@ install -D -p -m 644 rpm/firewalld/meerkat.xml \
 for plugin in %{buildroot}%{plugindir}/*.so; do
     name=$(basename "$plugin" .so)
     case $name in
-    cassandra | dqlite) ;;
-    events-nats | events-rabbitmq | events-redis | ldap | mysql | opensearch | pgsql | redis | sasl | sessions-redis | shared-roster | sql) ;;
-    riak) ;;
+    cassandra | dqlite | events-nats | events-rabbitmq | events-redis | ldap | mysql | opensearch | pgsql | redis | riak | sasl | sessions-redis | shared-roster | sql) ;;
     *) printf '%{plugindir}/%%s.so\n%{_mandir}/man7/meerkat-%%s.7*\n' "$name" "$name" ;;
     esac
 done >plugins.files
