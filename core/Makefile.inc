@@ -7,6 +7,7 @@ pkginclude_HEADERS += core/include/meerkat/abi.h core/include/meerkat/auth.h \
 	core/include/meerkat/pack.h core/include/meerkat/plugin.h core/include/meerkat/quota.h \
 	core/include/meerkat/compact.h core/include/meerkat/rate.h \
 	core/include/meerkat/fair.h \
+	core/include/meerkat/words.h \
 	core/include/meerkat/send.h core/include/meerkat/server.h core/include/meerkat/session.h \
 	core/include/meerkat/slot.h core/include/meerkat/stanza.h core/include/meerkat/store.h \
 	core/include/meerkat/step.h core/include/meerkat/transport.h core/include/meerkat/types.h core/include/meerkat/xml.h \

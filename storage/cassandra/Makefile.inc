@@ -8,7 +8,7 @@ EXTRA_DIST += storage/cassandra/README.md $(cql_client) \
 cassandra_sources = storage/cassandra/cassandra.c storage/cassandra/conn.c storage/cassandra/delete.c \
 	storage/cassandra/inner.h storage/cassandra/layout.c storage/cassandra/lists.c \
 	storage/cassandra/read.c storage/cassandra/scan.c storage/cassandra/schema.c \
-	storage/cassandra/tombstones.c storage/cassandra/write.c storage/sql/words.h \
+	storage/cassandra/tombstones.c storage/cassandra/write.c \
 	storage/sql/sql.c storage/sql/sql.h $(cql_client) $(remote_hosts)
 
 plugin_PROGRAMS += modules/cassandra.so

@@ -5,7 +5,7 @@
  */
 #include "inner.h"
 
-#include "../sql/words.h"
+#include <meerkat/words.h>
 
 #define FAN_OUT_MAX  32                /* slices that are read at once          */
 #define PERIODS_PAGE 64
@@ -105,7 +105,7 @@ static bool matches(const struct reading *r, const struct mk_value *v)
 		    : !mk_str_eq(mk_value_str(e), mk_value_str(&v[c])))))
 			return false;
 	}
-	return r->search == NULL || has_words(r->layout->table, v, r->search);
+	return r->search == NULL || mk_row_has_words(r->layout->table, v, r->search);
 }
 
 static bool has_filter(const struct reading *r)

@@ -1,5 +1,4 @@
-memory_sources = storage/memory/memory.c storage/memory/skip.c storage/memory/skip.h \
-	storage/sql/words.h
+memory_sources = storage/memory/memory.c storage/memory/skip.c storage/memory/skip.h
 
 plugin_PROGRAMS += modules/memory.so
 modules_memory_so_SOURCES = $(memory_sources)

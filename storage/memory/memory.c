@@ -10,8 +10,8 @@
 
 #include <meerkat/plugin.h>
 #include <meerkat/backend.h>
+#include <meerkat/words.h>
 
-#include "../sql/words.h"
 #include "skip.h"
 
 struct mem_table {
@@ -315,7 +315,7 @@ static bool walk_matches(const struct walk *w, const struct mem_row *row)
 		if (w->r->equals[i].type != 0 &&
 		    skip_value_cmp(&w->r->equals[i], &row->v[i]) != 0)
 			return false;
-	return w->r->search == NULL || has_words(w->a->table->t, row->v, w->r->search);
+	return w->r->search == NULL || mk_row_has_words(w->a->table->t, row->v, w->r->search);
 }
 
 static struct mem_row *walk_next(struct walk *w)

@@ -1,24 +1,26 @@
 /*
- * sql/words.h - free text search in one row, for backends that have no index for it
+ * meerkat/words.h - free text search in one row, for backends that have no index for it
  *
- * Only ASCII letters match in either case. Pure functions; any thread.
+ * Since 1.64. Only ASCII letters match in either case. Pure functions; any thread.
  */
-#ifndef SQL_WORDS_H
-#define SQL_WORDS_H
+#ifndef MK_WORDS_H
+#define MK_WORDS_H
 
 #include <meerkat/store.h>
 
-static inline bool is_word_byte(unsigned char c)
+MK_BEGIN_DECLS
+
+static inline bool mk_is_word_byte_(unsigned char c)
 {
 	return c >= 0x80 || (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') ||
 		(c >= 'A' && c <= 'Z');
 }
 
 /* Whether any word of the text begins with word. */
-static inline bool has_word(struct mk_str text, struct mk_str word)
+static inline bool mk_has_word_(struct mk_str text, struct mk_str word)
 {
 	for (size_t i = 0, n; i < text.n; i += n + 1) {
-		for (n = 0; i + n < text.n && is_word_byte((unsigned char)text.p[i + n]); n++)
+		for (n = 0; i + n < text.n && mk_is_word_byte_((unsigned char)text.p[i + n]); n++)
 			;
 		size_t k = 0;
 		while (n >= word.n && k < word.n) {
@@ -34,14 +36,14 @@ static inline bool has_word(struct mk_str text, struct mk_str word)
 }
 
 /* words: mk_range.search, as a backend gets it. */
-static inline bool has_words(const struct mk_table *t, const struct mk_value *row, const char *words)
+static inline bool mk_row_has_words(const struct mk_table *t, const struct mk_value *row, const char *words)
 {
 	while (*words != '\0') {
 		struct mk_str word = { words, strcspn(words, " ") };
 		bool found = false;
 		for (uint32_t i = 0; t->columns[i].name != NULL && !found; i++)
 			found = (t->columns[i].flags & MK_COL_SEARCH) &&
-				has_word(mk_value_str(&row[i]), word);
+				mk_has_word_(mk_value_str(&row[i]), word);
 		if (!found)
 			return false;
 		words += word.n;
@@ -50,4 +52,5 @@ static inline bool has_words(const struct mk_table *t, const struct mk_value *ro
 	return true;
 }
 
+MK_END_DECLS
 #endif
