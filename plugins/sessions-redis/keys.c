@@ -129,7 +129,7 @@ int keys_connect(struct keys *k)
 
 	if (e == 0)
 		e = REDIS_ASK(&k->redis, &r, "SCRIPT", "LOAD", script);
-	return e < 0 ? e : take_text(k, r, k->script, sizeof k->script);
+	return e != 0 ? e : take_text(k, r, k->script, sizeof k->script);
 }
 
 int keys_begin_epoch(struct keys *k)
