@@ -1,15 +1,16 @@
 /*
  * admin/locks.c - locks by which the nodes take turns at writing an owner's rows (store/turns.h)
  *
- * A lock is kept at the home of an address that is made of the owner's hash. No entity opens there, so that
- * home changes only when a node comes or goes, and not with each login. The worker of that address keeps the
- * lock and its queue.
+ * The node that keeps a lock is chosen by rendezvous hashing over all nodes that are up, so nodes that see
+ * each other agree on it. They would not agree on a home node until they are ready, and that moves with each
+ * login. On the keeper, the worker of an address that is made of the owner's hash has the lock and its queue.
  */
 #include "cluster/admin/admin.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
+#include <meerkat/hash.h>
 #include <meerkat/jid.h>
 
 #include "loop/worker.h"
@@ -144,13 +145,36 @@ static struct mk_jid *address_of(uint64_t owner)
 	return address;
 }
 
+struct keeper { const struct mk_jid *address; int node; uint64_t weight; };
+
+static bool weigh(void *arg, int node)
+{
+	struct keeper *k = arg;
+	char name[MK_CLUSTER_NAME];
+
+	mk_cluster_name(node, name);
+	uint64_t weight = mk_fnv64(mk_fnv64(0, mk_strz(name)), mk_jid_bare(k->address));
+	if (weight >= k->weight)
+		*k = (struct keeper){ k->address, node, weight };
+	return true;
+}
+
+static int keeper_of(const struct mk_jid *address)
+{
+	struct keeper k = { address, MK_CLUSTER_HERE, 0 };
+
+	weigh(&k, MK_CLUSTER_HERE);
+	mk_cluster_each(weigh, &k);
+	return k.node;
+}
+
 /* text: room for the bytes. */
 static struct mk_cluster_msg message(const char *name, const struct mk_jid *address, uint64_t token,
 	char text[TOKEN_TEXT])
 {
 	snprintf(text, TOKEN_TEXT, "%016" PRIx64, token);
 	return (struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg), .version = 1, .name = name,
-		.node = MK_CLUSTER_HOME, .about = address, .bytes = { text, TOKEN_TEXT - 1 } };
+		.node = keeper_of(address), .about = address, .bytes = { text, TOKEN_TEXT - 1 } };
 }
 
 void mk_locks_release(uint64_t owner, uint64_t token)
