@@ -50,6 +50,7 @@ include plugins/presence/Makefile.inc
 include plugins/private/Makefile.inc
 include plugins/pubsub/Makefile.inc
 include plugins/push/Makefile.inc
+include plugins/region/Makefile.inc
 include plugins/register/Makefile.inc
 include plugins/roster/Makefile.inc
 include plugins/s2s/Makefile.inc

@@ -39,6 +39,7 @@ NOT_RUN = {
     "cassandra": "MEERKAT_TEST_STORAGE chooses the backend",
     "opensearch": "MEERKAT_TEST_STORAGE chooses the backend",
     "riak": "MEERKAT_TEST_STORAGE chooses the backend",
+    "region": "needs other regions",
 }
 
 BASIC = ("blocking", "carbons", "disco", "fast", "message", "muc", "offline", "ping", "presence", "roster",
