@@ -9,7 +9,7 @@
 
 #include "account/removal.h"
 #include "account/rights.h"
-#include "domain/claim.h"
+#include "domain/region.h"
 #include "jid/jid.h"
 #include "loop/worker.h"
 #include "session/session.h"
@@ -40,7 +40,7 @@ static int store_password(struct mk_store *st, const struct mk_jid *user, struct
 	struct mk_claim_at claim;
 	struct mk_str prepared;
 	bool can = false;
-	int r = -MK_ENOENT;
+	int r = -MK_ENOENT, reserved;
 
 	if (d == NULL)
 		return -MK_ENOENT;
@@ -57,6 +57,9 @@ static int store_password(struct mk_store *st, const struct mk_jid *user, struct
 		}
 		if (mk_removal_finish(st, user) < 0)
 			return -MK_EAGAIN;
+		reserved = mk_region_reserve(st, user);
+		if (reserved < 0)
+			return reserved;
 	}
 	for (uint32_t i = 0; i < d->source_count && r == -MK_ENOENT; i++) {
 		if (d->sources[i].s->set_password == NULL)

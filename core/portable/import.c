@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "account/removal.h"
-#include "domain/claim.h"
+#include "domain/region.h"
 #include "loop/job.h"
 #include "xml/document.h"
 #include "base/arena.h"
@@ -183,6 +183,26 @@ static void not_taken(struct storing *t)
 	mk_arena_free(&a);
 }
 
+/* Before its data is stored, because another region may have the name. */
+static int reserve_name(struct storing *t)
+{
+	const struct mk_jid *user = t->a->user;
+	int r = -MK_EAGAIN;
+
+	for (int k = 0; k < TRIES && r == -MK_EAGAIN; k++) {
+		if (k != 0)
+			usleep(TRY_USEC);
+		r = mk_region_reserve(t->st, user);
+		mk_store_job_end(t->st);
+	}
+	if (r == 0 || r == -MK_EAGAIN)
+		return r;
+	t->a->state = IS_REFUSED;
+	mk_tally_add(&t->x->tally, "accounts", r == -MK_EEXIST ? "left out: another region has them"
+		: "left out: their domain is placed in another region", 1, user);
+	return 0;
+}
+
 /* Whether it is here already, or can't be. */
 static int ask(struct storing *t)
 {
@@ -218,7 +238,9 @@ static int ask(struct storing *t)
 	}
 	if (a->state == IS_HERE && !t->x->c->update && !a->must_exist)
 		mk_tally_add(&t->x->tally, "accounts", "left out: they are here already", 1, a->user);
-	return answer == MK_AUTH_LATER ? -MK_EAGAIN : 0;
+	if (answer == MK_AUTH_LATER)
+		return -MK_EAGAIN;
+	return a->state == IS_NEW && !t->x->c->is_trial ? reserve_name(t) : 0;
 }
 
 static bool find_room(struct mk_inst *i, const struct mk_portable_svc *s, void *arg)

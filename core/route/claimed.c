@@ -36,20 +36,24 @@ static bool is_taken(struct mk_parcel *p, const struct mk_claim_at *at, struct m
 	return mk_iq_answered(s);
 }
 
-static void handle(struct mk_parcel *p, const struct mk_claim_at *at, struct mk_entity *e)
+static void run_handler(struct mk_parcel *p, const struct mk_claim_at *at, struct mk_entity *e)
 {
 	struct mk_stanza *s = p->stanza;
-
-	if (is_taken(p, at, e)) {
-		mk_parcel_free(p);
-		return;
-	}
 	struct mk_event ev;
+
 	mk_event_init(&ev, MK_EVENT_CLAIM, handled, p);
 	ev.ev = (struct mk_ev_stanza){ .stanza = s, .entity = e, .from = s->from, .to = p->to,
 		.match = s->match };
 	p->stanza = NULL;
 	mk_event_run_one(&ev, at->dispatch, &at->claim->h);
+}
+
+static void handle(struct mk_parcel *p, const struct mk_claim_at *at, struct mk_entity *e)
+{
+	if (is_taken(p, at, e))
+		mk_parcel_free(p);
+	else
+		run_handler(p, at, e);
 }
 
 /* ---- loading ---------------------------------------------------------------------- */
@@ -143,10 +147,17 @@ static bool load(struct mk_parcel *p, const struct mk_claim_at *at, struct mk_en
 
 /* ---- the way in -------------------------------------------------------------------- */
 
-void mk_claimed(struct mk_parcel *p, const struct mk_claim_at *at, struct mk_entity *e)
+/* Takes p if e's state has to be read first. */
+static bool starts_load(struct mk_parcel *p, const struct mk_claim_at *at, struct mk_entity *e)
 {
 	const struct mk_claim *c = &at->claim->r->claim;
 
+	return c->load != NULL && !p->is_loaded && c->needs_load(at->claim->inst, e, p->stanza) &&
+	       load(p, at, e);
+}
+
+void mk_claimed(struct mk_parcel *p, const struct mk_claim_at *at, struct mk_entity *e)
+{
 	if (e == NULL && (p->dest.entity != NULL || p->to->local_n != 0))
 		e = mk_entity_get(mk_parcel_entity(p));
 	if (mk_filter_claimed(p, at, e))
@@ -156,9 +167,25 @@ void mk_claimed(struct mk_parcel *p, const struct mk_claim_at *at, struct mk_ent
 		return;
 	}
 	mk_entity_keep(e);
-	if (c->load == NULL || p->is_loaded || !c->needs_load(at->claim->inst, e, p->stanza) ||
-	    !load(p, at, e))
+	if (!starts_load(p, at, e))
 		handle(p, at, e);
+	mk_entity_unkeep(e);
+}
+
+void mk_claimed_for_region(struct mk_parcel *p)
+{
+	struct mk_claim_at at;
+	struct mk_entity *e;
+
+	if (!mk_claim_find(p->dest.entity, &at) || at.is_elsewhere) {  /* its plugin stops */
+		mk_bounce_later(p->stanza, p->to);
+		mk_parcel_free(p);
+		return;
+	}
+	e = mk_entity_get(p->dest.entity);
+	mk_entity_keep(e);
+	if (!starts_load(p, &at, e))
+		run_handler(p, &at, e);
 	mk_entity_unkeep(e);
 }
 

@@ -6,6 +6,7 @@
  * holds between two entities. The receiver is never called directly.
  */
 #include "base/cluster_ops.h"
+#include "domain/region.h"
 #include "route/route.h"
 #include "route/nodes.h"
 #include "route/stage.h"
@@ -124,6 +125,23 @@ static bool is_claimed_far(const struct mk_jid *to, struct mk_destination *out)
 	return true;
 }
 
+/* Another region is its home. All stanzas for one region pass one entity, so that they stay in order. */
+static __attribute__((noinline)) bool is_remote(const struct mk_jid *to, const struct mk_claim_at *claim,
+	unsigned hops, struct mk_destination *out)
+{
+	const struct mk_jid *region = mk_region_locate(to, out->domain, claim);
+
+	if (MK_LIKELY(region == NULL))
+		return false;
+	out->domain = NULL;
+	out->entity = mk_jid_ref(region);
+	out->is_region = true;
+	out->worker = mk_home_of(region);
+	if (mk_cluster != NULL)
+		out->away = mk_cluster->route_to_home(region, hops);
+	return true;
+}
+
 /* The one place that knows where an address is. false: nowhere. */
 static bool find_destination(const struct mk_stanza *s, const struct mk_jid *to, unsigned hops,
 	struct mk_destination *out)
@@ -135,6 +153,8 @@ static bool find_destination(const struct mk_stanza *s, const struct mk_jid *to,
 	out->domain = mk_domain_of(to);
 	is_claimed = out->domain != NULL ? mk_claim_find_user(to, out->domain, &claim)
 	                                 : mk_claim_find(to, &claim);
+	if (MK_UNLIKELY(mk_has_regions()) && is_remote(to, is_claimed ? &claim : NULL, hops, out))
+		return true;
 	if (!(is_claimed && claim.is_named) && is_claimed_far(to, out))
 		return true;
 	if (out->domain == NULL && !is_claimed)
@@ -379,7 +399,7 @@ void mk_recover(struct mk_stanza *s)
 {
 	/* Clients' have a full 'from'; without 'to' they are to the account. */
 	bool is_clients = s->from != NULL && s->from->local_n != 0 && !mk_jid_is_bare(s->from) &&
-		mk_domain_of(s->from) != NULL;
+		mk_domain_of(s->from) != NULL && !mk_region_is_remote(s->from);
 	struct mk_jid *account;
 
 	if (!is_clients || (mk_stanza_stage(s) & MK_STAGE_RECIPIENT_ONLY)) {
@@ -542,6 +562,10 @@ static void deliver(struct mk_parcel *p, struct mk_entity *e)
 	struct mk_stanza *s = p->stanza;
 
 	if (d == NULL) {
+		if (p->dest.is_region) {
+			mk_claimed_for_region(p);
+			return;
+		}
 		if (mk_claim_any(p->to, &at)) {
 			mk_claimed(p, &at, e);
 			return;

@@ -58,6 +58,8 @@ bool mk_filter_recovered(struct mk_stanza *s);
 /* route/claimed.c: what becomes of a stanza to a claimed address, at its home; e: the
  * entity there, or NULL. Takes p. */
 void mk_claimed(struct mk_parcel *p, const struct mk_claim_at *at, struct mk_entity *e);
+/* The same for a stanza whose recipient lives in another region (meerkat/region.h). */
+void mk_claimed_for_region(struct mk_parcel *p);
 void mk_claimed_worker_fini(void);
 /* The entity that the claim names for s, to the service itself; a reference, or NULL. */
 struct mk_jid *mk_claimed_entity(const struct mk_claim_at *at, const struct mk_stanza *s,

@@ -7,7 +7,7 @@
 #include "session/pack.h"
 
 #include "base/cluster_ops.h"
-#include "domain/claim.h"
+#include "domain/region.h"
 #include "loop/worker.h"
 #include "session/backlog.h"
 #include "session/busy.h"
@@ -472,7 +472,8 @@ static bool is_elsewhere(const struct mk_entity *e)
 {
 	struct mk_claim_at at;
 
-	return e->domain == NULL && mk_claim_find(e->jid, &at) && at.is_elsewhere;
+	return e->domain == NULL && mk_claim_find(e->jid, &at) &&
+	       (at.is_elsewhere || mk_is_regions_plugin(at.claim->inst));
 }
 
 /* flags: for all sessions. */

@@ -38,6 +38,7 @@ struct mk_destination {
 	                                * address                               */
 	struct mk_jid *entity;         /* the one that a claim names for it (ref), such
 	                                * as a remote domain; NULL: that of the address */
+	bool is_region;                /* entity stands for the address's region */
 };
 
 struct mk_parcel {

@@ -1,0 +1,106 @@
+/*
+ * domain/region.c - asking the plugin that connects regions (meerkat/region.h)
+ */
+#include "domain/region.h"
+
+#include <pthread.h>
+
+#include "base/map.h"
+#include "base/ban.h"
+
+_Atomic(const struct mk_regions *) mk_regions;
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+static struct mk_inst *inst;
+static bool is_needed;                 /* the plugin is stopped, although there are other regions */
+
+int mk_regions_open(struct mk_inst *i, const struct mk_regions *r)
+{
+	int err = 0;
+
+	if (!mk_inst_may_register(i) || i->type != mk_global_type || r->size < sizeof *r)
+		return -MK_EINVAL;
+	pthread_mutex_lock(&lock);
+	if (inst == NULL) {
+		inst = i;
+		atomic_store(&mk_regions, r);
+	} else {
+		err = -MK_EEXIST;
+	}
+	pthread_mutex_unlock(&lock);
+	return err;
+}
+
+void mk_regions_close(bool has_others)
+{
+	pthread_mutex_lock(&lock);
+	inst = NULL;
+	is_needed = has_others;
+	atomic_store(&mk_regions, NULL);
+	pthread_mutex_unlock(&lock);
+}
+
+bool mk_is_regions_plugin(const struct mk_inst *i)
+{
+	bool is;
+
+	pthread_mutex_lock(&lock);
+	is = i == inst;
+	pthread_mutex_unlock(&lock);
+	return is;
+}
+
+static enum mk_region_address kind_of(const struct mk_jid *j, const struct mk_domain *d,
+	const struct mk_claim_at *claim)
+{
+	const struct mk_claim *c = claim != NULL && !claim->is_elsewhere ? &claim->claim->r->claim : NULL;
+
+	if (d != NULL)
+		return j->local_n != 0 && c == NULL ? MK_REGION_ACCOUNT : MK_REGION_OTHER;
+	return c != NULL && claim->domain != NULL && (c->load != NULL || c->entity != NULL)
+		? MK_REGION_STATEFUL : MK_REGION_OTHER;
+}
+
+enum mk_region_address mk_region_address_of(const struct mk_jid *j)
+{
+	struct mk_claim_at at;
+
+	return kind_of(j, mk_domain_of(j), mk_claim_any(j, &at) ? &at : NULL);
+}
+
+const struct mk_jid *mk_region_locate(const struct mk_jid *j, const struct mk_domain *d,
+	const struct mk_claim_at *claim)
+{
+	const struct mk_regions *r = atomic_load_explicit(&mk_regions, memory_order_acquire);
+
+	return r != NULL ? r->locate(j, kind_of(j, d, claim)) : NULL;
+}
+
+bool mk_region_is_remote(const struct mk_jid *j)
+{
+	const struct mk_regions *r = atomic_load_explicit(&mk_regions, memory_order_acquire);
+
+	return r != NULL && r->locate(j, mk_region_address_of(j)) != NULL;
+}
+
+uint64_t mk_region_hash(const uint64_t key[2], const struct mk_jid *j)
+{
+	return mk_hash_keyed(key, j->text, j->bare_n);
+}
+
+int mk_region_reserve(struct mk_store *st, const struct mk_jid *user)
+{
+	const struct mk_regions *r;
+	struct mk_inst *entered;
+	int result;
+
+	pthread_mutex_lock(&lock);
+	r = atomic_load(&mk_regions);
+	entered = inst != NULL && mk_inst_enter(inst) ? inst : NULL;
+	result = inst != NULL || is_needed ? -MK_EAGAIN : 0;
+	pthread_mutex_unlock(&lock);
+	if (entered != NULL) {
+		result = r->reserve(st, user);
+		mk_inst_leave(entered);
+	}
+	return result;
+}
