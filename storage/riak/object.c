@@ -229,7 +229,7 @@ static void keep_later_columns(struct pb_out *to, struct mk_str fields, uint32_t
 			pb_add_raw(to, (struct mk_str){ fields.p, fields.n - rest.n });
 }
 
-void object_put(struct object *o, const struct mk_table *t, const struct mk_value *values, uint64_t now_usec)
+void object_put(struct object *o, const struct mk_table *t, const struct mk_value *values, uint64_t version)
 {
 	struct layout l = layout_of(t);
 	struct pb_out stored = { .arena = o->arena }, fields = stored, terms = stored;
@@ -251,7 +251,7 @@ void object_put(struct object *o, const struct mk_table *t, const struct mk_valu
 		keep_later_columns(&fields, pb_bytes(o->rows[at].stored, ROW_VALUES), l.columns);
 		keep_later_columns(&terms, pb_bytes(o->rows[at].stored, ROW_TERMS), l.columns);
 	}
-	r.version = o->newest = now_usec > o->newest ? now_usec : o->newest + 1;
+	r.version = o->newest = version > o->newest ? version : o->newest + 1;
 	pb_add_bytes(&stored, ROW_ID, r.id);
 	pb_add_number(&stored, ROW_VERSION, r.version);
 	if (terms.n != 0)

@@ -15,7 +15,7 @@
 
 struct row {
 	struct mk_str id;              /* table_term, and the text of the whole key */
-	uint64_t version;              /* microseconds since 1970, or more      */
+	uint64_t version;              /* an mk_uid, or more                    */
 	struct mk_str stored;
 };
 
@@ -47,7 +47,9 @@ int id_compare(struct mk_str a, struct mk_str b);
 size_t object_seek(const struct object *o, struct mk_str id);
 /* The row with this key, or NULL. It is valid until o is changed. */
 struct row *object_find(const struct object *o, const struct mk_table *t, const struct mk_value *key);
-void object_put(struct object *o, const struct mk_table *t, const struct mk_value *values, uint64_t now_usec);
+/* version is from mk_uid: a clock would repeat one after the object was removed. It is raised above all that
+ * o has. */
+void object_put(struct object *o, const struct mk_table *t, const struct mk_value *values, uint64_t version);
 /* Deletes the rows whose indexes are listed, in ascending order. */
 void object_delete(struct object *o, const size_t *indexes, size_t n, uint64_t now_usec);
 

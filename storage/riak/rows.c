@@ -179,7 +179,7 @@ static enum mk_store_status write_row(struct call *x, struct object *o, const st
 		return MK_STORE_CONFLICT;
 	}
 	if (w->op == MK_WRITE_PUT)
-		object_put(o, w->table, w->row, wall_usec());
+		object_put(o, w->table, w->row, (uint64_t)mk_uid());
 	else
 		object_delete(o, &(size_t){ (size_t)(r - o->rows) }, 1, wall_usec());
 	*is_changed_out = true;
@@ -192,7 +192,7 @@ static enum mk_store_status append_row(struct call *x, struct object *o, const s
 	const struct mk_write *w = &x->writes[item->index];
 
 	if (object_find(o, w->table, w->row) == NULL)
-		object_put(o, w->table, w->row, wall_usec());
+		object_put(o, w->table, w->row, (uint64_t)mk_uid());
 	/* Also for a row that is there: it may come from a write that has reached only one replica. */
 	*is_changed_out = true;
 	return MK_STORE_OK;

@@ -108,7 +108,7 @@ static int record_table(struct mk_backend_conn *c, struct object *o, const struc
 		mk_diag_add(c->diag, "table %s: is created (version %u)", t->name, t->version);
 	}
 	if (r > 0)
-		object_put(o, &records, now, wall_usec());
+		object_put(o, &records, now, (uint64_t)mk_uid());
 	sql_fini(&columns);
 	return r;
 }

@@ -7,6 +7,7 @@ import json
 import os
 import re
 import subprocess
+import sys
 import threading
 import time
 
@@ -15,7 +16,10 @@ import pytest
 import mk
 from mk import AuthFailed, certs, name, riak, text
 from mk.nodes import Nodes
-from mk.server import BUILD
+from mk.server import BUILD, is_sanitized
+
+sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+from test_clock import FAKETIME  # noqa: E402
 
 FEATURES = ("accounts", "roster", "vcard", "private", "privacy", "offline")
 SAID = "\u202e \U0001f9a1 ' \\ %s"
@@ -56,16 +60,30 @@ def refusal(server):
     return str(e.value)
 
 
+def passed_cases(choice, cases, prefix="", **env):
+    settings = riak.shared().settings_for(prefix + "@NAME@")
+    del settings["plugin"]
+    p = subprocess.run([os.path.join(BUILD, "meerkat-storage-suite"), choice, cases,
+                        os.path.join(BUILD, "modules", "riak.so"), json.dumps(settings)],
+                       env={**os.environ, **env},
+                       stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=1800)
+    print(p.stdout)
+    assert p.returncode == 0
+    return int(re.search(r"PASSED +\] (\d+)", p.stdout)[1])
+
+
 @pytest.mark.parametrize("choice, least", [
     ("--except", 44), pytest.param("--only", 9, marks=pytest.mark.heavy)])
 def test_the_suite(choice, least):
-    settings = riak.shared().settings_for("@NAME@")
-    del settings["plugin"]
-    p = subprocess.run([os.path.join(BUILD, "meerkat-storage-suite"), choice, LONG_CASES,
-                        os.path.join(BUILD, "modules", "riak.so"), json.dumps(settings)],
-                       stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=1800)
-    print(p.stdout)
-    assert p.returncode == 0 and int(re.search(r"PASSED +\] (\d+)", p.stdout)[1]) >= least
+    assert passed_cases(choice, LONG_CASES) >= least
+
+
+@pytest.mark.skipif(FAKETIME is None, reason="needs libfaketime")
+@pytest.mark.skipif(is_sanitized(BUILD), reason="a sanitizer wants to be loaded before libfaketime")
+def test_no_version_comes_again_while_the_clock_stands_still():
+    """As within one millisecond. An object that is removed forgets the versions that it has had."""
+    assert passed_cases("--only", "*a_version_grows*", "still-", LD_PRELOAD=FAKETIME,
+                        FAKETIME="2026-01-01 00:00:00", FAKETIME_DONT_FAKE_MONOTONIC="1") == 1
 
 
 def test_all_data_of_an_account_outlives_a_restart_and_a_restore(make_server, connect, tmp_path):
