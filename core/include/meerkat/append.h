@@ -38,8 +38,9 @@ typedef enum mk_store_status mk_append_watch_fn(struct mk_store *st, const struc
 MK_API void mk_append_watched(struct mk_inst *i, const struct mk_ev_stanza *ev, const struct mk_table *t,
 	const struct mk_value *row, mk_append_watch_fn *fn, const void *data, size_t bytes);
 
-/* In a job or a mk_append_watch_fn: inserts n rows of any partitions of t in one transaction. A key that is
- * there already is left as it is. */
+/* In a job or a mk_append_watch_fn: inserts n rows of any partitions of t. A key that is there already is
+ * left as it is, unless t declares MK_DUPLICATES_OVERWRITE. Only a backend with transactions writes all rows
+ * or none; with another, repeat the call after UNCERTAIN. */
 MK_API enum mk_store_status mk_insert_many(struct mk_store *st, const struct mk_table *t,
 	const struct mk_value *const *rows, uint32_t n);
 

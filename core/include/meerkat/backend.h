@@ -41,8 +41,8 @@ enum mk_backend_cap {
 	/*
 	 * Instead of CONDITIONS: the backend reads, compares and writes, which is right only without a
 	 * concurrent writer. For tables with MK_NEED_HOME_CONDITIONS or MK_NEED_BATCH, the core then holds a
-	 * lock at the owner's home node during each write, append and delete_range, and passes rows of one
-	 * owner only.
+	 * lock for the owner, which all nodes respect, during each write, append and delete_range. It passes
+	 * rows of one owner only.
 	 */
 	MK_CAP_SERIAL_CONDITIONS = 256,
 	MK_CAP_UNIQUE = 512,           /* MK_COL_UNIQUE                         */
