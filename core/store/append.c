@@ -472,7 +472,7 @@ static bool await_batch(struct mk_store_backend *b, mk_usec began)
 	struct timespec slice;
 
 	/* Of one that is known to be away nobody waits: its threads are few. */
-	if (atomic_load(&b->open_until) != 0 || atomic_load(&b->is_full) ||
+	if (atomic_load(&b->open_until) != 0 || mk_usage_is_full(b) ||
 	    mk_now_usec() >= began + WAIT_MAX * INT64_C(1000))
 		return false;
 	deadline(&slice, WAIT_SLICE);

@@ -132,6 +132,8 @@ bool mk_backend_can_hold(const struct mk_store_backend *b, const struct mk_table
 /* ---- usage.c --------------------------------------------------------------- */
 
 void mk_usage_open(struct mk_store_backend *b, const char *label);
+/* Whether the last append found no room, and the backend does not report any since. */
+bool mk_usage_is_full(const struct mk_store_backend *b);
 /* After a call of the backend that returned s. Returns the status for the caller. */
 enum mk_store_status mk_usage_note(struct mk_store_backend *b, enum mk_store_op op, enum mk_store_status s);
 

@@ -38,6 +38,17 @@ static void read_usage(struct mk_store_backend *b)
 			(unsigned long long)limit);
 }
 
+bool mk_usage_is_full(const struct mk_store_backend *b)
+{
+	uint64_t bytes = 0, limit = 0;
+
+	if (!atomic_load(&b->is_full))
+		return false;
+	if (MK_BACKEND_HAS(b->be, usage))
+		b->be->usage(b->db, &bytes, &limit);
+	return bytes >= limit;
+}
+
 enum mk_store_status mk_usage_note(struct mk_store_backend *b, enum mk_store_op op, enum mk_store_status s)
 {
 	if (MK_BACKEND_HAS(b->be, usage))

@@ -9,6 +9,7 @@ import shutil
 import sqlite3
 import subprocess
 import sys
+import time
 
 import pytest
 
@@ -270,6 +271,17 @@ def test_a_full_backend_keeps_messages_waiting_and_still_deletes(mapped, connect
         assert all(r["healthy"] for r in s.ctl_json("storage", "status"))
     until(lambda: queued(s) == 0)
     assert query(b).bodies == ["later0"]
+
+
+def test_a_backend_that_has_room_again_is_waited_for(mapped, connect):
+    """Write-behind still pauses after its last attempt, which has found the backend full."""
+    s = mapped(archive="weak")
+    a, b = fill(s, connect)
+    with weak_is(s, "full"):
+        talk(a, b, 1, "later")
+        s.wait_log("a storage backend is full")
+        time.sleep(1)                  # lets the pause grow
+    s.command("account unregister", jid=a.bare)
 
 
 # ---- a removal that storage interrupts -----------------------------------------------------------------
