@@ -647,7 +647,7 @@ static void test_a_row_that_must_not_wait_takes_its_partition_along(void **state
 static void test_deferred_rows_are_written_sorted_when_they_are_many(void **state)
 {
 	struct mk_store *st = open_deferring_long();
-	char partition[8];
+	char partition[16];
 
 	(void)state;
 	/* A quarter of append_queue. */
