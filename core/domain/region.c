@@ -82,6 +82,13 @@ bool mk_region_is_remote(const struct mk_jid *j)
 	return r != NULL && r->locate(j, mk_region_address_of(j)) != NULL;
 }
 
+const struct mk_jid *mk_region_self(void)
+{
+	const struct mk_regions *r = atomic_load_explicit(&mk_regions, memory_order_acquire);
+
+	return r != NULL ? r->self() : NULL;
+}
+
 uint64_t mk_region_hash(const uint64_t key[2], const struct mk_jid *j)
 {
 	return mk_hash_keyed(key, j->text, j->bare_n);

@@ -13,6 +13,8 @@ static inline bool mk_has_regions(void)
 {
 	return atomic_load_explicit(&mk_regions, memory_order_relaxed) != NULL;
 }
+/* As mk_regions.self. */
+const struct mk_jid *mk_region_self(void);
 bool mk_is_regions_plugin(const struct mk_inst *i);
 
 /* As mk_regions.locate. d is mk_domain_of(j), and claim its claim or NULL. Any thread. */

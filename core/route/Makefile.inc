@@ -1,6 +1,6 @@
 libcore_a_SOURCES += core/route/accepted.c core/route/claimed.c core/route/filter.c core/route/iq.c core/route/nodes.c core/route/nodes.h core/route/rooms.c core/route/route.c core/route/route.h core/route/send.c core/route/stage.c core/route/stage.h
 libcore_a_SOURCES += core/route/node_handlers.c core/route/node_inner.h core/route/node_messages.c \
-	core/route/node_requests.c
+	core/route/node_requests.c core/route/region_messages.c
 libcore_a_SOURCES += core/route/replica.c
 pkginclude_HEADERS += core/include/meerkat/delivery.h core/include/meerkat/replica.h
 EXTRA_DIST += core/route/README.md

@@ -39,10 +39,23 @@ int *mk_node_destinations(const struct mk_cluster_msg *m, size_t *n_out);
 /* Sends a copy of s. */
 void mk_node_message_send(const struct mk_node_message *s, const struct mk_jid *about, int node);
 
+/* Calls the handler of s. Takes q, which is NULL unless s is a request. */
+void mk_node_message_handle(const struct mk_node_message *s, const struct mk_jid *about, struct mk_entity *e,
+	struct mk_cluster_question *q);
+
+/* ---- region_messages.c -------------------------------------------------------------- */
+
+void mk_region_message_answer(const struct mk_stanza *request, int err, struct mk_str bytes);
+
 /* ---- node_requests.c ---------------------------------------------------------------- */
 
-/* NULL unless s is a request. */
-struct mk_cluster_question *mk_node_question_new(const struct mk_node_message *s);
+/* Makes s a request that waits for a reply from each of n nodes. Workers only. */
+void mk_node_request_begin(struct mk_inst *i, struct mk_node_message *s, const int *node, size_t n,
+	int64_t limit_ms, void (*done)(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n,
+	void *data), void *data);
+/* NULL unless s is a request. carrier: the stanza that has brought it from another region, or NULL. */
+struct mk_cluster_question *mk_node_question_new(const struct mk_node_message *s,
+	const struct mk_stanza *carrier);
 /* These two run on the worker that made the request. */
 void mk_node_reply_received(uint32_t id, int node, int err, struct mk_str bytes);
 void mk_node_requests_lost(int node);

@@ -76,8 +76,8 @@ static void send(struct mk_parcel *p, int node)
 		mk_cluster->route_in_order(p->to, p->hops, node) : NULL;
 
 	p->dest.worker = p->to != NULL ? mk_home_of(p->to) : mk_self != NULL ? mk_self : mk_worker(0);
-	if (node != MK_CLUSTER_HERE && (mk_cluster == NULL || (!s->is_for_home &&
-	    !mk_cluster->is_up(node)))) {
+	if (node != MK_CLUSTER_HERE && (mk_cluster == NULL || node == MK_CLUSTER_NONE ||
+	    (!s->is_for_home && !mk_cluster->is_up(node)))) {
 		send_back(p, node, MK_ECLOSED);
 	} else if (node != MK_CLUSTER_HERE || wait != NULL) {
 		p->dest.away = wait != NULL ? wait : mk_cluster->route_to_node(node);
@@ -179,9 +179,9 @@ void mk_cluster_forget(struct mk_inst *i, const char *name, struct mk_str key)
 
 /* ---- handling ---------------------------------------------------------------------------- */
 
-static void handle(const struct mk_node_message *s, const struct mk_jid *about, struct mk_entity *e)
+void mk_node_message_handle(const struct mk_node_message *s, const struct mk_jid *about, struct mk_entity *e,
+	struct mk_cluster_question *q)
 {
-	struct mk_cluster_question *q = mk_node_question_new(s);
 	struct mk_node_handler h;
 	int r = mk_node_handler_find(s, &h);
 
@@ -218,7 +218,7 @@ static void run(struct mk_parcel *p, struct mk_entity *e)
 	if (s->kind == MK_NODE_REPLY)
 		mk_node_reply_received(s->id, s->from, -s->err, s->bytes);
 	else
-		handle(s, p->to, e);
+		mk_node_message_handle(s, p->to, e, mk_node_question_new(s, NULL));
 	mk_message_free(p);
 }
 

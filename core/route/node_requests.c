@@ -82,13 +82,10 @@ void mk_node_requests_lost(int node)
 	}
 }
 
-void mk_cluster_ask(struct mk_inst *i, const struct mk_cluster_msg *m, int64_t limit_ms,
-	void (*done)(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *data),
-	void *data)
+void mk_node_request_begin(struct mk_inst *i, struct mk_node_message *s, const int *node, size_t n,
+	int64_t limit_ms, void (*done)(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n,
+	void *data), void *data)
 {
-	struct mk_node_message s = mk_node_message_of(i, m);
-	size_t n;
-	int *node = mk_node_destinations(m, &n);
 	struct request *w = mk_alloc(sizeof *w + n * sizeof w->reply[0]);
 
 	mk_assert(mk_self != NULL);
@@ -103,9 +100,20 @@ void mk_cluster_ask(struct mk_inst *i, const struct mk_cluster_msg *m, int64_t l
 	mk_list_push(&here.all, &w->node);
 	atomic_fetch_add(&pending, 1);
 	mk_wtimer_start(&w->timer, limit_ms, time_out);
-	s.kind = MK_NODE_REQUEST;
-	s.worker = (uint16_t)mk_self->index;
-	s.id = w->id;
+	s->kind = MK_NODE_REQUEST;
+	s->worker = (uint16_t)mk_self->index;
+	s->id = w->id;
+}
+
+void mk_cluster_ask(struct mk_inst *i, const struct mk_cluster_msg *m, int64_t limit_ms,
+	void (*done)(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *data),
+	void *data)
+{
+	struct mk_node_message s = mk_node_message_of(i, m);
+	size_t n;
+	int *node = mk_node_destinations(m, &n);
+
+	mk_node_request_begin(i, &s, node, n, limit_ms, done, data);
 	for (size_t k = 0; k < n; k++)
 		mk_node_message_send(&s, m->about, node[k]);
 	mk_free(node);
@@ -118,6 +126,7 @@ struct mk_cluster_question {
 	int from;
 	uint16_t worker;
 	uint32_t id;
+	struct mk_stanza *carrier;        /* ref; NULL unless it is from another region */
 	bool is_refused;                  /* the requester has had an error instead */
 };
 static struct mk_list questions = { &questions, &questions };
@@ -137,9 +146,14 @@ void mk_cluster_answer(struct mk_cluster_question **qp, int err, struct mk_str b
 	mk_list_remove(&q->node);
 	pthread_mutex_unlock(&lock);
 	if (!is_refused) {
-		mk_node_message_send(&s, NULL, q->from);
+		if (q->carrier != NULL)
+			mk_region_message_answer(q->carrier, err, bytes);
+		else
+			mk_node_message_send(&s, NULL, q->from);
 		atomic_fetch_sub(&pending, 1);
 	}
+	if (q->carrier != NULL)
+		mk_stanza_unref(&q->carrier);
 	mk_free(q);
 }
 
@@ -160,6 +174,7 @@ static void refuse_questions(void)
 		*copy = *q;
 		copy->node = (struct mk_list){ 0 };
 		mk_list_push(&refused, &copy->node);
+		q->carrier = NULL;
 		q->is_refused = true;
 	}
 	pthread_mutex_unlock(&lock);
@@ -201,14 +216,16 @@ void mk_nodes_give_up(void)
 	mk_workers_call(cancel_requests, NULL);
 }
 
-struct mk_cluster_question *mk_node_question_new(const struct mk_node_message *s)
+struct mk_cluster_question *mk_node_question_new(const struct mk_node_message *s,
+	const struct mk_stanza *carrier)
 {
 	struct mk_cluster_question *q;
 
 	if (s->kind != MK_NODE_REQUEST)
 		return NULL;
 	q = mk_alloc(sizeof *q);
-	*q = (struct mk_cluster_question){ .from = s->from, .worker = s->worker, .id = s->id };
+	*q = (struct mk_cluster_question){ .from = s->from, .worker = s->worker, .id = s->id,
+		.carrier = carrier != NULL ? mk_stanza_ref(carrier) : NULL };
 	pthread_mutex_lock(&lock);
 	mk_list_push(&questions, &q->node);
 	pthread_mutex_unlock(&lock);

@@ -43,6 +43,10 @@ void mk_message_refuse(struct mk_parcel *p, int node);
 /* Delivers a message from a peer. Takes s. about may be NULL. Any worker. */
 void mk_message_arrived(struct mk_node_message *s, const struct mk_jid *about, unsigned hops);
 
+/* At the home of its recipient, e: handles a stanza that carries a message of mk_region_tell or _ask, or the
+ * answer. False: it is none. */
+bool mk_region_message_take(struct mk_stanza *s, const struct mk_jid *to, struct mk_entity *e);
+
 /* mk_cluster_cache for a function that serves several caches. */
 typedef void mk_nodes_drop_fn(struct mk_inst *i, const char *name, struct mk_str key);
 int mk_nodes_cache(struct mk_inst *i, const char *name, mk_nodes_drop_fn *drop);

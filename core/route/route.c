@@ -561,11 +561,15 @@ static void deliver(struct mk_parcel *p, struct mk_entity *e)
 	struct mk_domain *d = domain_of(p);
 	struct mk_stanza *s = p->stanza;
 
+	if (MK_UNLIKELY(p->dest.is_region)) {
+		mk_claimed_for_region(p);
+		return;
+	}
+	if (MK_UNLIKELY(mk_has_regions()) && mk_region_message_take(s, p->to, e)) {
+		mk_parcel_free(p);
+		return;
+	}
 	if (d == NULL) {
-		if (p->dest.is_region) {
-			mk_claimed_for_region(p);
-			return;
-		}
 		if (mk_claim_any(p->to, &at)) {
 			mk_claimed(p, &at, e);
 			return;

@@ -7,6 +7,7 @@
  */
 #include "component.h"
 
+#include <meerkat/region.h>
 #include <meerkat/svc/adhoc.h>
 #include <pthread.h>
 #include <string.h>
@@ -189,7 +190,7 @@ static enum mk_verdict on_request(struct mk_inst *i, struct mk_iq_req *r)
 		/* Whether there is such a user, and what they say, is not told. */
 		const char *text = mk_arena_printf(mk_turn_arena(), "%s\n%s", mk_jid_full(mk_iq_from(r)),
 			namespaces);
-		mk_cluster_tell(i, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg),
+		mk_region_tell(i, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg),
 			.version = 1, .name = QUESTION, .node = MK_CLUSTER_HOME, .about = user,
 			.bytes = mk_strz(text) });
 		mk_iq_result(r, NULL);

@@ -6,6 +6,8 @@
  */
 #include "component.h"
 
+#include <meerkat/region.h>
+
 #include <string.h>
 
 #define NS_PRIVILEGE "urn:xmpp:privilege:2"
@@ -92,6 +94,8 @@ void privilege_tell(struct conn *c, const struct mk_jid *host, const struct host
 
 /* ---- IQs --------------------------------------------------------------------------- */
 
+#define NO_USER "There is no such user."
+
 /* What a component asks for a user. */
 struct errand {
 	struct mk_stanza *request;     /* the component's                       */
@@ -160,6 +164,30 @@ static void home_was_told(struct mk_inst *i, const struct mk_stanza *answer, voi
 		mk_cluster_answer(&q, -MK_ETIMEOUT, MK_STR_NONE);
 }
 
+/* The component's region can't know whether the user exists. */
+struct visit { struct mk_cluster_question *q; struct mk_stanza *question; enum mk_auth_answer has_user; };
+
+static void visit_find_user(struct mk_inst *i, struct mk_store *st, void *data)
+{
+	struct visit *v = data;
+
+	(void)i;
+	v->has_user = mk_account_exists(st, mk_stanza_from(v->question));
+}
+
+static void visit_go_on(struct mk_inst *i, void *data)
+{
+	struct visit *v = data;
+
+	if (v->has_user == MK_AUTH_YES) {
+		mk_iq_ask(i, &v->question, TIME_TO_ANSWER, home_was_told, v->q);
+	} else {
+		mk_cluster_answer(&v->q, v->has_user == MK_AUTH_LATER ? -MK_EAGAIN : -MK_EAUTH, MK_STR_NONE);
+		mk_stanza_unref(&v->question);
+	}
+	mk_free(v);
+}
+
 /* The user's home, wherever that is: the answer arrives there. */
 static void at_home(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *entity,
 	struct mk_cluster_question *q)
@@ -170,10 +198,16 @@ static void at_home(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk
 	(void)entity;
 	if (q == NULL)
 		return;
-	if (mk_elem_read(mk_turn_arena(), m->bytes, &e) < 0 || mk_stanza_from_elem(e, &s) < 0)
+	if (mk_elem_read(mk_turn_arena(), m->bytes, &e) < 0 || mk_stanza_from_elem(e, &s) < 0) {
 		mk_cluster_answer(&q, -MK_EINVAL, MK_STR_NONE);
-	else
+	} else if (m->node == MK_CLUSTER_NONE && mk_stanza_from(s) != NULL) {
+		struct visit *v = mk_alloc(sizeof *v);
+
+		*v = (struct visit){ q, s, MK_AUTH_LATER };
+		mk_job(i, visit_find_user, visit_go_on, v);
+	} else {
 		mk_iq_ask(i, &s, TIME_TO_ANSWER, home_was_told, q);
+	}
 }
 
 static void home_answered(struct mk_inst *i, const struct mk_cluster_reply *reply, size_t n, void *data)
@@ -181,6 +215,11 @@ static void home_answered(struct mk_inst *i, const struct mk_cluster_reply *repl
 	struct mk_stanza *answer = NULL;
 	struct mk_elem *e;
 
+	if (reply != NULL && n != 0 && reply->err == -MK_EAUTH) {
+		refuse(((struct errand *)data)->request, MK_ERR_ITEM_NOT_FOUND, NO_USER);
+		errand_free(data);
+		return;
+	}
 	if (reply != NULL && n != 0 && reply->err == 0 &&
 	    mk_elem_read(mk_turn_arena(), reply->bytes, &e) == 0 && mk_stanza_from_elem(e, &answer) < 0)
 		answer = NULL;
@@ -194,9 +233,10 @@ int privilege_start(struct mk_inst *i) { return mk_cluster_handle(i, ASK, 1, at_
 static void find_user(struct mk_inst *i, struct mk_store *st, void *data)
 {
 	struct errand *e = data;
+	const struct mk_jid *user = mk_stanza_to(e->request);
 
 	(void)i;
-	e->has_user = mk_account_exists(st, mk_stanza_to(e->request));
+	e->has_user = mk_region_is_remote(user) ? MK_AUTH_YES : mk_account_exists(st, user);
 }
 
 static void user_found(struct mk_inst *i, void *data)
@@ -204,14 +244,14 @@ static void user_found(struct mk_inst *i, void *data)
 	struct errand *e = data;
 
 	if (e->has_user == MK_AUTH_YES) {
-		mk_cluster_ask(i, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg),
+		mk_region_ask(i, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg),
 			.version = 1, .name = ASK, .node = MK_CLUSTER_HOME, .about = mk_stanza_to(e->request),
 			.bytes = mk_stanza_write(mk_turn_arena(), e->question) }, TIME_FOR_HOME,
 			home_answered, e);
 		return;
 	}
 	if (e->has_user == MK_AUTH_NO || e->has_user == MK_AUTH_UNKNOWN)
-		refuse(e->request, MK_ERR_ITEM_NOT_FOUND, "There is no such user.");
+		refuse(e->request, MK_ERR_ITEM_NOT_FOUND, NO_USER);
 	else
 		refuse(e->request, MK_ERR_RESOURCE_CONSTRAINT, NULL);
 	errand_free(e);

@@ -10,10 +10,10 @@
 #include "markers.h"
 
 #include <meerkat/cluster.h>
+#include <meerkat/region.h>
 #include <meerkat/removal.h>
 #include <meerkat/svc/blocking.h>
 
-#define ASK_MS 10000
 #define TEXT_MAX 1023                  /* bytes of a thread, and of a message's id */
 #define SETTLE "settle"                /* to the home of a peer                 */
 #define NS_MAM   "urn:xmpp:mam:2"
@@ -205,48 +205,38 @@ struct query {
 	struct mk_str thread;
 	int64_t since;                 /* an id                                 */
 	bool is_room, sees_others;
+	bool is_remote;                /* the peer lives in another region      */
+	struct mk_elem *remote;        /* the markers there; NULL: no answer    */
 };
 
-/* Whether the user's lists let messages of a marker's author pass: 1, 0, or -MK_E... */
-static int accepts_author(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
-	struct mk_str author)
+/* Removes the markers of authors whose messages the user's lists stop. */
+static int drop_blocked(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	struct mk_elem *answer)
 {
-	struct mk_jid *from;
-	int r;
+	for (struct mk_elem *e = mk_elem_first(answer), *next; e != NULL; e = next) {
+		struct mk_jid *from;
+		int r = 1;
 
-	if (mk_jid_parse(author, &from) < 0)
-		return 1;
-	r = mk_blocking_check(i, st, user, from, MK_BLOCKING_MESSAGE_IN);
-	mk_jid_unref(&from);
-	return r;
+		next = mk_elem_next(e);
+		if (mk_jid_parse(mk_strz(mk_elem_attr(e, "from")), &from) == 0) {
+			r = mk_blocking_check(i, st, user, from, MK_BLOCKING_MESSAGE_IN);
+			mk_jid_unref(&from);
+		}
+		if (r < 0)
+			return r;
+		if (r == 0)
+			mk_elem_remove(answer, e);
+	}
+	return 0;
 }
 
-static enum mk_store_status side_tell(struct mk_inst *i, struct mk_store *st, const struct mk_jid *me,
-	const struct side *s, int64_t since, struct mk_elem *answer)
+/* The side that is kept with the peer: a room's markers, or those that a contact has sent. */
+static struct side peer_side(const struct query *q, const struct mk_jid *me)
 {
-	struct marker *m;
-	char stamp[32];
-	uint32_t n;
-	enum mk_store_status status = markers_read(st, s, since, &m, &n);
-
-	for (uint32_t k = 0; status == MK_STORE_OK && k < n; k++) {
-		int accepts = accepts_author(i, st, me, m[k].from);
-		struct mk_elem *e;
-
-		if (accepts < 0)
-			return MK_STORE_RETRY;
-		if (accepts == 0)
-			continue;
-		e = mk_elem_add(answer, "marker", NULL);
-		mk_elem_set_str(e, "id", m[k].marked);
-		mk_elem_set_str(e, "from", m[k].from);
-		mk_elem_set_str(e, "type", m[k].type);
-		mk_time_format(stamp, mk_uid_time(m[k].id));
-		mk_elem_set(e, "timestamp", stamp);
-		if (s->thread.n != 0)
-			mk_elem_set_str(e, "thread", s->thread);
-	}
-	return status;
+	if (q->is_room)
+		return (struct side){ mk_claim_domain(q->peer), mk_jid_bare(q->peer), q->thread,
+			q->sees_others ? MK_STR_NONE : mk_jid_bare(me) };
+	return (struct side){ mk_jid_domain(q->peer), mk_jid_bare(me), q->thread, mk_jid_bare(q->peer) };
 }
 
 static int job(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
@@ -254,18 +244,24 @@ static int job(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	struct query *q = *mk_iq_data(r);
 	const struct mk_jid *me = mk_iq_to(r);
 	struct mk_elem *answer = mk_elem_new(mk_iq_arena(r), "query", NS_SMART);
-	struct side mine = { q->is_room ? mk_claim_domain(q->peer) : mk_jid_domain(me),
-		mk_jid_bare(q->peer), q->thread,
-		q->is_room && q->sees_others ? MK_STR_NONE : mk_jid_bare(me) };
-	struct side theirs = { mk_jid_domain(q->peer), mk_jid_bare(me), q->thread, mk_jid_bare(q->peer) };
+	struct side mine = { mk_jid_domain(me), mk_jid_bare(q->peer), q->thread, mk_jid_bare(me) };
+	struct side theirs = peer_side(q, me);
 	enum mk_store_status s = markers_settle(st);
 
+	if (q->is_remote && q->remote == NULL) {
+		mk_iq_error(r, MK_ERR_REMOTE_SERVER_TIMEOUT, NULL);
+		return 0;
+	}
 	mk_elem_set_str(answer, "peer", mk_jid_bare(q->peer));
-	if (s == MK_STORE_OK)
-		s = side_tell(i, st, me, &mine, q->since, answer);
-	if (s == MK_STORE_OK && !q->is_room && q->sees_others)
-		s = side_tell(i, st, me, &theirs, q->since, answer);
-	if (s != MK_STORE_OK)
+	if (s == MK_STORE_OK && !q->is_room)
+		s = side_write(st, &mine, q->since, answer);
+	if (q->is_remote) {
+		for (const struct mk_elem *e = mk_elem_first(q->remote); e != NULL; e = mk_elem_next(e))
+			mk_elem_adopt(answer, mk_elem_copy(mk_iq_arena(r), e));
+	} else if (s == MK_STORE_OK && (q->is_room || q->sees_others)) {
+		s = side_write(st, &theirs, q->since, answer);
+	}
+	if (s != MK_STORE_OK || drop_blocked(i, st, me, answer) < 0)
 		return -MK_EIO;
 	mk_iq_result(r, answer);
 	return 0;
@@ -308,9 +304,27 @@ static void peer_settled(struct mk_inst *i, const struct mk_cluster_reply *repli
 	mk_iq_job_then(((struct query *)data)->request, job, done);
 }
 
+static void region_answered(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *data)
+{
+	struct query *q = data;
+
+	(void)i;
+	if (n == 0 || replies->err < 0 ||
+	    mk_elem_read(mk_iq_arena(q->request), replies->bytes, &q->remote) < 0)
+		q->remote = NULL;
+	mk_iq_job_then(q->request, job, done);
+}
+
 /* The last markers of the peer, or all of a room, may still wait to be written on the peer's node. */
 static enum mk_verdict read_all(struct mk_inst *i, struct query *q)
 {
+	q->is_remote = (q->sees_others || q->is_room) && mk_region_is_remote(q->peer);
+	if (q->is_remote) {
+		struct side theirs = peer_side(q, mk_iq_to(q->request));
+
+		side_ask(i, q->peer, &theirs, q->since, region_answered, q);
+		return MK_DONE;
+	}
 	if ((!q->sees_others && !q->is_room) || mk_cluster_home(q->peer) == MK_CLUSTER_HERE)
 		return mk_iq_job_then(q->request, job, done);
 	mk_cluster_ask(i, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg), .version = 1,
@@ -384,7 +398,7 @@ static int start(struct mk_inst *i)
 	    (r = mk_on_stanza_recovered(i, MK_PRIO_COPY + 2, MK_M_MESSAGE, on_in)) < 0 ||
 	    (r = mk_on_stanza_deliver(i, MK_PRIO_AFTER_GUARDS, MK_M_MESSAGE, on_deliver)) < 0 ||
 	    (r = mk_quota_add(i, &marker_quota)) < 0 ||
-	    (r = mk_cluster_handle(i, SETTLE, 1, on_settle)) < 0 ||
+	    (r = mk_cluster_handle(i, SETTLE, 1, on_settle)) < 0 || (r = side_start(i)) < 0 ||
 	    (r = mk_service_offer(i, MK_REMOVAL, 1, &removal)) < 0 ||
 	    (r = mk_service_offer(i, "room-watch", 1, &watch)) < 0)
 		return r;

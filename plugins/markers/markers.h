@@ -1,7 +1,8 @@
 /*
  * markers/markers.h - what the files of this plugin share
  *
- * rows.c keeps markers, markers.c notes them, answers queries, and is the plugin.
+ * rows.c keeps markers, side.c reads them for an answer, markers.c notes them, answers queries, and is
+ * the plugin.
  */
 #ifndef MARKERS_H
 #define MARKERS_H
@@ -10,6 +11,7 @@
 #include <meerkat/quota.h>
 #include <meerkat/svc/rooms.h>
 
+#define ASK_MS 10000
 #define NS_SMART   "esl:xmpp:smart-markers:0"
 #define NS_MARKERS "urn:xmpp:chat-markers:0"
 
@@ -44,5 +46,14 @@ enum mk_store_status markers_read(struct mk_store *st, const struct side *s, int
 /* All that went to an address: from one, or (n 0) from anybody. */
 enum mk_store_status markers_delete(struct mk_store *st, struct mk_str domain, struct mk_str to,
 	struct mk_str from);
+
+/* In a job: adds a <marker/> to answer for each that markers_read finds. */
+enum mk_store_status side_write(struct mk_store *st, const struct side *s, int64_t since,
+	struct mk_elem *answer);
+/* Asks the region of peer for that. The reply is an element with those children, as text. */
+void side_ask(struct mk_inst *i, const struct mk_jid *peer, const struct side *s, int64_t since,
+	void (*done)(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *data),
+	void *data);
+int side_start(struct mk_inst *i);
 
 #endif

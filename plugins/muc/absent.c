@@ -12,6 +12,7 @@
 #include "room.h"
 
 #include <meerkat/backoff.h>
+#include <meerkat/region.h>
 
 enum { LOOK_MS = 1000, MAX_LOOK_MS = 8000, ANSWER_MS = 10 * 1000 };
 /* The grace period of a client that its home node does not know after the nodes have met again. */
@@ -59,8 +60,11 @@ static void come_back(struct room *r, struct seat *s)
 
 /* ---- the end of the grace period ----------------------------------------------------- */
 
-/* Users of other servers, and gateways, have no home node here. */
-static bool is_local(const struct mk_jid *client) { return mk_domain_type(client) != NULL; }
+/* Users of other servers or regions, and gateways, have no home node here. */
+static bool is_local(const struct mk_jid *client)
+{
+	return mk_domain_type(client) != NULL && !mk_region_is_remote(client);
+}
 
 static bool is_closed(const struct mk_jid *client) { return is_local(client) && !mk_cluster_is_open(client); }
 

@@ -13,6 +13,7 @@
  */
 #include "room.h"
 
+#include <meerkat/region.h>
 #include <meerkat/svc/sm.h>
 
 /* Memory of stanzas: of a burst; and of messages that wait, after which the client gets
@@ -203,7 +204,7 @@ static void ask(struct arrival *a)
 	q->client = mk_jid_ref(a->seat->jid);
 	q->serial = ++a->serial;
 	mk_timer_stop(&a->timer);
-	mk_cluster_ask(a->room->inst, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg),
+	mk_region_ask(a->room->inst, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg),
 		.version = 1, .name = ARRIVAL, .node = MK_CLUSTER_HOME, .about = client,
 		.bytes = mk_jid_resource(q->client) }, ANSWER_MS, answered, q);
 	mk_jid_unref(&client);

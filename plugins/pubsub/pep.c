@@ -12,6 +12,7 @@
 
 #include <meerkat/compact.h>
 #include <meerkat/hash.h>
+#include <meerkat/region.h>
 #include <meerkat/svc/caps.h>
 #include <meerkat/svc/roster.h>
 
@@ -168,7 +169,7 @@ static void ask_one(const struct mk_jid *contact, uint32_t flags, void *arg)
 
 	(void)flags;
 	if (pep_is_served(a->inst, contact))
-		mk_cluster_tell(a->inst, &m);
+		mk_region_tell(a->inst, &m);
 }
 
 /* The client's address and the nodes, a line each. */

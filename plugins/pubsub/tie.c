@@ -9,6 +9,7 @@
  * row, and find who is gone.
  */
 #include <meerkat/hash.h>
+#include <meerkat/region.h>
 
 #include "tie.h"
 
@@ -52,7 +53,7 @@ static void ask_to_watch(struct call *c, const char *node, const struct mk_jid *
 		m.about = bare;
 		m.bytes = mk_strz(mk_arena_printf(c->arena, "%s\n%s\n%s", mk_jid_full(who),
 			mk_jid_full(c->at.jid), node));
-		mk_cluster_tell(its, &m);
+		mk_region_tell(its, &m);
 	} else if (c->at.is_account) {
 		mk_cluster_tell(c->inst, &m);
 	}

@@ -11,6 +11,7 @@
 #include <meerkat/quota.h>
 
 #include <meerkat/auth.h>
+#include <meerkat/region.h>
 #include <string.h>
 
 static const char *const states[] = { "none", "to", "from", "both" };  /* by TO | FROM */
@@ -153,6 +154,22 @@ static bool take_first(struct mk_inst *giver, const void *fns, void *arg)
 	return false;
 }
 
+/* The contact's side of write_sides, in the contact's region. */
+int roster_mirror(struct mk_inst *i, struct mk_store *st, const struct mk_jid *contact,
+	const struct mk_jid *user, uint32_t state)
+{
+	struct wish w = { .has_state = true, .state = state };
+	enum mk_auth_answer exists = mk_account_exists(st, contact);
+	int r;
+
+	if (exists != MK_AUTH_YES)
+		return exists == MK_AUTH_LATER ? -MK_EAGAIN : 0;
+	r = roster_change(i, st, contact, user, grant, &w, NULL);
+	if (r >= 0)
+		tell(i, contact, user, w.old & MK_ROSTER_FROM, state & MK_ROSTER_FROM);
+	return r;
+}
+
 static int write_sides(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_jid *contact, struct wish *w)
 {
@@ -164,7 +181,9 @@ static int write_sides(struct mk_inst *i, struct mk_store *st, const struct mk_j
 		return r;
 	mirror.state = (w->state & MK_ROSTER_TO ? MK_ROSTER_FROM : 0) |
 	               (w->state & MK_ROSTER_FROM ? MK_ROSTER_TO : 0);
-	if (mk_jid_local(contact).n != 0 && mk_account_exists(st, contact) == MK_AUTH_YES)
+	if (mk_region_is_remote(contact))
+		roster_region_mirror(i, contact, user, mirror.state);
+	else if (mk_jid_local(contact).n != 0 && mk_account_exists(st, contact) == MK_AUTH_YES)
 		mk_service_each(i, mk_jid_domain(contact), "roster", 1, take_first, &theirs);
 	if (theirs != NULL &&
 	    (r = roster_change(theirs, st, contact, user, grant, &mirror, NULL)) < 0)

@@ -10,12 +10,25 @@
 #define MK_REGION_H
 
 #include <meerkat/claim.h>
+#include <meerkat/cluster.h>
 #include <meerkat/store.h>
 
 MK_BEGIN_DECLS
 
 /* Whether another region is the home of the address. Always false without regions. Any thread. */
 MK_API bool mk_region_is_remote(const struct mk_jid *j);
+
+/*
+ * mk_cluster_tell and mk_cluster_ask for MK_CLUSTER_HOME, which also reach a home in another region; those
+ * two stay within the cluster. A message between regions takes at most MK_REGION_BYTES, keeps its order with
+ * stanzas, and has the node MK_CLUSTER_NONE. While the region can't be reached, a notification waits for it,
+ * and a request fails with -MK_ECLOSED.
+ */
+#define MK_REGION_BYTES (512u << 10)
+MK_API void mk_region_tell(struct mk_inst *i, const struct mk_cluster_msg *m);
+MK_API void mk_region_ask(struct mk_inst *i, const struct mk_cluster_msg *m, int64_t limit_ms,
+	void (*done)(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *data),
+	void *data);
 
 /* ---- for the one plugin that connects regions ----------------------------------------- */
 
@@ -28,12 +41,15 @@ MK_API enum mk_region_address mk_region_address_of(const struct mk_jid *j);
 /* SipHash-1-3 of the bare address: the same for the same key on all machines of one byte order. */
 MK_API uint64_t mk_region_hash(const uint64_t key[2], const struct mk_jid *j);
 
+/* The plugin claims this host, and has an address there for each region. */
+#define MK_REGION_HOST "region.invalid"
+
 struct mk_regions {
 	uint32_t size;
 	/*
 	 * Called for each stanza, on any thread, and for a moment even after mk_regions_close. It must not
-	 * block. NULL: the address is handled here. Otherwise a bare address, never freed, at a host that the
-	 * plugin claims. The claim's handler then gets the stanza on that address's home node, with it as
+	 * block. NULL: the address is handled here. Otherwise the address of its region, which is never
+	 * freed. The claim's handler then gets the stanza on the home node of that address, with it as
 	 * ev->entity and the recipient as ev->to. IQ handlers and filters do not run for the stanza.
 	 */
 	const struct mk_jid *(*locate)(const struct mk_jid *j, enum mk_region_address kind);
@@ -42,6 +58,8 @@ struct mk_regions {
 	 * region has the name; -MK_EPERM: a rule places it in another region; -MK_EAGAIN.
 	 */
 	int (*reserve)(struct mk_store *st, const struct mk_jid *user);
+	/* The address of this region, or NULL. As locate. Stanzas from it carry mk_region_tell and _ask. */
+	const struct mk_jid *(*self)(void);
 };
 /* From start() of a global plugin. r is not copied. -MK_EEXIST: another plugin has done so. */
 MK_API int mk_regions_open(struct mk_inst *i, const struct mk_regions *r);
