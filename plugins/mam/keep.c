@@ -2,7 +2,7 @@
  * mam/keep.c - old messages go: by age, and by a user's quota
  *
  * A round of walks, a step at a time (mk_every, so in a job, never two at once), that
- * begins again PAUSE_MS after it came to the end. What is too old goes by mk_expire,
+ * begins again PAUSE_MS after it came to the end, or when a limit changes. What is too old goes by mk_expire,
  * which drops partitions where the backend has some: first what is found by search, then
  * the messages and what is noted of their number, then the days on which there are none any
  * more. For quotas all owners are walked over. Rows go in batches, the oldest first, so that
@@ -24,6 +24,7 @@ struct keep {
 	int64_t before;                /* ids of the round that are too old     */
 	int64_t days_done;             /* the day before which none are left    */
 	mk_usec next;                  /* when the next round begins            */
+	int64_t limits[3];             /* the settings when the last one began  */
 	/* Where the walk stands: n values, of texts copies; 0: it begins. */
 	struct mk_value place[PLACE];
 	uint32_t n;
@@ -262,11 +263,15 @@ void keep_step(struct mk_inst *i, struct mk_store *st)
 {
 	const struct mam_conf *c = mk_inst_conf(i);
 	struct keep *k = ((struct mam *)mk_inst_data(i))->keep;
+	const int64_t limits[] = { c->retention, c->quota, c->quota_messages };
 
-	if (mk_now_usec() < k->next)
-		return;
-	if (k->phase == TEXT && k->n == 0)
+	if (k->phase == TEXT && k->n == 0) {
+		if (mk_now_usec() < k->next && memcmp(k->limits, limits, sizeof limits) == 0)
+			return;
+		memcpy(k->limits, limits, sizeof limits);
+		k->next = 0;
 		k->before = mk_uid_since(mk_wall_ms() - c->retention);
+	}
 	while (k->phase < END && !walk(i, st, k, c)) {
 		place_clear(k);
 		k->phase++;

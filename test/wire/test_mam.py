@@ -1024,10 +1024,18 @@ def until(what, seconds=60):
         time.sleep(0.1)
 
 
+def set_quota(server, messages):
+    """Quotas are applied soon after a change, and then hourly. So the messages come first."""
+    server.config["host_types"]["people"]["plugins"]["mam"]["quota_messages"] = messages
+    server.write_config()
+    server.ctl("reload")
+
+
 def test_quota(make_server, connect):
-    s = make_server({"host_types": {"people": {"plugins": {"mam": {"quota_messages": 5}}}}})
+    s = make_server({"host_types": {"people": {"plugins": {"mam": {}}}}})
     a, b = (connect(s.account(), server=s, presence="") for _ in range(2))
     talk(a, b, 12)
+    set_quota(s, 5)
     until(lambda: len(query(a).results) == 5)
     until(lambda: len(query(b).results) == 5)
     assert query(b).bodies == ["n%d" % k for k in range(7, 12)]
@@ -1037,10 +1045,11 @@ def test_quota(make_server, connect):
 
 def test_quota_of_one_takes_nothing_from_others(make_server, connect):
     """A message is stored with its sender: the recipient's row takes it over."""
-    s = make_server({"host_types": {"people": {"plugins": {"mam": {"quota_messages": 5}}}}})
+    s = make_server({"host_types": {"people": {"plugins": {"mam": {}}}}})
     a, *others = (connect(s.account(), server=s, presence="") for _ in range(5))
     for k, b in enumerate(others):
         talk(a, b, 3, "b%d-" % k)
+    set_quota(s, 5)
     until(lambda: len(query(a).results) == 5)
     assert query(a).bodies == ["b2-1", "b2-2", "b3-0", "b3-1", "b3-2"]
     for k, b in enumerate(others):

@@ -13,7 +13,7 @@ from mk.muc import Stage
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from test_mam import (DATA, FULLTEXT, MAM, RETRACT, SID, _mam, ask, form,  # noqa: E402,F401
-                      mam, new, prefs, query, refused, retract, rsm, talk)
+                      mam, new, prefs, query, refused, retract, rsm, set_quota, talk)
 
 
 def message(c):
@@ -125,9 +125,10 @@ def test_pages_at_any_time(new, mam, connect):
 def test_ids_of_what_was_deleted_are_not_found(make_server, connect):
     """3.2, 4.3.2: what is gone is the oldest, and no page begins at it; its id never
     comes again (6.2)."""
-    s = make_server({"host_types": {"people": {"plugins": {"mam": {"quota_messages": 3}}}}})
+    s = make_server({"host_types": {"people": {"plugins": {"mam": {}}}}})
     a, b = (connect(s.account(), server=s, presence="") for _ in range(2))
     ids = talk(a, b, 9)
+    set_quota(s, 3)
     deadline = time.monotonic() + 60
     while query(b).ids != ids[6:]:
         assert time.monotonic() < deadline
