@@ -110,7 +110,10 @@ enum mk_store_status op_expire(struct mk_backend_conn *c, const struct mk_table 
 	uint32_t parts = w.layout->shape.parts, i = 0;
 	struct mk_value before = mk_int(e->before);
 	const struct mk_value *done = e->after;
+	struct layout uncounted = *w.layout;
 
+	/* The count may be approximate, so a range gets one tombstone, not one for each row. */
+	uncounted.is_counted = false;
 	if (done != NULL)
 		w.from = key_next(k.arena, key_encode(k.arena, MK_STR_NONE, done, parts));
 	enum mk_store_status s = walk_next(&k, &w, OWNERS_PAGE);
@@ -124,7 +127,7 @@ enum mk_store_status op_expire(struct mk_backend_conn *c, const struct mk_table 
 		if (!key_decode(a, owner, t, 0, parts, partition))
 			return call_end(&k, log_damaged(&k, t));
 		if (e->wanted == NULL || e->wanted(e->arg, mk_value_str(partition)))
-			s = delete_owner(&k, w.layout, owner, &old, &e->rows);
+			s = delete_owner(&k, &uncounted, owner, &old, &e->rows);
 		if (e->rows == EXPIRE_ROWS)
 			break;                 /* the next step begins with this owner  */
 		done = partition;
