@@ -39,7 +39,9 @@ static int run(struct call *k, struct cql_request *q, struct mk_diag *d)
 		r = q->is_answered && q->reply.error >= CQL_SYNTAX_ERROR && q->reply.error != CQL_INVALID &&
 			q->reply.error != CQL_UNPREPARED ? -MK_EIO : -MK_EAGAIN;
 	if (r < 0 && d != NULL)
-		mk_diag_add(d, "Cassandra at %s", cql_failure(k->conn->client));
+		mk_diag_add(d, "Cassandra at %s%s", cql_failure(k->conn->client),
+			q->reply.error == CQL_UNAVAILABLE
+			? "; too few of its nodes are up for the keyspace's replication factor" : "");
 	return r;
 }
 
