@@ -166,7 +166,7 @@ enum mk_store_status run_writes(struct call *k, struct cql_request *q, size_t n)
 	mk_usec began = mk_now_usec();
 	bool may_be_written = false, is_invalid = true;
 
-	/* A reader may cover an empty range with a tombstone that is two minutes old (read.c). */
+	/* A reader may cover an empty range with a tombstone that is two minutes old (tombstones.c). */
 	if (cql_run(k->conn->client, q, n, k->arena))
 		return mk_now_usec() - began < MINUTE_USEC ? MK_STORE_OK
 			: log_failure(k, MK_STORE_UNCERTAIN, "a write took more than a minute");

@@ -223,8 +223,9 @@ enum mk_store_status op_count(struct mk_backend_conn *c, const struct mk_table *
 
 /* ---- tombstones.c ---- */
 
-/* Looks at the reply to a forward read of s, and acts if that has met many tombstones. */
-void tombstones_cover(struct call *k, const struct slice *s, const struct cql_reply *reply);
+/* run_reads for the next page of each slice. It covers tombstones if there are many, and may read again. */
+enum mk_store_status pages_read(struct call *k, const struct slice *s, struct cql_request *q, uint32_t n,
+	bool backward);
 
 /* ---- write.c ---- */
 

@@ -148,19 +148,31 @@ static uint32_t page_size(const struct reading *r, uint32_t with_filter)
 	return rows < PAGE_ROWS ? (uint32_t)rows : PAGE_ROWS;
 }
 
+/* Takes away what has been read, up to and including the row with this key. */
+static void slice_shorten(struct call *k, struct slice *s, struct mk_str key, bool backward)
+{
+	if (backward)
+		s->to = key_encode(k->arena, key, NULL, 0);
+	else
+		s->from = key_next(k->arena, key);
+}
+
 /* Collects the first page, which q has, and reads the others. Only one of these is in memory. */
 static enum mk_store_status slice_collect(struct call *k, struct reading *r, const struct slice *s,
 	struct cql_request q)
 {
 	enum mk_store_status status = page_collect(k, r, s, &q.reply);
 	struct call page = { 0 };
+	struct slice rest = *s;
 
 	while (status == MK_STORE_OK && r->n < r->limit && cql_next_page(&q)) {
 		struct call previous = page;
 
 		page = call_begin(k->conn);
+		if (q.reply.rows != 0)
+			slice_shorten(k, &rest, cql_cell(&q.reply, q.reply.rows - 1, 0), r->backward);
 		q.options.page_size = page_size(r, PAGE_ROWS);
-		status = run_reads(&page, &q, 1);
+		status = pages_read(&page, &rest, &q, 1, r->backward);
 		if (status == MK_STORE_OK)
 			status = page_collect(&page, r, s, &q.reply);
 		if (previous.arena != NULL)
@@ -206,9 +218,7 @@ static enum mk_store_status read_together(struct call *k, struct reading *r, str
 			&s[i].place, cells, bounds, 2))->options.page_size = page_size(r, FILTER_PAGE);
 	}
 	if (status == MK_STORE_OK)
-		status = run_reads(k, pages.q, pages.n);
-	for (uint32_t i = 0; i < pages.n && !r->backward; i++)
-		tombstones_cover(k, &s[i], &pages.q[i].reply);
+		status = pages_read(k, s, pages.q, pages.n, r->backward);
 	for (uint32_t i = 0; i < pages.n && status == MK_STORE_OK && r->n < r->limit; i++) {
 		const struct cql_reply *reply = &pages.q[i].reply;
 

@@ -17,7 +17,7 @@ import time
 
 import pytest
 
-from mk import Timeout, cassandra, certs, child, database, name, off, text
+from mk import cassandra, certs, child, database, name, off, text
 from mk.cassandra import owner_key
 from mk.muc import Stage
 from mk.nodes import Nodes
@@ -136,6 +136,15 @@ def test_a_missing_keyspace_ends_the_start(settings, make_server):
 
 
 @heavy
+def test_a_keyspace_with_too_few_nodes_is_named(db, settings, make_server):
+    db.make_keyspace("lonely", replicas=3)
+    s = make_server(changes({**settings, "keyspace": "lonely"}), start=False)
+    s.start(wait=False)
+    s.wait_log("replication factor", timeout=240)
+    s.kill()
+
+
+@heavy
 def test_a_message_needs_no_transaction(settings, make_server, online):
     s = make_server(changes(settings))
     a, b = online(s, 2)
@@ -190,7 +199,8 @@ def test_a_replay_revives_no_text(db, settings, relay, make_server, online, conn
     written(s)
     assert b"regretted" not in stored(db, settings, a, b)
     a, b = (connect(c.account, server=s, presence="") for c in (a, b))
-    talk(a, b, 1, "after")
+    a.message(b.jid, "after0")
+    b.until(lambda e: name(e) == "message" and text(e, "body") == "after0")    # the replay may come first
     bodies = query(b).bodies
     assert "regretted" not in bodies and bodies[-1] == "after0"
 
@@ -217,31 +227,33 @@ def test_a_large_room_is_paged_after_its_oldest_half_was_purged(db, settings, ma
 
 
 @heavy
-@pytest.mark.parametrize("n", [2000, 101000], ids=["warning", "failure"])
-def test_tombstones_before_a_queue_are_covered(db, settings, make_server, connect, n):
+@pytest.mark.parametrize("n, ahead", [(2000, []), (101000, []), (101000, ["before them"])],
+                         ids=["warning", "failure", "failure behind a row"])
+def test_the_tombstones_of_a_queue_are_covered(db, settings, make_server, connect, n, ahead):
     """The server warns of 1,000 tombstones in a read, and fails it at 100,000."""
     s = make_server({"storage": storage(settings),
                      "host_types": {"people": {"plugins": {"mam": off("it would keep the message")}}}})
     a, away = connect(s.account(), server=s), s.account()
     place = settings["prefix"] + ":offline_message", owner_key(away.domain, away.user)
-    yesterday = int(time.time() * 1000) - DAY_MS
     where = "WHERE space = ? AND owner = ? AND period = 0"
-    with db.session() as session:
-        for start in range(0, n, 1000):
-            session.batch(f"DELETE FROM meerkat.meerkat_rows USING TIMESTAMP 1 {where} AND key = ?", place,
-                          [session.encoded(cassandra.id_key(cassandra.uid_at(yesterday + 100 * k)))
-                           for k in range(start, start + 1000)])
-    a.message(away.jid, "behind them")
-    written(s)
 
-    def arrives():
-        b = connect(away, server=s)
-        b.send("<presence/>")
-        try:
-            return text(b.until(lambda e: name(e) == "message"), "body") == "behind them"
-        except Timeout:
-            return b.kill()
-    until(arrives)
+    def store(body):
+        before = metric(s, "offline_stored_total")
+        a.message(away.jid, body)
+        until(lambda: metric(s, "offline_stored_total") > before)
+        written(s)
+    for body in ahead:
+        store(body)
+    first = cassandra.uid_at(int(time.time() * 1000) + 1)
+    with db.session() as session:
+        for start in range(first, first + n, 1000):
+            session.batch(f"DELETE FROM meerkat.meerkat_rows USING TIMESTAMP 1 {where} AND key = ?", place,
+                          [session.encoded(cassandra.id_key(k)) for k in range(start, start + 1000)])
+    store("behind them")
+    b = connect(away, server=s)
+    b.send("<presence/>")
+    for body in ahead + ["behind them"]:
+        assert text(b.until(lambda e: name(e) == "message", timeout=240), "body") == body
     with db.session() as session:
         session.query(f"SELECT key FROM meerkat.meerkat_rows {where}", *place)
         assert not session.warnings
@@ -284,26 +296,33 @@ def test_backup_and_restore(db, settings, make_server, online, connect, tmp_path
 @heavy
 def test_tls_and_login(make_server, online, tmp_path):
     folder = certs.make(str(tmp_path / "certs"), "127.0.0.1")
-    root = os.path.join(folder, "fullchain.pem")
-    subprocess.run(["openssl", "pkcs12", "-export", "-in", root, "-inkey", folder + "/privkey.pem",
+    root, key = os.path.join(folder, "fullchain.pem"), os.path.join(folder, "privkey.pem")
+    subprocess.run(["openssl", "pkcs12", "-export", "-in", root, "-inkey", key,
                     "-passout", "pass:secret", "-out", tmp_path / "keys.p12"], check=True)
     context = ssl.create_default_context(cafile=root)
     context.check_hostname = False
+    context.load_cert_chain(root, key)
     db = cassandra.Cassandra(login=("cassandra", "cassandra"), tls=context, settings={
-        "authenticator": "PasswordAuthenticator", "client_encryption_options": {
-            "enabled": True, "optional": False, "keystore": str(tmp_path / "keys.p12"),
-            "keystore_password": "secret", "store_type": "PKCS12"}})
+        "authenticator": "PasswordAuthenticator", "authorizer": "CassandraAuthorizer",
+        "client_encryption_options": {
+            "enabled": True, "optional": False, "require_client_auth": True, "store_type": "PKCS12",
+            "keystore": str(tmp_path / "keys.p12"), "keystore_password": "secret",
+            "truststore": str(tmp_path / "keys.p12"), "truststore_password": "secret"}})
     try:
         db.make_keyspace()
         db.cql("CREATE ROLE meerkat WITH PASSWORD = 's3cret' AND LOGIN = true")
-        good = db.settings_for("tls", tls="verify", root_certificate=root, user="meerkat", password="s3cret")
+        db.cql("CREATE ROLE stranger WITH PASSWORD = 's3cret' AND LOGIN = true")
+        for right in "CREATE", "SELECT", "MODIFY":
+            db.cql(f"GRANT {right} ON KEYSPACE meerkat TO meerkat")
+        good = db.settings_for("tls", tls="verify", root_certificate=root, certificate=root, private_key=key,
+                               user="meerkat", password="s3cret")
         s = make_server(changes(good))
         a, b = online(s, 2)
         assert talk(a, b, 2) == query(b).ids
         for wrong, why in (({"password": "wr0ng"}, "password"), ({"root_certificate": None}, "certificate"),
                            ({"user": None, "password": None}, "requires a login"),
-                           ({"host": "localhost"}, "name")):
-            given = {key: value for key, value in {**good, **wrong}.items() if value is not None}
+                           ({"host": "localhost"}, "name"), ({"user": "stranger"}, "permission")):
+            given = {item: value for item, value in {**good, **wrong}.items() if value is not None}
             log = refusal(make_server(changes(given), start=False))
             assert re.search("Cassandra at .*" + why, log) and "wr0ng" not in log and "s3cret" not in log, log
         s.stop()
