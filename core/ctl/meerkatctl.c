@@ -769,6 +769,12 @@ static int run(const json_t *table, int argc, char **argv, bool as_json)
 		json_decref(args);
 		return r;
 	}
+	if (used == 2 && sets_up_region(argv[0], argv[1]) && !remote_is_open() &&
+	    json_object_get(args, "dry-run") == NULL &&
+	    (r = prepare_region(field(c, "name"), args, as_json)) != 0) {
+		json_decref(args);
+		return r;
+	}
 	json_t *answer = from_stdin != NULL ? ask_in_parts(field(c, "name"), args, from_stdin)
 		: ask(field(c, "name"), json_incref(args));
 	json_decref(args);
@@ -839,6 +845,35 @@ static bool works_offline(const struct line *l)
 	       l->host == NULL && (l->config != NULL || l->path == default_path);
 }
 
+/* Runs a command of the plugin region, which the table lacks. The plugin goes on only if it has got a
+ * listener. */
+static int run_with_region(const struct line *l)
+{
+	bool is_trial = false;
+	json_t *table;
+	int r = ask_region_plugin("plugin start", l->as_json);
+
+	if (r != 0)
+		return r;
+	table = ask("commands", json_object());
+	for (int k = 2; k < l->n; k++)
+		is_trial |= strcmp(l->words[k], "--dry-run") == 0 || strcmp(l->words[k], "--help") == 0;
+	r = strcmp(l->words[l->n - 1], "--help") == 0 ? help(json_object_get(table, "rows"), 2, l->words)
+		: run(json_object_get(table, "rows"), l->n, l->words, l->as_json);
+	json_decref(table);
+	if (r != 0 || is_trial)
+		ask_region_plugin("plugin stop", false);
+	return r;
+}
+
+static bool lacks_region(const struct line *l, const json_t *table)
+{
+	int used;
+
+	return l->host == NULL && l->n > 1 && sets_up_region(l->words[0], l->words[1]) &&
+		find(table, 2, l->words, &used) == NULL;
+}
+
 static int talk(const struct line *l)
 {
 	bool unpacks = l->host == NULL && l->n == 2 && strcmp(l->words[0], "restore") == 0 &&
@@ -870,6 +905,8 @@ static int talk(const struct line *l)
 		complete(rows, l->n - 1, l->words + 1);
 	else if (strcmp(l->words[0], "help") == 0)
 		r = help(rows, l->n - 1, l->words + 1);
+	else if (lacks_region(l, rows))
+		r = run_with_region(l);
 	else
 		r = run(rows, l->n, l->words, l->as_json);
 	json_decref(table);

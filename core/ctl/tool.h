@@ -63,6 +63,12 @@ int restore_without_server(const char *path);
 
 /* Runs `cluster join` and writes its settings. Returns the status to end with. */
 int join_cluster(json_t *args, bool as_json);
+/* Whether this command enables the plugin region, if that does not run yet. */
+bool sets_up_region(const char *noun, const char *verb);
+/* These two return 0, or the status to end with after a message. command: "plugin start", "plugin stop". */
+int ask_region_plugin(const char *command, bool as_json);
+/* Checks such a command by a dry run, and adds the plugin's listener if it has none. */
+int prepare_region(const char *command, json_t *args, bool as_json);
 
 /* ---- top.c: `top`, live ------------------------------------------------------------- */
 

@@ -63,6 +63,9 @@ int mk_app_plugin_start(const char *name, const char *type, struct mk_diag *d)
 		if (type != NULL ? strcmp(type, t) == 0 : is_named)
 			places[n++] = (struct place){ mk_host_type_get(t), !is_named, false };
 	}
+	/* A global plugin serves all host types, whichever one starts it. */
+	if (n == 0 && type == NULL && c->type_count > 0 && (m->plugin->flags & MK_PLUGIN_GLOBAL))
+		places[n++] = (struct place){ mk_host_type_get(c->types[0].name), true, false };
 	if (n == 0) {
 		mk_diag_add(d, type != NULL ? "there is no host type '%s'"
 			: "no host type names plugin '%s': say which one to start it on",

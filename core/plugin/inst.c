@@ -11,6 +11,7 @@
 #include <string.h>
 #include <time.h>
 
+#include <meerkat/gauge.h>
 #include "base/metric.h"
 #include "plugin/async.h"
 #include "plugin/dispatch.h"
@@ -356,6 +357,23 @@ static void registrations_free(struct mk_inst *i)
 	list_free(&i->sources, offsetof(struct mk_reg_source, node), NULL);
 }
 
+static uint32_t metric_id(const struct mk_plugin *p, const struct mk_metric *m, const char *key,
+	const char *value)
+{
+	struct mk_buf name = { 0 }, label = { 0 };
+	uint32_t id;
+
+	mk_buf_printf(&name, "meerkat_%s_%s", p->name, m->name);
+	mk_metric_label(&label, key, mk_strz(value));
+	for (char *c = mk_buf_z(&name); *c != '\0'; c++)
+		if (*c == '-')
+			*c = '_';
+	id = mk_metric_id(mk_buf_z(&name), m->help, (int)m->kind, mk_buf_z(&label));
+	mk_buf_free(&name);
+	mk_buf_free(&label);
+	return id;
+}
+
 static struct mk_inst *inst_new(struct mk_module *m, struct mk_host_type *t)
 {
 	struct mk_inst *i = mk_alloc(sizeof *i);
@@ -374,19 +392,8 @@ static struct mk_inst *inst_new(struct mk_module *m, struct mk_host_type *t)
 	for (; m->plugin->metrics != NULL && m->plugin->metrics[n] != NULL; n++)
 		;
 	i->metric_ids = mk_alloc((n + 1) * sizeof *i->metric_ids);
-	for (uint32_t x = 0; x < n; x++) {
-		const struct mk_metric *d = m->plugin->metrics[x];
-		struct mk_buf name = { 0 }, label = { 0 };
-		mk_buf_printf(&name, "meerkat_%s_%s", m->plugin->name, d->name);
-		mk_buf_printf(&label, "type=\"%s\"", t->name);
-		for (char *c = mk_buf_z(&name); *c != '\0'; c++)
-			if (*c == '-')
-				*c = '_';
-		i->metric_ids[x] = mk_metric_id(mk_buf_z(&name), d->help, (int)d->kind,
-			mk_buf_z(&label));
-		mk_buf_free(&name);
-		mk_buf_free(&label);
-	}
+	for (uint32_t x = 0; x < n; x++)
+		i->metric_ids[x] = metric_id(m->plugin, m->plugin->metrics[x], "type", t->name);
 	return i;
 }
 
@@ -620,6 +627,10 @@ void mk_metric_add(struct mk_inst *i, uint32_t index, int64_t n)
 void mk_metric_observe(struct mk_inst *i, uint32_t index, int64_t value)
 {
 	mk_metric_see(i->metric_ids[index], value);
+}
+void mk_gauge_set(struct mk_inst *i, const struct mk_metric *m, const char *key, const char *value, int64_t n)
+{
+	mk_metric_set(metric_id(i->module->plugin, m, key, value), n);
 }
 
 /* ---- order --------------------------------------------------------------------- */

@@ -7,6 +7,7 @@
 #include "plugin/inst.h"
 
 #include <meerkat/fair.h>
+#include <meerkat/pool.h>
 #include "base/cluster_ops.h"
 #include "loop/budget.h"
 #include "loop/cause.h"
@@ -129,8 +130,10 @@ static void own_done(struct mk_job *j)
 	mk_free(o);
 }
 
-static void own_submit(struct mk_inst *i, void (*fn)(struct mk_inst *, struct mk_store *, void *),
-	void (*done)(struct mk_inst *, void *), void *data, void (*submit)(struct mk_pool *, struct mk_job *))
+/* pool NULL: the instance's. */
+static void own_submit(struct mk_inst *i, struct mk_pool *pool,
+	void (*fn)(struct mk_inst *, struct mk_store *, void *), void (*done)(struct mk_inst *, void *),
+	void *data, void (*submit)(struct mk_pool *, struct mk_job *))
 {
 	struct own_job *o;
 
@@ -147,13 +150,38 @@ static void own_submit(struct mk_inst *i, void (*fn)(struct mk_inst *, struct mk
 	o->data = data;
 	o->job.run = own_run;
 	o->job.done = own_done;
-	submit(i->pool, &o->job);
+	submit(pool != NULL ? pool : i->pool, &o->job);
 }
 
 void mk_job(struct mk_inst *i, void (*fn)(struct mk_inst *, struct mk_store *, void *),
 	void (*done)(struct mk_inst *, void *), void *data)
 {
-	own_submit(i, fn, done, data, mk_pool_submit);
+	own_submit(i, NULL, fn, done, data, mk_pool_submit);
+}
+
+struct mk_job_pool { struct mk_pool *threads; };
+
+struct mk_job_pool *mk_job_pool_new(const char *name, unsigned threads)
+{
+	struct mk_job_pool *p = mk_alloc(sizeof *p);
+
+	p->threads = mk_store_pool_new(name, threads);
+	return p;
+}
+
+void mk_job_pool_free(struct mk_job_pool **p)
+{
+	if (*p != NULL)
+		mk_pool_free(&(*p)->threads);
+	mk_free(*p);
+	*p = NULL;
+}
+
+void mk_job_in(struct mk_inst *i, struct mk_job_pool *p,
+	void (*fn)(struct mk_inst *, struct mk_store *, void *), void (*done)(struct mk_inst *, void *),
+	void *data)
+{
+	own_submit(i, p->threads, fn, done, data, mk_pool_submit);
 }
 
 void mk_job_for(struct mk_inst *i, const struct mk_jid *account,
@@ -162,7 +190,7 @@ void mk_job_for(struct mk_inst *i, const struct mk_jid *account,
 {
 	uint64_t previous = mk_cause_swap(account != NULL ? mk_jid_hash(account) : 0);
 
-	own_submit(i, fn, done, data, mk_pool_submit_new);
+	own_submit(i, NULL, fn, done, data, mk_pool_submit_new);
 	mk_cause_swap(previous);
 }
 

@@ -91,6 +91,17 @@ struct mk_config_shaper mk_acceptor_rates_of(const struct mk_inst *i)
 	return r;
 }
 
+bool mk_transport_is_listening(const struct mk_inst *i)
+{
+	bool found = false;
+
+	pthread_mutex_lock(&started.lock);
+	MK_LIST_EACH(n, &started.list)
+		found |= atomic_load(&MK_CONTAINER(n, struct mk_acceptor, node)->inst) == i;
+	pthread_mutex_unlock(&started.lock);
+	return found;
+}
+
 void mk_acceptor_unref(struct mk_acceptor **cp)
 {
 	struct mk_acceptor *c = *cp;
@@ -172,6 +183,12 @@ static bool asks_certificate(const struct mk_transport *t)
 	       t->asks_certificate;
 }
 
+static bool has_own_certificate(const struct mk_transport *t)
+{
+	return t != NULL && t->size > offsetof(struct mk_transport, has_own_certificate) &&
+	       t->has_own_certificate;
+}
+
 int mk_acceptor_check(const struct mk_config_listener *l, const struct mk_plugin *p,
 	const char *where, struct mk_arena *arena, struct mk_diag *d, void **values_out)
 {
@@ -180,6 +197,11 @@ int mk_acceptor_check(const struct mk_config_listener *l, const struct mk_plugin
 	if (t == NULL || !(p->flags & MK_PLUGIN_GLOBAL)) {
 		mk_diag_setting(d, mk_node_get(l->node, "kind"), where, "kind",
 			"plugin '%s' has no listeners", p->name);
+		return -MK_EINVAL;
+	}
+	if (l->tls != MK_TLS_DIRECT && has_own_certificate(t)) {
+		mk_diag_setting(d, mk_node_get(l->node, "tls"), where, "tls",
+			"listeners of kind '%s' always have direct TLS", p->name);
 		return -MK_EINVAL;
 	}
 	if ((l->tls == MK_TLS_STARTTLS || l->tls == MK_TLS_STARTTLS_REQUIRED) && !has_starttls(t)) {
@@ -230,7 +252,8 @@ int mk_acceptor_start(const struct mk_config_listener *l, const struct mk_config
 			.compact = c->tls_compact,
 			.asks = l->client_certificates || asks_certificate(s->transport) };
 		/* A node may still get certificates from its peers. */
-		if (mk_tls_store_is_empty(tls) && !c->cluster.share_certificates) {
+		if (mk_tls_store_is_empty(tls) && !c->cluster.share_certificates &&
+		    !has_own_certificate(s->transport)) {
 			mk_diag_add(d, "listener %s: TLS needs a certificate of a domain", s->name);
 			r = -MK_EINVAL;
 			goto fail;

@@ -213,7 +213,15 @@ static void on_drained(struct mk_conn *c)
 		l->ops->drained(l);
 }
 
-static void on_secured(struct mk_conn *c) { mk_xmlstream_reached(link_of(c)); }
+static void on_secured(struct mk_conn *c)
+{
+	struct mk_link *l = link_of(c);
+
+	mk_xmlstream_reached(l);
+	if (l->state == MK_LINK_OPEN && l->ops != NULL &&
+	    l->ops->size > offsetof(struct mk_link_ops, secured) && l->ops->secured != NULL)
+		l->ops->secured(l);
+}
 
 static bool may_defer(struct mk_conn *c, bool has_ended)
 {
@@ -492,6 +500,13 @@ int mk_link_proves(const struct mk_link *l, const struct mk_link_proof *p, const
 
 	return mk_tls_chain_proves(t != NULL ? mk_tls_peer(t) : NULL, p, why_out);
 }
+int mk_link_peer_name(const struct mk_link *l, const struct mk_link_tls *tls, char name_out[MK_LINK_NAME],
+	const char **why_out)
+{
+	const struct mk_tls *t = l->conn.tls;
+
+	return mk_tls_chain_name(t != NULL ? mk_tls_peer(t) : NULL, tls, name_out, why_out);
+}
 const char *mk_link_error(const struct mk_link *l) { return mk_conn_error(&l->conn); }
 
 void mk_link_send(struct mk_link *l, const void *p, size_t n)
@@ -606,6 +621,14 @@ void mk_link_authenticated(struct mk_link *l)
 		return;
 	no_longer_idle(l);
 	mk_limit_waited(&l->peer);
+}
+
+void mk_link_set_limits(struct mk_link *l, uint32_t output_bytes)
+{
+	MK_CHECK(l, MK_LINK_MAGIC);
+	l->conn.out.limit = output_bytes;
+	if (l->acceptor != NULL && !l->acceptor->is_shaped && l->conn.extra != NULL)
+		mk_conn_limit(&l->conn, 0, 0);
 }
 
 struct mk_stream *mk_link_carry(struct mk_link *l, const struct mk_framing *f,

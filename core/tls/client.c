@@ -69,9 +69,33 @@ static int find_own(gnutls_session_t s, const struct gnutls_cert_retr_st *info,
 	return r;
 }
 
+static gnutls_datum_t datum_of(const char *pem)
+{
+	return (gnutls_datum_t){ (unsigned char *)(uintptr_t)pem, (unsigned)strlen(pem) };
+}
+
+static int trust_text(struct mk_link_tls *c, const char *pem)
+{
+	const gnutls_datum_t text = datum_of(pem);
+
+	return gnutls_certificate_set_x509_trust_mem(c->trusted, &text, GNUTLS_X509_FMT_PEM);
+}
+
+static int show(struct mk_inst *i, struct mk_link_tls *c, const struct mk_certificate *own)
+{
+	const gnutls_datum_t crt = datum_of(own->certificate), key = datum_of(own->key);
+	int r = gnutls_certificate_set_x509_key_mem(c->trusted, &crt, &key, GNUTLS_X509_FMT_PEM);
+
+	if (r < 0)
+		mk_log(i, MK_ERROR, "a certificate can't be used", "reason=%s", gnutls_strerror(r));
+	return r;
+}
+
 int mk_link_tls_new(struct mk_inst *i, const struct mk_link_tls_conf *conf, struct mk_link_tls **out)
 {
-	const char *file = conf->trusted != NULL ? conf->trusted : mk_ca_bundle();
+	bool has_texts = conf->size > offsetof(struct mk_link_tls_conf, shown);
+	const char *pem = has_texts ? conf->trusted_pem : NULL;
+	const char *file = pem != NULL ? NULL : conf->trusted != NULL ? conf->trusted : mk_ca_bundle();
 	struct mk_link_tls *c = mk_alloc(sizeof *c);
 	int r;
 
@@ -85,13 +109,21 @@ int mk_link_tls_new(struct mk_inst *i, const struct mk_link_tls_conf *conf, stru
 		r = mk_tls_default_priorities(&c->priorities);
 	if (r == 0 && file != NULL)    /* how many there are                    */
 		r = gnutls_certificate_set_x509_trust_file(c->trusted, file, GNUTLS_X509_FMT_PEM);
+	else if (r == 0 && pem != NULL)
+		r = trust_text(c, pem);
 	if (r <= 0) {
 		mk_log(i, MK_ERROR, "no trusted certificates", "file=%s reason=%s",
 			file != NULL ? file : "", r < 0 ? gnutls_strerror(r) : "there is none");
 		mk_link_tls_free(&c);
 		return -MK_EINVAL;
 	}
-	gnutls_certificate_set_retrieve_function3(c->trusted, find_own);
+	c->has_own = has_texts && conf->shown != NULL;
+	if (!c->has_own) {
+		gnutls_certificate_set_retrieve_function3(c->trusted, find_own);
+	} else if (show(i, c, conf->shown) < 0) {
+		mk_link_tls_free(&c);
+		return -MK_EINVAL;
+	}
 	*out = c;
 	return 0;
 }

@@ -14,6 +14,7 @@ struct mk_link_tls {
 	gnutls_priority_t priorities;
 	char *alpn;                    /* NULL = none                           */
 	bool judges_later;
+	bool has_own;                  /* trusted also has a certificate to show */
 	_Atomic uint32_t refs;
 };
 struct mk_link_tls *mk_link_tls_ref(const struct mk_link_tls *c);

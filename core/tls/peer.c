@@ -491,3 +491,22 @@ int mk_tls_chain_proves(struct mk_tls_chain *c, const struct mk_link_proof *p,
 		*why_out = why;
 	return c == NULL ? -MK_ENOENT : -MK_EAUTH;
 }
+
+int mk_tls_chain_name(struct mk_tls_chain *c, const struct mk_link_tls *tls, char name_out[MK_LINK_NAME],
+	const char **why_out)
+{
+	const struct mk_link_proof proof = { .size = sizeof proof, .tls = tls, .domain = name_out };
+	char text[2 * MK_TLS_NAME_MAX];
+	gnutls_datum_t value, oid;
+	unsigned type;
+
+	if (c != NULL && c->judge != tls)
+		mk_tls_chain_study(c, tls);
+	if (c == NULL || c->names == NULL ||
+	    gnutls_subject_alt_names_get(c->names, 0, &type, &value, &oid) < 0 ||
+	    type != GNUTLS_SAN_DNSNAME ||
+	    !as_text((struct mk_str){ (const char *)value.data, value.size }, text) ||
+	    !mk_tls_name(text, name_out))
+		name_out[0] = '\0';
+	return mk_tls_chain_proves(c, &proof, why_out);
+}

@@ -23,5 +23,8 @@ struct mk_tls_chain *mk_tls_chain_unpack(struct mk_unpack *u);
 /* As mk_link_proves; c may be NULL. */
 int mk_tls_chain_proves(struct mk_tls_chain *c, const struct mk_link_proof *p,
 	const char **why_out);
+/* As mk_link_peer_name; c may be NULL. */
+int mk_tls_chain_name(struct mk_tls_chain *c, const struct mk_link_tls *tls, char name_out[MK_LINK_NAME],
+	const char **why_out);
 
 #endif

@@ -409,6 +409,8 @@ static int on_client_hello(gnutls_session_t session)
 
 	if (b->cred != NULL)           /* a second one, after HelloRetryRequest */
 		return 0;
+	if (b->judge != NULL && b->judge->has_own)
+		return gnutls_credentials_set(session, GNUTLS_CRD_CERTIFICATE, b->judge->trusted);
 	if (gnutls_server_name_get(session, name, &n, &type, 0) == 0 &&
 	    type == GNUTLS_NAME_DNS && n > 0) {
 		name[n] = '\0';

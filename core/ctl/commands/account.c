@@ -4,6 +4,7 @@
 #include "ctl/commands/commands.h"
 
 #include <meerkat/auth.h>
+#include <meerkat/server.h>
 #include "domain/domain.h"
 #include "account/account.h"
 #include "account/quota.h"
@@ -229,6 +230,15 @@ static bool count_domain(struct mk_domain *d, void *arg)
 	return all->err == 0;
 }
 
+int mk_server_count_accounts(struct mk_store *st, uint64_t *count_out)
+{
+	struct all_accounts all = { st, 0, 0 };
+
+	mk_domain_each(count_domain, &all);
+	*count_out = all.n;
+	return all.err;
+}
+
 static const struct mk_arg args_account_count[] = {
 	{ "domain", MK_ARG_DOMAIN, true, "the domain (all, as far as they can be counted)" }, { 0 }
 };
@@ -236,15 +246,14 @@ ACCOUNT_COMMAND(account_count, "account count", "GET /domains/{domain}/accounts/
 	"Counts the accounts of a domain, or of the whole server.", args_account_count)
 {
 	const struct mk_jid *d = mk_cmd_arg_jid(c, "domain");
-	struct all_accounts all = { st, 0, 0 };
 	uint64_t n = 0;
 	int r;
 
 	UNUSED;
 	if (d == NULL) {
-		mk_domain_each(count_domain, &all);
-		mk_cmd_int(c, "count", (int64_t)all.n);
-		return all.err == 0 ? 0 : mk_cmd_fail(c, all.err, "a credential source does not answer");
+		r = mk_server_count_accounts(st, &n);
+		mk_cmd_int(c, "count", (int64_t)n);
+		return r == 0 ? 0 : mk_cmd_fail(c, r, "a credential source does not answer");
 	}
 	r = mk_account_count(st, mk_jid_domain(d), &n);
 	if (r < 0)

@@ -24,6 +24,9 @@ MK_API bool mk_server_is_serving(const char **why_out);
  * plugin that checks stored credentials in another way answers with a temporary failure, too. Any thread.
  */
 MK_API bool mk_logins_are_refused(void);
+/* Since 1.64: the accounts of all domains, as far as their sources can count. 0, or the error of a source
+ * that does not answer. Jobs only. */
+MK_API int mk_server_count_accounts(struct mk_store *st, uint64_t *count_out);
 MK_API const char *mk_server_version(void);
 /* The file with the certificates of the authorities that this system trusts (PEM), for who
  * connects to other servers by a library that has to be told; NULL: none was found. Any

@@ -41,6 +41,8 @@ struct mk_link_ops {
 	/* Since 1.11, may be NULL: mk_link_unsent was above 0, and the connection has taken
 	 * all of it. */
 	void (*drained)(struct mk_link *l);
+	/* Since 1.64, may be NULL: the TLS handshake is over. It may close l. */
+	void (*secured)(struct mk_link *l);
 };
 
 /* A kind of listener, in the descriptor of a plugin that is MK_PLUGIN_GLOBAL;
@@ -68,7 +70,12 @@ struct mk_transport {
 	 * that connect for many clients. The limits for one address do not apply to their connections;
 	 * mk_link_set_remote applies them to each client. */
 	const struct mk_conf_list *(*proxies)(const void *conf);
+	/* Since 1.64: its listeners need no certificate of a domain, and must have `tls: direct`. accepted
+	 * calls mk_link_will_judge with a mk_link_tls that has `shown`. */
+	bool has_own_certificate;
 };
+/* Since 1.64: whether the plugin has a listener. Any thread. */
+MK_API bool mk_transport_is_listening(const struct mk_inst *i);
 
 /*
  * Whose l is from now on, and what is called for it. Also how it is handed over
@@ -131,6 +138,9 @@ MK_API uint16_t mk_link_port(const struct mk_link *l);
  * does nothing.
  */
 MK_API void mk_link_authenticated(struct mk_link *l);
+/* Since 1.64, for a link to a trusted peer: output_bytes replaces limits.output, and limits.byte_rate no
+ * longer applies. A shaper of its listener still does. */
+MK_API void mk_link_set_limits(struct mk_link *l, uint32_t output_bytes);
 /*
  * Since 1.57, for a link that carries no stream of any kind: l goes to another worker at the end of this
  * turn, with what was sent. arrived runs there before anything more is read. Until then nobody may touch l,
@@ -139,6 +149,16 @@ MK_API void mk_link_authenticated(struct mk_link *l);
 MK_API bool mk_link_go(struct mk_link *l, unsigned worker, void (*arrived)(struct mk_link *l));
 
 /* ---- links to other servers (since 1.13) ------------------------------------------ */
+
+/* Since 1.64: a certificate and its private key, both as PEM. */
+struct mk_certificate { const char *certificate, *key; };
+/*
+ * Since 1.64, for a plugin that has a CA of its own. Makes a key and a certificate for the host `name`, which
+ * ca signs; ca NULL: it is a new CA. They never expire, so the plugin needs another way to withdraw one. *out
+ * is in a. 0 or -MK_EIO. Jobs only.
+ */
+MK_API int mk_certificate_issue(struct mk_arena *a, const char *name, const struct mk_certificate *ca,
+	struct mk_certificate *out);
 
 /* Whom links trust, for as many as you like; make one in start(). Counted by the links. */
 struct mk_link_tls;
@@ -150,6 +170,11 @@ struct mk_link_tls_conf {
 	const char *alpn;
 	/* Since 1.26: the server may show any certificate: the plugin asks mk_link_proves. */
 	bool judges_later;
+	/* Since 1.64, may be NULL: certificates (PEM) in place of the file `trusted`, and of the system's. */
+	const char *trusted_pem;
+	/* Since 1.64, may be NULL: what links show in place of a domain's certificate. That includes accepted
+	 * ones, after mk_link_will_judge. */
+	const struct mk_certificate *shown;
 };
 /* -MK_EINVAL, logged. It reads files: not on a worker. */
 MK_API int mk_link_tls_new(struct mk_inst *i, const struct mk_link_tls_conf *conf,
@@ -226,6 +251,10 @@ struct mk_link_proof {
  */
 MK_API int mk_link_proves(const struct mk_link *l, const struct mk_link_proof *p,
 	const char **why_out);
+/* Since 1.64: as mk_link_proves, but it tells the first host that the certificate names. */
+#define MK_LINK_NAME 255
+MK_API int mk_link_peer_name(const struct mk_link *l, const struct mk_link_tls *tls,
+	char name_out[MK_LINK_NAME], const char **why_out);
 /* In closed, with MK_LINK_ERROR: what went wrong, for the log ("Connection refused"). */
 MK_API const char *mk_link_error(const struct mk_link *l);
 
