@@ -8,9 +8,12 @@
 #ifndef REGION_CONN_H
 #define REGION_CONN_H
 
+#include <meerkat/transport.h>
+
+#include "frames.h"
 #include "region.h"
 
-#define CONN_FRAME_MAX (16u << 20)
+#define CONN_FRAME_MAX FRAME_BODY_MAX
 
 struct conn;
 
@@ -23,7 +26,16 @@ struct conn_ops {
 	void (*drained)(struct conn *c);
 	/* It failed, ended or fell silent, or the plugin stops; not after conn_close. c is gone on return. */
 	void (*closed)(struct conn *c, const char *why);
+	/* Silence after which an open connection ends; 0: the setting `timeout`. Each side sends a few signs
+	 * of life within that time, so a service with very many connections should allow minutes. */
+	uint32_t silence_ms;
 };
+/* The why of a connection that fell silent. */
+extern const char conn_silent[];
+extern const struct mk_transport conn_transport;
+
+/* From start(), before the other parts. */
+void conn_start(void);
 
 /* From start(): other regions may open connections for this service. Neither argument is copied. */
 void conn_serve(const char *service, const struct conn_ops *ops);
@@ -38,10 +50,12 @@ void conn_pause(struct conn *c);
 void conn_resume(struct conn *c);
 /* Writes what was sent, then closes. why is logged; NULL: an orderly end. */
 void conn_close(struct conn *c, const char *why);
+/* An orderly end that does not wait for a handshake: frames that were sent before that are dropped. */
+void conn_abort(struct conn *c);
 region_id conn_peer(const struct conn *c);
 void *conn_data(const struct conn *c);
 void conn_set_data(struct conn *c, void *data);
-/* As mk_link_go. Frames that were read already follow after arrived. */
+/* As mk_link_go, from opened on. Frames that were read already follow after arrived. */
 bool conn_go(struct conn *c, unsigned worker, void (*arrived)(struct conn *c));
 
 #endif

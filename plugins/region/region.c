@@ -3,19 +3,69 @@
  */
 #include "region.h"
 
+#include "conf.h"
+#include "conn.h"
+#include "peers.h"
+#include "registry.h"
+#include "rpc.h"
+#include "setup.h"
+#include "status.h"
+
+/* The plugin's jobs may wait for other regions, so they have threads of their own. */
+#define JOB_THREADS 16
+
 struct mk_inst *region_inst;
 
-static int start(struct mk_inst *i)
-{
-	region_inst = i;
-	return 0;
-}
-
+/* Also after a start that failed half way. */
 static void stop(struct mk_inst *i)
 {
 	(void)i;
+	rpc_stop();
+	peers_stop();
+	registry_stop();
 	region_inst = NULL;
 }
 
+static int start(struct mk_inst *i)
+{
+	int r = mk_job_threads(i, JOB_THREADS);
+
+	region_inst = i;
+	conn_start();
+	peers_start();
+	rpc_start();
+	if (r == 0)
+		r = registry_start(i, peers_update);
+	if (r < 0)
+		stop(i);
+	return r;
+}
+
+static int worker_start(struct mk_inst *i)
+{
+	(void)i;
+	peers_worker_start();
+	rpc_worker_start();
+	return 0;
+}
+
+static void worker_stop(struct mk_inst *i)
+{
+	(void)i;
+	peers_worker_stop();
+}
+
+static const struct mk_table *const tables[] = {
+	&registry_table,
+	NULL
+};
+
+static const struct mk_command *const commands[] = {
+	&setup_ca, &setup_join, &setup_address, &setup_listen, &status_command,
+	NULL
+};
+
 MK_PLUGIN(region, "region", .flags = MK_PLUGIN_GLOBAL, .version = "1.0",
-	.summary = "One domain in several regions", .license = "BSD-2-Clause", .start = start, .stop = stop)
+	.summary = "One domain in several regions", .license = "BSD-2-Clause", .conf = &region_schema,
+	.tables = tables, .metrics = region_metrics, .commands = commands, .transport = &conn_transport,
+	.start = start, .stop = stop, .worker_start = worker_start, .worker_stop = worker_stop)

@@ -13,13 +13,18 @@
  * *reply_out. That is empty at first, and may point into st's arena. */
 typedef int rpc_fn(struct mk_store *st, region_id from, struct mk_str request, struct mk_str *reply_out);
 
+void rpc_start(void);
+void rpc_worker_start(void);
+void rpc_stop(void);
+
 /* From start(). name is not copied. */
 void rpc_serve(const char *name, rpc_fn *fn);
 
 /*
  * In a job of any plugin, which waits. *reply_out is in st's arena. A request to this region calls the
  * handler directly. Returns the handler's result, or:
- * -MK_EAGAIN    at once, without sending it, if the region is not reachable
+ * -MK_EAGAIN    it was not done: the region is overloaded, or it is not reachable, which is told at once
+ * -MK_ELIMIT    the request or the reply is too long, or handlers call each other more than three deep
  * -MK_EVERSION  the region has no such handler
  * -MK_ETIMEOUT  no answer within limit_ms, or the connection broke; it may have been done
  */

@@ -23,6 +23,7 @@ contacts.py subscriptions between two users
 blocking.py block lists (XEP-0191)
 light.py    rooms of MUC Light
 disk.py     records writes and syncs, and computes what a power cut leaves of them
+regions.py  servers that are regions of one domain, and the network between them
 relay.py    spoils connections that go through it
 terminal.py programs in a terminal, and what a person types there
 database.py what tests do to a database server; postgres.py, mariadb.py and redis.py start one
