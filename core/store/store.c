@@ -10,6 +10,7 @@
 
 #include <unistd.h>
 
+#include <meerkat/fair.h>
 #include <meerkat/hash.h>
 
 #include "store/turns.h"
@@ -450,6 +451,17 @@ struct mk_pool *mk_store_pool(const struct mk_table *const *tables)
 	struct mk_store_backend *b = tables != NULL && tables[0] != NULL
 		? mk_store_backend_for(tables[0]) : set.mapping.fallback;
 	return b->pool != NULL ? b->pool : mk_cpu_pool();
+}
+
+unsigned mk_feature_threads(const char *feature, const struct mk_table *t)
+{
+	int k = mk_feature_find(feature);
+
+	if (set.count == 0 || k < 0)
+		return 0;
+	struct mk_store_backend *b = set.mapping.feature[k] != NULL ? set.mapping.feature[k]
+		: set.mapping.fallback;
+	return b != mk_store_backend_for(t) ? b->threads : 0;
 }
 
 struct mk_pool *mk_store_pool_new(const char *name, unsigned threads)

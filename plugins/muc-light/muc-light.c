@@ -6,6 +6,8 @@
  */
 #include "light.h"
 
+#include <meerkat/fair.h>
+
 static const struct mk_conf_item items[] = {
 	{ "host", MK_CONF_STRING, 0, offsetof(struct light_conf, host), "muclight.@HOST@", NULL,
 		"Address of the service; @HOST@ is the domain. Existing rooms keep the address at "
@@ -135,6 +137,8 @@ static int start(struct mk_inst *i)
 		.writes_to_accounts = true };
 	int err = mk_claim_add(i, &claim);
 
+	if (err == 0)
+		err = mk_job_threads_if_apart(i, light_tables[0], "archive");
 	for (size_t k = 0; err == 0 && k < sizeof service_iqs / sizeof *service_iqs; k++)
 		err = mk_iq_handle(i, &service_iqs[k]);
 	for (size_t k = 0; err == 0 && k < ROOM_IQS; k++) {

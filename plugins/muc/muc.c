@@ -10,6 +10,7 @@
 #include "room.h"
 
 #include <meerkat/drain.h>
+#include <meerkat/fair.h>
 #include <meerkat/quota.h>
 
 static const struct mk_conf_item items[] = {
@@ -330,6 +331,8 @@ static int start(struct mk_inst *i)
 	struct mk_replica_set *replicas = NULL;
 	int err = mk_claim_add(i, &claim);
 
+	if (err == 0)
+		err = mk_job_threads_if_apart(i, muc_tables[0], "archive");
 	for (size_t k = 0; err == 0 && k < sizeof service_iqs / sizeof *service_iqs; k++)
 		err = mk_iq_handle(i, &service_iqs[k]);
 	for (size_t k = 0; err == 0 && k < ROOM_IQS; k++) {

@@ -16,6 +16,7 @@
 
 #include <meerkat/backlog.h>
 #include <meerkat/delivery.h>
+#include <meerkat/fair.h>
 
 #define NS_DELAY  "urn:xmpp:delay"
 #define NS_EXPIRE "jabber:x:expire"
@@ -737,7 +738,8 @@ static int start(struct mk_inst *i)
 		return r;
 	if ((r = mk_on_account_removed(i, MK_PRIO_COPY, keep_account_removed)) < 0)
 		return r;
-	if ((r = portable_start(i)) < 0 || (r = split_start(i)) < 0 || (r = limit_start(i)) < 0)
+	if ((r = portable_start(i)) < 0 || (r = split_start(i)) < 0 || (r = limit_start(i)) < 0 ||
+	    (r = mk_job_threads_if_apart(i, tables[0], "archive")) < 0)
 		return r;
 	return mk_disco_feature(i, MK_DISCO_HOST | MK_DISCO_ACCOUNT, "msgoffline");
 }

@@ -8,7 +8,7 @@
  *
  * A call that the core must not make ends the process. Files in the data folder change the behaviour:
  * `weak.away` (nothing answers), `weak.full` (no room), `weak.partial` (an append writes only its last row),
- * `weak.slow` (half a second passes between comparing and writing).
+ * `weak.slow` (half a second passes between comparing and writing), `weak.silent` (queries wait).
  */
 #include <dlfcn.h>
 #include <stdio.h>
@@ -82,6 +82,8 @@ static enum mk_store_status op_get(struct mk_backend_conn *c, const struct mk_ta
 static enum mk_store_status op_query(struct mk_backend_conn *c, const struct mk_table *t,
 	const struct mk_value *partition, const struct mk_range *r, struct mk_arena *a, struct mk_rows *out)
 {
+	while (is_set("silent"))
+		usleep(10 * 1000);
 	return is_set("away") ? MK_STORE_RETRY : base->query(c, t, partition, r, a, out);
 }
 

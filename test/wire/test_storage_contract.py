@@ -40,8 +40,10 @@ def mapped(make_server):
 def weak_is(s, how):
     with open(s.path("data", "weak." + how), "w"):
         pass
-    yield
-    os.unlink(s.path("data", "weak." + how))
+    try:
+        yield
+    finally:
+        os.unlink(s.path("data", "weak." + how))
 
 
 def check(s):
@@ -311,6 +313,20 @@ def test_the_next_owner_of_a_name_inherits_no_archive(mapped, connect, tmp_path,
     successor.message("bob@" + s.domain, "mine")
     assert s.ctl("account", "register", a.bare, "other", check=False).returncode == 1
     assert query(successor).bodies == ["mine"]
+
+
+def test_logins_go_on_while_the_backend_of_archives_is_silent(mapped, connect):
+    """Each login looks into the archive for what waits. That must not occupy the threads of `default`."""
+    s = mapped(archive="weak")
+    sender, accounts = connect(s.account(), server=s), [s.account() for _ in range(8)]
+    sender.message(accounts[-1].jid, "waits")
+    assert query(sender).bodies == ["waits"]
+    with weak_is(s, "silent"):
+        for account in accounts:
+            c = connect(account, server=s)
+            assert c.iq("get", "<query xmlns='jabber:iq:roster'/>").get("type") == "result"
+            c.send("<presence/>")
+    assert text(c.until(lambda e: name(e) == "message"), "body") == "waits"
 
 
 # ---- turns in a cluster -------------------------------------------------------------------------------

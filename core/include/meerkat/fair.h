@@ -22,5 +22,19 @@ MK_API void mk_job_for(struct mk_inst *i, const struct mk_jid *account,
  * calls of store.h are counted anyway. */
 MK_API void mk_job_count_file(size_t bytes, unsigned syncs);
 
+/* Since 1.64. How many job threads the backend of a feature has, such as "archive"; 0 if that backend also
+ * keeps the table t, or there is no such feature. */
+MK_API unsigned mk_feature_threads(const char *feature, const struct mk_table *t);
+
+/* Since 1.64, from start(). For a plugin whose first table is t, and whose jobs also wait for the tables of
+ * a feature. If these are in another backend, its jobs get threads of their own (mk_job_threads), so that
+ * they can't occupy those of t's backend while the other one is slow. */
+static inline int mk_job_threads_if_apart(struct mk_inst *i, const struct mk_table *t, const char *feature)
+{
+	unsigned threads = mk_feature_threads(feature, t);
+
+	return threads != 0 ? mk_job_threads(i, threads) : 0;
+}
+
 MK_END_DECLS
 #endif
