@@ -78,7 +78,8 @@ class OneServer:
             "auth": ["internal"], "plugins": {k: v for k, v in wanted.items() if v is not None}}}
         config["domains"] = {d: config["domains"][d] for d in domains}
         config["storage"] = {"default": storage, "journal": {"segment": "1MB"}}
-        if storage == "sqlite" and os.environ.get("MEERKAT_TEST_STORAGE") == "dqlite":
+        chosen = os.environ.get("MEERKAT_TEST_STORAGE", "")
+        if storage == "sqlite" and chosen.startswith(("dqlite", "sqlite,")):
             config["storage"].update(server.storage())
         elif storage != "sqlite":
             db = database.shared(storage)
