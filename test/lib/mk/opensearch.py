@@ -6,6 +6,7 @@ such tests are skipped.
 """
 
 import atexit
+import concurrent.futures
 import functools
 import hashlib
 import http.client
@@ -74,7 +75,8 @@ class Client:
         stored format of storage/opensearch/document.c."""
         partition = hashlib.sha256(b"".join((len(x) + 2 ** 63).to_bytes(8, "big") + x for x in (
             account.domain.encode(), account.user.encode()))).hexdigest()[:32]
-        for start in range(0, len(times), 5000):
+
+        def write(start):
             lines = []
             for k, ms in enumerate(times[start:start + 5000], start):
                 id_ = uid_at(ms)
@@ -85,6 +87,8 @@ class Client:
                           {"PARTITION": partition, "domain": account.domain, "user": account.user, "id": id_,
                            "peer": "far@example.net", "flags": 0, "size": len(stanza), "stanza": stanza}]
             assert not self.call("POST", "/%sarchive_box/_bulk?filter_path=errors" % prefix, lines)["errors"]
+        with concurrent.futures.ThreadPoolExecutor(3) as pool:
+            list(pool.map(write, range(0, len(times), 5000)))
 
     def archive_rows(self, prefix, order, after, size):
         return [hit["_source"] for hit in self.call("POST", "/%sarchive_box/_search" % prefix, {
