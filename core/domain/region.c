@@ -89,6 +89,32 @@ const struct mk_jid *mk_region_self(void)
 	return r != NULL ? r->self() : NULL;
 }
 
+size_t mk_region_id_prefix(const struct mk_jid *from, char out[MK_REGION_ID_PREFIX])
+{
+	const struct mk_jid *self = mk_region_self();
+
+	if (self == NULL || self->local_n >= MK_REGION_ID_PREFIX || from == NULL || from->local_n != 0 ||
+	    mk_domain_of(from) == NULL)
+		return 0;
+	memcpy(out, self->text, self->local_n);
+	out[self->local_n] = '.';
+	return self->local_n + 1U;
+}
+
+const struct mk_jid *mk_region_of_id(const char *id)
+{
+	size_t n = id != NULL ? strspn(id, "0123456789") : 0;
+	const struct mk_jid *region = NULL;
+	struct mk_jid *address;
+
+	if (n != 0 && n < MK_REGION_ID_PREFIX && id[n] == '.' &&
+	    mk_jid_make((struct mk_str){ id, n }, MK_STR(MK_REGION_HOST), MK_STR_NONE, &address) == 0) {
+		region = mk_region_locate(address, NULL, NULL);
+		mk_jid_unref(&address);
+	}
+	return region;
+}
+
 uint64_t mk_region_hash(const uint64_t key[2], const struct mk_jid *j)
 {
 	return mk_hash_keyed(key, j->text, j->bare_n);

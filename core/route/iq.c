@@ -10,6 +10,7 @@
 
 #include <meerkat/error.h>
 
+#include "domain/region.h"
 #include "domain/claim.h"
 #include "loop/worker.h"
 #include "plugin/async.h"
@@ -539,7 +540,9 @@ void mk_iq_ask(struct mk_inst *i, struct mk_stanza **s, int64_t timeout_ms,
 	struct asked *a = mk_alloc(sizeof *a);
 
 	mk_assert(mk_self != NULL && (*s)->to != NULL);
-	mk_token(a->id, sizeof a->id, 16);
+	size_t n = mk_region_id_prefix((*s)->from, a->id);
+
+	mk_token(a->id + n, sizeof a->id - n, 16);
 	mk_stanza_set_id(*s, a->id);
 	a->inst = i;
 	a->fn = fn;

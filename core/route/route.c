@@ -126,10 +126,11 @@ static bool is_claimed_far(const struct mk_jid *to, struct mk_destination *out)
 }
 
 /* Another region is its home. All stanzas for one region pass one entity, so that they stay in order. */
-static __attribute__((noinline)) bool is_remote(const struct mk_jid *to, const struct mk_claim_at *claim,
-	unsigned hops, struct mk_destination *out)
+static __attribute__((noinline)) bool is_remote(const struct mk_stanza *s, const struct mk_jid *to,
+	const struct mk_claim_at *claim, unsigned hops, struct mk_destination *out)
 {
-	const struct mk_jid *region = mk_region_locate(to, out->domain, claim);
+	const struct mk_jid *region = to->local_n == 0 && out->domain != NULL && s->match == MK_M_ANSWER
+		? mk_region_of_id(s->id) : mk_region_locate(to, out->domain, claim);
 
 	if (MK_LIKELY(region == NULL))
 		return false;
@@ -153,7 +154,7 @@ static bool find_destination(const struct mk_stanza *s, const struct mk_jid *to,
 	out->domain = mk_domain_of(to);
 	is_claimed = out->domain != NULL ? mk_claim_find_user(to, out->domain, &claim)
 	                                 : mk_claim_find(to, &claim);
-	if (MK_UNLIKELY(mk_has_regions()) && is_remote(to, is_claimed ? &claim : NULL, hops, out))
+	if (MK_UNLIKELY(mk_has_regions()) && is_remote(s, to, is_claimed ? &claim : NULL, hops, out))
 		return true;
 	if (!(is_claimed && claim.is_named) && is_claimed_far(to, out))
 		return true;
@@ -283,8 +284,8 @@ static void route_sent(struct mk_session *ses, struct mk_stanza **s, const struc
 		if (st->type == MK_TYPE_GET || st->type == MK_TYPE_SET)
 			mk_iq_dispatch(s, to_self ? e->jid : to,
 				to_host ? MK_IQ_HOST : MK_IQ_ACCOUNT, ses, e->domain->type);
-		else
-			mk_iq_answered(st);
+		else if (!mk_iq_answered(st) && to_host && mk_region_of_id(st->id) != NULL)
+			mk_route(s, to);
 	} else if (to_host) {
 		/* The server itself has no use for messages and presence. */
 		if (st->match == MK_M_MESSAGE)
