@@ -11,9 +11,20 @@ modules_region_so_SOURCES += plugins/region/conf.c plugins/region/conf.h plugins
 	plugins/region/rpc.c plugins/region/rpc.h plugins/region/setup.c plugins/region/setup.h \
 	plugins/region/status.c plugins/region/status.h
 
-modules_region_so_SOURCES += plugins/region/directory.h
+modules_region_so_SOURCES += plugins/region/changes.c plugins/region/changes.h plugins/region/decide.c \
+	plugins/region/decide.h plugins/region/directory.c plugins/region/directory.h plugins/region/homes.c \
+	plugins/region/homes.h plugins/region/last_serial.c plugins/region/last_serial.h \
+	plugins/region/locate.c plugins/region/locate.h plugins/region/place.c plugins/region/place.h
 
 modules_region_so_CPPFLAGS = $(PLUGIN_CPPFLAGS) -D_GNU_SOURCE
 modules_region_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_region_so_LDFLAGS = $(PLUGIN_LINK)
 modules_region_so_LDADD = -lpthread
+
+if HAVE_CMOCKA
+check_PROGRAMS += plugins/region/homes_test
+plugins_region_homes_test_SOURCES = plugins/region/homes_test.c plugins/region/homes.c
+plugins_region_homes_test_CPPFLAGS = $(TEST_CPPFLAGS)
+plugins_region_homes_test_CFLAGS = $(TEST_CFLAGS)
+plugins_region_homes_test_LDADD = $(TEST_LIBS)
+endif

@@ -18,6 +18,8 @@
 region_id directory_home(const struct mk_jid *user);
 /* The account's own entry, or REGION_NONE. */
 region_id directory_entry(const struct mk_jid *user);
+/* The home of a domain's names that have no entry, and of its rooms. */
+region_id directory_domain_home(struct mk_str domain);
 /* Where `region place` has put a domain or a service's host, or REGION_NONE. */
 region_id directory_placed(struct mk_str host);
 /* The home of any address; this region for other servers, and for services that each region runs. */
@@ -35,9 +37,23 @@ int64_t directory_serial(void);
  */
 int directory_change(struct mk_store *st, const struct mk_jid *user, region_id from, region_id to,
 	int64_t *serial_out);
+/* As mk_regions.reserve. */
+int directory_reserve(struct mk_store *st, const struct mk_jid *user);
+/* Places a domain or a service's host; REGION_NONE takes that back. */
+int directory_place(struct mk_store *st, const struct mk_jid *host, region_id to);
 /* Returns 0 once this node has applied all changes up to serial; -MK_EAGAIN if it can't get them now. */
 int directory_catch_up(struct mk_store *st, int64_t serial);
 /* Copies the changes that another region has and this one lacks, as after a restore of the primary. */
 int directory_pull(struct mk_store *st, region_id from);
+
+/* Applies what this region's database has. */
+int directory_read(struct mk_store *st);
+/* changes_import for a page from that region; the other nodes of this one hear of it. */
+int directory_import(struct mk_store *st, region_id from, struct mk_str page);
+/* Primary: gives a new change to all regions that can be reached, so that they know it when this returns. */
+void directory_announce(struct mk_store *st, int64_t serial, region_id except);
+
+int directory_start(struct mk_inst *i);
+void directory_stop(void);
 
 #endif

@@ -3,9 +3,13 @@
  */
 #include "region.h"
 
+#include "changes.h"
 #include "conf.h"
 #include "conn.h"
+#include "directory.h"
+#include "locate.h"
 #include "peers.h"
+#include "place.h"
 #include "registry.h"
 #include "rpc.h"
 #include "setup.h"
@@ -20,7 +24,9 @@ struct mk_inst *region_inst;
 static void stop(struct mk_inst *i)
 {
 	(void)i;
+	locate_stop();
 	rpc_stop();
+	directory_stop();
 	peers_stop();
 	registry_stop();
 	region_inst = NULL;
@@ -36,6 +42,11 @@ static int start(struct mk_inst *i)
 	rpc_start();
 	if (r == 0)
 		r = registry_start(i, peers_update);
+	place_start();
+	if (r == 0)
+		r = directory_start(i);
+	if (r == 0)
+		r = locate_start(i);
 	if (r < 0)
 		stop(i);
 	return r;
@@ -57,11 +68,13 @@ static void worker_stop(struct mk_inst *i)
 
 static const struct mk_table *const tables[] = {
 	&registry_table,
+	&changes_table,
 	NULL
 };
 
 static const struct mk_command *const commands[] = {
 	&setup_ca, &setup_join, &setup_address, &setup_listen, &status_command,
+	&where_command, &place_command,
 	NULL
 };
 
