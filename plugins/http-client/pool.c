@@ -4,7 +4,7 @@
  * Each calling instance gets a pool at its first request: a thread, a libcurl multi handle with its
  * connections, and queues. So one plugin's TLS handshakes and file reads delay no other plugin. Requests
  * that may use private addresses have a separate pool, because the guard would not see a guarded request
- * reuse one of their connections.
+ * reuse one of their connections. So has each group that the caller names.
  */
 #include "pool.h"
 
@@ -29,7 +29,7 @@
 struct pool {
 	/* fixed */
 	struct mk_list node;
-	char *plugin, *type;
+	char *plugin, *type, *group;   /* group may be NULL                     */
 	bool allows_private;
 	pthread_t thread;
 	int wake_fd;
@@ -244,6 +244,7 @@ static void pool_free(struct pool *p)
 	origins_fini(&p->origins);
 	mk_free(p->plugin);
 	mk_free(p->type);
+	mk_free(p->group);
 	mk_free(p);
 }
 
@@ -272,12 +273,13 @@ static struct pool *pool_of(const struct request *r)
 	MK_LIST_EACH(n, &pools) {
 		p = MK_CONTAINER(n, struct pool, node);
 		if (p->allows_private == allows_private && mk_streq(p->plugin, plugin) &&
-		    mk_streq(p->type, type))
+		    mk_streq(p->type, type) && mk_streq(p->group, r->q.group))
 			return p;
 	}
 	p = mk_alloc(sizeof *p);
 	*p = (struct pool){ .plugin = mk_strdup(plugin), .type = mk_strdup(type), .multi = curl_multi_init(),
 		.allows_private = allows_private, .wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK) };
+	p->group = r->q.group != NULL ? mk_strdup(r->q.group) : NULL;
 	mk_list_init(&p->inbox);
 	mk_list_init(&p->requests);
 	shares_init(&p->shares);

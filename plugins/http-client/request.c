@@ -40,7 +40,7 @@ static void copy_request(struct mk_arena *a, struct mk_http_client_request *q)
 {
 	const char **const texts[] = { &q->url, &q->method, &q->content_type, &q->share, &q->ca_file,
 		&q->certificate_file, &q->key_file, &q->credentials, &q->aws_sigv4, &q->aws_key_id,
-		&q->aws_secret, &q->addresses };
+		&q->aws_secret, &q->addresses, &q->group };
 
 	for (size_t k = 0; k < sizeof texts / sizeof *texts; k++)
 		*texts[k] = copy(a, *texts[k]);

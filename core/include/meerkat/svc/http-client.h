@@ -91,6 +91,12 @@ struct mk_http_client_request {
 	const char *aws_sigv4, *aws_key_id, *aws_secret;
 	const char *addresses;         /* instead of DNS: "192.0.2.1,[2001:db8::1]" */
 	int64_t file_offset;           /* since 1.61: where in file its bytes begin */
+	/*
+	 * Since 1.64. Requests of different groups share no connection and no limit: for a service that ties
+	 * a connection to one login, or that must not delay another when it is silent. Each group has a
+	 * thread, so take the names from the settings. NULL is a group, too.
+	 */
+	const char *group;
 };
 
 struct mk_http_client_response {
