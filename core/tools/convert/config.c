@@ -78,6 +78,8 @@ static const char *const hints[][2] = {
 	{ "mod_external_filter", "the plugin filter, with the address of the service" },
 	{ "mod_shared_roster_ldap", "the plugin shared-roster, with the directory" },
 	{ "mod_http_api", "the plugin http-api, or meerkatctl" },
+	{ "mod_event_pusher", "the plugins push, for its section push, and events for the others" },
+	{ "mod_push_service_mongoosepush", "the plugin app-push, with the ids of your apps" },
 	{ "mod_push_keepalive", "sm keeps the sessions of phones" },
 };
 

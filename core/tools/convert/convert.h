@@ -155,6 +155,7 @@ struct tables {
 	struct rows roster;            /* address, name, B|T|F|N, ask, groups between bytes 1 */
 	struct rows vcards;            /* XML                                   */
 	struct rows elements;          /* XML of another child of <user/>       */
+	struct rows push_devices;      /* address, node, options as a term      */
 	struct rows private_data;      /* XML                                   */
 	struct rows lists;             /* of privacy: name, type, value, action, order, all, iq, message,
 	                                * presence in and out, the default list */
@@ -178,6 +179,9 @@ void tables_begin(void);
 /* Writes the document's accounts and rooms. If `users` has no row of a domain, the other rows of that
  * domain are written as additions to accounts that exist already; the same goes for rooms. */
 void tables_convert(void);
+/* The request that has enabled a push device (XEP-0357 5). options: pairs, or NULL. */
+struct mk_elem *push_device(struct mk_arena *a, const char *jid, const char *node,
+	const struct term *options);
 /* A stanza from its stored bytes: XML, or an Erlang term in the external format. NULL after out_left. */
 struct mk_elem *stored_stanza(struct mk_arena *a, struct mk_str bytes);
 

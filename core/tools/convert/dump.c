@@ -223,21 +223,11 @@ static void add_light_room(struct mk_arena *a, const struct term *t)
 	}
 }
 
-/* As the request that has enabled the device (XEP-0357 5). */
 static void add_push_device(struct mk_arena *a, const struct term *t)
 {
-	struct mk_elem *e = mk_elem_new(a, "enable", "urn:xmpp:push:0");
-	const struct term *option = term_at(field(t, "form"), 0);
-	struct mk_elem *form = option != NULL
-		? mk_form_add(e, "submit", "http://jabber.org/protocol/pubsub#publish-options") : NULL;
-
-	mk_elem_set(e, "jid", term_jid(a, field(t, "pubsub_jid")));
-	mk_elem_set(e, "node", term_text(a, field(t, "pubsub_node")));
-	for (; option != NULL; option = option->next)
-		if (strcmp(term_text(a, term_at(option, 0)), "FORM_TYPE") != 0)
-			mk_form_add_field(form, term_text(a, term_at(option, 0)), NULL, NULL,
-				term_text(a, term_at(option, 1)));
-	row(&tables.elements, field(t, "user_jid"), "", record_xml(a, e));
+	row(&tables.elements, field(t, "user_jid"), "", record_xml(a, push_device(a,
+		term_jid(a, field(t, "pubsub_jid")), term_text(a, field(t, "pubsub_node")),
+		field(t, "form"))));
 }
 
 /* ---- personal nodes: their items name them by a number -------------------------------------------- */

@@ -252,6 +252,11 @@ static void open_mongooseim(void)
 		rows_from(&tables.light_settings, "x.lserver", "x.luser", "a.opt, a.val",
 			"muc_light_rooms x JOIN muc_light_config a ON a.room_id = x.id", NULL);
 	}
+	/* The newest first, as an import takes no more than max_devices. */
+	if (has("event_pusher_push_subscription.form"))
+		rows_from(&tables.push_devices, as(sql->host, "x.owner_jid"), as(sql->local, "x.owner_jid"),
+			"x.pubsub_jid, x.node, x.form", "event_pusher_push_subscription x",
+			"x.created_at DESC");
 	if (has("pubsub_node.service_user") && !is_empty("pubsub_node"))
 		open_newer_nodes();
 	else if (has("pubsub_nodes.p_key"))

@@ -166,6 +166,21 @@ static void put_lists(struct mk_arena *a, const char *host, const char *name)
 		mk_portable_put(out, query);
 }
 
+struct mk_elem *push_device(struct mk_arena *a, const char *jid, const char *node, const struct term *options)
+{
+	struct mk_elem *e = mk_elem_new(a, "enable", "urn:xmpp:push:0");
+	const struct term *option = term_at(options, 0);
+	struct mk_elem *form = option != NULL ? mk_form_add(e, "submit", NS_PUBSUB "#publish-options") : NULL;
+
+	mk_elem_set(e, "jid", jid);
+	mk_elem_set(e, "node", node);
+	for (; option != NULL; option = option->next)
+		if (strcmp(term_text(a, term_at(option, 0)), "FORM_TYPE") != 0)
+			mk_form_add_field(form, term_text(a, term_at(option, 0)), NULL, NULL,
+				term_text(a, term_at(option, 1)));
+	return e;
+}
+
 /* ---- messages --------------------------------------------------------------------------------- */
 
 static int64_t number_of(const char *text) { return strtoll(text, NULL, 10); }
@@ -482,6 +497,8 @@ static void put_parts(struct mk_arena *a, const char *host, const char *name)
 		for (; rows_of(whole[k], host, name); rows_next(whole[k]))
 			if ((e = parsed(a, whole[k]->col[2])) != NULL)
 				mk_portable_put(out, e);
+	for (struct rows *r = &tables.push_devices; rows_of(r, host, name); rows_next(r))
+		mk_portable_put(out, push_device(a, r->col[2], r->col[3], term_options(a, r->col[4])));
 	put_private(a, host, name);
 	put_lists(a, host, name);
 	put_waiting(host, name);
