@@ -1,5 +1,5 @@
 # Needs the plugin http-client, and so libcurl; without it the plugin is left out (configure says so).
-jwt_token = auth/jwt/keys.c auth/jwt/keys.h auth/jwt/token.c auth/jwt/token.h
+jwt_token = auth/jwt/keys.c auth/jwt/keys.h auth/jwt/token.c auth/jwt/token.h $(base64url_sources)
 
 EXTRA_DIST += auth/jwt/README.md auth/jwt/token_fuzz.seeds
 

@@ -43,23 +43,6 @@ void keys_unref(struct keys **kp)
 	mk_arena_free(&a);
 }
 
-struct mk_str unbase64url(struct mk_arena *a, struct mk_str text)
-{
-	char *b = mk_arena_alloc(a, text.n + 4);
-	size_t n = text.n;
-
-	for (size_t i = 0; i < n; i++) {
-		if (text.p[i] == '+' || text.p[i] == '/')
-			return MK_STR_NONE;
-		b[i] = text.p[i] == '-' ? '+' : text.p[i] == '_' ? '/' : text.p[i];
-	}
-	while (n % 4 != 0)
-		b[n++] = '=';
-	char *out = mk_arena_alloc(a, 3 * (n / 4) + 1);
-	int out_n = mk_base64_decode(out, b, n);
-	return out_n > 0 ? (struct mk_str){ out, (size_t)out_n } : MK_STR_NONE;
-}
-
 /* NULL: there is room for no more. */
 static struct key *add(struct keys *k) { return k->n < KEYS_MAX ? &k->key[k->n++] : NULL; }
 

@@ -11,6 +11,8 @@
 #include <gnutls/abstract.h>
 #include <meerkat/json.h>
 
+#include "../../plugins/lib/base64url/base64url.h"
+
 struct key {
 	const char *id, *algorithm;    /* NULL: any                             */
 	struct mk_str secret;          /* n 0: a public key                     */
@@ -36,7 +38,5 @@ const char *keys_add_secret(struct keys *k, struct mk_str secret);
 /* Public keys and certificates as PEM, or a JSON Web Key or a set of them. Keys of kinds that sign no
  * token are left out. NULL, or what is wrong: there must be one that can be used. */
 const char *keys_add(struct keys *k, struct mk_str text);
-/* base64url without padding (RFC 7515 2), in a; n 0: it is empty, or no such text. */
-struct mk_str unbase64url(struct mk_arena *a, struct mk_str text);
 
 #endif

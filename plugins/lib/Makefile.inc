@@ -2,8 +2,10 @@
 EXTRA_DIST += plugins/lib/README.md plugins/lib/mariadb/README.md plugins/lib/sasl-mock/README.md
 
 include plugins/lib/auth-helper/Makefile.inc
+include plugins/lib/base64url/Makefile.inc
 include plugins/lib/credentials/Makefile.inc
 include plugins/lib/http-client/Makefile.inc
+include plugins/lib/json-fit/Makefile.inc
 include plugins/lib/ldap-client/Makefile.inc
 include plugins/lib/libcurl/Makefile.inc
 include plugins/lib/redis-client/Makefile.inc

@@ -1,12 +1,12 @@
 # Needs the plugin http-client, and so libcurl, and nettle with its public keys; without them the plugin is left out (configure says so).
 webpush_sources = plugins/webpush/post.c plugins/webpush/post.h plugins/webpush/seal.c \
-	plugins/webpush/seal.h
+	plugins/webpush/seal.h $(base64url_sources)
 EXTRA_DIST += plugins/webpush/README.md $(webpush_sources) plugins/webpush/seal_test.c \
 	plugins/webpush/webpush.c
 
 if HAVE_WEBPUSH
 plugin_PROGRAMS += modules/webpush.so
-modules_webpush_so_SOURCES = $(webpush_sources) plugins/webpush/webpush.c
+modules_webpush_so_SOURCES = $(webpush_sources) $(json_fit_sources) plugins/webpush/webpush.c
 modules_webpush_so_CPPFLAGS = $(PLUGIN_CPPFLAGS) -D_GNU_SOURCE
 modules_webpush_so_CFLAGS = $(PLUGIN_CFLAGS) $(WEBPUSH_CFLAGS)
 modules_webpush_so_LDFLAGS = $(PLUGIN_LINK)

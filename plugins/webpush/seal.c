@@ -11,16 +11,6 @@
 
 /* ---- base64 ------------------------------------------------------------------------------ */
 
-const char *seal_text(struct mk_arena *a, const void *p, size_t n)
-{
-	char *out = mk_arena_alloc(a, 4 * ((n + 2) / 3) + 1);
-
-	mk_base64_encode(out, p, n);
-	for (char *c = out; *c != '\0'; c++)
-		*c = *c == '+' ? '-' : *c == '/' ? '_' : *c == '=' ? '\0' : *c;
-	return out;
-}
-
 int seal_bytes(struct mk_str text, uint8_t *out, size_t n)
 {
 	char padded[4 * ((SEAL_PUBLIC + 2) / 3)];
@@ -231,10 +221,10 @@ const char *seal_authorization(struct mk_arena *a, const uint8_t private[SEAL_PR
 	mk_json_put(claims, "sub", mk_json_new_text(mk_strz(contact)));
 	body = mk_json_write(a, claims);
 	mk_json_free(&claims);
-	token = mk_arena_printf(a, "%s.%s", seal_text(a, head, sizeof head - 1),
-		seal_text(a, body.p, body.n));
+	token = mk_arena_printf(a, "%s.%s", base64url(a, head, sizeof head - 1),
+		base64url(a, body.p, body.n));
 	sign(private, token, signature);
 	seal_public(private, public);
-	return mk_arena_printf(a, "vapid t=%s.%s, k=%s", token, seal_text(a, signature, sizeof signature),
-		seal_text(a, public, sizeof public));
+	return mk_arena_printf(a, "vapid t=%s.%s, k=%s", token, base64url(a, signature, sizeof signature),
+		base64url(a, public, sizeof public));
 }

@@ -8,7 +8,7 @@
 #ifndef WEBPUSH_SEAL_H
 #define WEBPUSH_SEAL_H
 
-#include <meerkat/types.h>
+#include "../lib/base64url/base64url.h"
 
 #define SEAL_PRIVATE 32
 #define SEAL_PUBLIC  65
@@ -19,9 +19,7 @@
 /* Whom it is for, as a browser's PushSubscription tells. */
 struct seal_to { uint8_t key[SEAL_PUBLIC], secret[16]; };
 
-/* Base64 with the alphabet for addresses, without padding (RFC 4648 5). Decoding gives exactly n
- * bytes, or -MK_EINVAL. */
-const char *seal_text(struct mk_arena *a, const void *p, size_t n);
+/* Decodes exactly n bytes of base64 in either alphabet, with or without padding; or -MK_EINVAL. */
 int seal_bytes(struct mk_str text, uint8_t *out, size_t n);
 
 /* A private key out of 32 bytes that nobody else has: the same each time. */

@@ -30,9 +30,9 @@ static void test_the_example_of_rfc_8291(void **state)
 	assert_int_equal(seal_bytes(mk_strz(AS_PRIVATE), private, sizeof private), 0);
 	assert_int_equal(seal_bytes(MK_STR("DGv6ra1nlYgDCS1FRnbzlw"), salt, sizeof salt), 0);
 	seal_public(private, public);
-	assert_string_equal(seal_text(a, public, sizeof public), AS_PUBLIC);
+	assert_string_equal(base64url(a, public, sizeof public), AS_PUBLIC);
 	assert_int_equal(seal_write(&to, private, salt, mk_strz(text), out), 0);
-	assert_string_equal(seal_text(a, out, sizeof out),
+	assert_string_equal(base64url(a, out, sizeof out),
 		"DGv6ra1nlYgDCS1FRnbzlwAAEABBBP4z9KsN6nGRTbVYI_c7VJSPQTBtkgcy27mlmlMoZIIgDll6e3vCYLocInmY"
 		"WAmS6TlzAC8wEqKK6PBru3jl7A_yl95bQpu6cVPTpK4Mqgkf1CXztLVBSt2Ks3oZwbuwXPXLWyouBWLVWGNWQexS"
 		"gSxsj_Qulcy4a-fN");

@@ -10,6 +10,7 @@
 #include <meerkat/json.h>
 #include <meerkat/plugin.h>
 
+#include "../lib/json-fit/fit.h"
 #include "post.h"
 #include "seal.h"
 
@@ -92,10 +93,7 @@ static struct mk_str describe(struct mk_arena *a, const struct mk_elem *notifica
 	if (x != NULL && mk_parse_int(mk_form_value(x, "message-count", 0), 0, INT32_MAX, &count) == 0)
 		mk_json_put(o, "message-count", mk_json_new_int(count));
 	for (size_t i = 0; x != NULL && i < sizeof fields / sizeof *fields; i++) {
-		text = mk_form_value(x, fields[i], 0);
-		if (text.n > 1024)             /* in JSON it may need three times that  */
-			for (text.n = 1024; ((unsigned char)text.p[text.n] & 0xc0) == 0x80; text.n--)
-				;
+		text = fit_text(mk_form_value(x, fields[i], 0), 1024); /* JSON may need three times that */
 		if (text.n != 0)
 			mk_json_put(o, fields[i], mk_json_new_text(text));
 	}
@@ -107,10 +105,21 @@ static struct mk_str describe(struct mk_arena *a, const struct mk_elem *notifica
 /* What the client said of its browser. */
 struct browser { const char *endpoint, *origin; struct seal_to to; };
 
-static bool read_browser(struct mk_arena *a, const struct mk_elem *pubsub, struct browser *out)
+static const struct mk_elem *options_of(const struct mk_elem *pubsub)
 {
 	const struct mk_elem *options = mk_elem_child(pubsub, "publish-options", NULL);
-	const struct mk_elem *x = options != NULL ? mk_form_find(options, NS_OPTIONS) : NULL;
+
+	return options != NULL ? mk_form_find(options, NS_OPTIONS) : NULL;
+}
+
+static bool is_for_app_push(const struct mk_elem *pubsub)
+{
+	return options_of(pubsub) != NULL && mk_form_field(options_of(pubsub), "device_id") != NULL;
+}
+
+static bool read_browser(struct mk_arena *a, const struct mk_elem *pubsub, struct browser *out)
+{
+	const struct mk_elem *x = options_of(pubsub);
 	struct mk_str endpoint = x != NULL ? mk_form_value(x, "endpoint", 0) : MK_STR_NONE;
 
 	if (endpoint.n == 0 ||
@@ -178,6 +187,10 @@ static int prepare(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	item = item != NULL ? mk_elem_child(item, "notification", NS) : NULL;
 	if (item == NULL)
 		return refuse(i, r, "this is no notification");
+	if (is_for_app_push(pubsub)) {         /* an error that blames the device would disable it */
+		mk_iq_error(r, MK_ERR_SERVICE_UNAVAILABLE, "the plugin app-push does not serve this address");
+		return 0;
+	}
 	if (!read_browser(a, pubsub, &b))
 		return refuse(i, r, "the options need endpoint, p256dh and auth of a PushSubscription");
 	text = describe(a, item, mk_iq_from(r));
@@ -250,7 +263,7 @@ static void tell_key(struct mk_inst *i, const struct mk_jid *about, const char *
 	private_key(private);
 	seal_public(private, public);
 	mk_form_add_field(mk_form_add(query, "result", FORM_KEY), "vapid-key", "text-single", NULL,
-		seal_text(a, public, sizeof public));
+		base64url(a, public, sizeof public));
 	mk_arena_free(&a);
 }
 
