@@ -4,11 +4,14 @@ modules_push_so_SOURCES = $(push_sources) plugins/push/commands.c plugins/push/d
 	plugins/push/device.h plugins/push/known.c plugins/push/known.h plugins/push/push.c \
 	plugins/push/calls.c plugins/push/calls.h plugins/push/payload.c plugins/push/payload.h \
 	plugins/push/publish.c plugins/push/publish.h plugins/push/retry.c plugins/push/retry.h \
-	plugins/push/peers.c plugins/push/peers.h plugins/push/portable.c
+	plugins/push/peers.c plugins/push/peers.h plugins/push/portable.c \
+	plugins/push/history.c plugins/push/history.h plugins/push/probe.c plugins/push/probe.h \
+	plugins/push/sender.c plugins/push/sender.h $(json_fit_sources)
 modules_push_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
 modules_push_so_CFLAGS = $(PLUGIN_CFLAGS) $(GNUTLS_CFLAGS)
 modules_push_so_LDFLAGS = $(PLUGIN_LINK)
-modules_push_so_LDADD = $(GNUTLS_LIBS)
+modules_push_so_LDADD = $(GNUTLS_LIBS) -lpthread
+pkgincludesvc_HEADERS += core/include/meerkat/svc/push.h
 EXTRA_DIST += plugins/push/README.md
 
 if HAVE_CMOCKA

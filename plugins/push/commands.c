@@ -1,19 +1,34 @@
 /*
  * push/commands.c - meerkatctl push ...
+ *
+ * They run on the account's home node.
  */
-#include "device.h"
-
 #include <meerkat/command.h>
+#include <meerkat/rights.h>
+
+#include "history.h"
+#include "probe.h"
+#include "publish.h"
+#include "sender.h"
+
+/* NULL after a failure that is told. */
+static const struct mk_jid *load(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st,
+	struct devices **out, int *err_out)
+{
+	const struct mk_jid *user = mk_cmd_arg_account(c, "user", st);
+
+	*err_out = user == NULL ? -MK_EINVAL : devices_load(i, st, user, out) < 0
+		? mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer") : 0;
+	return *err_out == 0 ? user : NULL;
+}
 
 static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
-	const struct mk_jid *user = mk_cmd_arg_account(c, "user", st);
 	struct devices *all;
+	int r;
 
-	if (user == NULL)
-		return -MK_EINVAL;
-	if (devices_load(i, st, user, &all) < 0)
-		return mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer");
+	if (load(i, c, st, &all, &r) == NULL)
+		return r;
 	for (uint32_t n = 0; n < all->n; n++) {
 		mk_cmd_row(c);
 		mk_cmd_str(c, "service", all->v[n].service);
@@ -25,6 +40,108 @@ static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	return 0;
 }
 
+/* ---- push why ------------------------------------------------------------------------------ */
+
+static const char *time_of(struct mk_arena *a, int64_t ms)
+{
+	char *text = mk_arena_alloc(a, 32);
+
+	mk_time_format(text, ms);
+	return text;
+}
+
+static const char *way_of(struct mk_inst *i, const struct mk_jid *user, const struct device *d,
+	struct mk_arena *a)
+{
+	struct mk_jid *service;
+	const char *text;
+	bool is_missing = false;
+
+	if (!sender_check(i, user, d, a, &text))
+		return mk_arena_printf(a, "none: %s", text);
+	if (text != NULL)
+		return text;
+	if (mk_jid_parsez(d->service, &service) == 0) {
+		is_missing = sender_is_missing(i, service, mk_form_find(d->enable, NS_OPTIONS));
+		mk_jid_unref(&service);
+	}
+	return is_missing ? "none: " SENDER_MISSING : "published to the app server at that address";
+}
+
+static void explain(struct mk_inst *i, struct mk_cmd *c, const struct mk_jid *user, const struct device *d,
+	const struct probed *p, struct mk_arena *a)
+{
+	struct outcome last;
+
+	mk_cmd_text(c, "Device %s at %s, %s %s\n", d->node, d->service,
+		*d->client != '\0' ? "enabled" : "imported", time_of(a, d->since_ms));
+	mk_cmd_text(c, "  way:  %s\n", way_of(i, user, d, a));
+	mk_cmd_text(c, "  now:  %s\n", p->sees_messages
+		? "not notified, because a connected client sees the messages"
+		: p->is_retrying ? "a notification waits for its next attempt" : "notified of new messages");
+	if (history_find(i, user, d->service, d->node, a, &last))
+		mk_cmd_text(c, "  last: %s %s\n", time_of(a, last.at_ms), last.text);
+	else
+		mk_cmd_text(c, "  last: this node remembers no notification\n");
+}
+
+static int run_why(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+{
+	struct mk_arena *a = mk_store_arena(st);
+	const struct probed *probed;
+	struct outcome removed;
+	struct devices *all;
+	int r;
+	const struct mk_jid *user = load(i, c, st, &all, &r);
+
+	if (user == NULL)
+		return r;
+	if ((probed = probe(i, user, all, false, a)) == NULL) {
+		devices_free(&all);
+		return mk_cmd_fail(c, -MK_EAGAIN, "the server is stopping");
+	}
+	if (!mk_account_is_active(user))
+		mk_cmd_text(c,
+			"The account is suspended, or its domain disabled: it gets no notifications.\n");
+	if (all->n == 0)
+		mk_cmd_text(c, "%s has no device. An app adds one by <enable/>.\n", mk_jid_full(user));
+	for (uint32_t n = 0; n < all->n; n++)
+		explain(i, c, user, &all->v[n], &probed[n], a);
+	if (history_find(i, user, NULL, NULL, a, &removed))
+		mk_cmd_text(c, "Device %s was removed %s: %s\n", removed.node, time_of(a, removed.at_ms),
+			removed.text);
+	devices_free(&all);
+	return 0;
+}
+
+/* ---- push test ----------------------------------------------------------------------------- */
+
+static int run_test(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+{
+	const struct probed *probed = NULL;
+	struct devices *all;
+	int r;
+	const struct mk_jid *user = load(i, c, st, &all, &r);
+
+	if (user == NULL)
+		return r;
+	if (all->n == 0)
+		r = mk_cmd_fail(c, -MK_ENOENT, "%s has no device", mk_jid_full(user));
+	else if (!mk_account_is_active(user))
+		r = mk_cmd_fail(c, -MK_EPERM, "%s is suspended, or its domain disabled", mk_jid_full(user));
+	else if ((probed = probe(i, user, all, true, mk_store_arena(st))) == NULL)
+		r = mk_cmd_fail(c, -MK_EAGAIN, "the server is stopping");
+	for (uint32_t n = 0; probed != NULL && n < all->n; n++) {
+		mk_cmd_row(c);
+		mk_cmd_str(c, "service", all->v[n].service);
+		mk_cmd_str(c, "node", all->v[n].node);
+		mk_cmd_str(c, "result", probed[n].result != NULL ? probed[n].result : "unanswered");
+		mk_cmd_str(c, "detail", probed[n].detail != NULL ? probed[n].detail : "");
+	}
+	devices_free(&all);
+	return r;
+}
+
 static const struct mk_arg args[] = {
 	{ "user", MK_ARG_JID, false, "the bare JID of the account" }, { 0 }
 };
@@ -32,4 +149,12 @@ static const struct mk_command list = { .size = sizeof list, .name = "push list"
 	.rest = "GET /accounts/{user}/push", .who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT,
 	.doc = "Lists the devices that get notifications for an account, and their errors in a row.",
 	.args = args, .run = run_list };
-const struct mk_command *const push_commands[] = { &list, NULL };
+static const struct mk_command why = { .size = sizeof why, .name = "push why",
+	.rest = "GET /accounts/{user}/push/why", .who = MK_CMD_FOR_DOMAIN,
+	.doc = "Explains for each device of an account whether it is notified, and how its last notification "
+		"ended.", .args = args, .run = run_why };
+static const struct mk_command test = { .size = sizeof test, .name = "push test",
+	.rest = "POST /accounts/{user}/push/test", .who = MK_CMD_FOR_DOMAIN,
+	.doc = "Sends a notification to each device of an account, and shows the answers.",
+	.args = args, .run = run_test };
+const struct mk_command *const push_commands[] = { &list, &why, &test, NULL };

@@ -101,7 +101,7 @@ int devices_load(struct mk_inst *i, struct mk_store *st, const struct mk_jid *us
 		struct mk_elem *enable;
 		if (mk_elem_read(a, mk_value_str(&v[D_ENABLE]), &enable) == 0)
 			d->v[d->n++] = (struct device){ copy(a, &v[D_SERVICE]), copy(a, &v[D_NODE]),
-				copy(a, &v[D_CLIENT]), enable, v[D_ERRORS].as.i };
+				copy(a, &v[D_CLIENT]), enable, v[D_ERRORS].as.i, v[D_SINCE].as.i };
 	}
 	if (d->n != 0)
 		chats_load(i, st, a, user, &d->chats);
@@ -186,6 +186,19 @@ int device_disable(struct mk_store *st, const struct mk_jid *user, const char *s
 		if (is_of(rows.row[n].v, service, node))
 			r = failure(mk_delete(st, &device_table, rows.row[n].v));
 	return r;
+}
+
+int device_is_newer(struct mk_store *st, const struct mk_jid *user, const char *service, const char *node,
+	int64_t ms)
+{
+	const struct mk_value key[] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)),
+		mk_textz(service), mk_textz(node) };
+	struct mk_row row;
+	enum mk_store_status s = mk_get(st, &device_table, key, &row);
+
+	if (s != MK_STORE_OK)
+		return failure(s);
+	return mk_value_str(&row.v[D_CLIENT]).n != 0 && row.v[D_SINCE].as.i > ms;
 }
 
 int64_t device_count_error(struct mk_store *st, const struct mk_jid *user, const char *service,

@@ -13,6 +13,7 @@ struct device {
 	const char *client;            /* resource of who enabled it            */
 	const struct mk_elem *enable;  /* as it asked for it                    */
 	int64_t errors;                /* in a row                              */
+	int64_t since_ms;              /* when it was last enabled, or imported */
 };
 struct devices {
 	struct mk_arena *arena;        /* holds all this; NULL if storage has no device */
@@ -41,6 +42,9 @@ int device_enable(struct mk_store *st, const struct mk_jid *user, const struct d
 	bool *is_same_out);
 /* node NULL: all at that service. */
 int device_disable(struct mk_store *st, const struct mk_jid *user, const char *service, const char *node);
+/* Whether a client has enabled the device after that time: 1, 0 or -MK_EIO. An import does not count. */
+int device_is_newer(struct mk_store *st, const struct mk_jid *user, const char *service, const char *node,
+	int64_t ms);
 /* One more error in a row, or none any more. How many there were before, -1: it is not
  * enabled. */
 int64_t device_count_error(struct mk_store *st, const struct mk_jid *user, const char *service,

@@ -7,6 +7,7 @@
 #include <gnutls/gnutls.h>
 #include <meerkat/json.h>
 
+#include "../lib/json-fit/fit.h"
 #include "notice.h"
 
 #define NS_SUMMARY "urn:xmpp:push:summary"
@@ -40,7 +41,8 @@ static struct mk_str summary_body(const struct payload *p)
 static void write_summary(struct mk_elem *notification, const struct payload *p)
 {
 	struct mk_elem *x = mk_form_add(notification, "submit", NS_SUMMARY), *f;
-	const struct mk_jid *from = p->step != CALL_NONE ? p->caller : mk_stanza_from(p->message);
+	const struct mk_jid *from = p->step != CALL_NONE || p->message == NULL ? p->caller
+		: mk_stanza_from(p->message);
 	struct mk_str body = summary_body(p);
 
 	f = mk_form_add_field(x, "message-count", NULL, NULL, NULL);
@@ -146,22 +148,14 @@ static struct mk_str describe(const struct payload *p, bool is_call, size_t limi
 {
 	struct mk_json *o = mk_json_object();
 	struct mk_str text = MK_STR_NONE, json;
-	size_t n;
 
 	mk_json_put(o, "unread", mk_json_new_int(p->count));
 	if (is_call)
 		describe_call(o, p);
 	else
-		text = describe_message(o, p);
-	for (n = text.n < limit ? text.n : limit;; n -= n / 8 + 1) {
-		while (n != 0 && n < text.n && ((unsigned char)text.p[n] & 0xc0) == 0x80)
-			n--;
-		if (text.n != 0)
-			put_text(o, "message", (struct mk_str){ text.p, n });
-		json = mk_json_write(mk_turn_arena(), o);
-		if (json.n <= limit || n == 0)
-			break;
-	}
+		text = p->message != NULL ? describe_message(o, p) : mk_strz(p->text);
+	json = text.n != 0 ? json_fit(mk_turn_arena(), o, &(struct fit){ o, "message", text }, limit)
+		: mk_json_write(mk_turn_arena(), o);
 	mk_json_free(&o);
 	return json;
 }
@@ -202,7 +196,7 @@ static bool write_encrypted(struct mk_elem *notification, const struct mk_elem *
 	return true;
 }
 
-static void write_jingle(struct mk_elem *notification, const struct payload *p)
+static struct mk_elem *write_jingle(struct mk_elem *notification, const struct payload *p)
 {
 	const struct mk_elem *call = call_element(p->message);
 	struct mk_elem *jingle = mk_elem_add(notification, "jingle", NS_JINGLE);
@@ -212,6 +206,7 @@ static void write_jingle(struct mk_elem *notification, const struct payload *p)
 	for (const struct mk_elem *e = mk_elem_first(call); e != NULL; e = mk_elem_next(e))
 		if (call_medium(e) != NULL)
 			mk_elem_add_text(jingle, "media", NULL, mk_strz(call_medium(e)));
+	return jingle;
 }
 
 void payload_write(struct mk_elem *notification, const struct mk_elem *enable, const struct payload *p)
@@ -224,4 +219,35 @@ void payload_write(struct mk_elem *notification, const struct mk_elem *enable, c
 		write_jingle(notification, p);
 	if (mk_elem_child(enable, "priority", NS_PRIORITY) != NULL)
 		mk_elem_add_text(notification, "priority", NS_PRIORITY, MK_STR("high"));
+}
+
+/* ---- for senders ---------------------------------------------------------------------------------- */
+
+void payload_write_plain(struct mk_elem *notification, const struct payload *p)
+{
+	write_summary(notification, p);
+	if (p->step != CALL_NONE)
+		mk_elem_set(write_jingle(notification, p), "from",
+			p->shows_sender ? mk_jid_full(p->caller) : NULL);
+}
+
+void payload_read(const struct mk_elem *notification, struct mk_push_notification *out)
+{
+	const struct mk_elem *x = mk_form_find(notification, NS_SUMMARY);
+	const struct mk_elem *call = mk_elem_child(notification, "jingle", NS_JINGLE);
+	int64_t count;
+
+	*out = (struct mk_push_notification){ .size = sizeof *out, .kind = MK_PUSH_MESSAGE, .count = 1 };
+	if (x != NULL) {
+		if (mk_parse_int(mk_form_value(x, "message-count", 0), 0, INT32_MAX, &count) == 0)
+			out->count = (uint32_t)count;
+		out->sender = mk_form_value(x, "last-message-sender", 0);
+		out->body = mk_form_value(x, "last-message-body", 0);
+	}
+	if (call != NULL) {
+		out->kind = mk_streq(mk_elem_attr(call, "action"), "propose") ? MK_PUSH_CALL
+			: MK_PUSH_CALL_END;
+		out->call_id = mk_strz(mk_elem_attr(call, "sid"));
+		out->sender = mk_strz(mk_elem_attr(call, "from"));
+	}
 }

@@ -7,6 +7,8 @@
 #ifndef PUSH_PAYLOAD_H
 #define PUSH_PAYLOAD_H
 
+#include <meerkat/svc/push.h>
+
 #include "calls.h"
 
 #define NS_ENCRYPT  "tigase:push:encrypt:0"
@@ -14,7 +16,7 @@
 #define NS_PRIORITY "tigase:push:priority:0"
 
 struct payload {
-	const struct mk_stanza *message;
+	const struct mk_stanza *message;       /* NULL: a test, which has only `text` */
 	uint32_t count;
 	enum call_step step;
 	const struct mk_jid *caller;   /* if step is not CALL_NONE              */
@@ -30,5 +32,8 @@ bool payload_is_voip(const struct mk_elem *enable);
 bool payload_is_encrypted(const struct mk_elem *enable);
 /* Fills notification for the device that sent enable. */
 void payload_write(struct mk_elem *notification, const struct mk_elem *enable, const struct payload *p);
+/* The same for a device of a sender (sender.h), and back. *out borrows from notification. */
+void payload_write_plain(struct mk_elem *notification, const struct payload *p);
+void payload_read(const struct mk_elem *notification, struct mk_push_notification *out);
 
 #endif

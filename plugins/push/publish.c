@@ -3,50 +3,104 @@
  */
 #include "publish.h"
 
+#include <meerkat/async.h>
 #include <meerkat/svc/inbox.h>
 #include <meerkat/svc/sm.h>
 
+#include "../lib/json-fit/fit.h"
+#include "history.h"
 #include "known.h"
 #include "notice.h"
 #include "retry.h"
+#include "sender.h"
 
 #define NS_PUBSUB  "http://jabber.org/protocol/pubsub"
+#define NS_STANZAS "urn:ietf:params:xml:ns:xmpp-stanzas"
 #define ANSWER_MS  60000
+#define DETAIL_MAX 400                 /* bytes                                 */
 
-/* ---- answers of app servers -------------------------------------------------------------- */
+/* ---- how a notification ends --------------------------------------------------------------- */
+
+/* enum mk_push_outcome, and two that only app servers cause. */
+enum { UNANSWERED = MK_PUSH_GONE + 1, UNCLEAR };
+static const char *const outcome_names[] = { [MK_PUSH_SENT] = "sent", [MK_PUSH_SKIPPED] = "skipped",
+	[MK_PUSH_RETRY] = "failed", [MK_PUSH_REJECTED] = "rejected", [MK_PUSH_GONE] = "gone",
+	[UNANSWERED] = "unanswered", [UNCLEAR] = "rejected" };
 
 struct sent {
 	struct mk_jid *user;
 	char *service, *node;
-	enum { IS_WELL, IS_ERROR, IS_OVER } how;
+	bool had_errors;
+	int64_t at_ms;                 /* a device that is enabled later is another one */
+	struct retry *retry;           /* may be NULL                           */
+	publish_tell_fn *tell;         /* of a test, else NULL                  */
+	void *tell_data;
+	/* while a sender has it */
+	struct mk_stanza *iq;
+	struct mk_async *async;
+	/* the result */
+	uint32_t outcome;
+	char *detail;
+	int64_t retry_after_ms, gone_since_ms;
 	bool is_counted;
-	struct retry *retry;           /* of a notification, or NULL            */
 };
 
-static void count_answer(struct mk_inst *i, struct mk_store *st, void *data)
+static struct sent *sent_new(const struct mk_jid *user, const char *service, const char *node)
 {
-	const struct push_conf *c = mk_inst_conf(i);
-	struct sent *x = data;
+	struct sent *x = mk_alloc(sizeof *x);
 
-	x->is_counted = true;
-	if (x->how != IS_OVER &&
-	    (device_count_error(st, x->user, x->service, x->node, x->how == IS_ERROR) + 1 < c->max_errors ||
-	     x->how == IS_WELL))
-		return;
-	if (device_disable(st, x->user, x->service, x->node) < 0)
-		return;
-	mk_metric_add(i, DISABLED, 1);
-	mk_log(i, MK_INFO, "a device gets no more notifications, as its app server refuses them",
-		"user=%s service=%s", mk_jid_full(x->user), x->service);
+	*x = (struct sent){ .user = mk_jid_to_bare(user), .service = mk_strdup(service),
+		.node = mk_strdup(node), .at_ms = mk_wall_ms() };
+	return x;
+}
+
+static void sent_set(struct sent *x, uint32_t outcome, const char *detail)
+{
+	struct mk_str text = fit_text(mk_strz(detail != NULL ? detail : ""), DETAIL_MAX);
+
+	x->outcome = outcome;
+	x->detail = mk_strndup(text.p, text.n);
 }
 
 static void sent_free(struct sent *x)
 {
+	if (x->tell != NULL)
+		x->tell(outcome_names[x->outcome], x->detail, x->tell_data);
 	mk_jid_unref(&x->user);
 	mk_free(x->service);
 	mk_free(x->node);
+	mk_free(x->detail);
 	retry_free(&x->retry);
 	mk_free(x);
+}
+
+/*
+ * "Gone" is out of date if the app has enabled the device since. It still counts as an error, so that a token
+ * that stays dead is removed in the end.
+ */
+static bool is_over(struct mk_inst *i, struct mk_store *st, const struct sent *x)
+{
+	const struct push_conf *c = mk_inst_conf(i);
+	int64_t since_ms = x->gone_since_ms > 0 && x->gone_since_ms < x->at_ms ? x->gone_since_ms : x->at_ms;
+	bool is_error = x->outcome != MK_PUSH_SENT;
+
+	if (x->outcome == MK_PUSH_GONE && device_is_newer(st, x->user, x->service, x->node, since_ms) == 0)
+		return true;
+	return device_count_error(st, x->user, x->service, x->node, is_error) + 1 >= c->max_errors &&
+		is_error;
+}
+
+static void count_answer(struct mk_inst *i, struct mk_store *st, void *data)
+{
+	struct sent *x = data;
+
+	x->is_counted = true;
+	if (!is_over(i, st, x) || device_disable(st, x->user, x->service, x->node) < 0)
+		return;
+	mk_metric_add(i, DISABLED, 1);
+	history_note(i, x->user, x->service, x->node, x->detail, true);
+	mk_log(i, MK_INFO, "a device gets no more notifications, as its app server refuses them",
+		"user=%s service=%s reason=%s", mk_jid_full(x->user), x->service, x->detail);
 }
 
 void devices_changed_here(struct mk_inst *i, const struct mk_jid *user)
@@ -75,53 +129,121 @@ static void has_counted(struct mk_inst *i, void *data)
 	sent_free(x);
 }
 
-/* 7.1. x->how tells whether there were errors before. */
-static void on_answer(struct mk_inst *i, const struct mk_stanza *answer, void *data)
+/* Takes x. A sleeping phone can't enable itself again, so an outage must not disable it. */
+static void conclude(struct mk_inst *i, void *data)
 {
 	struct sent *x = data;
-	bool is_well = answer != NULL && mk_stanza_type(answer) != MK_TYPE_ERROR;
+	const char *name = outcome_names[x->outcome];
 
-	if (is_well && x->how == IS_WELL) {
-		sent_free(x);
-		return;
-	}
-	if (!is_well)
+	if (x->outcome != MK_PUSH_SENT && x->outcome != MK_PUSH_SKIPPED)
 		mk_metric_add(i, FAILED, 1);
-	/* A sleeping phone can't enable itself again, so an outage must not disable it. */
-	if (answer == NULL || push_is_temporary(answer)) {
-		/* Without an answer the phone may have been woken, or i is stopping. */
-		if (answer != NULL)
-			retry_later(i, &x->retry);
+	if (x->outcome == MK_PUSH_RETRY && x->retry != NULL && !retry_later(i, &x->retry, x->retry_after_ms))
+		name = "given up";
+	if (x->outcome != MK_PUSH_SKIPPED)
+		history_note(i, x->user, x->service, x->node,
+			mk_arena_printf(mk_turn_arena(), "%s: %s", name, x->detail), false);
+	if (x->outcome == MK_PUSH_GONE || x->outcome == UNCLEAR ||
+	    (x->outcome == MK_PUSH_SENT && x->had_errors))
+		mk_job(i, count_answer, has_counted, x);
+	else
 		sent_free(x);
-		return;
-	}
-	x->how = is_well ? IS_WELL : push_is_over(answer) ? IS_OVER : IS_ERROR;
-	mk_job(i, count_answer, has_counted, x);
 }
 
 void publish_stop(struct mk_inst *i, const struct mk_jid *user, const struct mk_jid *service,
 	const char *node)
 {
-	struct sent *x = mk_alloc(sizeof *x);
+	struct sent *x = sent_new(user, mk_jid_full(service), node);
 
-	*x = (struct sent){ mk_jid_to_bare(user), mk_strdup(mk_jid_full(service)), mk_strdup(node),
-		IS_OVER, false, NULL };
+	sent_set(x, MK_PUSH_GONE, "the app server has disabled it");
 	mk_job(i, count_answer, has_counted, x);
+}
+
+/* ---- answers of app servers (XEP-0357 7.1) ------------------------------------------------- */
+
+static const char *describe_error(const struct mk_stanza *answer)
+{
+	const struct mk_elem *e = mk_elem_child(mk_stanza_elem(answer), "error", NULL);
+	const struct mk_elem *condition = e != NULL ? mk_elem_child(e, NULL, NS_STANZAS) : NULL;
+	struct mk_str text = e != NULL ? mk_elem_child_text(e, "text", NS_STANZAS) : MK_STR_NONE;
+
+	return mk_arena_printf(mk_turn_arena(), "%s%s%.*s",
+		condition != NULL ? mk_elem_name(condition) : "error", text.n != 0 ? ", " : "", (int)text.n,
+		text.n != 0 ? text.p : "");
+}
+
+static void on_answer(struct mk_inst *i, const struct mk_stanza *answer, void *data)
+{
+	/* Without an answer the phone may have been woken, or i is stopping. */
+	if (answer == NULL)
+		sent_set(data, UNANSWERED, "the app server did not answer");
+	else if (mk_stanza_type(answer) != MK_TYPE_ERROR)
+		sent_set(data, MK_PUSH_SENT, "the app server took it");
+	else
+		sent_set(data, push_is_temporary(answer) ? MK_PUSH_RETRY : push_is_over(answer) ? MK_PUSH_GONE
+			: UNCLEAR, describe_error(answer));
+	conclude(i, data);
+}
+
+/* ---- senders ------------------------------------------------------------------------------- */
+
+static const struct mk_elem *options_of(const struct mk_stanza *iq)
+{
+	const struct mk_elem *e = mk_elem_child(mk_elem_first(mk_stanza_elem(iq)), "publish-options", NULL);
+
+	return e != NULL ? mk_elem_first(e) : NULL;
+}
+
+static void on_result(const struct mk_push_result *result, void *data)
+{
+	struct sent *x = data;
+
+	sent_set(x, result->outcome <= MK_PUSH_GONE ? result->outcome : MK_PUSH_RETRY, result->detail);
+	x->retry_after_ms = result->retry_after_ms;
+	x->gone_since_ms = result->gone_since_ms;
+	mk_async_end(&x->async);
+}
+
+static void hand_over(struct mk_inst *i, struct mk_async *async, void *data)
+{
+	struct sent *x = data;
+	const struct mk_elem *publish = mk_elem_first(mk_elem_first(mk_stanza_elem(x->iq)));
+	struct mk_push_notification n;
+	struct sender s;
+
+	x->async = async;
+	payload_read(mk_elem_first(mk_elem_first(publish)), &n);
+	if (sender_find(i, x->user, x->service, x->node, options_of(x->iq), &s))
+		s.svc->send(s.inst, &s.device, &n, on_result, x);
+	else
+		on_result(&(struct mk_push_result){ .outcome = MK_PUSH_RETRY, .detail = SENDER_MISSING }, x);
+}
+
+static void sender_has_ended(struct mk_inst *i, void *data)
+{
+	struct sent *x = data;
+
+	mk_stanza_unref(&x->iq);
+	if (x->detail == NULL)
+		sent_set(x, MK_PUSH_RETRY, "the plugin is stopping");
+	conclude(i, x);
 }
 
 /* ---- a notification ------------------------------------------------------------------------- */
 
-struct request { struct mk_stanza *iq; struct sent *sent; };
+struct request { struct mk_stanza *iq; struct sent *sent; bool is_for_sender; };
 
 /* Fills in *out, and returns the <item/> that the notification goes into. NULL: d has no valid address. */
-static struct mk_elem *request_make(const struct device *d, const struct mk_jid *user, struct request *out)
+static struct mk_elem *request_make(struct mk_inst *i, const struct device *d, const struct mk_jid *user,
+	struct request *out)
 {
 	const struct mk_elem *options = mk_form_find(d->enable, NS_OPTIONS);
 	struct mk_elem *pubsub, *publish;
 	struct mk_jid *service;
+	struct sender s;
 
 	if (mk_jid_parsez(d->service, &service) < 0)
 		return NULL;
+	out->is_for_sender = sender_of(i, user, d, &s) || sender_is_missing(i, service, options);
 	out->iq = mk_stanza_new(MK_IQ, "set", user, service);
 	mk_jid_unref(&service);
 	pubsub = mk_elem_add(mk_stanza_root(out->iq), "pubsub", NS_PUBSUB);
@@ -130,16 +252,49 @@ static struct mk_elem *request_make(const struct device *d, const struct mk_jid 
 	if (options != NULL)
 		mk_elem_adopt(mk_elem_add(pubsub, "publish-options", NULL),
 			mk_elem_copy(mk_stanza_arena(out->iq), options));
-	out->sent = mk_alloc(sizeof *out->sent);
-	*out->sent = (struct sent){ mk_jid_ref(user), mk_strdup(d->service), mk_strdup(d->node),
-		d->errors != 0 ? IS_ERROR : IS_WELL, false, NULL };
+	out->sent = sent_new(user, d->service, d->node);
+	out->sent->had_errors = d->errors != 0;
 	return mk_elem_add(publish, "item", NULL);
+}
+
+/* Returns the <notification/>. */
+static const struct mk_elem *request_fill(const struct request *q, struct mk_elem *item,
+	const struct device *d, const struct payload *payload)
+{
+	struct mk_elem *notification = mk_elem_add(item, "notification", NS);
+
+	if (q->is_for_sender)
+		payload_write_plain(notification, payload);
+	else
+		payload_write(notification, d->enable, payload);
+	return notification;
 }
 
 static void request_send(struct mk_inst *i, struct request *q)
 {
 	mk_metric_add(i, SENT, 1);
-	mk_iq_ask(i, &q->iq, ANSWER_MS, on_answer, q->sent);
+	if (q->is_for_sender) {
+		q->sent->iq = q->iq;
+		mk_async(i, hand_over, sender_has_ended, q->sent);
+	} else {
+		mk_iq_ask(i, &q->iq, ANSWER_MS, on_answer, q->sent);
+	}
+}
+
+void publish_test(struct mk_inst *i, const struct device *d, const struct mk_jid *user, publish_tell_fn *tell,
+	void *data)
+{
+	struct request q;
+	struct mk_elem *item = request_make(i, d, user, &q);
+
+	if (item == NULL) {
+		tell(outcome_names[MK_PUSH_REJECTED], "its address is malformed", data);
+		return;
+	}
+	request_fill(&q, item, d, &(struct payload){ .count = 1, .text = "Test notification" });
+	q.sent->tell = tell;
+	q.sent->tell_data = data;
+	request_send(i, &q);
 }
 
 void publish_again(struct mk_inst *i, const struct device *d, struct retry **r)
@@ -148,7 +303,7 @@ void publish_again(struct mk_inst *i, const struct device *d, struct retry **r)
 	struct request q;
 
 	if (mk_elem_read(mk_turn_arena(), mk_strz((*r)->xml), &notification) < 0 ||
-	    (item = request_make(d, (*r)->user, &q)) == NULL) {
+	    (item = request_make(i, d, (*r)->user, &q)) == NULL) {
 		retry_free(r);
 		return;
 	}
@@ -177,16 +332,16 @@ struct batch *batch_new(const struct mk_stanza *message, uint32_t devices, bool 
 	return b;
 }
 
-void batch_add(struct batch *b, const struct device *d, const struct mk_jid *user,
+void batch_add(struct mk_inst *i, struct batch *b, const struct device *d, const struct mk_jid *user,
 	const struct payload *payload)
 {
-	struct mk_elem *item = request_make(d, user, &b->v[b->n]), *notification;
+	struct request *q = &b->v[b->n];
+	struct mk_elem *item = request_make(i, d, user, q);
 
 	if (item == NULL)
 		return;
-	notification = mk_elem_add(item, "notification", NS);
-	payload_write(notification, d->enable, payload);
-	b->v[b->n++].sent->retry = retry_new(d, user, notification, payload->step);
+	q->sent->retry = retry_new(d, user, request_fill(q, item, d, payload), payload->step);
+	b->n++;
 }
 
 static const struct mk_inbox_svc *inbox_of(struct mk_inst *i, struct mk_inst **giver)

@@ -23,7 +23,7 @@ enum { SENT, FAILED, DISABLED, ABANDONED };
 /* The notifications for one message, to at most so many devices. */
 struct batch;
 struct batch *batch_new(const struct mk_stanza *message, uint32_t devices, bool is_call);
-void batch_add(struct batch *b, const struct device *d, const struct mk_jid *user,
+void batch_add(struct mk_inst *i, struct batch *b, const struct device *d, const struct mk_jid *user,
 	const struct payload *payload);
 /* Publishes them, unless the user has muted the conversation in the inbox. Takes b. */
 void batch_send(struct mk_inst *i, struct batch *b);
@@ -31,6 +31,11 @@ void batch_send(struct mk_inst *i, struct batch *b);
 struct retry;
 /* Publishes a notification again that has failed. Takes *r. */
 void publish_again(struct mk_inst *i, const struct device *d, struct retry **r);
+/* Sends a notification that is about no message, once. tell runs once, possibly before this returns; result
+ * is a static word. */
+typedef void publish_tell_fn(const char *result, const char *detail, void *data);
+void publish_test(struct mk_inst *i, const struct device *d, const struct mk_jid *user, publish_tell_fn *tell,
+	void *data);
 /* push.c: whether the device, or with `when: account` any client, sees messages now. */
 bool device_sees_messages(struct mk_inst *i, const struct mk_jid *user, const struct device *d);
 

@@ -15,10 +15,12 @@
 #include <meerkat/svc/rooms.h>
 #include <meerkat/svc/sm.h>
 
+#include "history.h"
 #include "known.h"
 #include "notice.h"
 #include "publish.h"
 #include "retry.h"
+#include "sender.h"
 
 #define ROOM_MAX   1000                /* members of a room, each of whom costs a look at the devices */
 
@@ -196,7 +198,7 @@ static void notify(struct mk_inst *i, const struct notice *n, const struct devic
 			continue;
 		if (p.step == CALL_PROPOSED)
 			call_note_device(i, n->user, n->message, d->node);
-		batch_add(b, d, n->user, &p);
+		batch_add(i, b, d, n->user, &p);
 	}
 	if (p.step != CALL_NONE)
 		call_share(i, n->user, n->message);
@@ -502,8 +504,7 @@ static enum mk_verdict on_enable(struct mk_inst *i, struct mk_iq_req *r)
 	struct enabling *x = mk_arena_alloc(a, sizeof *x);
 	const char *wrong = device_parse(a, mk_iq_payload(r), &x->device);
 
-	(void)i;
-	if (wrong != NULL)
+	if (wrong != NULL || !sender_check(i, mk_iq_to(r), &x->device, a, &wrong))
 		return refuse(r, wrong);
 	x->device.client = mk_arena_strndup(a, client.n != 0 ? client.p : "", client.n);
 	*mk_iq_data(r) = x;
@@ -572,8 +573,11 @@ static void chats_changed(struct mk_inst *i, struct mk_store *st, enum mk_pubsub
 
 static void on_rights_changed(struct mk_inst *i, const struct mk_rights_change *c)
 {
-	if (c->who != NULL && mk_jid_local(c->who).n != 0)
-		known_forget(i, c->who);
+	if (c->who == NULL || mk_jid_local(c->who).n == 0)
+		return;
+	known_forget(i, c->who);
+	if (c->reason == MK_CHANGE_REMOVED)
+		history_forget(i, c->who);
 }
 
 /* After a reset, a device may be that of who has stolen the password. Clients enable theirs at login. */
@@ -620,6 +624,7 @@ static int start(struct mk_inst *i)
 			return r;
 	if ((r = mk_disco_feature(i, MK_DISCO_HOST, NS)) < 0 ||
 	    (r = known_start(i)) < 0 ||
+	    (r = history_start(i)) < 0 ||
 	    (r = mk_rights_watch(i, &rights)) < 0 ||
 	    (r = calls_start(i)) < 0 ||
 	    (r = retry_start(i)) < 0 ||
@@ -647,4 +652,4 @@ MK_PLUGIN(push, "push", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0", .license 
 	.summary = "Wakes the devices of people who are away (XEP-0357).", .needs = needs,
 	.gives = gives, .conf = &schema,
 	.tables = tables, .metrics = metrics, .commands = push_commands, .load = load, .start = start,
-	.worker_stop = retry_worker_stop)
+	.worker_start = retry_worker_start, .worker_stop = retry_worker_stop)

@@ -3,7 +3,8 @@
  */
 #include "retry.h"
 
-#include <meerkat/async.h>
+#include <stdatomic.h>
+
 #include <meerkat/backoff.h>
 #include <meerkat/cluster.h>
 #include <meerkat/rights.h>
@@ -13,6 +14,8 @@
 #define FIRST_MS     2000
 #define MAX_MS       60000
 #define CALL_RETRIES 4                 /* 30 s at most: a later ring would find the caller gone */
+#define CALL_WAIT_MS 15000
+#define WAIT_MAX_MS  (INT64_C(3600) * 1000)    /* a longer Retry-After counts as this long */
 #define MOVED        "retry"           /* the message to the account's new home */
 #define MOVED_MS     10000
 #define QUEUE_BYTES  (4 << 20)         /* for each worker                       */
@@ -20,8 +23,10 @@
 struct queue {
 	struct mk_map waiting;         /* of struct retry, by user              */
 	size_t bytes;
+	struct running { struct running *next; struct mk_inst *inst; } *running;       /* on this worker */
 };
 static uint32_t queue_slot;
+static _Atomic unsigned workers;
 
 struct retry *retry_new(const struct device *d, const struct mk_jid *user, const struct mk_elem *notification,
 	enum call_step step)
@@ -108,6 +113,15 @@ bool retry_cancel(const struct mk_jid *user, const char *service, const char *no
 	return is_proposal;
 }
 
+bool retry_is_waiting(const struct mk_jid *user, const char *service, const char *node)
+{
+	const struct retry *r = next_of(user, NULL);
+
+	while (r != NULL && !(strcmp(r->service, service) == 0 && strcmp(r->node, node) == 0))
+		r = next_of(user, r);
+	return r != NULL;
+}
+
 /* ---- retries ------------------------------------------------------------------------------- */
 
 /* The device may have been disabled meanwhile, so a job reads it again. */
@@ -126,7 +140,7 @@ static void has_read(struct mk_inst *i, void *data)
 	struct attempt *a = data;
 
 	if (a->has_run && a->devices == NULL)
-		retry_later(i, &a->retry);
+		retry_later(i, &a->retry, 0);
 	for (uint32_t k = 0; a->retry != NULL && a->devices != NULL && k < a->devices->n; k++) {
 		const struct device *d = &a->devices->v[k];
 		const struct retry *r = a->retry;
@@ -204,27 +218,51 @@ static void on_moved(struct mk_inst *i, const struct mk_cluster_msg *m, struct m
 	attempt(i, r);
 }
 
+/* The instance of that host type, or NULL if it has stopped on this worker. */
+static struct mk_inst *running_for(const struct queue *q, const char *type)
+{
+	const struct running *x = q->running;
+
+	while (x != NULL && !mk_streq(mk_inst_type(x->inst), type))
+		x = x->next;
+	return x != NULL ? x->inst : NULL;
+}
+
 static void on_timer(struct mk_inst *i, void *data)
 {
 	struct retry *r = data;
 
 	r->timer = NULL;
 	dequeue(r);
-	if (mk_cluster_home(r->user) == MK_CLUSTER_HERE)
+	if (!r->is_unpacked && mk_cluster_home(r->user) == MK_CLUSTER_HERE)
 		attempt(i, r);
 	else
 		hand_over(i, r);
 }
 
-void retry_later(struct mk_inst *i, struct retry **rp)
+/* Takes r. */
+static void enqueue(struct mk_inst *i, struct queue *q, struct retry *r, int64_t delay_ms)
+{
+	struct mk_str bare = mk_jid_bare(r->user);
+
+	if (q->waiting.count == 0)
+		mk_map_init(&q->waiting, is_of_user);
+	mk_map_insert(&q->waiting, &r->in_queue, mk_hash_bytes(bare.p, bare.n));
+	q->bytes += bytes_of(r);
+	r->inst = i;
+	r->timer = mk_timer_start(i, delay_ms, on_timer, r);
+}
+
+bool retry_later(struct mk_inst *i, struct retry **rp, int64_t min_ms)
 {
 	const struct push_conf *c = mk_inst_conf(i);
 	struct queue *q = mk_worker_slot(queue_slot);
 	struct retry *r = *rp;
-	struct mk_str bare = mk_jid_bare(r->user);
-	bool is_spent = r->count >= c->retries || (r->step != CALL_NONE && r->count >= CALL_RETRIES);
+	int64_t delay_ms = mk_jitter(mk_backoff(FIRST_MS, MAX_MS, r->count));
+	bool is_spent = r->count >= c->retries ||
+		(r->step != CALL_NONE && (r->count >= CALL_RETRIES || min_ms > CALL_WAIT_MS));
 	/* A job may come back after retry_worker_stop. */
-	const char *why = is_spent ? "no-retries-left" : mk_inst_deadline(i) != 0 ? "stopping"
+	const char *why = is_spent ? "no-retries-left" : running_for(q, mk_inst_type(i)) != i ? "stopping"
 		: q->bytes + bytes_of(r) > QUEUE_BYTES ? "queue-full" : NULL;
 
 	if (why != NULL) {
@@ -232,16 +270,13 @@ void retry_later(struct mk_inst *i, struct retry **rp)
 		mk_log(i, MK_INFO, "a notification was given up after a temporary error",
 			"user=%s service=%s reason=%s", mk_jid_full(r->user), r->service, why);
 		retry_free(rp);
-		return;
+		return false;
 	}
 	*rp = NULL;
 	retry_cancel(r->user, r->service, r->node, r->step != CALL_NONE);
-	if (q->waiting.count == 0)
-		mk_map_init(&q->waiting, is_of_user);
-	mk_map_insert(&q->waiting, &r->in_queue, mk_hash_bytes(bare.p, bare.n));
-	q->bytes += bytes_of(r);
-	r->inst = i;
-	r->timer = mk_timer_start(i, mk_jitter(mk_backoff(FIRST_MS, MAX_MS, r->count++)), on_timer, r);
+	r->count++;
+	enqueue(i, q, r, delay_ms + (min_ms < WAIT_MAX_MS ? min_ms : WAIT_MAX_MS));
+	return true;
 }
 
 /* A device that connects gets its messages. */
@@ -272,13 +307,70 @@ static void queue_fini(void *data)
 	MK_MAP_EACH(n, &q->waiting)
 		retry_free(&(struct retry *){ retry_of(n) });
 	mk_map_fini(&q->waiting);
+	while (q->running != NULL) {
+		struct running *next = q->running->next;
+
+		mk_free(q->running);
+		q->running = next;
+	}
+}
+
+static int queue_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *s,
+	const void *data, struct mk_pack *p)
+{
+	struct queue *q = (struct queue *)data;
+
+	(void)i, (void)e, (void)s;
+	mk_pack_int(p, mk_worker_here());
+	MK_MAP_EACH(n, &q->waiting) {
+		const struct retry *r = retry_of(n);
+		const char *const texts[] = { r->service, r->node, r->client, r->xml };
+
+		mk_pack_jid(p, r->user);
+		for (size_t k = 0; k < sizeof texts / sizeof *texts; k++)
+			mk_pack_str(p, mk_strz(texts[k]));
+		mk_pack_int(p, r->step);
+		mk_pack_int(p, r->count);
+		mk_pack_int(p, mk_timer_left(r->timer));
+	}
+	mk_pack_jid(p, NULL);
+	return 0;
+}
+
+static int queue_unpack(struct mk_inst *any, struct mk_entity *e, struct mk_session *s, void *data,
+	struct mk_unpack *u, uint32_t version)
+{
+	struct mk_jid *user;
+
+	(void)any, (void)e, (void)s, (void)version;
+	/* All workers see it if their number has changed, and only one may take it. */
+	if (mk_unpack_int(u, 0, UINT32_MAX) % atomic_load(&workers) != mk_worker_here())
+		return 0;
+	while ((user = mk_unpack_jid(u)) != NULL) {
+		struct mk_inst *i = running_for(data, mk_domain_type(user));
+		struct retry *r = mk_alloc(sizeof *r);
+		char **const texts[] = { &r->service, &r->node, &r->client, &r->xml };
+		int64_t left_ms;
+
+		*r = (struct retry){ .user = user, .is_unpacked = true };
+		for (size_t k = 0; k < sizeof texts / sizeof *texts; k++)
+			*texts[k] = copy(mk_unpack_str(u));
+		r->step = (enum call_step)mk_unpack_int(u, CALL_NONE, CALL_ANSWERED);
+		r->count = (uint32_t)mk_unpack_int(u, 0, INT32_MAX);
+		left_ms = mk_unpack_int(u, 0, INT32_MAX);
+		if (i != NULL && mk_unpack_ok(u))
+			enqueue(i, data, r, left_ms);
+		else
+			retry_free(&r);
+	}
+	return 0;
 }
 
 int retry_load(struct mk_module *m)
 {
-	static const struct mk_slot of_worker = { .size = sizeof of_worker,
-		.scope = MK_SLOT_WORKER | MK_SLOT_REBUILT, .bytes = sizeof(struct queue),
-		.fini = queue_fini };
+	static const struct mk_slot of_worker = { .size = sizeof of_worker, .scope = MK_SLOT_WORKER,
+		.bytes = sizeof(struct queue), .fini = queue_fini, .name = "retries", .version = 1,
+		.pack = queue_pack, .unpack = queue_unpack };
 
 	return mk_slot_register(m, &of_worker, &queue_slot);
 }
@@ -290,6 +382,19 @@ int retry_start(struct mk_inst *i)
 	if (r == 0)
 		r = mk_cluster_handle(i, MOVED, 1, on_moved);
 	return r < 0 ? r : mk_on_session_resumed(i, MK_PRIO_LAST, on_connected);
+}
+
+int retry_worker_start(struct mk_inst *i)
+{
+	struct queue *q = mk_worker_slot(queue_slot);
+	struct running *x = mk_alloc(sizeof *x);
+	unsigned known = atomic_load(&workers), here = mk_worker_here() + 1;
+
+	while (here > known && !atomic_compare_exchange_weak(&workers, &known, here))
+		;
+	*x = (struct running){ q->running, i };
+	q->running = x;
+	return 0;
 }
 
 static bool drop_if_of(struct mk_map_node *n, void *inst)
@@ -308,7 +413,13 @@ static bool drop_if_of(struct mk_map_node *n, void *inst)
 void retry_worker_stop(struct mk_inst *i)
 {
 	struct queue *q = mk_worker_slot(queue_slot);
+	struct running **at = &q->running, *x;
 
+	while (*at != NULL && (*at)->inst != i)
+		at = &(*at)->next;
+	if ((x = *at) != NULL)
+		*at = x->next;
+	mk_free(x);
 	mk_map_each(&q->waiting, drop_if_of, i);
 	if (q->waiting.count == 0)
 		mk_map_fini(&q->waiting);

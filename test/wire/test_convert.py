@@ -524,6 +524,8 @@ CREATE TABLE mam_message (id BIGINT, user_id INT, from_jid varchar(250), remote_
   remote_resource varchar(250), direction character(1), message BYTES, is_groupchat boolean);
 CREATE TABLE mam_config (user_id INT, remote_jid varchar(250), behaviour character(1));
 CREATE TABLE mam_muc_message (id BIGINT, room_id INT, sender_id INT, nick_name varchar(250), message BYTES);
+CREATE TABLE event_pusher_push_subscription (owner_jid varchar(250), node varchar(250),
+  pubsub_jid varchar(250), form JSON, created_at BIGINT);
 CREATE TABLE muc_rooms (id BIGINT, muc_host varchar(250), room_name varchar(250), options JSON);
 CREATE TABLE muc_room_aff (room_id BIGINT, luser varchar(250), lserver varchar(250), resource varchar(250),
   aff SMALLINT);
@@ -623,6 +625,8 @@ INSERT INTO muc_rooms (id, muc_host, room_name, options) VALUES (1, 'conference.
 INSERT INTO muc_room_aff (room_id, luser, lserver, resource, aff) VALUES (1, 'juliet', 'second.test', '', 1),
   (1, 'romeo', 'second.test', '', 2), (1, 'tybalt', 'example.com', '', 4),
   (1, 'nobody', 'second.test', '', -3);
+INSERT INTO event_pusher_push_subscription (owner_jid, node, pubsub_jid, form, created_at) VALUES
+  ('juliet@second.test', 'iphone', 'pubsub.second.test', '{"service": "apns", "device_id": "ab"}', 1);
 INSERT INTO muc_light_rooms (id, luser, lserver, version) VALUES (1, 'pub', 'muclight.second.test', '1');
 INSERT INTO muc_light_occupants (room_id, luser, lserver, aff) VALUES (1, 'juliet', 'second.test', 1),
   (1, 'romeo', 'second.test', 2);
@@ -634,6 +638,9 @@ INSERT INTO muc_light_config (room_id, opt, val) VALUES (1, 'roomname', 'The pub
     assert (told["archived messages"], told["rooms"]) == (11, 2)
     juliet, romeo = (Account(name, DOMAIN, "secret") for name in ("juliet", "romeo"))
     connect(juliet, server=server, mechanism="SCRAM-SHA-256").close()
+    # The device has its options: they show that it needs app-push.
+    assert re.match("Device iphone at pubsub.second.test, imported .*\n.*app-push is not running",
+                    server.ctl("push", "why", juliet.jid).stdout)
     check(connect, server, juliet, romeo)
     check_room(connect, server, juliet, romeo)
     c, pub = connect(juliet, server=server), light.Room("pub@muclight." + DOMAIN)

@@ -44,6 +44,7 @@ d mam-purge
 da last-get last-login last-set
 d last-count last-old last-remove-old
 da vcard-get vcard-set vcard-remove private-get private-set push-list upload-usage upload-slot inbox-empty-bin
+d push-why push-test
 s inbox-empty-bins
 s upload-remove upload-clean
 d bookmarks-convert blocking-reports antispam-lists antispam-read
