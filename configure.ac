@@ -146,7 +146,7 @@ AS_IF([test "$have_ldap" = no],
 AS_IF([test "$have_unbound" = no],
 	[AC_MSG_WARN([no libunbound, or no libevent: the plugin names is left out])])
 AS_IF([test "$have_curl" = no],
-	[AC_MSG_WARN([no libcurl: the plugins http-client, events, filter, http-users, jwt, oauthbearer, opensearch, otel and posh are left out])])
+	[AC_MSG_WARN([no libcurl: the plugins http-client, app-push, events, filter, http-users, jwt, oauthbearer, opensearch, otel and posh are left out])])
 AS_IF([test "$have_webpush" = no],
 	[AC_MSG_WARN([no libcurl 7.88 or newer, or no nettle: the plugin webpush is left out])])
 AS_IF([test "$have_s3" = no],

@@ -109,6 +109,8 @@ host_types:
       # websocket:                    # web clients; needs a listener of kind http
       # bosh:                         # web clients that have no WebSocket
       # webpush:                      # notifications for browsers
+      # app-push: { fcm: { org.example.chat: { key_file: service-account.json } } }   # for your own app
+      # unified-push:                 # for other Android apps; needs a listener of kind http
       # upload:                       # files; needs a listener of kind http
       # extdisco: { services: { turn: { type: turn, host: turn.example.org } } }   # for calls
       # s2s:                          # other servers; needs a listener of kind s2s

@@ -8,6 +8,7 @@ include plugins/amp/Makefile.inc
 include plugins/announce/Makefile.inc
 include plugins/antispam/Makefile.inc
 include plugins/api-token/Makefile.inc
+include plugins/app-push/Makefile.inc
 include plugins/avatar/Makefile.inc
 include plugins/bookmarks/Makefile.inc
 include plugins/blocking/Makefile.inc
@@ -62,6 +63,7 @@ include plugins/sic/Makefile.inc
 include plugins/sm/Makefile.inc
 include plugins/stanza-id/Makefile.inc
 include plugins/time/Makefile.inc
+include plugins/unified-push/Makefile.inc
 include plugins/upload/Makefile.inc
 include plugins/vcard/Makefile.inc
 include plugins/vcard4/Makefile.inc

@@ -123,3 +123,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} can't write its log."
           description: "Look at the disk, and at who reads standard error."
+
+      - alert: MeerkatPushFails
+        expr: >
+          sum by (instance, type) (rate(meerkat_app_push_failed_total[15m]))
+          > 0.05 * sum by (instance, type) (rate(meerkat_app_push_sent_total[15m]))
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Push notifications of {{ $labels.instance }} do not reach Apple, Google or MongoosePush."
+          description: "The log has the reason, such as a revoked key. `meerkatctl push test USER` tries again."

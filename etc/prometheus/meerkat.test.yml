@@ -18,6 +18,8 @@ tests:
       - { series: 'meerkat_log_lost_lines_total{instance="a"}', values: '0x60' }
       - { series: 'meerkat_certificate_expiry_timestamp_seconds{instance="a", domain="x"}', values: '9999999x60' }
       - { series: 'meerkat_login_failures_total{instance="a", reason="wrong password"}', values: '0+60x60' }
+      - { series: 'meerkat_app_push_sent_total{instance="a", type="people"}', values: '0+100x60' }
+      - { series: 'meerkat_app_push_failed_total{instance="a", type="people"}', values: '0+1x60' }
       - { series: 'meerkat_turn_seconds_bucket{instance="a", le="0.001"}', values: '0+100x60' }
       - { series: 'meerkat_turn_seconds_bucket{instance="a", le="+Inf"}', values: '0+100x60' }
     alert_rule_test:
@@ -28,6 +30,7 @@ tests:
       - { eval_time: 50m, alertname: MeerkatJournalFails }
       - { eval_time: 50m, alertname: MeerkatCertificateExpires }
       - { eval_time: 50m, alertname: MeerkatFilesRunOut }
+      - { eval_time: 50m, alertname: MeerkatPushFails }
       - { eval_time: 50m, alertname: MeerkatTurnsSlow }
       - { eval_time: 50m, alertname: MeerkatLoginsFail }
       - { eval_time: 50m, alertname: MeerkatLogLost }
@@ -50,6 +53,8 @@ tests:
       - { series: 'meerkat_handler_seconds_bucket{instance="a", plugin="mam", hook="stanza_in", le="0.5"}', values: '0x60' }
       - { series: 'meerkat_handler_seconds_bucket{instance="a", plugin="mam", hook="stanza_in", le="1"}', values: '0+9x60' }
       - { series: 'meerkat_handler_seconds_bucket{instance="a", plugin="mam", hook="stanza_in", le="+Inf"}', values: '0+9x60' }
+      - { series: 'meerkat_app_push_sent_total{instance="a", type="people"}', values: '0x60' }
+      - { series: 'meerkat_app_push_failed_total{instance="a", type="people"}', values: '0+7x60' }
       - { series: 'meerkat_job_wait_seconds_bucket{instance="a", pool="sqlite", le="2"}', values: '0x60' }
       - { series: 'meerkat_job_wait_seconds_bucket{instance="a", pool="sqlite", le="4"}', values: '0+9x60' }
       - { series: 'meerkat_job_wait_seconds_bucket{instance="a", pool="sqlite", le="+Inf"}', values: '0+9x60' }
@@ -84,3 +89,4 @@ tests:
           - { labels: '{alertname="MeerkatJobsWait"}', value: 1 }
           - { labels: '{alertname="MeerkatHandlerSlow"}', value: 1 }
           - { labels: '{alertname="MeerkatLoginsFail"}', value: 1 }
+          - { labels: '{alertname="MeerkatPushFails"}', value: 1 }

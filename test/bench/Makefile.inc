@@ -77,7 +77,7 @@ EXTRA_DIST += test/bench/abuse test/bench/overload test/bench/reconnect test/ben
 EXTRA_DIST += test/bench/phone_load.py test/bench/cpu_limit.py
 EXTRA_DIST += test/bench/README.md test/bench/capacity test/bench/crowds.py test/bench/far test/bench/fanout test/bench/levels \
 	test/bench/faults test/bench/million test/bench/moving.py test/bench/nodes test/bench/peers.py test/bench/room-traffic \
-	test/bench/tokens.py test/bench/web.py
+	test/bench/push.py test/bench/tokens.py test/bench/web.py
 EXTRA_DIST += test/bench/scenario/README.md
 EXTRA_DIST += test/bench/power-cuts test/bench/cut_ledger.py
 EXTRA_DIST += test/bench/phone_costs.py test/bench/phone_servers.py test/bench/soak test/bench/soak_faults.py

@@ -18,7 +18,8 @@ RULES = os.path.join(ETC, "prometheus", "meerkat.rules.yml")
 @pytest.fixture(scope="module")
 def labels():
     """Of each metric that a server has."""
-    s = mk.Server({"server": {"measure": 1}, "host_types": {"people": {"plugins": {"mam": {}}}}})
+    plugins = {"mam": {}, "app-push": {"mongoosepush": {"unused": {"url": "http://127.0.0.1:1"}}}}
+    s = mk.Server({"server": {"measure": 1}, "host_types": {"people": {"plugins": plugins}}})
     s.config["storage"] = {"default": "sqlite", "backends": {"sqlite": {}, "dqlite": {}},
                            "accounts": "dqlite"}   # alerts are about their metrics
     s.start()

@@ -16,7 +16,7 @@ PER_TYPE = {name: {} for name in (
     "certificates", "csi", "disco", "extdisco", "fast", "http", "inbox", "invite", "last", "mam", "markers",
     "mds", "message", "muc", "muc-light", "offline", "ping", "presence", "private", "pubsub", "push",
     "register", "roster", "search", "sic", "sm", "stanza-id", "time", "upload", "vcard", "vcard4",
-    "version", "webpush")}
+    "unified-push", "version", "webpush")}
 # The least that is allowed: tests make tens of thousands of accounts.
 PER_TYPE["internal"] = {"iterations": 4096}
 # Most accounts of a test are strangers to each other, and write faster than people do.
@@ -32,6 +32,7 @@ NOT_RUN = {
     "dqlite": "MEERKAT_TEST_STORAGE chooses the backend",
     "sessions-redis": "needs a Redis server",
     **dict.fromkeys(("filter", "http-users", "jwt", "oauthbearer", "otel", "s3"), "needs a web service"),
+    "app-push": "needs a push service",
     **dict.fromkeys(("ldap", "shared-roster"), "needs an LDAP directory"),
     **dict.fromkeys(("names", "posh"), "needs a DNS resolver"),
     **dict.fromkeys(("external", "pam", "sasl", "sql"), "needs accounts that another system keeps"),
@@ -47,7 +48,8 @@ BASIC = ("blocking", "carbons", "disco", "fast", "message", "muc", "offline", "p
 
 # These go with the plugin that they need.
 NEEDED_BY = {"pubsub": ("avatar", "bookmarks", "mds", "vcard4"),
-             "http": ("bosh", "client-api", "console", "graphql", "http-api", "upload", "websocket")}
+             "http": ("bosh", "client-api", "console", "graphql", "http-api", "unified-push", "upload",
+                      "websocket")}
 
 # Plugins that the running test has turned off with `without`; the fixtures set it.
 turned_off = ()

@@ -1,0 +1,58 @@
+/*
+ * app-push/service.c - see service.h
+ */
+#include "service.h"
+
+void put_str(struct mk_json *o, const char *key, struct mk_str text)
+{
+	if (text.n != 0)
+		mk_json_put(o, key, mk_json_new_text(text));
+}
+
+void put_text(struct mk_json *o, const char *key, const char *text) { put_str(o, key, mk_strz(text)); }
+
+struct mk_json *put_object(struct mk_json *o, const char *key)
+{
+	struct mk_json *inner = mk_json_object();
+
+	mk_json_put(o, key, inner);
+	return inner;
+}
+
+struct fit put_data(struct mk_json *o, const struct notice *n, bool only_text)
+{
+	if (n->form == FORM_CALL) {
+		put_text(o, "type", "jmi");
+		put_str(o, "jmi-sid", n->call_id);
+		put_str(o, "jmi-from", n->sender);
+		return (struct fit){ 0 };
+	}
+	if (only_text)
+		put_text(o, "message-count", mk_arena_printf(n->arena, "%u", n->count));
+	else
+		mk_json_put(o, "message-count", mk_json_new_int(n->count));
+	put_str(o, "last-message-sender", n->sender);
+	return (struct fit){ n->body.n != 0 ? o : NULL, "last-message-body", n->body };
+}
+
+void post_finish(struct post *p, const struct notice *n, struct mk_json *root, struct fit body, size_t max)
+{
+	size_t whole = body.text.n;
+
+	p->json = body.object != NULL ? json_fit(n->arena, root, &body, max) : mk_json_write(n->arena, root);
+	p->max = max;
+	p->is_cut = body.text.n < whole;
+	mk_json_free(&root);
+}
+
+const char *post_url(struct mk_arena *a, const char *base, const char *prefix, const char *segment,
+	const char *suffix)
+{
+	char *escaped = mk_arena_alloc(a, 3 * strlen(segment) + 1);
+	size_t n = strlen(base);
+
+	while (n > 0 && base[n - 1] == '/')
+		n--;
+	mk_percent_encode(escaped, mk_strz(segment), ":");
+	return mk_arena_printf(a, "%.*s%s%s%s", (int)n, base, prefix, escaped, suffix);
+}

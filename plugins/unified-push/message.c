@@ -1,0 +1,168 @@
+/*
+ * unified-push/message.c - see message.h
+ */
+#include "message.h"
+
+#define ID_PREFIX "unified-push-"
+#define READ_MAX  1000
+
+enum { M_DOMAIN, M_USER, M_ID, M_ENDPOINT, M_TOPIC, M_BODY, M_EXPIRES, M_COLUMNS };
+static const struct mk_column columns[] = {
+	{ "domain", MK_TEXT, MK_COL_PARTITION },
+	{ "user", MK_TEXT, MK_COL_PARTITION },
+	{ "id", MK_INT, MK_COL_SORT },
+	{ "endpoint", MK_INT, 0 },
+	{ "topic", MK_TEXT, 0 },
+	{ "body", MK_BLOB, 0 },
+	{ "expires", MK_INT, 0 },                  /* ms since 1970             */
+	{ 0 }
+};
+const struct mk_table message_table = {
+	.size = sizeof message_table, .version = 1, .name = "unified_push_message", .columns = columns,
+	.flags = MK_TABLE_OWNED | MK_TABLE_TIME, .needs = MK_NEEDS(0),
+	.addresses = MK_ADDRESSES({ "topic body", MK_ADDRESS_NONE, NULL }),
+};
+const struct mk_quota message_quota = { .size = sizeof message_quota, .name = "messages",
+	.what = "waiting UnifiedPush messages", .count_setting = "max_messages", .table = &message_table };
+
+static struct message from_row(const struct mk_value *v)
+{
+	return (struct message){ v[M_ID].as.i, v[M_ENDPOINT].as.i, mk_value_str(&v[M_TOPIC]),
+		mk_value_str(&v[M_BODY]), v[M_EXPIRES].as.i };
+}
+
+static int read_all(struct mk_store *st, const struct mk_jid *user, struct mk_rows *out)
+{
+	const struct mk_value partition[] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)) };
+	const struct mk_range all = { .size = sizeof all, .limit = READ_MAX };
+
+	return mk_query(st, &message_table, partition, &all, out) == MK_STORE_OK ? 0 : -MK_EIO;
+}
+
+int message_delete(struct mk_store *st, const struct mk_jid *user, int64_t id)
+{
+	const struct mk_value key[] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)),
+		mk_int(id) };
+
+	return mk_delete(st, &message_table, key) <= MK_STORE_NOTFOUND ? 0 : -MK_EIO;
+}
+
+int messages_delete_of(struct mk_store *st, const struct mk_jid *user, int64_t endpoint)
+{
+	struct mk_rows rows;
+	int r = read_all(st, user, &rows);
+
+	for (uint32_t k = 0; r == 0 && k < rows.n; k++)
+		if (rows.row[k].v[M_ENDPOINT].as.i == endpoint)
+			r = message_delete(st, user, rows.row[k].v[M_ID].as.i);
+	return r;
+}
+
+/* ---- adding -------------------------------------------------------------------------------- */
+
+struct adding { const struct mk_jid *user; const struct message *m; };
+
+static int write_row(struct mk_store *st, void *arg)
+{
+	const struct adding *x = arg;
+	const struct mk_value row[M_COLUMNS] = { mk_text(mk_jid_domain(x->user)),
+		mk_text(mk_jid_local(x->user)), mk_int(x->m->id), mk_int(x->m->endpoint),
+		mk_text(x->m->topic), mk_blob(x->m->body.n != 0 ? x->m->body.p : "", x->m->body.n),
+		mk_int(x->m->expires_ms) };
+
+	return mk_put(st, &message_table, row, MK_ANY) == MK_STORE_OK ? 0 : -MK_EIO;
+}
+
+static void undo_row(struct mk_store *st, void *arg)
+{
+	const struct adding *x = arg;
+
+	message_delete(st, x->user, x->m->id);
+}
+
+/* A message that replaces another is written first, so that a failure loses neither. */
+int message_add(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, const struct message *m)
+{
+	struct adding x = { user, m };
+	const struct mk_quota_write w = { sizeof w, 1, 0, write_row, undo_row, &x };
+	int64_t of_endpoint = 0, replaced = 0;
+	struct mk_rows rows;
+	int r = read_all(st, user, &rows);
+
+	for (uint32_t k = 0; r == 0 && k < rows.n; k++) {
+		const struct message old = from_row(rows.row[k].v);
+
+		if (old.expires_ms <= mk_wall_ms())
+			r = message_delete(st, user, old.id);
+		else if (old.endpoint == m->endpoint && m->topic.n != 0 && mk_str_eq(old.topic, m->topic))
+			replaced = old.id;
+		else
+			of_endpoint += old.endpoint == m->endpoint;
+	}
+	if (r < 0)
+		return r;
+	if (replaced != 0)
+		return (r = write_row(st, &x)) < 0 ? r : message_delete(st, user, replaced);
+	if (of_endpoint >= mk_quota_limit(i, &message_quota).count / 2)
+		return -MK_ELIMIT;
+	r = mk_quota_store(i, st, &message_quota, user, &w);
+	return r == -MK_EAGAIN ? -MK_EIO : r;
+}
+
+/* ---- sending ------------------------------------------------------------------------------- */
+
+void message_send(const struct mk_jid *user, const struct endpoint *e, const struct message *m)
+{
+	struct mk_jid *client, *domain;
+	struct mk_stanza *iq;
+	struct mk_elem *push;
+	char *text;
+
+	if (mk_jid_with_resource(user, e->client, &client) < 0)
+		return;
+	domain = mk_jid_to_domain(user);
+	iq = mk_stanza_new(MK_IQ, "set", domain, client);
+	mk_stanza_set_id(iq, mk_arena_printf(mk_stanza_arena(iq), ID_PREFIX "%lld-%lld", (long long)e->id,
+		(long long)m->id));
+	text = mk_arena_alloc(mk_stanza_arena(iq), 4 * ((m->body.n + 2) / 3) + 1);
+	mk_base64_encode(text, m->body.p, m->body.n);
+	push = mk_elem_add_text(mk_stanza_root(iq), "push", NS, mk_strz(text));
+	mk_elem_set_str(push, "application", e->application);
+	mk_elem_set_str(push, "instance", e->instance);
+	mk_send(&iq);
+	mk_jid_unref(&domain);
+	mk_jid_unref(&client);
+}
+
+bool message_read_id(const char *iq_id, int64_t *endpoint_out, int64_t *id_out)
+{
+	const char *dash;
+
+	if (iq_id == NULL || strncmp(iq_id, ID_PREFIX, strlen(ID_PREFIX)) != 0)
+		return false;
+	iq_id += strlen(ID_PREFIX);
+	dash = strchr(iq_id, '-');
+	return dash != NULL &&
+	       mk_parse_int((struct mk_str){ iq_id, (size_t)(dash - iq_id) }, 1, INT64_MAX,
+		endpoint_out) == 0 &&
+	       mk_parse_int(mk_strz(dash + 1), 1, INT64_MAX, id_out) == 0;
+}
+
+int messages_send_waiting(struct mk_store *st, const struct mk_jid *client)
+{
+	struct endpoints all = { 0 };
+	struct mk_rows rows;
+	int r = read_all(st, client, &rows);
+
+	if (r == 0 && rows.n != 0)
+		r = endpoints_read(st, client, &all);
+	for (uint32_t k = 0; r == 0 && k < rows.n; k++) {
+		const struct message m = from_row(rows.row[k].v);
+
+		for (const struct endpoint *e = all.v; e < all.v + all.n; e++)
+			if (e->id == m.endpoint && m.expires_ms > mk_wall_ms() &&
+			    mk_str_eq(e->client, mk_jid_resource(client)))
+				message_send(client, e, &m);
+	}
+	return r;
+}
