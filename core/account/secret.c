@@ -9,11 +9,13 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <meerkat/server.h>
 #include "base/file.h"
 #include "base/ban.h"
 
@@ -23,12 +25,36 @@ static struct {
 } secret;
 static pthread_once_t secret_once = PTHREAD_ONCE_INIT;
 
+/* In place of secret.fake. Other threads may still read an older one, so none is freed. */
+struct adopted { uint8_t key[MK_SECRET_LEN]; const struct adopted *older; };
+static _Atomic(const struct adopted *) adopted;
+
 static void secret_make(void) { mk_random(&secret, sizeof secret); }
 
 const uint8_t *mk_account_secret(void)
 {
+	const struct adopted *a = atomic_load(&adopted);
+
 	pthread_once(&secret_once, secret_make);
-	return secret.fake;
+	return a != NULL ? a->key : secret.fake;
+}
+
+void mk_server_secret(uint8_t secret_out[MK_SERVER_SECRET])
+{
+	memcpy(secret_out, mk_account_secret(), MK_SECRET_LEN);
+}
+
+void mk_server_adopt_secret(const uint8_t key[MK_SERVER_SECRET])
+{
+	const struct adopted *older = atomic_load(&adopted);
+	struct adopted *a;
+
+	if (older != NULL && mk_equal_ct(older->key, key, MK_SECRET_LEN))
+		return;
+	a = mk_alloc(sizeof *a);
+	memcpy(a->key, key, MK_SECRET_LEN);
+	a->older = older;
+	atomic_store(&adopted, a);
 }
 
 const uint8_t *mk_secret_of_verifiers(void)

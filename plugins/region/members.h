@@ -16,8 +16,6 @@ uint64_t region_members(void);
 void region_name(region_id r, char name_out[REGION_NAME]);
 /* REGION_NONE if there is none. */
 region_id region_by_name(struct mk_str name);
-/* A key that is the same in all regions, and another one for each purpose. False without region_self. */
-bool region_key(const char *purpose, uint8_t key_out[32]);
 /* Whether that region has answered this node's heartbeats in the last seconds. True for this region. */
 bool region_is_reachable(region_id r);
 /* From start(): fn runs on each worker when region_is_reachable(r) changes. */

@@ -213,7 +213,7 @@ void membership_put(struct writer *w, const struct membership *m)
 	put_str(w, mk_strz(own->ca_key));
 	put_str(w, mk_strz(own->certificate));
 	put_str(w, mk_strz(own->key));
-	put_bytes(w, (struct mk_str){ (const char *)own->secret, SECRET_BYTES });
+	put_bytes(w, (struct mk_str){ (const char *)own->secret, MK_SERVER_SECRET });
 }
 
 bool membership_get(struct reader *r, struct membership *m)
@@ -229,7 +229,7 @@ bool membership_get(struct reader *r, struct membership *m)
 	get_pem(r, own->ca_key);
 	get_pem(r, own->certificate);
 	get_pem(r, own->key);
-	secret = get_bytes(r, SECRET_BYTES);
+	secret = get_bytes(r, MK_SERVER_SECRET);
 	memcpy(own->secret, secret.p, secret.n);
 	return !r->is_bad && m->member[own->number].generation != 0 &&
 		m->member[REGION_PRIMARY].generation != 0;

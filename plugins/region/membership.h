@@ -6,6 +6,8 @@
 #ifndef REGION_MEMBERSHIP_H
 #define REGION_MEMBERSHIP_H
 
+#include <meerkat/server.h>
+
 #include "codec.h"
 #include "region.h"
 
@@ -13,7 +15,6 @@
 #define ADDRESSES_MAX 1024     /* bytes of one region's list */
 #define HOST_MAX 254           /* with the final zero */
 #define PEM_MAX 2048
-#define SECRET_BYTES 32
 
 /* Both numbers only grow. They follow the primary's clock, so that they also do after it was restored. */
 struct member {
@@ -29,7 +30,7 @@ struct identity {
 	char ca[PEM_MAX];              /* the CA's certificate */
 	char ca_key[PEM_MAX];          /* empty, except in the primary region */
 	char certificate[PEM_MAX], key[PEM_MAX];
-	uint8_t secret[SECRET_BYTES];  /* the same in all regions */
+	uint8_t secret[MK_SERVER_SECRET];      /* the primary's, so that all regions derive the same keys */
 };
 
 struct membership {

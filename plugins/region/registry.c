@@ -64,16 +64,6 @@ region_id region_by_name(struct mk_str name)
 	return r;
 }
 
-bool region_key(const char *purpose, uint8_t key_out[32])
-{
-	if (region_self() == REGION_NONE)
-		return false;
-	pthread_mutex_lock(&lock);
-	mk_hmac(MK_SHA256, copy->own.secret, SECRET_BYTES, purpose, strlen(purpose), key_out);
-	pthread_mutex_unlock(&lock);
-	return true;
-}
-
 void registry_member(region_id r, struct member *out)
 {
 	pthread_mutex_lock(&lock);
@@ -153,6 +143,7 @@ static int publish(const struct membership *m)
 		credentials = c;
 		tls = NULL;
 		copy->own = m->own;
+		mk_server_adopt_secret(m->own.secret);
 	}
 	has_changed |= membership_merge(copy, m);
 	for (region_id k = 1; k <= REGION_MAX; k++) {

@@ -6,7 +6,6 @@
  */
 #include "setup.h"
 
-#include <meerkat/server.h>
 #include <stdio.h>
 
 #include "registry.h"
@@ -162,7 +161,7 @@ static int become_primary(struct setup *s, struct membership *m)
 	if ((r = check_name(s, name)) < 0 || (r = parse_addresses(s, list, addresses)) < 0 ||
 	    (r = make_certificate(s, "Meerkat regions", NULL, m->own.ca, m->own.ca_key)) < 0)
 		return r;
-	mk_random(m->own.secret, SECRET_BYTES);
+	mk_server_secret(m->own.secret);
 	return certify(s, m, REGION_PRIMARY, name, addresses, &m->own);
 }
 
@@ -201,7 +200,7 @@ static int issue_token(struct setup *s, struct membership *m, region_id number)
 
 	if (r == 0) {
 		memcpy(token->own.ca, m->own.ca, PEM_MAX);
-		memcpy(token->own.secret, m->own.secret, SECRET_BYTES);
+		memcpy(token->own.secret, m->own.secret, MK_SERVER_SECRET);
 		membership_merge(token, m);
 		s->issued = encode_token(mk_store_arena(s->st), token);
 	}

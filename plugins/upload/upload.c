@@ -8,7 +8,6 @@
 #include "upload.h"
 
 #include <meerkat/auth.h>
-#include <pthread.h>
 #include <stdio.h>
 
 #define NS         "urn:xmpp:http:upload:0"
@@ -69,14 +68,12 @@ static const struct mk_metric *const metrics[] = { [SLOTS] = &m_slots, [REFUSED]
 	[DOWNLOADED] = &m_downloaded, [DOWNLOADED_BYTES] = &m_downloaded_bytes, [REMOVED] = &m_removed,
 	NULL };
 
-static pthread_once_t secret_once = PTHREAD_ONCE_INIT;
-static uint8_t secret[UPLOAD_SECRET];
-
-static void secret_make(void) { mk_server_key("upload", secret); }
-
+/* Derived each time, as it changes when the server joins other regions. */
 const uint8_t *upload_secret(void)
 {
-	pthread_once(&secret_once, secret_make);
+	static _Thread_local uint8_t secret[UPLOAD_SECRET];
+
+	mk_server_key("upload", secret);
 	return secret;
 }
 

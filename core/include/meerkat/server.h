@@ -27,6 +27,14 @@ MK_API bool mk_logins_are_refused(void);
 /* Since 1.64: the accounts of all domains, as far as their sources can count. 0, or the error of a source
  * that does not answer. Jobs only. */
 MK_API int mk_server_count_accounts(struct mk_store *st, uint64_t *count_out);
+/*
+ * Since 1.64, for a plugin that joins servers with separate databases. mk_server_key derives its keys from
+ * this secret. Once a server has adopted another one, it derives them from that until the process ends. Keys
+ * that it has given out before are then void. Any thread.
+ */
+#define MK_SERVER_SECRET 32
+MK_API void mk_server_secret(uint8_t secret_out[MK_SERVER_SECRET]);
+MK_API void mk_server_adopt_secret(const uint8_t secret[MK_SERVER_SECRET]);
 MK_API const char *mk_server_version(void);
 /* The file with the certificates of the authorities that this system trusts (PEM), for who
  * connects to other servers by a library that has to be told; NULL: none was found. Any
