@@ -114,6 +114,7 @@ host_types:
       # upload:                       # files; needs a listener of kind http
       # extdisco: { services: { turn: { type: turn, host: turn.example.org } } }   # for calls
       # s2s:                          # other servers; needs a listener of kind s2s
+      # region:                       # one domain in several places; `meerkatctl region ca` enables it
       # component: { components: { irc.example.org: { secret: { file: irc-secret } } } }   # gateways
 
 domains:
@@ -126,5 +127,6 @@ listeners:
   - { kind: c2s, port: 5223, tls: direct }
   - { kind: http, port: 5281 }                    # files, web clients, health; TLS
   # - { kind: s2s, port: 5269, tls: starttls }  # other servers
+  # - { kind: region, port: 5291 }              # other regions; `meerkatctl region join` adds it
   # - { kind: component, port: 5347, tls: none, address: 127.0.0.1 }    # gateways
   # - { kind: http, port: 5280, tls: none, address: 127.0.0.1 }   # metrics for a collector

@@ -117,6 +117,14 @@ groups:
           summary: "{{ $value | humanize }} logins fail each second on {{ $labels.instance }}: {{ $labels.reason }}."
           description: "Somebody may be guessing passwords. The log has the addresses."
 
+      - alert: MeerkatRegionAway
+        expr: meerkat_region_link_up == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} can't reach the region {{ $labels.region }}."
+          description: "Messages for it wait, and requests fail. `meerkatctl region status` tells why."
+
       - alert: MeerkatLogLost
         expr: increase(meerkat_log_lost_lines_total[10m]) > 0
         labels: { severity: warning }

@@ -16,6 +16,7 @@ tests:
       - { series: 'meerkat_storage_append_bytes{instance="a"}', values: '1000x60' }
       - { series: 'meerkat_journal_errors_total{instance="a"}', values: '0x60' }
       - { series: 'meerkat_log_lost_lines_total{instance="a"}', values: '0x60' }
+      - { series: 'meerkat_region_link_up{instance="a", region="us"}', values: '1x49 0 1x10' }
       - { series: 'meerkat_certificate_expiry_timestamp_seconds{instance="a", domain="x"}', values: '9999999x60' }
       - { series: 'meerkat_login_failures_total{instance="a", reason="wrong password"}', values: '0+60x60' }
       - { series: 'meerkat_app_push_sent_total{instance="a", type="people"}', values: '0+100x60' }
@@ -34,6 +35,7 @@ tests:
       - { eval_time: 50m, alertname: MeerkatTurnsSlow }
       - { eval_time: 50m, alertname: MeerkatLoginsFail }
       - { eval_time: 50m, alertname: MeerkatLogLost }
+      - { eval_time: 50m, alertname: MeerkatRegionAway }
 
   - interval: 1m
     name: one that is not
@@ -48,6 +50,7 @@ tests:
       - { series: 'meerkat_storage_used_bytes{instance="a", backend="dqlite"}', values: '81x60' }
       - { series: 'meerkat_storage_limit_bytes{instance="a", backend="dqlite"}', values: '100x60' }
       - { series: 'meerkat_journal_errors_total{instance="a"}', values: '0x45 1x15' }
+      - { series: 'meerkat_region_link_up{instance="a", region="us"}', values: '1x45 0x15' }
       - { series: 'meerkat_certificate_expiry_timestamp_seconds{instance="a", domain="x"}', values: '2400x60' }
       - { series: 'meerkat_login_failures_total{instance="a", reason="wrong password"}', values: '0+600x60' }
       - { series: 'meerkat_handler_seconds_bucket{instance="a", plugin="mam", hook="stanza_in", le="0.5"}', values: '0x60' }
@@ -90,3 +93,4 @@ tests:
           - { labels: '{alertname="MeerkatHandlerSlow"}', value: 1 }
           - { labels: '{alertname="MeerkatLoginsFail"}', value: 1 }
           - { labels: '{alertname="MeerkatPushFails"}', value: 1 }
+          - { labels: '{alertname="MeerkatRegionAway"}', value: 1 }

@@ -28,3 +28,12 @@ plugins_region_homes_test_CPPFLAGS = $(TEST_CPPFLAGS)
 plugins_region_homes_test_CFLAGS = $(TEST_CFLAGS)
 plugins_region_homes_test_LDADD = $(TEST_LIBS)
 endif
+
+fuzz_programs += plugins/region/frames_fuzz
+plugins_region_frames_fuzz_SOURCES = plugins/region/codec.c plugins/region/frames.c \
+	plugins/region/frames_fuzz.c plugins/region/membership.c
+plugins_region_frames_fuzz_CPPFLAGS = $(TEST_CPPFLAGS)
+plugins_region_frames_fuzz_CFLAGS = $(CORE_CFLAGS)
+plugins_region_frames_fuzz_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
+plugins_region_frames_fuzz_LDADD = libcore.a $(CORE_LIBS)
+EXTRA_DIST += plugins/region/frames_fuzz.seeds

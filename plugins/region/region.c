@@ -57,6 +57,7 @@ static int worker_start(struct mk_inst *i)
 	(void)i;
 	peers_worker_start();
 	rpc_worker_start();
+	status_worker_start();
 	return 0;
 }
 
@@ -64,6 +65,7 @@ static void worker_stop(struct mk_inst *i)
 {
 	(void)i;
 	peers_worker_stop();
+	status_worker_stop();
 }
 
 static const struct mk_table *const tables[] = {

@@ -1,10 +1,51 @@
 /*
- * status.c - the state of each link, for `region status`
+ * status.c - the state of each link, for `region status` and metrics
  */
 #include "status.h"
 
+#include <meerkat/gauge.h>
+
 #include "peers.h"
 #include "registry.h"
+
+#define GAUGES_MS 1000
+
+#define GAUGE(name, help) { sizeof(struct mk_metric), MK_GAUGE, name, help }
+static const struct mk_metric up = GAUGE("link_up", "1 if this node reaches the region, else 0."),
+	round_trip = GAUGE("round_trip_seconds", "Time that the last heartbeat to the region took.");
+
+static void set_gauges(void)
+{
+	for (region_id r = 1; r <= REGION_MAX; r++) {
+		char name[REGION_NAME];
+		struct peer_state s;
+
+		if (r == region_self() || !(region_members() >> r & 1))
+			continue;
+		region_name(r, name);
+		peers_state(r, &s);
+		mk_gauge_set(region_inst, &up, "region", name, region_is_reachable(r));
+		mk_gauge_set(region_inst, &round_trip, "region", name, s.round_trip);
+	}
+}
+
+static void tick(struct mk_inst *i, void *data)
+{
+	set_gauges();
+	mk_timer_start(i, GAUGES_MS, tick, data);
+}
+
+void status_worker_start(void)
+{
+	if (mk_worker_here() == 0)
+		tick(region_inst, NULL);
+}
+
+void status_worker_stop(void)
+{
+	if (mk_worker_here() == 0)
+		set_gauges();
+}
 
 static void add_row(struct mk_cmd *c, region_id r)
 {
@@ -36,5 +77,5 @@ static int run_status(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 }
 
 const struct mk_command status_command = { .size = sizeof(struct mk_command), .name = "region status",
-	.doc = "Lists the regions, and the state of this node's link to each.", .run = run_status,
-	.place = MK_CMD_HERE, .rest = "GET /regions" };
+	.doc = "Lists the regions, and the state of each node's link to them.", .run = run_status,
+	.place = MK_CMD_ALL, .rest = "GET /regions" };

@@ -1,5 +1,5 @@
 /*
- * status.h - the state of each link, for `region status`
+ * status.h - the state of each link, for `region status` and metrics
  */
 #ifndef REGION_STATUS_H
 #define REGION_STATUS_H
@@ -7,5 +7,9 @@
 #include "region.h"
 
 extern const struct mk_command status_command;
+
+void status_worker_start(void);
+/* After peers_worker_stop, so that the metrics show no link as up. */
+void status_worker_stop(void);
 
 #endif

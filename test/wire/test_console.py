@@ -7,6 +7,7 @@ import pytest
 import mk
 from mk import browser
 from mk.api import Api, basic, code_of
+from mk.regions import Regions
 
 DOMAIN, OTHER = mk.server.DOMAIN, mk.server.OTHER
 MARKUP = "<img src=x onerror=alert(1)>"
@@ -158,6 +159,20 @@ def test_a_reload_tells_first_what_it_changes(s, console):
     console.says("4321")
     console.press("Reload the configuration")
     console.says("Nothing: the server runs with what is in the file.")
+
+
+@pytest.mark.heavy
+def test_the_links_to_other_regions(console):
+    def add_console(server):
+        server.http = server.add_http(admin_user="root", admin_password="geheim")
+
+    with Regions(2, prepare=add_console) as regions:
+        console.enter(regions["eu"], "root", "geheim")
+        console.says("Links to other regions")
+        console.says("up for")
+        regions.cut("eu", "us")
+        console.says("The region us can't be reached.")
+        console.says("down for")
 
 
 def test_an_administrator_of_a_domain(s, console):

@@ -24,6 +24,9 @@ def labels():
                            "accounts": "dqlite"}   # alerts are about their metrics
     s.start()
     try:
+        own, other = ("127.0.0.1:%d" % s.new_port() for _ in range(2))
+        s.ctl("region", "ca", "other", other, "--primary-address", own, "--listen", own)
+        s.ctl("plugin", "reload", "region")        # it sets its gauges when it starts
         client = s.client(s.account()).login(presence="")
         client.message(client.jid, "Hello")
         client.expect("message")

@@ -22,6 +22,7 @@ s domain-refresh domain-list domain-count domain-types
 s plugin-list plugin-start plugin-stop plugin-reload plugin-settings
 s storage-addresses storage-status storage-plan storage-tables storage-copy storage-drop-domain
 s cluster-status cluster-ca cluster-join cluster-leave cluster-forget cluster-where cluster-drain
+s region-ca region-join region-address region-listen region-status region-where region-place
 s s2s-list s2s-reset s2s-why
 s cluster-recover cluster-metrics cluster-tables account-import-csv
 d admin-password admin-code admin-code-remove
@@ -60,7 +61,8 @@ ADHOC = "http://jabber.org/protocol/commands"
 
 @pytest.fixture(scope="module")
 def s():
-    plugins = {"http-api": {"accounts": True}, "admin": {"domain_administrators": ["anna@" + OWN]}}
+    plugins = {"http-api": {"accounts": True}, "admin": {"domain_administrators": ["anna@" + OWN]},
+               "region": {}}
     server = mk.Server({"host_types": {"people": {"plugins": plugins}}})
     server.http = server.add_http(admin_user="root", admin_password="geheim")
     server.start()

@@ -23,14 +23,16 @@ const ownDomain = (all) => all.find((d) => ("." + location.hostname).endsWith(".
 
 // ---- health ------------------------------------------------------------------------------------------
 
-let isInCluster = true;                        // until the server says no
+let isInCluster = true, hasRegions = true;     // until the server says no
 
 // What somebody should look after.
 async function notices() {
-	const [status, stats, backends, certificates, nodes] = await Promise.all([get("/status"), get("/stats"),
-		list("/storage"), list("/certificates"), isInCluster ? maybe(list("/cluster"), []) : []]);
-	const all = [];
+	const [status, stats, backends, certificates, nodes, regions] = await Promise.all([get("/status"), get("/stats"),
+		list("/storage"), list("/certificates"), isInCluster ? maybe(list("/cluster"), []) : [],
+		hasRegions ? maybe(list("/regions"), []) : []]);
+	const all = [], links = regions.filter((r) => r.state !== "here");
 	isInCluster = nodes.length > 0;
+	hasRegions = regions.length > 0;
 	if (status.waits_for_restart)
 		all.push(["warn", t("needs_restart", { settings: status.waits_for_restart })]);
 	for (const b of backends.filter((b) => !b.healthy))
@@ -42,19 +44,27 @@ async function notices() {
 			{ domain: c.domain, days: number(c.days_left) })]);
 	for (const n of nodes.filter((n) => n.state && !["here", "alive", "left"].includes(n.state)))
 		all.push(["bad", t("node_away", n)]);
-	return [status, stats, all.length ? all : [["good", t("all_well")]], nodes];
+	for (const region of new Set(links.filter((l) => l.state !== "up").map((l) => l.region)))
+		all.push(["bad", t("region_away", { region })]);
+	return [status, stats, all.length ? all : [["good", t("all_well")]], nodes, links];
 }
+
+const linkTable = (links) => table(t("regions"), [
+	[t("region"), (l) => l.node ? `${l.node} → ${l.region}` : l.region],
+	[t("state"), (l) => t(l.state === "up" ? "link_up" : "link_down", { time: duration(l.since_s) })],
+	[t("round_trip"), (l) => l.state === "up" ? number(l.round_trip_ms) + " ms" : ""],
+	[t("reason"), (l) => l.error, "wide"]], links);
 
 const sum = (all, begin) => Object.entries(all).reduce((n, [k, v]) => k.startsWith(begin) ? n + v : n, 0);
 
 async function health({ every }) {
 	const past = { sessions: [], messages: [], failures: [] };
 	const list = el("ul", { class: "notices" }), figures = el("dl", { class: "figures" });
-	const about = el("p", { class: "weak" });
+	const regions = el("div"), about = el("p", { class: "weak" });
 	let last = null;
 
 	const look = async () => {
-		const [[status, stats, news, nodes], m] = await Promise.all([notices(), metrics()]);
+		const [[status, stats, news, nodes, links], m] = await Promise.all([notices(), metrics()]);
 		const now = { at: performance.now(), messages: sum(m, 'meerkat_stanzas_received_total{kind="message"'),
 			failures: sum(m, "meerkat_login_failures_total"), busy: m.meerkat_turn_seconds_sum,
 			turns: m.meerkat_turn_seconds_count };
@@ -75,12 +85,13 @@ async function health({ every }) {
 			figure(t("delay"), number(Number(delay.toPrecision(2))) + " ms"),
 			figure(t("memory"), bytes(stats.memory_bytes)),
 			...nodes.length > 0 ? [figure(t("nodes"), number(nodes.length))] : []);
+		regions.replaceChildren(...links.length > 0 ? [linkTable(links)] : []);
 		about.textContent = t("about", { version: status.version, time: duration(status.uptime_s) });
 		last = now;
 	};
 	await look();
 	every(5000, look);
-	return [t("page_health"), list, figures, about];
+	return [t("page_health"), list, figures, regions, about];
 }
 
 // ---- people --------------------------------------------------------------------------------------------

@@ -284,15 +284,17 @@ class Regions:
 
     @staticmethod
     def status(server):
-        """The rows of `region status`, by region."""
-        return {row["region"]: row for row in server.command("region status")["rows"]}
+        """That server's rows of `region status`, by region."""
+        rows = server.command("region status")["rows"]
+        return {row["region"]: row for row in rows if not server.cluster or row["node"] == server.name}
 
-    def until_sees(self, server, **wanted):
+    @classmethod
+    def until_sees(cls, server, **wanted):
         """Until that server has links in these states: until_sees(eu, us="down")."""
         deadline = time.monotonic() + WAIT
         while True:
             try:
-                rows = self.status(server)
+                rows = cls.status(server)
             except AssertionError as e:     # a node that has not heard of the join yet
                 rows = {"": {"state": str(e)}}
             if all(rows.get(name, {}).get("state") == state for name, state in wanted.items()):

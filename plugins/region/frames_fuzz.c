@@ -1,0 +1,64 @@
+/*
+ * frames_fuzz.c - arbitrary bytes from another region, or in a token
+ *
+ * Each frame's body is also read as a membership and as a certificate's name. What is accepted must survive a
+ * round trip.
+ */
+#include "base/assert.h"
+#include "frames.h"
+#include "membership.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
+
+static void round_trip(struct mk_str bytes, bool (*get)(struct reader *r, struct membership *m),
+	void (*put)(struct writer *w, const struct membership *m))
+{
+	struct membership *first = membership_new(), *second = membership_new();
+	struct writer once = { 0 }, twice = { 0 };
+	struct reader r = reader_of(bytes);
+
+	if (get(&r, first)) {
+		put(&once, first);
+		r = reader_of(writer_str(&once));
+		mk_assert(get(&r, second) && r.n == 0 && !membership_merge(second, first));
+		put(&twice, second);
+		mk_assert(mk_str_eq(writer_str(&once), writer_str(&twice)));
+	}
+	writer_free(&once);
+	writer_free(&twice);
+	membership_free(&first);
+	membership_free(&second);
+}
+
+static void read_subject(struct mk_str bytes)
+{
+	char *subject = mk_strndup(bytes.p, bytes.n);
+	int64_t generation;
+	region_id number;
+
+	if (subject_parse(subject, &number, &generation))
+		mk_assert(number != REGION_NONE && number <= REGION_MAX && generation > 0);
+	mk_free(subject);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
+{
+	struct mk_str rest = { (const char *)p, n };
+	char head[FRAME_HEAD];
+	struct greeting g;
+	struct frame f;
+
+	for (const char *start = rest.p; frame_next(&rest, &f) > 0; start = rest.p) {
+		frame_head(head, f.kind, f.body.n);
+		mk_assert(memcmp(head, start, FRAME_HEAD) == 0 && rest.p == start + FRAME_HEAD + f.body.n);
+		if (f.kind == FRAME_GREETING && greeting_get(f.body, &g) == 0)
+			mk_assert(g.service.n <= SERVICE_MAX && g.silence_ms > 0);
+		if (f.kind == FRAME_FAREWELL)
+			read_subject(f.body);
+		if (f.kind != FRAME_DATA)
+			continue;
+		round_trip(f.body, membership_get_members, membership_put_members);
+		round_trip(f.body, membership_get, membership_put);
+	}
+	return 0;
+}
