@@ -19,7 +19,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#define DRAIN_NS (3 * NS_PER_S)
+#define DRAIN_NS (30 * NS_PER_S)        /* a slow database holds senders back */
 #define MARK_LEN 9                      /* 'm' and eight digits              */
 
 enum phase { LOGIN, SETTLE, WARMUP, MEASURE, DRAIN };
