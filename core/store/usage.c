@@ -38,6 +38,14 @@ static void read_usage(struct mk_store_backend *b)
 			(unsigned long long)limit);
 }
 
+uint64_t mk_partition_bytes(const struct mk_table *t)
+{
+	const struct mk_table_info *i = mk_table_find(t);
+
+	return i != NULL && i->backend->be->size > offsetof(struct mk_backend, partition_bytes)
+		? i->backend->be->partition_bytes : 0;
+}
+
 bool mk_usage_is_full(const struct mk_store_backend *b)
 {
 	uint64_t bytes = 0, limit = 0;

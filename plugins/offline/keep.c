@@ -38,7 +38,7 @@ struct known_one {
 	struct mk_jid *account;        /* ref                                   */
 	uint64_t mark;                 /* of the last row that was appended     */
 	mk_usec until;                 /* 0: only mark holds                    */
-	uint32_t have;                 /* messages, or more than there are      */
+	struct used have;              /* or more than there is                 */
 	uint32_t epoch;
 	bool is_full;                  /* counted as such                       */
 };
@@ -166,23 +166,21 @@ static enum mk_verdict append(struct mk_inst *i, struct mk_ev_stanza *ev, struct
 	mk_stanza_keep(ev->stanza);
 	mk_append(i, ev, &offline_message, row);
 	o->mark = mk_append_mark(&offline_message);
-	o->have++;
+	o->have.messages++;
+	o->have.bytes += mk_value_str(&row[COL_STANZA]).n;
 	mk_metric_add(i, STORED, 1);
 	return MK_DONE;
 }
 
-/* Job: how many messages are stored, counted up to the limit. */
+/* Job: what is stored, counted up to the limit. */
 static enum mk_store_status count(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
-	uint64_t mark, uint64_t *have)
+	uint64_t mark, struct used *have)
 {
 	const struct offline_conf *c = mk_inst_conf(i);
-	struct mk_value partition[] = { mk_text(mk_jid_domain(account)), mk_text(mk_jid_local(account)) };
-	/* 10,000 is the largest limit; 0 counts all. */
-	struct mk_range all = { .size = sizeof all,
-		.limit = c->max_messages <= 10000 ? (uint32_t)c->max_messages : 0 };
+	uint32_t most = c->max_messages <= 10000 ? (uint32_t)c->max_messages : 0;
 	enum mk_store_status s = mk_append_wait(st, &offline_message, mark);
 
-	return s != MK_STORE_OK ? s : mk_count_rows(st, &offline_message, partition, &all, have);
+	return s != MK_STORE_OK ? s : limit_measure(i, st, account, most, have);
 }
 
 /* ---- one message ----------------------------------------------------------------- */
@@ -191,7 +189,9 @@ enum answer { NOT_ASKED, ARCHIVED, KEPT, ROOM, NO_ROOM, NO_USER, AWAY };
 struct question {
 	enum answer answer;
 	enum mk_store_status status;   /* of AWAY                               */
-	uint64_t mark, have;
+	uint64_t mark;
+	struct used have;
+	size_t bytes;                  /* of the message, if they are limited   */
 	uint32_t epoch;                /* when it was asked                     */
 	bool is_behind;                /* a delivery: there is such a user      */
 };
@@ -205,7 +205,6 @@ static enum answer away(struct question *q, enum mk_store_status status)
 static enum answer ask(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st,
 	struct question *q)
 {
-	const struct offline_conf *c = mk_inst_conf(i);
 	struct mk_inst *inst;
 	const struct mk_archive_svc *svc = mk_service_get(i, "archive", 1, &inst);
 	int r = svc != NULL ? svc->wait(inst, st, ev->to, mk_stanza_uid(ev->stanza)) : -MK_ENOENT;
@@ -231,7 +230,7 @@ static enum answer ask(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_sto
 	s = count(i, st, ev->to, q->mark, &q->have);
 	if (s != MK_STORE_OK)
 		return away(q, s);
-	if (q->have < (uint64_t)c->max_messages)
+	if (limit_has_room(i, q->have, q->bytes))
 		return ROOM;
 	/* One that comes again from the journal is not one more. */
 	s = mk_get(st, &offline_message, key, &old);
@@ -295,7 +294,7 @@ static enum mk_verdict looked(struct mk_inst *i, struct mk_ev_stanza *ev, void *
 	if (q.epoch != atomic_load(&epoch))
 		return keep(i, ev, q.is_behind);
 	o = known_make(ev->to);
-	o->have = (uint32_t)q.have;
+	o->have = q.have;
 	o->epoch = q.epoch;
 	o->is_full = q.answer == NO_ROOM;
 	o->until = mk_now_usec() + (o->is_full ? FULL_USEC : KNOWN_USEC);
@@ -316,7 +315,6 @@ static int wait_in_archive(struct mk_inst *i, const struct mk_ev_stanza *ev)
 
 static enum mk_verdict keep(struct mk_inst *i, struct mk_ev_stanza *ev, bool is_behind)
 {
-	const struct offline_conf *c = mk_inst_conf(i);
 	struct known_one *o = known_find(ev->to);
 	int r = wait_in_archive(i, ev);
 	struct question *q;
@@ -325,13 +323,15 @@ static enum mk_verdict keep(struct mk_inst *i, struct mk_ev_stanza *ev, bool is_
 		mk_metric_add(i, STORED, 1);
 		return MK_DONE;
 	}
+	size_t bytes = limit_bytes(i) != 0 ? stanza_text(mk_turn_arena(), ev->stanza, ev->to).n : 0;
 	if (r == -MK_ENOENT && is_known(o)) {
-		if (o->have < (uint64_t)c->max_messages)
+		if (limit_has_room(i, o->have, bytes))
 			return append(i, ev, o);
 		if (o->is_full)
 			return refuse_full(i, ev);
 	}
 	q = mk_alloc(sizeof *q);
+	q->bytes = bytes;
 	q->is_behind = is_behind;
 	q->epoch = atomic_load(&epoch);
 	q->mark = keep_mark(ev->to);
@@ -435,19 +435,22 @@ static void step_archive(struct mk_inst *i, struct mk_store *st, struct batch *b
 
 /* Job: the others are stored here, as far as there is room. */
 static void step_rows(struct mk_inst *i, struct mk_store *st, struct batch_one *one, uint32_t n,
-	uint64_t *have)
+	struct used *have)
 {
-	const struct offline_conf *c = mk_inst_conf(i);
+	struct used then = *have;
 	struct mk_arena *a = mk_store_arena(st);
 	struct mk_value (*row)[COLUMNS] = mk_arena_alloc(a, n * sizeof *row);
 	struct mk_write *w = mk_arena_alloc(a, n * sizeof *w);
 	uint32_t m = 0;
 
 	for (uint32_t k = 0; k < n; k++) {
-		if (one[k].is_kept || !is_for_later(one[k].stanza) ||
-		    *have + m >= (uint64_t)c->max_messages)
+		if (one[k].is_kept || !is_for_later(one[k].stanza) || !limit_has_room(i, then, 0))
 			continue;
 		row_make(row[m], a, one[k].stanza, one[k].to);
+		size_t bytes = mk_value_str(&row[m][COL_STANZA]).n;
+		if (!limit_has_room(i, then, bytes))
+			continue;
+		then = (struct used){ then.messages + 1, then.bytes + bytes };
 		w[m] = (struct mk_write){ MK_WRITE_PUT, &offline_message, row[m], MK_ANY };
 		m++;
 	}
@@ -458,13 +461,13 @@ static void step_rows(struct mk_inst *i, struct mk_store *st, struct batch_one *
 			one[k].is_kept = true;
 			x++;
 		}
-	*have += m;
+	*have = then;
 }
 
 static void batch_store(struct mk_inst *i, struct mk_store *st, void *data)
 {
 	struct batch *b = data;
-	uint64_t have = UINT64_MAX;
+	struct used have = { .messages = UINT64_MAX };
 	uint32_t n, left;
 
 	for (uint32_t at = 0; at < b->n; at += n) {
@@ -475,7 +478,7 @@ static void batch_store(struct mk_inst *i, struct mk_store *st, void *data)
 			left -= b->one[at + k].is_kept;
 		if (left == 0)
 			continue;
-		if (have == UINT64_MAX && count(i, st, b->account, b->mark, &have) != MK_STORE_OK)
+		if (have.messages == UINT64_MAX && count(i, st, b->account, b->mark, &have) != MK_STORE_OK)
 			return;
 		step_rows(i, st, &b->one[at], n, &have);
 	}

@@ -1,19 +1,80 @@
 /*
- * offline/limit.c - limits the number of messages that wait in a user's archive (max_waiting)
+ * offline/limit.c - limits the messages that are stored for a user, and those that wait in the archive
  *
- * Runs at the user's home, before the archive sees the message, so a message that is returned is not
- * stored. A job counts what waits; then the worker counts along, and asks again when its number is old
- * or reaches the limit. Its number may be too high, because it does not see deliveries.
+ * max_waiting is applied at the user's home, before the archive sees the message, so a message that is
+ * returned is not stored. A job counts what waits; then the worker counts along, and asks again when its
+ * number is old or reaches the limit. Its number may be too high, because it does not see deliveries.
  */
 #include <meerkat/quota.h>
 
 #include "offline.h"
 
+#include <meerkat/append.h>
 #include <meerkat/delivery.h>
 
 #define PLACES     16384               /* per worker                            */
 #define VALID_USEC (10 * 60 * INT64_C(1000000))
 #define RETRY_USEC INT64_C(1000000)    /* the limit is reached, or storage failed */
+
+/* ---- stored messages ---------------------------------------------------------------------- */
+
+uint64_t limit_bytes(const struct mk_inst *i)
+{
+	const struct offline_conf *c = mk_inst_conf(i);
+	uint64_t own = (uint64_t)c->max_size, of_backend = mk_partition_bytes(&offline_message);
+
+	return own != 0 && (of_backend == 0 || own < of_backend) ? own : of_backend;
+}
+
+bool limit_has_room(const struct mk_inst *i, struct used u, size_t bytes)
+{
+	const struct offline_conf *c = mk_inst_conf(i);
+	uint64_t most = limit_bytes(i);
+
+	return u.messages < (uint64_t)c->max_messages && (most == 0 || u.bytes + bytes <= most);
+}
+
+enum mk_store_status limit_measure(const struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+	uint32_t most, struct used *out)
+{
+	struct mk_value partition[] = { mk_text(mk_jid_domain(account)), mk_text(mk_jid_local(account)) };
+	struct mk_range range = { .size = sizeof range, .limit = most };
+	struct mk_rows rows;
+
+	*out = (struct used){ 0 };
+	if (limit_bytes(i) == 0)
+		return mk_count_rows(st, &offline_message, partition, &range, &out->messages);
+	/* Riak reads all rows for each page. */
+	range.limit = 10000;
+	do {
+		enum mk_store_status s = mk_query(st, &offline_message, partition, &range, &rows);
+
+		if (s != MK_STORE_OK)
+			return s;
+		out->messages += rows.n;
+		for (uint32_t k = 0; k < rows.n; k++) {
+			out->bytes += mk_value_str(&rows.row[k].v[COL_STANZA]).n;
+			range.after = &rows.row[k].v[COL_UID];
+		}
+	} while (rows.more && rows.n != 0);
+	return MK_STORE_OK;
+}
+
+static int measure_stored(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+	struct mk_quota_amount *out)
+{
+	struct used u;
+	enum mk_store_status s = limit_measure(i, st, account, 0, &u);
+
+	*out = (struct mk_quota_amount){ (int64_t)u.messages, limit_bytes(i) != 0 ? (int64_t)u.bytes : -1 };
+	return s <= MK_STORE_NOTFOUND ? 0 : s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
+}
+
+static const struct mk_quota stored = { .size = sizeof stored, .name = "messages",
+	.what = "offline messages", .count_setting = "max_messages", .bytes_setting = "max_size",
+	.measure = measure_stored };
+
+/* ---- messages that wait in the archive ---------------------------------------------------- */
 
 static int measure_waiting(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
 	struct mk_quota_amount *out)
@@ -27,8 +88,6 @@ static int measure_waiting(struct mk_inst *i, struct mk_store *st, const struct 
 	return r;
 }
 
-static const struct mk_quota stored = { .size = sizeof stored, .name = "messages",
-	.what = "offline messages", .count_setting = "max_messages", .table = &offline_message };
 static const struct mk_quota waiting = { .size = sizeof waiting, .name = "waiting",
 	.what = "undelivered messages in the archive", .count_setting = "max_waiting",
 	.measure = measure_waiting };

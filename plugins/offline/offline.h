@@ -1,7 +1,7 @@
 /*
  * offline/offline.h - what the files of this plugin share
  *
- * keep.c stores messages, offline.c delivers them, limit.c limits those that wait in the archive.
+ * keep.c stores messages, offline.c delivers them, limit.c limits them.
  * commands.c is for operators, portable.c for servers that accounts come from or go to, split.c for a
  * cluster that was split.
  */
@@ -16,7 +16,7 @@
 
 #define NS_HINTS "urn:xmpp:hints"
 
-struct offline_conf { int64_t max_messages; int when_full; int64_t max_waiting; };
+struct offline_conf { int64_t max_messages; int when_full; int64_t max_waiting, max_size; };
 
 enum { STORED, DELIVERED, FULL, NOBODY, FAILED, EXPIRED };
 
@@ -57,6 +57,15 @@ int  keep_load(struct mk_module *m);
 const struct mk_archive_svc *archive_of(struct mk_inst *i, struct mk_inst **giver);
 int  portable_start(struct mk_inst *i);
 
+/* limit.c: the messages of one user in offline_message. Their bytes are 0 unless they are limited. */
+struct used { uint64_t messages, bytes; };
+/* Any thread: max_size, or the backend's limit if that is lower; 0: none. */
+uint64_t limit_bytes(const struct mk_inst *i);
+/* Any thread: whether one more message, of so many bytes, may be stored. */
+bool limit_has_room(const struct mk_inst *i, struct used u, size_t bytes);
+/* In jobs. Without a limit of bytes, counting ends at `most` messages (at most 10,000; 0: never). */
+enum mk_store_status limit_measure(const struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+	uint32_t most, struct used *out);
 /* limit.c, on the account's worker: some of its messages were delivered. */
 void limit_fewer(const struct mk_jid *account);
 int  limit_load(struct mk_module *m);

@@ -111,13 +111,11 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 	const struct offline_conf *c = mk_inst_conf(i);
 	struct mk_value partition[] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)) };
 	struct mk_arena *a = mk_store_arena(st);
-	struct mk_range all = { .size = sizeof all };
 	struct mk_value (*row)[COLUMNS];
 	struct mk_write *w;
 	uint32_t n = 0, took = 0;
-	uint64_t have = 0;
-	enum mk_store_status s = mk_portable_is_new(p) ? MK_STORE_OK
-		: mk_count_rows(st, &offline_message, partition, &all, &have);
+	struct used have = { 0 };
+	enum mk_store_status s = mk_portable_is_new(p) ? MK_STORE_OK : limit_measure(i, st, user, 0, &have);
 
 	for (const struct mk_elem *m = mk_elem_first(e); m != NULL; m = mk_elem_next(m))
 		n++;
@@ -131,19 +129,25 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 			mk_portable_left(p, 1, "this is no message from somebody");
 			continue;
 		}
-		if (have + took >= (uint64_t)c->max_messages) {
+		if (have.messages >= (uint64_t)c->max_messages) {
 			mk_portable_left(p, 1, "too many wait for one user (max_messages)");
 			continue;
 		}
 		take_delay(copy, user, &wall_ms);
 		if (mk_elem_attr(copy, "to") == NULL)
 			mk_elem_set_str(copy, "to", mk_jid_bare(user));
+		struct mk_str text = mk_elem_write(a, copy);
+		if (!limit_has_room(i, have, text.n)) {
+			mk_portable_left(p, 1, "those of one user are too large together (max_size)");
+			continue;
+		}
+		have = (struct used){ have.messages + 1, have.bytes + text.n };
 		row[took][0] = partition[0];
 		row[took][1] = partition[1];
 		row[took][COL_UID] = mk_int(mk_portable_uid(p, wall_ms,
 			mk_strz(mk_arena_printf(a, "%s %s", from, id != NULL ? id : ""))));
 		row[took][COL_TIME] = mk_int(wall_ms);
-		row[took][COL_STANZA] = mk_text(mk_elem_write(a, copy));
+		row[took][COL_STANZA] = mk_text(text);
 		w[took] = (struct mk_write){ MK_WRITE_PUT, &offline_message, row[took], MK_ANY };
 		took++;
 	}

@@ -67,7 +67,9 @@ static const char *refuses(const void *conf, const struct mk_table *t)
 	struct layout l = layout_of(t);
 
 	(void)conf;
-	if (mk_streq(feature, "archive") || mk_streq(feature, "pubsub"))
+	/* The last two are appended, so nobody would get an error for a row that does not fit. */
+	if (mk_streq(feature, "archive") || mk_streq(feature, "pubsub") || mk_streq(t->name, "sm_spool") ||
+	    mk_streq(t->name, "marker"))
 		return "it keeps all rows of an owner in one object, which this table would outgrow";
 	if (l.object_keys == 1 && l.keys > 1)
 		return "atomic batches would need all rows of a domain in one object";
@@ -86,6 +88,8 @@ static const struct mk_backend backend = {
 	.write = op_write, .append = op_append, .delete_range = op_delete_range,
 	.scan = op_scan, .drop_domain = op_drop_domain,
 	.ping = op_ping, .tables = op_tables, .refuses = refuses,
+	/* A third of what an object may have: it also holds the keys of its rows, and their deletions. */
+	.partition_bytes = 16u << 20,
 };
 
 static bool is_name(const char *text)

@@ -324,6 +324,26 @@ def test_full(make_server, connect):
         assert "meerkat_offline_%s_total" % m in out
 
 
+def test_full_by_size(make_server, connect):
+    """A smaller message still fits. After a restart the size is taken from storage."""
+    s = make_server(settings(max_size="25KB"))
+    juliet, romeo = s.account(), connect(s.account(), server=s)
+    large = "<body>%s</body>" % ("x" * 10000)
+    assert [len(leave(romeo, juliet, large, id_="n%d" % k)) for k in range(3)] == [0, 0, 1]
+    assert leave(romeo, juliet, id_="small") == []
+    s.restart()
+    romeo = connect(romeo.account, server=s)
+    m, = leave(romeo, juliet, large)
+    assert error_of(m) == "service-unavailable"
+    row, = (r for r in s.command("account usage", jid=juliet.jid)["rows"]
+            if (r["plugin"], r["quota"]) == ("offline", "messages"))
+    assert row["count"] == 3 and 20000 < row["bytes"] < row["max_bytes"] == 25 << 10
+    c, got = fetch(connect, juliet, server=s)
+    assert ids(got) == ["n0", "n1", "small"]
+    c.close()
+    assert leave(romeo, juliet, large) == []
+
+
 def test_full_as_others_say_it(make_server, connect):
     """Clients of MongooseIM and ejabberd expect resource-constraint, of type wait."""
     s = make_server(settings(max_messages=1, when_full="resource-constraint"))

@@ -237,6 +237,26 @@ def test_an_object_that_is_too_large_fails_only_its_write(db, make_server, conne
     assert "small" in mk.to_str(a.iq("get", request % ""))
 
 
+@mk.without("mam", why="messages would wait in the archive")
+def test_offline_messages_are_returned_before_their_object_is_too_large(db, make_server, connect):
+    s = make_server(storage(db.settings_for("a")))
+    absent, a = s.account(), connect(s.account(), server=s)
+    db.object_max = 17 << 20
+    for k in range(72):
+        a.message(absent.jid, "x" * 250000, id_=str(k))
+    returned = [int(e.get("id")) for e in a.settle(absent.jid) if name(e) == "message"]
+    assert returned == list(range(67, 72))
+    assert s.command("offline count", jid=absent.jid)["rows"][0]["messages"] == 67
+    assert "the row is lost" not in s.log()
+
+
+@pytest.mark.parametrize("table", ["sm_spool", "marker"])
+def test_appended_tables_that_could_outgrow_an_object_are_refused(db, make_server, table):
+    config = storage(db.settings_for("a"))
+    config["storage"]["tables"] = {table: "riak"}
+    assert "would outgrow; set storage.tables." + table in refusal(make_server(config, start=False))
+
+
 def test_tls_and_login(tmp_path, make_server, connect):
     chain, key = (os.path.join(certs.make(str(tmp_path), "127.0.0.1"), f)
                   for f in ("fullchain.pem", "privkey.pem"))

@@ -44,6 +44,10 @@ MK_API void mk_append_watched(struct mk_inst *i, const struct mk_ev_stanza *ev, 
 MK_API enum mk_store_status mk_insert_many(struct mk_store *st, const struct mk_table *t,
 	const struct mk_value *const *rows, uint32_t n);
 
+/* Since 1.64. The bytes of values that t's backend allows in one partition; 0: any number. A row beyond that
+ * may be lost, so count them, and refuse the stanza instead of appending its row. Any thread. */
+MK_API uint64_t mk_partition_bytes(const struct mk_table *t);
+
 /* Since 1.63. What a replay after a crash has to repeat, so that a deferred row is appended again. */
 enum mk_replay {
 	MK_REPLAY_NONE,                /* no replay would append it, so it is not deferred */

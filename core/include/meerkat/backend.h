@@ -191,6 +191,9 @@ struct mk_backend {
 	 * limit (0: none). Any thread; it must not block. The core exports both as metrics and warns from 80
 	 * %. */
 	void (*usage)(struct mk_backend_db *db, uint64_t *bytes_out, uint64_t *limit_out);
+	/* Since 1.64, for a database that limits the size of a partition: how many bytes of values plugins
+	 * should let one have (mk_partition_bytes). Leave room for rows that can't be refused. 0: any. */
+	uint64_t partition_bytes;
 };
 
 MK_END_DECLS
