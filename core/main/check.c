@@ -52,6 +52,28 @@ static const struct mk_node *named_at(const struct mk_config_type *t, const char
 	return n != NULL ? n : t->node;
 }
 
+/* The first entry of map that has this value, or NULL. */
+static const struct mk_node *entry_with(const struct mk_node *map, const char *text)
+{
+	const struct mk_node *n = map != NULL ? map->first : NULL;
+
+	while (n != NULL && !mk_streq(n->text, text))
+		n = n->next;
+	return n;
+}
+
+/* The setting that names a backend's plugin. Without an entry in `backends`, that is its first use. */
+static const struct mk_node *backend_named_at(const struct mk_config *c, const char *name)
+{
+	const struct mk_node *storage = mk_node_get(c->root, "storage");
+	const struct mk_node *n = mk_node_get(mk_node_get(storage, "backends"), name);
+
+	if (n != NULL)
+		return mk_node_get(n, "plugin") != NULL ? mk_node_get(n, "plugin") : n;
+	n = entry_with(storage, name);
+	return n != NULL ? n : entry_with(c->storage_tables, name);
+}
+
 static const struct mk_conf_schema *schema_of(const char *plugin)
 {
 	const struct mk_module *m = mk_module_find(plugin);
@@ -84,14 +106,11 @@ int mk_app_check_plugins(const struct mk_config *c, struct mk_diag *d)
 		struct mk_arena *a = mk_arena_new();
 		void *values;
 		struct mk_diag why = { 0 };
-		const struct mk_node *at = c->backends[i].node;
+		const struct mk_node *at = backend_named_at(c, c->backends[i].name);
 		int one = mk_module_open(c->backends[i].plugin, mk_plugin_dirs(c), &why, &m);
-		if (at == NULL)
-			at = mk_node_get(mk_node_get(c->root, "storage"), "default");
 		say_where(d, at, "storage", &why);
 		if (one == 0 && m->plugin->backend == NULL) {
-			mk_diag_at(d, c->backends[i].node, "plugin '%s' is not a storage backend",
-				c->backends[i].plugin);
+			mk_diag_at(d, at, "plugin '%s' is not a storage backend", c->backends[i].plugin);
 			one = -MK_EINVAL;
 		}
 		if (one == 0)

@@ -38,6 +38,16 @@ def test_a_good_one(s):
     assert check(s) == []
 
 
+@pytest.mark.parametrize("setting", [
+    "archive: nosuch", "archive: ping", "tables: { vcard: nosuch }", "backends: { nosuch: }",
+    "backends: { other: { plugin: nosuch } }"])
+def test_an_unknown_backend_is_told_with_the_file_that_names_it(s, setting):
+    os.mkdir(s.path("conf.d"))
+    with open(s.path("conf.d", "more.yml"), "w") as f:
+        f.write("storage:\n  %s\n" % setting)
+    assert check(s)[0].startswith(s.path("conf.d", "more.yml") + ":2:")
+
+
 def test_an_expired_certificate(s):
     certs.make(s.path("old"), s.domain)
     file = s.path("old", "fullchain.pem")

@@ -1,5 +1,6 @@
 """meerkat-convert on small files that are written here: Prosody's stores, and configurations."""
 
+import json
 import os
 import subprocess
 import xml.etree.ElementTree as ET
@@ -252,7 +253,7 @@ DATABASES = {
   mod_last.backend = "riak"
   mod_mam.backend = "riak"
 """, ["auth: [ internal ]", "  accounts: riak\n", "  offline: riak\n",
-      "riak: { host: kv.test, port: 8087, user: chat, password: secret }"],
+      "riak: { host: kv.test, port: 8087, user: chat, password: secret, tls: verify }"],
         ["import riak://", "bucket type meerkat", "archives go to the default backend"]),
     "redis": ("""sm_backend = "redis"
 [outgoing_pools.redis.default.connection]
@@ -269,13 +270,19 @@ DATABASES = {
 
 
 @pytest.mark.parametrize("database", DATABASES)
-def test_databases_of_a_mongooseim(config, database):
+def test_databases_of_a_mongooseim(config, tmp_path, database):
+    """The check contacts no database."""
     toml, parts, notes = DATABASES[database]
     made = config("mongooseim.toml", HOSTS + toml)
     for part in parts:
         assert made.stdout.count(part) == 1, made.stdout
     for note in notes:
         assert note in made.stderr and note in made.stdout
+    (tmp_path / "meerkat.yml").write_text(made.stdout + "\nserver: " + json.dumps(
+        {"data_dir": str(tmp_path), "plugin_dirs": [os.path.join(BUILD, "modules")]}))
+    p = subprocess.run([os.path.join(BUILD, "meerkatd"), "--check", "-c", tmp_path / "meerkat.yml"],
+                       capture_output=True, text=True, timeout=60)
+    assert p.returncode == 0, p.stderr + made.stdout
 
 
 @pytest.mark.parametrize("toml, yaml", [

@@ -468,7 +468,8 @@ static struct database {
 	{ "elasticsearch", "elastic", "opensearch", "host=host port=port",
 		"Meerkat needs OpenSearch, or Elasticsearch from 7.10 on; "
 		"'meerkatctl import elasticsearch://HOST' brings the archives", false },
-	{ "riak", "riak", "riak", "address=host port=port user=user password=password",
+	{ "riak", "riak", "riak", "address=host port=port user=user password=password "
+		"cacertfile=root_certificate",
 		"create and activate the bucket type meerkat; "
 		"'meerkatctl import riak://HOST' brings the data", false },
 	{ "redis", "redis", "sessions-redis", "host=host port=port database=database username=user "
@@ -540,8 +541,11 @@ static void take_pool(struct mk_buf *b, struct database *d, const struct mk_node
 	take_pool_settings(b, d, c, where);
 	take_pool_settings(b, d, get(c, "credentials"), where);
 	take_pool_settings(b, d, get(get(c, "auth"), "plain"), where);
-	if (get(c, "tls") != NULL)
+	/* Riak takes TLS and a login only together, so its client goes by the login. */
+	if (get(c, d == &databases[RIAK] ? "credentials" : "tls") != NULL)
 		take_pool_tls(b, get(c, "tls"), where);
+	else if (get(c, "tls") != NULL)
+		note("%s.tls", where);
 	note("%s: %s", d->theirs, d->advice);
 }
 
