@@ -717,7 +717,7 @@ static void from_mongooseim(const struct mk_node *root)
 
 static void print(const char *path)
 {
-	static const char *const always[] = { "disco", "presence", "message", "stanza-id" };
+	static const char *const always[] = { "disco", "presence", "roster", "message", "stanza-id" };
 	struct mk_buf b = { 0 };
 	const char *said = mk_buf_z(&notes);
 
