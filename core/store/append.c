@@ -653,6 +653,19 @@ static void rows_free(struct mk_store_backend *b, struct mk_append_row **rows, u
 	mk_metric_bump(b->metric_queued, -(int64_t)n);
 }
 
+static void log_lost(const struct mk_store_backend *b, const struct mk_append_row *row, enum mk_store_status s)
+{
+	struct mk_str domain = mk_value_str(&row->v[0]);
+	struct mk_buf owner = { 0 };
+
+	if (row->table->flags & MK_TABLE_OWNED)
+		mk_buf_printf(&owner, "%.*s@", (int)row->v[1].as.b.n, (const char *)row->v[1].as.b.p);
+	mk_buf_add(&owner, domain.p, domain.n);
+	mk_log(b->inst, MK_ERROR, "a backend refused a row; the row is lost",
+		"backend=%s table=%s status=%d owner=%s", b->name, row->table->name, (int)s, mk_buf_z(&owner));
+	mk_buf_free(&owner);
+}
+
 /*
  * True: the rows are durable (or, one by one, given up as impossible: a row
  * that no attempt can write must not stop those behind it).
@@ -670,8 +683,7 @@ static bool batch_write(struct mk_store *st, struct mk_store_backend *b,
 			continue;
 		}
 		if (s != MK_STORE_OK)
-			mk_log(b->inst, MK_ERROR, "a backend refused a row; the row is lost",
-				"backend=%s table=%s status=%d", b->name, rows[at]->table->name, (int)s);
+			log_lost(b, rows[at], s);
 		at += part;
 		part = (unsigned)least(s == MK_STORE_OK ? 2 * (int64_t)part : 1, n - at);
 	}

@@ -246,8 +246,33 @@ def test_offline_messages_are_returned_before_their_object_is_too_large(db, make
         a.message(absent.jid, "x" * 250000, id_=str(k))
     returned = [int(e.get("id")) for e in a.settle(absent.jid) if name(e) == "message"]
     assert returned == list(range(67, 72))
-    assert s.command("offline count", jid=absent.jid)["rows"][0]["messages"] == 67
+    assert s.command("offline count", user=absent.jid)["rows"][0]["messages"] == 67
     assert "the row is lost" not in s.log()
+
+
+@mk.without("mam", why="messages would wait in the archive")
+@pytest.mark.parametrize("crashes", [False, True])
+def test_a_message_that_riak_refuses_blocks_no_other(db, make_server, connect, sm, crashes):
+    """All wait through an outage, so they are in one batch; after a crash, in the journal."""
+    s = make_server(storage(db.settings_for("a")))
+    absent, sender = s.account(), sm(s.account(), s).login()
+    sender.enable()
+    sender.message(absent.jid, "first")
+    sender.settle(absent.jid)
+    db.object_max = 5000
+    db.stop()
+    for body in "before", "x" * 6000, "after":
+        sender.message(absent.jid, body)
+    sender.settle(absent.jid)
+    sender.h(6)
+    if crashes:
+        s.kill()
+    db.start()
+    if crashes:
+        s.start()
+    s.wait_log("a backend refused a row.*table=offline_message.*owner=%s" % absent.jid)
+    until(lambda: metric(s, 'storage_append_queued{backend="riak"}') == 0)
+    assert bodies(connect(absent, server=s, presence=""), 3) == ["first", "before", "after"]
 
 
 @pytest.mark.parametrize("table", ["sm_spool", "marker"])
