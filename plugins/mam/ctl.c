@@ -318,7 +318,9 @@ COMMAND(purge, "mam purge", "DELETE /archives/{address}/messages", MK_CMD_FOR_DO
 		r.after = page.e[page.n - 1].id;
 		/* An archive has no holes (XEP-0313 3.2): out of its middle only words go. */
 		n = with != NULL ? unsaid(&page) : page.n;
-		if (n != 0)
+		if (with == NULL)
+			s = purged_note(st, o, r.after);
+		if (s == MK_STORE_OK && n != 0)
 			s = with != NULL ? blank(st, o, page.e, n) : box_delete(st, o, page.e, n);
 		removed += s == MK_STORE_OK ? n : 0;
 	}

@@ -21,6 +21,7 @@
 #include "moved.h"
 
 #define KEEP_EVERY_MS (5 * 1000)
+#define RETRACT_EVERY_MS (2 * 1000)
 
 static const struct mk_conf_item items[] = {
 	MK_CONF_I(struct mam_conf, page, "50", "1..500",
@@ -62,7 +63,7 @@ static const struct mk_metric *const metrics[] = { &m_stored, &m_queries, &m_res
 
 static const struct mk_table *const tables[] = { &archive_box, &archive_days,
 	&archive_text, &archive_prefs, &archive_cursor, &archive_waiting, &archive_runs, &archive_moved,
-	&archive_writers, NULL };
+	&archive_retracting, &archive_purged, &archive_writers, NULL };
 
 /* ---- what is archived ------------------------------------------------------------- */
 
@@ -133,6 +134,7 @@ static void archive(struct mk_inst *i, struct mk_ev_stanza *ev, bool is_in)
 struct pending {                       /* what a job finds out for a message    */
 	bool is_in, knows;             /* knows: prefs are in memory            */
 	bool exists, wants, failed;
+	bool is_unretracted;           /* storage failed at that                */
 	struct prefs p;
 	uint32_t removals;             /* when the job began                    */
 };
@@ -168,9 +170,9 @@ static void look_up(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store 
 		mk_jid_unref(&bare);
 		mk_jid_unref(&contact);
 	}
-	w->wants = want != 0;
+	w->wants = want != 0 && !purged_has(st, ev, owner_of_account(mine));
 	if (w->wants && is_retraction(ev->stanza) && !mk_ev_replays_rows_only(ev))
-		retract(i, st, ev, w->is_in);
+		w->is_unretracted = !retract(i, st, ev, w->is_in);
 }
 
 static enum mk_verdict looked_up(struct mk_inst *i, struct mk_ev_stanza *ev, void *data)
@@ -188,21 +190,28 @@ static enum mk_verdict looked_up(struct mk_inst *i, struct mk_ev_stanza *ev, voi
 	if (w->exists && !w->failed)
 		prefs_put(mk_entity_find(mine), mine, &w->p);
 	prefs_clear(&w->p);
+	if (w->is_unretracted)
+		retract_later(i, ev, is_in);
 	mk_free(w);
 	if (wants)
 		archive(i, ev, is_in);
 	return MK_NEXT;
 }
 
-static enum mk_verdict retract_in(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st)
+static void retract_work(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st, void *data)
 {
-	retract(i, st, ev, true);
-	return MK_NEXT;
+	struct pending *w = data;
+
+	w->is_unretracted = !retract(i, st, ev, w->is_in);
 }
 
-static enum mk_verdict retract_out(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st)
+static enum mk_verdict retract_done(struct mk_inst *i, struct mk_ev_stanza *ev, void *data)
 {
-	retract(i, st, ev, false);
+	struct pending *w = data;
+
+	if (w->is_unretracted)
+		retract_later(i, ev, w->is_in);
+	mk_free(w);
 	return MK_NEXT;
 }
 
@@ -211,7 +220,9 @@ static enum mk_verdict archive_and_go_on(struct mk_inst *i, struct mk_ev_stanza 
 	archive(i, ev, is_in);
 	if (!is_retraction(ev->stanza) || mk_ev_replays_rows_only(ev))
 		return MK_NEXT;
-	return mk_ev_job(ev, is_in ? retract_in : retract_out);
+	struct pending *w = mk_alloc(sizeof *w);
+	w->is_in = is_in;
+	return mk_ev_job_then(ev, retract_work, retract_done, w);
 }
 
 /* At the home of whose archive it is. */
@@ -228,7 +239,7 @@ static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev, bo
 	want = p != NULL ? prefs_want(p, other) : -1;
 	if (want == 0)
 		return MK_NEXT;
-	if (want > 0)
+	if (want > 0 && !purged_may_have(ev, owner_of_account(mine)))
 		return archive_and_go_on(i, ev, is_in);
 	w = mk_alloc(sizeof *w);
 	w->is_in = is_in;
@@ -251,10 +262,26 @@ static enum mk_verdict on_recovered(struct mk_inst *i, struct mk_ev_stanza *ev)
 	return mk_ev_replays_rows_only(ev) ? MK_DONE : MK_NEXT;
 }
 
+static void find_purged(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st, void *is_purged)
+{
+	(void)i;
+	*(bool *)is_purged = purged_has(st, ev, owner_of_account(ev->to));
+}
+
+static enum mk_verdict archive_unless_purged(struct mk_inst *i, struct mk_ev_stanza *ev, void *is_purged)
+{
+	if (!*(bool *)is_purged)
+		archive(i, ev, false);
+	mk_free(is_purged);
+	return MK_DONE;
+}
+
 static enum mk_verdict on_accept(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	/* It comes here only if the recipient had a row of it, so the preferences need not be read. */
 	if (mk_ev_replays_rows_only(ev)) {
+		if (purged_may_have(ev, owner_of_account(ev->to)))
+			return mk_ev_job_then(ev, find_purged, archive_unless_purged, mk_alloc(sizeof(bool)));
 		archive(i, ev, false);
 		return MK_DONE;
 	}
@@ -401,6 +428,7 @@ static int start(struct mk_inst *i)
 	    (r = nodes_start(i)) < 0 || (r = mk_read_at_login(&archive_cursor)) < 0 ||
 	    (r = mk_service_offer(i, "archive", 1, &svc)) < 0 ||
 	    (r = mk_quota_add(i, &archive_quota)) < 0 ||
+	    (r = mk_every(i, RETRACT_EVERY_MS, retract_step)) < 0 ||
 	    (r = mk_cluster_every(i, KEEP_EVERY_MS, keep_step)) < 0) {
 		mk_inst_set_data(i, NULL);
 		keep_free(&m->keep);

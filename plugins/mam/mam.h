@@ -43,7 +43,7 @@ enum mam_metric { STORED, QUERIES, RESULTS, EXPIRED, OVER_QUOTA, RETRACTED, REFU
 /* ---- archive.c ----------------------------------------------------------------- */
 
 extern const struct mk_table archive_box, archive_days, archive_text,
-	archive_prefs, archive_cursor, archive_waiting, archive_runs;
+	archive_prefs, archive_cursor, archive_waiting, archive_runs, archive_retracting, archive_purged;
 
 void archive_load(void);
 /* Rows of archive_days may have been erased. Any thread. */
@@ -263,8 +263,21 @@ enum mk_store_status runs_delete(struct mk_store *st, struct owner o, int64_t be
 /* Whether it asks for the retraction of another message (XEP-0424). */
 bool is_retraction(const struct mk_stanza *s);
 /* In a job: puts a tombstone in the place of the message that ev retracts, in the archive
- * of its sender (is_in) or of its recipient. Both may only name what the sender sent. */
-void retract(struct mk_inst *i, struct mk_store *st, const struct mk_ev_stanza *ev, bool is_in);
+ * of its sender (is_in) or of its recipient. Both may only name what the sender sent.
+ * False: storage has failed; call retract_later on the worker. */
+bool retract(struct mk_inst *i, struct mk_store *st, const struct mk_ev_stanza *ev, bool is_in);
+void retract_later(struct mk_inst *i, const struct mk_ev_stanza *ev, bool is_in);
+/* For mk_every: carries out retractions that have waited. */
+void retract_step(struct mk_inst *i, struct mk_store *st);
+
+/* ---- purged.c ------------------------------------------------------------------ */
+
+/* In a job, before the owner's messages up to id are purged. */
+enum mk_store_status purged_note(struct mk_store *st, struct owner o, int64_t id);
+/* Whether ev is a replayed message for which purged_has has to be asked. Any thread. */
+bool purged_may_have(const struct mk_ev_stanza *ev, struct owner o);
+/* In a job: whether the message of ev was purged from the owner's archive. False if storage fails. */
+bool purged_has(struct mk_store *st, const struct mk_ev_stanza *ev, struct owner o);
 
 /* ---- query.c ------------------------------------------------------------------- */
 

@@ -4,12 +4,27 @@
  * In jobs. A client names the message by its id; clients of before version 0.4 name its
  * origin-id, inside a fastening (XEP-0422), and those made for MongooseIM its id in the
  * archive. The tombstone is in the namespace that the retraction used.
+ *
+ * A retraction that storage can't carry out is appended to a table of its own, like a message, and
+ * carried out from there later.
  */
+#include <stdatomic.h>
+
 #include "mam.h"
 
 #define ROWS 1000                      /* how far back the message is looked for */
 
 struct wish { const char *xmlns, *id; };
+
+/* What is to be done in one archive. */
+struct retraction {
+	struct owner owner;
+	struct mk_str with;            /* the other side's bare JID             */
+	int64_t uid;                   /* of the retracting message             */
+	const char *by_id;             /* its attribute                         */
+	bool is_in;                    /* the owner has sent it                 */
+	struct wish wish;
+};
 
 /* What s retracts, or xmlns NULL. */
 static struct wish wish_of(const struct mk_stanza *s)
@@ -74,9 +89,10 @@ static struct mk_elem *find_in(const struct wish *w, const struct entry *e, stru
 		? message : NULL;
 }
 
-static struct mk_elem *tombstone(const struct wish *w, const struct mk_elem *message,
-	const struct mk_stanza *by, const struct mk_jid *archive, struct mk_arena *a)
+static struct mk_elem *tombstone(const struct retraction *t, const struct mk_elem *message,
+	struct mk_arena *a)
 {
+	const struct wish *w = &t->wish;
 	static const char *const kept[] = { "from", "to", "type", "id" };
 	struct mk_elem *tomb = mk_elem_new(a, "message", "jabber:client"), *x, *id;
 	char stamp[32];
@@ -84,56 +100,148 @@ static struct mk_elem *tombstone(const struct wish *w, const struct mk_elem *mes
 	for (size_t k = 0; k < sizeof kept / sizeof *kept; k++)
 		mk_elem_set(tomb, kept[k], mk_elem_attr(message, kept[k]));
 	x = mk_elem_add(tomb, "retracted", w->xmlns);
-	mk_time_format(stamp, mk_uid_time(mk_stanza_uid(by)));
+	mk_time_format(stamp, mk_uid_time(t->uid));
 	mk_elem_set(x, "stamp", stamp);
 	if (strcmp(w->xmlns, NS_RETRACT) == 0) {
-		mk_elem_set(x, "id", mk_stanza_id(by));
+		mk_elem_set(x, "id", t->by_id);
 		return tomb;
 	}
 	id = mk_elem_add(x, strcmp(w->xmlns, NS_RETRACT_0) == 0 ? "origin-id" : "stanza-id", NS_SID);
 	mk_elem_set(id, "id", w->id);
 	if (strcmp(w->xmlns, NS_RETRACT_ESL) == 0)
-		mk_elem_set_str(id, "by", mk_jid_bare(archive));
+		mk_elem_set(id, "by", mk_arena_printf(a, "%.*s@%.*s", (int)t->owner.user.n, t->owner.user.p,
+			(int)t->owner.domain.n, t->owner.domain.p));
 	return tomb;
 }
 
-void retract(struct mk_inst *i, struct mk_store *st, const struct mk_ev_stanza *ev, bool is_in)
+/* Puts the tombstone in the place of the message, if the archive has that. */
+static enum mk_store_status apply(struct mk_inst *i, struct mk_store *st, const struct retraction *t)
 {
-	const struct mk_jid *mine = is_in ? ev->from : ev->to, *other = is_in ? ev->to : ev->from;
-	struct box_range r = { .after = INT64_MIN, .before = mk_stanza_uid(ev->stanza),
-		.with = mk_jid_bare(other), .limit = 100, .backward = true };
-	const struct wish w = wish_of(ev->stanza);
+	struct box_range r = { .after = INT64_MIN, .before = t->uid, .with = t->with, .limit = 100,
+		.backward = true };
 	struct mk_arena *a = mk_store_arena(st);
-	struct owner o = owner_of_account(mine);
 	struct box_page page = { .more = true };
 	int64_t id;
 
-	if (w.id == NULL)
-		return;
-	if (strcmp(w.xmlns, NS_RETRACT_ESL) == 0) {
-		if (mk_parse_int(mk_strz(w.id), 1, r.before - 1, &id) < 0)
-			return;
+	if (strcmp(t->wish.xmlns, NS_RETRACT_ESL) == 0) {
+		if (mk_parse_int(mk_strz(t->wish.id), 1, r.before - 1, &id) < 0)
+			return MK_STORE_OK;
 		r.after = id - 1;
 		r.before = id + 1;
 	}
 	for (uint32_t rows = 0; rows < ROWS && page.more; rows += page.n) {
-		if (box_read(st, o, &r, &page) != MK_STORE_OK || page.n == 0)
-			return;
+		enum mk_store_status s = box_read(st, t->owner, &r, &page);
+
+		if (s != MK_STORE_OK || page.n == 0)
+			return s;
 		for (uint32_t k = 0; k < page.n; k++) {
 			const struct entry *e = &page.e[k];
 			const struct mk_elem *was = NULL;
 			r.before = e->id;
-			if (!(e->flags & BOX_OUT) == !is_in)
-				was = find_in(&w, e, a);
+			if (!(e->flags & BOX_OUT) == !t->is_in)
+				was = find_in(&t->wish, e, a);
 			if (was == NULL)
 				continue;
 			if (is_tombstone(was))
 				/* By the other side's job; ours knows our words. */
-				text_forget(st, o, e->id);
-			else if (box_replace(st, o, e, mk_elem_write(a,
-			         tombstone(&w, was, ev->stanza, mine, a))) == MK_STORE_OK)
+				return text_forget(st, t->owner, e->id);
+			s = box_replace(st, t->owner, e, mk_elem_write(a, tombstone(t, was, a)));
+			if (s == MK_STORE_OK)
 				mk_metric_add(i, RETRACTED, 1);
-			return;
+			return s;
 		}
 	}
+	return MK_STORE_OK;
+}
+
+static bool is_final(enum mk_store_status s)
+{
+	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND || s == MK_STORE_INVALID;
+}
+
+/* ev has a retraction. */
+static struct retraction retraction_of(const struct mk_ev_stanza *ev, bool is_in)
+{
+	const char *by_id = mk_stanza_id(ev->stanza);
+
+	return (struct retraction){ .owner = owner_of_account(is_in ? ev->from : ev->to),
+		.with = mk_jid_bare(is_in ? ev->to : ev->from), .uid = mk_stanza_uid(ev->stanza),
+		.is_in = is_in, .wish = wish_of(ev->stanza), .by_id = by_id != NULL ? by_id : "" };
+}
+
+bool retract(struct mk_inst *i, struct mk_store *st, const struct mk_ev_stanza *ev, bool is_in)
+{
+	const struct retraction t = retraction_of(ev, is_in);
+
+	return t.wish.id == NULL || is_final(apply(i, st, &t));
+}
+
+/* ---- retractions that wait for storage -------------------------------------------------------- */
+
+#define PENDING_PAGE 100               /* in a step                             */
+
+enum { DOMAIN, USER, UID, IS_IN, WITH, XMLNS, TARGET, BY_ID, COLUMNS };
+static const struct mk_column columns[] = {
+	[DOMAIN] = { "domain", MK_TEXT, MK_COL_PARTITION },
+	[USER] = { "user", MK_TEXT, MK_COL_PARTITION },
+	[UID] = { "id", MK_INT, MK_COL_SORT },
+	[IS_IN] = { "is_own", MK_INT, MK_COL_SORT },
+	[WITH] = { "peer", MK_TEXT, 0 },
+	[XMLNS] = { "xmlns", MK_TEXT, 0 },
+	[TARGET] = { "target", MK_TEXT, 0 },
+	[BY_ID] = { "by_id", MK_TEXT, 0 },
+	{ 0 }
+};
+const struct mk_table archive_retracting = { .size = sizeof archive_retracting, .version = 1,
+	.name = "archive_retracting", .columns = columns, .flags = MK_TABLE_OWNED,
+	.needs = MK_NEEDS(0), .duplicates = MK_DUPLICATES_OVERWRITE, .feature = "archive",
+	.addresses = MK_ADDRESSES(
+		{ "peer", MK_ADDRESS_KEPT, "the archive of another user or of a room" },
+		{ "xmlns target by_id", MK_ADDRESS_NONE, NULL }) };
+
+/* The table is read only while this is set. An earlier process may have left rows. */
+static atomic_bool may_have_rows = true;
+
+void retract_later(struct mk_inst *i, const struct mk_ev_stanza *ev, bool is_in)
+{
+	const struct retraction t = retraction_of(ev, is_in);
+	const struct mk_value row[COLUMNS] = { mk_text(t.owner.domain), mk_text(t.owner.user), mk_int(t.uid),
+		mk_int(is_in), mk_text(t.with), mk_textz(t.wish.xmlns), mk_textz(t.wish.id),
+		mk_textz(t.by_id) };
+
+	/* The journal may not have it yet. In stanza_in it is still open. */
+	if (!is_in)
+		mk_stanza_keep(ev->stanza);
+	mk_append(i, ev, &archive_retracting, row);
+	atomic_store(&may_have_rows, true);
+}
+
+static const char *text_of(struct mk_store *st, const struct mk_value *v)
+{
+	return mk_arena_strndup(mk_store_arena(st), v->as.b.p, v->as.b.n);
+}
+
+/* False if storage has failed again. */
+static bool apply_row(struct mk_inst *i, struct mk_store *st, const struct mk_value *v)
+{
+	const struct retraction t = { .owner = { mk_value_str(&v[DOMAIN]), mk_value_str(&v[USER]) },
+		.with = mk_value_str(&v[WITH]), .uid = v[UID].as.i, .is_in = v[IS_IN].as.i != 0,
+		.wish = { text_of(st, &v[XMLNS]), text_of(st, &v[TARGET]) }, .by_id = text_of(st, &v[BY_ID]) };
+
+	return is_final(apply(i, st, &t)) && is_final(mk_delete(st, &archive_retracting, v));
+}
+
+void retract_step(struct mk_inst *i, struct mk_store *st)
+{
+	struct mk_rows rows = { 0 };
+
+	if (!atomic_exchange(&may_have_rows, false))
+		return;
+	bool is_done = mk_append_wait(st, &archive_retracting, mk_append_mark(&archive_retracting)) ==
+		MK_STORE_OK &&
+		is_final(mk_scan(st, &archive_retracting, MK_STR_NONE, NULL, PENDING_PAGE, &rows));
+	for (uint32_t k = 0; is_done && k < rows.n; k++)
+		is_done = apply_row(i, st, rows.row[k].v);
+	if (!is_done || rows.more)
+		atomic_store(&may_have_rows, true);
 }
