@@ -88,6 +88,10 @@ int mk_rights_revoke(struct mk_store *st, const struct mk_jid *who, enum mk_chan
 }
 
 static int erase_result;
+void mk_stores_forgotten(const char *backend, void (*fn)(void *arg, const char *table), void *arg)
+{
+	(void)backend, (void)fn, (void)arg;
+}
 int mk_store_erase_user(struct mk_store *st, const struct mk_jid *user, uint64_t *rows_out)
 {
 	(void)st;

@@ -214,6 +214,26 @@ int mk_account_erase_all(struct mk_store *st, struct mk_str domain, uint64_t *ro
 	return r < 0 ? r : n == -MK_EPERM ? 0 : n;
 }
 
+static void add_table_name(void *names, const char *table)
+{
+	struct mk_buf *b = names;
+
+	mk_buf_printf(b, "%s%s", b->n != 0 ? "," : "", table);
+}
+
+/* Only a table's declaration tells which rows are a user's. */
+static void warn_of_unerased_tables(const struct mk_jid *user)
+{
+	struct mk_buf names = { 0 };
+
+	mk_stores_forgotten(NULL, add_table_name, &names);
+	if (names.n != 0)
+		mk_log(NULL, MK_WARN, "tables of plugins that are not enabled were not erased; if you enable "
+			"those again, remove the account again before its name is used", "user=%s tables=%s",
+			mk_jid_full(user), mk_buf_z(&names));
+	mk_buf_free(&names);
+}
+
 int mk_account_remove_saying(struct mk_store *st, const struct mk_jid *user,
 	struct mk_stanza *last)
 {
@@ -246,9 +266,11 @@ int mk_account_remove_saying(struct mk_store *st, const struct mk_jid *user,
 			"user=%s", mk_jid_full(user));
 		return -MK_EIO;
 	}
-	if (r == 0 || was_unfinished)
+	if (r == 0 || was_unfinished) {
 		mk_log(NULL, MK_NOTICE, "account removed", "user=%s rows=%llu", mk_jid_full(user),
 			(unsigned long long)rows);
+		warn_of_unerased_tables(user);
+	}
 	if (mk_removal_end(st, user) < 0 || noted < 0)
 		return -MK_EAGAIN;
 	return was_unfinished ? 0 : r;

@@ -3,8 +3,10 @@ All other wire tests can run on one, too: MEERKAT_TEST_STORAGE=weak."""
 
 import concurrent.futures
 import contextlib
+import copy
 import json
 import os
+import re
 import shutil
 import sqlite3
 import subprocess
@@ -244,6 +246,65 @@ def test_a_replay_does_not_bring_back_retracted_words(mapped, connect, storage):
         c = connect(account, server=s)
         assert query(c).bodies[0] is None
         assert not query(c, form(words="secret")).results
+
+
+@pytest.mark.parametrize("storage, restarts", [
+    ({"archive": "weak"}, False), ({"archive": "weak"}, True), ({"search": "weak"}, True)], ids=str)
+def test_a_retraction_during_an_outage_is_carried_out_afterwards(mapped, connect, storage, restarts):
+    s = mapped(**storage)
+    a, b = (connect(s.account(), server=s, presence="") for _ in range(2))
+    a.message(b.jid, "secret", id_="wrong")
+    until(lambda: query(b, form(words="secret")).bodies == ["secret"])
+    with weak_is(s, "away"):
+        retract(a, b, "wrong", "undo")
+        if restarts:
+            s.stop()
+    if restarts:
+        s.start()
+        a, b = (connect(c.account, server=s) for c in (a, b))
+
+    def rows():
+        answers = [s.ctl("storage", "export", c.bare, check=False) for c in (a, b)]
+        return "".join(p.stdout if p.returncode == 0 else "archive_retracting" for p in answers)
+    until(lambda: not re.search("archive_(box|text).*secret|archive_retracting", rows()))
+    for c in a, b:
+        assert query(c).bodies[0] is None and not query(c, form(words="secret")).results
+
+
+@pytest.mark.parametrize("owner", ["sender", "recipient"])
+def test_a_replay_does_not_undo_a_purge(mapped, connect, sm, owner):
+    """The journal has the message, because its recipient has not acknowledged it. It is still delivered."""
+    s = mapped()
+    a, b = connect(s.account(), server=s, presence=""), sm(s.account(), s).login()
+    b.enable()
+    b.send("<presence/>")
+    a.message(b.jid, "secret")
+    b.until(lambda e: name(e) == "message")
+    purged, other = (a, b) if owner == "sender" else (b, a)
+    assert s.command("mam purge", address=purged.account.jid, days=0)["rows"][0]["removed"] == 1
+    s.restart(hard=True)
+    c = connect(b.account, server=s, presence="")
+    assert text(c.until(lambda e: name(e) == "message"), "body") == "secret"
+    assert query(connect(purged.account, server=s)).bodies == []
+    assert query(connect(other.account, server=s)).bodies == ["secret"]
+
+
+def test_a_removal_warns_of_the_tables_of_plugins_that_are_off(mapped, connect):
+    s = mapped()
+    a = connect(s.account(), server=s)
+    a.iq("set", "<query xmlns='jabber:iq:private'><x xmlns='urn:example:x'>secret</x></query>")
+    kept = copy.deepcopy(s.config)
+    for host_type in s.config["host_types"].values():
+        host_type["plugins"].pop("private", None)
+        host_type["plugins"].pop("bookmarks", None)
+    s.restart()
+    s.ctl("account", "unregister", a.bare)
+    s.wait_log("were not erased.*user=%s tables=private$" % a.bare)
+    s.config = kept
+    s.restart()
+    assert "private" in s.ctl("storage", "export", a.bare).stdout
+    s.ctl("account", "unregister", a.bare, check=False)
+    assert "private" not in s.ctl("storage", "export", a.bare).stdout
 
 
 def test_no_row_is_written_before_the_one_that_has_its_text(mapped, connect):
