@@ -364,6 +364,8 @@ static int start(struct mk_inst *i)
 	if (err == 0)
 		err = visit_start(i);
 	if (err == 0)
+		err = retract_start(i);
+	if (err == 0)
 		err = cluster_start(i, &replicas);
 	if (err == 0)
 		err = mk_cluster_handle(i, LISTING, 1, listing_asked);
@@ -381,6 +383,7 @@ static void stop(struct mk_inst *i)
 {
 	struct shared *s = mk_inst_data(i);
 
+	retract_stop(i);
 	listings_free(&s->listings);
 	nicks_free(&s->nicks);
 	mk_free(s);

@@ -8,6 +8,8 @@
  */
 #include "room.h"
 
+#include <pthread.h>
+
 #include <meerkat/svc/archive.h>
 
 static const struct mk_archive_svc *service(struct mk_inst *i, struct mk_inst **archive)
@@ -204,12 +206,80 @@ enum mk_verdict moderate_iq(struct mk_inst *i, struct room *r, struct mk_iq_req 
 
 /* ---- by its author (XEP-0424) ----------------------------------------------------------------------- */
 
-struct retracting { struct mk_jid *room; int64_t id; char author[33]; char *by_id; };
+#define RETRY_MS      2000
+#define WAITING_BYTES (4 << 20)        /* of all that wait for storage */
 
-/* Job, by itself: who reads the archive a moment before it is done is not wronged. */
-static void retract_archived(struct mk_inst *i, struct mk_store *st, void *data)
+struct retracting {
+	struct mk_list node;
+	struct mk_inst *inst;
+	struct mk_jid *room;           /* ref */
+	int64_t id;
+	char author[33];
+	char *by_id;
+};
+
+/* Those that storage has failed to carry out. */
+static struct mk_list waiting = { &waiting, &waiting };
+static size_t waiting_bytes;
+static pthread_mutex_t waiting_lock = PTHREAD_MUTEX_INITIALIZER;
+
+static void retracting_free(struct mk_inst *i, void *data)
 {
 	struct retracting *t = data;
+
+	(void)i;
+	mk_jid_unref(&t->room);
+	mk_free(t->by_id);
+	mk_free(t);
+}
+
+static size_t bytes_of(const struct retracting *t) { return sizeof *t + mk_strz(t->by_id).n; }
+
+static void give_up(const struct retracting *t)
+{
+	mk_log(t->inst, MK_WARN, "a retracted message is still in the archive", "room=%s id=%lld",
+		mk_jid_full(t->room), (long long)t->id);
+}
+
+/* Keeps a copy of t. Any thread. */
+static void waiting_add(const struct retracting *t)
+{
+	pthread_mutex_lock(&waiting_lock);
+	bool fits = waiting_bytes + bytes_of(t) <= WAITING_BYTES;
+	if (fits) {
+		struct retracting *copy = mk_alloc(sizeof *copy);
+
+		*copy = *t;
+		copy->room = mk_jid_ref(t->room);
+		copy->by_id = t->by_id != NULL ? mk_strdup(t->by_id) : NULL;
+		mk_list_push(&waiting, &copy->node);
+		waiting_bytes += bytes_of(t);
+	}
+	pthread_mutex_unlock(&waiting_lock);
+	if (!fits)
+		give_up(t);
+}
+
+/* The oldest of i, which the caller frees; or NULL. Any thread. */
+static struct retracting *waiting_take(const struct mk_inst *i)
+{
+	struct retracting *t = NULL;
+
+	pthread_mutex_lock(&waiting_lock);
+	for (struct mk_list *n = waiting.next; n != &waiting && t == NULL; n = n->next)
+		if (MK_CONTAINER(n, struct retracting, node)->inst == i)
+			t = MK_CONTAINER(n, struct retracting, node);
+	if (t != NULL) {
+		mk_list_remove(&t->node);
+		waiting_bytes -= bytes_of(t);
+	}
+	pthread_mutex_unlock(&waiting_lock);
+	return t;
+}
+
+/* Job. False: storage has failed, and t waits. */
+static bool carry_out(struct mk_inst *i, struct mk_store *st, const struct retracting *t)
+{
 	struct mk_inst *archive;
 	const struct mk_archive_svc *svc = service(i, &archive);
 	struct mk_arena *a = mk_store_arena(st);
@@ -218,7 +288,7 @@ static void retract_archived(struct mk_inst *i, struct mk_store *st, void *data)
 	int err;
 
 	if (svc == NULL)
-		return;
+		return true;
 	err = svc->get(archive, st, t->room, t->id, &entry);
 	if (err == 0 && entry.message != NULL && is_retractable(entry.message) &&
 	    mk_streq(author_of(entry.message), t->author)) {
@@ -227,19 +297,38 @@ static void retract_archived(struct mk_inst *i, struct mk_store *st, void *data)
 		err = svc->replace(archive, st, t->room, t->id,
 			tombstone(a, entry.message, retracted));
 	}
-	if (err < 0 && err != -MK_ENOENT)
-		mk_log(i, MK_WARN, "a retracted message is still in the archive", "room=%s id=%lld err=%d",
-			mk_jid_full(t->room), (long long)t->id, err);
+	if (err >= 0 || err == -MK_ENOENT)
+		return true;
+	waiting_add(t);
+	return false;
 }
 
-static void retract_done(struct mk_inst *i, void *data)
+/* Job, by itself: who reads the archive a moment before it is done is not wronged. */
+static void retract_archived(struct mk_inst *i, struct mk_store *st, void *data)
 {
-	struct retracting *t = data;
+	carry_out(i, st, data);
+}
 
-	(void)i;
-	mk_jid_unref(&t->room);
-	mk_free(t->by_id);
-	mk_free(t);
+/* Job. What it reads stays in memory until its end, so it does only some. */
+static void retry(struct mk_inst *i, struct mk_store *st)
+{
+	bool goes_on = true;
+	struct retracting *t;
+
+	for (int n = 0; n < 100 && goes_on && (t = waiting_take(i)) != NULL; n++) {
+		goes_on = carry_out(i, st, t);
+		retracting_free(i, t);
+	}
+}
+
+int retract_start(struct mk_inst *i) { return mk_every(i, RETRY_MS, retry); }
+
+void retract_stop(struct mk_inst *i)
+{
+	for (struct retracting *t; (t = waiting_take(i)) != NULL; ) {
+		give_up(t);
+		retracting_free(i, t);
+	}
 }
 
 void message_retract(struct room *r, const struct occupant *o, const struct mk_stanza *s)
@@ -256,9 +345,10 @@ void message_retract(struct room *r, const struct occupant *o, const struct mk_s
 	if (!room_has_archive(r) || !archive_is_offered(r->inst))
 		return;
 	t = mk_alloc(sizeof *t);
+	t->inst = r->inst;
 	t->room = mk_jid_ref(r->jid);
 	t->id = id;
 	memcpy(t->author, author, sizeof author);
 	t->by_id = mk_stanza_id(s) != NULL ? mk_strdup(mk_stanza_id(s)) : NULL;
-	mk_job(r->inst, retract_archived, retract_done, t);
+	mk_job(r->inst, retract_archived, retracting_free, t);
 }

@@ -695,6 +695,9 @@ enum mk_verdict moved_iq(struct mk_inst *i, struct mk_iq_req *q);
 enum mk_verdict commands_iq(struct mk_inst *i, struct room *r, struct mk_iq_req *q);
 /* If what o is about to say takes back something of its own (XEP-0424): that goes. */
 void message_retract(struct room *r, const struct occupant *o, const struct mk_stanza *s);
+/* While i runs, it repeats retractions that storage has failed to carry out. */
+int  retract_start(struct mk_inst *i);
+void retract_stop(struct mk_inst *i);
 /* <item/>s of the commands that asker may use. */
 void commands_items(const struct room *r, const struct mk_jid *asker, struct mk_elem *query);
 /*

@@ -271,6 +271,26 @@ def test_a_retraction_during_an_outage_is_carried_out_afterwards(mapped, connect
         assert query(c).bodies[0] is None and not query(c, form(words="secret")).results
 
 
+def test_a_retraction_in_a_room_is_carried_out_after_an_outage(mapped, connect):
+    s = mapped(archive="weak")
+    a, room = connect(s.account(), server=s), "talk@conference." + s.domain
+    s.ctl("muc", "create", room, a.bare)
+    a.send("<presence to='%s/a'><x xmlns='http://jabber.org/protocol/muc'/></presence>" % room)
+    a.send("<message type='groupchat' to='%s' id='wrong'><body>secret</body></message>" % room)
+    id_ = mk.child(a.until(lambda e: e.get("id") == "wrong"), "stanza-id").get("id")
+    assert "secret" in s.ctl("mam", "messages", room).stdout
+    with weak_is(s, "away"):
+        a.send("<message type='groupchat' to='%s' id='undo'><retract xmlns='urn:xmpp:message-retract:1' "
+               "id='%s'/></message>" % (room, id_))
+        a.until(lambda e: e.get("id") == "undo")
+        until(lambda: not all(r["healthy"] for r in s.ctl_json("storage", "status")))
+
+    def is_retracted():
+        p = s.ctl("mam", "messages", room, check=False)
+        return p.returncode == 0 and "secret" not in p.stdout
+    until(is_retracted)
+
+
 @pytest.mark.parametrize("owner", ["sender", "recipient"])
 def test_a_replay_does_not_undo_a_purge(mapped, connect, sm, owner):
     """The journal has the message, because its recipient has not acknowledged it. It is still delivered."""
