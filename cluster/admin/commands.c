@@ -11,6 +11,7 @@
 
 #include <stdio.h>
 #include <unistd.h>
+#include <meerkat/carry.h>
 #include <meerkat/log.h>
 #include "account/rights.h"
 #include "loop/job.h"
@@ -25,42 +26,13 @@
 
 /* ---- sending a command, from a job --------------------------------------------- */
 
-/* The node that was asked has checked the asker's rights. The one that runs the command still needs them,
- * for mk_cmd_asked_by. */
-static json_t *asker_write(const struct mk_cmd_asker *a)
-{
-	return json_pack("{s:s?, s:s?, s:s?, s:s?, s:b, s:b}",
-		"domain", a->domain != NULL ? mk_jid_full(a->domain) : NULL,
-		"account", a->account != NULL ? mk_jid_full(a->account) : NULL,
-		"name", a->is_token ? NULL : a->name, "commands", a->commands,
-		"is_token", a->is_token, "only_reads", a->only_reads);
-}
-
-/* Strings are borrowed from o. The caller unrefs both jids. */
-static struct mk_cmd_asker asker_read(const json_t *o, struct mk_jid *jids[2])
-{
-	const char *domain = json_string_value(json_object_get(o, "domain"));
-	const char *account = json_string_value(json_object_get(o, "account"));
-
-	if (domain != NULL)
-		mk_jid_parsez(domain, &jids[0]);
-	if (account != NULL)
-		mk_jid_parsez(account, &jids[1]);
-	return (struct mk_cmd_asker){ .size = sizeof(struct mk_cmd_asker),
-		.domain = jids[0], .account = jids[1],
-		.name = json_string_value(json_object_get(o, "name")),
-		.commands = json_string_value(json_object_get(o, "commands")),
-		.is_token = json_is_true(json_object_get(o, "is_token")),
-		.only_reads = json_is_true(json_object_get(o, "only_reads")) };
-}
-
 /* Runs the command on the home node of about, or on all nodes if that is NULL. Free with results_free. */
 static struct mk_admin_result *ask_nodes(const char *command, const json_t *args,
 	const struct mk_cmd_asker *asker,
 	const struct mk_jid *about, size_t *n_out)
 {
 	json_t *o = json_pack("{s:s, s:O, s:o?}", "command", command, "args", args,
-		"asker", asker_write(asker));
+		"asker", mk_asker_write(asker));
 	char *text = json_dumps(o, JSON_COMPACT);
 	const struct mk_cluster_msg m = { .size = sizeof m, .version = 1, .name = "command",
 		.node = about != NULL ? MK_CLUSTER_HOME : MK_CLUSTER_ALL, .about = about,
@@ -112,7 +84,7 @@ static enum mk_cmd_place place_of(const struct mk_command *c)
 		if (mk_arg_type(a) == MK_ARG_FILE || mk_arg_type(a) == MK_ARG_FILE_NEW ||
 		    mk_arg_type(a) == MK_ARG_SECRET)
 			return MK_CMD_HERE;
-	return c->size > offsetof(struct mk_command, place) ? (enum mk_cmd_place)c->place : MK_CMD_HOME;
+	return (enum mk_cmd_place)(mk_cmd_place(c) & MK_CMD_NODES);
 }
 
 /* The first address among the arguments, if another node is its home. */
@@ -199,12 +171,16 @@ static void run(struct mk_job *j, void *thread_data)
 	struct request *r = MK_CONTAINER(j, struct request, job);
 	const char *name = json_string_value(json_object_get(r->what, "command"));
 	struct mk_jid *jids[2] = { NULL, NULL };
-	const struct mk_caller from = { .file = -1, .connection = -1, .is_node = true,
-		.asker = asker_read(json_object_get(r->what, "asker"), jids) };
-	json_t *answer = mk_cmd_run(name, json_object_get(r->what, "args"), &from, thread_data);
-	char *text = json_dumps(answer, JSON_COMPACT);
-	size_t n = strlen(text);
+	struct mk_caller from = { .file = -1, .connection = -1, .is_node = true };
+	json_t *answer;
+	char *text;
+	size_t n;
 
+	/* The node that was asked has checked the asker's rights. This one needs them for mk_cmd_asked_by. */
+	mk_asker_read(json_object_get(r->what, "asker"), &from.asker, jids);
+	answer = mk_cmd_run(name, json_object_get(r->what, "args"), &from, thread_data);
+	text = json_dumps(answer, JSON_COMPACT);
+	n = strlen(text);
 	if (n <= MK_CLUSTER_BYTES)
 		mk_cluster_answer(&r->question, 0, (struct mk_str){ text, n });
 	else

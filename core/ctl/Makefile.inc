@@ -17,6 +17,7 @@ meerkatctl_CFLAGS += $(CURL_CFLAGS)
 meerkatctl_LDADD += $(CURL_LIBS)
 endif
 dist_man_MANS += man/meerkatctl.8
+libcore_a_SOURCES += core/ctl/regions.c core/ctl/regions.h
 EXTRA_DIST += core/ctl/README.md
 
 if HAVE_CMOCKA

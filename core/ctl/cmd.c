@@ -8,6 +8,7 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <meerkat/auth.h>
+#include <meerkat/carry.h>
 #include <meerkat/jid.h>
 #include "base/assert.h"
 #include "base/ban.h"
@@ -286,7 +287,7 @@ const struct mk_jid *mk_cmd_arg_account(struct mk_cmd *c, const char *name, stru
 		mk_cmd_fail(c, -MK_EJID, "expected user@domain: %s", mk_jid_full(j));
 		return NULL;
 	}
-	switch (mk_account_exists(st, j)) {
+	switch (mk_region_account_exists(st, j)) {
 	case MK_AUTH_YES: case MK_AUTH_NO:
 		return j;
 	case MK_AUTH_UNKNOWN:

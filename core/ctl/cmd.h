@@ -38,6 +38,8 @@ struct mk_cmd {
 	int connection;                /* the caller's, or -1; borrowed         */
 	const struct mk_cmd_asker *asker;      /* borrowed; NULL: the server itself */
 	bool is_taken;                 /* mk_cmd_take_over                      */
+	bool is_from_region;           /* another one has passed it on          */
+	json_t *passed_on;             /* another region's answer: mk_cmd_pass_on */
 };
 /* Checks args (borrowed until the end) against the command's; an error is in
  * c->error, and c is to be ended all the same. */
@@ -69,6 +71,7 @@ extern const struct mk_look mk_looks[];        /* ends with command == NULL     
 struct mk_caller {
 	int file, connection;          /* as in struct mk_cmd                   */
 	bool is_node;                  /* another node: it runs here, wherever its place is */
+	bool is_region;                /* another region: it runs in this one   */
 	struct mk_cmd_asker asker;
 	struct mk_cmd_output *output;  /* gets the rows as text, or NULL        */
 	bool *is_missing;              /* set if no plugin that runs has the command; or NULL */
@@ -84,7 +87,8 @@ void mk_cmd_output_fini(struct mk_cmd_output *o);
 
 /* ---- rights.c: who may ----------------------------------------------------------------- */
 
-/* enum mk_cmd_who, and how HTTP names it; also of an older plugin's command. */
+/* Its place, enum mk_cmd_who, and how HTTP names it; also of an older plugin's command. */
+uint32_t mk_cmd_place(const struct mk_command *command);
 uint32_t mk_cmd_who(const struct mk_command *command);
 const char *mk_cmd_rest(const struct mk_command *command);
 /* Whether it changes nothing, with these arguments. */
@@ -92,6 +96,11 @@ bool mk_cmd_only_reads(const struct mk_command *command, const json_t *args);
 /* Why the caller may not run it with these arguments; NULL: he may. Any thread. */
 const char *mk_cmd_refusal(const struct mk_command *command, const json_t *args,
 	const struct mk_cmd_asker *asker);
+
+/* An asker for another node or region. */
+json_t *mk_asker_write(const struct mk_cmd_asker *a);
+/* Strings are borrowed from o. The caller unrefs both jids. False: o is no asker. */
+bool mk_asker_read(const json_t *o, struct mk_cmd_asker *out, struct mk_jid *jids[2]);
 
 /* ---- run.c ------------------------------------------------------------------------------- */
 

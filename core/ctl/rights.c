@@ -12,6 +12,11 @@
 #include "domain/domain.h"
 #include "base/ban.h"
 
+uint32_t mk_cmd_place(const struct mk_command *c)
+{
+	return c->size > offsetof(struct mk_command, place) ? c->place : MK_CMD_HOME;
+}
+
 uint32_t mk_cmd_who(const struct mk_command *c)
 {
 	return c->size > offsetof(struct mk_command, who) ? c->who : 0;
@@ -160,6 +165,39 @@ const char *mk_cmd_refusal(const struct mk_command *c, const json_t *args,
 	const char *why = refusal_by_kind(c, args, asker);
 
 	return why != NULL ? why : refusal_by_account(c, args, asker);
+}
+
+/* ---- askers on other nodes and in other regions -------------------------------------------- */
+
+/* Nodes of earlier versions take "name" for an account, so a token's name has another key. */
+json_t *mk_asker_write(const struct mk_cmd_asker *a)
+{
+	return json_pack("{s:s?, s:s?, s:o?, s:s?, s:s?, s:b, s:b}",
+		"domain", a->domain != NULL ? mk_jid_full(a->domain) : NULL,
+		"account", a->account != NULL ? mk_jid_full(a->account) : NULL,
+		a->is_token ? "token" : "name",
+		a->name != NULL ? mk_text_json(a->name, strlen(a->name)) : NULL,
+		"address", a->address, "commands", a->commands,
+		"is_token", a->is_token, "only_reads", a->only_reads);
+}
+
+static const char *text_at(const json_t *o, const char *key)
+{
+	return json_string_value(json_object_get(o, key));
+}
+
+bool mk_asker_read(const json_t *o, struct mk_cmd_asker *out, struct mk_jid *jids[2])
+{
+	const char *domain = text_at(o, "domain"), *account = text_at(o, "account");
+	bool is_token = json_is_true(json_object_get(o, "is_token"));
+	bool is_valid = json_is_object(o) && (domain == NULL || mk_jid_parsez(domain, &jids[0]) == 0) &&
+		(account == NULL || mk_jid_parsez(account, &jids[1]) == 0);
+
+	*out = (struct mk_cmd_asker){ .size = sizeof *out, .domain = jids[0], .account = jids[1],
+		.name = text_at(o, is_token ? "token" : "name"), .address = text_at(o, "address"),
+		.commands = text_at(o, "commands"), .is_token = is_token,
+		.only_reads = json_is_true(json_object_get(o, "only_reads")) };
+	return is_valid;
 }
 
 /* ---- for commands (meerkat/rights.h) ------------------------------------------------------- */

@@ -7,11 +7,15 @@
 #include "ctl/ctl.h"
 
 #include <stdlib.h>
+#include <meerkat/carry.h>
 #include <meerkat/jid.h>
 #include <meerkat/json.h>
+#include <meerkat/pool.h>
 #include "base/cluster_ops.h"
 #include "ctl/cmd.h"
+#include "ctl/regions.h"
 #include "ctl/server.h"
+#include "domain/carrier.h"
 #include "domain/domain.h"
 #include "loop/cause.h"
 #include "loop/job.h"
@@ -22,6 +26,8 @@
 
 #define THREADS 8                      /* commands at work at a time            */
 #define FOR_NODES 2                    /* the same of other nodes               */
+#define FOR_REGIONS 4                  /* and of other regions                  */
+#define REGION_JOBS 16                 /* mk_region_job                         */
 
 struct mk_pool *mk_cmd_pool;
 const struct mk_server *mk_server;
@@ -171,11 +177,12 @@ static void audit(const struct search *s, const struct mk_cmd_asker *asker, cons
 	mk_buf_free(&args);
 }
 
-static void leave(const struct search *s)
+/* Also before another node or region is asked, because the plugin may be stopped during that wait. */
+static void leave_plugin(struct search *s)
 {
-	wipe_secrets(s->command, s->args);
 	if (s->inst != NULL)
 		mk_inst_leave(s->inst);
+	s->inst = NULL;
 }
 
 static json_t *run_here(const struct search *s, const struct mk_caller *from, struct mk_store *st)
@@ -186,6 +193,7 @@ static json_t *run_here(const struct search *s, const struct mk_caller *from, st
 	c.file = from->file;
 	c.connection = from->connection;
 	c.asker = &from->asker;
+	c.is_from_region = from->is_region;
 	c.output = from->output;
 	c.into = from->output != NULL ? &from->output->rows : NULL;
 	if (r == 0) {
@@ -195,9 +203,9 @@ static json_t *run_here(const struct search *s, const struct mk_caller *from, st
 	}
 	bool is_taken = c.is_taken;
 	json_t *o = mk_cmd_end(&c);
-	if (is_taken) {
+	if (is_taken || c.passed_on != NULL) {
 		json_decref(o);
-		o = json_null();
+		o = is_taken ? json_null() : c.passed_on;
 	}
 	mk_store_job_end(st);
 	return o;
@@ -219,11 +227,35 @@ static bool is_restricted(const char *name)
 	return restriction != NULL;
 }
 
+static json_t *run_in_this_region(struct search *s, const struct mk_caller *from, struct mk_store *st)
+{
+	struct mk_jid *about;
+
+	if (mk_cluster == NULL || !mk_cluster->admin_is_remote(s->command, s->args, &about))
+		return run_here(s, from, st);
+	leave_plugin(s);
+	return mk_cluster->admin_run_remote(s->command, s->args, &from->asker, about);
+}
+
+static json_t *run_in_its_place(struct search *s, const struct mk_caller *from, struct mk_store *st)
+{
+	const char *why = mk_cmd_refusal(s->command, s->args, &from->asker);
+	unsigned region;
+
+	if (why != NULL)
+		return mk_cmd_refused("not-allowed", why);
+	if (from->is_region && (why = mk_cmd_region_refusal(s->command, s->args, &from->asker)) != NULL)
+		return mk_cmd_refused("try-again", why);
+	if (from->is_region || (region = mk_cmd_region(s->command, s->args, &from->asker)) == 0)
+		return run_in_this_region(s, from, st);
+	leave_plugin(s);
+	return mk_cmd_run_in_region(region, s->command, s->args, &from->asker, st);
+}
+
 json_t *mk_cmd_run(const char *name, const json_t *args, const struct mk_caller *from,
 	struct mk_store *st)
 {
 	struct search s = { .name = name, .args = args };
-	struct mk_jid *about;
 	const char *why;
 	json_t *o;
 
@@ -234,21 +266,13 @@ json_t *mk_cmd_run(const char *name, const json_t *args, const struct mk_caller 
 			*from->is_missing = true;
 		return mk_cmd_refused(s.command != NULL ? "failed" : "not-found", why);
 	}
-	if (!from->is_node && (why = mk_cmd_refusal(s.command, args, &from->asker)) != NULL) {
-		o = mk_cmd_refused("not-allowed", why);
-	} else if (!from->is_node && mk_cluster != NULL &&
-	           mk_cluster->admin_is_remote(s.command, args, &about)) {
-		/* It may take long, and the plugin may be stopped meanwhile. */
-		if (s.inst != NULL)
-			mk_inst_leave(s.inst);
-		s.inst = NULL;
-		o = mk_cluster->admin_run_remote(s.command, args, &from->asker, about);
-	} else {
-		o = run_here(&s, from, st);
-	}
+	o = from->is_node ? run_here(&s, from, st) : run_in_its_place(&s, from, st);
 	if (!from->is_node)
 		audit(&s, &from->asker, o);
-	leave(&s);
+	leave_plugin(&s);
+	if (!from->is_node && !from->is_region)
+		mk_cmd_cover_regions(s.command, args, &from->asker, o, st);
+	wipe_secrets(s.command, args);
 	return o;
 }
 
@@ -284,7 +308,7 @@ static void asked_run(struct mk_job *j, void *thread_data)
 	rows = json_object_get(a->answer, "rows");
 	if (a->told == NULL || rows == NULL)
 		return;
-	/* They came from other nodes. */
+	/* They came from other nodes, or another region. */
 	text = json_dumps(rows, JSON_COMPACT);
 	mk_buf_addz(&a->output.rows, text != NULL ? text : "[]");
 	free(text);
@@ -354,7 +378,7 @@ static const struct mk_look *look_of(const char *name)
 
 	while (l->command != NULL && strcmp(l->command->name, name) != 0)
 		l++;
-	return l->command != NULL && mk_cluster == NULL ? l : NULL;
+	return l->command != NULL && mk_cluster == NULL && mk_region_others() == 0 ? l : NULL;
 }
 
 static bool is_short_page(const json_t *args)
@@ -495,6 +519,8 @@ void mk_commands_start(const struct mk_server *server)
 {
 	mk_server = server;
 	mk_cmd_pool = mk_pool_new("ctl", THREADS, job_thread_init, job_thread_fini, NULL);
+	mk_cmd_regions_pool = mk_pool_new("ctl-regions", FOR_REGIONS, job_thread_init, job_thread_fini, NULL);
+	mk_region_jobs = mk_job_pool_new("region-queries", REGION_JOBS);
 	if (mk_cluster != NULL)
 		mk_cluster->admin_start(mk_pool_new("ctl-nodes", FOR_NODES, job_thread_init, job_thread_fini,
 			NULL));
@@ -506,5 +532,7 @@ void mk_commands_stop(void)
 {
 	restriction = NULL;
 	mk_pool_free(&mk_cmd_pool);
+	mk_pool_free(&mk_cmd_regions_pool);
+	mk_job_pool_free(&mk_region_jobs);
 	mk_portable_stop();
 }

@@ -4,6 +4,9 @@ libcore_a_SOURCES += core/domain/claim.c core/domain/claim.h core/domain/domain.
 pkginclude_HEADERS += core/include/meerkat/region.h core/include/meerkat/reserve.h
 EXTRA_DIST += core/domain/README.md
 
+libcore_a_SOURCES += core/domain/carrier.c core/domain/carrier.h
+pkginclude_HEADERS += core/include/meerkat/carry.h
+
 if HAVE_CMOCKA
 check_PROGRAMS += core/domain/domain_test
 core_domain_domain_test_SOURCES = core/domain/domain_test.c

@@ -6,7 +6,7 @@
 #include "base/cluster_ops.h"
 #include "loop/worker.h"
 #include "session/pack.h"
-#include "stream/stream.h"
+#include "stream/carry.h"
 #include "tls/tls.h"
 #include "base/ban.h"
 
@@ -47,6 +47,8 @@ static void count_session(struct count *c, const struct mk_session *s)
 		add(c, MK_LOSS_PLUGIN, false);
 	} else if (c->is_packed && !mk_session_slots_are_ready(s, c->scratch)) {
 		add(c, MK_LOSS_BUSY, false);
+	} else if (mk_stream_is_carried(s->stream)) {
+		add(c, MK_LOSS_REGION, can_resume);
 	} else if (mk_stream_is_guest(s->stream)) {
 		add(c, c->with_far ? MK_LOSS_COUNT : MK_LOSS_NODE, can_resume);
 	} else {
@@ -84,6 +86,7 @@ static void count_worker(struct mk_worker *w, void *arg)
 
 	c->scratch = mk_pack_new(true);
 	c->losses->clients[MK_LOSS_LOGIN] += mk_streams_logging_in();
+	c->losses->clients[MK_LOSS_REGION] += mk_entries_count();
 	mk_entities_each(w, count_entity, c);
 	if (mk_cluster != NULL)
 		mk_cluster->proxies_each_unpacked(count_proxy, c);
@@ -114,6 +117,7 @@ void mk_losses_describe(const struct mk_losses *l, struct mk_buf *out)
 		[MK_LOSS_TLS] = "with TLS 1.2 or other TLS state that can't be handed over",
 		[MK_LOSS_TRANSPORT] = "on a transport that can't hand the connection over",
 		[MK_LOSS_NODE] = "shared with another node while the number of workers changes",
+		[MK_LOSS_REGION] = "shared with another region",
 		[MK_LOSS_BUSY] = "with a request that did not finish in time",
 		[MK_LOSS_PLUGIN] = "with state of a plugin built before ABI 1.31: ",
 	};

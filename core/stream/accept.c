@@ -50,7 +50,7 @@ static void accepted(struct mk_listener *l, int fd, const struct mk_addr *peer)
 	}
 	atomic_store_explicit(&c->port, mk_listener_port(l), memory_order_relaxed);
 	if (c->transport != NULL)
-		mk_link_accept(c, fd, peer);
+		mk_link_accept(c, fd, peer, NULL);
 	else
 		mk_admit(c, fd, peer);
 }
@@ -143,6 +143,24 @@ struct mk_acceptor *mk_acceptor_for(struct mk_str name, uint16_t port)
 	atomic_init(&c->port, port);
 	c->name = mk_strndup(name.p != NULL ? name.p : "", name.n);
 	return c;
+}
+
+struct mk_acceptor *mk_acceptor_of_kind(const char *kind)
+{
+	struct mk_acceptor *found = NULL;
+
+	pthread_mutex_lock(&started.lock);
+	MK_LIST_EACH(n, &started.list) {
+		struct mk_acceptor *c = MK_CONTAINER(n, struct mk_acceptor, node);
+
+		if (c->module != NULL && strcmp(c->module->plugin->name, kind) == 0) {
+			atomic_fetch_add(&c->refs, 1);
+			found = c;
+			break;
+		}
+	}
+	pthread_mutex_unlock(&started.lock);
+	return found;
 }
 
 static void unref_later(void *acceptor) { mk_acceptor_unref(&(struct mk_acceptor *){ acceptor }); }

@@ -9,6 +9,7 @@
 
 #include "loop/worker.h"
 #include "net/limit.h"
+#include "stream/carry.h"
 #include "base/ban.h"
 
 struct apart {
@@ -43,8 +44,8 @@ static void flush(struct mk_task *t)
 	if (l->framing->unsent(l) <= mk_stream_mark_bytes(st)) {
 		mk_wtimer_stop(&a->stall);
 		mk_stream_drained(st);
-	} else if (!mk_stream_is_guest(st) && !mk_wtimer_is_running(&a->stall)) {
-		/* The node that has the connection of a proxied stream watches its progress. */
+	} else if (!mk_stream_is_guest(st) && !mk_stream_is_carried(st) && !mk_wtimer_is_running(&a->stall)) {
+		/* For these two kinds, the server that has the connection watches its progress. */
 		mk_wtimer_start(&a->stall, mk_write_timeout_ms(), stalled);
 	}
 }

@@ -8,6 +8,7 @@
 #include "base/metric.h"
 #include "loop/worker.h"
 #include "store/store.h"
+#include "stream/carry.h"
 #include "base/ban.h"
 
 static char *keep(const char *z) { return z != NULL && *z != '\0' ? mk_strdup(z) : NULL; }
@@ -101,6 +102,8 @@ void mk_client_begin_tls(struct mk_stream *st)
 	const char *domain = st->domain != NULL ? mk_domain_name_today(st->domain) : NULL;
 
 	mk_sasl_drop(st);
+	mk_entry_drop(st);
+	st->login->request_region = 0;
 	mk_free(st->login->from);
 	st->login->from = NULL;
 	mk_free(st->told);
@@ -155,6 +158,8 @@ void mk_client_nonza(struct mk_stream *st, const struct mk_elem *e)
 	/* Nothing else while an exchange goes on (XEP-0388 2.4). */
 	r = tls_first || (st->login != NULL && st->login->sasl != NULL) ? NULL : nonza(st, e, &inst);
 	if (r != NULL && (r->states & state)) {
+		if (state == MK_STREAM_OPEN && mk_elem_is(e, "iq", MK_NS_CLIENT) && mk_entry_request(st, e))
+			return;
 		r->fn(inst, st, e);
 		mk_stream_after_handler(st);
 		return;

@@ -10,6 +10,7 @@
 #include "base/cluster_ops.h"
 #include "loop/budget.h"
 #include "loop/cause.h"
+#include "stream/carry.h"
 #include "xml/plain.h"
 #include "base/ban.h"
 
@@ -477,6 +478,15 @@ static void keep_partial(struct mk_stream *st, const char *p, size_t n,
 		st->flags |= MK_ST_SECRET;
 }
 
+/* Input of a front goes to the region or node that has the stream. */
+static void pass_on(struct mk_stream *st, const char *p, size_t n)
+{
+	if (st->flags & MK_ST_ENTRY)
+		mk_entry_input(st, p, n);
+	else
+		mk_cluster->proxy_conn_input(st, p, n);
+}
+
 void mk_input_data(struct mk_stream *st, const char *p, size_t n)
 {
 	struct mk_str came = { p, n };
@@ -486,7 +496,7 @@ void mk_input_data(struct mk_stream *st, const char *p, size_t n)
 
 	if (MK_UNLIKELY(st->phase >= MK_PHASE_CLOSED)) {
 		if (st->phase == MK_PHASE_FRONT)
-			mk_cluster->proxy_conn_input(st, p, n);
+			pass_on(st, p, n);
 		if (secret)
 			explicit_bzero((char *)came.p, came.n);
 		return;
@@ -595,7 +605,7 @@ void mk_stream_message(struct mk_stream *st, const char *p, size_t n)
 	if (mk_stream_is_deaf(st))
 		return;
 	if (MK_UNLIKELY(st->phase == MK_PHASE_FRONT)) {
-		mk_cluster->proxy_conn_input(st, p, n);
+		pass_on(st, p, n);
 		return;
 	}
 	was_secret = st->flags & MK_ST_SECRET;
@@ -651,7 +661,7 @@ size_t mk_stream_messages(struct mk_stream *st, const char *p, size_t n)
 		if (r == MK_SCAN_ELEMENT && p[at + 1] == '?')
 			r = MK_SCAN_RESTRICTED;
 		if (r == MK_SCAN_ELEMENT && MK_UNLIKELY(st->phase == MK_PHASE_FRONT))
-			mk_cluster->proxy_conn_input(st, p + at, used);
+			pass_on(st, p + at, used);
 		else if (r == MK_SCAN_ELEMENT)
 			on_element(st, p + at, used);
 		else if (r != MK_SCAN_SPACE)
@@ -659,7 +669,9 @@ size_t mk_stream_messages(struct mk_stream *st, const char *p, size_t n)
 		at += used;
 	}
 	st->flags &= (uint16_t)~MK_ST_HANDLING;
-	if (st->jid != NULL && was_secret)
+	if (MK_UNLIKELY(st->flags & MK_ST_ENTRY) && st->phase == MK_PHASE_FRONT)
+		mk_entry_request_ended(st);
+	else if (st->jid != NULL && was_secret)
 		st->flags &= (uint16_t)~MK_ST_SECRET;
 	mk_stream_leave(st);
 	return at;

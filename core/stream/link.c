@@ -64,6 +64,7 @@ void mk_link_free(struct mk_link *l)
 	mk_acceptor_unref(&l->acceptor);
 	mk_free(l->see_other_uri);
 	mk_free(l->own);
+	mk_free(l->carried_note);
 	l->magic = 0;
 	mk_free(l);
 }
@@ -259,7 +260,7 @@ static struct mk_link *link_new(int fd, const struct mk_addr *peer)
 	return l;
 }
 
-void mk_link_accept(struct mk_acceptor *c, int fd, const struct mk_addr *peer)
+void mk_link_accept(struct mk_acceptor *c, int fd, const struct mk_addr *peer, const char *carried_note)
 {
 	struct mk_inst *i = atomic_load_explicit(&c->inst, memory_order_acquire);
 	struct mk_config_shaper r = mk_acceptor_rates(c);
@@ -274,6 +275,7 @@ void mk_link_accept(struct mk_acceptor *c, int fd, const struct mk_addr *peer)
 	l = link_new(fd, peer);
 	atomic_fetch_add(&c->refs, 1);
 	l->acceptor = c;
+	l->carried_note = carried_note != NULL ? mk_strdup(carried_note) : NULL;
 	if (r.byte_rate != 0)
 		mk_conn_limit(&l->conn, (uint32_t)r.byte_rate, (uint32_t)r.byte_burst);
 	l->is_idle = true;
@@ -284,7 +286,7 @@ void mk_link_accept(struct mk_acceptor *c, int fd, const struct mk_addr *peer)
 		if (oldest != l)
 			end_telling(oldest, MK_LINK_STOPPED);
 	}
-	if (c->tls_mode == MK_TLS_DIRECT && mk_conn_start_tls(&l->conn, c->tls) < 0) {
+	if (c->tls_mode == MK_TLS_DIRECT && carried_note == NULL && mk_conn_start_tls(&l->conn, c->tls) < 0) {
 		end_idle(l);
 		return;
 	}
@@ -492,7 +494,8 @@ uint16_t mk_link_port(const struct mk_link *l)
 }
 bool mk_link_is_encrypted(const struct mk_link *l)
 {
-	return l->is_apart ? mk_apart_is_encrypted(l) : mk_conn_is_secure(&l->conn);
+	return l->is_apart ? mk_apart_is_encrypted(l)
+		: mk_conn_is_secure(&l->conn) || l->carried_note != NULL;
 }
 int mk_link_proves(const struct mk_link *l, const struct mk_link_proof *p, const char **why_out)
 {

@@ -10,6 +10,7 @@
 #include "base/metric.h"
 #include "loop/worker.h"
 #include "session/backlog.h"
+#include "stream/carry.h"
 #include "base/ban.h"
 
 void mk_stream_writez(struct mk_stream *st, const char *xml)
@@ -68,6 +69,8 @@ void mk_stream_drained(struct mk_stream *st)
 {
 	if (st->session != NULL)
 		mk_backlog_wake(st->session);
+	else if (st->phase == MK_PHASE_FRONT && (st->flags & MK_ST_ENTRY))
+		mk_entry_drained(st);
 	else if (st->phase == MK_PHASE_FRONT)
 		mk_cluster->proxy_conn_drained(st);
 }

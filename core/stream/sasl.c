@@ -9,7 +9,7 @@
  */
 #include <meerkat/auth.h>
 #include <meerkat/server.h>
-#include "stream/stream.h"
+#include "stream/sasl.h"
 
 #include <stdlib.h>
 
@@ -17,34 +17,11 @@
 #include "base/metric.h"
 #include "loop/worker.h"
 #include "account/account.h"
+#include "domain/region.h"
 #include "store/store.h"
+#include "stream/carry.h"
 #include "tls/peer.h"
 #include "base/ban.h"
-
-struct mk_sasl {
-	struct mk_stream *stream;      /* NULL: gone                            */
-	struct mk_arena *arena;        /* it lives in it                        */
-	const struct mk_mech *mech;
-	struct mk_inst *inst;          /* entered                               */
-	struct mk_move move;           /* the source it waits for, entered      */
-	void *state;
-	struct mk_jid *user;           /* ref                                   */
-	const char *claimed;           /* who it says it is; for the log        */
-	enum mk_auth_answer heard;     /* of that account, if not MK_AUTH_YES   */
-	struct mk_str say, data;
-	bool said, has_data, sasl2, in_job;
-	bool has_password;             /* the client has proved to know it      */
-	const char *condition;
-	struct mk_str exporter, end_point;     /* p NULL: none                  */
-	bool binding_offered;
-	struct mk_str offer, domain;
-	struct mk_str *certificates;   /* of the client; ends with n 0. NULL: of no use here */
-	const struct mk_elem *request; /* NULL: not SASL2                       */
-	struct mk_elem *answers;       /* mk_sasl_answer's, or NULL             */
-	struct mk_elem *notes;         /* mk_sasl_note's, or NULL               */
-	enum mk_sasl_result result;
-	struct mk_job job;
-};
 
 /* ---- what is offered ------------------------------------------------------------------ */
 
@@ -63,13 +40,23 @@ static const struct mk_tls_chain *client_chain(const struct mk_stream *st)
 	return mk_conn_is_secure(st->conn) ? mk_tls_peer(st->conn->tls) : NULL;
 }
 
+bool mk_sasl_has_tls(const struct mk_stream *st)
+{
+	return mk_stream_is_carried(st) ? mk_attempt_has_tls(st) : mk_conn_is_secure(st->conn);
+}
+
+static bool has_certificate(const struct mk_stream *st)
+{
+	return mk_stream_is_carried(st) ? mk_attempt_has_certificate(st) : client_chain(st) != NULL;
+}
+
 static bool offered(const struct mk_stream *st, const struct mk_dispatch *d, const struct mk_mech *m)
 {
-	if ((m->flags & MK_MECH_CERTIFICATE) && client_chain(st) == NULL)
+	if ((m->flags & MK_MECH_CERTIFICATE) && !has_certificate(st))
 		return false;
 	if ((m->flags & MK_MECH_PLAINTEXT) && !mk_stream_may_plain(st))
 		return false;
-	if ((m->flags & MK_MECH_BINDING) && !mk_conn_is_secure(st->conn))
+	if ((m->flags & MK_MECH_BINDING) && !mk_sasl_has_tls(st))
 		return false;
 	if ((m->flags & MK_MECH_SCRAM) && !any_scram(d, (enum mk_hash)m->hash))
 		return false;
@@ -288,7 +275,8 @@ void mk_sasl_note(struct mk_sasl *x, const char *name, const char *text)
 static void hand_notes(struct mk_stream *st, const struct mk_elem *notes)
 {
 	for (struct mk_elem *e = notes != NULL ? mk_elem_first(notes) : NULL; e != NULL; e = mk_elem_next(e))
-		mk_stream_note(st, mk_elem_attr(e, "name"), mk_elem_attr(e, "text"));
+		if (mk_elem_attr(e, "name") != NULL && mk_elem_attr(e, "text") != NULL)
+			mk_stream_note(st, mk_elem_attr(e, "name"), mk_elem_attr(e, "text"));
 }
 
 const struct mk_elem *mk_stream_authenticate(const struct mk_stream *st)
@@ -313,8 +301,19 @@ int mk_sasl_user(struct mk_sasl *x, const struct mk_jid *bare)
 	return 0;
 }
 
+/* Only the stream's domain counts, as in mk_sasl_user. */
+static void set_named(struct mk_sasl *x, const struct mk_jid *j)
+{
+	if (j->local_n == 0 || !mk_str_eq(mk_jid_domain(j), x->domain))
+		return;
+	mk_jid_unref(&x->named);
+	x->named = mk_jid_to_bare(j);
+}
+
 void mk_sasl_claim(struct mk_sasl *x, const struct mk_jid *bare)
 {
+	if (mk_has_regions())
+		set_named(x, bare);
 	if (mk_log_enabled(MK_INFO) || mk_hook_is_used(MK_HOOK_login_failed))
 		x->claimed = mk_arena_strdup(x->arena, mk_jid_full(bare));
 }
@@ -359,6 +358,7 @@ static void exchange_free(struct mk_sasl *x)
 	}
 	if (x->user != NULL)
 		mk_jid_unref(&x->user);
+	mk_jid_unref(&x->named);
 	mk_arena_wipe(a);
 	mk_arena_free(&a);
 }
@@ -516,6 +516,12 @@ static void raise_failed(const struct mk_stream *st, const char *xmlns, const ch
 	mk_raise_login_failed(&ev);
 }
 
+static void check_attempts(struct mk_stream *st)
+{
+	if (st->login->attempts >= WHOLE_ATTEMPT * mk_limits()->auth_attempts)
+		mk_stream_fail(st, "policy-violation", "too many failed attempts");
+}
+
 /* The attempt failed; the stream may try again, a few times (6.4.5). mechanism: what the client asked for,
  * if no exchange has begun. */
 static void fail_saying(struct mk_stream *st, const char *xmlns, const char *condition,
@@ -543,13 +549,27 @@ static void fail_saying(struct mk_stream *st, const char *xmlns, const char *con
 	mk_sasl_drop(st);
 	say_failure(st, xmlns, condition, text);
 	st->login->attempts = (uint16_t)(st->login->attempts + weight(condition));
-	if (st->login->attempts >= WHOLE_ATTEMPT * mk_limits()->auth_attempts)
-		mk_stream_fail(st, "policy-violation", "too many failed attempts");
+	check_attempts(st);
 }
 
 static void fail(struct mk_stream *st, const char *xmlns, const char *condition)
 {
 	fail_saying(st, xmlns, condition, NULL, NULL);
+}
+
+void mk_sasl_refuse(struct mk_stream *st, const char *condition, const char *reason)
+{
+	if (reason != NULL)
+		mk_sasl_note(st->login->sasl, "failure-reason", reason);
+	fail(st, ns_of(st->login->sasl), condition);
+}
+
+void mk_sasl_failed_at_home(struct mk_stream *st, uint16_t attempts)
+{
+	mk_sasl_drop(st);
+	if (attempts > st->login->attempts)
+		st->login->attempts = attempts;
+	check_attempts(st);
 }
 
 /* Told only to who has proved to be the user (S-08). */
@@ -649,14 +669,14 @@ static void sasl2_success(struct mk_stream *st)
 
 /* ---- on two nodes ------------------------------------------------------------------------ */
 
-/* The request, but for what may be a password. */
-static void add_request(struct mk_elem *to, const struct mk_elem *request)
+struct mk_elem *mk_sasl_add_request(struct mk_elem *parent, const struct mk_elem *request)
 {
-	struct mk_elem *copy = mk_elem_add(to, request->name, request->xmlns);
+	struct mk_elem *copy = mk_elem_add(parent, request->name, request->xmlns);
 
 	for (struct mk_elem *c = mk_elem_first(request); c != NULL; c = mk_elem_next(c))
 		if (!mk_elem_is(c, "initial-response", MK_NS_SASL2))
-			mk_elem_adopt(copy, mk_elem_copy(to->arena, c));
+			mk_elem_adopt(copy, mk_elem_copy(parent->arena, c));
+	return copy;
 }
 
 void mk_sasl_hand_over(const struct mk_stream *st, struct mk_elem *e)
@@ -672,11 +692,13 @@ void mk_sasl_hand_over(const struct mk_stream *st, struct mk_elem *e)
 	if (x->notes != NULL)
 		mk_elem_adopt(e, mk_elem_copy(e->arena, x->notes));
 	if (x->sasl2)
-		add_request(e, st->login->sasl2);
+		mk_sasl_add_request(e, st->login->sasl2);
 }
 
-void mk_sasl_take_over(struct mk_stream *st, const struct mk_elem *e)
+/* Gives st the finished exchange that e describes. */
+static struct mk_sasl *exchange_read(struct mk_stream *st, const struct mk_elem *e)
 {
+	const struct mk_elem *notes = mk_elem_child(e, "notes", MK_NS_SASL2);
 	const struct mk_elem *request = mk_elem_child(e, "authenticate", MK_NS_SASL2);
 	const struct mk_elem *answers = mk_elem_child(e, "answers", MK_NS_SASL2);
 	const char *said = mk_elem_attr(e, "said");
@@ -696,14 +718,43 @@ void mk_sasl_take_over(struct mk_stream *st, const struct mk_elem *e)
 	}
 	if (answers != NULL)
 		x->answers = mk_elem_copy(a, answers);
+	if (notes != NULL)
+		x->notes = mk_elem_copy(a, notes);
 	st->login->sasl = x;
-	hand_notes(st, mk_elem_child(e, "notes", MK_NS_SASL2));
-	if (request != NULL) {
-		st->login->sasl2 = mk_elem_copy(a, request);
+	st->login->sasl2 = request != NULL ? mk_elem_copy(a, request) : NULL;
+	return x;
+}
+
+void mk_sasl_take_over(struct mk_stream *st, const struct mk_elem *e)
+{
+	const struct mk_sasl *x = exchange_read(st, e);
+
+	hand_notes(st, x->notes);
+	if (x->sasl2)
 		sasl2_success(st);
-	} else {
+	else
 		classic_success(st);
+}
+
+/* The client has proved to be x->user. Returns as finished() does. */
+static bool admit(struct mk_stream *st, struct mk_sasl *x)
+{
+	if (mk_carry_login(st, true))
+		return false;
+	if (mk_account_is_suspended(x->user)) {
+		fail_suspended(st, ns_of(x), x->user);
+		return false;
 	}
+	if (mk_carry_redirect(st))
+		return false;
+	/* There is no further step: the rest of the login needs no password. */
+	if (x->data.n != 0)
+		explicit_bzero((char *)x->data.p, x->data.n);
+	/* Whose the stream is: set here, once, and by nobody else (S-06). */
+	mk_assert(st->jid == NULL);
+	st->jid = mk_jid_ref(x->user);
+	hand_notes(st, x->notes);
+	return true;
 }
 
 /* true: authenticated, and the caller's last act is go_home(st). */
@@ -712,6 +763,8 @@ static bool finished(struct mk_stream *st, enum mk_sasl_result r)
 	struct mk_sasl *x = st->login->sasl;
 	const char *xmlns = ns_of(x);
 
+	if (r != MK_SASL_OK && mk_carry_login(st, false))
+		return false;
 	switch (r) {
 	case MK_SASL_CONTINUE:
 		say(st, "challenge", xmlns, encoded(x));
@@ -730,18 +783,8 @@ static bool finished(struct mk_stream *st, enum mk_sasl_result r)
 				return false;
 			}
 		}
-		if (mk_account_is_suspended(x->user)) {
-			fail_suspended(st, xmlns, x->user);
-			return false;
-		}
 		x->has_password = x->mech->flags & MK_MECH_SCRAM;
-		/* There is no further step: the rest of the login needs no password. */
-		explicit_bzero((char *)x->data.p, x->data.n);
-		/* Whose the stream is: set here, once, and by nobody else (S-06). */
-		mk_assert(st->jid == NULL);
-		st->jid = mk_jid_ref(x->user);
-		hand_notes(st, x->notes);
-		return true;
+		return admit(st, x);
 	case MK_SASL_FAIL:
 	case MK_SASL_JOB:
 		fail(st, xmlns, x->condition != NULL ? x->condition : "not-authorized");
@@ -754,6 +797,25 @@ static bool finished(struct mk_stream *st, enum mk_sasl_result r)
 static void go_home(struct mk_stream *st)
 {
 	mk_stream_go_home(st, st->login->sasl->sasl2 ? sasl2_success : classic_success);
+}
+
+static bool refuses_logins(struct mk_stream *st)
+{
+	if (!mk_logins_are_refused())
+		return false;
+	mk_sasl_refuse(st, "temporary-auth-failure", "this node may have missed changes to accounts");
+	return true;
+}
+
+void mk_sasl_take_verified(struct mk_stream *st, const struct mk_elem *e, const struct mk_jid *account)
+{
+	struct mk_sasl *x;
+
+	mk_sasl_drop(st);
+	x = exchange_read(st, e);
+	x->user = mk_jid_ref(account);
+	if (!refuses_logins(st) && admit(st, x))
+		go_home(st);
 }
 
 /* Of a later step there may be none: then the first one's counts. */
@@ -805,7 +867,7 @@ static void job_done(struct mk_job *j)
 		go_home(st);
 		return;
 	}
-	if (st->phase == MK_PHASE_OPEN)
+	if (st->phase == MK_PHASE_OPEN && !mk_entry_is_waiting(st))
 		mk_stream_unblock(st);
 	mk_stream_leave(st);
 }
@@ -814,14 +876,14 @@ static void step(struct mk_stream *st, struct mk_str data, bool has_data)
 {
 	struct mk_sasl *x = st->login->sasl;
 
-	if (mk_logins_are_refused()) {
-		mk_sasl_note(x, "failure-reason", "this node may have missed changes to accounts");
-		fail(st, ns_of(x), "temporary-auth-failure");
+	if (refuses_logins(st))
 		return;
-	}
 	x->data.p = mk_arena_strndup(x->arena, data.p, data.n);
 	x->data.n = data.n;
 	x->has_data = has_data;
+	x->steps_with_data += has_data;
+	if (mk_carry_login(st, false))
+		return;
 	enum mk_sasl_result r = x->mech->step(x->inst, x, x->data, has_data);
 	note_answer(x);
 	if (r != MK_SASL_JOB || x->mech->step_stored == NULL) {
@@ -829,6 +891,8 @@ static void step(struct mk_stream *st, struct mk_str data, bool has_data)
 			go_home(st);   /* within a data callback: the move waits for its end */
 		return;
 	}
+	if (mk_carry_login(st, false))
+		return;
 	x->in_job = true;
 	x->job.run = job_run;
 	x->job.done = job_done;
@@ -861,6 +925,32 @@ static void fetch_certificates(struct mk_sasl *x, const struct mk_stream *st)
 		struct mk_str der = mk_tls_chain_at(c, i);
 		x->certificates[i] = (struct mk_str){ mk_arena_strndup(x->arena, der.p, der.n), der.n };
 	}
+}
+
+/* What mechanisms may ask about the client's connection, and what was offered on it. */
+static void fetch_connection(struct mk_sasl *x, struct mk_stream *st)
+{
+	if (mk_stream_is_carried(st)) {
+		mk_attempt_read(st, x);
+		return;
+	}
+	if (mk_conn_is_secure(st->conn)) {
+		fetch_binding(x, st, "tls-exporter", &x->exporter);
+		fetch_binding(x, st, "tls-server-end-point", &x->end_point);
+	}
+	if (x->mech->flags & MK_MECH_CERTIFICATE)
+		fetch_certificates(x, st);
+	x->offer = offer_string(x, st);
+}
+
+/* With SASL2 only the header's 'from' can log in, so its home region is known before the first step. */
+static void name_by_header(struct mk_sasl *x, const char *from)
+{
+	struct mk_jid *j = NULL;
+
+	if (from != NULL && mk_has_regions() && mk_jid_parsez(from, &j) == 0)
+		set_named(x, j);
+	mk_jid_unref(&j);
 }
 
 /* Base64 of an element's text; "=" is empty data (6.4.2). -MK_EINVAL. */
@@ -936,13 +1026,9 @@ static void begin(struct mk_stream *st, const struct mk_elem *e, bool sasl2)
 	x->domain = mk_jid_domain(st->domain->jid);
 	if (x->mech->state_bytes != 0)
 		x->state = mk_arena_alloc(a, x->mech->state_bytes);
-	if (mk_conn_is_secure(st->conn)) {
-		fetch_binding(x, st, "tls-exporter", &x->exporter);
-		fetch_binding(x, st, "tls-server-end-point", &x->end_point);
-	}
-	if (x->mech->flags & MK_MECH_CERTIFICATE)
-		fetch_certificates(x, st);
-	x->offer = offer_string(x, st);
+	fetch_connection(x, st);
+	if (sasl2)
+		name_by_header(x, st->login->from);
 	st->login->sasl = x;
 	x->request = st->login->sasl2 = sasl2 ? mk_elem_copy(a, e) : NULL;
 	step(st, data, has_data);
@@ -962,8 +1048,15 @@ bool mk_sasl_element(struct mk_stream *st, const struct mk_elem *e)
 		return false;          /* once is enough: the caller refuses it     */
 	if (strcmp(e->name, sasl2 ? "authenticate" : "auth") == 0) {
 		/* A second one ends the first (6.4.2). */
+		if (st->login->sasl != NULL && st->login->sasl->is_carried)
+			mk_entry_drop(st);
 		mk_sasl_drop(st);
 		begin(st, e, sasl2);
+		return true;
+	}
+	if (st->login->sasl != NULL && st->login->sasl->is_carried) {
+		if (!mk_entry_continue(st, e))
+			mk_sasl_home_is_unreachable(st);
 		return true;
 	}
 	if (strcmp(e->name, "abort") == 0) {

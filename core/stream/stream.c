@@ -18,6 +18,7 @@
 #include "session/backlog.h"
 #include "session/tables.h"
 #include "store/store.h"
+#include "stream/carry.h"
 #include "base/ban.h"
 
 #define NEWCOMER_MS 5000               /* of a session that began among other logins */
@@ -241,7 +242,8 @@ bool mk_stream_is_open(const struct mk_stream *st)
 void mk_stream_release(struct mk_stream *st)
 {
 	MK_CHECK(st, MK_STREAM_MAGIC);
-	mk_stream_unblock(st);
+	if (!mk_entry_is_waiting(st))
+		mk_stream_unblock(st);
 	mk_stream_leave(st);
 }
 
@@ -288,6 +290,7 @@ static void login_free(struct mk_stream *st)
 	if (l == NULL)
 		return;
 	mk_sasl_drop(st);
+	mk_entry_drop(st);
 	if (MK_UNLIKELY(st->flags & MK_ST_HOME)) {
 		st->flags &= (uint16_t)~MK_ST_HOME;
 		mk_cluster->login_ended(st->jid);
@@ -372,7 +375,9 @@ void mk_stream_shut(struct mk_stream *st, enum mk_close_reason why)
 	if (st->phase == MK_PHASE_CLOSED)
 		return;
 	s = st->session;
-	if (MK_UNLIKELY(st->phase == MK_PHASE_FRONT))
+	if (MK_UNLIKELY(st->flags & MK_ST_ENTRY))
+		mk_entry_close(st);
+	else if (MK_UNLIKELY(st->phase == MK_PHASE_FRONT))
 		mk_cluster->proxy_conn_close(st);
 	st->phase = MK_PHASE_CLOSED;
 	preauth_leave(st);
@@ -817,6 +822,7 @@ static void link_arrived(struct mk_link *l) { at_other_worker(l->stream); }
 
 void mk_stream_become_front(struct mk_stream *st, struct mk_pace *pace)
 {
+	preauth_leave(st);
 	login_free(st);
 	pace_free(st);
 	st->pace = pace;
@@ -871,16 +877,21 @@ void mk_stream_look_for_home(struct mk_stream *st)
 	mk_cluster->find_home(st->jid, found, st);
 }
 
-/* A client over WebSocket or BOSH would need a URI. One with direct TLS can't use the port for STARTTLS. */
-const char *mk_stream_node_address(const struct mk_stream *st, int node)
+/* A client with direct TLS can't use the port for STARTTLS. */
+const char *mk_stream_usable_address(const struct mk_stream *st, const char *address)
 {
-	const char *address = mk_cluster != NULL && !mk_stream_is_framed(st)
-		? mk_cluster->client_address(node) : NULL;
 	const char *colon = address != NULL ? strrchr(address, ':') : NULL;
 
 	if (colon == NULL || strchr(colon, ']') != NULL || st->acceptor->tls_mode != MK_TLS_DIRECT)
 		return address;
 	return mk_arena_strndup(&mk_self->turn, address, (size_t)(colon - address));
+}
+
+/* A client over WebSocket or BOSH would need a URI. */
+const char *mk_stream_node_address(const struct mk_stream *st, int node)
+{
+	return mk_cluster != NULL && !mk_stream_is_framed(st)
+		? mk_stream_usable_address(st, mk_cluster->client_address(node)) : NULL;
 }
 
 const char *mk_stream_location(const struct mk_stream *st)
@@ -891,6 +902,7 @@ const char *mk_stream_location(const struct mk_stream *st)
 void mk_stream_go_home(struct mk_stream *st, void (*fn)(struct mk_stream *st))
 {
 	preauth_leave(st);
+	mk_entry_drop(st);             /* of an earlier attempt; it can't change the worker */
 	if (MK_LIKELY(mk_cluster == NULL)) {
 		go_home(st, fn);
 		return;
@@ -927,6 +939,7 @@ static void close_logins(const char *condition)
 	is_ending = true;
 	while ((n = mk_list_first(&loose)) != NULL)
 		mk_stream_fail(MK_CONTAINER(n, struct mk_login, list)->stream, condition, NULL);
+	mk_entries_close_all(condition);
 	if (mk_cluster != NULL)
 		mk_cluster->proxies_close_all(condition);
 }

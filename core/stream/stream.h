@@ -80,6 +80,7 @@ enum mk_stream_flag {
 	MK_ST_BYTES = 1 << 10,         /* over a link, but written as over TCP  */
 	MK_ST_HOME = 1 << 11,          /* this node is its account's home node   */
 	MK_ST_WITHHELD = 1 << 12,      /* output waits for a replica            */
+	MK_ST_ENTRY = 1 << 13,         /* a front whose stream is in another region */
 };
 
 /* What a plugin keeps with a stream that has not logged in (mk_stream_note). */
@@ -97,12 +98,14 @@ struct mk_login {
 	struct mk_str resource;        /* of a Bind 2 that waits; in sasl's arena */
 	char *from;                    /* of the header, or NULL                */
 	struct mk_note *notes;
+	struct mk_entry *entry;        /* a channel to another region, or NULL: carry.h */
 	void (*arrived)(struct mk_stream *st); /* at home, after a move         */
 	struct mk_task at_home;        /* calls that, when the account may go on */
 	mk_usec began, stepped;        /* when it was admitted; its last step before login */
 	uint16_t attempts;             /* failed ones, in thirds: sasl.c        */
 	bool has_extra_time;           /* its timer was renewed                 */
 	uint8_t inline_waits;          /* a bind waits by mk_inline_wait        */
+	uint8_t request_region;        /* handles its requests, or 0: mk_stream_carry_request */
 };
 /* What a client told of itself, for as long as it is here. The seed is what the parser has to
  * know of the header; it comes last, as only its length has no limit. */
@@ -170,6 +173,7 @@ struct mk_link {
 	void (*moved)(struct mk_link *l);      /* NULL unless it is moving      */
 	struct mk_list list;
 	struct mk_addr peer;
+	char *carried_note;            /* not NULL: it comes through another region (carry_link.c) */
 	/* of a client's stream */
 	int64_t keepalive_ms;          /* -1: as limits say                     */
 	char *see_other_uri;
@@ -432,9 +436,11 @@ void mk_sasl2_finish(struct mk_stream *st);
 /* <session/> of RFC 3921, a no-op, and a second bind, to the server or oneself. */
 bool mk_session_iq(struct mk_session *ses, struct mk_stanza *s);
 
-/* stream.c, for cluster/proxy */
+/* stream.c, for cluster/proxy and carry.h */
 /* The address at which st's client reaches that node, valid in this loop iteration; NULL if unknown. */
 const char *mk_stream_node_address(const struct mk_stream *st, int node);
+/* address, which names the port for STARTTLS if any, as st's client can use it. Valid likewise. */
+const char *mk_stream_usable_address(const struct mk_stream *st, const char *address);
 /* Only its connection stays; pace takes the place of its own, and is freed with it. */
 void mk_stream_become_front(struct mk_stream *st, struct mk_pace *pace);
 /* st has logged in, and its home is asked for again. */
@@ -453,7 +459,8 @@ void mk_stream_link_closed(struct mk_stream *st, enum mk_conn_close why);
 void mk_stream_link_done(struct mk_stream *st);
 
 /* link.c */
-void mk_link_accept(struct mk_acceptor *c, int fd, const struct mk_addr *peer);
+/* carried_note: NULL, or as mk_link_carried_note; then TLS has ended in another region. */
+void mk_link_accept(struct mk_acceptor *c, int fd, const struct mk_addr *peer, const char *carried_note);
 /* Its stream is over and has said all: framing's end, then closes. */
 void mk_link_stream_ended(struct mk_link *l, bool lost);
 void mk_link_free(struct mk_link *l);
@@ -513,6 +520,8 @@ void mk_acceptor_unref(struct mk_acceptor **c);
 /* A reference to the one that was started under that name. If there is none any more, its
  * connections live on with one that listens to nothing. Any thread. */
 struct mk_acceptor *mk_acceptor_for(struct mk_str name, uint16_t port);
+/* A reference to the first that was started with this plugin's kind, or NULL. Any thread. */
+struct mk_acceptor *mk_acceptor_of_kind(const char *kind);
 /* For mk_link_conf_now: the settings of c, or of the listener that has replaced it. Workers only. */
 const void *mk_acceptor_conf_now(const struct mk_acceptor *c);
 /* What clients may send: as the listener's shaper says, else as limits do. */

@@ -7,6 +7,8 @@
  */
 #include "announce.h"
 
+#include <meerkat/carry.h>
+
 #include <meerkat/auth.h>
 #include <stdatomic.h>
 
@@ -212,7 +214,7 @@ static int run_begin(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (from != NULL && (from = mk_cmd_arg_account(c, "from", st)) == NULL)
 		return -MK_ENOENT;
 	r = mk_account_count(st, mk_jid_domain(domain), &n);
-	if (r < 0 || n == 0)
+	if (r < 0 || (n == 0 && mk_region_others() == 0))
 		return mk_cmd_fail(c, r < 0 ? r : -MK_ECONFLICT, r == 0 ? "%s has no accounts"
 			: "the accounts of %s can't be counted", mk_jid_full(domain));
 	mk_cluster_name(MK_CLUSTER_HERE, node);
@@ -338,10 +340,12 @@ static const struct mk_arg end_args[] = { DOMAIN, { "id", MK_ARG_INT, false, "wh
 static const struct mk_arg remove_args[] = { DOMAIN,
 	{ "ids", MK_ARG_TEXT, true, "only these: 1,2" }, { 0 } };
 
-#define COMMAND(id, words, route, text)                                        \
+#define COMMAND_AT(where, id, words, route, text)                              \
 	const struct mk_command broadcast_##id = { .size = sizeof(struct mk_command), .name = (words), \
-		.rest = (route), .doc = (text), .args = id##_args, .run = run_##id, .who = MK_CMD_FOR_DOMAIN }
-COMMAND(begin, "announce broadcast", "POST /domains/{domain}/broadcasts",
+		.rest = (route), .doc = (text), .args = id##_args, .run = run_##id, \
+		.who = MK_CMD_FOR_DOMAIN, .place = (where) }
+#define COMMAND(...) COMMAND_AT(MK_CMD_HOME, __VA_ARGS__)
+COMMAND_AT(MK_CMD_EVERY_REGION, begin, "announce broadcast", "POST /domains/{domain}/broadcasts",
 	"Sends a message to all accounts, at a speed of its own. A restart does not end it.");
 COMMAND(list, "announce broadcasts", "GET /domains/{domain}/broadcasts",
 	"Lists the broadcasts of a domain, and how far they have come.");

@@ -6,6 +6,8 @@
  */
 #include "api-token.h"
 
+#include <meerkat/carry.h>
+#include <meerkat/region.h>
 #define DAY_MS INT64_C(86400000)
 #define MOST 100                       /* tokens of an account                  */
 #define PAGE 1000
@@ -95,6 +97,16 @@ static bool count_one(void *arg, const struct mk_value *v)
 	return ++*(unsigned *)arg < MOST;
 }
 
+/* A token ends with its maker's password, which only his home region knows. */
+static bool is_maker_remote(const struct mk_cmd *c)
+{
+	struct mk_jid *maker = mk_cmd_login(c);
+	bool is = maker != NULL && mk_region_is_remote(maker);
+
+	mk_jid_unref(&maker);
+	return is;
+}
+
 static int check_args(struct mk_cmd *c, struct mk_store *st, const struct whose *w)
 {
 	const char *name = mk_cmd_arg(c, "name"), *commands = mk_cmd_arg(c, "commands");
@@ -110,6 +122,9 @@ static int check_args(struct mk_cmd *c, struct mk_store *st, const struct whose 
 			"between them");
 	if (days < 1 || days > 36500)
 		return mk_cmd_fail(c, -MK_EINVAL, "the number of days must be from 1 to 36500");
+	if (is_maker_remote(c))
+		return mk_cmd_fail(c, -MK_EPERM, "that account lives in another region than yours; make its "
+			"token with meerkatctl");
 	if (w->user.n == 0)
 		return 0;
 	if (mk_cmd_arg_account(c, "user", st) == NULL)
@@ -256,8 +271,8 @@ static const struct mk_arg revoke_args[] = {
 
 static const struct mk_command create = { .size = sizeof create, .name = "api-token create",
 	.doc = "Makes a token for programs that use the server over HTTP. It is shown once.",
-	.args = create_args, .run = run_create, .place = MK_CMD_HERE, .rest = "POST /tokens",
-	.who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_OWNER | MK_CMD_NO_TOKEN };
+	.args = create_args, .run = run_create, .place = MK_CMD_HERE | MK_CMD_ASKERS_HOME,
+	.rest = "POST /tokens", .who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_OWNER | MK_CMD_NO_TOKEN };
 static const struct mk_command list = { .size = sizeof list, .name = "api-token list",
 	.doc = "Lists the tokens that are valid, and when they were used last.", .args = list_args,
 	.run = run_list, .place = MK_CMD_HERE, .rest = "GET /tokens",

@@ -7,6 +7,7 @@
  */
 #include "graphql.h"
 
+#include <meerkat/region.h>
 #include <meerkat/rights.h>
 #include <meerkat/send.h>
 #include <stdio.h>
@@ -244,7 +245,7 @@ void ask_begin(struct run *x, const char *xml, const char *type, const char *fro
 				"account=%s operation=%s by=%s from=%s", mk_jid_full(who),
 				x->now->chosen->field->name, x->asker.name != NULL ? x->asker.name : "",
 				x->asker.address != NULL ? x->asker.address : "");
-		mk_cluster_ask(x->inst, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg),
+		mk_region_ask(x->inst, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg),
 			.version = 1, .name = "stanza", .node = MK_CLUSTER_HOME, .about = who,
 			.bytes = mk_stanza_write(x->scratch, s) }, HOME_MS, on_reply, x);
 		mk_stanza_unref(&s);

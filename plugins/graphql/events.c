@@ -10,6 +10,8 @@
 #include "graphql.h"
 #include "../lib/sse/sse.h"
 
+#include <meerkat/carry.h>
+
 struct form {
 	struct sse_form sse;
 	struct mk_arena *arena;        /* this is in it                         */
@@ -140,6 +142,9 @@ bool events_check(struct run *x)
 		if (j == NULL || sse_archive(x->inst, j, &giver) == NULL)
 			x->r.problem = (struct problem){ "deps_not_loaded",
 				"Streams of messages need an archive (plugin mam)", NULL };
+		else if (mk_region_of(j) != 0)
+			x->r.problem = (struct problem){ "unsupported_operation",
+				"The messages of an account can only be watched in its home region", NULL };
 		mk_jid_unref(&j);
 	}
 	return x->r.problem.code == NULL;

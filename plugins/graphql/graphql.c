@@ -302,10 +302,11 @@ static void on_lost(struct mk_inst *i, const struct mk_http *h, struct mk_http_r
 }
 static const struct mk_http_stream stream = { sizeof stream, NULL, on_taken, on_lost };
 
+#define FLAGS (MK_HTTP_GUESTS | MK_HTTP_USERS_AT_HOME)
 /* A listener that names one of the others in its `routes` has only that schema, as MongooseIM's have. */
-#define ROUTE(id, handler) { .methods = MK_HTTP_GET | MK_HTTP_POST, .flags = MK_HTTP_GUESTS, .name = (id), \
+#define ROUTE(id, handler) { .methods = MK_HTTP_GET | MK_HTTP_POST, .flags = FLAGS, .name = (id), \
 	.path = PATH, .auth = MK_HTTP_ACCOUNT, .body_max = BODY, .fn = (handler), .refused = refused }
-#define EVENTS(id, handler) { .methods = MK_HTTP_GET, .flags = MK_HTTP_GUESTS, .name = (id), .path = SSE, \
+#define EVENTS(id, handler) { .methods = MK_HTTP_GET, .flags = FLAGS, .name = (id), .path = SSE, \
 	.auth = MK_HTTP_ACCOUNT, .fn = (handler), .stream = &stream, .refused = refused }
 static const struct mk_http_route route[] = { ROUTE("graphql", for_all), ROUTE("graphql-admin", for_admins),
 	ROUTE("graphql-user", for_users), EVENTS("graphql", stream_for_all),

@@ -400,11 +400,50 @@ static void suspend(struct conn *c)
 	c->req->waits = true;
 }
 
+/* The other region that has to serve r, or 0. */
+static unsigned home_region(const struct mk_http_req *r)
+{
+	uint32_t flags = MK_HTTP_AT_HOME | (r->is_admin ? 0 : MK_HTTP_USERS_AT_HOME);
+
+	return r->account != NULL && (r->route->flags & flags) ? mk_region_of(r->account) : 0;
+}
+
+/* Hands the connection over to that region, which closes it after this request: the next one may be somebody
+ * else's. False: it can't be reached. */
+static bool carry(struct conn *c, unsigned region)
+{
+	static const char failure[] = "HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\n"
+		"Content-Length: 0\r\n\r\n";
+	struct mk_http_req *r = c->req;
+	struct mk_str head = http_req_head_to_pass_on(r, "Connection:close\r\n");
+	size_t n = 0, cap = 0;
+	char *all = NULL;
+	int err;
+
+	keep(&all, &n, &cap, head.p, head.n);
+	explicit_bzero((char *)head.p, head.n);
+	if (c->in_n != 0)
+		keep(&all, &n, &cap, c->in, c->in_n);
+	err = mk_link_carry_to(c->link, region, r->route->name, (struct mk_str){ all, n }, failure);
+	wipe(&all, &n, &cap);
+	if (err < 0)
+		return false;
+	c->req = NULL;
+	http_req_free(&r);
+	end(c);
+	return true;
+}
+
 /* With what comes behind the head, now that http_route has said what is to become of it. */
 static bool go_on(struct conn *c, int status)
 {
 	struct mk_http_req *r = c->req;
 
+	if (status == 0 && home_region(r) != 0) {
+		if (carry(c, home_region(r)))
+			return false;
+		status = 503;
+	}
 	if (status == 0 && !http_admit(c->inst, r)) {
 		suspend(c);
 		return false;

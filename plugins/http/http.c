@@ -129,6 +129,8 @@ static int start(struct mk_inst *i)
 	if (r == 0)
 		r = http_relay_start(i);
 	if (r == 0)
+		r = http_regions_start(i);
+	if (r == 0)
 		r = totp_start(i);
 	return r < 0 ? r : mk_service_offer(i, "http-routes", 1, &http_own_routes);
 }

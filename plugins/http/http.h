@@ -4,7 +4,9 @@
 #ifndef HTTP_HTTP_H
 #define HTTP_HTTP_H
 
+#include <meerkat/carry.h>
 #include <meerkat/list.h>
+#include <meerkat/region.h>
 #include <meerkat/svc/http.h>
 #include "parse.h"
 
@@ -43,6 +45,7 @@ struct mk_http_req {
 	bool lacks_account;            /* no source knows the user              */
 	bool is_domains;               /* the password was that of account's domain */
 	bool waits;                    /* for who.c or admit.c: its handler does not know of it */
+	unsigned region;               /* another one that has checked the login, or 0 */
 	const char *name;              /* the user name of Basic, or NULL       */
 	struct mk_str secret;          /* a password or token; wiped            */
 	struct mk_jid *account;
@@ -78,6 +81,8 @@ void http_req_free(struct mk_http_req **r);
  * chunks, -2: until the connection ends). */
 struct mk_str http_req_render(struct mk_http_req *r);
 struct mk_str http_req_render_head(struct mk_http_req *r, int64_t length);
+/* The request's head for another node or region, in r->arena, with more fields at its end. Wipe it. */
+struct mk_str http_req_head_to_pass_on(const struct mk_http_req *r, const char *more);
 /* Any settings-dependent fields: CORS. */
 void http_cors(struct mk_http_req *r, const struct settings *s);
 /* An answer that is only a status, with its words as text. */
@@ -125,6 +130,31 @@ int http_authorize(struct mk_inst *i, const struct settings *s, struct mk_http_r
 #define HTTP_WAITS (-1)
 void http_ask_storage(struct mk_inst *i, struct mk_http_req *r);
 void http_forget_who(struct mk_http_req *r);
+/* Drops its references. */
+void http_asker_fini(struct mk_cmd_asker *asker);
+
+/* One check of a password or a token, in a job. */
+struct http_who {
+	struct mk_arena *arena;        /* for the texts of the result           */
+	const struct mk_jid *account;  /* NULL: secret is a token               */
+	struct mk_str secret;
+	const char *code;              /* the second factor, or NULL            */
+	bool needs_code;               /* if the account, or the domain, has one */
+	/* the result; as in struct mk_http_req */
+	enum mk_auth_answer known;
+	bool is_domains, lacks_code, lacks_account;
+	const char *grant;             /* for the field Meerkat-Grant, or NULL  */
+	struct mk_cmd_asker asker;     /* of a token; for http_asker_fini       */
+};
+void http_check_here(struct mk_inst *i, struct mk_store *st, struct http_who *w);
+
+/* ---- regions.c: passwords and tokens of other regions ---------------------------------------- */
+
+int  http_regions_start(struct mk_inst *i);
+/* These wait for other regions: in a mk_region_job. */
+void http_check_in(struct mk_inst *i, struct mk_store *st, unsigned region, struct http_who *w);
+/* Checks a token in each. Returns the one that knows it, or 0. */
+unsigned http_find_token(struct mk_inst *i, struct mk_store *st, struct http_who *w);
 
 /* ---- admit.c: a few requests of an account at a time ----------------------------------------- */
 

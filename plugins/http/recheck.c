@@ -22,6 +22,7 @@ struct http_login {
 	struct mk_inst *inst;
 	/* Fixed; the job reads them, so they are copies. */
 	enum kind kind;
+	unsigned region;               /* another one that checks it, or 0      */
 	struct mk_jid *jid;            /* the account, admin@DOMAIN, or NULL    */
 	char *secret;
 	size_t secret_n;
@@ -62,6 +63,7 @@ void http_recheck_begin(struct mk_inst *i, struct mk_http_req *r)
 	l = mk_alloc(sizeof *l);
 	l->req = r;
 	l->inst = i;
+	l->region = r->region;
 	l->kind = r->is_bearer ? TOKEN : r->is_domains ? DOMAIN_PASSWORD : r->account != NULL ? ACCOUNT
 		: LISTENER_ADMIN;
 	l->secret_n = r->secret.n;
@@ -115,8 +117,7 @@ static bool ask_for_token(struct mk_inst *giver, const void *fns, void *arg)
 
 	x->answer = x->st != NULL ? b->check(giver, x->st, mk_store_arena(x->st), secret_of(x->login), &asker)
 		: b->known(giver, mk_turn_arena(), secret_of(x->login), &asker);
-	mk_jid_unref(&(struct mk_jid *){ (struct mk_jid *)(uintptr_t)asker.domain });
-	mk_jid_unref(&(struct mk_jid *){ (struct mk_jid *)(uintptr_t)asker.account });
+	http_asker_fini(&asker);
 	return x->answer == MK_AUTH_UNKNOWN;
 }
 
@@ -158,7 +159,7 @@ static enum mk_auth_answer check_memory(const struct http_login *l)
 	case LISTENER_ADMIN:
 		return is_listener_admin(l) ? MK_AUTH_YES : MK_AUTH_NO;
 	case TOKEN:
-		return ask_plugins(l, NULL);
+		return l->region != 0 ? MK_AUTH_YES : ask_plugins(l, NULL);
 	case ACCOUNT:
 		return mk_account_is_active(l->jid) && mk_account_rights(l->jid) >= l->rights ? MK_AUTH_YES
 			: MK_AUTH_NO;
@@ -174,6 +175,18 @@ static void check_storage(struct mk_inst *i, struct mk_store *st, void *data)
 	(void)i;
 	l->answer = l->kind == LISTENER_ADMIN ? MK_AUTH_YES
 		: l->kind == ACCOUNT ? mk_account_plain(st, l->jid, secret_of(l)) : ask_plugins(l, st);
+}
+
+/* That region does not report its changes, so they count at the next check, within a minute. */
+static void check_region(struct mk_inst *i, struct mk_store *st, void *data)
+{
+	struct http_login *l = data;
+	struct http_who w = { .arena = mk_store_arena(st), .account = l->kind != TOKEN ? l->jid : NULL,
+		.secret = secret_of(l) };
+
+	http_check_in(i, st, l->region, &w);
+	http_asker_fini(&w.asker);
+	l->answer = w.lacks_code ? MK_AUTH_YES : w.known;
 }
 
 static bool is_refusal(enum mk_auth_answer a) { return a == MK_AUTH_NO || a == MK_AUTH_UNKNOWN; }
@@ -209,7 +222,10 @@ static void start_check(struct http_login *l)
 		return;
 	l->is_checking = true;
 	l->answer = MK_AUTH_NO;        /* stays if the plugin stops first       */
-	mk_job(l->inst, check_storage, on_checked, l);
+	if (l->region != 0)
+		mk_region_job(l->inst, check_region, on_checked, l);
+	else
+		mk_job(l->inst, check_storage, on_checked, l);
 }
 
 static void on_checked(struct mk_inst *i, void *data)

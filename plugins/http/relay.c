@@ -236,22 +236,16 @@ static void on_response(struct mk_inst *i, const struct mk_cluster_reply *reply,
 	http_answer(r);
 }
 
-/* The parser has overwritten the line ends of the original. This head is never longer than that was. */
 static struct mk_str request_bytes(const struct mk_http_req *r, int64_t number)
 {
-	const struct http_head *h = &r->head;
-	const char *text = mk_arena_printf(r->arena, "%lld %d %s\n%.*s %.*s HTTP/1.%d\r\n", (long long)number,
-		http_is_encrypted(r), r->route->name, (int)h->method.n, h->method.p, (int)h->target.n,
-		h->target.p, h->minor);
-	char *all = mk_alloc(strlen(text) + r->copy_n + r->body.n + 1), *at = stpcpy(all, text);
+	const char *line = mk_arena_printf(r->arena, "%lld %d %s\n", (long long)number, http_is_encrypted(r),
+		r->route->name);
+	struct mk_str head = http_req_head_to_pass_on(r, "");
+	char *all = mk_alloc(strlen(line) + head.n + r->body.n + 1), *at = stpcpy(all, line);
 
-	for (unsigned k = 0; k < h->fields; k++) {
-		memcpy(at, h->field[k].name.p, h->field[k].name.n);
-		at += h->field[k].name.n;
-		*at++ = ':';
-		at = stpcpy(stpcpy(at, h->field[k].value.p), "\r\n");
-	}
-	at = stpcpy(at, "\r\n");
+	memcpy(at, head.p, head.n);
+	explicit_bzero((char *)head.p, head.n);
+	at += head.n;
 	if (r->body.n != 0)
 		memcpy(at, r->body.p, r->body.n);
 	return (struct mk_str){ all, (size_t)(at - all) + r->body.n };

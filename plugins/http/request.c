@@ -315,6 +315,25 @@ void http_date(char out[32], int64_t wall_ms)
 		(unsigned)tm.tm_min % 100, (unsigned)tm.tm_sec % 100);
 }
 
+/* The parser has overwritten the line ends of the original. Its fields were not shorter than these. */
+struct mk_str http_req_head_to_pass_on(const struct mk_http_req *r, const char *more)
+{
+	const struct http_head *h = &r->head;
+	const char *line = mk_arena_printf(r->arena, "%.*s %.*s HTTP/1.%d\r\n", (int)h->method.n, h->method.p,
+		(int)h->target.n, h->target.p, h->minor);
+	char *all = mk_arena_alloc(r->arena, strlen(line) + r->copy_n + strlen(more) + 1);
+	char *at = stpcpy(all, line);
+
+	for (unsigned k = 0; k < h->fields; k++) {
+		memcpy(at, h->field[k].name.p, h->field[k].name.n);
+		at += h->field[k].name.n;
+		*at++ = ':';
+		at = stpcpy(stpcpy(at, h->field[k].value.p), "\r\n");
+	}
+	at = stpcpy(stpcpy(at, more), "\r\n");
+	return (struct mk_str){ all, (size_t)(at - all) };
+}
+
 static bool is_bodiless(const struct mk_http_req *r)
 {
 	return r->status == 204 || r->status == 304 || r->status < 200;

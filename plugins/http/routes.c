@@ -32,6 +32,7 @@ static bool nth(const struct mk_http_routes *v, uint32_t i, struct mk_http_route
 struct search {
 	const struct settings *conf;
 	struct mk_http_req *req;
+	const char *only;              /* the route that another region's listener has admitted, or NULL */
 	uint32_t methods;              /* of all routes of this path            */
 	size_t found;                  /* length of the path of the best one; 0: none */
 	uint32_t flags;                /* that a route must have                */
@@ -60,7 +61,8 @@ static bool look(struct mk_inst *giver, const void *fns, void *arg)
 	for (uint32_t i = 0; i < v->n; i++) {
 		struct mk_http_route r;
 		if (!nth(v, i, &r) || (r.flags & x->flags) != x->flags ||
-		    !fits(r.path, x->req->path) || !is_enabled(x->conf, &r))
+		    !fits(r.path, x->req->path) ||
+		    !(x->only != NULL ? mk_streq(r.name, x->only) : is_enabled(x->conf, &r)))
 			continue;
 		x->methods |= all_methods(r.methods);
 		/* "/api/messages" says more than "/api/". */
@@ -131,7 +133,7 @@ static void find(struct mk_inst *i, struct search *x)
 
 int http_route(struct mk_inst *i, const struct settings *s, struct mk_http_req *r)
 {
-	struct search x = { .conf = s, .req = r };
+	struct search x = { .conf = s, .req = r, .only = mk_link_carried_note(http_conn_link(r->conn)) };
 
 	if (r->head.form == HTTP_AUTHORITY)
 		return 501;            /* we are no proxy                       */

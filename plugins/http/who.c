@@ -26,27 +26,50 @@ static bool same_secret(struct mk_str a, const char *b)
 
 /* ---- tokens ------------------------------------------------------------------------- */
 
-struct search { struct mk_http_req *req; struct mk_store *st; enum mk_auth_answer answer; };
+struct search { struct http_who *who; struct mk_store *st; enum mk_auth_answer answer; };
 
 static bool ask_giver(struct mk_inst *giver, const void *fns, void *arg)
 {
 	const struct mk_bearer_svc *b = fns;
 	struct search *x = arg;
-	struct mk_http_req *r = x->req;
+	struct http_who *w = x->who;
 
-	x->answer = x->st != NULL ? b->check(giver, x->st, r->arena, r->secret, &r->asker)
-		: b->known(giver, r->arena, r->secret, &r->asker);
+	x->answer = x->st != NULL ? b->check(giver, x->st, w->arena, w->secret, &w->asker)
+		: b->known(giver, w->arena, w->secret, &w->asker);
 	return x->answer == MK_AUTH_UNKNOWN;
 }
 
-static enum mk_auth_answer look_for_token(struct mk_inst *i, struct mk_http_req *r, struct mk_store *st)
+/* st is NULL on a worker. */
+static enum mk_auth_answer look_for_token(struct mk_inst *i, struct http_who *w, struct mk_store *st)
 {
-	struct search x = { r, st, MK_AUTH_UNKNOWN };
+	struct search x = { w, st, MK_AUTH_UNKNOWN };
 
 	mk_service_each(i, MK_STR_NONE, "bearer", 1, ask_giver, &x);
-	if (x.answer == MK_AUTH_YES && r->asker.account != NULL)
-		r->account = mk_jid_ref(r->asker.account);
 	return x.answer;
+}
+
+static void take_result(struct mk_http_req *r, const struct http_who *w)
+{
+	r->known = w->known;
+	r->is_domains = w->is_domains;
+	r->lacks_code = w->lacks_code;
+	r->lacks_account = w->lacks_account;
+	if (w->grant != NULL)
+		http_functions.set(r, "Meerkat-Grant", w->grant);
+	if (!r->is_bearer)
+		return;
+	r->asker = w->asker;
+	if (r->known == MK_AUTH_YES && r->asker.account != NULL)
+		r->account = mk_jid_ref(r->asker.account);
+}
+
+static enum mk_auth_answer look_for_known_token(struct mk_inst *i, struct mk_http_req *r)
+{
+	struct http_who w = { .arena = r->arena, .secret = r->secret };
+
+	w.known = look_for_token(i, &w, NULL);
+	take_result(r, &w);
+	return w.known;
 }
 
 /* ---- passwords ---------------------------------------------------------------------- */
@@ -99,8 +122,8 @@ static enum mk_auth_answer look_for_account(struct mk_inst *i, struct mk_http_re
 	if (mk_logins_are_refused())
 		return MK_AUTH_LATER;
 	/* Who administers something may need a code, and storage knows. */
-	return mk_account_plain_cached(r->account, r->secret) == 1 && !administers(i, r->account)
-		? MK_AUTH_YES : MK_AUTH_ELSEWHERE;
+	return mk_account_plain_cached(r->account, r->secret) == 1 && !administers(i, r->account) &&
+		!mk_region_is_remote(r->account) ? MK_AUTH_YES : MK_AUTH_ELSEWHERE;
 }
 
 /* The administrator's second factor: a code, or what an answer to a request with one has granted. */
@@ -124,25 +147,22 @@ static bool ask_for_code(struct mk_inst *giver, const void *fns, void *arg)
 {
 	const struct mk_administrators_svc *a = fns;
 	struct search *x = arg;
-	const char *grant = NULL;
+	struct http_who *w = x->who;
 
 	if (a->size <= offsetof(struct mk_administrators_svc, code) || a->code == NULL)
 		return true;
-	x->answer = a->code(giver, x->st, x->req->arena, x->req->account,
-		http_functions.header(x->req, "Meerkat-Code"), &grant);
-	if (grant != NULL)
-		http_functions.set(x->req, "Meerkat-Grant", grant);
+	x->answer = a->code(giver, x->st, w->arena, w->account, w->code, &w->grant);
 	return x->answer == MK_AUTH_YES;
 }
 
 /* The same of who administers something else than a listener. In a job. */
-static enum mk_auth_answer look_for_code_of(struct mk_inst *i, struct mk_http_req *r, struct mk_store *st)
+static enum mk_auth_answer look_for_code_of(struct mk_inst *i, struct http_who *w, struct mk_store *st)
 {
-	struct search x = { r, st, MK_AUTH_YES };
+	struct search x = { w, st, MK_AUTH_YES };
 
-	mk_service_each(i, mk_jid_domain(r->account), "administrators", 1, ask_for_code, &x);
-	r->lacks_code = x.answer == MK_AUTH_UNKNOWN;
-	return r->lacks_code ? MK_AUTH_NO : x.answer;
+	mk_service_each(i, mk_jid_domain(w->account), "administrators", 1, ask_for_code, &x);
+	w->lacks_code = x.answer == MK_AUTH_UNKNOWN;
+	return w->lacks_code ? MK_AUTH_NO : x.answer;
 }
 
 static enum mk_auth_answer look(struct mk_inst *i, struct mk_http_req *r, const char *given)
@@ -155,7 +175,7 @@ static enum mk_auth_answer look(struct mk_inst *i, struct mk_http_req *r, const 
 	if (strncasecmp(given, "Bearer ", 7) == 0) {
 		r->is_bearer = true;
 		r->secret = mk_strz(mk_arena_strdup(r->arena, given + 7));
-		return mk_logins_are_refused() ? MK_AUTH_LATER : look_for_token(i, r, NULL);
+		return mk_logins_are_refused() ? MK_AUTH_LATER : look_for_known_token(i, r);
 	}
 	if (strncasecmp(given, "Basic ", 6) != 0 || !read_basic(r, given + 6, &user))
 		return MK_AUTH_NO;
@@ -180,44 +200,80 @@ static bool ask_domain(struct mk_inst *giver, const void *fns, void *arg)
 	struct search *x = arg;
 
 	if (a->size > offsetof(struct mk_administrators_svc, password) && a->password != NULL)
-		x->answer = a->password(giver, x->st, x->req->account, x->req->secret);
+		x->answer = a->password(giver, x->st, x->who->account, x->who->secret);
 	return x->answer == MK_AUTH_UNKNOWN;
 }
 
 /* Who has no account may have the password of a domain. */
-static bool is_domain_password(struct mk_inst *i, struct mk_http_req *r, struct mk_store *st)
+static bool is_domain_password(struct mk_inst *i, struct http_who *w, struct mk_store *st)
 {
-	struct search x = { r, st, MK_AUTH_UNKNOWN };
+	struct search x = { w, st, MK_AUTH_UNKNOWN };
 
-	mk_service_each(i, mk_jid_domain(r->account), "administrators", 1, ask_domain, &x);
+	mk_service_each(i, mk_jid_domain(w->account), "administrators", 1, ask_domain, &x);
 	return x.answer == MK_AUTH_YES;
 }
 
-static enum mk_auth_answer check_password(struct mk_store *st, struct mk_http_req *r)
+static enum mk_auth_answer check_password(struct mk_store *st, struct http_who *w)
 {
-	enum mk_auth_answer a = mk_account_plain(st, r->account, r->secret);
+	enum mk_auth_answer a = mk_account_plain(st, w->account, w->secret);
 
-	r->lacks_account = a == MK_AUTH_UNKNOWN;
-	return r->lacks_account ? MK_AUTH_NO : a;      /* like a wrong password (S-08) */
+	w->lacks_account = a == MK_AUTH_UNKNOWN;
+	return w->lacks_account ? MK_AUTH_NO : a;      /* like a wrong password (S-08) */
 }
 
-/* In a job. */
+void http_check_here(struct mk_inst *i, struct mk_store *st, struct http_who *w)
+{
+	if (w->account == NULL)
+		w->known = look_for_token(i, w, st);
+	else if ((w->is_domains = is_domain_password(i, w, st)))
+		w->known = MK_AUTH_YES;
+	else if (mk_region_is_remote(w->account))
+		w->known = MK_AUTH_UNKNOWN;
+	else
+		w->known = mk_account_plain_cached(w->account, w->secret) == 1 ? MK_AUTH_YES
+			: check_password(st, w);
+	if (w->known == MK_AUTH_YES && w->account != NULL && (w->is_domains || w->needs_code))
+		w->known = look_for_code_of(i, w, st);
+}
+
+static struct http_who who_of(struct mk_inst *i, struct mk_http_req *r)
+{
+	struct http_who w = { .arena = r->arena, .secret = r->secret };
+
+	if (!r->is_bearer) {
+		w.account = r->account;
+		w.code = http_functions.header(r, "Meerkat-Code");
+		w.needs_code = administers(i, r->account);
+	}
+	return w;
+}
+
 static void ask_storage(struct mk_inst *i, struct mk_store *st, void *data)
 {
 	struct mk_http_req *r = data;
+	struct http_who w = who_of(i, r);
 
-	if (r->is_bearer)
-		r->known = look_for_token(i, r, st);
-	else if ((r->is_domains = is_domain_password(i, r, st)) ||
-	    mk_account_plain_cached(r->account, r->secret) == 1)
-		r->known = MK_AUTH_YES;
-	else
-		r->known = check_password(st, r);
-	if (r->known == MK_AUTH_YES && !r->is_bearer && (r->is_domains || administers(i, r->account)))
-		r->known = look_for_code_of(i, r, st);
+	http_check_here(i, st, &w);
+	take_result(r, &w);
 }
 
-static void asked_storage(struct mk_inst *i, void *data)
+static void ask_regions(struct mk_inst *i, struct mk_store *st, void *data)
+{
+	struct mk_http_req *r = data;
+	struct http_who w = who_of(i, r);
+
+	if (r->is_bearer) {
+		r->region = http_find_token(i, st, &w);
+	} else {
+		/* A code works once. If the home serves the request, it checks the code then. */
+		w.needs_code &= !(r->route->flags & MK_HTTP_AT_HOME);
+		r->region = mk_region_of(r->account);
+		http_check_in(i, st, r->region, &w);
+	}
+	take_result(r, &w);
+}
+
+static void asked(struct mk_inst *i, void *data)
 {
 	struct mk_http_req *r = data;
 
@@ -225,6 +281,18 @@ static void asked_storage(struct mk_inst *i, void *data)
 	if (r->known == MK_AUTH_ELSEWHERE)     /* i stops                               */
 		r->known = MK_AUTH_LATER;
 	http_known(r);
+}
+
+static void asked_storage(struct mk_inst *i, void *data)
+{
+	struct mk_http_req *r = data;
+
+	if (r->known != MK_AUTH_UNKNOWN || mk_region_others() == 0) {
+		asked(i, r);
+		return;
+	}
+	r->known = MK_AUTH_ELSEWHERE;
+	mk_region_job(i, ask_regions, asked, r);
 }
 
 void http_ask_storage(struct mk_inst *i, struct mk_http_req *r) { mk_job(i, ask_storage, asked_storage, r); }
@@ -353,13 +421,19 @@ int http_authorize(struct mk_inst *i, const struct settings *s, struct mk_http_r
 	return !is_for_admin || is_whole_admin(r) ? 0 : 403;
 }
 
-void http_forget_who(struct mk_http_req *r)
+void http_asker_fini(struct mk_cmd_asker *asker)
 {
-	struct mk_jid *domain = (struct mk_jid *)(uintptr_t)r->asker.domain;
-	struct mk_jid *account = (struct mk_jid *)(uintptr_t)r->asker.account;
+	struct mk_jid *domain = (struct mk_jid *)(uintptr_t)asker->domain;
+	struct mk_jid *account = (struct mk_jid *)(uintptr_t)asker->account;
 
 	mk_jid_unref(&domain);
 	mk_jid_unref(&account);
+	asker->domain = asker->account = NULL;
+}
+
+void http_forget_who(struct mk_http_req *r)
+{
+	http_asker_fini(&r->asker);
 	mk_jid_unref(&r->account);
 	if (r->secret.n != 0)
 		explicit_bzero((char *)(uintptr_t)r->secret.p, r->secret.n);

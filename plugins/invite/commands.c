@@ -1,6 +1,7 @@
 /*
  * invite/commands.c - invitations by clients' menus (XEP-0401) and by meerkatctl
  */
+#include <meerkat/carry.h>
 #include <meerkat/rights.h>
 #include <meerkat/svc/adhoc.h>
 #include <meerkat/svc/invites.h>
@@ -206,9 +207,13 @@ static int run_create(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		.uses = mk_cmd_arg_int(c, "uses", 1), .flags = INVITE_ACCOUNT,
 		.expires = days == 0 ? 0 : days > 0 ? mk_wall_ms() + days * DAY_MS : expiry(i) };
 	struct answer w = { i, c, mk_store_arena(st) };
-	int r = read_inviter(c, st, &v);
+	const struct mk_jid *inviter = mk_cmd_arg_jid(c, "inviter");
+	int r;
 
-	if (r < 0)
+	/* The account will be made in the region that has the invitation. */
+	if (mk_cmd_pass_on(c, st, inviter != NULL ? inviter : mk_cmd_arg_jid(c, "domain")))
+		return 0;
+	if ((r = read_inviter(c, st, &v)) < 0)
 		return r;
 	if (v.uses < 1 || v.uses > 1000000 || days > 36500 || (name != NULL && v.uses != 1))
 		return mk_cmd_fail(c, -MK_EINVAL, "%s", name != NULL && v.uses > 1
@@ -269,7 +274,7 @@ static const struct mk_command command_create = { .size = sizeof command_create,
 	.name = "invite create",
 	.rest = "POST /domains/{domain}/invitations", .who = MK_CMD_FOR_DOMAIN,
 	.doc = "Makes an invitation with which people can make an account.",
-	.args = create_args, .run = run_create };
+	.args = create_args, .run = run_create, .place = MK_CMD_THIS_REGION };
 static const struct mk_command command_list = { .size = sizeof command_list, .name = "invite list",
 	.rest = "GET /domains/{domain}/invitations", .who = MK_CMD_FOR_DOMAIN,
 	.doc = "Lists the invitations of a domain.", .args = list_args, .run = run_list };

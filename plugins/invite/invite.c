@@ -38,6 +38,14 @@ static int check_token(struct mk_inst *i, struct mk_store *st, struct mk_str dom
 	return r < 0 ? r : invite_is_valid(&v) && (v.flags & INVITE_ACCOUNT) ? 0 : -MK_ENOENT;
 }
 
+static int locate(struct mk_inst *i, struct mk_store *st, struct mk_str domain, const char *token)
+{
+	struct invite v;
+	int region = invite_find_elsewhere(i, st, domain, token, &v);
+
+	return region < 0 || (v.flags & INVITE_ACCOUNT) ? region : -MK_ENOENT;
+}
+
 static int take(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, const char *token)
 {
 	struct invite v;
@@ -103,7 +111,7 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 
 static int start(struct mk_inst *i)
 {
-	static const struct mk_invites_svc service = { sizeof service, check_token, take, taken };
+	static const struct mk_invites_svc service = { sizeof service, check_token, take, taken, locate };
 	int r = mk_service_offer(i, "invites", 1, &service);
 
 	if (r >= 0)
@@ -112,6 +120,8 @@ static int start(struct mk_inst *i)
 		r = invite_start(i);
 	if (r >= 0)
 		r = contacts_start(i);
+	if (r >= 0)
+		r = regions_start(i);
 	if (r >= 0)
 		r = commands_start(i);
 	return r < 0 ? r : page_start(i);

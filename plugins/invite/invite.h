@@ -5,6 +5,7 @@
  * contacts.c   makes contacts of those who were invited
  * commands.c   invitations by clients' menus and by meerkatctl
  * page.c       the page that a browser shows
+ * regions.c    invitations that were made in another region
  * invite.c     the service for who makes accounts, and the plugin
  */
 #ifndef INVITE_H
@@ -71,6 +72,14 @@ const char *invite_page_url(const struct mk_inst *i, struct mk_arena *a, const s
 void contacts_make(struct mk_inst *i, struct mk_store *st, const struct mk_jid *a,
 	const struct mk_jid *b);
 int contacts_start(struct mk_inst *i);
+
+/* ---- regions.c --------------------------------------------------------------------------------- */
+
+/* In a mk_region_job: the region that has this valid invitation, -MK_ENOENT or -MK_EAGAIN. *out lacks uses
+ * and expires. */
+int invite_find_elsewhere(struct mk_inst *i, struct mk_store *st, struct mk_str domain, const char *token,
+	struct invite *out);
+int regions_start(struct mk_inst *i);
 
 /* ---- commands.c, page.c -------------------------------------------------------------------------- */
 

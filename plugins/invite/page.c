@@ -3,6 +3,8 @@
  *
  * It needs no script, and sends the browser nowhere by itself: the token is in its address.
  */
+#include <meerkat/carry.h>
+#include <meerkat/fair.h>
 #include <meerkat/svc/http.h>
 
 #include "invite.h"
@@ -72,18 +74,9 @@ static void show(const struct mk_http *h, struct mk_http_req *r, const struct in
 	add(h, r, ". Come back to this page afterwards.</p>\n");
 }
 
-static void on_page(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r,
-	struct mk_store *st)
+/* err: 0 if v is a valid invitation. */
+static void write_page(const struct mk_http *h, struct mk_http_req *r, int err, const struct invite *v)
 {
-	/* TOKEN at the domain itself, or DOMAIN/TOKEN at any host. */
-	const char *rest = h->path(r) + strlen(PATH), *slash = strchr(rest, '/');
-	const char *token = slash != NULL ? slash + 1 : rest;
-	struct mk_str domain = slash != NULL ? (struct mk_str){ rest, (size_t)(slash - rest) }
-	                                     : mk_strz(h->host(r));
-	struct invite v;
-	int err = strlen(token) < INVITE_TOKEN ? invite_read(st, domain, token, &v) : -MK_ENOENT;
-
-	(void)i;
 	h->set(r, "Content-Type", "text/html; charset=utf-8");
 	h->set(r, "Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'; "
 		"frame-ancestors 'none'; form-action 'none'; base-uri 'none'");
@@ -91,9 +84,9 @@ static void on_page(struct mk_inst *i, const struct mk_http *h, struct mk_http_r
 	h->set(r, "X-Content-Type-Options", "nosniff");
 	h->set(r, "Cache-Control", "no-store");
 	add(h, r, head);
-	if (err == 0 && invite_is_valid(&v)) {
-		show(h, r, &v);
-	} else if (err == 0 || err == -MK_ENOENT) {
+	if (err == 0) {
+		show(h, r, v);
+	} else if (err == -MK_ENOENT) {
 		h->status(r, 404);
 		add(h, r, "<h1>This invitation is not valid</h1>\n"
 			"<p>It was used, or its time is over. Ask for a new one.</p>\n");
@@ -104,10 +97,58 @@ static void on_page(struct mk_inst *i, const struct mk_http *h, struct mk_http_r
 	add(h, r, "</body></html>\n");
 }
 
+/* In the request's arena. */
+struct visit {
+	const struct mk_http *http;
+	struct mk_http_req *req;
+	struct mk_str domain;
+	const char *token;
+	bool is_written;
+};
+
+static void look_up(struct mk_inst *i, struct mk_store *st, void *data)
+{
+	struct visit *x = data;
+	struct invite v;
+	int err = strlen(x->token) < INVITE_TOKEN ? invite_read(st, x->domain, x->token, &v) : -MK_ENOENT;
+
+	if (err == -MK_ENOENT)
+		err = invite_find_elsewhere(i, st, x->domain, x->token, &v);
+	else if (err == 0 && !invite_is_valid(&v))
+		err = -MK_ENOENT;
+	write_page(x->http, x->req, err < 0 ? err : 0, &v);
+	x->is_written = true;
+}
+
+static void looked_up(struct mk_inst *i, void *data)
+{
+	const struct visit *x = data;
+
+	(void)i;
+	if (!x->is_written)
+		write_page(x->http, x->req, -MK_ECLOSED, NULL);
+	x->http->answer(x->req);
+}
+
+static void on_page(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
+{
+	/* TOKEN at the domain itself, or DOMAIN/TOKEN at any host. */
+	const char *rest = h->path(r) + strlen(PATH), *slash = strchr(rest, '/');
+	struct visit *x = mk_arena_alloc(h->arena(r), sizeof *x);
+
+	*x = (struct visit){ .http = h, .req = r, .token = slash != NULL ? slash + 1 : rest,
+		.domain = slash != NULL ? (struct mk_str){ rest, (size_t)(slash - rest) }
+			: mk_strz(h->host(r)) };
+	if (mk_region_others() != 0)
+		mk_region_job(i, look_up, looked_up, x);
+	else
+		mk_job_for(i, NULL, look_up, looked_up, x);
+}
+
 int page_start(struct mk_inst *i)
 {
 	static const struct mk_http_route v[] = { { .methods = MK_HTTP_GET, .name = "invite", .path = PATH,
-		.flags = MK_HTTP_DOMAIN_IN_PATH, .auth = MK_HTTP_OPEN, .stored_fn = on_page } };
+		.flags = MK_HTTP_DOMAIN_IN_PATH, .auth = MK_HTTP_OPEN, .fn = on_page } };
 	static const struct mk_http_routes routes = MK_HTTP_ROUTES(v);
 
 	return mk_service_offer(i, "http-routes", 1, &routes);

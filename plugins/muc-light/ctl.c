@@ -6,6 +6,8 @@
  */
 #include "light.h"
 
+#include <meerkat/carry.h>
+
 enum { LIST = 100, LIST_MOST = 10000 };
 
 /* ---- changes from a job ------------------------------------------------------------------- */
@@ -88,11 +90,12 @@ const struct mk_removal_svc light_removal = { sizeof light_removal, account_remo
 
 /* ---- commands ------------------------------------------------------------------------------ */
 
-#define COMMAND(id, words, route, text, arg_list)                              \
+#define COMMAND(...) COMMAND_AT(MK_CMD_HOME, __VA_ARGS__)
+#define COMMAND_AT(where, id, words, route, text, arg_list)                    \
 	static int run_##id(struct mk_inst *, struct mk_cmd *, struct mk_store *); \
 	static const struct mk_command command_##id = { .size = sizeof(struct mk_command), \
 		.name = (words), .rest = (route), .doc = (text), .args = (arg_list), \
-		.run = run_##id, .who = MK_CMD_FOR_DOMAIN };                               \
+		.run = run_##id, .who = MK_CMD_FOR_DOMAIN, .place = (where) };             \
 	static int run_##id(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 #define ROOM_ARG { "room", MK_ARG_JID, false, "the room's address" }
@@ -182,7 +185,7 @@ static const struct mk_arg list_args[] = {
 	{ "user", MK_ARG_JID, true, "only rooms of this user" },
 	{ "after", MK_ARG_JID, true, "begin after this room" },
 	{ "limit", MK_ARG_INT, true, "the largest number of rooms (100)" }, { 0 } };
-COMMAND(list, "muc-light list", "GET /domains/{domain}/light-rooms",
+COMMAND_AT(MK_CMD_THIS_REGION, list, "muc-light list", "GET /domains/{domain}/light-rooms",
 	"Lists the rooms of a domain, or of a user.", list_args)
 {
 	const struct light_conf *conf = mk_inst_conf(i);
@@ -201,6 +204,10 @@ COMMAND(list, "muc-light list", "GET /domains/{domain}/light-rooms",
 	if (mk_domain_type(domain) == NULL ||
 	    mk_claim_address(conf->host, mk_jid_domain(domain), &service) < 0)
 		return mk_cmd_fail(c, -MK_ENOENT, "this server does not serve %s", mk_jid_full(domain));
+	if (mk_cmd_pass_on(c, st, service)) {
+		mk_jid_unref(&service);
+		return 0;
+	}
 	err = user != NULL ? rooms_of(st, service, user, &rooms, &n)
 		: rooms_all(st, service, from, (uint32_t)most, &rooms, &n);
 	if (err == 0 && user == NULL && n == most)

@@ -9,6 +9,9 @@
  */
 #include "admin.h"
 
+#include <meerkat/region.h>
+#include <meerkat/carry.h>
+
 #include <pthread.h>
 #include <stdio.h>
 #include <time.h>
@@ -115,10 +118,10 @@ static void begin(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *r
 	}
 	mk_elem_adopt(mk_stanza_root(s), payload);
 	/* The service is on every node, and asks the others itself. */
-	mk_cluster_ask(i, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg), .version = 1,
-		.name = OPERATOR, .node = mk_jid_local(room).n != 0 ? MK_CLUSTER_HOME : MK_CLUSTER_HERE,
-		.about = room,
-		.bytes = mk_stanza_write(mk_turn_arena(), s) }, ASK_MS * 3 / 2, answered, c);
+	const struct mk_cluster_msg m = { .size = sizeof m, .version = 1, .name = OPERATOR,
+		.node = mk_jid_local(room).n != 0 ? MK_CLUSTER_HOME : MK_CLUSTER_HERE, .about = room,
+		.bytes = mk_stanza_write(mk_turn_arena(), s) };
+	(m.node == MK_CLUSTER_HOME ? mk_region_ask : mk_cluster_ask)(i, &m, ASK_MS * 3 / 2, answered, c);
 	mk_stanza_unref(&s);
 }
 
@@ -333,11 +336,12 @@ static struct mk_elem *question(struct mk_store *st, const char *name)
 
 /* ---- the commands ------------------------------------------------------------------------ */
 
-#define COMMAND(id, words, route, text, arg_list)                              \
+#define COMMAND(...) COMMAND_AT(MK_CMD_HOME, __VA_ARGS__)
+#define COMMAND_AT(where, id, words, route, text, arg_list)                    \
 	static int run_##id(struct mk_inst *, struct mk_cmd *, struct mk_store *); \
 	static const struct mk_command command_##id = { .size = sizeof(struct mk_command), \
 		.name = words, .rest = (route), .doc = text, .args = arg_list, .run = run_##id, \
-		.who = MK_CMD_FOR_DOMAIN };                                                \
+		.who = MK_CMD_FOR_DOMAIN, .place = (where) };                              \
 	static int run_##id(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 #define ROOM_ARG { "room", MK_ARG_JID, false, "the room's address" }
@@ -383,7 +387,7 @@ static const struct mk_arg list_args[] = {
 	{ "domain", MK_ARG_DOMAIN, false, "the domain whose rooms these are" },
 	{ "after", MK_ARG_JID, true, "begin after this room" },
 	{ "limit", MK_ARG_INT, true, "the largest number of rooms (100)" }, { 0 } };
-COMMAND(list, "muc list", "GET /domains/{domain}/rooms",
+COMMAND_AT(MK_CMD_THIS_REGION, list, "muc list", "GET /domains/{domain}/rooms",
 	"Lists the rooms of a domain, hidden ones too.", list_args)
 {
 	const struct mk_jid *domain = mk_cmd_arg_jid(c, "domain"), *after = mk_cmd_arg_jid(c, "after");
@@ -400,6 +404,10 @@ COMMAND(list, "muc list", "GET /domains/{domain}/rooms",
 		mk_jid_domain(domain), &service);
 	if (err < 0)
 		return mk_cmd_fail(c, err, "%s has no rooms", mk_jid_full(domain));
+	if (mk_cmd_pass_on(c, st, service)) {
+		mk_jid_unref(&service);
+		return 0;
+	}
 	for (; err == 0 && n == PAGE && most >= 0; most -= n) {
 		n = list_page(i, c, st, service, most < PAGE ? most + 1 : PAGE, most, &last, &missing);
 		err = n < 0 ? n : 0;

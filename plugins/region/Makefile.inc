@@ -16,6 +16,8 @@ modules_region_so_SOURCES += plugins/region/changes.c plugins/region/changes.h p
 	plugins/region/homes.h plugins/region/last_serial.c plugins/region/last_serial.h \
 	plugins/region/locate.c plugins/region/locate.h plugins/region/place.c plugins/region/place.h
 
+modules_region_so_SOURCES += plugins/region/carry.c plugins/region/carry.h
+
 modules_region_so_CPPFLAGS = $(PLUGIN_CPPFLAGS) -D_GNU_SOURCE
 modules_region_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_region_so_LDFLAGS = $(PLUGIN_LINK)

@@ -8,6 +8,7 @@
 
 struct region_conf {
 	int64_t timeout;               /* ms */
+	const char *redirect;
 };
 extern const struct mk_conf_schema region_schema;
 
@@ -16,6 +17,7 @@ static inline const struct region_conf *region_conf(void) { return mk_inst_conf(
 
 enum {
 	METRIC_REFUSED,
+	METRIC_CARRIED,
 };
 extern const struct mk_metric *const region_metrics[];
 

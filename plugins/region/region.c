@@ -4,6 +4,7 @@
 #include "region.h"
 
 #include "changes.h"
+#include "carry.h"
 #include "conf.h"
 #include "conn.h"
 #include "directory.h"
@@ -45,6 +46,8 @@ static int start(struct mk_inst *i)
 	place_start();
 	if (r == 0)
 		r = directory_start(i);
+	if (r == 0)
+		r = carry_start(i);
 	if (r == 0)
 		r = locate_start(i);
 	if (r < 0)

@@ -5,6 +5,7 @@
  */
 #include "invited.h"
 
+#include <meerkat/carry.h>
 #include <meerkat/svc/invites.h>
 
 #include "answer.h"
@@ -27,7 +28,7 @@ const char *invited_token(const struct mk_stream *st) { return mk_stream_noted(s
 
 /* ---- showing a token ---------------------------------------------------------------------------- */
 
-struct showing { struct mk_stream *stream; char *id, *token, *domain; int err; };
+struct showing { struct mk_stream *stream; char *id, *token, *domain; int err; unsigned region; };
 
 static void show_work(struct mk_inst *i, struct mk_store *st, void *data)
 {
@@ -39,12 +40,39 @@ static void show_work(struct mk_inst *i, struct mk_store *st, void *data)
 		s->err = svc->check(inst, st, mk_strz(s->domain), s->token);
 }
 
+static void locate_work(struct mk_inst *i, struct mk_store *st, void *data)
+{
+	struct showing *s = data;
+	struct mk_inst *inst;
+	const struct mk_invites_svc *svc = service(i, &inst);
+	int r = svc != NULL && svc->size > offsetof(struct mk_invites_svc, locate)
+		? svc->locate(inst, st, mk_strz(s->domain), s->token) : -MK_ENOENT;
+
+	if (r > 0)
+		s->region = (unsigned)r;
+	else
+		s->err = r;
+}
+
+/* The account is made in the region that has the invitation. */
+static void show_in_region(const struct showing *s)
+{
+	struct mk_elem *iq = mk_elem_new(mk_turn_arena(), "iq", "jabber:client");
+
+	mk_elem_set(iq, "type", "set");
+	mk_elem_set(iq, "id", s->id);
+	mk_elem_set(mk_elem_add(iq, "preauth", "urn:xmpp:pars:0"), "token", s->token);
+	mk_stream_carry_request(s->stream, s->region, iq);
+}
+
 static void show_done(struct mk_inst *i, void *data)
 {
 	struct showing *s = data;
 
 	(void)i;
-	if (mk_stream_is_open(s->stream)) {
+	if (mk_stream_is_open(s->stream) && s->region != 0) {
+		show_in_region(s);
+	} else if (mk_stream_is_open(s->stream)) {
 		if (s->err == 0)
 			mk_stream_note(s->stream, NOTE, s->token);
 		answer(s->stream, s->id, s->err == 0 ? 0 : s->err == -MK_ENOENT ? MK_ERR_ITEM_NOT_FOUND
@@ -56,6 +84,16 @@ static void show_done(struct mk_inst *i, void *data)
 	mk_free(s->token);
 	mk_free(s->domain);
 	mk_free(s);
+}
+
+static void checked(struct mk_inst *i, void *data)
+{
+	struct showing *s = data;
+
+	if (s->err == -MK_ENOENT && mk_region_others() != 0)
+		mk_region_job(i, locate_work, show_done, s);
+	else
+		show_done(i, s);
 }
 
 void invited_show(struct mk_inst *i, struct mk_stream *st, const char *id, const struct mk_elem *preauth)
@@ -75,7 +113,7 @@ void invited_show(struct mk_inst *i, struct mk_stream *st, const char *id, const
 	s->domain = mk_strndup(domain.p, domain.n);
 	s->err = -MK_EAGAIN;
 	mk_stream_hold(st);
-	mk_job(i, show_work, show_done, s);
+	mk_job(i, show_work, checked, s);
 }
 
 /* ---- using it ------------------------------------------------------------------------------------- */

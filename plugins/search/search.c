@@ -4,12 +4,10 @@
  * A service at an address of its own. It takes simple queries and data forms, and gives pages
  * (XEP-0059). Questions run in jobs; nothing is kept.
  */
-#include <meerkat/plugin.h>
-#include <meerkat/svc/vcard.h>
+#include "people.h"
 
 #define NS "jabber:iq:search"
-
-#define COUNT_MAX 10000                /* people; of more the number is not told */
+#define PARTIAL "Some people can't be found now, because their region of this server can't be reached."
 
 struct search_conf { const char *host, *name; int64_t matches; };
 
@@ -61,11 +59,16 @@ static enum mk_verdict on_get(struct mk_inst *i, struct mk_iq_req *r)
 
 /* ---- searching -------------------------------------------------------------------------------- */
 
-struct page { struct mk_iq_req *r; struct mk_elem **person; const char **id; uint32_t n; bool is_form; };
+struct page {
+	struct mk_iq_req *r;
+	struct mk_elem **person;
+	const char **id;
+	uint32_t n;
+	bool is_form, is_partial;
+};
 
-static void add(void *arg, const struct mk_vcard_person *p)
+static void add(struct page *page, const struct mk_vcard_person *p)
 {
-	struct page *page = arg;
 	struct mk_str user = p->field[MK_VCARD_USER];
 	struct mk_elem *item = mk_elem_new(mk_iq_arena(page->r), "item",
 		page->is_form ? MK_NS_FORM : NS);
@@ -99,7 +102,7 @@ static void read_query(const struct mk_elem *query, const struct mk_elem *form, 
 static void write_answer(struct mk_iq_req *r, const struct page *p, const struct mk_rsm *rsm, bool more)
 {
 	struct mk_elem *q = mk_elem_new(mk_iq_arena(r), "query", NS), *x = q;
-	bool is_all = !more && rsm->after.n == 0 && rsm->before.n == 0;
+	bool is_all = !more && !p->is_partial && rsm->after.n == 0 && rsm->before.n == 0;
 
 	if (rsm->max == 0) {
 		/* XEP-0059 2.6: how many there are. */
@@ -108,6 +111,8 @@ static void write_answer(struct mk_iq_req *r, const struct page *p, const struct
 		return;
 	}
 
+	if (p->is_partial)
+		mk_elem_add_text(q, "instructions", NULL, MK_STR(PARTIAL));
 	if (p->is_form) {
 		x = mk_form_add(q, "result", NS);
 		struct mk_elem *reported = mk_elem_add(x, "reported", NULL);
@@ -135,33 +140,36 @@ static int search(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	struct mk_vcard_search s = { .size = sizeof s, .limit = (uint32_t)c->matches,
 		.asker = mk_iq_from(r) };
 	struct page p = { .r = r, .is_form = form != NULL };
-	struct mk_inst *vi;
-	const struct mk_vcard_svc *svc = mk_service_get(i, "vcard", 1, &vi);
 	uint16_t error = mk_rsm_read(query, &rsm);
-	bool more = false;
+	struct people found;
 	int err;
 
 	if (error != 0 || rsm.index >= 0) {
 		mk_iq_error(r, error != 0 ? error : MK_ERR_FEATURE_NOT_IMPLEMENTED, NULL);
 		return 0;
 	}
-	if (svc == NULL)
-		return -MK_ECLOSED;
 	if (rsm.max >= 0 && rsm.max < c->matches)
-		s.limit = rsm.max != 0 ? (uint32_t)rsm.max : COUNT_MAX;
+		s.limit = rsm.max != 0 ? (uint32_t)rsm.max : PEOPLE_MAX;
 	s.after = rsm.after;
 	s.before = rsm.before;
 	s.backward = rsm.backward;
-	p.person = mk_arena_alloc(mk_iq_arena(r), (s.limit + 1) * sizeof *p.person);
-	p.id = mk_arena_alloc(mk_iq_arena(r), (s.limit + 1) * sizeof *p.id);
 	read_query(query, form, &s);
-	err = svc->search(vi, st, mk_claim_domain(mk_iq_to(r)), &s, add, &p, &more);
-	/* Nobody gets the list of all users. */
-	if (err < 0 && err != -MK_EINVAL)
+	err = people_find(i, st, mk_claim_domain(mk_iq_to(r)), &s, &found);
+	if (err < 0)
 		return err;
+	/* "Nobody" would be wrong. */
+	if (found.is_partial && (found.n == 0 || rsm.max == 0)) {
+		mk_iq_error(r, MK_ERR_REMOTE_SERVER_TIMEOUT, PARTIAL);
+		return 0;
+	}
+	p.is_partial = found.is_partial;
+	p.person = mk_arena_alloc(mk_iq_arena(r), (found.n + 1) * sizeof *p.person);
+	p.id = mk_arena_alloc(mk_iq_arena(r), (found.n + 1) * sizeof *p.id);
+	for (uint32_t k = 0; k < found.n; k++)
+		add(&p, &found.v[k]);
 	mk_metric_add(i, ASKED, 1);
 	mk_metric_add(i, FOUND, p.n);
-	write_answer(r, &p, &rsm, more);
+	write_answer(r, &p, &rsm, found.has_more);
 	return 0;
 }
 
@@ -198,8 +206,8 @@ static int start(struct mk_inst *i)
 		.name = c->name };
 	int r;
 
-	if ((r = mk_claim_add(i, &claim)) < 0 || (r = mk_iq_handle(i, &iqs[0])) < 0 ||
-	    (r = mk_iq_handle(i, &iqs[1])) < 0 ||
+	if ((r = people_start(i)) < 0 || (r = mk_claim_add(i, &claim)) < 0 ||
+	    (r = mk_iq_handle(i, &iqs[0])) < 0 || (r = mk_iq_handle(i, &iqs[1])) < 0 ||
 	    (r = mk_disco_identity(i, MK_DISCO_SERVICE, "directory", "user", c->name)) < 0)
 		return r;
 	return mk_disco_feature(i, MK_DISCO_SERVICE, NS);

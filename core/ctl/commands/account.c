@@ -4,6 +4,7 @@
 #include "ctl/commands/commands.h"
 
 #include <meerkat/auth.h>
+#include <meerkat/carry.h>
 #include <meerkat/server.h>
 #include "domain/domain.h"
 #include "account/account.h"
@@ -73,7 +74,8 @@ static int set_password(struct mk_cmd *c, struct mk_store *st, bool create)
 	return 0;
 }
 
-ACCOUNT_COMMAND(account_register, "account register", "POST /accounts", "Creates an account.", args_password)
+DOMAIN_COMMAND(MK_CMD_HERE | MK_CMD_NEW_ACCOUNT, account_register, "account register", "POST /accounts",
+	"Creates an account.", args_password)
 {
 	UNUSED;
 	return set_password(c, st, true);

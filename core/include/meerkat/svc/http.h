@@ -44,6 +44,8 @@ enum mk_http_route_flag {
 	                                * fn is called when body() is complete  */
 	MK_HTTP_FORWARDS = 32,         /* since 1.62: fn may call forward(), and serves requests that other
 	                                * nodes have forwarded. Needs MK_HTTP_OPEN and no stream */
+	MK_HTTP_AT_HOME = 64,          /* since 1.64: an account's requests are served in its home region */
+	MK_HTTP_USERS_AT_HOME = 128,   /* since 1.64: the same, but not those of administrators */
 };
 
 /*

@@ -25,6 +25,9 @@ struct mk_invites_svc {
 	/* After a take() with a token that succeeded. is_made false: the token can be used again. */
 	void (*taken)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, const char *token,
 		bool is_made);
+	/* Since 1.64, in a mk_region_job (meerkat/carry.h): the number of the other region in which check()
+	 * accepts the token. -MK_ENOENT: there is none. */
+	int (*locate)(struct mk_inst *i, struct mk_store *st, struct mk_str domain, const char *token);
 };
 
 /* Since 1.61, "reserved-names/1": offered by the plugin that makes accounts, so that nobody is invited to a
