@@ -19,7 +19,7 @@ struct mk_job_pool *mk_region_jobs;
 
 const struct mk_carrier *mk_carrier(struct mk_inst **inst_out)
 {
-	const struct mk_dispatch *d = mk_dispatch(mk_global_type);
+	const struct mk_dispatch *d = mk_dispatch_global();
 
 	for (uint32_t k = 0; k < d->service_count; k++) {
 		const struct mk_reg_service *r = d->services[k].r;
