@@ -215,7 +215,7 @@ def test_a_large_room_is_paged_after_its_oldest_half_was_purged(db, settings, ma
     db.fill_room(settings["prefix"], s.domain, room.jid,
                  [middle - DAY_MS + k for k in range(n // 2)] + [middle + DAY_MS + k for k in range(n // 2)])
     assert query(stage.owner, rsm(2), to=room.jid).bodies == ["n0", "n1"]
-    while s.ctl_json("mam", "purge", room.jid, 10)["more"]:
+    while s.ctl_json("mam", "purge", room.jid, 10)[0]["more"]:
         pass
     query(stage.owner, rsm(1), to=room.jid)            # counts the archive again
     before = metric(s, "cassandra_rows_read_total")
