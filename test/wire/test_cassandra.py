@@ -12,22 +12,20 @@ import shutil
 import ssl
 import subprocess
 import sys
-import threading
 import time
 
 import pytest
 
 from mk import cassandra, certs, child, database, name, off, text
+from mk.backends import AWAY, Ledger, check, metric, refusal, until
 from mk.cassandra import owner_key
 from mk.muc import Stage
 from mk.nodes import Nodes
 from mk.server import BUILD
-from mk.sm import SmClient
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from test_mam import RETRACT, ask, query, rsm, talk  # noqa: E402
+from test_mam import RETRACT, all_bodies, ask, query, rsm, talk  # noqa: E402
 
-AWAY = float(os.environ.get("MEERKAT_FAULT_SECONDS", "60"))
 DAY_MS = 86400000
 heavy = pytest.mark.heavy
 _prefixes = ("test-%d-%d-%d" % (time.time(), os.getpid(), k) for k in itertools.count())
@@ -41,39 +39,8 @@ def changes(settings, **mam):
     return {"storage": storage(settings), "host_types": {"people": {"plugins": {"mam": mam}}}}
 
 
-def until(is_true, seconds=240):
-    deadline = time.monotonic() + seconds
-    while not is_true():
-        assert time.monotonic() < deadline
-        time.sleep(0.2)
-
-
-def metric(server, metric_name):
-    found = re.findall(r"^meerkat_%s(?:\{\S*)? (\S+)" % metric_name, server.ctl("metrics").stdout, re.M)
-    assert found, metric_name
-    return sum(map(float, found))
-
-
 def written(server):
     until(lambda: metric(server, "storage_append_queued") == 0)
-
-
-def pages(c, size=250):
-    """All bodies of an archive."""
-    bodies, after = [], None
-    while True:
-        page = query(c, rsm(size, after=after))
-        bodies += page.bodies
-        if page.complete:
-            return bodies
-        after = page.last
-
-
-def refusal(server):
-    """The log of a start that fails."""
-    with pytest.raises(AssertionError, match="ended with status"):
-        server.start()
-    return server.log()
 
 
 @pytest.fixture
@@ -109,10 +76,7 @@ def stored(db, settings, *clients):
     ({"host": "cql://localhost"}, "host"), ({"password": "a"}, "user"), ({}, None)])
 def test_settings_are_checked(make_server, wrong, why):
     """Without a fault, it can hold the tables of all plugins."""
-    s = make_server(changes({"plugin": "cassandra", **wrong}), start=False)
-    s.write_config()
-    p = subprocess.run([os.path.join(BUILD, "meerkatd"), "--check", "-c", s.path("meerkat.yml")],
-                       capture_output=True, text=True, timeout=120)
+    p = check(make_server(changes({"plugin": "cassandra", **wrong}), start=False))
     assert (p.returncode == 0) == (why is None), p.stderr
     assert why is None or re.search(why + "'?:? must", p.stderr), p.stderr
 
@@ -155,7 +119,7 @@ def test_a_message_needs_no_transaction(settings, make_server, online):
     written(s)
     # The inbox merges its changes from time to time.
     assert metric(s, "cassandra_transactions_total") - before < 10
-    assert len(pages(b)) == 201
+    assert len(all_bodies(b)) == 201
 
 
 @heavy
@@ -332,47 +296,13 @@ def test_tls_and_login(make_server, online, tmp_path):
 
 # ---- failures --------------------------------------------------------------------------------------
 
-class Ledger:
-    """One user writes about 100 numbered messages a second to another, and has each acknowledged."""
-
-    def __init__(self, connect, server, other):
-        self.sender = SmClient(server, server.account())
-        self.sender.login()
-        self.sender.enable()
-        self.recipient = connect(other.account(), server=other, presence="")
-        self.acknowledged, self.failure, self.goes_on = 0, None, True
-        self.thread = threading.Thread(target=self.run, daemon=True)
-        self.thread.start()
-
-    def run(self):
-        try:
-            while self.goes_on:
-                for k in range(self.acknowledged, self.acknowledged + 10):
-                    last = self.sender.message(self.recipient.jid, "entry %d" % k)
-                self.sender.h(at_least=self.acknowledged + 10)
-                self.recipient.until(lambda e: name(e) == "message" and e.get("id") == last)
-                self.acknowledged += 10
-                time.sleep(0.1)
-        except Exception as e:
-            self.failure = e
-
-    def flow(self, seconds):
-        before = self.acknowledged
-        time.sleep(seconds)
-        until(lambda: self.failure or self.acknowledged > before)
-        assert not self.failure, self.failure
-
-    def stop(self):
-        self.goes_on = False
-        self.thread.join()
-        assert not self.failure, self.failure
-
-    def check(self):
-        """Both archives have each message once. The clients are the first connections."""
-        for c in self.sender, self.recipient:
-            until(lambda c=c: ask(c, rsm(1))[1].get("type") == "result")
-            assert pages(c) == ["entry %d" % k for k in range(self.acknowledged)]
-        self.sender.kill()
+def assert_archived(ledger):
+    """Both archives have each message once."""
+    expected = ledger.stop()
+    for c in ledger.sender, ledger.recipient:
+        until(lambda c=c: ask(c, rsm(1))[1].get("type") == "result")
+        assert all_bodies(c) == expected
+        c.kill()
 
 
 @heavy
@@ -382,7 +312,7 @@ def test_nothing_is_lost_while_the_server_is_away(make_server, connect):
     try:
         db.make_keyspace()
         s = make_server(changes(db.settings_for("away")))
-        ledger = Ledger(connect, s, s)
+        ledger = Ledger(connect, s, pause=0.1)
         ledger.flow(3)
         db.stop(db.crashes)
         ledger.flow(AWAY)
@@ -390,7 +320,7 @@ def test_nothing_is_lost_while_the_server_is_away(make_server, connect):
         ledger.flow(2)
         ledger.stop()
         written(s)
-        ledger.check()
+        assert_archived(ledger)
         s.stop()
     finally:
         db.close()
@@ -407,7 +337,7 @@ def test_three_nodes_lose_one_of_three_cassandra_nodes(connect, online):
     nodes = NodesOnCassandra(3, {"host_types": {"people": {"plugins": {"mam": {}}}}}, db=dbs)
     try:
         nodes.start().agree()
-        ledgers = [Ledger(connect, nodes[k], nodes[(k + 1) % 3]) for k in range(3)]
+        ledgers = [Ledger(connect, nodes[k], nodes[(k + 1) % 3], pause=0.1) for k in range(3)]
         ledgers[0].flow(5)
         dbs[1].stop(dbs[1].crashes)
         ledgers[0].flow(20)
@@ -418,7 +348,7 @@ def test_three_nodes_lose_one_of_three_cassandra_nodes(connect, online):
         for s in nodes.servers:
             written(s)
         for ledger in ledgers:
-            ledger.check()
+            assert_archived(ledger)
         assert sum(metric(s, "cassandra_request_failures_total") for s in nodes.servers) > 0
     finally:
         nodes.close()

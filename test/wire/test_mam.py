@@ -128,6 +128,17 @@ def refused(c, payload, condition, to=None, type_="set", tag="query"):
     return error
 
 
+def all_bodies(c, payload="", size=250):
+    """Of a query, page by page."""
+    bodies, after = [], None
+    while True:
+        page = query(c, payload + rsm(size, after=after))
+        bodies += page.bodies
+        if page.complete:
+            return bodies
+        after = page.last
+
+
 def talk(a, b, n, prefix="n"):
     """a writes to b n times; the ids that b saw."""
     for k in range(n):

@@ -12,20 +12,18 @@ import shutil
 import socket
 import subprocess
 import sys
-import threading
 import time
 
 import pytest
 
-from mk import certs, child, fence, name, opensearch
+from mk import certs, child, fence, opensearch
+from mk.backends import AWAY, Ledger, check, metric, refusal, until
 from mk.relay import Relay
 from mk.server import BUILD, ROOT, Ports
-from mk.sm import SmClient
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from test_mam import RETRACT, ask, form, query, rsm, talk  # noqa: E402
+from test_mam import RETRACT, all_bodies, ask, form, query, rsm, talk  # noqa: E402
 
-AWAY = float(os.environ.get("MEERKAT_FAULT_SECONDS", "60"))
 HAPROXY = shutil.which("haproxy", path=os.environ["PATH"] + ":/usr/sbin")
 FEATURES = pytest.mark.parametrize("feature", ["archive", "search"])
 heavy = pytest.mark.heavy
@@ -39,36 +37,6 @@ def changes(settings, feature="archive", **mam):
 
 def without(settings, *names):
     return {key: value for key, value in settings.items() if key not in names}
-
-
-def until(is_true, seconds=240):
-    deadline = time.monotonic() + seconds
-    while not is_true():
-        assert time.monotonic() < deadline
-        time.sleep(0.2)
-
-
-def check(server):
-    """The finished `meerkatd --check`."""
-    server.write_config()
-    return subprocess.run([os.path.join(BUILD, "meerkatd"), "--check", "-c", server.path("meerkat.yml")],
-                          capture_output=True, text=True, timeout=120)
-
-
-def metric(server, metric_name):
-    found = re.search(r"^meerkat_opensearch_%s\S* (\S+)" % metric_name, server.ctl("metrics").stdout, re.M)
-    return float(found[1])
-
-
-def pages(c, payload="", size=250):
-    """All bodies of a query, page by page."""
-    bodies, after = [], None
-    while True:
-        page = query(c, payload + rsm(size, after=after))
-        bodies += page.bodies
-        if page.complete:
-            return bodies
-        after = page.last
 
 
 @pytest.fixture
@@ -201,7 +169,7 @@ def test_a_large_archive_is_paged_through_gaps(db, serve, online):
     times = [now - sum(gaps) - 10000 + at for at in itertools.accumulate(gaps)]
     db.fill_archive(db.prefix, a.account, times)
     expected = ["n%d" % k for k in range(len(times))]
-    assert pages(a, size=700) == expected
+    assert all_bodies(a, size=700) == expected
     bodies, before, is_complete = [], "", False
     while not is_complete:
         page = query(a, rsm(450, before=before))
@@ -260,7 +228,7 @@ def test_rows_wait_for_an_index_that_refuses_them(db, serve, online, begin, end)
     a, b = online(s, 2)
     db.call(begin[0], "/%sarchive_text/%s" % (db.prefix, begin[1]), begin[2])
     ids = talk(a, b, 20)
-    until(lambda: metric(s, "rows_failed_total") >= 40)
+    until(lambda: metric(s, "opensearch_rows_failed_total") >= 40)
     db.call(end[0], "/%sarchive_text/%s" % (db.prefix, end[1]), end[2])
     until(lambda: len(ask(b, form(words="n"))[0]) == 20)
     assert query(b).ids == ids
@@ -308,55 +276,19 @@ def test_a_wrong_login_or_certificate_ends_the_start(front, make_server):
     for settings, why in (({**front, "password": "wr0ng"}, "the login was refused"),
                           (without(front, "root_certificate"), "certificate"),
                           ({**front, "host": front["host"].replace("127.0.0.1", "localhost")}, "name")):
-        s = make_server(changes(settings), start=False)
-        with pytest.raises(AssertionError, match="ended with status"):
-            s.start()
-        assert re.search("OpenSearch at .*" + why, s.log()) and settings["password"] not in s.log()
+        log = refusal(make_server(changes(settings), start=False))
+        assert re.search("OpenSearch at .*" + why, log) and settings["password"] not in log
 
 
 # ---- failures --------------------------------------------------------------------------------------
 
-class Ledger:
-    """One user writes up to 50 numbered messages a second to another, and has each acknowledged."""
-
-    def __init__(self, server, connect):
-        self.sender = SmClient(server, server.account())
-        self.sender.login()
-        self.sender.enable()
-        self.recipient = connect(server.account(), server=server, presence="")
-        self.acknowledged, self.failure, self.goes_on = 0, None, True
-        self.thread = threading.Thread(target=self.run, daemon=True)
-        self.thread.start()
-
-    def run(self):
-        try:
-            while self.goes_on:
-                for k in range(self.acknowledged, self.acknowledged + 10):
-                    last = self.sender.message(self.recipient.jid, "entry %d" % k)
-                self.sender.h(at_least=self.acknowledged + 10)
-                self.recipient.until(lambda e: name(e) == "message" and e.get("id") == last)
-                self.acknowledged += 10
-                time.sleep(0.2)
-        except Exception as e:
-            self.failure = e
-
-    def flow(self, seconds):
-        """Messages flow for so long."""
-        before = self.acknowledged
-        time.sleep(seconds)
-        until(lambda: self.failure or self.acknowledged > before)
-        assert not self.failure, self.failure
-
-    def check(self):
-        """Both archives and both indexes have each message once. The clients are the first connections."""
-        self.goes_on = False
-        self.thread.join()
-        assert not self.failure, self.failure
-        expected = ["entry %d" % k for k in range(self.acknowledged)]
-        for c in self.sender, self.recipient:
-            until(lambda c=c: len(ask(c, form(words=expected[-1]))[0]) == 1)
-            assert pages(c) == expected and pages(c, form(words="entry")) == expected
-        self.sender.kill()
+def assert_archived(ledger):
+    """Both archives and both indexes have each message once."""
+    expected = ledger.stop()
+    for c in ledger.sender, ledger.recipient:
+        until(lambda c=c: len(ask(c, form(words=expected[-1]))[0]) == 1)
+        assert all_bodies(c) == expected and all_bodies(c, form(words="entry")) == expected
+        c.kill()
 
 
 @heavy
@@ -368,7 +300,7 @@ def test_nothing_is_lost_while_the_server_is_away(db, make_server, connect):
         settings = {**db.settings, "host": "127.0.0.1:%d" % relay.listener.getsockname()[1]}
         whole, index = (make_server(changes({**settings, "prefix": db.prefix + f + "-"}, f))
                         for f in ("archive", "search"))
-        ledgers = [Ledger(s, connect) for s in (whole, index)]
+        ledgers = [Ledger(connect, s) for s in (whole, index)]
         ledgers[0].flow(3)
         relay.refuse = True
         relay.cut()
@@ -381,7 +313,7 @@ def test_nothing_is_lost_while_the_server_is_away(db, make_server, connect):
             ledger.flow(2)
             ledger.goes_on = False
         for ledger in ledgers:
-            ledger.check()
+            assert_archived(ledger)
     finally:
         relay.close()
 
@@ -394,15 +326,15 @@ def test_nothing_is_lost_when_a_node_dies(make_server, connect):
         settings = nodes[0].settings_for("three", host=",".join(n.host for n in nodes))
         s = make_server(changes(settings))
         nodes[0].call("GET", "/_cluster/health?wait_for_status=green&timeout=4m")
-        ledger = Ledger(s, connect)
+        ledger = Ledger(connect, s)
         ledger.flow(5)
         shards = nodes[0].call("GET", "/_cat/shards/%sarchive_box?format=json" % settings["prefix"])
         primary, = (shard["node"] for shard in shards if shard["prirep"] == "p")
         dead, = (n for n in nodes if n.settings["node.name"] == primary)
         dead.stop(dead.crashes)
         ledger.flow(15)
-        ledger.check()
-        assert metric(s, "failovers_total") > 0
+        assert_archived(ledger)
+        assert metric(s, "opensearch_failovers_total") > 0
     finally:
         for n in nodes:
             n.close()

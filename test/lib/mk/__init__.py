@@ -27,6 +27,7 @@ regions.py  servers that are regions of one domain, and the network between them
 relay.py    spoils connections that go through it
 terminal.py programs in a terminal, and what a person types there
 database.py what tests do to a database server; postgres.py, mariadb.py and redis.py start one
+backends.py  what the tests of storage backends share, such as a ledger of messages
 cassandra.py  starts nodes of Cassandra, and asks them
 opensearch.py  starts OpenSearch, and asks it
 riak.py     a stand-in for Riak

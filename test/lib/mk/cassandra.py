@@ -7,6 +7,7 @@ MEERKAT_CASSANDRA_JARS names that folder; without it, tests that need a node of 
 MEERKAT_CASSANDRA=ADDRESS:PORT names a running node for the other tests, which saves its start.
 """
 
+import concurrent.futures
 import glob
 import itertools
 import json
@@ -16,15 +17,14 @@ import struct
 import subprocess
 import sys
 import tempfile
-import time
 
-from .database import Database
+from .backends import uid_at, until
+from .database import JavaDatabase, start_all
 from .relay import Relay
 from .server import Ports
 
 VERSION = "5.0.9"
 KEYSPACE = "meerkat"
-START_TIMEOUT = 600                    # a JVM on a busy machine
 # The packages of the JDK whose internals Cassandra uses.
 OPENS = ["java.base/" + p for p in (
     "java.io", "java.lang", "java.lang.module", "java.lang.reflect", "java.math", "java.net", "java.nio",
@@ -118,10 +118,6 @@ class Session:
         return [[self.cell() for _ in range(columns)] for _ in range(self.number(4))]
 
 
-def uid_at(ms):
-    return (ms - 1577836800000) << 22
-
-
 def owner_key(*texts):
     return b"".join(text.encode() + b"\0\1" for text in texts)
 
@@ -179,16 +175,20 @@ class Endpoint:
         space, owner = prefix + ":archive_box", owner_key(domain, room)
         message = (f"\1<message xmlns='jabber:client' type='groupchat' from='{room}/far'><body>n%d</body>"
                    "</message>").encode()
-        with self.session() as s:
-            for (period, _), part in itertools.groupby(
-                    enumerate(map(uid_at, times)), lambda pair: (pair[1] >> 51, pair[0] // 500)):
-                s.query(f"UPDATE {KEYSPACE}.meerkat_periods SET listed = 1 WHERE space = ? AND owner = ? "
-                        "AND period = ?", space, owner, period)
-                place = s.encoded(space, owner, period)
-                s.batch(f"UPDATE {KEYSPACE}.meerkat_timed_rows USING TIMESTAMP 1 SET version = 1, c0 = ?, "
-                        "c1 = ?, c2 = ?, c3 = ? WHERE space = ? AND owner = ? AND period = ? AND key = ?",
-                        (b"\1far@example.net", 0, len(message)),
-                        [s.sized(message % k) + place + s.sized(id_key(id_)) for k, id_ in part])
+
+        def write(share):
+            with self.session() as s:
+                for (period, _), part in itertools.groupby(
+                        ((k, uid_at(times[k])) for k in share), lambda pair: (pair[1] >> 51, pair[0] // 500)):
+                    s.query(f"UPDATE {KEYSPACE}.meerkat_periods SET listed = 1 WHERE space = ? AND owner = ? "
+                            "AND period = ?", space, owner, period)
+                    place = s.encoded(space, owner, period)
+                    s.batch(f"UPDATE {KEYSPACE}.meerkat_timed_rows USING TIMESTAMP 1 SET version = 1, "
+                            "c0 = ?, c1 = ?, c2 = ?, c3 = ? WHERE space = ? AND owner = ? AND period = ? "
+                            "AND key = ?", (b"\1far@example.net", 0, len(message)),
+                            [s.sized(message % k) + place + s.sized(id_key(id_)) for k, id_ in part])
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            list(pool.map(write, (range(len(times) * k // 3, len(times) * (k + 1) // 3) for k in range(3))))
 
     def archive_texts(self, prefix, after):
         """For each id above `after`, whether each of its rows has the text."""
@@ -204,7 +204,7 @@ class Endpoint:
         return Relay(listener, (self.address, self.port), socket.AF_INET), listener.getsockname()[1]
 
 
-class Cassandra(Database, Endpoint):
+class Cassandra(JavaDatabase, Endpoint):
     """One node. seed: the first node of the cluster that it joins as 127.0.0.`number`. settings: of
     cassandra.yaml. login, tls: what session() needs with these settings. is_tuned: Java compiles for speed,
     which makes the start slow."""
@@ -217,7 +217,7 @@ class Cassandra(Database, Endpoint):
         if not self.jars:
             import pytest              # not needed by what is no test
             pytest.skip("no Cassandra: set MEERKAT_CASSANDRA_JARS")
-        Database.__init__(self, "mk-cassandra-")
+        JavaDatabase.__init__(self, "mk-cassandra-")
         self.ports = seed.ports if seed else [Ports.take(), Ports.take()]
         Endpoint.__init__(self, f"127.0.0.{number}", self.ports[0][0], login, tls)
         self.heap, self.is_tuned = heap, is_tuned
@@ -262,17 +262,6 @@ class Cassandra(Database, Endpoint):
             *(f"-D{name}={value}" for name, value in properties.items()), "-cp", ":".join(self.jars),
             "org.apache.cassandra.service.CassandraDaemon")
 
-    def start(self):
-        self.process = self.run()
-        return self.wait()
-
-    def wait(self):
-        deadline = time.monotonic() + START_TIMEOUT
-        while not self.answers():
-            assert self.process.poll() is None and time.monotonic() < deadline, self.log()
-            time.sleep(0.2)
-        return self
-
     def answers(self):
         try:
             return bool(self.cql("SELECT key FROM system.local"))
@@ -284,16 +273,10 @@ def cluster(count):
     """Nodes that each have all rows of the keyspace."""
     nodes = [Cassandra(starts=False)]
     nodes += [Cassandra(nodes[0], number, starts=False) for number in range(2, count + 1)]
-    for node in nodes:
-        node.process = node.run()
-    for node in nodes:
-        node.wait()
-    deadline = time.monotonic() + START_TIMEOUT
+    start_all(nodes)
 
     def until_each_has(text, rows):
-        while any(len(node.cql(text)) < rows for node in nodes):
-            assert time.monotonic() < deadline, nodes[0].log()
-            time.sleep(0.5)
+        until(lambda: all(len(node.cql(text)) >= rows for node in nodes), Cassandra.start_timeout)
     until_each_has("SELECT peer FROM system.peers", count - 1)
     nodes[0].make_keyspace(replicas=count)
     until_each_has(f"SELECT keyspace_name FROM system_schema.keyspaces WHERE keyspace_name = '{KEYSPACE}'", 1)

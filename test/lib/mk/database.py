@@ -38,6 +38,7 @@ class Database:
     """
 
     kind, user, ends, crashes = "", None, signal.SIGTERM, signal.SIGKILL
+    start_timeout, start_pause = START_TIMEOUT, 0.02
 
     def __init__(self, prefix):
         self.folder = tempfile.mkdtemp(prefix=prefix)
@@ -89,10 +90,13 @@ class Database:
 
     def start(self):
         self.process = self.run()
-        deadline = time.monotonic() + START_TIMEOUT
+        return self.wait()
+
+    def wait(self):
+        deadline = time.monotonic() + self.start_timeout
         while not self.answers():
             assert self.process.poll() is None and time.monotonic() < deadline, self.log()
-            time.sleep(0.02)
+            time.sleep(self.start_pause)
         return self
 
     def answers(self):
@@ -143,6 +147,20 @@ class Database:
         who = {"user": user.pw_uid, "group": user.pw_gid, "extra_groups": []} if user else {}
         for pid in self.processes():
             subprocess.run(["prlimit", "--pid", str(pid), "--fsize=%s:" % size], cwd="/", **who)
+
+
+class JavaDatabase(Database):
+    """A start takes about 25 s of CPU time, and the machine may be busy."""
+
+    start_timeout, start_pause = 600, 0.2
+
+
+def start_all(nodes):
+    """For nodes that wait for each other."""
+    for node in nodes:
+        node.process = node.run()
+    for node in nodes:
+        node.wait()
 
 
 class Proxy(Relay):

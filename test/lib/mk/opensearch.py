@@ -13,22 +13,15 @@ import http.client
 import json
 import os
 import shutil
-import time
 
-from .database import Database
+from .backends import uid_at
+from .database import JavaDatabase, start_all
 from .server import Ports
-
-START_TIMEOUT = 600                    # a start takes 25 s of CPU time
-UID_EPOCH_MS = 1577836800000           # of core/base/uid.c
 
 
 def skip():
     import pytest                      # not needed by what is no test
     pytest.skip("no OpenSearch, see test/README.md")
-
-
-def uid_at(ms):
-    return (ms - UID_EPOCH_MS) << 22
 
 
 def archive_id(ms):
@@ -131,7 +124,7 @@ def link_or_copy(source, target):
         shutil.copy2(source, target)
 
 
-class OpenSearch(Client, Database):
+class OpenSearch(Client, JavaDatabase):
     """One node. settings: more lines for opensearch.yml. is_tuned: with Java's optimising compiler, which
     is for measurements, as it costs much CPU time at first."""
 
@@ -139,7 +132,7 @@ class OpenSearch(Client, Database):
 
     def __init__(self, settings=None, heap="512m", is_tuned=False, start=True):
         installed = os.environ.get("MEERKAT_OPENSEARCH_DIR") or skip()
-        Database.__init__(self, "mk-opensearch-")
+        JavaDatabase.__init__(self, "mk-opensearch-")
         (port, self.lock), (self.transport_port, self.transport_lock) = Ports.take(), Ports.take()
         Client.__init__(self, "127.0.0.1:%d" % port)
         self.java = "-Xms%s -Xmx%s" % (heap, heap) + ("" if is_tuned else " -XX:TieredStopAtLevel=1")
@@ -172,17 +165,6 @@ class OpenSearch(Client, Database):
             "OPENSEARCH_TMPDIR=" + self.path("own", "tmp"), "OPENSEARCH_JAVA_OPTS=" + self.java,
             os.path.join(self.home, "bin", "opensearch"))
 
-    def start(self):
-        self.process = self.run()
-        return self.wait()
-
-    def wait(self):
-        deadline = time.monotonic() + START_TIMEOUT
-        while not self.answers():
-            assert self.process.poll() is None and time.monotonic() < deadline, self.log()
-            time.sleep(0.2)
-        return self
-
     def answers(self):
         try:
             return self.request("GET", "/_cluster/health?wait_for_status=yellow&timeout=1s")[0] == 200
@@ -193,13 +175,6 @@ class OpenSearch(Client, Database):
         super().close()
         self.lock.close()
         self.transport_lock.close()
-
-
-def start_all(nodes):
-    for node in nodes:
-        node.process = node.run()
-    for node in nodes:
-        node.wait()
 
 
 def cluster(n):
