@@ -79,7 +79,7 @@ class OneServer:
         config["domains"] = {d: config["domains"][d] for d in domains}
         config["storage"] = {"default": storage, "journal": {"segment": "1MB"}}
         chosen = os.environ.get("MEERKAT_TEST_STORAGE", "")
-        if storage == "sqlite" and chosen.startswith(("dqlite", "sqlite,")):
+        if storage == "sqlite" and chosen.startswith(("cassandra", "dqlite", "sqlite,")):
             config["storage"].update(server.storage())
         elif storage != "sqlite":
             db = database.shared(storage)
