@@ -182,7 +182,7 @@ void mk_adapter_message_journaled(struct mk_stanza *s, int64_t position)
 	struct mk_buf own = { 0 }, *b = mk_self != NULL ? &mk_self->scratch : &own;
 	struct message *m;
 
-	if (!is_enabled || s->kind != MK_MESSAGE)
+	if (!is_enabled)
 		return;
 	mk_buf_clear(b);
 	mk_message_replica_encode(b, s);

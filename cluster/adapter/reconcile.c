@@ -337,6 +337,17 @@ void mk_reconcile_all(struct mk_missed missed)
 	}
 }
 
+void mk_reconcile_raise(uint32_t causes, int64_t since_ms)
+{
+	mk_reconcile_all((struct mk_missed){ causes, since_ms });
+}
+
+void mk_reconcile_worker_stop(void)
+{
+	if (mk_cluster == NULL)
+		mk_adapter_later_drop_all();
+}
+
 static void on_moved(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
 	struct mk_cluster_question *q)
 {

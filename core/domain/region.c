@@ -115,6 +115,14 @@ const struct mk_jid *mk_region_of_id(const char *id)
 	return region;
 }
 
+struct mk_region_link mk_region_link_to(const struct mk_jid *j)
+{
+	const struct mk_regions *r = atomic_load_explicit(&mk_regions, memory_order_acquire);
+	const struct mk_jid *region = r != NULL ? r->locate(j, mk_region_address_of(j)) : NULL;
+
+	return region != NULL && r->link != NULL ? r->link(region) : (struct mk_region_link){ 0 };
+}
+
 uint64_t mk_region_hash(const uint64_t key[2], const struct mk_jid *j)
 {
 	return mk_hash_keyed(key, j->text, j->bare_n);

@@ -2,6 +2,8 @@ libcore_a_SOURCES += core/route/accepted.c core/route/claimed.c core/route/filte
 libcore_a_SOURCES += core/route/node_handlers.c core/route/node_inner.h core/route/node_messages.c \
 	core/route/node_requests.c core/route/region_messages.c
 libcore_a_SOURCES += core/route/replica.c
+libcore_a_SOURCES += core/route/relay.c
+pkginclude_HEADERS += core/include/meerkat/relay.h
 pkginclude_HEADERS += core/include/meerkat/delivery.h core/include/meerkat/replica.h
 EXTRA_DIST += core/route/README.md
 

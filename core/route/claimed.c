@@ -8,6 +8,7 @@
 #include "route/route.h"
 
 #include "loop/worker.h"
+#include "route/stage.h"
 #include "store/store.h"
 #include "base/ban.h"
 
@@ -16,6 +17,8 @@ static void handled(struct mk_event *e, enum mk_verdict v)
 	struct mk_parcel *p = e->arg;
 
 	p->stanza = e->ev.stanza;
+	if (v == MK_FAIL && p->dest.is_region)
+		mk_stage_returned(p->stanza, p->to);
 	if (v == MK_FAIL)
 		mk_bounce_event(e, p->to);
 	else if (v == MK_NEXT && p->stanza->kind != MK_PRESENCE)

@@ -403,6 +403,8 @@ void mk_recover(struct mk_stanza *s)
 		mk_domain_of(s->from) != NULL && !mk_region_is_remote(s->from);
 	struct mk_jid *account;
 
+	if (mk_relay_recovered(s))
+		return;
 	if (!is_clients || (mk_stanza_stage(s) & MK_STAGE_RECIPIENT_ONLY)) {
 		/* A client's groupchat message is kept only for its sender's handlers: see recover_then. */
 		if (is_clients && s->type == MK_TYPE_GROUPCHAT)

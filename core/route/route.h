@@ -25,6 +25,8 @@ void mk_route(struct mk_stanza **s, const struct mk_jid *to);
 /* What the journal handed back at start (sealed; borrowed): stanza_recovered at its
  * sender's home, if that is an account here, then it is routed again. */
 void mk_recover(struct mk_stanza *s);
+/* relay.c: does that if s was written by mk_stanza_keep_noted. Otherwise false. */
+bool mk_relay_recovered(struct mk_stanza *s);
 /* accepted.c: runs message_accepted for the message of `done`, an event whose chain has ended. */
 void mk_accepted(const struct mk_event *done, const struct mk_jid *to, const struct mk_dispatch *d);
 /* Whether stanzas of mk_recover have not been routed yet. Not for the nodes of a cluster. Any thread. */

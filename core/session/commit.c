@@ -13,6 +13,7 @@
 
 #include <pthread.h>
 
+#include <meerkat/relay.h>
 #include "loop/worker.h"
 #include "session/tables.h"
 #include "base/ban.h"
@@ -123,12 +124,20 @@ void mk_commits_await(struct mk_stanza *s, enum mk_durability durability)
 			                                            : MK_AWAITED_SYNCED;
 }
 
-struct keeping { struct mk_list node; int64_t position; struct mk_stanza *original; };
+struct keeping {
+	struct mk_list node;
+	int64_t position;
+	struct mk_stanza *original;    /* with a ticket, or NULL                */
+	struct mk_stanza *replaced;    /* ref, or NULL                          */
+	bool is_for_own_to;            /* replaced was on its way to its own 'to' */
+};
 
 static void keeping_end(struct keeping *k)
 {
-	mk_stanza_ticket_done(k->original);
+	if (k->original != NULL)
+		mk_stanza_ticket_done(k->original);
 	mk_stanza_unref(&k->original);
+	mk_stanza_unref(&k->replaced);
 	mk_free(k);
 }
 
@@ -153,15 +162,33 @@ static void keeping_synced(struct mk_task *task)
 			return;
 		}
 		mk_list_pop(&t->keeping);
+		for (struct mk_stanza *s = k->is_for_own_to ? k->replaced : NULL; s != NULL;
+		     s = mk_stanza_stage_parent(s))
+			mk_journal_set_stage(s, MK_STAGE_FINISHED);
 		keeping_end(k);
 	}
+}
+
+/* waiter, unless NULL, is an awaited stanza that is not over before the position is durable. */
+static struct keeping *keeping_add(int64_t position, struct mk_stanza *waiter)
+{
+	struct mk_tables *t = mk_tables();
+	struct keeping *k = mk_alloc(sizeof *k);
+
+	k->position = position;
+	k->original = waiter != NULL ? mk_stanza_ref(mk_stanza_ticket(waiter)) : NULL;
+	/* Another node's channel waits, and with it all messages behind this one. */
+	if (waiter != NULL && k->original->awaiter != 0)
+		mk_journal_hurry();
+	mk_list_push(&t->keeping, &k->node);
+	if (!t->is_keeping)
+		keeping_wait(t);
+	return k;
 }
 
 struct mk_stanza *mk_ev_keep(const struct mk_ev_stanza *ev, struct mk_stanza *s)
 {
 	enum mk_awaited awaited = ev != NULL ? (enum mk_awaited)ev->stanza->awaited : MK_AWAITED_NOT;
-	struct mk_tables *t = mk_tables();
-	struct keeping *k;
 	int64_t position;
 
 	mk_stanza_seal(s);
@@ -186,16 +213,28 @@ struct mk_stanza *mk_ev_keep(const struct mk_ev_stanza *ev, struct mk_stanza *s)
 		mk_journal_flush();
 	if (awaited == MK_AWAITED_HANDLED || position <= mk_journal_synced(MK_DURABLE_WAL))
 		return s;
-	k = mk_alloc(sizeof *k);
-	k->position = position;
-	k->original = mk_stanza_ref(mk_stanza_ticket(ev->stanza));
-	/* Another node's channel waits, and with it all messages behind this one. */
-	if (k->original->awaiter != 0)
-		mk_journal_hurry();
-	mk_list_push(&t->keeping, &k->node);
-	if (!t->is_keeping)
-		keeping_wait(t);
+	keeping_add(position, ev->stanza);
 	return s;
+}
+
+int mk_ev_keep_instead(const struct mk_ev_stanza *ev, struct mk_stanza *record)
+{
+	struct mk_stanza *s = ev->stanza;
+	struct keeping *k;
+	int64_t position;
+
+	mk_stanza_seal(record);
+	if (!mk_journal_is_open())
+		return 0;
+	position = mk_journal_write(record);
+	if (position < 0)
+		return (int)position;
+	if (s->awaited == MK_AWAITED_HANDLED)
+		mk_journal_flush();
+	k = keeping_add(position, s->awaited > MK_AWAITED_HANDLED ? s : NULL);
+	k->replaced = mk_stanza_ref(s);
+	k->is_for_own_to = (s->flags & MK_STANZA_STORABLE) && s->to != NULL && mk_jid_bare_eq(s->to, ev->to);
+	return 0;
 }
 
 /* ---- workers --------------------------------------------------------------------- */

@@ -763,6 +763,32 @@ static void end_waits(struct log *l)
 	atomic_store(&l->has_waits, !mk_list_empty(&l->waits));
 }
 
+static _Thread_local struct mk_list releases;  /* by position */
+
+bool mk_journal_wait_for_release(struct mk_journal_release *r)
+{
+	if (!mk_journal_is_open() || self_log()->held_from == 0)
+		return false;
+	if (releases.next == NULL)
+		mk_list_init(&releases);
+	r->position = atomic_load(&self_log()->written);
+	mk_list_push(&releases, &r->task.node);
+	return true;
+}
+
+static void release_before(int64_t position)
+{
+	while (mk_list_linked(&releases)) {
+		struct mk_journal_release *r = MK_CONTAINER(releases.next, struct mk_journal_release,
+			task.node);
+
+		if (position != 0 && r->position >= position)
+			return;
+		mk_list_remove(&r->task.node);
+		mk_worker_run(&r->task);
+	}
+}
+
 void mk_journal_hold(int64_t position)
 {
 	struct log *l;
@@ -773,6 +799,7 @@ void mk_journal_hold(int64_t position)
 	l = self_log();
 	before = l->held_from;
 	l->held_from = position;
+	release_before(position);
 	if (before != 0 && before != position && before <= atomic_load(&l->synced) &&
 	    !atomic_load(&j->is_frozen))
 		end_waits(l);

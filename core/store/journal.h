@@ -121,6 +121,10 @@ void mk_journal_ack_wanted(mk_usec previous_ack, bool *was_prompt);
 /* On this worker, positions from this one on do not count as durable, until the next call; 0: all count. A
  * node of a cluster holds back the records that its backup node has not confirmed yet. */
 void mk_journal_hold(int64_t position);
+/* task runs when nothing that this worker has written by now is held any more. False: nothing is, and it does
+ * not run. The other fields are the journal's. */
+struct mk_journal_release { struct mk_task task; int64_t position; };
+bool mk_journal_wait_for_release(struct mk_journal_release *r);
 /* t does not run, if it waits so, or is about to run. The same worker. */
 void mk_journal_unwait(struct mk_task *t);
 struct mk_journal_stats { uint64_t records, live, bytes, segments, syncs, errors; };

@@ -214,18 +214,24 @@ static void answered(struct mk_inst *i, const struct mk_cluster_reply *replies, 
 	mk_free(q);
 }
 
-static void ask(struct room *r, const struct seat *s, bool is_verifying)
+struct mk_cluster_msg still_in_message(const struct room *r, const struct seat *s, const struct mk_jid *user)
 {
-	struct question *q = mk_alloc(sizeof *q);
-	struct mk_jid *user = mk_jid_to_bare(s->jid);
 	struct mk_str resource = mk_jid_resource(s->jid);
 	const char *text = mk_arena_printf(mk_turn_arena(), "%s\n%.*s", mk_jid_full(r->jid),
 		(int)resource.n, resource.p);
 
+	return (struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg), .version = 1, .name = STILL_IN,
+		.node = MK_CLUSTER_HOME, .about = user, .bytes = mk_strz(text) };
+}
+
+static void ask(struct room *r, const struct seat *s, bool is_verifying)
+{
+	struct question *q = mk_alloc(sizeof *q);
+	struct mk_jid *user = mk_jid_to_bare(s->jid);
+	struct mk_cluster_msg m = still_in_message(r, s, user);
+
 	*q = (struct question){ mk_jid_ref(r->jid), mk_jid_ref(s->jid), s->since, is_verifying };
-	mk_cluster_ask(r->inst, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg),
-		.version = 1, .name = STILL_IN, .node = MK_CLUSTER_HOME, .about = user,
-		.bytes = mk_strz(text) }, ANSWER_MS, answered, q);
+	mk_cluster_ask(r->inst, &m, ANSWER_MS, answered, q);
 	mk_jid_unref(&user);
 }
 

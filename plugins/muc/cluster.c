@@ -65,11 +65,14 @@ static int reconcile(struct mk_inst *i, struct mk_reconcile *ev)
 		selfping_reconcile(i, ev);
 		return 0;
 	}
-	absent_look_soon(r);
+	if (ev->causes & MK_RECONCILE_ANY)
+		absent_look_soon(r);
 	if (ev->causes & (MK_RECONCILE_CUT_OFF | MK_RECONCILE_DROPPED)) {
 		reload_after_split(r, mk_uid_since(ev->since_ms));
 		absent_verify(r);
 	}
+	if (ev->causes & MK_RECONCILE_REGIONS)
+		regions_reconcile(r, ev);
 	return 0;
 }
 
@@ -130,17 +133,17 @@ void cluster_worker_stop(struct mk_inst *i)
 
 int cluster_start(struct mk_inst *i, struct mk_replica_set **replicas_out)
 {
-	static const struct mk_reconcile_ops ops = { .size = sizeof ops, .causes = MK_RECONCILE_ANY,
-		.priority = MK_RECONCILE_STATE, .run = reconcile };
+	static const struct mk_reconcile_ops ops = { .size = sizeof ops, .priority = MK_RECONCILE_STATE,
+		.causes = MK_RECONCILE_ANY | MK_RECONCILE_REGIONS, .run = reconcile };
 	int err = failover_start(i, replicas_out);
 
+	if (err == 0)
+		err = mk_reconcile_register(i, &ops);
 	if (err < 0 || *replicas_out == NULL)
 		return err;
 	atomic_store(&started, mk_now_usec());
 	err = mk_cluster_cache(i, "faults", on_caches_dropped);
 	if (err == 0)
 		err = selfping_start(i);
-	if (err == 0)
-		err = mk_reconcile_register(i, &ops);
 	return err < 0 ? err : mk_cluster_watch(i, on_node);
 }

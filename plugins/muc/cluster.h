@@ -200,5 +200,12 @@ void selfping_reconcile(struct mk_inst *i, const struct mk_reconcile *ev);
 /* Rooms ask a user's home under this name whether a client is in the room: "room\nresource". */
 #define STILL_IN "still-in"
 mk_cluster_fn selfping_asked;
+/* absent.c: that question, in the turn's arena. user is the bare address of s. */
+struct mk_cluster_msg still_in_message(const struct room *r, const struct seat *s, const struct mk_jid *user);
+
+/* ---- regions.c ----------------------------------------------------------------------- */
+
+/* r may end here. */
+void regions_reconcile(struct room *r, const struct mk_reconcile *ev);
 
 #endif

@@ -4,13 +4,15 @@
  * A room can't tell its occupants that it was lost together with its replica, and it can't reach a client
  * that it removes during a split. So after a node failure the client's home node pings the client's own
  * address in each of its rooms (XEP-0410), which nodes of any version answer. If the room denies twice, the
- * client gets status 333 and can enter again.
+ * client gets status 333 and can enter again. The same goes for rooms in another region, which are also given
+ * up if that region stays unreachable.
  *
  * A session's rooms are the rooms of this plugin that have its directed presence, except those that have
  * told it that it is out. Only these exceptions, and running checks, take memory.
  */
 #include "room.h"
 
+#include <meerkat/region.h>
 #include <meerkat/svc/presence.h>
 
 enum { RETRY_MS = 2000, ANSWER_MS = 10 * 1000 };
@@ -334,8 +336,39 @@ static void check_all(struct mk_inst *i, void *data)
 /* The loss of a node alone does not affect a room that has been open on another one all the time. */
 static bool may_be_affected(const struct mk_reconcile *ev, const struct mk_jid *address)
 {
-	return ev->causes != MK_RECONCILE_NODE_LOST || !mk_cluster_is_open(address) ||
+	uint32_t causes = ev->causes & MK_RECONCILE_ANY;
+
+	if (mk_region_link_to(address).healed_ms >= ev->since_ms)
+		return true;
+	if (causes == 0)
+		return false;
+	return causes != MK_RECONCILE_NODE_LOST || !mk_cluster_is_open(address) ||
 	       mk_cluster_was_at(address, MK_CLUSTER_ALL) || mk_wall_ms() - ev->since_ms > REMEMBERED_MS;
+}
+
+static bool is_cut_off(const struct mk_jid *address)
+{
+	return mk_region_link_to(address).outage == MK_OUTAGE_ROOMS;
+}
+
+/* tell_out removes an address from the list that is being searched. */
+static void leave_cut_off(struct mk_inst *i, struct mk_session *s)
+{
+	struct presence_service p = presence_service(i, s);
+	uint32_t n = 0;
+
+	while (directed(p, s, n) != NULL)
+		n++;
+	while (n-- > 0) {
+		const struct mk_jid *to = directed(p, s, n);
+		struct mk_jid *address;
+
+		if (to == NULL || !is_cut_off(to) || !is_occupant_address(i, to) || is_out(s, to))
+			continue;
+		address = mk_jid_ref(to);
+		tell_out(i, s, address);
+		mk_jid_unref(&address);
+	}
 }
 
 void selfping_reconcile(struct mk_inst *i, const struct mk_reconcile *ev)
@@ -344,6 +377,8 @@ void selfping_reconcile(struct mk_inst *i, const struct mk_reconcile *ev)
 		struct presence_service p = presence_service(i, s);
 		const struct mk_jid *to;
 
+		if ((ev->causes & MK_RECONCILE_REGION_LOST) && mk_session_is_open(s))
+			leave_cut_off(i, s);
 		for (uint32_t k = 0; mk_session_is_open(s) && (to = directed(p, s, k)) != NULL; k++)
 			if (is_occupant_address(i, to) && may_be_affected(ev, to))
 				check(i, s, visit_get(s, to));

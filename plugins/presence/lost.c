@@ -6,7 +6,7 @@
  * and the user is told that a client is unavailable unless it answers. If the node was only cut off, the
  * contact is probed once more when the node is back.
  *
- * On the user's home worker. A server that is no node of a cluster remembers nothing.
+ * On the user's home worker. It also ends the wait for the answers to seen_probe.
  */
 #include <meerkat/reconcile.h>
 
@@ -57,7 +57,7 @@ static bool look_at(const struct seen *s, struct seen_client *c, bool is_after_l
 {
 	const struct presence_conf *conf = mk_inst_conf(s->inst);
 
-	if (c->kind == FEDERATED_CONTACT) {
+	if (c->kind == FEDERATED_CONTACT || c->kind == OTHER_REGION) {
 		if (c->state != PROBED || seen_now_ms() - c->since_ms < FEDERATED_ANSWER_MS)
 			return true;
 		presence_send(c->jid, "unavailable", s->user);

@@ -5,7 +5,7 @@
  * seen, with a hash of their presence. That home sends ordinary presence for each difference, and answers
  * with a digest of its own. So clients get only what they lack, in order with live presence.
  *
- * Other servers have no digests. Contacts there are probed, and get the account's presence again.
+ * Other servers and regions get no digests. Contacts there are probed, and get the account's presence again.
  *
  * A digest is lines of text: flags and the sender's bare address, then a hash and a resource for each client.
  */
@@ -13,6 +13,7 @@
 #include <stdlib.h>
 
 #include <meerkat/reconcile.h>
+#include <meerkat/region.h>
 
 #include "seen.h"
 
@@ -96,8 +97,7 @@ static const struct mk_jid *directed_to(const struct mk_session *s, const struct
 	return NULL;
 }
 
-/* The content of directed presence is not kept, so this is what an answer to a probe would say. */
-static void send_again(const struct mk_session *s, const struct mk_jid *to)
+void reconcile_send_again(const struct mk_session *s, const struct mk_jid *to)
 {
 	struct mk_stanza *st = presence_last(s);
 
@@ -134,7 +134,7 @@ static void correct(struct mk_inst *i, const struct mk_session *s, const struct 
 	struct mk_stanza *last = is_contact && directed == NULL ? presence_last(s) : NULL;
 
 	if (directed != NULL && hash < 0)
-		send_again(s, is_contact ? asker : directed);
+		reconcile_send_again(s, is_contact ? asker : directed);
 	else if (last != NULL && seen_hash(last) != hash)
 		mk_send_to(last, asker);
 	else if (directed == NULL && !is_contact && hash >= 0 && !is_roster_missing(i, s))
@@ -186,31 +186,23 @@ struct account { struct mk_inst *inst; struct mk_entity *entity; };
 
 static void reconcile_federated(const struct account *a, const struct mk_jid *contact, uint32_t flags)
 {
-	struct seen *seen = seen_of(a->inst, a->entity);
-	struct seen_client *c;
-	bool may_probe = false;
-
-	for (struct mk_session *s = mk_entity_sessions(a->entity); s != NULL; s = mk_session_next(s)) {
-		struct veil in = veil_of(a->inst, s, MK_BLOCKING_PRESENCE_IN);
-
+	for (struct mk_session *s = mk_entity_sessions(a->entity); s != NULL; s = mk_session_next(s))
 		if (is_visible(a->inst, s, contact))
-			send_again(s, contact);
-		may_probe |= mk_session_is_available(s) && veil_lets(&in, contact);
-	}
-	if (!may_probe || !(flags & MK_ROSTER_TO))
-		return;
-	presence_send(seen->user, "probe", contact);
-	seen->probed_ms = (seen_now_ms() - 1) | 1;
-	for (uint32_t at = 0; (c = seen_next(seen, contact, &at)) != NULL;)
-		seen_become(c, PROBED);
-	lost_watch(seen);
+			reconcile_send_again(s, contact);
+	if (flags & MK_ROSTER_TO)
+		seen_probe(a->inst, a->entity, contact);
+}
+
+static bool is_in_cluster(const struct mk_jid *j)
+{
+	return mk_domain_type(j) != NULL && !mk_region_is_remote(j);
 }
 
 static void reconcile_contact(const struct mk_jid *contact, uint32_t flags, void *arg)
 {
 	const struct account *a = arg;
 
-	if (mk_domain_type(contact) != NULL)
+	if (is_in_cluster(contact))
 		send_digest(a->inst, a->entity, contact, WANTS_REPLY);
 	else
 		reconcile_federated(a, contact, flags);
@@ -227,7 +219,8 @@ static void reconcile_others(struct mk_inst *i, struct mk_entity *e)
 
 		if (s->v[k].kind == FEDERATED_CONTACT && !has_flag(i, e, jid, MK_ROSTER_TO))
 			presence_send(jid, "unavailable", s->user);
-		else if (is_first && !has_flag(i, e, jid, MK_ROSTER_TO | MK_ROSTER_FROM))
+		else if (is_first && s->v[k].kind != OTHER_REGION &&
+		         !has_flag(i, e, jid, MK_ROSTER_TO | MK_ROSTER_FROM))
 			send_digest(i, e, jid, 0);
 	}
 }
@@ -240,10 +233,10 @@ static void reconcile_directed(struct mk_inst *i, const struct mk_session *s, bo
 	for (uint32_t k = 0; p != NULL && k < names_count(p->directed); k++) {
 		const struct mk_jid *to = p->directed->v[k];
 
-		if (mk_domain_type(to) != NULL)
+		if (is_in_cluster(to))
 			send_digest(i, mk_session_entity(s), to, WANTS_REPLY);
 		else if (may_have_failed_over && !is_service(to) && !is_visible(i, s, to))
-			send_again(s, to);
+			reconcile_send_again(s, to);
 	}
 }
 
@@ -254,6 +247,10 @@ static int run(struct mk_inst *i, struct mk_reconcile *r)
 	struct mk_inst *ri;
 	const struct mk_roster_svc *roster = rosters(i, &ri);
 
+	if (r->causes & MK_RECONCILE_REGIONS)
+		regions_reconcile(i, r);
+	if (!(r->causes & (MK_RECONCILE_CUT_OFF | MK_RECONCILE_NODE_BACK)))
+		return 0;
 	/* Only the sender knows of directed presence that never arrived, so both sides of a fault look. */
 	for (struct mk_session *s = mk_entity_sessions(r->entity); s != NULL; s = mk_session_next(s))
 		reconcile_directed(i, s, is_cut_off && mk_wall_ms() - r->since_ms >= conf->grace);
@@ -268,7 +265,8 @@ static int run(struct mk_inst *i, struct mk_reconcile *r)
 int reconcile_start(struct mk_inst *i)
 {
 	static const struct mk_reconcile_ops ops = { sizeof ops,
-		MK_RECONCILE_CUT_OFF | MK_RECONCILE_NODE_BACK, MK_RECONCILE_STATE, run };
+		MK_RECONCILE_CUT_OFF | MK_RECONCILE_NODE_BACK | MK_RECONCILE_REGIONS,
+		MK_RECONCILE_STATE, run };
 	int r = mk_cluster_handle(i, DIGEST, VERSION, on_digest);
 
 	return r < 0 ? r : mk_reconcile_register(i, &ops);

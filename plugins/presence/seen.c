@@ -5,6 +5,7 @@
 
 #include <meerkat/hash.h>
 #include <meerkat/reconcile.h>
+#include <meerkat/region.h>
 
 enum { FEDERATED_MAX = 10000 };        /* clients of other servers are not added to a longer list */
 
@@ -98,7 +99,28 @@ void seen_forget(struct seen *s, uint32_t at)
 void seen_become(struct seen_client *c, enum seen_state state)
 {
 	c->state = state & 3;
-	c->since_ms = state != THERE ? seen_now_ms() : 0;
+	c->since_ms = seen_now_ms();
+}
+
+void seen_probe(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *contact)
+{
+	struct seen_client *c;
+	struct seen *seen;
+	bool may_probe = false;
+
+	for (struct mk_session *s = mk_entity_sessions(e); s != NULL; s = mk_session_next(s)) {
+		struct veil in = veil_of(i, s, MK_BLOCKING_PRESENCE_IN);
+
+		may_probe |= mk_session_is_available(s) && veil_lets(&in, contact);
+	}
+	if (!may_probe)
+		return;
+	seen = seen_of(i, e);
+	presence_send(seen->user, "probe", contact);
+	seen->probed_ms = (seen_now_ms() - 1) | 1;
+	for (uint32_t at = 0; (c = seen_next(seen, contact, &at)) != NULL;)
+		seen_become(c, PROBED);
+	lost_watch(seen);
 }
 
 /* ---- presence that the account gets --------------------------------------------------- */
@@ -132,6 +154,8 @@ static int kind_of(struct mk_inst *i, const struct mk_ev_stanza *ev, const struc
 
 	if (mk_domain_type(ev->from) == NULL)
 		return is_subscribed && n < FEDERATED_MAX ? FEDERATED_CONTACT : -1;
+	if (mk_region_is_remote(ev->from))
+		return is_subscribed || n < conf->max_directed ? OTHER_REGION : -1;
 	if (is_subscribed)
 		return LOCAL_CONTACT;
 	return n < conf->max_directed && !mk_jid_bare_eq(ev->from, ev->to) ? LOCAL_DIRECTED : -1;
@@ -160,14 +184,14 @@ static bool note_available(struct mk_inst *i, const struct mk_ev_stanza *ev)
 	return is_repeated;
 }
 
-/* Another server answers the probe of reconcile.c for a contact who is offline. */
+/* Another server or region answers seen_probe for a contact who is offline. */
 static bool note_offline(const struct mk_ev_stanza *ev)
 {
 	const struct seen *s = seen_peek(ev->entity);
 	const struct seen_client *c;
 
 	if (s == NULL || s->probed_ms == 0 || seen_now_ms() - s->probed_ms > FEDERATED_ANSWER_MS ||
-	    !mk_jid_is_bare(ev->to) || mk_domain_type(ev->from) != NULL)
+	    !mk_jid_is_bare(ev->to) || (mk_domain_type(ev->from) != NULL && !mk_region_is_remote(ev->from)))
 		return false;
 	for (uint32_t at = 0; (c = seen_next(s, ev->from, &at)) != NULL;)
 		presence_send(c->jid, "unavailable", s->user);
@@ -180,7 +204,8 @@ bool seen_note(struct mk_inst *i, const struct mk_ev_stanza *ev)
 	struct seen *s;
 	struct seen_client *c;
 
-	if (!mk_reconcile_is_active() || ev->entity == NULL || ev->from == NULL)
+	if (ev->entity == NULL || ev->from == NULL ||
+	    !(mk_reconcile_is_active() || mk_region_is_remote(ev->from)))
 		return false;
 	if (mk_stanza_type(ev->stanza) == MK_TYPE_NONE)
 		return !mk_jid_is_bare(ev->from) && note_available(i, ev);
@@ -203,7 +228,11 @@ void seen_new_session(const struct mk_entity *e)
 
 /* ---- to another process --------------------------------------------------------------- */
 
-/* Version 1 has only contacts on this server. */
+static bool is_packed(const struct seen_client *c)
+{
+	return c->kind == LOCAL_CONTACT || c->kind == OTHER_REGION;
+}
+
 static int pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_session *session,
 	const void *data, struct mk_pack *p)
 {
@@ -212,10 +241,10 @@ static int pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_se
 
 	(void)i, (void)e, (void)session;
 	for (uint32_t k = 0; k < s->n; k++)
-		n += s->v[k].kind == LOCAL_CONTACT;
+		n += is_packed(&s->v[k]);
 	mk_pack_int(p, n);
 	for (uint32_t k = 0; k < s->n; k++) {
-		if (s->v[k].kind != LOCAL_CONTACT)
+		if (!is_packed(&s->v[k]))
 			continue;
 		mk_pack_jid(p, s->v[k].jid);
 		mk_pack_int(p, s->v[k].state);
@@ -234,8 +263,12 @@ static int unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *ses
 		struct mk_jid *jid = mk_unpack_jid(u);
 		enum seen_state state = (enum seen_state)mk_unpack_int(u, THERE, HIDDEN);
 
-		if (jid != NULL && find(s, jid) == NULL)
-			seen_become(add(s, jid), state);
+		if (jid != NULL && find(s, jid) == NULL) {
+			struct seen_client *c = add(s, jid);
+
+			seen_become(c, state);
+			c->kind = mk_region_is_remote(jid) ? OTHER_REGION : LOCAL_CONTACT;
+		}
 		mk_jid_unref(&jid);
 	}
 	s->losses--;

@@ -1,7 +1,8 @@
 /*
  * presence/seen.h - the clients of others that an account has seen available
  *
- * Only a node of a cluster keeps this, for lost.c and reconcile.c. On the account's home worker.
+ * A node of a cluster keeps this for lost.c and reconcile.c. Other servers keep only the clients in other
+ * regions, for regions.c. On the account's home worker.
  */
 #ifndef PRESENCE_SEEN_H
 #define PRESENCE_SEEN_H
@@ -21,10 +22,11 @@ enum seen_kind {
 	LOCAL_CONTACT,
 	LOCAL_DIRECTED,                /* of an account here that is no contact */
 	FEDERATED_CONTACT,             /* on another server, or at a gateway    */
+	OTHER_REGION,                  /* of an account there, contact or not   */
 };
 struct seen_client {
 	struct mk_jid *jid;            /* ref                                   */
-	uint32_t since_ms;             /* of the state                          */
+	uint32_t since_ms;             /* of the state; THERE: of its last presence */
 	uint32_t state : 2, kind : 2;
 	uint32_t is_unconfirmed : 1;   /* a new session of the user has not got its presence yet */
 	uint32_t hash : 27;            /* seen_hash of its presence; 0: sessions may differ */
@@ -53,6 +55,8 @@ struct seen *seen_peek(const struct mk_entity *e);
 struct seen_client *seen_next(const struct seen *s, const struct mk_jid *account, uint32_t *at);
 void seen_become(struct seen_client *c, enum seen_state state);
 void seen_forget(struct seen *s, uint32_t at);
+/* Probes a contact on another server or in another region. Clients that don't answer become unavailable. */
+void seen_probe(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *contact);
 /* Of what a presence says, without its addresses and delay stamps. Never 0. */
 uint32_t seen_hash(const struct mk_stanza *presence);
 
@@ -62,5 +66,12 @@ void lost_add(struct seen *s);
 void lost_remove(struct seen *s);
 /* s has clients that are DOUBTED or PROBED. */
 void lost_watch(struct seen *s);
+
+/* ---- reconcile.c, regions.c -------------------------------------------------------- */
+
+struct mk_reconcile;
+/* The content of directed presence is not kept, so this is what an answer to a probe would say. */
+void reconcile_send_again(const struct mk_session *s, const struct mk_jid *to);
+void regions_reconcile(struct mk_inst *i, const struct mk_reconcile *r);
 
 #endif

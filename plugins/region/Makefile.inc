@@ -17,6 +17,11 @@ modules_region_so_SOURCES += plugins/region/changes.c plugins/region/changes.h p
 	plugins/region/locate.c plugins/region/locate.h plugins/region/place.c plugins/region/place.h
 
 modules_region_so_SOURCES += plugins/region/carry.c plugins/region/carry.h
+modules_region_so_SOURCES += plugins/region/accept.c plugins/region/chunk.c plugins/region/chunk.h \
+	plugins/region/entry.c plugins/region/flush.c plugins/region/inbound.c plugins/region/outage.c \
+	plugins/region/outbound.c plugins/region/overflow.c plugins/region/pace.c plugins/region/queue.c \
+	plugins/region/queue.h plugins/region/receipts.c plugins/region/requests.c plugins/region/spool.c \
+	plugins/region/transit.h
 
 modules_region_so_CPPFLAGS = $(PLUGIN_CPPFLAGS) -D_GNU_SOURCE
 modules_region_so_CFLAGS = $(PLUGIN_CFLAGS)

@@ -7,6 +7,7 @@
 
 #include "directory.h"
 #include "members.h"
+#include "queue.h"
 
 static struct mk_jid *entities[REGION_MAX + 1];
 static bool is_open;
@@ -37,7 +38,8 @@ static const struct mk_jid *locate(const struct mk_jid *j, enum mk_region_addres
 
 int locate_start(struct mk_inst *i)
 {
-	static const struct mk_regions regions = { sizeof regions, locate, directory_reserve, own_entity };
+	static const struct mk_regions regions = { sizeof regions, locate, directory_reserve, own_entity,
+		queue_link };
 	int err = 0;
 
 	for (unsigned r = 1; err == 0 && r <= REGION_MAX; r++) {

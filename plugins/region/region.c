@@ -11,6 +11,7 @@
 #include "locate.h"
 #include "peers.h"
 #include "place.h"
+#include "queue.h"
 #include "registry.h"
 #include "rpc.h"
 #include "setup.h"
@@ -33,6 +34,8 @@ static void stop(struct mk_inst *i)
 	region_inst = NULL;
 }
 
+static int load(struct mk_module *m) { return queue_load(m); }
+
 static int start(struct mk_inst *i)
 {
 	int r = mk_job_threads(i, JOB_THREADS);
@@ -50,6 +53,8 @@ static int start(struct mk_inst *i)
 		r = carry_start(i);
 	if (r == 0)
 		r = locate_start(i);
+	if (r == 0)
+		r = queue_start(i);
 	if (r < 0)
 		stop(i);
 	return r;
@@ -61,12 +66,14 @@ static int worker_start(struct mk_inst *i)
 	peers_worker_start();
 	rpc_worker_start();
 	status_worker_start();
+	queue_worker_start(i);
 	return 0;
 }
 
 static void worker_stop(struct mk_inst *i)
 {
 	(void)i;
+	queue_worker_stop();
 	peers_worker_stop();
 	status_worker_stop();
 }
@@ -74,6 +81,7 @@ static void worker_stop(struct mk_inst *i)
 static const struct mk_table *const tables[] = {
 	&registry_table,
 	&changes_table,
+	&queue_table, &receipts_table,
 	NULL
 };
 
@@ -86,4 +94,4 @@ static const struct mk_command *const commands[] = {
 MK_PLUGIN(region, "region", .flags = MK_PLUGIN_GLOBAL, .version = "1.0",
 	.summary = "One domain in several regions", .license = "BSD-2-Clause", .conf = &region_schema,
 	.tables = tables, .metrics = region_metrics, .commands = commands, .transport = &conn_transport,
-	.start = start, .stop = stop, .worker_start = worker_start, .worker_stop = worker_stop)
+	.load = load, .start = start, .stop = stop, .worker_start = worker_start, .worker_stop = worker_stop)

@@ -11,7 +11,7 @@
  * storage or with the other party, and sends the clients the difference.
  *
  * Handlers must be idempotent: the event also comes when nothing was missed, and may come several times for
- * one fault. A server that is no node of a cluster never raises it.
+ * one fault. A server that is no node of a cluster raises it only for the causes about regions.
  */
 #ifndef MK_RECONCILE_H
 #define MK_RECONCILE_H
@@ -29,7 +29,14 @@ enum mk_reconcile_cause {
 	MK_RECONCILE_NODE_BACK = 4,
 	/* Messages between plugins (mk_cluster_tell) from or to this node were dropped. */
 	MK_RECONCILE_DROPPED = 8,
-	MK_RECONCILE_ANY = 15,
+	MK_RECONCILE_ANY = 15,         /* of those above                        */
+	/* Since 1.64; mk_region_link_to (region.h) tells which addresses are affected. The outage of another
+	 * region has reached a new level. */
+	MK_RECONCILE_REGION_LOST = 16,
+	/* Presence from or to another region may have been lost, or sessions and rooms there have ended
+	 * unannounced. Now it can be asked again, and it raises this event, too. No message was lost. */
+	MK_RECONCILE_REGION_BACK = 32,
+	MK_RECONCILE_REGIONS = 48,
 };
 
 /* Only the server makes one. */
@@ -78,6 +85,11 @@ MK_API int64_t mk_cluster_detection_ms(void);
 MK_API int mk_reconcile_job(struct mk_reconcile *r,
 	void (*work)(struct mk_inst *i, struct mk_store *st, void *data),
 	int (*done)(struct mk_inst *i, struct mk_reconcile *r, void *data), void *data);
+
+/* Since 1.64, for the plugin that connects regions: raises the event on this node. Any thread. */
+MK_API void mk_reconcile_raise(uint32_t causes, int64_t since_ms);
+/* It calls this from worker_stop. Outside of a cluster, that ends what is left of its events. */
+MK_API void mk_reconcile_worker_stop(void);
 
 /* ---- remembering what clients have -------------------------------------------------- */
 

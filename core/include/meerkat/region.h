@@ -30,6 +30,18 @@ MK_API void mk_region_ask(struct mk_inst *i, const struct mk_cluster_msg *m, int
 	void (*done)(struct mk_inst *i, const struct mk_cluster_reply *replies, size_t n, void *data),
 	void *data);
 
+/* How the region of an address can be reached; all 0 if it is this one. Any thread. */
+enum mk_region_outage {
+	MK_OUTAGE_NONE,                /* or only a short one                   */
+	MK_OUTAGE_PRESENCE,            /* its clients are to be shown as unavailable */
+	MK_OUTAGE_ROOMS,               /* and they are to leave the rooms here, and ours its rooms */
+};
+struct mk_region_link {
+	enum mk_region_outage outage;
+	int64_t healed_ms;             /* since_ms of its last MK_RECONCILE_REGION_BACK (reconcile.h) */
+};
+MK_API struct mk_region_link mk_region_link_to(const struct mk_jid *j);
+
 /* ---- for the one plugin that connects regions ----------------------------------------- */
 
 enum mk_region_address {
@@ -60,6 +72,8 @@ struct mk_regions {
 	int (*reserve)(struct mk_store *st, const struct mk_jid *user);
 	/* The address of this region, or NULL. As locate. Stanzas from it carry mk_region_tell and _ask. */
 	const struct mk_jid *(*self)(void);
+	/* For mk_region_link_to; region is what locate returned. As locate. May be NULL. */
+	struct mk_region_link (*link)(const struct mk_jid *region);
 };
 /* From start() of a global plugin. r is not copied. -MK_EEXIST: another plugin has done so. */
 MK_API int mk_regions_open(struct mk_inst *i, const struct mk_regions *r);

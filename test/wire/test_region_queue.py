@@ -1,0 +1,360 @@
+"""The way of a stanza between regions: order, cuts, crashes, limits, and presence afterwards."""
+
+import contextlib
+import time
+
+import pytest
+
+from mk import NS, child, name, text
+from mk.contacts import subscribe
+from mk.muc import Room, codes
+from mk.nodes import where
+from mk.regions import Regions
+from mk.sm import SmClient, stamp
+from mk.traffic import Traffic, Verdict
+
+WAIT = 90
+
+
+@pytest.fixture(scope="module")
+def shared():
+    with Regions(2, settings={"presence_grace": "2s"}) as regions:
+        yield regions
+
+
+@pytest.fixture
+def regions(shared):
+    yield shared
+    shared.heal()
+    for region in ("eu", "us"):
+        shared.revive(region)
+    shared.until_linked()
+
+
+@pytest.fixture
+def person():
+    with contextlib.ExitStack() as stack:
+        def make(server, account=None, resource=None):
+            client = SmClient(server, account or server.account())
+            stack.callback(client.kill)
+            client.login(resource)
+            client.roster()
+            client.nick = client.account.user
+            return client.available()
+        yield make
+
+
+@pytest.fixture
+def traffic():
+    with contextlib.ExitStack() as stack:
+        def make(regions, a, b, rate=200):
+            t = Traffic(*((regions.nodes_of(r), regions[r].account()) for r in (a, b)), rate)
+            stack.callback(t.close)
+            return t.start()
+        yield make
+
+
+def until(condition):
+    deadline = time.monotonic() + WAIT
+    while not condition():
+        assert time.monotonic() < deadline
+        time.sleep(0.03)
+
+
+def assert_exactly_once(flows):
+    for t in flows:
+        t.stop_sending()
+    assert [t.finish() for t in flows] == [Verdict()] * len(flows), repr(flows)
+
+
+def metric(server, wanted):
+    lines = server.ctl("metrics").stdout.splitlines()
+    return sum(float(line.split()[-1]) for line in lines if line.startswith("meerkat_region_" + wanted))
+
+
+def condition(el):
+    assert el.get("type") == "error"
+    return name(child(el, "error")[0])
+
+
+def cut(regions):
+    regions.cut("eu", "us")
+    regions.until_cut("eu", "us")
+
+
+def next_presence(client, sender):
+    return client.until(lambda e: name(e) == "presence" and e.get("from") == sender, WAIT)
+
+
+def next_message(client):
+    return client.until(lambda e: name(e) == "message" and text(e, "body"), WAIT)
+
+
+def contacts(regions, person):
+    alice, bob = person(regions["eu"]), person(regions["us"])
+    subscribe(alice, bob)
+    subscribe(bob, alice)
+    return alice, bob
+
+
+def room_of(regions, owner, guest):
+    """In the primary region."""
+    room = Room("%s@conference.%s" % (owner.nick, regions["eu"].domain))
+    room.create(owner)
+    room.join(guest)
+    next_presence(owner, room.at(guest.nick))
+    return room
+
+
+# ---- while the link is up ---------------------------------------------------------------
+
+
+def test_stanzas_of_all_kinds_keep_their_order(regions, person):
+    alice, bob = person(regions["eu"]), person(regions["us"])
+    kinds = ("<message to='%s' id='s%d' type='chat'><body>hi</body></message>",
+             "<presence to='%s' id='s%d'/>",
+             "<iq to='%s' id='s%d' type='get'><query xmlns='mk:test'/></iq>",
+             "<message to='%s' id='s%d'><active xmlns='http://jabber.org/protocol/chatstates'/></message>")
+    alice.send("".join(kinds[k % 4] % (bob.jid, k) for k in range(40)))
+    got = [bob.until(lambda e: e.get("from") == alice.jid, WAIT) for _ in range(40)]
+    assert [e.get("id") for e in got] == ["s%d" % k for k in range(40)]
+    assert not any(a.startswith("meerkat") for e in got for a in e.attrib)
+
+
+def test_a_client_can_not_write_to_the_queue(regions, person):
+    alice = person(regions["eu"])
+    for local in ("2@", "1@", "9@", "x@", ""):
+        alice.message(local + "region.invalid", "hi", more="<queued xmlns='meerkat:region'>AAAA</queued>")
+        assert condition(alice.until(lambda e: name(e) == "message")) == "remote-server-not-found"
+
+
+# ---- a cut -----------------------------------------------------------------------------
+
+
+def test_a_request_gets_one_answer_which_is_an_error_at_a_cut(regions, person):
+    alice, bob = person(regions["eu"]), person(regions["us"])
+    alice.send("<iq type='get' id='early' to='%s'><query xmlns='mk:test'/></iq>" % bob.jid)
+    bob.until(lambda e: e.get("id") == "early", WAIT)
+    cut(regions)
+    assert condition(alice.answer("early", WAIT)) == "remote-server-timeout"
+    assert condition(alice.iq("get", "<ping xmlns='%s'/>" % NS.PING, to=bob.jid)) == "remote-server-timeout"
+    alice.message(bob.jid, "secret", more="<no-store xmlns='urn:xmpp:hints'/>")
+    assert condition(alice.until(lambda e: name(e) == "message")) == "remote-server-timeout"
+    bob.send("<iq type='result' id='early' to='%s'/>" % alice.jid)
+    bob.message(alice.jid, "after the answer")
+    regions.heal()
+    first = alice.until(lambda e: e.get("from") == bob.jid, WAIT)
+    assert text(first, "body") == "after the answer"
+
+
+def test_presence_is_corrected_and_a_room_catches_up(regions, person):
+    alice, bob = contacts(regions, person)
+    room = room_of(regions, alice, bob)
+    carol = person(regions["eu"])
+    cut(regions)
+    assert next_presence(alice, bob.jid).get("type") == "unavailable"
+    assert next_presence(bob, alice.jid).get("type") == "unavailable"
+    bob.available("<status>changed</status>")
+    room.join(carol)
+    room.say(carol, "from carol")
+    next_message(alice)
+    room.say(bob, "from bob")
+    bob.barrier()
+    regions.heal()
+    got = {}
+    while len(got) < 4:
+        e = bob.until(lambda e: e.get("from") in (alice.jid, room.at(carol.nick), room.at(bob.nick)), WAIT)
+        got[name(e), e.get("from")] = e
+    assert got["presence", alice.jid].get("type") is None
+    assert text(got["message", room.at(carol.nick)], "body") == "from carol"
+    assert text(got["message", room.at(bob.nick)], "body") == "from bob"
+    assert [kind for kind, sender in got if sender == room.at(carol.nick)] == ["presence", "message"]
+    assert text(next_presence(alice, bob.jid), "status") == "changed"
+
+
+@pytest.mark.heavy
+def test_what_was_acknowledged_survives_a_cut_and_crashes_on_both_sides(regions, person, traffic):
+    flows = [traffic(regions, "eu", "us"), traffic(regions, "us", "eu")]
+    alice, bob = person(regions["eu"]), person(regions["us"])
+    for t in flows:
+        t.until_sent(20)
+    cut(regions)
+    alice.enable()
+    alice.send("<presence type='subscribe' to='%s'/>" % bob.bare)
+    alice.message(bob.bare, "late")
+    alice.h(2)
+    # Long enough for rows in the table, besides the records in the journal.
+    flows[0].until_sent(600)
+    for region in ("eu", "us"):
+        regions.kill(region)
+        regions.revive(region)
+    for t in flows:
+        t.until_sent(20)
+    bob = person(regions["us"], bob.account)
+    regions.heal()
+    assert bob.until(lambda e: e.get("type") == "subscribe", WAIT).get("from") == alice.bare
+    assert stamp(next_message(bob)) is not None
+    assert_exactly_once(flows)
+    assert all(t.delayed for t in flows)
+
+
+def test_messages_whose_acknowledgement_was_lost_are_not_delivered_again(regions, traffic):
+    regions.delay(0.1)
+    try:
+        t = traffic(regions, "eu", "us")
+        until(lambda: len(t.arrived) > 50)
+        regions.kill("us")
+        regions.revive("us")
+        until(lambda: metric(regions["us"], "repeated_total") > 0)
+        assert_exactly_once([t])
+    finally:
+        regions.delay(0)
+
+
+@pytest.mark.heavy
+def test_a_full_queue_refuses_messages_and_keeps_the_others(person):
+    with Regions(2, settings={"queue": "64KB"}) as regions:
+        alice, bob = person(regions["eu"]), person(regions["us"])
+        cut(regions)
+        for k in range(10):
+            alice.message(bob.bare, "x" * 10000, id_="m%d" % k)
+        errors = [alice.until(lambda e: name(e) == "message", WAIT) for _ in range(4)]
+        assert [(e.get("id"), condition(e)) for e in errors] == [
+            ("m%d" % k, "resource-constraint") for k in range(6, 10)]
+        regions.heal()
+        assert [next_message(bob).get("id") for _ in range(6)] == ["m%d" % k for k in range(6)]
+        until(lambda: metric(regions["eu"], "sent_total") >= 6)
+        alice.message(bob.bare, "x" * 10000, id_="again")
+        assert next_message(bob).get("id") == "again"
+
+
+# ---- crashes ---------------------------------------------------------------------------
+
+
+@pytest.mark.heavy
+def test_sessions_and_rooms_that_a_crash_took_are_shown_as_gone(person):
+    with Regions(2) as regions:
+        alice, bob = contacts(regions, person)
+        room = room_of(regions, alice, bob)
+        stranger = person(regions["us"])
+        stranger.send("<presence to='%s'/>" % alice.jid)
+        next_presence(alice, stranger.jid)
+        time.sleep(1.1)             # presence as recent as the healing is trusted
+        regions.kill("us")
+        regions.revive("us")
+        gone = {alice.until(lambda e: e.get("type") == "unavailable", WAIT).get("from") for _ in range(3)}
+        assert gone == {bob.jid, stranger.jid, room.at(bob.nick)}
+        bob = person(regions["us"], bob.account)
+        room.join(bob)
+        regions.kill("eu")
+        regions.revive("eu")
+        assert {110, 333} <= set(codes(next_presence(bob, room.at(bob.nick))))
+
+
+@pytest.mark.heavy
+def test_occupants_leave_after_a_long_cut(person):
+    with Regions(2, settings={"presence_grace": "1s", "room_grace": "2s"}) as regions:
+        alice, bob = person(regions["eu"]), person(regions["us"])
+        room = room_of(regions, alice, bob)
+        cut(regions)
+        assert 333 in codes(next_presence(alice, room.at(bob.nick)))
+        assert {110, 333} <= set(codes(next_presence(bob, room.at(bob.nick))))
+
+
+def flap(regions):
+    regions.cut("eu", "us")
+    time.sleep(0.3)
+    regions.heal()
+
+
+def crash(region):
+    return lambda regions: (regions.kill(region), regions.revive(region))
+
+
+FAULTS = {
+    "flapping": [flap] * 8,
+    "kill": [crash("eu"), crash("us")] * 3,
+    "restart": [lambda r: r["eu"].restart(), lambda r: r["us"].restart()] * 2,
+    "upgrade": [lambda r: r["eu"].ctl("upgrade"), lambda r: r["us"].ctl("upgrade")] * 2,
+}
+
+
+@pytest.mark.heavy
+@pytest.mark.parametrize("fault", FAULTS)
+def test_faults_under_load(traffic, fault):
+    with Regions(2) as regions:
+        regions.delay(0.05)
+        flows = [traffic(regions, "eu", "us"), traffic(regions, "us", "eu")]
+        for step in FAULTS[fault]:
+            for t in flows:
+                wanted = len(t.sent) + 50
+                until(lambda: wanted in t.arrived or wanted + 200 in t.arrived)
+            step(regions)
+        assert_exactly_once(flows)
+
+
+@pytest.mark.heavy
+def test_the_queue_outlives_a_reload_of_the_plugin(regions, person):
+    alice, bob = person(regions["eu"]), person(regions["us"])
+    cut(regions)
+    alice.message(bob.bare, "before")
+    alice.settle(bob.bare)
+    regions["eu"].ctl("plugin", "reload", "region")
+    regions.heal()
+    assert text(next_message(bob), "body") == "before"
+
+
+@pytest.mark.heavy
+@pytest.mark.parametrize("is_cut", [False, True])
+def test_a_cluster_loses_the_node_that_has_the_queue(traffic, is_cut):
+    with Regions(2, nodes={"us": 3}) as regions:
+        regions.delay(0.05)
+        nodes = regions.nodes_of("us")
+        flows = [traffic(regions, "eu", "us", 100), traffic(regions, "us", "eu", 100)]
+        until(lambda: all(len(t.arrived) > 50 for t in flows))
+        if is_cut:
+            cut(regions)
+            flows[1].until_sent(200)
+        home = where(nodes[0], "1@region.invalid")
+        next(s for s in nodes if s.name == home).kill()
+        for t in flows:
+            t.until_sent(200)
+        regions.heal()
+        regions.revive("us")
+        for t in flows:
+            t.until_sent(100)
+        assert_exactly_once(flows)
+
+
+@pytest.mark.heavy
+def test_a_drained_node_hands_on_the_queue(traffic):
+    with Regions(2, nodes={"us": 2}) as regions:
+        nodes = regions.nodes_of("us")
+        flows = [traffic(regions, "eu", "us", 100), traffic(regions, "us", "eu", 100)]
+        until(lambda: all(len(t.arrived) > 50 for t in flows))
+        cut(regions)
+        flows[1].until_sent(200)
+        home = next(s for s in nodes if s.name == where(nodes[0], "1@region.invalid"))
+        home.ctl("cluster", "drain")
+        home.stop()
+        regions.heal()
+        for t in flows:
+            t.until_sent(100)
+        assert_exactly_once(flows)
+
+
+@pytest.mark.heavy
+def test_a_backlog_waits_for_a_recipient_that_reads_slowly(person):
+    with Regions(2, {"limits": {"backlog": "1MB"}}) as regions:
+        alice, bob = person(regions["eu"]), person(regions["us"])
+        bob.enable()
+        cut(regions)
+        for k in range(3000):
+            alice.message(bob.bare, "x" * 4000, id_="m%d" % k)
+        alice.barrier()
+        time.sleep(3)               # until they count as a backlog
+        regions.heal()
+        for k in range(3000):
+            assert next_message(bob).get("id") == "m%d" % k
+            time.sleep(0.001)
+        assert not [e for e in alice.barrier() if e.get("type") == "error"]
