@@ -141,12 +141,16 @@ def test_any_region_confirms_the_dialback_key_of_another(regions, connect, tmp_p
 @pytest.mark.heavy
 def test_silence_is_noticed_and_healed():
     with Regions(2, settings={"timeout": "3s"}) as regions:
-        for _ in range(2):
+        for k in range(2):
             regions.cut("eu", "us", how="silence")
+            # This waits for the primary.
+            refused = regions["us"].ctl("account", "register", "u%d@meerkat.test" % k, "pw", check=False)
+            assert "try again" in refused.stderr
             regions.until_cut("eu", "us")
             assert regions.status(regions["eu"])["us"]["error"] == "it does not answer"
             regions.heal()
             regions.until_linked()
+            regions["us"].account("u%d" % k)
 
 
 @pytest.mark.heavy
