@@ -125,6 +125,14 @@ groups:
           summary: "{{ $labels.instance }} can't reach the region {{ $labels.region }}."
           description: "Messages for it wait, and requests fail. `meerkatctl region status` tells why."
 
+      - alert: MeerkatRegionLags
+        expr: meerkat_region_lag_seconds > 60 and meerkat_region_link_up == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Stanzas for the region {{ $labels.region }} wait on {{ $labels.instance }}, although the link is up."
+          description: "The oldest has waited {{ $value | humanizeDuration }}. Look at that region's storage and load."
+
       - alert: MeerkatLogLost
         expr: increase(meerkat_log_lost_lines_total[10m]) > 0
         labels: { severity: warning }

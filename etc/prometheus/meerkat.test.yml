@@ -51,6 +51,8 @@ tests:
       - { series: 'meerkat_storage_limit_bytes{instance="a", backend="dqlite"}', values: '100x60' }
       - { series: 'meerkat_journal_errors_total{instance="a"}', values: '0x45 1x15' }
       - { series: 'meerkat_region_link_up{instance="a", region="us"}', values: '1x45 0x15' }
+      - { series: 'meerkat_region_link_up{instance="a", region="asia"}', values: '1x60' }
+      - { series: 'meerkat_region_lag_seconds{instance="a", region="asia"}', values: '0x40 90x20' }
       - { series: 'meerkat_certificate_expiry_timestamp_seconds{instance="a", domain="x"}', values: '2400x60' }
       - { series: 'meerkat_login_failures_total{instance="a", reason="wrong password"}', values: '0+600x60' }
       - { series: 'meerkat_handler_seconds_bucket{instance="a", plugin="mam", hook="stanza_in", le="0.5"}', values: '0x60' }
@@ -94,3 +96,4 @@ tests:
           - { labels: '{alertname="MeerkatLoginsFail"}', value: 1 }
           - { labels: '{alertname="MeerkatPushFails"}', value: 1 }
           - { labels: '{alertname="MeerkatRegionAway"}', value: 1 }
+          - { labels: '{alertname="MeerkatRegionLags"}', value: 1 }

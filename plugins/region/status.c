@@ -6,26 +6,35 @@
 #include <meerkat/gauge.h>
 
 #include "peers.h"
+#include "queue.h"
 #include "registry.h"
 
 #define GAUGES_MS 1000
 
 #define GAUGE(name, help) { sizeof(struct mk_metric), MK_GAUGE, name, help }
 static const struct mk_metric up = GAUGE("link_up", "1 if this node reaches the region, else 0."),
-	round_trip = GAUGE("round_trip_seconds", "Time that the last heartbeat to the region took.");
+	round_trip = GAUGE("round_trip_seconds", "Time that the last heartbeat to the region took."),
+	backlog_stanzas = GAUGE("backlog_stanzas", "Stanzas that the region has not acknowledged yet."),
+	backlog_bytes = GAUGE("backlog_bytes", "Size of the stanzas that the region has not acknowledged."),
+	lag = GAUGE("lag_seconds", "Age of the oldest stanza that the region has not acknowledged.");
 
 static void set_gauges(void)
 {
 	for (region_id r = 1; r <= REGION_MAX; r++) {
 		char name[REGION_NAME];
+		struct queue_backlog b;
 		struct peer_state s;
 
 		if (r == region_self() || !(region_members() >> r & 1))
 			continue;
 		region_name(r, name);
 		peers_state(r, &s);
+		queue_backlog(r, &b);
 		mk_gauge_set(region_inst, &up, "region", name, region_is_reachable(r));
 		mk_gauge_set(region_inst, &round_trip, "region", name, s.round_trip);
+		mk_gauge_set(region_inst, &backlog_stanzas, "region", name, b.stanzas);
+		mk_gauge_set(region_inst, &backlog_bytes, "region", name, b.bytes);
+		mk_gauge_set(region_inst, &lag, "region", name, b.lag_ms * 1000);
 	}
 }
 
@@ -50,17 +59,22 @@ void status_worker_stop(void)
 static void add_row(struct mk_cmd *c, region_id r)
 {
 	bool is_here = r == region_self();
+	struct queue_backlog b;
 	struct peer_state s;
 	struct member m;
 
 	registry_member(r, &m);
 	peers_state(r, &s);
+	queue_backlog(r, &b);
 	mk_cmd_row(c);
 	mk_cmd_str(c, "region", m.name);
 	mk_cmd_bool(c, "primary", r == REGION_PRIMARY);
 	mk_cmd_str(c, "state", is_here ? "here" : s.is_reachable ? "up" : "down");
 	mk_cmd_int(c, "since_s", s.since != 0 ? (mk_now_usec() - s.since) / 1000000 : 0);
 	mk_cmd_int(c, "round_trip_ms", (s.round_trip + 500) / 1000);
+	mk_cmd_int(c, "backlog", b.stanzas);
+	mk_cmd_int(c, "backlog_bytes", b.bytes);
+	mk_cmd_int(c, "lag_ms", b.lag_ms);
 	mk_cmd_str(c, "addresses", m.addresses);
 	mk_cmd_str(c, "error", s.error[0] != '\0' ? s.error : NULL);
 }

@@ -170,6 +170,7 @@ def test_the_links_to_other_regions(console):
         console.enter(regions["eu"], "root", "geheim")
         console.says("Links to other regions")
         console.says("up for")
+        console.says("0 (0 B)")
         regions.cut("eu", "us")
         console.says("The region us can't be reached.")
         console.says("down for")

@@ -78,6 +78,20 @@ def test_a_cut_concerns_only_its_two_regions(regions):
     until(lambda: [gauge(regions["us"], "link_up", name) for name in ("eu", "asia")] == [1, 0], "gauges")
 
 
+def test_the_backlog_is_shown_until_it_is_delivered(regions, connect):
+    eu = regions["eu"]
+    ann, bob = connect(eu.account(), server=eu), regions["us"].account()
+    regions.cut("eu", "us")
+    for k in range(3):
+        ann.message(bob.jid, "%d" % k + "x" * 1000)
+    until(lambda: gauge(eu, "backlog_stanzas", "us") == 3 and gauge(eu, "lag_seconds", "us") > 0, "gauges")
+    row = regions.status(eu)["us"]
+    assert row["backlog"] == 3 and row["lag_ms"] > 0
+    assert row["backlog_bytes"] > 3000 and gauge(eu, "backlog_bytes", "us") > 3000
+    regions.heal()
+    until(lambda: [regions.status(eu)["us"][key] for key in ("backlog", "lag_ms")] == [0, 0], "delivery")
+
+
 def test_the_round_trip_is_measured(regions):
     regions.delay(0.05, "eu", "us")
     until(lambda: regions.status(regions["eu"])["us"]["round_trip_ms"] >= 100, "status")

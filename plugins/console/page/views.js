@@ -53,6 +53,8 @@ const linkTable = (links) => table(t("regions"), [
 	[t("region"), (l) => l.node ? `${l.node} → ${l.region}` : l.region],
 	[t("state"), (l) => t(l.state === "up" ? "link_up" : "link_down", { time: duration(l.since_s) })],
 	[t("round_trip"), (l) => l.state === "up" ? number(l.round_trip_ms) + " ms" : ""],
+	[t("backlog"), (l) => `${number(l.backlog)} (${bytes(l.backlog_bytes)})`],
+	[t("lag"), (l) => l.backlog > 0 ? duration(l.lag_ms / 1000) : ""],
 	[t("reason"), (l) => l.error, "wide"]], links);
 
 const sum = (all, begin) => Object.entries(all).reduce((n, [k, v]) => k.startsWith(begin) ? n + v : n, 0);
