@@ -14,6 +14,9 @@ LIGHT_ROOMS = ["team", "crew"]
 # Of a cluster.
 NODES = ["a", "b", "c"]
 
+# Of regions: the number of each account's home. Region 0 has the rooms.
+HOMES = {"ann": 0, "bob": 1, "cat": 2, "dan": 1}
+
 PUSH_SERVICE = "push.client.example"
 
 ADDRESS = {a: "%s@%s" % (a, domain) for a, domain in ACCOUNTS.items()}

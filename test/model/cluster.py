@@ -97,7 +97,7 @@ class ThreeNodes(OneServer):
     def node_for(self, device):
         return self.members[self.via.get(device) or self.network.usable()[0]]
 
-    def server_for(self, name):
+    def server_for(self, name, account=None):
         """Commands go to the named node, or else to any that has the database."""
         return self.members.get(name) or self.members[self.network.usable()[0]]
 

@@ -108,8 +108,8 @@ class OneServer:
         """The mk.Server to which a device connects next."""
         return self.servers[ACCOUNTS[owner(device)]]
 
-    def server_for(self, domain):
-        """The mk.Server that takes commands about a domain."""
+    def server_for(self, domain, account=None):
+        """The mk.Server that takes commands about a domain, or about an account there."""
         return self.servers[domain]
 
     def addresses_at(self, server):
@@ -123,7 +123,7 @@ class OneServer:
         """Speaks meerkatctl's protocol, which saves a process for each command."""
         with socket.socket(socket.AF_UNIX) as s:
             s.settimeout(2 * TIMEOUT)
-            s.connect(self.server_for(domain).path("ctl"))
+            s.connect(self.server_for(domain, args.get("jid")).path("ctl"))
             s.sendall(json.dumps({"command": command, "args": args}).encode() + b"\n")
             with s.makefile() as f:
                 return json.loads(f.readline() or '{"ok": false, "error": "no answer"}')

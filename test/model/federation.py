@@ -16,9 +16,9 @@ class Probe(Connection):
     """A client without presence. Its requests to the other server, and their answers, take the same streams
     as the stanzas of the story."""
 
-    def __init__(self, server, domain):
+    def __init__(self, server, domain, user="probe"):
         super().__init__()
-        self.name, self.account = "the probe at " + domain, Account("probe", domain, SECRET)
+        self.name, self.account = "%s at %s" % (user, domain), Account(user, domain, SECRET)
         self.server = server
 
     def connect(self):

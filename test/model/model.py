@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 
 from mk.server import DOMAIN
 
-from .cast import ACCOUNTS, LIGHT_ROOMS, MEMBERS, MUC_ROOMS, PERSISTENT, devices_of, owner
+from .cast import ACCOUNTS, HOMES, LIGHT_ROOMS, MEMBERS, MUC_ROOMS, PERSISTENT, devices_of, owner
 
 
 class NotNow(Exception):
@@ -82,8 +82,9 @@ class Account:
 
 
 class Model:
-    def __init__(self, database="sqlite", federated=False):
+    def __init__(self, database="sqlite", federated=False, regions=None):
         self.database, self.database_up, self.federated = database, True, federated
+        self.regions = regions
         self.accounts = {a: Account(is_member=a in MEMBERS) for a in ACCOUNTS}
         self.sessions = {}       # device -> Session
         self.protocol = {}       # device -> "legacy" or "bind2"; a device keeps to one
@@ -491,7 +492,7 @@ class Model:
             m.pushes.clear()
 
     def upgrade(self, domain=None):
-        need(self.database_up)
+        need(self.database_up and self.regions != "carried")
         self._push_service_reconnects()
 
     def restart(self, domain=None, clean=True):
@@ -506,7 +507,8 @@ class Model:
     def kill(self):
         self.database_up = True
         for m in self.in_flight():
-            m.may_vanish |= m.kind in ("muc", "private") and self.are_apart(owner(m.sender), PERSISTENT)
+            m.may_vanish |= m.kind in ("muc", "private") and (
+                self.are_apart(owner(m.sender), PERSISTENT) or bool(self.regions and HOMES[owner(m.sender)]))
         self.restart(clean=False)
         for m in self.messages:
             m.crashed = m.may_repeat = True

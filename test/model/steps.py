@@ -16,7 +16,8 @@ from .cluster_story import ClusterStory
 from .model import Model, NotNow
 from .story import Story
 
-Plot = collections.namedtuple("Plot", "database steps federated cluster session_copies", defaults=[False] * 3)
+Plot = collections.namedtuple("Plot", "database steps federated cluster session_copies regions",
+                              defaults=[False, False, False, None])
 
 LENGTH = 70
 PEOPLE = list(ACCOUNTS)
@@ -95,7 +96,7 @@ MOST_FAULTS_AT_ONCE = 2
 
 
 def model_for(plot):
-    return ClusterModel() if plot.cluster else Model(plot.database, plot.federated)
+    return ClusterModel() if plot.cluster else Model(plot.database, plot.federated, plot.regions)
 
 
 def take(model, step, avoided):
@@ -137,14 +138,16 @@ def has_room_for_a_fault(plot):
     return sum(step[0] in NODE_FAULTS for step in since_heal) < MOST_FAULTS_AT_ONCE
 
 
-def generate(seed, length=LENGTH, avoided=None, federated=False, cluster=False):
+def generate(seed, length=LENGTH, avoided=None, federated=False, cluster=False, regions=False):
     """The same seed gives the same plot. On one server, one seed in five runs on PostgreSQL. In a cluster,
-    even seeds have `session_copies`."""
+    even seeds have `session_copies`. With regions, even seeds have carried clients."""
     avoided = known_faults.of(federated, cluster) if avoided is None else avoided
     rng = random.Random(seed)
     plot = Plot("pgsql" if seed % 5 == 0 and not federated else "sqlite", [], federated)
     if cluster:
         plot = Plot("pgsql", [], cluster=True, session_copies=seed % 2 == 0)
+    if regions:
+        plot = Plot("sqlite", [], regions="home" if seed % 2 else "carried")
     model = model_for(plot)
     # Each seed stresses some kinds of steps and neglects others, which finds more than an even mix.
     table = [(row, row[1] * (1 if row[0] == "login" else rng.choice([0.3, 1, 1, 2])))
@@ -175,7 +178,7 @@ def play(plot, trace=None, **options):
     if plot.cluster:
         story = ClusterStory(plot.session_copies, **options)
     else:
-        story = Story(plot.database, federated=plot.federated, **options)
+        story = Story(plot.database, federated=plot.federated, regions=plot.regions, **options)
     with story:
         for name, *args in plot.steps:
             if trace:
@@ -189,7 +192,7 @@ def as_test(plot, name, **options):
         return repr(value).replace("'", '"')
 
     arguments = [source(plot.database)] * (plot.database != "sqlite" and not plot.cluster)
-    options.update(federated=plot.federated, session_copies=plot.session_copies)
+    options.update(federated=plot.federated, session_copies=plot.session_copies, regions=plot.regions)
     arguments += ["%s=%s" % (key, source(value)) for key, value in options.items() if value]
     story = "ClusterStory" if plot.cluster else "Story"
     lines = ["from model import " + story, "", "", "def test_%s():" % name,

@@ -24,6 +24,7 @@ from .failure import Failure
 from .federation import TwoServers
 from .model import Model
 from .outside import PushService, read_events
+from .regions import ThreeRegions
 from .seen import Seen
 
 MUC = "http://jabber.org/protocol/muc"
@@ -55,11 +56,15 @@ def settling(action):
 
 class Story:
     """database: sqlite or pgsql. plugins: see OneServer. patience: the deadline of checks, in seconds.
-    federated: each domain has a server of its own."""
+    federated: each domain has a server of its own. regions: three regions; "home", clients connect to
+    their own, or "carried", laptops connect to another one."""
 
-    def __init__(self, database="sqlite", plugins=None, patience=TIMEOUT, federated=False):
-        deployment = (TwoServers if federated else OneServer)(database, plugins or {})
-        self._set_up(Model(database, federated), deployment, patience)
+    def __init__(self, database="sqlite", plugins=None, patience=TIMEOUT, federated=False, regions=None):
+        if regions:
+            deployment = ThreeRegions(plugins or {}, regions == "carried")
+        else:
+            deployment = (TwoServers if federated else OneServer)(database, plugins or {})
+        self._set_up(Model(database, federated, regions), deployment, patience)
 
     def _set_up(self, model, deployment, patience):
         self.model, self.deployment, self.seen, self.patience = model, deployment, Seen(), patience

@@ -13,8 +13,8 @@ def seeds(always, heavy):
     return [*always, *(pytest.param(seed, marks=pytest.mark.heavy) for seed in heavy)]
 
 
-def play(seed, federated=False, cluster=False):
-    plot = steps.generate(seed, federated=federated, cluster=cluster)
+def play(seed, federated=False, cluster=False, regions=False):
+    plot = steps.generate(seed, federated=federated, cluster=cluster, regions=regions)
     failure = runner.failure_of(plot)
     if failure:
         pytest.fail(runner.report("seed_%d" % seed, plot, failure, known_faults.of(federated, cluster),
@@ -36,3 +36,8 @@ def test_cluster_seed(seed):
     if why_not_possible():
         pytest.skip(why_not_possible())
     play(seed, cluster=True)
+
+
+@pytest.mark.parametrize("seed", seeds([1, 2], range(3, 13)))
+def test_regions_seed(seed):
+    play(seed, regions=True)
