@@ -44,7 +44,7 @@ struct batch_head batch_head_get(struct reader *r)
 
 static bool is_chat_state(const struct mk_stanza *s)
 {
-	return !mk_stanza_storable(s) && mk_stanza_child(s, "body", NULL) == NULL &&
+	return !mk_stanza_storable(s) && mk_stanza_child(s, "body", "jabber:client") == NULL &&
 	       mk_stanza_child(s, NULL, "http://jabber.org/protocol/chatstates") != NULL;
 }
 
@@ -99,7 +99,8 @@ static bool is_sent_once(const struct mk_stanza *s)
 {
 	if (mk_stanza_storable(s))
 		return true;
-	return mk_stanza_type(s) == MK_TYPE_GROUPCHAT && mk_stanza_child(s, "body", NULL) != NULL &&
+	return mk_stanza_type(s) == MK_TYPE_GROUPCHAT && mk_stanza_child(s, "body",
+		"jabber:client") != NULL &&
 	       mk_stanza_child(s, "delay", "urn:xmpp:delay") == NULL;
 }
 
