@@ -7,6 +7,7 @@
  */
 #include <stdatomic.h>
 
+#include <meerkat/move.h>
 #include <meerkat/auth.h>
 #include <meerkat/plugin.h>
 
@@ -269,11 +270,14 @@ static void adopt(struct settings *s, const struct conf *c)
 
 static int start(struct mk_inst *i)
 {
+	static const struct mk_move_table own = { sizeof own, &account, "user", true, NULL };
 	struct settings *s = mk_alloc(sizeof *s);
 
 	adopt(s, mk_inst_conf(i));
 	mk_inst_set_data(i, s);
-	int r = mk_source_add(i, &source);
+	int r = mk_move_table_add(&own);
+	if (r == 0)
+		r = mk_source_add(i, &source);
 	if (r < 0) {
 		mk_inst_set_data(i, NULL);
 		mk_free(s);

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <cmocka.h>
 
+#include <meerkat/move.h>
 #include <meerkat/auth.h>
 #include <meerkat/plugin.h>
 #include "base/log.h"
@@ -28,6 +29,7 @@ static bool was_refused;
 
 struct mk_arena *mk_store_arena(struct mk_store *st) { (void)st; return arena; }
 int mk_source_add(struct mk_inst *i, const struct mk_source *s) { (void)i; source = s; return 0; }
+int mk_move_table_add(const struct mk_move_table *t) { (void)t; return 0; }
 void mk_inst_set_data(struct mk_inst *i, void *d) { (void)i; data = d; }
 void *mk_inst_data(const struct mk_inst *i) { (void)i; return data; }
 const void *mk_inst_conf(const struct mk_inst *i) { (void)i; return conf; }

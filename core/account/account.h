@@ -32,6 +32,10 @@ void mk_account_set_hash_rate(int64_t per_second);
 void mk_account_forget(const struct mk_jid *user);
 void mk_account_forget_all(void);
 
+/* Its rows have come from another region, or gone there: this node forgets what it knows of it, and so do the
+ * inline handlers of account_removed. 0 or -MK_EAGAIN. Jobs only. */
+int mk_account_reload(struct mk_store *st, const struct mk_jid *user);
+
 /* A change of an account that all nodes must apply. These numbers go between nodes. */
 enum mk_account_event { MK_ACCOUNT_CHANGED = 1, MK_ACCOUNT_ENDS, MK_ACCOUNT_SUSPENDED,
 	MK_ACCOUNT_RESUMED, MK_ACCOUNT_REMOVED };

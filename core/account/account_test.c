@@ -20,6 +20,7 @@
 #include "jid/jid.h"
 #include "account/account.h"
 #include "account/removal.h"
+#include "domain/region.h"
 #include "account/rights.h"
 #include "session/session.h"
 #include "store/journal.h"
@@ -75,6 +76,8 @@ int mk_removal_notify(struct mk_store *st, const struct mk_jid *user)
 	return 0;
 }
 
+void mk_removal_notify_end(struct mk_store *st, const struct mk_jid *user) { (void)st, (void)user; }
+int mk_region_reserve(struct mk_store *st, const struct mk_jid *user) { (void)st, (void)user; return 0; }
 int mk_removal_mark(struct mk_store *st, const struct mk_jid *user) { (void)st, (void)user; return 0; }
 int mk_removal_begin(struct mk_store *st, const struct mk_jid *user) { (void)st, (void)user; return 0; }
 int mk_removal_end(struct mk_store *st, const struct mk_jid *user) { (void)st, (void)user; return 0; }
@@ -149,6 +152,13 @@ enum mk_store_status mk_delete(struct mk_store *st, const struct mk_table *t,
 	(void)key;
 	is_stored = false;
 	return MK_STORE_OK;
+}
+enum mk_store_status mk_get(struct mk_store *st, const struct mk_table *t, const struct mk_value *key,
+	struct mk_row *row_out)
+{
+	(void)st, (void)t, (void)key;
+	*row_out = (struct mk_row){ stored, 4, 1 };
+	return is_stored ? MK_STORE_OK : MK_STORE_NOTFOUND;
 }
 enum mk_store_status mk_scan(struct mk_store *st, const struct mk_table *t, struct mk_str d,
 	const struct mk_value *from, uint32_t limit, struct mk_rows *rows_out)

@@ -153,7 +153,7 @@ static int remove_from_source(const struct mk_dispatch *d, struct mk_store *st,
 	return -MK_ENOENT;
 }
 
-/* Erases the account's data, and the rights of its name in all domains. */
+/* Erases the account's data, and the rights of its name in all domains. d is NULL if its domain is gone. */
 static int erase_everywhere(const struct mk_dispatch *d, struct mk_store *st, const struct mk_jid *user,
 	uint64_t *rows_out)
 {
@@ -161,12 +161,18 @@ static int erase_everywhere(const struct mk_dispatch *d, struct mk_store *st, co
 	int told, erased;
 
 	mk_account_removed(user);
-	mk_account_notify(d, MK_HOOK_account_removed, st, user);
+	if (d != NULL)
+		mk_account_notify(d, MK_HOOK_account_removed, st, user);
 	told = mk_removal_notify(st, user);
 	erased = mk_store_erase_user(st, user, rows_out);
 	/* A cache may have read the rows again since the first report. */
 	mk_rights_changed(user, MK_CHANGE_OTHER);
 	return erased < 0 ? erased : told < 0 ? told : revoked < 0 ? revoked : marked;
+}
+
+int mk_removal_repeat(struct mk_store *st, const struct mk_jid *user)
+{
+	return erase_everywhere(mk_dispatch_of_domain(mk_jid_domain(user)), st, user, NULL);
 }
 
 int mk_removal_finish(struct mk_store *st, const struct mk_jid *user)
@@ -273,6 +279,7 @@ int mk_account_remove_saying(struct mk_store *st, const struct mk_jid *user,
 	}
 	if (mk_removal_end(st, user) < 0 || noted < 0)
 		return -MK_EAGAIN;
+	mk_removal_notify_end(st, user);
 	return was_unfinished ? 0 : r;
 }
 

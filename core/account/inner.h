@@ -84,5 +84,7 @@ void mk_suspended_end(const struct mk_jid *user);
 /* The same, and its opposite, on this one. Whether it was not suspended before. */
 bool mk_suspended_add(const struct mk_jid *user, int64_t since_ms, struct mk_str reason);
 void mk_suspended_forget(const struct mk_jid *user);
+/* One of the two, as the table says. 0 or -MK_EAGAIN. */
+int mk_suspended_reload(struct mk_store *st, const struct mk_jid *user);
 
 #endif

@@ -112,6 +112,14 @@ void mk_account_removed(const struct mk_jid *user)
 	broadcast(&n);
 }
 
+int mk_account_reload(struct mk_store *st, const struct mk_jid *user)
+{
+	mk_account_forget(user);
+	if (mk_worker_count != 0)
+		mk_workers_call(removed_here, &(struct mk_account_change){ .user = user });
+	return mk_suspended_reload(st, user);
+}
+
 void mk_account_apply_change(const struct mk_account_change *n)
 {
 	switch (n->kind) {

@@ -5,6 +5,7 @@
  */
 #include <meerkat/removal.h>
 #include <meerkat/rights.h>
+#include <meerkat/slot.h>
 
 #include "account/removal.h"
 
@@ -155,6 +156,24 @@ int mk_removal_notify(struct mk_store *st, const struct mk_jid *user)
 	return result;
 }
 
+struct ended { struct mk_store *st; const struct mk_jid *user; };
+
+static bool notify_end(struct mk_inst *i, const void *fns, void *ended)
+{
+	const struct ended *e = ended;
+
+	if (mk_inst_enter(i)) {
+		((const struct mk_removal_end_svc *)fns)->ended(i, e->st, e->user);
+		mk_inst_leave(i);
+	}
+	return true;
+}
+
+void mk_removal_notify_end(struct mk_store *st, const struct mk_jid *user)
+{
+	mk_service_each(NULL, MK_STR_NONE, MK_REMOVAL_END, 1, notify_end, &(struct ended){ st, user });
+}
+
 struct visit { struct mk_inst *inst; const struct mk_jid *user; mk_removal_fn *fn; bool of_enabled; };
 
 static int visit_domain(void *arg, struct mk_store *st, struct mk_str domain)
@@ -194,6 +213,12 @@ int mk_removal_each_disabled_domain(struct mk_inst *i, struct mk_store *st, cons
 	mk_domain_each(find_disabled, &s);
 	return s.is_found ? mk_store_each_domain(st, t, visit_domain, &(struct visit){ i, user, fn, false })
 		: 0;
+}
+
+int mk_removal_each_row(struct mk_store *st, const struct mk_table *t,
+	int (*fn)(void *arg, struct mk_store *st, const struct mk_row *row), void *arg)
+{
+	return mk_store_each_row(st, t, fn, arg);
 }
 
 struct search {

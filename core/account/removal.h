@@ -4,10 +4,12 @@
 #ifndef MK_ACCOUNT_REMOVAL_H
 #define MK_ACCOUNT_REMOVAL_H
 
-#include <meerkat/store.h>
+#include <meerkat/removal.h>
 
 /* Calls the service MK_REMOVAL of all instances. -MK_EIO: one has failed; the others were called. Jobs. */
 int mk_removal_notify(struct mk_store *st, const struct mk_jid *user);
+/* The same for MK_REMOVAL_END. */
+void mk_removal_notify_end(struct mk_store *st, const struct mk_jid *user);
 
 /* The names that were removed, as hashes, for mk_account_removed_since. mk_removal_mark: 0 or -MK_EAGAIN. */
 extern const struct mk_table mk_removed_table;
@@ -18,10 +20,5 @@ int mk_removal_mark(struct mk_store *st, const struct mk_jid *user);
 extern const struct mk_table mk_removing_table;
 int mk_removal_begin(struct mk_store *st, const struct mk_jid *user);
 int mk_removal_end(struct mk_store *st, const struct mk_jid *user);
-/* 1 or 0. */
-int mk_removal_is_unfinished(struct mk_store *st, const struct mk_jid *user);
-/* Before a name that no source knows gets an account: erases what an unfinished removal has left. 0, or
- * -MK_EAGAIN if data may still be there. In account/admin.c. */
-int mk_removal_finish(struct mk_store *st, const struct mk_jid *user);
 
 #endif

@@ -208,6 +208,19 @@ int mk_account_resume(struct mk_store *st, const struct mk_jid *user)
 	return 0;
 }
 
+int mk_suspended_reload(struct mk_store *st, const struct mk_jid *user)
+{
+	struct mk_value key[] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)) };
+	struct mk_row row;
+	enum mk_store_status s = mk_get(st, &mk_suspended_table, key, &row);
+
+	if (s == MK_STORE_OK)
+		mk_suspended_add(user, row.v[2].as.i, mk_value_str(&row.v[3]));
+	else if (s == MK_STORE_NOTFOUND)
+		mk_suspended_forget(user);
+	return s <= MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
+}
+
 static bool drop_older(struct mk_map_node *n, void *arg)
 {
 	struct suspended *s = MK_CONTAINER(n, struct suspended, node);

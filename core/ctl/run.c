@@ -8,6 +8,7 @@
 
 #include <stdlib.h>
 #include <meerkat/carry.h>
+#include <meerkat/move.h>
 #include <meerkat/jid.h>
 #include <meerkat/json.h>
 #include <meerkat/pool.h>
@@ -185,6 +186,21 @@ static void leave_plugin(struct search *s)
 	s->inst = NULL;
 }
 
+/* A change would be lost. The commands that move it are the exception. */
+static int refuse_if_moving(struct mk_cmd *c)
+{
+	if (mk_cmd_only_reads(c->command, c->args) || strncmp(c->command->name, "region ", 7) == 0)
+		return 0;
+	for (const struct mk_arg *a = c->command->args; a != NULL && a->name != NULL; a++) {
+		const struct mk_jid *j = a->type == MK_ARG_JID ? mk_cmd_arg_jid(c, a->name) : NULL;
+
+		if (j != NULL && mk_account_is_moving(j))
+			return mk_cmd_fail(c, -MK_EAGAIN, "%s is moving to another region; try again later",
+				mk_jid_full(j));
+	}
+	return 0;
+}
+
 static json_t *run_here(const struct search *s, const struct mk_caller *from, struct mk_store *st)
 {
 	struct mk_cmd c;
@@ -196,7 +212,7 @@ static json_t *run_here(const struct search *s, const struct mk_caller *from, st
 	c.is_from_region = from->is_region;
 	c.output = from->output;
 	c.into = from->output != NULL ? &from->output->rows : NULL;
-	if (r == 0) {
+	if (r == 0 && refuse_if_moving(&c) == 0) {
 		r = s->command->run(s->inst, &c, st);
 		if (r < 0 && c.err == 0)
 			c.err = r;

@@ -4,6 +4,8 @@ libcore_a_SOURCES += core/route/node_handlers.c core/route/node_inner.h core/rou
 libcore_a_SOURCES += core/route/replica.c
 libcore_a_SOURCES += core/route/relay.c
 pkginclude_HEADERS += core/include/meerkat/relay.h
+libcore_a_SOURCES += core/route/hold.c core/route/hold.h core/route/settle.c
+pkginclude_HEADERS += core/include/meerkat/move.h
 pkginclude_HEADERS += core/include/meerkat/delivery.h core/include/meerkat/replica.h
 EXTRA_DIST += core/route/README.md
 

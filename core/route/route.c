@@ -8,6 +8,7 @@
 #include "base/cluster_ops.h"
 #include "domain/region.h"
 #include "route/route.h"
+#include "route/hold.h"
 #include "route/nodes.h"
 #include "route/stage.h"
 
@@ -232,13 +233,31 @@ static void send_parcel(const struct mk_parcel_kind *kind, struct mk_stanza *s,
 		mk_parcel_send(p);
 }
 
+/* For a stanza that this node routes for the first time. */
+static inline void send_new(const struct mk_parcel_kind *kind, struct mk_stanza *s, const struct mk_jid *to)
+{
+	if (!mk_may_be_held(to) || !mk_hold_takes(kind, s, to))
+		send_parcel(kind, s, to, 0);
+}
+
+struct mk_jid *mk_route_held(struct mk_parcel *p)
+{
+	struct mk_parcel *addressed = address_parcel(p->kind, mk_stanza_ref(p->stanza), p->to, 0);
+	struct mk_jid *entity = addressed != NULL ? mk_jid_to_bare(mk_parcel_entity(addressed)) : NULL;
+
+	if (addressed != NULL)
+		mk_parcel_send(addressed);
+	mk_parcel_free(p);
+	return entity;
+}
+
 void mk_route(struct mk_stanza **sp, const struct mk_jid *to)
 {
 	struct mk_stanza *s = *sp;
 
 	*sp = NULL;
 	mk_stanza_seal(s);
-	send_parcel(&deliveries, s, to, 0);
+	send_new(&deliveries, s, to);
 }
 
 /* ---- other nodes ------------------------------------------------------------------- */
@@ -315,7 +334,7 @@ static void send_one_of_many(const struct mk_parcel_kind *kind, struct mk_stanza
 		s->flags |= MK_STANZA_FANOUT;
 		mk_stanza_seal(s);
 	}
-	send_parcel(kind, mk_stanza_ref(s), to, 0);
+	send_new(kind, mk_stanza_ref(s), to);
 }
 
 void mk_send_to(struct mk_stanza *s, const struct mk_jid *to) { send_one_of_many(&deliveries, s, to); }
@@ -337,21 +356,27 @@ static void stamp(struct mk_stanza **sp, const struct mk_jid *to)
 	mk_stanza_seal(s);
 }
 
-static void send_late(struct mk_stanza *s, const struct mk_jid *to, void (*send)(struct mk_parcel *p))
+static struct mk_stanza *late_ref(struct mk_stanza *s, const struct mk_jid *to)
 {
 	struct mk_stanza *late = mk_stanza_ref(s);
-	struct mk_parcel *p;
 
 	if (s->match == MK_M_MESSAGE)
 		stamp(&late, to);
-	p = address_parcel(&redeliveries, late, to, 0);
-	if (p != NULL)
-		send(p);
+	return late;
 }
 
-void mk_redeliver(struct mk_stanza *s, const struct mk_jid *to) { send_late(s, to, mk_parcel_give_back); }
+void mk_redeliver(struct mk_stanza *s, const struct mk_jid *to)
+{
+	struct mk_parcel *p = address_parcel(&redeliveries, late_ref(s, to), to, 0);
 
-void mk_route_replayed(struct mk_stanza *s, const struct mk_jid *to) { send_late(s, to, mk_parcel_send); }
+	if (p != NULL)
+		mk_parcel_give_back(p);
+}
+
+void mk_route_replayed(struct mk_stanza *s, const struct mk_jid *to)
+{
+	send_new(&redeliveries, late_ref(s, to), to);
+}
 
 /* Recoveries whose chain has not ended. Not exact in a cluster, where they go to other nodes. */
 static _Atomic int64_t recovering;
@@ -624,6 +649,7 @@ void mk_routes_worker_init(void)
 
 void mk_routes_worker_fini(void)
 {
+	mk_hold_fini();
 	mk_claimed_worker_fini();
 	mk_nodes_worker_fini();
 	mk_iq_worker_fini();

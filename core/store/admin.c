@@ -28,8 +28,7 @@ struct work {
 	size_t page_bytes;             /* export: of the page so far            */
 };
 
-/* The caller's rows stay: pages come and go in an arena of their own. */
-static struct mk_arena pages_begin(struct mk_store *st)
+struct mk_arena mk_pages_begin(struct mk_store *st)
 {
 	MK_CHECK(st, MK_STORE_MAGIC);
 	struct mk_arena callers = st->arena;
@@ -37,7 +36,7 @@ static struct mk_arena pages_begin(struct mk_store *st)
 	return callers;
 }
 
-static void pages_end(struct mk_store *st, struct mk_arena callers)
+void mk_pages_end(struct mk_store *st, struct mk_arena callers)
 {
 	mk_arena_fini(&st->arena);
 	st->arena = callers;
@@ -172,7 +171,7 @@ static int compare_texts(const void *a, const void *b) { return strcmp(a, b); }
 static int each_mixed_domain(struct mk_store *st, const struct mk_table_info *t,
 	int (*fn)(void *arg, struct mk_store *st, struct mk_str domain), void *arg)
 {
-	struct mk_arena callers = pages_begin(st), *keys = NULL;
+	struct mk_arena callers = mk_pages_begin(st), *keys = NULL;
 	struct mk_value key[MK_COLUMNS_MAX], *after = NULL;
 	struct mk_rows rows = { .more = true };
 	enum mk_store_status s = MK_STORE_OK;
@@ -198,7 +197,7 @@ static int each_mixed_domain(struct mk_store *st, const struct mk_table_info *t,
 	}
 	tdestroy(seen, mk_free);
 	mk_arena_free(&keys);
-	pages_end(st, callers);
+	mk_pages_end(st, callers);
 	return result < 0 || s == MK_STORE_OK ? result : -MK_EIO;
 }
 
@@ -209,7 +208,7 @@ int mk_store_each_domain(struct mk_store *st, const struct mk_table *t,
 
 	if (found != NULL && !(found->backend->caps & MK_CAP_KEY_ORDER))
 		return each_mixed_domain(st, found, fn, arg);
-	struct mk_arena callers = pages_begin(st);
+	struct mk_arena callers = mk_pages_begin(st);
 	struct mk_value key[MK_COLUMNS_MAX], *after = NULL;
 	struct mk_buf domain = { 0 };
 	struct mk_table_info info;
@@ -230,14 +229,14 @@ int mk_store_each_domain(struct mk_store *st, const struct mk_table *t,
 		after = key;
 	}
 	mk_buf_free(&domain);
-	pages_end(st, callers);
+	mk_pages_end(st, callers);
 	return result < 0 || s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? result : -MK_EIO;
 }
 
 int mk_store_each_row(struct mk_store *st, const struct mk_table *t,
 	int (*fn)(void *arg, struct mk_store *st, const struct mk_row *row), void *arg)
 {
-	struct mk_arena callers = pages_begin(st), *keys = NULL;
+	struct mk_arena callers = mk_pages_begin(st), *keys = NULL;
 	struct mk_value key[MK_COLUMNS_MAX], *after = NULL;
 	struct mk_rows rows = { .more = true };
 	enum mk_store_status s = MK_STORE_OK;
@@ -255,7 +254,7 @@ int mk_store_each_row(struct mk_store *st, const struct mk_table *t,
 	}
 	if (keys != NULL)
 		mk_arena_free(&keys);
-	pages_end(st, callers);
+	mk_pages_end(st, callers);
 	return r < 0 || s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? r : -MK_EIO;
 }
 
@@ -290,7 +289,7 @@ static void erase_named(struct work *w, const struct mk_table_info *t)
 	mk_store_job_end(w->st);
 }
 
-static void export_table(void *arg, const struct mk_table_info *t)
+static void export_owned(void *arg, const struct mk_table_info *t)
 {
 	struct work *w = arg;
 	struct mk_value key[MK_COLUMNS_MAX];
@@ -300,12 +299,8 @@ static void export_table(void *arg, const struct mk_table_info *t)
 	uint32_t limit = EXPORT_FIRST;
 	enum mk_store_status s;
 
-	if (w->result != 0 || (t->table->flags & MK_TABLE_SECRET))
+	if (w->result != 0 || !(t->table->flags & MK_TABLE_OWNED))
 		return;
-	if (!(t->table->flags & MK_TABLE_OWNED)) {
-		export_named(w, t);
-		return;
-	}
 	lowest_key(w, t, key);
 	/* A scan goes on after a key: the very first may be a row itself. */
 	s = mk_get(w->st, t->table, key, &row);
@@ -339,6 +334,30 @@ static void export_table(void *arg, const struct mk_table_info *t)
 	mk_store_job_end(w->st);
 }
 
+static void export_table(void *arg, const struct mk_table_info *t)
+{
+	struct work *w = arg;
+
+	if (w->result != 0 || (t->table->flags & MK_TABLE_SECRET))
+		return;
+	if (t->table->flags & MK_TABLE_OWNED)
+		export_owned(w, t);
+	else
+		export_named(w, t);
+}
+
+int mk_store_read_owned(struct mk_store *st, const struct mk_jid *user,
+	int (*fn)(void *arg, const struct mk_table *t, const struct mk_row *row), void *arg)
+{
+	struct work w = { .st = st, .domain = mk_jid_domain(user), .user = mk_jid_local(user),
+		.fn = fn, .arg = arg };
+	struct mk_arena callers = mk_pages_begin(st);
+
+	mk_tables_each(export_owned, &w);
+	mk_pages_end(st, callers);
+	return w.result;
+}
+
 int mk_store_export(struct mk_store *st, const struct mk_jid *user,
 	int (*fn)(void *arg, const struct mk_table *t, const struct mk_row *row), void *arg)
 {
@@ -348,9 +367,9 @@ int mk_store_export(struct mk_store *st, const struct mk_jid *user,
 	/* What was said a moment ago is the user's, too. */
 	if (mk_append_flush_all(user) != MK_STORE_OK)
 		return -MK_EAGAIN;
-	struct mk_arena callers = pages_begin(st);
+	struct mk_arena callers = mk_pages_begin(st);
 	mk_tables_each(export_table, &w);
-	pages_end(st, callers);
+	mk_pages_end(st, callers);
 	return w.result;
 }
 
@@ -409,10 +428,9 @@ static void erase_partition(struct work *w, const struct mk_table_info *t,
 {
 	uint64_t n = 0;
 
-	if (mk_table_link(t->table) != NULL && erase_links(w, t, partition) != MK_STORE_OK)
-		w->result = -MK_EIO;
-
-	if (mk_delete_range(w->st, t->table, partition, NULL, &n) != MK_STORE_OK)
+	/* While other rows lead to them, they must stay. */
+	if ((mk_table_link(t->table) != NULL && erase_links(w, t, partition) != MK_STORE_OK) ||
+	    mk_delete_range(w->st, t->table, partition, NULL, &n) != MK_STORE_OK)
 		w->result = -MK_EIO;
 	w->rows += n;
 }
@@ -446,17 +464,33 @@ static void erase_table(void *arg, const struct mk_table_info *t)
 	mk_store_job_end(w->st);
 }
 
+static void erase_owned(void *arg, const struct mk_table_info *t)
+{
+	if (t->table->flags & MK_TABLE_OWNED)
+		erase_table(arg, t);
+}
+
+int mk_store_erase_owned(struct mk_store *st, const struct mk_jid *user)
+{
+	struct work w = { .st = st, .domain = mk_jid_domain(user), .user = mk_jid_local(user) };
+	struct mk_arena callers = mk_pages_begin(st);
+
+	mk_tables_each(erase_owned, &w);
+	mk_pages_end(st, callers);
+	return w.result;
+}
+
 int mk_store_erase_user(struct mk_store *st, const struct mk_jid *user, uint64_t *rows_out)
 {
 	struct work w = { .st = st, .domain = mk_jid_domain(user), .user = mk_jid_local(user),
 		.bare = mk_jid_bare(user) };
 
-	struct mk_arena callers = pages_begin(st);
+	struct mk_arena callers = mk_pages_begin(st);
 	/* Rows that are still queued would stand there afterwards. */
 	if (mk_append_flush_all(user) != MK_STORE_OK)
 		w.result = -MK_EIO;
 	mk_tables_each(erase_table, &w);
-	pages_end(st, callers);
+	mk_pages_end(st, callers);
 	if (rows_out != NULL)
 		*rows_out = w.rows;
 	return w.result;
@@ -480,10 +514,10 @@ static void look_into_table(void *arg, const struct mk_table_info *t)
 int mk_store_has_domain(struct mk_store *st, struct mk_str domain)
 {
 	struct work w = { .st = st, .domain = domain };
-	struct mk_arena callers = pages_begin(st);
+	struct mk_arena callers = mk_pages_begin(st);
 
 	mk_tables_each(look_into_table, &w);
-	pages_end(st, callers);
+	mk_pages_end(st, callers);
 	return w.result;
 }
 
@@ -529,11 +563,11 @@ int mk_store_drop_domain(struct mk_store *st, struct mk_str domain, uint64_t *ro
 	if (domain.n == 0 || !mk_utf8_valid(domain.p, domain.n) ||
 	    memchr(domain.p, '\0', domain.n) != NULL)
 		return -MK_EINVAL;
-	struct mk_arena callers = pages_begin(st);
+	struct mk_arena callers = mk_pages_begin(st);
 	if (mk_append_flush_all(NULL) != MK_STORE_OK)
 		w.result = -MK_EIO;
 	mk_tables_each(drop_table, &w);
-	pages_end(st, callers);
+	mk_pages_end(st, callers);
 	if (rows_out != NULL)
 		*rows_out = w.rows;
 	return w.result;

@@ -200,6 +200,16 @@ struct mk_store_backend *mk_store_backend_for(const struct mk_table *t);
 /* Checks the arguments of r, and makes a whole copy of its range. */
 enum mk_store_status mk_read_check(struct mk_store *st, const struct mk_read *r, struct mk_range *range_out);
 
+/* ---- admin.c --------------------------------------------------------------- */
+
+/* The caller's rows stay: between these two, pages come and go in an arena of their own. */
+struct mk_arena mk_pages_begin(struct mk_store *st);
+void mk_pages_end(struct mk_store *st, struct mk_arena callers);
+/* mk_store_export and mk_store_erase_user for OWNED tables alone, secret ones too, and without a flush. */
+int mk_store_read_owned(struct mk_store *st, const struct mk_jid *user,
+	int (*fn)(void *arg, const struct mk_table *t, const struct mk_row *row), void *arg);
+int mk_store_erase_owned(struct mk_store *st, const struct mk_jid *user);
+
 /* ---- conns.c --------------------------------------------------------------- */
 
 /* Sets b->conns. limit: at least 2. -MK_EIO: its thread can't be started. */

@@ -298,7 +298,7 @@ static bool is_address_of(struct mk_str a, struct mk_str bare)
 }
 
 /* Under round, so g is not reused. A record that can't be read can't be replayed either. */
-static void forget_account_in(struct mk_segment *g, struct mk_str bare, int64_t until_ms)
+static void forget_account_in(struct mk_segment *g, struct mk_str bare, int64_t until_ms, bool only_accepted)
 {
 	struct mk_segment_reader reader = mk_segment_reader(g, READ_MANY);
 
@@ -312,7 +312,8 @@ static void forget_account_in(struct mk_segment *g, struct mk_str bare, int64_t 
 			continue;
 		if (is_address_of(d.from, bare))
 			stage |= MK_STAGE_RECIPIENT_ONLY;
-		if (is_address_of(d.to, bare))
+		if (is_address_of(d.to, bare) && (!only_accepted ||
+		    (stage_of_mark(mark) & MK_STAGE_FINISHED) == MK_STAGE_ACCEPTED))
 			stage |= MK_STAGE_FINISHED | STAGE_CERTAIN;
 		if (stage != MK_STAGE_UNKNOWN) {
 			mk_journal_mark_durably(r, stage);
@@ -322,7 +323,7 @@ static void forget_account_in(struct mk_segment *g, struct mk_str bare, int64_t 
 	mk_buf_free(&reader.window);
 }
 
-void mk_journal_forget_account(const struct mk_jid *user, int64_t until_ms)
+static void forget_account(const struct mk_jid *user, int64_t until_ms, bool only_accepted)
 {
 	if (!may_change_marks())
 		return;
@@ -330,10 +331,17 @@ void mk_journal_forget_account(const struct mk_jid *user, int64_t until_ms)
 	MK_SEGMENTS_EACH(g, &j->segments) {
 		if (atomic_load(&g->state) == MK_SEGMENT_USED && !g->is_dropped &&
 		    atomic_load(&g->live) > atomic_load(&g->is_current))
-			forget_account_in(g, mk_jid_bare(user), until_ms);
+			forget_account_in(g, mk_jid_bare(user), until_ms, only_accepted);
 	}
 	pthread_mutex_unlock(&j->round);
 }
+
+void mk_journal_forget_account(const struct mk_jid *user, int64_t until_ms)
+{
+	forget_account(user, until_ms, false);
+}
+
+void mk_journal_settle_account(const struct mk_jid *user) { forget_account(user, INT64_MAX, true); }
 
 /* ---- the end of a log ------------------------------------------------------------ */
 

@@ -97,6 +97,9 @@ void mk_journal_set_stage(const struct mk_stanza *s, uint8_t stage);
  * and waits for a running sync, so it is not for worker threads.
  */
 void mk_journal_forget_account(const struct mk_jid *user, int64_t until_ms);
+/* The same for an account that moves away, after its rows were written. Messages that it has not accepted yet
+ * are left alone. */
+void mk_journal_settle_account(const struct mk_jid *user);
 /* What is durable on this worker: positions <= it. In async mode the last
  * written one. Commit is as wal: what waits for a database besides is the session's
  * affair (session/commit.h). */

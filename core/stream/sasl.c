@@ -7,6 +7,7 @@
  * in the exchange's arena, which is wiped, and in that of its element, as is
  * (stream.c).
  */
+#include <meerkat/move.h>
 #include <meerkat/auth.h>
 #include <meerkat/server.h>
 #include "stream/sasl.h"
@@ -636,9 +637,11 @@ void mk_sasl_add_answers(struct mk_stream *st, struct mk_elem *success)
 /* Suspended while the stream moved here, where nobody could find it to end it. */
 static bool is_too_late(struct mk_stream *st)
 {
-	if (!mk_account_is_suspended(st->jid))
+	bool is_moving = mk_account_is_moving(st->jid);
+
+	if (!is_moving && !mk_account_is_suspended(st->jid))
 		return false;
-	mk_stream_fail(st, "not-authorized", NULL);
+	mk_stream_fail(st, is_moving ? "reset" : "not-authorized", NULL);
 	return true;
 }
 
@@ -743,6 +746,10 @@ static bool admit(struct mk_stream *st, struct mk_sasl *x)
 		return false;
 	if (mk_account_is_suspended(x->user)) {
 		fail_suspended(st, ns_of(x), x->user);
+		return false;
+	}
+	if (mk_account_is_moving(x->user)) {
+		fail(st, ns_of(x), "temporary-auth-failure");
 		return false;
 	}
 	if (mk_carry_redirect(st))

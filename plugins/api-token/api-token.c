@@ -7,6 +7,7 @@
  */
 #include "api-token.h"
 
+#include <meerkat/move.h>
 #include <meerkat/cache.h>
 #include <meerkat/svc/logins.h>
 #include <stdio.h>
@@ -324,8 +325,13 @@ static int start(struct mk_inst *i)
 	static const struct mk_cache_spec cache = { .size = sizeof cache, .name = CACHE,
 		.flags = MK_CACHE_SHARED | MK_CACHE_FORGET_ALL, .max_bytes = 1 << 20, .max_age_ms = 60 * 1000,
 		.free = known_unref, .copy = known_ref };
+	/* Makers come first, because they are found by their tokens. */
+	static const struct mk_move_table own[] = { { sizeof *own, &makers, NULL, false, maker_is_for },
+		{ sizeof *own, &tokens, "user", false, NULL } };
 	int r = mk_service_offer(i, "bearer", 1, &bearer);
 
+	for (int k = 0; r == 0 && k < 2; k++)
+		r = mk_move_table_add(&own[k]);
 	if (r == 0)
 		r = mk_cache_add(i, &cache);
 	return r < 0 ? r : mk_rights_watch(i, &watcher);

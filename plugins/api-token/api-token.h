@@ -26,6 +26,8 @@ extern const struct mk_table makers;
 int maker_put(struct mk_store *st, const struct mk_value *token, const struct mk_jid *maker);
 /* Leaves *maker_out as it is if the token has no maker. */
 int maker_get(struct mk_store *st, const struct mk_value *token, struct mk_jid **maker_out);
+/* Whether a row of makers is about a token of this account; as mk_move_table.is_own. */
+int maker_is_for(struct mk_store *st, const struct mk_value *row, const struct mk_jid *user);
 int token_delete(struct mk_store *st, const struct mk_value *token);
 /* mk_rights_watcher.revoke: deletes the tokens that are for c->who, or that c->who has made. */
 int tokens_revoke(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c);

@@ -46,6 +46,17 @@ int maker_get(struct mk_store *st, const struct mk_value *token, struct mk_jid *
 	return s == MK_STORE_OK ? mk_jid_parse(mk_value_str(&row.v[M_MAKER]), maker_out) : result_of(s);
 }
 
+int maker_is_for(struct mk_store *st, const struct mk_value *row, const struct mk_jid *user)
+{
+	struct mk_row token;
+	enum mk_store_status s;
+
+	if (!mk_str_eq(mk_value_str(&row[M_DOMAIN]), mk_jid_domain(user)))
+		return 0;
+	s = mk_get(st, &tokens, row + M_DOMAIN, &token);
+	return s == MK_STORE_OK ? mk_str_eq(mk_value_str(&token.v[USER]), mk_jid_bare(user)) : result_of(s);
+}
+
 /* The token goes first: without the row of its maker it would be valid for ever. */
 int token_delete(struct mk_store *st, const struct mk_value *token)
 {

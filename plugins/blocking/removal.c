@@ -4,6 +4,7 @@
  * Rules that deny stay: whoever was blocked could otherwise remove the account and register it again. Runs
  * in the job that removes the account or its domain.
  */
+#include <meerkat/region.h>
 #include <meerkat/removal.h>
 #include <meerkat/rights.h>
 #include <meerkat/svc/roster.h>
@@ -137,6 +138,35 @@ static void visit_contact(const struct mk_roster_item *item, void *arg)
 	mk_jid_unref(&contact);
 }
 
+/* ---- an account of another region ------------------------------------------------------------ */
+
+/* The stanzas that cancel its subscriptions may be blocked, so that is done here, too. */
+static int leave_and_cancel(struct mk_roster_item *item, void *arg)
+{
+	bool has_subscription = item->flags & ~(uint32_t)MK_ROSTER_LISTED;
+	int r = leave_groups(item, arg);
+
+	item->flags &= MK_ROSTER_LISTED;
+	item->request = MK_STR_NONE;
+	return has_subscription ? MK_ROSTER_WRITE : r;
+}
+
+/* Its roster is not here, so everybody who has privacy lists may be a contact. */
+static int visit_lists(void *arg, struct mk_store *st, const struct mk_row *row)
+{
+	struct leaving *l = arg;
+	struct mk_jid *contact = NULL;
+	uint64_t version = 0;
+	int r = 0;
+
+	if (mk_jid_make(mk_value_str(&row->v[1]), mk_value_str(&row->v[0]), MK_STR_NONE, &contact) == 0 &&
+	    mk_streq(mk_domain_type(contact), mk_inst_type(l->inst)) && !mk_jid_eq(contact, l->user))
+		r = document_read(st, contact, &l->document, &version) != MK_STORE_OK ? -MK_EAGAIN
+			: l->roster->change(l->roster_inst, st, contact, l->user, leave_and_cancel, l, NULL);
+	mk_jid_unref(&contact);
+	return r < 0 && r != -MK_EPERM ? r : 0;
+}
+
 /* No index leads to the rosters that name the account, so this finds only its own contacts. */
 static int on_removed(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
 {
@@ -144,6 +174,8 @@ static int on_removed(struct mk_inst *i, struct mk_store *st, const struct mk_ji
 	int r;
 
 	l.roster = mk_service_get(i, "roster", 1, &l.roster_inst);
+	if (l.roster != NULL && mk_region_is_remote(user))
+		return mk_removal_each_row(st, &blocking_table, visit_lists, &l);
 	r = l.roster != NULL ? l.roster->items(l.roster_inst, st, user, UINT32_MAX, visit_contact, &l) : 0;
 	return r < 0 ? r : l.err;
 }

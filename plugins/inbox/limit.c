@@ -5,6 +5,9 @@
  * limits are applied when a user reads the inbox, and each hour by a walk over all inboxes. The walk also
  * enters the news of users who never read theirs. In jobs.
  */
+#include <meerkat/move.h>
+#include <meerkat/region.h>
+
 #include "inbox.h"
 
 #include <meerkat/svc/archive.h>
@@ -178,7 +181,9 @@ static void visit(struct mk_inst *i, struct mk_store *st, const struct walk *w, 
 		return;
 	if (mk_jid_make(mk_value_str(&v[1]), mk_value_str(&v[0]), MK_STR_NONE, &account) < 0)
 		return;
-	if (mk_streq(mk_domain_type(account), mk_inst_type(i)))
+	/* Otherwise its rows are being copied or erased. */
+	if (mk_streq(mk_domain_type(account), mk_inst_type(i)) && !mk_account_is_moving(account) &&
+	    !mk_region_is_remote(account))
 		settle_within_limits(i, st, account);
 	mk_jid_unref(&account);
 }

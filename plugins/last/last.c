@@ -7,6 +7,7 @@
  */
 #include "last.h"
 
+#include <meerkat/move.h>
 #include <meerkat/svc/portable.h>
 #include <meerkat/svc/roster.h>
 
@@ -256,6 +257,7 @@ static const struct mk_portable_svc portable = { .size = sizeof portable, .what 
 
 static int start(struct mk_inst *i)
 {
+	static const struct mk_move_table own = { sizeof own, &last_table, "name", true, NULL };
 	int r;
 
 	mk_inst_set_data(i, gone_new());
@@ -263,6 +265,7 @@ static int start(struct mk_inst *i)
 	    (r = mk_iq_handle(i, &iqs[0])) < 0 || (r = mk_iq_handle(i, &iqs[1])) < 0 ||
 	    (r = mk_on_stanza_in(i, MK_PRIO_COPY, MK_M_PRESENCE, on_in)) < 0 ||
 	    (r = mk_on_session_close(i, MK_PRIO_COPY, on_close)) < 0 ||
+	    (r = mk_move_table_add(&own)) < 0 ||
 	    (r = mk_on_account_removed(i, MK_PRIO_COPY, on_removed)) < 0 ||
 	    (r = mk_on_stanza_deliver(i, MK_PRIO_GUARD + 10, MK_M_IQ, on_deliver)) < 0 ||
 	    (r = mk_service_offer(i, "portable", 1, &portable)) < 0 ||

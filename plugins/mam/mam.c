@@ -320,6 +320,9 @@ static void on_removed(struct mk_inst *i, const struct mk_ev_account *ev)
 	days_forget();
 	count_forget();
 	prefs_forget(mk_entity_find(ev->jid), ev->jid);
+	/* An archive that has come from another region has ids and cursors up to now (meerkat/move.h). */
+	order_note(ev->jid, mk_uid());
+	waits_pass(ev->jid, mk_uid());
 }
 
 /* Another node may have changed the preferences while it acted as the account's home. */

@@ -200,6 +200,8 @@ enum mk_store_status cursors_read(struct mk_store *st, struct owner o, struct cu
 /* Whether a row with BOX_WAITS and this id counts as delivered. */
 bool cursors_have_passed(const struct cursors *c, int64_t id);
 void waits_load(void);
+/* A cursor of the account may have passed this id, so messages with lower ones can't wait by themselves. */
+void waits_pass(const struct mk_jid *account, int64_t id);
 struct waits;                          /* what the journal handed back          */
 struct waits *waits_new(void);
 void waits_free(struct waits **w);

@@ -91,6 +91,8 @@ static bool is_newest(uint64_t hash, int64_t id)
 	return false;
 }
 
+void waits_pass(const struct mk_jid *account, int64_t id) { is_newest(account_hash(account), id); }
+
 static bool has_awake_session(const struct mk_entity *e)
 {
 	const struct mk_session *s = e != NULL ? mk_entity_sessions(e) : NULL;

@@ -5,6 +5,7 @@
  * when the room has sent it to all, so that the room has decided who may. The last one of each type can be
  * asked for. With `keep_private` nobody gets markers of others, neither sent nor by asking.
  */
+#include <meerkat/move.h>
 #include <meerkat/delivery.h>
 
 #include "markers.h"
@@ -392,9 +393,11 @@ static int start(struct mk_inst *i)
 	static const struct mk_room_watch_svc watch = { .size = sizeof watch, .said = room_said,
 		.gone = room_gone };
 	static const struct mk_removal_svc removal = { sizeof removal, account_removed };
+	static const struct mk_move_table own = { sizeof own, &marker_table, "user", false, marker_is_own };
 	int r;
 
-	if ((r = mk_on_stanza_in(i, MK_PRIO_LAST + 2, MK_M_MESSAGE, on_in)) < 0 ||
+	if ((r = mk_move_table_add(&own)) < 0 ||
+	    (r = mk_on_stanza_in(i, MK_PRIO_LAST + 2, MK_M_MESSAGE, on_in)) < 0 ||
 	    (r = mk_on_stanza_recovered(i, MK_PRIO_COPY + 2, MK_M_MESSAGE, on_in)) < 0 ||
 	    (r = mk_on_stanza_deliver(i, MK_PRIO_AFTER_GUARDS, MK_M_MESSAGE, on_deliver)) < 0 ||
 	    (r = mk_quota_add(i, &marker_quota)) < 0 ||

@@ -46,6 +46,8 @@ enum mk_store_status markers_read(struct mk_store *st, const struct side *s, int
 /* All that went to an address: from one, or (n 0) from anybody. */
 enum mk_store_status markers_delete(struct mk_store *st, struct mk_str domain, struct mk_str to,
 	struct mk_str from);
+/* As mk_move_table.is_own: markers in rooms stay in the room's region. */
+int marker_is_own(struct mk_store *st, const struct mk_value *row, const struct mk_jid *user);
 
 /* In a job: adds a <marker/> to answer for each that markers_read finds. */
 enum mk_store_status side_write(struct mk_store *st, const struct side *s, int64_t since,

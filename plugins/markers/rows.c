@@ -277,3 +277,13 @@ enum mk_store_status markers_delete(struct mk_store *st, struct mk_str domain, s
 
 	return s == MK_STORE_OK ? mk_delete_range(st, &marker_table, &partition, &r, NULL) : s;
 }
+
+int marker_is_own(struct mk_store *st, const struct mk_value *row, const struct mk_jid *user)
+{
+	struct mk_jid *peer = NULL;
+	bool is_of_room = mk_jid_parse(mk_value_str(&row[PEER]), &peer) == 0 && mk_claim_domain(peer).n != 0;
+
+	(void)st, (void)user;
+	mk_jid_unref(&peer);
+	return !is_of_room;
+}

@@ -194,6 +194,8 @@ static int start(struct mk_inst *i)
 	if (err == 0)
 		err = mk_quota_add(i, &service_items_quota);
 	if (err == 0)
+		err = table_start();
+	if (err == 0)
 		err = requests_start(i);
 	if (err == 0)
 		err = disco_start(i);

@@ -13,6 +13,7 @@
  */
 #include "pubsub.h"
 
+#include <meerkat/move.h>
 #include <meerkat/reconcile.h>
 
 #include "pep.h"
@@ -161,6 +162,19 @@ static const struct mk_table tie_table = { .size = sizeof tie_table, .version = 
 
 const struct mk_table *const pubsub_tables[] = { &node_table, &item_table, &place_table, &child_table,
 	&used_table, &service_used_table, &affil_table, &sub_table, &tie_table, &removed_table, NULL };
+
+int table_start(void)
+{
+	/* The people of an account's nodes go along with it. */
+	static const struct mk_move_table own[] = { { sizeof *own, &affil_table, "account", false, NULL },
+		{ sizeof *own, &sub_table, "account", false, NULL },
+		{ sizeof *own, &tie_table, "account", false, NULL } };
+	int err = 0;
+
+	for (size_t k = 0; err == 0 && k < sizeof own / sizeof *own; k++)
+		err = mk_move_table_add(&own[k]);
+	return err;
+}
 
 /* Behind all names of nodes and JIDs: the last character that there is. */
 #define BEHIND_ALL "\xf4\x8f\xbf\xbf"

@@ -10,6 +10,7 @@
  * What the other side may take as handled: h in <a/> and <resumed/> is what
  * is as durable as the host type demands, never more.
  */
+#include <meerkat/move.h>
 #include <meerkat/backlog.h>
 #include <meerkat/compact.h>
 #include <meerkat/delivery.h>
@@ -952,7 +953,10 @@ static void on_leaving(struct mk_inst *i, const struct mk_ev_session *ev)
 	struct sm *sm = sm_of(ev->session);
 
 	(void)i;
-	if (sm != NULL)
+	/* The client of an account that moves can't resume, and would send the rest again. */
+	if (sm != NULL && mk_account_is_moving(mk_session_jid(ev->session)))
+		acknowledge(sm, ev->session);
+	else if (sm != NULL)
 		answer_now(sm, ev->session);
 }
 

@@ -6,6 +6,7 @@
  */
 #include "vcard.h"
 
+#include <meerkat/move.h>
 #include <meerkat/reads.h>
 #include <meerkat/svc/portable.h>
 
@@ -111,9 +112,12 @@ static const struct mk_vcard_svc service = { sizeof service, store_get, svc_set,
 
 static int start(struct mk_inst *i)
 {
+	static const struct mk_move_table own[] = { { sizeof *own, &vcard_table, "name", true, NULL },
+		{ sizeof *own, &vcard_person_table, "name", true, NULL } };
 	int r;
 
-	if ((r = mk_iq_handle(i, &of_host)) < 0 ||
+	if ((r = mk_move_table_add(&own[0])) < 0 || (r = mk_move_table_add(&own[1])) < 0 ||
+	    (r = mk_iq_handle(i, &of_host)) < 0 ||
 	    (r = mk_iq_handle(i, &iqs[0])) < 0 || (r = mk_iq_handle(i, &iqs[1])) < 0 ||
 	    (r = mk_on_stanza_in(i, MK_PRIO_REWRITE, MK_M_PRESENCE, photo_on_presence)) < 0 ||
 	    (r = mk_read_at_login(&vcard_person_table)) < 0 ||

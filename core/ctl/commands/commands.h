@@ -57,6 +57,10 @@ int  mk_cmd_limit(struct mk_cmd *c);
  * of rows to *rows_out. */
 int  mk_cmd_drop_domain(struct mk_store *st, struct mk_str domain, uint64_t *rows_out);
 
+/* Tells the watchers (meerkat/domains.h) how these domains are now. names: separated by white space. 0, or a
+ * failure that is told to c. */
+int  mk_cmd_report_domains(struct mk_cmd *c, struct mk_store *st, const char *names);
+
 /* Sessions, and streams before login, of all workers. */
 struct mk_open { int64_t sessions, preauth; };
 struct mk_open mk_count_open(void);

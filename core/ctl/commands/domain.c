@@ -297,11 +297,11 @@ COMMAND(domain_refresh, "domain refresh", "POST /domains/refresh",
 }
 
 /* After a change: the others serve it, too, when this returns. */
-static int tell_nodes(struct mk_cmd *c, const char *domains)
+static int tell_nodes(struct mk_cmd *c, struct mk_store *st, const char *domains)
 {
 	if (mk_cluster != NULL)
 		mk_cluster->admin_broadcast(c, "domain refresh", json_pack("{s:s}", "domains", domains));
-	return 0;
+	return mk_cmd_report_domains(c, st, domains);
 }
 
 /* ---- adding ------------------------------------------------------------------------------ */
@@ -420,15 +420,16 @@ static void add_some(struct mk_store *st, struct adding *all)
 }
 
 /* The others serve them, too, before anybody hears that it is done. */
-static void tell_of_some(struct mk_cmd *c, const struct adding *all)
+static void tell_of_some(struct mk_cmd *c, struct mk_store *st, struct adding *all)
 {
 	struct mk_buf names = { 0 };
 
 	for (const struct adding *a = all; a != NULL; a = a->next)
 		if (a->r == 0)
 			mk_buf_printf(&names, "%s\n", a->name);
-	if (names.n != 0)
-		tell_nodes(c, mk_buf_z(&names));
+	if (names.n != 0 && tell_nodes(c, st, mk_buf_z(&names)) < 0)
+		for (struct adding *a = all; a != NULL; a = a->next)
+			a->r = a->r == 0 ? -MK_EIO : a->r;
 	mk_buf_free(&names);
 	for (const struct adding *a = all; a != NULL; a = a->next)
 		if (a->c != c && c->warning.n != 0)
@@ -452,7 +453,7 @@ static int add_together(struct mk_cmd *c, struct mk_store *st, const char *name,
 		pthread_mutex_lock(&domain_lock);
 		add_some(st, all);
 		pthread_mutex_unlock(&domain_lock);
-		tell_of_some(c, all);
+		tell_of_some(c, st, all);
 		pthread_mutex_lock(&adds.lock);
 		for (struct adding *a = all; a != NULL; a = a->next)
 			a->is_done = true;
@@ -485,7 +486,7 @@ COMMAND(domain_add, "domain add", "POST /domains", "Adds a domain, which is serv
 		r = add_domain(c, st, name, type);
 		pthread_mutex_unlock(&domain_lock);
 		if (r == 0)
-			tell_nodes(c, name);
+			r = tell_nodes(c, st, name);
 	}
 	if (r == 0)
 		warn_of_services(c, mk_cmd_arg_jid(c, "domain"));
@@ -581,7 +582,7 @@ COMMAND(domain_import, "domain import", "POST /domains/import",
 	pthread_mutex_lock(&domain_lock);
 	r = domain_import(c, st, type);
 	pthread_mutex_unlock(&domain_lock);
-	return r < 0 ? r : tell_nodes(c, mk_cmd_arg(c, "domains"));
+	return r < 0 ? r : tell_nodes(c, st, mk_cmd_arg(c, "domains"));
 }
 
 /* Under the lock. */
@@ -630,7 +631,7 @@ COMMAND(domain_certificate, "domain certificate", "PUT /domains/{domain}/certifi
 	pthread_mutex_lock(&domain_lock);
 	int r = domain_certificate(c, st);
 	pthread_mutex_unlock(&domain_lock);
-	return r < 0 ? r : tell_nodes(c, mk_jid_full(mk_cmd_arg_jid(c, "domain")));
+	return r < 0 ? r : tell_nodes(c, st, mk_jid_full(mk_cmd_arg_jid(c, "domain")));
 }
 
 static int domain_enable(struct mk_cmd *c, struct mk_store *st, bool enabled)
@@ -656,10 +657,10 @@ static int domain_enable_locked(struct mk_cmd *c, struct mk_store *st, bool enab
 	pthread_mutex_unlock(&domain_lock);
 	if (r < 0)
 		return r;
-	tell_nodes(c, mk_jid_full(mk_cmd_arg_jid(c, "domain")));
+	r = tell_nodes(c, st, mk_jid_full(mk_cmd_arg_jid(c, "domain")));
 	if (!enabled)
 		mk_rights_changed(mk_cmd_arg_jid(c, "domain"), MK_CHANGE_OTHER);
-	return 0;
+	return r;
 }
 COMMAND(domain_enable, "domain enable", "POST /domains/{domain}/enable",
 	"Serves a disabled domain again.", mk_args_domain)
@@ -717,7 +718,7 @@ COMMAND(domain_remove, "domain remove", "DELETE /domains/{domain}",
 	pthread_mutex_lock(&domain_lock);
 	r = domain_remove(c, st);
 	pthread_mutex_unlock(&domain_lock);
-	return r < 0 ? r : tell_nodes(c, mk_jid_full(mk_cmd_arg_jid(c, "domain")));
+	return r < 0 ? r : tell_nodes(c, st, mk_jid_full(mk_cmd_arg_jid(c, "domain")));
 }
 
 static int by_name(const void *a, const void *b)

@@ -25,6 +25,24 @@ struct mk_removal_svc {
 	int (*removed)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user);
 };
 
+/* Since 1.64. A global plugin offers this in start(), version 1. */
+#define MK_REMOVAL_END "account-removal-end"
+struct mk_removal_end_svc {
+	uint32_t size;
+	/* In the job that has removed one account, after all of its data was erased. */
+	void (*ended)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user);
+};
+
+/* Since 1.64, in jobs. Whether a removal of the account is under way, or was interrupted: 1, 0 or
+ * -MK_EAGAIN. */
+MK_API int mk_removal_is_unfinished(struct mk_store *st, const struct mk_jid *user);
+/* For a name that no source knows: erases what such a removal has left. 0, or -MK_EAGAIN if data may still be
+ * there. */
+MK_API int mk_removal_finish(struct mk_store *st, const struct mk_jid *user);
+/* Another region has removed the account: erases the rights and rows that its name has here, as a removal
+ * does. Its domain may be gone. 0, or an error, after which it can be repeated. */
+MK_API int mk_removal_repeat(struct mk_store *st, const struct mk_jid *user);
+
 /*
  * Calls fn for each enabled domain of i's host type that has rows in t, at the cost of one query a
  * domain. Rows that fn reads last until it returns. Returns 0, or the first error: fn's or -MK_EIO.
@@ -37,6 +55,10 @@ MK_API int mk_removal_each_domain(struct mk_inst *i, struct mk_store *st, const 
  * change rows. */
 MK_API int mk_removal_each_disabled_domain(struct mk_inst *i, struct mk_store *st, const struct mk_table *t,
 	const struct mk_jid *user, mk_removal_fn *fn);
+/* Since 1.64: calls fn for each row of t in all domains, until it returns an error. What fn reads lasts until
+ * it returns. Returns 0, or fn's error, or -MK_EIO. */
+MK_API int mk_removal_each_row(struct mk_store *st, const struct mk_table *t,
+	int (*fn)(void *arg, struct mk_store *st, const struct mk_row *row), void *arg);
 
 MK_END_DECLS
 #endif

@@ -1,0 +1,109 @@
+/*
+ * route/settle.c - brings an account that moves to rest, and forgets it (meerkat/move.h)
+ *
+ * Runs in jobs, while nothing new is routed to the account.
+ */
+#include <unistd.h>
+
+#include "account/account.h"
+#include "route/hold.h"
+#include "route/nodes.h"
+#include "store/journal.h"
+#include "store/store.h"
+#include "stream/stream.h"
+#include "base/ban.h"
+
+/* Clients are asked for an acknowledgement after sm.request_delay, and get this long to answer. */
+#define ACKS_USEC 600000
+#define INPUT_USEC 5000000
+#define REST_USEC 30000000
+#define POLL_USEC 10000
+
+struct step { const struct mk_jid *user; bool (*fn)(struct mk_entity *e); bool is_done; };
+
+static void at_home(struct mk_worker *w, void *step)
+{
+	struct step *s = step;
+	struct mk_entity *e = mk_home_of(s->user) == w ? mk_entity_find(s->user) : NULL;
+
+	if (e == NULL)
+		return;
+	mk_entity_keep(e);
+	s->is_done = s->fn(e);
+	mk_entity_unkeep(e);
+}
+
+/* Calls fn on the account's worker until it returns true, or the account is not open. */
+static bool repeat(const struct mk_jid *user, bool (*fn)(struct mk_entity *e), mk_usec limit)
+{
+	for (mk_usec until = mk_now_usec() + limit; ; usleep(POLL_USEC)) {
+		struct step s = { user, fn, true };
+
+		mk_entity_await(user);
+		mk_workers_call(at_home, &s);
+		if (s.is_done || mk_now_usec() >= until)
+			return s.is_done;
+	}
+}
+
+static bool has_no_sessions(struct mk_entity *e) { return e->sessions == NULL; }
+
+/* A client sends again what was not acknowledged, so all that was read from it has to be. */
+static bool stop_reading(struct mk_entity *e)
+{
+	bool is_durable = true;
+
+	for (struct mk_session *s = e->sessions; s != NULL; s = s->next) {
+		if (s->stream != NULL)
+			mk_stream_block(s->stream);
+		if (s->in_pending != 0 ||
+		    ((s->flags & MK_SES_ACKS) && mk_session_in_durable(s) != mk_session_in_count(s)))
+			is_durable = false;
+	}
+	return is_durable;
+}
+
+static bool end_sessions(struct mk_entity *e)
+{
+	for (struct mk_session *s = e->sessions, *next; s != NULL; s = next) {
+		next = s->next;
+		mk_session_ref(s);
+		if (s->stream != NULL)
+			mk_session_leaves(s);
+		mk_session_close(s, MK_CLOSE_KICKED, "reset", "the account moves to another region");
+		mk_session_unref(&s);
+	}
+	return true;
+}
+
+static bool end_when_durable(struct mk_entity *e) { return stop_reading(e) && end_sessions(e); }
+
+static bool is_at_rest(struct mk_entity *e)
+{
+	end_sessions(e);
+	return e->sessions == NULL && e->held == 0 && e->queue_n == 0;
+}
+
+static void end_logins(struct mk_worker *w, void *user)
+{
+	if (mk_home_of(user) == w && mk_account_ends != NULL)
+		mk_account_ends(user);
+}
+
+int mk_move_settle(const struct mk_jid *user)
+{
+	mk_workers_call(end_logins, (void *)(uintptr_t)user);
+	repeat(user, has_no_sessions, ACKS_USEC);
+	repeat(user, end_when_durable, INPUT_USEC);
+	if (!repeat(user, is_at_rest, REST_USEC) || mk_append_flush() != MK_STORE_OK)
+		return -MK_EAGAIN;
+	mk_journal_settle_account(user);
+	return 0;
+}
+
+int mk_move_forget(struct mk_store *st, const struct mk_jid *user)
+{
+	mk_nodes_missed();
+	mk_login_reads_forget(user);
+	return mk_account_reload(st, user);
+}
