@@ -14,6 +14,7 @@
 #include "loop/worker.h"
 #include "net/limit.h"
 #include "route/route.h"
+#include <meerkat/move.h>
 #include "account/account.h"
 #include "session/backlog.h"
 #include "session/tables.h"
@@ -48,7 +49,7 @@ static void account_ends(const struct mk_jid *user)
 		if (user->local_n == 0 && mk_str_eq(mk_jid_domain(st->jid), mk_jid_domain(user)))
 			mk_stream_fail(st, "host-gone", NULL);
 		else if (mk_jid_bare_eq(st->jid, user))
-			mk_stream_fail(st, "not-authorized", NULL);
+			mk_stream_fail(st, mk_account_is_moving(user) ? "reset" : "not-authorized", NULL);
 	}
 }
 

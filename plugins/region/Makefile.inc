@@ -11,6 +11,11 @@ modules_region_so_SOURCES += plugins/region/conf.c plugins/region/conf.h plugins
 	plugins/region/rpc.c plugins/region/rpc.h plugins/region/setup.c plugins/region/setup.h \
 	plugins/region/status.c plugins/region/status.h
 
+modules_region_so_SOURCES += plugins/region/domains.c plugins/region/domains.h plugins/region/move.c \
+	plugins/region/move.h plugins/region/move_rows.c plugins/region/move_rows.h plugins/region/move_state.c \
+	plugins/region/move_state.h plugins/region/removal.c plugins/region/removal.h plugins/region/replace.c \
+	plugins/region/replace.h
+
 modules_region_so_SOURCES += plugins/region/changes.c plugins/region/changes.h plugins/region/decide.c \
 	plugins/region/decide.h plugins/region/directory.c plugins/region/directory.h plugins/region/homes.c \
 	plugins/region/homes.h plugins/region/last_serial.c plugins/region/last_serial.h \

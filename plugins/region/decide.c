@@ -13,6 +13,7 @@
 #include "directory.h"
 #include "last_serial.h"
 #include "members.h"
+#include "removal.h"
 #include "rpc.h"
 
 #define ASK_MS 15000
@@ -72,6 +73,8 @@ static int judge_reserve(struct mk_store *st, const struct request *q)
 		return 1;
 	/* Accounts that are older than the regions, or come from a directory service, have no entry. */
 	exists = mk_account_exists(st, q->address);
+	if (exists == MK_AUTH_UNKNOWN && removal_is_pending(st, q->address) != 0)
+		return -MK_EAGAIN;
 	return exists == MK_AUTH_UNKNOWN ? 1 : exists == MK_AUTH_LATER ? -MK_EAGAIN : -MK_EEXIST;
 }
 

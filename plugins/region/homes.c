@@ -122,6 +122,19 @@ void homes_measure(uint64_t *accounts_out, uint64_t *bytes_out)
 	}
 }
 
+uint64_t homes_count(region_id r)
+{
+	uint64_t n = 0;
+
+	for (struct shard *s = shards; s < shards + SHARDS; s++) {
+		pthread_mutex_lock(&s->lock);
+		for (uint32_t k = 0; k < s->slots; k++)
+			n += s->region[k] == r;
+		pthread_mutex_unlock(&s->lock);
+	}
+	return n;
+}
+
 /* ---- hosts ----------------------------------------------------------------------------- */
 
 struct host {

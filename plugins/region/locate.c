@@ -7,6 +7,7 @@
 
 #include "directory.h"
 #include "members.h"
+#include "removal.h"
 #include "queue.h"
 
 static struct mk_jid *entities[REGION_MAX + 1];
@@ -36,9 +37,16 @@ static const struct mk_jid *locate(const struct mk_jid *j, enum mk_region_addres
 	return home != self ? entities[home] : NULL;
 }
 
+static int reserve(struct mk_store *st, const struct mk_jid *user)
+{
+	int r = removal_check(st, user);
+
+	return r < 0 ? r : directory_reserve(st, user);
+}
+
 int locate_start(struct mk_inst *i)
 {
-	static const struct mk_regions regions = { sizeof regions, locate, directory_reserve, own_entity,
+	static const struct mk_regions regions = { sizeof regions, locate, reserve, own_entity,
 		queue_link };
 	int err = 0;
 

@@ -8,11 +8,15 @@
 #include "conf.h"
 #include "conn.h"
 #include "directory.h"
+#include "domains.h"
 #include "locate.h"
+#include "move.h"
 #include "peers.h"
 #include "place.h"
 #include "queue.h"
 #include "registry.h"
+#include "removal.h"
+#include "replace.h"
 #include "rpc.h"
 #include "setup.h"
 #include "status.h"
@@ -55,6 +59,12 @@ static int start(struct mk_inst *i)
 		r = locate_start(i);
 	if (r == 0)
 		r = queue_start(i);
+	if (r == 0)
+		r = move_start(i);
+	if (r == 0)
+		r = removal_start(i);
+	if (r == 0)
+		r = domains_start(i);
 	if (r < 0)
 		stop(i);
 	return r;
@@ -81,6 +91,7 @@ static void worker_stop(struct mk_inst *i)
 static const struct mk_table *const tables[] = {
 	&registry_table,
 	&changes_table,
+	&move_table, &removal_table, &domains_table, &domain_log_table, &domain_cursor_table,
 	&queue_table, &receipts_table,
 	NULL
 };
@@ -88,6 +99,7 @@ static const struct mk_table *const tables[] = {
 static const struct mk_command *const commands[] = {
 	&setup_ca, &setup_join, &setup_address, &setup_listen, &status_command,
 	&where_command, &place_command,
+	&move_command, &replace_command,
 	NULL
 };
 

@@ -1,0 +1,176 @@
+/*
+ * replace.c - brings a region whose database is an old copy in line with the others
+ *
+ * The directory decides. Each step does nothing in a region that has lost nothing, so the command can be
+ * repeated.
+ */
+#include "replace.h"
+
+#include <meerkat/map.h>
+#include <meerkat/move.h>
+
+#include "codec.h"
+#include "directory.h"
+#include "domains.h"
+#include "homes.h"
+#include "members.h"
+#include "move.h"
+#include "removal.h"
+
+#define NAMES_SHOWN 10
+
+struct tally { const char *outcome; int64_t n; struct writer names; };
+struct removed { struct mk_map_item item; char name[]; };
+struct replacing {
+	bool is_trial;
+	struct tally removed, moved;
+	struct mk_arena *arena;
+	struct mk_map removed_names;   /* of struct removed, in the arena       */
+	uint64_t with_entry;           /* accounts here that the directory gives to this region */
+};
+
+static void count(const struct replacing *x, struct tally *t, const struct mk_jid *user)
+{
+	if (t->n != 0 && t->n <= NAMES_SHOWN)
+		put_bytes(&t->names, t->n < NAMES_SHOWN ? MK_STR(" ") : MK_STR(" ..."));
+	if (t->n++ < NAMES_SHOWN)
+		put_bytes(&t->names, mk_jid_bare(user));
+	if (!x->is_trial)
+		mk_log(region_inst, MK_NOTICE, "restored data of an account is erased", "user=%s why=%s",
+			mk_jid_full(user), t->outcome);
+}
+
+static int on_removal(void *replacing, struct mk_store *st, const struct mk_jid *user)
+{
+	struct replacing *x = replacing;
+	struct mk_str name = mk_jid_bare(user);
+	struct removed *entry;
+	int r;
+
+	if (mk_map_get(&x->removed_names, name) == NULL) {
+		entry = mk_arena_alloc(x->arena, sizeof *entry + name.n);
+		memcpy(entry->name, name.p, name.n);
+		mk_map_add(&x->removed_names, &entry->item, (struct mk_str){ entry->name, name.n });
+		count(x, &x->removed, user);
+	}
+	if (x->is_trial)
+		return 0;
+	if (directory_home(user) != region_self())
+		return move_erase_stale(st, user);
+	r = mk_account_exists(st, user) != MK_AUTH_UNKNOWN ? mk_account_remove(st, user) : 0;
+	return r == -MK_ENOENT ? 0 : r;
+}
+
+static int stop_at_row(void *arg, const struct mk_table *t, const struct mk_row *row)
+{
+	(void)arg, (void)t, (void)row;
+	return -MK_EEXIST;
+}
+
+/* A directory service lists the accounts of all regions, so only those with rows count. */
+static int on_account(void *replacing, struct mk_store *st, const struct mk_jid *user)
+{
+	struct replacing *x = replacing;
+	int r;
+
+	x->with_entry += directory_entry(user) == region_self();
+	if (directory_home(user) == region_self() || mk_map_get(&x->removed_names, mk_jid_bare(user)) != NULL)
+		return 0;
+	r = mk_move_read(st, user, stop_at_row, NULL);
+	if (r != -MK_EEXIST)
+		return r;
+	count(x, &x->moved, user);
+	return x->is_trial ? 0 : move_erase_stale(st, user);
+}
+
+static int failed_at(struct mk_cmd *c, int r, region_id region, const char *what)
+{
+	char name[REGION_NAME];
+
+	region_name(region, name);
+	return mk_cmd_fail(c, r, "region %s: %s; repeat the command later", name,
+		r == -MK_ECONFLICT ? "a move is under way" : what);
+}
+
+static int pull_directory(struct mk_cmd *c, struct mk_store *st, region_id from)
+{
+	int64_t before;
+	int r;
+
+	do {
+		before = directory_serial();
+		r = directory_pull(st, from);
+	} while (r == -MK_EAGAIN && directory_serial() > before);
+	if (r == -MK_ECONFLICT)
+		return mk_cmd_fail(c, r, "the regions' directories contradict each other; see the log");
+	return r < 0 ? failed_at(c, r, from, "its directory can't be read") : 0;
+}
+
+static int catch_up(struct mk_cmd *c, struct mk_store *st, struct replacing *x)
+{
+	const region_id self = region_self();
+	const uint64_t others = region_members() & ~(UINT64_C(1) << self);
+	int r = 0;
+
+	for (region_id k = 1; k <= REGION_MAX; k++)
+		if ((others >> k & 1) && !region_is_reachable(k))
+			return failed_at(c, -MK_EAGAIN, k, "it can't be reached, and this needs all regions");
+	for (region_id k = 1; r == 0 && k <= REGION_MAX; k++)
+		if ((others >> k & 1) && (self == REGION_PRIMARY || k == REGION_PRIMARY))
+			r = pull_directory(c, st, k);
+	for (region_id k = 1; r == 0 && k <= REGION_MAX; k++)
+		if ((others >> k & 1) && (r = domains_pull(st, k)) < 0)
+			failed_at(c, r, k, "its changes of domains can't be repeated here");
+	for (region_id k = 1; r == 0 && k <= REGION_MAX; k++)
+		if ((others >> k & 1) && (r = removal_catch_up(st, k, x->is_trial, on_removal, x)) < 0)
+			failed_at(c, r, k, "its removals of accounts can't be repeated here");
+	if (r == 0 && (r = mk_move_each_account(st, on_account, x)) < 0)
+		failed_at(c, r, self, "its storage fails");
+	return r;
+}
+
+static void add_row(struct mk_cmd *c, struct tally *t, const char *action)
+{
+	put_u8(&t->names, 0);
+	mk_cmd_row(c);
+	mk_cmd_str(c, "outcome", t->outcome);
+	mk_cmd_int(c, "accounts", t->n);
+	mk_cmd_str(c, "action", t->n != 0 ? action : "");
+	mk_cmd_str(c, "names", t->names.p);
+}
+
+static int run_replace(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+{
+	struct replacing x = { .is_trial = mk_cmd_flag(c, "dry-run"), .removed.outcome = "removed",
+		.moved.outcome = "moved away" };
+	struct tally missing = { .outcome = "missing" };
+	int r;
+
+	(void)i;
+	if (region_self() == REGION_NONE)
+		return mk_cmd_fail(c, -MK_ENOENT, "this server is no region; restore the backup first");
+	x.arena = mk_arena_new();
+	r = catch_up(c, st, &x);
+	if (r == 0) {
+		uint64_t entries = homes_count(region_self());
+
+		missing.n = entries > x.with_entry ? (int64_t)(entries - x.with_entry) : 0;
+		add_row(c, &x.removed, x.is_trial ? "would be erased here" : "erased here");
+		add_row(c, &x.moved, x.is_trial ? "would be erased here" : "erased here");
+		add_row(c, &missing, "register them here again");
+	}
+	writer_free(&x.removed.names);
+	writer_free(&x.moved.names);
+	writer_free(&missing.names);
+	mk_map_fini(&x.removed_names);
+	mk_arena_free(&x.arena);
+	return r;
+}
+
+static const struct mk_arg replace_args[] = {
+	{ "dry-run", MK_ARG_FLAG, true, "only report; erase no account" }, { 0 }
+};
+const struct mk_command replace_command = { .size = sizeof replace_command, .name = "region replace",
+	.doc = "In a region that was restored from a backup or a replica: repeats the moves and removals "
+	"that it has forgotten, and counts the accounts that it lacks.", .args = replace_args,
+	.run = run_replace, .place = MK_CMD_HERE, .rest = "POST /regions/replace" };
