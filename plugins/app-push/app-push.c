@@ -209,7 +209,7 @@ static void send_one(struct mk_inst *i, const struct mk_push_device *d,
 			.call_id = copy(a, what->call_id) } };
 	/* It was imported, or the settings have changed since it was enabled. */
 	if ((why = target_read(c, d->options, a, &n->target)) != NULL) {
-		end(i, x, MK_PUSH_REJECTED, why);
+		end(i, x, n->target.is_unserved ? MK_PUSH_RETRY : MK_PUSH_REJECTED, why);
 		return;
 	}
 	if ((why = choose_form(c, &n->target, what->kind, &n->form)) != NULL) {

@@ -130,7 +130,9 @@ const char *target_read(const struct settings *c, const struct mk_elem *options,
 		return "time_to_live has to be a number of seconds";
 	if (mk_strz(t->sound).n > NAME_MAX_BYTES || mk_strz(t->click_action).n > NAME_MAX_BYTES)
 		return "sound and click_action can have at most 128 bytes";
-	if ((e = choose(c, t)) == NULL)
+	e = choose(c, t);
+	t->is_unserved = e == NULL;
+	if (e == NULL)
 		return t->is_apple && t->topic != NULL ? "this server has no app with that topic"
 			: t->is_apple ? "this server has no app for apns" : "this server has no app for fcm";
 	copy_app(a, e, t);

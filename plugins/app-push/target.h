@@ -19,6 +19,7 @@ struct target {
 	const char *topic;             /* app_id, maybe with TOPIC_VOIP; NULL: the app named none */
 	const char *sound, *click_action;      /* may be NULL                   */
 	bool is_voip, is_sandbox, is_silent, is_mutable;
+	bool is_unserved;              /* the options are right, but the settings have no such app */
 	enum priority priority;
 	int64_t ttl_s;                 /* -1: the app named none                */
 };

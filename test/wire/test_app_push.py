@@ -436,7 +436,12 @@ def test_wrong_settings_remove_no_device(services, make_server, phone, host):
     s.ctl("reload")
     (result, detail), = probe(s, p)
     assert result == "failed" and "app-push" in detail and devices(s, p) == [0]
-    assert probe(s, phone(s, jid="apps.example.test"))[0][0] == "sent"
+    p = phone(s, jid="apps.example.test", topic=DOC_TOPIC)
+    assert probe(s, p)[0][0] == "sent"
+    del settings["apns"][DOC_TOPIC]
+    s.write_config()
+    s.ctl("reload")
+    assert probe(s, p) == [("failed", "this server has no app with that topic")] and devices(s, p) == [0]
 
 
 def test_a_waiting_notification_survives_an_upgrade(services, make_server, phone, romeo):
