@@ -2,12 +2,13 @@
 
     MEERKAT_BUILD=build python3 test/bench/push.py [apns] [fcm] [mongoosepush]
 
-One client writes to 200 offline accounts in turn, and waits for each round's notifications at the stand-in
+One client writes to 20 offline accounts in turn, and waits for each round's notifications at the stand-in
 (HTTP/2 over TLS). The same messages then go to accounts without a device. The CPU time is that of all threads
 of the server, which has one worker. Needs python3-h2, python3-jwt and python3-cryptography.
 """
 
 import os
+import pathlib
 import sys
 import tempfile
 from collections.abc import Callable
@@ -19,8 +20,14 @@ from mk.push_services import Apns, Fcm, MongoosePush, enable  # noqa: E402
 
 mk.plugins.basic_only()
 
-APP, ACCOUNTS, ROUNDS = "org.example.chat", 200, 100
+APP, ACCOUNTS, ROUNDS = "org.example.chat", 20, 150
 SERVICES = {"apns": lambda folder: Apns(folder, APP), "fcm": Fcm, "mongoosepush": MongoosePush}
+
+
+def cpu_seconds(server: mk.Server) -> float:
+    """Finer than Server.cpu_seconds, which counts ticks."""
+    tasks = pathlib.Path("/proc/%d/task" % server.pid)
+    return sum(int(f.read_text().split()[0]) for f in tasks.glob("*/schedstat")) / 1e9
 
 
 def cpu_per_message(server: mk.Server, jids: list[str], wait: Callable[[str], object]) -> float:
@@ -28,13 +35,13 @@ def cpu_per_message(server: mk.Server, jids: list[str], wait: Callable[[str], ob
     with server.client(server.account()).login() as sender:
         for k in range(1 + ROUNDS):
             if k == 1:
-                before = server.cpu_seconds()
+                before = cpu_seconds(server)
             sender.send("".join("<message to='%s' type='chat'><body>%s</body></message>" % (jid, "x" * 100)
                                 for jid in jids))
             for jid in jids:
                 wait(jid)
             sender.settle(jids[-1])
-    return (server.cpu_seconds() - before) / ROUNDS / len(jids) * 1e6
+    return (cpu_seconds(server) - before) / ROUNDS / len(jids) * 1e6
 
 
 def measure(way: str, folder: str) -> None:
