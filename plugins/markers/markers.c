@@ -17,6 +17,7 @@
 
 #define TEXT_MAX 1023                  /* bytes of a thread, and of a message's id */
 #define SETTLE "settle"                /* to the home of a peer                 */
+#define FROM_ROOM "from-room"          /* to the region of a MUC Light room     */
 #define NS_MAM   "urn:xmpp:mam:2"
 #define NS_LIGHT "urn:xmpp:muclight:0#affiliations"
 
@@ -159,23 +160,58 @@ static bool has_left(const struct mk_ev_stanza *ev)
 	return false;
 }
 
-static void look_at_room(struct mk_inst *i, struct mk_ev_stanza *ev)
+/* s is the room's message to user: the user's own with a marker, or the one that ends the membership. */
+static void take_from_room(struct mk_inst *i, struct mk_stanza *s, const struct mk_jid *user,
+	const struct mk_jid *room)
 {
-	struct mk_str domain = mk_claim_domain(ev->from);
 	struct left *l;
 
-	if (domain.n == 0 || !mk_claim_writes_to_accounts(ev->from))
+	if (!mk_jid_is_bare(room)) {
+		note(i, s, mk_claim_domain(room), user, room);
+		return;
+	}
+	l = mk_alloc(sizeof *l);
+	l->user = mk_jid_to_bare(user);
+	l->room = mk_jid_ref(room);
+	mk_job(i, left_job, left_done, l);
+}
+
+static void look_at_room(struct mk_inst *i, struct mk_ev_stanza *ev)
+{
+	struct mk_elem *e;
+
+	if (mk_claim_domain(ev->from).n == 0 || !mk_claim_writes_to_accounts(ev->from))
 		return;
 	/* Each user gets all that is said; here its author does. */
-	if (mk_str_eq(mk_jid_resource(ev->from), mk_jid_bare(ev->to))) {
-		if (has_marker(ev->stanza))
-			note(i, ev->stanza, domain, ev->to, ev->from);
-	} else if (mk_jid_is_bare(ev->from) && has_left(ev)) {
-		l = mk_alloc(sizeof *l);
-		l->user = mk_jid_to_bare(ev->to);
-		l->room = mk_jid_ref(ev->from);
-		mk_job(i, left_job, left_done, l);
+	if (mk_str_eq(mk_jid_resource(ev->from), mk_jid_bare(ev->to)) ? !has_marker(ev->stanza)
+	    : !mk_jid_is_bare(ev->from) || !has_left(ev))
+		return;
+	if (!mk_region_is_remote(ev->from)) {
+		take_from_room(i, ev->stanza, ev->to, ev->from);
+		return;
 	}
+	/* The markers of a room are all in the room's region. */
+	e = mk_elem_copy(mk_turn_arena(), mk_stanza_elem(ev->stanza));
+	mk_elem_set(e, "to", mk_jid_full(ev->to));
+	mk_region_tell(i, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg), .version = 1,
+		.name = FROM_ROOM, .node = MK_CLUSTER_HOME, .about = ev->from,
+		.bytes = mk_elem_write(mk_turn_arena(), e) });
+}
+
+static void on_from_room(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *entity,
+	struct mk_cluster_question *q)
+{
+	struct mk_stanza *s;
+	struct mk_elem *e;
+
+	(void)entity;
+	if (q != NULL)
+		mk_cluster_answer(&q, -MK_EINVAL, MK_STR_NONE);
+	if (mk_elem_read(mk_turn_arena(), m->bytes, &e) < 0 || mk_stanza_from_elem(e, &s) < 0)
+		return;
+	if (mk_stanza_from(s) != NULL && mk_stanza_to(s) != NULL)
+		take_from_room(i, s, mk_stanza_to(s), mk_stanza_from(s));
+	mk_stanza_unref(&s);
 }
 
 static bool is_marker_child(const struct mk_elem *e, void *arg)
@@ -402,6 +438,7 @@ static int start(struct mk_inst *i)
 	    (r = mk_on_stanza_deliver(i, MK_PRIO_AFTER_GUARDS, MK_M_MESSAGE, on_deliver)) < 0 ||
 	    (r = mk_quota_add(i, &marker_quota)) < 0 ||
 	    (r = mk_cluster_handle(i, SETTLE, 1, on_settle)) < 0 || (r = side_start(i)) < 0 ||
+	    (r = mk_cluster_handle(i, FROM_ROOM, 1, on_from_room)) < 0 ||
 	    (r = mk_service_offer(i, MK_REMOVAL, 1, &removal)) < 0 ||
 	    (r = mk_service_offer(i, "room-watch", 1, &watch)) < 0)
 		return r;

@@ -13,7 +13,7 @@ from mk.pubsub import Node, Stage, event, hears, ok
 from mk.regions import Regions
 from mk.server import DOMAIN
 
-GATEWAY = "gateway.client.example"
+GATEWAY = "gateway." + DOMAIN
 MOOD = "http://jabber.org/protocol/mood"
 SMART = "esl:xmpp:smart-markers:0"
 
