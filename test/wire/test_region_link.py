@@ -405,3 +405,27 @@ def test_a_malformed_frame_ends_only_its_connection(primary, sent, reason):
         assert kind == FAREWELL and reason in body.decode()
         good.sock.sendall(frame(DATA, PING + bytes(8)))
         assert [good.read()[0], good.read()[0]] == [GREETING, DATA]
+
+
+def carried(kind, text=b"", number=0):
+    """A frame of core/stream/carry.h."""
+    return frame(DATA, struct.pack(">BQ", kind, number) + text)
+
+
+def client_of(account=b"ann@meerkat.test", more=b""):
+    return carried(1, account + b"\n<client domain='meerkat.test' address='192.0.2.1' %s/>" % more)
+
+
+@pytest.mark.parametrize("sent", [
+    frame(DATA, b"\1"), carried(7, b"<a/>"), carried(1, b"no line"), carried(1, b"\n<client/>"),
+    client_of(b"ann@elsewhere.test"), client_of(b"meerkat.test"), client_of() + carried(7, b"<message/>"),
+    client_of() + carried(99), client_of() + carried(2, b"<"), client_of(b"") + carried(4, b"<verified/>"),
+    client_of(more=b"seed='&lt;/x' lang='%s' hops='x'" % (b"e" * 300)) + carried(3, b"<a:b/>"),
+    carried(13, b"<link/>"), carried(13, b"<link kind='none' address='192.0.2.1' port='1' note=''/>"),
+], ids=lambda sent: str(len(sent)))
+def test_a_malformed_frame_of_a_carried_client_ends_only_its_connection(primary, sent):
+    with visit(primary, primary.played) as bad:
+        bad.sock.sendall(greeting(b"stream") + sent)
+        kind, body = list(iter(bad.read, None))[-1]
+        assert kind == FAREWELL or body[0] == 12       # the stream has failed, and closes
+    assert primary.alive()
