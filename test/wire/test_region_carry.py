@@ -369,10 +369,22 @@ def test_a_command_runs_in_the_home_region(eu, us, connect):
 def test_commands_for_rooms(eu, us, connect):
     """The rooms are in the primary."""
     a, room = us.account(), "lounge@conference." + DOMAIN
-    us.command("muc create", room=room, owner=a.jid)
+    eu.command("muc open", user=a.jid, room=room)
     assert us.command("muc info", room=room)["rows"][0]["room"] == room
     listed = us.command("muc list", domain=DOMAIN)
     assert [row["room"] for row in listed["rows"]] == [room] and "warning" not in listed
+
+
+def test_a_message_is_sent_from_the_senders_home(eu, us, connect):
+    ann, bob = us.account(), connect(eu.account(), server=eu, presence="")
+    eu.command("message send", to=bob.bare, text="by command", **{"from": ann.jid})
+    assert heard(bob) == "by command"
+    with GraphQL(eu.http, ROOT) as g:
+        g.data('mutation { stanza { sendMessage(from: "%s", to: "%s", body: "by API") { id } } }' % (
+            ann.jid, bob.bare))
+    assert heard(bob) == "by API"
+    until(lambda: len(eu.command("mam messages", address=ann.jid).get("rows", [])) == 2)
+    assert answer_to(us, "message send", to="nobody@" + DOMAIN, text="x")["code"] == "not-found"
 
 
 def test_a_list_says_that_it_covers_one_region(eu, us):
@@ -506,6 +518,16 @@ def test_the_client_resumes_after_an_upgrade(regions, eu, us, sm, side):
     second = sm(first.account, eu).authenticate()
     assert name(second.resume_of(first)) == "resumed"
     second.ping()
+
+
+@pytest.mark.heavy
+def test_a_silent_cut_ends_logins_and_connections(connect):
+    with Regions(2, settings={"timeout": "3s"}) as regions:
+        a = regions["us"].account()
+        before, during = connect(a, server=regions["eu"]), started(connect, regions["eu"], a)
+        regions.cut("eu", "us", how="silence")
+        assert refusal(during.scram) == "temporary-auth-failure"
+        before.expect_closed()
 
 
 @pytest.mark.heavy

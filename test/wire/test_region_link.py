@@ -429,3 +429,27 @@ def test_a_malformed_frame_of_a_carried_client_ends_only_its_connection(primary,
         kind, body = list(iter(bad.read, None))[-1]
         assert kind == FAREWELL or body[0] == 12       # the stream has failed, and closes
     assert primary.alive()
+
+
+@pytest.mark.heavy
+def test_a_login_is_passed_on_if_the_entry_does_not_know_the_home_yet():
+    with Regions(2) as regions:
+        eu, a = regions["eu"], regions["us"].account()
+        played = pem_of(eu.ctl("region", "ca", "played", "127.0.0.1:%d" % eu.new_port()).stdout.strip(),
+                        eu.path("played.pem"))
+        auth = b"<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism='PLAIN'>%s</auth>" % (
+            base64.b64encode(("\0%s\0%s" % (a.user, a.password)).encode()))
+
+        def log_in(entry, hops):
+            """What the client gets."""
+            entry.sock.sendall(greeting(b"stream") + client_of(a.jid.encode(), b"plain='1' hops='%d'" % hops)
+                               + carried(2, b"<attempt/>") + carried(3, auth))
+            return [entry.read() for _ in range(3)][1][1]
+        with visit(eu, played) as entry:
+            assert b"<success" in log_in(entry, 1)
+            entry.sock.sendall(carried(7, b"<stream:stream to='meerkat.test' version='1.0' "
+                                       b"xmlns='jabber:client' "
+                                       b"xmlns:stream='http://etherx.jabber.org/streams'>"))
+            assert b"<bind" in [entry.read() for _ in range(2)][1][1]
+        with visit(eu, played) as entry:
+            assert b"temporary-auth-failure" in log_in(entry, 2)
