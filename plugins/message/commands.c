@@ -3,7 +3,6 @@
  */
 #include "message.h"
 
-#include <meerkat/carry.h>
 #include <meerkat/auth.h>
 #include <meerkat/send.h>
 
@@ -25,19 +24,16 @@ static int from_arg(struct mk_cmd *c, const struct mk_jid *to, struct mk_jid **o
 
 static int run_send(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
-	const struct mk_jid *to = mk_cmd_arg_jid(c, "to"), *sender = mk_cmd_arg_jid(c, "from");
+	const struct mk_jid *to = mk_cmd_arg_jid(c, "to");
 	const char *type = mk_cmd_arg(c, "type"), *subject = mk_cmd_arg(c, "subject");
 	struct mk_jid *from = NULL, *user;
 	struct mk_stanza *s;
 	const char *why;
 	int r = 0;
 
-	/* The sender's archive and block list are in its home region. */
-	if (sender != NULL && mk_jid_local(sender).n != 0 && mk_cmd_pass_on(c, st, sender))
-		return 0;
 	if (mk_jid_local(to).n != 0 && mk_domain_type(to) != NULL) {
 		user = mk_jid_to_bare(to);
-		if (mk_region_account_exists(st, user) == MK_AUTH_UNKNOWN)
+		if (mk_account_exists(st, user) == MK_AUTH_UNKNOWN)
 			r = mk_cmd_fail(c, -MK_ENOENT, "%s: no such account", mk_jid_full(user));
 		mk_jid_unref(&user);
 	}
@@ -70,7 +66,7 @@ static const struct mk_arg_values values[] = {
 };
 static const struct mk_command command_send = { .size = sizeof command_send,
 	.name = "message send",
-	.rest = "POST /messages", .who = MK_CMD_FOR_DOMAIN, .place = MK_CMD_THIS_REGION,
+	.rest = "POST /messages", .who = MK_CMD_FOR_DOMAIN,
 	.doc = "Sends a message to a user, or to one of a user's sessions.",
 	.args = args, .values = values, .run = run_send };
 const struct mk_command *const message_commands[] = { &command_send, NULL };

@@ -375,16 +375,15 @@ def test_commands_for_rooms(eu, us, connect):
     assert [row["room"] for row in listed["rows"]] == [room] and "warning" not in listed
 
 
-def test_a_message_is_sent_from_the_senders_home(eu, us, connect):
+def test_an_administrator_sends_for_an_account(eu, us, connect):
     ann, bob = us.account(), connect(eu.account(), server=eu, presence="")
-    eu.command("message send", to=bob.bare, text="by command", **{"from": ann.jid})
+    us.command("message send", to=bob.bare, text="by command", **{"from": ann.jid})
     assert heard(bob) == "by command"
-    with GraphQL(eu.http, ROOT) as g:
-        g.data('mutation { stanza { sendMessage(from: "%s", to: "%s", body: "by API") { id } } }' % (
-            ann.jid, bob.bare))
-    assert heard(bob) == "by API"
-    until(lambda: len(eu.command("mam messages", address=ann.jid).get("rows", [])) == 2)
     assert answer_to(us, "message send", to="nobody@" + DOMAIN, text="x")["code"] == "not-found"
+    with GraphQL(eu.http, ROOT) as g:
+        g.data("mutation S($s: XmlElement!) { stanza { sendStanza(stanza: $s) { id } } }",
+               s="<message from='%s' to='%s' type='chat'><body>by API</body></message>" % (ann.jid, bob.bare))
+    assert heard(bob) == "by API"
 
 
 def test_a_list_says_that_it_covers_one_region(eu, us):
@@ -508,16 +507,16 @@ def test_a_redirect_follows_the_login(regions, eu, us, connect):
 
 
 @pytest.mark.heavy
-@pytest.mark.parametrize("side", ["eu", "us"])
-def test_the_client_resumes_after_an_upgrade(regions, eu, us, sm, side):
-    first = sm(us.account(), eu).login()
-    first.enable()
-    assert "another region" in str(regions[side].command("upgrade"))
-    first.expect_stream_error("system-shutdown")
-    regions.until_linked()
-    second = sm(first.account, eu).authenticate()
-    assert name(second.resume_of(first)) == "resumed"
-    second.ping()
+def test_the_client_resumes_after_an_upgrade_of_either_side(regions, eu, us, sm):
+    c = sm(us.account(), eu).login()
+    c.enable()
+    for side in eu, us:
+        assert "another region" in str(side.command("upgrade"))
+        c.expect_stream_error("system-shutdown")
+        regions.until_linked()
+        before, c = c, sm(c.account, eu).authenticate()
+        assert name(c.resume_of(before)) == "resumed"
+        c.ping()
 
 
 @pytest.mark.heavy
