@@ -52,7 +52,7 @@ def until(is_so, what):
     deadline = time.monotonic() + WAIT
     while not (result := is_so()):
         assert time.monotonic() < deadline, str(what)
-        time.sleep(0.01)
+        time.sleep(0.03)
     return result
 
 
@@ -142,10 +142,10 @@ class Person(threading.Thread):
     """Sends numbered messages to its peers, and notes what it gets. It reconnects at its home, and then sends
     again what was not acknowledged, as a client with stream management does."""
 
-    def __init__(self, regions, account, peers):
+    def __init__(self, regions, account, peers, pause):
         super().__init__(daemon=True)
-        self.regions, self.account, self.peers = regions, account, peers
-        self.sent, self.acked, self.got, self.errors = [], 0, [], []
+        self.regions, self.account, self.peers, self.pause = regions, account, peers, pause
+        self.sent, self.acked, self.got, self.newest, self.errors = [], 0, [], {}, []
         self.is_sending, self.is_running, self.failure, self.logins = True, True, None, 0
         self.start()
 
@@ -156,7 +156,7 @@ class Person(threading.Thread):
                     with contextlib.suppress(OSError, StreamClosed, AuthFailed, Timeout, ValueError):
                         if self.is_running and home(server, self.account) == server.region:
                             self.talk(server)
-                time.sleep(0.05)
+                time.sleep(0.1)
         except BaseException as e:
             self.failure = e
 
@@ -170,7 +170,7 @@ class Person(threading.Thread):
             while self.is_running:
                 if self.is_sending and time.monotonic() >= due:
                     self.sent += [(peer.jid, str(len(self.sent) + k)) for k, peer in enumerate(self.peers)]
-                    due = time.monotonic() + 0.05
+                    due = time.monotonic() + self.pause
                 if written < len(self.sent):
                     for to, body in self.sent[written:]:
                         c.message(to, body)
@@ -193,7 +193,9 @@ class Person(threading.Thread):
         elif name(el) == "message" and el.get("type") == "error":
             self.errors.append(to_str(el))
         elif name(el) == "message" and text(el, "body"):
-            self.got.append((el.get("from").split("/")[0], text(el, "body")))
+            sender = el.get("from").split("/")[0]
+            self.got.append((sender, text(el, "body")))
+            self.newest[sender] = max(self.newest.get(sender, -1), int(text(el, "body")))
 
     def __repr__(self):
         return "<%s: %d logins, %d sent, %d acknowledged, %d received, %s>" % (
@@ -209,11 +211,11 @@ class Person(threading.Thread):
 class Ledger:
     """An account in `region`, and one in each region that writes with it."""
 
-    def __init__(self, regions, region):
+    def __init__(self, regions, region, pause=0.05):
         self.regions, self.account = regions, regions[region].account()
         accounts = [regions[r].account() for r in regions.members]
-        self.others = [Person(regions, a, [self.account]) for a in accounts]
-        self.mover = Person(regions, self.account, accounts)
+        self.others = [Person(regions, a, [self.account], pause) for a in accounts]
+        self.mover = Person(regions, self.account, accounts, pause)
         self.pairs = [pair for p in self.others for pair in ((p, self.mover), (self.mover, p))]
 
     def __enter__(self):
@@ -229,7 +231,7 @@ class Ledger:
     def until_flowing(self):
         """Until a message that is sent from now on has arrived in each direction."""
         for sender, recipient, old in [(*pair, len(pair[0].sent)) for pair in self.pairs]:
-            until(lambda: any(int(body) >= old for body in recipient.got_from(sender)), (sender, recipient))
+            until(lambda: recipient.newest.get(sender.account.jid, -1) >= old, (sender, recipient))
 
     def check(self, may_repeat=False):
         """may_repeat: a killed server can't have noted all that its clients acknowledged."""
@@ -358,9 +360,9 @@ def test_a_missing_plugin_rolls_the_move_back(login):
 def fault_at(regions, wanted, victim, how):
     """Moves an account from us to asia, with a fault when us has reached that stage."""
     us = regions["us"]
-    with Ledger(regions, "us") as ledger, concurrent.futures.ThreadPoolExecutor() as pool:
+    with Ledger(regions, "us", 0.2) as ledger, concurrent.futures.ThreadPoolExecutor() as pool:
         ledger.until_flowing()
-        regions.delay(0.2)
+        regions.delay(0.1)
         command = pool.submit(us.ctl, "region", "move", ledger.account.jid, "asia", check=False)
         until(lambda: (stage(us) or 0) >= wanted or command.done(), "the move does not get that far")
         assert not command.done(), command.result()

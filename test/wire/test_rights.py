@@ -23,6 +23,7 @@ s plugin-list plugin-start plugin-stop plugin-reload plugin-settings
 s storage-addresses storage-status storage-plan storage-tables storage-copy storage-drop-domain
 s cluster-status cluster-ca cluster-join cluster-leave cluster-forget cluster-where cluster-drain
 s region-ca region-join region-address region-listen region-status region-where region-place
+s region-move region-replace
 s s2s-list s2s-reset s2s-why
 s cluster-recover cluster-metrics cluster-tables account-import-csv
 d admin-password admin-code admin-code-remove
