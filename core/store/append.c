@@ -653,7 +653,8 @@ static void rows_free(struct mk_store_backend *b, struct mk_append_row **rows, u
 	mk_metric_bump(b->metric_queued, -(int64_t)n);
 }
 
-static void log_lost(const struct mk_store_backend *b, const struct mk_append_row *row, enum mk_store_status s)
+static void log_lost(const struct mk_store_backend *b, const struct mk_append_row *row,
+	enum mk_store_status s)
 {
 	struct mk_str domain = mk_value_str(&row->v[0]);
 	struct mk_buf owner = { 0 };
@@ -662,7 +663,8 @@ static void log_lost(const struct mk_store_backend *b, const struct mk_append_ro
 		mk_buf_printf(&owner, "%.*s@", (int)row->v[1].as.b.n, (const char *)row->v[1].as.b.p);
 	mk_buf_add(&owner, domain.p, domain.n);
 	mk_log(b->inst, MK_ERROR, "a backend refused a row; the row is lost",
-		"backend=%s table=%s status=%d owner=%s", b->name, row->table->name, (int)s, mk_buf_z(&owner));
+		"backend=%s table=%s status=%d owner=%s", b->name, row->table->name, (int)s,
+		mk_buf_z(&owner));
 	mk_buf_free(&owner);
 }
 

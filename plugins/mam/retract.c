@@ -226,7 +226,8 @@ static bool apply_row(struct mk_inst *i, struct mk_store *st, const struct mk_va
 {
 	const struct retraction t = { .owner = { mk_value_str(&v[DOMAIN]), mk_value_str(&v[USER]) },
 		.with = mk_value_str(&v[WITH]), .uid = v[UID].as.i, .is_in = v[IS_IN].as.i != 0,
-		.wish = { text_of(st, &v[XMLNS]), text_of(st, &v[TARGET]) }, .by_id = text_of(st, &v[BY_ID]) };
+		.wish = { text_of(st, &v[XMLNS]), text_of(st, &v[TARGET]) },
+		.by_id = text_of(st, &v[BY_ID]) };
 
 	return is_final(apply(i, st, &t)) && is_final(mk_delete(st, &archive_retracting, v));
 }
