@@ -444,7 +444,8 @@ def test_wrong_settings_remove_no_device(services, make_server, phone, host):
     assert probe(s, p) == [("failed", "this server has no app with that topic")] and devices(s, p) == [0]
 
 
-def test_a_waiting_notification_survives_an_upgrade(services, make_server, phone, romeo):
+@pytest.mark.parametrize("more_workers", [0, 1])
+def test_a_waiting_notification_survives_an_upgrade(services, make_server, phone, romeo, more_workers):
     s = make_server(config(all_apps(services)))
     waiting, under_way, c = phone(s, service="fcm"), phone(s), romeo(s)
     services.fcm.scripts[waiting.token] = [Fcm.error("QUOTA_EXCEEDED", retry_after=3)]
@@ -452,9 +453,23 @@ def test_a_waiting_notification_survives_an_upgrade(services, make_server, phone
     for p, service in (waiting, services.fcm), (under_way, services.apns):
         c.message(p.jid, "hi")
         service.take(p.token)
+    s.config["server"]["workers"] += more_workers
+    s.write_config()
     s.ctl("upgrade")
     services.fcm.take(waiting.token)
     services.apns.take(under_way.token)
+
+
+def test_the_plugin_stops_while_a_request_is_under_way(services, make_server, phone, romeo):
+    s = make_server(config(all_apps(services)))
+    p = phone(s)
+    services.apns.scripts[p.token] = [SILENCE]
+    romeo(s).message(p.jid, "hi")
+    services.apns.take(p.token)
+    s.ctl("plugin", "stop", "app-push", "people")
+    why(s, p, "app-push is not running")
+    s.ctl("plugin", "start", "app-push", "people")
+    services.apns.take(p.token, timeout=90)
 
 
 def test_an_imported_device_is_notified_and_removed(services, private, romeo, tmp_path):
@@ -493,10 +508,11 @@ def test_wrong_settings_are_named(services, make_server, way, change, told):
     assert checked.returncode != 0 and told in checked.stdout + checked.stderr
 
 
-def test_in_a_cluster(services, phone, romeo):
+def test_in_a_cluster(services, phone, romeo, connect):
     cluster = nodes.Nodes(2, config(all_apps(services))).start()
     try:
         p = phone(cluster[0])
+        connect(p.account, server=cluster[0])  # keeps the home, which has the last results, in one place
         for s in cluster:
             romeo(s).message(p.jid, "hi")
             services.apns.take(p.token)
