@@ -35,7 +35,8 @@ void mk_stanza_set_renamed(struct mk_stanza *s)
 	s->flags |= MK_STANZA_RENAMED;
 }
 
-int mk_stanza_keep_noted(struct mk_stanza *s, const struct mk_jid *notify, const char *note)
+int mk_stanza_keep_noted(struct mk_stanza *s, const struct mk_jid *notify, const char *note,
+	struct mk_pin **pin_out)
 {
 	int64_t position;
 
@@ -47,8 +48,15 @@ int mk_stanza_keep_noted(struct mk_stanza *s, const struct mk_jid *notify, const
 	mk_stanza_seal(s);
 	position = mk_journal_write(s);
 	mk_elem_set(mk_stanza_edit(&s)->root, NOTE, NULL);
-	return position < 0 ? (int)position : 0;
+	if (position < 0)
+		return (int)position;
+	/* Weak, so that a crash does not repeat a delivery that is over. */
+	*pin_out = mk_stanza_pin(s);
+	mk_pin_weaken(*pin_out, false);
+	return 0;
 }
+
+void mk_note_release(struct mk_pin **pin) { mk_pin_drop_weak(pin); }
 
 void mk_keep_flush(void)
 {

@@ -4,7 +4,6 @@
 #include "transit.h"
 
 #include <meerkat/compact.h>
-#include <meerkat/relay.h>
 
 #define NS_HINTS "urn:xmpp:hints"
 

@@ -6,8 +6,6 @@
  */
 #include "transit.h"
 
-#include <meerkat/relay.h>
-
 #include "conf.h"
 #include "directory.h"
 
@@ -15,7 +13,13 @@
 #define HOPS "meerkat-hops"
 enum { HOPS_MAX = 4, LATE_MS = 3000, CATCH_UP_AGAIN_MS = 5000, CONNECTIONS = 8 };
 
-struct arrival { struct mk_stanza *stanza; uint64_t key; bool is_late; };
+struct arrival {
+	struct mk_stanza *stanza;      /* until it is routed or dropped         */
+	uint64_t key;
+	bool is_late;
+	struct mk_pin *pin;            /* of its record, if it has one          */
+	struct mk_jid *paced;          /* its recipient, if it was routed as part of a backlog */
+};
 
 struct frame {
 	struct mk_list node;
@@ -44,8 +48,11 @@ static void frame_end(struct frame *f, int err)
 {
 	mk_list_remove(&f->node);
 	mk_cluster_answer(&f->question, err, MK_STR_NONE);
-	for (uint32_t k = 0; f->arrivals != NULL && k < f->count; k++)
+	for (uint32_t k = 0; f->arrivals != NULL && k < f->count; k++) {
 		mk_stanza_unref(&f->arrivals[k].stanza);
+		mk_note_release(&f->arrivals[k].pin);
+		mk_jid_unref(&f->arrivals[k].paced);
+	}
 	mk_free(f->arrivals);
 	mk_free(f);
 }
@@ -59,8 +66,8 @@ static void end_routed(struct peer *p, struct mk_list *frames, int err)
 	MK_LIST_EACH(n, frames) {
 		const struct frame *f = MK_CONTAINER(n, struct frame, node);
 
-		for (uint32_t k = 0; f->head.kind == BATCH_DURABLE && k < f->count; k++)
-			if (f->arrivals[k].stanza != NULL)
+		for (uint32_t k = 0; k < f->count; k++)
+			if (f->arrivals[k].pin != NULL)
 				put_u64(&keys, f->arrivals[k].key);
 	}
 	receipts_keep(p, writer_str(&keys));
@@ -114,7 +121,8 @@ static void frame_read(struct peer *p, struct frame *f)
 	for (struct arrival *a = f->arrivals; entry_get(&r, &e); a++) {
 		int64_t since;
 
-		*a = (struct arrival){ entry_stanza(&e), e.key, f->head.now_ms - e.time_ms >= LATE_MS };
+		*a = (struct arrival){ .stanza = entry_stanza(&e), .key = e.key,
+			.is_late = f->head.now_ms - e.time_ms >= LATE_MS };
 		if (a->stanza == NULL) {
 			mk_metric_add(region_inst, METRIC_UNREADABLE, 1);
 			mk_log(region_inst, MK_ERROR, "dropped an unreadable stanza from another region",
@@ -176,7 +184,7 @@ static bool admit(struct peer *p, struct frame *f)
 			continue;
 		if (!is_whole || !is_wanted(p, f, a)) {
 			mk_stanza_unref(&a->stanza);
-		} else if (f->head.kind == BATCH_DURABLE && receipts_add(p, a->stanza, a->key) < 0) {
+		} else if (f->head.kind == BATCH_DURABLE && receipts_add(p, a->stanza, a->key, &a->pin) < 0) {
 			mk_stanza_unref(&a->stanza);
 			is_whole = false;
 		}
@@ -188,12 +196,12 @@ static void route(struct peer *p, struct frame *f)
 {
 	mk_list_remove(&f->node);
 	mk_list_push(&p->in->routed, &f->node);
-	for (const struct arrival *a = f->arrivals; a < f->arrivals + f->count; a++) {
-		struct mk_stanza *s = a->stanza != NULL ? mk_stanza_ref(a->stanza) : NULL;
-
-		if (s == NULL)
+	for (struct arrival *a = f->arrivals; a < f->arrivals + f->count; a++) {
+		if (a->stanza == NULL)
 			continue;
-		mk_send(&s);
+		if (a->is_late && f->head.kind == BATCH_DURABLE)
+			a->paced = mk_jid_ref(mk_stanza_to(a->stanza));
+		mk_send(&a->stanza);
 		mk_metric_add(region_inst, METRIC_RECEIVED, 1);
 	}
 }
@@ -208,9 +216,9 @@ static void route_admitted(struct peer *p)
 	for (struct mk_list *n = last_routed->next; n != &in->routed && !p->is_closed; n = n->next) {
 		const struct frame *f = MK_CONTAINER(n, struct frame, node);
 
-		for (uint32_t k = 0; f->head.kind == BATCH_DURABLE && k < f->count; k++)
-			if (f->arrivals[k].stanza != NULL && f->arrivals[k].is_late)
-				pace_check(in->pace, mk_stanza_to(f->arrivals[k].stanza));
+		for (uint32_t k = 0; k < f->count; k++)
+			if (f->arrivals[k].paced != NULL)
+				pace_check(in->pace, f->arrivals[k].paced);
 	}
 }
 

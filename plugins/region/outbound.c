@@ -6,8 +6,6 @@
  */
 #include "chunk.h"
 
-#include <meerkat/relay.h>
-
 #include "conf.h"
 #include "conn.h"
 #include "directory.h"

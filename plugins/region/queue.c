@@ -10,7 +10,6 @@
 
 #include <meerkat/drain.h>
 #include <meerkat/reconcile.h>
-#include <meerkat/relay.h>
 #include <meerkat/server.h>
 
 #include "locate.h"

@@ -7,8 +7,6 @@
  */
 #include "transit.h"
 
-#include <meerkat/relay.h>
-
 enum {
 	REMEMBERED = 250000,           /* at least so many keys                 */
 	ROWS_MAX = 1024,
@@ -102,7 +100,7 @@ bool receipts_have(const struct peer *p, uint64_t key)
 
 /* ---- in the journal ------------------------------------------------------------------------- */
 
-int receipts_add(struct peer *p, struct mk_stanza *s, uint64_t key)
+int receipts_add(struct peer *p, struct mk_stanza *s, uint64_t key, struct mk_pin **pin_out)
 {
 	unsigned char bytes[sizeof key];
 	char note[16];
@@ -111,7 +109,7 @@ int receipts_add(struct peer *p, struct mk_stanza *s, uint64_t key)
 	for (size_t k = 0; k < sizeof key; k++)
 		bytes[k] = (unsigned char)(key >> (56 - 8 * k));
 	mk_base64_encode(note, bytes, sizeof bytes);
-	err = mk_stanza_keep_noted(s, p->address, note);
+	err = mk_stanza_keep_noted(s, p->address, note, pin_out);
 	if (err == 0)
 		remember(p->receipts, key);
 	return err;

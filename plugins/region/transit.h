@@ -10,6 +10,7 @@
 #include <meerkat/list.h>
 #include <meerkat/map.h>
 #include <meerkat/region.h>
+#include <meerkat/relay.h>
 
 #include "codec.h"
 #include "queue.h"
@@ -172,8 +173,8 @@ void receipts_close(struct peer *p);
 /* False until the table is read, and while too many wait to be written. */
 bool receipts_are_ready(const struct peer *p);
 bool receipts_have(const struct peer *p, uint64_t key);
-/* Writes s, which is open, to the journal, with its key, and remembers that. */
-int receipts_add(struct peer *p, struct mk_stanza *s, uint64_t key);
+/* Remembers the key, and writes s, which is open, to the journal with it: see mk_stanza_keep_noted. */
+int receipts_add(struct peer *p, struct mk_stanza *s, uint64_t key, struct mk_pin **pin_out);
 /* These keys (put_u64) are to outlive the records of their stanzas, which are durable. */
 void receipts_keep(struct peer *p, struct mk_str keys);
 /* A note from the journal. */

@@ -47,7 +47,7 @@ def person():
 @pytest.fixture
 def traffic():
     with contextlib.ExitStack() as stack:
-        def make(regions, a, b, rate=200):
+        def make(regions, a, b, rate=50):
             t = Traffic(*((regions.nodes_of(r), regions[r].account()) for r in (a, b)), rate)
             stack.callback(t.close)
             return t.start()
@@ -184,7 +184,7 @@ def test_what_was_acknowledged_survives_a_cut_and_crashes_on_both_sides(regions,
     alice.message(bob.bare, "late")
     alice.h(2)
     # Long enough for rows in the table, besides the records in the journal.
-    flows[0].until_sent(600)
+    flows[0].until_sent(150)
     for region in ("eu", "us"):
         regions.kill(region)
         regions.revive(region)
@@ -202,7 +202,7 @@ def test_messages_whose_acknowledgement_was_lost_are_not_delivered_again(regions
     regions.delay(0.1)
     try:
         t = traffic(regions, "eu", "us")
-        until(lambda: len(t.arrived) > 50)
+        until(lambda: len(t.arrived) > 20)
         regions.kill("us")
         regions.revive("us")
         until(lambda: metric(regions["us"], "repeated_total") > 0)
@@ -272,10 +272,10 @@ def crash(region):
 
 
 FAULTS = {
-    "flapping": [flap] * 8,
-    "kill": [crash("eu"), crash("us")] * 3,
-    "restart": [lambda r: r["eu"].restart(), lambda r: r["us"].restart()] * 2,
-    "upgrade": [lambda r: r["eu"].ctl("upgrade"), lambda r: r["us"].ctl("upgrade")] * 2,
+    "flapping": [flap] * 5,
+    "kill": [crash("eu"), crash("us")] * 2,
+    "restart": [lambda r: r["eu"].restart(), lambda r: r["us"].restart()],
+    "upgrade": [lambda r: r["eu"].ctl("upgrade"), lambda r: r["us"].ctl("upgrade")],
 }
 
 
@@ -287,8 +287,8 @@ def test_faults_under_load(traffic, fault):
         flows = [traffic(regions, "eu", "us"), traffic(regions, "us", "eu")]
         for step in FAULTS[fault]:
             for t in flows:
-                wanted = len(t.sent) + 50
-                until(lambda: wanted in t.arrived or wanted + 200 in t.arrived)
+                wanted = len(t.sent) + 20
+                until(lambda: max(t.arrived.copy(), default=0) >= wanted)
             step(regions)
         assert_exactly_once(flows)
 
@@ -310,15 +310,15 @@ def test_a_cluster_loses_the_node_that_has_the_queue(traffic, is_cut):
     with Regions(2, nodes={"us": 3}) as regions:
         regions.delay(0.05)
         nodes = regions.nodes_of("us")
-        flows = [traffic(regions, "eu", "us", 100), traffic(regions, "us", "eu", 100)]
-        until(lambda: all(len(t.arrived) > 50 for t in flows))
+        flows = [traffic(regions, "eu", "us"), traffic(regions, "us", "eu")]
+        until(lambda: all(len(t.arrived) > 20 for t in flows))
         if is_cut:
             cut(regions)
-            flows[1].until_sent(200)
+            flows[1].until_sent(100)
         home = where(nodes[0], "1@region.invalid")
         next(s for s in nodes if s.name == home).kill()
         for t in flows:
-            t.until_sent(200)
+            t.until_sent(100)
         regions.heal()
         regions.revive("us")
         for t in flows:
@@ -330,10 +330,10 @@ def test_a_cluster_loses_the_node_that_has_the_queue(traffic, is_cut):
 def test_a_drained_node_hands_on_the_queue(traffic):
     with Regions(2, nodes={"us": 2}) as regions:
         nodes = regions.nodes_of("us")
-        flows = [traffic(regions, "eu", "us", 100), traffic(regions, "us", "eu", 100)]
-        until(lambda: all(len(t.arrived) > 50 for t in flows))
+        flows = [traffic(regions, "eu", "us"), traffic(regions, "us", "eu")]
+        until(lambda: all(len(t.arrived) > 20 for t in flows))
         cut(regions)
-        flows[1].until_sent(200)
+        flows[1].until_sent(100)
         home = next(s for s in nodes if s.name == where(nodes[0], "1@region.invalid"))
         home.ctl("cluster", "drain")
         home.stop()

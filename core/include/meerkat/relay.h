@@ -28,10 +28,14 @@ MK_API int mk_ev_keep_instead(const struct mk_ev_stanza *ev, struct mk_stanza *r
  * Writes an open stanza of any kind, which has a 'to', to the journal. It stays open. After a crash it is
  * routed to its 'to' without stanza_recovered or s2s_in. The replay also sends `notify` a message from itself
  * with <note xmlns=MK_NS_RELAY>note</note>, even if the stanza needs no further delivery.
- * -MK_ELIMIT, -MK_EIO: it was not written.
+ * *pin_out keeps the record for that, until mk_note_release. -MK_ELIMIT, -MK_EIO: it was not written.
  */
+struct mk_pin;
 #define MK_NS_RELAY "meerkat:relay"
-MK_API int mk_stanza_keep_noted(struct mk_stanza *s, const struct mk_jid *notify, const char *note);
+MK_API int mk_stanza_keep_noted(struct mk_stanza *s, const struct mk_jid *notify, const char *note,
+	struct mk_pin **pin_out);
+/* *pin may be NULL, and is so afterwards. */
+MK_API void mk_note_release(struct mk_pin **pin);
 /* What this worker has written to the journal survives the process when this returns. Otherwise that holds
  * from the worker's next output on, but another thread may retire an older record sooner. */
 MK_API void mk_keep_flush(void);
