@@ -5,6 +5,7 @@
  */
 #include "route/nodes.h"
 
+#include <meerkat/region.h>
 #include "base/cluster_ops.h"
 #include "domain/claim.h"
 #include "base/ban.h"
@@ -27,7 +28,12 @@ int mk_cluster_home(const struct mk_jid *bare)
 	struct mk_claim_at at;
 	int node;
 
-	if (mk_cluster == NULL || (mk_claim_any(bare, &at) && at.is_named))
+	if (mk_cluster == NULL)
+		return MK_CLUSTER_HERE;
+	/* Every node claims the addresses of regions, but each of them has one home. */
+	if (mk_str_eq(mk_jid_domain(bare), MK_STR(MK_REGION_HOST)))
+		return mk_cluster->node_home_of(bare);
+	if (mk_claim_any(bare, &at) && at.is_named)
 		return MK_CLUSTER_HERE;
 	node = mk_claim_far_find(bare);
 	return node != MK_CLAIMED_NOWHERE ? node : mk_cluster->node_home_of(bare);

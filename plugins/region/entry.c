@@ -98,8 +98,8 @@ static bool is_sent_once(const struct mk_stanza *s)
 {
 	if (mk_stanza_storable(s))
 		return true;
-	return mk_stanza_type(s) == MK_TYPE_GROUPCHAT && mk_stanza_child(s, "body",
-		"jabber:client") != NULL &&
+	return mk_stanza_type(s) == MK_TYPE_GROUPCHAT &&
+	       mk_stanza_child(s, "body", "jabber:client") != NULL &&
 	       mk_stanza_child(s, "delay", "urn:xmpp:delay") == NULL;
 }
 

@@ -45,6 +45,7 @@ EXEMPT = {
     "http": "it only watches whether the node is ready",
     "inbox": "it keeps rows until they are written; every query reads storage",
     "otel": "it keeps spans until they are exported",
+    "region": "its queues read their tables again when they change their node, and its lists have versions",
     "s2s": "its state is that of connections, which end when another node keeps the domain",
     "sessions-redis": "a node whose lease was ended writes all of its sessions again",
 }
