@@ -21,6 +21,7 @@ enum {
 	LOOK_MS = 500,
 	SETTLE_MS = 50,                /* for the replayed stanzas to pass the workers, or the nodes */
 	CLUSTER_SETTLE_MS = 300,
+	FAILOVER_MS = 3000,            /* for the backup node to notice a loss, too, and to replay */
 };
 
 static uint32_t slot;
@@ -80,7 +81,7 @@ static bool has_settled(const struct peer *p)
 
 	if (since == 0 || now < since + wait || now < p->opened + wait)
 		return false;
-	return lost == 0 || now > lost + mk_cluster_detection_ms() * 1000 + wait;
+	return lost == 0 || now > lost + FAILOVER_MS * INT64_C(1000);
 }
 
 static void tick(struct mk_inst *i, void *data)

@@ -304,6 +304,17 @@ def test_the_queue_outlives_a_reload_of_the_plugin(regions, person):
     assert text(next_message(bob), "body") == "before"
 
 
+def test_stanzas_arrive_at_a_cluster_whichever_node_accepts_them(person):
+    with Regions(2, nodes={"us": 2}) as regions:
+        nodes = regions.nodes_of("us")
+        alice, bob = person(regions["eu"]), person(nodes[0])
+        assert len({where(s, "1@region.invalid") for s in nodes}) == 1
+        alice.message(bob.bare, "there")
+        assert text(next_message(bob), "body") == "there"
+        bob.message(alice.bare, "back")
+        assert text(next_message(alice), "body") == "back"
+
+
 @pytest.mark.heavy
 @pytest.mark.parametrize("is_cut", [False, True])
 def test_a_cluster_loses_the_node_that_has_the_queue(traffic, is_cut):
