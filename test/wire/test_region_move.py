@@ -1,5 +1,6 @@
 """Accounts move between regions, are removed in all of them, and a lost region is replaced."""
 
+import collections
 import concurrent.futures
 import contextlib
 import sqlite3
@@ -16,7 +17,8 @@ from mk.regions import Regions
 from mk.sm import SmClient
 
 MAM, RSM = "urn:xmpp:mam:2", "http://jabber.org/protocol/rsm"
-WAIT = 60
+WAIT = 90
+WINDOW = 20                             # messages on their way from one person to another
 BEGUN, HELD, COPIED, OVER = 1, 2, 3, 4
 # These tests look into the database files.
 SQLITE = {"storage": {"default": "sqlite", "backends": None}}
@@ -142,10 +144,10 @@ class Person(threading.Thread):
     """Sends numbered messages to its peers, and notes what it gets. It reconnects at its home, and then sends
     again what was not acknowledged, as a client with stream management does."""
 
-    def __init__(self, regions, account, peers, pause):
+    def __init__(self, regions, account, peers, newest):
         super().__init__(daemon=True)
-        self.regions, self.account, self.peers, self.pause = regions, account, peers, pause
-        self.sent, self.acked, self.got, self.newest, self.errors = [], 0, [], {}, []
+        self.regions, self.account, self.peers, self.newest = regions, account, peers, newest
+        self.sent, self.acked, self.got, self.errors = [], 0, [], []
         self.is_sending, self.is_running, self.failure, self.logins = True, True, None, 0
         self.start()
 
@@ -168,9 +170,9 @@ class Person(threading.Thread):
             c.send("<presence/>")
             written, due = base, 0.0
             while self.is_running:
-                if self.is_sending and time.monotonic() >= due:
+                if self.is_sending and time.monotonic() >= due and self.has_room():
                     self.sent += [(peer.jid, str(len(self.sent) + k)) for k, peer in enumerate(self.peers)]
-                    due = time.monotonic() + self.pause
+                    due = time.monotonic() + 0.05
                 if written < len(self.sent):
                     for to, body in self.sent[written:]:
                         c.message(to, body)
@@ -178,7 +180,7 @@ class Person(threading.Thread):
                     c.request()
                 with contextlib.suppress(Timeout):
                     while self.is_running:
-                        self.take(c.recv(0.01), base)
+                        self.take(c.recv(0.05), base)
                         if not c.reader.events:
                             break
         except OSError:                 # the last stanzas may still be unread
@@ -186,6 +188,11 @@ class Person(threading.Thread):
                 self.take(c.recv(), base)
         finally:
             c.kill()
+
+    def has_room(self):
+        """A busy machine must not fall behind for good."""
+        return all(len(self.sent) - self.newest[self.account.jid, peer.jid] <= WINDOW * len(self.peers)
+                   for peer in self.peers)
 
     def take(self, el, base):
         if ns(el) == NS.SM and name(el) == "a":
@@ -195,7 +202,8 @@ class Person(threading.Thread):
         elif name(el) == "message" and text(el, "body"):
             sender = el.get("from").split("/")[0]
             self.got.append((sender, text(el, "body")))
-            self.newest[sender] = max(self.newest.get(sender, -1), int(text(el, "body")))
+            pair = sender, self.account.jid
+            self.newest[pair] = max(self.newest[pair], int(text(el, "body")))
 
     def __repr__(self):
         return "<%s: %d logins, %d sent, %d acknowledged, %d received, %s>" % (
@@ -211,11 +219,12 @@ class Person(threading.Thread):
 class Ledger:
     """An account in `region`, and one in each region that writes with it."""
 
-    def __init__(self, regions, region, pause=0.05):
+    def __init__(self, regions, region):
         self.regions, self.account = regions, regions[region].account()
         accounts = [regions[r].account() for r in regions.members]
-        self.others = [Person(regions, a, [self.account], pause) for a in accounts]
-        self.mover = Person(regions, self.account, accounts, pause)
+        self.newest = collections.defaultdict(lambda: -1)      # (sender, recipient): the highest number
+        self.others = [Person(regions, a, [self.account], self.newest) for a in accounts]
+        self.mover = Person(regions, self.account, accounts, self.newest)
         self.pairs = [pair for p in self.others for pair in ((p, self.mover), (self.mover, p))]
 
     def __enter__(self):
@@ -231,7 +240,7 @@ class Ledger:
     def until_flowing(self):
         """Until a message that is sent from now on has arrived in each direction."""
         for sender, recipient, old in [(*pair, len(pair[0].sent)) for pair in self.pairs]:
-            until(lambda: recipient.newest.get(sender.account.jid, -1) >= old, (sender, recipient))
+            until(lambda: self.newest[sender.account.jid, recipient.account.jid] >= old, (sender, recipient))
 
     def check(self, may_repeat=False):
         """may_repeat: a killed server can't have noted all that its clients acknowledged."""
@@ -360,7 +369,7 @@ def test_a_missing_plugin_rolls_the_move_back(login):
 def fault_at(regions, wanted, victim, how):
     """Moves an account from us to asia, with a fault when us has reached that stage."""
     us = regions["us"]
-    with Ledger(regions, "us", 0.2) as ledger, concurrent.futures.ThreadPoolExecutor() as pool:
+    with Ledger(regions, "us") as ledger, concurrent.futures.ThreadPoolExecutor() as pool:
         ledger.until_flowing()
         regions.delay(0.1)
         command = pool.submit(us.ctl, "region", "move", ledger.account.jid, "asia", check=False)
