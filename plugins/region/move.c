@@ -386,7 +386,7 @@ static int hold_everywhere(struct attempt *a)
 /* 1: a row has changed meanwhile, as by retention or by a command that was running already. */
 static int copy(struct attempt *a)
 {
-	struct move_sum after;
+	struct move_sum after = { 0 };
 	char *why = NULL;
 	int r = ask_step(a, "move-clear", 0, ERASE_MS);
 

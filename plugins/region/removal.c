@@ -10,6 +10,7 @@
 #include <meerkat/async.h>
 #include <meerkat/removal.h>
 #include <pthread.h>
+#include <stdio.h>
 
 #include "codec.h"
 #include "directory.h"
@@ -260,8 +261,7 @@ static void retry(struct mk_inst *i, struct mk_store *st)
 		retry_one(st, rows.row[k].v);
 	if (rows.more && rows.n != 0 && mk_value_str(&rows.row[rows.n - 1].v[USER]).n < sizeof last)
 		name = mk_value_str(&rows.row[rows.n - 1].v[USER]);
-	memcpy(last, name.p, name.n);
-	last[name.n] = '\0';
+	snprintf(last, sizeof last, "%.*s", (int)name.n, name.n != 0 ? name.p : "");
 }
 
 /* ---- old notes ------------------------------------------------------------------------- */
