@@ -32,8 +32,8 @@ void chunk_add(struct outbound *o, enum batch_kind kind, int64_t sequence, struc
 	struct reader r = reader_of(entry);
 	struct entry e = { 0 };
 
-	if (mk_list_empty(&o->waiting) || c->kind != kind || c->is_sealed || c->stanzas == BATCH_STANZAS_MAX ||
-	    c->bytes + entry.n > CHUNK_BYTES) {
+	if (mk_list_empty(&o->waiting) || c->kind != kind || c->is_sealed ||
+	    c->stanzas == BATCH_STANZAS_MAX || c->bytes + entry.n > CHUNK_BYTES) {
 		(void)entry_get(&r, &e);
 		c = chunk_new(o, kind, sequence, e.time_ms);
 	}
