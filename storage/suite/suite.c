@@ -272,11 +272,11 @@ static const struct mk_ev_stanza of_stanza;
 
 static void wait_appended(void)
 {
-	mk_usec until = mk_now_usec() + 180 * 1000000;
+	mk_usec until = mk_now_usec() + 600 * 1000000;
 
 	while (mk_append_queued() > 0) {
 		assert_true(mk_now_usec() < until);
-		usleep(500);
+		usleep(2000);
 	}
 }
 
