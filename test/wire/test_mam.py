@@ -1046,6 +1046,7 @@ def test_quota(make_server, connect):
     s = make_server({"host_types": {"people": {"plugins": {"mam": {}}}}})
     a, b = (connect(s.account(), server=s, presence="") for _ in range(2))
     talk(a, b, 12)
+    assert len(query(a).results) == 12         # the query has waited until they are written
     set_quota(s, 5)
     until(lambda: len(query(a).results) == 5)
     until(lambda: len(query(b).results) == 5)
@@ -1060,6 +1061,7 @@ def test_quota_of_one_takes_nothing_from_others(make_server, connect):
     a, *others = (connect(s.account(), server=s, presence="") for _ in range(5))
     for k, b in enumerate(others):
         talk(a, b, 3, "b%d-" % k)
+    assert len(query(a).results) == 12         # the query has waited until they are written
     set_quota(s, 5)
     until(lambda: len(query(a).results) == 5)
     assert query(a).bodies == ["b2-1", "b2-2", "b3-0", "b3-1", "b3-2"]
