@@ -92,9 +92,4 @@ void roster_apply_later(struct mk_inst *i, struct mk_roster_change **c)
 	roster_change_free(c);
 }
 
-int roster_far_start(struct mk_inst *i)
-{
-	int r = mk_cluster_handle(i, "change", 1, on_change);
-
-	return r < 0 ? r : roster_region_start(i);
-}
+int roster_far_start(struct mk_inst *i) { return mk_cluster_handle(i, "change", 1, on_change); }

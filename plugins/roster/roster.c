@@ -421,6 +421,8 @@ static int start(struct mk_inst *i)
 	if (r >= 0)
 		r = roster_far_start(i);
 	if (r >= 0)
+		r = roster_region_start(i);
+	if (r >= 0)
 		r = roster_portable_start(i);
 	if (r >= 0)
 		r = roster_reconcile_start(i);
