@@ -300,6 +300,7 @@ COMMAND(purge, "mam purge", "DELETE /archives/{address}/messages", MK_CMD_FOR_DO
 	struct box_range r = { .after = INT64_MIN, .limit = PAGE };
 	struct box_page page = { .more = true };
 	enum mk_store_status s = MK_STORE_OK;
+	bool is_noted = true;
 	struct owner o;
 	int err = owner_arg(c, st, &o);
 
@@ -318,12 +319,16 @@ COMMAND(purge, "mam purge", "DELETE /archives/{address}/messages", MK_CMD_FOR_DO
 		r.after = page.e[page.n - 1].id;
 		/* An archive has no holes (XEP-0313 3.2): out of its middle only words go. */
 		n = with != NULL ? unsaid(&page) : page.n;
-		if (with == NULL)
-			s = purged_note(st, o, r.after);
-		if (s == MK_STORE_OK && n != 0)
+		/* A full backend takes no note, but must still delete. */
+		is_noted = with != NULL || purged_note(st, o, r.after) == MK_STORE_OK;
+		if (n != 0)
 			s = with != NULL ? blank(st, o, page.e, n) : box_delete(st, o, page.e, n);
 		removed += s == MK_STORE_OK ? n : 0;
 	}
+	if (s == MK_STORE_OK && !is_noted && purged_note(st, o, r.after) != MK_STORE_OK)
+		mk_log(i, MK_WARN,
+			"a purge could not be noted, so a crash may bring its newest messages back",
+			"owner=%s", mk_jid_full(mk_cmd_arg_jid(c, "address")));
 	if (s == MK_STORE_OK && with == NULL && !page.more)
 		s = days_delete_of(st, o, r.before != INT64_MAX ? r.before : mk_uid());
 	if (s == MK_STORE_OK && with == NULL && !page.more)
