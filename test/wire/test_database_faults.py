@@ -293,6 +293,10 @@ def test_fault(db, proxy, served, fault):
 def test_antispam_lets_strangers_write_while_the_database_is_away(db, served, connect):
     """Its default policy is `allow`: it only asks the database in order to count strangers."""
     alice, bob = (connect(served.account(), server=served, presence="") for _ in range(2))
+    # Once these have arrived, what other plugins read at a login is in memory.
+    for c in (alice, bob):
+        id_ = c.message(c.jid, "x")
+        c.until(lambda e: e.get("id") == id_)
     db.stop()
     id_ = alice.message(bob.jid, "x")
     bob.until(lambda e: e.get("id") == id_)

@@ -1,5 +1,6 @@
 """The source `external`: programs that speak ejabberd's or Prosody's protocol."""
 
+import contextlib
 import os
 import re
 
@@ -92,7 +93,9 @@ def processes(server):
     with open("/proc/%d/task/%d/children" % (server.pid, server.pid)) as f:
         own = f.read().split()
     for task in os.listdir("/proc/%d/task" % server.pid):
-        with open("/proc/%d/task/%s/children" % (server.pid, task)) as f:
+        # A thread may end meanwhile. Its children then belong to another one.
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError), \
+                open("/proc/%d/task/%s/children" % (server.pid, task)) as f:
             own += f.read().split()
     return set(own)
 

@@ -20,8 +20,8 @@ from test_offline import BIG, fetch, ids, leave, leave_many, rest, settle, slow 
 
 MAM = {"host_types": {"people": {"plugins": {"mam": {}}}}}
 
-# The archive has no max_messages; a user's quota takes the oldest.
-del test_full, test_full_as_others_say_it, pytestmark  # noqa: F821
+# The archive has no max_messages or max_size; a user's quota takes the oldest.
+del test_full, test_full_as_others_say_it, test_full_by_size, pytestmark  # noqa: F821
 
 
 @pytest.fixture

@@ -143,7 +143,7 @@ def room_of(w, *members):
 # ---- the order of the chains -----------------------------------------------------------------
 
 # These may share a priority: each looks at other elements, and at most one of them ends the chain.
-INDEPENDENT = {("stanza_in", "presence"): {"caps", "vcard", "offline", "announce", "last"},
+INDEPENDENT = {("stanza_in", "presence"): {"caps", "vcard", "offline", "announce", "last", "unified-push"},
                ("stanza_in", "message"): {"amp", "stanza-id"},
                ("stanza_recovered", "message"): {"antispam", "mam"}}
 OBSERVERS = {"inbox", "events", "client-api", "graphql", "otel"}
