@@ -210,13 +210,16 @@ static struct mk_parcel *parcel_of(const struct mk_parcel_kind *kind, struct mk_
 	return p;
 }
 
+void mk_route_await_room(struct mk_stanza *s)
+{
+	if (s->kind == MK_MESSAGE && mk_domain_of(s->to) == NULL)
+		s->awaited = MK_AWAITED_HANDLED;
+}
+
 void mk_send_incoming(struct mk_stanza **s)
 {
 	mk_assert(mk_self != NULL && (*s)->from != NULL && (*s)->to != NULL);
-	/* After a crash a room refuses the message, as its sender is no occupant any more. So what the room
-	 * makes of it has to be in the journal (mk_ev_keep). */
-	if ((*s)->kind == MK_MESSAGE && mk_domain_of((*s)->to) == NULL)
-		(*s)->awaited = MK_AWAITED_HANDLED;
+	mk_route_await_room(*s);
 	if (MK_LIKELY(!is_needed(MK_HOOK_s2s_in))) {
 		mk_send(s);
 		return;

@@ -42,6 +42,7 @@ int mk_stanza_keep_noted(struct mk_stanza *s, const struct mk_jid *notify, const
 
 	mk_assert(s->to != NULL && atomic_load(&s->refs) == 1);
 	mk_stanza_set_stored(s, false);
+	mk_route_await_room(s);
 	if (!mk_journal_is_open())
 		return 0;
 	mk_elem_setf(s->root, NOTE, "%lld %s %s", (long long)mk_stanza_uid(s), mk_jid_full(notify), note);

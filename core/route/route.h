@@ -25,6 +25,9 @@ void mk_route(struct mk_stanza **s, const struct mk_jid *to);
 /* What the journal handed back at start (sealed; borrowed): stanza_recovered at its
  * sender's home, if that is an account here, then it is routed again. */
 void mk_recover(struct mk_stanza *s);
+/* filter.c, for a stanza from another server or region. After a crash a room refuses the message, as its
+ * sender is no occupant any more. So what the room makes of it has to be in the journal (mk_ev_keep). */
+void mk_route_await_room(struct mk_stanza *s);
 /* relay.c: does that if s was written by mk_stanza_keep_noted. Otherwise false. */
 bool mk_relay_recovered(struct mk_stanza *s);
 /* accepted.c: runs message_accepted for the message of `done`, an event whose chain has ended. */
