@@ -147,4 +147,11 @@ uint32_t reports_keep(struct mk_inst *i, struct mk_store *st, const struct mk_ji
 void reports_refuse(struct mk_inst *i, struct mk_iq_req *r);
 int report_start(struct mk_inst *i);
 
+/* ---- regions.c ------------------------------------------------------------------------- */
+
+/* In a job, which waits for that region: as mk_blocking_svc.check. */
+int regions_check(struct mk_inst *i, struct mk_store *st, unsigned region, const struct mk_jid *account,
+	const struct mk_jid *other, unsigned what);
+int regions_start(struct mk_inst *i);
+
 #endif

@@ -6,6 +6,7 @@
  */
 #include "blocking.h"
 
+#include <meerkat/carry.h>
 #include <meerkat/compact.h>
 #include <meerkat/svc/rooms.h>
 
@@ -374,9 +375,13 @@ static int check_many(struct mk_inst *i, struct mk_store *st, const struct mk_ji
 static int check(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
 	const struct mk_jid *other, enum mk_blocking_what what)
 {
+	unsigned region = mk_region_of(account);
 	bool is_allowed = false;
-	int r = check_many(i, st, account, &other, 1, what, &is_allowed);
+	int r;
 
+	if (region != 0)
+		return regions_check(i, st, region, account, other, what);
+	r = check_many(i, st, account, &other, 1, what, &is_allowed);
 	return r < 0 ? r : is_allowed;
 }
 
@@ -390,7 +395,10 @@ static int knows(struct mk_inst *i, const struct mk_jid *account, const struct m
 	return owners_exclude(i, account) ? 1 : -MK_EAGAIN;
 }
 
-static bool has_lists(struct mk_inst *i, const struct mk_jid *account) { return !owners_exclude(i, account); }
+static bool has_lists(struct mk_inst *i, const struct mk_jid *account)
+{
+	return !owners_exclude(i, account) || mk_region_of(account) != 0;
+}
 
 int guard_start(struct mk_inst *i)
 {
@@ -405,5 +413,7 @@ int guard_start(struct mk_inst *i)
 	if (r >= 0)
 		r = mk_on_stanza_out(i, MK_PRIO_GUARD,
 			MK_M_MESSAGE | MK_M_PRESENCE | MK_M_SUBSCRIPTION | MK_M_SKIPS, on_out);
+	if (r >= 0)
+		r = regions_start(i);
 	return r < 0 ? r : mk_service_offer(i, "blocking", 1, &service);
 }

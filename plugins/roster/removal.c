@@ -8,6 +8,7 @@
  */
 #include "roster.h"
 
+#include <meerkat/region.h>
 #include <meerkat/svc/blocking.h>
 
 struct removal {
@@ -25,12 +26,12 @@ static bool take_first(struct mk_inst *giver, const void *fns, void *arg)
 	return false;
 }
 
-/* All NULL if the contact is on another server, or its host type lacks the service. */
+/* All NULL if the contact is on another server or in another region, or its host type lacks the service. */
 static struct provider provider_for(struct mk_inst *i, const struct mk_jid *contact, const char *service)
 {
 	struct provider p = { 0 };
 
-	if (mk_jid_local(contact).n != 0 && mk_domain_type(contact) != NULL)
+	if (mk_jid_local(contact).n != 0 && mk_domain_type(contact) != NULL && !mk_region_is_remote(contact))
 		mk_service_each(i, mk_jid_domain(contact), service, 1, take_first, &p);
 	return p;
 }

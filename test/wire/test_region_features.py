@@ -5,6 +5,7 @@ The model-based test covers chat, presence, rooms, blocking, archives and push (
 import pytest
 
 from mk import child, children, component, name, text
+from mk.blocking import block
 from mk.client import is_message
 from mk.contacts import befriend
 from mk.dqlite import eventually
@@ -56,6 +57,16 @@ def test_an_operators_subscription_changes_the_rosters_in_both_regions(regions, 
     for me, other in (ann, bob), (bob, ann):
         me.until(lambda e: name(e) == "presence" and e.get("from") == other.jid)
         assert me.roster()[other.bare].get("subscription") == "both"
+
+
+def test_a_block_list_in_another_region_keeps_its_owner_out_of_a_room(regions, person, connect):
+    ann, bob, cat = person("eu"), person("us"), person("us")
+    block(bob, ann.bare)
+    room = Light(regions["eu"], None, connect).room(ann)
+    room.set(ann, "affiliations", "".join(
+        "<user affiliation='member'>%s</user>" % c.bare for c in (bob, cat)))
+    members = regions["eu"].command("muc-light affiliation", room=room.jid)["rows"]
+    assert {row["jid"] for row in members} == {ann.bare, cat.bare}
 
 
 def mark(client, to, id_, type_="chat"):
