@@ -126,12 +126,25 @@ static bool is_claimed_far(const struct mk_jid *to, struct mk_destination *out)
 	return true;
 }
 
+static const struct mk_jid *region_of(const struct mk_stanza *s, const struct mk_jid *to,
+	const struct mk_domain *d, const struct mk_claim_at *claim)
+{
+	const size_t tag = sizeof MK_REGION_RETURN_TAG - 1;
+
+	if (s->match == MK_M_ANSWER && d != NULL && to->local_n == 0)
+		return mk_region_of_id(s->id);
+	const struct mk_jid *region = mk_region_locate(to, d, claim);
+	if (s->match == MK_M_ANSWER && region == NULL && d == NULL && s->id != NULL &&
+	    strncmp(s->id, MK_REGION_RETURN_TAG, tag) == 0)
+		return mk_region_of_id(s->id + tag);
+	return region;
+}
+
 /* Another region is its home. All stanzas for one region pass one entity, so that they stay in order. */
 static __attribute__((noinline)) bool is_remote(const struct mk_stanza *s, const struct mk_jid *to,
 	const struct mk_claim_at *claim, unsigned hops, struct mk_destination *out)
 {
-	const struct mk_jid *region = to->local_n == 0 && out->domain != NULL && s->match == MK_M_ANSWER
-		? mk_region_of_id(s->id) : mk_region_locate(to, out->domain, claim);
+	const struct mk_jid *region = region_of(s, to, out->domain, claim);
 
 	if (MK_LIKELY(region == NULL))
 		return false;

@@ -7,7 +7,7 @@
 
 #define NS_HINTS "urn:xmpp:hints"
 
-enum { RENAMED = 1 };
+enum { RENAMED = 1, FROM_OWN_SERVICE = 2 };
 
 void batch_head_put(struct writer *w, const struct batch_head *h)
 {
@@ -113,17 +113,27 @@ static uint64_t key_of(const struct mk_stanza *s, const struct mk_jid *to)
 	return key != 0 ? key : 1;
 }
 
+static bool is_from_own_service(const struct mk_stanza *s)
+{
+	const struct mk_jid *from = mk_stanza_from(s);
+
+	return mk_stanza_kind(s) == MK_IQ &&
+	       (mk_stanza_type(s) == MK_TYPE_GET || mk_stanza_type(s) == MK_TYPE_SET) && from != NULL &&
+	       mk_domain_type(from) == NULL && !is_region_host(from) && mk_claim_is_here(from) &&
+	       mk_region_address_of(from) == MK_REGION_OTHER;
+}
+
 struct entry entry_of(const struct mk_stanza *s, const struct mk_jid *to)
 {
 	return (struct entry){ key_of(s, to), mk_stanza_time(s), mk_stanza_is_renamed(s),
-		mk_stanza_write_to(mk_turn_arena(), s, to) };
+		is_from_own_service(s), mk_stanza_write_to(mk_turn_arena(), s, to) };
 }
 
 void entry_put(struct writer *w, const struct entry *e)
 {
 	put_u64(w, e->key);
 	put_u64(w, (uint64_t)e->time_ms);
-	put_u8(w, e->is_renamed ? RENAMED : 0);
+	put_u8(w, (e->is_renamed ? RENAMED : 0) | (e->is_from_own_service ? FROM_OWN_SERVICE : 0));
 	put_str(w, e->xml);
 }
 
@@ -133,7 +143,9 @@ bool entry_get(struct reader *r, struct entry *out)
 		return false;
 	out->key = get_u64(r);
 	out->time_ms = get_natural(r);
-	out->is_renamed = get_u8(r) & RENAMED;
+	uint8_t flags = get_u8(r);
+	out->is_renamed = flags & RENAMED;
+	out->is_from_own_service = flags & FROM_OWN_SERVICE;
 	out->xml = get_str(r, ENTRY_BYTES_MAX);
 	r->is_bad |= out->key == 0;
 	return !r->is_bad;

@@ -112,6 +112,12 @@ static void acknowledge(struct peer *p)
 
 /* ---- routing ----------------------------------------------------------------------------------- */
 
+static bool is_answer(const struct mk_stanza *s)
+{
+	return mk_stanza_kind(s) == MK_IQ &&
+	       (mk_stanza_type(s) == MK_TYPE_RESULT || mk_stanza_type(s) == MK_TYPE_ERROR);
+}
+
 static void frame_read(struct peer *p, struct frame *f)
 {
 	struct reader r = reader_of((struct mk_str){ f->entries, f->bytes });
@@ -129,6 +135,10 @@ static void frame_read(struct peer *p, struct frame *f)
 				"region=%u bytes=%zu", p->id, e.xml.n);
 			continue;
 		}
+		if (e.is_from_own_service)
+			requests_tag(a->stanza, p->id);
+		else if (is_answer(a->stanza))
+			requests_untag(a->stanza);
 		/* As the recipient's domain, so that offline storage does not add a later time. */
 		struct mk_str domain = mk_jid_domain(mk_stanza_to(a->stanza));
 		if (a->is_late && mk_stanza_kind(a->stanza) == MK_MESSAGE &&
@@ -157,12 +167,6 @@ static bool count_hop(struct mk_stanza *s)
 	}
 	mk_elem_set_int(mk_stanza_root(s), HOPS, hops + 1);
 	return true;
-}
-
-static bool is_answer(const struct mk_stanza *s)
-{
-	return mk_stanza_kind(s) == MK_IQ &&
-	       (mk_stanza_type(s) == MK_TYPE_RESULT || mk_stanza_type(s) == MK_TYPE_ERROR);
 }
 
 static bool is_wanted(struct peer *p, const struct frame *f, const struct arrival *a)

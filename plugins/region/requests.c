@@ -100,6 +100,33 @@ void requests_add(struct peer *p, const struct mk_stanza *request, const struct 
 	mk_list_push(&all->open, &r->node);
 }
 
+/* What follows the tag; NULL if id has none. */
+static const char *behind_tag(const char *id)
+{
+	const size_t n = sizeof MK_REGION_RETURN_TAG - 1;
+	const char *dot = strncmp(id, MK_REGION_RETURN_TAG, n) == 0 ? strchr(id + n, '.') : NULL;
+
+	return dot != NULL ? dot + 1 : NULL;
+}
+
+/* A request that another region has passed on has its tag already. */
+void requests_tag(struct mk_stanza *request, region_id origin)
+{
+	const char *id = mk_stanza_id(request);
+
+	if (id != NULL && behind_tag(id) == NULL)
+		mk_stanza_set_id(request, mk_arena_printf(mk_turn_arena(), MK_REGION_RETURN_TAG "%u.%s",
+			origin, id));
+}
+
+void requests_untag(struct mk_stanza *answer)
+{
+	const char *id = mk_stanza_id(answer) != NULL ? behind_tag(mk_stanza_id(answer)) : NULL;
+
+	if (id != NULL && mk_domain_type(mk_stanza_to(answer)) == NULL)
+		mk_stanza_set_id(answer, mk_arena_printf(mk_turn_arena(), "%s", id));
+}
+
 bool requests_answered(struct peer *p, const struct mk_stanza *answer)
 {
 	const struct mk_jid *from = mk_stanza_from(answer);

@@ -44,6 +44,7 @@ struct entry {
 	uint64_t key;                  /* of a durable one: the same in each repetition, and never 0 */
 	int64_t time_ms;
 	bool is_renamed;
+	bool is_from_own_service;      /* a request from a host that each region serves itself */
 	struct mk_str xml;
 };
 
@@ -187,6 +188,9 @@ bool receipts_are_stored(const struct peer *p);
 void requests_open(struct peer *p);
 void requests_close(struct peer *p);
 void requests_add(struct peer *p, const struct mk_stanza *request, const struct mk_jid *to);
+/* Both for an open stanza. The first makes the answer to it go to that region; the second undoes it there. */
+void requests_tag(struct mk_stanza *request, region_id origin);
+void requests_untag(struct mk_stanza *answer);
 /* False: its request has been answered with an error already. */
 bool requests_answered(struct peer *p, const struct mk_stanza *answer);
 /* Answers all with remote-server-timeout. */

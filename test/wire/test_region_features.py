@@ -91,6 +91,21 @@ def test_markers_of_a_contact_and_of_a_room_are_read_from_their_region(regions, 
         eventually(lambda: markers(me, room.jid) == {c.bare: "by " + c.bare for c in (ann, bob)})
 
 
+def test_a_component_gets_the_answer_from_another_region(regions, person):
+    """The component of the same name in the user's region does not get it."""
+    ann = person("eu")
+    eu, us = (component.Component(regions[r], regions[r].component_port, GATEWAY) for r in ("eu", "us"))
+    with eu.login("shared"), us.login("shared"):
+        request = "<iq type='get' id='2.%s' from='%s' to='%s'><query xmlns='urn:example:q'/></iq>"
+        us.send(request % ("server", GATEWAY, "nobody@" + DOMAIN))
+        assert us.until(lambda e: name(e) == "iq").get("id") == "2.server"
+        us.send(request % ("client", GATEWAY, ann.jid))
+        asked = ann.until(lambda e: child(e, "query", "urn:example:q") is not None)
+        ann.send("<iq type='result' id='%s' to='%s'/>" % (asked.get("id"), GATEWAY))
+        answer = us.until(lambda e: name(e) == "iq")
+        assert (answer.get("id"), answer.get("type")) == ("2.client", "result")
+
+
 def test_a_placed_component_serves_all_regions_and_keeps_its_rights(regions, person):
     ann = person("eu")
     regions["eu"].ctl("region", "place", GATEWAY, "us")

@@ -55,6 +55,8 @@ MK_API uint64_t mk_region_hash(const uint64_t key[2], const struct mk_jid *j);
 
 /* The plugin claims this host, and has an address there for each region. */
 #define MK_REGION_HOST "region.invalid"
+/* An answer to a service or a component goes to region N if its id begins with this, N and a dot. */
+#define MK_REGION_RETURN_TAG MK_REGION_HOST ":"
 
 struct mk_regions {
 	uint32_t size;
