@@ -402,7 +402,7 @@ enum { WHOLE_ATTEMPT = 3 };
 static unsigned weight(const char *condition)
 {
 	static const char *const light[] = { "malformed-request", "invalid-mechanism",
-		"incorrect-encoding", "encryption-required", "aborted", NULL };
+		"incorrect-encoding", "encryption-required", "aborted", "temporary-auth-failure", NULL };
 
 	for (const char *const *c = light; *c != NULL; c++)
 		if (strcmp(*c, condition) == 0)
