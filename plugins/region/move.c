@@ -546,6 +546,9 @@ static int run_move(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (to == REGION_NONE)
 		return mk_cmd_fail(c, -MK_ENOENT, "there is no region '%s'; see 'meerkatctl region status'",
 			mk_cmd_arg(c, "region"));
+	if (from != to && !region_is_reachable(from))
+		return mk_cmd_fail(c, -MK_EAGAIN, "%s has not moved: its region %s can't be reached",
+			mk_jid_full(user), name_of(st, from));
 	put_u8(&w, to);
 	put_str(&w, mk_jid_bare(user));
 	if (from != to)
