@@ -67,6 +67,8 @@ void mk_suspended_forget_domain(struct mk_str domain);
 /* In no order; fn may not suspend or resume. */
 void mk_suspended_each(void (*fn)(void *arg, const struct mk_jid *user, int64_t since_ms,
 	const char *reason), void *arg);
+/* mk_account_suspend for an account that need not exist yet. */
+int  mk_suspended_put(struct mk_store *st, const struct mk_jid *user, const char *reason);
 /* What mk_account_suspend was given; mk_free. NULL: nothing, or not suspended. */
 char *mk_suspended_reason(const struct mk_jid *user);
 

@@ -164,7 +164,7 @@ void mk_suspended_end(const struct mk_jid *user)
 			.user = user });
 }
 
-int mk_account_suspend(struct mk_store *st, const struct mk_jid *user, const char *reason)
+int mk_suspended_put(struct mk_store *st, const struct mk_jid *user, const char *reason)
 {
 	struct mk_str why = reason != NULL ? mk_strz(reason) : MK_STR_NONE;
 	int64_t now = mk_wall_ms();
@@ -173,11 +173,6 @@ int mk_account_suspend(struct mk_store *st, const struct mk_jid *user, const cha
 	enum mk_store_status s;
 	int noted;
 
-	switch (mk_account_exists(st, user)) {
-	case MK_AUTH_YES: case MK_AUTH_NO: break;
-	case MK_AUTH_UNKNOWN: return -MK_ENOENT;
-	default: return -MK_EAGAIN;
-	}
 	s = mk_put(st, &mk_suspended_table, row, MK_ANY);
 	if (s != MK_STORE_OK)
 		return s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
@@ -191,6 +186,16 @@ int mk_account_suspend(struct mk_store *st, const struct mk_jid *user, const cha
 	mk_rights_changed(user, MK_CHANGE_SUSPENDED);
 	mk_log(NULL, MK_NOTICE, "account suspended", "user=%s", mk_jid_full(user));
 	return noted;
+}
+
+int mk_account_suspend(struct mk_store *st, const struct mk_jid *user, const char *reason)
+{
+	switch (mk_account_exists(st, user)) {
+	case MK_AUTH_YES: case MK_AUTH_NO: break;
+	case MK_AUTH_UNKNOWN: return -MK_ENOENT;
+	default: return -MK_EAGAIN;
+	}
+	return mk_suspended_put(st, user, reason);
 }
 
 int mk_account_resume(struct mk_store *st, const struct mk_jid *user)

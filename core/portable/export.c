@@ -113,6 +113,7 @@ static int write_account(struct exporting *x, const struct mk_domain *d, const s
 	x->is_first = false;
 	if (x->result == 0)
 		mk_parts_each(d, write_part, x);
+	mk_suspension_write(user, &x->p);
 	mk_portable_close(&x->p);
 	MK_BUF_LIT(&x->out, "\n");
 	x->accounts++;

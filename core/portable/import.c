@@ -49,9 +49,11 @@ struct account {
 	size_t keys_n;
 	bool is_at_work;               /* under the lock: a piece of it         */
 	bool must_exist;               /* MK_PORTABLE_EXISTING                  */
+	bool has_name_as_password;     /* which was not taken                   */
 	bool is_cut;                   /* the document ended within it: nobody knows what it had */
 	/* of the thread that has a piece of it */
 	enum state state;
+	char *suspended;               /* why, which may be ""; NULL: it is not */
 	struct mk_last_uid last;
 	const struct mk_portable_svc *end[32];
 	uint32_t ends;
@@ -303,6 +305,8 @@ static void piece_run(struct mk_job *j, void *thread_data)
 
 	if (x->failed == 0 && p->a->state == NOT_ASKED)
 		t.result = p->a->host != NULL ? ask_for_room(&t) : ask(&t);
+	if (p->a->host == NULL)
+		mk_suspension_take(p->all, &p->a->suspended);
 	if (is_wanted(x, p->a))
 		for (struct mk_elem *e = mk_elem_first(p->all); e != NULL && t.result == 0 && x->failed == 0;
 		     e = mk_elem_next(e)) {
@@ -464,6 +468,16 @@ static void read_password(struct importing *x, struct account *a, const struct m
 
 	if (text == NULL || *text == '\0')
 		return;
+	if ((why = mk_suspension_in_password(text)) != NULL) {
+		a->suspended = mk_strdup(why);
+		return;
+	}
+	/* Openfire writes the name if it can't tell the password: everybody could log in with that. */
+	if (mk_streq(text, mk_elem_attr(tag, "name")) &&
+	    !mk_streq(mk_elem_attr(tag, MK_PORTABLE_REAL_PASSWORD), "true")) {
+		a->has_name_as_password = true;
+		return;
+	}
 	if (strncmp(text, "scram:", 6) != 0) {
 		a->password = text;
 		return;
@@ -510,6 +524,7 @@ static void account_free(struct account *a)
 	if (a->password != NULL)
 		mk_arena_wipe(a->arena);
 	mk_arena_free(&a->arena);
+	mk_free(a->suspended);
 	mk_free(a);
 }
 
@@ -633,7 +648,10 @@ static void count_account(struct importing *x, const struct account *a)
 	bool has_none = a->state == IS_NEW && a->keys_n == 0 && a->password == NULL;
 
 	mk_tally_add(&x->tally, "accounts", stored(x, a), 1, NULL);
-	if (has_none)
+	if (a->has_name_as_password && a->keys_n == 0)
+		mk_tally_add(&x->tally, "passwords", "left out: they are the account's name, which Openfire "
+			"writes for one that it can't tell; set them by 'account password'", 1, a->user);
+	else if (has_none)
 		mk_tally_add(&x->tally, "passwords",
 			"left out: there are none, so set them by 'account password'", 1,
 			a->user);
@@ -810,6 +828,32 @@ static int make_accounts(struct importing *x)
 	return r < 0 ? r : e;
 }
 
+/* Before they are made, so that they can't log in for a moment. */
+static int suspend_accounts(struct importing *x)
+{
+	for (uint32_t k = 0; k < x->n; k++) {
+		const struct account *a = x->account[k];
+		int r = x->c->is_trial ? 0 : -MK_EAGAIN;
+
+		if (a->suspended == NULL || !is_wanted(x, a))
+			continue;
+		for (int tries = 0; tries < TRIES && r < 0; tries++) {
+			if (tries != 0)
+				usleep(TRY_USEC);
+			r = mk_suspended_put(x->st, a->user, a->suspended);
+			mk_store_job_end(x->st);
+		}
+		if (r < 0) {
+			mk_diag_add(x->diag, "%s can't be suspended: %s", mk_jid_full(a->user),
+				mk_strerror(-r));
+			return r;
+		}
+		mk_tally_add(&x->tally, "suspensions", x->c->is_trial ? "would be stored" : "stored", 1,
+			a->user);
+	}
+	return 0;
+}
+
 /* All that the accounts so far have is stored, and they are made. */
 static int settle(struct importing *x)
 {
@@ -820,6 +864,8 @@ static int settle(struct importing *x)
 			mk_diag_add(x->diag, "storage does not answer");
 			r = -MK_EAGAIN;
 		}
+	if (r == 0)
+		r = suspend_accounts(x);
 	if (r == 0)
 		make_rooms(x);
 	if (r == 0 && !x->c->is_trial)

@@ -18,6 +18,10 @@
 /* With the value "true" on <user/> or <room/>: the children are additions to an account or a room that
  * exists. It is never created, and keeps its password or its settings. */
 #define MK_PORTABLE_EXISTING "meerkat-existing"
+/* With the value "true" on <user/>: the password is the real one, although it is the account's name. */
+#define MK_PORTABLE_REAL_PASSWORD "meerkat-real-password"
+/* Of <suspended>REASON</suspended> in <user/>. */
+#define MK_PORTABLE_NS_ACCOUNT "urn:meerkat:portable:account"
 
 /* ---- part.c: plugins that have parts --------------------------------------------------- */
 
@@ -49,6 +53,15 @@ void mk_credentials_write(struct mk_str keys, struct mk_portable *p);
 const char *mk_credentials_read(const struct mk_elem *e, uint8_t *keys, size_t *n);
 /* What ejabberd writes in the place of a password: "scram:..." */
 const char *mk_credentials_read_old(struct mk_str text, uint8_t *keys, size_t *n);
+
+/* ---- suspension.c ------------------------------------------------------------------------- */
+
+/* <suspended/>, if the user is. */
+void mk_suspension_write(const struct mk_jid *user, struct mk_portable *p);
+/* The reason, if ejabberd or MongooseIM has set this password to ban somebody; else NULL. */
+const char *mk_suspension_in_password(const char *password);
+/* Removes from <user/> what tells of a suspension, and then replaces *reason, which is for mk_free. */
+void mk_suspension_take(struct mk_elem *user, char **reason);
 
 /* ---- an account -------------------------------------------------------------------------- */
 

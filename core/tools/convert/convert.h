@@ -25,6 +25,10 @@ void out_host(const char *jid);
 /* An account; its parts follow until out_user_end. */
 void out_user(const struct mk_elem *tag);
 void out_user_end(void);
+/* Sets a password that is known to be the real one on the tag for out_user. */
+void set_password(struct mk_elem *tag, const char *password);
+/* The account that is open may not log in. reason may be NULL. */
+void put_suspension(struct mk_arena *a, const char *reason);
 /* What mk_portable_put and the like write to. */
 extern struct mk_portable *out;
 /* Of an archive that is open: takes message. */
@@ -152,6 +156,7 @@ bool rows_of(struct rows *r, const char *host, const char *name);
 /* The columns behind domain and user. Terms may also be JSON. */
 struct tables {
 	struct rows users;             /* password, server key, salt, iterations; or password, keys */
+	struct rows suspended;         /* reason                                */
 	struct rows roster;            /* address, name, B|T|F|N, ask, groups between bytes 1 */
 	struct rows vcards;            /* XML                                   */
 	struct rows elements;          /* XML of another child of <user/>       */

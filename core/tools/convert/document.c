@@ -158,6 +158,7 @@ static void convert_element(struct file *f, struct mk_elem *e)
 		struct mk_elem *user = mk_elem_new(a, "user", NS_PIE);
 		mk_elem_set(user, "name", mk_elem_attr(e, "name"));
 		mk_elem_set(user, "password", mk_elem_attr(e, "password"));
+		mk_elem_set(user, MK_PORTABLE_REAL_PASSWORD, mk_elem_attr(e, MK_PORTABLE_REAL_PASSWORD));
 		out_user(user);
 		mk_document_enter(f->doc);
 		while (next(f, a, &c) > 0)

@@ -104,6 +104,22 @@ void out_user_end(void)
 	mk_arena_free(&portable.arena);
 }
 
+void set_password(struct mk_elem *tag, const char *password)
+{
+	mk_elem_set(tag, "password", password);
+	if (mk_streq(password, mk_elem_attr(tag, "name")))
+		mk_elem_set(tag, MK_PORTABLE_REAL_PASSWORD, "true");
+}
+
+void put_suspension(struct mk_arena *a, const char *reason)
+{
+	struct mk_elem *e = mk_elem_new(a, "suspended", MK_PORTABLE_NS_ACCOUNT);
+
+	if (reason != NULL && *reason != '\0')
+		mk_elem_text_add(e, mk_strz(reason));
+	mk_portable_put(out, e);
+}
+
 void put_result(struct mk_arena *a, const char *id, int64_t wall_ms, struct mk_elem *message)
 {
 	struct mk_elem *result = mk_elem_new(a, "result", "urn:xmpp:mam:2");

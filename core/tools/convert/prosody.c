@@ -156,10 +156,13 @@ static void add_account(struct mk_arena *a, const struct lua *t, void *arg)
 	struct mk_elem *tag = arg, *e = mk_elem_new(a, "scram-credentials", NS_SCRAM);
 	const char *password = lua_text(t, "password"), *stored = lua_text(t, "stored_key");
 	const struct lua *rounds = lua_get(t, "iteration_count"), *salt = lua_get(t, "salt");
+	const struct lua *disabled = lua_get(t, "disabled");
 
 	if (password != NULL)
-		mk_elem_set(tag, "password", password);
+		set_password(tag, password);
 	out_user(tag);
+	if (disabled != NULL && disabled->type != LUA_FALSE && disabled->type != LUA_NIL)
+		put_suspension(a, lua_text(lua_get(t, "disabled_meta"), "reason"));
 	if (password != NULL || stored == NULL || salt == NULL || salt->type != LUA_TEXT || rounds == NULL)
 		return;
 	/* The hash is a setting of Prosody's, which the length tells as well. */

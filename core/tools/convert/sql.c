@@ -226,6 +226,9 @@ static void open_newer_nodes(void)
 static void open_mongooseim(void)
 {
 	table_open(&tables.users, "users", "x.password, coalesce(x.pass_details, '')", NULL);
+	if (has("blocklist.luser"))
+		rows_from(&tables.suspended, "x.lserver", "x.luser", "coalesce(x.reason, '')", "blocklist x",
+			NULL);
 	table_open(&tables.offline, "offline_message", "x.packet, x.timestamp", "x.id");
 	if (has("mam_server_user.user_name")) {
 		rows_from(&tables.archive, "u.server", "u.user_name", mk_arena_printf(forever,

@@ -492,6 +492,8 @@ static void put_parts(struct mk_arena *a, const char *host, const char *name)
 	struct rows *whole[] = { &tables.vcards, &tables.elements };
 	struct mk_elem *e;
 
+	for (struct rows *r = &tables.suspended; rows_of(r, host, name); rows_next(r))
+		put_suspension(a, r->col[2]);
 	put_roster(a, host, name);
 	for (size_t k = 0; k < sizeof whole / sizeof *whole; k++)
 		for (; rows_of(whole[k], host, name); rows_next(whole[k]))
@@ -517,7 +519,7 @@ static void put_user(struct mk_arena *a, const char *host, const char *name)
 
 	mk_elem_set(tag, "name", name);
 	if (is_plain && *users->col[2] != '\0')
-		mk_elem_set(tag, "password", users->col[2]);
+		set_password(tag, users->col[2]);
 	out_host(host);
 	out_user(tag);
 	for (; !users->is_over && rows_compare(users, host, name) == 0; rows_next(users))
