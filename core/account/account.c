@@ -300,6 +300,35 @@ static enum mk_auth_answer plain_by_keys(struct mk_inst *i, const struct mk_sour
 	return a;
 }
 
+/* After a right password: the keys that the source would make of it today, if the account lacks them. */
+static void add_missing_keys(struct mk_inst *i, const struct mk_source *s, struct mk_store *st,
+	const struct mk_jid *user, struct mk_str password)
+{
+	struct mk_str value = MK_STR_NONE;
+	struct mk_scram_long k;
+
+	if (!tells_keys(s) || s->add_keys == NULL || s->has_scram == NULL ||
+	    s->keys(i, st, user, &value) != MK_AUTH_YES)
+		return;
+	for (size_t x = 0; x < HASHES; x++) {
+		enum mk_hash h = by_preference[x];
+		uint8_t salt[16];
+
+		if (!s->has_scram(i, h) || mk_scram_keys_find_long(value, h, &k) != 0)
+			continue;
+		mk_random(salt, sizeof salt);
+		mk_scram_derive(h, password, salt, sizeof salt,
+			s->iterations != NULL ? s->iterations(i, h) : MK_SCRAM_ITERATIONS, &k.keys);
+		int r = s->add_keys(i, st, user, &k.keys);
+		if (r == 0)
+			mk_account_changed(user);
+		else if (r != -MK_EEXIST)      /* the next login tries again */
+			mk_log(i, MK_WARN, "new keys of an account could not be stored", "user=%s reason=%s",
+				mk_jid_full(user), mk_strerror(-r));
+	}
+	explicit_bzero(&k, sizeof k);
+}
+
 static bool takes_typed(const struct mk_source *s)
 {
 	return s->size > offsetof(struct mk_source, plain_typed) && s->plain_typed != NULL;
@@ -411,6 +440,8 @@ enum mk_auth_answer mk_account_plain(struct mk_store *st, const struct mk_jid *u
 		if (a != MK_AUTH_YES)
 			break;
 		a = ask_plain(inst, s, st, user, &p, &hashed);
+		if (a == MK_AUTH_YES && hashed)
+			add_missing_keys(inst, s, st, user, p.prepared);
 		mk_source_leave(inst);
 		if (a == MK_AUTH_YES && (s->plain != NULL || takes_typed(s)) && has_keys(s))
 			mk_login_cache_forget_keys(user, &ticket);

@@ -22,7 +22,7 @@ static bool add_domain(struct mk_domain *d, void *domains)
 	return true;
 }
 
-static int each_of_domain(struct mk_store *st, struct mk_str domain,
+int mk_account_each(struct mk_store *st, struct mk_str domain,
 	int (*fn)(void *arg, struct mk_store *st, const struct mk_jid *user), void *arg)
 {
 	struct mk_buf last = { 0 };
@@ -54,7 +54,7 @@ int mk_move_each_account(struct mk_store *st,
 
 	mk_domain_each(add_domain, &all);
 	for (size_t k = 0; r == 0 && k < all.n; k++)
-		r = each_of_domain(st, mk_jid_domain(all.v[k]->jid), fn, arg);
+		r = mk_account_each(st, mk_jid_domain(all.v[k]->jid), fn, arg);
 	mk_free(all.v);
 	return r;
 }

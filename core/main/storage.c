@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <signal.h>
 #include "account/account.h"
+#include "account/missing_keys.h"
 #include "base/log.h"
 #include "domain/domain.h"
 #include "main/notify.h"
@@ -87,6 +88,11 @@ int mk_app_load_domains(struct mk_patience *p, struct mk_diag *d)
 	if (r == 0) {
 		what = "suspended accounts can't be read from storage";
 		while ((r = mk_suspended_load(st)) == -MK_EAGAIN && wait_for_storage(p, what))
+			;
+	}
+	if (r == 0) {
+		what = "the SCRAM mechanisms of domains can't be read from storage";
+		while ((r = mk_missing_keys_load(st)) == -MK_EAGAIN && wait_for_storage(p, what))
 			;
 	}
 	mk_store_free(&st);

@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "account/missing_keys.h"
 #include "account/removal.h"
 #include "domain/region.h"
 #include "loop/job.h"
@@ -854,6 +855,39 @@ static int suspend_accounts(struct importing *x)
 	return 0;
 }
 
+/* Before they are made, so that no client picks a mechanism for which its account has no keys. */
+static int note_missing_keys(struct importing *x)
+{
+	uint32_t kept = 0, hashes = 0;
+	const struct mk_jid *domain = NULL;
+	int r = -MK_EAGAIN;
+
+	for (uint32_t k = 0; k < x->n; k++) {
+		const struct account *a = x->account[k];
+
+		if (a->keys_n == 0 || !is_wanted(x, a))
+			continue;
+		if (domain == NULL) {
+			domain = a->domain->jid;
+			kept = mk_hashes_kept(mk_jid_domain(domain));
+		}
+		hashes |= mk_hashes_lacking((struct mk_str){ (const char *)a->keys, a->keys_n }, kept);
+	}
+	if (hashes == 0 || (hashes &= ~mk_missing_keys(mk_jid_domain(domain))) == 0)
+		return 0;
+	for (int k = 0; k < TRIES && r < 0; k++) {
+		if (k != 0)
+			usleep(TRY_USEC);
+		r = mk_missing_keys_add(x->st, mk_jid_domain(domain), hashes);
+		mk_store_job_end(x->st);
+	}
+	if (r < 0)
+		mk_diag_add(x->diag, "storage does not answer");
+	else
+		x->c->keys_missing(x->c->arg, domain, hashes);
+	return r;
+}
+
 /* All that the accounts so far have is stored, and they are made. */
 static int settle(struct importing *x)
 {
@@ -866,6 +900,8 @@ static int settle(struct importing *x)
 		}
 	if (r == 0)
 		r = suspend_accounts(x);
+	if (r == 0 && !x->c->is_trial)
+		r = note_missing_keys(x);
 	if (r == 0)
 		make_rooms(x);
 	if (r == 0 && !x->c->is_trial)

@@ -25,6 +25,8 @@ struct mk_portable_conf {
 	/* Called now and then. False: give up. */
 	bool (*go_on)(void *arg);
 	mk_portable_row_fn *row;       /* at the end                            */
+	/* Of an import: the domain has stopped offering SCRAM with these hashes (account/missing_keys.h). */
+	void (*keys_missing)(void *arg, const struct mk_jid *domain, uint32_t hashes);
 	void *arg;
 };
 

@@ -18,6 +18,7 @@
 #include "base/metric.h"
 #include "loop/worker.h"
 #include "account/account.h"
+#include "account/missing_keys.h"
 #include "domain/region.h"
 #include "store/store.h"
 #include "stream/carry.h"
@@ -98,10 +99,33 @@ static bool is_possible(const struct mk_mech *m, unsigned have)
 	return false;
 }
 
+static bool lacks_keys(const struct mk_mech *m, uint32_t missing)
+{
+	return (m->flags & MK_MECH_SCRAM) && (missing >> m->hash & 1);
+}
+
+/* A SCRAM for which some accounts have no keys is not listed, if passwords have another way in. A client
+ * that asks for it all the same gets it. */
+static bool is_withheld(const struct mk_stream *st, const struct mk_dispatch *d, const struct mk_mech *m)
+{
+	uint32_t missing = m->flags & MK_MECH_SCRAM ? mk_missing_keys(mk_jid_domain(st->domain->jid)) : 0;
+
+	if (!lacks_keys(m, missing))
+		return false;
+	for (uint32_t i = 0; i < d->mech_count; i++) {
+		const struct mk_mech *other = d->mechs[i].m;
+
+		if (((other->flags & MK_MECH_SCRAM) || strcmp(other->name, "PLAIN") == 0) &&
+		    !lacks_keys(other, missing) && offered(st, d, other))
+			return true;
+	}
+	return false;
+}
+
 /* Whether it stands among the mechanisms that a client can choose at first. */
 static bool is_listed(const struct mk_stream *st, const struct mk_dispatch *d, const struct mk_mech *m)
 {
-	return !(m->flags & MK_MECH_INLINE) && offered(st, d, m);
+	return !(m->flags & MK_MECH_INLINE) && offered(st, d, m) && !is_withheld(st, d, m);
 }
 
 static bool offers_binding(const struct mk_stream *st, const struct mk_dispatch *d)

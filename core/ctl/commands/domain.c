@@ -10,6 +10,7 @@
 #include "domain/claim.h"
 #include "domain/domain.h"
 #include "account/account.h"
+#include "account/missing_keys.h"
 #include "account/rights.h"
 #include "store/store.h"
 #include "stream/stream.h"
@@ -285,6 +286,8 @@ COMMAND(domain_refresh, "domain refresh", "POST /domains/refresh",
 	pthread_mutex_unlock(&domain_lock);
 	mk_account_forget_all();
 	loaded = mk_suspended_load(st);
+	if (loaded == 0)
+		loaded = mk_missing_keys_load(st);
 	if (loaded == 0 && words == NULL)
 		loaded = mk_ended_read(st);
 	if (words == NULL)
@@ -692,6 +695,8 @@ static int domain_remove(struct mk_cmd *c, struct mk_store *st)
 		return mk_cmd_fail(c, r, "its tokens can't be revoked now; the domain is disabled");
 	if (!mk_cmd_flag(c, "keep-data") && (r = mk_cmd_drop_domain(st, name, &rows)) < 0)
 		return mk_cmd_fail(c, r, "its data can't be removed now; the domain is disabled");
+	if ((r = mk_missing_keys_load(st)) < 0)
+		return mk_cmd_fail(c, r, "storage does not answer now; the domain is disabled");
 	if (put_certificate(st, &x) < 0 || mk_delete(st, &mk_domain_table, key) > MK_STORE_NOTFOUND)
 		return mk_cmd_fail(c, -MK_EIO, "the domain can't be removed from storage now");
 	mk_account_forget_all();

@@ -4,6 +4,9 @@
 #include "ctl/commands/commands.h"
 
 #include "portable/portable.h"
+#include "account/missing_keys.h"
+#include "domain/domain.h"
+#include "base/cluster_ops.h"
 #include "base/log.h"
 #include "base/ban.h"
 
@@ -26,6 +29,29 @@ static void add_row(void *arg, const char *what, uint64_t n, const char *result,
 	mk_cmd_str(m->c, "example", example);
 	if (strcmp(what, "accounts") == 0 && strncmp(result, "left out", 8) != 0)
 		m->accounts += n;
+}
+
+static void tell_nodes(struct mk_cmd *c, const struct mk_jid *domain)
+{
+	if (mk_cluster != NULL)
+		mk_cluster->admin_broadcast(c, "domain refresh",
+			json_pack("{s:s}", "domains", mk_jid_full(domain)));
+}
+
+static void keys_missing(void *arg, const struct mk_jid *domain, uint32_t hashes)
+{
+	struct mk_cmd *c = ((struct moving *)arg)->c;
+	const char *before = "";
+
+	mk_buf_printf(&c->warning, "%s%s no longer offers ", c->warning.n != 0 ? "\n" : "",
+		mk_jid_full(domain));
+	for (int h = MK_SHA1; h < MK_HASH_LAST_; h++)
+		if (hashes >> h & 1) {
+			mk_buf_printf(&c->warning, "%sSCRAM-%s", before, mk_hash_name((enum mk_hash)h));
+			before = ", ";
+		}
+	mk_buf_addz(&c->warning, ": imported accounts have no such keys. See 'account scram-keys'");
+	tell_nodes(c, domain);
 }
 
 static int failed(struct mk_cmd *c, int r, struct mk_diag *d, const char *what, const struct moving *m)
@@ -77,7 +103,8 @@ COMMAND(account_import, "account import", NULL,
 {
 	struct moving m = { { c, mk_now_usec() }, c, 0 };
 	struct mk_portable_conf conf = { .only = mk_cmd_arg_jid(c, "address"), .go_on = go_on, .row = add_row,
-		.arg = &m, .is_trial = mk_cmd_flag(c, "dry-run"), .update = mk_cmd_flag(c, "update") };
+		.arg = &m, .is_trial = mk_cmd_flag(c, "dry-run"), .update = mk_cmd_flag(c, "update"),
+		.keys_missing = keys_missing };
 	struct mk_diag d = { 0 };
 	int fd = mk_cmd_file(c), r;
 
@@ -96,5 +123,33 @@ COMMAND(account_import, "account import", NULL,
 	return r;
 }
 
+COMMAND(account_scram_keys, "account scram-keys", "POST /domains/{domain}/scram-keys",
+	"Counts the accounts of a domain that lack the keys of each SCRAM mechanism. From then on the domain "
+	"offers the mechanisms whose keys all have. Do not run it during an import.", mk_args_domain)
+{
+	const struct mk_jid *domain = mk_cmd_arg_jid(c, "domain");
+	struct mk_cmd_going going = { c, mk_now_usec() };
+	uint32_t kept = mk_hashes_kept(mk_jid_domain(domain));
+	uint64_t counts[MK_HASH_LAST_];
+	int r;
+
+	UNUSED;
+	if (mk_domain_of(domain) == NULL)
+		return mk_cmd_no_domain(c, domain);
+	r = mk_missing_keys_count(st, mk_jid_domain(domain), go_on, &going, counts);
+	if (r < 0)
+		return r == -MK_ECLOSED ? mk_cmd_stopping(c) : mk_cmd_fail(c, r, "storage does not answer");
+	tell_nodes(c, domain);
+	for (int h = MK_SHA1; h < MK_HASH_LAST_; h++)
+		if (kept >> h & 1) {
+			mk_cmd_row(c);
+			mk_cmd_str(c, "hash", mk_hash_name((enum mk_hash)h));
+			mk_cmd_int(c, "accounts_without_keys", (int64_t)counts[h]);
+		}
+	if (kept == 0)
+		mk_cmd_none(c, "no credential source of the domain has SCRAM keys");
+	return 0;
+}
+
 const struct mk_command *const mk_commands_portable[] = { &command_account_export, &command_account_import,
-	NULL };
+	&command_account_scram_keys, NULL };

@@ -5,6 +5,7 @@
 
 #include "domain/domain.h"
 #include "account/account.h"
+#include "account/missing_keys.h"
 #include "account/rights.h"
 #include "store/store.h"
 #include "base/ban.h"
@@ -253,6 +254,8 @@ COMMAND(storage_drop_domain, "storage drop-domain", "DELETE /domains/{domain}/da
 	r = mk_rights_revoke(st, d, MK_CHANGE_REMOVED);
 	if (r == 0)
 		r = mk_cmd_drop_domain(st, mk_jid_domain(d), &rows);
+	if (r == 0)
+		r = mk_missing_keys_load(st);
 	if (r < 0)
 		return mk_cmd_fail(c, r, "storage does not answer");
 	mk_account_forget_all();
