@@ -5,6 +5,8 @@
  */
 #include "blocking.h"
 
+#include <stdlib.h>
+
 #include <meerkat/svc/portable.h>
 
 #define TRIES 8
@@ -26,6 +28,37 @@ static int write(struct mk_inst *i, struct mk_store *st, const struct mk_jid *us
 /* How much of e was taken and left out. */
 struct result { uint32_t took, wrong, full; };
 
+struct rule { struct mk_elem *item; int64_t order; uint32_t at; };
+
+static int by_order(const void *a, const void *b)
+{
+	const struct rule *x = a, *y = b;
+
+	return x->order != y->order ? (x->order > y->order) - (x->order < y->order)
+		: (x->at > y->at) - (x->at < y->at);
+}
+
+/* ejabberd gives all blocked addresses the order 0, which XEP-0016 forbids. Such a list of n items is
+ * numbered anew; items of one order keep their sequence. */
+static const struct mk_elem *with_unique_orders(struct mk_arena *a, const struct mk_elem *list, uint32_t n)
+{
+	struct mk_elem *copy = mk_elem_copy(a, list), *e = mk_elem_first(copy);
+	struct rule *v = mk_arena_alloc(a, n * sizeof *v);
+	bool has_ties = false;
+
+	for (uint32_t k = 0; k < n; k++, e = mk_elem_next(e)) {
+		v[k] = (struct rule){ .item = e, .at = k };
+		if (mk_parse_int(mk_strz(mk_elem_attr(e, "order")), 0, UINT32_MAX, &v[k].order) < 0)
+			return list;
+	}
+	qsort(v, n, sizeof *v, by_order);
+	for (uint32_t k = 1; k < n; k++)
+		has_ties = has_ties || v[k].order == v[k - 1].order;
+	for (uint32_t k = 0; has_ties && k < n; k++)
+		mk_elem_set_int(v[k].item, "order", k);
+	return copy;
+}
+
 static void add_lists(struct mk_inst *i, struct mk_arena *a, struct mk_elem *d, const struct mk_elem *e,
 	struct result *r)
 {
@@ -41,7 +74,7 @@ static void add_lists(struct mk_inst *i, struct mk_arena *a, struct mk_elem *d, 
 			items++;
 		if (document_count(d) + items > conf->max_items)
 			r->full++;
-		else if (document_put(a, d, c) != 0)
+		else if (document_put(a, d, with_unique_orders(a, c, items)) != 0)
 			r->wrong++;
 		else
 			r->took++;

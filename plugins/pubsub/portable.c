@@ -233,13 +233,16 @@ static int add_items(struct call *c, const char *node, const struct mk_elem *all
 
 	for (const struct mk_elem *e = mk_elem_first(all); e != NULL && (err == 0 || err == REFUSED);
 	     e = mk_elem_next(e)) {
+		bool has_displaced = false;
 		const struct publication item = { .node = node, .id = mk_elem_attr(e, "id"), .has_item = true,
 			.payload = mk_elem_first(e), .publisher = mk_elem_attr(e, "publisher"),
-			.is_quiet = true };
+			.is_quiet = true, .has_displaced = &has_displaced };
 		err = mk_portable_is_trial(p) ? 0 : publish(c, &item, NULL);
 		if (err == REFUSED)
 			mk_portable_left(p, 1, "their node does not take them: too large, too "
 				"many, or of another kind");
+		else if (err == 0 && has_displaced)
+			mk_portable_left(p, 1, "their node is full, and keeps the newest (max_items)");
 		else if (err == 0)
 			mk_portable_took(p, 1);
 	}

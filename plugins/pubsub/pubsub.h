@@ -281,6 +281,7 @@ struct publication {
 	const char *publisher;         /* JID, or NULL                          */
 	bool is_quiet;                 /* subscribers are not told              */
 	bool is_any_size;              /* max_payload does not apply            */
+	bool *has_displaced;           /* set: the node was full, and an older item has gone; or NULL */
 };
 /* id_out: NULL if the node has no use for one. */
 int publish(struct call *c, const struct publication *p, const char **id_out);

@@ -30,6 +30,7 @@ TABLES = {
     "muc_room": "name_host,opts",
     "pubsub_node": "nodeid,id,parents,type,owners,options",
     "pubsub_item": "itemid,nodeidx,creation,modification,payload",
+    "pubsub_state": "stateid,nodeidx,items,affiliation,subscriptions",
     "session": "sid,usr,us,priority,info",
 }
 HEAD = "{tables,[%s]}.\n" % ",\n  ".join(

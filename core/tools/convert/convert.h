@@ -33,6 +33,10 @@ void put_suspension(struct mk_arena *a, const char *reason);
 extern struct mk_portable *out;
 /* Of an archive that is open: takes message. */
 void put_result(struct mk_arena *a, const char *id, int64_t wall_ms, struct mk_elem *message);
+/* Within <pubsub/> of the owner's namespace. affiliation: as XEP-0060 names it, or with an underscore. */
+void put_affiliation(const char *node, const char *jid, const char *affiliation);
+/* subid may be NULL. */
+void put_subscription(const char *node, const char *jid, const char *state, const char *subid);
 /* Told at the end, on standard error: so many things were left out. */
 void out_left(const char *why);
 /* Whether it can be the name of an element or an attribute. */
@@ -168,6 +172,8 @@ struct tables {
 	struct rows archive;           /* id, message; MongooseIM: I or O, the other address */
 	struct rows prefs;             /* "", default, two terms; MongooseIM: address, A|N|R */
 	struct rows nodes;             /* name, options as a term               */
+	struct rows affiliations;      /* node, address, affiliation            */
+	struct rows subscriptions;     /* node, address, "s:ID,p:ID": subscribed, pending */
 	struct rows items;             /* node, id, XML                         */
 	struct rows rooms;             /* options as a term                     */
 	struct rows people;            /* of rooms: address, number of the affiliation */

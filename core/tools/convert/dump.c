@@ -263,11 +263,35 @@ static void add_node(struct mk_arena *a, const struct term *t)
 	mk_map_insert(&nodes, &n->node, mk_hash_bytes(n->id, strlen(n->id)));
 }
 
+/* key: {_, Number of the node}. NULL: it is no personal one. */
+static const struct node *node_of(struct mk_arena *a, const struct term *key)
+{
+	const char *id = term_text(a, term_at(key, 1));
+	struct mk_map_node *found = mk_map_find(&nodes, mk_hash_bytes(id, strlen(id)), id, strlen(id));
+
+	return found != NULL ? MK_CONTAINER(found, struct node, node) : NULL;
+}
+
+static void add_state(struct mk_arena *a, const struct term *t)
+{
+	const struct node *n = node_of(a, field(t, "stateid"));
+	const char *jid = term_jid(a, term_at(field(t, "stateid"), 0));
+
+	if (n == NULL) {
+		out_left("affiliations and subscriptions at a pubsub service");
+		return;
+	}
+	row(&tables.affiliations, n->whose, "", n->name, jid, term_text(a, field(t, "affiliation")));
+	for (const struct term *s = term_at(field(t, "subscriptions"), 0); s != NULL; s = s->next)
+		row(&tables.subscriptions, n->whose, "", n->name, jid,
+			mk_arena_printf(a, "%.1s:%s", term_text(a, term_at(s, 0)),
+				term_text(a, term_at(s, 1))));
+}
+
 static void add_item(struct mk_arena *a, const struct term *t)
 {
-	const char *id = term_text(a, term_at(field(t, "itemid"), 1)), *xml;
-	struct mk_map_node *found = mk_map_find(&nodes, mk_hash_bytes(id, strlen(id)), id, strlen(id));
-	const struct node *n = found != NULL ? MK_CONTAINER(found, struct node, node) : NULL;
+	const struct node *n = node_of(a, field(t, "itemid"));
+	const char *xml;
 	const struct term *payload = term_at(field(t, "payload"), 0);
 
 	if (n == NULL)
@@ -291,6 +315,7 @@ static const struct table {
 	{ "offline_msg", add_waiting, false }, { "archive_msg", add_archived, false },
 	{ "archive_prefs", add_prefs, false }, { "muc_room", add_room, false },
 	{ "pubsub_node", add_node, false }, { "pubsub_item", add_item, true },
+	{ "pubsub_state", add_state, true },
 	{ "last_activity", add_last, false }, { "mam_prefs", add_mam_prefs, false },
 	{ "muc_light_room", add_light_room, false }, { "push_subscription", add_push_device, false },
 	/* Indexes, versions and counters: nothing is lost without them. */

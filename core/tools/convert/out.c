@@ -131,6 +131,37 @@ void put_result(struct mk_arena *a, const char *id, int64_t wall_ms, struct mk_e
 	mk_portable_put(out, result);
 }
 
+static struct mk_elem *person_of_node(struct mk_arena *a, const char *list, const char *node,
+	const char *jid, const char *kind, const char *value)
+{
+	struct mk_elem *all = mk_elem_new(a, list, "http://jabber.org/protocol/pubsub#owner");
+	struct mk_elem *one = mk_elem_add(all, kind, NULL);
+
+	mk_elem_set(all, "node", node);
+	mk_elem_set(one, "jid", jid);
+	mk_elem_set(one, kind, value);
+	return all;
+}
+
+void put_affiliation(const char *node, const char *jid, const char *affiliation)
+{
+	struct mk_arena *a = mk_arena_new();
+
+	mk_portable_put(out, person_of_node(a, "affiliations", node, jid, "affiliation",
+		strcmp(affiliation, "publish_only") == 0 ? "publish-only" : affiliation));
+	mk_arena_free(&a);
+}
+
+void put_subscription(const char *node, const char *jid, const char *state, const char *subid)
+{
+	struct mk_arena *a = mk_arena_new();
+	struct mk_elem *all = person_of_node(a, "subscriptions", node, jid, "subscription", state);
+
+	mk_elem_set(mk_elem_first(all), "subid", subid);
+	mk_portable_put(out, all);
+	mk_arena_free(&a);
+}
+
 /* ---- what was left out ------------------------------------------------------------------------ */
 
 static struct reason { struct reason *next; char *why; unsigned long n; } *reasons;

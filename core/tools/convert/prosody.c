@@ -396,17 +396,13 @@ static void add_config(struct mk_arena *a, const char *node, const struct lua *t
 		if ((v = lua_get(config, options[k][0])) != NULL)
 			add_option(form, mk_arena_printf(a, "pubsub#%s", options[k][1]), v);
 	mk_portable_put(out, e);
-	if (people == NULL || people->first == NULL)
-		return;
-	e = mk_elem_new(a, "affiliations", NS_PUBSUB "#owner");
-	mk_elem_set(e, "node", node);
-	for (const struct lua_entry *x = people->first; x != NULL; x = x->next)
-		if (x->key.type == LUA_TEXT && x->value.type == LUA_TEXT) {
-			struct mk_elem *one = mk_elem_add(e, "affiliation", NULL);
-			mk_elem_set(one, "jid", x->key.text);
-			mk_elem_set(one, "affiliation", x->value.text);
-		}
-	mk_portable_put(out, e);
+	for (const struct lua_entry *x = people != NULL ? people->first : NULL; x != NULL; x = x->next)
+		if (x->key.type == LUA_TEXT && x->value.type == LUA_TEXT)
+			put_affiliation(node, x->key.text, x->value.text);
+	people = lua_get(t, "subscribers");
+	for (const struct lua_entry *x = people != NULL ? people->first : NULL; x != NULL; x = x->next)
+		if (x->key.type == LUA_TEXT)
+			put_subscription(node, x->key.text, "subscribed", NULL);
 }
 
 static void add_item(struct mk_arena *a, const struct lua *t, void *arg)

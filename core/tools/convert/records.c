@@ -50,6 +50,8 @@ void record_roster(struct mk_arena *a, struct owner o, const struct term *t)
 void record_privacy_list(struct mk_arena *a, struct owner o, const char *name, const struct term *items,
 	const char *default_name)
 {
+	int64_t at = 0;                /* of rules with one order, the first decides */
+
 	for (const struct term *i = term_at(items, 0); i != NULL; i = i->next) {
 		const struct term *value = term_at(i, 2);
 		const char *flag[5];
@@ -62,8 +64,8 @@ void record_privacy_list(struct mk_arena *a, struct owner o, const char *name, c
 			flag[k] = strcmp(term_text(a, term_at(i, 5 + k)), "true") == 0 ? "t" : "f";
 		int64_t order = term_at(i, 4)->number;
 
-		sorted_row(&tables.lists, o, mk_arena_printf(a, "%s\x01%s", name, sorted_number(a, order)),
-			name, term_text(a, term_at(i, 1)),
+		sorted_row(&tables.lists, o, mk_arena_printf(a, "%s\x01%s%s", name, sorted_number(a, order),
+			sorted_number(a, at++)), name, term_text(a, term_at(i, 1)),
 			value->type == TERM_TUPLE ? term_jid(a, value) : term_text(a, value),
 			term_text(a, term_at(i, 3)), mk_arena_printf(a, "%lld", (long long)order), flag[0],
 			flag[1], flag[2], flag[3], flag[4], default_name);

@@ -176,7 +176,20 @@ static void look(void)
 	mk_buf_free(&all);
 }
 
-/* Personal nodes, whose owner is a bare address; and their items. */
+/* values of personal nodes, whose owner is a bare address, if there is such a column. */
+static void of_nodes(struct rows *r, const char *column, const char *owner, const char *values,
+	const char *from)
+{
+	if (has(column))
+		rows_from(r, as(sql->host, owner), as(sql->local, owner), values,
+			mk_arena_printf(forever, "%s WHERE %s LIKE '%%@%%'", from, owner), NULL);
+}
+
+/* An address, of columns of which the first and the last may be empty. */
+#define JID(user, host, resource) "concat(" user ", CASE WHEN " user " = '' THEN '' ELSE '@' END, " host \
+	", CASE WHEN " resource " = '' THEN '' ELSE '/' END, " resource ")"
+
+/* Personal nodes and their items. */
 static void nodes_open(const char *owner, const char *name, const char *table, const char *options,
 	const char *items_table, const char *order)
 {
@@ -209,18 +222,44 @@ static void open_ejabberd(void)
 			"(SELECT concat('[', %s, ']') FROM pubsub_node_option o WHERE o.nodeid = x.nodeid)",
 			as(sql->list, "concat('{', o.name, ',', o.val, '}')")),
 			"pubsub_item i JOIN pubsub_node x ON i.nodeid = x.nodeid", "i.modification");
+	of_nodes(&tables.affiliations, "pubsub_state.jid", "x.host", "x.node, s.jid, CASE s.affiliation "
+		"WHEN 'o' THEN 'owner' WHEN 'p' THEN 'publisher' WHEN 'u' THEN 'publish-only' "
+		"WHEN 'm' THEN 'member' WHEN 'c' THEN 'outcast' ELSE 'none' END",
+		"pubsub_state s JOIN pubsub_node x ON s.nodeid = x.nodeid");
+	of_nodes(&tables.subscriptions, "pubsub_state.jid", "x.host", "x.node, s.jid, s.subscriptions",
+		"pubsub_state s JOIN pubsub_node x ON s.nodeid = x.nodeid");
 }
 
-/* Newer versions have tables of other names for them, and may keep the old ones. */
+static void open_older_nodes(void)
+{
+	nodes_open("x.p_key", "x.name", "pubsub_nodes x", "x.options",
+		"pubsub_items i JOIN pubsub_nodes x ON i.nidx = x.nidx", "i.modified_at");
+	of_nodes(&tables.affiliations, "pubsub_affiliations.aff", "x.p_key",
+		"x.name, " JID("s.luser", "s.lserver", "''") ", CASE s.aff WHEN 1 THEN 'owner' "
+		"WHEN 2 THEN 'publisher' WHEN 3 THEN 'publish-only' WHEN 4 THEN 'member' "
+		"WHEN 5 THEN 'outcast' ELSE 'none' END",
+		"pubsub_affiliations s JOIN pubsub_nodes x ON s.nidx = x.nidx");
+	of_nodes(&tables.subscriptions, "pubsub_subscriptions.sub_id", "x.p_key",
+		"x.name, " JID("s.luser", "s.lserver", "s.lresource")
+		", concat(CASE s.type WHEN 1 THEN 'p:' WHEN 3 THEN 's:' ELSE 'n:' END, s.sub_id)",
+		"pubsub_subscriptions s JOIN pubsub_nodes x ON s.nidx = x.nidx");
+}
+
+/* Newer versions have tables of other names for them, and may keep the old ones. max_items NULL: any. */
 static void open_newer_nodes(void)
 {
 	rows_from(&tables.nodes, "x.service_domain", "x.service_user",
 		"x.node_id, concat('{\"access_model\": \"', x.access_model, "
-		"'\", \"max_items\": ', coalesce(x.max_items, 1), '}')",
+		"'\", \"max_items\": \"', CASE WHEN x.max_items IS NULL THEN 'max' "
+		"ELSE concat(x.max_items) END, '\"}')",
 		"pubsub_node x WHERE x.service_user <> ''", NULL);
 	rows_from(&tables.items, "x.service_domain", "x.service_user", "x.node_id, x.item_id, x.payload",
 		"pubsub_item x WHERE x.service_user <> ''", mk_arena_printf(forever, "%s, x.published_at",
 			as(sql->ordered, "x.node_id")));
+	if (has("pubsub_subscription.subscriber_user"))
+		rows_from(&tables.subscriptions, "x.service_domain", "x.service_user", "x.node_id, "
+			JID("x.subscriber_user", "x.subscriber_domain", "x.subscriber_resource") ", 's'",
+			"pubsub_subscription x WHERE x.service_user <> ''", NULL);
 }
 
 static void open_mongooseim(void)
@@ -263,8 +302,7 @@ static void open_mongooseim(void)
 	if (has("pubsub_node.service_user") && !is_empty("pubsub_node"))
 		open_newer_nodes();
 	else if (has("pubsub_nodes.p_key"))
-		nodes_open("x.p_key", "x.name", "pubsub_nodes x", "x.options",
-			"pubsub_items i JOIN pubsub_nodes x ON i.nidx = x.nidx", "i.modified_at");
+		open_older_nodes();
 }
 
 /* A boolean, which each database writes in its own way. */

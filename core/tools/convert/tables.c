@@ -348,6 +348,37 @@ static void put_configs(struct mk_arena *a, const char *host, const char *name)
 		mk_portable_put(out, all);
 }
 
+static void put_subscriptions(const struct rows *r)
+{
+	char *rest = r->col[4], *one;
+
+	while ((one = strsep(&rest, ",")) != NULL) {
+		const char *id = strchr(one, ':');
+
+		if (*one == 's' || *one == 'p')
+			put_subscription(r->col[2], r->col[3], *one == 's' ? "subscribed" : "pending",
+				id != NULL && id[1] != '\0' ? id + 1 : NULL);
+		else if (*one == 'u')
+			out_left("subscriptions to nodes that were never configured");
+	}
+}
+
+static void put_node_people(struct mk_arena *a, const char *host, const char *name)
+{
+	if (!rows_of(&tables.affiliations, host, name) && !rows_of(&tables.subscriptions, host, name))
+		return;
+	const char *owner = mk_arena_printf(a, "%s@%s", name, host);
+
+	mk_portable_open(out, mk_elem_new(a, "pubsub", NS_PUBSUB "#owner"));
+	/* An account owns its nodes without a row. */
+	for (struct rows *r = &tables.affiliations; rows_of(r, host, name); rows_next(r))
+		if (strcmp(r->col[3], owner) != 0 && strcmp(r->col[4], "none") != 0)
+			put_affiliation(r->col[2], r->col[3], r->col[4]);
+	for (struct rows *r = &tables.subscriptions; rows_of(r, host, name); rows_next(r))
+		put_subscriptions(r);
+	mk_portable_close(out);
+}
+
 static void put_items(struct mk_arena *a, const char *host, const char *name)
 {
 	struct mk_elem *of = NULL;
@@ -507,6 +538,7 @@ static void put_parts(struct mk_arena *a, const char *host, const char *name)
 	put_prefs(a, host, name);
 	put_archive(host, name);
 	put_configs(a, host, name);
+	put_node_people(a, host, name);
 	put_items(a, host, name);
 }
 
