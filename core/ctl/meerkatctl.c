@@ -714,12 +714,36 @@ static int help(const json_t *table, int argc, char **argv)
 	return found != 0 ? 0 : no_command(table, argc, argv);
 }
 
+static bool is_csv_import(const json_t *command)
+{
+	return strcmp(field(command, "name"), "account import-csv") == 0;
+}
+
+/* The answer has a row for each line, also for those that gave no account. */
+static int csv_status(const json_t *answer)
+{
+	json_t *rows = json_object_get(answer, "rows"), *row;
+	size_t i, wrong = 0;
+
+	json_array_foreach(rows, i, row)
+		wrong += strcmp(field(row, "result"), "created") != 0 &&
+			strcmp(field(row, "result"), "exists") != 0;
+	if (wrong != 0)
+		fprintf(stderr, "meerkatctl: %zu of %zu lines gave no account\n", wrong,
+			json_array_size(rows));
+	return wrong != 0 || json_array_size(rows) == 0 ? EXIT_FAILED : 0;
+}
+
 /* The file that a command reads or writes, if it has one. */
 static bool open_file(const json_t *command, const json_t *args)
 {
 	json_t *a;
 	size_t i;
 
+	/* A name that is of no file here may be of one in the server's data folder. */
+	if (is_csv_import(command) && !remote_is_open() &&
+	    (strcmp(field(args, "file"), "-") == 0 || access(field(args, "file"), F_OK) == 0))
+		return file_open(field(args, "file"), false);
 	json_array_foreach((json_t *)arguments(command), i, a) {
 		const char *path = json_string_value(json_object_get(args, field(a, "name")));
 		bool is_new = is_type(a, "new-file");
@@ -781,6 +805,8 @@ static int run(const json_t *table, int argc, char **argv, bool as_json)
 	bool ok = json_is_true(json_object_get(answer, "ok"));
 	/* Who could not give the file its name has said so. */
 	r = file_done(ok) || !ok ? show(answer, as_json) : EXIT_FAILED;
+	if (r == 0 && is_csv_import(c))
+		r = csv_status(answer);
 	json_decref(answer);
 	return r;
 }

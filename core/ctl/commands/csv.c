@@ -1,72 +1,117 @@
 /*
  * ctl/commands/csv.c - accounts from a table: lines USER,DOMAIN,PASSWORD (RFC 4180)
  *
- * The file is the server's, so that programs can name it over HTTP. Only a name that ends in .csv is opened:
- * what can't be read as an account is told, and that must never be somebody's key.
+ * meerkatctl opens the file. Over HTTP it is a file of the server's, and only a name that ends in .csv is
+ * opened: what can't be read as an account may be told, and that must never be somebody's key.
  */
 #include "ctl/commands/commands.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <meerkat/auth.h>
 #include "base/file.h"
 #include "base/log.h"
+#include "domain/domain.h"
 #include "store/store.h"
 #include "base/ban.h"
 
 #define ENDING ".csv"
 #define MOST   (64u << 20)             /* bytes of a file                       */
-#define FIELDS 3
 
-struct record { struct mk_str line, field[FIELDS]; uint32_t n; };
+enum { USER, DOMAIN, PASSWORD, FIELDS };
+
+struct table {
+	char *at, separator;
+	int64_t line;                  /* the number of the one at `at`         */
+	unsigned column[FIELDS];       /* where each field stands               */
+	struct mk_buf copy;            /* of the last record's line             */
+};
+struct record { struct mk_str line, field[FIELDS]; uint32_t n; int64_t number; };
+
+/* The first comma, semicolon or tab that the first line has twice. */
+static char separator_of(const char *text)
+{
+	text += strspn(text, "\r\n");
+	size_t n = strcspn(text, "\r\n");
+
+	for (size_t k = 0; k < n; k++)
+		if (strchr(",;\t", text[k]) != NULL && memchr(text + k + 1, text[k], n - k - 1) != NULL)
+			return text[k];
+	return ',';
+}
 
 /* A field, in place: without its quotes, and with a NUL behind it. Returns what ends it. */
-static char take_field(char **at, struct mk_str *out)
+static char take_field(struct table *t, struct mk_str *out)
 {
-	char *p = *at, *to = p, end;
+	char *p = t->at, *to = p, end;
 	bool is_quoted = *p == '"';
 
 	p += is_quoted;
 	for (*out = (struct mk_str){ to, 0 }; *p != '\0'; *to++ = *p++) {
 		if (is_quoted && *p == '"' && *++p != '"')
 			is_quoted = false;
-		if (!is_quoted && (*p == ',' || *p == '\n' || *p == '\0'))
+		if (!is_quoted && (*p == t->separator || *p == '\n' || *p == '\0'))
 			break;
+		t->line += *p == '\n';
 	}
 	end = *p;
-	*at = p + (end != '\0');
-	if (end != ',' && to > out->p && to[-1] == '\r')
+	t->at = p + (end != '\0');
+	t->line += end == '\n';
+	if (end != t->separator && to > out->p && to[-1] == '\r')
 		to--;
 	*to = '\0';
 	out->n = (size_t)(to - out->p);
 	return end;
 }
 
-/* copy: where the line is kept as it stands. False: there is no further one. */
-static bool take_record(char **at, struct record *r, struct mk_buf *copy)
+/* Empty fields behind the third do not count. False: there is no further record. */
+static bool take_record(struct table *t, struct record *r)
 {
-	const char *begin;
 	struct mk_str field;
 	char end;
 
-	*at += strspn(*at, "\r\n");
-	if (**at == '\0')
+	for (; *t->at == '\r' || *t->at == '\n'; t->at++)
+		t->line += *t->at == '\n';
+	if (*t->at == '\0')
 		return false;
-	begin = *at;
-	mk_buf_clear(copy);
-	mk_buf_add(copy, begin, strcspn(begin, "\r\n"));
-	r->line = (struct mk_str){ mk_buf_z(copy), copy->n };
-	r->n = 0;
+	mk_buf_clear(&t->copy);
+	mk_buf_add(&t->copy, t->at, strcspn(t->at, "\r\n"));
+	*r = (struct record){ .line = { mk_buf_z(&t->copy), t->copy.n }, .number = t->line };
 	do {
-		end = take_field(at, &field);
-		if (r->n++ < FIELDS)
-			r->field[r->n - 1] = field;
-	} while (end == ',');
+		end = take_field(t, &field);
+		for (unsigned k = 0; k < FIELDS; k++)
+			if (t->column[k] == r->n)
+				r->field[k] = field;
+		r->n += r->n < FIELDS || field.n != 0;
+	} while (end == t->separator);
+	return true;
+}
+
+/* Whether the record names the columns; then they are in its order. */
+static bool take_header(struct table *t, const struct record *r)
+{
+	static const struct { const char *name; unsigned field; } names[] = {
+		{ "user", USER }, { "username", USER }, { "name", USER }, { "login", USER },
+		{ "domain", DOMAIN }, { "host", DOMAIN }, { "server", DOMAIN },
+		{ "password", PASSWORD }, { "pass", PASSWORD } };
+	unsigned column[FIELDS] = { 0 }, found = 0;
+
+	for (unsigned k = 0; r->n == FIELDS && k < FIELDS; k++)
+		for (size_t x = 0; x < sizeof names / sizeof *names; x++)
+			if (strcasecmp(r->field[k].p, names[x].name) == 0) {
+				column[names[x].field] = k;
+				found |= 1u << names[x].field;
+			}
+	if (found != (1u << FIELDS) - 1)
+		return false;
+	memcpy(t->column, column, sizeof column);
 	return true;
 }
 
@@ -78,32 +123,50 @@ static const char *make(struct mk_store *st, const struct record *r, struct mk_j
 
 	if (r->n != FIELDS)
 		return "invalid-record";
-	mk_buf_printf(&text, "%s@%s", r->field[0].p, r->field[1].p);
-	if (r->field[0].n != 0 && r->field[1].n != 0)
+	mk_buf_printf(&text, "%s@%s", r->field[USER].p, r->field[DOMAIN].p);
+	if (r->field[USER].n != 0 && r->field[DOMAIN].n != 0)
 		e = mk_jid_parsez(mk_buf_z(&text), jid_out);
 	mk_buf_free(&text);
 	if (e == 0 && !mk_jid_is_bare(*jid_out))
 		mk_jid_unref(jid_out);
 	if (e < 0 || *jid_out == NULL)
 		return "invalid-jid";
-	if (r->field[2].n == 0)
+	if (r->field[PASSWORD].n == 0)
 		return "empty-password";
-	e = mk_account_set_password(st, *jid_out, r->field[2], true);
+	e = mk_account_set_password(st, *jid_out, r->field[PASSWORD], true);
 	return e == 0 ? "created" : e == -MK_EEXIST ? "exists" : e == -MK_EAGAIN || e == -MK_EIO ? NULL
 		: "not-allowed";
+}
+
+/* In a wrong line any field may be the password. So only an address of one of our domains is told. */
+static void tell(struct mk_cmd *c, const struct record *r, const struct mk_jid *jid, const char *result)
+{
+	char line[32];
+
+	snprintf(line, sizeof line, "line %lld", (long long)r->number);
+	mk_cmd_row(c);
+	if (mk_cmd_flag(c, "verbatim"))
+		mk_cmd_str(c, "user", jid != NULL ? mk_jid_full(jid) : r->line.p);
+	else
+		mk_cmd_str(c, "user", jid != NULL && mk_domain_of(jid) != NULL ? mk_jid_full(jid) : line);
+	mk_cmd_str(c, "result", result);
 }
 
 static int add_all(struct mk_cmd *c, struct mk_store *st, char *text)
 {
 	struct mk_cmd_going going = { c, mk_now_usec() };
-	struct mk_buf copy = { 0 };
+	struct table t = { .at = text, .separator = separator_of(text), .line = 1,
+		.column = { USER, DOMAIN, PASSWORD } };
 	struct record r;
 	int64_t made = 0;
 	int e = 0;
+	bool more = take_record(&t, &r);
 
-	if (strncmp(text, "\xef\xbb\xbf", 3) == 0)
-		text += 3;                     /* a byte order mark, as spreadsheets write it */
-	while (e == 0 && take_record(&text, &r, &copy)) {
+	if (more && take_header(&t, &r))
+		more = take_record(&t, &r);
+	if (!more)
+		mk_cmd_none(c, "there are no accounts in it");
+	for (; e == 0 && more; more = take_record(&t, &r)) {
 		struct mk_jid *jid = NULL;
 		const char *result = make(st, &r, &jid);
 
@@ -113,21 +176,20 @@ static int add_all(struct mk_cmd *c, struct mk_store *st, char *text)
 				"it made", (long long)made);
 		} else {
 			made += strcmp(result, "created") == 0;
-			mk_cmd_row(c);
-			mk_cmd_str(c, "user", jid != NULL ? mk_jid_full(jid) : r.line.p);
-			mk_cmd_str(c, "result", result);
+			tell(c, &r, jid, result);
 		}
 		mk_jid_unref(&jid);
 		mk_store_job_end(st);
 	}
 	mk_log(NULL, MK_NOTICE, "accounts were imported", "accounts=%lld", (long long)made);
-	if (copy.p != NULL)
-		explicit_bzero(copy.p, copy.n);
-	mk_buf_free(&copy);
+	if (t.copy.p != NULL)
+		explicit_bzero(t.copy.p, t.copy.cap);
+	mk_buf_free(&t.copy);
 	return e;
 }
 
-/* A path from the data folder on, or an absolute one. NULL after a failure that is told. */
+/* What the caller has opened; else a path from the data folder on, or an absolute one.
+ * NULL after a failure that is told. */
 static char *read_file(struct mk_cmd *c, const char *name, size_t *n_out)
 {
 	struct mk_buf path = { 0 };
@@ -136,6 +198,11 @@ static char *read_file(struct mk_cmd *c, const char *name, size_t *n_out)
 	char *text = NULL;
 	int fd;
 
+	if (c->file >= 0) {
+		if ((text = mk_file_text(c->file, MOST, n_out)) == NULL)
+			mk_cmd_fail(c, -MK_EINVAL, "%s: %s", name, mk_file_error(errno));
+		return text;
+	}
 	if (n <= strlen(ENDING) || strcmp(name + n - strlen(ENDING), ENDING) != 0) {
 		mk_cmd_fail(c, -MK_EINVAL, "the name of the file must end in " ENDING);
 		return NULL;
@@ -156,8 +223,10 @@ static char *read_file(struct mk_cmd *c, const char *name, size_t *n_out)
 }
 
 static const struct mk_arg args_csv[] = {
-	{ "file", MK_ARG_TEXT, false, "a file on the server, NAME.csv, in its data folder or with a whole "
-		"path" },
+	{ "file", MK_ARG_TEXT, false, "a file that meerkatctl can read, or -; else a file on the server, "
+		"NAME.csv, in its data folder or with a whole path" },
+	{ "verbatim", MK_ARG_FLAG, true, "tell wrong lines as they stand, with their passwords, and "
+		"not by their numbers" },
 	{ 0 }
 };
 COMMAND(account_import_csv, "account import-csv", "POST /accounts/import-csv",
