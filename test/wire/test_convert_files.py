@@ -80,7 +80,8 @@ def test_privacy_lists(prosody):
 
 
 def test_a_block_list_replaces_the_older_privacy_lists(prosody):
-    blocked, = prosody(privacy=PRIVACY, blocklist='{ [false] = {}, ["cy@b.test"] = true }')[0][0]
+    blocked, = prosody("left out: 1 files of the store privacy\n", privacy=PRIVACY,
+                       blocklist='{ [false] = {}, ["cy@b.test"] = true }')[0][0]
     assert blocked.tag == "{urn:xmpp:blocking}blocklist" and [i.get("jid") for i in blocked] == ["cy@b.test"]
 
 
@@ -98,6 +99,18 @@ def test_settings_and_affiliations_of_a_node(prosody):
     assert fields(document) == {"access_model": ["whitelist"], "max_items": ["20"], "deliver_payloads": ["0"]}
     assert [a.attrib for a in document.find(".//{*}affiliations[@node='diary']")] == [
         {"jid": "bo@b.test", "affiliation": "member"}]
+
+
+def test_files_that_were_not_read_are_counted(prosody, tmp_path):
+    for name in ("a%2etest/vcard/gone.dat", "a%2etest/cloud_notify/ann.dat", "a%2etest/cloud_notify/bo.dat",
+                 "a%2etest/pep_x/ann.list", "a%2etest/pep_x/ann.lidx", "a%2etest/pep_y/ann.list",
+                 "a%2etest/motd.dat", "share%2ea%2etest/http_file_share/1.bin", "prosody.sqlite",
+                 "prosody.pid"):
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text("return {};")
+    prosody("".join("left out: %s\n" % what for what in (
+        "2 files of the store cloud_notify", "1 files of the store motd", "2 files of the store pep_*",
+        "1 files of the store vcard", "1 databases prosody.sqlite", "1 files of the store http_file_share")))
 
 
 def test_a_room_with_many_members(prosody):

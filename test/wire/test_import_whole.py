@@ -117,6 +117,26 @@ def test_people_of_a_node_in_the_database_of_ejabberd(database, server, connect)
     check_diary(connect, server)
 
 
+def test_rows_that_were_not_read_are_counted(database, server):  # noqa: F811
+    mongooseim(database, """
+        CREATE TABLE last (username text);
+        CREATE TABLE inbox (luser text);
+        CREATE TABLE muc_registered (nick text);
+        CREATE TABLE vcard_search (username text);
+        INSERT INTO last VALUES ('juliet');
+        INSERT INTO inbox VALUES ('juliet'), ('romeo');
+        INSERT INTO vcard_search VALUES ('juliet');
+        INSERT INTO pubsub_nodes (nidx, p_key, name, options) VALUES (1, 'pubsub.DOMAIN', 'news', '{}'),
+          (2, 'juliet@DOMAIN', 'diary', '{}');
+        INSERT INTO pubsub_items (nidx, itemid, payload) VALUES (1, 'a', 'PAYLOAD'), (1, 'b', 'PAYLOAD'),
+          (2, 'a', 'PAYLOAD');""")
+    assert sorted(server.ctl("import", database.address()).stderr.splitlines()) == [
+        "left out: 1 rows of the table last",
+        "left out: 1 rows of the table pubsub_nodes that are of a pubsub service",
+        "left out: 2 rows of the table inbox",
+        "left out: 2 rows of the table pubsub_items that are of a pubsub service"]
+
+
 def test_a_node_of_mongooseim_without_a_limit(database, server, connect):  # noqa: F811
     mongooseim(database, """
         CREATE TABLE pubsub_subscription (service_domain text, service_user text, node_id text,

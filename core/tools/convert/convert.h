@@ -39,6 +39,7 @@ void put_affiliation(const char *node, const char *jid, const char *affiliation)
 void put_subscription(const char *node, const char *jid, const char *state, const char *subid);
 /* Told at the end, on standard error: so many things were left out. */
 void out_left(const char *why);
+void out_left_many(unsigned long n, const char *why);
 /* Whether it can be the name of an element or an attribute. */
 bool name_ok(const char *z);
 _Noreturn void fail(const char *fmt, ...) __attribute__((format(printf, 1, 2)));

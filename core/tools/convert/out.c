@@ -166,17 +166,24 @@ void put_subscription(const char *node, const char *jid, const char *state, cons
 
 static struct reason { struct reason *next; char *why; unsigned long n; } *reasons;
 
-void out_left(const char *why)
+void out_left_many(unsigned long n, const char *why)
 {
 	struct reason **r = &reasons;
 
+	if (n == 0)
+		return;
 	while (*r != NULL && strcmp((*r)->why, why) != 0)
 		r = &(*r)->next;
 	if (*r == NULL) {
 		*r = mk_alloc(sizeof **r);
 		(*r)->why = mk_strdup(why);
 	}
-	(*r)->n++;
+	(*r)->n += n;
+}
+
+void out_left(const char *why)
+{
+	out_left_many(1, why);
 }
 
 void out_end(void)

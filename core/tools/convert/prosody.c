@@ -8,6 +8,7 @@
 
 #include <ctype.h>
 #include <dirent.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,6 +16,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/map.h"
 #include "base/ban.h"
 
 #define NS_MAM     "urn:xmpp:mam:2"
@@ -55,6 +57,72 @@ static const char *encoded(struct mk_arena *a, const char *name)
 
 /* ---- files ---------------------------------------------------------------------------------------- */
 
+/* How many files of a store of this domain were read. The others are told as left out. */
+struct store { struct mk_map_item item; unsigned long read; char name[]; };
+static struct mk_map stores;
+
+static void note_read(const char *name)
+{
+	struct store *s = (struct store *)mk_map_get(&stores, mk_strz(name));
+
+	if (s == NULL) {
+		s = mk_alloc(sizeof *s + strlen(name) + 1);
+		memcpy(s->name, name, strlen(name));
+		mk_map_add(&stores, &s->item, mk_strz(s->name));
+	}
+	s->read++;
+}
+
+/* A file that ends in .lidx is the index of a list. */
+static int is_data(const struct dirent *d)
+{
+	const char *ending = strrchr(d->d_name, '.');
+
+	return d->d_name[0] != '.' && !mk_streq(ending, ".lidx");
+}
+
+/* A store of the domain itself is one file. */
+static unsigned long count_files(const char *path)
+{
+	DIR *dir = opendir(path);
+	unsigned long n = dir == NULL;
+
+	for (const struct dirent *d; dir != NULL && (d = readdir(dir)) != NULL; )
+		n += (unsigned long)is_data(d);
+	if (dir != NULL)
+		closedir(dir);
+	return n;
+}
+
+static void tell_unread(struct mk_arena *a)
+{
+	struct dirent **found;
+	int n = scandir(folder, &found, is_data, alphasort);
+
+	if (n < 0 && errno != ENOTDIR)
+		out_left("folders that can't be read");
+	for (int k = 0; k < n; k++) {
+		const char *name = found[k]->d_name;
+		struct store *s = (struct store *)mk_map_get(&stores, mk_strz(name));
+		unsigned long all = count_files(mk_arena_printf(a, "%s/%s", folder, name));
+		unsigned long read = s != NULL ? s->read : 0;
+
+		/* Each node is a store. */
+		name = strncmp(name, "pep_", 4) == 0 ? "pep_*" : strncmp(name, "pubsub_", 7) == 0 ? "pubsub_*"
+			: mk_arena_strndup(a, name, strcspn(name, "."));
+		out_left_many(all > read ? all - read : 0, mk_arena_printf(a, "files of the store %s", name));
+		free(found[k]);
+	}
+	if (n >= 0)
+		free(found);
+	for (struct mk_map_node *s = mk_map_next(&stores, NULL), *next; s != NULL; s = next) {
+		next = mk_map_next(&stores, s);
+		mk_free(s);
+	}
+	mk_map_fini(&stores);
+	stores = (struct mk_map){ 0 };
+}
+
 /* Calls fn for each value of the user's file in a store; how many. */
 static unsigned each_value(const char *store, const char *ending,
 	void (*fn)(struct mk_arena *a, const struct lua *v, void *arg), void *arg)
@@ -66,6 +134,8 @@ static unsigned each_value(const char *store, const char *ending,
 
 	mk_buf_printf(&path, "%s/%s/%s.%s", folder, store, user, ending);
 	int fd = open(mk_buf_z(&path), O_RDONLY | O_CLOEXEC);
+	if (fd >= 0)
+		note_read(store);
 	if (fd >= 0 && fstat(fd, &st) == 0 && st.st_size > 0) {
 		char *all = mmap(NULL, (size_t)st.st_size, PROT_READ, MAP_PRIVATE, fd, 0);
 		const char *p = all, *end = all + st.st_size;
@@ -556,7 +626,7 @@ static int each_user(const char *store, void (*fn)(struct mk_arena *a, const cha
 	return n;
 }
 
-static int is_domain(const struct dirent *d) { return d->d_name[0] != '.' && d->d_name[0] != '_'; }
+static int is_domain(const struct dirent *d) { return d->d_name[0] != '.'; }
 
 bool convert_prosody(const char *data)
 {
@@ -570,7 +640,9 @@ bool convert_prosody(const char *data)
 		folder = mk_arena_printf(a, "%s/%s", data, found[k]->d_name);
 		if (each_user(store, NULL) < 0)
 			store = "roster";
-		bool has_users = each_user(store, NULL) > 0, has_rooms = each_user("config", NULL) > 0;
+		bool is_global = found[k]->d_name[0] == '_';
+		bool has_users = !is_global && each_user(store, NULL) > 0;
+		bool has_rooms = !is_global && each_user("config", NULL) > 0;
 		any = any || has_users || has_rooms;
 		if (has_users || has_rooms)
 			out_host(decoded(a, found[k]->d_name, strlen(found[k]->d_name)));
@@ -578,6 +650,9 @@ bool convert_prosody(const char *data)
 			each_user(store, add_user);
 		if (has_rooms)
 			each_user("config", add_rooms);
+		tell_unread(a);
+		if (strcmp(found[k]->d_name, "prosody.sqlite") == 0)
+			out_left("databases prosody.sqlite");
 		mk_arena_free(&a);
 		free(found[k]);
 	}

@@ -49,6 +49,7 @@ void rows_next(struct rows *r)
 		fclose(r->from);
 		free(r->line);
 		r->line = NULL;
+		r->cap = 0;
 		if (waitpid(r->pid, &status, 0) < 0 || status != 0)
 			fail("%s", r->error);
 	}

@@ -18,16 +18,18 @@ struct dialect {
 	const char *joined;            /* of many rows, with bytes 1 between    */
 	const char *list;              /* the same as what a list has           */
 	const char *hex, *nothing, *schema;
+	const char *quoted;            /* the name of a table                   */
 };
 static const struct dialect pgsql = {
 	.ordered = "(%s) COLLATE \"C\"", .local = "split_part(%s, '@', 1)", .host = "split_part(%s, '@', 2)",
 	.joined = "string_agg(%s, chr(1))", .list = "string_agg(%s, ',')", .hex = "encode(%s, 'hex')",
-	.nothing = "''::text", .schema = "ANY (current_schemas(false))",
+	.nothing = "''::text", .schema = "ANY (current_schemas(false))", .quoted = "\"%s\"",
 };
 static const struct dialect mysql = {
 	.ordered = "CONVERT(%s USING utf8mb4) COLLATE utf8mb4_bin", .local = "SUBSTRING_INDEX(%s, '@', 1)",
 	.host = "SUBSTRING_INDEX(%s, '@', -1)", .joined = "GROUP_CONCAT(%s SEPARATOR '\x01')",
 	.list = "GROUP_CONCAT(%s SEPARATOR ',')", .hex = "HEX(%s)", .nothing = "''", .schema = "DATABASE()",
+	.quoted = "`%s`",
 };
 
 static const struct dialect *sql;
@@ -37,6 +39,8 @@ static struct mk_arena *forever;
 static const char *columns;            /* "TABLE.COLUMN" in lines               */
 static const char *server;             /* the column with the domain, or NULL   */
 static const char *host_of_x;          /* that of the table x in a query        */
+static struct mk_buf asked;            /* the queries for rows so far, a blank behind each */
+static struct mk_buf picked;           /* queries that count what those with WHERE pass over */
 
 /* An expression as a format of the dialect has it. */
 static const char *as(const char *format, const char *expression)
@@ -126,10 +130,28 @@ static bool has(const char *column)
 	return false;
 }
 
+/* Whether `picked` counts the first table of `from` already. */
+static bool is_picked(const char *from)
+{
+	return strstr(mk_buf_z(&picked), mk_arena_printf(forever, "'%.*s ", (int)strcspn(from, " "), from))
+		!= NULL;
+}
+
 /* values of what `from` names, in the order of host and user, and then of order (or NULL). */
 static void rows_from(struct rows *r, const char *host, const char *user, const char *values,
 	const char *from, const char *order)
 {
+	const char *where = strstr(from, " WHERE ");
+
+	mk_buf_addz(&asked, values);
+	MK_BUF_LIT(&asked, " FROM ");
+	mk_buf_addz(&asked, from);
+	mk_buf_addc(&asked, ' ');
+	/* Nodes are the only rows that are picked, with the others left unread. */
+	if (where != NULL && strncmp(from, "pubsub_", 7) == 0 && !is_picked(from))
+		mk_buf_printf(&picked, " UNION ALL SELECT '', '%.*s that are of a pubsub service', count(*) "
+			"FROM %.*s WHERE NOT (%s)", (int)strcspn(from, " "), from, (int)(where - from), from,
+			where + strlen(" WHERE "));
 	query(r, mk_arena_printf(forever, "SELECT %s, %s, %s FROM %s ORDER BY %s, %s%s%s", host, user, values,
 		from, as(sql->ordered, host), as(sql->ordered, user), order != NULL ? ", " : "",
 		order != NULL ? order : ""));
@@ -324,6 +346,44 @@ static void open_common(void)
 			"privacy_list x JOIN privacy_list_data d ON d.id = x.id", "x.name, d.ord");
 }
 
+/* ---- what was not read ------------------------------------------------------------------------- */
+
+static bool is_unread(const char *table)
+{
+	/* Indexes, copies and caches: nothing is lost without them. */
+	static const char *const derived[] = { "vcard_search", "roster_version", "pubsub_last_item",
+		"pubsub_node_owner", "caps_features" };
+
+	for (size_t k = 0; k < sizeof derived / sizeof *derived; k++)
+		if (strcmp(table, derived[k]) == 0)
+			return false;
+	return strstr(mk_buf_z(&asked), mk_arena_printf(forever, "FROM %s ", table)) == NULL &&
+		strstr(mk_buf_z(&asked), mk_arena_printf(forever, "JOIN %s ", table)) == NULL;
+}
+
+static void tell_unread(void)
+{
+	struct mk_buf counts = { 0 };
+	struct rows r = { 0 };
+
+	mk_buf_printf(&counts, "SELECT '', '', 0%s", mk_buf_z(&picked));
+	query(&r, mk_arena_printf(forever, "SELECT DISTINCT '', '', table_name "
+		"FROM information_schema.tables WHERE table_type = 'BASE TABLE' AND table_schema = %s",
+		sql->schema));
+	for (; !r.is_over; rows_next(&r))
+		if (!name_ok(r.col[2]))
+			out_left("tables with unusual names");
+		else if (is_unread(r.col[2]))
+			mk_buf_printf(&counts, " UNION ALL SELECT '', '%s', count(*) FROM %s", r.col[2],
+				as(sql->quoted, r.col[2]));
+	for (query(&r, mk_buf_z(&counts)); !r.is_over; rows_next(&r))
+		out_left_many(strtoul(r.col[2], NULL, 10),
+			mk_arena_printf(forever, "rows of the table %s", r.col[1]));
+	mk_buf_free(&counts);
+	mk_buf_free(&picked);
+	mk_buf_free(&asked);
+}
+
 void convert_sql(const char *uri, const char *domain)
 {
 	forever = mk_arena_new();
@@ -350,5 +410,6 @@ void convert_sql(const char *uri, const char *domain)
 		open_ejabberd();
 	open_common();
 	tables_convert();
+	tell_unread();
 	mk_arena_free(&forever);
 }
