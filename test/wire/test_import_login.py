@@ -5,7 +5,8 @@ import sys
 
 import pytest
 
-from mk import NS, Account, AuthFailed, child
+from mk import NS, Account, AuthFailed, child, database
+from mk.nodes import Nodes
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from test_portable import HEAD, scram  # noqa: E402
@@ -67,6 +68,22 @@ def test_accounts_without_a_common_hash_use_plain(make_server, connect, offer, t
     assert offer(server) == set()
     for account in ANN, BO:
         connect(account, server=server, mechanism="PLAIN")
+
+
+def test_all_nodes_offer_the_same(offer, tmp_path):
+    db = database.of(database.KIND)
+    nodes = Nodes(2, {}, db=db)
+    try:
+        nodes.start().agree()
+        a, b = nodes.servers
+        bring(a, tmp_path / "a.xml", ann="sha1")
+        assert offer(b) == {"SHA-1"}
+        b.ctl("account", "password", ANN.jid, "secret")
+        without_keys(b)
+        assert offer(a) == ALL
+    finally:
+        nodes.close()
+        db.close()
 
 
 def test_keys_are_added_and_the_offer_returns(make_server, connect, offer, tmp_path):
