@@ -113,6 +113,22 @@ def test_files_that_were_not_read_are_counted(prosody, tmp_path):
         "1 files of the store vcard", "1 databases prosody.sqlite", "1 files of the store http_file_share")))
 
 
+def test_a_destroyed_room_does_not_come_back(prosody):
+    document = prosody("left out: 1 rooms that were destroyed\n",
+                       config='{ _jid = "ann@a.test", _data = { persistent = true, destroyed = true } }')
+    assert document.find(".//{*}room") is None
+
+
+def test_attributes_of_a_payload(prosody, tmp_path):
+    """The store puts its own time on each element."""
+    (tmp_path / "a%2etest" / "pep_diary").mkdir(parents=True)
+    (tmp_path / "a%2etest" / "pep_diary" / "ann.list").write_text(
+        'item({ name = "entry", key = "1", when = 1700000000, attr = { xmlns = "urn:x", mood = "good", '
+        'stamp = "2023-11-14T22:13:20Z", stamp_legacy = "20231114T22:13:20", ["urn:y\\001a"] = "b" } });')
+    document = prosody("left out: 1 attributes with a namespace\n", pep="{ diary = {} }")
+    assert document.find(".//{urn:x}entry").attrib == {"mood": "good"}
+
+
 def test_a_room_with_many_members(prosody):
     members = ["m%d@b.test" % k for k in range(1500)]
     document = prosody(accounts=None, config='''{ _jid = "ann@a.test", %s,

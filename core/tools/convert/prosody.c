@@ -183,6 +183,8 @@ static struct mk_elem *elem_of(struct mk_arena *a, const struct lua *t, struct m
 		    strcmp(x->key.text, "xmlns") != 0 &&
 		    (name_ok(x->key.text) || strcmp(x->key.text, "xml:lang") == 0))
 			mk_elem_set(e, x->key.text, x->value.text);
+		else if (x->key.type == LUA_TEXT && strchr(x->key.text, '\1') != NULL)
+			out_left("attributes with a namespace");
 	for (const struct lua_entry *x = t->first; x != NULL; x = x->next) {
 		if (x->key.type != LUA_NUMBER)
 			continue;
@@ -191,6 +193,20 @@ static struct mk_elem *elem_of(struct mk_arena *a, const struct lua *t, struct m
 		else if (x->value.type == LUA_TEXT)
 			mk_elem_text_add(e, (struct mk_str){ x->value.text, x->value.n });
 	}
+	return e;
+}
+
+/* An entry of a list, without the times that the store has put on it. */
+static struct mk_elem *entry_of(struct mk_arena *a, const struct lua *t, const char *xmlns)
+{
+	struct mk_elem *e = elem_of(a, t, NULL, xmlns);
+
+	if (e == NULL) {
+		out_left("stored elements that are no XML");
+		return NULL;
+	}
+	mk_elem_set(e, "stamp", NULL);
+	mk_elem_set(e, "stamp_legacy", NULL);
 	return e;
 }
 
@@ -379,15 +395,13 @@ static void open_once(struct mk_arena *a, bool *is_open, const char *name, const
 
 static void add_offline(struct mk_arena *a, const struct lua *t, void *arg)
 {
-	struct mk_elem *e = elem_of(a, t, NULL, "jabber:client");
+	struct mk_elem *e = entry_of(a, t, "jabber:client");
 	int64_t there;
 
 	if (e == NULL)
 		return;
 	if (when_of(t) != 0 && mk_delay_find(e, MK_STR_NONE, &there) < 0)
 		mk_delay_add(e, MK_STR_NONE, when_of(t));
-	mk_elem_set(e, "stamp", NULL);
-	mk_elem_set(e, "stamp_legacy", NULL);
 	open_once(a, arg, "offline-messages", NS_PIE);
 	mk_portable_put(out, e);
 }
@@ -395,7 +409,7 @@ static void add_offline(struct mk_arena *a, const struct lua *t, void *arg)
 static void add_archived(struct mk_arena *a, const struct lua *t, void *arg)
 {
 	/* It has no namespace where it stands as what a client sent. */
-	struct mk_elem *message = elem_of(a, t, NULL, "jabber:client");
+	struct mk_elem *message = entry_of(a, t, "jabber:client");
 
 	if (message == NULL)
 		return;
@@ -477,7 +491,7 @@ static void add_config(struct mk_arena *a, const char *node, const struct lua *t
 
 static void add_item(struct mk_arena *a, const struct lua *t, void *arg)
 {
-	struct mk_elem *item = mk_elem_new(a, "item", NS_PUBSUB), *payload = elem_of(a, t, NULL, "");
+	struct mk_elem *item = mk_elem_new(a, "item", NS_PUBSUB), *payload = entry_of(a, t, "");
 
 	(void)arg;
 	mk_elem_set(item, "id", lua_text(t, "key"));
@@ -528,7 +542,7 @@ static void add_person(const struct lua *table, const char *jid, const char *aff
 
 static void add_said(struct mk_arena *a, const struct lua *t, void *arg)
 {
-	struct mk_elem *e = elem_of(a, t, NULL, "jabber:client");
+	struct mk_elem *e = entry_of(a, t, "jabber:client");
 
 	(void)arg;
 	/* It may have presences, too. */
@@ -540,9 +554,14 @@ static void add_room(struct mk_arena *a, const struct lua *t, void *arg)
 {
 	const struct lua *data = lua_get(t, "_data"), *older = lua_get(t, "_affiliations");
 	const struct lua *persistent = lua_get(data, "persistent"), *time = lua_get(data, "subject_time");
+	const struct lua *destroyed = lua_get(data, "destroyed");
 	const char *jid = lua_text(t, "_jid") != NULL ? lua_text(t, "_jid") : lua_text(t, "jid"), *from;
 
 	(void)arg;
+	if (destroyed != NULL && destroyed->type == LUA_TRUE) {
+		out_left("rooms that were destroyed");
+		return;
+	}
 	if (jid == NULL || persistent == NULL || persistent->type != LUA_TRUE) {
 		out_left("rooms that end with their last occupant");
 		return;
