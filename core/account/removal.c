@@ -117,7 +117,14 @@ static bool add_type_of(struct mk_domain *d, void *arg)
 	return true;
 }
 
-static int notify_type(const struct mk_host_type *t, struct mk_store *st, const struct mk_jid *user)
+struct call {
+	const char *service;
+	int (*fn)(struct mk_inst *i, const void *fns, struct mk_store *st, const void *arg);
+	struct mk_store *st;
+	const void *arg;
+};
+
+static int call_type(const struct mk_host_type *t, const struct call *c)
 {
 	const struct mk_dispatch *d = t != NULL ? mk_dispatch(t) : NULL;
 	int result = 0;
@@ -125,24 +132,19 @@ static int notify_type(const struct mk_host_type *t, struct mk_store *st, const 
 	for (uint32_t k = 0; d != NULL && k < d->service_count; k++) {
 		const struct mk_reg_service *offer = d->services[k].r;
 		struct mk_inst *i = d->services[k].inst;
-		int r;
 
 		/* Each host type also lists the global instances. */
-		if (i->type != t || offer->version != 1 || !mk_streq(offer->name, MK_REMOVAL) ||
+		if (i->type != t || offer->version != 1 || !mk_streq(offer->name, c->service) ||
 		    !mk_inst_enter(i))
 			continue;
-		r = ((const struct mk_removal_svc *)offer->fns)->removed(i, st, user);
-		if (r < 0) {
-			mk_log(i, MK_WARN, "data of a removed account is left; remove the account again",
-				"user=%s reason=%s", mk_jid_full(user), mk_strerror(-r));
+		if (c->fn(i, offer->fns, c->st, c->arg) < 0)
 			result = -MK_EIO;
-		}
 		mk_inst_leave(i);
 	}
 	return result;
 }
 
-int mk_removal_notify(struct mk_store *st, const struct mk_jid *user)
+static int call_all(const struct call *c)
 {
 	struct types all = { 0 };
 	int result = 0;
@@ -150,10 +152,35 @@ int mk_removal_notify(struct mk_store *st, const struct mk_jid *user)
 	add_type(&all, mk_global_type);
 	mk_domain_each(add_type_of, &all);
 	for (size_t k = 0; k < all.n; k++)
-		if (notify_type(all.v[k], st, user) < 0)
+		if (call_type(all.v[k], c) < 0)
 			result = -MK_EIO;
 	mk_free(all.v);
 	return result;
+}
+
+static int call_removed(struct mk_inst *i, const void *fns, struct mk_store *st, const void *user)
+{
+	int r = ((const struct mk_removal_svc *)fns)->removed(i, st, user);
+
+	if (r < 0)
+		mk_log(i, MK_WARN, "data of a removed account is left; remove the account again",
+			"user=%s reason=%s", mk_jid_full(user), mk_strerror(-r));
+	return r;
+}
+
+int mk_removal_notify(struct mk_store *st, const struct mk_jid *user)
+{
+	return call_all(&(struct call){ MK_REMOVAL, call_removed, st, user });
+}
+
+static int call_missed(struct mk_inst *i, const void *fns, struct mk_store *st, const void *names)
+{
+	return ((const struct mk_removal_missed_svc *)fns)->missed(i, st, names);
+}
+
+int mk_removal_missed(struct mk_store *st, const struct mk_map *names)
+{
+	return call_all(&(struct call){ MK_REMOVAL_MISSED, call_missed, st, names });
 }
 
 struct ended { struct mk_store *st; const struct mk_jid *user; };

@@ -8,6 +8,7 @@
 
 #include <meerkat/map.h>
 #include <meerkat/move.h>
+#include <meerkat/removal.h>
 
 #include "codec.h"
 #include "directory.h"
@@ -40,21 +41,27 @@ static void count(const struct replacing *x, struct tally *t, const struct mk_ji
 			mk_jid_full(user), t->outcome);
 }
 
-static int on_removal(void *replacing, struct mk_store *st, const struct mk_jid *user)
+static int note_removal(void *replacing, struct mk_store *st, const struct mk_jid *user)
 {
 	struct replacing *x = replacing;
 	struct mk_str name = mk_jid_bare(user);
 	struct removed *entry;
-	int r;
 
+	(void)st;
 	if (mk_map_get(&x->removed_names, name) == NULL) {
 		entry = mk_arena_alloc(x->arena, sizeof *entry + name.n);
 		memcpy(entry->name, name.p, name.n);
 		mk_map_add(&x->removed_names, &entry->item, (struct mk_str){ entry->name, name.n });
 		count(x, &x->removed, user);
 	}
-	if (x->is_trial)
-		return 0;
+	return 0;
+}
+
+static int repeat_removal(void *replacing, struct mk_store *st, const struct mk_jid *user)
+{
+	int r;
+
+	note_removal(replacing, st, user);
 	if (directory_home(user) != region_self())
 		return move_erase_stale(st, user);
 	r = mk_account_exists(st, user) != MK_AUTH_UNKNOWN ? mk_account_remove(st, user) : 0;
@@ -122,7 +129,13 @@ static int catch_up(struct mk_cmd *c, struct mk_store *st, struct replacing *x)
 		if ((others >> k & 1) && (r = domains_pull(st, k)) < 0)
 			failed_at(c, r, k, "its changes of domains can't be repeated here");
 	for (region_id k = 1; r == 0 && k <= REGION_MAX; k++)
-		if ((others >> k & 1) && (r = removal_catch_up(st, k, x->is_trial, on_removal, x)) < 0)
+		if ((others >> k & 1) && (r = removal_catch_up(st, k, true, note_removal, x)) < 0)
+			failed_at(c, r, k, "its removals of accounts can't be read");
+	/* First, because a removal that has been repeated is not found again. */
+	if (r == 0 && !x->is_trial && x->removed.n != 0 && (r = mk_removal_missed(st, &x->removed_names)) < 0)
+		failed_at(c, r, self, "its storage fails");
+	for (region_id k = 1; r == 0 && !x->is_trial && k <= REGION_MAX; k++)
+		if ((others >> k & 1) && (r = removal_catch_up(st, k, false, repeat_removal, x)) < 0)
 			failed_at(c, r, k, "its removals of accounts can't be repeated here");
 	if (r == 0 && (r = mk_move_each_account(st, on_account, x)) < 0)
 		failed_at(c, r, self, "its storage fails");

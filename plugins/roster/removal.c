@@ -8,7 +8,9 @@
  */
 #include "roster.h"
 
+#include <meerkat/map.h>
 #include <meerkat/region.h>
+#include <meerkat/removal.h>
 #include <meerkat/svc/blocking.h>
 
 struct removal {
@@ -89,11 +91,45 @@ static void tell_contact(const struct mk_roster_item *item, void *arg)
 	mk_jid_unref(&contact);
 }
 
-void roster_account_removed(struct mk_inst *i, const struct mk_ev_account *ev, struct mk_store *st)
+static void on_removed(struct mk_inst *i, const struct mk_ev_account *ev, struct mk_store *st)
 {
 	struct removal r = { i, st, ev->jid, 0 };
 
 	if (roster_items(i, st, ev->jid, UINT32_MAX, tell_contact, &r) < 0 || r.err < 0)
 		mk_log(i, MK_WARN, "contacts of a removed account could not be told", "user=%s",
 			mk_jid_full(ev->jid));
+}
+
+/* ---- after a restore, which has undone the stanzas of other regions ------------------------------ */
+
+struct missed { struct mk_inst *inst; const struct mk_map *names; };
+
+static int cancel_if_removed(void *missed, struct mk_store *st, const struct mk_row *row)
+{
+	const struct missed *m = missed;
+	const struct mk_str domain = mk_value_str(&row->v[0]), local = mk_value_str(&row->v[1]),
+		name = mk_value_str(&row->v[2]);
+	struct mk_jid *user = NULL, *contact = NULL;
+	int r = 0;
+
+	if (mk_map_get(m->names, name) != NULL && mk_jid_make(local, domain, MK_STR_NONE, &user) == 0 &&
+	    mk_streq(mk_domain_type(user), mk_inst_type(m->inst)) && mk_jid_parse(name, &contact) == 0)
+		r = roster_change(m->inst, st, user, contact, cancel, NULL, NULL);
+	mk_jid_unref(&user);
+	mk_jid_unref(&contact);
+	return r < 0 && r != -MK_EPERM ? r : 0;
+}
+
+/* No index leads to the rosters that name an account. */
+static int on_missed(struct mk_inst *i, struct mk_store *st, const struct mk_map *names)
+{
+	return mk_removal_each_row(st, &roster_table, cancel_if_removed, &(struct missed){ i, names });
+}
+
+int roster_removal_start(struct mk_inst *i)
+{
+	static const struct mk_removal_missed_svc missed = { sizeof missed, on_missed };
+	int r = mk_service_offer(i, MK_REMOVAL_MISSED, 1, &missed);
+
+	return r < 0 ? r : mk_on_account_removed_stored(i, MK_PRIO_ROUTE, on_removed);
 }

@@ -435,7 +435,7 @@ static int start(struct mk_inst *i)
 	if (r >= 0)
 		r = mk_on_stanza_deliver(i, MK_PRIO_GUARD + 3, MK_M_IQ, guard);
 	if (r >= 0)
-		r = mk_on_account_removed_stored(i, MK_PRIO_ROUTE, roster_account_removed);
+		r = roster_removal_start(i);
 	return r;
 }
 

@@ -144,7 +144,7 @@ int roster_far_start(struct mk_inst *i);
 
 /* ---- removal.c ------------------------------------------------------------------ */
 
-void roster_account_removed(struct mk_inst *i, const struct mk_ev_account *ev, struct mk_store *st);
+int roster_removal_start(struct mk_inst *i);
 
 /* ---- renew.c -------------------------------------------------------------------- */
 

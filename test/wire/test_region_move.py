@@ -516,7 +516,9 @@ def test_a_lost_region_is_replaced_from_its_backup(login, tmp_path, lost, other)
         room = own_room(old, login(peer, guest))
         w = login(peer, writer)
         w.message(stays.jid, "before")
-        assert next_body(login(old, stays)) == "before"
+        s = login(old, stays)
+        assert next_body(s) == "before"
+        subscribe(login(peer, guest), s)
         old.ctl("backup", tmp_path / "backup")
 
         move(old, leaves, other)
@@ -547,6 +549,7 @@ def test_a_lost_region_is_replaced_from_its_backup(login, tmp_path, lost, other)
         assert domains(new) == {"late.test": True} and home(new, elsewhere) == "asia"
         s = login(new, stays)
         s.until(lambda e: text(e, "body") == "meanwhile", WAIT)
+        assert s.roster()[guest.jid].get("subscription") == "none"
         s.message(writer.jid, "back")
         assert next_body(w) == "back"
         assert [body for _, body in archive(s)] == ["before", "meanwhile", "back"]

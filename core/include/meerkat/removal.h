@@ -33,6 +33,19 @@ struct mk_removal_end_svc {
 	void (*ended)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user);
 };
 
+/* Since 1.64, version 1. For a plugin that learns of the removals in other regions by stanzas, whose effect a
+ * restore undoes. */
+#define MK_REMOVAL_MISSED "account-removal-missed"
+struct mk_map;
+struct mk_removal_missed_svc {
+	uint32_t size;
+	/* In a job, for each instance. The keys of names are the bare addresses of the removed accounts.
+	 * Returns 0, or an error, after which it is called again. */
+	int (*missed)(struct mk_inst *i, struct mk_store *st, const struct mk_map *names);
+};
+/* Calls that service of all instances. 0, or -MK_EIO. */
+MK_API int mk_removal_missed(struct mk_store *st, const struct mk_map *names);
+
 /* Since 1.64, in jobs. Whether a removal of the account is under way, or was interrupted: 1, 0 or
  * -MK_EAGAIN. */
 MK_API int mk_removal_is_unfinished(struct mk_store *st, const struct mk_jid *user);
