@@ -455,8 +455,10 @@ class Model:
         need(self.accounts[name].exists and self.database_up)
         # Another server learns of a removal by presence stanzas, which a block would stop.
         need(not any(self.are_apart(name, a) and self.either_blocks(name, a) for a in ACCOUNTS))
-        # Another region also cancels the requests that the account's block list has dropped.
-        need(not (self.regions and any(HOMES[a] != HOMES[name] and self.blocks(name, a) for a in ACCOUNTS)))
+        # With regions, whoever has a block list may also lose a pre-approval or a request that was dropped.
+        for other, account in self.accounts.items() if self.regions else ():
+            theirs = account.roster[name]
+            need(not theirs.approved and theirs.asked == self.accounts[name].roster[other].pending)
         self._end_sessions(name)
         for other, mine in self.accounts[name].roster.items():
             theirs = self.accounts[other].roster[name]
