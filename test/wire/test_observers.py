@@ -273,7 +273,7 @@ def test_a_blocked_room_or_occupant_does_not_reach_an_absent_member(w, blocked):
     room = room_of(w, carl, dora)
     block(carl, room.jid + blocked)
     room.said(w.muc.owner, "rude")
-    assert inbox.words(dora) == ["rude"]
+    inbox.until(lambda: inbox.words(dora) == ["rude"])
     assert w.observed(carl) == everywhere()
 
 
