@@ -75,8 +75,9 @@ def front():
                  "proxy_protocol": True} for port, (kind, tls) in PROXIED.items()]
             s.ports[5280] = s.add_http(routes=["health", "ready", "metrics"])
         nodes.start().agree()
+        # One certificate names all domains, so the first that arrives serves them all.
         for s in nodes.servers[1:]:
-            s.wait_log("new certificate.* domain=" + s.domain, timeout=60)
+            s.wait_log('"new certificate"', timeout=60)
         ports = {port: nodes[0].new_port() for port in PROXIED}
         with open(nodes[0].path("haproxy.cfg"), "w") as f:
             f.write(configuration(nodes, ports))
