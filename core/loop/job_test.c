@@ -15,9 +15,10 @@
 #define WAIT_FOR(c)                                                           \
 	do {                                                                  \
 		mk_usec until_ = mk_now_usec() + 20000000;                    \
-		while (!(c) && mk_now_usec() < until_)                        \
+		bool is_so_;                                                  \
+		while (!(is_so_ = (c)) && mk_now_usec() < until_)             \
 			sched_yield();                                        \
-		assert_true(c);                                               \
+		assert_true(is_so_);                                          \
 	} while (0)
 
 struct work {
