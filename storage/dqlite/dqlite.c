@@ -317,11 +317,24 @@ static const struct mk_metric *const metrics[METRIC_COUNT + 1] = {
 	[METRIC_COMMIT] = METRIC(MK_HISTOGRAM, "commit_seconds", "Time until a majority has a transaction"),
 };
 
-/* Counting its memory, SQLite would take a lock for each allocation. */
+static sqlite3_mem_methods allocator;  /* SQLite's own */
+
+/* libdqlite 1.11 asks for one byte and stores a pointer in it. SQLite rounds such a size up only while it
+ * counts its memory. */
+static void *allocate_rounded_up(int bytes) { return allocator.xMalloc(allocator.xRoundup(bytes)); }
+
+/* Counting its memory, SQLite would take a lock for each allocation. It refuses both settings once it is in
+ * use; glibc's smallest block then still has room for the pointer. */
 static int load(struct mk_module *m)
 {
 	(void)m;
 	sqlite3_config(SQLITE_CONFIG_MEMSTATUS, 0);
+	if (allocator.xMalloc == NULL && sqlite3_config(SQLITE_CONFIG_GETMALLOC, &allocator) == SQLITE_OK) {
+		sqlite3_mem_methods rounding = allocator;
+
+		rounding.xMalloc = allocate_rounded_up;
+		sqlite3_config(SQLITE_CONFIG_MALLOC, &rounding);
+	}
 	return 0;
 }
 

@@ -5,6 +5,7 @@
 
 #include <ftw.h>
 #include <setjmp.h>
+#include <sqlite3.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -169,6 +170,15 @@ static void test_a_copy_without_its_member_file_is_not_taken_for_a_new_one(void 
 	assert_int_equal(open_in_folder(&again), -MK_EIO);
 }
 
+static void test_a_request_for_one_byte_has_room_for_a_pointer(void **state)
+{
+	void *p = sqlite3_realloc64(NULL, 1);
+
+	(void)state;
+	assert_true(sqlite3_msize(p) >= sizeof p);
+	sqlite3_free(p);
+}
+
 static void no_log(const char *line, size_t n) { (void)line, (void)n; }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -177,6 +187,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_a_failure_behind_rows_is_found),
+		cmocka_unit_test(test_a_request_for_one_byte_has_room_for_a_pointer),
 		TEST(test_a_commit_without_an_answer_counts_once),
 		TEST(test_appends_stop_before_other_writes_and_deletions_make_room),
 		TEST(test_a_copy_without_its_member_file_is_not_taken_for_a_new_one),
@@ -184,6 +195,8 @@ int main(void)
 
 	if (getenv("MK_TEST_LOG") == NULL)
 		mk_log_capture(no_log);
+	if (mk_plugin_entry_dqlite(MK_ABI_MAJOR)->load(NULL) < 0)
+		return 1;
 	backend = mk_plugin_entry_dqlite(MK_ABI_MAJOR)->backend;
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
