@@ -61,6 +61,13 @@ def notes(client, to="ALL", **wanted):
         assert time.monotonic() < deadline, got
 
 
+def until_noted(client, node, note):
+    """Workers hear of other nodes a little later than `cluster status` shows them."""
+    deadline = time.monotonic() + 60
+    while note not in (got := ask(client, "notes", to="HERE")[node]).split():
+        assert time.monotonic() < deadline, got
+
+
 def test_a_server_alone_is_all_nodes(make_server, connect):
     s = with_plugin(make_server(CHANGES, start=False))
     s.start()
@@ -125,8 +132,7 @@ def test_what_waits_for_a_node_has_a_limit(nodes, connect):
     while "told:for the home" not in str(ask(c, "notes", to="b")["b"]):
         assert time.monotonic() < deadline
         time.sleep(0.1)
-    while "missed:b" not in ask(c, "notes", to="HERE")["a"]:
-        assert time.monotonic() < deadline
+    until_noted(c, "a", "missed:b")
     # Nor does it know what it was not told: its caches forget all.
     while ask(c, "notes", to="b")["b"][before:].count("drop:") < 2:
         assert time.monotonic() < deadline
@@ -178,14 +184,14 @@ def test_a_node_that_goes_is_told_of(connect):
         n.start()
         n.agree()
         c = connect(n[0].account(), server=n[0])
-        assert "up:b" in ask(c, "notes")["a"]
+        until_noted(c, "a", "up:b")
         c.send("<iq type='get' id='late' to='%s'><ask xmlns='urn:test:nodes' name='late' to='b'/></iq>"
                % n[0].domain)
         n[1].kill()
         late = c.answer("late")
         assert [(r.get("node"), r.get("err")) for r in children(late[0])] == [("b", "-12")]
         until_sees(n[0], b="unreachable")
-        assert "lost:b" in ask(c, "notes")["a"]
+        until_noted(c, "a", "lost:b")
     finally:
         n.close()
 
