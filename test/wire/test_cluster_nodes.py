@@ -133,7 +133,11 @@ def test_a_copy_of_a_machine_is_refused(some):
     """A virtual machine was copied: two processes have the same name and the same data."""
     n = some(2).start()
     copy = n.add("b", certificate=n[1].config["cluster"]["certificate"])
-    shutil.copytree(n[1].path("data", "cluster"), copy.path("data", "cluster"))
+    freeze(n[1].pid)                   # as for a snapshot: a running node replaces files in that folder
+    try:
+        shutil.copytree(n[1].path("data", "cluster"), copy.path("data", "cluster"))
+    finally:
+        thaw(n[1].pid)
     copy.start()
     copy.wait_log("another process has the name of this node")
     said = copy.ctl("cluster", "status").stdout
