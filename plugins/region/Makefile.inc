@@ -42,7 +42,7 @@ plugins_region_homes_test_LDADD = $(TEST_LIBS)
 endif
 
 fuzz_programs += plugins/region/frames_fuzz
-plugins_region_frames_fuzz_SOURCES = plugins/region/codec.c plugins/region/frames.c \
+plugins_region_frames_fuzz_SOURCES = plugins/region/codec.c plugins/region/entry.c plugins/region/frames.c \
 	plugins/region/frames_fuzz.c plugins/region/membership.c
 plugins_region_frames_fuzz_CPPFLAGS = $(TEST_CPPFLAGS)
 plugins_region_frames_fuzz_CFLAGS = $(CORE_CFLAGS)

@@ -1,12 +1,13 @@
 /*
  * frames_fuzz.c - arbitrary bytes from another region, or in a token
  *
- * Each frame's body is also read as a membership and as a certificate's name. What is accepted must survive a
- * round trip.
+ * Each frame's body is also read as a membership, as a batch of stanzas and as a certificate's name. What is
+ * accepted must survive a round trip.
  */
 #include "base/assert.h"
 #include "frames.h"
 #include "membership.h"
+#include "transit.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
 
@@ -28,6 +29,23 @@ static void round_trip(struct mk_str bytes, bool (*get)(struct reader *r, struct
 	writer_free(&twice);
 	membership_free(&first);
 	membership_free(&second);
+}
+
+static void read_batch(struct mk_str bytes)
+{
+	struct reader r = reader_of(bytes);
+	struct batch_head head = batch_head_get(&r);
+	struct writer again = { 0 };
+	struct entry e;
+
+	batch_head_put(&again, &head);
+	while (!r.is_bad && entry_get(&r, &e)) {
+		mk_assert(e.key != 0 && e.time_ms >= 0 && e.xml.n <= ENTRY_BYTES_MAX);
+		entry_put(&again, &e);
+	}
+	/* Flags of later versions are not written again, so only the lengths must agree. */
+	mk_assert(r.is_bad || again.n == bytes.n);
+	writer_free(&again);
 }
 
 static void read_subject(struct mk_str bytes)
@@ -59,6 +77,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 			continue;
 		round_trip(f.body, membership_get_members, membership_put_members);
 		round_trip(f.body, membership_get, membership_put);
+		read_batch(f.body);
 	}
 	return 0;
 }
