@@ -15,6 +15,8 @@ HERE, THERE = "capulet.example", "montague.example"
 ROMEO = "romeo@" + THERE
 MUC = "http://jabber.org/protocol/muc"
 ENDINGS = pytest.mark.parametrize("command", [("upgrade",), ("plugin", "reload", "s2s")], ids=" ".join)
+# A stop waits 2/5 of server.shutdown for acknowledgements, and 1/3 for its last stanzas to leave.
+PATIENT = "30s"
 
 
 @pytest.fixture
@@ -131,6 +133,9 @@ def test_an_upgrade_that_fails(stage, later):
 def test_a_stop_waits_for_acknowledgements(stage, later, connect):
     """The journal does not send again what the other server has."""
     s, juliet, there = stage
+    s.config["server"]["shutdown"] = PATIENT
+    s.write_config()
+    s.ctl("reload")
     juliet.message(ROMEO, "0")
     c = there.accept_dialback(counts=True)
     assert bodies(c, 1) == ["0"]
@@ -146,10 +151,11 @@ def test_a_stop_waits_for_acknowledgements(stage, later, connect):
 
 def test_a_stop_keeps_what_could_not_be_sent(network, connect, later):
     """It is sent after the next start. The client and the peer hang up: a connection that is
-    still closing at the time limit of a stop is left to the kernel, which LeakSanitizer reports."""
-    s, there = network.server(HERE), network.play(THERE)
+    still closing at the time limit of a stop is left to the kernel, which LeakSanitizer reports.
+    The stop waits in vain for most of that limit, and the peer has only the last quarter."""
+    s, there = network.server(HERE, connect_timeout="1m"), network.play(THERE)
     network.know(s, THERE, there.place)
-    s.config["server"]["shutdown"] = "500ms"
+    s.config["server"]["shutdown"] = "10s"
     juliet = connect(s.start().account("juliet"), server=s, presence="")
     juliet.message(ROMEO, "0")
     silent = there.accept()
@@ -176,6 +182,7 @@ def test_a_stop_does_not_wait_for_a_server_that_is_down(network, connect):
 def test_a_stop_tells_contacts_and_occupants(network, connect, is_connected):
     """RFC 6121 4.5.2, XEP-0045 11.2. A new stream needs dialback, so the listener has to stay."""
     a, b = (network.server(d, known=False) for d in ("a.test", "b.test"))
+    a.config["server"]["shutdown"] = PATIENT
     network.start()
     romeo, juliet = (connect(s.account(), server=s, presence="") for s in (a, b))
     juliet.send("<presence type='subscribe' to='%s'/>" % romeo.bare)
