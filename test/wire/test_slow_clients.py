@@ -377,12 +377,12 @@ def test_messages_in_the_backlog_survive_a_restart(make_server, reader, connect)
 
 def test_only_a_client_that_reads_nothing_is_disconnected(make_server, reader, connect):
     """The slow one frees less of the socket's buffer in write_timeout than makes the socket writable."""
-    s = make_server({"limits": {"write_timeout": "2s"}})
+    s = make_server({"limits": {"write_timeout": "4s"}})
     slow, deaf, stranger = reader(s), reader(s), connect(s.account(), server=s)
 
     def read_a_little():
         slow.reader.feed(slow.sock.recv(16384))
-        time.sleep(0.05)
+        time.sleep(0.1)
     for c in slow, deaf:
         for _ in range(MANY):
             stranger.message(c.bare, LARGE, "headline")
