@@ -152,7 +152,7 @@ def test_a_stop_waits_for_acknowledgements(stage, later, connect):
 def test_a_stop_keeps_what_could_not_be_sent(network, connect, later):
     """It is sent after the next start. The client and the peer hang up: a connection that is
     still closing at the time limit of a stop is left to the kernel, which LeakSanitizer reports.
-    The stop waits in vain for most of that limit, and the peer has only the last quarter."""
+    The stop first waits in vain for 2/5 of that limit; the peer has the rest."""
     s, there = network.server(HERE, connect_timeout="1m"), network.play(THERE)
     network.know(s, THERE, there.place)
     s.config["server"]["shutdown"] = "10s"
