@@ -8,8 +8,8 @@ import pytest
 import mk
 from mk import certs, child, name
 from mk.client import StreamError, Timeout
-from mk.component import Component, answer, forwarded, listen
-from mk.nodes import Nodes, until_ids_are_later, until_sees
+from mk.component import Component, answer, forwarded, listen, wait_until_gone
+from mk.nodes import Nodes, until_home, until_ids_are_later, until_sees
 
 IRC, MANAGER, LATEST, TWIN = ("%s.%s" % (x, mk.server.DOMAIN) for x in ("irc", "manager", "latest", "twin"))
 MOOD = "urn:test:mood"
@@ -98,9 +98,10 @@ def test_a_component_is_reached_from_all_nodes(nodes, connect):
     """XEP-0114: it is connected to one of them."""
     people = [connect(nodes[0].account(), server=s, presence="") for s in nodes.servers]
     irc = Component(nodes[1], nodes[1].component_port, IRC).login("irc")
-    deadline = time.monotonic() + 60
-    while any(s.ctl("cluster", "where", "room@" + IRC).stdout.strip() != "b" for s in nodes.servers):
-        assert time.monotonic() < deadline
+    # A node that does not know of it yet names each address's default owner, which may be b too.
+    for s in nodes.servers:
+        for k in range(20):
+            until_home(s, "room%d@%s" % (k, IRC), "b")
     for c in people:
         found = c.iq("get", "<query xmlns='http://jabber.org/protocol/disco#items'/>",
                      to=c.account.domain)
@@ -111,6 +112,7 @@ def test_a_component_is_reached_from_all_nodes(nodes, connect):
         irc.say("room@" + IRC, c.account.jid, "back %d" % k)
         assert body(c) == "back %d" % k
     irc.kill()
+    wait_until_gone(nodes[1])
 
 
 def test_a_component_is_connected_to_one_node_only(nodes):
@@ -131,11 +133,12 @@ def test_a_component_is_connected_to_one_node_only(nodes):
     both = [on(k, TWIN).begin() for k in (0, 1)]
     for c in both:
         c.handshake("x")
-    ended = []
+    ended, accepted = [], []
     while not ended:
         for c in both:
             try:
-                c.recv(0.1)
+                c.expect("handshake", timeout=0.1)
+                accepted.append(c)
             except Timeout:
                 pass
             except StreamError as e:
@@ -143,6 +146,8 @@ def test_a_component_is_connected_to_one_node_only(nodes):
                 ended.append(c)
     assert len(ended) == 1
     both.remove(ended[0])
+    if both[0] not in accepted:
+        both[0].expect("handshake")
     with pytest.raises(Timeout):
         both[0].recv(0.5)
     both[0].kill()
