@@ -101,7 +101,8 @@ def test_a_trace_goes_on_at_the_next_node(nodes, connect, collector):
 
     def both(got):
         return [t for t in spans(got).values() if {"a", "b"} <= {x["node"] for x in t} and
-                t[0]["about"]["xmpp.stanza"] == "message"]
+                t[0]["about"]["xmpp.stanza"] == "message" and
+                {"stanza_in", "stanza_deliver"} <= {x["name"] for x in t}]
     trace, = both(collector.wait(both))
     first, = (x for x in trace if x["name"] == "stanza_in")
     there, = (x for x in trace if x["name"] == "stanza_deliver")
