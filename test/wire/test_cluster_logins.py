@@ -123,9 +123,9 @@ def test_a_node_without_peer_and_database_refuses_logins(nodes, connect):
     stays = connect(a.account(), server=a)
     set_limit(a, "2s")
     until(lambda: login(connect, a, user) == "ok" and status(a, token) == 200)
+    b.kill()                           # first: the log names only a node that is gone when refusals begin
     nodes.db.stop()
     try:
-        b.kill()
         until(lambda: REFUSES in ready(a)[1])
         assert ready(a)[0] == 503
         assert login(connect, a, user) == "temporary-auth-failure"
