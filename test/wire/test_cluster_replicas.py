@@ -162,7 +162,7 @@ def test_a_session_goes_on_as_it_was(nodes, third, phone, sm, connect):
         friend.message(c.jid, body)
     take(c, "unseen")
     c.handled -= 1
-    h = c.h()
+    h = c.h(at_least=7)                # two presences, four requests to the room, and one for carbons
 
     third.kill()
     friend.message(c.account.jid, "meanwhile")
