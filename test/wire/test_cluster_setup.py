@@ -1,5 +1,6 @@
 """Setting up a cluster as docs/cluster-setup.md describes it: tokens, the CA, certificates, backups."""
 
+import contextlib
 import os
 import pathlib
 import shutil
@@ -68,6 +69,13 @@ def until_served(servers, folder, domain=DOMAIN):
 
 def until_has_ca_key(s):
     eventually(lambda: os.path.exists(s.path("data", "cluster", "ca.key")))
+
+
+def modes(folder):
+    """Of all that is in a folder. A running node renames and deletes files there, which spoils a listing."""
+    while True:
+        with contextlib.suppress(FileNotFoundError):
+            return {path: path.lstat().st_mode for path in pathlib.Path(folder).rglob("*")}
 
 
 def grow(nodes):
@@ -209,8 +217,8 @@ def test_the_certificate_that_was_installed_last_serves_on_all_nodes(three, tmp_
     until_served(three, kept, domain)
 
     for s in three:
-        for path in pathlib.Path(s.path("data", "cluster")).rglob("*"):
-            assert path.stat().st_mode & 0o77 == 0, path
+        for path, mode in modes(s.path("data", "cluster")).items():
+            assert mode & 0o77 == 0, path
     three.meet()
 
 
