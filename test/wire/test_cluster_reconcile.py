@@ -282,7 +282,8 @@ def test_messages_of_a_light_room(healed):
 def test_clients_get_nothing_twice_and_nothing_private(healed):
     w, desk, tablet = healed, healed.sees["desk"], healed.sees["tablet"]
     for view in desk, tablet:
-        view.wait(body("stored"))
+        for words in "to all devices", "stored":
+            view.wait(body(words))
         view.got += view.client.settle(w.quiet.bare)
         assert [len(view.all(body(words))) for words in ("before", "to all devices", "stored")] == [0, 1, 1]
     assert not tablet.all(body("from the phone")) and not tablet.all(body("to the phone"))
@@ -295,6 +296,8 @@ def test_clients_get_nothing_twice_and_nothing_private(healed):
 
 def test_a_former_home_gives_no_old_item(nodes, connect):
     """Each node caches the last item while it is the home, and is not told of all later ones."""
+    nodes.meet()                       # the pause may have ended just now
+    nodes.agree()
     account = nodes[0].account()
     mood = Node(account.jid, MOOD)
     for turn, k in enumerate((0, 1, 2, 0, 2, 1)):
