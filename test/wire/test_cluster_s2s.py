@@ -8,13 +8,12 @@ import pytest
 from mk import fence, name, text
 from mk.contacts import befriend, presences, subscribe
 from mk.nodes import Nodes
-from mk.process import freeze, thaw
 
 
 @pytest.fixture
 def cluster(network):
     """cluster(known): three nodes with a.test, and a server with b.test, which connects to one of them."""
-    nodes = Nodes(3, detector=True)
+    nodes = Nodes(3)
 
     def start(known, plugins=None):
         there = network.server("b.test")
@@ -120,12 +119,9 @@ def test_people_elsewhere_hear_of_clients_whose_node_is_lost(cluster, connect):
         s.ctl("upgrade")
     until_wills(others, 2)
 
-    freeze(doomed.pid)
-    try:
+    with nodes.lost(doomed):
         until_told(juliet, "unavailable", contact, stranger)
         until_told(safe, "unavailable", stranger)
-    finally:
-        thaw(doomed.pid)
     until_told(juliet, None, contact, stranger)
     until_told(safe, None, stranger)
     until_wills(others, 2)

@@ -29,7 +29,7 @@ def nodes():
 @pytest.fixture
 def two():
     """Nodes that a test may leave in any state."""
-    n = Nodes(2, detector=True).start()
+    n = Nodes(2).start()
     n.agree()
     yield n
     n.close()
@@ -234,6 +234,7 @@ def test_a_node_is_lost_during_the_upgrade(two, connect):
     """The old program has not noticed that yet, and the new one never hears of that node."""
     at_home, far_away = devices(connect, two[0], two[1])
     _, connected = devices(connect, two[1], two[0])
+    two.set_failover_delay("0")
     freeze(two[1].pid)
     upgrade(two[0])
     two[1].kill()
