@@ -199,11 +199,20 @@ def test_what_was_acknowledged_survives_a_cut_and_crashes_on_both_sides(regions,
 
 
 def test_messages_whose_acknowledgement_was_lost_are_not_delivered_again(regions, traffic):
-    regions.delay(0.1)
     try:
         t = traffic(regions, "eu", "us")
         until(lambda: len(t.arrived) > 20)
+        # What the relay has read during the silence passes at once; the acknowledgements get the delay.
+        regions.cut("eu", "us", how="silence")
+        held = len(t.sent)
+        until(lambda: held + 20 in t.acknowledged)
+        regions.delay(15)
+        regions.heal()
+        until(lambda: held in t.arrived)
         regions.kill("us")
+        regions.cut("eu", "us")
+        regions.delay(0)
+        regions.heal()
         regions.revive("us")
         until(lambda: metric(regions["us"], "repeated_total") > 0)
         assert_exactly_once([t])
