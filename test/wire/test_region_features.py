@@ -104,6 +104,7 @@ def test_a_component_gets_the_answer_from_another_region(regions, person):
         ann.send("<iq type='result' id='%s' to='%s'/>" % (asked.get("id"), GATEWAY))
         answer = us.until(lambda e: name(e) == "iq")
         assert (answer.get("id"), answer.get("type")) == ("2.client", "result")
+    component.wait_until_gone(regions["us"])
 
 
 def test_a_placed_component_serves_all_regions_and_keeps_its_rights(regions, person):
