@@ -347,6 +347,7 @@ def test_members_who_are_not_in_the_room(s, app, romeo, connect, enter):
     romeo.iq("set", "<query xmlns='http://jabber.org/protocol/muc#admin'><item affiliation='member' "
                     "jid='%s'/></query>" % c.bare, to=room)
     romeo.message(room, "a", type_="groupchat")
+    romeo.settle(room)
     romeo.settle(c.bare)
     app.has_nothing(romeo)
     c.close()
