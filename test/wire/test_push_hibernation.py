@@ -255,9 +255,8 @@ def test_the_limits_of_time_and_of_offline_storage(phone, connect):
         room_of(romeo, c)
         sleep(c)
         romeo.message(c.bare, "a")
-        romeo.settle(c.bare)
+        got = [e for e in romeo.settle(c.bare) if e.get("type") == "unavailable"]
         romeo.message(c.bare, "b", id_="b")
-        got = []
         while len(got) < 2:
             got.append(romeo.until(lambda e: e.get("type") in ("error", "unavailable")))
         assert {(name(e), e.get("type")) for e in got} == {("message", "error"), ("presence", "unavailable")}
