@@ -42,7 +42,7 @@ struct sent {
 	uint32_t outcome;
 	char *detail;
 	int64_t retry_after_ms, gone_since_ms;
-	bool is_counted;
+	bool is_counted, is_disabled;
 };
 
 static struct sent *sent_new(const struct mk_jid *user, const char *service, const char *node)
@@ -99,8 +99,7 @@ static void count_answer(struct mk_inst *i, struct mk_store *st, void *data)
 		return;
 	mk_metric_add(i, DISABLED, 1);
 	history_note(i, x->user, x->service, x->node, x->detail, true);
-	mk_log(i, MK_INFO, "a device gets no more notifications, as its app server refuses them",
-		"user=%s service=%s reason=%s", mk_jid_full(x->user), x->service, x->detail);
+	x->is_disabled = true;
 }
 
 void devices_changed_here(struct mk_inst *i, const struct mk_jid *user)
@@ -126,6 +125,9 @@ static void has_counted(struct mk_inst *i, void *data)
 
 	if (x->is_counted)                     /* else i may be gone                */
 		devices_changed(i, x->user);
+	if (x->is_disabled)
+		mk_log(i, MK_INFO, "a device gets no more notifications, as its app server refuses them",
+			"user=%s service=%s reason=%s", mk_jid_full(x->user), x->service, x->detail);
 	sent_free(x);
 }
 
