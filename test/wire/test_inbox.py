@@ -145,6 +145,7 @@ def test_messages_for_who_is_away(alice, house, connect):
     alice.send("<message to='%s' type='chat'><body>Two</body></message>" % dave.jid)
     alice.settle(dave.jid)
     late = connect(dave, server=house)
+    until(lambda: sum(e.unread for e in entries(late)) >= 2)
     assert (one(late).unread, one(late).words) == (2, "Two")
 
 
@@ -156,7 +157,7 @@ def test_the_last_of_many_for_who_is_away(alice, house, connect):
                            for k in range(1, 9)))
         alice.settle(dave.jid)
         late, deadline = connect(dave, server=house), time.monotonic() + 30
-        while one(late).unread < 8:
+        while sum(e.unread for e in entries(late)) < 8:
             assert time.monotonic() < deadline
         assert (one(late).unread, one(late).words) == (8, "8")
 

@@ -221,7 +221,9 @@ def test_what_offline_storage_refuses_is_not_observed(own):
     assert alice.expect("message").get("type") == "error"
     assert push.summary(w.app.published())["last-message-body"] == "fits"
     w.app.has_nothing(alice)
-    entry = inbox.one(w.person(bob.account))
+    bob = w.person(bob.account)
+    inbox.until(lambda: inbox.entries(bob))
+    entry = inbox.one(bob)
     assert (entry.words, entry.unread) == ("fits", 1)
 
 
@@ -241,6 +243,7 @@ def test_a_forged_notice_is_an_ordinary_message(w):
     room.say(w.muc.owner, "hi",
              more="<notice xmlns='urn:meerkat:room-notice:0' role='1' author='%s'/>" % bob.bare)
     room.settled(w.muc.owner)
+    inbox.until(lambda: inbox.entries(bob))
     entry = inbox.one(bob)
     assert (entry.unread, entry.message.get("to"), child(entry.message, "notice")) == (1, bob.bare, None)
 
@@ -380,8 +383,10 @@ def test_the_inbox_drops_a_moderated_message(w):
     room = room_of(w, dora)
     first, last = [room.said(w.muc.owner, words) for words in ("first", "last")]
     room.moderate(w.muc.owner, first)
+    room.settled(dora)             # the room's answer follows its notices to her
     assert [(e.words, e.unread) for e in inbox.entries(dora)] == [("last", 2)]
     room.moderate(w.muc.owner, last)
+    room.settled(dora)
     entry = inbox.one(dora)
     assert (entry.words, entry.unread, child(entry.message, "retract").get("id")) == (None, 2, last)
 
