@@ -13,6 +13,7 @@ DOMAIN, OTHER = mk.server.DOMAIN, mk.server.OTHER
 MARKUP = "<img src=x onerror=alert(1)>"
 BOB = "bob@" + DOMAIN
 SECRET = "GEZDGNBVGY3TQOJQGEZDGNBVGY3TQOJQ"
+PAGE_SECRET = "MFRGGZDFMZTWQ2LKNNWG23TPOBYXE43U"      # no code counts twice, so each test has its own
 
 
 @pytest.fixture(scope="module")
@@ -22,6 +23,7 @@ def s():
         "admin": {"domain_administrators": ["anna@" + OTHER]}}}}})
     server.http = server.add_http(admin_user="root", admin_password="geheim")
     server.http_code = server.add_http(admin_user="root", admin_password="geheim", admin_code=SECRET)
+    server.page_code = server.add_http(admin_user="root", admin_password="geheim", admin_code=PAGE_SECRET)
     server.start()
     server.ctl("account", "register", BOB, "pw")
     server.ctl("account", "register", "anna@" + OTHER, "pw")
@@ -51,7 +53,7 @@ def test_codes_are_a_second_factor(s):
         refused = api.ask("GET", "/api/v1/status")
         assert refused.status == 401 and refused.get("Meerkat-Code") == "needed"
         assert api.ask("GET", "/api/v1/status", Meerkat_Code="000000").get("Meerkat-Code") is None
-        code = code_of(SECRET, time.time() - 30)
+        code = code_of(SECRET, time.time())
         first, again = (api.ask("GET", "/api/v1/status", Meerkat_Code=code) for _ in range(2))
         assert (first.status, again.status) == (200, 401)
         grant = first.get("Meerkat-Grant")
@@ -131,8 +133,10 @@ def test_a_wrong_password_is_seen_at_once_and_mended(s, console, connect):
     for title, word in ("Add an account", "one"), ("Set a password", "two"):
         console.press(title)
         console.until("document.querySelector('dialog [name=password]')")
-        console.run("document.querySelector('dialog [name=password]').value = arguments[0];"
+        console.run("document.getElementById('news').replaceChildren();"
+                    "document.querySelector('dialog [name=password]').value = arguments[0];"
                     "document.querySelector('dialog button.main, dialog form button').click()", word)
+        console.until("document.getElementById('news').textContent")            # the server has answered
         console.says("This account can log in.")
         if word == "one":
             with pytest.raises(mk.AuthFailed):
@@ -142,9 +146,10 @@ def test_a_wrong_password_is_seen_at_once_and_mended(s, console, connect):
 
 
 def test_the_page_asks_for_a_code(s, console):
-    console.enter(s, "root", "geheim", s.http_code)
+    console.enter(s, "root", "geheim", s.page_code)
     console.says("Code of your authenticator app")
-    console.run("document.querySelector('[name=code]').value = arguments[0]", code_of(SECRET, time.time()))
+    console.run("document.querySelector('[name=code]').value = arguments[0]",
+                code_of(PAGE_SECRET, time.time()))
     console.press("Log in")
     console.says("All is well.")
     console.go("rooms")                # needs no other code
