@@ -1,5 +1,7 @@
 """Components: gateways and services that connect to the server (XEP-0114, XEP-0225, XEP-0356)."""
 
+import contextlib
+import re
 import time
 
 import pytest
@@ -60,6 +62,18 @@ def expect_error(c, condition, **attrs):
     m = c.until(lambda e: e.get("type") == "error")
     c.is_(m, name(m), **attrs)
     assert child(child(m, "error"), condition, NS.STANZAS) is not None, mk.to_str(m)
+
+
+@contextlib.contextmanager
+def disconnecting(s, host):
+    """Waits at its end for one more such line in the log, which has those of earlier tests, too."""
+    line = 'msg="component disconnected".* host=%s ' % host
+    before = len(re.findall(line, s.log()))
+    yield
+    deadline = time.monotonic() + mk.client.TIMEOUT
+    while len(re.findall(line, s.log())) == before:
+        assert time.monotonic() < deadline
+        time.sleep(0.02)
 
 
 # ---- 3: the stream -----------------------------------------------------------------------------
@@ -153,8 +167,8 @@ def test_what_a_component_sends_in_vain_comes_back(s, component):
 
 
 def test_a_component_that_is_gone(s, component, alice):
-    component(IRC).close()
-    s.wait_log('msg="component disconnected".* host=%s ' % IRC)
+    with disconnecting(s, IRC):
+        component(IRC).close()
     say(alice, "romeo@" + IRC, "hi")
     m = alice.until(lambda e: e.get("type") == "error")
     alice.is_(m, "message", from_="romeo@" + IRC, id="m1")
@@ -166,8 +180,8 @@ def test_what_a_component_has_does_not_come_back(s, component, alice):
     for k in range(3):
         say(alice, "bot@" + BOTH, k)
         first.expect("message")
-    first.close()
-    s.wait_log('msg="component disconnected".* host=%s ' % BOTH)
+    with disconnecting(s, BOTH):
+        first.close()
     say(alice, "bot@" + BOTH, "next")
     assert text(second.expect("message"), "body") == "next"
     second.close()
@@ -214,8 +228,8 @@ def test_failover(s, component, alice):
     for k in range(3):
         say(alice, "x%d@%s" % (k, BOTH), "hi")
         a.expect("message")
-    a.kill()
-    s.wait_log('msg="component disconnected".* host=%s ' % BOTH)
+    with disconnecting(s, BOTH):
+        a.kill()
     say(alice, BOTH, "still there?")
     b.expect("message")
 
