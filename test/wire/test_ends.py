@@ -21,7 +21,6 @@ def s(make_server, tmp_path):
     s.config["server"]["plugin_dirs"] = [os.path.join(s.build, "modules-test"),
                                          os.path.join(s.build, "modules")]
     s.config["host_types"]["people"]["plugins"]["ender"] = {"gate": s.gate}
-    s.config["limits"]["auth_timeout"] = "2s"
     s.start()
     yield s
     open(s.gate, "w").close()
@@ -134,9 +133,16 @@ def gate_opens(s, connect, user):
 
 def test_a_stream_is_lost_while_its_session_opens(s, connect):
     """The clock of authentication ends it: input is not looked at."""
+    def set_auth_timeout(value):
+        s.config["limits"]["auth_timeout"] = value
+        s.write_config()
+        s.ctl("reload")
+
     user = s.account()
+    set_auth_timeout("5s")
     c = opening(s, connect, user)
     c.expect_stream_error("connection-timeout")
+    set_auth_timeout("30s")
     gate_opens(s, connect, user)
     still_works(s, connect)
 
