@@ -110,7 +110,12 @@ def test_all_wait_for_the_other_system_in_order_also_over_a_crash(start, hook, c
         c.iq("get", "<query xmlns='jabber:iq:roster'/>")
     first = hook.wait(lambda t: len(t) > 0, "tries")[0]
     s.wait_log('msg="?events have to wait"? .*reason="?the answer is 503')
-    time.sleep(1.5)                    # rows are written by then
+    # Nothing was acknowledged to the senders, so only what is in storage is sure to outlive the crash.
+    deadline = time.monotonic() + mk.client.TIMEOUT
+    for a in people[1:]:
+        while [r["table"] for r in s.ctl_json("storage", "export", a.jid)].count("event_waiting") < 30:
+            assert time.monotonic() < deadline
+            time.sleep(0.05)
     s.restart(hard=True)
     for a in people[1:]:
         say(connect(a, server=s, presence=""), people[0].jid, *words[30:])
