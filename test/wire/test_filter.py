@@ -138,6 +138,7 @@ def test_the_service_is_away(two, judge):
     errors = [child(m, "error") for m in messages(got[0])]
     assert [(e.get("type"), child(e, "resource-constraint", NS.STANZAS) is not None) for e in errors] == \
         [("wait", True)] * 4
+    assert judge.waits.wait(30)                # its thread may read the request after the time limit
     assert len(judge.asked) == 1               # then it is left alone for a while
 
 
