@@ -37,6 +37,11 @@ class Observer:
             rows = [tuple(line[:-1].split("\t")) for line in f if line.endswith("\n")]
         return [r[len(begin):] for r in rows if r[:len(begin)] == begin]
 
+    def calls_about(self, *clients):
+        """The calls that name one of them. Clients of earlier tests may still be leaving their rooms."""
+        users = {c.bare for c in clients}
+        return [r for r in self.calls() if any(field.split("/")[0] in users for field in r)]
+
     def wait(self, count, *begin):
         deadline = time.monotonic() + TIMEOUT
         while len(found := self.calls(*begin)) < count:
@@ -154,7 +159,7 @@ def test_requests_and_presence_can_be_refused(s, o, connect):
     room = Room("never@conference." + s.domain)
     room.send_join(alice, "alice", payload=refuse)
     assert next_refusal(alice) == ("policy-violation", "stanza_service")
-    assert o.calls("room") == []
+    assert [c for c in o.calls_about(alice) if c[0] == "room"] == []
 
 
 def test_a_job_for_the_service_itself_delays_only_its_sender(s, o, connect):
@@ -190,7 +195,7 @@ def test_other_host_types_and_accounts_are_not_filtered(s, o, connect):
     Room("theirs@conference." + s.strange).create(alice, "alice")
     stranger.message(alice.jid, "stanza_service:refuse")
     assert next_body(alice) == ("stanza_service:refuse", [])
-    assert [c for c in o.calls() if c[0] != "account_created"] == []
+    assert [c for c in o.calls_about(alice, stranger) if c[0] != "account_created"] == []
 
 
 # ---- s2s_in, s2s_out ---------------------------------------------------------------------------
