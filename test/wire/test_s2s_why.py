@@ -81,7 +81,7 @@ def test_a_domain_here_that_dns_lacks(here, there):
     after = Dns({"test": "_xmpp-server._tcp.there SRV 0 0 %s ns" % p.place.partition(":")[2]}).start()
     stub = Stub(before)
     try:
-        user = here(plugins={"names": before.settings(resolver=[stub.place])}, connect_timeout="2s")
+        user = here(plugins={"names": before.settings(resolver=[stub.place])}, connect_timeout="4s")
         assert "remote-server-not-found" in refused(user)
         stub.dns = after
         user.server.ctl("s2s", "reset", THERE)

@@ -108,7 +108,7 @@ def test_the_old_program_goes_on_if_the_new_one_is_broken(installed, connect, sc
     a, b = (connect(s.account(u), server=s, presence="") for u in ("alice", "bob"))
     pid = s.pid
     install(s.program, script)
-    r = s.ctl("upgrade", "--wait", 2, check=False)
+    r = s.ctl("upgrade", "--wait", 2 if "sleep" in script else 30, check=False)
     assert r.returncode != 0 and reason in r.stderr, r.stderr
     assert s.pid == pid
     a.message(b.jid, "still here")

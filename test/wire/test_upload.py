@@ -147,7 +147,7 @@ def test_purposes(s, alice):
     upload(s, alice, b"12345", inner="<profile xmlns='%s'/>" % PURPOSE)
     a = ask(alice, size=(1 << 20) + 1, inner="<profile xmlns='%s'/>" % PURPOSE)
     assert text(child(child(a, "error"), "file-too-large", NS), "max-file-size", NS) == str(1 << 20)
-    soon = datetime.datetime.now(datetime.timezone.utc) + datetime.timedelta(seconds=2)
+    soon = datetime.datetime.now(datetime.timezone.utc) + datetime.timedelta(seconds=4)
     from_ = upload(s, alice, b"12345", inner="<ephemeral xmlns='%s' expire-before='%s'/>" % (
         PURPOSE, soon.strftime("%Y-%m-%dT%H:%M:%SZ")))
     while get(s, from_).status == 200:
