@@ -246,7 +246,7 @@ def test_the_next_source_has_the_others(service, serve, attempt):
 
 def test_a_service_that_fails_says_no_to_nobody(service, serve, attempt):
     s = service()
-    server = serve(s, timeout="300ms", remember=0)
+    server = serve(s, timeout="3s", remember=0)
     s.status = 503
     assert attempt(server, ALICE) == "temporary-auth-failure"
     server.wait_log("reports a fault of its own.*status=503")

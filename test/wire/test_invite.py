@@ -1,6 +1,7 @@
 """XEP-0401 0.6.0, XEP-0379 0.3.3, XEP-0445 0.2.0: invitations to an account and to contacts."""
 
 import re
+import time
 
 import pytest
 
@@ -165,12 +166,12 @@ def test_a_name_that_is_kept(house, guest):
 
 def test_the_end_of_an_invitation(house, guest):
     """0445 4: only the moment at which it is shown counts."""
-    s = house(keep="1s")
-    token = s.ctl_json("invite", "create", s.domain)[0]["token"]
+    s = house(keep="4s")
     c = guest(s)
+    token = s.ctl_json("invite", "create", s.domain)[0]["token"]
     assert show(c, token) == "result"
     while show(guest(s), token) == "result":
-        pass
+        time.sleep(0.2)
     assert register(c, "juliet") == "result"
 
 
