@@ -187,7 +187,10 @@ def test_wrong_passwords_are_limited(make_server):
         assert tried < 200
     assert tried >= 60
     deadline = time.monotonic() + 20
-    assert status(b"geheim") == 429 and status(b"geheim", "127.0.0.2") == 200
+    while (answer := status(b"geheim")) != 429:    # each second allows one more guess: use it up
+        assert answer == 200 and time.monotonic() < deadline
+        status(b"wrong")
+    assert status(b"geheim", "127.0.0.2") == 200
     while status(b"geheim") != 200:
         assert time.monotonic() < deadline
         time.sleep(0.05)
