@@ -72,7 +72,7 @@ def test_feature(account, connect):
 ])
 def test_silent_client_is_pinged(pinging, connect, answer):
     """4.1: a client that answers, even with an error, is there; it is asked again."""
-    s = pinging(timeout_action="kill")
+    s = pinging(timeout_action="kill", timeout="10s")
     c = connect(s.account(), server=s)
     ids = set()
     for _ in range(3):

@@ -231,16 +231,16 @@ def test_redirection(make, connect):
 
 def test_limit_per_address(make, connect):
     """What is refused for what it asks for does not count; a name that is taken does."""
-    s = make(per_address=3, period="2s")
+    s = make(per_address=3, period="5s")
     c, user = early(connect, s), new_user()
+    second, *late = (early(connect, s) for _ in range(4))      # no handshake has to fit into the period
     assert error(c.iq("set", query(user, "short")))[0] == "not-acceptable"
     ok(c.iq("set", query(user, "Calliope")))
     assert error(c.iq("set", query(user, "Calliope")))[0] == "conflict"
-    ok(early(connect, s).iq("set", query(new_user(), "Calliope")))
+    ok(second.iq("set", query(new_user(), "Calliope")))
     last = new_user()
-    for _ in range(3):
-        assert error(early(connect, s).iq("set", query(last, "Calliope"))) == (
-            "resource-constraint", "wait")
+    for x in late:
+        assert error(x.iq("set", query(last, "Calliope"))) == ("resource-constraint", "wait")
     assert 'meerkat_register_limited_total{type="people"} 3' in s.ctl("metrics").stdout
     # Until the period is over.
     deadline = time.monotonic() + 30

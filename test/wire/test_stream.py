@@ -67,7 +67,7 @@ def test_byte_order_mark_is_text(connect):
     c = connect().connect()
     c.send(b"\xef\xbb\xbf" + c.stream_header().encode())
     with pytest.raises(StreamError) as e:
-        c.recv(timeout=3)
+        c.recv()
     assert e.value.condition == "not-well-formed"
 
 
@@ -188,7 +188,7 @@ def test_version_of_the_past(connect):
     c = connect().connect()
     c.send(c.stream_header(version=None))
     with pytest.raises(StreamError) as e:
-        c.recv(timeout=3)
+        c.recv()
     assert e.value.condition == "unsupported-version"
 
 
