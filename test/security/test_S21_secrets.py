@@ -332,8 +332,12 @@ def test_memory_after_http_basic(make_server, right):
     with Http(port) as h:
         word = base64.b64encode(("root:" + ("other" if right else MARKER)).encode()).decode()
         assert h.get("/metrics", Authorization="Basic " + word).status == (200 if right else 401)
+    s.until_connections(port, 0)
     with Http(port) as h:
+        s.until_connections(port, 1)
         h.send("GET /metrics HTTP/1.1\r\nHost: a\r\nAuthorization: Basic " + word + "\r\n")
+    s.until_connections(port, 0)
+    s.command("session count")         # asks each worker, so the one that closed it has finished
     assert found_in_memory(s, MARKER) == []
 
 
