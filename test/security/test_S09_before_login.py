@@ -104,7 +104,8 @@ def test_a_drip_feed_does_not_renew_the_time(make_server, connect):
 
 @pytest.mark.parametrize("stage", ["connected", "header", "starttls", "handshake", "tls", "auth"])
 def test_each_stage_ends_in_time(make_server, connect, stage):
-    s = make_server({"limits": {"auth_timeout": "1s"}})
+    # The steps that lead to the stage must fit into that time.
+    s = make_server({"limits": {"auth_timeout": "1s" if stage == "connected" else "3s"}})
     c = connect(server=s).connect()
     if stage != "connected":
         c.open()
