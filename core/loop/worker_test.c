@@ -318,7 +318,7 @@ static void test_what_was_posted_before_the_stop_is_run(void **state)
 /* The clock of a turn that begins with an event, without mailbox or timer. */
 static int pipe_fd[2];
 static struct mk_watch pipe_watch;
-static mk_usec event_lag;
+static mk_usec event_now;
 static _Atomic bool event_seen;
 
 static void on_pipe(struct mk_watch *w, unsigned events)
@@ -327,7 +327,7 @@ static void on_pipe(struct mk_watch *w, unsigned events)
 
 	assert_int_equal(events, MK_WATCH_IN);
 	assert_int_equal(read(w->fd, &c, 1), 1);
-	event_lag = mk_now_usec() - mk_self->now;
+	event_now = mk_self->now;
 	assert_true(mk_self->busy_since == mk_self->now);
 	event_seen = true;
 }
@@ -452,11 +452,12 @@ static void test_now_is_fresh_in_an_event(void **state)
 	mk_workers_call(watch_pipe, pipe_fd);
 	WAIT_FOR(atomic_load(&mk_worker(0)->busy_since) == 0);
 	usleep(300000);                                /* makes a stale now old */
+	mk_usec written = mk_now_usec();
 	assert_int_equal(write(pipe_fd[1], "x", 1), 1);
 	WAIT_FOR(event_seen);
 	mk_workers_call(watch_pipe, NULL);
 	mk_workers_stop();
-	assert_true(event_lag < 250000);
+	assert_in_range(event_now, written, mk_now_usec());
 	close(pipe_fd[0]);
 	close(pipe_fd[1]);
 }
@@ -510,6 +511,7 @@ static void test_a_timer_may_stop_what_is_about_to_be_called(void **state)
 
 static char said[512];
 static _Atomic int said_n;
+static _Atomic bool may_go_on;
 
 static void keep_line(const char *line, size_t n)
 {
@@ -521,11 +523,9 @@ static void keep_line(const char *line, size_t n)
 
 static void get_stuck(struct mk_msg *m)
 {
-	mk_usec until = mk_now_usec() + 400000;
-
 	(void)m;
 	atomic_store(&mk_self->doing, "slowpoke");
-	while (mk_now_usec() < until)
+	while (!may_go_on)
 		sched_yield();
 	atomic_store(&mk_self->doing, NULL);
 }
@@ -533,15 +533,19 @@ static void get_stuck(struct mk_msg *m)
 static void test_the_watchdog_names_who_is_stuck_once(void **state)
 {
 	struct mk_msg m = { .fn = get_stuck };
-	unsigned seen = 0;
 
 	(void)state;
 	mk_log_capture(keep_line);
 	assert_int_equal(mk_workers_start(2, NULL, NULL), 0);
-	mk_watchdog_start(50);
 	mk_worker_post(mk_worker(1), &m);
-	mk_workers_call(see, &seen);                   /* waits for the end     */
+	/* It watches this turn only: on a busy machine any other may take 50 ms, too. */
+	WAIT_FOR(atomic_load(&mk_worker(1)->doing) != NULL);
+	WAIT_FOR(atomic_load(&mk_worker(0)->busy_since) == 0);
+	mk_watchdog_start(50);
+	WAIT_FOR(said_n > 0);
+	usleep(350000);                                /* time to say it again  */
 	mk_watchdog_stop();
+	may_go_on = true;
 	mk_workers_stop();
 	mk_log_capture(NULL);
 	assert_int_equal(said_n, 1);
