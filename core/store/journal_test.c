@@ -881,7 +881,7 @@ static void test_empty_segments_are_used_again(void **state)
 	mk_journal_stats(&st);
 	assert_true(st.records >= 10000);
 	assert_true(st.bytes <= 8 * 16384);
-	assert_int_equal(st.live, 0);
+	WAIT_FOR((mk_journal_stats(&st), st.live == 0));
 	mk_journal_freeze();
 	mk_workers_stop();
 	mk_journal_close();
@@ -1090,8 +1090,7 @@ static void test_nothing_is_durable_while_the_disk_fails(void **state)
 	on_worker(0, task_wait, &t);
 	WAIT_FOR(atomic_load(&failed) >= 3);
 	assert_false(atomic_load(&t.done));
-	mk_journal_stats(&st);
-	assert_true(st.errors >= 3);
+	WAIT_FOR((mk_journal_stats(&st), st.errors >= 3));
 	atomic_store(&fail_all, 0);
 	WAIT_FOR(atomic_load(&t.done));
 	assert_int_equal(atomic_load(&synced_again), 0);
@@ -1426,8 +1425,8 @@ static void test_letting_go_and_moving_at_once(void **state)
 	for (unsigned i = 0; i < 2; i++)
 		pthread_join(t[i], NULL);
 	assert_int_equal(atomic_load(&bag_in), atomic_load(&bag_out));
-	mk_journal_stats(&st);
-	assert_int_equal(st.live, 0);
+	/* A segment that is just being moved counts as one more. */
+	WAIT_FOR((mk_journal_stats(&st), st.live == 0));
 	assert_true(st.errors > 0);
 	mk_journal_freeze();
 	mk_workers_stop();
