@@ -56,6 +56,15 @@ static const char *as(const char *format, const char *expression)
 
 /* ---- where it is ------------------------------------------------------------------------------ */
 
+static const char *decoded(const char *part)
+{
+	char *plain = uri_decoded(part);
+	const char *s = mk_arena_strdup(forever, plain);
+
+	mk_free(plain);
+	return s;
+}
+
 static void use_mysql(const char *uri)
 {
 	/* mysql://USER[:PASSWORD]@HOST[:PORT]/DATABASE[?socket=PATH] */
@@ -83,10 +92,10 @@ static void use_mysql(const char *uri)
 		if (password != NULL && password < at) {
 			*password++ = '\0';
 			/* Not on the command line, which others see. */
-			setenv("MYSQL_PWD", uri_decoded(password), 1);
+			setenv("MYSQL_PWD", decoded(password), 1);
 		}
 		if (*rest != '\0')
-			database[words++] = mk_arena_printf(forever, "--user=%s", uri_decoded(rest));
+			database[words++] = mk_arena_printf(forever, "--user=%s", decoded(rest));
 		rest = at + 1;
 	}
 	at = strrchr(rest, ':');
@@ -95,10 +104,10 @@ static void use_mysql(const char *uri)
 		database[words++] = mk_arena_printf(forever, "--port=%s", at + 1);
 	}
 	if (more != NULL && strncmp(more, "socket=", 7) == 0)
-		database[words++] = mk_arena_printf(forever, "--socket=%s", uri_decoded(more + 7));
+		database[words++] = mk_arena_printf(forever, "--socket=%s", decoded(more + 7));
 	else if (*rest != '\0')
 		database[words++] = mk_arena_printf(forever, "--host=%s", rest);
-	database[words++] = uri_decoded(path);
+	database[words++] = decoded(path);
 	database[words++] = "--execute";
 }
 
