@@ -31,6 +31,7 @@ struct one {
 	char address[32], dir[96];
 	int port;
 	struct mk_peer_auth *auth;
+	struct mk_pool *names;
 	struct mk_sockets *sockets;
 	struct mk_mesh *mesh;
 	struct mk_dialer *dialer;
@@ -39,7 +40,6 @@ struct one {
 };
 
 static char root[] = "/tmp/cluster-sockets-XXXXXX";
-static struct mk_pool *names;
 static struct one a, b;
 
 /* ---- files ------------------------------------------------------------------------- */
@@ -125,6 +125,12 @@ static void on_broken(void *arg, const char *address)
 	((struct one *)arg)->broken++;
 }
 
+static void open_sockets(struct one *x)
+{
+	x->names = mk_pool_new("names", 1, NULL, NULL, NULL);
+	assert_int_equal(mk_sockets_new(x->auth, x->names, &x->sockets), 0);
+}
+
 static void start(struct one *x, const char *name, struct mk_peer_auth *auth, const char *seed)
 {
 	struct mk_mesh_conf c = { .name = name, .epoch = 1, .arg = x, .changed = on_changed,
@@ -135,7 +141,7 @@ static void start(struct one *x, const char *name, struct mk_peer_auth *auth, co
 
 	assert_non_null(auth);
 	x->auth = auth;
-	assert_int_equal(mk_sockets_new(auth, names, &x->sockets), 0);
+	open_sockets(x);
 	c.env = mk_sockets_env(x->sockets, MK_PEER_MESH);
 	c.address = x->address;
 	do {
@@ -150,8 +156,10 @@ static void stop(struct one *x)
 {
 	mk_dialer_free(&x->dialer);
 	mk_mesh_free(&x->mesh);
-	if (x->sockets != NULL)
+	if (x->sockets != NULL) {
+		mk_pool_free(&x->names);       /* a lookup may still be posting its result */
 		mk_sockets_drain(x->sockets);
+	}
 	mk_sockets_free(&x->sockets);
 	mk_peer_auth_free(&x->auth);
 	*x = (struct one){ 0 };
@@ -336,7 +344,7 @@ static void test_a_malformed_frame_closes_the_link(void **state)
 	give(&b, "b", "x");
 	start(&a, "a", auth_of(a.dir, "a", secret, NULL), NULL);
 	b.auth = auth_of(b.dir, "b", secret, NULL);
-	assert_int_equal(mk_sockets_new(b.auth, names, &b.sockets), 0);
+	open_sockets(&b);
 	env = mk_sockets_env(b.sockets, MK_PEER_MESH);
 	env->events = &events;
 	env->node = env;
@@ -548,14 +556,12 @@ static void test_a_node_relays_only_to_reachable_members(void **state)
 static int begin(void **state)
 {
 	(void)state;
-	names = mk_pool_new("names", 1, NULL, NULL, NULL);
 	return mkdtemp(root) != NULL ? 0 : -1;
 }
 
 static int finish(void **state)
 {
 	(void)state;
-	mk_pool_free(&names);
 	for (size_t k = 0; k < sizeof cas / sizeof *cas; k++)
 		mk_ca_pair_free(&cas[k].pair);
 	return nftw(root, remove_one, 8, FTW_DEPTH | FTW_PHYS);
