@@ -290,6 +290,8 @@ def test_all_own_data_goes_along_and_the_rest_stays(regions, login):
     eu.ctl("api-token", "create", "script", "--user", alice.jid)
     eu.ctl("account", "suspend", alice.jid, "on holiday")
     eu.ctl("backup", eu.path("backup"))        # writes what is queued
+    # This enters the inbox's news into its conversations, which a background job might else do meanwhile.
+    eu.ctl("inbox", "empty-bin", alice.jid)
     bobs = archive(b)
     before = until(lambda: "last" in (rows := own_rows(eu, alice)) and rows, "no last activity")
     assert {"account", "account_suspended", "archive_box", "offline_message", "privacy_lists", "pubsub_item",
