@@ -37,10 +37,9 @@ class Observer:
             rows = [tuple(line[:-1].split("\t")) for line in f if line.endswith("\n")]
         return [r[len(begin):] for r in rows if r[:len(begin)] == begin]
 
-    def calls_about(self, *clients):
-        """The calls that name one of them. Clients of earlier tests may still be leaving their rooms."""
-        users = {c.bare for c in clients}
-        return [r for r in self.calls() if any(field.split("/")[0] in users for field in r)]
+    def calls_about(self, *addresses):
+        """The calls that name one of these bare addresses. Clients of earlier tests may cause others."""
+        return [r for r in self.calls() if any(field.split("/")[0] in addresses for field in r)]
 
     def wait(self, count, *begin):
         deadline = time.monotonic() + TIMEOUT
@@ -159,7 +158,7 @@ def test_requests_and_presence_can_be_refused(s, o, connect):
     room = Room("never@conference." + s.domain)
     room.send_join(alice, "alice", payload=refuse)
     assert next_refusal(alice) == ("policy-violation", "stanza_service")
-    assert [c for c in o.calls_about(alice) if c[0] == "room"] == []
+    assert [c for c in o.calls_about(alice.bare, room.jid) if c[0] == "room"] == []
 
 
 def test_a_job_for_the_service_itself_delays_only_its_sender(s, o, connect):
@@ -192,10 +191,11 @@ def test_what_waits_behind_a_job_is_limited(s, o, connect):
 
 def test_other_host_types_and_accounts_are_not_filtered(s, o, connect):
     alice, stranger = person(s, connect), connect(s.account(domain=s.strange), server=s, presence="")
-    Room("theirs@conference." + s.strange).create(alice, "alice")
+    room = Room("theirs@conference." + s.strange)
+    room.create(alice, "alice")
     stranger.message(alice.jid, "stanza_service:refuse")
     assert next_body(alice) == ("stanza_service:refuse", [])
-    assert [c for c in o.calls_about(alice, stranger) if c[0] != "account_created"] == []
+    assert [c for c in o.calls_about(alice.bare, stranger.bare, room.jid) if c[0] != "account_created"] == []
 
 
 # ---- s2s_in, s2s_out ---------------------------------------------------------------------------
