@@ -72,8 +72,10 @@ def until_has_ca_key(s):
 
 
 def modes(folder):
-    """Of all that is in a folder. A running node renames and deletes files there, which spoils a listing."""
+    """{path: mode} of a folder's content. It is listed again if the running node renames a file meanwhile."""
+    deadline = time.monotonic() + 60
     while True:
+        assert time.monotonic() < deadline
         with contextlib.suppress(FileNotFoundError):
             return {path: path.lstat().st_mode for path in pathlib.Path(folder).rglob("*")}
 
