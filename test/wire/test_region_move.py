@@ -290,7 +290,7 @@ def test_all_own_data_goes_along_and_the_rest_stays(regions, login):
     eu.ctl("api-token", "create", "script", "--user", alice.jid)
     eu.ctl("account", "suspend", alice.jid, "on holiday")
     eu.ctl("backup", eu.path("backup"))        # writes what is queued
-    # This enters the inbox's news into its conversations, which a background job might else do meanwhile.
+    # Merges inbox_news into inbox_entry now, so that the background job can't do it between the snapshots.
     eu.ctl("inbox", "empty-bin", alice.jid)
     bobs = archive(b)
     before = until(lambda: "last" in (rows := own_rows(eu, alice)) and rows, "no last activity")
