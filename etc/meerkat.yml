@@ -57,6 +57,7 @@ host_types:
     # durability: wal                 # acknowledged: async, wal (on disk), commit
     # max_resources: 10
     # resource_conflict: replace      # the older session; or refuse the newer
+    # compatibility: none             # mongooseim: answer as MongooseIM does
     plugins:
       disco:
       roster: { versioning: yes }

@@ -199,7 +199,7 @@ static const struct mistake mistakes[] = {
 	  "and '-', begin with a letter, at most 64 characters\n" },
 	{ "host_types: { people: { plugin: { roster: } } }\n", "m.yml:1:25: setting "
 	  "'host_types.people.plugin': unknown; did you mean 'plugins'? (allowed: auth, mechanisms, "
-	  "durability, max_resources, resource_conflict, plugins)\n" },
+	  "durability, max_resources, resource_conflict, compatibility, plugins)\n" },
 	{ "host_types: { people: { plugins: [roster] } }\n", "m.yml:1:34: setting "
 	  "'host_types.people.plugins': expected entries by name, found a list\n" },
 	{ "host_types: { people: { plugins: { roster: no } } }\n", "m.yml:1:44: setting "

@@ -40,6 +40,7 @@ struct mk_config_type {                /* host_types: NAME:                 */
 	int durability;                /* enum mk_durability: async|wal|commit  */
 	int64_t max_resources;
 	int resource_conflict;         /* 0 replace the older, 1 refuse the newer */
+	int compatibility;             /* 0 none, 1 mongooseim                  */
 	const struct mk_node *node;
 };
 struct mk_config_domain {              /* domains: NAME:                    */

@@ -230,6 +230,9 @@ static const struct mk_conf_item type_items[] = {
 		"replace|refuse",
 		"What happens to a second session with the same resource: it replaces the first, "
 		"or is refused."),
+	WORD(struct mk_config_type, "compatibility", compatibility, LIVE, "none", "none|mongooseim",
+		"With mongooseim, clients and scripts get the answers that MongooseIM gives, also where "
+		"these depart from a specification."),
 	{ 0 }
 };
 SCHEMA(mk_type_schema, struct mk_config_type, type_items);

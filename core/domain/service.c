@@ -1,7 +1,10 @@
 /*
  * domain/service.c - what plugins ask about the domain of an address
  */
+#include <meerkat/compatibility.h>
+
 #include "domain/domain.h"
+#include "plugin/inst.h"
 
 #include "base/ban.h"
 
@@ -10,6 +13,18 @@ const char *mk_domain_type(const struct mk_jid *j)
 	const struct mk_domain *d = mk_domain_of(j);
 
 	return d != NULL ? d->type->name : NULL;
+}
+
+bool mk_emulates_mongooseim(const struct mk_inst *i)
+{
+	return atomic_load(&i->type->emulates_mongooseim);
+}
+
+bool mk_domain_emulates_mongooseim(const struct mk_jid *j)
+{
+	const struct mk_domain *d = mk_domain_of(j);
+
+	return d != NULL && atomic_load(&d->type->emulates_mongooseim);
 }
 
 static bool is_of_type(void *type, struct mk_str domain)

@@ -148,6 +148,8 @@
  *       backend.h and append.h. Tables and backends that do not use them are treated as before.
  *       For all plugins: mk_batch with a single deletion of a missing row returns OK, as documented.
  *       Other headers that plugin.h does not include mark their additions with "1.64".
+ *  1.65 mk_command.result; compatibility.h. Other headers that plugin.h does not include mark their
+ *       additions with "1.65".
  */
 #ifndef MK_ABI_H
 #define MK_ABI_H
@@ -157,7 +159,7 @@
 #include <stdint.h>
 
 #define MK_ABI_MAJOR     1u    /* changes when an old plugin can't run    */
-#define MK_ABI_MINOR     64u   /* grows with every addition               */
+#define MK_ABI_MINOR     65u   /* grows with every addition               */
 #ifndef MK_ABI_TARGET          /* oldest core minor the author needs      */
 #define MK_ABI_TARGET MK_ABI_MINOR
 #endif

@@ -86,6 +86,12 @@ struct mk_command {
 	 * arguments in the path. NULL: "POST /commands/NAME"; it may change something.
 	 */
 	const char *rest;
+	/*
+	 * Since 1.65: the fields of its rows, for OpenAPI: "jid, sessions:int, online:bool". A field is text
+	 * unless a type follows it; any may be missing or null. "*" stands for fields whose names depend on
+	 * the data. NULL: it has no rows, or does not declare them.
+	 */
+	const char *result;
 };
 
 /* Arguments by name; NULL, 0 or false when left out. JIDs are parsed. */

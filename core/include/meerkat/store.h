@@ -66,10 +66,10 @@ enum mk_need {
 	 * Without this need or the next one, a row's version is merely not 0. */
 	MK_NEED_CONDITIONS = 4,
 	/*
-	 * The same calls, but it is enough that writers take turns at the home node of the row's owner. The
-	 * core arranges that if the backend requires it. While a cluster is split, or just after it has lost
-	 * that node, two writers may both win, and the later write stays. The first two key columns name the
-	 * owner: the domain and the local part.
+	 * The same calls, but it is enough that writers take turns at one node, which a hash of the row's
+	 * owner chooses. The core arranges that if the backend requires it. While a cluster is split, or just
+	 * after it has lost that node, two writers may both win, and the later write stays. The first two key
+	 * columns name the owner: the domain and the local part.
 	 */
 	MK_NEED_HOME_CONDITIONS = 8,
 	/* mk_scan returns partitions in key order. Implied for an OWNED table with more than two PARTITION

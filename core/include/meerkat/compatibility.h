@@ -1,0 +1,21 @@
+/*
+ * meerkat/compatibility.h - the setting `compatibility` of a host type (since 1.65)
+ *
+ * With `compatibility: mongooseim`, clients and scripts get the answers that MongooseIM gives, also where
+ * these depart from a specification. A reload can change the setting, so ask each time. Any thread.
+ */
+#ifndef MK_COMPATIBILITY_H
+#define MK_COMPATIBILITY_H
+
+#include <meerkat/jid.h>
+#include <meerkat/types.h>
+
+MK_BEGIN_DECLS
+
+/* For the instance's host type. False for a global instance. */
+MK_API bool mk_emulates_mongooseim(const struct mk_inst *i);
+/* For the domain of an address. False if that is no enabled domain of this server, as with a service. */
+MK_API bool mk_domain_emulates_mongooseim(const struct mk_jid *j);
+
+MK_END_DECLS
+#endif
