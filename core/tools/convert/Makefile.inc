@@ -7,6 +7,7 @@ meerkat_convert_SOURCES = core/tools/convert/convert.h core/tools/convert/config
 	core/tools/convert/sorted.c core/tools/convert/sql.c core/tools/convert/tables.c \
 	core/tools/convert/term.c core/tools/convert/toml.c $(remote_hosts) \
 	core/tools/convert/cassandra.c $(cql_client)
+meerkat_convert_SOURCES += core/tools/convert/service.c
 meerkat_convert_SOURCES += core/tools/convert/riak.c $(riak_client)
 # The readers of remote databases share their protocol code with the backends in storage/.
 meerkat_convert_CPPFLAGS = $(CORE_CPPFLAGS) -I$(srcdir)

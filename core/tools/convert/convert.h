@@ -47,17 +47,36 @@ _Noreturn void fail(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
 /* ---- room.c ------------------------------------------------------------------------------ */
 
 /* A room; what follows is of it until room_end: settings by the name that the other server has for them
- * ("true", "false", or a text; a list is told one by one), people, the subject, and then what was said. */
+ * ("true", "false", or a text; a list is told one by one), people, the subject, and then what was said.
+ * A setting that rooms don't have here is counted by out_left. */
 void room_begin(const char *jid);
 /* The same for a room that must exist already: only room_said and room_end follow. */
 void room_begin_existing(const char *jid);
 void room_option(const char *name, const char *value);
 void room_person(const char *jid, const char *affiliation, const char *nick, const char *reason);
+/* With the room's avatar; copied. */
+void room_vcard(const struct mk_elem *vcard);
 void room_subject(const char *text, const char *nick, int64_t wall_ms);
 /* nick: NULL if message is from it. author: whose it was, or NULL. Changes message. */
 void room_said(const char *id, int64_t wall_ms, const char *nick, const char *author,
 	struct mk_elem *message);
 void room_end(void);
+
+/* ---- service.c --------------------------------------------------------------------------- */
+
+/* A service, within out_host. Until service_end follow nicknames, or the two <pubsub/> of an account. */
+void service_begin(const char *jid);
+void service_end(void);
+/* One that is registered for all rooms of the service. */
+void put_nickname(struct mk_arena *a, const char *jid, const char *nick);
+/* <configure/>, to be put within <pubsub/> of the owner's namespace. creator may be NULL. */
+struct mk_elem *node_config(struct mk_arena *a, const char *node, const char *creator);
+/* name: as XEP-0060 has it, without "pubsub#". A list is told one by one. The import reports the options
+ * that nodes don't have here. */
+void node_option(struct mk_elem *config, const char *name, const char *value);
+/* Within <items/>, the oldest first. Takes payload. publisher and payload may be NULL, wall_ms 0. */
+void put_item(struct mk_arena *a, const char *id, const char *publisher, int64_t wall_ms,
+	struct mk_elem *payload);
 
 /* ---- input.c: files as people save them --------------------------------------------------- */
 
@@ -228,7 +247,8 @@ void record_privacy_list(struct mk_arena *a, struct owner o, const char *name, c
 /* message may be NULL. from: used if the message has no sender, or "". expire_usec: 0 for never. */
 void record_offline(struct mk_arena *a, struct owner o, struct mk_elem *message, const char *from,
 	int64_t usec, int64_t expire_usec);
-/* Last activity (XEP-0012), in seconds since 1970. */
+/* Last activity (XEP-0012), in seconds since 1970: its element (NULL after out_left), or a row of it. */
+struct mk_elem *last_activity(struct mk_arena *a, int64_t seconds, struct mk_str status);
 void record_last(struct mk_arena *a, struct owner o, int64_t seconds, struct mk_str status);
 /* An entry of MongooseIM's archives. id: microseconds times 256, plus a node's number. source: the sender's
  * address. remote: the other party's. message: as for stored_stanza. */

@@ -88,20 +88,28 @@ void record_offline(struct mk_arena *a, struct owner o, struct mk_elem *message,
 	sorted_row(&tables.offline, o, when, record_xml(a, message), when);
 }
 
-void record_last(struct mk_arena *a, struct owner o, int64_t seconds, struct mk_str status)
+struct mk_elem *last_activity(struct mk_arena *a, int64_t seconds, struct mk_str status)
 {
 	struct mk_elem *e = mk_elem_new(a, "query", "jabber:iq:last");
 	char stamp[32];
 
 	if (seconds <= 0 || seconds > UINT32_MAX) {
 		out_left("times of last activity that are not valid");
-		return;
+		return NULL;
 	}
 	mk_time_format(stamp, seconds * 1000);
 	mk_elem_set(e, "stamp", stamp);
 	if (status.n != 0)
 		mk_elem_text_add(e, status);
-	sorted_row(&tables.elements, o, "", record_xml(a, e));
+	return e;
+}
+
+void record_last(struct mk_arena *a, struct owner o, int64_t seconds, struct mk_str status)
+{
+	const struct mk_elem *e = last_activity(a, seconds, status);
+
+	if (e != NULL)
+		sorted_row(&tables.elements, o, "", record_xml(a, e));
 }
 
 /* ---- MongooseIM's archives ------------------------------------------------------------------------- */

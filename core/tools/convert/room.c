@@ -18,6 +18,7 @@ static struct {
 	struct mk_elem *form, *people; /* people NULL: both are written         */
 	uint32_t n;
 	bool is_open;                  /* its archive                           */
+	bool has_captcha, has_quiet_visitors;      /* rules that a stricter one replaces */
 } room;
 
 static void begin(const char *jid, bool is_existing)
@@ -27,7 +28,7 @@ static void begin(const char *jid, bool is_existing)
 	room.arena = mk_arena_new();
 	room.jid = mk_arena_strdup(room.arena, jid);
 	room.n = 0;
-	room.is_open = false;
+	room.is_open = room.has_captcha = room.has_quiet_visitors = false;
 	tag = mk_elem_new(room.arena, "room", MK_NS_PORTABLE_ROOM);
 	mk_elem_set(tag, "jid", jid);
 	if (is_existing)
@@ -65,7 +66,27 @@ static const struct { const char *name, *field; bool is_opposite; } options[] = 
 	{ "moderated", "moderatedroom", false }, { "members_only", "membersonly", false },
 	{ "password", "roomsecret", false }, { "whois", "whois", false },
 	{ "mam", "enablelogging", false }, { "archiving", "enablelogging", false },
+	{ "slow_mode_duration", "slow_mode_duration", false },
 };
+
+/* Settings that need no field: with this value a room behaves as it does here; NULL: with any. */
+static const struct { const char *name, *value; } implied[] = {
+	{ "persistent", NULL }, { "password_protected", NULL }, { "vcard_xupdate", NULL },
+	{ "hibernation_time", NULL }, { "salt", NULL }, { "enable_hats", NULL },
+	{ "subject", NULL }, { "subject_from", NULL }, { "subject_time", NULL },
+	{ "allow_query_users", "true" }, { "allow_private_messages_from_visitors", "anyone" },
+	{ "allow_voice_requests", "true" }, { "voice_request_min_interval", "1800" },
+	{ "public_list", "true" }, { "logging", "false" }, { "captcha_protected", "false" },
+	{ "allow_subscription", "false" },
+};
+
+static bool is_implied(const char *name, const char *value)
+{
+	for (size_t k = 0; k < sizeof implied / sizeof *implied; k++)
+		if (strcmp(name, implied[k].name) == 0)
+			return implied[k].value == NULL || strcmp(value, implied[k].value) == 0;
+	return false;
+}
 
 static void add_field(const char *var, const char *value)
 {
@@ -81,6 +102,17 @@ void room_option(const char *name, const char *value)
 {
 	bool is_true = strcmp(value, "true") == 0, is_bool = is_true || strcmp(value, "false") == 0;
 
+	if (*value == '\0' || is_implied(name, value))
+		return;
+	for (size_t k = 0; k < sizeof options / sizeof *options; k++)
+		if (strcmp(name, options[k].name) == 0) {
+			/* A name, a description or a password may be the word "true". */
+			bool is_text = !is_bool || strncmp(options[k].field, "room", 4) == 0;
+
+			add_field(mk_arena_printf(room.arena, "muc#roomconfig_" "%s", options[k].field),
+				is_text ? value : is_true != options[k].is_opposite ? "1" : "0");
+			return;
+		}
 	if (strcmp(name, "members_by_default") == 0 && is_bool)
 		add_field(name, is_true ? "1" : "0");
 	else if (strcmp(name, "history_length") == 0)
@@ -89,10 +121,43 @@ void room_option(const char *name, const char *value)
 		add_field("muc#roomconfig_" "whois", is_true ? "moderators" : "anyone");
 	else if (strcmp(name, "allow_private_messages") == 0 && is_bool)
 		add_field("muc#roomconfig_" "allowpm", is_true ? "anyone" : "none");
-	for (size_t k = 0; k < sizeof options / sizeof *options; k++)
-		if (strcmp(name, options[k].name) == 0 && *value != '\0')
-			add_field(mk_arena_printf(room.arena, "muc#roomconfig_" "%s", options[k].field),
-				!is_bool ? value : is_true != options[k].is_opposite ? "1" : "0");
+	else if (strcmp(name, "captcha_protected") == 0)
+		room.has_captcha = true;
+	else if (strcmp(name, "allow_private_messages_from_visitors") == 0)
+		room.has_quiet_visitors = true;
+	else
+		out_left(mk_arena_printf(room.arena, "values of the room setting %.64s",
+			name_ok(name) ? name : "?"));
+}
+
+static void replace_field(const char *var, const char *value)
+{
+	struct mk_elem *field = mk_form_field(room.form, var);
+
+	if (field != NULL)
+		mk_elem_remove(room.form, field);
+	add_field(var, value);
+}
+
+/* A rule that rooms don't have here becomes the next stricter one. */
+static void tighten(void)
+{
+	struct mk_str private_messages = mk_form_value(room.form, "muc#roomconfig_" "allowpm", 0);
+
+	if (room.has_captcha &&
+	    !mk_str_eqz(mk_form_value(room.form, "muc#roomconfig_" "membersonly", 0), "1")) {
+		replace_field("muc#roomconfig_" "membersonly", "1");
+		out_left("CAPTCHAs of rooms; these rooms are for members only now");
+	}
+	if (room.has_quiet_visitors && (private_messages.n == 0 || mk_str_eqz(private_messages, "anyone"))) {
+		replace_field("muc#roomconfig_" "allowpm", "participants");
+		out_left("rules for the private messages of a room's visitors; they can send none now");
+	}
+}
+
+void room_vcard(const struct mk_elem *vcard)
+{
+	mk_portable_put(out, vcard);
 }
 
 /* ---- people ------------------------------------------------------------------------------------- */
@@ -130,6 +195,7 @@ void room_subject(const char *text, const char *nick, int64_t wall_ms)
 
 static void put_settings(void)
 {
+	tighten();
 	if (mk_elem_next(mk_elem_first(room.form)) != NULL)
 		mk_portable_put(out, room.form);
 	if (mk_elem_first(room.people) != NULL)

@@ -444,7 +444,7 @@ static void put_options(struct mk_arena *a, const struct term *options)
 	for (const struct term *pair = term_at(options, 0); pair != NULL; pair = pair->next) {
 		const char *name = term_text(a, term_at(pair, 0));
 		const struct term *value = term_at(pair, 1);
-		if (is_unprotected && strcmp(name, "password") == 0)
+		if ((is_unprotected && strcmp(name, "password") == 0) || strncmp(name, "subject", 7) == 0)
 			continue;
 		if (strcmp(name, "affiliations") == 0)
 			for (const struct term *t = term_at(value, 0); t != NULL; t = t->next)

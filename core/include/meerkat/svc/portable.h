@@ -54,8 +54,15 @@ struct mk_portable_svc {
 	int (*find)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room, struct mk_portable *p);
 	int (*make)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
 		const struct mk_elem *all, struct mk_portable *p);
+
+	/* ---- since 1.65: services, which a document has as <service jid='...'/> of
+	 * MK_NS_PORTABLE_SERVICE ---- */
+
+	/* read is only for what the service has whose address the plugin claims; user is that address. */
+	bool of_services;
 };
 #define MK_NS_PORTABLE_ROOM "urn:meerkat:portable:room"
+#define MK_NS_PORTABLE_SERVICE "urn:meerkat:portable:service"
 
 /* ---- in write ---- */
 
