@@ -195,8 +195,8 @@ static const struct mistake mistakes[] = {
 	  "did you mean 'sync'? (allowed: segment, max, sync, ack_delay)\n" },
 	/* host types and domains */
 	{ "host_types: people\n", "m.yml:1:13: setting 'host_types': expected entries by name, found a word\n" },
-	{ "host_types: { 1st: }\n", "m.yml:1:15: setting 'host_types.1st': not a name: use a-z, 0-9, '_' "
-	  "and '-', begin with a letter, at most 64 characters\n" },
+	{ "host_types: { a/b: }\n", "m.yml:1:15: setting 'host_types.a/b': not a name: use letters, digits, "
+	  "'.', '_', '-' and inner spaces, begin with a letter or digit, at most 253 bytes\n" },
 	{ "host_types: { people: { plugin: { roster: } } }\n", "m.yml:1:25: setting "
 	  "'host_types.people.plugin': unknown; did you mean 'plugins'? (allowed: auth, mechanisms, "
 	  "durability, max_resources, resource_conflict, compatibility, plugins)\n" },

@@ -101,6 +101,23 @@ static bool name_ok(struct build *b, const struct mk_node *n, const char *where)
 	return false;
 }
 
+/* MongooseIM names a host type after its domain, or with several words. */
+static bool type_name_ok(struct build *b, const struct mk_node *n)
+{
+	struct mk_node at = key_place(n);
+	size_t len = strlen(n->key);
+	bool is_ok = len != 0 && len <= 253 && n->key[len - 1] != ' ';
+
+	for (size_t i = 0; is_ok && i < len; i++) {
+		unsigned char c = (unsigned char)n->key[i];
+		is_ok = c >= 0x80 || isalnum(c) || (i != 0 && strchr("._- ", c) != NULL);
+	}
+	if (!is_ok)
+		REFUSE(b, &at, "host_types", n->key, "not a name: use letters, digits, '.', '_', '-' and "
+			"inner spaces, begin with a letter or digit, at most 253 bytes");
+	return is_ok;
+}
+
 static bool plugin_ok(struct build *b, const struct mk_node *at, const char *where,
 	const char *key, const char *name)
 {
@@ -305,7 +322,7 @@ static void host_types(struct build *b)
 		const char *where = path_in(b, "host_types", n->key);
 		t->name = n->key;
 		t->node = n;
-		if (!name_ok(b, n, "host_types"))
+		if (!type_name_ok(b, n))
 			continue;
 		fill(b, &mk_type_schema, also, n, where, t);
 		plugins(b, t, where);

@@ -147,7 +147,7 @@ int mk_app_check_plugins(const struct mk_config *c, struct mk_diag *d)
 		struct mk_module **m = mk_alloc((n + 1) * sizeof *m);
 		struct mk_module **order = mk_alloc((n + 1) * sizeof *order);
 		struct mk_diag why = { 0 };
-		char type[128];
+		char type[288];
 		snprintf(type, sizeof type, "host_types.%s", c->types[t].name);
 		for (size_t i = 0; i < n; i++) {
 			int one = mk_module_open(w[i].name, mk_plugin_dirs(c), &why, &m[k]);
