@@ -386,7 +386,7 @@ static const struct mk_command
 	request_command = { .size = sizeof(struct mk_command), .name = "auth-token request",
 	.rest = "POST /accounts/{user}/auth-tokens", .who = MK_CMD_FOR_OWNER,
 		.doc = "Makes an access token and a refresh token for an account.", .args = user_args,
-		.run = run_request },
+		.run = run_request, .result = "access, refresh" },
 	revoke_command = { .size = sizeof(struct mk_command), .name = "auth-token revoke",
 	.rest = "DELETE /accounts/{user}/auth-tokens", .who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT,
 		.doc = "Revokes all access and refresh tokens of an account.", .args = user_args,

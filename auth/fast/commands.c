@@ -83,10 +83,10 @@ static int run_revoke(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 static const struct mk_command list = { .size = sizeof list, .name = "fast list",
 	.rest = "GET /accounts/{user}/clients", .who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT,
 	.doc = "Lists the clients of an account that log in by a token.", .args = list_args,
-	.run = run_list };
+	.run = run_list, .result = "[client, software, device, mechanism, used, expires]" };
 static const struct mk_command revoke = { .size = sizeof revoke, .name = "fast revoke",
 	.rest = "DELETE /accounts/{user}/clients", .who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT,
 	.doc = "Revokes the tokens of an account, so that its clients need the password again.",
-	.args = revoke_args, .run = run_revoke };
+	.args = revoke_args, .run = run_revoke, .result = "revoked:int" };
 
 const struct mk_command *const fast_commands[] = { &list, &revoke, NULL };

@@ -178,7 +178,8 @@ static const struct mk_arg args_drain[] = {
 };
 COMMAND(cluster_drain, "cluster drain", "POST /cluster/drain",
 	"Gives all accounts and rooms to other nodes, before this one is "
-	"stopped. Clients connect to other nodes from now on; a restart takes it back.", args_drain)
+	"stopped. Clients connect to other nodes from now on; a restart takes it back.", args_drain,
+	.result = "[accounts:int, rooms:int, lost_sessions:int]")
 {
 	int64_t wait_s = mk_cmd_arg_int(c, "wait", WAIT_S);
 	mk_usec until = mk_now_usec() + wait_s * 1000000;

@@ -49,7 +49,8 @@ static void describe_database(struct mk_cmd *c)
 }
 
 COMMAND(cluster_status, "cluster status", "GET /cluster",
-	"Shows the nodes of the cluster as this one sees them.", NULL)
+	"Shows the nodes of the cluster as this one sees them.", NULL,
+	.result = "[node, address, state, for_s:int, in_step:bool]")
 {
 	struct mk_node_view v = { 0 };
 	struct mk_buf differ = { 0 };
@@ -88,7 +89,7 @@ COMMAND(cluster_status, "cluster status", "GET /cluster",
 
 COMMAND(cluster_tables, "cluster tables", "GET /cluster/tables",
 	"Shows what nodes keep in memory of each other, and which of them have all of it, as this one "
-	"sees it.", NULL)
+	"sees it.", NULL, .result = "[table, entries:int, bytes:int, nodes]")
 {
 	struct mk_node_view v = { 0 };
 	struct mk_buf nodes = { 0 };
@@ -173,7 +174,7 @@ static const struct mk_arg args_join[] = {
 };
 COMMAND(cluster_join, "cluster join", "POST /cluster/join",
 	"Checks the storage, and takes a certificate, a secret and settings from a token. "
-	"The server is a node from its next start on.", args_join)
+	"The server is a node from its next start on.", args_join, .result = "config")
 {
 	bool is_dry_run = mk_cmd_flag(c, "dry-run");
 	struct mk_buf settings = { 0 };

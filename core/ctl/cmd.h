@@ -85,6 +85,11 @@ void mk_cmd_page_end(struct mk_cmd *c);
 void mk_cmd_output_check(struct mk_cmd *c, bool is_end);
 void mk_cmd_output_fini(struct mk_cmd_output *o);
 
+/* ---- result.c ---------------------------------------------------------------------------- */
+
+/* {"record": {"count": "int"}, "items": {"jid": "text"}}; JSON's null if the command declares no fields. */
+json_t *mk_cmd_describe_result(const struct mk_command *command);
+
 /* ---- rights.c: who may ----------------------------------------------------------------- */
 
 /* Its place, enum mk_cmd_who, and how HTTP names it; also of an older plugin's command. */

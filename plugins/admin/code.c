@@ -229,7 +229,7 @@ const struct mk_command admin_command_code = { .size = sizeof admin_command_code
 	.rest = "PUT /accounts/{jid}/admin-code", .who = MK_CMD_FOR_DOMAIN | MK_CMD_NO_TOKEN,
 	.doc = "Makes a secret for an authenticator app. From then on whoever administers something with "
 		"this password needs a code, too.",
-	.args = args, .run = run_make };
+	.args = args, .run = run_make, .result = "secret, url" };
 const struct mk_command admin_command_code_remove = { .size = sizeof admin_command_code_remove,
 	.name = "admin code-remove", .rest = "DELETE /accounts/{jid}/admin-code",
 	.who = MK_CMD_FOR_DOMAIN | MK_CMD_NO_TOKEN,

@@ -340,15 +340,18 @@ static const struct mk_arg end_args[] = { DOMAIN, { "id", MK_ARG_INT, false, "wh
 static const struct mk_arg remove_args[] = { DOMAIN,
 	{ "ids", MK_ARG_TEXT, true, "only these: 1,2" }, { 0 } };
 
-#define COMMAND_AT(where, id, words, route, text)                              \
+#define COMMAND_AT(where, id, words, route, text, ...)                         \
 	const struct mk_command broadcast_##id = { .size = sizeof(struct mk_command), .name = (words), \
 		.rest = (route), .doc = (text), .args = id##_args, .run = run_##id, \
-		.who = MK_CMD_FOR_DOMAIN, .place = (where) }
+		.who = MK_CMD_FOR_DOMAIN, .place = (where), __VA_ARGS__ }
 #define COMMAND(...) COMMAND_AT(MK_CMD_HOME, __VA_ARGS__)
 COMMAND_AT(MK_CMD_EVERY_REGION, begin, "announce broadcast", "POST /domains/{domain}/broadcasts",
-	"Sends a message to all accounts, at a speed of its own. A restart does not end it.");
+	"Sends a message to all accounts, at a speed of its own. A restart does not end it.",
+	.result = "id:int");
 COMMAND(list, "announce broadcasts", "GET /domains/{domain}/broadcasts",
-	"Lists the broadcasts of a domain, and how far they have come.");
+	"Lists the broadcasts of a domain, and how far they have come.",
+	.result = "[id:int, name, subject, text, from, node, why, state, rate:int, recipients:int, "
+		"processed:int, created, stopped]");
 COMMAND(end, "announce broadcast-end", "POST /domains/{domain}/broadcasts/{id}/end", "Ends a broadcast.");
 COMMAND(remove, "announce broadcast-remove", "DELETE /domains/{domain}/broadcasts",
-	"Removes broadcasts that do not run any more from the list.");
+	"Removes broadcasts that do not run any more from the list.", .result = "[id:int]");

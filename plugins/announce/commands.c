@@ -251,17 +251,17 @@ static const struct mk_arg text_args[] = { DOMAIN, TEXT, SUBJECT, { 0 } };
 static const struct mk_arg set_args[] = { DOMAIN, TEXT, SUBJECT,
 	{ "quietly", MK_ARG_FLAG, true, "users who got the one before do not get this one" }, { 0 } };
 
-#define COMMAND_IN(regions, id, words, route, text, arg_list)                  \
+#define COMMAND_IN(regions, id, words, route, text, arg_list, ...)             \
 	static const struct mk_command command_##id = { .size = sizeof(struct mk_command), .name = (words), \
 		.rest = (route), .doc = (text), .args = (arg_list), .run = run_##id,                        \
-		.place = MK_CMD_HERE | (regions), .who = MK_CMD_FOR_DOMAIN }
+		.place = MK_CMD_HERE | (regions), .who = MK_CMD_FOR_DOMAIN, __VA_ARGS__ }
 #define COMMAND(...) COMMAND_IN(MK_CMD_EVERY_REGION, __VA_ARGS__)
 COMMAND(online, "announce online", "POST /domains/{domain}/announcements/online",
 	"Sends a message to all users who are online.", text_args);
 COMMAND(all, "announce all", "POST /domains/{domain}/announcements/all",
 	"Sends a message to all accounts. Who is offline gets it later.", text_args);
 COMMAND_IN(MK_CMD_THIS_REGION, motd, "announce motd", "GET /domains/{domain}/motd",
-	"Shows the message of the day.", domain_args);
+	"Shows the message of the day.", domain_args, .result = "subject, text");
 COMMAND(set, "announce motd-set", "PUT /domains/{domain}/motd",
 	"Sets a message of the day: each user gets it once, now or at the next login.", set_args);
 COMMAND(remove, "announce motd-remove", "DELETE /domains/{domain}/motd",

@@ -482,7 +482,7 @@ static const struct mk_command command_lists = { .size = sizeof command_lists,
 	.name = "antispam lists",
 	.rest = "GET /domains/{domain}/block-lists", .who = MK_CMD_FOR_DOMAIN,
 	.doc = "Lists the block lists of other servers that are used.",
-	.args = args, .run = run_lists };
+	.args = args, .run = run_lists, .result = "[list, items:int, read]" };
 static const struct mk_command command_read = { .size = sizeof command_read,
 	.name = "antispam read",
 	.rest = "POST /domains/{domain}/block-lists/read", .who = MK_CMD_FOR_DOMAIN,

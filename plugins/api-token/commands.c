@@ -272,11 +272,13 @@ static const struct mk_arg revoke_args[] = {
 static const struct mk_command create = { .size = sizeof create, .name = "api-token create",
 	.doc = "Makes a token for programs that use the server over HTTP. It is shown once.",
 	.args = create_args, .run = run_create, .place = MK_CMD_HERE | MK_CMD_ASKERS_HOME,
-	.rest = "POST /tokens", .who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_OWNER | MK_CMD_NO_TOKEN };
+	.rest = "POST /tokens", .who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_OWNER | MK_CMD_NO_TOKEN,
+	.result = "id, token, expires" };
 static const struct mk_command list = { .size = sizeof list, .name = "api-token list",
 	.doc = "Lists the tokens that are valid, and when they were used last.", .args = list_args,
 	.run = run_list, .place = MK_CMD_HERE, .rest = "GET /tokens",
-	.who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT };
+	.who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT,
+	.result = "[id, name, domain, user, read_only:bool, commands, made, expires, used]" };
 static const struct mk_command revoke = { .size = sizeof revoke, .name = "api-token revoke",
 	.doc = "Ends a token at once.", .args = revoke_args, .run = run_revoke, .place = MK_CMD_HERE,
 	.rest = "DELETE /tokens/{id}", .who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT };

@@ -212,5 +212,5 @@ static const struct mk_command command_list = { .size = sizeof command_list,
 	.name = "blocking reports",
 	.rest = "GET /domains/{domain}/reports", .who = MK_CMD_FOR_DOMAIN,
 	.doc = "Lists reports of abuse, the newest first.",
-	.args = list_args, .run = run_list };
+	.args = list_args, .run = run_list, .result = "[id, time, reporter, about, reason, text, messages]" };
 const struct mk_command *const report_commands[] = { &command_list, NULL };

@@ -223,7 +223,8 @@ static const struct mk_arg list_args[] = {
 static const struct mk_command command_list = { .size = sizeof command_list, .name = "extdisco list",
 	.rest = "GET /services", .who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT,
 	.doc = "Lists the STUN, TURN and other servers, with credentials that end after a while.",
-	.args = list_args, .run = run_list };
+	.args = list_args, .run = run_list,
+	.result = "[type, host, port:int, transport, username, password, valid_s:int]" };
 static const struct mk_command *const extdisco_commands[] = { &command_list, NULL };
 
 /* ---- changes -------------------------------------------------------------------------------- */

@@ -55,6 +55,8 @@ struct table { struct route *route; uint32_t n; };
 const char *command_name(const struct mk_json *command);
 const struct mk_json *command_arg(const struct mk_json *command, const char *name);
 bool arg_is(const struct mk_json *arg, const char *type);
+/* Whether its lines are FIELD=VALUE, as the settings of a room are. */
+bool arg_has_fields(const struct mk_json *arg);
 /* The table, borrowed until fn returns; NULL: the server is stopping. is_new: plugins may have come since
  * it was made. data is the caller's. */
 typedef void table_fn(struct mk_inst *i, const struct table *t, void *data);

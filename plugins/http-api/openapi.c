@@ -6,6 +6,8 @@
 #include <meerkat/server.h>
 #include <stdio.h>
 
+#define SCHEMAS "#/components/schemas/"
+
 static struct mk_json *text(const char *z) { return mk_json_new_text(mk_strz(z)); }
 
 static struct mk_json *in(struct mk_json *o, const char *key, struct mk_json *value)
@@ -38,8 +40,15 @@ static struct mk_json *schema_of(const struct mk_json *arg, bool is_in_body)
 	struct mk_json *s = mk_json_object(), *all;
 
 	if (arg_is(arg, "words") && is_in_body) {
-		in(s, "type", text("array"));
-		in(object_in(s, "items"), "type", text("string"));
+		if (arg_has_fields(arg)) {
+			all = in(s, "oneOf", mk_json_array());
+			in(all, NULL, ref(SCHEMAS "Fields"));
+			all = in(all, NULL, mk_json_object());
+		} else {
+			all = s;
+		}
+		in(all, "type", text("array"));
+		in(object_in(all, "items"), "type", text("string"));
 		return s;
 	}
 	in(s, "type", text(arg_is(arg, "integer") ? "integer" : arg_is(arg, "flag") ? "boolean" : "string"));
@@ -114,18 +123,82 @@ static void add_arguments(struct mk_json *op, const struct route *r)
 		mk_json_free(&required);
 }
 
-static void add_answers(struct mk_json *op, const struct route *r)
+/* The type of a field that may be null, from its name in mk_command.result. */
+static struct mk_json *field_schema(const char *declared)
+{
+	static const struct { const char *declared, *json; } types[] = { { "text", "string" },
+		{ "int", "integer" }, { "bool", "boolean" }, { "list", "array" }, { "object", "object" } };
+	struct mk_json *s = mk_json_object();
+
+	for (size_t k = 0; k < sizeof types / sizeof *types; k++)
+		if (mk_streq(declared, types[k].declared)) {
+			struct mk_json *both = in(s, "type", mk_json_array());
+
+			in(both, NULL, text(types[k].json));
+			in(both, NULL, text("null"));
+		}
+	if (mk_streq(declared, "list"))
+		object_in(s, "items");
+	return s;
+}
+
+static bool add_field(void *schema, const char *name, const struct mk_json *type)
+{
+	if (mk_streq(name, "*"))
+		in(schema, "additionalProperties", mk_json_new_bool(true));
+	else
+		in(member(schema, "properties"), name, field_schema(mk_json_text(type, "")));
+	return true;
+}
+
+static void add_property(struct mk_json *schema, const char *name, const char *type, const char *doc)
+{
+	struct mk_json *p = object_in(member(schema, "properties"), name);
+
+	in(p, "type", text(type));
+	in(p, "description", text(doc));
+}
+
+/* Named schemas give the classes of a generated client their names: account_list_result, _item. */
+static struct mk_json *result_schema(struct mk_arena *a, struct mk_json *schemas, const char *id,
+	const struct mk_json *result)
+{
+	const struct mk_json *items = mk_json_get(result, "items");
+	struct mk_json *s, *list, *item;
+
+	if (mk_json_type_of(result) != MK_JSON_OBJECT)
+		return ref(SCHEMAS "Answer");
+	s = object_in(schemas, mk_arena_printf(a, "%s_result", id));
+	in(s, "type", text("object"));
+	add_property(s, "text", "string", "For people, if there are no fields.");
+	add_property(s, "warning", "string", "Names the nodes of a cluster whose part is missing.");
+	if (mk_json_count(items) != 0) {
+		add_property(s, "more", "boolean", "True if the list is not whole.");
+		add_property(s, "next", "string", "The argument after for the next page.");
+		list = object_in(member(s, "properties"), "items");
+		in(list, "type", text("array"));
+		in(list, "items", ref(mk_arena_printf(a, SCHEMAS "%s_item", id)));
+		item = object_in(schemas, mk_arena_printf(a, "%s_item", id));
+		in(item, "type", text("object"));
+		mk_json_each(items, add_field, item);
+	}
+	mk_json_each(mk_json_get(result, "record"), add_field, s);
+	return ref(mk_arena_printf(a, SCHEMAS "%s_result", id));
+}
+
+static void add_answers(struct mk_json *op, const struct route *r, struct mk_json *schema)
 {
 	struct mk_json *answers = object_in(op, "responses"), *ok = object_in(answers, "200");
 
 	in(ok, "description", text("What the command answers."));
-	in(object_in(object_in(ok, "content"), API_JSON), "schema", ref("#/components/schemas/Answer"));
+	in(object_in(object_in(ok, "content"), API_JSON), "schema", schema);
 	if (r->method != MK_HTTP_GET)
 		in(object_in(answers, "204"), "description", text("Done, and there is nothing to say."));
 	in(answers, "default", ref("#/components/responses/Problem"));
 }
 
-static void add_operation(struct mk_arena *a, struct mk_json *paths, const struct route *r)
+static void add_operation(struct mk_arena *a, struct mk_json *paths, struct mk_json *schemas,
+	const struct route *r)
 {
 	static const struct { uint32_t method; const char *name; } names[] = { { MK_HTTP_GET, "get" },
 		{ MK_HTTP_POST, "post" }, { MK_HTTP_PUT, "put" }, { MK_HTTP_PATCH, "patch" },
@@ -154,11 +227,11 @@ static void add_operation(struct mk_arena *a, struct mk_json *paths, const struc
 	if (mk_json_bool(mk_json_get(r->command, "for_all"), false))
 		in(who, NULL, text("all"));
 	add_arguments(op, r);
-	add_answers(op, r);
+	add_answers(op, r, result_schema(a, schemas, id, mk_json_get(r->command, "result")));
 }
 
 #define STRING "{\"type\":\"string\"}"
-#define PROBLEM_SCHEMA "#/components/schemas/Problem"
+#define PROBLEM_SCHEMA SCHEMAS "Problem"
 static const char components[] = "{\"securitySchemes\":{"
 	"\"password\":{\"type\":\"http\",\"scheme\":\"basic\"},"
 	"\"token\":{\"type\":\"http\",\"scheme\":\"bearer\"}},"
@@ -168,6 +241,9 @@ static const char components[] = "{\"securitySchemes\":{"
 	"\"properties\":{\"items\":{\"type\":\"array\",\"items\":{\"type\":\"object\"}},"
 	"\"more\":{\"type\":\"boolean\"},"
 	"\"next\":" STRING ",\"text\":" STRING ",\"warning\":" STRING "}},"
+	"\"Fields\":{\"type\":\"object\",\"description\":\"Settings by name. One with several values has "
+	"an array.\",\"additionalProperties\":{\"type\":[\"string\",\"integer\",\"boolean\",\"array\"],"
+	"\"items\":" STRING "}},"
 	"\"Problem\":{\"type\":\"object\",\"description\":\"RFC 9457\",\"properties\":{"
 	"\"title\":" STRING ",\"status\":{\"type\":\"integer\"},\"detail\":" STRING ",\"code\":" STRING "}}},"
 	"\"responses\":{\"Problem\":{\"description\":\"Why it was not done.\",\"content\":{"
@@ -189,10 +265,11 @@ struct mk_str openapi_write(struct mk_arena *a, const struct table *t)
 	in(in(security, NULL, mk_json_object()), "password", mk_json_array());
 	in(in(security, NULL, mk_json_object()), "token", mk_json_array());
 	paths = object_in(o, "paths");
+	if (mk_json_read(mk_strz(components), NULL, &shared) < 0)
+		shared = mk_json_object();
+	in(o, "components", shared);
 	for (uint32_t k = 0; k < t->n; k++)
-		add_operation(a, paths, &t->route[k]);
-	if (mk_json_read(mk_strz(components), NULL, &shared) == 0)
-		in(o, "components", shared);
+		add_operation(a, paths, member(shared, "schemas"), &t->route[k]);
 	out = mk_json_write(a, o);
 	mk_json_free(&o);
 	return out;

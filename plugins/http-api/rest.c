@@ -185,7 +185,45 @@ static struct mk_json *copy_of(struct mk_arena *a, const struct mk_json *v)
 	return mk_json_new_text((struct mk_str){ lines, n });
 }
 
-struct taking { struct rest *x; const char *why; };
+struct taking { struct rest *x; const char *why; struct mk_json *lines; };
+
+/* Adds the line NAME=VALUE. */
+static void take_value(struct taking *t, const char *name, const struct mk_json *v)
+{
+	struct mk_arena *a = t->x->c.arena;
+	const char *text = mk_json_text(v, NULL);
+
+	if (mk_json_type_of(v) == MK_JSON_BOOL)
+		text = mk_json_bool(v, false) ? "1" : "0";
+	else if (mk_json_type_of(v) == MK_JSON_INT)
+		text = mk_json_write(a, v).p;
+	if (text == NULL)
+		t->why = "a field's value must be text, a whole number, true, false, or an array of these";
+	else if (*name == '\0' || strpbrk(name, "=\n") != NULL || strchr(text, '\n') != NULL)
+		t->why = "a field needs a name without '=', and may have no line break";
+	else
+		mk_json_put(t->lines, NULL,
+			mk_json_new_text(mk_strz(mk_arena_printf(a, "%s=%s", name, text))));
+}
+
+static bool take_field(void *arg, const char *name, const struct mk_json *v)
+{
+	struct taking *t = arg;
+
+	if (mk_json_type_of(v) != MK_JSON_ARRAY) {
+		take_value(t, name, v);
+	} else if (mk_json_count(v) == 0) {
+		struct mk_json *empty = mk_json_new_text(MK_STR(""));
+
+		take_value(t, name, empty);
+		mk_json_free(&empty);
+	} else {
+		for (size_t k = 0; k < mk_json_count(v) && t->why == NULL; k++)
+			take_value(t, name, mk_json_at(v, k));
+	}
+	return t->why == NULL;
+}
+
 static bool take_member(void *arg, const char *key, const struct mk_json *value)
 {
 	struct taking *t = arg;
@@ -193,6 +231,12 @@ static bool take_member(void *arg, const char *key, const struct mk_json *value)
 
 	if (mk_json_get(t->x->args, key) != NULL) {
 		t->why = "an argument was given twice";
+	} else if (mk_json_type_of(value) == MK_JSON_OBJECT &&
+		   arg_has_fields(command_arg(t->x->route->command, key))) {
+		t->lines = mk_json_array();
+		mk_json_each(value, take_field, t);
+		mk_json_put(t->x->args, key, copy_of(t->x->c.arena, t->lines));
+		mk_json_free(&t->lines);
 	} else if (mk_json_type_of(value) != MK_JSON_NULL) {
 		copy = copy_of(t->x->c.arena, value);
 		if (copy != NULL)
@@ -205,7 +249,7 @@ static bool take_member(void *arg, const char *key, const struct mk_json *value)
 
 static const char *take_body(struct rest *x, struct mk_str body)
 {
-	struct taking t = { x, NULL };
+	struct taking t = { .x = x };
 	struct mk_json *o = NULL;
 
 	if (body.n == 0)

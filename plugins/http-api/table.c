@@ -80,6 +80,11 @@ bool arg_is(const struct mk_json *arg, const char *type)
 	return strcmp(mk_json_text(mk_json_get(arg, "type"), ""), type) == 0;
 }
 
+bool arg_has_fields(const struct mk_json *arg)
+{
+	return arg_is(arg, "words") && mk_streq(mk_json_text(mk_json_get(arg, "name"), ""), "fields");
+}
+
 static uint32_t method_of(struct mk_str name)
 {
 	static const struct { const char *name; uint32_t method; } all[] = { { "GET", MK_HTTP_GET },

@@ -187,9 +187,11 @@ static const struct mk_command command_empty = { .size = sizeof command_empty,
 	.name = "inbox empty-bin",
 	.rest = "DELETE /inbox/{address}/bin", .who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT, .args = args,
 	.run = run_empty,
-	.doc = "Removes the conversations that users have put into the bin." };
+	.doc = "Removes the conversations that users have put into the bin.",
+	.result = "removed:int, more:bool" };
 static const struct mk_command command_empty_all = { .size = sizeof command_empty_all,
 	.name = "inbox empty-bins", .rest = "DELETE /types/{type}/inbox/bins", .args = type_args,
 	.values = type_values, .run = run_empty_all,
-	.doc = "Removes what is in the bins of all users of a host type." };
+	.doc = "Removes what is in the bins of all users of a host type.",
+	.result = "removed:int, more:bool" };
 const struct mk_command *const inbox_commands[] = { &command_empty, &command_empty_all, NULL };

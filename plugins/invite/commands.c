@@ -274,10 +274,12 @@ static const struct mk_command command_create = { .size = sizeof command_create,
 	.name = "invite create",
 	.rest = "POST /domains/{domain}/invitations", .who = MK_CMD_FOR_DOMAIN,
 	.doc = "Makes an invitation with which people can make an account.",
-	.args = create_args, .run = run_create, .place = MK_CMD_THIS_REGION };
+	.args = create_args, .run = run_create, .place = MK_CMD_THIS_REGION,
+	.result = "[token, inviter, username, uses:int, expires, uri, page]" };
 static const struct mk_command command_list = { .size = sizeof command_list, .name = "invite list",
 	.rest = "GET /domains/{domain}/invitations", .who = MK_CMD_FOR_DOMAIN,
-	.doc = "Lists the invitations of a domain.", .args = list_args, .run = run_list };
+	.doc = "Lists the invitations of a domain.", .args = list_args, .run = run_list,
+	.result = "[token, inviter, username, uses:int, expires, uri, page]" };
 static const struct mk_command command_revoke = { .size = sizeof command_revoke,
 	.name = "invite revoke",
 	.rest = "DELETE /domains/{domain}/invitations/{token}", .who = MK_CMD_FOR_DOMAIN,

@@ -292,11 +292,12 @@ static const struct mk_arg domain_days[] = { { "domain", MK_ARG_DOMAIN, false, "
 
 static const struct mk_command get = { .size = sizeof get, .name = "last get",
 	.rest = "GET /accounts/{user}/last", .who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT,
-	.doc = "Tells when a user went offline last.", .args = user, .run = run_get };
+	.doc = "Tells when a user went offline last.", .args = user, .run = run_get,
+	.result = "user, time, status" };
 static const struct mk_command login = { .size = sizeof login, .name = "last login",
 	.rest = "GET /accounts/{user}/last/login", .who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT,
 	.doc = "Tells when a user who is online has logged in. Of another user it tells when he went "
-		"offline, or 'never'.", .args = user, .run = run_login };
+		"offline, or 'never'.", .args = user, .run = run_login, .result = "user, time, online:bool" };
 static const struct mk_command set = { .size = sizeof set, .name = "last set",
 	.rest = "PUT /accounts/{user}/last", .who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT,
 	.doc = "Notes another time, for a user who comes from another server.", .args = user_time,
@@ -304,12 +305,12 @@ static const struct mk_command set = { .size = sizeof set, .name = "last set",
 static const struct mk_command count = { .size = sizeof count, .name = "last count",
 	.rest = "GET /domains/{domain}/last/count", .who = MK_CMD_FOR_DOMAIN,
 	.doc = "Counts the users of a domain who went offline within so many days.", .args = domain_days,
-	.run = run_count };
+	.run = run_count, .result = "users:int" };
 static const struct mk_command old = { .size = sizeof old, .name = "last old",
 	.rest = "GET /domains/{domain}/last/old", .who = MK_CMD_FOR_DOMAIN,
 	.doc = "Lists the users of a domain who went offline last more than so many days ago. "
 		"They may be online now.",
-	.args = domain_days, .run = run_old };
+	.args = domain_days, .run = run_old, .result = "[user, time, status]" };
 static const struct mk_arg remove_args[] = { { "domain", MK_ARG_DOMAIN, false, "a domain" },
 	{ "days", MK_ARG_INT, true, "how many days back" },
 	{ "time", MK_ARG_TEXT, true, "or the time itself, such as 2026-11-24T09:15:00Z" },
@@ -317,5 +318,6 @@ static const struct mk_arg remove_args[] = { { "domain", MK_ARG_DOMAIN, false, "
 static const struct mk_command remove_old = { .size = sizeof remove_old, .name = "last remove-old",
 	.rest = "DELETE /domains/{domain}/last/old", .who = MK_CMD_FOR_DOMAIN,
 	.doc = "Removes the accounts of users who went offline last more than so many days ago, with all "
-		"their data. Who is online stays.", .args = remove_args, .run = run_remove };
+		"their data. Who is online stays.", .args = remove_args, .run = run_remove,
+	.result = "[user, time, status]" };
 const struct mk_command *const last_commands[] = { &get, &login, &set, &count, &old, &remove_old, NULL };

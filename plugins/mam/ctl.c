@@ -19,11 +19,11 @@ enum {
 	SHOWN_OVERHEAD = 500,          /* what a row takes beside its message   */
 };
 
-#define COMMAND(id, words, route, whom, text, arg_list)                        \
+#define COMMAND(id, words, route, whom, text, arg_list, ...)                   \
 	static int run_##id(struct mk_inst *, struct mk_cmd *, struct mk_store *); \
 	static const struct mk_command command_##id = { .size = sizeof(struct mk_command), \
 		.name = words, .rest = (route), .doc = text, .args = arg_list, .run = run_##id, \
-		.who = (whom) };                                                           \
+		.who = (whom), __VA_ARGS__ };                                              \
 	static int run_##id(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 #define USERS_TOO (MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT)
@@ -80,7 +80,7 @@ static enum mk_store_status bytes_of(struct mk_store *st, struct owner o, uint64
 COMMAND(info, "mam info", "GET /archives/{address}", USERS_TOO,
 	"Tells how many messages an archive has (estimated above 5000), and "
 	"since when.",
-	address_args)
+	address_args, .result = "address, messages:int, bytes:int, first, last")
 {
 	static const struct box_range all = { .after = INT64_MIN, .before = INT64_MAX };
 	struct ends ends;
@@ -107,7 +107,7 @@ COMMAND(info, "mam info", "GET /archives/{address}", USERS_TOO,
 COMMAND(preferences, "mam preferences", "GET /archives/{address}/preferences", USERS_TOO,
 	"Shows whose messages an account wants in its archive "
 	"(XEP-0441).",
-	address_args)
+	address_args, .result = "default, always, never")
 {
 	const struct mk_jid *j = mk_cmd_arg_jid(c, "address");
 	struct prefs p;
@@ -209,7 +209,8 @@ static const struct mk_arg messages_args[] = { ADDRESS,
 	{ "with", MK_ARG_JID | MK_ARG_ANYBODY, true, "only messages exchanged with this address" },
 	BEFORE, LIMIT, AFTER, { 0 } };
 COMMAND(messages, "mam messages", "GET /archives/{address}/messages", USERS_TOO,
-	"Shows the last messages of an archive, the oldest first.", messages_args)
+	"Shows the last messages of an archive, the oldest first.", messages_args,
+	.result = "[id, time, from, message]")
 {
 	const struct mk_jid *with = mk_cmd_arg_jid(c, "with");
 	struct mk_jid *bare = NULL;
@@ -242,7 +243,8 @@ static const struct mk_arg room_args[] = {
 	{ "room", MK_ARG_JID | MK_ARG_ANYBODY, false, "the room's address" },
 	{ "user", MK_ARG_JID, false, "the user's bare JID" }, BEFORE, LIMIT, AFTER, { 0 } };
 COMMAND(room, "mam room", "GET /accounts/{user}/rooms/{room}/messages", USERS_TOO,
-	"Shows the last messages of a room, as far as this user may read them.", room_args)
+	"Shows the last messages of a room, as far as this user may read them.", room_args,
+	.result = "[id, time, from, message]")
 {
 	const struct mk_jid *room = mk_cmd_arg_jid(c, "room");
 	struct reader r = { st, room, mk_cmd_arg_account(c, "user", st), -MK_ENOENT, true };
@@ -293,7 +295,8 @@ static const struct mk_arg purge_args[] = { ADDRESS,
 	{ "days", MK_ARG_INT, false, "only messages older than this many days; 0: all" },
 	{ "with", MK_ARG_JID | MK_ARG_ANYBODY, true, "only messages exchanged with this address" }, { 0 } };
 COMMAND(purge, "mam purge", "DELETE /archives/{address}/messages", MK_CMD_FOR_DOMAIN,
-	"Removes messages from an archive, the oldest first.", purge_args)
+	"Removes messages from an archive, the oldest first.", purge_args,
+	.result = "removed:int, more:bool")
 {
 	const struct mk_jid *with = mk_cmd_arg_jid(c, "with");
 	int64_t days = mk_cmd_arg_int(c, "days", -1), removed = 0;

@@ -91,11 +91,11 @@ const struct mk_removal_svc light_removal = { sizeof light_removal, account_remo
 /* ---- commands ------------------------------------------------------------------------------ */
 
 #define COMMAND(...) COMMAND_AT(MK_CMD_HOME, __VA_ARGS__)
-#define COMMAND_AT(where, id, words, route, text, arg_list)                    \
+#define COMMAND_AT(where, id, words, route, text, arg_list, ...)               \
 	static int run_##id(struct mk_inst *, struct mk_cmd *, struct mk_store *); \
 	static const struct mk_command command_##id = { .size = sizeof(struct mk_command), \
 		.name = (words), .rest = (route), .doc = (text), .args = (arg_list), \
-		.run = run_##id, .who = MK_CMD_FOR_DOMAIN, .place = (where) };             \
+		.run = run_##id, .who = MK_CMD_FOR_DOMAIN, .place = (where), __VA_ARGS__ }; \
 	static int run_##id(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 #define ROOM_ARG { "room", MK_ARG_JID, false, "the room's address" }
@@ -186,7 +186,7 @@ static const struct mk_arg list_args[] = {
 	{ "after", MK_ARG_JID, true, "begin after this room" },
 	{ "limit", MK_ARG_INT, true, "the largest number of rooms (100)" }, { 0 } };
 COMMAND_AT(MK_CMD_THIS_REGION, list, "muc-light list", "GET /domains/{domain}/light-rooms",
-	"Lists the rooms of a domain, or of a user.", list_args)
+	"Lists the rooms of a domain, or of a user.", list_args, .result = "[room, name]")
 {
 	const struct light_conf *conf = mk_inst_conf(i);
 	const struct mk_jid *domain = mk_cmd_arg_jid(c, "domain"), *user = mk_cmd_arg_jid(c, "user");
@@ -235,7 +235,8 @@ COMMAND_AT(MK_CMD_THIS_REGION, list, "muc-light list", "GET /domains/{domain}/li
 
 static const struct mk_arg room_args[] = { ROOM_ARG, { 0 } };
 COMMAND(info, "muc-light info", "GET /light-rooms/{room}",
-	"Shows a room: its version, and the number of its members.", room_args)
+	"Shows a room: its version, and the number of its members.", room_args,
+	.result = "room, name, members:int, version:int")
 {
 	const struct light_conf *conf = mk_inst_conf(i);
 	struct mk_str name;
@@ -258,7 +259,7 @@ static const struct mk_arg affil_args[] = { ROOM_ARG,
 	{ "affiliation", MK_ARG_TEXT, true, "owner, member, or none, which removes the user" }, { 0 } };
 COMMAND(affiliation, "muc-light affiliation",
 	"GET /light-rooms/{room}/affiliations; PUT /light-rooms/{room}/affiliations",
-	"Lists the members of a room, or changes one.", affil_args)
+	"Lists the members of a room, or changes one.", affil_args, .result = "[jid, affiliation]")
 {
 	const struct mk_jid *jid = mk_cmd_arg_jid(c, "jid");
 	struct mk_jid *bare;
@@ -293,7 +294,7 @@ COMMAND(affiliation, "muc-light affiliation",
 static const struct mk_arg config_args[] = { ROOM_ARG,
 	{ "fields", MK_ARG_WORDS, true, "FIELD=VALUE to set: roomname=Tea" }, { 0 } };
 COMMAND(config, "muc-light config", "GET /light-rooms/{room}/config; PATCH /light-rooms/{room}/config",
-	"Shows the configuration of a room, or changes it.", config_args)
+	"Shows the configuration of a room, or changes it.", config_args, .result = "[field, value]")
 {
 	const struct light_conf *conf = mk_inst_conf(i);
 	struct wish w;

@@ -337,11 +337,11 @@ static struct mk_elem *question(struct mk_store *st, const char *name)
 /* ---- the commands ------------------------------------------------------------------------ */
 
 #define COMMAND(...) COMMAND_AT(MK_CMD_HOME, __VA_ARGS__)
-#define COMMAND_AT(where, id, words, route, text, arg_list)                    \
+#define COMMAND_AT(where, id, words, route, text, arg_list, ...)               \
 	static int run_##id(struct mk_inst *, struct mk_cmd *, struct mk_store *); \
 	static const struct mk_command command_##id = { .size = sizeof(struct mk_command), \
 		.name = words, .rest = (route), .doc = text, .args = arg_list, .run = run_##id, \
-		.who = MK_CMD_FOR_DOMAIN, .place = (where) };                              \
+		.who = MK_CMD_FOR_DOMAIN, .place = (where), __VA_ARGS__ };                 \
 	static int run_##id(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 #define ROOM_ARG { "room", MK_ARG_JID, false, "the room's address" }
@@ -388,7 +388,8 @@ static const struct mk_arg list_args[] = {
 	{ "after", MK_ARG_JID, true, "begin after this room" },
 	{ "limit", MK_ARG_INT, true, "the largest number of rooms (100)" }, { 0 } };
 COMMAND_AT(MK_CMD_THIS_REGION, list, "muc list", "GET /domains/{domain}/rooms",
-	"Lists the rooms of a domain, hidden ones too.", list_args)
+	"Lists the rooms of a domain, hidden ones too.", list_args,
+	.result = "[room, name, persistent:bool, public:bool]")
 {
 	const struct mk_jid *domain = mk_cmd_arg_jid(c, "domain"), *after = mk_cmd_arg_jid(c, "after");
 	int64_t most = mk_cmd_arg_int(c, "limit", LIST);
@@ -420,7 +421,10 @@ COMMAND_AT(MK_CMD_THIS_REGION, list, "muc list", "GET /domains/{domain}/rooms",
 
 static const struct mk_arg room_args[] = { ROOM_ARG, { 0 } };
 COMMAND(info, "muc info", "GET /rooms/{room}",
-	"Shows a room: its settings, and the number of its occupants.", room_args)
+	"Shows a room: its settings, and the number of its occupants.", room_args,
+	.result = "room, name, description, subject, occupants:int, clients:int, affiliations:int, "
+		"history:int, persistent:bool, public:bool, members_only:bool, moderated:bool, "
+		"password:bool, shows_addresses:bool, archived:bool, locked:bool")
 {
 	static const struct { const char *name; enum { TEXT, NUMBER, BOOL } kind; } keys[] = {
 		{ "name", TEXT }, { "description", TEXT }, { "subject", TEXT }, { "occupants", NUMBER },
@@ -463,7 +467,7 @@ int operator_rows(struct mk_cmd *c, const struct mk_elem *list, const char *cons
 }
 
 COMMAND(occupants, "muc occupants", "GET /rooms/{room}/occupants",
-	"Lists the occupants of a room.", room_args)
+	"Lists the occupants of a room.", room_args, .result = "[nick, jid, role, affiliation]")
 {
 	static const char *const keys[] = { "nick", "jid", "role", "affiliation", NULL };
 	const struct mk_elem *e;
@@ -493,7 +497,8 @@ static const struct mk_arg affil_args[] = { ROOM_ARG,
 	{ "affiliation", MK_ARG_TEXT, true, "owner, admin, member, none, or outcast" },
 	{ "reason", MK_ARG_TEXT, true, "why" }, { 0 } };
 COMMAND(affiliation, "muc affiliation", "GET /rooms/{room}/affiliations; PUT /rooms/{room}/affiliations",
-	"Lists the affiliations of a room, or changes one.", affil_args)
+	"Lists the affiliations of a room, or changes one.", affil_args,
+	.result = "[jid, affiliation, nick, reason]")
 {
 	static const char *const keys[] = { "jid", "affiliation", "nick", "reason", NULL };
 	const struct mk_jid *jid = mk_cmd_arg_jid(c, "jid");
@@ -584,7 +589,7 @@ static const struct mk_arg config_args[] = { ROOM_ARG,
 	{ "fields", MK_ARG_WORDS, true, "FIELD=VALUE to set, with the field names of the room's "
 	  "form: moderatedroom=1" }, { 0 } };
 COMMAND(config, "muc config", "GET /rooms/{room}/config; PATCH /rooms/{room}/config",
-	"Shows the configuration of a room, or changes it.", config_args)
+	"Shows the configuration of a room, or changes it.", config_args, .result = "[field, value, label]")
 {
 	const char *words = mk_cmd_arg(c, "fields");
 	const struct mk_elem *e = NULL, *x;

@@ -252,11 +252,11 @@ static int seat_arg(struct mk_cmd *c, const char *nick, struct mk_jid **out)
 
 /* ---- the commands ---------------------------------------------------------------------------- */
 
-#define COMMAND(id, words, route, text, arg_list)                              \
+#define COMMAND(id, words, route, text, arg_list, ...)                         \
 	static int run_##id(struct mk_inst *, struct mk_cmd *, struct mk_store *); \
 	const struct mk_command command_##id = { .size = sizeof(struct mk_command), \
 		.name = (words), .rest = (route), .doc = (text), .args = (arg_list), .run = run_##id, \
-		.who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT };                           \
+		.who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT, __VA_ARGS__ };              \
 	static int run_##id(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 #define USER_ARG { "user", MK_ARG_JID, false, "the user's bare JID" }
@@ -389,7 +389,8 @@ static int list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, const 
 }
 
 COMMAND(people, "muc people", "GET /accounts/{user}/rooms/{room}/occupants",
-	"Lists who is in a room, as far as this user may see it.", visit_args)
+	"Lists who is in a room, as far as this user may see it.", visit_args,
+	.result = "[nick, jid, role, affiliation]")
 {
 	static const char *const keys[] = { "nick", "jid", "role", "affiliation", NULL };
 
@@ -399,7 +400,8 @@ COMMAND(people, "muc people", "GET /accounts/{user}/rooms/{room}/occupants",
 static const struct mk_arg members_args[] = { USER_ARG, ROOM_ARG,
 	{ "affiliation", MK_ARG_TEXT, true, "only owner, admin, member or outcast" }, { 0 } };
 COMMAND(members, "muc members", "GET /accounts/{user}/rooms/{room}/affiliations",
-	"Lists the affiliations of a room, as far as this user may see them.", members_args)
+	"Lists the affiliations of a room, as far as this user may see them.", members_args,
+	.result = "[jid, affiliation]")
 {
 	static const char *const keys[] = { "jid", "affiliation", NULL };
 

@@ -151,7 +151,8 @@ static const struct mk_arg expire_args[] = { { "domain", MK_ARG_DOMAIN, false, "
 static const struct mk_command command_expire = { .size = sizeof command_expire, .name = "offline expire",
 	.rest = "DELETE /domains/{domain}/offline", .who = MK_CMD_FOR_DOMAIN,
 	.doc = "Removes waiting messages that have expired (XEP-0023), for all users of a domain. Those "
-		"that wait in archives stay.", .args = expire_args, .run = run_expire };
+		"that wait in archives stay.", .args = expire_args, .run = run_expire,
+	.result = "removed:int" };
 
 static const struct mk_arg args[] = {
 	{ "user", MK_ARG_JID, false, "the bare JID of the recipient" }, { 0 }
@@ -160,11 +161,11 @@ static const struct mk_command command_count = { .size = sizeof command_count,
 	.name = "offline count",
 	.rest = "GET /accounts/{user}/offline", .who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT,
 	.doc = "Counts the messages that wait for a user.",
-	.args = args, .run = run_count };
+	.args = args, .run = run_count, .result = "messages:int" };
 static const struct mk_command command_purge = { .size = sizeof command_purge,
 	.name = "offline purge",
 	.rest = "DELETE /accounts/{user}/offline", .who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT,
 	.doc = "Removes the messages that wait for a user. Copies in an archive stay there.",
-	.args = args, .run = run_purge };
+	.args = args, .run = run_purge, .result = "removed:int, more:bool" };
 const struct mk_command *const offline_commands[] = { &command_count, &command_purge,
 	&command_expire, NULL };

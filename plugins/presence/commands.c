@@ -123,7 +123,8 @@ static const struct mk_arg_values list_values[] = {
 static const struct mk_command command_list = { .size = sizeof command_list, .name = "presence list",
 	.rest = "GET /presences", .who = MK_CMD_FOR_DOMAIN, .place = MK_CMD_ALL,
 	.doc = "Lists available clients, and what they say of themselves, sorted by address.",
-	.args = list_args, .values = list_values, .run = run_list };
+	.args = list_args, .values = list_values, .run = run_list,
+	.result = "[jid, show, text, priority:int]" };
 
 static const struct mk_arg set_args[] = {
 	{ "user", MK_ARG_JID, false, "the user's bare JID" },

@@ -110,10 +110,11 @@ static const struct mk_arg for_set[] = { ADDRESS, NODE,
 	{ "value", MK_ARG_TEXT, false, "its new value" }, { 0 } };
 static const struct mk_command list = { .size = sizeof list, .name = "pubsub list",
 	.rest = "GET /pubsub/{address}/nodes", .who = MK_CMD_FOR_DOMAIN,
-	.doc = "Nodes of an account, or of a service.", .args = at_address, .run = run_list };
+	.doc = "Nodes of an account, or of a service.", .args = at_address, .run = run_list,
+	.result = "[node, access_model, items:int]" };
 static const struct mk_command show = { .size = sizeof show, .name = "pubsub show",
 	.rest = "GET /pubsub/{address}/options", .who = MK_CMD_FOR_DOMAIN,
-	.doc = "Configuration of a node.", .args = at_node, .run = run_show };
+	.doc = "Configuration of a node.", .args = at_node, .run = run_show, .result = "[option, value]" };
 static const struct mk_command set = { .size = sizeof set, .name = "pubsub set",
 	.rest = "PATCH /pubsub/{address}/options", .who = MK_CMD_FOR_DOMAIN,
 	.doc = "Changes an option of a node: 'pubsub set alice@example.org urn:xmpp:omemo:2:devices "

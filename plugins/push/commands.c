@@ -148,7 +148,7 @@ static const struct mk_arg args[] = {
 static const struct mk_command list = { .size = sizeof list, .name = "push list",
 	.rest = "GET /accounts/{user}/push", .who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT,
 	.doc = "Lists the devices that get notifications for an account, and their errors in a row.",
-	.args = args, .run = run_list };
+	.args = args, .run = run_list, .result = "[service, node, client, errors:int]" };
 static const struct mk_command why = { .size = sizeof why, .name = "push why",
 	.rest = "GET /accounts/{user}/push/why", .who = MK_CMD_FOR_DOMAIN,
 	.doc = "Explains for each device of an account whether it is notified, and how its last notification "
@@ -156,5 +156,5 @@ static const struct mk_command why = { .size = sizeof why, .name = "push why",
 static const struct mk_command test = { .size = sizeof test, .name = "push test",
 	.rest = "POST /accounts/{user}/push/test", .who = MK_CMD_FOR_DOMAIN,
 	.doc = "Sends a notification to each device of an account, and shows the answers.",
-	.args = args, .run = run_test };
+	.args = args, .run = run_test, .result = "[service, node, result, detail]" };
 const struct mk_command *const push_commands[] = { &list, &why, &test, NULL };

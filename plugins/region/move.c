@@ -574,7 +574,8 @@ static const struct mk_arg move_args[] = {
 };
 const struct mk_command move_command = { .size = sizeof move_command, .name = "region move",
 	.doc = "Moves an account to another region, with all its data.", .args = move_args, .run = run_move,
-	.place = MK_CMD_HERE, .rest = "POST /regions/{region}/accounts" };
+	.place = MK_CMD_HERE, .rest = "POST /regions/{region}/accounts",
+	.result = "account, from, to, rows:int, bytes:int" };
 
 int move_start(struct mk_inst *i)
 {

@@ -71,7 +71,8 @@ static const struct mk_arg where_args[] = {
 };
 const struct mk_command where_command = { .size = sizeof where_command, .name = "region where",
 	.doc = "Tells which region is the home of an address", .args = where_args, .run = run_where,
-	.place = MK_CMD_HERE, .rest = "GET /regions/homes" };
+	.place = MK_CMD_HERE, .rest = "GET /regions/homes",
+	.result = "[address, region, because, reachable:bool]" };
 
 /* ---- place ----------------------------------------------------------------------------- */
 

@@ -186,4 +186,5 @@ static const struct mk_arg replace_args[] = {
 const struct mk_command replace_command = { .size = sizeof replace_command, .name = "region replace",
 	.doc = "In a region that was restored from a backup or a replica: repeats the moves and removals "
 	"that it has forgotten, and counts the accounts that it lacks.", .args = replace_args,
-	.run = run_replace, .place = MK_CMD_HERE, .rest = "POST /regions/replace" };
+	.run = run_replace, .place = MK_CMD_HERE, .rest = "POST /regions/replace",
+	.result = "[outcome, accounts:int, action, names]" };

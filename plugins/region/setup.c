@@ -267,7 +267,8 @@ static const struct mk_arg args_ca[] = {
 const struct mk_command setup_ca = { .size = sizeof(struct mk_command), .name = "region ca",
 	.doc = "Prints the token with which a region joins. The first call makes this server the primary "
 	"region. For an existing region, its old certificate stops working. Keep the token secret.",
-	.args = args_ca, .run = run_ca, .place = MK_CMD_HERE, .rest = "POST /regions/ca" };
+	.args = args_ca, .run = run_ca, .place = MK_CMD_HERE, .rest = "POST /regions/ca",
+	.result = "settings" };
 
 /* ---- region join ---------------------------------------------------------------------- */
 
@@ -345,7 +346,7 @@ static const struct mk_arg args_join[] = {
 };
 const struct mk_command setup_join = { .size = sizeof(struct mk_command), .name = "region join",
 	.doc = "Makes this server, or its cluster, the region that a token names.", .args = args_join,
-	.run = run_join, .place = MK_CMD_HERE, .rest = "POST /regions/join" };
+	.run = run_join, .place = MK_CMD_HERE, .rest = "POST /regions/join", .result = "settings" };
 
 /* ---- region address, region listen ---------------------------------------------------- */
 
@@ -378,7 +379,7 @@ static const struct mk_arg args_address[] = {
 const struct mk_command setup_address = { .size = sizeof(struct mk_command), .name = "region address",
 	.doc = "In the primary region: replaces the addresses of a region. Its certificate stays.",
 	.args = args_address, .run = run_address, .place = MK_CMD_HERE,
-	.rest = "PUT /regions/{region}/addresses" };
+	.rest = "PUT /regions/{region}/addresses", .result = "settings" };
 
 static int leave_alone(struct membership *m, void *setup)
 {
@@ -398,4 +399,4 @@ static const struct mk_arg args_listen[] = { ARG_LISTEN, ARG_DRY_RUN, { 0 } };
 const struct mk_command setup_listen = { .size = sizeof(struct mk_command), .name = "region listen",
 	.doc = "Enables the plugin region and its listener. In a cluster, run it on each node before 'region "
 	"ca' or 'region join'.", .args = args_listen, .run = run_listen, .place = MK_CMD_HERE,
-	.rest = "POST /regions/listen" };
+	.rest = "POST /regions/listen", .result = "settings" };

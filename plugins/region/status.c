@@ -92,4 +92,6 @@ static int run_status(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 const struct mk_command status_command = { .size = sizeof(struct mk_command), .name = "region status",
 	.doc = "Lists the regions, and the state of each node's link to them.", .run = run_status,
-	.place = MK_CMD_ALL, .rest = "GET /regions" };
+	.place = MK_CMD_ALL, .rest = "GET /regions",
+	.result = "[region, primary:bool, state, since_s:int, round_trip_ms:int, backlog:int, "
+		"backlog_bytes:int, lag_ms:int, addresses, error]" };

@@ -353,12 +353,13 @@ static const struct mk_arg_values values[] = {
 	{ "subscription", "none|to|from|both", NULL, NULL }, { 0 }
 };
 
-#define COMMAND(id, words, route, whom, text)                                  \
+#define COMMAND(id, words, route, whom, text, ...)                             \
 	static const struct mk_command command_##id = { .size = sizeof(struct mk_command), \
 		.name = (words), .rest = (route), .doc = (text), .args = args_##id, .values = values, \
-		.run = run_##id, .who = (whom) }
+		.run = run_##id, .who = (whom), __VA_ARGS__ }
 #define USERS_TOO (MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT)
-COMMAND(list, "roster list", "GET /accounts/{user}/contacts", USERS_TOO, "A user's contacts.");
+COMMAND(list, "roster list", "GET /accounts/{user}/contacts", USERS_TOO, "A user's contacts.",
+	.result = "[contact, subscription, waits_for, name, groups]");
 COMMAND(add, "roster add", "PUT /accounts/{user}/contacts/{contact}", MK_CMD_FOR_DOMAIN,
 	"Adds a contact to a user's roster, or changes one.");
 COMMAND(remove, "roster remove", "DELETE /accounts/{user}/contacts/{contact}", USERS_TOO,

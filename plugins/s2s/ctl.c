@@ -153,13 +153,15 @@ static const struct mk_arg_values values[] = {
 	{ "domain", NULL, "s2s list", "domain" },
 	{ 0 }
 };
-static const struct mk_command list = { sizeof list, "s2s list",
-	"Shows the domains of other servers that this one talks with.", NULL, do_list, NULL,
-	MK_CMD_ALL, 0, "GET /s2s" };
-static const struct mk_command why = { sizeof why, "s2s why",
-	"Tells what was tried to reach another domain, and where it stopped.", args, do_why, values,
-	MK_CMD_HOME, 0, "GET /s2s/why" };
-static const struct mk_command reset = { sizeof reset, "s2s reset",
-	"Ends the streams to another domain, empties the DNS cache, and lets it be tried again at once.",
-	args, do_reset, values, MK_CMD_HOME, 0, "POST /s2s/reset" };
+static const struct mk_command list = { .size = sizeof list, .name = "s2s list",
+	.doc = "Shows the domains of other servers that this one talks with.",
+	.run = do_list, .place = MK_CMD_ALL, .rest = "GET /s2s",
+	.result = "[domain, to, from:int, waiting:int]" };
+static const struct mk_command why = { .size = sizeof why, .name = "s2s why",
+	.doc = "Tells what was tried to reach another domain, and where it stopped.",
+	.args = args, .run = do_why, .values = values, .place = MK_CMD_HOME, .rest = "GET /s2s/why" };
+static const struct mk_command reset = { .size = sizeof reset, .name = "s2s reset",
+	.doc = "Ends the streams to another domain, empties the DNS cache, and lets it be tried again "
+		"at once.",
+	.args = args, .run = do_reset, .values = values, .place = MK_CMD_HOME, .rest = "POST /s2s/reset" };
 const struct mk_command *const commands[] = { &list, &why, &reset, NULL };

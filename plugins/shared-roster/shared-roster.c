@@ -223,7 +223,7 @@ static const struct mk_command command_groups = { .size = sizeof command_groups,
 	.who = MK_CMD_FOR_DOMAIN,
 	.doc = "Lists the directory's groups, with how many members they have, and how many of these have no "
 		"entry among the people.",
-	.args = args, .run = run_groups };
+	.args = args, .run = run_groups, .result = "[group, members:int, unknown:int, too_large:bool]" };
 static const struct mk_command command_read = { .size = sizeof command_read,
 	.name = "shared-roster read", .rest = "POST /domains/{domain}/shared-groups/read",
 	.who = MK_CMD_FOR_DOMAIN, .place = MK_CMD_ALL,

@@ -111,7 +111,7 @@ static const struct mk_arg slot_args[] = {
 static const struct mk_command slots = { .size = sizeof slots, .name = "upload slot",
 	.rest = "POST /uploads", .who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT,
 	.doc = "Gives two addresses: one to send a file to (PUT), and one where it can be read then.",
-	.args = slot_args, .run = run_slot };
+	.args = slot_args, .run = run_slot, .result = "put, get" };
 
 static const struct mk_arg user_args[] = {
 	{ "user", MK_ARG_JID, false, "the bare JID of the account" }, { 0 }
@@ -122,12 +122,12 @@ static const struct mk_arg url_args[] = {
 static const struct mk_command usage = { .size = sizeof usage, .name = "upload usage",
 	.rest = "GET /accounts/{user}/uploads", .who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT,
 	.doc = "Shows how many bytes of files an account has, and how many of them came within 24 hours.",
-	.args = user_args, .run = run_usage };
+	.args = user_args, .run = run_usage, .result = "bytes:int, today:int" };
 static const struct mk_command removes = { .size = sizeof removes, .name = "upload remove",
 	.rest = "DELETE /uploads",
 	.doc = "Removes an uploaded file.", .args = url_args, .run = run_remove };
 static const struct mk_command cleans = { .size = sizeof cleans, .name = "upload clean",
 	.rest = "POST /uploads/clean",
 	.doc = "Removes files that have expired now. The server does so by itself, within hours.",
-	.run = run_clean, .place = MK_CMD_ALL };
+	.run = run_clean, .place = MK_CMD_ALL, .result = "removed:int" };
 const struct mk_command *const upload_commands[] = { &usage, &slots, &removes, &cleans, NULL };

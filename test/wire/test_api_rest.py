@@ -246,6 +246,62 @@ def test_a_client_driven_by_the_openapi_file(s, root):
 
 
 @pytest.mark.heavy
+def test_answers_have_the_fields_that_the_openapi_file_names(s, root):
+    doc = root("GET", "/api/v1/openapi.json")[1]
+    types = {"string": str, "integer": int, "boolean": bool, "array": list, "object": dict, "null": type(None)}
+
+    def check(schema, value):
+        if "$ref" in schema:
+            schema = doc["components"]["schemas"][schema["$ref"].rsplit("/", 1)[1]]
+        allowed = schema["type"] if isinstance(schema["type"], list) else [schema["type"]]
+        assert type(value) in [types[t] for t in allowed], (schema, value)
+        if isinstance(value, dict) and "properties" in schema and not schema.get("additionalProperties"):
+            for key in value:
+                check(schema["properties"][key], value[key])
+        elif isinstance(value, list) and schema["items"]:
+            for item in value:
+                check(schema["items"], item)
+
+    a, room = s.account(), "typed@conference." + s.domain
+    assert root("POST", "/api/v1/rooms", {"room": room, "owner": a.jid})[0] == 204
+    known = {"domain": s.domain, "jid": a.jid, "user": a.jid, "address": a.jid, "room": room}
+    typed = set()
+    for path, item in doc["paths"].items():
+        if "get" not in item or not set(re.findall(r"\{(.*?)\}", path)) <= set(known):
+            continue
+        status, answer = root("GET", "/api/v1" + path.format(**known))
+        schema = item["get"]["responses"]["200"]["content"]["application/json"]["schema"]
+        if status == 200 and schema["$ref"].endswith("/Answer"):
+            assert set(answer) <= {"text", "warning"} or answer == {"items": []}, path + " declares no fields"
+        elif status == 200:
+            check(schema, answer)
+            typed.add(item["get"]["operationId"])
+    assert {"account_list", "account_check", "muc_info", "show_muc_config", "stats"} <= typed
+    assert doc["components"]["schemas"]["account_list_item"]["properties"] == {
+        "jid": {"type": ["string", "null"]}}
+
+
+def test_the_settings_of_a_room_as_an_object(s, root):
+    room = "object@conference." + s.domain
+    at = "/api/v1/rooms/%s/config" % room
+
+    def settings():
+        return {r["field"].removeprefix("muc#roomconfig_"): r["value"] for r in root("GET", at)[1]["items"]}
+
+    assert root("POST", "/api/v1/rooms", {"room": room, "owner": s.account().jid, "fields": {
+        "roomname": "a=b", "moderatedroom": True, "maxusers": 20,
+        "presencebroadcast": ["moderator", "participant"]}})[0] == 204
+    before = settings()
+    assert [before[k] for k in ("roomname", "moderatedroom", "maxusers", "presencebroadcast")] == [
+        "a=b", "1", "20", "moderator participant"]
+    for wrong in {"roomname": "x\nmoderatedroom=0"}, {"roomname=": "x"}, {"roomname": {}}, {"roomname": None}:
+        assert root("PATCH", at, {"fields": wrong})[0] == 400
+    assert settings() == before
+    assert root("PATCH", at, {"fields": ["roomname=Tea"]})[0] == 204
+    assert root("PATCH", at, {"fields": {"moderatedroom": False}})[0] == 204
+    assert settings() == {**before, "roomname": "Tea", "moderatedroom": "0"}
+
+
 @pytest.mark.skipif(not VALIDATOR, reason="no openapi-spec-validator")
 def test_the_openapi_file_is_valid(root, tmp_path):
     (tmp_path / "openapi.json").write_text(json.dumps(root("GET", "/api/v1/openapi.json")[1]))

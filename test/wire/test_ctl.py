@@ -639,7 +639,7 @@ def test_what_is_asked_for_but_not_there(s):
 
 def test_lists_within_a_table_are_shown_by_their_names(s):
     row, = [r for r in s.ctl("commands").stdout.splitlines() if r.startswith("domain add ")]
-    assert row.endswith(" domain type certificate key")
+    assert re.search(r"  domain type certificate key  +-$", row)
 
 
 def test_output_that_can_not_be_written_is_a_failure(s):

@@ -12,11 +12,12 @@
 #include "account/rights.h"
 #include "base/ban.h"
 
-#define ACCOUNT_COMMAND(id, words, route, text, args) \
-	DOMAIN_COMMAND(MK_CMD_HERE, id, words, route, text, args)
+#define ACCOUNT_COMMAND(id, words, route, text, args, ...) \
+	DOMAIN_COMMAND(MK_CMD_HERE, id, words, route, text, args, __VA_ARGS__)
 /* Users may do it, too, with their password. */
-#define OWNER_COMMAND(id, words, route, text, args) \
-	COMMAND_FOR(MK_CMD_FOR_DOMAIN | MK_CMD_FOR_OWNER, MK_CMD_HERE, id, words, route, text, args, NULL)
+#define OWNER_COMMAND(id, words, route, text, args, ...) \
+	COMMAND_FOR(MK_CMD_FOR_DOMAIN | MK_CMD_FOR_OWNER, MK_CMD_HERE, id, words, route, text, args, NULL, \
+		__VA_ARGS__)
 
 static const struct mk_arg args_password[] = {
 	{ "jid", MK_ARG_JID, false, "the account's bare JID" },
@@ -115,7 +116,7 @@ static const struct mk_arg args_check[] = {
 };
 ACCOUNT_COMMAND(account_check, "account check", "GET /accounts/{jid}",
 	"Tells whether an account exists, and whether a password "
-	"is right.", args_check)
+	"is right.", args_check, .result = "jid, exists:bool, suspended:bool")
 {
 	const struct mk_jid *j;
 	const char *password = mk_cmd_arg(c, "password");
@@ -151,7 +152,8 @@ static void add_amount(struct mk_cmd *c, const char *key, int64_t n)
 
 static const struct mk_arg args_usage[] = { { "jid", MK_ARG_JID, false, "the account's bare JID" }, { 0 } };
 COMMAND_FOR(MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT, MK_CMD_HOME, account_usage, "account usage",
-	"GET /accounts/{jid}/usage", "Shows what an account has stored, and its limits.", args_usage, NULL)
+	"GET /accounts/{jid}/usage", "Shows what an account has stored, and its limits.", args_usage, NULL,
+	.result = "[plugin, quota, count:int, max_count:int, bytes:int, max_bytes:int]")
 {
 	const struct mk_jid *j = mk_cmd_arg_account(c, "jid", st);
 	struct mk_quota_report *all = NULL;
@@ -191,7 +193,7 @@ static const struct mk_arg args_account_list[] = {
 };
 ACCOUNT_COMMAND(account_list, "account list", "GET /domains/{domain}/accounts",
 	"Lists the accounts of a domain, sorted by name.",
-	args_account_list)
+	args_account_list, .result = "[jid]")
 {
 	const struct mk_jid *d = mk_cmd_arg_jid(c, "domain");
 	const char *after = mk_cmd_arg(c, "after");
@@ -245,7 +247,8 @@ static const struct mk_arg args_account_count[] = {
 	{ "domain", MK_ARG_DOMAIN, true, "the domain (all, as far as they can be counted)" }, { 0 }
 };
 ACCOUNT_COMMAND(account_count, "account count", "GET /domains/{domain}/accounts/count",
-	"Counts the accounts of a domain, or of the whole server.", args_account_count)
+	"Counts the accounts of a domain, or of the whole server.", args_account_count,
+	.result = "count:int")
 {
 	const struct mk_jid *d = mk_cmd_arg_jid(c, "domain");
 	uint64_t n = 0;
@@ -314,7 +317,7 @@ static const struct mk_arg args_suspended[] = {
 	{ "domain", MK_ARG_DOMAIN, true, "only those of this domain" }, { 0 }
 };
 ACCOUNT_COMMAND(account_suspended, "account suspended", "GET /suspensions",
-	"Lists suspended accounts, unsorted.", args_suspended)
+	"Lists suspended accounts, unsorted.", args_suspended, .result = "[jid, since, reason]")
 {
 	struct suspended_list l = { c, mk_cmd_arg_jid(c, "domain") };
 

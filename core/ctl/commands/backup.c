@@ -100,7 +100,9 @@ static const struct mk_arg args_backup[] = {
 	{ "all", MK_ARG_FLAG, true, "include the configuration, certificates, secrets and uploads" }, { 0 }
 };
 COMMAND(backup, "backup", NULL, "Writes all that is stored into one file, while the server runs.",
-	args_backup)
+	args_backup,
+	.result = "created, server, tables:int, rows:int, stanzas:int, files:int, bytes:int, "
+		"one_moment:bool, left_out:list")
 {
 	static pthread_mutex_t one = PTHREAD_MUTEX_INITIALIZER;
 	static _Atomic uint32_t metric;
@@ -149,7 +151,9 @@ static const struct mk_arg args_file[] = {
 };
 COMMAND(backup_check, "backup check", NULL, "Reads a backup and tells what it contains. It changes "
 	"nothing.",
-	args_file)
+	args_file,
+	.result = "created, server, tables:int, rows:int, stanzas:int, files:int, bytes:int, "
+		"one_moment:bool, left_out:list")
 {
 	struct mk_backup_sum sum;
 	struct mk_diag d = { 0 };
@@ -256,7 +260,9 @@ static const struct mk_arg args_restore[] = {
 	{ "dry-run", MK_ARG_FLAG, true, "only tell whether this server would accept it" }, { 0 }
 };
 COMMAND(restore, "restore", NULL, "Fills an empty server from a backup. The server restarts for that.",
-	args_restore)
+	args_restore,
+	.result = "created, server, tables:int, rows:int, stanzas:int, files:int, bytes:int, "
+		"one_moment:bool, left_out:list, config")
 {
 	struct mk_backup_sum sum;
 	int fd = mk_cmd_file(c), r;

@@ -27,7 +27,7 @@ static int do_list(struct mk_cmd *c, struct mk_diag *d)
 }
 COMMAND(certificate_list, "certificate list", "GET /certificates",
 	"Lists the certificates in use, and when they "
-	"expire.", NULL)
+	"expire.", NULL, .result = "[domain, serial, not_after, days_left:int]")
 {
 	UNUSED;
 	return mk_cmd_on_main(c, do_list);
@@ -58,7 +58,8 @@ static int do_reload(struct mk_cmd *c, struct mk_diag *d)
 	return r;
 }
 COMMAND(certificate_reload, "certificate reload", "POST /certificates/reload",
-	"Reads the certificates again, but no other setting, and tells which are new.", NULL)
+	"Reads the certificates again, but no other setting, and tells which are new.", NULL,
+	.result = "[domain, was_not_after, not_after]")
 {
 	UNUSED;
 	return mk_cmd_on_main(c, do_reload);

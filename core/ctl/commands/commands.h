@@ -14,19 +14,18 @@
 
 /* route: as HTTP names it (meerkat/command.h). COMMAND_OF: with what its arguments can be. COMMAND_AT: with
  * its place in a cluster. DOMAIN_COMMAND: also for the administrators of the domain. COMMAND_FOR: for
- * whom else (enum mk_cmd_who). */
-#define COMMAND(id, words, route, text, arg_list) COMMAND_OF(id, words, route, text, arg_list, NULL)
-#define COMMAND_OF(id, words, route, text, arg_list, value_list)               \
-	COMMAND_AT(MK_CMD_HERE, id, words, route, text, arg_list, value_list)
-#define COMMAND_AT(where, id, words, route, text, arg_list, value_list)        \
-	COMMAND_FOR(0, where, id, words, route, text, arg_list, value_list)
-#define DOMAIN_COMMAND(where, id, words, route, text, arg_list)                \
-	COMMAND_FOR(MK_CMD_FOR_DOMAIN, where, id, words, route, text, arg_list, NULL)
-#define COMMAND_FOR(whom, where, id, words, route, text, arg_list, value_list) \
+ * whom else (enum mk_cmd_who). Further members may follow by name: .result = "count:int". */
+#define COMMAND(id, words, route, text, arg_list, ...)                         \
+	COMMAND_OF(id, words, route, text, arg_list, NULL, __VA_ARGS__)
+#define COMMAND_OF(...) COMMAND_AT(MK_CMD_HERE, __VA_ARGS__)
+#define COMMAND_AT(...) COMMAND_FOR(0, __VA_ARGS__)
+#define DOMAIN_COMMAND(where, id, words, route, text, arg_list, ...)           \
+	COMMAND_FOR(MK_CMD_FOR_DOMAIN, where, id, words, route, text, arg_list, NULL, __VA_ARGS__)
+#define COMMAND_FOR(whom, where, id, words, route, text, arg_list, value_list, ...) \
 	static int run_##id(struct mk_inst *, struct mk_cmd *, struct mk_store *); \
 	static const struct mk_command command_##id = { .size = sizeof(struct mk_command), \
 		.name = words, .doc = text, .args = arg_list, .run = run_##id,             \
-		.values = value_list, .place = where, .who = whom, .rest = route };        \
+		.values = value_list, .place = where, .who = whom, .rest = route, __VA_ARGS__ }; \
 	static int run_##id(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 #define UNUSED (void)i, (void)c, (void)st
 

@@ -231,7 +231,7 @@ static const struct mk_arg args_csv[] = {
 };
 COMMAND(account_import_csv, "account import-csv", "POST /accounts/import-csv",
 	"Creates accounts from lines USER,DOMAIN,PASSWORD. Those that are here already stay as they are.",
-	args_csv)
+	args_csv, .result = "[user, result]")
 {
 	size_t n = 0;
 	char *text = read_file(c, mk_cmd_arg(c, "file"), &n);

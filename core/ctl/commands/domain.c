@@ -574,7 +574,7 @@ static int domain_import(struct mk_cmd *c, struct mk_store *st, const char *type
 COMMAND(domain_import, "domain import", "POST /domains/import",
 	"Adds many domains. Those that exist already stay as they "
 	"are.",
-	args_domain_import)
+	args_domain_import, .result = "added:int, there_already:int")
 {
 	const char *type;
 	int r = type_arg(c, &type);
@@ -712,7 +712,7 @@ static const struct mk_arg args_domain_remove[] = {
 	{ "keep-data", MK_ARG_FLAG, true, "leave its accounts and their data in storage" }, { 0 }
 };
 COMMAND(domain_remove, "domain remove", "DELETE /domains/{domain}",
-	"Removes a domain and all of its data.", args_domain_remove)
+	"Removes a domain and all of its data.", args_domain_remove, .result = "rows:int")
 {
 	/* On all nodes nobody uses it any more. */
 	int r = domain_enable_locked(c, st, false);
@@ -738,7 +738,7 @@ static const struct mk_arg args_domain_list[] = {
 };
 COMMAND(domain_list, "domain list", "GET /domains", "Lists domains, their host types, and whether they are "
 	"enabled.",
-	args_domain_list)
+	args_domain_list, .result = "[domain, type, enabled:bool, static:bool]")
 {
 	struct domain_list l = { .after = mk_cmd_arg(c, "after"), .type = mk_cmd_arg(c, "type") };
 	int limit = mk_cmd_limit(c), r;
@@ -764,7 +764,8 @@ COMMAND(domain_list, "domain list", "GET /domains", "Lists domains, their host t
 	return 0;
 }
 DOMAIN_COMMAND(MK_CMD_HERE, domain_info, "domain info", "GET /domains/{domain}",
-	"Shows a domain: its host type, and whether it is enabled.", mk_args_domain)
+	"Shows a domain: its host type, and whether it is enabled.", mk_args_domain,
+	.result = "domain, type, enabled:bool, static:bool")
 {
 	const struct mk_jid *j = mk_cmd_arg_jid(c, "domain");
 	const struct mk_domain *d = mk_domain_find_any(mk_jid_full(j), strlen(mk_jid_full(j)));
@@ -778,7 +779,8 @@ DOMAIN_COMMAND(MK_CMD_HERE, domain_info, "domain info", "GET /domains/{domain}",
 	mk_cmd_bool(c, "static", atomic_load(&d->is_static));
 	return 0;
 }
-COMMAND(domain_count, "domain count", "GET /domains/count", "Counts the domains.", NULL)
+COMMAND(domain_count, "domain count", "GET /domains/count", "Counts the domains.", NULL,
+	.result = "count:int")
 {
 	UNUSED;
 	mk_cmd_int(c, "count", mk_domain_count());
@@ -809,7 +811,7 @@ static int do_domain_types(struct mk_cmd *c, struct mk_diag *d)
 }
 COMMAND(domain_types, "domain types", "GET /types",
 	"Lists the host types: their plugins, and where their accounts come from. The row without a type has "
-	"the plugins that run once for all.", NULL)
+	"the plugins that run once for all.", NULL, .result = "[type, plugins, sources]")
 {
 	UNUSED;
 	return mk_cmd_on_main(c, do_domain_types);

@@ -15,7 +15,8 @@ static const struct mk_arg_values values_level[] = {
 	{ "level", "error|warn|notice|info|debug", NULL, NULL }, { 0 }
 };
 COMMAND_OF(log_level, "log level", "GET /log/level; PUT /log/level",
-	"Shows the level of the log, or changes it until the next reload.", args_level, values_level)
+	"Shows the level of the log, or changes it until the next reload.", args_level, values_level,
+	.result = "level")
 {
 	const char *wish = mk_cmd_arg(c, "level");
 
@@ -66,7 +67,8 @@ static const struct mk_arg args_show[] = {
 	{ "after", MK_ARG_TEXT, true, "for the next page: only those that are older than this line" }, { 0 }
 };
 COMMAND(log_show, "log show", "GET /log",
-	"Shows the last lines of the log. The server keeps 256 KB of them in memory.", args_show)
+	"Shows the last lines of the log. The server keeps 256 KB of them in memory.", args_show,
+	.result = "[number:int, line]")
 {
 	int64_t since = mk_cmd_arg_int(c, "since", 0), limit = mk_cmd_arg_int(c, "limit", 100);
 	struct search s = { mk_cmd_arg(c, "about"), 0, 0, INT64_MAX, limit, c };

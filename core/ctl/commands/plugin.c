@@ -75,7 +75,7 @@ static const struct mk_arg_values values_plugin[] = {
 };
 COMMAND(plugin_list, "plugin list", "GET /plugins",
 	"Lists the loaded plugins, and the host types on which they "
-	"run.", NULL)
+	"run.", NULL, .result = "[plugin, type, state, version, summary, file]")
 {
 	UNUSED;
 	return mk_cmd_on_main(c, do_list);
@@ -138,7 +138,7 @@ static int do_settings(struct mk_cmd *c, struct mk_diag *d)
 }
 COMMAND_OF(plugin_settings, "plugin settings", "GET /plugins/{name}/settings",
 	"Lists a plugin's settings: type, default, allowed values, meaning.", args_plugin_only,
-	values_plugin)
+	values_plugin, .result = "[setting, type, default, allowed, doc]")
 {
 	UNUSED;
 	return mk_cmd_on_main(c, do_settings);
@@ -186,7 +186,7 @@ static const struct mk_arg args_hooks[] = {
 };
 COMMAND_OF(hooks, "hooks", "GET /hooks",
 	"Lists the handlers of all plugins, in the order in which they run.", args_hooks,
-	values_plugin)
+	values_plugin, .result = "[type, hook, stanzas, priority:int, plugin, runs]")
 {
 	UNUSED;
 	return mk_cmd_on_main(c, do_hooks);

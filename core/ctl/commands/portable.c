@@ -68,7 +68,8 @@ static const struct mk_arg args_export[] = {
 };
 COMMAND(account_export, "account export", NULL,
 	"Writes accounts with all that they have as XML (XEP-0227), for this server or another. Their "
-	"passwords are in it as SCRAM keys, so keep the file safe.", args_export)
+	"passwords are in it as SCRAM keys, so keep the file safe.", args_export,
+	.result = "[what, count:int, result, example]")
 {
 	struct moving m = { { c, mk_now_usec() }, c, 0 };
 	struct mk_portable_conf conf = { .only = mk_cmd_arg_jid(c, "address"), .go_on = go_on, .row = add_row,
@@ -99,7 +100,8 @@ static const struct mk_arg args_import[] = {
 };
 COMMAND(account_import, "account import", NULL,
 	"Creates accounts from XML (XEP-0227), with their passwords. Accounts that are here already stay as "
-	"they are, so an import that was interrupted goes on when it is repeated.", args_import)
+	"they are, so an import that was interrupted goes on when it is repeated.", args_import,
+	.result = "[what, count:int, result, example]")
 {
 	struct moving m = { { c, mk_now_usec() }, c, 0 };
 	struct mk_portable_conf conf = { .only = mk_cmd_arg_jid(c, "address"), .go_on = go_on, .row = add_row,
@@ -125,7 +127,8 @@ COMMAND(account_import, "account import", NULL,
 
 COMMAND(account_scram_keys, "account scram-keys", "POST /domains/{domain}/scram-keys",
 	"Counts the accounts of a domain that lack the keys of each SCRAM mechanism. From then on the domain "
-	"offers the mechanisms whose keys all have. Do not run it during an import.", mk_args_domain)
+	"offers the mechanisms whose keys all have. Do not run it during an import.", mk_args_domain,
+	.result = "[hash, accounts_without_keys:int]")
 {
 	const struct mk_jid *domain = mk_cmd_arg_jid(c, "domain");
 	struct mk_cmd_going going = { c, mk_now_usec() };

@@ -22,7 +22,7 @@ static void later_main(void *arg) { mk_server->later(one_later, arg); }
 
 COMMAND(status, "status", "GET /status", "Tells whether the server runs, since when, and whether it needs a "
 	"restart.",
-	NULL)
+	NULL, .result = "version, pid:int, uptime_s:int, config, waits_for_restart, not_serving")
 {
 	struct mk_buf later = { 0 };
 
@@ -51,7 +51,11 @@ static void count_backend(void *arg, const char *name, const char *plugin, bool 
 }
 
 COMMAND(stats, "stats", "GET /stats",
-	"Shows the current numbers of sessions, streams, stanzas and jobs.", NULL)
+	"Shows the current numbers of sessions, streams, stanzas and jobs.", NULL,
+	.result = "sessions:int, streams_before_login:int, domains:int, workers:int, uptime_s:int, "
+		"memory_bytes:int, journal_records:int, journal_live:int, journal_bytes:int, "
+		"journal_syncs:int, journal_errors:int, backends:int, backends_healthy:int, "
+		"rows_to_be_written:int, bytes_to_be_written:int")
 {
 	struct mk_open open = mk_count_open();
 	struct mk_journal_stats j = { 0 };
@@ -99,7 +103,7 @@ COMMAND(metrics, "metrics", "GET /metrics", "Prints all metrics as OpenMetrics t
 
 /* Samples, with their labels in the name. */
 COMMAND_AT(MK_CMD_ALL, cluster_metrics, "cluster metrics", "GET /cluster/metrics",
-	"Lists the metrics of all nodes.", NULL, NULL)
+	"Lists the metrics of all nodes.", NULL, NULL, .result = "[metric, value:int]")
 {
 	struct mk_buf b = { 0 }, name = { 0 };
 
@@ -160,7 +164,8 @@ static const struct mk_arg args_reload[] = {
 	{ "dry-run", MK_ARG_FLAG, true, "only tell what would change" },
 	{ "force", MK_ARG_FLAG, true, "even if no domain or no listener is left" }, { 0 }
 };
-COMMAND(reload, "reload", "POST /reload", "Reads the configuration again and applies it.", args_reload)
+COMMAND(reload, "reload", "POST /reload", "Reads the configuration again and applies it.", args_reload,
+	.result = "[setting, from, to, needs]")
 {
 	UNUSED;
 	return mk_cmd_on_main(c, do_reload);
@@ -209,7 +214,8 @@ static const struct mk_arg args_upgrade[] = {
 };
 COMMAND(upgrade, "upgrade", "POST /upgrade",
 	"Starts the installed program and its plugins in the place of those that run. "
-	"If that fails, the server goes on as it is.", args_upgrade)
+	"If that fails, the server goes on as it is.", args_upgrade,
+	.result = "disconnected:int, can_resume:int, rooms_lost:int, reasons, [setting, from, to, needs]")
 {
 	int64_t wait_s = mk_cmd_arg_int(c, "wait", 60);
 	struct mk_diag d = { 0 };
@@ -274,11 +280,14 @@ static bool describe_one(void *arg, const struct mk_command *cmd, const struct m
 	mk_cmd_bool(c, "for_all", mk_cmd_who(cmd) & MK_CMD_FOR_ALL);
 	mk_cmd_str(c, "rest", mk_cmd_rest(cmd));
 	mk_cmd_json(c, "args", args);
+	mk_cmd_json(c, "result", mk_cmd_describe_result(cmd));
 	return true;
 }
 static void describe_main(void *arg) { mk_commands_each(describe_one, arg); }
 COMMAND_FOR(MK_CMD_FOR_ALL, MK_CMD_HERE, commands, "commands", "GET /commands",
-	"Prints a table of all commands, for other programs.", NULL, NULL)
+	"Prints a table of all commands, for other programs.", NULL, NULL,
+	.result = "[name, doc, plugin, for_domain:bool, for_account:bool, for_all:bool, rest, args:list, "
+		"result:object]")
 {
 	UNUSED;
 	return mk_server->call(describe_main, c) ? 0 : mk_cmd_stopping(c);

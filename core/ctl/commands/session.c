@@ -126,7 +126,8 @@ static void look_worker(struct mk_worker *w, void *arg)
 }
 
 DOMAIN_COMMAND(MK_CMD_ALL, session_list, "session list", "GET /sessions",
-	"Lists the open sessions, sorted by address.", args_session_list)
+	"Lists the open sessions, sorted by address.", args_session_list,
+	.result = "[jid, since, available:bool, priority:int, address, connected:bool, encrypted:bool]")
 {
 	struct look_all x = { c, true };
 
@@ -149,7 +150,7 @@ static const struct mk_arg args_session_count[] = {
 	{ "domain", MK_ARG_DOMAIN, true, "only those of this domain" }, { 0 }
 };
 DOMAIN_COMMAND(MK_CMD_ALL, session_count, "session count", "GET /sessions/count",
-	"Counts the open sessions.", args_session_count)
+	"Counts the open sessions.", args_session_count, .result = "count:int")
 {
 	struct session_list l = { .domain = mk_cmd_arg_jid(c, "domain") };
 
@@ -163,14 +164,16 @@ DOMAIN_COMMAND(MK_CMD_ALL, session_count, "session count", "GET /sessions/count"
 }
 
 /* Users may look at their own, and end them. */
-#define USER_COMMAND(id, words, route, text, args) COMMAND_FOR(MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT, \
-	MK_CMD_HOME, id, words, route, text, args, NULL)
+#define USER_COMMAND(id, words, route, text, args, ...) COMMAND_FOR(MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT, \
+	MK_CMD_HOME, id, words, route, text, args, NULL, __VA_ARGS__)
 static const struct mk_arg args_session[] = {
 	{ "jid", MK_ARG_JID, false, "a full JID, or a bare one for all of its sessions" }, { 0 }
 };
 USER_COMMAND(session_info, "session info", "GET /sessions/details",
 	"Shows all details of a user's sessions.",
-	args_session)
+	args_session,
+	.result = "[jid, since, available:bool, priority:int, address, connected:bool, encrypted:bool, "
+		"tls, idle_s:int, acknowledgements:bool, worker:int]")
 {
 	struct session_list l = { .c = c, .jid = mk_cmd_arg_jid(c, "jid"), .details = true };
 
@@ -197,7 +200,7 @@ static bool warn_of_unreachable(struct mk_cmd *c, const struct mk_jid *who)
 
 USER_COMMAND(session_kick, "session kick", "DELETE /sessions",
 	"Ends a session, or all sessions of a user.",
-	args_session)
+	args_session, .result = "ended:int")
 {
 	const struct mk_jid *j = mk_cmd_arg_jid(c, "jid");
 	int64_t n = mk_kick(c, st, j, "ended by an administrator");

@@ -23,7 +23,8 @@ static void one_backend(void *arg, const char *name, const char *plugin, bool he
 	mk_cmd_int(c, "threads", threads);
 }
 COMMAND(storage_status, "storage status", "GET /storage",
-	"Lists the storage backends, and whether they answer.", NULL)
+	"Lists the storage backends, and whether they answer.", NULL,
+	.result = "[backend, plugin, healthy:bool, queued:int, threads:int]")
 {
 	UNUSED;
 	mk_stores_each(one_backend, c);
@@ -83,7 +84,8 @@ static void list_table(void *arg, const struct mk_table *t, const char *plugin)
 }
 static void tables_main(void *arg) { mk_server->tables(list_table, arg); }
 COMMAND(storage_tables, "storage tables", "GET /storage/tables",
-	"Lists the tables, with what they need and the backend that keeps them.", NULL)
+	"Lists the tables, with what they need and the backend that keeps them.", NULL,
+	.result = "[table, plugin, feature, backend, group, needs]")
 {
 	UNUSED;
 	return mk_server->call(tables_main, c) ? 0 : mk_cmd_stopping(c);
@@ -111,7 +113,7 @@ static void list_columns(void *arg, const struct mk_table *t, const char *plugin
 static void addresses_main(void *arg) { mk_server->tables(list_columns, arg); }
 COMMAND(storage_addresses, "storage addresses", "GET /storage/addresses",
 	"Tells for each column what the removal of an account does with the addresses in it.",
-	NULL)
+	NULL, .result = "[plugin, table, column, removal, why]")
 {
 	UNUSED;
 	return mk_server->call(addresses_main, c) ? 0 : mk_cmd_stopping(c);
@@ -141,7 +143,7 @@ static const struct mk_arg_values values_copy[] = {
 };
 COMMAND_OF(storage_copy, "storage copy", "POST /storage/copy",
 	"Copies all tables from one backend into another.",
-	args_copy, values_copy)
+	args_copy, values_copy, .result = "[table, rows:int, skipped:int]")
 {
 	const struct mk_copy what = { .from = mk_cmd_arg(c, "from"), .to = mk_cmd_arg(c, "to"),
 		.only = mk_cmd_arg(c, "only"), .except = mk_cmd_arg(c, "except"), .progress = copied,
@@ -190,7 +192,7 @@ COMMAND_FOR(MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT, MK_CMD_HERE, storage_export,
 	"GET /accounts/{jid}/data",
 	"Prints all that is stored about a user, except "
 	"passwords.",
-	mk_args_account, NULL)
+	mk_args_account, NULL, .result = "[table, *]")
 {
 	int r = mk_store_export(st, mk_cmd_arg_jid(c, "jid"), export_row, c);
 
@@ -206,7 +208,7 @@ COMMAND_FOR(MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT, MK_CMD_HERE, storage_export,
 COMMAND_FOR(MK_CMD_FOR_DOMAIN, MK_CMD_HOME, storage_erase, "storage erase", "DELETE /accounts/{jid}/data",
 	"Ends a user's sessions and erases all that is stored about the user. The account itself "
 	"stays.",
-	mk_args_account, NULL)
+	mk_args_account, NULL, .result = "rows:int")
 {
 	const struct mk_jid *j = mk_cmd_arg_jid(c, "jid");
 	uint64_t rows = 0;
@@ -241,7 +243,8 @@ int mk_cmd_drop_domain(struct mk_store *st, struct mk_str domain, uint64_t *rows
 
 /* Of a served one, sessions and rooms would go on without what they stand on. */
 COMMAND(storage_drop_domain, "storage drop-domain", "DELETE /domains/{domain}/data",
-	"Erases all data of a domain that is disabled or was removed.", mk_args_domain)
+	"Erases all data of a domain that is disabled or was removed.", mk_args_domain,
+	.result = "rows:int")
 {
 	const struct mk_jid *d = mk_cmd_arg_jid(c, "domain");
 	uint64_t rows = 0;

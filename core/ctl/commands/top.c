@@ -160,7 +160,7 @@ static const struct mk_arg_values values_top[] = { { .arg = "by", .words = "cpu|
 
 COMMAND_AT(MK_CMD_ALL, top, "top", "GET /top",
 	"Shows the busiest users, rooms, domains and plugins: what each takes in a second.", args_top,
-	values_top)
+	values_top, .result = "[kind, name, cpu_usec:int, memory_bytes:int, stanzas:int]")
 {
 	const char *word = mk_cmd_arg(c, "by");
 	enum by by = word == NULL || *word == 'c' ? BY_CPU : *word == 'm' ? BY_MEMORY : BY_STANZAS;

@@ -15,7 +15,7 @@ import subprocess
 import tempfile
 import time
 
-from . import certs, database, plugins
+from . import certs, database, plugins, results
 from .client import Client
 from .process import kill_and_wait, named
 
@@ -410,17 +410,25 @@ class Server:
         return p
 
     def ctl_json(self, *words):
-        return json.loads(self.ctl(*words, "--json").stdout)
+        rows = json.loads(self.ctl(*words, "--json").stdout)
+        if isinstance(rows, list):
+            results.check(self, words, rows)
+        return rows
 
-    def command(self, name, **args):
-        """Runs a command on the control socket, which costs less than starting meerkatctl; the answer."""
+    def request(self, name, /, **args):
+        """The answer of the control socket, also if it is an error."""
         with socket.socket(socket.AF_UNIX) as s:
             s.settimeout(60)
             s.connect(self.path("ctl"))
             s.sendall(json.dumps({"command": name, "args": args}).encode() + b"\n")
             with s.makefile("rb") as f:
-                answer = json.loads(f.readline())
+                return json.loads(f.readline())
+
+    def command(self, name, **args):
+        """Runs a command on the control socket, which costs less than starting meerkatctl; the answer."""
+        answer = self.request(name, **args)
         assert answer["ok"], "%s: %s" % (name, answer["error"])
+        results.check(self, name.split(), answer.get("rows"), answer.get("record", False))
         return answer
 
     def account(self, user=None, domain=None, password=None):
