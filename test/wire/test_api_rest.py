@@ -248,7 +248,8 @@ def test_a_client_driven_by_the_openapi_file(s, root):
 @pytest.mark.heavy
 def test_answers_have_the_fields_that_the_openapi_file_names(s, root):
     doc = root("GET", "/api/v1/openapi.json")[1]
-    types = {"string": str, "integer": int, "boolean": bool, "array": list, "object": dict, "null": type(None)}
+    types = {"string": str, "integer": int, "boolean": bool, "array": list, "object": dict,
+             "null": type(None)}
 
     def check(schema, value):
         if "$ref" in schema:
