@@ -282,6 +282,16 @@ static bool wants(struct mk_inst *i, const struct mk_jid *service, const char *n
 	return mk_jid_local(service).n != 0 && (mk_streq(node, NS_METADATA) || mk_streq(node, NS_DATA));
 }
 
+/* Whether the metadata came first, as it may in an import. */
+static bool is_announced(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, const char *id)
+{
+	struct mk_pubsub_item now = { .size = sizeof now };
+	struct mk_inst *pi;
+	const struct mk_pubsub_svc *svc = mk_service_get(i, "pubsub", 1, &pi);
+
+	return svc != NULL && svc->get(pi, st, user, NS_METADATA, NULL, &now) == 0 && names(now.payload, id);
+}
+
 static void pep_changed(struct mk_inst *i, struct mk_store *st, enum mk_pubsub_event what,
 	const struct mk_jid *service, const char *node, const struct mk_pubsub_item *item,
 	const struct mk_jid *by)
@@ -294,6 +304,8 @@ static void pep_changed(struct mk_inst *i, struct mk_store *st, enum mk_pubsub_e
 			: METADATA_CHANGED);
 	else if (what != MK_PUBSUB_PUBLISHED)
 		follow_pep(i, st, service, AVAILABILITY_CHANGED);
+	else if (item != NULL && !mk_jid_is_bare(by) && is_announced(i, st, service, item->id))
+		follow_pep(i, st, service, METADATA_COPIED);
 	if (is_emptied)
 		delete_data(i, st, service);
 }
