@@ -6,6 +6,7 @@
  */
 #include "http.h"
 
+#include <meerkat/domains.h>
 #include <meerkat/server.h>
 #include <stdio.h>
 
@@ -115,6 +116,28 @@ static struct mk_str domain_in_path(const char *path)
 	return end != NULL ? (struct mk_str){ begin + 1, (size_t)(end - begin - 1) } : MK_STR_NONE;
 }
 
+#define ANY_HOST_DOMAINS 100
+
+struct any_host { struct mk_inst *inst; struct search *search; unsigned tried; };
+
+static bool try_domain(const struct mk_jid *domain, void *arg)
+{
+	struct any_host *h = arg;
+
+	mk_service_each(h->inst, mk_jid_domain(domain), "http-routes", 1, look, h->search);
+	return h->search->methods == 0 && ++h->tried < ANY_HOST_DOMAINS;
+}
+
+static void find_for_any_host(struct mk_inst *i, struct search *x)
+{
+	x->flags = MK_HTTP_ANY_HOST;
+	for (const char *dot = strchr(x->req->host, '.'); dot != NULL && x->methods == 0;
+	     dot = strchr(dot + 1, '.'))
+		mk_service_each(i, mk_strz(dot + 1), "http-routes", 1, look, x);
+	if (x->methods == 0)
+		mk_domains_each(try_domain, &(struct any_host){ .inst = i, .search = x });
+}
+
 static void find(struct mk_inst *i, struct search *x)
 {
 	struct mk_http_req *r = x->req;
@@ -126,6 +149,8 @@ static void find(struct mk_inst *i, struct search *x)
 	x->flags = 0;
 	if (x->methods == 0)
 		mk_service_each(i, domain_for(r), "http-routes", 1, look, x);
+	if (x->methods == 0 && (r->method & (MK_HTTP_GET | MK_HTTP_HEAD)))
+		find_for_any_host(i, x);
 	/* Handlers see the path without the added slash. */
 	if (x->found != 0 && r->route->path[x->found - 1] != '/')
 		r->path[x->found] = '\0';

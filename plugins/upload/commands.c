@@ -26,17 +26,32 @@ static int run_usage(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	return 0;
 }
 
+/* The imported file that had this URL on its old server. -MK_EINVAL: there is none. */
+static int find_imported(struct mk_inst *i, struct mk_store *st, const char *url, struct upload_file *out)
+{
+	struct mk_arena *a = mk_store_arena(st);
+	const char *host = strstr(url, "://") != NULL ? strstr(url, "://") + 3 : url;
+	const char *path = upload_import_path(i, upload_unescape(a, mk_strz(host + strcspn(host, "/")), '+'));
+	int r = path == NULL ? -MK_ENOENT
+		: upload_import_find(st, a, mk_arena_strndup(a, host, strcspn(host, ":/")), path, out);
+
+	return r == -MK_ENOENT ? -MK_EINVAL : r;
+}
+
 static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
-	const char *url = mk_cmd_arg(c, "url"), *path = strstr(url, UPLOAD_PATH), *domain, *name;
+	const char *url = mk_cmd_arg(c, "url"), *path = strstr(url, UPLOAD_PATH), *name;
 	struct mk_arena *a = mk_store_arena(st);
-	int64_t id;
-	int r;
+	struct upload_file f;
+	int r = 0;
 
 	if (path == NULL || upload_path_read(a, upload_secret(),
-	    upload_unescape(a, mk_strz(path + strlen(UPLOAD_PATH)), '+'), &domain, &id, &name) < 0)
-		return mk_cmd_fail(c, -MK_EINVAL, "this is no address of an uploaded file");
-	r = upload_remove(i, st, domain, id);
+	    upload_unescape(a, mk_strz(path + strlen(UPLOAD_PATH)), '+'), &f.domain, &f.id, &name) < 0)
+		r = find_imported(i, st, url, &f);
+	if (r == -MK_EINVAL)
+		return mk_cmd_fail(c, r, "this is no address of an uploaded file");
+	if (r == 0)
+		r = upload_remove(i, st, f.domain, f.id);
 	if (r == -MK_ENOENT)
 		return mk_cmd_fail(c, r, "there is no such file any more");
 	return r < 0 ? away(c) : 0;

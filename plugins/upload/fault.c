@@ -10,7 +10,7 @@
 
 #define PROBE_USEC 1000000             /* at least, between two probes      */
 
-struct state {
+struct upload_faults {
 	const struct mk_http_ready_svc *ready;
 	pthread_mutex_t lock;          /* for the rest                          */
 	enum upload_fault fault;
@@ -19,9 +19,14 @@ struct state {
 	mk_usec next_probe;
 };
 
+static struct upload_own *own(struct mk_inst *i)
+{
+	return mk_inst_data(i);
+}
+
 void upload_set_fault(struct mk_inst *i, enum upload_fault fault, const struct upload_slot *s)
 {
-	struct state *state = mk_inst_data(i);
+	struct upload_faults *state = own(i)->faults;
 	bool has_ended;
 
 	pthread_mutex_lock(&state->lock);
@@ -40,7 +45,7 @@ void upload_set_fault(struct mk_inst *i, enum upload_fault fault, const struct u
 
 static void probe(struct mk_inst *i, struct mk_store *st, void *data)
 {
-	struct state *state = data;
+	struct upload_faults *state = data;
 	struct mk_arena *a = mk_store_arena(st);
 	const char *domain, *user;
 
@@ -61,7 +66,7 @@ static void probe(struct mk_inst *i, struct mk_store *st, void *data)
 static const char *report(struct mk_inst *i)
 {
 	const struct upload_conf *c = mk_inst_conf(i);
-	struct state *state = mk_inst_data(i);
+	struct upload_faults *state = own(i)->faults;
 	char node[MK_CLUSTER_NAME];
 	enum upload_fault fault;
 	bool probes;
@@ -82,11 +87,11 @@ static const char *report(struct mk_inst *i)
 
 void upload_fault_start(struct mk_inst *i)
 {
-	struct state *state = mk_alloc(sizeof *state);
+	struct upload_faults *state = mk_alloc(sizeof *state);
 	struct mk_inst *http;
 
 	pthread_mutex_init(&state->lock, NULL);
-	mk_inst_set_data(i, state);
+	own(i)->faults = state;
 	upload_check_folder(i);
 	state->ready = mk_service_get(i, "http-ready", 1, &http);
 	if (state->ready != NULL)
@@ -95,7 +100,7 @@ void upload_fault_start(struct mk_inst *i)
 
 void upload_fault_stop(struct mk_inst *i)
 {
-	struct state *state = mk_inst_data(i);
+	struct upload_faults *state = own(i)->faults;
 
 	if (state->ready != NULL)
 		state->ready->remove(i);

@@ -22,7 +22,8 @@ struct get {
 	struct mk_inst *inst;
 	const struct mk_http *h;
 	struct mk_http_req *r;
-	const char *domain;
+	const char *old_path;          /* of an imported file, or NULL          */
+	const char *domain;            /* with old_path: known when it is found */
 	int64_t id;
 	struct upload_file file;
 	struct upload_bytes bytes;     /* nowhere: another node has it          */
@@ -133,6 +134,19 @@ static void open_file(struct get *g)
 	}
 }
 
+static int find_file(struct get *g, struct mk_store *st)
+{
+	struct mk_arena *a = g->h->arena(g->r);
+	int r;
+
+	if (g->old_path == NULL)
+		return upload_find(st, a, g->domain, g->id, &g->file);
+	r = upload_import_find(st, a, g->h->host(g->r), g->old_path, &g->file);
+	g->domain = g->file.domain;
+	g->id = g->file.id;
+	return r;
+}
+
 /* Where the file is, and which part of it is wanted. */
 static void look(struct mk_inst *i, struct mk_store *st, void *data)
 {
@@ -140,14 +154,17 @@ static void look(struct mk_inst *i, struct mk_store *st, void *data)
 	const char *etag = g->h->header(g->r, "If-None-Match"), *same = g->h->header(g->r, "If-Range");
 	const char *range = g->h->header(g->r, "Range");
 	char own[24];
-	int r = upload_find(st, g->h->arena(g->r), g->domain, g->id, &g->file);
+	int r = find_file(g, st);
 
-	(void)i;
 	if (r == 0 && (!g->file.is_whole ||
 	    (g->file.expires_ms != 0 && g->file.expires_ms <= mk_wall_ms())))
 		r = -MK_ENOENT;
 	if (r < 0) {
 		g->status = r == -MK_ENOENT ? 404 : 503;
+		return;
+	}
+	if (g->old_path != NULL && !upload_has_domain(i, g->domain)) {
+		g->status = 307;
 		return;
 	}
 	snprintf(own, sizeof own, "\"%016llx\"", (unsigned long long)g->id);
@@ -288,13 +305,26 @@ static void describe(struct get *g)
 		upload_escape(a, g->file.name)));
 }
 
+/* Another host type may keep its files elsewhere. The file's own address leads to that one's instance. */
+static void set_location(struct get *g)
+{
+	struct mk_arena *a = g->h->arena(g->r);
+	char key[UPLOAD_KEY];
+
+	upload_key_write(upload_secret(), g->domain, g->id, key);
+	g->h->set(g->r, "Location", mk_arena_printf(a, UPLOAD_PATH "%s/%s/%s", upload_escape(a, g->domain),
+		key, upload_escape(a, g->file.name)));
+}
+
 /* The first piece is here, if there is to be one. */
 static void respond(struct get *g)
 {
 	const struct mk_http *h = g->h;
 
 	h->status(g->r, g->status);
-	if (g->status == 404 || g->status == 503) {
+	if (g->status == 307)
+		set_location(g);
+	if (g->status == 307 || g->status == 404 || g->status == 503) {
 		h->set(g->r, "Cache-Control", "no-store");
 		end(g);
 		return;
@@ -357,19 +387,22 @@ const struct mk_http_stream upload_get_stream = { .size = sizeof upload_get_stre
 
 void upload_get(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
 {
-	const char *domain, *name;
+	const char *path = h->path(r), *domain = NULL, *name;
 	struct get *g;
-	int64_t id;
+	int64_t id = 0;
+	bool is_own = strncmp(path, UPLOAD_PATH, strlen(UPLOAD_PATH)) == 0 &&
+		upload_path_read(h->arena(r), upload_secret(), path + strlen(UPLOAD_PATH), &domain, &id,
+			&name) == 0;
+	const char *old_path = is_own ? NULL : upload_import_path(i, path);
 
-	if (upload_path_read(h->arena(r), upload_secret(), h->path(r) + strlen(UPLOAD_PATH), &domain, &id,
-	    &name) < 0) {
+	if (!is_own && old_path == NULL) {
 		h->status(r, 404);
 		h->answer(r);
 		return;
 	}
 	g = mk_alloc(sizeof *g);
 	*g = (struct get){ .inst = i, .h = h, .r = r, .domain = domain, .id = id, .bytes = UPLOAD_NOWHERE,
-		.is_busy = true };
+		.old_path = old_path, .is_busy = true };
 	*h->own(r) = g;
 	mk_job(i, look, found, g);
 }
@@ -421,7 +454,8 @@ static bool far_parse(struct mk_str s, struct far *f)
 	const char *b = a != NULL ? memchr(a + 1, ' ', (size_t)(end - a - 1)) : NULL;
 
 	return b != NULL &&
-	       mk_parse_int((struct mk_str){ s.p, (size_t)(a - s.p) }, 0, INT64_MAX, &f->id) == 0 &&
+	       mk_parse_int((struct mk_str){ s.p, (size_t)(a - s.p) }, INT64_MIN, INT64_MAX,
+		       &f->id) == 0 &&
 	       mk_parse_int((struct mk_str){ a + 1, (size_t)(b - a - 1) }, 0, INT64_MAX, &f->at) == 0 &&
 	       mk_parse_int((struct mk_str){ b + 1, (size_t)(end - b - 1) }, 0, UPLOAD_PIECE, &f->n) == 0;
 }

@@ -166,6 +166,28 @@ int upload_find(struct mk_store *st, struct mk_arena *a, const char *domain, int
 	return r;
 }
 
+int upload_find_any(struct mk_store *st, struct mk_arena *a, const char *const *domains, uint32_t n,
+	int64_t id, struct upload_file *out)
+{
+	struct mk_value *values = mk_arena_alloc(a, (2 * (size_t)n + 1) * sizeof *values);
+	const struct mk_value **keys = mk_arena_alloc(a, (n + 1) * sizeof(const struct mk_value *));
+	struct mk_row *rows = mk_arena_alloc(a, (n + 1) * sizeof *rows);
+
+	for (size_t k = 0; k < n; k++) {
+		values[2 * k] = mk_textz(domains[k]);
+		values[2 * k + 1] = mk_int(id);
+		keys[k] = &values[2 * k];
+	}
+	if (n != 0 && mk_get_many(st, &upload_table, keys, n, rows) != MK_STORE_OK)
+		return -MK_EIO;
+	for (uint32_t k = 0; k < n; k++)
+		if (rows[k].v != NULL) {
+			read_row(a, rows[k].v, out);
+			return 0;
+		}
+	return -MK_ENOENT;
+}
+
 static int write_row(struct mk_store *st, const struct upload_slot *s, bool is_whole, uint64_t expect)
 {
 	char node[MK_CLUSTER_NAME];
@@ -278,27 +300,33 @@ const struct mk_quota *upload_excess(struct mk_inst *i, const struct upload_use 
 
 /* ---- a file comes ----------------------------------------------------------------------------------- */
 
-int upload_create(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s, int *fd_out)
+/* The file has its row, so that two uploads at once can't both be the last that fits. */
+static int check_quotas(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s)
+{
+	struct upload_use use;
+	int r = upload_used(st, s->domain, s->user, &use);
+
+	use.files--;
+	use.day_files--;
+	use.bytes -= s->size;
+	use.day_bytes -= s->size;
+	return r == 0 && upload_excess(i, &use, s->size) != NULL ? -MK_ELIMIT : r;
+}
+
+static int create(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s, bool is_imported,
+	int *fd_out)
 {
 	struct mk_arena *a = mk_store_arena(st);
 	const char *part = mk_arena_printf(a, "%s.part", path_of(i, a, s->domain, s->user, s->id));
-	struct upload_use use;
 	int fd, r;
 
 	if (!make_folders(i, a, s->domain, s->user))
 		return cannot_store(i, s, "a folder for uploads can't be made", part);
 	/* The row first: who has it may write. */
-	r = write_row(st, s, false, MK_NEW);
+	r = write_row(st, s, false, is_imported ? MK_ANY : MK_NEW);
 	if (r < 0)
 		return r;
-	/* Now it counts, so that two uploads at once can't both be the last that fits. */
-	r = upload_used(st, s->domain, s->user, &use);
-	use.files--;
-	use.day_files--;
-	use.bytes -= s->size;
-	use.day_bytes -= s->size;
-	if (r == 0 && upload_excess(i, &use, s->size) != NULL)
-		r = -MK_ELIMIT;
+	r = is_imported ? 0 : check_quotas(i, st, s);
 	fd = r == 0 ? open(part, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0640) : -1;
 	/* An empty folder may have gone meanwhile: upload_clean. */
 	if (r == 0 && fd < 0 && errno == ENOENT && make_folders(i, a, s->domain, s->user))
@@ -310,6 +338,28 @@ int upload_create(struct mk_inst *i, struct mk_store *st, const struct upload_sl
 	else
 		*fd_out = fd;
 	return r;
+}
+
+int upload_create(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s, int *fd_out)
+{
+	return create(i, st, s, false, fd_out);
+}
+
+int upload_create_imported(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s, int *fd_out)
+{
+	return create(i, st, s, true, fd_out);
+}
+
+int upload_reopen(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s, int *fd_out)
+{
+	struct mk_arena *a = mk_store_arena(st);
+	const char *part = mk_arena_printf(a, "%s.part", path_of(i, a, s->domain, s->user, s->id));
+	int fd = open(part, O_RDWR | O_CLOEXEC);
+
+	if (fd < 0)
+		return errno == ENOENT ? -MK_ENOENT : cannot_store(i, s, "an upload can't be written", part);
+	*fd_out = fd;
+	return 0;
 }
 
 /* Puts what is in part where it is read; -MK_EIO. */

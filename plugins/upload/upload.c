@@ -49,6 +49,8 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_MS(struct upload_conf, slot_timeout, "5m", "1s..1d",
 		"Time within which an upload must begin."),
 	MK_CONF_MS(struct upload_conf, keep, "30d", "0|1s..", "How long a file stays. 0: for ever."),
+	{ "old_paths", MK_CONF_LIST, 0, offsetof(struct upload_conf, old_paths), "/file_share, /upload", NULL,
+		"Paths below which an earlier server offered the files that were imported from it.", NULL },
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct upload_conf, items);
@@ -268,6 +270,11 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 				c->types.v[i]);
 			r = -MK_EINVAL;
 		}
+	for (uint32_t i = 0; i < c->old_paths.n; i++)
+		if (!mk_http_path_ok(c->old_paths.v[i])) {
+			mk_conf_refuse(v, d, "old_paths", "%s", MK_HTTP_PATH_WANTED);
+			r = -MK_EINVAL;
+		}
 	return r;
 }
 
@@ -300,7 +307,22 @@ static const struct mk_http_route table[] = {
 	{ .methods = MK_HTTP_PUT, .flags = ROUTE_FLAGS, .name = "upload", .path = UPLOAD_PATH,
 	  .fn = upload_put, .stream = &upload_put_stream },
 };
-static const struct mk_http_routes routes = MK_HTTP_ROUTES(table);
+
+/* The table, and a route for each of `old_paths`. */
+static int offer_routes(struct mk_inst *i, struct mk_arena *a)
+{
+	const struct upload_conf *c = mk_inst_conf(i);
+	struct mk_http_route *v = mk_arena_alloc(a, sizeof table + c->old_paths.n * sizeof *v);
+	struct mk_http_routes *routes = mk_arena_alloc(a, sizeof *routes);
+
+	*routes = (struct mk_http_routes)MK_HTTP_ROUTES(table);
+	routes->v = memcpy(v, table, sizeof table);
+	for (uint32_t k = 0; k < c->old_paths.n; k++)
+		v[routes->n++] = (struct mk_http_route){ .methods = MK_HTTP_GET, .name = "upload",
+			.flags = MK_HTTP_ALL_ORIGINS | MK_HTTP_ANY_HOST, .fn = upload_get,
+			.path = mk_arena_printf(a, "%s/", c->old_paths.v[k]), .stream = &upload_get_stream };
+	return mk_service_offer(i, "http-routes", 1, routes);
+}
 
 static int start(struct mk_inst *i)
 {
@@ -326,10 +348,27 @@ static int start(struct mk_inst *i)
 	    (r = mk_every(i, CLEAN_MS, clean)) < 0 ||
 	    (r = upload_put_start(i)) < 0 ||
 	    (r = upload_far_start(i)) < 0 ||
-	    (r = mk_service_offer(i, "http-routes", 1, &routes)) < 0)
+	    (r = upload_import_start(i)) < 0)
 		return r;
+	struct mk_arena *a = mk_arena_new();
+	struct upload_own *own = mk_arena_alloc(a, sizeof *own);
+	if ((r = offer_routes(i, a)) < 0) {
+		mk_arena_free(&a);
+		return r;
+	}
+	own->arena = a;
+	mk_inst_set_data(i, own);
 	upload_fault_start(i);
 	return 0;
+}
+
+static void stop(struct mk_inst *i)
+{
+	const struct upload_own *own = mk_inst_data(i);
+	struct mk_arena *a = own->arena;
+
+	upload_fault_stop(i);
+	mk_arena_free(&a);
 }
 
 static const struct mk_table *const tables[] = { &upload_table, &upload_reset_table, NULL };
@@ -338,4 +377,4 @@ static const char *const needs[] = { "http", "?svc:files/1", NULL };
 MK_PLUGIN(upload, "upload", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0",
 	.summary = "Files for messages and profiles, over HTTP (XEP-0363).", .license = "BSD-2-Clause",
 	.needs = needs, .conf = &schema, .tables = tables, .metrics = metrics,
-	.commands = upload_commands, .check = check, .start = start, .stop = upload_fault_stop)
+	.commands = upload_commands, .check = check, .start = start, .stop = stop)

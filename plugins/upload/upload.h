@@ -11,10 +11,16 @@
 
 struct upload_conf {
 	const char *host, *name, *url, *dir;
-	struct mk_conf_list types;
+	struct mk_conf_list types, old_paths;
 	int64_t max_size, max_profile, per_day, quota, files_per_day, max_files, slot_timeout, keep;
 	int64_t component_per_day, component_quota;
 	bool components, affects_ready;
+};
+
+/* The data of an instance. */
+struct upload_own {
+	struct mk_arena *arena;        /* of itself and its routes              */
+	struct upload_faults *faults;  /* fault.c                               */
 };
 
 enum upload_metric { SLOTS, REFUSED, UPLOADED, UPLOADED_BYTES, FAILED, DOWNLOADED, DOWNLOADED_BYTES,
@@ -45,9 +51,16 @@ struct upload_file {
 /* Strings are of a. -MK_ENOENT, -MK_EIO. */
 int upload_find(struct mk_store *st, struct mk_arena *a, const char *domain, int64_t id,
 	struct upload_file *out);
+/* The same in the first of n domains that has it. */
+int upload_find_any(struct mk_store *st, struct mk_arena *a, const char *const *domains, uint32_t n,
+	int64_t id, struct upload_file *out);
 /* Begins a file: its row, and *fd_out to write to. -MK_EEXIST: it is there, or on its way;
  * -MK_ELIMIT: the user has too much then; -MK_EIO. */
 int upload_create(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s, int *fd_out);
+/* The same, whatever the quotas say, and in the place of an earlier attempt. -MK_EIO. */
+int upload_create_imported(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s, int *fd_out);
+/* Opens a file that was begun. -MK_ENOENT, -MK_EIO. */
+int upload_reopen(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s, int *fd_out);
 /* All of it was written: it is on disk then, and can be read. Closes fd. */
 int upload_finish(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s, int fd);
 /* It will not be whole. */
@@ -111,6 +124,17 @@ void upload_refuse(const struct mk_http *h, struct mk_http_req *r, int status, c
 int upload_far_start(struct mk_inst *i);
 /* Has all nodes forget the files of a user. Any thread. */
 void upload_forget(struct mk_inst *i, const struct mk_jid *user);
+
+/* ---- import.c: files of other servers ---------------------------------------------------------- */
+
+int upload_import_start(struct mk_inst *i);
+/* What follows one of `old_paths` in the decoded path of a URL. NULL: it is no address of such a file. */
+const char *upload_import_path(struct mk_inst *i, const char *url_path);
+/* The file at that path, of any host type. host: of the URL. As upload_find. */
+int upload_import_find(struct mk_store *st, struct mk_arena *a, const char *host, const char *path,
+	struct upload_file *out);
+/* Whether the domain is of the instance's host type. */
+bool upload_has_domain(struct mk_inst *i, const char *domain);
 
 /* ---- commands.c -------------------------------------------------------------------------------- */
 

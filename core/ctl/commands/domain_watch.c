@@ -49,6 +49,20 @@ uint32_t mk_domains_list(struct mk_arena *a, struct mk_domain_info **out)
 	return l.n;
 }
 
+struct each { bool (*fn)(const struct mk_jid *domain, void *arg); void *arg; };
+
+static bool call_if_enabled(struct mk_domain *d, void *arg)
+{
+	const struct each *e = arg;
+
+	return !d->enabled || e->fn(d->jid, e->arg);
+}
+
+void mk_domains_each(bool (*fn)(const struct mk_jid *domain, void *arg), void *arg)
+{
+	mk_domain_each(call_if_enabled, &(struct each){ fn, arg });
+}
+
 /* ---- reporting ------------------------------------------------------------------------- */
 
 struct report { struct mk_cmd *c; struct mk_store *st; const char *names; int result; };

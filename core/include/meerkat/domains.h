@@ -33,6 +33,9 @@ struct mk_domain_watch_svc {
 	int (*changed)(struct mk_inst *i, struct mk_store *st, const struct mk_domain_info *v, uint32_t n);
 };
 
+/* Since 1.65: calls fn for each enabled domain, also those of the configuration file, until it returns
+ * false. Workers and jobs. */
+MK_API void mk_domains_each(bool (*fn)(const struct mk_jid *domain, void *arg), void *arg);
 /* All dynamic domains, in a. Jobs only. */
 MK_API uint32_t mk_domains_list(struct mk_arena *a, struct mk_domain_info **out);
 /*

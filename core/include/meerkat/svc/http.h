@@ -46,6 +46,9 @@ enum mk_http_route_flag {
 	                                * nodes have forwarded. Needs MK_HTTP_OPEN and no stream */
 	MK_HTTP_AT_HOME = 64,          /* since 1.64: an account's requests are served in its home region */
 	MK_HTTP_USERS_AT_HOME = 128,   /* since 1.64: the same, but not those of administrators */
+	MK_HTTP_ANY_HOST = 256,        /* since 1.65: also gets a GET or HEAD whose Host has no route for the
+	                                * path. The host type is that of a domain above Host, or else
+	                                * the first with such a route among the first 100 domains */
 };
 
 /*

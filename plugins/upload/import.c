@@ -1,0 +1,216 @@
+/*
+ * upload/import.c - files that come from another server, and their old addresses
+ *
+ * A document has them in <files/> of an account, as chunks in the order of their offsets:
+ *	<chunk path='SLOT/NAME' type='image/png' size='300000' offset='0'>BASE64</chunk>
+ * path is what followed the old server's prefix in the address. It is not stored: a file's id is a hash of
+ * it. These ids are negative, so mk_uid makes none of them, and the quota of a day does not count them.
+ * Otherwise the files are like all others. Jobs only, except upload_import_path.
+ */
+#include "upload.h"
+
+#include <errno.h>
+#include <meerkat/auth.h>
+#include <meerkat/domains.h>
+#include <meerkat/svc/portable.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define NS_FILES "urn:meerkat:portable:upload"
+#define DOMAINS  100                   /* that are searched for one address */
+
+static int64_t id_of(const char *path)
+{
+	uint8_t hash[64];
+	uint64_t id = 0;
+
+	mk_hash_digest(MK_SHA256, path, strlen(path), hash);
+	for (int k = 0; k < 8; k++)
+		id = id << 8 | hash[k];
+	return (int64_t)(id | UINT64_C(1) << 63);
+}
+
+/* path has a slash. */
+static const char *name_of(struct mk_arena *a, const char *path)
+{
+	return upload_name_clean(a, strrchr(path, '/') + 1);
+}
+
+/* ---- old addresses ------------------------------------------------------------------------------ */
+
+const char *upload_import_path(struct mk_inst *i, const char *url_path)
+{
+	const struct upload_conf *c = mk_inst_conf(i);
+	size_t longest = 0;
+
+	for (uint32_t k = 0; k < c->old_paths.n; k++) {
+		size_t n = strlen(c->old_paths.v[k]);
+
+		if (n > longest && strncmp(url_path, c->old_paths.v[k], n) == 0 && url_path[n] == '/')
+			longest = n;
+	}
+	return longest != 0 && strchr(url_path + longest + 1, '/') != NULL ? url_path + longest + 1 : NULL;
+}
+
+struct search {
+	struct mk_arena *arena;
+	const char *domain[DOMAINS];
+	uint32_t n;
+};
+
+static bool add_domain(const struct mk_jid *domain, void *arg)
+{
+	struct search *s = arg;
+
+	if (mk_domain_type(domain) != NULL)
+		s->domain[s->n++] = mk_arena_strdup(s->arena, mk_jid_full(domain));
+	return s->n < DOMAINS;
+}
+
+int upload_import_find(struct mk_store *st, struct mk_arena *a, const char *host, const char *path,
+	struct upload_file *out)
+{
+	struct search s = { .arena = a };
+	int r;
+
+	/* Often the host is below the file's domain. But one host may have served the files of several. */
+	while (host != NULL && s.n < DOMAINS / 2) {
+		struct mk_jid *j;
+
+		if (mk_jid_parsez(host, &j) == 0) {
+			add_domain(j, &s);
+			mk_jid_unref(&j);
+		}
+		host = strchr(host, '.');
+		host = host != NULL ? host + 1 : NULL;
+	}
+	mk_domains_each(add_domain, &s);
+	r = upload_find_any(st, a, s.domain, s.n, id_of(path), out);
+	/* So who guesses needs the name, too, and not only the 63 bits of an id. */
+	return r == 0 && strcmp(out->name, name_of(a, path)) != 0 ? -MK_ENOENT : r;
+}
+
+bool upload_has_domain(struct mk_inst *i, const char *domain)
+{
+	struct mk_jid *j = NULL;
+	bool has = mk_jid_parsez(domain, &j) == 0 && mk_streq(mk_domain_type(j), mk_inst_type(i));
+
+	mk_jid_unref(&j);
+	return has;
+}
+
+/* ---- files of a document -------------------------------------------------------------------------- */
+
+struct chunk {
+	struct upload_slot slot;
+	int64_t offset;
+	char *bytes;
+	size_t n;
+};
+
+static bool parse_chunk(struct mk_inst *i, struct mk_arena *a, const struct mk_jid *user,
+	const struct mk_elem *e, struct chunk *c)
+{
+	const struct upload_conf *conf = mk_inst_conf(i);
+	const char *path = mk_elem_attr(e, "path"), *type = mk_elem_attr(e, "type");
+	struct mk_str text = mk_elem_text(e), domain = mk_jid_domain(user), local = mk_jid_local(user);
+	int64_t size;
+	int n;
+
+	if (!mk_elem_is(e, "chunk", NS_FILES) || path == NULL || strchr(path, '/') == NULL || text.n == 0 ||
+	    mk_parse_int(mk_strz(mk_elem_attr(e, "size")), 1, INT64_MAX / 4, &size) < 0 ||
+	    mk_parse_int(mk_strz(mk_elem_attr(e, "offset")), 0, size - 1, &c->offset) < 0)
+		return false;
+	c->bytes = mk_arena_alloc(a, 3 * (text.n / 4) + 4);
+	n = mk_base64_decode(c->bytes, text.p, text.n);
+	if (n <= 0 || n > size - c->offset)
+		return false;
+	c->n = (size_t)n;
+	/* `keep` counts from now: the old server may have kept files for longer. */
+	c->slot = (struct upload_slot){ .id = id_of(path), .domain = mk_arena_strndup(a, domain.p, domain.n),
+		.user = mk_arena_strndup(a, local.p, local.n), .name = name_of(a, path), .size = size,
+		.type = type != NULL && upload_type_ok(type) ? type : "application/octet-stream",
+		.expires_ms = conf->keep != 0 ? mk_wall_ms() + conf->keep : 0 };
+	return true;
+}
+
+static bool is_last(const struct chunk *c)
+{
+	return c->offset + (int64_t)c->n == c->slot.size;
+}
+
+/* -MK_ENOENT: earlier chunks are missing. */
+static int write_chunk(struct mk_inst *i, int fd, const struct chunk *c)
+{
+	struct stat st;
+
+	if (fstat(fd, &st) == 0 && st.st_size < c->offset)
+		return -MK_ENOENT;
+	for (size_t at = 0; at < c->n; ) {
+		ssize_t n = pwrite(fd, c->bytes + at, c->n - at, c->offset + (int64_t)at);
+
+		if (n < 0 && errno == EINTR)
+			continue;
+		if (n <= 0) {
+			mk_log(i, MK_ERROR, "an upload can't be written", "error=%s", strerror(errno));
+			return -MK_EIO;
+		}
+		at += (size_t)n;
+	}
+	return 0;
+}
+
+/* -MK_EEXIST: another file has its address. -MK_ENOENT: earlier chunks are missing. */
+static int store_chunk(struct mk_inst *i, struct mk_store *st, const struct chunk *c, bool is_trial)
+{
+	const struct upload_slot *s = &c->slot;
+	struct upload_file f;
+	int fd, r = upload_find(st, mk_store_arena(st), s->domain, s->id, &f);
+
+	if (r == 0 && (strcmp(f.user, s->user) != 0 || (f.is_whole && f.size != s->size)))
+		return -MK_EEXIST;
+	if (r < 0 && r != -MK_ENOENT)
+		return r;
+	if (is_trial || (r == 0 && f.is_whole))
+		return 0;
+	r = c->offset == 0 ? upload_create_imported(i, st, s, &fd) : upload_reopen(i, st, s, &fd);
+	if (r < 0)
+		return r;
+	r = write_chunk(i, fd, c);
+	if (r == 0 && is_last(c))
+		return upload_finish(i, st, s, fd);
+	close(fd);
+	return r;
+}
+
+static int read_files(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_elem *files, struct mk_portable *p)
+{
+	for (const struct mk_elem *e = mk_elem_first(files); e != NULL; e = mk_elem_next(e)) {
+		struct chunk c;
+		int r;
+
+		if (!parse_chunk(i, mk_store_arena(st), user, e, &c)) {
+			mk_portable_left(p, 1, "a chunk lacks its path, size, offset or Base64 data");
+			continue;
+		}
+		r = store_chunk(i, st, &c, mk_portable_is_trial(p));
+		if (r < 0 && r != -MK_EEXIST && r != -MK_ENOENT)
+			return r;
+		if (is_last(&c) && r == 0)
+			mk_portable_took(p, 1);
+		else if (is_last(&c))
+			mk_portable_left(p, 1, r == -MK_EEXIST ? "another file has their address"
+				: "some of their chunks are missing");
+	}
+	return 0;
+}
+
+int upload_import_start(struct mk_inst *i)
+{
+	static const struct mk_portable_takes takes[] = { { "files", NS_FILES, 1 }, { 0 } };
+	static const struct mk_portable_svc svc = { .size = sizeof svc, .what = "uploaded files",
+		.takes = takes, .read = read_files };
+
+	return mk_service_offer(i, "portable", 1, &svc);
+}
