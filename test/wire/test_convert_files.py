@@ -96,21 +96,21 @@ def test_archive_preferences(prosody, stored, default):
 def test_settings_and_affiliations_of_a_node(prosody):
     document = prosody(pep='''{ diary = { name = "diary", affiliations = { ["bo@b.test"] = "member" },
         config = { access_model = "whitelist", max_items = 20, include_payload = false } } }''')
-    assert fields(document) == {"access_model": ["whitelist"], "max_items": ["20"], "deliver_payloads": ["0"]}
+    assert fields(document) == {"access_model": ["whitelist"], "max_items": ["20"], "deliver_payloads": ["0"],
+                                "publish_model": ["publishers"]}
     assert [a.attrib for a in document.find(".//{*}affiliations[@node='diary']")] == [
         {"jid": "bo@b.test", "affiliation": "member"}]
 
 
 def test_files_that_were_not_read_are_counted(prosody, tmp_path):
-    for name in ("a%2etest/vcard/gone.dat", "a%2etest/cloud_notify/ann.dat", "a%2etest/cloud_notify/bo.dat",
+    for name in ("a%2etest/vcard/gone.dat", "a%2etest/groups/ann.dat", "a%2etest/groups/bo.dat",
                  "a%2etest/pep_x/ann.list", "a%2etest/pep_x/ann.lidx", "a%2etest/pep_y/ann.list",
-                 "a%2etest/motd.dat", "share%2ea%2etest/http_file_share/1.bin", "prosody.sqlite",
-                 "prosody.pid"):
+                 "a%2etest/motd.dat", "share%2ea%2etest/http_file_share/1.bin", "notes", "prosody.pid"):
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text("return {};")
     prosody("".join("left out: %s\n" % what for what in (
-        "2 files of the store cloud_notify", "1 files of the store motd", "2 files of the store pep_*",
-        "1 files of the store vcard", "1 databases prosody.sqlite", "1 files of the store http_file_share")))
+        "1 other files in Prosody's data folder", "2 files of the store groups", "1 files of the store motd",
+        "2 files of the store pep_*", "1 files of the store vcard", "1 files of the store http_file_share")))
 
 
 def test_a_destroyed_room_does_not_come_back(prosody):
@@ -125,8 +125,8 @@ def test_attributes_of_a_payload(prosody, tmp_path):
     (tmp_path / "a%2etest" / "pep_diary" / "ann.list").write_text(
         'item({ name = "entry", key = "1", when = 1700000000, attr = { xmlns = "urn:x", mood = "good", '
         'stamp = "2023-11-14T22:13:20Z", stamp_legacy = "20231114T22:13:20", ["urn:y\\001a"] = "b" } });')
-    document = prosody("left out: 1 attributes with a namespace\n", pep="{ diary = {} }")
-    assert document.find(".//{urn:x}entry").attrib == {"mood": "good"}
+    document = prosody(pep="{ diary = {} }")
+    assert document.find(".//{urn:x}entry").attrib == {"mood": "good", "{urn:y}a": "b"}
 
 
 def test_a_room_with_many_members(prosody):
@@ -137,7 +137,9 @@ def test_a_room_with_many_members(prosody):
                   presence_broadcast = { moderator = true, visitor = false, participant = true } } }''' % (
         ", ".join('["%s"] = "member"' % m for m in members)))
     assert fields(document) == {"roomconfig_publicroom": ["0"], "maxhistoryfetch": ["5"],
-                                "roomconfig_presencebroadcast": ["moderator", "participant"]}
+                                "roomconfig_presencebroadcast": ["moderator", "participant"],
+                                "roomconfig_changesubject": ["0"], "roomconfig_membersonly": ["0"],
+                                "roomconfig_moderatedroom": ["0"], "roomconfig_whois": ["moderators"]}
     assert [i.get("jid") for i in document.iterfind(".//{*}item[@affiliation='member']")] == members
     assert [i.get("jid") for i in document.iterfind(".//{*}item[@nick='Seven']")] == ["m7@b.test"]
 

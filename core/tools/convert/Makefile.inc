@@ -8,11 +8,15 @@ meerkat_convert_SOURCES = core/tools/convert/convert.h core/tools/convert/config
 	core/tools/convert/term.c core/tools/convert/toml.c $(remote_hosts) \
 	core/tools/convert/cassandra.c $(cql_client)
 meerkat_convert_SOURCES += core/tools/convert/service.c
+meerkat_convert_SOURCES += core/tools/convert/lua.h core/tools/convert/lua_value.c \
+	core/tools/convert/prosody.h core/tools/convert/prosody_account.c core/tools/convert/prosody_db.c \
+	core/tools/convert/prosody_pubsub.c core/tools/convert/prosody_room.c \
+	core/tools/convert/prosody_store.c core/tools/convert/prosody_upload.c core/tools/convert/uploads.c
 meerkat_convert_SOURCES += core/tools/convert/riak.c $(riak_client)
 # The readers of remote databases share their protocol code with the backends in storage/.
 meerkat_convert_CPPFLAGS = $(CORE_CPPFLAGS) -I$(srcdir)
-meerkat_convert_CFLAGS = $(CORE_CFLAGS) $(ZLIB_CFLAGS)
-meerkat_convert_LDADD = libcore.a $(CORE_LIBS) $(ZLIB_LIBS)
+meerkat_convert_CFLAGS = $(CORE_CFLAGS) $(SQLITE_CFLAGS) $(ZLIB_CFLAGS)
+meerkat_convert_LDADD = libcore.a $(CORE_LIBS) $(SQLITE_LIBS) $(ZLIB_LIBS)
 if HAVE_CURL
 meerkat_convert_SOURCES += core/tools/convert/elasticsearch.c storage/remote/http.c storage/remote/http.h \
 	$(libcurl_init)

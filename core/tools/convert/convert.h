@@ -104,28 +104,31 @@ bool convert_documents(const char *folder);
 /* <User/>; its domain is open. */
 void openfire_user(const struct mk_elem *user);
 
-/* ---- lua.c: tables that Prosody writes ------------------------------------------------------- */
-
-enum lua_type { LUA_NIL, LUA_FALSE, LUA_TRUE, LUA_NUMBER, LUA_TEXT, LUA_TABLE };
-struct lua {
-	enum lua_type type;
-	double number;
-	const char *text;              /* of LUA_TEXT; NUL-terminated           */
-	size_t n;
-	struct lua_entry *first;       /* of LUA_TABLE, in the order of the file */
-};
-struct lua_entry { struct lua_entry *next; struct lua key, value; };
-/* The next value of a file: of "return VALUE" or of "item(VALUE);". 1; 0: there is none;
- * -1: this is not what Prosody writes. */
-int lua_next(struct mk_arena *a, const char **p, const char *end, struct lua *out);
-/* The value of a key; NULL: there is none. */
-const struct lua *lua_get(const struct lua *table, const char *key);
-const char *lua_text(const struct lua *table, const char *key);
-
 /* ---- prosody.c -------------------------------------------------------------------------------- */
 
-/* A data folder of Prosody. false: it is none. */
+/* A data folder of Prosody, also with its SQLite file; that file alone. false: it is none. */
 bool convert_prosody(const char *folder);
+bool convert_prosody_sqlite(const char *path);
+/* Its PostgreSQL or MySQL database. query starts the rows of a SELECT. */
+struct rows;
+typedef void sql_query_fn(struct rows *r, const char *select);
+void convert_prosody_sql(sql_query_fn *query);
+
+/* ---- uploads.c: uploaded files ------------------------------------------------------------------ */
+
+/* --uploads. It is ejabberd's docroot, unless a reader takes it; that returns it, or NULL. */
+void uploads_set_option(const char *folder);
+const char *uploads_take_option(void);
+/* Within an account, until uploads_close. path: of the file's address, behind the server's prefix. */
+void uploads_put(const char *file, const char *path, const char *type);
+/* The same for SLOT/NAME in a folder. false: it is not there. */
+bool uploads_put_below(const char *folder, const char *slot, const char *name);
+void uploads_close(void);
+/* uploads_end reports the files of this folder that uploads_put_below has not taken. */
+void uploads_expect(const char *folder);
+/* For out.c: the files that an account has in ejabberd's docroot; the end of the document. */
+void uploads_of_account(const char *user, const char *domain);
+void uploads_end(void);
 
 /* ---- term.c: what Erlang's servers store -------------------------------------------------------- */
 

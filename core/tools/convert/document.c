@@ -17,6 +17,7 @@
 #include "base/ban.h"
 
 #define NS_XINCLUDE "http://www.w3.org/2001/XInclude"
+#define NS_PROSODY  "http://prosody.im/protocol/extended-xep0227"
 #define INCLUDES    8                  /* files that lead to each other         */
 
 struct file {
@@ -43,11 +44,12 @@ static int next(struct file *f, struct mk_arena *a, struct mk_elem **e)
 
 /* ---- the parts of an account ---------------------------------------------------------------------- */
 
-/* Containers of any length: those of 4.5, 4.10 and 4.11. */
+/* Containers of any length: those of 4.5, 4.10 and 4.11, and our own for uploaded files. */
 static bool is_long(const struct mk_elem *e)
 {
 	return mk_streq(mk_elem_name(e), "archive") || mk_streq(mk_elem_name(e), "offline-messages") ||
-		mk_streq(mk_elem_name(e), "pubsub") || mk_streq(mk_elem_name(e), "items");
+		mk_streq(mk_elem_name(e), "pubsub") || mk_streq(mk_elem_name(e), "items") ||
+		mk_streq(mk_elem_name(e), "files");
 }
 
 static void copy_part(struct file *f, struct mk_elem *shown)
@@ -136,6 +138,25 @@ static void convert_openfire(struct file *f)
 	mk_arena_free(&a);
 }
 
+/* e may be of an older namespace. Prosody writes what else it knows of an account as attributes. */
+static void begin_user(struct mk_arena *a, const struct mk_elem *e)
+{
+	struct mk_elem *user = mk_elem_new(a, "user", NS_PIE);
+	bool is_disabled = false;
+
+	for (const struct mk_attr *x = e->attrs; x != NULL; x = x->next)
+		if (x->xmlns == NULL && (MK_ATTR_IS(x, "name") || MK_ATTR_IS(x, "password") ||
+		    MK_ATTR_IS(x, MK_PORTABLE_REAL_PASSWORD) || MK_ATTR_IS(x, MK_PORTABLE_EXISTING)))
+			mk_elem_set(user, x->name, x->value);
+		else if (mk_streq(x->xmlns, NS_PROSODY) && MK_ATTR_IS(x, "disabled"))
+			is_disabled = !mk_streq(x->value, "false");
+		else
+			out_left(mk_arena_printf(a, "attributes %.64s of accounts", x->name));
+	out_user(user);
+	if (is_disabled)
+		put_suspension(a, NULL);
+}
+
 /* One of the document's own elements, or another part of an account. */
 static void convert_element(struct file *f, struct mk_elem *e)
 {
@@ -154,15 +175,17 @@ static void convert_element(struct file *f, struct mk_elem *e)
 		while (next(f, a, &c) > 0)
 			convert_element(f, c);
 	} else if (mk_streq(mk_elem_name(e), "user") && out->open == 0) {
-		/* Of an older namespace, too. */
-		struct mk_elem *user = mk_elem_new(a, "user", NS_PIE);
-		mk_elem_set(user, "name", mk_elem_attr(e, "name"));
-		mk_elem_set(user, "password", mk_elem_attr(e, "password"));
-		mk_elem_set(user, MK_PORTABLE_REAL_PASSWORD, mk_elem_attr(e, MK_PORTABLE_REAL_PASSWORD));
-		out_user(user);
+		begin_user(a, e);
 		mk_document_enter(f->doc);
 		while (next(f, a, &c) > 0)
 			convert_element(f, c);
+		out_user_end();
+	} else if (out->open == 0 && (mk_elem_is(e, "room", MK_NS_PORTABLE_ROOM) ||
+		   mk_elem_is(e, "service", MK_NS_PORTABLE_SERVICE))) {
+		out_user(e);
+		mk_document_enter(f->doc);
+		while (next(f, a, &c) > 0)
+			copy_part(f, c);
 		out_user_end();
 	} else if (out->open != 0) {
 		copy_part(f, e);

@@ -1,10 +1,11 @@
 /*
- * convert/lua.c - reads the tables that Prosody writes; nothing of them is run
+ * convert/lua.c - reads the values that Prosody writes, as Lua or as JSON; nothing of them is run
  */
-#include "tools/convert/convert.h"
+#include "tools/convert/lua.h"
 
 #include <ctype.h>
 #include <math.h>
+#include <meerkat/json.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -104,25 +105,23 @@ static bool read_name(struct reader *r, struct lua *v)
 
 static bool read_table(struct reader *r, struct lua *v, int depth)
 {
-	struct lua_entry **last = &v->first;
 	double next = 1;
 
 	v->type = LUA_TABLE;
 	while (!take(r, "}")) {
-		struct lua_entry *e = mk_arena_alloc(r->arena, sizeof *e);
+		struct lua key = { 0 }, value = { 0 };
 		bool has_key = take(r, "[");
-		if (has_key && (!read_value(r, &e->key, depth) || !take(r, "]")))
+		if (has_key && (!read_value(r, &key, depth) || !take(r, "]")))
 			return false;
 		skip(r);
-		has_key = has_key || (r->p < r->end && read_name(r, &e->key));
+		has_key = has_key || (r->p < r->end && read_name(r, &key));
 		if (has_key && !take(r, "="))
 			return false;
 		if (!has_key)
-			e->key = (struct lua){ .type = LUA_NUMBER, .number = next++ };
-		if (!read_value(r, &e->value, depth))
+			key = (struct lua){ .type = LUA_NUMBER, .number = next++ };
+		if (!read_value(r, &value, depth))
 			return false;
-		*last = e;
-		last = &e->next;
+		lua_add(r->arena, v, key, value);
 		if (!take(r, ",") && !take(r, ";")) {
 			if (!take(r, "}"))
 				return false;
@@ -193,18 +192,88 @@ int lua_next(struct mk_arena *a, const char **p, const char *end, struct lua *v)
 	return 1;
 }
 
-const struct lua *lua_get(const struct lua *table, const char *key)
-{
-	const struct lua_entry *e = table != NULL && table->type == LUA_TABLE ? table->first : NULL;
+/* ---- values of a database ------------------------------------------------------------------------- */
 
-	while (e != NULL && !(e->key.type == LUA_TEXT && strcmp(e->key.text, key) == 0))
-		e = e->next;
-	return e != NULL ? &e->value : NULL;
+struct lua lua_new_text(struct mk_arena *a, const char *text)
+{
+	return (struct lua){ .type = LUA_TEXT, .text = mk_arena_strdup(a, text), .n = strlen(text) };
 }
 
-const char *lua_text(const struct lua *table, const char *key)
+void lua_add(struct mk_arena *a, struct lua *table, struct lua key, struct lua value)
 {
-	const struct lua *v = lua_get(table, key);
+	struct lua_entry *e = mk_arena_alloc(a, sizeof *e);
 
-	return v != NULL && v->type == LUA_TEXT ? v->text : NULL;
+	*e = (struct lua_entry){ .key = key, .value = value };
+	*(table->last != NULL ? &table->last->next : &table->first) = e;
+	table->last = e;
+}
+
+struct building { struct mk_arena *arena; struct lua table; };
+
+static struct lua from_json(struct mk_arena *a, const struct mk_json *j);
+
+static void add_array(struct building *b, const struct mk_json *j)
+{
+	for (size_t k = 0; k < mk_json_count(j); k++)
+		lua_add(b->arena, &b->table, (struct lua){ .type = LUA_NUMBER, .number = (double)k + 1 },
+			from_json(b->arena, mk_json_at(j, k)));
+}
+
+/* Prosody writes the numbered values of a table as "__array", and other keys that are no texts as "__hash":
+ * a key, its value, the next key. */
+static bool add_member(void *arg, const char *key, const struct mk_json *j)
+{
+	struct building *b = arg;
+
+	if (strcmp(key, "__array") == 0)
+		add_array(b, j);
+	else if (strcmp(key, "__hash") == 0)
+		for (size_t k = 0; k + 1 < mk_json_count(j); k += 2)
+			lua_add(b->arena, &b->table, from_json(b->arena, mk_json_at(j, k)),
+				from_json(b->arena, mk_json_at(j, k + 1)));
+	else
+		lua_add(b->arena, &b->table, lua_new_text(b->arena, key), from_json(b->arena, j));
+	return true;
+}
+
+static struct lua from_json(struct mk_arena *a, const struct mk_json *j)
+{
+	struct building b = { a, { .type = LUA_TABLE } };
+
+	switch (mk_json_type_of(j)) {
+	case MK_JSON_NONE:
+	case MK_JSON_NULL:
+		return (struct lua){ .type = LUA_NIL };
+	case MK_JSON_BOOL:
+		return (struct lua){ .type = mk_json_bool(j, false) ? LUA_TRUE : LUA_FALSE };
+	case MK_JSON_INT:
+	case MK_JSON_REAL:
+		return (struct lua){ .type = LUA_NUMBER, .number = mk_json_real(j, 0) };
+	case MK_JSON_TEXT:
+		return lua_new_text(a, mk_json_text(j, ""));
+	case MK_JSON_ARRAY:
+		add_array(&b, j);
+		break;
+	case MK_JSON_OBJECT:
+		mk_json_each(j, add_member, &b);
+		break;
+	}
+	return b.table;
+}
+
+bool lua_from_columns(struct mk_arena *a, const char *type, const char *text, struct lua *v)
+{
+	struct mk_json *j = NULL;
+
+	if (strcmp(type, "string") == 0 || strcmp(type, "xml") == 0) {
+		*v = lua_new_text(a, text);
+		v->type = *type == 'x' ? LUA_XML : LUA_TEXT;
+		return true;
+	}
+	/* Numbers and booleans are written as JSON has them. */
+	if (mk_json_read(mk_strz(text), NULL, &j) < 0)
+		return false;
+	*v = from_json(a, j);
+	mk_json_free(&j);
+	return true;
 }

@@ -10,27 +10,47 @@
 #include "base/ban.h"
 
 static const char usage[] =
-	"usage: meerkat-convert PATH [DOMAIN]\n"
+	"usage: meerkat-convert PATH [DOMAIN] [--uploads FOLDER]\n"
 	"       meerkat-convert --config FILE\n"
 	"Writes the accounts of another server to standard output, as XML (XEP-0227) that\n"
 	"'meerkatctl account import -' reads. 'meerkatctl import PATH' does both. PATH is one of these:\n"
-	"  Prosody's data folder, such as /var/lib/prosody\n"
+	"  Prosody's data folder, such as /var/lib/prosody, or its SQLite file\n"
 	"  a file or a folder that 'ejabberdctl export_piefxis' has written, or another server\n"
 	"  a file that Openfire's plugin \"User Import/Export\" has written. DOMAIN tells whose accounts it\n"
 	"    has\n"
 	"  - for a file on standard input\n"
 	"  a file that 'ejabberdctl dump' or 'mongooseimctl mnesia dump' has written\n"
-	"  postgresql://... or mysql://..., the database of an ejabberd or a MongooseIM. DOMAIN tells whose\n"
-	"    accounts it has, if the database does not\n"
+	"  postgresql://... or mysql://..., the database of a Prosody, an ejabberd or a MongooseIM. DOMAIN\n"
+	"    tells whose accounts it has, if the database does not\n"
 	"  cassandra://..., elasticsearch://... or riak://..., other databases of a MongooseIM. The manual\n"
 	"    page has their options\n"
 	"Files may be compressed.\n"
+	"--uploads names the folder of uploaded files: ejabberd's docroot, or with a database of Prosody\n"
+	"its data folder.\n"
 	"--config makes a meerkat.yml of an ejabberd.yml or a mongooseim.toml.\n";
+
+/* Takes --uploads and its value out of argv. false: it has no value. */
+static bool take_uploads(int *argc, char **argv)
+{
+	for (int k = 1; k < *argc; k++) {
+		if (strcmp(argv[k], "--uploads") != 0)
+			continue;
+		if (k + 1 == *argc)
+			return false;
+		uploads_set_option(argv[k + 1]);
+		*argc -= 2;
+		memmove(argv + k, argv + k + 2, (size_t)(*argc - k + 1) * sizeof *argv);
+		break;
+	}
+	return true;
+}
 
 int main(int argc, char **argv)
 {
 	struct stat st = { 0 };
 
+	if (!take_uploads(&argc, argv))
+		fail("--uploads needs a folder");
 	if (argc < 2 || argc > 3 || strcmp(argv[1], "--help") == 0 || strcmp(argv[1], "-h") == 0) {
 		fputs(usage, argc == 2 ? stdout : stderr);
 		return argc == 2 ? 0 : 2;
@@ -54,7 +74,7 @@ int main(int argc, char **argv)
 	if (strcmp(argv[1], "-") != 0 && stat(argv[1], &st) < 0)
 		fail("%s: %s", argv[1], strerror(errno));
 	if (strcmp(argv[1], "-") == 0 || !S_ISDIR(st.st_mode)) {
-		if (!convert_dump(argv[1]))
+		if (!(S_ISREG(st.st_mode) && convert_prosody_sqlite(argv[1])) && !convert_dump(argv[1]))
 			convert_document(argv[1], argv[2]);
 	} else if (!convert_documents(argv[1]) && !convert_prosody(argv[1]))
 		fail("%s has neither documents of XEP-0227 nor accounts of Prosody", argv[1]);

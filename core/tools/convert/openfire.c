@@ -43,8 +43,10 @@ static void put_roster(struct mk_arena *a, const struct mk_elem *roster)
 			mk_portable_put(out, request);
 		}
 		/* -1: it is about to be removed. */
-		if (mk_parse_int(mk_strz(mk_elem_attr(i, "substatus")), 0, 3, &state) < 0)
+		if (mk_parse_int(mk_strz(mk_elem_attr(i, "substatus")), 0, 3, &state) < 0) {
+			out_left("contacts that Openfire was about to remove");
 			continue;
+		}
 		struct mk_elem *item = mk_elem_add(query, "item", NULL);
 		mk_elem_set(item, "jid", jid);
 		mk_elem_set(item, "name", mk_elem_attr(i, "name"));
@@ -57,6 +59,20 @@ static void put_roster(struct mk_arena *a, const struct mk_elem *roster)
 	}
 	if (mk_elem_first(query) != NULL)
 		mk_portable_put(out, query);
+}
+
+static void report_unread(struct mk_arena *a, const struct mk_elem *user)
+{
+	static const char *const taken[] = { "Username", "Password", "Name", "Email", "Roster" };
+
+	for (const struct mk_elem *e = mk_elem_first(user); e != NULL; e = mk_elem_next(e)) {
+		size_t k = 0;
+
+		while (k < sizeof taken / sizeof *taken && !mk_elem_is(e, taken[k], NULL))
+			k++;
+		if (k == sizeof taken / sizeof *taken)
+			out_left(mk_arena_printf(a, "elements <%.64s/> of accounts", mk_elem_name(e)));
+	}
 }
 
 void openfire_user(const struct mk_elem *user)
@@ -78,5 +94,6 @@ void openfire_user(const struct mk_elem *user)
 	if (roster != NULL)
 		put_roster(a, roster);
 	out_user_end();
+	report_unread(a, user);
 	mk_arena_free(&a);
 }

@@ -15,6 +15,7 @@
 
 static struct mk_buf text;
 static char *host;                     /* whose start tag is written            */
+static const char *account;            /* that is open; NULL also for a room    */
 
 void fail(const char *fmt, ...)
 {
@@ -94,11 +95,15 @@ void out_user(const struct mk_elem *tag)
 		fail("the account %s has no domain: convert the file that leads to it",
 			mk_elem_attr(tag, "name"));
 	portable.arena = mk_arena_new();
+	account = mk_elem_is(tag, "user", NS_PIE) && mk_elem_attr(tag, "name") != NULL
+		? mk_arena_strdup(portable.arena, mk_elem_attr(tag, "name")) : NULL;
 	mk_portable_open(&portable, tag);
 }
 
 void out_user_end(void)
 {
+	if (account != NULL)
+		uploads_of_account(account, host);
 	mk_portable_close(&portable);
 	MK_BUF_LIT(&text, "\n");
 	mk_arena_free(&portable.arena);
@@ -188,6 +193,7 @@ void out_left(const char *why)
 
 void out_end(void)
 {
+	uploads_end();
 	host_end();
 	MK_BUF_LIT(&text, "</server-data>\n");
 	write_all();

@@ -393,6 +393,12 @@ static void tell_unread(void)
 	mk_buf_free(&asked);
 }
 
+static void query_prosody(struct rows *r, const char *select)
+{
+	mk_buf_printf(&asked, "%s ", select);
+	query(r, select);
+}
+
 void convert_sql(const char *uri, const char *domain)
 {
 	forever = mk_arena_new();
@@ -403,6 +409,12 @@ void convert_sql(const char *uri, const char *domain)
 	else
 		fail("this build can't read %.*s://; see meerkat-convert(1)", (int)strcspn(uri, ":"), uri);
 	look();
+	if (has("prosody.store")) {
+		convert_prosody_sql(query_prosody);
+		tell_unread();
+		mk_arena_free(&forever);
+		return;
+	}
 	tables_begin();
 	tables.is_mongooseim = has("users.pass_details");
 	server = tables.is_mongooseim ? "server" : has("users.server_host") ? "server_host" : NULL;
