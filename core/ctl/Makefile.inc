@@ -7,7 +7,8 @@ libcore_a_SOURCES += core/ctl/cmd.c core/ctl/cmd.h core/ctl/ctl.c core/ctl/ctl.h
 	core/ctl/commands/plugin.c core/ctl/commands/portable.c core/ctl/commands/server.c core/ctl/commands/session.c \
 	core/ctl/commands/backup.c core/ctl/commands/storage.c core/ctl/commands/top.c
 bin_PROGRAMS += meerkatctl
-meerkatctl_SOURCES = core/ctl/meerkatctl.c core/ctl/complete.c core/ctl/files.c core/ctl/files.h \
+meerkatctl_SOURCES = core/ctl/meerkatctl.c core/ctl/import.c \
+	core/ctl/complete.c core/ctl/files.c core/ctl/files.h \
 	core/ctl/remote.c core/ctl/restore.c core/ctl/setup.c core/ctl/table.c core/ctl/tool.h \
 	core/ctl/join.c core/ctl/top.c core/ctl/escape.c core/base/control.h core/base/file.c
 meerkatctl_CPPFLAGS = -D_GNU_SOURCE -I$(srcdir)/core -DMK_VERSION='"$(PACKAGE_VERSION)"'

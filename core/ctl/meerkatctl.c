@@ -97,7 +97,7 @@ json_t *ask(const char *command, json_t *args)
 {
 	if (remote_is_open())
 		return ask_remote(command, args);
-	json_t *o = json_pack("{s:s, s:o}", "command", command, "args", args), *answer;
+	json_t *o = json_pack("{s:s, s:o}", "command", command, "args", args), *answer = NULL;
 	char *line = NULL, *request = json_dumps(o, JSON_COMPACT);
 	size_t cap = 0;
 	json_error_t e;
@@ -112,13 +112,18 @@ json_t *ask(const char *command, json_t *args)
 	signal(SIGPIPE, SIG_DFL);
 	explicit_bzero(request, strlen(request));
 	free(request);
-	if (!is_sent || getline(&line, &cap, from) <= 0) {
-		fprintf(stderr, was_answered ? "meerkatctl: the server hung up\n"
-			: "meerkatctl: the server refused you: only root and the server's user may ask it\n");
-		exit(was_answered ? EXIT_NO_SERVER : EXIT_FAILED);
-	}
-	was_answered = true;
-	answer = json_loads(line, 0, &e);
+	do {
+		json_decref(answer);
+		if (!is_sent || getline(&line, &cap, from) <= 0) {
+			progress_show(NULL);
+			fprintf(stderr, was_answered ? "meerkatctl: the server hung up\n"
+				: "meerkatctl: the server refused you: only root and the server's user may "
+				"ask it\n");
+			exit(was_answered ? EXIT_NO_SERVER : EXIT_FAILED);
+		}
+		was_answered = true;
+		answer = json_loads(line, 0, &e);
+	} while (progress_show(answer));
 	free(line);
 	if (answer == NULL) {
 		fprintf(stderr, "meerkatctl: the server's answer is no JSON: %s\n", e.text);
@@ -562,8 +567,7 @@ static json_t *ask_in_parts(const char *command, json_t *args, const char *name)
 
 /* ---- what meerkatd answers ------------------------------------------------------------------ */
 
-/* The path of a program beside this one, or where it is installed. */
-static bool beside(const char *name, char *path, size_t size)
+bool beside(const char *name, char *path, size_t size)
 {
 	char self[4000];
 	ssize_t n = readlink("/proc/self/exe", self, sizeof self - 1);
@@ -799,6 +803,7 @@ static int run(const json_t *table, int argc, char **argv, bool as_json)
 		json_decref(args);
 		return r;
 	}
+	progress_ask(c, args);
 	json_t *answer = from_stdin != NULL ? ask_in_parts(field(c, "name"), args, from_stdin)
 		: ask(field(c, "name"), json_incref(args));
 	json_decref(args);
@@ -807,6 +812,8 @@ static int run(const json_t *table, int argc, char **argv, bool as_json)
 	r = file_done(ok) || !ok ? show(answer, as_json) : EXIT_FAILED;
 	if (r == 0 && is_csv_import(c))
 		r = csv_status(answer);
+	if (r == 0 && strcmp(field(c, "name"), "account verify") == 0)
+		r = verify_status(answer);
 	json_decref(answer);
 	return r;
 }
@@ -983,57 +990,6 @@ static int print_completion(const struct line *l, const char *called)
 	return EXIT_USAGE;
 }
 
-/* ---- accounts of other servers --------------------------------------------------------------- */
-
-/* "import PATH ..." is "account import - ...", and reads what meerkat-convert makes of PATH. l has room for
- * one word more. The process that converts, or -1 after a message. */
-static pid_t begin_import(struct line *l)
-{
-	char path[4160];
-	int fds[2];
-	pid_t pid;
-
-	if (l->n < 2 || l->words[1][0] == '\0' || strncmp(l->words[1], "--", 2) == 0) {
-		fputs("usage: meerkatctl import PATH [ADDRESS] [--dry-run] [--update]\n"
-		      "PATH is Prosody's data folder, what another server has exported, or the database\n"
-		      "of an ejabberd or a MongooseIM: postgresql://..., mysql://..., cassandra://...,\n"
-		      "elasticsearch://... or riak://...; see meerkat-convert(1).\n"
-		      "       meerkatctl import config FILE\n"
-		      "makes a meerkat.yml of an ejabberd.yml or a mongooseim.toml.\n",
-		      stderr);
-		return -1;
-	}
-	if (strcmp(l->words[1], "config") == 0 && l->n == 3) {
-		if (beside("meerkat-convert", path, sizeof path))
-			execl(path, "meerkat-convert", "--config", l->words[2], (char *)NULL);
-		fprintf(stderr, "meerkatctl: meerkat-convert is not beside this program\n");
-		return -1;
-	}
-	if (pipe(fds) < 0 || (pid = fork()) < 0) {
-		perror("meerkatctl");
-		return -1;
-	}
-	if (pid == 0) {
-		dup2(fds[1], STDOUT_FILENO);
-		close(fds[0]);
-		close(fds[1]);
-		if (beside("meerkat-convert", path, sizeof path))
-			execl(path, "meerkat-convert", l->words[1],
-				l->n > 2 && l->words[2][0] != '-' ? l->words[2] : (char *)NULL, (char *)NULL);
-		fprintf(stderr, "meerkatctl: meerkat-convert is not beside this program\n");
-		_exit(EXIT_FAILED);
-	}
-	dup2(fds[0], STDIN_FILENO);
-	close(fds[0]);
-	close(fds[1]);
-	memmove(l->words + 3, l->words + 2, (size_t)(l->n - 2) * sizeof *l->words);
-	l->words[0] = "account";
-	l->words[1] = "import";
-	l->words[2] = "-";
-	l->n++;
-	return pid;
-}
-
 int main(int argc, char **argv)
 {
 	const char *path = getenv("MEERKAT_SOCKET");
@@ -1079,7 +1035,7 @@ int main(int argc, char **argv)
 		goto end;
 	if (strcmp(l.words[0], "import") == 0) {
 		int status;
-		pid_t pid = begin_import(&l);
+		pid_t pid = import_begin(l.words, &l.n);
 		if (pid < 0)
 			goto end;
 		r = talk(&l);

@@ -10,6 +10,7 @@
 #include <jansson.h>
 #include <stdbool.h>
 #include <stdio.h>
+#include <sys/types.h>
 
 /* ---- meerkatctl.c ------------------------------------------------------------------- */
 
@@ -33,6 +34,22 @@ json_t *parse_args(const json_t *command, int argc, char **argv, const char **fr
 int run_meerkatd(const char *what, const char *argument, const char *config);
 /* The control socket that a configuration (NULL: the installed one) names, or NULL after a message. */
 char *socket_of(const char *file);
+
+/* The path of a program beside this one, or where it is installed. */
+bool beside(const char *name, char *path, size_t size);
+
+/* ---- import.c ------------------------------------------------------------------------- */
+
+/* Turns "import [verify] PATH ..." into "account import - ..." or "account verify - ...", and standard input
+ * into what meerkat-convert makes of PATH. words has room for one more. The process that converts, or -1
+ * after a message. */
+pid_t import_begin(char **words, int *n);
+/* The status to end with after `account verify`. */
+int verify_status(const json_t *answer);
+/* Asks for reports of progress, if the command has them and the caller has not said how often. */
+void progress_ask(const json_t *command, json_t *args);
+/* False if the line from the server (may be NULL) is no such report. */
+bool progress_show(const json_t *answer);
 
 /* ---- escape.c ------------------------------------------------------------------------- */
 

@@ -23,7 +23,7 @@ struct exporting {
 	struct mk_diag *diag;
 	struct mk_buf out;
 	int fd, error;                 /* errno of a write that failed          */
-	uint64_t accounts;
+	uint64_t accounts, bytes;
 	bool has_host;                 /* its start tag is written              */
 	/* the account under way */
 	const struct mk_jid *user;
@@ -40,6 +40,8 @@ static bool write_out(struct exporting *x)
 		else if (n < 0 && errno != EINTR)
 			x->error = errno;
 	}
+	x->bytes += x->out.n;
+	x->c->progress(x->c->arg, x->accounts, x->bytes);
 	mk_buf_clear(&x->out);
 	return x->error == 0;
 }

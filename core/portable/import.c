@@ -6,7 +6,7 @@
  * then makes these accounts: so whoever is here has everything, and an import that was interrupted goes on by
  * passing over them.
  */
-#include "portable/inner.h"
+#include "portable/import.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -23,58 +23,18 @@
 #include "base/ban.h"
 
 #define THREADS     16                 /* their writes meet in one transaction  */
-#define ACCOUNTS    1000               /* made at a time                        */
 #define PIECE_BYTES (256u << 10)
 #define WAITING     64                 /* pieces that nobody works at yet       */
 #define ROWS        60000              /* in the queue of write-behind: others need it, too */
 #define TRIES       40
 #define TRY_USEC    250000
+#define NS_PROSODY  "http://prosody.im/protocol/extended-xep0227"
 #define NS_XINCLUDE "http://www.w3.org/2001/XInclude"
 
 static struct mk_pool *pool;
 
 void mk_portable_start(void) { pool = mk_store_pool_new("import", THREADS); }
 void mk_portable_stop(void) { mk_pool_free(&pool); }
-
-enum state { NOT_ASKED, IS_NEW, IS_HERE, IS_REFUSED };
-
-struct account {
-	struct mk_jid *user;
-	struct mk_arena *arena;        /* of start tags; may hold a password    */
-	const char *password;          /* or NULL                               */
-	struct mk_domain *domain;      /* whose plugins have its parts          */
-	/* of a room, else NULL: the plugin that claims its address, only to compare; what this gets */
-	const struct mk_inst *host;
-	struct mk_elem *room;
-	uint8_t keys[MK_SCRAM_KEYS_MAX];
-	size_t keys_n;
-	bool is_at_work;               /* under the lock: a piece of it         */
-	bool must_exist;               /* MK_PORTABLE_EXISTING                  */
-	bool has_name_as_password;     /* which was not taken                   */
-	bool is_cut;                   /* the document ended within it: nobody knows what it had */
-	/* of the thread that has a piece of it */
-	enum state state;
-	char *suspended;               /* why, which may be ""; NULL: it is not */
-	struct mk_last_uid last;
-	const struct mk_portable_svc *end[32];
-	uint32_t ends;
-};
-
-struct importing {
-	const struct mk_portable_conf *c;
-	struct mk_store *st;
-	struct mk_diag *diag;
-	struct mk_document *doc;
-	struct mk_tally tally;
-	struct mk_domain *domain;      /* whose accounts come                   */
-	struct account *account[ACCOUNTS];
-	uint32_t n;
-	pthread_mutex_t lock;
-	pthread_cond_t done;
-	unsigned at_work;              /* pieces                                */
-	_Atomic int failed;            /* of one of them                        */
-	char why[256];
-};
 
 struct piece {
 	struct mk_job job;
@@ -88,16 +48,7 @@ struct piece {
 
 /* ---- storing, on threads of the pool ------------------------------------------------------------ */
 
-struct storing {
-	struct importing *x;
-	struct account *a;
-	struct mk_store *st;
-	const struct mk_elem *e;       /* NULL: the end of the account          */
-	bool is_taken;
-	int result;
-};
-
-static bool takes(const struct mk_portable_svc *s, const struct mk_elem *e, uint32_t *cut_out)
+bool mk_import_takes(const struct mk_portable_svc *s, const struct mk_elem *e, uint32_t *cut_out)
 {
 	for (const struct mk_portable_takes *t = s->takes; t != NULL && t->name != NULL; t++)
 		if (mk_elem_is(e, t->name, t->xmlns)) {
@@ -110,13 +61,36 @@ static bool takes(const struct mk_portable_svc *s, const struct mk_elem *e, uint
 /* Whether this plugin makes the room. */
 static bool makes(const struct account *a, const struct mk_inst *i, const struct mk_portable_svc *s)
 {
-	return a->host == i && s->size > offsetof(struct mk_portable_svc, make) && s->make != NULL;
+	return a->host == i && !a->is_service && s->size > offsetof(struct mk_portable_svc, make) &&
+		s->make != NULL;
 }
 
 /* Whether it has something of such accounts, or of rooms. */
-static bool has_part(const struct account *a, const struct mk_portable_svc *s)
+static bool has_part(const struct account *a, const struct mk_inst *i, const struct mk_portable_svc *s)
 {
+	if (a->is_service || PART_HAS(s, of_services))
+		return a->is_service && a->host == i && PART_HAS(s, of_services);
 	return a->host == NULL || (s->size > offsetof(struct mk_portable_svc, of_rooms) && s->of_rooms);
+}
+
+bool mk_import_owns(const struct account *a, const struct mk_inst *i, const struct mk_portable_svc *s)
+{
+	return makes(a, i, s) || (s->read != NULL && has_part(a, i, s));
+}
+
+bool mk_import_retries(int r, int k)
+{
+	bool is_again = k < TRIES && (r == -MK_EAGAIN || r == -MK_EIO);
+
+	if (is_again && k != 0)
+		usleep(TRY_USEC);
+	return is_again;
+}
+
+/* Whether those that are here stay as they are. */
+static bool passes_over(const struct importing *x, const struct account *a)
+{
+	return !x->c->update && !x->c->sync && x->c->differs == NULL && !mk_import_is_addition(a);
 }
 
 static void wants_end(struct account *a, const struct mk_portable_svc *s)
@@ -146,7 +120,7 @@ static bool store_part(struct mk_inst *i, const struct mk_portable_svc *s, void 
 	uint32_t cut;
 	int r = 0;
 
-	if (!has_part(a, s) || (t->e == NULL ? !had(a, s) : !takes(s, t->e, &cut)))
+	if (!has_part(a, i, s) || (t->e == NULL ? !had(a, s) : !mk_import_takes(s, t->e, &cut)))
 		return true;
 	if (t->e != NULL && s->end != NULL)
 		wants_end(a, s);
@@ -155,10 +129,12 @@ static bool store_part(struct mk_inst *i, const struct mk_portable_svc *s, void 
 	for (int k = 0; k < TRIES; k++) {
 		a->last = last;
 		p = (struct mk_portable){ .user = a->user, .is_trial = t->x->c->is_trial,
-			.is_new = a->state == IS_NEW, .last = &a->last };
+			.is_new = a->state == IS_NEW, .is_sync = t->x->c->sync && a->state == IS_HERE,
+			.last = &a->last };
 		r = t->e != NULL ? s->read(i, t->st, a->user, t->e, &p) : s->end(i, t->st, a->user, &p);
 		if (r >= 0)
 			mk_parts_count(&p, s->what, &t->x->tally);
+		a->has_changes |= r >= 0 && p.took != 0;
 		mk_store_job_end(t->st);
 		if (r != -MK_EAGAIN && r != -MK_EIO)
 			break;
@@ -233,13 +209,14 @@ static int ask(struct storing *t)
 		mk_tally_add(&t->x->tally, "accounts", "left out: they don't exist here, and the source has "
 			"only additions to them; import the accounts first", 1, a->user);
 	}
-	if (a->state == IS_NEW && a->password == NULL && !mk_account_can_add(mk_jid_domain(a->user))) {
+	if (a->state == IS_NEW && a->password == NULL && t->x->c->differs == NULL &&
+	    !mk_account_can_add(mk_jid_domain(a->user))) {
 		a->state = IS_REFUSED;
 		mk_tally_add(&t->x->tally, "accounts",
 			"left out: no credential source of the domain can create "
 			"them", 1, a->user);
 	}
-	if (a->state == IS_HERE && !t->x->c->update && !a->must_exist)
+	if (a->state == IS_HERE && passes_over(t->x, a))
 		mk_tally_add(&t->x->tally, "accounts", "left out: they are here already", 1, a->user);
 	if (answer == MK_AUTH_LATER)
 		return -MK_EAGAIN;
@@ -288,14 +265,47 @@ static int ask_for_room(struct storing *t)
 		mk_tally_add(&t->x->tally, "rooms", "left out: they don't exist here, and the source has "
 			"only their archives; import the rooms first", 1, a->user);
 	}
-	if (a->state == IS_HERE && !t->x->c->update && !a->must_exist)
+	if (a->state == IS_HERE && passes_over(t->x, a))
 		mk_tally_add(&t->x->tally, "rooms", "left out: they are here already", 1, a->user);
 	return t->result;
 }
 
 static bool is_wanted(const struct importing *x, const struct account *a)
 {
-	return !a->is_cut && (a->state == IS_NEW || (a->state == IS_HERE && (x->c->update || a->must_exist)));
+	return !a->is_cut && ((a->state == IS_NEW && x->c->differs == NULL) ||
+		(a->state == IS_HERE && !passes_over(x, a)));
+}
+
+/* With its first piece. */
+static int begin(struct storing *t)
+{
+	struct account *a = t->a;
+	int r = 0;
+
+	if (a->is_service)
+		a->state = IS_HERE;
+	else
+		r = a->host != NULL ? ask_for_room(t) : ask(t);
+	if (r == 0 && a->state == IS_NEW && t->x->c->differs != NULL)
+		mk_compare_report(t->x, a->user, mk_import_kind(a), NULL, "missing");
+	return r == 0 && is_wanted(t->x, a) ? mk_compare_begin(t) : r;
+}
+
+/* With its last one. */
+static int finish(struct storing *t)
+{
+	struct account *a = t->a;
+
+	if (a->room != NULL)
+		mk_compare_elements(t, a->room);
+	if (t->result == 0)
+		t->result = mk_compare_end(t);
+	/* An earlier room of this name may have left a baseline, so this one can't be appended. */
+	if (t->result == 0 && a->state == IS_NEW && a->has_new_baseline && a->host != NULL) {
+		t->result = mk_compare_remember(t->st, a);
+		a->has_new_baseline = false;
+	}
+	return t->result;
 }
 
 static void piece_run(struct mk_job *j, void *thread_data)
@@ -305,9 +315,11 @@ static void piece_run(struct mk_job *j, void *thread_data)
 	struct storing t = { .x = x, .a = p->a, .st = thread_data };
 
 	if (x->failed == 0 && p->a->state == NOT_ASKED)
-		t.result = p->a->host != NULL ? ask_for_room(&t) : ask(&t);
+		t.result = begin(&t);
 	if (p->a->host == NULL)
 		mk_suspension_take(p->all, &p->a->suspended);
+	if (is_wanted(x, p->a) && t.result == 0 && x->failed == 0)
+		mk_compare_elements(&t, p->all);
 	if (is_wanted(x, p->a))
 		for (struct mk_elem *e = mk_elem_first(p->all); e != NULL && t.result == 0 && x->failed == 0;
 		     e = mk_elem_next(e)) {
@@ -320,6 +332,10 @@ static void piece_run(struct mk_job *j, void *thread_data)
 	t.e = NULL;
 	if (p->is_last && p->a->ends != 0 && t.result == 0 && x->failed == 0)
 		mk_parts_each(p->a->domain, store_part, &t);
+	if (p->is_last && is_wanted(x, p->a) && t.result == 0 && x->failed == 0)
+		t.result = finish(&t);
+	if (p->is_last)
+		mk_compare_free(&p->a->comparison);
 	mk_arena_free(&p->arena);
 	pthread_mutex_lock(&x->lock);
 	p->a->is_at_work = false;
@@ -352,6 +368,7 @@ static void piece_send(struct piece **pp, bool is_last)
 	struct importing *x = p->x;
 
 	p->is_last = is_last;
+	x->c->progress(x->c->arg, x->begun, mk_document_used(x->doc));
 	while (mk_append_queued() > ROWS)
 		usleep(2000);
 	pthread_mutex_lock(&x->lock);
@@ -448,9 +465,10 @@ static bool find_cut(struct mk_inst *i, const struct mk_portable_svc *s, void *a
 	struct cutting *c = arg;
 	uint32_t cut;
 
-	if (makes(c->a, i, s) && takes(s, c->e, &cut))
+	if (makes(c->a, i, s) && mk_import_takes(s, c->e, &cut))
 		c->is_kept = true;
-	return !c->is_kept && (s->read == NULL || !has_part(c->a, s) || !takes(s, c->e, &c->cut));
+	return !c->is_kept && (s->read == NULL || !has_part(c->a, i, s) ||
+		!mk_import_takes(s, c->e, &c->cut));
 }
 
 static void read_credentials(struct importing *x, struct account *a, const struct mk_elem *e)
@@ -481,6 +499,7 @@ static void read_password(struct importing *x, struct account *a, const struct m
 	}
 	if (strncmp(text, "scram:", 6) != 0) {
 		a->password = text;
+		a->has_secret = true;
 		return;
 	}
 	why = mk_credentials_read_old(mk_strz(text), a->keys, &a->keys_n);
@@ -522,7 +541,9 @@ static void account_free(struct account *a)
 {
 	mk_jid_unref(&a->user);
 	explicit_bzero(a->keys, sizeof a->keys);
-	if (a->password != NULL)
+	mk_compare_free(&a->comparison);
+	mk_buf_free(&a->baseline.items);
+	if (a->has_secret)
 		mk_arena_wipe(a->arena);
 	mk_arena_free(&a->arena);
 	mk_free(a->suspended);
@@ -550,6 +571,9 @@ static int read_account(struct importing *x, struct account *a)
 	mk_document_enter(x->doc);
 	struct piece *p = piece_new(x, a);
 	x->account[x->n++] = a;
+	x->begun++;
+	if (x->c->sync || x->c->differs != NULL)
+		mk_gone_note(&x->seen, a);
 	r = read_children(x, a, &p);
 	if (r < 0) {
 		mk_arena_free(&p->arena);
@@ -582,6 +606,9 @@ static int read_user(struct importing *x, const struct mk_elem *shown)
 	a->must_exist = mk_streq(mk_elem_attr(shown, MK_PORTABLE_EXISTING), "true");
 	if (!a->must_exist)
 		read_password(x, a, mk_elem_copy(a->arena, shown));
+	const char *disabled = mk_elem_attr_ns(shown, "disabled", NS_PROSODY);
+	if (disabled != NULL && strcmp(disabled, "false") != 0 && a->suspended == NULL)
+		a->suspended = mk_strdup("");
 	return read_account(x, a);
 }
 
@@ -620,6 +647,30 @@ static int read_room(struct importing *x, const struct mk_elem *shown)
 	return 0;
 }
 
+static int read_service(struct importing *x, const struct mk_elem *shown)
+{
+	const char *jid = mk_elem_attr(shown, "jid");
+	struct mk_jid *service = NULL;
+	struct mk_claim_at claim;
+
+	if (jid == NULL || mk_jid_parsez(jid, &service) < 0 || !mk_jid_is_bare(service)) {
+		mk_tally_add(&x->tally, "services", "left out: their names can't be those of addresses", 1,
+			NULL);
+	} else if (!mk_claim_any(service, &claim) || claim.domain == NULL) {
+		struct mk_arena *t = mk_arena_new();
+		mk_tally_add(&x->tally, "services", mk_arena_printf(t, "left out: no plugin at %s",
+			mk_jid_full(service)), 1, service);
+		mk_arena_free(&t);
+	} else if (!is_passed_over(x, service, claim.domain)) {
+		struct account *a = account_new(service, claim.domain);
+		a->host = claim.claim->inst;
+		a->is_service = true;
+		return read_account(x, a);
+	}
+	mk_jid_unref(&service);
+	return 0;
+}
+
 /* ---- making them ------------------------------------------------------------------------------------- */
 
 static void wait_for_all(struct importing *x)
@@ -640,6 +691,10 @@ static int wait_for_pieces(struct importing *x)
 
 static const char *stored(const struct importing *x, const struct account *a)
 {
+	if (x->c->differs != NULL)
+		return "compared";
+	if (a->state == IS_HERE && x->c->sync && !a->has_changes)
+		return "unchanged";
 	return a->state == IS_HERE ? x->c->is_trial ? "would be changed" : "changed"
 		: x->c->is_trial ? "would be stored" : "stored";
 }
@@ -658,12 +713,12 @@ static void count_account(struct importing *x, const struct account *a)
 			a->user);
 }
 
-/* A password is hashed, which takes a while. */
-struct password_job { struct mk_job job; struct importing *x; struct account *a; };
+struct account_job { struct mk_job job; struct importing *x; struct account *a; };
 
+/* A password is hashed, which takes a while. */
 static void password_run(struct mk_job *j, void *thread_data)
 {
-	struct password_job *p = MK_CONTAINER(j, struct password_job, job);
+	struct account_job *p = MK_CONTAINER(j, struct account_job, job);
 	struct importing *x = p->x;
 	int r = -MK_EAGAIN;
 
@@ -674,6 +729,7 @@ static void password_run(struct mk_job *j, void *thread_data)
 			p->a->state == IS_NEW);
 		mk_store_job_end(thread_data);
 	}
+	p->a->has_new_baseline = r == 0;
 	if (r == 0)
 		count_account(x, p->a);
 	else if (r != -MK_EAGAIN && r != -MK_EIO)
@@ -690,20 +746,25 @@ static void password_run(struct mk_job *j, void *thread_data)
 	mk_free(p);
 }
 
+static void submit(struct importing *x, struct account *a, void (*run)(struct mk_job *j, void *thread_data))
+{
+	struct account_job *p = mk_alloc(sizeof *p);
+
+	p->job.run = run;
+	p->x = x;
+	p->a = a;
+	pthread_mutex_lock(&x->lock);
+	x->at_work++;
+	pthread_mutex_unlock(&x->lock);
+	mk_pool_submit(pool, &p->job);
+}
+
 static void set_passwords(struct importing *x)
 {
 	for (uint32_t k = 0; k < x->n; k++) {
 		struct account *a = x->account[k];
-		if (!is_wanted(x, a) || a->keys_n != 0 || a->password == NULL)
-			continue;
-		struct password_job *p = mk_alloc(sizeof *p);
-		p->job.run = password_run;
-		p->x = x;
-		p->a = a;
-		pthread_mutex_lock(&x->lock);
-		x->at_work++;
-		pthread_mutex_unlock(&x->lock);
-		mk_pool_submit(pool, &p->job);
+		if (is_wanted(x, a) && a->keys_n == 0 && a->password != NULL)
+			submit(x, a, password_run);
 	}
 }
 
@@ -759,8 +820,11 @@ static void make_rooms(struct importing *x)
 	for (uint32_t k = 0; k < x->n; k++) {
 		if (x->account[k]->host == NULL || !is_wanted(x, x->account[k]))
 			continue;
-		if (x->account[k]->must_exist) {
-			mk_tally_add(&x->tally, "rooms", stored(x, x->account[k]), 1, NULL);
+		const struct account *a = x->account[k];
+		bool is_settled = a->state == IS_HERE && x->c->sync && !a->is_service &&
+			mk_elem_first(a->room) == NULL;
+		if (mk_import_is_addition(a) || is_settled || x->c->differs != NULL) {
+			mk_tally_add(&x->tally, mk_import_kind(a), stored(x, a), 1, NULL);
 			continue;
 		}
 		struct room_job *p = mk_alloc(sizeof *p);
@@ -888,6 +952,30 @@ static int note_missing_keys(struct importing *x)
 	return r;
 }
 
+static void remember_run(struct mk_job *j, void *thread_data)
+{
+	struct account_job *p = MK_CONTAINER(j, struct account_job, job);
+	struct importing *x = p->x;
+	int r = mk_compare_remember(thread_data, p->a);
+
+	pthread_mutex_lock(&x->lock);
+	x->at_work--;
+	if (r < 0)
+		x->failed = r;
+	pthread_cond_broadcast(&x->done);
+	pthread_mutex_unlock(&x->lock);
+	mk_free(p);
+}
+
+/* Last of all, so that the next --sync repeats what an interrupted one may not have stored. */
+static int remember_accounts(struct importing *x)
+{
+	for (uint32_t k = 0; k < x->n; k++)
+		if (x->account[k]->has_new_baseline && is_wanted(x, x->account[k]))
+			submit(x, x->account[k], remember_run);
+	return wait_for_pieces(x);
+}
+
 /* All that the accounts so far have is stored, and they are made. */
 static int settle(struct importing *x)
 {
@@ -898,7 +986,7 @@ static int settle(struct importing *x)
 			mk_diag_add(x->diag, "storage does not answer");
 			r = -MK_EAGAIN;
 		}
-	if (r == 0)
+	if (r == 0 && x->c->differs == NULL)
 		r = suspend_accounts(x);
 	if (r == 0 && !x->c->is_trial)
 		r = note_missing_keys(x);
@@ -908,6 +996,8 @@ static int settle(struct importing *x)
 		r = make_accounts(x);
 	else if (r == 0)
 		r = wait_for_pieces(x);
+	if (r == 0)
+		r = remember_accounts(x);
 	for (uint32_t k = 0; k < x->n; k++) {
 		if (r == 0 && x->c->is_trial && x->account[k]->host == NULL && is_wanted(x, x->account[k]))
 			count_account(x, x->account[k]);
@@ -946,6 +1036,8 @@ static int read_host(struct importing *x, const struct mk_elem *shown)
 				mk_elem_attr(e, "href"));
 		else if (r > 0 && mk_elem_is(e, "room", MK_NS_PORTABLE_ROOM))
 			r = (r = read_room(x, e)) == 0 ? 1 : r;
+		else if (r > 0 && mk_elem_is(e, "service", MK_NS_PORTABLE_SERVICE))
+			r = (r = read_service(x, e)) == 0 ? 1 : r;
 		else if (r > 0 && !mk_streq(mk_elem_name(e), "user"))
 			mk_tally_add(&x->tally, "other elements", "left out: they are no accounts", 1, NULL);
 		else if (r > 0 && (d == NULL || !d->enabled))
@@ -1019,6 +1111,8 @@ int mk_portable_import(struct mk_store *st, int fd, const struct mk_portable_con
 	pthread_cond_init(&x->done, NULL);
 	mk_tally_begin(&x->tally);
 	r = read_document(x);
+	if (r == 0)
+		r = mk_gone_report(x);
 	if (r < 0 && d->text.n == 0)
 		mk_diag_add(d, "%s", mk_document_error(x->doc));
 	if (r == -MK_EXML)
@@ -1030,6 +1124,7 @@ int mk_portable_import(struct mk_store *st, int fd, const struct mk_portable_con
 	for (uint32_t k = 0; k < x->n; k++)
 		account_free(x->account[k]);
 	mk_tally_end(&x->tally, c->row, c->arg);
+	mk_gone_fini(&x->seen);
 	mk_document_free(&x->doc);
 	pthread_mutex_destroy(&x->lock);
 	pthread_cond_destroy(&x->done);

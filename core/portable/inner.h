@@ -77,15 +77,19 @@ struct mk_portable {
 	struct mk_arena *arena;        /* of those                              */
 	bool (*flush)(struct mk_portable *p);
 	void *state;                   /* mk_portable_state                     */
+	struct mk_elem *into;          /* for a comparison: gets what is put, in the place of out */
 	/* import */
 	const struct mk_jid *user;
 	uint32_t took, lefts;          /* counted when the call has succeeded   */
 	struct { const char *why; uint32_t n; } left[8];
-	bool is_trial, is_new;
+	bool is_trial, is_new, is_sync;
+	void (*differs)(struct mk_portable *p, const char *item, bool is_missing);
 	struct mk_last_uid *last;      /* of the account                        */
 };
 
 /* Counts what a call of a plugin has said. */
 void mk_parts_count(const struct mk_portable *p, const char *what, struct mk_tally *t);
+/* The same with another word for what it took. */
+void mk_parts_count_as(const struct mk_portable *p, const char *what, const char *result, struct mk_tally *t);
 
 #endif

@@ -28,6 +28,10 @@ void mk_parts_each(const struct mk_domain *dom, bool (*fn)(struct mk_inst *i, co
 
 void mk_portable_put(struct mk_portable *p, const struct mk_elem *e)
 {
+	if (p->into != NULL) {
+		mk_elem_add_copy(p->into, e);
+		return;
+	}
 	mk_elem_render(p->out, e, p->ns[p->open]);
 	p->flush(p);
 }
@@ -37,6 +41,10 @@ void mk_portable_open(struct mk_portable *p, const struct mk_elem *e)
 {
 	size_t n = strlen(mk_elem_name(e));
 
+	if (p->into != NULL) {
+		p->into = mk_elem_add_copy(p->into, e);
+		return;
+	}
 	mk_assert(p->open + 1 < sizeof p->ns / sizeof *p->ns);
 	mk_elem_render(p->out, e, p->ns[p->open]);
 	/* <name/> or ...</name> */
@@ -53,6 +61,11 @@ void mk_portable_open(struct mk_portable *p, const struct mk_elem *e)
 
 void mk_portable_close(struct mk_portable *p)
 {
+	if (p->into != NULL) {
+		p->into = p->into->parent;
+		mk_assert(p->into != NULL);
+		return;
+	}
 	mk_assert(p->open > 0);
 	MK_BUF_LIT(p->out, "</");
 	mk_buf_addz(p->out, p->name[p->open--]);
@@ -67,10 +80,18 @@ void *mk_portable_state(struct mk_portable *p, size_t bytes)
 	return p->state;
 }
 
+bool mk_portable_is_compared(const struct mk_portable *p) { return p->into != NULL; }
+
 /* ---- reading ------------------------------------------------------------------------------- */
 
 bool mk_portable_is_trial(const struct mk_portable *p) { return p->is_trial; }
 bool mk_portable_is_new(const struct mk_portable *p) { return p->is_new; }
+bool mk_portable_is_sync(const struct mk_portable *p) { return p->is_sync; }
+
+void mk_portable_differs(struct mk_portable *p, const char *item, bool is_missing)
+{
+	p->differs(p, item, is_missing);
+}
 
 void mk_portable_took(struct mk_portable *p, uint32_t n) { p->took += n; }
 
@@ -94,9 +115,14 @@ void mk_portable_left(struct mk_portable *p, uint32_t n, const char *why)
 
 void mk_parts_count(const struct mk_portable *p, const char *what, struct mk_tally *t)
 {
+	mk_parts_count_as(p, what, p->is_trial ? "would be stored" : "stored", t);
+}
+
+void mk_parts_count_as(const struct mk_portable *p, const char *what, const char *result, struct mk_tally *t)
+{
 	struct mk_buf b = { 0 };
 
-	mk_tally_add(t, what, p->is_trial ? "would be stored" : "stored", p->took, NULL);
+	mk_tally_add(t, what, result, p->took, NULL);
 	for (uint32_t k = 0; k < p->lefts; k++) {
 		mk_buf_clear(&b);
 		mk_buf_printf(&b, "left out: %s", p->left[k].why);

@@ -10,6 +10,8 @@
 #include <meerkat/svc/portable.h>
 #include "store/store.h"
 
+extern const struct mk_table mk_baseline_table;
+
 /* Threads that import; main thread, with stores open. They begin when they are needed. */
 void mk_portable_start(void);
 void mk_portable_stop(void);
@@ -22,6 +24,13 @@ struct mk_portable_conf {
 	const struct mk_jid *only;     /* an account or a domain; NULL: all     */
 	bool is_trial;
 	bool update;                   /* accounts that are here get what the file has, too */
+	bool sync;                     /* accounts that were imported get what has changed since */
+	/* Not NULL: nothing is stored, and each difference between the document and what is here is told.
+	 * item may be NULL. From any thread, one call at a time. */
+	void (*differs)(void *arg, const struct mk_jid *user, const char *what, const char *item,
+		const char *result);
+	/* Called often, by the caller's thread: so many accounts were begun, and bytes read or written. */
+	void (*progress)(void *arg, uint64_t accounts, uint64_t bytes);
 	/* Called now and then. False: give up. */
 	bool (*go_on)(void *arg);
 	mk_portable_row_fn *row;       /* at the end                            */

@@ -11,6 +11,11 @@
 
 #define TRIES 8
 
+static void add_item(const char *jid, void *list)
+{
+	mk_elem_set(mk_elem_add(list, "item", NULL), "jid", jid);
+}
+
 static int write(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, struct mk_portable *p)
 {
 	struct mk_elem *d;
@@ -22,6 +27,11 @@ static int write(struct mk_inst *i, struct mk_store *st, const struct mk_jid *us
 		return s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
 	if (mk_elem_first(d) != NULL)
 		mk_portable_put(p, d);
+	if (mk_portable_is_compared(p)) {
+		struct mk_elem *list = mk_elem_new(mk_store_arena(st), "blocklist", NS_BLOCKING);
+		document_each_blocked(d, add_item, list);
+		mk_portable_put(p, list);
+	}
 	return 0;
 }
 
@@ -143,12 +153,41 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 	return 0;
 }
 
+/* A privacy list stays, since without it everybody would pass. */
+static int remove_items(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_elem *e, struct mk_portable *p)
+{
+	struct mk_arena *a = mk_store_arena(st);
+	struct mk_elem *d;
+	uint64_t version;
+	uint32_t n = 0;
+
+	for (const struct mk_elem *c = mk_elem_first(e); c != NULL; c = mk_elem_next(c))
+		n++;
+	if (!mk_elem_is(e, "blocklist", NULL)) {
+		mk_portable_left(p, n, "privacy lists that are gone at the source stay here");
+		return 0;
+	}
+	mk_portable_took(p, n);
+	if (mk_portable_is_trial(p))
+		return 0;
+	if (document_read(st, user, &d, &version) != MK_STORE_OK)
+		return -MK_EAGAIN;
+	d = mk_elem_copy(a, d);
+	for (const struct mk_elem *c = mk_elem_first(e); c != NULL; c = mk_elem_next(c))
+		document_unblock(d, &(const char *){ mk_elem_attr(c, "jid") }, 1);
+	enum mk_store_status s = document_write(st, user,
+		mk_elem_first(d) != NULL ? mk_elem_write(a, d) : MK_STR_NONE, version);
+	memory_forget(i, user);
+	return s == MK_STORE_OK ? 0 : -MK_EAGAIN;
+}
+
 int portable_start(struct mk_inst *i)
 {
 	static const struct mk_portable_takes takes[] = { { "query", NS_PRIVACY, 0 },
 		{ "blocklist", NS_BLOCKING, 0 }, { 0 } };
 	static const struct mk_portable_svc svc = { .size = sizeof svc, .what = "block and privacy lists",
-		.takes = takes, .write = write, .read = read };
+		.takes = takes, .write = write, .read = read, .remove = remove_items };
 
 	return mk_service_offer(i, "portable", 1, &svc);
 }

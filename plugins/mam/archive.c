@@ -778,7 +778,7 @@ enum mk_store_status box_replace(struct mk_store *st, struct owner o, const stru
 		s = text_forget(st, (struct owner){ o.domain, mk_value_str(&peer[1]) }, e->id);
 	if (s != MK_STORE_OK)
 		return s;
-	return text_put(st, e->is_shared && has_peer ? peer : own, xml);
+	return text_put(st, e->is_shared && has_peer ? peer : own, old_id_keep(mk_store_arena(st), e, xml));
 }
 
 /* The recipient's row that leads to this one stands alone from now on. */
@@ -818,6 +818,8 @@ enum mk_store_status box_delete(struct mk_store *st, struct owner o, const struc
 	/* Rows go last, so that what fails is done again. */
 	if (s == MK_STORE_OK)
 		s = mk_delete_range(st, &archive_text, partition, &oldest, NULL);
+	if (s == MK_STORE_OK)
+		s = old_ids_delete(st, o, end.as.i);
 	for (uint32_t k = 0; s == MK_STORE_OK && k < n; k++)
 		s = hand_over(st, o, &e[k]);
 	return s == MK_STORE_OK ? mk_delete_range(st, &archive_box, partition, &oldest, NULL) : s;
@@ -895,10 +897,11 @@ static bool is_forged_id(const struct mk_elem *c, struct owner o)
 	return is_forged;
 }
 
-struct mk_elem *entry_message(struct mk_arena *a, struct owner o, const struct entry *e)
+struct mk_elem *entry_read(struct mk_arena *a, struct owner o, const struct entry *e, const char **old_out)
 {
 	struct mk_elem *message = NULL;
 
+	*old_out = NULL;
 	if (e->xml.n == 0)
 		return NULL;
 	if (mk_elem_read(a, e->xml, &message) < 0) {
@@ -912,13 +915,39 @@ struct mk_elem *entry_message(struct mk_arena *a, struct owner o, const struct e
 		if (is_forged_id(c, o))
 			mk_elem_remove(message, c);
 	}
+	*old_out = old_id_take(e, message);
 	return message;
+}
+
+struct mk_elem *entry_message(struct mk_arena *a, struct owner o, const struct entry *e)
+{
+	const char *old;
+
+	return entry_read(a, o, e, &old);
+}
+
+/* A room's messages are stored with their stanza-id, but some servers add it only when they send one. */
+static void add_room_id(struct mk_elem *message, struct owner o, const char *old)
+{
+	struct mk_elem *id;
+
+	for (id = mk_elem_first(message); id != NULL; id = mk_elem_next(id))
+		if (mk_elem_is(id, "stanza-id", NS_SID) && mk_str_eq(o.user, mk_strz(mk_elem_attr(id, "by"))))
+			return;
+	id = mk_elem_add(message, "stanza-id", NS_SID);
+	mk_elem_set_str(id, "by", o.user);
+	mk_elem_set(id, "id", old);
 }
 
 void entry_out(struct mk_store *st, struct owner o, const struct entry *e, struct mk_archive_entry *out)
 {
+	const char *old;
+	struct mk_elem *message = entry_read(mk_store_arena(st), o, e, &old);
+
+	if (old != NULL && memchr(o.user.p, '@', o.user.n) != NULL)
+		add_room_id(message, o, old);
 	*out = (struct mk_archive_entry){ .size = sizeof *out, .id = e->id, .with = e->with,
-		.message = entry_message(mk_store_arena(st), o, e) };
+		.message = message };
 }
 
 int svc_range(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner,
@@ -1001,6 +1030,8 @@ int svc_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner
 		s = runs_delete(st, o, INT64_MAX);
 	if (s == MK_STORE_OK)
 		s = moved_delete(st, o, INT64_MAX);
+	if (s == MK_STORE_OK)
+		s = old_ids_delete(st, o, INT64_MAX);
 	if (s == MK_STORE_OK)
 		s = mk_delete_range(st, &archive_box, partition, NULL, NULL);
 	return code_of(s);

@@ -16,7 +16,7 @@
 #define BATCHES  40                    /* deletions in a step                   */
 #define PAUSE_MS (60 * 60 * 1000)
 
-enum phase { TEXT, BOX, RUNS, MOVED, DAYS, QUOTA, END };
+enum phase { TEXT, BOX, RUNS, MOVED, OLD_IDS, DAYS, QUOTA, END };
 
 #define PLACE 4                        /* values of a place, at most            */
 struct keep {
@@ -209,7 +209,8 @@ static bool walk_owners(struct mk_inst *i, struct mk_store *st, struct keep *k,
 static bool expire(struct mk_inst *i, struct mk_store *st, struct keep *k)
 {
 	const struct mk_table *t = k->phase == TEXT ? &archive_text :
-		k->phase == BOX ? &archive_box : k->phase == RUNS ? &archive_runs : &archive_moved;
+		k->phase == BOX ? &archive_box : k->phase == RUNS ? &archive_runs :
+		k->phase == MOVED ? &archive_moved : &archive_old_ids;
 	struct mk_expiry e = { .size = sizeof e, .before = k->before, .wanted = is_ours, .arg = i,
 		.after = place_get(k) };
 
@@ -248,6 +249,7 @@ static bool walk(struct mk_inst *i, struct mk_store *st, struct keep *k, const s
 	case BOX:
 	case RUNS:
 	case MOVED:
+	case OLD_IDS:
 		return c->retention != 0 && expire(i, st, k);
 	case DAYS:
 		return c->retention != 0 && walk_days(i, st, k);

@@ -63,7 +63,7 @@ static const struct mk_metric *const metrics[] = { &m_stored, &m_queries, &m_res
 
 static const struct mk_table *const tables[] = { &archive_box, &archive_days,
 	&archive_text, &archive_prefs, &archive_cursor, &archive_waiting, &archive_runs, &archive_moved,
-	&archive_retracting, &archive_purged, &archive_writers, NULL };
+	&archive_retracting, &archive_purged, &archive_old_ids, &archive_writers, NULL };
 
 /* ---- what is archived ------------------------------------------------------------- */
 
@@ -412,7 +412,7 @@ static int start(struct mk_inst *i)
 		.waiting_count = svc_waiting_count, .waiting_drop = svc_waiting_drop,
 		.wait_all = svc_wait_all, .append_sent = svc_append_sent,
 		.retention = svc_retention, .waiting_ahead = svc_waiting_ahead,
-		.append_again = svc_append_again, .wait_inline = svc_wait_inline };
+		.append_again = svc_append_again, .wait_inline = svc_wait_inline, .find = svc_find };
 	struct mam *m = mk_alloc(sizeof *m);
 	int r;
 

@@ -43,7 +43,8 @@ enum mam_metric { STORED, QUERIES, RESULTS, EXPIRED, OVER_QUOTA, RETRACTED, REFU
 /* ---- archive.c ----------------------------------------------------------------- */
 
 extern const struct mk_table archive_box, archive_days, archive_text,
-	archive_prefs, archive_cursor, archive_waiting, archive_runs, archive_retracting, archive_purged;
+	archive_prefs, archive_cursor, archive_waiting, archive_runs, archive_retracting, archive_purged,
+	archive_old_ids;
 
 void archive_load(void);
 /* Rows of archive_days may have been erased. Any thread. */
@@ -54,6 +55,7 @@ enum box_flag {
 	BOX_GROUPCHAT = 2,             /* a room's message in a user's archive  */
 	BOX_WAITS = 4,                 /* nobody was there: to be delivered, if it is
 	                                * behind the cursor (waits.c)           */
+	BOX_OLD_ID = 8,                /* its text has the id of another server (oldids.c) */
 };
 
 /* Whose archive: the first columns of its rows. */
@@ -134,6 +136,8 @@ enum mk_store_status text_forget(struct mk_store *st, struct owner o, int64_t id
 int code_of(enum mk_store_status s);
 /* The message of an entry, parsed in a, without forged stanza ids. NULL: it is gone or damaged. */
 struct mk_elem *entry_message(struct mk_arena *a, struct owner o, const struct entry *e);
+/* The same with the id that it had at another server, or NULL. */
+struct mk_elem *entry_read(struct mk_arena *a, struct owner o, const struct entry *e, const char **old_out);
 void entry_out(struct mk_store *st, struct owner o, const struct entry *e, struct mk_archive_entry *out);
 /* A step over archive_days: those of days before an id's go, of wanted domains. after: a
  * key, in and out, as mk_scan's. */
@@ -149,6 +153,33 @@ enum mk_store_status box_delete(struct mk_store *st, struct owner o, const struc
 /* The same, but their places stay: ids, times and peers (XEP-0313 3.2). */
 enum mk_store_status box_blank(struct mk_store *st, struct owner o, const struct entry *e,
 	uint32_t n);
+
+/* ---- oldids.c ------------------------------------------------------------------- */
+
+#define OLD_ID_MAX 127                 /* bytes of one that results show        */
+
+/* An id as a client or a document has it, and ours for it; 0: none is known. */
+struct named { struct mk_str text; int64_t id; bool is_found; };
+/* Takes text for a number. True: it has the form of our ids, so it need not be looked for at first. */
+bool named_parse(struct named *name, struct mk_str text);
+/* In jobs. Those that are old ids get our ids, and is_found. */
+enum mk_store_status old_ids_find(struct mk_store *st, struct owner o, struct named *v, uint32_t n);
+/* The same for an import, whose ids tell the time at which to look. */
+enum mk_store_status old_ids_match(struct mk_store *st, struct owner o, struct named *v, uint32_t n);
+/* Adds those that have a text, and were not found. */
+void old_ids_append(struct mk_inst *i, struct mk_arena *a, struct owner o, const struct named *v, uint32_t n);
+/* Entries with ids below before were deleted. */
+enum mk_store_status old_ids_delete(struct mk_store *st, struct owner o, int64_t before);
+/* A client was given this id, and is likely to name it. */
+void old_id_served(struct owner o, const char *old, int64_t id);
+/* Our id for an id of either kind. The entry may be gone. */
+enum mk_store_status id_find(struct mk_store *st, struct owner o, const char *text, int64_t *id_out);
+int svc_find(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner, const char *id,
+	int64_t *id_out);
+/* Into a message that is to be stored; out of the parsed message of e; from e into its next text. */
+void old_id_set(struct mk_elem *message, const char *old);
+const char *old_id_take(const struct entry *e, struct mk_elem *message);
+struct mk_str old_id_keep(struct mk_arena *a, const struct entry *e, struct mk_str xml);
 
 /* ---- order.c -------------------------------------------------------------------- */
 
@@ -276,6 +307,8 @@ void retract_step(struct mk_inst *i, struct mk_store *st);
 
 /* In a job, before the owner's messages up to id are purged. */
 enum mk_store_status purged_note(struct mk_store *st, struct owner o, int64_t id);
+/* In a job: the last id that was purged, or INT64_MIN and NOTFOUND. */
+enum mk_store_status purged_last(struct mk_store *st, struct owner o, int64_t *last_out);
 /* Whether ev is a replayed message for which purged_has has to be asked. Any thread. */
 bool purged_may_have(const struct mk_ev_stanza *ev, struct owner o);
 /* In a job: whether the message of ev was purged from the owner's archive. False if storage fails. */
@@ -289,7 +322,7 @@ enum mk_verdict on_query(struct mk_inst *i, struct mk_iq_req *r);
 enum mk_verdict svc_query(struct mk_inst *i, struct mk_iq_req *r, const struct mk_archive_query *q);
 
 /* An archive's first and last entry (XEP-0313 5); both 0: it is empty. */
-struct ends { int64_t id[2]; };
+struct ends { int64_t id[2]; char old[2][OLD_ID_MAX + 1]; };
 enum mk_store_status ends_read(struct mk_store *st, struct owner o, struct ends *out);
 /* Into <metadata/>. */
 void ends_tell(const struct ends *ends, struct mk_elem *metadata);

@@ -2,7 +2,8 @@
  * mam/portable.c - archives that come from another server, or go there (XEP-0227 4.11)
  *
  * Ids are ours: numbers with the time in them. Those that we once gave are kept, so that clients go on where
- * they were; others are made of the time and the id that another server gave.
+ * they were; others are made of the time and the id that another server gave, which clients still see
+ * (oldids.c).
  */
 #include "mam.h"
 
@@ -15,12 +16,14 @@
 
 struct place { bool has_begun, is_open; int64_t after; };
 
-static int put_prefs(struct mk_store *st, const struct mk_jid *user, struct mk_portable *p)
+static int put_prefs(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, struct mk_portable *p)
 {
 	struct prefs prefs;
 	enum mk_store_status s = prefs_read(st, user, &prefs);
 
-	if (s == MK_STORE_OK && (prefs.dflt != PREFS_ALWAYS || prefs.always != NULL || prefs.never != NULL))
+	(void)i;
+	if (s == MK_STORE_OK && (mk_portable_is_compared(p) ||
+	    prefs.dflt != PREFS_ALWAYS || prefs.always != NULL || prefs.never != NULL))
 		mk_portable_put(p, prefs_elem(mk_store_arena(st), NS_MAM, &prefs));
 	if (s == MK_STORE_OK)
 		prefs_clear(&prefs);
@@ -30,11 +33,15 @@ static int put_prefs(struct mk_store *st, const struct mk_jid *user, struct mk_p
 static void put_result(struct mk_arena *a, struct mk_portable *p, struct owner o, const struct entry *e)
 {
 	struct mk_elem *result = mk_elem_new(a, "result", NS_MAM), *forwarded;
-	struct mk_elem *message = entry_message(a, o, e);
+	const char *old;
+	struct mk_elem *message = entry_read(a, o, e, &old);
 
 	if (message == NULL)
 		return;                        /* it is gone                            */
-	mk_elem_set_int(result, "id", e->id);
+	if (old != NULL)
+		mk_elem_set(result, "id", old);
+	else
+		mk_elem_set_int(result, "id", e->id);
 	forwarded = mk_elem_add(result, "forwarded", NS_FORWARD);
 	mk_delay_add(forwarded, MK_STR_NONE, mk_uid_time(e->id));
 	mk_elem_adopt(forwarded, message);
@@ -48,11 +55,8 @@ static int write(struct mk_inst *i, struct mk_store *st, const struct mk_jid *us
 		.limit = PAGE };
 	struct box_page page = { 0 };
 	enum mk_store_status s;
-	int err = at->has_begun ? 0 : put_prefs(st, user, p);
 
 	(void)i;
-	if (err < 0)
-		return err;
 	s = box_read(st, owner_of_account(user), &r, &page);
 	if (s != MK_STORE_OK)
 		return s == MK_STORE_NOTFOUND ? 0 : code_of(s);
@@ -85,100 +89,185 @@ static bool is_user(const struct mk_jid *user, const char *jid)
 	return is;
 }
 
-/* One of ours tells the time itself. */
-static int64_t id_of(struct mk_portable *p, const char *id, int64_t wall_ms)
+/* A message of the document. */
+struct incoming {
+	struct entry e;
+	struct mk_elem *message;
+	int64_t wall_ms;
+	const struct entry *here;      /* the row with its id, or NULL          */
+};
+
+/* The messages of one element, and their ids. */
+struct batch { struct incoming *v; struct named *names; uint32_t n; };
+
+/* One of ours tells the time itself, and is no old id. */
+static struct named name_of(struct mk_portable *p, const char *id, int64_t wall_ms)
 {
+	struct mk_str text = mk_strz(id != NULL ? id : "");
 	int64_t uid;
 
-	if (id != NULL && mk_parse_int(mk_strz(id), 1, INT64_MAX, &uid) == 0 &&
-	    mk_uid_time(uid) / 1000 == wall_ms / 1000)
-		return uid;
-	return mk_portable_uid(p, wall_ms, mk_strz(id != NULL ? id : ""));
+	if (mk_parse_int(text, 1, INT64_MAX, &uid) == 0 && mk_uid_time(uid) / 1000 == wall_ms / 1000)
+		return (struct named){ .id = uid };
+	return (struct named){ .text = text, .id = mk_portable_uid(p, wall_ms, text) };
 }
 
 /* What tells one entry of an archive. */
-static const struct mk_elem *message_of(const struct mk_elem *result, int64_t *wall_ms)
+static struct mk_elem *message_of(const struct mk_elem *result, int64_t *wall_ms)
 {
-	const struct mk_elem *forwarded = mk_elem_child(result, "forwarded", NS_FORWARD), *message;
+	const struct mk_elem *forwarded = mk_elem_child(result, "forwarded", NS_FORWARD);
+	struct mk_elem *message = forwarded != NULL ? mk_elem_child(forwarded, "message", "jabber:client")
+		: NULL;
 
-	message = forwarded != NULL ? mk_elem_child(forwarded, "message", "jabber:client") : NULL;
 	return message != NULL && mk_delay_find(forwarded, MK_STR_NONE, wall_ms) == 0 ? message : NULL;
 }
 
-static void import_entry(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner, struct entry *e,
-	const struct mk_elem *message, int64_t wall_ms, struct mk_portable *p)
+static struct mk_str bare_copy(struct mk_arena *a, struct mk_jid **jid)
 {
-	const struct mam_conf *c = mk_inst_conf(i);
-	struct mk_arena *a = mk_store_arena(st);
+	struct mk_str bare = mk_jid_bare(*jid);
 
-	/* What an id can't tell stands in the message. */
-	if (mk_uid_wall_ms(mk_uid_at(wall_ms)) != wall_ms) {
-		struct mk_elem *copy = mk_elem_copy(a, message);
-		mk_delay_add(copy, mk_jid_domain(owner), wall_ms);
-		message = copy;
-	}
-	e->xml = mk_elem_write(a, message);
-	if (!mk_portable_is_trial(p))
-		box_import(i, owner_of(owner), e, c->search ? words_of(a, message) : MK_STR_NONE,
-			mk_portable_is_new(p));
+	bare.p = mk_arena_strndup(a, bare.p, bare.n);
+	mk_jid_unref(jid);
+	return bare;
 }
 
 /* Of a room: who has said it is known by his address in the room, and, to some, by his own. */
-static const char *import_said(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
-	const struct mk_elem *result, struct mk_portable *p)
+static const char *parse_said(struct mk_arena *a, const struct mk_jid *room, struct incoming *m)
 {
+	const char *from = mk_elem_attr(m->message, "from");
 	const struct mk_elem *x, *item;
 	struct mk_jid *author = NULL;
-	struct entry e = { 0 };
-	struct mk_elem *message;
-	int64_t wall_ms;
-	const char *from;
 
-	if (message_of(result, &wall_ms) == NULL)
-		return "they have no message, or no time";
-	message = mk_elem_copy(mk_store_arena(st), message_of(result, &wall_ms));
-	from = mk_elem_attr(message, "from");
 	if (from == NULL || !is_user(room, from))
 		return "they are not from somebody in the room";
-	mk_elem_set(message, "to", NULL);
-	mk_elem_set(message, "type", "groupchat");
-	x = mk_elem_child(message, "x", "http://jabber.org/protocol/muc#user");
+	m->message = mk_elem_copy(a, m->message);
+	mk_elem_set(m->message, "to", NULL);
+	mk_elem_set(m->message, "type", "groupchat");
+	x = mk_elem_child(m->message, "x", "http://jabber.org/protocol/muc#user");
 	item = x != NULL ? mk_elem_child(x, "item", NULL) : NULL;
 	if (item != NULL && mk_elem_attr(item, "jid") != NULL &&
 	    mk_jid_parsez(mk_elem_attr(item, "jid"), &author) == 0)
-		e.with = mk_jid_bare(author);
-	e.id = id_of(p, mk_elem_attr(result, "id"), wall_ms);
-	import_entry(i, st, room, &e, message, wall_ms, p);
-	mk_jid_unref(&author);
+		m->e.with = bare_copy(a, &author);
 	return NULL;
 }
 
 /* NULL, or why not. */
-static const char *import_result(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
-	const struct mk_elem *result, struct mk_portable *p)
+static const char *parse_result(struct mk_arena *a, const struct mk_jid *user, struct incoming *m)
 {
-	const char *from, *to;
+	const char *from = mk_elem_attr(m->message, "from"), *to = mk_elem_attr(m->message, "to");
 	struct mk_jid *other = NULL;
-	struct entry e = { 0 };
-	int64_t wall_ms;
-	const struct mk_elem *message = message_of(result, &wall_ms);
 
-	if (message == NULL)
-		return "they have no message, or no time";
-	from = mk_elem_attr(message, "from");
-	to = mk_elem_attr(message, "to");
 	if (from == NULL || (is_user(user, from) && to != NULL))
-		e.flags = BOX_OUT;
-	if (mk_jid_parsez((e.flags & BOX_OUT ? to : from) != NULL ? (e.flags & BOX_OUT ? to : from)
+		m->e.flags = BOX_OUT;
+	if (mk_jid_parsez((m->e.flags & BOX_OUT ? to : from) != NULL ? (m->e.flags & BOX_OUT ? to : from)
 		: mk_jid_full(user), &other) < 0)
 		return "they are from or to what is no address";
-	if (mk_streq(mk_elem_attr(message, "type"), "groupchat"))
-		e.flags |= BOX_GROUPCHAT;
-	e.id = id_of(p, mk_elem_attr(result, "id"), wall_ms);
-	e.with = mk_jid_bare(other);
-	import_entry(i, st, user, &e, message, wall_ms, p);
-	mk_jid_unref(&other);
+	if (mk_streq(mk_elem_attr(m->message, "type"), "groupchat"))
+		m->e.flags |= BOX_GROUPCHAT;
+	m->e.with = bare_copy(a, &other);
 	return NULL;
+}
+
+static struct batch batch_parse(struct mk_arena *a, const struct mk_jid *user, const struct mk_elem *archive,
+	struct mk_portable *p)
+{
+	bool is_room = mk_claim_domain(user).n != 0;
+	struct batch b = { 0 };
+	size_t n = 1;
+
+	for (const struct mk_elem *c = mk_elem_first(archive); c != NULL; c = mk_elem_next(c))
+		n++;
+	b.v = mk_arena_alloc(a, n * sizeof *b.v);
+	b.names = mk_arena_alloc(a, n * sizeof *b.names);
+	for (const struct mk_elem *c = mk_elem_first(archive); c != NULL; c = mk_elem_next(c)) {
+		struct incoming m = { 0 };
+		const char *why = !mk_streq(mk_elem_name(c), "result") ? "they are no results of a query"
+			: (m.message = message_of(c, &m.wall_ms)) == NULL ? "they have no message, or no time"
+			: is_room ? parse_said(a, user, &m) : parse_result(a, user, &m);
+		if (why != NULL) {
+			mk_portable_left(p, 1, why);
+			continue;
+		}
+		b.names[b.n] = name_of(p, mk_elem_attr(c, "id"), m.wall_ms);
+		b.v[b.n++] = m;
+	}
+	return b;
+}
+
+/* Finds the rows that an earlier import has made. */
+static enum mk_store_status batch_find(struct mk_store *st, struct owner o, struct batch *b)
+{
+	enum mk_store_status s = old_ids_match(st, o, b->names, b->n);
+
+	for (uint32_t first = 0; s == MK_STORE_OK && first < b->n; first += PAGE) {
+		uint32_t n = b->n - first < PAGE ? b->n - first : PAGE;
+		struct box_page page;
+		int64_t ids[PAGE];
+
+		for (uint32_t k = 0; k < n; k++)
+			ids[k] = b->names[first + k].id;
+		s = box_get(st, o, ids, n, &page);
+		for (uint32_t k = 0, found = 0; s == MK_STORE_OK && k < n && found < page.n; k++)
+			if (page.e[found].id == ids[k])
+				b->v[first + k].here = &page.e[found++];
+	}
+	return s;
+}
+
+static void import_entry(struct mk_inst *i, struct mk_arena *a, const struct mk_jid *owner,
+	struct incoming *m, const struct named *name, bool is_new)
+{
+	const struct mam_conf *c = mk_inst_conf(i);
+	struct mk_elem *message = m->message;
+
+	/* What an id can't tell stands in the message. */
+	if (mk_uid_wall_ms(mk_uid_at(m->wall_ms)) != m->wall_ms) {
+		message = mk_elem_copy(a, message);
+		mk_delay_add(message, mk_jid_domain(owner), m->wall_ms);
+	}
+	m->e.id = name->id;
+	if (name->text.n != 0 && name->text.n <= OLD_ID_MAX) {
+		m->e.flags |= BOX_OLD_ID;
+		old_id_set(message, name->text.p);
+	}
+	m->e.xml = mk_elem_write(a, message);
+	box_import(i, owner_of(owner), &m->e, c->search ? words_of(a, message) : MK_STR_NONE, is_new);
+}
+
+/* The words of the row that has m's id. */
+static struct mk_str words_here(struct mk_arena *a, struct owner o, const struct incoming *m)
+{
+	const struct mk_elem *message = entry_message(a, o, m->here);
+
+	return message != NULL ? words_of(a, message) : MK_STR_NONE;
+}
+
+/* Takes the messages that are new, and the tombstones of those that were retracted meanwhile. */
+static int import_news(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, struct batch *b,
+	struct mk_portable *p)
+{
+	struct mk_arena *a = mk_store_arena(st);
+	const struct owner o = owner_of(user);
+	int64_t purged;
+	enum mk_store_status s = purged_last(st, o, &purged);
+
+	s = s == MK_STORE_NOTFOUND ? MK_STORE_OK : s;
+	for (uint32_t k = 0; s == MK_STORE_OK && k < b->n; k++) {
+		struct incoming *m = &b->v[k];
+		if (m->here != NULL) {
+			if (words_of(a, m->message).n != 0 || words_here(a, o, m).n == 0)
+				continue;
+			if (!mk_portable_is_trial(p))
+				s = box_replace(st, o, m->here, mk_elem_write(a, m->message));
+		} else if (b->names[k].is_found || b->names[k].id <= purged) {
+			b->names[k].is_found = true;
+			mk_portable_left(p, 1, "they were deleted here");
+			continue;
+		} else if (!mk_portable_is_trial(p)) {
+			import_entry(i, a, user, m, &b->names[k], false);
+		}
+		mk_portable_took(p, 1);
+	}
+	return code_of(s);
 }
 
 static int import_prefs(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
@@ -204,19 +293,43 @@ static int import_prefs(struct mk_inst *i, struct mk_store *st, const struct mk_
 static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, const struct mk_elem *e,
 	struct mk_portable *p)
 {
-	bool is_room = mk_claim_domain(user).n != 0;
-	uint32_t n = 0;
+	struct mk_arena *a = mk_store_arena(st);
+	struct batch b = batch_parse(a, user, e, p);
+	bool is_new = mk_portable_is_new(p);
+	int r = is_new ? 0 : code_of(batch_find(st, owner_of(user), &b));
 
-	for (const struct mk_elem *c = mk_elem_first(e); c != NULL; c = mk_elem_next(c)) {
-		const char *why = !mk_streq(mk_elem_name(c), "result") ? "they are no results of a query"
-			: is_room ? import_said(i, st, user, c, p) : import_result(i, st, user, c, p);
-		if (why != NULL)
-			mk_portable_left(p, 1, why);
-		else
-			n++;
+	if (r == 0 && mk_portable_is_sync(p)) {
+		r = import_news(i, st, user, &b, p);
+	} else if (r == 0) {
+		for (uint32_t k = 0; k < b.n && !mk_portable_is_trial(p); k++)
+			if (b.v[k].here == NULL)
+				import_entry(i, a, user, &b.v[k], &b.names[k], is_new);
+		mk_portable_took(p, b.n);
 	}
-	mk_portable_took(p, n);
-	return 0;
+	if (r == 0 && !mk_portable_is_trial(p))
+		old_ids_append(i, a, owner_of(user), b.names, b.n);
+	return r;
+}
+
+static int compare(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, const struct mk_elem *e,
+	struct mk_portable *p)
+{
+	struct mk_arena *a = mk_store_arena(st);
+	struct batch b = batch_parse(a, user, e, p);
+	int r = code_of(batch_find(st, owner_of(user), &b));
+
+	(void)i;
+	for (uint32_t k = 0; r == 0 && k < b.n; k++) {
+		const struct incoming *m = &b.v[k];
+		const struct named *name = &b.names[k];
+		if (m->here != NULL && (name->is_found || name->text.n == 0) &&
+		    mk_str_eq(words_of(a, m->message), words_here(a, owner_of(user), m)))
+			continue;
+		mk_portable_differs(p, name->text.n != 0 ? name->text.p
+			: mk_arena_printf(a, "%lld", (long long)name->id), m->here == NULL);
+	}
+	mk_portable_took(p, b.n);
+	return r;
 }
 
 int portable_start(struct mk_inst *i)
@@ -225,10 +338,10 @@ int portable_start(struct mk_inst *i)
 	static const struct mk_portable_takes prefs[] = { { "prefs", NS_MAM, 0 }, { 0 } };
 	static const struct mk_portable_svc of_archive = { .size = sizeof of_archive,
 		.what = "archived messages", .takes = archive, .write = write, .read = read,
-		.of_rooms = true };
+		.of_rooms = true, .compare = compare };
 	static const struct mk_portable_svc of_prefs = { .size = sizeof of_prefs,
-		.what = "archive preferences", .takes = prefs, .read = import_prefs };
-	int r = mk_service_offer(i, "portable", 1, &of_archive);
+		.what = "archive preferences", .takes = prefs, .write = put_prefs, .read = import_prefs };
+	int r = mk_service_offer(i, "portable", 1, &of_prefs);
 
-	return r < 0 ? r : mk_service_offer(i, "portable", 1, &of_prefs);
+	return r < 0 ? r : mk_service_offer(i, "portable", 1, &of_archive);
 }

@@ -29,7 +29,7 @@ static _Atomic uint64_t *place_of(struct owner o) { return &unpurged[owner_hash(
 
 static uint64_t value_of(struct owner o) { return owner_hash(o) + (uint64_t)(mk_now_usec() / VALID_USEC); }
 
-static enum mk_store_status read_last(struct mk_store *st, struct owner o, int64_t *last_out)
+enum mk_store_status purged_last(struct mk_store *st, struct owner o, int64_t *last_out)
 {
 	const struct mk_value key[] = { mk_text(o.domain), mk_text(o.user) };
 	struct mk_row row;
@@ -43,7 +43,7 @@ enum mk_store_status purged_note(struct mk_store *st, struct owner o, int64_t id
 {
 	const struct mk_value row[] = { mk_text(o.domain), mk_text(o.user), mk_int(id) };
 	int64_t last;
-	enum mk_store_status s = read_last(st, o, &last);
+	enum mk_store_status s = purged_last(st, o, &last);
 
 	if (s <= MK_STORE_NOTFOUND && id > last)
 		s = mk_put(st, &archive_purged, row, MK_ANY);
@@ -60,7 +60,7 @@ bool purged_has(struct mk_store *st, const struct mk_ev_stanza *ev, struct owner
 {
 	int64_t last = INT64_MIN;
 
-	if (purged_may_have(ev, o) && read_last(st, o, &last) == MK_STORE_NOTFOUND)
+	if (purged_may_have(ev, o) && purged_last(st, o, &last) == MK_STORE_NOTFOUND)
 		atomic_store(place_of(o), value_of(o));
 	return mk_stanza_uid(ev->stanza) <= last;
 }

@@ -18,6 +18,9 @@
 #define SKIP_MAX    1000
 #define READ_MAX    200                /* rows at once, when some are filtered  */
 
+/* Where a request names ids: an index of known[], or one of these. */
+enum { NAME_FROM = 4, NAME_TO, NAME_IDS };
+
 struct query {
 	const struct mk_inst *inst;    /* mam's; not to be used                 */
 	struct mk_jid *owner;          /* ref; bare                             */
@@ -32,6 +35,8 @@ struct query {
 	uint32_t known_n, form_n;      /* the first form_n are of the form      */
 	int64_t *ids;                  /* or NULL: these                        */
 	uint32_t ids_n;
+	struct named *names;           /* by the enum above                     */
+	bool has_old_ids;              /* some do not have the form of ours     */
 	uint32_t max;
 	bool is_count, is_flipped;
 	bool is_simple;                /* nobody wants to know how many there are */
@@ -50,6 +55,7 @@ struct query {
 	struct moves *moves;
 	struct mk_stanza **result;     /* max of them                           */
 	int64_t *result_id;
+	const char **result_old;       /* ids of another server, or NULL; in the results */
 	uint32_t n;
 	bool is_complete;
 	uint64_t count;
@@ -60,18 +66,17 @@ struct query {
 
 /* ---- reading the request ----------------------------------------------------------- */
 
-/* An id of ours; false: no such thing can be in an archive. */
-static bool id_parse(struct mk_str s, int64_t *out)
+/* The job finds out what it means (names_apply). */
+static uint16_t name_add(struct query *q, uint32_t at, struct mk_str text)
 {
-	return mk_parse_int(s, 1, INT64_MAX, out) == 0;
+	q->has_old_ids |= !named_parse(&q->names[at], text);
+	return text.n != 0 ? 0 : MK_ERR_ITEM_NOT_FOUND;
 }
 
 static uint16_t known_add(struct query *q, struct mk_str text, bool is_after)
 {
-	if (!id_parse(text, &q->known[q->known_n]))
-		return MK_ERR_ITEM_NOT_FOUND;
-	q->is_after[q->known_n++] = is_after;
-	return 0;
+	q->is_after[q->known_n] = is_after;
+	return name_add(q, q->known_n++, text);
 }
 
 static void after(struct query *q, int64_t id)
@@ -120,13 +125,16 @@ static uint16_t read_time(struct query *q, struct mk_str value, bool is_start)
 
 static uint16_t read_ids(struct query *q, const struct mk_elem *field, struct mk_arena *a)
 {
+	struct named *names = mk_arena_alloc(a, (NAME_IDS + IDS_MAX) * sizeof *names);
+
+	q->names = memcpy(names, q->names, NAME_IDS * sizeof *names);
 	q->ids = mk_arena_alloc(a, IDS_MAX * sizeof *q->ids);
 	for (struct mk_elem *v = mk_elem_first(field); v != NULL; v = mk_elem_next(v)) {
 		if (!mk_elem_is(v, "value", MK_NS_FORM))
 			continue;
 		if (q->ids_n == IDS_MAX)
 			return MK_ERR_POLICY_VIOLATION;
-		if (!id_parse(mk_elem_text(v), &q->ids[q->ids_n]))
+		if (name_add(q, NAME_IDS + q->ids_n, mk_elem_text(v)) != 0)
 			return MK_ERR_ITEM_NOT_FOUND;
 		q->ids_n++;
 	}
@@ -137,20 +145,12 @@ static uint16_t read_ids(struct query *q, const struct mk_elem *field, struct mk
 static uint16_t read_more(struct query *q, const char *var, struct mk_str value)
 {
 	bool *flag = mk_streq(var, "simple") ? &q->is_simple : &q->is_flipped;
-	int64_t id;
 
 	if (mk_streq(var, "simple") || mk_streq(var, "flip-page"))
 		return mk_form_bool(value, flag) < 0 ? MK_ERR_BAD_REQUEST : 0;
 	if (!mk_streq(var, "from-id") && !mk_streq(var, "to-id"))
 		return MK_ERR_FEATURE_NOT_IMPLEMENTED;         /* 4.1.6         */
-	if (!id_parse(value, &id))
-		return MK_ERR_ITEM_NOT_FOUND;
-	/* The message itself belongs to it, if it is still there. */
-	if (mk_streq(var, "from-id"))
-		after(q, id - 1);
-	else if (id < INT64_MAX)
-		before(q, id + 1);
-	return 0;
+	return name_add(q, mk_streq(var, "from-id") ? NAME_FROM : NAME_TO, value);
 }
 
 static bool is_search(const char *var)
@@ -231,8 +231,6 @@ static uint16_t read_set(struct query *q, const struct mk_elem *payload, int64_t
 		error = known_add(q, rsm.after, true);
 	if (error == 0 && rsm.before.n != 0)
 		error = known_add(q, rsm.before, false);
-	if (q->known_n > q->form_n)
-		q->edge = q->known[q->known_n - 1];
 	return error;
 }
 
@@ -260,7 +258,8 @@ static size_t result_make(struct query *q, struct mk_iq_req *r, const struct ent
 	struct mk_stanza *s = mk_stanza_new(MK_MESSAGE, NULL, q->owner, mk_iq_from(r));
 	struct mk_arena *a = mk_stanza_arena(s);
 	/* One that can't be read is a hole: XEP-0313 3.2 lets it stay away. */
-	struct mk_elem *message = entry_message(a, owner_of(q->owner), e), *x;
+	const char *old;
+	struct mk_elem *message = entry_read(a, owner_of(q->owner), e, &old), *x;
 
 	if (!matches(q, e, message)) {
 		mk_stanza_unref(&s);
@@ -271,12 +270,16 @@ static size_t result_make(struct query *q, struct mk_iq_req *r, const struct ent
 	x = mk_elem_add(mk_stanza_root(s), "result", q->xmlns);
 	if (q->queryid != NULL)
 		mk_elem_set(x, "queryid", q->queryid);
-	mk_elem_set_int(x, "id", e->id);
+	if (old != NULL)
+		mk_elem_set(x, "id", old);
+	else
+		mk_elem_set_int(x, "id", e->id);
 	x = mk_elem_add(x, "forwarded", NS_FORWARD);
 	mk_delay_add(x, MK_STR_NONE, mk_uid_time(e->id));
 	if (message != NULL)
 		mk_elem_adopt(x, message);
 	q->result[q->n] = s;
+	q->result_old[q->n] = old;
 	q->result_id[q->n++] = e->id;
 	return e->xml.n + 300;
 }
@@ -316,9 +319,12 @@ static void turn_around(struct query *q)
 	for (uint32_t x = 0, y = q->n; x + 1 < y; x++) {
 		struct mk_stanza *t = q->result[x];
 		int64_t id = q->result_id[x];
+		const char *old = q->result_old[x];
 		y--;
 		q->result[x] = q->result[y];
 		q->result_id[x] = q->result_id[y];
+		q->result_old[x] = q->result_old[y];
+		q->result_old[y] = old;
 		q->result[y] = t;
 		q->result_id[y] = id;
 	}
@@ -590,17 +596,62 @@ static enum mk_store_status follow_moves(struct query *q, struct mk_iq_req *r, s
 	return s;
 }
 
+/* Our ids for those that the request names. asked: the range without them. */
+static enum mk_store_status names_apply(struct query *q, const struct box_range *asked, uint32_t ids_n)
+{
+	const struct named *from = &q->names[NAME_FROM], *to = &q->names[NAME_TO];
+
+	for (uint32_t k = 0; k < NAME_IDS + ids_n; k++)
+		if (q->names[k].text.n != 0 && q->names[k].id == 0)
+			return MK_STORE_NOTFOUND;
+	for (uint32_t k = 0; k < q->known_n; k++)
+		q->known[k] = q->names[k].id;
+	for (q->ids_n = 0; q->ids_n < ids_n; q->ids_n++)
+		q->ids[q->ids_n] = q->names[NAME_IDS + q->ids_n].id;
+	if (q->known_n > q->form_n)
+		q->edge = q->known[q->known_n - 1];
+	q->range = *asked;
+	/* The message itself belongs to it, if it is still there. */
+	if (from->id != 0)
+		after(q, from->id - 1);
+	if (to->id != 0 && to->id < INT64_MAX)
+		before(q, to->id + 1);
+	return MK_STORE_OK;
+}
+
+/* Ids of another server are looked for if they differ from ours in form, or else after a failure. */
+static enum mk_store_status read_named(struct query *q, struct mk_iq_req *r, struct mk_store *st,
+	struct owner o)
+{
+	const struct box_range asked = q->range;
+	const uint32_t ids_n = q->ids_n;
+
+	for (bool looks = q->has_old_ids; ; looks = true) {
+		enum mk_store_status s = looks ? old_ids_find(st, o, q->names, NAME_IDS + ids_n)
+			: MK_STORE_OK;
+
+		if (s == MK_STORE_OK)
+			s = names_apply(q, &asked, ids_n);
+		if (s == MK_STORE_OK)
+			s = read_known(q, st, o);
+		if (s == MK_STORE_OK)
+			s = read_answer(st, &(struct moves){ 0 }, r);
+		if (s != MK_STORE_NOTFOUND || looks)
+			return s;
+	}
+}
+
 static int job(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 {
 	struct query *q = *mk_iq_data(r);
 	struct owner o = owner_of(q->owner);
-	enum mk_store_status s = read_known(q, st, o);
+	enum mk_store_status s;
 
 	(void)i;
 	q->result = mk_arena_alloc(mk_iq_arena(r), (q->max + 1) * sizeof *q->result);
 	q->result_id = mk_arena_alloc(mk_iq_arena(r), (q->max + 1) * sizeof *q->result_id);
-	if (s == MK_STORE_OK)
-		s = read_answer(st, &(struct moves){ 0 }, r);
+	q->result_old = mk_arena_alloc(mk_iq_arena(r), (q->max + 1) * sizeof *q->result_old);
+	s = read_named(q, r, st, o);
 	if (s == MK_STORE_OK && q->error == 0 && is_clustered)
 		s = follow_moves(q, r, st, o);
 	if (s == MK_STORE_OK)
@@ -664,6 +715,15 @@ static void send_results(struct query *q)
 	}
 }
 
+/* The id of a result at an end of the page. */
+static struct mk_str end_id(const struct query *q, uint32_t k, struct mk_arena *a)
+{
+	if (q->result_old[k] == NULL)
+		return mk_strz(mk_arena_printf(a, "%lld", (long long)q->result_id[k]));
+	old_id_served(owner_of(q->owner), q->result_old[k], q->result_id[k]);
+	return mk_strz(q->result_old[k]);
+}
+
 static struct mk_elem *fin_make(const struct query *q, struct mk_arena *a)
 {
 	struct mk_elem *fin = mk_elem_new(a, "fin", q->xmlns);
@@ -672,8 +732,8 @@ static struct mk_elem *fin_make(const struct query *q, struct mk_arena *a)
 	if (q->is_complete)
 		mk_elem_set(fin, "complete", "true");
 	if (q->n != 0) {
-		first = mk_strz(mk_arena_printf(a, "%lld", (long long)q->result_id[0]));
-		last = mk_strz(mk_arena_printf(a, "%lld", (long long)q->result_id[q->n - 1]));
+		first = end_id(q, 0, a);
+		last = end_id(q, q->n - 1, a);
 	}
 	mk_rsm_write(fin, first, last, q->index, q->has_count ? (int64_t)q->count : -1);
 	return fin;
@@ -742,6 +802,7 @@ enum mk_store_status ends_read(struct mk_store *st, struct owner o, struct ends 
 {
 	struct box_range range = { .after = INT64_MIN, .before = INT64_MAX, .limit = 1 };
 	struct box_page page;
+	struct entry end[2];
 
 	memset(out, 0, sizeof *out);
 	for (int k = 0; k < 2; k++) {
@@ -756,8 +817,17 @@ enum mk_store_status ends_read(struct mk_store *st, struct owner o, struct ends 
 		if (s != MK_STORE_OK || page.n == 0)
 			return s;
 		out->id[k] = page.e[0].id;
+		end[k] = page.e[0];
 	}
-	return is_clustered ? moved_ends(st, o, out) : MK_STORE_OK;
+	enum mk_store_status s = is_clustered ? moved_ends(st, o, out) : MK_STORE_OK;
+	for (int k = 0; k < 2; k++) {
+		const char *old = NULL;
+		if (end[k].id == out->id[k] && (end[k].flags & BOX_OLD_ID))
+			entry_read(mk_store_arena(st), o, &end[k], &old);
+		if (old != NULL)
+			snprintf(out->old[k], sizeof out->old[k], "%s", old);
+	}
+	return s;
 }
 
 void ends_tell(const struct ends *ends, struct mk_elem *metadata)
@@ -766,7 +836,10 @@ void ends_tell(const struct ends *ends, struct mk_elem *metadata)
 
 	for (int k = 0; k < 2 && ends->id[1] != 0; k++) {
 		struct mk_elem *end = mk_elem_add(metadata, k == 0 ? "start" : "end", NULL);
-		mk_elem_setf(end, "id", "%lld", (long long)ends->id[k]);
+		if (*ends->old[k] != '\0')
+			mk_elem_set(end, "id", ends->old[k]);
+		else
+			mk_elem_setf(end, "id", "%lld", (long long)ends->id[k]);
 		mk_time_format(stamp, mk_uid_time(ends->id[k]));
 		mk_elem_set(end, "timestamp", stamp);
 	}
@@ -840,6 +913,7 @@ enum mk_verdict svc_query(struct mk_inst *i, struct mk_iq_req *r, const struct m
 	q->view_arg = want->arg;
 	if (mk_elem_is(payload, "metadata", NULL))
 		return mk_iq_job_then(r, metadata_job, metadata_done);
+	q->names = mk_arena_alloc(a, NAME_IDS * sizeof *q->names);
 	q->is_flipped = mk_elem_child(payload, "flip-page", q->xmlns) != NULL;
 	error = read_form(q, payload, a, c->search);
 	if (error == 0 && q->ids != NULL && q->range.search != NULL)

@@ -124,8 +124,10 @@ static enum mk_store_status apply(struct mk_inst *i, struct mk_store *st, const 
 	int64_t id;
 
 	if (strcmp(t->wish.xmlns, NS_RETRACT_ESL) == 0) {
-		if (mk_parse_int(mk_strz(t->wish.id), 1, r.before - 1, &id) < 0)
-			return MK_STORE_OK;
+		enum mk_store_status s = id_find(st, t->owner, t->wish.id, &id);
+
+		if (s != MK_STORE_OK || id >= r.before)
+			return s;
 		r.after = id - 1;
 		r.before = id + 1;
 	}

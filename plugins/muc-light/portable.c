@@ -102,11 +102,69 @@ static int make(struct mk_inst *i, struct mk_store *st, const struct mk_jid *roo
 	return err;
 }
 
+static int write_room(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	struct mk_portable *p)
+{
+	const struct light_conf *c = mk_inst_conf(i);
+	struct mk_elem *query = mk_elem_new(mk_store_arena(st), "query", NS_CREATE), *people;
+	struct room *r = NULL;
+	int err = room_read(st, room, &r, NULL);
+
+	if (err < 0 || r == NULL)
+		return err;
+	config_write(config_fields(&c->fields), r->config, mk_elem_add(query, "configuration", NULL));
+	people = mk_elem_add(query, "occupants", NULL);
+	for (uint32_t k = 0; k < r->occupants.n; k++)
+		mk_elem_set(mk_elem_add_text(people, "user", NULL, mk_jid_bare(r->occupants.v[k].jid)),
+			"affiliation", aff_name((enum aff)r->occupants.v[k].is));
+	mk_portable_put(p, query);
+	room_unref(&r);
+	return 0;
+}
+
+static int remove_people(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	const struct mk_elem *gone, struct mk_portable *p)
+{
+	const struct mk_elem *list = mk_elem_child(gone, "occupants", NULL);
+	struct room *before = NULL, *after;
+	struct affs people = { 0 };
+	uint64_t row;
+	int err = list != NULL ? room_read(st, room, &before, &row) : 0;
+
+	mk_portable_left(p, mk_elem_child(gone, "configuration", NULL) != NULL,
+		"settings that are gone at the source stay here");
+	if (err < 0 || before == NULL)
+		return err;
+	affs_copy(&people, &before->occupants);
+	for (const struct mk_elem *e = mk_elem_first(list); e != NULL; e = mk_elem_next(e)) {
+		uint32_t k = 0;
+		while (k < people.n && !mk_str_eq(mk_jid_bare(people.v[k].jid), mk_elem_text(e)))
+			k++;
+		mk_portable_left(p, people.n == 1,
+			"a room keeps its last member; repeat --sync if it has a new one");
+		if (k < people.n && people.n > 1) {
+			affs_remove(&people, k);
+			mk_portable_took(p, 1);
+		}
+	}
+	int64_t version = mk_uid();
+	if (version <= before->version)
+		version = before->version + 1;
+	after = room_new(room, version, before->config, &people);
+	err = mk_portable_is_trial(p) ? 0 : room_write(st, before, after, row);
+	if (err == 0 && !mk_portable_is_trial(p))
+		room_changed(i, room, after->version);
+	room_unref(&before);
+	room_unref(&after);
+	return err == -MK_ECONFLICT ? -MK_EAGAIN : err;
+}
+
 int portable_start(struct mk_inst *i)
 {
 	static const struct mk_portable_takes takes[] = { { "query", NS_CREATE, 0 }, { 0 } };
 	static const struct mk_portable_svc svc = { .size = sizeof svc,
-		.what = "settings and people of rooms", .takes = takes, .find = find, .make = make };
+		.what = "settings and people of rooms", .takes = takes, .find = find, .make = make,
+		.write_room = write_room, .remove = remove_people };
 
 	return mk_service_offer(i, "portable", 1, &svc);
 }

@@ -172,7 +172,72 @@ static int make(struct mk_inst *i, struct mk_store *st, const struct mk_jid *roo
 	}
 	if (mk_portable_is_trial(p))
 		return 0;
-	return mk_portable_is_new(p) ? ask(i, st, room, moved) : change(i, st, room, x, people);
+	if (mk_portable_is_new(p))
+		return ask(i, st, room, moved);
+	int r = change(i, st, room, x, people);
+	struct mk_elem *again = mk_elem_new(mk_store_arena(st), "moved-subject", NS_OPERATOR);
+	if (r < 0 || mk_elem_child(moved, "subject", NULL) == NULL)
+		return r;
+	mk_elem_add_copy(again, mk_elem_child(moved, "subject", NULL));
+	return ask(i, st, room, again);
+}
+
+/* ---- for a comparison: the room in the form in which it came ------------------------------------------ */
+
+/* The payload of the answer, or NULL. */
+static const struct mk_elem *get(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	const char *name, const char *xmlns)
+{
+	const struct mk_elem *answer = operator_question(i, st, room, false,
+		mk_elem_new(mk_store_arena(st), name, xmlns));
+
+	return answer != NULL && !is_error(answer) ? mk_elem_first(answer) : NULL;
+}
+
+static int write_room(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	struct mk_portable *p)
+{
+	const struct mk_elem *info = get(i, st, room, "info", NS_OPERATOR);
+	const struct mk_elem *people = info != NULL ? get(i, st, room, "affiliations", NS_OPERATOR) : NULL;
+	const struct mk_elem *config = people != NULL ? get(i, st, room, "query", NS_MUC_OWNER) : NULL;
+	struct mk_elem *query = mk_elem_new(mk_store_arena(st), "query", NS_MUC_ADMIN);
+	struct mk_elem *message = mk_elem_new(mk_store_arena(st), "message", "jabber:client");
+
+	if (config == NULL || mk_elem_first(config) == NULL)
+		return -MK_EAGAIN;
+	for (const struct mk_elem *e = mk_elem_first(people); e != NULL; e = mk_elem_next(e)) {
+		struct mk_elem *item = mk_elem_add(query, "item", NULL);
+		mk_elem_set(item, "jid", mk_elem_attr(e, "jid"));
+		mk_elem_set(item, "affiliation", mk_elem_attr(e, "affiliation"));
+	}
+	if (mk_elem_attr(info, "subject") != NULL)
+		mk_elem_add_text(message, "subject", NULL, mk_strz(mk_elem_attr(info, "subject")));
+	mk_portable_put(p, mk_elem_first(config));
+	mk_portable_put(p, query);
+	mk_portable_put(p, message);
+	return 0;
+}
+
+/* One by one, since the last owner is refused. */
+static int remove_people(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	const struct mk_elem *gone, struct mk_portable *p)
+{
+	int r = 0;
+
+	if (!mk_elem_is(gone, "query", NS_MUC_ADMIN)) {
+		mk_portable_left(p, 1, "settings and subjects that are gone at the source stay here");
+		return 0;
+	}
+	for (const struct mk_elem *e = mk_elem_first(gone); e != NULL && r != -MK_EAGAIN;
+	     e = mk_elem_next(e)) {
+		struct mk_elem *query = mk_elem_new(mk_store_arena(st), "query", NS_MUC_ADMIN);
+		mk_elem_set(mk_elem_add_copy(query, e), "affiliation", "none");
+		r = mk_portable_is_trial(p) ? 0 : ask(i, st, room, query);
+		mk_portable_took(p, r == 0);
+		mk_portable_left(p, r == -MK_EINVAL,
+			"a room keeps its last owner; repeat --sync if it has a new one");
+	}
+	return r == -MK_EAGAIN ? r : 0;
 }
 
 /* ---- at the room's home ------------------------------------------------------------------------------- */
@@ -201,6 +266,32 @@ static void take_people(struct room *r, struct room_change *c, const struct mk_e
 	}
 }
 
+static void take_subject(struct room_change *c, const struct mk_elem *subject)
+{
+	const char *nick = mk_elem_attr(subject, "nick");
+	struct mk_str text = mk_elem_text(subject);
+
+	c->sets_subject = true;
+	c->subject = mk_arena_strndup(c->arena, text.n != 0 ? text.p : "", text.n);
+	c->subject_nick = nick != NULL ? mk_arena_strdup(c->arena, nick) : NULL;
+	mk_parse_int(mk_strz(mk_elem_attr(subject, "time")), 0, INT64_MAX, &c->time_ms);
+}
+
+static void subject_set(struct room *r, struct mk_iq_req *q, struct room_change *c, int err)
+{
+	(void)r, (void)c;
+	if (err == 0)
+		mk_iq_result(q, NULL);
+}
+
+enum mk_verdict moved_subject_iq(struct room *r, struct mk_iq_req *q)
+{
+	struct room_change *c = room_change_new(r);
+
+	take_subject(c, mk_elem_child(mk_iq_payload(q), "subject", NULL));
+	return room_change_iq(r, q, c, subject_set);
+}
+
 enum mk_verdict moved_iq(struct mk_inst *i, struct mk_iq_req *q)
 {
 	const struct mk_elem *moved = mk_iq_payload(q), *subject = mk_elem_child(moved, "subject", NULL);
@@ -216,14 +307,8 @@ enum mk_verdict moved_iq(struct mk_inst *i, struct mk_iq_req *q)
 	form_jids_clear(&admins);
 	form_jids_clear(&owners);
 	take_people(r, c, mk_elem_child(moved, "query", NS_MUC_ADMIN));
-	if (subject != NULL) {
-		const char *nick = mk_elem_attr(subject, "nick");
-		struct mk_str text = mk_elem_text(subject);
-		c->sets_subject = true;
-		c->subject = mk_arena_strndup(c->arena, text.n != 0 ? text.p : "", text.n);
-		c->subject_nick = nick != NULL ? mk_arena_strdup(c->arena, nick) : NULL;
-		mk_parse_int(mk_strz(mk_elem_attr(subject, "time")), 0, INT64_MAX, &c->time_ms);
-	}
+	if (subject != NULL)
+		take_subject(c, subject);
 	conf->is_persistent = true;
 	c->unlocks = c->is_moved = true;
 	return room_change_iq(r, q, c, made);
@@ -234,7 +319,8 @@ int portable_start(struct mk_inst *i)
 	static const struct mk_portable_takes takes[] = { { "x", MK_NS_FORM, 0 },
 		{ "query", NS_MUC_ADMIN, 0 }, { "message", "jabber:client", 0 }, { 0 } };
 	static const struct mk_portable_svc svc = { .size = sizeof svc,
-		.what = "settings and people of rooms", .takes = takes, .find = find, .make = make };
+		.what = "settings and people of rooms", .takes = takes, .find = find, .make = make,
+		.write_room = write_room, .remove = remove_people };
 
 	return mk_service_offer(i, "portable", 1, &svc);
 }

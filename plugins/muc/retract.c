@@ -17,10 +17,23 @@ static const struct mk_archive_svc *service(struct mk_inst *i, struct mk_inst **
 	return mk_service_get(i, "archive", 1, archive);
 }
 
-/* What a stanza-id of ours says; -MK_EINVAL. */
-static int parse_id(const char *text, int64_t *out)
+/* What a stanza-id of ours says; 0: it is none, but it may be of the server that the room came from. */
+static int64_t parse_id(const char *text)
 {
-	return mk_parse_int(mk_strz(text), 1, INT64_MAX, out);
+	int64_t id = 0;
+
+	mk_parse_int(mk_strz(text), 1, INT64_MAX, &id);
+	return id;
+}
+
+/* Job. The entry that clients know by this stanza-id. */
+static int find_entry(struct mk_inst *archive, const struct mk_archive_svc *svc, struct mk_store *st,
+	const struct mk_jid *room, const char *named, int64_t *id, struct mk_archive_entry *out)
+{
+	int err = svc->size > offsetof(struct mk_archive_svc, find) ? svc->find(archive, st, room, named, id)
+		: 0;
+
+	return err < 0 ? err : svc->get(archive, st, room, *id, out);
 }
 
 /* ---- tombstones ----------------------------------------------------------------------------- */
@@ -73,6 +86,7 @@ static const char *author_of(const struct mk_elem *message)
 
 struct moderating {
 	int64_t id, now_ms;
+	const char *named;             /* the id as clients know it             */
 	const char *by, *by_id;        /* the moderator's occupant JID and id, or
 	                                * NULL: it is not inside                */
 	struct mk_str reason;
@@ -104,7 +118,7 @@ static int moderate_archive(struct mk_inst *i, struct mk_iq_req *q, struct mk_st
 
 	if (svc == NULL)
 		return 0;
-	err = svc->get(archive, st, m->room, m->id, &entry);
+	err = find_entry(archive, svc, st, m->room, m->named, &m->id, &entry);
 	if (err == -MK_ENOENT || (err == 0 && (entry.message == NULL ||
 	                                       !is_retractable(entry.message))))
 		return 0;
@@ -125,7 +139,7 @@ static void tell_all(struct room *r, const struct moderating *m)
 
 	mk_token(id, sizeof id, 16);
 	mk_stanza_set_id(s, id);
-	mk_elem_setf(e, "id", "%lld", (long long)m->id);
+	mk_elem_set(e, "id", m->named);
 	add_moderated(e, m);
 	message_add_id(s, r->jid);
 	notices_send(r, NULL, r->jid, s);
@@ -185,10 +199,8 @@ enum mk_verdict moderate_iq(struct mk_inst *i, struct room *r, struct mk_iq_req 
 		return MK_DONE;
 	}
 	m = mk_arena_alloc(mk_iq_arena(q), sizeof *m);
-	if (parse_id(mk_elem_attr(e, "id"), &m->id) < 0) {
-		room_refuse_iq(q, MK_ERR_ITEM_NOT_FOUND, NULL);
-		return MK_DONE;
-	}
+	m->named = mk_elem_attr(e, "id");
+	m->id = parse_id(m->named);
 	if (s != NULL) {
 		occupant_id_text(r, s->occupant, id);
 		m->by = mk_arena_printf(mk_iq_arena(q), "%s/%s", mk_jid_full(r->jid), s->occupant->nick);
@@ -215,7 +227,9 @@ struct retracting {
 	struct mk_jid *room;           /* ref */
 	int64_t id;
 	char author[33];
-	char *by_id;
+	struct mk_jid *account;        /* ref: the author's own address */
+	char *named, *by_id;           /* named: the id as clients know it */
+	bool is_done;
 };
 
 /* Those that storage has failed to carry out. */
@@ -229,11 +243,16 @@ static void retracting_free(struct mk_inst *i, void *data)
 
 	(void)i;
 	mk_jid_unref(&t->room);
+	mk_jid_unref(&t->account);
+	mk_free(t->named);
 	mk_free(t->by_id);
 	mk_free(t);
 }
 
-static size_t bytes_of(const struct retracting *t) { return sizeof *t + mk_strz(t->by_id).n; }
+static size_t bytes_of(const struct retracting *t)
+{
+	return sizeof *t + strlen(t->named) + mk_strz(t->by_id).n;
+}
 
 static void give_up(const struct retracting *t)
 {
@@ -251,6 +270,8 @@ static void waiting_add(const struct retracting *t)
 
 		*copy = *t;
 		copy->room = mk_jid_ref(t->room);
+		copy->account = mk_jid_ref(t->account);
+		copy->named = mk_strdup(t->named);
 		copy->by_id = t->by_id != NULL ? mk_strdup(t->by_id) : NULL;
 		mk_list_push(&waiting, &copy->node);
 		waiting_bytes += bytes_of(t);
@@ -277,8 +298,15 @@ static struct retracting *waiting_take(const struct mk_inst *i)
 	return t;
 }
 
+/* An imported message has another server's occupant id, or none. */
+static bool is_author(const struct retracting *t, const struct mk_archive_entry *entry)
+{
+	return mk_streq(author_of(entry->message), t->author) ||
+		mk_str_eq(entry->with, mk_jid_bare(t->account));
+}
+
 /* Job. False: storage has failed, and t waits. */
-static bool carry_out(struct mk_inst *i, struct mk_store *st, const struct retracting *t)
+static bool carry_out(struct mk_inst *i, struct mk_store *st, struct retracting *t)
 {
 	struct mk_inst *archive;
 	const struct mk_archive_svc *svc = service(i, &archive);
@@ -289,9 +317,9 @@ static bool carry_out(struct mk_inst *i, struct mk_store *st, const struct retra
 
 	if (svc == NULL)
 		return true;
-	err = svc->get(archive, st, t->room, t->id, &entry);
-	if (err == 0 && entry.message != NULL && is_retractable(entry.message) &&
-	    mk_streq(author_of(entry.message), t->author)) {
+	err = find_entry(archive, svc, st, t->room, t->named, &t->id, &entry);
+	if (err == 0 && entry.message != NULL && is_retractable(entry.message) && is_author(t, &entry)) {
+		t->is_done = true;
 		retracted = retracted_new(a, mk_wall_ms());
 		mk_elem_set(retracted, "id", t->by_id);
 		err = svc->replace(archive, st, t->room, t->id,
@@ -307,6 +335,17 @@ static bool carry_out(struct mk_inst *i, struct mk_store *st, const struct retra
 static void retract_archived(struct mk_inst *i, struct mk_store *st, void *data)
 {
 	carry_out(i, st, data);
+}
+
+/* Only the archive could tell which message of the history an imported one is, and whose. */
+static void retracted_in_archive(struct mk_inst *i, void *data)
+{
+	const struct retracting *t = data;
+	struct room *r = t->is_done ? room_peek(mk_entity_find(t->room)) : NULL;
+
+	if (r != NULL)
+		history_remove(r, t->id, NULL);
+	retracting_free(i, data);
 }
 
 /* Job. What it reads stays in memory until its end, so it does only some. */
@@ -338,8 +377,9 @@ void message_retract(struct room *r, const struct occupant *o, const struct mk_s
 	char author[33];
 	int64_t id;
 
-	if (e == NULL || parse_id(mk_elem_attr(e, "id"), &id) < 0)
+	if (e == NULL || mk_elem_attr(e, "id") == NULL)
 		return;
+	id = parse_id(mk_elem_attr(e, "id"));
 	occupant_id_text(r, o, author);
 	history_remove(r, id, author);
 	if (!room_has_archive(r) || !archive_is_offered(r->inst))
@@ -348,7 +388,9 @@ void message_retract(struct room *r, const struct occupant *o, const struct mk_s
 	t->inst = r->inst;
 	t->room = mk_jid_ref(r->jid);
 	t->id = id;
+	t->account = mk_jid_ref(o->seats->jid);
+	t->named = mk_strdup(mk_elem_attr(e, "id"));
 	memcpy(t->author, author, sizeof author);
 	t->by_id = mk_stanza_id(s) != NULL ? mk_strdup(mk_stanza_id(s)) : NULL;
-	mk_job(r->inst, retract_archived, retracting_free, t);
+	mk_job(r->inst, retract_archived, retracted_in_archive, t);
 }

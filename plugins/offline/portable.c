@@ -159,11 +159,79 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 	return 0;
 }
 
+/* ---- removing those that the source has delivered meanwhile ----------------------------------------- */
+
+/* What the message is, apart from its time. */
+static struct mk_str text_of(struct mk_arena *a, const struct mk_jid *user, const struct mk_elem *message)
+{
+	struct mk_elem *copy = mk_elem_new(a, "message", "jabber:client");
+	static const char *const kept[] = { "from", "id", "type" };
+	int64_t wall_ms;
+
+	for (size_t k = 0; k < sizeof kept / sizeof *kept; k++)
+		mk_elem_set(copy, kept[k], mk_elem_attr(message, kept[k]));
+	for (const struct mk_elem *c = mk_elem_first(message); c != NULL; c = mk_elem_next(c))
+		mk_elem_add_copy(copy, c);
+	take_delay(copy, user, &wall_ms);
+	return mk_elem_write(a, copy);
+}
+
+/* Whether text is among the first *n, from which it is then taken. */
+static bool take_text(struct mk_str *v, uint32_t *n, struct mk_str text)
+{
+	for (uint32_t k = 0; k < *n; k++)
+		if (mk_str_eq(v[k], text)) {
+			v[k] = v[--*n];
+			return true;
+		}
+	return false;
+}
+
+static int remove_messages(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_elem *e, struct mk_portable *p)
+{
+	struct mk_value partition[] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)) };
+	struct mk_range range = { .size = sizeof range, .limit = PAGE };
+	struct mk_arena *a = mk_store_arena(st);
+	struct mk_rows rows = { .more = true };
+	enum mk_store_status s = MK_STORE_OK;
+	struct mk_str *gone;
+	uint32_t n = 0;
+
+	(void)i;
+	for (const struct mk_elem *m = mk_elem_first(e); m != NULL; m = mk_elem_next(m))
+		n++;
+	gone = mk_arena_alloc(a, (n + 1) * sizeof *gone);
+	n = 0;
+	for (const struct mk_elem *m = mk_elem_first(e); m != NULL; m = mk_elem_next(m))
+		gone[n++] = text_of(a, user, m);
+	while (s == MK_STORE_OK && n != 0 && rows.more) {
+		struct mk_write w[PAGE];
+		uint32_t found = 0;
+
+		s = mk_query(st, &offline_message, partition, &range, &rows);
+		if (s != MK_STORE_OK || rows.n == 0)
+			break;
+		for (uint32_t k = 0; k < rows.n; k++) {
+			struct mk_elem *m;
+			if (mk_elem_read(a, mk_value_str(&rows.row[k].v[COL_STANZA]), &m) == 0 &&
+			    take_text(gone, &n, text_of(a, user, m)))
+				w[found++] = (struct mk_write){ MK_WRITE_DELETE, &offline_message,
+					rows.row[k].v, MK_ANY };
+		}
+		if (!mk_portable_is_trial(p))
+			s = mk_write_each(st, w, found, NULL);
+		mk_portable_took(p, found);
+		range.after = &rows.row[rows.n - 1].v[COL_UID];
+	}
+	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
+}
+
 int portable_start(struct mk_inst *i)
 {
 	static const struct mk_portable_takes takes[] = { { "offline-messages", NS_PIE, 1 }, { 0 } };
 	static const struct mk_portable_svc svc = { .size = sizeof svc, .what = "waiting messages",
-		.takes = takes, .write = write, .read = read };
+		.takes = takes, .write = write, .read = read, .remove = remove_messages };
 
 	return mk_service_offer(i, "portable", 1, &svc);
 }

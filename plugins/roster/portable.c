@@ -180,12 +180,48 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 	return r < 0 ? r : store(i, st, user, v, n, p);
 }
 
+/* A request and a contact are one item here, and two in a document. */
+static int drop(struct mk_roster_item *item, void *is_request)
+{
+	item->flags &= *(const bool *)is_request ? ~(uint32_t)MK_ROSTER_PENDING : MK_ROSTER_PENDING;
+	if (!(item->flags & MK_ROSTER_LISTED)) {
+		item->name = NULL;
+		item->groups_n = 0;
+	}
+	return MK_ROSTER_WRITE;
+}
+
+static int remove_one(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, const char *jid,
+	bool is_request, struct mk_portable *p)
+{
+	struct mk_jid *contact = contact_of(jid, user);
+	int r = contact == NULL || mk_portable_is_trial(p) ? 0
+		: roster_change(i, st, user, contact, drop, &is_request, NULL);
+
+	mk_jid_unref(&contact);
+	mk_portable_took(p, r >= 0);
+	mk_portable_left(p, r == -MK_EPERM, "another plugin gives these contacts, so they stay");
+	return r >= 0 || r == -MK_EPERM ? 0 : r;
+}
+
+static int remove_items(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_elem *e, struct mk_portable *p)
+{
+	int r = 0;
+
+	if (mk_elem_is(e, "presence", NULL))
+		return remove_one(i, st, user, mk_elem_attr(e, "from"), true, p);
+	for (const struct mk_elem *c = mk_elem_first(e); c != NULL && r == 0; c = mk_elem_next(c))
+		r = remove_one(i, st, user, mk_elem_attr(c, "jid"), false, p);
+	return r;
+}
+
 int roster_portable_start(struct mk_inst *i)
 {
 	static const struct mk_portable_takes takes[] = { { "query", NS_ROSTER, 1 },
 		{ "presence", "jabber:client", 0 }, { "presence", NS_PIE, 0 }, { 0 } };
 	static const struct mk_portable_svc svc = { .size = sizeof svc, .what = "contacts", .takes = takes,
-		.write = write, .read = read };
+		.write = write, .read = read, .remove = remove_items };
 
 	return mk_service_offer(i, "portable", 1, &svc);
 }

@@ -1,10 +1,12 @@
 """How long `meerkatctl import` takes for the people of a large server.
 
     MEERKAT_BUILD=build python3 test/bench/moving.py [--accounts 100000] [--contacts 20] [--messages 10]
+        [--again]
 
 Writes a document of XEP-0227, in which each account has SCRAM keys, contacts and archived messages, and
-imports it into a new server. That stores in SQLite, or as MEERKAT_TEST_STORAGE says. The exit status is 1 if
-the counts disagree, if an account can't log in and find its contacts, or if it takes more than 2 minutes.
+imports it into a new server; --again also times `import --sync` and `import verify` after that. It stores in
+SQLite, or as MEERKAT_TEST_STORAGE says. The exit status is 1 if the counts disagree, if an account can't log
+in and find its contacts, or if it takes more than 2 minutes.
 """
 
 import argparse
@@ -66,11 +68,24 @@ def cpu_of_children() -> float:
     return used.ru_utime + used.ru_stime
 
 
+def peak_mb(pid: int) -> int:
+    with open("/proc/%d/status" % pid) as f:
+        return next(int(line.split()[1]) >> 10 for line in f if line.startswith("VmHWM"))
+
+
+def again(s: mk.Server, *words: str) -> None:
+    begin, server = time.monotonic(), s.cpu_seconds()
+    subprocess.run([os.path.join(s.build, "meerkatctl"), "-s", s.path("ctl"), "import", *words], check=True)
+    print("%.1f s; CPU: %.1f s of the server; its peak memory: %d MB" % (
+        time.monotonic() - begin, s.cpu_seconds() - server, peak_mb(s.pid)))
+
+
 def main() -> bool:
     p = argparse.ArgumentParser(description=__doc__.split("\n")[0])
     p.add_argument("--accounts", type=int, default=100_000)
     p.add_argument("--contacts", type=int, default=20, help="of each account")
     p.add_argument("--messages", type=int, default=10, help="in the archive of each account")
+    p.add_argument("--again", action="store_true", help="also run a second import and a comparison")
     o = p.parse_args()
     with closing(mk.Server({"log": {"level": "notice"},
                             "host_types": {"people": {"plugins": {"mam": {}}}}})) as s:
@@ -81,13 +96,16 @@ def main() -> bool:
                               s.path("people.xml"), "--json"], check=True, stdout=subprocess.PIPE).stdout
         seconds = time.monotonic() - begin
         print("%d accounts, %d contacts and %d messages each: %.1f s (level: %d s); CPU: %.1f s of the "
-              "server, %.1f s of meerkatctl and meerkat-convert; the server's memory then: %d MB" % (
+              "server, %.1f s of meerkatctl and meerkat-convert; the server's peak memory: %d MB" % (
                   o.accounts, o.contacts, o.messages, seconds, LEVEL, s.cpu_seconds() - server,
-                  cpu_of_children() - others, s.rss() >> 20))
+                  cpu_of_children() - others, peak_mb(s.pid)))
         counts = {(row["what"], row["result"]): row["count"] for row in json.loads(out)}
         if counts != {("accounts", "stored"): o.accounts, ("contacts", "stored"): o.accounts * o.contacts,
                       ("archived messages", "stored"): o.accounts * o.messages}:
             sys.exit("moving: the counts disagree: %r" % counts)
+        if o.again:
+            again(s, s.path("people.xml"), "--sync")
+            again(s, "verify", s.path("people.xml"))
         with s.client(mk.Account("user%d" % (o.accounts - 1), DOMAIN, PASSWORD)) as c:
             c.login()
             return len(c.roster()) == o.contacts and seconds <= LEVEL

@@ -25,7 +25,7 @@ s cluster-status cluster-ca cluster-join cluster-leave cluster-forget cluster-wh
 s region-ca region-join region-address region-listen region-status region-where region-place
 s region-move region-replace
 s s2s-list s2s-reset s2s-why
-s cluster-recover cluster-metrics cluster-tables account-import-csv account-scram-keys
+s cluster-recover cluster-metrics cluster-tables account-import-csv account-verify account-scram-keys
 d admin-password admin-code admin-code-remove
 s admin-password-remove
 do api-token-create

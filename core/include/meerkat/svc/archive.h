@@ -158,6 +158,10 @@ struct mk_archive_svc {
 	 * arguments, so that they share a round trip with the caller's own (mk_read_ahead). */
 	void (*waiting_ahead)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
 		int64_t after, uint32_t limit);
+	/* Since 1.65, in a job: the id of the entry that a client names by this stanza-id. An imported entry
+	 * is known to clients by the id that its former server gave. -MK_ENOENT; get() may say so, too. */
+	int (*find)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner, const char *id,
+		int64_t *id_out);
 };
 #define MK_NS_ARCHIVED "urn:meerkat:muc:archived"
 

@@ -60,6 +60,27 @@ struct mk_portable_svc {
 
 	/* read is only for what the service has whose address the plugin claims; user is that address. */
 	bool of_services;
+
+	/*
+	 * ---- since 1.65: `import verify` and `import --sync`; all may be NULL ----
+	 *
+	 * Both compare the document with what write gives, item by item. The items of an element are as deep
+	 * as takes.cut, and are told apart by their attributes id, jid, node, var and name. With --sync, read
+	 * gets only the items that are new or changed. A part that is not written is named as not compared.
+	 */
+
+	/* For a part that is too large for memory, in the place of that: tells by mk_portable_differs what e
+	 * has and the user lacks, and by mk_portable_took how much e has. With mk_portable_is_sync, read
+	 * gets all of the part and passes over what is here. */
+	int (*compare)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+		const struct mk_elem *e, struct mk_portable *p);
+	/* e is from write, with only the items that were imported, and are now gone at the source. Removes
+	 * them, or says by mk_portable_left why they stay. A trial only counts. */
+	int (*remove)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+		const struct mk_elem *e, struct mk_portable *p);
+	/* As write, for a room or a service. */
+	int (*write_room)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+		struct mk_portable *p);
 };
 #define MK_NS_PORTABLE_ROOM "urn:meerkat:portable:room"
 #define MK_NS_PORTABLE_SERVICE "urn:meerkat:portable:service"
@@ -74,6 +95,9 @@ MK_API void mk_portable_open(struct mk_portable *p, const struct mk_elem *e);
 MK_API void mk_portable_close(struct mk_portable *p);
 /* Memory of this part, zeroed at first, which stays until write returns 0. */
 MK_API void *mk_portable_state(struct mk_portable *p, size_t bytes);
+/* Since 1.65: whether it is written for a comparison. Then put also defaults, and other forms that read
+ * takes. */
+MK_API bool mk_portable_is_compared(const struct mk_portable *p);
 
 /* ---- in read and end ---- */
 
@@ -89,6 +113,10 @@ MK_API void mk_portable_left(struct mk_portable *p, uint32_t n, const char *why)
  * its id there. The same document gives the same ids again, in its order. An id can't tell a time before
  * 2020. */
 MK_API int64_t mk_portable_uid(struct mk_portable *p, int64_t wall_ms, struct mk_str name);
+/* Since 1.65: whether only what is new or changed since an earlier import is wanted. */
+MK_API bool mk_portable_is_sync(const struct mk_portable *p);
+/* Since 1.65, in compare, after all that may fail: this item is missing here, or else different. */
+MK_API void mk_portable_differs(struct mk_portable *p, const char *item, bool is_missing);
 
 MK_END_DECLS
 #endif

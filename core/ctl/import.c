@@ -1,0 +1,128 @@
+/*
+ * ctl/import.c - meerkatctl: `import`, which gives the server what meerkat-convert makes of a source
+ */
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "ctl/tool.h"
+
+#define TERMINAL_S 1                   /* between two reports of progress       */
+#define LINES_S    30
+
+static bool is_line_open;              /* progress stands in the terminal's last line */
+
+void progress_ask(const json_t *command, json_t *args)
+{
+	if (argument(command, "progress", strlen("progress")) != NULL &&
+	    json_object_get(args, "progress") == NULL)
+		json_object_set_new(args, "progress",
+			json_integer(isatty(STDERR_FILENO) ? TERMINAL_S : LINES_S));
+}
+
+bool progress_show(const json_t *answer)
+{
+	const char *text = json_string_value(json_object_get(answer, "progress"));
+
+	if (is_line_open)
+		fputs("\r\033[K", stderr);
+	is_line_open = text != NULL && isatty(STDERR_FILENO);
+	if (text == NULL)
+		return false;
+	fputs("meerkatctl: ", stderr);
+	put_escaped(stderr, text, ESCAPE_CELL);
+	if (!is_line_open)
+		putc('\n', stderr);
+	return true;
+}
+
+int verify_status(const json_t *answer)
+{
+	json_t *rows = json_object_get(answer, "rows"), *row;
+	long long n = 0;
+	size_t i;
+
+	json_array_foreach(rows, i, row)
+		if (strcmp(field(row, "result"), "compared") != 0 &&
+		    strncmp(field(row, "result"), "not compared", strlen("not compared")) != 0)
+			n += json_integer_value(json_object_get(row, "count"));
+	if (n != 0)
+		fprintf(stderr, "meerkatctl: %lld %s\n", n, n == 1 ? "difference" : "differences");
+	return n != 0 ? EXIT_FAILED : 0;
+}
+
+/* Moves "--uploads DIR" from words to the arguments of meerkat-convert. */
+static void take_uploads(char **words, int *n, char **convert)
+{
+	static const char option[] = "--uploads=";
+
+	for (int k = 0; k < *n; k++) {
+		int used = strncmp(words[k], option, sizeof option - 1) == 0 ? 1
+			: strcmp(words[k], "--uploads") == 0 && k + 1 < *n ? 2 : 0;
+		if (used == 0)
+			continue;
+		convert[0] = (char *)"--uploads";
+		convert[1] = used == 1 ? words[k] + sizeof option - 1 : words[k + 1];
+		*n -= used;
+		memmove(words + k, words + k + used, (size_t)(*n - k) * sizeof *words);
+		return;
+	}
+}
+
+pid_t import_begin(char **words, int *n)
+{
+	bool is_verify = *n > 2 && strcmp(words[1], "verify") == 0;
+	char *convert[6] = { (char *)"meerkat-convert" }, path[4160];
+	int at = is_verify ? 2 : 1, fds[2];
+	pid_t pid;
+
+	if (*n <= at || words[at][0] == '\0' || strncmp(words[at], "--", 2) == 0 ||
+	    (*n == 2 && strcmp(words[1], "verify") == 0)) {
+		fputs("usage: meerkatctl import PATH [ADDRESS] [--dry-run] [--sync | --update]\n"
+		      "                         [--uploads DIR]\n"
+		      "PATH is Prosody's data folder, what another server has exported, or the database\n"
+		      "of an ejabberd or a MongooseIM: postgresql://..., mysql://..., cassandra://...,\n"
+		      "elasticsearch://... or riak://...; see meerkat-convert(1).\n"
+		      "       meerkatctl import verify PATH [ADDRESS] [--uploads DIR]\n"
+		      "compares PATH with what is here, and names each difference.\n"
+		      "       meerkatctl import config FILE\n"
+		      "makes a meerkat.yml of an ejabberd.yml or a mongooseim.toml.\n",
+		      stderr);
+		return -1;
+	}
+	if (!beside("meerkat-convert", path, sizeof path))
+		*path = '\0';
+	if (strcmp(words[1], "config") == 0 && *n == 3) {
+		execl(path, "meerkat-convert", "--config", words[2], (char *)NULL);
+		fprintf(stderr, "meerkatctl: meerkat-convert is not beside this program\n");
+		return -1;
+	}
+	char *uploads[2] = { NULL, NULL };
+	int k = 1;
+	take_uploads(words, n, uploads);
+	convert[k++] = words[at];
+	if (*n > at + 1 && words[at + 1][0] != '-')
+		convert[k++] = words[at + 1];
+	memcpy(convert + k, uploads, sizeof uploads);
+	if (pipe(fds) < 0 || (pid = fork()) < 0) {
+		perror("meerkatctl");
+		return -1;
+	}
+	if (pid == 0) {
+		dup2(fds[1], STDOUT_FILENO);
+		close(fds[0]);
+		close(fds[1]);
+		execv(path, convert);
+		fprintf(stderr, "meerkatctl: meerkat-convert is not beside this program\n");
+		_exit(EXIT_FAILED);
+	}
+	dup2(fds[0], STDIN_FILENO);
+	close(fds[0]);
+	close(fds[1]);
+	memmove(words + 3, words + at + 1, (size_t)(*n - at - 1) * sizeof *words);
+	words[0] = (char *)"account";
+	words[1] = (char *)(is_verify ? "verify" : "import");
+	words[2] = (char *)"-";
+	*n += 2 - at;
+	return pid;
+}

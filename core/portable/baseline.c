@@ -1,0 +1,153 @@
+/*
+ * portable/baseline.c - the table of baselines
+ */
+#include "portable/baseline.h"
+
+#include <endian.h>
+
+#include "portable/inner.h"
+#include "base/ban.h"
+
+#define ITEM_BYTES 16
+#define PAGE       100
+
+enum { DOMAIN, USER, ADDITION, ITEMS, KEYS, SUSPENDED, COLUMNS };
+static const struct mk_column columns[] = {
+	[DOMAIN] = { "domain", MK_TEXT, MK_COL_PARTITION },
+	[USER] = { "user", MK_TEXT, MK_COL_PARTITION },        /* or the address of a room or a service */
+	[ADDITION] = { "addition", MK_INT, MK_COL_SORT },
+	[ITEMS] = { "items", MK_BLOB, MK_COL_NULL },
+	[KEYS] = { "credentials", MK_BLOB, 0 },
+	[SUSPENDED] = { "suspended", MK_INT, 0 },
+	{ 0 }
+};
+const struct mk_table mk_baseline_table = { .size = sizeof mk_baseline_table, .version = 1,
+	.name = "import_baseline", .columns = columns, .flags = MK_TABLE_OWNED, .needs = MK_NEEDS(0),
+	.addresses = MK_ADDRESSES({ "items credentials", MK_ADDRESS_NONE, NULL }) };
+
+void mk_baseline_add(struct mk_baseline *b, uint64_t key, uint64_t digest)
+{
+	const uint64_t item[] = { htobe64(key), htobe64(digest) };
+
+	if (b->items.n < (size_t)MK_BASELINE_ITEMS * ITEM_BYTES)
+		mk_buf_add(&b->items, item, sizeof item);
+}
+
+bool mk_baseline_item(const struct mk_baseline *b, size_t k, uint64_t *key_out, uint64_t *digest_out)
+{
+	uint64_t item[2];
+
+	if (k >= b->items.n / ITEM_BYTES)
+		return false;
+	memcpy(item, b->items.p + k * ITEM_BYTES, sizeof item);
+	*key_out = be64toh(item[0]);
+	*digest_out = be64toh(item[1]);
+	return true;
+}
+
+bool mk_baseline_eq(const struct mk_baseline *a, const struct mk_baseline *b)
+{
+	return a->is_suspended == b->is_suspended && memcmp(&a->keys, &b->keys, sizeof a->keys) == 0 &&
+		mk_str_eq((struct mk_str){ a->items.p, a->items.n },
+			(struct mk_str){ b->items.p, b->items.n });
+}
+
+static void key_make(struct mk_value *row, struct mk_baseline_key key)
+{
+	bool is_account = mk_jid_local(key.user).n != 0 &&
+		mk_str_eq(mk_jid_domain(key.user), mk_jid_domain(key.domain));
+
+	row[DOMAIN] = mk_text(mk_jid_domain(key.domain));
+	row[USER] = mk_text(is_account ? mk_jid_local(key.user) : mk_jid_bare(key.user));
+	row[ADDITION] = mk_int(key.is_addition);
+}
+
+struct row { struct mk_value v[COLUMNS]; struct mk_key_digests keys; };
+
+static void row_make(struct row *row, struct mk_baseline_key key, const struct mk_baseline *b)
+{
+	key_make(row->v, key);
+	for (int h = 0; h < MK_HASH_LAST_; h++)
+		row->keys.of[h] = htobe64(b->keys.of[h]);
+	row->v[ITEMS] = b->items.n != 0 ? mk_blob(b->items.p, b->items.n) : mk_absent();
+	row->v[KEYS] = mk_blob(&row->keys, sizeof row->keys);
+	row->v[SUSPENDED] = mk_int(b->is_suspended);
+}
+
+int mk_baseline_read(struct mk_store *st, struct mk_baseline_key key, struct mk_baseline *out)
+{
+	struct mk_value v[COLUMNS];
+	struct mk_row row;
+
+	key_make(v, key);
+	enum mk_store_status s = mk_get(st, &mk_baseline_table, v, &row);
+	if (s != MK_STORE_OK)
+		return s == MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
+	struct mk_str items = mk_value_str(&row.v[ITEMS]), keys = mk_value_str(&row.v[KEYS]);
+	*out = (struct mk_baseline){ .is_suspended = row.v[SUSPENDED].as.i != 0 };
+	if (items.n != 0)
+		mk_buf_add(&out->items, items.p, items.n);
+	if (keys.n != 0)
+		memcpy(&out->keys, keys.p, keys.n < sizeof out->keys ? keys.n : sizeof out->keys);
+	for (int h = 0; h < MK_HASH_LAST_; h++)
+		out->keys.of[h] = be64toh(out->keys.of[h]);
+	return 1;
+}
+
+int mk_baseline_write(struct mk_store *st, struct mk_baseline_key key, const struct mk_baseline *b)
+{
+	struct row row;
+
+	row_make(&row, key, b);
+	return mk_put(st, &mk_baseline_table, row.v, MK_ANY) == MK_STORE_OK ? 0 : -MK_EAGAIN;
+}
+
+void mk_baseline_append(struct mk_baseline_key key, const struct mk_baseline *b)
+{
+	struct row row;
+
+	row_make(&row, key, b);
+	mk_append(NULL, NULL, &mk_baseline_table, row.v);
+}
+
+static int visit(struct mk_str domain, struct mk_str name, int (*fn)(const struct mk_jid *user, void *arg),
+	void *arg)
+{
+	struct mk_jid *user;
+	int r = name.n != 0 && memchr(name.p, '@', name.n) != NULL ? mk_jid_parse(name, &user)
+		: mk_jid_make(name, domain, MK_STR_NONE, &user);
+
+	if (r < 0)
+		return 0;
+	r = fn(user, arg);
+	mk_jid_unref(&user);
+	return r;
+}
+
+int mk_baseline_each(struct mk_store *st, const struct mk_jid *domain,
+	int (*fn)(const struct mk_jid *user, void *arg), void *arg)
+{
+	struct mk_value after[] = { mk_text(mk_jid_domain(domain)), mk_absent(), mk_absent() };
+	struct mk_rows rows = { .more = true };
+	char *last = NULL;
+	int r = 0;
+
+	while (r == 0 && rows.more) {
+		if (mk_scan(st, &mk_baseline_table, mk_jid_domain(domain), last != NULL ? after : NULL, PAGE,
+			&rows) != MK_STORE_OK)
+			r = -MK_EAGAIN;
+		if (r < 0 || rows.n == 0)
+			break;
+		for (uint32_t k = 0; r == 0 && k < rows.n; k++)
+			if (rows.row[k].v[ADDITION].as.i == 0)
+				r = visit(mk_jid_domain(domain), mk_value_str(&rows.row[k].v[USER]), fn, arg);
+		struct mk_str name = mk_value_str(&rows.row[rows.n - 1].v[USER]);
+		mk_free(last);
+		last = mk_strndup(name.p, name.n);
+		after[USER] = mk_textz(last);
+		after[ADDITION] = rows.row[rows.n - 1].v[ADDITION];
+		mk_store_job_end(st);
+	}
+	mk_free(last);
+	return r;
+}

@@ -1,0 +1,453 @@
+/*
+ * portable/compare.c - an account at the source, at the last import, and here
+ *
+ * Every import notes the items of the source for the baseline. `import verify` names those that differ from
+ * what the plugins write. --sync leaves in the document only what has changed at the source and not here, and
+ * removes what is gone there. On the thread that has a piece of the account.
+ */
+#include "portable/import.h"
+
+#include <meerkat/map.h>
+
+#include "portable/items.h"
+#include "base/ban.h"
+
+enum side { BASE, HERE, SOURCE, HERE_AGAIN, SIDES };
+
+/* An item on all sides. A digest of 0: that side does not have it. */
+struct record {
+	struct mk_map_node node;       /* its hash is the key                   */
+	struct record *next, *next_gone;
+	uint64_t digest[SIDES];
+	uint32_t count[SIDES];         /* of the items with this key            */
+	bool is_known_here;            /* also an option without a value, and what contains items */
+	bool is_conflict;              /* --sync has not settled it             */
+};
+
+/* What a plugin has written. */
+struct written { struct written *next; const struct mk_portable_svc *part; struct mk_elem *all; };
+
+struct comparison {
+	struct mk_arena *arena;
+	struct mk_map records;
+	struct record *first, **end;
+	struct written *written;
+	struct mk_baseline base;
+	bool has_base, has_members, has_imported_member;
+};
+
+/* A walk over the items of one part. */
+struct pass {
+	struct storing *t;
+	const struct mk_portable_svc *part;
+	struct mk_elem *e;
+	struct record *gone;           /* those that are to be removed from e   */
+	bool is_compared, is_left;
+	uint32_t compared, not_compared, unknown;
+};
+
+static bool is_any(const struct mk_map_node *n, const void *key, size_t key_n)
+{
+	(void)n, (void)key, (void)key_n;
+	return true;
+}
+
+static struct record *record_get(struct comparison *c, uint64_t key)
+{
+	struct mk_map_node *n = mk_map_find(&c->records, key, NULL, 0);
+	struct record *r = n != NULL ? MK_CONTAINER(n, struct record, node)
+		: mk_arena_alloc(c->arena, sizeof *r);
+
+	if (n == NULL) {
+		mk_map_insert(&c->records, &r->node, key);
+		*c->end = r;
+		c->end = &r->next;
+	}
+	return r;
+}
+
+/* Items with one key, such as equal messages, are told apart by their sequence. */
+static struct record *record_of(struct comparison *c, const struct mk_item *item, enum side side)
+{
+	struct record *r = record_get(c, item->key);
+	uint32_t before = r->count[side]++;
+
+	if (before != 0)
+		r = record_get(c, mk_fnv64_step(item->key, 256 + before));
+	r->digest[side] = item->digest;
+	return r;
+}
+
+static struct mk_baseline_key baseline_key(const struct account *a)
+{
+	return (struct mk_baseline_key){ a->domain->jid, a->user, mk_import_is_addition(a) };
+}
+
+void mk_compare_report(struct importing *x, const struct mk_jid *user, const char *what, const char *item,
+	const char *result)
+{
+	pthread_mutex_lock(&x->lock);
+	x->c->differs(x->c->arg, user, what, item, result);
+	pthread_mutex_unlock(&x->lock);
+}
+
+static void report(const struct pass *p, const struct mk_item *item, const char *result)
+{
+	mk_compare_report(p->t->x, p->t->a->user, p->part->what, mk_item_name(mk_store_arena(p->t->st), item),
+		result);
+}
+
+/* ---- what is here --------------------------------------------------------------------------- */
+
+typedef int write_fn(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	struct mk_portable *p);
+
+static write_fn *writer_of(const struct account *a, const struct mk_portable_svc *s)
+{
+	if (PART_HAS(s, compare))
+		return NULL;
+	return a->host == NULL ? s->write : PART_HAS(s, write_room) ? s->write_room : NULL;
+}
+
+static uint32_t cut_of(const struct mk_portable_svc *s, const struct mk_elem *e)
+{
+	uint32_t cut = 0;
+
+	mk_import_takes(s, e, &cut);
+	return cut;
+}
+
+static bool note_here(const struct mk_item *item, void *arg)
+{
+	struct comparison *c = arg;
+	struct record *r = record_of(c, item, HERE);
+
+	r->is_known_here = record_get(c, item->parent)->is_known_here = true;
+	if (item->flags & MK_ITEM_MEMBER) {
+		c->has_members = true;
+		c->has_imported_member |= r->digest[BASE] != 0;
+	}
+	return true;
+}
+
+static bool read_here(struct mk_inst *i, const struct mk_portable_svc *s, void *arg)
+{
+	struct storing *t = arg;
+	struct comparison *c = t->a->comparison;
+	write_fn *fn = mk_import_owns(t->a, i, s) ? writer_of(t->a, s) : NULL;
+	struct written *w;
+
+	if (fn == NULL)
+		return true;
+	w = mk_arena_alloc(c->arena, sizeof *w);
+	t->result = -MK_EAGAIN;
+	for (int k = 0; mk_import_retries(t->result, k); k++) {
+		struct mk_portable p = { .arena = c->arena, .into = mk_elem_new(c->arena, "user", NS_PIE) };
+		*w = (struct written){ c->written, s, p.into };
+		do {
+			t->result = fn(i, t->st, t->a->user, &p);
+			mk_store_job_end(t->st);
+		} while (t->result > 0);
+	}
+	if (t->result < 0)
+		return false;
+	c->written = w;
+	for (struct mk_elem *e = mk_elem_first(w->all); e != NULL; e = mk_elem_next(e))
+		mk_items_filter(e, cut_of(s, e), t->a->user, note_here, c);
+	return true;
+}
+
+static const struct written *written_by(const struct comparison *c, const struct mk_portable_svc *s)
+{
+	const struct written *w = c->written;
+
+	while (w != NULL && w->part != s)
+		w = w->next;
+	return w;
+}
+
+static int read_base(struct storing *t)
+{
+	struct comparison *c = t->a->comparison;
+	uint64_t key, digest;
+	int r = -MK_EAGAIN;
+
+	for (int k = 0; mk_import_retries(r, k); k++) {
+		r = mk_baseline_read(t->st, baseline_key(t->a), &c->base);
+		mk_store_job_end(t->st);
+	}
+	c->has_base = r > 0;
+	for (size_t k = 0; mk_baseline_item(&c->base, k, &key, &digest); k++)
+		record_get(c, key)->digest[BASE] = digest;
+	return r < 0 ? r : 0;
+}
+
+/* A room's baseline outlasts the room, so another one may have taken its name. */
+static bool was_imported(const struct comparison *c)
+{
+	return c->has_base && (!c->has_members || c->has_imported_member);
+}
+
+int mk_compare_begin(struct storing *t)
+{
+	const struct mk_portable_conf *conf = t->x->c;
+	struct account *a = t->a;
+	struct comparison *c = a->comparison = mk_alloc(sizeof *c);
+
+	c->arena = mk_arena_new();
+	c->end = &c->first;
+	mk_map_init(&c->records, is_any);
+	if (a->state != IS_HERE)
+		return 0;
+	t->result = read_base(t);
+	bool may_sync = conf->sync && (c->has_base || mk_import_is_addition(a));
+	if (t->result == 0 && (conf->differs != NULL || may_sync))
+		mk_parts_each(a->domain, read_here, t);
+	if (t->result == 0 && conf->sync && !mk_import_is_addition(a) && !was_imported(c)) {
+		a->state = IS_REFUSED;
+		mk_tally_add(&t->x->tally, mk_import_kind(a),
+			"left out: they are here already, and no import "
+			"has made them; --update takes them over", 1, a->user);
+	}
+	return t->result;
+}
+
+void mk_compare_free(struct comparison **cp)
+{
+	struct comparison *c = *cp;
+
+	if (c == NULL)
+		return;
+	mk_map_fini(&c->records);
+	mk_buf_free(&c->base.items);
+	mk_arena_free(&c->arena);
+	mk_free(c);
+	*cp = NULL;
+}
+
+/* ---- what the source has -------------------------------------------------------------------- */
+
+static bool note_item(const struct mk_item *item, void *arg)
+{
+	if (item->digest != 0)
+		record_of(((struct pass *)arg)->t->a->comparison, item, SOURCE);
+	return true;
+}
+
+static bool verify_item(const struct mk_item *item, void *arg)
+{
+	struct pass *p = arg;
+	struct comparison *c = p->t->a->comparison;
+	const struct record *r = item->digest != 0 ? record_of(c, item, SOURCE) : NULL;
+
+	if (r == NULL)
+		return true;
+	if (!p->is_compared) {
+		p->not_compared++;
+	} else if ((item->flags & MK_ITEM_OPTION) && !r->is_known_here && item->e != item->top &&
+	           record_get(c, item->parent)->is_known_here) {
+		p->unknown++;
+	} else {
+		p->compared++;
+		if (r->digest[HERE] != item->digest)
+			report(p, item, r->is_known_here ? "different" : "missing");
+	}
+	return true;
+}
+
+static bool sync_item(const struct mk_item *item, void *arg)
+{
+	struct pass *p = arg;
+	struct account *a = p->t->a;
+	struct record *r = item->digest != 0 ? record_of(a->comparison, item, SOURCE) : NULL;
+
+	if (r == NULL || r->digest[BASE] == item->digest || r->digest[HERE] == item->digest)
+		return false;
+	bool is_default = (item->flags & MK_ITEM_OPTION) && (r->digest[BASE] == 0 || !r->is_known_here);
+	r->is_conflict = p->is_compared && r->digest[HERE] != r->digest[BASE] && !is_default;
+	if (r->is_conflict)
+		mk_tally_add(&p->t->x->tally, p->part->what, MK_IMPORT_CONFLICT, 1, a->user);
+	a->has_changes |= !r->is_conflict;
+	return !r->is_conflict;
+}
+
+/* A call of mk_portable_svc.compare. */
+struct comparing { struct mk_portable p; const struct pass *pass; };
+
+static void part_differs(struct mk_portable *p, const char *item, bool is_missing)
+{
+	const struct pass *pass = MK_CONTAINER(p, struct comparing, p)->pass;
+
+	mk_compare_report(pass->t->x, p->user, pass->part->what, item, is_missing ? "missing" : "different");
+}
+
+static void verify_by_plugin(struct mk_inst *i, struct pass *p)
+{
+	struct storing *t = p->t;
+	const struct mk_last_uid last = t->a->last;
+
+	t->result = -MK_EAGAIN;
+	for (int k = 0; mk_import_retries(t->result, k); k++) {
+		struct comparing c = { { .user = t->a->user, .is_trial = true, .last = &t->a->last,
+			.differs = part_differs }, p };
+		t->a->last = last;
+		t->result = p->part->compare(i, t->st, t->a->user, p->e, &c.p);
+		if (t->result == 0)
+			mk_parts_count_as(&c.p, p->part->what, "compared", &t->x->tally);
+		mk_store_job_end(t->st);
+	}
+}
+
+static bool pass_part(struct mk_inst *i, const struct mk_portable_svc *s, void *arg)
+{
+	struct pass *p = arg;
+	const struct account *a = p->t->a;
+	const struct mk_portable_conf *conf = p->t->x->c;
+	uint32_t cut;
+
+	if (!mk_import_takes(s, p->e, &cut) || !mk_import_owns(a, i, s))
+		return true;
+	p->part = s;
+	p->is_compared = written_by(a->comparison, s) != NULL;
+	if (PART_HAS(s, compare) && conf->differs != NULL)
+		verify_by_plugin(i, p);
+	else if (!PART_HAS(s, compare) && conf->sync && a->state == IS_HERE)
+		p->is_left = mk_items_filter(p->e, cut, a->user, sync_item, p);
+	else if (!PART_HAS(s, compare))
+		mk_items_filter(p->e, cut, a->user, conf->differs != NULL ? verify_item : note_item, p);
+	return false;
+}
+
+static bool is_dropped(const struct mk_elem *e, void *arg)
+{
+	struct storing *t = arg;
+	struct pass p = { .t = t, .e = (struct mk_elem *)(uintptr_t)e, .is_left = true };
+	struct mk_tally *tally = &t->x->tally;
+
+	if (t->result == 0)
+		mk_parts_each(t->a->domain, pass_part, &p);
+	if (p.part == NULL)
+		return false;
+	mk_tally_add(tally, p.part->what, "compared", p.compared, NULL);
+	mk_tally_add(tally, p.part->what, "not compared: their plugin can't write them", p.not_compared,
+		t->a->user);
+	mk_tally_add(tally, p.part->what, "not compared: this server has no such options", p.unknown,
+		t->a->user);
+	mk_store_job_end(t->st);
+	return t->x->c->differs != NULL || !p.is_left;
+}
+
+void mk_compare_elements(struct storing *t, struct mk_elem *all)
+{
+	mk_elem_remove_if(all, is_dropped, t);
+}
+
+/* ---- what only this server has -------------------------------------------------------------- */
+
+/* Keeps the items that --sync has to remove. */
+static bool is_gone(const struct mk_item *item, void *arg)
+{
+	struct pass *p = arg;
+	struct storing *t = p->t;
+	struct record *r = record_of(t->a->comparison, item, HERE_AGAIN);
+
+	if (item->digest == 0 || r->digest[SOURCE] != 0)
+		return false;
+	if (t->x->c->differs != NULL) {
+		if (r->digest[BASE] != 0 || (item->flags & MK_ITEM_EXACT))
+			report(p, item, "only here");
+		return false;
+	}
+	if (r->digest[BASE] == 0)
+		return false;
+	r->is_conflict = r->digest[BASE] != item->digest || !PART_HAS(p->part, remove);
+	if (r->is_conflict)
+		mk_tally_add(&t->x->tally, p->part->what, MK_IMPORT_GONE, 1, t->a->user);
+	r->next_gone = p->gone;
+	p->gone = r;
+	return !r->is_conflict;
+}
+
+static bool remove_gone(struct mk_inst *i, const struct mk_portable_svc *s, void *arg)
+{
+	struct storing *t = arg;
+	const struct written *w = written_by(t->a->comparison, s);
+	struct pass pass = { .t = t, .part = s };
+	bool is_trial = t->x->c->is_trial;
+
+	for (struct mk_elem *e = w != NULL ? mk_elem_first(w->all) : NULL; e != NULL && t->result == 0;
+	     e = mk_elem_next(e)) {
+		pass.gone = NULL;
+		if (!mk_items_filter(e, cut_of(s, e), t->a->user, is_gone, &pass) || !PART_HAS(s, remove) ||
+		    t->x->c->differs != NULL)
+			continue;
+		t->result = -MK_EAGAIN;
+		for (int k = 0; mk_import_retries(t->result, k); k++) {
+			struct mk_portable p = { .user = t->a->user, .is_trial = is_trial, .is_sync = true };
+			t->result = s->remove(i, t->st, t->a->user, e, &p);
+			if (t->result == 0)
+				mk_parts_count_as(&p, s->what, is_trial ? "would be removed" : "removed",
+					&t->x->tally);
+			t->a->has_changes |= p.took != 0;
+			for (struct record *r = pass.gone; p.lefts != 0 && r != NULL; r = r->next_gone)
+				r->is_conflict = true;
+			mk_store_job_end(t->st);
+		}
+	}
+	mk_store_job_end(t->st);
+	return t->result == 0;
+}
+
+/* ---- the end of an account ------------------------------------------------------------------ */
+
+/* What was not settled stays as it was, so that it is named again. Additions come from several sources. */
+static void make_baseline(struct account *a)
+{
+	for (const struct record *r = a->comparison->first; r != NULL; r = r->next) {
+		bool stays = r->is_conflict || (r->digest[SOURCE] == 0 && mk_import_is_addition(a));
+		uint64_t digest = r->digest[stays ? BASE : SOURCE];
+		if (digest != 0)
+			mk_baseline_add(&a->baseline, r->node.hash, digest);
+	}
+}
+
+int mk_compare_end(struct storing *t)
+{
+	const struct mk_portable_conf *conf = t->x->c;
+	struct account *a = t->a;
+	const struct comparison *c = a->comparison;
+	bool compares = a->state == IS_HERE && (conf->sync || conf->differs != NULL);
+
+	if (compares && !mk_import_is_addition(a))
+		mk_parts_each(a->domain, remove_gone, t);
+	a->baseline.is_suspended = a->suspended != NULL;
+	mk_key_digests((struct mk_str){ (const char *)a->keys, a->keys_n }, &a->baseline.keys);
+	if (t->result == 0 && compares && a->host == NULL && !a->must_exist)
+		t->result = mk_compare_login(t, &c->base);
+	make_baseline(a);
+	a->has_new_baseline = !conf->is_trial && (!c->has_base || !mk_baseline_eq(&a->baseline, &c->base));
+	/* It is durable before the account is made. */
+	if (a->state == IS_NEW && a->host == NULL && a->has_new_baseline && t->result == 0) {
+		mk_baseline_append(baseline_key(a), &a->baseline);
+		a->has_new_baseline = false;
+	}
+	return t->result;
+}
+
+int mk_compare_remember(struct mk_store *st, struct account *a)
+{
+	struct mk_str keys;
+	int r = -MK_EAGAIN;
+
+	for (int k = 0; mk_import_retries(r, k); k++) {
+		/* A plain password is known by the keys that were made of it. */
+		bool is_plain = a->password != NULL && a->keys_n == 0;
+		r = is_plain ? mk_account_keys(st, a->user, &keys) : 0;
+		if (r == 0 && is_plain)
+			mk_key_digests(keys, &a->baseline.keys);
+		if (r == 0)
+			r = mk_baseline_write(st, baseline_key(a), &a->baseline);
+		mk_store_job_end(st);
+	}
+	return r;
+}

@@ -1,0 +1,384 @@
+/*
+ * portable/items.c - splits the elements of XEP-0227 into items, and digests them
+ */
+#include "portable/items.h"
+
+#include <meerkat/form.h>
+#include <meerkat/hash.h>
+#include <stdlib.h>
+
+#include "portable/inner.h"
+#include "base/ban.h"
+
+#define NS_PUBSUB "http://jabber.org/protocol/pubsub"
+
+/* ---- digests -------------------------------------------------------------------------------- */
+
+static uint64_t add(uint64_t h, struct mk_str s) { return mk_fnv64_step(mk_fnv64(h, s), 256); }
+static uint64_t addz(uint64_t h, const char *z) { return add(h, mk_strz(z)); }
+
+/* For a sum, in which the order does not matter. */
+static uint64_t mixed(uint64_t h)
+{
+	h = (h ^ h >> 32) * UINT64_C(0x9e3779b97f4a7c15);
+	return h ^ h >> 29;
+}
+
+static bool is_space(char c) { return c == ' ' || c == '\t' || c == '\r' || c == '\n'; }
+
+static uint64_t add_address(uint64_t h, struct mk_str text, bool is_bare)
+{
+	struct mk_jid *jid;
+
+	if (text.n == 0 || mk_jid_parse(text, &jid) < 0)
+		return add(h, text);
+	h = is_bare ? add(h, mk_jid_bare(jid)) : addz(h, mk_jid_full(jid));
+	mk_jid_unref(&jid);
+	return h;
+}
+
+static bool is_among(const char *name, const char *const *names)
+{
+	while (names != NULL && *names != NULL && strcmp(*names, name) != 0)
+		names++;
+	return names != NULL && *names != NULL;
+}
+
+/* The start tag and the text. Indentation does not count, nor the line breaks in a vCard's picture. */
+static uint64_t add_node(uint64_t h, const struct mk_elem *e, const char *const *ignored)
+{
+	struct mk_str text = mk_elem_text(e);
+	bool is_exact = mk_elem_first(e) == NULL && strcmp(e->name, "BINVAL") != 0;
+	uint64_t attributes = 0;
+	int64_t ms;
+
+	for (const struct mk_attr *a = e->attrs; a != NULL; a = a->next) {
+		uint64_t name = addz(addz(MK_FNV64_INIT, a->xmlns), a->name);
+		if (is_among(a->name, ignored))
+			continue;
+		if (strcmp(a->name, "stamp") == 0 && mk_time_parse(mk_strz(a->value), &ms) == 0)
+			attributes += mixed(mk_fnv64_step(name, (uint64_t)ms));
+		else
+			attributes += mixed(addz(name, a->value));
+	}
+	h = mk_fnv64_step(addz(addz(h, e->name), mk_elem_xmlns(e)), attributes);
+	for (size_t k = 0; k < text.n; k++)
+		if (is_exact || !is_space(text.p[k]))
+			h = mk_fnv64_step(h, (unsigned char)text.p[k]);
+	return h;
+}
+
+/* ignored: attributes of e itself. */
+static uint64_t add_tree(uint64_t h, const struct mk_elem *e, const char *const *ignored)
+{
+	const struct mk_elem *c;
+	struct mk_walk w;
+
+	h = add_node(h, e, ignored);
+	mk_walk_begin(&w, e);
+	while (mk_walk_next(&w, &c))
+		if (c == NULL)
+			h = mk_fnv64_step(h, 257);
+		else if (c->name != NULL)
+			h = add_node(h, c, NULL);
+	mk_walk_end(&w);
+	return h;
+}
+
+static uint64_t of_all(const struct mk_elem *e) { return add_tree(MK_FNV64_INIT, e, NULL); }
+static uint64_t of_nothing(const struct mk_elem *e) { return addz(MK_FNV64_INIT, e->name); }
+static uint64_t of_vcard(const struct mk_elem *e) { return mk_elem_first(e) != NULL ? of_all(e) : 0; }
+
+static uint64_t of_last(const struct mk_elem *e)
+{
+	static const char *const ignored[] = { "seconds", NULL };
+
+	return add_tree(MK_FNV64_INIT, e, ignored);
+}
+
+static uint64_t of_payload(const struct mk_elem *e)
+{
+	return mk_elem_first(e) != NULL ? of_all(mk_elem_first(e)) : of_nothing(e);
+}
+
+static uint64_t of_contact(const struct mk_elem *e)
+{
+	const char *state = mk_elem_attr(e, "subscription"), *approved = mk_elem_attr(e, "approved");
+	bool is_both = mk_streq(state, "both"), has_to = is_both || mk_streq(state, "to");
+	uint64_t groups = 0, flags = has_to | (is_both || mk_streq(state, "from")) << 1 |
+		(!has_to && mk_streq(mk_elem_attr(e, "ask"), "subscribe")) << 2 |
+		(mk_streq(approved, "true") || mk_streq(approved, "1")) << 3;
+
+	if (mk_streq(state, "remove"))
+		return 0;
+	for (const struct mk_elem *g = mk_elem_first(e); g != NULL; g = mk_elem_next(g))
+		if (mk_elem_is(g, "group", NULL) && mk_elem_text(g).n != 0)
+			groups += mixed(add(MK_FNV64_INIT, mk_elem_text(g)));
+	return mk_fnv64_step(mk_fnv64_step(addz(MK_FNV64_INIT, mk_elem_attr(e, "name")), flags), groups);
+}
+
+/* The server adds the recipient and the delay. */
+static uint64_t of_message(const struct mk_elem *e)
+{
+	static const char *const ignored[] = { "to", NULL };
+	uint64_t h = add_node(MK_FNV64_INIT, e, ignored);
+
+	for (const struct mk_elem *c = mk_elem_first(e); c != NULL; c = mk_elem_next(c))
+		if (!mk_elem_is(c, "delay", MK_NS_DELAY))
+			h = add_tree(h, c, NULL);
+	return h;
+}
+
+static uint64_t of_subject(const struct mk_elem *e)
+{
+	struct mk_str text = mk_elem_child_text(e, "subject", NULL);
+
+	return text.n != 0 ? add(MK_FNV64_INIT, text) : 0;
+}
+
+static struct mk_str as_number(struct mk_str v)
+{
+	return mk_str_eqz(v, "true") ? MK_STR("1") : mk_str_eqz(v, "false") ? MK_STR("0") : v;
+}
+
+static uint64_t of_value(const struct mk_elem *e)
+{
+	return mk_elem_text(e).n != 0 ? mixed(add(MK_FNV64_INIT, as_number(mk_elem_text(e)))) : 0;
+}
+
+static uint64_t of_field(const struct mk_elem *e)
+{
+	uint64_t h = 0;
+
+	for (const struct mk_elem *v = mk_elem_first(e); v != NULL; v = mk_elem_next(v))
+		if (mk_elem_is(v, "value", NULL))
+			h += of_value(v);
+	return mk_streq(mk_elem_attr(e, "var"), "FORM_TYPE") ? 0 : h;
+}
+
+static uint64_t of_affiliation(const struct mk_elem *e)
+{
+	const char *affiliation = mk_elem_attr(e, "affiliation");
+
+	return mk_streq(affiliation, "none") ? 0 : addz(MK_FNV64_INIT, affiliation);
+}
+
+static uint64_t of_subscription(const struct mk_elem *e)
+{
+	const char *state = mk_elem_attr(e, "subscription");
+
+	return mk_streq(state, "none") ? 0 : mk_fnv64_step(MK_FNV64_INIT, mk_streq(state, "pending"));
+}
+
+static uint64_t of_preferences(const struct mk_elem *e)
+{
+	uint64_t h = addz(MK_FNV64_INIT, mk_elem_attr(e, "default"));
+
+	for (const struct mk_elem *list = mk_elem_first(e); list != NULL; list = mk_elem_next(list))
+		for (const struct mk_elem *j = mk_elem_first(list); j != NULL; j = mk_elem_next(j))
+			h += mixed(add_address(addz(MK_FNV64_INIT, list->name), mk_elem_text(j), false));
+	return h;
+}
+
+struct ranked { int64_t order; uint32_t at; uint64_t digest; };
+
+static int by_order(const void *pa, const void *pb)
+{
+	const struct ranked *a = pa, *b = pb;
+
+	return a->order != b->order ? (a->order > b->order) - (a->order < b->order)
+		: (a->at > b->at) - (a->at < b->at);
+}
+
+/* The sequence of a privacy list's rules counts, not their numbers. */
+static uint64_t of_list(const struct mk_elem *e)
+{
+	uint64_t h = MK_FNV64_INIT;
+	uint32_t n = 0;
+
+	for (const struct mk_elem *c = mk_elem_first(e); c != NULL; c = mk_elem_next(c))
+		n++;
+	if (n == 0)
+		return 0;
+	struct ranked *v = mk_alloc(n * sizeof *v), *r = v;
+	for (const struct mk_elem *c = mk_elem_first(e); c != NULL; c = mk_elem_next(c), r++) {
+		struct mk_str value = mk_strz(mk_elem_attr(c, "value"));
+		r->at = (uint32_t)(r - v);
+		mk_parse_int(mk_strz(mk_elem_attr(c, "order")), 0, UINT32_MAX, &r->order);
+		r->digest = addz(addz(MK_FNV64_INIT, mk_elem_attr(c, "type")), mk_elem_attr(c, "action"));
+		r->digest = mk_streq(mk_elem_attr(c, "type"), "jid") ? add_address(r->digest, value, false)
+			: add(r->digest, value);
+		for (const struct mk_elem *kind = mk_elem_first(c); kind != NULL; kind = mk_elem_next(kind))
+			r->digest += mixed(of_nothing(kind));
+	}
+	qsort(v, n, sizeof *v, by_order);
+	for (uint32_t k = 0; k < n; k++)
+		h = mixed(mk_fnv64_step(h, v[k].digest));
+	mk_free(v);
+	return h;
+}
+
+static uint64_t of_default(const struct mk_elem *e)
+{
+	return mk_elem_attr(e, "name") != NULL ? addz(MK_FNV64_INIT, mk_elem_attr(e, "name")) : 0;
+}
+
+/* ---- rules ---------------------------------------------------------------------------------- */
+
+/* What tells an element from its siblings of the same name. */
+enum key { BY_ATTRIBUTES, BY_NAME, BY_ADDRESS, BY_CONTACT, BY_SENDER, BY_TEXT, BY_CONTENT };
+
+/* Lists end with a rule without a name, which is for all other elements. */
+struct rule {
+	const char *name, *xmlns;
+	const struct rule *children;   /* NULL: it is an item                   */
+	uint64_t (*digest)(const struct mk_elem *e);   /* NULL: of_all          */
+	enum key key;
+	uint32_t flags;
+};
+
+#define RULES(...) (const struct rule[]){ __VA_ARGS__ }
+#define OTHERS { .name = NULL }
+
+static const struct rule fields[] = { { "field", .digest = of_field, .flags = MK_ITEM_OPTION },
+	{ .digest = of_field } };
+static const struct rule known[] = {
+	{ "query", "jabber:iq:roster",
+	  .children = RULES({ .digest = of_contact, .key = BY_CONTACT, .flags = MK_ITEM_EXACT }) },
+	{ "presence", .digest = of_nothing, .key = BY_SENDER, .flags = MK_ITEM_EXACT },
+	{ "offline-messages", NS_PIE,
+	  .children = RULES({ .digest = of_message, .key = BY_CONTENT, .flags = MK_ITEM_EXACT }) },
+	{ "vCard", "vcard-temp", .digest = of_vcard },
+	{ "query", "jabber:iq:private", .children = RULES({ .key = BY_NAME }) },
+	{ "query", "jabber:iq:last", .digest = of_last },
+	{ "query", "jabber:iq:privacy", .children = RULES({ "list", .digest = of_list },
+		{ .digest = of_default, .key = BY_NAME }) },
+	{ "blocklist", "urn:xmpp:blocking", .children = RULES({ .digest = of_nothing }) },
+	{ "prefs", "urn:xmpp:mam:2", .digest = of_preferences, .flags = MK_ITEM_OPTION },
+	{ "pubsub", NS_PUBSUB "#owner", .children = RULES(
+		{ "configure", .children = RULES({ .children = fields }) },
+		{ "affiliations", .children = RULES({ .digest = of_affiliation, .key = BY_ADDRESS }) },
+		{ "subscriptions", .children = RULES({ .digest = of_subscription, .key = BY_ADDRESS }) },
+		OTHERS) },
+	{ "pubsub", NS_PUBSUB, .children = RULES({ .children = RULES({ .digest = of_payload }) }) },
+	{ "x", MK_NS_FORM, .children = fields },
+	{ "query", "http://jabber.org/protocol/muc#admin",
+	  .children = RULES({ .digest = of_affiliation, .key = BY_CONTACT, .flags = MK_ITEM_MEMBER }) },
+	{ "message", "jabber:client", .digest = of_subject, .key = BY_NAME },
+	{ "query", "urn:xmpp:muclight:0#create", .children = RULES(
+		{ "configuration", .children = RULES({ .digest = of_value, .flags = MK_ITEM_OPTION }) },
+		{ "occupants", .children =
+		  RULES({ .digest = of_affiliation, .key = BY_TEXT, .flags = MK_ITEM_MEMBER }) }, OTHERS) },
+	OTHERS
+};
+/* For all others, by how deep they may be cut. */
+static const struct rule by_cut[] = { OTHERS, { .children = &by_cut[0] }, { .children = &by_cut[1] } };
+static const char *const naming[] = { "id", "jid", "node", "var", "name", NULL };
+
+static const struct rule *rule_of(const struct rule *r, const struct mk_elem *e)
+{
+	while (r->name != NULL && !mk_elem_is(e, r->name, r->xmlns))
+		r++;
+	return r;
+}
+
+static uint64_t key_of(uint64_t parent, const struct rule *r, const struct mk_elem *e, uint64_t digest)
+{
+	uint64_t h = addz(parent, e->name);
+
+	switch (r->key) {
+	case BY_ADDRESS:
+		return add_address(h, mk_strz(mk_elem_attr(e, "jid")), false);
+	case BY_CONTACT:
+	case BY_SENDER:
+		return add_address(h, mk_strz(mk_elem_attr(e, r->key == BY_SENDER ? "from" : "jid")), true);
+	case BY_TEXT:
+		return add_address(h, mk_elem_text(e), true);
+	case BY_CONTENT:
+		return mk_fnv64_step(h, digest);
+	case BY_ATTRIBUTES:
+		for (const char *const *name = naming; *name != NULL; name++)
+			h = strcmp(*name, "jid") == 0 ? add_address(h, mk_strz(mk_elem_attr(e, *name)), false)
+				: addz(h, mk_elem_attr(e, *name));
+		break;
+	case BY_NAME:
+		break;
+	}
+	return addz(h, mk_elem_xmlns(e));
+}
+
+/* ---- the walk ------------------------------------------------------------------------------- */
+
+struct walk {
+	const struct rule *rules;
+	uint64_t parent;
+	const struct mk_elem *top;
+	const struct mk_jid *user;
+	bool (*fn)(const struct mk_item *item, void *arg);
+	void *arg;
+};
+
+/* An account owns its nodes, whether that is written or not. */
+static bool is_implied(const struct mk_elem *e, const struct mk_jid *user)
+{
+	return strcmp(e->name, "affiliation") == 0 && mk_streq(mk_elem_attr(e, "jid"), mk_jid_full(user));
+}
+
+/* It recurs no deeper than the rules are. */
+static bool is_dropped(const struct mk_elem *e, void *arg)
+{
+	const struct walk *w = arg;
+	const struct rule *r = rule_of(w->rules, e);
+	struct mk_item item = { .parent = w->parent, .flags = r->flags, .e = e, .top = w->top };
+
+	if (r->children == NULL && !is_implied(e, w->user))
+		item.digest = r->digest != NULL ? r->digest(e) : of_all(e);
+	item.key = key_of(w->parent, r, e, item.digest);
+	if (r->children == NULL)
+		return !w->fn(&item, w->arg);
+	struct walk inner = { r->children, item.key, w->top, w->user, w->fn, w->arg };
+	unsigned dropped = mk_elem_remove_if((struct mk_elem *)(uintptr_t)e, is_dropped, &inner);
+	return dropped != 0 && mk_elem_first(e) == NULL;
+}
+
+bool mk_items_filter(struct mk_elem *e, uint32_t cut, const struct mk_jid *user,
+	bool (*fn)(const struct mk_item *item, void *arg), void *arg)
+{
+	const struct rule *r = rule_of(known, e);
+	struct walk w = { r->name != NULL ? r : &by_cut[cut < 2 ? cut : 2], MK_FNV64_INIT, e, user, fn, arg };
+
+	return !is_dropped(e, &w) && (w.rules->children == NULL || mk_elem_first(e) != NULL);
+}
+
+static void add_word(struct mk_buf *b, const char *word)
+{
+	if (word != NULL)
+		mk_buf_printf(b, "%s%s", b->n != 0 ? " " : "", word);
+}
+
+const char *mk_item_name(struct mk_arena *a, const struct mk_item *item)
+{
+	const struct mk_elem *path[4], *e = item->e;
+	struct mk_buf b = { 0 };
+	unsigned n = 0;
+
+	for (; e != NULL && e != item->top && n < sizeof path / sizeof *path - 1; e = e->parent)
+		path[n++] = e;
+	path[n++] = item->top;
+	while (n > 0) {
+		e = path[--n];
+		if (n == 0)
+			add_word(&b, e->name);
+		for (const char *const *name = naming; *name != NULL; name++)
+			if (!mk_elem_is(e, "item", "jabber:iq:roster") || strcmp(*name, "jid") == 0)
+				add_word(&b, mk_elem_attr(e, *name));
+	}
+	add_word(&b, mk_elem_attr(e, "from"));
+	if (e != item->top && mk_elem_is(item->top, "query", "jabber:iq:private"))
+		add_word(&b, mk_elem_xmlns(e));
+	if (mk_elem_is(e, "user", NULL))
+		add_word(&b, mk_elem_text(e).p);
+	const char *name = mk_arena_strdup(a, mk_buf_z(&b));
+	mk_buf_free(&b);
+	return name;
+}

@@ -1,0 +1,34 @@
+/*
+ * portable/items.h - the elements of an account as items that can be compared
+ *
+ * An item is a contact, a waiting message, an option of a node. Its key tells it from the account's other
+ * items. Its digest is the same for all ways in which servers write the same thing. Both are stored
+ * (baseline.c), so a changed rule makes the next --sync see changed items. Any thread.
+ */
+#ifndef MK_PORTABLE_ITEMS_H
+#define MK_PORTABLE_ITEMS_H
+
+#include <meerkat/jid.h>
+#include "xml/elem.h"
+
+enum mk_item_flag {
+	MK_ITEM_OPTION = 1,            /* it has a default, and servers have different ones */
+	MK_ITEM_EXACT = 2,             /* the server makes none by itself       */
+	MK_ITEM_MEMBER = 4,            /* of a room                             */
+};
+
+struct mk_item {
+	uint64_t key, parent;          /* parent: the key of what contains it   */
+	uint64_t digest;               /* 0: it says nothing, like an option without a value */
+	uint32_t flags;
+	const struct mk_elem *e, *top;
+};
+
+/* Calls fn for each item of e, a child of the user's <user/> or <room/>. cut: of mk_portable_takes. An item
+ * for which fn returns false is removed from e. Returns whether one is left. */
+bool mk_items_filter(struct mk_elem *e, uint32_t cut, const struct mk_jid *user,
+	bool (*fn)(const struct mk_item *item, void *arg), void *arg);
+/* For people, without the item's content. */
+const char *mk_item_name(struct mk_arena *a, const struct mk_item *item);
+
+#endif

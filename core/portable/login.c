@@ -1,0 +1,145 @@
+/*
+ * portable/login.c - compares an account's password and suspension, as compare.c does its items
+ */
+#include "portable/import.h"
+
+#include <meerkat/hash.h>
+
+#include "base/ban.h"
+
+void mk_key_digests(struct mk_str keys, struct mk_key_digests *out)
+{
+	struct mk_scram_long k;
+
+	*out = (struct mk_key_digests){ { 0 } };
+	for (int h = MK_SHA1; keys.n != 0 && h < MK_HASH_LAST_; h++)
+		if (mk_scram_keys_find_long(keys, (enum mk_hash)h, &k) > 0)
+			out->of[h] = mk_fnv64(MK_FNV64_INIT, (struct mk_str){ (const char *)k.keys.stored_key,
+				mk_hash_len((enum mk_hash)h) });
+	explicit_bzero(&k, sizeof k);
+}
+
+/* A login may have added keys of other hashes, so one in common is enough. */
+static bool have_same_password(const struct mk_key_digests *a, const struct mk_key_digests *b)
+{
+	for (int h = MK_SHA1; h < MK_HASH_LAST_; h++)
+		if (a->of[h] != 0 && a->of[h] == b->of[h])
+			return true;
+	return memcmp(a, b, sizeof *a) == 0;
+}
+
+static bool is_password(struct mk_str keys, const char *password)
+{
+	struct mk_arena *a = mk_arena_new();
+	struct mk_scram_long k;
+	struct mk_str prepared;
+	uint8_t salted[64], client[64], stored[64];
+	bool is_same = false;
+
+	for (int h = MK_SHA1; h < MK_HASH_LAST_; h++) {
+		enum mk_hash hash = (enum mk_hash)h;
+		size_t n = mk_hash_len(hash);
+		if (mk_scram_keys_find_long(keys, hash, &k) <= 0 ||
+		    mk_saslprep(a, mk_strz(password), &prepared) < 0)
+			continue;
+		mk_pbkdf2(hash, prepared, k.salt, k.keys.salt_n, k.keys.iterations, salted);
+		mk_hmac(hash, salted, n, "Client Key", strlen("Client Key"), client);
+		mk_hash_digest(hash, client, n, stored);
+		is_same = memcmp(stored, k.keys.stored_key, n) == 0;
+		break;
+	}
+	explicit_bzero(salted, sizeof salted);
+	explicit_bzero(client, sizeof client);
+	explicit_bzero(&k, sizeof k);
+	mk_arena_wipe(a);
+	mk_arena_free(&a);
+	return is_same;
+}
+
+static void sync_password(struct storing *t, const struct mk_baseline *base,
+	const struct mk_key_digests *here, bool is_same)
+{
+	struct account *a = t->a;
+	bool is_plain = a->keys_n == 0;
+
+	if (is_same || (!is_plain && have_same_password(&a->baseline.keys, &base->keys))) {
+		if (is_plain)
+			a->baseline.keys = *here;
+	} else if (have_same_password(here, &base->keys)) {
+		a->has_changes = true;
+		mk_tally_add(&t->x->tally, "passwords", t->x->c->is_trial ? "would be changed" : "changed", 1,
+			a->user);
+		return;
+	} else {
+		/* Nothing is kept that could tell whether a plain password has changed at the source. */
+		mk_tally_add(&t->x->tally, "passwords", is_plain ? "left out: they were changed here"
+			: MK_IMPORT_CONFLICT, 1, a->user);
+		a->baseline.keys = base->keys;
+	}
+	a->keys_n = 0;
+	a->password = NULL;
+}
+
+static int compare_password(struct storing *t, const struct mk_baseline *base)
+{
+	struct account *a = t->a;
+	struct mk_key_digests here;
+	struct mk_str keys;
+	int r = -MK_EAGAIN;
+
+	if (a->keys_n == 0 && a->password == NULL) {
+		a->baseline.keys = base->keys;
+		return 0;
+	}
+	for (int k = 0; mk_import_retries(r, k); k++)
+		r = mk_account_keys(t->st, a->user, &keys);
+	if (r < 0)
+		return r;
+	mk_key_digests(keys, &here);
+	bool is_same = keys.n != 0 &&
+		(a->keys_n != 0 ? have_same_password(&a->baseline.keys, &here)
+			: is_password(keys, a->password));
+	if (keys.n == 0) {
+		mk_tally_add(&t->x->tally, "passwords", "not compared: the credential source tells no keys",
+			1, a->user);
+		a->keys_n = 0;
+		a->password = NULL;
+	} else if (t->x->c->sync) {
+		sync_password(t, base, &here, is_same);
+	} else {
+		mk_tally_add(&t->x->tally, "passwords", "compared", 1, NULL);
+		if (!is_same)
+			mk_compare_report(t->x, a->user, "passwords", NULL, "different");
+	}
+	mk_store_job_end(t->st);
+	return 0;
+}
+
+/* No import ends a suspension, and none renews one that was ended here. */
+static void compare_suspension(struct storing *t, const struct mk_baseline *base)
+{
+	struct account *a = t->a;
+	bool is_here = mk_account_is_suspended(a->user), is_there = a->suspended != NULL;
+
+	if (!t->x->c->sync) {
+		if (is_here != is_there)
+			mk_compare_report(t->x, a->user, "suspensions", NULL,
+				is_here ? "only here" : "missing");
+		return;
+	}
+	if (!is_there && is_here && base->is_suspended) {
+		mk_tally_add(&t->x->tally, "suspensions", MK_IMPORT_GONE, 1, a->user);
+		a->baseline.is_suspended = true;
+	}
+	if (is_here || base->is_suspended) {
+		mk_free(a->suspended);
+		a->suspended = NULL;
+	}
+	a->has_changes |= a->suspended != NULL;
+}
+
+int mk_compare_login(struct storing *t, const struct mk_baseline *base)
+{
+	compare_suspension(t, base);
+	return compare_password(t, base);
+}
