@@ -81,7 +81,7 @@ struct mk_portable {
 	/* import */
 	const struct mk_jid *user;
 	uint32_t took, lefts;          /* counted when the call has succeeded   */
-	struct { const char *why; uint32_t n; } left[8];
+	struct { const char *why; uint32_t n; } left[24];
 	bool is_trial, is_new, is_sync;
 	void (*differs)(struct mk_portable *p, const char *item, bool is_missing);
 	struct mk_last_uid *last;      /* of the account                        */

@@ -320,6 +320,32 @@ enum mk_store_status settle(struct mk_store *st, const struct mk_jid *account,
 	return s;
 }
 
+enum mk_store_status entries_import(struct mk_store *st, const struct mk_jid *account,
+	const struct entry *e, uint32_t n, uint32_t *kept_out)
+{
+	struct mk_value partition[] = { mk_text(mk_jid_domain(account)), mk_text(mk_jid_local(account)) };
+	struct work w = { .st = st, .account = account };
+	struct mk_row owner = { 0 };
+	enum mk_store_status s = mk_get(st, &inbox_owner, partition, &owner);
+	struct talk *t;
+
+	if (s == MK_STORE_NOTFOUND) {
+		owner.v = NULL;
+		s = MK_STORE_OK;
+	}
+	w.talks = mk_arena_alloc(mk_store_arena(st), (n + 1) * sizeof *w.talks);
+	for (uint32_t k = 0; s == MK_STORE_OK && k < n; k++) {
+		s = talk_get(&w, e[k].with, &t);
+		if (s == MK_STORE_OK && mk_uid_wall_ms(t->is.id) > mk_uid_wall_ms(e[k].id)) {
+			(*kept_out)++;
+		} else if (s == MK_STORE_OK) {
+			t->is = e[k];
+			t->is_changed = true;
+		}
+	}
+	return s == MK_STORE_OK ? write_all(&w, &(struct mk_rows){ 0 }, &owner) : s;
+}
+
 /* ---- reading -------------------------------------------------------------------------- */
 
 static enum mk_store_status table_read(struct mk_store *st, const struct mk_table *t,

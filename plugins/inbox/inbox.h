@@ -112,6 +112,14 @@ enum mk_store_status entries_read(struct mk_store *st, const struct mk_jid *acco
 	const struct range *r, struct entry **out, uint32_t *n_out, bool *more);
 enum mk_store_status entry_find(struct mk_store *st, const struct mk_jid *account,
 	struct mk_str with, struct entry *out);
+/* In jobs, behind settle(): stores conversations, but for those that have a later message already, which
+ * *kept_out counts. CONFLICT: somebody else has changed the inbox meanwhile. */
+enum mk_store_status entries_import(struct mk_store *st, const struct mk_jid *account,
+	const struct entry *e, uint32_t n, uint32_t *kept_out);
+
+/* ---- portable.c --------------------------------------------------------------------- */
+
+int portable_start(struct mk_inst *i);
 
 /* ---- limit.c ------------------------------------------------------------------------ */
 

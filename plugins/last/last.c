@@ -234,7 +234,8 @@ static int portable_read(struct mk_inst *i, struct mk_store *st, const struct mk
 	const struct mk_elem *e, struct mk_portable *p)
 {
 	const char *stamp = mk_elem_attr(e, "stamp");
-	int64_t ms, seconds;
+	int64_t ms, seconds, known_ms;
+	struct mk_str status;
 	int r = 0;
 
 	if (stamp == NULL || mk_time_parse(mk_strz(stamp), &ms) < 0) {
@@ -243,6 +244,10 @@ static int portable_read(struct mk_inst *i, struct mk_store *st, const struct mk
 			return 0;
 		}
 		ms = mk_wall_ms() - seconds * 1000;
+	}
+	if (!mk_portable_is_new(p) && gone_get(i, st, user, &known_ms, &status) == 0 && known_ms > ms) {
+		mk_portable_left(p, 1, "the account was active here later");
+		return 0;
 	}
 	if (!mk_portable_is_trial(p))
 		r = gone_set(i, st, user, ms, mk_elem_text(e));

@@ -77,39 +77,47 @@ int blocked_drop(struct mk_store *st, const struct mk_jid *room, const struct mk
 
 /* ---- get and set ------------------------------------------------------------------------ */
 
-static enum mk_store_status read_list(struct mk_store *st, const struct mk_iq_req *q, struct mk_rows *rows)
+static enum mk_store_status read_list(struct mk_store *st, const struct mk_jid *service,
+	const struct mk_jid *user, struct mk_rows *rows)
 {
-	struct mk_value domain = mk_text(mk_claim_domain(mk_iq_to(q)));
+	struct mk_value domain = mk_text(mk_claim_domain(service));
 	struct mk_value after[B_COLUMNS], before[B_COLUMNS];
 	struct mk_range range = { .size = sizeof range, .limit = MOST, .after = after + B_USER,
 		.before = before + B_USER };
 
-	key_of(after, mk_iq_to(q), mk_iq_from(q), A_ROOM, MK_STR(""));
-	key_of(before, mk_iq_to(q), mk_iq_from(q), A_USER + 1, MK_STR(""));
+	key_of(after, service, user, A_ROOM, MK_STR(""));
+	key_of(before, service, user, A_USER + 1, MK_STR(""));
 	return mk_query(st, &blocked_table, &domain, &range, rows);
+}
+
+int blocked_list(struct mk_store *st, const struct mk_jid *service, const struct mk_jid *user,
+	struct mk_elem *query)
+{
+	struct mk_rows rows = { 0 };
+	int err = failure(read_list(st, service, user, &rows));
+
+	for (uint32_t k = 0; err == 0 && k < rows.n; k++) {
+		const struct mk_value *v = rows.row[k].v;
+		mk_elem_set(mk_elem_add_text(query, kinds[v[B_KIND].as.i == A_USER], NULL,
+			mk_value_str(&v[B_WHO])), "action", "deny");
+	}
+	return err;
 }
 
 static int get(struct mk_inst *i, struct mk_iq_req *q, struct mk_store *st)
 {
 	struct mk_elem *query = mk_elem_new(mk_iq_arena(q), "query", NS_BLOCKING);
-	struct mk_rows rows = { 0 };
-	int err = failure(read_list(st, q, &rows));
+	int err = blocked_list(st, mk_iq_to(q), mk_iq_from(q), query);
 
 	(void)i;
-	if (err < 0)
-		return err;
-	for (uint32_t k = 0; k < rows.n; k++) {
-		const struct mk_value *v = rows.row[k].v;
-		mk_elem_set(mk_elem_add_text(query, kinds[v[B_KIND].as.i == A_USER], NULL,
-			mk_value_str(&v[B_WHO])), "action", "deny");
-	}
-	mk_iq_result(q, query);
-	return 0;
+	if (err == 0)
+		mk_iq_result(q, query);
+	return err;
 }
 
 /* What <room/> or <user/> says, as a write. false: it is malformed. */
-static bool read_item(struct mk_store *st, const struct mk_iq_req *q, const struct mk_elem *e,
-	struct mk_write *w)
+static bool read_item(struct mk_store *st, const struct mk_jid *service, const struct mk_jid *user,
+	const struct mk_elem *e, struct mk_write *w)
 {
 	struct mk_value *v = mk_arena_alloc(mk_store_arena(st), B_COLUMNS * sizeof *v);
 	const char *action = mk_elem_attr(e, "action");
@@ -122,7 +130,7 @@ static bool read_item(struct mk_store *st, const struct mk_iq_req *q, const stru
 	    mk_jid_parse(mk_elem_text(e), &who) < 0)
 		return false;
 	bare = mk_jid_bare(who);
-	key_of(v, mk_iq_to(q), mk_iq_from(q), is_user ? A_USER : A_ROOM,
+	key_of(v, service, user, is_user ? A_USER : A_ROOM,
 		mk_strz(mk_arena_strndup(mk_store_arena(st), bare.p, bare.n)));
 	v[B_OWNER] = v[B_USER];
 	mk_jid_unref(&who);
@@ -136,13 +144,13 @@ static int set(struct mk_inst *i, struct mk_iq_req *q, struct mk_store *st)
 	struct mk_write *w = mk_arena_alloc(mk_store_arena(st), MOST * sizeof *w);
 	struct mk_rows rows = { 0 };
 	uint32_t n = 0, added = 0;
-	int err = failure(read_list(st, q, &rows));
+	int err = failure(read_list(st, mk_iq_to(q), mk_iq_from(q), &rows));
 
 	(void)i;
 	if (err < 0)
 		return err;
 	for (const struct mk_elem *e = mk_elem_first(mk_iq_payload(q)); e != NULL; e = mk_elem_next(e)) {
-		if (n == MOST || !read_item(st, q, e, &w[n])) {
+		if (n == MOST || !read_item(st, mk_iq_to(q), mk_iq_from(q), e, &w[n])) {
 			mk_iq_error(q, MK_ERR_BAD_REQUEST, NULL);
 			return 0;
 		}
@@ -160,6 +168,38 @@ static int set(struct mk_inst *i, struct mk_iq_req *q, struct mk_store *st)
 	if (err == 0)
 		mk_iq_result(q, NULL);
 	return err;
+}
+
+static bool is_listed(const struct mk_rows *rows, const struct mk_value *v)
+{
+	for (uint32_t k = 0; k < rows->n; k++)
+		if (rows->row[k].v[B_KIND].as.i == v[B_KIND].as.i &&
+		    mk_str_eq(mk_value_str(&rows->row[k].v[B_WHO]), mk_value_str(&v[B_WHO])))
+			return true;
+	return false;
+}
+
+int blocked_add(struct mk_store *st, const struct mk_jid *service, const struct mk_jid *user,
+	const struct mk_elem *query, bool is_trial, struct blocked_counts *out)
+{
+	struct mk_write *w = mk_arena_alloc(mk_store_arena(st), (MOST + 1) * sizeof *w);
+	struct mk_rows rows = { 0 };
+	uint32_t n = 0;
+	int err = failure(read_list(st, service, user, &rows));
+
+	for (const struct mk_elem *e = mk_elem_first(query); err == 0 && e != NULL; e = mk_elem_next(e)) {
+		if (!read_item(st, service, user, e, &w[n]) || w[n].op != MK_WRITE_PUT) {
+			out->invalid++;
+		} else if (is_listed(&rows, w[n].row)) {
+			out->listed++;
+		} else if (rows.n + n < MOST) {
+			out->listed++;
+			n++;
+		} else {
+			out->surplus++;
+		}
+	}
+	return err < 0 || n == 0 || is_trial ? err : failure(mk_batch(st, w, n, NULL));
 }
 
 enum mk_verdict service_blocking(struct mk_inst *i, struct mk_iq_req *q)

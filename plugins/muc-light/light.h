@@ -154,6 +154,13 @@ void host_items(struct mk_inst *i, const struct mk_jid *about, const char *node,
 	const struct mk_jid *asker, struct mk_elem *query);
 
 extern const struct mk_table blocked_table;
+/* In a job: adds the user's list to query, as <room/> and <user/>. */
+int blocked_list(struct mk_store *st, const struct mk_jid *service, const struct mk_jid *user,
+	struct mk_elem *query);
+/* In a job: adds such elements to the user's list, as far as they fit. */
+struct blocked_counts { uint32_t listed, invalid, surplus; };
+int blocked_add(struct mk_store *st, const struct mk_jid *service, const struct mk_jid *user,
+	const struct mk_elem *query, bool is_trial, struct blocked_counts *out);
 /* In a job: takes those out of the changes from `none` who do not want to be added by him (NULL:
  * by nobody in particular), or to that room. */
 int blocked_drop(struct mk_store *st, const struct mk_jid *room, const struct mk_jid *by,

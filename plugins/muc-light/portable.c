@@ -1,7 +1,7 @@
 /*
- * muc-light/portable.c - rooms that come from another server
+ * muc-light/portable.c - rooms and users' block lists that come from another server
  *
- * Each comes as the request that would create it. Nobody is told: its members are in it already.
+ * A room comes as the request that would create it. Nobody is told: its members are in it already.
  */
 #include "light.h"
 
@@ -159,12 +159,51 @@ static int remove_people(struct mk_inst *i, struct mk_store *st, const struct mk
 	return err == -MK_ECONFLICT ? -MK_EAGAIN : err;
 }
 
+/* ---- whom an account blocks at the service of its domain ---------------------------------------- */
+
+static int write_blocked(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	struct mk_portable *p)
+{
+	const struct light_conf *c = mk_inst_conf(i);
+	struct mk_elem *query = mk_elem_new(mk_store_arena(st), "query", NS_BLOCKING);
+	struct mk_jid *service = NULL;
+	int err = mk_claim_address(c->host, mk_jid_domain(user), &service) == 0
+		? blocked_list(st, service, user, query) : 0;
+
+	if (err == 0 && mk_elem_first(query) != NULL)
+		mk_portable_put(p, query);
+	mk_jid_unref(&service);
+	return err;
+}
+
+static int read_blocked(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_elem *query, struct mk_portable *p)
+{
+	const struct light_conf *c = mk_inst_conf(i);
+	struct blocked_counts n = { 0 };
+	struct mk_jid *service = NULL;
+	int err = mk_claim_address(c->host, mk_jid_domain(user), &service);
+
+	if (err == 0)
+		err = blocked_add(st, service, user, query, mk_portable_is_trial(p), &n);
+	mk_portable_took(p, n.listed);
+	mk_portable_left(p, n.invalid, "they deny no room and no user");
+	mk_portable_left(p, n.surplus, "the account's list is full");
+	mk_jid_unref(&service);
+	return err;
+}
+
 int portable_start(struct mk_inst *i)
 {
 	static const struct mk_portable_takes takes[] = { { "query", NS_CREATE, 0 }, { 0 } };
 	static const struct mk_portable_svc svc = { .size = sizeof svc,
 		.what = "settings and people of rooms", .takes = takes, .find = find, .make = make,
 		.write_room = write_room, .remove = remove_people };
+	static const struct mk_portable_takes blocked[] = { { "query", NS_BLOCKING, 1 }, { 0 } };
+	static const struct mk_portable_svc of_blocked = { .size = sizeof of_blocked,
+		.what = "blocks of MUC Light", .takes = blocked, .write = write_blocked,
+		.read = read_blocked };
+	int err = mk_service_offer(i, "portable", 1, &svc);
 
-	return mk_service_offer(i, "portable", 1, &svc);
+	return err < 0 ? err : mk_service_offer(i, "portable", 1, &of_blocked);
 }

@@ -243,48 +243,53 @@ static int describe(struct mk_inst *i, struct mk_iq_req *q, struct mk_store *st)
 	return 0;
 }
 
-/* In q's data: the prepared nickname, or "" to have none any more. */
-static int write_nick(struct mk_inst *i, struct mk_iq_req *q, struct mk_store *st)
+int nicks_set(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
+	const struct mk_jid *user, struct mk_str nick)
 {
-	struct mk_str nick = mk_strz(*mk_iq_data(q)), old;
-	struct mk_value jid = mk_text(mk_jid_bare(mk_iq_from(q)));
-	struct mk_value domain = mk_text(mk_claim_domain(mk_iq_to(q)));
-	const struct mk_value now[N_COLUMNS] = { domain, mk_text(nick), jid };
+	struct mk_value domain = mk_text(mk_claim_domain(service));
+	const struct mk_value now[N_COLUMNS] = { domain, mk_text(nick), mk_text(mk_jid_bare(user)) };
 	enum mk_store_status s;
+	struct mk_str old;
 	bool is_taken = false;
-	int err = nicks_of(st, mk_iq_to(q), mk_iq_from(q), &old);
+	int err = nicks_of(st, service, user, &old);
 
-	if (err < 0 || (nick.n != 0 && mk_str_eq(nick, old))) {
-		if (err == 0)
-			mk_iq_result(q, NULL);
+	if (err < 0 || (nick.n != 0 && mk_str_eq(nick, old)))
 		return err;
-	}
 	/* The new one first: who can't have it keeps the old one. */
 	if (nick.n != 0) {
 		s = mk_put(st, &nicks_table, now, MK_NEW);
 		if (s == MK_STORE_CONFLICT) {
-			err = nicks_check(st, mk_iq_to(q), nick, mk_iq_from(q), &is_taken);
+			err = nicks_check(st, service, nick, user, &is_taken);
 			if (err < 0)
 				return err;
 		} else if (s != MK_STORE_OK) {
 			return failure(s);
 		}
 	}
-	if (is_taken) {
-		mk_iq_error(q, MK_ERR_CONFLICT, "Another user has registered this nickname");
-		return 0;
-	}
+	if (is_taken)
+		return -MK_ECONFLICT;
 	if (nick.n != 0)
-		mk_cluster_forget(i, NICKS, mk_strz(mk_arena_printf(mk_store_arena(st), "%.*s/%s",
-			(int)mk_value_str(&domain).n, mk_value_str(&domain).p, nick.p)));
+		mk_cluster_forget(i, NICKS, mk_strz(mk_arena_printf(mk_store_arena(st), "%.*s/%.*s",
+			(int)mk_value_str(&domain).n, mk_value_str(&domain).p, (int)nick.n, nick.p)));
 	if (old.n != 0) {
 		const struct mk_value key[2] = { domain, mk_text(old) };
 		s = mk_delete(st, &nicks_table, key);
 		if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
 			return failure(s);
 	}
-	mk_iq_result(q, NULL);
 	return 0;
+}
+
+/* In q's data: the prepared nickname, or "" to have none any more. */
+static int write_nick(struct mk_inst *i, struct mk_iq_req *q, struct mk_store *st)
+{
+	int err = nicks_set(i, st, mk_iq_to(q), mk_iq_from(q), mk_strz(*mk_iq_data(q)));
+
+	if (err == -MK_ECONFLICT)
+		mk_iq_error(q, MK_ERR_CONFLICT, "Another user has registered this nickname");
+	else if (err == 0)
+		mk_iq_result(q, NULL);
+	return err == -MK_ECONFLICT ? 0 : err;
 }
 
 /* The nickname that the request names, in the form or, as XEP-0077 has it, beside it. */

@@ -24,6 +24,10 @@ int nicks_check(struct mk_store *st, const struct mk_jid *address, struct mk_str
 /* In a job: the nickname that jid's user has registered; n 0: none. */
 int nicks_of(struct mk_store *st, const struct mk_jid *address, const struct mk_jid *jid,
 	struct mk_str *out);
+/* In a job: registers a prepared nickname in place of the user's old one; n 0: none. -MK_ECONFLICT: it is
+ * another user's. */
+int nicks_set(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
+	const struct mk_jid *user, struct mk_str nick);
 
 /* mk_cluster_cache, by this name: on one node the nickname of a key, "DOMAIN/NICK", has been
  * registered, or any may have been (n 0). */

@@ -1,5 +1,5 @@
 /*
- * muc/portable.c - rooms that come from another server
+ * muc/portable.c - rooms and registered nicknames that come from another server
  *
  * They come as the requests that would make them: the form that configures the room, lists of
  * affiliations, and the message that has set the subject. A job takes out what a room here can't have,
@@ -10,6 +10,8 @@
 
 #include <stdlib.h>
 #include <meerkat/svc/portable.h>
+
+#include "nicks.h"
 
 static bool is_error(const struct mk_elem *answer)
 {
@@ -33,9 +35,9 @@ static int find(struct mk_inst *i, struct mk_store *st, const struct mk_jid *roo
 
 /* ---- what a room here can have -------------------------------------------------------------------- */
 
-/* As fields of the form `to`. */
+/* As fields of the form `to`. *has_gap is set if the password is left out. */
 static void add_settings(struct mk_inst *i, struct mk_arena *a, const struct mk_elem *x, struct mk_elem *to,
-	struct mk_portable *p)
+	bool *has_gap, struct mk_portable *p)
 {
 	const struct config_limits l = muc_limits(i);
 
@@ -52,7 +54,8 @@ static void add_settings(struct mk_inst *i, struct mk_arena *a, const struct mk_
 			mk_elem_add_copy(to, f);
 			mk_portable_took(p, 1);
 		} else {
-			mk_portable_left(p, 1, why);
+			mk_portable_left(p, 1, mk_arena_printf(a, "%.64s: %s", var, why));
+			*has_gap |= mk_streq(var, "muc#roomconfig_roomsecret");
 		}
 		config_clear(&c);
 		form_jids_clear(&admins);
@@ -85,13 +88,18 @@ static const char *add_person(const struct muc_conf *c, const struct mk_elem *it
 	return NULL;
 }
 
+/* *has_gap is set if a ban does not fit. */
 static uint32_t add_people(struct mk_inst *i, const struct mk_elem *query, struct mk_elem *to, uint32_t n,
-	struct mk_portable *p)
+	bool *has_gap, struct mk_portable *p)
 {
+	const struct muc_conf *c = mk_inst_conf(i);
+
 	for (const struct mk_elem *e = mk_elem_first(query); e != NULL; e = mk_elem_next(e)) {
-		const char *why = add_person(mk_inst_conf(i), e, to, n);
+		const char *why = add_person(c, e, to, n);
 		if (why == NULL)
 			n++;
+		else if (n >= c->max_affiliations && mk_streq(mk_elem_attr(e, "affiliation"), "outcast"))
+			*has_gap = true;
 		mk_portable_took(p, why == NULL);
 		mk_portable_left(p, why != NULL, why);
 	}
@@ -154,32 +162,63 @@ static int change(struct mk_inst *i, struct mk_store *st, const struct mk_jid *r
 	return r;
 }
 
+/* The room would let in somebody whom it kept out. */
+static void close_room(struct mk_elem *x, struct mk_portable *p)
+{
+	static const char var[] = "muc#roomconfig_membersonly";
+	struct mk_elem *field = mk_form_field(x, var);
+
+	if (field != NULL)
+		mk_elem_remove(x, field);
+	mk_form_add_field(x, var, NULL, NULL, "1");
+	mk_portable_left(p, 1, "a room lacks its password or a ban, so it is for members only now");
+}
+
+static int set_avatar(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	const struct mk_elem *vcard, struct mk_portable *p)
+{
+	const struct muc_conf *c = mk_inst_conf(i);
+	int r = mk_elem_write(mk_store_arena(st), vcard).n > (size_t)c->max_vcard ? -MK_EINVAL
+		: mk_portable_is_trial(p) ? 0 : ask(i, st, room, vcard);
+
+	mk_portable_took(p, r == 0);
+	mk_portable_left(p, r == -MK_EINVAL, "an avatar is too large (max_vcard), or damaged");
+	return r == -MK_EINVAL ? 0 : r;
+}
+
 static int make(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room, const struct mk_elem *all,
 	struct mk_portable *p)
 {
 	struct mk_elem *moved = mk_elem_new(mk_store_arena(st), "moved", NS_OPERATOR);
 	struct mk_elem *x = mk_form_add(moved, "submit", NULL);
 	struct mk_elem *people = mk_elem_add(moved, "query", NS_MUC_ADMIN);
+	const struct mk_elem *vcard = NULL;
+	bool has_gap = false;
 	uint32_t n = 0;
+	int r = 0;
 
 	for (const struct mk_elem *e = mk_elem_first(all); e != NULL; e = mk_elem_next(e)) {
 		if (mk_elem_is(e, "x", MK_NS_FORM))
-			add_settings(i, mk_store_arena(st), e, x, p);
+			add_settings(i, mk_store_arena(st), e, x, &has_gap, p);
 		else if (mk_elem_is(e, "query", NS_MUC_ADMIN))
-			n = add_people(i, e, people, n, p);
+			n = add_people(i, e, people, n, &has_gap, p);
+		else if (mk_elem_is(e, "vCard", NULL))
+			vcard = e;
 		else
 			add_subject(i, e, moved, p);
 	}
-	if (mk_portable_is_trial(p))
-		return 0;
-	if (mk_portable_is_new(p))
-		return ask(i, st, room, moved);
-	int r = change(i, st, room, x, people);
-	struct mk_elem *again = mk_elem_new(mk_store_arena(st), "moved-subject", NS_OPERATOR);
-	if (r < 0 || mk_elem_child(moved, "subject", NULL) == NULL)
-		return r;
-	mk_elem_add_copy(again, mk_elem_child(moved, "subject", NULL));
-	return ask(i, st, room, again);
+	if (has_gap)
+		close_room(x, p);
+	if (!mk_portable_is_trial(p))
+		r = mk_portable_is_new(p) ? ask(i, st, room, moved) : change(i, st, room, x, people);
+	if (r == 0 && !mk_portable_is_trial(p) && !mk_portable_is_new(p) &&
+	    mk_elem_child(moved, "subject", NULL) != NULL) {
+		struct mk_elem *again = mk_elem_new(mk_store_arena(st), "moved-subject", NS_OPERATOR);
+
+		mk_elem_add_copy(again, mk_elem_child(moved, "subject", NULL));
+		r = ask(i, st, room, again);
+	}
+	return r == 0 && vcard != NULL ? set_avatar(i, st, room, vcard, p) : r;
 }
 
 /* ---- for a comparison: the room in the form in which it came ------------------------------------------ */
@@ -200,10 +239,11 @@ static int write_room(struct mk_inst *i, struct mk_store *st, const struct mk_ji
 	const struct mk_elem *info = get(i, st, room, "info", NS_OPERATOR);
 	const struct mk_elem *people = info != NULL ? get(i, st, room, "affiliations", NS_OPERATOR) : NULL;
 	const struct mk_elem *config = people != NULL ? get(i, st, room, "query", NS_MUC_OWNER) : NULL;
+	const struct mk_elem *vcard = config != NULL ? get(i, st, room, "vCard", "vcard-temp") : NULL;
 	struct mk_elem *query = mk_elem_new(mk_store_arena(st), "query", NS_MUC_ADMIN);
 	struct mk_elem *message = mk_elem_new(mk_store_arena(st), "message", "jabber:client");
 
-	if (config == NULL || mk_elem_first(config) == NULL)
+	if (vcard == NULL || mk_elem_first(config) == NULL)
 		return -MK_EAGAIN;
 	for (const struct mk_elem *e = mk_elem_first(people); e != NULL; e = mk_elem_next(e)) {
 		struct mk_elem *item = mk_elem_add(query, "item", NULL);
@@ -215,6 +255,8 @@ static int write_room(struct mk_inst *i, struct mk_store *st, const struct mk_ji
 	mk_portable_put(p, mk_elem_first(config));
 	mk_portable_put(p, query);
 	mk_portable_put(p, message);
+	if (mk_elem_first(vcard) != NULL)
+		mk_portable_put(p, vcard);
 	return 0;
 }
 
@@ -225,7 +267,7 @@ static int remove_people(struct mk_inst *i, struct mk_store *st, const struct mk
 	int r = 0;
 
 	if (!mk_elem_is(gone, "query", NS_MUC_ADMIN)) {
-		mk_portable_left(p, 1, "settings and subjects that are gone at the source stay here");
+		mk_portable_left(p, 1, "settings, subject and avatar stay here if the source has none");
 		return 0;
 	}
 	for (const struct mk_elem *e = mk_elem_first(gone); e != NULL && r != -MK_EAGAIN;
@@ -314,13 +356,83 @@ enum mk_verdict moved_iq(struct mk_inst *i, struct mk_iq_req *q)
 	return room_change_iq(r, q, c, made);
 }
 
+/* ---- nicknames that are registered with the service --------------------------------------------------- */
+
+static int service_of(struct mk_inst *i, const struct mk_jid *user, struct mk_jid **out)
+{
+	const struct muc_conf *c = mk_inst_conf(i);
+
+	return mk_claim_address(c->host, mk_jid_domain(user), out);
+}
+
+static int write_nick(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	struct mk_portable *p)
+{
+	struct mk_elem *e = mk_elem_new(mk_store_arena(st), "nickname", MK_NS_PORTABLE_SERVICE);
+	struct mk_str nick = MK_STR_NONE;
+	struct mk_jid *service = NULL;
+	int r = service_of(i, user, &service) == 0 ? nicks_of(st, service, user, &nick) : 0;
+
+	mk_jid_unref(&service);
+	if (nick.n != 0) {
+		mk_elem_text_add(e, nick);
+		mk_portable_put(p, e);
+	}
+	return r;
+}
+
+/* service and user may be NULL. */
+static int add_nick(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
+	const struct mk_jid *user, struct mk_str nick, struct mk_portable *p)
+{
+	struct mk_jid *address = NULL;
+	int r = -MK_EINVAL;
+
+	if (service != NULL && user != NULL && nick.n != 0 &&
+	    mk_jid_with_resource(service, nick, &address) == 0 &&
+	    nick_is_ok(mk_inst_conf(i), mk_jid_resource(address)))
+		r = mk_portable_is_trial(p) ? 0 : nicks_set(i, st, service, user, mk_jid_resource(address));
+	mk_jid_unref(&address);
+	mk_portable_took(p, r == 0);
+	mk_portable_left(p, r == -MK_EINVAL, "the nickname or the address is not valid");
+	mk_portable_left(p, r == -MK_ECONFLICT, "another user has registered them");
+	return r == -MK_EINVAL || r == -MK_ECONFLICT ? 0 : r;
+}
+
+/* Of an account, at the service of its domain; or of a service, for the user that e names. */
+static int read_nick(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner,
+	const struct mk_elem *e, struct mk_portable *p)
+{
+	struct mk_jid *other = NULL;
+	int r;
+
+	if (mk_jid_local(owner).n != 0) {
+		service_of(i, owner, &other);
+		r = add_nick(i, st, other, owner, mk_elem_text(e), p);
+	} else {
+		mk_jid_parse(mk_strz(mk_elem_attr(e, "jid")), &other);
+		r = add_nick(i, st, owner, other, mk_elem_text(e), p);
+	}
+	mk_jid_unref(&other);
+	return r;
+}
+
 int portable_start(struct mk_inst *i)
 {
 	static const struct mk_portable_takes takes[] = { { "x", MK_NS_FORM, 0 },
-		{ "query", NS_MUC_ADMIN, 0 }, { "message", "jabber:client", 0 }, { 0 } };
+		{ "query", NS_MUC_ADMIN, 0 }, { "message", "jabber:client", 0 }, { "vCard", "vcard-temp", 0 },
+		{ 0 } };
 	static const struct mk_portable_svc svc = { .size = sizeof svc,
 		.what = "settings and people of rooms", .takes = takes, .find = find, .make = make,
 		.write_room = write_room, .remove = remove_people };
+	static const struct mk_portable_takes nicks[] = { { "nickname", MK_NS_PORTABLE_SERVICE, 0 }, { 0 } };
+	static const struct mk_portable_svc of_account = { .size = sizeof of_account,
+		.what = "registered nicknames", .takes = nicks, .write = write_nick, .read = read_nick };
+	static const struct mk_portable_svc of_service = { .size = sizeof of_service,
+		.what = "registered nicknames", .takes = nicks, .read = read_nick, .of_services = true };
+	int r = mk_service_offer(i, "portable", 1, &svc);
 
-	return mk_service_offer(i, "portable", 1, &svc);
+	if (r == 0)
+		r = mk_service_offer(i, "portable", 1, &of_account);
+	return r < 0 ? r : mk_service_offer(i, "portable", 1, &of_service);
 }

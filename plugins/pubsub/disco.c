@@ -179,7 +179,8 @@ static int add_info(struct call *c, const struct node *n, struct mk_elem *query)
 	x = mk_form_add(query, "result", FORM_META);
 	config_meta(x, &n->config);
 	mk_time_format(time, n->created_ms);
-	mk_form_add_field(x, "pubsub#creation_date", "text-single", NULL, time);
+	if (n->created_ms != 0)
+		mk_form_add_field(x, "pubsub#creation_date", "text-single", NULL, time);
 	if (c->at.is_account) {
 		mk_form_add_field(x, "pubsub#owner", "jid-multi", NULL, mk_jid_full(c->at.jid));
 		return 0;

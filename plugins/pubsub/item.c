@@ -222,7 +222,7 @@ int publish(struct call *c, const struct publication *p, const char **id_out)
 			break;
 		if (n.last != 0)
 			mk_uid_seen(n.last);
-		item.seq = mk_uid();
+		item.seq = p->seq == 0 ? mk_uid() : p->seq > n.last ? p->seq : n.last + 1;
 		item.is_first = n.items == 0;
 		err = node_store(c, &n, store_item, &(struct storing){ &item, p->id != NULL, &leaving });
 	}

@@ -2,7 +2,7 @@
  * pubsub/portable.c - an account's nodes that come from another server, or go there (XEP-0227 4.10)
  *
  * Configurations, affiliations and subscriptions stand in one element, items in another. What comes is
- * stored without telling subscribers: it is no news.
+ * stored without telling subscribers: it is no news. A service's nodes come in the same two elements.
  */
 #include "pubsub.h"
 
@@ -141,6 +141,16 @@ static int write(struct mk_inst *i, struct mk_store *st, const struct mk_jid *us
 
 /* ---- reading --------------------------------------------------------------------------------------- */
 
+#define CREATED_HERE "a node of this name was created on this server"
+
+static bool is_option(struct call *c, const char *var)
+{
+	struct config unused = { 0 };
+
+	return strncmp(var, "pubsub#", 7) == 0 &&
+	       config_set(&unused, c->arena, mk_strz(var + 7), NULL, 0) != -MK_ENOENT;
+}
+
 /* Option by option: those that this server can't have are left out (4.10.1). Prosody writes those
  * that nobody has set without a value. */
 static void configure(struct call *c, struct config *config, const struct mk_elem *form,
@@ -150,48 +160,163 @@ static void configure(struct call *c, struct config *config, const struct mk_ele
 
 	for (const struct mk_elem *f = mk_elem_first(form); f != NULL; f = mk_elem_next(f)) {
 		struct mk_elem *one = mk_elem_new(c->arena, "x", MK_NS_FORM);
+		const char *var = mk_elem_attr(f, "var");
+		bool has_value = mk_elem_child(f, "value", MK_NS_FORM) != NULL;
+
+		if (var == NULL || strcmp(var, "FORM_TYPE") == 0)
+			continue;
 		mk_elem_adopt(one, mk_elem_copy(c->arena, f));
-		if (config_submit(config, c->arena, one, &bad) < 0 &&
-		    mk_elem_child(f, "value", MK_NS_FORM) != NULL)
+		if (!is_option(c, var)) {
+			mk_portable_left(p, has_value, mk_arena_printf(c->arena,
+				"nodes have no option %.64s here", var));
+		} else if (config_submit(config, c->arena, one, &bad) == 0 || !has_value) {
+			continue;
+		} else if (mk_str_eqz(bad, "access_model")) {
+			config->access = ACCESS_WHITELIST;
+			mk_portable_left(p, 1, "there is no such access_model here; it is whitelist now");
+		} else if (mk_str_eqz(bad, "publish_model")) {
+			config->publishers = PUBLISH_BY_PUBLISHERS;
+			mk_portable_left(p, 1, "there is no such publish_model here; it is publishers now");
+		} else {
 			mk_portable_left(p, 1, mk_arena_printf(c->arena,
 				"the option %.*s can't have this value here",
 				(int)bad.n, bad.p));
+		}
 	}
 }
 
-static int make_node(struct call *c, const char *name, const struct mk_elem *form, struct mk_portable *p)
+/* A node of a service that somebody has created here is not the source's node, and stays as it is. */
+static bool is_foreign(const struct call *c, const struct node *n)
+{
+	return !c->at.is_account && n->created_ms != 0;
+}
+
+static int node_get_or_make(struct call *c, const char *name, struct node *n)
 {
 	static const struct wish nothing;
+	int err = node_get(c, name, n);
+
+	if (err != -MK_ENOENT)
+		return err;
+	err = node_make(c, name, &nothing, n);
+	if (err == 0 && !c->at.is_account) {
+		n->created_ms = 0;
+		n->config.access = ACCESS_WHITELIST;   /* unless its configuration says more */
+	}
+	return err;
+}
+
+/* A node may come before the collections that it is in. These are closed until their turn comes. */
+static int make_collections(struct call *c, const struct texts *names)
+{
+	struct node n;
+	int err = 0;
+
+	for (uint32_t k = 0; err == 0 && k < names->n; k++) {
+		if (*names->v[k] == '\0')
+			continue;
+		err = node_get_or_make(c, names->v[k], &n);
+		if (err == 0 && is_foreign(c, &n))
+			return REFUSED;
+		if (err == 0 && n.version == MK_NEW) {
+			n.config.node_type = TYPE_COLLECTION;
+			err = node_put(c, &n, NULL);
+		}
+	}
+	return err;
+}
+
+static int check_collections(struct call *c, struct node *n, const struct config *before,
+	struct mk_portable *p)
+{
+	int err = 0;
+
+	if (!c->at.is_account && mk_portable_is_trial(p))
+		return 0;
+	if (!c->at.is_account)
+		err = make_collections(c, &n->config.collections);
+	if (err == 0)
+		err = collections_check(c, n, before);
+	if (err != REFUSED)
+		return err;
+	n->config.collections = before->collections;
+	if (c->at.is_account)
+		n->config.node_type = TYPE_LEAF;
+	mk_portable_left(p, 1, "a node can't be in these collections here, or be one");
+	return 0;
+}
+
+/* The prepared bare address in an attribute, or NULL. */
+static const char *bare_in(struct call *c, const struct mk_elem *e, const char *name)
+{
+	struct mk_jid *jid = NULL;
+	const char *bare = NULL;
+
+	if (mk_jid_parse(mk_strz(mk_elem_attr(e, name)), &jid) == 0)
+		bare = mk_arena_strndup(c->arena, mk_jid_bare(jid).p, mk_jid_bare(jid).n);
+	mk_jid_unref(&jid);
+	return bare;
+}
+
+/* e: <configure/>, or NULL. */
+static int make_node(struct call *c, const char *name, const struct mk_elem *e, struct mk_portable *p)
+{
+	const struct mk_elem *form = e != NULL ? mk_form_find(e, NULL) : NULL;
 	struct config before;
 	struct node n;
 	int err = -MK_ECONFLICT;
 
 	for (int k = 0; err == -MK_ECONFLICT && k < TRIES; k++) {
-		err = node_get(c, name, &n);
-		if (err == -MK_ENOENT)
-			err = node_make(c, name, &nothing, &n);
+		err = node_get_or_make(c, name, &n);
 		if (err < 0)
 			break;
+		if (is_foreign(c, &n)) {
+			mk_portable_left(p, 1, CREATED_HERE);
+			return 0;
+		}
+		if (!c->at.is_account && n.creator == NULL && e != NULL)
+			n.creator = bare_in(c, e, "creator");
 		before = n.config;
 		if (form != NULL)
 			configure(c, &n.config, form, p);
-		err = collections_check(c, &n, &before);
-		if (err == REFUSED) {          /* the collection may not be here        */
-			n.config.collections = before.collections;
-			err = 0;
-		}
+		err = check_collections(c, &n, &before, p);
 		if (err == 0 && !mk_portable_is_trial(p))
 			err = node_put(c, &n, &before.collections);
 	}
+	mk_portable_took(p, err == 0 && !c->at.is_account && e != NULL);
 	return err == -MK_ECONFLICT ? -MK_EAGAIN : err;
+}
+
+/* At a service an address may have several subscriptions, which their ids tell apart. */
+static int add_subscription(struct call *c, const char *node, const char *jid, const char *subid,
+	bool is_pending)
+{
+	struct sub s = { .node = node, .jid = jid, .subid = subid }, *there = NULL;
+	bool has_first = false;
+	uint32_t n = 0, k = 0;
+	char token[40];
+	int err = subs_at(c, node, jid, &there, &n);
+
+	if (err < 0)
+		return err;
+	for (; k < n && subid != NULL && !mk_streq(there[k].subid, subid); k++)
+		has_first |= !there[k].is_further;
+	mk_token(token, sizeof token, 16);
+	if (k < n)
+		s = there[k];
+	else if (subid == NULL)
+		s.subid = token;
+	else
+		s.is_further = has_first && !c->at.is_account;
+	s.is_pending = is_pending;
+	return sub_put(c, &s);
 }
 
 static int add_person(struct call *c, const char *node, const struct mk_elem *e)
 {
-	const char *state = mk_elem_attr(e, "subscription"), *subid = mk_elem_attr(e, "subid");
+	const char *state = mk_elem_attr(e, "subscription");
 	struct mk_jid *jid = NULL;
 	enum affil affil;
-	char token[40];
 	int err = -MK_EINVAL;
 
 	if (mk_elem_attr(e, "jid") == NULL || mk_jid_parsez(mk_elem_attr(e, "jid"), &jid) < 0)
@@ -201,9 +326,8 @@ static int add_person(struct call *c, const char *node, const struct mk_elem *e)
 		    affil_parse(mk_elem_attr(e, "affiliation"), &affil) == 0)
 			err = affil_put(c, node, mk_jid_full(jid), affil);
 	} else if (!mk_streq(state, "none") && !mk_streq(state, "unconfigured")) {
-		mk_token(token, sizeof token, 16);
-		err = sub_put(c, &(struct sub){ .node = node, .jid = mk_jid_full(jid),
-			.subid = subid != NULL ? subid : token, .is_pending = mk_streq(state, "pending") });
+		err = add_subscription(c, node, mk_jid_full(jid), mk_elem_attr(e, "subid"),
+			mk_streq(state, "pending"));
 	}
 	mk_jid_unref(&jid);
 	return err == -MK_EINVAL ? REFUSED : err;
@@ -211,14 +335,12 @@ static int add_person(struct call *c, const char *node, const struct mk_elem *e)
 
 static int add_people(struct call *c, const char *node, const struct mk_elem *all, struct mk_portable *p)
 {
-	struct node n;
-	int err = mk_portable_is_trial(p) ? 0 : node_get(c, node, &n);
+	int err = 0;
 
-	if (err == -MK_ENOENT)
-		err = make_node(c, node, NULL, p);
 	for (const struct mk_elem *e = mk_elem_first(all); e != NULL && err == 0; e = mk_elem_next(e)) {
 		if (!mk_portable_is_trial(p))
 			err = add_person(c, node, e);
+		mk_portable_took(p, err == 0 && !c->at.is_account);
 		if (err == REFUSED) {
 			mk_portable_left(p, 1, "these affiliations and subscriptions are none");
 			err = 0;
@@ -227,26 +349,81 @@ static int add_people(struct call *c, const char *node, const struct mk_elem *al
 	return err;
 }
 
+/* Whether the node has this very item: 1, 0 or -MK_E... Publishing it again would move it to the end. */
+static int has_item(struct call *c, const struct publication *wanted)
+{
+	struct item there;
+	int err = wanted->id != NULL ? item_get(c, wanted->node, wanted->id, &there) : -MK_ENOENT;
+
+	if (err < 0)
+		return err == -MK_ENOENT ? 0 : err;
+	return wanted->payload == NULL ? there.payload.n == 0
+		: mk_str_eq(there.payload, mk_elem_write(c->arena, wanted->payload));
+}
+
+/* The place of an item that was published at the time in its `stamp`; 0: it tells none. */
+static int64_t seq_of(const struct mk_elem *item)
+{
+	int64_t ms;
+
+	if (mk_time_parse(mk_strz(mk_elem_attr(item, "stamp")), &ms) < 0 || ms > mk_wall_ms())
+		return 0;
+	return mk_uid_at(ms) + 1;
+}
+
 static int add_items(struct call *c, const char *node, const struct mk_elem *all, struct mk_portable *p)
 {
 	int err = 0;
 
-	for (const struct mk_elem *e = mk_elem_first(all); e != NULL && (err == 0 || err == REFUSED);
+	for (const struct mk_elem *e = mk_elem_first(all); e != NULL && (err >= 0 || err == REFUSED);
 	     e = mk_elem_next(e)) {
 		bool has_displaced = false;
 		const struct publication item = { .node = node, .id = mk_elem_attr(e, "id"), .has_item = true,
 			.payload = mk_elem_first(e), .publisher = mk_elem_attr(e, "publisher"),
-			.is_quiet = true, .has_displaced = &has_displaced };
-		err = mk_portable_is_trial(p) ? 0 : publish(c, &item, NULL);
+			.seq = seq_of(e), .is_quiet = true, .has_displaced = &has_displaced };
+		err = mk_portable_is_trial(p) ? 1 : mk_portable_is_new(p) ? 0 : has_item(c, &item);
+		if (err == 0)
+			err = publish(c, &item, NULL);
 		if (err == REFUSED)
 			mk_portable_left(p, 1, "their node does not take them: too large, too "
 				"many, or of another kind");
 		else if (err == 0 && has_displaced)
 			mk_portable_left(p, 1, "their node is full, and keeps the newest (max_items)");
-		else if (err == 0)
+		else if (err >= 0)
 			mk_portable_took(p, 1);
 	}
-	return err == REFUSED ? 0 : err;
+	return err == REFUSED || err > 0 ? 0 : err;
+}
+
+static uint32_t count_children(const struct mk_elem *all)
+{
+	uint32_t n = 0;
+
+	for (const struct mk_elem *e = mk_elem_first(all); e != NULL; e = mk_elem_next(e))
+		n++;
+	return n;
+}
+
+/* all: <items/>, <affiliations/> or <subscriptions/>. */
+static int fill_node(struct call *c, const char *name, const struct mk_elem *all, struct mk_portable *p)
+{
+	bool are_items = mk_elem_is(all, "items", NS_PUBSUB);
+	const char *why = NULL;
+	struct node n;
+	int err = node_get(c, name, &n);
+
+	if (err == 0 && is_foreign(c, &n))
+		why = CREATED_HERE;
+	else if (err == 0 && are_items && !mk_portable_is_trial(p) &&
+	    (!keeps_items(&n) || n.config.max_items == 0))
+		why = "their node keeps no items";
+	else if (err == -MK_ENOENT)
+		err = are_items && c->at.is_account ? 0 : make_node(c, name, NULL, p);
+	if (why != NULL)
+		mk_portable_left(p, count_children(all), why);
+	if (why != NULL || err < 0)
+		return err;
+	return are_items ? add_items(c, name, all, p) : add_people(c, name, all, p);
 }
 
 static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
@@ -254,23 +431,24 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 {
 	struct mk_jid *by = NULL;
 	struct call c;
-	int err = mk_jid_with_resource(user, MK_STR("import"), &by);
-
 	/* As if a client of the owner did it: then plugins make of it what other clients look for. */
+	int err = mk_jid_local(user).n != 0 ? mk_jid_with_resource(user, MK_STR("import"), &by) : 0;
+
 	if (err < 0 || !call_begin(&c, i, st, user, by)) {
 		mk_jid_unref(&by);
-		return 0;
+		return -MK_EINVAL;
 	}
 	for (const struct mk_elem *e = mk_elem_first(pubsub); e != NULL && err == 0; e = mk_elem_next(e)) {
 		const char *node = mk_elem_attr(e, "node");
 		if (node == NULL || *node == '\0' || strlen(node) > LONGEST_NAME)
 			mk_portable_left(p, 1, "their node has no name, or too long a one");
 		else if (mk_elem_is(e, "configure", NS_OWNER))
-			err = make_node(&c, node, mk_form_find(e, NULL), p);
-		else if (mk_elem_is(e, "affiliations", NS_OWNER) || mk_elem_is(e, "subscriptions", NS_OWNER))
-			err = add_people(&c, node, e, p);
-		else if (mk_elem_is(e, "items", NS_PUBSUB))
-			err = add_items(&c, node, e, p);
+			err = make_node(&c, node, e, p);
+		else if (mk_elem_is(e, "affiliations", NS_OWNER) ||
+		    mk_elem_is(e, "subscriptions", NS_OWNER) || mk_elem_is(e, "items", NS_PUBSUB))
+			err = fill_node(&c, node, e, p);
+		else
+			mk_portable_left(p, 1, "they are no configurations, people or items of a node");
 		if (err == REFUSED) {
 			mk_portable_left(p, 1, "the account has too many nodes (max_nodes)");
 			err = 0;
@@ -284,8 +462,18 @@ int portable_start(struct mk_inst *i)
 {
 	static const struct mk_portable_takes takes[] = { { "pubsub", NS_OWNER, 1 },
 		{ "pubsub", NS_PUBSUB, 2 }, { 0 } };
-	static const struct mk_portable_svc svc = { .size = sizeof svc, .what = "items of personal nodes",
-		.takes = takes, .write = write, .read = read };
+	static const struct mk_portable_takes nodes[] = { { "pubsub", NS_OWNER, 1 }, { 0 } };
+	static const struct mk_portable_svc parts[] = {
+		{ .size = sizeof *parts, .what = "items of personal nodes", .takes = takes, .write = write,
+		  .read = read },
+		{ .size = sizeof *parts, .what = "nodes of services and their people", .takes = nodes,
+		  .read = read, .of_services = true },
+		{ .size = sizeof *parts, .what = "items of services", .takes = takes + 1, .read = read,
+		  .of_services = true },
+	};
+	int err = 0;
 
-	return mk_service_offer(i, "portable", 1, &svc);
+	for (size_t k = 0; err == 0 && k < sizeof parts / sizeof *parts; k++)
+		err = mk_service_offer(i, "portable", 1, &parts[k]);
+	return err;
 }

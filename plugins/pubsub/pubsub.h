@@ -116,7 +116,7 @@ struct node {
 	const char *name;
 	struct config config;
 	const char *creator;           /* bare JID; NULL: of an account's node  */
-	int64_t created_ms;
+	int64_t created_ms;            /* 0: a service's node that was imported */
 	int64_t items, last;           /* how many; seq of the newest           */
 	uint64_t version;              /* of the row; MK_NEW: there is none yet */
 };
@@ -281,6 +281,7 @@ struct publication {
 	const char *publisher;         /* JID, or NULL                          */
 	bool is_quiet;                 /* subscribers are not told              */
 	bool is_any_size;              /* max_payload does not apply            */
+	int64_t seq;                   /* of an imported item: has its old time; 0: now */
 	bool *has_displaced;           /* set: the node was full, and an older item has gone; or NULL */
 };
 /* id_out: NULL if the node has no use for one. */

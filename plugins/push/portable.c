@@ -1,10 +1,23 @@
 /*
- * push/portable.c - devices that come from another server, as the <enable/> that registered them
+ * push/portable.c - devices that come from another server or go there, as the <enable/> that registered them
  */
 #include <meerkat/svc/portable.h>
 
 #include "known.h"
 #include "publish.h"
+
+static int write(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, struct mk_portable *p)
+{
+	struct devices *d;
+	int r = devices_load(i, st, user, &d);
+
+	if (r < 0)
+		return r;
+	for (uint32_t k = 0; k < d->n; k++)
+		mk_portable_put(p, d->v[k].enable);
+	devices_free(&d);
+	return 0;
+}
 
 static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, const struct mk_elem *e,
 	struct mk_portable *p)
@@ -38,7 +51,7 @@ int device_import_start(struct mk_inst *i)
 {
 	static const struct mk_portable_takes takes[] = { { "enable", NS, 0 }, { 0 } };
 	static const struct mk_portable_svc svc = { .size = sizeof svc, .what = "push devices",
-		.takes = takes, .read = read };
+		.takes = takes, .write = write, .read = read };
 
 	return mk_service_offer(i, "portable", 1, &svc);
 }

@@ -271,7 +271,8 @@ def test_a_room_that_is_here(server, tmp_path):
 
     got = take(garden("One", [("juliet", "owner"), ("romeo", "member"), ("", "member"), ("paris", "king")]))
     assert got == {("rooms", "stored"): 1, ("settings and people of rooms", "stored"): 3,
-                   ("settings and people of rooms", "left out: a number is out of range"): 1,
+                   ("settings and people of rooms",
+                    "left out: muc#roomconfig_maxusers: a number is out of range"): 1,
                    ("settings and people of rooms", "left out: this is nobody's address"): 1,
                    ("settings and people of rooms", "left out: there is no such affiliation for them"): 1}
     again = garden("Two", [("romeo", "admin"), ("tybalt", "outcast")])
@@ -518,7 +519,8 @@ CREATE TABLE privacy_list_data (id bigint, t character(1), value text, action ch
   match_all boolean, match_iq boolean, match_message boolean, match_presence_in boolean,
   match_presence_out boolean);
 CREATE TABLE private_storage (SU namespace text, data text);
-CREATE TABLE offline_message (id bigint, timestamp BIGINT, SU from_jid text, packet text);
+CREATE TABLE offline_message (id bigint, timestamp BIGINT, expire BIGINT, SU from_jid text,
+  packet text);
 CREATE TABLE mam_server_user (id bigint, server varchar(250), user_name varchar(250));
 CREATE TABLE mam_message (id BIGINT, user_id INT, from_jid varchar(250), remote_bare_jid varchar(250),
   remote_resource varchar(250), direction character(1), message BYTES, is_groupchat boolean);

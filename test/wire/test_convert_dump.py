@@ -31,6 +31,12 @@ TABLES = {
     "pubsub_node": "nodeid,id,parents,type,owners,options",
     "pubsub_item": "itemid,nodeidx,creation,modification,payload",
     "pubsub_state": "stateid,nodeidx,items,affiliation,subscriptions",
+    "last_activity": "us,timestamp,status",
+    "muc_light_blocking": "user,item",
+    "muc_registered": "us_host,nick",
+    "push_session": "us,timestamp,service,node,xml",
+    "sr_group": "group_host,opts",
+    "sr_user": "us,group_host",
     "session": "sid,usr,us,priority,info",
 }
 HEAD = "{tables,[%s]}.\n" % ",\n  ".join(
@@ -221,19 +227,19 @@ def test_archive_preferences(convert):
 
 
 def test_personal_nodes(convert):
-    """Items are in the order of their publication. Nodes of a pubsub service belong to no account."""
+    """Items are in the order of their publication."""
     document = convert(
         node("diary", 1, '{access_model,roster},{roster_groups_allowed,[<<"Family">>,<<"Friends">>]},'
              "{max_items,infinity},{notify_retract,false},{persist_items,true},{title,<<>>}"),
         node("mood", 2), node("news", 3, service=binary("pubsub." + DOMAIN)),
-        item("a", 1, 10), item("z", 1, 9), item("m", 2, 1), item("n", 3, 1),
-        left=["1 nodes of a pubsub service", "1 items of a pubsub service"])
+        item("a", 1, 10), item("z", 1, 9), item("m", 2, 1), item("n", 3, 1), item("lost", 4, 1),
+        left=["1 items that belong to no node"])
     assert fields(document.find(".//{*}configure[@node='diary']")) == {
         "FORM_TYPE": ["http://jabber.org/protocol/pubsub#node_config"], "pubsub#access_model": ["roster"],
         "pubsub#roster_groups_allowed": ["Family", "Friends"], "pubsub#max_items": ["max"],
-        "pubsub#notify_retract": ["0"], "pubsub#persist_items": ["1"]}
+        "pubsub#notify_retract": ["false"], "pubsub#persist_items": ["true"]}
     assert {n.get("node"): [i.get("id") for i in n] for n in document.iterfind(".//{*}items")} == {
-        "diary": ["z", "a"], "mood": ["m"]}
+        "diary": ["z", "a"], "mood": ["m"], "news": ["n"]}
 
 
 @pytest.mark.parametrize("is_protected, secret", [("true", ["rose"]), ("false", None)])

@@ -129,7 +129,6 @@ def test_users_find_all_that_they_had(dump, make_server, connect):
     server.start()
     p = subprocess.run([os.path.join(BUILD, "meerkat-convert"), path], capture_output=True, text=True)
     assert sorted(p.stderr.splitlines()) == ["left out: 1 " + what for what in (
-        "records of the table muc_light_blocking", "records of the table muc_registered",
         "records that belong to no account", "waiting messages that have expired")]
     last = ET.fromstring(p.stdout).find(".//{jabber:iq:last}query")
     assert (last.get("stamp")[:19], last.text) == ("2023-11-14T22:13:20", STATUS)
@@ -139,6 +138,7 @@ def test_users_find_all_that_they_had(dump, make_server, connect):
         ("push devices", "left out: jid and node are required"): 1}
     assert [told[what, "stored"] for what in ("accounts", "rooms", "push devices", "last activity")] == [
         3, 2, 1, 1]
+    assert told["registered nicknames", "stored"] == told["blocks of MUC Light", "stored"] == 1
     connect(JULIET, server=server, mechanism="SCRAM-SHA-256").close()
     connect(NURSE, server=server).close()
     check(connect, server, JULIET, ROMEO, has_archive=False)

@@ -7,11 +7,12 @@ meerkat_convert_SOURCES = core/tools/convert/convert.h core/tools/convert/config
 	core/tools/convert/sorted.c core/tools/convert/sql.c core/tools/convert/tables.c \
 	core/tools/convert/term.c core/tools/convert/toml.c $(remote_hosts) \
 	core/tools/convert/cassandra.c $(cql_client)
-meerkat_convert_SOURCES += core/tools/convert/service.c
 meerkat_convert_SOURCES += core/tools/convert/lua.h core/tools/convert/lua_value.c \
 	core/tools/convert/prosody.h core/tools/convert/prosody_account.c core/tools/convert/prosody_db.c \
 	core/tools/convert/prosody_pubsub.c core/tools/convert/prosody_room.c \
 	core/tools/convert/prosody_store.c core/tools/convert/prosody_upload.c core/tools/convert/uploads.c
+meerkat_convert_SOURCES += core/tools/convert/service.c core/tools/convert/nodes.c \
+	core/tools/convert/compressed.c core/tools/convert/compressed.h
 meerkat_convert_SOURCES += core/tools/convert/riak.c $(riak_client)
 # The readers of remote databases share their protocol code with the backends in storage/.
 meerkat_convert_CPPFLAGS = $(CORE_CPPFLAGS) -I$(srcdir)
@@ -26,3 +27,14 @@ meerkat_convert_LDADD += $(CURL_LIBS)
 endif
 dist_man_MANS += man/meerkat-convert.1
 EXTRA_DIST += core/tools/convert/README.md
+
+EXTRA_DIST += core/tools/convert/compressed_fuzz.seeds
+if FUZZ
+fuzz_programs += core/tools/convert/compressed_fuzz
+core_tools_convert_compressed_fuzz_SOURCES = core/tools/convert/compressed.c \
+	core/tools/convert/compressed_fuzz.c
+core_tools_convert_compressed_fuzz_CPPFLAGS = $(TEST_CPPFLAGS)
+core_tools_convert_compressed_fuzz_CFLAGS = $(CORE_CFLAGS)
+core_tools_convert_compressed_fuzz_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
+core_tools_convert_compressed_fuzz_LDADD = libcore.a $(CORE_LIBS)
+endif

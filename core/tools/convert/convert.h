@@ -152,9 +152,8 @@ const struct term *term_at(const struct term *t, unsigned k);
 const struct term *term_get(const struct term *pairs, const char *name);
 const char *term_text(struct mk_arena *a, const struct term *t);
 const char *term_jid(struct mk_arena *a, const struct term *t);
-/* An element, also as a child of parent; NULL: it is none. */
-struct mk_elem *term_elem(struct mk_arena *a, const struct term *t, struct mk_elem *parent,
-	const char *xmlns);
+/* xmlns: of an element that names none. NULL: it is no element. */
+struct mk_elem *term_elem(struct mk_arena *a, const struct term *t, const char *xmlns);
 
 /* ---- rows.c: what programs write of tables ------------------------------------------------------- */
 
@@ -180,30 +179,40 @@ bool rows_of(struct rows *r, const char *host, const char *name);
 
 /* ---- tables.c: accounts and rooms in tables ------------------------------------------------------- */
 
+/* PubSub nodes. The user of a service's rows is "". */
+struct node_tables {
+	struct rows nodes;             /* name, options as a term, creator, parent */
+	struct rows affiliations;      /* node, address, affiliation            */
+	struct rows subscriptions;     /* node, address, "s:ID,p:ID": subscribed, pending */
+	struct rows items;             /* node, id, XML, publisher, time in microseconds, maybe with colons */
+};
+
 /* The columns behind domain and user. Terms may also be JSON. */
 struct tables {
 	struct rows users;             /* password, server key, salt, iterations; or password, keys */
 	struct rows suspended;         /* reason                                */
-	struct rows roster;            /* address, name, B|T|F|N, ask, groups between bytes 1 */
+	struct rows roster;            /* address, name, B|T|F|N, ask, groups between bytes 1,
+	                                * the text of a request */
 	struct rows vcards;            /* XML                                   */
-	struct rows elements;          /* XML of another child of <user/>       */
-	struct rows push_devices;      /* address, node, options as a term      */
+	struct rows last;              /* seconds since 1970, status            */
+	struct rows push_devices;      /* address, node, options as a term or as the XML of a form */
+	struct rows light_blocked;     /* in MUC Light: room or user, address   */
+	struct rows inbox;             /* address, box, unread, time, muted until (microseconds), message */
 	struct rows private_data;      /* XML                                   */
 	struct rows lists;             /* of privacy: name, type, value, action, order, all, iq, message,
 	                                * presence in and out, the default list */
-	struct rows offline;           /* XML, time in microseconds             */
-	struct rows archive;           /* id, message; MongooseIM: I or O, the other address */
+	struct rows offline;           /* XML, time and end in microseconds, sender */
+	struct rows archive;           /* id, message, I or O (MongooseIM), the other address */
 	struct rows prefs;             /* "", default, two terms; MongooseIM: address, A|N|R */
-	struct rows nodes;             /* name, options as a term               */
-	struct rows affiliations;      /* node, address, affiliation            */
-	struct rows subscriptions;     /* node, address, "s:ID,p:ID": subscribed, pending */
-	struct rows items;             /* node, id, XML                         */
+	struct node_tables personal;
 	struct rows rooms;             /* options as a term                     */
 	struct rows people;            /* of rooms: address, number of the affiliation */
 	struct rows said;              /* in rooms: id, message, nickname, whose it is */
 	struct rows light;             /* rooms of MUC Light                    */
 	struct rows light_people;      /* address, 1 for an owner               */
 	struct rows light_settings;    /* name, value                           */
+	struct rows nicknames;         /* of a service: address, nickname       */
+	struct node_tables service;
 	bool is_mongooseim;            /* the ids in its archives are MongooseIM's */
 };
 #define TABLES (offsetof(struct tables, is_mongooseim) / sizeof(struct rows))
@@ -216,8 +225,17 @@ void tables_convert(void);
 /* The request that has enabled a push device (XEP-0357 5). options: pairs, or NULL. */
 struct mk_elem *push_device(struct mk_arena *a, const char *jid, const char *node,
 	const struct term *options);
+/* What a table holds whose name does not tell it, as " (...)"; else "". */
+const char *table_content(const char *table);
+/* NULL after out_left. */
+struct mk_elem *stored_elem(struct mk_arena *a, const char *xml);
 /* A stanza from its stored bytes: XML, or an Erlang term in the external format. NULL after out_left. */
 struct mk_elem *stored_stanza(struct mk_arena *a, struct mk_str bytes);
+
+/* ---- nodes.c -------------------------------------------------------------------------------------- */
+
+/* Writes the nodes of the account or service that is open. */
+void put_nodes(struct node_tables *t, const char *host, const char *name);
 
 /* ---- sorted.c: rows in any order ------------------------------------------------------------------ */
 

@@ -38,7 +38,7 @@ static const struct term *field(const struct term *record, const char *name)
 
 static struct mk_elem *elem_of(struct mk_arena *a, const struct term *t, const char *xmlns)
 {
-	struct mk_elem *e = term_elem(a, t, NULL, xmlns);
+	struct mk_elem *e = term_elem(a, t, xmlns);
 
 	if (e == NULL)
 		out_left("stored elements that are no XML");
@@ -179,6 +179,28 @@ static void add_last(struct mk_arena *a, const struct term *t)
 		mk_strz(term_text(a, field(t, "status"))));
 }
 
+/* The newest first, as an import takes no more than max_devices. */
+static void add_push_session(struct mk_arena *a, const struct term *t)
+{
+	const struct term *form = field(t, "xml");
+	const char *xml = form != NULL && form->type == TERM_TUPLE ? xml_of(a, form, MK_NS_FORM) : "";
+	int64_t usec = usec_of(field(t, "timestamp"));
+
+	if (xml != NULL)
+		row(&tables.push_devices, field(t, "us"), sorted_number(a, usec > 0 ? INT64_MAX - usec : 0),
+			term_jid(a, field(t, "service")), term_text(a, field(t, "node")), xml);
+}
+
+/* us_host: {{User, Domain}, Service} */
+static void add_nickname(struct mk_arena *a, const struct term *t)
+{
+	const struct term *key = field(t, "us_host");
+	const struct owner service = { .name = "", .host = term_text(a, term_at(key, 1)) };
+
+	sorted_row(&tables.nicknames, service, "", term_jid(a, term_at(key, 0)),
+		term_text(a, field(t, "nick")));
+}
+
 /* ---- records that only MongooseIM has ------------------------------------------------------------- */
 
 /* A user of the owner's domain; {Domain, User}; or {Domain, User, Resource}. */
@@ -223,16 +245,23 @@ static void add_light_room(struct mk_arena *a, const struct term *t)
 	}
 }
 
-static void add_push_device(struct mk_arena *a, const struct term *t)
+static void add_light_blocked(struct mk_arena *a, const struct term *t)
 {
-	row(&tables.elements, field(t, "user_jid"), "", record_xml(a, push_device(a,
-		term_jid(a, field(t, "pubsub_jid")), term_text(a, field(t, "pubsub_node")),
-		field(t, "form"))));
+	const struct term *item = field(t, "item");
+
+	row(&tables.light_blocked, field(t, "user"), "", term_text(a, term_at(item, 0)),
+		term_jid(a, term_at(item, 1)));
 }
 
-/* ---- personal nodes: their items name them by a number -------------------------------------------- */
+static void add_push_device(struct mk_arena *a, const struct term *t)
+{
+	row(&tables.push_devices, field(t, "user_jid"), "", term_jid(a, field(t, "pubsub_jid")),
+		term_text(a, field(t, "pubsub_node")), source(a, field(t, "form")));
+}
 
-struct node { struct mk_map_node node; const char *id, *name; struct term *whose; };
+/* ---- nodes: their items name them by a number ----------------------------------------------------- */
+
+struct node { struct mk_map_node node; const char *id, *name; struct owner o; struct node_tables *in; };
 static struct mk_map nodes;
 
 static bool is_node(const struct mk_map_node *n, const void *key, size_t key_n)
@@ -242,28 +271,27 @@ static bool is_node(const struct mk_map_node *n, const void *key, size_t key_n)
 	return strlen(x->id) == key_n && memcmp(x->id, key, key_n) == 0;
 }
 
+/* nodeid: {Account, Name} or {Service, Name} */
 static void add_node(struct mk_arena *a, const struct term *t)
 {
 	const struct term *id = field(t, "nodeid"), *whose = term_at(id, 0);
 	struct node *n;
 
-	if (whose == NULL || whose->type != TERM_TUPLE || field(t, "id") == NULL) {
-		out_left("nodes of a pubsub service");
+	if (whose == NULL || field(t, "id") == NULL) {
+		out_left("nodes in a form that is not known");
 		return;
 	}
-	row(&tables.nodes, whose, "", term_text(a, term_at(id, 1)), source(a, field(t, "options")));
 	n = mk_arena_alloc(forever, sizeof *n);
 	n->id = mk_arena_strdup(forever, term_text(a, field(t, "id")));
 	n->name = mk_arena_strdup(forever, term_text(a, term_at(id, 1)));
-	n->whose = mk_arena_alloc(forever, 3 * sizeof *n->whose);
-	n->whose->first = &n->whose[1];
-	n->whose[1] = (struct term){ .text = mk_arena_strdup(forever, term_text(a, term_at(whose, 0))),
-		.next = &n->whose[2] };
-	n->whose[2] = (struct term){ .text = mk_arena_strdup(forever, term_text(a, term_at(whose, 1))) };
+	n->o = owner_of_jid(forever, mk_strz(whose->type == TERM_TUPLE ? term_jid(a, whose) : whose->text));
+	n->in = *n->o.name != '\0' ? &tables.personal : &tables.service;
 	mk_map_insert(&nodes, &n->node, mk_hash_bytes(n->id, strlen(n->id)));
+	sorted_row(&n->in->nodes, n->o, "", n->name, source(a, field(t, "options")),
+		term_jid(a, term_at(field(t, "owners"), 0)), term_text(a, term_at(field(t, "parents"), 0)));
 }
 
-/* key: {_, Number of the node}. NULL: it is no personal one. */
+/* key: {_, Number of the node}. NULL: there is no such node. */
 static const struct node *node_of(struct mk_arena *a, const struct term *key)
 {
 	const char *id = term_text(a, term_at(key, 1));
@@ -278,12 +306,12 @@ static void add_state(struct mk_arena *a, const struct term *t)
 	const char *jid = term_jid(a, term_at(field(t, "stateid"), 0));
 
 	if (n == NULL) {
-		out_left("affiliations and subscriptions at a pubsub service");
+		out_left("affiliations and subscriptions that belong to no node");
 		return;
 	}
-	row(&tables.affiliations, n->whose, "", n->name, jid, term_text(a, field(t, "affiliation")));
+	sorted_row(&n->in->affiliations, n->o, "", n->name, jid, term_text(a, field(t, "affiliation")));
 	for (const struct term *s = term_at(field(t, "subscriptions"), 0); s != NULL; s = s->next)
-		row(&tables.subscriptions, n->whose, "", n->name, jid,
+		sorted_row(&n->in->subscriptions, n->o, "", n->name, jid,
 			mk_arena_printf(a, "%.1s:%s", term_text(a, term_at(s, 0)),
 				term_text(a, term_at(s, 1))));
 }
@@ -291,16 +319,17 @@ static void add_state(struct mk_arena *a, const struct term *t)
 static void add_item(struct mk_arena *a, const struct term *t)
 {
 	const struct node *n = node_of(a, field(t, "itemid"));
-	const char *xml;
-	const struct term *payload = term_at(field(t, "payload"), 0);
+	const struct term *payload = term_at(field(t, "payload"), 0), *change = field(t, "modification");
+	const char *xml = "", *when = time_of(a, term_at(change, 0));
 
 	if (n == NULL)
-		out_left("items of a pubsub service");
+		out_left("items that belong to no node");
 	if (n == NULL || (payload != NULL && (xml = xml_of(a, payload, "")) == NULL))
 		return;
-	row(&tables.items, n->whose, mk_arena_printf(a, "%s %s", n->name,
-		time_of(a, term_at(field(t, "modification"), 0))), n->name,
-		term_text(a, term_at(field(t, "itemid"), 0)), payload != NULL ? xml : "");
+	if (payload != NULL && payload->next != NULL)
+		out_left("further payloads of items that have several");
+	sorted_row(&n->in->items, n->o, mk_arena_printf(a, "%s\x01%s", n->name, when), n->name,
+		term_text(a, term_at(field(t, "itemid"), 0)), xml, term_jid(a, term_at(change, 1)), when);
 }
 
 /* ---- the file -------------------------------------------------------------------------------------- */
@@ -318,10 +347,13 @@ static const struct table {
 	{ "pubsub_state", add_state, true },
 	{ "last_activity", add_last, false }, { "mam_prefs", add_mam_prefs, false },
 	{ "muc_light_room", add_light_room, false }, { "push_subscription", add_push_device, false },
-	/* Indexes, versions and counters: nothing is lost without them. */
+	{ "muc_light_blocking", add_light_blocked, false }, { "muc_registered", add_nickname, false },
+	{ "push_session", add_push_session, false },
+	/* Indexes, versions, counters and caches: nothing is lost without them. */
 	{ "muc_light_user_room", NULL, false }, { "pubsub_index", NULL, false },
 	{ "reg_users_counter", NULL, false }, { "roster_version", NULL, false },
-	{ "vcard_search", NULL, false },
+	{ "vcard_search", NULL, false }, { "caps_features", NULL, false },
+	{ "pubsub_last_item", NULL, false },
 };
 
 static void read_record(struct mk_arena *a, const struct term *t, bool is_second)
@@ -332,7 +364,8 @@ static void read_record(struct mk_arena *a, const struct term *t, bool is_second
 	while (table < end && strcmp(table->name, name) != 0)
 		table++;
 	if (table == end && !is_second)
-		out_left(mk_arena_printf(a, "records of the table %.64s", name_ok(name) ? name : "?"));
+		out_left(mk_arena_printf(a, "records of the table %.64s%s", name_ok(name) ? name : "?",
+			table_content(name)));
 	else if (table < end && table->is_second == is_second && table->fn != NULL)
 		table->fn(a, t);
 }

@@ -43,7 +43,8 @@ void record_roster(struct mk_arena *a, struct owner o, const struct term *t)
 	for (const struct term *g = term_at(term_at(t, 7), 0); g != NULL; g = g->next)
 		groups = mk_arena_printf(a, "%s%s%s", groups, *groups != '\0' ? "\x01" : "", g->text);
 	sorted_row(&tables.roster, o, "", term_jid(a, term_at(t, 3)), term_text(a, term_at(t, 4)),
-		letter(a, term_at(t, 5), states, "NBFT"), letter(a, term_at(t, 6), asks, "NSUBOI"), groups);
+		letter(a, term_at(t, 5), states, "NBFT"), letter(a, term_at(t, 6), asks, "NSUBOI"), groups,
+		term_text(a, term_at(t, 8)));
 }
 
 /* {listitem, Type, Value, Action, Order, All, Iq, Message, PresenceIn, PresenceOut} */
@@ -77,15 +78,9 @@ void record_offline(struct mk_arena *a, struct owner o, struct mk_elem *message,
 {
 	const char *when = sorted_number(a, usec);
 
-	if (message == NULL)
-		return;
-	if (expire_usec > 0 && expire_usec / 1000 < mk_wall_ms()) {
-		out_left("waiting messages that have expired");
-		return;
-	}
-	if (mk_elem_attr(message, "from") == NULL && *from != '\0')
-		mk_elem_set(message, "from", from);
-	sorted_row(&tables.offline, o, when, record_xml(a, message), when);
+	if (message != NULL)
+		sorted_row(&tables.offline, o, when, record_xml(a, message), when,
+			sorted_number(a, expire_usec), from);
 }
 
 struct mk_elem *last_activity(struct mk_arena *a, int64_t seconds, struct mk_str status)
@@ -106,10 +101,7 @@ struct mk_elem *last_activity(struct mk_arena *a, int64_t seconds, struct mk_str
 
 void record_last(struct mk_arena *a, struct owner o, int64_t seconds, struct mk_str status)
 {
-	const struct mk_elem *e = last_activity(a, seconds, status);
-
-	if (e != NULL)
-		sorted_row(&tables.elements, o, "", record_xml(a, e));
+	sorted_row(&tables.last, o, "", mk_arena_printf(a, "%lld", (long long)seconds), text_of(a, status));
 }
 
 /* ---- MongooseIM's archives ------------------------------------------------------------------------- */

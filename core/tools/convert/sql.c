@@ -17,6 +17,7 @@ struct dialect {
 	const char *local, *host;      /* of an address                         */
 	const char *joined;            /* of many rows, with bytes 1 between    */
 	const char *list;              /* the same as what a list has           */
+	const char *text_hex;          /* of a text's bytes                     */
 	const char *hex, *nothing, *schema;
 	const char *quoted;            /* the name of a table                   */
 };
@@ -24,23 +25,24 @@ static const struct dialect pgsql = {
 	.ordered = "(%s) COLLATE \"C\"", .local = "split_part(%s, '@', 1)", .host = "split_part(%s, '@', 2)",
 	.joined = "string_agg(%s, chr(1))", .list = "string_agg(%s, ',')", .hex = "encode(%s, 'hex')",
 	.nothing = "''::text", .schema = "ANY (current_schemas(false))", .quoted = "\"%s\"",
+	.text_hex = "encode(convert_to(%s, 'UTF8'), 'hex')",
 };
 static const struct dialect mysql = {
 	.ordered = "CONVERT(%s USING utf8mb4) COLLATE utf8mb4_bin", .local = "SUBSTRING_INDEX(%s, '@', 1)",
 	.host = "SUBSTRING_INDEX(%s, '@', -1)", .joined = "GROUP_CONCAT(%s SEPARATOR '\x01')",
 	.list = "GROUP_CONCAT(%s SEPARATOR ',')", .hex = "HEX(%s)", .nothing = "''", .schema = "DATABASE()",
-	.quoted = "`%s`",
+	.quoted = "`%s`", .text_hex = "HEX(%s)",
 };
 
 static const struct dialect *sql;
 static const char *database[24];       /* the program and its arguments, before the query */
 static unsigned words;
 static struct mk_arena *forever;
-static const char *columns;            /* "TABLE.COLUMN" in lines               */
+static const char *columns;            /* "TABLE.COLUMN" in lines; also with ":bytea" */
 static const char *server;             /* the column with the domain, or NULL   */
 static const char *host_of_x;          /* that of the table x in a query        */
 static struct mk_buf asked;            /* the queries for rows so far, a blank behind each */
-static struct mk_buf picked;           /* queries that count what those with WHERE pass over */
+static struct mk_buf passed_over;      /* queries that count the rows which those do not give */
 
 /* An expression as a format of the dialect has it. */
 static const char *as(const char *format, const char *expression)
@@ -139,28 +141,37 @@ static bool has(const char *column)
 	return false;
 }
 
-/* Whether `picked` counts the first table of `from` already. */
-static bool is_picked(const char *from)
+/* The rows of `table` ("NAME ALIAS") that meet a condition are not read, and are reported as `which`. */
+static void pass_over(const char *table, const char *condition, const char *which)
 {
-	return strstr(mk_buf_z(&picked), mk_arena_printf(forever, "'%.*s ", (int)strcspn(from, " "), from))
-		!= NULL;
+	mk_buf_printf(&passed_over, " UNION ALL SELECT '', '%.*s %s', count(*) FROM %s WHERE %s",
+		(int)strcspn(table, " "), table, which, table, condition);
+}
+
+/* Rows of `table` are read only through their row in `parent`. */
+static void depends(const char *table, const char *parent, const char *on)
+{
+	pass_over(table, mk_arena_printf(forever, "NOT EXISTS (SELECT 1 FROM %s WHERE %s)", parent, on),
+		mk_arena_printf(forever, "that belong to no row of %.*s", (int)strcspn(parent, " "), parent));
+}
+
+static const char *joined(const char *table, const char *parent, const char *on)
+{
+	const char *from = mk_arena_printf(forever, "%s JOIN %s ON %s", table, parent, on);
+
+	if (strstr(mk_buf_z(&asked), from) == NULL)
+		depends(table, parent, on);
+	return from;
 }
 
 /* values of what `from` names, in the order of host and user, and then of order (or NULL). */
 static void rows_from(struct rows *r, const char *host, const char *user, const char *values,
 	const char *from, const char *order)
 {
-	const char *where = strstr(from, " WHERE ");
-
 	mk_buf_addz(&asked, values);
 	MK_BUF_LIT(&asked, " FROM ");
 	mk_buf_addz(&asked, from);
 	mk_buf_addc(&asked, ' ');
-	/* Nodes are the only rows that are picked, with the others left unread. */
-	if (where != NULL && strncmp(from, "pubsub_", 7) == 0 && !is_picked(from))
-		mk_buf_printf(&picked, " UNION ALL SELECT '', '%.*s that are of a pubsub service', count(*) "
-			"FROM %.*s WHERE NOT (%s)", (int)strcspn(from, " "), from, (int)(where - from), from,
-			where + strlen(" WHERE "));
 	query(r, mk_arena_printf(forever, "SELECT %s, %s, %s FROM %s ORDER BY %s, %s%s%s", host, user, values,
 		from, as(sql->ordered, host), as(sql->ordered, user), order != NULL ? ", " : "",
 		order != NULL ? order : ""));
@@ -198,99 +209,191 @@ static void look(void)
 	struct rows r = { 0 };
 	struct mk_buf all = { 0 };
 
-	query(&r, mk_arena_printf(forever, "SELECT '', '', concat(table_name, '.', column_name) "
+	query(&r, mk_arena_printf(forever, "SELECT '', '', concat(table_name, '.', column_name), data_type "
 		"FROM information_schema.columns WHERE table_schema = %s", sql->schema));
 	mk_buf_addc(&all, '\n');
-	for (; !r.is_over; rows_next(&r))
+	for (; !r.is_over; rows_next(&r)) {
 		mk_buf_printf(&all, "%s\n", r.col[2]);
+		if (strcmp(r.col[3], "bytea") == 0)
+			mk_buf_printf(&all, "%s:bytea\n", r.col[2]);
+	}
 	columns = mk_arena_strdup(forever, mk_buf_z(&all));
 	mk_buf_free(&all);
-}
-
-/* values of personal nodes, whose owner is a bare address, if there is such a column. */
-static void of_nodes(struct rows *r, const char *column, const char *owner, const char *values,
-	const char *from)
-{
-	if (has(column))
-		rows_from(r, as(sql->host, owner), as(sql->local, owner), values,
-			mk_arena_printf(forever, "%s WHERE %s LIKE '%%@%%'", from, owner), NULL);
 }
 
 /* An address, of columns of which the first and the last may be empty. */
 #define JID(user, host, resource) "concat(" user ", CASE WHEN " user " = '' THEN '' ELSE '@' END, " host \
 	", CASE WHEN " resource " = '' THEN '' ELSE '/' END, " resource ")"
 
-/* Personal nodes and their items. */
-static void nodes_open(const char *owner, const char *name, const char *table, const char *options,
-	const char *items_table, const char *order)
-{
-	const char *host = as(sql->host, owner), *user = as(sql->local, owner);
+/* ---- nodes ------------------------------------------------------------------------------------ */
 
-	rows_from(&tables.nodes, host, user, mk_arena_printf(forever, "%s, %s", name, options),
-		mk_arena_printf(forever, "%s WHERE %s LIKE '%%@%%'", table, owner), NULL);
-	rows_from(&tables.items, host, user, mk_arena_printf(forever, "%s, i.itemid, i.payload", name),
-		mk_arena_printf(forever, "%s WHERE %s LIKE '%%@%%'", items_table, owner),
-		mk_arena_printf(forever, "%s, %s", as(sql->ordered, name), order));
+/* Whose nodes are read into which tables; x is the node's row. */
+struct node_place { struct node_tables *t; const char *host, *user, *where; };
+
+/* owner: the column with the bare address of the account or the service. */
+static struct node_place place_by(const char *owner, bool is_service)
+{
+	const char *where = mk_arena_printf(forever, "%s %sLIKE '%%@%%'", owner, is_service ? "NOT " : "");
+
+	return is_service ? (struct node_place){ &tables.service, owner, sql->nothing, where }
+		: (struct node_place){ &tables.personal, as(sql->host, owner), as(sql->local, owner), where };
 }
+
+static void of_nodes(struct rows *r, struct node_place at, const char *values, const char *from,
+	const char *order)
+{
+	rows_from(r, at.host, at.user, values, mk_arena_printf(forever, "%s WHERE %s", from, at.where),
+		order);
+}
+
+static const char *by_node(const char *name, const char *time)
+{
+	return mk_arena_printf(forever, "%s, %s", as(sql->ordered, name), time);
+}
+
+static void open_ejabberd_nodes(struct node_place at)
+{
+	of_nodes(&at.t->nodes, at, mk_arena_printf(forever, "x.node, "
+		"(SELECT concat('[', %s, ']') FROM pubsub_node_option o WHERE o.nodeid = x.nodeid), "
+		"coalesce((SELECT min(s.jid) FROM pubsub_state s WHERE s.nodeid = x.nodeid "
+		"AND s.affiliation = 'o'), ''), x.parent",
+		as(sql->list, "concat('{', o.name, ',', o.val, '}')")), "pubsub_node x", NULL);
+	of_nodes(&at.t->items, at, "x.node, i.itemid, i.payload, i.publisher, i.modification",
+		joined("pubsub_item i", "pubsub_node x", "i.nodeid = x.nodeid"),
+		by_node("x.node", "i.modification"));
+	of_nodes(&at.t->affiliations, at, "x.node, s.jid, CASE s.affiliation "
+		"WHEN 'o' THEN 'owner' WHEN 'p' THEN 'publisher' WHEN 'u' THEN 'publish-only' "
+		"WHEN 'm' THEN 'member' WHEN 'c' THEN 'outcast' ELSE 'none' END",
+		joined("pubsub_state s", "pubsub_node x", "s.nodeid = x.nodeid"), NULL);
+	of_nodes(&at.t->subscriptions, at, "x.node, s.jid, s.subscriptions",
+		joined("pubsub_state s", "pubsub_node x", "s.nodeid = x.nodeid"), NULL);
+}
+
+static void open_older_nodes(struct node_place at)
+{
+	bool has_people = has("pubsub_affiliations.aff");
+
+	of_nodes(&at.t->nodes, at, !has_people ? "x.name, x.options" : "x.name, x.options, "
+		"coalesce((SELECT min(concat(s.luser, '@', s.lserver)) FROM pubsub_affiliations s "
+		"WHERE s.nidx = x.nidx AND s.aff = 1), '')", "pubsub_nodes x", NULL);
+	of_nodes(&at.t->items, at, "x.name, i.itemid, i.payload, "
+		JID("i.modified_luser", "i.modified_lserver", "i.modified_lresource") ", i.modified_at",
+		joined("pubsub_items i", "pubsub_nodes x", "i.nidx = x.nidx"),
+		by_node("x.name", "i.modified_at"));
+	if (has_people)
+		of_nodes(&at.t->affiliations, at, "x.name, " JID("s.luser", "s.lserver", "''")
+			", CASE s.aff WHEN 1 THEN 'owner' WHEN 2 THEN 'publisher' "
+			"WHEN 3 THEN 'publish-only' WHEN 4 THEN 'member' WHEN 5 THEN 'outcast' "
+			"ELSE 'none' END",
+			joined("pubsub_affiliations s", "pubsub_nodes x", "s.nidx = x.nidx"), NULL);
+	if (has("pubsub_subscriptions.sub_id"))
+		of_nodes(&at.t->subscriptions, at, "x.name, " JID("s.luser", "s.lserver", "s.lresource")
+			", concat(CASE s.type WHEN 1 THEN 'p:' WHEN 3 THEN 's:' ELSE 'n:' END, s.sub_id)",
+			joined("pubsub_subscriptions s", "pubsub_nodes x", "s.nidx = x.nidx"), NULL);
+}
+
+/* The older tables still have nodes of this place, which the newer ones have replaced. */
+static void pass_over_older_nodes(struct node_place at)
+{
+	static const char *const parts[] = { "pubsub_items", "pubsub_affiliations", "pubsub_subscriptions" };
+	const char *which = "that the table pubsub_node has replaced";
+
+	pass_over("pubsub_nodes x", at.where, which);
+	for (size_t k = 0; k < sizeof parts / sizeof *parts; k++)
+		if (has(mk_arena_printf(forever, "%s.nidx", parts[k])))
+			pass_over(mk_arena_printf(forever, "%s s JOIN pubsub_nodes x ON s.nidx = x.nidx",
+				parts[k]), at.where, which);
+}
+
+/* max_items NULL: any. */
+static void open_newer_nodes(struct node_place at)
+{
+	of_nodes(&at.t->nodes, at, "x.node_id, concat('{\"access_model\": \"', x.access_model, "
+		"'\", \"max_items\": \"', CASE WHEN x.max_items IS NULL THEN 'max' "
+		"ELSE concat(x.max_items) END, '\"}')", "pubsub_node x", NULL);
+	of_nodes(&at.t->items, at, "x.node_id, x.item_id, x.payload, "
+		JID("x.publisher_user", "x.publisher_domain", "x.publisher_resource") ", x.published_at",
+		"pubsub_item x", by_node("x.node_id", "x.published_at"));
+	if (has("pubsub_subscription.subscriber_user"))
+		of_nodes(&at.t->subscriptions, at, "x.node_id, "
+			JID("x.subscriber_user", "x.subscriber_domain", "x.subscriber_resource") ", 's'",
+			"pubsub_subscription x", NULL);
+}
+
+/* MongooseIM 6.8 has tables of other names, and keeps the older ones. Those are still in use for services, or
+ * for accounts, as long as the newer ones have no such node. */
+static void open_mongooseim_nodes(bool is_service)
+{
+	const struct node_place newer = { is_service ? &tables.service : &tables.personal, "x.service_domain",
+		"x.service_user", is_service ? "x.service_user = ''" : "x.service_user <> ''" };
+	bool has_older = has("pubsub_nodes.p_key");
+
+	if (has("pubsub_node.service_user") &&
+	    !is_empty(mk_arena_printf(forever, "pubsub_node x WHERE %s", newer.where))) {
+		open_newer_nodes(newer);
+		if (has_older)
+			pass_over_older_nodes(place_by("x.p_key", is_service));
+	} else if (has_older) {
+		open_older_nodes(place_by("x.p_key", is_service));
+	}
+}
+
+/* ---- the two servers -------------------------------------------------------------------------- */
 
 static void open_ejabberd(void)
 {
+	/* With compress_xml it is no text. */
+	const char *xml = has("archive.xml:bytea") ? as(sql->hex, "x.xml") : mk_arena_printf(forever,
+		"CASE WHEN x.xml LIKE '<%%' THEN x.xml ELSE %s END", as(sql->text_hex, "x.xml"));
+
 	table_open(&tables.users, "users", "x.password, x.serverkey, x.salt, x.iterationcount", NULL);
 	table_open(&tables.offline, "spool", "x.xml, ''", "x.seq");
 	table_open(&tables.prefs, "archive_prefs", "'', x.def, x.always, x.never", NULL);
+	/* The newest first, as an import takes no more than max_devices. */
+	table_open(&tables.push_devices, "push_session", "x.service, x.node, x.xml", "x.timestamp DESC");
 	/* Rooms are there by their whole address. */
 	if (has("archive.username")) {
-		rows_from(&tables.archive, host_of_x, "x.username", "x.timestamp, x.xml",
+		rows_from(&tables.archive, host_of_x, "x.username",
+			mk_arena_printf(forever, "x.timestamp, %s, '', x.peer", xml),
 			"archive x WHERE x.username NOT LIKE '%@%'", "x.timestamp, x.id");
 		rows_from(&tables.said, as(sql->host, "x.username"), as(sql->local, "x.username"),
-			"x.timestamp, x.xml, x.nick, x.peer", "archive x WHERE x.username LIKE '%@%'",
-			"x.timestamp, x.id");
+			mk_arena_printf(forever, "x.timestamp, %s, coalesce(x.nick, ''), x.peer", xml),
+			"archive x WHERE x.username LIKE '%@%'", "x.timestamp, x.id");
 	}
 	if (has("muc_room.opts"))
 		rows_from(&tables.rooms, "x.host", "x.name", "x.opts", "muc_room x", NULL);
-	if (has("pubsub_node.host"))
-		nodes_open("x.host", "x.node", "pubsub_node x", mk_arena_printf(forever,
-			"(SELECT concat('[', %s, ']') FROM pubsub_node_option o WHERE o.nodeid = x.nodeid)",
-			as(sql->list, "concat('{', o.name, ',', o.val, '}')")),
-			"pubsub_item i JOIN pubsub_node x ON i.nodeid = x.nodeid", "i.modification");
-	of_nodes(&tables.affiliations, "pubsub_state.jid", "x.host", "x.node, s.jid, CASE s.affiliation "
-		"WHEN 'o' THEN 'owner' WHEN 'p' THEN 'publisher' WHEN 'u' THEN 'publish-only' "
-		"WHEN 'm' THEN 'member' WHEN 'c' THEN 'outcast' ELSE 'none' END",
-		"pubsub_state s JOIN pubsub_node x ON s.nodeid = x.nodeid");
-	of_nodes(&tables.subscriptions, "pubsub_state.jid", "x.host", "x.node, s.jid, s.subscriptions",
-		"pubsub_state s JOIN pubsub_node x ON s.nodeid = x.nodeid");
+	if (has("muc_registered.nick"))
+		rows_from(&tables.nicknames, "x.host", sql->nothing, "x.jid, x.nick", "muc_registered x",
+			NULL);
+	if (has("pubsub_node.host")) {
+		open_ejabberd_nodes(place_by("x.host", false));
+		open_ejabberd_nodes(place_by("x.host", true));
+	}
 }
 
-static void open_older_nodes(void)
+static void open_mongooseim_rooms(void)
 {
-	nodes_open("x.p_key", "x.name", "pubsub_nodes x", "x.options",
-		"pubsub_items i JOIN pubsub_nodes x ON i.nidx = x.nidx", "i.modified_at");
-	of_nodes(&tables.affiliations, "pubsub_affiliations.aff", "x.p_key",
-		"x.name, " JID("s.luser", "s.lserver", "''") ", CASE s.aff WHEN 1 THEN 'owner' "
-		"WHEN 2 THEN 'publisher' WHEN 3 THEN 'publish-only' WHEN 4 THEN 'member' "
-		"WHEN 5 THEN 'outcast' ELSE 'none' END",
-		"pubsub_affiliations s JOIN pubsub_nodes x ON s.nidx = x.nidx");
-	of_nodes(&tables.subscriptions, "pubsub_subscriptions.sub_id", "x.p_key",
-		"x.name, " JID("s.luser", "s.lserver", "s.lresource")
-		", concat(CASE s.type WHEN 1 THEN 'p:' WHEN 3 THEN 's:' ELSE 'n:' END, s.sub_id)",
-		"pubsub_subscriptions s JOIN pubsub_nodes x ON s.nidx = x.nidx");
-}
-
-/* Newer versions have tables of other names for them, and may keep the old ones. max_items NULL: any. */
-static void open_newer_nodes(void)
-{
-	rows_from(&tables.nodes, "x.service_domain", "x.service_user",
-		"x.node_id, concat('{\"access_model\": \"', x.access_model, "
-		"'\", \"max_items\": \"', CASE WHEN x.max_items IS NULL THEN 'max' "
-		"ELSE concat(x.max_items) END, '\"}')",
-		"pubsub_node x WHERE x.service_user <> ''", NULL);
-	rows_from(&tables.items, "x.service_domain", "x.service_user", "x.node_id, x.item_id, x.payload",
-		"pubsub_item x WHERE x.service_user <> ''", mk_arena_printf(forever, "%s, x.published_at",
-			as(sql->ordered, "x.node_id")));
-	if (has("pubsub_subscription.subscriber_user"))
-		rows_from(&tables.subscriptions, "x.service_domain", "x.service_user", "x.node_id, "
-			JID("x.subscriber_user", "x.subscriber_domain", "x.subscriber_resource") ", 's'",
-			"pubsub_subscription x WHERE x.service_user <> ''", NULL);
+	if (has("muc_rooms.options")) {
+		rows_from(&tables.rooms, "x.muc_host", "x.room_name", "x.options", "muc_rooms x", NULL);
+		rows_from(&tables.people, "x.muc_host", "x.room_name",
+			JID("a.luser", "a.lserver", "''") ", a.aff",
+			joined("muc_room_aff a", "muc_rooms x", "a.room_id = x.id"), NULL);
+	}
+	if (has("muc_registered.nick"))
+		rows_from(&tables.nicknames, "x.muc_host", sql->nothing,
+			JID("x.luser", "x.lserver", "''") ", x.nick", "muc_registered x", NULL);
+	if (has("muc_light_rooms.luser")) {
+		rows_from(&tables.light, "x.lserver", "x.luser", "x.version", "muc_light_rooms x", NULL);
+		rows_from(&tables.light_people, "x.lserver", "x.luser",
+			"concat(a.luser, '@', a.lserver), a.aff",
+			joined("muc_light_occupants a", "muc_light_rooms x", "a.room_id = x.id"), NULL);
+		rows_from(&tables.light_settings, "x.lserver", "x.luser", "a.opt, a.val",
+			joined("muc_light_config a", "muc_light_rooms x", "a.room_id = x.id"), NULL);
+	}
+	if (has("muc_light_blocking.who"))
+		rows_from(&tables.light_blocked, "x.lserver", "x.luser",
+			"CASE x.what WHEN 1 THEN 'room' ELSE 'user' END, x.who", "muc_light_blocking x",
+			NULL);
 }
 
 static void open_mongooseim(void)
@@ -299,41 +402,37 @@ static void open_mongooseim(void)
 	if (has("blocklist.luser"))
 		rows_from(&tables.suspended, "x.lserver", "x.luser", "coalesce(x.reason, '')", "blocklist x",
 			NULL);
-	table_open(&tables.offline, "offline_message", "x.packet, x.timestamp", "x.id");
+	table_open(&tables.offline, "offline_message", "x.packet, x.timestamp, x.expire, x.from_jid", "x.id");
 	if (has("mam_server_user.user_name")) {
 		rows_from(&tables.archive, "u.server", "u.user_name", mk_arena_printf(forever,
 			"x.id, %s, x.direction, x.remote_bare_jid", as(sql->hex, "x.message")),
-			"mam_message x JOIN mam_server_user u ON u.id = x.user_id", "x.id");
+			joined("mam_message x", "mam_server_user u", "u.id = x.user_id"), "x.id");
 		rows_from(&tables.prefs, "u.server", "u.user_name", "x.remote_jid, x.behaviour",
-			"mam_config x JOIN mam_server_user u ON u.id = x.user_id", NULL);
+			joined("mam_config x", "mam_server_user u", "u.id = x.user_id"), NULL);
 	}
 	if (has("mam_muc_message.nick_name"))
 		rows_from(&tables.said, "u.server", "u.user_name", mk_arena_printf(forever,
-			"x.id, %s, x.nick_name, ''", as(sql->hex, "x.message")),
-			"mam_muc_message x JOIN mam_server_user u ON u.id = x.room_id", "x.id");
-	if (has("muc_rooms.options")) {
-		rows_from(&tables.rooms, "x.muc_host", "x.room_name", "x.options", "muc_rooms x", NULL);
-		rows_from(&tables.people, "x.muc_host", "x.room_name",
-			"concat(a.luser, '@', a.lserver), a.aff",
-			"muc_rooms x JOIN muc_room_aff a ON a.room_id = x.id", NULL);
-	}
-	if (has("muc_light_rooms.luser")) {
-		rows_from(&tables.light, "x.lserver", "x.luser", "x.version", "muc_light_rooms x", NULL);
-		rows_from(&tables.light_people, "x.lserver", "x.luser",
-			"concat(a.luser, '@', a.lserver), a.aff",
-			"muc_light_rooms x JOIN muc_light_occupants a ON a.room_id = x.id", NULL);
-		rows_from(&tables.light_settings, "x.lserver", "x.luser", "a.opt, a.val",
-			"muc_light_rooms x JOIN muc_light_config a ON a.room_id = x.id", NULL);
-	}
+			"x.id, %s, x.nick_name, coalesce((SELECT " JID("s.user_name", "s.server", "''")
+			" FROM mam_server_user s WHERE s.id = x.sender_id), '')", as(sql->hex, "x.message")),
+			joined("mam_muc_message x", "mam_server_user u", "u.id = x.room_id"), "x.id");
+	if (has("inbox.unread_count"))
+		rows_from(&tables.inbox, "x.lserver", "x.luser", mk_arena_printf(forever,
+			"x.remote_bare_jid, %s, x.unread_count, x.timestamp, %s, %s",
+			has("inbox.box") ? "x.box" : has("inbox.archive")
+			? "CASE WHEN x.archive THEN 'archive' ELSE 'inbox' END" : "'inbox'",
+			has("inbox.muted_until") ? "x.muted_until" : "0", as(sql->hex, "x.content")),
+			"inbox x", "x.timestamp");
+	open_mongooseim_rooms();
 	/* The newest first, as an import takes no more than max_devices. */
 	if (has("event_pusher_push_subscription.form"))
 		rows_from(&tables.push_devices, as(sql->host, "x.owner_jid"), as(sql->local, "x.owner_jid"),
 			"x.pubsub_jid, x.node, x.form", "event_pusher_push_subscription x",
 			"x.created_at DESC");
-	if (has("pubsub_node.service_user") && !is_empty("pubsub_node"))
-		open_newer_nodes();
-	else if (has("pubsub_nodes.p_key"))
-		open_older_nodes();
+	open_mongooseim_nodes(false);
+	open_mongooseim_nodes(true);
+	if (has("pubsub_subscriptions.options"))
+		pass_over("pubsub_subscriptions s", "concat(s.options) <> '{}'",
+			"whose options are not taken; the subscriptions are");
 }
 
 /* A boolean, which each database writes in its own way. */
@@ -343,16 +442,27 @@ static void open_common(void)
 {
 	table_open(&tables.roster, "rosterusers", mk_arena_printf(forever, "x.jid, x.nick, x.subscription, "
 		"x.ask, coalesce((SELECT %s FROM rostergroups g WHERE g.username = x.username "
-		"AND g.jid = x.jid%s), '')", as(sql->joined, "g.grp"), same_server("g")), NULL);
+		"AND g.jid = x.jid%s), ''), x.askmessage", as(sql->joined, "g.grp"), same_server("g")),
+		NULL);
+	if (has("rosterusers.username"))
+		depends("rostergroups g", "rosterusers x", mk_arena_printf(forever,
+			"g.username = x.username AND g.jid = x.jid%s", same_server("g")));
+	table_open(&tables.last, "last", "x.seconds, x.state", NULL);
 	table_open(&tables.vcards, "vcard", "x.vcard", NULL);
 	table_open(&tables.private_data, "private_storage", "x.data", NULL);
-	if (has("privacy_list_data.id"))
+	if (has("privacy_list_data.id")) {
+		pass_over("privacy_list x",
+			"NOT EXISTS (SELECT 1 FROM privacy_list_data d WHERE d.id = x.id)",
+			"that have no rules");
+		depends("privacy_default_list p", "privacy_list x", mk_arena_printf(forever,
+			"p.username = x.username AND p.name = x.name%s", same_server("p")));
 		rows_from(&tables.lists, host_of_x, "x.username", mk_arena_printf(forever, "x.name, d.t, "
 			"d.value, d.action, d.ord, " FLAG("d.match_all") ", " FLAG("d.match_iq") ", "
 			FLAG("d.match_message") ", " FLAG("d.match_presence_in") ", "
 			FLAG("d.match_presence_out") ", coalesce((SELECT p.name FROM privacy_default_list p "
 			"WHERE p.username = x.username%s), '')", same_server("p")),
-			"privacy_list x JOIN privacy_list_data d ON d.id = x.id", "x.name, d.ord");
+			joined("privacy_list_data d", "privacy_list x", "d.id = x.id"), "x.name, d.ord");
+	}
 }
 
 /* ---- what was not read ------------------------------------------------------------------------- */
@@ -375,7 +485,7 @@ static void tell_unread(void)
 	struct mk_buf counts = { 0 };
 	struct rows r = { 0 };
 
-	mk_buf_printf(&counts, "SELECT '', '', 0%s", mk_buf_z(&picked));
+	mk_buf_printf(&counts, "SELECT '', '', 0%s", mk_buf_z(&passed_over));
 	query(&r, mk_arena_printf(forever, "SELECT DISTINCT '', '', table_name "
 		"FROM information_schema.tables WHERE table_type = 'BASE TABLE' AND table_schema = %s",
 		sql->schema));
@@ -386,10 +496,10 @@ static void tell_unread(void)
 			mk_buf_printf(&counts, " UNION ALL SELECT '', '%s', count(*) FROM %s", r.col[2],
 				as(sql->quoted, r.col[2]));
 	for (query(&r, mk_buf_z(&counts)); !r.is_over; rows_next(&r))
-		out_left_many(strtoul(r.col[2], NULL, 10),
-			mk_arena_printf(forever, "rows of the table %s", r.col[1]));
+		out_left_many(strtoul(r.col[2], NULL, 10), mk_arena_printf(forever, "rows of the table %s%s",
+			r.col[1], table_content(r.col[1])));
 	mk_buf_free(&counts);
-	mk_buf_free(&picked);
+	mk_buf_free(&passed_over);
 	mk_buf_free(&asked);
 }
 

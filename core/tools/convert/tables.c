@@ -9,15 +9,33 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "tools/convert/compressed.h"
 #include "base/ban.h"
 
 #define NS_MAM    "urn:xmpp:mam:2"
 #define NS_PUBSUB "http://jabber.org/protocol/pubsub"
+#define NS_INBOX  "erlang-solutions.com:xmpp:inbox:0"
 #define NS_LIGHT  "urn:xmpp:muclight:0"
 
 struct tables tables;
 
-static struct mk_elem *parsed(struct mk_arena *a, const char *xml)
+const char *table_content(const char *table)
+{
+	static const char *const known[][2] = {
+		{ "sr_group", " (shared roster groups)" },
+		{ "sr_user", " (members of shared roster groups)" },
+		{ "muc_room_subscribers", " (MUC/Sub subscribers)" },
+		{ "pubsub_subscription_opt", " (options of PubSub subscriptions)" },
+		{ "motd", " (message of the day)" }, { "motd_users", " (message of the day)" },
+	};
+
+	for (size_t k = 0; k < sizeof known / sizeof *known; k++)
+		if (strcmp(table, known[k][0]) == 0)
+			return known[k][1];
+	return "";
+}
+
+struct mk_elem *stored_elem(struct mk_arena *a, const char *xml)
 {
 	struct mk_elem *e = NULL;
 
@@ -29,14 +47,14 @@ static struct mk_elem *parsed(struct mk_arena *a, const char *xml)
 /* Stanzas are stored as they stand in a client's stream. */
 static struct mk_elem *parsed_stanza(struct mk_arena *a, const char *xml)
 {
-	struct mk_elem *e = parsed(a, xml);
+	struct mk_elem *e = stored_elem(a, xml);
 
 	if (e == NULL || *mk_elem_xmlns(e) != '\0')
 		return e;
 	/* With the namespace that its children without one have, too. */
 	xml += strcspn(xml, "<") + 1;
 	int name = (int)strcspn(xml, " />\t\r\n");
-	return parsed(a, mk_arena_printf(a, "<%.*s xmlns='jabber:client'%s", name, xml, xml + name));
+	return stored_elem(a, mk_arena_printf(a, "<%.*s xmlns='jabber:client'%s", name, xml, xml + name));
 }
 
 /* ---- passwords -------------------------------------------------------------------------------- */
@@ -106,6 +124,8 @@ static void put_roster(struct mk_arena *a, const char *host, const char *name)
 			struct mk_elem *e = mk_elem_add(requests, "presence", "jabber:client");
 			mk_elem_set(e, "type", "subscribe");
 			mk_elem_set(e, "from", c[2]);
+			if (*c[7] != '\0')
+				mk_elem_add_text(e, "status", NULL, mk_strz(c[7]));
 			if (*c[5] == 'I' && *c[4] == 'N')
 				continue;
 		}
@@ -129,7 +149,7 @@ static void put_private(struct mk_arena *a, const char *host, const char *name)
 	struct mk_elem *query = mk_elem_new(a, "query", "jabber:iq:private"), *e;
 
 	for (; rows_of(&tables.private_data, host, name); rows_next(&tables.private_data))
-		if ((e = parsed(a, tables.private_data.col[2])) != NULL)
+		if ((e = stored_elem(a, tables.private_data.col[2])) != NULL)
 			mk_elem_adopt(query, e);
 	if (mk_elem_first(query) != NULL)
 		mk_portable_put(out, query);
@@ -181,6 +201,31 @@ struct mk_elem *push_device(struct mk_arena *a, const char *jid, const char *nod
 	return e;
 }
 
+static void put_push_devices(struct mk_arena *a, const char *host, const char *name)
+{
+	for (struct rows *r = &tables.push_devices; rows_of(r, host, name); rows_next(r)) {
+		bool is_xml = *r->col[4] == '<';
+		struct mk_elem *form = is_xml ? stored_elem(a, r->col[4]) : NULL;
+		struct mk_elem *e = push_device(a, r->col[2], r->col[3],
+			is_xml ? NULL : term_options(a, r->col[4]));
+
+		if (form != NULL)
+			mk_elem_adopt(e, form);
+		mk_portable_put(out, e);
+	}
+}
+
+static void put_light_blocked(struct mk_arena *a, const char *host, const char *name)
+{
+	struct mk_elem *query = mk_elem_new(a, "query", NS_LIGHT "#blocking");
+
+	for (struct rows *r = &tables.light_blocked; rows_of(r, host, name); rows_next(r))
+		mk_elem_set(mk_elem_add_text(query, strcmp(r->col[2], "room") == 0 ? "room" : "user", NULL,
+			mk_strz(r->col[3])), "action", "deny");
+	if (mk_elem_first(query) != NULL)
+		mk_portable_put(out, query);
+}
+
 /* ---- messages --------------------------------------------------------------------------------- */
 
 static int64_t number_of(const char *text) { return strtoll(text, NULL, 10); }
@@ -191,14 +236,14 @@ struct mk_elem *stored_stanza(struct mk_arena *a, struct mk_str bytes)
 
 	if (bytes.n == 0 || (unsigned char)bytes.p[0] != 131)
 		return parsed_stanza(a, bytes.n != 0 ? mk_arena_strndup(a, bytes.p, bytes.n) : "");
-	e = term_elem(a, term_decode(a, bytes.p, bytes.n), NULL, "jabber:client");
+	e = term_elem(a, term_decode(a, bytes.p, bytes.n), "jabber:client");
 	if (e == NULL)
 		out_left("archived messages in a form that is not known");
 	return e;
 }
 
-/* The SQL programs give MongooseIM's archived messages as hexadecimal digits. */
-static struct mk_elem *decoded(struct mk_arena *a, const char *hex)
+/* The SQL programs give what may be binary as hexadecimal digits. */
+static struct mk_str from_hex(struct mk_arena *a, const char *hex)
 {
 	size_t n = strlen(hex) / 2;
 	char *bytes = mk_arena_alloc(a, n + 1);
@@ -208,7 +253,24 @@ static struct mk_elem *decoded(struct mk_arena *a, const char *hex)
 			*low = strchr(digits, hex[2 * k + 1] | 0x20);
 		bytes[k] = high != NULL && low != NULL ? (char)((high - digits) << 4 | (low - digits)) : 0;
 	}
-	return stored_stanza(a, (struct mk_str){ bytes, n });
+	return (struct mk_str){ bytes, n };
+}
+
+/* The message in a column. owner, peer: the addresses that ejabberd's compress_xml leaves out. */
+static struct mk_elem *message_in(struct mk_arena *a, const char *column, const char *owner, const char *peer)
+{
+	struct mk_str bytes = *column == '<' ? mk_strz(column) : from_hex(a, column);
+	struct mk_buf xml = { 0 };
+	struct mk_elem *e = NULL;
+
+	if (!is_compressed(bytes))
+		return stored_stanza(a, bytes);
+	if (compressed_read(bytes, owner, peer, &xml))
+		e = stored_elem(a, mk_buf_z(&xml));
+	else
+		out_left("compressed messages that are damaged");
+	mk_buf_free(&xml);
+	return e;
 }
 
 /* An address may be told by what it has other than the archive's: "", "user", "domain:user"
@@ -233,6 +295,12 @@ static void put_waiting(const char *host, const char *name)
 		struct mk_elem *e = parsed_stanza(a, r->col[2]);
 		if (e == NULL)
 			continue;
+		if (number_of(r->col[4]) > 0 && number_of(r->col[4]) / 1000 < mk_wall_ms()) {
+			out_left("waiting messages that have expired");
+			continue;
+		}
+		if (mk_elem_attr(e, "from") == NULL && *r->col[5] != '\0')
+			mk_elem_set(e, "from", r->col[5]);
 		if (mk_delay_find(e, MK_STR_NONE, &there) < 0 && number_of(r->col[3]) > 0)
 			mk_delay_add(e, MK_STR_NONE, number_of(r->col[3]) / 1000);
 		if (!is_open)
@@ -251,20 +319,63 @@ static int64_t ms_of(const char *id)
 	return tables.is_mongooseim ? (number_of(id) >> 8) / 1000 : number_of(id) / 1000;
 }
 
-static struct mk_elem *said(struct mk_arena *a, const struct rows *r)
+/* As clients have seen it: ejabberd's in decimal, MongooseIM's in base 32. */
+static const char *archive_id(struct mk_arena *a, const char *column)
 {
-	return tables.is_mongooseim && *r->col[3] != '<' ? decoded(a, r->col[3])
-		: parsed_stanza(a, r->col[3]);
+	uint64_t n = (uint64_t)number_of(column), base = tables.is_mongooseim ? 32 : 10;
+	char digits[24], *p = digits + sizeof digits;
+
+	*--p = '\0';
+	do {
+		*--p = "0123456789ABCDEFGHIJKLMNOPQRSTUV"[n % base];
+		n /= base;
+	} while (n != 0);
+	return mk_arena_strdup(a, p);
+}
+
+static void put_inbox(const char *host, const char *name)
+{
+	struct mk_arena *a = mk_arena_new();
+	bool is_open = false;
+	char until[32];
+
+	for (struct rows *r = &tables.inbox; rows_of(r, host, name); rows_next(r)) {
+		struct mk_arena *row = mk_arena_new();
+		struct mk_elem *message = message_in(row, r->col[7], "", "");
+		struct mk_elem *e = mk_elem_new(row, "result", NS_INBOX);
+		struct mk_elem *forwarded = mk_elem_add(e, "forwarded", "urn:xmpp:forward:0");
+
+		mk_elem_set(e, "jid", r->col[2]);
+		mk_elem_set(e, "box", r->col[3]);
+		mk_elem_set(e, "unread", r->col[4]);
+		mk_delay_add(forwarded, MK_STR_NONE, number_of(r->col[5]) / 1000);
+		if (number_of(r->col[6]) / 1000 > mk_wall_ms()) {
+			mk_time_format(until, number_of(r->col[6]) / 1000);
+			mk_elem_set(e, "muted-until", until);
+		}
+		if (message != NULL) {
+			if (!is_open)
+				mk_portable_open(out, mk_elem_new(a, "inbox", NS_INBOX));
+			is_open = true;
+			mk_elem_adopt(forwarded, message);
+			mk_portable_put(out, e);
+		}
+		mk_arena_free(&row);
+	}
+	if (is_open)
+		mk_portable_close(out);
+	mk_arena_free(&a);
 }
 
 static void put_archive(const char *host, const char *name)
 {
 	struct mk_arena *a = mk_arena_new();
+	const char *owner = mk_arena_printf(a, "%s@%s", name, host);
 	bool is_open = false;
 
 	for (struct rows *r = &tables.archive; rows_of(r, host, name); rows_next(r)) {
 		struct mk_arena *row = mk_arena_new();
-		struct mk_elem *e = said(row, r);
+		struct mk_elem *e = message_in(row, r->col[3], owner, r->col[5]);
 		const char *other = mk_streq(r->col[4], "I") ? "from" : "to";
 		if (e != NULL && *r->col[4] != '\0' && mk_elem_attr(e, other) == NULL)
 			mk_elem_set(e, other, whole_jid(row, r->col[5], host, name));
@@ -272,7 +383,7 @@ static void put_archive(const char *host, const char *name)
 			mk_portable_open(out, mk_elem_new(a, "archive", NS_PIE "#mam"));
 		is_open = is_open || e != NULL;
 		if (e != NULL)
-			put_result(row, r->col[2], ms_of(r->col[2]), e);
+			put_result(row, archive_id(row, r->col[2]), ms_of(r->col[2]), e);
 		mk_arena_free(&row);
 	}
 	if (is_open)
@@ -307,109 +418,6 @@ static void put_prefs(struct mk_arena *a, const char *host, const char *name)
 		mk_portable_put(out, e);
 }
 
-/* ---- personal nodes --------------------------------------------------------------------------- */
-
-static void put_node_option(struct mk_arena *a, struct mk_elem *form, const char *var,
-	const struct term *value)
-{
-	const char *text = term_text(a, value);
-
-	if (value->type == TERM_LIST && value->first != NULL) {
-		struct mk_elem *field = mk_form_add_field(form, var, NULL, NULL, NULL);
-		for (const struct term *t = value->first; t != NULL; t = t->next)
-			mk_form_add_value(field, mk_strz(term_text(a, t)));
-	} else if (*text != '\0') {
-		mk_form_add_field(form, var, NULL, NULL, strcmp(text, "true") == 0 ? "1"
-			: strcmp(text, "false") == 0 ? "0" : strcmp(text, "infinity") == 0 ? "max" : text);
-	}
-}
-
-static void put_configs(struct mk_arena *a, const char *host, const char *name)
-{
-	struct mk_elem *all = mk_elem_new(a, "pubsub", NS_PUBSUB "#owner");
-	/* Those that XEP-0060 has, too. */
-	static const char *const known[] = { "access_model", "deliver_notifications", "deliver_payloads",
-		"max_items", "notification_type", "notify_config", "notify_delete", "notify_retract",
-		"persist_items", "presence_based_delivery", "publish_model", "purge_offline",
-		"send_last_published_item", "title", "type", "roster_groups_allowed", "itemreply" };
-
-	for (struct rows *r = &tables.nodes; rows_of(r, host, name); rows_next(r)) {
-		struct mk_elem *e = mk_elem_add(all, "configure", NULL);
-		struct mk_elem *form = mk_form_add(e, "form", NS_PUBSUB "#node_config");
-		const struct term *options = term_options(a, r->col[3]);
-		mk_elem_set(e, "node", r->col[2]);
-		for (size_t k = 0; k < sizeof known / sizeof *known; k++) {
-			const struct term *value = term_get(options, known[k]);
-			if (value != NULL)
-				put_node_option(a, form, mk_arena_printf(a, "pubsub#%s", known[k]), value);
-		}
-	}
-	if (mk_elem_first(all) != NULL)
-		mk_portable_put(out, all);
-}
-
-static void put_subscriptions(const struct rows *r)
-{
-	char *rest = r->col[4], *one;
-
-	while ((one = strsep(&rest, ",")) != NULL) {
-		const char *id = strchr(one, ':');
-
-		if (*one == 's' || *one == 'p')
-			put_subscription(r->col[2], r->col[3], *one == 's' ? "subscribed" : "pending",
-				id != NULL && id[1] != '\0' ? id + 1 : NULL);
-		else if (*one == 'u')
-			out_left("subscriptions to nodes that were never configured");
-	}
-}
-
-static void put_node_people(struct mk_arena *a, const char *host, const char *name)
-{
-	if (!rows_of(&tables.affiliations, host, name) && !rows_of(&tables.subscriptions, host, name))
-		return;
-	const char *owner = mk_arena_printf(a, "%s@%s", name, host);
-
-	mk_portable_open(out, mk_elem_new(a, "pubsub", NS_PUBSUB "#owner"));
-	/* An account owns its nodes without a row. */
-	for (struct rows *r = &tables.affiliations; rows_of(r, host, name); rows_next(r))
-		if (strcmp(r->col[3], owner) != 0 && strcmp(r->col[4], "none") != 0)
-			put_affiliation(r->col[2], r->col[3], r->col[4]);
-	for (struct rows *r = &tables.subscriptions; rows_of(r, host, name); rows_next(r))
-		put_subscriptions(r);
-	mk_portable_close(out);
-}
-
-static void put_items(struct mk_arena *a, const char *host, const char *name)
-{
-	struct mk_elem *of = NULL;
-	bool is_open = false;
-
-	for (struct rows *r = &tables.items; rows_of(r, host, name); rows_next(r)) {
-		if (!is_open)
-			mk_portable_open(out, mk_elem_new(a, "pubsub", NS_PUBSUB));
-		is_open = true;
-		if (of == NULL || !mk_streq(mk_elem_attr(of, "node"), r->col[2])) {
-			if (of != NULL)
-				mk_portable_close(out);
-			of = mk_elem_new(a, "items", NS_PUBSUB);
-			mk_elem_set(of, "node", r->col[2]);
-			mk_portable_open(out, of);
-		}
-		struct mk_arena *row = mk_arena_new();
-		struct mk_elem *item = mk_elem_new(row, "item", NS_PUBSUB);
-		struct mk_elem *payload = *r->col[4] != '\0' ? parsed(row, r->col[4]) : NULL;
-		mk_elem_set(item, "id", r->col[3]);
-		if (payload != NULL)
-			mk_elem_adopt(item, payload);
-		mk_portable_put(out, item);
-		mk_arena_free(&row);
-	}
-	if (is_open) {
-		mk_portable_close(out);
-		mk_portable_close(out);
-	}
-}
-
 /* ---- rooms ------------------------------------------------------------------------------------- */
 
 /* MongooseIM's, by their numbers. */
@@ -433,6 +441,43 @@ static void put_person(struct mk_arena *a, const struct term *t)
 	room_person(term_jid(a, term_at(t, 0)), term_text(a, is), NULL, term_text(a, reason));
 }
 
+/* What a room of both servers has unless its options say otherwise; the service here may have others. */
+static void put_defaults(const struct term *options)
+{
+	static const char *const defaults[][2] = { { "anonymous", "true" }, { "allow_user_invites", "false" },
+		{ "allow_change_subj", "true" }, { "public", "true" }, { "moderated", "true" },
+		{ "members_by_default", "true" }, { "members_only", "false" } };
+
+	for (size_t k = 0; k < sizeof defaults / sizeof *defaults; k++)
+		if (term_get(options, defaults[k][0]) == NULL)
+			room_option(defaults[k][0], defaults[k][1]);
+	/* MongooseIM's rooms, which all have maygetmemberlist, have no switch for their archive. */
+	if (!tables.is_mongooseim && term_get(options, "maygetmemberlist") == NULL &&
+	    term_get(options, "mam") == NULL)
+		room_option("mam", "false");
+}
+
+static void put_option(struct mk_arena *a, const char *name, const struct term *value)
+{
+	bool has_roles = strcmp(name, "presence_broadcast") == 0 || strcmp(name, "maygetmemberlist") == 0;
+	const struct mk_elem *vcard;
+
+	if (strcmp(name, "affiliations") == 0) {
+		for (const struct term *t = value->first; t != NULL; t = t->next)
+			put_person(a, t);
+	} else if (strcmp(name, "vcard") == 0) {
+		if (*value->text != '\0' && (vcard = stored_elem(a, value->text)) != NULL)
+			room_vcard(vcard);
+	} else if (value->type != TERM_LIST) {
+		room_option(name, value->type == TERM_TUPLE ? "?" : term_text(a, value));
+	} else if (value->first == NULL) {
+		room_option(name, has_roles ? "none" : "");
+	} else {
+		for (const struct term *t = value->first; t != NULL; t = t->next)
+			room_option(name, t->first != NULL ? "?" : term_text(a, t));
+	}
+}
+
 static void put_options(struct mk_arena *a, const struct term *options)
 {
 	/* Newer versions have texts in many languages: {text, Language, Text}. */
@@ -441,20 +486,20 @@ static void put_options(struct mk_arena *a, const struct term *options)
 	/* A room keeps its password when the owner turns the protection off. */
 	bool is_unprotected = strcmp(term_text(a, term_get(options, "password_protected")), "false") == 0;
 
-	for (const struct term *pair = term_at(options, 0); pair != NULL; pair = pair->next) {
-		const char *name = term_text(a, term_at(pair, 0));
-		const struct term *value = term_at(pair, 1);
-		if ((is_unprotected && strcmp(name, "password") == 0) || strncmp(name, "subject", 7) == 0)
-			continue;
-		if (strcmp(name, "affiliations") == 0)
-			for (const struct term *t = term_at(value, 0); t != NULL; t = t->next)
-				put_person(a, t);
-		else if (value != NULL && value->type == TERM_LIST)
-			for (const struct term *t = term_at(value, 0); t != NULL; t = t->next)
-				room_option(name, term_text(a, t));
-		else if (value != NULL)
-			room_option(name, term_text(a, value));
+	if (options == NULL || options->type != TERM_LIST) {
+		out_left("unreadable settings of rooms; these rooms are hidden and for members only now");
+		room_option("members_only", "true");
+		room_option("public", "false");
+		return;
 	}
+	for (const struct term *pair = options->first; pair != NULL; pair = pair->next) {
+		const char *name = term_text(a, term_at(pair, 0));
+
+		if (term_at(pair, 1) != NULL && strncmp(name, "subject", 7) != 0 &&
+		    !(is_unprotected && strcmp(name, "password") == 0))
+			put_option(a, name, term_at(pair, 1));
+	}
+	put_defaults(options);
 	while (subject != NULL && subject->type == TERM_LIST && subject->first != NULL)
 		subject = subject->first;
 	if (subject != NULL && subject->type == TERM_TUPLE)
@@ -467,9 +512,10 @@ static void put_said(const char *host, const char *name)
 {
 	for (struct rows *r = &tables.said; rows_of(r, host, name); rows_next(r)) {
 		struct mk_arena *row = mk_arena_new();
-		struct mk_elem *e = said(row, r);
+		struct mk_elem *e = message_in(row, r->col[3], mk_arena_printf(row, "%s@%s", name, host),
+			r->col[5]);
 		if (e != NULL)
-			room_said(r->col[2], ms_of(r->col[2]), r->col[4], r->col[5], e);
+			room_said(archive_id(row, r->col[2]), ms_of(r->col[2]), r->col[4], r->col[5], e);
 		mk_arena_free(&row);
 	}
 }
@@ -504,6 +550,8 @@ static void put_light_room(void)
 	for (struct rows *r = &tables.light_settings; rows_of(r, host, name); rows_next(r))
 		if (name_ok(r->col[2]))
 			mk_elem_add_text(settings, r->col[2], NULL, mk_strz(r->col[3]));
+		else
+			out_left("settings of MUC Light rooms whose names can't be those of elements");
 	for (struct rows *r = &tables.light_people; rows_of(r, host, name); rows_next(r))
 		mk_elem_set(mk_elem_add_text(people, "user", NULL, mk_strz(r->col[2])), "affiliation",
 			*r->col[3] == '1' ? "owner" : "member");
@@ -520,26 +568,27 @@ static void put_light_room(void)
 
 static void put_parts(struct mk_arena *a, const char *host, const char *name)
 {
-	struct rows *whole[] = { &tables.vcards, &tables.elements };
-	struct mk_elem *e;
+	const struct mk_elem *e;
 
 	for (struct rows *r = &tables.suspended; rows_of(r, host, name); rows_next(r))
 		put_suspension(a, r->col[2]);
 	put_roster(a, host, name);
-	for (size_t k = 0; k < sizeof whole / sizeof *whole; k++)
-		for (; rows_of(whole[k], host, name); rows_next(whole[k]))
-			if ((e = parsed(a, whole[k]->col[2])) != NULL)
-				mk_portable_put(out, e);
-	for (struct rows *r = &tables.push_devices; rows_of(r, host, name); rows_next(r))
-		mk_portable_put(out, push_device(a, r->col[2], r->col[3], term_options(a, r->col[4])));
+	for (struct rows *r = &tables.vcards; rows_of(r, host, name); rows_next(r))
+		if ((e = stored_elem(a, r->col[2])) != NULL)
+			mk_portable_put(out, e);
+	for (struct rows *r = &tables.last; rows_of(r, host, name); rows_next(r))
+		if ((e = last_activity(a, number_of(r->col[2]), mk_strz(r->col[3]))) != NULL)
+			mk_portable_put(out, e);
+	put_push_devices(a, host, name);
+	put_light_blocked(a, host, name);
 	put_private(a, host, name);
 	put_lists(a, host, name);
 	put_waiting(host, name);
 	put_prefs(a, host, name);
 	put_archive(host, name);
-	put_configs(a, host, name);
-	put_node_people(a, host, name);
-	put_items(a, host, name);
+	put_nodes(&tables.personal, host, name);
+	/* Behind the nodes, as a displayed position (XEP-0490) among their items would change it. */
+	put_inbox(host, name);
 }
 
 /* All rows of users that belong to the one where it stands. */
@@ -583,6 +632,20 @@ static void put_existing_room(struct mk_arena *a, const char *host, const char *
 	room_end();
 }
 
+static void put_service(const char *host)
+{
+	out_host(host);
+	service_begin(host);
+	for (struct rows *r = &tables.nicknames; rows_of(r, host, ""); rows_next(r)) {
+		struct mk_arena *a = mk_arena_new();
+
+		put_nickname(a, r->col[2], r->col[3]);
+		mk_arena_free(&a);
+	}
+	put_nodes(&tables.service, host, "");
+	service_end();
+}
+
 /* Of the tables from first to last, the one whose row comes first; NULL: all have ended. */
 static struct rows *next_table(struct rows *first, const struct rows *last)
 {
@@ -616,7 +679,7 @@ static void put_users(void)
 {
 	struct mk_buf listed = { 0 };      /* the last domain that had a row in `users` */
 
-	for (struct rows *r; (r = next_table(&tables.users, &tables.items)) != NULL; ) {
+	for (struct rows *r; (r = next_table(&tables.users, &tables.personal.items)) != NULL; ) {
 		struct mk_arena *a = mk_arena_new();
 		const char *host = mk_arena_strdup(a, r->col[0]), *name = mk_arena_strdup(a, r->col[1]);
 
@@ -628,7 +691,8 @@ static void put_users(void)
 			put_user(a, host, name);
 		else if (strcmp(mk_buf_z(&listed), host) != 0 && *name != '\0')
 			put_existing_user(a, host, name);
-		leave_out(&tables.users, &tables.items, host, name, "records that belong to no account");
+		leave_out(&tables.users, &tables.personal.items, host, name,
+			"records that belong to no account");
 		mk_arena_free(&a);
 	}
 	mk_buf_free(&listed);
@@ -659,6 +723,24 @@ static void put_rooms(void)
 	mk_buf_free(&listed);
 }
 
+static void put_services(void)
+{
+	for (struct rows *r; (r = next_table(&tables.nicknames, &tables.service.items)) != NULL; ) {
+		struct mk_arena *a = mk_arena_new();
+		const char *host = mk_arena_strdup(a, r->col[0]), *name = mk_arena_strdup(a, r->col[1]);
+
+		/* Newer versions of ejabberd register nicknames with rooms, too. */
+		if (strchr(host, '@') != NULL)
+			leave_out(&tables.nicknames, &tables.nicknames, host, name,
+				"nicknames that are registered with one room");
+		else if (*name == '\0')
+			put_service(host);
+		leave_out(&tables.nicknames, &tables.service.items, host, name,
+			"records that belong to no service");
+		mk_arena_free(&a);
+	}
+}
+
 void tables_begin(void)
 {
 	struct rows *all = (struct rows *)&tables.users;
@@ -672,4 +754,5 @@ void tables_convert(void)
 {
 	put_users();
 	put_rooms();
+	put_services();
 }

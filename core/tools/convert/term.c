@@ -455,14 +455,58 @@ const char *term_jid(struct mk_arena *a, const struct term *t)
 		*resource != '\0' ? "/" : "", resource);
 }
 
-/* {xmlel, Name, Attributes, Children} and {xmlcdata, Text} */
-struct mk_elem *term_elem(struct mk_arena *a, const struct term *t, struct mk_elem *parent, const char *xmlns)
+/* ---- elements: {xmlel, Name, Attributes, Children} and {xmlcdata, Text} ------------------------------ */
+
+static bool is_record(const struct term *t, const char *name)
+{
+	return t != NULL && t->first != NULL && t->first->next != NULL && strcmp(t->first->text, name) == 0;
+}
+
+static bool has_prefix(const struct term *t)
+{
+	if (!is_record(t, "xmlel"))
+		return false;
+	for (const struct term *x = term_at(term_at(t, 2), 0); x != NULL; x = x->next)
+		if (x->first != NULL && strchr(x->first->text, ':') != NULL &&
+		    strcmp(x->first->text, "xml:lang") != 0)
+			return true;
+	for (const struct term *x = term_at(term_at(t, 3), 0); x != NULL; x = x->next)
+		if (has_prefix(x))
+			return true;
+	return strchr(t->first->next->text, ':') != NULL;
+}
+
+/* xmlns: of the element if it names none, or NULL. */
+static void write_elem(struct mk_buf *b, const struct term *t, const char *xmlns)
+{
+	const struct term *name = t->first->next;
+
+	mk_buf_printf(b, "<%s", name->text);
+	if (xmlns != NULL && term_get(name->next, "xmlns") == NULL)
+		mk_buf_printf(b, " xmlns='%s'", xmlns);
+	for (const struct term *x = term_at(name->next, 0); x != NULL; x = x->next)
+		if (x->first != NULL && x->first->next != NULL) {
+			mk_buf_printf(b, " %s='", x->first->text);
+			mk_escape_attr(b, x->first->next->text, strlen(x->first->next->text));
+			mk_buf_addc(b, '\'');
+		}
+	mk_buf_addc(b, '>');
+	for (const struct term *x = term_at(term_at(t, 3), 0); x != NULL; x = x->next)
+		if (is_record(x, "xmlcdata"))
+			mk_escape_attr(b, x->first->next->text, strlen(x->first->next->text));
+		else if (is_record(x, "xmlel"))
+			write_elem(b, x, NULL);
+	mk_buf_printf(b, "</%s>", name->text);
+}
+
+static struct mk_elem *build_elem(struct mk_arena *a, const struct term *t, struct mk_elem *parent,
+	const char *xmlns)
 {
 	const struct term *attrs = term_at(t, 2), *own = term_get(attrs, "xmlns");
 	const char *name = term_text(a, term_at(t, 1));
 	struct mk_elem *e;
 
-	if (t == NULL || t->first == NULL || strcmp(t->first->text, "xmlel") != 0 || !name_ok(name))
+	if (!is_record(t, "xmlel") || !name_ok(name))
 		return NULL;
 	e = parent != NULL ? mk_elem_add(parent, name, own != NULL ? own->text : NULL)
 		: mk_elem_new(a, name, own != NULL ? own->text : xmlns);
@@ -471,9 +515,24 @@ struct mk_elem *term_elem(struct mk_arena *a, const struct term *t, struct mk_el
 		    (name_ok(x->first->text) || strcmp(x->first->text, "xml:lang") == 0))
 			mk_elem_set(e, x->first->text, x->first->next->text);
 	for (const struct term *x = term_at(term_at(t, 3), 0); x != NULL; x = x->next)
-		if (x->first != NULL && strcmp(x->first->text, "xmlcdata") == 0 && x->first->next != NULL)
-			mk_elem_text_add(e, (struct mk_str){ x->first->next->text, x->first->next->n });
+		if (is_record(x, "xmlcdata"))
+			mk_elem_text_add(e, mk_strz(x->first->next->text));
 		else
-			term_elem(a, x, e, NULL);
+			build_elem(a, x, e, NULL);
 	return e;
+}
+
+/* Only the parser resolves prefixes, so an element that has one goes through its text. */
+struct mk_elem *term_elem(struct mk_arena *a, const struct term *t, const char *xmlns)
+{
+	struct mk_buf text = { 0 };
+	struct mk_elem *e = NULL;
+
+	if (has_prefix(t)) {
+		write_elem(&text, t, xmlns);
+		if (mk_elem_read(a, mk_strz(mk_arena_strdup(a, mk_buf_z(&text))), &e) < 0)
+			out_left("sets of attributes and elements whose prefixes are not declared");
+		mk_buf_free(&text);
+	}
+	return e != NULL ? e : build_elem(a, t, NULL, xmlns);
 }
