@@ -10,7 +10,9 @@
  */
 #include <stdio.h>
 
+#include <meerkat/compatibility.h>
 #include <meerkat/plugin.h>
+#include <meerkat/rights.h>
 #include <meerkat/svc/vcard.h>
 
 #define NS_TOKEN     "erlang-solutions.com:xmpp:token-auth:0"
@@ -361,6 +363,8 @@ static int run_request(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	const struct mk_jid *user = mk_cmd_arg_account(c, "user", st);
 	struct mk_str token[2];
 
+	if (mk_cmd_asked_by(c)->domain != NULL && !mk_emulates_mongooseim(i))
+		return mk_cmd_fail(c, -MK_EPERM, "administrators of a domain may not do that");
 	if (user == NULL)
 		return -MK_ENOENT;
 	if (tokens_give(i, st, user, token) != MK_STORE_OK)
@@ -373,9 +377,13 @@ static int run_request(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 static int run_revoke(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct mk_jid *user = mk_cmd_arg_account(c, "user", st);
+	uint64_t version;
+	int64_t number;
 
 	if (user == NULL)
 		return -MK_ENOENT;
+	if (mk_emulates_mongooseim(i) && number_get(st, user, &number, &version) == MK_STORE_NOTFOUND)
+		return mk_cmd_fail(c, -MK_ENOENT, "%s never had a token", mk_jid_full(user));
 	return revoke(i, st, user) == MK_STORE_OK ? 0
 		: mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer");
 }
@@ -384,7 +392,7 @@ static const struct mk_arg user_args[] = {
 	{ "user", MK_ARG_JID, false, "the address of an account" }, { 0 } };
 static const struct mk_command
 	request_command = { .size = sizeof(struct mk_command), .name = "auth-token request",
-	.rest = "POST /accounts/{user}/auth-tokens", .who = MK_CMD_FOR_OWNER,
+	.rest = "POST /accounts/{user}/auth-tokens", .who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_OWNER,
 		.doc = "Makes an access token and a refresh token for an account.", .args = user_args,
 		.run = run_request, .result = "access, refresh" },
 	revoke_command = { .size = sizeof(struct mk_command), .name = "auth-token revoke",

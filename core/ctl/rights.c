@@ -137,6 +137,11 @@ static bool is_among(const char *commands, const char *name)
 	return false;
 }
 
+bool mk_asker_has_command(const struct mk_cmd_asker *asker, const char *name)
+{
+	return asker->commands == NULL || is_among(asker->commands, name);
+}
+
 static const char *refusal_by_kind(const struct mk_command *c, const json_t *args,
 	const struct mk_cmd_asker *asker)
 {
@@ -144,7 +149,7 @@ static const char *refusal_by_kind(const struct mk_command *c, const json_t *arg
 
 	if (asker->only_reads && !mk_cmd_only_reads(c, args))
 		return "this token may change nothing";
-	if (asker->commands != NULL && !is_among(asker->commands, c->name))
+	if (!mk_asker_has_command(asker, c->name))
 		return "this token is for other commands";
 	if (asker->is_token && (who & MK_CMD_NO_TOKEN))
 		return "that needs a password instead of a token";

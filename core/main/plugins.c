@@ -169,7 +169,7 @@ void mk_type_settings(struct mk_host_type *t, const struct mk_config_type *c)
 {
 	atomic_store(&t->durability, c->durability);
 	atomic_store(&t->resource_conflict, c->resource_conflict);
-	atomic_store(&t->emulates_mongooseim, c->compatibility == 1);
+	mk_type_set_emulation(t, c->compatibility == 1);
 	atomic_store(&t->max_resources, c->max_resources);
 	t->auth = c->auth;
 	t->mechanisms = c->mechanisms;

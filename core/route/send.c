@@ -62,7 +62,7 @@ static void sent_then(struct mk_event *e, enum mk_verdict v)
 	mk_inst_leave(i);
 }
 
-void mk_send_as_client(struct mk_inst *i, struct mk_stanza **sp,
+static void send_as(struct mk_inst *i, struct mk_stanza **sp, bool needs_client,
 	void (*done)(struct mk_inst *i, uint16_t error, const char *text, void *data), void *data)
 {
 	struct sending *x = mk_alloc(sizeof *x);
@@ -76,7 +76,7 @@ void mk_send_as_client(struct mk_inst *i, struct mk_stanza **sp,
 	mk_stanza_seal(s);
 	*x = (struct sending){ i, mk_jid_ref(s->from), ses != NULL ? mk_session_ref(ses) : NULL, done, data };
 	e->kept++;
-	if (ses == NULL && !mk_jid_is_bare(s->from)) {
+	if (needs_client && ses == NULL && !mk_jid_is_bare(s->from)) {
 		mk_stanza_unref(&s);
 		end(x, MK_ERR_RECIPIENT_UNAVAILABLE, NULL);
 	} else if (e->domain == NULL || !atomic_load(&e->domain->enabled) || !mk_inst_enter(i)) {
@@ -91,6 +91,18 @@ void mk_send_as_client(struct mk_inst *i, struct mk_stanza **sp,
 	mk_entity_unkeep(e);
 }
 
+void mk_send_as_client(struct mk_inst *i, struct mk_stanza **sp,
+	void (*done)(struct mk_inst *i, uint16_t error, const char *text, void *data), void *data)
+{
+	send_as(i, sp, true, done, data);
+}
+
+void mk_send_as_account(struct mk_inst *i, struct mk_stanza **sp,
+	void (*done)(struct mk_inst *i, uint16_t error, const char *text, void *data), void *data)
+{
+	send_as(i, sp, false, done, data);
+}
+
 /* ---- from a job ---------------------------------------------------------------------- */
 
 /* Of the job and of the worker: who leaves it last frees it. */
@@ -98,7 +110,7 @@ struct errand {
 	pthread_mutex_t lock;
 	pthread_cond_t ended;
 	unsigned users;
-	bool is_over;
+	bool is_over, needs_client;
 	struct mk_stanza *stanza;
 	uint16_t error;
 	char *text;
@@ -142,7 +154,7 @@ static void errand_run(struct mk_inst *i, struct mk_entity *e, const struct mk_j
 
 	(void)e, (void)bare;
 	x->stanza = NULL;
-	mk_send_as_client(i, &s, errand_done, x);
+	send_as(i, &s, x->needs_client, errand_done, x);
 }
 
 static void errand_drop(void *data) { errand_done(NULL, MK_ERR_SERVICE_UNAVAILABLE, NULL, data); }
@@ -159,7 +171,8 @@ static const char *reason(struct mk_arena *a, uint16_t error, const char *text)
 	return text != NULL ? mk_arena_printf(a, "%s: %s", name, text) : name;
 }
 
-int mk_send_and_wait(struct mk_inst *i, struct mk_store *st, struct mk_stanza **sp, const char **why_out)
+static int send_and_wait(struct mk_inst *i, struct mk_store *st, struct mk_stanza **sp, bool needs_client,
+	const char **why_out)
 {
 	struct errand *x = mk_alloc(sizeof *x);
 	struct mk_jid *from = mk_jid_ref((*sp)->from);
@@ -168,6 +181,7 @@ int mk_send_and_wait(struct mk_inst *i, struct mk_store *st, struct mk_stanza **
 	pthread_mutex_init(&x->lock, NULL);
 	pthread_cond_init(&x->ended, NULL);
 	x->users = 2;
+	x->needs_client = needs_client;
 	x->stanza = *sp;
 	*sp = NULL;
 	mk_entity_post(i, from, errand_run, x, errand_drop);
@@ -183,6 +197,11 @@ int mk_send_and_wait(struct mk_inst *i, struct mk_store *st, struct mk_stanza **
 		*why_out = reason(mk_store_arena(st), x->error, x->text);
 	errand_leave(x);
 	return r;
+}
+
+int mk_send_and_wait(struct mk_inst *i, struct mk_store *st, struct mk_stanza **sp, const char **why_out)
+{
+	return send_and_wait(i, st, sp, true, why_out);
 }
 
 /* ---- from a command, with the recipient's verdict ------------------------------------- */
@@ -238,10 +257,12 @@ static void check_run(struct mk_inst *i, struct mk_entity *e, const struct mk_ji
 
 static void check_drop(void *data) { check_end(data, true); }
 
-int mk_send_checked(struct mk_inst *i, struct mk_store *st, struct mk_stanza **sp, const char **why_out)
+static int send_checked(struct mk_inst *i, struct mk_store *st, struct mk_stanza **sp, bool as_account,
+	const char **why_out)
 {
 	struct mk_arena *a = mk_store_arena(st);
 	struct check c = { .from = mk_jid_ref((*sp)->from), .to = mk_jid_ref((*sp)->to) };
+	int r = 0;
 
 	if (mk_stanza_id(*sp) == NULL)
 		mk_stanza_set_id(*sp, mk_arena_printf(a, "%llx", (unsigned long long)mk_uid()));
@@ -250,7 +271,10 @@ int mk_send_checked(struct mk_inst *i, struct mk_store *st, struct mk_stanza **s
 	mk_list_push(&checks, &c.link);
 	atomic_fetch_add(&checks_count, 1);
 	pthread_mutex_unlock(&checks_lock);
-	mk_send(sp);
+	if (as_account)
+		r = send_and_wait(i, st, sp, false, why_out);
+	else
+		mk_send(sp);
 	/* It waits behind the message, also while a job works on that. One of the two functions runs. */
 	mk_entity_post(i, c.to, check_run, &c, check_drop);
 	pthread_mutex_lock(&checks_lock);
@@ -262,5 +286,16 @@ int mk_send_checked(struct mk_inst *i, struct mk_store *st, struct mk_stanza **s
 	mk_free(c.text);
 	mk_jid_unref(&c.from);
 	mk_jid_unref(&c.to);
-	return c.error != 0 ? -MK_EPERM : c.is_dropped ? -MK_EAGAIN : 0;
+	return c.error != 0 ? -MK_EPERM : c.is_dropped ? -MK_EAGAIN : r;
+}
+
+int mk_send_checked(struct mk_inst *i, struct mk_store *st, struct mk_stanza **sp, const char **why_out)
+{
+	return send_checked(i, st, sp, false, why_out);
+}
+
+int mk_send_as_account_checked(struct mk_inst *i, struct mk_store *st, struct mk_stanza **sp,
+	const char **why_out)
+{
+	return send_checked(i, st, sp, true, why_out);
 }

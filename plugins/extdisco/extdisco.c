@@ -213,6 +213,7 @@ static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		mk_cmd_str(c, "username", mk_elem_attr(e, "username"));
 		mk_cmd_secret(c, "password", mk_elem_attr(e, "password"));
 		mk_cmd_int(c, "valid_s", s->secret != NULL ? conf->valid / 1000 : 0);
+		mk_cmd_str(c, "expires", mk_elem_attr(e, "expires"));
 	}
 	return 0;
 }
@@ -224,7 +225,7 @@ static const struct mk_command command_list = { .size = sizeof command_list, .na
 	.rest = "GET /services", .who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT,
 	.doc = "Lists the STUN, TURN and other servers, with credentials that end after a while.",
 	.args = list_args, .run = run_list,
-	.result = "[type, host, port:int, transport, username, password, valid_s:int]" };
+	.result = "[type, host, port:int, transport, username, password, valid_s:int, expires]" };
 static const struct mk_command *const extdisco_commands[] = { &command_list, NULL };
 
 /* ---- changes -------------------------------------------------------------------------------- */

@@ -2,6 +2,9 @@ graphql_schema = language types admin user operations
 graphql_language = plugins/graphql/check.c plugins/graphql/check.h plugins/graphql/lex.c \
 	plugins/graphql/lex.h plugins/graphql/parse.c plugins/graphql/parse.h plugins/graphql/scalar.c \
 	plugins/graphql/scalar.h plugins/graphql/schema.c plugins/graphql/schema.h plugins/graphql/texts.h
+graphql_functions = plugins/graphql/functions.c plugins/graphql/functions.h plugins/graphql/metrics.c \
+	plugins/graphql/metrics.h plugins/graphql/rooms.c plugins/graphql/rooms.h plugins/graphql/vcard.c \
+	plugins/graphql/vcard.h
 
 EXTRA_DIST += plugins/graphql/README.md plugins/graphql/parse_fuzz.c plugins/graphql/parse_fuzz.seeds \
 	$(graphql_schema:%=plugins/graphql/schema/%.graphql)
@@ -17,8 +20,8 @@ plugin_PROGRAMS += modules/graphql.so
 modules_graphql_so_SOURCES = $(graphql_language) $(sse_sources) plugins/graphql/ask.c plugins/graphql/events.c \
 	plugins/graphql/graphql.c \
 	plugins/graphql/graphql.h plugins/graphql/json.c plugins/graphql/json.h plugins/graphql/meta.c \
-	plugins/graphql/metrics.c plugins/graphql/metrics.h plugins/graphql/run.c plugins/graphql/shape.c \
-	plugins/graphql/table.c plugins/graphql/traffic.c plugins/graphql/vcard.c plugins/graphql/vcard.h plugins/graphql/write.c
+	plugins/graphql/condition.c plugins/graphql/export.c plugins/graphql/run.c plugins/graphql/shape.c \
+	plugins/graphql/table.c plugins/graphql/traffic.c plugins/graphql/write.c $(graphql_functions)
 nodist_modules_graphql_so_SOURCES = plugins/graphql/texts.c
 modules_graphql_so_CPPFLAGS = $(PLUGIN_CPPFLAGS) -I$(srcdir)/plugins/graphql
 modules_graphql_so_CFLAGS = $(PLUGIN_CFLAGS)
@@ -37,6 +40,13 @@ nodist_plugins_graphql_check_test_SOURCES = plugins/graphql/texts.c
 plugins_graphql_check_test_CPPFLAGS = $(TEST_CPPFLAGS) -I$(srcdir)/plugins/graphql
 plugins_graphql_check_test_CFLAGS = $(TEST_CFLAGS)
 plugins_graphql_check_test_LDADD = $(TEST_LIBS)
+check_PROGRAMS += plugins/graphql/operations_test
+plugins_graphql_operations_test_SOURCES = $(graphql_language) $(graphql_functions) plugins/graphql/json.c \
+	plugins/graphql/table.c plugins/graphql/operations_test.c
+nodist_plugins_graphql_operations_test_SOURCES = plugins/graphql/texts.c
+plugins_graphql_operations_test_CPPFLAGS = $(TEST_CPPFLAGS) -I$(srcdir)/plugins/graphql
+plugins_graphql_operations_test_CFLAGS = $(TEST_CFLAGS)
+plugins_graphql_operations_test_LDADD = $(TEST_LIBS)
 endif
 
 fuzz_programs += plugins/graphql/parse_fuzz

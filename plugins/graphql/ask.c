@@ -10,9 +10,11 @@
 #include <meerkat/region.h>
 #include <meerkat/rights.h>
 #include <meerkat/send.h>
+#include <meerkat/svc/blocking.h>
 #include <stdio.h>
 
 #define ANSWER_MS 20000                /* for an IQ                             */
+#define VALUES    8                    /* of a field; the one list that is used has three roles */
 #define HOME_MS   30000                /* for the account's home                */
 
 /* ---- at the account's home ------------------------------------------------------------------ */
@@ -40,6 +42,43 @@ static void on_sent(struct mk_inst *i, uint16_t error, const char *text, void *d
 		: "undefined-condition"));
 }
 
+struct query { struct mk_stanza *stanza; struct mk_cluster_question *question; int may; };
+
+static void check_lists(struct mk_inst *i, struct mk_store *st, void *data)
+{
+	struct query *q = data;
+
+	q->may = mk_blocking_check(i, st, mk_stanza_from(q->stanza), mk_stanza_to(q->stanza),
+		MK_BLOCKING_OTHER);
+}
+
+static void lists_checked(struct mk_inst *i, void *data)
+{
+	struct query *q = data;
+
+	if (q->may == 1) {
+		mk_iq_ask(i, &q->stanza, ANSWER_MS, on_answer, q->question);
+	} else {
+		mk_cluster_answer(&q->question, q->may, MK_STR("not-acceptable"));
+		mk_stanza_unref(&q->stanza);
+	}
+	mk_free(q);
+}
+
+/* Takes s. An IQ does not pass the handlers of what clients send, so the sender's lists are asked here. */
+static void send_query(struct mk_inst *i, struct mk_stanza *s, struct mk_cluster_question *question)
+{
+	struct query *q = mk_alloc(sizeof *q);
+	bool is_checked = !mk_jid_bare_eq(mk_stanza_from(s), mk_stanza_to(s)) &&
+		mk_blocking_needs_check(i, mk_stanza_from(s));
+
+	*q = (struct query){ s, question, is_checked ? -MK_EAGAIN : 1 };
+	if (is_checked)
+		mk_job(i, check_lists, lists_checked, q);
+	else
+		lists_checked(i, q);
+}
+
 static void on_stanza(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
 	struct mk_cluster_question *q)
 {
@@ -52,9 +91,9 @@ static void on_stanza(struct mk_inst *i, const struct mk_cluster_msg *m, struct 
 	if (mk_elem_read(mk_turn_arena(), m->bytes, &text) < 0 || mk_stanza_from_elem(text, &s) < 0)
 		mk_cluster_answer(&q, -MK_EINVAL, MK_STR_NONE);
 	else if (mk_stanza_kind(s) == MK_IQ)
-		mk_iq_ask(i, &s, ANSWER_MS, on_answer, q);
+		send_query(i, s, q);
 	else
-		mk_send_as_client(i, &s, on_sent, q);
+		mk_send_as_account(i, &s, on_sent, q);
 }
 
 int ask_start(struct mk_inst *i) { return mk_cluster_handle(i, "stanza", 1, on_stanza); }
@@ -66,8 +105,24 @@ static void put(struct mk_json *o, const char *key, struct mk_str text)
 	mk_json_put(o, key, mk_json_new_text(text));
 }
 
+/* Those of a form's field, with spaces between them. */
+static struct mk_str values_of(struct mk_arena *a, const struct mk_elem *field)
+{
+	const char *all = NULL;
+	unsigned n = 0;
+
+	for (const struct mk_elem *v = mk_elem_first(field); v != NULL && n < VALUES; v = mk_elem_next(v)) {
+		struct mk_str z = mk_elem_text(v);
+
+		if (mk_elem_is(v, "value", NULL))
+			all = mk_arena_printf(a, "%s%s%.*s", all != NULL ? all : "", n++ != 0 ? " " : "",
+				(int)z.n, z.n != 0 ? z.p : "");
+	}
+	return mk_strz(all);
+}
+
 /* What stands in an element: its name, text, attributes, and the texts of its children. */
-static struct mk_json *row_of(const struct mk_elem *e)
+static struct mk_json *row_of(struct mk_arena *a, const struct mk_elem *e)
 {
 	static const char *const attrs[] = { "jid", "nick", "role", "affiliation", "name", "var", "action",
 		"url" };
@@ -83,6 +138,8 @@ static struct mk_json *row_of(const struct mk_elem *e)
 			put(o, attrs[k], mk_strz(mk_elem_attr(e, attrs[k])));
 	for (const struct mk_elem *c = mk_elem_first(e); c != NULL; c = mk_elem_next(c))
 		put(o, mk_elem_name(c), mk_elem_text(c));
+	if (mk_elem_attr(e, "var") != NULL)
+		put(o, "value", values_of(a, e));
 	return o;
 }
 
@@ -121,11 +178,18 @@ static void take_rows(struct run *x, struct told *t, const struct mk_elem *answe
 	const struct mk_elem *e = mk_elem_first(answer);
 	struct mk_json *rows = mk_json_array();
 
+	if (e != NULL && value_named(t->step->args, "whole") != NULL) {
+		struct mk_json *row = mk_json_object();
+
+		put(row, "xml", mk_elem_write(x->scratch, e));
+		mk_json_put(rows, NULL, row);
+		e = NULL;
+	}
 	if (e != NULL && in != NULL)
 		e = mk_elem_child(e, in->text.p, NULL);
 	for (e = e != NULL ? mk_elem_first(e) : NULL; e != NULL; e = mk_elem_next(e))
 		if (!mk_elem_is(e, "set", MK_NS_RSM) && !(x->asker.only_reads && is_secret(e)))
-			mk_json_put(rows, NULL, row_of(e));
+			mk_json_put(rows, NULL, row_of(x->scratch, e));
 	run_keep_rows(x, t, mk_json_write(x->scratch, rows));
 	t->cursor = cursor_of(x->r.arena, mk_elem_first(answer), mk_json_count(rows));
 	/* Another server could go on for ever. */
@@ -134,6 +198,7 @@ static void take_rows(struct run *x, struct told *t, const struct mk_elem *answe
 		t->code = "too_complex";
 		t->error = "The other server gives this list only in pages";
 	}
+	t->is_open = t->cursor != NULL;
 	mk_json_free(&rows);
 }
 
@@ -158,6 +223,7 @@ static void on_reply(struct mk_inst *i, const struct mk_cluster_reply *reply, si
 		run_done(x, true);
 		return;
 	}
+	t->is_answer = true;
 	if (n == 0 || reply->err != 0) {
 		t->code = "service-unavailable";
 	} else if (reply->bytes.n != 0 && *reply->bytes.p != '<') {
@@ -184,26 +250,29 @@ static struct mk_elem *read(struct mk_arena *a, const char *xml)
 		? mk_elem_first(e) : NULL;
 }
 
-static bool make(struct run *x, struct mk_elem *e, const char *type, const char *from, const char *to,
-	struct mk_jid **who, struct mk_stanza **out)
+static bool make(struct run *x, struct mk_elem *e, const struct envelope *given, struct mk_jid **who,
+	struct mk_stanza **out)
 {
 	struct mk_jid *j = NULL;
 
-	if (from == NULL || mk_jid_parsez(from, &j) < 0)
+	if (given->from == NULL || mk_jid_parsez(given->from, &j) < 0)
 		return false;
 	*who = mk_jid_to_bare(j);
+	/* Presence of a client is for the command `presence set`. */
+	mk_elem_set(e, "from", mk_jid_full(mk_streq(mk_elem_name(e), "presence") ? *who : j));
 	mk_jid_unref(&j);
 	/* Nobody speaks for people of other servers. */
 	if (mk_jid_local(*who).n == 0 || mk_domain_type(*who) == NULL)
 		return false;
-	mk_elem_set(e, "from", mk_jid_full(*who));
 	if (run_in_pages(x) != NULL && mk_elem_first(e) != NULL)
 		mk_elem_add_text(mk_elem_add(mk_elem_first(e), "set", MK_NS_RSM), "after", NULL,
 			mk_strz(run_in_pages(x)->cursor));
-	if (to != NULL)
-		mk_elem_set(e, "to", to);
-	if (type != NULL)
-		mk_elem_set(e, "type", type);
+	if (given->to != NULL)
+		mk_elem_set(e, "to", given->to);
+	if (given->type != NULL)
+		mk_elem_set(e, "type", given->type);
+	if (given->id != NULL)
+		mk_elem_set(e, "id", given->id);
 	if (mk_elem_attr(e, "id") == NULL)
 		mk_elem_set(e, "id", mk_arena_printf(x->r.arena, "%llx", (unsigned long long)mk_uid()));
 	return mk_stanza_from_elem(e, out) == 0;
@@ -226,15 +295,16 @@ static bool could_take_over(const struct run *x, const struct mk_stanza *s, cons
 		mk_elem_child(mk_stanza_elem(s), "query", "jabber:iq:register") != NULL);
 }
 
-void ask_begin(struct run *x, const char *xml, const char *type, const char *from, const char *to)
+void ask_begin(struct run *x, const char *xml, const struct envelope *given)
 {
+	const char *type = given->type;
 	struct mk_stanza *s = NULL;
 	struct mk_jid *who = NULL;
 	struct mk_elem *e;
 
 	if (!may(x, type)) {
 		run_told(x)->code = "not-allowed";
-	} else if ((e = read(x->scratch, xml)) == NULL || !make(x, e, type, from, to, &who, &s)) {
+	} else if ((e = read(x->scratch, xml)) == NULL || !make(x, e, given, &who, &s)) {
 		run_told(x)->code = "invalid";
 	} else if (mk_account_outranks(who, &x->asker) || could_take_over(x, s, who)) {
 		run_told(x)->code = "not-allowed";

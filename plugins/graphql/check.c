@@ -122,6 +122,10 @@ static const struct gql_value *coerce_members(struct request *r, const struct tr
 
 		if (v != NULL && v->kind == GQL_VARIABLE)
 			is = coerce_variable(r, &here, i->type, v, i->otherwise != NULL);
+		/* As with MongooseIM, null for a member that can't be null selects its default. */
+		else if (v != NULL && is_input && v->kind == GQL_NULL && i->type->is_needed &&
+		         i->otherwise != NULL)
+			is = NULL;
 		else if (v != NULL)
 			is = coerce(r, &here, i->type, v);
 		else if (i->otherwise == NULL && i->type->is_needed)

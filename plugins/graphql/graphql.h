@@ -16,7 +16,11 @@ struct told {
 	struct told *next;             /* the one before it                     */
 	const struct gql_directive *step;      /* @run, of operations.graphql   */
 	struct mk_str rows;            /* run_keep_rows                         */
-	const char *cursor;            /* while the step has further pages      */
+	bool is_answer;                /* of a command or stanza, even without rows */
+	bool is_open;                  /* the step goes on, with:               */
+	const char *cursor;            /* its next page, or NULL                */
+	size_t done;                   /* the value of `for` at this index      */
+	bool has_more;                 /* only the first page was read          */
 	struct mk_json *json;          /* of rows, when somebody has asked for it */
 	const char *text;
 	const char *code, *error;      /* why it was not done; NULL: it was     */
@@ -28,6 +32,7 @@ struct part {
 	struct part *next;
 	const struct gql_value *item;  /* or NULL                               */
 	struct told *told;             /* the last one first                    */
+	const struct gql_value *result;        /* of the step that ended it, or NULL */
 };
 
 /* A field that is an operation. */
@@ -36,6 +41,8 @@ struct call {
 	struct chosen *group, *chosen; /* "account", or NULL; "countUsers"      */
 	const struct gql_selection *operation; /* in operations.graphql; NULL: it is left out */
 	const struct gql_value *args;
+	const char *subject;           /* the address that it is about, or NULL */
+	bool emulates;                 /* MongooseIM, for that address          */
 	struct part *part;
 	/* while it runs */
 	struct part *now;
@@ -72,6 +79,21 @@ extern struct schema table_admin, table_user;
 /* kind: GQL_QUERY...; group: "account", or "root". NULL: it is left out. */
 const struct gql_selection *table_operation(bool is_for_users, enum gql_defined kind, const char *group,
 	const char *name);
+/* A directive that a group has for all of its operations, in both schemas; or NULL. */
+const struct gql_directive *table_common(const struct chosen *group, const char *directive);
+/* The argument of that name of the first step that has one, or NULL. */
+const struct gql_value *table_setting(const struct gql_selection *operation, const char *name);
+
+/* ---- condition.c ------------------------------------------------------------------------ */
+
+/* Sets c->subject and c->emulates. */
+void condition_prepare(const struct run *x, struct call *c);
+/* Whether the plugin that the group of c needs is known not to run. */
+bool condition_lacks_plugin(const struct run *x, const struct call *c);
+/* Of a step that is no @run. address: its argument `at`. False: it fails. */
+bool condition_holds(const struct run *x, const struct gql_directive *step, const char *address);
+/* Gives t the code and message of its step's failure. */
+void condition_fail(struct run *x, struct told *t, const char *address);
 
 /* ---- run.c ------------------------------------------------------------------------------ */
 
@@ -86,7 +108,7 @@ void run_done(struct run *x, bool is_stopping);
 /* For ask.c: what the step that runs told, to be filled; and on to the next. */
 struct told *run_told(struct run *x);
 void run_on(struct run *x);
-/* What the step that runs has told so far, if it asks for a further page; or NULL. */
+/* What the step that runs has told so far, if it is not finished; or NULL. */
 struct told *run_in_pages(const struct run *x);
 /* Adds a copy of rows, a JSON array, to those of t. */
 void run_keep_rows(struct run *x, struct told *t, struct mk_str rows);
@@ -120,13 +142,20 @@ void traffic_worker_stop(void);
 /* ---- ask.c ------------------------------------------------------------------------------------- */
 
 int ask_start(struct mk_inst *i);
-/* Sends xml as the account `from`; then calls run_on. */
-void ask_begin(struct run *x, const char *xml, const char *type, const char *from, const char *to);
+/* Attributes of a stanza. Except for `from`, NULL keeps what the XML has. */
+struct envelope { const char *type, *id, *from, *to; };
+/* Sends xml as the account e->from; then calls run_on. */
+void ask_begin(struct run *x, const char *xml, const struct envelope *e);
+
+/* ---- export.c --------------------------------------------------------------------------- */
+
+/* Writes rows, which stay valid meanwhile, into a new ZIP file of this name; then calls run_on. */
+void export_begin(struct run *x, const char *name, struct mk_str rows);
 
 /* ---- shape.c ---------------------------------------------------------------------------- */
 
 struct scope {
-	const struct run *run;
+	struct run *run;
 	const struct call *call;
 	struct part *part;
 	const struct mk_json *row;     /* in a list, or NULL                    */
@@ -134,6 +163,8 @@ struct scope {
 /* What a value of operations.graphql stands for: $NAME is a member of a row, an argument, or the asker.
  * For the caller to free. */
 struct mk_json *shape(const struct scope *s, const struct gql_value *v);
+/* The rows that $_rows stands for, as text. */
+struct mk_str shape_rows(const struct part *p);
 /* XML: a text, in which what $NAME stands for is escaped, or a list of such; other values are XML already. */
 const char *shape_xml(const struct scope *s, const struct gql_value *v);
 

@@ -5,6 +5,8 @@
  * there are its sum and its count.
  */
 #include "metrics.h"
+#include "json.h"
+#include "functions.h"
 
 #include <stdlib.h>
 
@@ -33,64 +35,22 @@ static bool is_bucket(const char *line, size_t n)
 	return p != NULL && p - line > 7 && memcmp(p - 7, "_bucket", 7) == 0;
 }
 
-/* Whether a name begins as is asked for: with a text, or the texts of a list. */
+/* Whether a name begins as is asked for: with a text, or the texts of a list. "_" stands for any. */
 static bool is_wanted(const struct mk_json *name, const struct mk_json *begin)
 {
 	if (mk_json_type_of(begin) == MK_JSON_TEXT)
 		return mk_streq(mk_json_text(mk_json_at(name, 0), NULL), mk_json_text(begin, ""));
-	for (size_t k = 0; k < mk_json_count(begin); k++)
-		if (!mk_streq(mk_json_text(mk_json_at(name, k), NULL),
-		    mk_json_text(mk_json_at(begin, k), NULL)))
+	for (size_t k = 0; k < mk_json_count(begin); k++) {
+		const char *wanted = mk_json_text(mk_json_at(begin, k), NULL);
+
+		if (k >= mk_json_count(name) ||
+		    (!mk_streq(wanted, "_") && !mk_streq(mk_json_text(mk_json_at(name, k), NULL), wanted)))
 			return false;
+	}
 	return true;
 }
 
-static struct mk_json *metric(struct mk_json *name, bool is_counter, int64_t value)
-{
-	struct mk_json *o = mk_json_object(), *dict = mk_json_array(), *entry = mk_json_object();
-
-	mk_json_put(o, "__typename", mk_json_new_text(is_counter ? MK_STR("CounterMetric")
-		: MK_STR("GaugeMetric")));
-	mk_json_put(o, "name", name);
-	mk_json_put(o, "type", mk_json_new_text(is_counter ? MK_STR("counter") : MK_STR("gauge")));
-	mk_json_put(o, "value", mk_json_new_int(value));
-	mk_json_put(entry, "key", mk_json_new_text(MK_STR("value")));
-	mk_json_put(entry, "value", mk_json_new_int(value));
-	mk_json_put(dict, NULL, entry);
-	mk_json_put(o, "dict", dict);
-	return o;
-}
-
-struct mk_json *metrics_read(struct mk_arena *a, const struct mk_json *v)
-{
-	const struct mk_json *begin = mk_json_at(v, 1);
-	struct mk_json *all = mk_json_array();
-	bool is_counter = false;
-
-	(void)a;
-	for (const char *line = mk_json_text(mk_json_at(v, 0), ""); *line != '\0'; ) {
-		size_t n = strcspn(line, "\n"), key = n;
-		struct mk_json *name;
-
-		while (key > 0 && line[key - 1] != ' ')
-			key--;
-		if (strncmp(line, "# TYPE ", 7) == 0) {
-			is_counter = strncmp(line + key, "gauge", 5) != 0;
-		} else if (*line != '#' && key > 0 && !is_bucket(line, key)) {
-			name = name_of(line, key - 1);
-			if (is_wanted(name, begin))
-				mk_json_put(all, NULL,
-					metric(name, is_counter, (int64_t)strtod(line + key, NULL)));
-			else
-				mk_json_free(&name);
-		}
-		line += n + (line[n] != '\0');
-	}
-	return all;
-}
-
-/* ---- of all nodes -------------------------------------------------------------------------- */
-
+/* An empty list has all. */
 static bool is_one_of(const struct mk_json *all, const char *text)
 {
 	size_t k = 0;
@@ -100,36 +60,140 @@ static bool is_one_of(const struct mk_json *all, const char *text)
 	return k < mk_json_count(all) || mk_json_count(all) == 0;
 }
 
+/* What a document asks for, and what was found. */
+struct search {
+	const struct mk_json *begin, *keys;
+	bool has_aliases;
+	int64_t uptime_ms;
+	struct mk_json *found;
+};
+
+static struct search search_of(const struct mk_json *v)
+{
+	return (struct search){ .begin = mk_json_at(v, 1), .keys = mk_json_at(v, 2),
+		.has_aliases = !json_is_null(mk_json_at(v, 3)) };
+}
+
+/* Takes name. */
+static void add_metric(struct search *s, struct mk_json *name, bool is_counter, int64_t value)
+{
+	struct mk_json *o, *dict, *entry;
+
+	if (!is_wanted(name, s->begin)) {
+		mk_json_free(&name);
+		return;
+	}
+	o = mk_json_object();
+	dict = mk_json_array();
+	mk_json_put(o, "__typename", mk_json_new_text(is_counter ? MK_STR("CounterMetric")
+		: MK_STR("GaugeMetric")));
+	mk_json_put(o, "name", name);
+	mk_json_put(o, "type", mk_json_new_text(is_counter ? MK_STR("counter") : MK_STR("gauge")));
+	mk_json_put(o, "value", mk_json_new_int(value));
+	mk_json_put(o, "ms_since_reset", mk_json_new_int(s->uptime_ms));
+	if (is_one_of(s->keys, "value")) {
+		entry = mk_json_object();
+		mk_json_put(entry, "key", mk_json_new_text(MK_STR("value")));
+		mk_json_put(entry, "value", mk_json_new_int(value));
+		mk_json_put(dict, NULL, entry);
+	}
+	mk_json_put(o, "dict", dict);
+	mk_json_put(s->found, NULL, o);
+}
+
+/* key: the metric's name with its labels. */
+static void add_sample(struct search *s, struct mk_str key, bool is_counter, int64_t value)
+{
+	/* Those of MongooseIM that mean the same here. It calls them all counters. */
+	static const struct { const char *ours, *theirs; } aliases[] = {
+		{ "process_resident_memory_bytes", "global system_memory total" },
+		{ "process_open_fds", "global system_info port_count" },
+		{ "process_max_fds", "global system_info port_limit" } };
+
+	if (is_bucket(key.p, key.n))
+		return;
+	add_metric(s, name_of(key.p, key.n), is_counter, value);
+	for (size_t k = 0; s->has_aliases && k < sizeof aliases / sizeof *aliases; k++)
+		if (mk_str_eqz(key, aliases[k].ours))
+			add_metric(s, json_split(aliases[k].theirs, " "), true, value);
+}
+
+struct mk_json *metrics_read(struct mk_arena *a, const struct mk_json *v)
+{
+	static const char start[] = "\nprocess_start_time_seconds ";
+	const char *line = mk_json_text(mk_json_at(v, 0), ""), *started = strstr(line, start);
+	struct search s = search_of(v);
+	bool is_counter = false;
+
+	(void)a;
+	s.found = mk_json_array();
+	if (started != NULL)
+		s.uptime_ms = mk_wall_ms() - (int64_t)(1000 * strtod(started + sizeof start - 1, NULL));
+	while (*line != '\0') {
+		size_t n = strcspn(line, "\n"), key = n;
+
+		while (key > 0 && line[key - 1] != ' ')
+			key--;
+		if (strncmp(line, "# TYPE ", 7) == 0)
+			is_counter = strncmp(line + key, "gauge", 5) != 0;
+		else if (*line != '#' && key > 0)
+			add_sample(&s, (struct mk_str){ line, key - 1 }, is_counter,
+				(int64_t)strtod(line + key, NULL));
+		line += n + (line[n] != '\0');
+	}
+	return s.found;
+}
+
+/* ---- of all nodes -------------------------------------------------------------------------- */
+
+/* Returns its list of results, which is empty. */
+static struct mk_json *add_node(struct mk_json *all, const char *node)
+{
+	struct mk_json *o = mk_json_object(), *result = mk_json_array();
+
+	mk_json_put(o, "node", mk_json_new_text(mk_strz(node)));
+	mk_json_put(o, "result", result);
+	mk_json_put(all, NULL, o);
+	return result;
+}
+
+/* MongooseIM reports a node that was asked for and does not answer by one metric of this name. */
+static void add_if_silent(struct mk_json *all, const char *node)
+{
+	struct mk_json *o;
+
+	for (size_t k = 0; k < mk_json_count(all); k++)
+		if (mk_streq(mk_json_text(mk_json_get(mk_json_at(all, k), "node"), NULL), node))
+			return;
+	o = mk_json_object();
+	mk_json_put(o, "name", json_split("error nodedown", " "));
+	mk_json_put(o, "dict", mk_json_array());
+	mk_json_put(add_node(all, node), NULL, o);
+}
+
 /* The rows of a node stand together. */
 struct mk_json *metrics_nodes(struct mk_arena *a, const struct mk_json *v)
 {
-	const struct mk_json *rows = mk_json_at(v, 0);
-	struct mk_json *all = mk_json_array(), *result = NULL;
+	enum { NODES = 1000 };         /* more names than a cluster has nodes   */
+	const struct mk_json *rows = mk_json_at(v, 0), *nodes = mk_json_at(v, 4);
+	struct mk_json *all = mk_json_array();
+	struct search s = search_of(v);
 	const char *last = NULL;
 
 	(void)a;
 	for (size_t k = 0; k < mk_json_count(rows); k++) {
 		const struct mk_json *row = mk_json_at(rows, k);
-		const char *node = mk_json_text(mk_json_get(row, "node"), ""),
-			*line = mk_json_text(mk_json_get(row, "metric"), "");
-		struct mk_json *name, *o;
+		const char *node = mk_json_text(mk_json_get(row, "node"), "");
 
-		if (!is_one_of(mk_json_at(v, 2), node) || is_bucket(line, strlen(line)))
+		if (!is_one_of(nodes, node))
 			continue;
-		if (!mk_streq(node, last)) {
-			o = mk_json_object();
-			result = mk_json_array();
-			mk_json_put(o, "node", mk_json_new_text(mk_strz(node)));
-			mk_json_put(o, "result", result);
-			mk_json_put(all, NULL, o);
-			last = node;
-		}
-		name = name_of(line, strlen(line));
-		if (is_wanted(name, mk_json_at(v, 1)))
-			mk_json_put(result, NULL,
-				metric(name, false, mk_json_int(mk_json_get(row, "value"), 0)));
-		else
-			mk_json_free(&name);
+		if (!mk_streq(node, last))
+			s.found = add_node(all, node);
+		last = node;
+		add_sample(&s, mk_strz(mk_json_text(mk_json_get(row, "metric"), "")), false,
+			mk_json_int(mk_json_get(row, "value"), 0));
 	}
+	for (size_t k = 0; s.has_aliases && k < mk_json_count(nodes) && k < NODES; k++)
+		add_if_silent(all, mk_json_text(mk_json_at(nodes, k), ""));
 	return all;
 }

@@ -6,10 +6,12 @@
 
 #include <meerkat/json.h>
 
-/* v: [the text of the command `metrics`, how the names begin, or null]. For the caller to free. */
+/* v: [the text of the command `metrics`, how the names begin, the keys of `dict`, whether MongooseIM's names
+ * are added]; all but the first may be null. For the caller to free. */
 struct mk_json *metrics_read(struct mk_arena *a, const struct mk_json *v);
 
-/* [rows of "cluster metrics", names or null, nodes or null] as MetricNodeResult. */
+/* The same with the rows of "cluster metrics" first, and the names of nodes or null last,
+ * as MetricNodeResult. */
 struct mk_json *metrics_nodes(struct mk_arena *a, const struct mk_json *v);
 
 #endif

@@ -8,6 +8,8 @@
 #include "graphql.h"
 #include "json.h"
 
+#include <meerkat/rights.h>
+
 enum {
 	CALLS = 2000,                  /* things that one document can do       */
 	ARGUMENTS = 4 << 20,           /* bytes of them, with variables in their places */
@@ -121,9 +123,8 @@ static void add_pairs(struct run *x, struct part **to, const struct gql_value *a
 /* An operation that takes many things names their argument: each: "contacts", or pairs. */
 static void add_parts(struct run *x, struct call *c)
 {
-	const struct gql_value *args = c->operation != NULL && c->operation->directives != NULL
-		? c->operation->directives->args : NULL;
-	const struct gql_value *each = value_named(args, "each"), *pairs = value_named(args, "pairs");
+	const struct gql_value *each = table_setting(c->operation, "each"),
+		*pairs = table_setting(c->operation, "pairs");
 	const struct gql_value *all = each != NULL ? value_named(c->args, each->text.p) : NULL;
 	struct part **to = &c->part;
 
@@ -166,6 +167,7 @@ static bool add_call(struct run *x, struct call ***to, struct chosen *group, str
 	c->operation = table_operation(x->is_for_users, x->r.operation->kind,
 		group != NULL ? group->field->name : "root", chosen->field->name);
 	add_parts(x, c);
+	condition_prepare(x, c);
 	return may(x, c);
 }
 
@@ -230,12 +232,46 @@ static struct mk_json *value_of(struct run *x, const char *name)
 	return j;
 }
 
+static const char *kept_z(struct mk_arena *a, const char *z)
+{
+	return z != NULL ? mk_arena_strdup(a, z) : NULL;
+}
+
+static const char *text_of(struct run *x, const char *name)
+{
+	struct mk_json *v = value_of(x, name);
+	const char *z = kept_z(x->scratch, mk_json_text(v, NULL));
+
+	mk_json_free(&v);
+	return z;
+}
+
+/* Whether the step has such a value, and it is not null. */
+static bool has(struct run *x, const char *name)
+{
+	struct mk_json *v = value_of(x, name);
+	bool is = v != NULL;
+
+	mk_json_free(&v);
+	return is;
+}
+
+static size_t count_of(struct run *x, const char *name)
+{
+	struct mk_json *v = value_of(x, name);
+	size_t n = mk_json_count(v);
+
+	mk_json_free(&v);
+	return n;
+}
+
 struct told *run_told(struct run *x)
 {
 	struct told *t = run_in_pages(x);
 
 	if (t != NULL) {
 		t->cursor = NULL;
+		t->is_open = false;
 		return t;
 	}
 	t = mk_arena_alloc(x->r.arena, sizeof *t);
@@ -294,26 +330,20 @@ void run_clear_scratch(struct run *x)
 	x->scratch = mk_arena_new();
 }
 
-static const char *kept_z(struct mk_arena *a, const char *z)
-{
-	return z != NULL ? mk_arena_strdup(a, z) : NULL;
-}
-
 struct told *run_in_pages(const struct run *x)
 {
 	struct told *t = x->now->now->told;
 
-	return t != NULL && t->cursor != NULL ? t : NULL;
+	return t != NULL && t->is_open ? t : NULL;
 }
 
-/* Whether the document itself has asked for only so many rows. */
-static bool wants_one_page(struct run *x)
+/* Whether the step goes on although its command has failed so. */
+static bool tolerates(const struct told *t, const struct mk_cmd_told *told)
 {
-	struct mk_json *page = value_of(x, "page");
-	bool wants = page != NULL;
+	const struct gql_value *code = value_named(t->step->args, "tolerates");
 
-	mk_json_free(&page);
-	return wants;
+	return code != NULL && (told->is_missing ? value_named(t->step->args, "for") != NULL
+		: mk_streq(told->code, code->text.p));
 }
 
 static void on_told(struct mk_inst *i, const struct mk_cmd_told *told, void *data)
@@ -328,20 +358,33 @@ static void on_told(struct mk_inst *i, const struct mk_cmd_told *told, void *dat
 		return;
 	}
 	t = run_told(x);
+	/* Open until all rows are there, or looking up a name would parse only the first ones. */
+	t->is_answer = t->is_open = true;
 	run_keep_rows(x, t, told->rows);
 	t->text = kept_z(a, told->text);
-	t->code = kept_z(a, told->code);
-	t->error = kept_z(a, told->error);
-	t->is_missing = told->is_missing;
-	/* A list of GraphQL can't say that it is not whole. */
-	if (told->has_more && !wants_one_page(x)) {
+	if (!tolerates(t, told)) {
+		t->code = kept_z(a, told->code);
+		t->error = kept_z(a, told->error);
+		t->is_missing = told->is_missing;
+	}
+	t->has_more = told->has_more;
+	/* A list of GraphQL can't say that it is not whole, unless the document has asked for a page. */
+	if (told->has_more && !has(x, "page")) {
 		t->cursor = kept_z(a, told->next);
 		if (t->cursor == NULL) {
 			t->code = "too_complex";
 			t->error = "The list is too long";
 		}
 	}
+	t->is_open = t->cursor != NULL || (t->code == NULL && ++t->done < count_of(x, "for"));
 	run_on(x);
+}
+
+/* For what only decides whether an operation goes on, or is shown after the user's right was checked. */
+static struct mk_cmd_asker as_server(const struct run *x)
+{
+	return (struct mk_cmd_asker){ .size = sizeof x->asker, .name = x->asker.name,
+		.address = x->asker.address, .only_reads = true };
 }
 
 static void ask_command(struct run *x)
@@ -349,52 +392,116 @@ static void ask_command(struct run *x)
 	const struct gql_value *step = x->now->step->args;
 	const struct mk_cmd_bounds bounds = { .size = sizeof bounds,
 		.memory = x->held + SMALL < x->size ? x->size - x->held : SMALL };
+	const struct mk_cmd_asker asker = has(x, "trusted") ? as_server(x) : x->asker;
+	const struct told *t = run_in_pages(x);
 	struct mk_json *args = arguments(x, value_named(step, "args"));
 
-	if (run_in_pages(x) != NULL)
-		mk_json_put(args, "after", mk_json_new_text(mk_strz(run_in_pages(x)->cursor)));
-	mk_command_ask_within(x->inst, &x->asker, &bounds, value_named(step, "command")->text.p, args,
+	if (t != NULL && t->cursor != NULL)
+		mk_json_put(args, "after", mk_json_new_text(mk_strz(t->cursor)));
+	mk_command_ask_within(x->inst, &asker, &bounds, value_named(step, "command")->text.p, args,
 		on_told, x);
 }
 
-static const char *text_of(struct run *x, const char *name)
+static void on_account(struct mk_inst *i, const struct mk_cmd_told *told, void *data)
 {
-	struct mk_json *v = value_of(x, name);
-	const char *z = kept_z(x->scratch, mk_json_text(v, NULL));
+	struct run *x = data;
+	struct told *t;
 
-	mk_json_free(&v);
-	return z;
+	(void)i;
+	if (told == NULL) {
+		run_done(x, true);
+		return;
+	}
+	t = run_told(x);
+	t->code = kept_z(x->r.arena, told->code);
+	t->error = kept_z(x->r.arena, told->error);
+	if (mk_streq(t->code, "not-found"))
+		condition_fail(x, t, text_of(x, "at"));
+	run_on(x);
+}
+
+/* Whether there is something to wait for. A token that may not ask for accounts learns nothing here. */
+static bool check_condition(struct run *x)
+{
+	const char *at = text_of(x, "at");
+	const struct mk_cmd_asker asker = x->is_for_users ? as_server(x) : x->asker;
+	struct mk_json *args;
+
+	if (!condition_holds(x, x->now->step, at)) {
+		condition_fail(x, run_told(x), at);
+		return false;
+	}
+	if (strcmp(x->now->step->name, "account") != 0 || !mk_asker_has_command(&x->asker, "account check"))
+		return false;
+	args = mk_json_object();
+	mk_json_put(args, "jid", mk_json_new_text((struct mk_str){ at, strcspn(at, "/") }));
+	mk_command_ask(x->inst, &asker, "account check", args, on_account, x);
+	return true;
 }
 
 static void begin_send(struct run *x, const struct gql_value *xml)
 {
 	const struct scope s = { x, x->now, x->now->now, NULL };
 
-	ask_begin(x, shape_xml(&s, xml), text_of(x, "type"), text_of(x, "from"), text_of(x, "to"));
+	ask_begin(x, shape_xml(&s, xml), &(struct envelope){ text_of(x, "type"), text_of(x, "id"),
+		text_of(x, "from"), text_of(x, "to") });
+}
+
+/* Whether there is something to wait for. */
+static bool begin_step(struct run *x)
+{
+	const struct gql_directive *step = x->now->step;
+	const struct gql_value *send = value_named(step->args, "send");
+	const char *why;
+
+	if (strcmp(step->name, "run") != 0)
+		return check_condition(x);
+	why = look(x);
+	if (why != NULL) {
+		run_told(x)->code = why;
+	} else if (send != NULL) {
+		begin_send(x, send);
+		return true;
+	} else if (has(x, "export")) {
+		export_begin(x, text_of(x, "export"), shape_rows(x->now->now));
+		return true;
+	} else if (value_named(step->args, "for") != NULL && count_of(x, "for") == 0) {
+		run_told(x)->is_answer = true;
+	} else if (has(x, "command")) {
+		ask_command(x);
+		return true;
+	}
+	return false;
+}
+
+/* A failure ends the part, and so does a result. */
+static void end_step(struct call *c)
+{
+	const struct told *t = c->now->told;
+	bool has_failed = t != NULL && t->code != NULL;
+
+	c->now->result = has_failed ? NULL : value_named(c->step->args, "result");
+	c->step = has_failed || c->now->result != NULL ? NULL : c->step->next;
 }
 
 /* Whether there is something to wait for. */
 static bool step(struct run *x)
 {
 	struct call *c = x->now;
-	const struct gql_value *command = value_named(c->step->args, "command"),
-		*send = value_named(c->step->args, "send");
-	struct mk_json *when = value_of(x, "when");
-	bool is_wanted = when != NULL || value_named(c->step->args, "when") == NULL;
-	const char *why = is_wanted ? look(x) : NULL;
+	struct told *t;
 
-	mk_json_free(&when);
-	if (why != NULL)
-		run_told(x)->code = why;
-	if (why != NULL || !is_wanted || (command == NULL && send == NULL)) {
-		c->step = why == NULL ? c->step->next : NULL;
+	if (c->step == c->operation->directives && c->now->told == NULL && condition_lacks_plugin(x, c)) {
+		t = run_told(x);
+		t->code = "failed";
+		t->is_missing = true;
+	} else if ((value_named(c->step->args, "when") != NULL && !has(x, "when")) || has(x, "unless")) {
+		c->step = c->step->next;
 		return false;
+	} else if (begin_step(x)) {
+		return true;
 	}
-	if (send != NULL)
-		begin_send(x, send);
-	else
-		ask_command(x);
-	return true;
+	end_step(c);
+	return false;
 }
 
 static void write_job(struct mk_inst *i, struct mk_store *st, void *data)
@@ -425,8 +532,8 @@ void run_on(struct run *x)
 
 		run_clear_scratch(x);
 		/* What has been waited for is told. */
-		if (t != NULL && c->step != NULL && t->step == c->step && t->cursor == NULL)
-			c->step = t->code == NULL ? c->step->next : NULL;
+		if (t != NULL && c->step != NULL && t->step == c->step && !t->is_open)
+			end_step(c);
 		if (c->now == NULL) {
 			x->now = c->next;
 			/* Large rows make way for those of the next call. */

@@ -46,6 +46,27 @@ static bool is_group(const char *name, bool is_for_users, const char *group)
 	return !is_for_users && strcmp(name, group) == 0;
 }
 
+const struct gql_directive *table_common(const struct chosen *group, const char *directive)
+{
+	const struct gql_directive *found = NULL;
+
+	for (const struct gql_definition *d = operations; group != NULL && d != NULL && found == NULL;
+	     d = d->next)
+		if (is_group(d->name, false, group->field->name))
+			found = directive_named(d->directives, directive);
+	return found;
+}
+
+const struct gql_value *table_setting(const struct gql_selection *operation, const char *name)
+{
+	const struct gql_value *found = NULL;
+
+	for (const struct gql_directive *d = operation != NULL ? operation->directives : NULL;
+	     d != NULL && found == NULL; d = d->next)
+		found = value_named(d->args, name);
+	return found;
+}
+
 const struct gql_selection *table_operation(bool is_for_users, enum gql_defined kind, const char *group,
 	const char *name)
 {

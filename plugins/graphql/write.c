@@ -73,12 +73,15 @@ static const struct gql_value *for_code(struct run *x, const struct gql_value *c
 static void add_failure(struct run *x, const struct scope *s, int64_t at, const struct told *t)
 {
 	const struct gql_value *known = for_code(x, value_named(t->step->args, "fails"), t->code);
+	const struct gql_directive *common = table_common(s->call->group, "fails");
 	struct mk_json *code, *message;
 
 	if (t->is_missing) {
 		add_error(x, s->call, at, "deps_not_loaded", "The plugin for this operation is not enabled");
 		return;
 	}
+	if (known == NULL && common != NULL)
+		known = for_code(x, &(struct gql_value){ .first = common->args }, t->code);
 	if (known == NULL) {
 		char *own = mk_arena_strdup(x->scratch, t->code);
 
@@ -102,7 +105,6 @@ static struct mk_json *part_value(struct run *x, struct call *c, struct part *p,
 {
 	const struct scope s = { x, c, p, NULL };
 	const struct gql_value *v;
-	const struct gql_directive *last = c->operation->directives;
 	struct told *t = p->told;
 
 	if (t != NULL && t->code != NULL) {
@@ -118,10 +120,7 @@ static struct mk_json *part_value(struct run *x, struct call *c, struct part *p,
 		add_failure(x, &s, at, t);
 		return NULL;
 	}
-	while (last->next != NULL)
-		last = last->next;
-	v = value_named(last->args, "result");
-	return v != NULL ? shape(&s, v) : mk_json_new_null();
+	return p->result != NULL ? shape(&s, p->result) : mk_json_new_null();
 }
 
 static struct mk_json *call_value(struct run *x, struct call *c)
@@ -136,8 +135,7 @@ static struct mk_json *call_value(struct run *x, struct call *c)
 			: "Meerkat does not offer this operation");
 		return NULL;
 	}
-	if (value_named(c->operation->directives->args, "each") == NULL &&
-	    value_named(c->operation->directives->args, "pairs") == NULL)
+	if (table_setting(c->operation, "each") == NULL && table_setting(c->operation, "pairs") == NULL)
 		return part_value(x, c, c->part, -1);
 	all = mk_json_array();
 	for (struct part *p = c->part; p != NULL && x->r.problem.code == NULL; p = p->next, at++) {
@@ -187,6 +185,10 @@ static struct mk_json *leaf(struct run *x, const struct gql_definition *t, const
 	if (is <= MK_JSON_NULL)
 		return mk_json_new_null();
 	z = is == MK_JSON_TEXT ? mk_strz(mk_json_text(v, "")) : mk_json_write(x->scratch, v);
+	/* MongooseIM writes microseconds. */
+	if (x->unwritten->emulates && strcmp(t->name, "DateTime") == 0 && z.n > 5 && z.p[z.n - 5] == '.')
+		return !write_one(x, z.n + 3) ? mk_json_new_null()
+			: text(mk_arena_printf(x->scratch, "%.*s000Z", (int)z.n - 1, z.p));
 	return !write_one(x, z.n) ? mk_json_new_null()
 		: is == MK_JSON_TEXT ? mk_json_share(v) : mk_json_new_text(z);
 }

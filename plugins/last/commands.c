@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #define DAY_MS INT64_C(86400000)
+#define NEVER  INT64_MIN               /* as a time: nothing is recorded        */
 
 static int away(struct mk_cmd *c)
 {
@@ -19,9 +20,10 @@ static void show(struct mk_cmd *c, struct mk_arena *a, struct mk_str user, int64
 {
 	char stamp[32];
 
-	mk_time_format(stamp, time_ms);
+	if (time_ms != NEVER)
+		mk_time_format(stamp, time_ms);
 	mk_cmd_str(c, "user", mk_arena_strndup(a, user.p, user.n));
-	mk_cmd_str(c, "time", stamp);
+	mk_cmd_str(c, "time", time_ms != NEVER ? stamp : NULL);
 	mk_cmd_str(c, "status", mk_arena_strndup(a, status.n != 0 ? status.p : "", status.n));
 }
 
@@ -153,42 +155,61 @@ static void show_row(void *arg, struct mk_arena *a, const struct mk_value *v)
 	show(c, a, mk_value_str(&v[C_USER]), v[C_TIME].as.i, mk_value_str(&v[C_STATUS]));
 }
 
-static int run_old(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
-{
-	int64_t when;
-	int r = when_arg(c, &when);
-
-	(void)i;
-	if (r < 0)
-		return r;
-	return each(st, mk_cmd_arg(c, "domain"), when, true, show_row, c) < 0 ? away(c) : 0;
-}
-
 /* ---- accounts that nobody uses ---------------------------------------------------------------- */
 
+enum { PAGE = 1000 };
 struct old { struct old *next; struct mk_jid *user; int64_t time_ms; bool is_online; };
 struct search { struct old *first; int64_t left; const char *domain; const struct mk_cmd_asker *asker; };
 
-static void add_old(void *arg, struct mk_arena *a, const struct mk_value *v)
+/* Takes user. */
+static void add_user(struct search *s, struct mk_arena *a, struct mk_jid *user, int64_t time_ms)
 {
-	struct search *s = arg;
 	struct old *o;
 
-	if (s->left <= 0) {
+	if (s->left <= 0)
 		s->left = -1;          /* there are more                        */
+	if (s->left < 0 || mk_account_outranks(user, s->asker)) {
+		mk_jid_unref(&user);
 		return;
 	}
 	o = mk_arena_alloc(a, sizeof *o);
-	if (mk_jid_parse(mk_value_str(&v[C_USER]), &o->user) < 0)
-		return;
-	if (mk_account_outranks(o->user, s->asker)) {
-		mk_jid_unref(&o->user);
-		return;
-	}
-	o->time_ms = v[C_TIME].as.i;
-	o->next = s->first;
+	*o = (struct old){ .next = s->first, .user = user, .time_ms = time_ms };
 	s->first = o;
 	s->left--;
+}
+
+static void add_old(void *arg, struct mk_arena *a, const struct mk_value *v)
+{
+	struct mk_jid *user;
+
+	if (mk_jid_parse(mk_value_str(&v[C_USER]), &user) == 0)
+		add_user(arg, a, user, v[C_TIME].as.i);
+}
+
+/* Accounts of which nothing is recorded. */
+static int add_unrecorded(struct mk_inst *i, struct mk_store *st, struct search *s)
+{
+	struct mk_str *names, after = MK_STR_NONE, status;
+	int n = PAGE, r = 0;
+
+	while (n == PAGE && s->left >= 0 && (r == 0 || r == -MK_ENOENT)) {
+		n = mk_account_list(st, mk_strz(s->domain), after, PAGE, &names);
+		for (int k = 0; k < n && (r == 0 || r == -MK_ENOENT); k++) {
+			struct mk_jid *user;
+			int64_t time_ms;
+
+			after = names[k];
+			if (mk_jid_make(names[k], mk_strz(s->domain), MK_STR_NONE, &user) < 0)
+				continue;
+			r = gone_get(i, st, user, &time_ms, &status);
+			if (r == -MK_ENOENT)
+				add_user(s, mk_store_arena(st), user, NEVER);
+			else
+				mk_jid_unref(&user);
+		}
+	}
+	/* Some credential sources can't list their users. */
+	return n < 0 && n != -MK_EPERM && n != -MK_ENOENT ? n : r == -MK_ENOENT ? 0 : r;
 }
 
 static int by_hash(const void *a, const void *b)
@@ -245,7 +266,7 @@ static int remove_one(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, 
 
 	if (r == 0 && time_ms != o->time_ms)
 		return 0;
-	if (r == 0)
+	if (r == 0 || (r == -MK_ENOENT && o->time_ms == NEVER))
 		r = mk_account_remove(st, o->user);
 	if (r == -MK_ENOENT)
 		return 0;              /* it has gone meanwhile                 */
@@ -256,18 +277,30 @@ static int remove_one(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, 
 	return 0;
 }
 
-static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int list_one(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, const struct old *o)
 {
-	struct search s = { NULL, mk_cmd_arg_int(c, "limit", 1000), mk_cmd_arg(c, "domain"),
-		mk_cmd_asked_by(c) };
-	int64_t when;
-	int r = when_arg(c, &when);
+	struct mk_str status = MK_STR_NONE;
+	int64_t time_ms = NEVER;
+	int r = o->time_ms != NEVER ? gone_get(i, st, o->user, &time_ms, &status) : 0;
 
-	if (r < 0)
-		return r;
-	if (s.left < 1)
-		return mk_cmd_fail(c, -MK_EINVAL, "the limit must be from 1 on");
-	if (each(st, s.domain, when, true, add_old, &s) < 0)
+	if (r < 0 && r != -MK_ENOENT)
+		return away(c);
+	if (time_ms == o->time_ms) {
+		mk_cmd_row(c);
+		show(c, mk_store_arena(st), mk_jid_bare(o->user), time_ms, status);
+	}
+	return 0;
+}
+
+/* Calls fn for at most `limit` old accounts, except those that are online. */
+static int each_unused(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, int64_t when, int64_t limit,
+	int (*fn)(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, const struct old *o))
+{
+	struct search s = { NULL, limit, mk_cmd_arg(c, "domain"), mk_cmd_asked_by(c) };
+	int r = 0;
+
+	if (each(st, s.domain, when, true, add_old, &s) < 0 ||
+	    (mk_cmd_flag(c, "unused") && add_unrecorded(i, st, &s) < 0))
 		r = away(c);
 	else
 		find_online(i, mk_store_arena(st), &s);
@@ -275,10 +308,34 @@ static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		mk_cmd_more(c, NULL);
 	for (struct old *o = s.first; o != NULL; o = o->next) {
 		if (r == 0 && !o->is_online)
-			r = remove_one(i, c, st, o);
+			r = fn(i, c, st, o);
 		mk_jid_unref(&o->user);
 	}
 	return r;
+}
+
+static int run_old(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+{
+	int64_t when;
+	int r = when_arg(c, &when);
+
+	if (r < 0)
+		return r;
+	if (mk_cmd_flag(c, "unused"))
+		return each_unused(i, c, st, when, INT64_MAX, list_one);
+	return each(st, mk_cmd_arg(c, "domain"), when, true, show_row, c) < 0 ? away(c) : 0;
+}
+
+static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+{
+	int64_t when, limit = mk_cmd_arg_int(c, "limit", 1000);
+	int r = when_arg(c, &when);
+
+	if (r < 0)
+		return r;
+	if (limit < 1)
+		return mk_cmd_fail(c, -MK_EINVAL, "the limit must be from 1 on");
+	return each_unused(i, c, st, when, limit, remove_one);
 }
 
 static const struct mk_arg user[] = { { "user", MK_ARG_JID, false, "the bare JID of the account" },
@@ -306,15 +363,21 @@ static const struct mk_command count = { .size = sizeof count, .name = "last cou
 	.rest = "GET /domains/{domain}/last/count", .who = MK_CMD_FOR_DOMAIN,
 	.doc = "Counts the users of a domain who went offline within so many days.", .args = domain_days,
 	.run = run_count, .result = "users:int" };
+static const struct mk_arg old_args[] = { { "domain", MK_ARG_DOMAIN, false, "a domain" },
+	{ "days", MK_ARG_INT, true, "how many days back" },
+	{ "time", MK_ARG_TEXT, true, "or the time itself, such as 2026-11-24T09:15:00Z" },
+	{ "unused", MK_ARG_FLAG, true, "also accounts without a recorded time, and nobody who is online" },
+	{ 0 } };
 static const struct mk_command old = { .size = sizeof old, .name = "last old",
 	.rest = "GET /domains/{domain}/last/old", .who = MK_CMD_FOR_DOMAIN,
 	.doc = "Lists the users of a domain who went offline last more than so many days ago. "
 		"They may be online now.",
-	.args = domain_days, .run = run_old, .result = "[user, time, status]" };
+	.args = old_args, .run = run_old, .result = "[user, time, status]" };
 static const struct mk_arg remove_args[] = { { "domain", MK_ARG_DOMAIN, false, "a domain" },
 	{ "days", MK_ARG_INT, true, "how many days back" },
 	{ "time", MK_ARG_TEXT, true, "or the time itself, such as 2026-11-24T09:15:00Z" },
-	{ "limit", MK_ARG_INT, true, "at most so many (1000)" }, { 0 } };
+	{ "limit", MK_ARG_INT, true, "at most so many (1000)" },
+	{ "unused", MK_ARG_FLAG, true, "also accounts without a recorded time" }, { 0 } };
 static const struct mk_command remove_old = { .size = sizeof remove_old, .name = "last remove-old",
 	.rest = "DELETE /domains/{domain}/last/old", .who = MK_CMD_FOR_DOMAIN,
 	.doc = "Removes the accounts of users who went offline last more than so many days ago, with all "

@@ -1,9 +1,10 @@
 /*
- * message/commands.c - meerkatctl message send
+ * message/commands.c - meerkatctl message ...
  */
 #include "message.h"
 
 #include <meerkat/auth.h>
+#include <meerkat/carry.h>
 #include <meerkat/send.h>
 
 /* Who sends: an address of this server, or the recipient's domain itself. */
@@ -22,34 +23,77 @@ static int from_arg(struct mk_cmd *c, const struct mk_jid *to, struct mk_jid **o
 	return 0;
 }
 
-static int run_send(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int check_recipient(struct mk_cmd *c, struct mk_store *st)
 {
-	const struct mk_jid *to = mk_cmd_arg_jid(c, "to");
-	const char *type = mk_cmd_arg(c, "type"), *subject = mk_cmd_arg(c, "subject");
-	struct mk_jid *from = NULL, *user;
-	struct mk_stanza *s;
-	const char *why;
+	struct mk_jid *user = mk_jid_to_bare(mk_cmd_arg_jid(c, "to"));
 	int r = 0;
 
-	if (mk_jid_local(to).n != 0 && mk_domain_type(to) != NULL) {
-		user = mk_jid_to_bare(to);
-		if (mk_account_exists(st, user) == MK_AUTH_UNKNOWN)
-			r = mk_cmd_fail(c, -MK_ENOENT, "%s: no such account", mk_jid_full(user));
-		mk_jid_unref(&user);
-	}
-	if (r < 0 || (r = from_arg(c, to, &from)) < 0)
-		return r;
-	s = mk_stanza_new(MK_MESSAGE, type != NULL ? type : "chat", from, to);
+	if (mk_jid_local(user).n != 0 && mk_domain_type(user) != NULL &&
+	    mk_region_account_exists(st, user) == MK_AUTH_UNKNOWN)
+		r = mk_cmd_fail(c, -MK_ENOENT, "%s: no such account", mk_jid_full(user));
+	mk_jid_unref(&user);
+	return r;
+}
+
+static struct mk_stanza *message_of(const struct mk_cmd *c, const struct mk_jid *from)
+{
+	const char *type = mk_cmd_arg(c, "type"), *subject = mk_cmd_arg(c, "subject");
+	struct mk_stanza *s = mk_stanza_new(MK_MESSAGE, type != NULL ? type : "chat", from,
+		mk_cmd_arg_jid(c, "to"));
+
 	if (mk_cmd_arg(c, "id") != NULL)
 		mk_stanza_set_id(s, mk_cmd_arg(c, "id"));
 	if (subject != NULL)
 		mk_elem_add_text(mk_stanza_root(s), "subject", NULL, mk_strz(subject));
-	mk_elem_add_text(mk_stanza_root(s), "body", NULL, mk_strz(mk_cmd_arg(c, "text")));
+	if (mk_cmd_arg(c, "text") != NULL)
+		mk_elem_add_text(mk_stanza_root(s), "body", NULL, mk_strz(mk_cmd_arg(c, "text")));
+	return s;
+}
+
+static int outcome(struct mk_cmd *c, int r, const char *why)
+{
+	if (r == -MK_EPERM)
+		return mk_cmd_fail(c, r, "the message to %s was refused (%s)",
+			mk_jid_full(mk_cmd_arg_jid(c, "to")), why);
+	return r < 0 ? mk_cmd_fail(c, r, "the server is stopping; the message may not arrive") : 0;
+}
+
+static int run_send(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+{
+	struct mk_jid *from = NULL;
+	struct mk_stanza *s;
+	const char *why = NULL;
+	int r = check_recipient(c, st);
+
+	if (r < 0 || (r = from_arg(c, mk_cmd_arg_jid(c, "to"), &from)) < 0)
+		return r;
+	s = message_of(c, from);
 	r = mk_send_checked(i, st, &s, &why);
 	mk_jid_unref(&from);
-	if (r == -MK_EPERM)
-		return mk_cmd_fail(c, r, "the message to %s was refused (%s)", mk_jid_full(to), why);
-	return r < 0 ? mk_cmd_fail(c, r, "the server is stopping; the message may not arrive") : 0;
+	return outcome(c, r, why);
+}
+
+static int run_write(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+{
+	const struct mk_jid *from = mk_cmd_arg_jid(c, "from");
+	struct mk_jid *user = mk_jid_to_bare(from);
+	enum mk_auth_answer exists = mk_jid_local(user).n != 0 ? mk_account_exists(st, user)
+		: MK_AUTH_UNKNOWN;
+	struct mk_stanza *s;
+	const char *why = NULL;
+	int r;
+
+	mk_jid_unref(&user);
+	if (exists == MK_AUTH_UNKNOWN)
+		return mk_cmd_fail(c, -MK_ENOENT, "%s: no such account", mk_jid_full(from));
+	if (exists == MK_AUTH_LATER)
+		return mk_cmd_fail(c, -MK_EAGAIN, "the credential source does not answer now");
+	r = check_recipient(c, st);
+	if (r < 0)
+		return r;
+	s = message_of(c, from);
+	r = mk_send_as_account_checked(i, st, &s, &why);
+	return outcome(c, r, why);
 }
 
 static const struct mk_arg args[] = {
@@ -69,4 +113,19 @@ static const struct mk_command command_send = { .size = sizeof command_send,
 	.rest = "POST /messages", .who = MK_CMD_FOR_DOMAIN,
 	.doc = "Sends a message to a user, or to one of a user's sessions.",
 	.args = args, .values = values, .run = run_send };
-const struct mk_command *const message_commands[] = { &command_send, NULL };
+
+static const struct mk_arg write_args[] = {
+	{ "from", MK_ARG_JID, false, "an account, with or without a resource" },
+	{ "to", MK_ARG_JID | MK_ARG_ANYBODY, false, "the recipient" },
+	{ "text", MK_ARG_TEXT | MK_ARG_PRIVATE, true, "the text" },
+	{ "subject", MK_ARG_TEXT | MK_ARG_PRIVATE, true, "its subject" },
+	{ "type", MK_ARG_TEXT, true, "chat, normal or headline; a headline is not stored (chat)" },
+	{ "id", MK_ARG_TEXT, true, "its id" },
+	{ 0 }
+};
+static const struct mk_command command_write = { .size = sizeof command_write,
+	.name = "message write",
+	.rest = "POST /accounts/{from}/messages", .who = MK_CMD_FOR_DOMAIN,
+	.doc = "Sends a message as a user's client does: the user's archive, carbons and block list apply.",
+	.args = write_args, .values = values, .run = run_write };
+const struct mk_command *const message_commands[] = { &command_send, &command_write, NULL };

@@ -7,6 +7,9 @@
 #include "light.h"
 
 #include <meerkat/carry.h>
+#include <meerkat/compatibility.h>
+#include <meerkat/rights.h>
+#include <strings.h>
 
 enum { LIST = 100, LIST_MOST = 10000 };
 
@@ -91,11 +94,12 @@ const struct mk_removal_svc light_removal = { sizeof light_removal, account_remo
 /* ---- commands ------------------------------------------------------------------------------ */
 
 #define COMMAND(...) COMMAND_AT(MK_CMD_HOME, __VA_ARGS__)
-#define COMMAND_AT(where, id, words, route, text, arg_list, ...)               \
+#define COMMAND_AT(...) COMMAND_FOR(MK_CMD_FOR_DOMAIN, __VA_ARGS__)
+#define COMMAND_FOR(whom, where, id, words, route, text, arg_list, ...)        \
 	static int run_##id(struct mk_inst *, struct mk_cmd *, struct mk_store *); \
 	static const struct mk_command command_##id = { .size = sizeof(struct mk_command), \
 		.name = (words), .rest = (route), .doc = (text), .args = (arg_list), \
-		.run = run_##id, .who = MK_CMD_FOR_DOMAIN, .place = (where), __VA_ARGS__ }; \
+		.run = run_##id, .who = (whom), .place = (where), __VA_ARGS__ }; \
 	static int run_##id(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 
 #define ROOM_ARG { "room", MK_ARG_JID, false, "the room's address" }
@@ -108,6 +112,7 @@ static int wanted(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, stru
 	static const struct { uint16_t error; int err; const char *text; } known[] = {
 		{ MK_ERR_ITEM_NOT_FOUND, -MK_ENOENT, "there is no such room" },
 		{ MK_ERR_CONFLICT, -MK_EEXIST, "there is such a room already" },
+		{ MK_ERR_NOT_ALLOWED, -MK_EPERM, "the room does not allow this user to do that" },
 	};
 	struct outcome o;
 	int err;
@@ -146,13 +151,50 @@ static struct room *read_room(struct mk_cmd *c, struct mk_store *st, int *err)
 	return r;
 }
 
-/* Lines of FIELD=VALUE, as an element of the store's arena; NULL: there are none, or *err is set. */
+struct json_fields { struct mk_elem *to; const char *bad; };
+
+static bool add_json_field(void *arg, const char *key, const struct mk_json *value)
+{
+	struct json_fields *f = arg;
+	enum mk_json_type type = mk_json_type_of(value);
+	struct mk_arena *a = mk_arena_new();
+
+	if (*key == '\0' || type == MK_JSON_NULL || type == MK_JSON_ARRAY || type == MK_JSON_OBJECT)
+		f->bad = key;
+	else
+		mk_elem_add_text(f->to, key, NULL,
+			type == MK_JSON_TEXT ? mk_strz(mk_json_text(value, "")) : mk_json_write(a, value));
+	mk_arena_free(&a);
+	return f->bad == NULL;
+}
+
+static int add_json_fields(struct mk_cmd *c, struct mk_elem *e, const char *text)
+{
+	struct json_fields f = { e, NULL };
+	struct mk_json *all = NULL;
+	int err = 0;
+
+	if (mk_json_read(mk_strz(text), NULL, &all) < 0)
+		return mk_cmd_fail(c, -MK_EINVAL, "the fields begin with '{', but are no JSON object");
+	mk_json_each(all, add_json_field, &f);
+	if (f.bad != NULL)
+		err = mk_cmd_fail(c, -MK_EINVAL, "the field '%s' needs a text, number or boolean", f.bad);
+	mk_json_free(&all);
+	return err;
+}
+
+/* Lines of FIELD=VALUE or a JSON object,
+ * as an element of the store's arena; NULL: there are none, or *err is set. */
 static struct mk_elem *read_fields(struct mk_cmd *c, struct mk_store *st, int *err)
 {
 	const char *words = mk_cmd_arg(c, "fields");
 	struct mk_elem *e = mk_elem_new(mk_store_arena(st), "configuration", NS_CONFIG);
 
 	*err = 0;
+	if (words != NULL && *words == '{') {
+		*err = add_json_fields(c, e, words);
+		words = NULL;
+	}
 	while (words != NULL && *words != '\0') {
 		size_t n = strcspn(words, "\n"), name = strcspn(words, "=\n");
 		if (name == 0 || name == n) {
@@ -164,7 +206,7 @@ static struct mk_elem *read_fields(struct mk_cmd *c, struct mk_store *st, int *e
 			(struct mk_str){ words + name + 1, n - name - 1 });
 		words += n + (words[n] == '\n');
 	}
-	return mk_elem_first(e) != NULL ? e : NULL;
+	return *err == 0 && mk_elem_first(e) != NULL ? e : NULL;
 }
 
 /* Tells c if there are rooms behind the last one of its page. */
@@ -180,11 +222,32 @@ static int look_behind(struct mk_cmd *c, struct mk_store *st, const struct mk_ji
 	return err;
 }
 
+/* ASCII letters match in either case. */
+static bool contains(struct mk_str text, const char *part)
+{
+	size_t n = strlen(part);
+
+	for (size_t k = 0; k + n <= text.n; k++)
+		if (n == 0 || strncasecmp(text.p + k, part, n) == 0)
+			return true;
+	return false;
+}
+
+static bool is_filtered_out(const struct mk_cmd *c, const char *room, struct mk_str name)
+{
+	const char *filter = mk_cmd_arg(c, "filter");
+
+	return filter != NULL && !contains((struct mk_str){ room, strcspn(room, "@") }, filter) &&
+		!contains(name, filter);
+}
+
 static const struct mk_arg list_args[] = {
 	{ "domain", MK_ARG_DOMAIN, false, "the domain whose rooms these are" },
 	{ "user", MK_ARG_JID, true, "only rooms of this user" },
 	{ "after", MK_ARG_JID, true, "begin after this room" },
-	{ "limit", MK_ARG_INT, true, "the largest number of rooms (100)" }, { 0 } };
+	{ "limit", MK_ARG_INT, true, "the largest number of rooms (100)" },
+	{ "filter", MK_ARG_TEXT, true, "of those, only rooms with this text in the name or before the '@'" },
+	{ 0 } };
 COMMAND_AT(MK_CMD_THIS_REGION, list, "muc-light list", "GET /domains/{domain}/light-rooms",
 	"Lists the rooms of a domain, or of a user.", list_args, .result = "[room, name]")
 {
@@ -218,7 +281,8 @@ COMMAND_AT(MK_CMD_THIS_REGION, list, "muc-light list", "GET /domains/{domain}/li
 	mk_jid_unref(&service);
 	for (uint32_t k = 0; err == 0 && k < n; k++) {
 		const char *room = mk_arena_strndup(mk_store_arena(st), line[k].room.p, line[k].room.n);
-		if (line[k].version == 0 || (after != NULL && strcmp(room, mk_jid_full(after)) <= 0))
+		if (line[k].version == 0 || (after != NULL && strcmp(room, mk_jid_full(after)) <= 0) ||
+		    is_filtered_out(c, room, line[k].name))
 			continue;
 		if (most == 0) {
 			mk_cmd_more(c, last);
@@ -233,13 +297,33 @@ COMMAND_AT(MK_CMD_THIS_REGION, list, "muc-light list", "GET /domains/{domain}/li
 	return err < 0 ? failed(c, err) : 0;
 }
 
+static const struct mk_arg count_args[] = {
+	{ "domain", MK_ARG_DOMAIN, false, "the domain whose rooms these are" }, { 0 } };
+COMMAND_AT(MK_CMD_THIS_REGION, count, "muc-light count", "GET /domains/{domain}/light-rooms/count",
+	"Counts the rooms of a domain.", count_args, .result = "count:int")
+{
+	const struct light_conf *conf = mk_inst_conf(i);
+	const struct mk_jid *domain = mk_cmd_arg_jid(c, "domain");
+	struct mk_jid *service;
+	uint64_t n = 0;
+	int err = 0;
+
+	if (mk_domain_type(domain) == NULL ||
+	    mk_claim_address(conf->host, mk_jid_domain(domain), &service) < 0)
+		return mk_cmd_fail(c, -MK_ENOENT, "this server does not serve %s", mk_jid_full(domain));
+	if (!mk_cmd_pass_on(c, st, service) && (err = rooms_count_all(st, service, &n)) == 0)
+		mk_cmd_int(c, "count", (int64_t)n);
+	mk_jid_unref(&service);
+	return err < 0 ? failed(c, err) : 0;
+}
+
 static const struct mk_arg room_args[] = { ROOM_ARG, { 0 } };
 COMMAND(info, "muc-light info", "GET /light-rooms/{room}",
 	"Shows a room: its version, and the number of its members.", room_args,
-	.result = "room, name, members:int, version:int")
+	.result = "room, name, members:int, version:int, subject")
 {
 	const struct light_conf *conf = mk_inst_conf(i);
-	struct mk_str name;
+	struct mk_str name, subject;
 	int err;
 	struct room *r = read_room(c, st, &err);
 
@@ -250,6 +334,9 @@ COMMAND(info, "muc-light info", "GET /light-rooms/{room}",
 	mk_cmd_str(c, "name", mk_arena_strndup(mk_store_arena(st), name.n != 0 ? name.p : "", name.n));
 	mk_cmd_int(c, "members", r->occupants.n);
 	mk_cmd_int(c, "version", r->version);
+	subject = config_value(config_fields(&conf->fields), r->config, "subject");
+	mk_cmd_str(c, "subject",
+		subject.p != NULL ? mk_arena_strndup(mk_store_arena(st), subject.p, subject.n) : NULL);
 	room_unref(&r);
 	return 0;
 }
@@ -292,7 +379,7 @@ COMMAND(affiliation, "muc-light affiliation",
 }
 
 static const struct mk_arg config_args[] = { ROOM_ARG,
-	{ "fields", MK_ARG_WORDS, true, "FIELD=VALUE to set: roomname=Tea" }, { 0 } };
+	{ "fields", MK_ARG_WORDS, true, "FIELD=VALUE to set: roomname=Tea; or a JSON object" }, { 0 } };
 COMMAND(config, "muc-light config", "GET /light-rooms/{room}/config; PATCH /light-rooms/{room}/config",
 	"Shows the configuration of a room, or changes it.", config_args, .result = "[field, value]")
 {
@@ -351,5 +438,103 @@ COMMAND(destroy, "muc-light destroy", "DELETE /light-rooms/{room}",
 	return wanted(i, c, st, &w);
 }
 
-const struct mk_command *const light_commands[] = { &command_list, &command_info, &command_affiliation,
+/* ---- in the name of a member ------------------------------------------------------------------ */
+
+#define MEMBER_COMMAND(id, words, route, text, arg_list, ...) \
+	COMMAND_FOR(MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT, MK_CMD_HOME, id, words, route, text, arg_list, \
+		__VA_ARGS__)
+/* The room comes first, so that the command runs at its home. */
+#define MEMBER_ARGS { "room", MK_ARG_JID | MK_ARG_ANYBODY, false, "the room's address" }, \
+	{ "user", MK_ARG_JID, false, "the bare JID of a member" }
+
+/* Whether the asker may learn that a room exists which the user is not in. */
+static bool may_know(struct mk_inst *i, const struct mk_cmd *c)
+{
+	const struct mk_cmd_asker *asker = mk_cmd_asked_by(c);
+
+	return mk_emulates_mongooseim(i) || (asker->account == NULL && (asker->domain == NULL ||
+		mk_str_eq(mk_jid_domain(asker->domain), mk_claim_domain(mk_cmd_arg_jid(c, "room")))));
+}
+
+/* The room, if the user is in it; NULL after a failure that is told. */
+static struct room *read_own_room(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, int *err)
+{
+	const struct mk_jid *user = mk_cmd_arg_jid(c, "user");
+	struct room *r = read_room(c, st, err);
+
+	if (r == NULL || affs_of(&r->occupants, user) != AFF_NONE)
+		return r;
+	room_unref(&r);
+	*err = may_know(i, c) ? mk_cmd_fail(c, -MK_ECONFLICT, "%s is not in the room", mk_jid_full(user))
+		: mk_cmd_fail(c, -MK_ENOENT, "there is no such room");
+	return NULL;
+}
+
+static const struct mk_arg member_args[] = { MEMBER_ARGS, { 0 } };
+MEMBER_COMMAND(member, "muc-light member", "GET /accounts/{user}/light-rooms/{room}",
+	"Tells what a user is in a room. It fails if the user is not in it.", member_args,
+	.result = "affiliation")
+{
+	int err;
+	struct room *r = read_own_room(i, c, st, &err);
+
+	if (r == NULL)
+		return err;
+	mk_cmd_str(c, "affiliation", aff_name(affs_of(&r->occupants, mk_cmd_arg_jid(c, "user"))));
+	room_unref(&r);
+	return 0;
+}
+
+static const struct mk_arg invite_args[] = { MEMBER_ARGS,
+	{ "guest", MK_ARG_JID | MK_ARG_ANYBODY, false, "the user to add" }, { 0 } };
+MEMBER_COMMAND(invite, "muc-light invite", "POST /accounts/{user}/light-rooms/{room}/members",
+	"Lets a member add a user, as far as the room and that user's block lists allow it. Somebody who is "
+	"in the room already keeps their affiliation.", invite_args, .result = NULL)
+{
+	const struct mk_jid *guest = mk_cmd_arg_jid(c, "guest");
+	struct room *r;
+	struct wish w;
+	bool is_in;
+	int err;
+
+	if (mk_jid_local(guest).n == 0 || !mk_jid_is_bare(guest) || mk_claim_is_of(i, guest))
+		return mk_cmd_fail(c, -MK_EJID, "%s is not the address of a user", mk_jid_full(guest));
+	r = read_own_room(i, c, st, &err);
+	if (r == NULL)
+		return err;
+	is_in = affs_of(&r->occupants, guest) != AFF_NONE;
+	room_unref(&r);
+	if (is_in)
+		return 0;
+	w = wish_of(c, AFFILIATE);
+	w.by = mk_jid_ref(mk_cmd_arg_jid(c, "user"));
+	affs_add(&w.affs, guest, AFF_MEMBER, 0);
+	return wanted(i, c, st, &w);
+}
+
+static const struct mk_arg configure_args[] = { MEMBER_ARGS,
+	{ "fields", MK_ARG_WORDS, true, "FIELD=VALUE, as for muc-light config" }, { 0 } };
+MEMBER_COMMAND(configure, "muc-light configure", "PATCH /accounts/{user}/light-rooms/{room}/config",
+	"Lets a member change the configuration of a room, as far as the room allows it.", configure_args,
+	.result = NULL)
+{
+	const struct mk_elem *fields;
+	struct wish w;
+	int err;
+	struct room *r = read_own_room(i, c, st, &err);
+
+	if (r == NULL)
+		return err;
+	room_unref(&r);
+	fields = read_fields(c, st, &err);
+	if (fields == NULL)
+		return err;
+	w = wish_of(c, CONFIGURE);
+	w.by = mk_jid_ref(mk_cmd_arg_jid(c, "user"));
+	w.config = fields;
+	return wanted(i, c, st, &w);
+}
+
+const struct mk_command *const light_commands[] = { &command_list, &command_count, &command_member,
+	&command_invite, &command_configure, &command_info, &command_affiliation,
 	&command_config, &command_create, &command_destroy, NULL };

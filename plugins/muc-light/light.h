@@ -88,6 +88,7 @@ int rooms_of(struct mk_store *st, const struct mk_jid *service, const struct mk_
 /* The same of all rooms of the service behind `after` (n 0: from the first on), at most limit. */
 int rooms_all(struct mk_store *st, const struct mk_jid *service, struct mk_str after, uint32_t limit,
 	struct mk_str **out, uint32_t *n_out);
+int rooms_count_all(struct mk_store *st, const struct mk_jid *service, uint64_t *out);
 /* The name and version of n of those. A room that is gone has the version 0. */
 struct room_line { struct mk_str room, name; int64_t version; };
 int rooms_describe(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,

@@ -223,6 +223,14 @@ int rooms_of(struct mk_store *st, const struct mk_jid *service, const struct mk_
 	return 0;
 }
 
+int rooms_count_all(struct mk_store *st, const struct mk_jid *service, uint64_t *out)
+{
+	struct mk_value domain = mk_text(mk_claim_domain(service));
+	struct mk_range all = { .size = sizeof all };
+
+	return failure(mk_count_rows(st, &room_table, &domain, &all, out));
+}
+
 int rooms_all(struct mk_store *st, const struct mk_jid *service, struct mk_str after, uint32_t limit,
 	struct mk_str **out, uint32_t *n_out)
 {

@@ -11,6 +11,7 @@
 
 #include <meerkat/region.h>
 #include <meerkat/carry.h>
+#include <meerkat/rights.h>
 
 #include <pthread.h>
 #include <stdio.h>
@@ -271,17 +272,23 @@ static void made(struct room *r, struct mk_iq_req *q, struct room_change *c, int
 /* Of nobody's making but the operator's: it lasts, as nobody is in it. */
 enum mk_verdict operator_make(struct mk_inst *i, struct mk_iq_req *q, const char *owner)
 {
+	const char *nick = mk_elem_attr(mk_iq_payload(q), "nick");
 	struct mk_jid *full = NULL, *bare;
 	struct room_change *c;
 	struct room *r;
 
 	if (owner == NULL || mk_jid_parsez(owner, &full) < 0)
 		return MK_FAIL;
+	if (nick != NULL && !nick_is_ok(mk_inst_conf(i), mk_strz(nick))) {
+		mk_jid_unref(&full);
+		mk_iq_error(q, MK_ERR_NOT_ACCEPTABLE, "this nickname is not allowed");
+		return MK_DONE;
+	}
 	bare = mk_jid_to_bare(full);
 	r = room_open(i, mk_entity_find(mk_iq_to(q)));
 	mk_metric_add(i, CREATED, 1);
 	c = room_change_new(r);
-	room_change_affil(c, r, bare, AFFIL_OWNER, NULL, NULL);
+	room_change_affil(c, r, bare, AFFIL_OWNER, nick, NULL);
 	room_change_conf(c, r)->is_persistent = true;
 	c->unlocks = true;
 	c->is_created_by_user = mk_elem_attr(mk_iq_payload(q), "for") != NULL;
@@ -304,13 +311,20 @@ enum mk_verdict operator_iq(struct mk_inst *i, struct room *r, struct mk_iq_req 
 		return operator_make(i, q, mk_elem_attr(ask, "owner"));
 	if (mk_streq(mk_elem_name(ask), "moved") && r == NULL)
 		return moved_iq(i, q);
+	if (mk_streq(mk_elem_name(ask), HEADCOUNT)) {
+		set_int(e, "occupants", r != NULL ? r->by_nick.count : 0);
+		mk_iq_result(q, e);
+		return MK_DONE;
+	}
 	if (r == NULL) {
 		mk_iq_error(q, MK_ERR_ITEM_NOT_FOUND, NULL);
 		return MK_DONE;
 	}
 	if (mk_streq(mk_elem_name(ask), "moved-subject"))
 		return moved_subject_iq(r, q);
-	if (mk_streq(mk_elem_name(ask), "info"))
+	if (mk_streq(mk_elem_name(ask), "password"))
+		mk_elem_set(e, "value", r->conf.password);
+	else if (mk_streq(mk_elem_name(ask), "info"))
 		room_describe(r, e);
 	else if (mk_streq(mk_elem_name(ask), "occupants"))
 		room_occupants_each(r, list_occupant, &l);
@@ -458,6 +472,33 @@ COMMAND(info, "muc info", "GET /rooms/{room}",
 	return 0;
 }
 
+COMMAND(headcount, "muc headcount", "GET /rooms/{room}/occupants/count",
+	"Counts the occupants of a room, without loading it. A room that does not exist has none.", room_args,
+	.result = "room, count:int")
+{
+	const struct mk_elem *e;
+	int64_t n = 0;
+	int err = ask(i, c, st, false, question(st, HEADCOUNT), &e);
+
+	if (err < 0)
+		return err;
+	mk_parse_int(mk_strz(mk_elem_attr(e, "occupants")), 0, INT64_MAX, &n);
+	mk_cmd_str(c, "room", mk_jid_full(mk_cmd_arg_jid(c, "room")));
+	mk_cmd_int(c, "count", n);
+	return 0;
+}
+
+COMMAND(password, "muc password", "GET /rooms/{room}/password", "Shows the password of a room.", room_args,
+	.result = "password")
+{
+	const struct mk_elem *e;
+	int err = ask(i, c, st, false, question(st, "password"), &e);
+
+	if (err == 0)
+		mk_cmd_secret(c, "password", mk_elem_attr(e, "value"));
+	return err;
+}
+
 int operator_rows(struct mk_cmd *c, const struct mk_elem *list, const char *const *keys)
 {
 	for (const struct mk_elem *e = mk_elem_first(list); e != NULL; e = mk_elem_next(e)) {
@@ -548,17 +589,60 @@ static const char *var_of(struct mk_arena *a, struct mk_str name)
 		return mk_arena_strndup(a, name.p, name.n);
 	if (mk_str_eqz(name, "maxhistoryfetch"))
 		return "muc#maxhistoryfetch";
-	if (mk_str_eqz(name, "members_by_default"))
-		return "members_by_default";
+	if (mk_str_eqz(name, "members_by_default") || mk_str_eqz(name, "public_list") ||
+	    mk_str_eqz(name, "allow_query_users") || mk_str_eqz(name, "allow_private_messages"))
+		return mk_arena_strndup(a, name.p, name.n);
 	return mk_arena_printf(a, "muc#roomconfig_%.*s", (int)name.n, name.p);
 }
 
-/* Lines of FIELD=VALUE, as a form; a field that comes again has several values. */
+struct json_fields { struct mk_arena *arena; struct mk_elem *form; const char *bad; };
+
+static bool add_json_value(struct mk_arena *a, struct mk_elem *field, const struct mk_json *v)
+{
+	enum mk_json_type type = mk_json_type_of(v);
+
+	if (type == MK_JSON_NULL || type == MK_JSON_ARRAY || type == MK_JSON_OBJECT)
+		return false;
+	mk_form_add_value(field, type == MK_JSON_TEXT ? mk_strz(mk_json_text(v, "")) : mk_json_write(a, v));
+	return true;
+}
+
+static bool add_json_field(void *arg, const char *key, const struct mk_json *v)
+{
+	struct json_fields *f = arg;
+	struct mk_elem *field = mk_form_add_field(f->form, var_of(f->arena, mk_strz(key)), NULL, NULL, NULL);
+	bool is_list = mk_json_type_of(v) == MK_JSON_ARRAY;
+
+	for (size_t k = 0; k < (is_list ? mk_json_count(v) : 1); k++)
+		if (!add_json_value(f->arena, field, is_list ? mk_json_at(v, k) : v))
+			f->bad = key;
+	return f->bad == NULL;
+}
+
+static int add_json_fields(struct mk_cmd *c, struct mk_arena *a, struct mk_elem *x, const char *text)
+{
+	struct json_fields f = { a, x, NULL };
+	struct mk_json *all = NULL;
+	int err = 0;
+
+	if (mk_json_read(mk_strz(text), NULL, &all) < 0)
+		return mk_cmd_fail(c, -MK_EINVAL, "the fields begin with '{', but are no JSON object");
+	mk_json_each(all, add_json_field, &f);
+	if (f.bad != NULL)
+		err = mk_cmd_fail(c, -MK_EINVAL, "the field '%s' needs a text, number or boolean, or a list "
+			"of them", f.bad);
+	mk_json_free(&all);
+	return err;
+}
+
+/* A JSON object or lines of FIELD=VALUE, as a form; a field that comes again has several values. */
 static int add_fields(struct mk_cmd *c, struct mk_arena *a, struct mk_elem *x, const char *words)
 {
 	struct mk_elem *field = NULL;
 	const char *before = "";
 
+	if (*words == '{')
+		return add_json_fields(c, a, x, words);
 	while (*words != '\0') {
 		size_t n = strcspn(words, "\n");
 		const char *is = memchr(words, '=', n), *var;
@@ -589,7 +673,7 @@ static int configure(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, c
 
 static const struct mk_arg config_args[] = { ROOM_ARG,
 	{ "fields", MK_ARG_WORDS, true, "FIELD=VALUE to set, with the field names of the room's "
-	  "form: moderatedroom=1" }, { 0 } };
+	  "form: moderatedroom=1; or a JSON object" }, { 0 } };
 COMMAND(config, "muc config", "GET /rooms/{room}/config; PATCH /rooms/{room}/config",
 	"Shows the configuration of a room, or changes it.", config_args, .result = "[field, value, label]")
 {
@@ -664,4 +748,5 @@ COMMAND(destroy, "muc destroy", "DELETE /rooms/{room}", "Destroys a room and rem
 const struct mk_command *const muc_commands[] = { &command_list, &command_info,
 	&command_occupants, &command_config, &command_affiliation, &command_kick, &command_role,
 	&command_create, &command_destroy, &command_open, &command_enter, &command_leave, &command_say,
-	&command_people, &command_members, NULL };
+	&command_people, &command_members, &command_invite, &command_headcount, &command_password,
+	&command_listed, NULL };

@@ -182,7 +182,8 @@ static bool needs_room(struct mk_inst *i, struct mk_entity *e, const struct mk_s
 	switch (mk_stanza_kind(s)) {
 	case MK_PRESENCE: return type == MK_TYPE_NONE;
 	case MK_MESSAGE: return type != MK_TYPE_ERROR;
-	default: return type == MK_TYPE_GET || type == MK_TYPE_SET;
+	default: return (type == MK_TYPE_GET || type == MK_TYPE_SET) &&
+		mk_elem_child(mk_stanza_elem(s), HEADCOUNT, NS_OPERATOR) == NULL;
 	}
 }
 

@@ -670,6 +670,9 @@ enum mk_verdict operator_iq(struct mk_inst *i, struct room *r, struct mk_iq_req 
 enum mk_verdict operator_list(struct mk_inst *i, struct mk_iq_req *q);         /* to the service */
 /* What an operator asks for a user: as that user may have it. who: of his account, or of a client. */
 enum mk_verdict visitor_iq(struct mk_inst *i, struct room *r, struct mk_iq_req *q, const char *who);
+/* The one question of operators for which a room is not loaded. */
+#define HEADCOUNT "headcount"
+extern const struct mk_command command_invite, command_listed;
 extern const struct mk_command command_open, command_enter, command_leave, command_say, command_people,
 	command_members;
 /* Offers svc:room-readers/1. */

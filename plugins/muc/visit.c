@@ -6,6 +6,7 @@
  */
 #include "admin.h"
 
+#include <meerkat/rights.h>
 #include <meerkat/send.h>
 #include <meerkat/svc/rooms.h>
 
@@ -100,6 +101,21 @@ static uint16_t show_seat(struct room *r, const struct mk_jid *who, struct view 
 	return 0;
 }
 
+/* The password is only for those who have used it, or could set another. */
+static uint16_t show_invitation(struct room *r, const struct mk_jid *who, struct view *v)
+{
+	if (room_seat(r, who) != NULL || room_affil(r, who) == AFFIL_OWNER)
+		mk_elem_set(v->all, "password", r->conf.password);
+	return 0;
+}
+
+static uint16_t show_listed(struct room *r, const struct mk_jid *who, struct view *v)
+{
+	(void)v;
+	return r->conf.is_public || room_seat(r, who) != NULL || room_affil(r, who) >= AFFIL_ADMIN ? 0
+		: MK_ERR_ITEM_NOT_FOUND;
+}
+
 static const struct {
 	const char *name;
 	uint16_t (*fn)(struct room *r, const struct mk_jid *who, struct view *v);
@@ -108,6 +124,8 @@ static const struct {
 	{ "people", show_people, "only who is inside sees who is there" },
 	{ "members", show_members, "the room does not show its members to this user" },
 	{ "reader", show_reader, "who may not enter may not read what was said" },
+	{ "invitation", show_invitation, NULL },
+	{ "listed", show_listed, NULL },
 	{ "seat", show_seat, "this user is not in the room" },
 };
 
@@ -262,19 +280,48 @@ static int seat_arg(struct mk_cmd *c, const char *nick, struct mk_jid **out)
 #define USER_ARG { "user", MK_ARG_JID, false, "the user's bare JID" }
 #define ROOM_ARG { "room", MK_ARG_JID | MK_ARG_ANYBODY, false, "the room's address" }
 
+static bool administers_room(const struct mk_cmd *c)
+{
+	const struct mk_cmd_asker *asker = mk_cmd_asked_by(c);
+
+	return asker->account == NULL && (asker->domain == NULL ||
+		mk_str_eq(mk_jid_domain(asker->domain), mk_claim_domain(mk_cmd_arg_jid(c, "room"))));
+}
+
+static struct mk_elem *creation(struct mk_cmd *c, struct mk_store *st, const struct mk_jid *owner,
+	const struct mk_jid *seat)
+{
+	struct mk_elem *e = mk_cmd_flag(c, "force") ? mk_elem_new(mk_store_arena(st), "create", NS_OPERATOR)
+		: question(st, "open", owner);
+
+	mk_elem_set(e, "owner", mk_jid_full(owner));
+	if (seat != NULL)
+		mk_elem_setf(e, "nick", "%.*s", (int)mk_jid_resource(seat).n, mk_jid_resource(seat).p);
+	return e;
+}
+
 static const struct mk_arg visit_args[] = { USER_ARG, ROOM_ARG, { 0 } };
+static const struct mk_arg open_args[] = { USER_ARG, ROOM_ARG,
+	{ "nick", MK_ARG_TEXT, true, "a nickname that the room reserves for him" },
+	{ "force", MK_ARG_FLAG, true, "whatever the settings say; for administrators of the room's domain" },
+	{ 0 } };
 COMMAND(open, "muc open", "PUT /accounts/{user}/rooms/{room}",
 	"Makes a persistent room for a user, if the settings let him make one. Nobody is in it yet.",
-	visit_args)
+	open_args)
 {
+	const char *nick = mk_cmd_arg(c, "nick");
+	struct mk_jid *who = NULL, *seat = NULL;
 	const struct mk_elem *e;
-	struct mk_jid *who;
 	int r = who_arg(c, st, &who);
 
-	if (r < 0)
-		return r;
-	r = ask(i, c, st, question(st, "open", who), true, &e);
+	if (r == 0 && mk_cmd_flag(c, "force") && !administers_room(c))
+		r = mk_cmd_fail(c, -MK_EPERM, "only an administrator of the room's domain may force this");
+	if (r == 0 && nick != NULL)
+		r = seat_arg(c, nick, &seat);
+	if (r == 0)
+		r = ask(i, c, st, creation(c, st, who, seat), true, &e);
 	mk_jid_unref(&who);
+	mk_jid_unref(&seat);
 	return r;
 }
 
@@ -323,7 +370,8 @@ static int find_seat(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, s
 
 #define CLIENT { "client", MK_ARG_TEXT, true, \
 	"which of his clients: its resource (the first one in the room)" }
-static const struct mk_arg leave_args[] = { USER_ARG, ROOM_ARG, CLIENT, { 0 } };
+static const struct mk_arg leave_args[] = { USER_ARG, ROOM_ARG, CLIENT,
+	{ "nick", MK_ARG_TEXT, true, "the nickname that the presence goes to (his own)" }, { 0 } };
 COMMAND(leave, "muc leave", "DELETE /accounts/{user}/rooms/{room}",
 	"Has one of a user's clients leave a room.", leave_args)
 {
@@ -332,7 +380,8 @@ COMMAND(leave, "muc leave", "DELETE /accounts/{user}/rooms/{room}",
 	int r = find_seat(i, c, st, &who, &seat);
 
 	if (r == 0)
-		r = seat_arg(c, mk_elem_attr(seat, "nick"), &to);
+		r = seat_arg(c, mk_cmd_arg(c, "nick") != NULL ? mk_cmd_arg(c, "nick")
+			: mk_elem_attr(seat, "nick"), &to);
 	if (r == 0)
 		r = send(i, c, st, mk_stanza_new(MK_PRESENCE, "unavailable", who, to));
 	mk_jid_unref(&who);
@@ -368,6 +417,52 @@ COMMAND(say, "muc say", "POST /accounts/{user}/rooms/{room}/messages",
 	}
 	mk_jid_unref(&who);
 	mk_jid_unref(&to);
+	return r;
+}
+
+static const struct mk_arg invite_args[] = { USER_ARG, ROOM_ARG,
+	{ "guest", MK_ARG_JID | MK_ARG_ANYBODY, false, "the user to invite" },
+	{ "reason", MK_ARG_TEXT | MK_ARG_PRIVATE, true, "why" }, { 0 } };
+COMMAND(invite, "muc invite", "POST /accounts/{user}/rooms/{room}/invitations",
+	"Sends a direct invitation (XEP-0249) from a user. It has the room's password if the user is an "
+	"occupant or an owner.", invite_args, .result = NULL)
+{
+	const struct mk_elem *room;
+	struct mk_jid *who = NULL;
+	struct mk_stanza *s;
+	struct mk_elem *x;
+	char id[32];
+	int r = who_arg(c, st, &who);
+
+	if (r == 0)
+		r = ask(i, c, st, question(st, "invitation", who), false, &room);
+	if (r == 0) {
+		s = mk_stanza_new(MK_MESSAGE, NULL, who, mk_cmd_arg_jid(c, "guest"));
+		mk_token(id, sizeof id, 16);
+		mk_stanza_set_id(s, id);
+		x = mk_elem_add(mk_stanza_root(s), "x", "jabber:x:conference");
+		mk_elem_set(x, "jid", mk_jid_full(mk_cmd_arg_jid(c, "room")));
+		mk_elem_set(x, "password", mk_elem_attr(room, "password"));
+		mk_elem_set(x, "reason", mk_cmd_arg(c, "reason"));
+		r = send(i, c, st, s);
+	}
+	mk_jid_unref(&who);
+	return r;
+}
+
+COMMAND(listed, "muc listed", "GET /accounts/{user}/rooms/{room}",
+	"Shows a room's address if the room is public, or the user is its occupant, admin or owner.",
+	visit_args, .result = "room")
+{
+	const struct mk_elem *e;
+	struct mk_jid *who = NULL;
+	int r = who_arg(c, st, &who);
+
+	if (r == 0)
+		r = ask(i, c, st, question(st, "listed", who), false, &e);
+	if (r == 0)
+		mk_cmd_str(c, "room", mk_jid_full(mk_cmd_arg_jid(c, "room")));
+	mk_jid_unref(&who);
 	return r;
 }
 

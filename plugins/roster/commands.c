@@ -222,28 +222,40 @@ static int put(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, struct 
 
 /* ---- the commands -------------------------------------------------------------------- */
 
+/* Names with commas between them; as a JSON array if that could be misread. */
+static const char *groups_text(struct mk_arena *a, const struct mk_roster_item *item)
+{
+	bool is_plain = item->groups_n == 0 || *item->groups[0] != '[';
+	struct mk_json *list;
+	const char *text = "";
+
+	for (uint32_t k = 0; k < item->groups_n; k++)
+		is_plain = is_plain && strchr(item->groups[k], ',') == NULL;
+	for (uint32_t k = 0; is_plain && k < item->groups_n; k++)
+		text = mk_arena_printf(a, "%s%s%s", text, k != 0 ? "," : "", item->groups[k]);
+	if (is_plain)
+		return text;
+	list = mk_json_array();
+	for (uint32_t k = 0; k < item->groups_n; k++)
+		mk_json_put(list, NULL, mk_json_new_text(mk_strz(item->groups[k])));
+	text = mk_json_write(a, list).p;
+	mk_json_free(&list);
+	return text;
+}
+
 static void list_one(const struct mk_roster_item *item, void *arg)
 {
 	struct mk_cmd *c = arg;
-	char groups[1024] = "";
-	size_t n = 0;
+	struct mk_arena *a = mk_arena_new();
 
-	for (uint32_t k = 0; k < item->groups_n && n < sizeof groups - 2; k++) {
-		size_t len = strlen(item->groups[k]);
-		if (n != 0)
-			groups[n++] = ',';
-		if (len > sizeof groups - 1 - n)
-			break;
-		memcpy(groups + n, item->groups[k], len + 1);
-		n += len;
-	}
 	mk_cmd_row(c);
 	mk_cmd_str(c, "contact", item->contact);
 	mk_cmd_str(c, "subscription", states[item->flags & (MK_ROSTER_TO | MK_ROSTER_FROM)]);
 	mk_cmd_str(c, "waits_for", item->flags & MK_ROSTER_ASK ? "contact"
 		: item->flags & MK_ROSTER_PENDING ? "user" : NULL);
 	mk_cmd_str(c, "name", item->name);
-	mk_cmd_str(c, "groups", groups);
+	mk_cmd_str(c, "groups", groups_text(a, item));
+	mk_arena_free(&a);
 }
 
 static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
@@ -257,22 +269,46 @@ static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	return r < 0 ? failed(c, r, user) : 0;
 }
 
-/* Names between commas; one that is named twice counts once. */
-static void groups_arg(struct mk_cmd *c, struct mk_store *st, struct wish *w)
+/* A name that is there already counts once. Beyond `most` + 1, the request is refused anyway. */
+static void add_group(struct mk_arena *a, struct wish *w, const char **v, uint32_t most, struct mk_str name)
+{
+	uint32_t k = 0;
+
+	while (k < w->groups_n && !mk_str_eqz(name, v[k]))
+		k++;
+	if (name.n != 0 && k == w->groups_n && k <= most)
+		v[w->groups_n++] = mk_arena_strndup(a, name.p, name.n);
+}
+
+static bool is_list_of_texts(const struct mk_json *j)
+{
+	size_t k = 0;
+
+	while (mk_json_type_of(j) == MK_JSON_ARRAY && mk_json_type_of(mk_json_at(j, k)) == MK_JSON_TEXT)
+		k++;
+	return mk_json_type_of(j) == MK_JSON_ARRAY && k == mk_json_count(j);
+}
+
+/* Names between commas, or a JSON array of them. */
+static void groups_arg(struct mk_cmd *c, struct mk_store *st, uint32_t most, struct wish *w)
 {
 	const char *z = mk_cmd_arg(c, "groups");
+	struct mk_arena *a = mk_store_arena(st);
+	struct mk_json *list = NULL;
 	const char **v;
 
 	if (z == NULL)
 		return;
-	v = mk_arena_alloc(mk_store_arena(st), (strlen(z) / 2 + 2) * sizeof *v);
+	v = mk_arena_alloc(a, (strlen(z) / 2 + 2) * sizeof *v);
+	if (*z == '[' && mk_json_read(mk_strz(z), NULL, &list) == 0 && is_list_of_texts(list)) {
+		for (size_t k = 0; k < mk_json_count(list); k++)
+			add_group(a, w, v, most, mk_strz(mk_json_text(mk_json_at(list, k), "")));
+		z = "";
+	}
+	mk_json_free(&list);
 	while (*z != '\0') {
 		size_t n = strcspn(z, ",");
-		uint32_t k = 0;
-		while (k < w->groups_n && (strlen(v[k]) != n || memcmp(v[k], z, n) != 0))
-			k++;
-		if (n != 0 && k == w->groups_n)
-			v[w->groups_n++] = mk_arena_strndup(mk_store_arena(st), z, n);
+		add_group(a, w, v, most, (struct mk_str){ z, n });
 		z += n + (z[n] == ',');
 	}
 	w->groups = v;
@@ -293,7 +329,7 @@ static int run_add(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	const struct roster_conf *conf = mk_inst_conf(i);
 	struct wish w = { .name = mk_cmd_arg(c, "name") };
 
-	groups_arg(c, st, &w);
+	groups_arg(c, st, (uint32_t)conf->max_groups, &w);
 	if (w.groups_n > conf->max_groups)
 		return mk_cmd_fail(c, -MK_ELIMIT, "a contact can be in %lld groups at most",
 			(long long)conf->max_groups);
@@ -344,7 +380,7 @@ static const struct mk_arg args_remove[] = { USER,
 	{ "contact", MK_ARG_JID | MK_ARG_ANYBODY, false, "the contact's JID" }, { 0 } };
 static const struct mk_arg args_add[] = { USER, CONTACT,
 	{ "name", MK_ARG_TEXT, true, "what the user calls the contact" },
-	{ "groups", MK_ARG_TEXT, true, "names of groups, with commas between them" },
+	{ "groups", MK_ARG_TEXT, true, "names of groups, with commas between them, or as a JSON array" },
 	{ "subscription", MK_ARG_TEXT, true, STATE }, { 0 } };
 static const struct mk_arg args_subscription[] = { USER, CONTACT,
 	{ "subscription", MK_ARG_TEXT, false, STATE }, { 0 } };

@@ -3,6 +3,8 @@
  */
 #include "upload.h"
 
+#include <meerkat/compatibility.h>
+
 static int away(struct mk_cmd *c)
 {
 	return mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer");
@@ -77,19 +79,27 @@ static int check_file(struct mk_cmd *c, const struct upload_conf *conf, int64_t 
 		: mk_cmd_fail(c, -MK_EINVAL, "files of this type are not accepted");
 }
 
+/* "" for any. MongooseIM takes every text as a type; such a file gets the type that its PUT names. */
+static const char *type_arg(const struct mk_inst *i, const struct mk_cmd *c)
+{
+	const char *type = mk_cmd_arg(c, "type");
+
+	return type == NULL || (mk_emulates_mongooseim(i) && !upload_type_ok(type)) ? "" : type;
+}
+
 static int run_slot(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct upload_conf *conf = mk_inst_conf(i);
 	const struct mk_jid *whose = mk_cmd_arg_jid(c, "address");
 	struct mk_str domain = mk_jid_domain(whose), user = mk_jid_local(whose);
 	struct mk_arena *a = mk_store_arena(st);
-	const char *type = mk_cmd_arg(c, "type"), *put, *get;
+	const char *put, *get;
 	const struct mk_quota *exceeded;
 	int64_t size = mk_cmd_arg_int(c, "size", 0), now = mk_wall_ms(),
 		timeout = mk_cmd_arg_int(c, "timeout", conf->slot_timeout / 1000);
 	struct upload_slot s = { .id = mk_uid(), .domain = mk_arena_strndup(a, domain.p, domain.n),
 		.user = user.n != 0 ? mk_arena_strndup(a, user.p, user.n) : "",
-		.name = upload_name_clean(a, mk_cmd_arg(c, "filename")), .type = type != NULL ? type : "",
+		.name = upload_name_clean(a, mk_cmd_arg(c, "filename")), .type = type_arg(i, c),
 		.size = size, .until_ms = now + timeout * 1000,
 		.expires_ms = conf->keep != 0 ? now + conf->keep : 0 };
 	struct upload_use use;

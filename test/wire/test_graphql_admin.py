@@ -403,6 +403,11 @@ def test_rooms(s, g):
     assert len(g.data(who, r=room)["muc"]["listRoomAffiliations"]) == 2
     assert g.data(who, r=room, a="ADMIN")["muc"]["listRoomAffiliations"] == [{"jid": b,
                                                                               "affiliation": "ADMIN"}]
+    change = "mutation C($r: BareJID!, $c: MUCRoomConfigInput!) { muc { changeRoomConfiguration(room: $r, " \
+        "config: $c) { publicList } } }"
+    assert g.data(change, r=room, c={"publicList": False, "allowQueryUsers": True})
+    for setting in {"publicList": True}, {"allowQueryUsers": False}:
+        assert g.error(change, r=room, c=setting) == (200, "not_supported")
     rooms = "query L($d: DomainName!, $f: JID!) { muc { listRooms(mucDomain: $d, from: $f) { count rooms " \
         "{ jid private } } } }"
     assert g.data(rooms, d="conference." + s.domain, f=a)["muc"]["listRooms"] == {

@@ -43,13 +43,12 @@ def test_messages(s, people, connect):
                          t=bob.jid, b="a < b & 'c'")["stanza"]["sendMessage"]["id"]
     m = phone.expect("message")
     assert (m.get("id"), m.get("from"), text(m, "body")) == (id_, alice.jid, "a < b & 'c'")
-    stanza = "<message to='%s' id='x1' type='chat' from='eve@%s'><body>two</body></message>" % (bob.jid,
-                                                                                                s.domain)
-    assert alice.api.data("mutation S($s: XmlElement) { stanza { sendStanza(stanza: $s) { id } } }",
-                          s=stanza) == {
-        "stanza": {"sendStanza": {"id": "x1"}}}
+    stanza = "<message to='%s' id='x1' type='chat' from='%s'><body>two</body></message>"
+    send = "mutation S($s: XmlElement) { stanza { sendStanza(stanza: $s) { id } } }"
+    assert alice.api.error(send, s=stanza % (bob.jid, "eve@" + s.domain)) == (200, "invalid_sender")
+    assert alice.api.data(send, s=stanza % (bob.jid, alice.jid)) == {"stanza": {"sendStanza": {"id": "x1"}}}
     m = phone.expect("message")
-    assert (m.get("from"), text(m, "body")) == (alice.jid, "two")      # his own address, whatever he says
+    assert (m.get("from"), text(m, "body")) == (alice.jid, "two")
     page = bob.api.data("query L($w: JID) { stanza { getLastMessages(with: $w, limit: 1) { limit stanzas "
                         "{ sender stanza } } } }", w=alice.jid)["stanza"]["getLastMessages"]
     assert page["limit"] == 1 and [x["sender"] for x in page["stanzas"]] == [alice.jid]

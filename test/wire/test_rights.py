@@ -31,12 +31,14 @@ s admin-password-remove
 do api-token-create
 da api-token-list api-token-revoke
 da fast-list fast-revoke auth-token-revoke
-o auth-token-request
+do auth-token-request
 da roster-list roster-remove
 d roster-add roster-subscription
 d muc-list muc-info muc-occupants muc-config muc-affiliation muc-kick muc-role muc-create muc-destroy
 d muc-light-list muc-light-info muc-light-affiliation muc-light-config muc-light-create
 d muc-light-destroy
+d muc-headcount muc-password muc-light-count message-write
+da muc-invite muc-listed muc-light-member muc-light-invite muc-light-configure
 da muc-open muc-enter muc-leave muc-say muc-people muc-members mam-room
 d message-send presence-list
 da presence-set extdisco-list

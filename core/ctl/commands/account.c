@@ -308,7 +308,7 @@ static void one_suspended(void *arg, const struct mk_jid *user, int64_t since_ms
 	if (l->domain != NULL && !mk_str_eq(mk_jid_domain(user), mk_jid_domain(l->domain)))
 		return;
 	mk_time_format(t, since_ms);
-	mk_cmd_row(l->c);
+	mk_cmd_row_sorted(l->c, mk_jid_full(user), INT32_MAX);
 	mk_cmd_str(l->c, "jid", mk_jid_full(user));
 	mk_cmd_str(l->c, "since", t);
 	mk_cmd_str(l->c, "reason", reason);
@@ -317,13 +317,13 @@ static const struct mk_arg args_suspended[] = {
 	{ "domain", MK_ARG_DOMAIN, true, "only those of this domain" }, { 0 }
 };
 ACCOUNT_COMMAND(account_suspended, "account suspended", "GET /suspensions",
-	"Lists suspended accounts, unsorted.", args_suspended, .result = "[jid, since, reason]")
+	"Lists suspended accounts, sorted by address.", args_suspended, .result = "[jid, since, reason]")
 {
 	struct suspended_list l = { c, mk_cmd_arg_jid(c, "domain") };
 
 	UNUSED;
 	mk_suspended_each(one_suspended, &l);
-	if (c->rows == NULL)
+	if (c->page == NULL)
 		mk_cmd_none(c, "no account is suspended");
 	return 0;
 }

@@ -3,6 +3,7 @@
  */
 #include "ctl/commands/commands.h"
 
+#include <meerkat/compatibility.h>
 #include "account/account.h"
 #include "base/cluster_ops.h"
 #include "domain/domain.h"
@@ -11,11 +12,13 @@
 #include "stream/stream.h"
 #include "base/ban.h"
 
+enum { REASON_MAX = 1024 };
+
 struct session_list {
 	struct mk_cmd *c;
 	const struct mk_jid *domain, *jid;
 	int64_t limit, n;              /* limit 0: all, unsorted                */
-	const char *why;               /* kick                                  */
+	const char *condition, *why;   /* kick                                  */
 	bool details;
 };
 
@@ -46,6 +49,7 @@ static bool list_one(struct mk_session *s, void *arg)
 	mk_cmd_str(l->c, "address", s->stream != NULL ? mk_stream_remote(s->stream) : "");
 	mk_cmd_bool(l->c, "connected", s->stream != NULL);
 	mk_cmd_bool(l->c, "encrypted", s->stream != NULL && mk_stream_is_encrypted(s->stream));
+	mk_cmd_int(l->c, "port", s->stream != NULL ? mk_stream_remote_port(s->stream) : 0);
 	if (l->details) {
 		if (s->stream != NULL && s->stream->conn->tls != NULL)
 			mk_tls_describe(s->stream->conn->tls, tls, sizeof tls);
@@ -67,16 +71,17 @@ static bool kick_one(struct mk_session *s, void *arg)
 
 	if (wanted(l, s)) {
 		l->n++;
-		mk_session_end(s, "policy-violation", l->why);
+		mk_session_end(s, l->condition, l->why);
 	}
 	return true;
 }
 static void kick_worker(struct mk_worker *w, void *arg) { mk_sessions_each(w, kick_one, arg); }
 int64_t mk_kick(struct mk_cmd *c, struct mk_store *st, const struct mk_jid *jid, const char *why)
 {
-	struct session_list l = { .jid = jid, .why = why };
+	struct session_list l = { .jid = jid, .why = why,
+		.condition = mk_domain_emulates_mongooseim(jid) ? "conflict" : "policy-violation" };
 
-	if (mk_ended_note(st, jid, "policy-violation", why) < 0)
+	if (mk_ended_note(st, jid, l.condition, why) < 0)
 		mk_buf_addz(&c->warning, "storage does not answer: nodes that can't be reached now will not "
 			"hear of this");
 	mk_workers_call(kick_worker, &l);
@@ -127,7 +132,8 @@ static void look_worker(struct mk_worker *w, void *arg)
 
 DOMAIN_COMMAND(MK_CMD_ALL, session_list, "session list", "GET /sessions",
 	"Lists the open sessions, sorted by address.", args_session_list,
-	.result = "[jid, since, available:bool, priority:int, address, connected:bool, encrypted:bool]")
+	.result = "[jid, since, available:bool, priority:int, address, connected:bool, encrypted:bool, "
+		"port:int]")
 {
 	struct look_all x = { c, true };
 
@@ -173,7 +179,7 @@ USER_COMMAND(session_info, "session info", "GET /sessions/details",
 	"Shows all details of a user's sessions.",
 	args_session,
 	.result = "[jid, since, available:bool, priority:int, address, connected:bool, encrypted:bool, "
-		"tls, idle_s:int, acknowledgements:bool, worker:int]")
+		"port:int, tls, idle_s:int, acknowledgements:bool, worker:int]")
 {
 	struct session_list l = { .c = c, .jid = mk_cmd_arg_jid(c, "jid"), .details = true };
 
@@ -198,14 +204,22 @@ static bool warn_of_unreachable(struct mk_cmd *c, const struct mk_jid *who)
 	return is_any;
 }
 
+static const struct mk_arg args_kick[] = {
+	{ "jid", MK_ARG_JID, false, "a full JID, or a bare one for all of its sessions" },
+	{ "reason", MK_ARG_TEXT, true, "what the clients are told" }, { 0 }
+};
 USER_COMMAND(session_kick, "session kick", "DELETE /sessions",
 	"Ends a session, or all sessions of a user.",
-	args_session, .result = "ended:int")
+	args_kick, .result = "ended:int")
 {
 	const struct mk_jid *j = mk_cmd_arg_jid(c, "jid");
-	int64_t n = mk_kick(c, st, j, "ended by an administrator");
+	const char *reason = mk_cmd_arg(c, "reason");
+	int64_t n;
 
 	UNUSED;
+	if (reason != NULL && strlen(reason) > REASON_MAX)
+		return mk_cmd_fail(c, -MK_ELIMIT, "a reason has %d bytes at most", REASON_MAX);
+	n = mk_kick(c, st, j, reason != NULL && *reason != '\0' ? reason : "ended by an administrator");
 	if (n == 0 && !warn_of_unreachable(c, j))
 		return mk_cmd_fail(c, -MK_ENOENT, "%s has no session", mk_jid_full(j));
 	mk_cmd_int(c, "ended", n);

@@ -16,6 +16,8 @@ MK_BEGIN_DECLS
 MK_API bool mk_emulates_mongooseim(const struct mk_inst *i);
 /* For the domain of an address. False if that is no enabled domain of this server, as with a service. */
 MK_API bool mk_domain_emulates_mongooseim(const struct mk_jid *j);
+/* For answers that are about no domain: whether at least one host type has the setting. */
+MK_API bool mk_any_type_emulates_mongooseim(void);
 
 MK_END_DECLS
 #endif

@@ -87,6 +87,9 @@ MK_API enum mk_rights mk_account_rights(const struct mk_jid *account);
  */
 MK_API bool mk_account_outranks(const struct mk_jid *account, const struct mk_cmd_asker *asker);
 
+/* Since 1.65: false if the asker's token is limited to other commands than this one. */
+MK_API bool mk_asker_has_command(const struct mk_cmd_asker *asker, const char *name);
+
 /* ---- for commands -------------------------------------------------------------------------- */
 
 /* Who runs the command; never NULL. Valid until the command returns. */

@@ -45,5 +45,18 @@ MK_API int mk_send_and_wait(struct mk_inst *i, struct mk_store *st, struct mk_st
 MK_API int mk_send_checked(struct mk_inst *i, struct mk_store *st, struct mk_stanza **s,
 	const char **why_out);
 
+/*
+ * Since 1.65: mk_send_as_client for a message whose 'from' may have any resource. If no such client is
+ * connected, handlers see no session, and the recipient still sees that address.
+ */
+MK_API void mk_send_as_account(struct mk_inst *i, struct mk_stanza **s,
+	void (*done)(struct mk_inst *i, uint16_t error, const char *text, void *data), void *data);
+/*
+ * Since 1.65: mk_send_as_account for a command at the sender's home node; the rest is as for
+ * mk_send_checked. A refusal by a recipient on another node only goes to the sender.
+ */
+MK_API int mk_send_as_account_checked(struct mk_inst *i, struct mk_store *st, struct mk_stanza **s,
+	const char **why_out);
+
 MK_END_DECLS
 #endif

@@ -1,0 +1,48 @@
+/*
+ * domain/running.c - which plugins run for a domain (meerkat/running.h)
+ *
+ * Reads the dispatch of the domain's host type. It also counts the types that emulate MongooseIM.
+ */
+#include <meerkat/running.h>
+
+#include <meerkat/claim.h>
+#include <meerkat/compatibility.h>
+#include "domain/domain.h"
+#include "plugin/dispatch.h"
+#include "base/ban.h"
+
+static const struct mk_dispatch *dispatch_of(const struct mk_jid *j)
+{
+	const struct mk_domain *d = mk_domain_of(j);
+
+	return d != NULL ? mk_dispatch(d->type) : NULL;
+}
+
+bool mk_plugin_runs_for(const char *plugin, const struct mk_jid *j)
+{
+	const struct mk_dispatch *d = dispatch_of(j);
+
+	for (uint32_t k = 0; d != NULL && k < d->inst_count; k++)
+		if (strcmp(mk_inst_plugin(d->insts[k]), plugin) == 0)
+			return true;
+	return false;
+}
+
+int mk_plugin_service(const char *plugin, const struct mk_jid *j, struct mk_jid **out)
+{
+	const struct mk_dispatch *d = dispatch_of(j);
+
+	for (uint32_t k = 0; d != NULL && k < d->claim_count; k++)
+		if (strcmp(mk_inst_plugin(d->claims[k].inst), plugin) == 0)
+			return mk_claim_address(d->claims[k].r->claim.host, mk_jid_domain(j), out);
+	return -MK_ENOENT;
+}
+
+static _Atomic int emulating_types;
+
+void mk_type_set_emulation(struct mk_host_type *t, bool emulates)
+{
+	atomic_fetch_add(&emulating_types, emulates - atomic_exchange(&t->emulates_mongooseim, emulates));
+}
+
+bool mk_any_type_emulates_mongooseim(void) { return atomic_load(&emulating_types) != 0; }

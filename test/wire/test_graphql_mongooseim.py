@@ -1,0 +1,279 @@
+"""GraphQL's operations under `compatibility: mongooseim`: what MongooseIM's scripts count on."""
+
+import json
+import os
+import time
+import zipfile
+
+import mk
+import pytest
+from mk import child
+from mk.graphql import GraphQL
+
+
+@pytest.fixture(scope="module")
+def s():
+    server = mk.Server({"host_types": {"people": {"compatibility": "mongooseim", "plugins": {
+        "muc-light": {"host": "groups.@HOST@", "fields": {"roomname": {}, "subject": {}, "colour": {}}},
+        "upload": {"host": "files.@HOST@"}, "extdisco": {"services": {
+            "a": {"type": "stun", "host": "stun.test"},
+            "b": {"type": "turn", "host": "turn.test", "port": 3478, "secret": "s"}}}}}}})
+    server.http = server.add_http(admin_user="root", admin_password="geheim")
+    server.start()
+    yield server
+    server.close()
+
+
+class Enum(str):
+    pass
+
+
+def literal(v):
+    if isinstance(v, dict):
+        return "{%s}" % ", ".join("%s: %s" % (k, literal(x)) for k, x in v.items())
+    if isinstance(v, list):
+        return "[%s]" % ", ".join(map(literal, v))
+    return v if isinstance(v, Enum) else json.dumps(v)
+
+
+class Script:
+    """ask("muc.getRoomConfig", "title", room=...): the value, or "!CODE". Names in `get`, `list` ... are
+    queries. A trailing _ of an argument is dropped."""
+
+    def __init__(self, s, who):
+        self.s, self.who = s, who
+
+    def __call__(self, operation, fields="", /, **args):
+        group, name = operation.split(".")
+        is_query = name.startswith(("get", "list", "count", "check", "userCount", "retrieve")) and \
+            name not in ("getUrl", "getServices")
+        given = ", ".join("%s: %s" % (k.rstrip("_"), literal(v)) for k, v in args.items())
+        with GraphQL(self.s.http, self.who) as g:
+            status, answer = g.run("%s { %s { %s%s %s } }" % (
+                "query" if is_query else "mutation", group, name, given and "(%s)" % given,
+                fields and "{ %s }" % fields))
+        assert status == 200, answer
+        if "errors" in answer:
+            return "!" + answer["errors"][0]["extensions"]["code"]
+        return answer["data"][group][name]
+
+
+@pytest.fixture
+def root(s):
+    return Script(s, ("root", "geheim"))
+
+
+@pytest.fixture
+def people(s):
+    def make(n, **more):
+        made = [s.account(**more) for _ in range(n)]
+        for a in made:
+            a.ask = Script(s, (a.jid, a.password))
+        return made
+    return make
+
+
+def is_done(answer):
+    return isinstance(answer, str) and not answer.startswith("!")
+
+
+def test_messages_are_the_senders_own(s, root, people, connect):
+    anna, ben = people(2)
+    phone = connect(ben, server=s, presence="")
+    assert root("stanza.sendMessage", "id", from_=anna.jid + "/away", to=ben.jid, body="one")["id"]
+    assert phone.expect("message").get("from") == anna.jid + "/away"
+    sent = anna.ask("stanza.sendStanza", "id", stanza="<message from='%s/desk' to='%s' type='chat'><body>two"
+                    "</body></message>" % (anna.jid, ben.jid))
+    m = phone.expect("message")
+    assert (m.get("id"), m.get("from")) == (sent["id"], anna.jid + "/desk")
+    page = root("stanza.getLastMessages", "limit stanzas { sender timestamp }", caller=anna.jid, limit=1000)
+    assert page["limit"] == 50
+    assert [m["sender"] for m in page["stanzas"]] == [anna.jid + "/away", anna.jid + "/desk"]
+    last = page["stanzas"][1]["timestamp"]
+    assert len(last) == len("2020-02-02T02:02:02.000000Z")
+    assert len(anna.ask("stanza.getLastMessages", "stanzas { sender }", before=last)["stanzas"]) == 2
+    for operation in "stanza.sendMessage", "stanza.sendMessageHeadLine":
+        assert anna.ask(operation, "id", from_=ben.jid, to=ben.jid, body="x") == "!invalid_sender"
+
+
+def test_light_rooms(s, root, people):
+    anna, ben, cleo = people(3)
+    service = "groups." + s.domain
+    room = "fruit-a@" + service
+    assert anna.ask("muc_light.createRoom", "options { key value }", mucDomain=service, id="fruit-a",
+                    subject="two\nlines", options=[{"key": "colour", "value": "<red>"}]) == {
+        "options": [{"key": "colour", "value": "<red>"}, {"key": "subject", "value": "two\nlines"}]}
+    for key in "size", "a/><b":
+        assert anna.ask("muc_light.createRoom", "jid", mucDomain=service,
+                        options=[{"key": key, "value": "1"}]) == "!validation_error"
+    assert root("muc_light.inviteUser", room=room, sender=cleo.jid, recipient=anna.jid) == "!not_room_member"
+    for recipient in ben.jid, anna.jid:
+        assert is_done(root("muc_light.inviteUser", room=room, sender=anna.jid, recipient=recipient))
+    assert root("muc_light.inviteUser", room=room, sender=ben.jid, recipient=cleo.jid) == "!not_allowed"
+    assert {u["jid"]: u["affiliation"] for u in ben.ask("muc_light.listRoomUsers", "jid affiliation",
+                                                        room=room)} == {anna.jid: "OWNER", ben.jid: "MEMBER"}
+    assert [root("muc_light.changeRoomConfiguration", "name", room=room, owner=owner, name="N")
+            for owner in ("nobody@" + s.domain, cleo.jid, ben.jid, anna.jid)] == [
+        "!user_not_found", "!not_room_member", "!not_allowed", {"name": "N"}]
+    assert [cleo.ask("muc_light.sendMessageToRoom", room=r, body="x")
+            for r in (room, "none@" + service, "a@nowhere." + s.domain)] == [
+        "!not_room_member", "!room_not_found", "!muc_server_not_found"]
+    assert ben.ask("muc_light.listRooms") == [room]
+    assert is_done(ben.ask("muc_light.setBlockingList",
+                           items=[{"entityType": Enum("USER"), "action": None, "entity": cleo.jid + "/r"}]))
+    assert root("muc_light.getBlockingList", "action entity", user=ben.jid) == [
+        {"action": "DENY", "entity": cleo.jid}]
+    for id_, name in ("b", "More FRUIT"), ("c", "Tea"):
+        root("muc_light.createRoom", "jid", mucDomain=service, id=id_, name=name, subject="a\nb",
+             owner=ben.jid)
+
+    def page(**args):
+        got = root("muc_light.listRooms", "count nextPage rooms { jid subject usersNumber }",
+                   mucDomain=service, **args)
+        return got["count"], got["nextPage"], [tuple(r.values()) for r in got["rooms"]]
+    assert page(limit=1) == (3, True, [("b@" + service, "a\nb", 1)])
+    assert page(filter="fruit", limit=1) == (2, True, [("b@" + service, "a\nb", 1)])
+    assert page(filter="fruit", after="b@" + service) == (2, False, [(room, "two\nlines", 2)])
+
+
+def test_rooms(s, root, people, connect):
+    anna, ben, cleo = people(3, domain=s.other)
+    service = "conference." + s.other
+    tea, milk = "tea@" + service, "milk@" + service
+
+    def rooms(who, **args):
+        return root("muc.listRooms", "count index first last rooms { usersNumber }", mucDomain=service,
+                    from_=who.jid, **args)
+    assert rooms(anna) == {"count": 0, "index": None, "first": None, "last": None, "rooms": []}
+    root("muc.createInstantRoom", "jid", room=tea, owner=anna.jid, nick="Anna")
+    anna.ask("muc.createInstantRoom", "jid", room=milk, nick="Ann")
+    assert [s.ctl_json("muc", "affiliation", r)[0]["nick"] for r in (tea, milk)] == ["Anna", "Ann"]
+    for ask, roles in (root, ["participant", "visitor"]), (anna.ask, ["moderator", "visitor"]), (root, []):
+        config = {"description": "a\nb", "public": False, "password": "pw", "mayGetMemberList": roles}
+        assert ask("muc.changeRoomConfiguration", " ".join(config), room=milk, config=config) == config
+    clients = {a.jid: connect(a, server=s, presence="", resource="r") for a in (anna, ben, cleo)}
+    for sender, password in (anna, "pw"), (ben, None):
+        assert is_done(sender.ask("muc.inviteUser", room=milk, recipient=cleo.jid))
+        invitation = child(clients[cleo.jid].expect("message"), "x", "jabber:x:conference")
+        assert invitation.get("password") == password
+    assert root("muc.inviteUser", room="none@" + service, sender=anna.jid, recipient=ben.jid) == \
+        "!room_not_found"
+    for a, nick in (ben, "bo"), (cleo, "cl"):
+        a.ask("muc.enterRoom", room=tea, nick=nick, resource="r")
+        clients[a.jid].until(lambda p, nick=nick: p.get("from") == tea + "/" + nick)
+    assert rooms(anna) == {"count": 2, "index": 0, "first": "milk", "last": "tea",
+                           "rooms": [{"usersNumber": 0}, {"usersNumber": 2}]}
+    assert rooms(ben)["rooms"] == [{"usersNumber": 2}] == ben.ask(
+        "muc.listRooms", "rooms { usersNumber }", mucDomain=service)["rooms"]
+    assert root("muc.kickUser", room=tea, nick="cl") == "!moderator_not_found"
+    s.ctl("muc", "role", tea, "bo", "moderator")
+    assert ben.ask("muc.setUserRole", room=tea, nick="none", role=Enum("VISITOR")) == "!cannot_modify"
+    assert {u["jid"] for u in ben.ask("muc.listRoomUsers", "jid", room=tea)} == {None}
+    # He is a moderator without an affiliation.
+    assert is_done(ben.ask("muc.kickUser", room=tea, nick="cl", reason="loud"))
+    assert root("muc.listRoomUsers", "nick", room=tea) == [{"nick": "bo"}]
+    ben.ask("muc.exitRoom", room=tea, nick="other", resource="r")
+    clients[ben.jid].until(lambda p: p.get("from") == tea + "/bo" and p.get("type") == "unavailable")
+
+
+def test_contacts(s, root, people):
+    anna, ben = people(2)
+    cards = [{"jid": anna.jid, "name": "Anna", "groups": ["[1]"]},
+             {"jid": ben.jid, "name": "Ben", "groups": ["Sales, north", "B"]}]
+    root("roster.subscribeToAll", user=cards[0], contacts=cards[1:])
+    for a, card in (ben, cards[0]), (anna, cards[1]):
+        got, = a.ask("roster.listContacts", "jid name groups")
+        assert dict(got, groups=sorted(got["groups"])) == dict(card, groups=sorted(card["groups"]))
+    assert anna.ask("roster.addContact", contact="nobody@" + s.domain) == "!user_not_exist"
+    assert root("roster.listContacts", "jid", user="a@nowhere.test") == "!unknown_domain"
+
+
+def test_other_peoples_data_is_read_as_by_xmpp(s, root, people, connect):
+    anna, ben = people(2)
+    assert anna.ask("vcard.getVcard", "formattedName", user=ben.jid) == "!vcard_not_found"
+    assert anna.ask("vcard.getVcard", "formattedName", user="nobody@" + s.domain) == "!user_not_found"
+    ben.ask("vcard.setVcard", "formattedName", vcard={"formattedName": "Ben", "nameComponents": {}})
+    ben.ask("last.setLast", "status", status="Out")
+
+    def seen():
+        return anna.ask("vcard.getVcard", "formattedName", user=ben.jid), \
+            anna.ask("last.getLast", "status", user=ben.jid)
+    assert seen() == ({"formattedName": "Ben"}, "!not_allowed")
+    root("roster.setMutualSubscription", userA=anna.jid, userB=ben.jid, action=Enum("CONNECT"))
+    assert seen() == ({"formattedName": "Ben"}, {"status": "Out"})
+    for who, whom, codes in ((ben, anna, ("!vcard_not_found", "!not_allowed")),
+                             (anna, ben, ("!not_acceptable", "!not_acceptable"))):
+        client = connect(who, server=s)
+        client.iq("set", "<block xmlns='urn:xmpp:blocking'><item jid='%s'/></block>" % whom.jid)
+        assert seen() == codes
+
+
+def test_old_users(s, root, people, connect):
+    domain = "old.test"
+    assert root("domain.addDomain", "status", domain=domain, hostType="people") == {"status": None}
+    assert root("domain.addDomain", "status", domain=s.domain, hostType="people") == "!static"
+    old, new, never = ("%s@%s" % (n, domain) for n in ("old", "new", "never"))
+    for jid, when in (old, "2001-01-01T00:00:00Z"), (new, "2021-01-01T00:00:00Z"), (never, None):
+        s.ctl("account", "register", jid, "pw")
+        if when:
+            s.ctl("last", "set", jid, when)
+    online, = people(1)
+    connect(online, server=s)
+    expected = {old: "2001-01-01T00:00:00.000000Z", never: None}
+    everywhere = {u["jid"]: u["timestamp"] for u in root("last.listOldUsers", "jid timestamp",
+                                                         timestamp="2002-01-01T00:00:00Z")}
+    assert expected.items() <= everywhere.items() and not {new, online.jid} & set(everywhere)
+    assert {u["jid"] for u in root("last.removeOldUsers", "jid", domain=domain,
+                                   timestamp="2002-01-01T00:00:00Z")} == set(expected)
+    assert root("account.listUsers", domain=domain) == [new]
+    assert root("domain.requestRemoveDomain", "status", domain=domain, hostType="people") == {
+        "status": "DELETING"}
+    for operation in "last.countActiveUsers", "blocklist.userCount":
+        assert root(operation, domain=domain) == "!domain_not_found"
+
+
+def test_a_new_password_ends_a_ban(s, root, people, connect):
+    anna, = people(1)
+    phone = connect(anna, server=s, presence="")
+    assert root("session.listUserSessions", "port", user=anna.jid)[0]["port"] > 1023
+    root("account.banUser", "jid", user=anna.jid, reason="Spam")
+    assert phone.expect_stream_error("conflict").text == "Spam"
+    assert root("account.checkPassword", "correct", user=anna.jid, password=anna.password) == {
+        "correct": False}
+    root("account.changeUserPassword", "jid", user=anna.jid, newPassword=anna.password)
+    connect(anna, server=s)
+
+
+def test_small_things(s, root, people):
+    anna, = people(1)
+    assert anna.ask("token.revokeToken") == "!not_found"
+    root("domain.setDomainPassword", domain=s.domain, password="pw")
+    assert Script(s, ("admin@" + s.domain, "pw"))("token.requestToken", "access", user=anna.jid)["access"]
+    assert is_done(anna.ask("token.revokeToken"))
+    slot = anna.ask("httpUpload.getUrl", "putUrl", filename="a", size=1, contentType="Any", timeout=9)
+    assert slot["putUrl"].endswith("/a") or "/a?" in slot["putUrl"]
+    assert anna.ask("private.getPrivate", element="a", nameSpace="b:c") == "<a xmlns='b:c'/>"
+    stun, turn = root("externalServices.getServices", "port expires", domain=s.domain)
+    assert stun == {"port": None, "expires": None} and turn["expires"] > time.time()
+    memory = ["global", "system_memory", "total"]
+    assert root("metric.getMetricsAsDicts", "name dict { key }", name=["_", "system_memory"],
+                keys=["none"]) == [{"name": memory, "dict": []}]
+    assert root("metric.getClusterMetricsAsDicts", "result { name }", nodes=["none"]) == [
+        {"result": [{"name": ["error", "nodedown"]}]}]
+    with GraphQL(s.http) as guest:
+        assert guest.data("{ checkAuth { authType } }") == {"checkAuth": {"authType": None}}
+
+
+def test_personal_data_goes_to_a_file(s, root, people):
+    anna, = people(1)
+    anna.ask("private.setPrivate", elementString="<a xmlns='b:c'>mine</a>")
+
+    def export(path):
+        return root("gdpr.retrievePersonalData", username=anna.user, domain=s.domain, resultFilepath=path)
+    assert is_done(export("anna.zip"))
+    path, = (os.path.join(d, "anna.zip") for d, _, files in os.walk(s.path("")) if "anna.zip" in files)
+    with zipfile.ZipFile(path) as z:
+        assert any(">mine<" in str(row) for row in json.loads(z.read("personal-data.json")))
+    assert [export(p) for p in ("anna.zip", "", "./", "../anna.zip")] == [
+        "!file_already_exist_error", "!wrong_filename_error", "!location_is_a_directory_error",
+        "!file_creation_permission_denied_error"]
