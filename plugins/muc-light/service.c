@@ -3,22 +3,26 @@
  */
 #include "light.h"
 
+#include <meerkat/compatibility.h>
 #include <meerkat/svc/archive.h>
 
 static void info(struct mk_inst *i, struct mk_elem *query, struct mk_str name)
 {
 	static const char *const archived[] = { "urn:xmpp:mam:2", "urn:xmpp:mam:2#extended",
 		"urn:xmpp:mam:1" };
+	static const char *const emulated[] = { MK_ARCHIVE_MONGOOSEIM_FEATURES };
 	struct mk_elem *e = mk_elem_add(query, "identity", NULL);
 	struct mk_inst *archive;
+	bool has_archive = mk_service_get(i, "archive", 1, &archive) != NULL;
+	bool emulates = mk_emulates_mongooseim(i);
 
 	mk_elem_set(e, "category", "conference");
 	mk_elem_set(e, "type", "text");
 	mk_elem_set_str(e, "name", name);
+	for (size_t k = 0; has_archive && emulates && k < sizeof emulated / sizeof *emulated; k++)
+		mk_elem_set(mk_elem_add(query, "feature", NULL), "var", emulated[k]);
 	mk_elem_set(mk_elem_add(query, "feature", NULL), "var", NS_LIGHT);
-	if (mk_service_get(i, "archive", 1, &archive) == NULL)
-		return;
-	for (size_t k = 0; k < sizeof archived / sizeof *archived; k++)
+	for (size_t k = 0; has_archive && !emulates && k < sizeof archived / sizeof *archived; k++)
 		mk_elem_set(mk_elem_add(query, "feature", NULL), "var", archived[k]);
 }
 

@@ -65,6 +65,16 @@ uint16_t may_list_affil(const struct room *r, struct standing by, enum affil a)
 	return ok ? 0 : MK_ERR_FORBIDDEN;
 }
 
+/* MongooseIM gives every list to the roles of getmemberlist, also where addresses are hidden. All three roles
+ * are the default of rooms made without `compatibility`, so that opens nothing. */
+static bool is_list_granted(const struct room *r, struct standing by)
+{
+	bool may_enter = by.affil != AFFIL_OUTCAST && !r->conf.is_members_only && r->conf.password == NULL;
+	enum role role = by.role == ROLE_NONE && may_enter ? ROLE_VISITOR : by.role;
+
+	return r->conf.get_members != ALL_ROLES && (r->conf.get_members & ROLE_BIT(role)) != 0;
+}
+
 struct asked_list { struct room *room; struct mk_elem *query; enum affil affil; enum role role; };
 
 static void list_affil(struct affil_entry *a, void *arg)
@@ -117,6 +127,9 @@ static enum mk_verdict admin_get(struct room *r, struct mk_iq_req *q)
 		/* 8.5, 9.8: who could change the list. */
 		error = by.affil >= AFFIL_ADMIN ||
 		        (by.role == ROLE_MODERATOR && l.role != ROLE_MODERATOR) ? 0 : MK_ERR_FORBIDDEN;
+	if (error == MK_ERR_FORBIDDEN && room_emulates(r) &&
+	    (is_list_granted(r, by) || (role != NULL && by.role == ROLE_MODERATOR)))
+		error = 0;
 	if (error != 0) {
 		room_refuse_iq(q, error, NULL);
 		return MK_DONE;
@@ -263,7 +276,7 @@ static void tell_outsider(const struct room *r, const struct affil_change *a)
 	struct mk_elem *x, *item;
 	char id[40];
 
-	if (!c->tells_affiliations)
+	if (!c->tells_affiliations || room_emulates(r))
 		return;
 	mk_token(id, sizeof id, 16);
 	s = mk_stanza_new(MK_MESSAGE, NULL, r->jid, a->jid);
@@ -289,7 +302,8 @@ void affils_tell(struct room *r, const struct room_change *c, const struct mk_ji
 		room_occupants_of(r, a->jid, occupant_update, &t);
 		if (t.was_inside)
 			continue;
-		tell_by_message(r, a);
+		if (!room_emulates(r))
+			tell_by_message(r, a);
 		if (a->affil == AFFIL_MEMBER && r->conf.is_members_only)
 			invitation_send(r, by, a->jid, NULL, mk_strz(a->reason), NULL);
 		else if (a->affil != a->was && !a->is_unwelcome && !mk_jid_bare_eq(a->jid, by))
@@ -491,6 +505,20 @@ static uint16_t role_item(const struct room *r, const struct mk_iq_req *q,
 	return rules_role_change(by, standing_of(o), to, o == room_occupant_of(r, mk_iq_from(q)));
 }
 
+/* The condition with which MongooseIM refuses the item, where we would give `error`. */
+static uint16_t mongooseim_error(uint16_t error, const struct mk_elem *item, struct standing by)
+{
+	const char *affil = mk_elem_attr(item, "affiliation");
+	enum affil to = AFFIL_NONE;
+
+	if (error == MK_ERR_JID_MALFORMED || error == MK_ERR_ITEM_NOT_FOUND ||
+	    (affil != NULL && !affil_parse(affil, &to)))
+		return MK_ERR_NOT_ACCEPTABLE;
+	if (error == MK_ERR_FORBIDDEN && (affil == NULL || (to == AFFIL_OUTCAST && by.affil < AFFIL_ADMIN)))
+		return MK_ERR_NOT_ALLOWED;
+	return error;
+}
+
 static void role_apply(struct room *r, const struct mk_elem *item, const struct mk_jid *by)
 {
 	struct occupant *o = room_occupant(r, mk_strz(mk_elem_attr(item, "nick")));
@@ -553,6 +581,8 @@ static enum mk_verdict admin_set(struct room *r, struct mk_iq_req *q)
 			error = MK_ERR_NOT_ACCEPTABLE;
 		else
 			error = has_affil ? affil_item(r, q, e, by, c, &text) : role_item(r, q, e, by);
+		if (error != 0 && room_emulates_for(r, mk_iq_from(q)))
+			error = mongooseim_error(error, e, by);
 	}
 	if (error == 0 && n == 0)
 		error = MK_ERR_BAD_REQUEST;

@@ -28,6 +28,12 @@ bool room_is_archived(const struct room *r)
 	return room_has_archive(r) && r->conf.is_logged && archive_is_offered(r->inst);
 }
 
+void archive_by_default(const struct room *r, struct config *c)
+{
+	if (room_emulates(r) && !c->is_persistent && c->is_logged && archive_is_offered(r->inst))
+		c->has_temporary_archive = true;
+}
+
 /* Settings of the room decide, and whether there is a plugin that keeps archives, which an
  * operator may start and stop at any time. */
 void archive_tell(struct room *r)
@@ -38,7 +44,8 @@ void archive_tell(struct room *r)
 	if (is_archived == r->is_known_archived)
 		return;
 	r->is_known_archived = is_archived;
-	room_tell_codes(r, codes[is_archived]);
+	if (!room_emulates(r))
+		room_tell_codes(r, codes[is_archived]);
 }
 
 /* Who was the author, for those who may know. */
@@ -241,6 +248,34 @@ static void view(void *arg, int64_t id, struct mk_elem *message)
 	hide_author(message);
 }
 
+struct reader { const struct mk_jid *jid; bool hides; };
+
+static bool is_author(const struct mk_elem *message, const struct mk_jid *jid)
+{
+	const struct mk_elem *x = mk_elem_child(message, "x", NS_MUC_USER);
+	const struct mk_elem *item = x != NULL ? mk_elem_child(x, "item", NULL) : NULL;
+	const char *author = item != NULL ? mk_elem_attr(item, "jid") : NULL;
+	struct mk_str bare = mk_jid_bare(jid);
+
+	return author != NULL && strncmp(author, bare.p, bare.n) == 0 &&
+	       (author[bare.n] == '/' || author[bare.n] == '\0');
+}
+
+/* Job. MongooseIM archives a message before it adds ids, and shows readers their own address. */
+static void view_mongooseim(void *arg, int64_t id, struct mk_elem *message)
+{
+	const struct reader *reader = arg;
+
+	(void)id;
+	if (reader->hides && !is_author(message, reader->jid))
+		hide_author(message);
+	for (struct mk_elem *c = mk_elem_first(message), *next; c != NULL; c = next) {
+		next = mk_elem_next(c);
+		if (mk_elem_is(c, "stanza-id", NS_SID) || mk_elem_is(c, "occupant-id", NS_OCCUPANT))
+			mk_elem_remove(message, c);
+	}
+}
+
 /* 5.1.4: who may enter may read. */
 static bool may_read(const struct room *r, const struct mk_jid *who)
 {
@@ -278,10 +313,17 @@ enum mk_verdict archive_iq(struct mk_inst *i, struct room *r, struct mk_iq_req *
 	else if (svc == NULL || !room_has_archive(r))
 		mk_iq_error(q, MK_ERR_SERVICE_UNAVAILABLE, NULL);
 	else if (!may_read(r, mk_iq_from(q)))
-		mk_iq_error(q, MK_ERR_FORBIDDEN, NULL);
+		mk_iq_error(q, room_emulates(r) ? MK_ERR_NOT_ALLOWED : MK_ERR_FORBIDDEN, NULL);
 	else {
 		want.hides_with = !may_see_jids(r, mk_iq_from(q));
 		want.view = want.hides_with ? view : NULL;
+		if (room_emulates(r)) {
+			struct reader *reader = mk_arena_alloc(mk_iq_arena(q), sizeof *reader);
+
+			*reader = (struct reader){ mk_iq_from(q), want.hides_with };
+			want.view = view_mongooseim;
+			want.arg = reader;
+		}
 		return svc->query(archive, q, &want);
 	}
 	return MK_DONE;

@@ -6,6 +6,8 @@
  */
 #include "room.h"
 
+#include <meerkat/svc/archive.h>
+
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -25,13 +27,30 @@ static void identity(struct mk_elem *query, const char *name)
 	mk_elem_set(e, "name", name);
 }
 
+#define FEATURES(query, ...) features(query, (const char *const[]){ __VA_ARGS__, NULL })
+static void features(struct mk_elem *query, const char *const *vars)
+{
+	for (; *vars != NULL; vars++)
+		feature(query, *vars);
+}
+
 static void common_features(struct mk_elem *query)
 {
-	static const char *const vars[] = { NS_INFO, NS_ITEMS, NS_MUC, NS_MUC "#stable_id",
-		NS_MUC "#self-ping-optimization", NS_OCCUPANT, NS_SID, "jabber:iq:register", "vcard-temp" };
+	FEATURES(query, NS_INFO, NS_ITEMS, NS_MUC, NS_MUC "#stable_id", NS_MUC "#self-ping-optimization",
+		NS_OCCUPANT, NS_SID, "jabber:iq:register", "vcard-temp");
+}
 
-	for (size_t k = 0; k < sizeof vars / sizeof *vars; k++)
-		feature(query, vars[k]);
+static void service_features(struct mk_inst *i, struct mk_elem *query)
+{
+	if (!mk_emulates_mongooseim(i)) {
+		common_features(query);
+		FEATURES(query, MK_NS_RSM, NS_MUC "#unique");
+		return;
+	}
+	FEATURES(query, NS_INFO, NS_ITEMS, NS_MUC, NS_MUC "#unique", "jabber:iq:register", MK_NS_RSM,
+		"vcard-temp", "jabber:x:conference");
+	if (archive_is_offered(i))
+		FEATURES(query, MK_ARCHIVE_MONGOOSEIM_FEATURES);
 }
 
 /* All traffic is let through, which this error says (18.1.1). */
@@ -54,9 +73,7 @@ enum mk_verdict service_disco(struct mk_inst *i, struct mk_iq_req *q)
 	}
 	if (!is_items) {
 		identity(query, c->name);
-		common_features(query);
-		feature(query, MK_NS_RSM);
-		feature(query, NS_MUC "#unique");
+		service_features(i, query);
 		mk_iq_result(q, query);
 		return MK_DONE;
 	}
@@ -89,23 +106,25 @@ static void activity_info(struct room *r, struct mk_elem *x)
 		text);
 }
 
-static void room_info(struct room *r, struct mk_elem *query)
+static void room_features(const struct room *r, struct mk_elem *query)
 {
 	const struct config *c = &r->conf;
-	struct mk_elem *x;
-	char hats[17];
 
-	identity(query, c->name != NULL ? c->name : "");
-	if (c->name == NULL)
-		mk_elem_setf(mk_elem_first(query), "name", "%.*s", (int)mk_jid_local(r->jid).n,
-			mk_jid_local(r->jid).p);
-	common_features(query);
+	if (room_emulates(r))
+		FEATURES(query, NS_MUC, NS_MUC "#stable_id");
+	else
+		common_features(query);
 	feature(query, c->is_public ? "muc_public" : "muc_hidden");
 	feature(query, c->is_persistent ? "muc_persistent" : "muc_temporary");
 	feature(query, c->is_members_only ? "muc_membersonly" : "muc_open");
 	feature(query, c->is_moderated ? "muc_moderated" : "muc_unmoderated");
 	feature(query, c->whois == WHOIS_ANYONE ? "muc_nonanonymous" : "muc_semianonymous");
 	feature(query, c->password != NULL ? "muc_passwordprotected" : "muc_unsecured");
+	if (room_emulates(r)) {
+		if (room_is_archived(r))
+			FEATURES(query, MK_ARCHIVE_MONGOOSEIM_FEATURES);
+		return;
+	}
 	if (room_is_archived(r)) {
 		feature(query, "urn:xmpp:mam:2");
 		feature(query, "urn:xmpp:mam:2#extended");
@@ -117,6 +136,19 @@ static void room_info(struct room *r, struct mk_elem *query)
 	feature(query, NS_MAV);
 	feature(query, NS_MODERATE);
 	feature(query, NS_RETRACT);
+}
+
+static void room_info(struct room *r, struct mk_elem *query)
+{
+	const struct config *c = &r->conf;
+	struct mk_elem *x;
+	char hats[17];
+
+	identity(query, c->name != NULL ? c->name : "");
+	if (c->name == NULL)
+		mk_elem_setf(mk_elem_first(query), "name", "%.*s", (int)mk_jid_local(r->jid).n,
+			mk_jid_local(r->jid).p);
+	room_features(r, query);
 	x = mk_form_add(query, "result", NS_MUC "#roominfo");
 	if (hats_hash(r->hats, hats))
 		mk_form_add_field(x, "hats#hash", "text-single", "Hats hash", hats);
@@ -174,7 +206,10 @@ static uint16_t room_occupants(struct room *r, const struct mk_jid *asker, const
 	uint32_t from, to;
 	uint16_t error;
 
-	if (room_seat(r, asker) == NULL && room_affil(r, asker) < AFFIL_ADMIN) {
+	if (room_seat(r, asker) == NULL && room_affil(r, asker) < AFFIL_ADMIN &&
+	    !(room_emulates(r) && r->conf.lists_occupants)) {
+		if (room_emulates(r))
+			return MK_ERR_FORBIDDEN;
 		if (p->is_given)
 			mk_rsm_write(query, MK_STR_NONE, MK_STR_NONE, -1, 0);
 		return 0;

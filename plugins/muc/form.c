@@ -27,7 +27,7 @@ enum kind {
 	CHOICE,                        /* uint8_t: index of words               */
 	ROLES,                         /* uint8_t: ROLE_BIT                     */
 };
-enum { NEEDS_ARCHIVE = 1 };
+enum { NEEDS_ARCHIVE = 1, MONGOOSEIM_ONLY = 2 };
 struct word { const char *word, *label; };
 struct field {
 	const char *var, *label;
@@ -96,10 +96,22 @@ static const struct field fields[] = {
 	{ "muc#maxhistoryfetch", "Maximum Number of History Messages Returned by Room", NUMBER,
 	  AT(history), NULL, 0 },
 	{ ROOM("slow_mode_duration"), "Slow Mode", NUMBER, AT(slow_mode_s), NULL, 0 },
+	{ "public_list", "Show Occupants to Those Outside?", BOOL, AT(lists_occupants), NULL,
+	  MONGOOSEIM_ONLY },
+	{ "allow_query_users", "Pass Requests from One Occupant to Another?", BOOL, AT(passes_requests), NULL,
+	  MONGOOSEIM_ONLY },
 };
 #define FIELDS     (sizeof fields / sizeof *fields)
 #define VAR_ADMINS ROOM("roomadmins")
 #define VAR_OWNERS ROOM("roomowners")
+/* MongooseIM's boolean for allowpm. */
+#define VAR_PRIVATE "allow_private_messages"
+
+static bool is_offered(const struct field *f, const struct config_limits *l)
+{
+	return (l->has_archive || !(f->flags & NEEDS_ARCHIVE)) &&
+	       (l->emulates || !(f->flags & MONGOOSEIM_ONLY));
+}
 
 static char **text_of(const struct config *c, const struct field *f)
 {
@@ -309,13 +321,16 @@ struct mk_elem *form_build(struct mk_elem *parent, const char *room, const struc
 		"Complete this form to modify the configuration of your room.", FORM_CONFIG);
 	for (size_t k = 0; k < FIELDS; k++) {
 		const struct field *f = &fields[k];
-		if ((f->flags & NEEDS_ARCHIVE) && !l->has_archive)
+		if (!is_offered(f, l))
 			continue;
 		if (f->kind == USERS)
 			build_users(x, f, *number_of(c, f), l->max_users);
 		else
 			build_field(x, f, c);
 	}
+	if (l->emulates)
+		mk_form_add_field(x, VAR_PRIVATE, "boolean", "Allow Private Messages?",
+			c->allow_pm != PM_NONE ? "1" : "0");
 	build_jids(x, VAR_ADMINS, "Room Admins", "You may specify additional people who have admin "
 		"status in the room. Please provide one Jabber ID per line.", admins);
 	build_jids(x, VAR_OWNERS, "Room Owners", "You may specify additional owners for this room. "
@@ -447,11 +462,24 @@ static const char *apply_protection(const struct mk_elem *x, bool was_protected,
 	return NULL;
 }
 
+/* A form that comes back whole has allowpm too, so only a changed value counts. */
+static const char *apply_private(const struct mk_elem *x, bool was_allowed, struct config *c)
+{
+	bool is_allowed = was_allowed;
+
+	if (mk_form_field(x, VAR_PRIVATE) != NULL &&
+	    mk_form_bool(mk_form_value(x, VAR_PRIVATE, 0), &is_allowed) < 0)
+		return "a value must be 0 or 1";
+	if (is_allowed != was_allowed)
+		c->allow_pm = is_allowed ? PM_ANYONE : PM_NONE;
+	return NULL;
+}
+
 uint16_t form_apply(const struct mk_elem *x, const struct config_limits *l,
 	struct config *c, struct form_jids *admins, struct form_jids *owners,
 	const char **text_out)
 {
-	bool was_protected = c->password != NULL;
+	bool was_protected = c->password != NULL, had_private = c->allow_pm != PM_NONE;
 	const struct mk_elem *e;
 	uint16_t error = 0;
 
@@ -462,7 +490,7 @@ uint16_t form_apply(const struct mk_elem *x, const struct config_limits *l,
 	for (size_t k = 0; k < FIELDS; k++) {
 		const struct field *f = &fields[k];
 		e = mk_form_field(x, f->var);
-		if (e == NULL || ((f->flags & NEEDS_ARCHIVE) && !l->has_archive))
+		if (e == NULL || !is_offered(f, l))
 			continue;
 		*text_out = apply_field(f, e, l, c);
 		if (*text_out != NULL)
@@ -474,6 +502,8 @@ uint16_t form_apply(const struct mk_elem *x, const struct config_limits *l,
 	else if (l->has_archive && c->is_logged && mk_form_field(x, ROOM("enablelogging")) != NULL)
 		c->has_temporary_archive = true;
 	*text_out = apply_protection(x, was_protected, c);
+	if (*text_out == NULL && l->emulates)
+		*text_out = apply_private(x, had_private, c);
 	if (*text_out != NULL)
 		return MK_ERR_NOT_ACCEPTABLE;
 	e = mk_form_field(x, VAR_ADMINS);

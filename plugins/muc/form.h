@@ -18,6 +18,7 @@ enum whois { WHOIS_MODERATORS, WHOIS_ANYONE };
 
 /* Bit of a role or affiliation in the sets below. */
 #define ROLE_BIT(r)  (1u << (r))
+#define ALL_ROLES    (ROLE_BIT(ROLE_VISITOR) | ROLE_BIT(ROLE_PARTICIPANT) | ROLE_BIT(ROLE_MODERATOR))
 
 /* Texts are NULL when not set, else the config's own (mk_alloc). */
 struct config {
@@ -36,7 +37,24 @@ struct config {
 	uint8_t allow_pm, whois;       /* enum allow_pm, enum whois             */
 	uint8_t broadcast;             /* ROLE_BIT of whose presence all get    */
 	uint8_t get_members;           /* ROLE_BIT of who may get the member list */
+	/* These count only with `compatibility: mongooseim`. */
+	bool lists_occupants;          /* in disco#items, for those outside     */
+	bool passes_requests;          /* from one occupant to another          */
 };
+
+/* The last three are stored and packed as one number, in which older releases see only get_members. */
+enum { ACCESS_LISTS_OCCUPANTS = 1 << 6, ACCESS_NO_REQUESTS = 1 << 7 };
+static inline uint8_t config_access(const struct config *c)
+{
+	return (uint8_t)(c->get_members | (c->lists_occupants ? ACCESS_LISTS_OCCUPANTS : 0) |
+		(c->passes_requests ? 0 : ACCESS_NO_REQUESTS));
+}
+static inline void config_set_access(struct config *c, int64_t access)
+{
+	c->get_members = (uint8_t)(access & ALL_ROLES);
+	c->lists_occupants = (access & ACCESS_LISTS_OCCUPANTS) != 0;
+	c->passes_requests = (access & ACCESS_NO_REQUESTS) == 0;
+}
 
 /* Deep; what to held before is not freed. */
 void config_copy(struct config *to, const struct config *from);
@@ -48,6 +66,7 @@ struct config_limits {
 	int64_t max_users, max_history;
 	int64_t max_name, max_desc, max_password;      /* bytes                 */
 	bool has_archive;              /* is_logged means something             */
+	bool emulates;                 /* the form has MongooseIM's own fields  */
 };
 
 /* A list of addresses in a form (roomadmins, roomowners); in the arena. */

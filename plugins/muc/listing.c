@@ -403,6 +403,16 @@ static void add_items(struct asked_page *ap, const struct stored_room *v, uint32
 	}
 }
 
+/* How <set/> names a room. */
+static struct mk_str page_id(const struct mk_inst *i, const struct asked_page *ap, struct mk_str room)
+{
+	const char *at = memchr(room.p, '@', room.n);
+
+	if (at != NULL && !ap->is_operators && mk_emulates_mongooseim(i))
+		room.n = (size_t)(at - room.p);
+	return room;
+}
+
 /* Job. */
 static int list_rooms(struct mk_inst *i, struct mk_iq_req *q, struct mk_store *st)
 {
@@ -420,7 +430,6 @@ static int list_rooms(struct mk_inst *i, struct mk_iq_req *q, struct mk_store *s
 	uint32_t skip = skipped, n = 0;
 	int r = store_count(st, want->domain, MK_STR_NONE, &count);
 
-	(void)i;
 	if (r < 0)
 		return r;
 	count += memory->total;
@@ -445,8 +454,9 @@ static int list_rooms(struct mk_inst *i, struct mk_iq_req *q, struct mk_store *s
 				return r;
 			index += memory->earlier + below(memory->v, memory->n, page[0].room);
 		}
-		mk_rsm_write(ap->query, n != 0 ? page[0].room : MK_STR_NONE,
-			n != 0 ? page[n - 1].room : MK_STR_NONE, (int64_t)index, (int64_t)count);
+		mk_rsm_write(ap->query, n != 0 ? page_id(i, ap, page[0].room) : MK_STR_NONE,
+			n != 0 ? page_id(i, ap, page[n - 1].room) : MK_STR_NONE, (int64_t)index,
+			(int64_t)count);
 	}
 	if (ap->is_operators)
 		mk_elem_set(ap->query, "missing", ap->missing);
@@ -486,6 +496,25 @@ static struct mk_str whole_address(struct mk_iq_req *q, struct mk_str id)
 		mk_jid_full(mk_iq_to(q))));
 }
 
+/* MongooseIM ignores an empty <after/> beside <index/>, and finds nothing at a negative index. */
+static const struct mk_elem *lenient_set(struct mk_arena *a, const struct mk_elem *query)
+{
+	struct mk_elem *copy = mk_elem_copy(a, query), *set = mk_elem_child(copy, "set", MK_NS_RSM);
+	struct mk_elem *index = set != NULL ? mk_elem_child(set, "index", MK_NS_RSM) : NULL, *after;
+	int64_t n;
+
+	if (index == NULL)
+		return query;
+	after = mk_elem_child(set, "after", MK_NS_RSM);
+	if (after != NULL && mk_elem_text(after).n == 0)
+		mk_elem_remove(set, after);
+	if (mk_parse_int(mk_elem_text(index), INT64_MIN, -1, &n) == 0) {
+		mk_elem_remove(set, index);
+		mk_elem_add_text(set, "index", MK_NS_RSM, MK_STR("2147483647"));
+	}
+	return copy;
+}
+
 enum mk_verdict service_items(struct mk_inst *i, struct mk_iq_req *q, struct mk_elem *query)
 {
 	uint32_t most = PAGE;
@@ -495,7 +524,8 @@ enum mk_verdict service_items(struct mk_inst *i, struct mk_iq_req *q, struct mk_
 		.node = MK_CLUSTER_ALL };
 
 	p->size = sizeof *p;
-	if (mk_rsm_read(mk_iq_payload(q), p) != 0)
+	if (mk_rsm_read(mk_emulates_mongooseim(i) ? lenient_set(mk_iq_arena(q), mk_iq_payload(q))
+	                                          : mk_iq_payload(q), p) != 0)
 		return MK_FAIL;
 	if (p->max >= 0 && p->max < most)
 		most = (uint32_t)p->max;

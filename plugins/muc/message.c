@@ -15,6 +15,8 @@
 #include <meerkat/sid.h>
 
 #define NS_PING "urn:xmpp:ping"
+#define NS_FASTEN "urn:xmpp:fasten:0"
+#define NS_RETRACT_0 "urn:xmpp:message-retract:0"
 #define ASK_MS  (60 * 1000)
 
 /* ---- passing on ---------------------------------------------------------------------- */
@@ -199,6 +201,37 @@ bool history_remove(struct room *r, int64_t id, const char *author)
 	return false;
 }
 
+/* What <apply-to/> retracts (XEP-0424 before 0.4), by origin-id or MongooseIM's way, by stanza-id. */
+static const struct mk_elem *fastened_retract(const struct mk_elem *root)
+{
+	const struct mk_elem *to = mk_elem_child(root, "apply-to", NS_FASTEN);
+
+	return to != NULL && mk_elem_attr(to, "id") != NULL ? mk_elem_child(to, "retract", NULL) : NULL;
+}
+
+/* The archive sees to its own copy when it gets the retraction. */
+static void history_retract_fastened(struct room *r, const struct occupant *o, const struct mk_elem *root)
+{
+	const struct mk_elem *retract = fastened_retract(root);
+	const char *name, *id;
+	char author[33];
+
+	if (retract == NULL)
+		return;
+	name = mk_streq(mk_elem_xmlns(retract), NS_RETRACT_0) ? "origin-id" : "stanza-id";
+	id = mk_elem_attr(mk_elem_child(root, "apply-to", NS_FASTEN), "id");
+	occupant_id_text(r, o, author);
+	for (uint32_t k = r->history_n; k-- > 0;) {
+		const struct mk_stanza *s = history_at(r, k)->stanza;
+		const struct mk_elem *e = mk_stanza_copy_elem(mk_turn_arena(), s);
+
+		e = mk_elem_child(e, name, NS_SID);
+		if (e != NULL && mk_streq(mk_elem_attr(e, "id"), id) &&
+		    history_remove(r, mk_stanza_uid(s), author))
+			return;
+	}
+}
+
 /* With <delay/>, made when somebody first wants it; another node may have done that. */
 static void make_delayed(struct room *r, struct message *m)
 {
@@ -332,6 +365,15 @@ static void subject_changed(struct room *r, struct mk_ev_stanza *ev, struct room
 	mk_stanza_unref(&st);
 }
 
+/* MongooseIM answers from the occupant's address. */
+static void refuse_subject(struct room *r, const struct seat *s, const struct mk_ev_stanza *ev)
+{
+	struct mk_jid *from = room_emulates(r) ? occupant_address(r, s->occupant) : mk_jid_ref(ev->to);
+
+	room_refuse(r->inst, ev->stanza, from, MK_ERR_FORBIDDEN, "You may not change the subject here.");
+	mk_jid_unref(&from);
+}
+
 static enum mk_verdict change_subject(struct room *r, struct seat *s, struct mk_ev_stanza *ev)
 {
 	const struct muc_conf *conf = mk_inst_conf(r->inst);
@@ -341,8 +383,7 @@ static enum mk_verdict change_subject(struct room *r, struct seat *s, struct mk_
 	char id[33];
 
 	if (role != ROLE_MODERATOR && !(r->conf.occupants_set_subject && role == ROLE_PARTICIPANT)) {
-		room_refuse(r->inst, ev->stanza, ev->to, MK_ERR_FORBIDDEN,
-			"You may not change the subject here.");
+		refuse_subject(r, s, ev);
 		return MK_DONE;
 	}
 	if (text.n > (size_t)conf->max_subject) {
@@ -378,6 +419,7 @@ static bool is_to_archive(const struct mk_elem *root)
 	       mk_elem_child(root, "store", "urn:xmpp:hints") != NULL ||
 	       mk_elem_child(root, "reactions", "urn:xmpp:reactions:0") != NULL ||
 	       mk_elem_child(root, "retract", "urn:xmpp:message-retract:1") != NULL ||
+	       fastened_retract(root) != NULL ||
 	       mk_elem_child(root, "encrypted", NULL) != NULL ||
 	       mk_elem_child(root, NULL, "urn:xmpp:chat-markers:0") != NULL;
 }
@@ -399,6 +441,11 @@ static bool is_too_long(struct mk_inst *i, const struct mk_stanza *s)
 	       mk_elem_write(mk_turn_arena(), mk_stanza_elem(s)).n > (size_t)c->max_message;
 }
 
+static uint16_t too_fast(const struct room *r)
+{
+	return room_emulates(r) ? MK_ERR_RESOURCE_CONSTRAINT : MK_ERR_POLICY_VIOLATION;
+}
+
 static uint16_t may_speak(struct room *r, struct seat *s, const struct mk_stanza *st,
 	const char **why)
 {
@@ -408,7 +455,7 @@ static uint16_t may_speak(struct room *r, struct seat *s, const struct mk_stanza
 	}
 	if (!seat_may_send(r, s, mk_stanza_kind(st))) {
 		*why = "You send too many stanzas. Please wait a moment.";
-		return MK_ERR_POLICY_VIOLATION;
+		return too_fast(r);
 	}
 	return 0;
 }
@@ -424,7 +471,7 @@ static bool is_too_soon(struct room *r, const struct seat *s, const struct mk_st
 /* The answer's type is wait, unlike that of other policies (RFC 6120 8.3.3). */
 static void refuse_too_soon(struct room *r, const struct mk_stanza *said)
 {
-	struct mk_stanza *s = mk_stanza_error(said, MK_ERR_POLICY_VIOLATION,
+	struct mk_stanza *s = mk_stanza_error(said, too_fast(r),
 		mk_arena_printf(mk_turn_arena(), "You have exceeded the limit imposed by the slow mode in "
 			"this room. You have to wait %lld seconds between messages. Please try again later.",
 			(long long)r->conf.slow_mode_s));
@@ -482,6 +529,7 @@ static enum mk_verdict to_all(struct room *r, struct seat *s, const struct mk_st
 	    mk_elem_child(root, "replace", "urn:xmpp:message-correct:0") == NULL)
 		room_spoke(r);
 	message_retract(r, s->occupant, st);
+	history_retract_fastened(r, s->occupant, root);
 	notices_send(r, ev, s->jid, st);
 	room_send(r, st, TO_ALL);
 	if (is_to_keep(root))
@@ -588,6 +636,8 @@ enum mk_verdict message_handle(struct mk_inst *i, struct room *r, struct mk_ev_s
 		return to_one(r, s, ev);
 	else if (type == MK_TYPE_GROUPCHAT)
 		return to_all(r, s, ev->stanza, ev);
+	else if (room_emulates(r) && (type == MK_TYPE_CHAT || type == MK_TYPE_HEADLINE))
+		room_refuse(i, ev->stanza, ev->to, MK_ERR_NOT_ACCEPTABLE, NULL);
 	else
 		room_refuse(i, ev->stanza, ev->to, MK_ERR_BAD_REQUEST, NULL);
 	return MK_DONE;
@@ -705,6 +755,8 @@ enum mk_verdict occupant_iq(struct mk_inst *i, struct room *r, struct mk_ev_stan
 			                                           : MK_ERR_NOT_ACCEPTABLE;
 	else if (to == NULL)
 		error = MK_ERR_ITEM_NOT_FOUND;
+	else if (!r->conf.passes_requests && to != s->occupant && room_emulates(r))
+		error = MK_ERR_NOT_ALLOWED;
 	else
 		error = may_speak(r, s, ev->stanza, &why);
 	if (error != 0) {

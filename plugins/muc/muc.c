@@ -43,6 +43,9 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_B(struct muc_conf, members_invite, "no",
 		"In new rooms for members only, members can invite others. An invitation makes "
 		"the user a member."),
+	MK_CONF_E(struct muc_conf, occupants_set_subject, "auto", "auto|yes|no",
+		"In new rooms, all participants can change the subject. auto: only with "
+		"'compatibility: mongooseim'."),
 	MK_CONF_B(struct muc_conf, shows_jids, "no",
 		"In new rooms, all occupants see the real JIDs of the others."),
 	MK_CONF_B(struct muc_conf, is_logged, "yes",
@@ -114,8 +117,11 @@ static const struct mk_metric *const metrics[] = { &m_rooms, &m_occupants, &m_me
 	&m_deliveries, &m_presences, &m_created, &m_refused, &m_floods, &m_loaded, &m_failed, &m_gaps,
 	&m_orphans, NULL };
 
-void config_init(struct config *c, const struct muc_conf *m)
+void config_init(struct config *c, const struct mk_inst *i)
 {
+	const struct muc_conf *m = mk_inst_conf(i);
+	bool emulates = mk_emulates_mongooseim(i);
+
 	*c = (struct config){
 		.history = m->new_history < m->history ? m->new_history : m->history,
 		.is_persistent = m->is_persistent, .is_public = m->is_public,
@@ -125,10 +131,11 @@ void config_init(struct config *c, const struct muc_conf *m)
 		.strangers_speak = m->strangers_speak, .members_invite = m->members_invite,
 		.visitors_change_nick = true, .visitors_send_status = true,
 		.allow_pm = PM_ANYONE, .whois = m->shows_jids ? WHOIS_ANYONE : WHOIS_MODERATORS,
-		.broadcast = ROLE_BIT(ROLE_VISITOR) | ROLE_BIT(ROLE_PARTICIPANT) |
-			ROLE_BIT(ROLE_MODERATOR),
-		.get_members = ROLE_BIT(ROLE_VISITOR) | ROLE_BIT(ROLE_PARTICIPANT) |
-			ROLE_BIT(ROLE_MODERATOR),
+		.broadcast = ALL_ROLES,
+		.get_members = emulates ? 0 : ALL_ROLES,
+		.lists_occupants = emulates, .passes_requests = true,
+		.occupants_set_subject = m->occupants_set_subject == SUBJECT_AUTO ? emulates
+			: m->occupants_set_subject == SUBJECT_YES,
 	};
 }
 
@@ -187,13 +194,31 @@ static bool needs_room(struct mk_inst *i, struct mk_entity *e, const struct mk_s
 	}
 }
 
+static bool is_service_request(const struct mk_stanza *s);
+
+/* What the service has no use for. MongooseIM refuses it with other conditions than the core does. */
+static enum mk_verdict to_service(struct mk_inst *i, struct mk_ev_stanza *ev)
+{
+	if (!mk_emulates_mongooseim(i) || mk_stanza_type(ev->stanza) == MK_TYPE_ERROR)
+		return MK_NEXT;
+	if (mk_stanza_kind(ev->stanza) == MK_MESSAGE)
+		room_refuse(i, ev->stanza, ev->to, MK_ERR_FORBIDDEN, "The service accepts no messages.");
+	else if (ev->match == MK_M_IQ && !is_service_request(ev->stanza))
+		room_refuse(i, ev->stanza, ev->to, MK_ERR_FEATURE_NOT_IMPLEMENTED, NULL);
+	else
+		return MK_NEXT;
+	return MK_DONE;
+}
+
 static enum mk_verdict on_stanza(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	struct room *r = room_peek(ev->entity);
 	enum mk_verdict v;
 
-	if (ev->from == NULL || mk_jid_local(ev->to).n == 0)
+	if (ev->from == NULL)
 		return MK_NEXT;
+	if (mk_jid_local(ev->to).n == 0)
+		return to_service(i, ev);
 	v = guard_ask(i, r, ev);
 	return v == MK_NEXT ? room_take(i, r, ev) : v;
 }
@@ -268,6 +293,16 @@ static const struct mk_iq service_iqs[] = {
 	IQ(on_ping, MK_IQ_SERVICE | MK_IQ_ROOM, "urn:xmpp:ping", "ping",
 		MK_IQ_GET | MK_IQ_UNORDERED),
 };
+
+static bool is_service_request(const struct mk_stanza *s)
+{
+	const struct mk_elem *payload = mk_elem_first(mk_stanza_elem(s));
+
+	for (size_t k = 0; payload != NULL && k < sizeof service_iqs / sizeof *service_iqs; k++)
+		if (mk_streq(mk_elem_xmlns(payload), service_iqs[k].xmlns))
+			return true;
+	return payload == NULL || mk_streq(mk_elem_xmlns(payload), NS_COMMANDS);
+}
 
 /* ---- life ---------------------------------------------------------------------------- */
 

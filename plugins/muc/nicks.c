@@ -305,6 +305,24 @@ static struct mk_str wanted(const struct mk_elem *query)
 	return nick.n != 0 ? nick : mk_elem_child_text(query, "username", NS_REGISTER);
 }
 
+/* True if it has answered a form that names no nickname to register, as MongooseIM does. */
+static bool answer_like_mongooseim(struct mk_iq_req *q)
+{
+	const struct mk_elem *x = mk_form_find(mk_iq_payload(q), NULL);
+
+	if (x == NULL)
+		return false;
+	if (mk_streq(mk_elem_attr(x, "type"), "cancel"))
+		mk_iq_result(q, NULL);
+	else if (!mk_streq(mk_elem_attr(x, "type"), "submit"))
+		mk_iq_error(q, MK_ERR_BAD_REQUEST, NULL);
+	else if (wanted(mk_iq_payload(q)).n == 0)
+		mk_iq_error(q, MK_ERR_NOT_ACCEPTABLE, "The form has no nickname.");
+	else
+		return false;
+	return true;
+}
+
 enum mk_verdict nicks_iq(struct mk_inst *i, struct mk_iq_req *q)
 {
 	const struct muc_conf *c = mk_inst_conf(i);
@@ -319,6 +337,8 @@ enum mk_verdict nicks_iq(struct mk_inst *i, struct mk_iq_req *q)
 		*mk_iq_data(q) = mk_arena_strdup(mk_iq_arena(q), "");
 		return mk_iq_job(q, write_nick);
 	}
+	if (mk_emulates_mongooseim(i) && answer_like_mongooseim(q))
+		return MK_DONE;
 	nick = wanted(query);
 	if (nick.n == 0)
 		return MK_FAIL;

@@ -17,6 +17,7 @@ struct config_limits muc_limits(struct mk_inst *i)
 		.max_users = m->max_users, .max_history = m->history,
 		.max_name = m->max_name, .max_desc = m->max_desc, .max_password = m->max_password,
 		.has_archive = mk_service_get(i, "archive", 1, &archive) != NULL,
+		.emulates = mk_emulates_mongooseim(i),
 	};
 }
 
@@ -161,9 +162,11 @@ static void configured(struct room *r, struct mk_iq_req *q, struct room_change *
 	/* If archiving neither starts nor ends with it, it is a change like others. */
 	if (d->logging_changes && was_archived == r->is_known_archived && d->codes[0] == 0)
 		d->codes[0] = 104;
+	if (room_emulates(r))          /* MongooseIM tells only of 172 and 173  */
+		d->codes[d->whois_changes && d->codes[0] != 0] = 0;
 	if (d->codes[0] != 0)
 		room_tell_codes(r, d->codes);
-	room_show_anew(r, d->broadcast, d->whois_changes);
+	room_show_anew(r, d->broadcast, d->whois_changes && !room_emulates(r));
 	affils_tell(r, c, by);
 	if (d->becomes_members_only)
 		room_occupants_each(r, remove_non_member, NULL);
@@ -194,6 +197,7 @@ static enum mk_verdict configure(struct room *r, struct mk_iq_req *q, const stru
 		room_refuse_iq(q, error, text);
 		return MK_DONE;
 	}
+	archive_by_default(r, c->conf);
 	/* Before it is configured nobody was told how it is. */
 	if (!r->is_locked) {
 		config_changes(&r->conf, c->conf, d->codes);

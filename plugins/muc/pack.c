@@ -40,7 +40,7 @@ static void config_pack(const struct config *from, struct mk_pack *p)
 	mk_pack_int(p, c.allow_pm);
 	mk_pack_int(p, c.whois);
 	mk_pack_int(p, c.broadcast);
-	mk_pack_int(p, c.get_members);
+	mk_pack_int(p, config_access(&c));
 }
 
 static char *text_unpack(struct mk_unpack *u)
@@ -67,7 +67,7 @@ static void config_unpack(struct config *c, struct mk_unpack *u)
 	c->allow_pm = (uint8_t)mk_unpack_int(u, PM_ANYONE, PM_NONE);
 	c->whois = (uint8_t)mk_unpack_int(u, WHOIS_MODERATORS, WHOIS_ANYONE);
 	c->broadcast = (uint8_t)mk_unpack_int(u, 0, UINT8_MAX);
-	c->get_members = (uint8_t)mk_unpack_int(u, 0, UINT8_MAX);
+	config_set_access(c, mk_unpack_int(u, 0, UINT8_MAX));
 }
 
 /* ---- what it is like ------------------------------------------------------------------- */

@@ -32,7 +32,9 @@ static int by_number(const void *a, const void *b)
 	return *(const int *)a - *(const int *)b;
 }
 
-static void add_codes(struct mk_elem *x, const int *a, const int *b)
+static int by_number_descending(const void *a, const void *b) { return by_number(b, a); }
+
+static void add_codes(struct mk_elem *x, const int *a, const int *b, bool is_descending)
 {
 	int all[16];
 	size_t n = 0;
@@ -41,7 +43,7 @@ static void add_codes(struct mk_elem *x, const int *a, const int *b)
 		all[n++] = *a;
 	for (; b != NULL && *b != 0 && n < 16; b++)
 		all[n++] = *b;
-	qsort(all, n, sizeof *all, by_number);
+	qsort(all, n, sizeof *all, is_descending ? by_number_descending : by_number);
 	for (size_t k = 0; k < n; k++)
 		if (k == 0 || all[k] != all[k - 1])
 			mk_elem_setf(mk_elem_add(x, "status", NULL), "code", "%d", all[k]);
@@ -109,7 +111,10 @@ static struct mk_stanza *build(const struct room *r, const struct shown *p, bool
 	add_item(x, p, with_jid, with_jid);
 	if (p->why != NULL && p->why->destroy != NULL)
 		mk_elem_adopt(x, mk_elem_copy(mk_stanza_arena(s), p->why->destroy));
-	add_codes(x, p->codes, p->why != NULL ? p->why->codes : NULL);
+	/* MongooseIM has the reason as the first code, and <x/> as the only child at a room's end. */
+	add_codes(x, p->codes, p->why != NULL ? p->why->codes : NULL, p->type != NULL && room_emulates(r));
+	if (p->why != NULL && p->why->destroy != NULL && room_emulates(r))
+		return s;
 	occupant_id_text(r, p->occupant, id);
 	mk_elem_set(mk_elem_add(root, "occupant-id", NS_OCCUPANT), "id", id);
 	if (p->type == NULL)
@@ -513,6 +518,15 @@ void presence_own(struct room *r, const struct seat *s, const struct entry *e)
 		.id = e->id, .version = e->tells_version ? r->affil_version : 0 };
 	struct mk_stanza *st;
 
+	/* MongooseIM shows a further client the nickname as it shows any occupant. */
+	if (s->occupant->seats->next != NULL && room_emulates(r)) {
+		const struct seat *other = s->occupant->seats != s ? s->occupant->seats : s->next;
+
+		st = build(r, &(struct shown){ .occupant = s->occupant, .seat = other, .role = p.role },
+			room_shows_jids(r, s->occupant));
+		mk_send_to(st, s->jid);
+		mk_stanza_unref(&st);
+	}
 	if (r->conf.whois == WHOIS_ANYONE)
 		add_code(&p, 100);
 	if (r->is_known_archived)
@@ -602,6 +616,7 @@ static enum mk_verdict create_now(struct mk_inst *i, struct mk_ev_stanza *ev)
 	struct room *r;
 
 	r = room_open(i, mk_entity_find(ev->to));
+	archive_by_default(r, &r->conf);
 	owner = mk_jid_to_bare(ev->from);
 	mk_metric_add(i, CREATED, 1);
 	/* Who comes by the old protocol can't configure it (10.1.1). */
@@ -764,6 +779,17 @@ static void update(struct room *r, struct seat *s, struct mk_ev_stanza *ev)
 
 /* ---- leaving (7.14) ------------------------------------------------------------------ */
 
+/* MongooseIM tells a user's other clients that one has left. Without 110, because they stay. */
+static void tell_other_clients(struct room *r, struct shown p)
+{
+	struct mk_stanza *s = build(r, &p, room_shows_jids(r, p.occupant));
+
+	for (const struct seat *to = p.occupant->seats; to != NULL; to = to->next)
+		if (to != p.seat)
+			seat_send(to, s);
+	mk_stanza_unref(&s);
+}
+
 /* answers: the presence by which it leaves, or NULL. */
 static void leave(struct room *r, struct seat *s, const struct mk_stanza *answers,
 	const struct why *w)
@@ -786,6 +812,8 @@ static void leave(struct room *r, struct seat *s, const struct mk_stanza *answer
 	} else {
 		bool was_seen = o->seats == s;
 		tell_self(r, p, s);
+		if (!was_seen && room_emulates(r))
+			tell_other_clients(r, p);
 		room_leave(r, s);
 		if (was_seen)
 			occupant_tell(r, o, NULL);
@@ -818,8 +846,11 @@ void presence_gone(struct room *r, struct seat *s)
 void presence_ghost(struct room *r, const struct mk_stanza *s)
 {
 	struct seat *seat = room_seat(r, mk_stanza_from(s));
+	/* MongooseIM removes an occupant for any error, unless that answers a private message. */
+	bool is_fatal = is_ghost(s) ||
+		(room_emulates(r) && (mk_stanza_kind(s) == MK_PRESENCE || mk_jid_is_bare(mk_stanza_to(s))));
 
-	if (seat != NULL && !seat->is_absent && is_ghost(s) && !absent_bounced(r, seat))
+	if (seat != NULL && !seat->is_absent && is_fatal && !absent_bounced(r, seat))
 		presence_gone(r, seat);
 }
 
@@ -834,7 +865,7 @@ struct mk_stanza *presence_past(const struct mk_jid *address, const char *now, b
 	mk_elem_set(item, "role", "none");
 	mk_elem_set(item, "nick", now);
 	if (now != NULL || is_own)
-		add_codes(x, now != NULL ? renamed : out, NULL);
+		add_codes(x, now != NULL ? renamed : out, NULL, false);
 	return s;
 }
 
@@ -849,7 +880,7 @@ static void kick_stranger(struct mk_inst *i, const struct mk_ev_stanza *ev)
 	mk_elem_set(item, "affiliation", "none");
 	mk_elem_set(item, "role", "none");
 	mk_elem_add_text(item, "reason", NULL, MK_STR(JOIN_FIRST_TEXT));
-	add_codes(x, codes, NULL);
+	add_codes(x, codes, NULL, false);
 	if (mk_stanza_id(ev->stanza) != NULL)
 		mk_stanza_set_id(s, mk_stanza_id(ev->stanza));
 	mk_metric_add(i, REFUSED, 1);
@@ -904,7 +935,13 @@ static enum mk_verdict available(struct mk_inst *i, struct room *r, struct seat 
 		return MK_DONE;
 	}
 	if (s == NULL && join_of(ev) == NULL && !c->old_join) {
-		kick_stranger(i, ev);
+		if (mk_emulates_mongooseim(i) && r == NULL && !may_create(i, ev->from))
+			return create(i, ev);          /* which refuses         */
+		if (mk_emulates_mongooseim(i) && r != NULL && !room_exists_for(r, ev->from))
+			room_refuse(i, ev->stanza, ev->to, MK_ERR_ITEM_NOT_FOUND,
+				why_not(MK_ERR_ITEM_NOT_FOUND));
+		else
+			kick_stranger(i, ev);
 		return MK_DONE;
 	}
 	if (is_new_nick && nick.n > (size_t)c->max_nick) {

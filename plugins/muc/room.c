@@ -265,7 +265,7 @@ struct room *room_open(struct mk_inst *i, struct mk_entity *e)
 	r->jid = mk_jid_ref(mk_entity_jid(e));
 	r->service = mk_jid_to_domain(r->jid);
 	r->domain = mk_claim_domain(r->jid);
-	config_init(&r->conf, mk_inst_conf(i));
+	config_init(&r->conf, i);
 	r->conf.is_logged = r->conf.is_logged && archive_is_offered(i);
 	mk_random(r->secret, sizeof r->secret);
 	r->affil_version = mav_new_version();

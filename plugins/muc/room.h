@@ -45,6 +45,7 @@
 
 #include <meerkat/cluster.h>
 #include <meerkat/compact.h>
+#include <meerkat/compatibility.h>
 #include <meerkat/map.h>
 #include <meerkat/plugin.h>
 #include <meerkat/reconcile.h>
@@ -76,6 +77,7 @@
 /* ---- settings ------------------------------------------------------------------------ */
 
 enum create { CREATE_ANYBODY, CREATE_ADMINS, CREATE_NOBODY };
+enum subject_right { SUBJECT_AUTO, SUBJECT_YES, SUBJECT_NO };
 struct muc_conf {
 	const char *host, *name;
 	int create;                    /* enum create                           */
@@ -86,6 +88,7 @@ struct muc_conf {
 	bool shows_jids;               /* new rooms: non-anonymous              */
 	bool strangers_speak, members_invite, several_clients; /* new rooms     */
 	bool is_logged;                /* new rooms                             */
+	int occupants_set_subject;     /* new rooms: enum subject_right         */
 	int64_t max_users;             /* most that a room may be set to        */
 	int64_t max_rooms;             /* that one user may own; 0 = any number */
 	int64_t max_affiliations;      /* of one room                           */
@@ -104,7 +107,7 @@ enum muc_metric { ROOMS, OCCUPANTS, MESSAGES, DELIVERIES, PRESENCES, CREATED, RE
 	LOADED, FAILED, GAPS, ORPHANS };
 
 /* What a new room begins with. */
-void config_init(struct config *c, const struct muc_conf *m);
+void config_init(struct config *c, const struct mk_inst *i);
 
 /* ---- occupants ----------------------------------------------------------------------- */
 
@@ -249,6 +252,14 @@ void occupant_id_text(const struct room *r, const struct occupant *o, char out[3
 static inline struct mk_str occupant_nick(const struct occupant *o)
 {
 	return mk_strz(o->nick);
+}
+
+/* Whether the room answers as MongooseIM does (the setting `compatibility`). */
+static inline bool room_emulates(const struct room *r) { return mk_emulates_mongooseim(r->inst); }
+/* The same for a request from `from`. Operators' commands, which ask as the room, get the usual answers. */
+static inline bool room_emulates_for(const struct room *r, const struct mk_jid *from)
+{
+	return room_emulates(r) && !mk_jid_eq(from, r->jid);
 }
 
 /* ---- room.c: changing memory only ---------------------------------------------------- */
@@ -569,6 +580,8 @@ static inline bool room_has_archive(const struct room *r)
 {
 	return r->is_stored || r->conf.has_temporary_archive;
 }
+/* MongooseIM archives temporary rooms too, so with `compatibility` they get an archive unasked. */
+void archive_by_default(const struct room *r, struct config *c);
 /* The temporary room is about to end: erases its archive in a job, for which its entity is held. */
 void archive_drop(struct room *r);
 /* Whether what is said there is archived now. */

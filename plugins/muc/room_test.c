@@ -38,7 +38,7 @@ bool message_is_lasting(const struct mk_stanza *s) { (void)s; return false; }
 void recent_add_message(struct room *r, struct mk_stanza *s, int64_t time_ms) { (void)r, (void)s, (void)time_ms; }
 void history_clear(struct room *r) { (void)r; }
 bool archive_is_offered(struct mk_inst *i) { (void)i; return false; }
-void config_init(struct config *c, const struct muc_conf *m) { (void)c; (void)m; }
+void config_init(struct config *c, const struct mk_inst *i) { (void)c; (void)i; }
 void occupant_stale(struct occupant *o) { (void)o; }
 bool arrival_keep(const struct seat *s, struct mk_stanza *st) { (void)s; (void)st; return false; }
 void arrivals_moved(struct room *r, struct occupant *o, uint32_t from) { (void)r; (void)o; (void)from; }

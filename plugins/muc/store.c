@@ -37,7 +37,7 @@ static const struct mk_column room_columns[] = {
 	{ "allow_pm", MK_INT, 0 },                 /* enum allow_pm             */
 	{ "whois", MK_INT, 0 },                    /* enum whois                */
 	{ "broadcast", MK_INT, 0 },                /* ROLE_BITs                 */
-	{ "get_members", MK_INT, 0 },              /* ROLE_BITs                 */
+	{ "get_members", MK_INT, 0 },              /* config_access             */
 	{ "subject", MK_TEXT, MK_COL_NULL },
 	{ "subject_nick", MK_TEXT, MK_COL_NULL },
 	{ "subject_time", MK_INT, 0 },             /* ms since 1970             */
@@ -154,7 +154,7 @@ static void row_of(struct mk_arena *a, struct mk_value *v, const struct room *r,
 	v[R_ALLOW_PM] = mk_int(c->allow_pm);
 	v[R_WHOIS] = mk_int(c->whois);
 	v[R_BROADCAST] = mk_int(c->broadcast);
-	v[R_GET_MEMBERS] = mk_int(c->get_members);
+	v[R_GET_MEMBERS] = mk_int(config_access(c));
 	v[R_SUBJECT] = text_or_none(r->subject);
 	v[R_SUBJECT_NICK] = text_or_none(r->subject_nick);
 	v[R_SUBJECT_TIME] = mk_int(r->subject_ms);
@@ -183,8 +183,8 @@ static void config_of(struct config *c, const struct mk_value *v)
 		.visitors_send_status = v[R_VISITOR_STATUS].as.i != 0,
 		.allow_pm = (uint8_t)v[R_ALLOW_PM].as.i, .whois = (uint8_t)v[R_WHOIS].as.i,
 		.broadcast = (uint8_t)v[R_BROADCAST].as.i,
-		.get_members = (uint8_t)v[R_GET_MEMBERS].as.i,
 	};
+	config_set_access(c, v[R_GET_MEMBERS].as.i);
 }
 
 static struct mk_str value_text(const struct mk_value *v)

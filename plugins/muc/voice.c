@@ -78,6 +78,23 @@ static uint16_t approve(struct room *r, const struct mk_jid *by, const struct mk
 	return error;
 }
 
+/* 0, or the condition with which MongooseIM refuses the form. s may be NULL. */
+static uint16_t mongooseim_error(const struct seat *s, const struct mk_elem *x)
+{
+	struct mk_str allow = mk_form_value(x, "muc#request_allow", 0);
+	bool is_allowed;
+
+	if (s == NULL)
+		return MK_ERR_NOT_ACCEPTABLE;
+	if (!mk_str_eqz(mk_form_value(x, "muc#role", 0), "participant"))
+		return MK_ERR_BAD_REQUEST;
+	if (allow.n == 0)
+		return 0;
+	if (mk_form_bool(allow, &is_allowed) < 0 || !is_allowed || mk_form_value(x, "muc#roomnick", 0).n == 0)
+		return MK_ERR_BAD_REQUEST;
+	return s->occupant->role != ROLE_MODERATOR ? MK_ERR_NOT_ALLOWED : 0;
+}
+
 enum mk_verdict voice_message(struct room *r, struct mk_ev_stanza *ev)
 {
 	const struct mk_elem *x = mk_elem_child(mk_stanza_elem(ev->stanza), "x", MK_NS_FORM);
@@ -90,7 +107,9 @@ enum mk_verdict voice_message(struct room *r, struct mk_ev_stanza *ev)
 		return register_message(r, ev, x);
 	if (!mk_form_is(x, FORM_REQUEST))
 		return MK_NEXT;
-	if (mk_form_value(x, "muc#request_allow", 0).n != 0)
+	if (room_emulates(r) && mongooseim_error(s, x) != 0)
+		error = mongooseim_error(s, x);
+	else if (mk_form_value(x, "muc#request_allow", 0).n != 0)
 		error = approve(r, ev->from, x);
 	else if (s == NULL)
 		error = MK_ERR_FORBIDDEN;              /* 17.2                  */

@@ -16,6 +16,11 @@
 
 MK_BEGIN_DECLS
 
+/* Since 1.65: the features that MongooseIM lists for an archive of rooms, in its order. */
+#define MK_ARCHIVE_MONGOOSEIM_FEATURES "urn:esl:message-retract-by-stanza-id:0", "urn:xmpp:mam:1", \
+	"urn:xmpp:mam:2", "urn:xmpp:mam:2#extended", "urn:xmpp:message-retract:0", \
+	"urn:xmpp:message-retract:0#tombstone"
+
 struct mk_archive_entry {
 	uint32_t size;
 	int64_t id;                    /* mk_stanza_uid, and the stanza-id given */
