@@ -78,8 +78,19 @@ bool is_marker(const struct mk_elem *e)
 	return is && mk_elem_child(e, "body", "jabber:client") == NULL;
 }
 
-static bool is_archived(const struct mam_conf *c, const struct mk_stanza *s, bool is_in)
+/* MongooseIM takes a marker beside <result/> or <delay/> for one that is handed on, and skips it. */
+static bool is_passed_on(const struct mk_elem *e)
 {
+	return (mk_elem_child(e, "result", NULL) != NULL || mk_elem_child(e, "delay", NULL) != NULL) &&
+	       is_marker(e);
+}
+
+static bool is_archived(const struct mk_inst *i, const struct mk_stanza *s, bool is_in)
+{
+	const struct mam_conf *c = mk_inst_conf(i);
+
+	if (is_passed_on(mk_stanza_elem(s)) && mk_emulates_mongooseim(i))
+		return false;
 	if (mk_stanza_child(s, "no-permanent-store", NS_HINTS) != NULL)
 		return false;
 	if (mk_stanza_type(s) == MK_TYPE_GROUPCHAT)
@@ -233,7 +244,7 @@ static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev, bo
 	struct pending *w;
 	int want;
 
-	if (!is_archived(mk_inst_conf(i), ev->stanza, is_in))
+	if (!is_archived(i, ev->stanza, is_in))
 		return MK_NEXT;
 	p = prefs_peek(ev->entity, mine);
 	want = p != NULL ? prefs_want(p, other) : -1;
@@ -286,7 +297,7 @@ static enum mk_verdict on_accept(struct mk_inst *i, struct mk_ev_stanza *ev)
 		return MK_DONE;
 	}
 	if (mk_stanza_storable(ev->stanza) && !mk_ev_is_redelivery(ev) && ev->from != NULL)
-		order_accept(i, ev, is_archived(mk_inst_conf(i), ev->stanza, false));
+		order_accept(i, ev, is_archived(i, ev->stanza, false));
 	return MK_NEXT;
 }
 
@@ -302,7 +313,7 @@ static int svc_wait_inline(struct mk_inst *i, const struct mk_ev_stanza *ev)
 {
 	int r;
 
-	if (!is_archived(mk_inst_conf(i), ev->stanza, false))
+	if (!is_archived(i, ev->stanza, false))
 		return -MK_ENOENT;
 	/* An earlier process or another node may have archived it, and its row may wait already. */
 	if (mk_ev_is_redelivery(ev) || mk_ev_is_replay(ev))

@@ -14,6 +14,7 @@
 #include <stdlib.h>
 
 #include <meerkat/claim.h>
+#include <meerkat/compatibility.h>
 #include <meerkat/form.h>
 #include <meerkat/plugin.h>
 #include <meerkat/quota.h>
@@ -300,6 +301,9 @@ bool is_retraction(const struct mk_stanza *s);
  * False: storage has failed; call retract_later on the worker. */
 bool retract(struct mk_inst *i, struct mk_store *st, const struct mk_ev_stanza *ev, bool is_in);
 void retract_later(struct mk_inst *i, const struct mk_ev_stanza *ev, bool is_in);
+/* At the room's home, if what it has sent has an <apply-to/> that retracts a message of the same author. */
+void retract_in_room(struct mk_inst *i, const struct mk_jid *room, const struct mk_stanza *sent,
+	struct mk_str author);
 /* For mk_every: carries out retractions that have waited. */
 void retract_step(struct mk_inst *i, struct mk_store *st);
 

@@ -40,6 +40,8 @@ struct query {
 	uint32_t max;
 	bool is_count, is_flipped;
 	bool is_simple;                /* nobody wants to know how many there are */
+	bool has_odd_id;               /* MongooseIM would call it malformed    */
+	bool emulates;                 /* the answer is as MongooseIM's         */
 	bool is_first;                 /* the page begins with the set          */
 	bool is_last;                  /* it ends with the set                  */
 	uint64_t mark;                 /* box_mark() before the page was read   */
@@ -66,10 +68,21 @@ struct query {
 
 /* ---- reading the request ----------------------------------------------------------- */
 
+static bool could_be_mongooseims(struct mk_str id)
+{
+	for (size_t k = 0; k < id.n; k++)
+		if (strchr("0123456789ABCDEFGHIJKLMNOPQRSTUVabcdefghijklmnopqrstuv", id.p[k]) == NULL)
+			return false;
+	return id.n <= 13;
+}
+
 /* The job finds out what it means (names_apply). */
 static uint16_t name_add(struct query *q, uint32_t at, struct mk_str text)
 {
-	q->has_old_ids |= !named_parse(&q->names[at], text);
+	bool is_ours = named_parse(&q->names[at], text);
+
+	q->has_old_ids |= !is_ours;
+	q->has_odd_id |= !is_ours && !could_be_mongooseims(text);
 	return text.n != 0 ? 0 : MK_ERR_ITEM_NOT_FOUND;
 }
 
@@ -101,6 +114,9 @@ static uint16_t read_with(struct query *q, struct mk_str value, struct mk_arena 
 	bare = mk_jid_bare(j);
 	q->range.with.p = mk_arena_strndup(a, bare.p, bare.n);
 	q->range.with.n = bare.n;
+	/* A room's index has the authors' own addresses, so an occupant's is compared with 'from'. */
+	if (!mk_jid_is_bare(j) && mk_jid_bare_eq(j, q->owner) && mk_claim_domain(j).n != 0)
+		q->range.with = MK_STR_NONE;
 	if (q->with != NULL)
 		mk_jid_unref((struct mk_jid **)&q->with);
 	if (mk_jid_is_bare(j))
@@ -219,7 +235,8 @@ static uint16_t read_set(struct query *q, const struct mk_elem *payload, int64_t
 	if (error != 0)
 		return error;
 	q->form_n = q->known_n;
-	q->is_count = rsm.max == 0;
+	q->is_count = rsm.max == 0 && !(q->emulates && q->is_simple) &&
+		(q->with == NULL || q->range.with.n != 0);
 	if (rsm.max >= 0)
 		q->max = (uint32_t)(rsm.max < most ? rsm.max : most);
 	q->start = rsm.index;
@@ -252,6 +269,17 @@ static bool matches(const struct query *q, const struct entry *e, const struct m
 		jid_is(mk_elem_attr(message, "to"), q->with));
 }
 
+/* MongooseIM names the sender, and writes microseconds. */
+static void delay_like_mongooseim(struct mk_elem *delay, const struct mk_elem *message, int64_t ms)
+{
+	char stamp[32];
+
+	mk_time_format(stamp, ms);
+	mk_elem_setf(delay, "stamp", "%.19s.%03d000Z", stamp, (int)(ms % 1000));
+	if (message != NULL)
+		mk_elem_set(delay, "from", mk_elem_attr(message, "from"));
+}
+
 /* One result, if the entry is one; how many bytes. */
 static size_t result_make(struct query *q, struct mk_iq_req *r, const struct entry *e)
 {
@@ -259,7 +287,7 @@ static size_t result_make(struct query *q, struct mk_iq_req *r, const struct ent
 	struct mk_arena *a = mk_stanza_arena(s);
 	/* One that can't be read is a hole: XEP-0313 3.2 lets it stay away. */
 	const char *old;
-	struct mk_elem *message = entry_read(a, owner_of(q->owner), e, &old), *x;
+	struct mk_elem *message = entry_read(a, owner_of(q->owner), e, &old), *x, *delay;
 
 	if (!matches(q, e, message)) {
 		mk_stanza_unref(&s);
@@ -275,7 +303,9 @@ static size_t result_make(struct query *q, struct mk_iq_req *r, const struct ent
 	else
 		mk_elem_set_int(x, "id", e->id);
 	x = mk_elem_add(x, "forwarded", NS_FORWARD);
-	mk_delay_add(x, MK_STR_NONE, mk_uid_time(e->id));
+	delay = mk_delay_add(x, MK_STR_NONE, mk_uid_time(e->id));
+	if (q->emulates)
+		delay_like_mongooseim(delay, message, mk_uid_time(e->id));
 	if (message != NULL)
 		mk_elem_adopt(x, message);
 	q->result[q->n] = s;
@@ -396,7 +426,7 @@ static enum mk_store_status read_page(struct query *q, struct mk_iq_req *r, stru
 	struct box_page page = { .more = true };
 	size_t bytes = 0;
 	enum mk_store_status s = MK_STORE_OK;
-	bool filters = q->with != NULL || q->groupchat == 0;
+	bool filters = q->with != NULL || q->groupchat == 0 || q->max == 0;
 	uint32_t k = 0, want = q->max + (filters ? 1 : 0);
 
 	/* Of rows that may be none of the results, one more tells whether there is more. */
@@ -735,7 +765,10 @@ static struct mk_elem *fin_make(const struct query *q, struct mk_arena *a)
 		first = end_id(q, 0, a);
 		last = end_id(q, q->n - 1, a);
 	}
-	mk_rsm_write(fin, first, last, q->index, q->has_count ? (int64_t)q->count : -1);
+	if (q->emulates && q->is_simple)
+		mk_rsm_write(fin, first, last, -1, -1);
+	else
+		mk_rsm_write(fin, first, last, q->index, q->has_count ? (int64_t)q->count : -1);
 	return fin;
 }
 
@@ -768,7 +801,8 @@ static void done(struct mk_inst *i, struct mk_iq_req *r, int err)
 		mk_iq_result(r, fin);
 		return;
 	}
-	uint16_t error = q->error;
+	uint16_t error = q->error == MK_ERR_ITEM_NOT_FOUND && q->emulates && q->has_odd_id
+		? MK_ERR_NOT_ACCEPTABLE : q->error;
 	query_end(q);
 	if (err == 0)
 		mk_iq_error(r, error, NULL);
@@ -901,6 +935,7 @@ enum mk_verdict svc_query(struct mk_inst *i, struct mk_iq_req *r, const struct m
 	q = mk_arena_alloc(a, sizeof *q);
 	*mk_iq_data(r) = q;
 	q->inst = i;
+	q->emulates = mk_emulates_mongooseim(i);
 	q->owner = mk_jid_to_bare(want->owner);
 	q->xmlns = mk_elem_xmlns(payload);
 	q->queryid = mk_elem_attr(payload, "queryid");

@@ -108,7 +108,9 @@ static struct mk_elem *tombstone(const struct retraction *t, const struct mk_ele
 	}
 	id = mk_elem_add(x, strcmp(w->xmlns, NS_RETRACT_0) == 0 ? "origin-id" : "stanza-id", NS_SID);
 	mk_elem_set(id, "id", w->id);
-	if (strcmp(w->xmlns, NS_RETRACT_ESL) == 0)
+	if (strcmp(w->xmlns, NS_RETRACT_ESL) == 0 && memchr(t->owner.user.p, '@', t->owner.user.n) != NULL)
+		mk_elem_set_str(id, "by", t->owner.user);      /* a room        */
+	else if (strcmp(w->xmlns, NS_RETRACT_ESL) == 0)
 		mk_elem_set(id, "by", mk_arena_printf(a, "%.*s@%.*s", (int)t->owner.user.n, t->owner.user.p,
 			(int)t->owner.domain.n, t->owner.domain.p));
 	return tomb;
@@ -204,18 +206,25 @@ const struct mk_table archive_retracting = { .size = sizeof archive_retracting, 
 /* The table is read only while this is set. An earlier process may have left rows. */
 static atomic_bool may_have_rows = true;
 
+/* ev may be NULL. */
+static void append_row(struct mk_inst *i, const struct mk_ev_stanza *ev, const struct retraction *t)
+{
+	const struct mk_value row[COLUMNS] = { mk_text(t->owner.domain), mk_text(t->owner.user),
+		mk_int(t->uid), mk_int(t->is_in), mk_text(t->with), mk_textz(t->wish.xmlns),
+		mk_textz(t->wish.id), mk_textz(t->by_id) };
+
+	mk_append(i, ev, &archive_retracting, row);
+	atomic_store(&may_have_rows, true);
+}
+
 void retract_later(struct mk_inst *i, const struct mk_ev_stanza *ev, bool is_in)
 {
 	const struct retraction t = retraction_of(ev, is_in);
-	const struct mk_value row[COLUMNS] = { mk_text(t.owner.domain), mk_text(t.owner.user), mk_int(t.uid),
-		mk_int(is_in), mk_text(t.with), mk_textz(t.wish.xmlns), mk_textz(t.wish.id),
-		mk_textz(t.by_id) };
 
 	/* The journal may not have it yet. In stanza_in it is still open. */
 	if (!is_in)
 		mk_stanza_keep(ev->stanza);
-	mk_append(i, ev, &archive_retracting, row);
-	atomic_store(&may_have_rows, true);
+	append_row(i, ev, &t);
 }
 
 static const char *text_of(struct mk_store *st, const struct mk_value *v)
@@ -247,4 +256,56 @@ void retract_step(struct mk_inst *i, struct mk_store *st)
 		is_done = apply_row(i, st, rows.row[k].v);
 	if (!is_done || rows.more)
 		atomic_store(&may_have_rows, true);
+}
+
+/* ---- in rooms ---------------------------------------------------------------------------------- */
+
+struct in_room {
+	struct retraction t;           /* its texts are in arena, or of room    */
+	struct mk_arena *arena;
+	struct mk_jid *room;
+	struct mk_entity *held;        /* or NULL                               */
+	bool is_done;
+};
+
+static void room_work(struct mk_inst *i, struct mk_store *st, void *data)
+{
+	struct in_room *r = data;
+
+	r->is_done = is_final(apply(i, st, &r->t));
+}
+
+static void room_done(struct mk_inst *i, void *data)
+{
+	struct in_room *r = data;
+
+	if (!r->is_done)
+		append_row(i, NULL, &r->t);
+	if (r->held != NULL)
+		mk_entity_release(r->held);
+	mk_jid_unref(&r->room);
+	mk_arena_free(&r->arena);
+	mk_free(r);
+}
+
+void retract_in_room(struct mk_inst *i, const struct mk_jid *room, const struct mk_stanza *sent,
+	struct mk_str author)
+{
+	struct wish w = wish_of(sent);
+	struct in_room *r;
+
+	/* The current form names a stanza-id in a room, and is the business of the room's plugin. */
+	if (w.xmlns == NULL || strcmp(w.xmlns, NS_RETRACT) == 0 || author.n == 0)
+		return;
+	r = mk_alloc(sizeof *r);
+	r->arena = mk_arena_new();
+	r->room = mk_jid_ref(room);
+	r->t = (struct retraction){ .owner = owner_of(r->room), .uid = mk_stanza_uid(sent), .by_id = "",
+		.with = mk_strz(mk_arena_strndup(r->arena, author.p, author.n)),
+		.wish = { w.xmlns, mk_arena_strdup(r->arena, w.id) } };
+	/* A query that follows finds the tombstone. */
+	r->held = mk_entity_find(room);
+	if (r->held != NULL)
+		mk_entity_hold(r->held);
+	mk_job(i, room_work, room_done, r);
 }

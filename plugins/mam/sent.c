@@ -42,6 +42,7 @@ void svc_append_sent(struct mk_inst *i, const struct mk_ev_stanza *ev, const str
 
 	if (c->markers || !is_marker(mk_stanza_elem(sent)))
 		append(i, ev, owner, sent, with, add, arg);
+	retract_in_room(i, owner, sent, with);
 }
 
 bool svc_append_again(struct mk_inst *i, const struct mk_ev_stanza *ev, struct mk_archive_entry *out)
