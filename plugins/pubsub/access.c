@@ -129,6 +129,9 @@ int node_own(struct call *c, const char *name, struct node *out)
 	struct who w;
 	int err = node_find(c, name, out);
 
+	if (err == REFUSED && c->refusal.error == MK_ERR_ITEM_NOT_FOUND && emulates(c) && c->at.is_account &&
+	    c->by != NULL && !mk_jid_bare_eq(c->by, c->at.jid))
+		return refuse(c, MK_ERR_FORBIDDEN, NULL, NULL);
 	if (err == 0)
 		err = who_asks(c, out, &w);
 	if (err == 0 && w.affil != AFFIL_OWNER)

@@ -383,6 +383,25 @@ static int announce(struct mk_inst *i, uint32_t where, const char *const *v, siz
 	return err;
 }
 
+/* What MongooseIM announces besides, for the service, the server and accounts. */
+static void mongooseim_info(struct mk_inst *i, const struct mk_jid *about, const char *node,
+	const struct mk_jid *asker, struct mk_elem *query)
+{
+	struct mk_elem *e;
+
+	(void)asker;
+	if (node != NULL || about == NULL || !mk_emulates_mongooseim(i))
+		return;
+	if (mk_claim_domain(about).n == 0) {
+		mk_elem_set(mk_elem_add(query, "feature", NULL), "var",
+			mk_jid_local(about).n != 0 ? NS_PUBSUB "#access-open" : NS_PUBSUB);
+		return;
+	}
+	e = mk_elem_add(query, "identity", NULL);
+	mk_elem_set(e, "category", "pubsub");
+	mk_elem_set(e, "type", "pep");
+}
+
 int disco_start(struct mk_inst *i)
 {
 	static const char *const at_services[] = { "access-open", "collections", "get-pending",
@@ -400,6 +419,8 @@ int disco_start(struct mk_inst *i)
 		err = announce(i, MK_DISCO_SERVICE, at_services, sizeof at_services / sizeof *at_services);
 	if (err == 0)
 		err = announce(i, MK_DISCO_ACCOUNT, at_accounts, sizeof at_accounts / sizeof *at_accounts);
+	if (err == 0)
+		err = mk_disco_extend(i, all | MK_DISCO_HOST, false, mongooseim_info);
 	for (int k = 0; err == 0 && k < 2; k++) {
 		const struct mk_iq iq = { .size = sizeof iq, .xmlns = k == 0 ? NS_INFO : NS_ITEMS,
 			.name = "query", .flags = MK_IQ_SERVICE | MK_IQ_GET | MK_IQ_UNORDERED,

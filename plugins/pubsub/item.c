@@ -164,7 +164,7 @@ static void tell(struct call *c, const struct node *n, const struct item *item, 
 	event_send(c, n, &s);
 	/* If there can be but one, the new one tells that the old is gone. */
 	if (l->n == l->replaced || n->config.when_full != FULL_RETRACTS || !n->config.tells_retract ||
-	    n->config.max_items == 1)
+	    (n->config.max_items == 1 && (c->at.is_account || !emulates(c))))
 		return;
 	s = event_new(c, n, &event);
 	items = mk_elem_add(event, "items", NULL);
@@ -182,6 +182,9 @@ static int find_or_make(struct call *c, const struct publication *p, struct node
 
 	if (err == -MK_ENOENT)
 		err = node_make(c, p->node, &p->wish, n);
+	if (err == REFUSED && c->refusal.error == MK_ERR_NOT_ACCEPTABLE && p->preconditions != NULL &&
+	    emulates(c))
+		return refuse(c, MK_ERR_CONFLICT, "precondition-not-met", NULL);
 	if (err == 0 && p->preconditions != NULL && !config_meets(&n->config, c->arena, p->preconditions))
 		return refuse(c, MK_ERR_CONFLICT, "precondition-not-met", NULL);
 	if (err == 0)

@@ -10,16 +10,38 @@
 
 enum { TRIES = 8 };
 
-void config_default(struct mk_arena *a, const struct mk_conf_list *l, bool is_account,
-	struct config *out, const char **bad_out)
+static void set_defaults(struct mk_arena *a, const struct mk_conf_list *l, struct config *out,
+	const char **bad_out)
 {
-	config_init(out, is_account);
 	for (uint32_t k = 0; k < l->n; k++) {
 		struct mk_str name = { l->v[k], strcspn(l->v[k], "=") };
 		struct mk_str value = mk_strz(name.p + name.n + (name.p[name.n] == '='));
 		if (config_set(out, a, name, &value, 1) < 0 && bad_out != NULL && *bad_out == NULL)
 			*bad_out = l->v[k];
 	}
+}
+
+void config_default(struct mk_arena *a, const struct mk_conf_list *l, bool is_account,
+	struct config *out, const char **bad_out)
+{
+	config_init(out, is_account);
+	set_defaults(a, l, out, bad_out);
+}
+
+void config_of_new(struct call *c, struct config *out)
+{
+	const struct pubsub_conf *conf = mk_inst_conf(c->inst);
+
+	config_init(out, c->at.is_account);
+	/* Nodes that plugins make, such as those of avatars, keep the usual defaults. */
+	if (emulates(c) && c->at.is_account && c->by != NULL) {
+		out->max_items = UNLIMITED;
+		out->tells_retract = false;
+	} else if (emulates(c) && !c->at.is_account) {
+		out->tells_delete = false;
+		out->max_payload = 60000;
+	}
+	set_defaults(c->arena, c->at.is_account ? &conf->account_defaults : &conf->node_defaults, out, NULL);
 }
 
 static int apply(struct call *c, const struct wish *w, struct config *config)
@@ -74,8 +96,7 @@ int node_make(struct call *c, const char *name, const struct wish *w, struct nod
 		return refuse_quota(c, quota, "max-nodes-exceeded");
 	*out = (struct node){ .name = name, .creator = creator, .created_ms = mk_wall_ms(),
 		.version = MK_NEW };
-	config_default(c->arena, c->at.is_account ? &conf->account_defaults : &conf->node_defaults,
-		c->at.is_account, &out->config, NULL);
+	config_of_new(c, &out->config);
 	if (c->at.is_account)
 		config_suit(&out->config, name);
 	err = apply(c, w, &out->config);
@@ -278,7 +299,7 @@ int node_delete(struct call *c, const char *name, const char *uri)
 	mk_stanza_unref(&s);
 	err = node_drop(c, &n);
 	event_post(c, &notice, err == 0);
-	if (err == 0)
+	if (err == 0 && (n.config.tells_delete || !emulates(c)))
 		tell_collections(c, &n, "delete");
 	if (err == 0)
 		tell_watchers(c, MK_PUBSUB_DELETED, name, NULL, NULL);

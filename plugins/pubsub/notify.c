@@ -114,6 +114,12 @@ static void add_target(struct call *c, struct notice *n, const struct sub *s, bo
 	}
 	if (mk_jid_parsez(s->jid, &jid) < 0)
 		return;
+	/* MongooseIM tells a client once if its account has subscribed too, which is read first. */
+	if (last != NULL && n->is_account && emulates(c) && mk_jid_is_bare(last->jid) &&
+	    mk_jid_bare_eq(last->jid, jid)) {
+		mk_jid_unref(&jid);
+		return;
+	}
 	if (n->n == n->room) {
 		n->room = 2 * n->room + 8;
 		n->to = mk_realloc(n->to, n->room * sizeof *n->to);

@@ -65,14 +65,15 @@ static void add_shows(struct mk_elem *x, const struct sub *s, bool is_form)
 			mk_form_add_value(f, mk_strz(show_names[k]));
 }
 
-void options_add(struct mk_elem *parent, const struct sub *s, bool is_collection, bool is_form)
+void options_add(struct call *c, struct mk_elem *parent, const struct sub *s, bool is_collection,
+	bool is_form)
 {
 	struct mk_elem *x = mk_form_add(parent, is_form ? "form" : "result", FORM_OPTIONS);
 	bool ends = s->expires_ms != 0 || s->is_temporary;
 	char end[32] = WITH_PRESENCE;
 
-	mk_form_add_field(x, "pubsub#deliver", "boolean",
-		is_form ? "Send notifications" : NULL, s->is_silent ? "0" : "1");
+	mk_form_add_field(x, "pubsub#deliver", "boolean", is_form ? "Send notifications" : NULL,
+		emulates(c) ? (s->is_silent ? "false" : "true") : s->is_silent ? "0" : "1");
 	if (s->expires_ms != 0)
 		mk_time_format(end, s->expires_ms);
 	if (ends || is_form)

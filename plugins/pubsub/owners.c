@@ -290,7 +290,7 @@ static int change_affil(struct call *c, const struct node *n, const struct affil
 
 	if (err == 0 && a->affil != AFFIL_NONE)
 		err = settle_subs(c, n, a);
-	if (err < 0 || accepts_asker(c, a->jid) != 1 || mk_jid_parsez(a->jid, &jid) < 0)
+	if (err < 0 || emulates(c) || accepts_asker(c, a->jid) != 1 || mk_jid_parsez(a->jid, &jid) < 0)
 		return err;
 	s = mk_stanza_new(MK_MESSAGE, "headline", c->at.jid, jid);     /* 8.9.4 */
 	e = mk_elem_add(mk_elem_add(mk_stanza_root(s), "pubsub", NS_PUBSUB), "affiliations", NULL);

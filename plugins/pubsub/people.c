@@ -126,6 +126,14 @@ static int find_same(struct call *c, const struct node *n, bool has_options, str
 	return count < MOST_AT_NODE ? 0 : refuse(c, MK_ERR_POLICY_VIOLATION, "too-many-subscriptions", NULL);
 }
 
+static void answer_subscribed(struct call *c, struct mk_elem *answer, const struct sub *s)
+{
+	struct mk_elem *e = sub_elem(answer, s, NULL);
+
+	if (c->at.is_account && emulates(c))
+		mk_elem_set(e, "subid", NULL);
+}
+
 int subscribe(struct call *c, const struct mk_elem *e, struct mk_elem *answer)
 {
 	const struct mk_elem *options = mk_elem_next(e);
@@ -144,22 +152,24 @@ int subscribe(struct call *c, const struct mk_elem *e, struct mk_elem *answer)
 	    mk_elem_attr(options, "node") != NULL || mk_elem_attr(options, "jid") != NULL))
 		return refuse(c, MK_ERR_BAD_REQUEST, NULL, NULL);
 	s = (struct sub){ .node = n.name, .jid = jid };
+	if (n.config.node_type == TYPE_COLLECTION && emulates(c))
+		s.told = TOLD_ALL;
 	if (options != NULL)
 		err = options_read(c, options, &s);
 	if (err == 0)
 		err = find_same(c, &n, options != NULL, &s);
 	if (err == 0 && s.subid != NULL) {     /* as it is                      */
-		sub_elem(answer, &s, NULL);
+		answer_subscribed(c, answer, &s);
 		return 0;
 	}
 	if (err == 0)
 		err = add_sub(c, &n, &s);
 	if (err < 0)
 		return err;
-	sub_elem(answer, &s, NULL);
+	answer_subscribed(c, answer, &s);
 	if (options != NULL)
-		options_add(mk_elem_add(answer, "options", NULL), &s, n.config.node_type == TYPE_COLLECTION,
-			false);
+		options_add(c, mk_elem_add(answer, "options", NULL), &s,
+			n.config.node_type == TYPE_COLLECTION, false);
 	if (s.is_pending) {
 		request = approval_new(c, &n, &s);
 		send_to_owners(c, &n, request);
@@ -228,7 +238,7 @@ int options_get(struct call *c, const struct mk_elem *e, struct mk_elem *answer)
 	mk_elem_set(options, "node", n.name);
 	mk_elem_set(options, "jid", s.jid);
 	mk_elem_set(options, "subid", s.subid);
-	options_add(options, &s, n.config.node_type == TYPE_COLLECTION, true);
+	options_add(c, options, &s, n.config.node_type == TYPE_COLLECTION, true);
 	return 0;
 }
 
@@ -256,7 +266,7 @@ int options_default(struct call *c, const struct mk_elem *e, struct mk_elem *ans
 		return err;
 	d = mk_elem_add(answer, "default", NULL);
 	mk_elem_set(d, "node", name);
-	options_add(d, &s, name != NULL && n.config.node_type == TYPE_COLLECTION, false);
+	options_add(c, d, &s, name != NULL && n.config.node_type == TYPE_COLLECTION, false);
 	return 0;
 }
 

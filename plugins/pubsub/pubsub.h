@@ -8,6 +8,7 @@
 #ifndef PUBSUB_H
 #define PUBSUB_H
 
+#include <meerkat/compatibility.h>
 #include <meerkat/plugin.h>
 #include <meerkat/quota.h>
 #include <meerkat/svc/pubsub.h>
@@ -54,6 +55,8 @@ struct call {
 /* false: jid (bare) is no address that has nodes. */
 bool call_begin(struct call *c, struct mk_inst *i, struct mk_store *st, const struct mk_jid *jid,
 	const struct mk_jid *by);
+/* Whether answers are as MongooseIM's (the setting `compatibility`). */
+static inline bool emulates(const struct call *c) { return mk_emulates_mongooseim(c->inst); }
 static inline int refuse_as(struct call *c, const struct refusal *r)
 {
 	c->refusal = *r;
@@ -252,6 +255,8 @@ int node_purge(struct call *c, const char *name);
 /* Of a new node; the first option that is none, of l, in *bad_out (may be NULL). */
 void config_default(struct mk_arena *a, const struct mk_conf_list *l, bool is_account,
 	struct config *out, const char **bad_out);
+/* What a new node of c's place begins with. */
+void config_of_new(struct call *c, struct config *out);
 
 /* ---- collections (collection.c) ------------------------------------------------------------------ */
 
@@ -314,7 +319,8 @@ int approval(struct call *c, const struct mk_elem *form);
 /* ---- options of a subscription (options.c) ------------------------------------------------------- */
 
 /* A form with them, in parent. is_form: with labels and choices, to be filled in. */
-void options_add(struct mk_elem *parent, const struct sub *s, bool is_collection, bool is_form);
+void options_add(struct call *c, struct mk_elem *parent, const struct sub *s, bool is_collection,
+	bool is_form);
 /* What the form in parent says. */
 int options_read(struct call *c, const struct mk_elem *parent, struct sub *s);
 bool options_same(const struct sub *a, const struct sub *b);

@@ -29,6 +29,8 @@ static int form_in(struct call *c, const struct mk_elem *e, const char *type, bo
 
 	if (x == NULL ? is_needed : !mk_form_is(x, type))
 		return refuse(c, MK_ERR_BAD_REQUEST, NULL, NULL);
+	if (x != NULL && emulates(c) && !mk_streq(mk_elem_attr(x, "type"), "submit"))
+		return refuse(c, MK_ERR_BAD_REQUEST, NULL, NULL);
 	*out = x;
 	return 0;
 }
@@ -44,6 +46,8 @@ static int create(struct call *c, const struct mk_elem *e, struct mk_elem *answe
 	if (configure != NULL && (!mk_elem_is(configure, "configure", NS_PUBSUB) ||
 	    mk_elem_attr(configure, "node") != NULL))
 		return refuse(c, MK_ERR_BAD_REQUEST, NULL, NULL);
+	if (name == NULL && c->at.is_account && emulates(c))
+		return refuse(c, MK_ERR_NOT_ACCEPTABLE, "nodeid-required", NULL);
 	err = form_in(c, configure, FORM_CONFIG, false, &w.form);
 	mk_token(token, sizeof token, 16);
 	if (name == NULL || *name == '\0')
@@ -85,6 +89,29 @@ static int offer_groups(struct call *c, struct mk_elem *x)
 	return err < 0 ? err : 0;
 }
 
+/* Leaves the fields that MongooseIM has for a leaf of the service. The others can still be submitted. */
+static void trim_form(struct call *c, struct mk_elem *x, const struct config *config)
+{
+	static const char *const names[] = { "title", "deliver_notifications", "deliver_payloads",
+		"notify_config", "notify_delete", "notify_retract", "persist_items", "max_items", "subscribe",
+		"access_model", "roster_groups_allowed", "publish_model", "purge_offline", "max_payload_size",
+		"send_last_published_item", "presence_based_delivery", "notification_type", "type",
+		"collection" };
+	const struct texts kept = { names, sizeof names / sizeof *names };
+
+	if (!emulates(c) || c->at.is_account || config->node_type != TYPE_LEAF)
+		return;
+	for (struct mk_elem *f = mk_elem_first(x), *next; f != NULL; f = next) {
+		const char *var = mk_elem_attr(f, "var"), *name = var != NULL ? strchr(var, '#') : NULL;
+
+		next = mk_elem_next(f);
+		if (name != NULL && !texts_have(&kept, name + 1))
+			mk_elem_remove(x, f);
+		else if (mk_streq(mk_elem_attr(f, "type"), "text-single") && mk_elem_first(f) == NULL)
+			mk_elem_add(f, "value", NULL);
+	}
+}
+
 static int configure_get(struct call *c, const struct mk_elem *e, struct mk_elem *answer)
 {
 	struct mk_elem *configure, *x;
@@ -97,6 +124,7 @@ static int configure_get(struct call *c, const struct mk_elem *e, struct mk_elem
 	mk_elem_set(configure, "node", n.name);
 	x = mk_form_add(configure, "form", FORM_CONFIG);
 	config_fields(x, &n.config, true);
+	trim_form(c, x, &n.config);
 	err = offer_groups(c, x);
 	return err == 0 && n.config.node_type == TYPE_COLLECTION ? children_field(c, n.name, x) : err;
 }
@@ -118,16 +146,15 @@ static int configure_set(struct call *c, const struct mk_elem *e, struct mk_elem
 
 static int default_get(struct call *c, const struct mk_elem *e, struct mk_elem *answer)
 {
-	const struct pubsub_conf *conf = mk_inst_conf(c->inst);
 	struct mk_elem *x = mk_form_add(mk_elem_add(answer, "default", NULL), "form", FORM_CONFIG);
 	struct config config;
 	int err;
 
-	config_default(c->arena, c->at.is_account ? &conf->account_defaults : &conf->node_defaults,
-		c->at.is_account, &config, NULL);
+	config_of_new(c, &config);
 	if (mk_streq(mk_elem_attr(e, "type"), "collection"))
 		config.node_type = TYPE_COLLECTION;
 	config_fields(x, &config, true);
+	trim_form(c, x, &config);
 	err = offer_groups(c, x);
 	return err == 0 && config.node_type == TYPE_COLLECTION ? children_field(c, NULL, x) : err;
 }
@@ -159,6 +186,8 @@ static int publish_set(struct call *c, const struct mk_elem *e, struct mk_elem *
 
 	if (item != NULL && (!mk_elem_is(item, "item", NS_PUBSUB) || mk_elem_next(item) != NULL))
 		return refuse(c, MK_ERR_BAD_REQUEST, NULL, NULL);
+	if (options != NULL && mk_elem_next(options) != NULL && emulates(c))
+		return refuse(c, MK_ERR_BAD_REQUEST, NULL, NULL);
 	if (item != NULL) {
 		p.id = mk_elem_attr(item, "id");
 		p.payload = mk_elem_first(item);
@@ -188,6 +217,8 @@ static int retract_set(struct call *c, const struct mk_elem *e, struct mk_elem *
 	(void)answer;
 	if (notify != NULL && mk_form_bool(mk_strz(notify), &tells) < 0)
 		return refuse(c, MK_ERR_BAD_REQUEST, NULL, NULL);
+	if (item != NULL && (mk_elem_first(item) != NULL || mk_elem_next(item) != NULL) && emulates(c))
+		return refuse(c, MK_ERR_BAD_REQUEST, NULL, NULL);
 	return retract(c, mk_elem_attr(e, "node"), item != NULL ? mk_elem_attr(item, "id") : NULL, tells);
 }
 
@@ -196,6 +227,7 @@ struct wanted {
 	const struct mk_elem *first;   /* by id: the first <item/>              */
 	struct span span;
 	bool is_paged;
+	bool is_newest_first;          /* in the answer, as MongooseIM's service has it */
 	bool is_capped;                /* max_items asks for more than an answer has */
 };
 
@@ -229,10 +261,12 @@ static int read_wanted(struct call *c, const struct node *n, const struct mk_ele
 	if (rsm.index >= 0)
 		return refuse(c, MK_ERR_FEATURE_NOT_IMPLEMENTED, NULL, NULL);
 	w->is_paged = rsm.is_given;
-	w->is_capped = most > MOST_ITEMS;
+	w->is_capped = most > MOST_ITEMS || (max == NULL && emulates(c));
 	if (rsm.max >= 0 && rsm.max < most)
 		most = rsm.max;
-	w->span = (struct span){ .after = oldest_seq(n), .backward = max != NULL || rsm.backward,
+	w->is_newest_first = emulates(c) && !c->at.is_account && !rsm.is_given;
+	w->span = (struct span){ .after = oldest_seq(n),
+		.backward = max != NULL || rsm.backward || w->is_newest_first,
 		.limit = most < MOST_ITEMS ? (uint32_t)most : MOST_ITEMS };
 	err = place_of_id(c, n->name, rsm.after, &w->span.after);
 	return err == 0 ? place_of_id(c, n->name, rsm.before, &w->span.before) : err;
@@ -278,7 +312,8 @@ static int add_page(struct call *c, const struct node *n, const struct wanted *w
 	while (fits < count && (fits == 0 || bytes + item_bytes(&v[fits]) <= MOST_BYTES))
 		bytes += item_bytes(&v[fits++]);
 	for (uint32_t k = 0; k < fits; k++)
-		item_elem(c->answers, items, n, &v[w->span.backward ? fits - 1 - k : k], true);
+		item_elem(c->answers, items, n,
+			&v[w->span.backward && !w->is_newest_first ? fits - 1 - k : k], true);
 	if (w->is_paged || fits < count || (more && (!w->span.backward || w->is_capped))) {
 		struct mk_str first = fits > 0 ? mk_strz(v[0].id) : MK_STR_NONE;
 		struct mk_str last = fits > 0 ? mk_strz(v[fits - 1].id) : MK_STR_NONE;
@@ -332,7 +367,7 @@ static int items_get(struct call *c, const struct mk_elem *e, struct mk_elem *an
 		err = check_subid(c, &n, mk_elem_attr(e, "subid"));
 	if (err == 0 && n.config.node_type == TYPE_COLLECTION)
 		return refuse(c, MK_ERR_FEATURE_NOT_IMPLEMENTED, "unsupported", "retrieve-items");
-	if (err == 0 && !n.config.persists)
+	if (err == 0 && !n.config.persists && !emulates(c))
 		return refuse(c, MK_ERR_FEATURE_NOT_IMPLEMENTED, "unsupported", "persistent-items");
 	if (err == 0)
 		err = read_wanted(c, &n, e, &wanted);
@@ -397,7 +432,8 @@ static int run(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	else {
 		c.request = pubsub;
 		c.answers = mk_iq_arena(r);
-		refuse(&c, e != NULL ? MK_ERR_FEATURE_NOT_IMPLEMENTED : MK_ERR_BAD_REQUEST, NULL, NULL);
+		refuse(&c, e != NULL && !emulates(&c) ? MK_ERR_FEATURE_NOT_IMPLEMENTED : MK_ERR_BAD_REQUEST,
+			NULL, NULL);
 		for (size_t k = 0; e != NULL && k < sizeof requests / sizeof *requests; k++)
 			if (requests[k].is_set == mk_iq_is_set(r) &&
 			    mk_elem_is(e, requests[k].name, mk_elem_xmlns(pubsub)) &&
