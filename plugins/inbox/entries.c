@@ -174,16 +174,18 @@ static void enter(struct work *w, struct talk *t, const struct mk_value *v)
 			e->message = mk_value_str(&v[NEWS_MESSAGE]);
 		return;
 	}
-	if (flags & NEWS_IS_OVER)
+	if (flags & NEWS_IS_OVER || (flags & NEWS_IS_BACK && mk_str_eqz(e->box, "bin")))
 		*e = (struct entry){ .with = e->with };
 	if (v[NEWS_READ].type != 0 && is_there(e))
 		mark(mk_store_arena(w->st), e, mk_value_str(&v[NEWS_READ]));
 	if (flags & NEWS_IS_RESET)
 		e->unread = 0;
 	e->unread += v[NEWS_UNREAD].as.i;
+	if (flags & NEWS_IS_BINNED && (is_there(e) || v[NEWS_MESSAGE].type != 0))
+		e->box = MK_STR("bin");
 	if (v[NEWS_MESSAGE].type == 0)
 		return;
-	if (!is_there(e))
+	if (!is_there(e) && !(flags & NEWS_IS_BINNED))
 		e->box = MK_STR("inbox");
 	if (mk_str_eqz(e->box, "archive")) {
 		e->box = MK_STR("inbox");

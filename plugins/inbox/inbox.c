@@ -159,11 +159,20 @@ static const char *affiliation(const struct mk_stanza *s, const struct mk_jid *u
 	return NULL;
 }
 
+/* Only those who were in the room before are told its previous version. */
+static bool is_welcome(const struct mk_stanza *notice)
+{
+	const struct mk_elem *x = mk_elem_child(mk_stanza_elem(notice), "x", NS_LIGHT);
+
+	return x != NULL && mk_elem_child(x, "prev-version", NULL) == NULL;
+}
+
 /* Of a MUC Light room, which writes to all its users' bare addresses. False: not for the inbox. */
 static bool read_room(struct mk_inst *i, const struct mk_ev_stanza *ev, struct news *n)
 {
 	const struct inbox_conf *c = mk_inst_conf(i);
 	const char *a;
+	bool is_out;
 
 	if (!mk_jid_is_bare(ev->to) || !mk_claim_writes_to_accounts(ev->from) ||
 	    !list_has(&c->groupchat, "muclight"))
@@ -174,13 +183,16 @@ static bool read_room(struct mk_inst *i, const struct mk_ev_stanza *ev, struct n
 		return true;
 	}
 	a = affiliation(ev->stanza, ev->to);
-	n->is_over = mk_streq(a, "none") && c->remove_on_kicked;
+	is_out = mk_streq(a, "none") && c->remove_on_kicked;
+	n->is_binned = is_out && mk_emulates_mongooseim(i);
+	n->is_over = is_out && !n->is_binned;
+	n->is_back = a != NULL && !mk_streq(a, "none") && mk_emulates_mongooseim(i) && is_welcome(ev->stanza);
 	/* Like a marker, the notice stays in the journal until its row is written. */
-	if (n->is_over)
+	if (is_out || n->is_back)
 		n->marker = ev->stanza;
 	if (n->is_over || !c->aff_changes)
 		n->message = NULL;
-	return a != NULL && (n->is_over || n->message != NULL);
+	return a != NULL && (n->marker != NULL || n->message != NULL);
 }
 
 /* An account that nobody knows yet. */
@@ -191,7 +203,7 @@ struct stranger {
 	const char *read;              /* borrowed from message                 */
 	size_t with_n;
 	int64_t id;
-	bool is_own, is_over, is_replay, is_there;
+	bool is_own, is_over, is_binned, is_back, is_replay, is_there;
 };
 
 static void exists_job(struct mk_inst *i, struct mk_store *st, void *data)
@@ -216,7 +228,8 @@ static void exists_done(struct mk_inst *i, void *data)
 	struct stranger *s = data;
 	struct news n = { .account = s->account, .with = { s->with, s->with_n }, .id = s->id,
 		.message = s->message, .read = s->read, .is_moderation = s->read != NULL,
-		.is_own = s->is_own, .is_over = s->is_over, .is_replay = s->is_replay };
+		.is_own = s->is_own, .is_over = s->is_over, .is_binned = s->is_binned, .is_back = s->is_back,
+		.is_replay = s->is_replay };
 
 	if (s->is_there && news_note(i, &n))
 		archive_look(i, mk_entity_find(n.account), n.with);
@@ -245,6 +258,8 @@ static void note(struct mk_inst *i, const struct news *n, bool is_known)
 	s->read = n->read;
 	s->is_own = n->is_own;
 	s->is_over = n->is_over;
+	s->is_binned = n->is_binned;
+	s->is_back = n->is_back;
 	s->is_replay = n->is_replay;
 	/* Of a plugin that stops: rather one too much than one too few. */
 	s->is_there = true;

@@ -8,6 +8,7 @@
 #define INBOX_H
 
 #include <meerkat/auth.h>
+#include <meerkat/compatibility.h>
 #include <meerkat/plugin.h>
 #include <meerkat/quota.h>
 #include <meerkat/svc/inbox.h>
@@ -42,6 +43,8 @@ struct news {
 	bool is_moderation;            /* message replaces the last one, if that has the id `read` */
 	bool is_own;                   /* the user has said it                  */
 	bool is_over;                  /* the conversation goes                 */
+	bool is_binned;                /* the user has left the room: it goes to the bin */
+	bool is_back;                  /* the user has joined it: what is in the bin goes */
 	bool is_replay;                /* mk_ev_is_replay: it may have been counted before */
 };
 
@@ -73,6 +76,8 @@ enum news_flag {
 	NEWS_IS_RESET = 2,             /* unread counts from the user's own message on */
 	NEWS_IS_AGAIN = 4,             /* from the journal: may have been counted */
 	NEWS_IS_MODERATION = 8,        /* nothing else: see struct news         */
+	NEWS_IS_BINNED = 16,           /* after the message                     */
+	NEWS_IS_BACK = 32,             /* NEWS_IS_OVER, if it is in the bin     */
 };
 
 /* A conversation of an account. */

@@ -247,8 +247,8 @@ static bool merge(struct note *n, const struct news *w)
 {
 	struct mk_stanza *s = w->message != NULL ? w->message : w->marker;
 
-	if (w->is_over || w->is_moderation || is_again(w) ||
-	    n->flags & (NEWS_IS_AGAIN | NEWS_IS_MODERATION) || n->kept_n == KEPT ||
+	if (w->is_over || w->is_binned || w->is_back || w->is_moderation || is_again(w) ||
+	    n->flags & (NEWS_IS_AGAIN | NEWS_IS_MODERATION | NEWS_IS_BINNED) || n->kept_n == KEPT ||
 	    mk_stanza_bytes(s) > KEPT_BYTES)
 		return false;
 	if (w->message != NULL) {
@@ -279,7 +279,8 @@ static struct note *note_new(const struct news *w, uint64_t hash)
 	n->with_n = (uint32_t)w->with.n;
 	memcpy(n->with, w->with.p, w->with.n);
 	n->flags = (w->is_over ? NEWS_IS_OVER : 0) | (is_again(w) ? NEWS_IS_AGAIN : 0) |
-		(w->is_moderation ? NEWS_IS_MODERATION : 0);
+		(w->is_moderation ? NEWS_IS_MODERATION : 0) | (w->is_binned ? NEWS_IS_BINNED : 0) |
+		(w->is_back ? NEWS_IS_BACK : 0);
 	if (w->marker != NULL)
 		n->kept[n->kept_n++] = mk_stanza_ref(w->marker);
 	if (w->read != NULL)

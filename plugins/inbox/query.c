@@ -24,6 +24,7 @@ struct query {
 	struct mk_str edge;            /* the conversation at after or before, whose id may be another */
 	int64_t edge_ms;
 	bool is_settled;
+	bool emulates;                 /* the setting `compatibility`           */
 	uint32_t left;                 /* results that may still come           */
 	/* the job's */
 	struct mk_stanza *result[BACK_MAX];
@@ -82,6 +83,17 @@ static void answer_form(struct mk_inst *i, struct mk_iq_req *r)
 	mk_iq_result(r, e);
 }
 
+/* Whether a time lies behind the beginning of its millisecond. */
+static bool has_microseconds(struct mk_str time)
+{
+	const char *dot = memchr(time.p, '.', time.n), *end = time.p + time.n;
+
+	for (const char *p = dot != NULL ? dot + 1 : end; p < end && *p >= '0' && *p <= '9'; p++)
+		if (p - dot > 3 && *p != '0')
+			return true;
+	return false;
+}
+
 /* What the form says beside FORM_TYPE; false: value is none for this field. */
 static bool read_field(struct query *q, const struct inbox_conf *c, const char *var,
 	struct mk_str value, struct mk_arena *a, bool *is_known)
@@ -94,7 +106,7 @@ static bool read_field(struct query *q, const struct inbox_conf *c, const char *
 		if (mk_time_parse(value, &ms) < 0)
 			return false;
 		if (mk_streq(var, "start"))
-			q->range.after = mk_uid_since(ms) - 1;
+			q->range.after = mk_uid_since(ms + (q->emulates && has_microseconds(value))) - 1;
 		else
 			q->range.before = mk_uid_since(ms + 1);
 		return true;
@@ -139,6 +151,9 @@ static const char *read_form(struct query *q, const struct inbox_conf *c,
 		worst = var;
 		text = mk_arena_printf(a, is_known ? "The field '%s' can't have the value '%.*s'" :
 			"The form has no field '%s' (its value was '%.*s')", var, (int)value.n, value.p);
+		if (q->emulates)
+			text = mk_arena_printf(a, "%s (field=%s, value=%.*s)", text, var, (int)value.n,
+				value.p);
 	}
 	return text;
 }
@@ -444,6 +459,7 @@ enum mk_verdict on_query(struct mk_inst *i, struct mk_iq_req *r)
 	q = mk_arena_alloc(mk_iq_arena(r), sizeof *q);
 	*mk_iq_data(r) = q;
 	q->request = r;
+	q->emulates = mk_emulates_mongooseim(i);
 	q->range = (struct range){ .after = INT64_MIN, .before = INT64_MAX };
 	q->queryid = mk_elem_attr(payload, "queryid");
 	if (q->queryid == NULL)
