@@ -6,6 +6,7 @@
  * changes: a slot of its session knows the types that it asked for.
  */
 #include <meerkat/auth.h>
+#include <meerkat/compatibility.h>
 #include <meerkat/plugin.h>
 #include <meerkat/rights.h>
 #include <strings.h>
@@ -64,6 +65,9 @@ static const char *pseudonym(struct mk_arena *a, const struct mk_jid *user)
 	struct mk_str bare = mk_jid_bare(user);
 	uint8_t key[32], mac[64];
 
+	/* A TURN server that was set up for MongooseIM may have limits by address. */
+	if (mk_domain_emulates_mongooseim(user))
+		return mk_arena_strndup(a, bare.p, bare.n);
 	mk_server_key("extdisco", key);
 	mk_hmac(MK_SHA256, key, sizeof key, bare.p, bare.n, mac);
 	return mk_arena_printf(a, "%02x%02x%02x%02x%02x%02x%02x%02x", mac[0], mac[1], mac[2], mac[3], mac[4],
@@ -145,6 +149,12 @@ static enum mk_verdict on_services(struct mk_inst *i, struct mk_iq_req *r)
 		const struct service *s = c->services.v[n].values;
 		if (type == NULL || strcmp(type, s->type) == 0)
 			describe(mk_iq_arena(r), all, s, mk_iq_from(r), c->valid, NULL);
+	}
+	/* MongooseIM refuses a type that it has never heard of. */
+	if (type != NULL && mk_elem_first(all) == NULL && mk_emulates_mongooseim(i) &&
+	    strncmp(type, "stun", 4) != 0 && strncmp(type, "turn", 4) != 0) {
+		mk_iq_error(r, MK_ERR_ITEM_NOT_FOUND, NULL);
+		return MK_DONE;
 	}
 	if (mk_iq_session(r) != NULL && mk_elem_is(all, NULL, NS))
 		remember(mk_iq_session(r), type != NULL ? type : "");

@@ -22,6 +22,8 @@
 #include "retry.h"
 #include "sender.h"
 
+#include <meerkat/compatibility.h>
+
 #define ROOM_MAX   1000                /* members of a room, each of whom costs a look at the devices */
 
 static const struct mk_conf_item items[] = {
@@ -497,6 +499,16 @@ static enum mk_verdict refuse(struct mk_iq_req *r, const char *text)
 	return MK_DONE;
 }
 
+static bool has_empty_field(const struct mk_elem *enable)
+{
+	const struct mk_elem *x = mk_elem_child(enable, "x", MK_NS_FORM);
+
+	for (const struct mk_elem *f = x != NULL ? mk_elem_first(x) : NULL; f != NULL; f = mk_elem_next(f))
+		if (mk_elem_is(f, "field", MK_NS_FORM) && mk_elem_child(f, "value", MK_NS_FORM) == NULL)
+			return true;
+	return false;
+}
+
 static enum mk_verdict on_enable(struct mk_inst *i, struct mk_iq_req *r)
 {
 	struct mk_str client = mk_jid_resource(mk_iq_from(r));
@@ -504,6 +516,8 @@ static enum mk_verdict on_enable(struct mk_inst *i, struct mk_iq_req *r)
 	struct enabling *x = mk_arena_alloc(a, sizeof *x);
 	const char *wrong = device_parse(a, mk_iq_payload(r), &x->device);
 
+	if (wrong == NULL && mk_emulates_mongooseim(i) && has_empty_field(mk_iq_payload(r)))
+		wrong = "a field of the form has no value";
 	if (wrong != NULL || !sender_check(i, mk_iq_to(r), &x->device, a, &wrong))
 		return refuse(r, wrong);
 	x->device.client = mk_arena_strndup(a, client.n != 0 ? client.p : "", client.n);

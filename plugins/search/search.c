@@ -6,6 +6,8 @@
  */
 #include "people.h"
 
+#include <meerkat/compatibility.h>
+
 #define NS "jabber:iq:search"
 #define PARTIAL "Some people can't be found now, because their region of this server can't be reached."
 
@@ -36,23 +38,27 @@ static const enum mk_vcard_field simple[] = { MK_VCARD_FIRST, MK_VCARD_LAST, MK_
 	MK_VCARD_EMAIL };
 enum { SIMPLE = sizeof simple / sizeof *simple };
 
+static const char *label_of(const struct mk_inst *i, int field)
+{
+	return field == MK_VCARD_FIRST && mk_emulates_mongooseim(i) ? "Name" : fields[field].label;
+}
+
 /* ---- what can be asked ------------------------------------------------------------------------ */
 
 static enum mk_verdict on_get(struct mk_inst *i, struct mk_iq_req *r)
 {
 	struct mk_elem *q = mk_elem_new(mk_iq_arena(r), "query", NS), *x;
 
-	(void)i;
 	mk_elem_add_text(q, "instructions", NULL, MK_STR("Fill in one or more fields. The beginning of a "
 		"word is enough."));
 	for (int k = 0; k < SIMPLE; k++)
 		mk_elem_add(q, fields[simple[k]].name, NULL);
-	x = mk_form_add(q, "form", NS);
+	x = mk_form_add(q, "form", mk_emulates_mongooseim(i) ? NULL : NS);
 	mk_elem_add_text(x, "title", NULL, MK_STR("User Search"));
 	mk_elem_add_text(x, "instructions", NULL, MK_STR("Fill in one or more fields. The beginning of a "
 		"word is enough."));
 	for (int f = 0; f < MK_VCARD_FIELD_COUNT; f++)
-		mk_form_add_field(x, fields[f].name, "text-single", fields[f].label, NULL);
+		mk_form_add_field(x, fields[f].name, "text-single", label_of(i, f), NULL);
 	mk_iq_result(r, q);
 	return MK_DONE;
 }
@@ -65,6 +71,7 @@ struct page {
 	const char **id;
 	uint32_t n;
 	bool is_form, is_partial;
+	int64_t index, count;          /* of all that were found; count -1: only the page was read */
 };
 
 static void add(struct page *page, const struct mk_vcard_person *p)
@@ -99,12 +106,13 @@ static void read_query(const struct mk_elem *query, const struct mk_elem *form, 
 }
 
 /* People that were found from the end come in the order of the list, too. */
-static void write_answer(struct mk_iq_req *r, const struct page *p, const struct mk_rsm *rsm, bool more)
+static void write_answer(struct mk_inst *i, struct mk_iq_req *r, const struct page *p,
+	const struct mk_rsm *rsm, bool more)
 {
 	struct mk_elem *q = mk_elem_new(mk_iq_arena(r), "query", NS), *x = q;
 	bool is_all = !more && !p->is_partial && rsm->after.n == 0 && rsm->before.n == 0;
 
-	if (rsm->max == 0) {
+	if (rsm->max == 0 && p->count < 0) {
 		/* XEP-0059 2.6: how many there are. */
 		mk_rsm_write(q, MK_STR_NONE, MK_STR_NONE, -1, more ? -1 : (int64_t)p->n);
 		mk_iq_result(r, q);
@@ -118,7 +126,7 @@ static void write_answer(struct mk_iq_req *r, const struct page *p, const struct
 		struct mk_elem *reported = mk_elem_add(x, "reported", NULL);
 		mk_form_add_field(reported, "jid", "jid-single", "Jabber ID", NULL);
 		for (int f = 0; f < MK_VCARD_FIELD_COUNT; f++)
-			mk_form_add_field(reported, fields[f].name, "text-single", fields[f].label, NULL);
+			mk_form_add_field(reported, fields[f].name, "text-single", label_of(i, f), NULL);
 	}
 	for (uint32_t k = 0; k < p->n; k++)
 		mk_elem_adopt(x, p->person[rsm->backward ? p->n - 1 - k : k]);
@@ -126,10 +134,59 @@ static void write_answer(struct mk_iq_req *r, const struct page *p, const struct
 	if (rsm->is_given || more) {
 		const char *first = p->n != 0 ? p->id[rsm->backward ? p->n - 1 : 0] : NULL;
 		const char *last = p->n != 0 ? p->id[rsm->backward ? 0 : p->n - 1] : NULL;
-		mk_rsm_write(q, mk_strz(first), mk_strz(last), is_all && p->n != 0 ? 0 : -1,
-			is_all ? (int64_t)p->n : -1);
+		if (p->count >= 0)
+			mk_rsm_write(q, mk_strz(first), mk_strz(last), p->index, p->count);
+		else
+			mk_rsm_write(q, mk_strz(first), mk_strz(last), is_all && p->n != 0 ? 0 : -1,
+				is_all ? (int64_t)p->n : -1);
 	}
 	mk_iq_result(r, q);
+}
+
+static int compare(struct mk_str a, struct mk_str b)
+{
+	int r = memcmp(a.p, b.p, a.n < b.n ? a.n : b.n);
+
+	return r != 0 ? r : (a.n > b.n) - (a.n < b.n);
+}
+
+/* Leaves of everybody who was found the page that was asked for, in the order of a search for that page. */
+static void cut_page(struct people *all, const struct mk_rsm *rsm, uint32_t most, struct page *p)
+{
+	uint32_t from = 0, to = all->n;
+
+	while (rsm->after.n != 0 && from < to && compare(all->v[from].field[MK_VCARD_USER], rsm->after) <= 0)
+		from++;
+	while (rsm->before.n != 0 && from < to &&
+	       compare(all->v[to - 1].field[MK_VCARD_USER], rsm->before) >= 0)
+		to--;
+	if (rsm->index > 0)
+		from = rsm->index < to ? (uint32_t)rsm->index : to;
+	if (to - from > most && rsm->backward)
+		from = to - most;
+	else if (to - from > most)
+		to = from + most;
+	p->index = from;
+	p->count = all->n;
+	for (uint32_t x = from, y = to; rsm->backward && x + 1 < y; x++, y--) {
+		struct mk_vcard_person t = all->v[x];
+
+		all->v[x] = all->v[y - 1];
+		all->v[y - 1] = t;
+	}
+	if (from != 0)
+		all->v += from;
+	all->n = to - from;
+}
+
+static bool is_submitted(const struct mk_elem *query, const struct mk_elem *form)
+{
+	if (form != NULL)
+		return mk_streq(mk_elem_attr(form, "type"), "submit");
+	for (int k = 0; k < SIMPLE; k++)
+		if (mk_elem_child(query, fields[simple[k]].name, NULL) != NULL)
+			return true;
+	return false;
 }
 
 static int search(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
@@ -139,20 +196,28 @@ static int search(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	struct mk_rsm rsm = { .size = sizeof rsm };
 	struct mk_vcard_search s = { .size = sizeof s, .limit = (uint32_t)c->matches,
 		.asker = mk_iq_from(r) };
-	struct page p = { .r = r, .is_form = form != NULL };
+	struct page p = { .r = r, .is_form = form != NULL, .count = -1 };
 	uint16_t error = mk_rsm_read(query, &rsm);
+	/* MongooseIM counts, and pages by index, so everybody is read. */
+	bool reads_all = mk_emulates_mongooseim(i) && rsm.is_given;
 	struct people found;
 	int err;
 
-	if (error != 0 || rsm.index >= 0) {
+	if (error == 0 && mk_emulates_mongooseim(i) && !is_submitted(query, form))
+		error = MK_ERR_BAD_REQUEST;
+	if (error != 0 || (rsm.index >= 0 && !reads_all)) {
 		mk_iq_error(r, error != 0 ? error : MK_ERR_FEATURE_NOT_IMPLEMENTED, NULL);
 		return 0;
 	}
 	if (rsm.max >= 0 && rsm.max < c->matches)
 		s.limit = rsm.max != 0 ? (uint32_t)rsm.max : PEOPLE_MAX;
-	s.after = rsm.after;
-	s.before = rsm.before;
-	s.backward = rsm.backward;
+	if (reads_all) {
+		s.limit = PEOPLE_MAX;
+	} else {
+		s.after = rsm.after;
+		s.before = rsm.before;
+		s.backward = rsm.backward;
+	}
 	read_query(query, form, &s);
 	err = people_find(i, st, mk_claim_domain(mk_iq_to(r)), &s, &found);
 	if (err < 0)
@@ -162,6 +227,9 @@ static int search(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 		mk_iq_error(r, MK_ERR_REMOTE_SERVER_TIMEOUT, PARTIAL);
 		return 0;
 	}
+	if (reads_all)
+		cut_page(&found, &rsm,
+			(uint32_t)(rsm.max >= 0 && rsm.max < c->matches ? rsm.max : c->matches), &p);
 	p.is_partial = found.is_partial;
 	p.person = mk_arena_alloc(mk_iq_arena(r), (found.n + 1) * sizeof *p.person);
 	p.id = mk_arena_alloc(mk_iq_arena(r), (found.n + 1) * sizeof *p.id);
@@ -169,8 +237,18 @@ static int search(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 		add(&p, &found.v[k]);
 	mk_metric_add(i, ASKED, 1);
 	mk_metric_add(i, FOUND, p.n);
-	write_answer(r, &p, &rsm, found.has_more);
+	write_answer(i, r, &p, &rsm, found.has_more);
 	return 0;
+}
+
+static enum mk_verdict on_vcard(struct mk_inst *i, struct mk_iq_req *r)
+{
+	const struct search_conf *c = mk_inst_conf(i);
+	struct mk_elem *vcard = mk_elem_new(mk_iq_arena(r), "vCard", "vcard-temp");
+
+	mk_elem_add_text(vcard, "FN", NULL, mk_strz(c->name));
+	mk_iq_result(r, vcard);
+	return MK_DONE;
 }
 
 static const struct mk_iq iqs[] = {
@@ -178,6 +256,8 @@ static const struct mk_iq iqs[] = {
 		.flags = MK_IQ_GET | MK_IQ_SERVICE | MK_IQ_UNORDERED },
 	{ .size = sizeof(struct mk_iq), .xmlns = NS, .name = "query", .stored_fn = search,
 		.flags = MK_IQ_SET | MK_IQ_SERVICE | MK_IQ_UNORDERED },
+	{ .size = sizeof(struct mk_iq), .xmlns = "vcard-temp", .name = "vCard", .fn = on_vcard,
+		.flags = MK_IQ_GET | MK_IQ_SERVICE | MK_IQ_UNORDERED },
 };
 
 /* ---- life --------------------------------------------------------------------------------------- */
@@ -208,6 +288,7 @@ static int start(struct mk_inst *i)
 
 	if ((r = people_start(i)) < 0 || (r = mk_claim_add(i, &claim)) < 0 ||
 	    (r = mk_iq_handle(i, &iqs[0])) < 0 || (r = mk_iq_handle(i, &iqs[1])) < 0 ||
+	    (r = mk_iq_handle(i, &iqs[2])) < 0 ||
 	    (r = mk_disco_identity(i, MK_DISCO_SERVICE, "directory", "user", c->name)) < 0)
 		return r;
 	return mk_disco_feature(i, MK_DISCO_SERVICE, NS);

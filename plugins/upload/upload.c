@@ -8,6 +8,7 @@
 #include "upload.h"
 
 #include <meerkat/auth.h>
+#include <meerkat/compatibility.h>
 #include <stdio.h>
 
 #define NS         "urn:xmpp:http:upload:0"
@@ -294,9 +295,11 @@ static void clean(struct mk_inst *i, struct mk_store *st)
 /* Nothing but requests is for the service. */
 static enum mk_verdict on_stanza(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
-	(void)i;
-	(void)ev;
-	return MK_NEXT;
+	/* MongooseIM has this one answer for every request of type set. */
+	if (mk_stanza_type(ev->stanza) != MK_TYPE_SET || !mk_emulates_mongooseim(i))
+		return MK_NEXT;
+	ev->error = MK_ERR_NOT_ALLOWED;
+	return MK_FAIL;
 }
 
 /* `url` may name any host, also a domain of another host type. */

@@ -6,6 +6,7 @@
  */
 #include "vcard.h"
 
+#include <meerkat/compatibility.h>
 #include <meerkat/move.h>
 #include <meerkat/reads.h>
 #include <meerkat/svc/portable.h>
@@ -26,6 +27,16 @@ static const struct mk_metric m_told = { sizeof m_told, MK_COUNTER, "hashes_tota
 static const struct mk_metric *const metrics[] = { &m_read, &m_stored, &m_told, NULL };
 static const struct mk_table *const tables[] = { &vcard_table, &vcard_person_table, NULL };
 
+/* MongooseIM always has one. */
+static struct mk_elem *server_vcard(struct mk_arena *a)
+{
+	struct mk_elem *vcard = mk_elem_new(a, "vCard", NS_VCARD);
+
+	mk_elem_add_text(vcard, "FN", NULL, MK_STR("Meerkat"));
+	mk_elem_add_text(vcard, "DESC", NULL, MK_STR("XMPP server"));
+	return vcard;
+}
+
 static int get(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 {
 	struct mk_jid *user = mk_jid_to_bare(mk_iq_to(r));
@@ -41,8 +52,12 @@ static int get(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 		return err;
 	} else if (is_own) {
 		mk_iq_result(r, mk_elem_new(mk_iq_arena(r), "vCard", NS_VCARD));
-	} else {
+	} else if (!mk_emulates_mongooseim(i)) {
 		mk_iq_error(r, MK_ERR_SERVICE_UNAVAILABLE, NULL);      /* 3.3       */
+	} else if (mk_jid_local(mk_iq_to(r)).n == 0) {
+		mk_iq_result(r, server_vcard(mk_iq_arena(r)));
+	} else {
+		mk_iq_error(r, MK_ERR_ITEM_NOT_FOUND, NULL);
 	}
 	return 0;
 }
@@ -58,12 +73,27 @@ static int set(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	return err;
 }
 
+/* U+1FFFE, U+1FFFF and their like in the higher planes, which XML allows. */
+static bool has_noncharacter(struct mk_str text)
+{
+	const unsigned char *p = (const unsigned char *)text.p;
+
+	for (size_t k = 0; k + 3 < text.n; k++)
+		if (p[k] >= 0xf0 && (p[k + 1] & 0x0f) == 0x0f && p[k + 2] == 0xbf && p[k + 3] >= 0xbe)
+			return true;
+	return false;
+}
+
 static enum mk_verdict on_set(struct mk_inst *i, struct mk_iq_req *r)
 {
-	(void)i;
-	if (mk_jid_bare_eq(mk_iq_from(r), mk_iq_to(r)))
+	bool emulates = mk_emulates_mongooseim(i);
+
+	if (!mk_jid_bare_eq(mk_iq_from(r), mk_iq_to(r)))
+		mk_iq_error(r, emulates ? MK_ERR_NOT_ALLOWED : MK_ERR_FORBIDDEN, NULL);        /* 3.2 */
+	else if (emulates && has_noncharacter(fields_join(mk_iq_arena(r), mk_iq_from(r), mk_iq_payload(r))))
+		mk_iq_error(r, MK_ERR_BAD_REQUEST, "A field contains a code point that is no character.");
+	else
 		return mk_iq_job(r, set);
-	mk_iq_error(r, MK_ERR_FORBIDDEN, NULL);                        /* 3.2       */
 	return MK_DONE;
 }
 

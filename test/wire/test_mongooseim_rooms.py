@@ -1,0 +1,287 @@
+"""Rooms, archives, PubSub, vCards and the inbox with `compatibility: mongooseim`."""
+
+import re
+
+import pytest
+
+import mk
+import mk.inbox
+import mk.light
+import mk.muc
+import mk.pubsub
+from mk import name, text, to_str
+from mk.muc import admin_item, submit
+
+INFO = "http://jabber.org/protocol/disco#info"
+ITEMS = "http://jabber.org/protocol/disco#items"
+CONFIG = "http://jabber.org/protocol/muc#roomconfig"
+RSM = "http://jabber.org/protocol/rsm"
+MAM = "urn:xmpp:mam:2"
+RETRACT_0 = "urn:xmpp:message-retract:0"
+BY_STANZA_ID = "urn:esl:message-retract-by-stanza-id:0"
+
+
+@pytest.fixture(scope="module")
+def house():
+    plugins = {"muc": {}, "muc-light": {}, "mam": {"markers": False}, "pubsub": {}, "vcard": {}, "search": {},
+               "push": {}, "inbox": {"groupchat": ["muclight"]},
+               "extdisco": {"services": {"a": {"type": "turn", "host": "example.org", "secret": "s" * 20}}}}
+    s = mk.Server({"host_types": {"people": {"compatibility": "mongooseim", "plugins": plugins}}}).start()
+    yield s
+    s.close()
+
+
+@pytest.fixture
+def stage(house, connect):
+    return mk.muc.Stage(house, house.account, lambda *a, **kw: connect(*a, **{"server": house, **kw}))
+
+
+@pytest.fixture
+def light(house, connect):
+    return mk.light.Light(house, house.account, connect)
+
+
+def every(el, local):
+    return [e for e in el.iter() if name(e) == local]
+
+
+def condition(el):
+    assert el.get("type") == "error", to_str(el)
+    return name(every(el, "error")[0][0])
+
+
+def ask(c, to, xmlns, inner="", type_="get", element="query"):
+    return c.iq(type_, "<%s xmlns='%s'>%s</%s>" % (element, xmlns, inner, element), to=to)
+
+
+def features(c, to):
+    return [f.get("var") for f in every(ask(c, to, INFO), "feature")]
+
+
+def page(inner):
+    return "<set xmlns='%s'>%s</set>" % (RSM, inner)
+
+
+def inside(stage, room, nick):
+    c = stage.person(nick)
+    room.join(c, nick)
+    return c
+
+
+def results(c, to, inner=""):
+    """The answer to a query of an archive, and its <forwarded/> elements."""
+    c.send("<iq type='set' id='mam' to='%s'><query xmlns='%s'>%s</query></iq>" % (to, MAM, inner))
+    got = []
+    while (el := c.recv()).get("id") != "mam":
+        got += every(el, "forwarded")
+    return el, got
+
+
+# ---- MUC
+
+def test_a_removed_occupant_gets_the_reason_as_the_first_code(stage):
+    room = stage.room()
+    bob = inside(stage, room, "bob")
+    room.role(stage.owner, "bob", "none")
+    gone = bob.until(lambda e: e.get("type") == "unavailable")
+    assert [s.get("code") for s in every(gone, "status")] == ["307", "110"]
+
+
+def test_conditions_of_refused_changes(stage):
+    room = stage.room()
+    bob = inside(stage, room, "bob")
+    for who, item, expected in [
+            (bob, dict(nick="owner", role="none"), "not-allowed"),
+            (bob, dict(jid=stage.owner.bare, affiliation="outcast"), "not-allowed"),
+            (bob, dict(jid=bob.bare, affiliation="member"), "forbidden"),
+            (stage.owner, dict(jid=bob.bare, affiliation="king"), "not-acceptable"),
+            (stage.owner, dict(jid="@wrong", affiliation="admin"), "not-acceptable"),
+            (stage.owner, dict(nick="nobody", role="visitor"), "not-acceptable")]:
+        assert condition(room.admin(who, admin_item(**item))) == expected, item
+
+
+def test_changes_bring_no_notices(stage):
+    room = stage.room()
+    bob = stage.person()
+    room.configure(stage.owner, roomname="Another")
+    room.affiliation(stage.owner, bob.bare, "member")
+    assert room.got(stage.owner) == [] and room.got(bob) == []
+
+
+def test_the_member_list_is_for_the_roles_that_the_owner_names(stage):
+    room = stage.room()
+    bob = inside(stage, room, "bob")
+    members = admin_item(affiliation="member")
+    assert condition(room.admin(bob, members, type_="get")) == "forbidden"
+    room.configure(stage.owner, getmemberlist=["participant"])
+    assert room.admin(bob, members, type_="get").get("type") == "result"
+
+
+def test_mongooseims_own_options_are_enforced_and_stored(house, stage, connect):
+    room = stage.room(persistentroom="1")
+    bob, outsider = inside(stage, room, "bob"), stage.person()
+    assert len(every(ask(outsider, room.jid, ITEMS), "item")) == 2
+    form = submit(CONFIG, dict(public_list="0", allow_query_users="0", allow_private_messages="0"))
+    assert room.owner_iq(stage.owner, "set", form).get("type") == "result"
+    assert condition(ask(outsider, room.jid, ITEMS)) == "forbidden"
+    assert condition(ask(bob, room.at("owner"), "jabber:iq:version")) == "not-allowed"
+    bob.send("<message type='chat' to='%s'><body>psst</body></message>" % room.at("owner"))
+    assert condition(room.got(bob)[-1]) == "forbidden"
+    assert room.owner_iq(stage.owner, "set", submit(CONFIG, dict(public_list="1"))).get("type") == "result"
+    house.restart()
+    again = room.owner_iq(connect(stage.owner.account, server=house), "get")
+    values = {f.get("var"): text(f[0]) for f in every(again, "field") if f.get("type") == "boolean"}
+    assert [values[k] for k in ("public_list", "allow_query_users", "allow_private_messages")] == list("100")
+
+
+def test_the_service(stage):
+    room = stage.room("aaa")
+    c, service = stage.owner, room.jid.split("@")[1]
+    assert {"urn:xmpp:mam:1", RETRACT_0, "jabber:x:conference"} <= set(features(c, service))
+    assert [f for f in features(c, room.jid) if "hats" in f or "occupant-id" in f] == []
+    answer = ask(c, service, ITEMS, page("<max>1</max><index>0</index><after/>"))
+    assert text(every(answer, "first")[0]) == "aaa"
+    assert every(ask(c, service, ITEMS, page("<index>-1</index>")), "item") == []
+    assert condition(ask(c, service, "urn:example:unknown")) == "feature-not-implemented"
+    assert condition(ask(c, service, "jabber:iq:register", submit("jabber:iq:register", {}), "set")) == \
+        "not-acceptable"
+
+
+# ---- archives
+
+def test_a_temporary_room_has_an_archive_that_shows_readers_their_own_address(stage):
+    room = stage.room()
+    bob = inside(stage, room, "bob")
+    room.said(stage.owner, "one", bob)
+    room.said(bob, "two", stage.owner)
+    one, two = results(bob, room.jid)[1]
+    assert every(one, "item") == [] and every(two, "item")[0].get("jid") == bob.jid
+    assert two[0].get("from") == room.at("bob") and re.search(r"\.\d{6}Z$", two[0].get("stamp"))
+    _, got = results(bob, room.jid, submit(MAM, {"with": room.at("owner")}))
+    assert [text(every(f, "body")[0]) for f in got] == ["one"]
+    answer, _ = results(bob, room.jid, submit(MAM, {"simple": "true"}))
+    assert every(answer, "count") == [] and every(answer, "first")[0].get("index") is None
+    assert condition(results(bob, room.jid, page("<after>not-an-id</after>"))[0]) == "not-acceptable"
+
+
+def retract(c, room, xmlns, id_):
+    c.send("<message type='groupchat' to='%s'><apply-to xmlns='urn:xmpp:fasten:0' id='%s'>"
+           "<retract xmlns='%s'/></apply-to></message>" % (room.jid, id_, xmlns))
+    c.barrier()
+
+
+@pytest.mark.parametrize("xmlns", [RETRACT_0, BY_STANZA_ID])
+def test_only_its_author_retracts_a_message_by_a_fastening(stage, xmlns):
+    room = stage.room()
+    bob = inside(stage, room, "bob")
+    bob.send("<message type='groupchat' to='%s'><body>oops</body><origin-id xmlns='urn:xmpp:sid:0' id='o1'/>"
+             "</message>" % room.jid)
+    said = room.got(bob)[-1]
+    id_ = "o1" if xmlns == RETRACT_0 else room.stanza_id(said)
+    retract(stage.owner, room, xmlns, id_)
+    room.settled(stage.owner)
+    assert every(results(bob, room.jid)[1][0], "body") != []
+    retract(bob, room, xmlns, id_)
+    room.settled(bob)
+    got = results(bob, room.jid)[1]
+    assert len(got) == 3 and every(got[0], "body") == [] and every(got[0], "retracted") != []
+    late = stage.person()
+    room.send_join(late, "late")
+    assert mk.muc.bodies(room.got(late)) == []
+
+
+def test_a_light_room_archives_no_markers_if_mam_does_not(light):
+    alice = light.person()
+    room = light.room(alice)
+    alice.send("<message type='groupchat' to='%s'><displayed xmlns='urn:xmpp:chat-markers:0' id='1'/>"
+               "</message>" % room.jid)
+    room.say(alice, "hello")
+    mk.light.got(alice, room)
+    assert [every(f, "displayed") for f in results(alice, room.jid)[1]] == [[], []]
+
+
+# ---- inbox
+
+def test_a_room_that_one_leaves_is_in_the_bin_until_one_is_back(light):
+    alice, bob = light.people(2)
+    room = light.room(alice, bob)
+
+    def boxes():
+        bob.send("<iq type='set' id='inbox'><inbox xmlns='%s'>%s</inbox></iq>" % (
+            mk.inbox.INBOX, submit(mk.inbox.INBOX, {"box": "all"})))
+        got = []
+        while name(el := bob.recv()) != "iq":
+            got += [text(b) for b in every(el, "box")]
+        return got
+
+    for affiliation, box in [("none", "bin"), ("member", "inbox")]:
+        room.set(alice, "affiliations", "<user affiliation='%s'>%s</user>" % (affiliation, bob.bare))
+        bob.until(lambda e: e.get("from") == room.jid)
+        assert boxes() == [box]
+
+
+# ---- PubSub
+
+def test_items_of_the_service_come_newest_first_and_an_account_keeps_all(house, stage):
+    c = stage.person()
+    for at, order in [("pubsub." + house.domain, "cba"), (c.bare, "abc")]:
+        node = mk.pubsub.Node(at, "order")
+        for id_ in "abc":
+            node.publish(c, id_)
+        answer = ask(c, at, mk.pubsub.PUBSUB, "<items node='order'/>", element="pubsub")
+        assert "".join(i.get("id") for i in every(answer, "item")) == order
+
+
+def test_the_defaults_of_the_service(house, stage):
+    c = stage.person()
+    answer = ask(c, "pubsub." + house.domain, mk.pubsub.PUBSUB + "#owner", "<default/>", element="pubsub")
+    values = {f.get("var"): [text(v) for v in f if name(v) == "value"] for f in every(answer, "field")}
+    assert len(values) == 20
+    assert (values["pubsub#notify_delete"], values["pubsub#max_payload_size"]) == (["0"], ["60000"])
+    assert mk.pubsub.PUBSUB in features(c, house.domain)
+    assert mk.pubsub.PUBSUB + "#access-open" in features(c, c.bare)
+
+
+# ---- vCards and external services
+
+def test_vcards(house, stage):
+    alice, bob = stage.person(), stage.person()
+    assert condition(ask(alice, bob.bare, "vcard-temp", element="vCard")) == "item-not-found"
+    assert condition(ask(alice, bob.bare, "vcard-temp", "", "set", "vCard")) == "not-allowed"
+    answer = ask(alice, alice.bare, "vcard-temp", "<FN>\U000ffffe</FN>", "set", "vCard")
+    assert condition(answer) == "bad-request"
+    for to in (house.domain, "vjud." + house.domain):
+        assert every(ask(alice, to, "vcard-temp", element="vCard"), "FN") != []
+
+
+def test_a_search_is_counted_and_paged_by_index(house, stage):
+    people = [stage.person() for _ in range(3)]
+    for c in people:
+        ask(c, c.bare, "vcard-temp", "<FN>Paged Person</FN>", "set", "vCard")
+    jids = sorted((c.bare for c in people), key=lambda j: j.split("@")[0])
+
+    def search(inner):
+        answer = ask(people[0], "vjud." + house.domain, "jabber:iq:search",
+                     submit("jabber:iq:search", {"fn": "Paged*"}) + page(inner), "set")
+        assert text(every(answer, "count")[0]) == "3"
+        return [text(i[0][0]) for i in every(answer, "item")]
+
+    assert search("<max>0</max>") == []
+    assert search("<max>1</max><index>1</index>") == jids[1:2]
+    assert search("<max>2</max><before/>") == jids[1:]
+    assert search("<after>%s</after>" % jids[0].split("@")[0]) == jids[1:]
+
+
+def test_external_services(house, stage):
+    c = stage.person()
+    service, = every(ask(c, house.domain, "urn:xmpp:extdisco:2", element="services"), "service")
+    assert service.get("username").endswith(":" + c.bare)
+    assert condition(c.iq("get", "<services xmlns='urn:xmpp:extdisco:2' type='ftp'/>", to=house.domain)) == \
+        "item-not-found"
+
+
+def test_push_refuses_a_field_without_a_value(stage):
+    form = submit("http://jabber.org/protocol/pubsub#publish-options", {"secret": []})
+    answer = stage.person().iq(
+        "set", "<enable xmlns='urn:xmpp:push:0' jid='push.example.org' node='n'>%s</enable>" % form)
+    assert condition(answer) == "bad-request"
