@@ -26,11 +26,22 @@ static uint64_t mixed(uint64_t h)
 
 static bool is_space(char c) { return c == ' ' || c == '\t' || c == '\r' || c == '\n'; }
 
+/* Whether preparation would not change it, as is true of most. */
+static bool is_prepared(struct mk_str text)
+{
+	for (size_t k = 0; k < text.n; k++) {
+		char c = text.p[k];
+		if (!(c >= 'a' && c <= 'z') && !(c >= '0' && c <= '9') && c != '@' && c != '.' && c != '_')
+			return false;
+	}
+	return text.n == 0 || text.p[text.n - 1] != '.';
+}
+
 static uint64_t add_address(uint64_t h, struct mk_str text, bool is_bare)
 {
 	struct mk_jid *jid;
 
-	if (text.n == 0 || mk_jid_parse(text, &jid) < 0)
+	if (is_prepared(text) || mk_jid_parse(text, &jid) < 0)
 		return add(h, text);
 	h = is_bare ? add(h, mk_jid_bare(jid)) : addz(h, mk_jid_full(jid));
 	mk_jid_unref(&jid);

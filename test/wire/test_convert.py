@@ -186,6 +186,9 @@ def bring(s, path, *domain):
     assert {k[0]: n for k, n in got.items() if k[1] == here} == {k: n for k, n in there.items() if n}
     assert rows(s.ctl_json("import", path, *domain)) == {
         (k[0], here): n for k, n in first.items() if k[0] in there}
+    s.ctl("import", "verify", path, *domain)
+    again = rows(s.ctl_json("import", path, *domain, "--sync"))
+    assert {k[1] for k in again if k[0] != "services"} == {"unchanged"}, again
     return {k[0]: n for k, n in first.items()}
 
 
