@@ -164,6 +164,9 @@ static uint64_t of_field(const struct mk_elem *e)
 	for (const struct mk_elem *v = mk_elem_first(e); v != NULL; v = mk_elem_next(v))
 		if (mk_elem_is(v, "value", NULL))
 			h += of_value(v);
+	/* Documents write an empty list of roles as "none", since a field without a value is not set. */
+	if (h == 0 && mk_streq(mk_elem_attr(e, "type"), "list-multi"))
+		h = mixed(addz(MK_FNV64_INIT, "none"));
 	return mk_streq(mk_elem_attr(e, "var"), "FORM_TYPE") ? 0 : h;
 }
 
@@ -280,6 +283,8 @@ static const struct rule known[] = {
 		{ "configuration", .children = RULES({ .digest = of_value, .flags = MK_ITEM_OPTION }) },
 		{ "occupants", .children =
 		  RULES({ .digest = of_affiliation, .key = BY_TEXT, .flags = MK_ITEM_MEMBER }) }, OTHERS) },
+	{ "query", "urn:xmpp:muclight:0#blocking",
+	  .children = RULES({ .digest = of_nothing, .key = BY_TEXT }) },
 	OTHERS
 };
 /* For all others, by how deep they may be cut. */
