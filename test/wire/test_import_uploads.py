@@ -7,12 +7,15 @@ import sys
 
 import pytest
 
-from mk import Account
+from mk import Account, certs, others
 from mk.backends import until
 from mk.http import Http
 from mk.nodes import Nodes
+from mk.server import Ports
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+from test_convert import DOMAIN, NO_DNS  # noqa: E402
+from test_convert_prosody import FILE, upload  # noqa: E402
 from test_portable import rows, users  # noqa: E402
 from test_upload import files_of, slot, with_upload  # noqa: E402
 
@@ -91,6 +94,40 @@ def test_what_is_left_in_the_docroot(s, tmp_path):
     assert {line for line in report.splitlines() if "uploaded" in line} == {
         "left out: 1 uploaded files " + why
         for why in ("that are empty", "that can't be read", "whose owner has no account")}
+
+
+class Ejabberd(others.Ejabberd):
+    """With a listener for uploads."""
+
+    def write(self, name, text):
+        if name == "ejabberd.yml":
+            text = text.replace("listen:\n", "listen:\n  - { port: %d, ip: 127.0.0.1, module: ejabberd_http, "
+                                "request_handlers: { /upload: mod_http_upload } }\n" % self.http)
+        return super().write(name, text)
+
+
+@pytest.mark.heavy
+@pytest.mark.skipif(not others.EJABBERD, reason="no ejabberd, or no unshare")
+def test_a_real_ejabberd(s, tmp_path, connect):
+    certs.make(str(tmp_path), DOMAIN)
+    old = Ejabberd(DOMAIN, "127.0.0.1", str(tmp_path), str(tmp_path / "fullchain.pem"))
+    try:
+        old.http, lock = Ports.take()
+        old.locks.append(lock)
+        old.modules = ['mod_http_upload: { access: all, docroot: "%s", put_url: "http://@HOST@:%d/upload" }'
+                       % (old.path("docroot"), old.http)]
+        juliet = old.account("juliet")
+        old.start(NO_DNS)
+        url = upload(old, connect(juliet, server=old), "upload." + DOMAIN)
+        old.export()
+        p = subprocess.run([os.path.join(s.build, "meerkat-convert"), old.path("dump.txt"), "--uploads",
+                            old.path("docroot")], capture_output=True, text=True, check=True)
+        (tmp_path / "all.xml").write_text(p.stdout)
+        assert rows(s.ctl_json("import", tmp_path / "all.xml"))[STORED] == 1
+    finally:
+        old.close()
+    answer = get(s, url.path, url.netloc)
+    assert (answer["content-type"], answer.body) == ("image/png", FILE)
 
 
 def test_http_upload_of_prosody(s, tmp_path):

@@ -38,3 +38,12 @@ core_tools_convert_compressed_fuzz_CFLAGS = $(CORE_CFLAGS)
 core_tools_convert_compressed_fuzz_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
 core_tools_convert_compressed_fuzz_LDADD = libcore.a $(CORE_LIBS)
 endif
+
+fuzz_programs += core/tools/convert/lua_fuzz
+core_tools_convert_lua_fuzz_SOURCES = core/tools/convert/lua.c core/tools/convert/lua_fuzz.c \
+	core/tools/convert/lua_value.c core/tools/convert/out.c core/tools/convert/uploads.c
+core_tools_convert_lua_fuzz_CPPFLAGS = $(CORE_CPPFLAGS) -I$(srcdir)
+core_tools_convert_lua_fuzz_CFLAGS = $(CORE_CFLAGS)
+core_tools_convert_lua_fuzz_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
+core_tools_convert_lua_fuzz_LDADD = libcore.a $(CORE_LIBS)
+EXTRA_DIST += core/tools/convert/lua_fuzz.c core/tools/convert/lua_fuzz.seeds

@@ -6,7 +6,6 @@
 #include <ctype.h>
 #include <math.h>
 #include <meerkat/json.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/arena.h"
@@ -68,10 +67,8 @@ static bool read_text(struct reader *r, struct lua *v)
 				code = code * 10 + (unsigned)(*r->p++ - '0');
 			*to++ = (char)code;
 		} else if (c == 'x' && end - r->p >= 2) {
-			unsigned code = 0;
-			sscanf(r->p, "%2x", &code);
+			*to++ = (char)strtoul((char[]){ r->p[0], r->p[1], '\0' }, NULL, 16);
 			r->p += 2;
-			*to++ = (char)code;
 		} else {
 			l = c != '\0' ? strchr(letters, c) : NULL;
 			*to++ = l != NULL ? codes[l - letters] : c;

@@ -78,7 +78,7 @@ static bool set_attribute(struct mk_arena *a, struct mk_elem *e, const char *key
 		xmlns = NS_XML;
 		name = key + 4;
 	}
-	if (!name_ok(name))
+	if (!name_ok(name) || strcmp(name, "xmlns") == 0)
 		return false;
 	if (xmlns == NULL || mk_streq(xmlns, NS_XML)) {
 		mk_elem_set(e, xmlns == NULL ? name : mk_arena_printf(a, "xml:%s", name), value);
@@ -105,7 +105,7 @@ static struct mk_elem *from_table(struct mk_arena *a, struct lua *t, struct mk_e
 	const char *own = lua_text(attr, "xmlns");
 	struct mk_elem *e;
 
-	if (!name_ok(name))
+	if (!name_ok(name) || (own != NULL && mk_ns_is_reserved(own)))
 		return NULL;
 	lua_use(t);
 	e = parent != NULL ? mk_elem_add(parent, name, own) : mk_elem_new(a, name, own != NULL ? own : xmlns);

@@ -3,12 +3,12 @@
  */
 #include "tools/convert/convert.h"
 
-#include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "xml/chars.h"
 #include "base/ban.h"
 
 #define OUT_BYTES (64u << 10)
@@ -32,12 +32,7 @@ void fail(const char *fmt, ...)
 
 bool name_ok(const char *z)
 {
-	if (z == NULL || !(isalpha((unsigned char)*z) || *z == '_' || (unsigned char)*z >= 0x80))
-		return false;
-	for (; *z != '\0'; z++)
-		if (!isalnum((unsigned char)*z) && strchr("_-.", *z) == NULL && (unsigned char)*z < 0x80)
-			return false;
-	return true;
+	return z != NULL && mk_xml_is_ncname(z);
 }
 
 static void write_all(void)
