@@ -160,19 +160,25 @@ static int write_chunk(struct mk_inst *i, int fd, const struct chunk *c)
 	return 0;
 }
 
-/* -MK_EEXIST: another file has its address. -MK_ENOENT: earlier chunks are missing. */
+/* 1: the whole file is here. 0: it is not. -MK_EEXIST: another file has its address. -MK_EIO. */
+static int is_here(struct mk_store *st, const struct upload_slot *s)
+{
+	struct upload_file f;
+	int r = upload_find(st, mk_store_arena(st), s->domain, s->id, &f);
+
+	if (r < 0)
+		return r == -MK_ENOENT ? 0 : r;
+	return strcmp(f.user, s->user) != 0 || (f.is_whole && f.size != s->size) ? -MK_EEXIST : f.is_whole;
+}
+
+/* As is_here, before the chunk. -MK_ENOENT: earlier chunks are missing. */
 static int store_chunk(struct mk_inst *i, struct mk_store *st, const struct chunk *c, bool is_trial)
 {
 	const struct upload_slot *s = &c->slot;
-	struct upload_file f;
-	int fd, r = upload_find(st, mk_store_arena(st), s->domain, s->id, &f);
+	int fd, r = is_here(st, s);
 
-	if (r == 0 && (strcmp(f.user, s->user) != 0 || (f.is_whole && f.size != s->size)))
-		return -MK_EEXIST;
-	if (r < 0 && r != -MK_ENOENT)
+	if (r != 0 || is_trial)
 		return r;
-	if (is_trial || (r == 0 && f.is_whole))
-		return 0;
 	r = c->offset == 0 ? upload_create_imported(i, st, s, &fd) : upload_reopen(i, st, s, &fd);
 	if (r < 0)
 		return r;
@@ -197,12 +203,41 @@ static int read_files(struct mk_inst *i, struct mk_store *st, const struct mk_ji
 		r = store_chunk(i, st, &c, mk_portable_is_trial(p));
 		if (r < 0 && r != -MK_EEXIST && r != -MK_ENOENT)
 			return r;
-		if (is_last(&c) && r == 0)
+		if (!is_last(&c) || (r == 1 && mk_portable_is_sync(p)))
+			continue;
+		if (r >= 0)
 			mk_portable_took(p, 1);
-		else if (is_last(&c))
+		else
 			mk_portable_left(p, 1, r == -MK_EEXIST ? "another file has their address"
 				: "some of their chunks are missing");
 	}
+	return 0;
+}
+
+/* By owner and size. A path is a secret, so the report gets only the name. */
+static int compare_files(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_elem *files, struct mk_portable *p)
+{
+	struct difference { struct difference *next; const char *name; bool is_missing; } *all = NULL, *d;
+
+	for (const struct mk_elem *e = mk_elem_first(files); e != NULL; e = mk_elem_next(e)) {
+		struct chunk c;
+		int r;
+
+		if (!parse_chunk(i, mk_store_arena(st), user, e, &c) || !is_last(&c))
+			continue;
+		r = is_here(st, &c.slot);
+		if (r < 0 && r != -MK_EEXIST)
+			return r;
+		mk_portable_took(p, 1);
+		if (r == 1)
+			continue;
+		d = mk_arena_alloc(mk_store_arena(st), sizeof *d);
+		*d = (struct difference){ all, c.slot.name, r == 0 };
+		all = d;
+	}
+	for (d = all; d != NULL; d = d->next)
+		mk_portable_differs(p, d->name, d->is_missing);
 	return 0;
 }
 
@@ -210,7 +245,7 @@ int upload_import_start(struct mk_inst *i)
 {
 	static const struct mk_portable_takes takes[] = { { "files", NS_FILES, 1 }, { 0 } };
 	static const struct mk_portable_svc svc = { .size = sizeof svc, .what = "uploaded files",
-		.takes = takes, .read = read_files };
+		.takes = takes, .read = read_files, .compare = compare_files };
 
 	return mk_service_offer(i, "portable", 1, &svc);
 }

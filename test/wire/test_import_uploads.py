@@ -2,7 +2,6 @@
 
 import hashlib
 import os
-import subprocess
 import sys
 
 import pytest
@@ -46,11 +45,7 @@ def from_ejabberd(s, tmp_path, user, files, domain="meerkat.test"):
     owner = hashlib.sha1(("%s@%s" % (user, domain)).encode()).hexdigest()
     write(tmp_path / "docroot" / owner, files)
     (tmp_path / "all.xml").write_text(users("<user name='%s' password='secret'/>" % user, domain=domain))
-    p = subprocess.run([os.path.join(s.build, "meerkat-convert"), tmp_path / "all.xml", "--uploads",
-                        tmp_path / "docroot"], capture_output=True, text=True, check=True)
-    (tmp_path / "with-files.xml").write_text(p.stdout)
-    s.ctl("import", tmp_path / "with-files.xml")
-    return owner, p.stderr
+    return owner, s.ctl("import", tmp_path / "all.xml", "--uploads", tmp_path / "docroot").stderr
 
 
 def test_old_urls(s, tmp_path):
@@ -83,6 +78,17 @@ def test_quota_and_removal(s, tmp_path, connect):
     assert len(files_of(s)) == before + 1
     s.ctl("account", "unregister", "bo@meerkat.test")
     until(lambda: get(s, "/upload/%s/r/a.png" % owner).status == 404 and len(files_of(s)) == before)
+
+
+def test_files_that_came_after_the_first_import(s, tmp_path):
+    owner, _ = from_ejabberd(s, tmp_path, "gus", {"first/a.png": LARGE})
+    write(tmp_path / "docroot" / owner, {"s3cret/b.png": LARGE})
+    source = tmp_path / "all.xml", "--uploads", tmp_path / "docroot"
+    p = s.ctl("import", "verify", *source, check=False)
+    assert p.returncode == 1 and "b.png" in p.stdout and "a.png" not in p.stdout and "s3cret" not in p.stdout
+    assert rows(s.ctl_json("import", *source, "--sync"))[STORED] == 1
+    assert get(s, "/upload/%s/s3cret/b.png" % owner).body == LARGE
+    s.ctl("import", "verify", *source)
 
 
 def test_what_is_left_in_the_docroot(s, tmp_path):
@@ -120,10 +126,7 @@ def test_a_real_ejabberd(s, tmp_path, connect):
         old.start(NO_DNS)
         url = upload(old, connect(juliet, server=old), "upload." + DOMAIN)
         old.export()
-        p = subprocess.run([os.path.join(s.build, "meerkat-convert"), old.path("dump.txt"), "--uploads",
-                            old.path("docroot")], capture_output=True, text=True, check=True)
-        (tmp_path / "all.xml").write_text(p.stdout)
-        assert rows(s.ctl_json("import", tmp_path / "all.xml"))[STORED] == 1
+        assert rows(s.ctl_json("import", old.path("dump.txt"), "--uploads", old.path("docroot")))[STORED] == 1
     finally:
         old.close()
     answer = get(s, url.path, url.netloc)
