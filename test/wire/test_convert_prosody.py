@@ -135,6 +135,10 @@ def check_all(server, connect, url):
     c = connect(romeo, server=server)
     card = ok(c.iq("get", "<vCard xmlns='vcard-temp'/>", to=juliet.jid))
     assert base64.b64decode(card.findtext(".//{*}BINVAL")) == PICTURE
+    news = ok(c.iq("get", "<pubsub xmlns='%s'><items node='news/today'/></pubsub>" % PUBSUB,
+                   to="pubsub." + DOMAIN))
+    assert [(e.attrib, e.text) for e in news.iterfind(".//{urn:x}entry")] == [
+        (ET.fromstring(ENTRY).attrib, "\u00e4\t\\n")] * 2
     assert server.ctl("muc", "info", GONE.jid, check=False).returncode != 0
     with Http(server.http) as h:
         assert h.get(url.path, host=url.netloc).body == FILE
@@ -148,13 +152,11 @@ def test_a_real_prosody(prosody, server, connect, storage):
     prosody.configure(NO_DNS)
     url = fill(prosody, connect)
     assert os.path.exists(prosody.path("prosody.sqlite")) == (storage == "sql")
-    document, report = convert(prosody.folder)
-    assert [(e.attrib, e.text) for e in ET.fromstring(document).iterfind(".//{*}service//{urn:x}entry")] == [
-        (ET.fromstring(ENTRY).attrib, "\u00e4\t\\n")] * 2
+    report = convert(prosody.folder)[1]
     assert {line for line in report if "only Prosody needs" not in line and "data folder" not in line} == {
         "1 rooms that were destroyed", "1 values of the room setting occupant_id_salt"}
     got = rows(server.ctl_json("import", prosody.folder))
-    assert {k for k in got if k[1] != "stored" and k[0] not in ("passwords", "other elements")} == set()
+    assert {k for k in got if k[1].startswith("left") and k[0] != "passwords"} == set()
     check_all(server, connect, url)
 
 
