@@ -695,7 +695,9 @@ static const char *stored(const struct importing *x, const struct account *a)
 		return "compared";
 	if (a->state == IS_HERE && x->c->sync && !a->has_changes)
 		return "unchanged";
-	return a->state == IS_HERE ? x->c->is_trial ? "would be changed" : "changed"
+	/* A service is always here, also before its first import. */
+	return a->state == IS_HERE && (!a->is_service || x->c->sync)
+		? x->c->is_trial ? "would be changed" : "changed"
 		: x->c->is_trial ? "would be stored" : "stored";
 }
 
