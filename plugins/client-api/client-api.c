@@ -44,7 +44,10 @@ void say_nothing(struct ask *a, int status) { say(a, status, NULL, MK_STR_NONE);
 
 void say_text(struct ask *a, int status, const char *text)
 {
-	say(a, status, "text/plain; charset=utf-8", mk_strz(text));
+	if (a->is_mongooseim)
+		say_json(a, status, mk_json_new_text(mk_strz(text)));
+	else
+		say(a, status, "text/plain; charset=utf-8", mk_strz(text));
 }
 
 void say_json(struct ask *a, int status, struct mk_json *o)
@@ -63,6 +66,27 @@ void say_id(struct ask *a, int status, const char *id)
 	say_json(a, status, o);
 }
 
+void ask_exists(struct ask *a, const char *command, const char *key,
+	void (*done)(struct mk_inst *i, const struct mk_cmd_told *told, void *data))
+{
+	struct mk_json *args = mk_json_object();
+
+	mk_json_put(args, key, mk_json_new_text(mk_jid_bare(a->other)));
+	mk_command_ask(a->inst, &(struct mk_cmd_asker){ .size = sizeof(struct mk_cmd_asker),
+		.name = mk_jid_full(a->me) }, command, args, done, a);
+}
+
+static void on_room_info(struct mk_inst *i, const struct mk_cmd_told *told, void *data)
+{
+	(void)i;
+	if (told != NULL && told->code == NULL)
+		say_text(data, 403, "You are not a member of this room");
+	else if (told != NULL && mk_streq(told->code, "not-found"))
+		say_text(data, 404, "There is no such room");
+	else
+		say_text(data, 503, "The room can't be read now");
+}
+
 void say_error(struct ask *a, uint16_t error)
 {
 	static const struct { uint16_t error; int status; } all[] = { { MK_ERR_BAD_REQUEST, 400 },
@@ -72,8 +96,13 @@ void say_error(struct ask *a, uint16_t error)
 		{ MK_ERR_REMOTE_SERVER_TIMEOUT, 503 }, { MK_ERR_SERVICE_UNAVAILABLE, 503 } };
 	int status = 403;
 
+	/* A room answers strangers as if it did not exist. MongooseIM's API does not. */
+	if (a->is_mongooseim && a->is_about_room && error == MK_ERR_ITEM_NOT_FOUND) {
+		ask_exists(a, "muc-light info", "room", on_room_info);
+		return;
+	}
 	for (size_t k = 0; k < sizeof all / sizeof *all; k++)
-		if (all[k].error == error)
+		if (all[k].error == error && !(a->is_mongooseim && error == MK_ERR_CONFLICT))
 			status = all[k].status;
 	say_text(a, status, a->error_text != NULL ? a->error_text : "");
 }
@@ -143,6 +172,13 @@ static const struct resource resources[] = {
 	{ "contacts/{}", MK_HTTP_PUT, PERSON, true, contact_change },
 	{ "contacts/{}", MK_HTTP_DELETE, PERSON, false, contact_remove },
 };
+/* MongooseIM has these, but only to refuse them. */
+static const struct { const char *path; uint32_t method; int status; const char *why; } incomplete[] = {
+	{ "rooms", MK_HTTP_PUT, 400, "The path needs the id of the room" },
+	{ "rooms/{}/users", MK_HTTP_DELETE, 400, "The path needs the address of the user" },
+	{ "contacts", MK_HTTP_PUT, 400, "The path needs the address of the contact" },
+	{ "contacts/{}", MK_HTTP_GET, 404, "Only the whole list of contacts can be read" },
+};
 
 /* seg: what {} stands for. A slash at the end of path does not count. */
 static bool fits(const char *pattern, const char *path, struct mk_str seg[2])
@@ -194,14 +230,20 @@ static void run(struct ask *a, const struct resource *r, const struct mk_str seg
 	struct mk_str body = a->http->body(a->req);
 	const char *type = a->http->header(a->req, "Content-Type");
 
+	a->is_about_room = r->what == ROOM;
 	if (seg[1].n != 0)
 		a->name = mk_arena_strndup(a->arena, seg[1].p, seg[1].n);
 	if (!may(a, r->method)) {
 		say_text(a, 403, "Only an account can do that, with its password or a token of its own");
 	} else if (r->what == PERSON && mk_jid_parse(seg[0], &a->other) < 0) {
-		say_nothing(a, 404);
+		if (a->is_mongooseim)
+			say_text(a, 400, "The path has no valid address");
+		else
+			say_nothing(a, 404);
 	} else if (r->what == ROOM && !find_room(a, seg[0])) {
 		say_text(a, 400, "invalid_room_id");
+	} else if (r->what == ROOM && a->is_mongooseim && !mk_claim_is_here(a->other)) {
+		say_text(a, 404, "This domain has no service for MUC Light");
 	} else if (r->needs_body && r->method == MK_HTTP_POST &&
 	           (type == NULL || strncasecmp(type, "application/json", 16) != 0)) {
 		/* A browser asks before it lets another site's page send this type. */
@@ -223,6 +265,7 @@ static void on_request(struct mk_inst *i, const struct mk_http *h, struct mk_htt
 
 	*a = (struct ask){ .inst = i, .http = h, .req = r, .arena = h->arena(r), .me = h->account(r),
 		.worker = mk_worker_here() };
+	a->is_mongooseim = a->me != NULL && mk_domain_emulates_mongooseim(a->me);
 	for (size_t k = 0; k < sizeof resources / sizeof *resources; k++) {
 		struct mk_str seg[2] = { MK_STR_NONE, MK_STR_NONE };
 
@@ -231,6 +274,14 @@ static void on_request(struct mk_inst *i, const struct mk_http *h, struct mk_htt
 		is_there = true;
 		if (resources[k].method == method) {
 			run(a, &resources[k], seg);
+			return;
+		}
+	}
+	for (size_t k = 0; a->is_mongooseim && k < sizeof incomplete / sizeof *incomplete; k++) {
+		struct mk_str seg[2];
+
+		if (incomplete[k].method == method && fits(incomplete[k].path, path, seg)) {
+			say_text(a, incomplete[k].status, incomplete[k].why);
 			return;
 		}
 	}

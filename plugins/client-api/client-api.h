@@ -14,6 +14,8 @@
 
 #include "../lib/sse/sse.h"
 
+#include <meerkat/compatibility.h>
+
 #define NS_LIGHT "urn:xmpp:muclight:0"
 #define PAGE      50                   /* messages, unless told; and at most    */
 
@@ -27,8 +29,10 @@ struct ask {
 	struct mk_arena *arena;
 	unsigned worker;               /* of its connection                     */
 	const struct mk_jid *me;       /* bare                                  */
+	bool is_mongooseim;            /* the setting compatibility of its host type */
 	struct mk_json *body;          /* an object, or NULL                    */
 	struct mk_jid *other;          /* a room, or a person; or NULL          */
+	bool is_about_room;            /* the path names one                    */
 	const char *name;              /* what follows in the path; or NULL     */
 	/* ask.c */
 	void (*then)(struct ask *a, uint16_t error, const struct mk_elem *payload);
@@ -54,6 +58,10 @@ void say_error(struct ask *a, uint16_t error);
 void say_done(struct ask *a, uint16_t error, const struct mk_elem *payload);
 void say_sent(struct ask *a, uint16_t error, const struct mk_elem *payload);
 
+/* Runs a command in the server's name, to learn whether the thing a->other exists. key: its argument. */
+void ask_exists(struct ask *a, const char *command, const char *key,
+	void (*done)(struct mk_inst *i, const struct mk_cmd_told *told, void *data));
+
 /* A text of the body, or NULL. */
 const char *body_text(const struct ask *a, const char *key);
 /* A number of the query; dflt, if it is not there; -1: it is none. */
@@ -75,8 +83,8 @@ const char *new_id(struct mk_arena *a);
 /* ---- json.c ---- */
 
 /* As MongooseIM has it; id: of the archive. NULL: it is nothing that people see. */
-struct mk_json *message_json(const struct mk_elem *m, int64_t id);
-struct mk_json *room_message_json(struct mk_arena *a, const struct mk_elem *m, int64_t id);
+typedef struct mk_json *message_json_fn(const struct mk_elem *m, int64_t id, bool is_mongooseim);
+message_json_fn message_json, room_message_json;
 
 /* ---- messages.c ---- */
 
@@ -84,7 +92,7 @@ void messages_send(struct ask *a);
 void messages_list(struct ask *a);
 /* The newest messages of an archive; make tells which, and as what. Answers a. */
 void archive_list(struct ask *a, const struct mk_jid *owner, const struct mk_jid *with,
-	struct mk_json *(*make)(struct mk_arena *a, const struct mk_elem *m, int64_t id));
+	message_json_fn *make);
 
 /* ---- rooms.c, contacts.c, events.c ---- */
 

@@ -75,12 +75,27 @@ static void set_item(struct ask *a, const struct mk_jid *contact, const char *su
 	ask_iq(a, a->me, true, query, then);
 }
 
+static void on_account(struct mk_inst *i, const struct mk_cmd_told *told, void *data)
+{
+	struct ask *a = data;
+
+	(void)i;
+	if (told != NULL && told->code == NULL)
+		set_item(a, a->other, NULL, say_done);
+	else if (told != NULL && mk_streq(told->code, "not-found"))
+		say_text(a, 404, "There is no such account");
+	else
+		say_text(a, 503, "Accounts can't be read now");
+}
+
 void contacts_add(struct ask *a)
 {
 	const char *jid = body_text(a, "jid");
 
 	if (jid == NULL || mk_jid_parsez(jid, &a->other) < 0)
 		say_text(a, 400, "The body needs an address 'jid'");
+	else if (a->is_mongooseim && mk_jid_local(a->other).n != 0 && mk_domain_type(a->other) != NULL)
+		ask_exists(a, "account check", "jid", on_account);
 	else
 		set_item(a, a->other, NULL, say_done);
 }
@@ -119,13 +134,23 @@ static void remove_next(struct ask *a)
 	say_json(a, 200, o);
 }
 
+static bool is_address(const char *text)
+{
+	struct mk_jid *j = NULL;
+	bool is = mk_jid_parsez(text, &j) == 0;
+
+	mk_jid_unref(&j);
+	return is;
+}
+
 void contacts_remove(struct ask *a)
 {
 	const struct mk_json *all = mk_json_get(a->body, "to_delete");
 	bool is_good = mk_json_type_of(all) == MK_JSON_ARRAY && mk_json_count(all) <= 1000;
 
 	for (size_t k = 0; is_good && k < mk_json_count(all); k++)
-		is_good = mk_json_text(mk_json_at(all, k), NULL) != NULL;
+		is_good = mk_json_text(mk_json_at(all, k), NULL) != NULL &&
+			(!a->is_mongooseim || is_address(mk_json_text(mk_json_at(all, k), "")));
 	if (!is_good) {
 		say_text(a, 400, "'to_delete' takes a list of at most 1000 addresses");
 		return;
@@ -173,6 +198,8 @@ void contact_change(struct ask *a)
 
 	if (mk_streq(action, "invite") || mk_streq(action, "accept"))
 		with_list(a, on_known);
+	else if (a->is_mongooseim)
+		say_text(a, 400, "'action' must be invite or accept");
 	else
 		say_nothing(a, action != NULL ? 501 : 400);
 }

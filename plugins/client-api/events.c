@@ -3,15 +3,18 @@
  */
 #include "client-api.h"
 
+struct form { struct sse_form sse; bool is_mongooseim; };
+
 static struct mk_str event_of(const struct sse_form *f, struct mk_arena *a, const struct mk_elem *m,
 	int64_t id, bool is_kept)
 {
+	bool is_mongooseim = ((const struct form *)f)->is_mongooseim;
 	bool is_room = mk_streq(mk_elem_attr(m, "type"), "groupchat");
-	struct mk_json *o = is_room ? room_message_json(a, m, id) : message_json(m, id);
+	struct mk_json *o = is_room ? room_message_json(m, id, is_mongooseim)
+		: message_json(m, id, is_mongooseim);
 	const char *from = mk_elem_attr(m, "from");
 	struct mk_str data;
 
-	(void)f;
 	if (o == NULL)
 		return MK_STR_NONE;
 	if (is_room && from != NULL)
@@ -33,17 +36,14 @@ static void refuse(const struct mk_http *h, struct mk_http_req *r, int status, c
 
 void events_open(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
 {
-	static struct sse_form form = { .event = event_of };
+	static struct form forms[] = { { { .event = event_of }, false }, { { .event = event_of }, true } };
 	const struct mk_jid *me = h->account(r);
 	int64_t max = ((const struct client_conf *)mk_inst_conf(i))->max_streams;
-	struct mk_inst *giver;
 
 	if (me == NULL || h->asker(r)->commands != NULL)
 		refuse(h, r, 403, "Only an account can do that, with its password or a token of its own");
-	else if (sse_archive(i, me, &giver) == NULL)
-		refuse(h, r, 501, "This server has no archive");
 	else if (!sse_has_room(h, r, me, max))
 		refuse(h, r, 429, mk_arena_printf(h->arena(r), SSE_TOO_MANY, (long long)max));
 	else
-		sse_open(i, h, r, me, &form);
+		sse_open(i, h, r, me, &forms[mk_domain_emulates_mongooseim(me)].sse);
 }

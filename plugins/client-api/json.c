@@ -51,22 +51,24 @@ static void put_properties(struct mk_json *o, const struct mk_elem *m)
 	mk_json_put(o, "properties", to);
 }
 
-struct mk_json *message_json(const struct mk_elem *m, int64_t id)
+struct mk_json *message_json(const struct mk_elem *m, int64_t id, bool is_mongooseim)
 {
 	const struct mk_elem *body = mk_elem_child(m, "body", NULL);
 	const struct mk_elem *thread = mk_elem_child(m, "thread", NULL);
+	const char *from = mk_elem_attr(m, "from"), *to = mk_elem_attr(m, "to");
 	struct mk_json *o;
 
 	if (body == NULL || mk_streq(mk_elem_attr(m, "type"), "groupchat"))
 		return NULL;
 	o = mk_json_object();
-	put(o, "from", bare_of(mk_elem_attr(m, "from")));
-	put(o, "to", bare_of(mk_elem_attr(m, "to")));
+	put(o, "from", is_mongooseim ? mk_strz(from) : bare_of(from));
+	put(o, "to", is_mongooseim ? mk_strz(to) : bare_of(to));
 	put_id(o, m, id);
 	put(o, "body", mk_elem_text(body));
 	if (thread != NULL) {
 		put(o, "thread", mk_elem_text(thread));
-		put(o, "parent", mk_strz(mk_elem_attr(thread, "parent")));
+		if (!is_mongooseim || mk_elem_attr(thread, "parent") != NULL)
+			put(o, "parent", mk_strz(mk_elem_attr(thread, "parent")));
 	}
 	put_properties(o, m);
 	return o;
@@ -103,13 +105,13 @@ static void put_marker(struct mk_json *o, const struct mk_elem *m)
 	mk_json_put(o, "chat_marker", marker);
 }
 
-struct mk_json *room_message_json(struct mk_arena *a, const struct mk_elem *m, int64_t id)
+struct mk_json *room_message_json(const struct mk_elem *m, int64_t id, bool is_mongooseim)
 {
 	const char *from = mk_elem_attr(m, "from"), *who = from != NULL ? strchr(from, '/') : NULL;
 	const struct mk_elem *body = mk_elem_child(m, "body", NULL);
 	struct mk_json *o = mk_json_object();
 
-	(void)a;
+	(void)is_mongooseim;
 	put(o, "from", mk_strz(who != NULL ? who + 1 : from));
 	put_id(o, m, id);
 	if (put_change(o, m))

@@ -30,7 +30,7 @@ struct listing {
 	struct ask *ask;
 	struct mk_jid *owner, *with;           /* refs                                  */
 	int64_t before, limit;
-	struct mk_json *(*make)(struct mk_arena *a, const struct mk_elem *m, int64_t id);
+	message_json_fn *make;
 	struct mk_json *item[PAGE];            /* the newest first                      */
 	uint32_t n;
 	int err;
@@ -42,7 +42,7 @@ static void keep(void *arg, const struct mk_archive_entry *entry)
 {
 	struct step *s = arg;
 	struct mk_json *o = entry->message != NULL
-		? s->l->make(s->l->ask->arena, entry->message, entry->id) : NULL;
+		? s->l->make(entry->message, entry->id, s->l->ask->is_mongooseim) : NULL;
 
 	if (s->oldest == 0)
 		s->oldest = entry->id;
@@ -93,14 +93,26 @@ static void tell_archive(struct mk_inst *i, void *data)
 		? "This server has no archive" : "The archive does not answer");
 }
 
+static bool has_unknown_parameter(const struct ask *a)
+{
+	for (const char *p = a->http->query(a->req); *p != '\0'; p += strcspn(p, "&"), p += *p == '&')
+		if (strncmp(p, "limit=", 6) != 0 && strncmp(p, "before=", 7) != 0)
+			return true;
+	return false;
+}
+
 void archive_list(struct ask *a, const struct mk_jid *owner, const struct mk_jid *with,
-	struct mk_json *(*make)(struct mk_arena *a, const struct mk_elem *m, int64_t id))
+	message_json_fn *make)
 {
 	int64_t limit = query_int(a, "limit", PAGE), before = query_int(a, "before", 0);
 	struct listing *l;
 
 	if (limit < 0 || before < 0) {
 		say_text(a, 400, "limit and before are numbers");
+		return;
+	}
+	if (a->is_mongooseim && has_unknown_parameter(a)) {
+		say_text(a, 400, "The query takes only limit and before");
 		return;
 	}
 	l = mk_arena_alloc(a->arena, sizeof *l);
@@ -113,10 +125,4 @@ void archive_list(struct ask *a, const struct mk_jid *owner, const struct mk_jid
 	mk_job(a->inst, read_archive, tell_archive, l);
 }
 
-static struct mk_json *make_message(struct mk_arena *a, const struct mk_elem *m, int64_t id)
-{
-	(void)a;
-	return message_json(m, id);
-}
-
-void messages_list(struct ask *a) { archive_list(a, a->me, a->other, make_message); }
+void messages_list(struct ask *a) { archive_list(a, a->me, a->other, message_json); }

@@ -75,10 +75,15 @@ void rooms_create(struct ask *a)
 		say_nothing(a, 404);
 		return;
 	}
+	if (a->is_mongooseim && !mk_claim_is_here(service)) {
+		mk_jid_unref(&service);
+		say_text(a, 404, "This domain has no service for MUC Light");
+		return;
+	}
 	mk_token(id, sizeof id, 16);
 	mk_jid_make(mk_strz(id), mk_jid_domain(service), MK_STR_NONE, &a->other);
 	mk_jid_unref(&service);
-	create(a, 200);
+	create(a, a->is_mongooseim ? 201 : 200);
 }
 
 void room_config(struct ask *a)

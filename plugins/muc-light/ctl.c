@@ -45,6 +45,7 @@ int change_from_job(struct mk_inst *i, struct mk_store *st, struct wish *w, stru
 
 	l->arena = a;
 	l->wish = *w;
+	l->wish.is_by_api = true;
 	if (w->config != NULL)
 		l->wish.config = mk_elem_copy(a, w->config);
 	*refused = (struct outcome){ .error = l->outcome.error };

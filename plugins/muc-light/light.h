@@ -103,6 +103,7 @@ struct wish {
 	struct mk_jid *by;             /* ref: the user's bare address; NULL: the server, which may do all */
 	const struct mk_elem *config;  /* CREATE: or NULL; CONFIGURE            */
 	struct affs affs;              /* CREATE, AFFILIATE: who is to be what  */
+	bool is_by_api;                /* CREATE: no XMPP client has asked      */
 	bool is_account_removal;       /* AFFILIATE: why its one user leaves    */
 };
 void wish_clear(struct wish *w);

@@ -107,6 +107,7 @@ static enum mk_verdict create(struct mk_inst *i, struct mk_iq_req *q, const stru
 	const char *why;
 
 	w->config = mk_elem_child(query, "configuration", NULL);
+	w->is_by_api = mk_jid_is_bare(mk_iq_from(q)) && mk_domain_type(mk_iq_from(q)) != NULL;
 	why = users_read(i, mk_elem_child(query, "occupants", NULL), &w->affs);
 	if (why == NULL)
 		return wish_start(i, q, w);

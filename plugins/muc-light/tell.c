@@ -8,6 +8,7 @@
  */
 #include "light.h"
 
+#include <meerkat/compatibility.h>
 #include <stdio.h>
 
 void tell_version(struct mk_elem *e, const char *name, int64_t version)
@@ -177,6 +178,11 @@ void tell_change(struct mk_inst *i, const struct wish *w, const struct outcome *
 			tell_plugins(w, o->before->occupants.v[k].jid, true);
 			tell_one(i, &c, &o->before->occupants.v[k], 0, true);
 		}
+		return;
+	}
+	/* MongooseIM's APIs create a room without a notice. */
+	if (w->what == CREATE && w->is_by_api && o->changes.n == 1 && mk_emulates_mongooseim(i)) {
+		tell_plugins(w, o->changes.v[0].jid, false);
 		return;
 	}
 	if (o->after != NULL) {

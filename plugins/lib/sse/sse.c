@@ -3,7 +3,8 @@
  *
  * What a stream tells is what the archive has behind its last event. So whoever comes back with
  * Last-Event-ID misses nothing, and there is one way for old and new messages. The account's home only
- * says that something came, and its id: a message can come later than one with a higher id.
+ * says that something came, and its id: a message can come later than one with a higher id. It adds the
+ * text of a message that the archive may lack, and the stream sends that if the archive does lack it.
  */
 #include "sse.h"
 
@@ -12,8 +13,12 @@
 #include <pthread.h>
 
 #define STEP     50                    /* entries that are read at once         */
-#define SEEN     (2 * STEP)            /* events that are not told again        */
+#define SEEN     (3 * STEP)            /* events that are not told again        */
 #define LATE     16
+#define WAITING  (4 << 20)             /* bytes of live messages that may wait for a slow client */
+
+/* A message that came with its text. */
+struct live { struct mk_list node; int64_t id; size_t n; char text[]; };
 
 struct stream {
 	struct mk_map_node by_account;
@@ -30,6 +35,8 @@ struct stream {
 	struct told { int64_t id[SEEN]; uint32_t next; } *told;        /* NULL: nothing yet */
 	int64_t late[LATE];            /* lower ids than the last one, that came since */
 	uint32_t late_n;
+	struct mk_list live;           /* of struct live, in the order of arrival */
+	size_t live_bytes;
 	bool is_own;                   /* not an administrator's                */
 	bool is_heard;                 /* by the account's home                 */
 	bool has_news, reads, is_full, is_lost;
@@ -118,7 +125,9 @@ struct reading {
 	uint32_t late_n;
 	char *text;                    /* events                                */
 	size_t n, cap;
-	int64_t told[STEP + LATE];
+	struct live *live[STEP];       /* owned; NULL when it has been dealt with */
+	uint32_t live_n;
+	int64_t told[2 * STEP + LATE];
 	uint32_t told_n;
 	int err;                       /* or how many were read behind last     */
 };
@@ -138,6 +147,9 @@ static bool was_told(const struct reading *x, int64_t id)
 	for (size_t k = 0; k < SEEN; k++)
 		if (x->seen[k] == id)
 			return true;
+	for (size_t k = 0; k < x->told_n; k++)
+		if (x->told[k] == id)
+			return true;
 	return false;
 }
 
@@ -150,23 +162,51 @@ static bool is_for(const struct mk_jid *me, const struct mk_elem *m)
 		(to != NULL && mk_str_eq((struct mk_str){ to, strcspn(to, "/") }, mk_jid_bare(me)));
 }
 
+static void add_message(struct reading *x, const struct mk_elem *m, int64_t id, bool is_kept)
+{
+	struct mk_arena *a = mk_arena_new();
+	struct mk_str text = x->form->event(x->form, a, m, id, is_kept);
+
+	if (text.n != 0) {
+		add(x, text.p, text.n);
+		x->told[x->told_n++] = id;
+	}
+	mk_arena_free(&a);
+}
+
+static void drop_live(struct live **l)
+{
+	mk_free(*l);
+	*l = NULL;
+}
+
+/* Those with ids below this one, before the archived message. The archive may be ahead of their notices. */
+static void add_live(struct reading *x, int64_t below)
+{
+	for (uint32_t k = 0; k < x->live_n; k++) {
+		const struct live *l = x->live[k];
+		struct mk_arena *a;
+		struct mk_elem *m;
+
+		if (l == NULL || l->id >= below)
+			continue;
+		a = mk_arena_new();
+		if (!was_told(x, l->id) && mk_elem_read(a, (struct mk_str){ l->text, l->n }, &m) == 0)
+			add_message(x, m, l->id, false);
+		mk_arena_free(&a);
+		drop_live(&x->live[k]);
+	}
+}
+
 static void add_event(void *arg, const struct mk_archive_entry *e)
 {
 	struct reading *x = arg;
-	struct mk_arena *a;
-	struct mk_str text;
 
+	add_live(x, e->id);
 	if (e->id > x->last)
 		x->last = e->id;
-	if (e->message == NULL || was_told(x, e->id) || !is_for(x->me, e->message))
-		return;
-	a = mk_arena_new();
-	text = x->form->event(x->form, a, e->message, e->id, true);
-	if (text.n != 0) {
-		add(x, text.p, text.n);
-		x->told[x->told_n++] = e->id;
-	}
-	mk_arena_free(&a);
+	if (e->message != NULL && !was_told(x, e->id) && is_for(x->me, e->message))
+		add_message(x, e->message, e->id, true);
 }
 
 static void read_news(struct mk_inst *i, struct mk_store *st, void *data)
@@ -178,6 +218,9 @@ static void read_news(struct mk_inst *i, struct mk_store *st, void *data)
 	struct mk_archive_entry e;
 
 	x->err = svc == NULL ? -MK_ENOENT : 0;
+	for (uint32_t k = 0; k < x->live_n && svc != NULL; k++)
+		if (svc->get(giver, st, x->me, x->live[k]->id, &e) == 0)
+			drop_live(&x->live[k]);
 	for (uint32_t k = 0; k < x->late_n && svc != NULL; k++)
 		if (svc->get(giver, st, x->me, x->late[k], &e) == 0)
 			add_event(x, &e);
@@ -185,12 +228,24 @@ static void read_news(struct mk_inst *i, struct mk_store *st, void *data)
 		x->err = svc->range(giver, st, x->me, &(struct mk_archive_range){
 			.size = sizeof(struct mk_archive_range), .after = after, .limit = STEP,
 			.is_forward = true }, add_event, x);
+	add_live(x, INT64_MAX);
 }
 
 /* ---- streams: on the worker of their connection ---------------------------------------------------- */
 
+static struct live *take_live(struct stream *s)
+{
+	struct live *l = MK_CONTAINER(mk_list_first(&s->live), struct live, node);
+
+	mk_list_remove(&l->node);
+	s->live_bytes -= l->n;
+	return l;
+}
+
 static void finish(struct stream *s)
 {
+	while (!mk_list_empty(&s->live))
+		mk_free(take_live(s));
 	pthread_mutex_lock(&lock);
 	mk_map_remove(&streams, &s->by_account);
 	if (streams.count == 0)
@@ -239,11 +294,13 @@ static void on_read(struct mk_inst *i, void *data)
 		for (uint32_t k = 0; k < x->told_n; k++)
 			note_told(s, x->told[k]);
 		/* After a failure the next beat tries again. */
-		s->has_news |= x->err == STEP;
+		s->has_news |= x->err == STEP || !mk_list_empty(&s->live);
 		if (x->n != 0 && !s->is_lost)
 			s->is_full = !s->http->send(s->req, (struct mk_str){ x->text, x->n });
 		go_on(s);
 	}
+	for (uint32_t k = 0; k < x->live_n; k++)
+		mk_free(x->live[k]);
 	mk_free(x->text);
 	form_unref(x->form);
 	mk_jid_unref(&x->me);
@@ -275,6 +332,8 @@ static void go_on(struct stream *s)
 	if (s->told != NULL)
 		memcpy(x->seen, s->told->id, sizeof x->seen);
 	s->late_n = 0;
+	while (x->live_n < STEP && !mk_list_empty(&s->live))
+		x->live[x->live_n++] = take_live(s);
 	mk_job(s->inst, read_news, on_read, x);
 }
 
@@ -359,16 +418,21 @@ static bool tells(const struct stream *s, int64_t id)
 	return false;
 }
 
-/* What the archive does not have. */
-static void tell_now(struct stream *s, const struct notice *n)
+/* A client that has fallen too far behind loses its stream, and so knows that it has missed something. */
+static void note_live(struct stream *s, const struct notice *n)
 {
-	struct mk_arena *a = mk_turn_arena();
-	struct mk_elem *m;
+	size_t bytes = strlen(n->text);
+	struct live *l;
 
-	if (mk_elem_read(a, mk_strz(n->text), &m) < 0 || tells(s, n->id))
+	s->is_lost |= s->live_bytes > WAITING;
+	if (s->is_lost || tells(s, n->id))
 		return;
-	s->is_full = !s->http->send(s->req, s->form->event(s->form, a, m, n->id, false));
-	note_told(s, n->id);
+	l = mk_alloc(sizeof *l + bytes);
+	l->id = n->id;
+	l->n = bytes;
+	memcpy(l->text, n->text, bytes);
+	mk_list_push(&s->live, &l->node);
+	s->live_bytes += bytes;
 }
 
 static void note_late(struct stream *s, int64_t id)
@@ -391,9 +455,9 @@ static void hear(struct mk_inst *i, void *data)
 
 	(void)i;
 	if (s != NULL) {
-		if (n->text != NULL && !s->is_lost)
-			tell_now(s, n);
-		else if (n->id <= s->last)
+		if (n->text != NULL)
+			note_live(s, n);
+		if (n->id <= s->last)
 			note_late(s, n->id);
 		s->has_news = true;
 		go_on(s);
@@ -468,6 +532,7 @@ void sse_open(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r,
 	*s = (struct stream){ .inst = i, .http = h, .req = r, .me = mk_jid_to_bare(me), .form = form,
 		.number = atomic_fetch_add(&numbers, 1), .worker = mk_worker_here(), .last = mk_uid(),
 		.is_own = is_own(h, r, me) };
+	mk_list_init(&s->live);
 	if (last != NULL)
 		s->has_news = mk_parse_int(mk_strz(last), 1, INT64_MAX, &s->last) == 0;
 	*h->own(r) = s;

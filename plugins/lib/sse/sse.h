@@ -32,8 +32,8 @@ int  sse_start(struct mk_inst *i);
 void sse_worker_stop(struct mk_inst *i);
 void watch_stop(void);
 /*
- * From the route's handler, or later: begins the answer to r. It tells what the account me, which has an
- * archive, gets from now on, or since the event that the client names. Takes form, unless others have it,
+ * From the route's handler, or later: begins the answer to r. It tells what the account me gets from now
+ * on, and what its archive has since the event that the client names. Takes form, unless others have it,
  * too.
  */
 void sse_open(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r, const struct mk_jid *me,
@@ -53,7 +53,7 @@ const struct mk_archive_svc *sse_archive(struct mk_inst *i, const struct mk_jid 
 /* ---- sse.c, for watch.c ---- */
 
 /* Tells this node's streams of an account that a message has come. notice: its id, then its text if the
- * archive does not keep it. Workers only. */
+ * archive may lack it. Workers only. */
 void sse_notify(struct mk_inst *i, const struct mk_jid *me, struct mk_str notice);
 
 /* ---- watch.c, for sse.c ---- */

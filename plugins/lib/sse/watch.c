@@ -6,13 +6,13 @@
  */
 #include "sse.h"
 
+#include <meerkat/compatibility.h>
 #include <meerkat/map.h>
 #include <meerkat/svc/rooms.h>
 #include <pthread.h>
 #include <stdatomic.h>
 
 #define LEASE_MS (3 * SSE_BEAT_MS)
-#define NS_AFFILIATIONS "urn:xmpp:muclight:0#affiliations"
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 
@@ -62,6 +62,7 @@ static void expire(mk_usec now)
 struct settling {
 	struct mk_jid *me;
 	int64_t id;
+	struct mk_str notice;          /* owned; for the nodes                  */
 	int *node;
 	uint32_t n;
 	struct mk_cluster_question *question;  /* or NULL                       */
@@ -96,10 +97,11 @@ static void settled(struct mk_inst *i, void *data)
 	struct settling *x = data;
 
 	while (x->n > 0)
-		tell(i, x->me, x->node[--x->n], (struct mk_str){ (const char *)&x->id, sizeof x->id });
+		tell(i, x->me, x->node[--x->n], x->notice);
 	if (x->question != NULL)
 		mk_cluster_answer(&x->question, 0, MK_STR_NONE);
 	mk_jid_unref(&x->me);
+	mk_free((char *)(uintptr_t)x->notice.p);
 	mk_free(x->node);
 	mk_free(x);
 }
@@ -137,16 +139,30 @@ static void on_watch(struct mk_inst *i, const struct mk_cluster_msg *m, struct m
 	mk_job(i, settle, settled, x);
 }
 
-/* The id of what came; and, if the account's archive does not keep it, what it says: who comes to a room,
- * and who goes. */
-static struct mk_str notice_of(const struct mk_stanza *s)
+/* Archives keep the messages of rooms only on request. MongooseIM's streams have all messages. */
+static bool needs_text(struct mk_inst *i, const struct mk_ev_stanza *ev)
+{
+	struct mk_inst *giver;
+
+	return mk_stanza_type(ev->stanza) == MK_TYPE_GROUPCHAT || mk_domain_emulates_mongooseim(ev->to) ||
+		sse_archive(i, ev->to, &giver) == NULL;
+}
+
+/* The id of what came; and, if the account's archive may lack it, its text. */
+static struct mk_str notice_of(struct mk_inst *i, const struct mk_ev_stanza *ev)
 {
 	struct mk_arena *a = mk_turn_arena();
-	const struct mk_elem *x = mk_elem_child(mk_stanza_elem(s), "x", NS_AFFILIATIONS);
-	int64_t id = mk_stanza_uid(s);
-	struct mk_str text = x != NULL ? mk_stanza_write(a, s) : MK_STR_NONE;
-	char *b = mk_arena_alloc(a, sizeof id + text.n);
+	int64_t id = mk_stanza_uid(ev->stanza);
+	struct mk_str text = MK_STR_NONE;
+	struct mk_elem *m;
+	char *b;
 
+	/* One stanza may go to many recipients, with the address of the first. */
+	if (needs_text(i, ev) && mk_elem_read(a, mk_stanza_write(a, ev->stanza), &m) == 0) {
+		mk_elem_set(m, "to", mk_jid_full(ev->to));
+		text = mk_elem_write(a, m);
+	}
+	b = mk_arena_alloc(a, sizeof id + text.n);
 	memcpy(b, &id, sizeof id);
 	if (text.n != 0)
 		memcpy(b + sizeof id, text.p, text.n);
@@ -172,16 +188,17 @@ static void on_accepted(struct mk_inst *i, const struct mk_ev_stanza *ev)
 	pthread_mutex_unlock(&lock);
 	if (x.n == 0)
 		return;
-	notice = notice_of(ev->stanza);
+	notice = notice_of(i, ev);
 	x.id = mk_stanza_uid(ev->stanza);
 	for (uint32_t k = x.n; k > 0; k--)
-		if (x.node[k - 1] == MK_CLUSTER_HERE || notice.n > sizeof x.id) {
+		if (x.node[k - 1] == MK_CLUSTER_HERE) {
 			tell(i, x.me, x.node[k - 1], notice);
 			x.node[k - 1] = x.node[--x.n];
 		}
 	if (x.n != 0) {
 		later = mk_alloc(sizeof *later);
 		*later = x;
+		later->notice = (struct mk_str){ memcpy(mk_alloc(notice.n), notice.p, notice.n), notice.n };
 		mk_job(i, settle, settled, later);
 	} else {
 		mk_jid_unref(&x.me);
