@@ -11,6 +11,7 @@ meerkatctl_SOURCES = core/ctl/meerkatctl.c core/ctl/import.c \
 	core/ctl/complete.c core/ctl/files.c core/ctl/files.h \
 	core/ctl/remote.c core/ctl/restore.c core/ctl/setup.c core/ctl/table.c core/ctl/tool.h \
 	core/ctl/join.c core/ctl/top.c core/ctl/escape.c core/base/control.h core/base/file.c
+meerkatctl_SOURCES += core/ctl/mongooseim.c
 meerkatctl_CPPFLAGS = -D_GNU_SOURCE -I$(srcdir)/core -DMK_VERSION='"$(PACKAGE_VERSION)"'
 meerkatctl_CFLAGS = $(AM_CFLAGS) $(JANSSON_CFLAGS)
 meerkatctl_LDADD = $(JANSSON_LIBS)

@@ -44,6 +44,7 @@ static void usage(FILE *f)
 	      "  check-config [FILE] checks a configuration without a server\n"
 	      "  completion SHELL    a script for bash, zsh or fish\n"
 	      "  import PATH         accounts of another server: 'meerkatctl import' tells more\n"
+	      "  mongooseim WORD...  a command line of MongooseIM's mongooseimctl\n"
 	      "A secret that is left out is asked for; '-' reads it from standard input.\n"
 	      "After '--' nothing is an option.\n", f);
 }
@@ -842,7 +843,7 @@ static const char **option_of(struct line *l, const char *word)
 
 static void read_line(struct line *l, int argc, char **argv)
 {
-	bool options = true;
+	bool options = l->n == 0;
 
 	for (int i = 0; i < argc; i++) {
 		const char **value = l->n == 0 ? option_of(l, argv[i]) : NULL;
@@ -854,7 +855,8 @@ static void read_line(struct line *l, int argc, char **argv)
 			l->as_json = true;
 		} else {
 			options = options && strcmp(argv[i], "--") != 0 &&
-				!(l->n == 0 && strcmp(argv[i], "complete") == 0);
+				!(l->n == 0 && (strcmp(argv[i], "complete") == 0 ||
+				                strcmp(argv[i], "mongooseim") == 0));
 			l->words[l->n++] = argv[i];
 		}
 	}
@@ -1000,6 +1002,8 @@ int main(int argc, char **argv)
 	l.words = calloc((size_t)argc + 1, sizeof *l.words);
 	if (l.words == NULL)
 		return EXIT_FAILED;
+	if (argc > 0 && strcmp(basename(argv[0]), "mongooseimctl") == 0)
+		l.words[l.n++] = "mongooseim";
 	read_line(&l, argc - 1, argv + 1);
 	if (l.n > 0 && strcmp(l.words[0], "complete") == 0) {
 		alarm(COMPLETE_S);
@@ -1033,6 +1037,13 @@ int main(int argc, char **argv)
 		become_meerkatd("--check", NULL, l.n > 1 ? l.words[1] : l.config);
 	if (l.config != NULL && (l.path = named = socket_of(l.config)) == NULL)
 		goto end;
+	if (strcmp(l.words[0], "mongooseim") == 0) {
+		if (l.host != NULL)
+			fputs("meerkatctl: 'mongooseim' does not work with --host\n", stderr);
+		else
+			r = mongooseim(l.path, l.n - 1, l.words + 1);
+		goto end;
+	}
 	if (strcmp(l.words[0], "import") == 0) {
 		int status;
 		pid_t pid = import_begin(l.words, &l.n);

@@ -87,6 +87,11 @@ int ask_region_plugin(const char *command, bool as_json);
 /* Checks such a command by a dry run, and adds the plugin's listener if it has none. */
 int prepare_region(const char *command, json_t *args, bool as_json);
 
+/* ---- mongooseim.c --------------------------------------------------------------------- */
+
+/* Runs a command line of mongooseimctl on the control socket at path. The status to end with. */
+int mongooseim(const char *path, int argc, char **argv);
+
 /* ---- top.c: `top`, live ------------------------------------------------------------- */
 
 /* The argument that only this program knows, as in the table of commands. */

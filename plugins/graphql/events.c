@@ -126,10 +126,12 @@ static bool is_of_traffic(const struct call *c)
 bool events_check(struct run *x)
 {
 	const struct call *c = x->first;
-	struct mk_inst *giver;
 	struct mk_jid *j;
 
-	if (c == NULL || c->next != NULL) {
+	if (run_disables(x, "stanza")) {
+		x->r.problem = (struct problem){ "category_disabled",
+			"The setting allowed_categories excludes these operations", NULL };
+	} else if (c == NULL || c->next != NULL) {
 		x->r.problem = (struct problem){ "unsupported_operation", "A stream is of one thing", NULL };
 	} else if (is_of_traffic(c) && !x->has_traffic) {
 		x->r.problem = (struct problem){ "deps_not_loaded",
@@ -139,10 +141,7 @@ bool events_check(struct run *x)
 		x->is_refused = true;
 	} else if (!is_of_traffic(c)) {
 		j = whose(x);
-		if (j == NULL || sse_archive(x->inst, j, &giver) == NULL)
-			x->r.problem = (struct problem){ "deps_not_loaded",
-				"Streams of messages need an archive (plugin mam)", NULL };
-		else if (mk_region_of(j) != 0)
+		if (j != NULL && mk_region_of(j) != 0)
 			x->r.problem = (struct problem){ "unsupported_operation",
 				"The messages of an account can only be watched in its home region", NULL };
 		mk_jid_unref(&j);

@@ -19,7 +19,6 @@
 
 enum { BODY = 1 << 20, WORDS = 20000, GUESTS_ANSWER = 8 << 20 };
 
-struct settings { int64_t depth, aliases, fields, max_answer, max_admin_answer, max_streams; bool traffic; };
 static const struct mk_conf_item items[] = {
 	MK_CONF_I(struct settings, depth, "20", "4..100", "How deep fields may be nested."),
 	MK_CONF_I(struct settings, aliases, "50", "0..10000",
@@ -36,6 +35,14 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_FIELD(struct settings, traffic, bool, MK_CONF_BOOL, 0, "no", NULL,
 		"Whether administrators of the server may watch all stanzas (subscribeForTraffic). Then each "
 		"stanza takes a little longer, also while nobody does."),
+	MK_CONF_LST(struct settings, allowed_categories, "", "account|blocklist|broadcast|cets|checkAuth|"
+		"domain|externalServices|gdpr|httpUpload|inbox|last|metric|mnesia|muc|muc_light|offline|"
+		"private|roster|server|session|stanza|stat|token|vcard",
+		"Categories of operations that may be used over HTTP. Empty: all."),
+	MK_CONF_FIELD(struct settings, graphiql, const char *, MK_CONF_FILE, MK_CONF_RELOAD,
+		"/usr/local/lib/node_modules", NULL,
+		"Folder with the npm packages graphiql (version 3), react and react-dom (version 18). If "
+		"they are there, browsers get GraphiQL at /api/graphql."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct settings, items);
@@ -44,6 +51,10 @@ static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct settings, item
 
 static void say(struct run *x, int status, struct mk_str body)
 {
+	if (x->on_answer != NULL) {
+		x->on_answer(x, status, body);
+		return;
+	}
 	x->http->status(x->req, status);
 	x->http->set(x->req, "Content-Type", "application/json");
 	x->http->set(x->req, "Cache-Control", "no-store");
@@ -185,22 +196,29 @@ static void check_kind(struct run *x)
 	enum gql_defined kind = x->r.operation->kind;
 	const char *why = x->is_stream != (kind == GQL_SUBSCRIPTION)
 		? "Subscriptions are for " SSE ", and nothing else is"
-		: kind == GQL_MUTATION && x->http->method(x->req) != MK_HTTP_POST
+		: kind == GQL_MUTATION && !x->may_change
 		? "Changes need the method POST" : NULL;
 
 	if (why != NULL)
 		x->r.problem = (struct problem){ "unsupported_operation", why, NULL };
 }
 
-/* The document is there; what does it ask for? */
-static void begin(struct run *x, const char *query, const char *name, const struct gql_value *variables)
+bool run_disables(const struct run *x, const char *category)
+{
+	for (uint32_t k = 0; k < x->allowed.n; k++)
+		if (mk_streq(x->allowed.v[k], category))
+			return false;
+	return x->allowed.n != 0;
+}
+
+void run_document(struct run *x, const char *query, const char *name, const struct gql_value *variables)
 {
 	const struct settings *s = mk_inst_conf(x->inst);
 	struct gql_error e = { 0 };
 
-	x->r.depth_max = (uint32_t)s->depth;
-	x->r.aliases_max = (uint32_t)s->aliases;
-	x->r.fields_max = (uint32_t)s->fields;
+	x->r.depth_max = x->is_trusted ? 100 : (uint32_t)s->depth;
+	x->r.aliases_max = x->is_trusted ? 10000 : (uint32_t)s->aliases;
+	x->r.fields_max = x->is_trusted ? 10000 : (uint32_t)s->fields;
 	x->size = (uint64_t)(!x->is_known ? GUESTS_ANSWER
 		: x->asker.account != NULL || x->asker.domain != NULL ? s->max_answer : s->max_admin_answer);
 	x->r.document = gql_parse(x->r.arena, mk_strz(query), &(struct gql_limits){ 100, WORDS }, &e);
@@ -223,19 +241,39 @@ static bool is_json(struct run *x)
 	return type != NULL && strncasecmp(type, "application/json", 16) == 0;
 }
 
+static struct run *run_new(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
+{
+	const struct settings *s = mk_inst_conf(i);
+	struct run *x = mk_arena_alloc(h->arena(r), sizeof *x);
+	const char **allowed = mk_arena_alloc(h->arena(r), (s->allowed_categories.n + 1) * sizeof *allowed);
+
+	/* A reload may replace the settings while the request runs. */
+	for (uint32_t k = 0; k < s->allowed_categories.n; k++)
+		allowed[k] = mk_arena_strdup(h->arena(r), s->allowed_categories.v[k]);
+	*x = (struct run){ .r.arena = h->arena(r), .inst = i, .http = h, .req = r,
+		.max_streams = s->max_streams, .has_traffic = s->traffic,
+		.may_change = h->method(r) == MK_HTTP_POST, .allowed = { allowed, s->allowed_categories.n } };
+	return x;
+}
+
+static bool wants_page(const struct run *x)
+{
+	const char *accept = x->http->header(x->req, "Accept");
+
+	return !x->is_stream && x->http->method(x->req) != MK_HTTP_POST && accept != NULL &&
+		strstr(accept, "text/html") != NULL;
+}
+
 /* side: with STREAM, for a subscription. */
 static void on_request(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r, int side)
 {
-	struct run *x = mk_arena_alloc(h->arena(r), sizeof *x);
+	struct run *x = run_new(i, h, r);
 	const struct gql_value *variables = NULL;
 	const char *query, *name;
 	struct mk_json *o = NULL;
 	bool is_post = h->method(r) == MK_HTTP_POST;
 
-	*x = (struct run){ .r.arena = h->arena(r), .inst = i, .http = h, .req = r,
-		.is_stream = (side & STREAM) != 0,
-		.max_streams = ((const struct settings *)mk_inst_conf(i))->max_streams,
-		.has_traffic = ((const struct settings *)mk_inst_conf(i))->traffic };
+	x->is_stream = (side & STREAM) != 0;
 	if (!take_asker(x, (enum side)(side & ~STREAM))) {
 		refuse(x, 401, "wrong_credentials", "This login belongs to the other schema");
 		return;
@@ -251,13 +289,15 @@ static void on_request(struct mk_inst *i, const struct mk_http *h, struct mk_htt
 	}
 	query = is_post ? mk_json_text(mk_json_get(o, "query"), NULL) : h->param(r, "query");
 	name = is_post ? mk_json_text(mk_json_get(o, "operationName"), NULL) : h->param(r, "operationName");
-	if (query == NULL)
+	if (query == NULL && wants_page(x))
+		page_show(x);
+	else if (query == NULL)
 		refuse(x, 400, "no_query_supplied", "The request needs a string named query");
 	else if (!take_variables(x, mk_json_get(o, "variables"), is_post ? NULL : h->param(r, "variables"),
 		 &variables))
 		refuse(x, 400, "variables_invalid_json", "variables must be a JSON object");
 	else
-		begin(x, query, name != NULL && *name != '\0' ? name : NULL, variables);
+		run_document(x, query, name != NULL && *name != '\0' ? name : NULL, variables);
 	mk_json_free(&o);
 }
 
@@ -287,6 +327,13 @@ static void stream_for_users(struct mk_inst *i, const struct mk_http *h, struct 
 	on_request(i, h, r, USERS | STREAM);
 }
 
+static void for_admin_rest(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
+{
+	struct run *x = run_new(i, h, r);
+
+	admin_rest(x, take_asker(x, ADMINS));
+}
+
 /* ---- the plugin ------------------------------------------------------------------------- */
 
 static void on_taken(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
@@ -308,9 +355,19 @@ static const struct mk_http_stream stream = { sizeof stream, NULL, on_taken, on_
 	.path = PATH, .auth = MK_HTTP_ACCOUNT, .body_max = BODY, .fn = (handler), .refused = refused }
 #define EVENTS(id, handler) { .methods = MK_HTTP_GET, .flags = FLAGS, .name = (id), .path = SSE, \
 	.auth = MK_HTTP_ACCOUNT, .fn = (handler), .stream = &stream, .refused = refused }
+#define FILES(id) { .methods = MK_HTTP_GET, .name = (id), .path = PAGE_FILES, .stored_fn = page_file }
+/* The plugin client-api has messages and contacts, too. */
+#define REST(at, which) { .methods = (which), .flags = MK_HTTP_YIELDS, .name = "admin-rest", \
+	.path = "/api/" at, .auth = MK_HTTP_TOKEN, .body_max = BODY, .fn = for_admin_rest }
+#define ALL (MK_HTTP_GET | MK_HTTP_POST | MK_HTTP_PUT | MK_HTTP_DELETE)
 static const struct mk_http_route route[] = { ROUTE("graphql", for_all), ROUTE("graphql-admin", for_admins),
 	ROUTE("graphql-user", for_users), EVENTS("graphql", stream_for_all),
-	EVENTS("graphql-admin", stream_for_admins), EVENTS("graphql-user", stream_for_users) };
+	EVENTS("graphql-admin", stream_for_admins), EVENTS("graphql-user", stream_for_users),
+	FILES("graphql"), FILES("graphql-admin"), FILES("graphql-user"),
+	REST("users/", ALL), REST("sessions/", MK_HTTP_GET | MK_HTTP_DELETE),
+	REST("messages", MK_HTTP_GET | MK_HTTP_POST), REST("messages/", MK_HTTP_GET | MK_HTTP_POST),
+	REST("stanzas", MK_HTTP_POST), REST("contacts/", ALL), REST("mucs/", MK_HTTP_POST | MK_HTTP_DELETE),
+	REST("muc-lights/", ALL & ~MK_HTTP_GET), REST("inbox/", MK_HTTP_DELETE) };
 static const struct mk_http_routes routes = MK_HTTP_ROUTES(route);
 
 static int start(struct mk_inst *i)
@@ -344,4 +401,4 @@ static const char *const needs[] = { "http", "?api-token", NULL };
 MK_PLUGIN(graphql, "graphql", .flags = MK_PLUGIN_GLOBAL, .version = "1.0",
 	.summary = "MongooseIM's GraphQL API.", .license = "BSD-2-Clause",
 	.needs = needs, .conf = &schema, .start = start, .stop = stop,
-	.worker_stop = worker_stop)
+	.worker_stop = worker_stop, .commands = cli_commands)

@@ -11,6 +11,13 @@
 #include <meerkat/svc/http.h>
 #include "check.h"
 
+struct settings {
+	int64_t depth, aliases, fields, max_answer, max_admin_answer, max_streams;
+	bool traffic;
+	struct mk_conf_list allowed_categories;
+	const char *graphiql;
+};
+
 /* One command that was run, and what it told. */
 struct told {
 	struct told *next;             /* the one before it                     */
@@ -69,7 +76,29 @@ struct run {
 	uint64_t size, held, read, written;
 	bool is_written;               /* the job has run                       */
 	struct mk_str answer;
+	bool may_change;               /* mutations are allowed                 */
+	bool is_trusted;               /* depth, aliases and fields are not bounded */
+	struct mk_conf_list allowed;   /* categories, in the arena; n 0: all    */
+	/* Gets the answer in place of the HTTP client, once; or NULL. With it, http and req may be NULL. */
+	void (*on_answer)(struct run *x, int status, struct mk_str body);
+	void *caller;
 };
+
+/* ---- graphql.c, and who brings documents to it ------------------------------------------ */
+
+/* Checks a document, runs it and answers. name: of its operation, or NULL. On a worker. */
+void run_document(struct run *x, const char *query, const char *name, const struct gql_value *variables);
+/* Whether allowed_categories excludes this field of the root. */
+bool run_disables(const struct run *x, const char *category);
+
+/* admin-rest.c: answers x's request. */
+void admin_rest(struct run *x, bool is_administrator);
+/* cli.c */
+extern const struct mk_command *const cli_commands[];
+/* page.c: answers with GraphiQL's page, or with one of its files. */
+#define PAGE_FILES "/api/graphql/graphiql/"
+void page_show(struct run *x);
+void page_file(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r, struct mk_store *st);
 
 /* ---- table.c: schemas, and what operations do ------------------------------------------- */
 

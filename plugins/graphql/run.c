@@ -188,6 +188,8 @@ bool run_plan(struct run *x)
 		}
 		if (!x->is_known)
 			return refuse(x, NULL, NULL, "it needs a login");
+		if (run_disables(x, g->field->name))
+			continue;
 		for (struct chosen *c = request_choose(&x->r, type, g); c != NULL; c = c->next)
 			if (!add_call(x, &to, g, c))
 				return false;

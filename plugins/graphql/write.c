@@ -306,6 +306,12 @@ void write_answer(struct run *x)
 			put(data, g, field(x, root, g, &call));
 			continue;
 		}
+		if (run_disables(x, g->field->name)) {
+			add_error(x, &(struct call){ .chosen = g }, -1, "category_disabled",
+				"The setting allowed_categories excludes these operations");
+			put(data, g, NULL);
+			continue;
+		}
 		o = mk_json_object();
 		for (struct chosen *c = request_choose(&x->r, type, g); c != NULL; c = c->next)
 			put(o, c, field(x, type, c, &call));

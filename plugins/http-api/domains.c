@@ -6,10 +6,12 @@
  *	GET    /api/domains/{domain}
  *	DELETE /api/domains/{domain}  {"host_type": "people"}
  *
- * Statuses and texts are the same, so that scripts go on working.
+ * A request may name no host type, and a domain that does not exist. So the answers are exactly those of
+ * MongooseIM if any host type has `compatibility: mongooseim`.
  */
 #include "http-api.h"
 
+#include <meerkat/compatibility.h>
 #include <stdio.h>
 
 #define PREFIX "/api/domains/"
@@ -19,11 +21,21 @@
 struct work {
 	struct call c;
 	const char *domain, *type;
+	bool is_mongooseim;
+	int success;                   /* the status of a change that was made  */
 };
 
 static void say(const struct work *w, int status, const char *text)
 {
-	api_answer(&w->c, status, text != NULL ? "text/plain; charset=utf-8" : NULL, mk_strz(text));
+	struct mk_json *string;
+
+	if (text == NULL || !w->is_mongooseim) {
+		api_answer(&w->c, status, text != NULL ? "text/plain; charset=utf-8" : NULL, mk_strz(text));
+		return;
+	}
+	string = mk_json_new_text(mk_strz(text));
+	api_answer(&w->c, status, API_JSON, mk_json_write(w->c.arena, string));
+	mk_json_free(&string);
 }
 
 static void ask(struct mk_inst *i, struct work *w, const char *command, const char *key, const char *value,
@@ -88,7 +100,8 @@ static void on_info(struct mk_inst *i, const struct mk_cmd_told *told, void *dat
 		o = mk_json_object();
 		mk_json_put(o, "host_type",
 			mk_json_new_text(mk_strz(mk_json_text(mk_json_get(info, "type"), ""))));
-		mk_json_put(o, "enabled", mk_json_new_bool(enabled));
+		if (!w->is_mongooseim)
+			mk_json_put(o, "enabled", mk_json_new_bool(enabled));
 		mk_json_put(o, "status", mk_json_new_text(mk_strz(enabled ? "enabled" : "disabled")));
 		api_answer(&w->c, 200, API_JSON, mk_json_write(w->c.arena, o));
 		mk_json_free(&o);
@@ -144,7 +157,7 @@ static void on_changed(struct mk_inst *i, const struct mk_cmd_told *told, void *
 	    asker->commands == NULL)
 		say(w, 403, IS_STATIC);
 	else if (is_done(w, told))
-		say(w, 204, NULL);
+		say(w, w->success, NULL);
 }
 
 static void on_type(struct mk_inst *i, const struct mk_cmd_told *told, void *data)
@@ -179,6 +192,8 @@ static void change(struct mk_inst *i, struct work *w, uint32_t method, const str
 	const struct mk_json *enabled = mk_json_get(body, "enabled");
 	const char *type = mk_json_text(mk_json_get(body, "host_type"), NULL);
 
+	w->success = w->is_mongooseim && method == MK_HTTP_DELETE &&
+		mk_json_bool(mk_json_get(body, "request"), false) ? 202 : 204;
 	if (method == MK_HTTP_PATCH && mk_json_type_of(enabled) != MK_JSON_BOOL) {
 		say(w, 400, "The body needs 'enabled'");
 	} else if (method == MK_HTTP_PATCH) {
@@ -202,6 +217,7 @@ void on_domain(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r
 	struct mk_json *body = NULL;
 
 	w->c = (struct call){ h, r, h->arena(r) };
+	w->is_mongooseim = mk_any_type_emulates_mongooseim();
 	w->domain = h->path(r) + strlen(PREFIX);
 	if (method == MK_HTTP_GET || method == MK_HTTP_HEAD)
 		ask(i, w, "domain info", NULL, NULL, on_info);

@@ -67,7 +67,8 @@ static bool look(struct mk_inst *giver, const void *fns, void *arg)
 			continue;
 		x->methods |= all_methods(r.methods);
 		/* "/api/messages" says more than "/api/". */
-		if (strlen(r.path) <= x->found || !(all_methods(r.methods) & x->req->method))
+		if (strlen(r.path) < x->found || !(all_methods(r.methods) & x->req->method) ||
+		    (strlen(r.path) == x->found && !(x->req->route->flags & ~r.flags & MK_HTTP_YIELDS)))
 			continue;
 		struct mk_http_route *copy = mk_arena_alloc(x->req->arena, sizeof *copy);
 		*copy = r;

@@ -24,6 +24,7 @@ s storage-addresses storage-status storage-plan storage-tables storage-copy stor
 s cluster-status cluster-ca cluster-join cluster-leave cluster-forget cluster-where cluster-drain
 s region-ca region-join region-address region-listen region-status region-where region-place
 s region-move region-replace
+s graphql-run
 s s2s-list s2s-reset s2s-why
 s cluster-recover cluster-metrics cluster-tables account-import-csv account-verify account-scram-keys
 d admin-password admin-code admin-code-remove
