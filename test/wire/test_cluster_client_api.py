@@ -47,3 +47,22 @@ def test_a_stream_at_another_node_than_the_account_s_home(nodes, connect, hook):
     told = [json.loads(body) for _, body in got]
     for event in ("sent", "received"):
         assert [e["message"] for e in told if e["event"] == event] == ["one", "two"]
+
+
+def test_a_room_s_message_reaches_the_streams_of_all_nodes(nodes):
+    """The account's archive does not have it, so its text travels."""
+    a = nodes[0].account()
+    with Api(nodes[0].http, basic(a.jid, a.password)) as api:
+        room = api("POST", "/api/rooms", {"name": "N", "subject": "S"})[1]["id"]
+        streams = [Events(s.http, a) for s in nodes.servers]
+        # Once a stream has had an archived message, the account's home knows of it.
+        api("POST", "/api/messages", {"to": a.jid, "body": "ready"})
+        for stream in streams:
+            while stream.next()[2].get("body") != "ready":
+                pass
+        assert api("POST", "/api/rooms/%s/messages" % room, {"body": "to all"})[0] == 200
+    for stream in streams:
+        while (event := stream.next())[2].get("body") != "to all":
+            pass
+        assert (event[1], event[2]["room"]) == ("room.message", room)
+        stream.close()
