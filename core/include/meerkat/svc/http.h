@@ -33,7 +33,6 @@ enum mk_http_auth {
 	MK_HTTP_ACCOUNT,               /* or an account, with its password      */
 };
 enum mk_http_route_flag {
-	MK_HTTP_YIELDS = 0x1000,       /* since 1.65: another route with the same path goes first */
 	MK_HTTP_ALL_ORIGINS = 1,       /* CORS: scripts of any site may read it */
 	MK_HTTP_PROBLEMS = 2,          /* since 1.48: the http plugin says why it refuses a request as
 	                                * RFC 9457 has it, not in plain text    */
@@ -50,6 +49,7 @@ enum mk_http_route_flag {
 	MK_HTTP_ANY_HOST = 256,        /* since 1.65: also gets a GET or HEAD whose Host has no route for the
 	                                * path. The host type is that of a domain above Host, or else
 	                                * the first with such a route among the first 100 domains */
+	MK_HTTP_YIELDS = 512,          /* since 1.65: another route with the same path goes first */
 };
 
 /*
