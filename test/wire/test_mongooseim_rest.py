@@ -127,6 +127,7 @@ def test_admin_messages_and_contacts(s, admin, connect):
     assert admin("DELETE", "/api/inbox/people/3/bin") == (200, 0)
     nobody = "nobody@" + s.domain
     refusals(admin, [
+        (400, "POST", "messages", {"caller": "a@nowhere.test", "to": b.jid, "body": "x"}),
         (400, "POST", "messages", {"caller": nobody, "to": b.jid, "body": "x"}),
         (400, "POST", "messages", {"caller": a.jid, "to": "@x", "body": "x"}), (404, "GET", "messages"),
         (400, "GET", "messages/" + nobody), (400, "GET", "messages/%s?limit=x" % a.jid),
