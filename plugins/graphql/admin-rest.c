@@ -387,7 +387,6 @@ static bool muc_message(struct rest *r)
 #define USER "user={username}@{domain}"
 #define LIGHT_ROOM "room={id}@{domain}"
 #define NEW_LIGHT_ROOM "mucDomain={domain}", "owner={owner}", "name={name}", "subject={subject}"
-#define BAD_DOMAIN .exception = { "unknown_domain", 400 }
 #define LIGHT .prepare = light_service, .exception = { "user_not_found", 400 }
 static const struct resource resources[] = {
 	{ GET, "users/{domain}", "account", "listUsers", { "domain={domain}" }, .respond = as_it_is },
@@ -401,10 +400,9 @@ static const struct resource resources[] = {
 	{ DELETE, "sessions/{domain}/{username?}/{resource*}", "session", "kickUserSession",
 	  .args = { USER "/{resource}" } },
 	{ GET, "messages/{owner?}/{with*}", "stanza", "getLastMessages", .prepare = archive_page,
-	  .respond = messages, BAD_DOMAIN },
-	{ POST, "messages", "stanza", "sendMessage", { "from={caller}", "to={to}", "body={body}" },
-	  BAD_DOMAIN },
-	{ POST, "stanzas", "stanza", "sendStanza", { "stanza={stanza}" }, BAD_DOMAIN },
+	  .respond = messages },
+	{ POST, "messages", "stanza", "sendMessage", .args = { "from={caller}", "to={to}", "body={body}" } },
+	{ POST, "stanzas", "stanza", "sendStanza", .args = { "stanza={stanza}" } },
 	{ GET, "contacts/{user}", "roster", "listContacts", { "user={user}" }, .respond = contacts },
 	{ POST, "contacts/{user}", "roster", "addContact", .args = { "user={user}", "contact={jid}" } },
 	{ PUT, "contacts/{user}/{contact?}", "roster", "subscription", { "user={user}", "contact={contact}" },
