@@ -115,7 +115,6 @@ COMMAND(preferences, "mam preferences", "GET /archives/{address}/preferences", U
 	enum mk_store_status s;
 	int err = owner_arg(c, st, &o);
 
-	(void)i;
 	if (err < 0)
 		return err;
 	if (mk_claim_domain(j).n != 0)
@@ -124,6 +123,7 @@ COMMAND(preferences, "mam preferences", "GET /archives/{address}/preferences", U
 			mk_jid_full(j));
 	if ((s = prefs_read(st, j, &p)) != MK_STORE_OK)
 		return away(c, s);
+	p = prefs_in_effect(i, &p);
 	mk_cmd_str(c, "default", prefs_word(&p));
 	mk_cmd_str(c, "always", p.always != NULL ? p.always : "");
 	mk_cmd_str(c, "never", p.never != NULL ? p.never : "");

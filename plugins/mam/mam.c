@@ -36,6 +36,10 @@ static const struct mk_conf_item items[] = {
 		"Messages kept for one user. The oldest are removed. 0: no limit."),
 	MK_CONF_B(struct mam_conf, preferences, "yes",
 		"Users may choose whose messages are kept (XEP-0441)."),
+	{ "default", MK_CONF_ENUM, MK_CONF_RELOAD, offsetof(struct mam_conf, dflt), "always",
+		"always|never|roster",
+		"Whose messages are kept for a user who has not chosen: everybody's, nobody's, or those of "
+		"contacts.", NULL },
 	MK_CONF_FIELD(struct mam_conf, search, bool, MK_CONF_BOOL, 0, "no", NULL,
 		"Messages can be searched for words (XEP-0431). This doubles the space that an "
 		"archive takes."),
@@ -152,6 +156,13 @@ struct pending {                       /* what a job finds out for a message    
 /* Counts the removed accounts of this worker. */
 static _Thread_local uint32_t removals;
 
+static int wanted_by(const struct mk_inst *i, const struct prefs *p, const struct mk_jid *other)
+{
+	struct prefs in_effect = prefs_in_effect(i, p);
+
+	return prefs_want(&in_effect, other);
+}
+
 static void look_up(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st, void *data)
 {
 	const struct mam_conf *c = mk_inst_conf(i);
@@ -169,7 +180,7 @@ static void look_up(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store 
 	}
 	if (w->exists && c->preferences && prefs_read(st, mine, &w->p) != MK_STORE_OK)
 		w->failed = true;              /* then better too much than too little  */
-	want = w->exists ? prefs_want(&w->p, other) : 0;
+	want = w->exists ? wanted_by(i, &w->p, other) : 0;
 	if (want < 0) {
 		struct mk_inst *roster;
 		const struct mk_roster_svc *svc = mk_service_get(i, "roster", 1, &roster);
@@ -247,7 +258,7 @@ static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev, bo
 	if (!is_archived(i, ev->stanza, is_in))
 		return MK_NEXT;
 	p = prefs_peek(ev->entity, mine);
-	want = p != NULL ? prefs_want(p, other) : -1;
+	want = p != NULL ? wanted_by(i, p, other) : -1;
 	if (want == 0)
 		return MK_NEXT;
 	if (want > 0 && !purged_may_have(ev, owner_of_account(mine)))

@@ -36,6 +36,7 @@ struct mam_conf {
 	int64_t retention;             /* ms; 0 = for ever                      */
 	int64_t quota;                 /* bytes of a user's archive; 0 = any    */
 	int64_t quota_messages;        /* 0 = any                               */
+	int dflt;                      /* enum prefs_default                    */
 	bool preferences, search, groupchat, markers;
 };
 
@@ -340,12 +341,15 @@ int bound_start(struct mk_inst *i);
 /* What a user wants kept (XEP-0441). */
 struct prefs {
 	bool is_known;
+	bool is_chosen;                /* by the user; else dflt does not count */
 	uint8_t dflt;                  /* enum prefs_default                    */
 	char *always, *never;          /* JIDs, each with a newline behind it;
 	                                * NULL = none; of mk_alloc              */
 };
 enum prefs_default { PREFS_ALWAYS, PREFS_NEVER, PREFS_ROSTER };
 
+/* p with the setting `default`, if the user has chosen nothing. It borrows the lists of p. */
+struct prefs prefs_in_effect(const struct mk_inst *i, const struct prefs *p);
 int  prefs_load(struct mk_module *m);
 /* Of the owner of a box, if they are in memory at this, its home worker; e may be
  * NULL. To be used before anything else runs. */

@@ -21,9 +21,8 @@ static int put_prefs(struct mk_inst *i, struct mk_store *st, const struct mk_jid
 	struct prefs prefs;
 	enum mk_store_status s = prefs_read(st, user, &prefs);
 
-	(void)i;
-	if (s == MK_STORE_OK && (mk_portable_is_compared(p) ||
-	    prefs.dflt != PREFS_ALWAYS || prefs.always != NULL || prefs.never != NULL))
+	prefs = prefs_in_effect(i, &prefs);
+	if (s == MK_STORE_OK && (mk_portable_is_compared(p) || prefs.is_chosen))
 		mk_portable_put(p, prefs_elem(mk_store_arena(st), NS_MAM, &prefs));
 	if (s == MK_STORE_OK)
 		prefs_clear(&prefs);

@@ -35,6 +35,15 @@ static const char *const words[] = { "always", "never", "roster" };
 
 const char *prefs_word(const struct prefs *p) { return words[p->dflt]; }
 
+struct prefs prefs_in_effect(const struct mk_inst *i, const struct prefs *p)
+{
+	struct prefs in_effect = *p;
+
+	if (!p->is_chosen)
+		in_effect.dflt = (uint8_t)((const struct mam_conf *)mk_inst_conf(i))->dflt;
+	return in_effect;
+}
+
 /* ---- in memory ---------------------------------------------------------------------- */
 
 struct away { struct mk_jid *account; mk_usec since; struct prefs p; };
@@ -195,6 +204,7 @@ enum mk_store_status prefs_read(struct mk_store *st, const struct mk_jid *accoun
 		return MK_STORE_OK;
 	if (s != MK_STORE_OK)
 		return s;
+	out->is_chosen = true;
 	out->dflt = row.v[2].as.i == PREFS_NEVER || row.v[2].as.i == PREFS_ROSTER
 		? (uint8_t)row.v[2].as.i : PREFS_ALWAYS;
 	out->always = list_of(&row.v[3]);
@@ -344,6 +354,7 @@ uint16_t prefs_parse(struct mk_inst *i, const struct mk_elem *e, struct prefs *o
 {
 	uint16_t error = dflt_read(i, mk_strz(mk_elem_attr(e, "default")), &out->dflt);
 
+	out->is_chosen = true;
 	if (error == 0)
 		error = list_read(e, "always", &out->always);
 	if (error == 0)
@@ -365,9 +376,9 @@ static int job_get(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 {
 	struct prefs p;
 
-	(void)i;
 	if (prefs_read(st, mk_iq_to(r), &p) != MK_STORE_OK)
 		return -MK_EIO;
+	p = prefs_in_effect(i, &p);
 	mk_iq_result(r, answer(r, &p));
 	prefs_clear(&p);
 	return 0;
@@ -485,6 +496,7 @@ static int configure(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adho
 	if (h->stage(c) == 0) {
 		if (prefs_read(st, account, &p) != MK_STORE_OK)
 			return -MK_EIO;
+		p = prefs_in_effect(i, &p);
 		form_make(h, c, &p);
 		prefs_clear(&p);
 		return 0;

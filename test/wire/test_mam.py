@@ -908,6 +908,16 @@ def test_preferences_are_kept(new, mam, connect):
     assert child(child(iq, "error"), "jid-malformed", NS.STANZAS) is not None
 
 
+def test_the_default_holds_until_a_user_chooses(make_server, connect):
+    server = make_server({"host_types": {"people": {"plugins": {"mam": {"default": "never"}}}}})
+    a, b = (connect(server.account(), server=server, presence="") for _ in range(2))
+    assert prefs(a) == ("never", [], [])
+    prefs(b, "always")
+    a.message(b.jid, "Kept by one")
+    b.expect("message")
+    assert [[r.body for r in query(c).results] for c in (a, b)] == [[], ["Kept by one"]]
+
+
 def test_preferences_are_obeyed(new):
     """2.1, 2.3: each archive by its owner's."""
     me, x, y = new(), new(resource="r"), new()
