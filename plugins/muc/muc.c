@@ -18,8 +18,9 @@ static const struct mk_conf_item items[] = {
 		"Address of the service; @HOST@ is the domain. Existing rooms keep the address at "
 		"which they were created.", NULL },
 	MK_CONF_STR(struct muc_conf, name, "Chatrooms", "Name of the service."),
-	MK_CONF_E(struct muc_conf, create, "anybody", "anybody|admins|nobody",
-		"Who may create a room."),
+	MK_CONF_E(struct muc_conf, create, "anybody", "anybody|admins|nobody|users|host_type",
+		"Who may create a room. users: admins, and users of this server. host_type: admins, and "
+		"users of this host type."),
 	MK_CONF_LST(struct muc_conf, admins, NULL, NULL,
 		"Bare JIDs of users who are owners of every room."),
 	MK_CONF_B(struct muc_conf, is_locked, "yes",

@@ -593,9 +593,13 @@ static void enter(struct room *r, const struct mk_ev_stanza *ev, bool is_new_roo
 bool may_create(struct mk_inst *i, const struct mk_jid *who)
 {
 	const struct muc_conf *c = mk_inst_conf(i);
+	const char *type = mk_domain_type(who);
 
-	return c->create == CREATE_ANYBODY ||
-	       (c->create == CREATE_ADMINS && is_service_admin(c, who));
+	if (c->create == CREATE_NOBODY)
+		return false;
+	return c->create == CREATE_ANYBODY || is_service_admin(c, who) ||
+	       (c->create == CREATE_USERS && type != NULL) ||
+	       (c->create == CREATE_HOST_TYPE && type != NULL && strcmp(type, mk_inst_type(i)) == 0);
 }
 
 /* A room that needs no configuring, and lasts. */

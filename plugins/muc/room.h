@@ -76,7 +76,7 @@
 
 /* ---- settings ------------------------------------------------------------------------ */
 
-enum create { CREATE_ANYBODY, CREATE_ADMINS, CREATE_NOBODY };
+enum create { CREATE_ANYBODY, CREATE_ADMINS, CREATE_NOBODY, CREATE_USERS, CREATE_HOST_TYPE };
 enum subject_right { SUBJECT_AUTO, SUBJECT_YES, SUBJECT_NO };
 struct muc_conf {
 	const char *host, *name;
