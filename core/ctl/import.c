@@ -86,7 +86,7 @@ pid_t import_begin(char **words, int *n)
 		      "       meerkatctl import verify PATH [ADDRESS] [--uploads DIR]\n"
 		      "compares PATH with what is here, and names each difference.\n"
 		      "       meerkatctl import config FILE\n"
-		      "makes a meerkat.yml of an ejabberd.yml or a mongooseim.toml.\n",
+		      "makes a meerkat.yml of an ejabberd.yml, a mongooseim.toml or a prosody.cfg.lua.\n",
 		      stderr);
 		return -1;
 	}

@@ -1,11 +1,11 @@
 bin_PROGRAMS += meerkat-convert
-meerkat_convert_SOURCES = core/tools/convert/convert.h core/tools/convert/config.c \
+meerkat_convert_SOURCES = core/tools/convert/convert.h \
 	core/tools/convert/document.c core/tools/convert/dump.c core/tools/convert/input.c \
 	core/tools/convert/lua.c core/tools/convert/main.c core/tools/convert/openfire.c \
 	core/tools/convert/out.c core/tools/convert/prosody.c core/tools/convert/records.c \
 	core/tools/convert/remote.c core/tools/convert/room.c core/tools/convert/rows.c \
 	core/tools/convert/sorted.c core/tools/convert/sql.c core/tools/convert/tables.c \
-	core/tools/convert/term.c core/tools/convert/toml.c $(remote_hosts) \
+	core/tools/convert/term.c $(remote_hosts) \
 	core/tools/convert/cassandra.c $(cql_client)
 meerkat_convert_SOURCES += core/tools/convert/lua.h core/tools/convert/lua_value.c \
 	core/tools/convert/prosody.h core/tools/convert/prosody_account.c core/tools/convert/prosody_db.c \

@@ -307,11 +307,9 @@ bool convert_dump(const char *path);
 /* The same for one that is compressed, or on standard input. false: nothing of `in` was read. */
 bool convert_dump_input(struct input *in, const char *path);
 
-/* ---- config.c, toml.c -------------------------------------------------------------------------- */
+/* ---- config/ ----------------------------------------------------------------------------------- */
 
-/* Writes a meerkat.yml made of an ejabberd.yml or a mongooseim.toml, and not a document. */
+/* Writes a meerkat.yml made of another server's configuration, and not a document. */
 void convert_config(const char *path);
-/* file: its name in messages. Ends the program if the text is no TOML. */
-struct mk_node *toml_read(struct mk_arena *a, const char *file, const char *text);
 
 #endif

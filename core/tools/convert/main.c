@@ -27,7 +27,7 @@ static const char usage[] =
 	"Files may be compressed.\n"
 	"--uploads names the folder of uploaded files: ejabberd's docroot, or with a database of Prosody\n"
 	"its data folder.\n"
-	"--config makes a meerkat.yml of an ejabberd.yml or a mongooseim.toml.\n";
+	"--config makes a meerkat.yml of an ejabberd.yml, a mongooseim.toml or a prosody.cfg.lua.\n";
 
 /* Takes --uploads and its value out of argv. false: it has no value. */
 static bool take_uploads(int *argc, char **argv)

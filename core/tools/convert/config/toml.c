@@ -1,33 +1,32 @@
 /*
- * convert/toml.c - TOML as the nodes that conf/ makes of YAML
+ * config/toml.c - TOML 1.0 as a tree
  *
- * All of TOML 1.0 but \u in texts. Dates are text.
+ * Numbers, booleans and dates are text.
  */
-#include "tools/convert/convert.h"
-
 #include <ctype.h>
+#include <stdlib.h>
+#include <string.h>
 
+#include "tools/convert/config/report.h"
 #include "base/ban.h"
 
 #define DEPTH 32
 
-struct toml { const char *p; int line; const char *file; struct mk_arena *a; };
+struct toml {
+	const char *p, *file;
+	int line;
+	char *string;                  /* as long as the source; for the string that is being read */
+	size_t n;
+};
 
-static _Noreturn void bad(const struct toml *t, const char *why)
+static _Noreturn void bad(const struct toml *t, const char *why) { refuse(t->file, t->line, why); }
+
+static struct node *add_here(const struct toml *t, struct node *parent, const char *key, enum kind kind)
 {
-	fail("%s:%d: %s", t->file, t->line, why);
-}
+	struct node *n = add(parent, key, kind);
 
-static struct mk_node *add(struct toml *t, struct mk_node *parent, const char *key, enum mk_node_kind kind)
-{
-	struct mk_node *n = mk_arena_alloc(t->a, sizeof *n), **at;
-
-	*n = (struct mk_node){ .kind = kind, .key = key, .file = t->file, .line = t->line, .parent = parent };
-	if (parent != NULL) {
-		for (at = &parent->first; *at != NULL; )
-			at = &(*at)->next;
-		*at = n;
-	}
+	n->file = t->file;
+	n->line = t->line;
 	return n;
 }
 
@@ -44,14 +43,35 @@ static void skip(struct toml *t, bool any_line)
 	}
 }
 
-static void escaped(struct toml *t, struct mk_buf *b)
+/* \uXXXX or \UXXXXXXXX, as UTF-8. */
+static void code_point(struct toml *t)
+{
+	static const unsigned char lead[] = { 0, 0xc0, 0xe0, 0xf0 };
+	int digits = t->p[1] == 'u' ? 4 : 8, more;
+	unsigned long c = strtoul(format("%.*s", digits, t->p + 2), NULL, 16);
+
+	if (strspn(t->p + 2, "0123456789abcdefABCDEF") < (size_t)digits || c == 0 || c > 0x10ffff ||
+	    (c >= 0xd800 && c < 0xe000))
+		bad(t, "this escape sequence is no character");
+	t->p += 2 + digits;
+	more = (c >= 0x80) + (c >= 0x800) + (c >= 0x10000);
+	t->string[t->n++] = (char)(lead[more] | c >> (6 * more));
+	while (more-- > 0)
+		t->string[t->n++] = (char)(0x80 | ((c >> (6 * more)) & 0x3f));
+}
+
+static void escaped(struct toml *t)
 {
 	static const char letters[] = "btnfre\"\\", codes[] = "\b\t\n\f\r\x1b\"\\";
 	const char *l = t->p[1] != '\0' ? strchr(letters, t->p[1]) : NULL;
 
 	if (l != NULL) {
-		mk_buf_addc(b, codes[l - letters]);
+		t->string[t->n++] = codes[l - letters];
 		t->p += 2;
+		return;
+	}
+	if (t->p[1] == 'u' || t->p[1] == 'U') {
+		code_point(t);
 		return;
 	}
 	/* A backslash at the end of a line takes white space up to the next text away. */
@@ -66,9 +86,8 @@ static const char *quoted(struct toml *t)
 {
 	const char quote = *t->p, three[] = { quote, quote, quote, '\0' };
 	bool is_long = strncmp(t->p, three, 3) == 0;
-	struct mk_buf b = { 0 };
-	const char *text;
 
+	t->n = 0;
 	t->p += is_long ? 3 : 1;
 	if (is_long && *t->p == '\r')
 		t->p++;
@@ -81,16 +100,14 @@ static const char *quoted(struct toml *t)
 		if (*t->p == '\0' || (*t->p == '\n' && !is_long))
 			bad(t, "a text without its end");
 		if (*t->p == '\\' && quote == '"') {
-			escaped(t, &b);
+			escaped(t);
 			continue;
 		}
 		t->line += *t->p == '\n';
-		mk_buf_addc(&b, *t->p++);
+		t->string[t->n++] = *t->p++;
 	}
 	t->p += is_long ? 3 : 1;
-	text = mk_arena_strdup(t->a, mk_buf_z(&b));
-	mk_buf_free(&b);
-	return text;
+	return format("%.*s", (int)t->n, t->string);
 }
 
 static const char *name(struct toml *t)
@@ -103,44 +120,37 @@ static const char *name(struct toml *t)
 		t->p++;
 	if (t->p == from)
 		bad(t, "a name is missing");
-	return mk_arena_strndup(t->a, from, (size_t)(t->p - from));
-}
-
-static struct mk_node *get(struct mk_node *map, const char *key)
-{
-	return (struct mk_node *)(uintptr_t)mk_node_get(map, key);
+	return format("%.*s", (int)(t->p - from), from);
 }
 
 /* The table of this name; in a list of tables, its last one. */
-static struct mk_node *table(struct toml *t, struct mk_node *map, const char *key)
+static struct node *table(struct toml *t, struct node *map, const char *key)
 {
-	struct mk_node *n = get(map, key);
+	struct node *n = peek(map, key);
 
 	if (n == NULL)
-		return add(t, map, key, MK_NODE_MAP);
-	if (n->kind == MK_NODE_LIST)
-		for (n = n->first; n != NULL && n->next != NULL; )
-			n = n->next;
-	if (n == NULL || n->kind != MK_NODE_MAP)
+		return add_here(t, map, key, MAP);
+	if (n->kind == LIST)
+		n = n->last;
+	if (n == NULL || n->kind != MAP)
 		bad(t, "a name that has a value already");
 	return n;
 }
 
-static void read_pair(struct toml *t, struct mk_node *map, int depth);
+static void read_pair(struct toml *t, struct node *map, int depth);
 
-static void read_value(struct toml *t, struct mk_node *parent, const char *key, int depth)
+static void read_value(struct toml *t, struct node *parent, const char *key, int depth)
 {
 	char end = *t->p == '[' ? ']' : '}';
-	struct mk_node *n;
+	struct node *n;
 
 	if (depth > DEPTH)
 		bad(t, "values are nested too deeply");
 	if (*t->p == '"' || *t->p == '\'') {
-		n = add(t, parent, key, MK_NODE_SCALAR);
-		n->quoted = true;
+		n = add_here(t, parent, key, TEXT);
 		n->text = quoted(t);
 	} else if (*t->p == '[' || *t->p == '{') {
-		n = add(t, parent, key, *t->p == '[' ? MK_NODE_LIST : MK_NODE_MAP);
+		n = add_here(t, parent, key, *t->p == '[' ? LIST : MAP);
 		t->p++;
 		for (skip(t, true); *t->p != end; skip(t, true)) {
 			if (end == ']')
@@ -156,22 +166,17 @@ static void read_value(struct toml *t, struct mk_node *parent, const char *key, 
 		t->p++;
 	} else {
 		size_t len = strcspn(t->p, ",]}# \t\r\n");
-		char *to;
 		if (len == 0)
 			bad(t, "a value is missing");
-		n = add(t, parent, key, MK_NODE_SCALAR);
-		n->text = to = mk_arena_strndup(t->a, t->p, len);
-		for (const char *from = n->text; isdigit((unsigned char)*n->text); from++) {
-			if (*from != '_')        /* 16_384                       */
-				*to++ = *from;
-			if (*from == '\0')
-				break;
-		}
+		n = add_here(t, parent, key, TEXT);
+		n->text = format("%.*s", (int)len, t->p);
+		if (isdigit((unsigned char)*n->text))
+			n->text = replaced(n->text, "_", "");
 		t->p += len;
 	}
 }
 
-static void read_pair(struct toml *t, struct mk_node *map, int depth)
+static void read_pair(struct toml *t, struct node *map, int depth)
 {
 	const char *key = name(t);
 
@@ -185,13 +190,13 @@ static void read_pair(struct toml *t, struct mk_node *map, int depth)
 		bad(t, "'=' is missing");
 	t->p++;
 	skip(t, false);
-	if (get(map, key) != NULL)
+	if (peek(map, key) != NULL)
 		bad(t, "a name that has a value already");
 	read_value(t, map, key, depth);
 }
 
 /* [a.b] or [[a.b]]: the table that the lines below belong to. */
-static struct mk_node *read_head(struct toml *t, struct mk_node *map)
+static struct node *read_head(struct toml *t, struct node *map)
 {
 	bool is_list = t->p[1] == '[';
 	const char *key;
@@ -211,18 +216,18 @@ static struct mk_node *read_head(struct toml *t, struct mk_node *map)
 	t->p += is_list ? 2 : 1;
 	if (!is_list)
 		return table(t, map, key);
-	struct mk_node *list = get(map, key);
+	struct node *list = peek(map, key);
 	if (list == NULL)
-		list = add(t, map, key, MK_NODE_LIST);
-	if (list->kind != MK_NODE_LIST)
+		list = add_here(t, map, key, LIST);
+	if (list->kind != LIST)
 		bad(t, "a name that has a value already");
-	return add(t, list, NULL, MK_NODE_MAP);
+	return add_here(t, list, NULL, MAP);
 }
 
-struct mk_node *toml_read(struct mk_arena *a, const char *file, const char *text)
+struct node *toml_read(const char *file, const char *source)
 {
-	struct toml t = { text, 1, file, a };
-	struct mk_node *root = add(&t, NULL, NULL, MK_NODE_MAP), *here = root;
+	struct toml t = { .p = source, .file = file, .line = 1, .string = allocate(strlen(source) + 1) };
+	struct node *root = add_here(&t, NULL, NULL, MAP), *here = root;
 
 	for (skip(&t, true); *t.p != '\0'; skip(&t, true)) {
 		if (*t.p == '[')

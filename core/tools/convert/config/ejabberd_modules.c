@@ -1,0 +1,278 @@
+/*
+ * config/ejabberd_modules.c - the section `modules` of an ejabberd.yml
+ */
+#include <string.h>
+
+#include "tools/convert/config/ejabberd.h"
+#include "base/ban.h"
+
+/* The options of the host, among which the module stands. */
+static struct node *options_of(const struct node *module) { return module->parent->parent; }
+
+static struct rule rule_of(struct node *module, const char *key, enum reach absent)
+{
+	return ejabberd_rule(options_of(module), get(module, key), absent);
+}
+
+/* The settings of a plugin with an address of its own; NULL if that is another host's. */
+static struct node *service(struct host *h, struct node *module, const char *name)
+{
+	struct node *hosts = get(module, "hosts"), *address = get(module, "host");
+
+	EACH_VALUE(n, hosts)
+		if (address == NULL && is_service_of(h, peek_text(n)))
+			address = n;
+	if (address == NULL ? !is_empty(hosts) : !is_service_of(h, peek_text(address)))
+		return NULL;
+	set_service_address(h, plugin(h, name), text(address));
+	take_options(plugin(h, name), OPTIONS(OPTION("name", "name", AS_TEXT)), module);
+	return plugin(h, name);
+}
+
+static void read_muc(struct host *h, struct node *module)
+{
+	struct node *muc = service(h, module, "muc"), *defaults;
+	struct rule admins, create, persistent, access;
+
+	if (muc == NULL)
+		return;
+	take_options(muc, OPTIONS(RANGE("max_users", "max_users", AS_NUMBER, 1, 1000000, NULL),
+		RANGE("history_size", "history", AS_NUMBER, 0, 10000, NULL),
+		RANGE("history_size", "new_history", AS_NUMBER, 0, 10000, NULL),
+		RANGE("max_room_name", "max_name", AS_NUMBER, 1, 4096, NULL),
+		RANGE("max_room_desc", "max_desc", AS_NUMBER, 1, 65536, NULL),
+		RANGE("max_password", "max_password", AS_NUMBER, 1, 1024, NULL)), module);
+	defaults = ejabberd_entries(get(module, "default_room_options"));
+	if (flag(get(defaults, "password_protected"), false, true)) {
+		set(muc, "is_members_only", "true");
+		note(CLOSED, "new rooms are for members only, in place of a default password");
+	}
+	take_options(muc, OPTIONS(OPTION("persistent", "is_persistent", AS_FLAG),
+		OPTION("public", "is_public", AS_FLAG), OPTION("members_only", "is_members_only", AS_FLAG),
+		OPTION("moderated", "is_moderated", AS_FLAG), OPTION("anonymous", "shows_jids", AS_OPPOSITE),
+		OPTION("members_by_default", "strangers_speak", AS_FLAG), OPTION("mam", "is_logged", AS_FLAG),
+		OPTION("allow_user_invites", "members_invite", AS_FLAG)), defaults);
+	if (peek(defaults, "allow_change_subj") != NULL)
+		set(muc, "occupants_set_subject",
+			flag(get(defaults, "allow_change_subj"), true, false) ? "yes" : "no");
+	set(muc, "is_moderated", "true");
+	set(muc, "strangers_speak", "true");
+	set(muc, "is_logged", "false");
+	admins = rule_of(module, "access_admin", NOBODY);
+	take_admins(muc, "admins", &admins);
+	create = rule_of(module, "access_create", EVERYBODY);
+	take_creators(muc, &create);
+	persistent = rule_of(module, "access_persistent", EVERYBODY);
+	if (rule_reach(&persistent) < rule_reach(&create))
+		note(CHANGED, "%s: whoever owns a room can make it persistent", persistent.name);
+	access = rule_of(module, "access", EVERYBODY);
+	take_room_access(h, &access);
+}
+
+static void read_pubsub(struct host *h, struct node *module)
+{
+	struct node *pubsub = service(h, module, "pubsub"), *defaults;
+	struct rule create = rule_of(module, "access_createnode", EVERYBODY);
+
+	if (pubsub == NULL) {
+		plugin(h, "pubsub");
+		return;
+	}
+	if (peek(module, "plugins") == NULL || contains(peek(module, "plugins"), "flat"))
+		take_creators(pubsub, &create);
+	EACH_VALUE(n, get(module, "plugins"))
+		if (is_among(peek_text(n), "flat pep"))
+			take(n);
+	defaults = get(ejabberd_entries(get(module, "default_node_config")), "access_model");
+	if (is_among(peek_text(defaults), "open presence authorize whitelist"))
+		include(child(pubsub, "node_defaults", LIST), format("access_model=%s", text(defaults)));
+}
+
+/* So that the addresses of imported files stay valid. */
+static void keep_old_path(struct node *upload, const char *url)
+{
+	const char *host = url != NULL ? strstr(url, "://") : NULL;
+	const char *path = host != NULL ? strchr(host + 3, '/') : NULL;
+	size_t n = path != NULL ? strlen(path) : 0;
+
+	while (n > 0 && path[n - 1] == '/')
+		n--;
+	if (n > 0 && strchr(path, '@') == NULL)
+		include(child(upload, "old_paths", LIST), format("%.*s", (int)n, path));
+	else if (url != NULL)
+		note(SUPPLY, "`old_paths` of the plugin upload, for the addresses of old files");
+}
+
+static void read_upload(struct host *h, struct node *module)
+{
+	struct node *upload = service(h, module, "upload"),
+		*quota = peek(module->parent, "mod_http_upload_quota");
+	struct rule access;
+
+	if (upload == NULL)
+		return;
+	take_options(upload, OPTIONS(RANGE("max_size", "max_size", AS_NUMBER, 1, ANY, "1TB")), module);
+	take_options(upload, OPTIONS(RANGE("max_days", "keep", AS_DAYS, SECOND, ANY, "0")), quota);
+	set(upload, "keep", "0");
+	if (peek(module, "external_secret") == NULL) {
+		set_upload_url(upload, text(get(module, "put_url")));
+		keep_old_path(upload, text_or(get(module, "get_url"), peek_text(get(module, "put_url"))));
+	}
+	note(CHANGED, "upload: `meerkatctl import SOURCE --uploads FOLDER` brings the files of %s",
+		text_or(get(module, "docroot"), "ejabberd's docroot"));
+	access = rule_of(module, "access", LOCAL_USERS);
+	demand_reach(upload, &access, LOCAL_USERS);
+}
+
+static void read_mam(struct host *h, struct node *module)
+{
+	struct node *mam = plugin(h, "mam");
+
+	take_options(mam, OPTIONS(RANGE("default", "default", AS_WORD, 0, 0, "always never roster")), module);
+	set(mam, "default", "never");
+}
+
+static void read_register(struct host *h, struct node *module)
+{
+	struct node *reg = plugin(h, "register"), *timeout = get(options_of(module), "registration_timeout");
+	struct rule names = rule_of(module, "access", EVERYBODY),
+		networks = rule_of(module, "ip_access", EVERYBODY),
+		removal = rule_of(module, "access_remove", EVERYBODY);
+
+	take_options(reg, OPTIONS(RANGE("password_strength", "password_strength", AS_NUMBER, 0, 1000, NULL),
+		OPTION("redirect_url", "redirect_url", AS_TEXT),
+		OPTION("welcome_message.body", "welcome", AS_TEXT),
+		OPTION("welcome_message.subject", "welcome_subject", AS_TEXT)), module);
+	EACH_VALUE(watcher, get(module, "registration_watchers"))
+		include(child(reg, "watchers", LIST), bare_address(text(watcher)));
+	if (!is_among(peek_text(timeout), "infinity 0")) {
+		take_option(reg, &(struct option)RANGE(NULL, "period", AS_SECONDS, SECOND, 30 * DAY, NULL),
+			timeout);
+		set(reg, "period", "10m");
+		set(reg, "per_address", "1");
+	}
+	if (rule_reach(&removal) == NOBODY)
+		set(reg, "removal", "false");
+	if (flag(get(module, "captcha_protected"), false, true))
+		note(CLOSED, "registration: mod_register.captcha_protected, since Meerkat has no CAPTCHA");
+	else if (peek(module, "allow_modules") != NULL &&
+		!is(peek_text(peek(module, "allow_modules")), "all") &&
+	         !contains(peek(module, "allow_modules"), "mod_register"))
+		note(CLOSED, "registration: mod_register.allow_modules leaves it to other modules");
+	else
+		take_registration(reg, &names, &networks);
+}
+
+static void read_offline(struct host *h, struct node *module)
+{
+	const char *rule = text_or(get(module, "access_max_user_messages"), "max_user_offline_messages");
+	const char *limit = ejabberd_limit(options_of(module), rule);
+
+	take_option(plugin(h, "offline"), &(struct option)RANGE(NULL, "max_messages", AS_NUMBER, 1, 1000000,
+		"1000000"), limit != NULL ? add_text(NULL, rule, limit) : NULL);
+	set(plugin(h, "offline"), "when_full", "resource-constraint");
+}
+
+static void read_disco(struct host *h, struct node *module)
+{
+	struct node *disco = plugin(h, "disco");
+
+	EACH_VALUE(domain, get(module, "extra_domains"))
+		include(child(disco, "items", LIST), bare_address(text(domain)));
+	EACH(info, get(module, "server_info"))
+		if (take_contacts(h, peek_text(get(info, "name")), get(info, "urls"))) {
+			take(get(info, "name"));
+			take(get(info, "modules"));
+		}
+}
+
+static void read_vcard(struct host *h, struct node *module)
+{
+	plugin(h, "vcard");
+	if (flag(get(module, "search"), false, false) && service(h, module, "search") != NULL)
+		take_options(plugin(h, "search"),
+			OPTIONS(RANGE("matches", "matches", AS_NUMBER, 1, 1000, "1000")),
+			module);
+}
+
+static void read_strangers(struct host *h, struct node *module)
+{
+	if (flag(get(module, "drop"), true, true))
+		set(plugin(h, "antispam"), "messages", "hold");
+	note(CHANGED, "mod_block_strangers: the plugin antispam holds the messages of strangers");
+}
+
+static void read_stun_disco(struct host *h, struct node *module)
+{
+	const char *secret = peek_text(get(module, "secret"));
+
+	EACH(n, get(module, "services")) {
+		struct node *ours = take_external_service(h, n);
+		bool is_turn = is_among(peek_text(peek(ours, "type")), "turn turns");
+
+		if (ours != NULL && secret != NULL && flag(get(n, "restricted"), is_turn, true))
+			set(ours, "secret", text(get(module, "secret")));
+	}
+	if (peek(h->plugins, "extdisco") == NULL)
+		note(LEFT, "mod_stun_disco: Meerkat has no STUN or TURN server; name yours in the plugin "
+			"extdisco");
+}
+
+static const struct module modules[] = {
+	{ "mod_adhoc", .ours = "adhoc" },
+	{ "mod_announce", .ours = "announce" },
+	{ "mod_auth_fast", .ours = "fast" },
+	{ "mod_avatar", .ours = "avatar vcard pubsub" },
+	{ "mod_blocking mod_privacy", .ours = "blocking" },
+	{ "mod_block_strangers", .read = read_strangers },
+	{ "mod_bosh mod_http_bind", .ours = "bosh",
+		OPTIONS(RANGE("max_inactivity", "inactivity", AS_SECONDS, SECOND, HOUR, NULL),
+			RANGE("max_pause", "max_pause", AS_SECONDS, SECOND, HOUR, NULL)) },
+	{ "mod_caps", .ours = "caps" },
+	{ "mod_carboncopy", .ours = "carbons" },
+	{ "mod_client_state", .ours = "csi", OPTIONS(OPTION("queue_presence", "presence", AS_FLAG),
+		OPTION("queue_chat_states", "chat_states", AS_FLAG),
+		OPTION("queue_pep", "events", AS_FLAG)) },
+	{ "mod_configure", .ours = "adhoc" },
+	{ "mod_disco", .read = read_disco },
+	{ "mod_http_upload", .read = read_upload },
+	{ "mod_last", .ours = "last" },
+	{ "mod_mam", .read = read_mam },
+	{ "mod_muc", .read = read_muc },
+	{ "mod_offline", .read = read_offline },
+	{ "mod_ping", .ours = "ping", OPTIONS(OPTION("send_pings", "send_pings", AS_FLAG),
+		RANGE("ping_interval", "interval", AS_SECONDS, SECOND, DAY, NULL),
+		RANGE("ping_ack_timeout", "timeout", AS_SECONDS, SECOND, HOUR, NULL),
+		RANGE("timeout_action", "timeout_action", AS_WORD, 0, 0, "none kill")) },
+	{ "mod_private", .ours = "private" },
+	{ "mod_pubsub", .read = read_pubsub },
+	{ "mod_push", .ours = "push", OPTIONS(OPTION("include_sender", "sender", AS_FLAG),
+		OPTION("include_body", "body", AS_FLAG)) },
+	{ "mod_push_keepalive", .ours = "sm",
+		OPTIONS(RANGE("resume_timeout", "hibernate_timeout", AS_SECONDS, SECOND, 30 * DAY, NULL)) },
+	{ "mod_register", .read = read_register },
+	{ "mod_roster", .ours = "roster", OPTIONS(OPTION("versioning", "versioning", AS_FLAG)) },
+	{ "mod_sic", .ours = "sic" },
+	{ "mod_stream_mgmt", .ours = "sm",
+		OPTIONS(RANGE("resume_timeout", "resume_timeout", AS_SECONDS, 0, DAY, NULL),
+			RANGE("ack_timeout", "ack_timeout", AS_SECONDS, SECOND, HOUR, "1h"),
+			RANGE("max_ack_queue", "max_unacked", AS_NUMBER, 1, 1000000, "1000000")) },
+	{ "mod_stun_disco", .read = read_stun_disco },
+	{ "mod_time", .ours = "time" },
+	{ "mod_vcard", .read = read_vcard },
+	{ "mod_vcard_xupdate", .ours = "vcard" },
+	{ "mod_version", .ours = "version", OPTIONS(OPTION("show_os", "show_os", AS_FLAG)) },
+	{ 0 }
+};
+
+void ejabberd_take_modules(struct host *h, struct node *options)
+{
+	take_modules(h, modules, get(options, "modules"));
+	if (peek(h->plugins, "pubsub") == NULL)
+		return;
+	/* If it is there only for personal nodes. */
+	set(plugin(h, "pubsub"), "create", "admins");
+	/* In ejabberd these conversions are part of other modules. */
+	if (peek(h->plugins, "private") != NULL)
+		plugin(h, "bookmarks");
+}

@@ -1,0 +1,66 @@
+/*
+ * config/services.c - components, servers for calls and contact addresses, which all three servers have
+ */
+#include <string.h>
+
+#include "tools/convert/config/result.h"
+#include "base/ban.h"
+
+struct node *add_component(const char *name, struct node *secret)
+{
+	struct node *settings = plugin(NULL, "component");
+	const char *value = peek_text(secret);
+
+	if (value == NULL || *value == '\0') {
+		text(secret);
+		note(SUPPLY, "a secret for the component %s, in the plugin component",
+			name != NULL ? name : "");
+		return NULL;
+	}
+	if (name != NULL) {
+		if (strstr(name, ".@HOST@") == NULL && (name = bare_address(name)) == NULL)
+			return NULL;
+		settings = child(child(settings, "components", MAP), name, MAP);
+	}
+	if (set(settings, "secret", value))
+		take(secret);
+	return settings;
+}
+
+struct node *take_external_service(struct host *h, struct node *theirs)
+{
+	const char *type = peek_text(peek(theirs, "type")), *host = peek_text(peek(theirs, "host"));
+	struct node *services, *ours;
+	int count = 1;
+
+	if (type == NULL || host == NULL || *type == '\0' || *host == '\0')
+		return NULL;
+	services = child(plugin(h, "extdisco"), "services", MAP);
+	EACH(earlier, services)
+		count++;
+	ours = add(services, format("service-%d", count), MAP);
+	set(ours, "host", replaced(text(get(theirs, "host")), "@HOST@", h->name));
+	take_options(ours, OPTIONS(OPTION("type", "type", AS_TEXT),
+		RANGE("port", "port", AS_NUMBER, 0, 65535, NULL),
+		RANGE("transport", "transport", AS_WORD, 0, 0, "udp tcp"),
+		OPTION("secret", "secret", AS_TEXT)),
+		theirs);
+	if (peek(ours, "secret") == NULL && peek(theirs, "username") != NULL &&
+	    peek(theirs, "password") != NULL)
+		take_options(ours, OPTIONS(OPTION("username", "username", AS_TEXT),
+			OPTION("password", "password", AS_TEXT)), theirs);
+	return ours;
+}
+
+bool take_contacts(struct host *h, const char *field, struct node *uris)
+{
+	const char *role = field != NULL ? replaced(field, "-addresses", "") : NULL;
+
+	if (role == NULL || strstr(" abuse admin feedback sales security status support ",
+	    format(" %s ", role)) == NULL)
+		return false;
+	EACH_VALUE(uri, uris)
+		if (peek_text(uri) != NULL && strchr(uri->text, ':') != NULL)
+			include(child(plugin(h, "disco"), format("%s_addresses", role), LIST), text(uri));
+	return true;
+}

@@ -1,0 +1,540 @@
+"""`meerkatctl import config`: a meerkat.yml from the files of ejabberd, MongooseIM and Prosody."""
+
+import json
+import os
+import subprocess
+
+import pytest
+
+from mk import certs, others, text
+from mk.dns import Dns
+from mk.muc import Room, error
+from mk.server import BUILD
+
+SUPPLY, CLOSED, CHANGED, LEFT = "You have to supply", "Closed", "Taken over, with", "Not taken over"
+
+
+class Made:
+    """What the converter has written for a file."""
+
+    def __init__(self, path, env=None):
+        p = subprocess.run([os.path.join(BUILD, "meerkatctl"), "import", "config", path], timeout=60,
+                           capture_output=True, text=True, env=dict(os.environ, **env or {}))
+        self.folder = os.path.dirname(path)
+        self.returncode, self.stdout, self.stderr = p.returncode, p.stdout, p.stderr
+        self.settings = "\n".join(x for x in p.stdout.split("\n") if not x.lstrip().startswith("#"))
+
+    def has(self, *parts):
+        for part in parts:
+            assert part in self.settings, self.stdout + self.stderr
+        return self
+
+    def lacks(self, *parts):
+        assert self.returncode == 0, self.stderr
+        for part in parts:
+            assert part not in self.settings, self.stdout
+        return self
+
+    def reports(self, heading, *parts):
+        """Below that heading, on standard error and at the end of the file."""
+        lines, is_below = [], False
+        for line in self.stderr.splitlines():
+            is_below = is_below if line.startswith(" ") else line.startswith(heading)
+            lines += [line] if is_below else []
+        for part in parts:
+            assert part in "\n".join(lines) and part in self.stdout, self.stderr
+        return self
+
+    def passes_check(self):
+        path = os.path.join(self.folder, "meerkat.yml")
+        with open(path, "w") as f:
+            f.write(self.stdout + "server: " + json.dumps(
+                {"data_dir": self.folder, "plugin_dirs": [os.path.join(BUILD, "modules")]}))
+        p = subprocess.run([os.path.join(BUILD, "meerkatd"), "--check", "-c", path], capture_output=True,
+                           text=True, timeout=60)
+        assert p.returncode == 0, p.stderr + self.stdout
+        return self
+
+
+@pytest.fixture(scope="module")
+def folder(tmp_path_factory):
+    """With a certificate for a.test and b.test."""
+    return certs.make(str(tmp_path_factory.mktemp("certs")), "a.test", "b.test")
+
+
+@pytest.fixture
+def config(tmp_path, folder):
+    """config(file name, content): CERTS in it stands for the folder of a certificate."""
+    def convert(name, content, env=None):
+        (tmp_path / name).write_text(content.replace("CERTS", folder))
+        return Made(str(tmp_path / name), env)
+    return convert
+
+
+# ---- ejabberd --------------------------------------------------------------------------------------
+
+C2S = "port: 5222, module: ejabberd_c2s, starttls_required: TRUE"
+
+
+@pytest.fixture
+def ejabberd(config):
+    def convert(more="", listen=C2S, modules="mod_s2s_dialback: {}"):
+        return config("ejabberd.yml", "hosts: [ a.test ]\ncertfiles: [ CERTS/*.pem ]\n"
+                      "listen: [ { %s }, { port: 5269, module: ejabberd_s2s_in } ]\nmodules: { %s }\n%s" % (
+                          listen, modules, more))
+    return convert
+
+
+def test_an_ejabberd_with_two_hosts(config, tmp_path):
+    (tmp_path / "more.yml").write_text(
+        "define_macro: { SECRET: 'a\"b#c' }\nmodules: { mod_last: {} }\nloglevel: debug\n")
+    made = config("ejabberd.yml", """
+hosts: [ a.test, B.test ]
+certfiles: [ CERTS/privkey.pem, CERTS/fullchain.pem ]
+loglevel: warning
+define_macro: { PORT: 5333 }
+include_config_file: { more.yml: { disallow: [ loglevel ] } }
+listen:
+  - { port: PORT, ip: "::", module: ejabberd_c2s, max_stanza_size: 262144, starttls_required: True,
+      access: c2s, shaper: c2s_shaper, use_proxy_protocol: true }
+  - port: 5443
+    module: ejabberd_http
+    tls: true
+    request_handlers: { /ws: ejabberd_http_ws, /files: mod_http_upload, /api: mod_http_api }
+  - { port: 8888, ip: 127.0.0.1, module: ejabberd_service, tls: true,
+      hosts: { irc.a.test: { password: SECRET } } }
+  - { port: 1883, module: mod_mqtt }
+default_db: sql
+sql_type: mysql
+sql_password: hush
+captcha_cmd: whisper
+acl: { admin: { user: [ { ops: a.test } ] }, local: { user_regexp: "" } }
+access_rules:
+  c2s: { deny: blocked, allow: all }
+  create: [ allow: local ]
+  configure: { allow: { acl: admin, acl: all } }
+shaper: { normal: { rate: 3000, burst_size: 20000 } }
+shaper_rules: { c2s_shaper: { none: admin, normal: all }, max_user_sessions: 4 }
+modules:
+  mod_mam: {}
+  mod_muc: { host: "rooms.@HOST@", access_create: create, min_message_interval: 1 }
+  mod_http_upload: { host: up.a.test, put_url: "https://up.a.test:5443/files/" }
+host_config:
+  b.test: { auth_method: anonymous }
+append_host_config:
+  b.test: { modules: { mod_time: {} } }
+""")
+    made.has("level: warn", "stanza: 262144", "c2s-5333: { byte_rate: 3000, byte_burst: 20000 }",
+             "{ kind: c2s, port: 5333, tls: starttls, proxy_protocol: true, shaper: c2s-5333 }",
+             "port: 5443, tls: direct, address: 0.0.0.0, routes: [ websocket, upload ]",
+             "kind: component, port: 8888, tls: direct", r'irc.a.test: { secret: "a\"b#c" }',
+             "default: mysql", "max_resources: 4", "mam: { default: never }", "host: rooms.@HOST@",
+             "create: users", "administrators: [ ops@a.test ]", "b.test: { type: people-2").passes_check()
+    first, second = made.settings.split("people-2:")
+    assert "host: up.@HOST@" in first and "upload: " not in second and "last:" in first
+    assert 'url: "https://up.a.test:5443", old_paths: [ /files ]' in first
+    assert "mechanisms: [ ANONYMOUS ]" in second and "time:" in second and "time:" not in first
+    made.reports(LEFT, "mod_mqtt", "request_handlers./api", "mod_muc.min_message_interval", "captcha_cmd",
+                 "shaper_rules.c2s_shaper.none").reports(SUPPLY, "proxy_from", "MySQL at localhost")
+    assert not any(secret in made.stderr for secret in ("hush", "whisper", "b#c"))
+
+
+@pytest.mark.parametrize("rules, is_open", [
+    ("access_rules: { r: [ deny: blocked, allow ] }", True),
+    ("access: { r: { blocked: deny, all: allow } }", True),
+    ("acl: { x: { user: eve@else.test } }\naccess_rules: { r: { deny: x, allow: all } }", True),
+    ("acl: { x: { server: a.test } }\naccess_rules: { r: { allow: x } }", True),
+    ("acl: { x: { user: eve } }\naccess_rules: { r: { deny: x, allow: all } }", False),
+    ("acl: { x: { user_glob: 'e*' } }\naccess: { r: { x: deny, all: allow } }", False),
+    ("acl: { x: { ip: 10.0.0.0/8 } }\naccess_rules: { r: { allow: x } }", False),
+    ("access_rules: { r: { deny: x, allow: all } }\nhost_config: { a.test: { acl: { x: { user: e } } } }",
+     False),
+    ("", False)], ids=range(9))
+def test_a_listener_that_kept_somebody_out_is_closed(ejabberd, rules, is_open):
+    made = ejabberd(rules, C2S + ", access: r }, { port: 5280, module: ejabberd_http, http_bind: true")
+    if is_open:
+        made.has("port: 5222", "port: 5280")
+    else:
+        made.lacks("port: 5222", "port: 5280").reports(CLOSED, "port 5222", "access (r)")
+
+
+@pytest.mark.parametrize("module, rules, has, closed", [
+    ("mod_register: {}", "", "registration: true", None),
+    ("mod_register: { ip_access: r }", "{ allow: { ip: 10.0.0.0/8 } }", "allow_from: [ 10.0.0.0/8 ]", None),
+    ("mod_register: { ip_access: r }", "[ deny: { ip: 10.0.0.1 }, allow ]", "deny_from: [ 10.0.0.1 ]", None),
+    ("mod_register: { access: r }", "[ deny: { user_regexp: '^..$' }, allow ]", None, "registration"),
+    ("mod_register: { captcha_protected: true }", "", None, "registration"),
+    ("mod_muc: { access: r }", "{ allow: { server: a.test } }", None, "muc"),
+    ("mod_muc: { access_create: r }", "{ allow: { user: ann } }", "create: admins", None),
+    ("mod_http_upload: { access: r }", "{ allow: { user: ann } }", None, "upload"),
+    ("mod_pubsub: { access_createnode: none }", "", "create: admins", None)], ids=range(9))
+def test_rules_of_modules(ejabberd, module, rules, has, closed):
+    made = ejabberd("access_rules: { r: %s }" % (rules or "[]"), modules=module).passes_check()
+    if has:
+        made.has(has)
+    else:
+        made.lacks(closed + ":").reports(CLOSED, closed)
+
+
+@pytest.mark.parametrize("rule, ours", [
+    ("[ deny: { server: spam.test }, allow ]", "deny: [ spam.test ]"),
+    ("[ allow: { server_glob: '*.friend.test' } ]", 'allow: [ "*.friend.test" ]'),
+    ("[ deny: { server_regexp: spam }, allow ]", "federate: false"), ("none", "federate: false")])
+def test_whom_an_ejabberd_federates_with(ejabberd, rule, ours):
+    ejabberd("s2s_access: " + rule).has("host_types: { people: { %s } }" % ours, "names:").passes_check()
+
+
+def test_logins_are_no_wider_than_before(ejabberd):
+    ejabberd(listen=C2S + ", tls_verify: true, cafile: CERTS/fullchain.pem").has(
+        "client_certificates: true", "mechanisms: [ EXTERNAL ]").reports(CLOSED, "tls_verify").passes_check()
+    ejabberd("disable_sasl_mechanisms: [ digest-md5, plain ]").has("SCRAM-SHA-1").lacks(
+        "PLAIN").passes_check()
+    ejabberd("auth_method: ldap\nldap_base: dc=test\nldap_uids: { mail: '%u@a.test' }\n"
+             "ldap_filter: (ou=chat)").has('filter: "(&(mail=%u@a.test)(ou=chat))"').passes_check()
+    ejabberd("auth_method: ldap\nldap_base: dc=test\nldap_dn_filter: { x: [] }").lacks("ldap").reports(
+        CLOSED, "ldap_dn_filter")
+
+
+@pytest.mark.parametrize("theirs, ours", [
+    ("90", "90s"), ("2 hours", "2h"), ("5 min", "5m"), ("1500 msec", "1500ms"), ("3 days", "1d"),
+    ("infinity", None)])
+def test_times(ejabberd, theirs, ours):
+    made = ejabberd(modules="mod_ping: { ping_interval: %s }" % theirs)
+    made.has("ping: { interval: %s }" % ours if ours else "ping:\n")
+    assert ("mod_ping.ping_interval" in made.stderr) == (theirs in ("infinity", "3 days"))
+
+
+def test_missing_files_are_named(config):
+    config("ejabberd.yml", "hosts: [ a.test ]\ncertfiles: [ none/*.pem ]\ninclude_config_file: gone.yml\n"
+           "listen: [ { %s } ]" % C2S).reports(SUPPLY, "none/*.pem", "gone.yml", "a certificate for a.test")
+
+
+# ---- MongooseIM ------------------------------------------------------------------------------------
+
+HOSTS = '[general]\nhosts = ["a.test"]\n'
+
+
+def test_a_mongooseim_with_host_types(config):
+    made = config("mongooseim.toml", HOSTS + """host_types = ["test type"]
+language = "en"
+[[listen.c2s]]
+  port = 5_222
+  access = "c2s"
+  shaper = "normal"
+  tls = { mode = "starttls_required", certfile = "CERTS/fullchain.pem", verify_mode = "none" }
+[[listen.s2s]]
+  port = 5269
+[[listen.service]]
+  port = 8888
+  password = "hush"
+[[listen.http]]
+  port = 5551
+  [[listen.http.handlers.mongoose_graphql_handler]]
+    path = "/api/graphql"
+    schema_endpoint = "admin"
+    username = "root"
+    password = "whisper"
+[[listen.http]]
+  port = 5285
+  tls = { verify_mode = "peer" }
+  [[listen.http.handlers.mod_websockets]]
+    path = "/ws"
+[auth.rdbms]
+[shaper.normal]
+  max_rate = 16_384
+[acl]
+  local = [{}]
+[access]
+  c2s = [{acl = "blocked", value = "deny"}, {acl = "all", value = "allow"}]
+  create = [{acl = "local", value = "allow"}]
+[s2s]
+  default_policy = "deny"
+  host_policy = [{host = "friend.test", policy = "allow"}]
+[modules.mod_muc]
+  access_create = "create"
+[modules.mod_register]
+  ip_access = [{address = "127.0.0.0/8", policy = "allow"}, {address = "0.0.0.0/0", policy = "deny"}]
+[[host_config]]
+  host_type = "test type"
+  modules.mod_csi.buffer_max = 40
+  s2s.default_policy = "deny"
+""")
+    made.has("a.test: { type: a.test,", "compatibility: mongooseim", "byte_rate: 16384", "create: users",
+             "kind: c2s, port: 5222, tls: starttls,", "allow_from: [ 127.0.0.0/8 ]", "secret: hush",
+             'host_types: { a.test: { allow: [ friend.test ] }, "test type": { federate: false } }',
+             "routes: [ graphql-admin ], admin_user: root").lacks("5285").passes_check()
+    second = made.settings.split('  "test type":\n')[1]
+    assert "csi: { max: 40 }" in second and "muc:" not in second
+    made.reports(CHANGED, "who has an account").reports(CLOSED, "port 5285").reports(LEFT, "general.language")
+    assert "hush" not in made.stderr and "whisper" not in made.stderr
+
+
+@pytest.mark.parametrize("tls, demands", [
+    ('verify_mode = "peer"', True), ("verify_peer = true", True),
+    ('cacertfile = "CERTS/fullchain.pem"', True),
+    ('verify_mode = "peer", verify_peer = false', False),
+    ('verify_mode = "peer", disconnect_on_failure = false', False)], ids=range(5))
+def test_certificates_of_clients(config, tls, demands):
+    made = config("mongooseim.toml", HOSTS + '[auth.rdbms]\n[[listen.c2s]]\nport = 5223\n'
+                  'tls = { mode = "tls", %s }' % tls).has("port: 5223")
+    assert ("mechanisms: [ EXTERNAL ]" in made.settings) == demands
+
+
+LDAP = {
+    "ejabberd.yml": """
+hosts: [ a.test ]
+certfiles: [ "%(folder)s/privkey.pem", "%(folder)s/fullchain.pem" ]
+auth_method: ldap
+ldap_servers: [ one.test, two.test ]
+ldap_port: 6360
+ldap_encrypt: tls
+ldap_rootdn: "cn=chat,dc=test"
+ldap_password: "a${b}\\tc"
+ldap_base: "dc=test"
+""",
+    "mongooseim.toml": HOSTS + """
+[[listen.c2s]]
+  tls = { mode = "tls", certfile = "%(folder)s/fullchain.pem", keyfile = "%(folder)s/privkey.pem" }
+[auth.ldap]
+  base = "dc=test"
+[outgoing_pools.ldap.default.connection]
+  servers = ["one.test", "two.test"]
+  port = 6360
+  tls.verify_mode = "peer"
+  %(dn)s = "cn=chat,dc=test"
+  password = "a${b}\\tc"
+"""}
+
+
+@pytest.mark.parametrize("name, dn", [
+    ("ejabberd.yml", ""), ("mongooseim.toml", "rootdn"), ("mongooseim.toml", "root_dn")])
+def test_ldap(config, name, dn):
+    """MongooseIM has renamed `rootdn` to `root_dn`."""
+    config(name, LDAP[name] % {"folder": "CERTS", "dn": dn}).has(
+        "auth: [ ldap ]", 'ldap: { servers: [ "ldaps://one.test:6360", "ldaps://two.test:6360" ], '
+        'bind_dn: "cn=chat,dc=test", bind_password: "a$${b}\\x09c", base: "dc=test"').passes_check()
+
+
+DATABASES = {
+    "cassandra": ("""
+[outgoing_pools.cassandra.default.connection]
+  servers = [{host = "db1.test", port = 9043}, {host = "::1"}]
+  auth.plain = {username = "chat", password = "a: b"}
+  tls = {verify_mode = "none", ciphers = "HIGH"}
+[outgoing_pools.cassandra.spare.connection]
+[modules.mod_mam]
+  backend = "cassandra"
+  pm = {}
+  muc.backend = "rdbms"
+""", ["  archive: cassandra\n", 'cassandra: { host: "db1.test:9043, [::1]", keyspace: mongooseim, '
+      'user: chat, password: "a: b", tls: require }'],
+        ["import cassandra://", "connection.tls.ciphers", "outgoing_pools.cassandra.spare", "not to rdbms"]),
+    "elasticsearch": ("""
+[outgoing_pools.elastic.default.connection]
+  host = "es.test"
+  port = 9201
+[modules.mod_mam]
+  pm.backend = "elasticsearch"
+""", ["  archive: opensearch\n", "opensearch: { host: es.test, port: 9201 }", "mam: { search: true }"],
+        ["import elasticsearch://"]),
+    "riak": ("""
+[outgoing_pools.riak.default.connection]
+  address = "kv.test"
+  port = 8087
+  credentials = {user = "chat", password = "secret"}
+[auth.riak]
+[modules]
+  mod_roster.backend = "riak"
+  mod_vcard.backend = "riak"
+  mod_private.backend = "riak"
+  mod_privacy.backend = "riak"
+  mod_blocking.backend = "riak"
+  mod_offline.backend = "riak"
+  mod_last.backend = "riak"
+  mod_mam.backend = "riak"
+""", ["auth: [ internal ]", "  accounts: riak\n", "  offline: riak\n",
+      "riak: { host: kv.test, port: 8087, user: chat, password: secret, tls: verify }"],
+        ["import riak://", "bucket type meerkat", "archives go to the default backend"]),
+    "redis": ("""sm_backend = "redis"
+[outgoing_pools.redis.default.connection]
+  host = "cache.test"
+  database = 2
+[outgoing_pools.rdbms.default.connection]
+  driver = "pgsql"
+[modules.mod_vcard]
+  backend = "ldap"
+""", ["sessions-redis: { host: cache.test, database: 2 }"],
+        ["JSON", "outgoing_pools.rdbms", "mod_vcard.backend"]),
+    "pgsql": ("""
+[auth.rdbms]
+[outgoing_pools.rdbms.default.connection]
+  driver = "pgsql"
+  host = "db.test"
+  database = "chat"
+  username = "mim"
+  password = "hush"
+  tls.verify_mode = "none"
+""", ["  default: pgsql\n",
+      "pgsql: { host: db.test, user: mim, password: hush, database: chat, schema: meerkat, "
+      "sslmode: require }"], ["PostgreSQL at db.test"]),
+    "mnesia": ("[auth.internal]\n[modules.mod_mam]\n", ["  default: dqlite\n", "dqlite: { max_size: 1GB }"],
+               ["mnesia dump", "in memory"])}
+
+
+@pytest.mark.parametrize("database", DATABASES)
+def test_databases_of_a_mongooseim(config, database):
+    """The check contacts no database."""
+    toml, parts, notes = DATABASES[database]
+    config("mongooseim.toml", HOSTS + toml).has(*parts).reports("", *notes).passes_check()
+
+
+# ---- Prosody ---------------------------------------------------------------------------------------
+
+def test_a_prosody_with_components(config, tmp_path):
+    (tmp_path / "conf.d").mkdir()
+    (tmp_path / "conf.d" / "b.cfg.lua").write_text(
+        'VirtualHost "b.test" { authentication = "anonymous" }\nVirtualHost "off.test"\nenabled = false\n')
+    made = config("prosody.cfg.lua", """
+local domain = "a" .. '.test' --[[ a long
+comment ]]
+admins = { "ops@" .. domain }
+modules_enabled = { "mam"; "register", "dialback", "limits", "admin_adhoc", "s2s_blacklist", "motd", "ping" }
+modules_disabled = { "ping" }
+modules_enabled:append { "time" }
+certificates = "CERTS"
+limits = { c2s = { rate = "10kb/s" } }
+c2s_direct_tls_ports = { 5223 }
+interfaces = { "*", "::" }
+s2s_blacklist = { "spam.test" }
+allow_registration = true
+whitelist_registration_only = true
+registration_whitelist = { "10.0.0.1" }
+if domain == "a.test" then archive_expires_after = "1m" else archive_expires_after = "1d" end
+VirtualHost (domain)
+  default_archive_policy = "roster"
+Component ("rooms." .. domain) "muc"
+  restrict_room_creation = "local"
+Component "up.a.test" "http_file_share"
+  http_file_share_size_limit = 2^20 * (3 + 1)
+Component "irc.a.test"
+  component_secret = [[hush]]
+Component "proxy.a.test" "proxy65"
+Include "conf.d/*.cfg.lua"
+""")
+    made.has("mam: { retention: 31d, default: roster }", "host: rooms.@HOST@", "create: host_type", "time:",
+             "max_size: 4194304", 'url: "https://@HOST@:5281"', "irc.a.test: { secret: hush }",
+             "allow_from: [ 10.0.0.1 ]", "administrators: [ ops@a.test ]", "byte_rate: 10000",
+             "people: { deny: [ spam.test ] }, people-2: { federate: false }", "mechanisms: [ ANONYMOUS ]",
+             "{ kind: c2s, port: 5223, tls: direct, shaper", "port: 5347, tls: none, address: 127.0.0.1")
+    made.lacks("ping", "off.test", "0.0.0.0").reports(LEFT, "modules_enabled.motd", "proxy65", "off.test")
+    assert "hush" not in made.passes_check().stderr
+
+
+def test_code_is_reported_and_not_run(config, tmp_path):
+    made = config("prosody.cfg.lua", """modules_enabled = { "register", "dialback", "mam" }
+os.execute("touch %s")
+allow_registration = true
+for _, x in ipairs { 1 } do allow_registration = x == 1 end
+if io.open("hush") then s2s_secure_auth = false end
+archive_expires_after = require "hush".time
+c2s_ports = { tonumber(os.getenv("NO_SUCH_PORT") or "5333") }
+VirtualHost (ENV_CHAT_DOMAIN)
+VirtualHost "b.test"
+  authentication = choose()
+""" % (tmp_path / "ran"), env={"CHAT_DOMAIN": "a.test"})
+    assert not (tmp_path / "ran").exists() and "hush" not in made.stderr
+    made.has("a.test: { type", "port: 5333", "require: certificate", "mechanisms: [ EXTERNAL ]")
+    made.lacks("registration:", "retention").reports(LEFT, *["cfg.lua:%d: code" % n for n in (2, 4, 5, 6)])
+    made.reports(SUPPLY, "allow_registration", "s2s_secure_auth", "NO_SUCH_PORT", "b.test.authentication")
+
+
+# ---- running the result ------------------------------------------------------------------------------
+
+def serve(server, made, **plugins):
+    """Starts it with the converted file; plugins: more settings."""
+    assert made.returncode == 0, made.stderr
+    with open(server.path("made.yml"), "w") as f:
+        f.write(made.stdout)
+    server.config = {"server": server.config["server"], "include": [server.path("made.yml")],
+                     "host_types": {"people": {"plugins": plugins}}}
+    server.app_server = None
+    return server.start()
+
+
+def test_two_converted_servers_federate_and_keep_their_restrictions(network, config, connect):
+    a, b = network.server("a.example", "closed.example"), network.server("b.example")
+    files = {s: s.config["domains"][s.domain]["certificate"] for s in (a, b)}
+    of_ejabberd = config("ejabberd.yml", f"""
+hosts: [ a.example, closed.example ]
+certfiles: [ {files[a]}/*.pem ]
+s2s_use_starttls: required
+s2s_cafile: {network.trusted}
+listen:
+  - {{ port: {a.port}, ip: 127.0.0.1, module: ejabberd_c2s, starttls_required: true }}
+  - {{ port: {a.s2s_port}, ip: {a.s2s_host}, module: ejabberd_s2s_in }}
+acl: {{ local: {{ user_regexp: "" }} }}
+access_rules: {{ local: {{ allow: local }} }}
+modules: {{ mod_ping: {{}}, mod_mam: {{}}, mod_muc: {{ access_create: local }} }}
+host_config: {{ closed.example: {{ auth_method: jwt }} }}
+""")
+    of_prosody = config("prosody.cfg.lua", f"""
+modules_enabled = {{ "ping" }}
+c2s_ports, c2s_interfaces = {{ {b.port} }}, {{ "127.0.0.1" }}
+s2s_ports = {{ {b.s2s_port} }}
+s2s_interfaces = {{ "{b.s2s_host}" }}
+ssl = {{ cafile = "{network.trusted}", certificate = "{files[b]}/fullchain.pem" }}
+VirtualHost "b.example"
+Component "conference.b.example" "muc"
+  restrict_room_creation = "local"
+""")
+    dns = Dns({"example": others.zone(a, b)}).start()
+    try:
+        serve(a, of_ejabberd, names=dns.settings())
+        serve(b, of_prosody, names=dns.settings())
+        romeo, juliet = (connect(s.account(), server=s, presence="") for s in (a, b))
+        for sender, recipient in ((romeo, juliet), (juliet, romeo)):
+            sender.message(recipient.jid, "Across")
+            assert text(recipient.expect("message"), "body") == "Across"
+        for here, there, domain in ((romeo, juliet, a.domain), (juliet, romeo, b.domain)):
+            assert error(Room("new@conference." + domain).refused(there, "x"))[1] == "not-allowed"
+            assert 201 in Room("new@conference." + domain).join(here, "x").codes
+        assert connect(server=a, domain="closed.example").start().mechanisms == []
+    finally:
+        dns.close()
+
+
+# ---- syntax ----------------------------------------------------------------------------------------
+
+@pytest.mark.parametrize("toml, yaml", [
+    (r'"a\"b\\c"', r'"a\"b\\c"'), (r"'a\tb'", r'"a\\tb"'), ('"""\r\none\ntwo"""', r'"one\x0atwo"'),
+    ('"""one \\\n    two"""', '"one two"'), ('"""say "hi""""', r'"say \"hi\""'), ("'''it's'''", '"it\'s"'),
+    (r'"\u00e9\U0001F600"', '"\u00e9\U0001F600"'),
+], ids=["escapes", "literal", "lines", "continued", "quote-at-the-end", "long-literal", "unicode"])
+def test_strings_of_toml(config, toml, yaml):
+    made = config("mongooseim.toml", HOSTS + '[modules."mod_muc"]\nname = %s\n' % toml)
+    assert "muc: { name: %s," % yaml in made.stdout, made.stderr
+
+
+@pytest.mark.parametrize("line, why", [
+    ('a = "open', "a text without its end"), (r'a = "\q"', "this escape sequence is not known"),
+    ("= 1", "a name is missing"), ("a 1", "'=' is missing"), ("a =", "a value is missing"),
+    ("a = [1 2]", "a list or a table without its end"), ("a = 1 2", "something stands behind a value"),
+    ("a = " + "[" * 40, "values are nested too deeply"), ("[a", "']' is missing"),
+    ("hosts = 1", "a name that has a value already"), ("hosts.a = 1", "a name that has a value already"),
+    ("[[general]]", "a name that has a value already")])
+def test_a_fault_in_toml_is_named_with_its_line(config, line, why):
+    made = config("mongooseim.toml", HOSTS + line + "\n")
+    assert (made.returncode, made.stdout) == (1, "") and "mongooseim.toml:3: " + why in made.stderr
+
+
+@pytest.mark.parametrize("name, content, why", [
+    ("a.yml", "modules: {}", "this is no ejabberd.yml"), ("a.toml", "[auth]", "this is no mongooseim.toml"),
+    ("a.yml", "hosts: [", "a.yml:"), ("a.yml", "hosts: \0", "this is no text"),
+    ("a.yml", "hosts: [ A ]\ndefine_macro: { A: [ A ] }", "a macro contains itself"),
+    ("a.yml", "include_config_file: a.yml", "includes are nested too deeply"),
+    ("a.lua", 'Include "a.lua"', "nested too deeply"), ("a.lua", "\na = { 1", "a.lua:2: '}' is missing"),
+    ("a.lua", 'a = "open', "a string has no end"),
+    ("a.lua", 'local a = "x"\n' + "a = a .. a\n" * 40, "too much memory")], ids=range(10))
+def test_what_is_no_configuration_is_refused(config, name, content, why):
+    made = config(name, content)
+    assert (made.returncode, made.stdout) == (1, "") and why in made.stderr
