@@ -416,6 +416,8 @@ static int start(struct mk_inst *i)
 
 	if (r == 0)
 		r = mk_iq_handle(i, &query);
+	if (r == 0)
+		r = mk_disco_feature(i, MK_DISCO_HOST, NS_TOKEN);
 	return r < 0 ? r : mk_on_password_changed_stored(i, MK_PRIO_ROUTE, on_password);
 }
 

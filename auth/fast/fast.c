@@ -12,6 +12,8 @@
  */
 #include "fast.h"
 
+#include <meerkat/compatibility.h>
+
 #define TOKEN_SIZE   48                /* base64 of 32 bytes, and its end       */
 #define HOUR_MS      INT64_C(3600000)
 #define TRIES        5                 /* when a row changes meanwhile          */
@@ -74,13 +76,22 @@ static enum mk_sasl_result step_stored(struct mk_inst *i, struct mk_sasl *x, str
 	struct mk_store *st);
 #define HT(hash_name, suffix, flag, type, points) { sizeof(struct mk_mech), \
 	MK_MECH_INLINE | (flag), "HT-" hash_name "-" suffix, points, 0, 0, step, step_stored, type, NULL }
-static const struct { struct mk_mech mech; enum mk_hash hash; } kinds[] = {
-	{ HT("SHA-512", "EXPR", MK_MECH_BINDING, "tls-exporter", 60), MK_SHA512 },
-	{ HT("SHA-256", "EXPR", MK_MECH_BINDING, "tls-exporter", 50), MK_SHA256 },
-	{ HT("SHA-512", "ENDP", MK_MECH_BINDING, "tls-server-end-point", 40), MK_SHA512 },
-	{ HT("SHA-256", "ENDP", MK_MECH_BINDING, "tls-server-end-point", 30), MK_SHA256 },
-	{ HT("SHA-512", "NONE", 0, NULL, 20), MK_SHA512 },
-	{ HT("SHA-256", "NONE", 0, NULL, 10), MK_SHA256 },
+static const struct { struct mk_mech mech; enum ht_hash hash; } kinds[] = {
+	{ HT("SHA-512", "EXPR", MK_MECH_BINDING, "tls-exporter", 60), HT_SHA512 },
+	{ HT("SHA-256", "EXPR", MK_MECH_BINDING, "tls-exporter", 50), HT_SHA256 },
+	{ HT("SHA-512", "ENDP", MK_MECH_BINDING, "tls-server-end-point", 40), HT_SHA512 },
+	{ HT("SHA-256", "ENDP", MK_MECH_BINDING, "tls-server-end-point", 30), HT_SHA256 },
+	{ HT("SHA-512", "NONE", 0, NULL, 20), HT_SHA512 },
+	{ HT("SHA-256", "NONE", 0, NULL, 10), HT_SHA256 },
+	/* As MongooseIM spells them. */
+	{ HT("SHA-3-512", "EXPR", MK_MECH_MONGOOSEIM | MK_MECH_BINDING, "tls-exporter", 49), HT_SHA3_512 },
+	{ HT("SHA-3-512", "NONE", MK_MECH_MONGOOSEIM, NULL, 9), HT_SHA3_512 },
+	{ HT("SHA-3-384", "EXPR", MK_MECH_MONGOOSEIM | MK_MECH_BINDING, "tls-exporter", 48), HT_SHA3_384 },
+	{ HT("SHA-3-384", "NONE", MK_MECH_MONGOOSEIM, NULL, 8), HT_SHA3_384 },
+	{ HT("SHA-3-256", "EXPR", MK_MECH_MONGOOSEIM | MK_MECH_BINDING, "tls-exporter", 47), HT_SHA3_256 },
+	{ HT("SHA-3-256", "NONE", MK_MECH_MONGOOSEIM, NULL, 7), HT_SHA3_256 },
+	{ HT("SHA-384", "EXPR", MK_MECH_MONGOOSEIM | MK_MECH_BINDING, "tls-exporter", 46), HT_SHA384 },
+	{ HT("SHA-384", "NONE", MK_MECH_MONGOOSEIM, NULL, 6), HT_SHA384 },
 };
 #define KINDS (sizeof kinds / sizeof *kinds)
 
@@ -156,6 +167,8 @@ static void token_tell(struct mk_inst *i, struct mk_elem *e, const struct mk_val
 	token_make(user, client, place[SEED].as.b.p, token);
 	mk_time_format(stamp, place[EXPIRES].as.i);
 	mk_elem_set(e, "expiry", stamp);
+	if (mk_emulates_mongooseim(i))         /* its name, and whole seconds       */
+		mk_elem_setf(e, "expire", "%.19sZ", stamp);
 	mk_elem_set(e, "token", token);
 	explicit_bzero(token, sizeof token);
 	mk_metric_add(i, M_ISSUED, 1);
@@ -188,7 +201,8 @@ static enum mk_store_status row_read(struct mk_store *st, const struct mk_jid *u
 struct login {
 	struct mk_inst *i;
 	struct mk_sasl *x;
-	const struct mk_elem *fast;    /* of the request                        */
+	bool invalidates;
+	bool lacks_agent;              /* the request has no user-agent id      */
 	bool wants_token;              /* it asks for a new one: see issue      */
 	int kind;
 	struct mk_str local, proof;
@@ -207,7 +221,7 @@ static bool is_true(const char *boolean)
  * stands beside it in <authenticate/>. */
 static bool login_read(struct login *l, struct mk_str data)
 {
-	const struct mk_elem *request = mk_sasl_request(l->x), *agent;
+	const struct mk_elem *request = mk_sasl_request(l->x), *agent, *fast;
 	const char *nul = data.n != 0 ? memchr(data.p, '\0', data.n) : NULL, *id, *count;
 	const struct mk_mech *m;
 
@@ -216,28 +230,32 @@ static bool login_read(struct login *l, struct mk_str data)
 	m = &kinds[l->kind].mech;
 	l->local = (struct mk_str){ data.p, (size_t)(nul - data.p) };
 	l->proof = (struct mk_str){ nul + 1, data.n - l->local.n - 1 };
-	l->fast = mk_elem_child(request, "fast", NS_FAST);
+	fast = mk_elem_child(request, "fast", NS_FAST);
+	l->invalidates = fast != NULL && is_true(mk_elem_attr(fast, "invalidate"));
 	l->wants_token = mk_elem_child(request, "request-token", NS_FAST) != NULL;
 	agent = mk_elem_child(request, "user-agent", "urn:xmpp:sasl:2");
 	id = agent != NULL ? mk_elem_attr(agent, "id") : NULL;
-	if (l->fast == NULL || id == NULL || l->proof.n != mk_hash_len(kinds[l->kind].hash) ||
+	l->lacks_agent = id == NULL;
+	if ((fast == NULL && !mk_emulates_mongooseim(l->i)) || id == NULL ||
+	    l->proof.n != ht_mac_len(kinds[l->kind].hash) ||
 	    (m->binding != NULL && mk_sasl_binding(l->x, m->binding, &l->binding) < 0))
 		return false;
 	client_name(id, l->client);
-	count = mk_elem_attr(l->fast, "count");
+	count = fast != NULL ? mk_elem_attr(fast, "count") : NULL;
 	l->count = -1;
 	return count == NULL || mk_parse_int(mk_strz(count), 0, INT64_MAX, &l->count) == 0;
 }
 
 /* HMAC(token, word || cb-data) */
-static void sign(const struct login *l, const char *token, struct mk_str word, uint8_t out[64])
+static bool sign(const struct login *l, const char *token, struct mk_str word, uint8_t out[64])
 {
 	char *said = mk_arena_alloc(mk_sasl_arena(l->x), word.n + l->binding.n);
 
 	memcpy(said, word.p, word.n);
 	if (l->binding.n != 0)
 		memcpy(said + word.n, l->binding.p, l->binding.n);
-	mk_hmac(kinds[l->kind].hash, token, strlen(token), said, word.n + l->binding.n, out);
+	return ht_mac(kinds[l->kind].hash, mk_strz(token), (struct mk_str){ said, word.n + l->binding.n },
+		out);
 }
 
 /* Whether the client has the token of this place. Where there is none it costs as much (S-08). */
@@ -248,8 +266,8 @@ static bool fits(const struct login *l, const struct mk_value *place, char token
 	uint8_t proof[64];
 
 	token_make(l->user, l->client, is_there ? place[SEED].as.b.p : none, token);
-	sign(l, token, MK_STR("Initiator"), proof);
-	return mk_equal_ct(proof, l->proof.p, l->proof.n) && is_there;
+	return sign(l, token, MK_STR("Initiator"), proof) && mk_equal_ct(proof, l->proof.p, l->proof.n) &&
+	       is_there;
 }
 
 static enum mk_sasl_result refused(const struct login *l, uint32_t metric, const char *condition)
@@ -266,7 +284,7 @@ static enum mk_store_status row_use(const struct login *l, struct mk_store *st,
 	int64_t now = mk_wall_ms();
 
 	*told = false;
-	if (is_true(mk_elem_attr(l->fast, "invalidate"))) {
+	if (l->invalidates) {
 		mk_metric_add(l->i, M_REVOKED, 1);
 		enum mk_store_status s = mk_delete(st, &fast_tokens, v);
 		return s == MK_STORE_NOTFOUND ? MK_STORE_OK : s;
@@ -292,9 +310,8 @@ static enum mk_sasl_result let_in(const struct login *l, const struct mk_value v
 {
 	uint8_t proof[64];
 
-	if (mk_sasl_user(l->x, l->user) < 0)
+	if (!sign(l, token, MK_STR("Responder"), proof) || mk_sasl_user(l->x, l->user) < 0)
 		return refused(l, M_FAILED, "not-authorized");
-	sign(l, token, MK_STR("Responder"), proof);
 	mk_sasl_say(l->x, (struct mk_str){ (char *)proof, l->proof.n });
 	if (told)
 		token_tell(l->i, mk_sasl_answer(l->x, "token", NS_FAST), &v[NEXT], l->user, l->client);
@@ -321,7 +338,8 @@ static enum mk_sasl_result login(const struct login *l, struct mk_store *st)
 		    !mk_str_eqz(mk_value_str(&place[MECHANISM]), kinds[l->kind].mech.name))
 			return refused(l, M_FAILED, "not-authorized");
 		if (place[EXPIRES].as.i <= mk_wall_ms())
-			return refused(l, M_EXPIRED, "credentials-expired");
+			return refused(l, M_EXPIRED,
+				mk_emulates_mongooseim(l->i) ? "not-authorized" : "credentials-expired");
 		if (l->count >= 0 && l->count <= place[COUNT].as.i) {
 			mk_sasl_note(l->x, "failure-reason", "the token's counter was used before");
 			return refused(l, M_REPLAYED, "not-authorized");
@@ -355,7 +373,8 @@ static enum mk_sasl_result step_stored(struct mk_inst *i, struct mk_sasl *x, str
 	enum mk_sasl_result r;
 
 	if (!login_read(&l, data))
-		return refused(&l, M_MALFORMED, "malformed-request");
+		return refused(&l, M_MALFORMED,
+			l.lacks_agent && mk_emulates_mongooseim(i) ? "no-user-agent" : "malformed-request");
 	if (mk_jid_make(l.local, mk_sasl_domain(x), MK_STR_NONE, &l.user) < 0 ||
 	    mk_jid_local(l.user).n == 0) {
 		mk_sasl_note(x, "invalid-name", mk_utf8_valid(l.local.p, l.local.n)

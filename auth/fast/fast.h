@@ -23,6 +23,12 @@ enum { CLIENT = 2, SOFTWARE, DEVICE, USED, CURRENT, NEXT = CURRENT + PLACE, COLU
 enum mk_store_status fast_revoke(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	uint64_t *n);
 
+/* mac.c */
+enum ht_hash { HT_SHA256, HT_SHA384, HT_SHA512, HT_SHA3_256, HT_SHA3_384, HT_SHA3_512 };
+size_t ht_mac_len(enum ht_hash h);
+/* HMAC with a token of at most 64 bytes as its key. False: GnuTLS lacks the hash. */
+bool ht_mac(enum ht_hash h, struct mk_str token, struct mk_str text, uint8_t out[64]);
+
 /* commands.c */
 extern const struct mk_command *const fast_commands[];
 

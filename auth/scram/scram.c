@@ -7,6 +7,7 @@
  * the same steps with made-up keys and fails at the end (S-08).
  */
 #include <meerkat/auth.h>
+#include <meerkat/compatibility.h>
 #include <meerkat/plugin.h>
 
 #include "settings.h"
@@ -387,6 +388,8 @@ static enum mk_sasl_result step_stored(struct mk_inst *i, struct mk_sasl *x, str
 		return MK_SASL_JOB;
 	if (answer == MK_AUTH_LATER)
 		return refused(i, x, "temporary-auth-failure");
+	if (e->known.keys.is_fake && mk_emulates_mongooseim(i))
+		return refused(i, x, "not-authorized");
 	return challenge(x, e);
 }
 
@@ -426,7 +429,7 @@ static enum mk_sasl_result final(struct mk_inst *i, struct mk_sasl *x, struct ex
 	void *binding = mk_arena_alloc(a, 3 * (f.binding.n / 4) + 1);
 	if (mk_base64_decode(proof, f.proof.p, f.proof.n) != (int)n ||
 	    mk_base64_decode(binding, f.binding.p, f.binding.n) < 0)
-		return malformed(i, x);
+		return mk_emulates_mongooseim(i) ? refused(i, x, "not-authorized") : malformed(i, x);
 	bool ok = verify(e, a, &f, proof, signature);
 	explicit_bzero(&e->known, sizeof e->known);
 	const char *mismatch = !mk_str_eq(f.nonce, e->nonce) ? "wrong nonce"

@@ -447,7 +447,11 @@ void mk_iq_dispatch(struct mk_stanza **sp, const struct mk_jid *to, uint32_t kin
 	}
 	h = find(d, mk_elem_first(s->root), s, to, &kind);
 	if (h == NULL) {
-		mk_bounce(s, MK_ERR_SERVICE_UNAVAILABLE, NULL);
+		bool is_unimplemented = ses != NULL && to->local_n == 0 &&
+			atomic_load(&type->emulates_mongooseim);
+
+		mk_bounce(s, is_unimplemented ? MK_ERR_FEATURE_NOT_IMPLEMENTED : MK_ERR_SERVICE_UNAVAILABLE,
+			NULL);
 		mk_stanza_unref(&s);
 		return;
 	}

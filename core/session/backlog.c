@@ -316,7 +316,7 @@ bool mk_session_misses(const struct mk_session *other, const struct mk_stanza *s
 
 /* Another session that gets st, too (RFC 6121 8.5.2), or NULL. If s acknowledges stanzas, only one that does
  * so as well counts. */
-static struct mk_session *other_recipient(const struct mk_session *s, const struct mk_stanza *st,
+struct mk_session *mk_session_other_recipient(const struct mk_session *s, const struct mk_stanza *st,
 	const struct mk_jid *to)
 {
 	if (st->match != MK_M_MESSAGE || !mk_jid_is_bare(to))
@@ -350,7 +350,8 @@ static void add_then(struct mk_event *e, enum mk_verdict v)
 			old->bytes = bytes_of(st);
 			count(b, old, 1);
 		} else {
-			push(b, st, e->ev.to, *(const uint16_t *)e->arg, other_recipient(s, st, e->ev.to));
+			push(b, st, e->ev.to, *(const uint16_t *)e->arg,
+				mk_session_other_recipient(s, st, e->ev.to));
 		}
 	}
 	mk_stanza_unref(&e->ev.stanza);
@@ -461,6 +462,21 @@ static bool needs_routing(const struct mk_session *s, const struct entry *e)
 		return true;
 	return is_returnable(st) && (st->from == NULL || !is_account(s, st->from)) &&
 	       (e->other == NULL || !mk_session_is_open(e->other));
+}
+
+void mk_session_send_held(struct mk_session *s, struct mk_stanza *st, const struct mk_jid *to,
+	struct mk_session *other)
+{
+	struct sending outer = sending;
+
+	if (s->stream == NULL && !(s->flags & (MK_SES_ACKS | MK_SES_BACKLOG))) {
+		if (needs_routing(s, &(struct entry){ .stanza = st, .other = other }))
+			mk_redeliver(st, to);
+		return;
+	}
+	sending = (struct sending){ st, other };
+	mk_session_send_to(s, st, to);
+	sending = outer;
 }
 
 void mk_session_backlog_take(struct mk_session *s,

@@ -6,6 +6,7 @@
  */
 #include "session/session.h"
 
+#include <meerkat/compatibility.h>
 #include <meerkat/delivery.h>
 
 #include "base/cluster_ops.h"
@@ -50,6 +51,12 @@ bool mk_session_is_open(const struct mk_session *s) { return s->flags & MK_SES_O
 int64_t mk_session_since_ms(const struct mk_session *s) { return s->since_ms; }
 bool mk_session_is_available(const struct mk_session *s) { return s->flags & MK_SES_AVAILABLE; }
 int mk_session_priority(const struct mk_session *s) { return s->priority; }
+
+bool mk_session_is_reachable(const struct mk_session *s)
+{
+	return (s->flags & MK_SES_AVAILABLE) ||
+	       (s->priority >= 0 && atomic_load(&s->entity->domain->type->emulates_mongooseim));
+}
 
 void mk_session_set_presence(struct mk_session *s, bool available, int priority)
 {

@@ -1,7 +1,7 @@
 libcore_a_SOURCES += core/stream/accept.c core/stream/admit.c core/stream/apart.c core/stream/bind.c \
 	core/stream/busy.c core/stream/client.c core/stream/failure.c \
 	core/stream/input.c core/stream/link.c core/stream/output.c core/stream/pack.c core/stream/sasl.c \
-	core/stream/share.c core/stream/share.h \
+	core/stream/mongooseim.c core/stream/mongooseim.h core/stream/share.c core/stream/share.h \
 	core/stream/stream.c core/stream/stream.h core/stream/upgrade.c core/stream/xmlstream.c
 libcore_a_SOURCES += core/stream/carry.c core/stream/carry.h core/stream/carry_entry.c core/stream/carry_home.c \
 	core/stream/carry_link.c core/stream/carry_login.c core/stream/sasl.h

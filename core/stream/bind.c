@@ -12,6 +12,8 @@
 #include "account/account.h"
 #include "loop/worker.h"
 #include "route/route.h"
+#include "session/backlog.h"
+#include "stream/mongooseim.h"
 #include "base/ban.h"
 
 void mk_bind_features(struct mk_buf *b)
@@ -97,10 +99,13 @@ static void bound(struct mk_stream *st, struct mk_session *s, int err)
 	st->login->bind_request = NULL;
 	st->busy++;
 	if (err < 0) {
+		st->flags &= (uint16_t)~MK_ST_AWAITS_SESSION;
 		write_error(st, request, bind_error(err), err == -MK_ELIMIT ? TOO_MANY_SESSIONS : NULL);
 	} else {
 		struct mk_stanza *r = mk_stanza_new(MK_IQ, "result", NULL, NULL);
 		mk_stream_bound(st);
+		if (st->flags & MK_ST_AWAITS_SESSION)
+			mk_mongooseim_await_session(st);
 		mk_stanza_set_id(r, request->id);
 		struct mk_elem *b = mk_elem_add(mk_stanza_root(r), "bind", MK_NS_BIND);
 		mk_elem_add_text(b, "jid", NULL, mk_strz(mk_jid_full(s->jid)));
@@ -125,6 +130,13 @@ static bool is_for_bind(const struct mk_stream *st, const char *to)
 	return is;
 }
 
+static bool is_in_use(const struct mk_jid *account, struct mk_str resource)
+{
+	const struct mk_entity *e = resource.n != 0 ? mk_entity_find(account) : NULL;
+
+	return e != NULL && mk_entity_session(e, resource) != NULL;
+}
+
 bool mk_bind_iq(struct mk_stream *st, struct mk_stanza *s)
 {
 	struct mk_elem *payload = mk_elem_first(s->root);
@@ -136,6 +148,8 @@ bool mk_bind_iq(struct mk_stream *st, struct mk_stanza *s)
 		return false;
 	if (s->type != MK_TYPE_SET && s->type != MK_TYPE_GET)
 		return false;
+	if (s->id == NULL && mk_stream_emulates_mongooseim(st))
+		mk_stanza_set_id(s, "");
 	if (s->id == NULL || payload == NULL || !mk_elem_is(payload, "bind", MK_NS_BIND) ||
 	    s->type != MK_TYPE_SET) {
 		bool is_session = payload != NULL && mk_elem_is(payload, "session", MK_NS_SESSION);
@@ -147,6 +161,8 @@ bool mk_bind_iq(struct mk_stream *st, struct mk_stanza *s)
 	}
 	if (mk_elem_child(payload, "resource", MK_NS_BIND) != NULL)
 		resource = mk_elem_child_text(payload, "resource", MK_NS_BIND);
+	if (mk_stream_emulates_mongooseim(st) && is_in_use(st->jid, resource))
+		st->flags |= MK_ST_AWAITS_SESSION;
 	st->login->bind_request = s;
 	mk_stream_block(st);
 	mk_session_bind(st, st->jid, resource, bound);
@@ -174,10 +190,15 @@ bool mk_session_iq(struct mk_session *ses, struct mk_stanza *s)
 	} else {
 		return false;
 	}
-	if (r != NULL) {
+	if (r == NULL)
+		return true;
+	mk_stanza_seal(r);
+	/* Ahead of the backlog: mk_mongooseim_await_session. */
+	if (r->type == MK_TYPE_RESULT && mk_domain_emulates_mongooseim(ses->jid))
+		mk_session_write(ses, r, ses->jid);
+	else
 		mk_session_deliver(ses, r, NULL);
-		mk_stanza_unref(&r);
-	}
+	mk_stanza_unref(&r);
 	return true;
 }
 

@@ -9,6 +9,7 @@
 #include "loop/worker.h"
 #include "store/store.h"
 #include "stream/carry.h"
+#include "stream/mongooseim.h"
 #include "base/ban.h"
 
 static char *keep(const char *z) { return z != NULL && *z != '\0' ? mk_strdup(z) : NULL; }
@@ -44,7 +45,8 @@ void mk_client_opened(struct mk_stream *st, const struct mk_stream_header *h)
 		mk_stream_fail(st, "invalid-namespace", NULL);
 		return;
 	}
-	if (!version_is_known(h->version)) {
+	if (!version_is_known(h->version) ||
+	    (mk_stream_emulates_mongooseim(st) && strcmp(h->version, "1.0") != 0)) {
 		mk_stream_fail(st, "unsupported-version", NULL);
 		return;
 	}
@@ -172,6 +174,10 @@ void mk_client_nonza(struct mk_stream *st, const struct mk_elem *e)
 		mk_stream_fail(st, "policy-violation", "authentication is not possible now");
 	else if (mk_elem_is(e, "stream", MK_NS_STREAM))
 		mk_stream_fail(st, "policy-violation", "the stream is open already");
+	else if (state != MK_STREAM_OPEN && mk_stream_emulates_mongooseim(st))
+		mk_mongooseim_unknown(st, e);
+	else if (st->login != NULL && st->login->sasl2 != NULL && mk_stream_emulates_mongooseim(st))
+		mk_stream_fail(st, "invalid-namespace", NULL);
 	else if (state != MK_STREAM_BOUND)
 		mk_stream_fail(st, "not-authorized", NULL);
 	else
@@ -230,6 +236,19 @@ static bool is_renamed(const char *typed, const struct mk_jid *j)
 	return resource != NULL && !mk_str_eqz(mk_jid_resource(j), resource + 1);
 }
 
+/* MongooseIM takes type='available' for no type, and answers an IQ without an id with an empty one. */
+static __attribute__((noinline)) void repair(const struct mk_stream *st, struct mk_stanza *s)
+{
+	if (!mk_stream_emulates_mongooseim(st))
+		return;
+	if (s->kind == MK_IQ && s->id == NULL) {
+		mk_stanza_set_id(s, "");
+	} else if (s->kind == MK_PRESENCE && mk_streq(mk_elem_attr(s->root, "type"), "available")) {
+		mk_elem_set(s->root, "type", NULL);
+		s->flags &= (uint8_t)~MK_STANZA_BAD_TYPE;
+	}
+}
+
 void mk_client_stanza(struct mk_stream *st, struct mk_session *ses, struct mk_stanza *s,
 	struct mk_given *given)
 {
@@ -239,6 +258,8 @@ void mk_client_stanza(struct mk_stream *st, struct mk_session *ses, struct mk_st
 	mk_metric_bump(mk_stream_metrics.in[s->kind], 1);
 	if (MK_UNLIKELY(st->conn->is_newcomer) && s->kind == MK_MESSAGE)
 		st->conn->is_newcomer = false;
+	if (MK_UNLIKELY(st->flags & MK_ST_AWAITS_SESSION))
+		mk_mongooseim_session_begins(st);
 	if (given->from != NULL && !is_own(st, given->from->value)) {
 		mk_stanza_unref(&s);
 		mk_stream_fail(st, "invalid-from", NULL);
@@ -265,6 +286,8 @@ void mk_client_stanza(struct mk_stream *st, struct mk_session *ses, struct mk_st
 		mk_stanza_put_to(s, given, to);
 		mk_jid_unref(&to);
 	}
+	if (s->kind != MK_MESSAGE && ((s->flags & MK_STANZA_BAD_TYPE) || (s->kind == MK_IQ && s->id == NULL)))
+		repair(st, s);
 	/* RFC 6120 8.2.3: type is required and one of four; RFC 6121 4.7.1. */
 	if (s->kind != MK_MESSAGE && (s->flags & MK_STANZA_BAD_TYPE)) {
 		struct mk_stanza *e = mk_stanza_error(s, MK_ERR_BAD_REQUEST, NULL);

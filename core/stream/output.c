@@ -11,6 +11,7 @@
 #include "loop/worker.h"
 #include "session/backlog.h"
 #include "stream/carry.h"
+#include "stream/mongooseim.h"
 #include "base/ban.h"
 
 void mk_stream_writez(struct mk_stream *st, const char *xml)
@@ -32,6 +33,11 @@ void mk_stream_write(struct mk_stream *st, const struct mk_elem *e)
 	MK_CHECK(st, MK_STREAM_MAGIC);
 	if (st->phase == MK_PHASE_CLOSED)
 		return;
+	if (mk_stream_emulates_mongooseim(st) && mk_streq(mk_elem_attr(e, "type"), "error")) {
+		const struct mk_elem *coded = mk_mongooseim_error(e);
+
+		e = coded != NULL ? coded : e;
+	}
 	mk_buf_clear(b);
 	mk_elem_render(b, e, mk_stream_outer_ns(st));
 	mk_stream_put(st, b->p, b->n);
@@ -81,6 +87,20 @@ static __attribute__((noinline)) void check_congestion(struct mk_stream *st)
 		mk_backlog_begin(st->session);
 }
 
+/* False: s needs no code, and is not rendered. */
+static __attribute__((noinline)) bool render_with_code(const struct mk_stream *st, struct mk_buf *b,
+	const struct mk_stanza *s, const struct mk_jid *to)
+{
+	struct mk_elem *e = mk_stream_emulates_mongooseim(st) ? mk_mongooseim_error(mk_stanza_elem(s)) : NULL;
+
+	if (e == NULL)
+		return false;
+	if (to != NULL)
+		mk_elem_set(e, "to", mk_jid_full(to));
+	mk_elem_render(b, e, mk_stream_outer_ns(st));
+	return true;
+}
+
 void mk_stream_send_stanza(struct mk_stream *st, struct mk_stanza *s, const struct mk_jid *to)
 {
 	struct mk_buf *b = &mk_self->scratch;
@@ -89,10 +109,12 @@ void mk_stream_send_stanza(struct mk_stream *st, struct mk_stanza *s, const stru
 		return;
 	mk_metric_bump(mk_stream_metrics.out[s->kind], 1);
 	mk_buf_clear(b);
-	if (mk_stream_is_framed(st))
-		mk_stanza_render_alone(b, s, to);
-	else
-		mk_stanza_render(b, s, to);
+	if (MK_LIKELY(s->type != MK_TYPE_ERROR) || !render_with_code(st, b, s, to)) {
+		if (mk_stream_is_framed(st))
+			mk_stanza_render_alone(b, s, to);
+		else
+			mk_stanza_render(b, s, to);
+	}
 	/* A message that is stored leaves at once: from here on the journal may forget it. */
 	if (s->kind == MK_IQ || mk_stanza_storable(s)) {
 		mk_stream_put(st, b->p, b->n);
@@ -200,6 +222,10 @@ void mk_stream_send_error(struct mk_stream *st, const char *condition, const cha
 		return;
 	if (!(st->flags & MK_ST_HEADER_SENT))
 		mk_stream_send_header(st);
+	/* The name of RFC 3920. */
+	if (strcmp(condition, "not-well-formed") == 0 &&
+	    (st->domain != NULL ? mk_stream_emulates_mongooseim(st) : mk_any_type_emulates_mongooseim()))
+		condition = "xml-not-well-formed";
 	mk_buf_clear(b);
 	open_tag(st, b, "error");
 	mk_buf_addc(b, '<');

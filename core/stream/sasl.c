@@ -23,6 +23,7 @@
 #include "store/store.h"
 #include "stream/carry.h"
 #include "tls/peer.h"
+#include "stream/mongooseim.h"
 #include "base/ban.h"
 
 /* ---- what is offered ------------------------------------------------------------------ */
@@ -85,7 +86,8 @@ static unsigned bindings_of(struct mk_stream *st)
 			have |= 1u << i;
 		mk_buf_free(&b);
 	}
-	return have;
+	/* MongooseIM has only tls-exporter. */
+	return (have & 2) && mk_stream_emulates_mongooseim(st) ? 2 : have;
 }
 
 /* Without its own type of binding an inline mechanism is of no use. */
@@ -159,6 +161,8 @@ static bool add_mechanisms(const struct mk_stream *st, const struct mk_dispatch 
 		if (inst == NULL ? !is_listed(st, d, m) : d->mechs[i].inst != inst ||
 		    !(m->flags & MK_MECH_INLINE) || !is_possible(m, have) || !offered(st, d, m))
 			continue;
+		if ((m->flags & MK_MECH_MONGOOSEIM) && !mk_stream_emulates_mongooseim(st))
+			continue;
 		MK_BUF_LIT(b, "<mechanism>");
 		mk_escape_text(b, m->name, strlen(m->name));
 		MK_BUF_LIT(b, "</mechanism>");
@@ -211,7 +215,7 @@ void mk_sasl_features(struct mk_stream *st, struct mk_buf *b)
 	}
 	MK_BUF_LIT(b, "</mechanisms>");
 	/* XEP-0388: after TLS only, or where TLS ends before us. */
-	if (!mk_stream_may_plain(st))
+	if (!mk_stream_may_plain(st) || (mk_stream_emulates_mongooseim(st) && !mk_stream_is_encrypted(st)))
 		return;
 	MK_BUF_LIT(b, "<authentication xmlns='" MK_NS_SASL2 "'>");
 	add_mechanisms(st, d, NULL, have, b);
@@ -804,15 +808,18 @@ static bool finished(struct mk_stream *st, enum mk_sasl_result r)
 	case MK_SASL_OK:
 		mk_assert(x->user != NULL);
 		/* XEP-0388 2.2: the stream's 'from', if it had one, must agree. */
-		if (x->sasl2 && st->login->from != NULL) {
+		if (st->login->from != NULL && (x->sasl2 ||
+		    (mk_stream_emulates_mongooseim(st) && strchr(st->login->from, '@') != NULL))) {
 			struct mk_jid *j = NULL;
 			bool ok = mk_jid_parsez(st->login->from, &j) == 0 && mk_jid_bare_eq(j, x->user);
 			if (j != NULL)
 				mk_jid_unref(&j);
-			if (!ok) {
+			if (!ok && x->sasl2)
 				fail(st, xmlns, "invalid-authzid");
+			else if (!ok)
+				mk_stream_fail(st, "invalid-from", NULL);
+			if (!ok)
 				return false;
-			}
 		}
 		x->has_password = x->mech->flags & MK_MECH_SCRAM;
 		return admit(st, x);
@@ -967,7 +974,8 @@ static void fetch_connection(struct mk_sasl *x, struct mk_stream *st)
 	}
 	if (mk_conn_is_secure(st->conn)) {
 		fetch_binding(x, st, "tls-exporter", &x->exporter);
-		fetch_binding(x, st, "tls-server-end-point", &x->end_point);
+		if (x->exporter.p == NULL || !mk_stream_emulates_mongooseim(st))
+			fetch_binding(x, st, "tls-server-end-point", &x->end_point);
 	}
 	if (x->mech->flags & MK_MECH_CERTIFICATE)
 		fetch_certificates(x, st);
@@ -1003,6 +1011,20 @@ static int decode(const struct mk_elem *e, bool equals_sign, struct mk_str *out)
 	return 0;
 }
 
+/* MongooseIM looks at <user-agent/> before the credentials. */
+static bool refuses_agent(struct mk_stream *st, const struct mk_elem *request, const char *mechanism)
+{
+	enum mk_agent_fault fault = mk_stream_emulates_mongooseim(st) ? mk_mongooseim_agent_fault(request)
+		: MK_AGENT_FINE;
+
+	if (fault == MK_AGENT_INVALID)
+		mk_stream_fail(st, "policy-violation", "the id of a user agent is a UUID of version 4");
+	else if (fault == MK_AGENT_MISSING)
+		fail_saying(st, MK_NS_SASL2, "malformed-request", "A token needs the id of a user agent.",
+			mechanism);
+	return fault != MK_AGENT_FINE;
+}
+
 static void begin(struct mk_stream *st, const struct mk_elem *e, bool sasl2)
 {
 	const char *xmlns = sasl2 ? MK_NS_SASL2 : MK_NS_SASL;
@@ -1034,6 +1056,8 @@ static void begin(struct mk_stream *st, const struct mk_elem *e, bool sasl2)
 			NULL, name);
 		return;
 	}
+	if (sasl2 && refuses_agent(st, e, name))
+		return;
 	if (initial != NULL && (sasl2 || mk_elem_text(e).n != 0)) {
 		has_data = true;
 		if (decode(initial, !sasl2, &data) < 0) {

@@ -81,6 +81,7 @@ enum mk_stream_flag {
 	MK_ST_HOME = 1 << 11,          /* this node is its account's home node   */
 	MK_ST_WITHHELD = 1 << 12,      /* output waits for a replica            */
 	MK_ST_ENTRY = 1 << 13,         /* a front whose stream is in another region */
+	MK_ST_AWAITS_SESSION = 1 << 14, /* mk_mongooseim_await_session          */
 };
 
 /* What a plugin keeps with a stream that has not logged in (mk_stream_note). */

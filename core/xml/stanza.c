@@ -569,6 +569,21 @@ struct mk_stanza *mk_stanza_derive(struct mk_stanza *s)
 
 /* ---- errors ------------------------------------------------------------------------- */
 
+bool (*_Atomic mk_stanza_errors_quote)(const struct mk_jid *sender);
+
+/* Only for clients. An archive's id would tell them how far their message has got. */
+static void quote_payload(struct mk_stanza *answer, const struct mk_stanza *s)
+{
+	bool (*quotes)(const struct mk_jid *) = mk_stanza_errors_quote;
+
+	if (quotes == NULL || s->kind == MK_PRESENCE || (s->flags & MK_STANZA_SECRET) ||
+	    mk_jid_is_bare(s->from) || !quotes(s->from))
+		return;
+	for (const struct mk_elem *c = mk_elem_first(mk_stanza_elem(s)); c != NULL; c = mk_elem_next(c))
+		if (!mk_elem_is(c, "error", NULL) && !mk_elem_is(c, "stanza-id", NULL))
+			mk_elem_add_copy(answer->root, c);
+}
+
 struct mk_stanza *mk_stanza_error(const struct mk_stanza *s, uint16_t error, const char *text)
 {
 	struct mk_stanza *answer;
@@ -582,14 +597,15 @@ struct mk_stanza *mk_stanza_error(const struct mk_stanza *s, uint16_t error, con
 	    s->type == MK_TYPE_UNAVAILABLE || s->type == MK_TYPE_UNSUBSCRIBE ||
 	    s->type == MK_TYPE_UNSUBSCRIBED)
 		return NULL;
-	/* Without 'to' it was for the sender's own account. The payload doesn't go
-	 * back: the id tells what was meant. */
+	/* Without 'to' it was for the sender's own account. As a rule the payload
+	 * doesn't go back: the id tells what was meant. */
 	if (s->to == NULL)
 		self = mk_jid_to_bare(s->from);
 	answer = mk_stanza_new(s->kind, "error", self != NULL ? self : s->to, s->from);
 	mk_jid_unref(&self);
 	if (s->id != NULL)
 		mk_stanza_set_id(answer, s->id);
+	quote_payload(answer, s);
 	e = mk_elem_add(answer->root, "error", NULL);
 	mk_elem_set(e, "type", errors[error].type);
 	mk_elem_add(e, errors[error].name, MK_NS_STANZAS);

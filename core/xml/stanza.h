@@ -69,6 +69,8 @@ void mk_stanza_compact_free(struct mk_stanza *s);
 /* Whether groupchat messages from there to the bare address of an account are stored like other
  * messages (mk_claim_writes_to_accounts). Set by route/. */
 extern bool (*_Atomic mk_stanza_writes_to_accounts)(const struct mk_jid *from);
+/* Whether errors for that sender quote the payload of what they answer. Set by route/. */
+extern bool (*_Atomic mk_stanza_errors_quote)(const struct mk_jid *sender);
 
 /* What its sender waits for (XEP-0198), besides the stanza's own journal record. */
 enum mk_awaited {

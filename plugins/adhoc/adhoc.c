@@ -7,6 +7,7 @@
  */
 #include <stdio.h>
 
+#include <meerkat/compatibility.h>
 #include <meerkat/form.h>
 #include <meerkat/svc/adhoc.h>
 
@@ -18,6 +19,14 @@ enum {
 	BYTES = 64 << 10,              /* submitted in a run: its arena only grows */
 	PREV = 4,                      /* beside enum mk_adhoc_action           */
 };
+
+struct adhoc_conf { bool list_node; };
+static const struct mk_conf_item settings[] = {
+	MK_CONF_B(struct adhoc_conf, list_node, "no",
+		"List the node of commands among the items of the server and of a user's own account."),
+	{ 0 }
+};
+static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct adhoc_conf, settings);
 
 enum { COMPLETED, FAILED };
 static const struct mk_metric metric_completed = { sizeof(struct mk_metric), MK_COUNTER,
@@ -190,8 +199,20 @@ static bool walk_table(struct mk_inst *giver, const void *fns, void *arg)
 	return true;
 }
 
+static int run_ping(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_call *c, struct mk_store *st)
+{
+	(void)i, (void)st;
+	h->note(c, MK_ADHOC_INFO, "Pong");
+	return 0;
+}
+
 static void walk(struct mk_inst *i, struct walk *w)
 {
+	static const struct mk_adhoc_command ping[] = { { MK_ADHOC_HOST, "ping", "Ping", NULL, run_ping } };
+	static const struct mk_adhoc_commands of_mongooseim = MK_ADHOC_COMMANDS(ping);
+
+	if (mk_emulates_mongooseim(i) && !walk_table(i, &of_mongooseim, w))
+		return;
 	mk_service_each(i, domain_of(w), "adhoc-commands", 1, walk_table, w);
 }
 
@@ -244,9 +265,13 @@ static void items(struct mk_inst *i, uint32_t where, const struct mk_jid *about,
 	const struct mk_jid *asker, struct mk_elem *query)
 {
 	struct walk w = { .where = where, .about = about, .asker = asker, .fn = list_one, .arg = query };
+	const struct adhoc_conf *c = mk_inst_conf(i);
 
 	if (mk_streq(node, NS))
 		walk(i, &w);
+	else if (node == NULL && c->list_node && where != MK_ADHOC_SERVICE)
+		list_one(&w, i, &(struct mk_adhoc_command){ .node = NS, .name = "Commands" },
+			where == MK_ADHOC_HOST || mk_jid_bare_eq(about, asker));
 }
 
 /* Of the entity; of the node of commands; of one. */
@@ -260,7 +285,11 @@ static void info(struct mk_inst *i, uint32_t where, const struct mk_jid *about, 
 		identity(query, "command-list", "Commands");
 		w.node = NULL;
 	}
-	walk(i, &w);
+	/* MongooseIM announces the feature even to a user without commands. */
+	if (w.node == NULL && where != MK_ADHOC_SERVICE && mk_emulates_mongooseim(i))
+		feature(query, NS);
+	else
+		walk(i, &w);
 }
 
 #define DISCO(name, fn, where)                                             \
@@ -723,4 +752,4 @@ static int start(struct mk_inst *i)
 
 MK_PLUGIN(adhoc, "adhoc", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0", .license = "BSD-2-Clause",
 	.summary = "Lists and runs commands of other plugins for users (XEP-0050).",
-	.metrics = metrics, .load = load, .start = start)
+	.conf = &schema, .metrics = metrics, .load = load, .start = start)

@@ -3,14 +3,17 @@
  *
  * At the sender's home the rules are checked. At the recipient's home, before the message is archived
  * or delivered, it is found out what would become of it, and the first rule that fits decides. Keeps
- * no state. Who may not see the recipient's presence is told nothing that depends on it.
+ * no state. Who may not see the recipient's presence is told nothing that depends on it. A message that is
+ * returned with an error, wherever that happens, counts as deliver='none'.
  */
 #include <meerkat/compact.h>
+#include <meerkat/compatibility.h>
 #include <meerkat/delivery.h>
 #include <meerkat/plugin.h>
+#include <meerkat/svc/amp.h>
 #include <meerkat/svc/roster.h>
 
-#define NS_AMP    "http://jabber.org/protocol/amp"
+#define NS_AMP    MK_NS_AMP
 #define NS_ERRORS "http://jabber.org/protocol/amp#errors"
 #define NS_STANZAS "urn:ietf:params:xml:ns:xmpp-stanzas"
 #define NS_EXPIRE "jabber:x:expire"
@@ -97,7 +100,7 @@ static const struct { const char *condition, *detail; } faults[] = {
 	[NO_RULE] = { "not-acceptable", "invalid-rules" },
 };
 
-static enum fault fault_of(const struct mk_elem *rule)
+static enum fault standard_fault_of(const struct mk_elem *rule)
 {
 	static const char *const deliver[] = { "direct", "forward", "gateway", "none", "stored" };
 	static const char *const match[] = { "any", "exact", "other" };
@@ -120,6 +123,18 @@ static enum fault fault_of(const struct mk_elem *rule)
 		? FINE : NO_RULE;
 }
 
+/* For MongooseIM, what the XEP does not name is invalid, and alerts and expiry are unsupported. */
+static enum fault fault_of(const struct mk_inst *i, const struct mk_elem *rule)
+{
+	enum fault fault = standard_fault_of(rule);
+
+	if (!mk_emulates_mongooseim(i))
+		return fault;
+	if (fault == FINE)
+		return mk_streq(mk_elem_attr(rule, "action"), "alert") ? NO_ACTION : FINE;
+	return mk_streq(mk_elem_attr(rule, "condition"), "expire-at") ? NO_CONDITION : NO_RULE;
+}
+
 static void refuse(struct mk_inst *i, const struct mk_ev_stanza *ev, enum fault fault)
 {
 	struct mk_jid *server = mk_jid_to_domain(ev->from);
@@ -127,8 +142,10 @@ static void refuse(struct mk_inst *i, const struct mk_ev_stanza *ev, enum fault 
 	struct mk_elem *list = add_error(a, faults[fault].condition, faults[fault].detail, NS_AMP);
 
 	for (const struct mk_elem *r = mk_elem_first(rules_of(ev->stanza)); r != NULL; r = mk_elem_next(r))
-		if (fault_of(r) == fault)
+		if (fault_of(i, r) == fault)
 			mk_elem_add_copy(list, r);
+	if (fault == NO_RULE && mk_emulates_mongooseim(i))     /* XEP-0079's, not XEP-0086's */
+		mk_elem_set(mk_elem_child(mk_stanza_root(a), "error", NULL), "code", "405");
 	mk_metric_add(i, REFUSED, 1);
 	mk_jid_unref(&server);
 	mk_send(&a);
@@ -156,11 +173,11 @@ static enum mk_verdict on_in(struct mk_inst *i, struct mk_ev_stanza *ev)
 	if (amp == NULL)
 		return MK_NEXT;
 	mk_metric_add(i, CHECKED, 1);
-	if (id == NULL || *id == '\0' || mk_elem_first(amp) == NULL)
+	if (((id == NULL || *id == '\0') && !mk_emulates_mongooseim(i)) || mk_elem_first(amp) == NULL)
 		return mk_ev_refuse(ev, MK_ERR_BAD_REQUEST, "A message with rules needs an id, and a rule");
 	for (const struct mk_elem *r = mk_elem_first(amp); r != NULL; r = mk_elem_next(r))
-		if (fault_of(r) != FINE) {
-			refuse(i, ev, fault_of(r));
+		if (fault_of(i, r) != FINE) {
+			refuse(i, ev, fault_of(i, r));
 			return MK_DROP;
 		}
 	mark(ev);
@@ -175,7 +192,7 @@ static bool has_client(const struct mk_entity *e)
 {
 	struct mk_session *s = e != NULL ? mk_entity_sessions(e) : NULL;
 
-	while (s != NULL && !(mk_session_is_open(s) && mk_session_is_available(s) &&
+	while (s != NULL && !(mk_session_is_open(s) && mk_session_is_reachable(s) &&
 	       mk_session_priority(s) >= 0 && !mk_session_is_dormant(s)))
 		s = mk_session_next(s);
 	return s != NULL;
@@ -189,16 +206,20 @@ static struct fate fate_of(struct mk_inst *i, const struct mk_ev_stanza *ev)
 	bool is_full = !mk_jid_is_bare(ev->to);
 	const struct mk_session *named = is_full && e != NULL
 		? mk_entity_session(e, mk_jid_resource(ev->to)) : NULL;
-	struct mk_inst *offline;
+	bool emulates = mk_emulates_mongooseim(i);
+	bool goes_to_account = type == MK_TYPE_CHAT ||
+		(emulates && (type == MK_TYPE_NONE || type == MK_TYPE_NORMAL));
+	struct mk_inst *giver;
 
 	if (named != NULL && mk_session_is_open(named) && !mk_session_is_dormant(named))
 		return (struct fate){ .is_direct = true, .is_exact = true };
-	if (is_full && type != MK_TYPE_CHAT && (named == NULL || !mk_session_is_open(named)))
+	if (is_full && !goes_to_account && (named == NULL || !mk_session_is_open(named)))
 		return (struct fate){ 0 };
 	if (has_client(e))
 		return (struct fate){ .is_direct = true };
 	return (struct fate){ .is_exact = !is_full, .is_stored = type != MK_TYPE_HEADLINE &&
-		mk_stanza_storable(ev->stanza) && mk_service_get(i, "offline", 1, &offline) != NULL };
+		mk_stanza_storable(ev->stanza) && (mk_service_get(i, "offline", 1, &giver) != NULL ||
+		(emulates && mk_service_get(i, "archive", 1, &giver) != NULL)) };
 }
 
 static bool is_met(const struct mk_elem *rule, const struct fate *f)
@@ -230,35 +251,57 @@ static void keep_time(struct mk_ev_stanza *ev, const struct mk_elem *amp)
 	}
 }
 
-static enum mk_verdict apply(struct mk_inst *i, struct mk_ev_stanza *ev, const struct mk_elem *rule)
+/* Returns whether the message goes on. */
+static bool apply(struct mk_inst *i, const struct mk_stanza *s, const struct mk_jid *to,
+	const struct mk_elem *rule)
 {
 	const char *action = mk_elem_attr(rule, "action");
+	bool is_error = mk_streq(action, "error");
 	struct mk_jid *server;
 	struct mk_stanza *a;
-	bool is_error = mk_streq(action, "error"), goes_on = mk_streq(action, "notify");
 
 	mk_metric_add(i, APPLIED, 1);
 	if (mk_streq(action, "drop"))
-		return MK_DROP;
-	server = mk_jid_to_domain(ev->to);
-	a = answer(ev->stanza, ev->to, is_error ? "error" : NULL, action, rule, server);
+		return false;
+	server = mk_jid_to_domain(mk_domain_type(to) != NULL ? to : mk_stanza_from(s));
+	a = answer(s, to, is_error ? "error" : NULL, action, rule, server);
 	if (is_error)
-		mk_elem_add_copy(add_error(a, "undefined-condition", "failed-rules", NS_ERRORS), rule);
+		mk_elem_add_copy(add_error(a, "undefined-condition", "failed-rules",
+			mk_emulates_mongooseim(i) ? NS_AMP : NS_ERRORS), rule);
 	mk_jid_unref(&server);
 	mk_send(&a);
-	return goes_on ? MK_NEXT : MK_DROP;
+	return mk_streq(action, "notify");
 }
 
-static enum mk_verdict decide(struct mk_inst *i, struct mk_ev_stanza *ev, bool may_tell)
+static bool undelivered(struct mk_inst *i, const struct mk_stanza *s, const struct mk_jid *to)
 {
-	const struct mk_elem *amp = rules_of(ev->stanza);
-	const struct fate f = fate_of(i, ev);
+	const struct mk_elem *amp = rules_of(s);
 
+	if (amp == NULL || mk_stanza_from(s) == NULL || mk_stanza_id(s) == NULL)
+		return false;
 	for (const struct mk_elem *r = mk_elem_first(amp); r != NULL; r = mk_elem_next(r))
-		if (is_met(r, &f) && (may_tell || mk_streq(mk_elem_attr(r, "action"), "drop")))
-			return apply(i, ev, r);
-	if (f.is_stored)
+		if (standard_fault_of(r) == FINE && mk_streq(mk_elem_attr(r, "value"), "none"))
+			return !apply(i, s, to, r);
+	return false;
+}
+
+struct findings { bool may_tell, has_no_account; };
+
+static enum mk_verdict decide(struct mk_inst *i, struct mk_ev_stanza *ev, struct findings found)
+{
+	const struct mk_elem *amp = rules_of(ev->stanza), *r = mk_elem_first(amp);
+	const struct fate f = found.has_no_account ? (struct fate){ 0 } : fate_of(i, ev);
+
+	while (r != NULL &&
+	       !(is_met(r, &f) && (found.may_tell || mk_streq(mk_elem_attr(r, "action"), "drop"))))
+		r = mk_elem_next(r);
+	if (r != NULL && !apply(i, ev->stanza, ev->to, r))
+		return MK_DROP;
+	if (r == NULL && f.is_stored)
 		keep_time(ev, amp);
+	/* The error that follows must not cause the same notice again. MongooseIM passes no rules on. */
+	if (mk_emulates_mongooseim(i) ? r != NULL || f.is_direct : r != NULL && !f.is_direct && !f.is_stored)
+		mk_ev_strip(ev, "amp", NS_AMP, NULL);
 	return MK_NEXT;
 }
 
@@ -269,20 +312,32 @@ static void look_up(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store 
 	struct mk_inst *roster;
 	const struct mk_roster_svc *svc = mk_service_get(i, "roster", 1, &roster);
 	struct mk_jid *user = mk_jid_to_bare(ev->to), *contact = mk_jid_to_bare(ev->from);
+	struct findings *found = data;
 	struct mk_roster_item item;
 
-	*(bool *)data = svc != NULL && svc->get(roster, st, user, contact, &item) == 0 &&
-		(item.flags & MK_ROSTER_FROM);
+	if (found->may_tell)
+		found->has_no_account = mk_account_exists(st, user) == MK_AUTH_UNKNOWN;
+	else
+		found->may_tell = svc != NULL && svc->get(roster, st, user, contact, &item) == 0 &&
+			(item.flags & MK_ROSTER_FROM);
 	mk_jid_unref(&user);
 	mk_jid_unref(&contact);
 }
 
 static enum mk_verdict looked_up(struct mk_inst *i, struct mk_ev_stanza *ev, void *data)
 {
-	bool may_tell = *(bool *)data;
+	struct findings found = *(struct findings *)data;
 
 	mk_free(data);
-	return decide(i, ev, may_tell);
+	return decide(i, ev, found);
+}
+
+static enum mk_verdict look_up_then(struct mk_ev_stanza *ev, bool may_tell)
+{
+	struct findings *found = mk_alloc(sizeof *found);
+
+	found->may_tell = may_tell;
+	return mk_ev_job_then(ev, look_up, looked_up, found);
 }
 
 static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
@@ -294,12 +349,15 @@ static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 
 	if (ev->from == NULL || rules_of(ev->stanza) == NULL || mk_ev_is_redelivery(ev))
 		return MK_NEXT;
-	if (c->tells == TO_ALL || mk_jid_bare_eq(ev->from, ev->to))
-		return decide(i, ev, true);
+	/* Only MongooseIM's rules let a sender learn who has an account. */
+	if (mk_emulates_mongooseim(i) && fate_of(i, ev).is_stored)
+		return look_up_then(ev, true);
+	if (c->tells == TO_ALL || mk_emulates_mongooseim(i) || mk_jid_bare_eq(ev->from, ev->to))
+		return decide(i, ev, (struct findings){ .may_tell = true });
 	svc = mk_service_get(i, "roster", 1, &roster);
 	flags = svc != NULL ? svc->flags(roster, mk_entity_find(ev->to), ev->from) : 0;
-	return flags >= 0 ? decide(i, ev, flags & MK_ROSTER_FROM)
-		: mk_ev_job_then(ev, look_up, looked_up, mk_alloc(sizeof(bool)));
+	return flags >= 0 ? decide(i, ev, (struct findings){ .may_tell = flags & MK_ROSTER_FROM })
+		: look_up_then(ev, false);
 }
 
 /* ---- discovery (3.1.1, 8) ----------------------------------------------------------------------- */
@@ -327,25 +385,28 @@ static void details(struct mk_inst *i, const struct mk_jid *about, const char *n
 
 static void add_feature(struct mk_inst *i, struct mk_stream *st, struct mk_elem *features)
 {
-	(void)i;
-	(void)st;
-	mk_elem_add(features, "amp", "http://jabber.org/features/amp");
+	if (mk_stream_state(st) != MK_STREAM_OPEN || mk_emulates_mongooseim(i))
+		mk_elem_add(features, "amp", mk_emulates_mongooseim(i) ? "http://jabber.org/feature/amp"
+			: "http://jabber.org/features/amp");
 }
 
 static int start(struct mk_inst *i)
 {
+	static const struct mk_amp_svc service = { sizeof service, undelivered };
 	int r;
 
 	if ((r = mk_on_stanza_in(i, MK_PRIO_REWRITE, MK_M_MESSAGE, on_in)) < 0 ||
 	    (r = mk_on_stanza_deliver(i, MK_PRIO_COPY - 10, MK_M_MESSAGE, on_deliver)) < 0 ||
 	    (r = mk_disco_extend(i, MK_DISCO_HOST, false, details)) < 0 ||
-	    (r = mk_stream_feature(i, MK_STREAM_AUTHED | MK_STREAM_BOUND, add_feature)) < 0)
+	    (r = mk_service_offer(i, "amp", 1, &service)) < 0 ||
+	    (r = mk_stream_feature(i, MK_STREAM_OPEN | MK_STREAM_AUTHED | MK_STREAM_BOUND, add_feature)) < 0)
 		return r;
 	return mk_disco_feature(i, MK_DISCO_HOST, NS_AMP);
 }
 
 static const char *const needs[] = { "?svc:roster/1", "?svc:offline/1", NULL };
+static const char *const gives[] = { "svc:amp/1", NULL };
 
 MK_PLUGIN(amp, "amp", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0", .license = "BSD-2-Clause",
 	.summary = "Senders decide what becomes of a message that can't be delivered at once (XEP-0079).",
-	.needs = needs, .conf = &schema, .metrics = metrics, .start = start)
+	.needs = needs, .gives = gives, .conf = &schema, .metrics = metrics, .start = start)

@@ -5,6 +5,7 @@
  * account's home, they are in force before the client has its answer, the user's clients hear of the
  * change, and contacts see the user go or come back.
  */
+#include <meerkat/compatibility.h>
 #include <meerkat/quota.h>
 #include <meerkat/svc/presence.h>
 #include <meerkat/svc/roster.h>
@@ -155,7 +156,8 @@ static int work(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	err = lists_make(i, st, c->account, before, &c->before);
 	if (err >= 0)
 		err = lists_make(i, st, c->account, after, &c->after);
-	find_pushes(c, before, after);
+	if (!mk_emulates_mongooseim(i) || mk_elem_is(c->request, NULL, NS_BLOCKING))
+		find_pushes(c, before, after);
 	if (mk_elem_is(c->request, "block", NS_BLOCKING))
 		c->refused_reports = reports_keep(i, st, c->account, c->request);
 	return err;
@@ -198,6 +200,11 @@ static void tell_one(const struct mk_jid *contact, uint32_t flags, void *arg)
 
 static bool is_hidden_now(const struct mk_jid *to, void *arg)
 {
+	const struct tell *t = arg;
+
+	/* MongooseIM does not take back presence that was directed to a user. Rooms are still left. */
+	if (mk_domain_type(to) != NULL && mk_domain_emulates_mongooseim(mk_session_jid(t->session)))
+		return false;
 	return change_of(arg, to, MK_BLOCKING_PRESENCE_OUT) < 0;
 }
 

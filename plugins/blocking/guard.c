@@ -8,6 +8,8 @@
 
 #include <meerkat/carry.h>
 #include <meerkat/compact.h>
+#include <meerkat/compatibility.h>
+#include <meerkat/svc/amp.h>
 #include <meerkat/svc/rooms.h>
 
 #define NS_MUC_USER "http://jabber.org/protocol/muc#user"
@@ -210,6 +212,21 @@ static struct mk_jid *actor_of(const struct mk_stanza *message)
 	return from != NULL && mk_jid_parsez(from, &j) == 0 ? j : NULL;
 }
 
+/* For a user without a session, MongooseIM drops the message, and tells the sender only by its rules. */
+static bool drops_silently(struct mk_inst *i, const struct mk_ev_stanza *ev, const struct mk_entity *e)
+{
+	const struct mk_amp_svc *amp;
+	struct mk_inst *giver;
+
+	if (ev->match != MK_M_MESSAGE || (e != NULL && mk_entity_sessions(e) != NULL) ||
+	    !mk_emulates_mongooseim(i))
+		return false;
+	amp = mk_service_get(i, "amp", 1, &giver);
+	if (amp != NULL)
+		amp->undelivered(giver, ev->stanza, ev->to);
+	return true;
+}
+
 static enum mk_verdict judge_in(struct mk_inst *i, struct mk_ev_stanza *ev, const struct lists *l)
 {
 	struct mk_entity *e = mk_entity_find(ev->to);
@@ -219,12 +236,16 @@ static enum mk_verdict judge_in(struct mk_inst *i, struct mk_ev_stanza *ev, cons
 
 	if (l == NULL)
 		return MK_NEXT;
+	/* With MongooseIM, a rule for messages alone does not stop errors. */
+	if (ev->match == MK_M_ERROR && mk_emulates_mongooseim(i))
+		what = MK_BLOCKING_OTHER;
 	if (!any_allows(l, e, ev->to, ev->from, what)) {
 		mk_metric_add(i, STOPPED_IN, 1);
 		/* XEP-0191 3.3, XEP-0016 2.14. A room would take an error for the end of its occupant. */
 		if ((ev->match != MK_M_MESSAGE && ev->match != MK_M_IQ) ||
 		    mk_stanza_type(ev->stanza) == MK_TYPE_GROUPCHAT ||
-		    mk_elem_child(mk_stanza_elem(ev->stanza), "x", NS_MUC_USER) != NULL)
+		    mk_elem_child(mk_stanza_elem(ev->stanza), "x", NS_MUC_USER) != NULL ||
+		    drops_silently(i, ev, e))
 			return MK_DROP;
 		ev->error = MK_ERR_SERVICE_UNAVAILABLE;
 		return MK_FAIL;
@@ -259,7 +280,9 @@ static enum mk_verdict on_request(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	const struct mk_elem *payload = mk_elem_first(mk_stanza_elem(ev->stanza));
 
-	(void)i;
+	/* MongooseIM delivers it with the sender's address, which its clients have to check. */
+	if (!mk_jid_is_bare(ev->to) && mk_emulates_mongooseim(i))
+		return MK_NEXT;
 	if (mk_stanza_type(ev->stanza) != MK_TYPE_SET || payload == NULL || ev->from == NULL ||
 	    !(mk_elem_is(payload, NULL, NS_BLOCKING) || mk_elem_is(payload, NULL, NS_PRIVACY)) ||
 	    (mk_jid_is_bare(ev->from) && mk_jid_bare_eq(ev->from, ev->to)))

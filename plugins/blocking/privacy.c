@@ -5,6 +5,8 @@
  */
 #include "blocking.h"
 
+#include <meerkat/compatibility.h>
+
 /* ---- reading (2.3) --------------------------------------------------------------------------- */
 
 struct get { const char *name, *active; };     /* name NULL: all names          */
@@ -91,6 +93,9 @@ static uint16_t edit_list(struct change *c, struct mk_elem *d)
 	     (c->is_default_used && mk_streq(name, document_default(d)))))
 		return MK_ERR_CONFLICT;
 	c->list = name;
+	if (mk_elem_first(list) == NULL && name != NULL && document_list(d, name) == NULL &&
+	    mk_domain_emulates_mongooseim(c->account))
+		return 0;
 	return document_put(c->arena, d, list);
 }
 

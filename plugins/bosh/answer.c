@@ -140,6 +140,18 @@ static const char *first_words(const struct session *s)
 	return text;
 }
 
+/* escalus, MongooseIM's client library, recognizes a restarted stream by these. */
+static const char *restart_words(const struct session *s, struct mk_str payload)
+{
+	static const char features[] = "<stream:features";
+
+	if (payload.n < sizeof features || memcmp(payload.p, features, sizeof features - 1) != 0 ||
+	    !session_emulates_mongooseim(s))
+		return "";
+	return mk_arena_printf(mk_turn_arena(), " from='%s' xmlns:xmpp='urn:xmpp:xbosh' xmpp:version='1.0'",
+		s->from);
+}
+
 static struct request *next_held(struct session *s)
 {
 	struct request *r = s->held;
@@ -177,6 +189,8 @@ struct request *session_respond(struct session *s, bool with_payload, bool ends)
 
 	if (s->has_begun && s->has_acks && s->rid != r->body.rid)
 		more = mk_arena_printf(mk_turn_arena(), " ack='%lld'", (long long)s->rid);
+	if (s->has_begun && s->says_stream && !ends)
+		more = mk_arena_printf(mk_turn_arena(), "%s%s", more, restart_words(s, payload));
 	if (missed != NULL)
 		more = mk_arena_printf(mk_turn_arena(), "%s report='%lld' time='%lld'", more,
 			(long long)missed->rid, (long long)(mk_now_usec() - missed->at) / 1000);

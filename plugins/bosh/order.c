@@ -6,7 +6,16 @@
 #include <stdio.h>
 #include <strings.h>
 
+/* MongooseIM's clients send a request for each stanza, without waiting for answers. */
+#define LENIENT_REQUESTS 16
+
 static bool is_last_word(const struct request *r) { return r->body.terminates || r->body.pause >= 0; }
+
+/* Whether n requests that are open together, with r among them, are too many (XEP-0124 11). */
+static bool is_too_many(const struct session *s, const struct request *r, int64_t n)
+{
+	return n > s->hold + 1 + is_last_word(r) && (n > LENIENT_REQUESTS || !session_emulates_mongooseim(s));
+}
 
 static bool is_empty(const struct request *r)
 {
@@ -54,8 +63,8 @@ static const char *objection(struct session *s, const struct request *r)
 
 	if (!has_right_key(s, r))
 		return "item-not-found";
-	if (s->held_n >= s->hold + 1u + is_last_word(r))
-		return "policy-violation";     /* XEP-0124 11                       */
+	if (is_too_many(s, r, s->held_n + 1))
+		return "policy-violation";
 	if (r->body.pause * 1000 > c->max_pause)
 		return "policy-violation";
 	if (s->hold == 0 && is_empty(r) && s->polled != 0 &&
@@ -212,7 +221,7 @@ void session_receive(struct session *s, struct request *r)
 		session_refuse_all(s, r, "item-not-found");
 	} else if (r->body.rid <= s->rid) {
 		repeat(s, r);
-	} else if (r->body.rid > s->rid + s->hold + 1 + is_last_word(r)) {
+	} else if (is_too_many(s, r, r->body.rid - s->rid)) {
 		session_fail(s, r, "item-not-found");
 	} else if ((at = find(&s->early, r->body.rid)) != NULL) {
 		replace(s, at, r);

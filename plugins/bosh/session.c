@@ -5,7 +5,20 @@
  */
 #include "session.h"
 
+#include <meerkat/compatibility.h>
+
 #define VERSION_MINOR 11               /* XEP-0124 1.11                     */
+
+static bool domain_emulates_mongooseim(const char *domain)
+{
+	struct mk_jid *j = NULL;
+	bool emulates = domain != NULL && mk_jid_parsez(domain, &j) == 0 && mk_domain_emulates_mongooseim(j);
+
+	mk_jid_unref(&j);
+	return emulates;
+}
+
+bool session_emulates_mongooseim(const struct session *s) { return domain_emulates_mongooseim(s->from); }
 
 /* ---- the end ------------------------------------------------------------------------ */
 
@@ -39,11 +52,23 @@ static void session_end(struct session *s)
 	mk_metric_add(s->inst, M_OPEN, -1);
 }
 
+static void set_clock(struct session *s);
+
 /* On the oldest connection; others get nothing (XEP-0124 13). */
 void session_tell_end(struct session *s)
 {
-	struct request *r = session_respond(s, true, true);
+	struct request *r;
 
+	/* MongooseIM sends a stream error in an ordinary answer, and the end in the next one. */
+	if (s->has_begun && s->condition != NULL && s->out.n > 0 && session_emulates_mongooseim(s)) {
+		r = session_respond(s, true, false);
+		answer_give(s->inst, r, r->answer);
+		if (s->held == NULL) {
+			set_clock(s);
+			return;
+		}
+	}
+	r = session_respond(s, true, true);
 	answer_give(s->inst, r, r->answer);
 	while (s->held != NULL) {
 		r = session_respond(s, false, false);
@@ -326,6 +351,10 @@ void session_begin(struct mk_inst *i, struct request *r)
 	}
 	if (r->body.to == NULL || !is_served(r->body.to)) {
 		session_refuse(i, r, r->body.to == NULL ? "improper-addressing" : "host-unknown", is_legacy);
+		return;
+	}
+	if (r->body.hold == 0 && domain_emulates_mongooseim(r->body.to)) {
+		session_refuse(i, r, "policy-violation", is_legacy);
 		return;
 	}
 	s = session_asked_for(i, r);

@@ -7,6 +7,7 @@
  */
 #include "caps.h"
 
+#include <meerkat/compatibility.h>
 #include <meerkat/svc/caps.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -535,6 +536,9 @@ void ask(struct mk_inst *i, struct known *k, const struct mk_jid *user, const st
 	}
 	pthread_mutex_unlock(&c->asking->lock);
 	one_free(&o);
-	if (q != NULL)
+	/* MongooseIM's clients expect the question before the echo of their presence. */
+	if (q != NULL && !only_storage && mk_emulates_mongooseim(i) && mk_jid_bare_eq(user, client))
+		post_question(i, q);
+	else if (q != NULL)
 		mk_job(i, look, looked, q);
 }

@@ -487,7 +487,8 @@ static int start(struct mk_inst *i)
 	for (size_t k = 0; k < sizeof features / sizeof *features && r == 0; k++)
 		r = mk_disco_feature(i, MK_DISCO_HOST, features[k]);
 	if (r < 0 || (r = mk_disco_extend(i, MK_DISCO_HOST, false, own_info)) < 0 ||
-	    (r = mk_stream_feature(i, MK_STREAM_AUTHED | MK_STREAM_BOUND, own_features)) < 0 ||
+	    (r = mk_stream_feature(i, MK_STREAM_OPEN | MK_STREAM_AUTHED | MK_STREAM_BOUND,
+		own_features)) < 0 ||
 	    (r = mk_iq_handle(i, &gratuitous)) < 0 ||
 	    (r = mk_service_offer(i, "caps", 1, &service)) < 0 ||
 	    (r = mk_on_stanza_in(i, MK_PRIO_REWRITE, MK_M_PRESENCE, on_in)) < 0 ||

@@ -7,6 +7,7 @@
  */
 #include "caps.h"
 
+#include <meerkat/compatibility.h>
 #include <meerkat/hash.h>
 #include <pthread.h>
 
@@ -109,10 +110,14 @@ static void renew(struct mk_inst *i, struct about *d)
 void own_features(struct mk_inst *i, struct mk_stream *st, struct mk_elem *features)
 {
 	const struct caps *c = mk_inst_data(i);
-	struct mk_jid *domain = mk_jid_to_domain(mk_stream_jid(st));
+	struct mk_jid *domain;
 	struct answer now;
 	struct mk_elem *e;
 
+	if (mk_stream_jid(st) != NULL)
+		domain = mk_jid_to_domain(mk_stream_jid(st));
+	else if (!mk_emulates_mongooseim(i) || mk_jid_parse(mk_stream_domain(st), &domain) < 0)
+		return;
 	pthread_mutex_lock(&c->own->lock);
 	struct about *d = find(c->own, domain);
 	renew(i, d);
@@ -150,6 +155,12 @@ void own_info(struct mk_inst *i, const struct mk_jid *about, const char *node,
 	struct mk_elem *old = NULL, *e;
 
 	(void)asker;
+	if (node == NULL && mk_emulates_mongooseim(i)) {
+		mk_elem_set(mk_elem_add(query, "feature", NULL), "var", NS_HASHES);
+		for (int k = 0; k < ALGOS; k++)
+			mk_elem_setf(mk_elem_add(query, "feature", NULL), "var",
+				"urn:xmpp:hash-function-text-names:%s", algos[k]);
+	}
 	if (node == NULL || (strncmp(node, SOFTWARE "#", sizeof SOFTWARE) != 0 &&
 	    strncmp(node, NS_CAPS_2 "#", sizeof NS_CAPS_2) != 0))
 		return;

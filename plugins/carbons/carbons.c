@@ -195,6 +195,9 @@ static bool is_for(const struct mk_ev_stanza *ev, const struct mk_session *s, in
 {
 	if (!wants(s) || s == ev->session)
 		return false;
+	/* With `compatibility: mongooseim`, this is a client that has said that it is unavailable. */
+	if (!mk_session_is_available(s) && mk_session_priority(s) < 0)
+		return false;
 	return way == SENT || (!mk_ev_was_delivered_to(ev, s) &&
 	                       !mk_jid_eq(mk_session_jid(s), ev->from));
 }

@@ -4,15 +4,19 @@
  * While a client is inactive, what may wait waits in a slot of its session: of presence and chat
  * states the last of each sender. As soon as something comes that matters, all of it goes out before
  * that, in order: the radio is awake anyway. This hook runs before all others of stanza_out, so nobody
- * has counted (XEP-0198) what waits here, and it takes nothing that a client must not lose. Everything
- * is on the session's worker.
+ * has counted (XEP-0198) what waits here. With `compatibility: mongooseim` all messages wait, too: the
+ * journal keeps them, and they are handed on when the stream or the session ends. Everything is on the
+ * session's worker.
  */
+#include <meerkat/backlog.h>
 #include <meerkat/compact.h>
+#include <meerkat/compatibility.h>
 #include <meerkat/svc/csi.h>
 
 #include "kind.h"
 
 #define NS "urn:xmpp:csi:0"
+#define MESSAGE_BYTES_MAX (1 << 20)    /* with more, all that waits is sent     */
 
 struct csi_conf {
 	bool presence, chat_states, events;
@@ -38,11 +42,18 @@ static const struct mk_metric m_saved = { sizeof m_saved, MK_COUNTER, "saved_tot
 static const struct mk_metric *const metrics[] = { [INACTIVE] = &m_inactive, [HELD] = &m_held,
 	[SAVED] = &m_saved, NULL };
 
-struct held { struct mk_stanza *stanza; struct mk_jid *to; enum csi_kind kind; };
+struct held {
+	struct mk_stanza *stanza;
+	struct mk_jid *to;
+	struct mk_session *other;      /* ref: it has got this message, too; or NULL */
+	enum csi_kind kind;
+};
 struct csi {
 	struct mk_inst *inst;
 	bool is_inactive, is_sending;
 	uint32_t n, cap;
+	uint32_t message_bytes;        /* of those of kind CSI_MESSAGE          */
+	struct mk_jid *client;         /* ref, while there are such             */
 	struct held *held;             /* oldest first                          */
 };
 static uint32_t csi_slot;
@@ -56,6 +67,7 @@ static void held_free(struct held *h)
 {
 	mk_stanza_unref(&h->stanza);
 	mk_jid_unref(&h->to);
+	mk_session_unref(&h->other);
 }
 
 static void hold(struct csi *c, struct mk_stanza *s, const struct mk_jid *to, enum csi_kind kind)
@@ -64,8 +76,19 @@ static void hold(struct csi *c, struct mk_stanza *s, const struct mk_jid *to, en
 		c->cap = c->cap != 0 ? 2 * c->cap : 8;
 		c->held = mk_realloc(c->held, c->cap * sizeof *c->held);
 	}
-	c->held[c->n++] = (struct held){ kind != CSI_NOW ? mk_stanza_compact(s) : mk_stanza_ref(s),
-		mk_jid_ref(to), kind };
+	c->held[c->n++] = (struct held){ .to = mk_jid_ref(to), .kind = kind,
+		.stanza = kind != CSI_NOW && kind != CSI_MESSAGE ? mk_stanza_compact(s) : mk_stanza_ref(s) };
+}
+
+static void hold_message(struct csi *c, const struct mk_session *s, struct mk_stanza *message,
+	const struct mk_jid *to, struct mk_session *other)
+{
+	mk_stanza_keep(message);
+	hold(c, message, to, CSI_MESSAGE);
+	c->held[c->n - 1].other = other != NULL ? mk_session_ref(other) : NULL;
+	c->message_bytes += (uint32_t)mk_stanza_bytes(message);
+	if (c->client == NULL)
+		c->client = mk_jid_ref(mk_session_jid(s));
 }
 
 /* What is older than s, and says the same of the same sender. */
@@ -91,10 +114,14 @@ static void send_all(struct csi *c, struct mk_session *s)
 	uint32_t n = c->n;
 
 	c->held = NULL;
-	c->n = c->cap = 0;
+	c->n = c->cap = c->message_bytes = 0;
+	mk_jid_unref(&c->client);
 	c->is_sending = true;
 	for (uint32_t i = 0; i < n; i++) {
-		mk_session_send_to(s, all[i].stanza, all[i].to);
+		if (all[i].kind == CSI_MESSAGE)
+			mk_session_send_held(s, all[i].stanza, all[i].to, all[i].other);
+		else
+			mk_session_send_to(s, all[i].stanza, all[i].to);
 		held_free(&all[i]);
 	}
 	c->is_sending = false;
@@ -130,6 +157,9 @@ static enum mk_verdict on_out(struct mk_inst *i, struct mk_ev_stanza *ev)
 	if ((kind == CSI_PRESENCE && !conf->presence) || (kind == CSI_STATE && !conf->chat_states) ||
 	    (kind == CSI_EVENT && !conf->events))
 		kind = CSI_NOW;
+	if (ev->match == MK_M_MESSAGE && mk_session_stream(ev->session) != NULL &&
+	    mk_emulates_mongooseim(i) && csi_kind(ev->stanza) == CSI_NOW)
+		kind = CSI_MESSAGE;
 	if (kind == CSI_NOW && c->n == 0)
 		return MK_NEXT;
 	if (kind == CSI_NOW) {
@@ -138,13 +168,40 @@ static enum mk_verdict on_out(struct mk_inst *i, struct mk_ev_stanza *ev)
 		send_all(c, ev->session);
 		return MK_DONE;
 	}
-	if (kind != CSI_EVENT)
+	if (kind == CSI_PRESENCE || kind == CSI_STATE)
 		forget_older(c, ev->stanza, kind);
-	hold(c, ev->stanza, ev->to, kind);
+	if (kind == CSI_MESSAGE)
+		hold_message(c, ev->session, ev->stanza, ev->to,
+			mk_session_other_recipient(ev->session, ev->stanza, ev->to));
+	else
+		hold(c, ev->stanza, ev->to, kind);
 	mk_metric_add(i, HELD, 1);
-	if (c->n > conf->max)
+	if (c->n > conf->max || c->message_bytes > MESSAGE_BYTES_MAX)
 		send_all(c, ev->session);
 	return MK_DONE;
+}
+
+/* ---- messages that wait when the stream ends ------------------------------------------------ */
+
+/* After a shutdown the journal has them, and after a move the other node. */
+static void on_close(struct mk_inst *i, const struct mk_ev_session *ev)
+{
+	struct csi *c = csi_of(ev->session);
+
+	(void)i;
+	if (c == NULL || c->client == NULL)
+		return;
+	if (ev->reason == MK_CLOSE_SHUTDOWN || ev->reason == MK_CLOSE_MOVED)
+		mk_jid_unref(&c->client);
+	else
+		send_all(c, ev->session);
+}
+
+static enum mk_verdict on_lost(struct mk_inst *i, struct mk_ev_session *ev)
+{
+	if (ev->reason != MK_CLOSE_SHUTDOWN)
+		on_close(i, ev);
+	return MK_NEXT;
 }
 
 /* ---- what the client says -------------------------------------------------------------- */
@@ -218,8 +275,13 @@ static void csi_fini(void *data)
 
 	if (c->is_inactive)
 		mk_metric_add(c->inst, INACTIVE, -1);
-	while (c->n > 0)
-		held_free(&c->held[--c->n]);
+	for (uint32_t n = 0; n < c->n; n++) {
+		/* The plugin stops, and the session goes on. */
+		if (c->client != NULL && c->held[n].kind == CSI_MESSAGE)
+			mk_redeliver(c->held[n].stanza, c->client);
+		held_free(&c->held[n]);
+	}
+	mk_jid_unref(&c->client);
 	mk_free(c->held);
 }
 
@@ -248,21 +310,24 @@ static int csi_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session 
 
 	(void)e;
 	(void)version;
-	(void)s;
 	c->inst = i;
 	c->is_inactive = mk_unpack_int(u, 0, 1) != 0;
 	mk_metric_add(i, INACTIVE, c->is_inactive);
 	for (uint32_t n = mk_unpack_count(u); n > 0 && mk_unpack_ok(u); n--) {
-		enum csi_kind kind = (enum csi_kind)mk_unpack_int(u, CSI_PRESENCE, CSI_EVENT);
+		enum csi_kind kind = (enum csi_kind)mk_unpack_int(u, CSI_PRESENCE, CSI_MESSAGE);
 		struct mk_stanza *stanza = mk_unpack_stanza(u);
 		struct mk_jid *to = mk_unpack_jid(u);
-		if (stanza != NULL && to != NULL)
-			hold(c, stanza, to, kind);
-		else
+		if (stanza == NULL || to == NULL)
 			mk_unpack_fail(u);
+		else if (kind == CSI_MESSAGE)
+			hold_message(c, s, stanza, to, NULL);
+		else
+			hold(c, stanza, to, kind);
 		mk_stanza_unref(&stanza);
 		mk_jid_unref(&to);
 	}
+	if (!mk_unpack_ok(u))          /* the core routes the messages          */
+		mk_jid_unref(&c->client);
 	return 0;
 }
 
@@ -278,9 +343,8 @@ static bool svc_is_inactive(struct mk_inst *i, const struct mk_session *s)
 
 static void feature(struct mk_inst *i, struct mk_stream *st, struct mk_elem *features)
 {
-	(void)i;
-	(void)st;
-	mk_elem_add(features, "csi", NS);
+	if (mk_stream_state(st) != MK_STREAM_OPEN || mk_emulates_mongooseim(i))
+		mk_elem_add(features, "csi", NS);
 }
 
 static int load(struct mk_module *m)
@@ -301,12 +365,14 @@ static int start(struct mk_inst *i)
 		NULL, inline_inactive };
 	int r;
 
-	if ((r = mk_stream_feature(i, MK_STREAM_AUTHED | MK_STREAM_BOUND, feature)) < 0 ||
+	if ((r = mk_stream_feature(i, MK_STREAM_OPEN | MK_STREAM_AUTHED | MK_STREAM_BOUND, feature)) < 0 ||
 	    (r = mk_nonza_handle(i, NS, "active", MK_STREAM_BOUND, on_active)) < 0 ||
 	    (r = mk_nonza_handle(i, NS, "inactive", MK_STREAM_BOUND, on_inactive)) < 0 ||
 	    (r = mk_inline_handle(i, &active)) < 0 ||
 	    (r = mk_inline_handle(i, &inactive)) < 0 ||
 	    (r = mk_on_stanza_out(i, 1, MK_M_ALL | MK_M_SKIPS, on_out)) < 0 ||
+	    (r = mk_on_session_lost(i, MK_PRIO_GUARD - 5, MK_M_ALL, on_lost)) < 0 ||
+	    (r = mk_on_session_close(i, MK_PRIO_GUARD - 5, on_close)) < 0 ||
 	    (r = mk_on_session_resumed(i, MK_PRIO_LAST, on_resumed)) < 0)
 		return r;
 	return mk_service_offer(i, "csi", 1, &svc);

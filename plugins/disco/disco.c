@@ -7,6 +7,7 @@
  * in its roster, which may have to be read. What a stranger asks is refused in the
  * same words whether the account exists or not. Keeps no state.
  */
+#include <meerkat/compatibility.h>
 #include <meerkat/form.h>
 #include <meerkat/plugin.h>
 #include <meerkat/svc/disco.h>
@@ -61,7 +62,7 @@ static const struct mk_conf_list *addresses(const struct disco_conf *c, unsigned
 
 /* ---- what this plugin itself has to tell -------------------------------------------- */
 
-static void add_contacts(struct mk_inst *i, const struct mk_jid *about, const char *node,
+static void add_details(struct mk_inst *i, const struct mk_jid *about, const char *node,
 	const struct mk_jid *asker, struct mk_elem *query)
 {
 	const struct disco_conf *c = mk_inst_conf(i);
@@ -71,6 +72,10 @@ static void add_contacts(struct mk_inst *i, const struct mk_jid *about, const ch
 	(void)asker;
 	if (node != NULL)
 		return;
+	if (mk_emulates_mongooseim(i)) {
+		mk_elem_set(mk_elem_add(query, "feature", NULL), "var", "iq");
+		mk_elem_set(mk_elem_add(query, "feature", NULL), "var", "presence");
+	}
 	for (unsigned n = 0; n < CONTACTS; n++) {
 		const struct mk_conf_list *l = addresses(c, n);
 		if (l->n == 0)
@@ -106,14 +111,17 @@ static void add_resources(struct mk_inst *i, const struct mk_jid *about, const c
 {
 	struct mk_entity *e = node == NULL ? mk_entity_find(about) : NULL;
 
-	(void)i;
 	(void)asker;
 	if (e == NULL)
 		return;
-	for (struct mk_session *s = mk_entity_sessions(e); s != NULL; s = mk_session_next(s))
-		if (mk_session_is_open(s) && mk_session_is_available(s))
-			mk_elem_set(mk_elem_add(query, "item", NULL), "jid",
-				mk_jid_full(mk_session_jid(s)));
+	for (struct mk_session *s = mk_entity_sessions(e); s != NULL; s = mk_session_next(s)) {
+		if (!mk_session_is_open(s) || !mk_session_is_available(s))
+			continue;
+		struct mk_elem *item = mk_elem_add(query, "item", NULL);
+		mk_elem_set(item, "jid", mk_jid_full(mk_session_jid(s)));
+		if (mk_emulates_mongooseim(i))
+			mk_elem_set_str(item, "name", mk_jid_local(about));
+	}
 }
 
 /* ---- answering ------------------------------------------------------------------------ */
@@ -134,7 +142,8 @@ static void refuse(struct mk_inst *i, struct mk_iq_req *r)
 	struct mk_elem *q;
 
 	mk_metric_add(i, REFUSED, 1);
-	if (mk_streq(mk_elem_xmlns(mk_iq_payload(r)), NS_INFO)) {
+	if (mk_streq(mk_elem_xmlns(mk_iq_payload(r)), NS_INFO) ||
+	    (mk_elem_attr(mk_iq_payload(r), "node") != NULL && mk_emulates_mongooseim(i))) {
 		mk_iq_error(r, MK_ERR_SERVICE_UNAVAILABLE, NULL);
 		return;
 	}
@@ -277,7 +286,7 @@ static int start(struct mk_inst *i)
 	if (r == 0)
 		r = mk_disco_feature(i, all, NS_ITEMS);
 	if (r == 0)
-		r = mk_disco_extend(i, MK_DISCO_HOST, false, add_contacts);
+		r = mk_disco_extend(i, MK_DISCO_HOST, false, add_details);
 	if (r == 0)
 		r = mk_disco_extend(i, MK_DISCO_HOST, true, add_items);
 	if (r == 0)

@@ -7,16 +7,21 @@
  */
 #include "message.h"
 
+#include <meerkat/compatibility.h>
 #include <meerkat/delivery.h>
 #include <meerkat/svc/presence.h>
 
 enum { BARE_ALL, BARE_HIGHEST };
-struct message_conf { int bare_chat; };
+enum { OFFLINE_ERROR, OFFLINE_SILENCE };
+struct message_conf { int bare_chat, when_offline; };
 
 static const struct mk_conf_item items[] = {
 	MK_CONF_E(struct message_conf, bare_chat, "all", "all|highest",
 		"Who gets a chat message to the bare JID: all available resources of "
 		"non-negative priority, or only those of the highest."),
+	MK_CONF_E(struct message_conf, when_offline, "error", "error|silence",
+		"Without the plugin offline: whether the sender gets an error if the recipient has no "
+		"client. silence is MongooseIM's mod_offline_stub."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct message_conf, items);
@@ -53,7 +58,7 @@ static unsigned deliver_all(struct mk_inst *i, struct mk_ev_stanza *ev, int at_l
 	if (ev->entity == NULL)
 		return 0;
 	for (struct mk_session *s = mk_entity_sessions(ev->entity); s != NULL; s = mk_session_next(s)) {
-		if (!mk_session_is_available(s)) {
+		if (!mk_session_is_reachable(s)) {
 			has_unavailable = true;
 		} else if (mk_session_is_open(s) && mk_session_priority(s) >= at_least) {
 			mk_ev_deliver(ev, s);
@@ -77,6 +82,12 @@ static int highest(const struct mk_ev_stanza *ev)
 	return top;
 }
 
+/* MongooseIM routes a client's normal message as it does a chat message. */
+static bool counts_as_chat(const struct mk_ev_stanza *ev)
+{
+	return ev->from != NULL && !mk_jid_is_bare(ev->from) && mk_domain_emulates_mongooseim(ev->to);
+}
+
 /* RFC 6121 8.5.2, 8.5.3.2.1: whether a message is refused if no session has its address. */
 static inline bool needs_session(const struct mk_ev_stanza *ev, enum mk_stanza_type type)
 {
@@ -90,7 +101,8 @@ static inline bool needs_session(const struct mk_ev_stanza *ev, enum mk_stanza_t
 	default:
 		/* Normal: meant for that resource alone. One that was accepted before its session or the
 		 * server ended must not get lost. */
-		return !mk_jid_is_bare(ev->to) && !mk_ev_is_redelivery(ev) && !mk_ev_is_replay(ev);
+		return !mk_jid_is_bare(ev->to) && !mk_ev_is_redelivery(ev) && !mk_ev_is_replay(ev) &&
+		       !counts_as_chat(ev);
 	}
 }
 
@@ -124,12 +136,36 @@ static enum mk_verdict on_check(struct mk_inst *i, struct mk_ev_stanza *ev)
 	return mk_stanza_type(ev->stanza) == MK_TYPE_CHAT ? MK_NEXT : check(i, ev);
 }
 
+static enum mk_verdict accept_silently(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st)
+{
+	struct mk_jid *user = mk_jid_to_bare(ev->to);
+	bool exists = mk_account_exists(st, user) != MK_AUTH_UNKNOWN;
+
+	mk_jid_unref(&user);
+	return exists ? MK_DONE : mk_emulates_mongooseim(i) ? MK_NEXT : MK_DROP;
+}
+
+static bool has_client(const struct mk_entity *e)
+{
+	const struct mk_session *s = e != NULL ? mk_entity_sessions(e) : NULL;
+
+	while (s != NULL && !(mk_session_is_open(s) && mk_session_is_reachable(s) &&
+	       mk_session_priority(s) >= 0 && !mk_session_is_dormant(s)))
+		s = mk_session_next(s);
+	return s != NULL;
+}
+
 /* With an archive but no offline storage, the sender is told that the user is offline. The message still
  * counts as accepted (hook message_accepted), because the user's clients find it in the archive. */
 static enum mk_verdict on_failed(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
-	if (mk_ev_is_taken(ev) || !mk_stanza_storable(ev->stanza) || has_service(i, "offline") ||
-	    !has_service(i, "archive"))
+	const struct message_conf *c = mk_inst_conf(i);
+
+	if (mk_ev_is_taken(ev) || has_service(i, "offline"))
+		return MK_NEXT;
+	if (c->when_offline == OFFLINE_SILENCE && !has_client(ev->entity))
+		return mk_ev_job(ev, accept_silently);
+	if (!mk_stanza_storable(ev->stanza) || !has_service(i, "archive"))
 		return MK_NEXT;
 	mk_send_error(ev->stanza, ev->to, MK_ERR_SERVICE_UNAVAILABLE, NULL);
 	return MK_DONE;

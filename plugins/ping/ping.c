@@ -5,6 +5,7 @@
  * a timer of its own, at the session's home; the timer's data is the session,
  * which outlives the slot. A ping under way holds a reference to the session.
  */
+#include <meerkat/compatibility.h>
 #include <meerkat/plugin.h>
 
 #define NS "urn:xmpp:ping"
@@ -83,6 +84,16 @@ static void look_again(struct mk_inst *i, struct mk_session *s, int64_t delay_ms
 enum { TICK_MS = 100 };                /* timers may be early by less           */
 struct question { struct mk_session *session; mk_usec until; };
 
+/* MongooseIM counts this as no answer. */
+static bool is_refusal(const struct mk_inst *i, const struct mk_stanza *answer)
+{
+	const struct mk_elem *e = answer != NULL ? mk_elem_child(mk_stanza_elem(answer), "error", NULL)
+		: NULL;
+
+	return e != NULL && mk_elem_child(e, "service-unavailable", NULL) != NULL &&
+	       mk_emulates_mongooseim(i);
+}
+
 static void on_answer(struct mk_inst *i, const struct mk_stanza *answer, void *data)
 {
 	const struct ping_conf *c = mk_inst_conf(i);
@@ -96,8 +107,8 @@ static void on_answer(struct mk_inst *i, const struct mk_stanza *answer, void *d
 		goto out;
 	/* An error is an answer too (XEP-0199 4.1), and so is anything else that
 	 * came meanwhile. */
-	if (!is_late || mk_session_stream(s) == NULL ||
-	    mk_now_usec() - mk_session_active_usec(s) < c->timeout * 1000) {
+	if (mk_session_stream(s) == NULL || (!is_refusal(i, answer) &&
+	    (!is_late || mk_now_usec() - mk_session_active_usec(s) < c->timeout * 1000))) {
 		look_again(i, s, c->interval);
 		goto out;
 	}

@@ -8,6 +8,7 @@
  */
 #include "presence.h"
 
+#include <meerkat/compatibility.h>
 #include <meerkat/svc/presence.h>
 
 static const struct mk_conf_item items[] = {
@@ -101,6 +102,47 @@ static void greet(struct mk_inst *i, struct mk_session *s)
 	}
 }
 
+struct echo { struct mk_session *session; struct mk_stanza *stanza; bool has_waited; };
+
+static void echo_free(void *data)
+{
+	struct echo *e = data;
+
+	mk_session_unref(&e->session);
+	mk_stanza_unref(&e->stanza);
+	mk_free(e);
+}
+
+static void echo_step(struct mk_inst *i, struct mk_entity *entity, const struct mk_jid *bare, void *data)
+{
+	struct echo *e = data;
+
+	(void)entity;
+	if (!e->has_waited) {
+		e->has_waited = true;
+		mk_entity_post(i, bare, echo_step, e, echo_free);
+		return;
+	}
+	if (mk_session_is_open(e->session))
+		mk_session_send(e->session, e->stanza);
+	echo_free(e);
+}
+
+/* A client gets its own presence back. From MongooseIM it comes behind stored messages and the request
+ * for capabilities, which each take two places in the account's queue. */
+static void echo(struct mk_inst *i, struct mk_session *s, struct mk_stanza *st)
+{
+	struct echo *e;
+
+	if (!mk_emulates_mongooseim(i)) {
+		mk_session_send(s, st);
+		return;
+	}
+	e = mk_alloc(sizeof *e);
+	*e = (struct echo){ .session = mk_session_ref(s), .stanza = mk_stanza_ref(st) };
+	mk_entity_post(i, mk_entity_jid(mk_session_entity(s)), echo_step, e, echo_free);
+}
+
 static void become_available(struct mk_inst *i, struct mk_session *s, struct mk_stanza *st,
 	int priority)
 {
@@ -111,7 +153,7 @@ static void become_available(struct mk_inst *i, struct mk_session *s, struct mk_
 	mk_metric_add(i, BROADCASTS, 1);
 	fan_out(i, s, st);
 	tell_others(s, st);
-	mk_session_send(s, st);
+	echo(i, s, st);
 	if (!is_first)
 		return;
 	retry_end(s);
@@ -188,9 +230,12 @@ static void become_unavailable(struct mk_inst *i, struct mk_session *s, struct m
 		}
 		mk_session_set_presence(s, false, 0);
 		tell_others(s, st);
-		if (mk_session_is_open(s))
+		if (mk_session_is_open(s) && !mk_emulates_mongooseim(i))
 			mk_session_send(s, st);
 	}
+	/* Unlike a session that has not sent presence yet: mk_session_is_reachable. */
+	if (mk_emulates_mongooseim(i))
+		mk_session_set_presence(s, false, -1);
 	leave_directed(i, s, st, was_available);
 	presence_clear(s);
 	replica_end(s);

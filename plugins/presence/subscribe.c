@@ -10,6 +10,7 @@
 #include "presence.h"
 
 #include <meerkat/auth.h>
+#include <meerkat/compatibility.h>
 
 struct sub {
 	struct mk_inst *inst;
@@ -63,6 +64,10 @@ static int change(struct mk_roster_item *item, void *arg)
 	item->flags = s->step.flags;
 	item->request = item->flags & MK_ROSTER_PENDING ?
 		(s->old & MK_ROSTER_PENDING ? item->request : s->request) : MK_STR_NONE;
+	/* MongooseIM also pushes an item of which only the waiting request has changed. */
+	if ((item->flags & (MK_ROSTER_TO | MK_ROSTER_FROM | MK_ROSTER_ASK)) &&
+	    mk_emulates_mongooseim(s->inst))
+		return MK_ROSTER_PUSH;
 	return MK_ROSTER_WRITE;
 }
 
@@ -206,6 +211,8 @@ static enum mk_verdict in_done(struct mk_inst *i, struct mk_ev_stanza *ev, void 
 		v = refuse(ev, s->err);
 		goto end;
 	}
+	if (mk_emulates_mongooseim(i))         /* its roster push comes first       */
+		apply(i, e, s);
 	if (s->step.passes)
 		deliver(i, ev, e, s->type);
 	if (s->type == MK_TYPE_SUBSCRIBE && s->step.passes)

@@ -5,10 +5,12 @@
  */
 #include "greet.h"
 
-static void tell(const struct mk_jid *from, const struct mk_jid *to, const char *subject,
+#include <meerkat/compatibility.h>
+
+static void tell(const struct mk_jid *from, const struct mk_jid *to, const char *type, const char *subject,
 	struct mk_str text)
 {
-	struct mk_stanza *s = mk_stanza_new(MK_MESSAGE, NULL, from, to);
+	struct mk_stanza *s = mk_stanza_new(MK_MESSAGE, type, from, to);
 	char id[32];
 
 	mk_token(id, sizeof id, 16);
@@ -26,7 +28,7 @@ void greet_user(const struct mk_jid *user, const char *subject, const char *text
 	if (text == NULL || *text == '\0')
 		return;
 	domain = mk_jid_to_domain(user);
-	tell(domain, user, subject, mk_strz(text));
+	tell(domain, user, NULL, subject, mk_strz(text));
 	mk_jid_unref(&domain);
 }
 
@@ -39,7 +41,8 @@ void greet_watchers(const struct mk_conf_list *watchers, const struct mk_jid *us
 
 	for (uint32_t k = 0; k < watchers->n; k++)
 		if (mk_jid_parsez(watchers->v[k], &to) == 0) {
-			tell(domain, to, NULL, mk_strz(text));
+			tell(domain, to, mk_domain_emulates_mongooseim(domain) ? "chat" : NULL, NULL,
+				mk_strz(text));
 			mk_jid_unref(&to);
 		}
 	mk_jid_unref(&domain);

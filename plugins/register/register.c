@@ -8,6 +8,7 @@
  * several times) is limited by address, by account and in all.
  */
 #include <meerkat/auth.h>
+#include <meerkat/compatibility.h>
 #include <meerkat/plugin.h>
 #include <meerkat/rate.h>
 #include <meerkat/rights.h>
@@ -344,6 +345,8 @@ static void on_early_iq(struct mk_inst *i, struct mk_stream *st, const struct mk
 	bool is_get = mk_streq(type, "get");
 	bool is_token = q != NULL && mk_elem_is(q, "preauth", NS_PARS) && !is_get && invited_is_possible(i);
 
+	if (id == NULL && mk_emulates_mongooseim(i))
+		id = "";
 	if (q == NULL || mk_elem_next(q) != NULL || !(is_token || mk_elem_is(q, "query", NS)) || id == NULL ||
 	    (!is_get && !mk_streq(type, "set")) ||
 	    !is_for_server(st, mk_elem_attr(e, "to"))) {

@@ -11,6 +11,7 @@
  * clients have missed a push, too. Whether a session is interested is its own slot.
  */
 #include <meerkat/compact.h>
+#include <meerkat/compatibility.h>
 #include <meerkat/upgrade.h>
 
 #include "roster.h"
@@ -331,8 +332,7 @@ bool roster_is_interested(struct mk_inst *i, const struct mk_session *s)
 {
 	const struct session_slot *d = mk_session_slot_peek(s, session_slot);
 
-	(void)i;
-	return d != NULL && d->is_interested;
+	return (d != NULL && d->is_interested) || mk_emulates_mongooseim(i);
 }
 
 int roster_flags(struct mk_inst *i, const struct mk_entity *e, const struct mk_jid *contact)

@@ -7,6 +7,7 @@
  */
 #include "roster.h"
 
+#include <meerkat/compatibility.h>
 #include <meerkat/reads.h>
 #include <stdlib.h>
 
@@ -143,7 +144,7 @@ static int get_stored(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *s
 		return err;
 	/* What was removed before floor can't be told by pushes. */
 	g->by_push = g->have >= s.floor && g->have <= s.version && g->have != 0 &&
-	             g->newer <= g->n / 2;
+	             g->newer <= g->n / 2 && !mk_emulates_mongooseim(i);
 	if (g->have == s.version) {
 		g->by_push = true;
 		g->newer = 0;
@@ -365,12 +366,19 @@ static enum mk_verdict on_iq(struct mk_inst *i, struct mk_iq_req *r)
 
 /* ---- sets from others ------------------------------------------------------------------- */
 
+/* MongooseIM answers it as it does a set. */
+static bool is_foreign_get(const struct mk_inst *i, const struct mk_ev_stanza *ev)
+{
+	return mk_emulates_mongooseim(i) && mk_jid_is_bare(ev->to) && ev->from != NULL &&
+	       !mk_jid_bare_eq(ev->from, ev->to);
+}
+
 /* To the account: nobody but its owner changes a roster (2.3.3). To a client: a forged push. */
 static enum mk_verdict guard(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	const struct mk_elem *query;
 
-	if (mk_stanza_type(ev->stanza) != MK_TYPE_SET)
+	if (mk_stanza_type(ev->stanza) != MK_TYPE_SET && !is_foreign_get(i, ev))
 		return MK_NEXT;
 	query = mk_elem_first(mk_stanza_elem(ev->stanza));
 	if (query == NULL || !mk_streq(mk_elem_xmlns(query), NS_ROSTER))

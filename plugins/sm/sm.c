@@ -10,6 +10,7 @@
  * What the other side may take as handled: h in <a/> and <resumed/> is what
  * is as durable as the host type demands, never more.
  */
+#include <meerkat/compatibility.h>
 #include <meerkat/move.h>
 #include <meerkat/backlog.h>
 #include <meerkat/compact.h>
@@ -393,7 +394,7 @@ static void end_full_soon(struct mk_inst *i, struct mk_entity *e, const struct m
 	mk_session_unref(&s);
 }
 
-static void end_full_drop(void *data)
+static void drop_session(void *data)
 {
 	struct mk_session *s = data;
 	mk_session_unref(&s);
@@ -456,7 +457,7 @@ static void check_limits(struct sm *sm, struct mk_session *s)
 	if (hibernate_try(sm, s))
 		return;
 	mk_entity_post(sm->inst, mk_entity_jid(mk_session_entity(s)), end_full_soon,
-		mk_session_ref(s), end_full_drop);
+		mk_session_ref(s), drop_session);
 }
 
 /* The client has acknowledged stanzas, or has resumed the session. */
@@ -469,6 +470,25 @@ static void made_progress(struct sm *sm, struct mk_session *s)
 	check_limits(sm, s);
 }
 
+/* MongooseIM asks right behind the stanza that completes the count, also if an earlier <r/> is open. */
+static bool is_count_complete(const struct sm *sm, const struct sm_conf *c)
+{
+	return sm->out.sent - sm->requested >= (uint32_t)c->request_every && c->request_every != 0 &&
+	       mk_emulates_mongooseim(sm->inst);
+}
+
+static void ask_soon(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *bare, void *data)
+{
+	struct mk_session *s = data;
+	struct sm *sm = sm_of(s);
+
+	(void)e, (void)bare;
+	if (sm != NULL && mk_session_stream(s) != NULL && sm->resuming == NOT_RESUMING &&
+	    is_count_complete(sm, mk_inst_conf(i)))
+		ask(sm, s);
+	mk_session_unref(&s);
+}
+
 /* Whether to ask before the next stanza. A slow client must meet requests often enough to answer in time. */
 static bool is_request_due(struct sm *sm, const struct sm_conf *c)
 {
@@ -476,7 +496,8 @@ static bool is_request_due(struct sm *sm, const struct sm_conf *c)
 
 	/* In a short burst of broadcasts, as at a login, one <r/> at a time is enough. */
 	if (unasked >= (uint32_t)c->request_every &&
-	    (sm->asked_at == 0 || sm->wants_ack_soon || sm->out.bytes > WINDOW_BYTES))
+	    (sm->asked_at == 0 || sm->wants_ack_soon || sm->out.bytes > WINDOW_BYTES ||
+	     is_count_complete(sm, c)))
 		return true;
 	return unasked != 0 && (sm_queue_n(&sm->out) >= (uint32_t)c->max_unacked ||
 		(sm->out.bytes > SLOW_BYTES && sm_queue_at(&sm->out, sm->out.sent)->bytes > SLOW_BYTES));
@@ -543,6 +564,8 @@ static enum mk_verdict on_out(struct mk_inst *i, struct mk_ev_stanza *ev)
 	if (!is_next)
 		return MK_DONE;        /* its turn comes: resend()                  */
 	sm->out.sent++;
+	if (is_count_complete(sm, c))
+		mk_entity_post(i, mk_entity_jid(ev->entity), ask_soon, mk_session_ref(s), drop_session);
 	if (sm->timer == NULL)
 		ask_later(sm, s);
 	return MK_NEXT;
@@ -625,6 +648,8 @@ static void enable(struct mk_inst *i, struct mk_stream *st, const struct mk_elem
 	/* Before a resource is bound, or a second time (3). */
 	if (s == NULL || sm_of(s) != NULL) {
 		fail(st, reply, "unexpected-request", NULL);
+		if (s != NULL && reply == NULL && mk_emulates_mongooseim(i))
+			mk_session_end(s, NULL, NULL);
 		return;
 	}
 	sm = mk_session_slot(s, sm_slot);
@@ -732,7 +757,10 @@ static void on_a(struct mk_inst *i, struct mk_stream *st, const struct mk_elem *
 		return;
 	}
 	if (!parse_h(e, &h)) {
-		fail(st, NULL, "bad-request", NULL);
+		if (mk_emulates_mongooseim(i))
+			mk_session_end(s, "policy-violation", "an acknowledgement needs a number in 'h'");
+		else
+			fail(st, NULL, "bad-request", NULL);
 		return;
 	}
 	acked = sm_queue_ack(&sm->out, h);
@@ -857,9 +885,12 @@ static void resume(struct mk_inst *i, struct mk_stream *st, const struct mk_elem
 	if (!sm_queue_can_be(&sm->out, h)) {
 		mk_metric_add(i, RESUME_FAILED, 1);
 		if (reply != NULL)
-			fail(st, reply, "undefined-condition", NULL);
+			fail(st, reply, mk_emulates_mongooseim(i) ? "bad-request" : "undefined-condition",
+				NULL);
 		else
 			fail_h(st, h, sm->out.sent);
+		if (mk_emulates_mongooseim(i))
+			mk_session_end(s, NULL, NULL);
 		return;
 	}
 	if (mk_stream_attach(st, s) < 0) {
@@ -1042,7 +1073,9 @@ void sm_give_back(struct sm *sm, struct mk_session *s, bool is_replaced)
 {
 	struct mk_inst *inst;
 	const struct mk_offline_svc *svc = mk_service_get(sm->inst, "offline", 1, &inst);
+	/* With MongooseIM's rules, the new session needs no presence to get what is for the bare address. */
 	bool to_storage = svc != NULL && sm_is_alone(s) &&
+		!(is_replaced && mk_emulates_mongooseim(sm->inst)) &&
 		svc->size >= offsetof(struct mk_offline_svc, store) + sizeof svc->store;
 	struct mk_offline_item *items;
 	uint32_t n = 0;
@@ -1255,8 +1288,8 @@ static void svc_unacked(struct mk_inst *i, const struct mk_session *s,
 
 static void feature(struct mk_inst *i, struct mk_stream *st, struct mk_elem *features)
 {
-	(void)i;
-	if (sm_of(mk_stream_session(st)) == NULL)
+	if (sm_of(mk_stream_session(st)) == NULL &&
+	    (mk_stream_state(st) != MK_STREAM_OPEN || mk_emulates_mongooseim(i)))
 		mk_elem_add(features, "sm", NS_SM);
 }
 
@@ -1285,7 +1318,7 @@ static int start(struct mk_inst *i)
 	const uint32_t any = MK_STREAM_OPEN | MK_STREAM_AUTHED | MK_STREAM_BOUND;
 	int r;
 
-	if ((r = mk_stream_feature(i, MK_STREAM_AUTHED | MK_STREAM_BOUND, feature)) < 0 ||
+	if ((r = mk_stream_feature(i, any, feature)) < 0 ||
 	    (r = mk_nonza_handle(i, NS_SM, "enable", any, on_enable)) < 0 ||
 	    (r = mk_nonza_handle(i, NS_SM, "resume", any, on_resume)) < 0 ||
 	    (r = mk_nonza_handle(i, NS_SM, "r", any, on_r)) < 0 ||

@@ -7,6 +7,7 @@
  * its bytes wait in ws.raw, so there is no parser state to keep or to pack.
  */
 #include <meerkat/auth.h>
+#include <meerkat/compatibility.h>
 #include <meerkat/plugin.h>
 #include <meerkat/svc/http.h>
 #include <meerkat/transport.h>
@@ -95,9 +96,27 @@ static void put_close(struct mk_link *l, unsigned code)
 
 static void read_kept(struct ws *ws);
 
+/* escalus, MongooseIM's client library, refuses features with a prefix. False: xml is something else. */
+static bool put_plain_features(struct mk_link *l, const char *xml, size_t n)
+{
+	static const char head[] = "<stream:features xmlns:stream", tail[] = "</stream:features>";
+	const size_t head_n = sizeof head - 1, tail_n = sizeof tail - 1;
+	const struct ws *ws = mk_link_data(l);
+	const char *plain;
+
+	if (n < head_n + tail_n || memcmp(xml, head, head_n) != 0 || ws->stream == NULL ||
+	    !mk_stream_emulates_mongooseim(ws->stream))
+		return false;
+	plain = mk_arena_printf(mk_turn_arena(), "<features xmlns%.*s</features>", (int)(n - head_n - tail_n),
+		xml + head_n);
+	put(l, FRAME_TEXT, plain, strlen(plain));
+	return true;
+}
+
 static void framing_write(struct mk_link *l, const char *xml, size_t n)
 {
-	put(l, FRAME_TEXT, xml, n);
+	if (n < 2 || xml[1] != 's' || !put_plain_features(l, xml, n))
+		put(l, FRAME_TEXT, xml, n);
 }
 
 static void framing_ping(struct mk_link *l)

@@ -48,6 +48,16 @@ MK_API void mk_session_send_only(struct mk_session *s, struct mk_stanza *message
  */
 MK_API bool mk_session_misses(const struct mk_session *other, const struct mk_stanza *message);
 
+/*
+ * Since 1.65, for a handler of stanza_out that holds messages back. mk_session_other_recipient tells which
+ * other session gets the message now, too, or NULL. mk_session_send_held sends it later, with what was told
+ * then. It is never refused, and if s has lost its stream and keeps nothing, it goes back to routing.
+ */
+MK_API struct mk_session *mk_session_other_recipient(const struct mk_session *s,
+	const struct mk_stanza *message, const struct mk_jid *to);
+MK_API void mk_session_send_held(struct mk_session *s, struct mk_stanza *message, const struct mk_jid *to,
+	struct mk_session *other);
+
 /* Memory of the stanzas in the backlog that are from the server or from the account's bare address. Other
  * senders can't raise it, so it tells whether a client asks for more than it reads. */
 MK_API size_t mk_session_backlog_own(const struct mk_session *s);

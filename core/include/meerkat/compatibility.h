@@ -18,6 +18,17 @@ MK_API bool mk_emulates_mongooseim(const struct mk_inst *i);
 MK_API bool mk_domain_emulates_mongooseim(const struct mk_jid *j);
 /* For answers that are about no domain: whether at least one host type has the setting. */
 MK_API bool mk_any_type_emulates_mongooseim(void);
+/* For the domain that a client's stream was opened to. The stream's worker. */
+MK_API bool mk_stream_emulates_mongooseim(const struct mk_stream *st);
+
+/*
+ * Whether s counts for messages to the bare address: it is available, or, with the setting, has not sent
+ * any presence yet. Its priority is 0 then. The session's worker.
+ */
+MK_API bool mk_session_is_reachable(const struct mk_session *s);
+
+/* For mk_mech.flags, with MK_MECH_INLINE: it is announced only with the setting. */
+#define MK_MECH_MONGOOSEIM 0x10000u
 
 MK_END_DECLS
 #endif

@@ -1,0 +1,359 @@
+"""`compatibility: mongooseim`: streams, logins and stanzas between two users, as its clients expect them."""
+
+import base64
+import hmac
+
+import pytest
+
+import mk
+from mk import NS, AuthFailed, child, name, text
+from mk.backends import until
+from mk.bosh import BoshClient
+from mk.client import StreamError
+from mk.fast import FAST, Device
+from mk.server import DOMAIN, STRANGE
+from mk.ws import WsClient
+from mk.xml import ns
+
+AMP = "http://jabber.org/protocol/amp"
+BLOCKING = "urn:xmpp:blocking"
+COMMANDS = "http://jabber.org/protocol/commands"
+CSI = "urn:xmpp:csi:0"
+SESSION = "<session xmlns='urn:ietf:params:xml:ns:xmpp-session'/>"
+IF_UNDELIVERED = "<amp xmlns='%s'><rule condition='deliver' value='none' action='notify'/></amp>" % AMP
+
+
+@pytest.fixture(scope="module")
+def module_server():
+    """The host type `strangers` does not have the setting."""
+    s = mk.Server({"host_types": {
+        "people": {"compatibility": "mongooseim", "plugins": {
+            "csi": {"max": 5}, "sm": {"request_every": 1}, "s2s": mk.off("other domains are unknown")}},
+        "strangers": {"plugins": {"amp": {"tells": "all"}}}}})
+    s.add_websocket(plain=True)
+    s.bosh_port = s.ws_port
+    s.start()
+    yield s
+    s.close()
+
+
+@pytest.fixture
+def s(module_server):
+    yield module_server
+    assert module_server.alive()
+
+
+@pytest.fixture
+def people(s, connect):
+    return lambda n, **kw: [connect(s.account(**kw), server=s, presence="") for _ in range(n)]
+
+
+def bodies(got):
+    return [text(m, "body") for m in got if name(m) == "message"]
+
+
+def error_of(stanza):
+    error = child(stanza, "error")
+    return name(error[0]), error.get("code")
+
+
+def arrived(sender, c):
+    """What c has got of all that sender has sent."""
+    sender.settle(c.bare)
+    return c.barrier()
+
+
+# ---- streams ----------------------------------------------------------------------------------
+
+def test_features_before_the_login(s, connect):
+    def offered(domain):
+        return {name(f) for f in connect(server=s, domain=domain).start().features}
+    assert {"sm", "csi", "c", "amp"} <= offered(DOMAIN)
+    assert not {"sm", "csi"} & offered(STRANGE)
+
+
+def test_websocket_features_have_no_prefix(s):
+    with WsClient(s, s.account()) as c:
+        seen = []
+        c.connect()
+        feed = c.reader.feed
+        c.reader.feed = lambda data: (seen.append(data), feed(data))
+        c.open()
+        assert b"<features xmlns=" in b"".join(seen) and ns(c.features) == NS.STREAM
+        c.scram()
+        c.bind()
+        c.ping()
+
+
+def test_bosh_restart_says_who_answers(s):
+    with BoshClient(s, s.account()) as c:
+        c.login()
+        restart = [b for b in c.answers[1:] if child(b, "features", NS.STREAM) is not None][0]
+        assert restart.get("from") == c.domain and restart.get("{urn:xmpp:xbosh}version") == "1.0"
+
+
+def test_bosh_does_not_poll(s):
+    with BoshClient(s, s.account()) as c:
+        assert c.connect().open(hold=0).get("type") == "terminate"
+
+
+def test_bad_xml_has_the_old_condition_before_a_domain_is_known(s, connect):
+    c = connect(server=s)
+    c.connect()
+    c.send("<<")
+    assert c.event()[0] == "open"
+    c.expect_stream_error("xml-not-well-formed")
+
+
+def test_unknown_elements_are_ignored(people):
+    c, = people(1)
+    c.send("<hello xmlns='mk:unknown'/>")
+    c.expect_nothing()
+
+
+def test_a_session_that_replaces_another_gets_its_answer_first(s, connect, people, sm):
+    a, = people(1)
+    old = sm(s.account(), server=s).login("phone", presence="")
+    old.enable(resume=False)
+    old.answers = False
+    a.message(old.jid, "not acknowledged")
+    old.expect("message")
+    new = connect(old.account, "phone", server=s)
+    new.send("<iq type='set' id='s'>%s</iq>" % SESSION)
+    got = [new.recv(), new.recv()]
+    assert {name(e) for e in got} == {"iq", "message"} and bodies(got) == ["not acknowledged"]
+    assert not bodies(new.available().barrier())
+
+
+# ---- logins -----------------------------------------------------------------------------------
+
+def test_scram_refuses_an_unknown_name_at_once(s, connect):
+    c = connect(server=s).start()
+    c.auth("SCRAM-SHA-1", b"n,,n=nobody,r=abcdefghijklmnop")
+    assert name(c.expect("failure")[0]) == "not-authorized"
+
+
+@pytest.mark.parametrize("spelled, hash_", [("SHA-3-512", "sha3_512"), ("SHA-3-384", "sha3_384"),
+                                            ("SHA-3-256", "sha3_256"), ("SHA-384", "sha384")])
+def test_fast_with_its_hashes_and_without_the_fast_element(s, connect, spelled, hash_):
+    d = Device(connect, s.account(), "HT-%s-NONE" % spelled, s)
+    _, success = d.password()
+    assert child(success, "token", FAST).get("expire") == d.expiry[:19] + "Z"
+
+    def login(token):
+        c = d.open()
+        assert d.mechanism in [m.text for m in c.features.iter("{%s}mechanism" % FAST)]
+        first = d.account.user.encode() + b"\0" + hmac.digest(token.encode(), b"Initiator", hash_)
+        c.send("<authenticate xmlns='%s' mechanism='%s'><initial-response>%s</initial-response>%s"
+               "</authenticate>" % (NS.SASL2, d.mechanism, base64.b64encode(first).decode(), d.agent))
+        return c.recv()
+    assert name(login("wrong")) == "failure"
+    proof = base64.b64decode(text(login(d.token), "additional-data", NS.SASL2))
+    assert proof == hmac.digest(d.token.encode(), b"Responder", hash_)
+
+
+def test_its_hashes_are_not_announced_without_the_setting(s, connect):
+    c = connect(server=s, domain=STRANGE).start()
+    assert not [m for m in c.features.iter("{%s}mechanism" % FAST) if "SHA-3" in m.text]
+
+
+def test_a_user_agent_needs_a_random_uuid(s, connect):
+    d = Device(connect, s.account(), server=s)
+    d.id = "my phone"
+    with pytest.raises((AuthFailed, StreamError)):
+        d.password()
+
+
+# ---- stanzas ----------------------------------------------------------------------------------
+
+def test_errors_have_a_code_and_quote_the_request(people):
+    c, = people(1)
+    answer = c.iq("get", "<what xmlns='mk:unknown'/>", to=c.domain)
+    assert [name(e) for e in answer] == ["what", "error"]
+    assert error_of(answer) == ("feature-not-implemented", "501")
+
+
+def test_errors_stay_short_without_the_setting(people):
+    c, = people(1, domain=STRANGE)
+    answer = c.iq("get", "<what xmlns='mk:unknown'/>", to=c.domain)
+    assert len(answer) == 1 and error_of(answer) == ("service-unavailable", None)
+
+
+def test_an_iq_needs_no_id_and_a_push_no_request(people):
+    c, = people(1)
+    c.send("<iq type='set'><query xmlns='%s'><item jid='x@%s'/></query></iq>" % (NS.ROSTER, c.domain))
+    assert {c.recv().get("type"), c.recv().get("type")} == {"set", "result"}
+
+
+def test_a_subscription_is_pushed_before_its_presence(people):
+    a, b = people(2)
+    a.send("<presence type='subscribe' to='%s'/>" % b.bare)
+    a.expect("iq", type="set")
+    b.expect("presence", type="subscribe")
+    b.send("<presence type='subscribed' to='%s'/>" % a.bare)
+    a.expect("iq", type="set")
+    a.expect("presence", type="subscribed")
+    a.expect("presence", **{"from": b.jid})
+    assert a.roster()[b.bare].get("subscription") == "to"
+
+
+def test_a_session_without_presence_gets_messages_once(s, connect, people):
+    a, = people(1)
+    b = connect(s.account(), server=s)
+    a.message(b.bare, "bare")
+    a.message(b.bare + "/gone", "absent", type_="normal")
+    assert bodies(arrived(a, b)) == ["bare", "absent"]
+    assert not bodies(b.available().barrier())
+
+
+def test_stored_messages_come_before_the_own_presence(s, connect, people):
+    a, b = people(2)
+    b.send("<presence type='unavailable'/>")
+    b.expect_nothing()
+    a.message(b.bare, "stored")
+    assert not arrived(a, b)
+    b.send("<presence type='available'/>")
+    assert text(b.expect("message"), "body") == "stored"
+    b.expect("presence", **{"from": b.jid})
+
+
+def test_a_message_to_an_unknown_account_comes_back(people):
+    a, = people(1)
+    a.message("nobody@" + a.domain, "hello")
+    error = a.expect("message", type="error")
+    assert error_of(error) == ("service-unavailable", "503") and text(error, "body") == "hello"
+
+
+@pytest.mark.parametrize("domain", [DOMAIN, STRANGE])
+def test_amp_tells_of_blocked_and_undeliverable_messages(people, domain):
+    a, b = people(2, domain=domain)
+    block = "<block xmlns='%s'><item jid='%s'/></block>" % (BLOCKING, a.bare)
+    assert b.iq("set", block).get("type") == "result"
+    # Without the setting nobody learns which accounts exist.
+    for to in [b.bare, "somebody@unknown.invalid"] + (["nobody@" + domain] if domain == DOMAIN else []):
+        a.message(to, "hello", more=IF_UNDELIVERED)
+        notices = [child(m, "amp", AMP) for m in a.settle(to) + a.barrier() if m.get("type") != "error"]
+        assert [n.get("status") for n in notices] == ["notify"], to
+    assert not bodies(b.barrier())
+
+
+def test_the_command_ping(people):
+    c, = people(1)
+    answer = c.iq("set", "<command xmlns='%s' node='ping' action='execute'/>" % COMMANDS, to=c.domain)
+    assert answer[0].get("status") == "completed" and text(answer[0], "note", COMMANDS) == "Pong"
+    assert COMMANDS in c.disco()
+
+
+def test_the_roster_of_another_is_forbidden(people):
+    a, b = people(2)
+    assert error_of(a.iq("get", "<query xmlns='%s'/>" % NS.ROSTER, to=b.bare)) == ("forbidden", "403")
+
+
+# ---- stream management --------------------------------------------------------------------------
+
+def test_a_request_follows_each_stanza(s, people, sm):
+    a, = people(1)
+    b = sm(s.account(), server=s).login(presence="")
+    b.enable()
+    b.shows = True
+    for _ in range(2):
+        a.message(b.jid, "hello")
+        b.expect("message")
+        b.expect("r", NS.SM)
+
+
+def test_an_acknowledgement_without_a_number_ends_the_stream(s, sm):
+    c = sm(s.account(), server=s).login()
+    c.enable()
+    c.send("<a xmlns='%s'/>" % NS.SM)
+    c.expect_stream_error("policy-violation")
+
+
+def test_enabling_twice_ends_the_stream(s, sm):
+    c = sm(s.account(), server=s).login()
+    c.enable()
+    c.send("<enable xmlns='%s'/>" % NS.SM)
+    c.expect("failed", NS.SM)
+    c.expect_end()
+
+
+# ---- inactive clients ---------------------------------------------------------------------------
+
+def hold(a, b, words):
+    """b becomes inactive, and a's messages wait for it."""
+    b.send("<inactive xmlns='%s'/>" % CSI)
+    b.ping()
+    before = held(a.server)
+    for word in words:
+        a.message(b.jid, word)
+    a.settle(b.bare)
+    assert held(a.server) == before + len(words)
+
+
+def held(s):
+    lines = s.ctl("metrics").stdout.splitlines()
+    return sum(int(line.split()[-1]) for line in lines if line.startswith("meerkat_csi_held_total"))
+
+
+def next_bodies(c, n):
+    return [text(c.until(lambda e: name(e) == "message"), "body") for _ in range(n)]
+
+
+def test_messages_wait_until_the_client_is_active(people):
+    a, b = people(2)
+    hold(a, b, "abc")
+    b.send("<active xmlns='%s'/>" % CSI)
+    assert bodies(b.barrier()) == list("abc")
+
+
+def test_one_message_too_many_sends_all(people):
+    a, b = people(2)
+    hold(a, b, "abcdef")
+    assert next_bodies(b, 6) == list("abcdef")
+
+
+@pytest.mark.parametrize("end", ["close", "kill"])
+def test_messages_that_wait_outlive_the_stream(s, connect, people, end):
+    a, b = people(2)
+    hold(a, b, "abc")
+    got = bodies(getattr(b, end)() or [])
+    until(lambda: b.jid not in s.ctl("session", "list").stdout)
+    again = connect(b.account, server=s, presence="")
+    assert got + next_bodies(again, 3 - len(got)) == list("abc")
+    assert not bodies(again.barrier())
+
+
+def test_messages_that_wait_outlive_a_resumption(s, people, sm):
+    a, = people(1)
+    b = sm(s.account(), server=s).login(presence="")
+    b.enable()
+    hold(a, b, "abc")
+    b.kill()
+    a.message(b.jid, "d")
+    again = sm(b.account, server=s).authenticate()
+    assert name(again.resume_of(b)) == "resumed"
+    assert next_bodies(again, 4) == list("abcd")
+    assert not bodies(again.barrier())
+
+
+def test_messages_that_wait_outlive_the_plugin(s, people):
+    a, b = people(2)
+    hold(a, b, "abc")
+    s.ctl("plugin", "stop", "csi", "--type", "people")
+    s.ctl("plugin", "start", "csi", "--type", "people")
+    assert next_bodies(b, 3) == list("abc")
+
+
+def test_messages_that_wait_outlive_an_upgrade(s, people):
+    a, b = people(2)
+    hold(a, b, "abc")
+    s.ctl("upgrade")
+    b.send("<active xmlns='%s'/>" % CSI)
+    assert bodies(b.barrier()) == list("abc")
+
+
+def test_messages_that_wait_outlive_a_restart(s, connect, people):
+    a, b = people(2)
+    hold(a, b, "abc")
+    s.restart()
+    assert next_bodies(connect(b.account, server=s, presence=""), 3) == list("abc")
