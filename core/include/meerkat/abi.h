@@ -148,8 +148,8 @@
  *       backend.h and append.h. Tables and backends that do not use them are treated as before.
  *       For all plugins: mk_batch with a single deletion of a missing row returns OK, as documented.
  *       Other headers that plugin.h does not include mark their additions with "1.64".
- *  1.65 mk_command.result; compatibility.h. Other headers that plugin.h does not include mark their
- *       additions with "1.65".
+ *  1.65 mk_command.result; compatibility.h, running.h, svc/amp.h. Other headers that plugin.h does not
+ *       include mark their additions with "1.65".
  */
 #ifndef MK_ABI_H
 #define MK_ABI_H

@@ -87,9 +87,9 @@ struct mk_command {
 	 */
 	const char *rest;
 	/*
-	 * Since 1.65: the fields of its rows, for OpenAPI: "jid, sessions:int, online:bool". A field is text
-	 * unless a type follows it; any may be missing or null. "*" stands for fields whose names depend on
-	 * the data. NULL: it has no rows, or does not declare them.
+	 * Since 1.65: the fields of its answer, for OpenAPI: "count:int" for one record, "[jid, online:bool]"
+	 * for a list of rows. A field is text unless int, bool, list or object follows it; any may be missing
+	 * or null. "*" stands for fields whose names depend on the data. NULL: none are declared.
 	 */
 	const char *result;
 };
