@@ -95,12 +95,13 @@ static bool is_true(const struct node *n)
 
 static bool to_number(const struct node *n, double *out)
 {
+	const char *text = peek_text(n);
 	char *end;
 
-	if (peek_text(n) == NULL)
+	if (text == NULL)
 		return false;
-	*out = strtod(n->text, &end);
-	return end != n->text && *end == '\0';
+	*out = strtod(text, &end);
+	return end != text && *end == '\0';
 }
 
 /* For a table that code may have changed. */
