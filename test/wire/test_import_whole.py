@@ -102,15 +102,16 @@ def test_people_of_a_node_of_mongooseim(database, server, connect):  # noqa: F81
 def test_people_of_a_node_in_the_database_of_ejabberd(database, server, connect):  # noqa: F811
     database.run_sql("""
         CREATE TABLE users (username text, password text, serverkey text, salt text, iterationcount integer);
-        CREATE TABLE pubsub_node (host text, node text, nodeid bigint);
+        CREATE TABLE pubsub_node (host text, node text, nodeid bigint, parent text);
         CREATE TABLE pubsub_node_option (nodeid bigint, name text, val text);
-        CREATE TABLE pubsub_item (nodeid bigint, itemid text, modification text, payload text);
+        CREATE TABLE pubsub_item (nodeid bigint, itemid text, modification text, payload text,
+          publisher text);
         CREATE TABLE pubsub_state (nodeid bigint, jid text, affiliation character(1), subscriptions text);
         INSERT INTO users VALUES ('juliet', 'secret', '', '', 0), ('romeo', 'secret', '', '', 0),
           ('tybalt', 'secret', '', '', 0);
-        INSERT INTO pubsub_node VALUES ('juliet@{0}', 'diary', 1);
+        INSERT INTO pubsub_node VALUES ('juliet@{0}', 'diary', 1, '');
         INSERT INTO pubsub_node_option VALUES (1, 'access_model', 'open');
-        INSERT INTO pubsub_item VALUES (1, 'a', '1', '{1}');
+        INSERT INTO pubsub_item VALUES (1, 'a', '1', '{1}', 'juliet@{0}');
         INSERT INTO pubsub_state VALUES (1, 'juliet@{0}', 'o', ''), (1, 'tybalt@{0}', 'c', ''),
           (1, 'nurse@example.com', 'u', ''), (1, 'romeo@{0}/r', 'n', 's:5F');""".format(DOMAIN, PAYLOAD))
     server.ctl("import", database.address(), DOMAIN)
@@ -119,22 +120,20 @@ def test_people_of_a_node_in_the_database_of_ejabberd(database, server, connect)
 
 def test_rows_that_were_not_read_are_counted(database, server):  # noqa: F811
     mongooseim(database, """
-        CREATE TABLE last (username text);
-        CREATE TABLE inbox (luser text);
-        CREATE TABLE muc_registered (nick text);
+        CREATE TABLE smart_markers (luser text);
+        CREATE TABLE auth_token (owner text);
+        CREATE TABLE broadcast_jobs (name text);
         CREATE TABLE vcard_search (username text);
-        INSERT INTO last VALUES ('juliet');
-        INSERT INTO inbox VALUES ('juliet'), ('romeo');
+        INSERT INTO smart_markers VALUES ('juliet');
+        INSERT INTO auth_token VALUES ('juliet'), ('romeo');
         INSERT INTO vcard_search VALUES ('juliet');
-        INSERT INTO pubsub_nodes (nidx, p_key, name, options) VALUES (1, 'pubsub.DOMAIN', 'news', '{}'),
-          (2, 'juliet@DOMAIN', 'diary', '{}');
+        INSERT INTO pubsub_nodes (nidx, p_key, name, options) VALUES (2, 'juliet@DOMAIN', 'diary', '{}');
         INSERT INTO pubsub_items (nidx, itemid, payload) VALUES (1, 'a', 'PAYLOAD'), (1, 'b', 'PAYLOAD'),
           (2, 'a', 'PAYLOAD');""")
     assert sorted(server.ctl("import", database.address()).stderr.splitlines()) == [
-        "left out: 1 rows of the table last",
-        "left out: 1 rows of the table pubsub_nodes that are of a pubsub service",
-        "left out: 2 rows of the table inbox",
-        "left out: 2 rows of the table pubsub_items that are of a pubsub service"]
+        "left out: 1 rows of the table smart_markers",
+        "left out: 2 rows of the table auth_token",
+        "left out: 2 rows of the table pubsub_items that belong to no row of pubsub_nodes"]
 
 
 def test_a_node_of_mongooseim_without_a_limit(database, server, connect):  # noqa: F811
