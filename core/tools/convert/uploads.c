@@ -130,11 +130,14 @@ static void each_name(const char *root, const char *path, unsigned depth,
 	if (dir == NULL && errno != ENOENT)
 		fail("%s: %s", mk_buf_z(&file), strerror(errno));
 	for (const struct dirent *d; dir != NULL && (d = readdir(dir)) != NULL; ) {
+		const char *whole;
+
 		if (!is_name(d->d_name))
 			continue;
 		mk_buf_clear(&file);
 		mk_buf_printf(&file, "%s/%s/%s", root, path, d->d_name);
-		fn(root, mk_buf_z(&file) + strlen(root) + 1, mk_buf_z(&file), depth + 1);
+		whole = mk_buf_z(&file);       /* once: each call may move the text */
+		fn(root, whole + strlen(root) + 1, whole, depth + 1);
 	}
 	if (dir != NULL)
 		closedir(dir);
