@@ -215,7 +215,8 @@ static const struct mk_arg args_upgrade[] = {
 COMMAND(upgrade, "upgrade", "POST /upgrade",
 	"Starts the installed program and its plugins in the place of those that run. "
 	"If that fails, the server goes on as it is.", args_upgrade,
-	.result = "disconnected:int, can_resume:int, rooms_lost:int, reasons, [setting, from, to, needs]")
+	.result = "from, to, disconnected:int, can_resume:int, rooms_lost:int, reasons, "
+		"[setting, from, to, needs]")
 {
 	int64_t wait_s = mk_cmd_arg_int(c, "wait", 60);
 	struct mk_diag d = { 0 };
