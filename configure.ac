@@ -102,6 +102,8 @@ PKG_CHECK_MODULES([NATS], [libnats >= 3.3], [have_nats=yes], [have_nats=no])
 AM_CONDITIONAL([HAVE_NATS], [test "$have_nats" = yes])
 PKG_CHECK_MODULES([SASL], [libsasl2], [have_sasl=yes], [have_sasl=no])
 AM_CONDITIONAL([HAVE_SASL], [test "$have_sasl" = yes])
+PKG_CHECK_MODULES([QRENCODE], [libqrencode], [have_qrencode=yes QRENCODE_CFLAGS="$QRENCODE_CFLAGS -DMK_WITH_QRENCODE"],
+	[have_qrencode=no])
 PKG_CHECK_MODULES([CRYPT], [libcrypt], [have_crypt=yes], [have_crypt=no])
 AM_CONDITIONAL([HAVE_CRYPT], [test "$have_crypt" = yes])
 PKG_CHECK_MODULES([ARGON2], [libargon2], [have_argon2=yes], [have_argon2=no])
@@ -146,7 +148,7 @@ AS_IF([test "$have_ldap" = no],
 AS_IF([test "$have_unbound" = no],
 	[AC_MSG_WARN([no libunbound, or no libevent: the plugin names is left out])])
 AS_IF([test "$have_curl" = no],
-	[AC_MSG_WARN([no libcurl: the plugins http-client, app-push, events, filter, http-users, jwt, oauthbearer, opensearch, otel and posh are left out])])
+	[AC_MSG_WARN([no libcurl: the plugins http-client, acme, app-push, events, filter, http-users, jwt, oauthbearer, opensearch, otel and posh are left out])])
 AS_IF([test "$have_webpush" = no],
 	[AC_MSG_WARN([no libcurl 7.88 or newer, or no nettle: the plugin webpush is left out])])
 AS_IF([test "$have_s3" = no],
@@ -155,6 +157,8 @@ AS_IF([test "$have_rabbitmq" = no],
 	[AC_MSG_WARN([no librabbitmq: the plugin events-rabbitmq is left out])])
 AS_IF([test "$have_nats" = no],
 	[AC_MSG_WARN([no libnats 3.3 or newer: the plugin events-nats is left out])])
+AS_IF([test "$have_qrencode" = no],
+	[AC_MSG_WARN([no libqrencode: invitations have no QR code])])
 AS_IF([test "$have_sasl" = no],
 	[AC_MSG_WARN([no libsasl2: the plugin sasl is left out])])
 AS_IF([test "$have_pam" = no],

@@ -46,6 +46,7 @@ BuildRequires:  sqlite-devel
 BuildRequires:  systemd-rpm-macros
 BuildRequires:  systemtap-sdt-devel
 BuildRequires:  unbound-devel
+BuildRequires:  qrencode-devel
 BuildRequires:  zlib-devel
 %if %{with dqlite}
 BuildRequires:  pkgconfig(dqlite)
