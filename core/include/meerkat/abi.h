@@ -150,6 +150,8 @@
  *       Other headers that plugin.h does not include mark their additions with "1.64".
  *  1.65 mk_command.result; compatibility.h, running.h, svc/amp.h. Other headers that plugin.h does not
  *       include mark their additions with "1.65".
+ *  1.66 mk_plugin.checks; check.h. Other headers that plugin.h does not include mark their additions
+ *       with "1.66".
  */
 #ifndef MK_ABI_H
 #define MK_ABI_H
@@ -159,7 +161,7 @@
 #include <stdint.h>
 
 #define MK_ABI_MAJOR     1u    /* changes when an old plugin can't run    */
-#define MK_ABI_MINOR     65u   /* grows with every addition               */
+#define MK_ABI_MINOR     66u   /* grows with every addition               */
 #ifndef MK_ABI_TARGET          /* oldest core minor the author needs      */
 #define MK_ABI_TARGET MK_ABI_MINOR
 #endif

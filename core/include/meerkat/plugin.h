@@ -38,6 +38,7 @@ enum mk_plugin_flag {
 };
 
 struct mk_backend;
+struct mk_checks;
 struct mk_transport;
 
 struct mk_plugin {
@@ -77,6 +78,8 @@ struct mk_plugin {
 	const struct mk_backend *backend;
 	/* since 1.1: a kind of listener (transport.h), or NULL. */
 	const struct mk_transport *transport;
+	/* since 1.66: what it requires of the configuration, and its health checks (check.h), or NULL. */
+	const struct mk_checks *checks;
 };
 
 typedef const struct mk_plugin *mk_plugin_entry_fn(uint32_t core_abi);
