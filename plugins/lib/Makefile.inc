@@ -11,3 +11,4 @@ include plugins/lib/libcurl/Makefile.inc
 include plugins/lib/redis-client/Makefile.inc
 include plugins/lib/sse/Makefile.inc
 include plugins/lib/totp/Makefile.inc
+include plugins/lib/web-page/Makefile.inc

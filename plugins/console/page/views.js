@@ -1,9 +1,54 @@
 // The pages. draw gives a title and elements; it gets who has logged in, the rest of the address, every(ms, fn) for what
 // changes by itself, and refresh().
 
-import { asks, button, bytes, chart, choice, duration, el, field, logLines, number, t, table, tell, when }
-	from "./parts.js";
-import { ask, get, list, maybe, metrics, part, readLine } from "./server.js";
+import { button, bytes, choice, dialog, duration, el, field, language, number, t, table, tell, when }
+	from "./lib/parts.js";
+import { ask, get, list, maybe, part } from "./lib/server.js";
+
+const asks = (title, text, fields, submit, kind) => new Promise((action) => {
+	dialog({ title, text, fields, submit, kind, action });
+	document.body.lastElementChild.addEventListener("close", () => action(null));
+});
+
+// A line through the values, oldest first.
+export function chart(values) {
+	const svg = document.createElementNS("http://www.w3.org/2000/svg", "svg");
+	const line = document.createElementNS("http://www.w3.org/2000/svg", "polyline");
+	const top = Math.max(1, ...values);
+	svg.setAttribute("viewBox", "0 0 60 20");
+	svg.setAttribute("preserveAspectRatio", "none");
+	svg.setAttribute("aria-hidden", "true");
+	line.setAttribute("points", values.length < 2 ? "" : values.map((v, k) => `${60 - values.length + 1 + k},${19 - 18 * v / top}`).join(" "));
+	svg.append(line);
+	return svg;
+}
+
+// Lines of the log as people read them.
+export function logLines(lines) {
+	const kinds = { error: "bad", warn: "warn" };
+	return lines.map(({ time, level, msg, more }) => el("li", {},
+		el("time", { datetime: time, title: when(time) }, new Date(time).toLocaleTimeString(language)), " ",
+		el("b", { class: kinds[level] }, kinds[level] ? level + ": " + msg : msg), " ",
+		more.map(([name, value]) => `${name}=${value}`).join("  ")));
+}
+
+// {name: value} of the text of metrics; labels belong to the name.
+export async function metrics() {
+	const { text } = await get("/metrics");
+	return Object.fromEntries(text.split("\n").filter((l) => l && l[0] !== "#").map((l) => {
+		const at = l.lastIndexOf(" ");
+		return [l.slice(0, at), Number(l.slice(at + 1))];
+	}));
+}
+
+// A line of the log, in either of its formats: {time, level, msg, more: [[name, value], ...]}.
+export function readLine(line) {
+	const fields = line[0] === "{" ? Object.entries(JSON.parse(line))
+		: Array.from(line.matchAll(/([\w.-]+)=("(?:[^"\\]|\\.)*"|\S*)/g), ([, name, value]) => [name,
+			value[0] === '"' ? value.slice(1, -1).replace(/\\(["\\])/g, "$1") : value]);
+	const own = Object.fromEntries(fields.slice(0, 3));
+	return { time: own.time, level: own.level, msg: own.msg, more: fields.slice(3) };
+}
 
 const PAGE = 50;                               // rows
 const link = (view, name) => el("a", { href: `#/${view}/${part(name)}` }, name);
@@ -369,7 +414,7 @@ async function log(ctx) {
 }
 
 export const views = {
-	"": { draw: health },
+	health: { draw: health },
 	people: { draw: people, forDomains: true },
 	rooms: { draw: rooms, forDomains: true },
 	domains: { draw: domainsPage },

@@ -1,4 +1,6 @@
-// What this page asks the server: the API of http-api. The password stays in this file, until the page is closed.
+// Requests to the API of http-api, and the login that they carry.
+
+const STORAGE_KEY = "meerkat " + location.pathname;
 
 let authorization = null, code = null;
 
@@ -34,6 +36,8 @@ export async function ask(method, path, args = {}) {
 	code = answer.headers.get("Meerkat-Grant") || code;
 	if (answer.headers.get("Meerkat-Code") === "needed")
 		throw new Problem(answer.status, "code-needed", null);
+	if (answer.status === 401 && options.headers.Authorization === authorization)
+		dispatchEvent(new Event("unauthorized"));
 	const text = await answer.text();
 	const said = (answer.headers.get("Content-Type") || "").includes("json") && text ? JSON.parse(text) : null;
 	if (!answer.ok)
@@ -67,40 +71,50 @@ export async function maybe(promise, otherwise = null) {
 	}
 }
 
-// Who logs in: {name, domain}; domain is null for an administrator of the whole server.
-export async function login(name, password, digits) {
-	const bytes = new TextEncoder().encode(name + ":" + password);
-	authorization = "Basic " + btoa(Array.from(bytes, (b) => String.fromCharCode(b)).join(""));
-	code = digits || null;
+// ---- the login ---------------------------------------------------------------------------------------
+
+const credentials = (name, secret) =>
+	btoa(Array.from(new TextEncoder().encode(name + ":" + secret), (b) => String.fromCharCode(b)).join(""));
+
+// The tab's sessionStorage, unless the browser forbids it.
+function storage() {
 	try {
-		const domain = await maybe(get("/status")) ? null : name.slice(name.indexOf("@") + 1);
-		if (domain !== null)
-			await get("/domains/" + part(domain));
-		return { name, domain };
-	} catch (problem) {
-		logout();
-		throw problem;
+		return sessionStorage;
+	} catch {
+		return null;
 	}
 }
 
-export function logout() {
+// Exchanges the password for a session. If the server can't store one, the password stays in memory instead.
+export async function login(name, password, digits) {
+	authorization = "Basic " + credentials(name, password);
+	code = digits || null;
+	const session = (await maybe(ask("POST", "/login")))?.session;
+	if (session) {
+		storage()?.setItem(STORAGE_KEY, JSON.stringify({ name, session }));
+		authorization = "Session " + credentials(name, session);
+		code = null;
+	}
+}
+
+// After a reload: takes up the stored session, and returns its user's name, or undefined.
+export function resume() {
+	const { name, session } = JSON.parse(storage()?.getItem(STORAGE_KEY) ?? "{}");
+	if (session)
+		authorization = "Session " + credentials(name, session);
+	return name;
+}
+
+export function forgetLogin() {
+	storage()?.removeItem(STORAGE_KEY);
 	authorization = code = null;
 }
 
-// {name: value} of the text of metrics; labels belong to the name.
-export async function metrics() {
-	const { text } = await get("/metrics");
-	return Object.fromEntries(text.split("\n").filter((l) => l && l[0] !== "#").map((l) => {
-		const at = l.lastIndexOf(" ");
-		return [l.slice(0, at), Number(l.slice(at + 1))];
-	}));
-}
-
-// A line of the log, in either of its formats: {time, level, msg, more: [[name, value], ...]}.
-export function readLine(line) {
-	const fields = line[0] === "{" ? Object.entries(JSON.parse(line))
-		: Array.from(line.matchAll(/([\w.-]+)=("(?:[^"\\]|\\.)*"|\S*)/g), ([, name, value]) => [name,
-			value[0] === '"' ? value.slice(1, -1).replace(/\\(["\\])/g, "$1") : value]);
-	const own = Object.fromEntries(fields.slice(0, 3));
-	return { time: own.time, level: own.level, msg: own.msg, more: fields.slice(3) };
+export async function logout() {
+	try {
+		if (authorization?.startsWith("Session "))
+			await ask("DELETE", "/login");
+	} finally {
+		forgetLogin();
+	}
 }

@@ -1,0 +1,182 @@
+// What the pages are built from. All text becomes text: nothing here reads markup.
+
+const PASSWORD_MIN = 8;                        // characters
+
+let texts = {};
+export let language = "en";
+
+// Loads the shared texts and the page's own, in the first of the browser's languages that is among `known`.
+export async function loadTexts(known) {
+	language = navigator.languages.map((l) => l.slice(0, 2).toLowerCase()).find((l) => known.includes(l)) ?? "en";
+	const files = await Promise.all(["en", language].flatMap((l) =>
+		[import(`./texts/${l}.js`), import(`../texts/${l}.js`)]));
+	texts = Object.assign(Object.create(null), ...files.map((f) => f.default));
+	document.documentElement.lang = language;
+}
+
+// The text of a key; {name} in it stands for a value.
+export function t(key, values = {}) {
+	return (texts[key] ?? key).replace(/\{(\w+)\}/g, (_, name) => values[name] ?? "");
+}
+
+// An element. What is a function becomes a listener, what is true or false a property.
+export function el(name, attributes = {}, ...children) {
+	const e = document.createElement(name);
+	for (const [key, value] of Object.entries(attributes)) {
+		if (typeof value === "function")
+			e.addEventListener(key, value);
+		else if (typeof value === "boolean")
+			e[key] = value;
+		else if (value !== undefined && value !== null)
+			e.setAttribute(key, value);
+	}
+	e.append(...children.flat(Infinity).filter((c) => c !== null && c !== undefined && c !== false));
+	return e;
+}
+
+export const number = (n) => new Intl.NumberFormat(language).format(n);
+export const when = (time) => new Intl.DateTimeFormat(language, { dateStyle: "medium", timeStyle: "short" })
+	.format(new Date(time));
+
+export function bytes(n) {
+	const units = ["B", "KB", "MB", "GB", "TB"];
+	let k = 0;
+	for (; n >= 1000 && k < units.length - 1; k++)
+		n /= 1000;
+	return number(Number(n.toPrecision(3))) + " " + units[k];
+}
+
+export function duration(seconds) {
+	const all = [["day", 86400], ["hour", 3600], ["minute", 60], ["second", 1]];
+	const [unit, size] = all.find(([, size]) => seconds >= 2 * size) || all[3];
+	return new Intl.NumberFormat(language, { style: "unit", unit, unitDisplay: "long" }).format(
+		Math.floor(seconds / size));
+}
+
+// Says something for a while, to screen readers as well.
+let silence;
+export function tell(text) {
+	const news = document.getElementById("news");
+	news.replaceChildren(el("p", {}, text));
+	clearTimeout(silence);
+	silence = setTimeout(() => news.replaceChildren(), 8000);
+}
+
+export function explain(problem) {
+	return problem.status === 0 ? t("away") : problem.status === 401 ? t("wrong_password")
+		: problem.status === undefined ? String(problem) : problem.message || t("failed");
+}
+
+// Runs fn, and shows its error if it throws.
+export async function reporting(fn) {
+	try {
+		await fn();
+	} catch (problem) {
+		tell(explain(problem));
+	}
+}
+
+// A button that does something which may fail, and can't be pressed twice.
+export function button(text, act, kind = "") {
+	return el("button", { type: "button", class: kind, click: async (event) => {
+		const b = event.currentTarget;
+		b.disabled = true;
+		await reporting(act);
+		b.disabled = false;
+	} }, text);
+}
+
+// columns: [[heading, (row) => nodes or text, class], ...]. On a narrow screen each row becomes a card.
+export function table(caption, columns, rows, none = t("none")) {
+	if (rows.length === 0)
+		return el("div", { class: "scroll" }, caption && el("table", {}, el("caption", {}, caption)),
+			el("p", { class: "none" }, none));
+	const cell = (row, [heading, show, kind]) => {
+		const value = el("div", {}, show(row));
+		return el("td", { class: kind, "data-label": heading }, value.textContent !== "" && value);
+	};
+	return el("div", { class: "scroll" }, el("table", {}, caption && el("caption", {}, caption),
+		el("thead", {}, el("tr", {}, columns.map(([h, , kind]) => el("th", { scope: "col", class: kind }, h)))),
+		el("tbody", {}, rows.map((row) => el("tr", {}, columns.map((column) => cell(row, column)))))));
+}
+
+// A table with a button that appends the next page. load(after) gives a page of the API: {items, next}.
+export async function pagedTable(caption, columns, load, none) {
+	const place = el("div"), rows = [];
+	const more = async (after) => {
+		const page = await load(after);
+		rows.push(...page.items ?? []);
+		place.replaceChildren(table(caption, columns, rows, none),
+			page.warning ? el("p", { class: "warn" }, page.warning) : "",
+			page.next ? row(button(t("more"), () => more(page.next))) : "");
+	};
+	await more();
+	return place;
+}
+
+export const row = (...children) => el("div", { class: "row" }, children);
+
+// pairs: [[label, value], ...]. Those without a value are left out.
+export const facts = (pairs) => el("dl", { class: "facts" }, pairs.filter(([, value]) => value || value === 0)
+	.map(([label, value]) => [el("dt", {}, label), el("dd", {}, value)]));
+
+// An input with its label. With `options` ([[value, text], ...]) it is a select, with `rows` a textarea.
+export function field(label, { options, ...attributes } = {}) {
+	if (attributes.type === "checkbox")
+		return el("label", { class: "check" }, el("input", { ...attributes, required: false }), label);
+	return el("label", {}, label, options ? el("select", attributes, options.map(([value, text]) =>
+		el("option", { value, selected: [attributes.value].flat().includes(value) }, text)))
+		: attributes.rows ? el("textarea", attributes, attributes.value) : el("input", attributes));
+}
+
+export const choice = (label, options, value, changed) => field(label, { options, value,
+	change: (event) => reporting(() => changed(event.target.value)) });
+
+// Fields of a form: a new password, and a name that has to be typed before something is removed.
+export const newPassword = (label = t("password")) => ["password", label, { type: "password",
+	autocomplete: "new-password",
+	check: (value) => [...value].length < PASSWORD_MIN && t("short_password", { n: PASSWORD_MIN }) }];
+export const confirmation = (name) => ["confirmation", t("type_again"), { autocapitalize: "none",
+	check: (value) => value.trim() !== name && t("other_name", { name }) }];
+
+// fields: [[name, label, attributes], ...], required by default; the attribute check(value) may return an error.
+// If action(values) throws, the form shows the error and keeps its input.
+export function form({ fields = [], submit, kind = "main", action }, ...buttons) {
+	const error = el("p", { class: "bad", role: "alert" }), send = el("button", { class: kind }, submit);
+	const inputs = fields.filter(Boolean).map(([name, text, { check, ...attributes } = {}]) => {
+		const label = field(text, { name, required: true, autocomplete: "off", ...attributes });
+		return { name, check, label, input: label.firstElementChild };
+	});
+	const valueOf = (input) => input.type === "checkbox" ? input.checked
+		: input.multiple ? Array.from(input.selectedOptions, (o) => o.value) : input.value;
+
+	return el("form", { class: "stack", submit: async (event) => {
+		event.preventDefault();
+		error.textContent = inputs.map(({ check, input }) => check?.(input.value)).find(Boolean) ?? "";
+		if (error.textContent)
+			return;
+		send.disabled = true;
+		try {
+			await action(Object.fromEntries(inputs.map(({ name, input }) => [name, valueOf(input)])));
+		} catch (problem) {
+			error.textContent = explain(problem);
+		}
+		send.disabled = false;
+	} }, inputs.map((i) => i.label), error, row(send, buttons));
+}
+
+// A modal dialog. content(close) gives its elements.
+export function modal(title, content) {
+	const box = el("dialog", { "aria-label": title, close: () => box.remove() }, el("h2", {}, title),
+		content(() => box.close()));
+	document.body.append(box);
+	box.showModal();
+}
+
+// A form in a dialog, which closes when the action has succeeded.
+export function dialog({ title, text, action, ...rest }) {
+	modal(title, (close) => [text && el("p", {}, text), form({ submit: title, ...rest, action: async (values) => {
+		await action(values);
+		close();
+	} }, button(t("cancel"), close))]);
+}

@@ -1,0 +1,52 @@
+/*
+ * web-page/web-page.c - serves the embedded files. Runs on workers, and has no state.
+ */
+#include "web-page.h"
+
+/* Nothing from elsewhere, and no text can become a script. */
+#define POLICY "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; " \
+	"connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+
+static const struct web_page_file *find(const char *name)
+{
+	const struct web_page_file *f = web_page_files;
+
+	if (*name == '\0')
+		name = "index.html";
+	while (f->name != NULL && strcmp(f->name, name) != 0)
+		f++;
+	return f->name != NULL ? f : NULL;
+}
+
+void web_page_serve(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
+{
+	const char *slash = strchr(h->path(r) + 1, '/');
+	const struct web_page_file *f = slash != NULL ? find(slash + 1) : NULL;
+	const char *known = h->header(r, "If-None-Match");
+
+	(void)i;
+	if (f == NULL) {
+		h->status(r, 404);
+		h->answer(r);
+		return;
+	}
+	h->set(r, "Content-Type", f->type);
+	h->set(r, "ETag", f->etag);
+	h->set(r, "Cache-Control", "no-cache");
+	h->set(r, "Content-Security-Policy", POLICY);
+	h->set(r, "Referrer-Policy", "no-referrer");
+	h->set(r, "Cross-Origin-Opener-Policy", "same-origin");
+	if (known != NULL && strstr(known, f->etag) != NULL)
+		h->status(r, 304);
+	else
+		h->write(r, (struct mk_str){ (const char *)f->bytes, f->n });
+	h->answer(r);
+}
+
+void web_page_redirect(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
+{
+	(void)i;
+	h->status(r, 308);
+	h->set(r, "Location", mk_arena_printf(h->arena(r), "%s/", h->path(r)));
+	h->answer(r);
+}

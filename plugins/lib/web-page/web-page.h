@@ -1,0 +1,26 @@
+/*
+ * web-page/web-page.h - serves a web page whose files embed.sh has compiled into the plugin
+ */
+#ifndef WEB_PAGE_H
+#define WEB_PAGE_H
+
+#include <meerkat/svc/http.h>
+
+struct web_page_file {
+	const char *name, *type;
+	const char *etag;
+	const unsigned char *bytes;
+	size_t n;
+};
+/* Generated. Ends with name == NULL. */
+extern const struct web_page_file web_page_files[];
+
+void web_page_serve(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r);
+void web_page_redirect(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r);
+
+/* Two struct mk_http_route. folder has one segment: "/console". */
+#define WEB_PAGE_ROUTES(route_name, folder) \
+	{ .methods = MK_HTTP_GET, .name = (route_name), .path = folder "/", .fn = web_page_serve }, \
+	{ .methods = MK_HTTP_GET, .name = (route_name), .path = (folder), .fn = web_page_redirect }
+
+#endif
