@@ -47,6 +47,7 @@ include core/plugin/Makefile.inc
 include core/conf/Makefile.inc
 include core/domain/Makefile.inc
 include core/ctl/Makefile.inc
+include core/check/Makefile.inc
 include core/main/Makefile.inc
 include core/tools/convert/Makefile.inc
 include core/tools/convert/config/Makefile.inc

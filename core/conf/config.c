@@ -11,6 +11,7 @@
 #include "base/arena.h"
 #include "base/assert.h"
 #include "conf/fill.h"
+#include "conf/listener.h"
 #include "conf/value.h"
 #include "conf/yaml.h"
 #include "jid/prep.h"
@@ -513,6 +514,8 @@ static void listeners(struct build *b)
 		REFUSE(b, list, "listeners", NULL, "expected a list (lines that begin with '- ')");
 		list = NULL;
 	}
+	if (list != NULL && mk_listeners_amend((struct mk_node *)list, b->d) < 0)
+		b->failed = true;
 	v = entries(b, list, sizeof *v);
 	for (const struct mk_node *c = list != NULL ? list->first : NULL; c != NULL; c = c->next) {
 		struct mk_config_listener *l = &v[n];

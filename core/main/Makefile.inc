@@ -9,6 +9,7 @@ libcore_a_SOURCES += core/main/app.c core/main/app.h core/main/by_hand.c core/ma
 	core/main/takeover.c core/main/unpack.c core/main/unpack.h \
 	core/main/upgrade.c core/main/wanted.c
 pkginclude_HEADERS += core/include/meerkat/drain.h core/include/meerkat/upgrade.h
+libcore_a_SOURCES += core/main/requirements.c core/main/requirements.h
 sbin_PROGRAMS += meerkatd
 meerkatd_SOURCES = core/main/main.c
 meerkatd_CPPFLAGS = $(CORE_CPPFLAGS)

@@ -14,6 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 #include "domain/domain.h"
+#include "main/requirements.h"
 #include "store/store.h"
 #include "stream/stream.h"
 #include "base/ban.h"
@@ -296,6 +297,8 @@ int mk_app_check(const char *conf_path, struct mk_diag *d)
 		if (stat(c->data_dir, &st) == 0 && st.st_uid == geteuid() &&
 		    (check_data(c, d) < 0 || check_log(c, d) < 0))
 			r = -MK_EPERM;
+		if (r == 0)
+			mk_requirements_describe(c, d);
 		mk_config_free(&c);
 	}
 	if (r < 0 && user != NULL)

@@ -148,11 +148,13 @@ int main(int argc, char **argv)
 	if (d.text.n != 0)
 		fprintf(stderr, "%s", mk_buf_z(&d.text));
 	mk_restore_answer(r == 0 ? NULL : mk_diag_text(&d));
+	bool has_warnings = d.count != 0;
 	mk_diag_fini(&d);
 	if (r != 0)
 		return r < 0;
 	if (check) {
-		puts("the configuration is fine");
+		puts(has_warnings ? "the configuration is valid, but has warnings"
+			: "the configuration is fine");
 		return 0;
 	}
 	mk_app_run();

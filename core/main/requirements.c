@@ -1,0 +1,162 @@
+/*
+ * main/requirements.c - compares a configuration with what its plugins require (meerkat/check.h)
+ */
+#include "main/requirements.h"
+
+#include "conf/ignored.h"
+#include "conf/listener.h"
+#include "main/inside.h"
+#include "base/ban.h"
+
+struct mk_requirements {
+	const struct mk_config *config;
+	struct mk_check *report;
+	const struct mk_plugin *plugin;
+	const char *type;              /* the host type that has its settings   */
+	const struct mk_node *node;    /* where it is named, or NULL            */
+};
+
+static bool is_global(const struct mk_plugin *p)
+{
+	return (p->flags & MK_PLUGIN_GLOBAL) != 0;
+}
+
+void mk_require_warn(struct mk_requirements *r, const char *key, const char *advice, const char *fmt, ...)
+{
+	const struct mk_node *at = key != NULL ? mk_node_get(r->node, key) : NULL;
+	const char *place = r->config->path;
+	struct mk_buf text = { 0 };
+	va_list ap;
+
+	if (at == NULL)
+		at = r->node;
+	if (at != NULL)
+		place = mk_arena_printf(r->report->arena, "%s:%d", at->file, at->key_line);
+	va_start(ap, fmt);
+	mk_buf_vprintf(&text, fmt, ap);
+	va_end(ap);
+	mk_check_report(r->report, MK_CHECK_WARNING, "config", place, advice, "%s: %s", r->plugin->name,
+		mk_buf_z(&text));
+	mk_buf_free(&text);
+}
+
+bool mk_require_plugin(struct mk_requirements *r, const char *name, const char *consequence)
+{
+	const struct mk_module *m = mk_module_find(name);
+	bool is_any_type = is_global(r->plugin) || (m != NULL && is_global(m->plugin));
+
+	if (mk_plugin_is_wanted(r->config, is_any_type ? NULL : r->type, name))
+		return true;
+	if (consequence != NULL)
+		mk_require_warn(r, NULL,
+			mk_arena_printf(r->report->arena, "add '%s:' to host_types.%s.plugins", name,
+				r->type),
+			"plugin '%s' is not enabled, so %s", name, consequence);
+	return false;
+}
+
+bool mk_require_listener(struct mk_requirements *r, const char *kind, const char *consequence)
+{
+	for (size_t i = 0; i < r->config->listener_count; i++)
+		if (mk_streq(r->config->listeners[i].kind, kind))
+			return true;
+	if (consequence != NULL)
+		mk_require_warn(r, NULL,
+			mk_arena_printf(r->report->arena, "add '{ kind: %s, port: PORT }' to listeners",
+				kind),
+			"there is no listener of kind %s, so %s", kind, consequence);
+	return false;
+}
+
+bool mk_require_route(struct mk_requirements *r, const char *name, const char *consequence)
+{
+	if (!mk_require_listener(r, "http", consequence))
+		return false;
+	for (size_t i = 0; i < r->config->listener_count; i++)
+		if (mk_listener_has_route(&r->config->listeners[i], name))
+			return true;
+	if (consequence != NULL)
+		mk_require_warn(r, NULL,
+			mk_arena_printf(r->report->arena, "add %s to 'routes' of a listener of kind http",
+				name),
+			"no listener serves the route '%s', so %s", name, consequence);
+	return false;
+}
+
+/* The host type by which a global plugin is started. */
+static const char *first_type_with(const struct mk_config *c, const char *plugin)
+{
+	size_t t = 0;
+
+	while (!mk_plugin_is_wanted(c, c->types[t].name, plugin))
+		t++;
+	return c->types[t].name;
+}
+
+static void check_plugin(const struct mk_config *c, const char *type, const struct mk_module *m,
+	struct mk_check *report)
+{
+	const struct mk_plugin *p = m->plugin;
+	const struct mk_checks *checks = mk_plugin_checks(p);
+	struct mk_requirements r = { .config = c, .report = report, .plugin = p };
+	const struct mk_node *settings;
+	struct mk_arena *arena;
+	void *conf = NULL;
+
+	if (checks == NULL || checks->requirements == NULL ||
+	    (is_global(p) && !mk_streq(type, first_type_with(c, p->name))))
+		return;
+	settings = mk_plugin_settings(c, m, type, &r.type);
+	r.node = mk_node_get(mk_node_get(mk_type_conf(c, r.type)->node, "plugins"), p->name);
+	arena = mk_arena_new();
+	if (p->conf != NULL)
+		conf = mk_arena_alloc(arena, p->conf->struct_size);
+	if (p->conf == NULL || mk_conf_fill(p->conf, settings, p->name, arena, NULL, conf) == 0)
+		checks->requirements(&r, conf);
+	mk_arena_free(&arena);
+}
+
+static void report_ignored(void *report, const char *path)
+{
+	mk_check_report(report, MK_CHECK_WARNING, "config", path,
+		"move its settings to conf.d/NAME.yml, or end its name in .disabled",
+		"is ignored, because only conf.d/*.yml is read");
+}
+
+void mk_requirements_report(const struct mk_config *c, struct mk_check *report)
+{
+	for (size_t t = 0; t < c->type_count; t++) {
+		struct mk_wanted *wanted;
+		size_t n = mk_wanted_of(c, &c->types[t], &wanted);
+
+		for (size_t i = 0; i < n; i++) {
+			const struct mk_module *m = mk_module_find(wanted[i].name);
+
+			if (m != NULL)
+				check_plugin(c, c->types[t].name, m, report);
+		}
+		mk_free(wanted);
+	}
+	mk_config_each_ignored(c, report_ignored, report);
+}
+
+void mk_requirements_describe(const struct mk_config *c, struct mk_diag *d)
+{
+	struct mk_check *report = mk_check_new();
+
+	mk_requirements_report(c, report);
+	for (const struct mk_finding *f = report->first; f != NULL; f = f->next)
+		mk_diag_add(d, "%s: warning: %s (%s)", f->subject, f->text, f->advice);
+	mk_check_free(&report);
+}
+
+void mk_requirements_log(const struct mk_config *c)
+{
+	struct mk_check *report = mk_check_new();
+
+	mk_requirements_report(c, report);
+	for (const struct mk_finding *f = report->first; f != NULL; f = f->next)
+		mk_log(NULL, MK_WARN, "a part of the configuration can't work",
+			"place=%s reason=%s advice=%s", f->subject, f->text, f->advice);
+	mk_check_free(&report);
+}

@@ -1,0 +1,18 @@
+/*
+ * main/requirements.h - warnings about a configuration that starts, but can't do all that it says
+ *
+ * Main thread, after mk_app_check_plugins has accepted the configuration.
+ */
+#ifndef MK_MAIN_REQUIREMENTS_H
+#define MK_MAIN_REQUIREMENTS_H
+
+#include "check/report.h"
+#include "conf/config.h"
+
+/* Adds them to report, as findings of the check "config". */
+void mk_requirements_report(const struct mk_config *c, struct mk_check *report);
+/* Adds a line for each to d. */
+void mk_requirements_describe(const struct mk_config *c, struct mk_diag *d);
+void mk_requirements_log(const struct mk_config *c);
+
+#endif
