@@ -525,6 +525,9 @@ static void listeners(struct build *b)
 		n++;
 		listener(b, l, where);
 		proxies(b, l, where);
+		if (l->xmpp && (l->tls != MK_TLS_DIRECT || l->own == NULL || mk_streq(l->kind, "s2s")))
+			REFUSE(b, mk_node_get(l->node, "xmpp"), where, "xmpp",
+			       "needs 'tls: direct' and a kind other than c2s and s2s, such as http");
 		for (size_t i = 0; l->port > 0 && i + 1 < n; i++)
 			if (v[i].port == l->port && mk_streq(v[i].address, l->address))
 				REFUSE(b, mk_node_get(c, "port"), where, "port",

@@ -64,6 +64,8 @@ struct mk_config_listener {            /* listeners: - kind: c2s            */
 	const char *shaper;            /* name in shapers, or ""                */
 	int64_t backlog;
 	bool client_certificates;
+	bool xmpp;                     /* its port also serves XMPP, by ALPN    */
+	bool is_sibling;               /* no setting: derived from one with xmpp, whose socket it uses */
 	const struct mk_node *node;
 	const struct mk_node *own;     /* what the plugin's schema describes;
 	                                * NULL with c2s                         */

@@ -275,6 +275,9 @@ static const struct mk_conf_item listener_items[] = {
 	BOOL(struct mk_config_listener, "client_certificates", client_certificates, LIVE, "no",
 		"Ask clients for a certificate, with which they may log in (plugin certificates). Their "
 		"TLS sessions are not resumed then."),
+	BOOL(struct mk_config_listener, "xmpp", xmpp, LIVE, "no",
+		"The port also serves XMPP with direct TLS, to clients and servers that ask for it by ALPN "
+		"(XEP-0368). For a listener of kind http on port 443."),
 	{ 0 }
 };
 SCHEMA(mk_listener_schema, struct mk_config_listener, listener_items);

@@ -270,6 +270,8 @@ static int open_certificates(const struct mk_config *c, struct mk_diag *d)
 	mk_free(certs);
 	if (r < 0)
 		return r;
+	mk_tls_store_use_installed(mk_app.tls);
+	mk_app_expect_certificates(c);
 	mk_app_share_certificates();
 	mk_tls_store_log(mk_app.tls);
 	mk_tls_store_show(mk_app.tls);
@@ -288,9 +290,7 @@ static int open_listeners(const struct mk_config *c, struct mk_diag *d)
 		if (r == 0)
 			replay_journal();
 	}
-	for (size_t i = 0; r == 0 && i < c->listener_count; i++)
-		r = mk_app_start_listener(&c->listeners[i], c, d);
-	return r;
+	return r == 0 ? mk_app_start_listeners(c, d) : r;
 }
 
 /* What only one server can have. */

@@ -2,12 +2,13 @@
  * main/certificates.c - the certificates of all domains
  *
  * The configuration names those of its domains; storage, those of domains that were
- * added at run time. Main thread.
+ * added at run time. Plugins install others, from any thread. The rest runs on the main thread.
  */
 #include "main/inside.h"
 
 #include "base/cluster_ops.h"
 #include "domain/domain.h"
+#include "tls/installed.h"
 #include "base/ban.h"
 
 struct certificates { const struct mk_config *c; struct mk_tls_cert_conf *v; size_t n, cap; };
@@ -59,12 +60,54 @@ static bool has_tls_listener(const struct mk_config *c)
 	return false;
 }
 
+static bool has_certificate_plugin(const struct mk_config *c)
+{
+	MK_LIST_EACH(n, &mk_modules) {
+		const struct mk_plugin *p = MK_CONTAINER(n, struct mk_module, node)->plugin;
+
+		if (mk_plugin_gives(p, MK_GIVES_CERTIFICATES) && mk_plugin_is_wanted(c, NULL, p->name))
+			return true;
+	}
+	return false;
+}
+
+static int install(struct mk_inst *i, const char *protocol, const char *host, const struct mk_certificate *c)
+{
+	int r;
+
+	mk_inst_ends(MK_ENDS_CERTIFICATES, mk_installed_remove_all);
+	r = mk_installed_set(i, mk_inst_plugin(i), protocol, host, c);
+	if (atomic_load(&i->state) <= MK_INST_RUNNING)
+		return r;
+	/* A job can get here after the instance's certificates were removed. */
+	mk_installed_remove_all(i);
+	return -MK_ECLOSED;
+}
+
+int mk_certificate_install(struct mk_inst *i, const char *domain, const struct mk_certificate *c)
+{
+	return install(i, NULL, domain, c);
+}
+
+int mk_certificate_install_challenge(struct mk_inst *i, const char *protocol, const char *host,
+	const struct mk_certificate *c)
+{
+	return install(i, protocol, host, c);
+}
+
+void mk_app_expect_certificates(const struct mk_config *c)
+{
+	mk_tls_store_expect_more(mk_app.tls, has_certificate_plugin(c));
+}
+
 void mk_app_share_certificates(void)
 {
 	if (mk_cluster == NULL)
 		return;
 	mk_cluster->certificates_commit();
-	mk_app.awaits_certificate = has_tls_listener(mk_app.config) && mk_tls_store_is_empty(mk_app.tls);
+	/* A load balancer would not pass a CA's challenges to a node that is not ready. */
+	mk_app.awaits_certificate = has_tls_listener(mk_app.config) && mk_tls_store_is_empty(mk_app.tls) &&
+		!mk_tls_store_expects_more(mk_app.tls);
 }
 
 /* n certificates are there for them. */
@@ -72,6 +115,8 @@ static int check_listeners(const struct mk_config *c, size_t n, struct mk_diag *
 {
 	int r = 0;
 
+	if (has_certificate_plugin(c))
+		return 0;
 	for (size_t i = 0; i < c->listener_count && n == 0; i++)
 		if (c->listeners[i].tls != MK_TLS_NONE) {
 			mk_diag_at(d, c->listeners[i].node, "the listener on port %d has TLS, but no "
@@ -85,6 +130,8 @@ void mk_app_warn_of_names(const struct mk_config *c, struct mk_tls_store *s)
 {
 	bool has_tls = has_tls_listener(c);
 
+	if (has_certificate_plugin(c))
+		return;
 	for (size_t i = 0; i < c->domain_count && has_tls; i++)
 		if (!mk_tls_store_names(s, c->domains[i].name))
 			mk_log(NULL, MK_WARN, "a domain has no certificate, and no other "

@@ -40,6 +40,8 @@ void mk_app_share_certificates(void);
 int  mk_app_check_certificates(const struct mk_config *c, struct mk_diag *d);
 /* Logs the domains of c whose clients will get a certificate that is not for them. */
 void mk_app_warn_of_names(const struct mk_config *c, struct mk_tls_store *s);
+/* Notes whether c has a plugin with MK_GIVES_CERTIFICATES. */
+void mk_app_expect_certificates(const struct mk_config *c);
 int  mk_app_change_certificates(const struct mk_config *c, struct mk_diag *d,
 	struct mk_tls_change **out);
 
@@ -249,8 +251,7 @@ void mk_drain_close(int64_t limit_ms);
 
 /* ---- listeners.c -------------------------------------------------------------------- */
 
-int  mk_app_start_listener(const struct mk_config_listener *l, const struct mk_config *c,
-	struct mk_diag *d);
+int  mk_app_start_listeners(const struct mk_config *c, struct mk_diag *d);
 int  mk_app_reload_listeners(const struct mk_config *c, struct mk_diag *d);
 /* keeps_draining: not those of plugins that drain; their peers may have to connect to them meanwhile. */
 void mk_app_stop_listeners(bool keeps_draining);

@@ -44,6 +44,7 @@ static char *listener_key(const struct mk_config_listener *l, const struct mk_co
 		(long long)l->backlog, c->tls_priorities != NULL ? c->tls_priorities : "",
 		c->tls_tickets, c->tls_compact, (long long)c->limits.connections_per_address,
 		(long long)c->limits.accepts_per_second);
+	mk_buf_printf(&b, "|%d|%d", l->xmpp, l->is_sibling);
 	for (uint32_t i = 0; i < l->proxy_from.n; i++)
 		mk_buf_printf(&b, "|%s", l->proxy_from.v[i]);
 	for (size_t i = 0; i < c->shaper_count; i++)
@@ -62,7 +63,7 @@ static char *listener_key(const struct mk_config_listener *l, const struct mk_co
 	return z;
 }
 
-int mk_app_start_listener(const struct mk_config_listener *l, const struct mk_config *c,
+static int start_listener(const struct mk_config_listener *l, const struct mk_config *c,
 	struct mk_diag *d)
 {
 	struct listening *x = mk_alloc(sizeof *x);
@@ -119,33 +120,80 @@ void mk_app_pause_listeners(const struct mk_inst *i, bool pauses)
 		struct mk_acceptor *c = MK_CONTAINER(n, struct listening, node)->acceptor;
 		const struct mk_inst *owner = atomic_load(&c->inst);
 		if (i != NULL ? owner == i : mk_drain_is_offered(owner))
-			mk_listener_pause(c->listener, pauses);
+			mk_acceptor_pause(c, pauses);
 	}
+}
+
+static struct mk_config_listener sibling(struct mk_config_listener l, const char *kind,
+	const struct mk_node *own)
+{
+	l.kind = kind;
+	l.own = own;
+	l.xmpp = false;
+	l.is_sibling = true;
+	return l;
+}
+
+/* The configured listeners, and those that share their ports. A port opens after its siblings, because
+ * clients may be waiting there. The caller frees the array. */
+static struct mk_config_listener *wanted_listeners(const struct mk_config *c, size_t *n_out)
+{
+	static const struct mk_node defaults = { .kind = MK_NODE_MAP };
+	struct mk_config_listener *v = mk_alloc((3 * c->listener_count + 1) * sizeof *v);
+	size_t n = 0;
+
+	for (size_t i = 0; i < c->listener_count; i++) {
+		const struct mk_config_listener *l = &c->listeners[i];
+
+		if (l->xmpp)
+			v[n++] = sibling(*l, "c2s", NULL);
+		if (l->xmpp && mk_plugin_is_wanted(c, NULL, "s2s") &&
+		    mk_running_find("s2s", mk_global_type) != NULL)
+			v[n++] = sibling(*l, "s2s", &defaults);
+		v[n++] = *l;
+	}
+	*n_out = n;
+	return v;
+}
+
+int mk_app_start_listeners(const struct mk_config *c, struct mk_diag *d)
+{
+	size_t count;
+	struct mk_config_listener *wanted = wanted_listeners(c, &count);
+	int r = 0;
+
+	for (size_t i = 0; r == 0 && i < count; i++)
+		r = start_listener(&wanted[i], c, d);
+	mk_free(wanted);
+	return r;
 }
 
 int mk_app_reload_listeners(const struct mk_config *c, struct mk_diag *d)
 {
-	char **keys = mk_alloc((c->listener_count + 1) * sizeof *keys);
+	size_t count;
+	struct mk_config_listener *wanted = wanted_listeners(c, &count);
+	char **keys = mk_alloc((count + 1) * sizeof *keys);
 	int r = 0;
 
-	for (size_t i = 0; i < c->listener_count; i++)
-		keys[i] = listener_key(&c->listeners[i], c);
+	for (size_t i = 0; i < count; i++)
+		keys[i] = listener_key(&wanted[i], c);
 	MK_LIST_EACH(n, &all) {
 		struct listening *x = MK_CONTAINER(n, struct listening, node);
 		bool stays = false;
-		for (size_t i = 0; i < c->listener_count; i++)
+		for (size_t i = 0; i < count; i++)
 			stays |= strcmp(keys[i], x->key) == 0;
 		if (!stays)
 			stop_listener(x);
 	}
-	for (size_t i = 0; i < c->listener_count; i++) {
-		bool there = mk_app.turns_away && c->listeners[i].own == NULL;
+	for (size_t i = 0; i < count; i++) {
+		bool there = mk_app.turns_away && wanted[i].own == NULL;
 		MK_LIST_EACH(n, &all)
 			there |= strcmp(MK_CONTAINER(n, struct listening, node)->key, keys[i]) == 0;
-		if (!there && mk_app_start_listener(&c->listeners[i], c, d) < 0)
+		if (!there && start_listener(&wanted[i], c, d) < 0)
 			r = -MK_EIO;
 		mk_free(keys[i]);
 	}
 	mk_free(keys);
+	mk_free(wanted);
 	return r;
 }

@@ -174,6 +174,7 @@ int mk_app_reload(unsigned how, struct mk_diag *d,
 	mk_by_hand_look(c, one_line, &lines);
 	mk_tls_change_each(certificates, renewed, &lines);
 	mk_tls_change_make(&certificates);
+	mk_app_expect_certificates(c);
 	mk_app_share_certificates();
 	mk_app_warn_of_names(c, mk_app.tls);
 	mk_app_set_limits(c);

@@ -57,8 +57,10 @@ bool mk_require_plugin(struct mk_requirements *r, const char *name, const char *
 
 bool mk_require_listener(struct mk_requirements *r, const char *kind, const char *consequence)
 {
+	bool is_xmpp = mk_streq(kind, "c2s") || mk_streq(kind, "s2s");
+
 	for (size_t i = 0; i < r->config->listener_count; i++)
-		if (mk_streq(r->config->listeners[i].kind, kind))
+		if (mk_streq(r->config->listeners[i].kind, kind) || (is_xmpp && r->config->listeners[i].xmpp))
 			return true;
 	if (consequence != NULL)
 		mk_require_warn(r, NULL,

@@ -137,7 +137,7 @@ enum mk_ending {
 	MK_ENDS_CLAIMS, MK_ENDS_LINKS, MK_ENDS_SLOTS, MK_ENDS_WORKER_SLOTS,
 	MK_ENDS_TIMERS,                /* what ends a slot may stop its timers  */
 	MK_ENDS_MESSAGES,              /* who waits for an answer may have a request to answer */
-	MK_ENDS_REQUESTS, MK_ENDS_WAITS, MK_ENDS_SESSIONS, MK_ENDS_REPLICAS,
+	MK_ENDS_REQUESTS, MK_ENDS_WAITS, MK_ENDS_SESSIONS, MK_ENDS_REPLICAS, MK_ENDS_CERTIFICATES,
 	MK_ENDINGS
 };
 void mk_inst_ends(enum mk_ending which, void (*fn)(struct mk_inst *i));

@@ -11,6 +11,7 @@
 #include "base/metric.h"
 #include "loop/worker.h"
 #include "net/limit.h"
+#include "stream/alpn.h"
 #include "base/ban.h"
 
 /* Those that are started, for streams that come from another process. */
@@ -49,6 +50,14 @@ static void accepted(struct mk_listener *l, int fd, const struct mk_addr *peer)
 		return;
 	}
 	atomic_store_explicit(&c->port, mk_listener_port(l), memory_order_relaxed);
+	if (c->has_siblings)
+		mk_alpn_dispatch(c, fd, peer);
+	else
+		mk_acceptor_take(c, fd, peer);
+}
+
+void mk_acceptor_take(struct mk_acceptor *c, int fd, const struct mk_addr *peer)
+{
 	if (c->transport != NULL)
 		mk_link_accept(c, fd, peer, NULL);
 	else
@@ -143,6 +152,17 @@ struct mk_acceptor *mk_acceptor_for(struct mk_str name, uint16_t port)
 	atomic_init(&c->port, port);
 	c->name = mk_strndup(name.p != NULL ? name.p : "", name.n);
 	return c;
+}
+
+struct mk_acceptor *mk_acceptor_sibling(const struct mk_acceptor *c, const char *kind)
+{
+	const char *name = mk_arena_printf(&mk_self->turn, "%s%s", kind, strchr(c->name, ':'));
+	struct mk_acceptor *found;
+
+	pthread_mutex_lock(&started.lock);
+	found = find_started(mk_strz(name));
+	pthread_mutex_unlock(&started.lock);
+	return found;
 }
 
 struct mk_acceptor *mk_acceptor_of_kind(const char *kind)
@@ -246,6 +266,7 @@ int mk_acceptor_start(const struct mk_config_listener *l, const struct mk_config
 	atomic_init(&s->refs, 1);
 	s->tls_mode = (uint8_t)l->tls;
 	s->plain_without_tls = l->plain_without_tls;
+	s->has_siblings = l->xmpp;
 	find_shaper(s, l->shaper, c);
 	mk_buf_printf(&name, "%s:%s:%d", l->kind, l->address, (int)l->port);
 	s->name = mk_strdup(mk_buf_z(&name));
@@ -269,9 +290,9 @@ int mk_acceptor_start(const struct mk_config_listener *l, const struct mk_config
 			.alpn_required = m == NULL && l->tls == MK_TLS_DIRECT, .tickets = c->tls_tickets,
 			.compact = c->tls_compact,
 			.asks = l->client_certificates || asks_certificate(s->transport) };
-		/* A node may still get certificates from its peers. */
+		/* A node may still get certificates from its peers, and any server from a plugin. */
 		if (mk_tls_store_is_empty(tls) && !c->cluster.share_certificates &&
-		    !has_own_certificate(s->transport)) {
+		    !mk_tls_store_expects_more(tls) && !has_own_certificate(s->transport)) {
 			mk_diag_add(d, "listener %s: TLS needs a certificate of a domain", s->name);
 			r = -MK_EINVAL;
 			goto fail;
@@ -295,7 +316,7 @@ int mk_acceptor_start(const struct mk_config_listener *l, const struct mk_config
 		.is_exempt = is_exempt, .accepted = accepted, .arg = s,
 		.is_full = m == NULL ? mk_admission_is_full : NULL,
 	};
-	r = mk_listener_start(&lc, d, &s->listener);
+	r = l->is_sibling ? 0 : mk_listener_start(&lc, d, &s->listener);
 	mk_free(from);
 	if (r < 0)
 		goto fail;
@@ -307,6 +328,13 @@ int mk_acceptor_start(const struct mk_config_listener *l, const struct mk_config
 fail:
 	mk_acceptor_unref(&s);
 	return r;
+}
+
+void mk_acceptor_pause(struct mk_acceptor *c, bool pauses)
+{
+	atomic_store(&c->is_paused, pauses);
+	if (c->listener != NULL)
+		mk_listener_pause(c->listener, pauses);
 }
 
 void mk_acceptor_stop(struct mk_acceptor **c)

@@ -20,6 +20,7 @@
 #include "session/tables.h"
 #include "store/store.h"
 #include "stream/carry.h"
+#include "stream/alpn.h"
 #include "base/ban.h"
 
 #define NEWCOMER_MS 5000               /* of a session that began among other logins */
@@ -934,6 +935,7 @@ static void close_logins(const char *condition)
 {
 	struct mk_list *n;
 
+	mk_alpn_close_all();
 	mk_admission_close_all();
 	while ((n = mk_list_first(&preauth)) != NULL)
 		mk_stream_fail(MK_CONTAINER(n, struct mk_login, list)->stream, condition, NULL);

@@ -44,6 +44,8 @@ struct mk_acceptor {
 	_Atomic uint16_t port;         /* connections outlive the listener      */
 	uint8_t tls_mode;              /* MK_TLS_*                              */
 	bool plain_without_tls;
+	bool has_siblings;             /* they share its port (stream/alpn.h)   */
+	_Atomic bool is_paused;        /* set by main                           */
 	uint32_t m_waiting;            /* metric                                */
 	bool is_shaped;                /* by shaper, not by limits              */
 	struct mk_config_shaper shaper;/* without its name                      */
@@ -510,6 +512,12 @@ struct mk_tls_store;
 int  mk_acceptor_start(const struct mk_config_listener *l, const struct mk_config *c,
 	struct mk_tls_store *tls, struct mk_module *m, struct mk_inst *inst,
 	struct mk_diag *d, struct mk_acceptor **out);
+/* Takes a connection that has passed the limits of its address. Workers only. */
+void mk_acceptor_take(struct mk_acceptor *c, int fd, const struct mk_addr *peer);
+/* While it pauses, new connections wait. Main thread. */
+void mk_acceptor_pause(struct mk_acceptor *c, bool pauses);
+/* A reference to the listener of that kind which shares c's port, or NULL. Workers only. */
+struct mk_acceptor *mk_acceptor_sibling(const struct mk_acceptor *c, const char *kind);
 /* What p is as a kind of listener, or NULL. */
 const struct mk_transport *mk_plugin_transport(const struct mk_plugin *p);
 /* Settings of a listener of kind p, checked; of arena. where names it. */

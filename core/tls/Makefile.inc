@@ -1,6 +1,9 @@
 libcore_a_SOURCES += core/tls/bundle.c core/tls/client.c core/tls/priorities.c core/tls/client.h core/tls/files.c \
 	core/tls/files.h core/tls/hash.c core/tls/export.c core/tls/export.h core/tls/issue.c core/tls/issue.h core/tls/peer.c core/tls/peer.h core/tls/record.c core/tls/record.h core/tls/scram_keys.c core/tls/store.c core/tls/store.h \
 	core/tls/tls.c core/tls/tls.h
+libcore_a_SOURCES += core/tls/hello.c core/tls/hello.h core/tls/installed.c core/tls/installed.h
+pkginclude_HEADERS += core/include/meerkat/certificates.h
+EXTRA_DIST += core/tls/hello_fuzz.c core/tls/hello_fuzz.seeds
 EXTRA_DIST += core/tls/README.md core/tls/record_fuzz.c core/tls/record_fuzz.seeds
 
 if HAVE_CMOCKA
@@ -44,4 +47,10 @@ core_tls_record_fuzz_CPPFLAGS = $(TEST_CPPFLAGS)
 core_tls_record_fuzz_CFLAGS = $(CORE_CFLAGS)
 core_tls_record_fuzz_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
 core_tls_record_fuzz_LDADD = libcore.a $(CORE_LIBS)
+fuzz_programs += core/tls/hello_fuzz
+core_tls_hello_fuzz_SOURCES = core/tls/hello_fuzz.c
+core_tls_hello_fuzz_CPPFLAGS = $(TEST_CPPFLAGS)
+core_tls_hello_fuzz_CFLAGS = $(CORE_CFLAGS)
+core_tls_hello_fuzz_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)
+core_tls_hello_fuzz_LDADD = libcore.a $(CORE_LIBS)
 endif

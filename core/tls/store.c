@@ -17,6 +17,7 @@
 #include <meerkat/log.h>
 #include "base/assert.h"
 #include "base/map.h"
+#include "tls/installed.h"
 #include "tls/store.h"
 #include "base/ban.h"
 
@@ -41,6 +42,7 @@ struct cert_set {
 struct mk_tls_store {
 	pthread_mutex_t lock;
 	struct cert_set *set;          /* under lock                            */
+	bool uses_installed, expects_more;
 	_Atomic uint32_t refs;
 };
 
@@ -112,8 +114,27 @@ static void set_name(struct cert_set *s, const char *name, struct mk_tls_cred *c
 	mk_map_insert(&s->names, &c->node, mk_hash_bytes(name, n));
 }
 
-/* name, or the wildcard one level up (RFC 6125 6.4.3). */
-static struct mk_tls_cred *set_match(const struct cert_set *s, const char *wish)
+/* Whether the installed certificate is shown. Either may be NULL. */
+static bool prefers_installed(const struct mk_tls_cred *installed, const struct mk_tls_cred *file)
+{
+	return installed != NULL && (file == NULL || installed->not_after_s >= file->not_after_s ||
+		installed->not_after_s > mk_wall_ms() / 1000);
+}
+
+/* A reference, or NULL. Under the lock. */
+static struct mk_tls_cred *store_get(const struct mk_tls_store *s, const char *name)
+{
+	struct mk_tls_cred *file = set_get(s->set, name);
+	struct mk_tls_cred *installed = s->uses_installed ? mk_installed_find(name) : NULL;
+
+	if (prefers_installed(installed, file))
+		return installed;
+	mk_tls_cred_unref(&installed);
+	return mk_tls_cred_ref(file);
+}
+
+/* The same for name, or the wildcard one level up (RFC 6125 6.4.3). */
+static struct mk_tls_cred *store_match(const struct mk_tls_store *s, const char *wish)
 {
 	char name[MK_TLS_NAME_MAX];
 	struct mk_tls_cred *c;
@@ -121,14 +142,24 @@ static struct mk_tls_cred *set_match(const struct cert_set *s, const char *wish)
 
 	if (!mk_tls_name(wish, name))
 		return NULL;
-	c = set_get(s, name);
+	c = store_get(s, name);
 	if (c != NULL)
 		return c;
 	dot = strchr(name, '.');
 	if (dot == NULL || dot == name)
 		return NULL;
 	dot[-1] = '*';
-	return set_get(s, dot - 1);
+	return store_get(s, dot - 1);
+}
+
+/* Whether an installed certificate is shown in the place of e's. */
+static bool is_replaced(const struct cert_entry *e)
+{
+	struct mk_tls_cred *installed = mk_installed_find(e->domain);
+	bool replaces = prefers_installed(installed, e->cred);
+
+	mk_tls_cred_unref(&installed);
+	return replaces;
 }
 
 /* ---- credentials ------------------------------------------------------------ */
@@ -147,9 +178,10 @@ static void cred_free(struct mk_tls_cred *c)
 	mk_free(c);
 }
 
-static struct mk_tls_cred *cred_ref(struct mk_tls_cred *c)
+struct mk_tls_cred *mk_tls_cred_ref(struct mk_tls_cred *c)
 {
-	atomic_fetch_add_explicit(&c->refs, 1, memory_order_relaxed);
+	if (c != NULL)
+		atomic_fetch_add_explicit(&c->refs, 1, memory_order_relaxed);
 	return c;
 }
 
@@ -255,6 +287,38 @@ static int cred_add(struct mk_tls_cred *c, struct mk_tls_pair *p)
 	return end_point(&c->end_point[c->end_point_n++], leaf);
 }
 
+static int cred_init(struct mk_tls_cred *c)
+{
+	int r = gnutls_certificate_allocate_credentials(&c->x509);
+
+	c->refs = 1;
+	return r < 0 ? r : gnutls_session_ticket_key_generate(&c->ticket_key);
+}
+
+struct mk_tls_cred *mk_tls_cred_from_pem(const char *chain, const char *key, const char **why_out)
+{
+	const gnutls_datum_t chain_pem = { (unsigned char *)chain, (unsigned)strlen(chain) };
+	const gnutls_datum_t key_pem = { (unsigned char *)key, (unsigned)strlen(key) };
+	struct mk_tls_cred *c = mk_alloc(sizeof *c);
+	struct mk_tls_pair p = { 0 };
+	int r = gnutls_x509_crt_list_import(p.chain, &(unsigned){ MK_TLS_CHAIN_MAX }, &chain_pem,
+		GNUTLS_X509_FMT_PEM, GNUTLS_X509_CRT_LIST_IMPORT_FAIL_IF_EXCEED);
+
+	p.chain_n = r > 0 ? (unsigned)r : 0;
+	if (r > 0 && (r = gnutls_x509_privkey_init(&p.key)) == 0 &&
+	    (r = gnutls_x509_privkey_import2(p.key, &key_pem, GNUTLS_X509_FMT_PEM, NULL, 0)) == 0 &&
+	    (r = cred_init(c)) == 0)
+		r = cred_add(c, &p);
+	for (unsigned i = 0; i < p.chain_n; i++)
+		gnutls_x509_crt_deinit(p.chain[i]);
+	gnutls_x509_privkey_deinit(p.key);
+	if (r >= 0 && c->name_n > 0)
+		return c;
+	*why_out = r < 0 ? gnutls_strerror(r) : "it names no host";
+	cred_free(c);
+	return NULL;
+}
+
 static int cred_read(const struct mk_tls_cert_conf *conf, struct mk_diag *d,
                      struct mk_tls_cred **out)
 {
@@ -265,11 +329,8 @@ static int cred_read(const struct mk_tls_cert_conf *conf, struct mk_diag *d,
 	if (r < 0)
 		return r;
 	c = mk_alloc(sizeof *c);
-	c->refs = 1;
 	c->is_of_domain = files.is_of_domain;
-	r = gnutls_certificate_allocate_credentials(&c->x509);
-	if (r == 0)
-		r = gnutls_session_ticket_key_generate(&c->ticket_key);
+	r = cred_init(c);
 	for (unsigned i = 0; i < files.n && r >= 0; i++) {
 		r = cred_add(c, &files.pair[i]);
 		warn_of_pair(conf->domain, &files.pair[i]);
@@ -364,7 +425,7 @@ static bool entry_add(struct cert_set *s, const struct mk_tls_cert_conf *conf,
 	hash = mk_hash_bytes(e->from, strlen(e->from));
 	node = mk_map_find(seen, hash, e->from, strlen(e->from));
 	if (node != NULL) {
-		e->cred = cred_ref(MK_CONTAINER(node, struct path_seen, node)->cred);
+		e->cred = mk_tls_cred_ref(MK_CONTAINER(node, struct path_seen, node)->cred);
 		e->is_shared = true;
 	} else if (cred_read(conf, d, &e->cred) < 0) {
 		struct mk_tls_cred *had = old != NULL ? set_get(old, domain) : NULL;
@@ -373,7 +434,7 @@ static bool entry_add(struct cert_set *s, const struct mk_tls_cert_conf *conf,
 			*e = (struct cert_entry){ 0 };
 			return conf->may_fail;
 		}
-		e->cred = cred_ref(had);
+		e->cred = mk_tls_cred_ref(had);
 	} else if (!e->cred->is_of_domain) {
 		struct path_seen *p = mk_alloc(sizeof *p);
 		p->from = e->from;
@@ -407,7 +468,7 @@ static void take_others(struct cert_set *s, const struct cert_set *old, const ch
 			continue;
 		}
 		s->list[s->n++] = (struct cert_entry){ .domain = mk_strdup(e->domain),
-			.from = mk_strdup(e->from), .cred = cred_ref(e->cred),
+			.from = mk_strdup(e->from), .cred = mk_tls_cred_ref(e->cred),
 			.is_shared = e->is_shared && e->cred != gone };
 		if (e->cred == gone)
 			gone = NULL;
@@ -456,6 +517,8 @@ static void warn_each(const struct cert_set *s)
 		int64_t left = e->cred->not_after_s - now;
 		int step = 0;
 
+		if (is_replaced(e))
+			continue;
 		for (size_t k = sizeof steps / sizeof *steps; k-- > 0;)
 			if (left < (int64_t)steps[k] * DAY)
 				step = steps[k];
@@ -626,25 +689,73 @@ struct mk_tls_cred *mk_tls_store_find(struct mk_tls_store *s, const char *sni,
 
 	pthread_mutex_lock(&s->lock);
 	if (sni != NULL)
-		c = set_match(s->set, sni);
+		c = store_match(s, sni);
 	if (c == NULL && fallback != NULL)
-		c = set_match(s->set, fallback);
+		c = store_match(s, fallback);
 	if (c == NULL && s->set->n > 0)
-		c = s->set->list[0].cred;
-	if (c != NULL)
-		cred_ref(c);
+		c = store_get(s, s->set->list[0].domain);
+	if (c == NULL && s->uses_installed)
+		c = mk_installed_find(NULL);
 	pthread_mutex_unlock(&s->lock);
 	return c;
+}
+
+void mk_tls_store_use_installed(struct mk_tls_store *s) { s->uses_installed = true; }
+void mk_tls_store_expect_more(struct mk_tls_store *s, bool expects) { s->expects_more = expects; }
+bool mk_tls_store_expects_more(const struct mk_tls_store *s) { return s->expects_more; }
+
+struct listing {
+	const struct cert_set *files;
+	void (*fn)(void *arg, const struct mk_tls_listed *c);
+	void *arg;
+};
+
+static void list_one(const struct listing *l, const char *domain, const char *source,
+	const struct mk_tls_cred *c)
+{
+	l->fn(l->arg, &(struct mk_tls_listed){ domain, c->serial, source, c->not_after_s, c->names,
+		c->name_n });
+}
+
+static void list_installed(void *arg, const char *name, const char *plugin, const struct mk_tls_cred *c)
+{
+	const struct listing *l = arg;
+
+	if (prefers_installed(c, set_get(l->files, name)))
+		list_one(l, name, plugin, c);
+}
+
+void mk_tls_store_list(struct mk_tls_store *s, void (*fn)(void *arg, const struct mk_tls_listed *c),
+	void *arg)
+{
+	struct listing l = { .fn = fn, .arg = arg };
+
+	pthread_mutex_lock(&s->lock);
+	l.files = s->set;
+	for (size_t i = 0; i < s->set->n; i++)
+		if (!s->uses_installed || !is_replaced(&s->set->list[i]))
+			list_one(&l, s->set->list[i].domain, "file", s->set->list[i].cred);
+	if (s->uses_installed)
+		mk_installed_each(list_installed, &l);
+	pthread_mutex_unlock(&s->lock);
+}
+
+struct each {
+	void (*fn)(void *arg, const char *domain, const char *serial, int64_t not_after_s);
+	void *arg;
+};
+
+static void each_one(void *arg, const struct mk_tls_listed *c)
+{
+	const struct each *e = arg;
+
+	e->fn(e->arg, c->domain, c->serial, c->not_after_s);
 }
 
 void mk_tls_store_each(struct mk_tls_store *s, void (*fn)(void *arg, const char *domain,
 	const char *serial, int64_t not_after_s), void *arg)
 {
-	pthread_mutex_lock(&s->lock);
-	for (size_t i = 0; i < s->set->n; i++)
-		fn(arg, s->set->list[i].domain, s->set->list[i].cred->serial,
-		   s->set->list[i].cred->not_after_s);
-	pthread_mutex_unlock(&s->lock);
+	mk_tls_store_list(s, each_one, &(struct each){ fn, arg });
 }
 
 bool mk_tls_store_is_empty(struct mk_tls_store *s)
@@ -659,10 +770,13 @@ bool mk_tls_store_is_empty(struct mk_tls_store *s)
 
 bool mk_tls_store_names(struct mk_tls_store *s, const char *domain)
 {
+	struct mk_tls_cred *c;
 	bool names;
 
 	pthread_mutex_lock(&s->lock);
-	names = set_match(s->set, domain) != NULL;
+	c = store_match(s, domain);
 	pthread_mutex_unlock(&s->lock);
+	names = c != NULL;
+	mk_tls_cred_unref(&c);
 	return names;
 }

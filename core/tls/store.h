@@ -35,6 +35,9 @@ struct mk_tls_cred {
 	bool is_of_domain;             /* chosen among others by its name       */
 	_Atomic uint32_t refs;
 };
+/* chain: leaf first. NULL with a static text in *why_out. */
+struct mk_tls_cred *mk_tls_cred_from_pem(const char *chain, const char *key, const char **why_out);
+struct mk_tls_cred *mk_tls_cred_ref(struct mk_tls_cred *c);    /* c may be NULL */
 void mk_tls_cred_unref(struct mk_tls_cred **c);
 
 struct mk_tls_store *mk_tls_store_ref(struct mk_tls_store *s);

@@ -16,6 +16,7 @@
 #include <meerkat/pack.h>
 #include "base/assert.h"
 #include "tls/client.h"
+#include "tls/installed.h"
 #include "tls/peer.h"
 #include "tls/record.h"
 #include "tls/store.h"
@@ -93,6 +94,7 @@ struct mk_tls {
 	bool is_deaf:1;                /* the peer takes nothing; what had come in may be read */
 	bool has_ended:1;              /* the peer said so                      */
 	bool has_said_bye:1;
+	bool is_challenge:1;           /* a CA only wants to see a certificate  */
 	bool is_last:1;                /* what is written may wait for the end  */
 	uint8_t nonsense;
 };
@@ -407,7 +409,7 @@ static int on_client_hello(gnutls_session_t session)
 	size_t n = sizeof name - 1;
 	unsigned type;
 
-	if (b->cred != NULL)           /* a second one, after HelloRetryRequest */
+	if (b->cred != NULL)           /* a challenge; or a second one, after HelloRetryRequest */
 		return 0;
 	if (b->judge != NULL && b->judge->has_own)
 		return gnutls_credentials_set(session, GNUTLS_CRD_CERTIFICATE, b->judge->trusted);
@@ -441,14 +443,33 @@ static int on_extension(void *arg, unsigned id, const unsigned char *p, unsigned
 	return 0;
 }
 
+/* RFC 8737 3. It runs before GnuTLS has read the ClientHello, which would refuse the protocol. */
+static int answer_challenge(struct mk_tls *t, const gnutls_datum_t *message)
+{
+	struct mk_hello hello = mk_hello_parse((struct mk_str){ (const char *)message->data, message->size });
+	struct begin *b = t->begin;
+	struct mk_str protocol;
+	int r;
+
+	if (b->cred != NULL || (b->cred = mk_installed_find_challenge(hello)) == NULL)
+		return 0;
+	t->is_challenge = true;
+	protocol = mk_hello_next_protocol(&hello);
+	gnutls_certificate_server_set_request(t->session, GNUTLS_CERT_IGNORE);
+	r = gnutls_alpn_set_protocols(t->session,
+		&(gnutls_datum_t){ (unsigned char *)protocol.p, (unsigned)protocol.n }, 1, 0);
+	return r < 0 ? r : gnutls_credentials_set(t->session, GNUTLS_CRD_CERTIFICATE, b->cred->x509);
+}
+
 static int look_at_extensions(gnutls_session_t session, unsigned type, unsigned when,
                               unsigned incoming, const gnutls_datum_t *hello)
 {
 	struct mk_tls *t = gnutls_session_get_ptr(session);
 
 	(void)type;
-	(void)when;
 	(void)incoming;
+	if (when == GNUTLS_HOOK_PRE)
+		return answer_challenge(t, hello);
 	/* GnuTLS has judged it already. To have no extension is an error here. */
 	gnutls_ext_raw_parse(t->begin, on_extension, hello, GNUTLS_EXT_RAW_FLAG_TLS_CLIENT_HELLO);
 	return 0;
@@ -473,11 +494,10 @@ static int as_server(const struct mk_tls *t)
 	gnutls_handshake_set_post_client_hello_function(t->session, on_client_hello);
 	gnutls_certificate_server_set_request(t->session,
 		c->asks ? GNUTLS_CERT_REQUEST : GNUTLS_CERT_IGNORE);
-	if (c->compact) {
-		gnutls_handshake_set_hook_function(t->session, GNUTLS_HANDSHAKE_CLIENT_HELLO,
-		                                   GNUTLS_HOOK_POST, look_at_extensions);
+	gnutls_handshake_set_hook_function(t->session, GNUTLS_HANDSHAKE_CLIENT_HELLO,
+		c->compact ? GNUTLS_HOOK_BOTH : GNUTLS_HOOK_PRE, look_at_extensions);
+	if (c->compact)
 		gnutls_session_set_keylog_function(t->session, on_secret);
-	}
 	r = gnutls_priority_set(t->session, c->priorities);
 	if (r == 0 && c->alpn_n > 0) {
 		for (unsigned i = 0; i < c->alpn_n; i++) {
@@ -647,6 +667,8 @@ static int shake(struct mk_tls *t)
 	int r = send_said(t), sent;
 
 	while (r == 0 && !b->is_over) {
+		uint32_t unread = t->in_n;
+
 		r = gnutls_handshake(t->session);
 		b->is_over = r == 0;
 		if (b->is_over) {
@@ -661,6 +683,8 @@ static int shake(struct mk_tls *t)
 			r = 0;
 		} else if (r != GNUTLS_E_AGAIN) {
 			return r;      /* the alert leaves with what was said  */
+		} else if (t->in_n > 0 && t->in_n < unread) {
+			r = 0;         /* GnuTLS pauses after a few fragments of one message */
 		}
 		sent = send_said(t);
 		if (sent != 0)
@@ -885,6 +909,10 @@ static enum mk_tls_result refuse(struct mk_tls *t, int error)
 
 enum mk_tls_result mk_tls_read(struct mk_tls *t, char *p, size_t *got)
 {
+	if (t->is_challenge) {
+		t->has_ended = true;
+		t->in_n = 0;
+	}
 	while (!t->has_ended && t->error == 0) {
 		ssize_t r = is_compact(t) ? receive_record(t, p) : receive(t, p);
 

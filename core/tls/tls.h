@@ -71,11 +71,25 @@ void mk_tls_store_warn(struct mk_tls_store *s);
 void mk_tls_store_log(struct mk_tls_store *s);
 /* A reference: sessions and configs may live on. */
 void mk_tls_store_free(struct mk_tls_store **s);
-/* Calls fn for each configured certificate, under a lock that handshakes wait
+/* From now on s also has the certificates of tls/installed.h. Before other threads use s. */
+void mk_tls_store_use_installed(struct mk_tls_store *s);
+/* Whether a plugin is going to install certificates. Main thread. */
+void mk_tls_store_expect_more(struct mk_tls_store *s, bool expects);
+bool mk_tls_store_expects_more(const struct mk_tls_store *s);
+/* Calls fn for each certificate in use, under a lock that handshakes wait
  * for: fn only copies. Any thread; for metrics and meerkatctl. */
 void mk_tls_store_each(struct mk_tls_store *s, void (*fn)(void *arg, const char *domain,
 	const char *serial, int64_t not_after_s), void *arg);
-bool mk_tls_store_is_empty(struct mk_tls_store *s);    /* no handshake can succeed */
+/* The same in detail. source: "file", or the plugin that has installed it. */
+struct mk_tls_listed {
+	const char *domain, *serial, *source;
+	int64_t not_after_s;
+	char *const *names;
+	size_t name_n;
+};
+void mk_tls_store_list(struct mk_tls_store *s, void (*fn)(void *arg, const struct mk_tls_listed *c),
+	void *arg);
+bool mk_tls_store_is_empty(struct mk_tls_store *s);    /* it has none from files */
 /* Is there a certificate that names the domain? Any thread. */
 bool mk_tls_store_names(struct mk_tls_store *s, const char *domain);
 

@@ -6,28 +6,34 @@
 #include "base/log.h"
 #include "base/ban.h"
 
-static void one_cert(void *arg, const char *domain, const char *serial, int64_t not_after)
+static void one_cert(void *arg, const struct mk_tls_listed *cert)
 {
 	struct mk_cmd *c = arg;
+	struct mk_buf names = { 0 };
 	char t[32];
 
-	mk_time_format(t, not_after * 1000);
+	for (size_t k = 0; k < cert->name_n; k++)
+		mk_buf_printf(&names, "%s%s", k > 0 ? " " : "", cert->names[k]);
+	mk_time_format(t, cert->not_after_s * 1000);
 	mk_cmd_row(c);
-	mk_cmd_str(c, "domain", domain);
-	mk_cmd_str(c, "serial", serial);
+	mk_cmd_str(c, "domain", cert->domain);
+	mk_cmd_str(c, "serial", cert->serial);
 	mk_cmd_str(c, "not_after", t);
-	mk_cmd_int(c, "days_left", (not_after - mk_wall_ms() / 1000) / 86400);
+	mk_cmd_int(c, "days_left", (cert->not_after_s - mk_wall_ms() / 1000) / 86400);
+	mk_cmd_str(c, "source", cert->source);
+	mk_cmd_str(c, "names", mk_buf_z(&names));
+	mk_buf_free(&names);
 }
 static int do_list(struct mk_cmd *c, struct mk_diag *d)
 {
 	(void)d;
 	if (mk_server->tls() != NULL)
-		mk_tls_store_each(mk_server->tls(), one_cert, c);
+		mk_tls_store_list(mk_server->tls(), one_cert, c);
 	return 0;
 }
 COMMAND(certificate_list, "certificate list", "GET /certificates",
 	"Lists the certificates in use, and when they "
-	"expire.", NULL, .result = "[domain, serial, not_after, days_left:int]")
+	"expire.", NULL, .result = "[domain, serial, not_after, days_left:int, source, names]")
 {
 	UNUSED;
 	return mk_cmd_on_main(c, do_list);
