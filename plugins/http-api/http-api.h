@@ -65,6 +65,10 @@ void table_forget(void);
 
 /* ---- rest.c, openapi.c, domains.c -------------------------------------------------------- */
 
+#define API_PROBLEM "application/problem+json"
+/* The body of an error (RFC 9457), in a. */
+struct mk_str api_problem(struct mk_arena *a, int status, const char *code, const char *detail);
+void on_login(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r, struct mk_store *st);
 void on_rest(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r);
 struct mk_str openapi_write(struct mk_arena *a, const struct table *t);
 void on_domain(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r);

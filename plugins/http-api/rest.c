@@ -9,7 +9,6 @@
 #include <stdio.h>
 #include <strings.h>
 
-#define PROBLEM "application/problem+json"
 #define PAGE    100                    /* rows, unless told                     */
 
 struct rest {
@@ -39,16 +38,23 @@ static const char *title_of(int status)
 	return "Internal Server Error";
 }
 
-static void problem(const struct call *c, int status, const char *code, const char *detail)
+struct mk_str api_problem(struct mk_arena *a, int status, const char *code, const char *detail)
 {
 	struct mk_json *o = mk_json_object();
+	struct mk_str text;
 
 	mk_json_put(o, "title", mk_json_new_text(mk_strz(title_of(status))));
 	mk_json_put(o, "status", mk_json_new_int(status));
 	mk_json_put(o, "detail", mk_json_new_text(mk_strz(detail)));
 	mk_json_put(o, "code", mk_json_new_text(mk_strz(code)));
-	api_answer(c, status, PROBLEM, mk_json_write(c->arena, o));
+	text = mk_json_write(a, o);
 	mk_json_free(&o);
+	return text;
+}
+
+static void problem(const struct call *c, int status, const char *code, const char *detail)
+{
+	api_answer(c, status, API_PROBLEM, api_problem(c->arena, status, code, detail));
 }
 
 /* ---- finding the command ------------------------------------------------------------------ */

@@ -131,6 +131,8 @@ static int start(struct mk_inst *i)
 	if (r == 0)
 		r = http_regions_start(i);
 	if (r == 0)
+		r = http_session_start(i);
+	if (r == 0)
 		r = totp_start(i);
 	return r < 0 ? r : mk_service_offer(i, "http-routes", 1, &http_own_routes);
 }
@@ -138,4 +140,4 @@ static int start(struct mk_inst *i)
 MK_PLUGIN(http, "http", .flags = MK_PLUGIN_GLOBAL, .version = "1.0",
 	.summary = "HTTP/1.1: metrics, health, host-meta, and other plugins' routes",
 	.license = "BSD-2-Clause", .gives = gives, .metrics = metrics, .start = start,
-	.transport = &transport)
+	.tables = http_tables, .transport = &transport)

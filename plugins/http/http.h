@@ -40,7 +40,9 @@ struct mk_http_req {
 	bool has_trusted_peer;         /* the other end of the connection is    */
 	/* who asks: who.c */
 	enum mk_auth_answer known;     /* 0: nobody has looked                  */
-	bool is_bearer, is_known, is_admin;
+	bool is_bearer, is_session, is_known, is_admin;
+	const char *admin_digest;      /* of the listener's credentials, if name is its administrator */
+	bool has_ended_session;
 	bool lacks_code;               /* the password was right                */
 	bool lacks_account;            /* no source knows the user              */
 	bool is_domains;               /* the password was that of account's domain */
@@ -147,6 +149,16 @@ struct http_who {
 	struct mk_cmd_asker asker;     /* of a token; for http_asker_fini       */
 };
 void http_check_here(struct mk_inst *i, struct mk_store *st, struct http_who *w);
+
+/* ---- session.c: sessions of web pages -------------------------------------------------------- */
+
+extern const struct mk_table *const http_tables[];
+int http_session_start(struct mk_inst *i);
+int http_session_open(struct mk_http_req *r, struct mk_store *st, const char **secret_out);
+int http_session_close(struct mk_http_req *r, struct mk_store *st);
+/* MK_AUTH_YES, _NO or _LATER. Sets *is_domains_out if a domain's password has opened it. */
+enum mk_auth_answer http_session_check(struct mk_inst *i, struct mk_store *st, const struct mk_http_req *r,
+	bool *is_domains_out);
 
 /* ---- regions.c: passwords and tokens of other regions ---------------------------------------- */
 

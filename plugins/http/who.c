@@ -121,6 +121,8 @@ static enum mk_auth_answer look_for_account(struct mk_inst *i, struct mk_http_re
 		return MK_AUTH_UNKNOWN;
 	if (mk_logins_are_refused())
 		return MK_AUTH_LATER;
+	if (r->is_session)
+		return mk_region_is_remote(r->account) ? MK_AUTH_NO : MK_AUTH_ELSEWHERE;
 	/* Who administers something may need a code, and storage knows. */
 	return mk_account_plain_cached(r->account, r->secret) == 1 && !administers(i, r->account) &&
 		!mk_region_is_remote(r->account) ? MK_AUTH_YES : MK_AUTH_ELSEWHERE;
@@ -165,6 +167,18 @@ static enum mk_auth_answer look_for_code_of(struct mk_inst *i, struct http_who *
 	return w->lacks_code ? MK_AUTH_NO : x.answer;
 }
 
+static void note_listener_admin(const struct settings *s, struct mk_http_req *r)
+{
+	struct mk_str code = mk_strz(s->admin_code != NULL ? s->admin_code : "-");
+	char *text = mk_arena_alloc(r->arena, 64);
+	uint8_t mac[64];
+
+	mk_hmac(MK_SHA256, s->admin_password, strlen(s->admin_password), code.p, code.n, mac);
+	mk_base64_encode(text, mac, mk_hash_len(MK_SHA256));
+	r->admin_digest = text;
+	r->asker.name = r->name;
+}
+
 static enum mk_auth_answer look(struct mk_inst *i, struct mk_http_req *r, const char *given)
 {
 	const struct settings *s;
@@ -177,7 +191,9 @@ static enum mk_auth_answer look(struct mk_inst *i, struct mk_http_req *r, const 
 		r->secret = mk_strz(mk_arena_strdup(r->arena, given + 7));
 		return mk_logins_are_refused() ? MK_AUTH_LATER : look_for_known_token(i, r);
 	}
-	if (strncasecmp(given, "Basic ", 6) != 0 || !read_basic(r, given + 6, &user))
+	r->is_session = (r->route->flags & MK_HTTP_SESSIONS) && strncasecmp(given, "Session ", 8) == 0;
+	if ((!r->is_session && strncasecmp(given, "Basic ", 6) != 0) ||
+	    !read_basic(r, given + strcspn(given, " ") + 1, &user))
 		return MK_AUTH_NO;
 	r->name = mk_arena_strndup(r->arena, user.p, user.n);
 	/* A connection that was open at a reload does not keep the old password. */
@@ -186,9 +202,9 @@ static enum mk_auth_answer look(struct mk_inst *i, struct mk_http_req *r, const 
 		/* Both, always: the time tells nothing of the first. */
 		bool user_fits = same_secret(user, s->admin_user);
 		bool password_fits = same_secret(r->secret, s->admin_password);
-		if (user_fits && password_fits) {
-			r->asker.name = s->admin_user;
-			return look_for_code(i, s, r);
+		if (user_fits && (password_fits || r->is_session)) {
+			note_listener_admin(s, r);
+			return r->is_session ? MK_AUTH_ELSEWHERE : look_for_code(i, s, r);
 		}
 	}
 	return r->route->auth == MK_HTTP_ACCOUNT ? look_for_account(i, r, user) : MK_AUTH_NO;
@@ -240,7 +256,7 @@ static struct http_who who_of(struct mk_inst *i, struct mk_http_req *r)
 {
 	struct http_who w = { .arena = r->arena, .secret = r->secret };
 
-	if (!r->is_bearer) {
+	if (!r->is_bearer && r->account != NULL) {
 		w.account = r->account;
 		w.code = http_functions.header(r, "Meerkat-Code");
 		w.needs_code = administers(i, r->account);
@@ -253,7 +269,14 @@ static void ask_storage(struct mk_inst *i, struct mk_store *st, void *data)
 	struct mk_http_req *r = data;
 	struct http_who w = who_of(i, r);
 
-	http_check_here(i, st, &w);
+	if (!r->is_session) {
+		http_check_here(i, st, &w);
+	} else {
+		w.known = http_session_check(i, st, r, &w.is_domains);
+		r->has_ended_session = w.known == MK_AUTH_NO;
+		if (w.known == MK_AUTH_YES && (w.is_domains || w.needs_code))
+			w.known = look_for_code_of(i, &w, st);
+	}
 	take_result(r, &w);
 }
 
@@ -404,6 +427,9 @@ int http_authorize(struct mk_inst *i, const struct settings *s, struct mk_http_r
 		http_functions.set(r, "Meerkat-Code", "needed");
 		return challenge(r);
 	}
+	/* A page whose session has ended is not guessing, so its address must not be slowed or banned. */
+	if (r->has_ended_session)
+		return challenge(r);
 	if (r->known != MK_AUTH_YES || (r->account != NULL && !r->is_domains &&
 	    mk_account_is_suspended(r->account))) {
 		mk_link_guessed_wrong(l);

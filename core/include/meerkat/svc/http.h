@@ -50,6 +50,8 @@ enum mk_http_route_flag {
 	                                * path. The host type is that of a domain above Host, or else
 	                                * the first with such a route among the first 100 domains */
 	MK_HTTP_YIELDS = 512,          /* since 1.65: another route with the same path goes first */
+	MK_HTTP_SESSIONS = 4096,       /* since 1.66: a session (session_open) counts as its password. Not for
+	                                * event streams                         */
 };
 
 /*
@@ -135,6 +137,15 @@ struct mk_http {
 	/* mk_link_is_encrypted and mk_link_authenticated for the client's connection, on any node. */
 	bool (*is_encrypted)(const struct mk_http_req *r);
 	void (*authenticated)(struct mk_http_req *r);
+	/* ---- since 1.66; in stored_fn ---- */
+	/*
+	 * Opens a session for the user whose password r has. For 12 hours, or until his password or rights
+	 * end, "Authorization: Session base64(NAME:SECRET)" then stands for it. *secret_out lives as long as
+	 * r. -MK_EPERM: r has no password; -MK_EAGAIN: storage is down, or the account is in another region.
+	 */
+	int (*session_open)(struct mk_http_req *r, struct mk_store *st, const char **secret_out);
+	/* Ends the session that r has. -MK_EPERM: it has none; -MK_EAGAIN. */
+	int (*session_close)(struct mk_http_req *r, struct mk_store *st);
 };
 
 /*

@@ -32,12 +32,12 @@ export async function ask(method, path, args = {}) {
 	} catch {
 		throw new Problem(0, "away", null);
 	}
+	if (answer.status === 401 && options.headers.Authorization === authorization)
+		dispatchEvent(new Event("unauthorized"));
 	// A code of an authenticator app counts once. The answer has what stands for it from then on.
 	code = answer.headers.get("Meerkat-Grant") || code;
 	if (answer.headers.get("Meerkat-Code") === "needed")
 		throw new Problem(answer.status, "code-needed", null);
-	if (answer.status === 401 && options.headers.Authorization === authorization)
-		dispatchEvent(new Event("unauthorized"));
 	const text = await answer.text();
 	const said = (answer.headers.get("Content-Type") || "").includes("json") && text ? JSON.parse(text) : null;
 	if (!answer.ok)
@@ -89,19 +89,19 @@ function storage() {
 export async function login(name, password, digits) {
 	authorization = "Basic " + credentials(name, password);
 	code = digits || null;
-	const session = (await maybe(ask("POST", "/login")))?.session;
+	const session = (await ask("POST", "/login")).session;
 	if (session) {
-		storage()?.setItem(STORAGE_KEY, JSON.stringify({ name, session }));
+		storage()?.setItem(STORAGE_KEY, JSON.stringify({ name, session, grant: code }));
 		authorization = "Session " + credentials(name, session);
-		code = null;
 	}
 }
 
 // After a reload: takes up the stored session, and returns its user's name, or undefined.
 export function resume() {
-	const { name, session } = JSON.parse(storage()?.getItem(STORAGE_KEY) ?? "{}");
+	const { name, session, grant } = JSON.parse(storage()?.getItem(STORAGE_KEY) ?? "{}");
 	if (session)
 		authorization = "Session " + credentials(name, session);
+	code = grant;
 	return name;
 }
 

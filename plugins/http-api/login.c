@@ -1,0 +1,49 @@
+/*
+ * http-api/login.c - POST and DELETE /api/v1/login: a web page opens and ends its session. Runs in a job.
+ */
+#include "http-api.h"
+
+static void refuse(const struct mk_http *h, struct mk_http_req *r, const char *code, const char *detail)
+{
+	h->status(r, api_status(code));
+	h->set(r, "Content-Type", API_PROBLEM);
+	h->write(r, api_problem(h->arena(r), api_status(code), code, detail));
+}
+
+static void log_in(const struct mk_http *h, struct mk_http_req *r, struct mk_store *st)
+{
+	const char *secret = NULL;
+
+	if (!api_is_json(call_new(h, r))) {
+		refuse(h, r, "invalid", "the request must be of type " API_JSON);
+	} else if (h->session_open(r, st, &secret) == -MK_EPERM) {
+		refuse(h, r, "not-allowed", "only a password opens a session");
+	} else {
+		/* Without a session the page goes on with the password, so it works while storage is down. */
+		h->set(r, "Content-Type", API_JSON);
+		h->write(r, mk_strz(secret == NULL ? "{\"session\":null}"
+			: mk_arena_printf(h->arena(r), "{\"session\":\"%s\"}", secret)));
+	}
+}
+
+static void log_out(const struct mk_http *h, struct mk_http_req *r, struct mk_store *st)
+{
+	int err = h->session_close(r, st);
+
+	if (err == -MK_EPERM)
+		refuse(h, r, "invalid", "the request has no session");
+	else if (err < 0)
+		refuse(h, r, "try-again", "the session can't be ended, because storage does not answer");
+	else
+		h->status(r, 204);
+}
+
+void on_login(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r, struct mk_store *st)
+{
+	(void)i;
+	h->set(r, "Cache-Control", "no-store");
+	if (h->method(r) == MK_HTTP_POST)
+		log_in(h, r, st);
+	else
+		log_out(h, r, st);
+}
