@@ -5,7 +5,7 @@ libcore_a_SOURCES += core/ctl/cmd.c core/ctl/cmd.h core/ctl/ctl.c core/ctl/ctl.h
 	core/ctl/commands/commands.c core/ctl/commands/commands.h core/ctl/commands/account.c \
 	core/ctl/commands/certificate.c core/ctl/commands/csv.c core/ctl/commands/domain.c core/ctl/commands/log.c \
 	core/ctl/commands/plugin.c core/ctl/commands/portable.c core/ctl/commands/server.c core/ctl/commands/session.c \
-	core/ctl/commands/backup.c core/ctl/commands/storage.c core/ctl/commands/top.c
+	core/ctl/commands/backup.c core/ctl/commands/backups.c core/ctl/commands/storage.c core/ctl/commands/top.c
 bin_PROGRAMS += meerkatctl
 meerkatctl_SOURCES = core/ctl/meerkatctl.c core/ctl/import.c \
 	core/ctl/complete.c core/ctl/files.c core/ctl/files.h \

@@ -140,6 +140,7 @@ void mk_paths_add_config(struct mk_paths *l, const struct mk_config *c)
 	if (c->log.file != NULL)
 		mk_backup_declare_file(c->log.file, MK_BACKUP_SKIP);
 	mk_backup_declare_file(c->control_socket, MK_BACKUP_SKIP);
+	mk_backup_declare_file(mk_arena_printf(a, "%s/" MK_SAVED_BACKUPS, c->data_dir), MK_BACKUP_SKIP);
 	add_data_folder(l, c->data_dir, a);
 	for (const struct mk_conf_file *f = c->files; f != NULL; f = f->next)
 		mk_paths_add(l, f->path);

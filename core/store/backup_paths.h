@@ -26,4 +26,7 @@ void mk_paths_free(struct mk_paths *l);
 /* What mk_backup_declare_file said of an absolute path, or 0. */
 enum mk_backup_use mk_backup_use_of(const char *path);
 
+/* In the data folder, for `backups create`. No backup includes it. */
+#define MK_SAVED_BACKUPS "saved-backups"
+
 #endif

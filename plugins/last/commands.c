@@ -383,4 +383,5 @@ static const struct mk_command remove_old = { .size = sizeof remove_old, .name =
 	.doc = "Removes the accounts of users who went offline last more than so many days ago, with all "
 		"their data. Who is online stays.", .args = remove_args, .run = run_remove,
 	.result = "[user, time, status]" };
-const struct mk_command *const last_commands[] = { &get, &login, &set, &count, &old, &remove_old, NULL };
+const struct mk_command *const last_commands[] = { &get, &login, &last_logins_command, &set, &count, &old,
+	&remove_old, NULL };

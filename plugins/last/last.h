@@ -32,5 +32,6 @@ int gone_set(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, 
 	struct mk_str status);
 
 extern const struct mk_command *const last_commands[];         /* commands.c */
+extern const struct mk_command last_logins_command;            /* logins.c */
 
 #endif

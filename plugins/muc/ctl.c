@@ -708,6 +708,23 @@ COMMAND(config, "muc config", "GET /rooms/{room}/config; PATCH /rooms/{room}/con
 	return 0;
 }
 
+static const struct mk_arg service_args[] = { { "domain", MK_ARG_DOMAIN, false, "the domain" }, { 0 } };
+COMMAND_AT(MK_CMD_HERE | MK_CMD_THIS_REGION, service, "muc service", "GET /domains/{domain}/room-service",
+	"Shows the address of a domain's room service.", service_args, .result = "address")
+{
+	const struct mk_jid *domain = mk_cmd_arg_jid(c, "domain");
+	const struct muc_conf *conf = mk_inst_conf(i);
+	struct mk_jid *service;
+
+	(void)st;
+	if (mk_domain_type(domain) == NULL ||
+	    mk_claim_address(conf->host, mk_jid_domain(domain), &service) < 0)
+		return mk_cmd_fail(c, -MK_ENOENT, "%s has no rooms", mk_jid_full(domain));
+	mk_cmd_str(c, "address", mk_jid_full(service));
+	mk_jid_unref(&service);
+	return 0;
+}
+
 static const struct mk_arg create_args[] = { ROOM_ARG,
 	{ "owner", MK_ARG_JID | MK_ARG_ANYBODY, false, "the owner's bare JID" },
 	{ "fields", MK_ARG_WORDS, true, "FIELD=VALUE, as for muc config" }, { 0 } };
@@ -745,7 +762,7 @@ COMMAND(destroy, "muc destroy", "DELETE /rooms/{room}", "Destroys a room and rem
 	return ask(i, c, st, true, query, &e);
 }
 
-const struct mk_command *const muc_commands[] = { &command_list, &command_info,
+const struct mk_command *const muc_commands[] = { &command_list, &command_info, &command_service,
 	&command_occupants, &command_config, &command_affiliation, &command_kick, &command_role,
 	&command_create, &command_destroy, &command_open, &command_enter, &command_leave, &command_say,
 	&command_people, &command_members, &command_invite, &command_headcount, &command_password,

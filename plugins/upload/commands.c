@@ -4,6 +4,9 @@
 #include "upload.h"
 
 #include <meerkat/compatibility.h>
+#include <meerkat/rights.h>
+
+#define LIST_MAX 1000
 
 static int away(struct mk_cmd *c)
 {
@@ -25,6 +28,47 @@ static int run_usage(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		return away(c);
 	mk_cmd_int(c, "bytes", use.bytes);
 	mk_cmd_int(c, "today", use.day_bytes);
+	return 0;
+}
+
+static void add_file(struct mk_inst *i, struct mk_cmd *c, struct mk_arena *a, const struct upload_file *f)
+{
+	char stamp[32];
+
+	mk_cmd_row(c);
+	mk_cmd_str(c, "id", mk_arena_printf(a, "%lld", (long long)f->id));
+	mk_time_format(stamp, mk_uid_time(f->id));
+	mk_cmd_str(c, "time", stamp);
+	mk_cmd_str(c, "owner", *f->user == UPLOAD_COMPONENT ? f->user + 1
+		: mk_arena_printf(a, "%s%s%s", f->user, *f->user != '\0' ? "@" : "", f->domain));
+	mk_cmd_str(c, "name", f->name);
+	mk_cmd_int(c, "bytes", f->size);
+	mk_cmd_bool(c, "complete", f->is_whole);
+	mk_time_format(stamp, f->expires_ms);
+	mk_cmd_str(c, "expires", f->expires_ms != 0 ? stamp : NULL);
+	mk_cmd_secret(c, "url", upload_url(i, a, f->domain, f->id, f->name));
+}
+
+static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+{
+	const struct mk_jid *user = mk_cmd_arg_jid(c, "user");
+	const char *after = mk_cmd_arg(c, "after");
+	int64_t limit = mk_cmd_arg_int(c, "limit", 100), before = INT64_MAX;
+	struct upload_file *files;
+	int n;
+
+	if (limit < 1 || limit > LIST_MAX)
+		return mk_cmd_fail(c, -MK_EINVAL, "the limit must be from 1 to %d", LIST_MAX);
+	if (after != NULL && mk_parse_int(mk_strz(after), INT64_MIN, INT64_MAX, &before) < 0)
+		return mk_cmd_fail(c, -MK_EINVAL, "'after' must be the id of a file");
+	n = upload_list(st, mk_jid_full(mk_cmd_arg_jid(c, "domain")), user != NULL ? mk_jid_full(user) : NULL,
+		before, (uint32_t)limit + 1, &files);
+	if (n < 0)
+		return away(c);
+	for (int k = 0; k < n && k < limit; k++)
+		add_file(i, c, mk_store_arena(st), &files[k]);
+	if (n > limit)
+		mk_cmd_more(c, mk_arena_printf(mk_store_arena(st), "%lld", (long long)files[limit - 1].id));
 	return 0;
 }
 
@@ -155,4 +199,14 @@ static const struct mk_command cleans = { .size = sizeof cleans, .name = "upload
 	.rest = "POST /uploads/clean",
 	.doc = "Removes files that have expired now. The server does so by itself, within hours.",
 	.run = run_clean, .place = MK_CMD_ALL, .result = "removed:int" };
-const struct mk_command *const upload_commands[] = { &usage, &slots, &removes, &cleans, NULL };
+static const struct mk_arg list_args[] = {
+	{ "domain", MK_ARG_DOMAIN, false, "the domain" },
+	{ "user", MK_ARG_JID, true, "only the files of this account" },
+	{ "after", MK_ARG_TEXT, true, "begin after the file with this id" },
+	{ "limit", MK_ARG_INT, true, "the largest number of lines (100)" }, { 0 }
+};
+static const struct mk_command lists = { .size = sizeof lists, .name = "upload list",
+	.rest = "GET /domains/{domain}/uploads", .place = MK_CMD_HERE,
+	.doc = "Lists uploaded files, newest first.", .args = list_args, .run = run_list,
+	.result = "[id, time, owner, name, bytes:int, complete:bool, expires, url]" };
+const struct mk_command *const upload_commands[] = { &lists, &usage, &slots, &removes, &cleans, NULL };

@@ -166,6 +166,23 @@ int upload_find(struct mk_store *st, struct mk_arena *a, const char *domain, int
 	return r;
 }
 
+int upload_list(struct mk_store *st, const char *domain, const char *owner, int64_t before, uint32_t limit,
+	struct upload_file **files_out)
+{
+	const struct mk_value partition = mk_textz(domain), end = mk_int(before);
+	const struct mk_value equals[F_COLUMNS] = { [F_OWNER] = mk_textz(owner) };
+	const struct mk_range range = { .size = sizeof range, .before = &end, .limit = limit,
+		.equals = owner != NULL ? equals : NULL, .backward = true };
+	struct mk_rows rows = { 0 };
+
+	if (mk_query(st, &upload_table, &partition, &range, &rows) > MK_STORE_NOTFOUND)
+		return -MK_EIO;
+	*files_out = mk_arena_alloc(mk_store_arena(st), (rows.n + 1) * sizeof **files_out);
+	for (uint32_t k = 0; k < rows.n; k++)
+		read_row(mk_store_arena(st), rows.row[k].v, *files_out + k);
+	return (int)rows.n;
+}
+
 int upload_find_any(struct mk_store *st, struct mk_arena *a, const char *const *domains, uint32_t n,
 	int64_t id, struct upload_file *out)
 {

@@ -125,21 +125,26 @@ static bool purpose(const struct upload_conf *c, const struct mk_elem *request, 
 	return true;
 }
 
-void upload_addresses(struct mk_inst *i, struct mk_arena *a, const struct upload_slot *s,
-	const char **put_out, const char **get_out)
+const char *upload_url(struct mk_inst *i, struct mk_arena *a, const char *domain, int64_t id,
+	const char *name)
 {
 	const struct upload_conf *c = mk_inst_conf(i);
 	const char *at = strstr(c->url, "@HOST@");
 	char key[UPLOAD_KEY], host[254];
-	struct mk_str domain = mk_strz(s->domain);
 	const char *base = c->url;
 
-	if (at != NULL && mk_domain_ascii(domain, host) > 0)
+	if (at != NULL && mk_domain_ascii(mk_strz(domain), host) > 0)
 		base = mk_arena_printf(a, "%.*s%s%s", (int)(at - c->url), c->url, host,
 			at + strlen("@HOST@"));
-	upload_key_write(upload_secret(), s->domain, s->id, key);
-	*get_out = mk_arena_printf(a, "%s" UPLOAD_PATH "%s/%s/%s", base, upload_escape(a, s->domain), key,
-		upload_escape(a, s->name));
+	upload_key_write(upload_secret(), domain, id, key);
+	return mk_arena_printf(a, "%s" UPLOAD_PATH "%s/%s/%s", base, upload_escape(a, domain), key,
+		upload_escape(a, name));
+}
+
+void upload_addresses(struct mk_inst *i, struct mk_arena *a, const struct upload_slot *s,
+	const char **put_out, const char **get_out)
+{
+	*get_out = upload_url(i, a, s->domain, s->id, s->name);
 	*put_out = mk_arena_printf(a, "%s?%s", *get_out, upload_slot_write(a, upload_secret(), s));
 	mk_metric_add(i, SLOTS, 1);
 }

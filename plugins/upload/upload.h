@@ -29,6 +29,9 @@ enum upload_metric { SLOTS, REFUSED, UPLOADED, UPLOADED_BYTES, FAILED, DOWNLOADE
 /* Signs addresses: the same on all nodes. */
 const uint8_t *upload_secret(void);
 
+/* Where a file can be downloaded; in a. */
+const char *upload_url(struct mk_inst *i, struct mk_arena *a, const char *domain, int64_t id,
+	const char *name);
 /* Where the file of a slot is sent, and where it is then; in a. Counts the slot. */
 void upload_addresses(struct mk_inst *i, struct mk_arena *a, const struct upload_slot *s,
 	const char **put_out, const char **get_out);
@@ -54,6 +57,10 @@ int upload_find(struct mk_store *st, struct mk_arena *a, const char *domain, int
 /* The same in the first of n domains that has it. */
 int upload_find_any(struct mk_store *st, struct mk_arena *a, const char *const *domains, uint32_t n,
 	int64_t id, struct upload_file *out);
+/* Up to `limit` files with ids below `before`, newest first, in the job's arena. owner: a bare JID, or NULL
+ * for all. Returns their number, or -MK_EIO. */
+int upload_list(struct mk_store *st, const char *domain, const char *owner, int64_t before, uint32_t limit,
+	struct upload_file **files_out);
 /* Begins a file: its row, and *fd_out to write to. -MK_EEXIST: it is there, or on its way;
  * -MK_ELIMIT: the user has too much then; -MK_EIO. */
 int upload_create(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s, int *fd_out);

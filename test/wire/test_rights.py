@@ -25,6 +25,8 @@ s cluster-status cluster-ca cluster-join cluster-leave cluster-forget cluster-wh
 s region-ca region-join region-address region-listen region-status region-where region-place
 s region-move region-replace
 s graphql-run
+s backups-create backups-list backups-remove plugin-values upload-list
+d account-search last-logins muc-service
 s s2s-list s2s-reset s2s-why
 s cluster-recover cluster-metrics cluster-tables account-import-csv account-verify account-scram-keys
 d admin-password admin-code admin-code-remove

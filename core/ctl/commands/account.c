@@ -10,6 +10,7 @@
 #include "account/account.h"
 #include "account/quota.h"
 #include "account/rights.h"
+#include "store/store.h"
 #include "base/ban.h"
 
 #define ACCOUNT_COMMAND(id, words, route, text, args, ...) \
@@ -221,6 +222,77 @@ ACCOUNT_COMMAND(account_list, "account list", "GET /domains/{domain}/accounts",
 	return 0;
 }
 
+static void add_match(struct mk_cmd *c, struct mk_str name, const struct mk_jid *domain)
+{
+	struct mk_jid *j;
+
+	if (mk_jid_make(name, mk_jid_domain(domain), MK_STR_NONE, &j) < 0)
+		return;
+	mk_cmd_row(c);
+	mk_cmd_str(c, "jid", mk_jid_full(j));
+	mk_cmd_bool(c, "suspended", mk_account_is_suspended(j));
+	mk_cmd_bool(c, "administrator", mk_account_rights(j) != MK_RIGHTS_NONE);
+	mk_jid_unref(&j);
+}
+
+/* Reads the names behind `cursor` in batches, and frees each batch, so that memory stays flat. */
+static int search_accounts(struct mk_cmd *c, struct mk_store *st, struct mk_str text, int limit,
+	struct mk_buf *cursor)
+{
+	enum { BATCH = 2000 };
+	const struct mk_jid *d = mk_cmd_arg_jid(c, "domain");
+	struct mk_cmd_going going = { c, mk_now_usec() };
+	struct mk_str *users;
+
+	for (int n = BATCH; n == BATCH; mk_store_job_end(st)) {
+		if (!mk_cmd_goes_on(&going))
+			return mk_cmd_stopping(c);
+		n = mk_account_list(st, mk_jid_domain(d), mk_strz(mk_buf_z(cursor)), BATCH, &users);
+		if (n < 0)
+			return account_error(c, n, d);
+		for (int k = 0; k < n; k++) {
+			if (text.n == 0 || memmem(users[k].p, users[k].n, text.p, text.n) != NULL) {
+				if (limit-- == 0) {
+					mk_cmd_more(c, mk_buf_z(cursor));
+					return 0;
+				}
+				add_match(c, users[k], d);
+			}
+			mk_buf_clear(cursor);
+			mk_buf_add(cursor, users[k].p, users[k].n);
+		}
+	}
+	return 0;
+}
+
+static const struct mk_arg args_account_search[] = {
+	{ "domain", MK_ARG_DOMAIN, false, "the domain" },
+	{ "text", MK_ARG_TEXT, true, "a part of the name before the @, in any case" },
+	{ "after", MK_ARG_TEXT, true, "begin after this name" },
+	{ "limit", MK_ARG_INT, true, "the largest number of lines (1000)" }, { 0 }
+};
+ACCOUNT_COMMAND(account_search, "account search", "GET /domains/{domain}/accounts/search",
+	"Lists the accounts whose name contains a text, with their state.", args_account_search,
+	.result = "[jid, suspended:bool, administrator:bool]")
+{
+	const char *text = mk_cmd_arg(c, "text"), *after = mk_cmd_arg(c, "after");
+	struct mk_buf cursor = { 0 };
+	struct mk_jid *folded;
+	int limit = mk_cmd_limit(c), r;
+
+	UNUSED;
+	if (limit < 0)
+		return limit;
+	if (mk_jid_make(mk_strz(text), mk_jid_domain(mk_cmd_arg_jid(c, "domain")), MK_STR_NONE, &folded) < 0)
+		return mk_cmd_fail(c, -MK_EINVAL, "the text has characters that no user name can have");
+	if (after != NULL)
+		mk_buf_add(&cursor, after, strcspn(after, "@"));
+	r = search_accounts(c, st, mk_jid_local(folded), limit, &cursor);
+	mk_buf_free(&cursor);
+	mk_jid_unref(&folded);
+	return r;
+}
+
 struct all_accounts { struct mk_store *st; uint64_t n; int err; };
 static bool count_domain(struct mk_domain *d, void *arg)
 {
@@ -331,6 +403,6 @@ ACCOUNT_COMMAND(account_suspended, "account suspended", "GET /suspensions",
 const struct mk_command *const mk_commands_account[] = {
 	&command_account_register, &command_account_password, &command_account_unregister,
 	&command_account_check, &command_account_usage,
-	&command_account_list, &command_account_count,
+	&command_account_list, &command_account_search, &command_account_count,
 	&command_account_suspend, &command_account_resume, &command_account_suspended, NULL
 };

@@ -95,14 +95,7 @@ static void tell_cmd(struct mk_cmd *c, const struct mk_backup_sum *s)
 			"are not enabled:\n%s", s->left_out);
 }
 
-static const struct mk_arg args_backup[] = {
-	{ "file", MK_ARG_FILE_NEW, false, "the file to write; - for standard output" },
-	{ "all", MK_ARG_FLAG, true, "include the configuration, certificates, secrets and uploads" }, { 0 }
-};
-COMMAND(backup, "backup", NULL, "Writes all that is stored into one file, while the server runs.",
-	args_backup,
-	.result = "created, server, tables:int, rows:int, stanzas:int, files:int, bytes:int, "
-		"one_moment:bool, left_out:list")
+int mk_cmd_backup(struct mk_cmd *c, int fd)
 {
 	static pthread_mutex_t one = PTHREAD_MUTEX_INITIALIZER;
 	static _Atomic uint32_t metric;
@@ -113,11 +106,7 @@ COMMAND(backup, "backup", NULL, "Writes all that is stored into one file, while 
 		.config = mk_cmd_flag(c, "all") ? config->path : NULL, .go_on = go_on, .arg = &g };
 	struct mk_backup_sum sum;
 	struct mk_diag d = { 0 };
-	int fd = mk_cmd_file(c);
 
-	UNUSED;
-	if (fd < 0)
-		return fd;
 	if (pthread_mutex_trylock(&one) != 0)
 		return mk_cmd_fail(c, -MK_ECONFLICT, "another backup is being made");
 	mk_paths_add_config(&belong, config);
@@ -144,6 +133,21 @@ COMMAND(backup, "backup", NULL, "Writes all that is stored into one file, while 
 	mk_paths_free(&belong);
 	mk_diag_fini(&d);
 	return r;
+}
+
+static const struct mk_arg args_backup[] = {
+	{ "file", MK_ARG_FILE_NEW, false, "the file to write; - for standard output" },
+	{ "all", MK_ARG_FLAG, true, "include the configuration, certificates, secrets and uploads" }, { 0 }
+};
+COMMAND(backup, "backup", NULL, "Writes all that is stored into one file, while the server runs.",
+	args_backup,
+	.result = "created, server, tables:int, rows:int, stanzas:int, files:int, bytes:int, "
+		"one_moment:bool, left_out:list")
+{
+	int fd = mk_cmd_file(c);
+
+	UNUSED;
+	return fd < 0 ? fd : mk_cmd_backup(c, fd);
 }
 
 static const struct mk_arg args_file[] = {

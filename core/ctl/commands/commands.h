@@ -60,6 +60,10 @@ int  mk_cmd_drop_domain(struct mk_store *st, struct mk_str domain, uint64_t *row
  * failure that is told to c. */
 int  mk_cmd_report_domains(struct mk_cmd *c, struct mk_store *st, const char *names);
 
+extern const struct mk_command *const mk_commands_backups[];
+/* Writes a backup to fd, with files if c has the flag `all`, and gives c its summary or its failure. */
+int  mk_cmd_backup(struct mk_cmd *c, int fd);
+
 /* Sessions, and streams before login, of all workers. */
 struct mk_open { int64_t sessions, preauth; };
 struct mk_open mk_count_open(void);

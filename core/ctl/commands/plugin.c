@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "base/cluster_ops.h"
+#include "conf/show.h"
 #include "domain/domain.h"
 #include "session/trace.h"
 #include "stream/stream.h"
@@ -144,6 +145,50 @@ COMMAND_OF(plugin_settings, "plugin settings", "GET /plugins/{name}/settings",
 	return mk_cmd_on_main(c, do_settings);
 }
 
+static void one_value(void *arg, const char *key, const char *value, const struct mk_conf_item *item)
+{
+	const struct settings *s = arg;
+
+	mk_cmd_row(s->c);
+	mk_cmd_str(s->c, "type", s->where);
+	mk_cmd_str(s->c, "setting", key);
+	mk_cmd_str(s->c, "value", value);
+	mk_cmd_str(s->c, "default", item->dflt);
+	mk_cmd_str(s->c, "doc", item->doc);
+}
+
+static int do_values(struct mk_cmd *c, struct mk_diag *d)
+{
+	const char *name = mk_cmd_arg(c, "name"), *type = mk_cmd_arg(c, "type");
+	struct settings s = { c, NULL };
+	const struct mk_conf_shower shower = { mk_server->config()->root, name, one_value, &s };
+
+	MK_LIST_EACH(n, &mk_modules) {
+		struct mk_module *m = MK_CONTAINER(n, struct mk_module, node);
+
+		MK_LIST_EACH(k, &m->insts) {
+			const struct mk_inst *i = MK_CONTAINER(k, struct mk_inst, module_node);
+
+			if (!mk_streq(m->plugin->name, name) || atomic_load(&i->state) != MK_INST_RUNNING ||
+			    (type != NULL && i->type != mk_global_type && !mk_streq(i->type->name, type)))
+				continue;
+			s.where = i->type->name;
+			if (m->plugin->conf != NULL && mk_inst_conf(i) != NULL)
+				mk_conf_show(&shower, m->plugin->conf, mk_inst_conf(i));
+		}
+	}
+	if (s.where == NULL)
+		mk_diag_add(d, "plugin '%s' does not run%s", name, type != NULL ? " on that host type" : "");
+	return s.where != NULL ? 0 : -MK_ENOENT;
+}
+COMMAND_OF(plugin_values, "plugin values", "GET /plugins/{name}/values",
+	"Lists the settings that a plugin runs with on this node. Possible secrets are hidden.", args_plugin,
+	values_plugin, .result = "[type, setting, value, default, doc]")
+{
+	UNUSED;
+	return mk_cmd_on_main(c, do_values);
+}
+
 static int do_hooks(struct mk_cmd *c, struct mk_diag *d)
 {
 #define HOOK_NAME(n, name, ev) [n] = #name,
@@ -216,5 +261,6 @@ COMMAND_AT(MK_CMD_ALL, trace, "trace", "POST /trace",
 
 const struct mk_command *const mk_commands_plugin[] = {
 	&command_plugin_list, &command_plugin_start, &command_plugin_stop,
-	&command_plugin_reload, &command_plugin_settings, &command_hooks, &command_trace, NULL
+	&command_plugin_reload, &command_plugin_settings, &command_plugin_values,
+	&command_hooks, &command_trace, NULL
 };
