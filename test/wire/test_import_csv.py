@@ -27,6 +27,9 @@ def load(server, tmp_path):
     ("tab", "{u}\t{d}\t{p}\r\n", "utf-16"),
     ("header", 'Username,Domain,Password\n{u},{d},"{p}"\n', "utf-8-sig"),
     ("order", '"password";"user";"host";\n"{p}";{u};{d};\n', "utf-8"),
+    ("blank", '{u};{d};"{p}"\r\n;;\r\n', "utf-8"),
+    ("mac", 'user,domain,password\r{u},{d},"{p}"\r', "utf-8"),
+    ("excel", 'sep=|\r\n{u}|{d}|{p}\r\n', "utf-8"),
     ("trailing", '{u},{d},"{p}",,\r\n\r\n', "utf-8")])
 def test_forms_of_a_table(server, connect, load, user, text, encoding):
     account = Account("csv-" + user, server.domain, PASSWORD)
@@ -42,6 +45,17 @@ def test_wrong_lines_fail_and_show_no_password(server, load):
     assert told[1:] == [("line 4", "invalid-record"), ("line 5", "not-allowed"), ("line 6", "invalid-jid"),
                         ("line 7", "invalid-record"), ("csv-last@" + server.domain, "created")]
     assert status == 1 and "hunter2" not in printed
+
+
+def test_further_columns_of_a_header_are_reported(server, load):
+    status, told, printed = load("Name,user,domain,password,mail\nAl,csv-wide,%s,x,a@b\n" % server.domain)
+    assert (status, told) == (0, [("csv-wide@" + server.domain, "created")])
+    assert "2 columns" in printed
+
+
+def test_another_encoding_is_named(server, load):
+    status, _, printed = load("csv-latin;%s;p\xe4ss\n" % server.domain, "cp1252")
+    assert status == 1 and "UTF-8" in printed
 
 
 def test_a_table_without_accounts_fails(server, tmp_path):

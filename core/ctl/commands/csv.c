@@ -25,15 +25,20 @@
 #define ENDING ".csv"
 #define MOST   (64u << 20)             /* bytes of a file                       */
 
-enum { USER, DOMAIN, PASSWORD, FIELDS };
+enum { USER, DOMAIN, PASSWORD, FIELDS, COLUMNS_MAX = 64 };
 
 struct table {
 	char *at, separator;
 	int64_t line;                  /* the number of the one at `at`         */
 	unsigned column[FIELDS];       /* where each field stands               */
+	unsigned columns;              /* FIELDS, or as many as the header has  */
 	struct mk_buf copy;            /* of the last record's line             */
 };
-struct record { struct mk_str line, field[FIELDS]; uint32_t n; int64_t number; };
+struct record {
+	struct mk_str line, cell[COLUMNS_MAX], field[FIELDS];
+	uint32_t n, filled;            /* cells; those up to the last one that is not empty */
+	int64_t number;
+};
 
 /* The first comma, semicolon or tab that the first line has twice. */
 static char separator_of(const char *text)
@@ -71,48 +76,67 @@ static char take_field(struct table *t, struct mk_str *out)
 	return end;
 }
 
-/* Empty fields behind the third do not count. False: there is no further record. */
+/* Skips rows whose cells are all empty. False: there is no further record. */
 static bool take_record(struct table *t, struct record *r)
 {
-	struct mk_str field;
+	struct mk_str cell;
 	char end;
 
-	for (; *t->at == '\r' || *t->at == '\n'; t->at++)
-		t->line += *t->at == '\n';
-	if (*t->at == '\0')
-		return false;
-	mk_buf_clear(&t->copy);
-	mk_buf_add(&t->copy, t->at, strcspn(t->at, "\r\n"));
-	*r = (struct record){ .line = { mk_buf_z(&t->copy), t->copy.n }, .number = t->line };
 	do {
-		end = take_field(t, &field);
-		for (unsigned k = 0; k < FIELDS; k++)
-			if (t->column[k] == r->n)
-				r->field[k] = field;
-		r->n += r->n < FIELDS || field.n != 0;
-	} while (end == t->separator);
+		if (*t->at == '\0')
+			return false;
+		mk_buf_clear(&t->copy);
+		mk_buf_add(&t->copy, t->at, strcspn(t->at, "\r\n"));
+		*r = (struct record){ .line = { mk_buf_z(&t->copy), t->copy.n }, .number = t->line };
+		do {
+			end = take_field(t, &cell);
+			if (r->n < COLUMNS_MAX)
+				r->cell[r->n] = cell;
+			r->n++;
+			r->filled = cell.n != 0 ? r->n : r->filled;
+		} while (end == t->separator);
+	} while (r->filled == 0);
+	for (unsigned k = 0; k < FIELDS; k++)
+		r->field[k] = r->cell[t->column[k]];
 	return true;
 }
 
-/* Whether the record names the columns; then they are in its order. */
+/* Whether the record names the columns; then they are in its order. Of two names, the later one here wins. */
 static bool take_header(struct table *t, const struct record *r)
 {
 	static const struct { const char *name; unsigned field; } names[] = {
-		{ "user", USER }, { "username", USER }, { "name", USER }, { "login", USER },
-		{ "domain", DOMAIN }, { "host", DOMAIN }, { "server", DOMAIN },
-		{ "password", PASSWORD }, { "pass", PASSWORD } };
+		{ "name", USER }, { "login", USER }, { "user", USER }, { "username", USER },
+		{ "server", DOMAIN }, { "host", DOMAIN }, { "domain", DOMAIN },
+		{ "pass", PASSWORD }, { "password", PASSWORD } };
 	unsigned column[FIELDS] = { 0 }, found = 0;
 
-	for (unsigned k = 0; r->n == FIELDS && k < FIELDS; k++)
-		for (size_t x = 0; x < sizeof names / sizeof *names; x++)
-			if (strcasecmp(r->field[k].p, names[x].name) == 0) {
+	for (size_t x = 0; x < sizeof names / sizeof *names; x++)
+		for (unsigned k = 0; k < r->filled && k < COLUMNS_MAX; k++)
+			if (r->cell[k].n != 0 && strcasecmp(r->cell[k].p, names[x].name) == 0) {
 				column[names[x].field] = k;
 				found |= 1u << names[x].field;
 			}
 	if (found != (1u << FIELDS) - 1)
 		return false;
 	memcpy(t->column, column, sizeof column);
+	t->columns = r->filled;
 	return true;
+}
+
+/* Excel may name the separator in a first line "sep=;", and ends lines with CR alone on a Mac. */
+static struct table table_of(char *text)
+{
+	struct table t = { .at = text, .separator = separator_of(text), .line = 1,
+		.column = { USER, DOMAIN, PASSWORD }, .columns = FIELDS };
+
+	if (strchr(text, '\n') == NULL)
+		for (char *p = text; (p = strchr(p, '\r')) != NULL;)
+			*p = '\n';
+	if (strncasecmp(text, "sep=", 4) == 0 && strcspn(text, "\r\n") == 5) {
+		t.separator = text[4];
+		t.at += 5;
+	}
+	return t;
 }
 
 /* Makes the account; *jid_out: if there could be one. */
@@ -121,8 +145,6 @@ static const char *make(struct mk_store *st, const struct record *r, struct mk_j
 	struct mk_buf text = { 0 };
 	int e = -MK_EJID;
 
-	if (r->n != FIELDS)
-		return "invalid-record";
 	mk_buf_printf(&text, "%s@%s", r->field[USER].p, r->field[DOMAIN].p);
 	if (r->field[USER].n != 0 && r->field[DOMAIN].n != 0)
 		e = mk_jid_parsez(mk_buf_z(&text), jid_out);
@@ -155,8 +177,7 @@ static void tell(struct mk_cmd *c, const struct record *r, const struct mk_jid *
 static int add_all(struct mk_cmd *c, struct mk_store *st, char *text)
 {
 	struct mk_cmd_going going = { c, mk_now_usec() };
-	struct table t = { .at = text, .separator = separator_of(text), .line = 1,
-		.column = { USER, DOMAIN, PASSWORD } };
+	struct table t = table_of(text);
 	struct record r;
 	int64_t made = 0;
 	int e = 0;
@@ -164,11 +185,15 @@ static int add_all(struct mk_cmd *c, struct mk_store *st, char *text)
 
 	if (more && take_header(&t, &r))
 		more = take_record(&t, &r);
+	if (t.columns > FIELDS)
+		mk_buf_printf(&c->warning, "%u columns were not read: only user, domain and password are\n",
+			t.columns - FIELDS);
 	if (!more)
 		mk_cmd_none(c, "there are no accounts in it");
 	for (; e == 0 && more; more = take_record(&t, &r)) {
 		struct mk_jid *jid = NULL;
-		const char *result = make(st, &r, &jid);
+		const char *result = r.n < t.columns || r.filled > t.columns ? "invalid-record"
+			: make(st, &r, &jid);
 
 		if (result == NULL || !mk_cmd_goes_on(&going)) {
 			e = mk_cmd_fail(c, -MK_EAGAIN, "it ended early: storage does not answer, or the "
@@ -240,6 +265,8 @@ COMMAND(account_import_csv, "account import-csv", "POST /accounts/import-csv",
 	UNUSED;
 	if (text == NULL)
 		return c->err;
+	if (!mk_utf8_valid(text, n))
+		mk_buf_printf(&c->warning, "some lines are not UTF-8; save the file in that encoding\n");
 	if (strlen(text) != n)
 		r = mk_cmd_fail(c, -MK_EINVAL, "that is no text");
 	else
