@@ -538,3 +538,28 @@ def test_a_fault_in_toml_is_named_with_its_line(config, line, why):
 def test_what_is_no_configuration_is_refused(config, name, content, why):
     made = config(name, content)
     assert (made.returncode, made.stdout) == (1, "") and why in made.stderr
+
+
+# ---- restrictions without a counterpart --------------------------------------------------------------
+
+@pytest.mark.parametrize("users, rooms, kept", [
+    ('"1w"', '"never"', "0"), ('"1w"', '"2w"', "14d"), ('"2w"', '"1d"', "14d"), ('"1d"', "nil", "7d")])
+def test_the_longer_retention_of_users_and_rooms_holds(config, users, rooms, kept):
+    config("prosody.cfg.lua", 'modules_enabled = { "mam" }\narchive_expires_after = %s\n'
+           'VirtualHost "a.test"\nComponent "rooms.a.test" "muc"\nmodules_enabled = { "muc_mam" }\n'
+           "muc_log_expires_after = %s" % (users, rooms)).has("retention: " + kept).reports(CHANGED, "longer")
+
+
+@pytest.mark.parametrize("setting", ["darknet_only", "onions_only", "onions_tor_all"])
+def test_a_server_that_hides_its_address_does_not_federate(config, setting):
+    config("prosody.cfg.lua", '%s = true\nVirtualHost "a.test"' % setting).lacks("s2s:").reports(
+        CLOSED, setting)
+
+
+def test_unused_administrators_are_reported(config):
+    config("prosody.cfg.lua", 'admins = { "ann@a.test" }\nVirtualHost "a.test"').reports(LEFT, "ann@a.test")
+
+
+def test_restrictions_among_local_users_are_reported(ejabberd):
+    ejabberd(modules="mod_roster: { access: none }, mod_block_strangers: { allow_local_users: false }"
+             ).reports(CHANGED, "change their contacts", "same domain")

@@ -195,11 +195,23 @@ static void read_vcard(struct host *h, struct node *module)
 			module);
 }
 
+static void read_roster(struct host *h, struct node *module)
+{
+	struct rule access = rule_of(module, "access", EVERYBODY);
+
+	take_options(plugin(h, "roster"), OPTIONS(OPTION("versioning", "versioning", AS_FLAG)), module);
+	if (rule_reach(&access) < LOCAL_USERS)
+		note(CHANGED, "%s: all users can change their contacts, unless a rule of the plugin firewall "
+			"refuses that", access.name);
+}
+
 static void read_strangers(struct host *h, struct node *module)
 {
 	if (flag(get(module, "drop"), true, true))
 		set(plugin(h, "antispam"), "messages", "hold");
-	note(CHANGED, "mod_block_strangers: the plugin antispam holds the messages of strangers");
+	take(get(module, "allow_local_users"));
+	note(CHANGED, "mod_block_strangers: the plugin antispam holds the messages of strangers, also from "
+		"the same domain");
 }
 
 static void read_stun_disco(struct host *h, struct node *module)
@@ -251,7 +263,7 @@ static const struct module modules[] = {
 	{ "mod_push_keepalive", .ours = "sm",
 		OPTIONS(RANGE("resume_timeout", "hibernate_timeout", AS_SECONDS, SECOND, 30 * DAY, NULL)) },
 	{ "mod_register", .read = read_register },
-	{ "mod_roster", .ours = "roster", OPTIONS(OPTION("versioning", "versioning", AS_FLAG)) },
+	{ "mod_roster", .read = read_roster },
 	{ "mod_sic", .ours = "sic" },
 	{ "mod_stream_mgmt", .ours = "sm",
 		OPTIONS(RANGE("resume_timeout", "resume_timeout", AS_SECONDS, 0, DAY, NULL),

@@ -95,6 +95,14 @@ void take_option(struct node *to, const struct option *o, struct node *value)
 	}
 }
 
+int64_t written_ms(const char *duration)
+{
+	char *unit;
+	int64_t count = strtoll(duration, &unit, 10);
+
+	return count * unit_of(unit, AS_SECONDS);
+}
+
 void take_options(struct node *to, const struct option *all, struct node *from)
 {
 	for (const struct option *o = all; o != NULL && o->theirs != NULL; o++)

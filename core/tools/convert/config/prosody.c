@@ -96,8 +96,12 @@ static void take_administrators(struct host *h, struct node *section)
 {
 	struct rule global = prosody_admins(section->parent), here = prosody_admins(section);
 
-	if (!prosody_take_module(section, "admin_adhoc"))
+	if (!prosody_take_module(section, "admin_adhoc")) {
+		EACH(user, rule_users(&here))
+			note(LEFT, "admins: %s does not administer %s, as admin_adhoc is off", user->text,
+				h->name);
 		return;
+	}
 	plugin(h, "adhoc");
 	EACH(user, rule_users(&here)) {
 		if (contains(global.allowed.users, user->text))
@@ -213,6 +217,7 @@ static void take_s2s_policy(struct host *h, struct node *section)
 {
 	bool is_anonymous = peek(h->plugins, "anonymous") != NULL &&
 		!flag(prosody_option(section, "allow_anonymous_s2s"), false, false);
+	static const char *const hiding[] = { "darknet_only", "onions_only", "onions_tor_all" };
 	struct rule r = rule_new("s2s_whitelist or s2s_blacklist");
 	struct group all = group_new(EVERYBODY);
 
@@ -221,6 +226,13 @@ static void take_s2s_policy(struct host *h, struct node *section)
 		set(h->federation, "federate", "false");
 		return;
 	}
+	for (size_t k = 0; k < COUNT(hiding); k++)
+		if (flag(prosody_option(section, hiding[k]), false, true)) {
+			set(h->federation, "federate", "false");
+			note(CLOSED, "federation of %s: %s, but Meerkat would connect without Tor or I2P",
+				h->name, hiding[k]);
+			return;
+		}
 	if (prosody_take_module(section, "firewall")) {
 		set(h->federation, "federate", "false");
 		note(CLOSED, "federation of %s: Meerkat has no module firewall. Its rules no longer hold "

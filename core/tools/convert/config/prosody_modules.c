@@ -250,6 +250,22 @@ void prosody_take_modules(struct host *h, struct node *section)
 
 /* ---- components ------------------------------------------------------------------------------- */
 
+/* One retention holds for users and rooms, and it must not delete what Prosody kept. "0": for ever. */
+static void keep_longer(struct node *mam, const char *of_rooms)
+{
+	const char *of_users = text_or(peek(mam, "retention"), "0");
+	int64_t users = written_ms(of_users), rooms = written_ms(of_rooms);
+
+	if (users == rooms)
+		return;
+	note(CHANGED, "archives were kept %s for users and %s for rooms; the longer time now holds for both",
+		users != 0 ? of_users : "for ever", rooms != 0 ? of_rooms : "for ever");
+	if (users != 0 && (rooms == 0 || rooms > users)) {
+		remove_node(peek(mam, "retention"));
+		set(mam, "retention", of_rooms);
+	}
+}
+
 static void take_room_archive(struct host *h, struct node *muc, struct node *section)
 {
 	if (!prosody_take_module(section, "muc_mam mam_muc")) {
@@ -257,16 +273,19 @@ static void take_room_archive(struct host *h, struct node *muc, struct node *sec
 		return;
 	}
 	prosody_take_options(muc, OPTIONS(OPTION("muc_log_by_default", "is_logged", AS_FLAG)), section);
-	if (peek(h->plugins, "mam") == NULL) {
-		set(plugin(h, "mam"), "default", "never");
-		set(plugin(h, "mam"), "preferences", "false");
-		if (prosody_option(section, "muc_log_expires_after") == NULL)
-			set(plugin(h, "mam"), "retention", "7d");
-	}
-	/* One time holds for users and rooms. If they differ, the report names this one. */
-	prosody_take_options(plugin(h, "mam"),
+	struct node *rooms = add(NULL, NULL, MAP);
+
+	prosody_take_options(rooms,
 		OPTIONS(RANGE("muc_log_expires_after", "retention", AS_PERIOD, 60 * SECOND, ANY, "0")),
 		section);
+	set(rooms, "retention", prosody_option(section, "muc_log_expires_after") == NULL ? "7d" : "0");
+	if (peek(h->plugins, "mam") != NULL) {
+		keep_longer(plugin(h, "mam"), text_or(peek(rooms, "retention"), "0"));
+		return;
+	}
+	set(plugin(h, "mam"), "default", "never");
+	set(plugin(h, "mam"), "preferences", "false");
+	set(plugin(h, "mam"), "retention", text(peek(rooms, "retention")));
 }
 
 static void read_muc(struct host *h, struct node *section)

@@ -115,8 +115,9 @@ void set_service_address(const struct host *h, struct node *settings, const char
 	if (address != NULL && label_below(h, address) != NULL)
 		set(settings, "host", format("%s.@HOST@", label_below(h, address)));
 	else if (address != NULL)
-		note(SUPPLY, "`host` of the plugin %s: %s is not directly below a domain of this server, so "
-			"the service has its default address below %s", settings->key, address, h->name);
+		note(SUPPLY, "the domain above %s, with `host` of the plugin %s: a service is directly "
+			"below a domain of this server. Until then it has its default address below %s",
+			address, settings->key, h->name);
 }
 
 void set_log_level(struct node *level)

@@ -66,6 +66,8 @@ struct option {
 #define RANGE(from, to, how, low, high, unlimited) { from, to, how, low, high, unlimited }
 /* A value that does not fit, or differs from one that `to` has, is not taken. */
 void take_option(struct node *to, const struct option *o, struct node *value);
+/* The milliseconds of a duration that take_option has written. */
+int64_t written_ms(const char *duration);
 void take_options(struct node *to, const struct option *all, struct node *from);
 
 struct module {
