@@ -404,7 +404,7 @@ static bool remove_gone(struct mk_inst *i, const struct mk_portable_svc *s, void
 static void make_baseline(struct account *a)
 {
 	for (const struct record *r = a->comparison->first; r != NULL; r = r->next) {
-		bool stays = r->is_conflict || (r->digest[SOURCE] == 0 && mk_import_is_addition(a));
+		bool stays = r->is_conflict || (r->digest[SOURCE] == 0 && a->must_exist);
 		uint64_t digest = r->digest[stays ? BASE : SOURCE];
 		if (digest != 0)
 			mk_baseline_add(&a->baseline, r->node.hash, digest);
@@ -418,7 +418,7 @@ int mk_compare_end(struct storing *t)
 	const struct comparison *c = a->comparison;
 	bool compares = a->state == IS_HERE && (conf->sync || conf->differs != NULL);
 
-	if (compares && !mk_import_is_addition(a))
+	if (compares && !a->must_exist)
 		mk_parts_each(a->domain, remove_gone, t);
 	a->baseline.is_suspended = a->suspended != NULL;
 	mk_key_digests((struct mk_str){ (const char *)a->keys, a->keys_n }, &a->baseline.keys);

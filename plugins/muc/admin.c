@@ -304,6 +304,8 @@ void affils_tell(struct room *r, const struct room_change *c, const struct mk_ji
 			continue;
 		if (!room_emulates(r))
 			tell_by_message(r, a);
+		if (c->is_moved)               /* the former server has told the user   */
+			continue;
 		if (a->affil == AFFIL_MEMBER && r->conf.is_members_only)
 			invitation_send(r, by, a->jid, NULL, mk_strz(a->reason), NULL);
 		else if (a->affil != a->was && !a->is_unwelcome && !mk_jid_bare_eq(a->jid, by))
@@ -548,6 +550,7 @@ static void admin_done(struct room *r, struct mk_iq_req *q, struct room_change *
 	by = mk_jid_ref(mk_iq_from(q));
 	struct mk_arena *a = mk_arena_new();
 	query = mk_elem_copy(a, query);
+	c->is_moved = mk_jid_eq(by, r->jid) && mk_elem_attr(query, "imported") != NULL;
 	mk_iq_result(q, NULL);
 	affils_tell(r, c, by);
 	for (const struct mk_elem *e = mk_elem_first(query); e != NULL; e = mk_elem_next(e))

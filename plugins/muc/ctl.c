@@ -320,6 +320,8 @@ enum mk_verdict operator_iq(struct mk_inst *i, struct room *r, struct mk_iq_req 
 		mk_iq_error(q, MK_ERR_ITEM_NOT_FOUND, NULL);
 		return MK_DONE;
 	}
+	if (mk_streq(mk_elem_name(ask), "unload"))
+		return unload_iq(r, q);
 	if (mk_streq(mk_elem_name(ask), "moved-subject"))
 		return moved_subject_iq(r, q);
 	if (mk_streq(mk_elem_name(ask), "password"))

@@ -141,6 +141,20 @@ static int ask(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room
 		? -MK_EAGAIN : -MK_EINVAL;
 }
 
+static int unload(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room)
+{
+	return ask(i, st, room, mk_elem_new(mk_store_arena(st), "unload", NS_OPERATOR));
+}
+
+/* For changes of affiliations about which users outside the room get no message. */
+static struct mk_elem *quiet_query(struct mk_arena *a)
+{
+	struct mk_elem *query = mk_elem_new(a, "query", NS_MUC_ADMIN);
+
+	mk_elem_set(query, "imported", "1");
+	return query;
+}
+
 /* It has people in it, maybe: so it is changed by the requests that tell them. */
 static int change(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room, const struct mk_elem *x,
 	const struct mk_elem *people)
@@ -154,12 +168,12 @@ static int change(struct mk_inst *i, struct mk_store *st, const struct mk_jid *r
 	if (mk_elem_first(x) != NULL)
 		r = ask(i, st, room, query);
 	while (r == 0 && e != NULL) {
-		query = mk_elem_new(a, "query", NS_MUC_ADMIN);
+		query = quiet_query(a);
 		for (int n = 0; n < ITEMS_MAX && e != NULL; n++, e = mk_elem_next(e))
 			mk_elem_add_copy(query, e);
 		r = ask(i, st, room, query);
 	}
-	return r;
+	return r == 0 ? unload(i, st, room) : r;
 }
 
 /* The room would let in somebody whom it kept out. */
@@ -257,7 +271,28 @@ static int write_room(struct mk_inst *i, struct mk_store *st, const struct mk_ji
 	mk_portable_put(p, message);
 	if (mk_elem_first(vcard) != NULL)
 		mk_portable_put(p, vcard);
-	return 0;
+	return unload(i, st, room);
+}
+
+/* Servers leave out a text that is empty. Of other settings, the source's default is not known. */
+static int remove_settings(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	const struct mk_elem *gone, struct mk_portable *p)
+{
+	struct mk_elem *query = mk_elem_new(mk_store_arena(st), "query", NS_MUC_OWNER);
+	struct mk_elem *x = mk_form_add(query, "submit", NULL);
+
+	for (const struct mk_elem *f = mk_elem_first(gone); f != NULL; f = mk_elem_next(f)) {
+		const char *var = mk_elem_attr(f, "var");
+		bool is_text = mk_streq(var, "muc#roomconfig_roomname") ||
+			mk_streq(var, "muc#roomconfig_roomdesc") ||
+			mk_streq(var, "muc#roomconfig_roomsecret");
+
+		if (is_text)
+			mk_form_add_field(x, var, NULL, NULL, "");
+		mk_portable_took(p, is_text);
+		mk_portable_left(p, !is_text, "a room keeps a setting that the source no longer sets");
+	}
+	return mk_portable_is_trial(p) || mk_elem_first(x) == NULL ? 0 : ask(i, st, room, query);
 }
 
 /* One by one, since the last owner is refused. */
@@ -266,13 +301,9 @@ static int remove_people(struct mk_inst *i, struct mk_store *st, const struct mk
 {
 	int r = 0;
 
-	if (!mk_elem_is(gone, "query", NS_MUC_ADMIN)) {
-		mk_portable_left(p, 1, "settings, subject and avatar stay here if the source has none");
-		return 0;
-	}
 	for (const struct mk_elem *e = mk_elem_first(gone); e != NULL && r != -MK_EAGAIN;
 	     e = mk_elem_next(e)) {
-		struct mk_elem *query = mk_elem_new(mk_store_arena(st), "query", NS_MUC_ADMIN);
+		struct mk_elem *query = quiet_query(mk_store_arena(st));
 		mk_elem_set(mk_elem_add_copy(query, e), "affiliation", "none");
 		r = mk_portable_is_trial(p) ? 0 : ask(i, st, room, query);
 		mk_portable_took(p, r == 0);
@@ -280,6 +311,20 @@ static int remove_people(struct mk_inst *i, struct mk_store *st, const struct mk
 			"a room keeps its last owner; repeat --sync if it has a new one");
 	}
 	return r == -MK_EAGAIN ? r : 0;
+}
+
+static int remove_gone(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	const struct mk_elem *gone, struct mk_portable *p)
+{
+	int r = 0;
+
+	if (mk_elem_is(gone, "query", NS_MUC_ADMIN))
+		r = remove_people(i, st, room, gone, p);
+	else if (mk_elem_is(gone, "x", MK_NS_FORM))
+		r = remove_settings(i, st, room, gone, p);
+	else
+		mk_portable_left(p, 1, "subject and avatar stay here if the source has none");
+	return r == 0 ? unload(i, st, room) : r;
 }
 
 /* ---- at the room's home ------------------------------------------------------------------------------- */
@@ -332,6 +377,16 @@ enum mk_verdict moved_subject_iq(struct room *r, struct mk_iq_req *q)
 
 	take_subject(c, mk_elem_child(mk_iq_payload(q), "subject", NULL));
 	return room_change_iq(r, q, c, subject_set);
+}
+
+enum mk_verdict unload_iq(struct room *r, struct mk_iq_req *q)
+{
+	mk_iq_result(q, NULL);
+	if (r->seats_n == 0 && r->changing == 0 && r->is_stored) {
+		activity_save(r);
+		room_close(r);
+	}
+	return MK_DONE;
 }
 
 enum mk_verdict moved_iq(struct mk_inst *i, struct mk_iq_req *q)
@@ -424,7 +479,7 @@ int portable_start(struct mk_inst *i)
 		{ 0 } };
 	static const struct mk_portable_svc svc = { .size = sizeof svc,
 		.what = "settings and people of rooms", .takes = takes, .find = find, .make = make,
-		.write_room = write_room, .remove = remove_people };
+		.write_room = write_room, .remove = remove_gone };
 	static const struct mk_portable_takes nicks[] = { { "nickname", MK_NS_PORTABLE_SERVICE, 0 }, { 0 } };
 	static const struct mk_portable_svc of_account = { .size = sizeof of_account,
 		.what = "registered nicknames", .takes = nicks, .write = write_nick, .read = read_nick };

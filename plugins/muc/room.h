@@ -710,6 +710,8 @@ int  portable_start(struct mk_inst *i);
 enum mk_verdict moved_iq(struct mk_inst *i, struct mk_iq_req *q);
 /* The subject that a later import brings. Occupants see it when they enter again. */
 enum mk_verdict moved_subject_iq(struct room *r, struct mk_iq_req *q);
+/* Closes an empty room, so that its history is read again with the messages that an import adds. */
+enum mk_verdict unload_iq(struct room *r, struct mk_iq_req *q);
 enum mk_verdict commands_iq(struct mk_inst *i, struct room *r, struct mk_iq_req *q);
 /* If what o is about to say takes back something of its own (XEP-0424): that goes. */
 void message_retract(struct room *r, const struct occupant *o, const struct mk_stanza *s);

@@ -10,10 +10,16 @@
 
 enum { TRIES = 8, NODES = 100, ITEMS = 100 };
 
+/* A node of a service that somebody has created here is not the source's node, and stays as it is. */
+static bool is_foreign(const struct call *c, const struct node *n)
+{
+	return !c->at.is_account && n->created_ms != 0;
+}
+
 /* ---- writing ------------------------------------------------------------------------------------- */
 
 /* node: the last one that is done, or the one whose items are being written. */
-struct standing { bool has_configs, is_open, in_node; char node[LONGEST_NAME + 1]; int64_t seq; };
+struct standing { bool is_second_half, is_open, in_node; char node[LONGEST_NAME + 1]; int64_t seq; };
 
 static void stand_at(struct standing *at, const char *node)
 {
@@ -75,16 +81,16 @@ static int write_configs(struct call *c, struct standing *at, struct mk_portable
 	at->is_open = true;
 	for (uint32_t k = 0; err == 0 && k < n; k++) {
 		struct mk_elem *e = about(c, "configure", NS_OWNER, &nodes[k]);
+		stand_at(at, nodes[k].name);
+		if (is_foreign(c, &nodes[k]))
+			continue;
 		config_fields(mk_form_add(e, "form", FORM_CONFIG), &nodes[k].config, false);
 		mk_portable_put(p, e);
 		err = put_people(c, &nodes[k], p);
-		stand_at(at, nodes[k].name);
 	}
-	if (err == 0 && !more) {
+	if (err == 0 && !more)
 		mk_portable_close(p);
-		*at = (struct standing){ .has_configs = true };
-	}
-	return err < 0 ? err : 1;
+	return err < 0 ? err : more;
 }
 
 static int write_items(struct call *c, struct standing *at, struct mk_portable *p)
@@ -98,7 +104,7 @@ static int write_items(struct call *c, struct standing *at, struct mk_portable *
 
 	if (!at->in_node) {
 		err = nodes_read(c, NULL, *at->node != '\0' ? at->node : NULL, 1, &node, &n, &more);
-		if (err < 0)
+		if (err < 0 || (n == 0 && !at->is_open))
 			return err;
 		if (!at->is_open)
 			mk_portable_open(p, mk_elem_new(c->arena, "pubsub", NS_PUBSUB));
@@ -107,9 +113,11 @@ static int write_items(struct call *c, struct standing *at, struct mk_portable *
 			mk_portable_close(p);
 			return 0;
 		}
+		stand_at(at, node->name);
+		if (is_foreign(c, node))
+			return 1;
 		mk_portable_open(p, about(c, "items", NS_PUBSUB, node));
 		at->in_node = true;
-		stand_at(at, node->name);
 	}
 	s.after = at->seq;
 	err = items_read(c, at->node, &s, &items, &n, &more);
@@ -129,14 +137,35 @@ static int write_items(struct call *c, struct standing *at, struct mk_portable *
 	return err < 0 ? err : 1;
 }
 
-static int write(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, struct mk_portable *p)
+static int write_nodes(struct mk_inst *i, struct mk_store *st, const struct mk_jid *place,
+	struct mk_portable *p)
 {
 	struct standing *at = mk_portable_state(p, sizeof *at);
 	struct call c;
 
-	if (!call_begin(&c, i, st, user, NULL))
-		return 0;
-	return at->has_configs ? write_items(&c, at, p) : write_configs(&c, at, p);
+	return call_begin(&c, i, st, place, NULL) ? write_configs(&c, at, p) : 0;
+}
+
+static int write_contents(struct mk_inst *i, struct mk_store *st, const struct mk_jid *place,
+	struct mk_portable *p)
+{
+	struct standing *at = mk_portable_state(p, sizeof *at);
+	struct call c;
+
+	return call_begin(&c, i, st, place, NULL) ? write_items(&c, at, p) : 0;
+}
+
+/* A comparison gets the items first: --sync removes in this order, and deletes only an empty node. */
+static int write(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, struct mk_portable *p)
+{
+	struct standing *at = mk_portable_state(p, sizeof *at);
+	int r = at->is_second_half != mk_portable_is_compared(p) ? write_contents(i, st, user, p)
+		: write_nodes(i, st, user, p);
+
+	if (r != 0 || at->is_second_half || !at->is_open)
+		return r;
+	*at = (struct standing){ .is_second_half = true };
+	return 1;
 }
 
 /* ---- reading --------------------------------------------------------------------------------------- */
@@ -183,12 +212,6 @@ static void configure(struct call *c, struct config *config, const struct mk_ele
 				(int)bad.n, bad.p));
 		}
 	}
-}
-
-/* A node of a service that somebody has created here is not the source's node, and stays as it is. */
-static bool is_foreign(const struct call *c, const struct node *n)
-{
-	return !c->at.is_account && n->created_ms != 0;
 }
 
 static int node_get_or_make(struct call *c, const char *name, struct node *n)
@@ -426,8 +449,23 @@ static int fill_node(struct call *c, const char *name, const struct mk_elem *all
 	return are_items ? add_items(c, name, all, p) : add_people(c, name, all, p);
 }
 
-static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
-	const struct mk_elem *pubsub, struct mk_portable *p)
+static int read_child(struct call *c, const char *node, const struct mk_elem *e, struct mk_portable *p)
+{
+	int err = 0;
+
+	if (mk_elem_is(e, "configure", NS_OWNER))
+		err = make_node(c, node, e, p);
+	else if (mk_elem_is(e, "affiliations", NS_OWNER) || mk_elem_is(e, "subscriptions", NS_OWNER) ||
+	    mk_elem_is(e, "items", NS_PUBSUB))
+		err = fill_node(c, node, e, p);
+	else
+		mk_portable_left(p, 1, "they are no configurations, people or items of a node");
+	mk_portable_left(p, err == REFUSED, "the account has too many nodes (max_nodes)");
+	return err == REFUSED ? 0 : err;
+}
+
+static int each_child(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_elem *pubsub, struct mk_portable *p, portable_child_fn *fn)
 {
 	struct mk_jid *by = NULL;
 	struct call c;
@@ -442,20 +480,23 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 		const char *node = mk_elem_attr(e, "node");
 		if (node == NULL || *node == '\0' || strlen(node) > LONGEST_NAME)
 			mk_portable_left(p, 1, "their node has no name, or too long a one");
-		else if (mk_elem_is(e, "configure", NS_OWNER))
-			err = make_node(&c, node, e, p);
-		else if (mk_elem_is(e, "affiliations", NS_OWNER) ||
-		    mk_elem_is(e, "subscriptions", NS_OWNER) || mk_elem_is(e, "items", NS_PUBSUB))
-			err = fill_node(&c, node, e, p);
 		else
-			mk_portable_left(p, 1, "they are no configurations, people or items of a node");
-		if (err == REFUSED) {
-			mk_portable_left(p, 1, "the account has too many nodes (max_nodes)");
-			err = 0;
-		}
+			err = fn(&c, node, e, p);
 	}
 	mk_jid_unref(&by);
 	return err;
+}
+
+static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_elem *pubsub, struct mk_portable *p)
+{
+	return each_child(i, st, user, pubsub, p, read_child);
+}
+
+static int remove_gone(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_elem *pubsub, struct mk_portable *p)
+{
+	return each_child(i, st, user, pubsub, p, sync_remove);
 }
 
 int portable_start(struct mk_inst *i)
@@ -465,11 +506,12 @@ int portable_start(struct mk_inst *i)
 	static const struct mk_portable_takes nodes[] = { { "pubsub", NS_OWNER, 1 }, { 0 } };
 	static const struct mk_portable_svc parts[] = {
 		{ .size = sizeof *parts, .what = "items of personal nodes", .takes = takes, .write = write,
-		  .read = read },
-		{ .size = sizeof *parts, .what = "nodes of services and their people", .takes = nodes,
-		  .read = read, .of_services = true },
+		  .read = read, .remove = remove_gone },
+		/* Items before nodes, as in write(). */
 		{ .size = sizeof *parts, .what = "items of services", .takes = takes + 1, .read = read,
-		  .of_services = true },
+		  .of_services = true, .write_room = write_contents, .remove = remove_gone },
+		{ .size = sizeof *parts, .what = "nodes of services and their people", .takes = nodes,
+		  .read = read, .of_services = true, .write_room = write_nodes, .remove = remove_gone },
 	};
 	int err = 0;
 

@@ -337,6 +337,12 @@ int disco_start(struct mk_inst *i);
 int service_start(struct mk_inst *i);
 int pending_start(struct mk_inst *i);
 int portable_start(struct mk_inst *i);
+/* e: <configure/>, <affiliations/>, <subscriptions/> or <items/> of the node, in an import. */
+struct mk_portable;
+typedef int portable_child_fn(struct call *c, const char *node, const struct mk_elem *e,
+	struct mk_portable *p);
+/* sync.c: removes what e has. */
+portable_child_fn sync_remove;
 extern const struct mk_command *const pubsub_commands[];
 
 /* ---- telling (notify.c) --------------------------------------------------------------------- */

@@ -20,6 +20,7 @@ from test_portable import DOCUMENT, HEAD, PIE, rows, scram, users  # noqa: E402
 
 DOMAIN = "meerkat.test"
 ROOMS = "conference." + DOMAIN
+PUBSUB = "http://jabber.org/protocol/pubsub"
 RETRACT = "urn:xmpp:message-retract:1"
 CONFLICT = "left out: they were changed here and at the source; 'import verify' names them"
 GONE = "left as they are: they are gone at the source; 'import verify' names them"
@@ -47,8 +48,8 @@ def verify(s, tmp_path):
     def verify_(document, *words):
         (tmp_path / "source.xml").write_text(document)
         # meerkat-convert writes rooms, but reads none.
-        p = s.ctl("account" if "<room" in document else "import", "verify", tmp_path / "source.xml", *words,
-                  "--json", check=False)
+        p = s.ctl("account" if "<room" in document or "<service" in document else "import", "verify",
+                  tmp_path / "source.xml", *words, "--json", check=False)
         found = {(r["what"], r.get("item"), r["result"]) for r in json.loads(p.stdout)
                  if "compared" not in r["result"]}
         assert p.returncode == (1 if found else 0), p.stderr
@@ -291,6 +292,55 @@ def test_sync_of_a_room(s, run, verify):
     s.ctl("muc", "create", jid, "other@" + DOMAIN)
     assert [r for _, r in run(second, jid, "--sync")] == [
         "left out: they are here already, and no import has made them; --update takes them over"]
+
+
+def test_sync_of_a_room_tells_nobody_and_extends_the_history(s, run, verify, connect):
+    secret = "<field var='muc#roomconfig_roomsecret'><value>sesame</value></field></x>"
+    jid, said = "quiet@" + ROOMS, [("q1", "ann"), ("q2", "ann")]
+    run(users(user("quin"), room("quiet", "Q", "S", {"ann": "owner", "quin": "member"}, said[0]).replace(
+        "</x>", secret, 1)))
+    second = users(user("quin"), room("quiet", "Q", "S", {"ann": "owner"}, *said))
+    run(second, jid, "--sync")
+    assert verify(second, jid) == verify(second, "quin@" + DOMAIN) == set()
+    r = Room(jid)
+    history = r.join(connect(Account("quin", DOMAIN, "old"), server=s), "quin").history
+    assert [r.stanza_id(m) for m in history] == ["q1", "q2"]
+
+
+def closed_node(node, members, items):
+    return ("<pubsub xmlns='{0}#owner'><configure node='{1}'><x xmlns='jabber:x:data' type='form'>"
+            "<field var='pubsub#access_model'><value>whitelist</value></field>"
+            "<field var='pubsub#max_items'><value>9</value></field></x></configure>"
+            "<affiliations node='{1}'>{2}</affiliations><subscriptions node='{1}'>{3}</subscriptions>"
+            "</pubsub><pubsub xmlns='{0}'><items node='{1}'>{4}</items></pubsub>").format(
+                PUBSUB, node, "".join("<affiliation jid='%s' affiliation='publisher'/>" % m for m in members),
+                "".join("<subscription jid='%s' subscription='subscribed'/>" % m for m in members),
+                "".join("<item id='%s'><a xmlns='urn:x'/></item>" % id_ for id_ in items))
+
+
+@pytest.mark.parametrize("place, around", [
+    ("nora@" + DOMAIN, user("nora", "%s")),
+    ("pubsub." + DOMAIN,
+     "<service xmlns='urn:meerkat:portable:service' jid='pubsub.%s'>%%s</service>" % DOMAIN),
+], ids=["account", "service"])
+def test_sync_revokes_what_a_node_has_lost(s, run, verify, connect, place, around):
+    """A deleted node stays only if somebody has published to it here."""
+    def items(c, node):
+        answer = c.iq("get", "<pubsub xmlns='%s'><items node='%s'/></pubsub>" % (PUBSUB, node), to=place)
+        return None if answer.get("type") == "error" else [item.get("id") for item in answer[0][0]]
+    kept, revoked = (connect(s.account(), server=s) for _ in range(2))
+    run(users(around % "".join(closed_node(node, [kept.bare, revoked.bare], "ab")
+                               for node in ("secret", "deleted", "used"))))
+    assert items(revoked, "secret") == ["a", "b"]
+    assert kept.iq("set", "<pubsub xmlns='%s'><publish node='used'><item><a xmlns='urn:x'/></item></publish>"
+                   "</pubsub>" % PUBSUB, to=place).get("type") == "result"
+    second = users(around % closed_node("secret", [kept.bare], "b"))
+    assert {"secret affiliation " + revoked.bare, "secret item a"} <= {i for _, i, _ in verify(second, place)}
+    run(second, place, "--sync", "--dry-run")
+    assert items(revoked, "secret") == ["a", "b"]
+    run(second, place, "--sync")
+    assert items(revoked, "secret") is None and items(kept, "secret") == ["b"]
+    assert {item.split()[0] for _, item, _ in verify(second, place)} == {"used"}
 
 
 def test_sync_of_a_light_room(run, verify):
