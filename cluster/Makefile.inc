@@ -1,6 +1,6 @@
 # Linked to the daemon as a whole. Tests link it in front of libcore.a.
 noinst_LIBRARIES += libcluster.a
-libcluster_a_SOURCES = cluster/env.h \
+libcluster_a_SOURCES = cluster/env.h cluster/node/health.c cluster/node/health.h \
 	cluster/directory/directory.c cluster/directory/directory.h cluster/directory/share.c \
 	cluster/directory/share.h cluster/home/home.c cluster/home/home.h \
 	cluster/adapter/drain.c cluster/adapter/homes.c cluster/adapter/adapter.h cluster/adapter/move.c \

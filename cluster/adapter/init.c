@@ -12,6 +12,7 @@
 #include "cluster/channel/channel.h"
 #include "cluster/node/certificates.h"
 #include "cluster/node/exchange.h"
+#include "cluster/node/health.h"
 #include "cluster/node/heartbeat.h"
 #include "cluster/node/id.h"
 #include "cluster/node/tunnels.h"
@@ -160,6 +161,7 @@ static const struct mk_cluster_ops ops = {
 	.node_lend = mk_node_lend,
 	.node_inherit = mk_node_inherit,
 	.node_check_alone = mk_node_check_alone,
+	.node_health = mk_node_health,
 	.node_table_restored = mk_node_table_restored,
 	.certificates_choose = mk_certificates_choose,
 	.certificates_commit = mk_certificates_commit,

@@ -16,6 +16,7 @@ struct json_t;
 struct mk_account_change;
 struct mk_away;
 struct mk_buf;
+struct mk_check;
 struct mk_cmd;
 struct mk_cmd_asker;
 struct mk_command;
@@ -72,6 +73,7 @@ struct mk_cluster_ops {
 
 	/* 0 if no other node uses this server's storage. May block for seconds. */
 	int  (*node_check_alone)(const struct mk_config *c, struct mk_diag *d);
+	void (*node_health)(struct mk_check *c);
 	/* Storage has been filled from a backup. */
 	int  (*node_table_restored)(struct mk_diag *d);
 	/* Replaces the paths of certificates for which another node has a better one. Main thread. */

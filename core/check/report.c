@@ -3,8 +3,11 @@
  */
 #include "check/report.h"
 
-#include "base/buf.h"
+#include <meerkat/async.h>
+#include <meerkat/transport.h>
 #include "base/ban.h"
+
+static _Atomic unsigned interruptions;
 
 struct mk_check *mk_check_new(void)
 {
@@ -13,16 +16,46 @@ struct mk_check *mk_check_new(void)
 
 	c->arena = arena;
 	c->tail = &c->first;
+	c->interruptions = interruptions;
 	return c;
 }
 
 void mk_check_free(struct mk_check **c)
 {
-	struct mk_arena *arena = *c != NULL ? (*c)->arena : NULL;
+	struct mk_arena *arena;
 
+	if (*c == NULL)
+		return;
+	arena = (*c)->arena;
+	mk_link_tls_free(&(*c)->authorities);
 	*c = NULL;
-	if (arena != NULL)
-		mk_arena_free(&arena);
+	mk_arena_free(&arena);
+}
+
+void mk_check_interrupt_all(void)
+{
+	interruptions++;
+}
+
+bool mk_check_is_over(struct mk_check *c)
+{
+	if (c->deadline == 0)
+		return false;
+	if (c->interruptions != interruptions || (c->inst != NULL && mk_inst_deadline(c->inst) != 0))
+		c->is_interrupted = true;
+	return c->is_interrupted || mk_now_usec() >= c->deadline;
+}
+
+const struct mk_node *mk_check_plugin_settings(const struct mk_check *c, const char *plugin)
+{
+	for (size_t t = 0; t < c->config->type_count; t++) {
+		const struct mk_node *plugins = mk_node_get(c->config->types[t].node, "plugins");
+		const struct mk_node *n = mk_node_get(plugins, plugin);
+
+		if (n != NULL && n->kind == MK_NODE_MAP)
+			return n;
+	}
+	return NULL;
 }
 
 const struct mk_checks *mk_plugin_checks(const struct mk_plugin *p)
@@ -30,8 +63,7 @@ const struct mk_checks *mk_plugin_checks(const struct mk_plugin *p)
 	return p->size > offsetof(struct mk_plugin, checks) ? p->checks : NULL;
 }
 
-/* Several host types often have the same fault. */
-static bool is_reported(const struct mk_check *c, const char *check, const char *subject, const char *text)
+bool mk_check_has(const struct mk_check *c, const char *check, const char *subject, const char *text)
 {
 	for (const struct mk_finding *f = c->first; f != NULL; f = f->next)
 		if (mk_streq(f->subject, subject) && mk_streq(f->check, check) && mk_streq(f->text, text))
@@ -50,10 +82,11 @@ void mk_check_report(struct mk_check *c, enum mk_check_status status, const char
 	va_end(ap);
 	if (subject == NULL)
 		subject = "";
-	if (!is_reported(c, check, subject, mk_buf_z(&text))) {
+	if (!mk_check_is_over(c) && !mk_check_has(c, check, subject, mk_buf_z(&text))) {
 		struct mk_finding *f = mk_arena_alloc(c->arena, sizeof *f);
 
 		f->status = (unsigned)status > MK_CHECK_ERROR ? MK_CHECK_ERROR : status;
+		f->wall_ms = mk_wall_ms();
 		f->check = mk_arena_strdup(c->arena, check);
 		f->subject = mk_arena_strdup(c->arena, subject);
 		f->text = mk_arena_strdup(c->arena, text.p);
@@ -71,11 +104,11 @@ bool mk_check_may_probe(const struct mk_check *c)
 
 int64_t mk_check_timeout_ms(const struct mk_check *c)
 {
-	int64_t left = (c->deadline - mk_now_usec()) / 1000;
+	int64_t left = (c->deadline - mk_now_usec()) / 1000 + 1;
 
 	if (left < 1)
 		return 1;
-	return left < c->timeout_ms ? left : c->timeout_ms;
+	return left < c->config->check.timeout_ms ? left : c->config->check.timeout_ms;
 }
 
 struct mk_arena *mk_check_arena(struct mk_check *c)

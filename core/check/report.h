@@ -7,23 +7,40 @@
 #define MK_CHECK_REPORT_H
 
 #include <meerkat/check.h>
+#include "conf/config.h"
+
+#define MK_CHECK_POLL_MS 100           /* a wait asks mk_check_is_over so often */
 
 struct mk_finding {
 	struct mk_finding *next;
 	enum mk_check_status status;
+	int64_t wall_ms;
 	const char *check, *subject, *text, *advice;   /* none is NULL          */
 };
 
 struct mk_check {
 	struct mk_arena *arena;
 	struct mk_finding *first, **tail;
-	bool may_probe;
-	int64_t timeout_ms;            /* of one probe                          */
-	mk_usec deadline;              /* of the run                            */
+	/* The rest is for a run of the health checks. */
+	const struct mk_config *config;
+	struct mk_inst *inst;          /* whose check is running, or NULL       */
+	bool may_probe, is_interrupted;
+	mk_usec deadline;              /* of the pass; 0 outside of one         */
+	unsigned interruptions;        /* their number when the run began       */
+	struct mk_link_tls *authorities;       /* these three: NULL until needed */
+	struct mk_resolvers *resolvers;
+	struct mk_probe *unreachable;
 };
 
 struct mk_check *mk_check_new(void);
 void mk_check_free(struct mk_check **c);
+bool mk_check_has(const struct mk_check *c, const char *check, const char *subject, const char *text);
+/* Whether the pass is out of time, or interrupted. Its probes then fail, so further findings are dropped. */
+bool mk_check_is_over(struct mk_check *c);
+/* Any thread. */
+void mk_check_interrupt_all(void);
+/* What the run's configuration says of a global plugin, or NULL. */
+const struct mk_node *mk_check_plugin_settings(const struct mk_check *c, const char *plugin);
 /* NULL if the plugin has none, or was built before there were any. */
 const struct mk_checks *mk_plugin_checks(const struct mk_plugin *p);
 

@@ -113,10 +113,10 @@ static const struct mistake mistakes[] = {
 	  "expected a whole number, found '(not shown)'\n" },
 	/* sections */
 	{ "sever: {}\n", "m.yml:1:1: setting 'sever': unknown section; did you mean 'server'? "
-	  "(allowed: server, log, tls, limits, storage, host_types, domains, listeners, shapers, cluster, "
+	  "(allowed: server, log, tls, limits, storage, host_types, domains, listeners, shapers, cluster, check, "
 	  "include)\n" },
 	{ "zebra: {}\n", "m.yml:1:1: setting 'zebra': unknown section (allowed: server, log, tls, "
-	  "limits, storage, host_types, domains, listeners, shapers, cluster, include)\n" },
+	  "limits, storage, host_types, domains, listeners, shapers, cluster, check, include)\n" },
 	{ "log: info\n", "m.yml:1:6: setting 'log': expected settings by name, found a word\n" },
 	{ "log: [info]\n", "m.yml:1:6: setting 'log': expected settings by name, found a list\n" },
 	{ "log:\n  levl: info\n", "m.yml:2:3: setting 'log.levl': unknown; did you mean 'level'? "

@@ -139,7 +139,7 @@ static const char *path_in(struct build *b, const char *where, const char *key)
 static void unknown_sections(struct build *b)
 {
 	static const char *const names[] = { "server", "log", "tls", "limits", "storage",
-		"host_types", "domains", "listeners", "shapers", "cluster", NULL };
+		"host_types", "domains", "listeners", "shapers", "cluster", "check", NULL };
 
 	for (const struct mk_node *n = b->root->first; n != NULL; n = n->next) {
 		struct mk_node at = key_place(n);
@@ -150,7 +150,7 @@ static void unknown_sections(struct build *b)
 			continue;
 		near = mk_nearest(n->key, names);
 		REFUSE(b, &at, "", n->key, "unknown section%s%s%s (allowed: server, log, tls, "
-		       "limits, storage, host_types, domains, listeners, shapers, cluster, include)",
+		       "limits, storage, host_types, domains, listeners, shapers, cluster, check, include)",
 		       near != NULL ? "; did you mean '" : "", near != NULL ? near : "",
 		       near != NULL ? "'?" : "");
 	}
@@ -602,6 +602,18 @@ static void cluster(struct build *b)
 	}
 }
 
+static void check(struct build *b)
+{
+	const struct mk_node *n = mk_node_get(b->root, "check");
+	const struct mk_conf_list *addresses = &b->c->check.addresses;
+
+	fill(b, &mk_check_schema, NULL, n, "check", b->c);
+	for (uint32_t i = 0; i < addresses->n; i++)
+		if (!mk_conf_is_addr(addresses->v[i], false))
+			REFUSE(b, mk_node_get(n, "addresses"), "check", "addresses",
+			       "expected an IP address, found '%.70s'", addresses->v[i]);
+}
+
 int mk_config_build(const char *path, struct mk_arena *arena, struct mk_node *root,
 	struct mk_diag *d, struct mk_config **out)
 {
@@ -624,6 +636,7 @@ int mk_config_build(const char *path, struct mk_arena *arena, struct mk_node *ro
 	shapers(&b);
 	listeners(&b);
 	cluster(&b);
+	check(&b);
 	if (b.failed) {
 		mk_arena_free(&arena);
 		return -MK_EINVAL;

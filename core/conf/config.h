@@ -120,6 +120,12 @@ struct mk_config_cluster {             /* cluster:                              
 	int64_t storage_heartbeat;     /* ms                                    */
 	bool share_certificates;
 };
+struct mk_config_check {               /* check:                                */
+	int64_t interval_ms, probe_interval_ms;        /* 0: never              */
+	int64_t timeout_ms, backup_age_ms, free_space;
+	struct mk_conf_list addresses;
+	const char *resolver, *ca_file, *time_server;  /* may be NULL           */
+};
 struct mk_config {
 	struct mk_arena *arena;        /* of all of it                          */
 	const char *path;              /* the file it was read from             */
@@ -156,6 +162,7 @@ struct mk_config {
 	const struct mk_config_listener *listeners; size_t listener_count;
 	const struct mk_config_shaper *shapers; size_t shaper_count;
 	struct mk_config_cluster cluster;
+	struct mk_config_check check;
 	const struct mk_node *root;    /* all files, merged                     */
 	const struct mk_conf_file *files;      /* conf/yaml.h; NULL if built from a tree */
 };

@@ -352,6 +352,33 @@ static const struct mk_conf_item cluster_items[] = {
 };
 SCHEMA(mk_cluster_schema, struct mk_config_cluster, cluster_items);
 
+static const struct mk_conf_item check_items[] = {
+	TIME(C, "interval", check.interval_ms, LIVE, "5m", "0|100ms..1d",
+		"How often the health checks that send nothing over the network run unattended. 0: no check "
+		"runs unattended."),
+	TIME(C, "probe_interval", check.probe_interval_ms, LIVE, "0", "0|100ms..30d",
+		"How often such a run includes the others: DNS, connections, TURN, an upload, push "
+		"services. 0: only 'meerkatctl check' runs those."),
+	TIME(C, "timeout", check.timeout_ms, LIVE, "5s", "100ms..30s",
+		"How long a check waits for one answer."),
+	LIST(C, "addresses", check.addresses, LIVE, NULL, NULL,
+		"Public IP addresses of the server, if they are those of a router, a proxy or other nodes. "
+		"'meerkatctl dns records' prints them."),
+	TEXT(C, MK_CONF_STRING, "resolver", check.resolver, LIVE, NULL, NULL,
+		"DNS server that the checks ask: 192.0.2.1 or 192.0.2.1:53. Not set: that of the plugin "
+		"names, or else the system's."),
+	TEXT(C, MK_CONF_FILE, "ca_file", check.ca_file, LIVE, NULL, NULL,
+		"Certificates of the authorities that your clients trust. Not set: the system's."),
+	TEXT(C, MK_CONF_STRING, "time_server", check.time_server, LIVE, NULL, NULL,
+		"NTP server with which the clock is compared: HOST or HOST:PORT. Not set: none is asked."),
+	SIZE(C, "free_space", check.free_space, LIVE, "1GB", "0..",
+		"Less free space for data or uploads is a warning."),
+	TIME(C, "backup_age", check.backup_age_ms, LIVE, "8d", "0|1m..3650d",
+		"An older last backup is a warning. 0: backups are not checked."),
+	{ 0 }
+};
+SCHEMA(mk_check_schema, C, check_items);
+
 const struct mk_core_section mk_core_sections[] = {
 	{ "server", "server", &mk_server_schema },
 	{ "log", "log", &mk_log_schema },
@@ -365,5 +392,6 @@ const struct mk_core_section mk_core_sections[] = {
 	{ "listeners[*]", "listeners[]", &mk_listener_schema },
 	{ "shapers.*", "shapers.NAME", &mk_shaper_schema },
 	{ "cluster", "cluster", &mk_cluster_schema },
+	{ "check", "check", &mk_check_schema },
 	{ NULL, NULL, NULL }
 };

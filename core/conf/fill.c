@@ -474,7 +474,7 @@ static int set(struct fill *f, const struct mk_conf_item *it, const struct mk_no
 		if (n != NULL && n->kind == MK_NODE_LIST)
 			return wrong(f, it, n);
 		/* Like is_path, this is learnt about a node after it was built. */
-		if (is_scalar && n != NULL)
+		if (is_scalar && n != NULL && !n->is_secret)
 			((struct mk_node *)n)->is_secret = true;
 		return set_secret(f, it, n, text, field);
 	}

@@ -125,10 +125,19 @@ bool mk_listener_has_route(const struct mk_config_listener *l, const char *name)
 	return false;
 }
 
-bool mk_listener_shares_xmpp(const struct mk_config_listener *l)
+bool mk_listener_has_flag(const struct mk_config_listener *l, const char *key)
 {
-	bool shares = false;
+	bool is_set = false;
 
-	return mk_streq(l->kind, "http") && mk_conf_bool(mk_strz(text_of(l->node, "xmpp")), &shares) == 0 &&
-		shares;
+	return mk_conf_bool(mk_strz(text_of(l->node, key)), &is_set) == 0 && is_set;
+}
+
+bool mk_config_has_listener(const struct mk_config *c, const char *kind)
+{
+	bool is_xmpp = mk_streq(kind, "c2s") || mk_streq(kind, "s2s");
+
+	for (size_t i = 0; i < c->listener_count; i++)
+		if (mk_streq(c->listeners[i].kind, kind) || (is_xmpp && c->listeners[i].xmpp))
+			return true;
+	return false;
 }

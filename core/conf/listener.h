@@ -16,7 +16,9 @@
 int mk_listeners_amend(struct mk_node *list, struct mk_diag *d);
 /* Whether l is of kind http, and serves the routes of that name. */
 bool mk_listener_has_route(const struct mk_config_listener *l, const char *name);
-/* Whether l is of kind http, and takes XMPP with direct TLS as well. */
-bool mk_listener_shares_xmpp(const struct mk_config_listener *l);
+/* Whether l has `key: yes`. */
+bool mk_listener_has_flag(const struct mk_config_listener *l, const char *key);
+/* One with `xmpp: yes` also counts as c2s and s2s. */
+bool mk_config_has_listener(const struct mk_config *c, const char *kind);
 
 #endif

@@ -14,6 +14,7 @@ meerkatctl_SOURCES = core/ctl/meerkatctl.c core/ctl/import.c \
 meerkatctl_SOURCES += core/ctl/mongooseim.c
 meerkatctl_CPPFLAGS = -D_GNU_SOURCE -I$(srcdir)/core -DMK_VERSION='"$(PACKAGE_VERSION)"'
 meerkatctl_CFLAGS = $(AM_CFLAGS) $(JANSSON_CFLAGS)
+meerkatctl_SOURCES += core/ctl/findings.c
 meerkatctl_LDADD = $(JANSSON_LIBS)
 if HAVE_CURL
 meerkatctl_CPPFLAGS += -DWITH_CURL

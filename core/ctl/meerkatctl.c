@@ -809,8 +809,10 @@ static int run(const json_t *table, int argc, char **argv, bool as_json)
 		: ask(field(c, "name"), json_incref(args));
 	json_decref(args);
 	bool ok = json_is_true(json_object_get(answer, "ok"));
-	/* Who could not give the file its name has said so. */
-	r = file_done(ok) || !ok ? show(answer, as_json) : EXIT_FAILED;
+	if (strcmp(argv[0], "check") == 0)
+		r = show_findings(answer, as_json);
+	else   /* Who could not give the file its name has said so. */
+		r = file_done(ok) || !ok ? show(answer, as_json) : EXIT_FAILED;
 	if (r == 0 && is_csv_import(c))
 		r = csv_status(answer);
 	if (r == 0 && strcmp(field(c, "name"), "account verify") == 0)
@@ -918,6 +920,9 @@ static int talk(const struct line *l)
 
 	if ((r != 0 && l->host == NULL && needs_no_server(l)) || (r == EXIT_NO_SERVER && works_offline(l)))
 		r = connect_description(l->config);
+	if (r == EXIT_NO_SERVER && strcmp(l->words[0], "check") == 0)
+		return check_without_server(l->config, l->config != NULL || l->path == default_path,
+			l->as_json);
 	if (r == EXIT_NO_SERVER && unpacks)
 		return restore_without_server(l->words[1]);
 	if (r != 0 && (unpacks || works_offline(l)))

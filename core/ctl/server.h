@@ -15,6 +15,7 @@
  * what would end the service, too. */
 enum { MK_RELOAD_DRY_RUN = 1, MK_RELOAD_FORCED = 2 };
 
+struct mk_check;
 struct mk_upgrade_losses;
 struct mk_server {
 	/* Nothing runs: plugins are loaded only to tell about them (main/describe.c). */
@@ -35,6 +36,7 @@ struct mk_server {
 		             const char *need), void *arg);
 	int  (*upgrade_forecast)(struct mk_upgrade_losses *out, struct mk_buf *reasons, struct mk_diag *d);
 	void (*tables)(void (*fn)(void *arg, const struct mk_table *t, const char *plugin), void *arg);
+	void (*requirements)(const struct mk_config *c, struct mk_check *report);
 	void (*later)(void (*fn)(void *arg, const char *setting), void *arg);
 	int  (*module)(const char *name, struct mk_module **out, struct mk_diag *d);
 	int  (*plugin_start)(const char *name, const char *type, struct mk_diag *d);

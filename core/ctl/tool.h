@@ -51,6 +51,12 @@ void progress_ask(const json_t *command, json_t *args);
 /* False if the line from the server (may be NULL) is no such report. */
 bool progress_show(const json_t *answer);
 
+/* ---- findings.c ----------------------------------------------------------------------- */
+
+/* These return the status to end with. config NULL: the installed one, if knows_config. */
+int show_findings(const json_t *answer, bool as_json);
+int check_without_server(const char *config, bool knows_config, bool as_json);
+
 /* ---- escape.c ------------------------------------------------------------------------- */
 
 /* Control characters become \n, \x1b or \u009b. Text of several lines keeps its line ends and tabs. */

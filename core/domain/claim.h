@@ -50,6 +50,9 @@ bool mk_claim_elsewhere(struct mk_claim_at *out);
 void mk_claims_end(struct mk_inst *i);
 /* domain/reserved.c: whether a plugin has reserved j's domain (meerkat/reserve.h), claimed or not. */
 bool mk_claim_is_reserved(const struct mk_jid *j);
+/* Calls fn for each reserved domain LABEL.DOMAIN. */
+void mk_claims_reserved_below(const struct mk_domain *d, void (*fn)(void *arg, struct mk_str label),
+	void *arg);
 
 /* The length of LABEL in "LABEL.@HOST@", or 0. */
 size_t mk_claim_label(const char *host);

@@ -121,3 +121,20 @@ bool mk_claim_is_reserved(const struct mk_jid *j)
 			return true;
 	return false;
 }
+
+void mk_claims_reserved_below(const struct mk_domain *d, void (*fn)(void *arg, struct mk_str label),
+	void *arg)
+{
+	const struct table *t = atomic_load_explicit(&table, memory_order_acquire);
+	const struct mk_host_type *type = d->type;
+
+	for (uint32_t k = 0; t != NULL && k < t->n; k++) {
+		const struct row *r = &t->row[k];
+		const char *dot = strchr(r->host, '.');
+
+		if (r->label_n != 0 && (r->host_type == NULL || mk_streq(r->host_type, type->name)))
+			fn(arg, (struct mk_str){ r->host, r->label_n });
+		else if (dot != NULL && mk_streq(dot + 1, mk_jid_full(d->jid)))
+			fn(arg, (struct mk_str){ r->host, (size_t)(dot - r->host) });
+	}
+}

@@ -20,12 +20,14 @@
 #include "base/file.h"
 #include "base/log.h"
 #include "base/uid.h"
+#include "check/monitor.h"
 #include "ctl/ctl.h"
 #include "ctl/server.h"
 #include "domain/domain.h"
 #include "loop/budget.h"
 #include "loop/worker.h"
 #include "main/notify.h"
+#include "main/requirements.h"
 #include "net/handshake.h"
 #include "net/ring.h"
 #include "route/route.h"
@@ -338,7 +340,7 @@ static const struct mk_server for_ctl = {
 	.tls = mk_app_tls, .certificate = mk_app_certificate, .renew = mk_app_renew,
 	.reopen_log = mk_app_reopen_log, .turn_away = mk_app_turn_away,
 	.restore = mk_app_restore, .upgrade = mk_app_upgrade, .upgrade_forecast = mk_app_upgrade_forecast,
-	.tables = mk_app_tables_each,
+	.tables = mk_app_tables_each, .requirements = mk_requirements_report,
 	.is_replaced = mk_program_is_replaced,
 };
 
@@ -450,6 +452,8 @@ static int start_all(struct mk_patience *p, struct mk_diag *d)
 		return r;
 	if (mk_cluster != NULL)
 		mk_cluster->admin_plugins_changed();
+	mk_requirements_log(c);
+	mk_monitor_start();
 	mk_app.serves = true;
 	return 0;
 }
@@ -534,8 +538,9 @@ void mk_app_run(void)
 		struct pollfd p[4] = { { sfd, POLLIN, 0 }, { mk_calls_fd(), POLLIN, 0 },
 			{ mk_upgrade_fd(), POLLIN, 0 }, { mk_takeover_first_fd(), POLLIN, 0 } };
 		struct signalfd_siginfo si;
+		int wait_ms = mk_app.serves ? mk_monitor_tick(DAY_MS) : DAY_MS;
 
-		if (poll(p, 4, mk_upgrade_wait_ms(DAY_MS)) < 0 && errno != EINTR)
+		if (poll(p, 4, mk_upgrade_wait_ms(wait_ms)) < 0 && errno != EINTR)
 			break;
 		/* Whoever started the server takes it for gone. */
 		quit = p[3].revents != 0;
@@ -619,6 +624,7 @@ void mk_app_stop(void)
 	mk_app.serves = false;
 	mk_calls_refuse();
 	mk_budgets_stop();
+	mk_monitor_interrupt();
 	if (mk_app.ctl)
 		mk_ctl_stop();
 	mk_app_stop_listeners(drains);
@@ -651,6 +657,7 @@ void mk_app_stop(void)
 		mk_handshakes_stop();
 	}
 	mk_commands_stop();
+	mk_monitor_stop();
 	if (mk_app.journal)
 		mk_journal_close();
 	if (mk_app.stores) {

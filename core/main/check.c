@@ -298,7 +298,7 @@ int mk_app_check(const char *conf_path, struct mk_diag *d)
 		    (check_data(c, d) < 0 || check_log(c, d) < 0))
 			r = -MK_EPERM;
 		if (r == 0)
-			mk_requirements_describe(c, d);
+			mk_requirements_describe(c, NULL, d);
 		mk_config_free(&c);
 	}
 	if (r < 0 && user != NULL)

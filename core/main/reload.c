@@ -8,10 +8,12 @@
 #include "account/rights.h"
 #include "base/cluster_ops.h"
 #include "base/log.h"
+#include "check/monitor.h"
 #include "ctl/server.h"
 #include "domain/domain.h"
 #include "loop/worker.h"
 #include "main/notify.h"
+#include "main/requirements.h"
 #include "session/session.h"
 #include "store/store.h"
 #include "base/ban.h"
@@ -151,6 +153,7 @@ int mk_app_reload(unsigned how, struct mk_diag *d,
 		return r;
 	}
 	if (how & MK_RELOAD_DRY_RUN) {
+		mk_requirements_describe(c, old, d);
 		mk_config_diff(old, c, line != NULL ? line : no_line, arg);
 		mk_by_hand_look(c, line != NULL ? line : no_line, arg);
 		mk_tls_change_each(certificates, renewed, &lines);
@@ -196,7 +199,11 @@ int mk_app_reload(unsigned how, struct mk_diag *d,
 		failed = r;
 	if ((r = mk_app_renew_node(c, d)) < 0)
 		failed = r;
+	if (failed == 0)
+		mk_requirements_describe(c, old, d);
+	mk_requirements_log(c);
 	mk_app.config = c;
+	mk_monitor_invalidate();
 	mk_quiesce(config_gone, old);
 	if (mk_cluster != NULL)
 		mk_cluster->admin_plugins_changed();

@@ -57,16 +57,25 @@ bool mk_require_plugin(struct mk_requirements *r, const char *name, const char *
 
 bool mk_require_listener(struct mk_requirements *r, const char *kind, const char *consequence)
 {
-	bool is_xmpp = mk_streq(kind, "c2s") || mk_streq(kind, "s2s");
-
-	for (size_t i = 0; i < r->config->listener_count; i++)
-		if (mk_streq(r->config->listeners[i].kind, kind) || (is_xmpp && r->config->listeners[i].xmpp))
-			return true;
+	if (mk_config_has_listener(r->config, kind))
+		return true;
 	if (consequence != NULL)
 		mk_require_warn(r, NULL,
 			mk_arena_printf(r->report->arena, "add '{ kind: %s, port: PORT }' to listeners",
 				kind),
 			"there is no listener of kind %s, so %s", kind, consequence);
+	return false;
+}
+
+bool mk_require_listener_with(struct mk_requirements *r, const char *key, const char *consequence)
+{
+	for (size_t i = 0; i < r->config->listener_count; i++)
+		if (mk_listener_has_flag(&r->config->listeners[i], key))
+			return true;
+	if (consequence != NULL)
+		mk_require_warn(r, NULL,
+			mk_arena_printf(r->report->arena, "add '%s: yes' to a listener", key),
+			"no listener has '%s', so %s", key, consequence);
 	return false;
 }
 
@@ -125,7 +134,7 @@ static void report_ignored(void *report, const char *path)
 		"is ignored, because only conf.d/*.yml is read");
 }
 
-void mk_requirements_report(const struct mk_config *c, struct mk_check *report)
+static void check_plugins(const struct mk_config *c, struct mk_check *report)
 {
 	for (size_t t = 0; t < c->type_count; t++) {
 		struct mk_wanted *wanted;
@@ -139,16 +148,34 @@ void mk_requirements_report(const struct mk_config *c, struct mk_check *report)
 		}
 		mk_free(wanted);
 	}
+}
+
+void mk_requirements_report(const struct mk_config *c, struct mk_check *report)
+{
+	check_plugins(c, report);
 	mk_config_each_ignored(c, report_ignored, report);
 }
 
-void mk_requirements_describe(const struct mk_config *c, struct mk_diag *d)
+/* The place does not count, as lines move. */
+static bool has_warning(const struct mk_check *report, const struct mk_finding *wanted)
 {
-	struct mk_check *report = mk_check_new();
+	for (const struct mk_finding *f = report->first; f != NULL; f = f->next)
+		if (mk_streq(f->text, wanted->text) && mk_streq(f->advice, wanted->advice))
+			return true;
+	return false;
+}
 
+void mk_requirements_describe(const struct mk_config *c, const struct mk_config *old, struct mk_diag *d)
+{
+	struct mk_check *report = mk_check_new(), *known = mk_check_new();
+
+	if (old != NULL)
+		check_plugins(old, known);
 	mk_requirements_report(c, report);
 	for (const struct mk_finding *f = report->first; f != NULL; f = f->next)
-		mk_diag_add(d, "%s: warning: %s (%s)", f->subject, f->text, f->advice);
+		if (!has_warning(known, f))
+			mk_diag_add(d, "%s: warning: %s (%s)", f->subject, f->text, f->advice);
+	mk_check_free(&known);
 	mk_check_free(&report);
 }
 

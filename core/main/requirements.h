@@ -11,8 +11,8 @@
 
 /* Adds them to report, as findings of the check "config". */
 void mk_requirements_report(const struct mk_config *c, struct mk_check *report);
-/* Adds a line for each to d. */
-void mk_requirements_describe(const struct mk_config *c, struct mk_diag *d);
+/* Adds a line for each to d. If old is not NULL, plugins' warnings that it has as well are left out. */
+void mk_requirements_describe(const struct mk_config *c, const struct mk_config *old, struct mk_diag *d);
 void mk_requirements_log(const struct mk_config *c);
 
 #endif

@@ -21,6 +21,7 @@
 #include "base/cluster_ops.h"
 #include "base/log.h"
 #include "base/map.h"
+#include "check/monitor.h"
 #include "ctl/ctl.h"
 #include "loop/worker.h"
 #include "main/handover.h"
@@ -432,6 +433,7 @@ static const char *hand_over(struct mk_buf *text)
 	upgrade.has_begun = true;
 	mk_notify_reloading();
 	mk_calls_refuse();
+	mk_monitor_interrupt();
 	if (mk_app.ctl)
 		mk_ctl_stop();
 	mk_app.ctl = false;

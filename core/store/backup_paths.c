@@ -121,7 +121,7 @@ static void add_data_folder(struct mk_paths *l, const char *folder, struct mk_ar
 {
 	/* A backup has what these hold, or they hold nothing that a new machine needs. */
 	static const char *const own[] = { "journal", "clock", "secret.key", "before-restore",
-		MK_BACKUP_PENDING, "lost+found" };
+		MK_BACKUP_PENDING, MK_BACKUP_STAMP, "lost+found" };
 	DIR *dir = opendir(folder);
 
 	for (size_t i = 0; i < sizeof own / sizeof *own; i++)

@@ -28,5 +28,7 @@ enum mk_backup_use mk_backup_use_of(const char *path);
 
 /* In the data folder, for `backups create`. No backup includes it. */
 #define MK_SAVED_BACKUPS "saved-backups"
+/* An empty file there, as old as the last backup. */
+#define MK_BACKUP_STAMP "last-backup"
 
 #endif

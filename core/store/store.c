@@ -719,6 +719,36 @@ static void question_run(struct mk_job *j, void *thread_data)
 	mk_free(q);
 }
 
+static bool answers_ping(struct mk_store *st, struct mk_store_backend *b)
+{
+	/* The database may have closed an idle connection. */
+	for (int attempt = 0; attempt < 2; attempt++) {
+		mk_usec began;
+		struct mk_backend_conn *c = mk_store_enter(st, b, &began);
+
+		if (c == NULL)
+			return false;
+		if (mk_store_leave(st, b, MK_OP_PING, began, b->be->ping(c)) == MK_STORE_OK)
+			return true;
+	}
+	return false;
+}
+
+void mk_stores_ping(struct mk_store *st, void (*fn)(void *arg, const char *name, enum mk_store_health health),
+	void *arg)
+{
+	for (unsigned i = 0; i < set.count; i++) {
+		struct mk_store_backend *b = &set.backends[i];
+
+		if (!answers_ping(st, b))
+			fn(arg, b->name, MK_STORE_IS_DOWN);
+		else if (mk_usage_is_full(b))
+			fn(arg, b->name, MK_STORE_IS_FULL);
+		else
+			fn(arg, b->name, b->is_nearly_full ? MK_STORE_IS_NEARLY_FULL : MK_STORE_IS_WELL);
+	}
+}
+
 void mk_stores_ask(void)
 {
 	for (unsigned i = 0; i < set.count; i++) {

@@ -510,3 +510,40 @@ int mk_tls_chain_name(struct mk_tls_chain *c, const struct mk_link_tls *tls, cha
 		name_out[0] = '\0';
 	return mk_tls_chain_proves(c, &proof, why_out);
 }
+
+/* ---- for health checks ----------------------------------------------------------- */
+
+bool mk_tls_chain_facts(struct mk_tls_chain *c, const char *name, struct mk_tls_facts *out)
+{
+	const struct mk_link_proof proof = { .domain = name, .service = "_xmpp-server" };
+	const struct leaf *l = c != NULL ? leaf_of(&c->der[0]) : NULL;
+	bool is_address = strchr(name, ':') != NULL || name[strspn(name, "0123456789.")] == '\0';
+	struct wanted w;
+
+	if (l == NULL)
+		return false;
+	if (c->names == NULL)
+		c->names = names_of(l->crt);
+	out->not_before_s = gnutls_x509_crt_get_activation_time(l->crt);
+	out->not_after_s = gnutls_x509_crt_get_expiration_time(l->crt);
+	out->has_name = (prepare(&proof, &w) && has_name(c->names, &w)) ||
+		(is_address && gnutls_x509_crt_check_hostname(l->crt, name));
+	out->is_self_signed = gnutls_x509_crt_check_issuer(l->crt, l->crt);
+	out->is_trusted = c->judge != NULL && c->doubt == NULL;
+	return true;
+}
+
+struct mk_tls_chain *mk_tls_store_chain(struct mk_tls_store *s, const char *name, unsigned index)
+{
+	struct mk_tls_cred *cred = s != NULL ? mk_tls_store_find(s, name, NULL) : NULL;
+	gnutls_datum_t der[CHAIN_MAX] = { { NULL, 0 } };
+	struct mk_tls_chain *chain;
+	unsigned n = 0;
+
+	while (cred != NULL && n < CHAIN_MAX &&
+	       gnutls_certificate_get_crt_raw(cred->x509, index, n, &der[n]) == 0)
+		n++;
+	chain = mk_tls_chain_new(der, n);
+	mk_tls_cred_unref(&cred);
+	return chain;
+}

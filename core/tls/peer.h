@@ -27,4 +27,12 @@ int mk_tls_chain_proves(struct mk_tls_chain *c, const struct mk_link_proof *p,
 int mk_tls_chain_name(struct mk_tls_chain *c, const struct mk_link_tls *tls, char name_out[MK_LINK_NAME],
 	const char **why_out);
 
+/* Of the first certificate. is_trusted is what the last mk_tls_chain_proves has found. */
+struct mk_tls_facts { int64_t not_before_s, not_after_s; bool has_name, is_self_signed, is_trusted; };
+/* name may be an IP address. False: c is NULL, or can't be read. */
+bool mk_tls_chain_facts(struct mk_tls_chain *c, const char *name, struct mk_tls_facts *out);
+/* The chain that this server shows for a name; index counts the key types. NULL: there is none. */
+struct mk_tls_store;
+struct mk_tls_chain *mk_tls_store_chain(struct mk_tls_store *s, const char *name, unsigned index);
+
 #endif

@@ -13,6 +13,7 @@ COMMANDS = """
 s status stats metrics stop restart reload upgrade hooks trace restore backup account-export account-import
 s top log-level log-show log-reopen certificate-list certificate-reload backup-check
 * commands
+s check check-status dns-records
 d account-register account-check account-list account-count account-suspend account-resume
 d account-suspended session-list session-count domain-info storage-erase
 do account-password account-unregister

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/cluster_ops.h"
+#include "base/file.h"
 #include "base/metric.h"
 #include "ctl/ctl.h"
 #include "domain/domain.h"
@@ -95,6 +96,18 @@ static void tell_cmd(struct mk_cmd *c, const struct mk_backup_sum *s)
 			"are not enabled:\n%s", s->left_out);
 }
 
+/* For the health checks. */
+static void record_backup(const char *data_dir)
+{
+	struct mk_buf path = { 0 };
+
+	mk_buf_printf(&path, "%s/" MK_BACKUP_STAMP, data_dir);
+	if (mk_file_replace(mk_buf_z(&path), "", 0) < 0)
+		mk_log(NULL, MK_WARN, "the time of the backup can't be recorded", "file=%s error=%s", path.p,
+			strerror(errno));
+	mk_buf_free(&path);
+}
+
 int mk_cmd_backup(struct mk_cmd *c, int fd)
 {
 	static pthread_mutex_t one = PTHREAD_MUTEX_INITIALIZER;
@@ -121,6 +134,7 @@ int mk_cmd_backup(struct mk_cmd *c, int fd)
 		snprintf(sum.version, sizeof sum.version, "%s", MK_VERSION);
 		tell_paths(c, &belong, sum.has_files);
 		tell_cmd(c, &sum);
+		record_backup(config->data_dir);
 		if (metric == 0)
 			metric = mk_metric_id("meerkat_backup_last_success_seconds",
 				"When the last backup was made (seconds since 1970).", MK_GAUGE, NULL);

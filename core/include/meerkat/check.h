@@ -28,12 +28,16 @@ struct mk_checks {
 	/* conf is the plugin's struct of settings, which has passed mk_plugin.check. Runs on the main thread,
 	 * once for each instance that the configuration asks for, possibly with nothing started. */
 	void (*requirements)(struct mk_requirements *r, const void *conf);
-	/* Runs in a job, once for each instance: every few minutes, and for `meerkatctl check`. */
+	/* Runs in a job, once for each instance: every few minutes, and for `meerkatctl check`. A run
+	 * with probes (meerkat/probe.h) calls it twice: first without mk_check_may_probe, then with it.
+	 * Repeated findings are dropped. */
 	void (*health)(struct mk_inst *i, struct mk_check *c, struct mk_store *st);
 	/* Runs in the same job for each domain that the instance serves and the run covers. A run covers one
 	 * domain or a small number of them, so use `health` for what must not be missed. */
 	void (*domain_health)(struct mk_inst *i, struct mk_check *c, const struct mk_jid *domain,
 		struct mk_store *st);
+	/* The address that it claims is only for this server's users, so other servers need not reach it. */
+	bool is_service_local;
 };
 
 /* ---- requirements ------------------------------------------------------------------------ */
@@ -47,6 +51,8 @@ MK_API bool mk_require_plugin(struct mk_requirements *r, const char *name, const
 MK_API bool mk_require_listener(struct mk_requirements *r, const char *kind, const char *consequence);
 /* A listener of kind http that serves the routes of that name (mk_http_route.name). */
 MK_API bool mk_require_route(struct mk_requirements *r, const char *name, const char *consequence);
+/* A listener of any kind that has `key: yes`. */
+MK_API bool mk_require_listener_with(struct mk_requirements *r, const char *key, const char *consequence);
 /* Any other warning. key is the setting that it is about, or NULL; advice says what to do. */
 MK_API void mk_require_warn(struct mk_requirements *r, const char *key, const char *advice,
 	const char *fmt, ...) __attribute__((format(printf, 4, 5)));
@@ -74,6 +80,10 @@ MK_API bool mk_check_may_probe(const struct mk_check *c);
 MK_API int64_t mk_check_timeout_ms(const struct mk_check *c);
 /* Memory that lasts until the run ends. */
 MK_API struct mk_arena *mk_check_arena(struct mk_check *c);
+/* Reports whether a folder can be written, and has room. */
+MK_API void mk_check_disk(struct mk_check *c, const char *folder);
+/* Whether the certificate that this server shows for a domain or service has its name. Workers and jobs. */
+MK_API bool mk_check_has_certificate(const char *name);
 
 MK_END_DECLS
 #endif

@@ -1,0 +1,40 @@
+/*
+ * node/health.c - the cluster's findings for `meerkatctl check`
+ */
+#include "cluster/node/health.h"
+
+#include "cluster/node/inner.h"
+#include "base/ban.h"
+
+static void report_peer(struct mk_check *c, const struct mk_node_seen *n)
+{
+	static const char advice[] = "start it, or open the way to its port; if it is gone for good, run "
+		"'meerkatctl cluster forget NODE'";
+
+	if (n->state == MK_MEMBER_ALIVE)
+		mk_check_report(c, MK_CHECK_OK, "cluster", n->name, NULL, "is alive");
+	else if (n->state == MK_MEMBER_LEFT)
+		mk_check_report(c, MK_CHECK_WARNING, "cluster", n->name, advice, "has been stopped");
+	else
+		mk_check_report(c, n->state == MK_MEMBER_SUSPECT ? MK_CHECK_WARNING : MK_CHECK_ERROR,
+			"cluster", n->name, advice, "does not answer at %s", n->address);
+}
+
+void mk_node_health(struct mk_check *c)
+{
+	struct mk_node_view v = { 0 };
+
+	if (mk_node_look(&v) < 0)
+		return;
+	for (size_t k = 0; k < v.n; k++)
+		if (!v.node[k].is_here)
+			report_peer(c, &v.node[k]);
+	if (v.trouble[0] != '\0')
+		mk_check_report(c, MK_CHECK_ERROR, "cluster", "this node",
+			"compare the nodes' cluster settings, or run 'meerkatctl cluster join' again", "%s",
+			v.trouble);
+	else if (v.n < 2)
+		mk_check_report(c, MK_CHECK_WARNING, "cluster", "this node",
+			"start the other nodes, or correct cluster.seeds", "knows no other node");
+	mk_free(v.node);
+}

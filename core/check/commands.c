@@ -1,0 +1,117 @@
+/*
+ * check/commands.c - meerkatctl check, check status, dns records
+ */
+#include "check/address.h"
+#include "check/monitor.h"
+#include "check/site.h"
+#include "ctl/commands/commands.h"
+#include "base/ban.h"
+
+#define FINDINGS "[check, subject, status, finding, advice, time]"
+
+static void add_row(void *cmd, const struct mk_finding *f)
+{
+	static const char *const words[] = { [MK_CHECK_OK] = "ok", [MK_CHECK_SKIPPED] = "skipped",
+		[MK_CHECK_WARNING] = "warning", [MK_CHECK_ERROR] = "error" };
+	char when[32];
+
+	mk_time_format(when, f->wall_ms);
+	mk_cmd_row(cmd);
+	mk_cmd_str(cmd, "check", f->check);
+	mk_cmd_str(cmd, "subject", f->subject);
+	mk_cmd_str(cmd, "status", words[f->status]);
+	mk_cmd_str(cmd, "finding", f->text);
+	mk_cmd_str(cmd, "advice", f->advice);
+	mk_cmd_str(cmd, "time", when);
+}
+
+static int interrupted(struct mk_cmd *c)
+{
+	return mk_cmd_fail(c, -MK_EAGAIN, "an upgrade, or the stop of the server or of a plugin, has "
+		"interrupted the checks");
+}
+
+static int not_enabled(struct mk_cmd *c, const struct mk_jid *name)
+{
+	return mk_cmd_fail(c, -MK_ENOENT, "%s is not an enabled domain of this server", mk_jid_full(name));
+}
+
+static const struct mk_arg args_check[] = {
+	{ "domain", MK_ARG_DOMAIN, true, "the domain to check; without, the first 20" },
+	{ "local", MK_ARG_FLAG, true, "leave out the checks that use the network" }, { 0 }
+};
+COMMAND(check, "check", "POST /check",
+	"Tests DNS, certificates, listeners, calls, uploads, push, storage and more, and says what to do.",
+	args_check, .result = FINDINGS)
+{
+	const struct mk_jid *name = mk_cmd_arg_jid(c, "domain");
+	const struct mk_domain *domain = name != NULL ? mk_domain_of(name) : NULL;
+
+	UNUSED;
+	if (name != NULL && domain == NULL)
+		return not_enabled(c, name);
+	return mk_monitor_run(domain, !mk_cmd_flag(c, "local"), st, add_row, c) ? 0 : interrupted(c);
+}
+
+COMMAND(check_status, "check status", "GET /check",
+	"Shows the latest findings of the health checks, without using the network.", NULL,
+	.result = FINDINGS)
+{
+	UNUSED;
+	return mk_monitor_status(st, add_row, c) ? 0 : interrupted(c);
+}
+
+/* False: a word is not an address. */
+static bool read_addresses(struct mk_arena *a, const char *text, struct mk_conf_list *out)
+{
+	const char **v = mk_arena_alloc(a, (strlen(text) + 1) * sizeof *v);
+	char *rest = mk_arena_strdup(a, text);
+
+	out->v = v;
+	while (rest != NULL) {
+		const char *word = strsep(&rest, ", ");
+
+		if (mk_address_is_literal(word))
+			v[out->n++] = word;
+		else if (*word != '\0')
+			return false;
+	}
+	return true;
+}
+
+static const struct mk_arg args_records[] = {
+	{ "domain", MK_ARG_DOMAIN, false, "the domain" },
+	{ "address", MK_ARG_TEXT, true, "the server's public IP addresses, with commas between them" }, { 0 }
+};
+COMMAND(dns_records, "dns records", "GET /domains/{domain}/dns-records",
+	"Prints the DNS records that a domain and its services need, as lines of a zone file.", args_records)
+{
+	const struct mk_jid *name = mk_cmd_arg_jid(c, "domain");
+	const struct mk_domain *domain = mk_domain_of(name);
+	const char *given = mk_cmd_arg(c, "address");
+	struct mk_conf_list addresses = { 0 };
+	struct mk_buf zone = { 0 };
+	struct mk_check *run;
+
+	UNUSED;
+	if (domain == NULL)
+		return not_enabled(c, name);
+	if (given != NULL && !read_addresses(mk_store_arena(st), given, &addresses))
+		return mk_cmd_fail(c, -MK_EINVAL, "'address' takes IP addresses, with commas between them");
+	run = mk_check_new();
+	run->config = mk_server->config();
+	mk_site_write_zone(run, mk_site_of(run, domain), addresses, &zone);
+	mk_cmd_text(c, "%s", mk_buf_z(&zone));
+	mk_buf_free(&zone);
+	mk_check_free(&run);
+	return 0;
+}
+
+/* ctl/ may not include this folder. */
+__attribute__((constructor)) static void add_commands(void)
+{
+	static const struct mk_command *const commands[] = { &command_check, &command_check_status,
+		&command_dns_records, NULL };
+
+	mk_commands_add(commands);
+}

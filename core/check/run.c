@@ -1,0 +1,144 @@
+/*
+ * check/run.c - one pass over the checks of the core and of all plugins
+ */
+#include "check/checks.h"
+
+#include "ctl/server.h"
+#include "store/store.h"
+#include "base/ban.h"
+
+#define DOMAINS_MAX 20
+#define PASS_MS     45000
+
+struct domains { const struct mk_domain *v[DOMAINS_MAX]; unsigned n, enabled, disabled; };
+struct instances { struct mk_inst **v; size_t n; };
+
+/* Those of the configuration come first, so that each run covers the same ones. */
+static bool precedes(const struct mk_domain *a, const struct mk_domain *b)
+{
+	if (a->is_static != b->is_static)
+		return a->is_static;
+	return strcmp(mk_jid_full(a->jid), mk_jid_full(b->jid)) < 0;
+}
+
+static bool choose_domain(struct mk_domain *d, void *arg)
+{
+	struct domains *chosen = arg;
+	unsigned at = chosen->n;
+
+	if (!d->enabled) {
+		chosen->disabled += !d->is_removed;
+		return true;
+	}
+	chosen->enabled++;
+	for (; at > 0 && precedes(d, chosen->v[at - 1]); at--)
+		if (at < DOMAINS_MAX)
+			chosen->v[at] = chosen->v[at - 1];
+	if (at < DOMAINS_MAX)
+		chosen->v[at] = d;
+	chosen->n += chosen->n < DOMAINS_MAX;
+	return true;
+}
+
+static void report_coverage(struct mk_check *c, const struct domains *d)
+{
+	if (d->n == 0)
+		mk_check_report(c, MK_CHECK_ERROR, "domains", "all domains", "run 'meerkatctl setup DOMAIN'",
+			"no domain is enabled");
+	if (d->disabled != 0)
+		mk_check_report(c, MK_CHECK_SKIPPED, "domains", "all domains",
+			"'meerkatctl domain list' names them", "disabled domains: %u", d->disabled);
+	if (d->enabled > d->n) {
+		mk_check_report(c, MK_CHECK_SKIPPED, "domains", "all domains",
+			"'meerkatctl check DOMAIN' covers any other", "this run covers %u of %u domains",
+			d->n, d->enabled);
+		mk_check_all_expiries(c);
+	}
+}
+
+/* Main thread. */
+static void list_instances(void *arg)
+{
+	struct instances *all = arg;
+
+	MK_LIST_EACH(x, &mk_modules) {
+		struct mk_module *m = MK_CONTAINER(x, struct mk_module, node);
+
+		if (mk_plugin_checks(m->plugin) == NULL)
+			continue;
+		MK_LIST_EACH(y, &m->insts) {
+			all->v = mk_realloc(all->v, (all->n + 1) * sizeof(struct mk_inst *));
+			all->v[all->n] = MK_CONTAINER(y, struct mk_inst, module_node);
+			mk_inst_ref(all->v[all->n++]);
+		}
+	}
+}
+
+/* Of the instances that serve domain, or with NULL of all: either `health` or `domain_health`. */
+static void ask_plugins(struct mk_check *c, const struct instances *all, const struct mk_domain *domain,
+	bool is_per_domain, struct mk_store *st)
+{
+	for (size_t k = 0; k < all->n && !mk_check_is_over(c); k++) {
+		struct mk_inst *i = all->v[k];
+		const struct mk_checks *checks;
+
+		if ((domain != NULL && i->type != mk_global_type && i->type != domain->type) ||
+		    !mk_inst_enter(i))
+			continue;
+		checks = mk_plugin_checks(i->module->plugin);
+		c->inst = i;
+		if (!is_per_domain && checks->health != NULL)
+			checks->health(i, c, st);
+		if (is_per_domain && domain != NULL && checks->domain_health != NULL)
+			checks->domain_health(i, c, domain->jid, st);
+		c->inst = NULL;
+		mk_inst_leave(i);
+		mk_store_job_end(st);
+	}
+}
+
+static void check_domain(struct mk_check *c, const struct mk_domain *domain)
+{
+	const struct mk_site *site = mk_site_of(c, domain);
+
+	mk_check_certificates(c, site);
+	if (c->may_probe)
+		mk_probe_site(c, site);
+	else
+		mk_check_features(c, site);
+}
+
+void mk_check_run(struct mk_check *c, const struct mk_domain *only, struct mk_store *st)
+{
+	struct domains domains = { .v = { only }, .n = only != NULL };
+	struct instances plugins = { 0 };
+	bool is_late;
+
+	c->deadline = mk_now_usec() + PASS_MS * INT64_C(1000);
+	if (only == NULL)
+		mk_domain_each(choose_domain, &domains);
+	if (c->may_probe) {
+		mk_probe_config_files(c);
+		mk_probe_time_server(c);
+	} else {
+		mk_check_machine(c);
+		report_coverage(c, &domains);
+		mk_check_server(c, st);
+	}
+	if (!mk_server->call(list_instances, &plugins))
+		c->is_interrupted = true;
+	ask_plugins(c, &plugins, only, false, st);
+	for (unsigned k = 0; k < domains.n && !mk_check_is_over(c); k++) {
+		check_domain(c, domains.v[k]);
+		ask_plugins(c, &plugins, domains.v[k], true, st);
+	}
+	for (size_t k = 0; k < plugins.n; k++)
+		mk_inst_unref(plugins.v[k]);
+	mk_free(plugins.v);
+	is_late = mk_check_is_over(c);
+	c->deadline = 0;
+	if (is_late)
+		mk_check_report(c, MK_CHECK_WARNING, "server", "checks",
+			"repair what does not answer, check a single domain, or lower check.timeout",
+			"some checks were left out, because the run has taken %d seconds", PASS_MS / 1000);
+}

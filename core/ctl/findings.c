@@ -1,0 +1,70 @@
+/*
+ * ctl/findings.c - meerkatctl shows the findings of `check`
+ */
+#include <string.h>
+#include "ctl/tool.h"
+
+static size_t count(const json_t *rows, const char *status)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < json_array_size(rows); i++)
+		n += strcmp(field(json_array_get(rows, i), "status"), status) == 0;
+	return n;
+}
+
+/* The worst come last, where a terminal still shows them. */
+static void print_rows(json_t *rows)
+{
+	static const char *const order[] = { "ok", "skipped", "warning", "error" };
+
+	escape_cells(rows);
+	for (size_t k = 0; k < sizeof order / sizeof order[0]; k++)
+		for (size_t i = 0; i < json_array_size(rows); i++) {
+			const json_t *row = json_array_get(rows, i);
+
+			if (strcmp(field(row, "status"), order[k]) != 0)
+				continue;
+			printf("%-8s %-12s %s: %s\n", order[k], field(row, "check"), field(row, "subject"),
+				field(row, "finding"));
+			if (*field(row, "advice") != '\0')
+				printf("%21s -> %s\n", "", field(row, "advice"));
+		}
+}
+
+int show_findings(const json_t *answer, bool as_json)
+{
+	json_t *rows = json_object_get(answer, "rows");
+	size_t errors = count(rows, "error"), warnings = count(rows, "warning");
+
+	if (as_json || rows == NULL) {
+		if (show(answer, as_json) != 0)
+			return EXIT_FAILED;
+	} else {
+		print_rows(rows);
+		if (errors + warnings == 0)
+			puts("\nAll is well.");
+		else
+			printf("\n%zu error%s, %zu warning%s.\n", errors, errors == 1 ? "" : "s", warnings,
+				warnings == 1 ? "" : "s");
+	}
+	return errors != 0 || fflush(stdout) != 0 ? EXIT_FAILED : 0;
+}
+
+int check_without_server(const char *config, bool knows_config, bool as_json)
+{
+	json_t *answer = json_pack("{s:b, s:[{s:s, s:s, s:s, s:s, s:s}]}", "ok", 1, "rows", "check", "server",
+		"subject", "meerkatd", "status", "error", "finding", "is not running", "advice",
+		"run 'systemctl start meerkat'; 'journalctl -u meerkat' tells why it has stopped");
+
+	if (as_json)
+		show(answer, true);
+	else
+		print_rows(json_object_get(answer, "rows"));
+	json_decref(answer);
+	if (knows_config && !as_json) {
+		puts("\nWithout it, only the configuration and its certificates can be checked:");
+		run_meerkatd("--check", NULL, config);
+	}
+	return EXIT_NO_SERVER;
+}
