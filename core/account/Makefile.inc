@@ -17,3 +17,5 @@ core_account_account_test_CFLAGS = $(TEST_CFLAGS)
 core_account_account_test_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=mk_now_usec,--wrap=mk_cond_wait
 core_account_account_test_LDADD = $(TEST_LIBS)
 endif
+
+pkginclude_HEADERS += core/include/meerkat/password.h

@@ -6,6 +6,7 @@
 #include "account/inner.h"
 
 #include <stdlib.h>
+#include <meerkat/password.h>
 
 #include "account/removal.h"
 #include "account/rights.h"
@@ -107,6 +108,12 @@ int mk_account_set_password(struct mk_store *st, const struct mk_jid *user,
 {
 	return create ? store_password(st, user, password, true)
 		: mk_account_change_password(st, user, password, MK_ENDS_ACCOUNT_GRANTS);
+}
+
+int mk_account_reset_password(struct mk_store *st, const struct mk_jid *user, struct mk_str password)
+{
+	return mk_account_change_password(st, user, password,
+		MK_ENDS_ACCOUNT_SESSIONS | MK_ENDS_ACCOUNT_GRANTS);
 }
 
 int mk_account_add_keys(struct mk_store *st, const struct mk_jid *user,

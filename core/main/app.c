@@ -33,6 +33,7 @@
 #include "route/route.h"
 #include "session/step.h"
 #include "account/account.h"
+#include "account/rights.h"
 #include "store/journal.h"
 #include "store/store.h"
 #include "stream/stream.h"
@@ -358,6 +359,8 @@ static int go_on_as_server(struct mk_diag *d)
 			mk_cluster->node_await();
 		log_replay(mk_moving_end());
 		mk_workers_hush(false);
+		/* The old process may have changed rights since the plugins here started. */
+		mk_rights_check_all();
 		mk_ctl_pause(false);
 	}
 	return r;

@@ -3,5 +3,6 @@ modules_admin_so_SOURCES = $(totp_sources) plugins/admin/admin.c plugins/admin/a
 	plugins/admin/code.c plugins/admin/password.c plugins/admin/setter.c
 modules_admin_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
 modules_admin_so_CFLAGS = $(PLUGIN_CFLAGS)
+modules_admin_so_SOURCES += $(mirror_sources) plugins/admin/grants.c plugins/admin/grants.h
 modules_admin_so_LDFLAGS = $(PLUGIN_LINK)
 EXTRA_DIST += plugins/admin/README.md

@@ -69,14 +69,15 @@ static bool may(struct mk_inst *i, const struct mk_jid *asker)
 {
 	const struct admin_conf *c = mk_inst_conf(i);
 
-	return is_in(&c->administrators, asker) || is_in(&c->domain_administrators, asker);
+	return is_in(&c->administrators, asker) || is_in(&c->domain_administrators, asker) ||
+		admin_is_granted(asker);
 }
 
 const struct mk_jid *admin_of(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_call *c)
 {
 	const struct admin_conf *conf = mk_inst_conf(i);
 
-	return is_in(&conf->administrators, h->from(c)) ? NULL : h->to(c);
+	return is_in(&conf->administrators, h->from(c)) || admin_is_granted(h->from(c)) ? NULL : h->to(c);
 }
 
 /* ---- what answers become --------------------------------------------------------------------- */
@@ -349,7 +350,7 @@ static enum mk_rights rights(struct mk_inst *i, const struct mk_jid *account)
 {
 	const struct admin_conf *c = mk_inst_conf(i);
 
-	return is_in(&c->administrators, account) ? MK_RIGHTS_SERVER
+	return is_in(&c->administrators, account) || admin_is_granted(account) ? MK_RIGHTS_SERVER
 		: is_in(&c->domain_administrators, account) ? MK_RIGHTS_DOMAIN : MK_RIGHTS_NONE;
 }
 static const struct mk_administrators_svc administrators = { sizeof administrators, rights,
@@ -361,6 +362,8 @@ static int start(struct mk_inst *i)
 
 	if (r == 0)
 		r = mk_service_offer(i, "adhoc-commands", 1, &commands);
+	if (r == 0)
+		r = admin_grants_start(i);
 	return r < 0 ? r : admin_code_start(i);
 }
 
@@ -374,4 +377,4 @@ static const char *const needs[] = { "adhoc", NULL };
 MK_PLUGIN(admin, "admin", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0", .license = "BSD-2-Clause",
 	.summary = "Commands for administrators, in their clients' menus (XEP-0133).", .needs = needs,
 	.conf = &schema, .tables = admin_tables, .commands = admin_commands, .check = check, .start = start,
-	.stop = stop)
+	.stop = stop, .unload = admin_grants_unload)

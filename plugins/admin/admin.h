@@ -7,6 +7,8 @@
 #include <meerkat/rights.h>
 #include <meerkat/svc/adhoc.h>
 
+#include "grants.h"
+
 /* The domain that who calls may administer; NULL: the whole server. */
 const struct mk_jid *admin_of(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_call *c);
 /* All values of a field, joined by line ends. */

@@ -19,7 +19,8 @@ static const struct mk_table table = { .size = sizeof table, .version = 1, .name
 	.columns = columns, .flags = MK_TABLE_SECRET,
 	.needs = MK_NEEDS(0),
 	.addresses = MK_ADDRESSES({ "keys", MK_ADDRESS_NONE, NULL }) };
-const struct mk_table *const admin_tables[] = { &table, &admin_setter_table, &admin_code_table, NULL };
+const struct mk_table *const admin_tables[] = { &table, &admin_setter_table, &admin_code_table,
+	&admin_grant_table, NULL };
 
 static bool fits(struct mk_store *st, struct mk_str keys, struct mk_str password)
 {
@@ -131,4 +132,5 @@ static const struct mk_command command_remove = { .size = sizeof command_remove,
 	.name = "admin password-remove", .rest = "DELETE /domains/{domain}/admin-password",
 	.doc = "Removes the password of admin@DOMAIN.", .args = remove_args, .run = run_remove };
 const struct mk_command *const admin_commands[] = { &command_set, &command_remove, &admin_command_code,
-	&admin_command_code_remove, NULL };
+	&admin_command_code_remove,
+	&admin_command_grant, &admin_command_revoke, &admin_command_grants, NULL };

@@ -206,9 +206,9 @@ static const char *form_text(struct mk_arena *a, const char *p, size_t n)
 	return strlen(out) == (size_t)(to - out) && mk_utf8_valid(out, (size_t)(to - out)) ? out : NULL;
 }
 
-static const char *get_param(struct mk_http_req *r, const char *name)
+static const char *form_value(struct mk_http_req *r, const char *form, const char *name)
 {
-	for (const char *p = r->query; *p != '\0'; p += *p == '&') {
+	for (const char *p = form; *p != '\0'; p += *p == '&') {
 		size_t n = strcspn(p, "&"), key = strcspn(p, "=&");
 
 		if (mk_streq(form_text(r->arena, p, key), name))
@@ -217,6 +217,23 @@ static const char *get_param(struct mk_http_req *r, const char *name)
 	}
 	return NULL;
 }
+
+static const char *get_param(struct mk_http_req *r, const char *name)
+{
+	return form_value(r, r->query, name);
+}
+
+static const char *get_form(struct mk_http_req *r, const char *name)
+{
+	struct mk_str body = get_body(r);
+	char *form = mk_strndup(body.n != 0 ? body.p : "", body.n);
+	const char *value = strlen(form) == body.n ? form_value(r, form, name) : NULL;
+
+	explicit_bzero(form, strlen(form));    /* it may have a password        */
+	mk_free(form);
+	return value;
+}
+
 static void set_status(struct mk_http_req *r, int status) { r->status = status; }
 
 /* S-11: nothing that a peer said can end a field. */
@@ -248,6 +265,7 @@ const struct mk_http http_functions = {
 	.asker = get_asker, .account = get_account, .param = get_param, .next_on = http_next_on,
 	.forward = http_forward, .is_encrypted = http_is_encrypted, .authenticated = http_authenticated,
 	.session_open = http_session_open, .session_close = http_session_close,
+	.form = get_form,
 };
 
 void http_req_plain(struct mk_http_req *r, int status)

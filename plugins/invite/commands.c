@@ -4,11 +4,15 @@
 #include <meerkat/carry.h>
 #include <meerkat/rights.h>
 #include <meerkat/svc/adhoc.h>
+#include <meerkat/svc/groups.h>
 #include <meerkat/svc/invites.h>
 
+#include "../lib/qr/qr.h"
 #include "invite.h"
 
 #define FORM_TYPE "urn:xmpp:invite#invitation"
+#define NO_QR     "no QR code: the server was built without libqrencode, or the link is too long"
+#define ROWS      "[token, inviter, username, uses:int, expires, uri, page, kind, group]"
 #define DAY_MS    (24 * 60 * 60 * 1000)
 
 static int64_t expiry(struct mk_inst *i)
@@ -149,7 +153,7 @@ int commands_start(struct mk_inst *i)
 
 /* ---- meerkatctl ----------------------------------------------------------------------------------- */
 
-struct answer { struct mk_inst *inst; struct mk_cmd *cmd; struct mk_arena *arena; };
+struct answer { struct mk_inst *inst; struct mk_cmd *cmd; struct mk_store *st; int err; };
 
 /* An invitation makes a contact of its inviter, so it is not for an administrator with fewer rights. */
 static bool is_hidden(const struct mk_cmd *c, const struct invite *v)
@@ -162,14 +166,44 @@ static bool is_hidden(const struct mk_cmd *c, const struct invite *v)
 	return is;
 }
 
+/* Why the asker may neither make nor see such a link, or NULL. It must give nothing that the asker could not
+ * give with another command. */
+static const char *refusal(const struct mk_cmd *c, const struct invite *v, const struct terms *t)
+{
+	const struct mk_cmd_asker *asker = mk_cmd_asked_by(c);
+
+	if (t->rights == MK_RIGHTS_SERVER && asker->domain != NULL)
+		return "only an administrator of the whole server may do that";
+	if (t->rights != MK_RIGHTS_NONE && asker->is_token)
+		return "a link to an administrator's account needs a password, not a token";
+	if ((v->flags & INVITE_RESET) && !mk_asker_has_command(asker, "account password"))
+		return "the token also needs the command 'account password'";
+	if (t->group[0] != '\0' && !mk_asker_has_command(asker, "group add"))
+		return "the token also needs the command 'group add'";
+	return NULL;
+}
+
+/* -MK_ENOENT: the invitation is void, or not for this asker. */
+static int read_terms(const struct mk_cmd *c, struct mk_store *st, const struct invite *v, struct terms *out)
+{
+	int r = terms_read(st, v, out);
+
+	return r == 0 && (is_hidden(c, v) || refusal(c, v, out) != NULL) ? -MK_ENOENT : r;
+}
+
 static void show_row(const struct invite *v, void *arg)
 {
-	const struct answer *w = arg;
-	const char *page = invite_page_url(w->inst, w->arena, v);
+	struct answer *w = arg;
+	struct mk_arena *a = mk_store_arena(w->st);
+	const char *page = invite_page_url(w->inst, a, v);
 	char time[32] = "";
+	struct terms t;
+	int r = read_terms(w->cmd, w->st, v, &t);
 
-	if (is_hidden(w->cmd, v))
+	if (r < 0) {
+		w->err = r != -MK_ENOENT ? r : w->err;
 		return;
+	}
 	if (v->expires != 0)
 		mk_time_format(time, v->expires);
 	mk_cmd_row(w->cmd);
@@ -178,8 +212,59 @@ static void show_row(const struct invite *v, void *arg)
 	mk_cmd_str(w->cmd, "username", v->username);
 	mk_cmd_int(w->cmd, "uses", v->uses);
 	mk_cmd_str(w->cmd, "expires", time);
-	mk_cmd_secret(w->cmd, "uri", invite_uri(w->arena, v));
+	mk_cmd_secret(w->cmd, "uri", invite_uri(a, v));
 	mk_cmd_secret(w->cmd, "page", page != NULL ? page : "");
+	mk_cmd_str(w->cmd, "kind", v->flags & INVITE_RESET ? "reset" : v->flags & INVITE_ADMIN ? "admin"
+		: v->flags & INVITE_ACCOUNT ? "account" : "contact");
+	mk_cmd_str(w->cmd, "group", t.group);
+}
+
+/* Whether the asker may make this link, and the server could honour it. */
+static int check_terms(struct mk_inst *i, struct mk_cmd *c, const struct invite *v, const struct terms *t)
+{
+	const char *why = refusal(c, v, t);
+	const struct mk_groups_svc *groups;
+	struct mk_inst *giver;
+
+	if (why != NULL)
+		return mk_cmd_fail(c, -MK_EPERM, "%s", why);
+	if ((v->flags & INVITE_ADMIN) && v->uses != 1)
+		return mk_cmd_fail(c, -MK_EINVAL, "an invitation for an administrator can be used once");
+	if ((v->flags & INVITE_ADMIN) && mk_service_get(i, "admin-grants", 1, &giver) == NULL)
+		return mk_cmd_fail(c, -MK_EINVAL, "the plugin admin does not run for that domain");
+	if ((v->flags & INVITE_RESET) && mk_service_get(i, "registration", 1, &giver) == NULL)
+		return mk_cmd_fail(c, -MK_EINVAL, "the plugin register does not run for that domain");
+	groups = mk_service_get(i, "groups", 1, &giver);
+	if (t->group[0] != '\0' && (groups == NULL || groups->created(giver, v->domain, t->group) == 0))
+		return mk_cmd_fail(c, -MK_ENOENT, "there is no group '%s'", t->group);
+	return 0;
+}
+
+static int store_and_show(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, struct invite *v,
+	struct terms t)
+{
+	struct mk_jid *maker = v->flags & INVITE_PRIVILEGED ? mk_cmd_login(c) : NULL;
+	struct mk_arena *a = mk_store_arena(st);
+	struct answer w = { i, c, st, 0 };
+
+	t.maker = maker != NULL ? mk_jid_full(maker) : "";
+	if ((v->flags & INVITE_PRIVILEGED) || t.group[0] != '\0')
+		v->flags |= INVITE_TERMS;
+	w.err = invite_create(i, st, v);
+	if (w.err == 0 && (v->flags & INVITE_TERMS))
+		w.err = terms_write(st, v, &t);
+	mk_jid_unref(&maker);
+	if (w.err == 0)
+		show_row(v, &w);
+	if (w.err < 0)
+		return mk_cmd_fail(c, w.err, "%s", w.err != -MK_ELIMIT ? "storage does not answer"
+			: mk_quota_text(i, &invite_quota, mk_arena_alloc(a, MK_QUOTA_TEXT)));
+	if (mk_cmd_flag(c, "qr")) {
+		const char *code = qr_draw(a, invite_link(i, a, v), QR_DARK_TERMINAL);
+
+		mk_cmd_text(c, "%s", code != NULL ? code : NO_QR "\n");
+	}
+	return 0;
 }
 
 /* The inviter, if one is named, must be a user of the domain. */
@@ -206,14 +291,18 @@ static int run_create(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	struct invite v = { .domain = mk_strz(domain), .inviter = domain, .username = "",
 		.uses = mk_cmd_arg_int(c, "uses", 1), .flags = INVITE_ACCOUNT,
 		.expires = days == 0 ? 0 : days > 0 ? mk_wall_ms() + days * DAY_MS : expiry(i) };
-	struct answer w = { i, c, mk_store_arena(st) };
+	struct terms t = { .group = mk_cmd_arg(c, "group") != NULL ? mk_cmd_arg(c, "group") : "" };
 	const struct mk_jid *inviter = mk_cmd_arg_jid(c, "inviter");
 	int r;
 
 	/* The account will be made in the region that has the invitation. */
 	if (mk_cmd_pass_on(c, st, inviter != NULL ? inviter : mk_cmd_arg_jid(c, "domain")))
 		return 0;
-	if ((r = read_inviter(c, st, &v)) < 0)
+	if (mk_cmd_flag(c, "admin")) {
+		v.flags |= INVITE_ADMIN;
+		t.rights = MK_RIGHTS_SERVER;
+	}
+	if ((r = check_terms(i, c, &v, &t)) < 0 || (r = read_inviter(c, st, &v)) < 0)
 		return r;
 	if (v.uses < 1 || v.uses > 1000000 || days > 36500 || (name != NULL && v.uses != 1))
 		return mk_cmd_fail(c, -MK_EINVAL, "%s", name != NULL && v.uses > 1
@@ -227,35 +316,79 @@ static int run_create(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		return mk_cmd_fail(c, -MK_EEXIST, "the username '%s' is reserved (an administrator's name, "
 			"or 'reserved' or 'reserve_removed' of the plugin register); use 'account register'",
 			name);
-	if (r == 0)
-		r = invite_create(i, st, &v);
-	if (r == -MK_ELIMIT)
-		return mk_cmd_fail(c, r, "%s",
-			mk_quota_text(i, &invite_quota, mk_arena_alloc(mk_store_arena(st), MK_QUOTA_TEXT)));
-	if (r < 0)
-		return mk_cmd_fail(c, r, "storage does not answer");
-	show_row(&v, &w);
-	return 0;
+	return r < 0 ? mk_cmd_fail(c, r, "storage does not answer") : store_and_show(i, c, st, &v, t);
+}
+
+static int run_reset(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+{
+	const struct invites_conf *conf = mk_inst_conf(i);
+	const struct mk_jid *user = mk_cmd_arg_account(c, "jid", st);
+	struct invite v = { .flags = INVITE_RESET, .uses = 1, .expires = mk_wall_ms() + conf->keep_reset };
+	struct terms t = { .group = "" };
+	int r;
+
+	if (user == NULL)
+		return -MK_ENOENT;
+	if (mk_account_is_suspended(user))
+		return mk_cmd_fail(c, -MK_ECONFLICT, "%s is suspended", mk_jid_full(user));
+	v.domain = mk_jid_domain(user);
+	v.inviter = mk_arena_strndup(mk_store_arena(st), v.domain.p, v.domain.n);
+	v.username = mk_arena_strndup(mk_store_arena(st), mk_jid_local(user).p, mk_jid_local(user).n);
+	t.rights = mk_account_rights(user);
+	if ((r = check_terms(i, c, &v, &t)) < 0)
+		return r;
+	r = invite_delete_resets(st, user);
+	return r < 0 ? mk_cmd_fail(c, r, "storage does not answer") : store_and_show(i, c, st, &v, t);
 }
 
 static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
-	struct answer w = { i, c, mk_store_arena(st) };
+	struct answer w = { i, c, st, 0 };
 	int r = invite_each(st, mk_strz(mk_cmd_arg(c, "domain")), show_row, &w);
 
-	return r < 0 ? mk_cmd_fail(c, r, "storage does not answer") : 0;
+	return r < 0 || w.err < 0 ? mk_cmd_fail(c, r < 0 ? r : w.err, "storage does not answer") : 0;
+}
+
+static int read_named(struct mk_cmd *c, struct mk_store *st, struct invite *out)
+{
+	struct terms t;
+	int r = invite_read(st, mk_strz(mk_cmd_arg(c, "domain")), mk_cmd_arg(c, "token"), out);
+
+	return r < 0 ? r : read_terms(c, st, out, &t);
+}
+
+static int fail_named(struct mk_cmd *c, int err)
+{
+	return mk_cmd_fail(c, err, err == -MK_ENOENT ? "there is no such invitation"
+		: "storage does not answer");
 }
 
 static int run_revoke(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
 	struct invite v;
-	int r = invite_read(st, mk_strz(mk_cmd_arg(c, "domain")), mk_cmd_arg(c, "token"), &v);
+	int r = read_named(c, st, &v);
 
 	(void)i;
 	if (r == 0)
-		r = is_hidden(c, &v) ? -MK_ENOENT : invite_delete(st, v.domain, v.token);
-	return r == 0 ? 0 : mk_cmd_fail(c, r, r == -MK_ENOENT ? "there is no such invitation"
-		: "storage does not answer");
+		r = invite_delete(st, v.domain, v.token);
+	return r == 0 ? 0 : fail_named(c, r);
+}
+
+static int run_qr(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+{
+	const char *format = mk_cmd_arg(c, "format"), *code;
+	struct mk_arena *a = mk_store_arena(st);
+	struct invite v;
+	int r = read_named(c, st, &v);
+
+	if (r < 0)
+		return fail_named(c, r);
+	code = qr_draw(a, invite_link(i, a, &v), mk_streq(format, "svg") ? QR_SVG
+		: mk_streq(format, "light") ? QR_LIGHT_TERMINAL : QR_DARK_TERMINAL);
+	if (code == NULL)
+		return mk_cmd_fail(c, -MK_EINVAL, NO_QR);
+	mk_cmd_text(c, "%s", code);
+	return 0;
 }
 
 static const struct mk_arg create_args[] = {
@@ -263,8 +396,20 @@ static const struct mk_arg create_args[] = {
 	{ "username", MK_ARG_TEXT, true, "the name that it will have; otherwise the guest chooses one" },
 	{ "inviter", MK_ARG_JID, true, "the user who will be its first contact" },
 	{ "uses", MK_ARG_INT, true, "how many accounts can be made with it (1)" },
-	{ "days", MK_ARG_INT, true, "how long it is valid; 0: for ever" }, { 0 }
+	{ "days", MK_ARG_INT, true, "how long it is valid; 0: for ever" },
+	{ "group", MK_ARG_TEXT, true, "the group that the account will be in" },
+	{ "admin", MK_ARG_FLAG, true, "the account will administer the whole server" },
+	{ "qr", MK_ARG_FLAG, true, "also show a QR code" }, { 0 }
 };
+static const struct mk_arg reset_args[] = {
+	{ "jid", MK_ARG_JID, false, "the account" }, { "qr", MK_ARG_FLAG, true, "also show a QR code" }, { 0 }
+};
+static const struct mk_arg qr_args[] = {
+	{ "domain", MK_ARG_DOMAIN, false, "the invitation's domain" },
+	{ "token", MK_ARG_TEXT, false, "as 'invite list' shows it" },
+	{ "format", MK_ARG_TEXT, true, "for a dark terminal (the default), a light one, or svg" }, { 0 }
+};
+static const struct mk_arg_values qr_values[] = { { "format", "dark|light|svg", NULL, NULL }, { 0 } };
 static const struct mk_arg list_args[] = { { "domain", MK_ARG_DOMAIN, false, "whose" }, { 0 } };
 static const struct mk_arg revoke_args[] = {
 	{ "domain", MK_ARG_DOMAIN, false, "whose" },
@@ -275,14 +420,22 @@ static const struct mk_command command_create = { .size = sizeof command_create,
 	.rest = "POST /domains/{domain}/invitations", .who = MK_CMD_FOR_DOMAIN,
 	.doc = "Makes an invitation with which people can make an account.",
 	.args = create_args, .run = run_create, .place = MK_CMD_THIS_REGION,
-	.result = "[token, inviter, username, uses:int, expires, uri, page]" };
+	.result = ROWS };
 static const struct mk_command command_list = { .size = sizeof command_list, .name = "invite list",
 	.rest = "GET /domains/{domain}/invitations", .who = MK_CMD_FOR_DOMAIN,
 	.doc = "Lists the invitations of a domain.", .args = list_args, .run = run_list,
-	.result = "[token, inviter, username, uses:int, expires, uri, page]" };
+	.result = ROWS };
 static const struct mk_command command_revoke = { .size = sizeof command_revoke,
 	.name = "invite revoke",
 	.rest = "DELETE /domains/{domain}/invitations/{token}", .who = MK_CMD_FOR_DOMAIN,
 	.doc = "Ends an invitation.", .args = revoke_args, .run = run_revoke };
+static const struct mk_command command_reset = { .size = sizeof command_reset, .name = "invite reset",
+	.rest = "POST /accounts/{jid}/password-reset", .who = MK_CMD_FOR_DOMAIN, .place = MK_CMD_HERE,
+	.doc = "Makes a link with which a user chooses a new password. It replaces an earlier one.",
+	.args = reset_args, .run = run_reset, .result = ROWS };
+static const struct mk_command command_qr = { .size = sizeof command_qr, .name = "invite qr",
+	.rest = "GET /domains/{domain}/invitations/{token}/qr", .who = MK_CMD_FOR_DOMAIN,
+	.place = MK_CMD_HERE | MK_CMD_THIS_REGION, .doc = "Shows an invitation or a reset link as a QR code.",
+	.args = qr_args, .values = qr_values, .run = run_qr };
 const struct mk_command *const invite_commands[] = { &command_create, &command_list, &command_revoke,
-	NULL };
+	&command_reset, &command_qr, NULL };

@@ -24,9 +24,12 @@ void contacts_make(struct mk_inst *i, struct mk_store *st, const struct mk_jid *
 {
 	struct mk_inst *ri;
 	const struct mk_roster_svc *r = mk_service_get(i, "roster", 1, &ri);
+	int err = r != NULL ? r->change(ri, st, a, b, both, NULL, NULL) : -MK_ENOENT;
 
-	if (r == NULL || r->change(ri, st, a, b, both, NULL, NULL) < 0 ||
-	    r->change(ri, st, b, a, both, NULL, NULL) < 0)
+	if (err >= 0)
+		err = r->change(ri, st, b, a, both, NULL, NULL);
+	/* -MK_EPERM: a group has made them contacts. */
+	if (err < 0 && err != -MK_EPERM)
 		mk_log(i, MK_WARN, "who was invited could not be made a contact", "user=%s contact=%s",
 			mk_jid_full(a), mk_jid_full(b));
 }

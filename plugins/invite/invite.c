@@ -13,6 +13,8 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_LST(struct invites_conf, operators, NULL, NULL,
 		"Addresses of users who may invite people to an account with a name of their choice."),
 	MK_CONF_MS(struct invites_conf, keep, "7d", "1s..3650d", "How long an invitation is valid."),
+	MK_CONF_MS(struct invites_conf, keep_reset, "1d", "1s..30d",
+		"How long a password reset link is valid."),
 	MK_CONF_I(struct invites_conf, per_user, "10", "0..10000",
 		"Largest number of open invitations of a user."),
 	MK_CONF_STR(struct invites_conf, page, NULL,
@@ -25,17 +27,17 @@ enum { ACCOUNTS };
 static const struct mk_metric m_accounts = { sizeof m_accounts, MK_COUNTER, "accounts_total",
 	"Accounts that were made with an invitation." };
 static const struct mk_metric *const metrics[] = { &m_accounts, NULL };
-static const struct mk_table *const tables[] = { &invite_table, NULL };
+static const struct mk_table *const tables[] = { &invite_table, &terms_table, NULL };
 
 /* ---- for who makes accounts -------------------------------------------------------------------- */
 
 static int check_token(struct mk_inst *i, struct mk_store *st, struct mk_str domain, const char *token)
 {
 	struct invite v;
-	int r = strlen(token) < INVITE_TOKEN ? invite_read(st, domain, token, &v) : -MK_ENOENT;
+	int r = invite_find(st, domain, token, &v);
 
 	(void)i;
-	return r < 0 ? r : invite_is_valid(&v) && (v.flags & INVITE_ACCOUNT) ? 0 : -MK_ENOENT;
+	return r < 0 ? r : v.flags & INVITE_SETS_PASSWORD ? 0 : -MK_ENOENT;
 }
 
 static int locate(struct mk_inst *i, struct mk_store *st, struct mk_str domain, const char *token)
@@ -43,7 +45,7 @@ static int locate(struct mk_inst *i, struct mk_store *st, struct mk_str domain, 
 	struct invite v;
 	int region = invite_find_elsewhere(i, st, domain, token, &v);
 
-	return region < 0 || (v.flags & INVITE_ACCOUNT) ? region : -MK_ENOENT;
+	return region < 0 || (v.flags & INVITE_SETS_PASSWORD) ? region : -MK_ENOENT;
 }
 
 static int take(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, const char *token)
@@ -58,10 +60,12 @@ static int take(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 		return 0;
 	r = invite_read(st, mk_jid_domain(user), token, &v);
 	/* It still counts if it has expired since the client has shown it. */
-	if (r == 0 && invite_is_suspended(&v))
+	if (r == 0 && (invite_is_suspended(&v) || !(v.flags & INVITE_ACCOUNT)))
 		return -MK_EPERM;
 	if (r == 0 && v.username[0] != '\0' && !mk_str_eqz(mk_jid_local(user), v.username))
 		return -MK_EPERM;
+	if (r == 0)
+		r = terms_check(st, &v);
 	if (r == 0)
 		r = invite_use(st, mk_jid_domain(user), token, -1);
 	return r == -MK_ENOENT ? -MK_EPERM : r;
@@ -84,8 +88,27 @@ static void taken(struct mk_inst *i, struct mk_store *st, const struct mk_jid *u
 	if ((v.flags & INVITE_CONTACT) && mk_jid_parsez(v.inviter, &inviter) == 0)
 		contacts_make(i, st, inviter, user);
 	mk_jid_unref(&inviter);
+	terms_apply(i, st, &v, user);
 	if (v.uses == 0)
 		invite_delete(st, domain, token);
+}
+
+enum mk_registration_result invite_submit(struct mk_inst *i, struct mk_store *st, const struct submission *s)
+{
+	struct mk_inst *giver;
+	const struct mk_registration_svc *svc = mk_service_get(i, "registration", 1, &giver);
+	int r = svc != NULL && mk_streq(mk_domain_type(s->user), mk_inst_type(i))
+		? check_token(i, st, mk_jid_domain(s->user), s->token) : -MK_ENOENT;
+
+	if (r < 0)
+		return r == -MK_ENOENT ? MK_REGISTRATION_REFUSED : MK_REGISTRATION_LATER;
+	return svc->submit(giver, st, s->user, mk_strz(s->password), s->token, s->address);
+}
+
+void invite_wipe(struct mk_str secret)
+{
+	if (secret.n != 0)
+		explicit_bzero((char *)(uintptr_t)secret.p, secret.n);
 }
 
 /* ---- the plugin ----------------------------------------------------------------------------------- */
@@ -111,13 +134,16 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 
 static int start(struct mk_inst *i)
 {
-	static const struct mk_invites_svc service = { sizeof service, check_token, take, taken, locate };
+	static const struct mk_invites_svc service = { sizeof service, check_token, take, taken, locate,
+		terms_reset_password };
 	int r = mk_service_offer(i, "invites", 1, &service);
 
 	if (r >= 0)
 		r = mk_quota_add(i, &invite_quota);
 	if (r >= 0)
 		r = invite_start(i);
+	if (r >= 0)
+		r = terms_start(i);
 	if (r >= 0)
 		r = contacts_start(i);
 	if (r >= 0)

@@ -2,6 +2,7 @@
  * invite/invite.h - what the plugin's files share
  *
  * table.c      invitations as rows of a table
+ * terms.c      invitations into a group, of administrators, and reset links
  * contacts.c   makes contacts of those who were invited
  * commands.c   invitations by clients' menus and by meerkatctl
  * page.c       the page that a browser shows
@@ -11,15 +12,18 @@
 #ifndef INVITE_H
 #define INVITE_H
 
+#include <meerkat/carry.h>
 #include <meerkat/plugin.h>
 #include <meerkat/quota.h>
+#include <meerkat/rights.h>
+#include <meerkat/svc/registration.h>
 
 #define NS_PARS "urn:xmpp:pars:0"
 
 struct invites_conf {
 	bool accounts;
 	struct mk_conf_list operators;
-	int64_t keep, per_user;
+	int64_t keep, keep_reset, per_user;
 	const char *page;
 };
 
@@ -28,6 +32,11 @@ struct invites_conf {
 enum invite_flag {
 	INVITE_ACCOUNT = 1,            /* an account can be made with it        */
 	INVITE_CONTACT = 2,            /* makes a contact of the inviter        */
+	INVITE_TERMS = 4,              /* has a struct terms                    */
+	INVITE_ADMIN = 8,              /* the account will administer the server */
+	INVITE_RESET = 16,             /* replaces the password of username     */
+	INVITE_PRIVILEGED = INVITE_ADMIN | INVITE_RESET,
+	INVITE_SETS_PASSWORD = INVITE_ACCOUNT | INVITE_RESET,
 };
 #define INVITE_TOKEN 32
 struct invite {
@@ -51,10 +60,13 @@ bool invite_is_valid(const struct invite *v);
 int invite_create(struct mk_inst *i, struct mk_store *st, struct invite *v);
 /* -MK_ENOENT. Texts are of the job's arena. */
 int invite_read(struct mk_store *st, struct mk_str domain, const char *token, struct invite *out);
+/* The same for a token from outside; -MK_ENOENT also if the invitation can't be used now. */
+int invite_find(struct mk_store *st, struct mk_str domain, const char *token, struct invite *out);
 /* n -1: one use less; 1: one more. -MK_EPERM: there was none left; -MK_ENOENT. */
 int invite_use(struct mk_store *st, struct mk_str domain, const char *token, int n);
 /* -MK_ENOENT. */
 int invite_delete(struct mk_store *st, struct mk_str domain, const char *token);
+int invite_delete_resets(struct mk_store *st, const struct mk_jid *user);
 /* Whether a valid invitation other than token keeps the name: 1, 0. */
 int invite_keeps(struct mk_store *st, const struct mk_jid *user, const char *token);
 int invite_each(struct mk_store *st, struct mk_str domain,
@@ -65,6 +77,40 @@ int invite_start(struct mk_inst *i);
 const char *invite_uri(struct mk_arena *a, const struct invite *v);
 /* NULL: there is no page. */
 const char *invite_page_url(const struct mk_inst *i, struct mk_arena *a, const struct invite *v);
+/* The page, or else the URI. */
+const char *invite_link(const struct mk_inst *i, struct mk_arena *a, const struct invite *v);
+
+/* ---- terms.c: in jobs; 0, -MK_EAGAIN, or -MK_ENOENT if the invitation is void ------------------ */
+
+struct terms {
+	const char *maker;             /* mk_cmd_login, with INVITE_PRIVILEGED; or "" */
+	const char *group;             /* or ""                                 */
+	enum mk_rights rights;         /* the most that it may give             */
+	int64_t made;                  /* mk_uid; set by terms_write            */
+};
+extern const struct mk_table terms_table;
+
+int terms_write(struct mk_store *st, const struct invite *v, const struct terms *t);
+/* *out is empty on failure, and without INVITE_TERMS. */
+int terms_read(struct mk_store *st, const struct invite *v, struct terms *out);
+int terms_check(struct mk_store *st, const struct invite *v);
+/* Gives a new account its group and its rights. */
+void terms_apply(struct mk_inst *i, struct mk_store *st, const struct invite *v, const struct mk_jid *user);
+/* mk_invites_svc.reset */
+int terms_reset_password(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const char *token, struct mk_str password);
+/* Deletes the rows of invitations that are gone. */
+void terms_expire(struct mk_store *st);
+int terms_start(struct mk_inst *i);
+
+/* ---- invite.c ---------------------------------------------------------------------------------- */
+
+/* The form of the web page. */
+struct submission { struct mk_jid *user; const char *token, *password, *address; };
+/* In a job. */
+enum mk_registration_result invite_submit(struct mk_inst *i, struct mk_store *st, const struct submission *s);
+/* Overwrites a copy of a password. */
+void invite_wipe(struct mk_str secret);
 
 /* ---- contacts.c -------------------------------------------------------------------------------- */
 
@@ -79,6 +125,8 @@ int contacts_start(struct mk_inst *i);
  * and expires. */
 int invite_find_elsewhere(struct mk_inst *i, struct mk_store *st, struct mk_str domain, const char *token,
 	struct invite *out);
+enum mk_registration_result invite_submit_elsewhere(struct mk_inst *i, struct mk_store *st, unsigned region,
+	const struct submission *s);
 int regions_start(struct mk_inst *i);
 
 /* ---- commands.c, page.c -------------------------------------------------------------------------- */

@@ -1,123 +1,108 @@
 /*
  * invite/page.c - the page that a browser shows for an invitation (XEP-0379 3.3, XEP-0401 4.2)
  *
- * It needs no script, and sends the browser nowhere by itself: the token is in its address.
+ * GET changes nothing, so a link preview does not use up the invitation. POST creates the account or sets
+ * the password. The token in the address is the only credential, so there is no cross-site forgery.
  */
 #include <meerkat/carry.h>
 #include <meerkat/fair.h>
-#include <meerkat/svc/http.h>
 
-#include "invite.h"
+#include "page.h"
 
 #define PATH "/invite/"
 
-static const struct { const char *system, *client, *url; } clients[] = {
-	{ "Android", "Conversations", "https://conversations.im/" },
-	{ "iPhone", "Monal", "https://monal-im.org/" },
-	{ "iPad", "Monal", "https://monal-im.org/" },
-	{ "Macintosh", "Monal", "https://monal-im.org/" },
-	{ "Windows", "Gajim", "https://gajim.org/" },
-	{ "Linux", "Dino", "https://dino.im/" },
+static const struct { int status; enum text text; } refusals[] = {
+	[MK_REGISTRATION_LATER] = { 503, T_LATER },
+	[MK_REGISTRATION_REFUSED] = { 403, T_REFUSED },
+	[MK_REGISTRATION_NAME_INVALID] = { 400, T_NAME_INVALID },
+	[MK_REGISTRATION_NAME_TAKEN] = { 409, T_NAME_TAKEN },
+	[MK_REGISTRATION_PASSWORD_SHORT] = { 400, T_SHORT },
+	[MK_REGISTRATION_PASSWORD_LONG] = { 400, T_LONG },
+	[MK_REGISTRATION_PASSWORD_WEAK] = { 400, T_WEAK },
+	[MK_REGISTRATION_PASSWORD_INVALID] = { 400, T_CHARACTERS },
 };
-
-static const char head[] = "<!DOCTYPE html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">"
-	"<meta name=\"viewport\" content=\"width=device-width\"><title>Invitation</title><style>"
-	"body{font:1.1em/1.5 sans-serif;max-width:30em;margin:3em auto;padding:0 1em}"
-	"a.go{display:inline-block;padding:.6em 1.2em;border-radius:.4em;background:#1a5fb4;color:#fff;"
-	"text-decoration:none}</style></head><body>\n";
-
-static void add(const struct mk_http *h, struct mk_http_req *r, const char *text)
-{
-	h->write(r, mk_strz(text));
-}
-
-/* As text of HTML, or in a quoted attribute. */
-static void add_escaped(const struct mk_http *h, struct mk_http_req *r, const char *text)
-{
-	for (; *text != '\0'; text++)
-		switch (*text) {
-		case '&': add(h, r, "&amp;"); break;
-		case '<': add(h, r, "&lt;"); break;
-		case '>': add(h, r, "&gt;"); break;
-		case '"': add(h, r, "&quot;"); break;
-		case '\'': add(h, r, "&#39;"); break;
-		default: h->write(r, (struct mk_str){ text, 1 });
-		}
-}
-
-static void add_client(const struct mk_http *h, struct mk_http_req *r)
-{
-	const char *agent = h->header(r, "User-Agent");
-
-	for (size_t k = 0; agent != NULL && k < sizeof clients / sizeof clients[0]; k++)
-		if (strstr(agent, clients[k].system) != NULL) {
-			add(h, r, "<a href=\"");
-			add(h, r, clients[k].url);
-			add(h, r, "\">");
-			add(h, r, clients[k].client);
-			add(h, r, "</a>, or another one from the ");
-			break;
-		}
-	add(h, r, "<a href=\"https://xmpp.org/software/\">list of XMPP apps</a>");
-}
-
-static void show(const struct mk_http *h, struct mk_http_req *r, const struct invite *v)
-{
-	add(h, r, "<h1>You are invited to chat</h1>\n<p>");
-	add_escaped(h, r, v->inviter);
-	add(h, r, v->flags & INVITE_CONTACT ? " wants to chat with you.</p>\n"
-		: " invites you to have an account there.</p>\n");
-	add(h, r, "<p><a class=\"go\" href=\"");
-	add_escaped(h, r, invite_uri(h->arena(r), v));
-	add(h, r, "\">Accept the invitation</a></p>\n<p>Nothing happens? Then install an app first: ");
-	add_client(h, r);
-	add(h, r, ". Come back to this page afterwards.</p>\n");
-}
-
-/* err: 0 if v is a valid invitation. */
-static void write_page(const struct mk_http *h, struct mk_http_req *r, int err, const struct invite *v)
-{
-	h->set(r, "Content-Type", "text/html; charset=utf-8");
-	h->set(r, "Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'; "
-		"frame-ancestors 'none'; form-action 'none'; base-uri 'none'");
-	h->set(r, "Referrer-Policy", "no-referrer");
-	h->set(r, "X-Content-Type-Options", "nosniff");
-	h->set(r, "Cache-Control", "no-store");
-	add(h, r, head);
-	if (err == 0) {
-		show(h, r, v);
-	} else if (err == -MK_ENOENT) {
-		h->status(r, 404);
-		add(h, r, "<h1>This invitation is not valid</h1>\n"
-			"<p>It was used, or its time is over. Ask for a new one.</p>\n");
-	} else {
-		h->status(r, 503);
-		add(h, r, "<h1>Please try again in a moment</h1>\n");
-	}
-	add(h, r, "</body></html>\n");
-}
 
 /* In the request's arena. */
 struct visit {
-	const struct mk_http *http;
-	struct mk_http_req *req;
-	struct mk_str domain;
-	const char *token;
+	struct page page;
+	const char *token, *address;
+	const char *password, *repeat; /* of a POST                             */
 	bool is_written;
 };
+
+static const char *field(const struct page *p, const char *name)
+{
+	const char *value = p->has_form ? p->http->form(p->req, name) : NULL;
+
+	return value != NULL ? value : "";
+}
+
+/* Phones add a space after a word, and people type their whole address. */
+static int parse_user(const struct page *p, struct mk_jid **out)
+{
+	struct mk_str name = mk_strz(p->username + strspn(p->username, " "));
+	const char *suffix = mk_arena_printf(p->arena, "@%s", p->domain);
+
+	while (name.n != 0 && name.p[name.n - 1] == ' ')
+		name.n--;
+	if (name.n > strlen(suffix) && memcmp(name.p + name.n - strlen(suffix), suffix, strlen(suffix)) == 0)
+		name.n -= strlen(suffix);
+	return name.n != 0 ? mk_jid_make(name, mk_strz(p->domain), MK_STR_NONE, out) : -MK_EJID;
+}
+
+static void submit(struct mk_inst *i, struct mk_store *st, const struct visit *x, const struct invite *v,
+	unsigned region)
+{
+	const struct page *p = &x->page;
+	struct submission s = { .token = x->token, .password = x->password, .address = x->address };
+	enum mk_registration_result r;
+
+	if (!mk_streq(x->password, x->repeat)) {
+		p->http->status(p->req, 400);
+		html_form(p, v, p->texts[T_DIFFERENT]);
+		return;
+	}
+	if (!p->has_form)
+		r = MK_REGISTRATION_REFUSED;
+	else if (parse_user(p, &s.user) < 0)
+		r = MK_REGISTRATION_NAME_INVALID;
+	else
+		r = region != 0 ? invite_submit_elsewhere(i, st, region, &s) : invite_submit(i, st, &s);
+	if ((size_t)r >= sizeof refusals / sizeof *refusals)
+		r = MK_REGISTRATION_REFUSED;
+	if (r == MK_REGISTRATION_OK) {
+		html_done(p, v, s.user);
+	} else {
+		p->http->status(p->req, refusals[r].status);
+		html_form(p, v, p->texts[refusals[r].text]);
+	}
+	mk_jid_unref(&s.user);
+}
 
 static void look_up(struct mk_inst *i, struct mk_store *st, void *data)
 {
 	struct visit *x = data;
+	struct page *p = &x->page;
 	struct invite v;
-	int err = strlen(x->token) < INVITE_TOKEN ? invite_read(st, x->domain, x->token, &v) : -MK_ENOENT;
+	int region = invite_find(st, mk_strz(p->domain), x->token, &v);
 
-	if (err == -MK_ENOENT)
-		err = invite_find_elsewhere(i, st, x->domain, x->token, &v);
-	else if (err == 0 && !invite_is_valid(&v))
-		err = -MK_ENOENT;
-	write_page(x->http, x->req, err < 0 ? err : 0, &v);
 	x->is_written = true;
+	if (region == -MK_ENOENT)
+		region = invite_find_elsewhere(i, st, mk_strz(p->domain), x->token, &v);
+	if (region < 0) {
+		html_failure(p, region);
+		return;
+	}
+	p->link = invite_link(i, p->arena, &v);
+	p->has_form = p->has_form && (v.flags & INVITE_SETS_PASSWORD);
+	if (v.username[0] != '\0')
+		p->username = v.username;
+	if (p->http->method(p->req) == MK_HTTP_POST)
+		submit(i, st, x, &v, (unsigned)region);
+	else if (v.flags & INVITE_RESET)
+		html_form(p, &v, NULL);
+	else
+		html_invitation(p, &v);
 }
 
 static void looked_up(struct mk_inst *i, void *data)
@@ -126,19 +111,42 @@ static void looked_up(struct mk_inst *i, void *data)
 
 	(void)i;
 	if (!x->is_written)
-		write_page(x->http, x->req, -MK_ECLOSED, NULL);
-	x->http->answer(x->req);
+		html_failure(&x->page, -MK_ECLOSED);
+	invite_wipe(mk_strz(x->password));
+	invite_wipe(mk_strz(x->repeat));
+	invite_wipe(x->page.http->body(x->page.req));
+	x->page.http->answer(x->page.req);
+}
+
+static void read_form(struct mk_inst *i, struct visit *x)
+{
+	struct page *p = &x->page;
+	struct mk_inst *giver;
+	const struct mk_registration_svc *rules = mk_service_get(i, "registration", 1, &giver);
+	const struct mk_link *link = p->http->link(p->req);
+
+	if (rules != NULL && link != NULL && p->http->size > offsetof(struct mk_http, form)) {
+		x->address = mk_arena_strdup(p->arena, mk_link_remote(link));
+		p->has_form = rules->is_open_for(giver, x->address, p->http->is_encrypted(p->req));
+		p->password_min = rules->password_min(giver);
+	}
+	p->username = field(p, "username");
+	x->password = field(p, "password");
+	x->repeat = field(p, "repeat");
 }
 
 static void on_page(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
 {
 	/* TOKEN at the domain itself, or DOMAIN/TOKEN at any host. */
 	const char *rest = h->path(r) + strlen(PATH), *slash = strchr(rest, '/');
-	struct visit *x = mk_arena_alloc(h->arena(r), sizeof *x);
+	struct mk_arena *a = h->arena(r);
+	struct visit *x = mk_arena_alloc(a, sizeof *x);
 
-	*x = (struct visit){ .http = h, .req = r, .token = slash != NULL ? slash + 1 : rest,
-		.domain = slash != NULL ? (struct mk_str){ rest, (size_t)(slash - rest) }
-			: mk_strz(h->host(r)) };
+	x->token = slash != NULL ? slash + 1 : rest;
+	x->page = (struct page){ .http = h, .req = r, .arena = a,
+		.texts = texts_for(h->header(r, "Accept-Language")),
+		.domain = slash != NULL ? mk_arena_strndup(a, rest, (size_t)(slash - rest)) : h->host(r) };
+	read_form(i, x);
 	if (mk_region_others() != 0)
 		mk_region_job(i, look_up, looked_up, x);
 	else
@@ -147,8 +155,9 @@ static void on_page(struct mk_inst *i, const struct mk_http *h, struct mk_http_r
 
 int page_start(struct mk_inst *i)
 {
-	static const struct mk_http_route v[] = { { .methods = MK_HTTP_GET, .name = "invite", .path = PATH,
-		.flags = MK_HTTP_DOMAIN_IN_PATH, .auth = MK_HTTP_OPEN, .fn = on_page } };
+	static const struct mk_http_route v[] = { { .methods = MK_HTTP_GET | MK_HTTP_POST, .name = "invite",
+		.path = PATH, .flags = MK_HTTP_DOMAIN_IN_PATH, .auth = MK_HTTP_OPEN, .body_max = 16384,
+		.fn = on_page } };
 	static const struct mk_http_routes routes = MK_HTTP_ROUTES(v);
 
 	return mk_service_offer(i, "http-routes", 1, &routes);

@@ -1,11 +1,53 @@
 /*
  * invite/regions.c - invitations that were made in another region (meerkat/carry.h)
  *
- * An invitation is stored where it was made. The question is its token, and the answer is JSON.
+ * An invitation is stored where it was made. The question is its token, and the answer is JSON. A question
+ * that is JSON has the form of the web page, and its answer is one byte, an enum mk_registration_result.
  */
 #include <meerkat/carry.h>
 
 #include "invite.h"
+
+static int on_submission(struct mk_inst *i, struct mk_store *st, struct mk_str domain, struct mk_str question,
+	struct mk_str *answer_out)
+{
+	char *result = mk_arena_alloc(mk_store_arena(st), 1);
+	struct mk_json *o = NULL;
+	struct submission s = { 0 };
+	int r = mk_json_read(question, NULL, &o);
+
+	if (r < 0)
+		return -MK_ENOENT;
+	s.token = mk_json_text(mk_json_get(o, "token"), "");
+	s.password = mk_json_text(mk_json_get(o, "password"), "");
+	s.address = mk_json_text(mk_json_get(o, "address"), "");
+	r = mk_jid_make(mk_strz(mk_json_text(mk_json_get(o, "username"), "")), domain, MK_STR_NONE, &s.user);
+	*result = (char)(r == 0 ? invite_submit(i, st, &s) : MK_REGISTRATION_NAME_INVALID);
+	*answer_out = (struct mk_str){ result, 1 };
+	invite_wipe(mk_strz(s.password));
+	mk_jid_unref(&s.user);
+	mk_json_free(&o);
+	return 0;
+}
+
+enum mk_registration_result invite_submit_elsewhere(struct mk_inst *i, struct mk_store *st, unsigned region,
+	const struct submission *s)
+{
+	struct mk_json *o = mk_json_object();
+	struct mk_str question, answer;
+	int r;
+
+	mk_json_put(o, "token", mk_json_new_text(mk_strz(s->token)));
+	mk_json_put(o, "username", mk_json_new_text(mk_jid_local(s->user)));
+	mk_json_put(o, "password", mk_json_new_text(mk_strz(s->password)));
+	mk_json_put(o, "address", mk_json_new_text(mk_strz(s->address)));
+	question = mk_json_write(mk_store_arena(st), o);
+	r = mk_region_query(i, st, region, mk_jid_domain(s->user), question, &answer);
+	invite_wipe(question);
+	invite_wipe(mk_strz(mk_json_text(mk_json_get(o, "password"), "")));
+	mk_json_free(&o);
+	return r == 0 && answer.n == 1 ? (enum mk_registration_result)answer.p[0] : MK_REGISTRATION_LATER;
+}
 
 static int on_question(struct mk_inst *i, struct mk_store *st, struct mk_str domain, struct mk_str question,
 	struct mk_str *answer_out)
@@ -13,12 +55,14 @@ static int on_question(struct mk_inst *i, struct mk_store *st, struct mk_str dom
 	struct mk_arena *a = mk_store_arena(st);
 	struct mk_json *o;
 	struct invite v;
-	int r = question.n < INVITE_TOKEN && mk_utf8_valid(question.p, question.n)
-		? invite_read(st, domain, mk_arena_strndup(a, question.p, question.n), &v) : -MK_ENOENT;
+	int r;
 
-	(void)i;
-	if (r < 0 || !invite_is_valid(&v))
-		return r < 0 ? r : -MK_ENOENT;
+	if (question.n >= INVITE_TOKEN)
+		return on_submission(i, st, domain, question, answer_out);
+	r = mk_utf8_valid(question.p, question.n)
+		? invite_find(st, domain, mk_arena_strndup(a, question.p, question.n), &v) : -MK_ENOENT;
+	if (r < 0)
+		return r;
 	o = mk_json_object();
 	mk_json_put(o, "inviter", mk_json_new_text(mk_strz(v.inviter)));
 	mk_json_put(o, "username", mk_json_new_text(mk_strz(v.username)));

@@ -90,6 +90,13 @@ int invite_read(struct mk_store *st, struct mk_str domain, const char *token, st
 	return failure(s);
 }
 
+int invite_find(struct mk_store *st, struct mk_str domain, const char *token, struct invite *out)
+{
+	int r = strlen(token) < INVITE_TOKEN ? invite_read(st, domain, token, out) : -MK_ENOENT;
+
+	return r < 0 ? r : invite_is_valid(out) ? terms_check(st, out) : -MK_ENOENT;
+}
+
 /* Valid ones with that value in that column, but for token: how many. */
 static int count_valid(struct mk_store *st, struct mk_str domain, int column, struct mk_str value,
 	const char *token)
@@ -107,7 +114,7 @@ static int count_valid(struct mk_store *st, struct mk_str domain, int column, st
 	for (uint32_t k = 0; k < rows.n; k++) {
 		struct invite v;
 		from_row(mk_store_arena(st), &rows.row[k], &v);
-		n += is_open(&v) && !mk_streq(v.token, token);
+		n += is_open(&v) && !(v.flags & INVITE_RESET) && !mk_streq(v.token, token);
 	}
 	return n;
 }
@@ -191,6 +198,20 @@ int invite_delete(struct mk_store *st, struct mk_str domain, const char *token)
 	return failure(mk_delete(st, &invite_table, key));
 }
 
+int invite_delete_resets(struct mk_store *st, const struct mk_jid *user)
+{
+	const struct mk_value domain = mk_text(mk_jid_domain(user));
+	const struct mk_value equals[C_COUNT] = { [C_USERNAME] = mk_text(mk_jid_local(user)) };
+	const struct mk_range r = { .size = sizeof r, .equals = equals, .limit = 10000 };
+	struct mk_rows rows = { NULL, 0, false };
+	enum mk_store_status s = mk_query(st, &invite_table, &domain, &r, &rows);
+
+	for (uint32_t k = 0; s <= MK_STORE_NOTFOUND && k < rows.n; k++)
+		if (rows.row[k].v[C_FLAGS].as.i & INVITE_RESET)
+			s = mk_delete(st, &invite_table, rows.row[k].v);
+	return s == MK_STORE_NOTFOUND ? 0 : failure(s);
+}
+
 int invite_use(struct mk_store *st, struct mk_str domain, const char *token, int n)
 {
 	struct mk_value row[C_COUNT];
@@ -231,6 +252,7 @@ static void expire(struct mk_inst *i, struct mk_store *st)
 			after[1] = v[C_TOKEN];
 		}
 	}
+	terms_expire(st);
 }
 
 int invite_start(struct mk_inst *i) { return mk_cluster_every(i, HOUR_MS, expire); }
@@ -269,4 +291,11 @@ const char *invite_page_url(const struct mk_inst *i, struct mk_arena *a, const s
 		return mk_arena_printf(a, "%s%s", c->page, v->token);
 	return mk_arena_printf(a, "%.*s%.*s%s%s", (int)(host - c->page), c->page, (int)v->domain.n,
 		v->domain.p, host + strlen("@HOST@"), v->token);
+}
+
+const char *invite_link(const struct mk_inst *i, struct mk_arena *a, const struct invite *v)
+{
+	const char *page = invite_page_url(i, a, v);
+
+	return page != NULL ? page : invite_uri(a, v);
 }

@@ -8,6 +8,8 @@ include plugins/lib/http-client/Makefile.inc
 include plugins/lib/json-fit/Makefile.inc
 include plugins/lib/ldap-client/Makefile.inc
 include plugins/lib/libcurl/Makefile.inc
+include plugins/lib/mirror/Makefile.inc
+include plugins/lib/qr/Makefile.inc
 include plugins/lib/redis-client/Makefile.inc
 include plugins/lib/sse/Makefile.inc
 include plugins/lib/totp/Makefile.inc

@@ -36,8 +36,8 @@ void greet_watchers(const struct mk_conf_list *watchers, const struct mk_jid *us
 	const char *remote)
 {
 	struct mk_jid *domain = mk_jid_to_domain(user), *to;
-	const char *text = mk_arena_printf(mk_turn_arena(), "%s was registered from %s.",
-		mk_jid_full(user), remote);
+	struct mk_arena *a = mk_arena_new();
+	const char *text = mk_arena_printf(a, "%s was registered from %s.", mk_jid_full(user), remote);
 
 	for (uint32_t k = 0; k < watchers->n; k++)
 		if (mk_jid_parsez(watchers->v[k], &to) == 0) {
@@ -45,5 +45,6 @@ void greet_watchers(const struct mk_conf_list *watchers, const struct mk_jid *us
 				mk_strz(text));
 			mk_jid_unref(&to);
 		}
+	mk_arena_free(&a);
 	mk_jid_unref(&domain);
 }

@@ -132,3 +132,13 @@ int invited_register(struct mk_inst *i, struct mk_store *st, const struct mk_jid
 		svc->taken(inst, st, user, token, err == 0);
 	return err;
 }
+
+int invited_reset(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	struct mk_str password, const char *token)
+{
+	struct mk_inst *inst;
+	const struct mk_invites_svc *svc = service(i, &inst);
+
+	return token != NULL && svc != NULL && svc->size > offsetof(struct mk_invites_svc, reset)
+		? svc->reset(inst, st, user, token, password) : 0;
+}

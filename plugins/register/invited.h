@@ -18,5 +18,8 @@ void invited_show(struct mk_inst *i, struct mk_stream *st, const char *id, const
  * the invitation is for another name, or was used meanwhile. */
 int invited_register(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	struct mk_str password, const char *token);
+/* In a job: mk_invites_svc.reset. 0 also if token is NULL. */
+int invited_reset(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	struct mk_str password, const char *token);
 
 #endif

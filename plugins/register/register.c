@@ -13,6 +13,8 @@
 #include <meerkat/rate.h>
 #include <meerkat/rights.h>
 #include <meerkat/svc/invites.h>
+#include <meerkat/svc/registration.h>
+#include <meerkat/transport.h>
 #include <strings.h>
 
 #include "answer.h"
@@ -98,19 +100,30 @@ static const struct mk_metric *const metrics[] = { &metric_registered, &metric_r
 
 /* ---- what both sides need ------------------------------------------------------------- */
 
-/* What is wrong with a new password, or 0. */
-static uint16_t password_error(const struct register_conf *c, struct mk_str p,
-	const char **text_out)
+static enum mk_registration_result judge_password(const struct register_conf *c, struct mk_str p)
 {
 	int64_t n = 0;
 
 	for (size_t i = 0; i < p.n; i++)
 		n += ((unsigned char)p.p[i] & 0xc0) != 0x80;
 	if (n < c->password_min)
+		return MK_REGISTRATION_PASSWORD_SHORT;
+	if (p.n > MK_PASSWORD_MAX)
+		return MK_REGISTRATION_PASSWORD_LONG;
+	return password_bits(p) < c->password_strength ? MK_REGISTRATION_PASSWORD_WEAK : MK_REGISTRATION_OK;
+}
+
+/* What is wrong with a new password, or 0. */
+static uint16_t password_error(const struct register_conf *c, struct mk_str p,
+	const char **text_out)
+{
+	enum mk_registration_result r = judge_password(c, p);
+
+	if (r == MK_REGISTRATION_PASSWORD_SHORT)
 		*text_out = "the password is too short";
-	else if (p.n > MK_PASSWORD_MAX)
+	else if (r == MK_REGISTRATION_PASSWORD_LONG)
 		*text_out = "the password is too long";
-	else if (password_bits(p) < c->password_strength)
+	else if (r == MK_REGISTRATION_PASSWORD_WEAK)
 		*text_out = "the password is too easy to guess: make it longer, or mix kinds of characters";
 	else
 		return 0;
@@ -192,37 +205,51 @@ static int was_removed(const struct register_conf *c, struct mk_store *st, const
 	return c->reserve_removed != 0 ? mk_account_removed_since(st, user, mk_uid_since(since_ms)) : 0;
 }
 
+static int on_is_reserved(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user);
+
+/* 0: the account was made; 1: token is that of a reset link, and the password was replaced. */
+static int create_or_reset(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	struct mk_str password, const char *token)
+{
+	int r = invited_reset(i, st, user, password, token);
+
+	if (r != 0)
+		return r;
+	r = on_is_reserved(i, st, user);
+	return r < 0 ? r : r > 0 ? -MK_EEXIST : invited_register(i, st, user, password, token);
+}
+
+/* result: of create_or_reset. */
+static void report(struct mk_inst *i, const struct mk_jid *user, const char *remote, int result)
+{
+	const struct register_conf *c = mk_inst_conf(i);
+
+	mk_metric_add(i, result < 0 ? REFUSED : result == 0 ? REGISTERED : CHANGED, 1);
+	if (result >= 0)
+		mk_log(i, MK_NOTICE, result == 0 ? "account registered" : "password reset by link",
+			"user=%s remote=%s", mk_jid_full(user), remote);
+	if (result == 0) {
+		greet_user(user, c->welcome_subject, c->welcome);
+		greet_watchers(&c->watchers, user, remote);
+	}
+}
+
 static void attempt_run(struct mk_inst *i, struct mk_store *st, void *data)
 {
 	struct attempt *a = data;
-	int removed = was_removed(mk_inst_conf(i), st, a->user);
 
-	if (removed != 0)
-		a->err = removed < 0 ? removed : -MK_EEXIST;
-	else
-		a->err = invited_register(i, st, a->user, mk_strz(a->password), a->token);
+	a->err = create_or_reset(i, st, a->user, mk_strz(a->password), a->token);
 }
 
 static void attempt_done(struct mk_inst *i, void *data)
 {
-	const struct register_conf *c = mk_inst_conf(i);
 	struct attempt *a = data;
 	const char *text = NULL;
-	uint16_t error = account_error(a->err, &text);
+	uint16_t error = a->err < 0 ? account_error(a->err, &text) : 0;
 
-	if (error == 0) {
-		mk_metric_add(i, REGISTERED, 1);
-		mk_log(i, MK_NOTICE, "account registered", "user=%s remote=%s",
-			mk_jid_full(a->user), a->remote);
-	} else {
-		mk_metric_add(i, REFUSED, 1);
-	}
+	report(i, a->user, a->remote, a->err);
 	if (mk_stream_is_open(a->st))
 		answer(a->st, a->id, error, text);
-	if (error == 0) {
-		greet_user(a->user, c->welcome_subject, c->welcome);
-		greet_watchers(&c->watchers, a->user, a->remote);
-	}
 	mk_stream_release(a->st);
 	mk_jid_unref(&a->user);
 	explicit_bzero(a->password, strlen(a->password));
@@ -294,7 +321,7 @@ static void try_to_register(struct mk_inst *i, struct mk_stream *st, const char 
 		text = "the username has characters that are not allowed";
 	} else if ((error = password_error(c, password, &text)) != 0) {
 		;
-	} else if (is_reserved(c, jid)) {
+	} else if (token == NULL && is_reserved(c, jid)) {
 		error = MK_ERR_CONFLICT;
 		text = NAME_IS_TAKEN;
 	}
@@ -375,6 +402,55 @@ static void on_features(struct mk_inst *i, struct mk_stream *st, struct mk_elem 
 	if (invited_is_possible(i))
 		mk_elem_add(features, "register", NS_TOKEN);
 	mk_elem_add(features, "register", NS_FEATURE);
+}
+
+/* ---- for web pages (svc/registration.h) --------------------------------------------------- */
+
+static bool is_among(const char *address, const struct mk_conf_list *networks)
+{
+	for (uint32_t k = 0; k < networks->n; k++)
+		if (mk_address_is_in(address, networks->v[k]))
+			return true;
+	return false;
+}
+
+static bool web_is_open_for(struct mk_inst *i, const char *address, bool is_encrypted)
+{
+	const struct register_conf *c = mk_inst_conf(i);
+
+	return (is_encrypted || c->without_tls) && !is_among(address, &c->deny_from) &&
+	       (c->allow_from.n == 0 || is_among(address, &c->allow_from));
+}
+
+static int64_t web_password_min(struct mk_inst *i)
+{
+	return ((const struct register_conf *)mk_inst_conf(i))->password_min;
+}
+
+static enum mk_registration_result web_submit(struct mk_inst *i, struct mk_store *st,
+	const struct mk_jid *user, struct mk_str password, const char *token, const char *address)
+{
+	enum mk_registration_result fault = token != NULL ? judge_password(mk_inst_conf(i), password)
+		: MK_REGISTRATION_REFUSED;
+	int r;
+
+	if (fault != MK_REGISTRATION_OK) {
+		mk_metric_add(i, REFUSED, 1);
+		return fault;
+	}
+	if (!is_within_limits(i, mk_inst_conf(i), address, true)) {
+		mk_metric_add(i, LIMITED, 1);
+		return MK_REGISTRATION_LATER;
+	}
+	r = create_or_reset(i, st, user, password, token);
+	report(i, user, address, r);
+	switch (r) {
+	case -MK_EEXIST: return MK_REGISTRATION_NAME_TAKEN;
+	case -MK_EINVAL: return MK_REGISTRATION_PASSWORD_INVALID;
+	case -MK_EPERM:
+	case -MK_ENOENT: return MK_REGISTRATION_REFUSED;
+	default: return r < 0 ? MK_REGISTRATION_LATER : MK_REGISTRATION_OK;
+	}
 }
 
 /* ---- after login -------------------------------------------------------------------------- */
@@ -585,8 +661,12 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 static int start(struct mk_inst *i)
 {
 	static const struct mk_reserved_names_svc names = { sizeof names, on_is_reserved };
+	static const struct mk_registration_svc web = { sizeof web, web_is_open_for, web_password_min,
+		web_submit };
 	int r = mk_iq_handle(i, &iq_register);
 
+	if (r == 0)
+		r = mk_service_offer(i, "registration", 1, &web);
 	if (r == 0)
 		r = mk_service_offer(i, "reserved-names", 1, &names);
 	if (r == 0)

@@ -723,6 +723,8 @@ COMMAND(domain_remove, "domain remove", "DELETE /domains/{domain}",
 	pthread_mutex_lock(&domain_lock);
 	r = domain_remove(c, st);
 	pthread_mutex_unlock(&domain_lock);
+	/* Plugins may have copies of its rows. */
+	mk_rights_changed(mk_cmd_arg_jid(c, "domain"), MK_CHANGE_OTHER);
 	return r < 0 ? r : tell_nodes(c, st, mk_jid_full(mk_cmd_arg_jid(c, "domain")));
 }
 

@@ -263,6 +263,8 @@ COMMAND(storage_drop_domain, "storage drop-domain", "DELETE /domains/{domain}/da
 		return mk_cmd_fail(c, r, "storage does not answer");
 	mk_account_forget_all();
 	mk_suspended_forget_domain(mk_jid_domain(d));
+	/* Plugins may have copies of its rows. */
+	mk_rights_changed(d, MK_CHANGE_OTHER);
 	mk_cmd_int(c, "rows", (int64_t)rows);
 	return 0;
 }

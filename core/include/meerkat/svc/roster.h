@@ -133,6 +133,9 @@ struct mk_roster_more_svc {
 	int (*contacts)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 		const struct mk_jid *contact, void (*fn)(const struct mk_roster_item *item, void *arg),
 		void *arg);
+	/* Since 1.66; NULL: all users. Whether this user (bare) may get items. The rosters of the others keep
+	 * their versions. From memory, on any thread. Since then, fn may also get a contact repeatedly. */
+	bool (*covers)(struct mk_inst *i, const struct mk_jid *user);
 };
 
 MK_END_DECLS

@@ -1,0 +1,31 @@
+/*
+ * invite/page.h - what page.c, which handles a request, gives html.c, which writes the response
+ */
+#ifndef INVITE_PAGE_H
+#define INVITE_PAGE_H
+
+#include <meerkat/svc/http.h>
+
+#include "invite.h"
+#include "texts.h"
+
+struct page {
+	const struct mk_http *http;
+	struct mk_http_req *req;
+	struct mk_arena *arena;        /* the request's                         */
+	const char *const *texts;      /* by enum text                          */
+	const char *domain;
+	const char *link;              /* for the QR code                       */
+	const char *username;          /* for the form                          */
+	bool has_form;
+	int64_t password_min;
+};
+
+void html_invitation(const struct page *p, const struct invite *v);
+/* For a reset link, and after input that was refused. error is one of p->texts, or NULL. */
+void html_form(const struct page *p, const struct invite *v, const char *error);
+void html_done(const struct page *p, const struct invite *v, const struct mk_jid *user);
+/* Also sets the status. -MK_ENOENT: the link is not valid. */
+void html_failure(const struct page *p, int err);
+
+#endif
