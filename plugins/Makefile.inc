@@ -29,6 +29,7 @@ include plugins/examples/Makefile.inc
 include plugins/extdisco/Makefile.inc
 include plugins/filter/Makefile.inc
 include plugins/graphql/Makefile.inc
+include plugins/groups/Makefile.inc
 include plugins/http/Makefile.inc
 include plugins/http-api/Makefile.inc
 include plugins/http-client/Makefile.inc

@@ -101,18 +101,19 @@ refuse:
 /* The descriptor as interface 1.0 had it. */
 #define SIZE_1_0 (offsetof(struct mk_plugin, backend) + sizeof(const struct mk_backend *))
 
-/* "NAME" or "NAME ...": no plugin takes the words of another. */
+/* "NAME" or "NAME ...": no plugin takes the words of another. NAME may lack a final 's': "group add". */
 static bool commands_are_its_own(const struct mk_plugin *p, const char *path, struct mk_diag *d)
 {
-	size_t n = strlen(p->name);
+	for (const struct mk_command *const *c = p->commands; c != NULL && *c != NULL; c++) {
+		size_t n = strcspn((*c)->name, " ");
 
-	for (const struct mk_command *const *c = p->commands; c != NULL && *c != NULL; c++)
 		if (strncmp((*c)->name, p->name, n) != 0 ||
-		    ((*c)->name[n] != ' ' && (*c)->name[n] != '\0')) {
+		    (p->name[n] != '\0' && strcmp(p->name + n, "s") != 0)) {
 			mk_diag_add(d, "%s: its command '%s' does not begin with its name", path,
 				(*c)->name);
 			return false;
 		}
+	}
 	return true;
 }
 

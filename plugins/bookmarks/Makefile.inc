@@ -1,5 +1,6 @@
 plugin_PROGRAMS += modules/bookmarks.so
-modules_bookmarks_so_SOURCES = plugins/bookmarks/bookmarks.c plugins/bookmarks/convert.c plugins/bookmarks/convert.h
+modules_bookmarks_so_SOURCES = plugins/bookmarks/bookmarks.c plugins/bookmarks/convert.c plugins/bookmarks/convert.h \
+	plugins/bookmarks/defaults.c plugins/bookmarks/defaults.h
 modules_bookmarks_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
 modules_bookmarks_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_bookmarks_so_LDFLAGS = $(PLUGIN_LINK)

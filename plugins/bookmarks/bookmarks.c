@@ -10,11 +10,14 @@
  */
 #include <meerkat/auth.h>
 #include <meerkat/plugin.h>
+#include <meerkat/svc/groups.h>
 #include <meerkat/svc/portable.h>
 #include <meerkat/svc/private.h>
 #include <meerkat/svc/pubsub.h>
+#include <pthread.h>
 
 #include "convert.h"
+#include "defaults.h"
 
 enum { CONVERTED, FAILED };
 static const struct mk_metric m_converted = { sizeof m_converted, MK_COUNTER, "converted_total",
@@ -350,6 +353,75 @@ static const struct mk_portable_takes takes[] = { { "query", "jabber:iq:private"
 static const struct mk_portable_svc portable = { .size = sizeof portable, .what = "bookmarks", .takes = takes,
 	.end = imported };
 
+/* ---- for other plugins (svc/groups.h) -------------------------------------------- */
+
+static int add_room(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_jid *room)
+{
+	struct mk_elem *conference = mk_elem_new(mk_store_arena(st), "conference", NS_OLD);
+	struct storage s;
+	struct work w;
+
+	if (!begin(&w, i, st, user))
+		return -MK_EAGAIN;
+	merge_storages(&w, &s);
+	if (find(&w, mk_jid_full(room)) != NULL || storage_find(&s, mk_jid_full(room)) != NULL) {
+		storage_fini(&s);
+		return 0;
+	}
+	mk_elem_set(conference, "jid", mk_jid_full(room));
+	mk_elem_set(conference, "autojoin", "true");
+	storage_add(&s, conference);
+	publish_all(&w, &s, false);
+	write_storage(&w, &s);
+	return end(&w) < 0 ? w.err : 1;
+}
+
+static int remove_room(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_jid *room)
+{
+	const struct mk_pubsub_item item = { .size = sizeof item, .id = mk_jid_full(room) };
+	const struct bookmark *b;
+	struct work w;
+
+	if (!begin(&w, i, st, user))
+		return -MK_EAGAIN;
+	if ((b = find(&w, item.id)) != NULL) {
+		noted(&w, w.pubsub->retract(w.pubsub_inst, st, user, NS_NEW, b->id, true));
+		read_items(&w);
+	}
+	items_changed(&w, MK_PUBSUB_RETRACTED, &item);
+	return end(&w);
+}
+
+/* At one login, a group and the defaults both add rooms. Each reads and rewrites the whole <storage/>. */
+static int one_at_a_time(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_jid *room, bool adds)
+{
+#define FOUR(x) x, x, x, x
+	static pthread_mutex_t locks[] = { FOUR(PTHREAD_MUTEX_INITIALIZER), FOUR(PTHREAD_MUTEX_INITIALIZER) };
+	pthread_mutex_t *lock = &locks[mk_jid_hash(user) % (sizeof locks / sizeof *locks)];
+	int r;
+
+	pthread_mutex_lock(lock);
+	r = adds ? add_room(i, st, user, room) : remove_room(i, st, user, room);
+	pthread_mutex_unlock(lock);
+	return r;
+}
+
+static int on_add(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_jid *room)
+{
+	return one_at_a_time(i, st, user, room, true);
+}
+
+static int on_remove(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_jid *room)
+{
+	return one_at_a_time(i, st, user, room, false);
+}
+static const struct mk_bookmarks_svc for_plugins = { sizeof for_plugins, on_add, on_remove };
+
 /* ---- commands -------------------------------------------------------------------- */
 
 static int run_convert(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
@@ -382,6 +454,10 @@ static int start(struct mk_inst *i)
 	if (r == 0)
 		r = mk_service_offer(i, "portable", 1, &portable);
 	if (r == 0)
+		r = mk_service_offer(i, "bookmarks", 1, &for_plugins);
+	if (r == 0)
+		r = defaults_start(i);
+	if (r == 0)
 		r = mk_disco_feature(i, MK_DISCO_ACCOUNT, NS_NEW "#compat");
 	return r < 0 ? r : mk_disco_feature(i, MK_DISCO_ACCOUNT, NS_NEW "#compat-pep");
 }
@@ -391,4 +467,5 @@ static const char *const gives[] = { "svc:private-watch/1", "svc:pubsub-watch/1"
 
 MK_PLUGIN(bookmarks, "bookmarks", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0",
 	.license = "BSD-2-Clause", .summary = "Shows the same bookmarks to all clients (XEP-0402, XEP-0048).",
+	.conf = &defaults_schema, .tables = defaults_tables, .check = defaults_check,
 	.needs = needs, .gives = gives, .metrics = metrics, .commands = commands, .start = start)

@@ -13,6 +13,7 @@ modules_muc_so_SOURCES = plugins/muc/activity.c plugins/muc/activity.h plugins/m
 	plugins/muc/selfping.c plugins/muc/merge_head.c plugins/muc/regions.c
 modules_muc_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
 modules_muc_so_CFLAGS = $(PLUGIN_CFLAGS) $(GNUTLS_CFLAGS)
+modules_muc_so_SOURCES += plugins/muc/members.c plugins/muc/members.h
 modules_muc_so_LDFLAGS = $(PLUGIN_LINK)
 modules_muc_so_LDADD = $(GNUTLS_LIBS)
 EXTRA_DIST += plugins/muc/README.md

@@ -8,6 +8,7 @@
  * waits for the answer; what they share is freed by who lets go of it last.
  */
 #include "admin.h"
+#include "members.h"
 
 #include <meerkat/region.h>
 #include <meerkat/carry.h>
@@ -332,6 +333,8 @@ enum mk_verdict operator_iq(struct mk_inst *i, struct room *r, struct mk_iq_req 
 		room_occupants_each(r, list_occupant, &l);
 	else if (mk_streq(mk_elem_name(ask), "affiliations"))
 		room_affils_each(r, list_affil, &l);
+	else if (mk_streq(mk_elem_name(ask), "standing"))
+		members_answer(r, ask, e);
 	else {
 		mk_iq_error(q, MK_ERR_CONFLICT, "The room exists already.");
 		return MK_DONE;

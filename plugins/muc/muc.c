@@ -7,6 +7,7 @@
  * where they are needed, so that a reload counts at once; but for the host's name,
  * which is claimed at start and stays until then (no MK_CONF_RELOAD).
  */
+#include "members.h"
 #include "room.h"
 
 #include <meerkat/drain.h>
@@ -396,6 +397,8 @@ static int start(struct mk_inst *i)
 		err = mk_quota_add(i, &rooms_quota);
 	if (err == 0)
 		err = mk_service_offer(i, MK_DRAIN, 1, &drain);
+	if (err == 0)
+		err = members_start(i);
 	if (err == 0)
 		err = notices_start(i);
 	if (err == 0)

@@ -48,6 +48,30 @@ static int read_given(struct mk_inst *i, struct reading *r)
 	return r->err;
 }
 
+struct coverage { const struct mk_jid *user; enum roster_more more; };
+
+static bool ask_coverage(struct mk_inst *giver, const void *fns, void *arg)
+{
+	const struct mk_roster_more_svc *svc = fns;
+	struct coverage *c = arg;
+
+	if (!svc->wants(giver))
+		return true;
+	if (svc->size <= offsetof(struct mk_roster_more_svc, covers) || svc->covers == NULL)
+		c->more = ROSTER_MORE_ALWAYS;
+	else if (svc->covers(giver, c->user))
+		c->more = ROSTER_MORE_FOR_NOW;
+	return c->more != ROSTER_MORE_ALWAYS;
+}
+
+enum roster_more roster_more(struct mk_inst *i, const struct mk_jid *user)
+{
+	struct coverage c = { user, ROSTER_MORE_NONE };
+
+	mk_service_each(i, mk_jid_domain(user), "roster-more", 1, ask_coverage, &c);
+	return c.more;
+}
+
 static bool has_group(const struct mk_roster_item *item, uint32_t n, const char *group)
 {
 	for (uint32_t k = 0; k < n; k++)
@@ -103,6 +127,8 @@ int roster_get_all(struct mk_inst *i, struct mk_store *st, const struct mk_jid *
 	if (r.first == NULL)
 		return own;
 	*out = own == 0 ? merged(r.arena, out, r.first->item) : *r.first->item;
+	for (const struct given *g = r.first->next; g != NULL; g = g->next)
+		*out = merged(r.arena, out, g->item);
 	return 0;
 }
 
@@ -156,6 +182,13 @@ int roster_items_all(struct mk_inst *i, struct mk_store *st, const struct mk_jid
 	for (const struct given *g = r.first; g != NULL; g = g->next)
 		m.v[m.n++] = g->item;
 	qsort(m.v, m.n, sizeof *m.v, by_address);
+	/* A contact may be given several times. */
+	m.n = 1;
+	for (uint32_t k = 1; k < r.n; k++)
+		if (by_address(&m.v[m.n - 1], &m.v[k]) == 0)
+			*m.v[m.n - 1] = merged(r.arena, m.v[m.n - 1], m.v[k]);
+		else
+			m.v[m.n++] = m.v[k];
 	for (uint32_t k = 0; k < m.n; k++)
 		m.address[k] = m.v[k]->contact;
 	if (is_stored)

@@ -502,6 +502,8 @@ static void push(struct mk_inst *i, const struct mk_entity *e, const struct mk_r
 			continue;
 		if (s == NULL) {
 			s = roster_push_new(c->user, NULL, conf->versioning ? c->version : -1, &query);
+			if (conf->versioning && roster_more(i, c->user) == ROSTER_MORE_FOR_NOW)
+				mk_elem_set(query, "ver", ROSTER_NO_VERSION);
 			add_item(query, c);
 		}
 		mk_session_send(ses, s);

@@ -102,15 +102,7 @@ static void only_newer(struct get *g)
 	}
 }
 
-/* Of other plugins (svc:roster-more/1): whether any has items, and all of them. */
-static bool has_more(struct mk_inst *giver, const void *fns, void *arg)
-{
-	const struct mk_roster_more_svc *svc = fns;
-
-	*(bool *)arg |= svc->wants(giver);
-	return true;
-}
-
+/* Items of other plugins (svc:roster-more/1). */
 struct more { struct mk_store *st; const struct mk_jid *user; struct mk_elem *query; int err; };
 
 static bool add_more(struct mk_inst *giver, const void *fns, void *arg)
@@ -142,6 +134,11 @@ static int get_stored(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *s
 	err = roster_items_all(i, st, mk_iq_to(r), s.row != MK_NEW, UINT32_MAX, get_one, g);
 	if (err < 0)
 		return err;
+	/* The user has joined a group meanwhile. */
+	if (g->more == NULL && roster_more(i, mk_iq_to(r)) != ROSTER_MORE_NONE) {
+		g->more = mk_elem_new(g->arena, "query", NS_ROSTER);
+		g->have = -1;
+	}
 	/* What was removed before floor can't be told by pushes. */
 	g->by_push = g->have >= s.floor && g->have <= s.version && g->have != 0 &&
 	             g->newer <= g->n / 2 && !mk_emulates_mongooseim(i);
@@ -172,6 +169,8 @@ static void get_done(struct mk_inst *i, struct mk_iq_req *r, int err)
 		query = mk_elem_new(mk_iq_arena(r), "query", NS_ROSTER);
 		if (c->versioning && g->more == NULL)
 			mk_elem_setf(query, "ver", "%lld", (long long)g->version);
+		else if (c->versioning && roster_more(i, mk_iq_to(r)) != ROSTER_MORE_ALWAYS)
+			mk_elem_set(query, "ver", ROSTER_NO_VERSION);
 		for (struct item *k = g->first; k != NULL; k = k->next)
 			roster_item_add(query, k->i->contact, k->i->flags, k->i->name,
 				k->i->groups, k->i->groups_n);
@@ -205,15 +204,13 @@ static enum mk_verdict on_get(struct mk_inst *i, struct mk_iq_req *r)
 	const struct mk_roster *roster = roster_of(mk_entity_find(mk_iq_to(r)));
 	struct mk_session *s = mk_iq_session(r);
 	struct get *g = mk_arena_alloc(mk_iq_arena(r), sizeof *g);
-	bool is_more = false;
 
 	mk_metric_add(i, GETS, 1);
 	if (s != NULL)
 		roster_be_interested(s);
 	g->arena = mk_iq_arena(r);
 	g->have = -1;
-	mk_service_each(i, mk_jid_domain(mk_iq_to(r)), "roster-more", 1, has_more, &is_more);
-	if (is_more)
+	if (roster_more(i, mk_iq_to(r)) != ROSTER_MORE_NONE)
 		g->more = mk_elem_new(g->arena, "query", NS_ROSTER);
 	else if (c->versioning && ver != NULL)
 		mk_parse_int(mk_strz(ver), 0, INT64_MAX, &g->have);

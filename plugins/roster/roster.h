@@ -80,6 +80,12 @@ int roster_items_all(struct mk_inst *i, struct mk_store *st, const struct mk_jid
 /* Whether another plugin gives this contact: 1, 0, -MK_EAGAIN, -MK_EIO. */
 int roster_is_given(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_jid *contact);
+/* Whether other plugins add to the user's roster: to all rosters, or for now to this one. Any thread. */
+enum roster_more { ROSTER_MORE_NONE, ROSTER_MORE_FOR_NOW, ROSTER_MORE_ALWAYS };
+enum roster_more roster_more(struct mk_inst *i, const struct mk_jid *user);
+/* Stored versions don't count those items. So with ROSTER_MORE_FOR_NOW clients get this version, which never
+ * matches: they get the whole roster again, also after the items have gone. */
+#define ROSTER_NO_VERSION "shared"
 
 /* ---- commands.c ----------------------------------------------------------------- */
 

@@ -17,6 +17,7 @@ PER_TYPE = {name: {} for name in (
     "mds", "message", "muc", "muc-light", "offline", "ping", "presence", "private", "pubsub", "push",
     "register", "roster", "search", "sic", "sm", "stanza-id", "time", "upload", "vcard", "vcard4",
     "unified-push", "version", "webpush")}
+PER_TYPE["groups"] = {}
 # The least that is allowed: tests make tens of thousands of accounts.
 PER_TYPE["internal"] = {"iterations": 4096}
 # Most accounts of a test are strangers to each other, and write faster than people do.

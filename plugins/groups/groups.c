@@ -1,0 +1,244 @@
+/*
+ * groups - groups of accounts, whose members are each other's contacts and join the group's rooms
+ *
+ * A group of everybody has a row for each member, like any other. An account joins it when it is created,
+ * or else at its next login: a directory does not announce its new accounts.
+ */
+#include <meerkat/check.h>
+#include <meerkat/rights.h>
+#include <stdatomic.h>
+
+#include "../lib/mirror/mirror.h"
+#include "groups.h"
+
+static const struct mk_conf_item items[] = {
+	MK_CONF_I(struct groups_conf, max_groups, "1000", "1..10000",
+		"Largest number of groups of a domain."),
+	MK_CONF_I(struct groups_conf, max_members, "1000", "1..100000",
+		"Largest number of members of a group. Each of them gets the presence of all others."),
+	MK_CONF_I(struct groups_conf, max_rooms, "100", "0..1000", "Largest number of rooms of a group."),
+	{ 0 }
+};
+static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct groups_conf, items);
+
+/* ---- rosters --------------------------------------------------------------------------------- */
+
+enum { PUSH_DELAY_MS = 50 };           /* a series of changes renews each roster only a few times */
+static _Atomic(struct mk_inst *) pusher;       /* the instance that has a push pending, or NULL */
+
+static bool renew_with(struct mk_inst *giver, const void *fns, void *entity)
+{
+	((const struct mk_roster_svc *)fns)->renew(giver, entity);
+	return false;
+}
+
+static void renew(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user, void *data)
+{
+	(void)data;
+	if (e != NULL)
+		mk_service_each(i, mk_jid_domain(user), "roster", 1, renew_with, e);
+}
+
+static void push(struct mk_inst *i, void *data)
+{
+	struct addresses users;
+
+	(void)data;
+	pusher = NULL;
+	users = index_take_changed(mk_turn_arena());
+	for (uint32_t k = 0; k < users.n; k++) {
+		struct mk_jid *user = NULL;
+
+		if (mk_jid_parsez(users.v[k], &user) == 0)
+			mk_entity_post(i, user, renew, NULL, NULL);
+		mk_jid_unref(&user);
+	}
+}
+
+static void on_push_message(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+	struct mk_cluster_question *q)
+{
+	(void)m, (void)e, (void)q;
+	mk_timer_start(i, PUSH_DELAY_MS, push, NULL);
+}
+
+void groups_push_soon(struct mk_inst *i)
+{
+	const struct mk_cluster_msg m = { .size = sizeof m, .version = 1, .name = "push",
+		.node = MK_CLUSTER_HERE };
+
+	/* An instance that is still starting gets no message; worker_start pushes for it. */
+	if (mk_inst_data(i) != NULL && index_has_changed() && atomic_exchange(&pusher, i) != i)
+		mk_cluster_tell(i, &m);
+}
+
+static int worker_start(struct mk_inst *i)
+{
+	if (mk_worker_here() == 0 && index_has_changed())
+		mk_timer_start(i, PUSH_DELAY_MS, push, NULL);
+	return 0;
+}
+
+static bool wants(struct mk_inst *i)
+{
+	(void)i;
+	return true;
+}
+
+static bool covers(struct mk_inst *i, const struct mk_jid *user)
+{
+	(void)i;
+	return index_is_member_of_any(user);
+}
+
+/* ---- accounts -------------------------------------------------------------------------------- */
+
+static void join_everybody(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+{
+	struct groups all = index_list_for(mk_store_arena(st), user);
+
+	for (uint32_t k = 0; k < all.n; k++) {
+		int r = (all.v[k].flags & GROUP_EVERYBODY) && !index_has_member(all.v[k].id, mk_jid_bare(user))
+			? group_set_member(i, st, all.v[k].id, mk_jid_full(user), true) : 0;
+
+		if (r < 0)
+			mk_log(i, MK_WARN, "an account could not join the group of everybody",
+				"user=%s group=%s reason=%s", mk_jid_full(user), all.v[k].id.name,
+				mk_strerror(-r));
+	}
+}
+
+static void on_created(struct mk_inst *i, const struct mk_ev_account *ev, struct mk_store *st)
+{
+	join_everybody(i, st, ev->jid);
+}
+
+/* This runs before the roster ends the account's own subscriptions, which it can't do between members. */
+static int on_revoke(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c)
+{
+	struct groups all = { 0 };
+	int r = 0;
+
+	if (c->reason == MK_CHANGE_REMOVED && mk_jid_local(c->who).n != 0)
+		all = index_list_for(mk_store_arena(st), c->who);
+	for (uint32_t k = 0; k < all.n && r == 0; k++)
+		if (index_has_member(all.v[k].id, mk_jid_bare(c->who)))
+			r = group_set_member(i, st, all.v[k].id, mk_jid_full(c->who), false);
+	return r;
+}
+
+static void login_work(struct mk_inst *i, struct mk_store *st, void *user)
+{
+	enum mk_auth_answer exists = mk_account_exists(st, user);
+
+	/* An anonymous user has no account. */
+	if (exists == MK_AUTH_UNKNOWN || exists == MK_AUTH_LATER)
+		return;
+	join_everybody(i, st, user);
+	rooms_update(i, st, user);
+}
+
+static void login_done(struct mk_inst *i, void *data)
+{
+	struct mk_jid *user = data;
+
+	(void)i;
+	mk_entity_release(mk_entity_find(user));
+	mk_jid_unref(&user);
+}
+
+/* The client's first stanzas wait, so that it finds its bookmarks and may enter the rooms. */
+static void on_login(struct mk_inst *i, const struct mk_ev_session *ev)
+{
+	const struct mk_jid *user = mk_entity_jid(ev->entity);
+	struct groups all = index_list_for(mk_turn_arena(), user);
+
+	for (uint32_t k = 0; k < all.n; k++)
+		if (all.v[k].rooms.n != 0 || !index_has_member(all.v[k].id, mk_jid_bare(user))) {
+			mk_entity_hold(ev->entity);
+			mk_job(i, login_work, login_done, mk_jid_ref(user));
+			return;
+		}
+}
+
+/* ---- svc:groups/1 ---------------------------------------------------------------------------- */
+
+static int64_t service_created(struct mk_inst *i, struct mk_str domain, const char *group)
+{
+	struct mk_arena *a = mk_arena_new();
+	struct group g = { .created = 0 };
+
+	(void)i;
+	index_get(a, (struct group_id){ domain, group }, false, &g);
+	mk_arena_free(&a);
+	return g.created;
+}
+
+static int service_add(struct mk_inst *i, struct mk_store *st, const char *group, const struct mk_jid *user)
+{
+	const struct group_id id = { mk_jid_domain(user), group };
+	int r = group_name_is_valid(group) ? group_refresh(i, st, id) : -MK_ENOENT;
+
+	return r < 0 ? r : group_set_member(i, st, id, mk_jid_full(user), true);
+}
+
+/* ---- the plugin ------------------------------------------------------------------------------ */
+
+static void domain_health(struct mk_inst *i, struct mk_check *c, const struct mk_jid *domain,
+	struct mk_store *st)
+{
+	const struct groups_conf *conf = mk_inst_conf(i);
+	struct groups all = index_list(mk_store_arena(st), mk_jid_domain(domain));
+	struct mk_inst *giver;
+
+	for (uint32_t k = 0; k < all.n; k++) {
+		if (all.v[k].members.n >= conf->max_members)
+			mk_check_report(c, MK_CHECK_WARNING, "groups", mk_jid_full(domain),
+				"raise 'max_members' of the plugin groups", "the group '%s' is full",
+				all.v[k].id.name);
+		if (all.v[k].rooms.n != 0 && mk_service_get(i, "bookmarks", 1, &giver) == NULL)
+			mk_check_report(c, MK_CHECK_WARNING, "groups", mk_jid_full(domain),
+				"enable the plugin bookmarks",
+				"clients do not learn of the rooms of the group '%s'", all.v[k].id.name);
+	}
+}
+
+static int start(struct mk_inst *i)
+{
+	static const struct mk_roster_more_svc contacts = { .size = sizeof contacts, .wants = wants,
+		.contacts = index_contacts, .covers = covers };
+	static const struct mk_groups_svc service = { sizeof service, service_created, service_add };
+	static const struct mk_rights_watcher watcher = { sizeof watcher, NULL, on_revoke };
+	int r;
+
+	if ((r = mk_job_threads(i, 4)) < 0 ||
+	    (r = mk_service_offer(i, "roster-more", 1, &contacts)) < 0 ||
+	    (r = mk_service_offer(i, "groups", 1, &service)) < 0 ||
+	    (r = mk_rights_watch(i, &watcher)) < 0 ||
+	    (r = mk_cluster_handle(i, "push", 1, on_push_message)) < 0 ||
+	    (r = mk_on_account_created_stored(i, MK_PRIO_COPY, on_created)) < 0 ||
+	    (r = mk_on_session_open(i, MK_PRIO_LAST + 20, on_login)) < 0 ||
+	    (r = rooms_start(i)) < 0 || (r = portable_start(i)) < 0 || (r = mirror_start(i)) < 0)
+		return r;
+	mk_inst_set_data(i, i);        /* it has started                        */
+	return 0;
+}
+
+static void stop(struct mk_inst *i) { atomic_compare_exchange_strong(&pusher, &i, NULL); }
+
+static void unload(struct mk_module *m)
+{
+	(void)m;
+	index_clear();
+}
+
+static const struct mk_table *const tables[] = { &group_table, &member_table, &room_table, &given_table,
+	NULL };
+static const struct mk_checks checks = { .size = sizeof checks, .domain_health = domain_health };
+static const char *const needs[] = { "?svc:roster/1", NULL };
+static const char *const gives[] = { "svc:groups/1", NULL };
+
+MK_PLUGIN(groups, "groups", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0", .license = "BSD-2-Clause",
+	.summary = "Groups of accounts, whose members see each other and join the group's rooms.",
+	.needs = needs, .gives = gives, .conf = &schema, .tables = tables, .commands = groups_commands,
+	.checks = &checks, .unload = unload, .start = start, .worker_start = worker_start, .stop = stop)

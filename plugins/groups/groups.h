@@ -1,0 +1,91 @@
+/*
+ * groups/groups.h - what the files of the plugin share
+ *
+ * Addresses are prepared and bare. Functions with a store run in jobs, and may also return -MK_EAGAIN.
+ */
+#ifndef GROUPS_H
+#define GROUPS_H
+
+#include <meerkat/svc/groups.h>
+#include <meerkat/svc/roster.h>
+
+struct groups_conf { int64_t max_groups, max_members, max_rooms; };
+
+/* These numbers are stored. */
+enum group_flag { GROUP_EVERYBODY = 1, GROUP_IMPORTED = 2 };
+
+struct group_id { struct mk_str domain; const char *name; };
+struct addresses { const char **v; uint32_t n; };
+/* A copy, in an arena. */
+struct group {
+	struct group_id id;
+	const char *title;
+	uint32_t flags;                /* enum group_flag                       */
+	int64_t created;               /* mk_uid                                */
+	struct addresses members, rooms;
+};
+struct groups { struct group *v; uint32_t n; };
+
+/* ---- index.c: all groups, in memory. Any thread. --------------------------------------------- */
+
+bool addresses_have(struct addresses list, struct mk_str address);
+
+/* Without with_members, members has only its count. Lists are sorted. */
+bool index_get(struct mk_arena *a, struct group_id id, bool with_members, struct group *out);
+/* The groups of a domain (n 0: of all domains), by name, and without members. */
+struct groups index_list(struct mk_arena *a, struct mk_str domain);
+/* The same for the groups that have this member, or are for everybody in its domain. */
+struct groups index_list_for(struct mk_arena *a, const struct mk_jid *user);
+bool index_has_member(struct group_id id, struct mk_str address);
+bool index_is_member_of_any(const struct mk_jid *user);
+/* mk_roster_more_svc.contacts */
+int index_contacts(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_jid *contact, void (*fn)(const struct mk_roster_item *item, void *arg), void *arg);
+
+/* g is copied; NULL removes the group. */
+void index_put(struct group_id id, const struct group *g);
+void index_put_member(struct group_id id, const char *address, bool is_member);
+/* The accounts whose contacts may have changed since the last call. */
+struct addresses index_take_changed(struct mk_arena *a);
+bool index_has_changed(void);
+void index_clear(void);
+
+/* ---- table.c: storage, which the index of each node follows ---------------------------------- */
+
+#define GROUP_NAME_RULE "a group's name and title have 1 to 200 bytes and no control characters, " \
+	"and the name has no '/'"
+extern const struct mk_table group_table, member_table, room_table;
+
+bool group_name_is_valid(const char *name);
+/* Brings the index up to date. */
+int group_refresh(struct mk_inst *i, struct mk_store *st, struct group_id id);
+/* -MK_EINVAL, -MK_EEXIST, -MK_ELIMIT. */
+int group_create(struct mk_inst *i, struct mk_store *st, struct group_id id, const char *title,
+	uint32_t flags);
+int group_retitle(struct mk_inst *i, struct mk_store *st, const struct group *g, const char *title);
+int group_delete(struct mk_inst *i, struct mk_store *st, struct group_id id);
+/* It is no error if nothing changes. To add: -MK_ENOENT, -MK_ELIMIT. */
+int group_set_member(struct mk_inst *i, struct mk_store *st, struct group_id id, const char *address,
+	bool is_in);
+int group_set_room(struct mk_inst *i, struct mk_store *st, struct group_id id, const char *address,
+	bool is_in);
+
+/* ---- rooms.c: these wait for rooms, so only commands and the plugin's own jobs call them ----- */
+
+extern const struct mk_table given_table;
+
+/* -MK_ENOENT: it is not a persistent room. */
+int rooms_check(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room);
+/* Gives a user the rooms of her groups, and takes back those of her former groups. -MK_ELIMIT. */
+int rooms_update(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user);
+int rooms_update_all(struct mk_inst *i, struct mk_store *st, struct addresses users);
+int rooms_start(struct mk_inst *i);
+
+/* ---- groups.c, commands.c, portable.c -------------------------------------------------------- */
+
+/* Soon tells the clients of the accounts of index_take_changed. */
+void groups_push_soon(struct mk_inst *i);
+extern const struct mk_command *const groups_commands[];
+int portable_start(struct mk_inst *i);
+
+#endif

@@ -1,0 +1,346 @@
+/*
+ * groups/index.c - all groups of all domains, in memory
+ *
+ * One index serves all instances, behind one lock. Readers get copies. A server without groups takes no lock
+ * for a login or a roster.
+ */
+#include <meerkat/map.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+
+#include "groups.h"
+
+/* A set is a map of these. */
+struct address { struct mk_map_item item; char text[]; };
+struct entry {
+	struct mk_map_item item;       /* in its domain, by name                */
+	char *name, *title;
+	uint32_t flags;
+	int64_t created;
+	struct mk_map members, rooms;  /* sets                                  */
+};
+struct domain { struct mk_map_item item; char *name; struct mk_map groups; };
+
+static pthread_rwlock_t lock = PTHREAD_RWLOCK_INITIALIZER;
+static struct mk_map domains;
+static struct mk_map changed;          /* a set, for index_take_changed         */
+static _Atomic uint32_t group_count;
+
+/* ---- sets ------------------------------------------------------------------------------------ */
+
+static struct mk_str key_of(const struct mk_map_node *n) { return ((const struct mk_map_item *)n)->key; }
+
+static void set_add(struct mk_map *set, struct mk_str text)
+{
+	struct address *x;
+
+	if (mk_map_get(set, text) != NULL)
+		return;
+	x = mk_alloc(sizeof *x + text.n + 1);
+	memcpy(x->text, text.p, text.n);
+	mk_map_add(set, &x->item, (struct mk_str){ x->text, text.n });
+}
+
+static void set_clear(struct mk_map *set)
+{
+	MK_MAP_EACH(n, set)
+		mk_free(n);
+	mk_map_fini(set);
+}
+
+static bool set_equals(const struct mk_map *set, struct addresses list)
+{
+	for (uint32_t k = 0; k < list.n; k++)
+		if (mk_map_get(set, mk_strz(list.v[k])) == NULL)
+			return false;
+	return set->count == list.n;
+}
+
+static int by_text(const void *a, const void *b)
+{
+	return strcmp(*(const char *const *)a, *(const char *const *)b);
+}
+
+static struct addresses set_copy(struct mk_arena *a, const struct mk_map *set)
+{
+	struct addresses list = { mk_arena_alloc(a, (set->count + 1) * sizeof *list.v), 0 };
+
+	MK_MAP_EACH(n, set)
+		list.v[list.n++] = mk_arena_strdup(a, key_of(n).p);
+	qsort(list.v, list.n, sizeof *list.v, by_text);
+	return list;
+}
+
+bool addresses_have(struct addresses list, struct mk_str address)
+{
+	for (uint32_t k = 0; k < list.n; k++)
+		if (mk_str_eqz(address, list.v[k]))
+			return true;
+	return false;
+}
+
+/* ---- reading --------------------------------------------------------------------------------- */
+
+static const struct mk_map *groups_of(struct mk_str domain)
+{
+	static const struct mk_map none;
+	const struct domain *d = MK_MAP_GET(&domains, domain, struct domain, item);
+
+	return d != NULL ? &d->groups : &none;
+}
+
+static struct entry *find(struct group_id id)
+{
+	return MK_MAP_GET(groups_of(id.domain), mk_strz(id.name), struct entry, item);
+}
+
+static bool has_member(const struct entry *e, const struct mk_jid *user)
+{
+	return mk_map_get(&e->members, mk_jid_bare(user)) != NULL;
+}
+
+static struct group copy_of(struct mk_arena *a, struct mk_str domain, const struct entry *e)
+{
+	domain.p = mk_arena_strndup(a, domain.p, domain.n);
+	return (struct group){ .id = { domain, mk_arena_strdup(a, e->name) },
+		.title = mk_arena_strdup(a, e->title), .flags = e->flags, .created = e->created,
+		.members.n = e->members.count, .rooms = set_copy(a, &e->rooms) };
+}
+
+bool index_get(struct mk_arena *a, struct group_id id, bool with_members, struct group *out)
+{
+	const struct entry *e;
+
+	pthread_rwlock_rdlock(&lock);
+	e = find(id);
+	if (e != NULL)
+		*out = copy_of(a, id.domain, e);
+	if (e != NULL && with_members)
+		out->members = set_copy(a, &e->members);
+	pthread_rwlock_unlock(&lock);
+	return e != NULL;
+}
+
+static void add_groups(struct mk_arena *a, struct mk_str domain, const struct mk_jid *user, struct groups *to)
+{
+	const struct mk_map *groups = groups_of(domain);
+
+	MK_MAP_EACH(n, groups) {
+		const struct entry *e = (const struct entry *)n;
+
+		if (user == NULL || (e->flags & GROUP_EVERYBODY) || has_member(e, user))
+			to->v[to->n++] = copy_of(a, domain, e);
+	}
+}
+
+static int by_name(const void *a, const void *b)
+{
+	return strcmp(((const struct group *)a)->id.name, ((const struct group *)b)->id.name);
+}
+
+static struct groups list_groups(struct mk_arena *a, struct mk_str domain, const struct mk_jid *user)
+{
+	struct groups list = { 0 };
+
+	if (group_count == 0)
+		return list;
+	pthread_rwlock_rdlock(&lock);
+	list.v = mk_arena_alloc(a,
+		((domain.n != 0 ? groups_of(domain)->count : group_count) + 1) * sizeof *list.v);
+	if (domain.n != 0)
+		add_groups(a, domain, user, &list);
+	else
+		MK_MAP_EACH(n, &domains)
+			add_groups(a, key_of(n), NULL, &list);
+	pthread_rwlock_unlock(&lock);
+	qsort(list.v, list.n, sizeof *list.v, by_name);
+	return list;
+}
+
+struct groups index_list(struct mk_arena *a, struct mk_str domain) { return list_groups(a, domain, NULL); }
+
+struct groups index_list_for(struct mk_arena *a, const struct mk_jid *user)
+{
+	return list_groups(a, mk_jid_domain(user), user);
+}
+
+bool index_has_member(struct group_id id, struct mk_str address)
+{
+	const struct entry *e;
+	bool has;
+
+	pthread_rwlock_rdlock(&lock);
+	e = find(id);
+	has = e != NULL && mk_map_get(&e->members, address) != NULL;
+	pthread_rwlock_unlock(&lock);
+	return has;
+}
+
+bool index_is_member_of_any(const struct mk_jid *user)
+{
+	const struct mk_map *groups;
+	bool is = false;
+
+	if (group_count == 0)
+		return false;
+	pthread_rwlock_rdlock(&lock);
+	groups = groups_of(mk_jid_domain(user));
+	MK_MAP_EACH(n, groups)
+		is = is || has_member((const struct entry *)n, user);
+	pthread_rwlock_unlock(&lock);
+	return is;
+}
+
+/* The roster merges the items of a contact who is in several of the user's groups. */
+int index_contacts(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_jid *contact, void (*fn)(const struct mk_roster_item *item, void *arg), void *arg)
+{
+	const struct mk_map *groups;
+
+	(void)i, (void)st;
+	if (group_count == 0)
+		return 0;
+	pthread_rwlock_rdlock(&lock);
+	groups = groups_of(mk_jid_domain(user));
+	MK_MAP_EACH(n, groups) {
+		const struct entry *e = (const struct entry *)n;
+		const struct mk_map_node *m;
+		const char *title = e->title;
+
+		if (!has_member(e, user))
+			continue;
+		m = contact == NULL ? mk_map_next(&e->members, NULL)
+			: (const struct mk_map_node *)mk_map_get(&e->members, mk_jid_bare(contact));
+		for (; m != NULL; m = contact == NULL ? mk_map_next(&e->members, m) : NULL)
+			if (!mk_str_eq(key_of(m), mk_jid_bare(user)))
+				fn(&(struct mk_roster_item){ .contact = key_of(m).p, .groups = &title,
+					.groups_n = 1, .flags = MK_ROSTER_TO | MK_ROSTER_FROM }, arg);
+	}
+	pthread_rwlock_unlock(&lock);
+	return 0;
+}
+
+/* ---- changing -------------------------------------------------------------------------------- */
+
+static void mark_members(const struct entry *e)
+{
+	MK_MAP_EACH(n, &e->members)
+		set_add(&changed, key_of(n));
+}
+
+static void remove_entry(struct domain *d, struct entry *e)
+{
+	mk_map_remove(&d->groups, &e->item.node);
+	group_count--;
+	set_clear(&e->members);
+	set_clear(&e->rooms);
+	mk_free(e->name);
+	mk_free(e->title);
+	mk_free(e);
+	if (d->groups.count != 0)
+		return;
+	mk_map_remove(&domains, &d->item.node);
+	mk_map_fini(&d->groups);
+	mk_free(d->name);
+	mk_free(d);
+}
+
+static struct entry *add_entry(struct group_id id)
+{
+	struct domain *d = MK_MAP_GET(&domains, id.domain, struct domain, item);
+	struct entry *e = mk_alloc(sizeof *e);
+
+	if (d == NULL) {
+		d = mk_alloc(sizeof *d);
+		d->name = mk_strndup(id.domain.p, id.domain.n);
+		mk_map_add(&domains, &d->item, mk_strz(d->name));
+	}
+	e->name = mk_strdup(id.name);
+	mk_map_add(&d->groups, &e->item, mk_strz(e->name));
+	group_count++;
+	return e;
+}
+
+static void update_entry(struct entry *e, const struct group *g)
+{
+	mk_free(e->title);
+	e->title = mk_strdup(g->title);
+	e->flags = g->flags;
+	e->created = g->created;
+	set_clear(&e->rooms);
+	for (uint32_t k = 0; k < g->rooms.n; k++)
+		set_add(&e->rooms, mk_strz(g->rooms.v[k]));
+	if (set_equals(&e->members, g->members))
+		return;
+	mark_members(e);
+	set_clear(&e->members);
+	for (uint32_t k = 0; k < g->members.n; k++)
+		set_add(&e->members, mk_strz(g->members.v[k]));
+	mark_members(e);
+}
+
+void index_put(struct group_id id, const struct group *g)
+{
+	struct entry *e;
+
+	pthread_rwlock_wrlock(&lock);
+	e = find(id);
+	if (g != NULL) {
+		update_entry(e != NULL ? e : add_entry(id), g);
+	} else if (e != NULL) {
+		mark_members(e);
+		remove_entry(MK_MAP_GET(&domains, id.domain, struct domain, item), e);
+	}
+	pthread_rwlock_unlock(&lock);
+}
+
+void index_put_member(struct group_id id, const char *address, bool is_member)
+{
+	struct mk_map_item *old;
+	struct entry *e;
+
+	pthread_rwlock_wrlock(&lock);
+	e = find(id);
+	old = e != NULL ? mk_map_get(&e->members, mk_strz(address)) : NULL;
+	if (e != NULL && old == NULL && is_member) {
+		set_add(&e->members, mk_strz(address));
+		mark_members(e);
+	} else if (old != NULL && !is_member) {
+		mark_members(e);
+		mk_map_remove(&e->members, &old->node);
+		mk_free(old);
+	}
+	pthread_rwlock_unlock(&lock);
+}
+
+bool index_has_changed(void)
+{
+	bool has;
+
+	pthread_rwlock_rdlock(&lock);
+	has = changed.count != 0;
+	pthread_rwlock_unlock(&lock);
+	return has;
+}
+
+struct addresses index_take_changed(struct mk_arena *a)
+{
+	struct addresses list;
+
+	pthread_rwlock_wrlock(&lock);
+	list = set_copy(a, &changed);
+	set_clear(&changed);
+	pthread_rwlock_unlock(&lock);
+	return list;
+}
+
+void index_clear(void)
+{
+	struct domain *d;
+
+	while ((d = (struct domain *)mk_map_next(&domains, NULL)) != NULL)
+		remove_entry(d, (struct entry *)mk_map_next(&d->groups, NULL));
+	mk_map_fini(&domains);
+	set_clear(&changed);
+}

@@ -1,0 +1,111 @@
+/*
+ * groups/portable.c - an account's groups in exports and imports
+ *
+ *	<groups xmlns='urn:meerkat:portable:groups'>
+ *	  <group name='staff' title='Staff' everybody='false'/>
+ *	</groups>
+ *
+ * The first member creates the group. An import adds nobody to a group that an operator has created here,
+ * because that would show people to each other who were not contacts before.
+ */
+#include <meerkat/svc/portable.h>
+
+#include "groups.h"
+
+static int write_groups(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	struct mk_portable *p)
+{
+	struct groups all = index_list_for(mk_store_arena(st), user);
+	struct mk_elem *list = mk_elem_new(mk_store_arena(st), "groups", MK_NS_PORTABLE_GROUPS);
+
+	(void)i;
+	for (uint32_t k = 0; k < all.n; k++) {
+		struct mk_elem *e;
+
+		if (!index_has_member(all.v[k].id, mk_jid_bare(user)))
+			continue;
+		e = mk_elem_add(list, "group", NULL);
+		mk_elem_set(e, "name", all.v[k].id.name);
+		mk_elem_set(e, "title", all.v[k].title);
+		mk_elem_set(e, "everybody", all.v[k].flags & GROUP_EVERYBODY ? "true" : "false");
+	}
+	if (mk_elem_first(list) != NULL)
+		mk_portable_put(p, list);
+	return 0;
+}
+
+static int join(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, const struct mk_elem *e,
+	bool is_trial)
+{
+	const struct group_id id = { mk_jid_domain(user), mk_elem_attr(e, "name") };
+	const char *title = mk_elem_attr(e, "title") != NULL ? mk_elem_attr(e, "title") : id.name;
+	uint32_t flags = GROUP_IMPORTED |
+		(mk_streq(mk_elem_attr(e, "everybody"), "true") ? GROUP_EVERYBODY : 0);
+	struct group g;
+	int r = 0;
+
+	if (!mk_elem_is(e, "group", MK_NS_PORTABLE_GROUPS) || id.name == NULL ||
+	    !group_name_is_valid(id.name))
+		return -MK_EINVAL;
+	if (!index_get(mk_store_arena(st), id, false, &g)) {
+		if (is_trial)
+			return 0;
+		/* Another thread of the import may create it, too. */
+		r = group_create(i, st, id, title, flags);
+		if (!index_get(mk_store_arena(st), id, false, &g))
+			return r < 0 ? r : -MK_EAGAIN;
+	}
+	if (g.flags != flags)
+		return (g.flags | GROUP_IMPORTED) == flags &&
+			((flags & GROUP_EVERYBODY) || index_has_member(id, mk_jid_bare(user))) ? 0 : -MK_EEXIST;
+	if (is_trial)
+		return 0;
+	r = mk_streq(g.title, title) ? 0 : group_retitle(i, st, &g, title);
+	return r < 0 ? r : group_set_member(i, st, id, mk_jid_full(user), true);
+}
+
+static int read_groups(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_elem *list, struct mk_portable *p)
+{
+	for (const struct mk_elem *e = mk_elem_first(list); e != NULL; e = mk_elem_next(e)) {
+		int r = join(i, st, user, e, mk_portable_is_trial(p));
+
+		if (r == 0)
+			mk_portable_took(p, 1);
+		else if (r == -MK_EINVAL)
+			mk_portable_left(p, 1, GROUP_NAME_RULE);
+		else if (r == -MK_EEXIST)
+			mk_portable_left(p, 1, "a different group of that name exists here");
+		else if (r == -MK_ELIMIT)
+			mk_portable_left(p, 1, "more than max_members or max_groups of the plugin groups");
+		else
+			return -MK_EAGAIN;
+	}
+	return 0;
+}
+
+static int remove_groups(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_elem *list, struct mk_portable *p)
+{
+	for (const struct mk_elem *e = mk_elem_first(list); e != NULL; e = mk_elem_next(e)) {
+		const struct group_id id = { mk_jid_domain(user), mk_elem_attr(e, "name") };
+
+		if (mk_streq(mk_elem_attr(e, "everybody"), "true"))
+			mk_portable_left(p, 1, "a group of everybody stays until 'group delete'");
+		else if (!mk_portable_is_trial(p) &&
+		         group_set_member(i, st, id, mk_jid_full(user), false) < 0)
+			return -MK_EAGAIN;
+		else
+			mk_portable_took(p, 1);
+	}
+	return mk_portable_is_trial(p) || rooms_update(i, st, user) == 0 ? 0 : -MK_EAGAIN;
+}
+
+int portable_start(struct mk_inst *i)
+{
+	static const struct mk_portable_takes takes[] = { { "groups", MK_NS_PORTABLE_GROUPS, 1 }, { 0 } };
+	static const struct mk_portable_svc svc = { .size = sizeof svc, .what = "group memberships",
+		.takes = takes, .write = write_groups, .read = read_groups, .remove = remove_groups };
+
+	return mk_service_offer(i, "portable", 1, &svc);
+}

@@ -1,0 +1,221 @@
+/*
+ * groups/rooms.c - membership in a group's rooms, and bookmarks for them
+ *
+ * A table records what each user was given. So she gets a room once, and may then delete its bookmark. And
+ * when she leaves, she keeps the affiliations and bookmarks that she had without the group.
+ */
+#include <meerkat/svc/rooms.h>
+
+#include "groups.h"
+
+/* These numbers are stored, and their rows are taken back in this order. */
+enum given { GIVEN_COMPLETE = 1, GIVEN_MEMBERSHIP, GIVEN_BOOKMARK };
+enum { C_ROOM = 2, C_WHAT };
+static const struct mk_column columns[] = {
+	{ "domain", MK_TEXT, MK_COL_PARTITION }, { "user", MK_TEXT, MK_COL_PARTITION },
+	{ "room", MK_TEXT, MK_COL_SORT }, { "what", MK_INT, MK_COL_SORT }, { "since", MK_INT, 0 }, { 0 }
+};
+const struct mk_table given_table = { .size = sizeof given_table, .version = 1, .name = "group_given",
+	.columns = columns, .flags = MK_TABLE_OWNED, .needs = MK_NEEDS(0),
+	.addresses = MK_ADDRESSES({ "room", MK_ADDRESS_NONE, NULL }) };
+
+struct update {
+	struct mk_store *st;
+	const struct mk_jid *user;
+	struct groups groups;          /* that the user is in                   */
+	struct mk_inst *muc_inst, *bookmarks_inst;
+	const struct mk_room_members_svc *muc;         /* may be NULL           */
+	const struct mk_bookmarks_svc *bookmarks;      /* may be NULL           */
+	const struct mk_jid *destroyed;                /* only this room, which is not asked; or NULL */
+};
+
+static int first_error(int a, int b) { return a < 0 ? a : b < 0 ? b : 0; }
+
+/* 1, 0 or -MK_EAGAIN. */
+static int is_complete(const struct update *u, const struct mk_jid *room)
+{
+	const struct mk_value key[] = { mk_text(mk_jid_domain(u->user)), mk_text(mk_jid_local(u->user)),
+		mk_text(mk_jid_bare(room)), mk_int(GIVEN_COMPLETE) };
+	struct mk_row row;
+	enum mk_store_status s = mk_get(u->st, &given_table, key, &row);
+
+	return s > MK_STORE_NOTFOUND ? -MK_EAGAIN : s == MK_STORE_OK;
+}
+
+static int record(const struct update *u, const struct mk_jid *room, enum given what)
+{
+	const struct mk_value row[] = { mk_text(mk_jid_domain(u->user)), mk_text(mk_jid_local(u->user)),
+		mk_text(mk_jid_bare(room)), mk_int(what), mk_int(mk_wall_ms()) };
+
+	return mk_put(u->st, &given_table, row, MK_ANY) == MK_STORE_OK ? 0 : -MK_EAGAIN;
+}
+
+static int give(const struct update *u, const struct mk_jid *room)
+{
+	int r = is_complete(u, room);
+
+	if (r != 0 || u->muc == NULL)
+		return r;
+	r = u->muc->standing(u->muc_inst, u->st, room, u->user);
+	if (r == -MK_ENOENT || r == MK_ROOM_BANNED)
+		return 0;
+	/* The record comes first, so that a membership is never left behind. */
+	if (r == MK_ROOM_STRANGER && (r = record(u, room, GIVEN_MEMBERSHIP)) == 0)
+		r = u->muc->set_member(u->muc_inst, u->st, room, u->user, true);
+	if (r >= 0 && u->bookmarks != NULL &&
+	    (r = u->bookmarks->add(u->bookmarks_inst, u->st, u->user, room)) > 0)
+		r = record(u, room, GIVEN_BOOKMARK);
+	return r < 0 ? r : record(u, room, GIVEN_COMPLETE);
+}
+
+static int take_back(const struct update *u, const struct mk_jid *room, const struct mk_row *row)
+{
+	int r = 0;
+
+	if (row->v[C_WHAT].as.i == GIVEN_MEMBERSHIP && u->destroyed == NULL) {
+		/* The row stays until rooms run again. */
+		if (u->muc == NULL)
+			return 0;
+		r = u->muc->standing(u->muc_inst, u->st, room, u->user);
+		if (r == MK_ROOM_MEMBER)
+			r = u->muc->set_member(u->muc_inst, u->st, room, u->user, false);
+	} else if (row->v[C_WHAT].as.i == GIVEN_BOOKMARK && u->bookmarks != NULL) {
+		r = u->bookmarks->remove(u->bookmarks_inst, u->st, u->user, room);
+	}
+	if (r < 0 && r != -MK_ENOENT)
+		return r;
+	return mk_delete(u->st, &given_table, row->v) > MK_STORE_NOTFOUND ? -MK_EAGAIN : 0;
+}
+
+static bool stays(const struct update *u, struct mk_str room)
+{
+	if (u->destroyed != NULL)
+		return !mk_str_eq(room, mk_jid_bare(u->destroyed));
+	for (uint32_t k = 0; k < u->groups.n; k++)
+		if (addresses_have(u->groups.v[k].rooms, room))
+			return true;
+	return false;
+}
+
+static int take_back_others(const struct update *u)
+{
+	const struct mk_value owner[] = { mk_text(mk_jid_domain(u->user)), mk_text(mk_jid_local(u->user)) };
+	struct mk_range range = { .size = sizeof range, .limit = 1000 };
+	struct mk_rows rows = { .more = true };
+	int r = 0;
+
+	while (rows.more) {
+		enum mk_store_status s = mk_query(u->st, &given_table, owner, &range, &rows);
+
+		if (s != MK_STORE_OK)
+			return s == MK_STORE_NOTFOUND ? r : -MK_EAGAIN;
+		for (uint32_t k = 0; k < rows.n; k++) {
+			struct mk_str address = mk_value_str(&rows.row[k].v[C_ROOM]);
+			struct mk_jid *room = NULL;
+
+			if (!stays(u, address) && mk_jid_parse(address, &room) == 0)
+				r = first_error(r, take_back(u, room, &rows.row[k]));
+			mk_jid_unref(&room);
+			range.after = &rows.row[k].v[C_ROOM];
+		}
+	}
+	return r;
+}
+
+static int give_all(const struct update *u, struct addresses rooms)
+{
+	int r = 0;
+
+	for (uint32_t k = 0; k < rooms.n; k++) {
+		struct mk_jid *room = NULL;
+
+		if (mk_jid_parsez(rooms.v[k], &room) == 0)
+			r = first_error(r, give(u, room));
+		mk_jid_unref(&room);
+	}
+	return r;
+}
+
+static int update_user(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_jid *destroyed)
+{
+	struct groups all = index_list_for(mk_store_arena(st), user);
+	struct update u = { .st = st, .user = user, .groups.v = all.v, .destroyed = destroyed };
+	int r;
+
+	u.muc = mk_service_get(i, "room-members", 1, &u.muc_inst);
+	u.bookmarks = mk_service_get(i, "bookmarks", 1, &u.bookmarks_inst);
+	for (uint32_t k = 0; k < all.n && destroyed == NULL; k++)
+		if (index_has_member(all.v[k].id, mk_jid_bare(user)))
+			u.groups.v[u.groups.n++] = all.v[k];
+	r = take_back_others(&u);
+	for (uint32_t k = 0; k < u.groups.n; k++)
+		r = first_error(r, give_all(&u, u.groups.v[k].rooms));
+	if (r < 0)
+		mk_log(i, MK_WARN, "a user's group rooms could not be updated", "user=%s reason=%s",
+			mk_jid_full(user), mk_strerror(-r));
+	return r;
+}
+
+/* One user's full quota does not stop the others, but an outage does. */
+static int update_users(struct mk_inst *i, struct mk_store *st, struct addresses users,
+	const struct mk_jid *destroyed)
+{
+	int result = 0;
+
+	for (uint32_t k = 0; k < users.n; k++) {
+		struct mk_jid *user = NULL;
+		int r = mk_jid_parsez(users.v[k], &user) == 0 ? update_user(i, st, user, destroyed) : 0;
+
+		mk_jid_unref(&user);
+		if (r < 0 && r != -MK_ELIMIT)
+			return r;
+		result = first_error(result, r);
+	}
+	return result;
+}
+
+int rooms_update(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+{
+	return update_user(i, st, user, NULL);
+}
+
+int rooms_update_all(struct mk_inst *i, struct mk_store *st, struct addresses users)
+{
+	return update_users(i, st, users, NULL);
+}
+
+int rooms_check(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room)
+{
+	struct mk_inst *giver;
+	const struct mk_room_members_svc *muc = mk_service_get(i, "room-members", 1, &giver);
+	int r = muc != NULL ? muc->is_persistent(giver, st, room) : 0;
+
+	return r < 0 ? r : r == 0 ? -MK_ENOENT : 0;
+}
+
+/* Otherwise anybody could create a room of that name, and the group would join it. */
+static void on_room_gone(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room)
+{
+	struct groups all = index_list(mk_store_arena(st), mk_claim_domain(room));
+	struct group g;
+
+	for (uint32_t k = 0; k < all.n; k++) {
+		if (!addresses_have(all.v[k].rooms, mk_jid_bare(room)) ||
+		    !index_get(mk_store_arena(st), all.v[k].id, true, &g))
+			continue;
+		if (group_set_room(i, st, g.id, mk_jid_full(room), false) < 0 ||
+		    update_users(i, st, g.members, room) < 0)
+			mk_log(i, MK_WARN, "a destroyed room may still be in a group; use 'group remove'",
+				"room=%s group=%s", mk_jid_full(room), g.id.name);
+	}
+}
+
+static void ignore_message(struct mk_inst *i, const struct mk_room_message *m) { (void)i, (void)m; }
+
+int rooms_start(struct mk_inst *i)
+{
+	static const struct mk_room_watch_svc watch = { sizeof watch, ignore_message, on_room_gone };
+
+	return mk_service_offer(i, "room-watch", 1, &watch);
+}

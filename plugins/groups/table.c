@@ -1,0 +1,265 @@
+/*
+ * groups/table.c - groups in storage
+ *
+ * After each write, all nodes copy the changed part into their index (lib/mirror). Its key is "DOMAIN/GROUP"
+ * or "DOMAIN/GROUP/MEMBER". A row of a member or a room that is older than its group is a leftover of an
+ * earlier group of that name, and does not count.
+ */
+#include <meerkat/removal.h>
+
+#include "../lib/mirror/mirror.h"
+#include "groups.h"
+
+enum { NAME_BYTES = 200, PAGE = 1000 };
+
+enum { C_DOMAIN, C_GROUP, C_TITLE, C_FLAGS, C_CREATED };
+static const struct mk_column group_columns[] = {
+	{ "domain", MK_TEXT, MK_COL_PARTITION }, { "group_name", MK_TEXT, MK_COL_SORT },
+	{ "title", MK_TEXT, 0 }, { "flags", MK_INT, 0 }, { "created", MK_INT, 0 }, { 0 }
+};
+const struct mk_table group_table = { .size = sizeof group_table, .version = 1, .name = "group_info",
+	.columns = group_columns, .needs = MK_NEEDS(MK_NEED_HOME_CONDITIONS),
+	.addresses = MK_ADDRESSES({ "group_name title", MK_ADDRESS_NONE, NULL }) };
+
+enum { C_ADDRESS = 2, C_GROUP_CREATED, C_ACCOUNT };
+static const struct mk_column member_columns[] = {
+	{ "domain", MK_TEXT, MK_COL_PARTITION }, { "group_name", MK_TEXT, MK_COL_SORT },
+	{ "address", MK_TEXT, MK_COL_SORT }, { "group_created", MK_INT, 0 },
+	{ "account", MK_TEXT, MK_COL_INDEX }, { 0 }            /* the address again, for mk_table.user */
+};
+const struct mk_table member_table = { .size = sizeof member_table, .version = 1, .name = "group_member",
+	.columns = member_columns, .user = "account", .needs = MK_NEEDS(0),
+	.addresses = MK_ADDRESSES({ "address account", MK_ADDRESS_HOME, NULL },
+		{ "group_name", MK_ADDRESS_NONE, NULL }) };
+
+static const struct mk_column room_columns[] = {
+	{ "domain", MK_TEXT, MK_COL_PARTITION }, { "group_name", MK_TEXT, MK_COL_SORT },
+	{ "address", MK_TEXT, MK_COL_SORT }, { "group_created", MK_INT, 0 }, { 0 }
+};
+const struct mk_table room_table = { .size = sizeof room_table, .version = 1, .name = "group_room",
+	.columns = room_columns, .needs = MK_NEEDS(0),
+	.addresses = MK_ADDRESSES({ "group_name address", MK_ADDRESS_NONE, NULL }) };
+
+static int result_of(enum mk_store_status s) { return s <= MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN; }
+
+static const char *text_of(struct mk_store *st, const struct mk_value *v)
+{
+	return mk_arena_strndup(mk_store_arena(st), v->as.b.p, v->as.b.n);
+}
+
+/* The rows of one group. No name has a control character, so no other one sorts before name + "\x01". */
+static struct mk_range range_of(struct mk_store *st, struct group_id id)
+{
+	struct mk_value *bounds = mk_arena_alloc(mk_store_arena(st), 4 * sizeof *bounds);
+
+	bounds[0] = mk_textz(id.name);
+	bounds[2] = mk_textz(mk_arena_printf(mk_store_arena(st), "%s\x01", id.name));
+	bounds[1] = bounds[3] = mk_textz("");
+	return (struct mk_range){ .size = sizeof(struct mk_range), .after = bounds, .before = bounds + 2 };
+}
+
+/* ---- reading --------------------------------------------------------------------------------- */
+
+/* The caller frees out->v. */
+static int read_addresses(struct mk_store *st, const struct mk_table *t, const struct group *g,
+	struct addresses *out)
+{
+	const struct mk_value domain = mk_text(g->id.domain);
+	struct mk_range range = range_of(st, g->id);
+	struct mk_rows rows = { .more = true };
+
+	for (range.limit = PAGE; rows.more; ) {
+		enum mk_store_status s = mk_query(st, t, &domain, &range, &rows);
+
+		if (s != MK_STORE_OK)
+			return result_of(s);
+		out->v = mk_realloc(out->v, (out->n + rows.n + 1) * sizeof *out->v);
+		for (uint32_t k = 0; k < rows.n; k++) {
+			if (rows.row[k].v[C_GROUP_CREATED].as.i == g->created)
+				out->v[out->n++] = text_of(st, &rows.row[k].v[C_ADDRESS]);
+			range.after = &rows.row[k].v[C_GROUP];
+		}
+	}
+	return 0;
+}
+
+static int read_from_row(void *arg, struct mk_store *st, const struct mk_row *row)
+{
+	struct group g = { .id = { mk_value_str(&row->v[C_DOMAIN]), text_of(st, &row->v[C_GROUP]) },
+		.title = text_of(st, &row->v[C_TITLE]), .flags = (uint32_t)row->v[C_FLAGS].as.i,
+		.created = row->v[C_CREATED].as.i };
+	int r = read_addresses(st, &member_table, &g, &g.members);
+
+	(void)arg;
+	if (r == 0)
+		r = read_addresses(st, &room_table, &g, &g.rooms);
+	if (r == 0)
+		index_put(g.id, &g);
+	mk_free(g.members.v);
+	mk_free(g.rooms.v);
+	return r;
+}
+
+/* A group that has no row leaves the index. */
+static enum mk_store_status find_row(struct mk_store *st, struct group_id id, struct mk_row *out)
+{
+	const struct mk_value key[] = { mk_text(id.domain), mk_textz(id.name) };
+	enum mk_store_status s = mk_get(st, &group_table, key, out);
+
+	if (s == MK_STORE_NOTFOUND)
+		index_put(id, NULL);
+	return s;
+}
+
+static int read_group(struct mk_store *st, struct group_id id)
+{
+	struct mk_row row;
+	enum mk_store_status s = find_row(st, id, &row);
+
+	return s == MK_STORE_OK ? read_from_row(NULL, st, &row) : result_of(s);
+}
+
+static int read_member(struct mk_store *st, struct group_id id, const char *address)
+{
+	const struct mk_value key[] = { mk_text(id.domain), mk_textz(id.name), mk_textz(address) };
+	struct mk_row row;
+	enum mk_store_status s = mk_get(st, &member_table, key, &row);
+	struct group g;
+
+	if (s > MK_STORE_NOTFOUND)
+		return -MK_EAGAIN;
+	if (!index_get(mk_store_arena(st), id, false, &g) ||
+	    (s == MK_STORE_OK && row.v[C_GROUP_CREATED].as.i != g.created))
+		return read_group(st, id);
+	index_put_member(id, address, s == MK_STORE_OK);
+	return 0;
+}
+
+static int read_all(struct mk_store *st)
+{
+	struct groups known = index_list(mk_store_arena(st), MK_STR_NONE);
+	struct mk_row row;
+
+	for (uint32_t k = 0; k < known.n; k++)
+		if (find_row(st, known.v[k].id, &row) > MK_STORE_NOTFOUND)
+			return -MK_EAGAIN;
+	return mk_removal_each_row(st, &group_table, read_from_row, NULL) < 0 ? -MK_EAGAIN : 0;
+}
+
+int mirror_read(struct mk_inst *i, struct mk_store *st, const char *key)
+{
+	char *rest = mk_arena_strdup(mk_store_arena(st), key);
+	struct group_id id = { .domain = mk_strz(strsep(&rest, "/")) };
+	int r;
+
+	id.name = strsep(&rest, "/");
+	r = id.name == NULL ? read_all(st) : rest == NULL ? read_group(st, id) : read_member(st, id, rest);
+	groups_push_soon(i);
+	return r;
+}
+
+/* ---- writing --------------------------------------------------------------------------------- */
+
+/* member may be NULL. */
+static const char *key_of(struct mk_store *st, struct group_id id, const char *member)
+{
+	return mk_arena_printf(mk_store_arena(st), "%.*s/%s%s%s", (int)id.domain.n, id.domain.p, id.name,
+		member != NULL ? "/" : "", member != NULL ? member : "");
+}
+
+/* Also after a failure, because the write may have been made. */
+static int written(struct mk_inst *i, struct mk_store *st, const char *key, enum mk_store_status s)
+{
+	int r = mirror_changed(i, st, key);
+
+	return r < 0 ? r : s == MK_STORE_CONFLICT ? -MK_EEXIST : result_of(s);
+}
+
+int group_refresh(struct mk_inst *i, struct mk_store *st, struct group_id id)
+{
+	return mirror_refresh(i, st, key_of(st, id, NULL));
+}
+
+/* A title becomes XML, which has no U+FFFE and U+FFFF. */
+static bool is_title(const char *text)
+{
+	size_t n = strlen(text);
+
+	for (size_t k = 0; k < n; k++)
+		if ((unsigned char)text[k] < ' ' || text[k] == 0x7f)
+			return false;
+	return n != 0 && n <= NAME_BYTES && mk_utf8_valid(text, n) && strstr(text, "\xef\xbf\xbe") == NULL &&
+		strstr(text, "\xef\xbf\xbf") == NULL;
+}
+
+bool group_name_is_valid(const char *name) { return is_title(name) && strchr(name, '/') == NULL; }
+
+static int put_group(struct mk_inst *i, struct mk_store *st, const struct group *g, const char *title,
+	uint64_t expect)
+{
+	const struct mk_value row[] = { mk_text(g->id.domain), mk_textz(g->id.name), mk_textz(title),
+		mk_int(g->flags), mk_int(g->created) };
+
+	if (!group_name_is_valid(g->id.name) || !is_title(title))
+		return -MK_EINVAL;
+	return written(i, st, key_of(st, g->id, NULL), mk_put(st, &group_table, row, expect));
+}
+
+int group_create(struct mk_inst *i, struct mk_store *st, struct group_id id, const char *title,
+	uint32_t flags)
+{
+	const struct groups_conf *conf = mk_inst_conf(i);
+
+	if (index_list(mk_store_arena(st), id.domain).n >= conf->max_groups)
+		return -MK_ELIMIT;
+	return put_group(i, st, &(struct group){ .id = id, .flags = flags, .created = mk_uid() }, title,
+		MK_NEW);
+}
+
+int group_retitle(struct mk_inst *i, struct mk_store *st, const struct group *g, const char *title)
+{
+	return put_group(i, st, g, title, MK_ANY);
+}
+
+int group_delete(struct mk_inst *i, struct mk_store *st, struct group_id id)
+{
+	const struct mk_value key[] = { mk_text(id.domain), mk_textz(id.name) };
+	const struct mk_range range = range_of(st, id);
+	uint64_t n;
+	enum mk_store_status s = mk_delete_range(st, &member_table, key, &range, &n);
+
+	if (s <= MK_STORE_NOTFOUND)
+		s = mk_delete(st, &group_table, key);
+	return written(i, st, key_of(st, id, NULL), s);
+}
+
+static int set_address(struct mk_inst *i, struct mk_store *st, const struct mk_table *t, struct group_id id,
+	const char *address, bool is_in)
+{
+	const struct groups_conf *conf = mk_inst_conf(i);
+	const char *key = key_of(st, id, t == &member_table ? address : NULL);
+	struct mk_value row[] = { mk_text(id.domain), mk_textz(id.name), mk_textz(address),
+		[C_ACCOUNT] = mk_textz(address) };
+	struct group g;
+
+	if (!is_in)
+		return written(i, st, key, mk_delete(st, t, row));
+	if (!index_get(mk_store_arena(st), id, false, &g))
+		return -MK_ENOENT;
+	if (t == &member_table && g.members.n >= conf->max_members && !index_has_member(id, mk_strz(address)))
+		return -MK_ELIMIT;
+	row[C_GROUP_CREATED] = mk_int(g.created);
+	return written(i, st, key, mk_put(st, t, row, MK_ANY));
+}
+
+int group_set_member(struct mk_inst *i, struct mk_store *st, struct group_id id, const char *address,
+	bool is_in)
+{
+	return set_address(i, st, &member_table, id, address, is_in);
+}
+
+int group_set_room(struct mk_inst *i, struct mk_store *st, struct group_id id, const char *address,
+	bool is_in)
+{
+	return set_address(i, st, &room_table, id, address, is_in);
+}

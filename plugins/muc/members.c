@@ -1,0 +1,88 @@
+/*
+ * muc/members.c - lets other plugins give and take membership ("room-members/1" of svc/groups.h)
+ *
+ * In jobs, which ask the room as an operator's command does.
+ */
+#include "members.h"
+
+#include <meerkat/svc/groups.h>
+
+#include "room.h"
+
+static int ask(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room, bool is_set,
+	const struct mk_elem *payload, const struct mk_elem **out)
+{
+	const struct mk_elem *answer, *error;
+
+	if (!mk_claim_is_of(i, room) || mk_jid_local(room).n == 0)
+		return -MK_ENOENT;
+	answer = operator_question(i, st, room, is_set, payload);
+	if (answer == NULL)
+		return -MK_EAGAIN;
+	error = mk_elem_child(answer, "error", NULL);
+	if (error == NULL) {
+		*out = mk_elem_first(answer);
+		return 0;
+	}
+	if (mk_elem_child(error, "item-not-found", NS_STANZAS) != NULL ||
+	    mk_elem_child(error, "gone", NS_STANZAS) != NULL)
+		return -MK_ENOENT;
+	return mk_elem_child(error, "resource-constraint", NS_STANZAS) != NULL ? -MK_ELIMIT : -MK_EAGAIN;
+}
+
+static int is_persistent(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room)
+{
+	const struct mk_elem *info;
+	int r = ask(i, st, room, false, mk_elem_new(mk_store_arena(st), "info", NS_OPERATOR), &info);
+
+	return r < 0 ? r : mk_streq(mk_elem_attr(info, "persistent"), "1");
+}
+
+static int standing(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	const struct mk_jid *user)
+{
+	struct mk_elem *question = mk_elem_new(mk_store_arena(st), "standing", NS_OPERATOR);
+	const struct mk_elem *answer;
+	int64_t value;
+	int r;
+
+	mk_elem_set(question, "jid", mk_jid_full(user));
+	r = ask(i, st, room, false, question, &answer);
+	if (r < 0)
+		return r;
+	r = mk_parse_int(mk_strz(mk_elem_attr(answer, "value")), 0, MK_ROOM_ADMIN_OR_OWNER, &value);
+	return r < 0 ? -MK_EIO : (int)value;
+}
+
+void members_answer(struct room *r, const struct mk_elem *question, struct mk_elem *answer)
+{
+	struct mk_jid *user = NULL;
+	enum affil a;
+
+	if (mk_jid_parse(mk_strz(mk_elem_attr(question, "jid")), &user) < 0)
+		return;
+	a = room_affil(r, user);
+	mk_elem_set_int(answer, "value", a == AFFIL_NONE ? MK_ROOM_STRANGER
+		: a == AFFIL_OUTCAST ? MK_ROOM_BANNED
+		: a == AFFIL_MEMBER ? MK_ROOM_MEMBER : MK_ROOM_ADMIN_OR_OWNER);
+	mk_jid_unref(&user);
+}
+
+static int set_member(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room,
+	const struct mk_jid *user, bool is_member)
+{
+	struct mk_elem *query = mk_elem_new(mk_store_arena(st), "query", NS_MUC_ADMIN);
+	struct mk_elem *item = mk_elem_add(query, "item", NULL);
+	const struct mk_elem *answer;
+
+	mk_elem_set(item, "jid", mk_jid_full(user));
+	mk_elem_set(item, "affiliation", is_member ? "member" : "none");
+	return ask(i, st, room, true, query, &answer);
+}
+
+int members_start(struct mk_inst *i)
+{
+	static const struct mk_room_members_svc svc = { sizeof svc, is_persistent, standing, set_member };
+
+	return mk_service_offer(i, "room-members", 1, &svc);
+}

@@ -1,0 +1,276 @@
+"""The plugin groups, and default bookmarks."""
+
+import itertools
+import time
+
+import pytest
+
+import mk
+from mk import NS, child, name
+from mk.api import Api, basic
+from mk.muc import Room
+from mk.nodes import Nodes
+from mk.pubsub import Node, ok
+from mk.server import DOMAIN
+
+BOOKMARKS = "urn:xmpp:bookmarks:1"
+numbers = itertools.count()
+
+
+@pytest.fixture(scope="module")
+def s():
+    server = mk.Server({"host_types": {"people": {"plugins": {
+        "groups": {"max_members": 3, "max_rooms": 1}, "http-api": {"accounts": True},
+        "admin": {"domain_administrators": ["anna@" + DOMAIN]}}}}})
+    server.http = server.add_http()
+    yield server.start()
+    server.close()
+
+
+class Group:
+    def __init__(self, server, *members, domain=DOMAIN, **settings):
+        self.server, self.name = server, "g%d" % next(numbers)
+        self.args = {"domain": domain, "group": self.name}
+        self.do("create", **settings)
+        for jid in members:
+            self.do("add", jid=jid)
+
+    def do(self, verb, **args):
+        return self.server.command("group " + verb, **self.args, **args).get("rows", [])
+
+    def error(self, verb, **args):
+        return self.server.request("group " + verb, **{**self.args, **args})["error"]
+
+    def addresses(self):
+        return [row["jid"] for row in self.do("show")]
+
+
+def online(connect, s, account=None):
+    c = connect(account or s.account(), server=s, presence="")
+    c.roster()
+    return c
+
+
+def sees(c, other, does=True):
+    """Waits for the roster push and the presence, in any order. Returns the push's query."""
+    push = c.until(lambda e: e.get("type") == "set" and child(e, "query", NS.ROSTER) is not None and (
+        e[0][0].get("jid"), e[0][0].get("subscription")) == (other.bare, "both" if does else "remove"),
+        keeps=lambda e: True)
+    c.until(lambda e: (name(e), e.get("from"), e.get("type")) == (
+        "presence", other.jid, None if does else "unavailable"))
+    return push[0]
+
+
+def eventually(check):
+    deadline = time.monotonic() + 30
+    while not check():
+        assert time.monotonic() < deadline
+        time.sleep(0.02)
+
+
+def private_room(s):
+    room = Room("r%d@conference.%s" % (next(numbers), DOMAIN))
+    s.command("muc create", room=room.jid, owner="owner@" + DOMAIN, fields="membersonly=1")
+    return room
+
+
+def affiliation(s, room, jid):
+    return {r["jid"]: r["affiliation"] for r in s.command("muc affiliation", room=room.jid)["rows"]}.get(jid)
+
+
+def bookmarks(c):
+    """{room: autojoin}, on which new and old clients agree."""
+    new = {e.get("id"): e[0].get("autojoin") in ("1", "true")
+           for e in Node(c.bare, BOOKMARKS).items(c).findall(".//{*}item")}
+    old = c.iq("get", "<query xmlns='jabber:iq:private'><storage xmlns='storage:bookmarks'/></query>")
+    assert {e.get("jid") for e in old[0][0]} == set(new)
+    return new
+
+
+# ---- contacts ---------------------------------------------------------------------------------
+
+def test_members_see_each_other_while_they_share_a_group(s, connect):
+    a, b, outsider = (online(connect, s) for _ in range(3))
+    first = Group(s, a.bare, b.bare, title="R&D <ü>")
+    assert mk.text(sees(a, b)[0], "group") == mk.text(sees(b, a)[0], "group") == "R&D <ü>"
+    second = Group(s, a.bare, b.bare)
+    (item,) = a.iq("get", "<query xmlns='%s'/>" % NS.ROSTER)[0]
+    assert {g.text for g in item} == {"R&D <ü>", second.name} and outsider.roster() == {}
+    first.do("delete")
+    assert s.ctl_json("group", "list", DOMAIN, "--member", a.bare) == [
+        {"group": second.name, "title": second.name, "everybody": False, "members": 2, "rooms": 0}]
+    second.do("remove", jid=b.bare)
+    sees(a, b, False)
+    sees(b, a, False)
+
+
+def test_a_cached_roster_is_never_taken_for_current(s, connect):
+    def fetch(version):
+        return child(a.iq("get", "<query xmlns='%s' ver='%s'/>" % (NS.ROSTER, version)), "query")
+    a, b = online(connect, s), online(connect, s)
+    before = fetch("").get("ver")
+    group = Group(s, b.bare)
+    assert fetch(before) is None
+    group.do("add", jid=a.bare)
+    pushed = sees(a, b).get("ver")
+    assert len(fetch(before)) == 1 and fetch(before).get("ver") == pushed
+    group.do("delete")
+    assert len(fetch(pushed)) == 0
+
+
+def test_a_block_holds_within_a_group(s, connect):
+    a, b, c = (online(connect, s) for _ in range(3))
+    ok(a.iq("set", "<block xmlns='urn:xmpp:blocking'><item jid='%s'/></block>" % b.bare))
+    Group(s, a.bare, b.bare, c.bare)
+    sees(c, a)
+    assert [e for e in mk.settled(a, b)[1] if e.get("from") == a.jid and e.get("type") is None] == []
+
+
+def test_the_next_owner_of_a_name_inherits_nothing(s, connect):
+    a, b = s.account(), s.account()
+    for user, contact in (a, b), (b, a):
+        s.ctl("roster", "add", user.jid, contact.jid, "--subscription", "both")
+    group = Group(s, a.jid, b.jid)
+    s.command("account unregister", jid=b.jid)
+    assert connect(s.account(b.user), server=s).roster() == {} and group.addresses() == [a.jid]
+    c = connect(a, server=s)
+    eventually(lambda: all(item.get("subscription") == "none" for item in c.roster().values()))
+
+
+def test_everybody_and_the_removal_of_a_domain(s):
+    s.ctl("domain", "add", "club.test", "people")
+    old = s.account(domain="club.test")
+    group = Group(s, domain="club.test", everybody=True)
+    new = [s.account(domain="club.test").jid for _ in range(3)]
+    assert group.addresses() == [old.jid, *new[:2]]
+    s.wait_log("could not join the group of everybody")
+    assert "all accounts" in group.error("remove", jid=old.jid)
+    assert "max_members" in group.error("create", group="more", everybody=True)
+    s.ctl("domain", "remove", "club.test")
+    s.ctl("domain", "add", "club.test", "people")
+    eventually(lambda: s.ctl_json("group", "list", "club.test") == [])
+
+
+def test_bad_input(s):
+    group = Group(s, private_room(s).jid, *(s.account().jid for _ in range(3)))
+    before = group.addresses()
+    for words, verb, args in (
+            ("exists", "create", {}), ("no '/'", "create", {"group": "a/b"}),
+            ("control", "create", {"group": "x", "title": "a\nb"}), ("200", "create", {"group": "x" * 201}),
+            ("not served", "create", {"domain": "nowhere.test"}), ("no group", "show", {"group": "x"}),
+            ("nobody@", "add", {"jid": "nobody@" + DOMAIN}), ("not in", "remove", {"jid": "x@" + DOMAIN}),
+            ("neither", "add", {"jid": s.account(domain=s.other).jid}),
+            ("max_members", "add", {"jid": s.account().jid}),
+            ("max_rooms", "add", {"jid": private_room(s).jid})):
+        assert words in group.error(verb, **args)
+    assert group.addresses() == before
+    assert "persistent" in Group(s).error("add", jid="missing@conference." + DOMAIN)
+
+
+def test_a_domain_administrator_does_not_enrol_the_servers(s):
+    anna, boss = s.account("anna"), s.account()
+    s.command("admin grant", jid=boss.jid)
+    path = "/api/v1/domains/%s/groups/%s/members/" % (DOMAIN, Group(s).name)
+    with Api(s.http, basic(anna.jid, anna.password)) as api:
+        assert api("PUT", path + anna.jid, {})[0] < 300 and api("PUT", path + boss.jid, {})[0] == 403
+
+
+# ---- rooms ------------------------------------------------------------------------------------
+
+def test_rooms_come_and_go_with_the_group(s, connect):
+    room, a, b = private_room(s), online(connect, s), online(connect, s)
+    first, second = Group(s, a.bare, room.jid, b.bare), Group(s, room.jid, b.bare)
+    assert bookmarks(a) == bookmarks(b) == {room.jid: True}
+    room.join(a, "a")
+    first.do("delete")
+    a.until(lambda e: e.get("from") == room.at("a") and e.get("type") == "unavailable")
+    assert (bookmarks(a), affiliation(s, room, a.bare)) == ({}, None)
+    assert (bookmarks(b), affiliation(s, room, b.bare)) == ({room.jid: True}, "member")
+    s.command("muc destroy", room=room.jid)
+    eventually(lambda: Node(b.bare, BOOKMARKS).items(b).find(".//{*}item") is None)
+    assert second.addresses() == [b.bare]
+
+
+def test_what_the_group_did_not_give_stays(s, connect):
+    room = private_room(s)
+    member, banned, promoted = people = [online(connect, s) for _ in range(3)]
+    s.command("muc affiliation", room=room.jid, jid=member.bare, affiliation="member")
+    s.command("muc affiliation", room=room.jid, jid=banned.bare, affiliation="outcast")
+    ok(Node(member.bare, BOOKMARKS).publish(member, room.jid, "<conference xmlns='%s'/>" % BOOKMARKS))
+    group = Group(s, room.jid, *(c.bare for c in people))
+    s.command("muc affiliation", room=room.jid, jid=promoted.bare, affiliation="admin")
+    ok(Node(promoted.bare, BOOKMARKS).retract(promoted, room.jid))
+    assert bookmarks(banned) == bookmarks(connect(promoted.account, server=s)) == {}
+    group.do("remove", jid=room.jid)
+    assert [affiliation(s, room, c.bare) for c in people] == ["member", "outcast", "admin"]
+    assert bookmarks(member) == {room.jid: False}
+
+
+def test_an_invitation_into_a_group(s, connect):
+    def accept(user):
+        c = connect(server=s).start()
+        ok(c.iq("set", "<preauth xmlns='urn:xmpp:pars:0' token='%s'/>" % token))
+        ok(c.iq("set", "<query xmlns='jabber:iq:register'><username>%s</username>"
+                "<password>correct horse</password></query>" % user))
+        return connect(mk.Account(user, DOMAIN, "correct horse"), server=s)
+    room, friend = private_room(s), s.account()
+    group = Group(s, room.jid, friend.jid)
+    assert "no group" in s.request("invite create", domain=DOMAIN, group="x")["error"]
+    token = s.ctl_json("invite", "create", DOMAIN, "--group", group.name, "--uses", 2)[0]["token"]
+    c = accept("guest")
+    room.join(c, "guest")
+    assert list(c.roster()) == [friend.jid] and bookmarks(c) == {room.jid: True}
+    group.do("delete")
+    group.do("create")
+    accept("latecomer")
+    assert group.addresses() == []
+
+
+def test_default_bookmarks(make_server, connect):
+    s = make_server({"host_types": {"people": {"plugins": {
+        "bookmarks": {"defaults": ["lobby@conference.@HOST@", "help@rooms.example"]}}}}})
+    room, lobby = private_room(s), "lobby@conference." + DOMAIN
+    Group(s, room.jid, everybody=True)
+    c = connect(s.account(), server=s)
+    assert bookmarks(c) == {lobby: True, "help@rooms.example": True, room.jid: True}
+    ok(Node(c.bare, BOOKMARKS).retract(c, lobby))
+    assert lobby not in bookmarks(connect(c.account, server=s))
+
+
+# ---- other processes --------------------------------------------------------------------------
+
+def test_groups_survive_reloads_and_an_upgrade(make_server, connect):
+    s = make_server({})
+    a, b = online(connect, s), online(connect, s)
+    group = Group(s, a.bare, b.bare)
+    for words in ["reload"], ["plugin", "reload", "groups"], ["upgrade"]:
+        sees(a, b)
+        sees(b, a)
+        s.ctl(*words)
+        assert list(a.roster()) == [b.bare]
+        group.do("remove", jid=b.bare)
+        sees(a, b, False)
+        sees(b, a, False)
+        group.do("add", jid=b.bare)
+
+
+def test_changes_reach_all_nodes(connect):
+    nodes = Nodes(2)
+    try:
+        nodes.start().agree()
+        a, b = (online(connect, node) for node in nodes)
+        room = private_room(nodes[0])
+        group = Group(nodes[0], a.bare, b.bare, room.jid)
+        sees(a, b)
+        sees(b, a)
+        assert bookmarks(b) == {room.jid: True}
+        nodes[1].command("group remove", jid=a.bare, **group.args)
+        sees(a, b, False)
+        sees(b, a, False)
+        assert affiliation(nodes[0], room, a.bare) is None
+        nodes[0].command("admin grant", jid=a.bare)
+        eventually(lambda: nodes[1].command("admin grants").get("rows"))
+        nodes[1].command("admin revoke", jid=a.bare)
+        eventually(lambda: not nodes[0].command("admin grants").get("rows"))
+    finally:
+        nodes.close()
