@@ -51,39 +51,40 @@ int verify_status(const json_t *answer)
 	return n != 0 ? EXIT_FAILED : 0;
 }
 
-/* Moves "--uploads DIR" from words to the arguments of meerkat-convert. */
-static void take_uploads(char **words, int *n, char **convert)
+/* Moves an option and its value from words to the arguments of meerkat-convert. Returns 2, or 0. */
+static int take_option(const char *option, char **words, int *n, char **convert)
 {
-	static const char option[] = "--uploads=";
+	size_t length = strlen(option);
 
 	for (int k = 0; k < *n; k++) {
-		int used = strncmp(words[k], option, sizeof option - 1) == 0 ? 1
-			: strcmp(words[k], "--uploads") == 0 && k + 1 < *n ? 2 : 0;
+		int used = strncmp(words[k], option, length) == 0 && words[k][length] == '=' ? 1
+			: strcmp(words[k], option) == 0 && k + 1 < *n ? 2 : 0;
 		if (used == 0)
 			continue;
-		convert[0] = (char *)"--uploads";
-		convert[1] = used == 1 ? words[k] + sizeof option - 1 : words[k + 1];
+		convert[0] = (char *)option;
+		convert[1] = used == 1 ? words[k] + length + 1 : words[k + 1];
 		*n -= used;
 		memmove(words + k, words + k + used, (size_t)(*n - k) * sizeof *words);
-		return;
+		return 2;
 	}
+	return 0;
 }
 
 pid_t import_begin(char **words, int *n)
 {
 	bool is_verify = *n > 2 && strcmp(words[1], "verify") == 0;
-	char *convert[6] = { (char *)"meerkat-convert" }, path[4160];
+	char *convert[8] = { (char *)"meerkat-convert" }, path[4160];
 	int at = is_verify ? 2 : 1, fds[2];
 	pid_t pid;
 
 	if (*n <= at || words[at][0] == '\0' || strncmp(words[at], "--", 2) == 0 ||
 	    (*n == 2 && strcmp(words[1], "verify") == 0)) {
 		fputs("usage: meerkatctl import PATH [ADDRESS] [--dry-run] [--sync | --update]\n"
-		      "                         [--uploads DIR]\n"
+		      "                         [--uploads DIR] [--groups FILE]\n"
 		      "PATH is Prosody's data folder, what another server has exported, or the database\n"
 		      "of an ejabberd or a MongooseIM: postgresql://..., mysql://..., cassandra://...,\n"
 		      "elasticsearch://... or riak://...; see meerkat-convert(1).\n"
-		      "       meerkatctl import verify PATH [ADDRESS] [--uploads DIR]\n"
+		      "       meerkatctl import verify PATH [ADDRESS] [--uploads DIR] [--groups FILE]\n"
 		      "compares PATH with what is here, and names each difference.\n"
 		      "       meerkatctl import config FILE\n"
 		      "makes a meerkat.yml of an ejabberd.yml, a mongooseim.toml or a prosody.cfg.lua.\n",
@@ -97,13 +98,13 @@ pid_t import_begin(char **words, int *n)
 		fprintf(stderr, "meerkatctl: meerkat-convert is not beside this program\n");
 		return -1;
 	}
-	char *uploads[2] = { NULL, NULL };
-	int k = 1;
-	take_uploads(words, n, uploads);
+	char *options[4] = { NULL };
+	int k = 1, taken = take_option("--uploads", words, n, options);
+	take_option("--groups", words, n, options + taken);
 	convert[k++] = words[at];
 	if (*n > at + 1 && words[at + 1][0] != '-')
 		convert[k++] = words[at + 1];
-	memcpy(convert + k, uploads, sizeof uploads);
+	memcpy(convert + k, options, sizeof options);
 	if (pipe(fds) < 0 || (pid = fork()) < 0) {
 		perror("meerkatctl");
 		return -1;

@@ -111,9 +111,9 @@ def test_what_a_dump_has_beside_accounts(make_server, connect, tmp_path):
         "{sr_group,%s,[]}" % us("staff"), "{sr_user,%s,%s}" % (us("juliet"), us("staff"))))
     assert convert(tmp_path / "dump")[1] == [
         "1 CAPTCHAs of rooms; these rooms are for members only now",
+        "1 groups that are not displayed to their own members",
+        "1 members of groups that are not taken",
         "1 nicknames that are registered with one room",
-        "1 records of the table sr_group (shared roster groups)",
-        "1 records of the table sr_user (members of shared roster groups)",
         "1 values of the room setting allow_query_users"]
     server = make_server(ALL)
     local, taken = connect(server.account("nurse", DOMAIN), server=server), Node(SERVICE, "taken")

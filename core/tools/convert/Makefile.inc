@@ -13,6 +13,8 @@ meerkat_convert_SOURCES += core/tools/convert/lua.h core/tools/convert/lua_value
 	core/tools/convert/prosody_store.c core/tools/convert/prosody_upload.c core/tools/convert/uploads.c
 meerkat_convert_SOURCES += core/tools/convert/service.c core/tools/convert/nodes.c \
 	core/tools/convert/compressed.c core/tools/convert/compressed.h
+meerkat_convert_SOURCES += core/tools/convert/groups.c core/tools/convert/groups.h \
+	core/tools/convert/group_sources.c
 meerkat_convert_SOURCES += core/tools/convert/riak.c $(riak_client)
 # The readers of remote databases share their protocol code with the backends in storage/.
 meerkat_convert_CPPFLAGS = $(CORE_CPPFLAGS) -I$(srcdir)
@@ -41,7 +43,8 @@ endif
 
 fuzz_programs += core/tools/convert/lua_fuzz
 core_tools_convert_lua_fuzz_SOURCES = core/tools/convert/lua.c core/tools/convert/lua_fuzz.c \
-	core/tools/convert/lua_value.c core/tools/convert/out.c core/tools/convert/uploads.c
+	core/tools/convert/lua_value.c core/tools/convert/out.c core/tools/convert/uploads.c \
+	core/tools/convert/groups.c
 core_tools_convert_lua_fuzz_CPPFLAGS = $(CORE_CPPFLAGS) -I$(srcdir)
 core_tools_convert_lua_fuzz_CFLAGS = $(CORE_CFLAGS)
 core_tools_convert_lua_fuzz_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS)

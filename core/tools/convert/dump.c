@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "base/map.h"
+#include "tools/convert/groups.h"
 #include "base/ban.h"
 
 static struct mk_arena *forever;
@@ -201,6 +202,20 @@ static void add_nickname(struct mk_arena *a, const struct term *t)
 		term_text(a, field(t, "nick")));
 }
 
+static void add_group(struct mk_arena *a, const struct term *t)
+{
+	const struct owner group = owner_of_term(a, field(t, "group_host"));
+
+	groups_from_ejabberd(group.host, group.name, field(t, "opts"));
+}
+
+static void add_group_member(struct mk_arena *a, const struct term *t)
+{
+	const struct owner group = owner_of_term(a, field(t, "group_host"));
+
+	groups_add_member(group.host, group.name, term_jid(a, field(t, "us")));
+}
+
 /* ---- records that only MongooseIM has ------------------------------------------------------------- */
 
 /* A user of the owner's domain; {Domain, User}; or {Domain, User, Resource}. */
@@ -337,7 +352,7 @@ static void add_item(struct mk_arena *a, const struct term *t)
 static const struct table {
 	const char *name;
 	void (*fn)(struct mk_arena *a, const struct term *t);
-	bool is_second;                /* when the nodes are known              */
+	bool is_second;                /* when nodes and groups are known       */
 } known[] = {
 	{ "passwd", add_passwd, false }, { "roster", add_roster, false }, { "vcard", add_vcard, false },
 	{ "private_storage", add_private, false }, { "privacy", add_lists, false },
@@ -349,6 +364,7 @@ static const struct table {
 	{ "muc_light_room", add_light_room, false }, { "push_subscription", add_push_device, false },
 	{ "muc_light_blocking", add_light_blocked, false }, { "muc_registered", add_nickname, false },
 	{ "push_session", add_push_session, false },
+	{ "sr_group", add_group, false }, { "sr_user", add_group_member, true },
 	/* Indexes, versions, counters and caches: nothing is lost without them. */
 	{ "muc_light_user_room", NULL, false }, { "pubsub_index", NULL, false },
 	{ "reg_users_counter", NULL, false }, { "roster_version", NULL, false },

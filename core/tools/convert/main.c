@@ -7,10 +7,11 @@
 #include <sys/stat.h>
 
 #include "tools/convert/convert.h"
+#include "tools/convert/groups.h"
 #include "base/ban.h"
 
 static const char usage[] =
-	"usage: meerkat-convert PATH [DOMAIN] [--uploads FOLDER]\n"
+	"usage: meerkat-convert PATH [DOMAIN] [--uploads FOLDER] [--groups FILE]\n"
 	"       meerkat-convert --config FILE\n"
 	"Writes the accounts of another server to standard output, as XML (XEP-0227) that\n"
 	"'meerkatctl account import -' reads. 'meerkatctl import PATH' does both. PATH is one of these:\n"
@@ -27,17 +28,18 @@ static const char usage[] =
 	"Files may be compressed.\n"
 	"--uploads names the folder of uploaded files: ejabberd's docroot, or with a database of Prosody\n"
 	"its data folder.\n"
+	"--groups names Prosody's groups_file.\n"
 	"--config makes a meerkat.yml of an ejabberd.yml, a mongooseim.toml or a prosody.cfg.lua.\n";
 
-/* Takes --uploads and its value out of argv. false: it has no value. */
-static bool take_uploads(int *argc, char **argv)
+/* Takes an option and its value out of argv. false: it has no value. */
+static bool take_option(int *argc, char **argv, const char *option, void (*use)(const char *value))
 {
 	for (int k = 1; k < *argc; k++) {
-		if (strcmp(argv[k], "--uploads") != 0)
+		if (strcmp(argv[k], option) != 0)
 			continue;
 		if (k + 1 == *argc)
 			return false;
-		uploads_set_option(argv[k + 1]);
+		use(argv[k + 1]);
 		*argc -= 2;
 		memmove(argv + k, argv + k + 2, (size_t)(*argc - k + 1) * sizeof *argv);
 		break;
@@ -49,8 +51,10 @@ int main(int argc, char **argv)
 {
 	struct stat st = { 0 };
 
-	if (!take_uploads(&argc, argv))
+	if (!take_option(&argc, argv, "--uploads", uploads_set_option))
 		fail("--uploads needs a folder");
+	if (!take_option(&argc, argv, "--groups", groups_from_file))
+		fail("--groups needs a file");
 	if (argc < 2 || argc > 3 || strcmp(argv[1], "--help") == 0 || strcmp(argv[1], "-h") == 0) {
 		fputs(usage, argc == 2 ? stdout : stderr);
 		return argc == 2 ? 0 : 2;

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "xml/chars.h"
+#include "tools/convert/groups.h"
 #include "base/ban.h"
 
 #define OUT_BYTES (64u << 10)
@@ -97,8 +98,10 @@ void out_user(const struct mk_elem *tag)
 
 void out_user_end(void)
 {
-	if (account != NULL)
+	if (account != NULL) {
 		uploads_of_account(account, host);
+		groups_of_account(account, host);
+	}
 	mk_portable_close(&portable);
 	MK_BUF_LIT(&text, "\n");
 	mk_arena_free(&portable.arena);
@@ -189,6 +192,7 @@ void out_left(const char *why)
 void out_end(void)
 {
 	uploads_end();
+	groups_end();
 	host_end();
 	MK_BUF_LIT(&text, "</server-data>\n");
 	write_all();

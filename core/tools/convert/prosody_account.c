@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 
+#include "tools/convert/groups.h"
 #include "base/ban.h"
 
 #define NS_MAM "urn:xmpp:mam:2"
@@ -380,6 +381,7 @@ bool prosody_accounts(const char *name)
 	domain = name;
 	out_host(domain);
 	store_table("tombstones", NULL, add_tombstones, store);
+	groups_from_prosody(domain);
 	store_each_user(store, add_user);
 	return true;
 }

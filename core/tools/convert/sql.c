@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "tools/convert/groups.h"
 #include "base/ban.h"
 
 /* What the two say differently: formats, for an expression. */
@@ -340,6 +341,16 @@ static void open_mongooseim_nodes(bool is_service)
 
 /* ---- the two servers -------------------------------------------------------------------------- */
 
+static void read_ejabberd_groups(void)
+{
+	struct rows r = { 0 };
+
+	for (rows_from(&r, host_of_x, "x.name", "x.opts", "sr_group x", NULL); !r.is_over; rows_next(&r))
+		groups_from_ejabberd(r.col[0], r.col[1], term_options(forever, r.col[2]));
+	for (rows_from(&r, host_of_x, "x.grp", "x.jid", "sr_user x", NULL); !r.is_over; rows_next(&r))
+		groups_add_member(r.col[0], r.col[1], r.col[2]);
+}
+
 static void open_ejabberd(void)
 {
 	/* With compress_xml it is no text. */
@@ -360,6 +371,8 @@ static void open_ejabberd(void)
 			mk_arena_printf(forever, "x.timestamp, %s, coalesce(x.nick, ''), x.peer", xml),
 			"archive x WHERE x.username LIKE '%@%'", "x.timestamp, x.id");
 	}
+	if (has("sr_group.opts") && has("sr_user.grp"))
+		read_ejabberd_groups();
 	if (has("muc_room.opts"))
 		rows_from(&tables.rooms, "x.host", "x.name", "x.opts", "muc_room x", NULL);
 	if (has("muc_registered.nick"))

@@ -22,8 +22,6 @@ struct tables tables;
 const char *table_content(const char *table)
 {
 	static const char *const known[][2] = {
-		{ "sr_group", " (shared roster groups)" },
-		{ "sr_user", " (members of shared roster groups)" },
 		{ "muc_room_subscribers", " (MUC/Sub subscribers)" },
 		{ "pubsub_subscription_opt", " (options of PubSub subscriptions)" },
 		{ "motd", " (message of the day)" }, { "motd_users", " (message of the day)" },

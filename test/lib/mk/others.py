@@ -199,6 +199,7 @@ class Ejabberd(Other):
     def __init__(self, *words):
         super().__init__(*words)
         self.users = []
+        self.setup = ""                # Erlang that runs after the accounts exist; ends with a comma
 
     def account(self, user):
         self.users.append(user)
@@ -237,7 +238,7 @@ clear_ns.
         register = '[ok = ejabberd_auth:try_register(U, <<"%s">>, <<"secret">>) || U <- [%s]], ' % (
             self.domain, ", ".join('<<"%s">>' % u for u in self.users))
         self.run("erl", "-noinput", "-mnesia", "dir", '"%s"' % self.path("db"), "-s", "ejabberd", "-eval",
-                 register + EXPORT % ((self.folder,) * 3), HOME=self.folder,
+                 register + self.setup + EXPORT % ((self.folder,) * 3), HOME=self.folder,
                  ERL_LIBS=EJABBERD, ERL_INETRC=resolver, ERL_CRASH_DUMP="/dev/null",
                  EJABBERD_CONFIG_PATH=config, EJABBERD_LOG_PATH=self.path("ejabberd.log"))
         self.wait("all are registered")

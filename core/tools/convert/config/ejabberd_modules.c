@@ -264,6 +264,7 @@ static const struct module modules[] = {
 		OPTIONS(RANGE("resume_timeout", "hibernate_timeout", AS_SECONDS, SECOND, 30 * DAY, NULL)) },
 	{ "mod_register", .read = read_register },
 	{ "mod_roster", .read = read_roster },
+	{ "mod_shared_roster", .ours = "groups" },
 	{ "mod_sic", .ours = "sic" },
 	{ "mod_stream_mgmt", .ours = "sm",
 		OPTIONS(RANGE("resume_timeout", "resume_timeout", AS_SECONDS, 0, DAY, NULL),

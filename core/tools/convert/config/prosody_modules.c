@@ -101,6 +101,14 @@ static void read_invites(struct host *h, struct node *section)
 		set(invite, "accounts", "true");
 }
 
+static void read_groups(struct host *h, struct node *section)
+{
+	plugins_enable(h, "groups");
+	if (prosody_option(section, "groups_file") != NULL)
+		note(CHANGED, "groups_file: groups are data here; give the file to `meerkatctl import` with "
+			"--groups");
+}
+
 static void read_contacts(struct host *h, struct node *section)
 {
 	EACH(field, prosody_option(section, "contact_info"))
@@ -204,6 +212,7 @@ static const struct module modules[] = {
 	{ "csi csi_simple csi_battery_saver throttle_presence filter_chatstates", .ours = "csi" },
 	{ "disco", .read = read_disco },
 	{ "external_services", .read = read_external_services },
+	{ "groups groups_internal", .read = read_groups },
 	{ "http_upload http_file_share", .read = read_upload },
 	{ "invites invites_adhoc invites_register", .read = read_invites },
 	{ "lastactivity uptime", .ours = "last" },
