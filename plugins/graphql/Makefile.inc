@@ -23,9 +23,9 @@ modules_graphql_so_SOURCES = $(graphql_language) $(sse_sources) plugins/graphql/
 	plugins/graphql/condition.c plugins/graphql/export.c plugins/graphql/run.c plugins/graphql/shape.c \
 	plugins/graphql/table.c plugins/graphql/traffic.c plugins/graphql/write.c $(graphql_functions)
 modules_graphql_so_SOURCES += plugins/graphql/admin-rest.c plugins/graphql/cli.c plugins/graphql/operation.c \
-	plugins/graphql/operation.h plugins/graphql/page.c
+	plugins/graphql/operation.h plugins/graphql/page.c $(static_file_sources)
 nodist_modules_graphql_so_SOURCES = plugins/graphql/texts.c
-modules_graphql_so_CPPFLAGS = $(PLUGIN_CPPFLAGS) -I$(srcdir)/plugins/graphql
+modules_graphql_so_CPPFLAGS = $(PLUGIN_CPPFLAGS) -I$(srcdir)/plugins/graphql -D_GNU_SOURCE
 modules_graphql_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_graphql_so_LDFLAGS = $(PLUGIN_LINK)
 

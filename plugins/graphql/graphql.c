@@ -9,6 +9,7 @@
  * commands run, and holds no thread of this plugin.
  */
 #include "graphql.h"
+#include "../lib/static-file/static-file.h"
 #include "json.h"
 #include "../lib/sse/sse.h"
 
@@ -355,7 +356,8 @@ static const struct mk_http_stream stream = { sizeof stream, NULL, on_taken, on_
 	.path = PATH, .auth = MK_HTTP_ACCOUNT, .body_max = BODY, .fn = (handler), .refused = refused }
 #define EVENTS(id, handler) { .methods = MK_HTTP_GET, .flags = FLAGS, .name = (id), .path = SSE, \
 	.auth = MK_HTTP_ACCOUNT, .fn = (handler), .stream = &stream, .refused = refused }
-#define FILES(id) { .methods = MK_HTTP_GET, .name = (id), .path = PAGE_FILES, .stored_fn = page_file }
+#define FILES(id) { .methods = MK_HTTP_GET, .name = (id), .path = PAGE_FILES, .fn = page_file, \
+	.flags = MK_HTTP_WHOLE_BODY, .stream = &static_file_stream }
 /* The plugin client-api has messages and contacts, too. */
 #define REST(at, which) { .methods = (which), .flags = MK_HTTP_YIELDS, .name = "admin-rest", \
 	.path = "/api/" at, .auth = MK_HTTP_TOKEN, .body_max = BODY, .fn = for_admin_rest }

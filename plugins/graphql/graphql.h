@@ -98,7 +98,7 @@ extern const struct mk_command *const cli_commands[];
 /* page.c: answers with GraphiQL's page, or with one of its files. */
 #define PAGE_FILES "/api/graphql/graphiql/"
 void page_show(struct run *x);
-void page_file(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r, struct mk_store *st);
+void page_file(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r);
 
 /* ---- table.c: schemas, and what operations do ------------------------------------------- */
 

@@ -6,11 +6,9 @@
  */
 #include "graphql.h"
 
-#include <stdio.h>
 #include <unistd.h>
 
-#define SCRIPT "text/javascript; charset=utf-8"
-#define STYLE  "text/css; charset=utf-8"
+#include "../lib/static-file/static-file.h"
 
 /* GraphiQL's style sheet has its fonts as data: URLs. */
 static const char policy[] = "default-src 'none'; script-src 'self'; style-src 'self'; font-src data:; "
@@ -27,13 +25,13 @@ static const char page[] = "<!DOCTYPE html>\n<html lang=\"en\">\n<meta charset=\
 	"<script src=\"" PAGE_FILES "graphiql.js\"></script>\n"
 	"<script src=\"" PAGE_FILES "page.js\"></script>\n</html>\n";
 
-static const struct file { const char *name, *type, *installed, *text; } files[] = {
-	{ "react.js", SCRIPT, "react/umd/react.production.min.js", NULL },
-	{ "react-dom.js", SCRIPT, "react-dom/umd/react-dom.production.min.js", NULL },
-	{ "graphiql.js", SCRIPT, "graphiql/graphiql.min.js", NULL },
-	{ "graphiql.css", STYLE, "graphiql/graphiql.min.css", NULL },
-	{ "page.css", STYLE, NULL, "body { margin: 0 }\n#editor { height: 100vh }\n" },
-	{ "page.js", SCRIPT, NULL,
+static const struct file { const char *name, *installed, *text; } files[] = {
+	{ "react.js", "react/umd/react.production.min.js", NULL },
+	{ "react-dom.js", "react-dom/umd/react-dom.production.min.js", NULL },
+	{ "graphiql.js", "graphiql/graphiql.min.js", NULL },
+	{ "graphiql.css", "graphiql/graphiql.min.css", NULL },
+	{ "page.css", NULL, "body { margin: 0 }\n#editor { height: 100vh }\n" },
+	{ "page.js", NULL,
 	  "const fetcher = GraphiQL.createFetcher(\n"
 	  "  { url: location.pathname, enableIncrementalDelivery: false });\n"
 	  "ReactDOM.createRoot(document.getElementById('editor')).render(\n"
@@ -48,33 +46,19 @@ static const char *path_of(struct mk_inst *i, struct mk_arena *a, const struct f
 	return folder != NULL ? mk_arena_printf(a, "%s/%s", folder, f->installed) : "";
 }
 
-void page_file(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r, struct mk_store *st)
+void page_file(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
 {
 	const struct file *f = files;
-	char piece[16384];
-	FILE *in = NULL;
 
-	(void)st;
 	while (f < files + FILES && !mk_streq(f->name, h->path(r) + strlen(PAGE_FILES)))
 		f++;
-	if (f == files + FILES ||
-	    (f->text == NULL && (in = fopen(path_of(i, h->arena(r), f), "re")) == NULL)) {
-		h->status(r, 404);
-		return;
-	}
-	h->set(r, "Content-Type", f->type);
-	h->set(r, "X-Content-Type-Options", "nosniff");
-	if (in == NULL) {
-		h->write(r, mk_strz(f->text));
-		return;
-	}
-	while (!feof(in) && !ferror(in))
-		h->write(r, (struct mk_str){ piece, fread(piece, 1, sizeof piece, in) });
-	if (ferror(in))
-		h->status(r, 500);
+	if (f == files + FILES)
+		static_file_not_found(h, r);
+	else if (f->text != NULL)
+		static_file_serve_text(h, r, f->name, f->text);
 	else
-		h->set(r, "Cache-Control", "max-age=3600");
-	fclose(in);
+		static_file_serve(i, h, r,
+			&(struct static_file){ .name = path_of(i, h->arena(r), f), .max_age_ms = 3600000 });
 }
 
 struct visit { struct run *x; bool is_installed; };

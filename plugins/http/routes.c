@@ -37,6 +37,7 @@ struct search {
 	uint32_t methods;              /* of all routes of this path            */
 	size_t found;                  /* length of the path of the best one; 0: none */
 	uint32_t flags;                /* that a route must have                */
+	bool is_fallback;              /* the turn of routes with matches()     */
 };
 
 /* "/a/" is as good as "/a". */
@@ -62,7 +63,9 @@ static bool look(struct mk_inst *giver, const void *fns, void *arg)
 	for (uint32_t i = 0; i < v->n; i++) {
 		struct mk_http_route r;
 		if (!nth(v, i, &r) || (r.flags & x->flags) != x->flags ||
-		    !fits(r.path, x->req->path) ||
+		    (r.matches != NULL) != x->is_fallback ||
+		    !(r.matches != NULL ? r.matches(giver, x->req->host, x->req->path)
+			: fits(r.path, x->req->path)) ||
 		    !(x->only != NULL ? mk_streq(r.name, x->only) : is_enabled(x->conf, &r)))
 			continue;
 		x->methods |= all_methods(r.methods);
@@ -152,6 +155,10 @@ static void find(struct mk_inst *i, struct search *x)
 		mk_service_each(i, domain_for(r), "http-routes", 1, look, x);
 	if (x->methods == 0 && (r->method & (MK_HTTP_GET | MK_HTTP_HEAD)))
 		find_for_any_host(i, x);
+	x->flags = 0;
+	x->is_fallback = true;
+	if (x->methods == 0)
+		mk_service_each(i, domain_for(r), "http-routes", 1, look, x);
 	/* Handlers see the path without the added slash. */
 	if (x->found != 0 && r->route->path[x->found - 1] != '/')
 		r->path[x->found] = '\0';

@@ -12,5 +12,6 @@ include plugins/lib/mirror/Makefile.inc
 include plugins/lib/qr/Makefile.inc
 include plugins/lib/redis-client/Makefile.inc
 include plugins/lib/sse/Makefile.inc
+include plugins/lib/static-file/Makefile.inc
 include plugins/lib/totp/Makefile.inc
 include plugins/lib/web-page/Makefile.inc

@@ -197,6 +197,9 @@ struct mk_http_route {
 	/* Since 1.62. Sets status, fields and body after forward() has failed for good, but does not call
 	 * answer(). It may run after the plugin has stopped. NULL: the status is 503. */
 	void (*node_gone)(const struct mk_http *h, struct mk_http_req *r);
+	/* Since 1.66, for paths that change at run time; may be NULL. path has to be "/". It is asked, on a
+	 * worker, about requests that no ordinary route has a path for. */
+	bool (*matches)(struct mk_inst *i, const char *host, const char *path);
 };
 /* For a plugin's check(): whether a setting can be the path of a route. Since 1.22. */
 static inline bool mk_http_path_ok(const char *path)

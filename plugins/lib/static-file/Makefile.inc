@@ -1,0 +1,2 @@
+# Compiled into the plugins that serve files from a folder. They need -D_GNU_SOURCE.
+static_file_sources = plugins/lib/static-file/static-file.c plugins/lib/static-file/static-file.h
