@@ -1,8 +1,9 @@
 /*
- * account/login.c - the hook login_failed (meerkat/hook.h)
+ * account/login.c - the hook login_failed (meerkat/hook.h), and login guards (meerkat/login.h)
  *
  * Handlers are called directly, on the caller's worker. Holds no state.
  */
+#include <meerkat/login.h>
 #include "account/inner.h"
 
 #include "loop/worker.h"
@@ -21,4 +22,39 @@ void mk_raise_login_failed(const struct mk_ev_login *given)
 	if (ev.domain.n != 0)
 		d = mk_dispatch_of_domain(ev.domain);
 	mk_dispatch_notify(d != NULL ? d : mk_dispatch_global(), MK_HOOK_login_failed, &ev);
+}
+
+struct attempt { const char *address, *mechanism, *name; uint32_t wait; };
+
+static bool ask_guard(struct mk_inst *i, const void *fns, void *arg)
+{
+	const struct mk_login_guard_svc *guard = fns;
+	struct attempt *a = arg;
+
+	a->wait = guard->wait(i, a->address, a->mechanism, a->name);
+	return a->wait == 0;
+}
+
+uint32_t mk_login_wait(const char *address, const char *mechanism, const char *name)
+{
+	struct attempt a = { address, mechanism, name, 0 };
+
+	mk_service_each(NULL, MK_STR_NONE, MK_LOGIN_GUARD, 1, ask_guard, &a);
+	return a.wait;
+}
+
+static bool notify_guard(struct mk_inst *i, const void *fns, void *arg)
+{
+	const struct mk_login_guard_svc *guard = fns;
+	const struct attempt *a = arg;
+
+	guard->succeeded(i, a->address, a->mechanism, a->name);
+	return true;
+}
+
+void mk_login_succeeded(const char *address, const char *mechanism, const char *name)
+{
+	struct attempt a = { address, mechanism, name, 0 };
+
+	mk_service_each(NULL, MK_STR_NONE, MK_LOGIN_GUARD, 1, notify_guard, &a);
 }

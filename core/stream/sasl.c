@@ -9,6 +9,7 @@
  */
 #include <meerkat/move.h>
 #include <meerkat/auth.h>
+#include <meerkat/login.h>
 #include <meerkat/server.h>
 #include "stream/sasl.h"
 
@@ -343,8 +344,7 @@ void mk_sasl_claim(struct mk_sasl *x, const struct mk_jid *bare)
 {
 	if (mk_has_regions())
 		set_named(x, bare);
-	if (mk_log_enabled(MK_INFO) || mk_hook_is_used(MK_HOOK_login_failed))
-		x->claimed = mk_arena_strdup(x->arena, mk_jid_full(bare));
+	x->claimed = mk_arena_strdup(x->arena, mk_jid_full(bare));
 }
 
 enum mk_sasl_result mk_sasl_fail(struct mk_sasl *x, const char *condition)
@@ -792,13 +792,26 @@ static bool admit(struct mk_stream *st, struct mk_sasl *x)
 	return true;
 }
 
+/* The condition is a temporary one, so that clients keep their passwords. */
+static bool refuses_address(struct mk_stream *st)
+{
+	struct mk_sasl *x = st->login->sasl;
+
+	if (mk_login_wait(mk_stream_remote(st), x->mech->name, claimed_name(x)) == 0)
+		return false;
+	mk_sasl_note(x, "failure-reason", "the address is banned");
+	fail_saying(st, ns_of(x), "temporary-auth-failure",
+		"Logins from your IP address are blocked. Try again later.", NULL);
+	return true;
+}
+
 /* true: authenticated, and the caller's last act is go_home(st). */
 static bool finished(struct mk_stream *st, enum mk_sasl_result r)
 {
 	struct mk_sasl *x = st->login->sasl;
 	const char *xmlns = ns_of(x);
 
-	if (r != MK_SASL_OK && mk_carry_login(st, false))
+	if (refuses_address(st) || (r != MK_SASL_OK && mk_carry_login(st, false)))
 		return false;
 	switch (r) {
 	case MK_SASL_CONTINUE:
@@ -822,6 +835,7 @@ static bool finished(struct mk_stream *st, enum mk_sasl_result r)
 				return false;
 		}
 		x->has_password = x->mech->flags & MK_MECH_SCRAM;
+		mk_login_succeeded(mk_stream_remote(st), x->mech->name, claimed_name(x));
 		return admit(st, x);
 	case MK_SASL_FAIL:
 	case MK_SASL_JOB:
@@ -929,7 +943,7 @@ static void step(struct mk_stream *st, struct mk_str data, bool has_data)
 			go_home(st);   /* within a data callback: the move waits for its end */
 		return;
 	}
-	if (mk_carry_login(st, false))
+	if (refuses_address(st) || mk_carry_login(st, false))
 		return;
 	x->in_job = true;
 	x->job.run = job_run;

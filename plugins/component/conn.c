@@ -7,6 +7,8 @@
  */
 #include "component.h"
 
+#include <meerkat/login.h>
+
 #include <string.h>
 
 #define NS_STANZAS "urn:ietf:params:xml:ns:xmpp-stanzas"
@@ -409,17 +411,20 @@ static void on_late(struct mk_inst *i, void *data)
 bool conn_may_prove(struct conn *c, const char *mechanism, bool is_right)
 {
 	struct mk_link *l = mk_xmlstream_link(c->stream);
+	const char *name = c->host != NULL ? mk_jid_full(c->host) : NULL;
 
-	if (mk_link_guess_wait(l) > 0)
+	if (mk_link_guess_wait(l) > 0 || mk_login_wait(mk_link_remote(l), mechanism, name) > 0)
 		return false;
 	if (!is_right) {
 		mk_link_guessed_wrong(l);
+		mk_log(c->inst, MK_INFO, "component authentication failed", "remote=%s", mk_link_remote(l));
 		mk_raise_login_failed(&(struct mk_ev_login){ .size = sizeof(struct mk_ev_login),
-			.reason = MK_LOGIN_CREDENTIALS, .name = c->host != NULL ? mk_jid_full(c->host) : NULL,
+			.reason = MK_LOGIN_CREDENTIALS, .name = name,
 			.protocol = "component", .mechanism = mechanism, .address = mk_link_remote(l),
 			.condition = "not-authorized" });
 		return false;
 	}
+	mk_login_succeeded(mk_link_remote(l), mechanism, name);
 	c->is_proved = true;
 	mk_timer_stop(&c->late);
 	mk_link_authenticated(l);

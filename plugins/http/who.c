@@ -7,6 +7,7 @@
  */
 #include "http.h"
 
+#include <meerkat/login.h>
 #include <meerkat/server.h>
 #include <meerkat/svc/logins.h>
 #include <strings.h>
@@ -367,10 +368,21 @@ static int challenge(struct mk_http_req *r)
 	return 401;
 }
 
+static int retry_after(struct mk_http_req *r, uint32_t seconds)
+{
+	http_functions.set(r, "Retry-After", mk_arena_printf(r->arena, "%u", seconds));
+	return 429;
+}
+
+static const char *scheme_of(const struct mk_http_req *r)
+{
+	return r->is_bearer ? "Bearer" : r->is_session ? "Session" : r->name != NULL ? "Basic" : NULL;
+}
+
 static void raise_failed(const struct mk_http_req *r, enum mk_login_failure reason, const char *status)
 {
 	struct mk_ev_login ev = { .size = sizeof ev, .reason = (uint16_t)reason, .name = r->name,
-		.protocol = "http", .mechanism = r->is_bearer ? "Bearer" : r->name != NULL ? "Basic" : NULL,
+		.protocol = "http", .mechanism = scheme_of(r),
 		.address = mk_link_remote(http_conn_link(r->conn)), .condition = status };
 
 	if (r->account != NULL && mk_domain_type(r->account) != NULL) {
@@ -405,14 +417,16 @@ int http_authorize(struct mk_inst *i, const struct settings *s, struct mk_http_r
 		return r->route->flags & MK_HTTP_GUESTS ? 0 : challenge(r);
 	if (r->known == 0) {
 		wait = mk_link_guess_wait(l);
-		if (wait > 0) {
-			http_functions.set(r, "Retry-After", mk_arena_printf(r->arena, "%u", wait));
-			return 429;
-		}
+		if (wait > 0)
+			return retry_after(r, wait);
 		r->known = look(i, r, given);
-		if (r->known == MK_AUTH_ELSEWHERE)
-			return HTTP_WAITS;
 	}
+	/* Both before and after a job, since parallel guesses may have caused a ban meanwhile. */
+	wait = mk_login_wait(mk_link_remote(l), scheme_of(r), r->name);
+	if (wait > 0)
+		return retry_after(r, wait);
+	if (r->known == MK_AUTH_ELSEWHERE)
+		return HTTP_WAITS;
 	if (r->known == MK_AUTH_LATER) {
 		raise_failed(r, MK_LOGIN_UNAVAILABLE, "503");
 		return 503;
@@ -433,7 +447,8 @@ int http_authorize(struct mk_inst *i, const struct settings *s, struct mk_http_r
 	if (r->known != MK_AUTH_YES || (r->account != NULL && !r->is_domains &&
 	    mk_account_is_suspended(r->account))) {
 		mk_link_guessed_wrong(l);
-		mk_log(i, MK_INFO, "a wrong password or token came", "remote=%s", mk_link_remote(l));
+		mk_log(i, MK_INFO, "a wrong password or token came", "remote=%s scheme=%s",
+			mk_link_remote(l), scheme_of(r) != NULL ? scheme_of(r) : "");
 		raise_failed(r, failure_of(r), "401");
 		return challenge(r);
 	}
@@ -443,6 +458,7 @@ int http_authorize(struct mk_inst *i, const struct settings *s, struct mk_http_r
 		r->asker.address = mk_arena_strdup(r->arena, mk_link_remote(l));
 		find_rights(i, r);
 		mk_link_authenticated(l);
+		mk_login_succeeded(r->asker.address, scheme_of(r), r->name);
 	}
 	return !is_for_admin || is_whole_admin(r) ? 0 : 403;
 }
