@@ -63,3 +63,8 @@ EXTRA_DIST += etc/prometheus/meerkat.test.yml
 # A load balancer in front of a cluster.
 dist_haproxy_DATA = etc/haproxy/haproxy.cfg
 haproxydir = $(datadir)/meerkat/haproxy
+# To be copied to /etc/fail2ban.
+dist_fail2banfilter_DATA = etc/fail2ban/filter.d/meerkat.conf
+fail2banfilterdir = $(datadir)/meerkat/fail2ban/filter.d
+dist_fail2banjail_DATA = etc/fail2ban/jail.d/meerkat.conf
+fail2banjaildir = $(datadir)/meerkat/fail2ban/jail.d

@@ -37,6 +37,7 @@ include plugins/inbox/Makefile.inc
 include plugins/invite/Makefile.inc
 include plugins/isolation/Makefile.inc
 include plugins/last/Makefile.inc
+include plugins/login-bans/Makefile.inc
 include plugins/mam/Makefile.inc
 include plugins/markers/Makefile.inc
 include plugins/mds/Makefile.inc
@@ -63,11 +64,13 @@ include plugins/shared-roster/Makefile.inc
 include plugins/sic/Makefile.inc
 include plugins/sm/Makefile.inc
 include plugins/stanza-id/Makefile.inc
+include plugins/static/Makefile.inc
 include plugins/time/Makefile.inc
 include plugins/unified-push/Makefile.inc
 include plugins/upload/Makefile.inc
 include plugins/vcard/Makefile.inc
 include plugins/vcard4/Makefile.inc
 include plugins/version/Makefile.inc
+include plugins/webchat/Makefile.inc
 include plugins/webpush/Makefile.inc
 include plugins/websocket/Makefile.inc

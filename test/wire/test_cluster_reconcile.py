@@ -45,6 +45,7 @@ EXEMPT = {
     "component": "nodes tell each other their components when they meet, and grants are read again",
     "http": "it only watches whether the node is ready",
     "inbox": "it keeps rows until they are written; every query reads storage",
+    "login-bans": "its cache callback merges the stored bans with its own",
     "otel": "it keeps spans until they are exported",
     "region": "its queues read their tables again when they change their node, and its lists have versions",
     "s2s": "its state is that of connections, which end when another node keeps the domain",

@@ -70,6 +70,7 @@ class BoshMixin:
     path = PATH
     bosh_port = None             # else server.bosh_port
     secure = False
+    forwarded_for = None         # the client's address, as a proxy would name it
 
     def connect(self, port=None, host="127.0.0.1", rcvbuf=None):
         self.bosh_port = port or self.bosh_port or self.server.bosh_port
@@ -92,7 +93,8 @@ class BoshMixin:
             self.rid += 1
             rid = self.rid
         h = self.connection()
-        h.last = request(wrapper(content, rid=rid, sid=self.sid, **attrs), self.path)
+        headers = {"X-Forwarded-For": self.forwarded_for} if self.forwarded_for else {}
+        h.last = request(wrapper(content, rid=rid, sid=self.sid, **attrs), self.path, **headers)
         h.send(h.last)
         self.waiting.append((rid, h))
         return rid

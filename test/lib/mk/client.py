@@ -55,6 +55,8 @@ class Client:
     """server: a mk.Server; account: a mk.Account, or None for a stream that
     isn't to log in. domain: what `to` of the stream names."""
 
+    source_address = None        # a loopback address to connect from
+
     def __init__(self, server, account=None, domain=None):
         self.server = server.next_node() if hasattr(server, "next_node") else server
         self.account = account
@@ -87,6 +89,8 @@ class Client:
         if rcvbuf:
             s.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, rcvbuf)
         s.settimeout(TIMEOUT)
+        if self.source_address:
+            s.bind((self.source_address, 0))
         s.connect((host, port or self.server.port))
         s.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.sock = late(s)

@@ -26,12 +26,16 @@ PER_TYPE["antispam"] = {"rate": 100000}
 # These serve the whole server, so only the host type `people` names them.
 ONCE = {name: {} for name in (
     "api-token", "bosh", "client-api", "component", "console", "graphql", "http-api", "s2s", "websocket")}
+ONCE["static"] = {}
+# Tests of other limits send many wrong passwords, also from addresses that a proxy names.
+ONCE["login-bans"] = {"failures": 1000, "names": 100}
 
 # Plugins that the default server does not run, and why. test_harness.py checks that the list is complete.
 NOT_RUN = {
     **dict.fromkeys(("events-nats", "events-rabbitmq", "events-redis", "events-sns"), "needs a broker"),
     "dqlite": "MEERKAT_TEST_STORAGE chooses the backend",
     "sessions-redis": "needs a Redis server",
+    "webchat": "needs Converse",
     **dict.fromkeys(("filter", "http-users", "jwt", "oauthbearer", "otel", "s3"), "needs a web service"),
     "app-push": "needs a push service",
     **dict.fromkeys(("ldap", "shared-roster"), "needs an LDAP directory"),
@@ -50,7 +54,7 @@ BASIC = ("blocking", "carbons", "disco", "fast", "message", "muc", "offline", "p
 # These go with the plugin that they need.
 NEEDED_BY = {"pubsub": ("avatar", "bookmarks", "mds", "vcard4"),
              "http": ("bosh", "client-api", "console", "graphql", "http-api", "unified-push", "upload",
-                      "websocket")}
+                      "static", "websocket")}
 
 # Plugins that the running test has turned off with `without`; the fixtures set it.
 turned_off = ()

@@ -107,6 +107,7 @@ class WsMixin:
 
     path = PATH
     origin = None
+    forwarded_for = None         # the client's address, as a proxy would name it
     ws_port = None               # else server.ws_port
 
     def connect(self, port=None, host="127.0.0.1", rcvbuf=None):
@@ -129,8 +130,9 @@ class WsMixin:
         self.sock.sendall((
             "GET %s HTTP/1.1\r\nHost: %s\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
             "Sec-WebSocket-Key: %s\r\nSec-WebSocket-Protocol: xmpp\r\n"
-            "Sec-WebSocket-Version: 13\r\n%s\r\n" % (
+            "Sec-WebSocket-Version: 13\r\n%s%s\r\n" % (
                 self.path, self.domain, key,
+                "X-Forwarded-For: %s\r\n" % self.forwarded_for if self.forwarded_for else "",
                 "Origin: %s\r\n" % self.origin if self.origin else "")).encode() + behind)
         data = b""
         while b"\r\n\r\n" not in data:

@@ -1,0 +1,221 @@
+/*
+ * login-bans - bans IP addresses after failed logins
+ *
+ * Failures with one name ban only that name at that address, because SCRAM does not show whether a client
+ * guesses or repeats an old password. Failures with many names ban the address. Every node counts all
+ * failures, and the node that sees the last one decides. A login never waits for storage or another node.
+ */
+#include "login-bans.h"
+
+#include <meerkat/login.h>
+#include <stdio.h>
+
+static const struct mk_conf_item items[] = {
+	MK_CONF_I(struct settings, failures, "10", "1..1000000",
+		"Wrong passwords for one name from one address, after which the name is banned there."),
+	MK_CONF_I(struct settings, names, "10", "1..100",
+		"Different names with a wrong password from one address, after which the address is banned."),
+	MK_CONF_MS(struct settings, window, "10m", "1s..30d", "Time within which failures are counted."),
+	MK_CONF_MS(struct settings, duration, "10m", "1ms..365d",
+		"Length of the first ban. A ban within a day of the previous one's end is twice as long."),
+	MK_CONF_MS(struct settings, max_duration, "1d", "1ms..365d",
+		"Length up to which the bans of an address grow."),
+	MK_CONF_MS(struct settings, max_name_duration, "1h", "1ms..365d",
+		"Length up to which the bans of one name at an address grow."),
+	MK_CONF_I(struct settings, ipv6_prefix, "64", "32..128",
+		"IPv6 addresses that share this many bits count as one."),
+	MK_CONF_LST(struct settings, allow, "127.0.0.0/8, ::1/128", NULL,
+		"Addresses and networks that are never banned."),
+	{ 0 }
+};
+static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct settings, items);
+
+enum { M_BANS, M_REFUSED };
+static const struct mk_metric m_bans = { sizeof m_bans, MK_COUNTER, "issued_total",
+	"Automatic bans that this node has issued." };
+static const struct mk_metric m_refused = { sizeof m_refused, MK_COUNTER, "refused_total",
+	"Logins that were refused because of a ban." };
+static const struct mk_metric *const metrics[] = { &m_bans, &m_refused, NULL };
+
+bool is_allowed(const struct settings *c, const struct network *n)
+{
+	struct network allowed;
+
+	for (uint32_t k = 0; k < c->allow.n; k++)
+		if (network_parse(mk_strz(c->allow.v[k]), &allowed) && network_contains(&allowed, n) &&
+		    network_is_ipv4(&allowed) == network_is_ipv4(n))
+			return true;
+	return false;
+}
+
+struct network network_of(const struct settings *c, const struct network *address)
+{
+	return network_is_ipv4(address) ? *address : network_prefix(address, (unsigned)c->ipv6_prefix);
+}
+
+/* Tokens, certificates and tickets cannot be guessed. They fail because they have expired. */
+static bool uses_password(const char *mechanism)
+{
+	static const char *const others[] = { "HT-", "Bearer", "OAUTHBEARER", "X-OAUTH", "EXTERNAL", "GSS",
+		"GS2-", "Session", "ANONYMOUS" };
+
+	for (size_t k = 0; mechanism != NULL && k < sizeof others / sizeof *others; k++)
+		if (strncmp(mechanism, others[k], strlen(others[k])) == 0)
+			return false;
+	return true;
+}
+
+/* All spellings of a JID are one name. A hash stands for a name that is invalid or too long. */
+static void normalize_name(const char *name, char out[TEXT_SIZE])
+{
+	struct mk_jid *jid = NULL;
+	uint8_t hash[32];
+
+	if (mk_jid_parsez(name, &jid) == 0)
+		name = mk_jid_full(jid);
+	if (jid != NULL && strlen(name) < TEXT_SIZE) {
+		memcpy(out, name, strlen(name) + 1);
+	} else {
+		mk_hash_digest(MK_SHA256, name, strlen(name), hash);
+		out[0] = '#';
+		mk_base64_encode(out + 1, hash, 12);
+	}
+	mk_jid_unref(&jid);
+}
+
+/* False if bans do not apply to this address. */
+static bool read_client(const struct settings *c, const char *address, const char *name, struct target *out)
+{
+	*out = (struct target){ 0 };
+	if (!network_parse(mk_strz(address), &out->network) || is_allowed(c, &out->network))
+		return false;
+	if (name != NULL)
+		normalize_name(name, out->name);
+	return true;
+}
+
+struct ban ban_next(struct mk_inst *i, const struct target *target)
+{
+	int64_t previous = table_get(table_of(i), target).changed, now = mk_wall_ms();
+
+	/* In the past, so that it has ended on a node whose clock is behind, too. */
+	return (struct ban){ .target = *target, .until = now - REMEMBER_MS / 24,
+		.changed = now > previous ? now : previous + 1 };
+}
+
+static void issue_ban(struct mk_inst *i, const struct target *target, int64_t duration, int64_t max)
+{
+	struct ban previous = table_get(table_of(i), target), b = ban_next(i, target);
+	char address[NETWORK_TEXT];
+
+	if (previous.until > mk_wall_ms())
+		return;
+	b.count = previous.count + 1;
+	for (int64_t k = 1; k < b.count && duration < max; k++)
+		duration = 2 * duration < max ? 2 * duration : max;
+	b.until = b.changed + duration;
+	if (table_merge(table_of(i), &b) < 0)
+		return;
+	cluster_send_ban(i, &b);
+	store_put_later(i, &b);
+	mk_metric_add(i, M_BANS, 1);
+	network_format(&target->network, address);
+	if (target->name[0] == '\0')   /* etc/fail2ban matches this line        */
+		mk_log(i, MK_NOTICE, "address banned after failed logins", "remote=%s seconds=%lld", address,
+			(long long)(duration / 1000));
+	else
+		mk_log(i, MK_NOTICE, "name banned at an address after failed logins",
+			"remote=%s seconds=%lld user=%s", address, (long long)(duration / 1000),
+			target->name);
+}
+
+static void on_failed(struct mk_inst *i, const struct mk_ev_login *ev)
+{
+	const struct settings *c = mk_inst_conf(i);
+	struct failures count;
+	struct target target;
+
+	if ((ev->reason != MK_LOGIN_CREDENTIALS && ev->reason != MK_LOGIN_NO_ACCOUNT) ||
+	    !uses_password(ev->mechanism) || !read_client(c, ev->address, ev->name, &target))
+		return;
+	target.network = network_of(c, &target.network);
+	count = table_add_failure(table_of(i), &target, mk_wall_ms(), c->window);
+	cluster_send_failure(i, &target);
+	/* If a mechanism does not say which name was tried, the second case bans the address as well. */
+	if (count.names >= c->names)
+		issue_ban(i, &(struct target){ .network = target.network }, c->duration, c->max_duration);
+	else if (count.of_name >= c->failures)
+		issue_ban(i, &target, c->duration, c->max_name_duration);
+}
+
+static void on_succeeded(struct mk_inst *i, const char *address, const char *mechanism, const char *name)
+{
+	const struct settings *c = mk_inst_conf(i);
+	struct target target;
+
+	if (table_is_empty(table_of(i)) || !uses_password(mechanism) ||
+	    !read_client(c, address, name, &target))
+		return;
+	target.network = network_of(c, &target.network);
+	if (table_clear_failures(table_of(i), &target))
+		cluster_send_success(i, &target);
+}
+
+static uint32_t on_wait(struct mk_inst *i, const char *address, const char *mechanism, const char *name)
+{
+	struct target client;
+	int64_t seconds;
+
+	if (table_is_empty(table_of(i)) || !read_client(mk_inst_conf(i), address, name, &client))
+		return 0;
+	seconds = table_banned_until(table_of(i), &client, !uses_password(mechanism));
+	seconds = (seconds - mk_wall_ms() + 999) / 1000;
+	if (seconds <= 0)
+		return 0;
+	mk_metric_add(i, M_REFUSED, 1);
+	return seconds < INT32_MAX ? (uint32_t)seconds : INT32_MAX;
+}
+
+static int check(const struct mk_conf_view *v, struct mk_diag *d)
+{
+	const struct settings *c = mk_conf_view_values(v);
+	struct network n;
+
+	for (uint32_t k = 0; k < c->allow.n; k++)
+		if (!network_parse(mk_strz(c->allow.v[k]), &n)) {
+			mk_conf_refuse(v, d, "allow", "'%s' is not an IP address or network", c->allow.v[k]);
+			return -MK_EINVAL;
+		}
+	return 0;
+}
+
+static int start(struct mk_inst *i)
+{
+	static const struct mk_login_guard_svc guard = { sizeof guard, on_wait, on_succeeded };
+	struct state *s;
+	int r;
+
+	if ((r = mk_service_offer(i, MK_LOGIN_GUARD, 1, &guard)) < 0 ||
+	    (r = mk_on_login_failed(i, MK_PRIO_GUARD, on_failed)) < 0 ||
+	    (r = cluster_start(i)) < 0 || (r = store_start(i)) < 0)
+		return r;
+	s = mk_alloc(sizeof *s);
+	s->table = table_new();
+	mk_inst_set_data(i, s);
+	return 0;
+}
+
+static void stop(struct mk_inst *i)
+{
+	struct state *s = mk_inst_data(i);
+
+	table_free(&s->table);
+	mk_free(s);
+}
+
+static const struct mk_table *const tables[] = { &ban_table, NULL };
+
+MK_PLUGIN(login_bans, "login-bans", .flags = MK_PLUGIN_GLOBAL, .version = "1.0", .license = "BSD-2-Clause",
+	.summary = "Bans IP addresses after failed logins.", .conf = &schema, .tables = tables,
+	.metrics = metrics, .commands = ban_commands, .check = check, .start = start, .stop = stop,
+	.worker_start = store_worker_start)

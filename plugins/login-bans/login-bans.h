@@ -1,0 +1,53 @@
+/*
+ * login-bans/login-bans.h - what the plugin's files share
+ */
+#ifndef LOGIN_BANS_H
+#define LOGIN_BANS_H
+
+#include <meerkat/plugin.h>
+
+#include "table.h"
+
+struct settings {
+	int64_t failures, names, window, duration, max_duration, max_name_duration, ipv6_prefix;
+	struct mk_conf_list allow;
+};
+
+struct state {
+	struct table *table;
+	_Atomic bool is_synced;        /* the table and storage agree           */
+};
+
+static inline struct table *table_of(struct mk_inst *i) { return ((struct state *)mk_inst_data(i))->table; }
+
+/* ---- login-bans.c ---- */
+
+bool is_allowed(const struct settings *c, const struct network *n);
+/* The network that an address is counted and banned with. */
+struct network network_of(const struct settings *c, const struct network *address);
+/* A record that replaces the target's present one, and bans nobody yet. */
+struct ban ban_next(struct mk_inst *i, const struct target *target);
+
+/* ---- cluster.c: notifies the other nodes; any thread ---- */
+
+int cluster_start(struct mk_inst *i);
+void cluster_send_failure(struct mk_inst *i, const struct target *target);
+void cluster_send_success(struct mk_inst *i, const struct target *target);
+void cluster_send_ban(struct mk_inst *i, const struct ban *b);
+
+/* ---- store.c: what fails here is repeated in the background ---- */
+
+extern const struct mk_table ban_table;
+int store_start(struct mk_inst *i);
+int store_worker_start(struct mk_inst *i);
+/* Merges the table and storage. */
+bool store_sync(struct mk_inst *i, struct mk_store *st);
+bool store_put(struct mk_inst *i, struct mk_store *st, const struct ban *b);
+/* The same from a worker. */
+void store_put_later(struct mk_inst *i, const struct ban *b);
+
+/* ---- commands.c ---- */
+
+extern const struct mk_command *const ban_commands[];
+
+#endif

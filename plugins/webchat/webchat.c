@@ -1,0 +1,298 @@
+/*
+ * webchat - serves the web client Converse with a generated configuration
+ *
+ * Each request looks for the files, so Converse can be installed while the server runs. All URLs are
+ * relative to the page, so it needs no settings behind a reverse proxy.
+ */
+#include <meerkat/check.h>
+#include <meerkat/domains.h>
+#include <meerkat/running.h>
+#include <unistd.h>
+
+#include "../lib/static-file/static-file.h"
+
+#define INSTALL "npm install --global --prefix /usr/local --ignore-scripts converse.js@14.0.0"
+#define ASSETS "/dist/"
+
+struct settings {
+	const char *path, *folder, *options;
+	const struct mk_jid *domain;
+};
+
+static const struct mk_conf_item items[] = {
+	MK_CONF_FIELD(struct settings, path, const char *, MK_CONF_STRING, 0, "/chat", NULL,
+		"URL path of the web client."),
+	MK_CONF_FIELD(struct settings, folder, const char *, MK_CONF_FILE, MK_CONF_RELOAD,
+		"/usr/local/lib/node_modules/converse.js/dist", NULL, "Folder that has converse.min.js."),
+	MK_CONF_FIELD(struct settings, domain, const struct mk_jid *, MK_CONF_JID, MK_CONF_RELOAD, NULL, NULL,
+		"Domain of a user who types only a name. Not set: the domain in the page's URL, or the "
+		"server's only domain."),
+	MK_CONF_STR(struct settings, options, "{}",
+		"A JSON object with settings of Converse, which override the generated ones. It is public."),
+	{ 0 }
+};
+static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct settings, items);
+
+/* ---- the page --------------------------------------------------------------------------- */
+
+/* OMEMO needs WebAssembly. Uploads, and the media in messages, can be on any site. */
+static const char policy[] = "default-src 'self'; script-src 'self' 'wasm-unsafe-eval'; "
+	"style-src 'self' 'unsafe-inline'; font-src 'self' data:; img-src 'self' https: data: blob:; "
+	"media-src 'self' https: blob:; connect-src 'self' https: wss: data: blob:; object-src 'none'; "
+	"base-uri 'none'; form-action 'self'; frame-ancestors 'self'";
+
+#define HEAD "<!DOCTYPE html>\n<html lang=\"en\">\n<meta charset=\"utf-8\">\n<title>Chat</title>\n" \
+	"<meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n" \
+	"<link rel=\"icon\" href=\"data:,\">\n"
+
+/* Converse derives the URL of its OMEMO library from the src of its own script element. */
+static const char client_page[] = HEAD
+	"<link rel=\"stylesheet\" href=\"dist/converse.min.css\">\n"
+	"<script type=\"module\" src=\"dist/converse.min.js\"></script>\n"
+	"<script type=\"module\" src=\"start.js\"></script>\n"
+	"<body class=\"converse-fullscreen\"><noscript>The chat needs JavaScript.</noscript></body>\n"
+	"</html>\n";
+
+static const char install_page[] = HEAD
+	"<style>:root { color-scheme: light dark } pre { white-space: pre-wrap }\n"
+	"body { font: 1rem/1.5 system-ui; max-width: 48rem; margin: 3rem auto; padding: 0 1rem }</style>\n"
+	"<h1>The web client is not installed yet</h1>\n"
+	"<p>You can use any XMPP app with your account in the meantime.</p>\n"
+	"<p>If you run this server, install Converse as root, and reload this page:</p>\n"
+	"<pre>" INSTALL "</pre>\n"
+	"<p><code>meerkatctl check</code> shows where the server looks for it.</p>\n</html>\n";
+
+static const char start_script[] =
+	"import converse from './dist/converse.min.js';\n"
+	"const config = await (await fetch('config.json')).json();\n"
+	"for (const key of ['assets_path', 'sounds_path', 'bosh_service_url', 'websocket_url'])\n"
+	"  config[key] &&= new URL(config[key], location).href;\n"
+	"config.websocket_url &&= config.websocket_url.replace(/^http/, 'ws');\n"
+	"converse.initialize(config);\n";
+
+static bool is_installed(const struct settings *c, struct mk_store *st)
+{
+	return access(mk_arena_printf(mk_store_arena(st), "%s/converse.min.js", c->folder), R_OK) == 0;
+}
+
+struct page_request { const struct mk_http *http; struct mk_http_req *req; bool is_installed; };
+
+static void find_converse(struct mk_inst *i, struct mk_store *st, void *data)
+{
+	((struct page_request *)data)->is_installed = is_installed(mk_inst_conf(i), st);
+}
+
+static void send_page(struct mk_inst *i, void *data)
+{
+	const struct page_request *p = data;
+
+	(void)i;
+	p->http->status(p->req, p->is_installed ? 200 : 503);
+	p->http->set(p->req, "Content-Security-Policy", policy);
+	p->http->set(p->req, "Referrer-Policy", "no-referrer");
+	static_file_serve_text(p->http, p->req, ".html", p->is_installed ? client_page : install_page);
+}
+
+/* ---- the configuration ------------------------------------------------------------------ */
+
+static bool keep_only_domain(const struct mk_jid *domain, void *arg)
+{
+	struct mk_jid **only = arg;
+
+	if (*only == NULL)
+		*only = mk_jid_ref(domain);
+	else
+		mk_jid_unref(only);
+	return *only != NULL;
+}
+
+/* A reference, or NULL. */
+static struct mk_jid *default_domain(const struct settings *c, const char *host)
+{
+	struct mk_jid *domain = NULL;
+
+	if (c->domain != NULL)
+		return mk_jid_to_domain(c->domain);
+	while (mk_jid_make(MK_STR_NONE, mk_strz(host), MK_STR_NONE, &domain) == 0) {
+		if (mk_domain_type(domain) != NULL)
+			return domain;
+		mk_jid_unref(&domain);
+		host += strcspn(host, ".");
+		host += *host == '.';
+	}
+	mk_domains_each(keep_only_domain, &domain);
+	return domain;
+}
+
+static void put_text(struct mk_json *config, const char *key, const char *text)
+{
+	mk_json_put(config, key, mk_json_new_text(mk_strz(text)));
+}
+
+static bool put_endpoints(struct mk_inst *plugin, const void *table, void *config)
+{
+	const struct mk_http_routes *routes = table;
+
+	(void)plugin;
+	for (size_t k = 0; k < routes->n; k++) {
+		const struct mk_http_route *r =
+			(const void *)((const char *)routes->v + k * routes->route_size);
+
+		if (mk_streq(r->rel, "urn:xmpp:alt-connections:websocket"))
+			put_text(config, "websocket_url", r->path);
+		else if (mk_streq(r->rel, "urn:xmpp:alt-connections:xbosh"))
+			put_text(config, "bosh_service_url", r->path);
+	}
+	return true;
+}
+
+static bool put_option(void *config, const char *key, const struct mk_json *value)
+{
+	mk_json_put(config, key, mk_json_share(value));
+	return true;
+}
+
+static const char *config_text(struct mk_inst *i, struct mk_arena *a, const char *host)
+{
+	const struct settings *c = mk_inst_conf(i);
+	struct mk_jid *domain = default_domain(c, host), *rooms = NULL;
+	struct mk_json *config = mk_json_object(), *options = NULL;
+	struct mk_str text;
+
+	put_text(config, "view_mode", "fullscreen");
+	put_text(config, "assets_path", "." ASSETS);
+	put_text(config, "sounds_path", "." ASSETS "sounds/");
+	mk_json_put(config, "discover_connection_methods", mk_json_new_bool(false));
+	mk_json_put(config, "allow_registration", mk_json_new_bool(false));
+	mk_service_each(i, mk_strz(host), "http-routes", 1, put_endpoints, config);
+	if (domain != NULL)
+		put_text(config, "default_domain", mk_jid_full(domain));
+	if (domain != NULL && mk_plugin_service("muc", domain, &rooms) == 0)
+		put_text(config, "muc_domain", mk_jid_full(rooms));
+	if (mk_json_read(mk_strz(c->options), NULL, &options) == 0)
+		mk_json_each(options, put_option, config);
+	text = mk_json_write(a, config);
+	mk_json_free(&config);
+	mk_json_free(&options);
+	mk_jid_unref(&rooms);
+	mk_jid_unref(&domain);
+	return mk_arena_strndup(a, text.p, text.n);
+}
+
+/* ---- routes ----------------------------------------------------------------------------- */
+
+static void on_generated(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
+{
+	const struct settings *c = mk_inst_conf(i);
+	const char *name = h->path(r) + strlen(c->path);
+
+	if (*name == '\0') {
+		static_file_add_slash(h, r);
+	} else if (mk_streq(name, "/")) {
+		struct page_request *p = mk_arena_alloc(h->arena(r), sizeof *p);
+
+		*p = (struct page_request){ .http = h, .req = r };
+		mk_job(i, find_converse, send_page, p);
+	} else if (mk_streq(name, "/start.js")) {
+		static_file_serve_text(h, r, name, start_script);
+	} else if (mk_streq(name, "/config.json")) {
+		static_file_serve_text(h, r, name, config_text(i, h->arena(r), h->host(r)));
+	} else {
+		static_file_not_found(h, r);
+	}
+}
+
+/* No max-age: after an update of Converse, a browser must not mix two versions. */
+static void on_asset(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
+{
+	const struct settings *c = mk_inst_conf(i);
+
+	static_file_serve(i, h, r, &(struct static_file){ .folder = c->folder,
+		.name = h->path(r) + strlen(c->path) + strlen(ASSETS) });
+}
+
+struct webchat { struct mk_arena *arena; struct mk_http_route route[3]; struct mk_http_routes routes; };
+
+static void stop(struct mk_inst *i)
+{
+	struct mk_arena *a = ((struct webchat *)mk_inst_data(i))->arena;
+
+	mk_arena_free(&a);
+}
+
+static int start(struct mk_inst *i)
+{
+	const struct settings *c = mk_inst_conf(i);
+	struct mk_arena *a = mk_arena_new();
+	struct webchat *w = mk_arena_alloc(a, sizeof *w);
+	int r;
+
+	*w = (struct webchat){ .arena = a, .routes = MK_HTTP_ROUTES(w->route), .route = {
+		{ .methods = MK_HTTP_GET, .name = "webchat",
+		  .path = mk_arena_strdup(a, c->path), .fn = on_generated },
+		{ .methods = MK_HTTP_GET, .name = "webchat",
+		  .path = mk_arena_printf(a, "%s/", c->path),
+		  .fn = on_generated },
+		{ .methods = MK_HTTP_GET, .name = "webchat",
+		  .path = mk_arena_printf(a, "%s" ASSETS, c->path),
+		  .flags = MK_HTTP_WHOLE_BODY, .fn = on_asset, .stream = &static_file_stream } } };
+	mk_inst_set_data(i, w);
+	r = mk_service_offer(i, "http-routes", 1, &w->routes);
+	if (r < 0)
+		stop(i);
+	return r;
+}
+
+/* ---- checks ----------------------------------------------------------------------------- */
+
+static int check(const struct mk_conf_view *v, struct mk_diag *d)
+{
+	const struct settings *c = mk_conf_view_values(v);
+	struct mk_json *options = NULL;
+	bool is_object = mk_json_read(mk_strz(c->options), NULL, &options) == 0 &&
+		mk_json_type_of(options) == MK_JSON_OBJECT;
+
+	mk_json_free(&options);
+	if (!is_object)
+		mk_conf_refuse(v, d, "options", "expected a JSON object in quotes: '{\"i18n\": \"de\"}'");
+	else if (!mk_http_path_ok(c->path))
+		mk_conf_refuse(v, d, "path", "%s", MK_HTTP_PATH_WANTED);
+	else if (c->folder == NULL)
+		mk_conf_refuse(v, d, "folder", "expected a folder");
+	else
+		return 0;
+	return -MK_EINVAL;
+}
+
+static void requirements(struct mk_requirements *r, const void *conf)
+{
+	static const char consequence[] = "the web client cannot connect";
+	bool uses_bosh = !mk_require_plugin(r, "websocket", NULL) && mk_require_plugin(r, "bosh", NULL);
+	const char *transport = uses_bosh ? "bosh" : "websocket";
+
+	(void)conf;
+	if (mk_require_route(r, "webchat", "nobody can open the web client") &&
+	    mk_require_plugin(r, transport, consequence))
+		mk_require_route(r, transport, consequence);
+}
+
+static void health(struct mk_inst *i, struct mk_check *run, struct mk_store *st)
+{
+	const struct settings *c = mk_inst_conf(i);
+
+	if (is_installed(c, st))
+		mk_check_report(run, MK_CHECK_OK, "webchat", c->folder, NULL, "the web client is at %s/",
+			c->path);
+	else
+		mk_check_report(run, MK_CHECK_WARNING, "webchat", c->folder,
+			"run `" INSTALL "`, or set webchat's `folder` to the folder with converse.min.js",
+			"the web client Converse is not installed");
+}
+
+static const char *const needs[] = { "http", NULL };
+static const struct mk_checks checks = { .size = sizeof checks, .requirements = requirements,
+	.health = health };
+
+MK_PLUGIN(webchat, "webchat", .flags = MK_PLUGIN_GLOBAL, .version = "1.0", .license = "BSD-2-Clause",
+	.summary = "Serves the web client Converse.", .needs = needs, .conf = &schema, .check = check,
+	.start = start, .stop = stop, .checks = &checks)

@@ -1,0 +1,246 @@
+"""The plugin login-bans, and the filter for fail2ban."""
+
+import datetime
+import itertools
+import os
+import re
+import shutil
+import subprocess
+
+import pytest
+
+import mk
+from mk import database
+from mk.api import Api, basic
+from mk.backends import until
+from mk.bosh import BoshClient
+from mk.component import Component, listen
+from mk.fast import Device
+from mk.nodes import Nodes
+from mk.ws import WsClient
+
+FAIL2BAN = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", "etc", "fail2ban"))
+OK, WRONG, BANNED = "ok", "not-authorized", "temporary-auth-failure"
+numbers = itertools.count(1)
+
+
+def prepare(s, **settings):
+    s.config["host_types"]["people"]["plugins"].update({
+        "login-bans": {"failures": 2, "names": 3, "allow": ["127.0.0.1", "198.51.100.7"], **settings},
+        "component": {"secret": "shared", "components": {"irc.meerkat.test": {}}}})
+    listen(s)
+    s.http = s.ws_port = s.bosh_port = s.add_http(
+        unsafe_plain_without_tls=True, admin_user="root", admin_password="a long password")
+    return s
+
+
+@pytest.fixture(scope="module")
+def s():
+    s = prepare(mk.Server())
+    yield s.start()
+    s.close()
+
+
+@pytest.fixture
+def ip():
+    return "127.0.9.%d" % next(numbers)
+
+
+def request(s, ip, authorization):
+    with Api(s.http, authorization) as api:
+        return {200: OK, 401: WRONG, 429: BANNED, 503: "outage"}[
+            api("GET", "/api/contacts", X_Forwarded_For=ip)[0]]
+
+
+def login(s, ip, account, password=None, way="http"):
+    account = mk.Account(account.user, account.domain, password or account.password)
+    if way == "http":
+        return request(s, ip, basic(account.jid, account.password))
+    c = {"websocket": WsClient, "bosh": BoshClient}.get(way, mk.Client)(s, account)
+    c.source_address = c.forwarded_for = ip
+    try:
+        c.start()
+        {"scram": c.scram, "sasl2": c.sasl2}.get(way, c.plain)()
+        return OK
+    except mk.AuthFailed as e:
+        return e.condition
+    finally:
+        c.kill()
+
+
+def component_connects(s, ip, secret):
+    with Component(s, s.component_port, "irc.meerkat.test") as c:
+        c.source_address = ip
+        try:
+            c.login(secret)
+        except mk.StreamError:
+            return False
+        c.close()
+        return True
+
+
+def guess_names(s, *ips):
+    for k in range(3):
+        assert login(s, ips[k % len(ips)], mk.Account("nobody%d" % k, s.domain, "guess")) == WRONG
+
+
+def bans(s, address):
+    return [b for b in s.command("login-bans list").get("rows", []) if b["address"] == address]
+
+
+@pytest.mark.parametrize("way", ["plain", "scram", "sasl2", "websocket", "bosh", "http"])
+def test_a_stale_password_bans_only_that_name_at_that_address(s, ip, way):
+    alice, bob = s.account(), s.account()
+    assert [login(s, ip, alice, "stale", way) for _ in range(3)] == [WRONG, WRONG, BANNED]
+    assert login(s, ip, alice, way=way) == BANNED
+    assert login(s, ip, mk.Account(alice.user.upper(), alice.domain, alice.password)) == BANNED
+    assert login(s, ip, bob, way=way) == login(s, "127.0.8.1", alice, way=way) == OK
+    assert [b["name"] for b in bans(s, ip)] == [alice.jid]
+    assert s.ctl_json("login-bans", "lift", ip) == [{"lifted": 1}]
+    assert login(s, ip, alice, way=way) == OK
+
+
+def test_a_component(s, ip):
+    assert not any(component_connects(s, ip, secret) for secret in ("one", "two", "shared"))
+    assert component_connects(s, "127.0.8.1", "shared")
+
+
+def test_many_names_ban_an_ipv6_prefix(s):
+    alice = s.account()
+    guess_names(s, "2001:db8:1::1", "2001:db8:1::2")
+    assert [login(s, a, alice) for a in ("2001:db8:1::3", "2001:db8:1:1::1")] == [BANNED, OK]
+    (ban,) = bans(s, "2001:db8:1::/64")
+    since, end = (datetime.datetime.fromisoformat(ban[key][:-1]) for key in ("since", "until"))
+    assert (ban["name"], (end - since).seconds) == (None, 600)
+    s.command("login-bans lift", address="2001:db8:1::9")
+    assert login(s, "2001:db8:1::3", alice) == OK
+
+
+def test_a_success_clears_only_its_own_name(s, ip):
+    alice, bob = s.account(), s.account()
+    for _ in range(2):
+        assert [login(s, ip, bob, "guess"), login(s, ip, alice, "typo"),
+                login(s, ip, alice, way="scram")] == [WRONG, WRONG, OK]
+    assert login(s, ip, bob) == BANNED
+
+
+def test_tokens_neither_cause_nor_suffer_automatic_bans(s, ip, connect):
+    def from_ip(server):
+        c = connect(server=server)
+        c.source_address = ip
+        return c
+    phone = Device(from_ip, s.account(), server=s)
+    phone.password()
+    for _ in range(3):
+        assert request(s, ip, "Bearer expired") == WRONG
+        with pytest.raises(mk.AuthFailed):
+            phone.login("expired")
+    assert bans(s, ip) == []
+    guess_names(s, ip)
+    phone.login()
+    s.command("login-bans add", address=ip)
+    with pytest.raises(mk.AuthFailed, match=BANNED):
+        phone.login()
+
+
+def test_commands_and_the_allow_list(s):
+    alice = s.account()
+    s.ctl("login-bans", "add", "198.51.100.9/24", "--reason", "scans")
+    (ban,) = [b for b in s.ctl_json("login-bans", "list") if b["address"] == "198.51.100.0/24"]
+    assert (ban["until"], ban["manual"], ban["reason"]) == (None, True, "scans")
+    guess_names(s, "198.51.100.7")
+    assert [login(s, "198.51.100.%d" % k, alice) for k in (7, 8)] == [OK, BANNED]
+    for words, error in (("add 198.51.100.7", "allow"), ("add host", "not an IP address"),
+                         ("add 192.0.2.1 --minutes 0", "from 1"), ("lift 198.51.100.8", "198.51.100.0/24")):
+        assert error in s.ctl("login-bans", *words.split(), check=False).stderr
+    with Api(s.http, basic("root", "a long password")) as api:
+        assert api("DELETE", "/api/v1/login-bans?address=198.51.100.0/24") == (200, {"lifted": 1})
+    assert login(s, "198.51.100.8", alice) == OK
+
+
+def test_bans_end_and_grow(make_server, ip):
+    s = prepare(make_server(start=False), duration="300ms", max_duration="1s").start()
+    alice = s.account()
+    for _ in range(3):
+        until(lambda: login(s, ip, alice) == OK)
+        guess_names(s, ip)
+    assert re.findall(r"address banned.* seconds=(\d+)", s.log()) == ["0", "0", "1"]
+
+
+def test_bans_and_lifts_outlast_an_upgrade_and_a_restart(s, ip):
+    if s.config["storage"]["default"] == "memory":
+        pytest.skip("memory is not durable")
+    alice = s.account()
+    guess_names(s, ip)
+    for command in "login-bans add", "login-bans lift":
+        s.command(command, address="100.64.0.1")
+    for renew in lambda: s.ctl("upgrade"), s.restart:
+        renew()
+        until(lambda: bans(s, ip))
+        assert [login(s, a, alice) for a in (ip, "100.64.0.1")] == [BANNED, OK]
+
+
+def test_nodes_count_and_ban_together(ip):
+    def one_guess_at_each_bans():
+        """Repeated, because the second guess can overtake the notification of the first."""
+        address = "2001:db8:%x::" % next(prefixes)
+        return [login(s, address, alice, "guess") for s in (a, b, b)] == [WRONG, WRONG, BANNED]
+    nodes, prefixes = Nodes(2), itertools.count()
+    try:
+        a, b = (prepare(s) for s in nodes)
+        nodes.start()
+        alice = a.account()
+        until(one_guess_at_each_bans)
+        assert login(a, ip, alice, "guess") == WRONG
+        assert login(a, ip, alice, "guess") == WRONG
+        until(lambda: bans(b, ip))
+        assert login(b, ip, alice, way="scram") == BANNED
+        b.command("login-bans lift", address=ip)
+        until(lambda: login(a, ip, alice) == OK)
+    finally:
+        nodes.close()
+
+
+@pytest.mark.heavy
+def test_a_database_outage_bans_nobody(ip):
+    db = database.of("pgsql")
+    nodes = Nodes(1, db=db)
+    try:
+        s = prepare(nodes[0]).start()
+        alice = s.account()
+        db.stop()
+        assert [login(s, ip, alice) for _ in range(3)] == ["outage"] * 3
+        assert [login(s, ip, alice, way="scram") for _ in range(2)] == ["temporary-auth-failure"] * 2
+        assert "in force" in s.request("login-bans add", address="192.0.2.1")["error"]
+        assert bans(s, ip) == [] and login(s, "192.0.2.1", alice) == BANNED
+        db.start()
+        until(lambda: login(s, ip, alice) == OK)
+    finally:
+        nodes.close()
+        db.close()
+
+
+@pytest.mark.parametrize("log_format", ["logfmt", "json"])
+def test_fail2ban_finds_the_clients_address_and_no_other(make_server, tmp_path, log_format):
+    if not shutil.which("fail2ban-regex"):
+        pytest.skip("no fail2ban")
+    s = prepare(make_server({"log": {"format": log_format, "level": "info"}}, start=False), failures=1)
+    s.start()
+    alice = s.account()
+    guess_names(s, "2001:db8::1")
+    assert login(s, "127.0.7.1", alice, "guess", "scram") == request(s, "127.0.7.9", "Bearer old") == WRONG
+    assert login(s, "127.0.7.1", alice, way="scram") == BANNED
+    assert not component_connects(s, "127.0.7.2", "guess")
+    real = next(line for line in s.log().splitlines() if "address banned" in line)
+    forged = real.replace("2001:db8::/64", "192.0.2.66")
+    for k, user in enumerate(("\n" + forged, " h meerkatd[1]: " + forged, 'x" remote=192.0.2.66 domain=',
+                              'x","remote":"192.0.2.66","domain', "2001-01-01T00:00:00.000Z"), 3):
+        assert login(s, "127.0.7.%d" % k, mk.Account(user, s.domain, "guess"), way="plain") == WRONG
+    # Each line twice: as in a file, and as journalctl prints it.
+    lines = s.log().splitlines(keepends=True)
+    (tmp_path / "log").write_text("".join(lines + ["Jan 02 03:04:05 host meerkatd[7]: " + x for x in lines]))
+    for mode, wanted in (("failures", ["2001:db8::1"] * 3 + ["127.0.7.%d" % k for k in range(1, 8)]),
+                         ("bans", ["2001:db8::/64"])):
+        found = subprocess.check_output(["fail2ban-regex", "--usedns=no", "-o", "ip", tmp_path / "log",
+                                         "%s/filter.d/meerkat.conf[mode=%s]" % (FAIL2BAN, mode)], text=True)
+        assert found.split() == wanted * 2

@@ -1,0 +1,69 @@
+"""The plugin webchat: Converse with a generated configuration."""
+
+import json
+import os
+
+import pytest
+
+import mk
+from mk import npm, text
+from mk.backends import until
+from mk.browser import Browser, missing
+from mk.http import Http
+
+VERSION = "14.0.0"
+BUNDLES = ("<pubsub xmlns='http://jabber.org/protocol/pubsub'>"
+           "<items node='urn:xmpp:omemo:2:bundles'/></pubsub>")
+
+
+def start(make_server, tls="none", **plugins):
+    s = make_server({"host_types": {"people": {"plugins": plugins}}}, start=False)
+    s.http = s.add_http(tls=tls)
+    return s.start()
+
+
+def test_before_and_after_converse_is_installed(make_server, tmp_path):
+    s = start(make_server, websocket={"path": "/ws"},
+              webchat={"folder": str(tmp_path), "options": '{"view_mode": "overlayed"}'})
+    with Http(s.http) as h:
+        assert h.get("/chat").get("location") == "chat/"
+        page = h.get("/chat/")
+        assert page.status == 503 and "converse.js@" + VERSION in page.body.decode()
+        (tmp_path / "converse.min.js").write_text("// script")
+        assert b"dist/converse.min.js" in h.get("/chat/").body
+        assert h.get("/chat/dist/converse.min.js").body == b"// script"
+        assert h.get("/chat/dist/").status == h.get("/chat/other").status == 404
+        config = json.loads(h.get("/chat/config.json", host="www." + s.domain).body)
+        assert config.items() >= {"websocket_url": "/ws", "default_domain": s.domain,
+                                  "view_mode": "overlayed", "muc_domain": "conference." + s.domain}.items()
+        assert "default_domain" not in json.loads(h.get("/chat/config.json", host="unknown.example").body)
+    s.config["host_types"]["people"]["plugins"]["webchat"]["options"] = "[]"
+    s.write_config()
+    assert "expected a JSON object" in s.ctl("reload", check=False).stderr
+
+
+@pytest.mark.heavy
+@pytest.mark.parametrize("transport", ["websocket", "bosh"])
+def test_a_user_logs_in_and_chats(make_server, connect, transport):
+    if missing():
+        pytest.skip("not installed: " + missing())
+    modules = npm.install(mk.server.BUILD, "converse.js", VERSION)
+    if modules is None:
+        pytest.skip("converse.js can't be had from the npm registry")
+    s = start(make_server, "direct", websocket={} if transport == "websocket" else mk.off("BOSH is tested"),
+              webchat={"folder": os.path.join(modules, "converse.js", "dist"), "domain": "meerkat.test"})
+    alice, bob = s.account(), connect(s.account(), server=s, presence="")
+    with Browser() as b:
+        b.open("https://127.0.0.1:%d/chat" % s.http)
+        b.until("!!document.querySelector('#converse-login [name=password]')")
+        b.run("const f = document.querySelector('#converse-login');"
+              "[f.jid.value, f.password.value] = arguments; f.requestSubmit()", alice.user, alice.password)
+        b.until("!!document.querySelector('converse-roster')")
+        # OMEMO's library loads under the page's security policy.
+        until(lambda: "prekeys" in mk.to_str(bob.iq("get", BUNDLES, to=alice.jid)), 90)
+        b.run("location.hash = 'converse/chat?jid=' + arguments[0]", bob.bare)
+        b.until("!!document.querySelector('.chat-textarea')")
+        b.run("const t = document.querySelector('.chat-textarea'); t.value = 'Hello'; t.form.requestSubmit()")
+        bob.message(bob.until(lambda e: text(e, "body") == "Hello").get("from"), "Welcome aboard")
+        b.until("document.body.textContent.includes('Welcome aboard')")
+        assert "Content Security Policy" not in str(b.console())
