@@ -7,6 +7,7 @@ dist_manual_DATA += docs/cluster-upgrade.md
 dist_manual_DATA += docs/durability.md
 dist_manual_DATA += docs/storage.md
 dist_manual_DATA += docs/regions.md
+dist_manual_DATA += docs/check.md
 dist_manual_DATA += docs/push.md
 dist_manual_DATA += docs/moving.md docs/mongooseim.md
 dist_manual_DATA += docs/archive-order.md

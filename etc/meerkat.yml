@@ -73,7 +73,7 @@ host_types:
       sm:
       mam: { retention: 90d }         # archives of users and rooms
       csi:                            # less for phones that nobody looks at
-      push:                           # notifications for phones that are away
+      push: { standby: yes }          # notifications for phones; they leave only with s2s or app-push
       fast:                           # clients come back by tokens, without the password
       muc:                            # rooms at conference.DOMAIN
       # muc-light:                    # MongooseIM's MUC Light: rooms at muclight.DOMAIN

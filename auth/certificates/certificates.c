@@ -6,6 +6,7 @@
  * of the settings has signed it for the user's address, the user has added it to the account, or another
  * source knows it. All of that runs in jobs.
  */
+#include <meerkat/check.h>
 #include <pthread.h>
 #include <sys/stat.h>
 
@@ -369,6 +370,14 @@ static const struct mk_metric
 static const struct mk_metric *const metrics[] = { [M_LOGINS] = &logins, [M_REFUSED] = &refused, NULL };
 static const struct mk_table *const tables[] = { &own_table, NULL };
 
+static void requirements(struct mk_requirements *r, const void *conf)
+{
+	(void)conf;
+	mk_require_listener_with(r, "client_certificates", "nobody can log in with a certificate");
+}
+
+static const struct mk_checks checks = { .size = sizeof checks, .requirements = requirements };
+
 MK_PLUGIN(certificates, "certificates",
 	.version = "1.0",
 	.summary = "Login by a certificate (SASL EXTERNAL, XEP-0178), which users can manage (XEP-0257)",
@@ -380,4 +389,5 @@ MK_PLUGIN(certificates, "certificates",
 	.check = check,
 	.load = own_load,
 	.start = start,
-	.stop = stop)
+	.stop = stop,
+	.checks = &checks)

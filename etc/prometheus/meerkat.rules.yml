@@ -21,6 +21,22 @@ groups:
           summary: "{{ $labels.instance }} has started {{ $value }} times in an hour."
           description: "The last lines before each start in `journalctl -u meerkat` tell why it ended."
 
+      - alert: MeerkatCheckFails
+        expr: meerkat_check_findings{status="error"} > 0
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: "Health checks of {{ $labels.instance }} report errors: {{ $value }}."
+          description: "`meerkatctl check` tells what to do about each."
+
+      - alert: MeerkatCheckWarns
+        expr: meerkat_check_findings{status="warning"} > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "Health checks of {{ $labels.instance }} report warnings: {{ $value }}."
+          description: "`meerkatctl check` tells what to do about each."
+
       - alert: MeerkatStorageAway
         expr: max by (instance, backend) (meerkat_storage_breaker_open) == 1
         for: 1m

@@ -23,7 +23,9 @@ tests:
       - { series: 'meerkat_app_push_failed_total{instance="a", type="people"}', values: '0+1x60' }
       - { series: 'meerkat_turn_seconds_bucket{instance="a", le="0.001"}', values: '0+100x60' }
       - { series: 'meerkat_turn_seconds_bucket{instance="a", le="+Inf"}', values: '0+100x60' }
+      - { series: 'meerkat_check_findings{instance="a", status="error"}', values: '0x45 1x4 0x10' }
     alert_rule_test:
+      - { eval_time: 50m, alertname: MeerkatCheckFails }
       - { eval_time: 50m, alertname: MeerkatDown }
       - { eval_time: 50m, alertname: MeerkatRestarts }
       - { eval_time: 50m, alertname: MeerkatStorageAway }
@@ -63,6 +65,8 @@ tests:
       - { series: 'meerkat_job_wait_seconds_bucket{instance="a", pool="sqlite", le="2"}', values: '0x60' }
       - { series: 'meerkat_job_wait_seconds_bucket{instance="a", pool="sqlite", le="4"}', values: '0+9x60' }
       - { series: 'meerkat_job_wait_seconds_bucket{instance="a", pool="sqlite", le="+Inf"}', values: '0+9x60' }
+      - { series: 'meerkat_check_findings{instance="a", status="error"}', values: '1x60' }
+      - { series: 'meerkat_check_findings{instance="a", status="warning"}', values: '2x60' }
     alert_rule_test:
       - eval_time: 50m
         alertname: MeerkatDown
@@ -84,6 +88,8 @@ tests:
         exp_samples:
           - { labels: '{alertname="MeerkatDown"}', value: 1 }
           - { labels: '{alertname="MeerkatRestarts"}', value: 1 }
+          - { labels: '{alertname="MeerkatCheckFails"}', value: 1 }
+          - { labels: '{alertname="MeerkatCheckWarns"}', value: 1 }
           - { labels: '{alertname="MeerkatStorageAway"}', value: 1 }
           - { labels: '{alertname="MeerkatStorageNearlyFull"}', value: 1 }
           - { labels: '{alertname="MeerkatWritesWait"}', value: 1 }

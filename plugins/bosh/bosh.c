@@ -6,6 +6,8 @@
  */
 #include "bosh.h"
 
+#include <meerkat/check.h>
+
 static void plain(const struct mk_http *h, struct mk_http_req *r, int status, const char *text)
 {
 	h->status(r, status);
@@ -150,7 +152,15 @@ static const struct mk_metric *const metrics[] = { [M_OPEN] = &open_now,
 	[M_ACCEPTED] = &accepted, [M_FAILED] = &failed, NULL };
 static const char *const needs[] = { "http", NULL };
 
+static void requirements(struct mk_requirements *r, const void *conf)
+{
+	(void)conf;
+	mk_require_route(r, "bosh", "no client can use BOSH");
+}
+
+static const struct mk_checks checks = { .size = sizeof checks, .requirements = requirements };
+
 MK_PLUGIN(bosh, "bosh", .flags = MK_PLUGIN_GLOBAL, .version = "1.0",
 	.summary = "XMPP over HTTP requests (BOSH, XEP-0124, XEP-0206)", .license = "BSD-2-Clause",
 	.needs = needs, .conf = &schema, .metrics = metrics, .check = check, .load = load,
-	.start = start, .stop = stop)
+	.start = start, .stop = stop, .checks = &checks)

@@ -6,6 +6,7 @@
  */
 #include "client-api.h"
 
+#include <meerkat/check.h>
 #include <strings.h>
 
 static const struct mk_conf_item items[] = {
@@ -318,7 +319,15 @@ static void stop(struct mk_inst *i)
 
 static const char *const needs[] = { "http", "?api-token", NULL };
 
+static void requirements(struct mk_requirements *r, const void *conf)
+{
+	(void)conf;
+	mk_require_route(r, "client-api", "no app can use the API");
+}
+
+static const struct mk_checks checks = { .size = sizeof checks, .requirements = requirements };
+
 MK_PLUGIN(client_api, "client-api", .flags = MK_PLUGIN_GLOBAL, .version = "1.0",
 	.summary = "Messages, rooms and contacts over HTTP, for apps.", .license = "BSD-2-Clause",
 	.needs = needs, .conf = &schema, .check = check, .start = start, .stop = stop,
-	.worker_stop = sse_worker_stop)
+	.worker_stop = sse_worker_stop, .checks = &checks)

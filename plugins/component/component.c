@@ -5,6 +5,7 @@
  */
 #include "component.h"
 
+#include <meerkat/check.h>
 #include <meerkat/reserve.h>
 #include <string.h>
 
@@ -289,8 +290,16 @@ static const struct mk_transport transport = { .size = sizeof transport, .conf =
 
 static const char *const gives[] = { "svc:roster-watch/1", NULL };
 
+static void requirements(struct mk_requirements *r, const void *conf)
+{
+	(void)conf;
+	mk_require_listener(r, "component", "no component can connect");
+}
+
+static const struct mk_checks checks = { .size = sizeof checks, .requirements = requirements };
+
 MK_PLUGIN(component, "component", .flags = MK_PLUGIN_GLOBAL, .version = "1.0",
 	.summary = "Lets gateways and services connect (XEP-0114, XEP-0225).", .license = "BSD-2-Clause",
 	.conf = &schema, .check = check, .metrics = metrics, .start = start, .reload = reload,
 	.stop = stop, .worker_start = grants_worker_start, .tables = grants_tables, .gives = gives,
-	.transport = &transport)
+	.transport = &transport, .checks = &checks)

@@ -6,6 +6,8 @@
  */
 #include "../lib/web-page/web-page.h"
 
+#include <meerkat/check.h>
+
 static int start(struct mk_inst *i)
 {
 	static const struct mk_http_route route[] = { WEB_PAGE_ROUTES("console", "/console") };
@@ -16,5 +18,14 @@ static int start(struct mk_inst *i)
 
 static const char *const needs[] = { "http", "http-api", NULL };
 
+static void requirements(struct mk_requirements *r, const void *conf)
+{
+	(void)conf;
+	mk_require_route(r, "console", "nobody can open the console");
+}
+
+static const struct mk_checks checks = { .size = sizeof checks, .requirements = requirements };
+
 MK_PLUGIN(console, "console", .flags = MK_PLUGIN_GLOBAL, .version = "1.0", .license = "BSD-2-Clause",
-	.summary = "A web page for administrators.", .needs = needs, .start = start)
+	.summary = "A web page for administrators.", .needs = needs, .start = start,
+	.checks = &checks)

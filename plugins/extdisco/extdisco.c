@@ -16,8 +16,6 @@
 #define NS   "urn:xmpp:extdisco:2"
 #define NS_1 "urn:xmpp:extdisco:1"     /* the same, as older clients ask    */
 
-struct extdisco_conf { struct mk_conf_map services; int64_t valid; };
-
 static const struct mk_conf_item service_items[] = {
 	MK_CONF_FIELD(struct service, type, const char *, MK_CONF_STRING, MK_CONF_RELOAD | MK_CONF_REQUIRED,
 		NULL, NULL, "What it is: stun, turn, stuns, turns, ftp ..."),
@@ -431,4 +429,4 @@ static int start(struct mk_inst *i)
 MK_PLUGIN(extdisco, "extdisco", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0", .license = "BSD-2-Clause",
 	.summary = "Where clients find STUN, TURN and other servers (XEP-0215).", .conf = &schema,
 	.metrics = metrics, .commands = extdisco_commands, .check = check, .load = load,
-	.start = start, .reload = reload)
+	.start = start, .reload = reload, .checks = &extdisco_checks)

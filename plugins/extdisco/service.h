@@ -6,6 +6,8 @@
 
 #include <meerkat/conf.h>
 
+struct extdisco_conf { struct mk_conf_map services; int64_t valid; };
+
 struct service {
 	const char *type, *host, *transport, *name;
 	int64_t port;                  /* 0 = not said                          */
@@ -24,5 +26,8 @@ bool service_is_equal(const struct service *a, const struct service *b);
  */
 void service_credentials(struct mk_arena *a, const char *secret, const char *user, int64_t expires_s,
 	const char **username_out, const char **password_out);
+
+/* health.c */
+extern const struct mk_checks extdisco_checks;
 
 #endif

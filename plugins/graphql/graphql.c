@@ -13,6 +13,7 @@
 #include "json.h"
 #include "../lib/sse/sse.h"
 
+#include <meerkat/check.h>
 #include <strings.h>
 
 #define PATH "/api/graphql"
@@ -400,7 +401,17 @@ static void worker_stop(struct mk_inst *i)
 
 static const char *const needs[] = { "http", "?api-token", NULL };
 
+static void requirements(struct mk_requirements *r, const void *conf)
+{
+	(void)conf;
+	if (!mk_require_route(r, "graphql-admin", NULL) && !mk_require_route(r, "graphql-user", NULL) &&
+	    !mk_require_route(r, "admin-rest", NULL))
+		mk_require_route(r, "graphql", "only meerkatctl can run queries");
+}
+
+static const struct mk_checks checks = { .size = sizeof checks, .requirements = requirements };
+
 MK_PLUGIN(graphql, "graphql", .flags = MK_PLUGIN_GLOBAL, .version = "1.0",
 	.summary = "MongooseIM's GraphQL API.", .license = "BSD-2-Clause",
 	.needs = needs, .conf = &schema, .start = start, .stop = stop,
-	.worker_stop = worker_stop, .commands = cli_commands)
+	.worker_stop = worker_stop, .commands = cli_commands, .checks = &checks)

@@ -10,6 +10,7 @@
  */
 #include "http-api.h"
 
+#include <meerkat/check.h>
 #include <strings.h>
 
 #define PATH "/api/"
@@ -178,6 +179,14 @@ static void stop(struct mk_inst *i)
 
 static const char *const needs[] = { "http", "?api-token", NULL };
 
+static void requirements(struct mk_requirements *r, const void *conf)
+{
+	(void)conf;
+	mk_require_route(r, "api", "the API can't be called");
+}
+
+static const struct mk_checks checks = { .size = sizeof checks, .requirements = requirements };
+
 MK_PLUGIN(http_api, "http-api", .flags = MK_PLUGIN_GLOBAL, .version = "2.0",
 	.summary = "The commands of meerkatctl over HTTP.", .license = "BSD-2-Clause",
-	.needs = needs, .conf = &schema, .start = start, .stop = stop)
+	.needs = needs, .conf = &schema, .start = start, .stop = stop, .checks = &checks)

@@ -3,6 +3,7 @@
  *
  * The plugin keeps the tokens. register makes the accounts, and asks this one by svc:invites/1.
  */
+#include <meerkat/check.h>
 #include <meerkat/svc/invites.h>
 
 #include "invite.h"
@@ -156,8 +157,22 @@ static int start(struct mk_inst *i)
 static const char *const needs[] = { "?svc:roster/1", NULL };
 static const char *const gives[] = { "svc:invites/1", NULL };
 
+static void requirements(struct mk_requirements *r, const void *conf)
+{
+	const struct invites_conf *c = conf;
+
+	if (c->accounts || c->operators.n != 0) {
+		mk_require_plugin(r, "register", "no client can use an invitation to an account");
+		mk_require_plugin(r, "adhoc", "users can't create invitations in their clients");
+	}
+	if (c->page != NULL)
+		mk_require_route(r, "invite", "the links of invitations lead nowhere");
+}
+
+static const struct mk_checks checks = { .size = sizeof checks, .requirements = requirements };
+
 MK_PLUGIN(invite, "invite", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0",
 	.license = "BSD-2-Clause",
 	.summary = "Invites people to an account, or to a user's contacts (XEP-0401).", .needs = needs,
 	.gives = gives, .conf = &schema, .tables = tables, .metrics = metrics,
-	.commands = invite_commands, .check = check, .start = start)
+	.commands = invite_commands, .check = check, .start = start, .checks = &checks)

@@ -1,6 +1,6 @@
 # Needs libunbound and libevent; without them the plugin is left out (configure says so).
 names_sources = plugins/names/answer.c plugins/names/lookup.c plugins/names/loop.c plugins/names/names.c \
-	plugins/names/names.h plugins/names/order.c plugins/names/records.c plugins/names/resolver.c
+	plugins/names/health.c plugins/names/names.h plugins/names/order.c plugins/names/records.c plugins/names/resolver.c
 EXTRA_DIST += plugins/names/README.md \
 	plugins/names/records_fuzz.c plugins/names/records_fuzz.seeds
 

@@ -198,4 +198,4 @@ static const char *const gives[] = { "svc:names/1", NULL };
 MK_PLUGIN(names, "names", .flags = MK_PLUGIN_GLOBAL, .version = "1.0",
 	.summary = "Finds the servers of other domains by DNS, with DNSSEC.", .license = "BSD-2-Clause",
 	.gives = gives, .conf = &schema, .check = check, .metrics = metrics, .start = start,
-	.reload = reload, .stop = stop)
+	.reload = reload, .stop = stop, .checks = &names_checks)

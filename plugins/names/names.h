@@ -133,4 +133,7 @@ void loop_ask(struct loop *l, const char *service, const char *domain, struct mk
 /* For lookup.c: q->outcome stays ASKED until the answer comes, which may be at once. */
 void loop_query(struct query *q);
 
+/* health.c */
+extern const struct mk_checks names_checks;
+
 #endif

@@ -6,6 +6,7 @@
  */
 #include "posh.h"
 
+#include <meerkat/check.h>
 #include <meerkat/cache.h>
 #include <meerkat/svc/http-client.h>
 
@@ -249,7 +250,16 @@ static const struct mk_metric *const metrics[] = { &requests, NULL };
 static const char *const needs[] = { "svc:names/1", MK_HTTP_CLIENT, NULL };
 static const char *const gives[] = { "svc:posh/1", NULL };
 
+static void requirements(struct mk_requirements *r, const void *conf)
+{
+	(void)conf;
+	mk_require_plugin(r, "s2s", "no certificate is ever looked up");
+}
+
+static const struct mk_checks checks = { .size = sizeof checks, .requirements = requirements };
+
 MK_PLUGIN(posh, "posh", .flags = MK_PLUGIN_GLOBAL, .version = "1.0",
 	.summary = "Asks the web servers of other domains for their certificates.",
 	.license = "BSD-2-Clause", .needs = needs, .gives = gives, .conf = &schema, .metrics = metrics,
-	.start = start)
+	.start = start,
+	.checks = &checks)

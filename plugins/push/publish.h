@@ -13,7 +13,7 @@
 
 struct push_conf {
 	int when;
-	bool inactive, rooms, sender, body;
+	bool inactive, rooms, sender, body, standby;
 	const char *text;
 	int64_t max_devices, max_errors, retries;
 };
@@ -46,5 +46,9 @@ void publish_stop(struct mk_inst *i, const struct mk_jid *user, const struct mk_
 void devices_changed(struct mk_inst *i, const struct mk_jid *user);
 /* The same without telling other nodes. */
 void devices_changed_here(struct mk_inst *i, const struct mk_jid *user);
+
+/* health.c */
+extern const struct mk_checks push_checks;
+int health_start(struct mk_inst *i);
 
 #endif

@@ -46,6 +46,9 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_I(struct push_conf, retries, "6", "0..100",
 		"How often a notification is published again after a temporary error. The delay doubles from "
 		"2 seconds up to a minute."),
+	MK_CONF_B(struct push_conf, standby, "no",
+		"The plugin is on before notifications have a way out, such as s2s, so that phones can "
+		"register already. That is no warning until 'meerkatctl check' finds such a phone."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct push_conf, items);
@@ -638,6 +641,7 @@ static int start(struct mk_inst *i)
 			return r;
 	if ((r = mk_disco_feature(i, MK_DISCO_HOST, NS)) < 0 ||
 	    (r = known_start(i)) < 0 ||
+	    (r = health_start(i)) < 0 ||
 	    (r = history_start(i)) < 0 ||
 	    (r = mk_rights_watch(i, &rights)) < 0 ||
 	    (r = calls_start(i)) < 0 ||
@@ -666,4 +670,4 @@ MK_PLUGIN(push, "push", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0", .license 
 	.summary = "Wakes the devices of people who are away (XEP-0357).", .needs = needs,
 	.gives = gives, .conf = &schema,
 	.tables = tables, .metrics = metrics, .commands = push_commands, .load = load, .start = start,
-	.worker_start = retry_worker_start, .worker_stop = retry_worker_stop)
+	.worker_start = retry_worker_start, .worker_stop = retry_worker_stop, .checks = &push_checks)

@@ -3,6 +3,8 @@
  */
 #include "region.h"
 
+#include <meerkat/check.h>
+
 #include "changes.h"
 #include "carry.h"
 #include "conf.h"
@@ -103,7 +105,16 @@ static const struct mk_command *const commands[] = {
 	NULL
 };
 
+static void requirements(struct mk_requirements *r, const void *conf)
+{
+	(void)conf;
+	mk_require_listener(r, "region", "no other region can connect");
+}
+
+static const struct mk_checks checks = { .size = sizeof checks, .requirements = requirements };
+
 MK_PLUGIN(region, "region", .flags = MK_PLUGIN_GLOBAL, .version = "1.0",
 	.summary = "One domain in several regions", .license = "BSD-2-Clause", .conf = &region_schema,
 	.tables = tables, .metrics = region_metrics, .commands = commands, .transport = &conn_transport,
-	.load = load, .start = start, .stop = stop, .worker_start = worker_start, .worker_stop = worker_stop)
+	.load = load, .start = start, .stop = stop, .worker_start = worker_start, .worker_stop = worker_stop,
+	.checks = &checks)

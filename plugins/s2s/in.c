@@ -7,6 +7,7 @@
  */
 #include "in.h"
 
+#include <meerkat/check.h>
 #include <search.h>
 #include <stdio.h>
 
@@ -1080,13 +1081,26 @@ static void note_end(const struct in *n, const char *error, const char *quote)
 	record_put(&r);
 }
 
+/* Many servers hang up without a word if our certificate lacks the name that they have asked for. */
+static void note_missing_name(const struct in *n)
+{
+	if (n->has_proved || n->has_asked || n->from == NULL || n->to == NULL ||
+	    mk_check_has_certificate(mk_jid_full(n->to)))
+		return;
+	mk_log(n->inst, MK_WARN, "another server gave up, probably because no certificate here has the name "
+		"that it asked for; see 'meerkatctl check'", "name=%s domain=%s address=%s",
+		mk_jid_full(n->to), mk_jid_full(n->from), mk_link_remote(mk_xmlstream_link(n->x)));
+}
+
 static void on_closed(struct mk_xmlstream *x, enum mk_link_end why, const char *error)
 {
 	struct in *n = mk_xmlstream_data(x);
 	const char *quote = mk_xmlstream_error_text(x);
 
-	if (why != MK_LINK_STOPPED)
+	if (why != MK_LINK_STOPPED) {
 		note_end(n, error, quote);
+		note_missing_name(n);
+	}
 	if (n->out != NULL && quote != NULL)
 		out_blame(n->out, error, quote);
 	if (n->out != NULL && why == MK_LINK_STOPPED)

@@ -6,6 +6,8 @@
  */
 #include "remote.h"
 
+#include <meerkat/check.h>
+
 struct mk_jid *domain_read(const char *text)
 {
 	struct mk_jid *j;
@@ -166,7 +168,27 @@ static const char *const alpn[] = { "xmpp-server", NULL };
 static const struct mk_transport transport = { .size = sizeof transport, .conf = &listener_schema,
 	.alpn = alpn, .accepted = in_accepted, .has_starttls = true, .asks_certificate = true };
 
+static void requirements(struct mk_requirements *r, const void *conf)
+{
+	const struct settings *s = conf;
+	bool has_places = false, needs_dns = false;
+
+	for (uint32_t k = 0; k < s->domains.n; k++) {
+		const struct domain_settings *d = s->domains.v[k].values;
+
+		has_places |= d->connect.n != 0 || d->zero_handshake;
+		needs_dns |= d->connect.n == 0 && !d->zero_handshake;
+	}
+	if (needs_dns || !has_places)
+		mk_require_plugin(r, "names", "only domains with 'connect' can be reached");
+	/* A peer with a fixed place may answer by our own connection (XEP-0288). */
+	if (!has_places)
+		mk_require_listener(r, "s2s", "other servers can't connect, and most can't answer");
+}
+
+static const struct mk_checks checks = { .size = sizeof checks, .requirements = requirements };
+
 MK_PLUGIN(s2s, "s2s", .flags = MK_PLUGIN_GLOBAL, .version = "1.0",
 	.summary = "Talks with other servers", .license = "BSD-2-Clause", .needs = needs, .conf = &schema,
 	.check = settings_check, .transport = &transport, .metrics = metrics, .commands = commands,
-	.load = load, .start = start, .stop = stop)
+	.load = load, .start = start, .stop = stop, .checks = &checks)

@@ -5,6 +5,7 @@
  * there (RFC 8030 5). Each is stored, sent to the client as an IQ, and deleted when the client answers.
  * What is still stored is sent again when the client sends presence to the domain.
  */
+#include <meerkat/check.h>
 #include <meerkat/rate.h>
 #include <meerkat/rights.h>
 #include <meerkat/svc/http.h>
@@ -314,8 +315,17 @@ static const struct mk_metric *const metrics[] = { [ACCEPTED] = &accepted, [DELI
 static const struct mk_table *const tables[] = { &endpoint_table, &message_table, NULL };
 static const char *const needs[] = { "http", NULL };
 
+static void requirements(struct mk_requirements *r, const void *conf)
+{
+	(void)conf;
+	mk_require_route(r, "unified-push", "no notification can arrive");
+}
+
+static const struct mk_checks checks = { .size = sizeof checks, .requirements = requirements };
+
 MK_PLUGIN(unified_push, "unified-push", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0",
 	.license = "BSD-2-Clause",
 	.summary = "A UnifiedPush provider for the Android apps of Conversations users.",
 	.conf = &schema, .needs = needs, .tables = tables, .metrics = metrics, .check = check, .start = start,
-	.stop = stop)
+	.stop = stop,
+	.checks = &checks)

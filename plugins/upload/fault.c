@@ -63,6 +63,23 @@ static void probe(struct mk_inst *i, struct mk_store *st, void *data)
 	pthread_mutex_unlock(&state->lock);
 }
 
+static enum upload_fault last_fault(struct upload_faults *state)
+{
+	enum upload_fault fault;
+
+	pthread_mutex_lock(&state->lock);
+	fault = state->fault;
+	pthread_mutex_unlock(&state->lock);
+	return fault;
+}
+
+enum upload_fault upload_current_fault(struct mk_inst *i, struct mk_store *st)
+{
+	if (last_fault(own(i)->faults) == UPLOAD_FOLDER_FAILS)
+		probe(i, st, own(i)->faults);
+	return last_fault(own(i)->faults);
+}
+
 static const char *report(struct mk_inst *i)
 {
 	const struct upload_conf *c = mk_inst_conf(i);

@@ -385,4 +385,5 @@ static const char *const needs[] = { "http", "?svc:files/1", NULL };
 MK_PLUGIN(upload, "upload", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0",
 	.summary = "Files for messages and profiles, over HTTP (XEP-0363).", .license = "BSD-2-Clause",
 	.needs = needs, .conf = &schema, .tables = tables, .metrics = metrics,
-	.commands = upload_commands, .check = check, .start = start, .stop = stop)
+	.commands = upload_commands, .check = check, .start = start, .stop = stop,
+	.checks = &upload_checks)

@@ -113,6 +113,8 @@ void upload_check_folder(struct mk_inst *i);
 enum upload_fault { UPLOAD_WORKS, UPLOAD_FOLDER_FAILS, UPLOAD_STORE_FAILS };
 /* s: the upload that has shown it, or NULL. */
 void upload_set_fault(struct mk_inst *i, enum upload_fault fault, const struct upload_slot *s);
+/* A folder that has failed is tried again first. Jobs only. */
+enum upload_fault upload_current_fault(struct mk_inst *i, struct mk_store *st);
 void upload_fault_start(struct mk_inst *i);
 void upload_fault_stop(struct mk_inst *i);
 
@@ -146,5 +148,8 @@ bool upload_has_domain(struct mk_inst *i, const char *domain);
 /* ---- commands.c -------------------------------------------------------------------------------- */
 
 extern const struct mk_command *const upload_commands[];
+
+/* health.c */
+extern const struct mk_checks upload_checks;
 
 #endif

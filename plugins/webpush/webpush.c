@@ -6,6 +6,7 @@
  * for whom to encrypt them. So nothing has to be kept here. A job encrypts each notification, and the
  * HTTP client sends it in the share of its account.
  */
+#include <meerkat/check.h>
 #include <meerkat/auth.h>
 #include <meerkat/json.h>
 #include <meerkat/plugin.h>
@@ -313,7 +314,8 @@ static int start(struct mk_inst *i)
 }
 
 static const char *const needs[] = { MK_HTTP_CLIENT, NULL };
+static const struct mk_checks checks = { .size = sizeof checks, .is_service_local = true };
 
 MK_PLUGIN(webpush, "webpush", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0", .license = "BSD-2-Clause",
 	.summary = "Notifies browsers by their push services (RFC 8030).", .conf = &schema,
-	.metrics = metrics, .check = check, .needs = needs, .start = start)
+	.metrics = metrics, .check = check, .needs = needs, .start = start, .checks = &checks)

@@ -6,6 +6,7 @@
  * that is its own is in struct ws. A frame is handled once it is complete; until then
  * its bytes wait in ws.raw, so there is no parser state to keep or to pack.
  */
+#include <meerkat/check.h>
 #include <meerkat/auth.h>
 #include <meerkat/compatibility.h>
 #include <meerkat/plugin.h>
@@ -537,6 +538,15 @@ static const struct mk_metric *const metrics[] = { [M_OPEN] = &open_now,
 	[M_ACCEPTED] = &accepted, [M_REFUSED] = &refused, NULL };
 static const char *const needs[] = { "http", NULL };
 
+static void requirements(struct mk_requirements *r, const void *conf)
+{
+	(void)conf;
+	mk_require_route(r, "websocket", "no client can use WebSocket");
+}
+
+static const struct mk_checks checks = { .size = sizeof checks, .requirements = requirements };
+
 MK_PLUGIN(websocket, "websocket", .flags = MK_PLUGIN_GLOBAL, .version = "1.0",
 	.summary = "XMPP over WebSocket (RFC 7395)", .license = "BSD-2-Clause", .needs = needs,
-	.conf = &schema, .metrics = metrics, .check = check, .start = start, .stop = stop)
+	.conf = &schema, .metrics = metrics, .check = check, .start = start, .stop = stop,
+	.checks = &checks)

@@ -25,13 +25,14 @@ def run(s):
 
 
 def check(s, **changes):
-    """The lines of what is wrong; none: all is fine."""
+    """The lines of what is wrong; test_requirements.py has the warnings."""
     s.config.update(changes)
     s.write_config()
     p = run(s)
-    assert p.returncode == (1 if p.stderr else 0), p.stderr
-    assert p.stdout == ("" if p.stderr else "the configuration is fine\n")
-    return p.stderr.splitlines()
+    errors = [line for line in p.stderr.splitlines() if ": warning: " not in line]
+    assert p.returncode == (1 if errors else 0), p.stderr
+    assert (p.stdout == "") == bool(errors)
+    return errors
 
 
 def test_a_good_one(s):
@@ -73,9 +74,9 @@ def test_a_domain_that_no_certificate_names(s):
     s.config["domains"]["other.test"] = {"type": "people"}
     s.write_config()
     p = run(s)
-    assert p.returncode == 0 and "the configuration is fine" in p.stdout
+    assert p.returncode == 0 and "the configuration is valid" in p.stdout
     assert re.search('level=warn msg="a domain has no certificate, .*" domain=other.test$',
-                     p.stderr)
+                     p.stderr, re.M)
 
 
 @pytest.fixture

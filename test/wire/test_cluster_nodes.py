@@ -241,7 +241,8 @@ def test_an_address_gets_a_port(single, given, address):
 
 def check(server):
     server.write_config()
-    return server.ctl("check-config", server.path("meerkat.yml"), check=False).stderr
+    p = server.ctl("check-config", server.path("meerkat.yml"), check=False)
+    return p.stderr if p.returncode != 0 else ""
 
 
 def test_storage_of_one_node_is_no_storage_of_a_cluster(some):

@@ -1,0 +1,189 @@
+/*
+ * extdisco/health.c - tries each STUN and TURN server, with the credentials that clients get
+ */
+#include <meerkat/probe.h>
+
+#include "service.h"
+#include "stun.h"
+
+enum { PORT = 3478, TLS_PORT = 5349 };
+enum { TRY_ALTERNATE = 300, UNAUTHENTICATED = 401, STALE_NONCE = 438 };
+
+struct client {
+	struct mk_check *check;
+	const struct service *service;
+	const char *subject;
+	struct mk_probe *probe;
+	bool is_turn, is_udp;
+	struct stun_credentials credentials;   /* sent once they have a nonce   */
+	struct stun_response response;
+};
+
+static bool is_type(const struct service *s, const char *type)
+{
+	return strncmp(s->type, type, 4) == 0 && (s->type[4] == '\0' || mk_streq(s->type + 4, "s"));
+}
+
+/* False: no response. */
+static bool transact(struct client *k, enum stun_method method)
+{
+	uint8_t request[STUN_MAX], in[STUN_MAX];
+	size_t n = stun_write(method, k->credentials.nonce != NULL ? &k->credentials : NULL, request);
+
+	mk_probe_send(k->probe, request, n);
+	if (!k->is_udp)
+		return mk_probe_read(k->probe, in, STUN_HEADER) &&
+			stun_body_length(in) <= sizeof in - STUN_HEADER &&
+			mk_probe_read(k->probe, in + STUN_HEADER, stun_body_length(in)) &&
+			stun_read(request, in, STUN_HEADER + stun_body_length(in), &k->response);
+	/* An earlier request may be answered twice. */
+	while ((n = mk_probe_receive(k->probe, in, sizeof in)) != 0)
+		if (stun_read(request, in, n, &k->response))
+			return true;
+	return false;
+}
+
+/* RFC 8489 9.2.5: the first request only fetches realm and nonce. */
+static bool request(struct client *k, enum stun_method method)
+{
+	struct mk_arena *a = mk_check_arena(k->check);
+
+	for (int attempt = 0; transact(k, method); attempt++) {
+		bool is_challenge = k->response.error == STALE_NONCE ||
+			(k->response.error == UNAUTHENTICATED && k->credentials.nonce == NULL);
+
+		if (!is_challenge || k->credentials.username == NULL || attempt == 2)
+			return true;
+		k->credentials.realm = mk_arena_strdup(a, k->response.realm);
+		k->credentials.nonce = mk_arena_strdup(a, k->response.nonce);
+	}
+	return false;
+}
+
+static void report(const struct client *k, enum mk_check_status status, const char *advice, const char *text,
+	const char *detail)
+{
+	mk_check_report(k->check, status, k->is_turn ? "turn" : "stun", k->subject, advice, "%s%s", text,
+		detail);
+}
+
+/* MongooseICE calls its one password `secret`, which invites this mistake. */
+static bool takes_secret_as_password(struct client *k)
+{
+	k->credentials.password = k->service->secret;
+	if (!k->is_turn || k->service->secret == NULL || !request(k, STUN_ALLOCATE) || k->response.error != 0)
+		return false;
+	request(k, STUN_REFRESH);
+	return true;
+}
+
+static void report_refusal(struct client *k)
+{
+	if (k->response.error == TRY_ALTERNATE)
+		report(k, MK_CHECK_SKIPPED, NULL, "sends its clients to another server", "");
+	else if (k->response.error != UNAUTHENTICATED)
+		report(k, MK_CHECK_ERROR, "see its log, its quotas and its relay ports", "refuses: ",
+			mk_arena_printf(mk_check_arena(k->check), "%d %.100s", k->response.error,
+				k->response.reason));
+	else if (takes_secret_as_password(k))
+		report(k, MK_CHECK_ERROR, "write 'password' in the place of 'secret', and add any 'username'",
+			"has one fixed password, as MongooseICE does, and refuses derived ones", "");
+	else
+		report(k, MK_CHECK_ERROR, k->service->secret != NULL
+			? "give it the same secret (coturn: static-auth-secret), and compare the clocks"
+			: "set 'secret', or 'username' and 'password', to what it expects",
+			"refuses the credentials that clients get", "");
+}
+
+static void report_allocation(const struct client *k)
+{
+	const char *relayed = k->response.relayed;
+
+	if (mk_probe_is_public(mk_probe_address(k->probe)) && !mk_probe_is_public(relayed))
+		report(k, MK_CHECK_WARNING, "tell it its public address (coturn: external-ip)",
+			"relays at an address that the internet can't reach: ", relayed);
+	else if (k->credentials.nonce == NULL)
+		report(k, MK_CHECK_WARNING, "let it ask for them (coturn: use-auth-secret)",
+			"relays for anybody, without credentials", "");
+	else
+		report(k, MK_CHECK_OK, NULL, "has allocated a relay at ", relayed);
+}
+
+static void converse(struct client *k)
+{
+	if (!request(k, k->is_turn ? STUN_ALLOCATE : STUN_BINDING)) {
+		const char *error = mk_probe_error(k->probe);
+
+		report(k, MK_CHECK_ERROR, "start it and open its port, or correct extdisco.services",
+			"can't be used: ", error != NULL ? error : "the port speaks another protocol");
+	} else if (k->response.error != 0) {
+		report_refusal(k);
+	} else if (k->is_turn) {
+		report_allocation(k);
+		request(k, STUN_REFRESH);
+	} else {
+		report(k, MK_CHECK_OK, NULL, "sees this server at ", k->response.mapped);
+	}
+}
+
+static void try_service(struct mk_check *c, const struct service *s, int64_t valid_ms)
+{
+	struct mk_arena *a = mk_check_arena(c);
+	bool has_tls = s->type[4] == 's';
+	uint16_t port = has_tls ? TLS_PORT : PORT;
+	struct client k = { .check = c, .service = s, .is_turn = is_type(s, "turn"),
+		.is_udp = s->transport != NULL ? mk_streq(s->transport, "udp") : !has_tls,
+		.credentials = { .username = s->username, .password = s->password } };
+
+	if (s->port != 0)
+		port = (uint16_t)s->port;
+	k.subject = mk_arena_printf(a, "%s %s port %u", s->host, k.is_udp ? "udp" : "tcp", port);
+	if (has_tls && k.is_udp) {
+		report(&k, MK_CHECK_SKIPPED, NULL, "DTLS is not tested", "");
+		return;
+	}
+	if (s->secret != NULL)
+		service_credentials(a, s->secret, s->username != NULL ? s->username : "check",
+			(mk_wall_ms() + valid_ms) / 1000, &k.credentials.username, &k.credentials.password);
+	k.probe = mk_probe_open(c, k.is_udp ? MK_PROBE_UDP : MK_PROBE_TCP, s->host, port);
+	if (has_tls)
+		mk_probe_start_tls(k.probe, s->host, NULL);
+	converse(&k);
+	mk_probe_close(k.probe);
+}
+
+static void health(struct mk_inst *i, struct mk_check *c, struct mk_store *st)
+{
+	const struct extdisco_conf *conf = mk_inst_conf(i);
+	bool has_turn = false;
+
+	(void)st;
+	for (uint32_t n = 0; n < conf->services.n; n++) {
+		const struct service *s = conf->services.v[n].values;
+
+		has_turn |= is_type(s, "turn");
+		if (mk_check_may_probe(c) && (is_type(s, "stun") || is_type(s, "turn")))
+			try_service(c, s, conf->valid);
+	}
+	if (!has_turn)
+		mk_check_report(c, MK_CHECK_SKIPPED, "turn", mk_inst_type(i),
+			"install meerkat-turn, or add one to extdisco.services",
+			"there is no TURN server, so calls fail between many networks");
+}
+
+static void requirements(struct mk_requirements *r, const void *settings)
+{
+	const struct extdisco_conf *conf = settings;
+
+	for (uint32_t n = 0; n < conf->services.n; n++) {
+		const struct service *s = conf->services.v[n].values;
+
+		if (is_type(s, "turn") && s->secret == NULL && s->password == NULL)
+			mk_require_warn(r, "services", "set 'secret', or 'username' and 'password'",
+				"service '%s' has no credentials, so clients get no relay",
+				conf->services.v[n].name);
+	}
+}
+
+const struct mk_checks extdisco_checks = { .size = sizeof extdisco_checks, .requirements = requirements,
+	.health = health };

@@ -1,0 +1,446 @@
+"""`meerkatctl check`: one complete server, with nsd and coturn, is broken in one way at a time."""
+
+import concurrent.futures
+import contextlib
+import copy
+import hashlib
+import hmac
+import json
+import os
+import re
+import shutil
+import socket
+import struct
+import subprocess
+import threading
+import time
+
+import mk
+import pytest
+from mk import certs, oddcerts, others, turn
+from mk.api import Api, basic
+from mk.dns import Dns, tlsa_record
+from mk.federation import NOBODY, NOBODY_PORT
+from mk.nodes import Nodes, until_sees
+
+DOMAIN, ROOMS = "a.example", "conference.a.example"
+needs_coturn = pytest.mark.skipif(not turn.PROGRAM, reason="no coturn")
+
+
+def problems(rows):
+    found = [r for r in rows if r["status"] in ("warning", "error")]
+    assert all(r["advice"] for r in found)
+    return ["%(status)s %(check)s %(subject)s: %(finding)s -> %(advice)s" % r for r in found]
+
+
+def of(s, check, *, local=True):
+    return [r for r in s.command("check", local=local)["rows"] if r["check"] == check]
+
+
+class Site:
+    """A server that works, with the DNS records that it has printed itself."""
+
+    def __init__(self, folder):
+        self.authority = certs.make(str(folder / "ca"), "authority.example")
+        self.certificate = certs.make(str(folder / "own"), DOMAIN, "*." + DOMAIN, issuer=self.authority)
+        s = self.server = mk.Server()
+        s.domain, s.cafile = DOMAIN, self.authority + "/fullchain.pem"
+        self.https, self.s2s = s.add_http(tls="direct", xmpp=True), s.new_port()
+        self.api = s.add_http(admin_user="root", admin_password="geheim", routes=["api"])
+        s.config["listeners"] += [
+            {"kind": "s2s", "address": "127.0.0.1", "port": self.s2s, "tls": "starttls"}]
+        s.config["domains"] = {DOMAIN: {"certificate": self.certificate}}
+        plugins = dict.fromkeys(("disco", "roster", "muc", "push", "s2s", "extdisco", "http-api"))
+        s.config["host_types"] = {"people": {"auth": ["internal"], "plugins": dict(
+            plugins, names={"resolver": [NOBODY], "dnssec": False},
+            upload={"url": "https://@HOST@:%d" % self.https})}}
+        s.config["check"] = {"ca_file": s.cafile, "free_space": 0, "timeout": "20s", "interval": 0}
+        self.records = s.start().ctl("dns", "records", DOMAIN).stdout
+        self.dns = Dns({"example": self.records}).start()
+        self.plugins["names"] = self.dns.settings()
+        self.good = copy.deepcopy(s.config)
+
+    @property
+    def plugins(self):
+        return self.server.config["host_types"]["people"]["plugins"]
+
+    def publish(self, without="^$", add="", **signing):
+        lines = [x for x in self.records.splitlines() if not re.search(without, x)]
+        dns = Dns({"example": "\n".join(lines) + "\n" + add}, **signing).start()
+        self.cleanup.callback(dns.close)
+        self.plugins["names"] = dns.settings()
+
+    def use_certificate(self, folder):
+        self.server.config["domains"][DOMAIN]["certificate"] = folder
+
+    def offer(self, **service):
+        self.plugins["extdisco"] = {"services": {"one": {"type": "turn", "host": DOMAIN, **service}}}
+
+    def reload(self):
+        self.server.write_config()
+        self.server.command("reload")
+
+    def finds(self, *patterns, local=False):
+        """Each problem fits one of the patterns, and each pattern a problem. Returns all rows."""
+        self.reload()
+        rows = self.server.command("check", local=local)["rows"]
+        found = problems(rows)
+        assert all(any(re.search(p, f) for f in found) for p in patterns), found
+        assert all(any(re.search(p, f) for p in patterns) for f in found), found
+        return rows
+
+
+@pytest.fixture(scope="module")
+def shared(tmp_path_factory):
+    site = Site(tmp_path_factory.mktemp("site"))
+    yield site
+    site.dns.close()
+    site.server.close()
+
+
+@pytest.fixture
+def site(shared):
+    shared.server.config = copy.deepcopy(shared.good)
+    with contextlib.ExitStack() as shared.cleanup:
+        yield shared
+
+
+@contextlib.contextmanager
+def udp_server(answer):
+    """Yields its port. answer(datagram) returns the reply, or None."""
+    def serve():
+        while (got := sock.recvfrom(4096))[0]:
+            if reply := answer(got[0]):
+                sock.sendto(reply, got[1])
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
+        sock.bind(("127.0.0.1", 0))
+        thread = threading.Thread(target=serve, daemon=True)
+        thread.start()
+        try:
+            yield sock.getsockname()[1]
+        finally:
+            sock.sendto(b"", sock.getsockname())
+            thread.join()
+
+
+def passed(rows):
+    return {r["check"] for r in rows if r["status"] == "ok"}
+
+
+def test_all_is_well_with_the_printed_records(site):
+    assert passed(site.finds()) >= {"config", "listener", "storage", "disk", "certificate", "chain",
+                                    "connect", "resolver", "upload"}
+    assert site.server.ctl("check", DOMAIN).stdout.endswith("\nAll is well.\n")
+    assert [f for _, _, files in os.walk(site.server.path("data", "upload")) for f in files] == []
+
+
+def test_records_with_given_addresses(site):
+    lines = site.server.ctl("dns", "records", DOMAIN, "--address", "192.0.2.1,2001:db8::1").stdout
+    assert [x.split() for x in lines.splitlines()[:2]] == [
+        [DOMAIN + ".", "3600", "IN", "A", "192.0.2.1"], [DOMAIN + ".", "3600", "IN", "AAAA", "2001:db8::1"]]
+    assert "takes IP addresses" in site.server.request("dns records", domain=DOMAIN, address="x")["error"]
+    for command in "dns records", "check":
+        assert site.server.request(command, domain="b.example")["code"] == "not-found"
+
+
+# ---- DNS -------------------------------------------------------------------------------------
+
+@pytest.mark.parametrize("without, add, expected", [
+    ("conference", "", "error dns conference.a.example: has neither .* other servers .* dns records"),
+    ("^_xmpp-client", "_xmpp-client._tcp.a SRV 0 0 {c2s} typo", "error dns .*typo.example has no address"),
+    ("^_xmpp-client", "_xmpp-client._tcp.a SRV 0 0 {c2s} conference.a", "warning dns .* is a CNAME"),
+    ("^_xmpps?-client", "_xmpp-client._tcp.a SRV 0 0 0 .", "error dns a.example: .* closed to clients"),
+    ("^_xmpp-client", "_xmpp-client._tcp.a SRV 0 0 {nobody} a", "error connect .*refused -> add a listener"),
+    ("^_xmpps-client", "_xmpps-client._tcp.a SRV 0 0 {c2s} a", "error connect .*kind c2s with tls: direct"),
+    ("^_xmpp-client", "_xmpp-client._tcp.a SRV 0 0 {plain} a", "error connect .*offers no STARTTLS"),
+    ("^$", "a A 127.0.0.2", "error connect .* 127.0.0.2 port .* the listener has this address"),
+    ("^$", "_{s2s}._tcp.a TLSA 3 1 1 " + "00" * 32, "error tlsa .*no record matches"),
+], ids=["rooms", "target", "alias", "closed", "port", "tls", "starttls", "address", "tlsa"])
+def test_wrong_records(site, without, add, expected):
+    site.publish(without, add.format(c2s=site.server.port, plain=site.server.port_plain, s2s=site.s2s,
+                                     nobody=NOBODY_PORT))
+    site.finds(expected)
+
+
+def test_the_right_tlsa_record_in_an_answer_that_needs_tcp(site):
+    site.publish(add="".join("_%d._tcp.a TLSA 3 1 1 %064d\n" % (site.s2s, k) for k in range(20)) +
+                 tlsa_record("a", site.s2s, site.certificate + "/fullchain.pem"), signed=["example"])
+    assert "tlsa" in passed(site.finds())
+
+
+def test_wrong_signatures(site):
+    site.publish(signed=["example"], changed=[("5 1 %d" % site.s2s, "6 1 %d" % site.s2s)])
+    site.finds("error resolver a.example: .*DNSSEC")
+
+
+def test_records_that_lead_to_another_server(site, network):
+    old = network.server(DOMAIN, start=True)
+    site.publish("^_xmpp-client", "_xmpp-client._tcp.a SRV 0 0 %d a" % old.port)
+    site.finds("warning connect .*seems to be another server")
+    site.server.config["check"]["addresses"] = ["127.0.0.1"]
+    site.finds("error connect .*no trusted authority")
+
+
+def test_a_silent_resolver(site):
+    del site.plugins["names"], site.plugins["upload"]
+    with udp_server(lambda query: None) as port:
+        site.server.config["check"].update(resolver="127.0.0.1:%d" % port, timeout="100ms")
+        site.finds("error dns .*resolver 127.0.0.1: no answer in time", "warning config .*'names'")
+
+
+# ---- certificates ----------------------------------------------------------------------------
+
+@pytest.mark.parametrize("names, days, expected", [
+    ([DOMAIN], {}, "warning certificate conference.a.example: no certificate has this name"),
+    ([ROOMS], {}, "error certificate a.example: no certificate has this name"),
+    ([DOMAIN, ROOMS], {"first": -9, "last": -1}, "error certificate a.example: has expired"),
+    ([DOMAIN, ROOMS], {"first": 1}, "error certificate a.example: is not valid yet"),
+    ([DOMAIN, ROOMS], {"first": -85, "last": 5}, "warning certificate a.example: expires soon"),
+], ids=["service", "domain", "expired", "early", "soon"])
+def test_wrong_certificates(site, tmp_path, names, days, expected):
+    site.use_certificate(oddcerts.make(str(tmp_path / "c"), site.authority, *names, **days))
+    site.finds(expected, local=True)
+
+
+def test_a_self_signed_certificate(site, tmp_path):
+    site.use_certificate(certs.make(str(tmp_path), DOMAIN, ROOMS))
+    del site.server.config["check"]["ca_file"]
+    site.finds("warning certificate a.example: is self-signed", local=True)
+    assert site.server.ctl("check", "--local").stdout.endswith("0 errors, 1 warning.\n")
+
+
+def test_a_missing_intermediate(site, tmp_path):
+    middle = certs.make(str(tmp_path / "middle"), "middle.example", issuer=site.authority)
+    site.use_certificate(certs.make(str(tmp_path / "leaf"), DOMAIN, ROOMS, issuer=middle))
+    site.finds("error chain a.example: .*intermediate", "error upload .*no trusted authority")
+    with open(tmp_path / "leaf" / "fullchain.pem", "a") as f:
+        f.write((tmp_path / "middle" / "fullchain.pem").read_text())
+    site.finds()
+
+
+@pytest.mark.skipif(not others.PROSODY, reason="no nsd, or no prosody")
+def test_the_log_tells_why_a_prosody_user_cannot_enter_a_room(network, connect):
+    s = network.server(DOMAIN)
+    s.config["domains"][DOMAIN]["certificate"] = network.certificate(DOMAIN)
+    other = others.Prosody("b.example", "127.0.0.1", network.certificate("b.example"), network.trusted)
+    other.modules, other.settings = (), "s2s_secure_auth = true"
+    with contextlib.closing(other), contextlib.closing(Dns({"example": others.zone(s, other)})) as dns:
+        juliet = other.account("juliet")
+        s.start()
+        other.start(dns.start())
+        connect(juliet, server=other).send("<presence to='hall@%s/juliet'/>" % ROOMS)
+        s.wait_log("level=warn .*no certificate here has the name.* name=%s domain=b.example" % ROOMS)
+
+
+# ---- calls -----------------------------------------------------------------------------------
+
+@needs_coturn
+def test_coturn(site):
+    with turn.Coturn("--use-auth-secret", "--static-auth-secret=north",
+                     "--cert=%s/fullchain.pem" % site.certificate,
+                     "--pkey=%s/privkey.pem" % site.certificate) as coturn:
+        for kind, transport in ("stun", "udp"), ("turn", "udp"), ("turn", "tcp"), ("turns", "tcp"):
+            site.offer(type=kind, transport=transport, port=coturn.port, secret="north")
+            assert kind[:4] in passed(site.finds())
+        site.offer(port=coturn.port, secret="south")
+        site.finds("error turn .*refuses the credentials .* same secret")
+        site.offer(type="turns", host="ns.example", port=coturn.port, secret="north")
+        site.finds("error turn .*the certificate is for another name")
+
+
+@needs_coturn
+def test_an_open_relay(site):
+    with turn.Coturn("--no-auth", "--no-tls") as coturn:
+        site.offer(port=coturn.port, secret="north")
+        site.finds("warning turn .*relays for anybody")
+
+
+def test_a_turn_server_that_is_not_there(site):
+    site.offer(port=site.server.new_port(), secret="north")
+    site.finds("error turn .*Connection refused -> start it")
+    site.offer(host="turn.a.example", secret="north")
+    site.finds("error turn turn.a.example udp port 3478: .*DNS has no address")
+
+
+def test_one_password_for_any_name(site):
+    """The rule of MongooseICE, of which there is no package."""
+    accepted = []
+
+    def answer(request):
+        fields, at = {}, 20
+        while at < len(request):
+            kind, n = struct.unpack_from("!HH", request, at)
+            fields[kind] = request[at + 4:at + 4 + n]
+            at += 4 + (n + 3) // 4 * 4
+        key = hashlib.md5(fields.get(6, b"") + b":here:fixed").digest()
+        if fields.get(8) == hmac.digest(key, request[:-24], "sha1"):
+            accepted.append((request[1], fields.get(0x0d)))
+            kind, body = 0x100, bytes.fromhex("00160008 0001aaaa 5e12a443")
+        else:
+            kind, body = 0x110, bytes.fromhex("00090004 00000401") + b"\0\x14\0\4here\0\x15\0\4once"
+        return struct.pack("!HH", kind | request[1], len(body)) + request[4:20] + body
+
+    with udp_server(answer) as port:
+        site.offer(port=port, username="anybody", password="fixed")
+        assert "turn" in passed(site.finds())
+        assert accepted[-1] == (4, bytes(4)), "the allocation is released"
+        site.offer(port=port, secret="fixed")
+        site.finds("error turn .*MongooseICE.* -> write 'password'")
+
+
+# ---- uploads and push ------------------------------------------------------------------------
+
+def test_an_upload_url_with_the_wrong_port(site):
+    site.plugins["upload"]["url"] = "https://@HOST@:%d" % NOBODY_PORT
+    site.finds("error upload a.example: fails at https://a.example:%d: .*refused" % NOBODY_PORT)
+
+
+def test_a_listener_without_the_upload_route(site):
+    next(x for x in site.server.config["listeners"] if x["port"] == site.https)["routes"] = ["health"]
+    site.finds("error upload .*PUT gets status 404", "warning config .*route 'upload'")
+
+
+def test_an_upload_folder_that_cannot_be_written(site):
+    folder = site.server.path("data", "upload")
+    shutil.rmtree(folder, ignore_errors=True)
+    with open(folder, "w"):
+        pass
+    site.finds("error upload .*PUT gets status 503")
+    site.finds("error upload .*can't be written to their folder", local=True)
+    os.remove(folder)
+    site.finds()
+
+
+def test_whether_push_can_leave(network, connect):
+    s, _ = network.server(DOMAIN), network.server("push.example")
+    s.config["check"] = {"resolver": NOBODY, "timeout": "20s"}
+    network.start()
+    network.know(s, "gone.example", NOBODY)
+    s.write_config()
+    s.ctl("reload")
+    phone = connect(s.account(), server=s)
+    for service in "push.example", "gone.example":
+        phone.iq("set", "<enable xmlns='urn:xmpp:push:0' jid='%s' node='n'/>" % service)
+    assert sorted((r["status"], r["finding"].split(":")[0]) for r in of(s, "push", local=False)) == [
+        ("ok", "reaches the push service push.example"),
+        ("warning", "does not reach the push service gone.example")]
+    s.config["listeners"].pop()
+    del s.config["host_types"]["people"]["plugins"]["s2s"]
+    found, = problems(of(s.restart(), "push"))
+    assert re.match("error .*have no way there -> enable s2s", found)
+
+
+# ---- the machine -----------------------------------------------------------------------------
+
+def test_little_disk_space(site):
+    site.server.config["check"]["free_space"] = "100000TB"
+    site.finds("warning disk .*data: has less than", local=True)
+
+
+def test_the_age_of_the_backup(site, tmp_path):
+    os.utime(site.server.path("data", "secret.key"), (1, 1))
+    site.finds("warning backup .*no backup is recorded", local=True)
+    site.server.ctl("backup", tmp_path / "first")
+    os.utime(site.server.path("data", "last-backup"), (1, 1))
+    site.finds("warning backup .*from 1970-01-01", local=True)
+    site.server.ctl("backup", tmp_path / "second")
+    assert "backup" in passed(site.finds(local=True))
+
+
+def test_a_wrong_clock(site):
+    def in_a_day(request):
+        return b"\x24\2" + bytes(38) + struct.pack("!II", (int(time.time()) + 2208988800 + 86400) % 2**32, 0)
+    with udp_server(in_a_day) as port:
+        site.server.config["check"]["time_server"] = "127.0.0.1:%d" % port
+        site.finds(r"error clock system: is 86\d\d\d seconds behind")
+
+
+def test_a_port_that_is_taken(site):
+    s = site.server
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        s.config["listeners"].append({"kind": "c2s", "address": "127.0.0.1", "port": taken.getsockname()[1]})
+        s.write_config()
+        assert not s.request("reload")["ok"]
+        found, = problems(of(s, "listener"))
+    assert "is configured, but not open" in found
+
+
+def test_a_file_that_was_broken_after_the_start(site):
+    site.reload()
+    site.server.config["limits"]["stanza"] = "a lot"
+    site.server.write_config()
+    p = site.server.ctl("check", check=False)
+    assert p.returncode == 1 and re.search("error +config .*next start would fail.*limits.stanza", p.stdout)
+
+
+def test_a_server_that_is_not_running(make_server):
+    s = make_server({"host_types": {"people": {"plugins": {"nosuch": {}}}}}, start=False)
+    s.write_config()
+    p = subprocess.run([s.build + "/meerkatctl", "-c", s.path("meerkat.yml"), "check"], capture_output=True,
+                       text=True, timeout=60)
+    assert p.returncode == 3 and "is not running" in p.stdout and "nosuch" in p.stderr
+    assert json.loads(s.ctl("check", "--json", check=False).stdout)[0]["status"] == "error"
+
+
+@pytest.mark.heavy
+def test_a_lost_node_and_a_lost_database():
+    db = mk.database.of(mk.database.KIND).start()
+    with contextlib.closing(db), contextlib.closing(Nodes(2, db=db)) as nodes:
+        a, b = nodes.start().servers
+        assert passed(of(a, "cluster") + of(a, "storage")) == {"cluster", "storage"}
+        b.kill()
+        until_sees(a, b="unreachable")
+        assert problems(of(a, "cluster"))[0].startswith("error cluster b: does not answer")
+        db.stop()
+        assert "does not answer -> start the database" in problems(of(a, "storage"))[0]
+        a.kill()
+
+
+def test_thousands_of_domains(make_server, tmp_path):
+    s = make_server(start=False)
+    s.config["domains"].update({"d%d.test" % k: "people" for k in range(2000)})
+    s.config["domains"]["z.test"] = {"type": "people", "certificate": oddcerts.make(
+        str(tmp_path / "z"), s.certs, "z.test", first=-9, last=-1)}
+    said = [r["finding"] for r in s.start().command("check", local=True)["rows"]]
+    assert len(said) < 400 and {"this run covers 20 of 2005 domains", "expired certificates: 1"} <= set(said)
+    assert "z.test: has expired" in s.ctl("check", "z.test", "--local", check=False).stdout
+
+
+# ---- unattended ------------------------------------------------------------------------------
+
+def test_the_api_and_the_metric_keep_what_probes_have_found(site):
+    site.plugins["upload"]["url"] = "https://nowhere.example"
+    site.finds("error upload")
+    site.plugins["upload"] = site.good["host_types"]["people"]["plugins"]["upload"]
+    site.reload()
+    with Api(site.api, basic("root", "geheim")) as api:
+        for method, errors in ("GET", 1), ("POST", 0), ("GET", 0):
+            answer = api(method, "/api/v1/check", {} if method == "POST" else None)[1]
+            assert len(problems(answer["items"])) == errors
+            assert 'meerkat_check_findings{status="error"} %d\n' % errors in site.server.ctl("metrics").stdout
+
+
+def test_unattended_runs_probe_only_if_told_to_and_delay_no_upgrade(make_server):
+    asked = threading.Event()
+    with udp_server(lambda query: asked.set()) as port:
+        s = make_server({"check": {"interval": "100ms", "resolver": "127.0.0.1:%d" % port, "timeout": "30s"},
+                         "domains": dict.fromkeys((mk.server.OTHER, mk.server.STRANGE, mk.server.ANON))})
+        line = "check=certificate subject=conference.%s " % s.domain
+        s.wait_log(line)
+        with open(s.path("data", "last-backup"), "w") as stamp:
+            os.utime(stamp.name, (1, 1))
+        s.wait_log("check=backup")             # so the first run is over
+        assert not asked.is_set() and s.log().count(line) == 1
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            answer = pool.submit(s.request, "check")
+            assert asked.wait(30)
+            s.ctl("upgrade")
+            assert "interrupted" in answer.result()["error"]
+    asked.clear()
+    with udp_server(lambda query: asked.set()) as port:
+        s.config["check"].update(probe_interval="1h", resolver="127.0.0.1:%d" % port)
+        s.write_config()
+        s.ctl("reload")
+        assert asked.wait(30)
+        s.stop()
+    assert "check=dns" not in s.log()

@@ -1,0 +1,86 @@
+"""Warnings about a configuration that starts but can't work, and listeners that conf.d/ amends."""
+
+import os
+import re
+import shutil
+import subprocess
+
+import mk
+import pytest
+
+S2S = "{ kind: s2s, port: 5269, tls: starttls }"
+
+
+@pytest.fixture
+def check(tmp_path):
+    """check(plugins, listeners): `meerkatd --check` on the shipped file, a domain, and these."""
+    shutil.copy(os.path.join(mk.server.ROOT, "etc", "meerkat.yml"), tmp_path)
+    (tmp_path / "conf.d").mkdir()
+    mk.certs.make(str(tmp_path / "conf.d" / "certs"), "example.org")
+
+    def run(plugins="", listeners=""):
+        (tmp_path / "conf.d" / "mine.yml").write_text(
+            "server: { data_dir: %s, plugin_dirs: [ %s/modules ] }\n" % (tmp_path, mk.server.BUILD) +
+            "domains: { example.org: { certificate: certs } }\n"
+            "host_types: { people: { plugins: { %s } } }\nlisteners: [ %s ]\n" % (plugins, listeners))
+        return subprocess.run([mk.server.BUILD + "/meerkatd", "--check", "-c", tmp_path / "meerkat.yml"],
+                              capture_output=True, text=True, timeout=60)
+    return run
+
+
+@pytest.mark.parametrize("plugins, listeners", [
+    ("", ""), ("names: , push: { standby: no }", S2S),
+    ("s2s: { domains: { b.example: { connect: [ '192.0.2.1:5269' ] } } }", ""),
+    ("s2s: , names: ", "{ port: 5281, xmpp: yes }"), ("", "{ port: 5281, routes: 'upload, websocket' }")])
+def test_no_warning(check, plugins, listeners):
+    p = check(plugins, listeners)
+    assert (p.returncode, p.stdout, p.stderr) == (0, "the configuration is fine\n", "")
+
+
+@pytest.mark.parametrize("plugins, listeners, expected", [
+    ("", "{ kind: http, port: 5281, routes: [ websocket ] }", "upload: no listener serves the route"),
+    ("http: ", "{ port: 5281, enabled: no }", "websocket: there is no listener of kind http"),
+    ("push: { standby: no }", "", "push: notifications have no way out"),
+    ("s2s: ", S2S, "s2s: plugin 'names' is not enabled"),
+    ("s2s: , names: ", "", "s2s: there is no listener of kind s2s"),
+    ("invite: { accounts: yes }", "", "invite: plugin 'register' is not enabled"),
+    ("component: ", "", "component: there is no listener"),
+    ("certificates: ", "", "certificates: no listener has 'client_certificates'"),
+    ("extdisco: { services: { t: { type: turn, host: t.example } } }", "", "extdisco: .* no credentials")])
+def test_a_warning(check, plugins, listeners, expected):
+    p = check(plugins, listeners)
+    assert (p.returncode, p.stdout) == (0, "the configuration is valid, but has warnings\n"), p.stderr
+    assert re.search(r"\.yml:\d+: warning: %s.* \(.+\)$" % expected, p.stderr, re.M), p.stderr
+
+
+def test_ignored_files(check, tmp_path):
+    for name in "a.yaml", "b.conf", "mine.yml~", "mine.yml.dpkg-old", "c.disabled", "turn-secret":
+        (tmp_path / "conf.d" / name).write_text("text\n")
+    p = check("extdisco: { services: { t: { type: turn, host: t.example, secret: { file: turn-secret } } } }")
+    assert re.findall(r"conf\.d/(\S+): warning: is ignored", p.stderr) == ["a.yaml", "b.conf"]
+
+
+@pytest.mark.parametrize("listeners, expected", [
+    ("{ port: 5999, enabled: no }", "earlier files have none with port '5999'"),
+    ("{ port: 5223, enabled: perhaps }", "expected yes or no"),
+    ("{ kind: http, port: 5223 }", "the address and port of the listener at"),
+    ("{ port: 5223, backlog: many }", "backlog")])
+def test_a_wrong_amendment(check, listeners, expected):
+    p = check(listeners=listeners)
+    assert p.returncode == 1 and re.search("mine.yml:4:.*" + expected, p.stderr), p.stderr
+
+
+def test_start_and_reload(make_server):
+    s = make_server()
+    s.wait_log("level=warn .*upload: there is no listener of kind http")
+    os.mkdir(s.path("conf.d"))
+    with open(s.path("conf.d", "a.yaml"), "w") as f:
+        f.write("listeners: [ { port: %d, enabled: no }, { port: %d, address: 127.0.0.2 },"
+                "  { kind: c2s, port: %d, address: 127.0.0.3 } ]\n" % (s.port_plain, s.port_tls, s.port))
+    assert "a.yaml: warning: is ignored" in s.ctl("reload").stderr
+    os.rename(s.path("conf.d", "a.yaml"), s.path("conf.d", "a.yml"))
+    assert s.ctl("reload").stderr == ""
+    rows = s.command("check", local=True)["rows"]
+    assert [(r["subject"], r["finding"]) for r in rows if r["check"] == "listener"] == [
+        ("c2s port %d" % port, "is open on 127.0.0.%d" % k)
+        for port, k in ((s.port, 1), (s.port_tls, 2), (s.port, 3))]
