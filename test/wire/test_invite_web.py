@@ -211,10 +211,10 @@ def test_a_reset_ends_sessions_and_tokens(s, connect):
     c, old_token, link = connect(user, server=s), bearer(s, user=user.jid), reset(s, user)
     assert user.jid in get(s, link).body.decode() and post(s, link, password="x").status == 400
     assert post(s, link, password=GOOD + "\a").status == 400
-    assert api(s, old_token, "GET", "/accounts/%s/roster" % user.jid)[0] == 200
+    assert api(s, old_token, "GET", "/accounts/%s/contacts" % user.jid)[0] == 200
     assert post(s, link, other.user).status == 200
     c.expect_stream_error("not-authorized")
-    assert api(s, old_token, "GET", "/accounts/%s/roster" % user.jid)[0] == 401
+    assert api(s, old_token, "GET", "/accounts/%s/contacts" % user.jid)[0] == 401
     connect(mk.Account(user.user, s.domain, GOOD), server=s)
     connect(other, server=s)
     assert post(s, link).status == 404
