@@ -4,6 +4,7 @@ manualdir = $(datadir)/doc/meerkat-doc/docs
 dist_manual_DATA = docs/README.md
 dist_manual_DATA += docs/cluster-failover.md
 dist_manual_DATA += docs/cluster-upgrade.md
+dist_manual_DATA += docs/certificates.md
 dist_manual_DATA += docs/durability.md
 dist_manual_DATA += docs/storage.md
 dist_manual_DATA += docs/regions.md

@@ -2,8 +2,10 @@
  * domain/service.c - what plugins ask about the domain of an address
  */
 #include <meerkat/compatibility.h>
+#include <meerkat/domains.h>
+#include <stdio.h>
 
-#include "domain/domain.h"
+#include "domain/claim.h"
 #include "plugin/inst.h"
 
 #include "base/ban.h"
@@ -25,6 +27,34 @@ bool mk_domain_emulates_mongooseim(const struct mk_jid *j)
 	const struct mk_domain *d = mk_domain_of(j);
 
 	return d != NULL && atomic_load(&d->type->emulates_mongooseim);
+}
+
+struct services { const char *domain; void (*fn)(void *arg, const char *host); void *arg; };
+
+static void report_service(void *arg, struct mk_str label)
+{
+	const struct services *s = arg;
+	char host[2 * MK_CLAIM_HOST_MAX];
+
+	snprintf(host, sizeof host, "%.*s.%s", (int)label.n, label.p, s->domain);
+	s->fn(s->arg, host);
+}
+
+void mk_domain_services_each(const struct mk_jid *domain, void (*fn)(void *arg, const char *host), void *arg)
+{
+	const struct mk_domain *d = mk_domain_of(domain);
+	struct services s = { mk_jid_full(domain), fn, arg };
+	const struct mk_dispatch *x;
+
+	if (d == NULL)
+		return;
+	x = mk_dispatch(d->type);
+	for (uint32_t k = 0; k < x->claim_count; k++) {
+		const char *host = x->claims[k].r->claim.host;
+
+		report_service(&s, (struct mk_str){ host, mk_claim_label(host) });
+	}
+	mk_claims_reserved_below(d, report_service, &s);
 }
 
 static bool is_of_type(void *type, struct mk_str domain)

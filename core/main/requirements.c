@@ -55,6 +55,17 @@ bool mk_require_plugin(struct mk_requirements *r, const char *name, const char *
 	return false;
 }
 
+bool mk_require_direct_tls(struct mk_requirements *r, const char *consequence)
+{
+	for (size_t i = 0; i < r->config->listener_count; i++)
+		if (r->config->listeners[i].tls == MK_TLS_DIRECT)
+			return true;
+	if (consequence != NULL)
+		mk_require_warn(r, NULL, "add '{ kind: http, port: 443, xmpp: yes }' to listeners",
+			"no listener has direct TLS, so %s", consequence);
+	return false;
+}
+
 bool mk_require_listener(struct mk_requirements *r, const char *kind, const char *consequence)
 {
 	if (mk_config_has_listener(r->config, kind))

@@ -90,6 +90,14 @@ groups:
           summary: "The certificate of {{ $labels.domain }} has expired."
           description: "Clients refuse to connect. Renew it, then `meerkatctl certificate reload`."
 
+      - alert: MeerkatAcmeFails
+        expr: meerkat_acme_domains{state=~"failed|overdue"} > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "ACME certificates in the state {{ $labels.state }}: {{ $value }}."
+          description: "`meerkatctl acme status` names the domains and the reasons."
+
       - alert: MeerkatFilesRunOut
         expr: process_open_fds / process_max_fds > 0.8 and on (instance) meerkat_build_info
         for: 5m

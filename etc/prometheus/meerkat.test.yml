@@ -56,6 +56,8 @@ tests:
       - { series: 'meerkat_region_link_up{instance="a", region="asia"}', values: '1x60' }
       - { series: 'meerkat_region_lag_seconds{instance="a", region="asia"}', values: '0x40 90x20' }
       - { series: 'meerkat_certificate_expiry_timestamp_seconds{instance="a", domain="x"}', values: '2400x60' }
+      - { series: 'meerkat_acme_domains{instance="a", state="overdue"}', values: '1x60' }
+      - { series: 'meerkat_acme_domains{instance="a", state="valid"}', values: '9x60' }
       - { series: 'meerkat_login_failures_total{instance="a", reason="wrong password"}', values: '0+600x60' }
       - { series: 'meerkat_handler_seconds_bucket{instance="a", plugin="mam", hook="stanza_in", le="0.5"}', values: '0x60' }
       - { series: 'meerkat_handler_seconds_bucket{instance="a", plugin="mam", hook="stanza_in", le="1"}', values: '0+9x60' }
@@ -96,6 +98,7 @@ tests:
           - { labels: '{alertname="MeerkatJournalFails"}', value: 1 }
           - { labels: '{alertname="MeerkatCertificateExpires"}', value: 1 }
           - { labels: '{alertname="MeerkatCertificateExpired"}', value: 1 }
+          - { labels: '{alertname="MeerkatAcmeFails"}', value: 1 }
           - { labels: '{alertname="MeerkatFilesRunOut"}', value: 1 }
           - { labels: '{alertname="MeerkatJobsWait"}', value: 1 }
           - { labels: '{alertname="MeerkatHandlerSlow"}', value: 1 }

@@ -11,6 +11,7 @@ include plugins/lib/libcurl/Makefile.inc
 include plugins/lib/mirror/Makefile.inc
 include plugins/lib/qr/Makefile.inc
 include plugins/lib/redis-client/Makefile.inc
+include plugins/lib/spawn/Makefile.inc
 include plugins/lib/sse/Makefile.inc
 include plugins/lib/static-file/Makefile.inc
 include plugins/lib/totp/Makefile.inc

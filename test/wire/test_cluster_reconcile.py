@@ -39,6 +39,7 @@ EXEMPT = {
     **dict.fromkeys(("api-token", "posh"), CACHE),
     **dict.fromkeys(("client-api", "graphql"), "nodes tell each other their event streams when they meet"),
     **dict.fromkeys(("admin", "groups"), "its cache callback reads its tables again"),
+    "acme": "its cache callback reads the certificates again",
     "announce": "its cache callbacks read the message of the day and running broadcasts again",
     "caps": "capabilities are known by their hash, so they can't go out of date",
     "certificates": "its cache callback reads the revocations again",

@@ -10,6 +10,7 @@ import subprocess
 import mk
 import pytest
 import yaml
+from mk.federation import NOBODY
 
 ETC = os.path.join(mk.server.ROOT, "etc")
 RULES = os.path.join(ETC, "prometheus", "meerkat.rules.yml")
@@ -19,6 +20,8 @@ RULES = os.path.join(ETC, "prometheus", "meerkat.rules.yml")
 def labels():
     """Of each metric that a server has."""
     plugins = {"mam": {}, "app-push": {"mongoosepush": {"unused": {"url": "http://127.0.0.1:1"}}}}
+    plugins["acme"] = {"directory": "https://" + NOBODY, "exclude": [
+        mk.server.DOMAIN, mk.server.OTHER, mk.server.STRANGE, mk.server.ANON]}
     s = mk.Server({"server": {"measure": 1}, "host_types": {"people": {"plugins": plugins}}})
     s.config["storage"] = {"default": "sqlite", "backends": {"sqlite": {}, "dqlite": {}},
                            "accounts": "dqlite"}   # alerts are about their metrics

@@ -48,7 +48,7 @@ def test_without_an_xmpp_protocol_it_is_http(shared, protocols):
 
 def test_a_client_hello_may_come_in_many_records(shared):
     incoming, outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
-    tls = context(shared, ["other", "xmpp-client"]).wrap_bio(incoming, outgoing, server_hostname=shared.domain)
+    tls = context(shared, ["h2", "xmpp-client"]).wrap_bio(incoming, outgoing, server_hostname=shared.domain)
     with pytest.raises(ssl.SSLWantReadError):
         tls.do_handshake()
     record = outgoing.read()

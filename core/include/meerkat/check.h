@@ -49,6 +49,8 @@ struct mk_checks {
 /* A plugin of the same host type, or a global one. If the caller is global, any host type will do. */
 MK_API bool mk_require_plugin(struct mk_requirements *r, const char *name, const char *consequence);
 MK_API bool mk_require_listener(struct mk_requirements *r, const char *kind, const char *consequence);
+/* A listener of any kind with `tls: direct`. */
+MK_API bool mk_require_direct_tls(struct mk_requirements *r, const char *consequence);
 /* A listener of kind http that serves the routes of that name (mk_http_route.name). */
 MK_API bool mk_require_route(struct mk_requirements *r, const char *name, const char *consequence);
 /* A listener of any kind that has `key: yes`. */

@@ -36,6 +36,10 @@ struct mk_domain_watch_svc {
 /* Since 1.65: calls fn for each enabled domain, also those of the configuration file, until it returns
  * false. Workers and jobs. */
 MK_API void mk_domains_each(bool (*fn)(const struct mk_jid *domain, void *arg), void *arg);
+/* Since 1.66: calls fn for each host below an enabled domain that a plugin has claimed with mk_claim_add, or
+ * has reserved (meerkat/reserve.h). A host may come twice. Workers and jobs. */
+MK_API void mk_domain_services_each(const struct mk_jid *domain, void (*fn)(void *arg, const char *host),
+	void *arg);
 /* All dynamic domains, in a. Jobs only. */
 MK_API uint32_t mk_domains_list(struct mk_arena *a, struct mk_domain_info **out);
 /*

@@ -1,6 +1,6 @@
 # Compiled into the sources whose users somebody else checks.
 auth_helper_sources = plugins/lib/auth-helper/pool.c plugins/lib/auth-helper/pool.h plugins/lib/auth-helper/source.c plugins/lib/auth-helper/source.h \
-	plugins/lib/auth-helper/words.c plugins/lib/auth-helper/words.h
+	plugins/lib/auth-helper/words.c plugins/lib/auth-helper/words.h $(spawn_sources)
 
 EXTRA_DIST += plugins/lib/auth-helper/README.md
 

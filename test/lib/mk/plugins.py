@@ -37,6 +37,7 @@ NOT_RUN = {
     "sessions-redis": "needs a Redis server",
     "webchat": "needs Converse",
     **dict.fromkeys(("filter", "http-users", "jwt", "oauthbearer", "otel", "s3"), "needs a web service"),
+    "acme": "needs a CA",
     "app-push": "needs a push service",
     **dict.fromkeys(("ldap", "shared-roster"), "needs an LDAP directory"),
     **dict.fromkeys(("names", "posh"), "needs a DNS resolver"),

@@ -1,0 +1,299 @@
+/*
+ * acme/domains.c - keeps this node's installed certificates equal to the stored ones
+ *
+ * Each node has an entry for every domain that gets a certificate. A change marks the entry as stale, from
+ * any thread, and a job reads its row again.
+ */
+#include "acme.h"
+
+#include <meerkat/domains.h>
+#include <meerkat/start.h>
+
+#define CACHE "certificates"
+#define REQUEST "renew"
+#define ROWS_PER_JOB 500               /* they stay in the job's arena          */
+
+struct entry {
+	struct mk_map_item item;
+	struct domain domain;
+	char *texts;                   /* of domain.record; NULL until it is read */
+	uint64_t installed;            /* hash of the chain, or 0; under refresh_lock */
+	bool is_stale;
+	char name[];
+};
+
+static struct entry *entry_of(struct mk_map_node *n) { return MK_CONTAINER(n, struct entry, item.node); }
+
+static void mark(struct acme *acme, struct entry *e)
+{
+	e->is_stale = true;
+	acme->has_stale = true;
+}
+
+/* Makes it if it is missing. Under the lock. */
+static struct entry *entry_get(struct acme *acme, struct mk_str name)
+{
+	struct entry *e = MK_MAP_GET(&acme->domains, name, struct entry, item);
+
+	if (e == NULL) {
+		e = mk_alloc(sizeof *e + name.n + 1);
+		if (name.n > 0)
+			memcpy(e->name, name.p, name.n);
+		mk_map_add(&acme->domains, &e->item, (struct mk_str){ e->name, name.n });
+		mark(acme, e);
+	}
+	return e;
+}
+
+static void entry_free(struct entry *e)
+{
+	mk_free(e->texts);
+	mk_free(e);
+}
+
+/* Moves r's texts, except chain and key, into one block. That is in a; if a is NULL, the caller frees it. */
+static char *copy_texts(struct record *r, struct mk_arena *a)
+{
+	const char **texts[] = { &r->domain, &r->names, &r->directory, &r->error, &r->unresolved, NULL };
+	size_t bytes = 0;
+	char *block, *at;
+
+	for (size_t k = 0; texts[k] != NULL; k++)
+		bytes += strlen(*texts[k]) + 1;
+	at = block = a != NULL ? mk_arena_alloc(a, bytes) : mk_alloc(bytes);
+	for (size_t k = 0; texts[k] != NULL; k++) {
+		size_t n = strlen(*texts[k]) + 1;
+
+		*texts[k] = memcpy(at, *texts[k], n);
+		at += n;
+	}
+	r->chain = r->key = "";
+	return block;
+}
+
+/* Installing the same certificate again would invalidate its session tickets. */
+static bool install_if_new(struct mk_inst *i, struct entry *e, const struct record *r)
+{
+	const struct mk_certificate c = { r->chain, r->key };
+	uint64_t hash = *r->chain != '\0' ? mk_hash_str(mk_strz(r->chain)) : 0;
+
+	if (hash == e->installed || mk_certificate_install(i, e->name, hash != 0 ? &c : NULL) < 0)
+		return false;
+	e->installed = hash;
+	return true;
+}
+
+static int refresh(struct mk_inst *i, struct mk_store *st, const char *domain)
+{
+	struct acme *acme = mk_inst_data(i);
+	struct record record = { .chain = "" };
+	bool is_wanted, is_new;
+	struct entry *e;
+	int r;
+
+	pthread_mutex_lock(&acme->refresh_lock);
+	pthread_mutex_lock(&acme->lock);
+	e = entry_get(acme, mk_strz(domain));
+	e->is_stale = false;
+	pthread_mutex_unlock(&acme->lock);
+
+	is_wanted = wanted_is_domain(mk_inst_conf(i), domain);
+	r = is_wanted ? record_load(st, domain, &record) : 0;
+	is_new = r == 0 && install_if_new(i, e, &record);
+
+	pthread_mutex_lock(&acme->lock);
+	if (r < 0) {
+		mark(acme, e);
+	} else if (is_wanted) {
+		if (e->texts == NULL)
+			acme->has_work = true;
+		if (is_new)
+			e->domain.examined_at = 0;
+		mk_free(e->texts);
+		e->texts = copy_texts(&record, NULL);
+		e->domain.record = record;
+	} else if (!e->is_stale) {
+		mk_map_remove(&acme->domains, &e->item.node);
+		entry_free(e);
+	}
+	pthread_mutex_unlock(&acme->lock);
+	pthread_mutex_unlock(&acme->refresh_lock);
+	return r;
+}
+
+/* Returns how many it has read, or an error. */
+static int refresh_stale(struct mk_inst *i, struct mk_store *st, void *unused)
+{
+	struct acme *acme = mk_inst_data(i);
+	const char *names[ROWS_PER_JOB];
+	int n = 0;
+
+	(void)unused;
+	pthread_mutex_lock(&acme->lock);
+	MK_MAP_EACH(node, &acme->domains)
+		if (entry_of(node)->is_stale && n < ROWS_PER_JOB)
+			names[n++] = mk_arena_strdup(mk_store_arena(st), entry_of(node)->name);
+	acme->has_stale = n == ROWS_PER_JOB;
+	pthread_mutex_unlock(&acme->lock);
+	for (int k = 0; k < n; k++)
+		if (refresh(i, st, names[k]) < 0)
+			return -MK_EIO;
+	return n;
+}
+
+static void invalidate(struct mk_inst *i, struct mk_str domain)
+{
+	struct acme *acme = mk_inst_data(i);
+
+	pthread_mutex_lock(&acme->lock);
+	if (domain.n > 0)
+		mark(acme, entry_get(acme, domain));
+	else
+		MK_MAP_EACH(node, &acme->domains)
+			mark(acme, entry_of(node));
+	pthread_mutex_unlock(&acme->lock);
+}
+
+static void add_if_missing(void *arg, const char *domain)
+{
+	struct acme *acme = arg;
+
+	pthread_mutex_lock(&acme->lock);
+	entry_get(acme, mk_strz(domain));
+	pthread_mutex_unlock(&acme->lock);
+}
+
+/* Finds the changes that no command reports: those of the configuration file, and of other regions. */
+static void reconcile(struct mk_inst *i, struct mk_arena *a)
+{
+	struct domain *known;
+	size_t n = domains_list(i, a, &known);
+
+	for (size_t k = 0; k < n; k++)
+		if (!wanted_is_domain(mk_inst_conf(i), known[k].record.domain))
+			invalidate(i, mk_strz(known[k].record.domain));
+	wanted_each_domain(mk_inst_conf(i), add_if_missing, mk_inst_data(i));
+}
+
+bool domains_sync(struct mk_inst *i, struct mk_store *st)
+{
+	const struct settings *s = mk_inst_conf(i);
+	struct acme *acme = mk_inst_data(i);
+	mk_usec now = mk_now_usec();
+	bool is_due = acme->reconciled_at <= acme->reloaded_at ||
+		now - acme->reconciled_at >= s->check_interval * 1000;
+
+	/* Other nodes, or the old process of an upgrade, may have written since start(). */
+	if (acme->reconciled_at == 0)
+		invalidate(i, MK_STR_NONE);
+	if (is_due) {
+		acme->reconciled_at = now;
+		reconcile(i, mk_store_arena(st));
+	}
+	if (acme->has_stale)
+		refresh_stale(i, st, NULL);
+	return is_due;
+}
+
+size_t domains_list(struct mk_inst *i, struct mk_arena *a, struct domain **out)
+{
+	struct acme *acme = mk_inst_data(i);
+	struct domain *v;
+	size_t n = 0;
+
+	pthread_mutex_lock(&acme->lock);
+	v = mk_arena_alloc(a, (acme->domains.count + 1) * sizeof *v);
+	MK_MAP_EACH(node, &acme->domains)
+		if (entry_of(node)->texts != NULL) {
+			v[n] = entry_of(node)->domain;
+			copy_texts(&v[n++].record, a);
+		}
+	pthread_mutex_unlock(&acme->lock);
+	*out = v;
+	return n;
+}
+
+int domains_save(struct mk_inst *i, struct mk_store *st, const struct record *r)
+{
+	/* An order can outlast its domain, whose key must not come back. */
+	if (!wanted_is_domain(mk_inst_conf(i), r->domain))
+		return -MK_ENOENT;
+	if (record_save(st, r) < 0)
+		return -MK_EIO;
+	if (!wanted_is_domain(mk_inst_conf(i), r->domain)) {
+		record_delete(st, r->domain);  /* the write may have come after the erasure */
+		return -MK_ENOENT;
+	}
+	mk_cluster_forget(i, CACHE, mk_strz(r->domain));
+	refresh(i, st, r->domain);
+	return 0;
+}
+
+void domains_examined(struct mk_inst *i, const char *domain)
+{
+	struct acme *acme = mk_inst_data(i);
+	struct domain *d;
+
+	pthread_mutex_lock(&acme->lock);
+	d = &entry_get(acme, mk_strz(domain))->domain;
+	if (d->examined_at == 0)
+		d->waiting_since = mk_now_usec();
+	d->examined_at = mk_now_usec();
+	pthread_mutex_unlock(&acme->lock);
+}
+
+void domains_request(struct mk_inst *i, const char *domain)
+{
+	const struct mk_cluster_msg m = { .size = sizeof m, .version = 1, .name = REQUEST,
+		.node = MK_CLUSTER_ALL, .bytes = mk_strz(domain) };
+
+	mk_cluster_tell(i, &m);
+}
+
+static void on_request(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,
+	struct mk_cluster_question *q)
+{
+	struct acme *acme = mk_inst_data(i);
+	struct domain *d;
+
+	(void)e, (void)q;
+	pthread_mutex_lock(&acme->lock);
+	d = &entry_get(acme, m->bytes)->domain;
+	d->requested_at = mk_wall_ms();
+	d->examined_at = 0;
+	pthread_mutex_unlock(&acme->lock);
+	acme->has_work = true;
+}
+
+static int on_domains_changed(struct mk_inst *i, struct mk_store *st, const struct mk_domain_info *v,
+	uint32_t n)
+{
+	(void)st;
+	for (uint32_t k = 0; k < n; k++)
+		mk_cluster_forget(i, CACHE, mk_strz(v[k].name));
+	return 0;
+}
+
+int domains_start(struct mk_inst *i)
+{
+	static const struct mk_domain_watch_svc watch = { sizeof watch, on_domains_changed };
+	int r = mk_cluster_cache(i, CACHE, invalidate);
+
+	if (r == 0)
+		r = mk_cluster_handle(i, REQUEST, 1, on_request);
+	if (r == 0)
+		r = mk_service_offer(i, MK_DOMAIN_WATCH, 1, &watch);
+	if (r < 0)
+		return r;
+	wanted_each_domain(mk_inst_conf(i), add_if_missing, mk_inst_data(i));
+	return mk_start_job(i, refresh_stale, NULL);
+}
+
+void domains_stop(struct mk_inst *i)
+{
+	struct acme *acme = mk_inst_data(i);
+
+	MK_MAP_EACH(node, &acme->domains)
+		entry_free(entry_of(node));
+	mk_map_fini(&acme->domains);
+}
