@@ -47,9 +47,10 @@ static uint8_t *add(uint8_t *message, enum attribute type, size_t n)
 
 static void add_text(uint8_t *message, enum attribute type, const char *text)
 {
-	size_t n = strlen(text) < STUN_TEXT ? strlen(text) : STUN_TEXT;
+	struct mk_str s = mk_strz(text);
+	size_t n = s.n < STUN_TEXT ? s.n : STUN_TEXT;
 
-	memcpy(add(message, type, n), text, n);
+	memcpy(add(message, type, n), s.p, n);
 }
 
 /* RFC 8489 9.2.2, 14.5 */
