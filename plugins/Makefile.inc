@@ -52,6 +52,7 @@ include plugins/ping/Makefile.inc
 include plugins/posh/Makefile.inc
 include plugins/presence/Makefile.inc
 include plugins/private/Makefile.inc
+include plugins/proxy65/Makefile.inc
 include plugins/pubsub/Makefile.inc
 include plugins/push/Makefile.inc
 include plugins/region/Makefile.inc

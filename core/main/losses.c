@@ -5,6 +5,7 @@
 
 #include "base/cluster_ops.h"
 #include "loop/worker.h"
+#include "main/inside.h"
 #include "session/pack.h"
 #include "stream/carry.h"
 #include "tls/tls.h"
@@ -93,12 +94,30 @@ static void count_worker(struct mk_worker *w, void *arg)
 	mk_pack_free(&c->scratch);
 }
 
+static void count_links(struct mk_losses *losses)
+{
+	MK_LIST_EACH(n, &mk_all_running) {
+		const struct mk_running *x = MK_CONTAINER(n, struct mk_running, node);
+		const struct mk_transport *t = mk_plugin_transport(x->module->plugin);
+		uint32_t lost;
+
+		if (t == NULL || t->size <= offsetof(struct mk_transport, upgrade_losses) ||
+		    t->upgrade_losses == NULL)
+			continue;
+		lost = t->upgrade_losses(x->inst);
+		losses->clients[MK_LOSS_LINK] += lost;
+		if (lost != 0)
+			losses->link_plugin = x->module->plugin->name;
+	}
+}
+
 void mk_losses_count(bool is_packed, bool with_far, struct mk_losses *out)
 {
 	struct count c = { out, is_packed, with_far, NULL };
 
 	*out = (struct mk_losses){ 0 };
 	mk_workers_call(count_worker, &c);
+	count_links(out);
 }
 
 int64_t mk_losses_clients(const struct mk_losses *l)
@@ -120,7 +139,10 @@ void mk_losses_describe(const struct mk_losses *l, struct mk_buf *out)
 		[MK_LOSS_REGION] = "shared with another region",
 		[MK_LOSS_BUSY] = "with a request that did not finish in time",
 		[MK_LOSS_PLUGIN] = "with state of a plugin built before ABI 1.31: ",
+		[MK_LOSS_LINK] = "in a transfer through plugin ",
 	};
+	const char *const plugins[MK_LOSS_COUNT] = { [MK_LOSS_PLUGIN] = l->client_plugin,
+		[MK_LOSS_LINK] = l->link_plugin };
 	const char *separator = "";
 
 	for (int why = 0; why < MK_LOSS_COUNT; why++) {
@@ -128,7 +150,7 @@ void mk_losses_describe(const struct mk_losses *l, struct mk_buf *out)
 			continue;
 		mk_buf_printf(out, "%s%lld %s %s%s", separator, (long long)l->clients[why],
 			l->clients[why] == 1 ? "client" : "clients", reasons[why],
-			why == MK_LOSS_PLUGIN ? l->client_plugin : "");
+			plugins[why] != NULL ? plugins[why] : "");
 		separator = "; ";
 	}
 	if (l->rooms != 0)

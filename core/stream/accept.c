@@ -111,6 +111,20 @@ bool mk_transport_is_listening(const struct mk_inst *i)
 	return found;
 }
 
+uint16_t mk_transport_port(const struct mk_inst *i)
+{
+	uint16_t port = 0;
+
+	pthread_mutex_lock(&started.lock);
+	MK_LIST_EACH(n, &started.list) {
+		const struct mk_acceptor *c = MK_CONTAINER(n, struct mk_acceptor, node);
+		if (port == 0 && atomic_load(&c->inst) == i)
+			port = mk_listener_port(c->listener);
+	}
+	pthread_mutex_unlock(&started.lock);
+	return port;
+}
+
 void mk_acceptor_unref(struct mk_acceptor **cp)
 {
 	struct mk_acceptor *c = *cp;
@@ -227,6 +241,11 @@ static bool has_own_certificate(const struct mk_transport *t)
 	       t->has_own_certificate;
 }
 
+static bool is_plain_by_default(const struct mk_transport *t)
+{
+	return t->size > offsetof(struct mk_transport, is_plain_by_default) && t->is_plain_by_default;
+}
+
 int mk_acceptor_check(const struct mk_config_listener *l, const struct mk_plugin *p,
 	const char *where, struct mk_arena *arena, struct mk_diag *d, void **values_out)
 {
@@ -284,8 +303,10 @@ int mk_acceptor_start(const struct mk_config_listener *l, const struct mk_config
 		s->transport = mk_plugin_transport(m->plugin);
 		alpn = s->transport->alpn;
 		atomic_store(&s->inst, inst);
+		if (is_plain_by_default(s->transport) && mk_node_get(l->node, "tls") == NULL)
+			s->tls_mode = MK_TLS_NONE;
 	}
-	if (l->tls != MK_TLS_NONE) {
+	if (s->tls_mode != MK_TLS_NONE) {
 		struct mk_tls_conf conf = { .priorities = c->tls_priorities, .alpn = alpn,
 			.alpn_required = m == NULL && l->tls == MK_TLS_DIRECT, .tickets = c->tls_tickets,
 			.compact = c->tls_compact,

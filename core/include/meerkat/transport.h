@@ -73,9 +73,16 @@ struct mk_transport {
 	/* Since 1.64: its listeners need no certificate of a domain, and must have `tls: direct`. accepted
 	 * calls mk_link_will_judge with a mk_link_tls that has `shown`. */
 	bool has_own_certificate;
+	/* Since 1.66, may be NULL: how many clients would lose work if an upgrade closed the plugin's links
+	 * now. `meerkatctl upgrade` reports them, and refuses with --strict. Main thread. */
+	uint32_t (*upgrade_losses)(struct mk_inst *i);
+	/* Since 1.66: a listener without the setting `tls` has none, instead of direct TLS. */
+	bool is_plain_by_default;
 };
 /* Since 1.64: whether the plugin has a listener. Any thread. */
 MK_API bool mk_transport_is_listening(const struct mk_inst *i);
+/* Since 1.66: the port of its first listener, or 0. Any thread. */
+MK_API uint16_t mk_transport_port(const struct mk_inst *i);
 
 /*
  * Whose l is from now on, and what is called for it. Also how it is handed over
