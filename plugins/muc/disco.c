@@ -5,6 +5,7 @@
  * Which rooms a service has is in listing.c.
  */
 #include "room.h"
+#include "search.h"
 
 #include <meerkat/svc/archive.h>
 
@@ -44,7 +45,7 @@ static void service_features(struct mk_inst *i, struct mk_elem *query)
 {
 	if (!mk_emulates_mongooseim(i)) {
 		common_features(query);
-		FEATURES(query, MK_NS_RSM, NS_MUC "#unique");
+		FEATURES(query, MK_NS_RSM, NS_MUC "#unique", NS_CHANNEL_SEARCH, NS_MUCLUMBUS);
 		return;
 	}
 	FEATURES(query, NS_INFO, NS_ITEMS, NS_MUC, NS_MUC "#unique", "jabber:iq:register", MK_NS_RSM,
@@ -135,6 +136,7 @@ static void room_features(const struct room *r, struct mk_elem *query)
 	feature(query, NS_HATS);
 	feature(query, NS_MAV);
 	feature(query, NS_MODERATE);
+	feature(query, NS_MODERATE_0);
 	feature(query, NS_RETRACT);
 }
 

@@ -7,13 +7,14 @@
  * kinds are walked in the order of their addresses, as one list.
  */
 #include "room.h"
+#include "search.h"
 
 #include <meerkat/list.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-/* ---- rooms that are not in storage --------------------------------------------------- */
+/* ---- rooms that are not in storage, and public ones that are open -------------------- */
 
 struct listing {
 	struct mk_list node;
@@ -21,6 +22,10 @@ struct listing {
 	struct mk_jid *room;           /* ref                                   */
 	char *name;                    /* or NULL                               */
 	bool is_public;                /* and no longer locked                  */
+	/* For channel search. Of a stored room, only the occupants are needed. */
+	char *description, *language;  /* or NULL                               */
+	bool is_stored, is_open, shows_addresses;
+	const _Atomic uint32_t *occupants;     /* in the room                   */
 };
 struct listings {
 	pthread_mutex_t lock;
@@ -62,6 +67,8 @@ void listing_remove(struct room *r)
 	pthread_mutex_unlock(&all->lock);
 	mk_jid_unref(&l->room);
 	mk_free(l->name);
+	mk_free(l->description);
+	mk_free(l->language);
 	mk_free(l);
 }
 
@@ -71,17 +78,43 @@ void listing_update(struct room *r)
 	struct listing *l;
 
 	listing_remove(r);
-	if (r->is_stored)
+	if (r->is_stored && !r->conf.is_public)
 		return;
 	l = mk_alloc(sizeof *l);
 	l->room = mk_jid_ref(r->jid);
 	l->domain = r->domain;
 	l->is_public = r->conf.is_public && !r->is_locked;
-	l->name = r->conf.name != NULL ? mk_strdup(r->conf.name) : NULL;
+	l->is_stored = r->is_stored;
+	l->occupants = &r->occupant_count;
+	if (!r->is_stored) {
+		l->name = r->conf.name != NULL ? mk_strdup(r->conf.name) : NULL;
+		l->description = r->conf.desc != NULL ? mk_strdup(r->conf.desc) : NULL;
+		l->language = r->conf.lang != NULL ? mk_strdup(r->conf.lang) : NULL;
+		l->is_open = !r->conf.is_members_only && r->conf.password == NULL;
+		l->shows_addresses = r->conf.whois == WHOIS_ANYONE;
+	}
 	r->listing = l;
 	pthread_mutex_lock(&all->lock);
 	mk_list_push(&all->rooms, &l->node);
 	all->n++;
+	pthread_mutex_unlock(&all->lock);
+}
+
+static const char *or_empty(const char *text) { return text != NULL ? text : ""; }
+
+void listing_channels(const struct mk_inst *i, struct mk_str domain, channel_fn *fn, void *arg)
+{
+	struct listings *all = muc_listings(i);
+
+	pthread_mutex_lock(&all->lock);
+	MK_LIST_EACH(node, &all->rooms) {
+		const struct listing *l = MK_CONTAINER(node, struct listing, node);
+
+		if (l->is_public && mk_str_eq(l->domain, domain))
+			fn(arg, &(struct channel){ mk_jid_full(l->room), or_empty(l->name),
+				or_empty(l->description), or_empty(l->language), *l->occupants, l->is_open,
+				l->shows_addresses, l->is_stored });
+	}
 	pthread_mutex_unlock(&all->lock);
 }
 
@@ -128,7 +161,7 @@ static struct part in_memory(struct listings *all, struct mk_arena *a, const str
 	MK_LIST_EACH(node, &all->rooms) {
 		const struct listing *l = MK_CONTAINER(node, struct listing, node);
 
-		if (mk_str_eq(l->domain, w->domain) && (w->hidden_too || l->is_public)) {
+		if (!l->is_stored && mk_str_eq(l->domain, w->domain) && (w->hidden_too || l->is_public)) {
 			struct stored_room *x = &v[n++];
 			x->room = mk_strz(mk_arena_strdup(a, mk_jid_full(l->room)));
 			x->is_public = l->is_public;

@@ -15,8 +15,6 @@
 #include <meerkat/sid.h>
 
 #define NS_PING "urn:xmpp:ping"
-#define NS_FASTEN "urn:xmpp:fasten:0"
-#define NS_RETRACT_0 "urn:xmpp:message-retract:0"
 #define ASK_MS  (60 * 1000)
 
 /* ---- passing on ---------------------------------------------------------------------- */
@@ -47,6 +45,9 @@ bool is_forged(const struct mk_jid *room, const struct mk_elem *e)
 	 * an archive has tombstones. */
 	if (mk_streq(ns, NS_MODERATE) || mk_elem_is(e, "retracted", NS_RETRACT) ||
 	    (mk_elem_is(e, "retract", NS_RETRACT) && mk_elem_child(e, NULL, NS_MODERATE) != NULL))
+		return true;
+	if (mk_streq(ns, NS_MODERATE_0) ||
+	    (mk_streq(ns, NS_FASTEN) && mk_elem_child(e, NULL, NS_MODERATE_0) != NULL))
 		return true;
 	if (mk_elem_is(e, "stanza-id", NS_SID))
 		return mk_stanza_id_is_local(e) || is_of_room(room, mk_elem_attr(e, "by"));

@@ -9,10 +9,12 @@
  */
 #include "members.h"
 #include "room.h"
+#include "search.h"
 
 #include <meerkat/drain.h>
 #include <meerkat/fair.h>
 #include <meerkat/quota.h>
+#include <meerkat/rate.h>
 
 static const struct mk_conf_item items[] = {
 	{ "host", MK_CONF_STRING, 0, offsetof(struct muc_conf, host), "conference.@HOST@", NULL,
@@ -80,6 +82,8 @@ static const struct mk_conf_item items[] = {
 		"Largest presence that a room accepts. 0: no limit."),
 	MK_CONF_I(struct muc_conf, message_rate, "50", "0..65535",
 		"Messages that a client may send per second. 0: no limit. The room refuses more."),
+	MK_CONF_I(struct muc_conf, search_rate, "120", "0..1000000",
+		"Channel searches per minute of one account, or of another server; 0 is no limit."),
 	MK_CONF_I(struct muc_conf, request_rate, "500", "0..65535",
 		"Requests to occupants that a client may send per second. 0: no limit. A client "
 		"that enters may ask for everybody's vCard."),
@@ -142,7 +146,17 @@ void config_init(struct config *c, const struct mk_inst *i)
 }
 
 /* What rooms on all workers share. */
-struct shared { struct listings *listings; struct nicks *nicks; struct mk_replica_set *replicas; };
+struct shared {
+	struct listings *listings;
+	struct nicks *nicks;
+	struct mk_replica_set *replicas;
+	struct mk_rate *searches;
+};
+
+struct mk_rate *muc_search_rate(const struct mk_inst *i)
+{
+	return ((const struct shared *)mk_inst_data(i))->searches;
+}
 
 struct listings *muc_listings(const struct mk_inst *i)
 {
@@ -234,7 +248,7 @@ static const struct { const char *xmlns; room_iq_fn *fn; uint32_t flags; } room_
 	{ "urn:xmpp:mam:1", archive_iq, MK_IQ_UNORDERED }, { "vcard-temp", avatar_iq, 0 },
 	{ NS_MUC_OWNER, owner_iq, 0 }, { NS_MUC_ADMIN, admin_iq, 0 },
 	{ "jabber:iq:register", register_iq, 0 },
-	{ NS_COMMANDS, commands_iq, 0 }, { NS_MODERATE, moderate_iq, 0 },
+	{ NS_COMMANDS, commands_iq, 0 }, { NS_MODERATE, moderate_iq, 0 }, { NS_FASTEN, moderate_iq, 0 },
 	{ NS_OPERATOR, operator_iq, 0 },
 };
 enum { ROOM_IQS = sizeof room_iqs / sizeof *room_iqs };
@@ -289,6 +303,8 @@ static const struct mk_iq service_iqs[] = {
 	IQ(service_disco, MK_IQ_SERVICE, NS_INFO, "query", MK_IQ_GET | MK_IQ_UNORDERED),
 	IQ(service_disco, MK_IQ_SERVICE, NS_ITEMS, "query", MK_IQ_GET | MK_IQ_UNORDERED),
 	IQ(operator_list, MK_IQ_SERVICE, NS_OPERATOR, "rooms", MK_IQ_GET | MK_IQ_UNORDERED),
+	IQ(search_iq, MK_IQ_SERVICE, NS_CHANNEL_SEARCH, "search", MK_IQ_GET | MK_IQ_SET | MK_IQ_UNORDERED),
+	IQ(search_iq, MK_IQ_SERVICE, NS_MUCLUMBUS, "search", MK_IQ_GET | MK_IQ_SET | MK_IQ_UNORDERED),
 	IQ(on_unique, MK_IQ_SERVICE, NS_MUC "#unique", "unique", MK_IQ_GET | MK_IQ_UNORDERED),
 	IQ(nicks_iq, MK_IQ_SERVICE, "jabber:iq:register", "query", MK_IQ_GET | MK_IQ_SET),
 	IQ(on_vcard, MK_IQ_SERVICE, "vcard-temp", "vCard", MK_IQ_GET | MK_IQ_UNORDERED),
@@ -410,10 +426,12 @@ static int start(struct mk_inst *i)
 	if (err == 0)
 		err = mk_cluster_handle(i, LISTING, 1, listing_asked);
 	if (err == 0)
+		err = mk_cluster_handle(i, CHANNELS, 1, channels_asked);
+	if (err == 0)
 		err = mk_cluster_cache(i, NICKS, nicks_forget);
 	if (err == 0) {
 		struct shared *s = mk_alloc(sizeof *s);
-		*s = (struct shared){ listings_new(), nicks_new(), replicas };
+		*s = (struct shared){ listings_new(), nicks_new(), replicas, mk_rate_new() };
 		mk_inst_set_data(i, s);
 	}
 	return err;
@@ -425,6 +443,7 @@ static void stop(struct mk_inst *i)
 
 	retract_stop(i);
 	listings_free(&s->listings);
+	mk_rate_free(&s->searches);
 	nicks_free(&s->nicks);
 	mk_free(s);
 }

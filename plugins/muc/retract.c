@@ -105,6 +105,21 @@ static void add_moderated(struct mk_elem *e, const struct moderating *m)
 		mk_elem_add_text(e, "reason", NS_RETRACT, m->reason);
 }
 
+/* The same for clients of XEP-0425 0.2. Returns the element of the action, "retract" or "retracted". */
+static struct mk_elem *add_moderated_0(struct mk_elem *e, const struct moderating *m,
+	const struct mk_jid *room, const char *action)
+{
+	struct mk_elem *by = mk_elem_add(e, "moderated", NS_MODERATE_0);
+	struct mk_elem *done = mk_elem_add(by, action, NS_RETRACT_0);
+
+	mk_elem_set(by, "by", m->by != NULL ? m->by : mk_jid_full(room));
+	if (m->by_id != NULL)
+		mk_elem_set(mk_elem_add(by, "occupant-id", NS_OCCUPANT), "id", m->by_id);
+	if (m->reason.n != 0)
+		mk_elem_add_text(by, "reason", NULL, m->reason);
+	return done;
+}
+
 /* Job. */
 static int moderate_archive(struct mk_inst *i, struct mk_iq_req *q, struct mk_store *st)
 {
@@ -113,7 +128,7 @@ static int moderate_archive(struct mk_inst *i, struct mk_iq_req *q, struct mk_st
 	const struct mk_archive_svc *svc = service(i, &archive);
 	struct mk_arena *a = mk_store_arena(st);
 	struct mk_archive_entry entry;
-	struct mk_elem *retracted;
+	struct mk_elem *retracted, *replacement;
 	int err;
 
 	if (svc == NULL)
@@ -126,7 +141,10 @@ static int moderate_archive(struct mk_inst *i, struct mk_iq_req *q, struct mk_st
 		return err;
 	retracted = retracted_new(a, m->now_ms);
 	add_moderated(retracted, m);
-	err = svc->replace(archive, st, m->room, m->id, tombstone(a, entry.message, retracted));
+	replacement = tombstone(a, entry.message, retracted);
+	mk_elem_set(add_moderated_0(replacement, m, m->room, "retracted"), "stamp",
+		mk_elem_attr(retracted, "stamp"));
+	err = svc->replace(archive, st, m->room, m->id, replacement);
 	m->was_archived = err == 0;
 	return err == -MK_ENOENT ? 0 : err;
 }
@@ -141,6 +159,9 @@ static void tell_all(struct room *r, const struct moderating *m)
 	mk_stanza_set_id(s, id);
 	mk_elem_set(e, "id", m->named);
 	add_moderated(e, m);
+	e = mk_elem_add(root, "apply-to", NS_FASTEN);
+	mk_elem_set(e, "id", m->named);
+	add_moderated_0(e, m, r->jid, "retract");
 	message_add_id(s, r->jid);
 	notices_send(r, NULL, r->jid, s);
 	room_send(r, s, TO_ALL);
@@ -172,11 +193,23 @@ static void moderated(struct mk_inst *i, struct mk_iq_req *q, int err)
 	mk_iq_result(q, NULL);
 }
 
+/* The <moderate/> of a request to retract, in either version; or NULL. */
+static const struct mk_elem *moderate_of(const struct mk_elem *payload)
+{
+	const struct mk_elem *e;
+
+	if (mk_elem_is(payload, "moderate", NS_MODERATE))
+		return mk_elem_child(payload, "retract", NS_RETRACT) != NULL ? payload : NULL;
+	e = mk_elem_is(payload, "apply-to", NS_FASTEN) ? mk_elem_child(payload, "moderate", NS_MODERATE_0)
+		: NULL;
+	return e != NULL && mk_elem_child(e, "retract", NS_RETRACT_0) != NULL ? e : NULL;
+}
+
 enum mk_verdict moderate_iq(struct mk_inst *i, struct room *r, struct mk_iq_req *q)
 {
-	const struct mk_elem *e = mk_iq_payload(q);
+	const struct mk_elem *e = mk_iq_payload(q), *moderate = moderate_of(e);
 	const struct muc_conf *c = mk_inst_conf(i);
-	struct mk_str reason = mk_elem_child_text(e, "reason", NS_MODERATE);
+	struct mk_str reason;
 	const struct seat *s = r != NULL ? room_seat(r, mk_iq_from(q)) : NULL;
 	struct moderating *m;
 	char id[33];
@@ -191,9 +224,9 @@ enum mk_verdict moderate_iq(struct mk_inst *i, struct room *r, struct mk_iq_req 
 			"Only moderators are allowed to moderate other participants' messages");
 		return MK_DONE;
 	}
-	if (!mk_iq_is_set(q) || !mk_elem_is(e, "moderate", NS_MODERATE) ||
-	    mk_elem_child(e, "retract", NS_RETRACT) == NULL || mk_elem_attr(e, "id") == NULL)
+	if (!mk_iq_is_set(q) || moderate == NULL || mk_elem_attr(e, "id") == NULL)
 		return MK_FAIL;
+	reason = mk_elem_child_text(moderate, "reason", mk_elem_xmlns(moderate));
 	if (reason.n > (size_t)c->max_reason) {
 		room_refuse_iq(q, MK_ERR_NOT_ACCEPTABLE, "The reason is too long.");
 		return MK_DONE;

@@ -409,6 +409,7 @@ static struct occupant *occupant_new(struct room *r, const struct mk_jid *addres
 	o->role = (uint8_t)role;
 	o->affil = (uint8_t)a;
 	mk_map_insert(&r->by_nick, &o->node, mk_hash_str(occupant_nick(o)));
+	r->occupant_count = r->by_nick.count;
 	crowd_add(r, o);
 	return o;
 }
@@ -418,6 +419,7 @@ static void occupant_free(struct room *r, struct occupant *o)
 	occupant_stale(o);
 	crowd_remove(r, o);
 	mk_map_remove(&r->by_nick, &o->node);
+	r->occupant_count = r->by_nick.count;
 	mk_free(o);
 }
 

@@ -13,6 +13,7 @@
  * cluster.h    lists the files that only a cluster needs
  * disco.c      service discovery of service, rooms and occupants
  * listing.c    which rooms the service has
+ * search.c     channel search, with search_form.c
  * archive.c    the room's archive
  * avatar.c     the room's vCard
  * form.c       the configuration form
@@ -72,6 +73,9 @@
 #define NS_COMMANDS  "http://jabber.org/protocol/commands"
 #define NS_RETRACT   "urn:xmpp:message-retract:1"
 #define NS_MODERATE  "urn:xmpp:message-moderate:1"
+#define NS_MODERATE_0 "urn:xmpp:message-moderate:0"
+#define NS_RETRACT_0 "urn:xmpp:message-retract:0"
+#define NS_FASTEN    "urn:xmpp:fasten:0"
 #define NS_OPERATOR  "urn:meerkat:muc:operator"        /* ctl.c, never on the wire */
 
 /* ---- settings ------------------------------------------------------------------------ */
@@ -99,6 +103,7 @@ struct muc_conf {
 	bool tells_affiliations;       /* whose changed, outside: status 101    */
 	int64_t max_message, max_presence;     /* bytes; 0 = any                */
 	int64_t message_rate, presence_rate, request_rate;     /* per client and second */
+	int64_t search_rate;           /* per account and minute                */
 	int64_t max_nick, max_subject, max_name, max_desc, max_password;  /* bytes */
 	int64_t max_reason, max_vcard;
 };
@@ -211,6 +216,7 @@ struct room {
 	struct mk_timer *idle;
 	struct mk_timer *cooling;      /* runs while there are shown ones       */
 	bool is_shown_used;            /* since that timer started              */
+	_Atomic uint32_t occupant_count;       /* by_nick.count, for other threads */
 	struct listing *listing;       /* disco.c; NULL: not listed from memory */
 	struct room_cluster *cluster;  /* NULL: this server is no node of a cluster */
 	struct absence *absence;       /* absent.c; NULL: nobody is absent      */

@@ -6,6 +6,7 @@
  * written is in change.c.
  */
 #include "room.h"
+#include "search.h"
 
 #include <meerkat/removal.h>
 #include <meerkat/rights.h>
@@ -594,6 +595,40 @@ int store_list(struct mk_store *st, struct mk_str domain, struct mk_str after,
 			value_text(&rows.row[k].v[R_NAME]), rows.row[k].v[R_PUBLIC].as.i != 0, true };
 	*n_out = rows.n;
 	return 0;
+}
+
+static const char *text_in(struct mk_store *st, const struct mk_value *v)
+{
+	struct mk_str s = value_text(v);
+
+	return s.n != 0 ? mk_arena_strndup(mk_store_arena(st), s.p, s.n) : "";
+}
+
+int store_channels(struct mk_store *st, struct mk_str domain, struct mk_arena *a, const char **after,
+	channel_fn *fn, void *arg)
+{
+	enum { BATCH = 200 };
+	struct mk_value key = mk_text(domain), low = mk_textz(*after);
+	struct mk_range range = { .size = sizeof range, .limit = BATCH, .after = *after != NULL ? &low : NULL,
+		.equals = equal_to(mk_store_arena(st), R_COLUMNS, R_PUBLIC, mk_int(1)) };
+	struct mk_rows rows;
+	enum mk_store_status s = mk_query(st, &room_table, &key, &range, &rows);
+
+	if (s != MK_STORE_OK)
+		return s == MK_STORE_NOTFOUND ? 0 : failure(s);
+	for (uint32_t k = 0; k < rows.n; k++) {
+		const struct mk_value *v = rows.row[k].v;
+
+		fn(arg, &(struct channel){ .address = text_in(st, &v[R_ROOM]),
+			.name = text_in(st, &v[R_NAME]), .description = text_in(st, &v[R_DESC]),
+			.language = text_in(st, &v[R_LANG]),
+			.is_open = v[R_MEMBERS_ONLY].as.i == 0 && v[R_PASSWORD].type == 0,
+			.shows_addresses = v[R_WHOIS].as.i == WHOIS_ANYONE, .is_stored = true });
+	}
+	if (rows.n < BATCH)
+		return 0;
+	*after = mk_arena_strdup(a, text_in(st, &rows.row[rows.n - 1].v[R_ROOM]));
+	return 1;
 }
 
 int store_count(struct mk_store *st, struct mk_str domain, struct mk_str before, uint64_t *out)
