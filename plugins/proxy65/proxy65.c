@@ -11,7 +11,7 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_FIELD(struct proxy_conf, host, const char *, MK_CONF_STRING, 0, "proxy.@HOST@", NULL,
 		"The XMPP address of the service; @HOST@ stands for each domain."),
 	MK_CONF_STR(struct proxy_conf, address, NULL,
-		"The host name or IP address that clients connect to; by default that of `host`. In a "
+		"The host name or IP address that clients connect to; by default the domain. In a "
 		"cluster it has to lead to only one node."),
 	MK_CONF_I(struct proxy_conf, port, "0", "0..65535",
 		"The port that clients connect to. 0: that of the listener."),
@@ -89,7 +89,8 @@ static int start(struct mk_inst *i)
 	return r < 0 ? r : relay_start(i);
 }
 
-static const struct mk_checks checks = { .size = sizeof checks, .requirements = requirements };
+static const struct mk_checks checks = { .size = sizeof checks, .requirements = requirements,
+	.is_service_local = true };
 static const struct mk_transport transport = { .size = sizeof transport, .accepted = relay_accept,
 	.upgrade_losses = relay_connections, .is_plain_by_default = true };
 

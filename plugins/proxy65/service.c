@@ -101,7 +101,7 @@ static enum mk_verdict send_address(struct mk_inst *i, struct mk_iq_req *q)
 	int64_t port = public_port(i);
 	char name[254];
 
-	if (port == 0 || (c->address == NULL && mk_domain_ascii(mk_jid_domain(mk_iq_to(q)), name) < 0))
+	if (port == 0 || (c->address == NULL && mk_domain_ascii(mk_claim_domain(mk_iq_to(q)), name) < 0))
 		return refuse(q, MK_ERR_NOT_ALLOWED, "The proxy has no network address.");
 	mk_elem_set(host, "jid", mk_jid_full(mk_iq_to(q)));
 	mk_elem_set(host, "host", c->address != NULL ? c->address : name);

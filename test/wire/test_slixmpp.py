@@ -404,3 +404,28 @@ def test_certificate_is_checked(play, account):
         assert not c.started.is_set()
         c.abort()
     play(story)
+
+
+def test_a_file_through_the_socks5_proxy(make_server):
+    """XEP-0065: it finds the proxy by service discovery."""
+    s = make_server({"host_types": {"people": {"plugins": {"proxy65": {"address": "127.0.0.1"}}}}},
+                    start=False)
+    s.config["listeners"].append({"kind": "proxy65", "address": "127.0.0.1", "port": s.new_port()})
+    s.start()
+    content = bytes(range(256)) * 4096
+
+    async def transfer():
+        a, b = [await Client(s, s.account(), ("xep_0030", "xep_0065")).go() for _ in range(2)]
+        got, closed = bytearray(), asyncio.Event()
+        b["xep_0065"].auto_accept = True
+        b.add_event_handler("socks5_data", got.extend)
+        b.add_event_handler("socks5_closed", lambda _: closed.set())
+        stream = await a["xep_0065"].handshake(b.boundjid, timeout=TIMEOUT)
+        await stream.write(content)
+        stream.transport.write_eof()
+        await asyncio.wait_for(closed.wait(), TIMEOUT)
+        await a.leave()
+        await b.leave()
+        return got
+
+    assert asyncio.run(transfer()) == content
