@@ -7,6 +7,8 @@ from mk.muc import bodies, error, messages, nick
 
 MODERATE = "urn:xmpp:message-moderate:1"
 RETRACT = "urn:xmpp:message-retract:1"
+MODERATE_0, RETRACT_0 = "urn:xmpp:message-moderate:0", "urn:xmpp:message-retract:0"
+FASTEN = "urn:xmpp:fasten:0"
 
 
 @pytest.fixture
@@ -94,3 +96,41 @@ def test_retraction_of_what_another_wrote(muc, room):
            % (room.jid, RETRACT, id_))
     room.settled(y)
     assert "mine" in bodies(room.join(muc.person()).history)
+
+
+# ---- XEP-0425 0.2.1 -----------------------------------------------------------------------------
+
+def fastened(element, id_, inner="<retract xmlns='%s'/><reason>spam</reason>" % RETRACT_0):
+    return "<apply-to xmlns='%s' id='%s'><%s xmlns='%s'>%s</%s></apply-to>" % (
+        FASTEN, id_, element, MODERATE_0, inner, element)
+
+
+@pytest.mark.parametrize("version", [0, 1])
+def test_both_versions_see_a_moderation_live_and_in_the_archive(muc, version):
+    room, x = muc.populated("x", persistentroom="1")
+    assert MODERATE_0 in room.disco(x)[1]
+    id_ = room.said(x, "potions", muc.owner)
+    answer = (room.moderate(muc.owner, id_, "spam") if version
+              else muc.owner.iq("set", fastened("moderate", id_), to=room.jid))
+    assert answer.get("type") == "result"
+    live = x.until(lambda e: name(e) == "message")
+    archive = room.archive(x)
+    for m in (live, archive[room.stanza_id(live)]):
+        assert child(m, "retract", RETRACT).get("id") == child(m, "apply-to", FASTEN).get("id") == id_
+        old = child(child(m, "apply-to", FASTEN), "moderated", MODERATE_0)
+        assert (old.get("by"), text(old, "reason", MODERATE_0)) == (room.at("owner"), "spam")
+        assert child(old, "retract", RETRACT_0) is not None
+    stone = archive[id_]
+    assert child(stone, "body") is None
+    assert (child(child(stone, "moderated", MODERATE_0), "retracted", RETRACT_0).attrib["stamp"]
+            == child(stone, "retracted", RETRACT).get("stamp"))
+
+
+def test_the_older_version_is_for_moderators_only_and_is_not_forged(muc):
+    room, x, y = muc.populated("x", "y")
+    id_ = room.said(y, "hello", x, muc.owner)
+    assert error(x.iq("set", fastened("moderate", id_), to=room.jid))[1] == "forbidden"
+    assert error(muc.owner.iq("set", fastened("moderate", id_, ""), to=room.jid))[1] == "bad-request"
+    room.say(x, "forged", more=fastened("moderated", id_) + "<moderated xmlns='%s'/>" % MODERATE_0)
+    m = y.until(lambda e: name(e) == "message")
+    assert text(m, "body") == "forged" and not [e for e in m.iter() if MODERATE_0 in e.tag]
