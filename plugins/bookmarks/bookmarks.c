@@ -43,6 +43,7 @@ struct work {
 	uint32_t n, size;
 	const struct mk_elem *in_private, *in_pep;     /* <storage/>, or NULL   */
 	const char *pep_id;            /* of the item that holds in_pep         */
+	bool old_is_private, new_is_private;   /* the two nodes; make_private   */
 	int err;                       /* the first one                         */
 };
 
@@ -122,6 +123,17 @@ static const struct bookmark *find(const struct work *w, const char *room)
 	return NULL;
 }
 
+/* XEP-0411: a client may have made a node that others can read. False: nothing may be copied there. */
+static bool make_private(struct work *w, const char *node, bool *is_private)
+{
+	static const struct mk_pubsub_option closed = { "access_model", "whitelist" };
+	int err = *is_private ? 0 : w->pubsub->configure(w->pubsub_inst, w->st, w->user, node, &closed, 1);
+
+	noted(w, err);
+	*is_private = err == 0 || err == -MK_ENOENT;
+	return *is_private;
+}
+
 /* ---- old places ----------------------------------------------------------------------------------- */
 
 static bool is_stored(struct work *w, const struct mk_elem *stored, const struct mk_elem *storage)
@@ -142,7 +154,7 @@ static void write_storage(struct work *w, struct storage *s)
 			storage_set(s, &w->b[k]);
 	if (w->private != NULL && !is_stored(w, w->in_private, s->elem))
 		noted(w, w->private->set(w->private_inst, w->st, w->user, s->elem));
-	if (!is_stored(w, w->in_pep, s->elem))
+	if (!is_stored(w, w->in_pep, s->elem) && make_private(w, NS_OLD, &w->old_is_private))
 		noted(w, mk_pubsub_publish_copy(w->pubsub, w->pubsub_inst, w->st, w->user, NS_OLD, &item,
 			one, 3));
 	storage_fini(s);
@@ -178,6 +190,8 @@ static bool publish(struct work *w, const struct mk_elem *old, const char *room,
 	int err;
 
 	if (b != NULL && (!updates || convert_same(b->conference, old)))
+		return false;
+	if (!make_private(w, NS_NEW, &w->new_is_private))
 		return false;
 	item.payload = convert_new(mk_store_arena(w->st), old, b != NULL ? b->conference : NULL);
 	err = w->pubsub->publish(w->pubsub_inst, w->st, w->user, NS_NEW, &item, many, 4, NULL);
@@ -457,6 +471,8 @@ static int start(struct mk_inst *i)
 		r = mk_service_offer(i, "bookmarks", 1, &for_plugins);
 	if (r == 0)
 		r = defaults_start(i);
+	if (r == 0)
+		r = mk_disco_feature(i, MK_DISCO_ACCOUNT, "urn:xmpp:bookmarks-conversion:0");
 	if (r == 0)
 		r = mk_disco_feature(i, MK_DISCO_ACCOUNT, NS_NEW "#compat");
 	return r < 0 ? r : mk_disco_feature(i, MK_DISCO_ACCOUNT, NS_NEW "#compat-pep");

@@ -4,6 +4,7 @@ import pytest
 
 import mk
 from mk import child, children, name, text, to_str
+from mk.muc import submit
 from mk.pubsub import Node
 
 NEW, OLD, PRIVATE = "urn:xmpp:bookmarks:1", "storage:bookmarks", "jabber:iq:private"
@@ -181,3 +182,20 @@ def test_a_client_removes_no_room_that_it_could_not_see(make_server, connect):
         for storage in (private(c), items(c, OLD)["current"]):
             assert set(rooms(storage)) == {PLAY, ORCHARD}, (first, then)
         assert then == "new" or set(items(c, NEW)) == {PLAY, ORCHARD}, (first, then)
+
+
+@pytest.mark.parametrize("node, payload", [(OLD, "<storage xmlns='%s'/>" % OLD), (NEW, CONFERENCE)],
+                         ids=["old", "new"])
+def test_private_bookmarks_are_not_copied_to_an_open_node(s, c, connect, node, payload):
+    """XEP-0411: its feature, and its security considerations."""
+    assert "urn:xmpp:bookmarks-conversion:0" in to_str(
+        c.iq("get", "<query xmlns='http://jabber.org/protocol/disco#info'/>", to=c.bare))
+    publish(c, node, PLAY, payload)
+    ok(c.iq("set", "<pubsub xmlns='%s#owner'><configure node='%s'>%s</configure></pubsub>" % (
+        PUBSUB, node, submit(PUBSUB + "#node_config", {"pubsub#access_model": "open"}))))
+    other = connect(s.account(), server=s)
+    request = "<pubsub xmlns='%s'><items node='%s'/></pubsub>" % (PUBSUB, node)
+    ok(other.iq("get", request, to=c.bare))
+    store(c, "<conference jid='secret@conference.shakespeare.lit'/>")
+    assert "secret@" in to_str(c.iq("get", request))
+    assert other.iq("get", request, to=c.bare).get("type") == "error"
