@@ -3,6 +3,7 @@ EXTRA_DIST += plugins/README.md plugins/JOBS.md plugins/HOOKS.md plugins/QUOTAS.
 
 include plugins/lib/Makefile.inc
 include plugins/acme/Makefile.inc
+include plugins/account-page/Makefile.inc
 include plugins/adhoc/Makefile.inc
 include plugins/admin/Makefile.inc
 include plugins/amp/Makefile.inc

@@ -181,8 +181,12 @@ static const char *const needs[] = { "http", "?api-token", NULL };
 
 static void requirements(struct mk_requirements *r, const void *conf)
 {
-	(void)conf;
+	const struct settings *s = conf;
+
 	mk_require_route(r, "api", "the API can't be called");
+	if (!s->accounts && mk_require_plugin(r, "account-page", NULL))
+		mk_require_warn(r, "accounts", "set 'accounts: yes'",
+			"users can't log in to the account page");
 }
 
 static const struct mk_checks checks = { .size = sizeof checks, .requirements = requirements };

@@ -351,6 +351,8 @@ static void find_rights(struct mk_inst *i, struct mk_http_req *r)
 	mk_service_each(i, mk_jid_domain(r->account), "administrators", 1, ask_rights, r);
 	if (!r->is_admin)
 		r->asker.account = mk_jid_ref(r->account);
+	/* A tab that a user has left open must not be enough to take or remove her account. */
+	r->asker.is_token = r->is_session && !r->is_admin;
 }
 
 /* Routes that know no other people than the administrator. */

@@ -40,6 +40,36 @@ static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	return 0;
 }
 
+/* ---- push remove --------------------------------------------------------------------------- */
+
+static void on_removed(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user, void *data)
+{
+	(void)e;
+	(void)data;
+	devices_changed(i, user);
+}
+
+static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+{
+	const char *service = mk_cmd_arg(c, "service");
+	const char *node = mk_cmd_arg(c, "node") != NULL ? mk_cmd_arg(c, "node") : "";
+	struct devices *all;
+	bool exists = false;
+	int r;
+	const struct mk_jid *user = load(i, c, st, &all, &r);
+
+	if (user == NULL)
+		return r;
+	for (uint32_t n = 0; n < all->n; n++)
+		exists |= mk_streq(all->v[n].service, service) && mk_streq(all->v[n].node, node);
+	devices_free(&all);
+	if (!exists)
+		return mk_cmd_fail(c, -MK_ENOENT, "%s has no such device", mk_jid_full(user));
+	r = device_disable(st, user, service, node);
+	mk_entity_post(i, user, on_removed, NULL, NULL);
+	return r < 0 ? mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer") : 0;
+}
+
 /* ---- push why ------------------------------------------------------------------------------ */
 
 static const char *time_of(struct mk_arena *a, int64_t ms)
@@ -157,4 +187,13 @@ static const struct mk_command test = { .size = sizeof test, .name = "push test"
 	.rest = "POST /accounts/{user}/push/test", .who = MK_CMD_FOR_DOMAIN,
 	.doc = "Sends a notification to each device of an account, and shows the answers.",
 	.args = args, .run = run_test, .result = "[service, node, result, detail]" };
-const struct mk_command *const push_commands[] = { &list, &why, &test, NULL };
+static const struct mk_arg remove_args[] = {
+	{ "user", MK_ARG_JID, false, "the bare JID of the account" },
+	{ "service", MK_ARG_TEXT, false, "as `push list` shows it" },
+	{ "node", MK_ARG_TEXT | MK_ARG_PRIVATE, true, "likewise, if the device has one" }, { 0 }
+};
+static const struct mk_command removal = { .size = sizeof removal, .name = "push remove",
+	.rest = "DELETE /accounts/{user}/push", .who = MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT,
+	.doc = "Stops the notifications for a device, until its app enables them again.",
+	.args = remove_args, .run = run_remove, .place = MK_CMD_HOME };
+const struct mk_command *const push_commands[] = { &list, &removal, &why, &test, NULL };

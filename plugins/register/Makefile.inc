@@ -6,6 +6,7 @@ modules_register_so_SOURCES = plugins/register/register.c plugins/register/answe
 modules_register_so_LDADD = -lm
 modules_register_so_CPPFLAGS = $(PLUGIN_CPPFLAGS)
 modules_register_so_CFLAGS = $(PLUGIN_CFLAGS)
+modules_register_so_SOURCES += plugins/register/welcome.c plugins/register/welcome.h
 modules_register_so_LDFLAGS = $(PLUGIN_LINK)
 EXTRA_DIST += plugins/register/README.md
 

@@ -14,6 +14,7 @@
 #include <meerkat/rights.h>
 #include <meerkat/svc/invites.h>
 #include <meerkat/svc/registration.h>
+#include <meerkat/svc/self-service.h>
 #include <meerkat/transport.h>
 #include <strings.h>
 
@@ -21,6 +22,7 @@
 #include "greet.h"
 #include "invited.h"
 #include "strength.h"
+#include "welcome.h"
 
 #define NAME_IS_TAKEN "the username is taken or reserved"
 
@@ -211,12 +213,18 @@ static int on_is_reserved(struct mk_inst *i, struct mk_store *st, const struct m
 static int create_or_reset(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	struct mk_str password, const char *token)
 {
+	const struct register_conf *c = mk_inst_conf(i);
 	int r = invited_reset(i, st, user, password, token);
 
 	if (r != 0)
 		return r;
 	r = on_is_reserved(i, st, user);
-	return r < 0 ? r : r > 0 ? -MK_EEXIST : invited_register(i, st, user, password, token);
+	if (r != 0)
+		return r < 0 ? r : -MK_EEXIST;
+	r = invited_register(i, st, user, password, token);
+	if (r == 0)
+		greet_user(user, c->welcome_subject, welcome_text(i, st, user, c->welcome));
+	return r;
 }
 
 /* result: of create_or_reset. */
@@ -228,10 +236,8 @@ static void report(struct mk_inst *i, const struct mk_jid *user, const char *rem
 	if (result >= 0)
 		mk_log(i, MK_NOTICE, result == 0 ? "account registered" : "password reset by link",
 			"user=%s remote=%s", mk_jid_full(user), remote);
-	if (result == 0) {
-		greet_user(user, c->welcome_subject, c->welcome);
+	if (result == 0)
 		greet_watchers(&c->watchers, user, remote);
-	}
 }
 
 static void attempt_run(struct mk_inst *i, struct mk_store *st, void *data)
@@ -632,6 +638,18 @@ static bool are_networks(const struct mk_conf_view *v, struct mk_diag *d, const 
 	return ok;
 }
 
+static const char *self_service_refusal(struct mk_inst *i, const struct mk_self_service_request *r)
+{
+	const struct register_conf *c = mk_inst_conf(i);
+	const char *text = NULL;
+
+	if ((r->action == MK_SELF_PASSWORD_CHANGE && !c->password_change) ||
+	    (r->action == MK_SELF_REMOVAL && !c->removal))
+		return MK_SELF_SERVICE_IS_OFF;
+	return r->password != NULL && password_error(c, mk_strz(r->password), &text) != 0 ? text : NULL;
+}
+static const struct mk_self_service_svc self_service = { sizeof self_service, self_service_refusal };
+
 static int check(const struct mk_conf_view *v, struct mk_diag *d)
 {
 	const struct register_conf *c = mk_conf_view_values(v);
@@ -672,6 +690,8 @@ static int start(struct mk_inst *i)
 	if (r == 0)
 		r = mk_nonza_handle(i, "jabber:client", "iq", MK_STREAM_OPEN, on_early_iq);
 	if (r == 0)
+		r = mk_service_offer(i, MK_SELF_SERVICE_IN_BAND, 1, &self_service);
+	if (r == 0)
 		r = mk_stream_feature(i, MK_STREAM_OPEN, on_features);
 	if (r == 0)
 		r = mk_disco_feature(i, MK_DISCO_HOST, NS);
@@ -696,4 +716,5 @@ MK_PLUGIN(registration, "register", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0
 	.license = "BSD-2-Clause",
 	.summary = "Lets people register, and change or remove their accounts, with their clients "
 		"(XEP-0077).",
+	.tables = welcome_tables, .commands = welcome_commands,
 	.needs = needs, .conf = &schema, .metrics = metrics, .check = check, .start = start, .stop = stop)

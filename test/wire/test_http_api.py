@@ -8,7 +8,7 @@ import pytest
 import mk
 from mk.http import Http
 
-pytestmark = mk.without("console", why="it needs http-api, which one test stops")
+pytestmark = mk.without("console", "account-page", why="they need http-api, which one test stops")
 
 
 @pytest.fixture(scope="module")

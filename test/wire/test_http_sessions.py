@@ -39,6 +39,9 @@ def test_a_session_has_the_rights_of_its_user_and_no_more(s):
     session = open_session(s, a.jid, a.password)
     assert ask(s, session, "/api/v1/accounts/%s/usage" % a.jid)[0] == 200
     assert ask(s, session, STATUS)[0] == 403
+    account = "/api/v1/accounts/" + a.jid
+    assert ask(s, session, account, "DELETE")[0] == 403
+    assert ask(s, session, account + "/password", "PUT", {"password": "long enough"})[0] == 403
     assert ask(s, session, LOGIN, "POST", {})[0] == 403                        # it can't prolong itself
     assert ask(s, session, "/api/sse")[0] == 401
     for claim in "root", ADMINS[0]:

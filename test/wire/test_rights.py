@@ -54,6 +54,8 @@ da last-get last-login last-set
 d last-count last-old last-remove-old
 da vcard-get vcard-set vcard-remove private-get private-set push-list upload-usage upload-slot inbox-empty-bin
 d push-why push-test
+da push-remove account-features
+d register-welcome register-welcome-set register-welcome-remove
 s inbox-empty-bins
 s upload-remove upload-clean
 d bookmarks-convert blocking-reports antispam-lists antispam-read

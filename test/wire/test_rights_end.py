@@ -137,7 +137,7 @@ def remove_and_register(s, a):
 ENDS = {
     "suspension": lambda s, a: s.command("account suspend", jid=a.jid),
     "reset": lambda s, a: s.command("account password", jid=a.jid, password="another"),
-    "own password": lambda s, a: run(s, login(a), "account password", jid=a.jid, password="another"),
+    "own password": lambda s, a: run(s, login(a), "account password", jid=a.jid, password="another one"),
     "removal": remove_and_register,
 }
 
@@ -347,7 +347,7 @@ def test_a_read_only_token_gets_no_secrets(s, connect):
 def test_a_reset_ends_sessions_and_the_own_change_does_not(s, connect):
     a = s.account()
     c = connect(a, server=s)
-    assert run(s, login(a), "account password", jid=a.jid, password="second")[0] == 200
+    assert run(s, login(a), "account password", jid=a.jid, password="second one")[0] == 200
     s.ctl("account", "password", a.jid, "third", "--keep-logins")
     c.ping()
     assert run(s, BOSS, "account password", jid=a.jid, password="fourth")[0] == 200

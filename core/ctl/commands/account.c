@@ -5,7 +5,9 @@
 
 #include <meerkat/auth.h>
 #include <meerkat/carry.h>
+#include <meerkat/running.h>
 #include <meerkat/server.h>
+#include <meerkat/svc/self-service.h>
 #include "domain/domain.h"
 #include "account/account.h"
 #include "account/quota.h"
@@ -38,12 +40,22 @@ static int account_jid(struct mk_cmd *c, const struct mk_jid **out)
 	return 0;
 }
 
+/* Fails if a user asks, and a plugin does not let users do that. */
+static int check_self_service(struct mk_cmd *c, enum mk_self_service_action action)
+{
+	const struct mk_self_service_request r = { sizeof r, action, mk_cmd_asked_by(c)->account,
+		action == MK_SELF_PASSWORD_CHANGE ? mk_cmd_arg(c, "password") : NULL };
+	const char *refusal = r.account != NULL ? mk_self_service_refusal(NULL, MK_SELF_SERVICE, &r) : NULL;
+
+	return refusal == NULL ? 0 : mk_cmd_fail(c, -MK_EPERM, "%s", refusal);
+}
+
 /* An administrator resets a password when somebody else may know the old one, so the sessions end. Users
  * who change their own password stay logged in. */
 static unsigned ends_with_password(struct mk_cmd *c, const struct mk_jid *account)
 {
 	struct mk_jid *login = mk_cmd_login(c);
-	bool is_own = login != NULL && mk_jid_eq(login, account);
+	bool is_own = login != NULL && mk_jid_eq(login, account) && !mk_cmd_flag(c, "end-sessions");
 
 	mk_jid_unref(&login);
 	if (mk_cmd_flag(c, "keep-logins"))
@@ -85,14 +97,17 @@ DOMAIN_COMMAND(MK_CMD_HERE | MK_CMD_NEW_ACCOUNT, account_register, "account regi
 static const struct mk_arg args_new_password[] = {
 	{ "jid", MK_ARG_JID, false, "the account's bare JID" },
 	{ "password", MK_ARG_SECRET, false, "the password" },
-	{ "keep-logins", MK_ARG_FLAG, true, "do not end the account's sessions and API tokens" }, { 0 }
+	{ "keep-logins", MK_ARG_FLAG, true, "do not end the account's sessions and API tokens" },
+	{ "end-sessions", MK_ARG_FLAG, true, "end the sessions even if it is your own account" }, { 0 }
 };
 OWNER_COMMAND(account_password, "account password", "PUT /accounts/{jid}/password",
 	"Sets an account's password, and revokes its tokens. Its sessions end, unless the user does it.",
 	args_new_password)
 {
 	UNUSED;
-	return set_password(c, st, false);
+	if (mk_cmd_flag(c, "keep-logins") && mk_cmd_flag(c, "end-sessions"))
+		return mk_cmd_fail(c, -MK_EINVAL, "'keep-logins' and 'end-sessions' exclude each other");
+	return check_self_service(c, MK_SELF_PASSWORD_CHANGE) < 0 ? c->err : set_password(c, st, false);
 }
 OWNER_COMMAND(account_unregister, "account unregister", "DELETE /accounts/{jid}",
 	"Removes an account, its data and its sessions.", mk_args_account)
@@ -101,6 +116,8 @@ OWNER_COMMAND(account_unregister, "account unregister", "DELETE /accounts/{jid}"
 	int r = account_jid(c, &j);
 
 	UNUSED;
+	if (r == 0)
+		r = check_self_service(c, MK_SELF_REMOVAL);
 	if (r == 0 && (r = mk_account_remove(st, j)) < 0)
 		mk_cmd_fail(c, r, "%s: %s", mk_jid_full(j),
 			r == -MK_ENOENT ? "not registered"
@@ -177,6 +194,33 @@ COMMAND_FOR(MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT, MK_CMD_HOME, account_usage, 
 		add_amount(c, "bytes", all[k].used.bytes);
 		add_amount(c, "max_bytes", all[k].limit.bytes);
 	}
+	return 0;
+}
+
+static bool is_self_service(const struct mk_jid *account, enum mk_self_service_action action)
+{
+	const struct mk_self_service_request r = { sizeof r, action, account, NULL };
+
+	return mk_self_service_refusal(NULL, MK_SELF_SERVICE, &r) == NULL;
+}
+
+COMMAND_FOR(MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT, MK_CMD_HERE, account_features, "account features",
+	"GET /accounts/{jid}/features", "Shows what a user can manage over HTTP, as on the account page.",
+	args_usage, NULL, .result = "jid, password_change:bool, removal:bool, fast:bool, push:bool, "
+		"api_tokens:bool, auth_tokens:bool")
+{
+	const struct mk_jid *j = mk_cmd_arg_account(c, "jid", st);
+
+	UNUSED;
+	if (j == NULL)
+		return -MK_ENOENT;
+	mk_cmd_str(c, "jid", mk_jid_full(j));
+	mk_cmd_bool(c, "password_change", is_self_service(j, MK_SELF_PASSWORD_CHANGE));
+	mk_cmd_bool(c, "removal", is_self_service(j, MK_SELF_REMOVAL));
+	mk_cmd_bool(c, "fast", mk_plugin_runs_for("fast", j));
+	mk_cmd_bool(c, "push", mk_plugin_runs_for("push", j));
+	mk_cmd_bool(c, "api_tokens", mk_plugin_runs_for("api-token", j));
+	mk_cmd_bool(c, "auth_tokens", mk_plugin_runs_for("auth-token", j));
 	return 0;
 }
 
@@ -402,7 +446,7 @@ ACCOUNT_COMMAND(account_suspended, "account suspended", "GET /suspensions",
 
 const struct mk_command *const mk_commands_account[] = {
 	&command_account_register, &command_account_password, &command_account_unregister,
-	&command_account_check, &command_account_usage,
+	&command_account_check, &command_account_usage, &command_account_features,
 	&command_account_list, &command_account_search, &command_account_count,
 	&command_account_suspend, &command_account_resume, &command_account_suspended, NULL
 };

@@ -62,14 +62,15 @@ async function show(isNew) {
 }
 
 // Forgets the login, and shows the form with a message, if there is one.
-export function showLogin(message) {
-	const error = el("p", { class: "bad", role: "alert" }, message);
+export function showLogin(message, kind = "bad") {
+	const error = el("p", { class: kind, role: "alert" }, message);
 	const digits = field(t("code"), { name: "code", autocomplete: "one-time-code", inputmode: "numeric" });
 	const form = el("form", { class: "stack sheet", submit: async (event) => {
 		event.preventDefault();
 		const { name, password, code } = Object.fromEntries(new FormData(form));
 		const user = page.loginName?.(name.trim()) ?? name.trim();
 		error.textContent = "";
+		error.className = "bad";
 		try {
 			await login(user, password, code.replace(/\s/g, ""));
 			me = await page.identify(user);

@@ -13,9 +13,12 @@ export class Problem extends Error {
 }
 
 // args: in the query of GET and DELETE, otherwise in the body. Gives what the server says, or null.
-export async function ask(method, path, args = {}) {
+// as: [name, password], in place of the login. raw: gives the text, in which large numbers stay exact.
+export async function ask(method, path, args = {}, { as, raw } = {}) {
 	const url = new URL("/api/v1" + path, location.origin);
 	const options = { method, headers: { Authorization: authorization }, credentials: "omit", cache: "no-store" };
+	if (as)
+		options.headers.Authorization = "Basic " + credentials(...as);
 	if (code)
 		options.headers["Meerkat-Code"] = code;
 	if (method === "GET" || method === "DELETE") {
@@ -42,7 +45,7 @@ export async function ask(method, path, args = {}) {
 	const said = (answer.headers.get("Content-Type") || "").includes("json") && text ? JSON.parse(text) : null;
 	if (!answer.ok)
 		throw new Problem(answer.status, said?.code, said?.detail || text);
-	return said;
+	return raw ? text : said;
 }
 
 export const get = (path, args) => ask("GET", path, args);

@@ -1,0 +1,17 @@
+// The account page: its login and its views.
+
+import { start } from "./lib/frame.js";
+import { get, part } from "./lib/server.js";
+import { account } from "./account.js";
+import { devices } from "./devices.js";
+import { usage } from "./usage.js";
+
+start({
+	languages: ["en", "de"],
+	loginName: (typed) => typed.includes("@") ? typed : typed + "@" + location.hostname,
+	async identify(name) {
+		const { jid, ...features } = await get(`/accounts/${part(name)}/features`);
+		return { name: jid, path: "/accounts/" + part(jid), features };
+	},
+	views: () => ({ devices, usage, account }),
+});
