@@ -10,7 +10,7 @@
 #include <meerkat/svc/logins.h>
 #include <stdio.h>
 
-#define NS     "http://jabber.org/protocol/admin"
+#define NS     NS_ADMIN
 #define VERIFY "password-verify"       /* the one field that may stay empty     */
 
 struct admin_conf { struct mk_conf_list administrators, domain_administrators; };
@@ -132,6 +132,7 @@ void admin_note_more(const struct mk_adhoc *h, struct mk_adhoc_call *c, const ch
 /* ---- the use cases --------------------------------------------------------------------------- */
 
 enum { LISTED = 15000 };               /* addresses in one answer               */
+enum { IDLE_S = 300 };                 /* of silence, after which a session is idle */
 
 struct field { const char *var, *type, *label; };
 /* An argument of the command: from a field, or, NULL, the domain. */
@@ -146,6 +147,10 @@ struct use {
 	/* For each account that the form names. */
 	bool is_for_each;
 	bool has_pages;                /* the command takes `limit`             */
+	const char *flag;              /* one that is set, or NULL              */
+	const char *activity;          /* "active" or "idle": only such sessions */
+	/* The command whose "text" the form begins with, and whose "subject" is kept; or NULL. */
+	const char *current;
 	struct shown shown;
 	/* Or something else is made of it. */
 	void (*show)(const struct mk_adhoc *h, struct mk_adhoc_call *c, struct mk_elem *x);
@@ -174,6 +179,12 @@ static void show_roster(const struct mk_adhoc *h, struct mk_adhoc_call *c, struc
 		for (size_t k = 0; k < mk_json_count(rows); k++)
 			show_contact(query, mk_json_at(rows, k));
 	}
+}
+
+static void show_disabled_num(const struct mk_adhoc *h, struct mk_adhoc_call *c, struct mk_elem *x)
+{
+	mk_form_add_field(x, "disabledusersnum", "text-single", "The number of disabled accounts",
+		mk_arena_printf(h->arena(c), "%zu", mk_json_count(mk_json_get(h->told(c, 0), "rows"))));
 }
 
 #define ACCOUNT(label) { "accountjid", "jid-single", label }
@@ -209,18 +220,44 @@ SHOW(registered_list, "All accounts", "registereduserjids", "account list", "jid
 	.has_pages = true);
 SHOW(disabled_list, "Disabled accounts", "disableduserjids", "account suspended", "jid");
 SHOW(online_list, "Sessions", "onlineuserjids", "session list", "jid", .has_pages = true);
-#define WORDS(id, heading, what, var, words)                                   \
+SHOW(disabled_num, NULL, NULL, "account suspended", NULL, .show = show_disabled_num);
+SHOW(active_num, "Active sessions", "activeusersnum", "session count", "count", .activity = "active");
+SHOW(idle_num, "Idle sessions", "idleusersnum", "session count", "count", .activity = "idle");
+SHOW(active_list, "Active sessions", "activeuserjids", "session list", "jid", .has_pages = true,
+	.activity = "active");
+/* XEP-0133 has no field of its own for these. */
+SHOW(idle_list, "Idle sessions", "activeuserjids", "session list", "jid", .has_pages = true,
+	.activity = "idle");
+#define WORDS(id, heading, what, var, words, ...)                              \
 	static const struct use id = { .title = (heading), .instructions = (what), \
 		.field = { { var, "text-multi", "The words" } }, .command = (words),       \
-		.arg = { { "domain", NULL }, { "text", var } } }
+		.arg = { { "domain", NULL }, { "text", var } }, __VA_ARGS__ }
 WORDS(announce, "Announce something", "Everybody who is online gets it.", "announcement", "announce online");
 WORDS(announce_all, "Announce something to all", "Who is offline gets it later.", "announcement",
 	"announce all");
 WORDS(set_motd, "Set the message of the day", "Each user gets it once, now or at the next login.", "motd",
 	"announce motd-set");
+WORDS(edit_motd, "Edit the message of the day", "Users who have read it do not get it again.", "motd",
+	"announce motd-set", .current = "announce motd", .flag = "quietly");
+WORDS(set_welcome, "Set the welcome message", "Each user who registers gets it.", "welcome",
+	"register welcome-set", .current = "register welcome");
+static const struct use delete_welcome = { .command = "register welcome-remove",
+	.arg = { { "domain", NULL } } };
 static const struct use delete_motd = { .command = "announce motd-remove", .arg = { { "domain", NULL } } };
 
 /* ---- running one ----------------------------------------------------------------------------- */
+
+/* A field of the answer to use.current; "" if there is none. */
+static const char *current_text(const struct mk_adhoc *h, struct mk_adhoc_call *c, const char *key)
+{
+	return text_of(mk_json_at(mk_json_get(h->told(c, 0), "rows"), 0), key);
+}
+
+static void add_lines(struct mk_elem *field, const char *text)
+{
+	for (; *text != '\0'; text += strcspn(text, "\n"), text += *text == '\n')
+		mk_form_add_value(field, (struct mk_str){ text, strcspn(text, "\n") });
+}
 
 static int ask_for_form(const struct use *u, const struct mk_adhoc *h, struct mk_adhoc_call *c)
 {
@@ -232,6 +269,8 @@ static int ask_for_form(const struct use *u, const struct mk_adhoc *h, struct mk
 
 		if (strcmp(f->var, VERIFY) != 0)
 			mk_elem_add(e, "required", NULL);
+		if (u->current != NULL)
+			add_lines(e, current_text(h, c, "text"));
 	}
 	h->go_on(c, MK_ADHOC_COMPLETE);
 	return 0;
@@ -248,6 +287,12 @@ static struct mk_json *args_of(const struct use *u, const struct mk_adhoc *h, st
 			: u->is_for_each ? h->value(c, a->var, n) : admin_lines(h, c, a->var)));
 	if (u->has_pages)
 		mk_json_put(o, "limit", mk_json_new_int(LISTED));
+	if (u->activity != NULL)
+		mk_json_put(o, u->activity, mk_json_new_int(IDLE_S));
+	if (u->flag != NULL)
+		mk_json_put(o, u->flag, mk_json_new_bool(true));
+	if (u->current != NULL && *current_text(h, c, "subject") != '\0')
+		mk_json_put(o, "subject", mk_json_new_text(mk_strz(current_text(h, c, "subject"))));
 	return o;
 }
 
@@ -287,8 +332,17 @@ static int run(const struct use *u, struct mk_inst *i, const struct mk_adhoc *h,
 {
 	const struct mk_json *answer = NULL;
 	struct mk_str again = h->value(c, VERIFY, 0);
-	uint32_t n = 0;
+	uint32_t first = u->current != NULL, n = first;
 
+	if (u->current != NULL && h->told(c, 0) == NULL) {
+		struct mk_json *args = mk_json_object();
+
+		mk_json_put(args, "domain", mk_json_new_text(mk_jid_domain(h->to(c))));
+		return h->ask(c, admin_of(i, h, c), u->current, args);
+	}
+	if (u->current != NULL && !mk_json_bool(mk_json_get(h->told(c, 0), "ok"), false) &&
+	    !mk_streq(text_of(h->told(c, 0), "code"), "not-found"))
+		return admin_failed(h, c, h->told(c, 0));
 	if (u->field[0].var != NULL && h->stage(c) == 0)
 		return ask_for_form(u, h, c);
 	if (again.n != 0 && !mk_str_eq(again, h->value(c, "password", 0)))
@@ -301,7 +355,7 @@ static int run(const struct use *u, struct mk_inst *i, const struct mk_adhoc *h,
 	/* Those before the failure are done. */
 	if (answer != NULL && !mk_json_bool(mk_json_get(answer, "ok"), false))
 		return admin_failed(h, c, answer);
-	if (n == 0 || (u->is_for_each && h->value(c, u->arg[0].var, n).p != NULL))
+	if (n == first || (u->is_for_each && h->value(c, u->arg[0].var, n).p != NULL))
 		return h->ask(c, admin_of(i, h, c), u->command, args_of(u, h, c, n));
 	if (u->shown.var != NULL || u->show != NULL)
 		show(u, h, c);
@@ -323,23 +377,39 @@ static int run(const struct use *u, struct mk_inst *i, const struct mk_adhoc *h,
 	X(registered_list, "get-registered-users-list", "List the accounts")       \
 	X(disabled_list, "get-disabled-users-list", "List the disabled accounts")  \
 	X(online_list, "get-online-users-list", "List the sessions")               \
+	X(disabled_num, "get-disabled-users-num", "Count the disabled accounts")   \
+	X(active_num, "get-active-users-num", "Count the active sessions")         \
+	X(idle_num, "get-idle-users-num", "Count the idle sessions")               \
+	X(active_list, "get-active-users", "List the active sessions")             \
+	X(idle_list, "get-idle-users", "List the idle sessions")                   \
+	X(set_welcome, "set-welcome", "Set the welcome message")                   \
+	X(delete_welcome, "delete-welcome", "Remove the welcome message")          \
 	X(announce, "announce", "Announce something to who is online")             \
 	X(announce_all, "announce-all", "Announce something to all")               \
 	X(set_motd, "set-motd", "Set the message of the day")                      \
+	X(edit_motd, "edit-motd", "Edit the message of the day")                   \
 	X(delete_motd, "delete-motd", "Remove the message of the day")
 
 #define RUN(id, node, name)                                                    \
 	static int run_##id(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_call *c, \
 		struct mk_store *st)                                                   \
 	{                                                                          \
-		int r = admin_lacks_code(i, h, c, st);                                 \
-		return r != 0 ? r : run(&(id), i, h, c);                               \
+		return admin_lacks_code(i, h, c, st) ? 0 : run(&(id), i, h, c);        \
 	}
 USES(RUN)
+
+static bool is_server_admin(struct mk_inst *i, const struct mk_jid *asker)
+{
+	return may(i, asker) && mk_account_rights(asker) == MK_RIGHTS_SERVER;
+}
 
 #define ROW(id, node_, name_) { MK_ADHOC_HOST, NS "#" node_, name_, may, run_##id },
 static const struct mk_adhoc_command commands_of_all[] = {
 	USES(ROW)
+	{ MK_ADHOC_HOST, NS "#user-stats", "Show statistics of a user", may, run_user_stats },
+	{ MK_ADHOC_HOST, NS "#edit-admin", "Edit the administrators", is_server_admin, run_edit_admin },
+	{ MK_ADHOC_HOST, NS "#restart", "Restart the server", is_server_admin, run_restart },
+	{ MK_ADHOC_HOST, NS "#shutdown", "Shut the server down", is_server_admin, run_shutdown },
 	{ MK_ADHOC_HOST, "urn:meerkat:admin:any", "Any other command", may, run_any },
 	{ MK_ADHOC_HOST, "urn:meerkat:admin:code", "Enter a code of your authenticator app", may, run_code },
 };

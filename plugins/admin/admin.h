@@ -9,6 +9,8 @@
 
 #include "grants.h"
 
+#define NS_ADMIN "http://jabber.org/protocol/admin"
+
 /* The domain that who calls may administer; NULL: the whole server. */
 const struct mk_jid *admin_of(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_call *c);
 /* All values of a field, joined by line ends. */
@@ -21,6 +23,12 @@ int admin_failed(const struct mk_adhoc *h, struct mk_adhoc_call *c, const struct
 
 /* any.c: any command of meerkatctl, by a form that its table makes. */
 int run_any(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_call *c, struct mk_store *st);
+
+/* edit_admins.c, stats.c, shutdown.c: use cases that take more than one command. */
+int run_edit_admin(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_call *c, struct mk_store *st);
+int run_user_stats(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_call *c, struct mk_store *st);
+int run_restart(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_call *c, struct mk_store *st);
+int run_shutdown(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_call *c, struct mk_store *st);
 
 /* password.c: svc/logins.h */
 enum mk_auth_answer admin_password(struct mk_inst *i, struct mk_store *st, const struct mk_jid *name,
@@ -47,8 +55,8 @@ extern const struct mk_table admin_code_table;
 extern const struct mk_command admin_command_code, admin_command_code_remove;
 int  admin_code_start(struct mk_inst *i);
 void admin_code_stop(struct mk_inst *i);
-/* Not 0: this session has to give a code first, and the call has failed. */
-int  admin_lacks_code(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_call *c,
+/* True: this session has to give a code first, and the call has failed. */
+bool admin_lacks_code(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_call *c,
 	struct mk_store *st);
 int  run_code(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_call *c, struct mk_store *st);
 

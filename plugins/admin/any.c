@@ -165,10 +165,9 @@ int run_any(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_call *c
 {
 	const struct mk_jid *domain = admin_of(i, h, c);
 	const struct mk_json *table = mk_json_get(h->told(c, 0), "rows"), *command, *answer = h->told(c, 1);
-	int lacks = admin_lacks_code(i, h, c, st);
 
-	if (lacks != 0)
-		return lacks;
+	if (admin_lacks_code(i, h, c, st))
+		return 0;
 	/* Plugins come and go: the table is asked for in each stage. */
 	if (h->told(c, 0) == NULL)
 		return h->ask(c, NULL, "commands", NULL);

@@ -130,7 +130,7 @@ void admin_code_stop(struct mk_inst *i)
 		mk_jid_unref(&given.jid[k]);
 }
 
-int admin_lacks_code(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_call *c,
+bool admin_lacks_code(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_call *c,
 	struct mk_store *st)
 {
 	struct mk_jid *who;
@@ -139,14 +139,16 @@ int admin_lacks_code(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adho
 
 	(void)i;
 	if (has_given(h->from(c)))
-		return 0;
+		return false;
 	who = mk_jid_to_bare(h->from(c));
 	has = secret_of(st, who, &secret);
 	mk_jid_unref(&who);
-	return has == MK_AUTH_UNKNOWN ? 0 : has == MK_AUTH_LATER
-		? h->fail(c, MK_ERR_RESOURCE_CONSTRAINT, "Storage does not answer.")
-		: h->fail(c, MK_ERR_FORBIDDEN, "First enter a code of your authenticator app: there is a "
+	if (has == MK_AUTH_LATER)
+		h->fail(c, MK_ERR_RESOURCE_CONSTRAINT, "Storage does not answer.");
+	else if (has != MK_AUTH_UNKNOWN)
+		h->fail(c, MK_ERR_FORBIDDEN, "First enter a code of your authenticator app: there is a "
 			"command for it in this menu.");
+	return has != MK_AUTH_UNKNOWN;
 }
 
 int run_code(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_call *c, struct mk_store *st)

@@ -96,6 +96,15 @@ def test_a_second_factor_is_asked_for_in_each_session(s, connect, boss):
     assert Run(other, "get-registered-users-num").status == "completed"
 
 
+def test_a_command_that_lacks_the_second_factor_has_no_effect(s, boss, request):
+    s.command("announce motd-set", domain=s.domain, text="stays")
+    request.addfinalizer(lambda: s.request("announce motd-remove", domain=s.domain))
+    s.ctl("admin", "code", s.boss.jid)
+    request.addfinalizer(lambda: s.ctl("admin", "code-remove", s.boss.jid))
+    assert Run(boss, "delete-motd").error == "forbidden"
+    assert s.request("announce motd", domain=s.domain)["ok"]
+
+
 def test_only_administrators_see_the_commands(s, connect, boss):
     assert {ADMIN + "#add-user", ADMIN + "#announce", "urn:meerkat:admin:any"} <= items(boss)
     other = connect(s.account(), server=s)
@@ -216,3 +225,114 @@ def test_a_list_that_names_no_account_is_refused(s):
         conf["administrators"] = good
         s.write_config()
         s.ctl("reload")
+
+
+# ---- statistics, messages, restart --------------------------------------------------------------
+
+def test_statistics_of_a_user(s, connect, boss):
+    user = s.account()
+    assert done(Run(boss, "user-stats").fills(accountjid=user.jid)).values("onlineresources") == []
+    connect(user, "phone", server=s).iq(
+        "set", "<query xmlns='jabber:iq:roster'><item jid='a@meerkat.test'/></query>")
+    run = done(Run(boss, "user-stats").fills(accountjid=user.jid))
+    assert [run.values(var) for var in ("onlineresources", "ipaddresses", "rostersize")] == [
+        ["phone"], ["127.0.0.1"], ["1"]]
+    assert Run(boss, "user-stats").fills(accountjid="nobody@meerkat.test").error == "item-not-found"
+    assert Run(connect(s.second, server=s), "user-stats").fills(accountjid=user.jid).error == "forbidden"
+
+
+def test_disabled_accounts_are_counted(s, boss):
+    user = s.account()
+    before, = done(Run(boss, "get-disabled-users-num")).values("disabledusersnum")
+    s.command("account suspend", jid=user.jid)
+    assert done(Run(boss, "get-disabled-users-num")).values("disabledusersnum") == [str(int(before) + 1)]
+    s.command("account resume", jid=user.jid)
+
+
+def test_a_session_without_a_connection_is_idle(s, connect, boss):
+    phone = connect(s.account(), server=s)
+    phone.send("<enable xmlns='urn:xmpp:sm:3' resume='true'/>")
+    phone.until(lambda e: name(e) == "enabled")
+    assert phone.jid in done(Run(boss, "get-active-users")).values("activeuserjids")
+    phone.kill()
+    deadline = time.monotonic() + 30
+    while done(Run(boss, "get-idle-users")).values("activeuserjids") != [phone.jid]:
+        assert time.monotonic() < deadline
+    assert done(Run(boss, "get-idle-users-num")).values("idleusersnum") == ["1"]
+    assert phone.jid not in done(Run(boss, "get-active-users")).values("activeuserjids")
+    assert int(done(Run(boss, "get-active-users-num")).values("activeusersnum")[0]) >= 1
+    assert s.request("session count", idle=0)["code"] == "invalid"
+    s.command("session kick", jid=phone.jid)
+
+
+def test_the_message_of_the_day_is_edited(s, boss):
+    s.command("announce motd-set", domain=s.domain, text="one\ntwo", subject="News")
+    run = Run(boss, "edit-motd")
+    assert run.values("motd") == ["one", "two"]
+    done(run.fills(motd=["one", "three"]))
+    assert s.command("announce motd", domain=s.domain)["rows"] == [{"subject": "News", "text": "one\nthree"}]
+    done(Run(boss, "delete-motd"))
+
+
+def test_the_welcome_message_replaces_the_configured_one(make_server, connect):
+    s = make_server({"host_types": {"people": {"plugins": {
+        "admin": {"administrators": ["boss@meerkat.test"]},
+        "register": {"registration": True, "welcome": "configured"}}}}})
+    boss = connect(s.account("boss"), server=s)
+
+    def greeting(user):
+        c = connect(server=s)
+        c.start()
+        assert c.iq("set", "<query xmlns='jabber:iq:register'><username>%s</username><password>long enough"
+                    "</password></query>" % user).get("type") == "result"
+        c = connect(mk.server.Account(user, s.domain, "long enough"), server=s)
+        c.send("<presence/>")
+        return text(c.until(lambda e: name(e) == "message"), "body")
+
+    done(Run(boss, "set-welcome").fills(welcome=["Hello", "there"]))
+    assert Run(boss, "set-welcome").values("welcome") == ["Hello", "there"]
+    assert greeting("first") == "Hello\nthere"
+    done(Run(boss, "delete-welcome"))
+    assert greeting("second") == "configured"
+    assert Run(boss, "delete-welcome").error == "item-not-found"
+
+
+def test_the_list_of_administrators_is_edited(s, connect, boss):
+    a, b = s.account(), s.account()
+    done(Run(boss, "edit-admin").fills(adminjids=[a.jid]))
+    run = Run(boss, "edit-admin")
+    assert run.values("adminjids") == [a.jid]
+    assert run.fills(adminjids=["@"]).error == "bad-request"
+    assert run.fills(adminjids=["nobody@meerkat.test"]).error == "item-not-found"
+    assert ADMIN + "#edit-admin" in items(connect(a, server=s))
+    done(Run(boss, "edit-admin").fills(adminjids=[b.jid.upper(), b.jid]))
+    assert Run(boss, "edit-admin").values("adminjids") == [b.jid]
+    assert ADMIN + "#edit-admin" not in items(connect(a, server=s))
+    done(Run(boss, "edit-admin").fills(adminjids=[]))
+    assert Run(boss, "edit-admin").values("adminjids") == []
+
+
+@pytest.mark.parametrize("node", ["restart", "shutdown", "edit-admin"])
+def test_some_commands_are_not_for_administrators_of_a_domain(s, connect, node):
+    assert Run(connect(s.second, server=s), node).error == "forbidden"
+
+
+@pytest.mark.heavy
+@pytest.mark.parametrize("node", ["restart", "shutdown"])
+def test_restart_and_shutdown(make_server, connect, node):
+    s = make_server({"host_types": {"people": {"plugins": {
+        "admin": {"administrators": ["boss@meerkat.test"]}}}}})
+    boss, user = connect(s.account("boss"), server=s), connect(s.account(), server=s, presence="")
+    assert Run(boss, node).fills(delay="soon").error == "bad-request"
+    done(Run(boss, node).fills(delay="3600", announcement="In an hour"))
+    assert text(user.expect("message"), "body") == "In an hour"
+    boss.send("<iq type='set' id='now' to='%s'><command xmlns='%s' node='%s#%s' sessionid='%s'>%s</command>"
+              "</iq>" % (s.domain, COMMANDS, ADMIN, node, Run(boss, node).id, form(delay="1")))
+    user.expect_stream_error("system-shutdown")
+    user.kill()
+    boss.kill()
+    if node == "restart":
+        s.wait_ready()
+        connect(user.account, server=s).ping()
+    else:
+        assert s.process.wait(60) == 0

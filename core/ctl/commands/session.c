@@ -20,10 +20,31 @@ struct session_list {
 	int64_t limit, n;              /* limit 0: all, unsorted                */
 	const char *condition, *why;   /* kick                                  */
 	bool details;
+	int64_t active_s, idle_s;      /* 0: any                                */
 };
+
+#define ACTIVITY_ARGS \
+	{ "active", MK_ARG_INT, true, "only those that have sent something within so many seconds" }, \
+	{ "idle", MK_ARG_INT, true, "only those that have not, or have no connection" }
+
+static int read_activity(struct mk_cmd *c, struct session_list *l)
+{
+	if (mk_cmd_arg_int(c, "active", 1) < 1 || mk_cmd_arg_int(c, "idle", 1) < 1)
+		return mk_cmd_fail(c, -MK_EINVAL, "'active' and 'idle' are at least 1 second");
+	l->active_s = mk_cmd_arg_int(c, "active", 0);
+	l->idle_s = mk_cmd_arg_int(c, "idle", 0);
+	return 0;
+}
+
+static bool is_idle(const struct mk_session *s, int64_t seconds)
+{
+	return s->stream == NULL || (mk_self->now - s->stream->last_in) / 1000000 >= seconds;
+}
 
 static bool wanted(const struct session_list *l, const struct mk_session *s)
 {
+	if ((l->active_s != 0 && is_idle(s, l->active_s)) || (l->idle_s != 0 && !is_idle(s, l->idle_s)))
+		return false;
 	if (l->domain != NULL && !mk_str_eq(mk_jid_domain(s->jid), mk_jid_domain(l->domain)))
 		return false;
 	return l->jid == NULL || (mk_jid_is_bare(l->jid) ? mk_jid_bare_eq(s->jid, l->jid)
@@ -106,7 +127,7 @@ static const struct mk_arg args_session_list[] = {
 	{ "domain", MK_ARG_DOMAIN, true, "only those of this domain" },
 	{ "user", MK_ARG_JID, true, "only those of this user" },
 	{ "limit", MK_ARG_INT, true, "the largest number of lines (1000)" },
-	{ "after", MK_ARG_TEXT, true, "begin after this full JID" }, { 0 }
+	{ "after", MK_ARG_TEXT, true, "begin after this full JID" }, ACTIVITY_ARGS, { 0 }
 };
 static bool look_list(struct mk_cmd *c)
 {
@@ -116,7 +137,7 @@ static bool look_list(struct mk_cmd *c)
 	if (l.domain != NULL && mk_domain_find_any(mk_jid_full(l.domain),
 	    strlen(mk_jid_full(l.domain))) == NULL)
 		mk_cmd_no_domain(c, l.domain);
-	else if (l.limit > 0)
+	else if (l.limit > 0 && read_activity(c, &l) == 0)
 		mk_sessions_each(mk_self, list_one, &l);
 	return true;
 }
@@ -153,7 +174,7 @@ static bool count_one(struct mk_session *s, void *arg)
 static void count_worker(struct mk_worker *w, void *arg) { mk_sessions_each(w, count_one, arg); }
 
 static const struct mk_arg args_session_count[] = {
-	{ "domain", MK_ARG_DOMAIN, true, "only those of this domain" }, { 0 }
+	{ "domain", MK_ARG_DOMAIN, true, "only those of this domain" }, ACTIVITY_ARGS, { 0 }
 };
 DOMAIN_COMMAND(MK_CMD_ALL, session_count, "session count", "GET /sessions/count",
 	"Counts the open sessions.", args_session_count, .result = "count:int")
@@ -161,7 +182,9 @@ DOMAIN_COMMAND(MK_CMD_ALL, session_count, "session count", "GET /sessions/count"
 	struct session_list l = { .domain = mk_cmd_arg_jid(c, "domain") };
 
 	UNUSED;
-	if (l.domain != NULL)
+	if (read_activity(c, &l) < 0)
+		return c->err;
+	if (l.domain != NULL || l.active_s != 0 || l.idle_s != 0)
 		mk_workers_call(count_worker, &l);
 	else
 		l.n = mk_count_open().sessions;
