@@ -3,7 +3,8 @@
 # `meerkatd --check -c FILE` tells what is wrong with a file, with line and
 # column; `meerkatctl reload --dry-run` shows what a change would do, and
 # `meerkatctl reload` does it without dropping a session. Files in conf.d/
-# beside this one are read too, in the order of their names.
+# beside this one are read too, in the order of their names. `meerkatctl setup`
+# enables more plugins and listeners there.
 #
 # Durations are written 100ms, 30s, 5m, 1h, 7d; sizes 8KB, 16MB, 2GB. "${NAME}"
 # is taken from the environment; a secret may be { file: PATH }.
@@ -107,26 +108,38 @@ host_types:
       # events: { url: "https://example.org/hook" }      # tells another system what happens
       # graphql:                      # MongooseIM's GraphQL API; needs a listener of kind http
       # invite: { accounts: yes }     # by those whom a user has invited; needs register and adhoc
-      # websocket:                    # web clients; needs a listener of kind http
+      # groups:                       # members see each other, and share rooms
+      # acme: { directory: "https://acme-v02.api.letsencrypt.org/directory" }   # certificates; needs port 443
+      # http-api: { accounts: yes }   # the commands of meerkatctl over HTTP
+      # console:                      # administration at /console/
+      # account-page:                 # each user's own page at /account/
+      # webchat:                      # Converse at /chat/
+      # static:                       # serves folders of files
+      # webhook:                      # other programs post to rooms
+      # firewall:                     # rules that drop, bounce, limit or log stanzas
+      # login-bans:                   # bans addresses after failed logins
       # bosh:                         # web clients that have no WebSocket
       # webpush:                      # notifications for browsers
       # app-push: { fcm: { org.example.chat: { key_file: service-account.json } } }   # for your own app
       # unified-push:                 # for other Android apps; needs a listener of kind http
-      # upload:                       # files; needs a listener of kind http
+      # proxy65:                      # file transfers; needs a listener of kind proxy65
       # extdisco: { services: { turn: { type: turn, host: turn.example.org } } }   # for calls
-      # s2s:                          # other servers; needs a listener of kind s2s
+      # s2s:                          # other servers; needs names, and a listener of kind s2s
+      # names:                        # DNS with DNSSEC
       # region:                       # one domain in several places; `meerkatctl region ca` enables it
       # component: { components: { irc.example.org: { secret: { file: irc-secret } } } }   # gateways
 
 domains:
   # `meerkatctl setup` adds yours by a file in conf.d/. The folder holds fullchain.pem and
-  # privkey.pem; meerkat-certbot(8) tells how to get them from Let's Encrypt.
+  # privkey.pem; with the plugin acme, the server gets certificates itself.
   # example.org: { type: people, certificate: /etc/meerkat/certs/example.org }
 
 listeners:
   - { kind: c2s, port: 5222, tls: starttls }
   - { kind: c2s, port: 5223, tls: direct }
   - { kind: http, port: 5281 }                    # files, web clients, health; TLS
+  # - { kind: http, port: 443, xmpp: yes }      # HTTPS, and XMPP with direct TLS
+  # - { kind: proxy65, port: 5000 }             # file transfers
   # - { kind: s2s, port: 5269, tls: starttls }  # other servers
   # - { kind: region, port: 5291 }              # other regions; `meerkatctl region join` adds it
   # - { kind: component, port: 5347, tls: none, address: 127.0.0.1 }    # gateways

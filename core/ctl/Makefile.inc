@@ -12,6 +12,8 @@ meerkatctl_SOURCES = core/ctl/meerkatctl.c core/ctl/import.c \
 	core/ctl/remote.c core/ctl/restore.c core/ctl/setup.c core/ctl/table.c core/ctl/tool.h \
 	core/ctl/join.c core/ctl/top.c core/ctl/escape.c core/base/control.h core/base/file.c
 meerkatctl_SOURCES += core/ctl/mongooseim.c
+meerkatctl_SOURCES += core/ctl/setup.h core/ctl/setup_files.c core/ctl/setup_options.c core/ctl/setup_service.c \
+	core/ctl/setup_settings.c core/ctl/setup_summary.c
 meerkatctl_CPPFLAGS = -D_GNU_SOURCE -I$(srcdir)/core -DMK_VERSION='"$(PACKAGE_VERSION)"'
 meerkatctl_CFLAGS = $(AM_CFLAGS) $(JANSSON_CFLAGS)
 meerkatctl_SOURCES += core/ctl/findings.c

@@ -333,6 +333,8 @@ static void print_command(const json_t *c, bool in_full)
 	json_array_foreach((json_t *)arguments(c), i, a)
 		if (is_type(a, "flag"))
 			printf(" [--%s]", field(a, "name"));
+		else if (is_named(a))
+			printf(" [--%s VALUE]", field(a, "name"));
 		else
 			printf(is_optional(a) ? " [%s]" : is_type(a, "words") ? " %s..." : " %s",
 				field(a, "name"));
@@ -340,7 +342,7 @@ static void print_command(const json_t *c, bool in_full)
 	if (!in_full)
 		return;
 	json_array_foreach((json_t *)arguments(c), i, a)
-		printf("    %s%-12s %s\n", is_type(a, "flag") ? "--" : "  ", field(a, "name"),
+		printf("    %s%-12s %s\n", is_named(a) ? "--" : "  ", field(a, "name"),
 			field(a, "doc"));
 }
 
@@ -638,7 +640,7 @@ static int connect_description(const char *config)
 	return to != NULL && from != NULL ? 0 : EXIT_FAILED;
 }
 
-char *socket_of(const char *file)
+char *read_meerkatd(const char *what, const char *argument, const char *config)
 {
 	int fds[2], status;
 	char *line = NULL;
@@ -653,20 +655,22 @@ char *socket_of(const char *file)
 		dup2(fds[1], STDOUT_FILENO);
 		close(fds[0]);
 		close(fds[1]);
-		become_meerkatd("--control-socket", NULL, file);
+		become_meerkatd(what, argument, config);
 	}
 	close(fds[1]);
 	FILE *f = fdopen(fds[0], "r");
-	ssize_t n = f != NULL ? getline(&line, &cap, f) : -1;
+	ssize_t n = f != NULL ? getdelim(&line, &cap, '\0', f) : -1;
 	if (f != NULL)
 		fclose(f);
 	if (waitpid(pid, &status, 0) < 0 || status != 0 || n <= 1) {
 		free(line);
 		return NULL;
 	}
-	line[strcspn(line, "\n")] = '\0';
+	line[n - 1] = '\0';
 	return line;
 }
+
+char *socket_of(const char *file) { return read_meerkatd("--control-socket", NULL, file); }
 
 /* ---- main ------------------------------------------------------------------------------------- */
 

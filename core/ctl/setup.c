@@ -1,54 +1,15 @@
 /*
  * ctl/setup.c - meerkatctl setup: from an installed server to people who log in
  *
- * Each step looks first whether there is something to do, so it can be repeated. Files are
- * made by meerkatd (main/setup.c), which knows the configuration.
+ * Each step looks first whether there is something to do, so it can be repeated. A domain's files
+ * are made by meerkatd (main/setup.c), which knows the configuration.
  */
-#include "ctl/tool.h"
+#include "ctl/setup.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
-#include <sys/wait.h>
-#include <unistd.h>
-
-static json_t *argument_of(const char *name, const char *type, const char *doc)
-{
-	return json_pack("{s:s, s:s, s:b, s:s}", "name", name, "type", type, "optional", 1, "doc", doc);
-}
-
-json_t *setup_command(void)
-{
-	return json_pack("{s:s, s:s, s:[o, o, o]}", "name", "setup", "doc",
-		"Makes a server ready for people to log in: settings and a certificate for a domain, "
-		"the service, an account. Asks for what is left out.", "args",
-		argument_of("domain", "text", "what stands behind the @ of addresses"),
-		argument_of("user", "text", "the account to make: what stands before the @"),
-		argument_of("password", "secret", "its password; else it is read from standard input, "
-			"or a new one is made and shown"));
-}
-
-/* ---- asking -------------------------------------------------------------------------------- */
-
-/* What args has, or else what somebody types; NULL: nothing. free() it. */
-static char *value_of(const json_t *args, const char *name, const char *question)
-{
-	const char *given = json_string_value(json_object_get(args, name));
-	char *line;
-
-	if (given != NULL)
-		return strdup(given);
-	if (!isatty(STDIN_FILENO))
-		return NULL;
-	fprintf(stderr, "%s: ", question);
-	line = next_line();
-	if (line != NULL && *line == '\0') {
-		free(line);
-		line = NULL;
-	}
-	return line;
-}
 
 /* 16 letters and digits that are not mistaken for each other. */
 static char *new_password(void)
@@ -76,42 +37,42 @@ static bool is_ok(json_t *answer)
 	return ok;
 }
 
-static int make_files(const char *domain, const char *config)
+static int make_files(struct setup *s)
 {
-	int r = run_meerkatd("--setup", domain, config);
+	int r = setup_settings(s);
 
-	return r != 0 ? r : run_meerkatd("--check", NULL, config);
-}
-
-/* The server reads what is new. */
-static int reload(void)
-{
-	json_t *answer = ask("reload", json_object());
-	int r = show(answer, false);
-
-	json_decref(answer);
+	if (r == 0 && !s->is_served) {
+		r = run_meerkatd("--setup", setup_arg(s, "domain"), s->config);
+		s->needs_reload = true;
+	}
+	if (r == 0)
+		r = outline_read(s);
+	if (r == 0 && s->needs_reload)
+		r = setup_calls(s);
+	if (r == 0 && s->needs_reload)
+		r = service_allow_folders(s);
+	if (r == 0 && s->needs_reload)
+		r = run_meerkatd("--check", NULL, s->config);
+	if (r != 0)
+		setup_undo(s);
 	return r;
 }
 
-/* Where systemd runs, it has the service of the installed configuration. */
-static int start_service(void)
+/* The server reads what is new. It would not start again with settings that fail, so they are removed. */
+static int reload(struct setup *s)
 {
-	int status;
-	pid_t pid;
+	json_t *answer = ask("reload", json_object());
+	bool is_quiet = s->is_new[SETUP_KIND] || s->is_new[SETUP_ACME] || setup_has_arg(s, "refresh");
+	int r = is_quiet && json_is_true(json_object_get(answer, "ok")) ? 0 : show(answer, false);
 
-	fflush(stdout);
-	if ((pid = fork()) == 0) {
-		execlp("systemctl", "systemctl", "--quiet", "enable", "--now", "meerkat.service",
-			(char *)NULL);
-		perror("systemctl");
-		_exit(EXIT_FAILED);
+	json_decref(answer);
+	if (r != 0 && setup_undo(s)) {
+		json_decref(ask("reload", json_object()));
+		if (service_is_managed(s))
+			fputs("A service that an older package has started may not open port 443. If that is "
+				"the error,\nrun 'systemctl restart meerkat', and repeat this command.\n", stderr);
 	}
-	if (pid < 0 || waitpid(pid, &status, 0) < 0 || status != 0) {
-		fputs("meerkatctl: the service does not start; 'journalctl -u meerkat' tells why\n", stderr);
-		return EXIT_FAILED;
-	}
-	puts("meerkat.service: started, and starts with the system from now on");
-	return 0;
+	return r;
 }
 
 static int make_account(const char *jid, const json_t *args)
@@ -142,65 +103,115 @@ static int make_account(const char *jid, const json_t *args)
 	return r;
 }
 
+static void ask_user(struct setup *s)
+{
+	setup_ask(s, "user", "name of the first account, for example alice (nothing: none)");
+}
+
+static int make_user(const struct setup *s)
+{
+	char jid[2100];
+
+	if (!setup_has_arg(s, "user"))
+		return 0;
+	snprintf(jid, sizeof jid, "%s@%s", setup_arg(s, "user"), setup_arg(s, "domain"));
+	return make_account(jid, s->args);
+}
+
 /* ---- all of them --------------------------------------------------------------------------- */
 
-static int set_up(const char *path, const char *config, const char *domain, const char *user,
-	const json_t *args)
+static int finish(const struct setup *s)
 {
-	bool runs = connect_server(path, true) == 0;
-	char jid[2100];
-	int r = 0;
+	const char *domain = setup_arg(s, "domain"), *user = setup_arg(s, "user");
+	bool has_kind = setup_exists(s, SETUP_KIND);
+	int r;
 
-	/* Domains can also be added while the server runs (`domain add`): these are complete. */
-	if (!runs || !is_ok(ask("account count", json_pack("{s:s}", "domain", domain)))) {
-		r = make_files(domain, config);
-		if (r == 0 && runs)
-			r = reload();
-	}
-	if (r == 0 && !runs && config == NULL && access("/run/systemd/system", F_OK) == 0) {
-		r = start_service();
-		runs = r == 0;
-		if (runs)
-			r = connect_server(path, false);
-	}
-	if (r != 0)
-		return r;
-	if (!runs) {
+	if (!s->is_running) {
 		puts("Now start the server: no service of systemd does it here.");
 		if (user != NULL)
 			printf("Then: meerkatctl account register %s@%s\n", user, domain);
+		else if (has_kind)
+			printf("Then 'meerkatctl setup %s' shows the DNS records and an invitation.\n", domain);
 		return user != NULL ? EXIT_NO_SERVER : 0;
 	}
+	r = make_user(s);
+	if (r == 0 && (setup_has_arg(s, "kind") || setup_has_arg(s, "acme") || (has_kind && user == NULL)))
+		return setup_summary(s);
 	if (user == NULL)
-		return 0;
-	snprintf(jid, sizeof jid, "%s@%s", user, domain);
-	return make_account(jid, args);
+		printf("For federation, invitations and more: meerkatctl setup %s --kind family\n", domain);
+	return r;
+}
+
+static int set_up(struct setup *s)
+{
+	int r = setup_ask_kind(s);
+
+	if (r != 0 || (r = setup_check_options(s)) != 0)
+		return r;
+	if (!setup_has_arg(s, "kind") && !setup_has_arg(s, "acme") && !setup_exists(s, SETUP_KIND))
+		ask_user(s);
+	r = make_files(s);
+	if (r == 0 && s->is_running && s->needs_reload)
+		r = reload(s);
+	if (r == 0 && !s->is_running && service_is_managed(s) && (r = service_start(s)) == 0) {
+		r = connect_server(s->socket, false);
+		s->is_running = r == 0;
+	}
+	return r != 0 ? r : finish(s);
+}
+
+static int refresh(struct setup *s)
+{
+	int r = service_allow_folders(s);
+
+	if (r == 0)
+		r = setup_calls(s);
+	return r == 0 && s->is_running && s->needs_reload ? reload(s) : r;
+}
+
+static bool has_target(struct setup *s)
+{
+	if (setup_has_arg(s, "refresh")) {
+		if (json_object_size(s->args) > 1)
+			fputs("meerkatctl: --refresh takes no other arguments\n", stderr);
+		return json_object_size(s->args) == 1;
+	}
+	setup_ask(s, "domain", "domain, for example example.org");
+	if (!setup_has_arg(s, "domain"))
+		fputs("meerkatctl: 'setup' needs a domain: meerkatctl setup example.org\n", stderr);
+	return setup_has_arg(s, "domain");
 }
 
 int setup(const char *path, const char *config, int argc, char **argv)
 {
 	const char *from_stdin = NULL;
-	json_t *command = setup_command(), *args = parse_args(command, argc, argv, &from_stdin);
-	char *domain = NULL, *user = NULL, *named = NULL;
+	json_t *command = setup_command();
+	struct setup s = { .socket = path, .config = config };
+	char *named = NULL;
 	int r = EXIT_USAGE;
 
-	if (args == NULL)
+	s.args = parse_args(command, argc, argv, &from_stdin);
+	if (s.args == NULL || !has_target(&s))
 		goto end;
-	domain = value_of(args, "domain", "domain, for example example.org");
-	if (domain == NULL) {
-		fputs("meerkatctl: 'setup' needs a domain: meerkatctl setup example.org alice\n", stderr);
-		goto end;
-	}
-	user = value_of(args, "user", "name of the first account, for example alice (nothing: none)");
 	r = EXIT_FAILED;
-	if (path == NULL && (path = named = socket_of(config)) == NULL)
+	if (path == NULL && (s.socket = named = socket_of(config)) == NULL)
 		goto end;
-	r = set_up(path, config, domain, user, args);
+	s.is_running = connect_server(s.socket, true) == 0;
+	/* Domains can also be added while the server runs (`domain add`): these are complete. */
+	s.is_served = s.is_running && setup_has_arg(&s, "domain") &&
+		is_ok(ask("account count", json_pack("{s:O}", "domain", json_object_get(s.args, "domain"))));
+	/* Only an account is left to make. That needs no configuration, which -s does not name. */
+	if (s.is_served && !setup_has_options(&s) &&
+	    (setup_has_arg(&s, "user") || (path != NULL && config == NULL))) {
+		ask_user(&s);
+		r = make_user(&s);
+	} else if ((r = outline_read(&s)) == 0) {
+		r = setup_has_arg(&s, "refresh") ? refresh(&s) : set_up(&s);
+	}
 end:
-	free(domain);
-	free(user);
 	free(named);
-	json_decref(args);
+	json_decref(s.outline);
+	json_decref(s.args);
 	json_decref(command);
 	return r;
 }

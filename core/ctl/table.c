@@ -21,6 +21,11 @@ bool is_optional(const json_t *argument)
 	return json_is_true(json_object_get(argument, "optional"));
 }
 
+bool is_named(const json_t *argument)
+{
+	return is_type(argument, "flag") || json_is_true(json_object_get(argument, "named"));
+}
+
 const json_t *arguments(const json_t *command)
 {
 	return json_object_get(command, "args");
@@ -68,7 +73,7 @@ const json_t *next_argument(const json_t *command, const json_t *have)
 	size_t i;
 
 	json_array_foreach((json_t *)arguments(command), i, a)
-		if (!is_type(a, "flag") && (is_type(a, "words") ||
+		if (!is_named(a) && (is_type(a, "words") ||
 		    json_object_get(have, field(a, "name")) == NULL))
 			return a;
 	return NULL;

@@ -32,6 +32,8 @@ json_t *parse_args(const json_t *command, int argc, char **argv, const char **fr
 /* Runs the meerkatd beside this program, or where it is installed, with `what` and an argument (may be
  * NULL) on a configuration (may be NULL). Its status. */
 int run_meerkatd(const char *what, const char *argument, const char *config);
+/* The same; returns its output without the last line end, or NULL after a message. free() it. */
+char *read_meerkatd(const char *what, const char *argument, const char *config);
 /* The control socket that a configuration (NULL: the installed one) names, or NULL after a message. */
 char *socket_of(const char *file);
 
@@ -121,6 +123,8 @@ json_t *remote_ask(const char *command, const json_t *args, const char **why);
 const char *field(const json_t *o, const char *key);
 bool is_type(const json_t *argument, const char *type);
 bool is_optional(const json_t *argument);
+/* Whether it is only given as --NAME, never by its place. */
+bool is_named(const json_t *argument);
 /* An array; of no length if the command takes nothing. */
 const json_t *arguments(const json_t *command);
 /* The command whose words are the longest beginning of argv; *words of them. */

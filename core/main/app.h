@@ -22,6 +22,8 @@ int  mk_app_check(const char *conf_path, struct mk_diag *d);
  * certificate. Prints what it did. What an operator wrote stays as it is. 0, or -MK_E... after
  * a line in d. */
 int  mk_app_setup(const char *conf_path, const char *domain, struct mk_diag *d);
+/* Normalises a domain for it, or refuses it. name has MK_JID_PART_MAX + 1 bytes. */
+int  mk_app_setup_name(const char *domain, struct mk_diag *d, char *name);
 /* Answers what can be answered without a server: requests on standard input, as of the
  * control socket. conf_path: for its plugin_dirs, if it can be read. Returns at the end of
  * the input, with the program's status. */

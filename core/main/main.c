@@ -17,13 +17,14 @@
 #include "main/descriptors.h"
 #include "main/inside.h"
 #include "main/notify.h"
+#include "main/outline.h"
 #include "main/unpack.h"
 #include "base/ban.h"
 
 static void usage(FILE *f)
 {
 	fputs("usage: meerkatd [-c FILE] [-f] [--force] [--check | --control-socket | --describe |\n"
-	      "                 --setup DOMAIN | --unpack BACKUP]\n"
+	      "                 --outline [DOMAIN] | --setup DOMAIN | --unpack BACKUP]\n"
 	      "       meerkatd --settings [PLUGIN.so] | --version | --help\n"
 	      "  -c, --config FILE   configuration (" MK_SYSCONF_DIR "/meerkat.yml)\n"
 	      "  -f, --foreground    accepted; it never goes to the background\n"
@@ -31,6 +32,7 @@ static void usage(FILE *f)
 	      "      --check         check the configuration and its plugins, start nothing\n"
 	      "      --control-socket  print where meerkatctl finds a server of this configuration\n"
 	      "      --describe      answer meerkatctl about commands and settings, start nothing\n"
+	      "      --outline [DOMAIN]  print folders, ports and plugins, for meerkatctl setup\n"
 	      "      --setup DOMAIN  make what a domain lacks: settings, a certificate\n"
 	      "      --unpack BACKUP  put the files of a backup in their places, for meerkatctl restore\n"
 	      "      --settings      print the settings of the core or of a plugin, for the manual\n"
@@ -89,6 +91,7 @@ int main(int argc, char **argv)
 		{ "check", no_argument, NULL, 'k' },
 		{ "control-socket", no_argument, NULL, 'S' },
 		{ "describe", no_argument, NULL, 'd' },
+		{ "outline", no_argument, NULL, 'o' },
 		{ "settings", no_argument, NULL, 's' },
 		{ "setup", required_argument, NULL, 'u' },
 		{ "unpack", required_argument, NULL, 'n' },
@@ -98,7 +101,7 @@ int main(int argc, char **argv)
 	};
 	const char *path = MK_SYSCONF_DIR "/meerkat.yml", *named = NULL, *domain = NULL, *backup = NULL;
 	struct mk_diag d = { 0 };
-	bool check = false, socket_only = false, describe = false;
+	bool check = false, socket_only = false, describe = false, outline = false;
 	int c, r;
 
 	if ((r = mk_follow()) >= 0)
@@ -111,6 +114,7 @@ int main(int argc, char **argv)
 		case 'k': check = true; break;
 		case 'S': socket_only = true; break;
 		case 'd': describe = true; break;
+		case 'o': outline = true; break;
 		case 's': return mk_app_print_settings(argv[optind]);
 		case 'u': domain = optarg; break;
 		case 'n': backup = optarg; break;
@@ -118,6 +122,8 @@ int main(int argc, char **argv)
 		case 'h': usage(stdout); return 0;
 		default: usage(stderr); return 2;
 		}
+	if (outline && argc - optind <= 1)
+		return mk_outline_print(path, argv[optind]);
 	if (optind != argc) {
 		usage(stderr);
 		return 2;

@@ -167,6 +167,14 @@ static int make_certificate(const struct mk_config *c, const char *folder, const
 	return r;
 }
 
+static bool has_acme(const struct mk_config *c)
+{
+	for (size_t i = 0; i < c->type_count; i++)
+		if (mk_node_get(mk_node_get(c->types[i].node, "plugins"), "acme") != NULL)
+			return true;
+	return false;
+}
+
 /* If the configuration names a folder that is not there, or that is empty. */
 static int add_certificate(const struct mk_config *c, const char *domain, struct mk_diag *d)
 {
@@ -184,7 +192,9 @@ static int add_certificate(const struct mk_config *c, const char *domain, struct
 		r = make_folder(path, d);
 	if (r == 0)
 		r = make_certificate(c, path, domain, d);
-	if (r == 0)
+	if (r == 0 && has_acme(c))
+		printf("%s: made, a self-signed certificate until the CA has issued one\n", path);
+	else if (r == 0)
 		printf("%s: made, a self-signed certificate. Clients will ask whether to trust it.\n"
 			"  One that all trust, from Let's Encrypt:\n"
 			"  certbot certonly --standalone -d %s --deploy-hook meerkat-certbot\n",
@@ -192,18 +202,26 @@ static int add_certificate(const struct mk_config *c, const char *domain, struct
 	return r;
 }
 
-int mk_app_setup(const char *conf_path, const char *domain, struct mk_diag *d)
+int mk_app_setup_name(const char *domain, struct mk_diag *d, char *name)
 {
-	struct mk_config *c = NULL;
-	char name[MK_JID_PART_MAX + 1];
-	int n = mk_prep_domain_name(mk_strz(domain), name), r;
+	int n = mk_prep_domain_name(mk_strz(domain), name);
 
 	if (n <= 0 || strpbrk(domain, "/[") != NULL) {
 		mk_diag_add(d, "'%s' is not a domain", domain);
 		return -MK_EINVAL;
 	}
 	name[n] = '\0';
-	r = mk_config_read(conf_path, d, &c);
+	return 0;
+}
+
+int mk_app_setup(const char *conf_path, const char *domain, struct mk_diag *d)
+{
+	struct mk_config *c = NULL;
+	char name[MK_JID_PART_MAX + 1];
+	int r = mk_app_setup_name(domain, d, name);
+
+	if (r == 0)
+		r = mk_config_read(conf_path, d, &c);
 	if (r == 0 && mk_config_domain(c, name) == NULL) {
 		r = add_domain(c, name, d);
 		mk_config_free(&c);

@@ -1,6 +1,5 @@
 """meerkatctl setup: from the installed configuration to people who log in."""
 
-import glob
 import os
 import pty
 import re
@@ -10,57 +9,9 @@ import pytest
 
 import mk
 from mk import Account
-from mk.server import ROOT
+from mk.installed import DOMAIN, Installed
 
 NO_SERVER, USAGE, FAILED = 3, 2, 1
-DOMAIN = "home.test"
-
-
-class Installed(mk.Server):
-    """A server with etc/meerkat.yml, in a folder of the test's own."""
-
-    def __init__(self):
-        super().__init__()
-        self.domain = DOMAIN
-        self.cafile = self.path("certs", DOMAIN, "fullchain.pem")
-        for old in glob.glob(self.path("certs", "*")):
-            os.unlink(old)
-        with open(os.path.join(ROOT, "etc", "meerkat.yml")) as f:
-            text = f.read()
-        for old, new in (("/var/lib/meerkat", self.path("data")), ("/run/meerkat", self.folder),
-                         ("/etc/meerkat", self.folder), ("port: 5222", "port: %d" % self.port),
-                         ("port: 5223", "port: %d" % self.port_tls),
-                         ("# plugin_dirs: [ the one of the installation ]",
-                          "plugin_dirs: [ %s/modules ]" % self.build)):
-            assert old in text
-            text = text.replace(old, new)
-        self.write(text, "meerkat.yml")
-
-    def write(self, text, *where):
-        os.makedirs(os.path.dirname(self.path(*where)), exist_ok=True)
-        with open(self.path(*where), "w") as f:
-            f.write(text)
-
-    def read(self, *where):
-        with open(self.path(*where)) as f:
-            return f.read()
-
-    def write_config(self):
-        pass
-
-    def setup(self, *words, status=0, **kw):
-        kw.setdefault("input", "")
-        p = subprocess.run(
-            [os.path.join(self.build, "meerkatctl"), "-c", self.path("meerkat.yml"), "setup", *words],
-            capture_output=True, text=True, timeout=60, **kw)
-        assert p.returncode == status, p
-        return p.stdout + p.stderr
-
-    def files(self):
-        """What setup made or might change."""
-        return {path: (os.stat(path).st_mtime_ns, self.read(path)) for path in
-                glob.glob(self.path("**", "*.*"), recursive=True) if os.path.isfile(path) and
-                path.endswith((".yml", ".pem"))}
 
 
 @pytest.fixture

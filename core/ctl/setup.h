@@ -1,0 +1,88 @@
+/*
+ * ctl/setup.h - the parts of `meerkatctl setup` among themselves
+ *
+ * Functions that return an int return 0, or the exit status after a message.
+ */
+#ifndef MK_CTL_SETUP_H
+#define MK_CTL_SETUP_H
+
+#include <limits.h>
+#include "ctl/tool.h"
+
+/* The generated files of conf.d. Their names sort first, so the operator's files override them. */
+enum setup_file { SETUP_KIND, SETUP_ACME, SETUP_TURN, SETUP_FILES };
+
+struct setup {
+	const char *socket;
+	const char *config;            /* NULL: the installed one               */
+	json_t *args;                  /* the command line, and the answers     */
+	json_t *outline;               /* key: [value, ...] (main/outline.h)    */
+	bool is_running;
+	bool is_served;                /* the server had the domain before      */
+	bool needs_reload;
+	bool is_new[SETUP_FILES];      /* this run has created the file         */
+};
+
+/* An argument or an answer; NULL if there is none. */
+static inline const char *setup_arg(const struct setup *s, const char *name)
+{
+	return json_string_value(json_object_get(s->args, name));
+}
+
+static inline bool setup_has_arg(const struct setup *s, const char *name)
+{
+	return json_object_get(s->args, name) != NULL;
+}
+
+/* ---- setup_options.c ---------------------------------------------------------------------- */
+
+bool setup_has_options(const struct setup *s);
+int setup_check_options(struct setup *s);
+/* At a terminal, asks for an argument that was left out. An empty answer leaves it unset. */
+void setup_ask(struct setup *s, const char *name, const char *question);
+/* Asks for the kind of a new server, and for consent to ACME. */
+int setup_ask_kind(struct setup *s);
+
+/* ---- setup_files.c ------------------------------------------------------------------------ */
+
+/* Reads the configuration, also again. */
+int outline_read(struct setup *s);
+/* The i-th value of a key, or NULL. Valid until the next outline_read. */
+const char *outline_at(const struct setup *s, const char *key, size_t i);
+bool outline_has(const struct setup *s, const char *key, const char *value);
+/* kind NULL and port 0 match any. */
+bool outline_has_listener(const struct setup *s, const char *kind, int port);
+
+/* open_memstream, which ends the program if there is no memory. */
+FILE *setup_buffer(char **text, size_t *n);
+/* The text of a file, or NULL. free() it. */
+char *setup_read(const char *path);
+/* Replaces a file that all may read, and creates its folder. */
+int setup_write(const char *path, const char *text);
+const char *setup_path(const struct setup *s, enum setup_file file, char path[PATH_MAX]);
+bool setup_exists(const struct setup *s, enum setup_file file);
+/* Removes the files that this run has created. False if there are none. */
+bool setup_undo(struct setup *s);
+
+/* ---- setup_settings.c --------------------------------------------------------------------- */
+
+bool setup_is_kind(const char *name);
+/* Writes the settings of the kind and of ACME, as far as they are asked for and missing. */
+int setup_settings(struct setup *s);
+/* Makes the settings of extdisco follow the package meerkat-turn. */
+int setup_calls(struct setup *s);
+
+/* ---- setup_service.c ---------------------------------------------------------------------- */
+
+/* Whether systemd runs the server of this configuration. */
+bool service_is_managed(const struct setup *s);
+/* Lets the hardened service write to the folders that the configuration names. */
+int service_allow_folders(const struct setup *s);
+int service_start(const struct setup *s);
+
+/* ---- setup_summary.c ---------------------------------------------------------------------- */
+
+/* Prints what is left to do: DNS records, ports, and the first administrator's invitation. */
+int setup_summary(const struct setup *s);
+
+#endif

@@ -1,0 +1,133 @@
+/*
+ * ctl/setup_files.c - meerkatctl setup: reads the configuration's outline, and writes files
+ */
+#include "ctl/setup.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <libgen.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+#include "base/file.h"
+
+#define FILE_MAX (1 << 20)
+
+int outline_read(struct setup *s)
+{
+	char *text = read_meerkatd("--outline", setup_arg(s, "domain"), s->config), *rest = text, *value;
+
+	if (text == NULL)
+		return EXIT_FAILED;
+	json_decref(s->outline);
+	s->outline = json_object();
+	while ((value = strsep(&rest, "\n")) != NULL) {
+		const char *key = strsep(&value, " ");
+
+		if (value == NULL)
+			continue;
+		if (json_object_get(s->outline, key) == NULL)
+			json_object_set_new(s->outline, key, json_array());
+		json_array_append_new(json_object_get(s->outline, key), json_string_nocheck(value));
+	}
+	free(text);
+	return 0;
+}
+
+const char *outline_at(const struct setup *s, const char *key, size_t i)
+{
+	return json_string_value(json_array_get(json_object_get(s->outline, key), i));
+}
+
+bool outline_has(const struct setup *s, const char *key, const char *value)
+{
+	const char *each;
+
+	for (size_t i = 0; (each = outline_at(s, key, i)) != NULL; i++)
+		if (strcmp(each, value) == 0)
+			return true;
+	return false;
+}
+
+bool outline_has_listener(const struct setup *s, const char *kind, int port)
+{
+	const char *each;
+	char *end;
+
+	for (size_t i = 0; (each = outline_at(s, "listener", i)) != NULL; i++)
+		if ((strtol(each, &end, 10) == port || port == 0) &&
+		    (kind == NULL || strcmp(end + 1, kind) == 0))
+			return true;
+	return false;
+}
+
+FILE *setup_buffer(char **text, size_t *n)
+{
+	FILE *f = open_memstream(text, n);
+
+	if (f == NULL) {
+		perror("meerkatctl");
+		exit(EXIT_FAILED);
+	}
+	return f;
+}
+
+char *setup_read(const char *path)
+{
+	int fd = open(path, O_RDONLY | O_CLOEXEC);
+	char *text = fd >= 0 ? mk_file_text(fd, FILE_MAX, &(size_t){ 0 }) : NULL;
+
+	if (fd >= 0)
+		close(fd);
+	return text;
+}
+
+int setup_write(const char *path, const char *text)
+{
+	char copy[PATH_MAX];
+	mode_t mask = umask(022);
+	int r = 0;
+
+	snprintf(copy, sizeof copy, "%s", path);
+	if (mk_folder_make(dirname(copy), 0755) < 0 || mk_file_replace(path, text, strlen(text)) < 0 ||
+	    chmod(path, 0644) < 0) {
+		fprintf(stderr, "meerkatctl: %s can't be written: %s%s\n", path, strerror(errno),
+			errno == EACCES ? "; run this as root" : "");
+		r = EXIT_FAILED;
+	}
+	umask(mask);
+	return r;
+}
+
+const char *setup_path(const struct setup *s, enum setup_file file, char path[PATH_MAX])
+{
+	static const char *const names[] = {
+		[SETUP_KIND] = "setup", [SETUP_ACME] = "acme", [SETUP_TURN] = "turn"
+	};
+
+	snprintf(path, PATH_MAX, "%s/conf.d/00-%s.yml", outline_at(s, "folder", 0), names[file]);
+	return path;
+}
+
+bool setup_exists(const struct setup *s, enum setup_file file)
+{
+	char path[PATH_MAX];
+
+	return access(setup_path(s, file, path), F_OK) == 0;
+}
+
+bool setup_undo(struct setup *s)
+{
+	char path[PATH_MAX];
+	bool any = false;
+
+	fflush(stdout);
+	for (enum setup_file file = 0; file < SETUP_FILES; file++)
+		if (s->is_new[file] && unlink(setup_path(s, file, path)) == 0) {
+			fprintf(stderr, "meerkatctl: %s is removed again\n", path);
+			s->is_new[file] = false;
+			any = true;
+		}
+	return any;
+}

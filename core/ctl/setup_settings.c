@@ -1,0 +1,313 @@
+/*
+ * ctl/setup_settings.c - meerkatctl setup: the settings of each kind of server, of ACME and of calls
+ *
+ * Plugins and listeners that the configuration has already are left alone. The files of the kind and of ACME
+ * are written once, and belong to the operator afterwards. Their first lines record the options, so that a
+ * later run can tell whether it is asked for something else.
+ */
+#include "ctl/setup.h"
+
+#include <errno.h>
+#include <netinet/in.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#define LETS_ENCRYPT "https://acme-v02.api.letsencrypt.org/directory"
+#define SHIPPED_URL  "https://@HOST@:5281"
+#define TURN_HEADER  "# Generated for the package meerkat-turn. Override it in another file of this folder.\n"
+
+enum { FAMILY = 1, COMPANY = 2, APP = 4, PEOPLE = FAMILY | COMPANY, ALL = PEOPLE | APP };
+
+static const struct feature {
+	unsigned kinds;
+	bool is_global;                /* one host type names it for all        */
+	const char *plugin, *settings, *purpose;
+} features[] = {
+	{ FAMILY, true, "s2s", "", "other servers, and the push services of phone apps" },
+	{ COMPANY, true, "s2s", "{ allow: [ p2.siacs.eu, \"*.push.monal-im.org\", push.tigase.im ] }",
+		"only the push services of Conversations, Monal and Siskin" },
+	{ ALL, false, "push", "", "notifications for phones" },
+	{ FAMILY | APP, false, "register", "", "password changes; new accounts need an invitation" },
+	{ COMPANY, false, "register", "{ removal: no }", "password changes; new accounts need an invitation" },
+	{ ALL, false, "adhoc", "", "commands in clients' menus" },
+	{ ALL, false, "admin", "", "accounts that administer the server" },
+	{ ALL, true, "http-api", "{ accounts: yes }", "the commands of meerkatctl at /api/v1" },
+	{ ALL, true, "api-token", "", "tokens for that API" },
+	{ ALL, true, "console", "", "administration at /console/" },
+	{ ALL, true, "login-bans", "", "bans addresses after failed logins" },
+	{ ALL, false, "websocket", "", "web clients" },
+	{ PEOPLE, false, "announce", "", "messages to all users" },
+	{ PEOPLE, false, "groups", "", "members see each other, and share rooms" },
+	{ PEOPLE, true, "account-page", "", "each user's own page at /account/" },
+	{ PEOPLE, true, "webchat", "", "Converse at /chat/, if it is installed" },
+	{ COMPANY, false, "search", "", "colleagues find each other" },
+	{ APP, false, "bosh", "", "web clients without WebSocket" },
+	{ APP, true, "client-api", "", "messages, rooms and contacts over HTTP" },
+	{ APP, false, "muc-light", "", "rooms whose members need not be online" },
+	{ APP, false, "inbox", "", "conversations with their unread counts" },
+	{ 0 }
+};
+
+static unsigned kind_of(const char *name)
+{
+	return strcmp(name, "family") == 0 ? FAMILY : strcmp(name, "company") == 0 ? COMPANY
+		: strcmp(name, "app") == 0 ? APP : 0;
+}
+
+bool setup_is_kind(const char *name) { return kind_of(name) != 0 || strcmp(name, "team") == 0; }
+
+/* ---- ports --------------------------------------------------------------------------------- */
+
+static bool is_bound(const struct sockaddr *address, socklen_t size)
+{
+	int fd = socket(address->sa_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	bool is_in_use;
+
+	if (fd < 0)
+		return false;
+	setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){ 1 }, sizeof(int));
+	is_in_use = bind(fd, address, size) < 0 && errno == EADDRINUSE;
+	close(fd);
+	return is_in_use;
+}
+
+/* Whether the server has a listener of that kind on the port, or could open one. If not, it says why. */
+static bool can_listen(const struct setup *s, const char *kind, int port)
+{
+	struct sockaddr_in v4 = { .sin_family = AF_INET, .sin_port = htons((uint16_t)port) };
+	struct sockaddr_in6 v6 = { .sin6_family = AF_INET6, .sin6_port = v4.sin_port };
+
+	if (outline_has_listener(s, kind, port))
+		return true;
+	if (outline_has_listener(s, NULL, port))
+		fprintf(stderr, "meerkatctl: port %d has a listener of another kind than %s.\n", port, kind);
+	else if (is_bound((struct sockaddr *)&v4, sizeof v4) || is_bound((struct sockaddr *)&v6, sizeof v6))
+		fprintf(stderr, "meerkatctl: another program listens on port %d; 'ss -ltnp sport = :%d' "
+			"names it.\n", port, port);
+	else
+		return true;
+	return false;
+}
+
+static int advise(const char *way_on)
+{
+	fprintf(stderr, "Free the port and repeat the command%s\n", way_on);
+	return EXIT_FAILED;
+}
+
+/* ---- settings ------------------------------------------------------------------------------ */
+
+static bool is_enabled(const struct setup *s, const char *plugin, bool is_global)
+{
+	return outline_has(s, "plugin", plugin) || (is_global && outline_has(s, "elsewhere", plugin));
+}
+
+/* Says so if the operator has enabled a plugin for which we have settings. */
+static bool may_configure(const struct setup *s, const char *plugin, bool is_global)
+{
+	if (!is_enabled(s, plugin, is_global))
+		return true;
+	printf("%s: enabled already, and keeps your settings\n", plugin);
+	return false;
+}
+
+static void begin_plugins(FILE *f, const struct setup *s)
+{
+	fprintf(f, "host_types:\n  \"%s\":\n    plugins:\n", outline_at(s, "type", 0));
+}
+
+static void put_setting(FILE *f, const char *key, const char *value)
+{
+	if (value != NULL)
+		fprintf(f, "        %s: \"%s\"\n", key, value);
+}
+
+static void put_features(FILE *f, const struct setup *s, unsigned kind)
+{
+	for (const struct feature *x = features; x->plugin != NULL; x++)
+		if ((x->kinds & kind) && (*x->settings != '\0' ? may_configure(s, x->plugin, x->is_global)
+		                                               : !is_enabled(s, x->plugin, x->is_global)))
+			fprintf(f, "      %s: %-*s # %s\n", x->plugin, 29 - (int)strlen(x->plugin),
+				x->settings, x->purpose);
+	if (may_configure(s, "names", true)) {
+		fprintf(f, "      %-31s # DNS with DNSSEC\n", "names:");
+		if (setup_has_arg(s, "resolver"))
+			fprintf(f, "        resolver: [ \"%s\" ]\n", setup_arg(s, "resolver"));
+		put_setting(f, "trust_anchor", setup_arg(s, "trust-anchor"));
+	}
+}
+
+static int put_kind(FILE *f, const struct setup *s)
+{
+	const char *given = setup_arg(s, "https-port");
+	unsigned kind = kind_of(setup_arg(s, "kind"));
+	int port = given != NULL ? (int)strtol(given, NULL, 10) : 443;
+	bool adds_s2s = (kind & PEOPLE) && !outline_has_listener(s, "s2s", 0);
+	bool adds_https = !outline_has_listener(s, "http", port);
+	char url[32] = "https://@HOST@";
+
+	if (!can_listen(s, "http", port))
+		return advise(", or add --https-port 5281 to serve pages and files there.");
+	if (adds_s2s && !can_listen(s, "s2s", 5269))
+		return advise(". Other servers connect to it.");
+	if (port != 443)
+		snprintf(url, sizeof url, "https://@HOST@:%d", port);
+	begin_plugins(f, s);
+	put_features(f, s, kind);
+	if (may_configure(s, "invite", false))
+		fprintf(f, "      invite: { page: \"%s/invite/\" }\n", url);
+	if (outline_at(s, "upload_url", 0) == NULL || outline_has(s, "upload_url", SHIPPED_URL))
+		fprintf(f, "      upload: { url: \"%s\" }\n", url);
+	if (adds_https || adds_s2s)
+		fputs("listeners:\n", f);
+	if (adds_https)
+		fprintf(f, "  - { kind: http, port: %d, xmpp: yes }\n", port);
+	if (adds_s2s)
+		fputs("  - { kind: s2s, port: 5269, tls: starttls }\n", f);
+	return 0;
+}
+
+/* A CA validates on port 443 or 80, and no other. */
+static int put_acme(FILE *f, const struct setup *s)
+{
+	const char *directory = setup_arg(s, "acme-directory");
+	bool has_443 = outline_has_listener(s, "http", 443);
+
+	if (!has_443 && !can_listen(s, "http", 80))
+		return advise(": the CA must reach this server on port 443 or 80.\n"
+			"Or use --no-acme, and get certificates through your web server: man meerkat-certbot");
+	begin_plugins(f, s);
+	fputs("      acme:\n", f);
+	put_setting(f, "directory", directory != NULL ? directory : LETS_ENCRYPT);
+	put_setting(f, "challenge", has_443 ? "tls-alpn-01" : "http-01");
+	put_setting(f, "ca_file", setup_arg(s, "acme-ca-file"));
+	put_setting(f, "email", setup_arg(s, "email"));
+	if (!has_443 && !outline_has_listener(s, "http", 80))
+		fputs("listeners:\n  - { kind: http, port: 80, tls: none, routes: [ acme ] }\n", f);
+	return 0;
+}
+
+static int put_calls(FILE *f, const struct setup *s)
+{
+	static const char *const services[][2] = { { "stun", "udp" }, { "turn", "udp" }, { "turn", "tcp" } };
+
+	begin_plugins(f, s);
+	fputs("      extdisco:\n        services:\n", f);
+	for (size_t i = 0; i < sizeof services / sizeof *services; i++) {
+		const char *type = services[i][0], *transport = services[i][1];
+
+		fprintf(f, "          %s-%s: { type: %s, host: \"%s\", port: 3478, transport: %s", type,
+			transport, type, outline_at(s, "host", 0), transport);
+		if (strcmp(type, "turn") == 0)
+			fprintf(f, ", secret: { file: \"%s/turn/secret\" }", outline_at(s, "folder", 0));
+		fputs(" }\n", f);
+	}
+	return 0;
+}
+
+/* ---- files --------------------------------------------------------------------------------- */
+
+#define HEADER "# Made by `meerkatctl setup`, which never changes it again.\n"
+#define OPTION "# --%s %s\n"
+
+static const struct generator {
+	const char *header, *purpose, *options[5];
+	int (*put)(FILE *f, const struct setup *s);
+} generators[] = {
+	[SETUP_KIND] = { HEADER, "this kind of server", { "kind", "https-port", "resolver", "trust-anchor" },
+		put_kind },
+	[SETUP_ACME] = { HEADER, "certificates by ACME", { "acme-directory", "acme-ca-file", "email" },
+		put_acme },
+	[SETUP_TURN] = { TURN_HEADER, "calls", { NULL }, put_calls },
+};
+
+static int compare_options(const struct setup *s, const struct generator *g, const char *path)
+{
+	char *text = setup_read(path), line[PATH_MAX + 32];
+	int r = 0;
+
+	for (const char *const *option = g->options; *option != NULL && r == 0; option++) {
+		if (!setup_has_arg(s, *option))
+			continue;
+		snprintf(line, sizeof line, OPTION, *option, setup_arg(s, *option));
+		if (text != NULL && strstr(text, line) != NULL)
+			continue;
+		fprintf(stderr, "meerkatctl: %s was not made with --%s %s.\nEdit that file, or remove it, run "
+			"'meerkatctl reload', and repeat this command.\n", path, *option, setup_arg(s, *option));
+		r = EXIT_FAILED;
+	}
+	free(text);
+	return r;
+}
+
+static int generate(struct setup *s, enum setup_file file)
+{
+	const struct generator *g = &generators[file];
+	char path[PATH_MAX], *text = NULL;
+	size_t n;
+	FILE *f;
+	int r;
+
+	setup_path(s, file, path);
+	if (setup_exists(s, file))
+		return compare_options(s, g, path);
+	if (outline_at(s, "type", 0) == NULL) {
+		fputs("meerkatctl: the configuration has no host type; see meerkat.yml(5)\n", stderr);
+		return EXIT_FAILED;
+	}
+	f = setup_buffer(&text, &n);
+	fputs(g->header, f);
+	for (const char *const *option = g->options; *option != NULL; option++)
+		if (setup_has_arg(s, *option))
+			fprintf(f, OPTION, *option, setup_arg(s, *option));
+	r = g->put(f, s);
+	fclose(f);
+	if (r == 0)
+		r = setup_write(path, text);
+	free(text);
+	if (r != 0)
+		return r;
+	printf("%s: made, for %s\n", path, g->purpose);
+	s->is_new[file] = s->needs_reload = true;
+	return outline_read(s);
+}
+
+int setup_settings(struct setup *s)
+{
+	int r = setup_has_arg(s, "kind") ? generate(s, SETUP_KIND) : 0;
+
+	if (r != 0 || !setup_has_arg(s, "acme"))
+		return r;
+	return setup_exists(s, SETUP_ACME) || may_configure(s, "acme", true) ? generate(s, SETUP_ACME) : 0;
+}
+
+static int withdraw_calls(struct setup *s)
+{
+	char path[PATH_MAX], *text = setup_read(setup_path(s, SETUP_TURN, path));
+	bool is_ours = text != NULL && strncmp(text, TURN_HEADER, strlen(TURN_HEADER)) == 0;
+
+	free(text);
+	if (!is_ours)
+		return 0;
+	if (unlink(path) < 0) {
+		fprintf(stderr, "meerkatctl: %s can't be removed: %s\n", path, strerror(errno));
+		return EXIT_FAILED;
+	}
+	printf("%s: removed, as there is no TURN server\n", path);
+	s->needs_reload = true;
+	return outline_read(s);
+}
+
+int setup_calls(struct setup *s)
+{
+	char secret[PATH_MAX];
+
+	snprintf(secret, sizeof secret, "%s/turn/secret", outline_at(s, "folder", 0));
+	if (access(secret, F_OK) < 0)
+		return withdraw_calls(s);
+	if (outline_at(s, "host", 0) == NULL || setup_exists(s, SETUP_TURN))
+		return 0;
+	return may_configure(s, "extdisco", false) ? generate(s, SETUP_TURN) : 0;
+}

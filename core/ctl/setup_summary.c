@@ -1,0 +1,166 @@
+/*
+ * ctl/setup_summary.c - meerkatctl setup: what is left for the operator to do
+ */
+#include "ctl/setup.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+static json_t *domain_args(const struct setup *s)
+{
+	return json_pack("{s:s}", "domain", outline_at(s, "domain", 0));
+}
+
+/* The rows of a command, which may be none. NULL after a message. Takes args. */
+static json_t *rows_of(const char *command, json_t *args)
+{
+	json_t *answer = ask(command, args), *rows = NULL;
+
+	if (!json_is_true(json_object_get(answer, "ok")))
+		show(answer, false);
+	else if ((rows = json_incref(json_object_get(answer, "rows"))) == NULL)
+		rows = json_array();
+	json_decref(answer);
+	return rows;
+}
+
+static int show_records(const struct setup *s)
+{
+	json_t *answer = ask("dns records", domain_args(s));
+	int r;
+
+	puts("\n1. Create these DNS records:\n");
+	r = show(answer, false);
+	json_decref(answer);
+	return r;
+}
+
+static void show_ports(const struct setup *s)
+{
+	static const char *const uses[][2] = { { "c2s", "clients" }, { "http", "web pages and files" },
+		{ "s2s", "other servers and push services" }, { "proxy65", "file transfers" } };
+	const char *port;
+
+	puts("\n2. Open these ports:\n");
+	for (size_t k = 0; k < sizeof uses / sizeof *uses; k++)
+		for (size_t i = 0; (port = outline_at(s, "public", i)) != NULL; i++)
+			if (outline_has_listener(s, uses[k][0], (int)strtol(port, NULL, 10)))
+				printf("   TCP %-5s  %s\n", port, uses[k][1]);
+	if (setup_exists(s, SETUP_TURN))
+		puts("   TCP 3478, UDP 3478 and 49152-65535  calls; behind NAT, see 'man meerkat-turn'");
+	else if (!outline_has(s, "plugin", "extdisco"))
+		puts("   For audio and video calls, also install the package meerkat-turn.");
+}
+
+static void show_certificate(const struct setup *s)
+{
+	const char *domain = outline_at(s, "domain", 0);
+
+	if (outline_has(s, "plugin", "acme") || outline_has(s, "elsewhere", "acme"))
+		printf("\n3. The server gets its certificate once it sees the records. To hurry it, and to "
+			"test everything:\n\n   meerkatctl acme renew %s\n", domain);
+	else
+		printf("\n3. Unless you have a certificate, get one from Let's Encrypt. Then test everything:"
+			"\n\n   meerkatctl setup %s --acme\n", domain);
+	puts("   meerkatctl check");
+}
+
+/* A terminal gets white on black, whatever its own colours are. Without libqrencode there is no code. */
+static void show_qr(const struct setup *s, const char *token)
+{
+	json_t *args = domain_args(s), *answer;
+	const char *end;
+
+	json_object_set_new(args, "token", json_string(token));
+	answer = ask("invite qr", args);
+	for (const char *line = field(answer, "text"); (end = strchr(line, '\n')) != NULL; line = end + 1)
+		printf(isatty(STDOUT_FILENO) ? "   \033[97;40m%.*s\033[0m\n" : "   %.*s\n", (int)(end - line),
+			line);
+	json_decref(answer);
+}
+
+/* The list also has invitations that have expired. Times in this format sort as text. */
+static bool is_usable(const json_t *row)
+{
+	const char *expires = field(row, "expires");
+	time_t now = time(NULL);
+	struct tm tm;
+	char text[32];
+
+	strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&now, &tm));
+	return json_integer_value(json_object_get(row, "uses")) > 0 &&
+		(*expires == '\0' || strcmp(expires, text) > 0);
+}
+
+static const json_t *admin_invitation(const json_t *rows)
+{
+	for (size_t i = 0; i < json_array_size(rows); i++) {
+		const json_t *row = json_array_get(rows, i);
+
+		if (strcmp(field(row, "kind"), "admin") == 0 && is_usable(row))
+			return row;
+	}
+	return NULL;
+}
+
+/* A repeated run shows the same one. */
+static int show_invitation(const struct setup *s)
+{
+	json_t *rows = rows_of("invite list", domain_args(s));
+	const json_t *row = admin_invitation(rows);
+	int r;
+
+	if (rows != NULL && row == NULL) {
+		json_t *args = domain_args(s);
+
+		json_decref(rows);
+		json_object_set_new(args, "admin", json_true());
+		rows = rows_of("invite create", args);
+		row = admin_invitation(rows);
+	}
+	if (row != NULL) {
+		printf("\n4. Create your account with this invitation. Whoever uses it administers the whole "
+			"server,\n   and can log in at /console/.\n\n   %s\n\n",
+			field(row, *field(row, "page") != '\0' ? "page" : "uri"));
+		show_qr(s, field(row, "token"));
+	}
+	r = row != NULL ? 0 : EXIT_FAILED;
+	json_decref(rows);
+	return r;
+}
+
+static int show_first_account(const struct setup *s)
+{
+	const char *domain = outline_at(s, "domain", 0), *user = setup_arg(s, "user");
+	json_t *grants = rows_of("admin grants", json_object());
+	json_t *count = rows_of("account count", domain_args(s));
+	int r = 0;
+
+	if (grants == NULL || count == NULL)
+		r = EXIT_FAILED;
+	else if (json_array_size(grants) > 0)
+		printf("\n4. Invite people: meerkatctl invite create %s --qr\n", domain);
+	else if (json_integer_value(json_object_get(json_array_get(count, 0), "count")) > 0)
+		printf("\n4. Choose an administrator: meerkatctl admin grant %s@%s\n",
+			user != NULL ? user : "USER", domain);
+	else
+		r = show_invitation(s);
+	json_decref(grants);
+	json_decref(count);
+	return r;
+}
+
+int setup_summary(const struct setup *s)
+{
+	int r = show_records(s);
+
+	if (r != 0)
+		return r;
+	show_ports(s);
+	show_certificate(s);
+	if (outline_has(s, "plugin", "invite") && outline_has(s, "plugin", "admin"))
+		r = show_first_account(s);
+	return r;
+}

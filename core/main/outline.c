@@ -1,0 +1,98 @@
+/*
+ * main/outline.c - meerkatd --outline
+ *
+ * Reads the configuration, loads no plugin and prints no secret. Main thread.
+ */
+#include "main/outline.h"
+
+#include <libgen.h>
+#include <stdio.h>
+#include <meerkat/jid.h>
+#include "main/inside.h"
+#include "jid/prep.h"
+#include "store/backup_paths.h"
+#include "base/ban.h"
+
+static void print_folder(const char *key, const char *path, bool is_file)
+{
+	char *absolute = mk_path_absolute(path);
+
+	printf("%s %s\n", key, is_file ? dirname(absolute) : absolute);
+	mk_free(absolute);
+}
+
+static void print_ascii(const char *key, const char *domain)
+{
+	char ascii[254];
+
+	printf("%s %s\n", key, mk_domain_ascii(mk_strz(domain), ascii) > 0 ? ascii : domain);
+}
+
+static void print_upload(const struct mk_node *settings, bool is_own_type)
+{
+	const struct mk_node *url = mk_node_get(settings, "url"), *dir = mk_node_get(settings, "dir");
+
+	if (is_own_type && url != NULL && url->text != NULL)
+		printf("upload_url %s\n", url->text);
+	if (dir != NULL && dir->text != NULL && dir->text[0] == '/')
+		print_folder("writes", dir->text, false);
+}
+
+static void print_plugins(const struct mk_config *c, const struct mk_config_domain *dom)
+{
+	for (size_t i = 0; i < c->type_count; i++) {
+		const struct mk_config_type *t = &c->types[i];
+		bool is_own = dom != NULL ? mk_streq(t->name, dom->type) : i == 0;
+
+		if (is_own)
+			printf("type %s\n", t->name);
+		for (size_t k = 0; k < t->plugin_count; k++) {
+			printf("%s %s\n", is_own ? "plugin" : "elsewhere", t->plugins[k].name);
+			if (mk_streq(t->plugins[k].name, "upload"))
+				print_upload(t->plugins[k].node, is_own);
+		}
+	}
+}
+
+static void print_all(const struct mk_config *c, const char *domain)
+{
+	print_folder("folder", c->path, true);
+	print_folder("writes", c->data_dir, false);
+	if (c->log.file != NULL)
+		print_folder("writes", c->log.file, true);
+	for (size_t i = 0; i < c->listener_count; i++) {
+		const struct mk_config_listener *l = &c->listeners[i];
+
+		printf("listener %d %s\n", (int)l->port, l->kind);
+		if (strncmp(l->address, "127.", 4) != 0 && !mk_streq(l->address, "::1"))
+			printf("public %d\n", (int)l->port);
+	}
+	if (c->domain_count > 0) {
+		print_ascii("first", c->domains[0].name);
+		domain = domain != NULL ? domain : c->domains[0].name;
+	}
+	if (domain != NULL) {
+		printf("domain %s\n", domain);
+		print_ascii("host", domain);
+	}
+	print_plugins(c, domain != NULL ? mk_config_domain(c, domain) : NULL);
+}
+
+int mk_outline_print(const char *conf_path, const char *domain)
+{
+	char name[MK_JID_PART_MAX + 1];
+	struct mk_config *c = NULL;
+	struct mk_diag d = { 0 };
+	int r = domain != NULL ? mk_app_setup_name(domain, &d, name) : 0;
+
+	if (r == 0)
+		r = mk_config_read(conf_path, &d, &c);
+	if (r == 0) {
+		print_all(c, domain != NULL ? name : NULL);
+		mk_config_free(&c);
+	} else {
+		fputs(mk_diag_text(&d), stderr);
+	}
+	mk_diag_fini(&d);
+	return r < 0;
+}

@@ -1,0 +1,25 @@
+/*
+ * main/outline.h - meerkatd --outline: the facts of a configuration that `meerkatctl setup` builds on
+ */
+#ifndef MK_MAIN_OUTLINE_H
+#define MK_MAIN_OUTLINE_H
+
+/*
+ * Prints lines of a key, a space and a value, and returns the exit status. The domain need not be in the
+ * configuration yet; NULL means its first one. Keys marked * can repeat.
+ *
+ *	folder      that holds the configuration file
+ *	writes *    a folder to which the server writes
+ *	listener *  "PORT KIND"
+ *	public *    the port of a listener that is not bound to loopback
+ *	first       the first domain, in ASCII
+ *	domain      the domain, normalised
+ *	host        the same in ASCII
+ *	type        the host type that it has, or would get
+ *	plugin *    a plugin of that host type
+ *	elsewhere * a plugin of another host type
+ *	upload_url  the setting `url` of the plugin upload
+ */
+int mk_outline_print(const char *conf_path, const char *domain);
+
+#endif

@@ -1,0 +1,111 @@
+"""meerkatctl setup with a kind of server. packages/test_complete.py uses the result as people do."""
+
+import contextlib
+import glob
+import os
+import pty
+import re
+import socket
+
+import pytest
+
+import mk
+from mk.installed import DOMAIN, Installed, own_network
+
+USAGE, FAILED = 2, 1
+CA = "https://127.0.0.1:14000/dir"
+
+
+@pytest.fixture
+def s():
+    with own_network(), contextlib.closing(Installed()) as server:
+        yield server
+
+
+def generated(s):
+    return sorted(os.path.basename(path) for path in glob.glob(s.path("conf.d", "*")))
+
+
+@pytest.mark.parametrize("kind,federates", [("team", True), ("app", False)])
+def test_it_ends_with_records_ports_and_one_invitation(s, kind, federates):
+    assert "warning" not in s.setup(DOMAIN, "--kind", kind, "--resolver", "127.0.0.1")
+    assert generated(s) == ["00-setup.yml", "home.test.yml"]
+    s.start()
+    before, said = s.files(), s.setup(DOMAIN)
+    assert s.ctl("dns", "records", DOMAIN).stdout in said
+    assert "TCP 443" in said and ("TCP 5269" in said) == federates
+    assert re.search(r"https://home\.test/invite/\S+\n\n +█", said)
+    assert s.setup(DOMAIN, "--kind", kind) == said
+    assert "was not made with --kind company" in s.setup(DOMAIN, "--kind", "company", status=FAILED)
+    assert s.files() == before
+
+
+def test_a_running_server_becomes_a_closed_company(s, connect):
+    s.setup(DOMAIN)
+    s.start()
+    s.setup(DOMAIN, "alice", input="her own secret")
+    alice = connect(mk.Account("alice", DOMAIN, "her own secret"), server=s)
+    said = s.setup(DOMAIN, "--kind", "company", "--resolver", "127.0.0.1")
+    assert "admin grant USER@home.test" in said and "/invite/" not in said and "warning" not in said
+    alice.message("bob@elsewhere.test", "hello")
+    assert "not-allowed" in mk.to_str(alice.expect("message"))
+    s.port_tls = 443
+    connect(alice.account, server=s, tls="direct")
+
+
+def test_an_operators_settings_stay(s):
+    s.write(s.read("meerkat.yml").replace('"https://@HOST@:5281" }', '"https://a.test" }\n      http-api:'),
+            "meerkat.yml")
+    s.write("listeners: [ { kind: s2s, port: 5270 } ]\n", "conf.d", "mine.yml")
+    assert "http-api: enabled already" in s.setup(DOMAIN, "--kind", "family")
+    assert not re.search("upload:|http-api:|kind: s2s", s.read("conf.d", "00-setup.yml"))
+
+
+def test_another_program_has_port_443(s):
+    words = DOMAIN, "--kind", "family", "--acme-directory", CA
+    with socket.create_server(("", 443)):
+        said = s.setup(*words, status=FAILED)
+        assert "another program listens on port 443" in said and "--https-port 5281" in said
+        with socket.create_server(("", 80)):
+            assert "--no-acme" in s.setup(*words, "--https-port", "5281", status=FAILED)
+        assert generated(s) == []
+        assert "warning" not in s.setup(*words, "--https-port", "5281", "--resolver", "127.0.0.1")
+        assert "http-01" in s.read("conf.d", "00-acme.yml")
+        s.start()
+        said = s.setup(DOMAIN)
+        assert "https://home.test:5281/invite/" in said and "TCP 80 " in said
+
+
+def test_settings_that_fail_are_removed(s):
+    assert "not an IP address" in s.setup(DOMAIN, "--kind", "family", "--resolver", "x", status=FAILED)
+    assert generated(s) == ["home.test.yml"]
+    s.setup(DOMAIN, "--kind", "family")
+
+
+@pytest.mark.parametrize("consent", ["yes", "no"])
+def test_it_asks_for_the_kind_and_for_consent(s, consent):
+    """No server is started, so no CA is contacted."""
+    master, terminal = pty.openpty()
+    os.write(master, b"shop\nc\n\n%s\n" % consent.encode())
+    said = s.setup(DOMAIN, input=None, stdin=terminal)
+    os.close(master)
+    os.close(terminal)
+    assert said.count("kind (nothing: family)") == said.count("(yes or no)") == 2
+    assert "--kind company" in s.read("conf.d", "00-setup.yml")
+    assert ("00-acme.yml" in generated(s)) == (consent == "yes")
+
+
+def test_wrong_options_change_nothing(s):
+    for words, complaint in (("--kind shop", "is one of"), ("--https-port 8443", "needs --kind"),
+                             ("--kind app --https-port 65536", "from 1 to 65535"),
+                             ("--email a@home.test", "needs --acme"), ("--acme --no-acme", "contradicts"),
+                             ('--acme --email a"b', "needs a value without"), ("--refresh", "takes no other"),
+                             ("--acme --acme-ca-file " + s.path("none"), "No such file")):
+        assert complaint in s.setup(DOMAIN, *words.split(), status=USAGE)
+    assert generated(s) == []
+
+
+def test_the_shipped_file_gives_no_warning_and_names_each_plugin_once(s):
+    assert s.ctl("check-config", s.path("meerkat.yml")).stderr == ""
+    names = re.findall(r"(?m)^      (?:# )?([a-z0-9-]+):", s.read("meerkat.yml"))
+    assert len(names) == len(set(names)) > 50
