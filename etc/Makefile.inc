@@ -68,3 +68,6 @@ dist_fail2banfilter_DATA = etc/fail2ban/filter.d/meerkat.conf
 fail2banfilterdir = $(datadir)/meerkat/fail2ban/filter.d
 dist_fail2banjail_DATA = etc/fail2ban/jail.d/meerkat.conf
 fail2banjaildir = $(datadir)/meerkat/fail2ban/jail.d
+# Only the package meerkat-turn installs these, because they take over the service of coturn.
+EXTRA_DIST += etc/turn man/meerkat-turn.8 rpm/firewalld/meerkat-turn.xml
+EXTRA_DIST += etc/containers

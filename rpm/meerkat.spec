@@ -176,6 +176,18 @@ Requires:       %{name}%{?_isa} = %{version}-%{release}
 Lets people log in to Meerkat with the account that they have in the database
 of another program, such as a website or a forum.
 
+%package turn
+Summary:        Audio and video calls for the XMPP server Meerkat
+BuildArch:      noarch
+Requires:       %{name} = %{version}-%{release}
+Requires:       coturn
+Requires(post): %{name}
+Requires(preun): %{name}
+
+%description turn
+Runs coturn as the STUN and TURN server of Meerkat, with a shared secret and
+rules that keep users out of private networks.
+
 %package bench
 Summary:        Load generator for XMPP servers
 
@@ -213,8 +225,11 @@ and settings come with the programs.
 
 %install
 %make_install
-install -D -p -m 644 rpm/firewalld/meerkat.xml \
-    %{buildroot}%{_prefix}/lib/firewalld/services/meerkat.xml
+install -D -p -m 644 -t %{buildroot}%{_prefix}/lib/firewalld/services rpm/firewalld/*.xml
+install -D -p -t %{buildroot}%{_sbindir} etc/turn/meerkat-turn
+install -D -p -m 644 -t %{buildroot}%{_sysconfdir}/meerkat/turn etc/turn/turnserver.conf
+install -D -p -m 644 -t %{buildroot}%{_unitdir}/coturn.service.d etc/turn/meerkat.conf
+install -D -p -m 644 -t %{buildroot}%{_mandir}/man8 man/meerkat-turn.8
 # Those that need a library of their own are in packages below. The main one has all others.
 for plugin in %{buildroot}%{plugindir}/*.so; do
     name=$(basename "$plugin" .so)
@@ -250,6 +265,19 @@ if [ -d /run/systemd/system ]; then
     systemctl try-reload-or-restart meerkat.service || :
 fi
 
+%post turn
+meerkat-turn enable || :
+if [ -d /run/systemd/system ]; then
+    systemctl daemon-reload || :
+    systemctl try-restart coturn.service || :
+fi
+
+%preun turn
+if [ "$1" = 0 ]; then
+    meerkat-turn disable || :
+    systemctl stop coturn.service || :
+fi
+
 %files -f plugins.files
 %license COPYING
 %doc NEWS README.md
@@ -273,6 +301,7 @@ fi
 %{_mandir}/man1/meerkat-convert.1*
 %{_mandir}/man5/meerkat.yml.5*
 %{_mandir}/man8/meerkat*.8*
+%exclude %{_mandir}/man8/meerkat-turn.8*
 %dir %{_sysconfdir}/meerkat
 %dir %{_sysconfdir}/meerkat/certs
 %dir %{_sysconfdir}/meerkat/conf.d
@@ -339,6 +368,14 @@ fi
 %files sql
 %{plugindir}/sql.so
 %{_mandir}/man7/meerkat-sql.7*
+
+%files turn
+%{_sbindir}/meerkat-turn
+%{_unitdir}/coturn.service.d
+%{_prefix}/lib/firewalld/services/meerkat-turn.xml
+%{_mandir}/man8/meerkat-turn.8*
+%dir %{_sysconfdir}/meerkat/turn
+%config(noreplace) %{_sysconfdir}/meerkat/turn/turnserver.conf
 
 %files bench
 %license COPYING
