@@ -12,6 +12,8 @@
 #   first  on a bare Debian: seconds from apt install to the first chat, with the new packages
 #   nodes  on a bare Debian: three nodes by the README's lines, and a room whose node is killed
 #   boot   the same as `use` and `first` on a Debian that systemd has booted; needs systemd-nspawn
+#   complete  on such a Debian: apt install, meerkatctl setup, and all that a family does then
+#   image  the steps of the Containerfile on a bare Debian, and a server in the result
 #   same   builds twice as for a release, in other folders and settings: not a byte differs
 #   rpm    the packages for Fedora, as far as Debian's rpm can: built quickly, and read by rpmlint
 #
@@ -32,7 +34,8 @@ export DEBIAN_FRONTEND=noninteractive XZ_OPT=-0 DPKG_DEB_COMPRESSOR_LEVEL=0
 
 step_tools() {
 	apt-get -qq update
-	apt-get install -y -qq --no-install-recommends build-essential debootstrap git iproute2 lintian
+	apt-get install -y -qq --no-install-recommends build-essential debootstrap git iproute2 lintian \
+		systemd-container
 	apt-get build-dep -y -qq --no-install-recommends -P nocheck ./
 }
 
@@ -190,8 +193,42 @@ step_three_machines() {
 	}
 }
 
+step_image() {
+	make_root
+	unshare --mount --pid --fork --kill-child --mount-proc "$run" in_image
+}
+
+step_in_image() {
+	copy_root
+	python3 -B test/packages/image.py "$here/root" "$work/new"
+}
+
+step_complete() {
+	make_root
+	unshare --mount "$run" with_peers
+}
+
+# The story starts its own DNS server and Prosody.
+step_with_peers() {
+	copy_root
+	chroot "$here/root" sh -ec '
+		printf "#!/bin/sh\nexit 101\n" >/usr/sbin/policy-rc.d
+		chmod +x /usr/sbin/policy-rc.d
+		apt-get install -y -qq --no-install-recommends systemd-sysv dbus iproute2 openssl \
+			ldnsutils lua-unbound nsd pebble prosody >/dev/null
+		rm /usr/sbin/policy-rc.d
+		systemctl --quiet disable nsd prosody
+		apt-get install -qq --download-only /packages/new/meerkat_*.deb /packages/new/meerkat-turn_*.deb'
+	boot complete.sh
+}
+
 step_booted() {
 	install_old systemd-sysv dbus
+	boot story.sh first.sh
+}
+
+# boot SCRIPT...: systemd boots the copy, runs them, and powers off.
+boot() {
 	umount "$here/root/proc"
 	umount --recursive --lazy "$here/root/dev"
 	cat >"$here/root/etc/systemd/system/story.service" <<-END
@@ -199,8 +236,7 @@ step_booted() {
 		After=dbus.service
 		[Service]
 		Type=oneshot
-		ExecStart=/src/test/packages/story.sh
-		ExecStart=/src/test/packages/first.sh
+		$(printf 'ExecStart=/src/test/packages/%s\n' "$@")
 		StandardOutput=append:/story.log
 		StandardError=inherit
 		ExecStopPost=sh -c 'echo "\$SERVICE_RESULT" >/story.result; systemctl poweroff --force'
@@ -208,7 +244,7 @@ step_booted() {
 		WantedBy=multi-user.target
 	END
 	chroot "$here/root" systemctl enable story.service
-	timeout 300 systemd-nspawn --register=no --keep-unit --private-network --boot --quiet \
+	timeout 600 systemd-nspawn --register=no --keep-unit --private-network --boot --quiet \
 		--directory="$here/root" >/dev/null
 	cat "$here/root/story.log"
 	[ "$(cat "$here/root/story.result")" = success ]

@@ -16,6 +16,7 @@ import tempfile
 import threading
 import time
 
+from .process import descendants, kill_and_wait
 from .server import Ports
 
 PROGRAM = shutil.which("nsd") or shutil.which("nsd", path="/usr/sbin:/sbin")
@@ -65,7 +66,7 @@ class Dns:
         self.zones = zones
         self.process = None
         self.port, self.lock = Ports.take()
-        self.anchor = None
+        self.anchor, self.keys = None, {}
         for name, lines in zones.items():
             with open(self.path(name + ".zone"), "w") as f:
                 f.write(HEAD.format(name=name.rstrip(".")) + lines + "\n")
@@ -89,12 +90,26 @@ class Dns:
         def run(*words):
             return subprocess.run(words, cwd=self.folder, check=True, capture_output=True,
                                   text=True).stdout.strip()
-        key = run("ldns-keygen", "-a", "ECDSAP256SHA256", "-k", name)
+        key = self.keys[name] = self.keys.get(name) or run("ldns-keygen", "-a", "ECDSAP256SHA256", "-k", name)
         run("ldns-signzone", "-o", name, "-f", "signed", name + ".zone", key)
         os.replace(self.path("signed"), self.path(name + ".zone"))
         self.anchor = self.path("anchor")
         with open(self.anchor, "a") as f, open(self.path(key + ".ds")) as ds:
             f.write(ds.read())
+
+    def replace(self, name, lines):
+        """Restarts with other records in a zone. Its key stays."""
+        with open(self.path(name + ".zone"), "w") as f:
+            f.write(HEAD.format(name=name) + lines + "\n")
+        if name in self.keys:
+            self.sign(name)
+        children = descendants(self.process.pid)
+        self.process.terminate()
+        self.process.wait(20)
+        for pid in children:
+            kill_and_wait(pid)
+        os.unlink(self.path("log"))
+        self.start()
 
     def settings(self, **more):
         """Of the plugin `names`."""
