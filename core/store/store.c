@@ -721,6 +721,8 @@ static void question_run(struct mk_job *j, void *thread_data)
 
 static bool answers_ping(struct mk_store *st, struct mk_store_backend *b)
 {
+	if (b->be->ping == NULL)
+		return atomic_load(&b->open_until) == 0;
 	/* The database may have closed an idle connection. */
 	for (int attempt = 0; attempt < 2; attempt++) {
 		mk_usec began;
