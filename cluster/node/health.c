@@ -14,7 +14,7 @@ static void report_peer(struct mk_check *c, const struct mk_node_seen *n)
 	if (n->state == MK_MEMBER_ALIVE)
 		mk_check_report(c, MK_CHECK_OK, "cluster", n->name, NULL, "is alive");
 	else if (n->state == MK_MEMBER_LEFT)
-		mk_check_report(c, MK_CHECK_SKIPPED, "cluster", n->name, NULL, "has been stopped, or has left");
+		mk_check_report(c, MK_CHECK_SKIPPED, "cluster", n->name, NULL, "has stopped, or has left");
 	else
 		mk_check_report(c, n->state == MK_MEMBER_SUSPECT ? MK_CHECK_WARNING : MK_CHECK_ERROR,
 			"cluster", n->name, advice, "does not answer at %s", n->address);
