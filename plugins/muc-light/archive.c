@@ -42,8 +42,9 @@ int archive_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *r
 {
 	struct mk_inst *archive;
 	const struct mk_archive_svc *svc = service(i, &archive);
+	int err = mk_room_data_erase(i, st, room);     /* it lasts as long as the archive */
 
-	return svc != NULL ? svc->erase(archive, st, room) : 0;
+	return err == 0 && svc != NULL ? svc->erase(archive, st, room) : err;
 }
 
 enum mk_verdict room_archive(struct mk_inst *i, struct room *r, struct mk_iq_req *q)

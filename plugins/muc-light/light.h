@@ -199,4 +199,9 @@ void send_to_all(struct mk_inst *i, const struct mk_ev_stanza *ev, struct mk_sta
 	const struct affs *l);
 enum mk_verdict message_handle(struct mk_inst *i, struct room *r, struct mk_ev_stanza *ev);
 
+/* ---- post.c -------------------------------------------------------------------------- */
+
+int  posts_start(struct mk_inst *i);
+room_iq_fn room_post_iq;
+
 #endif

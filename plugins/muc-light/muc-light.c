@@ -7,6 +7,7 @@
 #include "light.h"
 
 #include <meerkat/fair.h>
+#include <meerkat/svc/rooms.h>
 
 static const struct mk_conf_item items[] = {
 	{ "host", MK_CONF_STRING, 0, offsetof(struct light_conf, host), "muclight.@HOST@", NULL,
@@ -78,7 +79,7 @@ static enum mk_verdict on_stanza(struct mk_inst *i, struct mk_ev_stanza *ev)
 static const struct { const char *xmlns; room_iq_fn *fn; uint32_t flags; } room_iqs[] = {
 	{ NS_CREATE, room_create_iq, 0 }, { NS_DESTROY, room_destroy_iq, 0 },
 	{ NS_CONFIG, room_config_iq, 0 }, { NS_AFFS, room_affs_iq, 0 },
-	{ NS_LIGHT_INFO, room_info_iq, 0 },
+	{ NS_LIGHT_INFO, room_info_iq, 0 }, { MK_NS_ROOM_POST, room_post_iq, 0 },
 	{ "urn:xmpp:mam:2", room_archive, MK_IQ_UNORDERED },
 	{ "urn:xmpp:mam:1", room_archive, MK_IQ_UNORDERED },
 	{ NS_INFO, room_disco, MK_IQ_UNORDERED }, { NS_ITEMS, room_disco, MK_IQ_UNORDERED },
@@ -148,6 +149,8 @@ static int start(struct mk_inst *i)
 	}
 	if (err == 0)
 		err = archive_start(i);
+	if (err == 0)
+		err = posts_start(i);
 	if (err == 0)
 		err = mk_disco_extend(i, MK_DISCO_HOST, true, host_items);
 	if (err == 0)

@@ -493,6 +493,22 @@ static bool sets_subject(const struct mk_elem *root)
 	       mk_elem_child(root, "thread", NULL) == NULL;
 }
 
+void message_publish(struct room *r, const struct seat *s, const struct mk_ev_stanza *ev, int64_t source,
+	struct mk_stanza *st)
+{
+	const struct mk_elem *root = mk_stanza_elem(st);
+
+	mk_metric_add(r->inst, MESSAGES, 1);
+	notices_send(r, ev, s->jid, st);
+	room_send(r, st, TO_ALL);
+	if (is_to_keep(root))
+		history_add(r, st, mk_stanza_time(st), source);
+	replica_message(r, is_to_archive(root) ? s : NULL, source, st, is_to_keep(root));
+	if (is_to_archive(root) && r->is_known_archived)
+		archive_add(r, ev, s, st);
+	watch_said(r, s, st);
+}
+
 /* ev is the event of `said`, or NULL if that was deferred. */
 static enum mk_verdict to_all(struct room *r, struct seat *s, const struct mk_stanza *said,
 	struct mk_ev_stanza *ev)
@@ -525,20 +541,12 @@ static enum mk_verdict to_all(struct room *r, struct seat *s, const struct mk_st
 	st = from_occupant(r, s->occupant, said, "groupchat", NULL);
 	add_occupant_id(mk_stanza_root(st), r, s->occupant);
 	message_add_id(st, r->jid);
-	mk_metric_add(r->inst, MESSAGES, 1);
 	if (mk_elem_child(root, "body", NULL) != NULL &&
 	    mk_elem_child(root, "replace", "urn:xmpp:message-correct:0") == NULL)
 		room_spoke(r);
 	message_retract(r, s->occupant, st);
 	history_retract_fastened(r, s->occupant, root);
-	notices_send(r, ev, s->jid, st);
-	room_send(r, st, TO_ALL);
-	if (is_to_keep(root))
-		history_add(r, st, mk_stanza_time(st), source);
-	replica_message(r, is_to_archive(root) ? s : NULL, source, st, is_to_keep(root));
-	if (is_to_archive(root) && r->is_known_archived)
-		archive_add(r, ev, s, st);
-	watch_said(r, s, st);
+	message_publish(r, s, ev, source, st);
 	mk_stanza_unref(&st);
 	return MK_DONE;
 }

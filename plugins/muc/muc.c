@@ -12,6 +12,7 @@
 #include "search.h"
 
 #include <meerkat/drain.h>
+#include <meerkat/svc/rooms.h>
 #include <meerkat/fair.h>
 #include <meerkat/quota.h>
 #include <meerkat/rate.h>
@@ -249,7 +250,7 @@ static const struct { const char *xmlns; room_iq_fn *fn; uint32_t flags; } room_
 	{ NS_MUC_OWNER, owner_iq, 0 }, { NS_MUC_ADMIN, admin_iq, 0 },
 	{ "jabber:iq:register", register_iq, 0 },
 	{ NS_COMMANDS, commands_iq, 0 }, { NS_MODERATE, moderate_iq, 0 }, { NS_FASTEN, moderate_iq, 0 },
-	{ NS_OPERATOR, operator_iq, 0 },
+	{ NS_OPERATOR, operator_iq, 0 }, { MK_NS_ROOM_POST, post_iq, 0 },
 };
 enum { ROOM_IQS = sizeof room_iqs / sizeof *room_iqs };
 
@@ -409,6 +410,8 @@ static int start(struct mk_inst *i)
 		err = portable_start(i);
 	if (err == 0)
 		err = watch_start(i);
+	if (err == 0)
+		err = posts_start(i);
 	if (err == 0)
 		err = mk_quota_add(i, &rooms_quota);
 	if (err == 0)

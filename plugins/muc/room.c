@@ -319,13 +319,12 @@ void room_check(struct room *r)
 /* ---- occupants ----------------------------------------------------------------------- */
 
 /* XEP-0421: of the user and the room; nobody can guess it, or go back from it. */
-static void make_id(const struct room *r, const struct mk_jid *jid, char out[33])
+void occupant_id_make(const struct room *r, struct mk_str author, char out[33])
 {
 	static const char hex[] = "0123456789abcdef";
-	struct mk_str bare = mk_jid_bare(jid);
 	uint8_t mac[32];
 
-	if (gnutls_hmac_fast(GNUTLS_MAC_SHA256, r->secret, sizeof r->secret, bare.p, bare.n, mac) < 0)
+	if (gnutls_hmac_fast(GNUTLS_MAC_SHA256, r->secret, sizeof r->secret, author.p, author.n, mac) < 0)
 		mk_random(mac, sizeof mac);
 	for (size_t k = 0; k < 16; k++) {
 		out[2 * k] = hex[mac[k] >> 4];
@@ -340,7 +339,7 @@ void occupant_id_text(const struct room *r, const struct occupant *o, char out[3
 	struct known_id *known = &r->ids[(uintptr_t)jid / 64 % KNOWN_IDS];
 
 	if (known->jid != jid) {
-		make_id(r, jid, known->text);
+		occupant_id_make(r, mk_jid_bare(jid), known->text);
 		mk_jid_unref(&known->jid);
 		known->jid = mk_jid_ref(jid);
 	}

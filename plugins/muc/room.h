@@ -255,6 +255,8 @@ bool room_shows_jids(const struct room *r, const struct occupant *to);
 struct mk_jid *occupant_address(const struct room *r, const struct occupant *o);
 /* XEP-0421, as text. */
 void occupant_id_text(const struct room *r, const struct occupant *o, char out[33]);
+/* The same from a user's bare JID, or from the address that a post has. */
+void occupant_id_make(const struct room *r, struct mk_str author, char out[33]);
 static inline struct mk_str occupant_nick(const struct occupant *o)
 {
 	return mk_strz(o->nick);
@@ -424,6 +426,9 @@ void room_unpack(struct mk_inst *i, struct mk_entity *e, struct mk_unpack *u, ui
 /* ---- message.c ----------------------------------------------------------------------- */
 
 enum mk_verdict message_handle(struct mk_inst *i, struct room *r, struct mk_ev_stanza *ev);
+/* Sends st, the finished message of s, to all, and keeps it. ev may be NULL, and source 0. */
+void message_publish(struct room *r, const struct seat *s, const struct mk_ev_stanza *ev, int64_t source,
+	struct mk_stanza *st);
 #define JOIN_FIRST_TEXT "Join the room first."
 /* Handles a groupchat message of s whose event has ended (deferred.c). It must not set the subject. */
 void message_say_deferred(struct room *r, struct seat *s, struct mk_stanza *said);
@@ -527,6 +532,8 @@ enum mk_verdict room_change_ev(struct room *r, struct mk_ev_stanza *ev, struct r
 int  store_write(struct mk_store *st, const struct room *r, const struct room_change *c);
 /* All rows of a room, and its archive unless keeps_archive. */
 int  store_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room, bool keeps_archive);
+/* 1, 0, or an error. */
+int  store_has_room(struct mk_inst *i, struct mk_store *st, const struct mk_jid *jid);
 
 /* A message with a body was sent to all: counted, and written every ten minutes at most. */
 void room_spoke(struct room *r);
@@ -626,6 +633,11 @@ void watch_left(const struct room *r, const struct mk_jid *client, const char *n
 /* Other plugins hear what was sent to all, and, in a job, that a room has no rows any more. */
 void watch_said(const struct room *r, const struct seat *author, struct mk_stanza *sent);
 void watch_gone(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room);
+
+/* ---- post.c -------------------------------------------------------------------------- */
+
+int  posts_start(struct mk_inst *i);
+enum mk_verdict post_iq(struct mk_inst *i, struct room *r, struct mk_iq_req *q);
 
 /* ---- notice.c ------------------------------------------------------------------------ */
 

@@ -9,6 +9,7 @@
 #include "search.h"
 
 #include <meerkat/removal.h>
+#include <meerkat/svc/rooms.h>
 #include <meerkat/rights.h>
 
 enum { R_DOMAIN, R_ROOM, R_NAME, R_DESC, R_LANG, R_PUBSUB, R_PASSWORD, R_MAX_USERS, R_HISTORY,
@@ -829,6 +830,16 @@ static void batch_one(struct affil_entry *e, void *arg)
 	batch_affil(x->b, x->r, e->jid, e->affil, e->nick, e->reason);
 }
 
+int store_has_room(struct mk_inst *i, struct mk_store *st, const struct mk_jid *jid)
+{
+	const struct mk_value key[2] = { mk_text(mk_claim_domain(jid)), mk_textz(mk_jid_full(jid)) };
+	struct mk_row row;
+	enum mk_store_status s = mk_get(st, &room_table, key, &row);
+
+	(void)i;
+	return s == MK_STORE_OK ? 1 : s == MK_STORE_NOTFOUND ? 0 : failure(s);
+}
+
 int store_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *jid, bool keeps_archive)
 {
 	struct mk_str room = mk_strz(mk_jid_full(jid));
@@ -851,8 +862,9 @@ int store_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *jid
 		s = mk_delete_range(st, &affil_table, &key, &range, &n);
 	if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
 		return failure(s);
-	if (keeps_archive)
-		return 0;
+	int err = mk_room_data_erase(i, st, jid);
+	if (err < 0 || keeps_archive)
+		return err;
 	watch_gone(i, st, jid);
 	return archive_erase(i, st, jid);
 }

@@ -55,16 +55,6 @@ static int revoke_endpoint(struct mk_store *st, const struct mk_jid *user, int64
 
 /* ---- registration -------------------------------------------------------------------------- */
 
-static const char *base_url(struct mk_arena *a, const char *setting, struct mk_str domain)
-{
-	const char *at = strstr(setting, "@HOST@");
-	char host[254];
-
-	if (at == NULL || mk_domain_ascii(domain, host) < 0)
-		return setting;
-	return mk_arena_printf(a, "%.*s%s%s", (int)(at - setting), setting, host, at + strlen("@HOST@"));
-}
-
 static void tell_endpoint(const struct settings *c, struct mk_iq_req *r, const struct endpoint *e)
 {
 	struct mk_arena *a = mk_iq_arena(r);
@@ -73,7 +63,7 @@ static void tell_endpoint(const struct settings *c, struct mk_iq_req *r, const s
 	char *escaped = mk_arena_alloc(a, 3 * domain.n + 1), time[32];
 
 	mk_percent_encode(escaped, domain, "");
-	mk_elem_setf(answer, "endpoint", "%s" PATH "%s/%.*s", base_url(a, c->url, domain), escaped,
+	mk_elem_setf(answer, "endpoint", "%s" PATH "%s/%.*s", mk_url_for_domain(a, c->url, domain), escaped,
 		(int)e->token.n, e->token.p);
 	mk_time_format(time, e->expires_ms);
 	mk_elem_set(answer, "expiration", time);
@@ -267,7 +257,7 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 {
 	const struct settings *c = mk_conf_view_values(v);
 	struct mk_arena *a = mk_arena_new();
-	const char *url = base_url(a, c->url, MK_STR("example.org"));
+	const char *url = mk_url_for_domain(a, c->url, MK_STR("example.org"));
 	bool is_ok = mk_url_check(url) == NULL && strncmp(url, "https://", 8) == 0 &&
 		strpbrk(url, "?#") == NULL && url[strlen(url) - 1] != '/';
 

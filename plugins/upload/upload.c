@@ -8,6 +8,7 @@
 #include "upload.h"
 
 #include <meerkat/auth.h>
+#include <meerkat/url.h>
 #include <meerkat/compatibility.h>
 #include <stdio.h>
 
@@ -129,13 +130,9 @@ const char *upload_url(struct mk_inst *i, struct mk_arena *a, const char *domain
 	const char *name)
 {
 	const struct upload_conf *c = mk_inst_conf(i);
-	const char *at = strstr(c->url, "@HOST@");
-	char key[UPLOAD_KEY], host[254];
-	const char *base = c->url;
+	const char *base = mk_url_for_domain(a, c->url, mk_strz(domain));
+	char key[UPLOAD_KEY];
 
-	if (at != NULL && mk_domain_ascii(mk_strz(domain), host) > 0)
-		base = mk_arena_printf(a, "%.*s%s%s", (int)(at - c->url), c->url, host,
-			at + strlen("@HOST@"));
 	upload_key_write(upload_secret(), domain, id, key);
 	return mk_arena_printf(a, "%s" UPLOAD_PATH "%s/%s/%s", base, upload_escape(a, domain), key,
 		upload_escape(a, name));

@@ -108,5 +108,60 @@ struct mk_room_readers_svc {
 };
 #define MK_NS_ROOM_AUTHOR "http://jabber.org/protocol/muc#user"
 
+/*
+ * "room-posts/1", since 1.66: other plugins can post to the stored rooms of the plugin that offers it. At the
+ * room's home, they send it an IQ set from the room's own address (mk_iq_ask), with
+ * <post xmlns=MK_NS_ROOM_POST nick='NAME'>TEXT</post>. The answer is a result, item-not-found, or
+ * not-acceptable if the text is too long.
+ */
+#define MK_NS_ROOM_POST "urn:meerkat:room-post:0"
+struct mk_room_posts_svc {
+	uint32_t size;
+	/* In a job, for an address that i claims: 1, 0, or an error of storage. */
+	int (*is_stored)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room);
+};
+
+/* For the room: an open message with the content of <post/>. */
+static inline struct mk_stanza *mk_room_post_message(const struct mk_elem *post, const struct mk_jid *from,
+	const struct mk_jid *to)
+{
+	struct mk_stanza *s = mk_stanza_new(MK_MESSAGE, "groupchat", from, to);
+	char id[32];
+
+	mk_token(id, sizeof id, 16);
+	mk_stanza_set_id(s, id);
+	mk_elem_add_text(mk_stanza_root(s), "body", NULL, mk_elem_text(post));
+	mk_elem_add_text(mk_stanza_root(s), "nick", "http://jabber.org/protocol/nick",
+		mk_strz(mk_elem_attr(post, "nick")));
+	return s;
+}
+
+/* "room-data/1", since 1.66: for data that a later room of the same address must never inherit. */
+struct mk_room_data_svc {
+	uint32_t size;
+	/* In a job, when a room leaves storage, and again before a new one enters it. An error keeps the new
+	 * room from being stored. */
+	int (*erase)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room);
+};
+
+struct mk_room_data_call_ { struct mk_store *st; const struct mk_jid *room; int error; };
+
+static inline bool mk_room_data_erase_(struct mk_inst *i, const void *fns, void *arg)
+{
+	struct mk_room_data_call_ *call = (struct mk_room_data_call_ *)arg;
+
+	call->error = ((const struct mk_room_data_svc *)fns)->erase(i, call->st, call->room);
+	return call->error == 0;
+}
+
+/* For the room's plugin: calls each of them. 0, or the first error. */
+static inline int mk_room_data_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room)
+{
+	struct mk_room_data_call_ call = { st, room, 0 };
+
+	mk_service_each(i, mk_claim_domain(room), "room-data", 1, mk_room_data_erase_, &call);
+	return call.error;
+}
+
 MK_END_DECLS
 #endif
