@@ -11,6 +11,7 @@ dist_manual_DATA += docs/regions.md
 dist_manual_DATA += docs/check.md
 dist_manual_DATA += docs/push.md
 dist_manual_DATA += docs/install.md docs/containers.md
+dist_manual_DATA += docs/abuse.md docs/web.md
 dist_manual_DATA += docs/moving.md docs/mongooseim.md
 dist_manual_DATA += docs/archive-order.md
 dist_manual_DATA += docs/cluster-database.md

@@ -30,6 +30,7 @@ include plugins/events-sns/Makefile.inc
 include plugins/examples/Makefile.inc
 include plugins/extdisco/Makefile.inc
 include plugins/filter/Makefile.inc
+include plugins/firewall/Makefile.inc
 include plugins/graphql/Makefile.inc
 include plugins/groups/Makefile.inc
 include plugins/http/Makefile.inc
@@ -75,5 +76,6 @@ include plugins/vcard/Makefile.inc
 include plugins/vcard4/Makefile.inc
 include plugins/version/Makefile.inc
 include plugins/webchat/Makefile.inc
+include plugins/webhook/Makefile.inc
 include plugins/webpush/Makefile.inc
 include plugins/websocket/Makefile.inc

@@ -234,8 +234,12 @@ static int reserve(struct mk_inst *i, const struct settings *s)
 
 static int start(struct mk_inst *i)
 {
+	static const uint32_t no_functions = sizeof no_functions;
 	int r = mk_disco_extend(i, MK_DISCO_HOST, true, hosts_items);
 
+	/* With this instance, mk_claim_is_of tells other plugins which addresses are components'. */
+	if (r == 0)
+		r = mk_service_offer(i, "components", 1, &no_functions);
 	if (r == 0)
 		r = reserve(i, mk_inst_conf(i));
 	if (r == 0)

@@ -29,7 +29,8 @@ s graphql-run
 s backups-create backups-list backups-remove plugin-values upload-list
 d account-search last-logins muc-service
 s s2s-list s2s-reset s2s-why
-s login-bans-list login-bans-add login-bans-lift
+s login-bans-list login-bans-add login-bans-lift firewall-rules
+d webhook-create webhook-list webhook-revoke
 s cluster-recover cluster-metrics cluster-tables account-import-csv account-verify account-scram-keys
 d admin-password admin-code admin-code-remove
 s admin-password-remove

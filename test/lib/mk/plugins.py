@@ -27,7 +27,9 @@ PER_TYPE["antispam"] = {"rate": 100000}
 ONCE = {name: {} for name in (
     "api-token", "bosh", "client-api", "component", "console", "graphql", "http-api", "s2s", "websocket")}
 ONCE.update({"account-page": {}, "proxy65": {}})
-ONCE["static"] = {}
+ONCE.update(static={}, webhook={})
+# So that the text of every stanza is searched.
+ONCE["firewall"] = {"rules": {"harness": {"text": ["a phrase that no test sends"], "action": "drop"}}}
 # Tests of other limits send many wrong passwords, also from addresses that a proxy names.
 ONCE["login-bans"] = {"failures": 1000, "names": 100}
 
@@ -56,7 +58,7 @@ BASIC = ("blocking", "carbons", "disco", "fast", "message", "muc", "offline", "p
 # These go with the plugin that they need.
 NEEDED_BY = {"pubsub": ("avatar", "bookmarks", "mds", "vcard4"),
              "http": ("bosh", "client-api", "console", "graphql", "http-api", "unified-push", "upload",
-                      "account-page", "static", "websocket")}
+                      "account-page", "static", "webhook", "websocket")}
 
 # Plugins that the running test has turned off with `without`; the fixtures set it.
 turned_off = ()

@@ -1,0 +1,44 @@
+/*
+ * webhook/store.c - the table of webhooks. It has only the SHA-256 of each secret.
+ */
+#include "webhook.h"
+
+static const struct mk_column columns[] = {
+	[C_DOMAIN] = { "domain", MK_TEXT, MK_COL_PARTITION },
+	[C_ROOM] = { "room", MK_TEXT, MK_COL_PARTITION },
+	[C_NAME] = { "name", MK_TEXT, MK_COL_SORT },
+	[C_HASH] = { "hash", MK_BLOB, 0 },
+	[C_CREATED] = { "created", MK_INT, 0 },
+	{ 0 }
+};
+const struct mk_table webhook_table = { .size = sizeof webhook_table, .version = 1, .name = "webhook",
+	.columns = columns, .flags = MK_TABLE_SECRET, .needs = MK_NEEDS(MK_NEED_CONDITIONS),
+	.feature = "rooms", .addresses = MK_ADDRESSES({ "room name hash", MK_ADDRESS_NONE, NULL }) };
+
+static int error_of(enum mk_store_status s)
+{
+	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
+}
+
+int store_list(struct mk_store *st, const struct mk_jid *room, struct mk_rows *out)
+{
+	const struct mk_value key[] = { mk_text(mk_claim_domain(room)), mk_text(mk_jid_bare(room)) };
+	/* Concurrent commands can exceed the maximum by a few. */
+	const struct mk_range all = { .size = sizeof all, .limit = 2 * MAX_PER_ROOM };
+
+	*out = (struct mk_rows){ 0 };
+	return error_of(mk_query(st, &webhook_table, key, &all, out));
+}
+
+/* Reads first, so that rooms without webhooks cause no write. */
+int store_erase_room(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room)
+{
+	struct mk_rows rows;
+	uint64_t count;
+	int r = store_list(st, room, &rows);
+
+	(void)i;
+	if (r < 0 || rows.n == 0)
+		return r;
+	return error_of(mk_delete_range(st, &webhook_table, rows.row[0].v, NULL, &count));
+}

@@ -1,0 +1,153 @@
+"""The plugin firewall."""
+
+import pytest
+
+import mk
+from mk import child, inbox, name, push, text
+from mk.backends import check, metric
+from mk.component import Component, listen
+from mk.light import Light, error
+from mk.muc import Room
+
+SPAM = {"text": ["free coins", "ÄRGER", "ee coffee", "e cof!"], "action": "drop"}
+
+
+def configure(s, **rules):
+    s.config["host_types"]["people"]["plugins"]["firewall"] = {"rules": rules}
+    s.write_config()
+
+
+def apply(s, **rules):
+    configure(s, **rules)
+    s.command("reload")
+
+
+@pytest.fixture(scope="module")
+def s():
+    s = mk.Server({"host_types": {"people": {"plugins": {"push": {"body": True}, "component": {
+        "secret": "shared", "components": {"irc.meerkat.test": {}, push.SERVICE: {}}}}}}})
+    listen(s)
+    yield s.start()
+    s.close()
+
+
+def next_body(c):
+    return text(c.until(lambda e: name(e) == "message" and child(e, "body") is not None), "body")
+
+
+def next_error(c):
+    return c.until(lambda e: e.get("type") == "error")
+
+
+def counters(s):
+    return {r["rule"]: (r["matched"], r["stopped"]) for r in s.command("firewall rules")["rows"]}
+
+
+def test_a_dropped_message_leaves_no_trace(s, connect):
+    apply(s, spam=SPAM)
+    alice, bob = connect(s.account(), server=s), connect(s.account(), server=s)
+    laptop = connect(alice.account, server=s, presence="")
+    laptop.iq("set", "<enable xmlns='urn:xmpp:carbons:2'/>")
+    with push.start_app(s) as app:
+        push.enable(bob)
+        bob.close()
+        for body in "Get FREE Coins", "viel ärger", "hello", "frfree coffee", "free cof!":
+            alice.message(bob.bare, body)
+        assert push.summary(app.published())["last-message-body"] == "hello"
+        assert mk.messages(alice.settle(bob.bare)) == []
+        app.close()
+    assert ">hello<" in mk.to_str(laptop.until(lambda e: name(e) == "message"))
+    bob = connect(bob.account, server=s, presence="")
+    assert next_body(bob) == "hello"
+    for c in alice, bob:
+        assert inbox.words(c) == ["hello"]
+        assert len(s.ctl_json("mam", "messages", c.bare)) == 1
+    assert counters(s)["spam"] == (4, 4) and metric(s, "firewall_dropped_total") >= 4
+
+
+def test_conditions(s, connect):
+    cases = [("from", "Con-Ditions@Meerkat.Test", 1), ("from", "c*-*s@*", 1), ("from", "on*@*", 0),
+             ("from", "con-d*ditions@*", 0), ("from", "*.test/ph*", 1), ("from", "*/Phone", 0),
+             ("from", "*.meerkat.test", 0), ("from", "*.kat.test", 0), ("from", "*@(local)", 1),
+             ("to", "(remote)", 0), ("to", "*/*", 0), ("to", "nobody@meerkat.test", 1),
+             ("kind", "message", 1), ("kind", "iq", 0), ("type", "normal", 1), ("type", "available", 0),
+             ("payload", "urn:x", 1), ("payload", "urn:x key", 1), ("payload", "urn:x other", 0),
+             ("text", "ΟΔΟΣ 猫", 1), ("text", "styled", 1), ("text", "base64", 0), ("text", "join", 1),
+             ("direction", "from-remote", 0)]
+    apply(s, **{"r%d" % k: {"text": ["probe"], key: [value], "action": "log"}
+                for k, (key, value, _) in enumerate(cases)})
+    c = connect(s.account("con-ditions"), "phone", server=s)
+    c.send("<message to='nobody@meerkat.test'><body>probe</body><body xml:lang='el'>οδος 猫</body>"
+           "<key xmlns='urn:x' reason='join'>base64</key><html xmlns='urn:h'><body><p>a<br/>styled</p></body>"
+           "</html></message>")
+    c.barrier()
+    assert [(key, value, n) for (key, value, _), (n, _) in zip(cases, counters(s).values())] == cases
+    assert "rule=r0 kind=message from=" + c.jid in s.log()
+
+
+def test_pass_bounce_and_limit(s, online):
+    alice, bob, carol = online(s, 3)
+    rules = dict(boss={"from": carol.bare, "action": "pass"},
+                 links={"text": ["://"], "action": "bounce", "error": "forbidden", "message": "No <links>"},
+                 flood={"type": "chat", "action": "limit", "rate": 2, "period": "1h"})
+    apply(s, **rules)
+    for body in "x://", "1", "2":
+        alice.message(bob.jid, body)
+    e = next_error(alice)
+    assert (error(e)[1], child(e, "error")[1].text) == ("forbidden", "No <links>")
+    assert [next_body(bob), next_body(bob)] == ["1", "2"]
+    apply(s, **rules, more=SPAM)
+    alice.message(bob.jid, "3")
+    assert error(next_error(alice)) == ("wait", "resource-constraint")
+    carol.message(bob.jid, "y://")
+    bob.message(alice.jid, "mine")
+    assert (next_body(bob), next_body(alice), counters(s)["flood"]) == ("y://", "mine", (4, 1))
+    assert [r["rule"] for r in s.ctl_json("firewall", "rules")] == [*rules, "more"]
+
+
+def test_rooms_and_components(s, online, connect):
+    apply(s, spam=SPAM, once={"text": ["fine"], "action": "log"})
+    alice, bob = online(s, 2)
+    room = Room("hall@conference." + s.domain)
+    room.create(alice, "alice", persistentroom=1)
+    room.join(bob, "bob")
+    with Component(s, s.component_port, "irc.meerkat.test").login("shared") as irc:
+        for to in room.jid, Light(s, s.account, connect).room(alice, bob).jid, irc.domain:
+            for body in "free coins", "fine":
+                alice.message(to, body, "groupchat")
+            assert next_body(irc if to == irc.domain else bob) == "fine"
+        for to, receiver in (bob.jid, bob), ("b@" + irc.domain, irc):
+            for body in "free coins", "fine":
+                irc.say("a@" + irc.domain, to, body)
+            assert next_body(receiver) == "fine"
+        irc.close()
+    assert counters(s)["once"] == (5, 0) and len(room.archive(alice)) == 1
+
+
+def test_other_servers(network, online):
+    here, there = network.server("a.test"), network.server("b.test")
+    configure(here, spam={**SPAM, "from": "(remote)", "action": "bounce"},
+              secrets={"direction": "to-remote", "text": ["internal"], "action": "drop"})
+    network.start()
+    (juliet,), (romeo,) = online(here, 1), online(there, 1)
+    room = Room("hall@conference.a.test")
+    room.create(juliet, "juliet")
+    room.join(romeo, "romeo")
+    for to, type_ in (juliet.jid, "chat"), (room.jid, "groupchat"):
+        romeo.message(to, "free coins", type_)
+        assert error(next_error(romeo))[1] == "policy-violation"
+    for body in "internal", "free coins":
+        room.say(juliet, body)
+    assert (next_body(juliet), next_body(romeo)) == ("internal", "free coins")
+
+
+def test_a_wrong_rule_is_named_and_the_old_ones_stay(s):
+    apply(s, old=SPAM)
+    for rule, said in (({"from": "a*.test"}, "rule 'x': 'a*.test' is not"), ({}, "no condition"),
+                       ({"action": "limit"}, "needs a rate"), ({"to": "*", "rate": 1}, "only the action"),
+                       ({"to": "*", "action": "bounce", "error": "no"}, "not a stanza error"),
+                       ({"kind": "iq", "type": "chat"}, "its kind"), ({"kind": "letter"}, "presence"),
+                       ({"payload": "{urn:x}y"}, "NAMESPACE ELEMENT"), ({"text": ["x" * 99] * 400}, "large")):
+        configure(s, x={"action": "drop", **rule})
+        assert said in s.ctl("reload", check=False).stderr
+    assert "too large" in check(s).stderr and list(counters(s)) == ["old"]
