@@ -426,7 +426,7 @@ Include "conf.d/*.cfg.lua"
              "allow_from: [ 10.0.0.1 ]", "administrators: [ ops@a.test ]", "byte_rate: 10000",
              "people: { deny: [ spam.test ] }, people-2: { federate: false }", "mechanisms: [ ANONYMOUS ]",
              "{ kind: c2s, port: 5223, tls: direct, shaper", "port: 5347, tls: none, address: 127.0.0.1")
-    made.lacks("ping", "off.test", "0.0.0.0").reports(LEFT, "modules_enabled.motd", "proxy65", "off.test")
+    made.lacks("ping", "off.test", "0.0.0.0").reports(LEFT, "modules_enabled.motd", "off.test")
     assert "hush" not in made.passes_check().stderr
 
 
@@ -563,3 +563,42 @@ def test_unused_administrators_are_reported(config):
 def test_restrictions_among_local_users_are_reported(ejabberd):
     ejabberd(modules="mod_roster: { access: none }, mod_block_strangers: { allow_local_users: false }"
              ).reports(CHANGED, "change their contacts", "same domain")
+
+
+# ---- bans, the web client, files and the proxy -----------------------------------------------------
+
+WEB = ("port: 5443, module: ejabberd_http, tls: true, request_handlers: "
+       "{ /ws: ejabberd_http_ws, /talk: mod_conversejs, /pub/: mod_http_fileserver }")
+
+
+def test_ejabberds_bans_web_client_files_and_proxy(ejabberd):
+    made = ejabberd("acl: { office: { ip: [ 10.0.0.0/8 ] } }\naccess_rules: { safe: { allow: office } }", WEB,
+                    "mod_fail2ban: { access: safe, c2s_max_auth_failures: 7, c2s_auth_ban_lifetime: 7200 }, "
+                    "mod_conversejs: { default_domain: a.test }, mod_http_fileserver: { docroot: /srv }, "
+                    "mod_proxy65: { ip: 192.0.2.1, max_connections: 5 }")
+    made.has("allow: [ 10.0.0.0/8 ], names: 4, failures: 2, duration: 2h", "path: /talk, domain: a.test",
+             'path: /pub, folder: /srv, index: ""', "[ websocket, webchat, static ]",
+             "allow: [ a.test ], max_transfers: 5, address: 192.0.2.1", "kind: proxy65, port: 7777")
+    made.reports(SUPPLY, "Converse").passes_check()
+
+
+@pytest.mark.parametrize("proxy", ["auth_type: plain", "access: none"])
+def test_ejabberds_restricted_files_and_proxy_stay_closed(ejabberd, proxy):
+    made = ejabberd("", WEB, "mod_http_fileserver: { docroot: /srv, must_authenticate_with: [ 'a:b' ] }, "
+                    "mod_fail2ban: {}, mod_proxy65: { %s }" % proxy)
+    made.lacks("static", "proxy65").reports(CLOSED, "must_authenticate_with", "proxy65")
+    made.has("allow: [], names: 4, failures: 6, duration: 1h").passes_check()
+
+
+def test_prosodys_web_client_files_and_proxy(config):
+    source = """modules_enabled = { "tls", "saslauth", "websocket", "conversejs", "http_files", %s }
+ssl = { certificate = "CERTS/fullchain.pem", key = "CERTS/privkey.pem" }
+http_files_dir = "/srv"
+VirtualHost "a.test"
+Component "socks.a.test" "proxy65"
+  proxy65_acl = { "%s" }"""
+    config("prosody.cfg.lua", source % ("", "ann@a.test")).has(
+        "path: /files, folder: /srv, hosts: [ a.test ]", "path: /conversejs", "kind: proxy65, port: 5000",
+        "allow: [ ann@a.test ], host: socks.@HOST@").passes_check()
+    made = config("prosody.cfg.lua", source % ('"http_authentication"', "ann@a.test/desk"))
+    made.lacks("static", "proxy65").reports(CLOSED, "http_files", "proxy65")

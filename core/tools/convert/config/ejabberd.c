@@ -8,7 +8,7 @@
 
 /* ---- listeners ------------------------------------------------------------------------------ */
 
-static void take_shaper(struct node *l, struct node *root, struct node *setting)
+void ejabberd_take_shaper(struct node *l, struct node *root, struct node *setting)
 {
 	const char *name = peek_text(setting), *by_rule = name != NULL ? ejabberd_limit(root, name) : NULL;
 	struct node *shaper = peek(peek(root, "shaper"), by_rule != NULL ? by_rule : name);
@@ -60,7 +60,7 @@ static void take_c2s(struct node *root, struct node *n)
 		listener_allow_plain(l);
 	if (flag(get(n, "tls_verify"), false, true))
 		listener_demand_certificate(l, text_or(get(n, "cafile"), peek_text(get(root, "c2s_cafile"))));
-	take_shaper(l, root, get(n, "shaper"));
+	ejabberd_take_shaper(l, root, get(n, "shaper"));
 	take_access(l, get(n, "access"), LOCAL_USERS);
 }
 
@@ -80,7 +80,7 @@ static void take_s2s(struct node *root, struct node *n)
 			"mod_s2s_dialback or verifies them; `require: dialback` takes others, too");
 	set_file(s2s, "trusted", text_or(get(root, "s2s_cafile"), peek_text(get(root, "ca_file"))));
 	take(get(root, "ca_file"));
-	take_shaper(l, root, get(n, "shaper"));
+	ejabberd_take_shaper(l, root, get(n, "shaper"));
 }
 
 static void take_service(struct node *root, struct node *n)
@@ -97,7 +97,7 @@ static void take_service(struct node *root, struct node *n)
 		add_component(NULL, password);
 	if (flag(get(n, "tls_verify"), false, true))
 		listener_demand_certificate(l, NULL);
-	take_shaper(l, root, get(n, get(n, "shaper_rule") != NULL ? "shaper_rule" : "shaper"));
+	ejabberd_take_shaper(l, root, get(n, get(n, "shaper_rule") != NULL ? "shaper_rule" : "shaper"));
 	take_access(l, get(n, "access"), EVERYBODY);
 }
 
@@ -107,6 +107,27 @@ static struct node *first_c2s(struct node *root)
 		if (is(peek_text(peek(n, "module")), "ejabberd_c2s"))
 			return n;
 	return NULL;
+}
+
+/* Returns whether any host has files that everybody may read. */
+static bool take_file_server(const char *path)
+{
+	bool serves = false;
+
+	EACH_HOST(h) {
+		struct node *module = get(get(h->source, "modules"), "mod_http_fileserver");
+		struct node *users = get(module, "must_authenticate_with");
+		const char *folder = text_or(get(module, "docroot"), "");
+
+		if (take(users) && (users->kind == TEXT || !is_empty(users))) {
+			note(CLOSED, "mod_http_fileserver: the plugin static has no must_authenticate_with");
+		} else if (path != NULL && *folder != '\0') {
+			set(add_site(result.hosts->next != NULL ? h->name : NULL, path, folder,
+				get(module, "directory_indices")), "index", "");
+			serves = true;
+		}
+	}
+	return serves;
 }
 
 static void take_http(struct node *root, struct node *n)
@@ -126,6 +147,10 @@ static void take_http(struct node *root, struct node *n)
 			listener_route(l, "upload");
 		else if (is_among(module, "mod_host_meta"))
 			listener_route(l, "host-meta");
+		else if (is_among(module, "mod_conversejs"))
+			listener_serve_clients(l, "webchat", handler->key);
+		else if (is_among(module, "mod_http_fileserver") && take_file_server(handler->key))
+			listener_route(l, "static");
 		else
 			continue;
 		take(handler);

@@ -6,6 +6,11 @@
 
 #include "tools/convert/config/access.h"
 
+/* ---- ejabberd.c ---- */
+
+/* setting: the name of a shaper or a shaper rule, for the listener l. */
+void ejabberd_take_shaper(struct node *l, struct node *root, struct node *setting);
+
 /* ---- ejabberd_source.c ---- */
 
 /* Adds the included files to root, and replaces macros. */

@@ -230,6 +230,73 @@ static void read_stun_disco(struct host *h, struct node *module)
 			"extdisco");
 }
 
+/* ejabberd counts all failures of an address. (names - 1) * failures + 1 must not exceed its limit. */
+static void read_fail2ban(struct host *h, struct node *module)
+{
+	enum { THEIR_DEFAULT = 20, NAMES = 4, MAX = 1000000 };
+	struct node *bans = plugin(h, "login-bans");
+	int64_t limit = number(get(module, "c2s_max_auth_failures")), names, failures;
+	struct rule exempt = rule_of(module, "access", NOBODY);
+	struct node *allow = group_is_empty(&exempt.denied) ? exempt.allowed.networks : add(NULL, NULL, LIST);
+
+	limit = limit < 1 ? THEIR_DEFAULT : limit < MAX ? limit : MAX;
+	names = limit < NAMES ? limit : NAMES;
+	failures = names > 1 ? (limit - 1) / (names - 1) : 1;
+	if (peek(bans, "allow") == NULL)
+		add_copy(bans, "allow", allow);
+	if (!set(bans, "names", format("%lld", (long long)names)) ||
+	    !set(bans, "failures", format("%lld", (long long)failures)) ||
+	    !is_same(peek(bans, "allow"), allow))
+		note(SUPPLY, "settings of login-bans that suit %s too: they hold for all domains", h->name);
+	take_options(bans,
+		OPTIONS(RANGE("c2s_auth_ban_lifetime", "duration", AS_SECONDS, SECOND, 365 * DAY, "365d"),
+		RANGE("c2s_auth_ban_lifetime", "window", AS_SECONDS, SECOND, 30 * DAY, "30d")), module);
+	set(bans, "duration", "1h");
+	set(bans, "window", "1h");
+	note(CHANGED, "mod_fail2ban: login-bans first bans single names at an address, and exempts only "
+		"the networks in `allow` (docs/abuse.md)");
+}
+
+static void read_conversejs(struct host *h, struct node *module)
+{
+	struct node *webchat = add_webchat(), *domain = get(module, "default_domain");
+
+	if (is(peek_text(domain), "@HOST@") ||
+	    (host_is(h, peek_text(domain)) && set(webchat, "domain", h->name)))
+		take(domain);
+}
+
+static void read_proxy65(struct host *h, struct node *module)
+{
+	struct rule access = rule_of(module, "access", EVERYBODY);
+	struct node *allowed = add_copy(NULL, NULL, rule_users(&access)), *proxy, *l;
+	const char *ip = text(get(module, "ip"));
+
+	if (!is(text_or(get(module, "auth_type"), "anonymous"), "anonymous")) {
+		note(CLOSED, "proxy65 of %s: Meerkat's proxy asks for no passwords (auth_type)", h->name);
+		return;
+	}
+	if (rule_reach(&access) >= LOCAL_USERS)
+		include(allowed, h->name);
+	proxy = add_proxy(h, allowed);
+	if (proxy == NULL)
+		return;
+	if (is_service_of(h, peek_text(peek(module, "host"))))
+		set_service_address(h, proxy, text(get(module, "host")));
+	take_options(proxy, OPTIONS(RANGE("max_connections", "max_transfers", AS_NUMBER, 1, 10000, "10000")),
+		module);
+	if (peek_text(peek(module, "hostname")) != NULL)
+		set(proxy, "address", replaced(text(get(module, "hostname")), "@HOST@", h->name));
+	else if (!is_among(ip, "0.0.0.0 ::"))
+		set(proxy, "address", ip);
+	/* Without `ip`, ejabberd listens at one address that it finds by DNS, or else on loopback. */
+	l = listener_add("proxy65", text_or(get(module, "port"), "7777"), ip != NULL ? ip : "127.0.0.1",
+		"none");
+	if (ip == NULL)
+		note(CLOSED, "%s: mod_proxy65 names no `ip`; set a public `address`", listener_name(l));
+	ejabberd_take_shaper(l, options_of(module), get(module, "shaper"));
+}
+
 static const struct module modules[] = {
 	{ "mod_adhoc", .ours = "adhoc" },
 	{ "mod_announce", .ours = "announce" },
@@ -246,7 +313,9 @@ static const struct module modules[] = {
 		OPTION("queue_chat_states", "chat_states", AS_FLAG),
 		OPTION("queue_pep", "events", AS_FLAG)) },
 	{ "mod_configure", .ours = "adhoc" },
+	{ "mod_conversejs", .read = read_conversejs },
 	{ "mod_disco", .read = read_disco },
+	{ "mod_fail2ban", .read = read_fail2ban },
 	{ "mod_http_upload", .read = read_upload },
 	{ "mod_last", .ours = "last" },
 	{ "mod_mam", .read = read_mam },
@@ -257,6 +326,7 @@ static const struct module modules[] = {
 		RANGE("ping_ack_timeout", "timeout", AS_SECONDS, SECOND, HOUR, NULL),
 		RANGE("timeout_action", "timeout_action", AS_WORD, 0, 0, "none kill")) },
 	{ "mod_private", .ours = "private" },
+	{ "mod_proxy65", .read = read_proxy65 },
 	{ "mod_pubsub", .read = read_pubsub },
 	{ "mod_push", .ours = "push", OPTIONS(OPTION("include_sender", "sender", AS_FLAG),
 		OPTION("include_body", "body", AS_FLAG)) },

@@ -125,17 +125,23 @@ void listener_route(struct node *listener, const char *route)
 	include(child(listener, "routes", LIST), route);
 }
 
+const char *route_path(const char *path)
+{
+	size_t n = strlen(path += *path == '/');
+
+	return format("/%.*s", (int)(n > 0 && path[n - 1] == '/' ? n - 1 : n), path);
+}
+
 void listener_serve_clients(struct node *listener, const char *name, const char *path)
 {
 	struct node *settings = plugin(NULL, name);
 
 	listener_route(listener, name);
-	if (path != NULL) {
-		size_t n = strlen(path += *path == '/');
-
-		path = format("/%.*s", (int)(n > 0 && path[n - 1] == '/' ? n - 1 : n), path);
-	}
-	if (path != NULL && !set(settings, "path", path))
+	if (path != NULL)
+		path = route_path(path);
+	if (is(path, "/"))
+		note(CHANGED, "%s: %s cannot be at /; see its `path`", listener_name(listener), name);
+	else if (path != NULL && !set(settings, "path", path))
 		note(CHANGED, "%s: %s is at %s on all ports, not at %s", listener_name(listener), name,
 			peek_text(peek(settings, "path")), path);
 }

@@ -235,7 +235,8 @@ static void take_s2s_policy(struct host *h, struct node *section)
 		}
 	if (prosody_take_module(section, "firewall")) {
 		set(h->federation, "federate", "false");
-		note(CLOSED, "federation of %s: Meerkat has no module firewall. Its rules no longer hold "
+		note(CLOSED, "federation of %s: scripts of the module firewall are not converted (see the "
+			"plugin firewall). Its rules no longer hold "
 			"among local users; see the plugins antispam, filter and isolation", h->name);
 		return;
 	}

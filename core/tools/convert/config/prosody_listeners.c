@@ -22,6 +22,7 @@ static const struct service services[] = {
 	{ "component", "component", "5347", false, true },
 	{ "http", "http", "5280", false, true },
 	{ "https", "http", "5281", true, false },
+	{ "proxy65", "proxy65", "5000", false, false },
 };
 
 static bool any_host_loads(const char *modules)
@@ -110,6 +111,11 @@ static void set_up_http(struct node *l, struct node *root, bool is_direct)
 		    !any_host_demands("c2s_require_encryption", true)))
 			listener_allow_plain(l);
 	}
+	if (peek(result.plugins, "webchat") != NULL)
+		listener_serve_clients(l, "webchat",
+			text_or(get(get(root, "http_paths"), "conversejs"), "/conversejs"));
+	if (peek(result.plugins, "static") != NULL)
+		listener_route(l, "static");
 	if (has_uploads())
 		listener_route(l, "upload");
 	if (any_host_loads("http_altconnect"))
@@ -165,10 +171,11 @@ static void add_port(struct node *root, const struct service *s, const char *por
 
 static bool is_needed(const struct service *s)
 {
-	if (is(s->kind, "component"))
-		return peek(result.plugins, "component") != NULL;
+	if (is_among(s->kind, "component proxy65"))
+		return peek(result.plugins, s->kind) != NULL;
 	if (is(s->kind, "http"))
 		return peek(result.plugins, "bosh") != NULL || peek(result.plugins, "websocket") != NULL ||
+		       peek(result.plugins, "static") != NULL || peek(result.plugins, "webchat") != NULL ||
 		       has_uploads();
 	EACH_HOST(h)
 		if (peek(h->federation, "federate") == NULL)

@@ -71,7 +71,7 @@ static void read_register(struct host *h, struct node *section)
 	    (has_invites && flag(prosody_option(section, "registration_invite_only"), true, true)))
 		return;
 	if (guard != NULL) {
-		note(CLOSED, "registration: Meerkat has no module %s", guard);
+		note(CLOSED, "registration: the checks of the module %s are not converted", guard);
 		return;
 	}
 	prosody_take_options(reg,
@@ -196,6 +196,47 @@ static void read_upload(struct host *h, struct node *section)
 		shut(upload, "http_file_share_access does not let all users in");
 }
 
+static void read_files(struct host *h, struct node *section)
+{
+	const char *folder = text_or(prosody_option(section, "http_files_dir"), "");
+	const char *guard = prosody_module(section, "http_authentication");
+
+	if (guard != NULL)
+		note(CLOSED, "http_files of %s: Meerkat has no module %s", h->name, guard);
+	else if (*folder == '\0')
+		note(LEFT, "http_files of %s: it has no http_files_dir", h->name);
+	else
+		add_site(text_or(prosody_option(section, "http_host"), h->name),
+			text_or(get(prosody_option(section, "http_paths"), "files"), "/files"), folder,
+			prosody_option(section, "http_index_files"));
+}
+
+static void read_conversejs(struct host *h, struct node *section)
+{
+	(void)h;
+	add_webchat();
+	if (peek(result.plugins, "bosh") == NULL && prosody_module(section, "websocket") == NULL)
+		note(SUPPLY, "the plugin websocket, for the web client");
+}
+
+/* Without proxy65_acl, the proxy is for the users of all hosts. */
+static void read_proxy65(struct host *h, struct node *section)
+{
+	struct node *acl = prosody_option(section, "proxy65_acl"), *allowed = add(NULL, NULL, LIST), *proxy;
+
+	EACH_VALUE(n, acl)
+		include(allowed, bare_address(text(n)));
+	EACH_HOST(other)
+		if (acl == NULL)
+			include(allowed, other->name);
+	proxy = add_proxy(h, allowed);
+	if (proxy == NULL)
+		return;
+	prosody_take_options(proxy, OPTIONS(OPTION("proxy65_address", "address", AS_TEXT)), section);
+	if (section == h->source)
+		set(proxy, "address", h->name);
+}
+
 static const struct module modules[] = {
 	{ "adhoc", .ours = "adhoc" },
 	{ "announce", .ours = "announce" },
@@ -209,9 +250,11 @@ static const struct module modules[] = {
 	{ "cloud_notify", .ours = "push", OPTIONS(OPTION("push_notification_with_body", "body", AS_FLAG),
 		OPTION("push_notification_with_sender", "sender", AS_FLAG),
 		RANGE("push_max_devices", "max_devices", AS_NUMBER, 1, 500, NULL)) },
+	{ "conversejs", .read = read_conversejs },
 	{ "csi csi_simple csi_battery_saver throttle_presence filter_chatstates", .ours = "csi" },
 	{ "disco", .read = read_disco },
 	{ "external_services", .read = read_external_services },
+	{ "http_files", .read = read_files },
 	{ "groups groups_internal", .read = read_groups },
 	{ "http_upload http_file_share", .read = read_upload },
 	{ "invites invites_adhoc invites_register", .read = read_invites },
@@ -221,6 +264,7 @@ static const struct module modules[] = {
 	{ "pep pep_simple pep_plus", .ours = "pubsub caps" },
 	{ "ping", .ours = "ping" },
 	{ "private", .ours = "private" },
+	{ "proxy65", .read = read_proxy65 },
 	{ "register register_ibr user_account_management", .read = read_register },
 	{ "roster", .ours = "roster" },
 	{ "sasl2_fast", .ours = "fast" },
@@ -357,6 +401,12 @@ void prosody_take_component(const char *name, struct node *section)
 		m++;
 	while (!is_service_of(h, name))
 		h = h->next;
+	if (is(peek_text(module), "proxy65") && take(module)) {
+		read_proxy65(h, section);
+		if (peek(result.plugins, "proxy65") != NULL)
+			set_service_address(h, plugin(h, "proxy65"), name);
+		return;
+	}
 	if (m == components + COUNT(components) || peek(peek(h->plugins, m->ours), "host") != NULL ||
 	    (is(m->ours, "muc") && peek(h->plugins, "muc") != NULL)) {
 		note(LEFT, "%s (%s)%s", section->key, text_or(module, "?"),

@@ -18,7 +18,7 @@ static const struct { const char *keys, *advice; } hints[] = {
 	{ "mod_admin_extra mod_muc_admin service_admin_extra admin_shell admin_telnet",
 		"meerkatctl has such commands" },
 	{ "mod_stun_disco", "see the plugin extdisco; Meerkat has no STUN or TURN server of its own" },
-	{ "mod_fail2ban limit_auth", "see wrong_passwords and auth_attempts in limits" },
+	{ "limit_auth log_auth", "see the plugin login-bans" },
 	{ "mod_shared_roster_ldap", "see the plugin shared-roster" },
 	{ "mod_http_api api_permissions", "see the plugin http-api" },
 	{ "mod_event_pusher", "see the plugin events" },

@@ -96,7 +96,9 @@ void listener_take_stanza_size(struct node *listener, struct node *size);
 void listener_demand_certificate(struct node *listener, const char *ca_file);
 /* Lets an HTTP listener serve a route. */
 void listener_route(struct node *listener, const char *route);
-/* Serves the plugin bosh or websocket there. path may be NULL. */
+/* With a slash at its beginning, and none at its end. */
+const char *route_path(const char *path);
+/* Serves the plugin bosh, websocket or webchat there. path may be NULL. */
 void listener_serve_clients(struct node *listener, const char *name, const char *path);
 /* The first open listener with this route, or NULL. */
 struct node *listener_of_route(const char *route);
@@ -150,6 +152,12 @@ struct node *add_component(const char *name, struct node *secret);
 struct node *take_external_service(struct host *h, struct node *theirs);
 /* field: "abuse" or "abuse-addresses" (XEP-0157). false: there is no such field. */
 bool take_contacts(struct host *h, const char *field, struct node *uris);
+/* A folder for the plugin static. host NULL: under all names. Takes the first of indexes. Gives the site. */
+struct node *add_site(const char *host, const char *path, const char *folder, struct node *indexes);
+/* Enables the plugin webchat, and gives its settings. */
+struct node *add_webchat(void);
+/* Enables the plugin proxy65 for these domains and accounts, too. NULL if the list is empty. */
+struct node *add_proxy(const struct host *h, struct node *allowed);
 
 /* ---- databases.c ---- */
 

@@ -64,3 +64,34 @@ bool take_contacts(struct host *h, const char *field, struct node *uris)
 			include(child(plugin(h, "disco"), format("%s_addresses", role), LIST), text(uri));
 	return true;
 }
+
+struct node *add_site(const char *host, const char *path, const char *folder, struct node *indexes)
+{
+	struct node *site = child(child(plugin(NULL, "static"), "sites", MAP),
+		format("%s%s", host != NULL ? host : "", route_path(path)), MAP);
+
+	set(site, "path", route_path(path));
+	set_file(site, "folder", folder);
+	set(site, "index", text(children(indexes)));
+	if (host != NULL)
+		include(child(site, "hosts", LIST), host);
+	return site;
+}
+
+struct node *add_webchat(void)
+{
+	note(SUPPLY, "Converse, which the plugin webchat serves from this machine (docs/web.md)");
+	return plugin(NULL, "webchat");
+}
+
+struct node *add_proxy(const struct host *h, struct node *allowed)
+{
+	if (is_empty(allowed)) {
+		note(CLOSED, "proxy65 of %s: `allow` cannot express who may use it", h->name);
+		return NULL;
+	}
+	EACH(n, allowed)
+		include(child(plugin(NULL, "proxy65"), "allow", LIST), n->text);
+	note(CHANGED, "proxy65: one proxy serves all domains, and only those in `allow` start transfers");
+	return plugin(NULL, "proxy65");
+}
