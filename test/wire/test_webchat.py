@@ -22,6 +22,10 @@ def start(make_server, tls="none", **plugins):
     return s.start()
 
 
+def finding(s):
+    return next(row for row in s.request("check", local=True)["rows"] if row["check"] == "webchat")
+
+
 def test_before_and_after_converse_is_installed(make_server, tmp_path):
     s = start(make_server, websocket={"path": "/ws"},
               webchat={"folder": str(tmp_path), "options": '{"view_mode": "overlayed"}'})
@@ -29,7 +33,9 @@ def test_before_and_after_converse_is_installed(make_server, tmp_path):
         assert h.get("/chat").get("location") == "chat/"
         page = h.get("/chat/")
         assert page.status == 503 and "converse.js@" + VERSION in page.body.decode()
+        assert finding(s)["status"] == "warning" and "npm install" in finding(s)["advice"]
         (tmp_path / "converse.min.js").write_text("// script")
+        assert finding(s)["status"] == "ok"
         assert b"dist/converse.min.js" in h.get("/chat/").body
         assert h.get("/chat/dist/converse.min.js").body == b"// script"
         assert h.get("/chat/dist/").status == h.get("/chat/other").status == 404
