@@ -5,6 +5,7 @@ import contextlib
 import datetime
 import socket
 import ssl
+import subprocess
 import sys
 import threading
 import time
@@ -350,6 +351,18 @@ def test_an_upgrade_interrupts_an_order_and_the_new_process_repeats_it(site, ca)
     status(s, "valid")
 
 
+@pytest.mark.parametrize("settings, warning", [
+    ({}, "no listener has direct TLS"), ({"challenge": "http-01"}, "no listener of kind http, so the CA"),
+    ({"challenge": "dns-01", "dns_hook": "missing"}, "missing can't be run")])
+def test_a_challenge_that_cannot_work_is_a_warning(site, settings, warning):
+    s = site("unreachable.test", **settings)
+    del s.config["listeners"][1:]
+    s.write_config()
+    p = subprocess.run([s.build + "/meerkatd", "--check", "-c", s.path("meerkat.yml")], text=True,
+                       stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    assert p.returncode == 0 and warning in p.stdout, p.stdout
+
+
 def test_one_node_orders_any_answers_and_all_use_it(ca):
     with contextlib.closing(Nodes(2)) as nodes:
         for k, s in enumerate(nodes):
@@ -388,15 +401,15 @@ def test_without_renewal_information_it_renews_by_the_lifetime(make_server):
 
 
 @pytest.mark.heavy
-def test_a_thousand_domains(site, ca):
-    domains = ["tenant%d.test" % k for k in range(1000)]
+def test_more_domains_than_one_job_reads(site, ca):
+    domains = ["tenant%d.test" % k for k in range(550)]
     ca.point(*domains)
-    s = site("localhost", orders_per_hour=1000, check_interval="1m").start()
+    s = site("localhost", orders_per_hour=550, check_interval="1m").start()
     for domain in domains:
         s.command("domain add", domain=domain, type="people")
-    for count in range(50, 1001, 50):
+    for count in range(50, 551, 50):
         until(s, lambda: s.log().count("new certificate") >= count)
-    until(s, lambda: len(rows(s, "certificate list")) == 1000)
+    until(s, lambda: len(rows(s, "certificate list")) == 550)
     s.restart()
     assert all(names_in(shown(s, domain)) == {domain} for domain in domains)
-    assert len(ca.orders) == 1000
+    assert len(ca.orders) == 550
