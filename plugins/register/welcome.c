@@ -39,7 +39,8 @@ const char *welcome_text(struct mk_inst *i, struct mk_store *st, const struct mk
 	enum mk_store_status s = read_text(st, user, &text);
 
 	if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
-		mk_log(i, MK_WARN, "the domain's welcome message can't be read", "user=%s", mk_jid_full(user));
+		mk_log(i, MK_WARN, "the domain's welcome message can't be read", "user=%s",
+			mk_jid_full(user));
 	return text;
 }
 
