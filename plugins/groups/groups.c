@@ -98,13 +98,13 @@ static void join_everybody(struct mk_inst *i, struct mk_store *st, const struct 
 	struct groups all = index_list_for(mk_store_arena(st), user);
 
 	for (uint32_t k = 0; k < all.n; k++) {
-		int r = (all.v[k].flags & GROUP_EVERYBODY) && !index_has_member(all.v[k].id, mk_jid_bare(user))
-			? group_set_member(i, st, all.v[k].id, mk_jid_full(user), true) : 0;
+		const struct group *g = &all.v[k];
+		int r = (g->flags & GROUP_EVERYBODY) && !index_has_member(g->id, mk_jid_bare(user))
+			? group_set_member(i, st, g->id, mk_jid_full(user), true) : 0;
 
 		if (r < 0)
 			mk_log(i, MK_WARN, "an account could not join the group of everybody",
-				"user=%s group=%s reason=%s", mk_jid_full(user), all.v[k].id.name,
-				mk_strerror(-r));
+				"user=%s group=%s reason=%s", mk_jid_full(user), g->id.name, mk_strerror(-r));
 	}
 }
 
@@ -184,6 +184,12 @@ static int service_add(struct mk_inst *i, struct mk_store *st, const char *group
 
 /* ---- the plugin ------------------------------------------------------------------------------ */
 
+static void requirements(struct mk_requirements *r, const void *conf)
+{
+	(void)conf;
+	mk_require_plugin(r, "roster", "the members of a group do not see each other");
+}
+
 static void domain_health(struct mk_inst *i, struct mk_check *c, const struct mk_jid *domain,
 	struct mk_store *st)
 {
@@ -234,7 +240,8 @@ static void unload(struct mk_module *m)
 
 static const struct mk_table *const tables[] = { &group_table, &member_table, &room_table, &given_table,
 	NULL };
-static const struct mk_checks checks = { .size = sizeof checks, .domain_health = domain_health };
+static const struct mk_checks checks = { .size = sizeof checks, .requirements = requirements,
+	.domain_health = domain_health };
 static const char *const needs[] = { "?svc:roster/1", NULL };
 static const char *const gives[] = { "svc:groups/1", NULL };
 

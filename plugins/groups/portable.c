@@ -55,9 +55,10 @@ static int join(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 		if (!index_get(mk_store_arena(st), id, false, &g))
 			return r < 0 ? r : -MK_EAGAIN;
 	}
-	if (g.flags != flags)
-		return (g.flags | GROUP_IMPORTED) == flags &&
-			((flags & GROUP_EVERYBODY) || index_has_member(id, mk_jid_bare(user))) ? 0 : -MK_EEXIST;
+	if ((g.flags | GROUP_IMPORTED) != flags)
+		return -MK_EEXIST;
+	if (!(g.flags & GROUP_IMPORTED))
+		return (flags & GROUP_EVERYBODY) || index_has_member(id, mk_jid_bare(user)) ? 0 : -MK_EEXIST;
 	if (is_trial)
 		return 0;
 	r = mk_streq(g.title, title) ? 0 : group_retitle(i, st, &g, title);

@@ -35,8 +35,9 @@ static const char style[] =
 	"a{color:var(--accent)}small,figcaption{color:var(--soft)}"
 	".go,button{display:block;width:100%;padding:.7rem;border:0;border-radius:.4rem;font:inherit;"
 	"text-align:center;text-decoration:none;background:var(--accent);color:var(--back);cursor:pointer}"
-	"ul{margin:0;padding:0}li{display:flex;flex-wrap:wrap;gap:0 1rem;align-items:center;padding:.4rem 0;"
-	"border-bottom:1px solid var(--line)}li span{flex:auto}li small{display:block}"
+	"ul{margin:0;padding:0}li{display:flex;gap:1rem;align-items:center;padding:.4rem 0;"
+	"border-bottom:1px solid var(--line)}li span{flex:auto}li small,li a{display:block}"
+	"li div{flex:none;text-align:right}"
 	"figure{margin:1.5rem 0;text-align:center}svg{width:13rem;height:13rem}"
 	"label{display:block;margin:0 0 1rem}"
 	"input{display:block;width:100%;padding:.55rem;font:inherit;color:inherit;background:none;"
@@ -90,10 +91,10 @@ static void end(const struct page *p) { ADD(p, "</main></body></html>\n"); }
 
 static void add_app(const struct page *p, const struct app *app)
 {
-	ADD(p, "<li><span>%s<small>%s</small></span>", app->name, app->systems);
+	ADD(p, "<li><span>%s<small>%s</small></span><div>", app->name, app->systems);
 	for (size_t k = 0; k < 2 && app->links[k].url != NULL; k++)
 		ADD(p, "<a target=\"_blank\" href=\"%s\">%s</a>", app->links[k].url, app->links[k].label);
-	ADD(p, "</li>\n");
+	ADD(p, "</div></li>\n");
 }
 
 /* The one for the visitor's system comes first. */

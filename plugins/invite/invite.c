@@ -84,8 +84,12 @@ static void taken(struct mk_inst *i, struct mk_store *st, const struct mk_jid *u
 		return;
 	}
 	mk_metric_add(i, ACCOUNTS, 1);
-	if (invite_read(st, domain, token, &v) < 0)
+	/* Another guest may have made the last use meanwhile. The terms stay longer. */
+	if (invite_read(st, domain, token, &v) < 0) {
+		v = (struct invite){ .domain = domain, .token = token, .flags = INVITE_TERMS };
+		terms_apply(i, st, &v, user);
 		return;
+	}
 	if ((v.flags & INVITE_CONTACT) && mk_jid_parsez(v.inviter, &inviter) == 0)
 		contacts_make(i, st, inviter, user);
 	mk_jid_unref(&inviter);

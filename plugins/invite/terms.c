@@ -114,7 +114,7 @@ static int join_group(struct mk_inst *i, struct mk_store *st, const struct invit
 	int r = terms_read(st, v, &t);
 
 	if (r < 0 || t.group[0] == '\0')
-		return r;
+		return r == -MK_ENOENT ? 0 : r;
 	/* A later group of the same name is not the one that the invitation was for. */
 	if (groups == NULL || groups->created(giver, v->domain, t.group) > t.made)
 		return -MK_ENOENT;

@@ -231,7 +231,9 @@ def test_default_bookmarks(make_server, connect):
         "bookmarks": {"defaults": ["lobby@conference.@HOST@", "help@rooms.example"]}}}}})
     room, lobby = private_room(s), "lobby@conference." + DOMAIN
     Group(s, room.jid, everybody=True)
-    c = connect(s.account(), server=s)
+    c = connect(server=s).start()
+    c.account = s.account()
+    c.jid = mk.text(c.sasl2(inline="<bind xmlns='urn:xmpp:bind:0'/>"), "authorization-identifier")
     assert bookmarks(c) == {lobby: True, "help@rooms.example": True, room.jid: True}
     ok(Node(c.bare, BOOKMARKS).retract(c, lobby))
     assert lobby not in bookmarks(connect(c.account, server=s))
@@ -252,6 +254,17 @@ def test_groups_survive_reloads_and_an_upgrade(make_server, connect):
         sees(a, b, False)
         sees(b, a, False)
         group.do("add", jid=b.bare)
+
+
+@pytest.mark.heavy
+def test_a_restore_brings_a_group_back(make_server, tmp_path):
+    s = make_server({})
+    member = s.account().jid
+    group = Group(s, member)
+    s.ctl("backup", tmp_path / "backup")
+    group.do("delete")
+    s.ctl("restore", tmp_path / "backup", "--force")
+    assert [row["members"] for row in s.ctl_json("group", "list", DOMAIN)] == [1]
 
 
 def test_changes_reach_all_nodes(connect):

@@ -33,7 +33,7 @@ def prepare(s):
     s.config["limits"].update(wrong_passwords=1000)
     plugins = s.config["host_types"]["people"]["plugins"]
     plugins["upload"] = {"url": "https://%s.meerkat.test" % s.region}
-    plugins["register"] = {"registration": True, "per_address": 1000}
+    plugins["register"] = {"registration": True, "per_address": 1000, "without_tls": True}
     plugins["admin"] = {"administrators": ["boss@" + DOMAIN]}
     plugins["http-api"] = {"accounts": True}
     plugins["search"] = {"matches": 3}
@@ -324,6 +324,17 @@ def test_accounts_of_a_placed_domain_are_made_in_its_region(eu, us, connect):
     c.scram()
     c.bind()
     assert lives_in(us, c.bare) and lives_in(us, eu.account(domain=OTHER).jid)
+
+
+def test_the_form_of_an_invitation_works_in_another_region(eu, us):
+    token = eu.command("invite create", domain=DOMAIN, inviter=us.account().jid)["rows"][0]["token"]
+    form = "username=webguest&password=correct+horse&repeat=correct+horse"
+    with Http(eu.http) as h:
+        for status in 200, 404:
+            h.send("POST /invite/%s HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n\r\n%s" % (
+                token, DOMAIN, len(form), form))
+            assert h.answer().status == status
+    assert lives_in(us, "webguest@" + DOMAIN)
 
 
 def test_an_invitation_works_in_another_region(eu, us, connect):

@@ -29,7 +29,8 @@ static void report_options(struct mk_arena *a, const struct term *options)
 		const char *key = term_text(a, term_at(t, 0)), *value = term_text(a, term_at(t, 1));
 
 		if (*value != '\0' && !mk_streq(value, "false") && !mk_streq(key, "label") &&
-		    !mk_streq(key, "name") && !mk_streq(key, "all_users") && !mk_streq(key, "displayed_groups"))
+		    !mk_streq(key, "name") && !mk_streq(key, "all_users") &&
+		    !mk_streq(key, "displayed_groups"))
 			out_left(mk_arena_printf(a, "values of the group option %.64s",
 				name_ok(key) ? key : "?"));
 	}

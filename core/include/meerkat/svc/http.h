@@ -146,7 +146,8 @@ struct mk_http {
 	int (*session_open)(struct mk_http_req *r, struct mk_store *st, const char **secret_out);
 	/* Ends the session that r has. -MK_EPERM: it has none; -MK_EAGAIN. */
 	int (*session_close)(struct mk_http_req *r, struct mk_store *st);
-	/* Since 1.66: as param(), for a form in the request's body. */
+	/* ---- since 1.66 ---- */
+	/* As param(), for a form in the request's body. */
 	const char *(*form)(struct mk_http_req *r, const char *name);
 };
 
