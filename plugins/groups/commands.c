@@ -33,7 +33,7 @@ static int find(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st, struct
 {
 	int r = group_name_is_valid(id_of(c).name) ? group_refresh(i, st, id_of(c)) : -MK_ENOENT;
 
-	if (r == 0 && !index_get(mk_store_arena(st), id_of(c), true, out))
+	if (r >= 0 && !index_get(mk_store_arena(st), id_of(c), true, out))
 		r = -MK_ENOENT;
 	finish(c, r);
 	return r;

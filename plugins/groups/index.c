@@ -35,7 +35,7 @@ static void set_add(struct mk_map *set, struct mk_str text)
 {
 	struct address *x;
 
-	if (mk_map_get(set, text) != NULL)
+	if (text.n == 0 || mk_map_get(set, text) != NULL)
 		return;
 	x = mk_alloc(sizeof *x + text.n + 1);
 	memcpy(x->text, text.p, text.n);
