@@ -149,3 +149,15 @@ def test_each_node_takes_posts_and_they_share_the_rate(online):
         assert [next_post(alice)[1] for _ in nodes] == ["a", "b"]
     finally:
         nodes.close()
+
+
+def test_it_goes_with_its_domain(s):
+    room = "alerts@conference.guest.test"
+    s.ctl("domain", "add", "guest.test", "people")
+    s.ctl("muc", "create", room, "owner@guest.test")
+    path = urllib.parse.urlsplit(s.ctl_json("webhook", "create", room, "CI")[0]["url"]).path
+    assert post(s, path) == 200
+    s.ctl("domain", "remove", "guest.test")
+    assert post(s, path) == 404
+    s.ctl("domain", "add", "guest.test", "people")
+    assert room not in s.ctl("webhook", "list", "guest.test").stdout
