@@ -19,5 +19,6 @@ dist_manual_DATA += docs/cluster-rooms.md
 dist_manual_DATA += docs/cluster-setup.md
 dist_manual_DATA += docs/performance.md
 dist_manual_DATA += docs/capacity.md
+dist_manual_DATA += docs/console.md
 dist_manual_DATA += docs/cluster-healing.md
 dist_manual_DATA += docs/load-balancers.md docs/logins-during-faults.md

@@ -1,6 +1,10 @@
-console_page = index.html app.js views.js texts/en.js texts/de.js
+console_views = account announcements backups bans certificates domains groups health invitations log \
+	nodes people reports room rooms servers settings uploads webhooks
+console_page = index.html app.js checks.js common.js console.css log-lines.js plot.js texts/en.js texts/de.js \
+	$(console_views:%=views/%.js)
 plugin_PROGRAMS += modules/console.so
-modules_console_so_SOURCES = plugins/console/console.c $(web_page_sources)
+modules_console_so_SOURCES = plugins/console/console.c plugins/console/history.c \
+	plugins/console/history.h $(web_page_sources)
 nodist_modules_console_so_SOURCES = plugins/console/page.c
 modules_console_so_CPPFLAGS = $(PLUGIN_CPPFLAGS) $(web_page_cppflags)
 modules_console_so_CFLAGS = $(PLUGIN_CFLAGS)

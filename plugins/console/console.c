@@ -5,15 +5,25 @@
  * http-api, in the name of whoever logs in there.
  */
 #include "../lib/web-page/web-page.h"
+#include "history.h"
 
 #include <meerkat/check.h>
+
+static const struct mk_conf_item items[] = {
+	MK_CONF_FIELD(struct console_conf, sample_interval, int64_t, MK_CONF_DURATION, 0, "1m", "0|100ms..1h",
+		"Time between two samples for the plots. The last 1440 are kept; 0 takes none."),
+	{ 0 }
+};
+static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct console_conf, items);
+static const struct mk_command *const commands[] = { &history_command, NULL };
 
 static int start(struct mk_inst *i)
 {
 	static const struct mk_http_route route[] = { WEB_PAGE_ROUTES("console", "/console") };
 	static const struct mk_http_routes routes = MK_HTTP_ROUTES(route);
+	int r = history_start(i);
 
-	return mk_service_offer(i, "http-routes", 1, &routes);
+	return r < 0 ? r : mk_service_offer(i, "http-routes", 1, &routes);
 }
 
 static const char *const needs[] = { "http", "http-api", NULL };
@@ -28,4 +38,4 @@ static const struct mk_checks checks = { .size = sizeof checks, .requirements = 
 
 MK_PLUGIN(console, "console", .flags = MK_PLUGIN_GLOBAL, .version = "1.0", .license = "BSD-2-Clause",
 	.summary = "A web page for administrators.", .needs = needs, .start = start,
-	.checks = &checks)
+	.conf = &schema, .commands = commands, .checks = &checks)

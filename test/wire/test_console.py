@@ -7,6 +7,7 @@ import pytest
 import mk
 from mk import browser
 from mk.api import Api, basic, code_of
+from mk.console import Console
 from mk.regions import Regions
 
 DOMAIN, OTHER = mk.server.DOMAIN, mk.server.OTHER
@@ -78,27 +79,6 @@ def test_accounts_that_administer_can_have_it_too(s):
         assert api.ask("GET", path).status == 200
 
 
-class Console(browser.Browser):
-    def enter(self, s, name, password, port=None):
-        self.open("http://%s:%d/console/" % (DOMAIN, port or s.http))
-        self.until("document.querySelector('[name=password]')")
-        self.run("""for (const [k, v] of Object.entries({name: arguments[0], password: arguments[1]}))
-                        document.querySelector(`[name=${k}]`).value = v;
-                    document.querySelector('form button').click()""", name, password)
-
-    def go(self, view):
-        self.run("location.hash = arguments[0]", "#/" + view)
-
-    def says(self, text):
-        self.until("document.body.innerText.includes(%r)" % text)
-
-    def press(self, text):
-        buttons = "[...document.querySelectorAll('button')]"
-        find = buttons + ".find((b) => b.textContent == %r && !b.disabled)" % text
-        self.until("!!" + find)
-        self.run(find + ".click()")
-
-
 @pytest.fixture(scope="module")
 def console():
     if browser.missing():
@@ -113,7 +93,7 @@ def test_why_somebody_can_not_log_in(s, console, connect):
     console.enter(s, "root", "falsch")
     console.says("Name or password are wrong.")
     console.enter(s, "root", "geheim")
-    console.says("All is well.")
+    console.says("All findings")
     console.go("people/" + BOB)
     console.says("This account is suspended. Reason: " + MARKUP)
     assert console.run("return document.images.length") == 1                   # what people type is text
@@ -130,19 +110,14 @@ def test_a_wrong_password_is_seen_at_once_and_mended(s, console, connect):
     console.enter(s, "root", "geheim")
     console.go("people/carl@" + DOMAIN)
     console.says("There is no such account.")
-    for title, word in ("Add an account", "one"), ("Set a password", "two"):
-        console.press(title)
-        console.until("document.querySelector('dialog [name=password]')")
-        console.run("document.getElementById('news').replaceChildren();"
-                    "document.querySelector('dialog [name=password]').value = arguments[0];"
-                    "document.querySelector('dialog button.main, dialog form button').click()", word)
-        console.until("document.getElementById('news').textContent")            # the server has answered
+    for title, word in ("Add an account", "the first one"), ("Set a password", "the second one"):
+        console.dialog(title, password=word)
         console.says("This account can log in.")
-        if word == "one":
+        if word == "the first one":
             with pytest.raises(mk.AuthFailed):
-                connect(mk.server.Account("carl", DOMAIN, "two"), server=s)
+                connect(mk.server.Account("carl", DOMAIN, "the second one"), server=s)
             console.says("wrong password")
-    connect(mk.server.Account("carl", DOMAIN, "two"), server=s)
+    connect(mk.server.Account("carl", DOMAIN, "the second one"), server=s)
 
 
 def test_the_page_asks_for_a_code(s, console):
@@ -151,9 +126,11 @@ def test_the_page_asks_for_a_code(s, console):
     console.run("document.querySelector('[name=code]').value = arguments[0]",
                 code_of(PAGE_SECRET, time.time()))
     console.press("Log in")
-    console.says("All is well.")
+    console.says("All findings")
     console.go("rooms")                # needs no other code
-    console.says("Rooms")
+    console.says("Create a room")
+    console.reload()
+    console.says("Create a room")
 
 
 def test_a_reload_tells_first_what_it_changes(s, console):
@@ -173,18 +150,23 @@ def test_the_links_to_other_regions(console):
 
     with Regions(2, prepare=add_console) as regions:
         console.enter(regions["eu"], "root", "geheim")
+        console.go("nodes")
         console.says("Links to other regions")
         console.says("up for")
         console.says("0 (0 B)")
         regions.cut("eu", "us")
-        console.says("The region us can't be reached.")
         console.says("down for")
+        regions["eu"].command("check", local=True)
+        console.go("health")
+        console.says("region · us")
 
 
 def test_an_administrator_of_a_domain(s, console):
     console.enter(s, "anna@" + OTHER, "pw")
     console.says("Accounts")
-    assert console.run("return document.querySelectorAll('nav a').length") == 2
+    assert {"people", "rooms", "invitations"} <= set(console.views()) and "log" not in console.views()
+    for view in console.views():
+        console.visit(view)
     console.go("people/" + BOB)
     console.says("This server does not serve the domain")
     console.go("log")

@@ -26,7 +26,7 @@ s cluster-status cluster-ca cluster-join cluster-leave cluster-forget cluster-wh
 s region-ca region-join region-address region-listen region-status region-where region-place
 s region-move region-replace
 s graphql-run
-s backups-create backups-list backups-remove plugin-values upload-list
+s console-history backups-create backups-list backups-remove plugin-values upload-list
 d account-search last-logins muc-service
 s s2s-list s2s-reset s2s-why
 s login-bans-list login-bans-add login-bans-lift firewall-rules

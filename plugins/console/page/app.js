@@ -1,16 +1,41 @@
 // The console: who may log in, and which views he gets.
+//
+// A view exports draw(), as lib/frame.js describes it. It may also export `forDomains`, if administrators of a domain
+// can use it, and `plugin`, the name of the plugin whose commands it needs.
 
+import { hostTypes } from "./common.js";
 import { start } from "./lib/frame.js";
-import { get, maybe, part } from "./lib/server.js";
-import { views } from "./views.js";
+import { el, t } from "./lib/parts.js";
+import { Problem, get, list, maybe, part } from "./lib/server.js";
+
+const NAMES = ["health", "people", "invitations", "groups", "rooms", "announcements", "reports", "uploads", "webhooks",
+	"bans", "servers", "domains", "certificates", "backups", "nodes", "settings", "log"];
+const views = await Promise.all(NAMES.map(async (name) => [name, await import(`./views/${name}.js`)]));
+
+const runningPlugins = async () => new Set((await list("/commands")).map((command) => command.plugin));
 
 // domain is null for an administrator of the whole server.
 async function identify(name) {
 	const domain = await maybe(get("/status")) ? null : name.slice(name.indexOf("@") + 1);
-	if (domain !== null)
-		await get("/domains/" + part(domain));
-	return { name, domain };
+	if (domain !== null && !await maybe(get("/domains/" + part(domain))))
+		throw new Problem(403, "not-allowed", t("no_administrator"));
+	return { name, domain, plugins: await runningPlugins() };
 }
 
+async function drawOrExplain(name, { plugin, draw }, ctx) {
+	if (plugin && !ctx.me.plugins.has(plugin))
+		ctx.me.plugins = await runningPlugins();
+	if (!plugin || ctx.me.plugins.has(plugin))
+		return draw(ctx);
+	const [type = "people"] = await maybe(hostTypes(), []);
+	return [t("page_" + name), el("p", {}, t("plugin_off", { plugin })),
+		el("pre", { class: "sheet" }, `host_types:\n  ${type}:\n    plugins:\n      ${plugin}:`),
+		el("p", { class: "weak" }, t("plugin_manual", { plugin }))];
+}
+
+// An administrator of a domain can't enable a plugin, so he does not see its view.
+const isOffered = (me, view) => me.domain === null || (view.forDomains && (!view.plugin || me.plugins.has(view.plugin)));
+
 start({ languages: ["en", "de"], identify,
-	views: (me) => Object.fromEntries(Object.entries(views).filter(([, v]) => me.domain === null || v.forDomains)) });
+	views: (me) => Object.fromEntries(views.filter(([, view]) => isOffered(me, view))
+		.map(([name, view]) => [name, { draw: (ctx) => drawOrExplain(name, view, ctx) }])) });

@@ -1,0 +1,75 @@
+// One room: its settings, members and occupants.
+
+import { button, el, form, row, t, table } from "../lib/parts.js";
+import { ask, list, part } from "../lib/server.js";
+import { addressField, change, dialogButton, go, link, optional } from "../common.js";
+
+const PREFIX = "muc#roomconfig_";
+const AFFILIATIONS = ["member", "admin", "owner", "outcast"];
+// The settings that most rooms need: text, a switch, or one of several words.
+const COMMON = { roomname: "text", roomdesc: "text", membersonly: "switch", publicroom: "switch", persistentroom: "switch",
+	moderatedroom: "switch", enablelogging: "switch", allowinvites: "switch", changesubject: "switch",
+	whois: ["anyone", "moderators"] };
+const LISTS = ["presencebroadcast", "getmemberlist"];
+// These are changed with the password, or in the table of members.
+const IMPLIED = ["passwordprotectedroom", "roomadmins", "roomowners"];
+
+function commonSettings(config, save) {
+	const names = Object.keys(COMMON).filter((name) => config.has(name));
+	const valueOf = (name) => COMMON[name] === "switch" ? ["1", "true"].includes(config.get(name).value)
+		: config.get(name).value;
+	const attributes = (kind, value) => kind === "switch" ? { type: "checkbox", checked: value }
+		: { value, ...optional, options: kind !== "text" && kind.map((word) => [word, t("whois_" + word)]) };
+
+	return el("div", { class: "sheet" }, form({ submit: t("save"),
+		fields: names.map((name) => [name, t("room_" + name), attributes(COMMON[name], valueOf(name))]),
+		// Only what was changed here, since an owner may have changed the rest meanwhile.
+		action: (values) => save(Object.fromEntries(Object.entries(values).filter(([name, v]) => v !== valueOf(name)))) }));
+}
+
+function otherSettings(config, save) {
+	const edit = ([name, f]) => dialogButton(t("edit"), { submit: t("save"),
+		fields: [["value", f.label ?? name, { value: name === "roomsecret" ? "" : f.value, ...optional }]],
+		action: ({ value }) => save(name === "roomsecret" ? { passwordprotectedroom: value !== "", roomsecret: value }
+			: { [f.field]: LISTS.includes(name) ? value.split(/\s+/).filter(Boolean) : value }) }, "small");
+
+	return el("details", {}, el("summary", {}, t("more_settings")), table(null, [
+		[t("setting"), ([name, f]) => f.label ?? name, "wide"], [t("value"), ([, f]) => f.value, "wide"], ["", edit, "act"]],
+	[...config].filter(([name]) => !COMMON[name] && !IMPLIED.includes(name))));
+}
+
+function members(affiliations, set) {
+	const affiliation = (value) => ["affiliation", t("affiliation"),
+		{ value, options: AFFILIATIONS.map((a) => [a, t("affiliation_" + a)]) }];
+	// A name alone would be taken as a domain.
+	const check = (jid) => !/[@.]/.test(jid) && t("whole_address");
+
+	return [row(dialogButton(t("add_member"), { action: (v) => set({ ...v, jid: v.jid.trim() }),
+		fields: [addressField("jid", t("address"), { placeholder: "alice@example.org", check }), affiliation("member")] },
+	"main")),
+	table(t("affiliations"), [[t("address"), (a) => a.jid, "wide"],
+		[t("affiliation"), (a) => t("affiliation_" + a.affiliation)],
+		["", (a) => [dialogButton(t("edit"), { text: a.jid, fields: [affiliation(a.affiliation)], submit: t("save"),
+			action: (v) => set({ jid: a.jid, ...v }) }, "small"),
+		button(t("kick"), () => set({ jid: a.jid, affiliation: "none" }), "small danger")], "act"]], affiliations)];
+}
+
+export async function drawRoom(ctx, name) {
+	const at = "/rooms/" + part(name);
+	const [settings, occupants, affiliations] = await Promise.all([list(at + "/config"), list(at + "/occupants"),
+		list(at + "/affiliations")]);
+	const config = new Map(settings.map((f) => [f.field.replace(PREFIX, ""), f]));
+	const save = (fields) => change(ctx, "PATCH", at + "/config", { fields });
+
+	return [name, members(affiliations, (args) => change(ctx, "PUT", at + "/affiliations", args)),
+		table(t("occupants"), [[t("nickname"), (o) => o.nick, "wide"],
+			[t("address"), (o) => o.jid && link("people", o.jid.split("/")[0]), "wide"], [t("role"), (o) => o.role],
+			["", (o) => button(t("kick"), () => change(ctx, "DELETE", at + "/occupants", { nick: o.nick }), "small"), "act"]],
+		occupants, t("nobody_there")),
+		el("h2", {}, t("page_settings")), commonSettings(config, save), otherSettings(config, save),
+		row(dialogButton(t("destroy_room"), { text: t("remove_help", { name }), fields: [["reason", t("reason"), optional]],
+			kind: "danger", action: async (v) => {
+				await ask("DELETE", at, v);
+				go("rooms");
+			} }, "danger"))];
+}
