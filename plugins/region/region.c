@@ -111,7 +111,8 @@ static void requirements(struct mk_requirements *r, const void *conf)
 	mk_require_listener(r, "region", "no other region can connect");
 }
 
-static const struct mk_checks checks = { .size = sizeof checks, .requirements = requirements };
+static const struct mk_checks checks = { .size = sizeof checks, .requirements = requirements,
+	.health = status_health };
 
 MK_PLUGIN(region, "region", .flags = MK_PLUGIN_GLOBAL, .version = "1.0",
 	.summary = "One domain in several regions", .license = "BSD-2-Clause", .conf = &region_schema,

@@ -1,8 +1,9 @@
 /*
- * status.c - the state of each link, for `region status` and metrics
+ * status.c - the state of each link, for `region status`, metrics and `check`
  */
 #include "status.h"
 
+#include <meerkat/check.h>
 #include <meerkat/gauge.h>
 
 #include "peers.h"
@@ -54,6 +55,23 @@ void status_worker_stop(void)
 {
 	if (mk_worker_here() == 0)
 		set_gauges();
+}
+
+void status_health(struct mk_inst *i, struct mk_check *c, struct mk_store *st)
+{
+	(void)i, (void)st;
+	for (region_id r = 1; r <= REGION_MAX; r++) {
+		char name[REGION_NAME];
+
+		if (r == region_self() || !(region_members() >> r & 1))
+			continue;
+		region_name(r, name);
+		if (region_is_reachable(r))
+			mk_check_report(c, MK_CHECK_OK, "region", name, NULL, "the link is up");
+		else
+			mk_check_report(c, MK_CHECK_ERROR, "region", name,
+				"see the reason in 'meerkatctl region status'", "can't be reached");
+	}
 }
 
 static void add_row(struct mk_cmd *c, region_id r)

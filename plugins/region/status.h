@@ -7,6 +7,9 @@
 #include "region.h"
 
 extern const struct mk_command status_command;
+/* mk_checks.health: reports each link of this node. */
+struct mk_check;
+void status_health(struct mk_inst *i, struct mk_check *c, struct mk_store *st);
 
 void status_worker_start(void);
 /* After peers_worker_stop, so that the metrics show no link as up. */
