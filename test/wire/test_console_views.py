@@ -13,12 +13,15 @@ import pytest
 import mk
 from mk import browser, database
 from mk.api import Api
+from mk.backends import until
 from mk.console import Console
 from mk.nodes import Nodes
+from mk.pebble import Pebble
 
 DOMAIN = mk.server.DOMAIN
 ADA, PASSWORD = "ada@" + DOMAIN, "a long passphrase"
 MARKUP = "<img src=x onerror=alert(1)>"
+PROBLEMS = "warning", "error"
 PLUGINS = os.path.join(os.path.dirname(__file__), "..", "..", "plugins")
 
 
@@ -85,7 +88,7 @@ def test_a_reload_keeps_the_login_until_the_rights_end(s, window):
 
 
 def test_health_shows_the_findings_of_check_and_plots(s, console):
-    problems = [f for f in s.ctl_json("check", "status") if f["status"] in ("warning", "error")]
+    problems = [f for f in s.ctl_json("check", "status") if f["status"] in PROBLEMS]
     console.visit("health")
     shown = console.run("return document.querySelector('.notices').textContent")
     for finding in problems:
@@ -265,9 +268,7 @@ def test_a_cluster(window, connect):
 
 @pytest.mark.heavy
 def test_the_administrator_of_the_listener_gets_in_while_storage_is_down(window):
-    db = database.of("pgsql")
-    with contextlib.closing(db):
-        db.start()
+    with contextlib.closing(database.of("pgsql")) as db:
         server = mk.Server({"storage": {"default": "pgsql", "backends": {"pgsql": db.settings_for("down")}}})
         server.http = server.add_http(admin_user="root", admin_password="geheim")
         with contextlib.closing(server):
@@ -277,3 +278,26 @@ def test_the_administrator_of_the_listener_gets_in_while_storage_is_down(window)
             window.says("storage · pgsql")
             assert window.run("return sessionStorage.length") == 0
             db.start()
+
+
+@pytest.mark.heavy
+def test_all_is_well_with_a_certificate_by_acme(window, make_server):
+    with contextlib.closing(Pebble()) as ca:
+        ca.start().point(DOMAIN)
+        server = make_server(start=False)
+        server.config["domains"] = {DOMAIN: {"type": "people"}}
+        server.config["host_types"] = {"people": {"plugins": {"console": {}, "http-api": {}, **ca.plugins()}}}
+        server.add_http(port=ca.tls_port, tls="direct")
+        server.http = server.add_http(admin_user="root", admin_password="geheim")
+        server.start()
+        until(lambda: [r["state"] for r in server.command("acme status").get("rows", [])] == ["valid"], 90)
+        problems = [f for f in server.command("check", local=True)["rows"] if f["status"] in PROBLEMS]
+        assert {f["check"] for f in problems} <= {"disk", "clock"}, problems   # these depend on the machine
+        window.enter(server, "root", "geheim")
+        window.says(problems[0]["advice"] if problems else "All is well.")
+        for view in window.views():
+            window.visit(view)
+        first = server.ctl_json("certificate", "list")[0]["serial"]
+        window.visit("certificates")
+        window.dialog("Renew now")
+        until(lambda: server.ctl_json("certificate", "list")[0]["serial"] != first, 90)
