@@ -1,7 +1,7 @@
 // Network addresses that may not log in.
 
-import { button, pagedTable, row, t, when } from "../lib/parts.js";
-import { get } from "../lib/server.js";
+import { button, row, t, table, when } from "../lib/parts.js";
+import { list } from "../lib/server.js";
 import { addressField, change, dialogButton, filled, optional } from "../common.js";
 
 export const plugin = "login-bans";
@@ -10,9 +10,9 @@ export const draw = async (ctx) => [t("page_bans"),
 	row(dialogButton(t("add_ban"), { text: t("ban_help"), kind: "danger",
 		fields: [addressField("address", t("address"), { placeholder: "192.0.2.0/24" }),
 			["minutes", t("ban_minutes"), { type: "number", min: 1, ...optional }], ["reason", t("reason"), optional]],
-		action: (values) => change(ctx, "POST", "/bans", filled(values)) }, "main")),
-	await pagedTable(null, [[t("address"), (b) => b.address, "wide"], [t("account"), (b) => b.name || t("all"), "wide"],
+		action: (values) => change(ctx, "POST", "/login-bans", filled(values)) }, "main")),
+	table(null, [[t("address"), (b) => b.address, "wide"], [t("account"), (b) => b.name || t("all"), "wide"],
 		[t("since"), (b) => when(b.since)], [t("expires"), (b) => b.until ? when(b.until) : t("never")],
 		[t("reason"), (b) => b.reason, "wide"],
-		["", (b) => button(t("lift"), () => change(ctx, "DELETE", "/bans", { address: b.address }), "small"), "act"]],
-	(after) => get("/bans", { after }), t("no_bans"))];
+		["", (b) => button(t("lift"), () => change(ctx, "DELETE", "/login-bans", { address: b.address }), "small"), "act"]],
+	await list("/login-bans"), t("no_bans"))];
