@@ -2,7 +2,8 @@
 #
 # plugins.sh SOURCE OUT NAME... - a manual page meerkat-NAME.7 for each plugin
 #
-# Made of its README and of its settings, as ./meerkatd reads them from modules/NAME.so.
+# Made of its README, the parts of docs/ that the README names, and its settings,
+# as ./meerkatd reads them from modules/NAME.so.
 
 set -e
 source=$1 out=$2
@@ -20,7 +21,8 @@ for name; do
 		echo .SH NAME
 		echo "meerkat-$name \\- $(sed 's/\.$//;q' "$out/settings")"
 		echo .SH DESCRIPTION
-		awk -f "$source/man/readme.awk" "$readme"
+		awk -f "$source/man/include.awk" "$readme" >"$out/text"
+		awk -f "$source/man/readme.awk" "$out/text"
 		if [ "$(wc -l <"$out/settings")" -gt 1 ]; then
 			echo .SH SETTINGS
 			sed 1d "$out/settings" | sed -E -f "$source/man/settings.sed"
@@ -28,4 +30,4 @@ for name; do
 		printf '.SH SEE ALSO\n.BR meerkat.yml (5),\n.BR meerkatctl (8)\n'
 	} >"$out/meerkat-$name.7"
 done
-rm -f "$out/settings"
+rm -f "$out/settings" "$out/text"

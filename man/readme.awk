@@ -33,6 +33,15 @@ function text(s) {
 	s = inline(s)
 	print (s ~ /^[.']/ ? "\\&" : "") s
 }
+function code(s) {
+	if (!in_code)
+		print ".PP\n.nf"
+	in_code = 1
+	needs_break = 0
+	gsub(/\\/, "\\e", s)
+	gsub(/-/, "\\-", s)
+	print "\\&    " s
+}
 function ends_code() {
 	if (in_code)
 		print ".fi"
@@ -48,7 +57,7 @@ function row(line,    n, cell, i, said) {
 	}
 	if (!in_table) {
 		in_table = 1
-		is_settings = cell[1] == "setting"
+		is_settings = cell[1] == "setting" && cell[2] == "default" || cell[1] == "file"
 		return
 	}
 	if (is_settings || cell[1] ~ /^-+$/)
@@ -66,24 +75,17 @@ function row(line,    n, cell, i, said) {
 }
 
 NR == 1 { next }                       # its title
-/^(- )?(\*\*)?(Hooks?|Memory|Threads?|Tests?|Testing|Files|Timing|Fuzzing)[ ,:*(]/ { is_skipped = 1; next }
+/^```/ { ends_code(); in_table = 0; is_fenced = !is_fenced; needs_break = 1; next }
+is_fenced { if (!is_skipped) code($0); next }
+/^<!--/ { next }
+/^(- )?(\*\*)?(Hooks?|Memory|Threads?|Tests?|Testing|Files|Internals|Timing|Fuzzing)[ ,:*(]/ { is_skipped = 1; next }
 /^$/ || /^#/ || /^\*\*/ || /^- / { is_skipped = 0 }
 is_skipped { next }
 /^$/ { ends_code(); in_table = 0; needs_break = 1; next }
 /^## Settings$/ { next }
 /^##+ / { ends_code(); in_table = 0; sub(/^#+ /, ""); print ".SS " inline($0); needs_break = 0; next }
 /^\|/ { ends_code(); row($0); needs_break = 0; next }
-/^    / && (in_code || needs_break) {
-	if (!in_code)
-		print ".PP\n.nf"
-	in_code = 1
-	needs_break = 0
-	gsub(/\\/, "\\e")
-	gsub(/-/, "\\-")
-	sub(/^    /, "")
-	print "\\&    " $0
-	next
-}
+/^    / && (in_code || needs_break) { code(substr($0, 5)); next }
 /^- / { ends_code(); in_table = 0; print ".IP \\(bu 2"; needs_break = 0; text(substr($0, 3)); next }
 {
 	ends_code()

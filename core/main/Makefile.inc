@@ -36,11 +36,12 @@ man/meerkat.yml.5: meerkatd $(srcdir)/man/meerkat.yml.5.in $(srcdir)/man/setting
 	rm man/settings.list man/settings.tmp && mv $@.new $@
 
 # A page for each plugin, of its README and its settings.
-EXTRA_DIST += man/plugins.sh man/readme.awk
+EXTRA_DIST += man/include.awk man/plugins.sh man/readme.awk
 plugin_names = $(patsubst modules/%.so,%,$(plugin_PROGRAMS))
 nodist_man7_MANS = $(plugin_names:%=man/meerkat-%.7)
 man/plugins.stamp: meerkatd $(plugin_PROGRAMS) $(srcdir)/man/plugins.sh $(srcdir)/man/readme.awk \
-		$(srcdir)/man/settings.sed $(wildcard $(srcdir)/*/*/README.md)
+		$(srcdir)/man/include.awk $(srcdir)/man/settings.sed \
+		$(wildcard $(srcdir)/*/*/README.md $(srcdir)/docs/*.md)
 	$(AM_V_GEN)sh $(srcdir)/man/plugins.sh $(srcdir) man $(plugin_names) && touch $@
 $(plugin_names:%=man/meerkat-%.7): man/plugins.stamp
 CLEANFILES += man/plugins.stamp man/meerkat-*.7
