@@ -1,6 +1,6 @@
 #!/bin/sh
 #
-# nodes.sh - inside a bare Debian that has downloaded what it needs: three nodes by the README's three lines
+# nodes.sh - inside a bare Debian that has downloaded what it needs: three nodes by the manual's three lines
 #
 # Run by run.sh. Each node has a network and folders of its own, and `on NODE COMMAND...` runs there.
 # PostgreSQL is at 10.0.0.9.
@@ -57,7 +57,7 @@ ip address add 10.0.0.9/24 dev lan
 echo "listen_addresses = '10.0.0.9'" >"$(echo /etc/postgresql/*/main/conf.d)/lan.conf"
 echo 'host meerkat meerkat 10.0.0.0/24 trust' >>"$(echo /etc/postgresql/*/main/pg_hba.conf)"
 service postgresql restart
-sed -n '/^CREATE \(ROLE\|DATABASE\) meerkat/p' storage/pgsql/README.md | runuser -u postgres -- psql -q
+sed -n '/^CREATE \(ROLE\|DATABASE\) meerkat/p' docs/storage.md | runuser -u postgres -- psql -q
 echo 'storage: { default: pgsql, backends: { pgsql: { host: 10.0.0.9, sslmode: disable } } }' \
 	>/etc/meerkat/conf.d/storage.yml
 meerkatctl setup chat.example
@@ -72,7 +72,7 @@ mkdir -p /run/sshd
 on one /usr/sbin/sshd
 
 for node in one two three; do
-	on "$node" sh -ec "$(grep "meerkatctl cluster ca $node " README.md)"
+	on "$node" sh -ec "$(grep "meerkatctl cluster ca $node " docs/cluster-setup.md)"
 	start "$node"
 done
 for node in one two three; do
