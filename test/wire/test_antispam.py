@@ -1,4 +1,4 @@
-"""plugins/antispam/README.md: what becomes of strangers' messages and requests."""
+"""docs/spam.md: what becomes of strangers' messages and requests."""
 
 import re
 

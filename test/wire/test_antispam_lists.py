@@ -1,4 +1,4 @@
-"""plugins/antispam/README.md: block lists that other servers publish by PubSub (RTBL)."""
+"""docs/spam.md: block lists that other servers publish by PubSub (RTBL)."""
 
 import hashlib
 

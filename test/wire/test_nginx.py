@@ -1,4 +1,4 @@
-"""Behind a real nginx, with the configuration that plugins/http/README.md gives."""
+"""Behind a real nginx, with the configuration that docs/http.md gives."""
 
 import os
 import re
@@ -27,8 +27,8 @@ pytestmark = pytest.mark.skipif(not NGINX, reason="no nginx")
 
 def nginx_conf(s):
     """s.front has the manual's location and TLS; s.bare has nothing but proxy_pass."""
-    with open(os.path.join(ROOT, "plugins", "http", "README.md")) as f:
-        location = re.search(r"(?ms)^    location / \{.*?^    \}", f.read()).group()
+    with open(os.path.join(ROOT, "docs", "http.md")) as f:
+        location = re.search(r"(?ms)^location / \{.*?^\}", f.read()).group()
     folders = "".join("%s_temp_path %s;" % (kind, s.path("nginx-" + kind))
                       for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
     return """daemon off; master_process off; pid {pid}; events {{}}
