@@ -33,6 +33,7 @@ class Installation(Server):
             f.write(self.relocated((ROOT / "etc/meerkat.yml").read_text()))
         self.save("00-domain", "domains: { example.org: { type: people, certificate: %s } }" % self.certs)
         self.save("00-plugins", "server: { workers: 2, plugin_dirs: [ %s/modules ] }" % BUILD)
+        self.save("00-resolver", "check: { resolver: 127.0.0.1 }")
 
     def storage(self):
         return {}
