@@ -150,7 +150,12 @@ static void look_at_expiry(void *arg, const char *domain, const char *serial, in
 	char when[32];
 
 	mk_time_format(when, not_after_s * 1000);
-	if (left < 0) {
+	if (left < 0 && has_certificate_plugin(e->c)) {
+		/* The plugin's certificates are in storage, which is not open. */
+		mk_diag_at(e->d, dom != NULL ? dom->node : NULL,
+			"warning: the certificate file of %s has expired on %.10s (renew it, or remove the "
+			"setting if 'meerkatctl certificate list' shows another source)", domain, when);
+	} else if (left < 0) {
 		mk_diag_at(e->d, dom != NULL ? dom->node : NULL,
 			"the certificate of %s has expired on %.10s", domain, when);
 		e->r = -MK_EINVAL;
@@ -179,6 +184,11 @@ int mk_app_check_certificates(const struct mk_config *c, struct mk_diag *d)
 	/* If all domains are in storage, so are their certificates: nobody looks there. */
 	if (c->domain_count != 0 && check_listeners(c, n, d) < 0)
 		e.r = -MK_EINVAL;
+	if (d->count == 0 && c->domain_count == 0 && has_tls_listener(c) && !has_certificate_plugin(c) &&
+	    !c->cluster.share_certificates)
+		mk_diag_add(d, "%s: warning: listeners have TLS, but no certificate is configured, so the "
+			"start fails unless a domain that was added at run time has one (run 'meerkatctl "
+			"setup DOMAIN')", c->path);
 	mk_free(certs);
 	return e.r;
 }
