@@ -118,7 +118,7 @@ uint16_t mk_transport_port(const struct mk_inst *i)
 	pthread_mutex_lock(&started.lock);
 	MK_LIST_EACH(n, &started.list) {
 		const struct mk_acceptor *c = MK_CONTAINER(n, struct mk_acceptor, node);
-		if (port == 0 && atomic_load(&c->inst) == i)
+		if (port == 0 && c->listener != NULL && atomic_load(&c->inst) == i)
 			port = mk_listener_port(c->listener);
 	}
 	pthread_mutex_unlock(&started.lock);
