@@ -88,6 +88,8 @@ void domains_request(struct mk_inst *i, const char *domain);
 
 /* ---- wait.c ---- */
 
+/* The error of an interrupted order. An upgrade may have stopped waiting by the time that it is read. */
+#define INTERRUPTED "interrupted"
 /* True while a stop or an upgrade waits for the job. */
 bool wait_is_interrupted(const struct mk_inst *i);
 /* False if it was interrupted. */

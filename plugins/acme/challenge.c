@@ -137,7 +137,7 @@ const char *challenge_publish(struct mk_inst *i, const struct settings *s, struc
 		if (!add_answer(a, set, s->challenge, &v[k]))
 			error = "the certificate for the challenge could not be made";
 	text = json_finish(a, &set);
-	return error == NULL && wait_for_worker(i, send_to_nodes, text) < 0 ? "interrupted" : error;
+	return error == NULL && wait_for_worker(i, send_to_nodes, text) < 0 ? INTERRUPTED : error;
 }
 
 void challenge_withdraw(struct mk_inst *i, const struct settings *s, struct mk_arena *a,

@@ -72,7 +72,7 @@ static bool poll_resource(struct progress *p, const char *url)
 		if (delay > (p->deadline - mk_now_usec()) / 1000)
 			return client_fail(c, "the CA did not finish the order in time");
 		if (!wait_ms(c->inst, delay))
-			return client_fail(c, "interrupted");
+			return client_fail(c, INTERRUPTED);
 	}
 	return false;
 }

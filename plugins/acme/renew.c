@@ -147,7 +147,7 @@ static void attempt(struct client *c, struct record *r, const struct situation *
 	if (error == NULL) {
 		r->failures = r->retry_at = 0;
 		r->error = "";
-	} else if (wait_is_interrupted(c->inst)) {
+	} else if (mk_streq(error, INTERRUPTED) || wait_is_interrupted(c->inst)) {
 		r->retry_at = 0;
 	} else {
 		r->failures++;

@@ -99,10 +99,12 @@ static int configure(struct resolver *r, const struct settings *s)
 {
 	/* Which names are answered here is for the resolver to say, but of .onion and localhost. */
 	static const char *const own[] = { "test.", "home.arpa." };
-	/* aggressive-nsec would deny names in private zones by the root's records. */
+	/* aggressive-nsec would deny names in private zones by the root's records. That a record is missing
+	 * is kept only for seconds: an operator may be creating it, and the resolver has a cache, too. */
 	static const char *const options[][2] = { { "do-not-query-localhost:", "no" },
 		{ "infra-keep-probing:", "yes" }, { "outgoing-range:", "256" }, { "rrset-cache-size:", "8m" },
-		{ "msg-cache-size:", "4m" }, { "aggressive-nsec:", "no" } };
+		{ "msg-cache-size:", "4m" }, { "aggressive-nsec:", "no" },
+		{ "cache-max-negative-ttl:", "5" } };
 	const char *anchor = anchor_of(s);
 	int error = 0;
 

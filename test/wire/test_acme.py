@@ -13,8 +13,9 @@ import time
 import pytest
 from cryptography import x509
 
-from mk import certs, text
+from mk import certs, oddcerts, text
 from mk.client import TIMEOUT
+from mk.dns import Dns, Stub
 from mk.http import Http
 from mk.nodes import Nodes
 from mk.pebble import EAB, Pebble
@@ -125,6 +126,14 @@ def findings(s):
     return [r for r in s.request("check", local=True)["rows"] if r["check"] == "acme"]
 
 
+def check_config(s):
+    s.write_config()
+    p = subprocess.run([s.build + "/meerkatd", "--check", "-c", s.path("meerkat.yml")], text=True,
+                       stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    assert p.returncode == 0, p.stdout
+    return p.stdout
+
+
 def test_the_first_day(site, ca, connect):
     """The server starts with a self-signed certificate, and the DNS records come later, one by one."""
     s = site("first.test", exclude=[], names=["www.@HOST@"], email="admin@first.test")
@@ -154,6 +163,29 @@ def test_the_first_day(site, ca, connect):
 
     s.ctl("plugin", "stop", "acme")
     assert rows(s, "certificate list")[s.domain]["source"] == "file"
+
+
+def test_new_records_count_before_the_negative_ttl_is_over_and_check_accepts_the_result(site, ca):
+    s = site("late.test", exclude=["upload.@HOST@"])
+    s.config["check"] = {"ca_file": ca.root, "timeout": "20s"}
+    s.plugins["upload"] = {"url": "https://@HOST@:%d" % ca.tls_port}
+
+    def checked():
+        return {(r["check"], r["status"]) for r in s.command("check")["rows"]
+                if r["check"] in ("acme", "certificate", "chain", "dns", "connect", "resolver", "upload")}
+    with contextlib.closing(Dns({"test": ""}, changed=[(" 60\n", " 3600\n")])) as empty, \
+            contextlib.closing(Stub(empty.start())) as resolver:
+        s.plugins["names"]["resolver"] = [resolver.place]
+        ca.point(*status(s.start(), "pending", problem="no address in DNS")["missing"].split())
+        assert checked() >= {("acme", "warning"), ("certificate", "error"), ("dns", "error")}
+        with contextlib.closing(Dns({"test": s.ctl("dns", "records", s.domain).stdout})) as published:
+            resolver.dns = published.start()
+            assert ("dns", "error") not in checked()
+            status(s, "valid")
+            assert checked() == {(check, "ok") for check in (
+                "acme", "certificate", "chain", "connect", "resolver", "upload")}
+            resolver.dns = empty               # it outlasts the stub
+            s.stop()
 
 
 def test_it_stays_through_reload_upgrade_restart_and_restore(site, ca):
@@ -357,10 +389,19 @@ def test_an_upgrade_interrupts_an_order_and_the_new_process_repeats_it(site, ca)
 def test_a_challenge_that_cannot_work_is_a_warning(site, settings, warning):
     s = site("unreachable.test", **settings)
     del s.config["listeners"][1:]
-    s.write_config()
-    p = subprocess.run([s.build + "/meerkatd", "--check", "-c", s.path("meerkat.yml")], text=True,
-                       stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-    assert p.returncode == 0 and warning in p.stdout, p.stdout
+    assert warning in check_config(s)
+
+
+def test_the_file_that_was_used_before_may_expire(site, ca):
+    s = site("moved.test")
+    s.config["domains"][s.domain]["certificate"] = oddcerts.make(s.path("old"), s.certs, s.domain,
+                                                                 first=-9, last=-1)
+    assert "warning: the certificate file of moved.test has expired" in check_config(s)
+    ca.point(s.domain)
+    status(s.start(), "valid")
+    s.ctl("reload")
+    assert [r["status"] for r in s.command("check", local=True)["rows"]
+            if (r["check"], r["subject"]) == ("certificate", s.domain)] == ["ok"]
 
 
 def test_one_node_orders_any_answers_and_all_use_it(ca):
