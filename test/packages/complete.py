@@ -10,6 +10,7 @@ import http.client
 import json
 import os
 import re
+import shutil
 import socket
 import ssl
 import subprocess
@@ -69,8 +70,7 @@ class World(contextlib.ExitStack):
         self.dns.start()
         resolver = "127.0.0.1:%d" % self.dns.port
         self.cafile, anchor = os.path.join(folder, "root.pem"), os.path.join(folder, "anchor")
-        with open(self.dns.anchor) as f, open(anchor, "w") as copy:
-            copy.write(f.read())
+        shutil.copy(self.dns.anchor, anchor)
         api = self.start_ca(certs.make(os.path.join(folder, "pebble"), "127.0.0.1"), resolver)
         self.options = ["--resolver", resolver, "--trust-anchor", anchor, "--acme-ca-file", api,
                         "--acme-directory", "https://127.0.0.1:14000/dir"]
@@ -185,6 +185,8 @@ def main():
         folder = tempfile.mkdtemp(dir="/etc/meerkat")
         os.chmod(folder, 0o755)
         world.start(folder)
+        shutil.copy(world.cafile, "/usr/local/share/ca-certificates/pebble.crt")
+        subprocess.run(["update-ca-certificates"], check=True)
         said = ctl("setup", DOMAIN, "--kind", "family", *world.options)
         world.publish(said)
         server = story(world, said, ctl)

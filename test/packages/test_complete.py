@@ -2,6 +2,7 @@
 
 import contextlib
 import shutil
+import time
 
 import pytest
 
@@ -20,6 +21,10 @@ def test_setup_and_its_records_give_a_complete_server(tmp_path):
         s.setup(DOMAIN, "--kind", "family", *world.options)
         s.start()
         said = s.setup(DOMAIN)
+        deadline = time.monotonic() + 60
+        while "no address in DNS" not in s.ctl("acme", "status", DOMAIN).stdout:
+            assert time.monotonic() < deadline
+            time.sleep(0.05)
         world.publish(said)
         s.ctl("acme", "renew", DOMAIN)                  # by itself it would look a minute later
         story(world, said, lambda *words: s.ctl("-c", s.path("meerkat.yml"), *words).stdout)
