@@ -70,7 +70,8 @@ static int reload(struct setup *s)
 		json_decref(ask("reload", json_object()));
 		if (service_is_managed(s))
 			fputs("A service that an older package has started may not open port 443. If that is "
-				"the error,\nrun 'systemctl restart meerkat', and repeat this command.\n", stderr);
+				"the error,\nrun 'systemctl restart meerkat', and repeat this command.\n",
+				stderr);
 	}
 	return r;
 }
@@ -131,7 +132,7 @@ static int finish(const struct setup *s)
 		if (user != NULL)
 			printf("Then: meerkatctl account register %s@%s\n", user, domain);
 		else if (has_kind)
-			printf("Then 'meerkatctl setup %s' shows the DNS records and an invitation.\n", domain);
+			printf("Then 'meerkatctl setup %s' shows DNS records and an invitation.\n", domain);
 		return user != NULL ? EXIT_NO_SERVER : 0;
 	}
 	r = make_user(s);

@@ -30,7 +30,8 @@ static const struct feature {
 		"only the push services of Conversations, Monal and Siskin" },
 	{ ALL, false, "push", "", "notifications for phones" },
 	{ FAMILY | APP, false, "register", "", "password changes; new accounts need an invitation" },
-	{ COMPANY, false, "register", "{ removal: no }", "password changes; new accounts need an invitation" },
+	{ COMPANY, false, "register", "{ removal: no }",
+		"password changes; new accounts need an invitation" },
 	{ ALL, false, "adhoc", "", "commands in clients' menus" },
 	{ ALL, false, "admin", "", "accounts that administer the server" },
 	{ ALL, true, "http-api", "{ accounts: yes }", "the commands of meerkatctl at /api/v1" },
@@ -177,7 +178,7 @@ static int put_acme(FILE *f, const struct setup *s)
 
 	if (!has_443 && !can_listen(s, "http", 80))
 		return advise(": the CA must reach this server on port 443 or 80.\n"
-			"Or use --no-acme, and get certificates through your web server: man meerkat-certbot");
+			"Or use --no-acme, and get certificates by your web server: man meerkat-certbot");
 	begin_plugins(f, s);
 	fputs("      acme:\n", f);
 	put_setting(f, "directory", directory != NULL ? directory : LETS_ENCRYPT);
@@ -234,8 +235,9 @@ static int compare_options(const struct setup *s, const struct generator *g, con
 		snprintf(line, sizeof line, OPTION, *option, setup_arg(s, *option));
 		if (text != NULL && strstr(text, line) != NULL)
 			continue;
-		fprintf(stderr, "meerkatctl: %s was not made with --%s %s.\nEdit that file, or remove it, run "
-			"'meerkatctl reload', and repeat this command.\n", path, *option, setup_arg(s, *option));
+		fprintf(stderr, "meerkatctl: %s was not made with --%s %s.\nEdit that file, or remove it, "
+			"run 'meerkatctl reload', and repeat this command.\n",
+			path, *option, setup_arg(s, *option));
 		r = EXIT_FAILED;
 	}
 	free(text);
