@@ -1,5 +1,5 @@
 /*
- * last/logins.c - meerkatctl last logins: `last login` for a page of accounts, with one pass over the sessions
+ * last/logins.c - meerkatctl last logins: `last login` for a page of accounts, in one pass over the sessions
  */
 #include "last.h"
 

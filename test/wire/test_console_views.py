@@ -95,6 +95,7 @@ def test_health_shows_the_findings_of_check_and_plots(s, console):
         assert finding["advice"] in shown
     assert problems and "All is well." not in shown                        # the certificates are self-signed
     assert len(console.texts(".plot")) == 5
+    assert re.fullmatch(r"[\d.,]+ ms", console.texts(".figures dd")[1])
 
 
 def test_accounts(s, console, connect):

@@ -10,7 +10,7 @@ import { Problem, get, list, maybe, part } from "./lib/server.js";
 
 const NAMES = ["health", "people", "invitations", "groups", "rooms", "announcements", "reports", "uploads", "webhooks",
 	"bans", "servers", "domains", "certificates", "backups", "nodes", "settings", "log"];
-const views = await Promise.all(NAMES.map(async (name) => [name, await import(`./views/${name}.js`)]));
+let views;                                     // loaded after the login, so that its form comes quickly
 
 const runningPlugins = async () => new Set((await list("/commands")).map((command) => command.plugin));
 
@@ -19,6 +19,7 @@ async function identify(name) {
 	const domain = await maybe(get("/status")) ? null : name.slice(name.indexOf("@") + 1);
 	if (domain !== null && !await maybe(get("/domains/" + part(domain))))
 		throw new Problem(403, "not-allowed", t("no_administrator"));
+	views = await Promise.all(NAMES.map(async (view) => [view, await import(`./views/${view}.js`)]));
 	return { name, domain, plugins: await runningPlugins() };
 }
 

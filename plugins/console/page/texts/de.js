@@ -54,6 +54,7 @@ export default {
 	created: "Angelegt",
 	days_left: "(Tage übrig: {n})",
 	default: "Vorgabe",
+	delay: "Zeit, bis ein Stanza verarbeitet ist",
 	destroy_room: "Raum auflösen",
 	diagnose: "Kann sich {name} anmelden?",
 	disable: "Abschalten",

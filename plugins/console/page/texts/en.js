@@ -54,6 +54,7 @@ export default {
 	created: "Created",
 	days_left: "(days left: {n})",
 	default: "Default",
+	delay: "Time until a stanza is handled",
 	destroy_room: "Destroy the room",
 	diagnose: "Can {name} log in?",
 	disable: "Disable",

@@ -33,10 +33,15 @@ async function checks(ctx) {
 
 async function figures(ctx) {
 	const place = el("dl", { class: "figures" });
+	let before = [0, 0];
 	const update = async () => {
-		const [status, sessions, domains] = await Promise.all(["/status", "/sessions/count", "/domains/count"]
+		const [status, sessions, metrics] = await Promise.all(["/status", "/sessions/count", "/metrics"]
 			.map((path) => get(path)));
-		place.replaceChildren(...[["sessions", number(sessions.count)], ["page_domains", number(domains.count)],
+		// The mean length of a worker's loop iteration since the last update.
+		const now = ["sum", "count"].map((key) => Number(metrics.text.match(`\nmeerkat_turn_seconds_${key} (\\S+)`)?.[1]));
+		const delay = now[1] > before[1] ? rounded(1000 * (now[0] - before[0]) / (now[1] - before[1])) + " ms" : "–";
+		before = now;
+		place.replaceChildren(...[["sessions", number(sessions.count)], ["delay", delay],
 			["uptime", duration(status.uptime_s)], ["version", status.version]]
 			.map(([name, value]) => el("div", {}, el("dt", {}, t(name)), el("dd", {}, value))));
 	};
