@@ -158,7 +158,7 @@ void mk_iq_result(struct mk_iq_req *r, struct mk_elem *payload)
 	answered(r);
 }
 
-static void error_typed(struct mk_iq_req *r, uint16_t error, const char *text, const char *type,
+static void error_build(struct mk_iq_req *r, uint16_t error, const char *text, const char *type,
 	const struct mk_elem *detail)
 {
 	struct mk_stanza *e = mk_stanza_error(r->stanza, error, text);
@@ -183,6 +183,25 @@ static void error_typed(struct mk_iq_req *r, uint16_t error, const char *text, c
 		mk_elem_adopt(r->answer->root, c);
 	}
 	mk_stanza_unref(&e);
+}
+
+static void error_typed(struct mk_iq_req *r, uint16_t error, const char *text, const char *type,
+	const struct mk_elem *detail)
+{
+	error_build(r, error, text, type, detail);
+	answered(r);
+}
+
+void mk_iq_error_with_payload(struct mk_iq_req *r, uint16_t error, const struct mk_elem *payload)
+{
+	struct mk_elem *root = r->answer->root, *e;
+
+	error_build(r, error, NULL, NULL, NULL);
+	e = mk_elem_child(root, "error", MK_NS_CLIENT);
+	while (mk_elem_first(root) != NULL)
+		mk_elem_remove(root, mk_elem_first(root));
+	mk_elem_add_copy(root, payload);
+	mk_elem_adopt(root, e);
 	answered(r);
 }
 

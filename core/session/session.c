@@ -6,6 +6,7 @@
  */
 #include "session/session.h"
 
+#include <meerkat/auth.h>
 #include <meerkat/compatibility.h>
 #include <meerkat/delivery.h>
 
@@ -198,6 +199,9 @@ void mk_session_bind(struct mk_stream *st, const struct mk_jid *bare, struct mk_
 		mk_token(made, sizeof made, 16);
 		resource = mk_strz(made);
 	}
+	/* MongooseIM normalizes by NFKC (RFC 6122), as SASLprep does. What that refuses stays as it is. */
+	if (atomic_load(&e->domain->type->emulates_mongooseim))
+		(void)mk_saslprep(mk_turn_arena(), resource, &resource);
 	err = mk_jid_with_resource(e->jid, resource, &full);
 	if (err < 0)
 		goto fail;

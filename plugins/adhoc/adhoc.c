@@ -554,6 +554,20 @@ static const char *step(struct mk_adhoc_call *c, uint32_t action)
 	return NULL;
 }
 
+/* MongooseIM's services take a form with the first request. NULL, or a condition. */
+static const char *take_early_form(struct mk_inst *i, struct mk_adhoc_call *c)
+{
+	const struct mk_elem *x = mk_elem_child(mk_iq_payload(c->r), "x", MK_NS_FORM);
+
+	if (x == NULL || c->where != MK_ADHOC_SERVICE || !mk_emulates_mongooseim(i))
+		return NULL;
+	c->run->bytes = mk_elem_write(mk_turn_arena(), x).n;
+	if (!mk_streq(mk_elem_attr(x, "type"), "submit") || c->run->bytes > BYTES)
+		return "bad-payload";
+	c->run->form[0] = mk_elem_copy(c->run->arena, x);
+	return NULL;
+}
+
 static int action_of(const char *name)
 {
 	static const struct { const char *name; int action; } actions[] = { { "execute", 0 },
@@ -619,7 +633,7 @@ static enum mk_verdict on_command(struct mk_inst *i, struct mk_iq_req *r, uint32
 		mk_iq_result(r, c->command);
 		return MK_DONE;
 	}
-	condition = id != NULL ? step(c, (uint32_t)action) : NULL;
+	condition = id != NULL ? step(c, (uint32_t)action) : take_early_form(i, c);
 	if (condition != NULL) {
 		give_back(c);
 		refuse(i, r, MK_ERR_BAD_REQUEST, condition, NULL);

@@ -58,6 +58,19 @@ static const struct mk_elem *rules_of(const struct mk_stanza *s)
 
 /* ---- answers to the sender ----------------------------------------------------------------- */
 
+/* MongooseIM repeats the recipient as the sender spelled it, which the core has noted in <amp/>. */
+static const char *recipient_text(const struct mk_elem *amp, const struct mk_jid *from,
+	const struct mk_jid *to)
+{
+	const char *spelled = mk_elem_attr(amp, "to");
+	struct mk_jid *j = NULL;
+	bool is_same = spelled != NULL && mk_domain_emulates_mongooseim(from) &&
+		mk_jid_parsez(spelled, &j) == 0 && mk_jid_eq(j, to);
+
+	mk_jid_unref(&j);
+	return is_same ? spelled : mk_jid_full(to);
+}
+
 /* From the server, about s, with the rules that matter; status NULL: all of them, as they came. */
 static struct mk_stanza *answer(const struct mk_stanza *s, const struct mk_jid *to, const char *type,
 	const char *status, const struct mk_elem *rule, struct mk_jid *server)
@@ -70,7 +83,7 @@ static struct mk_stanza *answer(const struct mk_stanza *s, const struct mk_jid *
 	mk_elem_set(amp, "status", status);
 	if (status != NULL) {
 		mk_elem_set(amp, "from", mk_jid_full(mk_stanza_from(s)));
-		mk_elem_set(amp, "to", mk_jid_full(to));
+		mk_elem_set(amp, "to", recipient_text(rules_of(s), mk_stanza_from(s), to));
 	}
 	if (rule != NULL)
 		mk_elem_add_copy(amp, rule);
@@ -160,7 +173,7 @@ static void mark(struct mk_ev_stanza *ev)
 	amp = mk_ev_add(ev, "amp", NS_AMP);
 	mk_elem_set(amp, "per-hop", mk_elem_attr(old, "per-hop"));
 	mk_elem_set(amp, "from", mk_jid_full(ev->from));
-	mk_elem_set(amp, "to", mk_jid_full(ev->to));
+	mk_elem_set(amp, "to", recipient_text(old, ev->from, ev->to));
 	for (const struct mk_elem *r = mk_elem_first(old); r != NULL; r = mk_elem_next(r))
 		mk_elem_add_copy(amp, r);
 }

@@ -8,6 +8,7 @@
  */
 #include <meerkat/compact.h>
 #include <meerkat/backlog.h>
+#include <meerkat/compatibility.h>
 #include <meerkat/hash.h>
 
 #include "carbons.h"
@@ -145,8 +146,8 @@ static bool is_eligible(const struct mk_ev_stanza *ev, int way)
 		return was_copied(ev, with);
 	if (is_invitation)
 		return true;
-	/* The room sends these to each client that joined. */
-	if (way == RECEIVED && is_muc && !mk_jid_is_bare(ev->from))
+	/* The room sends these to each client that joined. MongooseIM copies them nevertheless. */
+	if (way == RECEIVED && is_muc && !mk_jid_is_bare(ev->from) && !mk_domain_emulates_mongooseim(ev->to))
 		return false;
 	return type == MK_TYPE_CHAT || is_im ||
 	       (has_body && (type == MK_TYPE_NONE || type == MK_TYPE_NORMAL));

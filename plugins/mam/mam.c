@@ -47,6 +47,11 @@ static const struct mk_conf_item items[] = {
 		"Messages from rooms are also kept in the user's own archive."),
 	MK_CONF_B(struct mam_conf, markers, "yes",
 		"Messages that only tell what was received or read are archived, too (XEP-0333)."),
+	MK_CONF_FIELD(struct mam_conf, retraction, bool, MK_CONF_BOOL, 0, "yes", NULL,
+		"A retracted message is replaced by a tombstone (XEP-0424). MUC rooms do that in any case "
+		"for urn:xmpp:message-retract:1."),
+	MK_CONF_B(struct mam_conf, counts, "yes",
+		"The answer to a query has the number of results and the index of the page."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct mam_conf, items);
@@ -89,11 +94,26 @@ static bool is_passed_on(const struct mk_elem *e)
 	       is_marker(e);
 }
 
+/* MongooseIM skips a fastening that names no message. */
+static bool is_loose_fastening(const struct mk_elem *e)
+{
+	const struct mk_elem *to = mk_elem_child(e, "apply-to", "urn:xmpp:fasten:0");
+
+	return to != NULL && mk_elem_attr(to, "id") == NULL && mk_elem_child(e, "body", NULL) == NULL;
+}
+
+static bool retracts(const struct mk_inst *i, const struct mk_ev_stanza *ev)
+{
+	return is_retraction(ev->stanza) && !mk_ev_replays_rows_only(ev) &&
+	       ((const struct mam_conf *)mk_inst_conf(i))->retraction;
+}
+
 static bool is_archived(const struct mk_inst *i, const struct mk_stanza *s, bool is_in)
 {
 	const struct mam_conf *c = mk_inst_conf(i);
 
-	if (is_passed_on(mk_stanza_elem(s)) && mk_emulates_mongooseim(i))
+	if (mk_emulates_mongooseim(i) &&
+	    (is_passed_on(mk_stanza_elem(s)) || is_loose_fastening(mk_stanza_elem(s))))
 		return false;
 	if (mk_stanza_child(s, "no-permanent-store", NS_HINTS) != NULL)
 		return false;
@@ -193,7 +213,7 @@ static void look_up(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store 
 		mk_jid_unref(&contact);
 	}
 	w->wants = want != 0 && !purged_has(st, ev, owner_of_account(mine));
-	if (w->wants && is_retraction(ev->stanza) && !mk_ev_replays_rows_only(ev))
+	if (w->wants && retracts(i, ev))
 		w->is_unretracted = !retract(i, st, ev, w->is_in);
 }
 
@@ -240,7 +260,7 @@ static enum mk_verdict retract_done(struct mk_inst *i, struct mk_ev_stanza *ev, 
 static enum mk_verdict archive_and_go_on(struct mk_inst *i, struct mk_ev_stanza *ev, bool is_in)
 {
 	archive(i, ev, is_in);
-	if (!is_retraction(ev->stanza) || mk_ev_replays_rows_only(ev))
+	if (!retracts(i, ev))
 		return MK_NEXT;
 	struct pending *w = mk_alloc(sizeof *w);
 	w->is_in = is_in;
@@ -368,6 +388,8 @@ static int load(struct mk_module *m)
 	waits_load();
 	if (r == 0)
 		r = order_load(m);
+	if (r == 0)
+		r = room_prefs_load(m);
 	return r < 0 ? r : query_load(m);
 }
 
@@ -392,7 +414,8 @@ static int start_features(struct mk_inst *i)
 	int r = 0;
 
 	for (size_t k = 0; r == 0 && k < sizeof both / sizeof *both; k++)
-		r = mk_disco_feature(i, MK_DISCO_HOST | MK_DISCO_ACCOUNT, both[k]);
+		if (c->retraction || strstr(both[k], "#tombstone") == NULL)
+			r = mk_disco_feature(i, MK_DISCO_HOST | MK_DISCO_ACCOUNT, both[k]);
 	if (r == 0 && c->groupchat)
 		r = mk_disco_feature(i, MK_DISCO_HOST | MK_DISCO_ACCOUNT,
 			NS_MAM "#groupchat-available");
@@ -434,7 +457,8 @@ static int start(struct mk_inst *i)
 		.waiting_count = svc_waiting_count, .waiting_drop = svc_waiting_drop,
 		.wait_all = svc_wait_all, .append_sent = svc_append_sent,
 		.retention = svc_retention, .waiting_ahead = svc_waiting_ahead,
-		.append_again = svc_append_again, .wait_inline = svc_wait_inline, .find = svc_find };
+		.append_again = svc_append_again, .wait_inline = svc_wait_inline, .find = svc_find,
+		.prefs = svc_prefs, .load_prefs = svc_load_prefs };
 	struct mam *m = mk_alloc(sizeof *m);
 	int r;
 

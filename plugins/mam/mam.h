@@ -37,7 +37,7 @@ struct mam_conf {
 	int64_t quota;                 /* bytes of a user's archive; 0 = any    */
 	int64_t quota_messages;        /* 0 = any                               */
 	int dflt;                      /* enum prefs_default                    */
-	bool preferences, search, groupchat, markers;
+	bool preferences, search, groupchat, markers, retraction, counts;
 };
 
 enum mam_metric { STORED, QUERIES, RESULTS, EXPIRED, OVER_QUOTA, RETRACTED, REFUSED, OVERTAKEN };
@@ -335,6 +335,17 @@ void ends_tell(const struct ends *ends, struct mk_elem *metadata);
 /* ---- bound.c ------------------------------------------------------------------- */
 
 int bound_start(struct mk_inst *i);
+
+/* ---- roomprefs.c: at the room's home -------------------------------------------- */
+
+int  room_prefs_load(struct mk_module *m);
+bool room_prefs_want(const struct mk_inst *i, const struct mk_jid *room, const struct mk_jid *occupant);
+/* e may be NULL. */
+void room_prefs_forget(struct mk_entity *e);
+/* In a job. */
+enum mk_store_status room_prefs_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room);
+enum mk_verdict svc_load_prefs(struct mk_inst *i, struct mk_ev_stanza *ev, mk_ev_done_fn *then);
+enum mk_verdict svc_prefs(struct mk_inst *i, struct mk_iq_req *r);
 
 /* ---- prefs.c ------------------------------------------------------------------- */
 

@@ -177,6 +177,7 @@ void prefs_forget(struct mk_entity *e, const struct mk_jid *account)
 	struct away *w = away_find(account);
 
 	t->forgotten++;
+	room_prefs_forget(e);
 	if (w != NULL)
 		away_clear(t, w);
 	if (e != NULL && mk_entity_slot_peek(e, entity_slot) != NULL)
@@ -195,7 +196,8 @@ static char *list_of(const struct mk_value *v)
 enum mk_store_status prefs_read(struct mk_store *st, const struct mk_jid *account,
 	struct prefs *out)
 {
-	struct mk_value key[] = { mk_text(mk_jid_domain(account)), mk_text(mk_jid_local(account)) };
+	const struct owner o = owner_of(account);
+	struct mk_value key[] = { mk_text(o.domain), mk_text(o.user) };
 	struct mk_row row;
 	enum mk_store_status s = mk_get(st, &archive_prefs, key, &row);
 
@@ -215,7 +217,8 @@ enum mk_store_status prefs_read(struct mk_store *st, const struct mk_jid *accoun
 enum mk_store_status prefs_write(struct mk_store *st, const struct mk_jid *account,
 	const struct prefs *p)
 {
-	struct mk_value row[] = { mk_text(mk_jid_domain(account)), mk_text(mk_jid_local(account)),
+	const struct owner o = owner_of(account);
+	struct mk_value row[] = { mk_text(o.domain), mk_text(o.user),
 		mk_int(p->dflt), mk_textz(p->always != NULL ? p->always : ""),
 		mk_textz(p->never != NULL ? p->never : "") };
 

@@ -40,6 +40,7 @@ struct query {
 	uint32_t max;
 	bool is_count, is_flipped;
 	bool is_simple;                /* nobody wants to know how many there are */
+	bool hides_count;              /* even where it is known                */
 	bool has_odd_id;               /* MongooseIM would call it malformed    */
 	bool emulates;                 /* the answer is as MongooseIM's         */
 	bool is_first;                 /* the page begins with the set          */
@@ -235,7 +236,7 @@ static uint16_t read_set(struct query *q, const struct mk_elem *payload, int64_t
 	if (error != 0)
 		return error;
 	q->form_n = q->known_n;
-	q->is_count = rsm.max == 0 && !(q->emulates && q->is_simple) &&
+	q->is_count = rsm.max == 0 && !q->hides_count &&
 		(q->with == NULL || q->range.with.n != 0);
 	if (rsm.max >= 0)
 		q->max = (uint32_t)(rsm.max < most ? rsm.max : most);
@@ -269,13 +270,18 @@ static bool matches(const struct query *q, const struct entry *e, const struct m
 		jid_is(mk_elem_attr(message, "to"), q->with));
 }
 
-/* MongooseIM names the sender, and writes microseconds. */
-static void delay_like_mongooseim(struct mk_elem *delay, const struct mk_elem *message, int64_t ms)
+static void set_microseconds(struct mk_elem *e, const char *attribute, int64_t ms)
 {
 	char stamp[32];
 
 	mk_time_format(stamp, ms);
-	mk_elem_setf(delay, "stamp", "%.19s.%03d000Z", stamp, (int)(ms % 1000));
+	mk_elem_setf(e, attribute, "%.19s.%03d000Z", stamp, (int)(ms % 1000));
+}
+
+/* MongooseIM names the sender, and writes microseconds. */
+static void delay_like_mongooseim(struct mk_elem *delay, const struct mk_elem *message, int64_t ms)
+{
+	set_microseconds(delay, "stamp", ms);
 	if (message != NULL)
 		mk_elem_set(delay, "from", mk_elem_attr(message, "from"));
 }
@@ -765,7 +771,7 @@ static struct mk_elem *fin_make(const struct query *q, struct mk_arena *a)
 		first = end_id(q, 0, a);
 		last = end_id(q, q->n - 1, a);
 	}
-	if (q->emulates && q->is_simple)
+	if (q->hides_count)
 		mk_rsm_write(fin, first, last, -1, -1);
 	else
 		mk_rsm_write(fin, first, last, q->index, q->has_count ? (int64_t)q->count : -1);
@@ -889,6 +895,8 @@ static int metadata_job(struct mk_inst *i, struct mk_iq_req *r, struct mk_store 
 	if (ends_read(st, owner_of(q->owner), &ends) != MK_STORE_OK)
 		return -MK_EIO;
 	ends_tell(&ends, metadata);
+	for (struct mk_elem *e = mk_elem_first(metadata); q->emulates && e != NULL; e = mk_elem_next(e))
+		set_microseconds(e, "timestamp", mk_uid_time(ends.id[mk_elem_is(e, "end", NULL)]));
 	mk_iq_result(r, metadata);
 	return 0;
 }
@@ -951,6 +959,8 @@ enum mk_verdict svc_query(struct mk_inst *i, struct mk_iq_req *r, const struct m
 	q->names = mk_arena_alloc(a, NAME_IDS * sizeof *q->names);
 	q->is_flipped = mk_elem_child(payload, "flip-page", q->xmlns) != NULL;
 	error = read_form(q, payload, a, c->search);
+	q->hides_count = !c->counts || (q->emulates && q->is_simple);
+	q->is_simple |= q->hides_count;
 	if (error == 0 && q->ids != NULL && q->range.search != NULL)
 		error = MK_ERR_FEATURE_NOT_IMPLEMENTED;
 	if (error == 0)

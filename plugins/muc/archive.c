@@ -70,6 +70,19 @@ void archive_add(struct room *r, const struct mk_ev_stanza *ev, const struct sea
 			s != NULL ? add_author : NULL, (void *)(uintptr_t)s);
 }
 
+static bool has_prefs(const struct mk_archive_svc *svc)
+{
+	return svc != NULL && svc->size > offsetof(struct mk_archive_svc, load_prefs);
+}
+
+enum mk_verdict archive_load_prefs(struct room *r, struct mk_ev_stanza *ev, mk_ev_done_fn *then)
+{
+	struct mk_inst *archive = NULL;
+	const struct mk_archive_svc *svc = room_emulates(r) ? service(r->inst, &archive) : NULL;
+
+	return has_prefs(svc) && room_is_archived(r) ? svc->load_prefs(archive, ev, then) : MK_NEXT;
+}
+
 void archive_again(struct room *r, const struct copied_message *m, const struct mk_stanza *sent)
 {
 	struct occupant o = { .role = m->role, .affil = m->affil };
@@ -177,6 +190,9 @@ int archive_erase_leftover(struct mk_inst *i, struct mk_store *st, const struct 
 	const struct mk_archive_svc *svc = service(i, &archive);
 	int n = svc != NULL ? svc->recent(archive, st, room, 0, 1, ignore, NULL) : 0;
 
+	/* Preferences may be left without any message. */
+	if (n == 0 && svc != NULL && mk_emulates_mongooseim(i))
+		return svc->erase(archive, st, room);
 	return n > 0 ? svc->erase(archive, st, room) : n;
 }
 
@@ -314,7 +330,11 @@ enum mk_verdict archive_iq(struct mk_inst *i, struct room *r, struct mk_iq_req *
 		mk_iq_error(q, MK_ERR_SERVICE_UNAVAILABLE, NULL);
 	else if (!may_read(r, mk_iq_from(q)))
 		mk_iq_error(q, room_emulates(r) ? MK_ERR_NOT_ALLOWED : MK_ERR_FORBIDDEN, NULL);
-	else {
+	else if (room_emulates(r) && has_prefs(svc) && mk_elem_is(mk_iq_payload(q), "prefs", NULL)) {
+		if (room_affil(r, mk_iq_from(q)) == AFFIL_OWNER)
+			return svc->prefs(archive, q);
+		mk_iq_error(q, MK_ERR_NOT_ALLOWED, "The preferences of a room's archive are for its owners.");
+	} else {
 		want.hides_with = !may_see_jids(r, mk_iq_from(q));
 		want.view = want.hides_with ? view : NULL;
 		if (room_emulates(r)) {

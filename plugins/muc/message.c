@@ -551,6 +551,22 @@ static enum mk_verdict to_all(struct room *r, struct seat *s, const struct mk_st
 	return MK_DONE;
 }
 
+static enum mk_verdict prefs_loaded(struct mk_inst *i, struct mk_ev_stanza *ev, void *data)
+{
+	struct room *r = room_peek(mk_entity_find(ev->to));
+	struct seat *s = r != NULL ? room_seat(r, ev->from) : NULL;
+
+	(void)data;
+	return s != NULL ? to_all(r, s, ev->stanza, ev) : message_handle(i, r, ev);
+}
+
+static enum mk_verdict say(struct room *r, struct seat *s, struct mk_ev_stanza *ev)
+{
+	enum mk_verdict v = archive_load_prefs(r, ev, prefs_loaded);
+
+	return v == MK_NEXT ? to_all(r, s, ev->stanza, ev) : v;
+}
+
 void message_say_deferred(struct room *r, struct seat *s, struct mk_stanza *said)
 {
 	to_all(r, s, said, NULL);
@@ -644,7 +660,7 @@ enum mk_verdict message_handle(struct mk_inst *i, struct room *r, struct mk_ev_s
 	else if (!is_to_room)
 		return to_one(r, s, ev);
 	else if (type == MK_TYPE_GROUPCHAT)
-		return to_all(r, s, ev->stanza, ev);
+		return say(r, s, ev);
 	else if (room_emulates(r) && (type == MK_TYPE_CHAT || type == MK_TYPE_HEADLINE))
 		room_refuse(i, ev->stanza, ev->to, MK_ERR_NOT_ACCEPTABLE, NULL);
 	else

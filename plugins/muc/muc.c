@@ -57,6 +57,9 @@ static const struct mk_conf_item items[] = {
 		"New persistent rooms have an archive, if the plugin mam runs."),
 	MK_CONF_I(struct muc_conf, max_users, "20000", "1..1000000",
 		"Largest number of clients in a room, whatever its configuration says."),
+	MK_CONF_I(struct muc_conf, new_max_users, "0", "0..1000000",
+		"Largest number of occupants in the configuration of a new room. "
+		"0: none, or 200 with compatibility: mongooseim."),
 	MK_CONF_I(struct muc_conf, max_rooms, "1000", "0..1000000",
 		"Persistent rooms that one user may own. 0: no limit."),
 	MK_CONF_I(struct muc_conf, max_affiliations, "20000", "1..1000000",
@@ -128,8 +131,10 @@ void config_init(struct config *c, const struct mk_inst *i)
 {
 	const struct muc_conf *m = mk_inst_conf(i);
 	bool emulates = mk_emulates_mongooseim(i);
+	int64_t users = m->new_max_users == 0 && emulates ? 200 : m->new_max_users;
 
 	*c = (struct config){
+		.max_users = users < m->max_users ? users : m->max_users,
 		.history = m->new_history < m->history ? m->new_history : m->history,
 		.is_persistent = m->is_persistent, .is_public = m->is_public,
 		.is_members_only = m->is_members_only, .is_moderated = m->is_moderated,

@@ -94,6 +94,7 @@ struct muc_conf {
 	bool is_logged;                /* new rooms                             */
 	int occupants_set_subject;     /* new rooms: enum subject_right         */
 	int64_t max_users;             /* most that a room may be set to        */
+	int64_t new_max_users;         /* of new rooms; 0 = automatic           */
 	int64_t max_rooms;             /* that one user may own; 0 = any number */
 	int64_t max_affiliations;      /* of one room                           */
 	int64_t history, new_history;  /* messages that a room keeps: most; new */
@@ -609,6 +610,8 @@ void archive_again(struct room *r, const struct copied_message *m, const struct 
 /* Whether ev is an entry that the journal hands back after a crash: then it is appended again,
  * and belongs to the history. r may be NULL. */
 bool archive_recover(struct room *r, const struct mk_ev_stanza *ev);
+/* Before a message to all. MK_NEXT: go on. Otherwise the verdict to return; `then` follows a job. */
+enum mk_verdict archive_load_prefs(struct room *r, struct mk_ev_stanza *ev, mk_ev_done_fn *then);
 enum mk_verdict archive_iq(struct mk_inst *i, struct room *r, struct mk_iq_req *q);
 /* Whether who (full, if he is inside) may read it. hides_out: but not the authors' own addresses. */
 bool archive_may_read(const struct room *r, const struct mk_jid *who, bool *hides_out);

@@ -6,6 +6,8 @@
  */
 #include "admin.h"
 
+#include <meerkat/auth.h>
+#include <meerkat/compatibility.h>
 #include <meerkat/rights.h>
 #include <meerkat/send.h>
 #include <meerkat/svc/rooms.h>
@@ -232,10 +234,14 @@ static int who_arg(struct mk_cmd *c, struct mk_store *st, struct mk_jid **out)
 {
 	const struct mk_jid *user = mk_cmd_arg_account(c, "user", st);
 	const char *client = mk_cmd_arg(c, "client");
+	struct mk_str resource = mk_strz(client);
 
 	if (user == NULL)
 		return -MK_ENOENT;
-	if (mk_jid_make(mk_jid_local(user), mk_jid_domain(user), mk_strz(client), out) < 0)
+	/* The session's resource was normalized in the same way. */
+	if (mk_domain_emulates_mongooseim(user))
+		(void)mk_saslprep(mk_store_arena(st), resource, &resource);
+	if (mk_jid_make(mk_jid_local(user), mk_jid_domain(user), resource, out) < 0)
 		return mk_cmd_fail(c, -MK_EJID, "'%s' can't be the name of a client", client);
 	return 0;
 }

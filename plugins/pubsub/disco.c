@@ -213,6 +213,8 @@ static int add_all(struct call *c, struct mk_elem *query)
 
 	if (name == NULL)
 		return items ? add_nodes(c, NULL, query) : 0;
+	if (items && c->at.is_account && emulates(c))  /* MongooseIM lists no items of a PEP node */
+		return refuse(c, MK_ERR_ITEM_NOT_FOUND, NULL, NULL);
 	err = node_find(c, name, &n);
 	if (err == 0)
 		err = may_see(c, &n, &is_seen);
@@ -299,7 +301,8 @@ static void account_work(struct mk_inst *i, struct mk_store *st, void *data)
 	if (err == 0)
 		err = add_all(&c, q->query);
 	/* XEP-0030 8: an account that does not exist has an empty list of items, also at a node. */
-	if (err == 0 || (err == REFUSED && !knows_him && mk_elem_is(q->query, NULL, NS_ITEMS)))
+	if (err == 0 ||
+	    (err == REFUSED && !knows_him && mk_elem_is(q->query, NULL, NS_ITEMS) && !emulates(&c)))
 		return;
 	mk_stanza_unref(&q->answer);
 	q->answer = mk_stanza_error(q->request, err != REFUSED ? MK_ERR_INTERNAL_SERVER_ERROR

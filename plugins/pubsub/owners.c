@@ -174,10 +174,18 @@ static int affiliates(struct call *c, const struct node *n, struct affiliate **o
 	return 0;
 }
 
+static void add_affiliate(struct mk_elem *list, const struct affiliate *a)
+{
+	struct mk_elem *e = mk_elem_add(list, "affiliation", NULL);
+
+	mk_elem_set(e, "jid", a->jid);
+	mk_elem_set(e, "affiliation", affil_name(a->affil));
+}
+
 int affiliates_get(struct call *c, const struct mk_elem *e, struct mk_elem *answer)
 {
 	struct affiliate *all = NULL;
-	struct mk_elem *list, *a;
+	struct mk_elem *list;
 	uint32_t count = 0;
 	struct node n;
 	int err = node_own(c, mk_elem_attr(e, "node"), &n);
@@ -188,13 +196,9 @@ int affiliates_get(struct call *c, const struct mk_elem *e, struct mk_elem *answ
 		return err;
 	list = mk_elem_add(answer, "affiliations", NULL);
 	mk_elem_set(list, "node", n.name);
-	for (uint32_t k = 0; k < count; k++) {
-		if (all[k].affil == AFFIL_NONE)
-			continue;
-		a = mk_elem_add(list, "affiliation", NULL);
-		mk_elem_set(a, "jid", all[k].jid);
-		mk_elem_set(a, "affiliation", affil_name(all[k].affil));
-	}
+	for (uint32_t k = 0; k < count; k++)
+		if (all[k].affil != AFFIL_NONE)
+			add_affiliate(list, &all[k]);
 	return 0;
 }
 
@@ -303,6 +307,22 @@ static int change_affil(struct call *c, const struct node *n, const struct affil
 	return 0;
 }
 
+/* 8.9.2.4: the error lists the owners, who stay. */
+static int refuse_ownerless(struct call *c, const struct node *n, const struct affiliate *all,
+	uint32_t count)
+{
+	struct mk_elem *pubsub = mk_elem_new(c->arena, "pubsub", NS_OWNER);
+	struct mk_elem *list = mk_elem_add(pubsub, "affiliations", NULL);
+
+	mk_elem_set(list, "node", n->name);
+	for (uint32_t k = 0; k < count; k++)
+		if (all[k].affil == AFFIL_OWNER)
+			add_affiliate(list, &all[k]);
+	if (emulates(c))
+		c->error_payload = pubsub;
+	return refuse(c, MK_ERR_NOT_ACCEPTABLE, NULL, NULL);
+}
+
 int affiliates_set(struct call *c, const struct mk_elem *e, struct mk_elem *answer)
 {
 	struct affiliate *changes = mk_arena_alloc(c->arena, (MOST_CHANGES + 1) * sizeof *changes);
@@ -324,7 +344,7 @@ int affiliates_set(struct call *c, const struct mk_elem *e, struct mk_elem *answ
 		if (mk_str_eqz(mk_jid_bare(c->at.jid), changes[k].jid))
 			return refuse(c, MK_ERR_NOT_ACCEPTABLE, NULL, NULL);
 	if (!c->at.is_account && !keeps_an_owner(all, there, changes, count))
-		return refuse(c, MK_ERR_NOT_ACCEPTABLE, NULL, NULL);
+		return refuse_ownerless(c, &n, all, there);
 	for (uint32_t k = 0; err == 0 && k < count; k++)
 		err = change_affil(c, &n, &changes[k]);
 	return err;

@@ -63,9 +63,9 @@ static int run(struct mk_inst *i, const struct mk_adhoc *h, struct mk_adhoc_call
 
 	if (!call_begin(&c, i, st, h->to(a), h->from(a)))
 		return h->fail(a, MK_ERR_SERVICE_UNAVAILABLE, NULL);
-	if (h->stage(a) == 0)
-		return choose(&c, h, a);
 	name = h->value(a, "pubsub#node", 0);
+	if (h->stage(a) == 0 && name.n == 0)
+		return choose(&c, h, a);
 	err = ask_again(&c, mk_arena_strndup(c.arena, name.p != NULL ? name.p : "", name.n));
 	return err == REFUSED ? h->fail(a, c.refusal.error, NULL) : err;
 }

@@ -80,6 +80,19 @@ static int count_mine(struct call *c)
 		? refuse(c, MK_ERR_POLICY_VIOLATION, "too-many-subscriptions", NULL) : err;
 }
 
+static int count_subscribers(struct call *c, const struct node *n)
+{
+	const struct pubsub_conf *conf = mk_inst_conf(c->inst);
+	uint32_t most = (uint32_t)conf->max_subscribers;
+	uint64_t count = 0;
+	int err;
+
+	if (most == 0)
+		return 0;
+	err = subs_count(c, n->name, most, &count);
+	return err == 0 && count >= most ? refuse(c, MK_ERR_NOT_ALLOWED, "closed-node", NULL) : err;
+}
+
 /* s has its options. */
 static int add_sub(struct call *c, const struct node *n, struct sub *s)
 {
@@ -93,6 +106,8 @@ static int add_sub(struct call *c, const struct node *n, struct sub *s)
 	if (no != NULL)
 		return refuse_as(c, no);
 	err = count_mine(c);
+	if (err == 0)
+		err = count_subscribers(c, n);
 	if (err < 0)
 		return err;
 	mk_token(subid, sizeof subid, 16);

@@ -21,7 +21,7 @@ struct pubsub_conf {
 	struct mk_conf_list admins;
 	struct mk_conf_list node_defaults, account_defaults;    /* OPTION=VALUE */
 	int64_t max_nodes, max_items, max_payload, quota, service_quota;
-	int64_t max_subscriptions, cached, presence_check;
+	int64_t max_subscriptions, max_subscribers, cached, presence_check;
 };
 enum create { CREATE_ANYBODY, CREATE_USERS, CREATE_ADMINS };
 enum { PUBLISHED, NOTIFIED, REFUSALS, LOOKED_UP, FAILED };     /* metrics */
@@ -51,6 +51,7 @@ struct call {
 	/* Of a request: <pubsub/>, and the arena of the answer. */
 	const struct mk_elem *request;
 	struct mk_arena *answers;
+	const struct mk_elem *error_payload;   /* <pubsub/> for a refusal, or NULL */
 };
 /* false: jid (bare) is no address that has nodes. */
 bool call_begin(struct call *c, struct mk_inst *i, struct mk_store *st, const struct mk_jid *jid,

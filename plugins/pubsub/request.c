@@ -411,6 +411,10 @@ static void answer_refused(struct mk_iq_req *r, const struct call *c)
 	const struct refusal *why = &c->refusal;
 	struct mk_elem *detail = NULL;
 
+	if (c->error_payload != NULL) {
+		mk_iq_error_with_payload(r, why->error, c->error_payload);
+		return;
+	}
 	if (why->condition != NULL)
 		detail = mk_elem_new(mk_iq_arena(r), why->condition, NS_ERRORS);
 	if (why->feature != NULL)

@@ -11,6 +11,7 @@
  * is as durable as the host type demands, never more.
  */
 #include <meerkat/compatibility.h>
+#include <meerkat/map.h>
 #include <meerkat/move.h>
 #include <meerkat/backlog.h>
 #include <meerkat/compact.h>
@@ -1060,10 +1061,39 @@ bool sm_is_alone(const struct mk_session *s)
 {
 	struct mk_session *o = mk_entity_sessions(mk_session_entity(s));
 
-	while (o != NULL && (o == s || !mk_session_is_open(o) || !mk_session_is_available(o) ||
+	while (o != NULL && (o == s || !mk_session_is_open(o) || !mk_session_is_reachable(o) ||
 	                     mk_session_priority(o) < 0 || mk_session_is_dormant(o)))
 		o = mk_session_next(o);
 	return o == NULL;
+}
+
+struct given_back { struct mk_map_item item; int64_t uid; };
+
+/*
+ * With MongooseIM's rules, each session without presence gives back a message to the bare address, so a
+ * queue may have it several times. It goes back once, or its number would double with each session.
+ */
+static bool is_repeat(struct mk_map *given, const struct mk_stanza *s)
+{
+	struct given_back *g;
+	struct mk_str key;
+
+	if (mk_stanza_type(s) != MK_TYPE_CHAT || !mk_stanza_storable(s))
+		return false;
+	g = mk_arena_alloc(mk_turn_arena(), sizeof *g);
+	g->uid = mk_stanza_uid(s);
+	key = (struct mk_str){ (const char *)&g->uid, sizeof g->uid };
+	if (mk_map_get(given, key) != NULL)
+		return true;
+	mk_map_add(given, &g->item, key);
+	return false;
+}
+
+/* The other sessions have had what was for the bare address, so only the successor of s gets it again. */
+static void redeliver_to_successor(struct sm *sm, struct mk_session *s, struct sm_out o)
+{
+	o.to = (struct mk_jid *)mk_session_jid(s);
+	redeliver(sm, s, &o);
 }
 
 /* All that is queued, when s ends. There may be thousands of messages: those that only
@@ -1078,6 +1108,7 @@ void sm_give_back(struct sm *sm, struct mk_session *s, bool is_replaced)
 		!(is_replaced && mk_emulates_mongooseim(sm->inst)) &&
 		svc->size >= offsetof(struct mk_offline_svc, store) + sizeof svc->store;
 	struct mk_offline_item *items;
+	struct mk_map given = { 0 };
 	uint32_t n = 0;
 
 	items = to_storage ? mk_alloc(sm_queue_n(&sm->out) * sizeof *items + 1) : NULL;
@@ -1085,16 +1116,22 @@ void sm_give_back(struct sm *sm, struct mk_session *s, bool is_replaced)
 		const struct sm_out *o = sm_queue_at(&sm->out, k);
 		if ((sm->flags & HIBERNATING) && !mk_stanza_storable(o->stanza))
 			continue;      /* it waits in the spool             */
+		if (mk_emulates_mongooseim(sm->inst) && is_of_use(s, o) && is_repeat(&given, o->stanza))
+			continue;
 		if (to_storage && (!is_replaced || mk_jid_is_bare(o->to)) &&
 		    mk_stanza_kind(o->stanza) == MK_MESSAGE && mk_stanza_storable(o->stanza) &&
 		    is_of_use(s, o))
 			items[n++] = (struct mk_offline_item){ o->stanza, o->to };
+		else if (is_replaced && mk_stanza_type(o->stanza) == MK_TYPE_CHAT &&
+		         mk_emulates_mongooseim(sm->inst))
+			redeliver_to_successor(sm, s, *o);
 		else
 			redeliver(sm, s, o);
 	}
 	if (n != 0)
 		svc->store(inst, mk_session_entity(s), items, n);
 	mk_metric_add(sm->inst, REDELIVERED, n);
+	mk_map_fini(&given);
 	mk_free(items);
 }
 

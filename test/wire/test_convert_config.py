@@ -214,6 +214,21 @@ def test_missing_files_are_named(config):
 HOSTS = '[general]\nhosts = ["a.test"]\n'
 
 
+def test_limits_of_mongooseims_services(config):
+    config("mongooseim.toml", HOSTS + """[[listen.c2s]]
+  port = 5222
+  tls = { certfile = "CERTS/fullchain.pem", verify_mode = "none" }
+[modules.mod_mam]
+  message_retraction = false
+  enforce_simple_queries = true
+  pm = {}
+[modules.mod_muc]
+  default_room.max_users = 50
+[modules.mod_pubsub_old]
+  max_subscriptions_node = 7
+""").has("retraction: false", "counts: false", "new_max_users: 50", "max_subscribers: 7").passes_check()
+
+
 def test_a_mongooseim_with_host_types(config):
     made = config("mongooseim.toml", HOSTS + """host_types = ["test type"]
 language = "en"

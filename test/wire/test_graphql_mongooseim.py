@@ -136,6 +136,24 @@ def test_light_rooms(s, root, people):
     assert page(filter="fruit", after="b@" + service) == (2, False, [(room, "two\nlines", 2)])
 
 
+def test_a_new_room_takes_200_occupants(s, people):
+    anna, = people(1)
+    room = "hall@conference." + s.domain
+    anna.ask("muc.createInstantRoom", "jid", room=room, nick="Ann")
+    assert anna.ask("muc.getRoomConfig", "maxUsers", room=room) == {"maxUsers": 200}
+
+
+@pytest.mark.parametrize("bound", ["TM", "\u2122"])
+def test_resources_are_normalized_by_nfkc(s, people, connect, bound):
+    anna, = people(1)
+    room = "%s@conference.%s" % (anna.jid.split("@")[0], s.domain)
+    client = connect(anna, server=s, presence="", resource=bound)
+    assert client.jid == anna.jid + "/TM"
+    anna.ask("muc.createInstantRoom", "jid", room=room, nick="Ann")
+    assert is_done(anna.ask("muc.enterRoom", room=room, nick="Ann", resource="\u2122"))
+    client.until(lambda p: p.get("from") == room + "/Ann")
+
+
 def test_rooms(s, root, people, connect):
     anna, ben, cleo = people(3, domain=s.other)
     service = "conference." + s.other

@@ -23,8 +23,8 @@ BY_STANZA_ID = "urn:esl:message-retract-by-stanza-id:0"
 
 @pytest.fixture(scope="module")
 def house():
-    plugins = {"muc": {}, "muc-light": {}, "mam": {"markers": False}, "pubsub": {}, "vcard": {}, "search": {},
-               "push": {}, "inbox": {"groupchat": ["muclight"]},
+    plugins = {"muc": {}, "muc-light": {}, "mam": {"markers": False}, "vcard": {}, "search": {},
+               "pubsub": {"max_subscribers": 2}, "push": {}, "inbox": {"groupchat": ["muclight"]},
                "extdisco": {"services": {"a": {"type": "turn", "host": "example.org", "secret": "s" * 20}}}}
     s = mk.Server({"host_types": {"people": {"compatibility": "mongooseim", "plugins": plugins}}}).start()
     yield s
@@ -100,6 +100,15 @@ def test_conditions_of_refused_changes(stage):
         assert condition(room.admin(who, admin_item(**item))) == expected, item
 
 
+def test_a_private_message_is_copied_to_other_clients(stage):
+    room = stage.room()
+    bob = inside(stage, room, "bob")
+    other = stage.person(account=bob.account, resource="other")
+    other.iq("set", "<enable xmlns='urn:xmpp:carbons:2'/>")
+    stage.owner.message(room.at("bob"), "psst")
+    assert text(every(other.until(lambda e: every(e, "received")), "body")[0]) == "psst"
+
+
 def test_changes_bring_no_notices(stage):
     room = stage.room()
     bob = stage.person()
@@ -162,6 +171,70 @@ def test_a_temporary_room_has_an_archive_that_shows_readers_their_own_address(st
     answer, _ = results(bob, room.jid, submit(MAM, {"simple": "true"}))
     assert every(answer, "count") == [] and every(answer, "first")[0].get("index") is None
     assert condition(results(bob, room.jid, page("<after>not-an-id</after>"))[0]) == "not-acceptable"
+
+
+def prefs(c, room, default=None, **lists):
+    inner = "".join("<%s><jid>%s</jid></%s>" % (k, room.at(nick), k) for k, nick in lists.items())
+    if default is None:
+        return ask(c, room.jid, MAM, element="prefs")
+    return c.iq("set", "<prefs xmlns='%s' default='%s'>%s</prefs>" % (MAM, default, inner), to=room.jid)
+
+
+def archived(c, to):
+    return [text(b) for f in results(c, to)[1] for b in every(f, "body")]
+
+
+def test_an_owner_chooses_whose_messages_the_room_archives(stage):
+    room = stage.room(persistentroom=1)
+    bob = inside(stage, room, "bob")
+    assert condition(prefs(bob, room, "never")) == "not-allowed"
+    assert condition(prefs(stage.owner, room, "sometimes")) == "bad-request"
+    for default, lists in [("roster", {"never": "bob"}), ("never", {"always": "bob"})]:
+        assert to_str(prefs(stage.owner, room, default, **lists)[0]) == to_str(prefs(stage.owner, room)[0])
+        room.said(stage.owner, "owner " + default, bob)
+        room.said(bob, "bob " + default, stage.owner)
+    assert archived(bob, room.jid) == ["owner roster", "bob never"]
+    room.destroy(stage.owner)
+    room.got(stage.owner)
+    room.create(stage.owner, "owner")
+    room.said(stage.owner, "anew")
+    assert archived(stage.owner, room.jid) == ["anew"]
+
+
+def test_preferences_of_a_room_outlive_a_restart(house, stage):
+    room = stage.room(persistentroom=1)
+    prefs(stage.owner, room, "always", never="bob")
+    house.restart()
+    for nick in ("bob", "carl"):
+        c = inside(stage, room, nick)
+        room.said(c, nick)
+    assert archived(c, room.jid) == ["carl"]
+
+
+def test_metadata_has_microseconds_and_a_fastening_needs_an_id(stage):
+    a, b = stage.person(), stage.person()
+    a.message(b.bare, "one")
+    a.send("<message type='chat' to='%s'><apply-to xmlns='urn:xmpp:fasten:0'><retract xmlns='%s'/></apply-to>"
+           "</message>" % (b.bare, RETRACT_0))
+    a.settle(b.bare)
+    only, = results(a, a.bare)[1]
+    ends = ask(a, a.bare, MAM, element="metadata")[0]
+    assert [e.get("timestamp") for e in ends] == [only[0].get("stamp")] * 2
+
+
+def test_an_archive_without_retraction_and_counts(connect):
+    s = mk.Server({"host_types": {"people": {"plugins": {
+        "mam": {"retraction": False, "counts": False}}}}}).start()
+    try:
+        a, b = (connect(s.account(), server=s, presence="") for _ in range(2))
+        a.send("<message type='chat' id='1' to='%s'><body>stays</body></message><message type='chat' id='2' "
+               "to='%s'><retract xmlns='urn:xmpp:message-retract:1' id='1'/></message>" % (b.bare, b.bare))
+        b.until(lambda e: e.get("id") == "2")
+        assert archived(a, a.bare) == archived(b, b.bare) == ["stays"]
+        assert every(results(a, a.bare)[0], "count") == []
+        assert RETRACT_0 + "#tombstone" not in features(a, a.bare)
+    finally:
+        s.close()
 
 
 def retract(c, room, xmlns, id_):
@@ -240,6 +313,42 @@ def test_the_defaults_of_the_service(house, stage):
     assert (values["pubsub#notify_delete"], values["pubsub#max_payload_size"]) == (["0"], ["60000"])
     assert mk.pubsub.PUBSUB in features(c, house.domain)
     assert mk.pubsub.PUBSUB + "#access-open" in features(c, c.bare)
+
+
+def test_the_last_owner_is_named_in_the_refusal(house, stage):
+    c = stage.person()
+    node = mk.pubsub.Node("pubsub." + house.domain, "owned")
+    node.create(c)
+    answer = node.do(c, "affiliations", inside="<affiliation jid='%s' affiliation='member'/>" % c.bare,
+                     xmlns=mk.pubsub.PUBSUB + "#owner")
+    assert condition(answer) == "not-acceptable"
+    assert [dict(a.attrib) for a in every(answer, "affiliation")] == [{"jid": c.bare, "affiliation": "owner"}]
+
+
+def test_pending_subscriptions_in_one_step_and_their_limit(house, stage):
+    owner, *others = (stage.person() for _ in range(4))
+    at = "pubsub." + house.domain
+    node = mk.pubsub.Node(at, "pending")
+    node.create(owner, access_model="authorize")
+    for c in others[:2]:
+        node.subscribe(c)
+        owner.until(lambda e: name(e) == "message")
+    mk.pubsub.refused(node.do(others[2], "subscribe", " jid='%s'" % others[2].bare),
+                      "not-allowed", "closed-node")
+    command = ("<command xmlns='http://jabber.org/protocol/commands' node='%s#get-pending'>"
+               "<x xmlns='jabber:x:data'"
+               "%%s><field var='pubsub#node'><value>pending</value></field></x></command>" % mk.pubsub.PUBSUB)
+    assert condition(owner.iq("set", command % "", to=at)) == "bad-request"
+    owner.send("<iq type='set' id='p' to='%s'>%s</iq>" % (at, command % " type='submit'"))
+    got = [owner.recv() for _ in range(3)]
+    assert [name(e) for e in got] == ["message", "message", "iq"]
+
+
+def test_items_of_a_personal_node_are_not_listed(stage):
+    a, stranger = stage.person(), stage.person()
+    mk.pubsub.Node(a.bare, "mine").publish(a, "1")
+    for c, expected in [(a, "item-not-found"), (stranger, "service-unavailable")]:
+        assert condition(c.iq("get", "<query xmlns='%s' node='mine'/>" % ITEMS, to=a.bare)) == expected
 
 
 # ---- vCards and external services

@@ -237,6 +237,16 @@ def test_amp_tells_of_blocked_and_undeliverable_messages(people, domain):
     assert not bodies(b.barrier())
 
 
+@pytest.mark.parametrize("action", ["notify", "error"])
+@pytest.mark.parametrize("domain", [DOMAIN, STRANGE])
+def test_amp_repeats_the_recipient_as_it_was_spelled(s, people, domain, action):
+    a, b = people(2, domain=domain)
+    rule = "<rule condition='deliver' value='direct' action='%s'/>" % action
+    a.message(b.bare.title(), "hello", more="<amp xmlns='%s'>%s</amp>" % (AMP, rule))
+    amp = child(a.expect("message"), "amp", AMP)
+    assert amp.get("to") == (b.bare.title() if domain == DOMAIN else b.bare)
+
+
 def test_the_command_ping(people):
     c, = people(1)
     answer = c.iq("set", "<command xmlns='%s' node='ping' action='execute'/>" % COMMANDS, to=c.domain)
@@ -250,6 +260,34 @@ def test_the_roster_of_another_is_forbidden(people):
 
 
 # ---- stream management --------------------------------------------------------------------------
+
+def three_with_an_unacknowledged_message(s, sm, sender):
+    account = s.account()
+    clients = [sm(account, server=s).login(resource) for resource in "abc"]
+    for c in clients:
+        c.enable(resume=False)
+        c.answers = False
+    sender.message(clients[0].bare, "once")
+    for c in clients:
+        c.until(lambda e: name(e) == "message")
+    return clients
+
+
+def test_a_replaced_session_gives_its_messages_to_its_successor_only(s, connect, people, sm):
+    a, = people(1)
+    for old, resource in zip(three_with_an_unacknowledged_message(s, sm, a), "abc"):
+        new = connect(old.account, resource, server=s)
+        assert bodies(new.barrier() + arrived(a, new)) == ["once"]
+
+
+def test_an_ended_session_gives_a_message_back_once(s, people, sm):
+    a, = people(1)
+    *others, last = three_with_an_unacknowledged_message(s, sm, a)
+    for c in others:
+        c.send("</stream:stream>")
+        last.until(lambda e: name(e) == "message")
+        assert bodies(arrived(a, last)) == []
+
 
 def test_a_request_follows_each_stanza(s, people, sm):
     a, = people(1)

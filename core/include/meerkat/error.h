@@ -14,6 +14,8 @@ MK_BEGIN_DECLS
  */
 MK_API void mk_iq_error_typed(struct mk_iq_req *r, uint16_t error, const char *type,
 	const struct mk_elem *detail, const char *text);
+/* Since 1.66: mk_iq_error with a copy of payload before <error/>, and no quote of the request. */
+MK_API void mk_iq_error_with_payload(struct mk_iq_req *r, uint16_t error, const struct mk_elem *payload);
 
 MK_END_DECLS
 #endif

@@ -167,6 +167,14 @@ struct mk_archive_svc {
 	 * is known to clients by the id that its former server gave. -MK_ENOENT; get() may say so, too. */
 	int (*find)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner, const char *id,
 		int64_t *id_out);
+
+	/* ---- since 1.66, at a room's home: its preferences, with `compatibility: mongooseim` ---- */
+
+	/* As query(), for <prefs/> (XEP-0441). erase() removes them. */
+	enum mk_verdict (*prefs)(struct mk_inst *i, struct mk_iq_req *r);
+	/* append_sent() follows them only while they are in memory. MK_NEXT: those of ev->to are, or do
+	 * not apply. Otherwise the handler returns the verdict, and `then` runs after a job, without data. */
+	enum mk_verdict (*load_prefs)(struct mk_inst *i, struct mk_ev_stanza *ev, mk_ev_done_fn *then);
 };
 #define MK_NS_ARCHIVED "urn:meerkat:muc:archived"
 

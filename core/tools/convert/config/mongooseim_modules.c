@@ -41,6 +41,7 @@ static void read_muc(struct host *h, struct node *module)
 	take_options(muc, OPTIONS(OPTION("persistent", "is_persistent", AS_FLAG),
 		OPTION("public", "is_public", AS_FLAG), OPTION("members_only", "is_members_only", AS_FLAG),
 		OPTION("moderated", "is_moderated", AS_FLAG), OPTION("anonymous", "shows_jids", AS_OPPOSITE),
+		RANGE("max_users", "new_max_users", AS_NUMBER, 1, 1000000, NULL),
 		OPTION("members_by_default", "strangers_speak", AS_FLAG),
 		OPTION("allow_multiple_sessions", "several_clients", AS_FLAG),
 		OPTION("allow_user_invites", "members_invite", AS_FLAG)), defaults);
@@ -105,6 +106,8 @@ static void read_mam(struct host *h, struct node *module)
 		RANGE("default_result_limit", "page", AS_NUMBER, 1, 500, NULL),
 		OPTION("full_text_search", "search", AS_FLAG),
 		OPTION("archive_chat_markers", "markers", AS_FLAG),
+		OPTION("message_retraction", "retraction", AS_FLAG),
+		OPTION("enforce_simple_queries", "counts", AS_OPPOSITE),
 		OPTION("archive_groupchats", "groupchat", AS_FLAG));
 	struct node *mam = plugin(h, "mam"), *pm = get(module, "pm"), *muc = get(module, "muc");
 
@@ -128,6 +131,8 @@ static void read_pubsub(struct host *h, struct node *module)
 	if (pubsub != NULL && has_service) {
 		remove_node(peek(pubsub, "create"));
 		take_creators(pubsub, &create);
+		take_options(pubsub, OPTIONS(RANGE("max_subscriptions_node", "max_subscribers", AS_NUMBER,
+			1, 1000000, "0")), module);
 	}
 	set(plugins_enable(h, "pubsub caps"), "create", "admins");
 	if (!has_service && peek(module->parent, "mod_pubsub_old") == NULL)
