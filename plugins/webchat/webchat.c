@@ -12,6 +12,7 @@
 #include "../lib/static-file/static-file.h"
 
 #define INSTALL "npm install --global --prefix /usr/local --ignore-scripts converse.js@14.0.0"
+#define DEFAULT_FOLDER "/usr/local/lib/node_modules/converse.js/dist"
 #define ASSETS "/dist/"
 
 struct settings {
@@ -23,7 +24,7 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_FIELD(struct settings, path, const char *, MK_CONF_STRING, 0, "/chat", NULL,
 		"URL path of the web client."),
 	MK_CONF_FIELD(struct settings, folder, const char *, MK_CONF_FILE, MK_CONF_RELOAD,
-		"/usr/local/lib/node_modules/converse.js/dist", NULL, "Folder that has converse.min.js."),
+		DEFAULT_FOLDER, NULL, "Folder that has converse.min.js."),
 	MK_CONF_FIELD(struct settings, domain, const struct mk_jid *, MK_CONF_JID, MK_CONF_RELOAD, NULL, NULL,
 		"Domain of a user who types only a name. Not set: the domain in the page's URL, or the "
 		"server's only domain."),
@@ -62,12 +63,16 @@ static const char install_page[] = HEAD
 	"<pre>" INSTALL "</pre>\n"
 	"<p><code>meerkatctl check</code> shows where the server looks for it.</p>\n</html>\n";
 
+/* The login page's footer loads images from conversejs.org. It has no setting, but Converse keeps an element
+ * that is already defined. */
 static const char start_script[] =
 	"import converse from './dist/converse.min.js';\n"
 	"const config = await (await fetch('config.json')).json();\n"
 	"for (const key of ['assets_path', 'sounds_path', 'bosh_service_url', 'websocket_url'])\n"
 	"  config[key] &&= new URL(config[key], location).href;\n"
 	"config.websocket_url &&= config.websocket_url.replace(/^http/, 'ws');\n"
+	"if (!customElements.get('converse-footer'))\n"
+	"  customElements.define('converse-footer', class extends HTMLElement {});\n"
 	"converse.initialize(config);\n";
 
 static bool is_installed(const struct settings *c, struct mk_store *st)
@@ -279,12 +284,14 @@ static void requirements(struct mk_requirements *r, const void *conf)
 static void health(struct mk_inst *i, struct mk_check *run, struct mk_store *st)
 {
 	const struct settings *c = mk_inst_conf(i);
+	/* `meerkatctl setup` enables the plugin whether or not the operator wants Converse. */
+	bool is_optional = mk_streq(c->folder, DEFAULT_FOLDER);
 
 	if (is_installed(c, st))
 		mk_check_report(run, MK_CHECK_OK, "webchat", c->folder, NULL, "the web client is at %s/",
 			c->path);
 	else
-		mk_check_report(run, MK_CHECK_WARNING, "webchat", c->folder,
+		mk_check_report(run, is_optional ? MK_CHECK_SKIPPED : MK_CHECK_WARNING, "webchat", c->folder,
 			"run `" INSTALL "`, or set webchat's `folder` to the folder with converse.min.js",
 			"the web client Converse is not installed");
 }

@@ -48,6 +48,13 @@ def test_before_and_after_converse_is_installed(make_server, tmp_path):
     assert "expected a JSON object" in s.ctl("reload", check=False).stderr
 
 
+def test_converse_is_optional_unless_a_folder_is_named(make_server):
+    row = finding(start(make_server, websocket={}, webchat={}))
+    is_installed = os.path.exists(os.path.join(row["subject"], "converse.min.js"))
+    assert row["status"] == ("ok" if is_installed else "skipped")
+    assert is_installed or "npm install" in row["advice"]
+
+
 @pytest.mark.heavy
 @pytest.mark.parametrize("transport", ["websocket", "bosh"])
 def test_a_user_logs_in_and_chats(make_server, connect, transport):
@@ -62,6 +69,8 @@ def test_a_user_logs_in_and_chats(make_server, connect, transport):
     with Browser() as b:
         b.open("https://127.0.0.1:%d/chat" % s.http)
         b.until("!!document.querySelector('#converse-login [name=password]')")
+        assert b.run("return [...document.images].map(i => i.src)"
+                     ".filter(u => u.startsWith('http') && !u.startsWith(location.origin))") == []
         b.run("const f = document.querySelector('#converse-login');"
               "[f.jid.value, f.password.value] = arguments; f.requestSubmit()", alice.user, alice.password)
         b.until("!!document.querySelector('converse-roster')")
@@ -72,4 +81,5 @@ def test_a_user_logs_in_and_chats(make_server, connect, transport):
         b.run("const t = document.querySelector('.chat-textarea'); t.value = 'Hello'; t.form.requestSubmit()")
         bob.message(bob.until(lambda e: text(e, "body") == "Hello").get("from"), "Welcome aboard")
         b.until("document.body.textContent.includes('Welcome aboard')")
-        assert "Content Security Policy" not in str(b.console())
+        console = str(b.console())                     # this browser resolves no other site's name
+        assert "Content Security Policy" not in console and "ERR_NAME_NOT_RESOLVED" not in console
