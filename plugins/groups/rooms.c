@@ -195,7 +195,7 @@ int rooms_check(struct mk_inst *i, struct mk_store *st, const struct mk_jid *roo
 }
 
 /* Otherwise anybody could create a room of that name, and the group would join it. */
-static void on_room_gone(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room)
+static int on_room_gone(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room)
 {
 	struct groups all = index_list(mk_store_arena(st), mk_claim_domain(room));
 	struct group g;
@@ -204,18 +204,16 @@ static void on_room_gone(struct mk_inst *i, struct mk_store *st, const struct mk
 		if (!addresses_have(all.v[k].rooms, mk_jid_bare(room)) ||
 		    !index_get(mk_store_arena(st), all.v[k].id, true, &g))
 			continue;
-		if (group_set_room(i, st, g.id, mk_jid_full(room), false) < 0 ||
-		    update_users(i, st, g.members, room) < 0)
-			mk_log(i, MK_WARN, "a destroyed room may still be in a group; use 'group remove'",
-				"room=%s group=%s", mk_jid_full(room), g.id.name);
+		if (group_set_room(i, st, g.id, mk_jid_full(room), false) < 0)
+			return -MK_EAGAIN;
+		update_users(i, st, g.members, room);  /* it logs its failures  */
 	}
+	return 0;
 }
-
-static void ignore_message(struct mk_inst *i, const struct mk_room_message *m) { (void)i, (void)m; }
 
 int rooms_start(struct mk_inst *i)
 {
-	static const struct mk_room_watch_svc watch = { sizeof watch, ignore_message, on_room_gone };
+	static const struct mk_room_data_svc data = { sizeof data, on_room_gone };
 
-	return mk_service_offer(i, "room-watch", 1, &watch);
+	return mk_service_offer(i, "room-data", 1, &data);
 }

@@ -6,7 +6,7 @@ import time
 import pytest
 
 import mk
-from mk import NS, child, name
+from mk import NS, child, database, name
 from mk.api import Api, basic
 from mk.muc import Room
 from mk.nodes import Nodes
@@ -191,6 +191,16 @@ def test_rooms_come_and_go_with_the_group(s, connect):
     assert second.addresses() == [b.bare]
 
 
+def test_a_room_that_becomes_temporary_leaves_its_groups(s, connect):
+    """Also if it keeps its archive. Anybody can take its name once it is empty."""
+    owner, member = online(connect, s), online(connect, s)
+    room = Room("r%d@conference.%s" % (next(numbers), DOMAIN))
+    room.create(owner, "owner", persistentroom=1)
+    group = Group(s, room.jid, member.bare)
+    room.configure(owner, persistentroom=0, enablelogging=1)
+    assert (group.addresses(), bookmarks(member)) == ([member.bare], {})
+
+
 def test_what_the_group_did_not_give_stays(s, connect):
     room = private_room(s)
     member, banned, promoted = people = [online(connect, s) for _ in range(3)]
@@ -257,14 +267,24 @@ def test_groups_survive_reloads_and_an_upgrade(make_server, connect):
 
 
 @pytest.mark.heavy
-def test_a_restore_brings_a_group_back(make_server, tmp_path):
-    s = make_server({})
-    member = s.account().jid
-    group = Group(s, member)
-    s.ctl("backup", tmp_path / "backup")
-    group.do("delete")
-    s.ctl("restore", tmp_path / "backup", "--force")
-    assert [row["members"] for row in s.ctl_json("group", "list", DOMAIN)] == [1]
+def test_the_plugins_start_during_a_database_outage_and_catch_up():
+    db = database.of("pgsql")
+    nodes = Nodes(1, db=db)
+    try:
+        s = nodes[0].start()
+        member = s.account().jid
+        Group(s, member)
+        s.command("admin grant", jid=member)
+        db.stop()
+        for plugin in "admin", "groups":
+            s.ctl("plugin", "reload", plugin)
+        db.start()
+        eventually(lambda: s.log().count("the plugin has read its tables") >= 2)
+        assert [row["jid"] for row in s.ctl_json("admin", "grants")] == [member]
+        assert [row["members"] for row in s.ctl_json("group", "list", DOMAIN)] == [1]
+    finally:
+        nodes.close()
+        db.close()
 
 
 def test_changes_reach_all_nodes(connect):

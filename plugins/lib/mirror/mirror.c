@@ -14,6 +14,7 @@ enum { RETRY_MS = 2000 };
 /* Held during a read, so that older rows never replace newer ones. */
 static pthread_mutex_t reading = PTHREAD_MUTEX_INITIALIZER;
 static _Atomic mk_usec next_retry;
+static _Atomic bool is_unread;         /* the read at a start has failed        */
 
 struct request { char *key; int result; };
 
@@ -92,6 +93,16 @@ static int read_at_start(struct mk_inst *i, struct mk_store *st, void *data)
 	return mirror_refresh(i, st, "");
 }
 
+static void catch_up(struct mk_inst *i, struct mk_store *st)
+{
+	if (!atomic_exchange(&is_unread, false))
+		return;
+	if (mirror_refresh(i, st, "") < 0)
+		is_unread = true;
+	else
+		mk_log(i, MK_NOTICE, "the plugin has read its tables", NULL);
+}
+
 int mirror_start(struct mk_inst *i)
 {
 	static const struct mk_rights_watcher watcher = { sizeof watcher, on_rights_changed, NULL };
@@ -99,5 +110,9 @@ int mirror_start(struct mk_inst *i)
 
 	if (r == 0)
 		r = mk_cluster_cache(i, NAME, read_soon);
-	return r < 0 ? r : mk_start_job(i, read_at_start, NULL);
+	if (r < 0 || mk_start_job(i, read_at_start, NULL) == 0)
+		return r;
+	mk_log(i, MK_WARN, "the plugin cannot read its tables yet", "retry_ms=%d", RETRY_MS);
+	is_unread = true;
+	return mk_every(i, RETRY_MS, catch_up);
 }
