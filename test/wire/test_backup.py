@@ -9,6 +9,8 @@ import threading
 import pytest
 
 from mk import database, name, text
+from mk.api import Api
+from mk.backends import until
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from test_mam import query  # noqa: E402
@@ -279,3 +281,32 @@ def test_tables_of_plugins_that_are_not_here_are_kept(full, make_server, connect
     new.start()
     new.people, new.dave = s.people, s.dave
     check_people(new, connect, [])
+
+
+def test_groups_grants_invitations_webhooks_and_bans_are_restored(make_server, connect, tmp_path):
+    def state(s):
+        return [s.ctl_json(*words) for words in (
+            ("group", "list", s.domain), ("group", "show", s.domain, "staff"), ("admin", "grants"),
+            ("invite", "list", s.domain), ("webhook", "list", s.domain), ("login-bans", "list"))]
+    old, new = make_server({}), make_server({}, start=False)
+    alice, bob, room = old.account(), old.account(), "hall@conference." + old.domain
+    old.command("muc create", room=room, owner=alice.jid)
+    old.command("group create", domain=old.domain, group="staff")
+    for jid in alice.jid, bob.jid, room:
+        old.command("group add", domain=old.domain, group="staff", jid=jid)
+    old.command("admin grant", jid=alice.jid)
+    old.command("invite create", domain=old.domain, group="staff", admin=True)
+    old.command("invite reset", jid=bob.jid)
+    old.command("login-bans add", address="192.0.2.0/24", reason="scans")
+    url = old.ctl_json("webhook", "create", room, "CI")[0]["url"]
+    before = state(old)
+    assert [len(rows) for rows in before] == [1, 3, 1, 2, 1, 1]
+    old.ctl("backup", tmp_path / "backup")
+
+    port = new.add_http()
+    new.start().ctl("restore", tmp_path / "backup")
+    until(lambda: new.command("login-bans list").get("rows"), 60)       # they are read after the start
+    assert state(new) == before
+    assert list(connect(alice, server=new).roster()) == [bob.jid]
+    with Api(port) as api:
+        assert api("POST", url.removeprefix("https://" + old.domain), {"text": "hello"})[0] == 200

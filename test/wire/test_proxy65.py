@@ -240,6 +240,14 @@ def test_an_upgrade_reports_the_transfers_that_it_ends(make_server, connect, dia
     t.assert_ended()
 
 
+def test_a_reload_of_the_plugin_ends_its_connections(s, alice, dial):
+    waiting, running = Transfer(alice, dial(s), dial(s)), Transfer(alice, dial(s), dial(s)).start()
+    s.ctl("plugin", "reload", "proxy65")
+    waiting.assert_ended()
+    running.assert_ended()
+    Transfer(alice, dial(s), dial(s)).start().assert_relays()
+
+
 def test_any_node_of_a_cluster_relays(connect, dial):
     with contextlib.closing(Nodes(2)) as nodes:
         a, b = map(with_proxy, nodes.servers)
