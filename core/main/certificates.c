@@ -184,11 +184,6 @@ int mk_app_check_certificates(const struct mk_config *c, struct mk_diag *d)
 	/* If all domains are in storage, so are their certificates: nobody looks there. */
 	if (c->domain_count != 0 && check_listeners(c, n, d) < 0)
 		e.r = -MK_EINVAL;
-	if (d->count == 0 && c->domain_count == 0 && has_tls_listener(c) && !has_certificate_plugin(c) &&
-	    !c->cluster.share_certificates)
-		mk_diag_add(d, "%s: warning: listeners have TLS, but no certificate is configured, so the "
-			"start fails unless a domain that was added at run time has one (run 'meerkatctl "
-			"setup DOMAIN')", c->path);
 	mk_free(certs);
 	return e.r;
 }

@@ -83,6 +83,11 @@ def runnable(block):
         if (programs := {words[0] for words in calls(line)}) & OURS and programs <= OURS | HARMLESS]
 
 
+def test_the_shipped_file_gives_no_warning(installation):
+    installation.save("00-domain", "{}")
+    assert installation.check() == "the configuration is fine"
+
+
 @pytest.mark.parametrize("block", manual.blocks("yaml"), ids=str)
 def test_configuration(block, installation):
     installation.save_example("example", block.text)

@@ -67,7 +67,6 @@ def test_listeners_without_a_certificate(s):
         for port in (s.port, s.port_tls)]
     # Domains that were added at run time may have some.
     assert check(s, domains={}) == []
-    assert "warning: listeners have TLS, but no certificate is configured" in run(s).stderr
 
 
 def test_a_domain_that_no_certificate_names(s):
