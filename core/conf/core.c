@@ -338,7 +338,7 @@ static const struct mk_conf_item cluster_items[] = {
 		"a restore, refuse the database until three periods have passed without a note."),
 	INT(struct mk_config_cluster, "patience", patience, RESTART, "1", "1..60",
 		"All times between nodes are so many times as long. 1: a node that is gone is hidden within "
-		"two seconds. More is for nodes far from each other, or on very busy machines; the same for "
+		"2.2 seconds. More is for nodes far from each other, or on very busy machines; the same for "
 		"all nodes."),
 	TIME(struct mk_config_cluster, "failover_delay", failover_delay, LIVE, "0", "0..10m",
 		"A node that has gone silent is declared unreachable this much later than usual; stanzas "
