@@ -7,6 +7,7 @@
 #include <string.h>
 #include <meerkat/log.h>
 #include <meerkat/server.h>
+#include "tls/anchors.h"
 #include "tls/store.h"
 #include "base/ban.h"
 
@@ -107,7 +108,10 @@ int mk_link_tls_new(struct mk_inst *i, const struct mk_link_tls_conf *conf, stru
 	r = gnutls_certificate_allocate_credentials(&c->trusted);
 	if (r == 0)
 		r = mk_tls_default_priorities(&c->priorities);
-	if (r == 0 && file != NULL)    /* how many there are                    */
+	/* r becomes their number. GnuTLS needs them parsed only if it verifies during the handshake. */
+	if (r == 0 && file != NULL && c->judges_later)
+		r = mk_tls_anchors_read(file, &c->anchors);
+	else if (r == 0 && file != NULL)
 		r = gnutls_certificate_set_x509_trust_file(c->trusted, file, GNUTLS_X509_FMT_PEM);
 	else if (r == 0 && pem != NULL)
 		r = trust_text(c, pem);
@@ -148,6 +152,7 @@ void mk_link_tls_free(struct mk_link_tls **cp)
 		gnutls_priority_deinit(c->priorities);
 	if (c->trusted != NULL)
 		gnutls_certificate_free_credentials(c->trusted);
+	mk_tls_anchors_free(&c->anchors);
 	mk_free(c->alpn);
 	mk_free(c);
 }

@@ -11,6 +11,7 @@
 /* Counted, immutable, any thread. */
 struct mk_link_tls {
 	gnutls_certificate_credentials_t trusted;
+	struct mk_tls_anchor *anchors; /* if not NULL, in place of trusted's CAs */
 	gnutls_priority_t priorities;
 	char *alpn;                    /* NULL = none                           */
 	bool judges_later;

@@ -12,6 +12,7 @@
 #include <meerkat/svc/names.h>
 #include <pthread.h>
 #include <strings.h>
+#include "tls/anchors.h"
 #include "tls/client.h"
 #include "tls/store.h"
 #include "base/ban.h"
@@ -433,8 +434,16 @@ static void study(struct mk_tls_chain *c, const struct mk_link_tls *tls, gnutls_
 		return;
 	if (c->names == NULL)
 		c->names = names_of(crt[0]);
-	gnutls_certificate_get_trust_list(tls->trusted, &trusted);
-	c->doubt = doubt_of(trusted, crt, n);
+	if (tls->anchors == NULL) {
+		gnutls_certificate_get_trust_list(tls->trusted, &trusted);
+		c->doubt = doubt_of(trusted, crt, n);
+	} else if (gnutls_x509_trust_list_init(&trusted, 0) < 0) {
+		c->doubt = mk_tls_doubt(GNUTLS_CERT_INVALID);
+	} else {
+		mk_tls_anchors_select(tls->anchors, crt, n, trusted);
+		c->doubt = doubt_of(trusted, crt, n);
+		gnutls_x509_trust_list_deinit(trusted, 1);
+	}
 	c->judge = tls;
 }
 

@@ -69,7 +69,12 @@ static struct made make(const struct kind *k, const struct made *by)
 	add_names(m.crt, k->names);
 	if (k->purpose != NULL)
 		CERTS_CHECK(gnutls_x509_crt_set_key_purpose_oid(m.crt, k->purpose, 0));
+	unsigned char id[20];
+	size_t id_n = sizeof id;
+	CERTS_CHECK(gnutls_x509_crt_get_key_id(by != NULL ? by->crt : m.crt, 0, id, &id_n));
+	CERTS_CHECK(gnutls_x509_crt_set_authority_key_id(m.crt, id, id_n));
 	if (by == NULL) {
+		CERTS_CHECK(gnutls_x509_crt_set_subject_key_id(m.crt, id, id_n));
 		CERTS_CHECK(gnutls_x509_crt_set_ca_status(m.crt, 1));
 		CERTS_CHECK(gnutls_x509_crt_set_key_usage(m.crt, GNUTLS_KEY_KEY_CERT_SIGN));
 	}
@@ -131,6 +136,41 @@ static int tear_down(void **state)
 	unmake(&issuer);
 	unmake(&stranger);
 	return 0;
+}
+
+/* Both CAs have one name, as after a change of key. The forger has that name, too. */
+static void test_a_bundle_is_searched_by_name(void **state)
+{
+	static const struct kind ca = { "cn:issuer", NULL, 30 }, host = { "dns:a.test", NULL, 30 };
+	struct made twin = make(&ca, NULL), forger = make(&ca, NULL);
+	const struct made *signers[] = { &issuer, &twin, &forger, &stranger };
+	struct mk_link_tls *usual = trust;
+	char path[] = "/tmp/mk-bundle-XXXXXX";
+	const struct mk_link_tls_conf conf = { .size = sizeof conf, .trusted = path, .judges_later = true };
+	FILE *f = fdopen(mkstemp(path), "w");
+
+	(void)state;
+	assert_int_equal(mk_link_tls_new(NULL, &conf, &trust), -MK_EINVAL);
+	for (int k = 0; k < 2; k++) {
+		gnutls_datum_t pem;
+
+		CERTS_CHECK(gnutls_x509_crt_export2(signers[k]->crt, GNUTLS_X509_FMT_PEM, &pem));
+		fprintf(f, "# a comment\n%.*s", (int)pem.size, pem.data);
+		gnutls_free(pem.data);
+	}
+	fclose(f);
+	assert_int_equal(mk_link_tls_new(NULL, &conf, &trust), 0);
+	remove(path);
+	for (int k = 0; k < 4; k++) {
+		struct made leaf = make(&host, signers[k]);
+
+		assert_int_equal(doubt(&leaf, signers[k], (struct mk_link_proof){ .domain = "a.test" }) == NULL, k < 2);
+		unmake(&leaf);
+	}
+	mk_link_tls_free(&trust);
+	trust = usual;
+	unmake(&twin);
+	unmake(&forger);
 }
 
 static void test_names(void **state)
@@ -298,6 +338,7 @@ static void test_records_of_dns_name_the_certificate(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_a_bundle_is_searched_by_name),
 		cmocka_unit_test(test_names),
 		cmocka_unit_test(test_without_a_service_only_hosts_count),
 		cmocka_unit_test(test_signatures_dates_and_purposes),

@@ -3,6 +3,7 @@
  */
 #include "client.h"
 
+#include <malloc.h>
 #include <meerkat/server.h>
 
 #include "../lib/base64url/base64url.h"
@@ -23,6 +24,10 @@ void client_begin(struct client *c, const char *domain)
 
 void client_end(struct client *c)
 {
+#ifdef __GLIBC__
+	if (c->response != NULL)
+		malloc_trim(0);        /* each connection has parsed the CA bundle */
+#endif
 	c->response = NULL;
 	mk_json_free(&c->body);
 	mk_arena_free(&c->arena);
@@ -68,7 +73,8 @@ static bool request(struct client *c, const char *method, const char *url, const
 	const char *headers[] = { mk_arena_printf(c->arena, "User-Agent: Meerkat/%s", mk_server_version()),
 		NULL };
 	const struct mk_http_client_request q = { .size = sizeof q, .url = url, .method = method,
-		.flags = MK_HTTP_CLIENT_ALLOW_PRIVATE | MK_HTTP_CLIENT_NO_BREAKER, .headers = headers,
+		.flags = MK_HTTP_CLIENT_ALLOW_PRIVATE | MK_HTTP_CLIENT_NO_BREAKER | MK_HTTP_CLIENT_NO_REUSE,
+		.headers = headers,
 		.content_type = jws != NULL ? "application/jose+json" : NULL, .body = mk_strz(jws),
 		.ca_file = c->settings->ca_file, .share = c->domain, .max_response_bytes = RESPONSE_MAX };
 	const struct mk_http_client_response *res;

@@ -236,6 +236,8 @@ static void set_connection(struct request *r, CURL *h, int64_t timeout_ms)
 	curl_easy_setopt(h, CURLOPT_QUICK_EXIT, 1L);
 #endif
 	curl_easy_setopt(h, CURLOPT_TIMEOUT_MS, (long)timeout_ms);
+	if (r->q.flags & MK_HTTP_CLIENT_NO_REUSE)
+		curl_easy_setopt(h, CURLOPT_FORBID_REUSE, 1L);
 	if (idle_ms > 0) {
 		curl_easy_setopt(h, CURLOPT_CONNECTTIMEOUT_MS, (long)idle_ms);
 		curl_easy_setopt(h, CURLOPT_LOW_SPEED_LIMIT, 1L);

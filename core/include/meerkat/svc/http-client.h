@@ -47,6 +47,9 @@ enum mk_http_client_flag {
 	MK_HTTP_CLIENT_NO_BREAKER     = 1u << 4,
 	/* Since 1.61: `retries` also applies to status 500, as Amazon's services ask. */
 	MK_HTTP_CLIENT_RETRY_500      = 1u << 5,
+	/* Since 1.66, for a service that is seldom called: closes the connection afterwards. An idle TLS
+	 * connection keeps the parsed CA bundle, which takes 5 MB. */
+	MK_HTTP_CLIENT_NO_REUSE       = 1u << 6,
 };
 
 /* The client copies all of it before the call returns. Only size and url are required. */
