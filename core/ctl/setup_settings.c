@@ -167,6 +167,7 @@ static int put_kind(FILE *f, const struct setup *s)
 		fprintf(f, "  - { kind: http, port: %d, xmpp: yes }\n", port);
 	if (adds_s2s)
 		fputs("  - { kind: s2s, port: 5269, tls: starttls }\n", f);
+	fputs("check: { probe_interval: 1h }         # logs wrong DNS records, failing calls, ...\n", f);
 	return 0;
 }
 
