@@ -1,7 +1,7 @@
 /*
  * base/crash.c - a last line in the log that says which plugin crashed
  *
- * The handler uses only what signal-safety(7) allows: memory or a lock may be what is
+ * The handler uses only what signal-safety(7) allows, and backtrace(): memory or a lock may be what is
  * broken. It looks whose code was running; if that was the core's or a library's, who
  * called it, by the return addresses on the stack. A plugin that has spoilt memory is not
  * always the one that crashes.
@@ -9,6 +9,7 @@
  * Before that comes a line with places in meerkatd's own code, the latest first, for
  * `addr2line -fe meerkatd`: what was running, and what stands on the stack, where some is old.
  */
+#include <execinfo.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdint.h>
@@ -90,6 +91,19 @@ static uintptr_t readable(const siginfo_t *info, uintptr_t stack)
 	return stack;
 }
 
+/* The frames of abort() hold stale addresses of the plugin that ran before, so a scan would name that one.
+ * After other signals the stack may be too damaged to unwind. */
+static const char *who_aborted(void)
+{
+	void *frames[PLACES_MAX];
+	const char *name = NULL;
+	int n = backtrace(frames, PLACES_MAX);
+
+	for (int k = 0; k < n && name == NULL; k++)
+		name = code_at((uintptr_t)frames[k]);
+	return name;
+}
+
 static const char *who(const siginfo_t *info, const ucontext_t *u)
 {
 	uintptr_t at, caller, stack;
@@ -151,7 +165,7 @@ static void places(const siginfo_t *info, const ucontext_t *u, char *out)
 static void on_crash(int number, siginfo_t *info, void *context)
 {
 	char where[(PLACES_MAX + 2) * PLACE_CHARS + 1];
-	const char *name = "?", *plugin = who(info, context);
+	const char *name = "?", *plugin = number == SIGABRT ? who_aborted() : who(info, context);
 
 	for (size_t i = 0; i < SIGNALS; i++)
 		if (signals[i].number == number)
@@ -170,6 +184,7 @@ void mk_crash_watch(void)
 	/* A sanitizer tells more; it also has stacks of its own for that. */
 	if (sigaction(SIGSEGV, NULL, &was) < 0 || was.sa_handler != SIG_DFL)
 		return;
+	who_aborted();                 /* the first backtrace() loads a library */
 	sigemptyset(&a.sa_mask);
 	for (size_t i = 0; i < SIGNALS; i++)
 		sigaction(signals[i].number, &a, NULL);
