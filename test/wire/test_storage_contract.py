@@ -319,7 +319,8 @@ def test_a_removal_warns_of_the_tables_of_plugins_that_are_off(mapped, connect):
         host_type["plugins"].pop("bookmarks", None)
     s.restart()
     s.ctl("account", "unregister", a.bare)
-    s.wait_log("were not erased.*user=%s tables=private$" % a.bare)
+    tables = s.wait_log("were not erased.*user=%s tables=(.*)$" % a.bare)[1]
+    assert sorted(tables.strip('"').replace(",", " ").split()) == ["bookmark_default", "private"]
     s.config = kept
     s.restart()
     assert "private" in s.ctl("storage", "export", a.bare).stdout
