@@ -98,10 +98,8 @@ static int run_lift(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		if (b->until <= mk_wall_ms() || network_is_ipv4(banned) != network_is_ipv4(&network))
 			continue;
 		if (network_contains(&network, banned)) {
-			struct ban ended = ban_next(i, &b->target);
+			struct ban ended = ban_lift(i, &b->target);
 
-			table_merge(table_of(i), &ended);
-			cluster_send_ban(i, &ended);
 			is_stored = is_stored && store_put(i, st, &ended);
 			lifted++;
 		} else if (network_contains(banned, &network)) {

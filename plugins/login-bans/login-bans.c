@@ -103,6 +103,15 @@ struct ban ban_next(struct mk_inst *i, const struct target *target)
 		.changed = now > previous ? now : previous + 1 };
 }
 
+struct ban ban_lift(struct mk_inst *i, const struct target *target)
+{
+	struct ban ended = ban_next(i, target);
+
+	table_merge(table_of(i), &ended);
+	cluster_send_ban(i, &ended);
+	return ended;
+}
+
 static void issue_ban(struct mk_inst *i, const struct target *target, int64_t duration, int64_t max)
 {
 	struct ban previous = table_get(table_of(i), target), b = ban_next(i, target);
@@ -161,6 +170,25 @@ static void on_succeeded(struct mk_inst *i, const char *address, const char *mec
 		cluster_send_success(i, &target);
 }
 
+/* Bans of whole addresses stay, or any account would let its owner go on guessing. */
+static void on_password(struct mk_inst *i, const struct mk_ev_account *ev, struct mk_store *st)
+{
+	struct mk_arena *a = mk_arena_new();
+	size_t n;
+	const struct ban *all = table_list(table_of(i), a, &n);
+	struct mk_str bare = mk_jid_bare(ev->jid);
+	char name[TEXT_SIZE];
+
+	normalize_name(mk_arena_strndup(a, bare.p, bare.n), name);
+	for (const struct ban *b = all; b < all + n; b++)
+		if (b->until > mk_wall_ms() && mk_streq(b->target.name, name)) {
+			struct ban ended = ban_lift(i, &b->target);
+
+			store_put(i, st, &ended);
+		}
+	mk_arena_free(&a);
+}
+
 static uint32_t on_wait(struct mk_inst *i, const char *address, const char *mechanism, const char *name)
 {
 	struct target client;
@@ -197,6 +225,7 @@ static int start(struct mk_inst *i)
 
 	if ((r = mk_service_offer(i, MK_LOGIN_GUARD, 1, &guard)) < 0 ||
 	    (r = mk_on_login_failed(i, MK_PRIO_GUARD, on_failed)) < 0 ||
+	    (r = mk_on_password_changed_stored(i, MK_PRIO_COPY, on_password)) < 0 ||
 	    (r = cluster_start(i)) < 0 || (r = store_start(i)) < 0)
 		return r;
 	s = mk_alloc(sizeof *s);

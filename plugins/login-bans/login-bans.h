@@ -27,6 +27,8 @@ bool is_allowed(const struct settings *c, const struct network *n);
 struct network network_of(const struct settings *c, const struct network *address);
 /* A record that replaces the target's present one, and bans nobody yet. */
 struct ban ban_next(struct mk_inst *i, const struct target *target);
+/* Ends the target's ban on all nodes. Returns the record to store. */
+struct ban ban_lift(struct mk_inst *i, const struct target *target);
 
 /* ---- cluster.c: notifies the other nodes; any thread ---- */
 

@@ -16,6 +16,7 @@ from mk.backends import until
 from mk.bosh import BoshClient
 from mk.component import Component, listen
 from mk.fast import Device
+from mk.http import Http
 from mk.nodes import Nodes
 from mk.ws import WsClient
 
@@ -27,6 +28,7 @@ numbers = itertools.count(1)
 def prepare(s, **settings):
     s.config["host_types"]["people"]["plugins"].update({
         "login-bans": {"failures": 2, "names": 3, "allow": ["127.0.0.1", "198.51.100.7"], **settings},
+        "register": {"without_tls": True},
         "component": {"secret": "shared", "components": {"irc.meerkat.test": {}}}})
     listen(s)
     s.http = s.ws_port = s.bosh_port = s.add_http(
@@ -244,3 +246,22 @@ def test_fail2ban_finds_the_clients_address_and_no_other(make_server, tmp_path, 
         found = subprocess.check_output(["fail2ban-regex", "--usedns=no", "-o", "ip", tmp_path / "log",
                                          "%s/filter.d/meerkat.conf[mode=%s]" % (FAIL2BAN, mode)], text=True)
         assert found.split() == wanted * 2
+
+
+@pytest.mark.parametrize("by_link", [False, True])
+def test_a_new_password_lifts_only_the_bans_of_its_name(s, ip, by_link):
+    alice, bob, guesser, new = s.account(), s.account(), "127.0.9.%d" % next(numbers), "quite-another-phrase"
+    for account in alice, bob:
+        assert [login(s, ip, account, "wrong", "scram") for _ in range(3)] == [WRONG, WRONG, BANNED]
+    guess_names(s, guesser)
+    if by_link:
+        token = s.command("invite reset", jid=alice.jid)["rows"][0]["token"]
+        body = "password=%s&repeat=%s" % (new, new)
+        with Http(s.http) as h:
+            h.send("POST /invite/%s HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n\r\n%s" % (
+                token, s.domain, len(body), body))
+            assert h.answer().status == 200
+    else:
+        s.ctl("account", "password", alice.jid, new)
+    assert [login(s, ip, alice, new), login(s, ip, bob), login(s, guesser, alice, new)] == [
+        OK, BANNED, BANNED]
