@@ -169,6 +169,7 @@ static const char *config_text(struct mk_inst *i, struct mk_arena *a, const char
 	put_text(config, "sounds_path", "." ASSETS "sounds/");
 	mk_json_put(config, "discover_connection_methods", mk_json_new_bool(false));
 	mk_json_put(config, "allow_registration", mk_json_new_bool(false));
+	mk_json_put(config, "muc_nickname_from_jid", mk_json_new_bool(true));
 	mk_service_each(i, mk_strz(host), "http-routes", 1, put_endpoints, config);
 	if (domain != NULL)
 		put_text(config, "default_domain", mk_jid_full(domain));

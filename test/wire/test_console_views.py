@@ -187,8 +187,12 @@ def test_uploads_and_backups(s, console):
     console.dialog("Remove", "old.txt")
     assert [f["name"] for f in s.ctl_json("upload", "list", DOMAIN)] == ["new.txt"]
     console.visit("backups")
+    console.says("no backup is recorded")
+    color = "return getComputedStyle(document.querySelector('.notices li')).borderLeftColor"
+    without_backup = console.run(color)
     console.dialog("Make a backup")
     console.says("the last backup is from")
+    assert console.run(color) != without_backup
     console.says(s.ctl_json("backups", "list")[0]["name"])
 
 
