@@ -4,8 +4,11 @@
 #include "check/probe.h"
 
 #include <errno.h>
+#include <meerkat/url.h>
 #include <poll.h>
+#include <strings.h>
 #include <unistd.h>
+#include "check/address.h"
 #include "net/address.h"
 #include "base/ban.h"
 
@@ -260,4 +263,53 @@ const char *mk_probe_read_until(struct mk_probe *p, const char *marker)
 	while (p->error == NULL && n < TEXT_MAX && strstr(text, marker) == NULL)
 		n += mk_probe_receive(p, text + n, TEXT_MAX - n);
 	return mk_arena_strdup(p->check->arena, text);
+}
+
+/* ---- HTTP -------------------------------------------------------------------------------- */
+
+struct mk_probe_response mk_probe_http(struct mk_check *c, const char *method, const char *url,
+	const char *body, const char *marker)
+{
+	const char *authority = strstr(url, "://"), *path, *request, *host, *text;
+	struct mk_probe *p;
+	struct mk_url parts;
+	int64_t status;
+
+	if (authority == NULL || mk_url_parse(url, &parts) < 0)
+		return (struct mk_probe_response){ "the URL is malformed", "", 0 };
+	authority += strlen("://");
+	path = authority + strcspn(authority, "/");
+	host = mk_arena_strndup(c->arena, parts.host.p, parts.host.n);
+	host = mk_address_split(c->arena, host, &parts.port);
+	request = mk_arena_printf(c->arena, "%s %s HTTP/1.1\r\nHost: %.*s\r\nConnection: close\r\n"
+		"Content-Type: text/plain\r\nContent-Length: %zu\r\n\r\n%s", method,
+		*path != '\0' ? path : "/", (int)(path - authority), authority, strlen(body), body);
+	p = mk_probe_open(c, MK_PROBE_TCP, host, parts.port);
+	if (strncasecmp(url, "https:", strlen("https:")) == 0)
+		mk_probe_start_tls(p, host, "http/1.1");
+	mk_probe_send(p, request, strlen(request));
+	text = mk_probe_read_until(p, marker);
+	mk_probe_close(p);
+	if (*text == '\0' && p->error != NULL)
+		return (struct mk_probe_response){ p->error, text, 0 };
+	if (strlen(text) < strlen("HTTP/1.1 200") || strncmp(text, "HTTP/1.", 7) != 0 ||
+	    mk_parse_int((struct mk_str){ text + 9, 3 }, 100, 599, &status) < 0)
+		return (struct mk_probe_response){ "the port does not speak HTTP", text, 0 };
+	return (struct mk_probe_response){ status / 100 == 2 ? NULL
+		: mk_arena_printf(c->arena, "%s gets status %d", method, (int)status), text, (int)status };
+}
+
+void mk_probe_route(struct mk_check *c, const char *route, const char *url, const char *setting,
+	enum mk_check_status failure)
+{
+	struct mk_probe_response r = mk_probe_http(c, "OPTIONS", url, "", "\r\n\r\n");
+
+	if (r.error == NULL && strstr(r.text, "POST") == NULL)
+		r.error = "something else answers there";
+	if (r.error == NULL)
+		mk_check_report(c, MK_CHECK_OK, route, url, NULL, "answers");
+	else
+		mk_check_report(c, failure, route, url, mk_arena_printf(c->arena, "%s must lead, with a "
+			"trusted certificate, to a listener of kind http that serves the route '%s'", setting,
+			route), "fails: %s", r.error);
 }

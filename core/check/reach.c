@@ -12,6 +12,7 @@
 #include "ctl/server.h"
 #include "base/ban.h"
 
+#define HTTPS_PORT 443
 #define STARTTLS "<starttls xmlns='urn:ietf:params:xml:ns:xmpp-tls'/>"
 
 /* One name, for one kind of visitor. */
@@ -131,17 +132,33 @@ static bool has_listener(const struct visit *v, const struct target *t)
 	return false;
 }
 
+static const struct mk_config_listener *listener_at(const struct mk_config *config, uint16_t port)
+{
+	for (size_t i = 0; i < config->listener_count; i++)
+		if (config->listeners[i].port == port)
+			return &config->listeners[i];
+	return NULL;
+}
+
 static void report_unreachable(const struct visit *v, const struct target *t, const char *address,
 	const char *place, const char *fault)
 {
 	struct mk_check *c = v->check;
 	const char *cause = "see to it that the listener has this address, and that no firewall is between";
 	enum mk_check_status status = v->failure;
+	const struct mk_config_listener *l = listener_at(c->config, t->port);
+	bool is_https = t->is_direct && (l != NULL ? mk_streq(l->kind, "http") : t->port == HTTPS_PORT);
 
-	if (!has_listener(v, t)) {
+	if (!has_listener(v, t) && is_https) {
+		cause = mk_arena_printf(c->arena, "enable a listener '{ kind: http, port: %u, xmpp: yes }'",
+			t->port);
+	} else if (!has_listener(v, t)) {
 		cause = mk_arena_printf(c->arena, "add a listener of kind %s with tls: %s on port %u",
 			v->role == MK_ROLE_CLIENT ? "c2s" : "s2s", t->is_direct ? "direct" : "starttls",
 			t->port);
+	} else if (l != NULL && l->proxy_protocol && mk_address_is_local(address)) {
+		cause = "the listener expects a PROXY header: remove proxy_protocol, unless a proxy is in "
+			"front of it";
 	} else if (!mk_address_is_local(address)) {
 		cause = "this machine does not have that address; forward the port to it (some routers do "
 			"that only for connections from outside)";
@@ -173,6 +190,20 @@ static void visit_address(const struct visit *v, const struct target *t, const c
 	mk_tls_chain_free(&chain);
 }
 
+/* The probe gets through at such an address, but nobody else does. */
+static void check_loopback(const struct visit *v, const char *host, const char *address)
+{
+	struct mk_check *c = v->check;
+
+	if (!mk_address_is_loopback(address) || mk_address_is_among(address, &c->config->check.addresses) ||
+	    v->site->ports == NULL || mk_address_is_loopback(v->site->ports->address))
+		return;
+	if (mk_address_own_v4(c->arena) != NULL || mk_address_own_v6(c->arena) != NULL)
+		mk_check_report(c, MK_CHECK_WARNING, "dns", host, mk_arena_printf(c->arena,
+			"%s; if your resolver takes it from /etc/hosts, set check.resolver", v->fix_dns),
+			"has the loopback address %s, which no other machine can reach", address);
+}
+
 /* srv: the record that has led here, or NULL. */
 static void visit_target(const struct visit *v, const struct target *t, const char *srv)
 {
@@ -190,8 +221,10 @@ static void visit_target(const struct visit *v, const struct target *t, const ch
 		mk_check_report(v->check, MK_CHECK_WARNING, "dns", srv,
 			"let the record name a host with A or AAAA records",
 			"its target %s is a CNAME, which RFC 2782 forbids", t->host);
-	for (const struct mk_dns_record *r = answer.records; r != NULL; r = r->next)
+	for (const struct mk_dns_record *r = answer.records; r != NULL; r = r->next) {
+		check_loopback(v, t->host, r->host);
 		visit_address(v, t, r->host);
+	}
 }
 
 static void visit_name(struct visit v, const char *name, enum mk_role role)

@@ -133,6 +133,13 @@ struct mk_dns_answer mk_dns_addresses(struct mk_check *c, const char *host)
 	return answer;
 }
 
+bool mk_probe_lacks_address(struct mk_check *c, const char *name)
+{
+	struct mk_dns_answer found = mk_dns_addresses(c, name);
+
+	return found.error == NULL && found.records == NULL;
+}
+
 struct mk_probe *mk_probe_open(struct mk_check *c, enum mk_probe_transport transport, const char *host,
 	uint16_t port)
 {

@@ -105,6 +105,25 @@ void mk_check_server(struct mk_check *c, struct mk_store *st)
 		mk_cluster->node_health(c);
 }
 
+static void report_edit(void *check, const char *setting, const char *from, const char *to, const char *need)
+{
+	(void)from, (void)to;
+	mk_check_report(check, MK_CHECK_WARNING, "config", setting,
+		mk_streq(need, "restart") ? "run 'meerkatctl restart'" : "run 'meerkatctl reload'",
+		"was edited, but the server has not loaded the change");
+}
+
+/* A dry run's list of changes won't do: it also has the plugins that were stopped by hand. */
+static void check_edits(struct mk_check *c, struct mk_diag *d)
+{
+	struct mk_config *on_disk = NULL;
+
+	if (mk_config_read(c->config->path, d, &on_disk) < 0)
+		return;
+	mk_config_diff(mk_server->config(), on_disk, report_edit, c);
+	mk_config_free(&on_disk);
+}
+
 static void try_reload(void *check)
 {
 	struct mk_check *c = check;
@@ -118,6 +137,7 @@ static void try_reload(void *check)
 			"the next start would fail: %.*s", (int)strcspn(text, "\n"), text);
 	} else {
 		mk_check_report(c, MK_CHECK_OK, "config", c->config->path, NULL, "is valid");
+		check_edits(c, &d);
 	}
 	mk_diag_fini(&d);
 }

@@ -166,7 +166,7 @@ static const struct mk_metric metric[] = {
 static const struct mk_metric *const metrics[] = { &metric[M_ORDERS], &metric[M_ISSUED], &metric[M_FAILURES],
 	NULL };
 static const struct mk_checks checks = { .size = sizeof checks, .requirements = requirements,
-	.health = status_health };
+	.health = status_health, .domain_health = status_domain_health };
 static const char *const needs[] = { MK_HTTP_CLIENT, "?svc:names/1", NULL };
 static const char *const gives[] = { MK_GIVES_CERTIFICATES, NULL };
 

@@ -125,5 +125,7 @@ void status_update_gauges(struct mk_inst *i);
 /* Any thread. */
 void status_clear_gauges(struct mk_inst *i);
 void status_health(struct mk_inst *i, struct mk_check *c, struct mk_store *st);
+void status_domain_health(struct mk_inst *i, struct mk_check *c, const struct mk_jid *domain,
+	struct mk_store *st);
 
 #endif

@@ -230,7 +230,7 @@ static bool run(struct progress *p)
 	return authorize(p) && finalize(p, url);
 }
 
-bool order_run(struct client *c, struct order *o)
+static bool attempt(struct client *c, struct order *o)
 {
 	struct progress p = { .client = c, .order = o, .reasons = "" };
 
@@ -242,4 +242,18 @@ bool order_run(struct client *c, struct order *o)
 		p.reasons = mk_arena_printf(c->arena, "%s; and %u more", p.reasons,
 			p.refused_n - REASONS_MAX);
 	return client_fail(c, p.refused_n > 0 ? p.reasons : c->error);
+}
+
+bool order_run(struct client *c, struct order *o)
+{
+	bool had_account = *c->account.url != '\0';
+
+	if (attempt(c, o))
+		return true;
+	if (!had_account || *c->account.url != '\0')
+		return false;
+	mk_log(c->inst, MK_WARN, "the CA does not know the ACME account; registering again", "domain=%s",
+		c->domain);
+	c->error = NULL;
+	return attempt(c, o);
 }

@@ -4,6 +4,7 @@
 #include "acme.h"
 
 #include <meerkat/gauge.h>
+#include <meerkat/probe.h>
 
 #define PAGE 1000
 #define FINDINGS_MAX 20                /* of one state                          */
@@ -77,7 +78,7 @@ static void survey(struct mk_inst *i, struct mk_check *c, unsigned count[STATES]
 	const struct settings *s = mk_inst_conf(i);
 	struct mk_arena *list = mk_arena_new();
 	struct domain *domains;
-	size_t n = domains_list(i, list, &domains);
+	size_t n = domains_list(i, list, &domains), failed = 0;
 
 	for (size_t k = 0; k < n; k++) {
 		const struct record *r = &domains[k].record;
@@ -87,6 +88,9 @@ static void survey(struct mk_inst *i, struct mk_check *c, unsigned count[STATES]
 		if (count[status.state]++ < FINDINGS_MAX && status.state != VALID && c != NULL)
 			mk_check_report(c, states[status.state].severity, "acme", r->domain, advice_for(s, r),
 				"%s: %s", states[status.state].finding, status.problem);
+		if (status.state == VALID && r->failures > 0 && c != NULL && failed++ < FINDINGS_MAX)
+			mk_check_report(c, MK_CHECK_WARNING, "acme", r->domain, advice_for(s, r),
+				"the certificate is valid, but the last order has failed: %s", r->error);
 		mk_arena_free(&a);
 	}
 	mk_arena_free(&list);
@@ -122,6 +126,24 @@ void status_health(struct mk_inst *i, struct mk_check *c, struct mk_store *st)
 			mk_check_report(c, states[state].severity, "acme", s->directory,
 				"see 'meerkatctl acme status'", "for %u more domains, %s",
 				count[state] - FINDINGS_MAX, states[state].finding);
+}
+
+/* The CA visits each name again for a renewal. */
+void status_domain_health(struct mk_inst *i, struct mk_check *c, const struct mk_jid *domain,
+	struct mk_store *st)
+{
+	const struct settings *s = mk_inst_conf(i);
+	struct mk_arena *a = mk_check_arena(c);
+	struct record r;
+
+	if (!mk_check_may_probe(c) || s->challenge == DNS_01 || !wanted_is_domain(s, mk_jid_full(domain)) ||
+	    record_load(st, mk_jid_full(domain), &r) < 0)
+		return;
+	NAMES_EACH(name, a, wanted_names(a, s, r.domain))
+		if (names_has(r.names, name) && mk_probe_lacks_address(c, name))
+			mk_check_report(c, MK_CHECK_WARNING, "acme", name,
+				"create an A, AAAA or CNAME record for it, or list it in acme's 'exclude'",
+				"is in the certificate, but has no address in DNS, so it can't be renewed");
 }
 
 static void put_time(struct mk_cmd *c, const char *key, int64_t ms)

@@ -114,7 +114,9 @@ static void converse(struct client *k)
 	if (!request(k, k->is_turn ? STUN_ALLOCATE : STUN_BINDING)) {
 		const char *error = mk_probe_error(k->probe);
 
-		report(k, MK_CHECK_ERROR, "start it and open its port, or correct extdisco.services",
+		report(k, MK_CHECK_ERROR, *mk_probe_address(k->probe) == '\0'
+			? "make its name resolve in DNS, or correct extdisco.services"
+			: "start it and open its port, or correct extdisco.services",
 			"can't be used: ", error != NULL ? error : "the port speaks another protocol");
 	} else if (k->response.error != 0) {
 		report_refusal(k);

@@ -3,8 +3,9 @@
  *
  * The plugin keeps the tokens. register makes the accounts, and asks this one by svc:invites/1.
  */
-#include <meerkat/check.h>
+#include <meerkat/probe.h>
 #include <meerkat/svc/invites.h>
+#include <meerkat/url.h>
 
 #include "invite.h"
 
@@ -173,7 +174,23 @@ static void requirements(struct mk_requirements *r, const void *conf)
 		mk_require_route(r, "invite", "the links of invitations lead nowhere");
 }
 
-static const struct mk_checks checks = { .size = sizeof checks, .requirements = requirements };
+static void domain_health(struct mk_inst *i, struct mk_check *c, const struct mk_jid *domain,
+	struct mk_store *st)
+{
+	const struct invites_conf *conf = mk_inst_conf(i);
+	struct mk_arena *a = mk_check_arena(c);
+
+	(void)st;
+	/* A token in a query or fragment is for a page of the operator's own. */
+	if (!mk_check_may_probe(c) || conf->page == NULL || *conf->page == '\0' || strpbrk(conf->page, "?#"))
+		return;
+	mk_probe_route(c, "invite",
+		mk_arena_printf(a, "%sTOKEN", mk_url_for_domain(a, conf->page, mk_jid_domain(domain))),
+		"invite.page (usually https://@HOST@/invite/)", MK_CHECK_ERROR);
+}
+
+static const struct mk_checks checks = { .size = sizeof checks, .requirements = requirements,
+	.domain_health = domain_health };
 
 MK_PLUGIN(invite, "invite", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0",
 	.license = "BSD-2-Clause",

@@ -3,7 +3,7 @@
  */
 #include "webhook.h"
 
-#include <meerkat/check.h>
+#include <meerkat/probe.h>
 #include <meerkat/rate.h>
 #include <meerkat/url.h>
 
@@ -66,6 +66,20 @@ static void requirements(struct mk_requirements *r, const void *conf)
 		mk_require_plugin(r, "muc", "there are no rooms to post to");
 }
 
+/* Only a warning, since the domain may have no webhooks. */
+static void domain_health(struct mk_inst *i, struct mk_check *c, const struct mk_jid *domain,
+	struct mk_store *st)
+{
+	const struct settings *conf = mk_inst_conf(i);
+	struct mk_arena *a = mk_check_arena(c);
+	const char *base = mk_url_for_domain(a, conf->url, mk_jid_domain(domain));
+
+	(void)st;
+	if (mk_check_may_probe(c))
+		mk_probe_route(c, "webhook", mk_arena_printf(a, "%s" WEBHOOK_PATH, base), "webhook.url",
+			MK_CHECK_WARNING);
+}
+
 static int start(struct mk_inst *i)
 {
 	static const struct mk_http_route route[] = { { .methods = MK_HTTP_POST, .name = "webhook",
@@ -91,7 +105,8 @@ static void stop(struct mk_inst *i)
 
 static const char *const needs[] = { "http", NULL };
 static const struct mk_table *const tables[] = { &webhook_table, NULL };
-static const struct mk_checks checks = { .size = sizeof checks, .requirements = requirements };
+static const struct mk_checks checks = { .size = sizeof checks, .requirements = requirements,
+	.domain_health = domain_health };
 
 MK_PLUGIN(webhook, "webhook", .flags = MK_PLUGIN_GLOBAL, .version = "1.0", .license = "BSD-2-Clause",
 	.summary = "Secret URLs by which other programs post to a room.", .needs = needs, .conf = &schema,

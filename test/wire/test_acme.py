@@ -169,6 +169,7 @@ def test_new_records_count_before_the_negative_ttl_is_over_and_check_accepts_the
     s = site("late.test", exclude=["upload.@HOST@"])
     s.config["check"] = {"ca_file": ca.root, "timeout": "20s"}
     s.plugins["upload"] = {"url": "https://@HOST@:%d" % ca.tls_port}
+    s.plugins["webhook"] = dict(s.plugins["upload"])
 
     def checked():
         return {(r["check"], r["status"]) for r in s.command("check")["rows"]
@@ -185,6 +186,8 @@ def test_new_records_count_before_the_negative_ttl_is_over_and_check_accepts_the
             assert checked() == {(check, "ok") for check in (
                 "acme", "certificate", "chain", "connect", "resolver", "upload")}
             resolver.dns = empty               # it outlasts the stub
+            assert any((r["check"], r["status"], r["subject"]) == ("acme", "warning", "conference.late.test")
+                       for r in s.command("check")["rows"])
             s.stop()
 
 
@@ -352,11 +355,18 @@ def test_wrong_answers_of_the_ca_cost_only_a_retry(site, ca):
         s.command("acme renew", domain=s.domain)
         status(s, "valid", problem=said)
         assert shown(s) == old
+    assert any("the last order has failed" in f["finding"] for f in findings(s))
     once = {"/order-plz": problem(400, "badNonce", Replay_Nonce="stale")}
     ca.intercept = lambda path: once.pop(path, None)
     s.command("acme renew", domain=s.domain)
     until(s, lambda: shown(s) != old)
-    assert ca.paths.count("/sign-me-up") == 2
+    assert ca.paths.count("/sign-me-up") == 3
+    until(s, lambda: rows(s)[s.domain]["failures"] == 0)
+    old = shown(s)
+    once["/order-plz"] = problem(400, "accountDoesNotExist")
+    s.command("acme renew", domain=s.domain)
+    until(s, lambda: shown(s) != old)
+    assert ca.paths.count("/sign-me-up") == 4
 
     for settings, said in (({"directory": "http://127.0.0.1:%d/" % ca.port}, "https://"),
                            ({"names": ["*.faults.test"]}, "wildcard needs"),

@@ -21,6 +21,7 @@ from mk import certs, oddcerts, others, turn
 from mk.api import Api, basic
 from mk.dns import Dns, tlsa_record
 from mk.federation import NOBODY, NOBODY_PORT
+from mk.installed import own_network
 from mk.nodes import Nodes, until_sees
 
 DOMAIN, ROOMS = "a.example", "conference.a.example"
@@ -181,6 +182,27 @@ def test_records_that_lead_to_another_server(site, network):
     site.finds("error connect .*no trusted authority")
 
 
+def test_a_loopback_record_and_a_closed_port_443(tmp_path):
+    with own_network(), contextlib.ExitStack() as cleanup:
+        site = Site(tmp_path)
+        site.cleanup = cleanup
+        cleanup.callback(site.dns.close)
+        cleanup.callback(site.server.close)
+        site.publish("^_xmpps-client", "_xmpps-client._tcp.a SRV 0 0 443 a")
+        site.finds("error connect .* -> enable .*kind: http, port: 443, xmpp: yes")
+        site.publish()
+        site.server.config["listeners"].append({"kind": "c2s", "address": "0.0.0.0", "port": 5222})
+        site.finds("warning dns a.example: has the loopback address 127.0.0.1")
+
+
+def test_a_listener_that_expects_a_proxy(site):
+    port = site.server.new_port()
+    site.server.config["listeners"].append(
+        {"kind": "c2s", "address": "127.0.0.1", "port": port, "proxy_protocol": True})
+    site.publish(add="_xmpp-client._tcp.a SRV 0 0 %d a" % port)
+    site.finds("error connect .* -> .*remove proxy_protocol")
+
+
 def test_a_silent_resolver(site):
     del site.plugins["names"], site.plugins["upload"]
     with udp_server(lambda query: None) as port:
@@ -259,7 +281,7 @@ def test_a_turn_server_that_is_not_there(site):
     site.offer(port=site.server.new_port(), secret="north")
     site.finds("error turn .*Connection refused -> start it")
     site.offer(host="turn.a.example", secret="north")
-    site.finds("error turn turn.a.example udp port 3478: .*DNS has no address")
+    site.finds("error turn turn.a.example udp port 3478: .*DNS has no address.* -> make its name resolve")
 
 
 def test_one_password_for_any_name(site):
@@ -300,12 +322,30 @@ def test_a_listener_without_the_upload_route(site):
     site.finds("error upload .*PUT gets status 404", "warning config .*route 'upload'")
 
 
+def test_the_links_of_invitations_and_webhooks(site):
+    def use(port, path="/invite/"):
+        origin = "https://@HOST@:%d" % port
+        site.plugins.update(invite={"page": origin + path}, webhook={"url": origin})
+    use(site.https)
+    assert passed(site.finds()) >= {"invite", "webhook"}
+    use(site.https, "/invit/")
+    site.finds("error invite .*/invit/.*status 404 -> invite.page")
+    use(site.server.new_port())
+    site.finds("error invite .*refused", "warning webhook .*refused -> webhook.url")
+    use(site.https)
+    plain = site.server.add_http()
+    next(x for x in site.server.config["listeners"] if x["port"] == site.https)["routes"] = ["upload"]
+    site.finds("error invite .*status 404", "warning webhook .*status 404")
+    site.plugins["invite"]["page"] = "http://127.0.0.1:%d/invite/@HOST@/" % plain
+    site.finds("warning webhook")
+
+
 def test_an_upload_folder_that_cannot_be_written(site):
     folder = site.server.path("data", "upload")
     shutil.rmtree(folder, ignore_errors=True)
     with open(folder, "w"):
         pass
-    site.finds("error upload .*PUT gets status 503")
+    site.finds("error upload .*PUT gets status 503 -> .*write to upload.dir")
     site.finds("error upload .*can't be written to their folder", local=True)
     os.remove(folder)
     site.finds()
@@ -371,6 +411,15 @@ def test_a_file_that_was_broken_after_the_start(site):
     site.server.write_config()
     p = site.server.ctl("check", check=False)
     assert p.returncode == 1 and re.search("error +config .*next start would fail.*limits.stanza", p.stdout)
+
+
+def test_a_file_that_was_edited_but_not_reloaded(site):
+    site.reload()
+    site.plugins["upload"]["max_size"] = "3MB"
+    site.server.write_config()
+    found, = problems(of(site.server, "config", local=False))
+    assert re.match("warning .*upload.max_size: was edited.* -> run 'meerkatctl reload'", found)
+    site.finds()
 
 
 def test_a_server_that_is_not_running(make_server):

@@ -35,6 +35,21 @@ MK_API bool mk_probe_read(struct mk_probe *p, void *data, size_t n);
 /* TCP: reads until the text has marker, or 16 KB, or the probe fails. Returns what has arrived. */
 MK_API const char *mk_probe_read_until(struct mk_probe *p, const char *marker);
 
+/* One HTTP request with a text body, to an http or https URL. Reads the response until it has marker. */
+struct mk_probe_response {
+	const char *error;             /* NULL if the status is 2xx             */
+	const char *text;              /* with its header                       */
+	int status;                    /* 0: there was no HTTP response         */
+};
+MK_API struct mk_probe_response mk_probe_http(struct mk_check *c, const char *method, const char *url,
+	const char *body, const char *marker);
+/* Reports, under the route's name, whether url leads to a route that takes POST. It sends OPTIONS, so no
+ * handler runs. setting is where the URL comes from; failure is the status if it does not lead there. */
+MK_API void mk_probe_route(struct mk_check *c, const char *route, const char *url, const char *setting,
+	enum mk_check_status failure);
+/* Whether DNS answers that the name has no address. False if the query fails. */
+MK_API bool mk_probe_lacks_address(struct mk_check *c, const char *name);
+
 /* False for loopback, private, link-local and shared (RFC 6598) addresses. Any thread. */
 MK_API bool mk_probe_is_public(const char *address);
 
