@@ -140,6 +140,19 @@ static void put_features(FILE *f, const struct setup *s, unsigned kind)
 	}
 }
 
+static void put_rooms(FILE *f, const struct setup *s)
+{
+	bool has_create = outline_has(s, "muc", "create"), has_public = outline_has(s, "muc", "is_public");
+
+	if (!is_enabled(s, "muc", false) || (has_create && has_public))
+		return;
+	fputs("      muc:\n", f);
+	if (!has_create)
+		fputs("        create: users                 # only this server's users create rooms\n", f);
+	if (!has_public)
+		fputs("        is_public: no                 # new rooms are not listed\n", f);
+}
+
 static int put_kind(FILE *f, const struct setup *s)
 {
 	const char *given = setup_arg(s, "https-port");
@@ -157,6 +170,8 @@ static int put_kind(FILE *f, const struct setup *s)
 		snprintf(url, sizeof url, "https://@HOST@:%d", port);
 	begin_plugins(f, s);
 	put_features(f, s, kind);
+	if (kind & PEOPLE)
+		put_rooms(f, s);
 	if (may_configure(s, "invite", false))
 		fprintf(f, "      invite: { page: \"%s/invite/\" }\n", url);
 	if (outline_at(s, "upload_url", 0) == NULL || outline_has(s, "upload_url", SHIPPED_URL))

@@ -37,6 +37,13 @@ static int show_records(const struct setup *s)
 	return r;
 }
 
+/* The shipped listener for HTTP need not be reachable once the links lead to port 443. */
+static bool is_unused(const struct setup *s, const char *port)
+{
+	return strcmp(port, "5281") == 0 && outline_has_listener(s, "http", 443) &&
+		outline_has(s, "upload_url", "https://@HOST@");
+}
+
 static void show_ports(const struct setup *s)
 {
 	static const char *const uses[][2] = { { "c2s", "clients" }, { "http", "web pages and files" },
@@ -46,7 +53,8 @@ static void show_ports(const struct setup *s)
 	puts("\n2. Open these ports:\n");
 	for (size_t k = 0; k < sizeof uses / sizeof *uses; k++)
 		for (size_t i = 0; (port = outline_at(s, "public", i)) != NULL; i++)
-			if (outline_has_listener(s, uses[k][0], (int)strtol(port, NULL, 10)))
+			if (outline_has_listener(s, uses[k][0], (int)strtol(port, NULL, 10)) &&
+			    !is_unused(s, port))
 				printf("   TCP %-5s  %s\n", port, uses[k][1]);
 	if (setup_exists(s, SETUP_TURN))
 		puts("   TCP 3478, UDP 3478 and 49152-65535  calls; behind NAT, see 'man meerkat-turn'");
@@ -125,6 +133,8 @@ static int show_invitation(const struct setup *s)
 			"server,\n   and can log in at /console/.\n\n   %s\n\n",
 			field(row, *field(row, "page") != '\0' ? "page" : "uri"));
 		show_qr(s, field(row, "token"));
+		printf("\nTo see the DNS records and ports again: meerkatctl setup %s | more\n",
+			outline_at(s, "domain", 0));
 	}
 	r = row != NULL ? 0 : EXIT_FAILED;
 	json_decref(rows);

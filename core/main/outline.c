@@ -38,6 +38,14 @@ static void print_upload(const struct mk_node *settings, bool is_own_type)
 		print_folder("writes", dir->text, false);
 }
 
+static void print_muc(const struct mk_node *settings)
+{
+	if (mk_node_get(settings, "create") != NULL)
+		puts("muc create");
+	if (mk_node_get(settings, "is_public") != NULL)
+		puts("muc is_public");
+}
+
 static void print_plugins(const struct mk_config *c, const struct mk_config_domain *dom)
 {
 	for (size_t i = 0; i < c->type_count; i++) {
@@ -50,6 +58,8 @@ static void print_plugins(const struct mk_config *c, const struct mk_config_doma
 			printf("%s %s\n", is_own ? "plugin" : "elsewhere", t->plugins[k].name);
 			if (mk_streq(t->plugins[k].name, "upload"))
 				print_upload(t->plugins[k].node, is_own);
+			if (is_own && mk_streq(t->plugins[k].name, "muc"))
+				print_muc(t->plugins[k].node);
 		}
 	}
 }

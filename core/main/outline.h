@@ -19,6 +19,7 @@
  *	plugin *    a plugin of that host type
  *	elsewhere * a plugin of another host type
  *	upload_url  the setting `url` of the plugin upload
+ *	muc *       `create` and `is_public`, if the plugin muc has these settings
  */
 int mk_outline_print(const char *conf_path, const char *domain);
 

@@ -145,6 +145,12 @@ def meet(alice, bob):
     assert room.join(bob, "Bob").nicks == ["Alice"]
     bob.message(room.jid, "Hello!", "groupchat")
     alice.until(lambda e: mk.text(e, "body") == "Hello!")
+    rooms = bob.iq("get", "<query xmlns='http://jabber.org/protocol/disco#items'/>",
+                   to="conference." + DOMAIN)
+    assert rooms.get("type") == "result" and "kitchen" not in mk.to_str(rooms)
+    bob.send("<presence to='his@conference.%s/Bob'><x xmlns='http://jabber.org/protocol/muc'/></presence>"
+             % DOMAIN)
+    bob.until(lambda e: e.get("from", "").startswith("his@") and e.get("type") == "error")
     room.leave(alice)
 
 

@@ -8,6 +8,7 @@ import re
 import socket
 
 import pytest
+import yaml
 
 import mk
 from mk.installed import DOMAIN, Installed, own_network
@@ -33,7 +34,8 @@ def test_it_ends_with_records_ports_and_one_invitation(s, kind, federates):
     s.start()
     before, said = s.files(), s.setup(DOMAIN)
     assert s.ctl("dns", "records", DOMAIN).stdout in said
-    assert "TCP 443" in said and ("TCP 5269" in said) == federates
+    assert "TCP 443" in said and ("TCP 5269" in said) == federates and "TCP 5281" not in said
+    assert said.endswith("again: meerkatctl setup home.test | more\n")
     assert re.search(r"https://home\.test/invite/\S+\n\n +█", said)
     assert s.setup(DOMAIN, "--kind", kind) == said
     assert "was not made with --kind company" in s.setup(DOMAIN, "--kind", "company", status=FAILED)
@@ -51,6 +53,19 @@ def test_a_running_server_becomes_a_closed_company(s, connect):
     assert "not-allowed" in mk.to_str(alice.expect("message"))
     s.port_tls = 443
     connect(alice.account, server=s, tls="direct")
+    s.ctl("muc", "create", "team@conference." + DOMAIN, alice.bare)
+    room, = s.ctl_json("muc", "info", "team@conference." + DOMAIN)
+    assert not room["public"] and not room["members_only"]
+
+
+@pytest.mark.parametrize("own,added", [("", {"create": "users", "is_public": False}),
+                                       ("{ create: admins }", {"is_public": False}),
+                                       ("{ create: anybody, is_public: yes }", None)])
+def test_rooms_are_private_unless_the_operator_has_decided(s, own, added):
+    s.write(s.read("meerkat.yml").replace("      muc: ", "      muc: " + own), "meerkat.yml")
+    s.setup(DOMAIN, "--kind", "family")
+    plugins = yaml.safe_load(s.read("conf.d", "00-setup.yml"))["host_types"]["people"]["plugins"]
+    assert plugins.get("muc") == added
 
 
 def test_an_operators_settings_stay(s):
@@ -73,7 +88,7 @@ def test_another_program_has_port_443(s):
         assert "http-01" in s.read("conf.d", "00-acme.yml")
         s.start()
         said = s.setup(DOMAIN)
-        assert "https://home.test:5281/invite/" in said and "TCP 80 " in said
+        assert "https://home.test:5281/invite/" in said and "TCP 80 " in said and "TCP 5281" in said
 
 
 def test_settings_that_fail_are_removed(s):
