@@ -915,10 +915,27 @@ static bool lacks_region(const struct line *l, const json_t *table)
 		find(table, 2, l->words, &used) == NULL;
 }
 
+/* The FILE of `restore [--force] FILE`, if it can be restored without a server; else NULL. */
+static const char *backup_to_unpack(const struct line *l)
+{
+	const char *file = l->n == 2 ? l->words[1] : l->n != 3 ? NULL
+		: strcmp(l->words[1], "--force") == 0 ? l->words[2]
+		: strcmp(l->words[2], "--force") == 0 ? l->words[1] : NULL;
+
+	return file != NULL && l->host == NULL && strcmp(l->words[0], "restore") == 0 &&
+		restore_has_files(file) ? file : NULL;
+}
+
+static int unpack(const struct line *l, const char *backup)
+{
+	return restore_without_server(backup, l->config, l->config == NULL && l->path != default_path,
+		l->n == 3);
+}
+
 static int talk(const struct line *l)
 {
-	bool unpacks = l->host == NULL && l->n == 2 && strcmp(l->words[0], "restore") == 0 &&
-		restore_has_files(l->words[1]);
+	const char *backup = backup_to_unpack(l);
+	bool unpacks = backup != NULL;
 	int r = l->host == NULL ? connect_server(l->path, unpacks || needs_no_server(l) || works_offline(l))
 		: remote_open(l->host, l->token, l->ca) ? 0 : EXIT_USAGE;
 
@@ -928,7 +945,7 @@ static int talk(const struct line *l)
 		return check_without_server(l->config, l->config != NULL || l->path == default_path,
 			l->as_json);
 	if (r == EXIT_NO_SERVER && unpacks)
-		return restore_without_server(l->words[1]);
+		return unpack(l, backup);
 	if (r != 0 && (unpacks || works_offline(l)))
 		r = connect_server(l->path, false);    /* tells why                     */
 	if (r != 0)
@@ -1003,7 +1020,7 @@ static int print_completion(const struct line *l, const char *called)
 
 int main(int argc, char **argv)
 {
-	const char *path = getenv("MEERKAT_SOCKET");
+	const char *path = getenv("MEERKAT_SOCKET"), *backup;
 	struct line l = { .path = path != NULL && *path != '\0' ? path : default_path };
 	char *named = NULL;
 	int r = EXIT_USAGE;
@@ -1044,6 +1061,10 @@ int main(int argc, char **argv)
 	r = EXIT_USAGE;
 	if (strcmp(l.words[0], "check-config") == 0)
 		become_meerkatd("--check", NULL, l.n > 1 ? l.words[1] : l.config);
+	if (l.config != NULL && access(l.config, F_OK) < 0 && (backup = backup_to_unpack(&l)) != NULL) {
+		r = unpack(&l, backup);
+		goto end;
+	}
 	if (l.config != NULL && (l.path = named = socket_of(l.config)) == NULL)
 		goto end;
 	if (strcmp(l.words[0], "mongooseim") == 0) {

@@ -79,6 +79,8 @@ bool service_is_managed(const struct setup *s);
 /* Lets the hardened service write to the folders that the configuration names. */
 int service_allow_folders(const struct setup *s);
 int service_start(const struct setup *s);
+/* Makes the coturn of meerkat-turn, if it runs, read its secret and its settings again. */
+void service_restart_turn(void);
 
 /* ---- setup_summary.c ---------------------------------------------------------------------- */
 

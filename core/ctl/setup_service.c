@@ -47,6 +47,13 @@ int service_start(const struct setup *s)
 	return 0;
 }
 
+void service_restart_turn(void)
+{
+	/* The RuntimeDirectory of etc/turn/meerkat.conf. */
+	if (access("/run/meerkat-turn", F_OK) == 0 && !systemctl("try-restart", "coturn.service", NULL))
+		fputs("meerkatctl: coturn does not restart; 'journalctl -u coturn' tells why\n", stderr);
+}
+
 static bool is_in(const char *path, const char *folder)
 {
 	size_t n = strlen(folder);

@@ -82,7 +82,8 @@ int setup(const char *path, const char *config, int argc, char **argv);
 bool restore_has_files(const char *path);
 /* These return the status to end with. args: of the command `restore`, whose file is open. */
 int restore_with_files(json_t *args, bool as_json);
-int restore_without_server(const char *path);
+/* config: as named by -c, or NULL. has_socket: -s names the server, so it is not the installed service. */
+int restore_without_server(const char *path, const char *config, bool has_socket, bool is_forced);
 
 /* ---- join.c --------------------------------------------------------------------------- */
 

@@ -288,6 +288,7 @@ static int find_other_data(struct unpacking *u, const char *config)
 int mk_unpack(const char *file, const char *config, struct mk_diag *d)
 {
 	struct unpacking u = { .diag = d, .arena = mk_arena_new(), .fd = -1 };
+	bool is_running = config != NULL && access(config, F_OK) == 0;
 	int fd = mk_streq(file, "-") ? dup(STDIN_FILENO) : open(file, O_RDONLY | O_CLOEXEC);
 	int r = fd >= 0 ? mk_backup_check(fd, &u.sum, d) : failed(&u, file);
 
@@ -304,7 +305,7 @@ int mk_unpack(const char *file, const char *config, struct mk_diag *d)
 	}
 	if (r == 0 && u.other_data == NULL)
 		r = set_aside_other_settings(&u);
-	if (r == 0 && config == NULL)
+	if (r == 0 && !is_running)
 		r = leave_rows(&u, fd);
 	if (u.fd >= 0) {
 		unlink(u.part);

@@ -133,6 +133,17 @@ static void add_data_folder(struct mk_paths *l, const char *folder, struct mk_ar
 		closedir(dir);
 }
 
+/* The settings of the package meerkat-turn, which no setting of ours names. */
+static void add_turn_settings(struct mk_paths *l, const char *config, struct mk_arena *a)
+{
+	char *path = mk_path_absolute(mk_arena_printf(a, "%s/../turn/turnserver.conf", config));
+
+	if (access(path, F_OK) == 0 && access(path, R_OK) < 0)
+		mk_backup_declare_file(path, MK_BACKUP_NAME_ONLY);
+	mk_paths_add(l, path);
+	mk_free(path);
+}
+
 void mk_paths_add_config(struct mk_paths *l, const struct mk_config *c)
 {
 	struct mk_arena *a = mk_arena_new();
@@ -145,6 +156,7 @@ void mk_paths_add_config(struct mk_paths *l, const struct mk_config *c)
 	for (const struct mk_conf_file *f = c->files; f != NULL; f = f->next)
 		mk_paths_add(l, f->path);
 	add_settings(l, c->root, a);
+	add_turn_settings(l, c->path, a);
 	mk_arena_free(&a);
 }
 

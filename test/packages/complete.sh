@@ -18,6 +18,19 @@ echo 'nameserver 127.0.0.1' >/etc/resolv.conf
 apt-get install -y -qq /packages/new/meerkat_*.deb /packages/new/meerkat-turn_*.deb >/dev/null
 PYTHONPATH=test/lib python3 test/packages/complete.py
 
+echo '== a new installation needs only the backup'
+echo '# of the operator' >>/etc/meerkat/turn/turnserver.conf
+meerkatctl backup --all /root/all.backup
+apt-get purge -y -qq meerkat meerkat-turn >/dev/null
+systemctl reset-failed
+apt-get install -y -qq /packages/new/meerkat_*.deb /packages/new/meerkat-turn_*.deb >/dev/null
+meerkatctl restore --force /root/all.backup
+systemctl is-enabled meerkat
+meerkatctl account check alice@family.example
+timeout 60 sh -c 'until grep -qsFf /etc/meerkat/turn/secret /run/meerkat-turn/turnserver.conf; do sleep 1; done'
+grep -q 'of the operator' /run/meerkat-turn/turnserver.conf
+systemctl reset-failed
+
 echo '== the process of an upgrade can open another low port'
 echo 'listeners: [ { kind: http, port: 444 } ]' >/etc/meerkat/conf.d/low.yml
 meerkatctl reload

@@ -11,7 +11,8 @@ from mk import certs
 from mk.http import Http
 
 # Relative to the server's folder.
-NEEDED = ["added", "certs", "conf.d/more.yml", "data/notes", "data/upload", "meerkat.yml", "turn-secret"]
+NEEDED = ["added", "certs", "conf.d/more.yml", "data/notes", "data/upload", "meerkat.yml",
+          "turn/turnserver.conf", "turn-secret"]
 PHOTO = bytes(range(256)) * 5000         # more than one piece of the backup
 
 
@@ -46,6 +47,7 @@ def old(make_server):
     write(s, "conf.d/more.yml", "host_types: { people: { plugins: { extdisco: { services: { t: "
           "{ type: turn, host: localhost, secret: { file: ../turn-secret } } } } } } }\n")
     write(s, "data/notes/today", "of a plugin")
+    write(s, "turn/turnserver.conf", "external-ip=203.0.113.7")
     s.start()
     s.ctl("domain", "add", "later.test", "people", "--certificate", certs.make(s.path("added"), "later.test"))
     s.anna = s.account("anna")
@@ -73,6 +75,7 @@ def check_restored(s, connect):
     assert read(s, "meerkat.yml") == s.settings
     assert stat.S_IMODE(os.stat(s.path("turn-secret")).st_mode) == 0o600
     assert read(s, "data/notes/today") == "of a plugin"
+    assert read(s, "turn/turnserver.conf") == "external-ip=203.0.113.7"
     assert photo_at(s, s.slot) == (200, PHOTO)
     assert "later.test" in [row["domain"] for row in s.ctl_json("certificate", "list")]
     assert connect(s.anna, server=s).bare == s.anna.jid
@@ -97,8 +100,17 @@ def test_a_new_installation_needs_only_the_backup(old, lost, connect):
     assert sorted(os.listdir(old.path("conf.d"))) == ["more.yml", "new.yml.before-restore"]
 
 
-def test_without_a_server_the_next_start_finishes_the_restore(old, lost, connect):
-    assert "Start the server" in old.ctl("restore", lost).stdout
+def test_a_missing_configuration_must_be_that_of_the_backup(old, lost, connect):
+    r = old.ctl("-c", old.path("typo.yml"), "restore", lost, check=False)
+    assert r.returncode == 1 and "typo.yml" in r.stderr and os.listdir(old.folder) == []
+    old.ctl("-c", old.path("meerkat.yml"), "restore", lost, "--force")
+    check_restored(old.start(), connect)
+
+
+@pytest.mark.parametrize("flags", [[], ["--force"]])
+def test_without_a_server_the_next_start_finishes_the_restore(old, lost, connect, flags):
+    r = old.ctl("restore", *flags, lost)
+    assert "Start the server" in r.stdout and ("--rows-only --force" in r.stderr) == bool(flags)
     check_restored(old.start(), connect)
     assert not [name for name in os.listdir(old.path("data")) if "restor" in name]
 
