@@ -18,6 +18,7 @@ for name; do
 	./meerkatd --settings "modules/$name.so" >"$out/settings"
 	{
 		echo ".TH MEERKAT-$(echo "$name" | tr a-z A-Z) 7 \"\" \"Meerkat\" \"Plugins of Meerkat\""
+		echo .ad l                     # long names and URLs can't be justified
 		echo .SH NAME
 		echo "meerkat-$name \\- $(sed 's/\.$//;q' "$out/settings")"
 		echo .SH DESCRIPTION

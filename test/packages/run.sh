@@ -10,7 +10,7 @@
 #   older  instead of them, the new packages under an older version, which takes a moment
 #   use    on a bare Debian: install the old ones, chat, load a plugin, upgrade under the chat, purge
 #   first  on a bare Debian: seconds from apt install to the first chat, with the new packages
-#   nodes  on a bare Debian: three nodes by the README's lines, and a room whose node is killed
+#   nodes  on a bare Debian: three nodes by the manual's lines, and a room whose node is killed
 #   boot   the same as `use` and `first` on a Debian that systemd has booted; needs systemd-nspawn
 #   complete  on such a Debian: apt install, meerkatctl setup, and all that a family does then
 #   image  the steps of the Containerfile on a bare Debian, and a server in the result
