@@ -4,6 +4,7 @@
 #include "portable/baseline.h"
 
 #include <endian.h>
+#include <meerkat/append.h>
 
 #include "portable/inner.h"
 #include "base/ban.h"
@@ -107,7 +108,7 @@ void mk_baseline_append(struct mk_baseline_key key, const struct mk_baseline *b)
 	struct row row;
 
 	row_make(&row, key, b);
-	mk_append(NULL, NULL, &mk_baseline_table, row.v);
+	mk_append_deferred(NULL, NULL, &mk_baseline_table, row.v, MK_REPLAY_NONE);
 }
 
 static int visit(struct mk_str domain, struct mk_str name, int (*fn)(const struct mk_jid *user, void *arg),

@@ -7,7 +7,7 @@
 #include "portable/baseline.h"
 #include "portable/inner.h"
 
-#define ACCOUNTS 1000                  /* made at a time                        */
+#define ACCOUNTS 4000                  /* made at a time                        */
 
 #define MK_IMPORT_CONFLICT "left out: they were changed here and at the source; 'import verify' names them"
 #define MK_IMPORT_GONE     "left as they are: they are gone at the source; 'import verify' names them"

@@ -297,15 +297,16 @@ def test_the_same_again_changes_nothing(new, tmp_path, connect):
 def test_it_goes_on_where_the_file_broke_off(new, tmp_path):
     """Accounts before the place are whole; of the one that was cut nothing is seen."""
     s = new(users())
-    document = users(*("<user name='u%d'>%s</user>" % (k, scram("x")) for k in range(2500)))
+    keys = scram("x")
+    document = users(*("<user name='u%d'>%s</user>" % (k, keys) for k in range(5000)))
     path = tmp_path / "cut.xml"
-    path.write_text(document[:len(document) * 2 // 3])
+    path.write_text(document[:document.index("</user><user name='u4501'")])
     p = s.ctl("account", "import", path, check=False)
     assert p.returncode == 1 and "ends in the middle" in p.stderr and "goes on" in p.stderr
     there = s.ctl_json("account", "count", "meerkat.test")[0]["count"]
-    assert 1500 < there < 1700
+    assert 4300 < there <= 4500
     again = take(s, tmp_path, document)
-    assert again == {("accounts", "stored"): 2500 - there,
+    assert again == {("accounts", "stored"): 5000 - there,
                      ("accounts", "left out: they are here already"): there}
 
 
