@@ -15,7 +15,7 @@ import time
 TEST = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 sys.path[:0] = [TEST, os.path.join(TEST, "lib")]
 from mk.installed import Installed, own_network  # noqa: E402
-from packages.complete import DOMAIN, World, story  # noqa: E402
+from packages.complete import DOMAIN, World, eventually, https, story  # noqa: E402
 
 TARGET_MB = 25
 
@@ -40,8 +40,10 @@ def main():
         said = s.start().setup(DOMAIN)
         world.publish(said)
         s.ctl("acme", "renew", DOMAIN)
+        eventually(lambda: https(world.cafile, "https://conference.%s/health" % DOMAIN))
+        sizes = [measure(s, "after setup and the first certificate")]
         story(world, said, lambda *words: s.ctl("-c", s.path("meerkat.yml"), *words).stdout)
-        sizes = [measure(s, "after ACME, an upload, federation and a push")]
+        sizes += [measure(s, "after a registration, an upload, federation and a push")]
         s.ctl("check", check=False)
         sizes += [measure(s, "after check"), measure(s.restart(), "after a restart")]
     return max(sizes) > TARGET_MB
