@@ -9,6 +9,7 @@
 #include "portable/import.h"
 
 #include <errno.h>
+#include <meerkat/svc/groups.h>
 #include <stdio.h>
 #include <unistd.h>
 
@@ -155,6 +156,12 @@ static bool store_part(struct mk_inst *i, const struct mk_portable_svc *s, void 
 
 static void not_taken(struct storing *t)
 {
+	/* The shipped configuration lacks this plugin, and operators do not know the element. */
+	if (mk_elem_is(t->e, "groups", MK_NS_PORTABLE_GROUPS)) {
+		mk_tally_add(&t->x->tally, "members of shared roster groups",
+			"left out: enable the plugin groups, and repeat with --sync", 1, t->a->user);
+		return;
+	}
 	struct mk_arena *a = mk_arena_new();
 
 	mk_tally_add(&t->x->tally, mk_arena_printf(a, "<%.60s xmlns='%.150s'>", mk_elem_name(t->e),

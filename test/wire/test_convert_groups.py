@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from mk import Account, others
+from mk import Account, off, others
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import test_convert  # noqa: E402
@@ -32,6 +32,17 @@ def contacts(connect, server):
 def group(name, options, *members):
     return ["{sr_user,%s,%s}" % (us(*m.split("@")), us(name)) for m in members] + [
         "{sr_group,%s,%s}" % (us(name), options)]
+
+
+def test_without_the_plugin_the_report_says_what_to_do(make_server, connect, tmp_path):
+    s = make_server({"host_types": {"people": {"plugins": {"groups": off("as in the shipped file")}}}})
+    path = tmp_path / "dump"
+    path.write_bytes(dump(*map(passwd, PEOPLE), *group("staff", STAFF, "juliet", "romeo")))
+    assert rows(s.ctl_json("import", path))[
+        "members of shared roster groups", "left out: enable the plugin groups, and repeat with --sync"] == 2
+    s.config["host_types"]["people"]["plugins"]["groups"] = {}
+    s.restart().ctl("import", path, "--sync")
+    assert contacts(connect, s)["juliet"] == {"romeo@" + DOMAIN: ["The staff"]}
 
 
 def test_what_ejabberd_showed_one_way_is_left_out(tmp_path):
