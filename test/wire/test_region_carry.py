@@ -75,7 +75,8 @@ def answer_to(server, command, **args):
 
 
 def lives_in(server, jid):
-    return jid in [row["jid"] for row in server.command("account list", domain=jid.split("@")[1])["rows"]]
+    rows = server.command("account list", domain=jid.split("@")[1]).get("rows", [])
+    return jid in [row["jid"] for row in rows]
 
 
 def sessions_in(server, account):
