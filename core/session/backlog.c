@@ -469,9 +469,10 @@ void mk_session_send_held(struct mk_session *s, struct mk_stanza *st, const stru
 {
 	struct sending outer = sending;
 
-	if (s->stream == NULL && !(s->flags & (MK_SES_ACKS | MK_SES_BACKLOG))) {
-		if (needs_routing(s, &(struct entry){ .stanza = st, .other = other }))
-			mk_redeliver(st, to);
+	/* A backlog is stored in one job when s ends. If the messages were routed one by one, a session that
+	 * opens meanwhile would get the later ones before those that are stored already. */
+	if (s->stream == NULL && !(s->flags & MK_SES_ACKS)) {
+		push(get(s), st, to, share_of(s, st->from), other);
 		return;
 	}
 	sending = (struct sending){ st, other };

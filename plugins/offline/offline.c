@@ -15,6 +15,7 @@
 #include <meerkat/reads.h>
 
 #include <meerkat/backlog.h>
+#include <meerkat/compatibility.h>
 #include <meerkat/delivery.h>
 #include <meerkat/fair.h>
 
@@ -616,15 +617,18 @@ static bool take_leftover(struct mk_stanza *message, const struct mk_jid *to, vo
 }
 
 /* The backlog of a session that ends may hold thousands of messages. If no other session can take them, they
- * are stored in one job. A session that replaces this one gets those for its full address. */
+ * are stored in one job. A session that replaces this one gets those for its full address, and with
+ * MongooseIM's rules all of them. */
 static void store_backlog(struct mk_inst *i, const struct mk_ev_session *ev)
 {
 	struct leftovers l = { .takes_full = ev->reason != MK_CLOSE_REPLACED };
 
-	if (ev->reason == MK_CLOSE_SHUTDOWN || ev->reason == MK_CLOSE_MOVED)
+	if (ev->reason == MK_CLOSE_SHUTDOWN || ev->reason == MK_CLOSE_MOVED ||
+	    (ev->reason == MK_CLOSE_REPLACED && mk_emulates_mongooseim(i)))
 		return;
 	for (struct mk_session *s = mk_entity_sessions(ev->entity); s != NULL; s = mk_session_next(s))
-		if (may_get(s) && !mk_session_is_dormant(s))
+		if (mk_session_is_open(s) && mk_session_is_reachable(s) && mk_session_priority(s) >= 0 &&
+		    !mk_session_is_dormant(s))
 			return;
 	mk_session_backlog_take(ev->session, take_leftover, &l);
 	if (l.n != 0)

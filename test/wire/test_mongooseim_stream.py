@@ -1,7 +1,9 @@
 """`compatibility: mongooseim`: streams, logins and stanzas between two users, as its clients expect them."""
 
 import base64
+import contextlib
 import hmac
+import sqlite3
 
 import pytest
 
@@ -359,6 +361,31 @@ def test_messages_that_wait_outlive_the_stream(s, connect, people, end):
     again = connect(b.account, server=s, presence="")
     assert got + next_bodies(again, 3 - len(got)) == list("abc")
     assert not bodies(again.barrier())
+
+
+def test_a_login_while_waiting_messages_are_stored_keeps_their_order(s, connect, people):
+    if s.backend_of("archive") != "sqlite":
+        pytest.skip("locks the SQLite file")
+    a, b = people(2)
+    hold(a, b, "abc")
+    with contextlib.closing(sqlite3.connect(s.path("data", "meerkat.db"), timeout=60)) as db:
+        db.execute("BEGIN IMMEDIATE")
+        b.kill()
+        until(lambda: b.jid not in s.ctl("session", "list").stdout)
+        again = connect(b.account, server=s)
+    again.send("<presence/>")
+    assert next_bodies(again, 3) == list("abc")
+    assert not bodies(again.barrier())
+
+
+def test_messages_that_wait_go_to_the_session_that_replaces_theirs(s, connect, people):
+    a, b = people(2)
+    hold(a, b, "a")
+    a.message(b.bare, "b")
+    a.message(b.jid, "c")
+    a.settle(b.bare)
+    again = connect(b.account, server=s, resource=b.jid.partition("/")[2])
+    assert next_bodies(again, 3) == list("abc")
 
 
 def test_messages_that_wait_outlive_a_resumption(s, people, sm):

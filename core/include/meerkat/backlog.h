@@ -51,7 +51,7 @@ MK_API bool mk_session_misses(const struct mk_session *other, const struct mk_st
 /*
  * Since 1.65, for a handler of stanza_out that holds messages back. mk_session_other_recipient tells which
  * other session gets the message now, too, or NULL. mk_session_send_held sends it later, with what was told
- * then. It is never refused, and if s has lost its stream and keeps nothing, it goes back to routing.
+ * then. It is never refused. If s has lost its stream and keeps nothing, it is handed on with the backlog.
  */
 MK_API struct mk_session *mk_session_other_recipient(const struct mk_session *s,
 	const struct mk_stanza *message, const struct mk_jid *to);
