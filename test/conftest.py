@@ -10,6 +10,7 @@ Tests marked `heavy` run only with CI_FULL=1.
 
 import fnmatch
 import functools
+import gc
 import os
 import sys
 import zlib
@@ -23,6 +24,15 @@ import mk.coven  # noqa: E402
 import mk.federation  # noqa: E402
 
 pytest_plugins = ["mk.fixtures"]
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_collection():
+    """The collected tests live to the end. Frozen, they cause no long garbage collections during tests."""
+    gc.disable()
+    yield
+    gc.freeze()
+    gc.enable()
 
 
 def pytest_collection_modifyitems(config, items):

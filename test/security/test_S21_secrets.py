@@ -80,9 +80,10 @@ def found_in_memory(s, *passwords):
                     data = tail + mem.read(n)
                 except OSError:
                     break
-                hits += [(rest.split()[-1], hex(begin - len(tail) + m.start()),
-                          data[max(0, m.start() - 40):m.end() + 20])
-                         for m in wanted.finditer(data)]
+                if data != bytes(len(data)):       # most of it is unused stack, and searching is slow
+                    hits += [(rest.split()[-1], hex(begin - len(tail) + m.start()),
+                              data[max(0, m.start() - 40):m.end() + 20])
+                             for m in wanted.finditer(data)]
                 tail = data[-256:]
                 begin += n
     return hits
