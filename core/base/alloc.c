@@ -4,6 +4,9 @@
  * Any thread.
  */
 #include <stdlib.h>
+#include <sys/mman.h>
+#include <unistd.h>
+#include <meerkat/compact.h>
 #include "base/arena.h"
 #include "base/assert.h"
 
@@ -26,6 +29,17 @@ void *mk_alloc(size_t bytes)
 	p = check(malloc(bytes + (bytes == 0)));
 	__asm__("" : "+r"(p));         /* or the compiler makes a calloc of both */
 	return memset(p, 0, bytes);
+}
+
+/* calloc writes to all pages unless it has just mapped them. Discarded ones read as zeros again. */
+void *mk_alloc_sparse(size_t bytes)
+{
+	char *p = mk_alloc(bytes);
+	size_t page = (size_t)sysconf(_SC_PAGESIZE), head = -(uintptr_t)p % page;
+
+	if (bytes >= head + page)
+		(void)madvise(p + head, (bytes - head) / page * page, MADV_DONTNEED);
+	return p;
 }
 
 void *mk_realloc(void *p, size_t bytes)

@@ -1,6 +1,9 @@
 /*
  * base/arena_test.c - arenas, buffers, lists, shared bytes
  */
+#include <sys/mman.h>
+#include <unistd.h>
+#include <meerkat/compact.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -225,6 +228,23 @@ static void test_a_wipe_reaches_all_that_was_allocated(void **state)
 	mk_arena_free(&a);
 }
 
+static void test_a_sparse_table_is_zeroed_and_not_resident(void **state)
+{
+	size_t page = (size_t)sysconf(_SC_PAGESIZE), bytes = 8 * page + 1;
+	char *p = mk_alloc(bytes);
+	unsigned char resident;
+
+	(void)state;
+	memset(p, 1, bytes);
+	mk_free(p);
+	p = mk_alloc_sparse(bytes);
+	assert_int_equal(mincore(p + -(uintptr_t)p % page, page, &resident), 0);
+	assert_int_equal(resident & 1, 0);
+	for (size_t k = 0; k < bytes; k++)
+		assert_int_equal(p[k], 0);
+	mk_free(p);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -234,6 +254,7 @@ int main(void)
 		cmocka_unit_test(test_text_in_an_arena),
 		cmocka_unit_test(test_a_wipe_reaches_all_that_was_allocated),
 		cmocka_unit_test(test_an_arena_may_end_on_another_thread),
+		cmocka_unit_test(test_a_sparse_table_is_zeroed_and_not_resident),
 		cmocka_unit_test(test_a_buffer_grows),
 		cmocka_unit_test(test_shared_bytes_are_counted),
 		cmocka_unit_test(test_lists_keep_order),

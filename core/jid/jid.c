@@ -10,6 +10,7 @@
 
 #include <pthread.h>
 
+#include <meerkat/compact.h>
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "base/map.h"
@@ -41,7 +42,7 @@ static void key_make(void)
 
 static void cache_make(void)
 {
-	cache = mk_alloc(CACHE_SETS * sizeof *cache);
+	cache = mk_alloc_sparse(CACHE_SETS * sizeof *cache);
 	pthread_once(&end_once, key_make);
 	pthread_setspecific(end_key, cache);
 }

@@ -16,6 +16,7 @@
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <unistd.h>
+#include <meerkat/compact.h>
 #include <meerkat/conf.h>
 #include "base/assert.h"
 #include "base/guard.h"
@@ -494,7 +495,7 @@ int mk_segments_open(struct mk_segments *s, const char *dir, uint32_t segment_by
 		mk_diag_add(d, "there is no address space for the journal: %s", strerror(errno));
 		goto fail;
 	}
-	s->of = mk_alloc(s->slots * sizeof(*s->of));
+	s->of = mk_alloc_sparse(s->slots * sizeof(*s->of));
 	mk_guard_add(s->area, (size_t)s->slots << s->shift, page_find, s);
 	return 0;
 fail:

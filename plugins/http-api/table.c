@@ -152,14 +152,16 @@ static void add_command(struct counted *c, const struct mk_json *command)
 
 static struct counted *counted_new(const struct mk_json *answer)
 {
-	struct mk_arena *a = mk_arena_new();
+	struct mk_arena *a = mk_arena_new(), *text = mk_arena_new();
 	struct counted *c = mk_arena_alloc(a, sizeof *c);
+	int r = mk_json_read(mk_json_write(text, answer), NULL, &c->commands);
 	const struct mk_json *rows;
 
 	c->arena = a;
 	atomic_init(&c->refs, 1);
 	c->since = mk_now_usec();
-	if (mk_json_read(mk_json_write(a, answer), NULL, &c->commands) < 0) {
+	mk_arena_free(&text);
+	if (r < 0) {
 		mk_arena_free(&a);
 		return NULL;
 	}

@@ -12,6 +12,7 @@
 #include <sched.h>
 #include <stdatomic.h>
 
+#include <meerkat/compact.h>
 #include "inbox.h"
 
 #define SETS  1024                     /* a conversation has its place in one of these, */
@@ -115,7 +116,7 @@ static struct note **place_of(uint64_t hash, const struct mk_jid *account, struc
 	struct note **set, **best;
 
 	if (t->place == NULL)
-		t->place = mk_alloc(SETS * WAYS * sizeof(struct note *));
+		t->place = mk_alloc_sparse(SETS * WAYS * sizeof(struct note *));
 	set = best = &t->place[(hash >> 32 ^ hash) % SETS * WAYS];
 	for (struct note **p = set; p < set + WAYS; p++) {
 		if (is_of(*p, hash, account, with))

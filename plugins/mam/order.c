@@ -9,6 +9,7 @@
  * Runs at the account's home. Each worker remembers the highest ids in a table of fixed size. For an
  * account that has lost its place the answer may be too high, which only costs a new id.
  */
+#include <meerkat/compact.h>
 #include <meerkat/delivery.h>
 
 #include "mam.h"
@@ -40,7 +41,7 @@ static struct place *place_of(uint64_t account)
 	struct table *t = mk_worker_slot(table_slot);
 
 	if (t->places == NULL)
-		t->places = mk_alloc(PLACES * sizeof *t->places);
+		t->places = mk_alloc_sparse(PLACES * sizeof *t->places);
 	return &t->places[(account >> 32 ^ account) % PLACES];
 }
 

@@ -5,6 +5,7 @@
  * a slot of the open entity, or, of one who is away, in a small table of the
  * worker, for KEEP_MS. That an entry is there also means that the account exists.
  */
+#include <meerkat/compact.h>
 #include <meerkat/svc/adhoc.h>
 #include <meerkat/svc/roster.h>
 
@@ -105,7 +106,7 @@ static struct away *ways_of(const struct mk_jid *account)
 	struct table *t = mk_worker_slot(worker_slot);
 
 	if (t->place == NULL)
-		t->place = mk_alloc(AWAY * sizeof *t->place);
+		t->place = mk_alloc_sparse(AWAY * sizeof *t->place);
 	return &t->place[(mk_jid_hash(account) >> 20) % (AWAY / WAYS) * WAYS];
 }
 

@@ -11,6 +11,7 @@
  */
 #include <stdatomic.h>
 
+#include <meerkat/compact.h>
 #include <meerkat/compatibility.h>
 
 #include "offline.h"
@@ -73,7 +74,7 @@ int keep_load(struct mk_module *m)
 static struct known_one *known_place(struct known *k, const struct mk_jid *account)
 {
 	if (k->one == NULL)
-		k->one = mk_alloc(KNOWN * sizeof *k->one);
+		k->one = mk_alloc_sparse(KNOWN * sizeof *k->one);
 	/* The lowest bits have chosen the worker. */
 	return &k->one[(mk_jid_hash(account) >> 20) % KNOWN];
 }

@@ -5,6 +5,7 @@
  * returned is not stored. A job counts what waits; then the worker counts along, and asks again when its
  * number is old or reaches the limit. Its number may be too high, because it does not see deliveries.
  */
+#include <meerkat/compact.h>
 #include <meerkat/quota.h>
 
 #include "offline.h"
@@ -109,7 +110,7 @@ static struct place *place_of(const struct mk_jid *account)
 	uint64_t hash = mk_jid_hash(account);
 
 	if (t->places == NULL)
-		t->places = mk_alloc(PLACES * sizeof *t->places);
+		t->places = mk_alloc_sparse(PLACES * sizeof *t->places);
 	return &t->places[(hash >> 32 ^ hash) % PLACES];
 }
 

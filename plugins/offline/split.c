@@ -7,6 +7,7 @@
  */
 #include "offline.h"
 
+#include <meerkat/compact.h>
 #include <meerkat/cluster.h>
 #include <meerkat/reconcile.h>
 
@@ -85,7 +86,7 @@ static void on_node(struct mk_inst *i, enum mk_cluster_event what, int node)
 
 	(void)node;
 	if (l->set == NULL)
-		l->set = mk_alloc(SETS * sizeof *l->set);
+		l->set = mk_alloc_sparse(SETS * sizeof *l->set);
 	if (what != MK_CLUSTER_UP)
 		return;
 	mk_timer_start(i, FIRST_MS, tell_first, NULL);

@@ -130,7 +130,7 @@ static struct gone_one *gone_next(struct gone *g)
 	struct gone_one *o;
 
 	if (g->one == NULL)
-		g->one = mk_alloc(GONE_MAX * sizeof *g->one);
+		g->one = mk_alloc_sparse(GONE_MAX * sizeof *g->one);
 	o = &g->one[g->next++ % GONE_MAX];
 	if (o->bare != NULL)
 		mk_jid_unref(&o->bare);

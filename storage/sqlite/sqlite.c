@@ -238,6 +238,8 @@ static int load(struct mk_module *m)
 {
 	(void)m;
 	sqlite3_config(SQLITE_CONFIG_MEMSTATUS, 0);
+	/* Or each connection takes room for 20 pages in advance. */
+	sqlite3_config(SQLITE_CONFIG_PAGECACHE, NULL, 0, 0);
 	return 0;
 }
 

@@ -1,5 +1,5 @@
 /*
- * meerkat/compact.h - stanzas and strings that are kept for long, in little memory (since 1.63)
+ * meerkat/compact.h - stanzas, strings and tables that are kept for long, in little memory (since 1.63)
  *
  * A stanza with its tree takes 1 to 4 KB. A compact stanza is a sealed stanza that has only its addresses
  * and its XML text. Every function that takes a sealed stanza accepts it, on any thread. Sending copies the
@@ -51,6 +51,10 @@ MK_API int mk_stanza_read(struct mk_str xml, const struct mk_jid *from, struct m
 MK_API const char *mk_intern(struct mk_str s);
 /* Gives up one result of mk_intern. *z may be NULL, and is so afterwards. Any thread. */
 MK_API void mk_intern_release(const char **z);
+
+/* Since 1.66: mk_alloc for a large table that may stay mostly empty. Its pages take no memory until they are
+ * written to. It costs a system call. Free it with mk_free. Any thread. */
+MK_API void *mk_alloc_sparse(size_t bytes);
 
 MK_END_DECLS
 #endif
