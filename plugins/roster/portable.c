@@ -61,12 +61,15 @@ static uint32_t flags_of(const struct mk_elem *e)
 }
 
 static void read_names(const struct roster_conf *c, struct mk_arena *a, const struct mk_elem *e,
-	struct mk_roster_item *item)
+	struct mk_roster_item *item, struct mk_portable *p)
 {
+	static const char too_long[] = "only a name or a group, which is too long (max_name)";
 	const char *name = mk_elem_attr(e, "name"), **groups;
 	uint32_t n = 0;
 
-	if (name != NULL && *name != '\0' && strlen(name) <= (size_t)c->max_name)
+	if (name != NULL && strlen(name) > (size_t)c->max_name)
+		mk_portable_left(p, 1, too_long);
+	else if (name != NULL && *name != '\0')
 		item->name = name;
 	for (const struct mk_elem *g = mk_elem_first(e); g != NULL; g = mk_elem_next(g))
 		n++;
@@ -76,8 +79,13 @@ static void read_names(const struct roster_conf *c, struct mk_arena *a, const st
 		uint32_t k = 0;
 		while (k < item->groups_n && !mk_str_eqz(text, groups[k]))
 			k++;
-		if (mk_elem_is(g, "group", NULL) && text.n != 0 && text.n <= (size_t)c->max_name &&
-		    k == item->groups_n && item->groups_n < c->max_groups)
+		if (!mk_elem_is(g, "group", NULL) || text.n == 0 || k < item->groups_n)
+			continue;
+		if (text.n > (size_t)c->max_name)
+			mk_portable_left(p, 1, too_long);
+		else if (item->groups_n >= c->max_groups)
+			mk_portable_left(p, 1, "only a group, since the contact has too many (max_groups)");
+		else
 			groups[item->groups_n++] = mk_arena_strndup(a, text.p, text.n);
 	}
 }
@@ -169,7 +177,7 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 			continue;
 		}
 		v[n].item.flags = flags_of(c);
-		read_names(mk_inst_conf(i), a, c, &v[n].item);
+		read_names(mk_inst_conf(i), a, c, &v[n].item, p);
 		if (is_again(v, n))
 			mk_portable_left(p, 1, "the same contact again");
 		else if (++n == STEP) {

@@ -377,6 +377,15 @@ def test_files_as_people_save_them(new):
     assert new(prefixed).rows[("contacts", "stored")] == 1
 
 
+def test_names_and_groups_above_the_limits_are_reported(new):
+    groups = "".join("<group>%s</group>" % g for g in ("x" * 1024, 0, *range(52)))
+    s = new(users("<user name='x'><query xmlns='jabber:iq:roster'><item jid='a@b.c' name='%s'>%s</item>"
+                  "</query></user>" % ("x" * 1024, groups)))
+    assert {result: n for (what, result), n in s.rows.items() if what == "contacts"} == {
+        "stored": 1, "left out: only a name or a group, which is too long (max_name)": 2,
+        "left out: only a group, since the contact has too many (max_groups)": 2}
+
+
 def test_through_pipes(new, make_server):
     """'-' is standard output, and standard input."""
     s, t = new(), make_server(PLUGINS)
