@@ -11,7 +11,7 @@
 #include <meerkat/auth.h>
 #include <meerkat/plugin.h>
 
-struct conf { struct mk_conf_list hashes; int64_t iterations; };
+struct conf { struct mk_conf_list hashes; int64_t iterations, max_accounts; };
 
 /*
  * iterations: each login costs the client (or, with PLAIN, us) that much work, and
@@ -26,6 +26,9 @@ static const struct mk_conf_item items[] = {
 		"registration slower. PLAIN needs none."),
 	MK_CONF_I(struct conf, iterations, "10000", "4096..10000000",
 		"PBKDF2 iterations for a new password. The client computes them at each login."),
+	MK_CONF_I(struct conf, max_accounts, "0", "0..1000000000",
+		"A domain with so many accounts gets no new ones. Simultaneous registrations and imported "
+		"keys can exceed it. 0: no limit."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct conf, items);
@@ -54,6 +57,7 @@ enum { COL_USER = 1, COL_CREATED, COL_KEYS };
 struct settings {
 	_Atomic uint32_t hashes;       /* bits by enum mk_hash                  */
 	_Atomic uint32_t iterations;
+	_Atomic uint32_t max_accounts;
 };
 
 /* ---- what a source does --------------------------------------------------------------- */
@@ -100,6 +104,17 @@ static enum mk_auth_answer keys(struct mk_inst *i, struct mk_store *st, const st
 	return s == MK_STORE_OK ? MK_AUTH_YES : s == MK_STORE_NOTFOUND ? MK_AUTH_UNKNOWN : MK_AUTH_LATER;
 }
 
+static int count(struct mk_inst *i, struct mk_store *st, struct mk_str domain, uint64_t *count_out);
+
+static int check_limit(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
+{
+	const struct settings *set = mk_inst_data(i);
+	uint64_t most = atomic_load(&set->max_accounts), n = 0;
+	int r = most != 0 ? count(i, st, mk_jid_domain(user), &n) : 0;
+
+	return most != 0 && n >= most ? -MK_ELIMIT : r;
+}
+
 static int set_password(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	struct mk_str password, bool create)
 {
@@ -108,7 +123,10 @@ static int set_password(struct mk_inst *i, struct mk_store *st, const struct mk_
 	struct mk_value v[4] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)) };
 	struct mk_row row = { 0 };
 	enum mk_store_status s;
+	int r = create ? check_limit(i, st, user) : 0;
 
+	if (r < 0)
+		return r;
 	if (!create) {
 		s = row_get(st, user, &row);
 		if (s != MK_STORE_OK)
@@ -266,6 +284,7 @@ static void adopt(struct settings *s, const struct conf *c)
 {
 	atomic_store(&s->hashes, mk_scram_hashes(&c->hashes));
 	atomic_store(&s->iterations, (uint32_t)c->iterations);
+	atomic_store(&s->max_accounts, (uint32_t)c->max_accounts);
 }
 
 static int start(struct mk_inst *i)

@@ -143,6 +143,9 @@ static uint16_t account_error(int err, const char **text_out)
 	case MK_EINVAL:
 		*text_out = "the password has characters that are not allowed";
 		return MK_ERR_NOT_ACCEPTABLE;
+	case MK_ELIMIT:
+		*text_out = "this domain can have no more accounts";
+		return MK_ERR_NOT_ALLOWED;
 	case MK_EPERM: return MK_ERR_NOT_ALLOWED;
 	case MK_ENOENT: return MK_ERR_REGISTRATION_REQUIRED;
 	default: return MK_ERR_INTERNAL_SERVER_ERROR;
@@ -454,6 +457,7 @@ static enum mk_registration_result web_submit(struct mk_inst *i, struct mk_store
 	case -MK_EEXIST: return MK_REGISTRATION_NAME_TAKEN;
 	case -MK_EINVAL: return MK_REGISTRATION_PASSWORD_INVALID;
 	case -MK_EPERM:
+	case -MK_ELIMIT:
 	case -MK_ENOENT: return MK_REGISTRATION_REFUSED;
 	default: return r < 0 ? MK_REGISTRATION_LATER : MK_REGISTRATION_OK;
 	}

@@ -229,6 +229,18 @@ def test_limits_of_mongooseims_services(config):
 """).has("retraction: false", "counts: false", "new_max_users: 50", "max_subscribers: 7").passes_check()
 
 
+def test_domain_administrators_and_the_limit_of_accounts(config):
+    config("mongooseim.toml", HOSTS + """[[listen.http]]
+  port = 5541
+  [[listen.http.handlers.mongoose_graphql_handler]]
+    path = "/api/graphql"
+    schema_endpoint = "domain_admin"
+[auth]
+  max_users_per_domain = 30
+[auth.internal]
+""").has(" admin:", "max_accounts: 30").passes_check()
+
+
 def test_a_mongooseim_with_host_types(config):
     made = config("mongooseim.toml", HOSTS + """host_types = ["test type"]
 language = "en"

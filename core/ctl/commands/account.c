@@ -79,6 +79,8 @@ static int set_password(struct mk_cmd *c, struct mk_store *st, bool create)
 		: mk_account_change_password(st, j, password, ends_with_password(c, j));
 	if (r == -MK_EEXIST)
 		return mk_cmd_fail(c, r, "%s is registered already", mk_jid_full(j));
+	if (r == -MK_ELIMIT)
+		return mk_cmd_fail(c, r, "the domain of %s can have no more accounts", mk_jid_full(j));
 	if (r == -MK_ENOENT)
 		return mk_cmd_fail(c, r, "%s is not registered", mk_jid_full(j));
 	if (r < 0)

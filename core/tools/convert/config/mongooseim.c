@@ -176,6 +176,7 @@ static void take_logins(struct host *h, struct node *options)
 		take_options(plugin(h, "internal"),
 			OPTIONS(RANGE("password.scram_iterations", "iterations", AS_NUMBER, 4096, 10000000,
 			NULL),
+				RANGE("max_users_per_domain", "max_accounts", AS_NUMBER, 1, 1000000000, "0"),
 				RANGE("scram_iterations", "iterations", AS_NUMBER, 4096, 10000000, NULL)),
 				auth);
 	take_option(h->type, &(struct option)RANGE(NULL, "max_resources", AS_NUMBER, 1, 10000, "10000"),

@@ -137,6 +137,10 @@ static void take_graphql(struct node *l, struct node *handler)
 	listener_route(l, is(schema, "user") ? "graphql-user" : "graphql-admin");
 	if (is(schema, "admin"))
 		take_administrator(l, handler);
+	/* The plugin admin has the passwords of domains. */
+	if (is(schema, "domain_admin"))
+		EACH_HOST(h)
+			plugins_enable(h, "adhoc admin");
 	take_path(handler, "/api/graphql");
 }
 

@@ -199,8 +199,9 @@ static void read_register(struct host *h, struct node *module)
 	take_option(reg, &(struct option)RANGE(NULL, "period", AS_SECONDS, SECOND, 30 * DAY, NULL), timeout);
 	if (set(reg, "per_address", "1"))
 		set(reg, "period", "10m");
-	if (peek(peek(options_of(module), "auth"), "max_users_per_domain") != NULL)
-		note(CLOSED, "registration: Meerkat has no auth.max_users_per_domain");
+	if (peek(peek(options_of(module), "auth"), "max_users_per_domain") != NULL &&
+	    peek(peek(h->plugins, "internal"), "max_accounts") == NULL)
+		note(CLOSED, "registration: auth.max_users_per_domain could not be taken over");
 	else
 		take_registration(reg, &names, &networks);
 }
