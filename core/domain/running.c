@@ -8,6 +8,7 @@
 #include <meerkat/claim.h>
 #include <meerkat/compatibility.h>
 #include "domain/domain.h"
+#include "domain/traffic.h"
 #include "plugin/dispatch.h"
 #include "base/ban.h"
 
@@ -42,6 +43,8 @@ static _Atomic int emulating_types;
 
 void mk_type_set_emulation(struct mk_host_type *t, bool emulates)
 {
+	if (emulates)
+		mk_traffic_add_type(t->name);
 	atomic_fetch_add(&emulating_types, emulates - atomic_exchange(&t->emulates_mongooseim, emulates));
 }
 

@@ -8,9 +8,11 @@
 #include "stream/stream.h"
 
 #include "base/cluster_ops.h"
+#include "domain/traffic.h"
 #include "loop/budget.h"
 #include "loop/cause.h"
 #include "stream/carry.h"
+#include "stream/mongooseim.h"
 #include "xml/plain.h"
 #include "base/ban.h"
 
@@ -226,6 +228,8 @@ static void on_read(struct mk_stream *st, struct mk_stanza *s, struct mk_elem *e
 	} else if (was_bound) {
 		/* An answer on its way out may end it. */
 		struct mk_session *ses = mk_session_ref(st->session);
+		if (MK_UNLIKELY(mk_stream_emulates_mongooseim(st)))
+			mk_traffic_count(st->domain->type->name, MK_TRAFFIC_IN, bytes, mk_self->now);
 		mk_client_stanza(st, ses, s, &given);
 		cost = MK_STANZA_COST;
 		mk_session_unref(&ses);

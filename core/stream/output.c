@@ -8,6 +8,7 @@
 
 #include "base/cluster_ops.h"
 #include "base/metric.h"
+#include "domain/traffic.h"
 #include "loop/worker.h"
 #include "session/backlog.h"
 #include "stream/carry.h"
@@ -115,6 +116,8 @@ void mk_stream_send_stanza(struct mk_stream *st, struct mk_stanza *s, const stru
 		else
 			mk_stanza_render(b, s, to);
 	}
+	if (MK_UNLIKELY(mk_stream_emulates_mongooseim(st)))
+		mk_traffic_count(st->domain->type->name, MK_TRAFFIC_OUT, b->n, mk_self->now);
 	/* A message that is stored leaves at once: from here on the journal may forget it. */
 	if (s->kind == MK_IQ || mk_stanza_storable(s)) {
 		mk_stream_put(st, b->p, b->n);

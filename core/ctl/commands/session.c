@@ -19,7 +19,7 @@ struct session_list {
 	const struct mk_jid *domain, *jid;
 	int64_t limit, n;              /* limit 0: all, unsorted                */
 	const char *condition, *why;   /* kick                                  */
-	bool details;
+	bool details, counts_accounts;
 	int64_t active_s, idle_s;      /* 0: any                                */
 };
 
@@ -164,17 +164,27 @@ DOMAIN_COMMAND(MK_CMD_ALL, session_list, "session list", "GET /sessions",
 }
 const struct mk_look mk_looks[] = { { &command_session_list, look_list }, { NULL, NULL } };
 
+static bool is_first_wanted(struct session_list *l, struct mk_session *s)
+{
+	struct mk_session *first = mk_entity_sessions(mk_session_entity(s));
+
+	while (first != NULL && !wanted(l, first))
+		first = mk_session_next(first);
+	return first == s;
+}
+
 static bool count_one(struct mk_session *s, void *arg)
 {
 	struct session_list *l = arg;
 
-	l->n += wanted(l, s);
+	l->n += l->counts_accounts ? is_first_wanted(l, s) : wanted(l, s);
 	return true;
 }
 static void count_worker(struct mk_worker *w, void *arg) { mk_sessions_each(w, count_one, arg); }
 
 static const struct mk_arg args_session_count[] = {
-	{ "domain", MK_ARG_DOMAIN, true, "only those of this domain" }, ACTIVITY_ARGS, { 0 }
+	{ "domain", MK_ARG_DOMAIN, true, "only those of this domain" }, ACTIVITY_ARGS,
+	{ "accounts", MK_ARG_FLAG, true, "count each account only once" }, { 0 }
 };
 DOMAIN_COMMAND(MK_CMD_ALL, session_count, "session count", "GET /sessions/count",
 	"Counts the open sessions.", args_session_count, .result = "count:int")
@@ -184,7 +194,8 @@ DOMAIN_COMMAND(MK_CMD_ALL, session_count, "session count", "GET /sessions/count"
 	UNUSED;
 	if (read_activity(c, &l) < 0)
 		return c->err;
-	if (l.domain != NULL || l.active_s != 0 || l.idle_s != 0)
+	l.counts_accounts = mk_cmd_flag(c, "accounts");
+	if (l.domain != NULL || l.active_s != 0 || l.idle_s != 0 || l.counts_accounts)
 		mk_workers_call(count_worker, &l);
 	else
 		l.n = mk_count_open().sessions;
