@@ -84,7 +84,7 @@ static int status_of(const struct rest *r, const char *code)
 		{ "already_exists", 403 }, { "cannot_register", 403 }, { "not_allowed", 403 },
 		{ "not_room_member", 403 }, { "no_permissions", 403 }, { "category_disabled", 403 },
 		{ "limit", 403 }, { "try_again", 503 }, { "internal_server_error", 503 }, { "failed", 500 },
-		{ "io", 500 }, { "unknown_domain", 404 } };
+		{ "io", 500 }, { "unknown_domain", 404 }, { "limit_per_domain_exceeded", 403 } };
 
 	if (mk_streq(code, r->resource->exception.code))
 		return r->resource->exception.status;
@@ -389,7 +389,8 @@ static bool muc_message(struct rest *r)
 #define NEW_LIGHT_ROOM "mucDomain={domain}", "owner={owner}", "name={name}", "subject={subject}"
 #define LIGHT .prepare = light_service, .exception = { "user_not_found", 400 }
 static const struct resource resources[] = {
-	{ GET, "users/{domain}", "account", "listUsers", { "domain={domain}" }, .respond = as_it_is },
+	{ GET, "users/{domain}/{username?}", "account", "listUsers", { "domain={domain}" },
+	  .respond = as_it_is },
 	{ POST, "users/{domain}", "account", "registerUser",
 	  { "domain={domain}", "username={username}", "password={password}" }, .prepare = has_password,
 	  .respond = user_created },

@@ -230,6 +230,8 @@ static const struct gql_value *coerce(struct request *r, const struct trail *at,
 	if (v->kind == GQL_LIST || v->kind == GQL_OBJECT)
 		return mismatch(r, at, t, v);
 	is = scalar_read(r->arena, d->name, v, &why);
+	if (is == NULL && r->emulates)
+		is = scalar_read_as_mongooseim(r->arena, d->name, v, &why);
 	if (is == NULL && *why == '\0')
 		return mismatch(r, at, t, v);
 	if (is == NULL)
@@ -478,14 +480,14 @@ static bool same_shape(const struct schema *s, const struct gql_type *a, const s
 	       (!type_is_leaf(schema_type(s, a->name)) && !type_is_leaf(schema_type(s, b->name)));
 }
 
-/* Whether the answer can have both under one name (5.3.2). */
-static bool can_merge(const struct schema *s, const struct field *a, const struct field *b)
+/* Whether the answer can have both under one name (5.3.2). MongooseIM lets a union's members differ. */
+static bool can_merge(const struct request *r, const struct field *a, const struct field *b)
 {
-	if (!same_shape(s, a->item->type, b->item->type))
-		return false;
+	bool is_alike = same_shape(r->schema, a->item->type, b->item->type);
+
 	if (a->type != b->type && a->type->kind == GQL_TYPE && b->type->kind == GQL_TYPE)
-		return true;
-	return strcmp(a->selection->name, b->selection->name) == 0 &&
+		return is_alike || r->emulates;
+	return is_alike && strcmp(a->selection->name, b->selection->name) == 0 &&
 	       same_args(a->selection->args, b->selection->args);
 }
 
@@ -514,7 +516,7 @@ static void check_answer(struct request *r, const struct trail *at, struct field
 			problem(r, &here, "too_complex", "The document has too many aliases");
 		for (const struct field *f = same; f != NULL && go_on(r, &here); f = f->next) {
 			for (const struct field *g = f->next; g != NULL && go_on(r, &here); g = g->next)
-				if (!can_merge(r->schema, f, g))
+				if (!can_merge(r, f, g))
 					PROBLEM(r, &here, "not_unique", "%s would be two different fields",
 						here.name);
 			if (f->selection->first != NULL)

@@ -22,6 +22,7 @@ struct request {
 	const struct schema *schema;
 	const struct gql_definition *document;
 	uint32_t depth_max, aliases_max, fields_max;
+	bool emulates;                 /* MongooseIM, which refuses less        */
 	/* found: */
 	const struct gql_definition *operation;
 	const struct gql_value *variables;     /* with their defaults, by name  */

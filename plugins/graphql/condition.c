@@ -63,6 +63,13 @@ static bool is_without(const char *plugin, const struct mk_jid *j)
 	return j != NULL && mk_domain_type(j) != NULL && !mk_plugin_runs_for(plugin, j);
 }
 
+static bool checks_itself(const struct call *c, const char *plugin)
+{
+	const struct gql_directive *d = directive_named(c->operation->directives, "plugin");
+
+	return d != NULL && mk_str_eqz(value_named(d->args, "name")->text, plugin);
+}
+
 bool condition_lacks_plugin(const struct run *x, const struct call *c)
 {
 	const struct gql_directive *d = table_common(c->group, "plugin");
@@ -70,7 +77,7 @@ bool condition_lacks_plugin(const struct run *x, const struct call *c)
 	struct mk_jid *j = NULL, *parent = NULL;
 	bool lacks;
 
-	if (plugin == NULL || directive_named(c->operation->directives, "plugin") != NULL ||
+	if (plugin == NULL || checks_itself(c, plugin) ||
 	    c->subject == NULL || mk_jid_parsez(c->subject, &j) < 0)
 		return false;
 	/* A plugin that does not run claims no service. For a user, it may be another server's. */

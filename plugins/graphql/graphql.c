@@ -14,6 +14,7 @@
 #include "../lib/sse/sse.h"
 
 #include <meerkat/check.h>
+#include <meerkat/compatibility.h>
 #include <strings.h>
 
 #define PATH "/api/graphql"
@@ -216,8 +217,10 @@ bool run_disables(const struct run *x, const char *category)
 void run_document(struct run *x, const char *query, const char *name, const struct gql_value *variables)
 {
 	const struct settings *s = mk_inst_conf(x->inst);
+	const struct mk_jid *own = x->is_for_users ? x->me : x->asker.domain;
 	struct gql_error e = { 0 };
 
+	x->r.emulates = own != NULL ? mk_domain_emulates_mongooseim(own) : mk_any_type_emulates_mongooseim();
 	x->r.depth_max = x->is_trusted ? 100 : (uint32_t)s->depth;
 	x->r.aliases_max = x->is_trusted ? 10000 : (uint32_t)s->aliases;
 	x->r.fields_max = x->is_trusted ? 10000 : (uint32_t)s->fields;

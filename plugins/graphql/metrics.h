@@ -6,8 +6,8 @@
 
 #include <meerkat/json.h>
 
-/* v: [the text of the command `metrics`, how the names begin, the keys of `dict`, whether MongooseIM's names
- * are added]; all but the first may be null. For the caller to free. */
+/* v: [the text of the command `metrics`, how the names begin, the keys of `dict`, the sessions as
+ * {total, unique} if MongooseIM's names are added]; all but the first may be null. The caller frees it. */
 struct mk_json *metrics_read(struct mk_arena *a, const struct mk_json *v);
 
 /* The same with the rows of "cluster metrics" first, and the names of nodes or null last,

@@ -326,7 +326,10 @@ struct mk_json *light_list(struct mk_arena *a, const struct mk_json *v)
 		struct mk_json *o = mk_json_object();
 
 		mk_json_put(o, "jid", json_copy(mk_json_get(room, "room")));
-		mk_json_put(o, "name", json_copy(mk_json_get(room, "name")));
+		/* The list has the room's id for a name where rooms have no such field. */
+		if (json_is_null(mk_json_at(v, 2)) || info == NULL || *text_at(info, "name") != '\0' ||
+		    *text_at(room, "name") == '\0')
+			mk_json_put(o, "name", json_copy(mk_json_get(room, "name")));
 		mk_json_put(o, "subject", json_copy(mk_json_get(info, "subject")));
 		mk_json_put(o, "usersNumber", json_copy(mk_json_get(info, "members")));
 		mk_json_put(all, NULL, o);

@@ -34,7 +34,7 @@ function_fn light_config;
 function_fn light_pairs;
 /* [rows of `muc-light list`, after, limit] as {rooms, count, more}. */
 function_fn light_page;
-/* [rows of `muc-light list`, rows of `muc-light info`] as [MUCLightRoomDesc]. */
+/* [rows of `muc-light list`, rows of `muc-light info`, $_mongooseim] as [MUCLightRoomDesc]. */
 function_fn light_list;
 /* [BlockingInput] as elements. */
 function_fn light_blocks;

@@ -344,8 +344,9 @@ static bool tolerates(const struct told *t, const struct mk_cmd_told *told)
 {
 	const struct gql_value *code = value_named(t->step->args, "tolerates");
 
-	return code != NULL && (told->is_missing ? value_named(t->step->args, "for") != NULL
-		: mk_streq(told->code, code->text.p));
+	if (told->is_missing)
+		return value_named(t->step->args, "for") != NULL;
+	return code != NULL && mk_streq(told->code, code->text.p);
 }
 
 static void on_told(struct mk_inst *i, const struct mk_cmd_told *told, void *data)
@@ -557,5 +558,6 @@ void run_on(struct run *x)
 void run_start(struct run *x)
 {
 	x->now = x->unwritten = x->first;
+	run_clear_scratch(x);
 	run_on(x);
 }

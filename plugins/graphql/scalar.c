@@ -136,3 +136,21 @@ const struct gql_value *scalar_read(struct mk_arena *a, const char *type, const 
 	*why_out = why;
 	return why == NULL ? v : NULL;
 }
+
+const struct gql_value *scalar_read_as_mongooseim(struct mk_arena *a, const char *type,
+	const struct gql_value *v, const char **why)
+{
+	const char *ignored;
+	char *z;
+
+	if (**why == '\0' && (strcmp(type, "PosInt") == 0 || strcmp(type, "NonNegInt") == 0))
+		*why = "it must be an integer";
+	if (!is_text(v) || (strcmp(type, "DomainName") != 0 && strcmp(type, "BareJID") != 0))
+		return NULL;
+	z = mk_arena_strndup(a, v->text.p, v->text.n);
+	for (size_t k = v->text.n; k > 0 && z[k - 1] != '@'; k--)
+		if (z[k - 1] == '_')
+			z[k - 1] = 'x';
+	return scalar_read(a, type, text_value(a, (struct mk_str){ z, v->text.n }), &ignored) != NULL
+		? text_value(a, v->text) : NULL;
+}

@@ -295,3 +295,107 @@ def test_personal_data_goes_to_a_file(s, root, people):
     assert [export(p) for p in ("anna.zip", "", "./", "../anna.zip")] == [
         "!file_already_exist_error", "!wrong_filename_error", "!location_is_a_directory_error",
         "!file_creation_permission_denied_error"]
+
+
+@pytest.fixture(scope="module")
+def lean():
+    """Without an archive or names of rooms. Its other host type has few accounts, and no last activity."""
+    server = mk.Server({"host_types": {
+        "people": {"compatibility": "mongooseim", "plugins": {
+            "mam": mk.off("its absence is tested"), "muc-light": {"fields": {"subject": {}}}}},
+        "strangers": {"plugins": {"last": mk.off("its absence is tested"),
+                                  "internal": {"max_accounts": 2}}}}})
+    server.http = server.add_http(admin_user="root", admin_password="geheim")
+    server.ask = Script(server, ("root", "geheim"))
+    server.start()
+    yield server
+    server.close()
+
+
+def test_old_users_of_all_domains_that_record_activity(lean):
+    anna = lean.account()
+    assert {"jid": anna.jid} in lean.ask("last.listOldUsers", "jid", timestamp="2020-01-01T00:00:00Z")
+
+
+def test_a_missing_archive_is_reported_before_a_missing_service(lean):
+    for group in "muc", "muc_light":
+        assert lean.ask(group + ".getRoomMessages", "limit", room="a@" + lean.domain) == "!deps_not_loaded"
+
+
+def test_a_light_room_without_a_name(lean):
+    service = "muclight." + lean.domain
+    room = lean.ask("muc_light.createRoom", "jid", mucDomain=service, owner=lean.account().jid, subject="S")
+    assert lean.ask("muc_light.listRooms", "rooms { jid name }", mucDomain=service) == {
+        "rooms": [dict(room, name=None)]}
+
+
+def test_a_full_domain_gets_no_accounts(lean):
+    def register():
+        return lean.ask("account.registerUser", "jid", domain=lean.strange, username="third", password="x")
+    first, second = (lean.account(domain=lean.strange) for _ in range(2))
+    assert register() == "!limit_per_domain_exceeded"
+    lean.command("account password", jid=first.jid, password="another")
+    lean.command("account unregister", jid=second.jid)
+    assert register() == {"jid": "third@" + lean.strange}
+
+
+def test_metrics_of_stanzas_and_sessions(lean, connect):
+    def read(*name):
+        (metric,) = lean.ask("metric.getMetricsAsDicts", "dict { key value }", name=list(name))
+        (node,) = lean.ask("metric.getClusterMetricsAsDicts", "result { name }", name=list(name))
+        assert node["result"] == [{"name": list(name)}]
+        return {point["key"]: point["value"] for point in metric["dict"]}
+    assert read("people", "xmpp_element_in", "c2s", "stanza_count") == {"count": 0, "one": 0}
+    anna = lean.account()
+    phone, desk = connect(anna, server=lean), connect(anna, server=lean)
+    phone.message(desk.jid, "x" * 5000)
+    desk.expect("message")
+    for direction in "xmpp_element_in", "xmpp_element_out":
+        stanzas, sizes = (read("people", direction, "c2s", n) for n in ("stanza_count", "byte_size"))
+        assert 0 < stanzas["one"] <= stanzas["count"] <= sizes["n"]
+        assert sizes["min"] < sizes["mean"] < sizes["max"] == 8192
+    assert read("global", "sm_total_sessions", "count") == {"value": 2}
+    assert read("global", "sm_unique_sessions", "count") == {"value": 1}
+    assert lean.ask("metric.getMetricsAsDicts", "name", name=["strangers"]) == []
+
+
+def test_documents_that_mongooseim_accepts(s, root):
+    assert root("muc.deleteRoom", room="a@no_rooms.test") == "!room_not_found"
+    assert root("last.countActiveUsers", domain="no_users.test") == "!domain_not_found"
+    assert root("domain.addDomain", "domain", domain="no_users.test", hostType="people").startswith("!")
+    with GraphQL(s.http, ("root", "geheim")) as g:
+        for code, document in (
+                ("input_coercion", '{ account { countUsers(domain: "a_b@%s") } }' % s.domain),
+                ("input_coercion", '{ stanza { getLastMessages(caller: "a@b", limit: "5") { limit } } }'),
+                ("deps_not_loaded", "{ mnesia { systemInfo { ... on MnesiaIntResponse { result } "
+                                    "... on MnesiaListResponse { result } } } }")):
+            assert g.run(document)[1]["errors"][0]["extensions"]["code"] == code
+
+
+def test_a_declined_contact_without_a_subscription_is_removed(s, people, connect):
+    anna, ben, cleo = people(3)
+    phone = connect(anna, server=s, presence="")
+    for other in ben, cleo:
+        assert is_done(anna.ask("roster.addContact", contact=other.jid))
+    assert is_done(ben.ask("roster.subscription", contact=anna.jid, action=Enum("INVITE")))
+    phone.until(lambda e: e.get("type") == "subscribe")
+    for other in ben, cleo:
+        assert is_done(anna.ask("roster.subscription", contact=other.jid, action=Enum("DECLINE")))
+    assert anna.ask("roster.listContacts", "jid") == [{"jid": cleo.jid}]
+
+
+def test_a_mutual_subscription_is_pushed_after_its_contact(s, root, people, connect):
+    anna, ben = people(2)
+    phone = connect(ben, server=s)
+    assert is_done(root("roster.setMutualSubscription", userA=anna.jid, userB=ben.jid,
+                        action=Enum("CONNECT")))
+    pushed = [child(child(phone.expect("iq"), "query"), "item").get("subscription") for _ in range(2)]
+    assert pushed == ["none", "both"]
+
+
+def test_a_broadcast_that_has_not_failed_has_no_reason(lean):
+    started = lean.ask("broadcast.startBroadcast", "ids", domain=lean.other, name="N", messageSubject="S",
+                       messageBody="B", senderJid=lean.account(domain=lean.other).jid, messageRate=10,
+                       recipientGroup=Enum("ALL_USERS_IN_DOMAIN"))
+    assert lean.ask("broadcast.getBroadcast", "abortionReason", domain=lean.other, id=started["ids"][0]) == {
+        "abortionReason": None}

@@ -64,6 +64,7 @@ def test_admin_users_and_sessions(s, admin, connect):
     made = admin.ask("POST", "/api/" + users, {"username": "zoë", "password": "one"})
     assert (made.status, made.get("location")) == (201, "http://meerkat.test/api/" + zoe)
     assert jid in admin("GET", "/api/" + users)[1]
+    assert admin("GET", "/api/" + zoe) == admin("GET", "/api/" + users)
     assert admin("PUT", "/api/" + zoe, {"newpass": "two"}) == (204, "")
     s.command("account check", jid=jid, password="two")
     refusals(admin, [
@@ -282,6 +283,12 @@ def test_allowed_categories(s):
         "server": None, "checkAuth": {"authStatus": "AUTHORIZED"}, "account": {"countUsers": 0}})
     assert [(e["path"], e["extensions"]["code"]) for e in answer["errors"]] == [
         (["server"], "category_disabled")]
+
+
+def test_a_document_with_only_a_disabled_category(s):
+    with GraphQL(s.http, ROOT) as g:
+        status, answer = g.run("{ server { getLoglevel } }")
+    assert (status, answer["errors"][0]["extensions"]["code"]) == (200, "category_disabled")
 
 
 def test_graphiql_is_served_once_it_is_installed(s):
