@@ -167,12 +167,26 @@ static void on_type(struct mk_inst *i, const struct mk_cmd_told *told, void *dat
 		: "The domain has another host type");
 }
 
+/* MongooseIM reports an unknown host type before an unknown domain. */
+static void on_type_of_missing(struct mk_inst *i, const struct mk_cmd_told *told, void *data)
+{
+	(void)i;
+	if (told != NULL && mk_streq(told->code, "not-found"))
+		say(data, 403, "There is no such host type");
+	else
+		say(data, 404, NOT_THERE);
+}
+
 static void on_found(struct mk_inst *i, const struct mk_cmd_told *told, void *data)
 {
 	struct work *w = data;
 	const struct mk_json *info;
 	struct mk_json *answer;
 
+	if (w->is_mongooseim && told != NULL && mk_streq(told->code, "not-found")) {
+		ask(i, w, "domain list", "type", w->type, on_type_of_missing);
+		return;
+	}
 	if (!is_done(w, told))
 		return;
 	info = info_of(told, &answer);

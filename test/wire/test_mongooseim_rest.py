@@ -180,7 +180,8 @@ def test_domains(admin):
     assert admin("PUT", "/api/" + at, {"host_type": "people"}) == (204, "")
     assert admin("GET", "/api/" + at) == (200, {"host_type": "people", "status": "enabled"})
     assert admin("DELETE", "/api/" + at, {"host_type": "people", "request": True}) == (202, "")
-    refusals(admin, [(404, "GET", at), (400, "PUT", at, {})])
+    refusals(admin, [(404, "GET", at), (400, "PUT", at, {}), (404, "DELETE", at, {"host_type": "people"}),
+                     (403, "DELETE", at, {"host_type": "none"})])
 
 
 def test_client_statuses(s, app):
