@@ -8,6 +8,7 @@
  */
 #include "store/mapping.h"
 
+#include <stdlib.h>
 #include <unistd.h>
 
 #include <meerkat/fair.h>
@@ -111,14 +112,30 @@ const char *mk_table_backend_name(const struct mk_table *t)
 	return i != NULL ? i->backend->name : NULL;
 }
 
+static int by_name(const void *a, const void *b)
+{
+	const struct mk_table_info *const *x = a, *const *y = b;
+
+	return strcmp((*x)->table->name, (*y)->table->name);
+}
+
+/* By name, since the map's order depends on addresses, and differs from one start to the next. */
 void mk_tables_each(void (*fn)(void *arg, const struct mk_table_info *t), void *arg)
 {
 	struct table_map *m = atomic_load_explicit(&set.tables, memory_order_acquire);
+	const struct mk_table_info **all;
+	uint32_t n = 0;
 
-	for (uint32_t i = 0; m != NULL && i <= m->mask; i++)
-		if (m->slot[i] != NULL &&
-		    map_named(m, m->slot[i]->table->name) == m->slot[i])
-			fn(arg, m->slot[i]);
+	if (m == NULL)
+		return;
+	all = mk_alloc(((size_t)m->mask + 1) * sizeof *all);
+	for (uint32_t i = 0; i <= m->mask; i++)
+		if (m->slot[i] != NULL && map_named(m, m->slot[i]->table->name) == m->slot[i])
+			all[n++] = m->slot[i];
+	qsort(all, n, sizeof *all, by_name);
+	for (uint32_t i = 0; i < n; i++)
+		fn(arg, all[i]);
+	mk_free(all);
 }
 
 struct mk_store_backend *mk_store_backend_for(const struct mk_table *t)

@@ -175,6 +175,7 @@ def test_features_are_copied_to_other_backends_and_back(mapped, connect):
     assert copy("sqlite", "weak-serial", "--only", ",".join(SERIAL), "--except", "search")["account"] == (
         2, 0)
     first = copy("sqlite", "weak", "--only", "archive", "--except", "search")
+    assert list(first) == sorted(first)
     assert first["archive_box"] == (6, 0) and "archive_text" not in first and "account" not in first
     second = copy("sqlite", "weak", "--only", "archive")
     assert second["archive_box"] == (0, 6) and second["archive_text"] == (6, 0)
