@@ -21,12 +21,12 @@ def play(seed, federated=False, cluster=False, regions=False):
                                   SHRINKING_SECONDS), pytrace=False)
 
 
-@pytest.mark.parametrize("seed", seeds(range(1, 31), range(31, 41)))
+@pytest.mark.parametrize("seed", seeds(range(1, 16), range(16, 41)))
 def test_seed(seed):
     play(seed)
 
 
-@pytest.mark.parametrize("seed", seeds(range(1, 9), range(9, 13)))
+@pytest.mark.parametrize("seed", seeds(range(1, 5), range(5, 13)))
 def test_federated_seed(seed):
     play(seed, federated=True)
 

@@ -5,6 +5,7 @@ order, stream errors and ends raise. All waiting has a deadline.
 """
 
 import base64
+import contextlib
 import itertools
 import os
 import socket
@@ -72,6 +73,8 @@ class Client:
         self.certificate = None  # folder of the one that it shows to TLS
         self.info = None         # what it can do, told to who asks (XEP-0030)
         self.informed = set()    # who has asked
+        if hasattr(self.server, "own_clients"):
+            self.server.own_clients.add(self)
 
     def __enter__(self):
         return self
@@ -122,6 +125,12 @@ class Client:
             except OSError:
                 pass
             self.sock = None
+
+    def hang_up(self):
+        """Closes the sending side of TCP, below TLS. Another thread may be reading."""
+        if isinstance(sock := self.sock, socket.socket):
+            with contextlib.suppress(OSError):
+                socket.socket.shutdown(sock, socket.SHUT_WR)
 
     def reset(self):
         """Ends it with a TCP reset."""

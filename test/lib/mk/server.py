@@ -14,6 +14,7 @@ import socket
 import subprocess
 import tempfile
 import time
+import weakref
 
 from . import certs, database, plugins, results
 from .client import Client
@@ -117,6 +118,7 @@ class Server:
         self.ready_socket = None
         self.locks = []
         self.accounts = []             # those that the test made
+        self.own_clients = weakref.WeakSet()
         self.port, self.port_tls, self.port_plain = (self.new_port() for _ in range(3))
         self.certs = self.path("certs")
         if not os.path.exists(self.certs):
@@ -251,11 +253,19 @@ class Server:
         self.kill()
         raise AssertionError("meerkatd was not ready in time:\n" + self.log()[-4000:])
 
-    def stop(self, timeout=60):
-        """Orderly, and it must have been: status 0, nothing bad in the log."""
+    def stop(self, timeout=60, hang_up=False):
+        """Orderly, and it must have been: status 0, nothing bad in the log.
+
+        The daemon waits two seconds for clients that do not answer the end of their stream. With
+        hang_up they answer it by closing their side."""
         if self.process is None:
             return
         self.process.send_signal(signal.SIGTERM)
+        if hang_up:
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                self.process.wait(0.1)
+            for client in list(self.own_clients):
+                client.hang_up()
         try:
             status = self.process.wait(timeout)
         except subprocess.TimeoutExpired:
@@ -282,7 +292,7 @@ class Server:
         """Stops it and removes the folder (which is kept if that failed, or with
         MEERKAT_TEST_KEEP set)."""
         try:
-            self.stop()
+            self.stop(hang_up=True)
         except BaseException:
             self.own_folder = False
             print("kept:", self.folder)
