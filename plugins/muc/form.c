@@ -445,9 +445,18 @@ static uint16_t apply_jids(const struct mk_elem *e, struct form_jids *out)
 	return 0;
 }
 
+void config_protect(struct config *c)
+{
+	char token[40];
+
+	mk_token(token, sizeof token, 16);
+	set_text(&c->password, mk_strz(token));
+}
+
 /* The boolean and the secret are two fields of one thing. Where only the secret is given, it
  * switches protection on, and, empty, off. */
-static const char *apply_protection(const struct mk_elem *x, bool was_protected, struct config *c)
+static const char *apply_protection(const struct mk_elem *x, bool was_protected,
+	const struct config_limits *l, struct config *c)
 {
 	bool is_protected = mk_form_field(x, ROOM("roomsecret")) != NULL ? c->password != NULL
 	                                                                 : was_protected;
@@ -455,6 +464,8 @@ static const char *apply_protection(const struct mk_elem *x, bool was_protected,
 	if (mk_form_field(x, ROOM("passwordprotectedroom")) != NULL &&
 	    mk_form_bool(mk_form_value(x, ROOM("passwordprotectedroom"), 0), &is_protected) < 0)
 		return "a value must be 0 or 1";
+	if (is_protected && c->password == NULL && l->has_password_url)
+		config_protect(c);
 	if (is_protected && c->password == NULL)
 		return "a password is missing";
 	if (!is_protected)
@@ -501,7 +512,7 @@ uint16_t form_apply(const struct mk_elem *x, const struct config_limits *l,
 		c->has_temporary_archive = false;
 	else if (l->has_archive && c->is_logged && mk_form_field(x, ROOM("enablelogging")) != NULL)
 		c->has_temporary_archive = true;
-	*text_out = apply_protection(x, was_protected, c);
+	*text_out = apply_protection(x, was_protected, l, c);
 	if (*text_out == NULL && l->emulates)
 		*text_out = apply_private(x, had_private, c);
 	if (*text_out != NULL)

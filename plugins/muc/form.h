@@ -60,6 +60,8 @@ static inline void config_set_access(struct config *c, int64_t access)
 void config_copy(struct config *to, const struct config *from);
 /* Frees the texts, not c. */
 void config_clear(struct config *c);
+/* Sets a random password. With `password_url` it only marks the room as protected. */
+void config_protect(struct config *c);
 
 /* What the service lays down. */
 struct config_limits {
@@ -67,6 +69,7 @@ struct config_limits {
 	int64_t max_name, max_desc, max_password;      /* bytes                 */
 	bool has_archive;              /* is_logged means something             */
 	bool emulates;                 /* the form has MongooseIM's own fields  */
+	bool has_password_url;         /* a protected room needs no password of its own */
 };
 
 /* A list of addresses in a form (roomadmins, roomowners); in the arena. */

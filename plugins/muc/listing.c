@@ -421,6 +421,8 @@ struct asked_page {
 
 /* Rows that are read at a time to get to an index. */
 enum { SKIP = 1000 };
+/* MongooseIM lists all rooms at once, so its clients may never ask for a second page. */
+enum { MONGOOSEIM_PAGE = 1000 };
 
 static void add_items(struct asked_page *ap, const struct stored_room *v, uint32_t n)
 {
@@ -550,7 +552,7 @@ static const struct mk_elem *lenient_set(struct mk_arena *a, const struct mk_ele
 
 enum mk_verdict service_items(struct mk_inst *i, struct mk_iq_req *q, struct mk_elem *query)
 {
-	uint32_t most = PAGE;
+	uint32_t most = mk_emulates_mongooseim(i) ? MONGOOSEIM_PAGE : PAGE;
 	struct asked_page *ap = mk_arena_alloc(mk_iq_arena(q), sizeof *ap);
 	struct mk_rsm *p = &ap->page;
 	struct mk_cluster_msg m = { .size = sizeof m, .version = 1, .name = LISTING,

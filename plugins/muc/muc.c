@@ -98,6 +98,15 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_BYTES(struct muc_conf, max_name, "256", "1..4KB", "Longest name of a room."),
 	MK_CONF_BYTES(struct muc_conf, max_desc, "2KB", "1..64KB", "Longest description of a room."),
 	MK_CONF_BYTES(struct muc_conf, max_password, "256", "1..1KB", "Longest password."),
+	MK_CONF_STR(struct muc_conf, password_url, NULL,
+		"A web service that checks the passwords for protected rooms, as MongooseIM's http_auth_pool "
+		"does. It gets GET with the parameters from, to and pass, and answers with a JSON object: "
+		"code 0 lets the user in, another code and msg refuse. An account or remote server has 60 "
+		"attempts per room and minute. Enable the plugin http-client, too."),
+	MK_CONF_MS(struct muc_conf, password_timeout, "2s", "50ms..1m",
+		"Time limit for an answer of password_url. The whole room waits meanwhile."),
+	MK_CONF_B(struct muc_conf, is_protected, "no",
+		"New rooms are protected, so their creators need a password that password_url accepts, too."),
 	MK_CONF_BYTES(struct muc_conf, max_reason, "1KB", "1..64KB",
 		"Longest reason of a ban, a kick or an invitation."),
 	MK_CONF_BYTES(struct muc_conf, max_vcard, "64KB", "1KB..1MB",
@@ -149,6 +158,8 @@ void config_init(struct config *c, const struct mk_inst *i)
 		.occupants_set_subject = m->occupants_set_subject == SUBJECT_AUTO ? emulates
 			: m->occupants_set_subject == SUBJECT_YES,
 	};
+	if (m->is_protected)
+		config_protect(c);
 }
 
 /* What rooms on all workers share. */
@@ -156,12 +167,12 @@ struct shared {
 	struct listings *listings;
 	struct nicks *nicks;
 	struct mk_replica_set *replicas;
-	struct mk_rate *searches;
+	struct mk_rate *rates;         /* of searches and of passwords          */
 };
 
-struct mk_rate *muc_search_rate(const struct mk_inst *i)
+struct mk_rate *muc_rates(const struct mk_inst *i)
 {
-	return ((const struct shared *)mk_inst_data(i))->searches;
+	return ((const struct shared *)mk_inst_data(i))->rates;
 }
 
 struct listings *muc_listings(const struct mk_inst *i)
@@ -273,13 +284,20 @@ static enum mk_verdict on_room_iq(struct mk_inst *i, struct mk_iq_req *q)
 
 /* ---- requests to the service --------------------------------------------------------- */
 
+/* MongooseIM looks only at the namespace. */
+static bool is_named(const struct mk_inst *i, struct mk_iq_req *q, const char *name)
+{
+	return mk_elem_is(mk_iq_payload(q), name, NULL) || mk_emulates_mongooseim(i);
+}
+
 /* Removed from XEP-0045 in 1.25, but asked for still: a name that nobody has. */
 static enum mk_verdict on_unique(struct mk_inst *i, struct mk_iq_req *q)
 {
 	struct mk_elem *e = mk_elem_new(mk_iq_arena(q), "unique", NS_MUC "#unique");
 	char name[40];
 
-	(void)i;
+	if (!is_named(i, q, "unique"))
+		return MK_NEXT;
 	mk_token(name, sizeof name, 16);
 	mk_elem_text_add(e, mk_strz(name));
 	mk_iq_result(q, e);
@@ -291,6 +309,8 @@ static enum mk_verdict on_vcard(struct mk_inst *i, struct mk_iq_req *q)
 	const struct muc_conf *c = mk_inst_conf(i);
 	struct mk_elem *e = mk_elem_new(mk_iq_arena(q), "vCard", "vcard-temp");
 
+	if (!is_named(i, q, "vCard"))
+		return MK_NEXT;
 	mk_elem_add_text(e, "FN", NULL, mk_strz(c->name));
 	mk_iq_result(q, e);
 	return MK_DONE;
@@ -311,9 +331,9 @@ static const struct mk_iq service_iqs[] = {
 	IQ(operator_list, MK_IQ_SERVICE, NS_OPERATOR, "rooms", MK_IQ_GET | MK_IQ_UNORDERED),
 	IQ(search_iq, MK_IQ_SERVICE, NS_CHANNEL_SEARCH, "search", MK_IQ_GET | MK_IQ_SET | MK_IQ_UNORDERED),
 	IQ(search_iq, MK_IQ_SERVICE, NS_MUCLUMBUS, "search", MK_IQ_GET | MK_IQ_SET | MK_IQ_UNORDERED),
-	IQ(on_unique, MK_IQ_SERVICE, NS_MUC "#unique", "unique", MK_IQ_GET | MK_IQ_UNORDERED),
+	IQ(on_unique, MK_IQ_SERVICE, NS_MUC "#unique", NULL, MK_IQ_GET | MK_IQ_UNORDERED),
 	IQ(nicks_iq, MK_IQ_SERVICE, "jabber:iq:register", "query", MK_IQ_GET | MK_IQ_SET),
-	IQ(on_vcard, MK_IQ_SERVICE, "vcard-temp", "vCard", MK_IQ_GET | MK_IQ_UNORDERED),
+	IQ(on_vcard, MK_IQ_SERVICE, "vcard-temp", NULL, MK_IQ_GET | MK_IQ_UNORDERED),
 	IQ(on_ping, MK_IQ_SERVICE | MK_IQ_ROOM, "urn:xmpp:ping", "ping",
 		MK_IQ_GET | MK_IQ_UNORDERED),
 };
@@ -335,7 +355,7 @@ static const char *const needs[] = { "?svc:archive/1", NULL };
 static int check(const struct mk_conf_view *v, struct mk_diag *d)
 {
 	const struct muc_conf *c = mk_conf_view_values(v);
-	int err = 0;
+	int err = password_check_settings(v, d);
 
 	if (!mk_claim_host_ok(c->host)) {
 		mk_conf_refuse(v, d, "host", "'%s' must have the form NAME.@HOST@", c->host);
@@ -451,7 +471,7 @@ static void stop(struct mk_inst *i)
 
 	retract_stop(i);
 	listings_free(&s->listings);
-	mk_rate_free(&s->searches);
+	mk_rate_free(&s->rates);
 	nicks_free(&s->nicks);
 	mk_free(s);
 }

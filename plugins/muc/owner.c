@@ -17,7 +17,7 @@ struct config_limits muc_limits(struct mk_inst *i)
 		.max_users = m->max_users, .max_history = m->history,
 		.max_name = m->max_name, .max_desc = m->max_desc, .max_password = m->max_password,
 		.has_archive = mk_service_get(i, "archive", 1, &archive) != NULL,
-		.emulates = mk_emulates_mongooseim(i),
+		.emulates = mk_emulates_mongooseim(i), .has_password_url = m->password_url != NULL,
 	};
 }
 

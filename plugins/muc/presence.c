@@ -500,7 +500,7 @@ static uint16_t entry_error(const struct room *r, const struct mk_jid *jid, stru
 		return MK_ERR_FORBIDDEN;
 	if (r->conf.is_members_only && a < AFFIL_MEMBER)
 		return MK_ERR_REGISTRATION_REQUIRED;
-	if (r->conf.password != NULL) {
+	if (r->conf.password != NULL && c->password_url == NULL) {
 		password = x != NULL ? mk_elem_child_text(x, "password", NULL) : MK_STR_NONE;
 		if (password.n != strlen(r->conf.password) ||
 		    !mk_equal_ct(password.p, r->conf.password, password.n))
@@ -900,7 +900,7 @@ static bool is_too_long(struct mk_inst *i, const struct mk_ev_stanza *ev)
 }
 
 /* Whether a nickname is registered with the service, by somebody else. */
-struct nick_check { bool is_taken; int err; };
+struct nick_check { bool is_taken, is_password_accepted; int err; };
 static mk_ev_done_fn nick_checked;
 
 /* Job. */
@@ -918,6 +918,23 @@ static bool is_reserved_for(const struct room *r, const struct mk_jid *jid, stru
 	const struct affil_entry *a = r != NULL ? room_affil_entry(r, jid) : NULL;
 
 	return a != NULL && a->nick != NULL && mk_str_eqz(nick, a->nick);
+}
+
+static password_accepted_fn password_accepted;
+
+/* Whether `password_url` has yet to be asked. r NULL: for a new room. */
+static bool awaits_password(const struct muc_conf *c, const struct room *r, const struct nick_check *known)
+{
+	return c->password_url != NULL && (r != NULL ? r->conf.password != NULL : c->is_protected) &&
+	       (known == NULL || !known->is_password_accepted);
+}
+
+static enum mk_verdict check_password(struct mk_inst *i, struct mk_ev_stanza *ev)
+{
+	const struct mk_elem *x = join_of(ev);
+
+	return password_ask(i, ev, x != NULL ? mk_elem_child_text(x, "password", NULL) : MK_STR_NONE,
+		password_accepted);
 }
 
 /* known: what is known of the nickname; NULL: nobody has looked yet. */
@@ -960,7 +977,8 @@ static enum mk_verdict available(struct mk_inst *i, struct room *r, struct seat 
 		return mk_ev_job_then(ev, check_nick, nick_checked, k);
 	}
 	if (r == NULL && (known == NULL || !known->is_taken))
-		return create(i, ev);
+		return awaits_password(c, r, known) && may_create(i, ev->from) ? check_password(i, ev)
+			: create(i, ev);
 	if (s != NULL && (!is_new_nick || known == NULL || !known->is_taken)) {
 		if (!seat_may_send(r, s, MK_PRESENCE))
 			room_refuse(i, ev->stanza, ev->to, MK_ERR_POLICY_VIOLATION,
@@ -977,9 +995,19 @@ static enum mk_verdict available(struct mk_inst *i, struct room *r, struct seat 
 		error = MK_ERR_CONFLICT;
 	if (error != 0)
 		room_refuse(i, ev->stanza, ev->to, error, why_not(error));
+	else if (awaits_password(c, r, known))
+		return check_password(i, ev);
 	else
 		enter(r, ev, false);
 	return MK_DONE;
+}
+
+static enum mk_verdict password_accepted(struct mk_inst *i, struct mk_ev_stanza *ev)
+{
+	const struct nick_check known = { .is_password_accepted = true };
+	struct room *r = room_peek(mk_entity_find(ev->to));
+
+	return available(i, r, r != NULL ? room_seat(r, ev->from) : NULL, ev, &known);
 }
 
 static enum mk_verdict nick_checked(struct mk_inst *i, struct mk_ev_stanza *ev, void *data)

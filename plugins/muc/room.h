@@ -107,6 +107,9 @@ struct muc_conf {
 	int64_t search_rate;           /* per account and minute                */
 	int64_t max_nick, max_subject, max_name, max_desc, max_password;  /* bytes */
 	int64_t max_reason, max_vcard;
+	const char *password_url;      /* NULL: rooms compare passwords         */
+	int64_t password_timeout;      /* ms                                    */
+	bool is_protected;             /* new rooms                             */
 };
 
 enum muc_metric { ROOMS, OCCUPANTS, MESSAGES, DELIVERIES, PRESENCES, CREATED, REFUSED, FLOODS,
@@ -114,6 +117,15 @@ enum muc_metric { ROOMS, OCCUPANTS, MESSAGES, DELIVERIES, PRESENCES, CREATED, RE
 
 /* What a new room begins with. */
 void config_init(struct config *c, const struct mk_inst *i);
+
+/* Counts searches and attempts at passwords. */
+struct mk_rate *muc_rates(const struct mk_inst *i);
+
+/* password.c: asks `password_url` about the sender of a presence. Calls accepted, or refuses the presence. */
+typedef enum mk_verdict password_accepted_fn(struct mk_inst *i, struct mk_ev_stanza *ev);
+enum mk_verdict password_ask(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_str password,
+	password_accepted_fn *accepted);
+int password_check_settings(const struct mk_conf_view *v, struct mk_diag *d);
 
 /* ---- occupants ----------------------------------------------------------------------- */
 

@@ -317,7 +317,7 @@ static bool is_within_rate(struct mk_inst *i, struct mk_iq_req *q)
 	const struct mk_jid *from = mk_iq_from(q);
 	struct mk_str who = mk_domain_type(from) != NULL ? mk_jid_bare(from) : mk_jid_domain(from);
 
-	return mk_rate_take(muc_search_rate(i), mk_arena_strndup(mk_iq_arena(q), who.p, who.n),
+	return mk_rate_take(muc_rates(i), mk_arena_strndup(mk_iq_arena(q), who.p, who.n),
 		c->search_rate, RATE_SECONDS * INT64_C(1000), mk_now_usec() / 1000);
 }
 

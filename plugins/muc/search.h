@@ -45,7 +45,6 @@ enum mk_verdict search_iq(struct mk_inst *i, struct mk_iq_req *q);
 
 /* ---- its sources ------------------------------------------------------------------------- */
 
-struct mk_rate *muc_search_rate(const struct mk_inst *i);
 /* The public rooms that are open on this node; stored ones without their texts. fn runs under a lock. */
 void listing_channels(const struct mk_inst *i, struct mk_str domain, channel_fn *fn, void *arg);
 /* Job. The next public rooms in storage, by address and without occupants. 1: there may be more; 0; or a
