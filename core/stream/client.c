@@ -171,7 +171,8 @@ void mk_client_nonza(struct mk_stream *st, const struct mk_elem *e)
 	                                 mk_elem_is(e, "inactive", MK_NS_CSI)))
 		return;
 	if (mk_streq(e->xmlns, MK_NS_SASL) || mk_streq(e->xmlns, MK_NS_SASL2))
-		mk_stream_fail(st, "policy-violation", "authentication is not possible now");
+		mk_stream_fail(st, tls_first && mk_stream_emulates_mongooseim(st) ? "encryption-required"
+			: "policy-violation", "authentication is not possible now");
 	else if (mk_elem_is(e, "stream", MK_NS_STREAM))
 		mk_stream_fail(st, "policy-violation", "the stream is open already");
 	else if (state != MK_STREAM_OPEN && mk_stream_emulates_mongooseim(st))

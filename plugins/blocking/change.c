@@ -249,9 +249,15 @@ void change_push(const struct mk_entity *e, const struct mk_elem *payload, bool 
 	if (payload == NULL)
 		return;
 	s = push_new(mk_entity_jid(e), payload);
-	for (struct mk_session *ses = mk_entity_sessions(e); ses != NULL; ses = mk_session_next(ses))
-		if (mk_session_is_open(ses) && (is_for_all || active_is_used(ses)))
+	for (struct mk_session *ses = mk_entity_sessions(e); ses != NULL; ses = mk_session_next(ses)) {
+		if (!mk_session_is_open(ses) || !(is_for_all || active_is_used(ses)))
+			continue;
+		/* MongooseIM's clients expect the result first. That is routed, so the push must be, too. */
+		if (mk_domain_emulates_mongooseim(mk_entity_jid(e)) && mk_elem_is(payload, NULL, NS_BLOCKING))
+			mk_send_to(s, mk_session_jid(ses));
+		else
 			mk_session_send(ses, s);
+	}
 	mk_stanza_unref(&s);
 }
 

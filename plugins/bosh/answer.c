@@ -135,7 +135,7 @@ static const char *first_words(const struct session *s)
 		text = mk_arena_printf(a, "%s ver='1.%d'", text, s->minor);
 	if (s->hold == 0 && c->polling > 0)
 		text = mk_arena_printf(a, "%s polling='%lld'", text, (long long)(c->polling / 1000));
-	if (s->has_acks)
+	if (s->has_acks || c->always_ack)
 		text = mk_arena_printf(a, "%s ack='%lld'", text, (long long)s->rid);
 	return text;
 }
@@ -181,14 +181,17 @@ void session_keep(struct session *s, int64_t rid, mk_usec at, struct answer *a)
 
 struct request *session_respond(struct session *s, bool with_payload, bool ends)
 {
+	const struct settings *c = mk_inst_conf(s->inst);
 	struct request *r = next_held(s);
 	struct mk_str payload = with_payload ? (struct mk_str){ s->out.p, s->out.n } : MK_STR_NONE;
 	const char *more = s->has_begun || ends ? "" : first_words(s), *condition = "";
 	const struct kept *missed = session_kept(s, s->missed);
 	struct answer *a;
 
-	if (s->has_begun && s->has_acks && s->rid != r->body.rid)
+	if (s->has_begun && ((s->has_acks && s->rid != r->body.rid) || c->always_ack))
 		more = mk_arena_printf(mk_turn_arena(), " ack='%lld'", (long long)s->rid);
+	if (s->has_begun && !ends && session_emulates_mongooseim(s))
+		more = mk_arena_printf(mk_turn_arena(), "%s sid='%s'", more, s->sid);
 	if (s->has_begun && s->says_stream && !ends)
 		more = mk_arena_printf(mk_turn_arena(), "%s%s", more, restart_words(s, payload));
 	if (missed != NULL)

@@ -7,6 +7,7 @@
 #include "bosh.h"
 
 #include <meerkat/check.h>
+#include <meerkat/compatibility.h>
 
 static void plain(const struct mk_http *h, struct mk_http_req *r, int status, const char *text)
 {
@@ -26,6 +27,19 @@ static bool origin_is_allowed(const struct settings *s, const char *origin)
 	return false;
 }
 
+/* A preflight request names no domain, so any host type with the setting counts. */
+static void preflight_like_mongooseim(const struct mk_http *h, struct mk_http_req *r)
+{
+	const char *origin = h->header(r, "Origin"), *wanted = h->header(r, "Access-Control-Request-Headers");
+
+	if (h->method(r) != MK_HTTP_OPTIONS || origin == NULL || !mk_any_type_emulates_mongooseim())
+		return;
+	h->set(r, "Access-Control-Allow-Origin", origin);
+	h->set(r, "Access-Control-Allow-Methods", "POST, OPTIONS, GET");
+	h->set(r, "Access-Control-Allow-Headers", wanted != NULL ? wanted : "content-type");
+	h->set(r, "Access-Control-Max-Age", "1728000");
+}
+
 static void on_request(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
 {
 	struct request *q;
@@ -35,6 +49,7 @@ static void on_request(struct mk_inst *i, const struct mk_http *h, struct mk_htt
 		return;
 	}
 	if (h->method(r) != MK_HTTP_POST) {
+		preflight_like_mongooseim(h, r);
 		plain(h, r, 200, h->method(r) == MK_HTTP_OPTIONS ? ""
 			: "This address serves XMPP over BOSH (XEP-0206).\n");
 		return;
@@ -87,6 +102,8 @@ static const struct mk_conf_item items[] = {
 		"Largest request. It can hold several stanzas, for which limits.stanza holds."),
 	MK_CONF_STR(struct settings, see_other_uri, NULL,
 		"Another address that clients are sent to when they begin a session."),
+	MK_CONF_B(struct settings, always_ack, "no",
+		"Every answer acknowledges requests, also if the client has not asked for that."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct settings, items);

@@ -13,6 +13,7 @@ struct settings {
 	const char *path, *see_other_uri;
 	struct mk_conf_list origins;
 	int64_t max_wait, inactivity, max_pause, polling, max_body;
+	bool always_ack;
 };
 
 /* ---- sid.c ---- */

@@ -377,14 +377,21 @@ static void on_answer(struct mk_inst *i, const struct mk_stanza *answer, void *d
 /* ---- asking ------------------------------------------------------------------------------------ */
 
 /* The node that has this hash; NULL: no hash, so what it can do now. */
-static const char *node_of(struct mk_str key)
+static const char *node_of(struct mk_str key, const struct mk_stanza *presence)
 {
 	struct mk_str algo = algo_of(key);
 	const char *hash = algo.p + algo.n + 1;
 	size_t n = strcspn(hash, " ");
 
-	if (key.p[0] == '1')
-		return mk_arena_printf(mk_turn_arena(), "%s#%.*s", hash + n + 1, (int)n, hash);
+	if (key.p[0] == '1') {
+		const struct mk_elem *c = presence != NULL
+			? mk_elem_child(mk_stanza_elem(presence), "c", NS_CAPS_1) : NULL;
+		const char *node = hash + n + 1;
+
+		if (*node == '\0')
+			node = c != NULL ? mk_elem_attr(c, "node") : NULL;
+		return node != NULL ? mk_arena_printf(mk_turn_arena(), "%s#%.*s", node, (int)n, hash) : NULL;
+	}
 	return key.p[0] == '2' ? mk_arena_printf(mk_turn_arena(), NS_CAPS_2 "#%.*s.%s", (int)algo.n,
 		algo.p, hash) : NULL;
 }
@@ -399,7 +406,8 @@ static void put_question(struct mk_inst *i, struct mk_entity *e, const struct mk
 
 	(void)e;
 	(void)bare;
-	mk_elem_set(mk_elem_add(mk_stanza_root(s), "query", NS_INFO), "node", node_of(known_key(q->known)));
+	mk_elem_set(mk_elem_add(mk_stanza_root(s), "query", NS_INFO), "node",
+		node_of(known_key(q->known), q->one->presence));
 	mk_metric_add(i, ASKED, 1);
 	mk_iq_ask(i, &s, conf->timeout, on_answer, q);
 	mk_jid_unref(&host);

@@ -7,6 +7,7 @@
  */
 #include "caps.h"
 
+#include <meerkat/compatibility.h>
 #include <meerkat/svc/caps.h>
 #include <meerkat/svc/roster.h>
 #include <stdio.h>
@@ -46,7 +47,8 @@ static uint32_t slot;
 
 /*
  * The key of an entry: "1ALGO HASH NODE" (XEP-0115), "2ALGO HASH" (XEP-0390), or, where no hash can
- * prove an answer, "0CLIENT VER".
+ * prove an answer, "0CLIENT VER". MongooseIM knows a hash under any node, so NODE is empty then, and it
+ * ignores unknown algorithms.
  */
 struct key { char text[KNOWN_KEY]; int n; };
 
@@ -77,7 +79,7 @@ static bool key_2(const struct mk_elem *c, struct key *key)
 	return false;
 }
 
-static bool key_1(const struct mk_elem *c, const struct mk_jid *client, struct key *key)
+static bool key_1(const struct mk_elem *c, const struct mk_jid *client, bool emulates, struct key *key)
 {
 	const char *algo = mk_elem_attr(c, "hash"), *node = mk_elem_attr(c, "node"),
 		*ver = mk_elem_attr(c, "ver");
@@ -85,7 +87,9 @@ static bool key_1(const struct mk_elem *c, const struct mk_jid *client, struct k
 	if (node == NULL || ver == NULL)
 		return false;
 	if (algo != NULL && hash_is_known(mk_strz(algo)) && is_hash(mk_strz(ver)))
-		key->n = snprintf(key->text, sizeof key->text, "1%s %s %s", algo, ver, node);
+		key->n = snprintf(key->text, sizeof key->text, "1%s %s %s", algo, ver, emulates ? "" : node);
+	else if (algo != NULL && emulates)
+		return false;
 	else
 		key->n = snprintf(key->text, sizeof key->text, "0%s %s", mk_jid_full(client), ver);
 	return key->n > 0 && key->n < (int)sizeof key->text;
@@ -104,7 +108,7 @@ static bool key_read(struct mk_inst *i, const struct mk_elem *e, const struct mk
 		if (mk_elem_is(c, "c", NS_CAPS_1))
 			first = c;
 	}
-	return first != NULL && counts(conf, "1") && key_1(first, client, key);
+	return first != NULL && counts(conf, "1") && key_1(first, client, mk_emulates_mongooseim(i), key);
 }
 
 /* A reference to the entry of a client's key, or NULL; *shared_out, unless NULL, is a reference to the

@@ -62,6 +62,7 @@ struct mk_http_req {
 	bool is_open;                  /* its body has not come to its end      */
 	bool holds;
 	bool has_begun;                /* head of the answer is out             */
+	bool has_cors;                 /* the route has answered a preflight request itself */
 	int64_t left;                  /* of the answer's body; -1: in chunks; -2: until
 	                                * the connection ends                   */
 	size_t sent_n;

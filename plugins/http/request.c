@@ -241,6 +241,7 @@ static int set_field(struct mk_http_req *r, const char *name, const char *value)
 {
 	if (!http_is_token(mk_strz(name)) || !http_is_value(mk_strz(value)))
 		return -MK_EINVAL;
+	r->has_cors |= strcasecmp(name, "Access-Control-Allow-Methods") == 0;
 	http_grow(&r->out, &r->out_n, &r->out_cap, name, strlen(name));
 	http_grow(&r->out, &r->out_n, &r->out_cap, ": ", 2);
 	http_grow(&r->out, &r->out_n, &r->out_cap, value, strlen(value));
@@ -292,6 +293,8 @@ void http_cors(struct mk_http_req *r, const struct settings *s)
 	const char *origin = get_header(r, "Origin");
 	bool any = r->route != NULL && (r->route->flags & MK_HTTP_ALL_ORIGINS);
 
+	if (r->has_cors)
+		return;
 	if (any) {
 		set_field(r, "Access-Control-Allow-Origin", "*");
 	} else {

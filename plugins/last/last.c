@@ -7,6 +7,7 @@
  */
 #include "last.h"
 
+#include <meerkat/compatibility.h>
 #include <meerkat/move.h>
 #include <meerkat/svc/portable.h>
 #include <meerkat/svc/roster.h>
@@ -39,7 +40,7 @@ static bool is_here(const struct mk_entity *e, const struct mk_session *but)
 static enum mk_verdict on_in(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	if (mk_stanza_type(ev->stanza) == MK_TYPE_UNAVAILABLE && mk_stanza_to(ev->stanza) == NULL &&
-	    mk_session_is_available(ev->session) && !is_here(ev->entity, ev->session))
+	    mk_session_is_reachable(ev->session) && !is_here(ev->entity, ev->session))
 		gone_add(i, mk_entity_jid(ev->entity),
 			mk_elem_child_text(mk_stanza_elem(ev->stanza), "status", NULL), false);
 	return MK_NEXT;

@@ -6,6 +6,8 @@
  */
 #include "light.h"
 
+#include <meerkat/compatibility.h>
+
 #include <meerkat/fair.h>
 #include <meerkat/svc/rooms.h>
 
@@ -61,8 +63,11 @@ static const struct mk_metric *const metrics[] = { &m_rooms, &m_messages, &m_del
 
 static enum mk_verdict on_stanza(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
-	if (ev->from == NULL || mk_jid_local(ev->to).n == 0)
+	if (ev->from == NULL)
 		return MK_NEXT;
+	if (mk_jid_local(ev->to).n == 0)
+		return ev->match == MK_M_MESSAGE && mk_emulates_mongooseim(i)
+			? mk_ev_refuse(ev, MK_ERR_BAD_REQUEST, "The service accepts no messages") : MK_NEXT;
 	switch (mk_stanza_kind(ev->stanza)) {
 	case MK_MESSAGE:
 		return message_handle(i, room_peek(ev->entity), ev);

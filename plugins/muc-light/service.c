@@ -5,6 +5,7 @@
 
 #include <meerkat/compatibility.h>
 #include <meerkat/svc/archive.h>
+#include <stdlib.h>
 
 static void info(struct mk_inst *i, struct mk_elem *query, struct mk_str name)
 {
@@ -30,6 +31,23 @@ static void info(struct mk_inst *i, struct mk_elem *query, struct mk_str name)
 
 static struct mk_str address_at(void *arg, uint32_t k) { return ((const struct mk_str *)arg)[k]; }
 
+static size_t localpart_length(struct mk_str room)
+{
+	const char *at = memchr(room.p, '@', room.n);
+
+	return at != NULL ? (size_t)(at - room.p) : 0;
+}
+
+/* MongooseIM's order: "a@" comes before "a2@". All rooms have the same domain. */
+static int by_localpart(const void *left, const void *right)
+{
+	const struct mk_str *a = left, *b = right;
+	size_t a_n = localpart_length(*a), b_n = localpart_length(*b);
+	int order = memcmp(a->p, b->p, a_n < b_n ? a_n : b_n);
+
+	return order != 0 ? order : (a_n > b_n) - (a_n < b_n);
+}
+
 static int items(struct mk_inst *i, struct mk_iq_req *q, struct mk_store *st)
 {
 	const struct light_conf *c = mk_inst_conf(i);
@@ -43,6 +61,8 @@ static int items(struct mk_inst *i, struct mk_iq_req *q, struct mk_store *st)
 
 	if (err < 0)
 		return err;
+	if (n > 1 && mk_emulates_mongooseim(i))
+		qsort(rooms, n, sizeof *rooms, by_localpart);
 	if (error == 0)
 		error = mk_rsm_page(&page, n, (uint32_t)c->rooms_per_page, address_at, rooms, &from, &to);
 	if (error != 0) {

@@ -87,9 +87,8 @@ static void tell_others(struct mk_session *s, struct mk_stanza *st)
 
 /* What a session that comes to be available is told: who else is there (4.2.2,
  * 4.3.1). */
-static void greet(struct mk_inst *i, struct mk_session *s)
+static void greet(struct mk_session *s)
 {
-	ask_contacts(i, s);
 	for (struct mk_session *o = mk_entity_sessions(mk_session_entity(s)); o != NULL;
 	     o = mk_session_next(o)) {
 		struct mk_stanza *st = NULL;
@@ -102,7 +101,7 @@ static void greet(struct mk_inst *i, struct mk_session *s)
 	}
 }
 
-struct echo { struct mk_session *session; struct mk_stanza *stanza; bool has_waited; };
+struct echo { struct mk_session *session; struct mk_stanza *stanza; bool is_first, has_waited; };
 
 static void echo_free(void *data)
 {
@@ -125,12 +124,14 @@ static void echo_step(struct mk_inst *i, struct mk_entity *entity, const struct 
 	}
 	if (mk_session_is_open(e->session))
 		mk_session_send(e->session, e->stanza);
+	if (e->is_first && mk_session_is_open(e->session))
+		greet(e->session);
 	echo_free(e);
 }
 
 /* A client gets its own presence back. From MongooseIM it comes behind stored messages and the request
  * for capabilities, which each take two places in the account's queue. */
-static void echo(struct mk_inst *i, struct mk_session *s, struct mk_stanza *st)
+static void echo(struct mk_inst *i, struct mk_session *s, struct mk_stanza *st, bool is_first)
 {
 	struct echo *e;
 
@@ -139,7 +140,7 @@ static void echo(struct mk_inst *i, struct mk_session *s, struct mk_stanza *st)
 		return;
 	}
 	e = mk_alloc(sizeof *e);
-	*e = (struct echo){ .session = mk_session_ref(s), .stanza = mk_stanza_ref(st) };
+	*e = (struct echo){ .session = mk_session_ref(s), .stanza = mk_stanza_ref(st), .is_first = is_first };
 	mk_entity_post(i, mk_entity_jid(mk_session_entity(s)), echo_step, e, echo_free);
 }
 
@@ -153,13 +154,15 @@ static void become_available(struct mk_inst *i, struct mk_session *s, struct mk_
 	mk_metric_add(i, BROADCASTS, 1);
 	fan_out(i, s, st);
 	tell_others(s, st);
-	echo(i, s, st);
+	echo(i, s, st, is_first);
 	if (!is_first)
 		return;
 	retry_end(s);
 	replica_changed(i, s, NULL);
 	seen_new_session(mk_session_entity(s));
-	greet(i, s);
+	ask_contacts(i, s);
+	if (!mk_emulates_mongooseim(i))        /* else it follows the echo          */
+		greet(s);
 }
 
 /* To those who know of s by directed presence only (4.6.3). */
@@ -448,6 +451,12 @@ static bool answer_directed(const struct mk_entity *e, const struct mk_jid *aske
 	return any;
 }
 
+/* MongooseIM tells a new session nothing of absent contacts. Probes that repair state have a bare sender. */
+static bool expects_unavailable(const struct mk_jid *asker)
+{
+	return mk_jid_is_bare(asker) || !mk_domain_emulates_mongooseim(asker);
+}
+
 static void answer(struct mk_inst *i, const struct mk_ev_stanza *ev, int flags)
 {
 	struct mk_entity *e = mk_entity_find(ev->to);
@@ -465,7 +474,7 @@ static void answer(struct mk_inst *i, const struct mk_ev_stanza *ev, int flags)
 			any |= mk_session_is_open(s) && mk_session_is_available(s);
 		if (any)
 			presence_send_all(i, e, ev->from);
-		else
+		else if (expects_unavailable(ev->from))
 			presence_send(user, "unavailable", ev->from);
 	}
 	mk_jid_unref(&user);

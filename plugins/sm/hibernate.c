@@ -330,8 +330,8 @@ bool hibernate_try(struct sm *sm, struct mk_session *s)
 
 	if (sm->flags & DECIDING)
 		return true;
-	if ((sm->flags & (DETACHED | HIBERNATING | LOADING)) != DETACHED || duration_ms(sm) <= 0 ||
-	    mk_service_get(sm->inst, MK_SM_WAKE, 1, &giver) == NULL ||
+	if ((sm->flags & (RESUMABLE | DETACHED | HIBERNATING | LOADING)) != (RESUMABLE | DETACHED) ||
+	    duration_ms(sm) <= 0 || mk_service_get(sm->inst, MK_SM_WAKE, 1, &giver) == NULL ||
 	    mk_service_get(sm->inst, "offline", 1, &giver) == NULL)
 		return false;
 	sm->flags |= DECIDING;

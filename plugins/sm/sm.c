@@ -1006,8 +1006,10 @@ static enum mk_verdict on_lost(struct mk_inst *i, struct mk_ev_session *ev)
 	sm->reply = NULL;
 	sm->owes_ack = false;
 	sm->asked_at = 0;
-	if ((sm->flags & (RESUMABLE | DOOMED)) != RESUMABLE || ev->reason == MK_CLOSE_SHUTDOWN ||
-	    ms == 0)
+	if ((sm->flags & DOOMED) || ev->reason == MK_CLOSE_SHUTDOWN || ms == 0)
+		return MK_NEXT;
+	/* With MongooseIM, a session that can't be resumed waits too, for a successor with its resource. */
+	if (!(sm->flags & RESUMABLE) && !mk_emulates_mongooseim(i))
 		return MK_NEXT;
 	if (sm->max_ms != 0 && sm->max_ms < ms)
 		ms = sm->max_ms;

@@ -1,5 +1,6 @@
 """Rooms, archives, PubSub, vCards and the inbox with `compatibility: mongooseim`."""
 
+import datetime
 import re
 
 import pytest
@@ -394,3 +395,42 @@ def test_push_refuses_a_field_without_a_value(stage):
     answer = stage.person().iq(
         "set", "<enable xmlns='urn:xmpp:push:0' jid='push.example.org' node='n'>%s</enable>" % form)
     assert condition(answer) == "bad-request"
+
+
+def test_the_service_looks_only_at_the_namespace(stage):
+    for xmlns, answer in (("http://jabber.org/protocol/muc#unique", "unique"), ("vcard-temp", "vCard")):
+        assert name(ask(stage.owner, stage.service, xmlns)[0]) == answer
+
+
+@pytest.mark.heavy
+def test_the_list_of_rooms_goes_beyond_the_usual_page(house, stage):
+    owner, service = house.account(domain=house.other), "conference." + house.other
+    for n in range(101):
+        house.command("muc create", room="many%d@%s" % (n, service), owner=owner.jid)
+    assert len(every(ask(stage.owner, service, ITEMS), "item")) == 101
+
+
+def test_light_rooms_are_sorted_by_localpart(house, light):
+    anna = light.person()
+    rooms = ["%s@%s" % (local, light.service) for local in ("tea", "tea2")]
+    for room in rooms:
+        house.command("muc-light create", room=room, owner=anna.bare)
+    assert [item.get("jid") for item in every(ask(anna, light.service, ITEMS), "item")] == rooms
+
+
+def test_the_light_service_refuses_messages(light):
+    anna = light.person()
+    anna.message(light.service, "hello")
+    assert condition(anna.expect("message")) == "bad-request"
+
+
+def test_the_inbox_compares_microseconds(light):
+    anna, ben = light.people(2)
+    anna.message(ben.bare, "now")
+    # Ids of this node count half microseconds.
+    uid = int(every(ben.expect("message"), "stanza-id")[0].get("id"))
+    ms, us = datetime.datetime(2020, 1, 1) + datetime.timedelta(milliseconds=uid >> 22), (uid & 4095) // 2
+    for bound in (2, 500, 999):
+        time = (ms + datetime.timedelta(microseconds=bound)).isoformat() + "Z"
+        assert len(mk.inbox.entries(ben, end=time)) == (us < bound)
+        assert len(mk.inbox.entries(ben, start=time)) == (us >= bound)

@@ -2,6 +2,7 @@
 
 import base64
 import contextlib
+import hashlib
 import hmac
 import sqlite3
 
@@ -13,6 +14,7 @@ from mk.backends import until
 from mk.bosh import BoshClient
 from mk.client import StreamError
 from mk.fast import FAST, Device
+from mk.http import Http
 from mk.server import DOMAIN, STRANGE
 from mk.ws import WsClient
 from mk.xml import ns
@@ -30,6 +32,7 @@ def module_server():
     """The host type `strangers` does not have the setting."""
     s = mk.Server({"host_types": {
         "people": {"compatibility": "mongooseim", "plugins": {
+            "bosh": {"always_ack": True},
             "csi": {"max": 5}, "sm": {"request_every": 1}, "s2s": mk.off("other domains are unknown")}},
         "strangers": {"plugins": {"amp": {"tells": "all"}}}}})
     s.add_websocket(plain=True)
@@ -92,6 +95,66 @@ def test_bosh_restart_says_who_answers(s):
         c.login()
         restart = [b for b in c.answers[1:] if child(b, "features", NS.STREAM) is not None][0]
         assert restart.get("from") == c.domain and restart.get("{urn:xmpp:xbosh}version") == "1.0"
+
+
+def test_bosh_answers_name_the_session_and_can_acknowledge(s):
+    with BoshClient(s, s.account()) as c:
+        c.login()
+        assert len({b.get("sid") for b in c.answers}) == 1
+        assert int(c.answers[0].get("ack")) < int(c.answers[-1].get("ack"))
+
+
+def test_bosh_preflight_names_the_origin(s):
+    with Http(s.bosh_port) as h:
+        a = h.get("/http-bind", method="OPTIONS", Origin="https://web.test")
+    assert a["access-control-allow-origin"] == "https://web.test"
+    assert a["access-control-max-age"] == "1728000"
+
+
+def test_a_hash_of_capabilities_counts_under_any_node(people):
+    c, = people(1)
+    ver = base64.b64encode(hashlib.sha1(b"client/pc//<mk:any-node<").digest()).decode()
+    caps = "<presence><c xmlns='http://jabber.org/protocol/caps' hash='%s' node='%s' ver='%s'/></presence>"
+    c.send(caps % ("sha-1", "mk:first", ver))
+    question = c.until(lambda e: name(e) == "iq")
+    assert question[0].get("node") == "mk:first#" + ver
+    c.send("<iq type='result' to='%s' id='%s'><query xmlns='%s'><identity category='client' type='pc'/>"
+           "<feature var='mk:any-node'/></query></iq>" % (c.domain, question.get("id"), ns(question[0])))
+    c.send(caps % ("sha-1", "mk:second", ver) + caps % ("unknown", "mk:third", ver))
+    assert "iq" not in map(name, c.barrier() + c.barrier())
+
+
+def test_a_new_session_gets_its_echo_first_and_nothing_of_absent_contacts(s, connect, people):
+    first, absent = people(2)
+    for c, to, type_ in ((first, absent, "subscribe"), (absent, first, "subscribed")):
+        c.send("<presence to='%s' type='%s'/>" % (to.bare, type_))
+        to.until(lambda e: e.get("type") == type_)
+    absent.close()
+    first.until(lambda e: e.get("type") == "unavailable")
+    second = connect(first.account, server=s)
+    second.send("<presence/>")
+    assert [second.expect("presence").get("from") for _ in range(2)] == [second.jid, first.jid]
+    second.settle(absent.bare)
+    second.expect_nothing()
+
+
+def test_last_activity_needs_no_initial_presence(s, connect):
+    c = connect(s.account(), server=s)
+    c.send("<presence type='unavailable'><status>gone fishing</status></presence>")
+    c.barrier()
+    until(lambda: "gone fishing" in str(s.request("last get", user=c.bare)))
+
+
+def test_a_login_without_the_required_tls(s, connect):
+    c = connect(server=s).start(tls=None)
+    c.auth("SCRAM-SHA-1")
+    c.expect_stream_error("encryption-required")
+
+
+def test_the_result_of_blocking_comes_before_its_push(people):
+    c, = people(1)
+    c.send("<iq type='set' id='b'><block xmlns='%s'><item jid='pest.test'/></block></iq>" % BLOCKING)
+    assert [c.expect("iq").get("type") for _ in range(2)] == ["result", "set"]
 
 
 def test_bosh_does_not_poll(s):
@@ -280,6 +343,18 @@ def test_a_replaced_session_gives_its_messages_to_its_successor_only(s, connect,
     for old, resource in zip(three_with_an_unacknowledged_message(s, sm, a), "abc"):
         new = connect(old.account, resource, server=s)
         assert bodies(new.barrier() + arrived(a, new)) == ["once"]
+
+
+def test_a_lost_session_waits_for_its_successor_without_resumption(s, connect, people, sm):
+    a, = people(1)
+    old = sm(s.account(), server=s).login("phone")
+    old.enable(resume=False)
+    old.kill()
+    until(lambda: not s.command("session info", jid=old.jid)["rows"][0]["connected"])
+    a.message(old.jid, "meanwhile")
+    a.settle(old.bare)
+    new = connect(old.account, "phone", server=s)
+    assert bodies(new.barrier() + arrived(a, new)) == ["meanwhile"]
 
 
 def test_an_ended_session_gives_a_message_back_once(s, people, sm):
