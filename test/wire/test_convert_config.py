@@ -362,7 +362,7 @@ DATABASES = {
   port = 9201
 [modules.mod_mam]
   pm.backend = "elasticsearch"
-""", ["  archive: opensearch\n", "opensearch: { host: es.test, port: 9201 }", "mam: { search: true }"],
+""", ["  archive: opensearch\n", "opensearch: { host: es.test, port: 9201 }", "mam: { search: true,"],
         ["import elasticsearch://"]),
     "riak": ("""
 [outgoing_pools.riak.default.connection]
@@ -413,6 +413,44 @@ def test_databases_of_a_mongooseim(config, database):
     """The check contacts no database."""
     toml, parts, notes = DATABASES[database]
     config("mongooseim.toml", HOSTS + toml).has(*parts).reports("", *notes).passes_check()
+
+
+ROOM_PASSWORDS = """mod_muc = { http_auth_pool = "doors", default_room = { password_protected = true } }
+[outgoing_pools.http.doors.connection]
+host = "%s"
+path_prefix = "/rooms/"
+"""
+
+
+@pytest.mark.parametrize("modules, parts", [
+    ("mod_offline_stub = {}\nmod_adhoc.report_commands_node = true\nmod_bosh.server_acks = true\n"
+     "mod_extdisco = {}\nmod_caps.iq_response_timeout = 2000",
+     ["when_offline: silence", "list_node: true", "always_ack: true", "valid: 1h", "timeout: 2s"]),
+    ('mod_muc_light.config_schema = [{ field = "price", float_value = 0.5 },\n'
+     '{ field = "open", boolean_value = true, internal_key = "all_can_invite" }]',
+     ["type: number", "type: boolean", "means: all_can_invite"]),
+    ('mod_register.access = "none"\n[auth.password]\nhash = ["sha", "sha384"]',
+     ["removal: false", "hashes: [ SHA-1, SHA-384 ]"]),
+    ("mod_mam.pm = {}", ["search: true", "markers: false"]),
+    ("mod_mam.muc.archive_chat_markers = true", ["markers: true", "preferences: false"]),
+    ('mod_pubsub = { max_items_per_node = 7, default_node_config = { max_items = "infinity" } }',
+     ["account_defaults", "max_items=max", "max_items: 7"]),
+    ('mod_pubsub_old = { plugins = ["pep"], item_publisher = true, '
+     'default_node_config = { access_model = "whitelist" } }',
+     ["node_defaults", "access_model=whitelist", "itemreply=publisher", "max_items=1"]),
+    (ROOM_PASSWORDS % "https://doors.test",
+     ["https://doors.test/rooms/check_password", "is_protected: true", "http-client", "keep_destroyed: 0"])])
+def test_options_of_mongooseims_modules(config, modules, parts):
+    config("mongooseim.toml", HOSTS + "[auth.internal]\n[modules]\n" + modules).has(*parts).passes_check()
+
+
+def test_bosh_without_a_listener_starts(ejabberd):
+    ejabberd(modules="mod_bosh: {}").passes_check()
+
+
+def test_room_passwords_do_not_travel_unencrypted(config):
+    made = config("mongooseim.toml", HOSTS + "[modules]\n" + ROOM_PASSWORDS % "http://doors.test")
+    made.lacks("muc:").reports(CLOSED, "password_url")
 
 
 # ---- Prosody ---------------------------------------------------------------------------------------

@@ -304,7 +304,7 @@ static const struct module modules[] = {
 	{ "mod_avatar", .ours = "avatar vcard pubsub" },
 	{ "mod_blocking mod_privacy", .ours = "blocking" },
 	{ "mod_block_strangers", .read = read_strangers },
-	{ "mod_bosh mod_http_bind", .ours = "bosh",
+	{ "mod_bosh mod_http_bind", .ours = "bosh http",
 		OPTIONS(RANGE("max_inactivity", "inactivity", AS_SECONDS, SECOND, HOUR, NULL),
 			RANGE("max_pause", "max_pause", AS_SECONDS, SECOND, HOUR, NULL)) },
 	{ "mod_caps", .ours = "caps" },

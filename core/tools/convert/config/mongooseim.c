@@ -127,6 +127,14 @@ static void take_http(struct host *h, struct node *options, struct node *auth)
 		set(users, "passwords", "scram");
 }
 
+static void take_hashes(struct node *internal, struct node *hashes)
+{
+	EACH(n, hashes)
+		if (is_among(peek_text(n), "sha sha224 sha256 sha384 sha512") && take(n))
+			include(child(internal, "hashes", LIST),
+				format("SHA-%s", n->text[3] != '\0' ? n->text + 3 : "1"));
+}
+
 static void take_method(struct host *h, struct node *options, const char *method)
 {
 	struct node *auth = method != NULL ? get(get(options, "auth"), method) : NULL;
@@ -179,6 +187,8 @@ static void take_logins(struct host *h, struct node *options)
 				RANGE("max_users_per_domain", "max_accounts", AS_NUMBER, 1, 1000000000, "0"),
 				RANGE("scram_iterations", "iterations", AS_NUMBER, 4096, 10000000, NULL)),
 				auth);
+	if (peek(h->plugins, "internal") != NULL)
+		take_hashes(plugin(h, "internal"), get(auth, "password.hash"));
 	take_option(h->type, &(struct option)RANGE(NULL, "max_resources", AS_NUMBER, 1, 10000, "10000"),
 		mongooseim_limit(options, "max_user_sessions"));
 }

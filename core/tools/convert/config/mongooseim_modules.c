@@ -1,6 +1,9 @@
 /*
  * config/mongooseim_modules.c - the section `modules` of a mongooseim.toml
  */
+#include <meerkat/url.h>
+#include <string.h>
+
 #include "tools/convert/config/mongooseim.h"
 #include "base/ban.h"
 
@@ -22,6 +25,24 @@ static struct node *service(struct host *h, struct node *module, const char *nam
 	return plugin(h, name);
 }
 
+/* Returns whether a web service checks the passwords of rooms. */
+static bool take_password_service(struct host *h, struct node *muc, struct node *module)
+{
+	const char *pool = text_or(get(module, "http_auth_pool"), "none"), *url;
+	struct mk_url parts;
+
+	if (is(pool, "none"))
+		return false;
+	url = mongooseim_pool_url(options_of(module), pool);
+	if (url == NULL || mk_url_parse(url, &parts) < 0 || !(parts.is_https || parts.is_loopback)) {
+		shut(muc, "http_auth_pool; supply an https:// address as `password_url`");
+		return false;
+	}
+	set(muc, "password_url", format("%scheck_password", url));
+	plugin(h, "http-client");
+	return true;
+}
+
 static void read_muc(struct host *h, struct node *module)
 {
 	struct node *muc = service(h, module, "muc"), *defaults = get(module, "default_room");
@@ -34,7 +55,10 @@ static void read_muc(struct host *h, struct node *module)
 		RANGE("history_size", "new_history", AS_NUMBER, 0, 10000, NULL),
 		RANGE("max_room_name", "max_name", AS_NUMBER, 1, 4096, NULL),
 		RANGE("max_room_desc", "max_desc", AS_NUMBER, 1, 65536, NULL)), module);
-	if (flag(get(defaults, "password_protected"), false, true)) {
+	if (take_password_service(h, muc, module)) {
+		if (flag(get(defaults, "password_protected"), false, true))
+			set(muc, "is_protected", "true");
+	} else if (flag(get(defaults, "password_protected"), false, true)) {
 		set(muc, "is_members_only", "true");
 		note(CLOSED, "new rooms are for members only, in place of a default password");
 	}
@@ -51,6 +75,7 @@ static void read_muc(struct host *h, struct node *module)
 	set(muc, "is_moderated", "true");
 	set(muc, "strangers_speak", "true");
 	set(muc, "several_clients", "false");
+	set(muc, "keep_destroyed", "0");
 	admins = rule_of(module, "access_admin", NOBODY);
 	take_admins(muc, "admins", &admins);
 	create = rule_of(module, "access_create", EVERYBODY);
@@ -60,14 +85,13 @@ static void read_muc(struct host *h, struct node *module)
 		note(CHANGED, "%s: whoever owns a room can make it persistent", persistent.name);
 	access = rule_of(module, "access", EVERYBODY);
 	take_room_access(h, &access);
-	if (!is(text_or(get(module, "http_auth_pool"), "none"), "none"))
-		shut(muc, "http_auth_pool; Meerkat asks no service for the passwords of rooms");
 }
 
 static void take_room_field(struct node *light, struct node *theirs)
 {
 	static const char *const types[][2] = { { "string_value", "text" }, { "integer_value", "integer" },
-		{ "float_value", "float" }, { "value", "text" } };
+		{ "float_value", "number" }, { "boolean_value", "boolean" }, { "value", "text" } };
+	const char *key = text_or(get(theirs, "internal_key"), peek_text(get(theirs, "field")));
 
 	for (size_t k = 0; k < COUNT(types); k++)
 		if (peek_text(get(theirs, types[k][0])) != NULL && peek_text(get(theirs, "field")) != NULL) {
@@ -76,6 +100,9 @@ static void take_room_field(struct node *light, struct node *theirs)
 
 			set(field, "type", types[k][1]);
 			set(field, "default", text(get(theirs, types[k][0])));
+			if (is(types[k][1], "boolean") &&
+			    (is(key, "all_can_invite") || is(key, "all_can_configure")))
+				set(field, "means", key);
 		}
 }
 
@@ -112,12 +139,57 @@ static void read_mam(struct host *h, struct node *module)
 	struct node *mam = plugin(h, "mam"), *pm = get(module, "pm"), *muc = get(module, "muc");
 
 	take_options(mam, options, pm);
+	take_options(mam, options, muc);
 	take_options(mam, options, module);
 	children(muc);
+	if (!is(peek_text(peek(module, "backend")), "cassandra"))
+		set(mam, "search", "true");
+	set(mam, "markers", "false");
 	if (pm == NULL && muc != NULL) {
 		set(mam, "default", "never");
-		set(mam, "preferences", "false");
+		if (peek(muc, "user_prefs_store") == NULL && peek(module, "user_prefs_store") == NULL)
+			set(mam, "preferences", "false");
+		else
+			note(CHANGED, "%s: users can switch on an archive of their own", module->key);
 	}
+}
+
+/* The value for our setting, or NULL if the option or its value has no counterpart. */
+static const char *node_default(const struct node *n)
+{
+	static const char *const choices[][2] = {
+		{ "access_model", "open presence roster authorize whitelist" },
+		{ "publish_model", "publishers subscribers open" }, { "notification_type", "headline normal" },
+		{ "send_last_published_item", "never on_sub on_sub_and_presence" },
+		{ "deliver_notifications deliver_payloads notify_config notify_delete notify_retract "
+		  "persist_items presence_based_delivery purge_offline subscribe", "true false" } };
+	const char *value = peek_text(n);
+
+	for (size_t k = 0; k < COUNT(choices); k++)
+		if (is_among(n->key, choices[k][0]))
+			return is_among(value, choices[k][1]) ? value : NULL;
+	if (value == NULL || !is_among(n->key, "max_items max_payload_size"))
+		return NULL;
+	return is(value, "infinity") ? "max" : value[strspn(value, "0123456789")] == '\0' ? value : NULL;
+}
+
+static void take_node_defaults(struct node *pubsub, const char *setting, struct node *module)
+{
+	EACH(n, get(module, "default_node_config"))
+		if (node_default(n) != NULL && take(n))
+			include(child(pubsub, setting, LIST), format("%s=%s", n->key, node_default(n)));
+	if (flag(get(module, "item_publisher"), false, false))
+		include(child(pubsub, setting, LIST), "itemreply=publisher");
+}
+
+/* PEP nodes of the older module keep one item. */
+static void take_old_pep_defaults(struct node *pubsub)
+{
+	static const char *const defaults[] = { "max_items=1", "notify_delete=false",
+		"max_payload_size=60000" };
+
+	for (size_t k = 0; k < COUNT(defaults); k++)
+		include(child(pubsub, "account_defaults", LIST), defaults[k]);
 }
 
 static void read_pubsub(struct host *h, struct node *module)
@@ -133,6 +205,15 @@ static void read_pubsub(struct host *h, struct node *module)
 		take_creators(pubsub, &create);
 		take_options(pubsub, OPTIONS(RANGE("max_subscriptions_node", "max_subscribers", AS_NUMBER,
 			1, 1000000, "0")), module);
+		take_node_defaults(pubsub, "node_defaults", module);
+		if (contains(peek(module, "plugins"), "pep")) {
+			take_old_pep_defaults(pubsub);
+			take_node_defaults(pubsub, "account_defaults", module);
+		}
+	} else if (pubsub != NULL) {
+		take_node_defaults(pubsub, "account_defaults", module);
+		take_options(pubsub, OPTIONS(RANGE("max_items_per_node", "max_items", AS_NUMBER, 0, ANY,
+			"1000000")), module);
 	}
 	set(plugins_enable(h, "pubsub caps"), "create", "admins");
 	if (!has_service && peek(module->parent, "mod_pubsub_old") == NULL)
@@ -190,6 +271,8 @@ static void read_register(struct host *h, struct node *module)
 	take_options(reg, OPTIONS(RANGE("password_strength", "password_strength", AS_NUMBER, 0, 1000, NULL),
 		OPTION("welcome_message.body", "welcome", AS_TEXT),
 		OPTION("welcome_message.subject", "welcome_subject", AS_TEXT)), module);
+	if (group_is_empty(&names.allowed))
+		set(reg, "removal", "false");
 	EACH(watcher, get(module, "registration_watchers"))
 		include(child(reg, "watchers", LIST), bare_address(text(watcher)));
 	if (is(peek_text(timeout), "infinity") && take(timeout)) {
@@ -215,10 +298,17 @@ static void read_offline(struct host *h, struct node *module)
 	set(plugin(h, "offline"), "when_full", "resource-constraint");
 }
 
+static void read_offline_stub(struct host *h, struct node *module)
+{
+	(void)module;
+	set(plugin(h, "message"), "when_offline", "silence");
+}
+
 static void read_disco(struct host *h, struct node *module)
 {
 	EACH(domain, get(module, "extra_domains"))
-		include(child(plugin(h, "disco"), "items", LIST), bare_address(text(domain)));
+		if (bare_address(text(domain)) != NULL)
+			include(child(plugin(h, "disco"), "items", LIST), text(domain));
 	EACH(info, get(module, "server_info"))
 		if (take_contacts(h, peek_text(peek(info, "name")), peek(info, "urls")))
 			take(get(info, "name"));
@@ -235,6 +325,7 @@ static void read_vcard(struct host *h, struct node *module)
 
 static void read_extdisco(struct host *h, struct node *module)
 {
+	set(plugin(h, "extdisco"), "valid", "1h");
 	EACH(n, get(module, "service"))
 		take_external_service(h, n);
 }
@@ -275,15 +366,18 @@ static void read_tokens(struct host *h, struct node *module)
 }
 
 static const struct module modules[] = {
-	{ "mod_adhoc", .ours = "adhoc" },
+	{ "mod_adhoc", .ours = "adhoc", OPTIONS(OPTION("report_commands_node", "list_node", AS_FLAG)) },
 	{ "mod_amp", .ours = "amp" },
 	{ "mod_auth_token", .read = read_tokens },
 	{ "mod_blocking mod_privacy", .ours = "blocking" },
-	{ "mod_bosh", .ours = "bosh",
+	{ "mod_bosh", .ours = "bosh http",
 		OPTIONS(RANGE("inactivity", "inactivity", AS_SECONDS, SECOND, HOUR, "1h"),
 		RANGE("max_wait", "max_wait", AS_SECONDS, SECOND, HOUR, "1h"),
+		OPTION("server_acks", "always_ack", AS_FLAG),
 		RANGE("max_pause", "max_pause", AS_SECONDS, SECOND, HOUR, NULL)) },
-	{ "mod_caps", .ours = "caps" },
+	{ "mod_caps", .ours = "caps",
+		OPTIONS(RANGE("iq_response_timeout", "timeout", AS_MILLISECONDS, SECOND, 300 * SECOND,
+			NULL)) },
 	{ "mod_carboncopy", .ours = "carbons" },
 	{ "mod_csi", .ours = "csi", OPTIONS(RANGE("buffer_max", "max", AS_NUMBER, 0, 1000, "1000")) },
 	{ "mod_disco", .read = read_disco },
@@ -305,6 +399,7 @@ static const struct module modules[] = {
 	{ "mod_muc", .read = read_muc },
 	{ "mod_muc_light", .read = read_muc_light },
 	{ "mod_offline", .read = read_offline },
+	{ "mod_offline_stub", .read = read_offline_stub },
 	{ "mod_ping", .ours = "ping", OPTIONS(OPTION("send_pings", "send_pings", AS_FLAG),
 		RANGE("ping_interval", "interval", AS_SECONDS, SECOND, DAY, NULL),
 		RANGE("ping_req_timeout", "timeout", AS_SECONDS, SECOND, HOUR, NULL),

@@ -243,7 +243,7 @@ static const struct module modules[] = {
 	{ "block_strangers", .read = read_strangers },
 	{ "blocklist blocking privacy privacy_lists", .ours = "blocking" },
 	{ "bookmarks bookmarks2", .ours = "bookmarks private pubsub caps" },
-	{ "bosh", .ours = "bosh",
+	{ "bosh", .ours = "bosh http",
 		OPTIONS(RANGE("bosh_max_inactivity", "inactivity", AS_SECONDS, SECOND, HOUR, NULL),
 		RANGE("bosh_max_wait", "max_wait", AS_SECONDS, SECOND, HOUR, NULL)) },
 	{ "carbons", .ours = "carbons" },
