@@ -27,6 +27,7 @@
 #include <time.h>
 #include <unistd.h>
 #include "base/assert.h"
+#include "base/clock.h"
 #include "base/guard.h"
 #include "base/map.h"
 #include "base/uid.h"
@@ -198,10 +199,9 @@ void mk_uid_set_precise(bool is_on) { atomic_store(&is_precise, is_on); }
 /* The counter for this moment, in half microseconds. wall_ms has just been read, but may be over. */
 static int64_t precise_counter(int64_t wall_ms)
 {
-	struct timespec ts;
+	int64_t ns = mk_clock_wall_ns();
 
-	clock_gettime(CLOCK_REALTIME, &ts);
-	return ts.tv_nsec / 1000000 == wall_ms % 1000 ? ts.tv_nsec % 1000000 / 500 : 1999;
+	return ns / 1000000 - EPOCH_MS == wall_ms ? ns % 1000000 / 500 : 1999;
 }
 
 int64_t mk_uid(void)

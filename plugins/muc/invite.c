@@ -31,7 +31,8 @@ void invitation_send(const struct room *r, const struct mk_jid *from, const stru
 	if (continued != NULL)
 		mk_elem_set(mk_elem_add(e, "continue", NS_MUC_USER), "thread",
 			mk_elem_attr(continued, "thread"));
-	if (r->conf.password != NULL && ((const struct muc_conf *)mk_inst_conf(r->inst))->password_url == NULL)
+	if (r->conf.password != NULL &&
+	    ((const struct muc_conf *)mk_inst_conf(r->inst))->password_url == NULL)
 		mk_elem_add_text(x, "password", NS_MUC_USER, mk_strz(r->conf.password));
 	/* Who is away shall find it later (XEP-0334); it has no body. */
 	mk_elem_add(mk_stanza_root(s), "store", NS_HINTS);

@@ -24,7 +24,8 @@ static const char *encoded(struct mk_str text)
 /* Another server can invent users, so it counts as one sender. */
 static bool may_try(struct mk_inst *i, const struct mk_ev_stanza *ev)
 {
-	struct mk_str who = mk_domain_type(ev->from) != NULL ? mk_jid_bare(ev->from) : mk_jid_domain(ev->from);
+	struct mk_str who = mk_domain_type(ev->from) != NULL ? mk_jid_bare(ev->from)
+		: mk_jid_domain(ev->from);
 	struct mk_str room = mk_jid_bare(ev->to);
 	const char *key = mk_arena_printf(mk_turn_arena(), "%.*s %.*s", (int)who.n, who.p, (int)room.n,
 		room.p);

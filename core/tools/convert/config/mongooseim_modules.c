@@ -159,7 +159,8 @@ static const char *node_default(const struct node *n)
 {
 	static const char *const choices[][2] = {
 		{ "access_model", "open presence roster authorize whitelist" },
-		{ "publish_model", "publishers subscribers open" }, { "notification_type", "headline normal" },
+		{ "publish_model", "publishers subscribers open" },
+		{ "notification_type", "headline normal" },
 		{ "send_last_published_item", "never on_sub on_sub_and_presence" },
 		{ "deliver_notifications deliver_payloads notify_config notify_delete notify_retract "
 		  "persist_items presence_based_delivery purge_offline subscribe", "true false" } };
