@@ -19,7 +19,6 @@
  * Any thread. Only changing the list of eras takes a lock.
  */
 #include <fcntl.h>
-#include <meerkat/compatibility.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -27,7 +26,6 @@
 #include <time.h>
 #include <unistd.h>
 #include "base/assert.h"
-#include "base/clock.h"
 #include "base/guard.h"
 #include "base/map.h"
 #include "base/uid.h"
@@ -192,24 +190,11 @@ static inline int64_t secret_bits(unsigned n, int64_t last)
 	return r;
 }
 
-static _Atomic bool is_precise;
-
-void mk_uid_set_precise(bool is_on) { atomic_store(&is_precise, is_on); }
-
-/* The counter for this moment, in half microseconds. wall_ms has just been read, but may be over. */
-static int64_t precise_counter(int64_t wall_ms)
-{
-	int64_t ns = mk_clock_wall_ns();
-
-	return ns / 1000000 - EPOCH_MS == wall_ms ? ns % 1000000 / 500 : 1999;
-}
-
 int64_t mk_uid(void)
 {
 	int64_t ahead = atomic_load_explicit(&state->ahead_ms, memory_order_relaxed);
 	int64_t last = atomic_load_explicit(&state->last, memory_order_relaxed), next;
 	int64_t wall = now_ms(), now = (wall + ahead) * 4096;
-	unsigned random_bits = 11;
 
 	if (MK_UNLIKELY(now < last - (STEP_MS << 12) || (ahead != 0 &&
 	    clock_base(wall) - atomic_load_explicit(&clock_base_ms, memory_order_relaxed) >
@@ -217,12 +202,8 @@ int64_t mk_uid(void)
 		look_at_clock();
 		now = (now_ms() + atomic_load(&state->ahead_ms)) * 4096;
 	}
-	if (atomic_load_explicit(&is_precise, memory_order_relaxed)) {
-		now |= precise_counter(wall);
-		random_bits = 1;
-	}
 	do {
-		next = now > last ? now | secret_bits(random_bits, last) : last + 1 + secret_bits(3, last);
+		next = now > last ? now | secret_bits(11, last) : last + 1 + secret_bits(3, last);
 	} while (!atomic_compare_exchange_weak(&state->last, &last, next));
 	return uid_of(next);
 }
@@ -302,11 +283,6 @@ int64_t mk_uid_since(int64_t wall_ms)
 		next_ms = e->first_ms;
 	}
 	return wall_ms < next_ms + EPOCH_MS ? mk_uid_at(wall_ms) : mk_uid_at(next_ms + EPOCH_MS);
-}
-
-int64_t mk_uid_since_precise(int64_t wall_ms, unsigned microseconds)
-{
-	return mk_uid_since(wall_ms) | uid_of(2 * (int64_t)microseconds);
 }
 
 /* ---- the file ----------------------------------------------------------------------- */

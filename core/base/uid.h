@@ -8,8 +8,6 @@
 
 /* This node's number in the cluster, below 1024. Before the first mk_uid. */
 void mk_uid_set_node(unsigned node);
-/* Whether the counter follows the clock's microseconds, instead of beginning at a random value. */
-void mk_uid_set_precise(bool is_on);
 /* The latest time (ms since 1970) that a clock gives to ids, here or on a node that has told. */
 int64_t mk_uid_clock(void);
 /*

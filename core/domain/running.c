@@ -7,7 +7,6 @@
 
 #include <meerkat/claim.h>
 #include <meerkat/compatibility.h>
-#include "base/uid.h"
 #include "domain/domain.h"
 #include "domain/traffic.h"
 #include "plugin/dispatch.h"
@@ -47,7 +46,6 @@ void mk_type_set_emulation(struct mk_host_type *t, bool emulates)
 	if (emulates)
 		mk_traffic_add_type(t->name);
 	atomic_fetch_add(&emulating_types, emulates - atomic_exchange(&t->emulates_mongooseim, emulates));
-	mk_uid_set_precise(mk_any_type_emulates_mongooseim());
 }
 
 bool mk_any_type_emulates_mongooseim(void) { return atomic_load(&emulating_types) != 0; }

@@ -83,16 +83,15 @@ static void answer_form(struct mk_inst *i, struct mk_iq_req *r)
 	mk_iq_result(r, e);
 }
 
-/* The fourth to sixth decimal of a valid time. */
-static unsigned microseconds_of(struct mk_str time)
+/* Whether a time lies behind the beginning of its millisecond. */
+static bool has_microseconds(struct mk_str time)
 {
 	const char *dot = memchr(time.p, '.', time.n), *end = time.p + time.n;
-	const char *p = dot != NULL ? dot + 1 : end;
-	unsigned us = 0;
 
-	for (int k = 0; k < 6; k++)
-		us = 10 * us + (p < end && *p >= '0' && *p <= '9' ? (unsigned)(*p++ - '0') : 0);
-	return us % 1000;
+	for (const char *p = dot != NULL ? dot + 1 : end; p < end && *p >= '0' && *p <= '9'; p++)
+		if (p - dot > 3 && *p != '0')
+			return true;
+	return false;
 }
 
 /* What the form says beside FORM_TYPE; false: value is none for this field. */
@@ -106,13 +105,10 @@ static bool read_field(struct query *q, const struct inbox_conf *c, const char *
 	if (mk_streq(var, "start") || mk_streq(var, "end")) {
 		if (mk_time_parse(value, &ms) < 0)
 			return false;
-		unsigned us = q->emulates ? microseconds_of(value) : 0;
-
-		/* Stamps show whole milliseconds, so one microsecond more stands for "after that stamp". */
 		if (mk_streq(var, "start"))
-			q->range.after = (us > 1 ? mk_uid_since_precise(ms, us) : mk_uid_since(ms + us)) - 1;
+			q->range.after = mk_uid_since(ms + (q->emulates && has_microseconds(value))) - 1;
 		else
-			q->range.before = us != 0 ? mk_uid_since_precise(ms, us) : mk_uid_since(ms + 1);
+			q->range.before = mk_uid_since(ms + 1);
 		return true;
 	}
 	if (mk_streq(var, "order")) {

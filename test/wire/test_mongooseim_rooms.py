@@ -1,6 +1,5 @@
 """Rooms, archives, PubSub, vCards and the inbox with `compatibility: mongooseim`."""
 
-import datetime
 import re
 
 import pytest
@@ -422,15 +421,3 @@ def test_the_light_service_refuses_messages(light):
     anna = light.person()
     anna.message(light.service, "hello")
     assert condition(anna.expect("message")) == "bad-request"
-
-
-def test_the_inbox_compares_microseconds(light):
-    anna, ben = light.people(2)
-    anna.message(ben.bare, "now")
-    # Ids of this node count half microseconds.
-    uid = int(every(ben.expect("message"), "stanza-id")[0].get("id"))
-    ms, us = datetime.datetime(2020, 1, 1) + datetime.timedelta(milliseconds=uid >> 22), (uid & 4095) // 2
-    for bound in (2, 500, 999):
-        time = (ms + datetime.timedelta(microseconds=bound)).isoformat() + "Z"
-        assert len(mk.inbox.entries(ben, end=time)) == (us < bound)
-        assert len(mk.inbox.entries(ben, start=time)) == (us >= bound)

@@ -357,6 +357,20 @@ def test_a_lost_session_waits_for_its_successor_without_resumption(s, connect, p
     assert bodies(new.barrier() + arrived(a, new)) == ["meanwhile"]
 
 
+@pytest.mark.parametrize("event", ["upgrade", "restart"])
+def test_a_lost_session_without_resumption_loses_no_message(s, connect, people, sm, event):
+    a, = people(1)
+    old = sm(s.account(), server=s).login("phone", presence="")
+    old.enable(resume=False)
+    old.kill()
+    until(lambda: not s.command("session info", jid=old.jid)["rows"][0]["connected"])
+    a.message(old.jid, "meanwhile")
+    a.settle(old.bare)
+    a.kill()
+    s.ctl("upgrade") if event == "upgrade" else s.restart()
+    assert next_bodies(connect(old.account, "phone", server=s, presence=""), 1) == ["meanwhile"]
+
+
 def test_an_ended_session_gives_a_message_back_once(s, people, sm):
     a, = people(1)
     *others, last = three_with_an_unacknowledged_message(s, sm, a)

@@ -27,12 +27,6 @@ MK_API bool mk_stream_emulates_mongooseim(const struct mk_stream *st);
  */
 MK_API bool mk_session_is_reachable(const struct mk_session *s);
 
-/*
- * Like mk_uid_since, for 0 to 999 microseconds later. That is exact for the ids that this node has made while
- * any host type had the setting; others may be off by a millisecond. Since 1.66.
- */
-MK_API int64_t mk_uid_since_precise(int64_t wall_ms, unsigned microseconds);
-
 /* For mk_mech.flags, with MK_MECH_INLINE: it is announced only with the setting. */
 #define MK_MECH_MONGOOSEIM 0x10000u
 
