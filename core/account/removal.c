@@ -36,13 +36,15 @@ static struct mk_value name_of(const struct mk_jid *user, char text[45])
 	return mk_text((struct mk_str){ text, mk_base64_encode(text, hash, sizeof hash) });
 }
 
-int mk_removal_mark(struct mk_store *st, const struct mk_jid *user)
+static int mark(struct mk_store *st, const struct mk_jid *user, int64_t when)
 {
 	char text[45];
-	const struct mk_value row[] = { mk_textz("*"), name_of(user, text), mk_int(mk_uid()) };
+	const struct mk_value row[] = { mk_textz("*"), name_of(user, text), mk_int(when) };
 
 	return mk_put(st, &mk_removed_table, row, MK_ANY) == MK_STORE_OK ? 0 : -MK_EAGAIN;
 }
+
+int mk_removal_mark(struct mk_store *st, const struct mk_jid *user) { return mark(st, user, mk_uid()); }
 
 int mk_account_removed_since(struct mk_store *st, const struct mk_jid *account, int64_t since)
 {
@@ -56,6 +58,21 @@ int mk_account_removed_since(struct mk_store *st, const struct mk_jid *account, 
 	/* Grants from now on must be newer, also if the clock was set back. */
 	mk_uid_seen(row.v[REMOVED].as.i);
 	return row.v[REMOVED].as.i > since;
+}
+
+/* A tracked room has a row, whose time is at first older than any grant. */
+int mk_removal_track(struct mk_store *st, const struct mk_jid *room)
+{
+	int r = mk_account_removed_since(st, room, 0);
+
+	return r == 0 ? mark(st, room, 1) : r < 0 ? r : 0;
+}
+
+int mk_removal_mark_tracked(struct mk_store *st, const struct mk_jid *room)
+{
+	int r = mk_account_removed_since(st, room, 0);
+
+	return r > 0 ? mk_removal_mark(st, room) : r;
 }
 
 /* ---- removals that are not finished ---------------------------------------------------------- */

@@ -237,12 +237,19 @@ static void note_use(struct mk_store *st, const struct mk_row *row)
 	mk_put(st, &tokens, v, row->version);
 }
 
-/* A directory removes accounts without telling the server. */
-static enum mk_auth_answer exists(struct mk_store *st, const struct mk_jid *j)
+/* A directory removes accounts without telling the server, and this plugin may be off during a removal. */
+static enum mk_auth_answer exists(struct mk_store *st, const struct mk_jid *j, int64_t since_ms)
 {
-	enum mk_auth_answer a = j == NULL || mk_jid_local(j).n == 0 ? MK_AUTH_YES : mk_account_exists(st, j);
+	enum mk_auth_answer a;
+	int removed;
 
-	return a == MK_AUTH_UNKNOWN ? MK_AUTH_NO : a == MK_AUTH_LATER ? a : MK_AUTH_YES;
+	if (j == NULL || mk_jid_local(j).n == 0)
+		return MK_AUTH_YES;
+	a = mk_account_exists(st, j);
+	removed = mk_account_removed_since(st, j, mk_uid_since(since_ms + 1));
+	if (a == MK_AUTH_LATER || removed < 0)
+		return MK_AUTH_LATER;
+	return a == MK_AUTH_UNKNOWN || removed ? MK_AUTH_NO : MK_AUTH_YES;
 }
 
 struct setter_search { struct mk_store *st; const struct mk_jid *domain; struct mk_jid *account; int err; };
@@ -269,6 +276,16 @@ static int find_maker(struct mk_inst *i, struct mk_store *st, const struct mk_va
 	return x.err;
 }
 
+static enum mk_auth_answer check_accounts(struct mk_inst *i, struct mk_store *st, const struct mk_value *v,
+	struct known *k)
+{
+	enum mk_auth_answer a = MK_AUTH_LATER;
+
+	if (find_maker(i, st, v, k) == 0)
+		a = exists(st, k->user, v[MADE].as.i);
+	return a == MK_AUTH_YES ? exists(st, k->setter != NULL ? k->setter : k->maker, v[MADE].as.i) : a;
+}
+
 static enum mk_auth_answer on_check(struct mk_inst *i, struct mk_store *st, struct mk_arena *a,
 	struct mk_str text, struct mk_cmd_asker *out)
 {
@@ -289,9 +306,7 @@ static enum mk_auth_answer on_check(struct mk_inst *i, struct mk_store *st, stru
 	if (row.v[DIGEST].as.b.n != HASH || !mk_equal_ct(row.v[DIGEST].as.b.p, t.hash, HASH) ||
 	    (k = known_new(row.v)) == NULL)
 		return MK_AUTH_UNKNOWN;
-	answer = find_maker(i, st, row.v, k) < 0 ? MK_AUTH_LATER : exists(st, k->user);
-	if (answer == MK_AUTH_YES)
-		answer = exists(st, k->setter != NULL ? k->setter : k->maker);
+	answer = check_accounts(i, st, row.v, k);
 	if (answer != MK_AUTH_YES) {
 		known_unref(k);
 		return answer;

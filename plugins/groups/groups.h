@@ -79,6 +79,9 @@ int rooms_check(struct mk_inst *i, struct mk_store *st, const struct mk_jid *roo
 /* Gives a user the rooms of her groups, and takes back those of her former groups. -MK_ELIMIT. */
 int rooms_update(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user);
 int rooms_update_all(struct mk_inst *i, struct mk_store *st, struct addresses users);
+/* After a removal that the plugin has missed. These two use only storage, so any job may call them. */
+int rooms_forget_user(struct mk_store *st, const struct mk_jid *user);
+int rooms_forget_room(struct mk_store *st, const struct mk_jid *room, struct addresses users);
 int rooms_start(struct mk_inst *i);
 
 /* ---- groups.c, commands.c, portable.c -------------------------------------------------------- */

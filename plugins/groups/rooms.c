@@ -194,6 +194,29 @@ int rooms_check(struct mk_inst *i, struct mk_store *st, const struct mk_jid *roo
 	return r < 0 ? r : r == 0 ? -MK_ENOENT : 0;
 }
 
+int rooms_forget_user(struct mk_store *st, const struct mk_jid *user)
+{
+	const struct mk_value owner[] = { mk_text(mk_jid_domain(user)), mk_text(mk_jid_local(user)) };
+	uint64_t n;
+
+	return mk_delete_range(st, &given_table, owner, NULL, &n) > MK_STORE_NOTFOUND ? -MK_EAGAIN : 0;
+}
+
+/* The record of a bookmark stays, so that the user's next update takes the bookmark back. */
+int rooms_forget_room(struct mk_store *st, const struct mk_jid *room, struct addresses users)
+{
+	for (uint32_t k = 0; k < users.n; k++)
+		for (int what = GIVEN_COMPLETE; what < GIVEN_BOOKMARK; what++) {
+			const struct mk_str name = { users.v[k], strcspn(users.v[k], "@") };
+			const struct mk_value key[] = { mk_textz(name.p + name.n + 1), mk_text(name),
+				mk_text(mk_jid_bare(room)), mk_int(what) };
+
+			if (mk_delete(st, &given_table, key) > MK_STORE_NOTFOUND)
+				return -MK_EAGAIN;
+		}
+	return 0;
+}
+
 /* Otherwise anybody could create a room of that name, and the group would join it. */
 static int on_room_gone(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room)
 {

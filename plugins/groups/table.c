@@ -3,9 +3,11 @@
  *
  * After each write, all nodes copy the changed part into their index (lib/mirror). Its key is "DOMAIN/GROUP"
  * or "DOMAIN/GROUP/MEMBER". A row of a member or a room that is older than its group is a leftover of an
- * earlier group of that name, and does not count.
+ * earlier group of that name, and does not count. Nor does one that is older than the removal of its account
+ * or room, which the plugin misses while it is off.
  */
 #include <meerkat/removal.h>
+#include <meerkat/rights.h>
 
 #include "../lib/mirror/mirror.h"
 #include "groups.h"
@@ -21,7 +23,8 @@ const struct mk_table group_table = { .size = sizeof group_table, .version = 1, 
 	.columns = group_columns, .needs = MK_NEEDS(MK_NEED_HOME_CONDITIONS),
 	.addresses = MK_ADDRESSES({ "group_name title", MK_ADDRESS_NONE, NULL }) };
 
-enum { C_ADDRESS = 2, C_GROUP_CREATED, C_ACCOUNT };
+/* C_ADDED: an mk_uid from when the row was written, and never below its group's. */
+enum { C_ADDRESS = 2, C_ADDED, C_ACCOUNT };
 static const struct mk_column member_columns[] = {
 	{ "domain", MK_TEXT, MK_COL_PARTITION }, { "group_name", MK_TEXT, MK_COL_SORT },
 	{ "address", MK_TEXT, MK_COL_SORT }, { "group_created", MK_INT, 0 },
@@ -60,6 +63,35 @@ static struct mk_range range_of(struct mk_store *st, struct group_id id)
 
 /* ---- reading --------------------------------------------------------------------------------- */
 
+static int forget_given(struct mk_store *st, const struct mk_table *t, const struct group *g,
+	const struct mk_jid *removed)
+{
+	return t == &member_table ? rooms_forget_user(st, removed)
+		: rooms_forget_room(st, removed, g->members);
+}
+
+/* Whether a row of a member or a room counts: 1, 0 or -MK_EAGAIN. Deletes it if a removal was missed. */
+static int check_row(struct mk_store *st, const struct mk_table *t, const struct group *g,
+	const struct mk_value *row)
+{
+	struct mk_str address = mk_value_str(&row[C_ADDRESS]);
+	struct mk_jid *jid = NULL;
+	int removed;
+
+	if (row[C_ADDED].as.i < g->created)
+		return 0;
+	/* It was checked when it entered the index, and the plugin has run since. */
+	if (index_has_member(g->id, address))
+		return 1;
+	if (mk_jid_parse(address, &jid) < 0)
+		return 0;
+	removed = mk_account_removed_since(st, jid, row[C_ADDED].as.i);
+	if (removed > 0 && (forget_given(st, t, g, jid) < 0 || result_of(mk_delete(st, t, row)) < 0))
+		removed = -MK_EAGAIN;
+	mk_jid_unref(&jid);
+	return removed < 0 ? removed : !removed;
+}
+
 /* The caller frees out->v. */
 static int read_addresses(struct mk_store *st, const struct mk_table *t, const struct group *g,
 	struct addresses *out)
@@ -75,7 +107,11 @@ static int read_addresses(struct mk_store *st, const struct mk_table *t, const s
 			return result_of(s);
 		out->v = mk_realloc(out->v, (out->n + rows.n + 1) * sizeof *out->v);
 		for (uint32_t k = 0; k < rows.n; k++) {
-			if (rows.row[k].v[C_GROUP_CREATED].as.i == g->created)
+			int counts = check_row(st, t, g, rows.row[k].v);
+
+			if (counts < 0)
+				return counts;
+			if (counts)
 				out->v[out->n++] = text_of(st, &rows.row[k].v[C_ADDRESS]);
 			range.after = &rows.row[k].v[C_GROUP];
 		}
@@ -129,7 +165,7 @@ static int read_member(struct mk_store *st, struct group_id id, const char *addr
 	if (s > MK_STORE_NOTFOUND)
 		return -MK_EAGAIN;
 	if (!index_get(mk_store_arena(st), id, false, &g) ||
-	    (s == MK_STORE_OK && row.v[C_GROUP_CREATED].as.i != g.created))
+	    (s == MK_STORE_OK && check_row(st, &member_table, &g, row.v) != 1))
 		return read_group(st, id);
 	index_put_member(id, address, s == MK_STORE_OK);
 	return 0;
@@ -233,6 +269,18 @@ int group_delete(struct mk_inst *i, struct mk_store *st, struct group_id id)
 	return written(i, st, key_of(st, id, NULL), s);
 }
 
+/* Reading the last removal makes the next mk_uid newer than it, whatever the clock says. */
+static int prepare_id(struct mk_store *st, const struct mk_table *t, const char *address)
+{
+	struct mk_jid *jid = NULL;
+	int r = mk_jid_parsez(address, &jid);
+
+	if (r == 0)
+		r = t == &room_table ? mk_removal_track(st, jid) : mk_account_removed_since(st, jid, 0);
+	mk_jid_unref(&jid);
+	return r;
+}
+
 static int set_address(struct mk_inst *i, struct mk_store *st, const struct mk_table *t, struct group_id id,
 	const char *address, bool is_in)
 {
@@ -248,7 +296,10 @@ static int set_address(struct mk_inst *i, struct mk_store *st, const struct mk_t
 		return -MK_ENOENT;
 	if (t == &member_table && g.members.n >= conf->max_members && !index_has_member(id, mk_strz(address)))
 		return -MK_ELIMIT;
-	row[C_GROUP_CREATED] = mk_int(g.created);
+	if (prepare_id(st, t, address) < 0)
+		return -MK_EAGAIN;
+	mk_uid_seen(g.created);
+	row[C_ADDED] = mk_int(mk_uid());
 	return written(i, st, key, mk_put(st, t, row, MK_ANY));
 }
 

@@ -56,14 +56,14 @@ static int run_create(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (!is_nickname(room, name))
 		return mk_cmd_fail(c, -MK_EINVAL, "the name must be a nickname of 1 to %d bytes, without '/'",
 			MAX_NAME);
-	if (store_list(st, room, &rows) < 0)
+	if (store_list(st, room, &rows) < 0 || mk_removal_track(st, room) < 0)
 		return no_storage(c);
 	if (rows.n >= MAX_PER_ROOM)
 		return mk_cmd_fail(c, -MK_ELIMIT, "a room has at most %d webhooks", MAX_PER_ROOM);
 	mk_token(secret, sizeof secret, SECRET_BYTES);
 	mk_hash_digest(MK_SHA256, secret, strlen(secret), hash);
 	const struct mk_value row[COLUMNS] = { mk_text(mk_claim_domain(room)), mk_text(mk_jid_bare(room)),
-		mk_text(name), mk_blob(hash, sizeof hash), mk_int(mk_wall_ms()) };
+		mk_text(name), mk_blob(hash, sizeof hash), mk_int(mk_uid_wall_ms(mk_uid())) };
 	s = mk_put(st, &webhook_table, row, MK_NEW);
 	if (s == MK_STORE_CONFLICT)
 		return mk_cmd_fail(c, -MK_EEXIST, "the room already has a webhook of this name");
@@ -73,19 +73,26 @@ static int run_create(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	return 0;
 }
 
-static void add_rows(struct mk_cmd *c, struct mk_arena *a, const struct mk_rows *rows)
+static int add_rows(struct mk_cmd *c, struct mk_store *st, const struct mk_rows *rows)
 {
+	struct mk_arena *a = mk_store_arena(st);
 	char created[32];
 
 	for (uint32_t k = 0; k < rows->n; k++) {
 		const struct mk_value *v = rows->row[k].v;
+		int stale = store_is_stale(st, v);
 
-		mk_time_format(created, v[C_CREATED].as.i);
+		if (stale < 0)
+			return no_storage(c);
+		if (stale)
+			continue;
+		mk_time_format(created, mk_uid_time(mk_uid_at(v[C_CREATED].as.i)));
 		mk_cmd_row(c);
 		mk_cmd_str(c, "room", mk_arena_strndup(a, v[C_ROOM].as.b.p, v[C_ROOM].as.b.n));
 		mk_cmd_str(c, "name", mk_arena_strndup(a, v[C_NAME].as.b.p, v[C_NAME].as.b.n));
 		mk_cmd_str(c, "created", created);
 	}
+	return 0;
 }
 
 static int list_domain(struct mk_cmd *c, struct mk_store *st, struct mk_str domain)
@@ -98,7 +105,8 @@ static int list_domain(struct mk_cmd *c, struct mk_store *st, struct mk_str doma
 
 		if (s != MK_STORE_OK)
 			return s == MK_STORE_NOTFOUND ? 0 : no_storage(c);
-		add_rows(c, mk_store_arena(st), &rows);
+		if (add_rows(c, st, &rows) < 0)
+			return -MK_EAGAIN;
 	}
 	return 0;
 }
@@ -116,8 +124,7 @@ static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		return r;
 	if (store_list(st, room, &rows) < 0)
 		return no_storage(c);
-	add_rows(c, mk_store_arena(st), &rows);
-	return 0;
+	return add_rows(c, st, &rows);
 }
 
 static int run_revoke(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)

@@ -3,12 +3,14 @@
  */
 #include "webhook.h"
 
+#include <meerkat/rights.h>
+
 static const struct mk_column columns[] = {
 	[C_DOMAIN] = { "domain", MK_TEXT, MK_COL_PARTITION },
 	[C_ROOM] = { "room", MK_TEXT, MK_COL_PARTITION },
 	[C_NAME] = { "name", MK_TEXT, MK_COL_SORT },
 	[C_HASH] = { "hash", MK_BLOB, 0 },
-	[C_CREATED] = { "created", MK_INT, 0 },
+	[C_CREATED] = { "created", MK_INT, 0 },                /* mk_uid_wall_ms        */
 	{ 0 }
 };
 const struct mk_table webhook_table = { .size = sizeof webhook_table, .version = 1, .name = "webhook",
@@ -20,14 +22,32 @@ static int error_of(enum mk_store_status s)
 	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
 }
 
+int store_is_stale(struct mk_store *st, const struct mk_value *row)
+{
+	struct mk_jid *room = NULL;
+	int r = 1;
+
+	if (mk_jid_parse(mk_value_str(&row[C_ROOM]), &room) == 0)
+		r = mk_account_removed_since(st, room, mk_uid_at(row[C_CREATED].as.i + 1));
+	mk_jid_unref(&room);
+	return r;
+}
+
 int store_list(struct mk_store *st, const struct mk_jid *room, struct mk_rows *out)
 {
 	const struct mk_value key[] = { mk_text(mk_claim_domain(room)), mk_text(mk_jid_bare(room)) };
 	/* Concurrent commands can exceed the maximum by a few. */
 	const struct mk_range all = { .size = sizeof all, .limit = 2 * MAX_PER_ROOM };
+	uint64_t count;
+	int r;
 
 	*out = (struct mk_rows){ 0 };
-	return error_of(mk_query(st, &webhook_table, key, &all, out));
+	r = error_of(mk_query(st, &webhook_table, key, &all, out));
+	/* `webhook create` lists first, so either all rows of a room are stale, or none. */
+	if (r < 0 || out->n == 0 || (r = store_is_stale(st, out->row[0].v)) <= 0)
+		return r;
+	out->n = 0;
+	return error_of(mk_delete_range(st, &webhook_table, key, NULL, &count));
 }
 
 /* Reads first, so that rooms without webhooks cause no write. */

@@ -57,6 +57,15 @@ MK_API int mk_removal_finish(struct mk_store *st, const struct mk_jid *user);
 MK_API int mk_removal_repeat(struct mk_store *st, const struct mk_jid *user);
 
 /*
+ * Since 1.66, in jobs; 0 or -MK_EAGAIN. A plugin that stores a grant for a room may be off when the room is
+ * destroyed. It calls mk_removal_track first, and mk_account_removed_since then works for that address. Other
+ * rooms leave no record, since users can destroy any number of them.
+ */
+MK_API int mk_removal_track(struct mk_store *st, const struct mk_jid *room);
+/* For mk_room_data_erase. */
+MK_API int mk_removal_mark_tracked(struct mk_store *st, const struct mk_jid *room);
+
+/*
  * Calls fn for each enabled domain of i's host type that has rows in t, at the cost of one query a
  * domain. Rows that fn reads last until it returns. Returns 0, or the first error: fn's or -MK_EIO.
  */

@@ -8,6 +8,7 @@
 #define MK_SVC_ROOMS_H
 
 #include <meerkat/plugin.h>
+#include <meerkat/removal.h>
 
 MK_BEGIN_DECLS
 
@@ -140,7 +141,7 @@ static inline struct mk_stanza *mk_room_post_message(const struct mk_elem *post,
 struct mk_room_data_svc {
 	uint32_t size;
 	/* In a job, when a room leaves storage, and again before a new one enters it. An error keeps the new
-	 * room from being stored. */
+	 * room from being stored. For the time while the plugin is off, see mk_removal_track. */
 	int (*erase)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room);
 };
 
@@ -160,7 +161,7 @@ static inline int mk_room_data_erase(struct mk_inst *i, struct mk_store *st, con
 	struct mk_room_data_call_ call = { st, room, 0 };
 
 	mk_service_each(i, mk_claim_domain(room), "room-data", 1, mk_room_data_erase_, &call);
-	return call.error;
+	return call.error < 0 ? call.error : mk_removal_mark_tracked(st, room);
 }
 
 MK_END_DECLS
