@@ -14,6 +14,7 @@
 
 #define BYTES    32
 #define CACHE    "tokens"              /* struct known, by the token's hash     */
+#define PREFIX   "token "              /* of an asker's name; the id follows    */
 #define USED_MS  (60 * 60 * 1000)      /* between two notes of its use          */
 
 static const struct mk_column columns[] = {
@@ -214,7 +215,7 @@ static struct known *known_new(const struct mk_value *v)
 	k->commands = text_of(&v[COMMANDS]);
 	snprintf(about, sizeof about, "%.*s", ID, (const char *)v[TOKEN_ID].as.b.p);
 	k->name = mk_alloc(name.n + sizeof about + 10);
-	snprintf(k->name, name.n + sizeof about + 10, "token %s %.*s", about, (int)name.n, name.p);
+	snprintf(k->name, name.n + sizeof about + 10, PREFIX "%s %.*s", about, (int)name.n, name.p);
 	if (user.n != 0)
 		r = mk_jid_parse(user, &k->user);
 	else if (domain.n != 0)
@@ -322,6 +323,31 @@ static enum mk_auth_answer on_check(struct mk_inst *i, struct mk_store *st, stru
 	return answer;
 }
 
+static enum mk_auth_answer on_check_name(struct mk_inst *i, struct mk_store *st, struct mk_str domain,
+	const char *name)
+{
+	enum mk_auth_answer answer;
+	enum mk_store_status s;
+	struct known *k;
+	struct mk_row row;
+
+	if (strncmp(name, PREFIX, strlen(PREFIX)) != 0 || strlen(name) < strlen(PREFIX) + ID)
+		return MK_AUTH_UNKNOWN;
+	struct mk_value key[] = { mk_text(domain), mk_text((struct mk_str){ name + strlen(PREFIX), ID }) };
+	s = mk_get(st, &tokens, key, &row);
+	if (s == MK_STORE_NOTFOUND) {
+		key[DOMAIN] = mk_textz("");
+		s = mk_get(st, &tokens, key, &row);
+	}
+	if (s != MK_STORE_OK || (k = known_new(row.v)) == NULL)
+		return s <= MK_STORE_NOTFOUND ? MK_AUTH_UNKNOWN : MK_AUTH_LATER;
+	answer = check_accounts(i, st, row.v, k);
+	if (answer == MK_AUTH_YES && !is_good(k))
+		answer = MK_AUTH_NO;
+	known_unref(k);
+	return answer;
+}
+
 /* ---- the plugin ------------------------------------------------------------------------------- */
 
 /* The core erases tokens, too: `storage erase`. */
@@ -332,7 +358,7 @@ static void on_changed(struct mk_inst *i, const struct mk_rights_change *c)
 }
 
 static const struct mk_rights_watcher watcher = { sizeof watcher, on_changed, tokens_revoke };
-static const struct mk_bearer_svc bearer = { sizeof bearer, on_known, on_check };
+static const struct mk_bearer_svc bearer = { sizeof bearer, on_known, on_check, on_check_name };
 
 static int start(struct mk_inst *i)
 {

@@ -200,6 +200,8 @@ static void show_row(const struct invite *v, void *arg)
 	struct terms t;
 	int r = read_terms(w->cmd, w->st, v, &t);
 
+	if (r == 0 && (v->flags & INVITE_BY_TOKEN))
+		r = terms_check_token(w->st, v->domain, t.maker);
 	if (r < 0) {
 		w->err = r != -MK_ENOENT ? r : w->err;
 		return;
@@ -247,7 +249,8 @@ static int store_and_show(struct mk_inst *i, struct mk_cmd *c, struct mk_store *
 	struct mk_arena *a = mk_store_arena(st);
 	struct answer w = { i, c, st, 0 };
 
-	t.maker = maker != NULL ? mk_jid_full(maker) : "";
+	t.maker = v->flags & INVITE_BY_TOKEN ? mk_cmd_asked_by(c)->name
+		: maker != NULL ? mk_jid_full(maker) : "";
 	if ((v->flags & INVITE_PRIVILEGED) || t.group[0] != '\0')
 		v->flags |= INVITE_TERMS;
 	w.err = invite_create(i, st, v);
@@ -319,6 +322,24 @@ static int run_create(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	return r < 0 ? mk_cmd_fail(c, r, "storage does not answer") : store_and_show(i, c, st, &v, t);
 }
 
+/* The link ends with the asker's API token, unless another region has that token. */
+static int bind_to_token(struct mk_cmd *c, struct mk_store *st, struct invite *v)
+{
+	const struct mk_cmd_asker *asker = mk_cmd_asked_by(c);
+	int r;
+
+	if (!asker->is_token)
+		return 0;
+	r = asker->name != NULL ? terms_check_token(st, v->domain, asker->name) : -MK_ENOENT;
+	if (r == 0)
+		v->flags |= INVITE_BY_TOKEN;
+	else if (r != -MK_ENOENT)
+		return mk_cmd_fail(c, r, "storage does not answer");
+	else if (mk_region_others() == 0)
+		return mk_cmd_fail(c, -MK_EPERM, "a reset link needs a password or a valid API token");
+	return 0;
+}
+
 static int run_reset(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 {
 	const struct invites_conf *conf = mk_inst_conf(i);
@@ -335,18 +356,24 @@ static int run_reset(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	v.inviter = mk_arena_strndup(mk_store_arena(st), v.domain.p, v.domain.n);
 	v.username = mk_arena_strndup(mk_store_arena(st), mk_jid_local(user).p, mk_jid_local(user).n);
 	t.rights = mk_account_rights(user);
-	if ((r = check_terms(i, c, &v, &t)) < 0)
+	if ((r = check_terms(i, c, &v, &t)) < 0 || (r = bind_to_token(c, st, &v)) < 0)
 		return r;
 	r = invite_delete_resets(st, user);
 	return r < 0 ? mk_cmd_fail(c, r, "storage does not answer") : store_and_show(i, c, st, &v, t);
 }
 
-static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+static int each_of_domain(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st,
+	void (*fn)(const struct invite *v, void *answer))
 {
 	struct answer w = { i, c, st, 0 };
-	int r = invite_each(st, mk_strz(mk_cmd_arg(c, "domain")), show_row, &w);
+	int r = invite_each(st, mk_strz(mk_cmd_arg(c, "domain")), fn, &w);
 
 	return r < 0 || w.err < 0 ? mk_cmd_fail(c, r < 0 ? r : w.err, "storage does not answer") : 0;
+}
+
+static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+{
+	return each_of_domain(i, c, st, show_row);
 }
 
 static int read_named(struct mk_cmd *c, struct mk_store *st, struct invite *out)
@@ -372,6 +399,30 @@ static int run_revoke(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (r == 0)
 		r = invite_delete(st, v.domain, v.token);
 	return r == 0 ? 0 : fail_named(c, r);
+}
+
+static void revoke_if_reset(const struct invite *v, void *arg)
+{
+	struct answer *w = arg;
+	struct terms t;
+	int r = v->flags & INVITE_RESET ? read_terms(w->cmd, w->st, v, &t) : -MK_ENOENT;
+
+	if (r == 0)
+		r = invite_delete(w->st, v->domain, v->token);
+	if (r == 0) {
+		mk_cmd_row(w->cmd);
+		mk_cmd_str(w->cmd, "username", v->username);
+	} else if (r != -MK_ENOENT) {
+		w->err = r;
+	}
+}
+
+static int run_revoke_resets(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+{
+	const char *why = refusal(c, &(struct invite){ .flags = INVITE_RESET },
+		&(struct terms){ .group = "" });
+
+	return why != NULL ? mk_cmd_fail(c, -MK_EPERM, "%s", why) : each_of_domain(i, c, st, revoke_if_reset);
 }
 
 static int run_qr(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
@@ -433,9 +484,14 @@ static const struct mk_command command_reset = { .size = sizeof command_reset, .
 	.rest = "POST /accounts/{jid}/password-reset", .who = MK_CMD_FOR_DOMAIN, .place = MK_CMD_HERE,
 	.doc = "Makes a link with which a user chooses a new password. It replaces an earlier one.",
 	.args = reset_args, .run = run_reset, .result = ROWS };
+static const struct mk_command command_revoke_resets = { .size = sizeof command_revoke_resets,
+	.name = "invite revoke-resets", .rest = "DELETE /domains/{domain}/password-resets",
+	.who = MK_CMD_FOR_DOMAIN, .place = MK_CMD_HERE | MK_CMD_EVERY_REGION,
+	.doc = "Ends all password reset links of a domain.", .args = list_args, .run = run_revoke_resets,
+	.result = "[username]" };
 static const struct mk_command command_qr = { .size = sizeof command_qr, .name = "invite qr",
 	.rest = "GET /domains/{domain}/invitations/{token}/qr", .who = MK_CMD_FOR_DOMAIN,
 	.place = MK_CMD_HERE | MK_CMD_THIS_REGION, .doc = "Shows an invitation or a reset link as a QR code.",
 	.args = qr_args, .values = qr_values, .run = run_qr };
 const struct mk_command *const invite_commands[] = { &command_create, &command_list, &command_revoke,
-	&command_reset, &command_qr, NULL };
+	&command_reset, &command_revoke_resets, &command_qr, NULL };

@@ -35,6 +35,7 @@ enum invite_flag {
 	INVITE_TERMS = 4,              /* has a struct terms                    */
 	INVITE_ADMIN = 8,              /* the account will administer the server */
 	INVITE_RESET = 16,             /* replaces the password of username     */
+	INVITE_BY_TOKEN = 32,          /* its maker is the name of an API token */
 	INVITE_PRIVILEGED = INVITE_ADMIN | INVITE_RESET,
 	INVITE_SETS_PASSWORD = INVITE_ACCOUNT | INVITE_RESET,
 };
@@ -94,6 +95,8 @@ int terms_write(struct mk_store *st, const struct invite *v, const struct terms 
 /* *out is empty on failure, and without INVITE_TERMS. */
 int terms_read(struct mk_store *st, const struct invite *v, struct terms *out);
 int terms_check(struct mk_store *st, const struct invite *v);
+/* Whether the API token with this mk_cmd_asker.name is valid, and of this region. */
+int terms_check_token(struct mk_store *st, struct mk_str domain, const char *name);
 /* Gives a new account its group and its rights. */
 void terms_apply(struct mk_inst *i, struct mk_store *st, const struct invite *v, const struct mk_jid *user);
 /* mk_invites_svc.reset */

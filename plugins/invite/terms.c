@@ -68,11 +68,35 @@ static int check_account(struct mk_store *st, const struct mk_jid *account, int6
 	return exists != MK_AUTH_UNKNOWN && removed == 0 && mk_account_is_active(account) ? 0 : -MK_ENOENT;
 }
 
+struct token_search { struct mk_store *st; struct mk_str domain; const char *name; int result; };
+
+static bool ask_for_token(struct mk_inst *giver, const void *fns, void *arg)
+{
+	const struct mk_bearer_svc *bearer = fns;
+	struct token_search *x = arg;
+	enum mk_auth_answer answer = MK_AUTH_UNKNOWN;
+
+	if (bearer->size > offsetof(struct mk_bearer_svc, check_name) && bearer->check_name != NULL)
+		answer = bearer->check_name(giver, x->st, x->domain, x->name);
+	x->result = answer == MK_AUTH_YES ? 0 : answer == MK_AUTH_LATER ? -MK_EAGAIN : -MK_ENOENT;
+	return answer == MK_AUTH_UNKNOWN;
+}
+
+int terms_check_token(struct mk_store *st, struct mk_str domain, const char *name)
+{
+	struct token_search x = { st, domain, name, -MK_ENOENT };
+
+	mk_service_each(NULL, MK_STR_NONE, "bearer", 1, ask_for_token, &x);
+	return x.result;
+}
+
 static int check_maker(struct mk_store *st, const struct invite *v, const struct terms *t)
 {
 	struct mk_jid *maker = NULL;
 	int r = 0;
 
+	if (v->flags & INVITE_BY_TOKEN)
+		return terms_check_token(st, v->domain, t->maker);
 	if (mk_jid_parsez(t->maker, &maker) == 0 && mk_jid_local(maker).n != 0) {
 		bool needs_server = t->rights == MK_RIGHTS_SERVER ||
 			!mk_str_eq(mk_jid_domain(maker), v->domain);

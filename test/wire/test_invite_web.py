@@ -192,6 +192,31 @@ def test_links_end_with_the_rights_of_their_maker(s, command, args):
     assert [post(s, link, "late").status for link in links] == [404, 404]
 
 
+@pytest.mark.parametrize("scope", [{}, {"domain": DOMAIN}])
+def test_a_reset_link_ends_with_the_api_token_that_made_it(s, scope):
+    boss = administrator(s)
+    tokens = [api(s, who, "POST", "/tokens", {"name": "desk@" + DOMAIN, **scope})[1]
+              for who in (boss, boss, basic("root", "geheim"))]
+    links = [token_in(api(s, "Bearer " + t["token"], "POST", "/accounts/%s/password-reset" % s.account().jid,
+                          {})) for t in tokens]
+    s.command("api-token revoke", id=tokens[0]["id"])
+    assert [get(s, link).status for link in links] == [404, 200, 200]
+    s.command("admin revoke", jid=boss.jid)
+    listed = s.ctl("invite", "list", DOMAIN).stdout
+    assert [link in listed for link in links] == [False, False, True]
+    assert [post(s, link).status for link in links] == [404, 404, 200]
+
+
+def test_one_command_ends_all_reset_links_that_the_asker_sees(s):
+    links = reset(s, s.account()), reset(s, administrator(s)), invite(s)
+    path = "/domains/%s/password-resets" % DOMAIN
+    assert api(s, bearer(s, commands="invite"), "DELETE", path)[0] == 403
+    assert api(s, s.anna, "DELETE", path)[0] < 300
+    assert [get(s, link).status for link in links] == [404, 200, 200]
+    s.ctl("invite", "revoke-resets", DOMAIN)
+    assert [get(s, link).status for link in links] == [404, 404, 200]
+
+
 # ---- reset links ------------------------------------------------------------------------------
 
 def shown(connect, s, token):

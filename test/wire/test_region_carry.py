@@ -163,6 +163,17 @@ def test_sasl2_with_bind2_and_fast(eu, us, connect, names_itself):
     assert refusal(device.login, token="x" * 40) == "not-authorized"
 
 
+def test_a_reset_link_by_another_regions_token_can_be_ended_from_there(eu, us):
+    token = eu.request("api-token create", name="desk")["rows"][0]["token"]
+    with Api(eu.http, "Bearer " + token) as api:
+        answer = api("POST", "/api/v1/accounts/%s/password-reset" % us.account().jid, {})
+    link = "/invite/" + answer[1]["items"][0]["token"]
+    with Http(us.http) as http:
+        assert http.get(link).status == 200
+        eu.ctl("invite", "revoke-resets", DOMAIN)
+        assert http.get(link).status == 404
+
+
 def test_a_token_of_mongooseim(eu, us, connect):
     a = us.account()
     token = eu.command("auth-token request", user=a.jid)["rows"][0]["access"]

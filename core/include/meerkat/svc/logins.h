@@ -22,6 +22,13 @@ struct mk_bearer_svc {
 		struct mk_cmd_asker *out);
 	enum mk_auth_answer (*check)(struct mk_inst *i, struct mk_store *st, struct mk_arena *a,
 		struct mk_str token, struct mk_cmd_asker *out);
+	/*
+	 * Since 1.66, in a job; may be NULL. For what has to end with the token that made it: the answer that
+	 * check would give now. name is the token's mk_cmd_asker.name, and domain one that it was valid for.
+	 * A revoked token is MK_AUTH_UNKNOWN, and so is one of another region.
+	 */
+	enum mk_auth_answer (*check_name)(struct mk_inst *i, struct mk_store *st, struct mk_str domain,
+		const char *name);
 };
 
 /* "administrators/1": who offers it knows what accounts of its host type may administer. */
