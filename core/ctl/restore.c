@@ -40,13 +40,14 @@ static json_t *ask_with_file(json_t *args, const char *flag)
 
 static bool is_ok(const json_t *answer) { return json_is_true(json_object_get(answer, "ok")); }
 
-static int tell_how_to_go_on(const json_t *args)
+static int tell_how_to_go_on(const char *path, bool is_forced)
 {
 	fprintf(stderr, "meerkatctl: the files are in place, but not the accounts and messages. Start the "
-		"server, then run: meerkatctl restore --rows-only %s%s\n",
-		json_object_get(args, "force") != NULL ? "--force " : "", field(args, "file"));
+		"server, then run: meerkatctl restore --rows-only %s%s\n", is_forced ? "--force " : "", path);
 	return EXIT_NO_SERVER;
 }
+
+static bool has_force(const json_t *args) { return json_object_get(args, "force") != NULL; }
 
 static int restore_rows(json_t *args, const char *config, bool as_json)
 {
@@ -55,7 +56,7 @@ static int restore_rows(json_t *args, const char *config, bool as_json)
 	int r;
 
 	if (socket == NULL || connect_server(socket, false) != 0 || !file_open(field(args, "file"), false)) {
-		r = tell_how_to_go_on(args);
+		r = tell_how_to_go_on(field(args, "file"), has_force(args));
 	} else {
 		answer = ask_with_file(args, "rows-only");
 		r = show(answer, as_json);
@@ -81,7 +82,8 @@ static int restore_service(const char *path, bool is_forced)
 	if (r == 0)
 		r = service_allow_folders(&s);
 	if (r == 0 && is_forced)
-		r = service_start(&s) == 0 ? restore_rows(s.args, NULL, false) : tell_how_to_go_on(s.args);
+		r = service_start(&s) == 0 ? restore_rows(s.args, NULL, false)
+			: tell_how_to_go_on(path, true);
 	else if (r == 0)
 		puts("Start the server now, and with the system: systemctl enable --now meerkat\n"
 			"It restores the accounts and messages, if its storage is empty.");
@@ -98,10 +100,9 @@ int restore_without_server(const char *path, const char *config, bool has_socket
 		return EXIT_FAILED;
 	if (!has_socket && is_service(config))
 		return restore_service(path, is_forced);
-	puts("Start the server now. It restores the accounts and messages, if its storage is empty.");
 	if (is_forced)
-		fprintf(stderr, "meerkatctl: --force replaces rows only in a running server. If its storage "
-			"has any, start it and run: meerkatctl restore --rows-only --force %s\n", path);
+		return tell_how_to_go_on(path, true);
+	puts("Start the server now. It restores the accounts and messages, if its storage is empty.");
 	return 0;
 }
 
@@ -118,7 +119,8 @@ int restore_with_files(json_t *args, bool as_json)
 		answer = ask("restart", json_object());
 		if (!is_ok(answer))
 			show(answer, as_json);
-		r = is_ok(answer) ? restore_rows(args, config, as_json) : tell_how_to_go_on(args);
+		r = is_ok(answer) ? restore_rows(args, config, as_json)
+			: tell_how_to_go_on(field(args, "file"), has_force(args));
 		json_decref(answer);
 	}
 	free(config);

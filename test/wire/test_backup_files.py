@@ -103,14 +103,14 @@ def test_a_new_installation_needs_only_the_backup(old, lost, connect):
 def test_a_missing_configuration_must_be_that_of_the_backup(old, lost, connect):
     r = old.ctl("-c", old.path("typo.yml"), "restore", lost, check=False)
     assert r.returncode == 1 and "typo.yml" in r.stderr and os.listdir(old.folder) == []
-    old.ctl("-c", old.path("meerkat.yml"), "restore", lost, "--force")
+    old.ctl("-c", old.path("meerkat.yml"), "restore", lost)
     check_restored(old.start(), connect)
 
 
 @pytest.mark.parametrize("flags", [[], ["--force"]])
 def test_without_a_server_the_next_start_finishes_the_restore(old, lost, connect, flags):
-    r = old.ctl("restore", *flags, lost)
-    assert "Start the server" in r.stdout and ("--rows-only --force" in r.stderr) == bool(flags)
+    r = old.ctl("restore", *flags, lost, check=not flags)
+    assert "Start the server" in (r.stderr if flags else r.stdout)
     check_restored(old.start(), connect)
     assert not [name for name in os.listdir(old.path("data")) if "restor" in name]
 
@@ -125,6 +125,16 @@ def test_a_database_that_has_outlived_the_machine_keeps_its_rows(old, tmp_path, 
     assert os.path.getsize(old.path("data/secret.key")) == secret
     old.start().wait_log("storage is not empty")
     assert connect(later, server=old).bare == later.jid
+
+
+def test_force_on_a_stopped_server_fails_and_names_the_remaining_step(old, tmp_path):
+    old.ctl("backup", "--all", tmp_path / "all")
+    later = old.account()
+    old.stop()
+    r = old.ctl("restore", "--force", tmp_path / "all", check=False)
+    assert r.returncode == 3
+    old.start().ctl(*r.stderr.split("run: meerkatctl ")[1].split())
+    assert [old.request("account check", jid=a.jid)["ok"] for a in (old.anna, later)] == [True, False]
 
 
 def test_a_restore_names_the_files_that_are_missing(old, tmp_path):
