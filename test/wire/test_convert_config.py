@@ -1,12 +1,14 @@
 """`meerkatctl import config`: a meerkat.yml from the files of ejabberd, MongooseIM and Prosody."""
 
+import itertools
 import json
 import os
 import subprocess
 
 import pytest
+import yaml
 
-from mk import certs, others, text
+from mk import certs, name, others, text
 from mk.dns import Dns
 from mk.muc import Room, error
 from mk.server import BUILD
@@ -626,8 +628,33 @@ def test_unused_administrators_are_reported(config):
 
 
 def test_restrictions_among_local_users_are_reported(ejabberd):
-    ejabberd(modules="mod_roster: { access: none }, mod_block_strangers: { allow_local_users: false }"
-             ).reports(CHANGED, "change their contacts", "same domain")
+    ejabberd(modules="mod_block_strangers: { allow_local_users: false }").reports(CHANGED, "same domain")
+
+
+def test_who_may_change_contacts(config, ejabberd, make_server, connect):
+    ejabberd(modules="mod_roster: { access: all }").lacks("firewall")
+    s, ids = make_server(), itertools.count()
+    accounts = [(user, domain) for domain in (s.domain, s.other) for user in ("ann", "bob")]
+    clients = [connect(s.account(*a), server=s, presence="") for a in accounts]
+    for rule, allowed, heading in [
+            ("{ deny: all }", "", CHANGED), ("{ allow: { user: ann } }", "02", CHANGED),
+            ("{ deny: { user: ann@%s }, allow: all }" % s.other, "013", CHANGED),
+            ("{ allow: { user: bob@%s } }" % s.other, "3", CHANGED),
+            ("{ allow: { server: %s } }" % s.other, "23", CLOSED),
+            ("{ deny: { user_glob: 'a*' }, allow: all }", "", CLOSED),
+            ("{ allow: { user: 'a*' } }", "", CLOSED)]:
+        made = config("ejabberd.yml", "hosts: [ %s, %s ]\naccess_rules: { edit: %s }\n"
+                      "modules: { mod_roster: { access: edit } }" % (s.domain, s.other, rule))
+        converted, = yaml.safe_load(made.reports(heading, "firewall").stdout)["host_types"].values()
+        s.config["host_types"]["people"]["plugins"]["firewall"] = converted["plugins"]["firewall"]
+        s.write_config()
+        s.command("reload")
+        for k, c in enumerate(clients):
+            c.send("<presence type='subscribe' to='nobody%d@%s'/>" % (next(ids), s.domain))
+            answer = c.iq("set", "<query xmlns='jabber:iq:roster'><item jid='x@%s'/></query>" % s.domain)
+            assert (answer.get("type") == "result") == (str(k) in allowed), (rule, c.bare)
+            if str(k) not in allowed:
+                c.until(lambda e: name(e) == "presence" and e.get("type") == "error")
 
 
 # ---- bans, the web client, files and the proxy -----------------------------------------------------

@@ -228,6 +228,67 @@ void take_room_access(struct host *h, const struct rule *r)
 	demand_reach(plugin(h, "muc"), r, federates ? EVERYBODY : LOCAL_USERS);
 }
 
+/* Adds senders to a firewall rule that all hosts share, and makes it the last one. NULL: it has none. */
+static struct node *extend_rule(const char *name, const char *action, struct node *senders)
+{
+	struct node *rules = child(plugin(NULL, "firewall"), "rules", MAP), *old = peek(rules, name), *rule;
+
+	if (old == NULL && is_empty(senders))
+		return NULL;
+	rule = add(rules, name, MAP);
+	include_all(child(rule, "from", LIST), peek(old, "from"));
+	include_all(child(rule, "from", LIST), senders);
+	set(rule, "direction", "from-client");
+	set(rule, "action", action);
+	if (old != NULL)
+		remove_node(old);
+	return rule;
+}
+
+static void add_roster_rules(const char *action, struct node *senders)
+{
+	static const char *const types[] = { "subscribe", "subscribed", "unsubscribe", "unsubscribed" };
+	struct node *edits = extend_rule(format("roster-%s", action), action, senders);
+	struct node *subscriptions = extend_rule(format("subscriptions-%s", action), action, senders);
+
+	if (edits == NULL)
+		return;
+	set(edits, "type", "set");
+	set(edits, "payload", "jabber:iq:roster");
+	for (size_t k = 0; k < COUNT(types); k++)
+		include(child(subscriptions, "type", LIST), types[k]);
+	if (is(action, "bounce")) {
+		set(edits, "error", "not-allowed");
+		set(subscriptions, "error", "forbidden");
+	}
+}
+
+void take_roster_access(const struct host *h, const struct rule *r)
+{
+	struct node *passed = add(NULL, NULL, LIST), *bounced = add(NULL, NULL, LIST);
+	bool is_open = denies_only(r, r->denied.users) &&
+		(r->allowed.reach != NOBODY || contains(r->allowed.servers, h->name));
+	bool is_exact = is_open || !has_unnamed(r);
+
+	if (rule_reach(r) >= LOCAL_USERS)
+		return;
+	EACH(user, is_open ? r->denied.users : rule_users(r)) {
+		bool is_pattern = strchr(user->text, '*') != NULL;     /* to the firewall */
+
+		is_exact = is_exact && !is_pattern && !(is_open && contains(r->allowed.users, user->text));
+		if (is(strchr(user->text, '@'), format("@%s", h->name)) && (is_open || !is_pattern))
+			include(is_open ? bounced : passed, user->text);
+	}
+	if (!is_open)
+		include(bounced, h->name);
+	if (is_empty(bounced))
+		return;
+	add_roster_rules("pass", passed);
+	add_roster_rules("bounce", bounced);
+	note(is_exact ? CHANGED : CLOSED, "%s: rules of the plugin firewall say who can change contacts%s",
+		r->name, is_exact ? "" : ", which may be fewer people");
+}
+
 void take_registration(struct node *settings, const struct rule *names, const struct rule *networks)
 {
 	bool from_all = networks->allowed.reach == EVERYBODY;

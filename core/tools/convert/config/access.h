@@ -50,6 +50,8 @@ void take_admins(struct node *settings, const char *key, const struct rule *r);
 void take_creators(struct node *settings, const struct rule *r);
 /* Who may use the rooms of h at all. After take_federation. */
 void take_room_access(struct host *h, const struct rule *r);
+/* Which users of h may change their contacts and subscriptions, as rules of the plugin firewall. */
+void take_roster_access(const struct host *h, const struct rule *r);
 /* names: which accounts may be registered. networks: from where. */
 void take_registration(struct node *settings, const struct rule *names, const struct rule *networks);
 /* The other servers with which h talks. */

@@ -200,9 +200,7 @@ static void read_roster(struct host *h, struct node *module)
 	struct rule access = rule_of(module, "access", EVERYBODY);
 
 	take_options(plugin(h, "roster"), OPTIONS(OPTION("versioning", "versioning", AS_FLAG)), module);
-	if (rule_reach(&access) < LOCAL_USERS)
-		note(CHANGED, "%s: all users can change their contacts, unless a rule of the plugin firewall "
-			"refuses that", access.name);
+	take_roster_access(h, &access);
 }
 
 static void read_strangers(struct host *h, struct node *module)

@@ -73,7 +73,7 @@ struct host *host_add(const char *name, bool is_domain)
 struct node *plugin(struct host *h, const char *name)
 {
 	bool serves_all = is_among(name, "bosh client-api component graphql http http-api names s2s "
-		"login-bans proxy65 sessions-redis static webchat websocket");
+		"firewall login-bans proxy65 sessions-redis static webchat websocket");
 
 	return child(serves_all ? result.plugins : h->plugins, name, MAP);
 }
