@@ -22,18 +22,23 @@ enum pass { LOCAL, PROBES, PASSES };
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t job_ended = PTHREAD_COND_INITIALIZER;
-static struct { struct mk_check *report; mk_usec since; } kept[PASSES];        /* under lock */
+/* reloads: their number when the run began. */
+static struct { struct mk_check *report; mk_usec since; unsigned reloads; } kept[PASSES];  /* under lock */
 static bool is_stale, has_job;                                                 /* under lock */
 static mk_usec last_started[PASSES];                                           /* main thread */
+static _Atomic unsigned reloads;
 
 /* Under the lock. */
 static void each_kept(mk_finding_fn *fn, void *arg)
 {
 	for (int pass = 0; pass < PASSES; pass++) {
 		const struct mk_finding *f = kept[pass].report != NULL ? kept[pass].report->first : NULL;
+		/* A reload settles what the probes have said of the files. */
+		bool is_reloaded = pass == PROBES && kept[pass].reloads != reloads;
 
 		for (; f != NULL; f = f->next)
-			fn(arg, f);
+			if (!is_reloaded || !mk_streq(f->check, "config"))
+				fn(arg, f);
 	}
 }
 
@@ -43,7 +48,7 @@ static void log_finding(const struct mk_finding *f)
 		f->check, f->subject, f->text, f->advice);
 }
 
-static void keep(enum pass pass, const struct mk_finding *first)
+static void keep(enum pass pass, const struct mk_finding *first, unsigned reloads_before)
 {
 	struct mk_check *copy = mk_check_new();
 
@@ -60,6 +65,7 @@ static void keep(enum pass pass, const struct mk_finding *first)
 	}
 	mk_check_free(&kept[pass].report);
 	kept[pass].report = copy;
+	kept[pass].reloads = reloads_before;
 	kept[pass].since = mk_now_usec();
 	if (mk_server->config()->check.probe_interval_ms == 0 &&
 	    mk_now_usec() - kept[PROBES].since > PROBES_KEPT_USEC)
@@ -72,6 +78,7 @@ bool mk_monitor_run(const struct mk_domain *only, bool probes, struct mk_store *
 {
 	struct mk_check *c = mk_check_new();
 	bool is_whole = only == NULL || mk_domain_count() == 1, is_done;
+	unsigned reloads_before = reloads;
 
 	c->config = mk_server->config();
 	for (int pass = LOCAL; pass <= (probes ? PROBES : LOCAL) && !c->is_interrupted; pass++) {
@@ -80,7 +87,7 @@ bool mk_monitor_run(const struct mk_domain *only, bool probes, struct mk_store *
 		c->may_probe = pass == PROBES;
 		mk_check_run(c, only, st);
 		if (is_whole && !c->is_interrupted)
-			keep((enum pass)pass, *added);
+			keep((enum pass)pass, *added, reloads_before);
 	}
 	is_done = !c->is_interrupted;
 	for (const struct mk_finding *f = c->first; f != NULL && is_done && fn != NULL; f = f->next)
@@ -113,6 +120,7 @@ void mk_monitor_invalidate(void)
 {
 	pthread_mutex_lock(&lock);
 	is_stale = true;
+	reloads++;
 	pthread_mutex_unlock(&lock);
 }
 

@@ -102,6 +102,11 @@ bool mk_check_may_probe(const struct mk_check *c)
 	return c->may_probe;
 }
 
+bool mk_check_covers(const struct mk_check *c, const char *domain)
+{
+	return c->only == NULL || mk_streq(c->only, domain);
+}
+
 int64_t mk_check_timeout_ms(const struct mk_check *c)
 {
 	int64_t left = (c->deadline - mk_now_usec()) / 1000 + 1;

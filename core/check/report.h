@@ -23,6 +23,7 @@ struct mk_check {
 	struct mk_finding *first, **tail;
 	/* The rest is for a run of the health checks. */
 	const struct mk_config *config;
+	const char *only;              /* the domain that was asked for, or NULL */
 	struct mk_inst *inst;          /* whose check is running, or NULL       */
 	bool may_probe, is_interrupted;
 	mk_usec deadline;              /* of the pass; 0 outside of one         */

@@ -115,6 +115,7 @@ void mk_check_run(struct mk_check *c, const struct mk_domain *only, struct mk_st
 	bool is_late;
 
 	c->deadline = mk_now_usec() + PASS_MS * INT64_C(1000);
+	c->only = only != NULL ? mk_jid_full(only->jid) : NULL;
 	if (only == NULL)
 		mk_domain_each(choose_domain, &domains);
 	if (c->may_probe) {

@@ -97,6 +97,15 @@ static int open_on_demand(const struct mk_config *c, const struct mk_plugin *p, 
 	return 0;
 }
 
+/* The configuration was read before the plugin was open, so this default is set here, before anybody else
+ * uses the listener. One with `xmpp: yes` needs its TLS. */
+static void set_default_tls(const struct mk_config_listener *l, const struct mk_transport *t)
+{
+	if (t->size > offsetof(struct mk_transport, is_plain_by_default) && t->is_plain_by_default &&
+	    mk_node_get(l->node, "tls") == NULL && !l->xmpp)
+		((struct mk_config_listener *)(uintptr_t)l)->tls = MK_TLS_NONE;
+}
+
 int mk_app_check_plugins(const struct mk_config *c, struct mk_diag *d)
 {
 	int r = 0;
@@ -138,6 +147,8 @@ int mk_app_check_plugins(const struct mk_config *c, struct mk_diag *d)
 		else
 			mk_diag_setting(d, mk_node_get(l->node, "kind"), where, "kind",
 				"(plugin '%s' is named here; clients' own kind is c2s)", l->kind);
+		if (one == 0)
+			set_default_tls(l, mk_plugin_transport(m->plugin));
 		mk_arena_free(&a);
 		if (one < 0)
 			r = one;

@@ -241,11 +241,6 @@ static bool has_own_certificate(const struct mk_transport *t)
 	       t->has_own_certificate;
 }
 
-static bool is_plain_by_default(const struct mk_transport *t)
-{
-	return t->size > offsetof(struct mk_transport, is_plain_by_default) && t->is_plain_by_default;
-}
-
 int mk_acceptor_check(const struct mk_config_listener *l, const struct mk_plugin *p,
 	const char *where, struct mk_arena *arena, struct mk_diag *d, void **values_out)
 {
@@ -303,8 +298,6 @@ int mk_acceptor_start(const struct mk_config_listener *l, const struct mk_config
 		s->transport = mk_plugin_transport(m->plugin);
 		alpn = s->transport->alpn;
 		atomic_store(&s->inst, inst);
-		if (is_plain_by_default(s->transport) && mk_node_get(l->node, "tls") == NULL)
-			s->tls_mode = MK_TLS_NONE;
 	}
 	if (s->tls_mode != MK_TLS_NONE) {
 		struct mk_tls_conf conf = { .priorities = c->tls_priorities, .alpn = alpn,

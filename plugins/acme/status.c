@@ -82,6 +82,9 @@ static void survey(struct mk_inst *i, struct mk_check *c, unsigned count[STATES]
 
 	for (size_t k = 0; k < n; k++) {
 		const struct record *r = &domains[k].record;
+
+		if (c != NULL && !mk_check_covers(c, r->domain))
+			continue;
 		struct mk_arena *a = mk_arena_new();
 		struct status status = status_of(a, s, r);
 

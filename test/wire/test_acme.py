@@ -122,8 +122,8 @@ def add_domain(s, ca, domain):
     until(s, lambda: rows(s).get(domain, {}).get("not_after"))
 
 
-def findings(s):
-    return [r for r in s.request("check", local=True)["rows"] if r["check"] == "acme"]
+def findings(s, **args):
+    return [r for r in s.request("check", local=True, **args)["rows"] if r["check"] == "acme"]
 
 
 def check_config(s):
@@ -163,6 +163,13 @@ def test_the_first_day(site, ca, connect):
 
     s.ctl("plugin", "stop", "acme")
     assert rows(s, "certificate list")[s.domain]["source"] == "file"
+
+
+def test_the_check_of_a_domain_leaves_out_the_others(site):
+    s = site("one.test").start()
+    s.ctl("domain", "add", "two.test", "people")
+    until(s, lambda: {f["subject"] for f in findings(s)} == {"one.test", "two.test"})
+    assert [f["subject"] for f in findings(s, domain="two.test")] == ["two.test"]
 
 
 def test_new_records_count_before_the_negative_ttl_is_over_and_check_accepts_the_result(site, ca):

@@ -419,6 +419,10 @@ def test_a_file_that_was_edited_but_not_reloaded(site):
     site.server.write_config()
     found, = problems(of(site.server, "config", local=False))
     assert re.match("warning .*upload.max_size: was edited.* -> run 'meerkatctl reload'", found)
+    assert found in problems(site.server.command("check status")["rows"])
+    site.reload()
+    rows = site.server.command("check status")["rows"]
+    assert found not in problems(rows) and "chain" in {r["check"] for r in rows}
     site.finds()
 
 

@@ -4,6 +4,7 @@ import contextlib
 import hashlib
 import os
 import socket
+import subprocess
 
 import pytest
 
@@ -260,3 +261,14 @@ def test_any_node_of_a_cluster_relays(connect, dial):
         a.command("account suspend", jid=alice.bare)
         for t in transfers:
             t.assert_ended()
+
+
+def test_its_listener_needs_no_certificate(make_server):
+    s = make_server(start=False)
+    s.config["listeners"] = [dict(s.config["listeners"][0], tls="none")]
+    s.config["domains"] = {s.domain: {"type": "people"}}
+    with_proxy(s).write_config()
+    subprocess.run([s.build + "/meerkatd", "--check", "-c", s.path("meerkat.yml")], check=True, timeout=60)
+    s.start().command("reload")
+    assert [r["finding"] for r in s.command("check", local=True)["rows"] if r["check"] == "certificate"] == [
+        "no listener has TLS"]

@@ -78,6 +78,8 @@ MK_API void mk_check_report(struct mk_check *c, enum mk_check_status status, con
 /* False in an unattended run, unless the operator has allowed more. A check must then send nothing over
  * the network, not even a DNS query, and need not report that it was left out. */
 MK_API bool mk_check_may_probe(const struct mk_check *c);
+/* False if the operator has asked for another domain: `health` then leaves this one out. */
+MK_API bool mk_check_covers(const struct mk_check *c, const char *domain);
 /* How long the next probe may wait, at least 1. It shrinks as the run nears its time limit. */
 MK_API int64_t mk_check_timeout_ms(const struct mk_check *c);
 /* Memory that lasts until the run ends. */
