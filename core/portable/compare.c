@@ -27,11 +27,15 @@ struct record {
 /* What a plugin has written. */
 struct written { struct written *next; const struct mk_portable_svc *part; struct mk_elem *all; };
 
+/* An item that a new one has displaced. what and result are for the report. */
+struct displaced { struct displaced *next; const struct record *record; const char *what, *result; };
+
 struct comparison {
 	struct mk_arena *arena;
 	struct mk_map records;
 	struct record *first, **end;
 	struct written *written;
+	struct displaced *displaced;
 	struct mk_baseline base;
 	bool has_base, has_members, has_imported_member;
 };
@@ -342,6 +346,39 @@ void mk_compare_elements(struct storing *t, struct mk_elem *all)
 	mk_elem_remove_if(all, is_dropped, t);
 }
 
+/* ---- what new items have displaced ---------------------------------------------------------- */
+
+struct displacing { const struct mk_portable *p; const char *why; };
+
+static bool note_displaced(const struct mk_item *item, void *arg)
+{
+	const struct displacing *x = arg;
+	struct comparison *c = x->p->comparison;
+	struct displaced *d = mk_arena_alloc(c->arena, sizeof *d);
+
+	*d = (struct displaced){ c->displaced, record_get(c, item->key),
+		mk_arena_strdup(c->arena, x->p->part->what),
+		mk_arena_printf(c->arena, "left out: %s", x->why) };
+	c->displaced = d;
+	return true;
+}
+
+void mk_portable_displaced(struct mk_portable *p, struct mk_elem *e, const char *why)
+{
+	mk_items_filter(e, cut_of(p->part, e), p->user, note_displaced, &(struct displacing){ p, why });
+}
+
+/* Only after the last piece is it known which of them --sync would have removed anyway. */
+static void report_displaced(const struct storing *t)
+{
+	for (const struct displaced *d = t->a->comparison->displaced; d != NULL; d = d->next) {
+		const uint64_t *digest = d->record->digest;
+
+		if (digest[SOURCE] != 0 || digest[BASE] == 0 || digest[BASE] != digest[HERE])
+			mk_tally_add(&t->x->tally, d->what, d->result, 1, t->a->user);
+	}
+}
+
 /* ---- what only this server has -------------------------------------------------------------- */
 
 /* Keeps the items that --sync has to remove. */
@@ -418,6 +455,7 @@ int mk_compare_end(struct storing *t)
 	const struct comparison *c = a->comparison;
 	bool compares = a->state == IS_HERE && (conf->sync || conf->differs != NULL);
 
+	report_displaced(t);
 	if (compares && !a->must_exist)
 		mk_parts_each(a->domain, remove_gone, t);
 	a->baseline.is_suspended = a->suspended != NULL;

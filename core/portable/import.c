@@ -131,7 +131,7 @@ static bool store_part(struct mk_inst *i, const struct mk_portable_svc *s, void 
 		a->last = last;
 		p = (struct mk_portable){ .user = a->user, .is_trial = t->x->c->is_trial,
 			.is_new = a->state == IS_NEW, .is_sync = t->x->c->sync && a->state == IS_HERE,
-			.last = &a->last };
+			.last = &a->last, .comparison = a->comparison, .part = s };
 		r = t->e != NULL ? s->read(i, t->st, a->user, t->e, &p) : s->end(i, t->st, a->user, &p);
 		if (r >= 0)
 			mk_parts_count(&p, s->what, &t->x->tally);

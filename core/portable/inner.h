@@ -84,6 +84,8 @@ struct mk_portable {
 	struct { const char *why; uint32_t n; } left[24];
 	bool is_trial, is_new, is_sync;
 	void (*differs)(struct mk_portable *p, const char *item, bool is_missing);
+	struct comparison *comparison; /* in read, with the part that reads     */
+	const struct mk_portable_svc *part;
 	struct mk_last_uid *last;      /* of the account                        */
 };
 

@@ -5,12 +5,14 @@
 
 #include <meerkat/form.h>
 #include <meerkat/hash.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "portable/inner.h"
 #include "base/ban.h"
 
 #define NS_PUBSUB "http://jabber.org/protocol/pubsub"
+#define DIGEST    "meerkat-digest"     /* an attribute in the place of a payload */
 
 /* ---- digests -------------------------------------------------------------------------------- */
 
@@ -109,7 +111,24 @@ static uint64_t of_last(const struct mk_elem *e)
 
 static uint64_t of_payload(const struct mk_elem *e)
 {
-	return mk_elem_first(e) != NULL ? of_all(mk_elem_first(e)) : of_nothing(e);
+	if (mk_elem_first(e) != NULL)
+		return of_all(mk_elem_first(e));
+	return mk_elem_attr(e, DIGEST) != NULL ? strtoull(mk_elem_attr(e, DIGEST), NULL, 16) : of_nothing(e);
+}
+
+void mk_items_add(struct mk_elem *parent, const struct mk_elem *e)
+{
+	struct mk_elem *item;
+	char digest[17];
+
+	if (!mk_elem_is(e, "item", NS_PUBSUB) || !mk_elem_is(parent, "items", NS_PUBSUB)) {
+		mk_elem_add_copy(parent, e);
+		return;
+	}
+	snprintf(digest, sizeof digest, "%llx", (unsigned long long)of_payload(e));
+	item = mk_elem_add(parent, "item", NULL);
+	mk_elem_set(item, "id", mk_elem_attr(e, "id"));
+	mk_elem_set(item, DIGEST, digest);
 }
 
 static uint64_t of_contact(const struct mk_elem *e)

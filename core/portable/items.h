@@ -28,6 +28,9 @@ struct mk_item {
  * for which fn returns false is removed from e. Returns whether one is left. */
 bool mk_items_filter(struct mk_elem *e, uint32_t cut, const struct mk_jid *user,
 	bool (*fn)(const struct mk_item *item, void *arg), void *arg);
+/* Adds a copy of e for mk_items_filter. A PubSub item keeps only its id and its digest, because a service's
+ * payloads need not fit into memory. */
+void mk_items_add(struct mk_elem *parent, const struct mk_elem *e);
 /* For people, without the item's content. */
 const char *mk_item_name(struct mk_arena *a, const struct mk_item *item);
 

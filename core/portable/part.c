@@ -6,6 +6,7 @@
 #include <meerkat/hash.h>
 
 #include "base/assert.h"
+#include "portable/items.h"
 #include "base/ban.h"
 
 void mk_parts_each(const struct mk_domain *dom, bool (*fn)(struct mk_inst *i, const struct mk_portable_svc *s,
@@ -29,7 +30,7 @@ void mk_parts_each(const struct mk_domain *dom, bool (*fn)(struct mk_inst *i, co
 void mk_portable_put(struct mk_portable *p, const struct mk_elem *e)
 {
 	if (p->into != NULL) {
-		mk_elem_add_copy(p->into, e);
+		mk_items_add(p->into, e);
 		return;
 	}
 	mk_elem_render(p->out, e, p->ns[p->open]);

@@ -231,8 +231,8 @@ int publish(struct call *c, const struct publication *p, const char **id_out)
 	}
 	if (err < 0)
 		return err == -MK_ECONFLICT ? -MK_EAGAIN : err;
-	if (p->has_displaced != NULL)
-		*p->has_displaced = leaving.n > leaving.replaced;
+	for (uint32_t k = leaving.replaced; p->displaced != NULL && k < leaving.n; k++)
+		mk_elem_set(mk_elem_add(p->displaced, "item", NULL), "id", leaving.v[k].id);
 	if (id_out != NULL)
 		*id_out = p->has_item ? item.id : NULL;
 	if (!p->is_quiet)

@@ -171,6 +171,7 @@ static int write(struct mk_inst *i, struct mk_store *st, const struct mk_jid *us
 /* ---- reading --------------------------------------------------------------------------------------- */
 
 #define CREATED_HERE "a node of this name was created on this server"
+#define NODE_FULL    "their node is full, and keeps the newest (max_items)"
 
 static bool is_option(struct call *c, const char *var)
 {
@@ -400,18 +401,21 @@ static int add_items(struct call *c, const char *node, const struct mk_elem *all
 
 	for (const struct mk_elem *e = mk_elem_first(all); e != NULL && (err >= 0 || err == REFUSED);
 	     e = mk_elem_next(e)) {
-		bool has_displaced = false;
+		struct mk_elem *lost = mk_elem_new(c->arena, "pubsub", NS_PUBSUB);
 		const struct publication item = { .node = node, .id = mk_elem_attr(e, "id"), .has_item = true,
 			.payload = mk_elem_first(e), .publisher = mk_elem_attr(e, "publisher"),
-			.seq = seq_of(e), .is_quiet = true, .has_displaced = &has_displaced };
+			.seq = seq_of(e), .is_quiet = true, .displaced = mk_elem_add(lost, "items", NULL) };
+		mk_elem_set(item.displaced, "node", node);
 		err = mk_portable_is_trial(p) ? 1 : mk_portable_is_new(p) ? 0 : has_item(c, &item);
 		if (err == 0)
 			err = publish(c, &item, NULL);
+		if (mk_portable_is_sync(p))
+			mk_portable_displaced(p, lost, NODE_FULL);
 		if (err == REFUSED)
 			mk_portable_left(p, 1, "their node does not take them: too large, too "
 				"many, or of another kind");
-		else if (err == 0 && has_displaced)
-			mk_portable_left(p, 1, "their node is full, and keeps the newest (max_items)");
+		else if (mk_elem_first(item.displaced) != NULL && !mk_portable_is_sync(p))
+			mk_portable_left(p, 1, NODE_FULL);
 		else if (err >= 0)
 			mk_portable_took(p, 1);
 	}

@@ -288,7 +288,7 @@ struct publication {
 	bool is_quiet;                 /* subscribers are not told              */
 	bool is_any_size;              /* max_payload does not apply            */
 	int64_t seq;                   /* of an imported item: has its old time; 0: now */
-	bool *has_displaced;           /* set: the node was full, and an older item has gone; or NULL */
+	struct mk_elem *displaced;     /* gets an <item/> for each one that a full node drops; or NULL */
 };
 /* id_out: NULL if the node has no use for one. */
 int publish(struct call *c, const struct publication *p, const char **id_out);

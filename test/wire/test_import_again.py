@@ -21,6 +21,7 @@ from test_portable import DOCUMENT, HEAD, PIE, rows, scram, users  # noqa: E402
 DOMAIN = "meerkat.test"
 ROOMS = "conference." + DOMAIN
 PUBSUB = "http://jabber.org/protocol/pubsub"
+SERVICE = "<service xmlns='urn:meerkat:portable:service' jid='pubsub.%s'>%%s</service>" % DOMAIN
 RETRACT = "urn:xmpp:message-retract:1"
 CONFLICT = "left out: they were changed here and at the source; 'import verify' names them"
 GONE = "left as they are: they are gone at the source; 'import verify' names them"
@@ -320,8 +321,7 @@ def closed_node(node, members, items):
 
 @pytest.mark.parametrize("place, around", [
     ("nora@" + DOMAIN, user("nora", "%s")),
-    ("pubsub." + DOMAIN,
-     "<service xmlns='urn:meerkat:portable:service' jid='pubsub.%s'>%%s</service>" % DOMAIN),
+    ("pubsub." + DOMAIN, SERVICE),
 ], ids=["account", "service"])
 def test_sync_revokes_what_a_node_has_lost(s, run, verify, connect, place, around):
     """A deleted node stays only if somebody has published to it here."""
@@ -341,6 +341,36 @@ def test_sync_revokes_what_a_node_has_lost(s, run, verify, connect, place, aroun
     run(second, place, "--sync")
     assert items(revoked, "secret") is None and items(kept, "secret") == ["b"]
     assert {item.split()[0] for _, item, _ in verify(second, place)} == {"used"}
+
+
+def test_sync_reports_a_full_node_only_if_an_item_is_lost(s, run, verify, connect):
+    def source(items):
+        return users(user("otto", closed_node("single", [], items).replace(">9<", ">1<")))
+
+    def loses(items):
+        return "node is full" in str(run(source(items), c.bare, "--sync"))
+    run(source("a"))
+    c = connect(Account("otto", DOMAIN, "old"), server=s)
+    assert not loses("b") and verify(source("b"), c.bare) == set()
+    assert loses("bc") and loses("de") and not loses("f")
+    assert c.iq("set", "<pubsub xmlns='%s'><publish node='single'><item><a xmlns='urn:x'/></item></publish>"
+                "</pubsub>" % PUBSUB).get("type") == "result"
+    assert loses("g")
+
+
+@pytest.mark.heavy
+def test_a_comparison_does_not_keep_the_payloads_of_a_service(make_server, tmp_path):
+    def peak_mb():
+        with open("/proc/%d/status" % t.pid) as f:
+            return int(f.read().split("VmHWM:")[1].split()[0]) // 1024
+    t, path = make_server(), tmp_path / "large.xml"
+    nodes = "".join(closed_node("n%d" % k, [], "abcdefghi") for k in range(200))
+    path.write_text(users(SERVICE % nodes.replace("'urn:x'/>", "'urn:x'>%s</a>" % ("<b c='d'/>" * 1000))))
+    t.ctl("account", "import", path)
+    before = peak_mb()
+    t.ctl("account", "verify", path)
+    t.ctl("account", "import", path, "--sync")
+    assert t.sanitized or peak_mb() - before < 60
 
 
 def test_sync_of_a_light_room(run, verify):

@@ -75,7 +75,8 @@ struct mk_portable_svc {
 	int (*compare)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 		const struct mk_elem *e, struct mk_portable *p);
 	/* e is from write, with only the items that were imported, and are now gone at the source. Removes
-	 * them, or says by mk_portable_left why they stay. A trial only counts. */
+	 * them, or says by mk_portable_left why they stay. A trial only counts. PubSub items come without
+	 * their payloads. */
 	int (*remove)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 		const struct mk_elem *e, struct mk_portable *p);
 	/* As write, for a room or a service. */
@@ -115,6 +116,9 @@ MK_API void mk_portable_left(struct mk_portable *p, uint32_t n, const char *why)
 MK_API int64_t mk_portable_uid(struct mk_portable *p, int64_t wall_ms, struct mk_str name);
 /* Since 1.65: whether only what is new or changed since an earlier import is wanted. */
 MK_API bool mk_portable_is_sync(const struct mk_portable *p);
+/* Since 1.66, in read with mk_portable_is_sync: new items have displaced those that e names, in the form of
+ * write. They are reported for this reason, unless the source has dropped them too. */
+MK_API void mk_portable_displaced(struct mk_portable *p, struct mk_elem *e, const char *why);
 /* Since 1.65, in compare, after all that may fail: this item is missing here, or else different. */
 MK_API void mk_portable_differs(struct mk_portable *p, const char *item, bool is_missing);
 
