@@ -37,13 +37,29 @@ static struct mk_elem *server_vcard(struct mk_arena *a)
 	return vcard;
 }
 
+struct view { struct mk_store *st; const struct mk_jid *user, *asker; struct mk_elem **vcard; int err; };
+
+static bool extend_view(struct mk_inst *giver, const void *fns, void *arg)
+{
+	struct view *v = arg;
+
+	v->err = ((const struct mk_vcard_view_svc *)fns)->extend(giver, v->st, v->user, v->asker, v->vcard);
+	return v->err == 0;
+}
+
 static int get(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 {
 	struct mk_jid *user = mk_jid_to_bare(mk_iq_to(r));
 	bool is_own = mk_jid_bare_eq(mk_iq_from(r), user);
-	struct mk_elem *vcard;
+	struct mk_elem *vcard = NULL;
 	int err = store_get(i, st, user, &vcard);
 
+	if ((err == 0 || err == -MK_ENOENT) && !is_own && mk_jid_local(user).n != 0) {
+		struct view v = { st, user, mk_iq_from(r), &vcard, 0 };
+
+		mk_service_each(i, mk_jid_domain(user), "vcard-view", 1, extend_view, &v);
+		err = v.err == 0 && vcard == NULL ? -MK_ENOENT : v.err;
+	}
 	mk_jid_unref(&user);
 	if (err == 0) {
 		mk_metric_add(i, READ, 1);

@@ -114,6 +114,26 @@ static void access_changed(struct mk_inst *i, struct mk_store *st, const struct 
 }
 static const struct mk_pubsub_access_watch_svc access_watch = { sizeof access_watch, access_changed };
 
+/* Whoever may read a restricted vCard 4 gets its properties by XEP-0054, too. */
+static int extend(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_jid *asker, struct mk_elem **vcard)
+{
+	struct mk_inst *pi;
+	const struct mk_pubsub_svc *svc = mk_service_get(i, "pubsub", 1, &pi);
+	struct mk_pubsub_item four = { .size = sizeof four };
+	const struct mk_elem *both;
+	int r = svc != NULL ? check_open(pi, svc, st, user) : 0;
+
+	if (r == -MK_EPERM && (r = svc->may_read(pi, st, user, NODE, asker)) == 0)
+		r = read_four(pi, svc, st, user, &four);
+	if (four.payload == NULL)
+		return r == -MK_EPERM || r == -MK_ENOENT ? 0 : r;
+	both = *vcard != NULL ? convert_changes(mk_store_arena(st), four.payload, NULL, *vcard) : NULL;
+	*vcard = convert_to_temp(mk_store_arena(st), both != NULL ? both : four.payload, *vcard);
+	return 0;
+}
+static const struct mk_vcard_view_svc vcard_view = { sizeof vcard_view, extend };
+
 /* ---- to PEP ---------------------------------------------------------------------- */
 
 static int follow_vcard(struct mk_inst *pi, const struct mk_pubsub_svc *svc, struct mk_store *st,
@@ -155,12 +175,14 @@ static int start(struct mk_inst *i)
 
 	if (r == 0)
 		r = mk_service_offer(i, "pubsub-access-watch", 1, &access_watch);
+	if (r == 0)
+		r = mk_service_offer(i, "vcard-view", 1, &vcard_view);
 	return r < 0 ? r : mk_service_offer(i, "vcard-watch", 1, &vcard_watch);
 }
 
 static const char *const needs[] = { "svc:vcard/1", "svc:pubsub/1", NULL };
 static const char *const gives[] = { "svc:pubsub-watch/1", "svc:pubsub-access-watch/1",
-	"svc:vcard-watch/1", NULL };
+	"svc:vcard-watch/1", "svc:vcard-view/1", NULL };
 
 MK_PLUGIN(vcard4, "vcard4", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0", .license = "BSD-2-Clause",
 	.summary = "Converts vCards between XEP-0054 and vCard 4 (XEP-0292).", .needs = needs,

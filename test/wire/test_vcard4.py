@@ -4,6 +4,7 @@ import pytest
 
 import mk
 from mk import child, name, text, to_str
+from mk.contacts import subscribe
 from mk.pubsub import OWNER, Node
 
 NODE, FOUR = "urn:xmpp:vcard4", "urn:ietf:params:xml:ns:vcard-4.0"
@@ -128,3 +129,19 @@ def test_a_number_is_withdrawn_from_a_restricted_vcard(c):
     put(c, "<FN>Juliet</FN><TEL><NUMBER>555-0100</NUMBER></TEL>")
     publish(c, "<fn><text>Juliet</text></fn><email><text>j@example.org</text></email>", "presence")
     assert names(old(c)) == ["FN"]
+
+
+def test_contacts_get_a_restricted_vcard_by_the_older_protocol(s, c, connect):
+    """The owner does not: her client would store it again, for everybody to read."""
+    def seen_by(asker):
+        answer = asker.iq("get", "<vCard xmlns='%s'/>" % VCARD, to=c.bare)
+        return names(answer[0]) if answer.get("type") == "result" else None
+    friend, stranger = (connect(s.account(), server=s, presence="") for _ in range(2))
+    subscribe(friend, c)
+    publish(c, PROFILE, "presence")
+    assert [seen_by(x) for x in (friend, stranger, c)] == [["FN", "N", "TEL"], None, []]
+    put(c, PHOTO)
+    assert [seen_by(x) for x in (friend, stranger, c)] == [["FN", "N", "PHOTO", "TEL"], ["PHOTO"], ["PHOTO"]]
+    ok(c.iq("set", "<query xmlns='jabber:iq:roster'><item jid='%s' subscription='remove'/></query>"
+            % friend.bare))
+    assert seen_by(friend) == ["PHOTO"]

@@ -74,5 +74,14 @@ struct mk_vcard_watch_svc {
 	void (*changed)(struct mk_inst *i, struct mk_store *st, const struct mk_vcard_change *c);
 };
 
+/* "svc:vcard-view/1", since 1.66: adds to the public vCard what only some askers may see. The owner gets the
+ * public one, since her client would store the additions with its next change. */
+struct mk_vcard_view_svc {
+	uint32_t size;
+	/* *vcard is NULL if the user has none. It may be replaced with one in the job's arena. */
+	int (*extend)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+		const struct mk_jid *asker, struct mk_elem **vcard);
+};
+
 MK_END_DECLS
 #endif
