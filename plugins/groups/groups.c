@@ -32,27 +32,67 @@ static bool renew_with(struct mk_inst *giver, const void *fns, void *entity)
 	return false;
 }
 
-static void renew(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user, void *data)
+/*
+ * One change renews the rosters of all members. All at once would fill the job queue, and take memory by the
+ * square of their number. So a few chains share the list, and each waits for one roster at a time.
+ */
+enum { CHAINS = 8 };
+struct round { struct mk_arena *arena; struct addresses users; _Atomic uint32_t next, chains; };
+
+static void end_chain(void *round)
 {
-	(void)data;
+	struct round *r = round;
+	struct mk_arena *a = r->arena;
+
+	if (--r->chains != 0)
+		return;
+	/* If the instance has stopped, the next one does the rest. */
+	for (uint32_t k = r->next; k < r->users.n; k++)
+		index_mark_changed(r->users.v[k]);
+	mk_arena_free(&a);
+}
+
+static mk_post_fn renew;
+
+static void renew_next(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *previous, void *round)
+{
+	struct round *r = round;
+	struct mk_jid *user = NULL;
+	uint32_t k = r->next++;
+
+	(void)e, (void)previous;
+	while (k < r->users.n && mk_jid_parsez(r->users.v[k], &user) < 0)
+		k = r->next++;
+	if (k == r->users.n) {
+		pusher = NULL;
+		groups_push_soon(i);
+	}
+	if (user != NULL)
+		mk_entity_post(i, user, renew, r, end_chain);
+	else
+		end_chain(r);
+	mk_jid_unref(&user);
+}
+
+/* The roster holds the account meanwhile, so what is posted here runs after the renewal. */
+static void renew(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user, void *round)
+{
 	if (e != NULL)
 		mk_service_each(i, mk_jid_domain(user), "roster", 1, renew_with, e);
+	mk_entity_post(i, user, renew_next, round, end_chain);
 }
 
 static void push(struct mk_inst *i, void *data)
 {
-	struct addresses users;
+	struct mk_arena *a = mk_arena_new();
+	struct round *r = mk_arena_alloc(a, sizeof *r);
 
 	(void)data;
-	pusher = NULL;
-	users = index_take_changed(mk_turn_arena());
-	for (uint32_t k = 0; k < users.n; k++) {
-		struct mk_jid *user = NULL;
-
-		if (mk_jid_parsez(users.v[k], &user) == 0)
-			mk_entity_post(i, user, renew, NULL, NULL);
-		mk_jid_unref(&user);
-	}
+	r->arena = a;
+	r->users = index_take_changed(a);
+	r->chains = CHAINS;
+	for (int k = 0; k < CHAINS; k++)
+		renew_next(i, NULL, NULL, r);
 }
 
 static void on_push_message(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_entity *e,

@@ -314,6 +314,13 @@ void index_put_member(struct group_id id, const char *address, bool is_member)
 	pthread_rwlock_unlock(&lock);
 }
 
+void index_mark_changed(const char *address)
+{
+	pthread_rwlock_wrlock(&lock);
+	set_add(&changed, mk_strz(address));
+	pthread_rwlock_unlock(&lock);
+}
+
 bool index_has_changed(void)
 {
 	bool has;

@@ -251,6 +251,17 @@ def test_default_bookmarks(make_server, connect):
 
 # ---- other processes --------------------------------------------------------------------------
 
+def test_a_change_reaches_more_members_than_are_renewed_at_once(make_server, connect):
+    s = make_server()
+    first, *others = (online(connect, s) for _ in range(20))
+    group = Group(s, *(c.bare for c in others), first.bare)
+    for c in others:
+        sees(c, first)
+    group.do("delete")
+    for c in others:
+        sees(c, first, False)
+
+
 def test_groups_survive_reloads_and_an_upgrade(make_server, connect):
     s = make_server({})
     a, b = online(connect, s), online(connect, s)
