@@ -61,7 +61,7 @@ s inbox-empty-bins
 s upload-remove upload-clean
 d bookmarks-convert blocking-reports antispam-lists antispam-read
 d pubsub-list pubsub-show pubsub-set pubsub-delete
-d invite-create invite-list invite-revoke invite-reset invite-qr
+d invite-create invite-list invite-revoke invite-reset invite-revoke-resets invite-qr
 d group-create group-delete group-list group-show group-add group-remove
 s admin-grant admin-revoke admin-grants
 d announce-online announce-all announce-motd announce-motd-set announce-motd-remove
