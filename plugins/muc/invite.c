@@ -17,6 +17,7 @@ void invitation_send(const struct room *r, const struct mk_jid *from, const stru
 	struct mk_stanza *s = mk_stanza_new(MK_MESSAGE, NULL, r->jid, to);
 	struct mk_elem *x = mk_elem_add(mk_stanza_root(s), "x", NS_MUC_USER), *e;
 	const char *id = wish != NULL ? mk_stanza_id(wish) : NULL;
+	struct mk_jid *inviter;
 	char token[40];
 
 	if (wish != NULL)
@@ -25,7 +26,10 @@ void invitation_send(const struct room *r, const struct mk_jid *from, const stru
 		mk_token(token, sizeof token, 16);
 	mk_stanza_set_id(s, id != NULL ? id : token);
 	e = mk_elem_add(x, "invite", NS_MUC_USER);
-	mk_elem_set(e, "from", mk_jid_full(from));
+	/* An operator's requests come from the room's address, but Gajim fails if the inviter is a room. */
+	inviter = mk_jid_eq(from, r->jid) ? mk_jid_to_domain(from) : mk_jid_ref(from);
+	mk_elem_set(e, "from", mk_jid_full(inviter));
+	mk_jid_unref(&inviter);
 	if (reason.n != 0)
 		mk_elem_add_text(e, "reason", NS_MUC_USER, reason);
 	if (continued != NULL)
