@@ -47,8 +47,8 @@ function ends_code() {
 		print ".fi"
 	in_code = 0
 }
-# The first cell is a term, the others say what it is.
-function row(line,    n, cell, i, said) {
+# The first cell is a term, the others say what it is. If there are several, each gets its column's heading.
+function row(line,    n, cell, i, lines) {
 	gsub(/\\\|/, "\001", line)
 	n = split(substr(line, 2), cell, "|")
 	for (i = 1; i < n; i++) {
@@ -58,6 +58,8 @@ function row(line,    n, cell, i, said) {
 	if (!in_table) {
 		in_table = 1
 		is_settings = cell[1] == "setting" && cell[2] == "default" || cell[1] == "file"
+		for (i = 2; i < n; i++)
+			heading[i] = n > 3 && cell[i] != "" ? cell[i] ": " : ""
 		return
 	}
 	if (is_settings || cell[1] ~ /^-+$/)
@@ -69,9 +71,12 @@ function row(line,    n, cell, i, said) {
 	for (i = 2; i < n; i++) {
 		if (cell[i] == "")
 			continue
-		said = said (said == "" ? "" : ": ") cell[i]
+		if (lines++)
+			print ".br"
+		text(heading[i] cell[i])
 	}
-	text(said == "" ? "\\&" : said)
+	if (!lines)
+		print "\\&"
 }
 
 NR == 1 { next }                       # its title
