@@ -15,6 +15,7 @@ struct reading {
 	const struct mk_jid *user, *contact;
 	struct given *first;
 	uint32_t n;
+	bool forbids_naming;           /* a plugin that gave one of them does   */
 	int err;
 };
 
@@ -34,10 +35,14 @@ static bool ask_giver(struct mk_inst *giver, const void *fns, void *arg)
 {
 	const struct mk_roster_more_svc *svc = fns;
 	struct reading *r = arg;
+	uint32_t before = r->n;
 
 	if (svc->size > offsetof(struct mk_roster_more_svc, contacts) && svc->contacts != NULL &&
 	    svc->wants(giver))
 		r->err = svc->contacts(giver, r->st, r->user, r->contact, take, r);
+	if (r->n != before &&
+	    (svc->size <= offsetof(struct mk_roster_more_svc, allows_naming) || !svc->allows_naming))
+		r->forbids_naming = true;
 	return r->err == 0;
 }
 
@@ -129,6 +134,56 @@ int roster_get_all(struct mk_inst *i, struct mk_store *st, const struct mk_jid *
 	*out = own == 0 ? merged(r.arena, out, r.first->item) : *r.first->item;
 	for (const struct given *g = r.first->next; g != NULL; g = g->next)
 		*out = merged(r.arena, out, g->item);
+	return 0;
+}
+
+/* ---- naming ----------------------------------------------------------------------------- */
+
+struct naming { struct mk_arena *arena; struct mk_roster_item wish, given, own; };
+
+/* Clients send the given groups back. Those are not stored, so that they end with the membership. */
+static int set_name(struct mk_roster_item *item, void *arg)
+{
+	struct naming *n = arg;
+	const char **groups = mk_arena_alloc(n->arena, (n->wish.groups_n + 1) * sizeof *groups);
+	uint32_t count = 0;
+
+	for (uint32_t k = 0; k < n->wish.groups_n; k++)
+		if (!has_group(&n->given, n->given.groups_n, n->wish.groups[k]) ||
+		    has_group(item, item->groups_n, n->wish.groups[k]))
+			groups[count++] = n->wish.groups[k];
+	item->flags |= MK_ROSTER_LISTED;
+	item->name = n->wish.name;
+	item->groups = groups;
+	item->groups_n = count;
+	n->own = *item;
+	return MK_ROSTER_PUSH;
+}
+
+int roster_name(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_jid *contact, const struct mk_roster_item *wish, struct mk_roster_change **out)
+{
+	struct reading r = { .st = st, .user = user, .contact = contact };
+	struct naming n = { .arena = mk_store_arena(st), .wish = *wish };
+	struct mk_roster_item both;
+	int err = read_given(i, &r);
+
+	if (err < 0)
+		return err;
+	if (r.forbids_naming)
+		return -MK_EPERM;
+	for (const struct given *g = r.first; g != NULL; g = g->next)
+		n.given = merged(n.arena, &n.given, g->item);
+	err = roster_change_own(i, st, user, contact, set_name, &n, out);
+	if (err < 0 || r.n == 0)
+		return err;
+	/* Clients and memory get the merged item. */
+	both = merged(n.arena, &n.own, &n.given);
+	both = *roster_item_keep((*out)->arena, &both);
+	(*out)->flags = both.flags;
+	(*out)->name = both.name;
+	(*out)->groups = both.groups;
+	(*out)->groups_n = both.groups_n;
 	return 0;
 }
 

@@ -234,27 +234,21 @@ struct set {
 	struct mk_roster_change *change;
 };
 
-static int set_change(struct mk_roster_item *item, void *arg)
+static int remove_item(struct mk_roster_item *item, void *arg)
 {
-	const struct set *s = arg;
-
-	if (s->is_remove) {
-		if (!(item->flags & MK_ROSTER_LISTED))
-			return -MK_ENOENT;
-		item->flags = 0;
-		return MK_ROSTER_WRITE;
-	}
-	item->flags |= MK_ROSTER_LISTED;
-	item->name = s->name;
-	item->groups = s->groups;
-	item->groups_n = s->groups_n;
-	return MK_ROSTER_PUSH;
+	(void)arg;
+	if (!(item->flags & MK_ROSTER_LISTED))
+		return -MK_ENOENT;
+	item->flags = 0;
+	return MK_ROSTER_WRITE;
 }
 
 static int set_stored(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 {
 	struct set *s = *mk_iq_data(r);
-	int err = roster_change(i, st, mk_iq_to(r), s->contact, set_change, s, &s->change);
+	const struct mk_roster_item wish = { .name = s->name, .groups = s->groups, .groups_n = s->groups_n };
+	int err = s->is_remove ? roster_change(i, st, mk_iq_to(r), s->contact, remove_item, NULL, &s->change)
+		: roster_name(i, st, mk_iq_to(r), s->contact, &wish, &s->change);
 
 	if (err == -MK_ENOENT)
 		mk_iq_error(r, MK_ERR_ITEM_NOT_FOUND, NULL);

@@ -49,6 +49,10 @@ int roster_items(struct mk_inst *i, struct mk_store *st, const struct mk_jid *us
 int roster_change(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_jid *contact, mk_roster_change_fn *fn, void *arg,
 	struct mk_roster_change **out);
+/* The same for the stored item, even if another plugin gives the contact. */
+int roster_change_own(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_jid *contact, mk_roster_change_fn *fn, void *arg,
+	struct mk_roster_change **out);
 
 /* Many at once (at most 1000, each contact once): items as they are to be, or requests that wait. Those that
  * the roster has no room for are left out: *full_out. is_new: nobody uses the account yet, so nobody is
@@ -80,6 +84,10 @@ int roster_items_all(struct mk_inst *i, struct mk_store *st, const struct mk_jid
 /* Whether another plugin gives this contact: 1, 0, -MK_EAGAIN, -MK_EIO. */
 int roster_is_given(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_jid *contact);
+/* Sets a contact's name and groups to those of wish. As roster_change, but a given contact is refused only
+ * without allows_naming. The caller holds the user's entity until it has applied *out. */
+int roster_name(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_jid *contact, const struct mk_roster_item *wish, struct mk_roster_change **out);
 /* Whether other plugins add to the user's roster: to all rosters, or for now to this one. Any thread. */
 enum roster_more { ROSTER_MORE_NONE, ROSTER_MORE_FOR_NOW, ROSTER_MORE_ALWAYS };
 enum roster_more roster_more(struct mk_inst *i, const struct mk_jid *user);

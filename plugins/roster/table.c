@@ -380,12 +380,20 @@ int roster_change(struct mk_inst *i, struct mk_store *st, const struct mk_jid *u
 	const struct mk_jid *contact, mk_roster_change_fn *fn, void *arg,
 	struct mk_roster_change **out)
 {
-	struct mk_roster_change *c = NULL;
 	int r = roster_is_given(i, st, user, contact);
 
 	if (r != 0)
 		return r < 0 ? r : -MK_EPERM;
-	r = -MK_ECONFLICT;
+	return roster_change_own(i, st, user, contact, fn, arg, out);
+}
+
+int roster_change_own(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
+	const struct mk_jid *contact, mk_roster_change_fn *fn, void *arg,
+	struct mk_roster_change **out)
+{
+	struct mk_roster_change *c = NULL;
+	int r = -MK_ECONFLICT;
+
 	for (int k = 0; k < TRIES && r == -MK_ECONFLICT; k++)
 		r = change_once(i, st, user, contact, fn, arg, &c);
 	if (r == -MK_ECONFLICT)

@@ -104,6 +104,31 @@ def test_members_see_each_other_while_they_share_a_group(s, connect):
     sees(b, a, False)
 
 
+def test_a_member_names_a_contact_for_herself(s, connect):
+    def change(attributes, groups=""):
+        return a.iq("set", "<query xmlns='%s'><item jid='%s' %s>%s</item></query>" % (
+            NS.ROSTER, b.bare, attributes, groups))
+
+    def shown(item):
+        return item.get("name"), item.get("subscription"), {g.text for g in item}
+
+    def pushed():
+        return shown(laptop.until(lambda e: child(e, "query", NS.ROSTER) is not None)[0][0])
+    accounts = [s.account() for _ in range(3)]
+    group = Group(s, *(account.jid for account in accounts), title="Family")
+    a, b, c, laptop = (online(connect, s, account) for account in (*accounts, accounts[0]))
+    ok(change("name='Dad'", "<group>Family</group><group>Chess</group>"))
+    assert pushed() == shown(a.roster()[b.bare]) == ("Dad", "both", {"Family", "Chess"})
+    assert shown(c.roster()[b.bare]) == (None, "both", {"Family"})
+    a.send("<presence><status>still visible</status></presence>")
+    b.until(lambda e: mk.text(e, "status") == "still visible")
+    assert change("subscription='remove'").find(".//{*}not-allowed") is not None
+    group.do("remove", jid=b.bare)
+    assert pushed() == ("Dad", "none", {"Chess"})
+    b.until(lambda e: (e.get("from"), e.get("type")) == (a.jid, "unavailable"))
+    ok(change("subscription='remove'"))
+
+
 def test_a_cached_roster_is_never_taken_for_current(s, connect):
     def fetch(version):
         return child(a.iq("get", "<query xmlns='%s' ver='%s'/>" % (NS.ROSTER, version)), "query")
@@ -189,6 +214,15 @@ def test_rooms_come_and_go_with_the_group(s, connect):
     s.command("muc destroy", room=room.jid)
     eventually(lambda: Node(b.bare, BOOKMARKS).items(b).find(".//{*}item") is None)
     assert second.addresses() == [b.bare]
+
+
+def test_the_inviter_is_not_the_room_itself(s, connect):
+    """Gajim 1.7 fails on such an invitation."""
+    room, a = private_room(s), online(connect, s)
+    Group(s, a.bare, room.jid)
+    message = a.until(lambda e: e.find("{*}x/{*}invite") is not None)
+    assert message.get("from") == room.jid
+    assert message.find("{*}x/{*}invite").get("from") == "conference." + DOMAIN
 
 
 def test_a_room_that_becomes_temporary_leaves_its_groups(s, connect):

@@ -136,6 +136,9 @@ struct mk_roster_more_svc {
 	/* Since 1.66; NULL: all users. Whether this user (bare) may get items. The rosters of the others keep
 	 * their versions. From memory, on any thread. Since then, fn may also get a contact repeatedly. */
 	bool (*covers)(struct mk_inst *i, const struct mk_jid *user);
+	/* Since 1.66. The user's clients may give these contacts a name and more groups. That stores an item
+	 * of the user's own, without a subscription, which stays when the contact is no longer given. */
+	bool allows_naming;
 };
 
 MK_END_DECLS
