@@ -157,11 +157,14 @@ void html_invitation(const struct page *p, const struct invite *v)
 	if (v->flags & INVITE_ADMIN)
 		ADD(p, "<p>%s</p>\n", p->texts[T_ADMIN]);
 	add_apps(p);
-	ADD(p, "<h2>%s</h2>\n<a class=\"go\" href=\"%s\">%s</a>\n", p->texts[T_OPEN],
+	ADD(p, "<h2>%s</h2>\n", p->texts[T_OPEN]);
+	if (p->has_form)
+		ADD(p, "<p><a href=\"#form\">%s</a></p>\n", p->texts[T_USE_FORM]);
+	ADD(p, "<a class=\"go\" href=\"%s\">%s</a>\n",
 		escaped(p, invite_uri(p->arena, v)), p->texts[T_ACCEPT]);
 	add_qr(p);
 	if (p->has_form) {
-		ADD(p, "<h2>%s</h2>\n", p->texts[T_REGISTER_HERE]);
+		ADD(p, "<h2 id=\"form\">%s</h2>\n", p->texts[T_REGISTER_HERE]);
 		add_form(p, v);
 	}
 	end(p);

@@ -99,6 +99,12 @@ def test_the_page_gives_no_more_than_its_invitation(s, connect):
         to=s.domain)
     to_contacts = re.search(r"preauth=(\w+)", mk.to_str(a))[1]
     assert b"<form" not in get(s, to_contacts).body and post(s, to_contacts, "other").status == 403
+    assert b"#form" not in get(s, to_contacts).body
+
+
+def test_users_of_desktop_apps_are_sent_to_the_form(s):
+    page = get(s, invite(s)).body.decode()
+    assert re.search(r'(?s)<a href="#form">With Gajim or Dino.*class="go".*id="form".*<form', page)
 
 
 def test_languages(s):
