@@ -56,3 +56,14 @@ def test_a_manual_page_has_the_sections_that_its_readme_names():
     title = manual.text("docs/push.md").splitlines()[0].lstrip("# ")
     page = (BUILD / "man/meerkat-push.7").read_text()
     assert ".SS " + title in page and ".SH SETTINGS" in page and "```" not in page
+
+
+def test_a_manual_page_keeps_the_column_headings_of_a_table():
+    page = (BUILD / "man/meerkat-groups.7").read_text()
+    assert "contacts\non joining: gets the other members\n.br\non leaving" in page
+
+
+def test_the_private_rooms_of_the_examples_allow_encryption():
+    """For OMEMO, clients need the addresses of the other members."""
+    lines = [line for b in manual.blocks("sh") for line in b.text.splitlines() if "membersonly=1" in line]
+    assert lines and all("whois=anyone" in line for line in lines)

@@ -155,6 +155,7 @@ def test_a_room_and_its_members(s, console):
     info, = s.ctl_json("muc", "info", room)
     assert (info["name"], info["description"]) == ("Tea", MARKUP)
     assert info["members_only"] and info["moderated"] and info["password"] and not info["public"]
+    assert [r["value"] for r in s.ctl_json("muc", "config", room) if "whois" in r["field"]] == ["anyone"]
     assert {r["jid"]: r["affiliation"] for r in s.ctl_json("muc", "affiliation", room)} == {
         ADA: "owner", "bob@" + DOMAIN: "admin"}
 
