@@ -277,7 +277,7 @@ static const struct mk_conf_item listener_items[] = {
 		"TLS sessions are not resumed then."),
 	BOOL(struct mk_config_listener, "xmpp", xmpp, LIVE, "no",
 		"The port also serves XMPP with direct TLS, to clients and servers that ask for it by ALPN "
-		"(XEP-0368). For a listener of kind http on port 443."),
+		"(XEP-0368), and to clients that send no ALPN. For a listener of kind http on port 443."),
 	{ 0 }
 };
 SCHEMA(mk_listener_schema, struct mk_config_listener, listener_items);

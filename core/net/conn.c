@@ -816,6 +816,24 @@ void mk_conn_move(struct mk_conn *c, struct mk_worker *to, void (*fn)(struct mk_
 	tend_in_this_turn(c);
 }
 
+bool mk_conn_can_hand_over(const struct mk_conn *c)
+{
+	return (c->flags & ~(PAUSED | SHAPED | KEPT)) == STARTED && c->out.head == NULL;
+}
+
+void mk_conn_hand_over(struct mk_conn *c, struct mk_conn *to)
+{
+	mk_assert(mk_conn_can_hand_over(c) && c->watch.wants == 0 && to->watch.fd < 0 && to->flags == 0);
+	to->watch.fd = c->watch.fd;
+	to->tls = c->tls;
+	to->flags = c->flags & KEPT;
+	extra_of(to)->trip = trip_of(c);
+	c->watch.fd = -1;
+	c->tls = NULL;
+	c->flags = BROKEN;
+	extra_of(c)->trip = NULL;
+}
+
 /* ---- to another process, and from there --------------------------------------- */
 
 static int check_packing(const struct mk_conn *c)

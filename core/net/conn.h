@@ -173,6 +173,11 @@ void mk_conn_resume(struct mk_conn *c);
  */
 void mk_conn_move(struct mk_conn *c, struct mk_worker *to, void (*fn)(struct mk_conn *c),
                   const char *unread, size_t unread_n);
+/* In fn of mk_conn_move: whether c is intact and has no output, so that mk_conn_hand_over may follow. */
+bool mk_conn_can_hand_over(const struct mk_conn *c);
+/* Gives c's socket, TLS session and unread bytes to another owner's connection, which has no socket and is
+ * not started. c can then only be closed. */
+void mk_conn_hand_over(struct mk_conn *c, struct mk_conn *to);
 /* Orderly: what is queued is written (close_notify too), then the peer has
  * until linger_ms to close its side, so that nothing on its way is lost to a
  * reset; 0 = close after one attempt to write. Once per connection. The owner

@@ -3,6 +3,9 @@
  *
  * The ClientHello stays in the socket. So the chosen listener does the whole handshake with its own settings,
  * such as the request for a server's certificate, and needs to know nothing of the shared port.
+ *
+ * ALPN is optional for XMPP clients. Without it, an HTTP listener does the handshake, and the first byte
+ * decides (link.c).
  */
 #include "stream/alpn.h"
 
@@ -10,6 +13,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/log.h"
 #include "net/limit.h"
 #include "tls/hello.h"
 #include "base/ban.h"
@@ -22,6 +26,7 @@ struct pending {
 	struct mk_addr peer;
 	struct mk_watch watch;
 	struct mk_wtimer timeout, pause;
+	bool is_undecided;
 };
 
 static _Thread_local struct mk_list all;       /* oldest first; valid if count > 0 */
@@ -35,7 +40,9 @@ static void finish(struct pending *p, struct mk_acceptor *to)
 	mk_wtimer_stop(&p->pause);
 	mk_list_remove(&p->node);
 	count--;
-	if (to != NULL) {
+	if (p->is_undecided) {
+		mk_link_accept_undecided(to, p->watch.fd, &p->peer);
+	} else if (to != NULL) {
 		atomic_store(&to->port, atomic_load(&p->acceptor->port));
 		mk_acceptor_take(to, p->watch.fd, &p->peer);
 	} else {
@@ -81,6 +88,7 @@ static void on_input(struct mk_watch *w, unsigned events)
 	if (n > 0 && mk_hello_from_records(bytes, (size_t)n, &hello) == -MK_EAGAIN &&
 	    (size_t)n < sizeof bytes && !(events & MK_WATCH_END))
 		return;
+	p->is_undecided = hello.protocols.n == 0 && mk_streq(p->acceptor->module->plugin->name, "http");
 	/* The port's own listener also gets malformed input, and reports it as usual. */
 	kind = wanted_kind(&hello);
 	if (kind == NULL) {
@@ -116,6 +124,18 @@ void mk_alpn_dispatch(struct mk_acceptor *c, int fd, const struct mk_addr *peer)
 	mk_watch_init(&p->watch, fd, &ops);
 	if (mk_watch_set(&p->watch, MK_WATCH_IN) < 0)
 		finish(p, NULL);
+}
+
+/* The handshake has not asked for its certificate, so it can't go to s2s. c2s sends it a stream error. */
+void mk_alpn_report_server(const struct mk_link *l, const char *p, size_t n)
+{
+	static const char msg[] = "a server has connected to a shared port without ALPN, and is refused";
+	static const char xmlns[] = "jabber:server";
+	static _Thread_local struct mk_log_crowd crowd;
+
+	if (memmem(p, n, xmlns, sizeof xmlns - 1) != NULL && mk_log_may(&crowd, MK_INFO, msg))
+		mk_log(NULL, MK_INFO, msg, "listener=%s ip=%s advice=%s", l->acceptor->name,
+			mk_link_remote(l), "point the _xmpps-server SRV record to a listener of kind s2s");
 }
 
 void mk_alpn_close_all(void)

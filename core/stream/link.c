@@ -14,6 +14,7 @@
 #include "net/connect.h"
 #include "loop/worker.h"
 #include "net/limit.h"
+#include "stream/alpn.h"
 #include "tls/client.h"
 #include "tls/peer.h"
 #include "xml/pack.h"
@@ -165,6 +166,28 @@ static bool is_secret(const struct mk_link *l)
 	return l->stream == NULL || (l->stream->flags & MK_ST_SECRET);
 }
 
+static void become_client(struct mk_link *l)
+{
+	struct mk_acceptor *c2s = mk_acceptor_sibling(l->acceptor, "c2s");
+
+	if (c2s != NULL && !is_ending && mk_conn_can_hand_over(&l->conn)) {
+		atomic_store(&c2s->port, atomic_load(&l->acceptor->port));
+		mk_stream_take_over(c2s, &l->conn, &l->peer);
+	}
+	mk_acceptor_unref(&c2s);
+	end_idle(l);
+}
+
+/* A connection can't change owners inside its own callback, so it moves to this worker first. */
+static void leave_for_xmpp(struct mk_link *l, const char *p, size_t n)
+{
+	mk_alpn_report_server(l, p, n);
+	l->state = MK_LINK_ENDING;
+	l->ops->closed(l, MK_LINK_EOF);
+	if (!mk_link_move(l, mk_self, become_client, p, n))
+		end_idle(l);
+}
+
 static void on_data(struct mk_conn *c, const char *p, size_t n)
 {
 	struct mk_link *l = link_of(c);
@@ -177,7 +200,11 @@ static void on_data(struct mk_conn *c, const char *p, size_t n)
 		st->last_in = mk_self->now;
 		st->busy++;
 	}
-	l->ops->data(l, p, n);
+	if (l->is_undecided && *p == '<')
+		leave_for_xmpp(l, p, n);
+	else
+		l->ops->data(l, p, n);
+	l->is_undecided = false;
 	if (secret || (st != NULL && (st->flags & MK_ST_SECRET)))
 		explicit_bzero((char *)p, n);
 	if (st != NULL)
@@ -260,7 +287,8 @@ static struct mk_link *link_new(int fd, const struct mk_addr *peer)
 	return l;
 }
 
-void mk_link_accept(struct mk_acceptor *c, int fd, const struct mk_addr *peer, const char *carried_note)
+static void accept_link(struct mk_acceptor *c, int fd, const struct mk_addr *peer, const char *carried_note,
+	bool is_undecided)
 {
 	struct mk_inst *i = atomic_load_explicit(&c->inst, memory_order_acquire);
 	struct mk_config_shaper r = mk_acceptor_rates(c);
@@ -278,6 +306,7 @@ void mk_link_accept(struct mk_acceptor *c, int fd, const struct mk_addr *peer, c
 	l->carried_note = carried_note != NULL ? mk_strdup(carried_note) : NULL;
 	if (r.byte_rate != 0)
 		mk_conn_limit(&l->conn, (uint32_t)r.byte_rate, (uint32_t)r.byte_burst);
+	l->is_undecided = is_undecided;
 	l->is_idle = true;
 	idle_n++;
 	/* As with streams before login: the oldest makes room (S-09). */
@@ -297,6 +326,16 @@ void mk_link_accept(struct mk_acceptor *c, int fd, const struct mk_addr *peer, c
 		end_idle(l);
 	else
 		mk_conn_start(&l->conn);
+}
+
+void mk_link_accept(struct mk_acceptor *c, int fd, const struct mk_addr *peer, const char *carried_note)
+{
+	accept_link(c, fd, peer, carried_note, false);
+}
+
+void mk_link_accept_undecided(struct mk_acceptor *c, int fd, const struct mk_addr *peer)
+{
+	accept_link(c, fd, peer, NULL, true);
 }
 
 static void on_reached(void *data, int fd, unsigned k, const struct mk_addr *peer)

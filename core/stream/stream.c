@@ -741,7 +741,7 @@ static void begin_unknown(struct mk_stream *st, struct mk_acceptor *c, const str
 		mk_stream_fail(oldest_preauth(), "resource-constraint", NULL);
 }
 
-struct mk_stream *mk_stream_new(struct mk_acceptor *c, int fd, const struct mk_addr *peer)
+static struct mk_stream *tcp_stream_new(struct mk_acceptor *c, int fd, const struct mk_addr *peer)
 {
 	struct mk_config_shaper r = mk_acceptor_rates(c);
 	struct mk_tcp_stream *t = mk_alloc(sizeof *t);
@@ -752,6 +752,25 @@ struct mk_stream *mk_stream_new(struct mk_acceptor *c, int fd, const struct mk_a
 	if (r.byte_rate != 0)
 		mk_conn_limit(st->conn, (uint32_t)r.byte_rate, (uint32_t)r.byte_burst);
 	begin_unknown(st, c, peer);
+	return st;
+}
+
+void mk_stream_take_over(struct mk_acceptor *c, struct mk_conn *from, const struct mk_addr *peer)
+{
+	struct mk_stream *st;
+
+	/* The previous owner gives back its own counts. */
+	mk_limit_enter(peer, 0, 0, mk_self->now);
+	mk_limit_wait(peer, 0);
+	st = tcp_stream_new(c, -1, peer);
+	mk_conn_hand_over(from, st->conn);
+	mk_conn_start(st->conn);
+}
+
+struct mk_stream *mk_stream_new(struct mk_acceptor *c, int fd, const struct mk_addr *peer)
+{
+	struct mk_stream *st = tcp_stream_new(c, fd, peer);
+
 	if (c->tls_mode == MK_TLS_DIRECT && mk_conn_start_tls(st->conn, c->tls) < 0) {
 		mk_stream_shut(st, MK_CLOSE_LOST);
 		return NULL;

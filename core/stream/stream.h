@@ -184,6 +184,7 @@ struct mk_link {
 	char *own;                     /* whose certificate we show             */
 	struct reaching *reaching;     /* until one of its addresses answers    */
 	int reached;                   /* which one did; -1: none yet           */
+	bool is_undecided;             /* mk_link_accept_undecided, until its first byte */
 	uint64_t sent;                 /* bytes                                 */
 };
 #define MK_LINK_MAGIC 0x6c696e6bu
@@ -199,6 +200,8 @@ extern struct mk_stream_metrics mk_stream_metrics;
 
 /* stream.c */
 struct mk_stream *mk_stream_new(struct mk_acceptor *c, int fd, const struct mk_addr *peer);
+/* The same for a connection whose TLS handshake another listener has made (mk_conn_hand_over). */
+void mk_stream_take_over(struct mk_acceptor *c, struct mk_conn *from, const struct mk_addr *peer);
 /* A callback that looked at st (busy++) is through; may free it. */
 void mk_stream_leave(struct mk_stream *st);
 /* Closes the connection and lets go of the session; why: what the session is told. */
@@ -464,6 +467,8 @@ void mk_stream_link_done(struct mk_stream *st);
 /* link.c */
 /* carried_note: NULL, or as mk_link_carried_note; then TLS has ended in another region. */
 void mk_link_accept(struct mk_acceptor *c, int fd, const struct mk_addr *peer, const char *carried_note);
+/* The same, but if its first byte is '<', it goes to c's sibling of kind c2s (stream/alpn.h). */
+void mk_link_accept_undecided(struct mk_acceptor *c, int fd, const struct mk_addr *peer);
 /* Its stream is over and has said all: framing's end, then closes. */
 void mk_link_stream_ended(struct mk_link *l, bool lost);
 void mk_link_free(struct mk_link *l);

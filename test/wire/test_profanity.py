@@ -13,13 +13,32 @@ pytestmark = pytest.mark.skipif(not shutil.which("profanity"), reason="profanity
 MUC = "http://jabber.org/protocol/muc"
 
 
+def profanity(tmp_path):
+    home = {"HOME": str(tmp_path), "XDG_CONFIG_HOME": str(tmp_path / "config"),
+            "XDG_DATA_HOME": str(tmp_path / "data")}
+    return Terminal("profanity", env=home)
+
+
+@pytest.mark.heavy
+def test_direct_tls_on_a_port_that_also_serves_https(make_server, tmp_path, monkeypatch):
+    """It sends no ALPN."""
+    s = make_server(start=False)
+    port = s.add_http(tls="direct", xmpp=True)
+    a = s.start().account()
+    monkeypatch.setenv("SSL_CERT_FILE", s.cafile)
+    with profanity(tmp_path) as p:
+        p.until("Profanity")
+        p.type("/connect %s server 127.0.0.1 port %d tls legacy" % (a.jid, port))
+        p.until("password")
+        p.type(a.password)
+        p.until("logged in successfully")
+
+
 def test_a_day_in_profanity(server, account, connect, tmp_path):
     """Log in, add a contact, chat, and join a room."""
     a, b = account(), connect(account(), presence="")
     b.roster()
-    home = {"HOME": str(tmp_path), "XDG_CONFIG_HOME": str(tmp_path / "config"),
-            "XDG_DATA_HOME": str(tmp_path / "data")}
-    with Terminal("profanity", env=home) as p:
+    with profanity(tmp_path) as p:
         p.until("Profanity")
         p.type("/connect %s server 127.0.0.1 port %d tls trust" % (a.jid, server.port))
         p.until("password")

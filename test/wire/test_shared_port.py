@@ -46,6 +46,49 @@ def test_without_an_xmpp_protocol_it_is_http(shared, protocols):
         assert s.recv(100).startswith(b"HTTP/1.1 200")
 
 
+def header(server, kind="client"):
+    return ("<stream:stream xmlns='jabber:%s' xmlns:stream='http://etherx.jabber.org/streams' to='%s' "
+            "version='1.0'>" % (kind, server.domain)).encode()
+
+
+def test_a_client_without_alpn_logs_in_and_stays_through_an_upgrade(make_server, connect, monkeypatch):
+    monkeypatch.setattr(ssl.SSLContext, "set_alpn_protocols", lambda *args: None)
+    s = share(make_server(start=False)).start()
+    juliet = connect(s.account(), server=s, tls="direct")
+    for command in "reload", "upgrade":
+        s.ctl(command)
+        connect(s.account(), server=s, tls="direct").message(juliet.jid, command)
+        assert text(juliet.expect("message"), "body") == command
+
+
+def test_no_early_byte_of_a_client_without_alpn_is_lost(shared):
+    for _ in range(10):
+        with handshake(shared) as gone:
+            gone.sendall(b"<")
+        with handshake(shared) as s:
+            for byte in header(shared) + b"</stream:stream>":
+                s.sendall(bytes([byte]))
+            assert b"<mechanisms" in s.makefile("rb").read()
+
+
+@pytest.mark.parametrize("protocols, before", [
+    (["http/1.1"], b""), ([], b"GET /health HTTP/1.1\r\nHost: meerkat.test\r\n\r\n")])
+def test_http_does_not_turn_into_xmpp(shared, protocols, before):
+    with handshake(shared, *protocols) as s:
+        if before:
+            s.sendall(before)
+            s.recv(1)
+        s.sendall(header(shared) + b"\r\n\r\n")
+        assert b"HTTP/1.1 400" in s.makefile("rb").read()
+
+
+def test_a_server_without_alpn_is_refused_with_advice(shared):
+    with handshake(shared) as s:
+        s.sendall(header(shared, "server"))
+        assert b"<invalid-namespace" in s.makefile("rb").read()
+    shared.wait_log("without ALPN.*advice=.*kind s2s")
+
+
 def test_a_client_hello_may_come_in_many_records(shared):
     incoming, outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
     tls = context(shared, ["h2", "xmpp-client"]).wrap_bio(incoming, outgoing, server_hostname=shared.domain)
