@@ -69,7 +69,7 @@ bool setup_undo(struct setup *s);
 bool setup_is_kind(const char *name);
 /* Writes the settings of the kind and of ACME, as far as they are asked for and missing. */
 int setup_settings(struct setup *s);
-/* Makes the settings of extdisco follow the package meerkat-turn. */
+/* Makes the settings of extdisco follow the package meerkat-turn, and a changed domain. */
 int setup_calls(struct setup *s);
 
 /* ---- setup_service.c ---------------------------------------------------------------------- */

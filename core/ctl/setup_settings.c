@@ -16,6 +16,8 @@
 
 #define LETS_ENCRYPT "https://acme-v02.api.letsencrypt.org/directory"
 #define SHIPPED_URL  "https://@HOST@:5281"
+#define TURN_FOLLOWS "# `meerkatctl setup` replaces this name once it is no domain here: "
+#define TURN_HOST    "host: \"%s\""
 #define TURN_HEADER  "# Generated for the package meerkat-turn. Override it in another file of this folder.\n"
 
 enum { FAMILY = 1, COMPANY = 2, APP = 4, PEOPLE = FAMILY | COMPANY, ALL = PEOPLE | APP };
@@ -210,12 +212,13 @@ static int put_calls(FILE *f, const struct setup *s)
 {
 	static const char *const services[][2] = { { "stun", "udp" }, { "turn", "udp" }, { "turn", "tcp" } };
 
+	fprintf(f, TURN_FOLLOWS TURN_HOST "\n", outline_at(s, "host", 0));
 	begin_plugins(f, s);
 	fputs("      extdisco:\n        services:\n", f);
 	for (size_t i = 0; i < sizeof services / sizeof *services; i++) {
 		const char *type = services[i][0], *transport = services[i][1];
 
-		fprintf(f, "          %s-%s: { type: %s, host: \"%s\", port: 3478, transport: %s", type,
+		fprintf(f, "          %s-%s: { type: %s, " TURN_HOST ", port: 3478, transport: %s", type,
 			transport, type, outline_at(s, "host", 0), transport);
 		if (strcmp(type, "turn") == 0)
 			fprintf(f, ", secret: { file: \"%s/turn/secret\" }", outline_at(s, "folder", 0));
@@ -318,6 +321,41 @@ static int withdraw_calls(struct setup *s)
 	return outline_read(s);
 }
 
+static int replace_host(const char *path, const char *text, const char *old, const char *host)
+{
+	char setting[300], *changed = NULL;
+	size_t n;
+	FILE *f = setup_buffer(&changed, &n);
+	int r;
+
+	snprintf(setting, sizeof setting, TURN_HOST, old);
+	for (const char *at; (at = strstr(text, setting)) != NULL; text = at + strlen(setting))
+		fprintf(f, "%.*s" TURN_HOST, (int)(at - text), text, host);
+	fputs(text, f);
+	fclose(f);
+	r = setup_write(path, changed);
+	free(changed);
+	if (r == 0)
+		printf("%s: the TURN server is now %s, as %s is no longer configured\n", path, host, old);
+	return r;
+}
+
+/* Changes only the name that the file was generated with, so the operator's edits stay. */
+static int follow_domain(struct setup *s)
+{
+	char path[PATH_MAX], old[254], *text = setup_read(setup_path(s, SETUP_TURN, path));
+	const char *mark = text != NULL ? strstr(text, TURN_FOLLOWS) : NULL;
+	int r = 0;
+
+	if (mark != NULL && sscanf(mark, TURN_FOLLOWS "host: \"%253[^\"]", old) == 1 &&
+	    !outline_has(s, "serves", old) && !outline_has(s, "host", old)) {
+		r = replace_host(path, text, old, outline_at(s, "host", 0));
+		s->needs_reload = true;
+	}
+	free(text);
+	return r;
+}
+
 int setup_calls(struct setup *s)
 {
 	char secret[PATH_MAX];
@@ -325,7 +363,9 @@ int setup_calls(struct setup *s)
 	snprintf(secret, sizeof secret, "%s/turn/secret", outline_at(s, "folder", 0));
 	if (access(secret, F_OK) < 0)
 		return withdraw_calls(s);
-	if (outline_at(s, "host", 0) == NULL || setup_exists(s, SETUP_TURN))
+	if (outline_at(s, "host", 0) == NULL)
 		return 0;
+	if (setup_exists(s, SETUP_TURN))
+		return follow_domain(s);
 	return may_configure(s, "extdisco", false) ? generate(s, SETUP_TURN) : 0;
 }

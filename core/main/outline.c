@@ -77,6 +77,8 @@ static void print_all(const struct mk_config *c, const char *domain)
 		if (strncmp(l->address, "127.", 4) != 0 && !mk_streq(l->address, "::1"))
 			printf("public %d\n", (int)l->port);
 	}
+	for (size_t i = 0; i < c->domain_count; i++)
+		print_ascii("serves", c->domains[i].name);
 	if (c->domain_count > 0) {
 		print_ascii("first", c->domains[0].name);
 		domain = domain != NULL ? domain : c->domains[0].name;

@@ -12,6 +12,7 @@
  *	writes *    a folder to which the server writes
  *	listener *  "PORT KIND"
  *	public *    the port of a listener that is not bound to loopback
+ *	serves *    a domain of the configuration, in ASCII
  *	first       the first domain, in ASCII
  *	domain      the domain, normalised
  *	host        the same in ASCII

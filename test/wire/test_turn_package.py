@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import re
 import shutil
 
 import pytest
@@ -70,3 +71,28 @@ def test_an_operators_own_services_stay(s):
     s.turn("enable")
     assert "extdisco: enabled already" in s.setup(DOMAIN)
     assert not os.path.exists(s.path("conf.d", "00-turn.yml"))
+
+
+def test_the_offer_follows_a_corrected_domain(s, connect):
+    s.turn("enable")
+    s.setup("hmoe.test", "--kind", "family", "--resolver", "127.0.0.1")
+    s.start()
+    os.remove(s.path("conf.d", "hmoe.test.yml"))
+    s.setup(DOMAIN, "--kind", "family")
+    s.setup(DOMAIN, "alice", input="her own secret")
+    alice = connect(Account("alice", DOMAIN, "her own secret"), server=s)
+    assert {service["host"] for service in offered(alice).values()} == {DOMAIN}
+    assert not any("hmoe" in text for _, text in s.files().values())
+
+
+def test_the_offer_keeps_a_domain_that_exists_and_a_host_that_was_edited(s):
+    def hosts():
+        s.setup("--refresh")
+        return re.findall('host: "(.*?)",', s.read("conf.d", "00-turn.yml"))
+    s.turn("enable")
+    s.setup(DOMAIN)
+    s.setup("a.test")
+    s.write(s.read("conf.d", "00-turn.yml").replace(DOMAIN + '",', 'stun.test",', 1), "conf.d", "00-turn.yml")
+    assert hosts() == ["stun.test", DOMAIN, DOMAIN]
+    os.remove(s.path("conf.d", DOMAIN + ".yml"))
+    assert hosts() == ["stun.test", "a.test", "a.test"]
