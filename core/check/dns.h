@@ -10,13 +10,16 @@
 #include <meerkat/svc/names.h>
 #include "check/report.h"
 
-enum mk_dns_type { MK_DNS_A = 1, MK_DNS_CNAME = 5, MK_DNS_AAAA = 28, MK_DNS_SRV = 33, MK_DNS_TLSA = 52 };
+enum mk_dns_type {
+	MK_DNS_A = 1, MK_DNS_CNAME = 5, MK_DNS_AAAA = 28, MK_DNS_SRV = 33, MK_DNS_TLSA = 52, MK_DNS_CAA = 257
+};
 #define MK_DNS_QUERY_MAX 280
 #define MK_DNS_HEADER    12
 
 struct mk_dns_record {
 	struct mk_dns_record *next;
-	const char *host;              /* an address; SRV: the target, "" for the root */
+	const char *host;              /* an address; SRV: the target, "" for the root; CAA: the issuer */
+	const char *tag;               /* CAA, in lower case                    */
 	uint16_t port;
 	struct mk_names_tlsa tlsa;
 };

@@ -8,7 +8,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 {
-	static const enum mk_dns_type types[] = { MK_DNS_A, MK_DNS_AAAA, MK_DNS_SRV, MK_DNS_TLSA };
+	static const enum mk_dns_type types[] = { MK_DNS_A, MK_DNS_AAAA, MK_DNS_SRV, MK_DNS_TLSA,
+		MK_DNS_CAA };
 	struct mk_arena *a = mk_arena_new();
 
 	for (size_t i = 0; i < sizeof types / sizeof types[0]; i++) {

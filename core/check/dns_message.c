@@ -42,6 +42,7 @@ size_t mk_dns_write_query(const char *name, enum mk_dns_type type, uint8_t out[M
 		at += n + 1;
 		name += n + (name[n] == '.');
 	}
+	out[at + 1] = (uint8_t)(type >> 8);
 	out[at + 2] = (uint8_t)type;
 	out[at + 4] = 1;               /* class IN                              */
 	return at + 5;
@@ -79,6 +80,27 @@ static size_t read_name(const struct message *m, size_t at, char out[NAME_BYTES]
 	return end != 0 ? end : at + 1;
 }
 
+/* RFC 8659 4.1, 4.2. Returns the tag. A malformed issuer gets a '?', and so matches no CA. */
+static const char *read_caa(struct mk_arena *a, const uint8_t *p, size_t n, char issuer[NAME_BYTES])
+{
+	const uint8_t *value = p + 2 + p[1], *end = value;
+	char *tag = mk_arena_alloc(a, p[1] + 1U);
+	size_t used = 0;
+
+	for (size_t i = 0; i < p[1]; i++)
+		tag[i] = host_char(p[2 + i]);
+	while (end < p + n && *end != ';')
+		end++;
+	while (value < end && isblank(*value))
+		value++;
+	while (value < end && isblank(end[-1]))
+		end--;
+	for (; value < end && used < NAME_BYTES - 1; value++)
+		issuer[used++] = (char)(*value == '.' ? '.' : host_char(*value));
+	issuer[used] = '\0';
+	return tag;
+}
+
 static struct mk_dns_record *read_data(struct mk_arena *a, const struct message *m, size_t at, size_t n,
 	enum mk_dns_type type)
 {
@@ -93,6 +115,8 @@ static struct mk_dns_record *read_data(struct mk_arena *a, const struct message 
 	else if (type == MK_DNS_TLSA && n > 3)
 		r->tlsa = (struct mk_names_tlsa){ p[0], p[1], p[2],
 			{ memcpy(mk_arena_alloc(a, n), p + 3, n - 3), n - 3 } };
+	else if (type == MK_DNS_CAA && n > 2 && p[1] <= n - 2)
+		r->tag = read_caa(a, p, n, host);
 	else
 		return NULL;
 	r->host = mk_arena_strdup(a, host);

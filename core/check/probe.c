@@ -17,7 +17,7 @@
 #define NO_ANSWER "no answer in time"
 
 struct mk_probe {
-	struct mk_probe *next;         /* in check->unreachable                 */
+	struct mk_probe *next;         /* in check->unreachable or ->reached    */
 	struct mk_check *check;
 	const char *address, *error;
 	uint16_t port;
@@ -112,8 +112,19 @@ struct mk_probe *mk_probe_connect(struct mk_check *c, enum mk_probe_transport tr
 		mk_probe_close(p);
 		p->next = c->unreachable;
 		c->unreachable = p;
+	} else if (transport == MK_PROBE_TCP) {
+		p->next = c->reached;
+		c->reached = p;
 	}
 	return p;
+}
+
+bool mk_probe_is_inconclusive(const struct mk_probe *p)
+{
+	for (const struct mk_probe *other = p->check->reached; other != NULL; other = other->next)
+		if (mk_streq(other->address, p->address))
+			return false;
+	return p->error != NULL && *p->address != '\0' && !mk_address_is_local(p->address);
 }
 
 void mk_probe_close(struct mk_probe *p)

@@ -28,9 +28,9 @@ struct mk_check {
 	bool may_probe, is_interrupted;
 	mk_usec deadline;              /* of the pass; 0 outside of one         */
 	unsigned interruptions;        /* their number when the run began       */
-	struct mk_link_tls *authorities;       /* these three: NULL until needed */
+	struct mk_link_tls *authorities;       /* from here on: NULL until needed */
 	struct mk_resolvers *resolvers;
-	struct mk_probe *unreachable;
+	struct mk_probe *unreachable, *reached;
 };
 
 struct mk_check *mk_check_new(void);

@@ -140,6 +140,46 @@ bool mk_probe_lacks_address(struct mk_check *c, const char *name)
 	return found.error == NULL && found.records == NULL;
 }
 
+/* With a tag, only of the CAA records that have it. */
+static struct mk_conf_list hosts_of(struct mk_check *c, const struct mk_dns_record *records, const char *tag)
+{
+	const char **v;
+	uint32_t room = 1, n = 0;
+
+	for (const struct mk_dns_record *r = records; r != NULL; r = r->next)
+		room++;
+	v = mk_arena_alloc(c->arena, room * sizeof *v);
+	for (const struct mk_dns_record *r = records; r != NULL; r = r->next)
+		if (tag == NULL || mk_streq(r->tag, tag))
+			v[n++] = r->host;
+	return (struct mk_conf_list){ v, n };
+}
+
+struct mk_conf_list mk_probe_addresses(struct mk_check *c, const char *host)
+{
+	return hosts_of(c, mk_dns_addresses(c, mk_arena_strdup(c->arena, host)).records, NULL);
+}
+
+/* RFC 8659 3: the nearest name that has any CAA record decides. */
+struct mk_probe_caa mk_probe_caa(struct mk_check *c, const char *name)
+{
+	bool is_wildcard = strncmp(name, "*.", 2) == 0;
+	const char *owner = is_wildcard ? name + 2 : name, *dot;
+	struct mk_dns_answer found = mk_dns_query(c, owner, MK_DNS_CAA);
+	struct mk_probe_caa caa = { .tag = "issue" };
+
+	while (found.error == NULL && found.records == NULL && (dot = strchr(owner, '.')) != NULL) {
+		owner = dot + 1;
+		found = mk_dns_query(c, owner, MK_DNS_CAA);
+	}
+	if (is_wildcard && hosts_of(c, found.records, "issuewild").n > 0)
+		caa.tag = "issuewild";
+	caa.issuers = hosts_of(c, found.records, caa.tag);
+	if (caa.issuers.n > 0)
+		caa.owner = mk_arena_strdup(c->arena, owner);
+	return caa;
+}
+
 struct mk_probe *mk_probe_open(struct mk_check *c, enum mk_probe_transport transport, const char *host,
 	uint16_t port)
 {

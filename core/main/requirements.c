@@ -3,6 +3,7 @@
  */
 #include "main/requirements.h"
 
+#include "check/address.h"
 #include "conf/ignored.h"
 #include "conf/listener.h"
 #include "main/inside.h"
@@ -102,6 +103,32 @@ bool mk_require_route(struct mk_requirements *r, const char *name, const char *c
 			mk_arena_printf(r->report->arena, "add %s to 'routes' of a listener of kind http",
 				name),
 			"no listener serves the route '%s', so %s", name, consequence);
+	return false;
+}
+
+static bool may_get_port(const struct mk_config_listener *l, uint16_t port, const char *route)
+{
+	if (route != NULL)
+		return l->tls == MK_TLS_NONE && mk_listener_has_route(l, route);
+	return l->tls == MK_TLS_DIRECT &&
+		(l->port == port || l->xmpp || l->proxy_protocol || mk_address_is_loopback(l->address));
+}
+
+bool mk_require_public_port(struct mk_requirements *r, uint16_t port, const char *route,
+	const char *consequence)
+{
+	struct mk_arena *a = r->report->arena;
+
+	if (r->config->check.addresses.n > 0)
+		return true;
+	for (size_t i = 0; i < r->config->listener_count; i++)
+		if (may_get_port(&r->config->listeners[i], port, route))
+			return true;
+	if (consequence != NULL)
+		mk_require_warn(r, NULL, mk_arena_printf(a, "add '{ kind: http, port: %u, %s }' to "
+			"listeners; if a router or proxy forwards the port, set check.addresses", port,
+			route != NULL ? mk_arena_printf(a, "tls: none, routes: [ %s ]", route) : "xmpp: yes"),
+			"no listener serves it on port %u, so %s", port, consequence);
 	return false;
 }
 

@@ -92,11 +92,12 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 static void requirements(struct mk_requirements *r, const void *conf)
 {
 	const struct settings *s = conf;
+	const char *consequence = "the CA can't validate any name";
 
-	if (s->challenge == HTTP_01)
-		mk_require_route(r, "acme", "the CA can't validate any name");
-	if (s->challenge == TLS_ALPN_01)
-		mk_require_direct_tls(r, "the CA can't validate any name");
+	if (s->challenge == HTTP_01 && mk_require_route(r, "acme", consequence))
+		mk_require_public_port(r, HTTP_01_PORT, "acme", consequence);
+	if (s->challenge == TLS_ALPN_01 && mk_require_direct_tls(r, consequence))
+		mk_require_public_port(r, TLS_ALPN_01_PORT, NULL, consequence);
 	if (s->dns_hook != NULL && access(s->dns_hook, X_OK) < 0)
 		mk_require_warn(r, "dns_hook", "install it, and make it executable for the server's user",
 			"%s can't be run, so the CA can't validate any name", s->dns_hook);
@@ -166,7 +167,7 @@ static const struct mk_metric metric[] = {
 static const struct mk_metric *const metrics[] = { &metric[M_ORDERS], &metric[M_ISSUED], &metric[M_FAILURES],
 	NULL };
 static const struct mk_checks checks = { .size = sizeof checks, .requirements = requirements,
-	.health = status_health, .domain_health = status_domain_health };
+	.health = status_health, .domain_health = probe_domain };
 static const char *const needs[] = { MK_HTTP_CLIENT, "?svc:names/1", NULL };
 static const char *const gives[] = { MK_GIVES_CERTIFICATES, NULL };
 

@@ -20,6 +20,7 @@
 #define NAMES_MAX 100                  /* in one certificate                    */
 
 enum challenge_type { TLS_ALPN_01, HTTP_01, DNS_01 };
+enum { HTTP_01_PORT = 80, TLS_ALPN_01_PORT = 443 };
 enum { M_ORDERS, M_ISSUED, M_FAILURES };
 
 struct settings {
@@ -107,6 +108,9 @@ int64_t lookup_addresses(struct mk_inst *i, const char *host);
 
 /* ---- challenge.c, hook.c ---- */
 
+#define CHALLENGE_PATH "/.well-known/acme-challenge/"
+#define CHALLENGE_UNKNOWN "no such challenge\n"
+
 struct challenge { const char *host, *token, *key_authorization; };
 int challenge_start(struct mk_inst *i);
 /* Returns NULL once the CA can see the answers, else the reason. Withdraw them in both cases. */
@@ -125,7 +129,9 @@ void status_update_gauges(struct mk_inst *i);
 /* Any thread. */
 void status_clear_gauges(struct mk_inst *i);
 void status_health(struct mk_inst *i, struct mk_check *c, struct mk_store *st);
-void status_domain_health(struct mk_inst *i, struct mk_check *c, const struct mk_jid *domain,
-	struct mk_store *st);
+
+/* ---- probe.c ---- */
+
+void probe_domain(struct mk_inst *i, struct mk_check *c, const struct mk_jid *domain, struct mk_store *st);
 
 #endif

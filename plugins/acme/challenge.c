@@ -10,7 +10,6 @@
 
 #define MESSAGE "challenges"
 #define PROTOCOL "acme-tls/1"
-#define PATH "/.well-known/acme-challenge/"
 #define NODES_MS 10000
 
 /* The set is an object: token to key authorization, or host to { certificate, key }. */
@@ -51,12 +50,12 @@ static void on_message(struct mk_inst *i, const struct mk_cluster_msg *m, struct
 static void on_http(struct mk_inst *i, const struct mk_http *h, struct mk_http_req *r)
 {
 	struct acme *acme = mk_inst_data(i);
-	const char *token = h->path(r) + strnlen(h->path(r), sizeof PATH - 1), *answer;
+	const char *token = h->path(r) + strnlen(h->path(r), sizeof CHALLENGE_PATH - 1), *answer;
 
 	pthread_mutex_lock(&acme->lock);
 	answer = mk_json_text(mk_json_get(acme->challenges, token), NULL);
 	h->status(r, answer != NULL ? 200 : 404);
-	h->write(r, mk_strz(answer != NULL ? answer : "no such challenge\n"));
+	h->write(r, mk_strz(answer != NULL ? answer : CHALLENGE_UNKNOWN));
 	pthread_mutex_unlock(&acme->lock);
 	h->set(r, "Content-Type", "text/plain");
 	h->answer(r);
@@ -65,7 +64,7 @@ static void on_http(struct mk_inst *i, const struct mk_http *h, struct mk_http_r
 int challenge_start(struct mk_inst *i)
 {
 	static const struct mk_http_route route[] = {
-		{ .methods = MK_HTTP_GET, .name = "acme", .path = PATH, .fn = on_http } };
+		{ .methods = MK_HTTP_GET, .name = "acme", .path = CHALLENGE_PATH, .fn = on_http } };
 	static const struct mk_http_routes routes = MK_HTTP_ROUTES(route);
 	int r = mk_cluster_handle(i, MESSAGE, 1, on_message);
 

@@ -4,7 +4,6 @@
 #include "acme.h"
 
 #include <meerkat/gauge.h>
-#include <meerkat/probe.h>
 
 #define PAGE 1000
 #define FINDINGS_MAX 20                /* of one state                          */
@@ -129,24 +128,6 @@ void status_health(struct mk_inst *i, struct mk_check *c, struct mk_store *st)
 			mk_check_report(c, states[state].severity, "acme", s->directory,
 				"see 'meerkatctl acme status'", "for %u more domains, %s",
 				count[state] - FINDINGS_MAX, states[state].finding);
-}
-
-/* The CA visits each name again for a renewal. */
-void status_domain_health(struct mk_inst *i, struct mk_check *c, const struct mk_jid *domain,
-	struct mk_store *st)
-{
-	const struct settings *s = mk_inst_conf(i);
-	struct mk_arena *a = mk_check_arena(c);
-	struct record r;
-
-	if (!mk_check_may_probe(c) || s->challenge == DNS_01 || !wanted_is_domain(s, mk_jid_full(domain)) ||
-	    record_load(st, mk_jid_full(domain), &r) < 0)
-		return;
-	NAMES_EACH(name, a, wanted_names(a, s, r.domain))
-		if (names_has(r.names, name) && mk_probe_lacks_address(c, name))
-			mk_check_report(c, MK_CHECK_WARNING, "acme", name,
-				"create an A, AAAA or CNAME record for it, or list it in acme's 'exclude'",
-				"is in the certificate, but has no address in DNS, so it can't be renewed");
 }
 
 static void put_time(struct mk_cmd *c, const char *key, int64_t ms)

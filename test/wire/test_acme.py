@@ -3,6 +3,7 @@
 import base64
 import contextlib
 import datetime
+import re
 import socket
 import ssl
 import subprocess
@@ -17,6 +18,7 @@ from mk import certs, oddcerts, text
 from mk.client import TIMEOUT
 from mk.dns import Dns, Stub
 from mk.http import Http
+from mk.installed import ADDRESS, own_network
 from mk.nodes import Nodes
 from mk.pebble import EAB, Pebble
 
@@ -407,6 +409,68 @@ def test_a_challenge_that_cannot_work_is_a_warning(site, settings, warning):
     s = site("unreachable.test", **settings)
     del s.config["listeners"][1:]
     assert warning in check_config(s)
+
+
+@pytest.mark.parametrize("challenge, port, tls", [("http-01", 80, "none"), ("tls-alpn-01", 443, "direct")])
+def test_no_listener_has_the_port_of_the_challenge(site, challenge, port, tls):
+    s = site("portless.test", challenge=challenge)
+    warning = "on port %d, so the CA" % port
+    assert warning not in check_config(s), "these listeners look like the targets of port forwarding"
+    s.config["listeners"][1:] = [{"kind": "http", "port": 5281}]
+    assert warning in check_config(s)
+    s.config["listeners"].append({"kind": "http", "port": port, "tls": tls})
+    assert warning not in check_config(s)
+    s.config["listeners"].pop()
+    s.config["check"] = {"addresses": [ADDRESS]}
+    assert warning not in check_config(s)
+
+
+def probed(s, zone, **settings):
+    """What a check with probes says beyond the state of the certificate, if DNS has these records."""
+    with contextlib.closing(Dns({"test": zone})) as dns:
+        s.config["check"] = {"resolver": "127.0.0.1:%d" % dns.start().port, "timeout": "20s"}
+        change(s, **settings)
+        return "\n".join("%(status)s %(subject)s: %(finding)s -> %(advice)s" % r
+                         for r in s.command("check")["rows"]
+                         if r["check"] == "acme" and not re.match("there is no|no certificate", r["finding"]))
+
+
+@pytest.fixture
+def isolated(make_server):
+    """A server and its CA, in a network where they may use all ports."""
+    with own_network(), contextlib.closing(Pebble()) as ca:
+        s = use(make_server(start=False), ca.start(), "chat.own.test")
+        yield s.start(), ca
+        s.stop()
+
+
+def test_check_tries_the_port_of_the_challenge(isolated):
+    s, _ = isolated
+    zone = "chat.own A " + ADDRESS
+    assert re.match("warning .*port 443.*refused -> .*port: 443", probed(s, zone))
+    assert re.match("warning .*port 80.*refused -> .*port: 80", probed(s, zone, challenge="http-01"))
+    assert probed(s, "chat.own A 198.51.100.1").startswith("skipped"), "a router without hairpin NAT"
+    s.config["listeners"] += [{"kind": "http", "port": 443},
+                              {"kind": "http", "port": 80, "tls": "none", "routes": ["health"]}]
+    assert re.match("warning .*port 80.*something else answers", probed(s, zone))
+    s.config["listeners"][-1]["routes"] = ["acme"]
+    assert probed(s, zone) == probed(s, zone, challenge="tls-alpn-01") == ""
+
+
+def test_check_reads_caa_records(isolated):
+    """RFC 8659 3, 4.2 and 4.3."""
+    s, ca = isolated
+    other = 'own CAA 0 issue "other.example"\n'
+    assert probed(s, 'own CAA 0 issuewild ";"') == "" and ca.paths == []
+    assert probed(s, other).startswith("skipped"), "Pebble names no identity"
+    ca.intercept = lambda path: (200, {}, {"meta": {"caaIdentities": ["ca.example", "Old.example"]}})
+    for zone in other, 'own CAA 0 issue ";"', 'own CAA 0 issue "ca.example x"':
+        assert re.match('warning chat.own.test: .* -> .* own.test. CAA 0 issue "ca.example"', probed(s, zone))
+    for more in 'own CAA 0 issue " OLD.example ; a=b"', 'chat.own CAA 0 iodef "mailto:a@own.test"':
+        assert probed(s, other + more) == ""
+    assert re.match(r"warning \*.chat.own.test: .*issuewild", probed(
+        s, 'own CAA 0 issue "ca.example"\nown CAA 0 issuewild ";"', challenge="dns-01", dns_hook="/bin/false",
+        names=["*.@HOST@"], exclude=[]))
 
 
 def test_the_file_that_was_used_before_may_expire(site, ca):

@@ -53,6 +53,10 @@ MK_API bool mk_require_listener(struct mk_requirements *r, const char *kind, con
 MK_API bool mk_require_direct_tls(struct mk_requirements *r, const char *consequence);
 /* A listener of kind http that serves the routes of that name (mk_http_route.name). */
 MK_API bool mk_require_route(struct mk_requirements *r, const char *name, const char *consequence);
+/* A port on which outsiders insist, for plain HTTP to a route or, with NULL, for direct TLS. It accepts
+ * signs that the port is forwarded: check.addresses, or a listener that seems made for that. */
+MK_API bool mk_require_public_port(struct mk_requirements *r, uint16_t port, const char *route,
+	const char *consequence);
 /* A listener of any kind that has `key: yes`. */
 MK_API bool mk_require_listener_with(struct mk_requirements *r, const char *key, const char *consequence);
 /* Any other warning. key is the setting that it is about, or NULL; advice says what to do. */

@@ -24,6 +24,9 @@ MK_API void mk_probe_close(struct mk_probe *p);
 MK_API const char *mk_probe_error(const struct mk_probe *p);
 /* The peer's address; "" if the name has none. */
 MK_API const char *mk_probe_address(const struct mk_probe *p);
+/* Whether only this machine may have failed to connect, as behind a router without hairpin NAT: the address
+ * is another machine's, and the run has reached no TCP port there. */
+MK_API bool mk_probe_is_inconclusive(const struct mk_probe *p);
 /* TCP only. Fails unless the certificate is trusted (check.ca_file) and has that name. alpn may be NULL. */
 MK_API void mk_probe_start_tls(struct mk_probe *p, const char *name, const char *alpn);
 MK_API void mk_probe_send(struct mk_probe *p, const void *data, size_t n);
@@ -49,6 +52,15 @@ MK_API void mk_probe_route(struct mk_check *c, const char *route, const char *ur
 	enum mk_check_status failure);
 /* Whether DNS answers that the name has no address. False if the query fails. */
 MK_API bool mk_probe_lacks_address(struct mk_check *c, const char *name);
+/* The addresses of a name, or the address itself. Empty if the query fails. */
+MK_API struct mk_conf_list mk_probe_addresses(struct mk_check *c, const char *host);
+/* The CAA records (RFC 8659) that limit who may certify a name, which may begin with "*.". */
+struct mk_probe_caa {
+	const char *owner;             /* their name; NULL: any CA may, or a query has failed */
+	const char *tag;               /* "issue" or "issuewild"                */
+	struct mk_conf_list issuers;   /* in lower case; "" allows nobody       */
+};
+MK_API struct mk_probe_caa mk_probe_caa(struct mk_check *c, const char *name);
 
 /* False for loopback, private, link-local and shared (RFC 6598) addresses. Any thread. */
 MK_API bool mk_probe_is_public(const char *address);
