@@ -14,7 +14,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 #include <meerkat/conf.h>
-#include <meerkat/log.h>
+#include "base/log.h"
 #include "base/metric.h"
 #include "net/address.h"
 #include "net/limit.h"
@@ -116,11 +116,20 @@ static void newcomer_drop(struct newcomer *c)
 
 static void newcomer_refuse(struct newcomer *c, const char *why)
 {
+	static const char msg[] = "no PROXY header from a trusted proxy";
+	static _Thread_local struct mk_log_crowd closed, refused;
 	char ip[INET6_ADDRSTRLEN];
 
 	mk_addr_format(&c->peer, ip);
-	mk_log(NULL, MK_INFO, "no PROXY header from a trusted proxy", "listener=%s ip=%s reason=%s",
-		c->lane->l->name, ip, why);
+	/* A load balancer's health check may just connect and close. */
+	if (mk_streq(why, "closed")) {
+		if (mk_log_may(&closed, MK_INFO, msg))
+			mk_log(NULL, MK_INFO, msg, "listener=%s ip=%s reason=%s", c->lane->l->name, ip, why);
+	} else if (mk_log_may(&refused, MK_WARN, msg)) {
+		mk_log(NULL, MK_WARN, msg, "listener=%s ip=%s reason=%s advice=%s", c->lane->l->name, ip, why,
+			"its clients are refused until it sends one (HAProxy: send-proxy; nginx: "
+			"proxy_protocol on), or you remove proxy_protocol from the listener");
+	}
 	mk_metric_bump(c->lane->l->m_proxy, 1);
 	newcomer_drop(c);
 }
