@@ -31,6 +31,8 @@ static const struct mk_conf_item service_items[] = {
 	MK_CONF_STR(struct service, username, NULL, "A name that all users get."),
 	MK_CONF_FIELD(struct service, password, const char *, MK_CONF_SECRET, MK_CONF_RELOAD, NULL, NULL,
 		"The password for that name."),
+	MK_CONF_LST(struct service, relay_addresses, NULL, NULL,
+		"Addresses or networks at which 'meerkatctl check' accepts a relay, besides those of host."),
 	{ 0 }
 };
 static const struct mk_conf_schema service_schema = MK_CONF_SCHEMA(struct service, service_items);
@@ -262,7 +264,8 @@ static void note(struct changes *x, const char *action, const struct service *s)
 	struct mk_arena *a = x->arena;
 
 	x->v[x->n++] = (struct change){ action, { copy(a, s->type), copy(a, s->host), copy(a, s->transport),
-		copy(a, s->name), s->port, copy(a, s->username), copy(a, s->password), copy(a, s->secret) } };
+		copy(a, s->name), s->port, copy(a, s->username), copy(a, s->password), copy(a, s->secret),
+		{ 0 } } };
 }
 
 static const struct service *find(const struct mk_conf_map *all, const struct service *s)
@@ -397,6 +400,12 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 				c->services.v[n].name);
 			r = -MK_EINVAL;
 		}
+		for (uint32_t k = 0; k < s->relay_addresses.n; k++)
+			if (!mk_conf_is_network(s->relay_addresses.v[k])) {
+				mk_conf_refuse(v, d, "services", "%s: relay_addresses takes IP addresses and "
+					"networks, not '%s'", c->services.v[n].name, s->relay_addresses.v[k]);
+				r = -MK_EINVAL;
+			}
 	}
 	return r;
 }

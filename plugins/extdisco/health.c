@@ -2,6 +2,7 @@
  * extdisco/health.c - tries each STUN and TURN server, with the credentials that clients get
  */
 #include <meerkat/probe.h>
+#include <meerkat/transport.h>
 
 #include "service.h"
 #include "stun.h"
@@ -14,7 +15,8 @@ struct client {
 	const struct service *service;
 	const char *subject;
 	struct mk_probe *probe;
-	bool is_turn, is_udp;
+	uint16_t port;
+	bool is_turn, is_udp, has_tls;
 	struct stun_credentials credentials;   /* sent once they have a nonce   */
 	struct stun_response response;
 };
@@ -22,6 +24,13 @@ struct client {
 static bool is_type(const struct service *s, const char *type)
 {
 	return strncmp(s->type, type, 4) == 0 && (s->type[4] == '\0' || mk_streq(s->type + 4, "s"));
+}
+
+static void open_probe(struct client *k, const char *host)
+{
+	k->probe = mk_probe_open(k->check, k->is_udp ? MK_PROBE_UDP : MK_PROBE_TCP, host, k->port);
+	if (k->has_tls)
+		mk_probe_start_tls(k->probe, k->service->host, NULL);
 }
 
 /* False: no response. */
@@ -95,6 +104,38 @@ static void report_refusal(struct client *k)
 			"refuses the credentials that clients get", "");
 }
 
+static bool is_among(const char *address, struct mk_conf_list networks)
+{
+	for (uint32_t n = 0; n < networks.n; n++)
+		if (mk_address_is_in(address, networks.v[n]))
+			return true;
+	return false;
+}
+
+static bool answers_at(const struct client *k, const char *address)
+{
+	struct client other = *k;
+	bool answers;
+
+	other.credentials.nonce = NULL;
+	open_probe(&other, address);
+	answers = transact(&other, STUN_BINDING);
+	mk_probe_close(other.probe);
+	return answers;
+}
+
+/* With split DNS, or a name in the other address family, there is nothing to compare with. Behind a load
+ * balancer the addresses differ, but the server also answers at its own. */
+static bool is_foreign(const struct client *k, const char *relayed)
+{
+	const char *reached = mk_probe_address(k->probe);
+
+	return mk_probe_is_public(reached) &&
+		(strchr(reached, ':') == NULL) == (strchr(relayed, ':') == NULL) &&
+		!mk_streq(reached, relayed) && !is_among(relayed, k->service->relay_addresses) &&
+		!is_among(relayed, mk_probe_addresses(k->check, k->service->host)) && !answers_at(k, relayed);
+}
+
 static void report_allocation(const struct client *k)
 {
 	const char *relayed = k->response.relayed;
@@ -102,6 +143,10 @@ static void report_allocation(const struct client *k)
 	if (mk_probe_is_public(mk_probe_address(k->probe)) && !mk_probe_is_public(relayed))
 		report(k, MK_CHECK_WARNING, "tell it its public address (coturn: external-ip)",
 			"relays at an address that the internet can't reach: ", relayed);
+	else if (is_foreign(k, relayed))
+		report(k, MK_CHECK_WARNING, "correct its public address (coturn: external-ip) and restart "
+			"it; if the address is right, add it to the service's relay_addresses",
+			"the relay's address is not an address of its host, and does not answer: ", relayed);
 	else if (k->credentials.nonce == NULL)
 		report(k, MK_CHECK_WARNING, "let it ask for them (coturn: use-auth-secret)",
 			"relays for anybody, without credentials", "");
@@ -132,14 +177,14 @@ static void try_service(struct mk_check *c, const struct service *s, int64_t val
 {
 	struct mk_arena *a = mk_check_arena(c);
 	bool has_tls = s->type[4] == 's';
-	uint16_t port = has_tls ? TLS_PORT : PORT;
 	struct client k = { .check = c, .service = s, .is_turn = is_type(s, "turn"),
+		.has_tls = has_tls, .port = has_tls ? TLS_PORT : PORT,
 		.is_udp = s->transport != NULL ? mk_streq(s->transport, "udp") : !has_tls,
 		.credentials = { .username = s->username, .password = s->password } };
 
 	if (s->port != 0)
-		port = (uint16_t)s->port;
-	k.subject = mk_arena_printf(a, "%s %s port %u", s->host, k.is_udp ? "udp" : "tcp", port);
+		k.port = (uint16_t)s->port;
+	k.subject = mk_arena_printf(a, "%s %s port %u", s->host, k.is_udp ? "udp" : "tcp", k.port);
 	if (has_tls && k.is_udp) {
 		report(&k, MK_CHECK_SKIPPED, NULL, "DTLS is not tested", "");
 		return;
@@ -147,9 +192,7 @@ static void try_service(struct mk_check *c, const struct service *s, int64_t val
 	if (s->secret != NULL)
 		service_credentials(a, s->secret, s->username != NULL ? s->username : "check",
 			(mk_wall_ms() + valid_ms) / 1000, &k.credentials.username, &k.credentials.password);
-	k.probe = mk_probe_open(c, k.is_udp ? MK_PROBE_UDP : MK_PROBE_TCP, s->host, port);
-	if (has_tls)
-		mk_probe_start_tls(k.probe, s->host, NULL);
+	open_probe(&k, s->host);
 	converse(&k);
 	mk_probe_close(k.probe);
 }

@@ -13,6 +13,7 @@ struct service {
 	int64_t port;                  /* 0 = not said                          */
 	const char *username, *password;
 	const char *secret;            /* that the TURN server has, too         */
+	struct mk_conf_list relay_addresses;   /* only for the health check     */
 };
 
 /* They are one service, which may have changed. */

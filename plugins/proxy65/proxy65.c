@@ -5,7 +5,7 @@
  */
 #include "proxy65.h"
 
-#include <meerkat/check.h>
+#include <meerkat/probe.h>
 
 static const struct mk_conf_item items[] = {
 	MK_CONF_FIELD(struct proxy_conf, host, const char *, MK_CONF_STRING, 0, "proxy.@HOST@", NULL,
@@ -82,6 +82,19 @@ static void requirements(struct mk_requirements *r, const void *conf)
 		mk_require_listener(r, "proxy65", "no file transfer can be relayed");
 }
 
+static void health(struct mk_inst *i, struct mk_check *c, struct mk_store *st)
+{
+	const char *address = ((const struct proxy_conf *)mk_inst_conf(i))->address;
+	char ascii[254];
+
+	(void)st;
+	if (address != NULL && mk_check_may_probe(c) &&
+	    mk_probe_lacks_address(c, mk_domain_ascii(mk_strz(address), ascii) > 0 ? ascii : address))
+		mk_check_report(c, MK_CHECK_ERROR, "proxy65", address,
+			"create an A or AAAA record for it, or correct proxy65.address",
+			"has no address in DNS, so no file transfer can be relayed");
+}
+
 static int start(struct mk_inst *i)
 {
 	int r = service_start(i);
@@ -90,7 +103,7 @@ static int start(struct mk_inst *i)
 }
 
 static const struct mk_checks checks = { .size = sizeof checks, .requirements = requirements,
-	.is_service_local = true };
+	.health = health, .is_service_local = true };
 static const struct mk_transport transport = { .size = sizeof transport, .accepted = relay_accept,
 	.upgrade_losses = relay_connections, .is_plain_by_default = true };
 

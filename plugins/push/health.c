@@ -12,6 +12,8 @@
 #define DEVICES_MAX  100
 #define SERVICES_MAX 5
 #define PING_MS      30000
+#define QUOTE_MAX    200
+#define NS_STANZAS   "urn:ietf:params:xml:ns:xmpp-stanzas"
 #define NO_ANSWER    "no answer in time"
 #define ADD_A_WAY    "enable s2s and names for the apps of others, or app-push for your own"
 
@@ -96,6 +98,22 @@ static struct services find_remote(struct mk_inst *i, struct mk_store *st, struc
 	return found;
 }
 
+/* The error's text may be another server's, so it is reduced to printable ASCII. */
+static const char *describe(const struct mk_elem *error, const char *condition)
+{
+	struct mk_str text = mk_elem_child_text(error, "text", NS_STANZAS);
+	char *line;
+
+	if (text.n == 0)
+		return condition;
+	line = mk_arena_printf(mk_turn_arena(), "%s (%.*s%s)", condition,
+		text.n > QUOTE_MAX ? QUOTE_MAX : (int)text.n, text.p, text.n > QUOTE_MAX ? "..." : "");
+	for (char *p = line; *p != '\0'; p++)
+		if (*p < ' ' || *p > '~')
+			*p = '?';
+	return line;
+}
+
 /* A service that does not know pings has been reached all the same. */
 static void on_pong(struct mk_inst *i, const struct mk_stanza *answer, void *data)
 {
@@ -108,8 +126,8 @@ static void on_pong(struct mk_inst *i, const struct mk_stanza *answer, void *dat
 
 	(void)i;
 	for (size_t k = 0; e != NULL && k < sizeof faults / sizeof faults[0]; k++)
-		if (mk_elem_child(e, faults[k], "urn:ietf:params:xml:ns:xmpp-stanzas") != NULL)
-			fault = faults[k];
+		if (mk_elem_child(e, faults[k], NS_STANZAS) != NULL)
+			fault = describe(e, faults[k]);
 	mk_cluster_answer(&q, 0, mk_strz(fault));
 }
 
@@ -175,7 +193,9 @@ static void try_service(struct mk_check *c, const char *domain, const char *serv
 		mk_check_report(c, MK_CHECK_OK, "push", domain, NULL, "reaches the push service %s", service);
 	else
 		mk_check_report(c, MK_CHECK_WARNING, "push", domain,
-			mk_arena_printf(a, "'meerkatctl s2s why %s' tells why", service),
+			mk_arena_printf(a, "see 'meerkatctl s2s why %s'; if this server is connected, the "
+				"service itself is down or refuses us: tell its operator, usually the app's "
+				"maker, and retry with 'meerkatctl push test USER'", service),
 			"does not reach the push service %s: %s", service, fault != NULL ? fault : NO_ANSWER);
 }
 

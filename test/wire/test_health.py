@@ -21,7 +21,7 @@ from mk import certs, oddcerts, others, turn
 from mk.api import Api, basic
 from mk.dns import Dns, tlsa_record
 from mk.federation import NOBODY, NOBODY_PORT
-from mk.installed import own_network
+from mk.installed import ADDRESS, add_address, own_network
 from mk.nodes import Nodes, until_sees
 
 DOMAIN, ROOMS = "a.example", "conference.a.example"
@@ -201,6 +201,25 @@ def test_a_listener_that_expects_a_proxy(site):
         {"kind": "c2s", "address": "127.0.0.1", "port": port, "proxy_protocol": True})
     site.publish(add="_xmpp-client._tcp.a SRV 0 0 %d a" % port)
     site.finds("error connect .* -> .*remove proxy_protocol")
+    site.server.wait_log("level=warn .*no PROXY header.*:%d .*advice=.*send-proxy" % port)
+
+
+@pytest.mark.heavy
+def test_missing_proxy_headers_do_not_flood_the_log(make_server):
+    s = make_server({"log": {"level": "info"}}, start=False)
+    port = s.add_http(proxy_protocol=True)
+    s.start()
+
+    def visit(sent):
+        with socket.create_connection(("127.0.0.1", port), 30) as c, contextlib.suppress(OSError):
+            c.sendall(sent)
+            c.shutdown(socket.SHUT_WR)
+            c.recv(1)
+    visit(b"")                                 # a load balancer's health check
+    s.wait_log("level=info .*no PROXY header")
+    for _ in range(1000):
+        visit(b"GET / HTTP/1.1\r\n\r\n")
+    s.wait_log("level=warn .*too many lines.*no PROXY header")
 
 
 def test_a_silent_resolver(site):
@@ -277,6 +296,34 @@ def test_an_open_relay(site):
         site.finds("warning turn .*relays for anybody")
 
 
+@needs_coturn
+@pytest.mark.heavy
+def test_the_address_of_the_relay(tmp_path):
+    relay, private = "203.0.113.77", "192.168.1.7"
+    options = "--use-auth-secret", "--static-auth-secret=north", "--no-tls", "--external-ip=" + relay
+    with own_network(), contextlib.ExitStack() as cleanup:
+        add_address(relay)
+        add_address(private)
+        site = Site(tmp_path)
+        site.cleanup = cleanup
+        cleanup.callback(site.dns.close)
+        cleanup.callback(site.server.close)
+        site.publish(add="turn A {0}\ninside A {1}\nboth A {0}\nboth A {2}".format(ADDRESS, private, relay))
+        with turn.Coturn(*options, "-L", ADDRESS, "-L", private) as coturn:
+            site.offer(host="turn.example", port=coturn.port, secret="north")
+            site.finds("warning turn .*not an address of its host.*203.0.113.77 -> .*external-ip")
+            for correct in ({"host": "inside.example"}, {"host": "both.example", "transport": "tcp"},
+                            {"host": ADDRESS, "relay_addresses": ["203.0.113.64/26"]}):
+                site.offer(port=coturn.port, secret="north", **correct)
+                assert "turn" in passed(site.finds())
+        with turn.Coturn(*options, "-L", ADDRESS, "-L", relay) as coturn:      # as behind a load balancer
+            site.offer(host="turn.example", port=coturn.port, secret="north")
+            assert "turn" in passed(site.finds())
+        site.offer(relay_addresses=["turn.example"])
+        site.server.write_config()
+        assert "relay_addresses" in site.server.ctl("reload", check=False).stderr
+
+
 def test_a_turn_server_that_is_not_there(site):
     site.offer(port=site.server.new_port(), secret="north")
     site.finds("error turn .*Connection refused -> start it")
@@ -340,6 +387,14 @@ def test_the_links_of_invitations_and_webhooks(site):
     site.finds("warning webhook")
 
 
+def test_the_address_of_the_file_transfer_proxy(site):
+    site.plugins["proxy65"] = {"address": "typo.a.example", "port": NOBODY_PORT}
+    site.finds("error proxy65 typo.a.example: has no address in DNS.* -> .*proxy65.address")
+    for address in DOMAIN, "::1":
+        site.plugins["proxy65"]["address"] = address
+        site.finds()
+
+
 def test_an_upload_folder_that_cannot_be_written(site):
     folder = site.server.path("data", "upload")
     shutil.rmtree(folder, ignore_errors=True)
@@ -368,6 +423,26 @@ def test_whether_push_can_leave(network, connect):
     del s.config["host_types"]["people"]["plugins"]["s2s"]
     found, = problems(of(s.restart(), "push"))
     assert re.match("error .*have no way there -> enable s2s", found)
+
+
+@pytest.mark.heavy
+@pytest.mark.skipif(not others.PROSODY, reason="no nsd, or no prosody")
+def test_a_push_component_that_is_down_while_its_server_is_up(network, connect):
+    s = network.server(DOMAIN)
+    s.config["check"] = {"resolver": NOBODY, "timeout": "20s"}
+    other = others.Prosody("b.example", "127.0.0.1", network.certificate("b.example"), network.trusted)
+    other.modules, other.settings = (), "component_ports = {}"
+    with contextlib.closing(other), contextlib.closing(Dns({"example": others.zone(s, other)})) as dns:
+        other.configure(dns.start())
+        with open(other.path("prosody.cfg.lua"), "a") as f:
+            f.write('Component "push.b.example"\ncomponent_secret = "unused"\n')
+        other.again()
+        network.know(s, "push.b.example", "127.0.0.1:%d" % other.s2s_port)
+        phone = connect(s.start().account(), server=s)
+        phone.iq("set", "<enable xmlns='urn:xmpp:push:0' jid='push.b.example' node='n'/>")
+        found, = problems(of(s, "push", local=False))
+        assert "is connected" in s.ctl("s2s", "why", "push.b.example").stdout
+    assert re.search(r"\(Component unavailable\) -> .*is connected.*tell its operator", found)
 
 
 # ---- the machine -----------------------------------------------------------------------------
