@@ -60,6 +60,7 @@ class Recipient:
 
     def drain(self):
         """What had reached us when the server was killed."""
+        self.client.answers = False    # a write to the dead connection would fail
         try:
             while self.take(2):
                 pass
