@@ -41,6 +41,8 @@ def s():
         "upload": {"url": "https://@HOST@:5281"}, "pubsub": {"create": "anybody"},
         "register": {"registration": True, "per_address": 0, "reserve_removed": "1h"},
         "extdisco": {"services": {"t": {"type": "turn", "host": "turn.test", "secret": "with-turn"}}}}}}})
+    # These tests try many revoked passwords from one address.
+    server.config["limits"]["wrong_passwords"] = 10000
     server.http = server.add_http(admin_user="root", admin_password="geheim")
     mk.component.listen(server)
     server.start()
