@@ -38,6 +38,7 @@
 #define ROOM_BYTES   (1 << 20)
 #define ANSWER_MS    100               /* <a/> waits for the disk so long at most */
 #define GRACE_MS     2000              /* to acknowledge, with too many stanzas */
+#define MONGOOSEIM_GRACE_MS 5000
 #define SLOW_BYTES   (16 << 10)        /* a slow line takes a second for these  */
 
 static const struct mk_conf_item items[] = {
@@ -276,7 +277,9 @@ static int room_in_queue(const struct sm *sm, const struct sm_conf *c)
 {
 	int64_t most = c->max_unacked / 2, bytes = c->max_unacked_bytes / 2;
 
-	most = most < 1 ? 1 : most < ROOM ? most : ROOM;
+	if (most > ROOM || mk_emulates_mongooseim(sm->inst))
+		most = ROOM;
+	most = most < 1 ? 1 : most;
 	bytes = bytes < ROOM_BYTES ? bytes : ROOM_BYTES;
 	most -= sm_queue_n(&sm->out);
 	return most > 0 && sm->out.bytes < (size_t)bytes ? (int)most : 0;
@@ -409,6 +412,14 @@ static bool is_full(const struct sm *sm)
 	       sm->out.bytes > (size_t)c->max_unacked_bytes;
 }
 
+/* MongooseIM goes on sending above max_unacked until the grace time is over. The limit in bytes holds. */
+static bool may_grow(const struct sm *sm)
+{
+	const struct sm_conf *c = mk_inst_conf(sm->inst);
+
+	return mk_emulates_mongooseim(sm->inst) && sm->out.bytes <= (size_t)c->max_unacked_bytes;
+}
+
 static void on_grace(struct mk_inst *i, void *session)
 {
 	struct mk_session *s = session;
@@ -432,9 +443,10 @@ static void start_grace(struct sm *sm, struct mk_session *s)
 {
 	const struct sm_conf *c = mk_inst_conf(sm->inst);
 	int64_t reading_ms = (int64_t)(sm->out.bytes / SLOW_BYTES) * 1000;
+	int64_t least_ms = mk_emulates_mongooseim(sm->inst) ? MONGOOSEIM_GRACE_MS : GRACE_MS;
 
 	sm->grace = mk_timer_start(sm->inst,
-		GRACE_MS + (reading_ms < c->ack_timeout ? reading_ms : c->ack_timeout), on_grace, s);
+		least_ms + (reading_ms < c->ack_timeout ? reading_ms : c->ack_timeout), on_grace, s);
 }
 
 /* With a full queue, a connected client gets nothing more until it acknowledges. A disconnected one can't
@@ -444,8 +456,10 @@ static void check_limits(struct sm *sm, struct mk_session *s)
 	if (!is_full(sm) || (sm->flags & DOOMED))
 		return;
 	/* The backlog of a lost connection comes before session_lost has decided. */
-	if (mk_session_stream(s) != NULL || (sm->flags & (RESUMABLE | DETACHED)) == RESUMABLE) {
-		mk_session_pause(s, true);
+	if (mk_session_stream(s) != NULL || (sm->flags & (RESUMABLE | DETACHED)) == RESUMABLE ||
+	    may_grow(sm)) {
+		if (!may_grow(sm))
+			mk_session_pause(s, true);
 		/* The client is asked now, because request_delay may be longer than its time to answer. */
 		if (sm->resuming == NOT_RESUMING && sm->asked_at == 0 && mk_session_stream(s) != NULL)
 			timer(sm, s, 0);
