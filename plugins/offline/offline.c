@@ -19,7 +19,6 @@
 #include <meerkat/delivery.h>
 #include <meerkat/fair.h>
 
-#define NS_DELAY  "urn:xmpp:delay"
 #define NS_EXPIRE "jabber:x:expire"
 
 /* A page: at first, and at most; as many as fill so much memory, after that. */
@@ -40,6 +39,9 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_E(struct offline_conf, when_full, "service-unavailable",
 		"service-unavailable|resource-constraint",
 		"Error that senders get then. MongooseIM and ejabberd use the second."),
+	MK_CONF_B(struct offline_conf, merge_markers, "no",
+		"Of stored chat markers (XEP-0333) with the same kind, sender and thread, only the last is "
+		"delivered."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct offline_conf, items);
@@ -53,8 +55,9 @@ METRIC(m_nobody, "no_account_total", "Messages dropped because there is no such 
 METRIC(m_failed, "failed_total", "Messages returned and deliveries postponed because storage "
 	"failed.");
 METRIC(m_expired, "expired_total", "Stored messages dropped because they had expired.");
+METRIC(m_merged, "markers_merged_total", "Stored chat markers left out because a newer one followed.");
 static const struct mk_metric *const metrics[] = { &m_stored, &m_delivered, &m_full, &m_nobody,
-	&m_failed, &m_expired, NULL };
+	&m_failed, &m_expired, &m_merged, NULL };
 
 static const struct mk_table *const tables[] = { &offline_message, NULL };
 
@@ -291,6 +294,7 @@ static enum mk_store_status status_of(int r)
 /* Job: lets go of the page that was sent, and reads the next. */
 static void turn_page(struct mk_inst *i, struct mk_store *st, void *data)
 {
+	const struct offline_conf *c = mk_inst_conf(i);
 	struct delivery *d = data;
 	const struct mk_jid *to = mk_session_jid(d->session);
 	struct mk_inst *inst;
@@ -322,6 +326,8 @@ static void turn_page(struct mk_inst *i, struct mk_store *st, void *data)
 				entry_add, d));
 	}
 	d->is_over = d->n == 0;
+	if (c->merge_markers && !d->is_over)
+		mk_metric_add(i, MERGED, markers_merge(mk_store_arena(st), d->page->stanza, d->n));
 	/* Other plugins' queued rows keep these messages in the journal, which would deliver them again after
 	 * a crash. If the rows can't be written now, that is the lesser evil. */
 	if (!d->is_over)

@@ -14,11 +14,16 @@
 #include <meerkat/svc/offline.h>
 #include <meerkat/svc/sm.h>
 
+#define NS_DELAY "urn:xmpp:delay"
 #define NS_HINTS "urn:xmpp:hints"
 
-struct offline_conf { int64_t max_messages; int when_full; int64_t max_waiting, max_size; };
+struct offline_conf {
+	int64_t max_messages, max_waiting, max_size;
+	int when_full;
+	bool merge_markers;
+};
 
-enum { STORED, DELIVERED, FULL, NOBODY, FAILED, EXPIRED };
+enum { STORED, DELIVERED, FULL, NOBODY, FAILED, EXPIRED, MERGED };
 
 extern const struct mk_table offline_message;
 extern const struct mk_command *const offline_commands[];      /* commands.c */
@@ -70,6 +75,10 @@ enum mk_store_status limit_measure(const struct mk_inst *i, struct mk_store *st,
 void limit_fewer(const struct mk_jid *account);
 int  limit_load(struct mk_module *m);
 int  limit_start(struct mk_inst *i);
+
+/* markers.c: releases each of the messages, oldest first and possibly NULL, that is only a chat marker and
+ * is followed by a newer one. Returns their number. */
+uint32_t markers_merge(struct mk_arena *a, struct mk_stanza **messages, uint32_t n);
 
 /* split.c: a message is about to be stored, on its recipient's worker. */
 void split_stored(const struct mk_jid *to);
