@@ -2,7 +2,7 @@
  * blocking/guard.c - what is stopped, and how who sent it hears of it
  *
  * At the account's home, before all other handlers. They are left out for an account without lists.
- * Nothing is ever stopped between a user's own clients, or between a user and the server itself.
+ * Nothing is stopped between a user's own clients, or between a user and the server, but see judge_own().
  */
 #include "blocking.h"
 
@@ -261,6 +261,25 @@ static enum mk_verdict judge_in(struct mk_inst *i, struct mk_ev_stanza *ev, cons
 	return MK_DROP;
 }
 
+/*
+ * MongooseIM applies a list to the server's own results, too. Here only an active list does that, and only to
+ * empty results, so that no list can keep a client from logging in or from reading its lists.
+ */
+static enum mk_verdict judge_own(struct mk_inst *i, const struct mk_ev_stanza *ev, const struct lists *l)
+{
+	const struct mk_session *s;
+
+	if (!mk_emulates_mongooseim(i) || mk_stanza_type(ev->stanza) != MK_TYPE_RESULT ||
+	    ev->entity == NULL || mk_elem_first(mk_stanza_elem(ev->stanza)) != NULL)
+		return MK_NEXT;
+	s = mk_jid_is_bare(ev->to) ? NULL : mk_entity_session(ev->entity, mk_jid_resource(ev->to));
+	if (active_of(s) == NULL ||
+	    session_allows(l, s, ev->from != NULL ? ev->from : mk_entity_jid(ev->entity), MK_BLOCKING_IQ_IN))
+		return MK_NEXT;
+	mk_metric_add(i, STOPPED_IN, 1);
+	return MK_DROP;
+}
+
 static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	const struct lists *l;
@@ -270,8 +289,10 @@ static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 	if (ev->match == MK_M_PRESENCE && ev->entity == NULL)
 		return MK_NEXT;
 	is_known = memory_find(i, ev->entity, ev->to, &l);
-	if ((is_known && l == NULL) || is_own(ev->to, ev->from))
+	if (is_known && l == NULL)
 		return MK_NEXT;
+	if (is_own(ev->to, ev->from))
+		return is_known ? judge_own(i, ev, l) : MK_NEXT;
 	return is_known ? judge_in(i, ev, l) : load_then(ev, ev->to, judge_in);
 }
 

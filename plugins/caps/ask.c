@@ -341,6 +341,12 @@ static void found_alone(struct mk_inst *i, struct question *q, struct mk_str tex
 		tell(i, one_new(q->one->user, q->one->client, q->one->presence));
 }
 
+/* MongooseIM asks its own clients with every presence, until an answer fits the hash. */
+static bool asks_each_time(struct mk_inst *i, const struct one *o)
+{
+	return mk_emulates_mongooseim(i) && mk_jid_bare_eq(o->user, o->client);
+}
+
 static void ask_next(struct mk_inst *i, struct question *q);
 
 static void on_answer(struct mk_inst *i, const struct mk_stanza *answer, void *data)
@@ -368,9 +374,12 @@ static void on_answer(struct mk_inst *i, const struct mk_stanza *answer, void *d
 		return;
 	} else {
 		mk_metric_add(i, WRONG, 1);
-		if (hash_text(mk_turn_arena(), 1, query, NULL, &text) == 0 && text.n <= TEXT_MAX)
+		if (!asks_each_time(i, q->one) && hash_text(mk_turn_arena(), 1, query, NULL, &text) == 0 &&
+		    text.n <= TEXT_MAX)
 			found_alone(i, q, text);
 	}
+	if (asks_each_time(i, q->one))
+		caps_alone(i, q->one->client, q->known, NULL);
 	ask_next(i, q);
 }
 
@@ -533,7 +542,8 @@ void ask(struct mk_inst *i, struct known *k, const struct mk_jid *user, const st
 		l->last = &o->next;
 		l->n++;
 		o = NULL;
-	} else if (!l->is_asked && (l->failed == NULL || !mk_jid_eq(l->failed, client))) {
+	} else if (!l->is_asked &&
+	           (l->failed == NULL || !mk_jid_eq(l->failed, client) || asks_each_time(i, o))) {
 		l->is_asked = true;
 		q = mk_alloc(sizeof *q);
 		q->known = known_ref(k);
@@ -545,7 +555,7 @@ void ask(struct mk_inst *i, struct known *k, const struct mk_jid *user, const st
 	pthread_mutex_unlock(&c->asking->lock);
 	one_free(&o);
 	/* MongooseIM's clients expect the question before the echo of their presence. */
-	if (q != NULL && !only_storage && mk_emulates_mongooseim(i) && mk_jid_bare_eq(user, client))
+	if (q != NULL && !only_storage && asks_each_time(i, q->one))
 		post_question(i, q);
 	else if (q != NULL)
 		mk_job(i, look, looked, q);

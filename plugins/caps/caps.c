@@ -15,7 +15,7 @@
 static const struct mk_conf_item items[] = {
 	MK_CONF_LST(struct caps_conf, versions, "1, 2", "1|2",
 		"Which capabilities of clients count: 1 are those of XEP-0115, 2 those of XEP-0390."),
-	MK_CONF_MS(struct caps_conf, timeout, "30s", "1s..5m",
+	MK_CONF_MS(struct caps_conf, timeout, "30s", "100ms..5m",
 		"How long a client has to tell what it can do."),
 	MK_CONF_FIELD(struct caps_conf, cache, int64_t, MK_CONF_INT, 0, "4000", "10..1000000",
 		"How many different hashes are kept in memory. One takes about 5 KB."),
@@ -171,8 +171,11 @@ static void session_tells(struct mk_inst *i, struct mk_session *s, const struct 
 	struct key key;
 	struct mk_str text;
 
-	if (!key_read(i, e, mk_session_jid(s), &key))
+	if (!key_read(i, e, mk_session_jid(s), &key)) {
+		if (of != NULL && presence != NULL && mk_emulates_mongooseim(i))
+			mk_session_slot_clear(s, slot);
 		return;
+	}
 	text = (struct mk_str){ key.text, (size_t)key.n };
 	if (of != NULL && of->known != NULL && mk_str_eq(known_key(of->known), text))
 		return;
@@ -226,7 +229,7 @@ void caps_alone(struct mk_inst *i, const struct mk_jid *client, const struct kno
 	(void)i;
 	if (of == NULL || of->known != before)
 		return;
-	ref = known_ref(k);
+	ref = k != NULL ? known_ref(k) : NULL;
 	session_set(s, &ref);
 }
 

@@ -44,7 +44,8 @@ void ask_tell_watchers(struct mk_inst *i, const struct mk_jid *user, struct mk_s
 /* The entry of a client whose answer counts for itself alone, because no hash proves it; a
  * reference, or NULL. */
 struct known *ask_alone(struct mk_inst *i, const struct mk_jid *client, struct mk_str key, bool make);
-/* For sessions of this server (caps.c): k is what s can do, as it said itself. */
+/* For sessions of this server (caps.c): k is what s can do, as it said itself. NULL: nothing is known
+ * until its next presence. */
 void caps_alone(struct mk_inst *i, const struct mk_jid *client, const struct known *before,
 	struct known *k);
 /* Asks about this session's hash as soon as the process serves clients. At its home. */

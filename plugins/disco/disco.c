@@ -18,6 +18,7 @@
 #define NS_SERVERINFO "http://jabber.org/network/serverinfo"
 
 struct disco_conf {
+	const char *name;
 	struct mk_conf_list items;
 	struct mk_conf_list abuse_addresses, admin_addresses, feedback_addresses,
 		sales_addresses, security_addresses, status_addresses, support_addresses;
@@ -26,6 +27,7 @@ struct disco_conf {
 #define ADDRESSES(f, whose)                                                \
 	MK_CONF_LST(struct disco_conf, f, NULL, NULL, "URIs " whose " (XEP-0157).")
 static const struct mk_conf_item items[] = {
+	MK_CONF_STR(struct disco_conf, name, NULL, "Name of the server, which clients may show."),
 	MK_CONF_LST(struct disco_conf, items, NULL, NULL,
 		"Further services to list. Each entry is an address, and after a space its name."),
 	ADDRESSES(abuse_addresses, "to report abuse to"),
@@ -62,6 +64,20 @@ static const struct mk_conf_list *addresses(const struct disco_conf *c, unsigned
 
 /* ---- what this plugin itself has to tell -------------------------------------------- */
 
+/* XEP-0157 wants URIs. MongooseIM publishes a mail address as it is written. */
+static const char *published(struct mk_inst *i, const char *address)
+{
+	return strchr(address, ':') != NULL || mk_emulates_mongooseim(i) ? address
+		: mk_arena_printf(mk_turn_arena(), "mailto:%s", address);
+}
+
+static void name_server(struct mk_elem *query, const char *name)
+{
+	for (struct mk_elem *e = mk_elem_first(query); e != NULL; e = mk_elem_next(e))
+		if (mk_elem_is(e, "identity", NULL) && mk_streq(mk_elem_attr(e, "category"), "server"))
+			mk_elem_set(e, "name", name);
+}
+
 static void add_details(struct mk_inst *i, const struct mk_jid *about, const char *node,
 	const struct mk_jid *asker, struct mk_elem *query)
 {
@@ -72,6 +88,8 @@ static void add_details(struct mk_inst *i, const struct mk_jid *about, const cha
 	(void)asker;
 	if (node != NULL)
 		return;
+	if (c->name != NULL || mk_emulates_mongooseim(i))
+		name_server(query, c->name != NULL ? c->name : "Meerkat");
 	if (mk_emulates_mongooseim(i)) {
 		mk_elem_set(mk_elem_add(query, "feature", NULL), "var", "iq");
 		mk_elem_set(mk_elem_add(query, "feature", NULL), "var", "presence");
@@ -84,7 +102,7 @@ static void add_details(struct mk_inst *i, const struct mk_jid *about, const cha
 			x = mk_form_add(query, "result", NS_SERVERINFO);
 		f = mk_form_add_field(x, contacts[n].var, "list-multi", NULL, NULL);
 		for (uint32_t k = 0; k < l->n; k++)
-			mk_form_add_value(f, mk_strz(l->v[k]));
+			mk_form_add_value(f, mk_strz(published(i, l->v[k])));
 	}
 }
 
@@ -248,7 +266,7 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 	for (unsigned n = 0; n < CONTACTS; n++) {
 		const struct mk_conf_list *l = addresses(c, n);
 		for (uint32_t k = 0; k < l->n; k++)
-			if (strchr(l->v[k], ':') == NULL || strpbrk(l->v[k], " \t\r\n<>\"") != NULL) {
+			if (strpbrk(l->v[k], ":@") == NULL || strpbrk(l->v[k], " \t\r\n<>\"") != NULL) {
 				mk_conf_refuse(v, d, contacts[n].key, "'%s' is not a URI, such as "
 					"mailto:admin@example.org or xmpp:admin@example.org", l->v[k]);
 				err = -MK_EINVAL;

@@ -82,7 +82,7 @@ static int highest(const struct mk_ev_stanza *ev)
 	return top;
 }
 
-/* MongooseIM routes a client's normal message as it does a chat message. */
+/* MongooseIM routes a client's normal message or headline as it does a chat message. */
 static bool counts_as_chat(const struct mk_ev_stanza *ev)
 {
 	return ev->from != NULL && !mk_jid_is_bare(ev->from) && mk_domain_emulates_mongooseim(ev->to);
@@ -187,6 +187,19 @@ static void deliver_to_others(struct mk_inst *i, struct mk_ev_stanza *ev)
 			mk_ev_deliver(ev, s);
 }
 
+/* To a resource that is not there, or to nobody: silence. MongooseIM tries the account, then refuses it. */
+static enum mk_verdict deliver_headline(struct mk_inst *i, struct mk_ev_stanza *ev)
+{
+	if ((mk_jid_is_bare(ev->to) || counts_as_chat(ev)) && deliver_all(i, ev, 0) != 0) {
+		mk_metric_add(i, TO_BARE, 1);
+		return MK_NEXT;
+	}
+	if (!counts_as_chat(ev))
+		return MK_DROP;
+	ev->error = MK_ERR_SERVICE_UNAVAILABLE;
+	return MK_FAIL;
+}
+
 static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	const struct message_conf *c = mk_inst_conf(i);
@@ -216,11 +229,7 @@ static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev)
 			return MK_DROP;
 		return MK_NEXT;
 	case MK_TYPE_HEADLINE:
-		/* To a resource that is not there, or to nobody: silence. */
-		if (!mk_jid_is_bare(ev->to) || deliver_all(i, ev, 0) == 0)
-			return MK_DROP;
-		mk_metric_add(i, TO_BARE, 1);
-		return MK_NEXT;
+		return deliver_headline(i, ev);
 	default:
 		break;
 	}
