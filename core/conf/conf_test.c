@@ -152,8 +152,8 @@ static const struct mistake mistakes[] = {
 	  "'99999999999999999999s' is too large\n" },
 	{ "limits: { stanza: 12XB }\n", "m.yml:1:19: setting 'limits.stanza': expected a size "
 	  "(such as 512, 64KB, 1MB, 2GB), found '12XB'\n" },
-	{ "limits: { stanza: 9999 }\n", "m.yml:1:19: setting 'limits.stanza': 9999 is out of range "
-	  "(10000..16MB)\n" },
+	{ "limits: { stanza: 1023 }\n", "m.yml:1:19: setting 'limits.stanza': 1023 is out of range "
+	  "(1KB..16MB)\n" },
 	{ "limits: { stanza: 9999999999TB }\n", "m.yml:1:19: setting 'limits.stanza': '9999999999TB' "
 	  "is too large\n" },
 	{ "log: { level: \"a\\nb\\x1b[31m\" }\n", "m.yml:1:15: setting 'log.level': expected one of error, "
@@ -199,7 +199,7 @@ static const struct mistake mistakes[] = {
 	  "'.', '_', '-' and inner spaces, begin with a letter or digit, at most 253 bytes\n" },
 	{ "host_types: { people: { plugin: { roster: } } }\n", "m.yml:1:25: setting "
 	  "'host_types.people.plugin': unknown; did you mean 'plugins'? (allowed: auth, mechanisms, "
-	  "durability, max_resources, resource_conflict, compatibility, plugins)\n" },
+	  "durability, max_resources, resource_conflict, legacy_session, compatibility, plugins)\n" },
 	{ "host_types: { people: { plugins: [roster] } }\n", "m.yml:1:34: setting "
 	  "'host_types.people.plugins': expected entries by name, found a list\n" },
 	{ "host_types: { people: { plugins: { roster: no } } }\n", "m.yml:1:44: setting "

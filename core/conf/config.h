@@ -40,6 +40,7 @@ struct mk_config_type {                /* host_types: NAME:                 */
 	int durability;                /* enum mk_durability: async|wal|commit  */
 	int64_t max_resources;
 	int resource_conflict;         /* 0 replace the older, 1 refuse the newer */
+	bool legacy_session;           /* <session/> is a stream feature        */
 	int compatibility;             /* 0 none, 1 mongooseim                  */
 	const struct mk_node *node;
 };
@@ -64,6 +65,7 @@ struct mk_config_listener {            /* listeners: - kind: c2s            */
 	const char *shaper;            /* name in shapers, or ""                */
 	int64_t backlog;
 	bool client_certificates;
+	bool hide_service;
 	bool xmpp;                     /* its port also serves XMPP, by ALPN    */
 	bool is_sibling;               /* no setting: derived from one with xmpp, whose socket it uses */
 	const struct mk_node *node;

@@ -95,8 +95,8 @@ static const struct mk_conf_item limits_items[] = {
 		"Depth of an element before authentication."),
 	INT(C, "preauth_attributes", limits.preauth_attrs, LIVE, "16", "4..256",
 		"Attributes of an element before authentication."),
-	SIZE(C, "stanza", limits.stanza_bytes, LIVE, "256KB", "10000..16MB",
-		"Largest stanza (RFC 6120 13.12: at least 10000 bytes)."),
+	SIZE(C, "stanza", limits.stanza_bytes, LIVE, "256KB", "1KB..16MB",
+		"Largest stanza, also before authentication. RFC 6120 13.12 demands at least 10000 bytes."),
 	INT(C, "elements", limits.elements, LIVE, "4096", "8..1000000",
 		"Elements in a stanza."),
 	INT(C, "depth", limits.depth, LIVE, "64", "4..256",
@@ -230,6 +230,8 @@ static const struct mk_conf_item type_items[] = {
 		"replace|refuse",
 		"What happens to a second session with the same resource: it replaces the first, "
 		"or is refused."),
+	BOOL(struct mk_config_type, "legacy_session", legacy_session, LIVE, "yes",
+		"Stream features include <session/>, which clients of RFC 3921 need."),
 	WORD(struct mk_config_type, "compatibility", compatibility, LIVE, "none", "none|mongooseim",
 		"With mongooseim, clients and scripts get the answers that MongooseIM gives, also where "
 		"these depart from a specification."),
@@ -275,6 +277,9 @@ static const struct mk_conf_item listener_items[] = {
 	BOOL(struct mk_config_listener, "client_certificates", client_certificates, LIVE, "no",
 		"Ask clients for a certificate, with which they may log in (plugin certificates). Their "
 		"TLS sessions are not resumed then."),
+	BOOL(struct mk_config_listener, "hide_service", hide_service, LIVE, "no",
+		"A connection that does not begin with a stream header is closed without a stream error. "
+		"For XMPP over TCP; HTTP still answers."),
 	BOOL(struct mk_config_listener, "xmpp", xmpp, LIVE, "no",
 		"The port also serves XMPP with direct TLS, to clients and servers that ask for it by ALPN "
 		"(XEP-0368), and to clients that send no ALPN. For a listener of kind http on port 443."),

@@ -44,7 +44,7 @@ static char *listener_key(const struct mk_config_listener *l, const struct mk_co
 		(long long)l->backlog, c->tls_priorities != NULL ? c->tls_priorities : "",
 		c->tls_tickets, c->tls_compact, (long long)c->limits.connections_per_address,
 		(long long)c->limits.accepts_per_second);
-	mk_buf_printf(&b, "|%d|%d", l->xmpp, l->is_sibling);
+	mk_buf_printf(&b, "|%d|%d|%d", l->xmpp, l->is_sibling, l->hide_service);
 	for (uint32_t i = 0; i < l->proxy_from.n; i++)
 		mk_buf_printf(&b, "|%s", l->proxy_from.v[i]);
 	for (size_t i = 0; i < c->shaper_count; i++)

@@ -169,6 +169,7 @@ void mk_type_settings(struct mk_host_type *t, const struct mk_config_type *c)
 {
 	atomic_store(&t->durability, c->durability);
 	atomic_store(&t->resource_conflict, c->resource_conflict);
+	atomic_store(&t->hides_session, !c->legacy_session);
 	mk_type_set_emulation(t, c->compatibility == 1);
 	atomic_store(&t->max_resources, c->max_resources);
 	t->auth = c->auth;

@@ -92,7 +92,7 @@ struct mk_host_type {
 	/* settings, replaced on reload (int-sized: read any time) */
 	_Atomic int durability, resource_conflict;
 	_Atomic int64_t max_resources;
-	_Atomic bool emulates_mongooseim;
+	_Atomic bool emulates_mongooseim, hides_session;
 	struct mk_conf_list auth, mechanisms;  /* main thread; copied to dispatch */
 };
 extern struct mk_list mk_host_types;   /* main thread                       */

@@ -280,6 +280,7 @@ int mk_acceptor_start(const struct mk_config_listener *l, const struct mk_config
 	atomic_init(&s->refs, 1);
 	s->tls_mode = (uint8_t)l->tls;
 	s->plain_without_tls = l->plain_without_tls;
+	s->hide_service = l->hide_service;
 	s->has_siblings = l->xmpp;
 	find_shaper(s, l->shaper, c);
 	mk_buf_printf(&name, "%s:%s:%d", l->kind, l->address, (int)l->port);

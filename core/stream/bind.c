@@ -16,11 +16,17 @@
 #include "stream/mongooseim.h"
 #include "base/ban.h"
 
-void mk_bind_features(struct mk_buf *b)
+static bool offers_session(const struct mk_stream *st)
 {
+	return !atomic_load(&st->domain->type->hides_session);
+}
+
+void mk_bind_features(const struct mk_stream *st, struct mk_buf *b)
+{
+	MK_BUF_LIT(b, "<bind xmlns='" MK_NS_BIND "'><required/></bind>");
 	/* Clients of RFC 3921 want <session/>; it does nothing. */
-	MK_BUF_LIT(b, "<bind xmlns='" MK_NS_BIND "'><required/></bind>"
-		"<session xmlns='" MK_NS_SESSION "'><optional/></session>");
+	if (offers_session(st))
+		MK_BUF_LIT(b, "<session xmlns='" MK_NS_SESSION "'><optional/></session>");
 }
 
 static bool is_with_bind2(const struct mk_inline_request *r)
@@ -161,7 +167,7 @@ bool mk_bind_iq(struct mk_stream *st, struct mk_stanza *s)
 	}
 	if (mk_elem_child(payload, "resource", MK_NS_BIND) != NULL)
 		resource = mk_elem_child_text(payload, "resource", MK_NS_BIND);
-	if (mk_stream_emulates_mongooseim(st) && is_in_use(st->jid, resource))
+	if (mk_stream_emulates_mongooseim(st) && offers_session(st) && is_in_use(st->jid, resource))
 		st->flags |= MK_ST_AWAITS_SESSION;
 	st->login->bind_request = s;
 	mk_stream_block(st);

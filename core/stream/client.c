@@ -31,6 +31,7 @@ void mk_client_opened(struct mk_stream *st, const struct mk_stream_header *h)
 	struct mk_jid *to = NULL;
 
 	st->login->stepped = mk_self->now;
+	st->login->speaks_xmpp |= h->is_stream;
 	mk_free(st->login->from);
 	st->login->from = NULL;
 	if (h->to != NULL && mk_jid_parsez(h->to, &to) == 0 && to->local_n == 0 && mk_jid_is_bare(to))

@@ -324,6 +324,8 @@ static void scan_limits(const struct mk_stream *st, struct mk_scan_limits *out)
 		*out = (struct mk_scan_limits){ (uint32_t)l->preauth_stanza_bytes,
 			(uint16_t)l->preauth_depth, (uint16_t)l->preauth_attrs,
 			(uint32_t)l->preauth_elements };
+	if (out->bytes > l->stanza_bytes)
+		out->bytes = (uint32_t)l->stanza_bytes;
 }
 
 const char *mk_input_refusal(const struct mk_scan *s, enum mk_scan_result r, const char **text_out)
@@ -346,6 +348,9 @@ static void refused(struct mk_stream *st, const struct mk_scan *scan, enum mk_sc
 {
 	const char *text, *condition = mk_input_refusal(scan, r, &text);
 
+	/* To MongooseIM, too large a header is bad XML. */
+	if (r == MK_SCAN_LIMIT && st->domain == NULL && mk_any_type_emulates_mongooseim())
+		condition = "not-well-formed";
 	mk_stream_fail(st, condition, text);
 }
 

@@ -208,7 +208,7 @@ void mk_stream_send_features(struct mk_stream *st)
 	if (state == MK_STREAM_OPEN && !tls_first)
 		mk_sasl_features(st, b);
 	else if (state == MK_STREAM_AUTHED)
-		mk_bind_features(b);
+		mk_bind_features(st, b);
 	for (const struct mk_elem *c = more != NULL ? mk_elem_first(more) : NULL; c != NULL;
 	     c = mk_elem_next(c))
 		mk_elem_render(b, c, mk_stream_outer_ns(st));
@@ -216,12 +216,18 @@ void mk_stream_send_features(struct mk_stream *st)
 	mk_stream_put(st, b->p, b->n);
 }
 
+static bool is_hidden(const struct mk_stream *st)
+{
+	return st->link == NULL && st->domain == NULL && st->login != NULL && !st->login->speaks_xmpp &&
+	       st->acceptor->hide_service;
+}
+
 void mk_stream_send_error(struct mk_stream *st, const char *condition, const char *text,
 	const char *content, const struct mk_elem *detail)
 {
 	struct mk_buf *b = &mk_self->scratch;
 
-	if (st->phase == MK_PHASE_CLOSED || st->phase == MK_PHASE_TLS)
+	if (st->phase == MK_PHASE_CLOSED || st->phase == MK_PHASE_TLS || is_hidden(st))
 		return;
 	if (!(st->flags & MK_ST_HEADER_SENT))
 		mk_stream_send_header(st);

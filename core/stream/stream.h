@@ -43,7 +43,7 @@ struct mk_acceptor {
 	struct mk_tls_config *tls;     /* NULL = no TLS                         */
 	_Atomic uint16_t port;         /* connections outlive the listener      */
 	uint8_t tls_mode;              /* MK_TLS_*                              */
-	bool plain_without_tls;
+	bool plain_without_tls, hide_service;
 	bool has_siblings;             /* they share its port (stream/alpn.h)   */
 	_Atomic bool is_paused;        /* set by main                           */
 	uint32_t m_waiting;            /* metric                                */
@@ -106,6 +106,7 @@ struct mk_login {
 	struct mk_task at_home;        /* calls that, when the account may go on */
 	mk_usec began, stepped;        /* when it was admitted; its last step before login */
 	uint16_t attempts;             /* failed ones, in thirds: sasl.c        */
+	bool speaks_xmpp;              /* it has sent a stream header           */
 	bool has_extra_time;           /* its timer was renewed                 */
 	uint8_t inline_waits;          /* a bind waits by mk_inline_wait        */
 	uint8_t request_region;        /* handles its requests, or 0: mk_stream_carry_request */
@@ -433,7 +434,7 @@ void mk_upgrade_element(struct mk_stream *st, const struct mk_elem *e);
 void mk_upgrade_drop(struct mk_stream *st);
 
 /* bind.c */
-void mk_bind_features(struct mk_buf *b);
+void mk_bind_features(const struct mk_stream *st, struct mk_buf *b);
 void mk_bind2_features(const struct mk_stream *st, struct mk_buf *b);
 /* An IQ before bind: bind, or an answer; false: not allowed yet. */
 bool mk_bind_iq(struct mk_stream *st, struct mk_stanza *s);

@@ -95,7 +95,10 @@ static void write_error(struct mk_xmlstream *x, const char *condition, const cha
 
 static void say_end(struct mk_xmlstream *x, const char *condition, const char *text)
 {
-	if (condition != NULL && !x->is_finished)
+	const struct mk_acceptor *c = x->link->acceptor;
+	bool is_hidden = c != NULL && c->hide_service && !x->has_header && !x->is_open;
+
+	if (condition != NULL && !x->is_finished && !is_hidden)
 		write_error(x, condition, text);
 	if (x->is_open)
 		mk_link_send(x->link, "</stream:stream>", 16);

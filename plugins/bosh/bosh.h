@@ -11,7 +11,7 @@
 
 struct settings {
 	const char *path, *see_other_uri;
-	struct mk_conf_list origins;
+	struct mk_conf_list origins, host_types;
 	int64_t max_wait, inactivity, max_pause, polling, max_body;
 	bool always_ack;
 };

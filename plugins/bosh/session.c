@@ -280,16 +280,19 @@ const struct mk_framing session_framing = {
 
 /* ---- the beginning ------------------------------------------------------------------ */
 
-static bool is_served(const char *domain)
+static bool is_served(const struct settings *c, const char *domain)
 {
 	struct mk_jid *j;
-	bool served;
+	const char *type;
 
 	if (mk_jid_parse(mk_strz(domain), &j) < 0)
 		return false;
-	served = mk_domain_type(j) != NULL;
+	type = mk_domain_type(j);
 	mk_jid_unref(&j);
-	return served;
+	for (uint32_t k = 0; type != NULL && k < c->host_types.n; k++)
+		if (mk_streq(c->host_types.v[k], "*") || mk_streq(c->host_types.v[k], type))
+			return true;
+	return false;
 }
 
 /* "1.6" */
@@ -349,7 +352,7 @@ void session_begin(struct mk_inst *i, struct request *r)
 			mk_elem_write(mk_turn_arena(), uri).p));
 		return;
 	}
-	if (r->body.to == NULL || !is_served(r->body.to)) {
+	if (r->body.to == NULL || !is_served(c, r->body.to)) {
 		session_refuse(i, r, r->body.to == NULL ? "improper-addressing" : "host-unknown", is_legacy);
 		return;
 	}

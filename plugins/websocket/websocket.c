@@ -25,7 +25,7 @@ enum metric { M_OPEN, M_ACCEPTED, M_REFUSED };
 struct settings {
 	const char *path, *see_other_uri;
 	struct mk_conf_list origins;
-	int64_t ping;
+	int64_t ping, max_stanza;
 };
 
 struct bytes { char *p; size_t n, cap; };
@@ -195,8 +195,11 @@ static void on_message(struct ws *ws, const char *p, size_t n)
 /* Checks a header against the message so far (RFC 6455 5.4), before the payload takes memory. */
 static bool begins_well(struct ws *ws, const struct frame *f)
 {
+	const struct settings *c = mk_inst_conf(ws->inst);
 	size_t max = mk_stream_message_max(ws->stream);
 
+	if (c->max_stanza != 0 && (size_t)c->max_stanza < max)
+		max = (size_t)c->max_stanza;
 	if (frame_is_control(f))
 		return true;
 	if (f->opcode == FRAME_BINARY)
@@ -480,6 +483,8 @@ static const struct mk_conf_item items[] = {
 		"Sites whose scripts may connect (https://web.example.org); empty is any."),
 	MK_CONF_MS(struct settings, ping, "60s", "0|1s..1d",
 		"A logged-in client gets a ping after this time. 0: never."),
+	MK_CONF_BYTES(struct settings, max_stanza, "0", "0|128..16MB",
+		"Largest stanza from a WebSocket client, if it is to be lower than limits.stanza."),
 	MK_CONF_STR(struct settings, see_other_uri, NULL,
 		"Another address that clients are sent to (RFC 7395 3.6.1)."),
 	{ 0 }

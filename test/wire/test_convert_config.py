@@ -446,6 +446,29 @@ def test_options_of_mongooseims_modules(config, modules, parts):
     config("mongooseim.toml", HOSTS + "[auth.internal]\n[modules]\n" + modules).has(*parts).passes_check()
 
 
+@pytest.mark.parametrize("service, types", [("", []), ('service_bosh.host_types = ["a.test"]', ["a.test"])])
+def test_options_of_mongooseims_streams(config, service, types):
+    made = config("mongooseim.toml", HOSTS + """hide_service_name = true
+[[listen.c2s]]
+  port = 5222
+  max_stanza_size = 2048
+  backwards_compatible_session = false
+[[listen.http]]
+  port = 5280
+  handlers.mongoose_bosh_handler = [{ path = "/http-bind" }]
+  handlers.mongoose_websocket_handler = [{ path = "/ws", max_stanza_size = 500 }]
+[auth.internal]
+[modules]
+  mod_offline_chatmarkers = {}
+  mod_disco.server_info = [{ name = "abuse-addresses", urls = ["abuse@a.test"] },
+    { name = "sales-addresses", urls = ["sales@a.test"], modules = ["mod_muc"] }]
+[services]
+""" + service)
+    made.has("hide_service: true", "stanza: 2048", "legacy_session: false", "max_stanza: 500",
+             "merge_markers: true", "abuse@a.test").lacks("sales@").passes_check()
+    assert yaml.safe_load(made.stdout)["host_types"]["a.test"]["plugins"]["bosh"]["host_types"] == types
+
+
 def test_bosh_without_a_listener_starts(ejabberd):
     ejabberd(modules="mod_bosh: {}").passes_check()
 

@@ -4,6 +4,7 @@ import base64
 import contextlib
 import hashlib
 import hmac
+import socket
 import sqlite3
 
 import pytest
@@ -30,12 +31,19 @@ IF_UNDELIVERED = "<amp xmlns='%s'><rule condition='deliver' value='none' action=
 @pytest.fixture(scope="module")
 def module_server():
     """The host type `strangers` does not have the setting."""
-    s = mk.Server({"host_types": {
+    contact = {"abuse_addresses": ["abuse@meerkat.test"]}
+    s = mk.Server({"limits": {"stanza": "6KB"}, "host_types": {
         "people": {"compatibility": "mongooseim", "plugins": {
-            "bosh": {"always_ack": True},
-            "csi": {"max": 5}, "sm": {"request_every": 1}, "s2s": mk.off("other domains are unknown")}},
-        "strangers": {"plugins": {"amp": {"tells": "all"}}}}})
-    s.add_websocket(plain=True)
+            "bosh": {"always_ack": True, "host_types": ["people"]},
+            "disco": contact, "offline": {"merge_markers": True},
+            "sm": {"request_every": 1, "max_unacked": 10, "max_unacked_bytes": "64KB"},
+            "csi": {"max": 5}, "s2s": mk.off("other domains are unknown")}},
+        "strangers": {"legacy_session": False,
+                      "plugins": {"amp": {"tells": "all"}, "disco": dict(contact, name="Elsewhere")}}}})
+    s.hidden_port = s.new_port()
+    s.config["listeners"].append(
+        {"kind": "c2s", "address": "127.0.0.1", "port": s.hidden_port, "hide_service": True})
+    s.add_websocket(plain=True, max_stanza=1000)
     s.bosh_port = s.ws_port
     s.start()
     yield s
@@ -168,6 +176,60 @@ def test_bad_xml_has_the_old_condition_before_a_domain_is_known(s, connect):
     c.send("<<")
     assert c.event()[0] == "open"
     c.expect_stream_error("xml-not-well-formed")
+
+
+def test_a_hidden_listener_answers_only_stream_headers(s, connect):
+    with socket.create_connection(("127.0.0.1", s.hidden_port), timeout=60) as scanner:
+        scanner.sendall(b"GET / HTTP/1.0\r\n\r\n")
+        assert scanner.recv(100) == b""
+    c = connect(server=s, domain="unknown.test")
+    c.connect(s.hidden_port)
+    c.open(features=False)
+    c.expect_stream_error("host-unknown")
+
+
+def test_the_session_feature_can_be_hidden(people):
+    assert "session" in map(name, people(1)[0].features)
+    assert "session" not in map(name, people(1, domain=STRANGE)[0].features)
+
+
+def test_a_low_limit_on_stanzas_holds_for_the_header(s, connect):
+    c = connect(server=s)
+    c.connect()
+    c.open(features=False, lang="x" * 7000)
+    c.expect_stream_error("xml-not-well-formed")
+
+
+def test_websocket_has_its_own_limit(s):
+    with WsClient(s, s.account()) as c:
+        c.login()
+        c.message(c.jid, "x" * 1000)
+        c.expect_stream_error("policy-violation")
+
+
+def test_bosh_serves_only_its_host_types(s):
+    with BoshClient(s, domain=STRANGE) as c:
+        assert c.connect().open().get("condition") == "host-unknown"
+
+
+@pytest.mark.parametrize("domain, called, scheme",
+                         [(DOMAIN, "Meerkat", ""), (STRANGE, "Elsewhere", "mailto:")])
+def test_name_and_contact_address(people, domain, called, scheme):
+    c, = people(1, domain=domain)
+    info, = c.iq("get", "<query xmlns='http://jabber.org/protocol/disco#info'/>", to=domain)
+    assert [e.get("name") for e in info if e.get("category") == "server"] == [called]
+    assert scheme + "abuse@meerkat.test" in info.itertext()
+
+
+def test_wrong_capabilities_are_asked_for_again(people):
+    c, = people(1)
+    for _ in range(2):
+        c.send("<presence><c xmlns='http://jabber.org/protocol/caps' hash='sha-1' node='n' ver='AAAA'/>"
+               "</presence>")
+        question = c.until(lambda e: name(e) == "iq")
+        c.send("<iq type='result' to='%s' id='%s'><query xmlns='%s'><feature var='mk:wrong'/></query></iq>"
+               % (c.domain, question.get("id"), ns(question[0])))
+        assert "iq" not in map(name, c.barrier())
 
 
 def test_unknown_elements_are_ignored(people):
@@ -312,6 +374,40 @@ def test_amp_repeats_the_recipient_as_it_was_spelled(s, people, domain, action):
     assert amp.get("to") == (b.bare.title() if domain == DOMAIN else b.bare)
 
 
+def test_a_headline_goes_to_the_account_or_comes_back(s, people):
+    a, b = people(2)
+    a.message(b.bare + "/gone", "news", type_="headline")
+    assert bodies(arrived(a, b)) == ["news"]
+    a.message(s.account().jid, "news", type_="headline")
+    assert error_of(a.expect("message", type="error")) == ("service-unavailable", "503")
+
+
+def test_only_the_last_stored_marker_of_its_kind_is_delivered(s, connect, people):
+    a, b = people(2)
+    absent = s.account()
+    sent = [(a, "received", ""), (a, "received", "<body>hi</body>"), (a, "received", "<thread>t</thread>"),
+            (a, "displayed", ""), (b, "received", ""), (a, "received", "")]
+    for n, (c, kind, more) in enumerate(sent):
+        c.send("<message type='chat' to='%s' id='%d'><%s xmlns='urn:xmpp:chat-markers:0' id='m%d'/>%s"
+               "</message>" % (absent.jid, n, kind, n, more))
+        c.settle(absent.jid)
+    c = connect(absent, server=s)
+    c.send("<presence/>")
+    assert [c.until(lambda e: name(e) == "message").get("id") for _ in range(5)] == list("12345")
+    until(lambda: s.command("offline count", user=absent.jid)["rows"][0]["messages"] == 0)
+
+
+def test_an_active_list_stops_the_servers_empty_results(people):
+    c, = people(1)
+    query = "<query xmlns='jabber:iq:privacy'>%s</query>"
+    c.iq("set", query % "<list name='deaf'><item action='deny' order='1'><iq/></item></list>")
+    c.barrier()
+    c.send("<iq type='set' id='on'>%s</iq>" % query % "<active name='deaf'/>")
+    assert child(c.iq("get", query % "")[0], "active").get("name") == "deaf"
+    assert c.iq("set", query % "<active/>").get("type") == "result"
+    c.expect_nothing()
+
+
 def test_the_command_ping(people):
     c, = people(1)
     answer = c.iq("set", "<command xmlns='%s' node='ping' action='execute'/>" % COMMANDS, to=c.domain)
@@ -389,6 +485,42 @@ def test_a_request_follows_each_stanza(s, people, sm):
         a.message(b.jid, "hello")
         b.expect("message")
         b.expect("r", NS.SM)
+
+
+@pytest.mark.parametrize("size, pauses", [(1, False), (5000, True)])
+def test_only_the_bytes_of_a_full_queue_pause_delivery(s, connect, people, sm, size, pauses):
+    a, = people(1)
+    b = sm(s.account(), server=s).login("phone")
+    b.enable()
+    b.answers = False
+    for _ in range(15):
+        a.message(b.jid, "x" * size)
+    a.settle(b.bare)
+    b.shows = True
+    b.send("<r xmlns='%s'/>" % NS.SM)
+    got = list(iter(lambda: name(b.recv()), "a"))
+    assert (got.count("message") < 15) == pauses
+    assert next_bodies(connect(b.account, "phone", server=s, presence=""), 15) == ["x" * size] * 15
+
+
+def test_a_resumed_session_looks_unavailable_in_its_domain(s, people, sm):
+    contact, other, far = people(2) + people(1, domain=STRANGE)
+    old = sm(s.account(), server=s).login(presence="")
+    contact.send("<presence type='subscribe' to='%s'/>" % old.bare)
+    old.until(lambda e: e.get("type") == "subscribe")
+    old.enable()
+    old.send("<presence type='subscribed' to='%s'/><presence to='%s'/><presence to='%s'/>"
+             % (contact.bare, other.bare, far.bare))
+    for c in contact, other, far:
+        c.until(lambda e: e.get("from") == old.jid)
+    old.kill()
+    new = sm(old.account, server=s).authenticate()
+    assert name(new.resume_of(old)) == "resumed"
+    for c in contact, other:
+        c.expect("presence", type="unavailable")
+    assert not arrived(new, far)
+    contact.message(old.bare, "still there")
+    assert next_bodies(new, 1) == ["still there"]
 
 
 def test_an_acknowledgement_without_a_number_ends_the_stream(s, sm):

@@ -93,7 +93,7 @@ void listener_set_rate(struct node *listener, int64_t rate, int64_t burst)
 
 void listener_take_stanza_size(struct node *listener, struct node *size)
 {
-	static const struct option c2s = RANGE(NULL, "stanza", AS_NUMBER, 10000, 16 << 20, NULL),
+	static const struct option c2s = RANGE(NULL, "stanza", AS_NUMBER, 1024, 16 << 20, NULL),
 		s2s = RANGE(NULL, "max_stanza_in", AS_NUMBER, 10000, 4 << 20, NULL),
 		component = RANGE(NULL, "max_stanza", AS_NUMBER, 10000, 4 << 20, NULL);
 

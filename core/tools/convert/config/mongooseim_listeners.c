@@ -31,6 +31,8 @@ static struct node *listener_of(struct node *root, struct node *n, const char *k
 	l = listener_add(kind, text(get(n, "port")), text_or(get(n, "ip_address"), all), tls);
 	if (flag(get(n, "proxy_protocol"), false, true))
 		listener_behind_proxy(l);
+	if (is_among(kind, "c2s s2s") && flag(get(root, "general.hide_service_name"), false, true))
+		set(l, "hide_service", "true");
 	listener_take_stanza_size(l, get(n, "max_stanza_size"));
 	take_options(l, OPTIONS(RANGE("backlog", "backlog", AS_NUMBER, 1, 65535, NULL)), n);
 	rate = get(peek(peek(root, "shaper"), by_rule != NULL ? text(by_rule) : peek_text(shaper)),
@@ -144,12 +146,28 @@ static void take_graphql(struct node *l, struct node *handler)
 	take_path(handler, "/api/graphql");
 }
 
+/* Without the module, or the service of newer versions, the handler refuses every session. */
+static void take_bosh(struct node *l, struct node *handler)
+{
+	listener_serve_clients(l, "bosh", text(get(handler, "path")));
+	EACH_HOST(h)
+		if (peek(peek(h->source, "modules"), "mod_bosh") != NULL ||
+		    peek(peek(h->source, "services"), "service_bosh") != NULL)
+			return;
+	child(plugin(NULL, "bosh"), "host_types", LIST);
+	note(CLOSED, "%s: BOSH, which had no mod_bosh or service_bosh; see its `host_types`",
+		listener_name(l));
+}
+
 static void take_handler(struct node *l, const char *module, struct node *handler)
 {
 	if (is_among(module, "mod_bosh mongoose_bosh_handler")) {
-		listener_serve_clients(l, "bosh", text(get(handler, "path")));
+		take_bosh(l, handler);
 	} else if (is_among(module, "mod_websockets mongoose_websocket_handler")) {
 		listener_serve_clients(l, "websocket", text(get(handler, "path")));
+		take_options(plugin(NULL, "websocket"),
+			OPTIONS(RANGE("max_stanza_size", "max_stanza", AS_NUMBER, 128, 16 << 20, "0")),
+			handler);
 	} else if (is(module, "mongoose_graphql_handler")) {
 		take_graphql(l, handler);
 	} else if (is(module, "mongoose_admin_api") && peek(handler, "handlers") == NULL) {
@@ -203,6 +221,26 @@ static void take_certificate(struct node *tls)
 	}
 }
 
+/* Meerkat decides by host type, so <session/> is hidden only if no c2s listener has offered it. */
+static void take_session_feature(struct node *listeners)
+{
+	bool is_offered = false, is_hidden = false;
+
+	EACH(n, listeners) {
+		bool offers = flag(get(n, "backwards_compatible_session"), true, true);
+
+		is_offered |= offers;
+		is_hidden |= !offers;
+	}
+	if (!is_hidden)
+		return;
+	note(CHANGED, "backwards_compatible_session: `legacy_session` is %s for all ports and transports",
+		is_offered ? "on" : "off");
+	if (!is_offered)
+		EACH_HOST(h)
+			set(h->type, "legacy_session", "false");
+}
+
 void mongooseim_take_listeners(struct node *root)
 {
 	static const struct { const char *kind; void (*take)(struct node *root, struct node *n); } kinds[] = {
@@ -215,4 +253,5 @@ void mongooseim_take_listeners(struct node *root)
 			take_certificate(peek(n, "tls"));
 		}
 	take_certificate(peek(root, "s2s"));
+	take_session_feature(get(root, "listen.c2s"));
 }

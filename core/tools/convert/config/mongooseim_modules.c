@@ -299,6 +299,12 @@ static void read_offline(struct host *h, struct node *module)
 	set(plugin(h, "offline"), "when_full", "resource-constraint");
 }
 
+static void read_offline_markers(struct host *h, struct node *module)
+{
+	(void)module;
+	set(plugin(h, "offline"), "merge_markers", "true");
+}
+
 static void read_offline_stub(struct host *h, struct node *module)
 {
 	(void)module;
@@ -311,7 +317,8 @@ static void read_disco(struct host *h, struct node *module)
 		if (bare_address(text(domain)) != NULL)
 			include(child(plugin(h, "disco"), "items", LIST), text(domain));
 	EACH(info, get(module, "server_info"))
-		if (take_contacts(h, peek_text(peek(info, "name")), peek(info, "urls")))
+		if ((peek(info, "modules") == NULL || contains(peek(info, "modules"), "mod_disco")) &&
+		    take_contacts(h, peek_text(peek(info, "name")), peek(info, "urls")))
 			take(get(info, "name"));
 }
 
@@ -374,11 +381,10 @@ static const struct module modules[] = {
 	{ "mod_bosh", .ours = "bosh http",
 		OPTIONS(RANGE("inactivity", "inactivity", AS_SECONDS, SECOND, HOUR, "1h"),
 		RANGE("max_wait", "max_wait", AS_SECONDS, SECOND, HOUR, "1h"),
-		OPTION("server_acks", "always_ack", AS_FLAG),
+		OPTION("server_acks", "always_ack", AS_FLAG), OPTION("host_types", "host_types", AS_LIST),
 		RANGE("max_pause", "max_pause", AS_SECONDS, SECOND, HOUR, NULL)) },
 	{ "mod_caps", .ours = "caps",
-		OPTIONS(RANGE("iq_response_timeout", "timeout", AS_MILLISECONDS, SECOND, 300 * SECOND,
-			NULL)) },
+		OPTIONS(RANGE("iq_response_timeout", "timeout", AS_MILLISECONDS, 100, 300 * SECOND, NULL)) },
 	{ "mod_carboncopy", .ours = "carbons" },
 	{ "mod_csi", .ours = "csi", OPTIONS(RANGE("buffer_max", "max", AS_NUMBER, 0, 1000, "1000")) },
 	{ "mod_disco", .read = read_disco },
@@ -400,6 +406,7 @@ static const struct module modules[] = {
 	{ "mod_muc", .read = read_muc },
 	{ "mod_muc_light", .read = read_muc_light },
 	{ "mod_offline", .read = read_offline },
+	{ "mod_offline_chatmarkers", .read = read_offline_markers },
 	{ "mod_offline_stub", .read = read_offline_stub },
 	{ "mod_ping", .ours = "ping", OPTIONS(OPTION("send_pings", "send_pings", AS_FLAG),
 		RANGE("ping_interval", "interval", AS_SECONDS, SECOND, DAY, NULL),

@@ -60,7 +60,7 @@ bool take_contacts(struct host *h, const char *field, struct node *uris)
 	    format(" %s ", role)) == NULL)
 		return false;
 	EACH_VALUE(uri, uris)
-		if (peek_text(uri) != NULL && strchr(uri->text, ':') != NULL)
+		if (peek_text(uri) != NULL && strpbrk(uri->text, ":@") != NULL)
 			include(child(plugin(h, "disco"), format("%s_addresses", role), LIST), text(uri));
 	return true;
 }
