@@ -143,6 +143,7 @@ struct mk_config {
 	struct { int level, format; const char *file; } log;
 	const char *tls_priorities;    /* or NULL                               */
 	bool tls_tickets;
+	bool tls_early_data;
 	bool tls_compact;
 	struct mk_config_limits limits;
 	const char *storage_default;

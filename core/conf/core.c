@@ -79,6 +79,11 @@ static const struct mk_conf_item tls_items[] = {
 		"the system's policy allows them."),
 	BOOL(C, "tickets", tls_tickets, LIVE, "yes",
 		"Session tickets let clients resume TLS without a full handshake."),
+	BOOL(C, "early_data", tls_early_data, LIVE, "no",
+		"Clients that resume TLS 1.3 with a ticket may send 8 KB with their first message (0-RTT), "
+		"such as a FAST login. It is processed after the handshake, so a replay has no effect. It "
+		"lacks forward secrecy. It needs a c2s listener, and a key share for the server's first "
+		"group, usually X25519."),
 	BOOL(C, "compact", tls_compact, LIVE, "yes",
 		"After a handshake with TLS 1.3, keep only its keys: 0.3 KB instead of 10 KB for each "
 		"connection. Holds for new connections."),

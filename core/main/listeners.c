@@ -45,6 +45,7 @@ static char *listener_key(const struct mk_config_listener *l, const struct mk_co
 		c->tls_tickets, c->tls_compact, (long long)c->limits.connections_per_address,
 		(long long)c->limits.accepts_per_second);
 	mk_buf_printf(&b, "|%d|%d|%d", l->xmpp, l->is_sibling, l->hide_service);
+	mk_buf_printf(&b, "|%d", c->tls_early_data);
 	for (uint32_t i = 0; i < l->proxy_from.n; i++)
 		mk_buf_printf(&b, "|%s", l->proxy_from.v[i]);
 	for (size_t i = 0; i < c->shaper_count; i++)

@@ -303,7 +303,7 @@ int mk_acceptor_start(const struct mk_config_listener *l, const struct mk_config
 	if (s->tls_mode != MK_TLS_NONE) {
 		struct mk_tls_conf conf = { .priorities = c->tls_priorities, .alpn = alpn,
 			.alpn_required = m == NULL && l->tls == MK_TLS_DIRECT, .tickets = c->tls_tickets,
-			.compact = c->tls_compact,
+			.compact = c->tls_compact, .early_data = m == NULL && c->tls_early_data,
 			.asks = l->client_certificates || asks_certificate(s->transport) };
 		/* A node may still get certificates from its peers, and any server from a plugin. */
 		if (mk_tls_store_is_empty(tls) && !c->cluster.share_certificates &&

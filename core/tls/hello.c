@@ -7,7 +7,8 @@
 
 #include "base/ban.h"
 
-enum { RECORD_HEADER = 5, HANDSHAKE_RECORD = 22, CLIENT_HELLO = 1, SERVER_NAME = 0, ALPN = 16 };
+enum { RECORD_HEADER = 5, HANDSHAKE_RECORD = 22, CLIENT_HELLO = 1, SERVER_NAME = 0, ALPN = 16,
+	KEY_SHARE = 51 };
 
 /* If fewer than n bytes are left, the result's p is NULL and the input ends. */
 static struct mk_str take(struct mk_str *in, size_t n)
@@ -52,6 +53,8 @@ struct mk_hello mk_hello_parse(struct mk_str body)
 
 		if (type == ALPN)
 			h.protocols = list;
+		else if (type == KEY_SHARE)
+			h.key_shares = list;
 		else if (type == SERVER_NAME && take_number(&list, 1) == 0)
 			h.server_name = take_vector(&list, 2);
 	}
@@ -59,6 +62,17 @@ struct mk_hello mk_hello_parse(struct mk_str body)
 }
 
 struct mk_str mk_hello_next_protocol(struct mk_hello *h) { return take_vector(&h->protocols, 1); }
+
+bool mk_hello_has_key_share(struct mk_hello h, unsigned group)
+{
+	while (h.key_shares.n > 0) {
+		size_t id = take_number(&h.key_shares, 2);
+
+		if (take_vector(&h.key_shares, 2).n > 0 && id == group)
+			return true;
+	}
+	return false;
+}
 
 int mk_hello_from_records(char *p, size_t n, struct mk_hello *out)
 {

@@ -15,6 +15,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 	if (mk_hello_from_records(copy, n, &h) == 0) {
 		struct mk_str s = h.server_name;
 
+		mk_assert(!mk_hello_has_key_share(h, 29) || h.key_shares.n > 4);
 		do {
 			mk_assert(s.n == 0 || (s.p >= copy && s.p + s.n <= copy + n));
 			s = mk_hello_next_protocol(&h);

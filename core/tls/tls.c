@@ -16,6 +16,7 @@
 #include <meerkat/pack.h>
 #include "base/assert.h"
 #include "tls/client.h"
+#include "tls/early.h"
 #include "tls/installed.h"
 #include "tls/peer.h"
 #include "tls/record.h"
@@ -40,6 +41,7 @@ struct mk_tls_config {
 	struct mk_tls_store *store;    /* a reference                           */
 	gnutls_priority_t priorities;
 	bool tickets;
+	bool early_data;
 	bool compact;
 	bool asks;
 	char *alpn[ALPN_MAX];
@@ -67,6 +69,7 @@ struct begin {
 	bool is_over;                  /* but for what waits in said            */
 	uint8_t clear_alert;           /* of the handshake; 0 = none            */
 	struct mk_buf said;            /* by GnuTLS, not sent yet               */
+	struct mk_buf early;           /* early data that is not read yet       */
 };
 /* Of a record the end that the socket has not taken yet; or whole ones that stand for no data,
  * and go with the next that do. */
@@ -133,6 +136,7 @@ int mk_tls_config_new(struct mk_tls_store *s, const struct mk_tls_conf *conf,
 	}
 	/* Who resumes shows no certificate. */
 	c->tickets = conf->tickets && !conf->asks;
+	c->early_data = conf->early_data && c->tickets;
 	c->asks = conf->asks;
 	c->compact = conf->compact;
 	*out = c;
@@ -362,6 +366,7 @@ static void begin_free(struct begin **bp)
 	mk_free(b->domain);
 	mk_free(b->sni);
 	mk_buf_free(&b->said);
+	mk_early_data_free(&b->early);
 	mk_free(b->own);
 	mk_tls_chain_free(&b->peer);
 	explicit_bzero(b->exporter, sizeof b->exporter);
@@ -444,9 +449,8 @@ static int on_extension(void *arg, unsigned id, const unsigned char *p, unsigned
 }
 
 /* RFC 8737 3. It runs before GnuTLS has read the ClientHello, which would refuse the protocol. */
-static int answer_challenge(struct mk_tls *t, const gnutls_datum_t *message)
+static int answer_challenge(struct mk_tls *t, struct mk_hello hello)
 {
-	struct mk_hello hello = mk_hello_parse((struct mk_str){ (const char *)message->data, message->size });
 	struct begin *b = t->begin;
 	struct mk_str protocol;
 	int r;
@@ -461,6 +465,15 @@ static int answer_challenge(struct mk_tls *t, const gnutls_datum_t *message)
 	return r < 0 ? r : gnutls_credentials_set(t->session, GNUTLS_CRD_CERTIFICATE, b->cred->x509);
 }
 
+static int before_hello(struct mk_tls *t, const gnutls_datum_t *message)
+{
+	struct mk_hello hello = mk_hello_parse((struct mk_str){ (const char *)message->data, message->size });
+	const struct mk_tls_config *c = t->begin->config;
+	int r = c->early_data ? mk_early_data_accept(t->session, c->priorities, hello) : 0;
+
+	return r < 0 ? r : answer_challenge(t, hello);
+}
+
 static int look_at_extensions(gnutls_session_t session, unsigned type, unsigned when,
                               unsigned incoming, const gnutls_datum_t *hello)
 {
@@ -469,7 +482,7 @@ static int look_at_extensions(gnutls_session_t session, unsigned type, unsigned 
 	(void)type;
 	(void)incoming;
 	if (when == GNUTLS_HOOK_PRE)
-		return answer_challenge(t, hello);
+		return before_hello(t, hello);
 	/* GnuTLS has judged it already. To have no extension is an error here. */
 	gnutls_ext_raw_parse(t->begin, on_extension, hello, GNUTLS_EXT_RAW_FLAG_TLS_CLIENT_HELLO);
 	return 0;
@@ -519,6 +532,8 @@ static int session_new(struct mk_tls *t)
 	const struct mk_link_tls *client = t->begin->client;
 	int r;
 
+	if (client == NULL && t->begin->config->early_data)
+		flags |= GNUTLS_ENABLE_EARLY_DATA;
 	r = gnutls_init(&t->session, flags | (client != NULL ? GNUTLS_CLIENT : GNUTLS_SERVER));
 	if (r < 0)
 		return r;
@@ -677,6 +692,11 @@ static int shake(struct mk_tls *t)
 			/* Its session has one successor. TLS 1.2 has given it already. */
 			if (b->gives_ticket && gnutls_protocol_get_version(t->session) == GNUTLS_TLS1_3)
 				gnutls_session_ticket_send(t->session, 1, 0);
+			if (b->config != NULL && b->config->early_data) {
+				if ((r = mk_early_data_take(t->session, &b->early)) < 0)
+					return r;
+				send_said(t);  /* such clients may wait for the ticket  */
+			}
 			if (go_on_alone(t))
 				return 0;
 		} else if (r == GNUTLS_E_INTERRUPTED || (r != GNUTLS_E_AGAIN && is_nonsense(t, r))) {
@@ -907,11 +927,21 @@ static enum mk_tls_result refuse(struct mk_tls *t, int error)
 	return failed(t, error);
 }
 
+static bool has_early_data(const struct mk_tls *t)
+{
+	return t->is_up && t->begin != NULL && t->begin->early.n > 0;
+}
+
 enum mk_tls_result mk_tls_read(struct mk_tls *t, char *p, size_t *got)
 {
 	if (t->is_challenge) {
 		t->has_ended = true;
 		t->in_n = 0;
+	} else if (has_early_data(t)) {
+		*got = t->begin->early.n;
+		memcpy(p, t->begin->early.p, *got);
+		mk_early_data_free(&t->begin->early);
+		return MK_TLS_OK;
 	}
 	while (!t->has_ended && t->error == 0) {
 		ssize_t r = is_compact(t) ? receive_record(t, p) : receive(t, p);
@@ -960,6 +990,8 @@ bool mk_tls_pending(const struct mk_tls *t)
 {
 	if (t->has_ended || t->error != 0)
 		return false;
+	if (has_early_data(t))
+		return true;
 	if (is_compact(t))
 		return mk_record_is_there(t->in, t->in_n);
 	return t->in_n > 0 ||

@@ -38,6 +38,7 @@ struct mk_tls_conf {
 	bool tickets;
 	bool compact;                  /* TLS 1.3 goes on without GnuTLS's session */
 	bool asks;                     /* for the peer's certificate, but takes any, or none */
+	bool early_data;               /* with tickets: see tls/early.h         */
 };
 
 /*

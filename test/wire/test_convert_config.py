@@ -243,6 +243,15 @@ def test_domain_administrators_and_the_limit_of_accounts(config):
 """).has(" admin:", "max_accounts: 30").passes_check()
 
 
+def test_tls_early_data(config):
+    made = config("mongooseim.toml", HOSTS + """[[listen.c2s]]
+  port = 5223
+  tls = { mode = "tls", certfile = "CERTS/fullchain.pem", early_data = true, session_tickets = "stateless" }
+""")
+    made.has("early_data: true").passes_check()
+    assert "session_tickets" not in made.stderr
+
+
 def test_a_mongooseim_with_host_types(config):
     made = config("mongooseim.toml", HOSTS + """host_types = ["test type"]
 language = "en"

@@ -65,6 +65,9 @@ static void take_c2s(struct node *root, struct node *n)
 	struct node *tls = get(n, "tls"), *l = listener_of(root, n, "c2s", tls_mode(tls));
 	bool is_optional = !is_among(tls_mode(tls), "direct starttls");
 
+	if (flag(get(tls, "early_data"), false, false))
+		set(result.tls, "early_data", "true");
+	take(get(tls, "session_tickets"));     /* its only value is Meerkat's default */
 	if (is_optional)
 		listener_allow_plain(l);
 	/* Where TLS is optional, so is the certificate. */

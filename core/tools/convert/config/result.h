@@ -29,7 +29,7 @@ struct host {
 struct result {
 	const char *folder;            /* of the source; relative paths begin there */
 	struct host *hosts;
-	struct node *log, *limits, *storage, *shapers, *listeners;
+	struct node *log, *tls, *limits, *storage, *shapers, *listeners;
 	struct node *plugins;          /* those that serve all host types       */
 	struct node *files;            /* the texts of those that were read     */
 };

@@ -132,6 +132,7 @@ void result_write(const char *source)
 
 	add_types(types, domains);
 	add_section(file, "log", result.log);
+	add_section(file, "tls", result.tls);
 	add_section(file, "limits", result.limits);
 	add_section(file, "storage", result.storage);
 	add_section(file, "shapers", result.shapers);
