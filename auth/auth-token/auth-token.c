@@ -249,10 +249,10 @@ static const char *check_provision(struct mk_inst *i, struct mk_store *st, const
 	explicit_bzero(password, sizeof password);
 	if (r < 0 && r != -MK_EEXIST)
 		return r == -MK_EAGAIN ? "temporary-auth-failure" : "not-authorized";
-	if (r == 0) {
+	if (r == 0)
 		mk_metric_add(i, M_PROVISIONED, 1);
+	if (r == 0 || mk_emulates_mongooseim(i))
 		vcard_set(i, st, user, t->rest);
-	}
 	return NULL;
 }
 

@@ -348,8 +348,9 @@ static void refused(struct mk_stream *st, const struct mk_scan *scan, enum mk_sc
 {
 	const char *text, *condition = mk_input_refusal(scan, r, &text);
 
-	/* To MongooseIM, too large a header is bad XML. */
-	if (r == MK_SCAN_LIMIT && st->domain == NULL && mk_any_type_emulates_mongooseim())
+	/* To MongooseIM, a header that is too large or no UTF-8 is bad XML. */
+	if ((r == MK_SCAN_LIMIT || r == MK_SCAN_ENCODING) && st->domain == NULL &&
+	    mk_any_type_emulates_mongooseim())
 		condition = "not-well-formed";
 	mk_stream_fail(st, condition, text);
 }

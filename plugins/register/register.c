@@ -293,18 +293,21 @@ static int on_is_reserved(struct mk_inst *i, struct mk_store *st, const struct m
 	return is_reserved(mk_inst_conf(i), user) ? 1 : was_removed(mk_inst_conf(i), st, user);
 }
 
+static bool address_may_try(struct mk_inst *i, const struct register_conf *c, const char *remote)
+{
+	char key[72] = "address ";
+
+	mk_rate_key_of_address(key + 8, remote);
+	return mk_rate_take(mk_inst_data(i), key, c->per_address, c->period, mk_now_usec() / 1000);
+}
+
 /* Invitations have a limit of their own, and a class or a family has one address. */
 static bool is_within_limits(struct mk_inst *i, const struct register_conf *c, const char *remote,
 	bool is_invited)
 {
-	struct mk_rate *l = mk_inst_data(i);
-	int64_t now_ms = mk_now_usec() / 1000;
-	char key[72] = "address ";
-
 	/* By address first, so that one does not use up what is for all. */
-	mk_rate_key_of_address(key + 8, remote);
-	return (is_invited || mk_rate_take(l, key, c->per_address, c->period, now_ms)) &&
-	       mk_rate_take(l, NULL, c->total, c->period, now_ms);
+	return (is_invited || address_may_try(i, c, remote)) &&
+	       mk_rate_take(mk_inst_data(i), NULL, c->total, c->period, mk_now_usec() / 1000);
 }
 
 static void try_to_register(struct mk_inst *i, struct mk_stream *st, const char *id,
@@ -373,6 +376,29 @@ static bool is_for_server(const struct mk_stream *st, const char *to)
 	return is;
 }
 
+static void send_form(struct mk_inst *i, struct mk_stream *st, const char *id)
+{
+	struct mk_elem *a = answer_new(st, "result", id);
+
+	describe(mk_inst_conf(i), mk_elem_add(a, "query", NS));
+	mk_stream_write(st, a);
+}
+
+/* MongooseIM shows its form to everybody, and counts a refused attempt for the address. */
+static void answer_closed(struct mk_inst *i, struct mk_stream *st, const char *id, bool is_get)
+{
+	const struct register_conf *c = mk_inst_conf(i);
+
+	if (!mk_emulates_mongooseim(i) || !(c->without_tls || mk_stream_is_encrypted(st)))
+		answer(st, id, MK_ERR_SERVICE_UNAVAILABLE, NULL);
+	else if (is_get)
+		send_form(i, st, id);
+	else if (address_may_try(i, c, mk_stream_remote(st)))
+		answer(st, id, MK_ERR_FORBIDDEN, NULL);
+	else
+		answer(st, id, MK_ERR_RESOURCE_CONSTRAINT, NULL);
+}
+
 /* RFC 6120 4.3.1: before login there are no stanzas, but for this one. */
 static void on_early_iq(struct mk_inst *i, struct mk_stream *st, const struct mk_elem *e)
 {
@@ -388,15 +414,13 @@ static void on_early_iq(struct mk_inst *i, struct mk_stream *st, const struct mk
 	    !is_for_server(st, mk_elem_attr(e, "to"))) {
 		mk_stream_fail(st, "not-authorized", NULL);
 	} else if (!is_open_for(i, st)) {
-		answer(st, id, MK_ERR_SERVICE_UNAVAILABLE, NULL);
+		answer_closed(i, st, id, is_get);
 	} else if (!may_register(i, st)) {
 		answer(st, id, MK_ERR_NOT_AUTHORIZED, "TLS is needed");
 	} else if (is_token) {
 		invited_show(i, st, id, q);
 	} else if (is_get) {
-		struct mk_elem *a = answer_new(st, "result", id);
-		describe(mk_inst_conf(i), mk_elem_add(a, "query", NS));
-		mk_stream_write(st, a);
+		send_form(i, st, id);
 	} else if (mk_elem_child(q, "remove", NS) != NULL) {
 		answer(st, id, MK_ERR_UNEXPECTED_REQUEST, NULL);       /* 3.2       */
 	} else {

@@ -699,6 +699,13 @@ static void on_enable(struct mk_inst *i, struct mk_stream *st, const struct mk_e
 
 /* ---- acknowledgements ------------------------------------------------------------------- */
 
+/* <r/> or <a/> while acknowledgements are off. MongooseIM ignores those of a session. */
+static void refuse_early(struct mk_inst *i, struct mk_stream *st)
+{
+	if (mk_stream_session(st) == NULL || !mk_emulates_mongooseim(i))
+		fail(st, NULL, "unexpected-request", NULL);
+}
+
 static void acknowledge(struct sm *sm, struct mk_session *s)
 {
 	struct mk_stream *st = mk_session_stream(s);
@@ -738,7 +745,7 @@ static void on_r(struct mk_inst *i, struct mk_stream *st, const struct mk_elem *
 
 	(void)e;
 	if (sm == NULL) {
-		fail(st, NULL, "unexpected-request", NULL);
+		refuse_early(i, st);
 		return;
 	}
 	if (sm->resuming == WAITS)
@@ -768,7 +775,7 @@ static void on_a(struct mk_inst *i, struct mk_stream *st, const struct mk_elem *
 	int acked;
 
 	if (sm == NULL || sm->resuming == WAITS) {
-		fail(st, NULL, "unexpected-request", NULL);
+		refuse_early(i, st);
 		return;
 	}
 	if (!parse_h(e, &h)) {

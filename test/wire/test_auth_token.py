@@ -112,3 +112,10 @@ def test_provision_tokens_make_accounts(s, connect):
     vcard = child(c.iq("get", "<vCard xmlns='vcard-temp'/>"), "vCard", "vcard-temp")
     assert text(vcard, "FN", "vcard-temp") == "Alice"
     login(connect, s, provision(jid))
+    known = s.account().jid
+    for compatibility, full_names in ("none", []), ("mongooseim", ["Alice"]):
+        s.config["host_types"]["people"]["compatibility"] = compatibility
+        s.write_config()
+        s.ctl("reload")
+        answer = login(connect, s, provision(known))[0].iq("get", "<vCard xmlns='vcard-temp'/>")
+        assert [e.text for e in answer.iter("{vcard-temp}FN")] == full_names

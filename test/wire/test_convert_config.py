@@ -474,7 +474,7 @@ def test_options_of_mongooseims_streams(config, service, types):
 [services]
 """ + service)
     made.has("hide_service: true", "stanza: 2048", "legacy_session: false", "max_stanza: 500",
-             "merge_markers: true", "abuse@a.test").lacks("sales@").passes_check()
+             "SHA-224", "merge_markers: true", "abuse@a.test").lacks("sales@").passes_check()
     assert yaml.safe_load(made.stdout)["host_types"]["a.test"]["plugins"]["bosh"]["host_types"] == types
 
 

@@ -35,6 +35,7 @@ def module_server():
     s = mk.Server({"limits": {"stanza": "6KB"}, "host_types": {
         "people": {"compatibility": "mongooseim", "plugins": {
             "bosh": {"always_ack": True, "host_types": ["people"]},
+            "register": {"deny_from": ["127.0.0.0/8"], "per_address": 1},
             "disco": contact, "offline": {"merge_markers": True},
             "sm": {"request_every": 1, "max_unacked": 10, "max_unacked_bytes": "64KB"},
             "csi": {"max": 5}, "s2s": mk.off("other domains are unknown")}},
@@ -170,10 +171,11 @@ def test_bosh_does_not_poll(s):
         assert c.connect().open(hold=0).get("type") == "terminate"
 
 
-def test_bad_xml_has_the_old_condition_before_a_domain_is_known(s, connect):
+@pytest.mark.parametrize("junk", [b"<<", "<stream".encode("utf-16")])
+def test_bad_xml_has_the_old_condition_before_a_domain_is_known(s, connect, junk):
     c = connect(server=s)
     c.connect()
-    c.send("<<")
+    c.send(junk)
     assert c.event()[0] == "open"
     c.expect_stream_error("xml-not-well-formed")
 
@@ -234,7 +236,7 @@ def test_wrong_capabilities_are_asked_for_again(people):
 
 def test_unknown_elements_are_ignored(people):
     c, = people(1)
-    c.send("<hello xmlns='mk:unknown'/>")
+    c.send("<hello xmlns='mk:unknown'/><a xmlns='%s' h='1'/><r xmlns='%s'/>" % (NS.SM, NS.SM))
     c.expect_nothing()
 
 
@@ -253,6 +255,15 @@ def test_a_session_that_replaces_another_gets_its_answer_first(s, connect, peopl
 
 
 # ---- logins -----------------------------------------------------------------------------------
+
+def test_closed_registration_shows_its_form_and_counts_attempts(s, connect):
+    c = connect(server=s).start()
+    query = "<query xmlns='jabber:iq:register'>%s</query>"
+    assert c.iq("get", query % "").get("type") == "result"
+    for condition in "forbidden", "resource-constraint":
+        answer = c.iq("set", query % "<username>new</username><password>long enough 17</password>")
+        assert error_of(answer)[0] == condition
+
 
 def test_scram_refuses_an_unknown_name_at_once(s, connect):
     c = connect(server=s).start()

@@ -129,6 +129,10 @@ static void take_http(struct host *h, struct node *options, struct node *auth)
 
 static void take_hashes(struct node *internal, struct node *hashes)
 {
+	static const char *const by_default[] = { "SHA-1", "SHA-224", "SHA-256", "SHA-384", "SHA-512" };
+
+	for (size_t k = 0; hashes == NULL && k < COUNT(by_default); k++)
+		include(child(internal, "hashes", LIST), by_default[k]);
 	EACH(n, hashes)
 		if (is_among(peek_text(n), "sha sha224 sha256 sha384 sha512") && take(n))
 			include(child(internal, "hashes", LIST),
