@@ -525,6 +525,10 @@ static void listeners(struct build *b)
 		n++;
 		listener(b, l, where);
 		proxies(b, l, where);
+		if (l->client_ca != NULL && l->tls != MK_TLS_DIRECT)
+			REFUSE(b, mk_node_get(c, "client_ca"), where, "client_ca", "needs 'tls: direct'");
+		if (l->self_signed_clients && l->client_ca == NULL)
+			REFUSE(b, c, where, "unsafe_self_signed_clients", "needs client_ca");
 		if (l->xmpp && (l->tls != MK_TLS_DIRECT || l->own == NULL || mk_streq(l->kind, "s2s")))
 			REFUSE(b, mk_node_get(l->node, "xmpp"), where, "xmpp",
 			       "needs 'tls: direct' and a kind other than c2s and s2s, such as http");

@@ -66,6 +66,8 @@ struct mk_config_listener {            /* listeners: - kind: c2s            */
 	int64_t backlog;
 	bool client_certificates;
 	bool hide_service;
+	const char *client_ca;         /* or NULL                               */
+	bool self_signed_clients;
 	bool xmpp;                     /* its port also serves XMPP, by ALPN    */
 	bool is_sibling;               /* no setting: derived from one with xmpp, whose socket it uses */
 	const struct mk_node *node;

@@ -285,6 +285,11 @@ static const struct mk_conf_item listener_items[] = {
 	BOOL(struct mk_config_listener, "hide_service", hide_service, LIVE, "no",
 		"A connection that does not begin with a stream header is closed without a stream error. "
 		"For XMPP over TCP; HTTP still answers."),
+	TEXT(struct mk_config_listener, MK_CONF_FILE, "client_ca", client_ca, LIVE, NULL, NULL,
+		"PEM file with authorities, and any revocation lists. Only clients with a certificate of "
+		"theirs can connect; they still have to log in. Needs tls: direct."),
+	BOOL(struct mk_config_listener, "unsafe_self_signed_clients", self_signed_clients, LIVE, "no",
+		"With client_ca, also accepts any self-signed certificate. Anybody can make one."),
 	BOOL(struct mk_config_listener, "xmpp", xmpp, LIVE, "no",
 		"The port also serves XMPP with direct TLS, to clients and servers that ask for it by ALPN "
 		"(XEP-0368), and to clients that send no ALPN. For a listener of kind http on port 443."),

@@ -17,6 +17,7 @@
 #include "main/requirements.h"
 #include "store/store.h"
 #include "stream/stream.h"
+#include "tls/client_ca.h"
 #include "base/ban.h"
 
 /* What why says, with the setting that leads to it; ends why. */
@@ -98,12 +99,23 @@ static int open_on_demand(const struct mk_config *c, const struct mk_plugin *p, 
 }
 
 /* The configuration was read before the plugin was open, so this default is set here, before anybody else
- * uses the listener. One with `xmpp: yes` needs its TLS. */
+ * uses the listener. One with `xmpp: yes` or `client_ca` needs its TLS. */
 static void set_default_tls(const struct mk_config_listener *l, const struct mk_transport *t)
 {
 	if (t->size > offsetof(struct mk_transport, is_plain_by_default) && t->is_plain_by_default &&
-	    mk_node_get(l->node, "tls") == NULL && !l->xmpp)
+	    mk_node_get(l->node, "tls") == NULL && !l->xmpp && l->client_ca == NULL)
 		((struct mk_config_listener *)(uintptr_t)l)->tls = MK_TLS_NONE;
+}
+
+static bool has_valid_client_ca(const struct mk_config_listener *l, const char *where, struct mk_diag *d)
+{
+	const char *why = NULL;
+	struct mk_client_ca *ca = l->client_ca != NULL ? mk_client_ca_read(l->client_ca, false, &why) : NULL;
+
+	if (why != NULL)
+		mk_diag_setting(d, mk_node_get(l->node, "client_ca"), where, "client_ca", "%s", why);
+	mk_client_ca_free(&ca);
+	return why == NULL;
 }
 
 int mk_app_check_plugins(const struct mk_config *c, struct mk_diag *d)
@@ -137,9 +149,11 @@ int mk_app_check_plugins(const struct mk_config *c, struct mk_diag *d)
 		char where[40];
 		void *values;
 		int one;
+		snprintf(where, sizeof where, "listeners[%zu]", i);
+		if (!has_valid_client_ca(l, where, d))
+			r = -MK_EINVAL;
 		if (l->own == NULL)
 			continue;
-		snprintf(where, sizeof where, "listeners[%zu]", i);
 		a = mk_arena_new();
 		one = mk_module_open(l->kind, mk_plugin_dirs(c), d, &m);
 		if (one == 0)

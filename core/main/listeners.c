@@ -5,6 +5,7 @@
  */
 #include "main/inside.h"
 
+#include <sys/stat.h>
 #include "stream/stream.h"
 #include "base/ban.h"
 
@@ -36,6 +37,7 @@ static void add_settings(struct mk_buf *b, const struct mk_node *n)
 static char *listener_key(const struct mk_config_listener *l, const struct mk_config *c)
 {
 	struct mk_buf b = { 0 };
+	struct stat ca;
 	char *z;
 
 	mk_buf_printf(&b, "%s|%s|%lld|%d|%d|%d|%d|%lld|%s|%d|%d|%lld|%lld", l->kind, l->address,
@@ -46,6 +48,10 @@ static char *listener_key(const struct mk_config_listener *l, const struct mk_co
 		(long long)c->limits.accepts_per_second);
 	mk_buf_printf(&b, "|%d|%d|%d", l->xmpp, l->is_sibling, l->hide_service);
 	mk_buf_printf(&b, "|%d", c->tls_early_data);
+	if (l->client_ca != NULL)
+		mk_buf_printf(&b, "|%s|%d", l->client_ca, l->self_signed_clients);
+	if (l->client_ca != NULL && stat(l->client_ca, &ca) == 0)
+		mk_buf_printf(&b, "|%lld.%ld", (long long)ca.st_ctim.tv_sec, ca.st_ctim.tv_nsec);
 	for (uint32_t i = 0; i < l->proxy_from.n; i++)
 		mk_buf_printf(&b, "|%s", l->proxy_from.v[i]);
 	for (size_t i = 0; i < c->shaper_count; i++)

@@ -12,6 +12,7 @@
 #include "loop/worker.h"
 #include "net/limit.h"
 #include "stream/alpn.h"
+#include "tls/client_ca.h"
 #include "base/ban.h"
 
 /* Those that are started, for streams that come from another process. */
@@ -274,7 +275,7 @@ int mk_acceptor_start(const struct mk_config_listener *l, const struct mk_config
 	const char *const *alpn = xmpp;
 	struct mk_acceptor *s = mk_alloc(sizeof *s);
 	struct mk_buf name = { 0 };
-	const char **from = NULL;
+	const char **from = NULL, *why = NULL;
 	int r;
 
 	atomic_init(&s->refs, 1);
@@ -309,6 +310,13 @@ int mk_acceptor_start(const struct mk_config_listener *l, const struct mk_config
 		if (mk_tls_store_is_empty(tls) && !c->cluster.share_certificates &&
 		    !mk_tls_store_expects_more(tls) && !has_own_certificate(s->transport)) {
 			mk_diag_add(d, "listener %s: TLS needs a certificate of a domain", s->name);
+			r = -MK_EINVAL;
+			goto fail;
+		}
+		if (l->client_ca != NULL)
+			conf.client_ca = mk_client_ca_read(l->client_ca, l->self_signed_clients, &why);
+		if (why != NULL) {
+			mk_diag_add(d, "listener %s: client_ca: %s", s->name, why);
 			r = -MK_EINVAL;
 			goto fail;
 		}

@@ -2,6 +2,7 @@ libcore_a_SOURCES += core/tls/bundle.c core/tls/client.c core/tls/priorities.c c
 	core/tls/files.h core/tls/hash.c core/tls/export.c core/tls/export.h core/tls/issue.c core/tls/issue.h core/tls/peer.c core/tls/peer.h core/tls/record.c core/tls/record.h core/tls/scram_keys.c core/tls/store.c core/tls/store.h \
 	core/tls/tls.c core/tls/tls.h
 libcore_a_SOURCES += core/tls/anchors.c core/tls/anchors.h core/tls/early.c core/tls/early.h
+libcore_a_SOURCES += core/tls/client_ca.c core/tls/client_ca.h
 libcore_a_SOURCES += core/tls/hello.c core/tls/hello.h core/tls/installed.c core/tls/installed.h
 pkginclude_HEADERS += core/include/meerkat/certificates.h
 EXTRA_DIST += core/tls/hello_fuzz.c core/tls/hello_fuzz.seeds

@@ -16,6 +16,7 @@
 #include <meerkat/pack.h>
 #include "base/assert.h"
 #include "tls/client.h"
+#include "tls/client_ca.h"
 #include "tls/early.h"
 #include "tls/installed.h"
 #include "tls/peer.h"
@@ -39,6 +40,7 @@
 
 struct mk_tls_config {
 	struct mk_tls_store *store;    /* a reference                           */
+	struct mk_client_ca *client_ca;        /* or NULL                       */
 	gnutls_priority_t priorities;
 	bool tickets;
 	bool early_data;
@@ -61,6 +63,7 @@ struct begin {
 	char *sni;
 	char *own;                     /* of a client session                   */
 	struct mk_tls_chain *peer;     /* NULL: it showed none, or nobody asked */
+	struct mk_client_refusal refusal;      /* of that, by client_ca         */
 	struct mk_tls_place place;
 	unsigned char exporter[32];    /* RFC 9266                              */
 	bool has_exporter;
@@ -122,6 +125,7 @@ int mk_tls_config_new(struct mk_tls_store *s, const struct mk_tls_conf *conf,
 
 	c->refs = 1;
 	c->store = mk_tls_store_ref(s);
+	c->client_ca = conf->client_ca;
 	c->alpn_required = conf->alpn_required;
 	for (const char *const *a = conf->alpn; a != NULL && *a != NULL; a++) {
 		mk_assert(c->alpn_n < ALPN_MAX);
@@ -134,10 +138,10 @@ int mk_tls_config_new(struct mk_tls_store *s, const struct mk_tls_conf *conf,
 			where != NULL ? where : "", gnutls_strerror(r));
 		goto fail;
 	}
+	c->asks = conf->asks || c->client_ca != NULL;
 	/* Who resumes shows no certificate. */
-	c->tickets = conf->tickets && !conf->asks;
+	c->tickets = conf->tickets && !c->asks;
 	c->early_data = conf->early_data && c->tickets;
-	c->asks = conf->asks;
 	c->compact = conf->compact;
 	*out = c;
 	return 0;
@@ -154,6 +158,7 @@ void mk_tls_config_free(struct mk_tls_config **cp)
 	if (c == NULL || atomic_fetch_sub_explicit(&c->refs, 1, memory_order_acq_rel) != 1)
 		return;
 	mk_tls_store_unref(&c->store);
+	mk_client_ca_free(&c->client_ca);
 	for (unsigned i = 0; i < c->alpn_n; i++)
 		mk_free(c->alpn[i]);
 	if (c->priorities != NULL)
@@ -498,6 +503,16 @@ static int on_secret(gnutls_session_t session, const char *label, const gnutls_d
 	return 0;
 }
 
+static int verify_client(gnutls_session_t session)
+{
+	struct mk_tls *t = gnutls_session_get_ptr(session);
+
+	/* The connection of a challenge ends with its handshake. */
+	if (!t->is_challenge)
+		t->begin->refusal = mk_client_ca_verify(t->begin->config->client_ca, session);
+	return t->begin->refusal.why != NULL ? GNUTLS_E_CERTIFICATE_ERROR : 0;
+}
+
 static int as_server(const struct mk_tls *t)
 {
 	const struct mk_tls_config *c = t->begin->config;
@@ -506,7 +521,10 @@ static int as_server(const struct mk_tls *t)
 
 	gnutls_handshake_set_post_client_hello_function(t->session, on_client_hello);
 	gnutls_certificate_server_set_request(t->session,
-		c->asks ? GNUTLS_CERT_REQUEST : GNUTLS_CERT_IGNORE);
+		c->client_ca != NULL ? GNUTLS_CERT_REQUIRE
+		: c->asks ? GNUTLS_CERT_REQUEST : GNUTLS_CERT_IGNORE);
+	if (c->client_ca != NULL)
+		gnutls_session_set_verify_function(t->session, verify_client);
 	gnutls_handshake_set_hook_function(t->session, GNUTLS_HANDSHAKE_CLIENT_HELLO,
 		c->compact ? GNUTLS_HOOK_BOTH : GNUTLS_HOOK_PRE, look_at_extensions);
 	if (c->compact)
@@ -753,7 +771,10 @@ enum mk_tls_result mk_tls_handshake(struct mk_tls *t)
 			look_for_alert(t, last, (size_t)n);
 	}
 	if (t->session != NULL) {
-		gnutls_alert_send_appropriate(t->session, r);
+		if (t->begin->refusal.why != NULL)
+			gnutls_alert_send(t->session, GNUTLS_AL_FATAL, t->begin->refusal.alert);
+		else
+			gnutls_alert_send_appropriate(t->session, r);
 		send_said(t);
 	}
 	return failed(t, r);
@@ -1101,6 +1122,8 @@ const char *mk_tls_error(const struct mk_tls *t)
 
 	if (t->error == GNUTLS_E_REHANDSHAKE)
 		return "the client asked for TLS renegotiation";
+	if (t->begin != NULL && t->begin->refusal.why != NULL)
+		return t->begin->refusal.why;
 	if (t->error == GNUTLS_E_CERTIFICATE_VERIFICATION_ERROR)
 		return mk_tls_client_doubt(t->session);
 	if (refusal(t) != 0)

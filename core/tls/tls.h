@@ -31,10 +31,12 @@ struct mk_tls_cert_conf {
 	bool may_fail;                 /* then it is logged, and the old one kept */
 	bool is_awaited;               /* with may_fail: another node may send it */
 };
+struct mk_client_ca;
 struct mk_tls_conf {
 	const char *priorities;        /* GnuTLS string; NULL = ours            */
 	const char *const *alpn;       /* offered: "xmpp-client"; NULL = none   */
 	bool alpn_required;            /* a wrong one fails the handshake       */
+	struct mk_client_ca *client_ca;        /* taken; NULL: clients need no certificate */
 	bool tickets;
 	bool compact;                  /* TLS 1.3 goes on without GnuTLS's session */
 	bool asks;                     /* for the peer's certificate, but takes any, or none */

@@ -1,12 +1,16 @@
 """XEP-0178 2 and XEP-0257: clients log in by certificates."""
 
 import base64
+import contextlib
 import datetime
 import os
+import pathlib
+import socket
+import ssl
 
 import pytest
 
-from mk import AuthFailed, StreamError, certs, child, children, text
+from mk import AuthFailed, Server, StreamError, certs, child, children, text
 
 x509 = pytest.importorskip("cryptography.x509")
 from cryptography.hazmat.primitives import hashes, serialization  # noqa: E402
@@ -253,3 +257,43 @@ def test_what_is_no_certificate(serve, connect):
                     "<name>x</name><x509cert>?</x509cert>"):
         answer = a.iq("set", "<append xmlns='%s'>%s</append>" % (NS, payload))
         assert child(child(answer, "error"), "bad-request") is not None
+
+
+def health(port, folder, version=ssl.TLSVersion.TLSv1_3):
+    """The status of a request with the certificate in folder, or the server's alert."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode, context.maximum_version = False, ssl.CERT_NONE, version
+    if folder:
+        context.load_cert_chain(os.path.join(folder, "fullchain.pem"), os.path.join(folder, "privkey.pem"))
+    try:
+        with context.wrap_socket(socket.create_connection(("127.0.0.1", port), 30),
+                                 server_hostname=DOMAIN) as c:
+            with contextlib.suppress(OSError):
+                c.sendall(b"GET /health HTTP/1.1\r\nHost: x\r\n\r\n")
+            return int(c.recv(100).split()[1])
+    except ssl.SSLError as e:
+        return e.reason.split("ALERT_")[1]
+
+
+def test_a_listener_with_client_ca(authority, tmp_path):
+    good, own = authority.sign("a@b"), certs.make(authority.path("own"), "own.test")
+    foreign = Authority(tmp_path / "foreign").sign("a@b")
+    file = tmp_path / "clients.pem"
+    file.write_text(pathlib.Path(authority.ca_file).read_text())
+    with contextlib.closing(Server({})) as s:
+        strict = s.add_http(tls="direct", client_ca=str(file))
+        lax = s.add_http(tls="direct", client_ca=str(file), unsafe_self_signed_clients=True)
+        s.start()
+        for version in ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3:
+            assert health(strict, good, version) == health(lax, own, version) == 200
+            assert health(strict, own, version) == "BAD_CERTIFICATE"
+            assert 200 not in (health(lax, foreign, version), health(lax, None, version))
+        assert health(strict, authority.sign("a@b", first=-5, last=-2)) == "CERTIFICATE_EXPIRED"
+        assert health(strict, authority.sign("a@b", usage=ExtendedKeyUsageOID.SERVER_AUTH)) != 200
+        authority.revoke(good)
+        file.write_text(file.read_text() + pathlib.Path(authority.crl_file).read_text())
+        s.ctl("reload")
+        assert health(strict, good) == "CERTIFICATE_REVOKED"
+        file.write_text("nothing")
+        assert "client_ca" in s.ctl("reload", check=False).stderr
+        assert health(strict, authority.sign("a@b")) == 200

@@ -96,7 +96,7 @@ static void take_service(struct node *root, struct node *n)
 	if (is_empty(hosts))
 		add_component(NULL, password);
 	if (flag(get(n, "tls_verify"), false, true))
-		listener_demand_certificate(l, NULL);
+		listener_demand_certificate(l, text(get(n, "cafile")));
 	ejabberd_take_shaper(l, root, get(n, get(n, "shaper_rule") != NULL ? "shaper_rule" : "shaper"));
 	take_access(l, get(n, "access"), EVERYBODY);
 }
@@ -156,7 +156,7 @@ static void take_http(struct node *root, struct node *n)
 		take(handler);
 	}
 	if (flag(get(n, "tls_verify"), false, true))
-		listener_demand_certificate(l, NULL);
+		listener_demand_certificate(l, text(get(n, "cafile")));
 	if (!contains(peek(l, "routes"), "bosh") && !contains(peek(l, "routes"), "websocket"))
 		return;
 	if (!is_direct(l))

@@ -108,7 +108,10 @@ void listener_take_stanza_size(struct node *listener, struct node *size)
 void listener_demand_certificate(struct node *listener, const char *ca_file)
 {
 	if (!has(listener, "kind", "c2s")) {
-		shut(listener, "it took only peers with a certificate");
+		if (ca_file != NULL && has(listener, "tls", "direct"))
+			set_file(listener, "client_ca", ca_file);
+		else
+			shut(listener, "it took only peers with a certificate; set `client_ca`");
 		return;
 	}
 	set(listener, "client_certificates", "true");
