@@ -28,8 +28,13 @@ static const struct { const char *name; char priority; } levels[] = {
 	[MK_DEBUG] = { "debug", '7' },
 };
 
+/* The severities of syslog, between two extremes. */
+enum { ABOVE_ERROR = 4 };
+static const char *const thresholds[] = { "none", "emergency", "alert", "critical", "error", "warn", "notice",
+	"info", "debug", "all" };
+
 static _Atomic int log_fd = STDERR_FILENO;
-static _Atomic enum mk_level log_level = MK_INFO;
+static _Atomic int log_level = MK_INFO;        /* may be beyond enum mk_level: thresholds */
 static _Atomic enum mk_log_format log_format = MK_LOG_LOGFMT;
 static _Atomic bool log_journal;       /* lines begin with <N>              */
 static char *log_path;                 /* main thread; NULL: stderr         */
@@ -45,12 +50,22 @@ static _Thread_local struct {
 
 bool mk_log_enabled(enum mk_level l)
 {
-	return l <= atomic_load_explicit(&log_level, memory_order_relaxed);
+	return (int)l <= atomic_load_explicit(&log_level, memory_order_relaxed);
 }
 
-enum mk_level mk_log_level(void)
+const char *mk_log_threshold(void)
 {
-	return atomic_load(&log_level);
+	return thresholds[atomic_load(&log_level) + ABOVE_ERROR];
+}
+
+int mk_log_set_threshold(const char *name)
+{
+	for (size_t k = 0; k < sizeof thresholds / sizeof *thresholds; k++)
+		if (mk_streq(name, thresholds[k])) {
+			atomic_store(&log_level, (int)k - ABOVE_ERROR);
+			return 0;
+		}
+	return -MK_EINVAL;
 }
 
 void mk_log_set_level(enum mk_level l)
@@ -82,20 +97,6 @@ bool mk_log_may(struct mk_log_crowd *c, enum mk_level l, const char *msg)
 int mk_log_fd(void)
 {
 	return atomic_load(&log_fd);
-}
-
-const char *mk_log_level_name(enum mk_level l)
-{
-	return levels[l <= MK_DEBUG ? l : MK_DEBUG].name;
-}
-
-int mk_log_level_parse(struct mk_str name)
-{
-	for (int i = MK_ERROR; i <= MK_DEBUG; i++) {
-		if (mk_str_eqz(name, levels[i].name))
-			return i;
-	}
-	return -MK_EINVAL;
 }
 
 void mk_log_set_context(mk_log_context_fn *fn)

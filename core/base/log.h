@@ -22,14 +22,14 @@ enum mk_log_format { MK_LOG_LOGFMT, MK_LOG_JSON };
 int  mk_log_open(const char *path, enum mk_log_format format, enum mk_level level);
 int  mk_log_reopen(void);                      /* after logrotate           */
 void mk_log_set_level(enum mk_level l);
-enum mk_level mk_log_level(void);
+/* The same by name: "error" to "debug", or "all". With "critical", "alert", "emergency" and "none" only a
+ * crash is logged. -MK_EINVAL: there is no such name. */
+int  mk_log_set_threshold(const char *name);
+const char *mk_log_threshold(void);
 /* Where lines go now: for what can't use mk_log (a crash). */
 int  mk_log_fd(void);
 /* The last lines, from a signal's handler. All are words that need no escaping. */
 void mk_log_crash(const char *signal, const char *plugin, const char *places);
-/* "error", "warn", ...; the level of a name or -MK_EINVAL. */
-const char *mk_log_level_name(enum mk_level l);
-int  mk_log_level_parse(struct mk_str name);
 /* Called by mk_log for fields that go with every line of this thread, and
  * for what an instance adds (type=, plugin=); it uses mk_log_field and doesn't
  * log. Set once by the core. */

@@ -121,15 +121,16 @@ static void test_levels(void **state)
 	mk_log(NULL, MK_DEBUG, "not seen", NULL);
 	assert_int_equal(lines, 0);
 	mk_log_set_level(MK_DEBUG);
-	assert_int_equal(mk_log_level(), MK_DEBUG);
+	assert_string_equal(mk_log_threshold(), "debug");
 	mk_log(NULL, MK_DEBUG, "seen", NULL);
 	assert_int_equal(lines, 1);
 	mk_log_set_level(MK_ERROR);
 	mk_log(NULL, MK_WARN, "not seen", NULL);
 	assert_int_equal(lines, 1);
-	for (int l = MK_ERROR; l <= MK_DEBUG; l++)
-		assert_int_equal(mk_log_level_parse(mk_strz(mk_log_level_name((enum mk_level)l))), l);
-	assert_int_equal(mk_log_level_parse(MK_STR("loud")), -MK_EINVAL);
+	assert_int_equal(mk_log_set_threshold("critical"), 0);
+	mk_log(NULL, MK_ERROR, "not seen", NULL);
+	assert_int_equal(lines, 1);
+	assert_int_equal(mk_log_set_threshold("loud"), -MK_EINVAL);
 }
 
 static void test_json_lines_are_json(void **state)

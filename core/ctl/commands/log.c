@@ -9,10 +9,11 @@
 #include "base/ban.h"
 
 static const struct mk_arg args_level[] = {
-	{ "level", MK_ARG_TEXT, true, "error, warn, notice, info or debug" }, { 0 }
+	{ "level", MK_ARG_TEXT, true, "error, warn, notice, info or debug; all is like debug, and the "
+		"others log only a crash" }, { 0 }
 };
 static const struct mk_arg_values values_level[] = {
-	{ "level", "error|warn|notice|info|debug", NULL, NULL }, { 0 }
+	{ "level", "error|warn|notice|info|debug|all|critical|alert|emergency|none", NULL, NULL }, { 0 }
 };
 COMMAND_OF(log_level, "log level", "GET /log/level; PUT /log/level",
 	"Shows the level of the log, or changes it until the next reload.", args_level, values_level,
@@ -21,10 +22,9 @@ COMMAND_OF(log_level, "log level", "GET /log/level; PUT /log/level",
 	const char *wish = mk_cmd_arg(c, "level");
 
 	UNUSED;
-	if (wish == NULL)
-		mk_cmd_str(c, "level", mk_log_level_name(mk_log_level()));
-	else
-		mk_log_set_level((enum mk_level)mk_log_level_parse(mk_strz(wish)));
+	if (wish != NULL)
+		return mk_log_set_threshold(wish);
+	mk_cmd_str(c, "level", mk_log_threshold());
 	return 0;
 }
 

@@ -31,7 +31,7 @@ export async function draw(ctx) {
 		search.lastElementChild.textContent = t(pauses ? "go_on" : "pause");
 	}));
 	const { level } = await get("/log/level");
-	const levels = ["error", "warn", "notice", "info", "debug"].map((l) => [l, l]);
+	const levels = [...new Set(["error", "warn", "notice", "info", "debug", level])].map((l) => [l, l]);
 	await look();
 	ctx.every(1500, look);
 	return [t("page_log"), search, el("div", { class: "row" }, choice(t("level"), levels, level,
