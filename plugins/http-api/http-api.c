@@ -158,7 +158,7 @@ static void on_request(struct mk_inst *i, const struct mk_http *h, struct mk_htt
 	{ .methods = MK_HTTP_GET | MK_HTTP_PUT | MK_HTTP_PATCH | MK_HTTP_DELETE,   \
 	  .name = "api", .path = "/api/domains/", .auth = (who), .body_max = 64 << 10, .fn = on_domain }, \
 	{ .methods = MK_HTTP_POST, .name = "api", .path = PATH, .auth = (who), .body_max = 64 << 10, \
-	  .flags = MK_HTTP_WHOLE_BODY, .fn = on_request, .stream = &api_stream } }
+	  .flags = MK_HTTP_WHOLE_BODY | MK_HTTP_CATCH_ALL, .fn = on_request, .stream = &api_stream } }
 static const struct mk_http_route closed[] = ROUTES(MK_HTTP_TOKEN), open_to_accounts[] =
 	ROUTES(MK_HTTP_ACCOUNT);
 static const struct mk_http_routes routes = MK_HTTP_ROUTES(closed), more_routes =

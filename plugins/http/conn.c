@@ -187,7 +187,7 @@ void http_begin(struct mk_http_req *r, int64_t length)
 	if (c == NULL)
 		return;
 	r->closes |= r->left == -2 || r->is_open;
-	http_cors(r, c->conf);
+	http_listener_fields(r, c->conf);
 	head = http_req_render_head(r, r->left);
 	mk_link_send(c->link, head.p, head.n);
 	http_recheck_begin(c->inst, r);
@@ -245,7 +245,7 @@ static void say_rest(struct conn *c, struct mk_http_req *r)
 	struct mk_str bytes;
 
 	if (!r->has_begun) {
-		http_cors(r, c->conf);
+		http_listener_fields(r, c->conf);
 		bytes = http_req_render(r);
 		mk_link_send(c->link, bytes.p, bytes.n);
 	} else if (r->left == -1 && !r->is_head) {
@@ -424,7 +424,7 @@ static bool carry(struct conn *c, unsigned region)
 	explicit_bzero((char *)head.p, head.n);
 	if (c->in_n != 0)
 		keep(&all, &n, &cap, c->in, c->in_n);
-	err = mk_link_carry_to(c->link, region, r->route->name, (struct mk_str){ all, n }, failure);
+	err = mk_link_carry_to(c->link, region, http_route_note(r), (struct mk_str){ all, n }, failure);
 	wipe(&all, &n, &cap);
 	if (err < 0)
 		return false;

@@ -18,6 +18,9 @@ static const struct mk_conf_item items[] = {
 	ITEM(routes, struct mk_conf_list, MK_CONF_LIST, "", NULL,
 		"Routes that the listener serves: health, ready, metrics, host-meta, and those of "
 		"other plugins, such as websocket. Empty: all."),
+	ITEM(allowed_categories, struct mk_conf_list, MK_CONF_LIST, "", MK_HTTP_CATEGORIES,
+		"Categories of operations that GraphQL and the route admin-rest serve here. Empty: all that "
+		"the plugin graphql allows."),
 	ITEM(trusted, struct mk_conf_list, MK_CONF_LIST, "127.0.0.0/8, ::1/128", NULL,
 		"Addresses that may read metrics without the administrator's password."),
 	ITEM(trusted_proxies, struct mk_conf_list, MK_CONF_LIST, "127.0.0.0/8, ::1/128", NULL,
@@ -34,6 +37,8 @@ static const struct mk_conf_item items[] = {
 		"besides the password. Not set: no codes."),
 	ITEM(public_url, const char *, MK_CONF_STRING, NULL, NULL,
 		"What this listener is called outside, if a proxy does TLS: https://chat.example.org"),
+	ITEM(server_header, const char *, MK_CONF_STRING, NULL, NULL,
+		"Value of the header field Server. Not set: answers have none."),
 	ITEM(cors_origins, struct mk_conf_list, MK_CONF_LIST, "", NULL,
 		"Sites whose scripts may read answers (https://web.example.org), or *."),
 	ITEM(header_timeout, int64_t, MK_CONF_DURATION, "10s", "100ms..10m",
@@ -74,6 +79,10 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 				s->proxy_headers.v[i]);
 			r = -MK_EINVAL;
 		}
+	if (s->server_header != NULL && !http_is_value(mk_strz(s->server_header))) {
+		mk_conf_refuse(v, d, "server_header", "has control characters");
+		r = -MK_EINVAL;
+	}
 	if ((s->admin_user == NULL) != (s->admin_password == NULL)) {
 		mk_conf_refuse(v, d, s->admin_user != NULL ? "admin_user" : "admin_password",
 			"admin_user and admin_password must be set together");

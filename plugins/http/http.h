@@ -12,8 +12,8 @@
 
 /* Of a listener. */
 struct settings {
-	struct mk_conf_list routes, trusted, trusted_proxies, proxy_headers, cors_origins;
-	const char *admin_user, *admin_password, *admin_code, *public_url;
+	struct mk_conf_list routes, trusted, trusted_proxies, proxy_headers, cors_origins, allowed_categories;
+	const char *admin_user, *admin_password, *admin_code, *public_url, *server_header;
 	int64_t header_timeout, body_timeout, idle_timeout;
 };
 
@@ -27,6 +27,7 @@ struct mk_http_req {
 	struct conn *conn;             /* NULL: gone                            */
 	struct mk_inst *giver;         /* of the route                          */
 	const struct mk_http_route *route;
+	const char *categories;        /* the allowed ones, as " a b "; NULL: all */
 	char *copy;                    /* of what came, in arena; wiped         */
 	size_t copy_n;
 	char *path, *query, *host, *authority;
@@ -86,8 +87,8 @@ struct mk_str http_req_render(struct mk_http_req *r);
 struct mk_str http_req_render_head(struct mk_http_req *r, int64_t length);
 /* The request's head for another node or region, in r->arena, with more fields at its end. Wipe it. */
 struct mk_str http_req_head_to_pass_on(const struct mk_http_req *r, const char *more);
-/* Any settings-dependent fields: CORS. */
-void http_cors(struct mk_http_req *r, const struct settings *s);
+/* Any settings-dependent fields: Server and CORS. */
+void http_listener_fields(struct mk_http_req *r, const struct settings *s);
 /* An answer that is only a status, with its words as text. */
 void http_req_plain(struct mk_http_req *r, int status);
 const char *http_reason(int status);
@@ -212,6 +213,9 @@ extern const struct mk_http_routes http_own_routes;
 /* Finds the route, checks method and authentication. 0, or the status to answer
  * with (fields that belong to it are set), or HTTP_WAITS. */
 int http_route(struct mk_inst *i, const struct settings *s, struct mk_http_req *r);
+/* What r's listener has admitted, for http_route in another region: the route's name, and r->categories. */
+const char *http_route_note(const struct mk_http_req *r);
+bool http_allows(const struct mk_http_req *r, const char *category);
 /* Only finds the route, for a request that another node's listener has admitted. */
 bool http_route_relayed(struct mk_inst *i, struct mk_http_req *r);
 

@@ -266,7 +266,7 @@ const struct mk_http http_functions = {
 	.asker = get_asker, .account = get_account, .param = get_param, .next_on = http_next_on,
 	.forward = http_forward, .is_encrypted = http_is_encrypted, .authenticated = http_authenticated,
 	.session_open = http_session_open, .session_close = http_session_close,
-	.form = get_form,
+	.form = get_form, .allows = http_allows,
 };
 
 void http_req_plain(struct mk_http_req *r, int status)
@@ -288,11 +288,13 @@ void http_req_plain(struct mk_http_req *r, int status)
 	write_content(r, MK_STR("\n"));
 }
 
-void http_cors(struct mk_http_req *r, const struct settings *s)
+void http_listener_fields(struct mk_http_req *r, const struct settings *s)
 {
 	const char *origin = get_header(r, "Origin");
 	bool any = r->route != NULL && (r->route->flags & MK_HTTP_ALL_ORIGINS);
 
+	if (s->server_header != NULL)
+		set_field(r, "Server", s->server_header);
 	if (r->has_cors)
 		return;
 	if (any) {

@@ -7,6 +7,7 @@
 #include "http.h"
 
 #include <meerkat/domains.h>
+#include <meerkat/compatibility.h>
 #include <meerkat/server.h>
 #include <stdio.h>
 
@@ -67,6 +68,9 @@ static bool look(struct mk_inst *giver, const void *fns, void *arg)
 		    !(r.matches != NULL ? r.matches(giver, x->req->host, x->req->path)
 			: fits(r.path, x->req->path)) ||
 		    !(x->only != NULL ? mk_streq(r.name, x->only) : is_enabled(x->conf, &r)))
+			continue;
+		if ((r.flags & MK_HTTP_CATCH_ALL) && !(all_methods(r.methods) & x->req->method) &&
+		    mk_any_type_emulates_mongooseim())
 			continue;
 		x->methods |= all_methods(r.methods);
 		/* "/api/messages" says more than "/api/". */
@@ -164,10 +168,39 @@ static void find(struct mk_inst *i, struct search *x)
 		r->path[x->found] = '\0';
 }
 
+bool http_allows(const struct mk_http_req *r, const char *category)
+{
+	char word[64];
+
+	snprintf(word, sizeof word, " %s ", category);
+	return r->categories == NULL || strstr(r->categories, word) != NULL;
+}
+
+/* Each one only once, so that all fit into the note for another region. */
+static void take_categories(struct mk_http_req *r, const struct mk_conf_list *allowed)
+{
+	r->categories = allowed->n != 0 ? " " : NULL;
+	for (uint32_t k = 0; k < allowed->n; k++)
+		if (!http_allows(r, allowed->v[k]))
+			r->categories = mk_arena_printf(r->arena, "%s%s ", r->categories, allowed->v[k]);
+}
+
+const char *http_route_note(const struct mk_http_req *r)
+{
+	return mk_arena_printf(r->arena, "%s%s", r->route->name, r->categories != NULL ? r->categories : "");
+}
+
 int http_route(struct mk_inst *i, const struct settings *s, struct mk_http_req *r)
 {
-	struct search x = { .conf = s, .req = r, .only = mk_link_carried_note(http_conn_link(r->conn)) };
+	const char *note = mk_link_carried_note(http_conn_link(r->conn));
+	struct search x = { .conf = s, .req = r };
 
+	if (note != NULL) {
+		x.only = mk_arena_strndup(r->arena, note, strcspn(note, " "));
+		r->categories = strchr(mk_arena_strdup(r->arena, note), ' ');
+	} else {
+		take_categories(r, &s->allowed_categories);
+	}
 	if (r->head.form == HTTP_AUTHORITY)
 		return 501;            /* we are no proxy                       */
 	if (r->head.form == HTTP_ASTERISK)

@@ -52,6 +52,8 @@ enum mk_http_route_flag {
 	MK_HTTP_YIELDS = 512,          /* since 1.65: another route with the same path goes first */
 	MK_HTTP_SESSIONS = 4096,       /* since 1.66: a session (session_open) counts as its password. Not for
 	                                * event streams                         */
+	MK_HTTP_CATCH_ALL = 8192,      /* since 1.67: most paths below it don't exist. If a host type emulates
+	                                * MongooseIM, other methods get 404 there, not 405 */
 };
 
 /*
@@ -149,7 +151,14 @@ struct mk_http {
 	/* ---- since 1.66 ---- */
 	/* As param(), for a form in the request's body. */
 	const char *(*form)(struct mk_http_req *r, const char *name);
+	/* ---- since 1.67 ---- */
+	/* Whether allowed_categories of the listener that the client has reached admit one of
+	 * MK_HTTP_CATEGORIES. Not for requests that another node has forwarded. */
+	bool (*allows)(const struct mk_http_req *r, const char *category);
 };
+#define MK_HTTP_CATEGORIES "account|blocklist|broadcast|cets|checkAuth|domain|externalServices|gdpr|" \
+	"httpUpload|inbox|last|metric|mnesia|muc|muc_light|offline|private|roster|server|session|stanza|" \
+	"stat|token|vcard"
 
 /*
  * Since 1.11: bodies that come and go in pieces, so that they can be of any length. fn is called
