@@ -6,6 +6,7 @@
 #include "account/inner.h"
 
 #include <stdlib.h>
+#include <meerkat/compatibility.h>
 #include <meerkat/password.h>
 
 #include "account/removal.h"
@@ -45,6 +46,10 @@ static int store_password(struct mk_store *st, const struct mk_jid *user, struct
 
 	if (d == NULL)
 		return -MK_ENOENT;
+	/* MongooseIM has no accounts on an anonymous domain. */
+	if (create && d->mech_count == 1 && mk_streq(d->mechs[0].m->name, "ANONYMOUS") &&
+	    mk_domain_emulates_mongooseim(user))
+		return -MK_EPERM;
 	if (create && mk_claim_any(user, &claim))
 		return -MK_EEXIST;
 	if (mk_saslprep(mk_store_arena(st), password, &prepared) < 0 || prepared.n == 0)

@@ -105,7 +105,8 @@ void say_error(struct ask *a, uint16_t error)
 	for (size_t k = 0; k < sizeof all / sizeof *all; k++)
 		if (all[k].error == error && !(a->is_mongooseim && error == MK_ERR_CONFLICT))
 			status = all[k].status;
-	say_text(a, status, a->error_text != NULL ? a->error_text : "");
+	say_text(a, status, a->error_text != NULL ? a->error_text
+		: a->is_mongooseim && status == 403 ? "You may not do that" : "");
 }
 
 void say_done(struct ask *a, uint16_t error, const struct mk_elem *payload)
@@ -242,7 +243,7 @@ static void run(struct ask *a, const struct resource *r, const struct mk_str seg
 		else
 			say_nothing(a, 404);
 	} else if (r->what == ROOM && !find_room(a, seg[0])) {
-		say_text(a, 400, "invalid_room_id");
+		say_text(a, 400, a->is_mongooseim ? "The path has no valid room id" : "invalid_room_id");
 	} else if (r->what == ROOM && a->is_mongooseim && !mk_claim_is_here(a->other)) {
 		say_text(a, 404, "This domain has no service for MUC Light");
 	} else if (r->needs_body && r->method == MK_HTTP_POST &&

@@ -20,7 +20,8 @@ plugin_PROGRAMS += modules/graphql.so
 modules_graphql_so_SOURCES = $(graphql_language) $(sse_sources) plugins/graphql/ask.c plugins/graphql/events.c \
 	plugins/graphql/graphql.c \
 	plugins/graphql/graphql.h plugins/graphql/json.c plugins/graphql/json.h plugins/graphql/meta.c \
-	plugins/graphql/condition.c plugins/graphql/export.c plugins/graphql/run.c plugins/graphql/shape.c \
+	plugins/graphql/condition.c plugins/graphql/export.c plugins/graphql/export-csv.c \
+	plugins/graphql/run.c plugins/graphql/shape.c \
 	plugins/graphql/table.c plugins/graphql/traffic.c plugins/graphql/write.c $(graphql_functions)
 modules_graphql_so_SOURCES += plugins/graphql/admin-rest.c plugins/graphql/cli.c plugins/graphql/operation.c \
 	plugins/graphql/operation.h plugins/graphql/page.c $(static_file_sources)

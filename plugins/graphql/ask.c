@@ -231,10 +231,10 @@ static void on_reply(struct mk_inst *i, const struct mk_cluster_reply *reply, si
 	} else if (reply->bytes.n != 0) {
 		if (mk_elem_read(x->scratch, reply->bytes, &answer) < 0)
 			t->code = "internal-server-error";
-		else if (condition(answer) != NULL)
-			t->code = mk_arena_strdup(x->r.arena, condition(answer));
-		else
+		else if (condition(answer) == NULL)
 			take_rows(x, t, answer);
+		else if (!run_tolerates(x, condition(answer)))
+			t->code = mk_arena_strdup(x->r.arena, condition(answer));
 	}
 	run_on(x);
 }

@@ -70,6 +70,25 @@ static bool checks_itself(const struct call *c, const char *plugin)
 	return d != NULL && mk_str_eqz(value_named(d->args, "name")->text, plugin);
 }
 
+static bool is_switched_off(const struct run *x, const struct call *c)
+{
+	const struct settings *s = mk_inst_conf(x->inst);
+	struct mk_jid *j = NULL;
+	bool is_off = false;
+
+	if (c->group == NULL || c->subject == NULL || mk_jid_parsez(c->subject, &j) < 0)
+		return false;
+	for (uint32_t k = 0; k < s->host_types.n; k++) {
+		const struct type_settings *t = s->host_types.v[k].values;
+
+		if (mk_streq(s->host_types.v[k].name, mk_domain_type(j)))
+			for (uint32_t n = 0; n < t->not_loaded.n; n++)
+				is_off |= mk_streq(t->not_loaded.v[n], c->group->field->name);
+	}
+	mk_jid_unref(&j);
+	return is_off;
+}
+
 bool condition_lacks_plugin(const struct run *x, const struct call *c)
 {
 	const struct gql_directive *d = table_common(c->group, "plugin");
@@ -77,6 +96,8 @@ bool condition_lacks_plugin(const struct run *x, const struct call *c)
 	struct mk_jid *j = NULL, *parent = NULL;
 	bool lacks;
 
+	if (is_switched_off(x, c))
+		return true;
 	if (plugin == NULL || checks_itself(c, plugin) ||
 	    c->subject == NULL || mk_jid_parsez(c->subject, &j) < 0)
 		return false;

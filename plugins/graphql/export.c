@@ -1,5 +1,5 @@
 /*
- * graphql/export.c - the file of retrievePersonalData: a ZIP archive with one JSON file
+ * graphql/export.c - the file of retrievePersonalData: a ZIP archive with one JSON file, and CSV files
  *
  * Administrators of a domain choose its name, so it is a new file named *.zip, directly in the server's data
  * directory. It is written in a job. Format: PKWARE's APPNOTE, without compression.
@@ -12,7 +12,6 @@
 #include <meerkat/backend.h>
 #include <unistd.h>
 
-#define ENTRY "personal-data.json"
 enum { FILES = 100, NAME_BYTES = 200 };
 
 struct export {
@@ -35,7 +34,7 @@ static uint32_t crc_of(struct mk_str s)
 	return ~crc;
 }
 
-struct record { uint8_t bytes[128]; size_t n; };
+struct record { uint8_t bytes[128 * (EXPORT_CSV_FILES + 1)]; size_t n; };
 
 static void add(struct record *r, uint64_t value, unsigned bytes)
 {
@@ -44,7 +43,7 @@ static void add(struct record *r, uint64_t value, unsigned bytes)
 }
 
 /* What the local header and the directory's have in common. */
-static void add_entry(struct record *r, uint32_t crc, size_t size)
+static void add_entry(struct record *r, const char *name, uint32_t crc, size_t size)
 {
 	add(r, 10, 2);                 /* the version needed                    */
 	add(r, 0, 6);                  /* flags, method, time                   */
@@ -52,14 +51,14 @@ static void add_entry(struct record *r, uint32_t crc, size_t size)
 	add(r, crc, 4);
 	add(r, size, 4);
 	add(r, size, 4);
-	add(r, sizeof ENTRY - 1, 2);
+	add(r, strlen(name), 2);
 	add(r, 0, 2);                  /* no extra field                        */
 }
 
-static void add_name(struct record *r)
+static void add_name(struct record *r, const char *name)
 {
-	memcpy(r->bytes + r->n, ENTRY, sizeof ENTRY - 1);
-	r->n += sizeof ENTRY - 1;
+	for (; *name != '\0'; name++)
+		add(r, (uint8_t)*name, 1);
 }
 
 static bool write_all(int fd, const void *p, size_t n)
@@ -74,30 +73,57 @@ static bool write_all(int fd, const void *p, size_t n)
 	return true;
 }
 
-static bool write_zip(int fd, struct mk_str data)
+struct zip { int fd; unsigned files; size_t written; struct record directory; };
+
+static bool write_file(struct zip *z, const char *name, struct mk_str data)
 {
-	struct record head = { 0 }, tail = { 0 };
+	struct record head = { 0 };
 	uint32_t crc = crc_of(data);
-	size_t directory;
 
 	add(&head, 0x04034b50, 4);
-	add_entry(&head, crc, data.n);
-	add_name(&head);
-	add(&tail, 0x02014b50, 4);
-	add(&tail, 10, 2);
-	add_entry(&tail, crc, data.n);
-	add(&tail, 0, 14);             /* comment, disk, attributes, offset     */
-	add_name(&tail);
-	directory = tail.n;
-	add(&tail, 0x06054b50, 4);
-	add(&tail, 0, 4);              /* disks                                 */
-	add(&tail, 1, 2);
-	add(&tail, 1, 2);
-	add(&tail, directory, 4);
-	add(&tail, head.n + data.n, 4);
-	add(&tail, 0, 2);              /* comment                               */
-	return write_all(fd, head.bytes, head.n) && write_all(fd, data.p, data.n) &&
-		write_all(fd, tail.bytes, tail.n) && fsync(fd) == 0;
+	add_entry(&head, name, crc, data.n);
+	add_name(&head, name);
+	add(&z->directory, 0x02014b50, 4);
+	add(&z->directory, 10, 2);
+	add_entry(&z->directory, name, crc, data.n);
+	add(&z->directory, 0, 10);     /* comment, disk, attributes             */
+	add(&z->directory, z->written, 4);
+	add_name(&z->directory, name);
+	z->files++;
+	z->written += head.n + data.n;
+	return write_all(z->fd, head.bytes, head.n) && write_all(z->fd, data.p, data.n);
+}
+
+static bool write_directory(const struct zip *z)
+{
+	struct record end = { 0 };
+
+	add(&end, 0x06054b50, 4);
+	add(&end, 0, 4);               /* disks                                 */
+	add(&end, z->files, 2);
+	add(&end, z->files, 2);
+	add(&end, z->directory.n, 4);
+	add(&end, z->written, 4);
+	add(&end, 0, 2);               /* comment                               */
+	return write_all(z->fd, z->directory.bytes, z->directory.n) && write_all(z->fd, end.bytes, end.n);
+}
+
+static bool write_zip(int fd, struct mk_str json)
+{
+	struct zip z = { .fd = fd };
+	struct mk_json *rows = NULL;
+	bool is_ok = write_file(&z, "personal-data.json", json) && mk_json_read(json, NULL, &rows) == 0;
+
+	for (unsigned k = 0; is_ok && k < EXPORT_CSV_FILES; k++) {
+		struct mk_arena *a = mk_arena_new();
+		const char *name;
+		struct mk_str csv = export_csv(a, rows, k, &name);
+
+		is_ok = csv.n == 0 || write_file(&z, name, csv);
+		mk_arena_free(&a);
+	}
+	mk_json_free(&rows);
+	return is_ok && write_directory(&z) && fsync(fd) == 0;
 }
 
 static bool is_zip(const char *name)

@@ -67,6 +67,22 @@ static struct mk_json *sum(struct mk_arena *a, const struct mk_json *v)
 	return mk_json_new_int(n < MOST ? n : MOST);
 }
 
+/* Of all numbers in lists of any depth. */
+static int64_t add_up(const struct mk_json *v)
+{
+	int64_t n = mk_json_int(v, 0);
+
+	for (size_t k = 0; k < mk_json_count(v); k++)
+		n += add_up(mk_json_at(v, k));
+	return n;
+}
+
+static struct mk_json *total(struct mk_arena *a, const struct mk_json *v)
+{
+	(void)a;
+	return mk_json_new_int(add_up(v));
+}
+
 /* "a,b" -> ["a", "b"] */
 struct mk_json *json_split(const char *z, const char *between)
 {
@@ -122,10 +138,13 @@ static struct mk_json *column(struct mk_arena *a, const struct mk_json *v)
 	const struct mk_json *is = mk_json_at(v, 2), *rows = mk_json_at(v, 3);
 	struct mk_json *all = mk_json_array();
 
-	for (size_t k = 0; k < mk_json_count(rows); k++)
-		if (key == NULL || mk_str_eq(mk_json_write(a, mk_json_get(mk_json_at(rows, k), key)),
-		    mk_json_write(a, is)))
-			mk_json_put(all, NULL, json_copy(mk_json_get(mk_json_at(rows, k), name)));
+	for (size_t k = 0; k < mk_json_count(rows); k++) {
+		const struct mk_json *row = mk_json_at(rows, k);
+
+		if (key == NULL || (mk_json_get(row, key) != NULL &&
+		    mk_str_eq(mk_json_write(a, mk_json_get(row, key)), mk_json_write(a, is))))
+			mk_json_put(all, NULL, json_copy(mk_json_get(row, name)));
+	}
 	if (mk_json_count(all) == 0) {
 		mk_json_free(&all);
 		all = mk_json_new_null();
@@ -455,7 +474,7 @@ function_fn *function_named(const char *name)
 		{ "_jid", address }, { "_bare", bare }, { "_local", local }, { "_resource", resource },
 		{ "_domain", domain }, { "_above", above }, { "_service", service }, { "_here", here },
 		{ "_emulates", emulates }, { "_age", age }, { "_seconds", seconds }, { "_through", through },
-		{ "_tags", tags }, { "_attr", attr }, { "_element", element },
+		{ "_tags", tags }, { "_attr", attr }, { "_element", element }, { "_total", total },
 		{ "_names", names }, { "_host_types", host_types },
 		{ "_nodes", metrics_nodes }, { "_metrics", metrics_read },
 		{ "_vcard", vcard_read }, { "_vcard_text", vcard_write },

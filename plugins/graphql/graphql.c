@@ -22,6 +22,14 @@
 
 enum { BODY = 1 << 20, WORDS = 20000, GUESTS_ANSWER = 8 << 20 };
 
+static const struct mk_conf_item type_items[] = {
+	MK_CONF_LST(struct type_settings, not_loaded, "", "blocklist|roster",
+		"Categories that answer deps_not_loaded, as others do without their plugin. Suspensions and "
+		"rosters stay in force."),
+	{ 0 }
+};
+static const struct mk_conf_schema type_schema = MK_CONF_SCHEMA(struct type_settings, type_items);
+
 static const struct mk_conf_item items[] = {
 	MK_CONF_I(struct settings, depth, "20", "4..100", "How deep fields may be nested."),
 	MK_CONF_I(struct settings, aliases, "50", "0..10000",
@@ -38,10 +46,9 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_FIELD(struct settings, traffic, bool, MK_CONF_BOOL, 0, "no", NULL,
 		"Whether administrators of the server may watch all stanzas (subscribeForTraffic). Then each "
 		"stanza takes a little longer, also while nobody does."),
-	MK_CONF_LST(struct settings, allowed_categories, "", "account|blocklist|broadcast|cets|checkAuth|"
-		"domain|externalServices|gdpr|httpUpload|inbox|last|metric|mnesia|muc|muc_light|offline|"
-		"private|roster|server|session|stanza|stat|token|vcard",
+	MK_CONF_LST(struct settings, allowed_categories, "", MK_HTTP_CATEGORIES,
 		"Categories of operations that may be used over HTTP. Empty: all."),
+	MK_CONF_ENTRIES(struct settings, host_types, &type_schema, "Settings for single host types."),
 	MK_CONF_FIELD(struct settings, graphiql, const char *, MK_CONF_FILE, MK_CONF_RELOAD,
 		"/usr/local/lib/node_modules", NULL,
 		"Folder with the npm packages graphiql (version 3), react and react-dom (version 18). If "
@@ -208,6 +215,9 @@ static void check_kind(struct run *x)
 
 bool run_disables(const struct run *x, const char *category)
 {
+	if (x->http != NULL && x->http->size > offsetof(struct mk_http, allows) &&
+	    !x->http->allows(x->req, category))
+		return true;
 	for (uint32_t k = 0; k < x->allowed.n; k++)
 		if (mk_streq(x->allowed.v[k], category))
 			return false;

@@ -11,10 +11,12 @@
 #include <meerkat/svc/http.h>
 #include "check.h"
 
+struct type_settings { struct mk_conf_list not_loaded; };
 struct settings {
 	int64_t depth, aliases, fields, max_answer, max_admin_answer, max_streams;
 	bool traffic;
 	struct mk_conf_list allowed_categories;
+	struct mk_conf_map host_types;
 	const char *graphiql;
 };
 
@@ -88,7 +90,7 @@ struct run {
 
 /* Checks a document, runs it and answers. name: of its operation, or NULL. On a worker. */
 void run_document(struct run *x, const char *query, const char *name, const struct gql_value *variables);
-/* Whether allowed_categories excludes this field of the root. */
+/* Whether allowed_categories, of the plugin or the listener, excludes this field of the root. */
 bool run_disables(const struct run *x, const char *category);
 
 /* admin-rest.c: answers x's request. */
@@ -117,7 +119,7 @@ const struct gql_value *table_setting(const struct gql_selection *operation, con
 
 /* Sets c->subject and c->emulates. */
 void condition_prepare(const struct run *x, struct call *c);
-/* Whether the plugin that the group of c needs is known not to run. */
+/* Whether the plugin that the group of c needs is known not to run, or the group is in not_loaded. */
 bool condition_lacks_plugin(const struct run *x, const struct call *c);
 /* Of a step that is no @run. address: its argument `at`. False: it fails. */
 bool condition_holds(const struct run *x, const struct gql_directive *step, const char *address);
@@ -139,6 +141,8 @@ struct told *run_told(struct run *x);
 void run_on(struct run *x);
 /* What the step that runs has told so far, if it is not finished; or NULL. */
 struct told *run_in_pages(const struct run *x);
+/* Whether the step that runs goes on after a failure with this code. */
+bool run_tolerates(struct run *x, const char *code);
 /* Adds a copy of rows, a JSON array, to those of t. */
 void run_keep_rows(struct run *x, struct told *t, struct mk_str rows);
 /* Empties x->scratch. */
@@ -180,6 +184,10 @@ void ask_begin(struct run *x, const char *xml, const struct envelope *e);
 
 /* Writes rows, which stay valid meanwhile, into a new ZIP file of this name; then calls run_on. */
 void export_begin(struct run *x, const char *name, struct mk_str rows);
+/* export-csv.c: one of MongooseIM's files, in a, and its static name. n 0: no row belongs into it. */
+enum { EXPORT_CSV_FILES = 9 };
+struct mk_str export_csv(struct mk_arena *a, const struct mk_json *rows, unsigned index,
+	const char **name_out);
 
 /* ---- shape.c ---------------------------------------------------------------------------- */
 

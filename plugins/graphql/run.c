@@ -339,14 +339,9 @@ struct told *run_in_pages(const struct run *x)
 	return t != NULL && t->is_open ? t : NULL;
 }
 
-/* Whether the step goes on although its command has failed so. */
-static bool tolerates(const struct told *t, const struct mk_cmd_told *told)
+bool run_tolerates(struct run *x, const char *code)
 {
-	const struct gql_value *code = value_named(t->step->args, "tolerates");
-
-	if (told->is_missing)
-		return value_named(t->step->args, "for") != NULL;
-	return code != NULL && mk_streq(told->code, code->text.p);
+	return code != NULL && mk_streq(code, text_of(x, "tolerates"));
 }
 
 static void on_told(struct mk_inst *i, const struct mk_cmd_told *told, void *data)
@@ -365,7 +360,7 @@ static void on_told(struct mk_inst *i, const struct mk_cmd_told *told, void *dat
 	t->is_answer = t->is_open = true;
 	run_keep_rows(x, t, told->rows);
 	t->text = kept_z(a, told->text);
-	if (!tolerates(t, told)) {
+	if (told->is_missing ? value_named(t->step->args, "for") == NULL : !run_tolerates(x, told->code)) {
 		t->code = kept_z(a, told->code);
 		t->error = kept_z(a, told->error);
 		t->is_missing = told->is_missing;

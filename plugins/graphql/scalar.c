@@ -3,8 +3,7 @@
  */
 #include "scalar.h"
 
-#include <meerkat/jid.h>
-#include <meerkat/xml.h>
+#include <meerkat/plugin.h>
 
 static bool is_text(const struct gql_value *v) { return v->kind == GQL_TEXT || v->kind == GQL_GIVEN; }
 
@@ -137,6 +136,16 @@ const struct gql_value *scalar_read(struct mk_arena *a, const char *type, const 
 	return why == NULL ? v : NULL;
 }
 
+/* An address of this server must not pass for its domain. */
+static bool is_foreign_address(struct mk_str text)
+{
+	struct mk_jid *j = NULL;
+	bool is = mk_jid_parse(text, &j) == 0 && mk_domain_type(j) == NULL && mk_claim_domain(j).n == 0;
+
+	mk_jid_unref(&j);
+	return is;
+}
+
 const struct gql_value *scalar_read_as_mongooseim(struct mk_arena *a, const char *type,
 	const struct gql_value *v, const char **why)
 {
@@ -147,6 +156,8 @@ const struct gql_value *scalar_read_as_mongooseim(struct mk_arena *a, const char
 		*why = "it must be an integer";
 	if (!is_text(v) || (strcmp(type, "DomainName") != 0 && strcmp(type, "BareJID") != 0))
 		return NULL;
+	if (strcmp(type, "DomainName") == 0 && is_foreign_address(v->text))
+		return text_value(a, v->text);
 	z = mk_arena_strndup(a, v->text.p, v->text.n);
 	for (size_t k = v->text.n; k > 0 && z[k - 1] != '@'; k--)
 		if (z[k - 1] == '_')

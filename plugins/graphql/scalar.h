@@ -11,7 +11,7 @@
  * may share v's text. NULL: *why_out says why not; "" is a value of another kind. */
 const struct gql_value *scalar_read(struct mk_arena *a, const char *type, const struct gql_value *v,
 	const char **why_out);
-/* For a value that scalar_read has refused with *why. MongooseIM takes a domain with `_`; since no address
+/* For a value that scalar_read has refused with *why. MongooseIM takes a domain with `_` or `@`; since none
  * here has one, the operation then finds nothing. Its own integer types have a reason for any wrong value. */
 const struct gql_value *scalar_read_as_mongooseim(struct mk_arena *a, const char *type,
 	const struct gql_value *v, const char **why);

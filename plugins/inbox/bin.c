@@ -175,6 +175,17 @@ static int run_empty_all(struct mk_inst *i, struct mk_cmd *c, struct mk_store *s
 	return tell_removed(c, s, n, more);
 }
 
+static int run_settle(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
+{
+	const struct mk_jid *user = mk_cmd_arg_account(c, "user", st);
+
+	(void)i;
+	if (user == NULL)
+		return -MK_ENOENT;
+	return settle(st, user, NULL, NULL, NULL, NULL) == MK_STORE_OK ? 0
+		: mk_cmd_fail(c, -MK_EAGAIN, "storage does not answer");
+}
+
 #define DAYS { "days", MK_ARG_INT, true, "only conversations without a message for so many days" }
 static const struct mk_arg args[] = {
 	{ "address", MK_ARG_JID, false, "an account, or a domain for all its accounts" }, DAYS, { 0 }
@@ -194,4 +205,10 @@ static const struct mk_command command_empty_all = { .size = sizeof command_empt
 	.values = type_values, .run = run_empty_all,
 	.doc = "Removes what is in the bins of all users of a host type.",
 	.result = "removed:int, more:bool" };
-const struct mk_command *const inbox_commands[] = { &command_empty, &command_empty_all, NULL };
+static const struct mk_arg user_args[] = { { "user", MK_ARG_JID, false, "the user's bare JID" }, { 0 } };
+static const struct mk_command command_settle = { .size = sizeof command_settle, .name = "inbox settle",
+	.rest = "POST /accounts/{user}/inbox/settle", .who = MK_CMD_FOR_DOMAIN, .args = user_args,
+	.run = run_settle,
+	.doc = "Brings a user's stored conversations up to date, as a client's query does. For exports." };
+const struct mk_command *const inbox_commands[] = { &command_empty, &command_empty_all, &command_settle,
+	NULL };

@@ -21,8 +21,9 @@ void archive_said(struct mk_inst *i, const struct mk_ev_stanza *ev, const struct
 {
 	struct mk_inst *archive;
 	const struct mk_archive_svc *svc = service(i, &archive);
+	const struct light_conf *c = mk_inst_conf(i);
 
-	if (svc != NULL && mk_stanza_storable(s) &&
+	if (svc != NULL && c->is_logged && mk_stanza_storable(s) &&
 	    mk_elem_child(mk_stanza_elem(s), "no-permanent-store", "urn:xmpp:hints") == NULL)
 		svc->append_sent(archive, ev, room, s, by != NULL ? mk_jid_bare(by) : MK_STR_NONE,
 			NULL, NULL);

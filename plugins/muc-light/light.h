@@ -45,7 +45,7 @@ struct light_conf {
 	struct mk_conf_map fields;     /* of struct field                       */
 	bool equal_occupants, allow_multiple_owners, promote_on_last_owner_leave;
 	bool all_can_configure, all_can_invite;
-	bool blocking, rooms_in_rosters;
+	bool blocking, rooms_in_rosters, is_logged;
 	int64_t rooms_per_user, max_occupants, rooms_per_page, message_rate, hibernate;
 };
 

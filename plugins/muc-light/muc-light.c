@@ -32,6 +32,8 @@ static const struct mk_conf_item items[] = {
 		"Users can keep rooms and other users from adding them."),
 	MK_CONF_B(struct light_conf, rooms_in_rosters, "no",
 		"Rosters that clients ask for have the user's rooms, too. They have no versions then."),
+	MK_CONF_B(struct light_conf, is_logged, "yes",
+		"New messages go into the room's archive, if the plugin mam runs."),
 	MK_CONF_I(struct light_conf, rooms_per_user, "1000", "0..10000",
 		"Rooms in which a user can be. 0: no limit."),
 	MK_CONF_I(struct light_conf, max_occupants, "1000", "1..4000",

@@ -272,6 +272,11 @@ language = "en"
     schema_endpoint = "admin"
     username = "root"
     password = "whisper"
+    allowed_categories = ["stat"]
+[[listen.http]]
+  port = 5286
+  tls = { verify_mode = "selfsigned_peer", cacertfile = "CERTS/fullchain.pem" }
+  handlers.mongoose_client_api = [{}]
 [[listen.http]]
   port = 5285
   tls = { verify_mode = "peer" }
@@ -295,12 +300,16 @@ language = "en"
 [[host_config]]
   host_type = "test type"
   modules.mod_csi.buffer_max = 40
+  modules.mod_blocklist = {}
+  modules.mod_broadcast = {}
   s2s.default_policy = "deny"
 """)
     made.has("a.test: { type: a.test,", "compatibility: mongooseim", "byte_rate: 16384", "create: users",
              "kind: c2s, port: 5222, tls: starttls,", "allow_from: [ 127.0.0.0/8 ]", "secret: hush",
              'host_types: { a.test: { allow: [ friend.test ] }, "test type": { federate: false } }',
              "routes: [ graphql-admin ], admin_user: root").lacks("5285").passes_check()
+    made.has("allowed_categories: [ stat ]", "announce:", "client_ca: ", "unsafe_self_signed_clients: true",
+             'a.test: { not_loaded: [ blocklist, roster ] }, "test type": { not_loaded: [ roster ] }')
     second = made.settings.split('  "test type":\n')[1]
     assert "csi: { max: 40 }" in second and "muc:" not in second
     made.reports(CHANGED, "who has an account").reports(CLOSED, "port 5285").reports(LEFT, "general.language")
@@ -442,6 +451,7 @@ path_prefix = "/rooms/"
      ["type: number", "type: boolean", "means: all_can_invite"]),
     ('mod_register.access = "none"\n[auth.password]\nhash = ["sha", "sha384"]',
      ["removal: false", "hashes: [ SHA-1, SHA-384 ]"]),
+    ("mod_mam.muc = {}\nmod_muc = {}\nmod_muc_light = {}", ["muc-light: { is_logged: false }"]),
     ("mod_mam.pm = {}", ["search: true", "markers: false"]),
     ("mod_mam.muc.archive_chat_markers = true", ["markers: true", "preferences: false"]),
     ('mod_pubsub = { max_items_per_node = 7, default_node_config = { max_items = "infinity" } }',

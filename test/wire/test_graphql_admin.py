@@ -79,7 +79,8 @@ def test_accounts_from_a_table(s, g):
         "invalidRecord": ["elise,elise,%s,esile" % s.domain]}
     check = "query Q($u: JID!, $p: String!) { account { checkPassword(user: $u, password: $p) { correct } } }"
     assert g.data(check, u="quoted@" + s.domain, p='a "b", c')["account"]["checkPassword"]["correct"] is True
-    assert g.error(load, f="missing.csv") == (200, "file_not_found")
+    assert g.error(load, f="missing.csv") == g.error(load, f="missing.csv.1") == (200, "file_not_found")
+    assert g.error(load, f="a.csv.d/key") == (200, "bad_file_format")
     assert g.error(load, f="/etc/passwd") == (200, "bad_file_format")
 
 

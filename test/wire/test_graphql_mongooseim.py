@@ -1,7 +1,10 @@
 """GraphQL's operations under `compatibility: mongooseim`: what MongooseIM's scripts count on."""
 
+import csv
+import io
 import json
 import os
+import pathlib
 import time
 import zipfile
 
@@ -147,9 +150,9 @@ def test_a_new_room_takes_200_occupants(s, people):
 def test_resources_are_normalized_by_nfkc(s, people, connect, bound):
     anna, = people(1)
     room = "%s@conference.%s" % (anna.jid.split("@")[0], s.domain)
+    anna.ask("muc.createInstantRoom", "jid", room=room, nick="Ann")
     client = connect(anna, server=s, presence="", resource=bound)
     assert client.jid == anna.jid + "/TM"
-    anna.ask("muc.createInstantRoom", "jid", room=room, nick="Ann")
     assert is_done(anna.ask("muc.enterRoom", room=room, nick="Ann", resource="\u2122"))
     client.until(lambda p: p.get("from") == room + "/Ann")
 
@@ -216,8 +219,7 @@ def test_other_peoples_data_is_read_as_by_xmpp(s, root, people, connect):
     def seen():
         return anna.ask("vcard.getVcard", "formattedName", user=ben.jid), \
             anna.ask("last.getLast", "status", user=ben.jid)
-    assert seen() == ({"formattedName": "Ben"}, "!not_allowed")
-    root("roster.setMutualSubscription", userA=anna.jid, userB=ben.jid, action=Enum("CONNECT"))
+    assert people(1, domain=s.other)[0].ask("last.getLast", "status", user=ben.jid) == "!not_allowed"
     assert seen() == ({"formattedName": "Ben"}, {"status": "Out"})
     for who, whom, codes in ((ben, anna, ("!vcard_not_found", "!not_allowed")),
                              (anna, ben, ("!not_acceptable", "!not_acceptable"))):
@@ -299,10 +301,14 @@ def test_personal_data_goes_to_a_file(s, root, people):
 
 @pytest.fixture(scope="module")
 def lean():
-    """Without an archive or names of rooms. Its other host type has few accounts, and no last activity."""
+    """Without an archive or names of rooms. Strangers have few accounts, and no last activity."""
     server = mk.Server({"host_types": {
         "people": {"compatibility": "mongooseim", "plugins": {
+            "graphql": {"host_types": {"strangers": {"not_loaded": ["blocklist", "roster"]}}},
             "mam": mk.off("its absence is tested"), "muc-light": {"fields": {"subject": {}}}}},
+        "guests": {"compatibility": "mongooseim", "mechanisms": ["ANONYMOUS"], "plugins": {"anonymous": {}}},
+        "staff": {"compatibility": "mongooseim", "plugins": {
+            "inbox": {}, "message": {}, "stanza-id": {}, "mam": {}, "muc-light": {"is_logged": False}}},
         "strangers": {"plugins": {"last": mk.off("its absence is tested"),
                                   "internal": {"max_accounts": 2}}}}})
     server.http = server.add_http(admin_user="root", admin_password="geheim")
@@ -327,6 +333,48 @@ def test_a_light_room_without_a_name(lean):
     room = lean.ask("muc_light.createRoom", "jid", mucDomain=service, owner=lean.account().jid, subject="S")
     assert lean.ask("muc_light.listRooms", "rooms { jid name }", mucDomain=service) == {
         "rooms": [dict(room, name=None)]}
+
+
+def test_a_host_type_without_a_blocklist_keeps_its_suspensions(lean, connect):
+    anna = lean.account(domain=lean.strange)
+    lean.ctl("account", "suspend", anna.jid)
+    for operation in "blocklist.addUser", "blocklist.removeUser":
+        assert lean.ask(operation, user=anna.jid) == "!deps_not_loaded"
+    assert lean.ask("blocklist.listBlockedUsers", "jid", domain=lean.strange) == "!deps_not_loaded"
+    assert lean.ask("blocklist.userCount", domain=lean.strange) == "!deps_not_loaded"
+    assert lean.ask("blocklist.userCount", domain=lean.domain) == 0
+    assert lean.ask("roster.listContacts", "jid", user=anna.jid) == "!deps_not_loaded"
+    with pytest.raises(mk.AuthFailed, match="account-disabled"):
+        connect(anna, server=lean)
+    lean.ask("account.removeUser", "jid", user=anna.jid)
+
+
+def test_an_anonymous_domain_gets_no_accounts(lean):
+    lean.ask("domain.addDomain", "status", domain="guests.test", hostType="guests")
+    assert lean.ask("account.registerUser", "jid", domain="guests.test", password="x") == "!not_allowed"
+
+
+def test_an_address_is_an_unknown_domain(s, root):
+    assert root("blocklist.userCount", domain="a@b") == "!domain_not_found"
+    assert root("domain.addDomain", "status", domain="a@b", hostType="people").startswith("!")
+    with GraphQL(s.http, ("root", "geheim")) as g:
+        assert g.error('{ blocklist { userCount(domain: "a@%s") } }' % s.domain) == (400, "input_coercion")
+
+
+def test_all_log_levels_are_kept(lean):
+    for level in "NONE", "CRITICAL", "WARNING", "ALL", "INFO":
+        lean.ask("server.setLoglevel", level=Enum(level))
+        assert lean.ask("server.getLoglevel") == level
+
+
+def test_the_clients_of_its_owner_enter_an_instant_room(s, root, people, connect):
+    anna, = people(1)
+    clients = [connect(anna, server=s, presence="") for _ in range(2)]
+    for name, ask, args in ("first", root, {"owner": anna.jid}), ("second", anna.ask, {}):
+        room = "%s@conference.%s" % (name, s.domain)
+        assert ask("muc.createInstantRoom", "jid", room=room, nick="Ann", **args) == {"jid": room}
+        for client in clients:
+            client.until(lambda p, room=room: p.get("from") == room + "/Ann")
 
 
 def test_a_full_domain_gets_no_accounts(lean):
@@ -399,3 +447,45 @@ def test_a_broadcast_that_has_not_failed_has_no_reason(lean):
                        recipientGroup=Enum("ALL_USERS_IN_DOMAIN"))
     assert lean.ask("broadcast.getBroadcast", "abortionReason", domain=lean.other, id=started["ids"][0]) == {
         "abortionReason": None}
+
+
+def test_the_global_bin_covers_the_host_types_that_emulate(lean, connect):
+    anna, ben = (connect(lean.account(), server=lean, presence="") for _ in range(2))
+    anna.send("<message type='chat' to='%s'><body>x</body></message>" % ben.jid)
+    ben.expect("message")
+    anna.iq("set", "<query xmlns='erlang-solutions.com:xmpp:inbox:0#conversation' jid='%s'><box>bin</box>"
+            "</query>" % ben.jid.split("/")[0])
+    assert [lean.ask("inbox.flushGlobalBin", hostType=t) for t in ("strangers", "staff")] == [0, 1]
+
+
+def test_personal_data_has_csv_files(s, root, people, connect):
+    anna, ben = people(2)
+    phone, desk = (connect(a, server=s, presence="") for a in (anna, ben))
+    for body in "one", 'a "b",\nc':
+        desk.message(phone.jid, body)
+        phone.expect("message")
+    anna.ask("roster.addContact", contact=ben.jid, name='"Ben"', groups=["A", "B"])
+    anna.ask("vcard.setVcard", "formattedName", vcard={"formattedName": "Anna", "nameComponents": {}})
+    anna.ask("private.setPrivate", elementString="<x xmlns='urn:x'/>")
+    phone.iq("set", "<pubsub xmlns='http://jabber.org/protocol/pubsub'><publish node='n'><item id='i'>"
+             "<x xmlns='urn:x'/></item></publish><publish-options><x xmlns='jabber:x:data' type='submit'>"
+             "<field var='FORM_TYPE'><value>http://jabber.org/protocol/pubsub#publish-options</value></field>"
+             "<field var='pubsub#access_model'><value>open</value></field></x></publish-options></pubsub>")
+    root("gdpr.retrievePersonalData", username=anna.user, domain=s.domain, resultFilepath="csv.zip")
+    with zipfile.ZipFile(next(pathlib.Path(s.path("")).rglob("csv.zip"))) as z:
+        files = {n[:-4]: list(csv.reader(io.StringIO(z.read(n).decode())))[1:] for n in z.namelist()[1:]}
+    assert files["roster"] == [[ben.jid, '"Ben"', "none", "none", "A, B", "", ""]]
+    assert [row[1] for row in files["mam_pm"]] == [desk.jid] * 2
+    assert [(row[0], ",\nc" in row[1], row[2]) for row in files["inbox"]] == [(ben.jid, True, "2")]
+    assert (files["vcard"][0][0], files["private"][0][0]) == (anna.jid, "urn:x")
+    assert ["n", "open"] in files["pubsub_nodes"]
+    assert ["n", "i"] in [row[:2] for row in files["pubsub_items"]]
+    assert "offline" not in files
+
+
+def test_light_rooms_that_are_not_logged(lean):
+    lean.ask("domain.addDomain", "status", domain="quiet.test", hostType="staff")
+    owner, room = "anna@quiet.test", "tea@muclight.quiet.test"
+    lean.command("account register", jid=owner, password="secret")
+    lean.ask("muc_light.createRoom", "jid", mucDomain="muclight.quiet.test", owner=owner, id="tea")
+    assert lean.ask("muc_light.getRoomMessages", "stanzas { sender }", room=room) == {"stanzas": []}

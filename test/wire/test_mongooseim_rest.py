@@ -24,6 +24,8 @@ def s():
             ["account", "inbox", "muc", "muc_light", "roster", "session", "stanza"]}}}}})
     server.http = server.add_http(admin_user=ROOT[0], admin_password=ROOT[1])
     server.admin = server.add_http(admin_user=ROOT[0], admin_password=ROOT[1], routes=["admin-rest", "api"])
+    server.narrow = server.add_http(admin_user=ROOT[0], admin_password=ROOT[1], server_header="Burrow",
+                                    allowed_categories=["muc_light", "session", "server"])
     server.start()
     yield server
     server.close()
@@ -284,6 +286,22 @@ def test_allowed_categories(s):
         "server": None, "checkAuth": {"authStatus": "AUTHORIZED"}, "account": {"countUsers": 0}})
     assert [(e["path"], e["extensions"]["code"]) for e in answer["errors"]] == [
         (["server"], "category_disabled")]
+
+
+def test_allowed_categories_of_a_listener(s):
+    with GraphQL(s.narrow, ROOT) as g:
+        answer = g.run("{ server { getLoglevel } session { countSessions } muc { __typename } }")[1]
+        assert [e["path"] for e in answer["errors"]] == [["server"], ["muc"]]
+        assert [g("GET", "/api/%s/%s" % (p, s.domain))[0] for p in ("users", "sessions")] == [403, 200]
+
+
+def test_the_server_header(s):
+    with Api(s.narrow) as api:
+        assert api.http.get("/api/contacts")["Server"] == "Burrow"
+
+
+def test_an_unknown_path(admin):
+    assert admin("GET", "/api/nothing")[0] == 404
 
 
 def test_a_document_with_only_a_disabled_category(s):

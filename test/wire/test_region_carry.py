@@ -29,6 +29,7 @@ ROOT = ("root", "geheim")
 def prepare(s):
     s.http = s.ws_port = s.bosh_port = s.add_http(
         unsafe_plain_without_tls=True, admin_user=ROOT[0], admin_password=ROOT[1])
+    s.narrow = s.add_http(unsafe_plain_without_tls=True, allowed_categories=["vcard"] * 60)
     s.config["listeners"][0]["client_certificates"] = True
     s.config["limits"].update(wrong_passwords=1000)
     plugins = s.config["host_types"]["people"]["plugins"]
@@ -458,6 +459,8 @@ def test_the_client_api_and_its_events(eu, us):
         assert [m["from"] for m in api("GET", "/api/messages")[1]] == [a.jid]
     with GraphQL(eu.http, (a.jid, a.password)) as g:
         assert g.data("{ checkAuth { username } }")["checkAuth"] == {"username": a.jid}
+    with GraphQL(eu.narrow, (a.jid, a.password)) as g:
+        assert g.error("{ roster { listContacts { jid } } }") == (200, "category_disabled")
 
 
 # ---- search, uploads, announcements ----------------------------------------------------------

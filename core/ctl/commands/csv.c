@@ -1,8 +1,8 @@
 /*
  * ctl/commands/csv.c - accounts from a table: lines USER,DOMAIN,PASSWORD (RFC 4180)
  *
- * meerkatctl opens the file. Over HTTP it is a file of the server's, and only a name that ends in .csv is
- * opened: what can't be read as an account may be told, and that must never be somebody's key.
+ * meerkatctl opens the file. Over HTTP it is a file of the server's, and only a name with the extension .csv
+ * is opened: what can't be read as an account may be told, and that must never be somebody's key.
  */
 #include "ctl/commands/commands.h"
 
@@ -213,12 +213,20 @@ static int add_all(struct mk_cmd *c, struct mk_store *st, char *text)
 	return e;
 }
 
+/* Further extensions may follow, as in users.csv.1. */
+static bool is_named_csv(const char *path)
+{
+	const char *slash = strrchr(path, '/'), *name = slash != NULL ? slash + 1 : path;
+	const char *last = strrchr(name, '.');
+
+	return last != name && (mk_streq(last, ENDING) || strstr(name, ENDING ".") != NULL);
+}
+
 /* What the caller has opened; else a path from the data folder on, or an absolute one.
  * NULL after a failure that is told. */
 static char *read_file(struct mk_cmd *c, const char *name, size_t *n_out)
 {
 	struct mk_buf path = { 0 };
-	size_t n = strlen(name);
 	struct stat s;
 	char *text = NULL;
 	int fd;
@@ -228,7 +236,7 @@ static char *read_file(struct mk_cmd *c, const char *name, size_t *n_out)
 			mk_cmd_fail(c, -MK_EINVAL, "%s: %s", name, mk_file_error(errno));
 		return text;
 	}
-	if (n <= strlen(ENDING) || strcmp(name + n - strlen(ENDING), ENDING) != 0) {
+	if (!is_named_csv(name)) {
 		mk_cmd_fail(c, -MK_EINVAL, "the name of the file must end in " ENDING);
 		return NULL;
 	}

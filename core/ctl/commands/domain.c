@@ -806,6 +806,8 @@ static int do_domain_types(struct mk_cmd *c, struct mk_diag *d)
 		mk_cmd_str(c, "type", t == mk_global_type ? "" : t->name);
 		mk_cmd_str(c, "plugins", mk_buf_z(&plugins));
 		mk_cmd_str(c, "sources", mk_buf_z(&sources));
+		if (atomic_load(&t->emulates_mongooseim))
+			mk_cmd_str(c, "compatibility", "mongooseim");
 		mk_buf_free(&plugins);
 		mk_buf_free(&sources);
 	}
@@ -813,7 +815,7 @@ static int do_domain_types(struct mk_cmd *c, struct mk_diag *d)
 }
 COMMAND(domain_types, "domain types", "GET /types",
 	"Lists the host types: their plugins, and where their accounts come from. The row without a type has "
-	"the plugins that run once for all.", NULL, .result = "[type, plugins, sources]")
+	"the plugins that run once for all.", NULL, .result = "[type, plugins, sources, compatibility]")
 {
 	UNUSED;
 	return mk_cmd_on_main(c, do_domain_types);

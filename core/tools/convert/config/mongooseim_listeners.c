@@ -22,6 +22,19 @@ static bool demands_certificate(struct node *tls)
 	       flag(get(tls, "disconnect_on_failure"), true, true);
 }
 
+static void take_client_ca(struct node *l, struct node *tls)
+{
+	if (!demands_certificate(tls))
+		return;
+	listener_demand_certificate(l, text(get(tls, "cacertfile")));
+	if (peek(l, "client_ca") == NULL)
+		return;
+	if (is(peek_text(peek(tls, "verify_mode")), "selfsigned_peer"))
+		set(l, "unsafe_self_signed_clients", "true");
+	if (!is_empty(peek(tls, "crl_files")))
+		shut(l, "it had crl_files; append them to the file of `client_ca`");
+}
+
 static struct node *listener_of(struct node *root, struct node *n, const char *kind, const char *tls)
 {
 	struct node *shaper = get(n, get(n, "shaper_rule") != NULL ? "shaper_rule" : "shaper"), *l, *rate;
@@ -107,8 +120,7 @@ static void take_component(struct node *root, struct node *n)
 		set(plugin(NULL, "component"), "several", "replace");
 		take(get(n, "conflict_behaviour"));
 	}
-	if (demands_certificate(tls))
-		listener_demand_certificate(l, NULL);
+	take_client_ca(l, tls);
 	take_access(l, get(n, "access"), EVERYBODY);
 }
 
@@ -129,13 +141,31 @@ static void take_path(struct node *handler, const char *ours)
 		take(get(handler, "path"));
 }
 
+/* False: the listener has other ones already. */
+static bool take_categories(struct node *l, struct node *handler)
+{
+	struct node *theirs = get(handler, "allowed_categories"), *ours = peek(l, "allowed_categories");
+
+	if (theirs == NULL)
+		return true;
+	if (ours != NULL)
+		return is_same(ours, theirs) && take(theirs);
+	EACH_VALUE(n, theirs)
+		include(child(l, "allowed_categories", LIST), text(n));
+	if (handler->parent->first->next != NULL ||
+	    peek(handler->parent->parent, "mongoose_admin_api") != NULL)
+		note(CHANGED, "%s: allowed_categories hold for all of GraphQL and the admin REST API there",
+			listener_name(l));
+	return true;
+}
+
 static void take_graphql(struct node *l, struct node *handler)
 {
 	const char *schema = text(get(handler, "schema_endpoint"));
 
-	if (peek(handler, "allowed_categories") != NULL) {
-		note(CLOSED, "%s: GraphQL, which had allowed_categories; the plugin graphql has them for all "
-			"ports together", listener_name(l));
+	if (!take_categories(l, handler)) {
+		note(CLOSED, "%s: a handler of GraphQL, whose allowed_categories differ from another's; "
+			"give it a port of its own", listener_name(l));
 		return;
 	}
 	plugin(NULL, "graphql");
@@ -202,8 +232,8 @@ static void take_http(struct node *root, struct node *n)
 	EACH(module, get(n, "handlers"))
 		for (struct node *handler = module->first; handler != NULL; handler = handler->next)
 			take_handler(l, module->key, handler);
-	if (demands_certificate(tls))
-		listener_demand_certificate(l, NULL);
+	take_client_ca(l, tls);
+	take_options(l, OPTIONS(OPTION("general.http_server_name", "server_header", AS_TEXT)), root);
 	EACH(route, tls == NULL ? peek(l, "routes") : NULL)
 		if (is_among(route->text, "bosh websocket client-api graphql-user"))
 			listener_allow_plain(l);

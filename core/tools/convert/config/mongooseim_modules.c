@@ -383,6 +383,7 @@ static const struct module modules[] = {
 		RANGE("max_wait", "max_wait", AS_SECONDS, SECOND, HOUR, "1h"),
 		OPTION("server_acks", "always_ack", AS_FLAG), OPTION("host_types", "host_types", AS_LIST),
 		RANGE("max_pause", "max_pause", AS_SECONDS, SECOND, HOUR, NULL)) },
+	{ "mod_broadcast", .ours = "announce" },
 	{ "mod_caps", .ours = "caps",
 		OPTIONS(RANGE("iq_response_timeout", "timeout", AS_MILLISECONDS, 100, 300 * SECOND, NULL)) },
 	{ "mod_carboncopy", .ours = "carbons" },
@@ -429,11 +430,44 @@ static const struct module modules[] = {
 	{ 0 }
 };
 
+/* mod_mam archives the rooms of one service at most. */
+static void take_room_archive(struct host *h, struct node *all, const char *module, const char *name,
+	const char *default_host)
+{
+	struct node *mam = peek(all, peek(all, "mod_mam") != NULL ? "mod_mam" : "mod_mam_meta");
+	const char *host = peek_text(peek(peek(all, module), "host"));
+
+	if (mam == NULL || peek(h->plugins, name) == NULL)
+		return;
+	if (peek(mam, "muc") != NULL &&
+	    is_among(replaced(host != NULL ? host : default_host, "@HOST@", h->name),
+		replaced(text_or(get(mam, "muc.host"), "conference.@HOST@"), "@HOST@", h->name)))
+		return;
+	set(plugin(h, name), "is_logged", "false");
+	note(CHANGED, "%s: `is_logged` is off, since mod_mam.muc is not for this service", module);
+}
+
+/* Meerkat always has suspensions and rosters, so their modules only decide about categories of GraphQL. */
+static void switch_off_category(const struct host *h, const char *category)
+{
+	struct node *graphql = peek(result.plugins, "graphql");
+
+	if (graphql != NULL)
+		include(child(child(child(graphql, "host_types", MAP), h->type_name, MAP), "not_loaded",
+			LIST), category);
+}
+
 void mongooseim_take_modules(struct host *h, struct node *options)
 {
 	struct node *bosh = peek(peek(options, "services"), "service_bosh");
 
 	take_modules(h, modules, get(options, "modules"));
+	take_room_archive(h, get(options, "modules"), "mod_muc", "muc", "conference.@HOST@");
+	take_room_archive(h, get(options, "modules"), "mod_muc_light", "muc-light", "muclight.@HOST@");
+	if (!take(get(options, "modules.mod_blocklist")))
+		switch_off_category(h, "blocklist");
+	if (get(options, "modules.mod_roster") == NULL)
+		switch_off_category(h, "roster");
 	/* Newer versions have it as a service. */
 	if (bosh != NULL)
 		take_modules(h, modules, add_view(add(NULL, NULL, MAP), "mod_bosh", bosh)->parent);

@@ -1,0 +1,192 @@
+/*
+ * graphql/export-csv.c - MongooseIM's CSV files of personal data (RFC 4180)
+ *
+ * They are views of the rows of `storage export`. Runs in the job of export.c.
+ */
+#include "json.h"
+#include "operation.h"
+
+#include <meerkat/svc/roster.h>
+
+enum { COLUMNS = 7 };
+
+/* key: a column of the row. The text is borrowed from the row, or in a. */
+typedef const char *cell_fn(struct mk_arena *a, const struct mk_json *row, const char *key);
+
+static const char *plain(struct mk_arena *a, const struct mk_json *row, const char *key)
+{
+	return json_text(a, mk_json_get(row, key));
+}
+
+static int64_t number(const struct mk_json *row, const char *key)
+{
+	return mk_json_int(mk_json_get(row, key), 0);
+}
+
+static const char *stamp(struct mk_arena *a, int64_t ms)
+{
+	char text[32];
+
+	mk_time_format(text, ms);
+	return mk_arena_strdup(a, text);
+}
+
+/* In whole seconds. */
+static const char *date(struct mk_arena *a, const struct mk_json *row, const char *key)
+{
+	return mk_arena_printf(a, "%.19sZ", stamp(a, number(row, key)));
+}
+
+static const char *date_of_id(struct mk_arena *a, const struct mk_json *row, const char *key)
+{
+	return stamp(a, mk_uid_wall_ms(number(row, key)));
+}
+
+static const char *first_word(struct mk_arena *a, const struct mk_json *row, const char *key)
+{
+	const char *z = plain(a, row, key);
+
+	return mk_arena_strndup(a, z, strcspn(z, " "));
+}
+
+static const char *account(struct mk_arena *a, const struct mk_json *row, const char *key)
+{
+	return mk_arena_printf(a, "%s@%s", plain(a, row, key), plain(a, row, "domain"));
+}
+
+static const char *publisher(struct mk_arena *a, const struct mk_json *row, const char *key)
+{
+	return *plain(a, row, key) != '\0' ? plain(a, row, key) : account(a, row, "user");
+}
+
+static const char *sender(struct mk_arena *a, const struct mk_json *row, const char *key)
+{
+	struct mk_elem *e;
+
+	return mk_elem_read(a, mk_strz(plain(a, row, key)), &e) == 0 && mk_elem_attr(e, "from") != NULL
+		? mk_elem_attr(e, "from") : "";
+}
+
+static const char *status(struct mk_arena *a, const struct mk_json *row, const char *key)
+{
+	struct mk_elem *e;
+	struct mk_str s = mk_elem_read(a, mk_strz(plain(a, row, key)), &e) == 0
+		? mk_elem_child_text(e, "status", NULL) : MK_STR_NONE;
+
+	return s.n != 0 ? mk_arena_strndup(a, s.p, s.n) : "";
+}
+
+static const char *subscription(struct mk_arena *a, const struct mk_json *row, const char *key)
+{
+	static const char *const names[] = { "none", [MK_ROSTER_TO] = "to", [MK_ROSTER_FROM] = "from",
+		[MK_ROSTER_TO | MK_ROSTER_FROM] = "both" };
+
+	(void)a;
+	return names[number(row, key) & (MK_ROSTER_TO | MK_ROSTER_FROM)];
+}
+
+static const char *requests(struct mk_arena *a, const struct mk_json *row, const char *key)
+{
+	static const char *const names[2][2] = { { "none", "in" }, { "out", "both" } };
+
+	(void)a;
+	return names[number(row, key) != 0][!json_is_null(mk_json_get(row, "pending_in"))];
+}
+
+/* Each one ends with a line feed; a backslash escapes. */
+static const char *groups(struct mk_arena *a, const struct mk_json *row, const char *key)
+{
+	struct text t = { .arena = a };
+
+	for (const char *p = plain(a, row, key); *p != '\0' && p[1] != '\0'; p++) {
+		if (*p == '\n')
+			text_add(&t, ", ");
+		else
+			text_add(&t, "%c", *p == '\\' ? *++p : *p);
+	}
+	return t.z != NULL ? t.z : "";
+}
+
+/* A node has a line NAME=VALUE for each option that is not PEP's default. */
+static const char *access_model(struct mk_arena *a, const struct mk_json *row, const char *key)
+{
+	static const char name[] = "access_model=";
+	const char *lines = plain(a, row, key);
+
+	for (const char *p = lines; *p != '\0'; p += 1 + (*p == '\\' && p[1] != '\0'))
+		if ((p == lines || *p == '\n') && strncmp(p + (*p == '\n'), name, sizeof name - 1) == 0) {
+			p = strchr(p, '=') + 1;
+			return mk_arena_strndup(a, p, strcspn(p, "\n"));
+		}
+	return "presence";
+}
+
+static const struct view {
+	const char *file, *tables[2];
+	struct { const char *title; cell_fn *fn; const char *key; } columns[COLUMNS];
+} views[EXPORT_CSV_FILES] = {
+	{ "vcard.csv", { "vcard" }, { { "jid", plain, "user" }, { "vcard", plain, "vcard" } } },
+	{ "roster.csv", { "roster" }, { { "jid", plain, "contact" }, { "name", plain, "name" },
+		{ "subscription", subscription, "subscription" }, { "ask", requests, "ask" },
+		{ "groups", groups, "groups" }, { "askmessage", status, "pending_in" },
+		{ "xs", NULL, NULL } } },
+	{ "private.csv", { "private" }, { { "ns", first_word, "element" }, { "xml", plain, "xml" } } },
+	{ "offline.csv", { "offline_message" }, { { "timestamp", date, "time" }, { "from", sender, "stanza" },
+		{ "to", account, "user" }, { "packet", plain, "stanza" } } },
+	{ "mam_pm.csv", { "archive_box" }, { { "id", plain, "id" }, { "from", sender, "stanza" },
+		{ "message", plain, "stanza" } } },
+	{ "inbox.csv", { "inbox_entry", "inbox_bin" }, { { "jid", plain, "peer" },
+		{ "content", plain, "message" }, { "unread_count", plain, "unread" },
+		{ "timestamp", date_of_id, "id" } } },
+	{ "pubsub_items.csv", { "pubsub_item" }, { { "node_id", plain, "node" }, { "item_id", plain, "item" },
+		{ "publisher_jid", publisher, "publisher" }, { "payload", plain, "payload" } } },
+	{ "pubsub_nodes.csv", { "pubsub_node" }, { { "node_id", plain, "node" },
+		{ "access_model", access_model, "config" } } },
+	{ "pubsub_subscriptions.csv", { "pubsub_subscription" }, { { "service_jid", plain, "account" },
+		{ "node_id", plain, "node" }, { "subscriber_jid", plain, "jid" } } },
+};
+
+static void add_cell(struct text *t, const char *z)
+{
+	const char *quote = strpbrk(z, "\",\r\n") != NULL ? "\"" : "";
+
+	text_add(t, "%s", quote);
+	for (const char *end; (end = strchr(z, '"')) != NULL; z = end + 1)
+		text_add(t, "%.*s\"\"", (int)(end - z), z);
+	text_add(t, "%s%s", z, quote);
+}
+
+/* row NULL: the titles. */
+static void add_line(struct text *t, const struct view *v, const struct mk_json *row)
+{
+	struct mk_arena *a = mk_arena_new();
+
+	for (size_t k = 0; k < COLUMNS && v->columns[k].title != NULL; k++) {
+		text_add(t, "%s", k != 0 ? "," : "");
+		if (row == NULL)
+			add_cell(t, v->columns[k].title);
+		else if (v->columns[k].fn != NULL)
+			add_cell(t, v->columns[k].fn(a, row, v->columns[k].key));
+	}
+	text_add(t, "\r\n");
+	mk_arena_free(&a);
+}
+
+struct mk_str export_csv(struct mk_arena *a, const struct mk_json *rows, unsigned index,
+	const char **name_out)
+{
+	const struct view *v = &views[index];
+	struct text t = { .arena = a };
+
+	for (size_t k = 0; k < mk_json_count(rows); k++) {
+		const char *table = plain(a, mk_json_at(rows, k), "table");
+
+		if (!mk_streq(table, v->tables[0]) && !mk_streq(table, v->tables[1]))
+			continue;
+		if (t.n == 0)
+			add_line(&t, v, NULL);
+		add_line(&t, v, mk_json_at(rows, k));
+	}
+	*name_out = v->file;
+	return (struct mk_str){ t.z, t.n };
+}
