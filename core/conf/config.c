@@ -525,8 +525,10 @@ static void listeners(struct build *b)
 		n++;
 		listener(b, l, where);
 		proxies(b, l, where);
-		if (l->client_ca != NULL && l->tls != MK_TLS_DIRECT)
-			REFUSE(b, mk_node_get(c, "client_ca"), where, "client_ca", "needs 'tls: direct'");
+		if (l->client_ca != NULL && l->tls != MK_TLS_DIRECT &&
+		    (l->tls != MK_TLS_STARTTLS_REQUIRED || !mk_streq(l->kind, "c2s")))
+			REFUSE(b, mk_node_get(c, "client_ca"), where, "client_ca",
+			       "needs 'tls: direct', or 'tls: starttls' with the kind c2s");
 		if (l->self_signed_clients && l->client_ca == NULL)
 			REFUSE(b, c, where, "unsafe_self_signed_clients", "needs client_ca");
 		if (l->xmpp && (l->tls != MK_TLS_DIRECT || l->own == NULL || mk_streq(l->kind, "s2s")))

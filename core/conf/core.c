@@ -287,7 +287,7 @@ static const struct mk_conf_item listener_items[] = {
 		"For XMPP over TCP; HTTP still answers."),
 	TEXT(struct mk_config_listener, MK_CONF_FILE, "client_ca", client_ca, LIVE, NULL, NULL,
 		"PEM file with authorities, and any revocation lists. Only clients with a certificate of "
-		"theirs can connect; they still have to log in. Needs tls: direct."),
+		"theirs can connect; they still have to log in. Needs tls: direct, or starttls with c2s."),
 	BOOL(struct mk_config_listener, "unsafe_self_signed_clients", self_signed_clients, LIVE, "no",
 		"With client_ca, also accepts any self-signed certificate. Anybody can make one."),
 	BOOL(struct mk_config_listener, "xmpp", xmpp, LIVE, "no",

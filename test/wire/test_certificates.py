@@ -283,7 +283,13 @@ def test_a_listener_with_client_ca(authority, tmp_path):
     with contextlib.closing(Server({})) as s:
         strict = s.add_http(tls="direct", client_ca=str(file))
         lax = s.add_http(tls="direct", client_ca=str(file), unsafe_self_signed_clients=True)
+        s.config["listeners"][0]["client_ca"] = str(file)
         s.start()
+        with s.client(s.account()) as c, pytest.raises((OSError, AssertionError)):
+            c.login()
+        with s.client(s.account()) as c:
+            c.certificate = good
+            c.login()
         for version in ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3:
             assert health(strict, good, version) == health(lax, own, version) == 200
             assert health(strict, own, version) == "BAD_CERTIFICATE"

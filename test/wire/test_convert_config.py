@@ -188,7 +188,8 @@ def test_whom_an_ejabberd_federates_with(ejabberd, rule, ours):
 
 def test_logins_are_no_wider_than_before(ejabberd):
     ejabberd(listen=C2S + ", tls_verify: true, cafile: CERTS/fullchain.pem").has(
-        "client_certificates: true", "mechanisms: [ EXTERNAL ]").reports(CLOSED, "tls_verify").passes_check()
+        "client_certificates: true", "client_ca: ").lacks("EXTERNAL").passes_check()
+    ejabberd(listen=C2S + ", tls_verify: true").has("mechanisms: [ EXTERNAL ]").reports(CLOSED, "tls_verify")
     ejabberd("disable_sasl_mechanisms: [ digest-md5, plain ]").has("SCRAM-SHA-1").lacks(
         "PLAIN").passes_check()
     ejabberd("auth_method: ldap\nldap_base: dc=test\nldap_uids: { mail: '%u@a.test' }\n"
@@ -324,7 +325,7 @@ language = "en"
 def test_certificates_of_clients(config, tls, demands):
     made = config("mongooseim.toml", HOSTS + '[auth.rdbms]\n[[listen.c2s]]\nport = 5223\n'
                   'tls = { mode = "tls", %s }' % tls).has("port: 5223")
-    assert ("mechanisms: [ EXTERNAL ]" in made.settings) == demands
+    assert (("client_ca: " if "cacertfile" in tls else "[ EXTERNAL ]") in made.settings) == demands
 
 
 LDAP = {

@@ -115,6 +115,8 @@ void listener_demand_certificate(struct node *listener, const char *ca_file)
 		return;
 	}
 	set(listener, "client_certificates", "true");
+	if (has(listener, "tls", "direct") || has(listener, "tls", "starttls"))
+		set_file(listener, "client_ca", ca_file);
 	EACH_HOST(h) {
 		set_file(plugin(h, "certificates"), "ca_file", ca_file);
 		set(plugin(h, "certificates"), "additions", "false");
@@ -216,13 +218,13 @@ static bool takes_passwords(const struct node *l)
 		: contains(peek(l, "routes"), "bosh") || contains(peek(l, "routes"), "websocket");
 }
 
-/* The old servers demand a certificate per listener, Meerkat per host type. */
+/* Where a listener has no client_ca, only the host types can demand a certificate. */
 static void finish_client_certificates(void)
 {
 	const struct node *demanding = NULL, *other = NULL;
 
 	EACH_OPEN(l) {
-		if (peek(l, "client_certificates") != NULL)
+		if (peek(l, "client_certificates") != NULL && peek(l, "client_ca") == NULL)
 			demanding = l;
 		if (takes_passwords(l))
 			other = l;

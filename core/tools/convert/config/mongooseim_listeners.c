@@ -84,9 +84,9 @@ static void take_c2s(struct node *root, struct node *n)
 	if (is_optional)
 		listener_allow_plain(l);
 	/* Where TLS is optional, so is the certificate. */
-	if (!is_optional && demands_certificate(tls))
-		listener_demand_certificate(l, text(get(tls, "cacertfile")));
-	else if (is_optional && tls != NULL && demands_certificate(tls))
+	if (!is_optional)
+		take_client_ca(l, tls);
+	else if (tls != NULL && demands_certificate(tls))
 		note(CHANGED, "%s: verify_mode has no effect, since TLS is optional there", listener_name(l));
 	if (peek(n, "allowed_auth_methods") != NULL)
 		shut(l, "allowed_auth_methods; Meerkat has the same sources on all ports");
