@@ -65,6 +65,11 @@ static int read_nodes(struct call *c, const struct node *collection, const char 
 	return err;
 }
 
+static bool is_at_top(struct call *c, const struct node *n)
+{
+	return n->config.collections.n == 0 && hometree_parent(c, n->name) == NULL;
+}
+
 static int add_nodes(struct call *c, const struct node *collection, struct mk_elem *query)
 {
 	struct mk_rsm rsm = { .size = sizeof rsm };
@@ -87,7 +92,7 @@ static int add_nodes(struct call *c, const struct node *collection, struct mk_el
 		for (uint32_t k = 0; err == 0 && k < n; k++) {
 			bool is_seen = false;
 
-			if (collection != NULL || nodes[k].config.collections.n == 0)
+			if (collection != NULL || is_at_top(c, &nodes[k]))
 				err = add_node(c, &nodes[k], query, &is_seen);
 			after = nodes[k].name;
 			if (!is_seen && c->at.is_account)
@@ -138,6 +143,18 @@ static int add_item_page(struct call *c, const struct node *n, struct mk_elem *q
 	return 0;
 }
 
+struct branches { const char *parent; struct mk_elem *query; uint32_t n; };
+
+static int add_branch(struct call *c, const struct node *n, void *arg)
+{
+	struct branches *b = arg;
+	bool is_seen = false;
+	int err = mk_streq(hometree_parent(c, n->name), b->parent) ? add_node(c, n, b->query, &is_seen) : 0;
+
+	b->n += is_seen;
+	return err < 0 ? err : b->n == MOST;
+}
+
 static int add_items(struct call *c, const struct node *n, struct mk_elem *query)
 {
 	struct who w;
@@ -145,6 +162,8 @@ static int add_items(struct call *c, const struct node *n, struct mk_elem *query
 
 	if (err == 0 && who_may_read(&n->config, &w) != NULL)
 		return refuse_as(c, who_may_read(&n->config, &w));
+	if (err == 0)
+		err = hometree_each_below(c, n->name, add_branch, &(struct branches){ n->name, query, 0 });
 	if (err == 0 && n->config.node_type == TYPE_COLLECTION)
 		return add_nodes(c, n, query);
 	return err == 0 ? add_item_page(c, n, query) : err;
@@ -211,7 +230,7 @@ static int add_all(struct call *c, struct mk_elem *query)
 	struct node n;
 	int err;
 
-	if (name == NULL)
+	if (name == NULL || (c->at.is_account && pep_mode(c->inst) == PEP_OLD))    /* which ignores it */
 		return items ? add_nodes(c, NULL, query) : 0;
 	if (items && c->at.is_account && emulates(c))  /* MongooseIM lists no items of a PEP node */
 		return refuse(c, MK_ERR_ITEM_NOT_FOUND, NULL, NULL);
@@ -298,6 +317,8 @@ static void account_work(struct mk_inst *i, struct mk_store *st, void *data)
 	err = is_contact(&c, &knows_him);
 	while (!knows_him && mk_elem_first(q->query) != NULL)
 		mk_elem_remove(q->query, mk_elem_first(q->query));
+	if (err == 0 && !knows_him && pep_mode(i) == PEP_OLD && mk_elem_is(q->query, NULL, NS_INFO))
+		err = REFUSED;
 	if (err == 0)
 		err = add_all(&c, q->query);
 	/* XEP-0030 8: an account that does not exist has an empty list of items, also at a node. */
@@ -355,8 +376,8 @@ static bool on_account(struct mk_inst *i, struct mk_stanza *s, const struct mk_j
 	mk_stanza_set_id(q->answer, mk_stanza_id(s));
 	q->query = mk_elem_add(mk_stanza_root(q->answer), "query", items ? NS_ITEMS : NS_INFO);
 	mk_elem_set(q->query, "node", node);
-	if (items && node == NULL)
-		mk_disco_fill(i, MK_DISCO_ACCOUNT, true, q->account, NULL, mk_stanza_from(s), q->query);
+	if (items ? node == NULL : pep_mode(i) == PEP_OLD)
+		mk_disco_fill(i, MK_DISCO_ACCOUNT, items, q->account, NULL, mk_stanza_from(s), q->query);
 	mk_job(i, account_work, account_done, q);
 	return true;
 }
@@ -400,28 +421,35 @@ static void mongooseim_info(struct mk_inst *i, const struct mk_jid *about, const
 			mk_jid_local(about).n != 0 ? NS_PUBSUB "#access-open" : NS_PUBSUB);
 		return;
 	}
+	if (pep_mode(i) == PEP_NO)
+		return;
 	e = mk_elem_add(query, "identity", NULL);
 	mk_elem_set(e, "category", "pubsub");
 	mk_elem_set(e, "type", "pep");
+}
+
+static int accounts_start(struct mk_inst *i)
+{
+	int err = mk_disco_identity(i, MK_DISCO_ACCOUNT, "pubsub", "pep", NULL);
+
+	if (err == 0)
+		err = announce(i, MK_DISCO_ACCOUNT, at_accounts, sizeof at_accounts / sizeof *at_accounts);
+	return err == 0 ? mk_iq_divert(i, on_account) : err;
 }
 
 int disco_start(struct mk_inst *i)
 {
 	static const char *const at_services[] = { "access-open", "collections", "get-pending",
 		"multi-collections", "multi-subscribe" };
-	const uint32_t all = MK_DISCO_SERVICE | MK_DISCO_ACCOUNT;
+	const uint32_t all = MK_DISCO_SERVICE | (pep_mode(i) != PEP_NO ? MK_DISCO_ACCOUNT : 0);
 	int err = mk_disco_identity(i, MK_DISCO_SERVICE, "pubsub", "service", NULL);
 
-	if (err == 0)
-		err = mk_disco_identity(i, MK_DISCO_ACCOUNT, "pubsub", "pep", NULL);
 	if (err == 0)
 		err = mk_disco_feature(i, all, NS_PUBSUB);
 	if (err == 0)
 		err = announce(i, all, everywhere, sizeof everywhere / sizeof *everywhere);
 	if (err == 0)
 		err = announce(i, MK_DISCO_SERVICE, at_services, sizeof at_services / sizeof *at_services);
-	if (err == 0)
-		err = announce(i, MK_DISCO_ACCOUNT, at_accounts, sizeof at_accounts / sizeof *at_accounts);
 	if (err == 0)
 		err = mk_disco_extend(i, all | MK_DISCO_HOST, false, mongooseim_info);
 	for (int k = 0; err == 0 && k < 2; k++) {
@@ -430,5 +458,5 @@ int disco_start(struct mk_inst *i)
 			.fn = on_service };
 		err = mk_iq_handle(i, &iq);
 	}
-	return err == 0 ? mk_iq_divert(i, on_account) : err;
+	return err == 0 && pep_mode(i) != PEP_NO ? accounts_start(i) : err;
 }

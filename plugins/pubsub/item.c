@@ -182,8 +182,8 @@ static int find_or_make(struct call *c, const struct publication *p, struct node
 
 	if (err == -MK_ENOENT)
 		err = node_make(c, p->node, &p->wish, n);
-	if (err == REFUSED && c->refusal.error == MK_ERR_NOT_ACCEPTABLE && p->preconditions != NULL &&
-	    emulates(c))
+	if (err == REFUSED && p->preconditions != NULL && emulates(c) &&
+	    (c->refusal.error == MK_ERR_NOT_ACCEPTABLE || c->refusal.error == MK_ERR_BAD_REQUEST))
 		return refuse(c, MK_ERR_CONFLICT, "precondition-not-met", NULL);
 	if (err == 0 && p->preconditions != NULL && !config_meets(&n->config, c->arena, p->preconditions))
 		return refuse(c, MK_ERR_CONFLICT, "precondition-not-met", NULL);

@@ -463,6 +463,17 @@ int config_submit(struct config *c, struct mk_arena *a, const struct mk_elem *x,
 	return 0;
 }
 
+bool config_knows(const struct mk_elem *x)
+{
+	struct mk_str name, values[MOST_TEXTS];
+	uint32_t n;
+
+	for (const struct mk_elem *f = mk_elem_first(x); f != NULL; f = mk_elem_next(f))
+		if (field_read(f, &name, values, &n) && find(name) == NULL)
+			return false;
+	return true;
+}
+
 bool config_meets(const struct config *c, struct mk_arena *a, const struct mk_elem *x)
 {
 	struct mk_str name, values[MOST_TEXTS];

@@ -68,6 +68,8 @@ void config_meta(struct mk_elem *x, const struct config *c);
 /* What a submitted form says. Fields that nobody knows are skipped. -MK_EINVAL: *bad_out is an option
  * that can't have the value, without "pubsub#"; c is as it was. */
 int config_submit(struct config *c, struct mk_arena *a, const struct mk_elem *x, struct mk_str *bad_out);
+/* Whether each field of the form is an option. */
+bool config_knows(const struct mk_elem *x);
 /* XEP-0060 7.1.5: whether all that the form x asks for is so. */
 bool config_meets(const struct config *c, struct mk_arena *a, const struct mk_elem *x);
 

@@ -47,8 +47,16 @@ void config_of_new(struct call *c, struct config *out)
 static int apply(struct call *c, const struct wish *w, struct config *config)
 {
 	struct mk_str bad = MK_STR_NONE;
+	bool had_approval = config->access == ACCESS_AUTHORIZE;
 	int err = w->form != NULL ? config_submit(config, c->arena, w->form, &bad) : 0;
 
+	/* MongooseIM's mod_pubsub is stricter with a client's form. */
+	if (w->form != NULL && c->by != NULL && emulates_new_pep(c)) {
+		if (err < 0 || !config_knows(w->form))
+			return refuse(c, MK_ERR_BAD_REQUEST, NULL, NULL);
+		if (config->access == ACCESS_AUTHORIZE && !had_approval)
+			return refuse(c, MK_ERR_NOT_ACCEPTABLE, "unsupported-access-model", NULL);
+	}
 	for (uint32_t k = 0; err == 0 && k < w->n; k++) {
 		struct mk_str value = mk_strz(w->options[k].value);
 		err = config_set(config, c->arena, mk_strz(w->options[k].name), &value, 1);
@@ -81,6 +89,8 @@ int node_make(struct call *c, const char *name, const struct wish *w, struct nod
 	uint64_t there = 0;
 	int err = may_create(c);
 
+	if (err == 0)
+		err = hometree_check_new(c, name);
 	if (err < 0)
 		return err;
 	if (strlen(name) > LONGEST_NAME)
@@ -279,31 +289,44 @@ int node_drop(struct call *c, const struct node *n)
 	return err == 0 ? node_erase(c, n) : err;
 }
 
-int node_delete(struct call *c, const char *name, const char *uri)
+static int delete_and_tell(struct call *c, const struct node *n, const char *uri)
 {
 	struct notice *notice = NULL;
 	struct mk_elem *event, *e;
-	struct mk_stanza *s;
+	struct mk_stanza *s = event_new(c, n, &event);
+	int err;
+
+	e = mk_elem_add(event, "delete", NULL);
+	mk_elem_set(e, "node", n->name);
+	if (uri != NULL)
+		mk_elem_set(mk_elem_add(e, "redirect", NULL), "uri", uri);
+	if (n->config.tells_delete)
+		notice = event_collect(c, n, &s);
+	mk_stanza_unref(&s);
+	err = node_drop(c, n);
+	event_post(c, &notice, err == 0);
+	if (err == 0 && (n->config.tells_delete || !emulates(c)))
+		tell_collections(c, n, "delete");
+	if (err == 0)
+		tell_watchers(c, MK_PUBSUB_DELETED, n->name, NULL, NULL);
+	return err;
+}
+
+static int delete_descendant(struct call *c, const struct node *n, void *arg)
+{
+	(void)arg;
+	return delete_and_tell(c, n, NULL);
+}
+
+int node_delete(struct call *c, const char *name, const char *uri)
+{
 	struct node n;
 	int err = node_own(c, name, &n);
 
-	if (err < 0)
-		return err;
-	s = event_new(c, &n, &event);
-	e = mk_elem_add(event, "delete", NULL);
-	mk_elem_set(e, "node", name);
-	if (uri != NULL)
-		mk_elem_set(mk_elem_add(e, "redirect", NULL), "uri", uri);
-	if (n.config.tells_delete)
-		notice = event_collect(c, &n, &s);
-	mk_stanza_unref(&s);
-	err = node_drop(c, &n);
-	event_post(c, &notice, err == 0);
-	if (err == 0 && (n.config.tells_delete || !emulates(c)))
-		tell_collections(c, &n, "delete");
+	/* The node itself goes last, so that a request that has failed can be repeated. */
 	if (err == 0)
-		tell_watchers(c, MK_PUBSUB_DELETED, name, NULL, NULL);
-	return err;
+		err = hometree_each_below(c, name, delete_descendant, NULL);
+	return err == 0 ? delete_and_tell(c, &n, uri) : err;
 }
 
 int node_purge(struct call *c, const char *name)

@@ -142,7 +142,7 @@ static bool may_still_read(struct call *c, const struct node *n, const struct su
 	mk_jid_unref(&jid);
 	if (err == 0 && who_may_read(&n->config, &w) == NULL)
 		return true;
-	if (err == 0 && sub_delete(c, s) == 0)
+	if (err == 0 && sub_delete(c, s) == 0 && pep_mode(c->inst) != PEP_OLD)
 		event_subscription(c, n, s, "none", false);
 	return false;
 }
@@ -163,9 +163,7 @@ static bool is_next_way(struct call *c, const struct notice *n, const struct sub
 	struct sub *others;
 	uint32_t count = 0;
 
-	if (n->depth == 0)
-		return true;
-	if (!takes(s, n->depth, n->is_item))
+	if (n->depth != 0 && !takes(s, n->depth, n->is_item))
 		return false;
 	for (uint32_t k = 0; k < n->through_n; k++) {
 		if (subs_at(c, n->through[k].name, s->jid, &others, &count) < 0)
@@ -485,6 +483,19 @@ void event_post(struct call *c, struct notice **notice, bool is_true)
 	*notice = NULL;
 }
 
+/* Whoever hears of the event through one of these collections is left out of n. Leaves room for one more. */
+static void yield_to(struct notice *n, const struct above *above, uint32_t count)
+{
+	const struct mk_elem *event = mk_elem_child(mk_stanza_elem(n->message), "event", NS_EVENT);
+	const struct mk_elem *what = mk_elem_first(event);
+
+	n->is_item = mk_elem_is(what, "items", NS_EVENT) || mk_elem_is(what, "purge", NS_EVENT);
+	n->through = mk_arena_alloc(n->arena, (count + 1) * sizeof *n->through);
+	for (uint32_t k = 0; k < count; k++)
+		n->through[n->through_n++] = (struct above){ mk_arena_strdup(n->arena, above[k].name),
+			above[k].depth };
+}
+
 static void tell_collection(struct call *c, const struct node *node, const struct above *above, uint32_t k,
 	const struct mk_stanza *event)
 {
@@ -499,13 +510,10 @@ static void tell_collection(struct call *c, const struct node *node, const struc
 	n = notice_new(c, &collection, &s);
 	n->from = mk_arena_strdup(n->arena, node->name);
 	n->depth = above[k].depth;
-	n->is_item = mk_elem_is(what, "items", NS_EVENT) || mk_elem_is(what, "purge", NS_EVENT);
-	n->through = mk_arena_alloc(n->arena, (k + 1) * sizeof *n->through);
-	if (!mk_elem_is(what, "collection", NS_EVENT))     /* else the node's subscribers are not told */
+	yield_to(n, above, k);
+	/* The node's own subscribers are not told of its place in a collection. */
+	if (!mk_elem_is(what, "collection", NS_EVENT) && !emulates(c))
 		n->through[n->through_n++] = (struct above){ n->from, 0 };
-	for (uint32_t m = 0; m < k; m++)
-		n->through[n->through_n++] = (struct above){ mk_arena_strdup(n->arena, above[m].name),
-			above[m].depth };
 	if (read_targets(c, &collection, n, false) == 0 && n->n == 0 && n->after == NULL)
 		notice_free(n);
 	else
@@ -535,6 +543,8 @@ void event_collection(struct call *c, const struct node *node, const char *colle
 void event_send(struct call *c, const struct node *node, struct mk_stanza **s)
 {
 	const struct mk_jid *by = c->by;
+	struct above *above = NULL;
+	uint32_t count = 0;
 	struct notice *n;
 
 	if (!node->config.notifies) {
@@ -543,6 +553,9 @@ void event_send(struct call *c, const struct node *node, struct mk_stanza **s)
 	}
 	event_collections(c, node, *s);
 	n = notice_new(c, node, s);
+	/* A subscriber of both a leaf and its collection gets the collection's event from MongooseIM. */
+	if (emulates(c) && above_read(c, node, &above, &count) == 0)
+		yield_to(n, above, count);
 	c->by = NULL;
 	if (read_targets(c, node, n, false) < 0)
 		mk_log(c->inst, MK_WARN, "subscribers were not notified", "service=%s node=%s",

@@ -145,7 +145,7 @@ static void answer_subscribed(struct call *c, struct mk_elem *answer, const stru
 {
 	struct mk_elem *e = sub_elem(answer, s, NULL);
 
-	if (c->at.is_account && emulates(c))
+	if (emulates_new_pep(c))
 		mk_elem_set(e, "subid", NULL);
 }
 

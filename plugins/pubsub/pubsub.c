@@ -16,6 +16,12 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_E(struct pubsub_conf, create, "users", "anybody|users|admins",
 		"Who may create nodes at the service: also users of other servers, those of this one, or "
 		"admins only."),
+	MK_CONF_B(struct pubsub_conf, hometree, "no",
+		"Node names at the service are paths. A user can create only /home/DOMAIN/USER and nodes "
+		"below it, parents first. Deleting a node deletes those below it."),
+	MK_CONF_FIELD(struct pubsub_conf, pep, int, MK_CONF_ENUM, 0, "yes", "yes|no|mod_pubsub_old",
+		"Whether clients can use nodes at accounts, which OMEMO, avatars and bookmarks need. "
+		"mod_pubsub_old: yes, with the answers of MongooseIM's older module."),
 	MK_CONF_LST(struct pubsub_conf, admins, NULL, NULL,
 		"Bare JIDs of users who are owners of every node of the service."),
 	MK_CONF_LST(struct pubsub_conf, node_defaults, NULL, NULL,

@@ -18,12 +18,15 @@
 struct pubsub_conf {
 	const char *host, *name;
 	int create;                    /* enum create                           */
+	int pep;                       /* enum pep                              */
+	bool hometree;
 	struct mk_conf_list admins;
 	struct mk_conf_list node_defaults, account_defaults;    /* OPTION=VALUE */
 	int64_t max_nodes, max_items, max_payload, quota, service_quota;
 	int64_t max_subscriptions, max_subscribers, cached, presence_check;
 };
 enum create { CREATE_ANYBODY, CREATE_USERS, CREATE_ADMINS };
+enum pep { PEP_YES, PEP_NO, PEP_OLD };
 enum { PUBLISHED, NOTIFIED, REFUSALS, LOOKED_UP, FAILED };     /* metrics */
 
 #define NS_SHIM "http://jabber.org/protocol/shim"
@@ -58,6 +61,14 @@ bool call_begin(struct call *c, struct mk_inst *i, struct mk_store *st, const st
 	const struct mk_jid *by);
 /* Whether answers are as MongooseIM's (the setting `compatibility`). */
 static inline bool emulates(const struct call *c) { return mk_emulates_mongooseim(c->inst); }
+static inline enum pep pep_mode(const struct mk_inst *i)
+{
+	return (enum pep)((const struct pubsub_conf *)mk_inst_conf(i))->pep;
+}
+static inline bool emulates_new_pep(const struct call *c)
+{
+	return c->at.is_account && emulates(c) && pep_mode(c->inst) != PEP_OLD;
+}
 static inline int refuse_as(struct call *c, const struct refusal *r)
 {
 	c->refusal = *r;
@@ -177,6 +188,9 @@ int nodes_read(struct call *c, const char *creator, const char *after, uint32_t 
 	struct node **out, uint32_t *n_out, bool *more_out);
 /* The same, ending at limit. */
 int nodes_count(struct call *c, const char *creator, uint32_t limit, uint64_t *n_out);
+/* A page of those whose names lie between two exclusive bounds. */
+int nodes_between(struct call *c, const char *after, const char *before, struct node **out, uint32_t *n_out,
+	bool *more_out);
 /* A mk_removal_fn for a disabled domain: the nodes that user has made at its service have no creator. */
 int nodes_orphan(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, struct mk_str domain);
 
@@ -258,6 +272,16 @@ void config_default(struct mk_arena *a, const struct mk_conf_list *l, bool is_ac
 	struct config *out, const char **bad_out);
 /* What a new node of c's place begins with. */
 void config_of_new(struct call *c, struct config *out);
+
+/* ---- hometree.c: without that setting, no node is in a tree --------------------------------------- */
+
+/* NULL for a home, and outside the tree. */
+const char *hometree_parent(struct call *c, const char *name);
+/* Refuses a name that who asks may not create. */
+int hometree_check_new(struct call *c, const char *name);
+/* Calls fn for the nodes at any depth below one, in the order of their names, until it returns non-zero. */
+typedef int hometree_fn(struct call *c, const struct node *n, void *arg);
+int hometree_each_below(struct call *c, const char *name, hometree_fn *fn, void *arg);
 
 /* ---- collections (collection.c) ------------------------------------------------------------------ */
 

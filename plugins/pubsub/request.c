@@ -456,6 +456,13 @@ static int run(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	return err == REFUSED ? 0 : err;
 }
 
+static enum mk_verdict on_request(struct mk_inst *i, struct mk_iq_req *r)
+{
+	if (mk_elem_is(mk_iq_payload(r), "pubsub", NULL))
+		return mk_iq_job(r, run);
+	return mk_emulates_mongooseim(i) ? MK_FAIL : MK_NEXT;
+}
+
 /* ---- answers of owners (8.6) ----------------------------------------------------------------- */
 
 static enum mk_verdict approve(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st)
@@ -490,10 +497,11 @@ int requests_start(struct mk_inst *i)
 	int err = 0;
 
 	for (int k = 0; err == 0 && k < 8; k++) {
-		const struct mk_iq iq = { .size = sizeof iq, .xmlns = xmlns[k & 1], .name = "pubsub",
+		const struct mk_iq iq = { .size = sizeof iq, .xmlns = xmlns[k & 1],
 			.flags = to[k >> 1 & 1] | (k & 4 ? MK_IQ_SET : MK_IQ_GET | MK_IQ_UNORDERED),
-			.stored_fn = run };
-		err = mk_iq_handle(i, &iq);
+			.fn = on_request };
+		if ((iq.flags & MK_IQ_SERVICE) != 0 || pep_mode(i) != PEP_NO)
+			err = mk_iq_handle(i, &iq);
 	}
 	return err;
 }

@@ -333,16 +333,12 @@ int children_count(struct call *c, const char *collection, uint32_t limit, uint6
 	return status_rows(c, mk_count_rows(c->st, &child_table, partition, &r, n_out));
 }
 
-int nodes_read(struct call *c, const char *creator, const char *after, uint32_t limit,
-	struct node **out, uint32_t *n_out, bool *more_out)
+static int nodes_query(struct call *c, const struct mk_range *r, struct node **out, uint32_t *n_out,
+	bool *more_out)
 {
 	const struct mk_value partition[] = { mk_text(c->at.domain), mk_text(c->at.user) };
-	const struct mk_value equals[N_COLUMNS] = { [N_CREATOR] = text_or_none(creator) };
-	const struct mk_value behind = mk_textz(after);
-	const struct mk_range r = { .size = sizeof r, .after = after != NULL ? &behind : NULL,
-		.equals = equals, .limit = limit };
 	struct mk_rows rows = { 0 };
-	int err = status_rows(c, mk_query(c->st, &node_table, partition, &r, &rows));
+	int err = status_rows(c, mk_query(c->st, &node_table, partition, r, &rows));
 
 	if (err < 0)
 		return err;
@@ -352,6 +348,26 @@ int nodes_read(struct call *c, const char *creator, const char *after, uint32_t 
 	*n_out = rows.n;
 	*more_out = rows.more;
 	return 0;
+}
+
+int nodes_read(struct call *c, const char *creator, const char *after, uint32_t limit,
+	struct node **out, uint32_t *n_out, bool *more_out)
+{
+	const struct mk_value equals[N_COLUMNS] = { [N_CREATOR] = text_or_none(creator) };
+	const struct mk_value behind = mk_textz(after);
+	const struct mk_range r = { .size = sizeof r, .after = after != NULL ? &behind : NULL,
+		.equals = equals, .limit = limit };
+
+	return nodes_query(c, &r, out, n_out, more_out);
+}
+
+int nodes_between(struct call *c, const char *after, const char *before, struct node **out, uint32_t *n_out,
+	bool *more_out)
+{
+	const struct mk_value from = mk_textz(after), to = mk_textz(before);
+	const struct mk_range r = { .size = sizeof r, .after = &from, .before = &to, .limit = PAGE };
+
+	return nodes_query(c, &r, out, n_out, more_out);
 }
 
 int nodes_count(struct call *c, const char *creator, uint32_t limit, uint64_t *n_out)
