@@ -4,6 +4,7 @@
  * Any thread; no state.
  */
 #include <time.h>
+#include <meerkat/compatibility.h>
 #include <meerkat/types.h>
 #include "base/clock.h"
 #include "base/ban.h"
@@ -29,6 +30,8 @@ mk_usec mk_now_usec(void)
 	clock_gettime(CLOCK_MONOTONIC, &ts);
 	return (mk_usec)ts.tv_sec * 1000000 + ts.tv_nsec / 1000;
 }
+
+int64_t mk_wall_usec(void) { return mk_clock_wall_ns() / 1000; }
 
 int64_t mk_wall_ms(void)
 {

@@ -22,9 +22,10 @@ static const struct mk_column news_columns[] = { OWNER,
 	{ "last", MK_INT, 0 },                 /* id of the last message        */
 	{ "marked", MK_TEXT, MK_COL_NULL },    /* the id in the user's marker   */
 	{ "message", MK_TEXT, MK_COL_NULL },   /* the last one                  */
+	{ "usec", MK_INT, MK_COL_NULL },       /* entry.usec; since version 2   */
 	{ 0 }
 };
-const struct mk_table inbox_news = { .size = sizeof inbox_news, .version = 1, .name = "inbox_news",
+const struct mk_table inbox_news = { .size = sizeof inbox_news, .version = 2, .name = "inbox_news",
 	.columns = news_columns, .flags = MK_TABLE_OWNED,
 	.needs = MK_NEEDS(MK_NEED_BATCH), .group = "inbox", .feature = "inbox",
 	.addresses = MK_ADDRESSES(
@@ -39,18 +40,19 @@ static const struct mk_column entry_columns[] = { OWNER,
 	{ "unread", MK_INT, 0 },
 	{ "muted", MK_INT, 0 },                /* until, ms since 1970          */
 	{ "message", MK_TEXT, 0 },
+	{ "usec", MK_INT, MK_COL_NULL },       /* since version 2               */
 	{ 0 }
 };
-enum { ID = 2, WITH, BOX, IS_UNREAD, UNREAD, MUTED, MESSAGE, COLUMNS };
+enum { ID = 2, WITH, BOX, IS_UNREAD, UNREAD, MUTED, MESSAGE, USEC, COLUMNS };
 _Static_assert((int)MUTED == (int)ENTRY_MUTED && (int)MESSAGE == (int)ENTRY_MESSAGE, "see inbox.h");
-const struct mk_table inbox_entry = { .size = sizeof inbox_entry, .version = 1,
+const struct mk_table inbox_entry = { .size = sizeof inbox_entry, .version = 2,
 	.name = "inbox_entry", .columns = entry_columns, .flags = MK_TABLE_OWNED,
 	.needs = MK_NEEDS(MK_NEED_BATCH | MK_NEED_CONDITIONS), .group = "inbox", .feature = "inbox",
 	.addresses = MK_ADDRESSES(
 		{ "peer message", MK_ADDRESS_KEPT, "another user's inbox" },
 		{ "box", MK_ADDRESS_NONE, NULL }) };
 /* Those in the bin: a table of its own, as it is emptied by age. */
-const struct mk_table inbox_bin = { .size = sizeof inbox_bin, .version = 1, .name = "inbox_bin",
+const struct mk_table inbox_bin = { .size = sizeof inbox_bin, .version = 2, .name = "inbox_bin",
 	.columns = entry_columns, .flags = MK_TABLE_OWNED | MK_TABLE_TIME,
 	.needs = MK_NEEDS(MK_NEED_BATCH | MK_NEED_CONDITIONS), .group = "inbox", .feature = "inbox",
 	.addresses = MK_ADDRESSES(
@@ -67,11 +69,13 @@ const struct mk_table inbox_owner = { .size = sizeof inbox_owner, .version = 1,
 
 /* ---- one conversation --------------------------------------------------------------- */
 
+static int64_t int_or_zero(const struct mk_value *v) { return v->type == MK_INT ? v->as.i : 0; }
+
 static void row_read(const struct mk_value *v, struct entry *e)
 {
 	*e = (struct entry){ .id = v[ID].as.i, .with = mk_value_str(&v[WITH]),
 		.box = mk_value_str(&v[BOX]), .message = mk_value_str(&v[MESSAGE]),
-		.unread = v[UNREAD].as.i, .muted = v[MUTED].as.i };
+		.unread = v[UNREAD].as.i, .muted = v[MUTED].as.i, .usec = int_or_zero(&v[USEC]) };
 }
 
 static void row_write(const struct mk_jid *account, const struct entry *e, struct mk_value *v)
@@ -85,6 +89,7 @@ static void row_write(const struct mk_jid *account, const struct entry *e, struc
 	v[UNREAD] = mk_int(e->unread);
 	v[MUTED] = mk_int(e->muted);
 	v[MESSAGE] = mk_text(e->message);
+	v[USEC] = mk_int(e->usec);
 }
 
 static const struct mk_table *table_of(const struct entry *e)
@@ -193,6 +198,7 @@ static void enter(struct work *w, struct talk *t, const struct mk_value *v)
 	}
 	if (v[NEWS_LAST].as.i > e->id) {
 		e->id = v[NEWS_LAST].as.i;
+		e->usec = int_or_zero(&v[NEWS_USEC]);
 		e->message = mk_value_str(&v[NEWS_MESSAGE]);
 	}
 }

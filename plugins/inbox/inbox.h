@@ -67,7 +67,7 @@ bool is_marked(const struct mk_elem *message, const char *id);
 extern const struct mk_table inbox_news, inbox_entry, inbox_bin, inbox_owner;
 
 enum { NEWS_ID = 2, NEWS_WITH, NEWS_FLAGS, NEWS_UNREAD, NEWS_LAST, NEWS_READ, NEWS_MESSAGE,
-	NEWS_COLUMNS };
+	NEWS_USEC, NEWS_COLUMNS };
 /* Of inbox_entry and inbox_bin. */
 enum { ENTRY_ID = 2, ENTRY_MUTED = 7, ENTRY_MESSAGE };
 /* In this order: it is over, NEWS_READ was read, then the message(s) came. */
@@ -83,6 +83,7 @@ enum news_flag {
 /* A conversation of an account. */
 struct entry {
 	int64_t id;                    /* of the last message: has the time     */
+	int64_t usec;                  /* within that millisecond; 0 without `compatibility` */
 	struct mk_str with, box, message;
 	int64_t unread;
 	int64_t muted;                 /* until (ms since 1970); 0: it is not   */

@@ -27,9 +27,11 @@ struct note {
 	_Atomic int state;             /* BUSY: the worker is at it             */
 	uint32_t epoch;
 	bool is_active;                /* it is known not to be in the archive; the worker's */
+	bool emulates;
 	uint32_t flags, kept_n;
 	uint64_t hash;
 	int64_t id, last, unread;      /* id: of the first                      */
+	int64_t usec;                  /* entry.usec of the last                */
 	int64_t came;                  /* the message that was noted last       */
 	struct mk_jid *account;        /* ref                                   */
 	struct mk_stanza *message;     /* ref, or NULL                          */
@@ -153,6 +155,21 @@ void news_archive(const struct mk_jid *account, struct mk_str with)
 
 /* ---- the row --------------------------------------------------------------------------- */
 
+/* MongooseIM keeps a room's private message with the occupant's address as `to`. Our rooms name that. */
+static void restore_addressee(struct mk_elem *message, const struct mk_jid *from)
+{
+	struct mk_elem *all = mk_elem_child(message, "addresses", "http://jabber.org/protocol/address");
+	const struct mk_elem *first = all != NULL ? mk_elem_first(all) : NULL;
+	struct mk_jid *to = NULL;
+
+	if (first != NULL && from != NULL && mk_jid_parse(mk_strz(mk_elem_attr(first, "jid")), &to) == 0 &&
+	    mk_jid_bare_eq(to, from)) {
+		mk_elem_set(message, "to", mk_jid_full(to));
+		mk_elem_remove(message, all);
+	}
+	mk_jid_unref(&to);
+}
+
 static void fill(void *data, struct mk_value *row)
 {
 	struct note *n = data;
@@ -172,6 +189,8 @@ static void fill(void *data, struct mk_value *row)
 		/* What goes to many does not name this account. */
 		if (notice != NULL || mk_elem_attr(e, "to") == NULL)
 			mk_elem_set_str(e, "to", mk_jid_bare(n->account));
+		if (n->emulates && memchr(n->with, '/', n->with_n) != NULL)    /* with an occupant */
+			restore_addressee(e, mk_stanza_from(n->message));
 		row[NEWS_MESSAGE] = mk_text(mk_elem_write(n->arena, e));
 	}
 	row[0] = mk_text(mk_jid_domain(n->account));
@@ -181,6 +200,7 @@ static void fill(void *data, struct mk_value *row)
 	row[NEWS_FLAGS] = mk_int(n->flags);
 	row[NEWS_UNREAD] = mk_int(n->unread);
 	row[NEWS_LAST] = mk_int(n->last);
+	row[NEWS_USEC] = mk_int(n->usec);
 	if (n->read != NULL)
 		row[NEWS_READ] = mk_textz(n->read);
 }
@@ -222,6 +242,15 @@ bool is_marked(const struct mk_elem *message, const char *id)
 	return false;
 }
 
+/* An id has only milliseconds, and must not follow the clock more closely: it could be guessed. So the time
+ * at which the message is noted gives the microseconds, up to the end of the id's millisecond. */
+static int64_t usec_of(int64_t id)
+{
+	int64_t usec = mk_wall_usec() - mk_uid_time(id) * 1000;
+
+	return usec < 0 ? 0 : usec > 999 ? 999 : usec;
+}
+
 /* Messages that have waited for a job come in any order. The one with the highest id is the last. */
 static void message_put(struct note *n, const struct news *w)
 {
@@ -230,6 +259,7 @@ static void message_put(struct note *n, const struct news *w)
 
 	if (is_last) {
 		n->last = w->id;
+		n->usec = n->emulates ? usec_of(w->id) : 0;
 		n->message = mk_stanza_ref(w->message);
 	}
 	n->came = w->id;
@@ -267,7 +297,7 @@ static bool merge(struct note *n, const struct news *w)
 	return true;
 }
 
-static struct note *note_new(const struct news *w, uint64_t hash)
+static struct note *note_new(const struct mk_inst *i, const struct news *w, uint64_t hash)
 {
 	struct note *n = mk_alloc(sizeof *n + w->with.n);
 
@@ -275,6 +305,7 @@ static struct note *note_new(const struct news *w, uint64_t hash)
 	atomic_init(&n->state, OPEN);
 	n->epoch = atomic_load(&epoch);
 	n->hash = hash;
+	n->emulates = mk_emulates_mongooseim(i);
 	n->id = n->last = n->came = w->id;
 	n->account = mk_jid_ref(w->account);
 	n->with_n = (uint32_t)w->with.n;
@@ -321,7 +352,7 @@ bool news_note(struct mk_inst *i, const struct news *w)
 	is_active = is_of(n, hash, w->account, w->with) && n->is_active;
 	if (n != NULL)
 		note_unref(n);
-	n = *place = note_new(w, hash);
+	n = *place = note_new(i, w, hash);
 	n->is_active = is_active;
 	mk_append_late(i, &inbox_news, sizeof *n + (w->message != NULL ? mk_stanza_bytes(w->message) : 0),
 		fill, written, n);

@@ -14,12 +14,14 @@
 #define UNSENT_MAX (64u << 10)         /* then the next part follows            */
 #define LOOK_MS    50                  /* whether it has come to that           */
 
+struct moment { int64_t ms, usec; };
 struct query {
 	struct mk_iq_req *request;
 	const struct mk_jid *account;  /* borrowed of the request               */
 	struct mk_session *session;    /* the same; or NULL                     */
 	const char *queryid;
 	struct range range;            /* what is still to be read              */
+	struct moment start, end;      /* of the form                           */
 	bool is_ascending;             /* as the user wants the list            */
 	struct mk_str edge;            /* the conversation at after or before, whose id may be another */
 	int64_t edge_ms;
@@ -83,15 +85,16 @@ static void answer_form(struct mk_inst *i, struct mk_iq_req *r)
 	mk_iq_result(r, e);
 }
 
-/* Whether a time lies behind the beginning of its millisecond. */
-static bool has_microseconds(struct mk_str time)
+/* The fourth to sixth decimal of a valid time, or dflt if it has none of them. */
+static int64_t usec_of(struct mk_str time, int64_t dflt)
 {
 	const char *dot = memchr(time.p, '.', time.n), *end = time.p + time.n;
+	const char *first = dot != NULL ? dot + 1 : end, *p = first;
+	int64_t usec = 0;
 
-	for (const char *p = dot != NULL ? dot + 1 : end; p < end && *p >= '0' && *p <= '9'; p++)
-		if (p - dot > 3 && *p != '0')
-			return true;
-	return false;
+	for (int k = 0; k < 6; k++)
+		usec = 10 * usec + (p < end && *p >= '0' && *p <= '9' ? *p++ - '0' : 0);
+	return p - first > 3 ? usec % 1000 : dflt;
 }
 
 /* What the form says beside FORM_TYPE; false: value is none for this field. */
@@ -105,10 +108,13 @@ static bool read_field(struct query *q, const struct inbox_conf *c, const char *
 	if (mk_streq(var, "start") || mk_streq(var, "end")) {
 		if (mk_time_parse(value, &ms) < 0)
 			return false;
-		if (mk_streq(var, "start"))
-			q->range.after = mk_uid_since(ms + (q->emulates && has_microseconds(value))) - 1;
-		else
+		if (mk_streq(var, "start")) {
+			q->range.after = mk_uid_since(ms) - 1;
+			q->start = (struct moment){ ms, usec_of(value, 0) };
+		} else {
 			q->range.before = mk_uid_since(ms + 1);
+			q->end = (struct moment){ ms, usec_of(value, 999) };
+		}
 		return true;
 	}
 	if (mk_streq(var, "order")) {
@@ -164,7 +170,7 @@ static const char *place_name(const struct entry *e, struct mk_arena *a)
 	char *base64 = mk_arena_alloc(a, 4 * ((e->with.n + 2) / 3) + 1);
 
 	mk_base64_encode(base64, e->with.p, e->with.n);
-	return mk_arena_printf(a, "%lld/%s", (long long)mk_uid_time(e->id) * 1000, base64);
+	return mk_arena_printf(a, "%lld/%s", (long long)mk_uid_time(e->id) * 1000 + e->usec, base64);
 }
 
 static bool place_read(struct query *q, struct mk_str id, struct mk_arena *a)
@@ -237,10 +243,13 @@ static uint16_t read_set(struct query *q, const struct inbox_conf *c, const stru
 void message_add(struct mk_elem *parent, const struct entry *e)
 {
 	struct mk_elem *forwarded = mk_elem_add(parent, "forwarded", NS_FORWARD);
-	struct mk_elem *message;
+	int64_t ms = mk_uid_time(e->id);
+	struct mk_elem *delay = mk_delay_add(forwarded, MK_STR_NONE, ms), *message;
 	struct mk_arena *a = mk_arena_new();
 
-	mk_delay_add(forwarded, MK_STR_NONE, mk_uid_time(e->id));
+	if (e->usec != 0)
+		mk_elem_setf(delay, "stamp", "%.19s.%03d%03dZ", mk_elem_attr(delay, "stamp"),
+			(int)(ms % 1000), (int)e->usec);
 	if (mk_elem_read(a, e->message, &message) == 0)
 		mk_elem_add_copy(forwarded, message);
 	mk_arena_free(&a);
@@ -257,6 +266,25 @@ static struct mk_stanza *result_make(struct query *q, const struct entry *e)
 		mk_elem_set(x, "queryid", q->queryid);
 	message_add(x, e);
 	properties_add(x, e);
+	return s;
+}
+
+/* Moves a bound of the range past those conversations of its millisecond that the microseconds exclude. */
+static enum mk_store_status narrow(struct query *q, struct mk_store *st, bool is_end)
+{
+	const struct moment *m = is_end ? &q->end : &q->start;
+	int64_t *bound = is_end ? &q->range.before : &q->range.after;
+	const struct range r = { .after = mk_uid_since(m->ms) - 1, .before = mk_uid_since(m->ms + 1),
+		.box = q->range.box, .backward = is_end, .limit = BACK_MAX };
+	enum mk_store_status s = MK_STORE_OK;
+	struct entry *e = NULL;
+	uint32_t n = 0;
+	bool more;
+
+	if (q->emulates && *bound != INT64_MIN && *bound != INT64_MAX)
+		s = entries_read(st, q->account, &r, &e, &n, &more);
+	for (uint32_t k = 0; k < n && (is_end ? e[k].usec > m->usec : e[k].usec < m->usec); k++)
+		*bound = e[k].id;
 	return s;
 }
 
@@ -278,8 +306,19 @@ static enum mk_store_status find_edge(struct query *q, struct mk_store *st)
 		q->range.before = id;
 	else
 		q->range.after = id;
-	q->edge = MK_STR_NONE;
 	return MK_STORE_OK;
+}
+
+/* Before the first part is read. */
+static enum mk_store_status prepare(struct mk_inst *i, struct query *q, struct mk_store *st)
+{
+	enum mk_store_status s = settle_within_limits(i, st, q->account);
+
+	if (s == MK_STORE_OK)
+		s = narrow(q, st, false);
+	if (s == MK_STORE_OK)
+		s = narrow(q, st, true);
+	return s == MK_STORE_OK ? find_edge(q, st) : s;
 }
 
 static void count(struct query *q, const struct entry *e)
@@ -296,12 +335,8 @@ static int job(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	bool is_back = q->range.backward == q->is_ascending;
 	struct entry *e = NULL;
 	uint32_t n = 0;
-	enum mk_store_status s = MK_STORE_OK;
+	enum mk_store_status s = q->is_settled ? MK_STORE_OK : prepare(i, q, st);
 
-	if (!q->is_settled)
-		s = settle_within_limits(i, st, q->account);
-	if (s == MK_STORE_OK)
-		s = find_edge(q, st);
 	q->is_settled = true;
 	q->range.limit = is_back ? BACK_MAX : PART;
 	if (q->left < q->range.limit)

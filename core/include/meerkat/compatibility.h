@@ -27,6 +27,9 @@ MK_API bool mk_stream_emulates_mongooseim(const struct mk_stream *st);
  */
 MK_API bool mk_session_is_reachable(const struct mk_session *s);
 
+/* Like mk_wall_ms, in the microseconds of MongooseIM's stamps. Since 1.67. */
+MK_API int64_t mk_wall_usec(void);
+
 /* For mk_mech.flags, with MK_MECH_INLINE: it is announced only with the setting. */
 #define MK_MECH_MONGOOSEIM 0x10000u
 
