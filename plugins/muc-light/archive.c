@@ -6,6 +6,7 @@
  */
 #include "light.h"
 
+#include <meerkat/compatibility.h>
 #include <meerkat/svc/archive.h>
 #include <meerkat/svc/rooms.h>
 
@@ -48,14 +49,35 @@ int archive_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *r
 	return err == 0 && svc != NULL ? svc->erase(archive, st, room) : err;
 }
 
+static bool has_prefs(const struct mk_inst *i, const struct mk_archive_svc *svc)
+{
+	return mk_emulates_mongooseim(i) && svc != NULL &&
+	       svc->size > offsetof(struct mk_archive_svc, load_prefs);
+}
+
+enum mk_verdict archive_load_prefs(struct mk_inst *i, struct mk_ev_stanza *ev, mk_ev_done_fn *then)
+{
+	struct mk_inst *archive;
+	const struct mk_archive_svc *svc = service(i, &archive);
+
+	return has_prefs(i, svc) ? svc->load_prefs(archive, ev, then) : MK_NEXT;
+}
+
 enum mk_verdict room_archive(struct mk_inst *i, struct room *r, struct mk_iq_req *q)
 {
 	struct mk_inst *archive;
 	const struct mk_archive_svc *svc = service(i, &archive);
 	const struct mk_archive_query all = { .size = sizeof all, .owner = mk_iq_to(q) };
+	const struct occupant *who = r != NULL ? affs_find(&r->occupants, mk_iq_from(q)) : NULL;
 
-	if (r == NULL || affs_find(&r->occupants, mk_iq_from(q)) == NULL) {
+	if (who == NULL) {
 		mk_iq_error(q, MK_ERR_ITEM_NOT_FOUND, NULL);
+		return MK_DONE;
+	}
+	if (has_prefs(i, svc) && mk_elem_is(mk_iq_payload(q), "prefs", NULL)) {
+		if (who->is == AFF_OWNER)
+			return svc->prefs(archive, q);
+		mk_iq_error(q, MK_ERR_NOT_ALLOWED, "The preferences of a room's archive are for its owners.");
 		return MK_DONE;
 	}
 	return svc != NULL ? svc->query(archive, q, &all) : MK_NEXT;

@@ -173,6 +173,8 @@ int blocked_drop(struct mk_store *st, const struct mk_jid *room, const struct mk
 /* What a user has said (ev: his message), or the room (both NULL), as it is sent to all. */
 void archive_said(struct mk_inst *i, const struct mk_ev_stanza *ev, const struct mk_jid *room,
 	const struct mk_stanza *s, const struct mk_jid *by);
+/* Before a member's message. MK_NEXT: go on. Otherwise the verdict to return; `then` follows a job. */
+enum mk_verdict archive_load_prefs(struct mk_inst *i, struct mk_ev_stanza *ev, mk_ev_done_fn *then);
 /* After a crash, a message from the room to itself: it may be an entry. */
 void archive_recovered(struct mk_inst *i, const struct room *r, const struct mk_ev_stanza *ev);
 int  archive_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *room);

@@ -123,10 +123,22 @@ static enum mk_verdict refuse(struct mk_inst *i, struct mk_ev_stanza *ev, uint16
 	return mk_ev_refuse(ev, error, why);
 }
 
+static enum mk_verdict prefs_loaded(struct mk_inst *i, struct mk_ev_stanza *ev, void *data)
+{
+	struct room *r = room_peek(mk_entity_find(ev->to));
+	const struct occupant *who = r != NULL ? affs_find(&r->occupants, ev->from) : NULL;
+
+	(void)data;
+	if (who == NULL)
+		return refuse(i, ev, MK_ERR_INTERNAL_SERVER_ERROR, "The room has changed. Please try again.");
+	return say(i, r, who, ev);
+}
+
 enum mk_verdict message_handle(struct mk_inst *i, struct room *r, struct mk_ev_stanza *ev)
 {
 	enum mk_stanza_type type = mk_stanza_type(ev->stanza);
 	const struct occupant *who = r != NULL ? affs_find(&r->occupants, ev->from) : NULL;
+	enum mk_verdict v;
 
 	if (type == MK_TYPE_ERROR)
 		return MK_DONE;
@@ -145,5 +157,6 @@ enum mk_verdict message_handle(struct mk_inst *i, struct room *r, struct mk_ev_s
 		return refuse(i, ev, MK_ERR_POLICY_VIOLATION,
 			"You send too many messages. Please wait a moment.");
 	}
-	return say(i, r, who, ev);
+	v = archive_load_prefs(i, ev, prefs_loaded);
+	return v == MK_NEXT ? say(i, r, who, ev) : v;
 }

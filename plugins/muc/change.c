@@ -185,12 +185,40 @@ static int drop_unwelcome(struct work *w, struct mk_store *st)
 		? refuse(w, -MK_EPERM, MK_ERR_CONFLICT, NULL) : 0;
 }
 
+/* ---- registered nicknames ---------------------------------------------------------------- */
+
+/* MongooseIM lets no room reserve a nickname that another user has registered with the service. */
+static bool needs_nick_check(const struct work *w, const struct affil_change *f)
+{
+	const struct affil_entry *now;
+
+	if (f->nick == NULL || w->change->is_moved || !room_emulates_for(w->room, w->by))
+		return false;
+	now = room_affil_entry(w->room, f->jid);
+	return now == NULL || !mk_streq(now->nick, f->nick);
+}
+
+/* Job. */
+static int check_nicks(struct work *w, struct mk_store *st)
+{
+	bool is_taken = false;
+	int err = 0;
+
+	for (const struct affil_change *f = w->change->affils; f != NULL && err == 0; f = f->next) {
+		if (needs_nick_check(w, f))
+			err = nicks_check(st, w->room->jid, mk_strz(f->nick), f->jid, &is_taken);
+		if (is_taken)
+			return refuse(w, -MK_EPERM, MK_ERR_CONFLICT, NICK_TAKEN_TEXT);
+	}
+	return err;
+}
+
 /* ---- the job ----------------------------------------------------------------------------- */
 
 static bool needs_job(const struct work *w)
 {
 	for (const struct affil_change *f = w->change->affils; f != NULL; f = f->next)
-		if (may_be_unwelcome(w, f))
+		if (may_be_unwelcome(w, f) || needs_nick_check(w, f))
 			return true;
 	return must_write(w->room, w->change) && !is_nothing(w->change);
 }
@@ -222,7 +250,9 @@ static int write_change(struct work *w, struct mk_store *st)
 
 	if (mk_claim_domain(r->jid).n == 0)
 		return -MK_ECLOSED;    /* the domain is gone, and its rows          */
-	err = drop_unwelcome(w, st);
+	err = check_nicks(w, st);
+	if (err == 0)
+		err = drop_unwelcome(w, st);
 	if (err < 0 || !must_write(r, c) || is_nothing(c))
 		return err;
 	if (c->is_destroyed)

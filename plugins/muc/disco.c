@@ -166,7 +166,7 @@ static void room_info(struct room *r, struct mk_elem *query)
 	number_field(x, "muc#maxhistoryfetch", "Maximum number of history messages",
 		c->history);
 	number_field(x, "muc#roominfo_slow_mode_duration", "Seconds between messages of one user",
-		c->slow_mode_s);
+		room_slow_mode_s(r));
 	if (c->pubsub != NULL) {
 		mk_form_add_field(x, "muc#roomconfig_pubsub", "text-single", "Associated pubsub node",
 			c->pubsub);

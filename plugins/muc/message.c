@@ -15,6 +15,7 @@
 #include <meerkat/sid.h>
 
 #define NS_PING "urn:xmpp:ping"
+#define NS_ADDRESS "http://jabber.org/protocol/address"
 #define ASK_MS  (60 * 1000)
 
 /* ---- passing on ---------------------------------------------------------------------- */
@@ -55,7 +56,7 @@ bool is_forged(const struct mk_jid *room, const struct mk_elem *e)
 		return is_of_room(room, mk_elem_attr(e, "from"));
 	if (mk_elem_is(e, "x", "jabber:x:delay"))
 		return is_of_room(room, mk_elem_attr(e, "from"));
-	return mk_elem_is(e, "addresses", "http://jabber.org/protocol/address");
+	return mk_elem_is(e, "addresses", NS_ADDRESS);
 }
 
 void message_comes_of(const struct room *r, struct mk_stanza *made, const struct mk_stanza *s)
@@ -464,9 +465,9 @@ static uint16_t may_speak(struct room *r, struct seat *s, const struct mk_stanza
 /* XEP-0500: admins and owners are not kept waiting, and only what is said counts. */
 static bool is_too_soon(struct room *r, const struct seat *s, const struct mk_stanza *st)
 {
-	return r->conf.slow_mode_s != 0 && s->occupant->affil < AFFIL_ADMIN &&
+	return room_slow_mode_s(r) != 0 && s->occupant->affil < AFFIL_ADMIN &&
 	       mk_elem_child(mk_stanza_elem(st), "body", NULL) != NULL &&
-	       slow_take(&r->slow, s->jid, r->conf.slow_mode_s * 1000, mk_now_usec() / 1000) != 0;
+	       slow_take(&r->slow, s->jid, room_slow_mode_s(r) * 1000, mk_now_usec() / 1000) != 0;
 }
 
 /* The answer's type is wait, unlike that of other policies (RFC 6120 8.3.3). */
@@ -475,7 +476,7 @@ static void refuse_too_soon(struct room *r, const struct mk_stanza *said)
 	struct mk_stanza *s = mk_stanza_error(said, too_fast(r),
 		mk_arena_printf(mk_turn_arena(), "You have exceeded the limit imposed by the slow mode in "
 			"this room. You have to wait %lld seconds between messages. Please try again later.",
-			(long long)r->conf.slow_mode_s));
+			(long long)room_slow_mode_s(r)));
 	struct mk_elem *e;
 
 	if (s == NULL)
@@ -590,6 +591,16 @@ static const char *type_name(enum mk_stanza_type t)
 	       t == MK_TYPE_NORMAL ? "normal" : NULL;
 }
 
+/* XEP-0033: the address that the sender wrote to. MongooseIM's inbox shows it as `to`. */
+static void add_addressee(struct mk_elem *root, const struct mk_jid *to)
+{
+	struct mk_elem *e = mk_elem_add(mk_elem_add(root, "addresses", NS_ADDRESS), "address", NULL);
+
+	mk_elem_set(e, "type", "to");
+	mk_elem_set(e, "jid", mk_jid_full(to));
+	mk_elem_set(e, "delivered", "true");
+}
+
 static enum mk_verdict to_one(struct room *r, struct seat *s, struct mk_ev_stanza *ev)
 {
 	struct occupant *to = room_occupant(r, mk_jid_resource(ev->to));
@@ -616,6 +627,8 @@ static enum mk_verdict to_one(struct room *r, struct seat *s, struct mk_ev_stanz
 		to->seats->jid);
 	add_occupant_id(mk_stanza_root(st), r, s->occupant);
 	mk_elem_add(mk_stanza_root(st), "x", NS_MUC_USER);
+	if (room_emulates(r))
+		add_addressee(mk_stanza_root(st), ev->to);
 	if (mk_stanza_storable(st))
 		mk_ev_keep(ev, st);
 	occupant_send(to, st);
@@ -673,6 +686,18 @@ enum mk_verdict message_handle(struct mk_inst *i, struct room *r, struct mk_ev_s
 /* Who asked, by the nickname that was asked. */
 struct asked { struct mk_jid *from, *to; char id[]; };
 
+/* An error's `by` would reveal a real address. */
+static void copy_payload(struct mk_stanza *to, const struct mk_stanza *iq)
+{
+	struct mk_elem *root = mk_stanza_root(to), *error;
+
+	for (const struct mk_elem *c = mk_elem_first(mk_stanza_elem(iq)); c != NULL; c = mk_elem_next(c))
+		mk_elem_add_copy(root, c);
+	error = mk_elem_child(root, "error", NULL);
+	if (error != NULL)
+		mk_elem_set(error, "by", NULL);
+}
+
 /* Nobody learns of the other's address: the answer is the room's to pass on. */
 static void on_answer(struct mk_inst *i, const struct mk_stanza *answer, void *data)
 {
@@ -683,14 +708,9 @@ static void on_answer(struct mk_inst *i, const struct mk_stanza *answer, void *d
 
 	(void)i;
 	mk_stanza_set_id(s, a->id);
-	if (answer != NULL)
-		for (const struct mk_elem *c = mk_elem_first(mk_stanza_elem(answer)); c != NULL;
-		     c = mk_elem_next(c))
-			mk_elem_adopt(root, mk_elem_copy(mk_stanza_arena(s), c));
-	e = mk_elem_child(root, "error", NULL);
-	if (e != NULL)
-		mk_elem_set(e, "by", NULL);
-	if (answer == NULL) {
+	if (answer != NULL) {
+		copy_payload(s, answer);
+	} else {
 		e = mk_elem_add(root, "error", NULL);
 		mk_elem_set(e, "type", "wait");
 		mk_elem_add(e, "remote-server-timeout", NS_STANZAS);
@@ -764,6 +784,34 @@ static void ask(struct room *r, struct seat *s, const struct occupant *to, struc
 	mk_iq_ask(r->inst, &q, ASK_MS, on_answer, a);
 }
 
+/* With `compatibility` a request keeps its id, so the room passes it and its answer on like messages. */
+static void relay(const struct room *r, const struct seat *s, const struct seat *to,
+	const struct mk_stanza *iq)
+{
+	struct mk_jid *from = occupant_address(r, s->occupant);
+	struct mk_stanza *copy = mk_stanza_new(MK_IQ, mk_elem_attr(mk_stanza_elem(iq), "type"), from,
+		to->jid);
+
+	mk_stanza_set_id(copy, mk_stanza_id(iq));
+	copy_payload(copy, iq);
+	mk_send(&copy);
+	mk_jid_unref(&from);
+}
+
+enum mk_verdict occupant_answer(struct room *r, struct mk_ev_stanza *ev)
+{
+	const struct seat *s = r != NULL && room_emulates(r) ? room_seat(r, ev->from) : NULL;
+	const struct occupant *to = s != NULL && !mk_jid_is_bare(ev->to)
+		? room_occupant(r, mk_jid_resource(ev->to)) : NULL;
+
+	if (to == NULL || mk_stanza_id(ev->stanza) == NULL || (!r->conf.passes_requests && to != s->occupant))
+		return MK_DROP;
+	/* A further client may have entered since the request. */
+	for (const struct seat *asker = to->seats; asker != NULL; asker = asker->next)
+		relay(r, s, asker, ev->stanza);
+	return MK_DONE;
+}
+
 enum mk_verdict occupant_iq(struct mk_inst *i, struct room *r, struct mk_ev_stanza *ev)
 {
 	const struct mk_elem *payload = mk_elem_first(mk_stanza_elem(ev->stanza));
@@ -796,6 +844,10 @@ enum mk_verdict occupant_iq(struct mk_inst *i, struct room *r, struct mk_ev_stan
 		mk_send(&answer);
 		return MK_DONE;
 	}
-	ask(r, s, to, ev);
+	/* Only a new id leads an answer back to one of several clients, or from an account. */
+	if (room_emulates(r) && s->occupant->seats->next == NULL && !is_for_account(payload))
+		relay(r, s, to->seats, ev->stanza);
+	else
+		ask(r, s, to, ev);
 	return MK_DONE;
 }

@@ -70,6 +70,9 @@ static const struct mk_conf_item items[] = {
 		"Number of messages that a new room shows to new occupants."),
 	MK_CONF_MS(struct muc_conf, hibernate, "10m", "1s..",
 		"How long an empty room stays in memory."),
+	MK_CONF_MS(struct muc_conf, idle_owner, "0", "0|1s..",
+		"An owner who is the only client in a persistent room is removed from it when the room has "
+		"got no stanza for so long. Then the room can leave memory. 0: never."),
 	MK_CONF_MS(struct muc_conf, keep_destroyed, "90d", "0s..",
 		"How long the address of a destroyed persistent room is reserved, so that a bookmark does "
 		"not create the room again. The owner who destroyed it, admins and operators can create it. "
@@ -86,6 +89,9 @@ static const struct mk_conf_item items[] = {
 		"Largest presence that a room accepts. 0: no limit."),
 	MK_CONF_I(struct muc_conf, message_rate, "50", "0..65535",
 		"Messages that a client may send per second. 0: no limit. The room refuses more."),
+	MK_CONF_MS(struct muc_conf, min_slow_mode, "0", "0|1s..1d",
+		"Slow mode for all rooms: the time that a user has to wait between two messages. A room can "
+		"have a longer one. Its admins and owners need not wait."),
 	MK_CONF_I(struct muc_conf, search_rate, "120", "0..1000000",
 		"Channel searches per minute of one account, or of another server; 0 is no limit."),
 	MK_CONF_I(struct muc_conf, request_rate, "500", "0..65535",
@@ -196,6 +202,8 @@ bool muc_is_clustered(const struct mk_inst *i) { return muc_replicas(i) != NULL;
 
 enum mk_verdict room_take(struct mk_inst *i, struct room *r, struct mk_ev_stanza *ev)
 {
+	if (r != NULL)
+		room_touch(r);
 	if (r != NULL && r->absence != NULL && mk_stanza_type(ev->stanza) != MK_TYPE_ERROR)
 		absent_spoke(r, ev->stanza);
 	switch (mk_stanza_kind(ev->stanza)) {
@@ -205,7 +213,7 @@ enum mk_verdict room_take(struct mk_inst *i, struct room *r, struct mk_ev_stanza
 		return notices_recover(r, ev) ? MK_DONE : message_handle(i, r, ev);
 	default:
 		if (ev->match != MK_M_IQ)
-			return MK_DROP;        /* an answer that nobody waits for           */
+			return occupant_answer(r, ev);
 		return mk_jid_is_bare(ev->to) ? MK_NEXT : occupant_iq(i, r, ev);
 	}
 }
@@ -312,6 +320,11 @@ static enum mk_verdict on_vcard(struct mk_inst *i, struct mk_iq_req *q)
 	if (!is_named(i, q, "vCard"))
 		return MK_NEXT;
 	mk_elem_add_text(e, "FN", NULL, mk_strz(c->name));
+	if (mk_emulates_mongooseim(i)) {
+		mk_elem_add_text(e, "URL", NULL,
+			mk_strz(mk_arena_printf(mk_iq_arena(q), "xmpp:%s", mk_jid_full(mk_iq_to(q)))));
+		mk_elem_add_text(e, "DESC", NULL, MK_STR("Group chat service"));
+	}
 	mk_iq_result(q, e);
 	return MK_DONE;
 }

@@ -286,7 +286,7 @@ static int write_nick(struct mk_inst *i, struct mk_iq_req *q, struct mk_store *s
 	int err = nicks_set(i, st, mk_iq_to(q), mk_iq_from(q), mk_strz(*mk_iq_data(q)));
 
 	if (err == -MK_ECONFLICT)
-		mk_iq_error(q, MK_ERR_CONFLICT, "Another user has registered this nickname");
+		mk_iq_error(q, MK_ERR_CONFLICT, NICK_TAKEN_TEXT);
 	else if (err == 0)
 		mk_iq_result(q, NULL);
 	return err == -MK_ECONFLICT ? 0 : err;

@@ -7,6 +7,8 @@
 
 #include <meerkat/plugin.h>
 
+#define NICK_TAKEN_TEXT "Another user has registered this nickname"
+
 extern const struct mk_table nicks_table;
 
 /* Of an instance, for all its domains and workers. */

@@ -76,8 +76,7 @@ enum mk_verdict password_ask(struct mk_inst *i, struct mk_ev_stanza *ev, struct 
 {
 	const struct muc_conf *c = mk_inst_conf(i);
 	struct mk_http_client_request q = { .size = sizeof q, .timeout_ms = c->password_timeout,
-		.flags = MK_HTTP_CLIENT_ALLOW_PRIVATE | MK_HTTP_CLIENT_SHARED_BREAKER,
-		.max_response_bytes = RESPONSE_BYTES };
+		.flags = MK_HTTP_CLIENT_ALLOW_PRIVATE, .max_response_bytes = RESPONSE_BYTES };
 	struct attempt *a;
 
 	if (password.n == 0) {
@@ -89,6 +88,8 @@ enum mk_verdict password_ask(struct mk_inst *i, struct mk_ev_stanza *ev, struct 
 			"Too many attempts to enter this room. Try again in a minute.");
 		return MK_DONE;
 	}
+	/* MongooseIM asks every time, so users get in as soon as the service is back. */
+	q.flags |= mk_emulates_mongooseim(i) ? MK_HTTP_CLIENT_NO_BREAKER : MK_HTTP_CLIENT_SHARED_BREAKER;
 	q.url = mk_arena_printf(mk_turn_arena(), "%s%cfrom=%s&to=%s&pass=%s", c->password_url,
 		strchr(c->password_url, '?') != NULL ? '&' : '?', encoded(mk_strz(mk_jid_full(ev->from))),
 		encoded(mk_jid_bare(ev->to)), encoded(password));

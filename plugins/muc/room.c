@@ -151,6 +151,14 @@ bool room_mutes(const struct room *r)
 	return r->conf.is_moderated && !r->conf.strangers_speak;
 }
 
+int64_t room_slow_mode_s(const struct room *r)
+{
+	const struct muc_conf *c = mk_inst_conf(r->inst);
+	int64_t least = (c->min_slow_mode + 999) / 1000;
+
+	return r->conf.slow_mode_s > least ? r->conf.slow_mode_s : least;
+}
+
 bool room_shows_jids(const struct room *r, const struct occupant *to)
 {
 	return r->conf.whois == WHOIS_ANYONE || to->role == ROLE_MODERATOR;
@@ -222,6 +230,7 @@ static void place_fini(void *data)
 		room_tell_stop(r);
 	for (uint32_t k = 0; r->arriving != 0; k++)
 		arrival_end(r->seats[k]);
+	mk_timer_stop(&r->alone);
 	r->is_gone = true;
 	if (r->changing == 0)
 		room_free(r);
@@ -300,6 +309,27 @@ static void hibernate(struct mk_inst *i, void *data)
 	}
 	activity_save(r);
 	room_close(r);
+}
+
+static void dismiss_owner(struct mk_inst *i, void *data)
+{
+	const struct muc_conf *c = mk_inst_conf(i);
+	struct room *r = data;
+
+	r->alone = NULL;
+	if (r->changing != 0)
+		room_touch(r);
+	else if (c->idle_owner != 0 && r->is_stored && r->seats[0]->occupant->affil == AFFIL_OWNER)
+		presence_gone(r, r->seats[0]);
+}
+
+void room_touch(struct room *r)
+{
+	const struct muc_conf *c = mk_inst_conf(r->inst);
+
+	mk_timer_stop(&r->alone);
+	if (c->idle_owner != 0 && r->seats_n == 1 && !r->is_gone)
+		r->alone = mk_timer_start(r->inst, c->idle_owner, dismiss_owner, r);
 }
 
 void room_check(struct room *r)
@@ -447,6 +477,7 @@ struct seat *room_enter(struct room *r, const struct mk_jid *jid, const struct m
 	replica_client(r, o);
 	mk_metric_add(r->inst, OCCUPANTS, 1);
 	mk_timer_stop(&r->idle);
+	room_touch(r);
 	return s;
 }
 
@@ -473,6 +504,7 @@ void room_leave(struct room *r, struct seat *s)
 	mk_map_remove(&r->seats_by_jid, &s->node);
 	r->seats[s->at] = r->seats[--r->seats_n];
 	r->seats[s->at]->at = s->at;
+	room_touch(r);
 	mk_metric_add(r->inst, OCCUPANTS, -1);
 	mk_jid_unref(&s->jid);
 	mk_intern_release(&s->presence);

@@ -99,6 +99,8 @@ struct muc_conf {
 	int64_t max_affiliations;      /* of one room                           */
 	int64_t history, new_history;  /* messages that a room keeps: most; new */
 	int64_t hibernate;             /* ms without occupants                  */
+	int64_t idle_owner;            /* ms alone in a room; 0 = for ever      */
+	int64_t min_slow_mode;         /* ms                                    */
 	int64_t keep_destroyed;        /* ms that a tombstone lasts             */
 	int64_t grace;                 /* ms for clients of a lost node         */
 	bool tells_affiliations;       /* whose changed, outside: status 101    */
@@ -227,6 +229,7 @@ struct room {
 	int64_t affil_version;         /* XEP-0463; stored                      */
 	struct mav *mav;               /* how it came to that, or NULL          */
 	struct mk_timer *idle;
+	struct mk_timer *alone;        /* for muc_conf.idle_owner               */
 	struct mk_timer *cooling;      /* runs while there are shown ones       */
 	bool is_shown_used;            /* since that timer started              */
 	_Atomic uint32_t occupant_count;       /* by_nick.count, for other threads */
@@ -263,6 +266,8 @@ struct affil_entry *room_nick_owner(const struct room *r, struct mk_str nick,
 bool nick_is_ok(const struct muc_conf *c, struct mk_str nick);
 /* Whether who has no affiliation enters without voice. */
 bool room_mutes(const struct room *r);
+/* The room's slow mode, or the service's if that is longer. */
+int64_t room_slow_mode_s(const struct room *r);
 bool room_shows_jids(const struct room *r, const struct occupant *to);
 /* room@service/nick: a new reference. */
 struct mk_jid *occupant_address(const struct room *r, const struct occupant *o);
@@ -314,6 +319,8 @@ void room_set_affil(struct room *r, const struct mk_jid *bare, enum affil a, con
 /* After anything that may leave it empty: destroys a temporary room without
  * occupants, or starts the clock of hibernation. r may be gone afterwards. */
 void room_check(struct room *r);
+/* Something has happened in the room: the time of `idle_owner` starts again. */
+void room_touch(struct room *r);
 /* Whether s may send another message, presence, or request, now: counts it. */
 bool seat_may_send(struct room *r, struct seat *s, enum mk_stanza_kind kind);
 
@@ -452,7 +459,9 @@ bool message_is_lasting(const struct mk_stanza *s);
  * the subject. */
 void history_send(struct room *r, struct seat *s, const struct mk_elem *join);
 void subject_send(struct room *r, struct seat *s);
-/* IQ requests to occupants. Answers come by mk_iq_ask. */
+/* An answer that mk_iq_ask does not wait for. r may be NULL. */
+enum mk_verdict occupant_answer(struct room *r, struct mk_ev_stanza *ev);
+/* IQ requests to occupants. */
 enum mk_verdict occupant_iq(struct mk_inst *i, struct room *r, struct mk_ev_stanza *ev);
 /* Takes a reference. Messages are in the order of their ids. source: the id of what its author sent,
  * or 0. */

@@ -33,6 +33,7 @@ void __wrap_mk_metric_add(struct mk_inst *i, uint32_t index, int64_t n)
 }
 
 void listing_remove(struct room *r) { (void)r; }
+void presence_gone(struct room *r, struct seat *s) { (void)r, (void)s; }
 void room_tell_stop(struct room *r) { (void)r; }
 bool message_is_lasting(const struct mk_stanza *s) { (void)s; return false; }
 void recent_add_message(struct room *r, struct mk_stanza *s, int64_t time_ms) { (void)r, (void)s, (void)time_ms; }

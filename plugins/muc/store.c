@@ -710,6 +710,23 @@ static void tell_room(struct mk_inst *i, struct mk_str address, const struct mk_
 	mk_jid_unref(&room);
 }
 
+/* v is the affiliation of a removed account, which is still stored. */
+static void warn_if_last_owner(struct mk_inst *i, struct mk_store *st, const struct mk_value *v)
+{
+	const struct mk_value first[] = { v[A_ROOM], mk_textz("") };
+	const struct mk_value equals[A_COLUMNS] = { [A_AFFILIATION] = mk_int(AFFIL_OWNER) };
+	const struct mk_range range = { .size = sizeof range, .after = first, .equals = equals, .limit = 2 };
+	struct mk_str room = mk_value_str(&v[A_ROOM]);
+	struct mk_rows owners;
+
+	if (v[A_AFFILIATION].as.i != AFFIL_OWNER ||
+	    mk_query(st, &affil_table, &v[A_DOMAIN], &range, &owners) != MK_STORE_OK)
+		return;
+	if (owners.n < 2 || !mk_str_eq(mk_value_str(&owners.row[1].v[A_ROOM]), room))
+		mk_log(i, MK_WARN, "a removed account was a room's only owner; name a new one with "
+			"`meerkatctl muc affiliation ROOM USER owner`", "room=%.*s", (int)room.n, room.p);
+}
+
 static int tell_stored_rooms(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	struct mk_str domain)
 {
@@ -722,8 +739,10 @@ static int tell_stored_rooms(struct mk_inst *i, struct mk_store *st, const struc
 
 	while (rows.more && s == MK_STORE_OK) {
 		s = mk_query(st, &affil_table, &key, &range, &rows);
-		for (uint32_t k = 0; s == MK_STORE_OK && k < rows.n; k++)
+		for (uint32_t k = 0; s == MK_STORE_OK && k < rows.n; k++) {
 			tell_room(i, mk_value_str(&rows.row[k].v[A_ROOM]), user);
+			warn_if_last_owner(i, st, rows.row[k].v);
+		}
 		if (s == MK_STORE_OK && rows.n != 0)
 			range.after = &rows.row[rows.n - 1].v[A_ROOM];
 		else
