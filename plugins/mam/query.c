@@ -807,11 +807,11 @@ static void done(struct mk_inst *i, struct mk_iq_req *r, int err)
 		mk_iq_result(r, fin);
 		return;
 	}
-	uint16_t error = q->error == MK_ERR_ITEM_NOT_FOUND && q->emulates && q->has_odd_id
-		? MK_ERR_NOT_ACCEPTABLE : q->error;
+	bool blames_id = q->error == MK_ERR_ITEM_NOT_FOUND && q->emulates;
+	uint16_t error = blames_id && q->has_odd_id ? MK_ERR_NOT_ACCEPTABLE : q->error;
 	query_end(q);
 	if (err == 0)
-		mk_iq_error(r, error, NULL);
+		mk_iq_error(r, error, blames_id ? "The query names an id that this archive lacks." : NULL);
 }
 
 /* ---- what can be asked ------------------------------------------------------------------ */

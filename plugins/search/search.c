@@ -247,6 +247,8 @@ static enum mk_verdict on_vcard(struct mk_inst *i, struct mk_iq_req *r)
 	struct mk_elem *vcard = mk_elem_new(mk_iq_arena(r), "vCard", "vcard-temp");
 
 	mk_elem_add_text(vcard, "FN", NULL, mk_strz(c->name));
+	if (mk_emulates_mongooseim(i))
+		mk_elem_add_text(vcard, "DESC", NULL, MK_STR("Directory of users"));
 	mk_iq_result(r, vcard);
 	return MK_DONE;
 }

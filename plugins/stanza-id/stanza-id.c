@@ -13,6 +13,18 @@
 
 #define NS "urn:xmpp:sid:0"
 
+enum hide { HIDE_NONE, HIDE_CHAT, HIDE_GROUPCHAT, HIDE_ALL };
+struct stanza_id_conf { int hide; };
+
+static const struct mk_conf_item items[] = {
+	MK_CONF_FIELD(struct stanza_id_conf, hide, int, MK_CONF_ENUM, 0, "none", "none|chat|groupchat|all",
+		"Messages that clients get without this server's ids: those of type groupchat, all others "
+		"(chat), or both. Clients then can't match them with the archive. Forwarded copies keep "
+		"their ids."),
+	{ 0 }
+};
+static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct stanza_id_conf, items);
+
 enum { ADDED, STRIPPED };
 static const struct mk_metric metric_added = { sizeof(struct mk_metric), MK_COUNTER,
 	"added_total", "Messages that were given an id." };
@@ -106,8 +118,20 @@ static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 	return MK_NEXT;
 }
 
+/* The id is removed only here, because the inbox, markers and retractions look for it. */
+static enum mk_verdict on_out(struct mk_inst *i, struct mk_ev_stanza *ev)
+{
+	const struct stanza_id_conf *c = mk_inst_conf(i);
+
+	if (c->hide == HIDE_ALL ||
+	    c->hide == (mk_stanza_type(ev->stanza) == MK_TYPE_GROUPCHAT ? HIDE_GROUPCHAT : HIDE_CHAT))
+		mk_ev_strip_if(ev, is_local, NULL);
+	return MK_NEXT;
+}
+
 static int start(struct mk_inst *i)
 {
+	const struct stanza_id_conf *c = mk_inst_conf(i);
 	int r = mk_on_stanza_in(i, MK_PRIO_REWRITE, MK_M_MESSAGE | MK_M_ERROR, on_in);
 
 	/* A journal record may have been written after the recipient's id was added. */
@@ -115,6 +139,8 @@ static int start(struct mk_inst *i)
 		r = mk_on_stanza_recovered(i, MK_PRIO_REWRITE, MK_M_MESSAGE, on_in);
 	if (r == 0)
 		r = mk_on_stanza_deliver(i, MK_PRIO_REWRITE, MK_M_MESSAGE | MK_M_ERROR, on_deliver);
+	if (r == 0 && c->hide != HIDE_NONE)
+		r = mk_on_stanza_out(i, MK_PRIO_REWRITE, MK_M_MESSAGE, on_out);
 	if (r == 0)
 		r = mk_disco_feature(i, MK_DISCO_HOST | MK_DISCO_ACCOUNT, NS);
 	return r;
@@ -122,4 +148,4 @@ static int start(struct mk_inst *i)
 
 MK_PLUGIN(stanza_id, "stanza-id", .flags = MK_PLUGIN_PER_TYPE, .version = "1.0",
 	.license = "BSD-2-Clause", .summary = "Gives messages unique ids (XEP-0359).",
-	.metrics = metrics, .start = start)
+	.conf = &schema, .metrics = metrics, .start = start)

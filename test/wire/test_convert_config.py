@@ -453,13 +453,20 @@ path_prefix = "/rooms/"
     ('mod_register.access = "none"\n[auth.password]\nhash = ["sha", "sha384"]',
      ["removal: false", "hashes: [ SHA-1, SHA-384 ]"]),
     ("mod_mam.muc = {}\nmod_muc = {}\nmod_muc_light = {}", ["muc-light: { is_logged: false }"]),
+    ('mod_extdisco.service = [{ type = "turn", host = "t.test", secret = "%s", ttl = 100 }]' % ("s" * 20),
+     ["valid: 100s"]),
     ("mod_mam.pm = {}", ["search: true", "markers: false"]),
     ("mod_mam.muc.archive_chat_markers = true", ["markers: true", "preferences: false"]),
     ('mod_pubsub = { max_items_per_node = 7, default_node_config = { max_items = "infinity" } }',
      ["account_defaults", "max_items=max", "max_items: 7"]),
     ('mod_pubsub_old = { plugins = ["pep"], item_publisher = true, '
      'default_node_config = { access_model = "whitelist" } }',
-     ["node_defaults", "access_model=whitelist", "itemreply=publisher", "max_items=1"]),
+     ["node_defaults", "access_model=whitelist", "itemreply=publisher", "max_items=1",
+      "pep: mod_pubsub_old"]),
+    ('mod_pubsub_old.plugins = ["hometree"]\nmod_mam.pm.no_stanzaid_element = true\n'
+     "mod_muc = { min_message_interval = 2, hibernated_room_check_interval = 1, "
+     "hibernated_room_timeout = 0 }",
+     ["hometree: true", "pep: no", "hide: chat", "min_slow_mode: 2s", "idle_owner: 91s"]),
     (ROOM_PASSWORDS % "https://doors.test",
      ["https://doors.test/rooms/check_password", "is_protected: true", "http-client", "keep_destroyed: 0"])])
 def test_options_of_mongooseims_modules(config, modules, parts):

@@ -8,7 +8,8 @@ import pytest
 
 import mk
 from mk import child, name, text
-from mk.muc import Stage, error
+from mk.muc import Room, Stage, error
+from mk.server import STRANGE
 
 GOOD = "tea &pass=ü"
 UNCLEAR = {"empty": (200, "{}"), "text": (200, '{"code": "0"}'), "html": (200, "<p>"),
@@ -21,6 +22,8 @@ class Check(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         query = dict(urllib.parse.parse_qsl(urllib.parse.urlsplit(self.path).query))
         self.asked.append(query)
+        if query["pass"] == "hang up":
+            return
         status, body = {GOOD: (200, '{"code": 0}'), **UNCLEAR}.get(
             query["pass"], (200, '{"code": 7, "msg": "<too old>"}'))
         self.send_response(status)
@@ -37,7 +40,9 @@ def house():
         threading.Thread(target=web.serve_forever, args=(0.05,), daemon=True).start()
         muc = {"password_url": "http://127.0.0.1:%d/check" % web.server_port, "is_protected": True,
                "is_locked": False, "password_timeout": "1m"}
-        s = mk.Server({"host_types": {"people": {"plugins": {"muc": muc, "http-client": {}}}}}).start()
+        usual = {"plugins": {"muc": muc, "http-client": {}}}
+        s = mk.Server({"host_types": {"people": usual,
+                                      "strangers": {"compatibility": "mongooseim", **usual}}}).start()
         yield s
         s.close()
         web.shutdown()
@@ -77,6 +82,12 @@ def test_an_unclear_answer_lets_nobody_in(stage, room):
     for password in UNCLEAR:
         assert error(room.refused(anna, password=password)) == ("cancel", "service-unavailable")
     assert "pass=" not in stage.server.log()
+
+
+def test_with_compatibility_the_service_is_asked_again_right_after_a_failure(stage):
+    room = Room("again@conference." + STRANGE)
+    assert error(room.refused(stage.owner, password="hang up")) == ("cancel", "service-unavailable")
+    room.join(stage.owner, password=GOOD)
 
 
 def test_the_owner_switches_protection_without_a_password(stage, room):

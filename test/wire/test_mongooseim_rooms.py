@@ -1,6 +1,7 @@
 """Rooms, archives, PubSub, vCards and the inbox with `compatibility: mongooseim`."""
 
 import re
+from datetime import datetime, timedelta, timezone
 
 import pytest
 
@@ -11,6 +12,7 @@ import mk.muc
 import mk.pubsub
 from mk import name, text, to_str
 from mk.muc import admin_item, submit
+from mk.server import ANON, STRANGE
 
 INFO = "http://jabber.org/protocol/disco#info"
 ITEMS = "http://jabber.org/protocol/disco#items"
@@ -26,7 +28,13 @@ def house():
     plugins = {"muc": {}, "muc-light": {}, "mam": {"markers": False}, "vcard": {}, "search": {},
                "pubsub": {"max_subscribers": 2}, "push": {}, "inbox": {"groupchat": ["muclight"]},
                "extdisco": {"services": {"a": {"type": "turn", "host": "example.org", "secret": "s" * 20}}}}
-    s = mk.Server({"host_types": {"people": {"compatibility": "mongooseim", "plugins": plugins}}}).start()
+    options = {"muc": {"min_slow_mode": "1h"}, "mam": {}, "stanza-id": {"hide": "groupchat"},
+               "pubsub": {"hometree": True, "pep": "mod_pubsub_old"}}
+    sparse = {"muc": {"idle_owner": "1s", "is_persistent": True, "is_locked": False}, "pubsub": {"pep": "no"},
+              "stanza-id": {"hide": "chat"}}
+    s = mk.Server({"host_types": {"people": {"compatibility": "mongooseim", "plugins": plugins},
+                                  "strangers": {"compatibility": "mongooseim", "plugins": options},
+                                  "anonymous": {"mechanisms": None, "plugins": sparse}}}).start()
     yield s
     s.close()
 
@@ -39,6 +47,11 @@ def stage(house, connect):
 @pytest.fixture
 def light(house, connect):
     return mk.light.Light(house, house.account, connect)
+
+
+@pytest.fixture
+def user_at(house, connect):
+    return lambda domain: connect(house.account(domain=domain), server=house, presence="")
 
 
 def every(el, local):
@@ -107,6 +120,79 @@ def test_a_private_message_is_copied_to_other_clients(stage):
     other.iq("set", "<enable xmlns='urn:xmpp:carbons:2'/>")
     stage.owner.message(room.at("bob"), "psst")
     assert text(every(other.until(lambda e: every(e, "received")), "body")[0]) == "psst"
+    assert mk.inbox.one(bob).message.get("to") == room.at("bob")
+
+
+def test_a_request_between_occupants_keeps_its_id_and_hides_addresses(stage):
+    room = stage.room()
+    bob, outsider = inside(stage, room, "bob"), stage.person()
+    stage.owner.send("<iq type='get' id='mine' to='%s'><query xmlns='%s'/></iq>" % (room.at("bob"), INFO))
+    request = bob.until(lambda e: name(e) == "iq")
+    assert (request.get("id"), request.get("from")) == ("mine", room.at("owner"))
+    outsider.send("<iq type='result' id='mine' to='%s'/>" % room.at("owner"))
+    room.got(outsider)
+    bob.send("<iq type='error' id='mine' to='%s'><error type='cancel' by='%s'><gone xmlns='%s'/></error></iq>"
+             % (room.at("owner"), bob.jid, mk.NS.STANZAS))
+    answer = stage.owner.until(lambda e: e.get("id") == "mine")
+    assert (condition(answer), answer.get("from")) == ("gone", room.at("bob"))
+    assert bob.bare not in to_str(answer)
+
+
+def test_a_room_reserves_a_registered_nickname_only_for_its_holder(stage):
+    room = stage.room()
+    holder, other = stage.person(), stage.person()
+    ask(holder, room.jid.split("@")[1], "jabber:iq:register", "<nick>held</nick>", "set")
+    item = admin_item(jid=other.bare, affiliation="member", nick="held")
+    assert condition(room.admin(stage.owner, item)) == "conflict"
+    room.affiliation(stage.owner, holder.bare, "member", nick="held")
+
+
+def test_slow_mode_for_all_rooms(user_at):
+    owner, bob = user_at(STRANGE), user_at(STRANGE)
+    room = mk.muc.Room("slow@conference." + STRANGE)
+    room.create(owner, "owner")
+    room.join(bob, "bob")
+    for c in (owner, bob):
+        room.say(c, "one")
+        room.say(c, "two")
+        got = room.got(c)
+    assert condition(got[-1]) == "resource-constraint"
+    assert archived(owner, room.jid) == ["one", "two", "one"]
+
+
+def test_only_an_owner_is_removed_from_an_idle_room(house, user_at):
+    owner, guest = user_at(ANON), user_at(ANON)
+    visited, own = (mk.muc.Room("%s@conference.%s" % (local, ANON)) for local in ("visited", "own"))
+    house.ctl("muc", "create", visited.jid, owner.bare)
+    visited.join(guest, "guest")
+    own.join(owner, "owner")
+    assert 333 in mk.muc.codes(owner.until(lambda e: e.get("type") == "unavailable"))
+    visited.said(guest, "still here")
+    assert 201 not in own.join(owner, "owner").codes
+
+
+@pytest.mark.parametrize("domain, shown", [(STRANGE, "chat"), (ANON, "groupchat")])
+def test_stanza_ids_can_be_hidden(user_at, domain, shown):
+    a, b = user_at(domain), user_at(domain)
+    room = mk.muc.Room("ids@conference." + domain)
+    room.create(a, "a", persistentroom=0)
+    room.join(b, "b")
+    room.say(a, "to all")
+    a.message(b.bare, "to one")
+    got = [b.until(lambda e: every(e, "body")) for _ in range(2)]
+    assert [e.get("type") for e in got if every(e, "stanza-id")] == [shown]
+
+
+def test_the_log_names_a_room_that_has_lost_its_only_owner(house):
+    leaver, other = house.account(), house.account()
+    alone, shared = ("%s@conference.%s" % (local, house.domain) for local in ("orphaned", "co-owned"))
+    for room in (alone, shared):
+        house.ctl("muc", "create", room, leaver.jid)
+    house.ctl("muc", "affiliation", shared, other.jid, "owner")
+    house.ctl("account", "unregister", leaver.jid)
+    house.wait_log("only owner.*muc affiliation.*" + alone)
+    assert not re.search("only owner.*" + shared, house.log())
+    house.ctl("muc", "affiliation", alone, other.jid, "owner")
 
 
 def test_changes_bring_no_notices(stage):
@@ -201,7 +287,12 @@ def test_an_owner_chooses_whose_messages_the_room_archives(stage):
     assert archived(stage.owner, room.jid) == ["anew"]
 
 
-def test_preferences_of_a_room_outlive_a_restart(house, stage):
+def test_preferences_of_a_room_outlive_a_restart(house, stage, light):
+    owner, member = light.people(2)
+    small = light.room(owner, member)
+    assert condition(prefs(member, small, "never")) == "not-allowed"
+    small.say(owner, "kept")
+    prefs(owner, small, "never")
     room = stage.room(persistentroom=1)
     prefs(stage.owner, room, "always", never="bob")
     house.restart()
@@ -209,6 +300,10 @@ def test_preferences_of_a_room_outlive_a_restart(house, stage):
         c = inside(stage, room, nick)
         room.said(c, nick)
     assert archived(c, room.jid) == ["carl"]
+    member = stage.person(account=member.account)
+    small.say(member, "not kept")
+    member.until(lambda e: text(e, "body") == "not kept")
+    assert archived(member, small.jid)[-1] == "kept"
 
 
 def test_metadata_has_microseconds_and_a_fastening_needs_an_id(stage):
@@ -220,6 +315,11 @@ def test_metadata_has_microseconds_and_a_fastening_needs_an_id(stage):
     only, = results(a, a.bare)[1]
     ends = ask(a, a.bare, MAM, element="metadata")[0]
     assert [e.get("timestamp") for e in ends] == [only[0].get("stamp")] * 2
+
+
+def test_an_unknown_archive_id_is_explained(stage):
+    answer = results(stage.owner, stage.owner.bare, page("<after>12345</after>"))[0]
+    assert condition(answer) == "item-not-found" and every(answer, "text")
 
 
 def test_an_archive_without_retraction_and_counts(connect):
@@ -275,6 +375,17 @@ def test_a_light_room_archives_no_markers_if_mam_does_not(light):
 
 # ---- inbox
 
+def test_the_inbox_compares_microseconds(stage):
+    a, b = stage.person(), stage.person()
+    before = datetime.now(timezone.utc)
+    mk.inbox.say(a, b)
+    stamp, tick = datetime.fromisoformat(mk.inbox.one(a).stamp), timedelta(microseconds=1)
+    assert before <= stamp
+    for start, end, found in [(stamp, stamp, 1), (stamp + tick, stamp + 5000 * tick, 0),
+                              (before, stamp - tick, 0)]:
+        assert len(mk.inbox.entries(a, start=start.isoformat(), end=end.isoformat())) == found
+
+
 def test_a_room_that_one_leaves_is_in_the_bin_until_one_is_back(light):
     alice, bob = light.people(2)
     room = light.room(alice, bob)
@@ -294,6 +405,78 @@ def test_a_room_that_one_leaves_is_in_the_bin_until_one_is_back(light):
 
 
 # ---- PubSub
+
+def discover(c, node, xmlns=ITEMS):
+    return c.iq("get", "<query xmlns='%s' node='%s'/>" % (xmlns, node.node), to=node.at)
+
+
+def nodes(answer):
+    return [e.get("node") for e in every(mk.pubsub.ok(answer), "item")]
+
+
+def test_a_hometree(user_at):
+    c, other, at = user_at(STRANGE), user_at(STRANGE), "pubsub." + STRANGE
+    path = "/home/%s/%s" % (STRANGE, c.account.user)
+    home, a, deep, ab = (mk.pubsub.Node(at, path + rest) for rest in ("", "/a", "/a/deep", "/a-b"))
+    assert condition(a.create(c)) == condition(home.create(other)) == "forbidden"
+    for node in (home, a, deep, ab):
+        mk.pubsub.ok(node.create(c))
+    for wrong in ("flat", "/home", path + "x", path + "/", path + "//a", path + "/no/parent"):
+        assert condition(mk.pubsub.Node(at, wrong).publish(c, "1")) == "forbidden", wrong
+    assert nodes(ask(other, at, ITEMS)) == [path]
+    assert nodes(discover(other, home)) == [a.node, ab.node]
+    assert condition(a.do(other, "delete", xmlns=mk.pubsub.OWNER)) == "forbidden"
+    mk.pubsub.ok(a.do(c, "delete", xmlns=mk.pubsub.OWNER))
+    assert condition(discover(c, deep)) == "item-not-found"
+    assert nodes(discover(other, home)) == [ab.node]
+
+
+def test_personal_nodes_of_the_older_module(user_at):
+    c, stranger = user_at(STRANGE), user_at(STRANGE)
+    node = mk.pubsub.Node(c.bare, "old")
+    assert "pep" in [e.get("type") for e in every(discover(c, node, INFO), "identity")]
+    node.publish(c, "1")
+    assert nodes(discover(c, node)) == ["old"]
+    assert nodes(discover(stranger, node)) == []
+    assert condition(discover(stranger, node, INFO)) == "service-unavailable"
+    node.configure(c, access_model="open", send_last_published_item="never")
+    assert every(node.subscribe(stranger), "subscription")[0].get("subid")
+    node.configure(c, access_model="presence")
+    node.publish(c, "2")
+    node.silent(stranger)
+
+
+def test_wrong_requests_about_personal_nodes(stage):
+    c = stage.person()
+    node = mk.pubsub.Node(c.bare, "wrong")
+    for option in ({"colour": "red"}, {"max_items": "many"}):
+        mk.pubsub.refused(node.create(c, **option), "bad-request")
+        mk.pubsub.refused(node.publish(c, "1", **option), "conflict", "precondition-not-met")
+    mk.pubsub.refused(node.create(c, access_model="authorize"), "not-acceptable", "unsupported-access-model")
+    assert condition(ask(c, c.bare, mk.pubsub.PUBSUB, type_="set")) == "bad-request"
+
+
+def test_a_service_without_personal_nodes(user_at):
+    c = user_at(ANON)
+    assert not [f for f in features(c, c.bare) if f.startswith(mk.pubsub.PUBSUB)]
+    assert condition(mk.pubsub.Node(c.bare, "n").publish(c, "1")) == "service-unavailable"
+    mk.pubsub.ok(mk.pubsub.Node("pubsub." + ANON, "n").publish(c, "1"))
+
+
+def test_a_subscriber_of_a_leaf_and_its_collection_gets_the_collections_event(house, stage):
+    owner, both, one = (stage.person() for _ in range(3))
+    tree, leaf = (mk.pubsub.Node("pubsub." + house.domain, n) for n in ("tree", "leaf"))
+    tree.create(owner, node_type="collection")
+    leaf.create(owner, collection="tree")
+    for node, c in [(tree, both), (leaf, both), (leaf, one)]:
+        node.subscribe(c)
+    for id_ in "12":
+        leaf.publish(owner, id_)
+        for c, headers in [(both, ["tree"]), (one, [])]:
+            event = c.until(lambda e: every(e, "event"))
+            assert mk.pubsub.items(event)[0][0] == id_
+            assert [text(h) for h in every(event, "header")] == headers
+
 
 def test_items_of_the_service_come_newest_first_and_an_account_keeps_all(house, stage):
     c = stage.person()
@@ -354,6 +537,8 @@ def test_items_of_a_personal_node_are_not_listed(stage):
 # ---- vCards and external services
 
 def test_vcards(house, stage):
+    for service in ("conference.", "vjud."):
+        assert every(ask(stage.owner, service + house.domain, "vcard-temp", element="vCard"), "DESC")
     alice, bob = stage.person(), stage.person()
     assert condition(ask(alice, bob.bare, "vcard-temp", element="vCard")) == "item-not-found"
     assert condition(ask(alice, bob.bare, "vcard-temp", "", "set", "vCard")) == "not-allowed"

@@ -43,6 +43,29 @@ static bool take_password_service(struct host *h, struct node *muc, struct node 
 	return true;
 }
 
+static void take_room_times(struct node *muc, struct node *module)
+{
+	struct node *interval = peek(module, "min_message_interval");
+	int64_t asleep = 90 * SECOND, stopped;
+
+	if (is(peek_text(interval), "0"))
+		take(get(module, "min_message_interval"));
+	else
+		take_options(muc, OPTIONS(RANGE("min_message_interval", "min_slow_mode", AS_SECONDS, SECOND,
+			DAY, NULL)), module);
+	if (peek(muc, "min_slow_mode") != NULL)
+		note(CHANGED, "mod_muc.min_message_interval: an early message is refused instead of delayed; "
+			"a room's admins and owners, and messages without a body, are exempt");
+	/* A room first hibernates, and is stopped some time later, if rooms are checked at all. */
+	if (number(get(module, "hibernated_room_check_interval")) < 0 ||
+	    (stopped = number(get(module, "hibernated_room_timeout"))) < 0)
+		return;
+	if (peek(module, "hibernate_timeout") != NULL)
+		asleep = number(get(module, "hibernate_timeout"));
+	if (asleep >= 0)
+		set(muc, "idle_owner", format("%llds", (long long)asleep / SECOND + stopped / SECOND + 1));
+}
+
 static void read_muc(struct host *h, struct node *module)
 {
 	struct node *muc = service(h, module, "muc"), *defaults = get(module, "default_room");
@@ -55,6 +78,7 @@ static void read_muc(struct host *h, struct node *module)
 		RANGE("history_size", "new_history", AS_NUMBER, 0, 10000, NULL),
 		RANGE("max_room_name", "max_name", AS_NUMBER, 1, 4096, NULL),
 		RANGE("max_room_desc", "max_desc", AS_NUMBER, 1, 65536, NULL)), module);
+	take_room_times(muc, module);
 	if (take_password_service(h, muc, module)) {
 		if (flag(get(defaults, "password_protected"), false, true))
 			set(muc, "is_protected", "true");
@@ -126,6 +150,16 @@ static void read_muc_light(struct host *h, struct node *module)
 		take_room_field(light, field);
 }
 
+static void take_hidden_ids(struct host *h, struct node *module)
+{
+	bool both = flag(get(module, "no_stanzaid_element"), false, false);
+	bool chat = flag(get(module, "pm.no_stanzaid_element"), both, false);
+	bool groupchat = flag(get(module, "muc.no_stanzaid_element"), both, false);
+
+	if ((chat || groupchat) && peek(module->parent, "mod_stanzaid") == NULL)
+		set(plugin(h, "stanza-id"), "hide", !chat ? "groupchat" : groupchat ? "all" : "chat");
+}
+
 static void read_mam(struct host *h, struct node *module)
 {
 	const struct option *options = OPTIONS(RANGE("max_result_limit", "max_page", AS_NUMBER, 1, 1000,
@@ -142,6 +176,7 @@ static void read_mam(struct host *h, struct node *module)
 	take_options(mam, options, muc);
 	take_options(mam, options, module);
 	children(muc);
+	take_hidden_ids(h, module);
 	if (!is(peek_text(peek(module, "backend")), "cassandra"))
 		set(mam, "search", "true");
 	set(mam, "markers", "false");
@@ -193,6 +228,26 @@ static void take_old_pep_defaults(struct node *pubsub)
 		include(child(pubsub, "account_defaults", LIST), defaults[k]);
 }
 
+/* The first of the module's plugins is the type of new nodes. */
+static void take_node_types(struct node *pubsub, struct node *module)
+{
+	bool is_first = true, has_both = peek(module->parent, "mod_pubsub") != NULL &&
+		peek(module->parent, "mod_pubsub_old") != NULL;
+
+	EACH(n, get(module, "plugins")) {
+		if (is_first && is(peek_text(n), "hometree") && take(n))
+			set(pubsub, "hometree", "true");
+		is_first = false;
+	}
+	if (contains(peek(module, "plugins"), "pep")) {
+		set(pubsub, "pep", "mod_pubsub_old");
+		take_old_pep_defaults(pubsub);
+		take_node_defaults(pubsub, "account_defaults", module);
+	} else if (!has_both) {
+		set(pubsub, "pep", "no");
+	}
+}
+
 static void read_pubsub(struct host *h, struct node *module)
 {
 	struct node *pubsub = service(h, module, "pubsub");
@@ -207,10 +262,7 @@ static void read_pubsub(struct host *h, struct node *module)
 		take_options(pubsub, OPTIONS(RANGE("max_subscriptions_node", "max_subscribers", AS_NUMBER,
 			1, 1000000, "0")), module);
 		take_node_defaults(pubsub, "node_defaults", module);
-		if (contains(peek(module, "plugins"), "pep")) {
-			take_old_pep_defaults(pubsub);
-			take_node_defaults(pubsub, "account_defaults", module);
-		}
+		take_node_types(pubsub, module);
 	} else if (pubsub != NULL) {
 		take_node_defaults(pubsub, "account_defaults", module);
 		take_options(pubsub, OPTIONS(RANGE("max_items_per_node", "max_items", AS_NUMBER, 0, ANY,
@@ -333,9 +385,12 @@ static void read_vcard(struct host *h, struct node *module)
 
 static void read_extdisco(struct host *h, struct node *module)
 {
-	set(plugin(h, "extdisco"), "valid", "1h");
-	EACH(n, get(module, "service"))
+	EACH(n, get(module, "service")) {
+		take_options(plugin(h, "extdisco"),
+			OPTIONS(RANGE("ttl", "valid", AS_SECONDS, 60 * SECOND, 30 * DAY, NULL)), n);
 		take_external_service(h, n);
+	}
+	set(plugin(h, "extdisco"), "valid", "1h");
 }
 
 static void read_filter(struct host *h, struct node *module)
@@ -420,6 +475,7 @@ static const struct module modules[] = {
 	{ "mod_roster", .ours = "roster", OPTIONS(OPTION("versioning", "versioning", AS_FLAG)) },
 	{ "mod_sic", .ours = "sic" },
 	{ "mod_smart_markers", .ours = "markers", OPTIONS(OPTION("keep_private", "keep_private", AS_FLAG)) },
+	{ "mod_stanzaid", .ours = "stanza-id" },
 	{ "mod_stream_management", .ours = "sm",
 		OPTIONS(RANGE("resume_timeout", "resume_timeout", AS_SECONDS, 0, DAY, NULL),
 			RANGE("ack_freq", "request_every", AS_NUMBER, 0, 1000, "0"),
