@@ -262,7 +262,7 @@ static enum mk_store_status append_run(struct mk_backend_conn *c, struct request
 enum mk_store_status append_submit(struct mk_backend_conn *c, const struct mk_write *w, uint32_t n,
 	bool *met_damage_out)
 {
-	struct append_request q = { .r.run = append_run, .w = w, .n = n };
+	struct append_request q = { .r.run = append_run, .r.is_repeatable = true, .w = w, .n = n };
 	enum mk_store_status s = write_submit(c, &q.r);
 
 	*met_damage_out = q.r.met_damage;

@@ -339,6 +339,36 @@ static void test_a_write_that_meets_damage_does_not_fail_its_transaction(void **
 	assert_int_equal(rows_of(30), 0);
 }
 
+static void test_a_write_that_fails_halfway_undoes_only_itself(void **state)
+{
+	static const char *const sql[] = {
+		"UPDATE notes SET user = user + 1000 WHERE user % 1000 = 1",
+		"UPDATE notes SET user = 3 WHERE user = 2",
+		"DELETE FROM notes WHERE user = 4; UPDATE notes SET user = 3 WHERE user = 2",
+		"DELETE FROM notes WHERE user = 5",
+	};
+	struct update u[4];
+
+	(void)state;
+	assert_int_equal(append(1), MK_STORE_OK);
+	pthread_mutex_lock(&db->lock);
+	for (int k = 0; k < 4; k++) {
+		u[k] = (struct update){ { .run = update_run, .wake = &conn->wake, .is_repeatable = true }, sql[k] };
+		if (k < 3) {
+			*db->last = &u[k].r;
+			db->last = &u[k].r.next;
+		}
+	}
+	pthread_mutex_unlock(&db->lock);
+	assert_int_equal(write_submit(conn, &u[3].r), MK_STORE_OK);
+	assert_int_equal(u[0].r.status, MK_STORE_OK);
+	assert_int_equal(u[1].r.status, MK_STORE_CONFLICT);
+	assert_int_equal(u[2].r.status, MK_STORE_CONFLICT);
+	assert_int_equal(rows_of(1001), 1);
+	assert_int_equal(rows_of(4), 1);
+	assert_int_equal(rows_of(5), 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -351,6 +381,7 @@ int main(void)
 		TEST(test_a_lost_sector_is_reported_once_and_a_copy_is_kept),
 		TEST(test_a_log_that_is_in_use_is_left_alone),
 		TEST(test_rows_for_a_damaged_page_stop_no_others_and_are_kept),
+		TEST(test_a_write_that_fails_halfway_undoes_only_itself),
 		TEST(test_a_write_that_meets_damage_does_not_fail_its_transaction),
 	};
 

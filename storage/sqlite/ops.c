@@ -239,7 +239,7 @@ enum mk_store_status op_write(struct mk_backend_conn *c, const struct mk_write *
 	uint32_t n, uint32_t *failed_out)
 {
 	struct write_request q = { .r.run = write_run, .r.one_statement = n == 1,
-		.w = w, .n = n };
+		.r.is_repeatable = true, .w = w, .n = n };
 	enum mk_store_status s = write_submit(c, &q.r);
 
 	if (s == MK_STORE_CONFLICT)
@@ -272,8 +272,8 @@ enum mk_store_status op_take(struct mk_backend_conn *c, const struct mk_table *t
 	const struct mk_value *partition, const struct mk_range *r, struct mk_arena *a,
 	struct mk_rows *out)
 {
-	struct range_request q = { .r.run = take_run, .t = t, .partition = partition,
-		.range = r, .arena = a };
+	struct range_request q = { .r.run = take_run, .r.is_repeatable = true, .t = t,
+		.partition = partition, .range = r, .arena = a };
 	enum mk_store_status s = write_submit(c, &q.r);
 
 	if (s == MK_STORE_OK)

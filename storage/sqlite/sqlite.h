@@ -58,6 +58,7 @@ struct request {
 	pthread_cond_t *wake;
 	enum mk_store_status status;
 	bool one_statement;            /* undoes itself if it fails             */
+	bool is_repeatable;            /* may run again after a rollback, as one_statement may */
 	bool is_outside;               /* runs behind the transaction, not in it */
 	bool done, leads;
 	bool met_damage;               /* it failed because of a damaged page   */

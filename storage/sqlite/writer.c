@@ -42,10 +42,44 @@ static bool run_one(struct mk_backend_conn *w, struct request *r, bool can_undo)
 	return conn_exec(w, "RELEASE r") == SQLITE_OK;
 }
 
+static bool are_repeatable(const struct request *first)
+{
+	for (const struct request *r = first; r != NULL; r = r->next)
+		if (!r->one_statement && !r->is_repeatable)
+			return false;
+	return true;
+}
+
+/*
+ * Runs several requests; false: the transaction is lost. A savepoint has SQLite copy each page before it
+ * changes, mostly to a file. So the requests run without one, until one fails after it has changed rows.
+ * Then all run again, each behind a savepoint.
+ */
+static bool run_group(struct mk_backend_conn *w, struct request *first)
+{
+	bool is_optimistic = are_repeatable(first);
+
+	for (struct request *r = first; r != NULL;) {
+		int changes = sqlite3_total_changes(w->h);
+
+		if (!run_one(w, r, is_optimistic) || w->met_damage)
+			return false;
+		if (!is_optimistic || is_fine(r->status) || r->one_statement ||
+		    (r->status == MK_STORE_CONFLICT && sqlite3_total_changes(w->h) == changes)) {
+			r = r->next;
+			continue;
+		}
+		if (status_of(w, conn_exec(w, "ROLLBACK; BEGIN IMMEDIATE")) != MK_STORE_OK)
+			return false;
+		is_optimistic = false;
+		r = first;
+	}
+	return true;
+}
+
 static void run_all(struct mk_backend_db *db, struct request *first)
 {
 	struct mk_backend_conn *w = &db->writer;
-	bool kept = true;
 
 	if (w->h == NULL && conn_init(w, db, true) < 0) {
 		fail_all(first, MK_STORE_RETRY);
@@ -58,10 +92,8 @@ static void run_all(struct mk_backend_db *db, struct request *first)
 		conn_fini(w);
 		return;
 	}
-	/* A savepoint has SQLite copy each page before it changes. One that is alone needs none. */
 	bool is_alone = first->next == NULL;
-	for (struct request *r = first; r != NULL && kept; r = r->next)
-		kept = run_one(w, r, is_alone);
+	bool kept = is_alone ? run_one(w, first, true) : run_group(w, first);
 	if (kept && is_alone && !is_fine(first->status)) {
 		if (conn_exec(w, "ROLLBACK") != SQLITE_OK)
 			conn_fini(w);
