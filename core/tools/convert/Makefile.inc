@@ -4,6 +4,7 @@ meerkat_convert_SOURCES = core/tools/convert/convert.h \
 	core/tools/convert/lua.c core/tools/convert/main.c core/tools/convert/openfire.c \
 	core/tools/convert/out.c core/tools/convert/prosody.c core/tools/convert/records.c \
 	core/tools/convert/remote.c core/tools/convert/room.c core/tools/convert/rows.c \
+	core/tools/convert/order.c core/tools/convert/order.h \
 	core/tools/convert/sorted.c core/tools/convert/sql.c core/tools/convert/tables.c \
 	core/tools/convert/term.c $(remote_hosts) \
 	core/tools/convert/cassandra.c $(cql_client)

@@ -19,6 +19,8 @@
 /* ---- out.c ------------------------------------------------------------------------------- */
 
 void out_begin(void);
+/* For a source whose accounts come in any order: they are sorted, 60 MB at a time (order.h). */
+void out_sort(void);
 void out_end(void);
 /* Accounts that follow are of this domain. */
 void out_host(const char *jid);

@@ -42,6 +42,21 @@ static int next(struct file *f, struct mk_arena *a, struct mk_elem **e)
 	return r;
 }
 
+/* Calls fn with the start tag of each child of the element that was shown last. */
+static void each_child(struct file *f, void (*fn)(struct file *f, struct mk_elem *shown))
+{
+	mk_document_enter(f->doc);
+	for (bool has_more = true; has_more;) {
+		struct mk_arena *a = mk_arena_new();
+		struct mk_elem *e;
+
+		has_more = next(f, a, &e) > 0;
+		if (has_more)
+			fn(f, e);
+		mk_arena_free(&a);
+	}
+}
+
 /* ---- the parts of an account ---------------------------------------------------------------------- */
 
 /* Containers of any length: those of 4.5, 4.10 and 4.11, and our own for uploaded files. */
@@ -59,9 +74,7 @@ static void copy_part(struct file *f, struct mk_elem *shown)
 
 	if (is_long(shown)) {
 		mk_portable_open(out, shown);
-		mk_document_enter(f->doc);
-		while (next(f, a, &e) > 0)
-			copy_part(f, e);
+		each_child(f, copy_part);
 		mk_portable_close(out);
 	} else {
 		int r = mk_document_read(f->doc, a, &e);
@@ -161,7 +174,6 @@ static void begin_user(struct mk_arena *a, const struct mk_elem *e)
 static void convert_element(struct file *f, struct mk_elem *e)
 {
 	struct mk_arena *a = mk_arena_new();
-	struct mk_elem *c;
 
 	if (mk_elem_is(e, "include", NS_XINCLUDE)) {
 		include(f, e);
@@ -171,21 +183,15 @@ static void convert_element(struct file *f, struct mk_elem *e)
 				fail("%s: a <host/> does not tell its domain", f->path);
 			out_host(mk_elem_attr(e, "jid"));
 		}
-		mk_document_enter(f->doc);
-		while (next(f, a, &c) > 0)
-			convert_element(f, c);
+		each_child(f, convert_element);
 	} else if (mk_streq(mk_elem_name(e), "user") && out->open == 0) {
 		begin_user(a, e);
-		mk_document_enter(f->doc);
-		while (next(f, a, &c) > 0)
-			convert_element(f, c);
+		each_child(f, convert_element);
 		out_user_end();
 	} else if (out->open == 0 && (mk_elem_is(e, "room", MK_NS_PORTABLE_ROOM) ||
 		   mk_elem_is(e, "service", MK_NS_PORTABLE_SERVICE))) {
 		out_user(e);
-		mk_document_enter(f->doc);
-		while (next(f, a, &c) > 0)
-			copy_part(f, c);
+		each_child(f, copy_part);
 		out_user_end();
 	} else if (out->open != 0) {
 		copy_part(f, e);
@@ -210,6 +216,7 @@ static void convert_file(const char *path, unsigned includes)
 		fail("%s: %s", path, strerror(errno));
 	struct input *in = input_open(fd, path);
 	if (includes > 0 || !convert_dump_input(in, path)) {
+		out_sort();
 		f.doc = mk_document_new(input_read, in);
 		if (next(&f, a, &e) > 0)
 			convert_element(&f, e);

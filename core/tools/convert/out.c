@@ -10,13 +10,42 @@
 
 #include "xml/chars.h"
 #include "tools/convert/groups.h"
+#include "tools/convert/order.h"
 #include "base/ban.h"
 
-#define OUT_BYTES (64u << 10)
+#define OUT_BYTES  (64u << 10)
+#define SORT_BYTES (60u << 20)
+#define UNSORTED   SIZE_MAX
 
 static struct mk_buf text;
 static char *host;                     /* whose start tag is written            */
 static const char *account;            /* that is open; NULL also for a room    */
+static size_t account_begin = UNSORTED;        /* in text                       */
+static bool sorts;
+
+static void write_bytes(const char *p, size_t n)
+{
+	for (size_t at = 0; at < n; ) {
+		ssize_t done = write(STDOUT_FILENO, p + at, n - at);
+
+		if (done < 0 && errno != EINTR) {
+			/* A reader that has stopped has said why. */
+			if (errno != EPIPE)
+				perror("meerkat-convert: can't write");
+			exit(1);
+		}
+		at += done > 0 ? (size_t)done : 0;
+	}
+}
+
+static void write_all(void)
+{
+	order_write((struct mk_str){ text.p, text.n }, write_bytes);
+	account_begin = UNSORTED;
+	text.n = 0;
+}
+
+void out_sort(void) { sorts = true; }
 
 void fail(const char *fmt, ...)
 {
@@ -28,6 +57,9 @@ void fail(const char *fmt, ...)
 	va_end(ap);
 	fprintf(stderr, "meerkat-convert: %s\n", mk_buf_z(&why));
 	mk_buf_free(&why);
+	/* The accounts before the error can be imported. */
+	if (text.n >= OUT_BYTES)
+		write_all();
 	exit(1);
 }
 
@@ -36,24 +68,10 @@ bool name_ok(const char *z)
 	return z != NULL && mk_xml_is_ncname(z);
 }
 
-static void write_all(void)
-{
-	for (size_t at = 0; at < text.n; ) {
-		ssize_t n = write(STDOUT_FILENO, text.p + at, text.n - at);
-		/* Who reads it has said why it does not any longer. */
-		if (n < 0 && errno == EPIPE)
-			exit(1);
-		if (n < 0 && errno != EINTR)
-			fail("can't write: %s", strerror(errno));
-		at += n > 0 ? (size_t)n : 0;
-	}
-	mk_buf_clear(&text);
-}
-
 static bool flush(struct mk_portable *p)
 {
 	(void)p;
-	if (text.n >= OUT_BYTES)
+	if (text.n >= (sorts ? SORT_BYTES : OUT_BYTES))
 		write_all();
 	return true;
 }
@@ -93,6 +111,8 @@ void out_user(const struct mk_elem *tag)
 	portable.arena = mk_arena_new();
 	account = mk_elem_is(tag, "user", NS_PIE) && mk_elem_attr(tag, "name") != NULL
 		? mk_arena_strdup(portable.arena, mk_elem_attr(tag, "name")) : NULL;
+	account_begin = sorts && account != NULL && mk_elem_attr(tag, MK_PORTABLE_EXISTING) == NULL ? text.n
+		: UNSORTED;
 	mk_portable_open(&portable, tag);
 }
 
@@ -104,6 +124,8 @@ void out_user_end(void)
 	}
 	mk_portable_close(&portable);
 	MK_BUF_LIT(&text, "\n");
+	if (account_begin != UNSORTED)
+		order_add(account, account_begin, text.n);
 	mk_arena_free(&portable.arena);
 }
 
