@@ -435,6 +435,19 @@ static bool remove_gone(struct mk_inst *i, const struct mk_portable_svc *s, void
 	return t->result == 0;
 }
 
+static bool is_compared(const struct storing *t)
+{
+	return t->a->state == IS_HERE && (t->x->c->sync || t->x->c->differs != NULL);
+}
+
+void mk_compare_remove_gone(struct storing *t)
+{
+	if (t->a->room != NULL)
+		mk_compare_elements(t, t->a->room);
+	if (t->result == 0 && is_compared(t) && !t->a->must_exist)
+		mk_parts_each(t->a->domain, remove_gone, t);
+}
+
 /* ---- the end of an account ------------------------------------------------------------------ */
 
 /* What was not settled stays as it was, so that it is named again. Additions come from several sources. */
@@ -453,14 +466,11 @@ int mk_compare_end(struct storing *t)
 	const struct mk_portable_conf *conf = t->x->c;
 	struct account *a = t->a;
 	const struct comparison *c = a->comparison;
-	bool compares = a->state == IS_HERE && (conf->sync || conf->differs != NULL);
 
 	report_displaced(t);
-	if (compares && !a->must_exist)
-		mk_parts_each(a->domain, remove_gone, t);
 	a->baseline.is_suspended = a->suspended != NULL;
 	mk_key_digests((struct mk_str){ (const char *)a->keys, a->keys_n }, &a->baseline.keys);
-	if (t->result == 0 && compares && a->host == NULL && !a->must_exist)
+	if (t->result == 0 && is_compared(t) && a->host == NULL && !a->must_exist)
 		t->result = mk_compare_login(t, &c->base);
 	make_baseline(a);
 	a->has_new_baseline = !conf->is_trial && (!c->has_base || !mk_baseline_eq(&a->baseline, &c->base));

@@ -303,10 +303,7 @@ static int finish(struct storing *t)
 {
 	struct account *a = t->a;
 
-	if (a->room != NULL)
-		mk_compare_elements(t, a->room);
-	if (t->result == 0)
-		t->result = mk_compare_end(t);
+	t->result = mk_compare_end(t);
 	/* An earlier room of this name may have left a baseline, so this one can't be appended. */
 	if (t->result == 0 && a->state == IS_NEW && a->has_new_baseline && a->host != NULL) {
 		t->result = mk_compare_remember(t->st, a);
@@ -327,6 +324,8 @@ static void piece_run(struct mk_job *j, void *thread_data)
 		mk_suspension_take(p->all, &p->a->suspended);
 	if (is_wanted(x, p->a) && t.result == 0 && x->failed == 0)
 		mk_compare_elements(&t, p->all);
+	if (p->is_last && is_wanted(x, p->a) && t.result == 0 && x->failed == 0)
+		mk_compare_remove_gone(&t);
 	if (is_wanted(x, p->a))
 		for (struct mk_elem *e = mk_elem_first(p->all); e != NULL && t.result == 0 && x->failed == 0;
 		     e = mk_elem_next(e)) {

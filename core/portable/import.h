@@ -97,6 +97,8 @@ static inline const char *mk_import_kind(const struct account *a)
 int mk_compare_begin(struct storing *t);
 /* Removes from the children of all what is not to be stored. A failure is in t->result. */
 void mk_compare_elements(struct storing *t, struct mk_elem *all);
+/* After the last piece is compared, and before it is stored, so that its items find room. */
+void mk_compare_remove_gone(struct storing *t);
 /* Behind its last piece. */
 int mk_compare_end(struct storing *t);
 /* Writes the baseline, when all that it tells of is stored. */

@@ -358,6 +358,14 @@ def test_sync_reports_a_full_node_only_if_an_item_is_lost(s, run, verify, connec
     assert loses("g")
 
 
+def test_sync_makes_room_before_it_adds_items(run, verify):
+    def source(items):
+        return users(user("rolf", closed_node("three", [], items).replace(">9<", ">3<")))
+    run(source("abc"))
+    assert "node is full" not in str(run(source("acd"), "rolf@" + DOMAIN, "--sync"))
+    assert verify(source("acd"), "rolf@" + DOMAIN) == set()
+
+
 @pytest.mark.heavy
 def test_a_comparison_does_not_keep_the_payloads_of_a_service(make_server, tmp_path):
     def peak_mb():
