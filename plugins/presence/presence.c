@@ -617,40 +617,6 @@ static void on_close(struct mk_inst *i, const struct mk_ev_session *ev)
 	mk_stanza_unref(&st);
 }
 
-static void fan_local(const struct mk_jid *contact, uint32_t flags, void *arg)
-{
-	const struct fan *f = arg;
-
-	if (mk_str_eq(mk_jid_domain(contact), mk_jid_domain(mk_stanza_from(f->stanza))))
-		fan_one(contact, flags, arg);
-}
-
-/*
- * MongooseIM shows a resumed session as unavailable until its next presence. Only its own domain is told:
- * rooms, gateways and the PEP of other domains would stop sending to the session.
- */
-static void on_resumed(struct mk_inst *i, const struct mk_ev_session *ev)
-{
-	struct mk_session *s = ev->session;
-	const struct presence *p = presence_peek(s);
-	const struct mk_roster_svc *r;
-	struct mk_inst *ri;
-	struct fan f;
-
-	if (!mk_emulates_mongooseim(i) || p == NULL || !mk_session_is_available(s))
-		return;
-	f = (struct fan){ mk_stanza_new(MK_PRESENCE, "unavailable", mk_session_jid(s), NULL), p->stopped,
-		veil_of(i, s, MK_BLOCKING_PRESENCE_OUT) };
-	r = rosters(i, &ri);
-	if (r != NULL)
-		r->each(ri, ev->entity, MK_ROSTER_FROM, fan_local, &f);
-	for (uint32_t k = 0; k < names_count(p->directed); k++)
-		if (!has_flag(i, ev->entity, p->directed->v[k], MK_ROSTER_FROM))
-			fan_local(p->directed->v[k], 0, &f);
-	tell_others(s, f.stanza);
-	mk_stanza_unref(&f.stanza);
-}
-
 static struct mk_stanza *last(struct mk_inst *i, const struct mk_session *s)
 {
 	(void)i;
@@ -719,8 +685,6 @@ static int start(struct mk_inst *i)
 		r = mk_on_stanza_deliver(i, MK_PRIO_ROUTE - 10, MK_M_ERROR, on_error);
 	if (r >= 0)
 		r = mk_on_session_close(i, MK_PRIO_ROUTE, on_close);
-	if (r >= 0)
-		r = mk_on_session_resumed(i, MK_PRIO_ROUTE, on_resumed);
 	if (r >= 0)
 		r = mk_stream_feature(i, MK_STREAM_AUTHED | MK_STREAM_BOUND, features);
 	if (r >= 0)

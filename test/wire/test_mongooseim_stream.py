@@ -514,26 +514,6 @@ def test_only_the_bytes_of_a_full_queue_pause_delivery(s, connect, people, sm, s
     assert next_bodies(connect(b.account, "phone", server=s, presence=""), 15) == ["x" * size] * 15
 
 
-def test_a_resumed_session_looks_unavailable_in_its_domain(s, people, sm):
-    contact, other, far = people(2) + people(1, domain=STRANGE)
-    old = sm(s.account(), server=s).login(presence="")
-    contact.send("<presence type='subscribe' to='%s'/>" % old.bare)
-    old.until(lambda e: e.get("type") == "subscribe")
-    old.enable()
-    old.send("<presence type='subscribed' to='%s'/><presence to='%s'/><presence to='%s'/>"
-             % (contact.bare, other.bare, far.bare))
-    for c in contact, other, far:
-        c.until(lambda e: e.get("from") == old.jid)
-    old.kill()
-    new = sm(old.account, server=s).authenticate()
-    assert name(new.resume_of(old)) == "resumed"
-    for c in contact, other:
-        c.expect("presence", type="unavailable")
-    assert not arrived(new, far)
-    contact.message(old.bare, "still there")
-    assert next_bodies(new, 1) == ["still there"]
-
-
 def test_an_acknowledgement_without_a_number_ends_the_stream(s, sm):
     c = sm(s.account(), server=s).login()
     c.enable()
