@@ -4,7 +4,8 @@
  * Offers "svc:files/1". Requests are signed (AWS Signature Version 4). The jobs of who asks
  * wait for the store; connections are used again.
  */
-#include <meerkat/svc/files.h>
+#include "s3.h"
+
 #include <meerkat/svc/http-client.h>
 
 #define LIST_MAX 100                   /* entries at once                   */
@@ -14,10 +15,6 @@
 #define RETRY_DELAY_MS 200             /* the first; it doubles             */
 #define PARTS_MAX 10000                /* of a multipart upload: S3's limit */
 
-struct s3_conf {
-	const char *url, *region, *key, *secret, *session_token, *ca_file;
-	int64_t timeout, part_size;
-};
 static const struct mk_conf_item items[] = {
 	MK_CONF_FIELD(struct s3_conf, url, const char *, MK_CONF_STRING, MK_CONF_REQUIRED | MK_CONF_RELOAD,
 		NULL, NULL, "The bucket: https://s3.example.org/bucket, or https://bucket.s3.example.org."),
@@ -34,6 +31,9 @@ static const struct mk_conf_item items[] = {
 		"A request ends when nothing moves for so long."),
 	MK_CONF_BYTES(struct s3_conf, part_size, "1GB", "5MB..5GB",
 		"A larger file is sent in parts of this size (multipart upload)."),
+	MK_CONF_B(struct s3_conf, public_acl, "no",
+		"With upload.direct, clients must send the header field x-amz-acl: public-read. XEP-0363 "
+		"can't tell them so; prefer a policy of the bucket."),
 	{ 0 }
 };
 static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct s3_conf, items);
@@ -126,22 +126,6 @@ static int unreadable(struct mk_inst *i, const char *url, const char *why)
 	mk_metric_add(i, FAILED, 1);
 	mk_log(i, MK_ERROR, "the store's answer can't be used", "url=%s reason=%s", url, why);
 	return -MK_EIO;
-}
-
-/* also: bytes that stay, beside those that may stand anywhere. */
-static const char *escape(struct mk_arena *a, const char *text, const char *also)
-{
-	char *out = mk_arena_alloc(a, 3 * strlen(text) + 1);
-
-	mk_percent_encode(out, mk_strz(text), also);
-	return out;
-}
-
-static const char *url_of(struct mk_inst *i, struct mk_arena *a, const char *name)
-{
-	const struct s3_conf *c = mk_inst_conf(i);
-
-	return mk_arena_printf(a, "%s/%s", c->url, escape(a, name, "/"));
 }
 
 /* ---- multipart uploads ------------------------------------------------------------------------- */
@@ -317,7 +301,7 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 static int start(struct mk_inst *i)
 {
 	static const struct mk_files_svc svc = { .size = sizeof svc, .put = put, .get = get, .remove = delete,
-		.list = list };
+		.list = list, .url = url_of, .put_url = put_url_of };
 
 	return mk_service_offer(i, "files", 1, &svc);
 }

@@ -46,7 +46,8 @@ static void add_file(struct mk_inst *i, struct mk_cmd *c, struct mk_arena *a, co
 	mk_cmd_bool(c, "complete", f->is_whole);
 	mk_time_format(stamp, f->expires_ms);
 	mk_cmd_str(c, "expires", f->expires_ms != 0 ? stamp : NULL);
-	mk_cmd_secret(c, "url", upload_url(i, a, f->domain, f->id, f->name));
+	mk_cmd_secret(c, "url", f->object != NULL ? upload_direct_url(i, a, f)
+		: upload_url(i, a, f->domain, f->id, f->name));
 }
 
 static int run_list(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
@@ -94,6 +95,8 @@ static int run_remove(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 	if (path == NULL || upload_path_read(a, upload_secret(),
 	    upload_unescape(a, mk_strz(path + strlen(UPLOAD_PATH)), '+'), &f.domain, &f.id, &name) < 0)
 		r = find_imported(i, st, url, &f);
+	if (r == -MK_EINVAL)
+		r = upload_direct_find(st, url, &f);
 	if (r == -MK_EINVAL)
 		return mk_cmd_fail(c, r, "this is no address of an uploaded file");
 	if (r == 0)
@@ -160,10 +163,15 @@ static int run_slot(struct mk_inst *i, struct mk_cmd *c, struct mk_store *st)
 		return -MK_ENOENT;
 	if (upload_used(st, s.domain, s.user, &use) < 0)
 		return away(c);
+	upload_direct_confirm(i, st, s.domain, &use);
 	if ((exceeded = upload_excess(i, &use, size)) != NULL)
 		return mk_cmd_fail(c, -MK_ELIMIT, "%s",
 			mk_quota_text(i, exceeded, mk_arena_alloc(a, MK_QUOTA_TEXT)));
-	upload_addresses(i, a, &s, &put, &get);
+	if (!conf->direct)
+		upload_addresses(i, a, &s, &put, &get);
+	else if ((r = upload_direct_slot(i, st, &s, &put, &get)) < 0)
+		return r == -MK_ELIMIT ? mk_cmd_fail(c, r, "another upload has just used up the quota")
+			: away(c);
 	mk_cmd_str(c, "put", put);
 	mk_cmd_str(c, "get", get);
 	return 0;

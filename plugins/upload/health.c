@@ -28,7 +28,7 @@ static void domain_health(struct mk_inst *i, struct mk_check *c, const struct mk
 	char content[32];
 	int origin_n;
 
-	if (!mk_check_may_probe(c))
+	if (!mk_check_may_probe(c) || ((const struct upload_conf *)mk_inst_conf(i))->direct)
 		return;
 	mk_token(content, sizeof content, 16);
 	slot.id = mk_uid();
@@ -71,8 +71,10 @@ static void health(struct mk_inst *i, struct mk_check *c, struct mk_store *st)
 
 static void requirements(struct mk_requirements *r, const void *conf)
 {
-	(void)conf;
-	mk_require_route(r, "upload", "no file can be sent or fetched");
+	if (((const struct upload_conf *)conf)->direct)
+		mk_require_plugin(r, "s3", "no file can be sent");
+	else
+		mk_require_route(r, "upload", "no file can be sent or fetched");
 }
 
 const struct mk_checks upload_checks = { .size = sizeof upload_checks, .requirements = requirements,

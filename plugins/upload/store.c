@@ -32,7 +32,7 @@ static const struct mk_column columns[] = {
 	{ "size", MK_INT, 0 },
 	{ "expires", MK_INT, 0 },                  /* ms since 1970; 0 = never  */
 	{ "whole", MK_INT, 0 },
-	{ "node", MK_TEXT, 0 },                    /* that wrote it             */
+	{ "node", MK_TEXT, 0 },                    /* that wrote it, or upload_file.object */
 	{ 0 }
 };
 const struct mk_table upload_table = {
@@ -141,6 +141,14 @@ static char *copy(struct mk_arena *a, const struct mk_value *v)
 	return mk_arena_strndup(a, s.n != 0 ? s.p : "", s.n);
 }
 
+/* No node has a slash in its name. */
+static bool is_direct(const struct mk_value *v)
+{
+	struct mk_str node = mk_value_str(&v[F_NODE]);
+
+	return node.n != 0 && memchr(node.p, '/', node.n) != NULL;
+}
+
 static void read_row(struct mk_arena *a, const struct mk_value *v, struct upload_file *out)
 {
 	char *owner = copy(a, &v[F_OWNER]), *at = strchr(owner, '@');
@@ -152,6 +160,7 @@ static void read_row(struct mk_arena *a, const struct mk_value *v, struct upload
 		.domain = copy(a, &v[F_DOMAIN]), .user = owner, .name = copy(a, &v[F_NAME]),
 		.type = copy(a, &v[F_TYPE]), .node = copy(a, &v[F_NODE]), .is_whole = v[F_WHOLE].as.i != 0,
 	};
+	out->object = is_direct(v) ? out->node : NULL;
 }
 
 int upload_find(struct mk_store *st, struct mk_arena *a, const char *domain, int64_t id,
@@ -205,7 +214,8 @@ int upload_find_any(struct mk_store *st, struct mk_arena *a, const char *const *
 	return -MK_ENOENT;
 }
 
-static int write_row(struct mk_store *st, const struct upload_slot *s, bool is_whole, uint64_t expect)
+static int write_row(struct mk_store *st, const struct upload_slot *s, const char *object, bool is_whole,
+	uint64_t expect)
 {
 	char node[MK_CLUSTER_NAME];
 
@@ -214,9 +224,22 @@ static int write_row(struct mk_store *st, const struct upload_slot *s, bool is_w
 		[F_DOMAIN] = mk_textz(s->domain), [F_ID] = mk_int(s->id),
 		[F_OWNER] = mk_textz(mk_arena_printf(mk_store_arena(st), "%s@%s", s->user, s->domain)),
 		[F_NAME] = mk_textz(s->name), [F_TYPE] = mk_textz(s->type), [F_SIZE] = mk_int(s->size),
-		[F_EXPIRES] = mk_int(s->expires_ms), [F_WHOLE] = mk_int(is_whole), [F_NODE] = mk_textz(node),
+		[F_EXPIRES] = mk_int(s->expires_ms), [F_WHOLE] = mk_int(is_whole),
+		[F_NODE] = mk_textz(object != NULL ? object : node),
 	};
 	return failure(mk_put(st, &upload_table, row, expect));
+}
+
+void upload_set_whole(struct mk_store *st, const char *domain, int64_t id)
+{
+	struct mk_value v[F_COLUMNS] = { mk_textz(domain), mk_int(id) };
+	struct mk_row row;
+
+	if (mk_get(st, &upload_table, v, &row) != MK_STORE_OK)
+		return;
+	memcpy(v, row.v, sizeof v);
+	v[F_WHOLE] = mk_int(1);
+	mk_put(st, &upload_table, v, row.version);
 }
 
 static int delete_row(struct mk_store *st, const char *domain, int64_t id)
@@ -233,6 +256,8 @@ int upload_used(struct mk_store *st, const char *domain, const char *user, struc
 	struct mk_value partition = mk_textz(domain), equals[F_COLUMNS] = { { 0 } }, after;
 	struct mk_range range = { .size = sizeof range, .equals = equals, .limit = 1000 };
 	int64_t day_ago = mk_uid_since(mk_wall_ms() - DAY_MS);
+	/* A slot lasts a day at most, and its upload gets another one. */
+	int64_t ended = mk_uid_since(mk_wall_ms() - 2 * DAY_MS);
 	struct mk_rows rows;
 
 	equals[F_OWNER] = mk_textz(mk_arena_printf(mk_store_arena(st), "%s@%s", user, domain));
@@ -245,6 +270,8 @@ int upload_used(struct mk_store *st, const char *domain, const char *user, struc
 			const struct mk_value *v = rows.row[n].v;
 			out->files++;
 			out->bytes += v[F_SIZE].as.i;
+			if (v[F_ID].as.i < ended && v[F_WHOLE].as.i == 0 && is_direct(v))
+				out->unconfirmed = v[F_ID].as.i;
 			if (v[F_ID].as.i < day_ago)
 				continue;
 			if (out->day_bytes == 0)
@@ -330,6 +357,17 @@ static int check_quotas(struct mk_inst *i, struct mk_store *st, const struct upl
 	return r == 0 && upload_excess(i, &use, s->size) != NULL ? -MK_ELIMIT : r;
 }
 
+int upload_reserve(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s, const char *object)
+{
+	int r = write_row(st, s, object, false, MK_NEW);
+
+	if (r < 0)
+		return -MK_EIO;
+	if ((r = check_quotas(i, st, s)) < 0)
+		delete_row(st, s->domain, s->id);
+	return r;
+}
+
 static int create(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s, bool is_imported,
 	int *fd_out)
 {
@@ -340,7 +378,7 @@ static int create(struct mk_inst *i, struct mk_store *st, const struct upload_sl
 	if (!make_folders(i, a, s->domain, s->user))
 		return cannot_store(i, s, "a folder for uploads can't be made", part);
 	/* The row first: who has it may write. */
-	r = write_row(st, s, false, is_imported ? MK_ANY : MK_NEW);
+	r = write_row(st, s, NULL, false, is_imported ? MK_ANY : MK_NEW);
 	if (r < 0)
 		return r;
 	r = is_imported ? 0 : check_quotas(i, st, s);
@@ -413,7 +451,7 @@ int upload_finish(struct mk_inst *i, struct mk_store *st, const struct upload_sl
 		return r;
 	}
 	close(fd);
-	return write_row(st, s, true, MK_ANY);
+	return write_row(st, s, NULL, true, MK_ANY);
 }
 
 void upload_abandon(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s, int fd)
@@ -526,7 +564,9 @@ int upload_remove(struct mk_inst *i, struct mk_store *st, const char *domain, in
 
 	if (r < 0)
 		return r;
-	if (unlink(path_of(i, a, f.domain, f.user, f.id)) < 0 && files != NULL)
+	if (f.object != NULL)
+		r = files != NULL ? files->remove(giver, f.object) : -MK_EIO;
+	else if (unlink(path_of(i, a, f.domain, f.user, f.id)) < 0 && files != NULL)
 		r = files->remove(giver, mk_arena_printf(a, "%s/%016llx", outside_of(a, f.domain, f.user),
 			(unsigned long long)f.id));
 	return r < 0 ? r : delete_row(st, domain, id);
@@ -642,20 +682,19 @@ static uint32_t clean_folder(struct mk_inst *i, struct mk_store *st, const char 
 	return l.removed;
 }
 
-/* "upload/HASH/DOMAIN/NUMBER" */
-static bool parse_outside(struct mk_arena *a, const char *name, struct mk_value key_out[2])
+/* "upload/HASH/DOMAIN/NUMBER", or "direct/TOKEN/DOMAIN/NUMBER/NAME" */
+bool upload_parse_outside(struct mk_arena *a, const char *name, const char **domain_out, int64_t *id_out)
 {
-	const char *number = strrchr(name, '/'), *hash = strchr(name, '/');
-	const char *domain = hash != NULL ? strchr(hash + 1, '/') : NULL;
-	unsigned long long id;
+	const char *hash = strchr(name, '/'), *domain = hash != NULL ? strchr(hash + 1, '/') : NULL;
+	const char *number = domain != NULL ? strchr(domain + 1, '/') : NULL;
+	bool has_name = strncmp(name, UPLOAD_DIRECT, strlen(UPLOAD_DIRECT)) == 0;
 	char *end;
 
-	if (domain == NULL || number <= domain)
+	if (number == NULL)
 		return false;
-	id = strtoull(number + 1, &end, 16);
-	key_out[0] = mk_textz(mk_arena_strndup(a, domain + 1, (size_t)(number - domain - 1)));
-	key_out[1] = mk_int((int64_t)id);
-	return end == number + 17 && *end == '\0';
+	*domain_out = mk_arena_strndup(a, domain + 1, (size_t)(number - domain - 1));
+	*id_out = (int64_t)strtoull(number + 1, &end, 16);
+	return end == number + 17 && *end == (has_name ? '/' : '\0');
 }
 
 /* Some of what is outside, against the rows: the same as look_up. How many went. */
@@ -666,14 +705,18 @@ static uint32_t clean_some(struct mk_store *st, struct mk_arena *a, const struct
 	uint32_t removed = 0;
 
 	for (uint32_t k = 0; k < n; k++) {
-		struct mk_value key[2];
+		const char *domain;
+		int64_t id;
 		struct mk_row row = { 0 };
 		enum mk_store_status s;
-		if (!parse_outside(a, e[k].name, key))
+		if (!upload_parse_outside(a, e[k].name, &domain, &id))
 			continue;
+		const struct mk_value key[] = { mk_textz(domain), mk_int(id) };
 		s = mk_get(st, &upload_table, key, &row);
 		bool is_lost = s == MK_STORE_NOTFOUND && e[k].written_ms < now - HOUR_S * 1000LL;
 		bool is_over = s == MK_STORE_OK && row.v[F_EXPIRES].as.i != 0 && row.v[F_EXPIRES].as.i <= now;
+		if (s == MK_STORE_OK && is_direct(row.v) && row.v[F_WHOLE].as.i == 0)
+			upload_set_whole(st, domain, id);
 		if ((!is_lost && !is_over) || files->remove(giver, e[k].name) < 0)
 			continue;
 		removed++;
@@ -683,14 +726,15 @@ static uint32_t clean_some(struct mk_store *st, struct mk_arena *a, const struct
 	return removed;
 }
 
-static uint32_t clean_outside(struct mk_inst *i, struct mk_store *st, const char *begins)
+static uint32_t clean_outside(struct mk_inst *i, struct mk_store *st, const char *top, const char *begins)
 {
 	struct mk_inst *giver;
 	const struct mk_files_svc *files = outside(i, &giver);
 	uint32_t removed = 0, n;
 
 	for (; files != NULL && *begins != '\0'; begins++) {
-		char after[1200] = "", prefix[] = { 'u', 'p', 'l', 'o', 'a', 'd', '/', *begins, '\0' };
+		char after[1200] = "", prefix[16];
+		snprintf(prefix, sizeof prefix, "%s%c", top, *begins);
 		do {
 			struct mk_arena *a = mk_arena_new();
 			struct mk_files_entry *e;
@@ -726,7 +770,9 @@ uint32_t upload_clean(struct mk_inst *i, struct mk_store *st, const char *begins
 	if (domains != NULL)
 		closedir(domains);
 	mk_arena_free(&a);
-	n += clean_outside(i, st, begins);
+	n += clean_outside(i, st, "upload/", begins);
+	if (((const struct upload_conf *)mk_inst_conf(i))->direct)
+		n += clean_outside(i, st, UPLOAD_DIRECT, begins);
 	mk_metric_add(i, REMOVED, n);
 	return n;
 }

@@ -25,6 +25,8 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_STR(struct upload_conf, name, "HTTP File Upload", "Name of the service."),
 	MK_CONF_STR(struct upload_conf, url, "https://@HOST@:5281",
 		"Where clients reach a listener of kind http; @HOST@ is the domain."),
+	MK_CONF_B(struct upload_conf, direct, "no",
+		"Clients send and fetch files at the bucket of the plugin s3, and not at url."),
 	{ "dir", MK_CONF_FILE, 0, offsetof(struct upload_conf, dir), NULL, NULL,
 		"Folder of the files. Nodes of a cluster may share it. Not set: upload in data_dir.", NULL },
 	MK_CONF_BYTES(struct upload_conf, max_size, "100MB", "1..", "Largest file."),
@@ -146,15 +148,34 @@ void upload_addresses(struct mk_inst *i, struct mk_arena *a, const struct upload
 	mk_metric_add(i, SLOTS, 1);
 }
 
-static void answer(struct mk_inst *i, struct mk_iq_req *r, const struct upload_slot *s)
+static void answer(struct mk_iq_req *r, const char *put, const char *get)
 {
 	struct mk_elem *slot = mk_elem_new(mk_iq_arena(r), "slot", NS);
-	const char *put, *get;
 
-	upload_addresses(i, mk_iq_arena(r), s, &put, &get);
 	mk_elem_set(mk_elem_add(slot, "put", NULL), "url", put);
 	mk_elem_set(mk_elem_add(slot, "get", NULL), "url", get);
 	mk_iq_result(r, slot);
+}
+
+static void grant(struct mk_inst *i, struct mk_iq_req *r, const struct upload_slot *s)
+{
+	const char *put, *get;
+
+	upload_addresses(i, mk_iq_arena(r), s, &put, &get);
+	answer(r, put, get);
+}
+
+static int grant_direct(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st,
+	const struct upload_slot *s)
+{
+	const char *put, *get;
+	int err = upload_direct_slot(i, st, s, &put, &get);
+
+	if (err == 0)
+		answer(r, put, get);
+	else if (err == -MK_ELIMIT)
+		refuse(i, r, MK_ERR_RESOURCE_CONSTRAINT, NULL, "Another upload has just used up the quota");
+	return err == -MK_ELIMIT ? 0 : err;
 }
 
 /* 7: a temporary error, with the time when the first of today's files is from yesterday. */
@@ -168,9 +189,12 @@ static int check_use(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st
 
 	if (upload_used(st, s->domain, s->user, &use) < 0)
 		return -MK_EIO;
+	upload_direct_confirm(i, st, s->domain, &use);
 	exceeded = upload_excess(i, &use, s->size);
+	if (exceeded == NULL && ((const struct upload_conf *)mk_inst_conf(i))->direct)
+		return grant_direct(i, r, st, s);
 	if (exceeded == NULL) {
-		answer(i, r, s);
+		grant(i, r, s);
 		return 0;
 	}
 	if ((exceeded == &upload_day_quota || exceeded == &upload_component_day_quota) &&
@@ -228,8 +252,8 @@ static enum mk_verdict on_request(struct mk_inst *i, struct mk_iq_req *r)
 		.type = type != NULL ? type : "", .size = size, .until_ms = mk_wall_ms() + c->slot_timeout,
 		.expires_ms = expires };
 	if (*user != UPLOAD_COMPONENT && c->per_day == 0 && c->quota == 0 && c->files_per_day == 0 &&
-	    c->max_files == 0) {
-		answer(i, r, s);
+	    c->max_files == 0 && !c->direct) {
+		grant(i, r, s);
 		return MK_DONE;
 	}
 	*mk_iq_data(r) = s;
@@ -283,7 +307,7 @@ static int check(const struct mk_conf_view *v, struct mk_diag *d)
 
 static void on_removed(struct mk_inst *i, const struct mk_ev_account *ev, struct mk_store *st)
 {
-	(void)st;
+	upload_direct_remove_user(i, st, ev->jid);
 	upload_forget(i, ev->jid);
 }
 

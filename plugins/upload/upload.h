@@ -14,7 +14,7 @@ struct upload_conf {
 	struct mk_conf_list types, old_paths;
 	int64_t max_size, max_profile, per_day, quota, files_per_day, max_files, slot_timeout, keep;
 	int64_t component_per_day, component_quota;
-	bool components, affects_ready;
+	bool components, affects_ready, direct;
 };
 
 /* The data of an instance. */
@@ -48,6 +48,7 @@ extern const struct mk_table upload_table, upload_reset_table;
 struct upload_file {
 	int64_t id, size, expires_ms;
 	const char *domain, *user, *name, *type, *node;
+	const char *object;            /* its name outside (direct.c), or NULL  */
 	bool is_whole;                 /* all of it has come                    */
 };
 
@@ -66,6 +67,12 @@ int upload_list(struct mk_store *st, const char *domain, const char *owner, int6
 int upload_create(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s, int *fd_out);
 /* The same, whatever the quotas say, and in the place of an earlier attempt. -MK_EIO. */
 int upload_create_imported(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s, int *fd_out);
+/* Only the row, for a direct slot. -MK_ELIMIT, -MK_EIO. */
+int upload_reserve(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s, const char *object);
+/* The file of such a slot was seen outside. */
+void upload_set_whole(struct mk_store *st, const char *domain, int64_t id);
+/* The file that a name outside stands for; false: none. */
+bool upload_parse_outside(struct mk_arena *a, const char *name, const char **domain_out, int64_t *id_out);
 /* Opens a file that was begun. -MK_ENOENT, -MK_EIO. */
 int upload_reopen(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s, int *fd_out);
 /* All of it was written: it is on disk then, and can be read. Closes fd. */
@@ -92,6 +99,7 @@ struct upload_use {
 	int64_t bytes;                 /* of all files                          */
 	int64_t day_bytes;             /* of those of the last 24 hours         */
 	int64_t day_first_ms;          /* when the first of them came           */
+	int64_t unconfirmed;           /* id of an old direct slot that may be unused, or 0 */
 	bool is_of_component;
 };
 int upload_used(struct mk_store *st, const char *domain, const char *user, struct upload_use *out);
@@ -107,6 +115,20 @@ uint32_t upload_clean(struct mk_inst *i, struct mk_store *st, const char *begins
  * removes it. The second only looks at the permissions of the folder, and may also run in start(). */
 void upload_probe(struct mk_inst *i, struct mk_arena *a, const char *domain, const char *user);
 void upload_check_folder(struct mk_inst *i);
+
+/* ---- direct.c: slots that lead to the store outside; all in jobs ------------------------------- */
+
+#define UPLOAD_DIRECT "direct/"        /* their names there begin so        */
+/* As upload_addresses, in the job's arena. -MK_ELIMIT: another slot has just used up the quota; -MK_EIO. */
+int upload_direct_slot(struct mk_inst *i, struct mk_store *st, const struct upload_slot *s,
+	const char **put_out, const char **get_out);
+const char *upload_direct_url(struct mk_inst *i, struct mk_arena *a, const struct upload_file *f);
+/* As upload_find; -MK_EINVAL: it is no URL of such a file. */
+int upload_direct_find(struct mk_store *st, const char *url, struct upload_file *out);
+/* Asks the store about u->unconfirmed. If the slot was not used, it no longer counts, also in u. */
+void upload_direct_confirm(struct mk_inst *i, struct mk_store *st, const char *domain, struct upload_use *u);
+/* Before the user's rows are erased. */
+void upload_direct_remove_user(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user);
 
 /* ---- fault.c: whether uploads fail ------------------------------------------------------------ */
 

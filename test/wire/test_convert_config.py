@@ -455,6 +455,8 @@ path_prefix = "/rooms/"
     ("mod_mam.muc = {}\nmod_muc = {}\nmod_muc_light = {}", ["muc-light: { is_logged: false }"]),
     ('mod_extdisco.service = [{ type = "turn", host = "t.test", secret = "%s", ttl = 100 }]' % ("s" * 20),
      ["valid: 100s"]),
+    ('mod_http_upload.s3 = { bucket_url = "https://b.test", access_key_id = "k", secret_access_key = "s", '
+     'add_acl = true }', ["direct: true", "public_acl: true", "hide: all"]),
     ("mod_mam.pm = {}", ["search: true", "markers: false"]),
     ("mod_mam.muc.archive_chat_markers = true", ["markers: true", "preferences: false"]),
     ('mod_pubsub = { max_items_per_node = 7, default_node_config = { max_items = "infinity" } }',

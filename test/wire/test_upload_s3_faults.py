@@ -12,9 +12,10 @@ import xml.etree.ElementTree as ET
 import pytest
 
 import mk
+from mk import aws
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from test_upload import get, put, slot, upload, with_upload  # noqa: E402
+from test_upload import ask, get, put, slot, upload, with_upload  # noqa: E402
 from test_upload_deployed import ready, wait_until_ready  # noqa: E402
 
 MB = 1 << 20
@@ -53,6 +54,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def perform(self, operation, path, query, body):
         objects, parts = self.server.objects, self.server.parts
+        if "list-type" in query:
+            return 200, b"<ListBucketResult/>"
         if operation == "get":
             if path not in objects:
                 return 404, b"<Error><Code>NoSuchKey</Code></Error>"
@@ -166,3 +169,25 @@ def test_ready_follows_the_store(s, alice):
     assert ready(s) == (503, "the store for uploads takes no files")
     s.store.always = None
     wait_until_ready(s)
+
+
+def test_direct_slots(s, alice):
+    settings = s.config["host_types"]["people"]["plugins"]["upload"]
+    settings.update(direct=True, max_files=2)
+    s.write_config()
+    s.ctl("reload")
+    try:
+        (to, first), (_, second) = ([e.get("url") for e in ask(alice, "ä +.png")[0]] for _ in range(2))
+        assert to.startswith(first + "?")
+        assert aws.is_presigned(to, {"content-length": 5, "content-type": "image/png"}, "s")
+        assert ask(alice).get("type") == "error"
+        s.store.objects.update({urllib.parse.urlsplit(url).path: b"12345" for url in (first, second)})
+        s.ctl("upload", "remove", first)
+        assert len(s.store.objects) == 1
+        assert s.ctl_json("upload", "list", s.domain)[0]["url"] == second
+        s.ctl("account", "unregister", alice.account.jid)
+        assert not s.store.objects
+    finally:
+        del settings["direct"], settings["max_files"]
+        s.write_config()
+        s.ctl("reload")

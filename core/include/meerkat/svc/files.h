@@ -26,6 +26,11 @@ struct mk_files_svc {
 	 * a. *n_out 0: there are no more. */
 	int (*list)(struct mk_inst *i, struct mk_arena *a, const char *prefix, const char *after,
 		struct mk_files_entry **out, uint32_t *n_out);
+	/* Since 1.67; these make no request, and return a URL in a. Where a file is, if it is public. */
+	const char *(*url)(struct mk_inst *i, struct mk_arena *a, const char *name);
+	/* Where anybody may PUT exactly so many bytes of this media type ("": any), for so many seconds. */
+	const char *(*put_url)(struct mk_inst *i, struct mk_arena *a, const char *name, const char *type,
+		int64_t bytes, int64_t seconds);
 };
 
 MK_END_DECLS

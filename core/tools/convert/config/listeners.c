@@ -290,7 +290,8 @@ void listeners_finish(void)
 			remove_node(l);
 		}
 	EACH_HOST(h)
-		if (peek(h->plugins, "upload") != NULL && !peek(h->plugins, "upload")->is_closed)
+		if (peek(h->plugins, "upload") != NULL && !peek(h->plugins, "upload")->is_closed &&
+		    peek(peek(h->plugins, "upload"), "direct") == NULL)
 			serve_uploads(plugin(h, "upload"));
 	merge_twins();
 	finish_components();

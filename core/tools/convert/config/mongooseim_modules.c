@@ -291,9 +291,13 @@ static void read_upload(struct host *h, struct node *module)
 		return;
 	take_options(plugin(h, "s3"), OPTIONS(OPTION("bucket_url", "url", AS_TEXT),
 		OPTION("region", "region", AS_TEXT), OPTION("access_key_id", "key", AS_TEXT),
-		OPTION("secret_access_key", "secret", AS_TEXT)), s3);
+		OPTION("secret_access_key", "secret", AS_TEXT), OPTION("add_acl", "public_acl", AS_FLAG)),
+		s3);
+	set(upload, "direct", "true");
+	plugin(NULL, "http");
 	take(get(module, "backend"));
-	note(CHANGED, "upload: the addresses of old files lead to the bucket itself, so keep it readable");
+	note(CHANGED, "upload: new files are below direct/ in the bucket, and go with their account; "
+		"the key must also be allowed to list, get and delete");
 }
 
 /* The first entry that has the address decides. Without one, it may register. */
@@ -520,6 +524,10 @@ void mongooseim_take_modules(struct host *h, struct node *options)
 	take_modules(h, modules, get(options, "modules"));
 	take_room_archive(h, get(options, "modules"), "mod_muc", "muc", "conference.@HOST@");
 	take_room_archive(h, get(options, "modules"), "mod_muc_light", "muc-light", "muclight.@HOST@");
+	if (peek(h->plugins, "mam") == NULL && get(options, "modules.mod_stanzaid") == NULL) {
+		set(plugin(h, "stanza-id"), "hide", "all");
+		note(CHANGED, "stanza-id: `hide` is on, as no module gave ids; remove it if you enable mam");
+	}
 	if (!take(get(options, "modules.mod_blocklist")))
 		switch_off_category(h, "blocklist");
 	if (get(options, "modules.mod_roster") == NULL)
