@@ -146,11 +146,19 @@ static const struct view {
 		{ "node_id", plain, "node" }, { "subscriber_jid", plain, "jid" } } },
 };
 
+/* Whether a spreadsheet would run it. Strangers write some cells. A phone number, also in a JID, is safe. */
+static bool is_formula(const char *z)
+{
+	if (*z == '+' || *z == '-')
+		return strpbrk(z, "(|!") != NULL;
+	return *z != '\0' && strchr("=@\t\r", *z) != NULL;
+}
+
 static void add_cell(struct text *t, const char *z)
 {
 	const char *quote = strpbrk(z, "\",\r\n") != NULL ? "\"" : "";
 
-	text_add(t, "%s", quote);
+	text_add(t, "%s%s", quote, is_formula(z) ? "'" : "");
 	for (const char *end; (end = strchr(z, '"')) != NULL; z = end + 1)
 		text_add(t, "%.*s\"\"", (int)(end - z), z);
 	text_add(t, "%s%s", z, quote);

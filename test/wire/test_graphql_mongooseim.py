@@ -464,7 +464,7 @@ def test_personal_data_has_csv_files(s, root, people, connect):
     for body in "one", 'a "b",\nc':
         desk.message(phone.jid, body)
         phone.expect("message")
-    anna.ask("roster.addContact", contact=ben.jid, name='"Ben"', groups=["A", "B"])
+    anna.ask("roster.addContact", contact=ben.jid, name='="Ben"', groups=["+49", "B"])
     anna.ask("vcard.setVcard", "formattedName", vcard={"formattedName": "Anna", "nameComponents": {}})
     anna.ask("private.setPrivate", elementString="<x xmlns='urn:x'/>")
     phone.iq("set", "<pubsub xmlns='http://jabber.org/protocol/pubsub'><publish node='n'><item id='i'>"
@@ -474,7 +474,7 @@ def test_personal_data_has_csv_files(s, root, people, connect):
     root("gdpr.retrievePersonalData", username=anna.user, domain=s.domain, resultFilepath="csv.zip")
     with zipfile.ZipFile(next(pathlib.Path(s.path("")).rglob("csv.zip"))) as z:
         files = {n[:-4]: list(csv.reader(io.StringIO(z.read(n).decode())))[1:] for n in z.namelist()[1:]}
-    assert files["roster"] == [[ben.jid, '"Ben"', "none", "none", "A, B", "", ""]]
+    assert files["roster"] == [[ben.jid, '\'="Ben"', "none", "none", "+49, B", "", ""]]
     assert [row[1] for row in files["mam_pm"]] == [desk.jid] * 2
     assert [(row[0], ",\nc" in row[1], row[2]) for row in files["inbox"]] == [(ben.jid, True, "2")]
     assert (files["vcard"][0][0], files["private"][0][0]) == (anna.jid, "urn:x")
