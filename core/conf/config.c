@@ -317,6 +317,7 @@ static void host_types(struct build *b)
 	static const char *const also[] = { "plugins", NULL };
 	const struct mk_node *map = map_of(b, b->root, "", "host_types"), *auth;
 	struct mk_config_type *v = entries(b, map, sizeof *v);
+	bool any_emulates = false;
 
 	for (const struct mk_node *n = map != NULL ? map->first : NULL; n != NULL; n = n->next) {
 		struct mk_config_type *t = &v[b->c->type_count++];
@@ -326,6 +327,7 @@ static void host_types(struct build *b)
 		if (!type_name_ok(b, n))
 			continue;
 		fill(b, &mk_type_schema, also, n, where, t);
+		any_emulates |= t->compatibility == 1;
 		plugins(b, t, where);
 		auth = mk_node_get(n, "auth");
 		for (uint32_t i = 0; i < t->auth.n; i++)
@@ -333,6 +335,8 @@ static void host_types(struct build *b)
 			          where, "auth", t->auth.v[i]);
 	}
 	b->c->types = v;
+	/* Here, because the rest of the file may have such addresses. */
+	mk_prep_decide_underscores(any_emulates);
 }
 
 /* The domain's name as IDNA2008 has it, which certificates are looked up for; or NULL. */

@@ -126,6 +126,29 @@ static size_t dot_at(const char *p, size_t n)
 	return 0;
 }
 
+enum { UNDECIDED, REFUSED, ALLOWED };
+static _Atomic int underscores;
+
+void mk_prep_decide_underscores(bool are_allowed)
+{
+	int before = UNDECIDED;
+
+	atomic_compare_exchange_strong(&underscores, &before, are_allowed ? ALLOWED : REFUSED);
+}
+
+/* s is ASCII, and not empty. */
+static int prep_ascii_label(struct mk_str s, char *out)
+{
+	if (s.n > MK_LABEL_MAX || s.p[0] == '-' || s.p[s.n - 1] == '-')
+		return -MK_EJID;
+	for (size_t i = 0; i < s.n; i++) {
+		if (s.p[i] == '_' ? underscores != ALLOWED : !(ascii[(uint8_t)s.p[i]] & IN_LABEL))
+			return -MK_EJID;
+		out[i] = lower(s.p[i]);
+	}
+	return (int)s.n;
+}
+
 typedef int label_fn(struct mk_str s, char *out);
 
 /* Each label: what is plain here, all else by fn. */
@@ -147,15 +170,9 @@ static int prep_labels(struct mk_str s, label_fn *fn, char *out)
 		plain_label = !(part.n >= 4 && part.p[2] == '-' && part.p[3] == '-');
 		for (size_t j = 0; j < part.n; j++)
 			plain_label &= (uint8_t)part.p[j] < 0x80;
-		if (plain_label) {
-			r = plain(part, IN_LABEL, true, label);
-			if (r > MK_LABEL_MAX || r < 0 || !mk_idna_is_ldh(label, (size_t)r))
-				return -MK_EJID;
-		} else {
-			r = fn(part, label);
-			if (r <= 0)
-				return -MK_EJID;
-		}
+		r = plain_label ? prep_ascii_label(part, label) : fn(part, label);
+		if (r <= 0)
+			return -MK_EJID;
 		if (n + (n > 0) + (size_t)r > MK_JID_PART_MAX)
 			return -MK_EJID;
 		if (n > 0)

@@ -28,6 +28,10 @@ int mk_prep_resource(struct mk_str s, char *out);
 /* The same as mk_prep_domain, without regard to former names (see below). */
 int mk_prep_domain_name(struct mk_str s, char *out);
 
+/* Whether ASCII labels may have '_', as with MongooseIM. Only the first call counts, so that an address
+ * stays valid or invalid for the life of the process. */
+void mk_prep_decide_underscores(bool are_allowed);
+
 /* A prepared domainpart as DNS, certificates and HTTP write it: A-labels. */
 int mk_prep_domain_ascii(struct mk_str s, char *out);
 
