@@ -417,6 +417,11 @@ int mk_link_start_tls(struct mk_link *l, const struct mk_link_tls *tls, const ch
 	                                : -MK_EINVAL;
 }
 
+bool mk_link_listener_has_tls(const struct mk_link *l)
+{
+	return l->acceptor != NULL && l->acceptor->tls != NULL;
+}
+
 void mk_link_will_judge(struct mk_link *l, const struct mk_link_tls *tls)
 {
 	MK_CHECK(l, MK_LINK_MAGIC);

@@ -8,6 +8,7 @@
 #include "in.h"
 
 #include <meerkat/check.h>
+#include <meerkat/compatibility.h>
 #include <search.h>
 #include <stdio.h>
 
@@ -228,7 +229,7 @@ static void offer(struct in *n)
 	enum require needs = n->from != NULL ? settings_require(n->inst, mk_jid_domain(n->from))
 	                                     : REQUIRE_DIALBACK;
 
-	if (!is_encrypted(n)) {
+	if (!is_encrypted(n) && mk_link_listener_has_tls(mk_xmlstream_link(n->x))) {
 		struct mk_elem *tls = mk_elem_add(f, "starttls", NS_TLS);
 		if (needs != REQUIRE_NONE)
 			mk_elem_add(tls, "required", NULL);
@@ -351,6 +352,10 @@ static void on_opened(struct mk_xmlstream *x, const struct mk_xmlstream_header *
 	}
 	if (h->to != NULL && (to == NULL || !mk_claim_is_here(to)))
 		refuse(n, from, "host-unknown", "it asks for a domain that is not here");
+	else if (to == NULL && mk_any_type_emulates_mongooseim())
+		refuse(n, from, "improper-addressing", "its header names no domain of this server");
+	else if (to != NULL && !mk_streq(h->version, "1.0") && mk_domain_emulates_mongooseim(to))
+		refuse(n, from, "invalid-xml", "its stream is not of version 1.0");
 	else if (from != NULL && mk_claim_is_here(from))
 		refuse(n, NULL, "invalid-from", "it says that it is this server");
 	else if (from != NULL && to != NULL && !may_talk(n->inst, to, mk_jid_domain(from)))

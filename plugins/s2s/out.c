@@ -1351,6 +1351,11 @@ static void on_result(struct out *o, const struct mk_elem *e)
 		route_part(t, false);
 		return;
 	}
+	/* The server may demand the domain's certificate, which only a stream of its own can show. */
+	if (!mk_jid_eq(t->from, o->from) && strcmp(condition_of(e), "not-authorized") == 0) {
+		route_part(t, true);
+		return;
+	}
 	if (strcmp(type, "invalid") == 0)
 		snprintf(why, sizeof why, "Dialback: the server was told that this one is not %s.",
 			mk_jid_full(t->from));

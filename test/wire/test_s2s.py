@@ -285,3 +285,14 @@ def test_certificates_that_dns_knows(network, connect, is_right):
             assert "(TLSA)" in a.server.ctl("s2s", "why", "b.example").stdout
     finally:
         dns.close()
+
+
+def test_each_domain_shows_its_own_certificate_where_dialback_is_refused(network, connect):
+    a, b = network.server("a.test", "c.test"), network.server("b.test", require="certificate")
+    for domain, settings in a.config["domains"].items():
+        settings["certificate"] = network.certificate(domain)
+    network.start()
+    juliet = connect(b.account(), server=b, presence="")
+    for domain in "a.test", "c.test":
+        connect(a.account(domain=domain), server=a).message(juliet.jid, domain)
+        assert text(juliet.until(lambda e: name(e) == "message"), "body") == domain

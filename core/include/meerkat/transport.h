@@ -226,6 +226,8 @@ MK_API int mk_link_reached(const struct mk_link *l);
  * came in clear. -MK_EIO: the link is broken; -MK_EINVAL: its listener has no TLS.
  */
 MK_API int mk_link_start_tls(struct mk_link *l, const struct mk_link_tls *tls, const char *name);
+/* Since 1.67: whether l was accepted by a listener that has TLS. */
+MK_API bool mk_link_listener_has_tls(const struct mk_link *l);
 
 /*
  * Since 1.57, for a link that was accepted, in accepted and behind mk_link_start_tls: mk_link_proves will be
