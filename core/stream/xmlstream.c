@@ -172,7 +172,7 @@ static void on_header(struct mk_xmlstream *x, const char *p, size_t n)
 		end(x, MK_LINK_ERROR, "invalid-namespace", NULL);
 	} else {
 		const struct mk_xmlstream_header told = { sizeof told, h.from, h.to, h.id, h.version,
-			h.seed != NULL && strstr(h.seed, "='" MK_NS_DIALBACK "'") != NULL };
+			h.seed != NULL && strstr(h.seed, "='" MK_NS_DIALBACK "'") != NULL, h.is_subdomain };
 		mk_free(x->seed);
 		x->seed = seed_of(&h);
 		x->has_header = true;

@@ -621,7 +621,7 @@ int mk_parse_any_header(struct mk_arena *a, const char *p, size_t n, struct mk_s
 		.prefix = "", .xmlns = "",
 		.to = mk_elem_attr(e, "to"), .from = mk_elem_attr(e, "from"),
 		.id = mk_elem_attr(e, "id"), .version = mk_elem_attr(e, "version"),
-		.lang = mk_elem_attr(e, "xml:lang"),
+		.lang = mk_elem_attr(e, "xml:lang"), .is_subdomain = mk_elem_attr(e, "is_subdomain"),
 		.seed = header_seed(a, c),
 	};
 	for (const char *q = closed + 1; *q != '/' && *q != '>' && !mk_xml_is((uint8_t)*q, MK_XC_SPACE); q++)

@@ -33,6 +33,7 @@ struct mk_stream_header {
 	 * prefix, as a start tag to seed a parser with; NULL = the standard
 	 * header for xmlns (nothing special). */
 	const char *seed;
+	const char *is_subdomain;      /* of MongooseIM's components; NULL = absent */
 };
 /* Parses bytes that the scanner called a header. Strings are of a. -MK_EXML. */
 int mk_parse_header(struct mk_arena *a, const char *p, size_t n,

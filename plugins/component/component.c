@@ -134,7 +134,26 @@ static uint32_t find(const struct settings *s, const struct mk_jid *host, bool i
 	return k;
 }
 
-bool settings_of(const struct mk_inst *i, const struct mk_jid *host, struct host_settings *out)
+bool settings_name_label(const struct mk_inst *i, const char *label)
+{
+	const struct settings *s = mk_inst_conf(i);
+	size_t n = strlen(label);
+	bool is_named = false;
+
+	for (uint32_t k = 0; k < s->components.n && !is_named; k++) {
+		const char *name = s->components.v[k].name;
+		struct mk_jid *j = NULL;
+
+		if (settings_label(name) == 0 && mk_jid_parsez(name, &j) == 0)
+			name = mk_jid_full(j);
+		is_named = strncmp(name, label, n) == 0 && name[n] == '.';
+		mk_jid_unref(&j);
+	}
+	return is_named;
+}
+
+bool settings_of(const struct mk_inst *i, const struct listener_settings *l, const struct mk_jid *host,
+	struct host_settings *out)
 {
 	const struct settings *s = mk_inst_conf(i);
 	uint32_t k = find(s, host, false);
@@ -145,6 +164,9 @@ bool settings_of(const struct mk_inst *i, const struct mk_jid *host, struct host
 	*out = (struct host_settings){ .several = SEVERAL_BALANCE + 1 };
 	if (k < s->components.n)
 		*out = *(const struct host_settings *)s->components.v[k].values;
+	else if (l != NULL)
+		*out = (struct host_settings){ .secret = l->secret, .several = l->several,
+			.hidden = l->hidden };
 	out->address = is_below && k < s->components.n ? s->components.v[k].name : mk_jid_full(host);
 	if (out->secret == NULL)
 		out->secret = s->secret;
@@ -285,6 +307,14 @@ static const struct mk_metric *const metrics[] = { &open, &accepted, &refused, &
 static const struct mk_conf_item listener_items[] = {
 	MK_CONF_E(struct listener_settings, login, "handshake", "handshake|sasl",
 		"How components say who they are: by XEP-0114, or by SASL (XEP-0225)."),
+	MK_CONF_FIELD(struct listener_settings, secret, const char *, MK_CONF_SECRET, MK_CONF_RELOAD, NULL,
+		NULL, "As secret, for components at this listener that have no entry in components."),
+	MK_CONF_E(struct listener_settings, several, "default", WORDS "|default",
+		"As several, for these components."),
+	MK_CONF_B(struct listener_settings, hidden, "no",
+		"Whether service discovery leaves these components out."),
+	MK_CONF_B(struct listener_settings, check_from, "yes",
+		"Components may send only from their own addresses. With no, they can pose as any user."),
 	{ 0 }
 };
 static const struct mk_conf_schema listener_schema = MK_CONF_SCHEMA(struct listener_settings,

@@ -20,7 +20,11 @@ enum several { SEVERAL_REFUSE, SEVERAL_REPLACE, SEVERAL_FAILOVER, SEVERAL_BALANC
 
 /* How the components of a listener say who they are. */
 enum login { LOGIN_HANDSHAKE /* XEP-0114 */, LOGIN_SASL /* XEP-0225 */ };
-struct listener_settings { int login; };
+struct listener_settings {
+	const char *secret;
+	int login, several;
+	bool hidden, check_from;
+};
 
 /* What a component is told of users' presence (XEP-0356 7). */
 enum presence { PRESENCE_NONE, PRESENCE_USERS, PRESENCE_CONTACTS };
@@ -40,8 +44,11 @@ struct settings {
 	struct mk_conf_map components;
 };
 /* Of a component; false: it may not connect. The secret is never NULL. Borrowed from the settings and
- * from host. */
-bool settings_of(const struct mk_inst *i, const struct mk_jid *host, struct host_settings *out);
+ * from host. l: of the listener at which it connects, or NULL. */
+bool settings_of(const struct mk_inst *i, const struct listener_settings *l, const struct mk_jid *host,
+	struct host_settings *out);
+/* Whether `components` has an entry that begins with this label and a dot. */
+bool settings_name_label(const struct mk_inst *i, const char *label);
 /* "irc.@HOST@": the length of "irc"; 0: it is an address. */
 size_t settings_label(const char *name);
 /* Where the component that has these settings under name is for the users of user's domain: a
@@ -74,6 +81,7 @@ struct conn {
 	/* its worker's */
 	struct mk_xmlstream *stream;   /* NULL: it is over                      */
 	struct mk_jid *host;           /* who it says it is, or NULL            */
+	char *pattern;                 /* "LABEL.@HOST@", if it claims that in place of host */
 	char id[32];                   /* of the stream                         */
 	bool is_proved;                /* by its secret                         */
 	struct bound *bound;           /* what it has claimed                   */
@@ -92,6 +100,8 @@ struct conn {
 void conn_accept(struct mk_inst *i, struct mk_link *l);
 struct conn *conn_ref(struct conn *c);
 void conn_unref(struct conn **c);
+/* settings_of, for a connection that is not over. */
+bool conn_settings(const struct conn *c, const struct mk_jid *host, struct host_settings *out);
 /* Ends it. text: for the log, and for the component. */
 void conn_refuse(struct conn *c, const char *condition, const char *text);
 /* It has told the secret: it is wrong, if who guesses has to wait. */

@@ -35,6 +35,7 @@ void conn_unref(struct conn **cp)
 	if (c->host != NULL)
 		mk_jid_unref(&c->host);
 	mk_free(c->bound);             /* end() has emptied it                  */
+	mk_free(c->pattern);
 	mk_free(c);
 }
 
@@ -187,21 +188,32 @@ void conn_tell(struct conn *c, struct mk_stanza **s)
 
 /* ---- its addresses ----------------------------------------------------------------- */
 
-static bool is_at(const struct bound *b, const struct mk_jid *j)
+/* NULL: a reload has removed it. */
+static const struct listener_settings *listener_of(const struct conn *c)
+{
+	return mk_link_conf_now(mk_xmlstream_link(c->stream));
+}
+
+bool conn_settings(const struct conn *c, const struct mk_jid *host, struct host_settings *out)
+{
+	return settings_of(c->inst, listener_of(c), host, out);
+}
+
+static bool is_at(const struct conn *c, const struct bound *b, const struct mk_jid *j)
 {
 	struct mk_str d = mk_jid_domain(j);
 
 	if (b->label_n == 0)
 		return mk_str_eqz(d, b->address);
 	return d.n > b->label_n && d.p[b->label_n] == '.' && memcmp(d.p, b->address, b->label_n) == 0 &&
-	       hosts_has(b->address, j);
+	       mk_claim_is_of(c->inst, j) && hosts_has(b->address, j);
 }
 
 static uint32_t place_of(const struct conn *c, const struct mk_jid *j)
 {
 	uint32_t k = 0;
 
-	while (k < c->bound_n && !is_at(&c->bound[k], j))
+	while (k < c->bound_n && !is_at(c, &c->bound[k], j))
 		k++;
 	return k;
 }
@@ -230,7 +242,7 @@ static void renew(struct conn *c, struct bound *b)
 	struct host_settings s;
 	const char *delegated;
 
-	if (!settings_of(c->inst, b->host, &s))
+	if (!conn_settings(c, b->host, &s))
 		return;
 	delegated = delegation_text(&s);
 	if (strcmp(b->delegated, delegated) == 0)
@@ -357,6 +369,13 @@ static void on_stanza(struct conn *c, const struct mk_elem *e)
 	if (mk_stanza_from(s) == NULL || mk_stanza_to(s) == NULL) {
 		answer_bad(c->stream, e, "Both 'from' and 'to' are needed.");
 	} else if (place_of(c, mk_stanza_from(s)) == c->bound_n) {
+		const struct listener_settings *l = listener_of(c);
+
+		/* Without the privileges of the component whose address this may be. */
+		if (l != NULL && !l->check_from) {
+			mk_send(&s);
+			return;
+		}
 		answer_bad(c->stream, e, "'from' is not an address of this component.");
 	} else if (!privilege_takes(c->inst, s)) {
 		mk_send(&s);

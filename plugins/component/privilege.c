@@ -351,7 +351,7 @@ bool privilege_takes(struct mk_inst *i, struct mk_stanza *s)
 	    !mk_str_eq(mk_jid_domain(to), mk_claim_domain(mk_stanza_from(s))))
 		return false;
 	host = mk_jid_to_domain(mk_stanza_from(s));
-	if (!settings_of(i, host, &h))
+	if (!settings_of(i, NULL, host, &h))
 		h = (struct host_settings){ 0 };
 	mk_jid_unref(&host);
 	if (mk_stanza_kind(s) == MK_MESSAGE)

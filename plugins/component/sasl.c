@@ -56,7 +56,7 @@ static bool is_right(struct conn *c, struct mk_str told)
 	end = text + n;
 	if (c->host != NULL)
 		mk_jid_unref(&c->host);
-	return mk_jid_parsez(name, &c->host) == 0 && settings_of(c->inst, c->host, &s) &&
+	return mk_jid_parsez(name, &c->host) == 0 && conn_settings(c, c->host, &s) &&
 	       (text[0] == '\0' || strcmp(text, name) == 0) && strlen(s.secret) == (size_t)(end - secret) &&
 	       mk_equal_ct(s.secret, secret, strlen(s.secret));
 }
@@ -90,8 +90,8 @@ static const char *bind(struct conn *c, const struct mk_jid *host)
 	struct host_settings own, s;
 	int r;
 
-	if (!settings_of(c->inst, host, &s) ||
-	    !settings_of(c->inst, c->host, &own) || strcmp(own.secret, s.secret) != 0)
+	if (!conn_settings(c, host, &s) ||
+	    !conn_settings(c, c->host, &own) || strcmp(own.secret, s.secret) != 0)
 		return "not-allowed";
 	r = conn_bind(c, host, &s);
 	return r == 0 ? NULL : r == -MK_EEXIST ? "conflict" : "not-allowed";

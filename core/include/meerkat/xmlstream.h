@@ -28,6 +28,7 @@ struct mk_xmlstream_header {
 	const char *id;                /* made by the side that was connected to */
 	const char *version;           /* "1.0"                                 */
 	bool has_dialback;             /* its namespace is declared (XEP-0220 2.4.1); since 1.26 */
+	const char *is_subdomain;      /* of MongooseIM's components; only read; since 1.67 */
 };
 
 /* Lives as long as the plugin's code. opened and element may close the stream. */

@@ -17,10 +17,10 @@ class Component(Client):
         super().__init__(server, domain=host)
         self.port = port
 
-    def begin(self, to=None, rcvbuf=None):
+    def begin(self, to=None, rcvbuf=None, **attrs):
         """Up to the server's header."""
         self.connect(self.port, rcvbuf=rcvbuf)
-        self.open(features=False, to=to or self.domain, version=None, xmlns=ACCEPT)
+        self.open(features=False, to=to or self.domain, version=None, xmlns=ACCEPT, **attrs)
         kind, self.header = self.event()
         assert kind == "open"
         return self
