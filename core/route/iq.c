@@ -466,11 +466,15 @@ void mk_iq_dispatch(struct mk_stanza **sp, const struct mk_jid *to, uint32_t kin
 	}
 	h = find(d, mk_elem_first(s->root), s, to, &kind);
 	if (h == NULL) {
-		bool is_unimplemented = ses != NULL && to->local_n == 0 &&
-			atomic_load(&type->emulates_mongooseim);
+		uint16_t error = MK_ERR_SERVICE_UNAVAILABLE;
 
-		mk_bounce(s, is_unimplemented ? MK_ERR_FEATURE_NOT_IMPLEMENTED : MK_ERR_SERVICE_UNAVAILABLE,
-			NULL);
+		if (ses != NULL && atomic_load(&type->emulates_mongooseim)) {
+			if (mk_streq(mk_elem_xmlns(mk_elem_first(s->root)), "jabber:client"))
+				error = MK_ERR_BAD_REQUEST;
+			else if (to->local_n == 0)
+				error = MK_ERR_FEATURE_NOT_IMPLEMENTED;
+		}
+		mk_bounce(s, error, NULL);
 		mk_stanza_unref(&s);
 		return;
 	}

@@ -5,6 +5,7 @@
  * is written and judged on its account's worker. Only a new access token of Google needs a job.
  */
 #include <meerkat/backoff.h>
+#include <meerkat/compatibility.h>
 
 #include "keyring.h"
 #include "service.h"
@@ -206,7 +207,8 @@ static void send_one(struct mk_inst *i, const struct mk_push_device *d,
 	*x = (struct delivery){ .user = copy(a, mk_jid_bare(d->user)).p, .done = done, .data = data,
 		.notice = { .arena = a, .domain = copy(a, mk_jid_domain(d->user)).p, .count = what->count,
 			.sender = copy(a, fit_text(what->sender, SENDER_MAX)), .body = copy(a, what->body),
-			.call_id = copy(a, what->call_id) } };
+			.call_id = copy(a, what->call_id),
+			.emulates_mongooseim = mk_emulates_mongooseim(i) } };
 	/* It was imported, or the settings have changed since it was enabled. */
 	if ((why = target_read(c, d->options, a, &n->target)) != NULL) {
 		end(i, x, n->target.is_unserved ? MK_PUSH_RETRY : MK_PUSH_REJECTED, why);

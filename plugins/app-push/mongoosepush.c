@@ -34,7 +34,8 @@ static void write_post(const struct notice *n, struct post *out)
 		mk_json_put(root, "mutable_content", mk_json_new_bool(true));
 	mk_json_put(root, "time_to_live", mk_json_new_int(n->ttl_s));
 	post_finish(out, n, root, n->form == FORM_ALERT ? put_alert(put_object(root, "alert"), n)
-		: put_data(put_object(root, "data"), n, !t->is_apple), PAYLOAD_MAX);
+		: put_data(put_object(root, "data"), n, !t->is_apple && !n->emulates_mongooseim),
+		PAYLOAD_MAX);
 }
 
 /* v3 has words of its own. v2 has status 500 for nearly everything, with the word of Apple or Google. */

@@ -21,6 +21,7 @@ struct notice {
 	const char *domain;            /* the user's                            */
 	enum form form;
 	uint32_t count;
+	bool emulates_mongooseim;      /* MongoosePush gets the count as a number, also for Android */
 	struct mk_str sender, body, call_id;   /* n 0: none                     */
 	int64_t ttl_s;                 /* the app's, or else that of the settings */
 };

@@ -42,6 +42,7 @@ static const struct mk_conf_item mongoosepush_items[] = {
 	MK_CONF_E(struct app, api, "v3", "v2|v3", "The version of its API."),
 	CA_FILE,
 	MK_CONF_B(struct app, verify, "yes", "Whether its certificate is checked."),
+	MK_CONF_B(struct app, any_topic, "no", "It also gets the topics that no entry names."),
 	{ 0 }
 };
 static const struct mk_conf_schema entry_schemas[WAYS] = { MK_CONF_SCHEMA(struct app, apns_items),

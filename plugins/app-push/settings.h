@@ -15,7 +15,7 @@ struct app {
 	const char *url, *sandbox_url, *ca_file;
 	const char *key_file, *key_id, *team_id, *certificate_file;
 	int api;                       /* enum API_...                          */
-	bool verify;
+	bool verify, any_topic;
 };
 enum { API_V2, API_V3 };
 

@@ -92,6 +92,11 @@ static const struct mk_conf_entry *choose(const struct settings *c, struct targe
 		if (c->apps[t->way].n != 0)
 			return &c->apps[t->way].v[0];
 	}
+	for (uint32_t k = 0; k < c->apps[WAY_MONGOOSEPUSH].n; k++) {
+		e = &c->apps[WAY_MONGOOSEPUSH].v[k];
+		if (((const struct app *)e->values)->any_topic)
+			return e;
+	}
 	return NULL;
 }
 

@@ -327,6 +327,8 @@ static int svc_state(struct mk_inst *i, struct mk_store *st, const struct mk_jid
 	if (s == MK_STORE_OK)
 		s = entry_find(st, account, conversation_of(i, account, with, false), &e);
 	out->unread = e.unread;
+	if (out->size > offsetof(struct mk_inbox_state, latest))
+		out->latest = e.id;
 	out->muted = e.muted >= mk_wall_ms() ? e.muted : 0;
 	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
 }

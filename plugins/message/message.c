@@ -10,6 +10,7 @@
 #include <meerkat/compatibility.h>
 #include <meerkat/delivery.h>
 #include <meerkat/svc/presence.h>
+#include <meerkat/svc/sm.h>
 
 enum { BARE_ALL, BARE_HIGHEST };
 enum { OFFLINE_ERROR, OFFLINE_SILENCE };
@@ -155,6 +156,12 @@ static bool has_client(const struct mk_entity *e)
 	return s != NULL;
 }
 
+/* MongooseIM's inbox and push notifications take note of a message that nobody stores. */
+static bool is_noted(struct mk_inst *i)
+{
+	return mk_emulates_mongooseim(i) && (has_service(i, "inbox") || has_service(i, MK_SM_WAKE));
+}
+
 /* With an archive but no offline storage, the sender is told that the user is offline. The message still
  * counts as accepted (hook message_accepted), because the user's clients find it in the archive. */
 static enum mk_verdict on_failed(struct mk_inst *i, struct mk_ev_stanza *ev)
@@ -165,7 +172,7 @@ static enum mk_verdict on_failed(struct mk_inst *i, struct mk_ev_stanza *ev)
 		return MK_NEXT;
 	if (c->when_offline == OFFLINE_SILENCE && !has_client(ev->entity))
 		return mk_ev_job(ev, accept_silently);
-	if (!mk_stanza_storable(ev->stanza) || !has_service(i, "archive"))
+	if (!mk_stanza_storable(ev->stanza) || !(has_service(i, "archive") || is_noted(i)))
 		return MK_NEXT;
 	mk_send_error(ev->stanza, ev->to, MK_ERR_SERVICE_UNAVAILABLE, NULL);
 	return MK_DONE;

@@ -12,12 +12,13 @@
 #define NS_OPTIONS "http://jabber.org/protocol/pubsub#publish-options"
 
 struct push_conf {
-	int when;
+	int when, count;
 	bool inactive, rooms, sender, body, standby;
 	const char *text;
 	int64_t max_devices, max_errors, retries;
 };
 enum { WHEN_DEVICE, WHEN_ACCOUNT };
+enum { COUNT_NEW, COUNT_UNREAD };
 enum { SENT, FAILED, DISABLED, ABANDONED };
 
 /* The notifications for one message, to at most so many devices. */

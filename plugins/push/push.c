@@ -11,6 +11,7 @@
 #include <meerkat/quota.h>
 #include <meerkat/rights.h>
 #include <meerkat/svc/csi.h>
+#include <meerkat/svc/inbox.h>
 #include <meerkat/svc/pubsub.h>
 #include <meerkat/svc/rooms.h>
 #include <meerkat/svc/sm.h>
@@ -39,6 +40,9 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_B(struct push_conf, sender, "no", "The app server is told who sent the message."),
 	MK_CONF_B(struct push_conf, body, "no", "The app server is told what the message says."),
 	MK_CONF_STR(struct push_conf, text, "New message", "What it is told instead. Empty: nothing."),
+	MK_CONF_E(struct push_conf, count, "new", "new|unread",
+		"What message-count and the badge say. new: the messages of this notification. unread: all "
+		"unread ones of the conversation, if the plugin inbox runs."),
 	MK_CONF_I(struct push_conf, max_devices, "20", "1..500", "Devices that an account can have."),
 	MK_CONF_I(struct push_conf, max_errors, "10", "1..1000",
 		"A device is disabled after this many errors in a row. Errors that say that it is gone do "
@@ -222,20 +226,52 @@ struct reading {
 	struct devices *devices;
 };
 
+/* Whether the inbox has to be asked before n is told. */
+static bool needs_unread(struct mk_inst *i, const struct notice *n, const struct devices *all)
+{
+	const struct push_conf *c = mk_inst_conf(i);
+
+	for (uint32_t k = 0; c->count == COUNT_UNREAD && n->step == CALL_NONE && k < all->n; k++)
+		if (wants_message(i, n, NULL, &all->v[k]))
+			return true;
+	return false;
+}
+
+/* If the inbox can't be read, only the new messages count. */
+static uint32_t count_unread(struct mk_inst *i, struct mk_store *st, const struct notice *n)
+{
+	struct mk_inst *giver;
+	const struct mk_inbox_svc *inbox = mk_service_get(i, "inbox", 1, &giver);
+	struct mk_inbox_state s = { .size = sizeof s, .latest = INT64_MAX };
+
+	if (inbox == NULL || inbox->state(giver, st, n->user, mk_stanza_from(n->message), &s) < 0)
+		return n->count;
+	/* The inbox may still be checking that the account exists. */
+	s.unread += s.latest < mk_stanza_uid(n->message);
+	return s.unread > n->count ? (uint32_t)s.unread : n->count;
+}
+
+static struct notice notice_of(const struct reading *x)
+{
+	return (struct notice){ x->user, x->message, x->to, x->client, x->count, x->seen, x->step };
+}
+
 static void read_devices(struct mk_inst *i, struct mk_store *st, void *data)
 {
 	struct reading *x = data;
+	const struct notice n = notice_of(x);
 
-	devices_load(i, st, x->user, &x->devices);
+	if (devices_load(i, st, x->user, &x->devices) == 0 && needs_unread(i, &n, x->devices))
+		x->count = count_unread(i, st, &n);
 }
 
 static void has_read(struct mk_inst *i, void *data)
 {
 	struct reading *x = data;
+	const struct notice n = notice_of(x);
 
 	if (x->devices != NULL)
-		notify(i, &(struct notice){ x->user, x->message, x->to, x->client, x->count, x->seen,
-			x->step }, x->devices);
+		notify(i, &n, x->devices);
 	if (x->devices != NULL)
 		known_keep(i, mk_entity_find(x->user), x->user, &x->devices, x->state);
 	devices_free(&x->devices);
@@ -253,10 +289,11 @@ static void tell(struct mk_inst *i, const struct devices *known, const struct mk
 {
 	struct mk_jid *user = mk_jid_to_bare(to);
 	struct seen seen = who_sees(i, user);
+	const struct notice n = { user, message, to, client, count, seen, step };
 	struct reading *x;
 
-	if (known != NULL) {
-		notify(i, &(struct notice){ user, message, to, client, count, seen, step }, known);
+	if (known != NULL && !needs_unread(i, &n, known)) {
+		notify(i, &n, known);
 		seen_free(&seen);
 		mk_jid_unref(&user);
 		return;
@@ -434,22 +471,63 @@ static void count_lost(const struct mk_stanza *s, void *arg)
 	l->n++;
 }
 
-static enum mk_verdict on_lost(struct mk_inst *i, struct mk_ev_session *ev)
+static void each_unacked(struct lost *l, void (*fn)(const struct mk_stanza *s, void *arg))
 {
 	struct mk_inst *giver;
-	const struct mk_sm_svc *sm = mk_service_get(i, "sm", 1, &giver);
+	const struct mk_sm_svc *sm = mk_service_get(l->inst, "sm", 1, &giver);
+
+	/* An inactive client's device was told of each. */
+	if (sm != NULL && sm->size > offsetof(struct mk_sm_svc, unacked) &&
+	    !is_inactive(l->inst, l->ev->session))
+		sm->unacked(giver, l->ev->session, fn, l);
+}
+
+/* Apps of MongooseIM need not enable push in each session, so any device may be the lost client. */
+static bool tells_all_devices(struct mk_inst *i, const struct mk_jid *user)
+{
+	struct seen seen;
+	bool tells;
+
+	if (!mk_emulates_mongooseim(i))
+		return false;
+	seen = who_sees(i, user);
+	tells = seen.n == 0;
+	seen_free(&seen);
+	return tells;
+}
+
+/* A message with a delay stamp has waited before, and was told then. */
+static void tell_returned(const struct mk_stanza *s, void *arg)
+{
+	const struct lost *l = arg;
+	const struct mk_jid *user = mk_entity_jid(l->ev->entity);
+
+	if (mk_stanza_kind(s) == MK_MESSAGE && is_new(l->ev->entity, user, s) &&
+	    mk_elem_child(mk_stanza_elem(s), "delay", "urn:xmpp:delay") == NULL)
+		tell(l->inst, known_find(l->inst, l->ev->entity, user), user, s, NULL, 1, CALL_NONE);
+}
+
+/* MongooseIM also tells what a client leaves unacknowledged when it logs out. */
+static void on_close(struct mk_inst *i, const struct mk_ev_session *ev)
+{
+	if (ev->reason == MK_CLOSE_BY_CLIENT && tells_all_devices(i, mk_entity_jid(ev->entity)))
+		each_unacked(&(struct lost){ .inst = i, .ev = ev }, tell_returned);
+}
+
+static enum mk_verdict on_lost(struct mk_inst *i, struct mk_ev_session *ev)
+{
 	const struct mk_jid *jid = mk_session_jid(ev->session);
 	struct mk_str resource = mk_jid_resource(jid);
 	struct lost l = { .inst = i, .ev = ev };
-	const char *client;
+	const char *client = NULL;
 
-	if (is_inactive(i, ev->session))       /* it was told of each               */
+	if (ev->reason == MK_CLOSE_SHUTDOWN)
 		return MK_NEXT;
-	if (ev->reason == MK_CLOSE_SHUTDOWN || sm == NULL ||
-	    sm->size < offsetof(struct mk_sm_svc, unacked) + sizeof sm->unacked)
-		return MK_NEXT;
-	sm->unacked(giver, ev->session, count_lost, &l);
-	client = mk_arena_strndup(mk_turn_arena(), resource.p, resource.n);
+	each_unacked(&l, count_lost);
+	if (tells_all_devices(i, mk_entity_jid(ev->entity)))
+		jid = mk_entity_jid(ev->entity);
+	else
+		client = mk_arena_strndup(mk_turn_arena(), resource.p, resource.n);
 	if (l.call != NULL)
 		tell(i, known_find(i, ev->entity, jid), jid, l.call, client, 1, CALL_PROPOSED);
 	if (l.n != 0)
@@ -655,6 +733,7 @@ static int start(struct mk_inst *i)
 	    (r = mk_service_offer(i, "room-notices", 1, &rooms)) < 0 ||
 	    (r = mk_service_offer(i, MK_SM_WAKE, 1, &wake)) < 0 ||
 	    (r = mk_on_session_lost(i, MK_PRIO_ROUTED, MK_M_ALL, on_lost)) < 0 ||
+	    (r = mk_on_session_close(i, MK_PRIO_ROUTED, on_close)) < 0 ||
 	    (r = mk_on_stanza_in(i, MK_PRIO_LAST + 4, MK_M_MESSAGE | MK_M_SKIPS, on_sent)) < 0 ||
 	    (r = mk_on_stanza_in(i, MK_PRIO_LAST + 4, MK_M_IQ | MK_M_SKIPS, on_request)) < 0 ||
 	    (r = mk_on_stanza_deliver(i, MK_PRIO_COPY - 8, MK_M_MESSAGE | MK_M_SKIPS, on_deliver)) < 0)

@@ -12,6 +12,7 @@ import mk
 import mk.muc
 from mk import child, nodes, text, to_str
 from mk.push_services import GOAWAY, SILENCE, Answer, Apns, Fcm, MongoosePush, enable
+from mk.sm import SmClient
 
 pytestmark = pytest.mark.skipif(not os.path.exists(os.path.join(mk.server.BUILD, "modules", "app-push.so")),
                                 reason="built without libcurl")
@@ -202,6 +203,49 @@ def test_mongoosepush(services, telling, phone, romeo, topic, version):
         "mutable_content": True,
         "alert": {"title": c.bare, "tag": c.bare, "body": "hi", "badge": 1, "sound": "s",
                   "click_action": "a"}}
+
+
+@pytest.fixture(scope="module")
+def moved(services):
+    """As `meerkatctl import config` sets it up for the apps of a MongooseIM."""
+    settings = config({"mongoosepush": {"apps": dict(services.relay.settings(), any_topic=True)}},
+                      sender=True, body=True, when="account", count="unread")
+    settings["host_types"]["people"]["compatibility"] = "mongooseim"
+    settings["host_types"]["people"]["plugins"].update(
+        dict.fromkeys(("mam", "offline"), mk.off("MongooseIM notifies of messages that it does not store")))
+    s = mk.Server(settings).start()
+    yield s
+    s.close()
+
+
+def test_a_mongoosepush_for_any_topic(services, moved, phone, romeo):
+    p = phone(moved, topic="org.example.unnamed")
+    romeo(moved).message(p.jid, "hi")
+    assert services.relay.take(p.token).json["topic"] == "org.example.unnamed"
+
+
+def test_a_request_without_a_namespace(moved, romeo):
+    assert child(child(romeo(moved).iq("set", "<enable/>"), "error"), "bad-request") is not None
+
+
+def test_the_count_of_unread_messages(services, moved, phone, romeo):
+    p, one, other = phone(moved, service="fcm", silent="true"), romeo(moved), romeo(moved)
+    for c, unread in (one, 1), (one, 2), (other, 1), (one, 3):
+        c.message(p.jid, "hi")
+        assert services.relay.take(p.token).json["data"]["message-count"] == unread
+
+
+@pytest.mark.parametrize("ending", ["close", "kill"])
+def test_unacknowledged_messages_wake_the_device_of_an_earlier_session(services, moved, phone, romeo, ending):
+    p = phone(moved)
+    with SmClient(moved, p.account) as c:
+        c.login(presence="")
+        c.enable()
+        c.answers = False
+        romeo(moved).message(p.jid, "unseen")
+        c.until(mk.client.is_message)
+        getattr(c, ending)()
+    assert services.relay.take(p.token).json["alert"]["body"] == "unseen"
 
 
 def test_calls_as_data(services, telling, phone, romeo):

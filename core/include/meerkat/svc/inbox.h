@@ -12,6 +12,7 @@ struct mk_inbox_state {
 	uint32_t size;
 	int64_t unread;
 	int64_t muted;                 /* until (ms since 1970); 0: it is not   */
+	int64_t latest;                /* since 1.67: mk_stanza_uid of the newest message that counts */
 };
 
 struct mk_inbox_svc {
