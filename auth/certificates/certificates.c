@@ -11,12 +11,13 @@
 #include <sys/stat.h>
 
 #include <meerkat/auth.h>
+#include <meerkat/compatibility.h>
 
 #include "certificates.h"
 
 enum users { EXISTING, EVERYBODY };
 struct conf {
-	const char *ca_file, *crl_file;
+	const char *ca_file, *crl_file, *name_prefix, *name_suffix;
 	bool common_name, additions;
 	int users;
 };
@@ -29,6 +30,8 @@ static const struct mk_conf_item items[] = {
 		"File of lists of revoked certificates (PEM), signed by those of ca_file."),
 	MK_CONF_B(struct conf, common_name, "no",
 		"Whether a certificate without an XMPP address is that of the user in its common name."),
+	MK_CONF_STR(struct conf, name_prefix, "", "With common_name: what the user name has before it."),
+	MK_CONF_STR(struct conf, name_suffix, "", "With common_name: what the user name has after it."),
 	MK_CONF_FIELD(struct conf, additions, bool, MK_CONF_BOOL, 0, "yes", NULL,
 		"Whether users may add certificates to their accounts, signed by whomever (XEP-0257)."),
 	MK_CONF_E(struct conf, users, "existing", "existing|everybody",
@@ -170,6 +173,44 @@ static struct mk_jid *common_name(const struct login *l)
 	return j;
 }
 
+/* The account that the common name stands for, or NULL. */
+static struct mk_jid *common_account(const struct login *l)
+{
+	const struct conf *c = mk_inst_conf(l->inst);
+	struct mk_jid *name = common_name(l), *j = NULL;
+	const char *user;
+
+	if (name == NULL)
+		return NULL;
+	user = mk_arena_printf(l->arena, "%s%.*s%s", c->name_prefix, (int)mk_jid_local(name).n,
+		mk_jid_local(name).p, c->name_suffix);
+	mk_jid_unref(&name);
+	return mk_jid_make(mk_strz(user), mk_sasl_domain(l->sasl), MK_STR_NONE, &j) == 0 ? j : NULL;
+}
+
+/* Whom the client wants to be, or NULL. It may name its common name without prefix and suffix. */
+static struct mk_jid *wanted_user(const struct login *l, struct mk_str authzid)
+{
+	struct mk_jid *user = authzid.n != 0 ? own_address(l, authzid) : only_address(l);
+	struct mk_jid *name = common_name(l);
+
+	if (name != NULL && (authzid.n == 0 || (user != NULL && mk_jid_bare_eq(user, name)))) {
+		mk_jid_unref(&user);
+		user = common_account(l);
+	}
+	mk_jid_unref(&name);
+	return user;
+}
+
+/* MongooseIM demands an authzid if the certificate has several addresses, and refuses one if it has one. */
+static bool breaks_mongooseims_rule(const struct login *l, struct mk_str authzid)
+{
+	const struct conf *c = mk_inst_conf(l->inst);
+
+	return mk_emulates_mongooseim(l->inst) && !c->common_name &&
+	       (authzid.n != 0 ? l->names.n == 1 : l->names.n > 1);
+}
+
 /* Whether the certificate itself is for the user. */
 static bool is_named(const struct login *l)
 {
@@ -182,7 +223,7 @@ static bool is_named(const struct login *l)
 		if (j != NULL)
 			mk_jid_unref(&j);
 	}
-	j = is ? NULL : common_name(l);
+	j = is ? NULL : common_account(l);
 	is |= j != NULL && mk_jid_bare_eq(j, l->user);
 	if (j != NULL)
 		mk_jid_unref(&j);
@@ -267,9 +308,10 @@ static enum mk_sasl_result step_stored(struct mk_inst *i, struct mk_sasl *x, str
 		mk_sasl_certificate(x, k, &l.chain[k]);
 	if (n == 0 || !x509_read(l.arena, l.chain[0], &l.names))
 		return refuse(&l, "not-authorized", "it can't be read");
-	l.user = data.n != 0 ? own_address(&l, data) : only_address(&l);
-	if (l.user == NULL && data.n == 0)
-		l.user = common_name(&l);
+	if (breaks_mongooseims_rule(&l, data))
+		return refuse(&l, "invalid-authzid", "the client has to name an address if, and only if, the "
+			"certificate has several");
+	l.user = wanted_user(&l, data);
 	if (l.user == NULL)
 		return data.n != 0 || l.names.n != 0
 			? refuse(&l, "invalid-authzid", "the client does not say which of its addresses it "

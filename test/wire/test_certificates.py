@@ -119,6 +119,12 @@ def test_several_addresses(serve, external, authority):
     assert refused(external, server, both, server.account().jid) == "not-authorized"
     # Those of other domains don't count.
     assert external(server, authority.sign("alice@elsewhere.test", bob.jid)).bare == bob.jid
+    server.config["host_types"]["people"]["compatibility"] = "mongooseim"
+    server.write_config()
+    server.ctl("reload")
+    assert external(server, both, bob.jid).bare == bob.jid
+    assert refused(external, server, authority.sign("alice@elsewhere.test", bob.jid)) == "invalid-authzid"
+    assert refused(external, server, authority.sign(bob.jid), bob.jid) == "invalid-authzid"
 
 
 def test_who_has_shown_none_is_offered_other_mechanisms(serve, connect):
@@ -169,6 +175,12 @@ def test_common_names(serve, external, authority):
     assert refused(external, server, authority.sign(common_name=alice.user), bob.jid) == "not-authorized"
     # Whoever has addresses is called by these.
     assert external(server, authority.sign(bob.jid, common_name=alice.user)).bare == bob.jid
+    server.config["host_types"]["people"]["plugins"]["certificates"].update(name_prefix="x", name_suffix="y")
+    server.write_config()
+    server.ctl("reload")
+    device, folder = server.account("x%sy" % alice.user), authority.sign(common_name=alice.user)
+    for authzid in "", alice.jid, device.jid:
+        assert external(server, folder, authzid).bare == device.jid
 
 
 def test_everybody_with_a_certificate(serve, external, authority):
