@@ -253,6 +253,42 @@ def test_tls_early_data(config):
     assert "session_tickets" not in made.stderr
 
 
+def test_push_events_and_components_of_mongooseim(config):
+    made = config("mongooseim.toml", HOSTS + """[listen]
+  component = [ { port = 8888, ip_address = "127.0.0.1", password = "one", conflict_behaviour = "kick_old" },
+                { port = 8889, password = "two", hidden_components = true, check_from = false } ]
+[auth.http]
+[outgoing_pools.http]
+  relay.connection = { host = "https://localhost:8443", tls.verify_mode = "none" }
+  http_pool.connection = { host = "http://localhost:8000", path_prefix = "/hooks/" }
+  auth.connection.host = "http://localhost:8001"
+[modules]
+  mod_inbox = {}
+  mod_push_service_mongoosepush = { pool_name = "relay", api_version = "v2" }
+  mod_pubsub_old = { plugins = ["push"], host = "nodes.@HOST@" }
+[modules.mod_event_pusher]
+  push.virtual_pubsub_hosts = ["my_push.a.test"]
+  http.handlers = [ { callback_module = "mine" }, { path = "/chat" } ]
+""")
+    made.has("any_topic: true", "api: v2", "verify: false", "my_push.a.test", "count: unread", "remember: 0",
+             "localhost:8000/hooks/chat", "format: form", "secret: one", "secret: two", "several: replace",
+             "hidden: true", "check_from: false")
+    made.reports(LEFT, "http.handlers").reports(CHANGED, "push nodes").passes_check()
+
+
+def test_optional_certificates_of_mongooseim(config):
+    config("mongooseim.toml", HOSTS + """[[listen.c2s]]
+  port = 5222
+  tls = { certfile = "CERTS/fullchain.pem", cacertfile = "CERTS/fullchain.pem" }
+[auth]
+  sasl_mechanisms = ["external", "plain"]
+  sasl_external = ["common_name", "auth_id"]
+  sasl_external_common_name.prefix = "device"
+  internal = {}
+""").has("client_certificates: true", "PLAIN", "common_name: true", "name_prefix: device").reports(
+        LEFT, "sasl_external").passes_check()
+
+
 def test_a_mongooseim_with_host_types(config):
     made = config("mongooseim.toml", HOSTS + """host_types = ["test type"]
 language = "en"

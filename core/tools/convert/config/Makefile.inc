@@ -15,6 +15,7 @@ meerkat_convert_SOURCES += $(config_parsers) core/tools/convert/config/config.c 
 	core/tools/convert/config/mongooseim.c core/tools/convert/config/mongooseim.h \
 	core/tools/convert/config/mongooseim_access.c core/tools/convert/config/mongooseim_databases.c \
 	core/tools/convert/config/mongooseim_listeners.c core/tools/convert/config/mongooseim_modules.c \
+	core/tools/convert/config/mongooseim_push.c \
 	core/tools/convert/config/prosody.c core/tools/convert/config/prosody.h \
 	core/tools/convert/config/prosody_listeners.c core/tools/convert/config/prosody_modules.c
 EXTRA_DIST += core/tools/convert/config/README.md core/tools/convert/config/config_fuzz.c \

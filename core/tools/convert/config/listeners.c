@@ -117,6 +117,7 @@ void listener_demand_certificate(struct node *listener, const char *ca_file)
 	set(listener, "client_certificates", "true");
 	if (has(listener, "tls", "direct") || has(listener, "tls", "starttls"))
 		set_file(listener, "client_ca", ca_file);
+	include(result.demanding, peek_text(peek(listener, "port")));
 	EACH_HOST(h) {
 		set_file(plugin(h, "certificates"), "ca_file", ca_file);
 		set(plugin(h, "certificates"), "additions", "false");
@@ -212,9 +213,15 @@ static void merge_twins(void)
 		}
 }
 
+static bool is_demanding(const struct node *l)
+{
+	return peek(l, "client_certificates") != NULL &&
+	       contains(result.demanding, peek_text(peek(l, "port")));
+}
+
 static bool takes_passwords(const struct node *l)
 {
-	return has(l, "kind", "c2s") ? peek(l, "client_certificates") == NULL
+	return has(l, "kind", "c2s") ? !is_demanding(l)
 		: contains(peek(l, "routes"), "bosh") || contains(peek(l, "routes"), "websocket");
 }
 
@@ -224,7 +231,7 @@ static void finish_client_certificates(void)
 	const struct node *demanding = NULL, *other = NULL;
 
 	EACH_OPEN(l) {
-		if (peek(l, "client_certificates") != NULL && peek(l, "client_ca") == NULL)
+		if (is_demanding(l) && peek(l, "client_ca") == NULL)
 			demanding = l;
 		if (takes_passwords(l))
 			other = l;
@@ -245,13 +252,13 @@ static void finish_client_certificates(void)
 	}
 }
 
-/* All listeners for components share the secrets. */
+/* Listeners for components share the secrets, except their own. */
 static void finish_components(void)
 {
 	const struct node *local = NULL;
 
 	EACH_OPEN(l)
-		if (has(l, "kind", "component") && is_loopback(l))
+		if (has(l, "kind", "component") && is_loopback(l) && peek(l, "secret") == NULL)
 			local = l;
 	EACH_OPEN(l)
 		if (local != NULL && has(l, "kind", "component") && !is_loopback(l) &&

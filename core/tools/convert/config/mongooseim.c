@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "jid/prep.h"
 #include "base/ban.h"
 
 static void replace(struct node *map, struct node *n)
@@ -122,20 +123,21 @@ static void take_http(struct host *h, struct node *options, struct node *auth)
 	}
 	users = source_add(h, "http-users");
 	set(users, "url", url);
+	set(users, "remember", "0");
 	take_options(users, OPTIONS(OPTION("basic_auth", "basic_auth", AS_TEXT)), auth);
 	if (is(text_or(get(options, "auth.password.format"), "scram"), "scram"))
 		set(users, "passwords", "scram");
 }
 
-static void take_hashes(struct node *internal, struct node *hashes)
+static void take_hashes(struct node *source, struct node *hashes)
 {
 	static const char *const by_default[] = { "SHA-1", "SHA-224", "SHA-256", "SHA-384", "SHA-512" };
 
 	for (size_t k = 0; hashes == NULL && k < COUNT(by_default); k++)
-		include(child(internal, "hashes", LIST), by_default[k]);
+		include(child(source, "hashes", LIST), by_default[k]);
 	EACH(n, hashes)
 		if (is_among(peek_text(n), "sha sha224 sha256 sha384 sha512") && take(n))
-			include(child(internal, "hashes", LIST),
+			include(child(source, "hashes", LIST),
 				format("SHA-%s", n->text[3] != '\0' ? n->text + 3 : "1"));
 }
 
@@ -166,6 +168,15 @@ static void take_method(struct host *h, struct node *options, const char *method
 	}
 }
 
+static void take_certificate_names(struct node *certificates, struct node *auth)
+{
+	EACH(n, get(auth, "sasl_external"))
+		if (is_among(peek_text(n), "standard common_name") && is(text(n), "common_name"))
+			set(certificates, "common_name", "true");
+	take_options(certificates, OPTIONS(OPTION("prefix", "name_prefix", AS_TEXT),
+		OPTION("suffix", "name_suffix", AS_TEXT)), get(auth, "sasl_external_common_name"));
+}
+
 static void take_logins(struct host *h, struct node *options)
 {
 	struct node *auth = get(options, "auth"), *methods = get(auth, "methods");
@@ -180,8 +191,8 @@ static void take_logins(struct host *h, struct node *options)
 			h->name);
 	EACH(n, get(auth, "sasl_mechanisms"))
 		mechanism_allow(h, text(n));
-	if (peek(h->plugins, "certificates") != NULL && contains(peek(auth, "sasl_external"), "common_name"))
-		set(plugin(h, "certificates"), "common_name", "true");
+	if (peek(h->plugins, "certificates") != NULL)
+		take_certificate_names(plugin(h, "certificates"), auth);
 	if (is(peek_text(get(auth, "password.format")), "scram"))
 		take(get(auth, "password.format"));
 	if (peek(h->plugins, "internal") != NULL)
@@ -191,8 +202,9 @@ static void take_logins(struct host *h, struct node *options)
 				RANGE("max_users_per_domain", "max_accounts", AS_NUMBER, 1, 1000000000, "0"),
 				RANGE("scram_iterations", "iterations", AS_NUMBER, 4096, 10000000, NULL)),
 				auth);
-	if (peek(h->plugins, "internal") != NULL)
-		take_hashes(plugin(h, "internal"), get(auth, "password.hash"));
+	EACH(source, h->plugins)
+		if (is_among(source->key, "internal http-users"))
+			take_hashes(source, get(auth, "password.hash"));
 	take_option(h->type, &(struct option)RANGE(NULL, "max_resources", AS_NUMBER, 1, 10000, "10000"),
 		mongooseim_limit(options, "max_user_sessions"));
 }
@@ -251,6 +263,7 @@ void read_mongooseim(struct node *root)
 {
 	if (get(root, "general.hosts") == NULL && get(root, "general.host_types") == NULL)
 		refuse(root->file, 0, "no 'hosts' in 'general': this is no mongooseim.toml");
+	mk_prep_decide_underscores(true);
 	EACH(n, get(root, "general.hosts"))
 		add_host(text(n), true);
 	EACH(n, get(root, "general.host_types"))

@@ -73,6 +73,27 @@ static const char *tls_mode(struct node *tls)
 	return is(mode, "tls") ? "direct" : is(mode, "starttls") ? "starttls-optional" : "starttls";
 }
 
+/* For a listener that also takes clients without a certificate. false: nobody logs in with one. */
+static bool offer_certificate_login(struct node *l, struct node *tls)
+{
+	struct node *ca = peek(tls, "cacertfile");
+
+	if (peek_text(ca) == NULL || !mongooseim_verifies(tls, true) || !is_empty(peek(tls, "crl_files")))
+		return false;
+	EACH_HOST(h)
+		if (contains(peek(peek(h->source, "auth"), "sasl_mechanisms"), "external")) {
+			set(l, "client_certificates", "true");
+			set_file(plugin(h, "certificates"), "ca_file", text(ca));
+			set(plugin(h, "certificates"), "additions", "false");
+		}
+	if (peek(l, "client_certificates") == NULL)
+		return false;
+	if (is(peek_text(peek(tls, "verify_mode")), "selfsigned_peer"))
+		note(CLOSED, "%s: logins by a self-signed certificate, which can name anybody",
+			listener_name(l));
+	return true;
+}
+
 static void take_c2s(struct node *root, struct node *n)
 {
 	struct node *tls = get(n, "tls"), *l = listener_of(root, n, "c2s", tls_mode(tls));
@@ -84,9 +105,9 @@ static void take_c2s(struct node *root, struct node *n)
 	if (is_optional)
 		listener_allow_plain(l);
 	/* Where TLS is optional, so is the certificate. */
-	if (!is_optional)
+	if (!is_optional && demands_certificate(tls))
 		take_client_ca(l, tls);
-	else if (tls != NULL && demands_certificate(tls))
+	else if (!offer_certificate_login(l, tls) && tls != NULL && demands_certificate(tls))
 		note(CHANGED, "%s: verify_mode has no effect, since TLS is optional there", listener_name(l));
 	if (peek(n, "allowed_auth_methods") != NULL)
 		shut(l, "allowed_auth_methods; Meerkat has the same sources on all ports");
@@ -110,16 +131,25 @@ static void take_s2s(struct node *root, struct node *n)
 	set_file(s2s, "trusted", text(get(tls, "cacertfile")));
 }
 
+static void take_component_options(struct node *l, struct node *n)
+{
+	plugin(NULL, "component");
+	if (is_empty(peek(n, "password")))
+		note(SUPPLY, "%s: `secret`, which components have to know", listener_name(l));
+	else
+		take_options(l, OPTIONS(OPTION("password", "secret", AS_TEXT)), n);
+	take_options(l, OPTIONS(OPTION("hidden_components", "hidden", AS_FLAG),
+		OPTION("check_from", "check_from", AS_FLAG)), n);
+	if (is(text(get(n, "conflict_behaviour")), "kick_old"))
+		set(l, "several", "replace");
+}
+
 static void take_component(struct node *root, struct node *n)
 {
 	struct node *tls = get(n, "tls"),
 		*l = listener_of(root, n, "component", tls != NULL ? "direct" : "none");
 
-	add_component(NULL, get(n, "password"));
-	if (is(peek_text(get(n, "conflict_behaviour")), "kick_old") && n->parent->first->next == NULL) {
-		set(plugin(NULL, "component"), "several", "replace");
-		take(get(n, "conflict_behaviour"));
-	}
+	take_component_options(l, n);
 	take_client_ca(l, tls);
 	take_access(l, get(n, "access"), EVERYBODY);
 }

@@ -408,15 +408,6 @@ static void read_filter(struct host *h, struct node *module)
 			module->key);
 }
 
-static void read_event_pusher(struct host *h, struct node *module)
-{
-	if (get(module, "push") != NULL) {
-		children(get(module, "push"));
-		set(plugin(h, "push"), "sender", "true");
-		set(plugin(h, "push"), "body", "true");
-	}
-}
-
 static void read_tokens(struct host *h, struct node *module)
 {
 	struct node *tokens = plugin(h, "auth-token");
@@ -449,7 +440,7 @@ static const struct module modules[] = {
 	{ "mod_csi", .ours = "csi", OPTIONS(RANGE("buffer_max", "max", AS_NUMBER, 0, 1000, "1000")) },
 	{ "mod_disco", .read = read_disco },
 	{ "mod_domain_isolation", .ours = "isolation" },
-	{ "mod_event_pusher", .read = read_event_pusher },
+	{ "mod_event_pusher", .read = mongooseim_read_event_pusher },
 	{ "mod_extdisco", .read = read_extdisco },
 	{ "mod_external_filter", .read = read_filter },
 	{ "mod_fast_auth_token", .ours = "fast" },
@@ -475,6 +466,7 @@ static const struct module modules[] = {
 	{ "mod_presence", .ours = "presence" },
 	{ "mod_private", .ours = "private" },
 	{ "mod_pubsub mod_pubsub_old", .read = read_pubsub },
+	{ "mod_push_service_mongoosepush", .read = mongooseim_read_mongoosepush },
 	{ "mod_register", .read = read_register },
 	{ "mod_roster", .ours = "roster", OPTIONS(OPTION("versioning", "versioning", AS_FLAG)) },
 	{ "mod_sic", .ours = "sic" },

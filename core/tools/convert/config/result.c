@@ -16,7 +16,8 @@ void result_begin(const char *folder)
 	result = (struct result){ .folder = folder, .log = add(NULL, NULL, MAP),
 		.tls = add(NULL, NULL, MAP), .limits = add(NULL, NULL, MAP), .storage = add(NULL, NULL, MAP),
 		.shapers = add(NULL, NULL, MAP), .listeners = add(NULL, NULL, LIST),
-		.plugins = add(NULL, NULL, MAP), .files = add(NULL, NULL, MAP) };
+		.plugins = add(NULL, NULL, MAP), .files = add(NULL, NULL, MAP),
+		.demanding = add(NULL, NULL, LIST) };
 }
 
 static const char *prepared(const char *address)

@@ -31,6 +31,7 @@ struct result {
 	struct host *hosts;
 	struct node *log, *tls, *limits, *storage, *shapers, *listeners;
 	struct node *plugins;          /* those that serve all host types       */
+	struct node *demanding;        /* the ports whose clients must show a certificate */
 	struct node *files;            /* the texts of those that were read     */
 };
 extern struct result result;
