@@ -585,6 +585,102 @@ Include "conf.d/*.cfg.lua"
     assert "hush" not in made.passes_check().stderr
 
 
+@pytest.fixture
+def prosody(config):
+    def convert(modules, options="", components=""):
+        return config("prosody.cfg.lua", 'ssl = { certificate = "CERTS/fullchain.pem", key = '
+                      '"CERTS/privkey.pem" }\nmodules_enabled = { %s }\n%s\nVirtualHost "a.test"\n%s' % (
+                          ", ".join(map(repr, modules.split())), options, components))
+    return convert
+
+
+@pytest.mark.parametrize("options, tls, plain", [
+    ("", "starttls-optional", 0), ("allow_unencrypted_plain_auth = true", "starttls-optional", 2),
+    ("insecure_sasl_mechanisms = {}", "starttls-optional", 2),
+    ("allow_unencrypted_plain_auth = true insecure_sasl_mechanisms = { 'PLAIN' }", "starttls-optional", 0),
+    ("insecure_sasl_mechanisms = { 'SCRAM-SHA-1' }", "starttls", 0),
+    ("insecure_sasl_mechanisms = f()", "starttls", 0)])
+def test_prosodys_logins_without_tls(prosody, options, tls, plain):
+    made = prosody("bosh websocket register", "c2s_require_encryption = false " + options).passes_check()
+    assert yaml.safe_load(made.stdout)["listeners"][0]["tls"] == tls
+    assert made.settings.count("unsafe_plain_without_tls") == plain
+    if tls == "starttls":
+        made.reports(CLOSED, "insecure_sasl_mechanisms")
+    else:
+        made.has("register: { without_tls: true }")
+
+
+def test_prosodys_web_clients_that_needed_tls(prosody):
+    public = "http_interfaces = { '::' } "
+    prosody("bosh", public).lacks("5280").reports(CLOSED, "port 5280 (http): bosh")
+    made = prosody("bosh websocket", public + "consider_websocket_secure = true")
+    made.has("routes: [ websocket ], unsafe_plain").reports(CLOSED, "port 5280 (http): bosh")
+    prosody("bosh").has("127.0.0.1, routes: [ bosh ] }").reports(CHANGED, "unsafe_plain_without_tls")
+
+
+def test_a_component_counts_before_the_module_of_its_kind(prosody):
+    made = prosody("http_upload proxy65", "http_file_share_size_limit = 7", """
+Component "up.a.test" "http_upload" http_upload_file_size_limit = 5000 http_upload_expire_after = 86400
+Component "socks.a.test" "proxy65" proxy65_address = "192.0.2.1" proxy65_acl = { "ann@a.test" }
+Component "more.a.test" "proxy65" proxy65_acl = { "ann@a.test" }""").passes_check()
+    made.has("max_size: 5000, keep: 1d", "allow: [ ann@a.test ], address: 192.0.2.1")
+    made.reports(CHANGED, "Component up.a.test", "Component socks.a.test", "more.a.test")
+
+
+@pytest.mark.parametrize("kind", ["'pubsub'", "component_secret = 'x'"])
+@pytest.mark.parametrize("option, heading", [("enabled = false", LEFT),
+                                             ("modules_disabled = { 's2s' }", CLOSED)])
+def test_a_component_is_no_more_open_than_before(prosody, kind, option, heading):
+    prosody("", "", "Component 'own.a.test' %s %s" % (kind, option)).lacks("own.").reports(heading, "own.")
+
+
+def test_prosodys_defaults_still_limit(prosody):
+    made = prosody("limits http_file_share register mam", """log = { debug = "/dev/null", warn = "log" }
+http_file_share_size_limit = 300 allow_registration = true allowlist_registration_only = true
+mam_smart_enable = true default_archive_policy = 'roster'""").passes_check()
+    made.has("byte_rate: 10240", "byte_rate: 30720", "per_day: 3000", "level: warn", "default: never",
+             'allow_from: [ 127.0.0.1, "::1" ]').reports(CLOSED, "mam_smart_enable")
+
+
+def test_welcome_messages(prosody, ejabberd):
+    made = prosody("register welcome", "welcome_message = 'Hi $username, $host costs $5 at $hosting'")
+    made.has('welcome: "Hi, a.test costs $5 at $hosting"').reports(CHANGED, "$username")
+    prosody("register welcome").reports(SUPPLY, "`welcome`")
+    ejabberd(modules="mod_register: { welcome_message: { subject: Hi } }").reports(SUPPLY, "`welcome`")
+
+
+def test_turn_without_a_secret_is_reported(prosody, ejabberd):
+    prosody("turn_external").reports(SUPPLY, "TURN")
+    ejabberd(modules="mod_stun_disco: { services: [ { host: t.test, type: turn } ] }").reports(SUPPLY, "TURN")
+
+
+def test_the_url_of_uploads_leads_to_their_port(ejabberd):
+    port = "port: 5443, module: ejabberd_http, tls: true, request_handlers: { /up: mod_http_upload }"
+    module = "mod_http_upload: { put_url: 'https://@HOST@:5443/up' }"
+    assert "`url`" not in ejabberd("", port, module).stderr
+    made = ejabberd("", port + ", tls_verify: true", module).passes_check()
+    made.lacks("5281").reports(CLOSED, "upload: no files until port 5443")
+    ejabberd("", C2S, module).reports(CHANGED, "`url`", "port 5281")
+
+
+def test_uploads_of_several_host_types_without_a_listener(config):
+    made = config("mongooseim.toml", """general.hosts = ["a.test", "b.test"]
+modules.mod_caps.versions = ["v2"]
+[modules.mod_http_upload.s3]
+bucket_url = "https://s3.test/b"
+region = "r"
+access_key_id = "k"
+secret_access_key = "s"
+""")
+    assert "TLS" not in made.passes_check().stderr
+
+
+def test_guests_take_no_mechanism_away(config):
+    made = config("mongooseim.toml", 'general.hosts = ["a.test"]\nauth.password.hash = ["sha384"]\n'
+                  'auth.anonymous.protocol = "both"\n[auth.internal]')
+    made.has("SCRAM-SHA-384,", "ANONYMOUS").reports(CHANGED, "login_anon").passes_check()
+
+
 def test_code_is_reported_and_not_run(config, tmp_path):
     made = config("prosody.cfg.lua", """modules_enabled = { "register", "dialback", "mam" }
 os.execute("touch %s")

@@ -258,7 +258,7 @@ static void take_logins(struct host *h, struct node *options)
 			note(SUPPLY, "the service meerkat-pam, and your rules for PAM in /etc/pam.d/meerkat");
 		} else if (is(method, "anonymous") &&
 		           !is(text(get(options, "anonymous_protocol")), "login_anon")) {
-			allow_anonymous(h);
+			allow_anonymous(h, text(get(options, "anonymous_protocol")));
 		} else {
 			source_refuse(h, method);
 		}

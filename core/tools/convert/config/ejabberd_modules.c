@@ -143,6 +143,8 @@ static void read_register(struct host *h, struct node *module)
 		OPTION("redirect_url", "redirect_url", AS_TEXT),
 		OPTION("welcome_message.body", "welcome", AS_TEXT),
 		OPTION("welcome_message.subject", "welcome_subject", AS_TEXT)), module);
+	if (peek(reg, "welcome_subject") != NULL && peek(reg, "welcome") == NULL)
+		note(SUPPLY, "a text as `welcome` of the plugin register; a subject alone is not sent");
 	EACH_VALUE(watcher, get(module, "registration_watchers"))
 		include(child(reg, "watchers", LIST), bare_address(text(watcher)));
 	if (!is_among(peek_text(timeout), "infinity 0")) {
@@ -220,8 +222,13 @@ static void read_stun_disco(struct host *h, struct node *module)
 		struct node *ours = take_external_service(h, n);
 		bool is_turn = is_among(peek_text(peek(ours, "type")), "turn turns");
 
-		if (ours != NULL && secret != NULL && flag(get(n, "restricted"), is_turn, true))
+		if (ours == NULL || !flag(get(n, "restricted"), is_turn, true))
+			continue;
+		if (secret != NULL)
 			set(ours, "secret", text(get(module, "secret")));
+		else
+			note(SUPPLY, "a TURN server at %s in place of ejabberd's own, and its `secret` in "
+				"the plugin extdisco", peek_text(peek(ours, "host")));
 	}
 	if (peek(h->plugins, "extdisco") == NULL)
 		note(LEFT, "mod_stun_disco: Meerkat has no STUN or TURN server; name yours in the plugin "

@@ -23,7 +23,7 @@ static bool has(const struct node *listener, const char *key, const char *value)
 	return is(peek_text(peek(listener, key)), value);
 }
 
-static bool is_loopback(const struct node *listener)
+bool listener_is_local(const struct node *listener)
 {
 	const char *address = peek_text(peek(listener, "address"));
 
@@ -67,7 +67,7 @@ void listener_allow_plain(struct node *listener)
 void listener_behind_proxy(struct node *listener)
 {
 	set(listener, "proxy_protocol", "true");
-	if (!is_loopback(listener))
+	if (!listener_is_local(listener))
 		note(SUPPLY, "%s: the addresses of your proxies in `proxy_from`; until then the PROXY header "
 			"counts only from this machine", listener_name(listener));
 }
@@ -152,14 +152,6 @@ void listener_serve_clients(struct node *listener, const char *name, const char 
 			peek_text(peek(settings, "path")), path);
 }
 
-struct node *listener_of_route(const char *route)
-{
-	EACH_OPEN(l)
-		if (contains(peek(l, "routes"), route))
-			return l;
-	return NULL;
-}
-
 void set_upload_url(struct node *upload, const char *url)
 {
 	size_t n = strlen("https://");
@@ -172,23 +164,53 @@ void set_upload_url(struct node *upload, const char *url)
 
 /* ---- all of them together --------------------------------------------------------------------- */
 
+/* url has no path. */
+static bool is_reached_at(const struct node *l, const char *url)
+{
+	const char *colon = strrchr(url, ':');
+
+	return has(l, "tls", "direct") && has(l, "port", strpbrk(colon, "/]") == NULL ? colon + 1 : "443");
+}
+
+/* The listener that served the files, even if it is closed now; or NULL. url may be NULL. */
+static struct node *old_upload_listener(const char *url)
+{
+	struct node *found = NULL;
+
+	EACH(l, result.listeners) {
+		if (!contains(peek(l, "routes"), "upload") || (url == NULL && !has(l, "tls", "direct")))
+			continue;
+		if (url != NULL && is_reached_at(l, url))
+			return l;
+		if (found == NULL || found->is_closed)
+			found = l;
+	}
+	return found;
+}
+
 static void serve_uploads(struct node *upload)
 {
-	struct node *l = listener_of_route("upload");
 	const char *url = peek_text(peek(upload, "url"));
+	struct node *l = old_upload_listener(url);
 
-	if (l == NULL || (url == NULL && !has(l, "tls", "direct"))) {
-		l = NULL;
+	if (l == NULL) {
 		EACH_OPEN(other)
 			if (l == NULL && has(other, "kind", "http") && has(other, "tls", "direct"))
 				l = other;
 		if (l == NULL)
 			l = listener_add("http", "5281", NULL, "direct");
-		if (!contains(peek(l, "routes"), "upload"))
-			note(CHANGED, "upload: files go through %s", listener_name(l));
+		note(CHANGED, "upload: files go through %s", listener_name(l));
 		listener_route(l, "upload");
 	}
-	set(upload, "url", format("https://@HOST@:%s", peek_text(peek(l, "port"))));
+	if (l->is_closed) {
+		plugin(NULL, "http");
+		note(CLOSED, "upload: no files until %s is open", listener_name(l));
+	}
+	if (url != NULL && !is_reached_at(l, url))
+		note(CHANGED, "upload: its `url` is not that of %s; change it, or let a proxy pass all its "
+			"paths there", listener_name(l));
+	if (number(peek(l, "port")) > 0)
+		set(upload, "url", format("https://@HOST@:%s", peek_text(peek(l, "port"))));
 }
 
 /* Meerkat's listener for all addresses takes IPv4, too. */
@@ -258,10 +280,10 @@ static void finish_components(void)
 	const struct node *local = NULL;
 
 	EACH_OPEN(l)
-		if (has(l, "kind", "component") && is_loopback(l) && peek(l, "secret") == NULL)
+		if (has(l, "kind", "component") && listener_is_local(l) && peek(l, "secret") == NULL)
 			local = l;
 	EACH_OPEN(l)
-		if (local != NULL && has(l, "kind", "component") && !is_loopback(l) &&
+		if (local != NULL && has(l, "kind", "component") && !listener_is_local(l) &&
 		    !is_same(peek(l, "port"), peek(local, "port")))
 			shut(l, "it would also take the secrets of %s, which only this machine reaches",
 				listener_name(local));

@@ -8,8 +8,9 @@
 #include "tools/convert/config/result.h"
 #include "base/ban.h"
 
-static const char *const mechanisms[] = { "SCRAM-SHA-512-PLUS", "SCRAM-SHA-512", "SCRAM-SHA-256-PLUS",
-	"SCRAM-SHA-256", "SCRAM-SHA-1-PLUS", "SCRAM-SHA-1", "PLAIN", "EXTERNAL" };
+static const char *const mechanisms[] = { "SCRAM-SHA-512-PLUS", "SCRAM-SHA-512", "SCRAM-SHA-384-PLUS",
+	"SCRAM-SHA-384", "SCRAM-SHA-256-PLUS", "SCRAM-SHA-256", "SCRAM-SHA-224-PLUS", "SCRAM-SHA-224",
+	"SCRAM-SHA-1-PLUS", "SCRAM-SHA-1", "PLAIN", "EXTERNAL" };
 
 struct node *source_add(struct host *h, const char *name)
 {
@@ -37,7 +38,12 @@ void source_external(struct host *h, const char *program)
 		note(SUPPLY, "the program %s, which checks passwords", file);
 }
 
-void allow_anonymous(struct host *h) { plugin(h, "anonymous"); }
+void allow_anonymous(struct host *h, const char *protocol)
+{
+	plugin(h, "anonymous");
+	if (is(protocol, "both"))
+		note(CHANGED, "%s: guests log in only by SASL ANONYMOUS, not by login_anon", h->name);
+}
 
 /* Our name of a mechanism, or NULL. */
 static const char *mechanism_of(const char *name)

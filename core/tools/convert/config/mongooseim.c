@@ -162,7 +162,7 @@ static void take_method(struct host *h, struct node *options, const char *method
 	} else if (is(method, "pki") && peek(h->plugins, "certificates") != NULL) {
 		set(source_add(h, "certificates"), "users", "everybody");
 	} else if (is(method, "anonymous") && !is(text(get(auth, "protocol")), "login_anon")) {
-		allow_anonymous(h);
+		allow_anonymous(h, text(get(auth, "protocol")));
 	} else {
 		source_refuse(h, method);
 	}

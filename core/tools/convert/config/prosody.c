@@ -19,6 +19,17 @@ static const char *name_of(const struct node *n, const char *kind)
 		? n->key + length + 1 : NULL;
 }
 
+static bool is_enabled(struct node *section) { return flag(get(section, "enabled"), true, false); }
+
+const struct node *prosody_component(const struct host *h, const char *modules)
+{
+	EACH(n, h->source->parent)
+		if (name_of(n, "Component") != NULL && is_service_of(h, name_of(n, "Component")) &&
+		    is_among(peek_text(peek(n, "component_module")), modules) && is_enabled(n))
+			return n;
+	return NULL;
+}
+
 struct node *prosody_option(struct node *section, const char *key)
 {
 	struct node *own = get(section, key);
@@ -147,7 +158,7 @@ static void take_logins(struct host *h, struct node *section)
 		note(CHANGED, "%s has disabled c2s or saslauth, so `mechanisms` lets nobody log in", h->name);
 	} else if (flag(prosody_option(section, "anonymous_login"), false, false) ||
 	           is(method, "anonymous")) {
-		allow_anonymous(h);
+		allow_anonymous(h, NULL);
 	} else if (is_among(method, "internal_hashed internal_plain")) {
 		source_add(h, "internal");
 	} else if (is(method, "ldap")) {
@@ -281,7 +292,7 @@ static void take_log(struct node *log)
 
 	for (size_t k = 0; k < COUNT(levels); k++)
 		for (const struct node *sink = first; sink != NULL; sink = sink->next)
-			if (is(sink->key, levels[k]) ||
+			if ((is(sink->key, levels[k]) && !is(peek_text(sink), "/dev/null")) ||
 			    is(peek_text(peek(peek(sink, "levels"), "min")), levels[k]))
 				set(result.log, "level", levels[k]);
 }
@@ -293,7 +304,7 @@ void read_prosody(struct node *root)
 		const char *name = name_of(n, "VirtualHost");
 		struct host *h;
 
-		if (name != NULL && !flag(get(n, "enabled"), true, false)) {
+		if ((name != NULL || name_of(n, "Component") != NULL) && !is_enabled(n)) {
 			take(n);
 			note(LEFT, "%s, which is not enabled", n->key);
 		} else if ((h = host_add(name, true)) != NULL) {
@@ -315,7 +326,7 @@ void read_prosody(struct node *root)
 		take_database(section);
 	}
 	EACH(n, root)
-		if (name_of(n, "Component") != NULL && result.hosts != NULL)
+		if (name_of(n, "Component") != NULL && is_enabled(n) && result.hosts != NULL)
 			prosody_take_component(name_of(n, "Component"), n);
 	prosody_take_listeners(root);
 }

@@ -10,6 +10,8 @@
 
 /* ---- prosody.c ---- */
 
+/* The section of a component of h that is one of these modules, or NULL. */
+const struct node *prosody_component(const struct host *h, const char *modules);
 /* The section's own option, or else the global one. */
 struct node *prosody_option(struct node *section, const char *key);
 void prosody_take_options(struct node *to, const struct option *all, struct node *section);

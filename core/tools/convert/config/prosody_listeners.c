@@ -50,6 +50,41 @@ static bool any_host_demands(const char *option, bool absent)
 	return demands;
 }
 
+/* How clients can log in without TLS. */
+enum logins { NO_LOGINS, WITHOUT_PLAIN, ALL_LOGINS };
+
+static enum logins unencrypted_logins_of(struct node *section)
+{
+	struct node *insecure = prosody_option(section, "insecure_sasl_mechanisms");
+	bool has_others = insecure != NULL && insecure->kind == UNKNOWN, has_plain = false;
+
+	if (insecure == NULL)
+		has_plain = !flag(prosody_option(section, "allow_unencrypted_plain_auth"), false, false);
+	EACH_VALUE(n, insecure) {
+		has_plain |= is_among(text(n), "PLAIN");
+		has_others |= !is_among(text(n), "PLAIN LOGIN DIGEST-MD5");
+	}
+	if (has_others)
+		note(CLOSED, "logins without TLS: of insecure_sasl_mechanisms, only PLAIN can be withheld");
+	return has_others ? NO_LOGINS : has_plain ? WITHOUT_PLAIN : ALL_LOGINS;
+}
+
+static enum logins unencrypted_logins(void)
+{
+	enum logins least = ALL_LOGINS;
+
+	if (any_host_demands("c2s_require_encryption", true))
+		return NO_LOGINS;
+	EACH_HOST(h) {
+		enum logins here = unencrypted_logins_of(h->source);
+
+		if (h != result.hosts && here != least)
+			note(CLOSED, "PLAIN without TLS, for all domains, since some refuse it");
+		least = here < least ? here : least;
+	}
+	return least;
+}
+
 /* "10kb/s" in bytes */
 static int64_t rate_of(const char *rate)
 {
@@ -64,8 +99,9 @@ static int64_t rate_of(const char *rate)
 
 static void take_rate(struct node *l, struct node *root, const char *name)
 {
-	struct node *limit = any_host_loads("limits") ? get(get(root, "limits"), name) : NULL;
-	int64_t rate = rate_of(text_or(get(limit, "rate"), ""));
+	struct node *limit = get(get(root, "limits"), name);
+	int64_t their_default = is(name, "c2s") ? 10 << 10 : 30 << 10;
+	int64_t rate = limit != NULL ? rate_of(text_or(get(limit, "rate"), "")) : their_default;
 	long burst_s = strtol(text_or(get(limit, "burst"), "2"), NULL, 10);
 
 	listener_set_rate(l, rate, burst_s > 0 && burst_s < 100000 ? rate * burst_s : 0);
@@ -99,18 +135,44 @@ static bool has_uploads(void)
 	return false;
 }
 
-static void set_up_http(struct node *l, struct node *root, bool is_direct)
+static enum logins web_logins(struct node *root, const char *name)
+{
+	if (peek(result.plugins, name) == NULL)
+		return NO_LOGINS;
+	return flag(get(root, format("consider_%s_secure", name)), false, false) ? ALL_LOGINS
+		: unencrypted_logins();
+}
+
+/* An HTTP listener without TLS always takes SCRAM, and PLAIN at all routes or at none. */
+static void serve_web_clients(struct node *l, struct node *root, bool is_direct)
 {
 	static const char *const clients[] = { "bosh", "websocket" };
+	bool has_plain = !is_direct &&
+		(web_logins(root, "bosh") == ALL_LOGINS || web_logins(root, "websocket") == ALL_LOGINS);
 
 	for (size_t k = 0; k < COUNT(clients); k++) {
-		if (peek(result.plugins, clients[k]) == NULL)
+		const char *name = clients[k];
+
+		if (peek(result.plugins, name) == NULL)
 			continue;
-		listener_serve_clients(l, clients[k], text(get(get(root, "http_paths"), clients[k])));
-		if (!is_direct && (flag(get(root, format("consider_%s_secure", clients[k])), false, false) ||
-		    !any_host_demands("c2s_require_encryption", true)))
-			listener_allow_plain(l);
+		if (!is_direct && web_logins(root, name) < (has_plain ? ALL_LOGINS : WITHOUT_PLAIN)) {
+			if (!listener_is_local(l)) {
+				note(CLOSED, "%s: %s would take logins that needed TLS; for a proxy, see "
+					"docs/http.md", listener_name(l), name);
+				continue;
+			}
+			note(CHANGED, "%s: %s takes logins from this machine even if no proxy did TLS; "
+				"PLAIN depends on `unsafe_plain_without_tls`", listener_name(l), name);
+		}
+		listener_serve_clients(l, name, text(get(get(root, "http_paths"), name)));
 	}
+	if (has_plain)
+		listener_allow_plain(l);
+}
+
+static void set_up_http(struct node *l, struct node *root, bool is_direct)
+{
+	serve_web_clients(l, root, is_direct);
 	if (peek(result.plugins, "webchat") != NULL)
 		listener_serve_clients(l, "webchat",
 			text_or(get(get(root, "http_paths"), "conversejs"), "/conversejs"));
@@ -127,14 +189,15 @@ static struct node *add_listener(struct node *root, const struct service *s, con
 	const char *address)
 {
 	bool is_xmpp = is_among(s->kind, "c2s s2s");
-	bool needs_tls = is_xmpp && any_host_demands(format("%s_require_encryption", s->kind), true);
+	bool needs_tls = is(s->kind, "c2s") ? unencrypted_logins() == NO_LOGINS
+		: is_xmpp && any_host_demands("s2s_require_encryption", true);
 	struct node *l = listener_add(s->kind, port, is(address, "*") ? "0.0.0.0" : address,
 		s->is_direct ? "direct" : !is_xmpp ? "none" : needs_tls ? "starttls" : "starttls-optional");
 
 	listener_take_stanza_size(l, get(root, format("%s_stanza_size_limit", s->kind)));
-	if (is_xmpp)
+	if (is_xmpp && any_host_loads("limits"))
 		take_rate(l, root, is(s->kind, "c2s") ? "c2s" : "s2sin");
-	if (is(s->kind, "c2s") && !s->is_direct && !needs_tls)
+	if (is(s->kind, "c2s") && !s->is_direct && unencrypted_logins() == ALL_LOGINS)
 		listener_allow_plain(l);
 	if (is(s->kind, "s2s"))
 		take_s2s_policy(root, needs_tls);
@@ -177,10 +240,7 @@ static bool is_needed(const struct service *s)
 		return peek(result.plugins, "bosh") != NULL || peek(result.plugins, "websocket") != NULL ||
 		       peek(result.plugins, "static") != NULL || peek(result.plugins, "webchat") != NULL ||
 		       has_uploads();
-	EACH_HOST(h)
-		if (peek(h->federation, "federate") == NULL)
-			return true;
-	return is(s->kind, "c2s");
+	return is(s->kind, "c2s") || any_host_federates();
 }
 
 void prosody_take_listeners(struct node *root)
@@ -202,4 +262,9 @@ void prosody_take_listeners(struct node *root)
 			if (is(peek_text(port), s->name) && take(port))
 				listener_behind_proxy(add_listener(root, s, port->key, NULL));
 	}
+	if (unencrypted_logins() == NO_LOGINS)
+		return;
+	EACH_HOST(h)
+		if (peek(h->plugins, "register") != NULL)
+			set(plugin(h, "register"), "without_tls", "true");
 }

@@ -3,6 +3,9 @@
  *
  * Prosody's options stand beside the list of modules, so the readers get the section.
  */
+#include <ctype.h>
+#include <string.h>
+
 #include "tools/convert/config/prosody.h"
 #include "base/ban.h"
 
@@ -15,11 +18,13 @@ static void read_mam(struct host *h, struct node *section)
 		RANGE("max_archive_query_results", "max_page", AS_NUMBER, 1, 1000, NULL)), section);
 	/* A time that can't be evaluated must not delete messages. */
 	set(mam, "retention", prosody_option(section, "archive_expires_after") == NULL ? "7d" : NULL);
+	if (flag(prosody_option(section, "mam_smart_enable"), false, true)) {
+		set(mam, "default", "never");
+		note(CLOSED, "mam_smart_enable: a query starts no archive, only the user's preferences do");
+	}
 	if (is(peek_text(policy), "roster") || is(peek_text(policy), "always"))
 		set(mam, "default", text(policy));
 	else if (!flag(policy, true, false))
-		set(mam, "default", "never");
-	if (flag(prosody_option(section, "mam_smart_enable"), false, true))
 		set(mam, "default", "never");
 }
 
@@ -45,8 +50,44 @@ static struct rule registration_networks(struct node *section)
 		g = networks_of(section, "registration_allowlist", "registration_whitelist");
 	else
 		g = group_new(EVERYBODY);
+	if (g.reach == NOBODY && prosody_option(section, "registration_allowlist") == NULL &&
+	    prosody_option(section, "registration_whitelist") == NULL) {
+		group_add_network(&g, "127.0.0.1");
+		group_add_network(&g, "::1");
+	}
 	rule_add(&r, true, &g);
 	return r;
+}
+
+/* Meerkat's message has no variables. */
+static const char *without_variables(const struct host *h, const char *rest)
+{
+	const char *done = "";
+
+	for (const char *at; (at = strchr(rest, '$')) != NULL;) {
+		int before = (int)(at - rest), length = 1;
+		const char *word;
+
+		while (isalnum((unsigned char)at[length]))
+			length++;
+		word = format("%.*s", length, at);
+		if (is(word, "$username") || is(word, "$ip") || is(word, "$source")) {
+			note(CHANGED, "welcome_message: %s is left out, as `welcome` has no variables", word);
+			before -= before > 0 && at[-1] == ' ';
+			word = "";
+		}
+		done = format("%s%.*s%s", done, before, rest, is(word, "$host") ? h->name : word);
+		rest = at + length;
+	}
+	return format("%s%s", done, rest);
+}
+
+static void take_welcome(struct host *h, const char *message)
+{
+	if (message != NULL)
+		set(plugin(h, "register"), "welcome", without_variables(h, message));
+	else
+		note(SUPPLY, "a text as `welcome` of the plugin register; until then new users get none");
 }
 
 static void read_register(struct host *h, struct node *section)
@@ -59,7 +100,7 @@ static void read_register(struct host *h, struct node *section)
 
 	prosody_take_module(section, "register_limits");
 	if (prosody_take_module(section, "welcome"))
-		prosody_take_options(reg, OPTIONS(OPTION("welcome_message", "welcome", AS_TEXT)), section);
+		take_welcome(h, text(prosody_option(section, "welcome_message")));
 	if (prosody_take_module(section, "watchregistrations")) {
 		struct rule admins = prosody_admins(section);
 		struct node *watchers = prosody_option(section, "registration_watchers");
@@ -148,6 +189,8 @@ static void add_turn(struct host *h, struct node *section, const char *prefix)
 		*port = text_or(prosody_option(section, format("%s_port", prefix)), "3478"),
 		*secret = text(prosody_option(section, format("%s_secret", prefix)));
 
+	if (secret == NULL)
+		note(SUPPLY, "the `secret` of the TURN server %s, in the plugin extdisco", host);
 	for (size_t k = 0; k < COUNT(types); k++) {
 		struct node *service = add(NULL, prefix, MAP);
 
@@ -171,29 +214,44 @@ static void read_strangers(struct host *h, struct node *section)
 	note(CHANGED, "block_strangers: the plugin antispam holds the messages of strangers");
 }
 
-static void read_upload(struct host *h, struct node *section)
+static void take_file_share(struct host *h, struct node *upload, struct node *section)
 {
-	struct node *upload = plugin(h, "upload"),
-		*access = prosody_option(section, "http_file_share_access");
-	bool is_share = is(peek_text(peek(section, "component_module")), "http_file_share") ||
-		prosody_module(section, "http_file_share") != NULL;
+	enum { THEIR_SIZE = 10 << 20, FILES_PER_DAY = 10 };
+	struct node *access = prosody_option(section, "http_file_share_access");
 
 	prosody_take_options(upload,
-		OPTIONS(RANGE("http_file_share_size_limit", "max_size", AS_NUMBER, 1, ANY, NULL),
-		RANGE("http_upload_file_size_limit", "max_size", AS_NUMBER, 1, ANY, NULL),
+		OPTIONS(RANGE("http_file_share_size_limit", "max_size", AS_NUMBER, 1, ANY / FILES_PER_DAY,
+			NULL),
 		RANGE("http_file_share_expires_after", "keep", AS_SECONDS, SECOND, ANY, "0"),
-		RANGE("http_upload_expire_after", "keep", AS_SECONDS, SECOND, ANY, "0"),
 		RANGE("http_file_share_daily_quota", "per_day", AS_NUMBER, 1, ANY, "0"),
-		RANGE("http_upload_quota", "quota", AS_NUMBER, 1, ANY, "0"),
 		OPTION("http_file_share_allowed_file_types", "types", AS_LIST)), section);
-	set(upload, "max_size", is_share ? "10MB" : "1MB");
-	set(upload, "keep",
-		is_share && prosody_option(section, "http_file_share_expires_after") == NULL ? "7d" : "0");
-	set_upload_url(upload, text(prosody_option(section, "http_external_url")));
+	set(upload, "max_size", format("%d", THEIR_SIZE));
+	set(upload, "per_day", format("%lld", FILES_PER_DAY * (long long)number(peek(upload, "max_size"))));
+	set(upload, "keep", prosody_option(section, "http_file_share_expires_after") == NULL ? "7d" : "0");
 	if (access != NULL && contains(access, h->name))
 		take(access);
 	else if (access != NULL && (!is_empty(access) || access->kind == UNKNOWN))
 		shut(upload, "http_file_share_access does not let all users in");
+}
+
+static void read_upload(struct host *h, struct node *section)
+{
+	struct node *upload = plugin(h, "upload");
+
+	if (is(peek_text(peek(section, "component_module")), "http_file_share") ||
+	    prosody_module(section, "http_file_share") != NULL) {
+		take_file_share(h, upload, section);
+	} else {
+		prosody_take_options(upload,
+			OPTIONS(RANGE("http_upload_file_size_limit", "max_size", AS_NUMBER, 1, ANY, NULL),
+			RANGE("http_upload_expire_after", "keep", AS_SECONDS, SECOND, ANY, "0"),
+			RANGE("http_upload_quota", "quota", AS_NUMBER, 1, ANY, "0")), section);
+		set(upload, "max_size", "1MB");
+		set(upload, "keep", "0");
+	}
+	set_upload_url(upload, text(prosody_option(section, "http_external_url")));
+	if (section != h->source && peek(upload, "url") == NULL)
+		note(CHANGED, "upload: links to new files name the domain, not the component; see `url`");
 }
 
 static void read_files(struct host *h, struct node *section)
@@ -285,10 +343,17 @@ static const struct module modules[] = {
 void prosody_take_modules(struct host *h, struct node *section)
 {
 	for (const struct module *m = modules; m < modules + COUNT(modules); m++) {
+		bool is_service = m->read == read_upload || m->read == read_proxy65;
+		const struct node *component = is_service ? prosody_component(h, m->theirs) : NULL;
 		struct node *settings;
 
 		if (!prosody_take_module(section, m->theirs))
 			continue;
+		if (component != NULL) {
+			note(CHANGED, "%s, with its settings, also replaces the module %s of %s",
+				component->key, prosody_module(section, m->theirs), h->name);
+			continue;
+		}
 		if (m->read != NULL) {
 			m->read(h, section);
 			continue;
@@ -391,8 +456,14 @@ void prosody_take_component(const char *name, struct node *section)
 	struct node *module = peek(section, "component_module");
 	const struct module *m = components;
 	struct host *h = result.hosts;
+	bool is_external = module == NULL || is(peek_text(module), "component");
 
-	if (module == NULL || is(peek_text(module), "component")) {
+	if ((is_external || is(peek_text(module), "pubsub")) && prosody_module(section, "s2s") == NULL &&
+	    any_host_federates()) {
+		note(CLOSED, "%s: it did not federate, but this server does", section->key);
+		return;
+	}
+	if (is_external) {
 		take(module);
 		add_component(name, prosody_option(section, "component_secret"));
 		return;
@@ -408,7 +479,7 @@ void prosody_take_component(const char *name, struct node *section)
 		return;
 	}
 	if (m == components + COUNT(components) || peek(peek(h->plugins, m->ours), "host") != NULL ||
-	    (is(m->ours, "muc") && peek(h->plugins, "muc") != NULL)) {
+	    (!is(m->ours, "pubsub") && peek(h->plugins, m->ours) != NULL)) {
 		note(LEFT, "%s (%s)%s", section->key, text_or(module, "?"),
 			m < components + COUNT(components) ? ": a domain has one such service" : "");
 		take(section);

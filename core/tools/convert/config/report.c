@@ -26,7 +26,7 @@ static const struct { const char *keys, *advice; } hints[] = {
 	{ "mod_global_distrib", "see the plugin region" },
 	{ "acme", "see meerkat-certbot(8)" },
 	{ "ciphers protocol_options c2s_ciphers s2s_ciphers c2s_protocol_options s2s_protocol_options "
-		"versions tls_profile", "Meerkat takes TLS 1.2 and 1.3; see priorities in tls" },
+		"tls.versions tls_profile", "Meerkat takes TLS 1.2 and 1.3; see priorities in tls" },
 };
 
 static struct node *lines[HEADINGS];
@@ -80,10 +80,13 @@ static unsigned long count_values(const struct node *n)
 	return count > 0 ? count : 1;
 }
 
-static const char *advice_for(const char *key)
+static const char *advice_for(const struct node *n)
 {
+	const char *outer = n->parent->key;
+	const char *with_outer = outer != NULL && n->key != NULL ? format("%s.%s", outer, n->key) : NULL;
+
 	for (size_t k = 0; k < COUNT(hints); k++)
-		if (is_among(key, hints[k].keys))
+		if (is_among(n->key, hints[k].keys) || is_among(with_outer, hints[k].keys))
 			return format(" (%s)", hints[k].advice);
 	return "";
 }
@@ -102,7 +105,7 @@ void report_rest(const struct node *root)
 		values = count_values(n);
 		counts[LEFT] += values;
 		add_line(LEFT, format("%s%s%s", path_of(n), values > 1 ? format(": %lu values", values) : "",
-			advice_for(n->key)));
+			advice_for(n)));
 	}
 }
 

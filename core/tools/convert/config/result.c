@@ -71,6 +71,14 @@ struct host *host_add(const char *name, bool is_domain)
 	return *end;
 }
 
+bool any_host_federates(void)
+{
+	EACH_HOST(h)
+		if (peek(h->federation, "federate") == NULL)
+			return true;
+	return false;
+}
+
 struct node *plugin(struct host *h, const char *name)
 {
 	bool serves_all = is_among(name, "bosh client-api component graphql http http-api names s2s "
@@ -113,12 +121,15 @@ bool is_service_of(const struct host *h, const char *address)
 
 void set_service_address(const struct host *h, struct node *settings, const char *address)
 {
-	if (address != NULL && label_below(h, address) != NULL)
-		set(settings, "host", format("%s.@HOST@", label_below(h, address)));
-	else if (address != NULL)
+	if (address == NULL)
+		return;
+	if (label_below(h, address) == NULL)
 		note(SUPPLY, "the domain above %s, with `host` of the plugin %s: a service is directly "
 			"below a domain of this server. Until then it has its default address below %s",
 			address, settings->key, h->name);
+	else if (!set(settings, "host", format("%s.@HOST@", label_below(h, address))))
+		note(CHANGED, "%s is at %s, not at %s", settings->key, peek_text(peek(settings, "host")),
+			address);
 }
 
 void set_log_level(struct node *level)

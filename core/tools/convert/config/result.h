@@ -41,6 +41,7 @@ void result_begin(const char *folder);
 /* NULL: the name is there already, or it is no domain, which is reported. */
 struct host *host_add(const char *name, bool is_domain);
 bool host_is(const struct host *h, const char *name);
+bool any_host_federates(void);
 /* Enables a plugin and gives its settings. h may be NULL for one that serves all host types. */
 struct node *plugin(struct host *h, const char *name);
 /* Makes a comment of a listener or a plugin, and reports why. */
@@ -88,6 +89,8 @@ void take_modules(struct host *h, const struct module *table, struct node *modul
 /* tls: as in meerkat.yml. address NULL: all. One that Meerkat can't open is closed and reported. */
 struct node *listener_add(const char *kind, const char *port, const char *address, const char *tls);
 const char *listener_name(const struct node *listener);
+/* Whether only this machine reaches it. */
+bool listener_is_local(const struct node *listener);
 void listener_allow_plain(struct node *listener);
 void listener_behind_proxy(struct node *listener);
 /* Bytes per second; less than 1: no limit, or no burst. */
@@ -101,8 +104,6 @@ void listener_route(struct node *listener, const char *route);
 const char *route_path(const char *path);
 /* Serves the plugin bosh, websocket or webchat there. path may be NULL. */
 void listener_serve_clients(struct node *listener, const char *name, const char *path);
-/* The first open listener with this route, or NULL. */
-struct node *listener_of_route(const char *route);
 /* Sets where clients reach the plugin upload, from a URL of the old server. */
 void set_upload_url(struct node *upload, const char *url);
 /* Decides what depends on all listeners together. */
@@ -130,7 +131,8 @@ void choose_certificate(struct host *h, const struct node *files);
 struct node *source_add(struct host *h, const char *name);
 void source_refuse(struct host *h, const char *theirs);
 void source_external(struct host *h, const char *program);
-void allow_anonymous(struct host *h);
+/* protocol: as ejabberd and MongooseIM name it, or NULL. */
+void allow_anonymous(struct host *h, const char *protocol);
 /* Names in any case, with '_' or '-', with or without a '-' after SHA. */
 void mechanism_allow(struct host *h, const char *name);
 void mechanism_forbid(struct host *h, const char *name);

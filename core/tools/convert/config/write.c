@@ -117,6 +117,10 @@ static void add_types(struct node *types, struct node *domains)
 	plugins = child(types->first != NULL ? types->first : add(types, "people", MAP), "plugins", MAP);
 	EACH(n, result.plugins)
 		add_copy(plugins, n->key, n);
+	/* Without a listener of that kind, each host type has to name it. */
+	EACH(type, types)
+		if (peek(result.plugins, "http") != NULL && peek(peek(type, "plugins"), "upload") != NULL)
+			child(peek(type, "plugins"), "http", MAP);
 }
 
 static void add_section(struct node *file, const char *key, const struct node *section)
