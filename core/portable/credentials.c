@@ -56,6 +56,14 @@ static int decode(struct mk_str text, uint8_t *out, size_t most)
 	return n;
 }
 
+static int decode_twice(struct mk_str text, uint8_t *out, size_t most)
+{
+	uint8_t once[3 * 64];
+	int n = decode(text, once, sizeof once);
+
+	return n < 0 ? n : decode((struct mk_str){ (const char *)once, (size_t)n }, out, most);
+}
+
 static enum mk_hash hash_of(const char *mechanism)
 {
 	for (int h = MK_SHA1; mechanism != NULL && h < MK_HASH_LAST_; h++)
@@ -77,12 +85,16 @@ static const char *add(struct mk_str salt, struct mk_str stored, struct mk_str s
 
 	if (h == 0)
 		return "keys of an unknown mechanism";
-	int salt_n = decode(salt, k.salt, sizeof k.salt), len = (int)mk_hash_len(h);
+	int len = (int)mk_hash_len(h);
+	/* The export of ejabberd 23.01 encodes all three twice. A key's length tells that. */
+	int (*get)(struct mk_str, uint8_t *, size_t) =
+		decode_twice(stored, k.keys.stored_key, 64) == len ? decode_twice : decode;
+	int salt_n = get(salt, k.salt, sizeof k.salt);
 	if (mk_parse_int(iterations, 1, 10000000, &rounds) < 0)
 		why = "their iteration count is no number from 1 to 10000000";
 	else if (salt_n <= 0)
 		why = "their salt is no base64, or has more than 128 bytes";
-	else if (decode(stored, k.keys.stored_key, 64) != len || decode(server, k.keys.server_key, 64) != len)
+	else if (get(stored, k.keys.stored_key, 64) != len || get(server, k.keys.server_key, 64) != len)
 		why = "they don't have the length that their mechanism asks for";
 	if (why == NULL) {
 		k.keys.iterations = (uint32_t)rounds;
