@@ -70,6 +70,20 @@ static int take_option(const char *option, char **words, int *n, char **convert)
 	return 0;
 }
 
+/* Moves the options without a value that precede the path to the end. */
+static void put_path_first(char **words, int n)
+{
+	for (int k = 0; k < n; k++) {
+		char *first = words[0];
+
+		if (strcmp(first, "--sync") != 0 && strcmp(first, "--update") != 0 &&
+		    strcmp(first, "--dry-run") != 0)
+			return;
+		memmove(words, words + 1, (size_t)(n - 1) * sizeof *words);
+		words[n - 1] = first;
+	}
+}
+
 pid_t import_begin(char **words, int *n)
 {
 	bool is_verify = *n > 2 && strcmp(words[1], "verify") == 0;
@@ -77,6 +91,7 @@ pid_t import_begin(char **words, int *n)
 	int at = is_verify ? 2 : 1, fds[2];
 	pid_t pid;
 
+	put_path_first(words + at, *n - at);
 	if (*n <= at || words[at][0] == '\0' || strncmp(words[at], "--", 2) == 0 ||
 	    (*n == 2 && strcmp(words[1], "verify") == 0)) {
 		fputs("usage: meerkatctl import PATH [ADDRESS] [--dry-run] [--sync | --update]\n"
