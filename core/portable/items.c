@@ -376,12 +376,27 @@ static bool is_dropped(const struct mk_elem *e, void *arg)
 	return dropped != 0 && mk_elem_first(e) == NULL;
 }
 
+/* ejabberd keeps an emptied block list as the default. A list without rules does not exist here. */
+static void drop_empty_default(struct mk_elem *query)
+{
+	struct mk_elem *dflt = mk_elem_child(query, "default", NULL);
+
+	for (const struct mk_elem *c = mk_elem_first(query); dflt != NULL && c != NULL; c = mk_elem_next(c))
+		if (mk_elem_is(c, "list", NULL) && mk_elem_first(c) == NULL &&
+		    mk_streq(mk_elem_attr(c, "name"), mk_elem_attr(dflt, "name"))) {
+			mk_elem_remove(query, dflt);
+			return;
+		}
+}
+
 bool mk_items_filter(struct mk_elem *e, uint32_t cut, const struct mk_jid *user,
 	bool (*fn)(const struct mk_item *item, void *arg), void *arg)
 {
 	const struct rule *r = rule_of(known, e);
 	struct walk w = { r->name != NULL ? r : &by_cut[cut < 2 ? cut : 2], MK_FNV64_INIT, e, user, fn, arg };
 
+	if (mk_elem_is(e, "query", "jabber:iq:privacy"))
+		drop_empty_default(e);
 	return !is_dropped(e, &w) && (w.rules->children == NULL || mk_elem_first(e) != NULL);
 }
 

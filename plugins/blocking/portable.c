@@ -153,7 +153,31 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 	return 0;
 }
 
-/* A privacy list stays, since without it everybody would pass. */
+static uint32_t count_children(const struct mk_elem *e)
+{
+	uint32_t n = 0;
+
+	for (const struct mk_elem *c = mk_elem_first(e); c != NULL; c = mk_elem_next(c))
+		n++;
+	return n;
+}
+
+/* A privacy list stays, since without it everybody would pass. But ejabberd and MongooseIM keep the block
+ * list as the default list, which ends with its last address. Returns how many elements of gone it took. */
+static uint32_t remove_block_list(struct mk_elem *d, const struct mk_elem *gone)
+{
+	const struct mk_elem *list = document_list(gone, document_default(d));
+
+	if (list == NULL)
+		return 0;
+	for (const struct mk_elem *c = mk_elem_first(list); c != NULL; c = mk_elem_next(c))
+		if (item_blocks(c) == NULL)
+			return 0;
+	for (const struct mk_elem *c = mk_elem_first(list); c != NULL; c = mk_elem_next(c))
+		document_unblock(d, &(const char *){ item_blocks(c) }, 1);
+	return 1 + (document_default(gone) != NULL);
+}
+
 static int remove_items(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_elem *e, struct mk_portable *p)
 {
@@ -162,20 +186,18 @@ static int remove_items(struct mk_inst *i, struct mk_store *st, const struct mk_
 	uint64_t version;
 	uint32_t n = 0;
 
-	for (const struct mk_elem *c = mk_elem_first(e); c != NULL; c = mk_elem_next(c))
-		n++;
-	if (!mk_elem_is(e, "blocklist", NULL)) {
-		mk_portable_left(p, n, "privacy lists that are gone at the source stay here");
-		return 0;
-	}
-	mk_portable_took(p, n);
-	if (mk_portable_is_trial(p))
-		return 0;
 	if (document_read(st, user, &d, &version) != MK_STORE_OK)
 		return -MK_EAGAIN;
 	d = mk_elem_copy(a, d);
-	for (const struct mk_elem *c = mk_elem_first(e); c != NULL; c = mk_elem_next(c))
-		document_unblock(d, &(const char *){ mk_elem_attr(c, "jid") }, 1);
+	if (!mk_elem_is(e, "blocklist", NULL))
+		n = remove_block_list(d, e);
+	else
+		for (const struct mk_elem *c = mk_elem_first(e); c != NULL; c = mk_elem_next(c), n++)
+			document_unblock(d, &(const char *){ mk_elem_attr(c, "jid") }, 1);
+	mk_portable_took(p, n);
+	mk_portable_left(p, count_children(e) - n, "privacy lists that are gone at the source stay here");
+	if (n == 0 || mk_portable_is_trial(p))
+		return 0;
 	enum mk_store_status s = document_write(st, user,
 		mk_elem_first(d) != NULL ? mk_elem_write(a, d) : MK_STR_NONE, version);
 	memory_forget(i, user);
