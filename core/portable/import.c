@@ -125,7 +125,8 @@ static bool store_part(struct mk_inst *i, const struct mk_portable_svc *s, void 
 		return true;
 	if (t->e != NULL && s->end != NULL)
 		wants_end(a, s);
-	if (t->e != NULL && s->read == NULL)
+	/* Only one plugin stores an element, but later ones may want the end. */
+	if (t->e != NULL && (s->read == NULL || t->is_taken))
 		return true;
 	for (int k = 0; k < TRIES; k++) {
 		a->last = last;
@@ -151,7 +152,7 @@ static bool store_part(struct mk_inst *i, const struct mk_portable_svc *s, void 
 			s->what, mk_strerror(-r));
 		pthread_mutex_unlock(&t->x->lock);
 	}
-	return t->result == 0 && t->e == NULL;
+	return t->result == 0;
 }
 
 static void not_taken(struct storing *t)

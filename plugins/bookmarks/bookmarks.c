@@ -123,11 +123,13 @@ static const struct bookmark *find(const struct work *w, const char *room)
 	return NULL;
 }
 
-/* XEP-0411: a client may have made a node that others can read. False: nothing may be copied there. */
+/* XEP-0411: a client may have made a node that others can read, or that keeps no items.
+ * False: nothing may be copied there. */
 static bool make_private(struct work *w, const char *node, bool *is_private)
 {
-	static const struct mk_pubsub_option closed = { "access_model", "whitelist" };
-	int err = *is_private ? 0 : w->pubsub->configure(w->pubsub_inst, w->st, w->user, node, &closed, 1);
+	static const struct mk_pubsub_option closed[] = { { "access_model", "whitelist" },
+		{ "persist_items", "true" } };
+	int err = *is_private ? 0 : w->pubsub->configure(w->pubsub_inst, w->st, w->user, node, closed, 2);
 
 	noted(w, err);
 	*is_private = err == 0 || err == -MK_ENOENT;

@@ -281,8 +281,10 @@ static int portable_read(struct mk_inst *i, struct mk_store *st, const struct mk
 			mk_portable_left(p, 1, "the element has no namespace of its own, or too long a one");
 			continue;
 		}
+		/* A change has to reach the copies that the first import has made, as of bookmarks. */
 		if (!mk_portable_is_trial(p))
-			r = set_one(i, st, user, e);
+			r = mk_portable_is_sync(p) ? set_and_tell(i, st, user, &e, 1)
+				: set_one(i, st, user, e);
 		if (r == 0)
 			mk_portable_took(p, 1);
 		else if (r == -MK_ELIMIT)

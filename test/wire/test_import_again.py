@@ -1,7 +1,9 @@
 """After an import: old archive ids, `import verify`, `import --sync`, and reports of progress."""
 
+import base64
 import json
 import os
+import re
 import select
 import subprocess
 import sys
@@ -356,6 +358,53 @@ def test_sync_reports_a_full_node_only_if_an_item_is_lost(s, run, verify, connec
     assert c.iq("set", "<pubsub xmlns='%s'><publish node='single'><item><a xmlns='urn:x'/></item></publish>"
                 "</pubsub>" % PUBSUB).get("type") == "result"
     assert loses("g")
+
+
+def test_keys_that_ejabberd_has_encoded_twice(s, run, connect):
+    twice = re.sub("(<salt>|-key>)([^<]+)", lambda m: m[1] + base64.b64encode(m[2].encode()).decode(),
+                   user("tom"))
+    assert run(users(twice)) == {("accounts", "stored"): 1}
+    connect(Account("tom", DOMAIN, "old"), server=s).ping()
+
+
+def pep_items(c, node):
+    return to_str(c.iq("get", "<pubsub xmlns='%s'><items node='%s'/></pubsub>" % (PUBSUB, node)))
+
+
+def private_bookmarks(rooms):
+    return "<query xmlns='jabber:iq:private'><storage xmlns='storage:bookmarks'>%s</storage></query>" % (
+        "".join("<conference jid='%s@rooms.test'/>" % room for room in rooms))
+
+
+def test_sync_removes_a_bookmark_in_all_forms(s, run, verify, connect):
+    run(users(user("uma", private_bookmarks("ab"))))
+    second, c = users(user("uma", private_bookmarks("ac"))), connect(Account("uma", DOMAIN, "old"), server=s)
+    run(second, c.bare, "--sync")
+    assert verify(second, c.bare) == set()
+    for node in "storage:bookmarks", "urn:xmpp:bookmarks:1":
+        assert sorted(re.findall("(.)@rooms.test", pep_items(c, node))) == ["a", "c"]
+
+
+def test_bookmarks_are_copied_to_a_node_that_kept_no_items(s, run, connect):
+    run(users(user("vera", private_bookmarks("a"), "<pubsub xmlns='%s#owner'><configure "
+                   "node='storage:bookmarks'><x xmlns='jabber:x:data' type='form'><field var='pubsub#"
+                   "persist_items'><value>0</value></field></x></configure></pubsub>" % PUBSUB)))
+    assert "a@rooms.test" in pep_items(connect(Account("vera", DOMAIN, "old"), server=s), "storage:bookmarks")
+
+
+@pytest.mark.parametrize("who, rule", [("walt", ""), ("xena", "<item action='deny' order='1'/>")])
+def test_sync_removes_a_privacy_list_only_if_it_is_the_block_list(run, verify, who, rule):
+    run(users(user(who, "<query xmlns='jabber:iq:privacy'><list name='b'><item type='jid' action='deny' "
+                   "value='e@far.test' order='0'/>%s</list><default name='b'/></query>" % rule)))
+    second = users(user(who, "<query xmlns='jabber:iq:privacy'><default name='b'/><list name='b'/></query>"))
+    jid = who + "@" + DOMAIN
+    assert ("stay here" in str(run(second, jid, "--sync"))) == bool(rule) == bool(verify(second, jid))
+
+
+def test_options_may_precede_the_path(s, tmp_path):
+    (tmp_path / "a.xml").write_text(users(user("yuri")))
+    assert rows(s.ctl_json("import", "--sync", "--dry-run", tmp_path / "a.xml", "yuri@" + DOMAIN)) == {
+        ("accounts", "would be stored"): 1}
 
 
 def test_sync_makes_room_before_it_adds_items(run, verify):

@@ -48,6 +48,12 @@ static void add_config(struct mk_arena *a, const char *node, struct lua *t, bool
 		const char *otherwise = is_personal ? options[k].of_account : options[k].of_service;
 		struct lua *v = lua_get(config, options[k].stored);
 
+		/* Prosody computes the item of this node for each request; here it is stored. */
+		if (is_personal && mk_streq(node, "storage:bookmarks") &&
+		    mk_streq(options[k].name, "persist_items")) {
+			lua_skip(v);
+			continue;
+		}
 		if (v == NULL && otherwise != NULL)
 			node_option(e, options[k].name, otherwise);
 		add_option(a, e, options[k].name, v);
