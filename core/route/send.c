@@ -17,6 +17,7 @@ struct sending {
 	struct mk_inst *inst;          /* entered until the chain has ended     */
 	struct mk_jid *from;
 	struct mk_session *session;    /* ref, or NULL                          */
+	bool is_command;
 	void (*done)(struct mk_inst *i, uint16_t error, const char *text, void *data);
 	void *data;
 };
@@ -62,7 +63,14 @@ static void sent_then(struct mk_event *e, enum mk_verdict v)
 	mk_inst_leave(i);
 }
 
-static void send_as(struct mk_inst *i, struct mk_stanza **sp, bool needs_client,
+bool mk_ev_is_from_command(const struct mk_ev_stanza *ev)
+{
+	const struct mk_event *e = MK_CONTAINER(ev, const struct mk_event, ev);
+
+	return e->then == sent_then && ((const struct sending *)e->arg)->is_command;
+}
+
+static void send_as(struct mk_inst *i, struct mk_stanza **sp, bool needs_client, bool is_command,
 	void (*done)(struct mk_inst *i, uint16_t error, const char *text, void *data), void *data)
 {
 	struct sending *x = mk_alloc(sizeof *x);
@@ -74,7 +82,8 @@ static void send_as(struct mk_inst *i, struct mk_stanza **sp, bool needs_client,
 
 	*sp = NULL;
 	mk_stanza_seal(s);
-	*x = (struct sending){ i, mk_jid_ref(s->from), ses != NULL ? mk_session_ref(ses) : NULL, done, data };
+	*x = (struct sending){ i, mk_jid_ref(s->from), ses != NULL ? mk_session_ref(ses) : NULL, is_command,
+		done, data };
 	e->kept++;
 	if (needs_client && ses == NULL && !mk_jid_is_bare(s->from)) {
 		mk_stanza_unref(&s);
@@ -94,13 +103,13 @@ static void send_as(struct mk_inst *i, struct mk_stanza **sp, bool needs_client,
 void mk_send_as_client(struct mk_inst *i, struct mk_stanza **sp,
 	void (*done)(struct mk_inst *i, uint16_t error, const char *text, void *data), void *data)
 {
-	send_as(i, sp, true, done, data);
+	send_as(i, sp, true, false, done, data);
 }
 
 void mk_send_as_account(struct mk_inst *i, struct mk_stanza **sp,
 	void (*done)(struct mk_inst *i, uint16_t error, const char *text, void *data), void *data)
 {
-	send_as(i, sp, false, done, data);
+	send_as(i, sp, false, false, done, data);
 }
 
 /* ---- from a job ---------------------------------------------------------------------- */
@@ -154,7 +163,7 @@ static void errand_run(struct mk_inst *i, struct mk_entity *e, const struct mk_j
 
 	(void)e, (void)bare;
 	x->stanza = NULL;
-	send_as(i, &s, x->needs_client, errand_done, x);
+	send_as(i, &s, x->needs_client, !x->needs_client, errand_done, x);
 }
 
 static void errand_drop(void *data) { errand_done(NULL, MK_ERR_SERVICE_UNAVAILABLE, NULL, data); }

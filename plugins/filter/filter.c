@@ -6,7 +6,9 @@
  * else waits.
  */
 #include <meerkat/backoff.h>
+#include <meerkat/compatibility.h>
 #include <meerkat/plugin.h>
+#include <meerkat/send.h>
 #include <meerkat/svc/http-client.h>
 
 #define ANSWER_MAX (64 * 1024)
@@ -149,6 +151,12 @@ static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev)
 	return v;
 }
 
+/* MongooseIM does not check what an administrator sends in a user's name. */
+static enum mk_verdict on_local(struct mk_inst *i, struct mk_ev_stanza *ev)
+{
+	return mk_emulates_mongooseim(i) && mk_ev_is_from_command(ev) ? MK_NEXT : on_message(i, ev);
+}
+
 /* On s2s_in and not stanza_service, where the whole room would wait for each decision. */
 static enum mk_verdict on_remote(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
@@ -185,7 +193,7 @@ static void stop(struct mk_inst *i)
 static int start(struct mk_inst *i)
 {
 	/* Behind what users and operators block, before anything is written down. */
-	int r = mk_on_stanza_in(i, MK_PRIO_GUARD + 50, MK_M_MESSAGE, on_message);
+	int r = mk_on_stanza_in(i, MK_PRIO_GUARD + 50, MK_M_MESSAGE, on_local);
 
 	if (r == 0)
 		r = mk_on_s2s_in(i, MK_PRIO_GUARD + 50, MK_M_MESSAGE, on_remote);

@@ -87,6 +87,15 @@ def test_the_service_decides(two, judge):
     assert v["externalId"].isdigit() and "id='m1'" in v["rawData"].replace('"', "'") and "a:b" in v["rawData"]
 
 
+def test_with_mongooseim_an_administrator_is_not_checked(judge, make_server, connect):
+    s = make_server({"host_types": {"people": {"compatibility": "mongooseim",
+                                               "plugins": {"filter": {"url": judge.url}}}}})
+    a, b = (connect(s.account(), server=s, presence="") for _ in range(2))
+    a.message(b.bare, "buy spam")
+    s.command("message write", to=b.bare, text="beware of spam", **{"from": a.jid})
+    assert bodies(settled(a, b)[1]) == ["beware of spam"] and len(judge.asked) == 1
+
+
 def test_the_id_is_that_of_the_archive(two, judge):
     """XEP-0359"""
     a, b = two()

@@ -58,5 +58,9 @@ MK_API void mk_send_as_account(struct mk_inst *i, struct mk_stanza **s,
 MK_API int mk_send_as_account_checked(struct mk_inst *i, struct mk_store *st, struct mk_stanza **s,
 	const char **why_out);
 
+/* Since 1.67, in stanza_in: whether the stanza is from mk_send_as_account_checked. */
+struct mk_ev_stanza;
+MK_API bool mk_ev_is_from_command(const struct mk_ev_stanza *ev);
+
 MK_END_DECLS
 #endif
