@@ -141,11 +141,16 @@ static void has_logged_in(struct mk_inst *i, void *data)
 
 /* NULL and *form_out, or why the device gets nothing. iOS terminates an app that gets a VoIP notification
  * without showing a call. */
-static const char *choose_form(const struct settings *c, const struct target *t, uint32_t kind,
+static const char *choose_form(const struct settings *c, const struct notice *n, uint32_t kind,
 	enum form *form_out)
 {
+	const struct target *t = &n->target;
 	bool is_jmi = kind == MK_PUSH_CALL && (t->is_voip || c->calls == CALLS_JMI);
 
+	if (n->data != NULL && t->is_silent && !(t->is_voip && kind == MK_PUSH_CALL_END)) {
+		*form_out = t->is_voip ? FORM_CALL : FORM_DATA;
+		return NULL;
+	}
 	*form_out = is_jmi ? FORM_CALL : t->is_silent ? FORM_DATA : FORM_ALERT;
 	if (kind != MK_PUSH_MESSAGE && kind != MK_PUSH_CALL)
 		return "apps are not told of the end of a call";
@@ -205,16 +210,18 @@ static void send_one(struct mk_inst *i, const struct mk_push_device *d,
 	const char *why;
 
 	*x = (struct delivery){ .user = copy(a, mk_jid_bare(d->user)).p, .done = done, .data = data,
-		.notice = { .arena = a, .domain = copy(a, mk_jid_domain(d->user)).p, .count = what->count,
+		.notice = { .arena = a, .domain = copy(a, target_domain(d)).p, .count = what->count,
 			.sender = copy(a, fit_text(what->sender, SENDER_MAX)), .body = copy(a, what->body),
 			.call_id = copy(a, what->call_id),
 			.emulates_mongooseim = mk_emulates_mongooseim(i) } };
+	if (what->size > offsetof(struct mk_push_notification, data) && what->data != NULL)
+		n->data = mk_elem_copy(a, what->data);
 	/* It was imported, or the settings have changed since it was enabled. */
-	if ((why = target_read(c, d->options, a, &n->target)) != NULL) {
+	if ((why = target_read(i, d->options, a, &n->target)) != NULL) {
 		end(i, x, n->target.is_unserved ? MK_PUSH_RETRY : MK_PUSH_REJECTED, why);
 		return;
 	}
-	if ((why = choose_form(c, &n->target, what->kind, &n->form)) != NULL) {
+	if ((why = choose_form(c, n, what->kind, &n->form)) != NULL) {
 		end(i, x, MK_PUSH_SKIPPED, why);
 		return;
 	}
@@ -234,7 +241,7 @@ static bool check_device(struct mk_inst *i, const struct mk_push_device *d, stru
 {
 	struct target t;
 
-	if ((*text_out = target_read(mk_inst_conf(i), d->options, a, &t)) != NULL)
+	if ((*text_out = target_read(i, d->options, a, &t)) != NULL)
 		return false;
 	*text_out = mk_arena_printf(a, "%s, %s%s", name_of(a, &t),
 		t.is_voip ? "calls only" : t.is_silent ? "silent" : "alerts",

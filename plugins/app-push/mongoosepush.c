@@ -25,8 +25,8 @@ static void write_post(const struct notice *n, struct post *out)
 
 	out->url = post_url(n->arena, t->app.url,
 		t->app.api == API_V2 ? "/v2/notification/" : "/v3/notification/", t->token, "");
-	put_text(root, "service", t->is_apple ? "apns" : "fcm");
-	put_text(root, "mode", t->is_sandbox ? "dev" : "prod");
+	put_text(root, "service", t->service);
+	put_text(root, "mode", t->mode);
 	put_text(root, "topic", t->topic);
 	put_text(root, "priority", n->form == FORM_CALL || t->priority == PRIORITY_HIGH ? "high"
 		: t->priority == PRIORITY_NORMAL ? "normal" : NULL);

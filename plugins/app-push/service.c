@@ -19,18 +19,45 @@ struct mk_json *put_object(struct mk_json *o, const char *key)
 	return inner;
 }
 
+static void put_count(struct mk_json *o, const struct notice *n, bool only_text)
+{
+	if (only_text)
+		put_text(o, "message-count", mk_arena_printf(n->arena, "%u", n->count));
+	else
+		mk_json_put(o, "message-count", mk_json_new_int(n->count));
+}
+
+/* "aps" is Apple's own key. */
+static struct fit put_fields(struct mk_json *o, const struct notice *n, bool only_text)
+{
+	struct fit body = { 0 };
+
+	for (const struct mk_elem *f = mk_elem_first(n->data); f != NULL; f = mk_elem_next(f)) {
+		const char *var = mk_elem_attr(f, "var");
+
+		if (var == NULL || mk_streq(var, "FORM_TYPE") || mk_streq(var, "aps"))
+			continue;
+		if (mk_streq(var, "message-count"))
+			put_count(o, n, only_text);
+		else if (mk_streq(var, "last-message-body"))
+			body = (struct fit){ o, var, n->body };
+		else
+			put_str(o, var, mk_elem_child_text(f, "value", MK_NS_FORM));
+	}
+	return body;
+}
+
 struct fit put_data(struct mk_json *o, const struct notice *n, bool only_text)
 {
+	if (n->data != NULL)
+		return put_fields(o, n, only_text);
 	if (n->form == FORM_CALL) {
 		put_text(o, "type", "jmi");
 		put_str(o, "jmi-sid", n->call_id);
 		put_str(o, "jmi-from", n->sender);
 		return (struct fit){ 0 };
 	}
-	if (only_text)
-		put_text(o, "message-count", mk_arena_printf(n->arena, "%u", n->count));
-	else
-		mk_json_put(o, "message-count", mk_json_new_int(n->count));
+	put_count(o, n, only_text);
 	put_str(o, "last-message-sender", n->sender);
 	return (struct fit){ n->body.n != 0 ? o : NULL, "last-message-body", n->body };
 }

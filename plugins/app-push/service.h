@@ -23,6 +23,7 @@ struct notice {
 	uint32_t count;
 	bool emulates_mongooseim;      /* MongoosePush gets the count as a number, also for Android */
 	struct mk_str sender, body, call_id;   /* n 0: none                     */
+	const struct mk_elem *data;    /* as in mk_push_notification            */
 	int64_t ttl_s;                 /* the app's, or else that of the settings */
 };
 

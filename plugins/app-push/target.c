@@ -3,6 +3,8 @@
  */
 #include "target.h"
 
+#include <meerkat/compatibility.h>
+
 #define TOKEN_MAX 512                  /* bytes                                 */
 #define NAME_MAX_BYTES 128             /* of a sound or an action               */
 #define TTL_MAX_S (INT64_C(28) * 86400)
@@ -17,12 +19,18 @@ static bool is_host(const char *pattern, const char *service, struct mk_str doma
 	return strncmp(pattern, service, n) == 0 && mk_str_eqz(domain, service + n);
 }
 
+struct mk_str target_domain(const struct mk_push_device *d)
+{
+	return d->size > offsetof(struct mk_push_device, domain) && d->domain != NULL ? mk_strz(d->domain)
+		: mk_jid_domain(d->user);
+}
+
 bool target_is_ours(const struct settings *c, const struct mk_push_device *d)
 {
 	if (d->options == NULL || mk_form_field(d->options, "device_id") == NULL)
 		return false;
 	for (uint32_t k = 0; k < c->hosts.n; k++)
-		if (is_host(c->hosts.v[k], d->service, mk_jid_domain(d->user)))
+		if (is_host(c->hosts.v[k], d->service, target_domain(d)))
 			return true;
 	return false;
 }
@@ -112,24 +120,28 @@ static void copy_app(struct mk_arena *a, const struct mk_conf_entry *e, struct t
 			*texts[k] = mk_arena_strdup(a, *texts[k]);
 }
 
-const char *target_read(const struct settings *c, const struct mk_elem *options, struct mk_arena *a,
+const char *target_read(const struct mk_inst *i, const struct mk_elem *options, struct mk_arena *a,
 	struct target *t)
 {
+	const struct settings *c = mk_inst_conf(i);
+	/* MongooseIM leaves it to MongoosePush to know services and modes. */
+	const bool passes_on = mk_emulates_mongooseim(i) && c->apps[WAY_APNS].n + c->apps[WAY_FCM].n == 0;
 	const char *service = field(a, options, "service"), *mode = field(a, options, "mode");
 	const char *priority = field(a, options, "priority"), *ttl = field(a, options, "time_to_live");
 	const struct mk_conf_entry *e;
 
 	*t = (struct target){ .is_apple = mk_streq(service, "apns"), .token = field(a, options, "device_id"),
+		.service = service, .mode = mode != NULL ? mode : "prod",
 		.topic = field(a, options, "topic"), .sound = field(a, options, "sound"),
 		.click_action = field(a, options, "click_action"), .is_sandbox = mk_streq(mode, "dev"),
 		.is_silent = is_true(options, "silent"), .is_mutable = is_true(options, "mutable_content"),
 		.priority = mk_streq(priority, "high") ? PRIORITY_HIGH
 			: mk_streq(priority, "normal") ? PRIORITY_NORMAL : PRIORITY_USUAL, .ttl_s = -1 };
-	if (!t->is_apple && !mk_streq(service, "fcm"))
+	if (service == NULL || (!passes_on && !t->is_apple && !mk_streq(service, "fcm")))
 		return "service has to be apns or fcm";
 	if (!is_token(t->token))
 		return "device_id has to be a token of at most 512 visible ASCII characters";
-	if (mode != NULL && !t->is_sandbox && !mk_streq(mode, "prod"))
+	if (!passes_on && !t->is_sandbox && !mk_streq(t->mode, "prod"))
 		return "mode has to be prod or dev";
 	if (ttl != NULL && mk_parse_int(mk_strz(ttl), 0, INT64_MAX, &t->ttl_s) < 0)
 		return "time_to_live has to be a number of seconds";
@@ -141,7 +153,7 @@ const char *target_read(const struct settings *c, const struct mk_elem *options,
 		return t->is_apple && t->topic != NULL ? "this server has no app with that topic"
 			: t->is_apple ? "this server has no app for apns" : "this server has no app for fcm";
 	copy_app(a, e, t);
-	if (!t->is_apple)
+	if (mk_streq(service, "fcm"))
 		t->topic = NULL;
 	if (t->ttl_s > TTL_MAX_S)
 		t->ttl_s = TTL_MAX_S;

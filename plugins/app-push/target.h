@@ -15,6 +15,7 @@ struct target {
 	const char *app_id;            /* the name of the entry                 */
 	struct app app;
 	bool is_apple;                 /* else Android                          */
+	const char *service, *mode;    /* as MongoosePush gets them             */
 	const char *token;
 	const char *topic;             /* app_id, maybe with TOPIC_VOIP; NULL: the app named none */
 	const char *sound, *click_action;      /* may be NULL                   */
@@ -24,10 +25,12 @@ struct target {
 	int64_t ttl_s;                 /* -1: the app named none                */
 };
 
+/* The local domain that serves the device. */
+struct mk_str target_domain(const struct mk_push_device *d);
 /* Whether the device names one of `hosts` and has a device_id. */
 bool target_is_ours(const struct settings *c, const struct mk_push_device *d);
 /* NULL, or what is wrong. All texts are in a, so *out outlives the settings. */
-const char *target_read(const struct settings *c, const struct mk_elem *options, struct mk_arena *a,
+const char *target_read(const struct mk_inst *i, const struct mk_elem *options, struct mk_arena *a,
 	struct target *out);
 
 #endif

@@ -442,8 +442,11 @@ int disco_start(struct mk_inst *i)
 	static const char *const at_services[] = { "access-open", "collections", "get-pending",
 		"multi-collections", "multi-subscribe" };
 	const uint32_t all = MK_DISCO_SERVICE | (pep_mode(i) != PEP_NO ? MK_DISCO_ACCOUNT : 0);
+	const struct pubsub_conf *conf = mk_inst_conf(i);
 	int err = mk_disco_identity(i, MK_DISCO_SERVICE, "pubsub", "service", NULL);
 
+	if (err == 0 && conf->push_nodes != PUSH_NODES_NO)
+		err = mk_disco_identity(i, MK_DISCO_SERVICE, "pubsub", "push", NULL);
 	if (err == 0)
 		err = mk_disco_feature(i, all, NS_PUBSUB);
 	if (err == 0)

@@ -62,6 +62,7 @@ static const struct option options[] = {
 		"Remove the items of a client when it goes offline"),
 	OPTION("tempsub", IS_BOOL, false, is_temporary, NULL,
 		"Subscriptions end when the subscriber goes offline"),
+	OPTION("push", IS_BOOL, false, is_push, NULL, "Send what is published as a push notification"),
 };
 enum { OPTIONS = sizeof options / sizeof *options, LONGEST_TEXT = 4096 };
 
@@ -398,6 +399,8 @@ static void add_field(struct mk_elem *x, struct mk_arena *a, const struct config
 
 static bool applies(const struct config *c, const struct option *o)
 {
+	if (o->offset == offsetof(struct config, is_push))
+		return c->is_push != 0;
 	return c->node_type == TYPE_COLLECTION ||
 	       strncmp(o->name, OF_COLLECTIONS, sizeof OF_COLLECTIONS - 1) != 0;
 }

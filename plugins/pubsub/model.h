@@ -40,7 +40,7 @@ bool texts_have(const struct texts *t, const char *text);
 struct config {
 	int64_t access, publishers, send_last, when_full, shown, style, node_type, adders;
 	int64_t notifies, has_payloads, tells_config, tells_delete, tells_retract, tells_subs, persists,
-		needs_presence, can_subscribe, is_purged, is_temporary;
+		needs_presence, can_subscribe, is_purged, is_temporary, is_push;
 	int64_t max_items, max_payload, expires_s, max_children;
 	const char *title, *description, *language, *payload_type;      /* or NULL */
 	struct texts groups, contacts, whitelist;      /* whitelist: of adders      */

@@ -109,6 +109,11 @@ int node_make(struct call *c, const char *name, const struct wish *w, struct nod
 	config_of_new(c, &out->config);
 	if (c->at.is_account)
 		config_suit(&out->config, name);
+	if (w->is_push) {
+		out->config.is_push = true;
+		out->config.persists = false;
+		out->config.access = ACCESS_WHITELIST;
+	}
 	err = apply(c, w, &out->config);
 	return err == 0 ? collections_check(c, out, NULL) : err;
 }

@@ -22,6 +22,9 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_FIELD(struct pubsub_conf, pep, int, MK_CONF_ENUM, 0, "yes", "yes|no|mod_pubsub_old",
 		"Whether clients can use nodes at accounts, which OMEMO, avatars and bookmarks need. "
 		"mod_pubsub_old: yes, with the answers of MongooseIM's older module."),
+	MK_CONF_FIELD(struct pubsub_conf, push_nodes, int, MK_CONF_ENUM, 0, "no", "no|yes|default",
+		"Whether the service has nodes of the type push, whose items app-push sends to a device. "
+		"default: a node that is created without a type is one, too."),
 	MK_CONF_LST(struct pubsub_conf, admins, NULL, NULL,
 		"Bare JIDs of users who are owners of every node of the service."),
 	MK_CONF_LST(struct pubsub_conf, node_defaults, NULL, NULL,

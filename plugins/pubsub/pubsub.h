@@ -19,6 +19,7 @@ struct pubsub_conf {
 	const char *host, *name;
 	int create;                    /* enum create                           */
 	int pep;                       /* enum pep                              */
+	int push_nodes;                /* enum push_nodes                       */
 	bool hometree;
 	struct mk_conf_list admins;
 	struct mk_conf_list node_defaults, account_defaults;    /* OPTION=VALUE */
@@ -27,6 +28,7 @@ struct pubsub_conf {
 };
 enum create { CREATE_ANYBODY, CREATE_USERS, CREATE_ADMINS };
 enum pep { PEP_YES, PEP_NO, PEP_OLD };
+enum push_nodes { PUSH_NODES_NO, PUSH_NODES_YES, PUSH_NODES_DEFAULT };
 enum { PUBLISHED, NOTIFIED, REFUSALS, LOOKED_UP, FAILED };     /* metrics */
 
 #define NS_SHIM "http://jabber.org/protocol/shim"
@@ -55,6 +57,7 @@ struct call {
 	const struct mk_elem *request;
 	struct mk_arena *answers;
 	const struct mk_elem *error_payload;   /* <pubsub/> for a refusal, or NULL */
+	struct push *push;             /* to be sent before the answer, or NULL */
 };
 /* false: jid (bare) is no address that has nodes. */
 bool call_begin(struct call *c, struct mk_inst *i, struct mk_store *st, const struct mk_jid *jid,
@@ -254,6 +257,7 @@ struct wish {
 	const struct mk_elem *form;
 	const struct mk_pubsub_option *options;
 	uint32_t n;
+	bool is_push;                  /* a new node is a push node (push.h)    */
 };
 /* A new one with this name, which isn't stored yet. */
 int node_make(struct call *c, const char *name, const struct wish *w, struct node *out);

@@ -9,6 +9,8 @@
 #include <meerkat/error.h>
 #include <meerkat/svc/roster.h>
 
+#include "push.h"
+
 /* In one answer. With its envelope it stays below the 512 KB that other servers take. */
 enum { MOST_ITEMS = 1000, MOST_BYTES = 504 * 1024 };
 
@@ -39,7 +41,7 @@ static int create(struct call *c, const struct mk_elem *e, struct mk_elem *answe
 {
 	const char *name = mk_elem_attr(e, "node");
 	const struct mk_elem *configure = mk_elem_next(e);
-	struct wish w = { 0 };
+	struct wish w = { .is_push = push_is_wanted(c, e) };
 	char token[40];
 	int err;
 
@@ -198,6 +200,8 @@ static int publish_set(struct call *c, const struct mk_elem *e, struct mk_elem *
 			: refuse(c, MK_ERR_BAD_REQUEST, NULL, NULL);
 	p.wish.form = p.preconditions;
 	if (err == 0)
+		err = push_prepare(c, &p);
+	if (err == 0 && c->push == NULL)
 		err = publish(c, &p, &id);
 	if (err < 0)
 		return err;
@@ -449,6 +453,8 @@ static int run(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	if (err == REFUSED) {
 		mk_metric_add(i, REFUSALS, 1);
 		answer_refused(r, &c);
+	} else if (c.push != NULL) {
+		*mk_iq_data(r) = c.push;
 	} else if (err == 0) {
 		mk_iq_result(r, mk_elem_first(answer) != NULL ? answer : NULL);
 	}
@@ -456,10 +462,17 @@ static int run(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 	return err == REFUSED ? 0 : err;
 }
 
+static void has_run(struct mk_inst *i, struct mk_iq_req *r, int err)
+{
+	(void)i;
+	if (err == 0 && *mk_iq_data(r) != NULL)
+		push_send(r, *mk_iq_data(r));
+}
+
 static enum mk_verdict on_request(struct mk_inst *i, struct mk_iq_req *r)
 {
 	if (mk_elem_is(mk_iq_payload(r), "pubsub", NULL))
-		return mk_iq_job(r, run);
+		return mk_iq_job_then(r, run, has_run);
 	return mk_emulates_mongooseim(i) ? MK_FAIL : MK_NEXT;
 }
 

@@ -107,6 +107,12 @@ bool push_is_notable(const struct mk_stanza *s)
 	       (push_is_encrypted(e) && !is_key_transport(e));
 }
 
+bool push_has_store_hint(const struct mk_stanza *s)
+{
+	return mk_stanza_type(s) != MK_TYPE_ERROR && mk_stanza_child(s, "store", NS_HINTS) != NULL &&
+	       mk_stanza_child(s, "no-store", NS_HINTS) == NULL;
+}
+
 /* The child of list whose jid is the sender's address. */
 static const struct mk_elem *rule_for(const struct mk_elem *list, const struct mk_jid *from)
 {

@@ -11,6 +11,8 @@
 /* Somebody should look at it: a text, also an encrypted one, an invitation or a call. Not a retraction,
  * nor the history that a room sends to a client that enters. */
 bool push_is_notable(const struct mk_stanza *s);
+/* Whether the sender asks that it be stored (XEP-0334). */
+bool push_has_store_hint(const struct mk_stanza *s);
 /* Whether a message is encrypted end to end. */
 bool push_is_encrypted(const struct mk_elem *message);
 /* Whether what is set for the chat (or NULL) and the filters in <enable/> let it through: muted chats,

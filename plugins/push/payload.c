@@ -38,6 +38,17 @@ static struct mk_str summary_body(const struct payload *p)
 	return p->step == CALL_PROPOSED && (p->shows_body || body.n == 0) ? MK_STR(CALL_TEXT) : body;
 }
 
+static void write_call_data(struct mk_elem *x, const struct payload *p)
+{
+	const struct mk_elem *call = call_element(p->message);
+
+	if (p->shows_sender)
+		mk_form_add_value(mk_form_add_field(x, "message-sender", NULL, NULL, NULL),
+			mk_jid_bare(mk_stanza_from(p->message)));
+	mk_form_add_field(x, "jingle-message", NULL, NULL, mk_elem_name(call));
+	mk_form_add_field(x, "jingle-session-id", NULL, NULL, mk_elem_attr(call, "id"));
+}
+
 static void write_summary(struct mk_elem *notification, const struct payload *p)
 {
 	struct mk_elem *x = mk_form_add(notification, "submit", NS_SUMMARY), *f;
@@ -45,6 +56,10 @@ static void write_summary(struct mk_elem *notification, const struct payload *p)
 		: mk_stanza_from(p->message);
 	struct mk_str body = summary_body(p);
 
+	if (p->is_call_data) {
+		write_call_data(x, p);
+		return;
+	}
 	f = mk_form_add_field(x, "message-count", NULL, NULL, NULL);
 	mk_form_add_value(f, mk_strz(mk_arena_printf(mk_turn_arena(), "%u", p->count)));
 	if (p->shows_sender && from != NULL) {
@@ -243,6 +258,14 @@ void payload_read(const struct mk_elem *notification, struct mk_push_notificatio
 			out->count = (uint32_t)count;
 		out->sender = mk_form_value(x, "last-message-sender", 0);
 		out->body = mk_form_value(x, "last-message-body", 0);
+	}
+	if (x != NULL && mk_form_field(x, "jingle-message") != NULL) {
+		out->kind = mk_str_eqz(mk_form_value(x, "jingle-message", 0), "propose") ? MK_PUSH_CALL
+			: MK_PUSH_CALL_END;
+		out->call_id = mk_form_value(x, "jingle-session-id", 0);
+		out->sender = mk_form_value(x, "message-sender", 0);
+		out->body = MK_STR(CALL_TEXT);
+		out->data = x;
 	}
 	if (call != NULL) {
 		out->kind = mk_streq(mk_elem_attr(call, "action"), "propose") ? MK_PUSH_CALL

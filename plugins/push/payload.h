@@ -20,6 +20,7 @@ struct payload {
 	uint32_t count;
 	enum call_step step;
 	const struct mk_jid *caller;   /* if step is not CALL_NONE              */
+	bool is_call_data;             /* by `calls: hints`; step is CALL_NONE  */
 	/* the operator's settings */
 	bool shows_sender, shows_body;
 	const char *text;              /* may be NULL                           */

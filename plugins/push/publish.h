@@ -12,12 +12,14 @@
 #define NS_OPTIONS "http://jabber.org/protocol/pubsub#publish-options"
 
 struct push_conf {
-	int when, count;
+	int when, count, detached, calls;
 	bool inactive, rooms, sender, body, standby;
 	const char *text;
 	int64_t max_devices, max_errors, retries;
 };
 enum { WHEN_DEVICE, WHEN_ACCOUNT };
+enum { DETACHED_ALL, DETACHED_OWN, DETACHED_NONE };
+enum { CALLS_RING, CALLS_HINTS };
 enum { COUNT_NEW, COUNT_UNREAD };
 enum { SENT, FAILED, DISABLED, ABANDONED };
 

@@ -8,6 +8,8 @@
  * that is.
  */
 #include <meerkat/cluster.h>
+#include <meerkat/compact.h>
+#include <meerkat/delivery.h>
 #include <meerkat/quota.h>
 #include <meerkat/rights.h>
 #include <meerkat/svc/csi.h>
@@ -31,6 +33,13 @@ static const struct mk_conf_item items[] = {
 	MK_CONF_E(struct push_conf, when, "device", "device|account",
 		"device: each device that does not see a message is notified. account: only if no client of "
 		"the user is available."),
+	MK_CONF_E(struct push_conf, detached, "all", "all|own|none",
+		"With `when: account`, the devices that are notified at once of a message for a session "
+		"without a connection. own: the one that it enabled last. The others are notified when the "
+		"session expires, so it hibernates only with all. Calls never wait."),
+	MK_CONF_E(struct push_conf, calls, "ring", "ring|hints",
+		"ring: devices are notified when a call starts and stops ringing. hints: of each step of a "
+		"call that has <store/>, with the fields of MongooseIM's push plugin of that name."),
 	MK_CONF_B(struct push_conf, inactive, "yes",
 		"A device that is connected, but has said that nobody looks at it (XEP-0352), is notified, "
 		"too."),
@@ -135,24 +144,72 @@ bool device_sees_messages(struct mk_inst *i, const struct mk_jid *user, const st
 	return sees;
 }
 
+static int detached_mode(const struct mk_inst *i)
+{
+	const struct push_conf *c = mk_inst_conf(i);
+
+	return c->when == WHEN_ACCOUNT ? c->detached : DETACHED_ALL;
+}
+
+/* Whether the setting `calls: hints` applies to s. */
+static bool is_call_data(const struct mk_inst *i, const struct mk_stanza *s)
+{
+	const struct push_conf *c = mk_inst_conf(i);
+
+	return c->calls == CALLS_HINTS && call_element(s) != NULL && mk_stanza_child(s, "body", NULL) == NULL;
+}
+
+/* Which devices are told. A client's own device is the one that it has enabled last. */
+enum scope { UNSEEN, OF_CLIENT, OWN, UNSEEN_BUT_OWN };
+struct audience { enum scope scope; const char *client; };
+static const struct audience unseen = { UNSEEN, NULL };
+
+static struct audience audience_of(const struct mk_session *s, enum scope scope)
+{
+	struct mk_str resource = mk_jid_resource(mk_session_jid(s));
+
+	return (struct audience){ scope, mk_arena_strndup(mk_turn_arena(), resource.p, resource.n) };
+}
+
+static bool is_own(const struct devices *all, const struct device *d, const char *client)
+{
+	bool is = strcmp(d->client, client) == 0;
+
+	for (uint32_t k = 0; is && k < all->n; k++)
+		is = all->v[k].since_ms <= d->since_ms || strcmp(all->v[k].client, client) != 0;
+	return is;
+}
+
 /* What is to be told, and to whom. */
 struct notice {
 	const struct mk_jid *user;     /* bare                                  */
 	const struct mk_stanza *message;
 	const struct mk_jid *to;       /* as it came                            */
-	const char *client;            /* NULL: whoever does not see it         */
+	struct audience audience;
 	uint32_t count;
 	struct seen seen;
 	enum call_step step;
 };
 
-static bool wants_message(struct mk_inst *i, const struct notice *n, const struct chat *chat,
+static bool is_in_audience(struct mk_inst *i, const struct notice *n, const struct devices *all,
 	const struct device *d)
+{
+	const struct audience *a = &n->audience;
+
+	if (a->scope == OF_CLIENT)
+		return strcmp(a->client, d->client) == 0;
+	if (a->scope == OWN)
+		return is_own(all, d, a->client);
+	return !is_seen(i, &n->seen, d) && (a->scope == UNSEEN || !is_own(all, d, a->client));
+}
+
+static bool wants_message(struct mk_inst *i, const struct notice *n, const struct chat *chat,
+	const struct devices *all, const struct device *d)
 {
 	bool is_room = mk_stanza_type(n->message) == MK_TYPE_GROUPCHAT;
 
 	/* A room sends to each client that is in it, or to the account if none is. */
-	return (n->client != NULL ? strcmp(n->client, d->client) == 0 : !is_seen(i, &n->seen, d)) &&
+	return is_in_audience(i, n, all, d) &&
 	       (!is_room || mk_jid_is_bare(n->to) || mk_str_eqz(mk_jid_resource(n->to), d->client)) &&
 	       push_passes(d->enable, chat, n->message, n->user);
 }
@@ -170,7 +227,8 @@ static bool is_connected(const struct mk_jid *user, const struct device *d)
  * notification without having a call, so such a device is told only if it rings and can't learn it
  * otherwise. Other devices only connect and fetch the message.
  */
-static bool wants_call_end(struct mk_inst *i, const struct notice *n, const struct device *d)
+static bool wants_call_end(struct mk_inst *i, const struct notice *n, const struct devices *all,
+	const struct device *d)
 {
 	bool is_known = call_caller(i, n->user, n->message) != NULL;
 	bool rings = call_take_device(i, n->user, n->message, d->node);
@@ -183,7 +241,7 @@ static bool wants_call_end(struct mk_inst *i, const struct notice *n, const stru
 		return rings && !never_rang && !is_connected(n->user, d);
 	if (payload_is_encrypted(d->enable))   /* it would show a new message       */
 		return false;
-	return is_known ? rings && !is_seen_by(&n->seen, d) : wants_message(i, n, NULL, d);
+	return is_known ? rings && !is_seen_by(&n->seen, d) : wants_message(i, n, NULL, all, d);
 }
 
 static void notify(struct mk_inst *i, const struct notice *n, const struct devices *all)
@@ -193,6 +251,7 @@ static void notify(struct mk_inst *i, const struct notice *n, const struct devic
 	const struct mk_jid *caller = n->step != CALL_NONE ? call_caller(i, n->user, n->message) : NULL;
 	struct payload p = { .message = n->message, .count = n->count, .step = n->step,
 		.caller = caller != NULL ? caller : mk_stanza_from(n->message),
+		.is_call_data = is_call_data(i, n->message),
 		.shows_sender = c->sender, .shows_body = c->body, .text = c->text };
 	struct batch *b;
 
@@ -202,8 +261,8 @@ static void notify(struct mk_inst *i, const struct notice *n, const struct devic
 	b = batch_new(n->message, all->n, p.step != CALL_NONE);
 	for (uint32_t k = 0; k < all->n && mk_account_is_active(n->user); k++) {
 		const struct device *d = &all->v[k];
-		if (p.step == CALL_RETRACTED || p.step == CALL_ANSWERED ? !wants_call_end(i, n, d)
-		    : !wants_message(i, n, chat, d))
+		if (p.step == CALL_RETRACTED || p.step == CALL_ANSWERED ? !wants_call_end(i, n, all, d)
+		    : !wants_message(i, n, chat, all, d))
 			continue;
 		if (p.step == CALL_PROPOSED)
 			call_note_device(i, n->user, n->message, d->node);
@@ -218,6 +277,7 @@ static void notify(struct mk_inst *i, const struct notice *n, const struct devic
 struct reading {
 	struct mk_jid *user, *to;
 	struct mk_stanza *message;
+	enum scope scope;
 	char *client;
 	uint32_t count;
 	enum call_step step;
@@ -232,7 +292,7 @@ static bool needs_unread(struct mk_inst *i, const struct notice *n, const struct
 	const struct push_conf *c = mk_inst_conf(i);
 
 	for (uint32_t k = 0; c->count == COUNT_UNREAD && n->step == CALL_NONE && k < all->n; k++)
-		if (wants_message(i, n, NULL, &all->v[k]))
+		if (wants_message(i, n, NULL, all, &all->v[k]))
 			return true;
 	return false;
 }
@@ -253,7 +313,8 @@ static uint32_t count_unread(struct mk_inst *i, struct mk_store *st, const struc
 
 static struct notice notice_of(const struct reading *x)
 {
-	return (struct notice){ x->user, x->message, x->to, x->client, x->count, x->seen, x->step };
+	return (struct notice){ x->user, x->message, x->to, { x->scope, x->client }, x->count, x->seen,
+		x->step };
 }
 
 static void read_devices(struct mk_inst *i, struct mk_store *st, void *data)
@@ -283,13 +344,13 @@ static void has_read(struct mk_inst *i, void *data)
 	mk_free(x);
 }
 
-/* client as in struct notice. known: the devices, or NULL: a job reads them. */
+/* known: the devices, or NULL: a job reads them. */
 static void tell(struct mk_inst *i, const struct devices *known, const struct mk_jid *to,
-	const struct mk_stanza *message, const char *client, uint32_t count, enum call_step step)
+	const struct mk_stanza *message, struct audience a, uint32_t count, enum call_step step)
 {
 	struct mk_jid *user = mk_jid_to_bare(to);
 	struct seen seen = who_sees(i, user);
-	const struct notice n = { user, message, to, client, count, seen, step };
+	const struct notice n = { user, message, to, a, count, seen, step };
 	struct reading *x;
 
 	if (known != NULL && !needs_unread(i, &n, known)) {
@@ -300,19 +361,21 @@ static void tell(struct mk_inst *i, const struct devices *known, const struct mk
 	}
 	x = mk_alloc(sizeof *x);
 	*x = (struct reading){ .user = user, .to = mk_jid_ref(to), .message = mk_stanza_ref(message),
-		.client = client != NULL ? mk_strdup(client) : NULL, .count = count, .step = step,
-		.state = known_state(i, user), .seen = seen };
+		.scope = a.scope, .client = a.client != NULL ? mk_strdup(a.client) : NULL, .count = count,
+		.step = step, .state = known_state(i, user), .seen = seen };
 	mk_job(i, read_devices, has_read, x);
 }
 
 /* ---- messages ------------------------------------------------------------------------------------ */
 
 /* Whether s is worth a notification, and was not written by the user. e may be NULL. */
-static bool is_new(const struct mk_entity *e, const struct mk_jid *user, const struct mk_stanza *s)
+static bool is_new(const struct mk_inst *i, const struct mk_entity *e, const struct mk_jid *user,
+	const struct mk_stanza *s)
 {
 	const struct mk_jid *from = mk_stanza_from(s);
 
-	if (from == NULL || mk_jid_bare_eq(from, user) || !push_is_notable(s))
+	if (from == NULL || mk_jid_bare_eq(from, user) ||
+	    !(is_call_data(i, s) ? push_has_store_hint(s) : push_is_notable(s)))
 		return false;
 	if (mk_stanza_type(s) != MK_TYPE_GROUPCHAT)
 		return true;
@@ -328,8 +391,8 @@ static enum mk_verdict on_sent(struct mk_inst *i, struct mk_ev_stanza *ev)
 	if (mk_stanza_type(ev->stanza) == MK_TYPE_GROUPCHAT) {
 		if (push_is_notable(ev->stanza))
 			known_note_sent(ev->entity, ev->to, ev->stanza);
-	} else if (call_sent(i, ev->from, ev->stanza) == CALL_ANSWERED) {
-		tell(i, known_find(i, ev->entity, ev->from), ev->from, ev->stanza, NULL, 1, CALL_ANSWERED);
+	} else if (!is_call_data(i, ev->stanza) && call_sent(i, ev->from, ev->stanza) == CALL_ANSWERED) {
+		tell(i, known_find(i, ev->entity, ev->from), ev->from, ev->stanza, unseen, 1, CALL_ANSWERED);
 	}
 	return MK_NEXT;
 }
@@ -363,6 +426,59 @@ static bool is_wanted_notice(struct mk_inst *i, const struct mk_stanza *s, enum 
 	       wants_notices(i, s, (uint32_t)members) != MK_ROOM_NOBODY;
 }
 
+static void each_unacked(struct mk_inst *i, const struct mk_session *session,
+	void (*fn)(const struct mk_stanza *s, void *arg), void *arg)
+{
+	struct mk_inst *giver;
+	const struct mk_sm_svc *sm = mk_service_get(i, "sm", 1, &giver);
+
+	/* An inactive client's device was told of each. */
+	if (sm != NULL && sm->size > offsetof(struct mk_sm_svc, unacked) && !is_inactive(i, session))
+		sm->unacked(giver, session, fn, arg);
+}
+
+static bool is_detached(struct mk_inst *i, const struct mk_session *s)
+{
+	struct mk_inst *giver;
+	const struct mk_sm_svc *sm = mk_service_get(i, "sm", 1, &giver);
+
+	return sm != NULL && sm->size > offsetof(struct mk_sm_svc, is_detached) && sm->is_detached(giver, s);
+}
+
+struct search { int64_t uid; bool is_found; };
+
+static void compare(const struct mk_stanza *s, void *arg)
+{
+	struct search *x = arg;
+
+	x->is_found |= mk_stanza_uid(s) == x->uid;
+}
+
+/* The setting `detached` applies only to what the journal has: after a restart, that is accepted again. */
+static bool is_told_at_expiry(const struct mk_inst *i, const struct mk_stanza *s)
+{
+	return detached_mode(i) != DETACHED_ALL && mk_stanza_storable(s) && call_element(s) == NULL;
+}
+
+/* Whether the message waits in the queue of a detached session, and so is left to on_close. */
+static bool defer(struct mk_inst *i, const struct mk_ev_stanza *ev, const struct devices *known)
+{
+	bool is_deferred = false;
+
+	if (ev->entity == NULL || !is_told_at_expiry(i, ev->stanza))
+		return false;
+	for (const struct mk_session *s = mk_entity_sessions(ev->entity); s != NULL; s = mk_session_next(s)) {
+		struct search x = { mk_stanza_uid(ev->stanza), false };
+
+		if (mk_session_is_open(s) && is_detached(i, s) && !mk_session_is_dormant(s))
+			each_unacked(i, s, compare, &x);
+		if (x.is_found && detached_mode(i) == DETACHED_OWN)
+			tell(i, known, ev->to, ev->stanza, audience_of(s, OWN), 1, CALL_NONE);
+		is_deferred |= x.is_found;
+	}
+	return is_deferred;
+}
+
 static void on_accepted(struct mk_inst *i, const struct mk_ev_stanza *ev)
 {
 	const struct devices *known = known_find(i, ev->entity, ev->to);
@@ -372,12 +488,12 @@ static void on_accepted(struct mk_inst *i, const struct mk_ev_stanza *ev)
 	/* Most have no devices. */
 	if (known != NULL && known->n == 0)
 		return;
-	step = call_received(i, ev->to, ev->stanza);
-	if (step == CALL_NONE && !is_new(ev->entity, ev->to, ev->stanza))
+	step = is_call_data(i, ev->stanza) ? CALL_NONE : call_received(i, ev->to, ev->stanza);
+	if (step == CALL_NONE && !is_new(i, ev->entity, ev->to, ev->stanza))
 		return;
 	role = mk_room_notice_of(ev);
-	if (role == MK_ROOM_NOTICE_NONE || is_wanted_notice(i, ev->stanza, role))
-		tell(i, known, ev->to, ev->stanza, NULL, 1, step);
+	if (role == MK_ROOM_NOTICE_NONE ? !defer(i, ev, known) : is_wanted_notice(i, ev->stanza, role))
+		tell(i, known, ev->to, ev->stanza, unseen, 1, step);
 }
 
 /* ---- messages that are meant for this plugin ------------------------------------------------------- */
@@ -397,7 +513,7 @@ static enum mk_verdict wake_member(struct mk_inst *i, const struct mk_ev_stanza 
 	if (!is_known || all->n == 0)
 		return MK_NEXT;
 	if (push_is_notable(ev->stanza))
-		tell(i, all, ev->to, ev->stanza, NULL, 1, CALL_NONE);
+		tell(i, all, ev->to, ev->stanza, unseen, 1, CALL_NONE);
 	return MK_DROP;
 }
 
@@ -457,29 +573,32 @@ struct lost {
 	uint32_t n;
 };
 
+static void tell_unacked(const struct lost *l, const struct mk_stanza *s, enum scope scope)
+{
+	const struct mk_jid *user = mk_entity_jid(l->ev->entity);
+
+	tell(l->inst, known_find(l->inst, l->ev->entity, user), user, s, audience_of(l->ev->session, scope),
+		1, CALL_NONE);
+}
+
 static void count_lost(const struct mk_stanza *s, void *arg)
 {
 	struct lost *l = arg;
 
-	if (mk_stanza_kind(s) != MK_MESSAGE || !is_new(l->ev->entity, mk_session_jid(l->ev->session), s))
+	if (mk_stanza_kind(s) != MK_MESSAGE ||
+	    !is_new(l->inst, l->ev->entity, mk_session_jid(l->ev->session), s))
 		return;
-	if (call_is_ringing(l->inst, mk_session_jid(l->ev->session), s)) {
+	if (is_call_data(l->inst, s) || call_is_ringing(l->inst, mk_session_jid(l->ev->session), s)) {
 		l->call = s;
+		return;
+	}
+	if (is_told_at_expiry(l->inst, s)) {
+		if (detached_mode(l->inst) == DETACHED_OWN)
+			tell_unacked(l, s, OWN);
 		return;
 	}
 	l->last = s;
 	l->n++;
-}
-
-static void each_unacked(struct lost *l, void (*fn)(const struct mk_stanza *s, void *arg))
-{
-	struct mk_inst *giver;
-	const struct mk_sm_svc *sm = mk_service_get(l->inst, "sm", 1, &giver);
-
-	/* An inactive client's device was told of each. */
-	if (sm != NULL && sm->size > offsetof(struct mk_sm_svc, unacked) &&
-	    !is_inactive(l->inst, l->ev->session))
-		sm->unacked(giver, l->ev->session, fn, l);
 }
 
 /* Apps of MongooseIM need not enable push in each session, so any device may be the lost client. */
@@ -502,43 +621,57 @@ static void tell_returned(const struct mk_stanza *s, void *arg)
 	const struct lost *l = arg;
 	const struct mk_jid *user = mk_entity_jid(l->ev->entity);
 
-	if (mk_stanza_kind(s) == MK_MESSAGE && is_new(l->ev->entity, user, s) &&
+	if (mk_stanza_kind(s) == MK_MESSAGE && is_new(l->inst, l->ev->entity, user, s) &&
 	    mk_elem_child(mk_stanza_elem(s), "delay", "urn:xmpp:delay") == NULL)
-		tell(l->inst, known_find(l->inst, l->ev->entity, user), user, s, NULL, 1, CALL_NONE);
+		tell_unacked(l, s, UNSEEN);
+}
+
+static void tell_expired(const struct mk_stanza *s, void *arg)
+{
+	const struct lost *l = arg;
+	bool was_own_told = detached_mode(l->inst) == DETACHED_OWN &&
+		(l->ev->reason == MK_CLOSE_LOST || is_detached(l->inst, l->ev->session));
+
+	if (mk_stanza_kind(s) == MK_MESSAGE && is_told_at_expiry(l->inst, s) &&
+	    is_new(l->inst, l->ev->entity, mk_entity_jid(l->ev->entity), s))
+		tell_unacked(l, s, was_own_told ? UNSEEN_BUT_OWN : UNSEEN);
 }
 
 /* MongooseIM also tells what a client leaves unacknowledged when it logs out. */
 static void on_close(struct mk_inst *i, const struct mk_ev_session *ev)
 {
+	struct lost l = { .inst = i, .ev = ev };
+
 	if (ev->reason == MK_CLOSE_BY_CLIENT && tells_all_devices(i, mk_entity_jid(ev->entity)))
-		each_unacked(&(struct lost){ .inst = i, .ev = ev }, tell_returned);
+		each_unacked(i, ev->session, tell_returned, &l);
+	if (detached_mode(i) != DETACHED_ALL &&
+	    (ev->reason == MK_CLOSE_LOST || ev->reason == MK_CLOSE_KICKED))
+		each_unacked(i, ev->session, tell_expired, &l);
 }
 
 static enum mk_verdict on_lost(struct mk_inst *i, struct mk_ev_session *ev)
 {
 	const struct mk_jid *jid = mk_session_jid(ev->session);
-	struct mk_str resource = mk_jid_resource(jid);
 	struct lost l = { .inst = i, .ev = ev };
-	const char *client = NULL;
+	struct audience a = unseen;
 
 	if (ev->reason == MK_CLOSE_SHUTDOWN)
 		return MK_NEXT;
-	each_unacked(&l, count_lost);
+	each_unacked(i, ev->session, count_lost, &l);
 	if (tells_all_devices(i, mk_entity_jid(ev->entity)))
 		jid = mk_entity_jid(ev->entity);
 	else
-		client = mk_arena_strndup(mk_turn_arena(), resource.p, resource.n);
+		a = audience_of(ev->session, OF_CLIENT);
 	if (l.call != NULL)
-		tell(i, known_find(i, ev->entity, jid), jid, l.call, client, 1, CALL_PROPOSED);
+		tell(i, known_find(i, ev->entity, jid), jid, l.call, a, 1, CALL_PROPOSED);
 	if (l.n != 0)
-		tell(i, known_find(i, ev->entity, jid), jid, l.last, client, l.n, CALL_NONE);
+		tell(i, known_find(i, ev->entity, jid), jid, l.last, a, l.n, CALL_NONE);
 	return MK_NEXT;
 }
 
 static int can_wake(struct mk_inst *i, struct mk_store *st, const struct mk_jid *client)
 {
-	(void)i;
-	return device_exists(st, client);
+	return detached_mode(i) == DETACHED_ALL ? device_exists(st, client) : 0;
 }
 
 /* ---- what clients ask for ------------------------------------------------------------------------- */
@@ -638,7 +771,7 @@ static void on_said(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk
 	if (m->about == NULL || (known != NULL && known->n == 0) ||
 	    mk_elem_read(mk_turn_arena(), m->bytes, &x) < 0 || mk_stanza_from_elem(x, &s) < 0)
 		return;
-	tell(i, known, m->about, s, NULL, 1, CALL_NONE);
+	tell(i, known, m->about, s, unseen, 1, CALL_NONE);
 	mk_stanza_unref(&s);
 }
 

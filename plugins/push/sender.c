@@ -20,7 +20,7 @@ static bool offer(struct mk_inst *giver, const void *fns, void *arg)
 bool sender_find(struct mk_inst *i, const struct mk_jid *user, const char *service, const char *node,
 	const struct mk_elem *options, struct sender *out)
 {
-	*out = (struct sender){ .device = { sizeof out->device, user, service, node, options } };
+	*out = (struct sender){ .device = { sizeof out->device, user, service, node, options, NULL } };
 	mk_service_each(i, mk_jid_domain(user), MK_PUSH_SENDER, 1, offer, out);
 	return out->svc != NULL;
 }

@@ -1334,6 +1334,14 @@ static int svc_room(struct mk_inst *i, const struct mk_session *s)
 	return sm->flags & LOADING ? 0 : room_in_queue(sm, mk_inst_conf(i));
 }
 
+static bool svc_is_detached(struct mk_inst *i, const struct mk_session *s)
+{
+	const struct sm *sm = sm_of(s);
+
+	(void)i;
+	return sm != NULL && (sm->flags & DETACHED) != 0;
+}
+
 static void svc_unacked(struct mk_inst *i, const struct mk_session *s,
 	void (*fn)(const struct mk_stanza *stanza, void *arg), void *arg)
 {
@@ -1374,7 +1382,8 @@ static int load(struct mk_module *m)
 static int start(struct mk_inst *i)
 {
 	static const struct mk_sm_svc svc = { .size = sizeof svc, .room = svc_room,
-		.unacked = svc_unacked, .review = hibernate_review, .offline_done = hibernate_offline_done };
+		.unacked = svc_unacked, .review = hibernate_review, .offline_done = hibernate_offline_done,
+		.is_detached = svc_is_detached };
 	const uint32_t any = MK_STREAM_OPEN | MK_STREAM_AUTHED | MK_STREAM_BOUND;
 	int r;
 

@@ -209,7 +209,8 @@ def test_mongoosepush(services, telling, phone, romeo, topic, version):
 def moved(services):
     """As `meerkatctl import config` sets it up for the apps of a MongooseIM."""
     settings = config({"mongoosepush": {"apps": dict(services.relay.settings(), any_topic=True)}},
-                      sender=True, body=True, when="account", count="unread")
+                      sender=True, body=True, when="account", count="unread", calls="hints")
+    settings["host_types"]["people"]["plugins"]["pubsub"] = {"push_nodes": "yes"}
     settings["host_types"]["people"]["compatibility"] = "mongooseim"
     settings["host_types"]["people"]["plugins"].update(
         dict.fromkeys(("mam", "offline"), mk.off("MongooseIM notifies of messages that it does not store")))
@@ -246,6 +247,80 @@ def test_unacknowledged_messages_wake_the_device_of_an_earlier_session(services,
         c.until(mk.client.is_message)
         getattr(c, ending)()
     assert services.relay.take(p.token).json["alert"]["body"] == "unseen"
+
+
+def test_push_nodes(services, moved, romeo):
+    """XEP-0357 §7"""
+    owner, other, token = romeo(moved), romeo(moved), "%064x" % next(_tokens)
+    alert = {"message-count": "7", "last-message-sender": "Nurse", "last-message-body": "Anon!"}
+
+    def ask(c, request, xmlns=PUBSUB):
+        a = c.iq("set", "<pubsub xmlns='%s'>%s</pubsub>" % (xmlns, request), to="pubsub.meerkat.test")
+        return "result" if a.get("type") == "result" else mk.name(child(a, "error")[0])
+
+    def publish(c, fields, node="push", **options):
+        return ask(c, "<publish node='%s'><item><notification xmlns='urn:xmpp:push:0'>%s</notification>"
+                      "</item></publish><publish-options>%s</publish-options>" % (
+                          node, mk.muc.submit("urn:xmpp:push:summary", fields), mk.muc.submit(
+                              PUBSUB + "#publish-options", {"service": "fcm", "device_id": token} | options)))
+
+    assert ask(owner, "<create node='push' type='push'/>") == ask(owner, "<create node='flat'/>") == "result"
+    assert publish(owner, alert, "flat") == "conflict"
+    assert publish(other, alert) == "forbidden"
+    assert publish(owner, {"own": "key"}) == publish(owner, alert, device_id="..") == "bad-request"
+    assert publish(owner, alert) == "result"
+    assert services.relay.take(token).json["alert"] == {
+        "title": "Nurse", "tag": "Nurse", "badge": 7, "body": "Anon!"}
+    ask(owner, "<affiliations node='push'><affiliation jid='%s' affiliation='publish-only'/></affiliations>"
+        % other.bare, PUBSUB + "#owner")
+    assert publish(other, {"own": "key"}, silent="true") == "result"
+    assert services.relay.take(token).json["data"] == {"own": "key"}
+    services.relay.scripts[token] += map(MongoosePush.error, ("unregistered", "unspecified"))
+    assert [publish(owner, alert) for _ in range(2)] == ["not-acceptable", "service-unavailable"]
+
+
+def test_calls_by_hints(services, moved, phone, romeo):
+    c, p = romeo(moved), phone(moved, silent="true")
+    c.send("<message to='%s' type='chat'><propose xmlns='%s' id='unhinted'/></message>" % (p.jid, CALL))
+    for action in "propose", "retract":
+        ring(c, p, action)
+        assert services.relay.take(p.token).json["data"] == {
+            "message-sender": c.bare, "jingle-message": action, "jingle-session-id": "call-1"}
+
+
+@pytest.fixture(scope="module")
+def patient(services):
+    s = mk.Server(config(all_apps(services), body=True, when="account", detached="own")).start()
+    yield s
+    s.close()
+
+
+@pytest.mark.parametrize("ending", ["expiry", "kick", "kick while connected", "restart"])
+def test_other_devices_wait_for_the_end_of_a_session(services, patient, phone, romeo, ending):
+    def told(token):
+        return services.apns.take(token).json["aps"]["alert"]["body"]
+
+    other, own, sender = phone(patient), "%064x" % next(_tokens), romeo(patient)
+    with SmClient(patient, other.account) as c:
+        c.login(presence="")
+        c.iq("set", enable({"service": "apns", "device_id": own}, node="own"))
+        c.enable(max=1 if ending == "expiry" else 300)
+        c.answers = False
+        sender.message(other.jid, "before")
+        c.until(mk.client.is_message)
+        if ending == "kick while connected":
+            patient.command("session kick", jid=c.jid)
+        c.kill()
+    assert told(own) == "before"
+    sender.message(other.jid, "after")
+    assert told(own) == "after"
+    if ending == "kick":
+        assert not services.apns.requests[other.token]
+        patient.command("session kick", jid=c.jid)
+    elif ending == "restart":
+        sender.close()
+        patient.restart()
+    assert {told(other.token), told(other.token)} == {"before", "after"}
 
 
 def test_calls_as_data(services, telling, phone, romeo):

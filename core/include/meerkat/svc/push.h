@@ -23,6 +23,9 @@ struct mk_push_device {
 	const struct mk_jid *user;     /* bare                                  */
 	const char *service, *node;
 	const struct mk_elem *options; /* the form of publish-options, or NULL  */
+	/* Since 1.67. Of a push node: the local domain of the PubSub service, and user is the publisher, who
+	 * may be of any server. Otherwise NULL. */
+	const char *domain;
 };
 
 enum mk_push_kind { MK_PUSH_MESSAGE, MK_PUSH_CALL, MK_PUSH_CALL_END };
@@ -32,6 +35,8 @@ struct mk_push_notification {
 	uint32_t count;                /* of messages                           */
 	struct mk_str sender, body;    /* n 0: not to be told                   */
 	struct mk_str call_id;         /* XEP-0353                              */
+	/* Since 1.67: a form whose fields an app gets as data, in place of the above; or NULL. */
+	const struct mk_elem *data;
 };
 
 enum mk_push_outcome {

@@ -31,6 +31,8 @@ struct mk_sm_svc {
 	/* Since 1.61: offline storage has delivered all that it had for e. Resumed sessions then no longer
 	 * need to recognize its copies of what they got while they hibernated. */
 	void (*offline_done)(struct mk_inst *i, struct mk_entity *e);
+	/* Since 1.67: whether s waits for its client; in session_close, whether it did so until now. */
+	bool (*is_detached)(struct mk_inst *i, const struct mk_session *s);
 };
 
 /*
