@@ -272,7 +272,8 @@ def test_push_events_and_components_of_mongooseim(config):
 """)
     made.has("any_topic: true", "api: v2", "verify: false", "my_push.a.test", "count: unread", "remember: 0",
              "localhost:8000/hooks/chat", "format: form", "secret: one", "secret: two", "several: replace",
-             "hidden: true", "check_from: false")
+             "hidden: true", "check_from: false", "push_nodes: default", "detached: none")
+    made.reports(CHANGED, "detached: none")
     made.reports(LEFT, "http.handlers").reports(CHANGED, "push nodes").passes_check()
 
 

@@ -182,6 +182,7 @@ def test_databases(database, make_server, connect, tmp_path):
     server = make_server(ALL)
     told = rows(server.ctl_json("import", database.address()))
     assert left_out(told) == {}
+    assert {"option": "push", "value": "1"} in server.ctl_json("pubsub", "show", "pubsub." + DOMAIN, "phone")
     # Times before 2020 are not kept, only their order.
     compared = server.ctl("import", "verify", database.address(), check=False).stdout
     assert sorted(re.findall(r"(\w+)@\S+ +1 +(?:different|missing)", compared)) == ["nurse", "paris"]
@@ -236,6 +237,7 @@ INSERT INTO mam_message (id, user_id, from_jid, remote_bare_jid, remote_resource
   ({id}, 9, '', 'romeo', '', 'I', {packet}, false);
 INSERT INTO pubsub_nodes (nidx, p_key, name, type, owners, options)
   VALUES (1, 'pubsub.{d}', 'news', 'flat', '[]', '{{"title": "Verona", "access_model": "open"}}'),
+  (3, 'pubsub.{d}', 'phone', 'push', '[]', '{{}}'),
   (2, 'juliet@{d}', 'old', 'pep', '[]', '{{}}');
 INSERT INTO pubsub_affiliations (nidx, luser, lserver, aff)
   VALUES (1, 'juliet', '{d}', 1), (1, 'tybalt', '{d}', 5);

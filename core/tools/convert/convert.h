@@ -183,7 +183,7 @@ bool rows_of(struct rows *r, const char *host, const char *name);
 
 /* PubSub nodes. The user of a service's rows is "". */
 struct node_tables {
-	struct rows nodes;             /* name, options as a term, creator, parent */
+	struct rows nodes;             /* name, options as a term, creator, parent, type */
 	struct rows affiliations;      /* node, address, affiliation            */
 	struct rows subscriptions;     /* node, address, "s:ID,p:ID": subscribed, pending */
 	struct rows items;             /* node, id, XML, publisher, time in microseconds, maybe with colons */

@@ -303,7 +303,8 @@ static void add_node(struct mk_arena *a, const struct term *t)
 	n->in = *n->o.name != '\0' ? &tables.personal : &tables.service;
 	mk_map_insert(&nodes, &n->node, mk_hash_bytes(n->id, strlen(n->id)));
 	sorted_row(&n->in->nodes, n->o, "", n->name, source(a, field(t, "options")),
-		term_jid(a, term_at(field(t, "owners"), 0)), term_text(a, term_at(field(t, "parents"), 0)));
+		term_jid(a, term_at(field(t, "owners"), 0)), term_text(a, term_at(field(t, "parents"), 0)),
+		term_text(a, field(t, "type")));
 }
 
 /* key: {_, Number of the node}. NULL: there is no such node. */

@@ -52,6 +52,8 @@ static void put_config(const struct rows *r, bool is_service)
 	} else if (term_get(options, "access_model") == NULL) {
 		node_option(config, "access_model", is_service ? "open" : "presence");
 	}
+	if (is_service && strcmp(r->col[6], "push") == 0)
+		node_option(config, "push", "1");
 	if (*r->col[5] != '\0' && term_get(options, "collection") == NULL)
 		out_left("links of nodes to their parents");
 	mk_portable_put(out, config);

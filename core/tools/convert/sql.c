@@ -276,7 +276,7 @@ static void open_older_nodes(struct node_place at)
 
 	of_nodes(&at.t->nodes, at, !has_people ? "x.name, x.options" : "x.name, x.options, "
 		"coalesce((SELECT min(concat(s.luser, '@', s.lserver)) FROM pubsub_affiliations s "
-		"WHERE s.nidx = x.nidx AND s.aff = 1), '')", "pubsub_nodes x", NULL);
+		"WHERE s.nidx = x.nidx AND s.aff = 1), ''), '', x.type", "pubsub_nodes x", NULL);
 	of_nodes(&at.t->items, at, "x.name, i.itemid, i.payload, "
 		JID("i.modified_luser", "i.modified_lserver", "i.modified_lresource") ", i.modified_at",
 		joined("pubsub_items i", "pubsub_nodes x", "i.nidx = x.nidx"),

@@ -237,6 +237,8 @@ static void take_node_types(struct node *pubsub, struct node *module)
 	EACH(n, get(module, "plugins")) {
 		if (is_first && is(peek_text(n), "hometree") && take(n))
 			set(pubsub, "hometree", "true");
+		if (is(peek_text(n), "push") && take(n))
+			set(pubsub, "push_nodes", is_first ? "default" : "yes");
 		is_first = false;
 	}
 	if (contains(peek(module, "plugins"), "pep")) {

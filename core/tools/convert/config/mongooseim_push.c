@@ -7,9 +7,27 @@
 #include "tools/convert/config/mongooseim.h"
 #include "base/ban.h"
 
+#define RULES "mod_event_pusher_push_plugin_"
+
+/* A module of the operator's own stays in the report. */
+static void take_rules(struct node *push, struct node *rules)
+{
+	const char *name = rules != NULL ? peek_text(rules) : RULES "defaults";
+	const char *detached = is(name, RULES "defaults") ? "none" : "own";
+
+	if (!is_among(name, RULES "defaults " RULES "enhanced " RULES "hints"))
+		return;
+	take(rules);
+	set(push, "detached", detached);
+	if (is(name, RULES "hints"))
+		set(push, "calls", "hints");
+	note(CHANGED, "the plugin push has `detached: %s`, so notifications wait for a broken session to "
+		"expire, as with MongooseIM; `all` notifies every device at once", detached);
+}
+
 static void take_push(struct host *h, struct node *theirs)
 {
-	struct node *push = plugin(h, "push"), *rules = get(theirs, "plugin_module");
+	struct node *push = plugin(h, "push");
 
 	set(push, "sender", "true");
 	set(push, "body", "true");
@@ -17,9 +35,7 @@ static void take_push(struct host *h, struct node *theirs)
 	set(push, "inactive", "false");
 	if (peek(theirs->parent->parent, "mod_inbox") != NULL)
 		set(push, "count", "unread");
-	if (is_among(peek_text(rules),
-	    "mod_event_pusher_push_plugin_defaults mod_event_pusher_push_plugin_enhanced"))
-		take(rules);
+	take_rules(push, get(theirs, "plugin_module"));
 }
 
 /* Meerkat has one address for events, and can't run a callback module. Other handlers stay in the report. */
@@ -76,8 +92,8 @@ static void take_push_hosts(struct node *settings, struct node *modules)
 			if (!is(peek_text(type), "push") || !take(type))
 				continue;
 			add_push_host(settings, text_or(get(module, "host"), "pubsub.@HOST@"));
-			note(CHANGED, "%s: push nodes notify the devices of this server's users, but take "
-				"no notifications from clients or other servers", module->key);
+			note(CHANGED, "%s: push nodes take notifications only from their owners and "
+				"publishers; `create` of pubsub says who can make one", module->key);
 		}
 	}
 }
