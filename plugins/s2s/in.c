@@ -374,35 +374,43 @@ static void fail_login(struct in *n, const char *condition)
 	mk_xmlstream_write(n->x, e);
 }
 
-/* Whether it wants to be who the header names. */
-static bool is_identity(const struct in *n, struct mk_str text)
+/* The domain that it asks to be, as a new reference. NULL: it may not be that. */
+static struct mk_jid *identity_of(const struct in *n, struct mk_str text)
 {
 	char *name = mk_arena_alloc(mk_turn_arena(), 3 * (text.n / 4) + 1);
 	struct mk_jid *j;
-	bool is;
 	int r;
 
 	if (text.n == 0 || mk_str_eqz(text, "="))
-		return true;
+		return mk_jid_ref(n->from);
 	r = mk_base64_decode(name, text.p, text.n);
 	if (r < 0 || (j = domain_read(mk_arena_strndup(mk_turn_arena(), name, (size_t)r))) == NULL)
-		return false;
-	is = mk_jid_eq(j, n->from);
+		return NULL;
+	/* MongooseIM accepts any domain of the certificate. It must pass the checks of the header's. */
+	if (mk_jid_eq(j, n->from) || (mk_domain_emulates_mongooseim(n->to) && !mk_claim_is_here(j) &&
+	    may_talk(n->inst, n->to, mk_jid_domain(j)) && has_certificate_of(n, j)))
+		return j;
 	mk_jid_unref(&j);
-	return is;
+	return NULL;
 }
 
 static void on_auth(struct in *n, const struct mk_elem *e)
 {
+	struct mk_jid *asked;
+
 	if (n->has_logged_in || !is_encrypted(n)) {
 		refuse(n, n->from, "policy-violation", "authentication is not possible now");
 	} else if (!mk_streq(mk_elem_attr(e, "mechanism"), "EXTERNAL")) {
 		fail_login(n, "invalid-mechanism");
-	} else if (!n->is_certified || n->to == NULL || !is_identity(n, mk_elem_text(e))) {
+	} else if (!n->is_certified || n->to == NULL || (asked = identity_of(n, mk_elem_text(e))) == NULL) {
 		fail_login(n, "not-authorized");
 	} else {
 		mk_xmlstream_write(n->x, mk_elem_new(mk_turn_arena(), "success", NS_SASL));
 		n->has_logged_in = true;
+		if (!mk_jid_eq(asked, n->from) &&
+		    pairs_find(&n->pairs, mk_jid_domain(asked), mk_jid_domain(n->to)) == NULL)
+			prove(n, pairs_add(&n->pairs, asked, n->to), "its certificate");
+		mk_jid_unref(&asked);
 		prove(n, pairs_add(&n->pairs, n->from, n->to), "its certificate");
 		mk_xmlstream_restart(n->x);
 	}

@@ -1,5 +1,7 @@
 """Components and other servers with `compatibility: mongooseim`, and the settings of components' ports."""
 
+import base64
+
 import pytest
 
 import mk
@@ -107,3 +109,30 @@ def test_a_port_without_tls_offers_none_to_other_servers(s):
         c.write_header(DOMAIN)
         c.read_header()
         assert child(c.expect("features", NS.STREAM), "starttls") is None
+
+
+def test_another_server_logs_in_as_a_second_domain_of_its_certificate(network, connect):
+    here, there = network.server("here.example"), network.play("one.example")
+    certificate = network.certificate("one.example", "two.example", "here.example")
+
+    def log_in(name, result):
+        c = there.connect(here, certificate=certificate)
+        c.send("<auth xmlns='%s' mechanism='EXTERNAL'>%s</auth>" % (NS.SASL, base64.b64encode(name).decode()))
+        c.expect(result, NS.SASL)
+        return c
+    juliet = connect(here.start().account(), server=here, presence="")
+    log_in(b"two.example", "failure").close()
+    here.config["host_types"]["people"]["compatibility"] = "mongooseim"
+    here.write_config()
+    here.ctl("reload")
+    for name in b"three.example", b"here.example":
+        log_in(name, "failure").close()
+    with log_in(b"two.example", "success") as c:
+        c.reader = type(c.reader)()
+        c.write_header(here.domain)
+        c.read_header()
+        c.expect("features")
+        for sender in "a@two.example", "a@three.example":
+            c.send("<message from='%s' to='%s'><body>hi</body></message>" % (sender, juliet.jid))
+        juliet.expect("message", from_="a@two.example")
+        c.expect_stream_error("invalid-from")
