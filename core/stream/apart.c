@@ -7,15 +7,19 @@
  */
 #include "stream/stream.h"
 
+#include <meerkat/certificates.h>
+
 #include "loop/worker.h"
 #include "net/limit.h"
 #include "stream/carry.h"
+#include "tls/peer.h"
 #include "base/ban.h"
 
 struct apart {
 	struct mk_link link;
 	struct mk_task flush;          /* it was used in this turn              */
 	struct mk_wtimer stall;        /* runs while its client leaves it congested */
+	struct mk_tls_chain *chain;    /* the client's certificates, or NULL    */
 	uint32_t fresh;                /* bytes written in this turn            */
 	bool is_encrypted;
 	bool moves;
@@ -73,6 +77,8 @@ void mk_apart_wrote(struct mk_link *l, size_t n)
 
 bool mk_apart_is_encrypted(const struct mk_link *l) { return apart_of(l)->is_encrypted; }
 
+const struct mk_tls_chain *mk_apart_chain(const struct mk_link *l) { return apart_of(l)->chain; }
+
 void mk_apart_leaves(struct mk_link *l)
 {
 	struct apart *a = apart_of(l);
@@ -95,6 +101,7 @@ void mk_apart_arrived(struct mk_link *l)
 void mk_apart_ended(struct mk_link *l)
 {
 	mk_list_remove(&apart_of(l)->flush.node);
+	mk_tls_chain_free(&apart_of(l)->chain);
 	mk_wtimer_stop(&apart_of(l)->stall);
 }
 
@@ -134,4 +141,12 @@ int mk_stream_apart(const struct mk_link *like, struct mk_inst *i, void *data,
 	l->data = data;
 	*out = mk_link_carry(l, f, conf);
 	return 0;
+}
+
+void mk_stream_copy_certificate(struct mk_stream *st, const struct mk_link *like)
+{
+	MK_CHECK(like, MK_LINK_MAGIC);
+	mk_assert(st->link != NULL && st->link->is_apart && mk_apart_chain(st->link) == NULL);
+	if (mk_conn_is_secure(&like->conn))
+		apart_of(st->link)->chain = mk_tls_chain_copy(mk_tls_peer(like->conn.tls));
 }

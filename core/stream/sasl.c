@@ -41,6 +41,8 @@ static bool any_scram(const struct mk_dispatch *d, enum mk_hash h)
 /* What it has shown, or NULL. */
 static const struct mk_tls_chain *client_chain(const struct mk_stream *st)
 {
+	if (st->link != NULL && st->link->is_apart)
+		return mk_apart_chain(st->link);
 	return mk_conn_is_secure(st->conn) ? mk_tls_peer(st->conn->tls) : NULL;
 }
 

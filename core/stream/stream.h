@@ -508,6 +508,7 @@ uint32_t mk_links_lingering(void);
 /* A new one, for a stream, which is still to be set, as is framing. */
 struct mk_link *mk_apart_link(const struct mk_addr *peer, bool is_encrypted);
 bool mk_apart_is_encrypted(const struct mk_link *l);
+const struct mk_tls_chain *mk_apart_chain(const struct mk_link *l);
 void mk_apart_leaves(struct mk_link *l);
 void mk_apart_arrived(struct mk_link *l);
 void mk_apart_ended(struct mk_link *l);

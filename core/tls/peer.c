@@ -52,6 +52,11 @@ struct mk_tls_chain *mk_tls_chain_new(const gnutls_datum_t *der, unsigned n)
 	return c;
 }
 
+struct mk_tls_chain *mk_tls_chain_copy(const struct mk_tls_chain *c)
+{
+	return c != NULL ? mk_tls_chain_new(c->der, (unsigned)c->n) : NULL;
+}
+
 void mk_tls_chain_free(struct mk_tls_chain **c)
 {
 	if (*c != NULL && (*c)->names != NULL)

@@ -5,6 +5,7 @@
  */
 #include "session.h"
 
+#include <meerkat/certificates.h>
 #include <meerkat/compatibility.h>
 
 #define VERSION_MINOR 11               /* XEP-0124 1.11                     */
@@ -337,6 +338,17 @@ static struct session *session_asked_for(struct mk_inst *i, const struct request
 	return s;
 }
 
+/* Only a site that `origins` names may use a browser's certificate. */
+static bool may_use_certificate(const struct settings *c, const struct request *r)
+{
+	const char *origin = r->http->header(r->req, "Origin");
+
+	for (uint32_t k = 0; origin != NULL && k < c->origins.n; k++)
+		if (strcmp(c->origins.v[k], "*") != 0 && mk_origin_eq(c->origins.v[k], origin))
+			return true;
+	return origin == NULL;
+}
+
 void session_begin(struct mk_inst *i, struct request *r)
 {
 	const struct settings *c = mk_inst_conf(i);
@@ -368,6 +380,8 @@ void session_begin(struct mk_inst *i, struct request *r)
 			is_legacy);
 		return;
 	}
+	if (may_use_certificate(c, r))
+		mk_stream_copy_certificate(s->stream, r->http->link(r->req));
 	mk_metric_add(i, M_OPEN, 1);
 	mk_metric_add(i, M_ACCEPTED, 1);
 	session_add(s);

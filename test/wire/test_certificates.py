@@ -10,7 +10,8 @@ import ssl
 
 import pytest
 
-from mk import AuthFailed, Server, StreamError, certs, child, children, text
+from mk import AuthFailed, Server, StreamError, bosh, certs, child, children, text
+from mk.http import Http
 
 x509 = pytest.importorskip("cryptography.x509")
 from cryptography.hazmat.primitives import hashes, serialization  # noqa: E402
@@ -107,6 +108,30 @@ def test_one_address(serve, external, authority):
     for tls in "starttls", "direct":
         assert external(server, authority.sign(alice.jid), tls=tls).bare == alice.jid
     assert external(server, authority.sign(alice.jid), alice.jid).bare == alice.jid
+
+
+def test_over_bosh(make_server, authority):
+    """Scripts of other sites can't use the certificate of a browser."""
+    s = make_server({"host_types": {"people": {"plugins": {
+        "certificates": {"ca_file": authority.ca_file},
+        "bosh": {"origins": ["*", "https://ours.test"]}}}}}, start=False)
+    port = s.add_http(tls="direct", client_certificates=True)
+    folder = authority.sign(s.start().account().jid)
+    tls = ssl.create_default_context(cafile=s.cafile)
+    tls.load_cert_chain(folder + "/fullchain.pem", folder + "/privkey.pem")
+
+    def post(headers, content="", **attrs):
+        with Http(port) as h:
+            h.sock = tls.wrap_socket(h.sock, server_hostname=DOMAIN)
+            h.send(bosh.request(bosh.wrapper(content, **attrs), **headers))
+            return bosh.read(h.answer())
+
+    def logs_in(**headers):
+        sid = post(headers, rid=1, to=DOMAIN, ver="1.11", wait=5, hold=1, xmpp__version="1.0").get("sid")
+        auth = "<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism='EXTERNAL'>=</auth>"
+        return post(headers, auth, rid=2, sid=sid)[0].tag.endswith("success")
+    assert logs_in() and logs_in(Origin="https://ours.test")
+    assert not logs_in(Origin="https://theirs.test")
 
 
 def test_several_addresses(serve, external, authority):

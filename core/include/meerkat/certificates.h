@@ -35,5 +35,9 @@ MK_API int mk_certificate_install_challenge(struct mk_inst *i, const char *proto
 /* A host name as certificates have it: in lower case, with A-labels. False if it has no such form. */
 MK_API bool mk_certificate_name(const char *host, char name_out[MK_LINK_NAME]);
 
+/* Since 1.67. Once, right after mk_stream_apart: the client of st may log in with the certificate that it has
+ * shown on like, if any. A browser may show its certificate for any site's script, so check the origin. */
+MK_API void mk_stream_copy_certificate(struct mk_stream *st, const struct mk_link *like);
+
 MK_END_DECLS
 #endif
