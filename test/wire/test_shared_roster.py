@@ -5,6 +5,7 @@ import shutil
 import sys
 
 import pytest
+import yaml
 
 from mk import NS, Account, child, name, settled, to_str
 from mk.contacts import presences
@@ -76,6 +77,35 @@ def test_members_of_a_group_are_contacts(directory, serve, login):
     assert login(s, "carol").contacts == [both("alice", "Chiefs"), both("bob", "Chiefs"),
                                           both("dave", "posix")]
     assert login(s, "dave").contacts == [both("carol", "posix")]
+
+
+def test_converted_configurations(directory, make_server, server, login, tmp_path):
+    d = directory(group("Team", person_dn("alice"), person_dn("bob")), group("Other", person_dn("carol")))
+    member = person_dn("alice").replace("alice", "%u")
+
+    def convert(rfilter):
+        options = {"base": BASE, "memberattr": "member", "memberattr_format": member, "rfilter": rfilter}
+        texts = {
+            "mongooseim.toml": '[general]\nhosts = ["a.test"]\n[outgoing_pools.ldap.default.connection]\n'
+            'servers = ["%s"]\n[modules.mod_shared_roster_ldap]\n' % d.url
+            + "".join('%s = "%s"\n' % o for o in options.items()),
+            "ejabberd.yml": yaml.dump({"hosts": ["a.test"], "ldap_servers": [d.url], "modules": {
+                "mod_shared_roster_ldap": {"ldap_" + k: v for k, v in options.items()}}})}
+        made = []
+        for file, text in texts.items():
+            (tmp_path / file).write_text(text)
+            types = yaml.safe_load(server.ctl("import", "config", tmp_path / file).stdout)["host_types"]
+            made += [t["plugins"].get("shared-roster") for t in types.values()]
+        assert made[0] == made[1]
+        return made[0]
+    assert convert("(objectClass=groupOfNames)")["sees"] == "all"
+    for rfilter in "", "(owner=%u)", "(!(member=%s))" % member:
+        assert convert(rfilter) is None
+    settings = convert("(&(objectClass=groupOfNames)(member=%s))" % member)
+    settings.update({k: d.settings()[k] for k in ("bind_dn", "bind_password")})
+    s = make_server({"host_types": {"people": {"plugins": {"shared-roster": settings}}}})
+    s.ctl("account", "register", "alice@" + DOMAIN, "alice-secret")
+    assert login(s, "alice").contacts == [both("bob", "Team")]
 
 
 def test_they_see_each_other(directory, serve, login):

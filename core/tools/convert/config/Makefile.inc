@@ -8,7 +8,7 @@ meerkat_convert_SOURCES += $(config_parsers) core/tools/convert/config/config.c 
 	core/tools/convert/config/databases.c core/tools/convert/config/files.c \
 	core/tools/convert/config/listeners.c core/tools/convert/config/logins.c \
 	core/tools/convert/config/options.c core/tools/convert/config/services.c \
-	core/tools/convert/config/write.c \
+	core/tools/convert/config/shared_roster.c core/tools/convert/config/write.c \
 	core/tools/convert/config/ejabberd.c core/tools/convert/config/ejabberd.h \
 	core/tools/convert/config/ejabberd_access.c core/tools/convert/config/ejabberd_modules.c \
 	core/tools/convert/config/ejabberd_source.c \

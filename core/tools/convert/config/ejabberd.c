@@ -207,33 +207,55 @@ static void take_certificates(struct host *h, struct node *options)
 	choose_certificate(h, files);
 }
 
-static void take_ldap(struct host *h, struct node *options)
+/* A module's own option, or else the host's. module may be NULL. */
+static struct node *inherited(struct node *options, struct node *module, const char *key)
+{
+	return get(peek(module, key) != NULL ? module : options, key);
+}
+
+static struct directory directory_of(struct node *options, struct node *module)
 {
 	struct directory d = { .servers = add(NULL, NULL, LIST), .names = add(NULL, NULL, MAP) };
-	const char *encrypt = text(get(options, "ldap_encrypt"));
+	const char *encrypt = text(inherited(options, module, "ldap_encrypt"));
+
+	EACH_VALUE(server, inherited(options, module, "ldap_servers"))
+		include(d.servers, text(server));
+	EACH_VALUE(server, inherited(options, module, "ldap_backups"))
+		include(d.servers, text(server));
+	d.port = text(inherited(options, module, "ldap_port"));
+	d.dn = text(inherited(options, module, "ldap_rootdn"));
+	d.password = text(inherited(options, module, "ldap_password"));
+	d.base = text(inherited(options, module, "ldap_base"));
+	d.filter = text(inherited(options, module, "ldap_filter"));
+	d.ca_file = text(inherited(options, module, "ldap_tls_cacertfile"));
+	d.is_ldaps = is(encrypt, "tls");
+	d.uses_starttls = is(encrypt, "starttls");
+	d.verifies = !is_among(text_or(inherited(options, module, "ldap_tls_verify"), "false"), "false soft");
+	return d;
+}
+
+void ejabberd_read_shared_roster(struct host *h, struct node *module)
+{
+	struct directory d = directory_of(h->source, module);
+
+	d.filter = text(get(module, "ldap_filter"));   /* the host's is for logins */
+	take_shared_roster(h, module, "ldap_", &d);
+}
+
+static void take_ldap(struct host *h, struct node *options)
+{
+	struct directory d;
 
 	if (peek(options, "ldap_dn_filter") != NULL || peek(options, "ldap_local_filter") != NULL) {
 		source_refuse(h, "ldap with ldap_dn_filter or ldap_local_filter");
 		return;
 	}
-	EACH_VALUE(server, get(options, "ldap_servers"))
-		include(d.servers, text(server));
-	EACH_VALUE(server, get(options, "ldap_backups"))
-		include(d.servers, text(server));
+	d = directory_of(options, NULL);
 	EACH(uid, ejabberd_entries(get(options, "ldap_uids")))
 		set(d.names, uid->key != NULL ? uid->key : text_or(uid, "uid"),
 			uid->key != NULL ? text_or(uid, "%u") : "%u");
 	if (is_empty(d.names))
 		set(d.names, "uid", "%u");
-	d.port = text(get(options, "ldap_port"));
-	d.dn = text(get(options, "ldap_rootdn"));
-	d.password = text(get(options, "ldap_password"));
-	d.base = text(get(options, "ldap_base"));
-	d.filter = text(get(options, "ldap_filter"));
-	d.ca_file = text(get(options, "ldap_tls_cacertfile"));
-	d.is_ldaps = is(encrypt, "tls");
-	d.uses_starttls = is(encrypt, "starttls");
-	d.verifies = !is_among(text_or(get(options, "ldap_tls_verify"), "false"), "false soft");
 	source_ldap(h, &d);
 }
 

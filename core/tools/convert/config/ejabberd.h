@@ -10,6 +10,7 @@
 
 /* setting: the name of a shaper or a shaper rule, for the listener l. */
 void ejabberd_take_shaper(struct node *l, struct node *root, struct node *setting);
+void ejabberd_read_shared_roster(struct host *h, struct node *module);
 
 /* ---- ejabberd_source.c ---- */
 

@@ -340,6 +340,7 @@ static const struct module modules[] = {
 	{ "mod_register", .read = read_register },
 	{ "mod_roster", .read = read_roster },
 	{ "mod_shared_roster", .ours = "groups" },
+	{ "mod_shared_roster_ldap", .read = ejabberd_read_shared_roster },
 	{ "mod_sic", .ours = "sic" },
 	{ "mod_stream_mgmt", .ours = "sm",
 		OPTIONS(RANGE("resume_timeout", "resume_timeout", AS_SECONDS, 0, DAY, NULL),

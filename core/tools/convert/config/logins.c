@@ -107,20 +107,10 @@ static const char *ldap_filter(const struct directory *d)
 	return format(*d->filter == '(' ? "(&%s%s)" : "(&%s(%s))", filter, d->filter);
 }
 
-struct node *source_ldap(struct host *h, const struct directory *d)
+void set_directory(struct node *ldap, const struct directory *d)
 {
-	const char *filter = ldap_filter(d), *base = d->base != NULL && *d->base != '\0' ? d->base : NULL;
-	const struct node *name = d->names != NULL ? d->names->first : NULL;
-	struct node *ldap, *servers;
+	struct node *servers = child(ldap, "servers", LIST);
 
-	if (base == NULL || (filter != NULL && (strstr(filter, "%u") == NULL ||
-	    strchr(replaced(replaced(filter, "%u", ""), "%d", ""), '%') != NULL))) {
-		note(SUPPLY, "`base` and `filter` of the plugin ldap; a filter takes %%u and %%d");
-		source_refuse(h, "ldap");
-		return NULL;
-	}
-	ldap = source_add(h, "ldap");
-	servers = child(ldap, "servers", LIST);
 	EACH(server, d->servers)
 		include(servers, strstr(server->text, "://") != NULL ? server->text
 			: format("%s://%s%s%s", d->is_ldaps ? "ldaps" : "ldap", server->text,
@@ -131,19 +121,36 @@ struct node *source_ldap(struct host *h, const struct directory *d)
 		set(ldap, "bind_dn", d->dn);
 		set(ldap, "bind_password", d->password);
 	} else if (d->dn != NULL && *d->dn != '\0') {
-		note(SUPPLY, "`bind_dn` with `bind_password` of the plugin ldap; it searches anonymously");
+		note(SUPPLY, "`bind_dn` with `bind_password` of the plugin %s; it searches anonymously",
+			ldap->key);
 	}
-	set(ldap, "base", base);
-	if (!is(filter, "(uid=%u)") && filter != NULL) {
-		set(ldap, "filter", filter);
-		set(ldap, "user_attribute", name != NULL && name->next == NULL && is(name->text, "%u")
-			? name->key : "");
-	}
+	set(ldap, "base", d->base);
 	if (!d->is_ldaps && !d->uses_starttls)
 		set(ldap, "starttls", "false");
 	else if (!d->verifies)
 		set(ldap, "verify", "false");
 	set_file(ldap, "ca_file", d->ca_file);
+}
+
+struct node *source_ldap(struct host *h, const struct directory *d)
+{
+	const char *filter = ldap_filter(d), *base = d->base != NULL && *d->base != '\0' ? d->base : NULL;
+	const struct node *name = d->names != NULL ? d->names->first : NULL;
+	struct node *ldap;
+
+	if (base == NULL || (filter != NULL && (strstr(filter, "%u") == NULL ||
+	    strchr(replaced(replaced(filter, "%u", ""), "%d", ""), '%') != NULL))) {
+		note(SUPPLY, "`base` and `filter` of the plugin ldap; a filter takes %%u and %%d");
+		source_refuse(h, "ldap");
+		return NULL;
+	}
+	ldap = source_add(h, "ldap");
+	set_directory(ldap, d);
+	if (!is(filter, "(uid=%u)") && filter != NULL) {
+		set(ldap, "filter", filter);
+		set(ldap, "user_attribute", name != NULL && name->next == NULL && is(name->text, "%u")
+			? name->key : "");
+	}
 	return ldap;
 }
 

@@ -55,30 +55,45 @@ static struct node *options_of(struct node *root, const struct host *h)
 
 /* ---- logins --------------------------------------------------------------------------------- */
 
-static void take_ldap(struct host *h, struct node *options, struct node *auth)
+static struct directory directory_of(struct node *options, struct node *section)
 {
-	const char *tag = text_or(get(auth, "pool_tag"), "default");
+	const char *tag = text_or(get(section, "pool_tag"), "default");
 	struct node *pool = mongooseim_pool(options, "ldap", tag), *tls = get(pool, "tls");
 	struct directory d = { .servers = add(NULL, NULL, LIST), .names = add(NULL, NULL, MAP) };
+
+	EACH(server, get(pool, "servers"))
+		include(d.servers, text(server));
+	d.port = text(get(pool, "port"));
+	d.dn = text(get(pool, get(pool, "root_dn") != NULL ? "root_dn" : "rootdn"));
+	d.password = text(get(pool, "password"));
+	d.base = text(get(section, "base"));
+	d.filter = text(get(section, "filter"));
+	d.is_ldaps = is(text_or(get(pool, "encrypt"), tls != NULL ? "tls" : "none"), "tls");
+	d.verifies = mongooseim_verifies(tls, true);
+	d.ca_file = text(get(tls, "cacertfile"));
+	return d;
+}
+
+void mongooseim_read_shared_roster(struct host *h, struct node *module)
+{
+	const struct directory d = directory_of(h->source, module);
+
+	take_shared_roster(h, module, "", &d);
+}
+
+static void take_ldap(struct host *h, struct node *options, struct node *auth)
+{
+	struct directory d;
 
 	if (peek(auth, "dn_filter") != NULL || peek(auth, "local_filter") != NULL) {
 		source_refuse(h, "ldap with dn_filter or local_filter");
 		return;
 	}
-	EACH(server, get(pool, "servers"))
-		include(d.servers, text(server));
+	d = directory_of(options, auth);
 	EACH(uid, get(auth, "uids"))
 		set(d.names, text_or(get(uid, "attr"), "uid"), text_or(get(uid, "format"), "%u"));
 	if (is_empty(d.names))
 		set(d.names, "uid", "%u");
-	d.port = text(get(pool, "port"));
-	d.dn = text(get(pool, get(pool, "root_dn") != NULL ? "root_dn" : "rootdn"));
-	d.password = text(get(pool, "password"));
-	d.base = text(get(auth, "base"));
-	d.filter = text(get(auth, "filter"));
-	d.is_ldaps = is(text_or(get(pool, "encrypt"), tls != NULL ? "tls" : "none"), "tls");
-	d.verifies = mongooseim_verifies(tls, true);
-	d.ca_file = text(get(tls, "cacertfile"));
 	source_ldap(h, &d);
 }
 

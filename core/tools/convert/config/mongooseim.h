@@ -8,6 +8,10 @@
 
 #include "tools/convert/config/access.h"
 
+/* ---- mongooseim.c ---- */
+
+void mongooseim_read_shared_roster(struct host *h, struct node *module);
+
 /* ---- mongooseim_access.c ---- */
 
 /* setting: the name of an access rule. If it is NULL, the rule lets in `absent`. */

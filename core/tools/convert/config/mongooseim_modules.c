@@ -471,6 +471,7 @@ static const struct module modules[] = {
 	{ "mod_push_service_mongoosepush", .read = mongooseim_read_mongoosepush },
 	{ "mod_register", .read = read_register },
 	{ "mod_roster", .ours = "roster", OPTIONS(OPTION("versioning", "versioning", AS_FLAG)) },
+	{ "mod_shared_roster_ldap", .read = mongooseim_read_shared_roster },
 	{ "mod_sic", .ours = "sic" },
 	{ "mod_smart_markers", .ours = "markers", OPTIONS(OPTION("keep_private", "keep_private", AS_FLAG)) },
 	{ "mod_stanzaid", .ours = "stanza-id" },

@@ -19,7 +19,6 @@ static const struct { const char *keys, *advice; } hints[] = {
 		"meerkatctl has such commands" },
 	{ "mod_stun_disco", "see the plugin extdisco; Meerkat has no STUN or TURN server of its own" },
 	{ "limit_auth log_auth", "see the plugin login-bans" },
-	{ "mod_shared_roster_ldap", "see the plugin shared-roster" },
 	{ "mod_http_api api_permissions", "see the plugin http-api" },
 	{ "mod_event_pusher", "see the plugin events" },
 	{ "mod_push_service_mongoosepush", "see the plugin app-push" },

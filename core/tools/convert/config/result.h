@@ -143,9 +143,16 @@ struct directory {
 	struct node *names;            /* attribute: pattern with %u. Empty: filter has it, or uid */
 	const char *filter;
 };
+/* Sets how a plugin reaches the directory, and its base. */
+void set_directory(struct node *ldap, const struct directory *d);
 /* Gives the settings of the plugin ldap, or NULL if it had to be left out. */
 struct node *source_ldap(struct host *h, const struct directory *d);
 void logins_finish(struct host *h);
+
+/* ---- shared_roster.c ---- */
+
+/* module: mod_shared_roster_ldap. prefix: of the names of its options. */
+void take_shared_roster(struct host *h, struct node *module, const char *prefix, const struct directory *d);
 
 /* ---- services.c ---- */
 
