@@ -6,6 +6,7 @@ libcore_a_SOURCES += core/account/each.c
 libcore_a_SOURCES += core/account/missing_keys.c core/account/missing_keys.h
 libcore_a_SOURCES += core/account/rights.c core/account/rights.h
 pkginclude_HEADERS += core/include/meerkat/removal.h core/include/meerkat/rights.h
+pkginclude_HEADERS += core/include/meerkat/export.h
 pkginclude_HEADERS += core/include/meerkat/login.h
 EXTRA_DIST += core/account/README.md
 

@@ -46,18 +46,27 @@ static int mark(struct mk_store *st, const struct mk_jid *user, int64_t when)
 
 int mk_removal_mark(struct mk_store *st, const struct mk_jid *user) { return mark(st, user, mk_uid()); }
 
-int mk_account_removed_since(struct mk_store *st, const struct mk_jid *account, int64_t since)
+int mk_removal_time(struct mk_store *st, const struct mk_jid *account, int64_t *uid_out)
 {
 	char text[45];
 	const struct mk_value key[] = { mk_textz("*"), name_of(account, text) };
 	struct mk_row row;
 	enum mk_store_status s = mk_get(st, &mk_removed_table, key, &row);
 
+	*uid_out = s == MK_STORE_OK ? row.v[REMOVED].as.i : INT64_MIN;
 	if (s != MK_STORE_OK)
 		return s == MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
 	/* Grants from now on must be newer, also if the clock was set back. */
 	mk_uid_seen(row.v[REMOVED].as.i);
-	return row.v[REMOVED].as.i > since;
+	return 0;
+}
+
+int mk_account_removed_since(struct mk_store *st, const struct mk_jid *account, int64_t since)
+{
+	int64_t removed;
+	int r = mk_removal_time(st, account, &removed);
+
+	return r < 0 ? r : removed > since;
 }
 
 /* A tracked room has a row, whose time is at first older than any grant. */

@@ -14,6 +14,8 @@ void mk_removal_notify_end(struct mk_store *st, const struct mk_jid *user);
 /* The names that were removed, as hashes, for mk_account_removed_since. mk_removal_mark: 0 or -MK_EAGAIN. */
 extern const struct mk_table mk_removed_table;
 int mk_removal_mark(struct mk_store *st, const struct mk_jid *user);
+/* When the name was last removed; INT64_MIN: never. 0 or -MK_EAGAIN. */
+int mk_removal_time(struct mk_store *st, const struct mk_jid *account, int64_t *uid_out);
 
 /* Removals that have begun and may have left data, also as hashes. These return -MK_EAGAIN if storage
  * fails. */

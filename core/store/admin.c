@@ -9,6 +9,7 @@
 
 #include <search.h>
 
+#include <meerkat/export.h>
 #include <meerkat/jid.h>
 
 #include "base/ban.h"
@@ -371,6 +372,56 @@ int mk_store_export(struct mk_store *st, const struct mk_jid *user,
 	mk_tables_each(export_table, &w);
 	mk_pages_end(st, callers);
 	return w.result;
+}
+
+int mk_export_each_partition(const struct mk_export *e, const struct mk_table *t, mk_export_fn *fn)
+{
+	struct mk_arena callers = mk_pages_begin(e->st), *keys = NULL;
+	struct mk_value key[MK_COLUMNS_MAX], *after = NULL;
+	const struct mk_str domain = mk_jid_domain(e->user);
+	enum mk_store_status s = MK_STORE_OK;
+	struct mk_table_info info;
+	struct mk_row row;
+	int r = 0;
+
+	mk_table_measure(t, &info);
+	while (r == 0 && (s = mk_scan_partition(e->st, t, domain, after, &row)) == MK_STORE_OK) {
+		r = fn(e, &row);
+		key_keep(&info, row.v, key, &keys);
+		after = key;
+		mk_store_job_end(e->st);
+	}
+	if (keys != NULL)
+		mk_arena_free(&keys);
+	mk_pages_end(e->st, callers);
+	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? r : -MK_EIO;
+}
+
+int mk_export_each_row(const struct mk_export *e, const struct mk_table *t, const struct mk_value *partition,
+	const struct mk_range *r, mk_export_fn *fn)
+{
+	struct mk_arena callers = mk_pages_begin(e->st), *keys = NULL;
+	struct mk_range page = { .size = sizeof page, .after = r->after, .before = r->before,
+		.equals = r->equals, .limit = EXPORT_MAX };
+	struct mk_value key[MK_COLUMNS_MAX];
+	struct mk_rows rows = { .more = true };
+	enum mk_store_status s = MK_STORE_OK;
+	struct mk_table_info info;
+	int err = 0;
+
+	mk_table_measure(t, &info);
+	while (err == 0 && rows.more && (s = mk_query(e->st, t, partition, &page, &rows)) == MK_STORE_OK &&
+	       rows.n != 0) {
+		for (uint32_t k = 0; k < rows.n && err == 0; k++)
+			err = fn(e, &rows.row[k]);
+		key_keep(&info, rows.row[rows.n - 1].v, key, &keys);
+		page.after = key + info.parts;
+		mk_store_job_end(e->st);
+	}
+	if (keys != NULL)
+		mk_arena_free(&keys);
+	mk_pages_end(e->st, callers);
+	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? err : -MK_EIO;
 }
 
 /* The row that leads to this one, if there is one, from now on stands alone. */

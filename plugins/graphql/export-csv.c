@@ -6,21 +6,25 @@
 #include "json.h"
 #include "operation.h"
 
+#include <meerkat/svc/pubsub.h>
 #include <meerkat/svc/roster.h>
 
 enum { COLUMNS = 7 };
 
-/* key: a column of the row. The text is borrowed from the row, or in a. */
-typedef const char *cell_fn(struct mk_arena *a, const struct mk_json *row, const char *key);
+/* old_type: see old_node_type in svc/pubsub.h. */
+struct row { const struct mk_json *json; const char *old_type; };
 
-static const char *plain(struct mk_arena *a, const struct mk_json *row, const char *key)
+/* key: a column of the row. The text is borrowed from the row, or in a. */
+typedef const char *cell_fn(struct mk_arena *a, const struct row *row, const char *key);
+
+static const char *plain(struct mk_arena *a, const struct row *row, const char *key)
 {
-	return json_text(a, mk_json_get(row, key));
+	return json_text(a, mk_json_get(row->json, key));
 }
 
-static int64_t number(const struct mk_json *row, const char *key)
+static int64_t number(const struct row *row, const char *key)
 {
-	return mk_json_int(mk_json_get(row, key), 0);
+	return mk_json_int(mk_json_get(row->json, key), 0);
 }
 
 static const char *stamp(struct mk_arena *a, int64_t ms)
@@ -32,34 +36,34 @@ static const char *stamp(struct mk_arena *a, int64_t ms)
 }
 
 /* In whole seconds. */
-static const char *date(struct mk_arena *a, const struct mk_json *row, const char *key)
+static const char *date(struct mk_arena *a, const struct row *row, const char *key)
 {
 	return mk_arena_printf(a, "%.19sZ", stamp(a, number(row, key)));
 }
 
-static const char *date_of_id(struct mk_arena *a, const struct mk_json *row, const char *key)
+static const char *date_of_id(struct mk_arena *a, const struct row *row, const char *key)
 {
 	return stamp(a, mk_uid_wall_ms(number(row, key)));
 }
 
-static const char *first_word(struct mk_arena *a, const struct mk_json *row, const char *key)
+static const char *first_word(struct mk_arena *a, const struct row *row, const char *key)
 {
 	const char *z = plain(a, row, key);
 
 	return mk_arena_strndup(a, z, strcspn(z, " "));
 }
 
-static const char *account(struct mk_arena *a, const struct mk_json *row, const char *key)
+static const char *account(struct mk_arena *a, const struct row *row, const char *key)
 {
 	return mk_arena_printf(a, "%s@%s", plain(a, row, key), plain(a, row, "domain"));
 }
 
-static const char *publisher(struct mk_arena *a, const struct mk_json *row, const char *key)
+static const char *publisher(struct mk_arena *a, const struct row *row, const char *key)
 {
 	return *plain(a, row, key) != '\0' ? plain(a, row, key) : account(a, row, "user");
 }
 
-static const char *sender(struct mk_arena *a, const struct mk_json *row, const char *key)
+static const char *sender(struct mk_arena *a, const struct row *row, const char *key)
 {
 	struct mk_elem *e;
 
@@ -67,7 +71,7 @@ static const char *sender(struct mk_arena *a, const struct mk_json *row, const c
 		? mk_elem_attr(e, "from") : "";
 }
 
-static const char *status(struct mk_arena *a, const struct mk_json *row, const char *key)
+static const char *status(struct mk_arena *a, const struct row *row, const char *key)
 {
 	struct mk_elem *e;
 	struct mk_str s = mk_elem_read(a, mk_strz(plain(a, row, key)), &e) == 0
@@ -76,7 +80,7 @@ static const char *status(struct mk_arena *a, const struct mk_json *row, const c
 	return s.n != 0 ? mk_arena_strndup(a, s.p, s.n) : "";
 }
 
-static const char *subscription(struct mk_arena *a, const struct mk_json *row, const char *key)
+static const char *subscription(struct mk_arena *a, const struct row *row, const char *key)
 {
 	static const char *const names[] = { "none", [MK_ROSTER_TO] = "to", [MK_ROSTER_FROM] = "from",
 		[MK_ROSTER_TO | MK_ROSTER_FROM] = "both" };
@@ -85,16 +89,16 @@ static const char *subscription(struct mk_arena *a, const struct mk_json *row, c
 	return names[number(row, key) & (MK_ROSTER_TO | MK_ROSTER_FROM)];
 }
 
-static const char *requests(struct mk_arena *a, const struct mk_json *row, const char *key)
+static const char *requests(struct mk_arena *a, const struct row *row, const char *key)
 {
 	static const char *const names[2][2] = { { "none", "in" }, { "out", "both" } };
 
 	(void)a;
-	return names[number(row, key) != 0][!json_is_null(mk_json_get(row, "pending_in"))];
+	return names[number(row, key) != 0][!json_is_null(mk_json_get(row->json, "pending_in"))];
 }
 
 /* Each one ends with a line feed; a backslash escapes. */
-static const char *groups(struct mk_arena *a, const struct mk_json *row, const char *key)
+static const char *groups(struct mk_arena *a, const struct row *row, const char *key)
 {
 	struct text t = { .arena = a };
 
@@ -107,43 +111,72 @@ static const char *groups(struct mk_arena *a, const struct mk_json *row, const c
 	return t.z != NULL ? t.z : "";
 }
 
-/* A node has a line NAME=VALUE for each option that is not PEP's default. */
-static const char *access_model(struct mk_arena *a, const struct mk_json *row, const char *key)
+/* A node has a line NAME=VALUE for each option that is not the default. name ends with '='. */
+static const char *node_option(struct mk_arena *a, const char *lines, const char *name, const char *absent)
 {
-	static const char name[] = "access_model=";
-	const char *lines = plain(a, row, key);
-
 	for (const char *p = lines; *p != '\0'; p += 1 + (*p == '\\' && p[1] != '\0'))
-		if ((p == lines || *p == '\n') && strncmp(p + (*p == '\n'), name, sizeof name - 1) == 0) {
+		if ((p == lines || *p == '\n') && strncmp(p + (*p == '\n'), name, strlen(name)) == 0) {
 			p = strchr(p, '=') + 1;
 			return mk_arena_strndup(a, p, strcspn(p, "\n"));
 		}
-	return "presence";
+	return absent;
+}
+
+static bool is_personal(struct mk_arena *a, const struct row *node)
+{
+	return *plain(a, node, "user") != '\0';
+}
+
+static const char *access_model(struct mk_arena *a, const struct row *row, const char *key)
+{
+	if (json_is_null(mk_json_get(row->json, key)))
+		return "";
+	return node_option(a, plain(a, row, key), "access_model=", is_personal(a, row) ? "presence" : "open");
+}
+
+static const char *node_type(struct mk_arena *a, const struct row *row, const char *key)
+{
+	if (is_personal(a, row))
+		return "pep";
+	return node_option(a, plain(a, row, key), "push=", NULL) != NULL ? "push" : row->old_type;
 }
 
 static const struct view {
-	const char *file, *tables[2];
+	const char *file;
+	enum { ALL, ACCOUNT, ROOMS, NEW_PUBSUB, OLD_PUBSUB } scope;
+	const char *tables[2];
 	struct { const char *title; cell_fn *fn; const char *key; } columns[COLUMNS];
 } views[EXPORT_CSV_FILES] = {
-	{ "vcard.csv", { "vcard" }, { { "jid", plain, "user" }, { "vcard", plain, "vcard" } } },
-	{ "roster.csv", { "roster" }, { { "jid", plain, "contact" }, { "name", plain, "name" },
+	{ "vcard.csv", ALL, { "vcard" }, { { "jid", plain, "user" }, { "vcard", plain, "vcard" } } },
+	{ "roster.csv", ALL, { "roster" }, { { "jid", plain, "contact" }, { "name", plain, "name" },
 		{ "subscription", subscription, "subscription" }, { "ask", requests, "ask" },
 		{ "groups", groups, "groups" }, { "askmessage", status, "pending_in" },
 		{ "xs", NULL, NULL } } },
-	{ "private.csv", { "private" }, { { "ns", first_word, "element" }, { "xml", plain, "xml" } } },
-	{ "offline.csv", { "offline_message" }, { { "timestamp", date, "time" }, { "from", sender, "stanza" },
-		{ "to", account, "user" }, { "packet", plain, "stanza" } } },
-	{ "mam_pm.csv", { "archive_box" }, { { "id", plain, "id" }, { "from", sender, "stanza" },
+	{ "private.csv", ALL, { "private" }, { { "ns", first_word, "element" },
+		{ "xml", plain, "xml" } } },
+	{ "offline.csv", ALL, { "offline_message" }, { { "timestamp", date, "time" },
+		{ "from", sender, "stanza" }, { "to", account, "user" }, { "packet", plain, "stanza" } } },
+	{ "mam_pm.csv", ACCOUNT, { "archive_box" }, { { "id", plain, "id" }, { "from", sender, "stanza" },
 		{ "message", plain, "stanza" } } },
-	{ "inbox.csv", { "inbox_entry", "inbox_bin" }, { { "jid", plain, "peer" },
+	{ "inbox.csv", ALL, { "inbox_entry", "inbox_bin" }, { { "jid", plain, "peer" },
 		{ "content", plain, "message" }, { "unread_count", plain, "unread" },
 		{ "timestamp", date_of_id, "id" } } },
-	{ "pubsub_items.csv", { "pubsub_item" }, { { "node_id", plain, "node" }, { "item_id", plain, "item" },
-		{ "publisher_jid", publisher, "publisher" }, { "payload", plain, "payload" } } },
-	{ "pubsub_nodes.csv", { "pubsub_node" }, { { "node_id", plain, "node" },
+	{ "mam_muc.csv", ROOMS, { "archive_box" }, { { "id", plain, "id" },
+		{ "message", plain, "stanza" } } },
+	{ "pubsub_items.csv", NEW_PUBSUB, { "pubsub_item" }, { { "node_id", plain, "node" },
+		{ "item_id", plain, "item" }, { "publisher_jid", publisher, "publisher" },
+		{ "payload", plain, "payload" } } },
+	{ "pubsub_nodes.csv", NEW_PUBSUB, { "pubsub_node" }, { { "node_id", plain, "node" },
 		{ "access_model", access_model, "config" } } },
-	{ "pubsub_subscriptions.csv", { "pubsub_subscription" }, { { "service_jid", plain, "account" },
-		{ "node_id", plain, "node" }, { "subscriber_jid", plain, "jid" } } },
+	{ "pubsub_subscriptions.csv", NEW_PUBSUB, { "pubsub_subscription" }, {
+		{ "service_jid", plain, "account" }, { "node_id", plain, "node" },
+		{ "subscriber_jid", plain, "jid" } } },
+	{ "pubsub_payloads.csv", OLD_PUBSUB, { "pubsub_item" }, { { "node_name", plain, "node" },
+		{ "item_id", plain, "item" }, { "payload", plain, "payload" } } },
+	{ "pubsub_nodes.csv", OLD_PUBSUB, { "pubsub_node" }, { { "node_name", plain, "node" },
+		{ "type", node_type, "config" } } },
+	{ "pubsub_subscriptions.csv", OLD_PUBSUB, { "pubsub_subscription" }, {
+		{ "node_name", plain, "node" } } },
 };
 
 /* Whether a spreadsheet would run it. Strangers write some cells. A phone number, also in a JID, is safe. */
@@ -165,7 +198,7 @@ static void add_cell(struct text *t, const char *z)
 }
 
 /* row NULL: the titles. */
-static void add_line(struct text *t, const struct view *v, const struct mk_json *row)
+static void add_line(struct text *t, const struct view *v, const struct row *row)
 {
 	struct mk_arena *a = mk_arena_new();
 
@@ -180,20 +213,43 @@ static void add_line(struct text *t, const struct view *v, const struct mk_json 
 	mk_arena_free(&a);
 }
 
-struct mk_str export_csv(struct mk_arena *a, const struct mk_json *rows, unsigned index,
+static bool belongs_in(struct mk_arena *a, const struct view *v, const struct row *row)
+{
+	const char *table = plain(a, row, "table");
+
+	if (!mk_streq(table, v->tables[0]) && !mk_streq(table, v->tables[1]))
+		return false;
+	if (v->scope == ACCOUNT || v->scope == ROOMS)
+		return (strchr(plain(a, row, "user"), '@') != NULL) == (v->scope == ROOMS);
+	return v->scope == ALL || (row->old_type != NULL) == (v->scope == OLD_PUBSUB);
+}
+
+static bool take_old_type(struct mk_inst *pubsub, const void *fns, void *row)
+{
+	const struct mk_pubsub_svc *svc = fns;
+
+	if (svc->size > offsetof(struct mk_pubsub_svc, old_node_type))
+		((struct row *)row)->old_type = svc->old_node_type(pubsub);
+	return false;
+}
+
+struct mk_str export_csv(struct mk_inst *i, struct mk_arena *a, const struct mk_json *rows, unsigned index,
 	const char **name_out)
 {
 	const struct view *v = &views[index];
 	struct text t = { .arena = a };
+	struct row row = { 0 };
 
 	for (size_t k = 0; k < mk_json_count(rows); k++) {
-		const char *table = plain(a, mk_json_at(rows, k), "table");
-
-		if (!mk_streq(table, v->tables[0]) && !mk_streq(table, v->tables[1]))
+		row.json = mk_json_at(rows, k);
+		if (k == 0)
+			mk_service_each(i, mk_strz(plain(a, &row, "domain")), "pubsub", 1, take_old_type,
+				&row);
+		if (!belongs_in(a, v, &row))
 			continue;
 		if (t.n == 0)
 			add_line(&t, v, NULL);
-		add_line(&t, v, mk_json_at(rows, k));
+		add_line(&t, v, &row);
 	}
 	*name_out = v->file;
 	return (struct mk_str){ t.z, t.n };

@@ -108,7 +108,7 @@ static bool write_directory(const struct zip *z)
 	return write_all(z->fd, z->directory.bytes, z->directory.n) && write_all(z->fd, end.bytes, end.n);
 }
 
-static bool write_zip(int fd, struct mk_str json)
+static bool write_zip(struct mk_inst *i, int fd, struct mk_str json)
 {
 	struct zip z = { .fd = fd };
 	struct mk_json *rows = NULL;
@@ -117,7 +117,7 @@ static bool write_zip(int fd, struct mk_str json)
 	for (unsigned k = 0; is_ok && k < EXPORT_CSV_FILES; k++) {
 		struct mk_arena *a = mk_arena_new();
 		const char *name;
-		struct mk_str csv = export_csv(a, rows, k, &name);
+		struct mk_str csv = export_csv(i, a, rows, k, &name);
 
 		is_ok = csv.n == 0 || write_file(&z, name, csv);
 		mk_arena_free(&a);
@@ -157,7 +157,7 @@ static void create(struct export *e, DIR *dir)
 	} else if (fd < 0) {
 		fail(e, "file_creation_permission_denied_error", "The file can't be created");
 	} else {
-		if (!write_zip(fd, e->rows)) {
+		if (!write_zip(e->run->inst, fd, e->rows)) {
 			fail(e, "internal_server_error", "The file can't be written");
 			unlinkat(dirfd(dir), e->name, 0);
 		}

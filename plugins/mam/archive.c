@@ -12,6 +12,7 @@
  */
 #include <meerkat/append.h>
 #include <meerkat/delivery.h>
+#include <meerkat/export.h>
 #include <meerkat/reads.h>
 #include <stdatomic.h>
 
@@ -1036,4 +1037,46 @@ int svc_erase(struct mk_inst *i, struct mk_store *st, const struct mk_jid *owner
 	if (s == MK_STORE_OK)
 		s = mk_delete_range(st, &archive_box, partition, NULL, NULL);
 	return code_of(s);
+}
+
+/* ---- a user's messages in rooms (meerkat/export.h) ------------------------------------- */
+
+static int export_message(const struct mk_export *e, const struct mk_row *row)
+{
+	return mk_value_str(&row->v[BOX_STANZA]).n != 0 ? e->add(e->arg, &archive_box, row) : 0;
+}
+
+/* day: a row of archive_days. In a room's archive the peer is the author. */
+static int export_day(const struct mk_export *e, const struct mk_row *day)
+{
+	const struct box_range all = { .after = e->since, .before = INT64_MAX, .with = mk_jid_bare(e->user) };
+	const struct box_range r = day_range(&all, day->v[3].as.i);
+	struct bounds b;
+
+	bounds_make(&b, &r);
+	return r.after < r.before ? mk_export_each_row(e, &archive_box, day->v, &b.range, export_message) : 0;
+}
+
+static int export_room(const struct mk_export *e, const struct mk_row *first)
+{
+	const struct mk_str owner = mk_value_str(&first->v[1]);
+	const struct mk_value after[] = { mk_text(mk_jid_bare(e->user)), mk_int(INT64_MIN) };
+	const struct mk_value before[] = { after[0], mk_int(INT64_MAX) };
+	const struct mk_range r = { .size = sizeof r, .after = after, .before = before };
+	bool is_room = owner.n != 0 && memchr(owner.p, '@', owner.n) != NULL;
+
+	return is_room ? mk_export_each_row(e, &archive_days, first->v, &r, export_day) : 0;
+}
+
+static int export_rooms(struct mk_inst *i, const struct mk_export *e)
+{
+	(void)i;
+	return mk_export_each_partition(e, &archive_days, export_room);
+}
+
+int archive_start(struct mk_inst *i)
+{
+	static const struct mk_export_svc svc = { sizeof svc, export_rooms };
+
+	return mk_service_offer(i, MK_EXPORT, 1, &svc);
 }

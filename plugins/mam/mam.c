@@ -475,7 +475,7 @@ static int start(struct mk_inst *i)
 	    (r = mk_reconcile_register(i, &reconcile_ops)) < 0 ||
 	    (r = bound_start(i)) < 0 || (r = prefs_start(i)) < 0 || (r = portable_start(i)) < 0 ||
 	    (r = nodes_start(i)) < 0 || (r = mk_read_at_login(&archive_cursor)) < 0 ||
-	    (r = mk_service_offer(i, "archive", 1, &svc)) < 0 ||
+	    (r = mk_service_offer(i, "archive", 1, &svc)) < 0 || (r = archive_start(i)) < 0 ||
 	    (r = mk_quota_add(i, &archive_quota)) < 0 ||
 	    (r = mk_every(i, RETRACT_EVERY_MS, retract_step)) < 0 ||
 	    (r = mk_cluster_every(i, KEEP_EVERY_MS, keep_step)) < 0) {

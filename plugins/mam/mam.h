@@ -49,6 +49,7 @@ extern const struct mk_table archive_box, archive_days, archive_text,
 	archive_old_ids;
 
 void archive_load(void);
+int  archive_start(struct mk_inst *i);
 /* Rows of archive_days may have been erased. Any thread. */
 void days_forget(void);
 

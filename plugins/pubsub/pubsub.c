@@ -207,6 +207,8 @@ static int start(struct mk_inst *i)
 	if (err == 0)
 		err = table_start();
 	if (err == 0)
+		err = export_start(i);
+	if (err == 0)
 		err = requests_start(i);
 	if (err == 0)
 		err = disco_start(i);

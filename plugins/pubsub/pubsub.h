@@ -194,6 +194,8 @@ int nodes_count(struct call *c, const char *creator, uint32_t limit, uint64_t *n
 /* A page of those whose names lie between two exclusive bounds. */
 int nodes_between(struct call *c, const char *after, const char *before, struct node **out, uint32_t *n_out,
 	bool *more_out);
+/* Offers MK_EXPORT. */
+int export_start(struct mk_inst *i);
 /* A mk_removal_fn for a disabled domain: the nodes that user has made at its service have no creator. */
 int nodes_orphan(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user, struct mk_str domain);
 

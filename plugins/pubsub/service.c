@@ -146,10 +146,17 @@ static int svc_may_read(struct mk_inst *i, struct mk_store *st, const struct mk_
 	return err == 0 && who_may_read(&n.config, &w) != NULL ? -MK_EPERM : err;
 }
 
+static const char *svc_old_node_type(struct mk_inst *i)
+{
+	const struct pubsub_conf *c = mk_inst_conf(i);
+
+	return pep_mode(i) == PEP_YES ? NULL : c->hometree ? "hometree" : "flat";
+}
+
 int service_start(struct mk_inst *i)
 {
 	static const struct mk_pubsub_svc service = { sizeof service, svc_get, svc_items, svc_publish,
-		svc_retract, svc_configure, svc_remove, svc_may_read, svc_publish_copy };
+		svc_retract, svc_configure, svc_remove, svc_may_read, svc_publish_copy, svc_old_node_type };
 
 	return mk_service_offer(i, "pubsub", 1, &service);
 }

@@ -13,6 +13,7 @@
  */
 #include "pubsub.h"
 
+#include <meerkat/export.h>
 #include <meerkat/move.h>
 #include <meerkat/reconcile.h>
 
@@ -1085,4 +1086,49 @@ int people_erase(struct call *c)
 	if (err == 0)
 		err = erase_rows(c, &tie_table, NULL);
 	return err == 0 ? erase_rows(c, &affil_table, NULL) : err;
+}
+
+/* ---- a user's nodes and items at the service (meerkat/export.h) --------------------------- */
+
+/* Only owners may read a node's options, and its creator may have given it away. */
+static int export_node(const struct mk_export *e, const struct mk_row *row)
+{
+	const struct mk_value key[] = { row->v[N_DOMAIN], mk_textz(""), row->v[N_NODE], row->v[N_CREATOR] };
+	struct mk_value v[N_COLUMNS];
+	struct mk_row affil;
+	enum mk_store_status s = mk_get(e->st, &affil_table, key, &affil);
+
+	if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
+		return -MK_EIO;
+	memcpy(v, row->v, sizeof v);
+	if (s != MK_STORE_OK || affil.v[A_AFFILIATION].as.i != AFFIL_OWNER)
+		v[N_CONFIG] = v[N_ITEMS] = v[N_LAST] = mk_absent();
+	return e->add(e->arg, &node_table, &(struct mk_row){ v, N_COLUMNS, row->version });
+}
+
+static int export_item(const struct mk_export *e, const struct mk_row *row)
+{
+	const struct mk_str by = mk_value_str(&row->v[I_PUBLISHER]), user = mk_jid_bare(e->user);
+	bool is_own = (by.n == user.n || (by.n > user.n && by.p[user.n] == '/')) &&
+		mk_str_eq((struct mk_str){ by.p, user.n }, user);
+
+	return is_own && row->v[I_SEQ].as.i > e->since ? e->add(e->arg, &item_table, row) : 0;
+}
+
+static int export_service(struct mk_inst *i, const struct mk_export *e)
+{
+	const struct mk_value partition[] = { mk_text(mk_jid_domain(e->user)), mk_textz("") };
+	const struct mk_value equals[N_COLUMNS] = { [N_CREATOR] = mk_text(mk_jid_bare(e->user)) };
+	const struct mk_range all = { .size = sizeof all }, own = { .size = sizeof own, .equals = equals };
+	int err = mk_export_each_row(e, &node_table, partition, &own, export_node);
+
+	(void)i;
+	return err == 0 ? mk_export_each_row(e, &item_table, partition, &all, export_item) : err;
+}
+
+int export_start(struct mk_inst *i)
+{
+	static const struct mk_export_svc svc = { sizeof svc, export_service };
+
+	return mk_service_offer(i, MK_EXPORT, 1, &svc);
 }

@@ -483,6 +483,49 @@ def test_personal_data_has_csv_files(s, root, people, connect):
     assert "offline" not in files
 
 
+def test_personal_data_at_rooms_and_the_pubsub_service(make_server, connect):
+    s = make_server({"host_types": {"people": {"compatibility": "mongooseim", "plugins": {
+        "muc-light": {"host": "groups.@HOST@"}, "pubsub": {"pep": "mod_pubsub_old"}}}}}, start=False)
+    s.http = s.add_http(admin_user="root", admin_password="geheim")
+    root = Script(s.start(), ("root", "geheim"))
+    anna, ben = s.account("anna"), s.account("ben")
+    phone, desk = (connect(a, server=s) for a in (anna, ben))
+
+    def pubsub(c, xml, ns=""):
+        c.iq("set", "<pubsub xmlns='http://jabber.org/protocol/pubsub%s'>%s</pubsub>" % (ns, xml),
+             to="pubsub." + s.domain)
+
+    def files(name):
+        root("gdpr.retrievePersonalData", username="anna", domain=s.domain, resultFilepath=name)
+        with zipfile.ZipFile(next(pathlib.Path(s.path("")).rglob(name))) as z:
+            return {n[:-4]: list(csv.reader(io.StringIO(z.read(n).decode())))[1:] for n in z.namelist()[1:]}
+    pubsub(phone, "<create node='hers'/>")
+    pubsub(desk, "<create node='his'/>")
+    pubsub(desk, "<affiliations node='his'><affiliation jid='%s' affiliation='publisher'/></affiliations>"
+           % anna.jid, "#owner")
+    for c, item in (phone, "a"), (desk, "b"):
+        pubsub(c, "<publish node='his'><item id='%s'><x xmlns='urn:x'/></item></publish>" % item)
+    pubsub(phone, "<subscribe node='hers' jid='%s'/>" % anna.jid)
+    phone.message(desk.jid, "private")
+    for domain, n in (s.domain, 70), (mk.server.OTHER, 1):    # more than a page
+        room = "tea@groups." + domain
+        owner = ben.jid if domain == s.domain else s.account(domain=domain).jid
+        root("muc_light.createRoom", "jid", mucDomain="groups." + domain, owner=owner, id="tea")
+        root("muc_light.inviteUser", room=room, sender=owner, recipient=anna.jid)
+        root("muc_light.sendMessageToRoom", room=room, from_=owner, body="not hers")
+        for k in range(n):
+            phone.send("<message type='groupchat' to='%s'><body>%d</body></message>" % (room, k))
+        phone.until(lambda e, last=str(n - 1): mk.text(e, "body") == last)
+    found = files("first.zip")
+    assert [row[1].split("body>")[1] for row in found["mam_muc"]] == ["%d</" % k for k in range(70)]
+    assert len(found["mam_pm"]) == 1
+    assert [row[:2] for row in found["pubsub_payloads"]] == [["his", "a"]]
+    assert (found["pubsub_nodes"], found["pubsub_subscriptions"]) == ([["hers", "flat"]], [["hers"]])
+    root("account.removeUser", "jid", user=anna.jid)
+    s.account("anna")
+    assert not files("next-owner-of-the-name.zip")
+
+
 def test_light_rooms_that_are_not_logged(lean):
     lean.ask("domain.addDomain", "status", domain="quiet.test", hostType="staff")
     owner, room = "anna@quiet.test", "tea@muclight.quiet.test"

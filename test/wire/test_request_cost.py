@@ -74,6 +74,12 @@ def test_an_export_is_sent_in_pieces(s):
         assert api("GET", "/api/v1/accounts/%s/usage" % s.user.jid)[0] == 200
 
 
+def test_users_cannot_have_the_whole_domain_searched(s):
+    for who, status in (basic(s.user.jid, s.user.password), 403), (basic(*ROOT), 200):
+        with Api(s.http, who) as api:
+            assert api.ask("HEAD", "/api/v1/accounts/%s/data?services=true" % s.user.jid).status == status
+
+
 def test_unread_exports_are_limited_and_freed(s):
     path, who = "/api/v1/accounts/%s/data" % s.user.jid, basic(s.user.jid, s.user.password)
 

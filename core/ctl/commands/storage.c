@@ -3,9 +3,13 @@
  */
 #include "ctl/commands/commands.h"
 
+#include <meerkat/export.h>
+#include <meerkat/slot.h>
+
 #include "domain/domain.h"
 #include "account/account.h"
 #include "account/missing_keys.h"
+#include "account/removal.h"
 #include "account/rights.h"
 #include "store/store.h"
 #include "base/ban.h"
@@ -188,15 +192,53 @@ static int export_row(void *arg, const struct mk_table *t, const struct mk_row *
 	}
 	return c->err;
 }
+
+struct service_search { struct mk_export export; int result; };
+
+static bool search_service(struct mk_inst *i, const void *fns, void *arg)
+{
+	struct service_search *s = arg;
+
+	s->result = -MK_EIO;
+	if (mk_inst_enter(i)) {
+		s->result = ((const struct mk_export_svc *)fns)->search(i, &s->export);
+		mk_inst_leave(i);
+	}
+	return s->result == 0;
+}
+
+static int export_services(struct mk_cmd *c, struct mk_store *st, const struct mk_jid *user)
+{
+	struct service_search s = { .export = { sizeof s.export, st, user, 0, export_row, c } };
+
+	if (mk_removal_time(st, user, &s.export.since) < 0)
+		return -MK_EIO;
+	mk_service_each(NULL, mk_jid_domain(user), MK_EXPORT, 1, search_service, &s);
+	return s.result;
+}
+
+static const struct mk_arg export_args[] = {
+	{ "jid", MK_ARG_JID, false, "the account's bare JID" },
+	{ "services", MK_ARG_FLAG, true,
+		"for administrators: add what the user wrote in the domain's rooms and PubSub service" },
+	{ 0 }
+};
 COMMAND_FOR(MK_CMD_FOR_DOMAIN | MK_CMD_FOR_ACCOUNT, MK_CMD_HERE, storage_export, "storage export",
 	"GET /accounts/{jid}/data",
 	"Prints all that is stored about a user, except "
 	"passwords.",
-	mk_args_account, NULL, .result = "[table, *]")
+	export_args, NULL, .result = "[table, *]")
 {
-	int r = mk_store_export(st, mk_cmd_arg_jid(c, "jid"), export_row, c);
+	const struct mk_jid *user = mk_cmd_arg_jid(c, "jid");
+	int r;
 
 	UNUSED;
+	/* Its cost grows with the domain, not with the user's data. */
+	if (mk_cmd_flag(c, "services") && mk_cmd_asked_by(c)->account != NULL)
+		return mk_cmd_fail(c, -MK_EPERM, "only administrators may search the services");
+	r = mk_store_export(st, user, export_row, c);
+	if (r == 0 && mk_cmd_flag(c, "services"))
+		r = export_services(c, st, user);
 	if (c->err != 0)
 		return c->err;
 	if (r == -MK_EAGAIN)

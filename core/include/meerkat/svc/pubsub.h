@@ -67,6 +67,9 @@ struct mk_pubsub_svc {
 	int (*publish_copy)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *service,
 		const char *node, const struct mk_pubsub_item *item,
 		const struct mk_pubsub_option *options, uint32_t n);
+	/* Since 1.67: what MongooseIM's mod_pubsub_old calls the type of the service's nodes; static. NULL
+	 * with `pep: yes`, which stands for its newer module. Any thread. */
+	const char *(*old_node_type)(struct mk_inst *i);
 };
 
 /* publish_copy, or publish if the giver is older than 1.61. */
