@@ -485,7 +485,8 @@ def test_personal_data_has_csv_files(s, root, people, connect):
 
 def test_personal_data_at_rooms_and_the_pubsub_service(make_server, connect):
     s = make_server({"host_types": {"people": {"compatibility": "mongooseim", "plugins": {
-        "muc-light": {"host": "groups.@HOST@"}, "pubsub": {"pep": "mod_pubsub_old"}}}}}, start=False)
+        "muc-light": {"host": "groups.@HOST@", "message_rate": 0},
+        "pubsub": {"pep": "mod_pubsub_old"}}}}}, start=False)
     s.http = s.add_http(admin_user="root", admin_password="geheim")
     root = Script(s.start(), ("root", "geheim"))
     anna, ben = s.account("anna"), s.account("ben")
