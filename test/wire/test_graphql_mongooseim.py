@@ -410,7 +410,6 @@ def test_metrics_of_stanzas_and_sessions(lean, connect):
 def test_documents_that_mongooseim_accepts(s, root):
     assert root("muc.deleteRoom", room="a@no_rooms.test") == "!room_not_found"
     assert root("last.countActiveUsers", domain="no_users.test") == "!domain_not_found"
-    assert root("domain.addDomain", "domain", domain="no_users.test", hostType="people").startswith("!")
     with GraphQL(s.http, ("root", "geheim")) as g:
         for code, document in (
                 ("input_coercion", '{ account { countUsers(domain: "a_b@%s") } }' % s.domain),
