@@ -1090,7 +1090,7 @@ int people_erase(struct call *c)
 
 /* ---- a user's nodes and items at the service (meerkat/export.h) --------------------------- */
 
-/* Only owners may read a node's options, and its creator may have given it away. */
+/* Only owners may read a node's options. Its creator is one, unless an affiliation says otherwise. */
 static int export_node(const struct mk_export *e, const struct mk_row *row)
 {
 	const struct mk_value key[] = { row->v[N_DOMAIN], mk_textz(""), row->v[N_NODE], row->v[N_CREATOR] };
@@ -1101,7 +1101,7 @@ static int export_node(const struct mk_export *e, const struct mk_row *row)
 	if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
 		return -MK_EIO;
 	memcpy(v, row->v, sizeof v);
-	if (s != MK_STORE_OK || affil.v[A_AFFILIATION].as.i != AFFIL_OWNER)
+	if (s == MK_STORE_OK && affil.v[A_AFFILIATION].as.i != AFFIL_OWNER)
 		v[N_CONFIG] = v[N_ITEMS] = v[N_LAST] = mk_absent();
 	return e->add(e->arg, &node_table, &(struct mk_row){ v, N_COLUMNS, row->version });
 }

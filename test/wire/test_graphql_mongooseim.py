@@ -485,7 +485,7 @@ def test_personal_data_has_csv_files(s, root, people, connect):
 def test_personal_data_at_rooms_and_the_pubsub_service(make_server, connect):
     s = make_server({"host_types": {"people": {"compatibility": "mongooseim", "plugins": {
         "muc-light": {"host": "groups.@HOST@", "message_rate": 0},
-        "pubsub": {"pep": "mod_pubsub_old"}}}}}, start=False)
+        "pubsub": {"pep": "mod_pubsub_old", "push_nodes": "yes"}}}}}, start=False)
     s.http = s.add_http(admin_user="root", admin_password="geheim")
     root = Script(s.start(), ("root", "geheim"))
     anna, ben = s.account("anna"), s.account("ben")
@@ -500,6 +500,7 @@ def test_personal_data_at_rooms_and_the_pubsub_service(make_server, connect):
         with zipfile.ZipFile(next(pathlib.Path(s.path("")).rglob(name))) as z:
             return {n[:-4]: list(csv.reader(io.StringIO(z.read(n).decode())))[1:] for n in z.namelist()[1:]}
     pubsub(phone, "<create node='hers'/>")
+    pubsub(phone, "<create node='phone' type='push'/>")
     pubsub(desk, "<create node='his'/>")
     pubsub(desk, "<affiliations node='his'><affiliation jid='%s' affiliation='publisher'/></affiliations>"
            % anna.jid, "#owner")
@@ -520,7 +521,8 @@ def test_personal_data_at_rooms_and_the_pubsub_service(make_server, connect):
     assert [row[1].split("body>")[1] for row in found["mam_muc"]] == ["%d</" % k for k in range(70)]
     assert len(found["mam_pm"]) == 1
     assert [row[:2] for row in found["pubsub_payloads"]] == [["his", "a"]]
-    assert (found["pubsub_nodes"], found["pubsub_subscriptions"]) == ([["hers", "flat"]], [["hers"]])
+    assert found["pubsub_nodes"] == [["hers", "flat"], ["phone", "push"]]
+    assert found["pubsub_subscriptions"] == [["hers"]]
     root("account.removeUser", "jid", user=anna.jid)
     s.account("anna")
     assert not files("next-owner-of-the-name.zip")
