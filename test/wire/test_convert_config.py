@@ -244,6 +244,11 @@ def test_domain_administrators_and_the_limit_of_accounts(config):
 """).has(" admin:", "max_accounts: 30").passes_check()
 
 
+def test_mongooseims_apps_may_make_short_passwords(config):
+    made = config("mongooseim.toml", HOSTS + "[modules.mod_register]")
+    made.has("password_min: 1").reports(CHANGED, "any length")
+
+
 def test_tls_early_data(config):
     made = config("mongooseim.toml", HOSTS + """[[listen.c2s]]
   port = 5223

@@ -330,6 +330,8 @@ static void read_register(struct host *h, struct node *module)
 	take_options(reg, OPTIONS(RANGE("password_strength", "password_strength", AS_NUMBER, 0, 1000, NULL),
 		OPTION("welcome_message.body", "welcome", AS_TEXT),
 		OPTION("welcome_message.subject", "welcome_subject", AS_TEXT)), module);
+	set(reg, "password_min", "1");
+	note(CHANGED, "register: passwords may have any length, as before; consider raising `password_min`");
 	if (group_is_empty(&names.allowed))
 		set(reg, "removal", "false");
 	EACH(watcher, get(module, "registration_watchers"))
