@@ -9,6 +9,7 @@
  */
 #include <meerkat/move.h>
 #include <meerkat/auth.h>
+#include <meerkat/certificates.h>
 #include <meerkat/login.h>
 #include <meerkat/server.h>
 #include "stream/sasl.h"
@@ -38,9 +39,27 @@ static bool any_scram(const struct mk_dispatch *d, enum mk_hash h)
 	return false;
 }
 
+bool mk_origin_may_use_certificate(const char *origin, const char *host, const struct mk_conf_list *sites)
+{
+	if (origin == NULL)
+		return true;
+	for (uint32_t k = 0; k < sites->n; k++)
+		if (strcmp(sites->v[k], "*") != 0 && mk_origin_eq(sites->v[k], origin))
+			return true;
+	return host != NULL && mk_origin_eq(mk_arena_printf(mk_turn_arena(), "https://%s", host), origin);
+}
+
+void mk_stream_ignore_certificate(struct mk_stream *st)
+{
+	if (st->login != NULL)
+		st->login->ignores_certificate = true;
+}
+
 /* What it has shown, or NULL. */
 static const struct mk_tls_chain *client_chain(const struct mk_stream *st)
 {
+	if (st->login != NULL && st->login->ignores_certificate)
+		return NULL;
 	if (st->link != NULL && st->link->is_apart)
 		return mk_apart_chain(st->link);
 	return mk_conn_is_secure(st->conn) ? mk_tls_peer(st->conn->tls) : NULL;

@@ -106,6 +106,7 @@ struct mk_login {
 	struct mk_task at_home;        /* calls that, when the account may go on */
 	mk_usec began, stepped;        /* when it was admitted; its last step before login */
 	uint16_t attempts;             /* failed ones, in thirds: sasl.c        */
+	bool ignores_certificate;      /* mk_stream_ignore_certificate          */
 	bool speaks_xmpp;              /* it has sent a stream header           */
 	bool has_extra_time;           /* its timer was renewed                 */
 	uint8_t inline_waits;          /* a bind waits by mk_inline_wait        */

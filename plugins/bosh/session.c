@@ -338,17 +338,6 @@ static struct session *session_asked_for(struct mk_inst *i, const struct request
 	return s;
 }
 
-/* Only a site that `origins` names may use a browser's certificate. */
-static bool may_use_certificate(const struct settings *c, const struct request *r)
-{
-	const char *origin = r->http->header(r->req, "Origin");
-
-	for (uint32_t k = 0; origin != NULL && k < c->origins.n; k++)
-		if (strcmp(c->origins.v[k], "*") != 0 && mk_origin_eq(c->origins.v[k], origin))
-			return true;
-	return origin == NULL;
-}
-
 void session_begin(struct mk_inst *i, struct request *r)
 {
 	const struct settings *c = mk_inst_conf(i);
@@ -380,7 +369,8 @@ void session_begin(struct mk_inst *i, struct request *r)
 			is_legacy);
 		return;
 	}
-	if (may_use_certificate(c, r))
+	if (mk_origin_may_use_certificate(r->http->header(r->req, "Origin"), r->http->header(r->req, "Host"),
+	    &c->origins))
 		mk_stream_copy_certificate(s->stream, r->http->link(r->req));
 	mk_metric_add(i, M_OPEN, 1);
 	mk_metric_add(i, M_ACCEPTED, 1);

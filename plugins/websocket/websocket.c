@@ -8,6 +8,7 @@
  */
 #include <meerkat/check.h>
 #include <meerkat/auth.h>
+#include <meerkat/certificates.h>
 #include <meerkat/compatibility.h>
 #include <meerkat/plugin.h>
 #include <meerkat/svc/http.h>
@@ -459,6 +460,8 @@ static void on_request(struct mk_inst *i, const struct mk_http *h, struct mk_htt
 	h->set(r, "Sec-WebSocket-Accept", accept);
 	h->set(r, "Sec-WebSocket-Protocol", "xmpp");
 
+	bool may_use_certificate = mk_origin_may_use_certificate(h->header(r, "Origin"), h->header(r, "Host"),
+		&s->origins);
 	struct mk_str rest;
 	struct mk_framing_conf conf = { .size = sizeof conf, .keepalive_ms = s->ping,
 		.see_other_uri = s->see_other_uri };
@@ -470,6 +473,8 @@ static void on_request(struct mk_inst *i, const struct mk_http *h, struct mk_htt
 	mk_metric_add(i, M_ACCEPTED, 1);
 	mk_link_give(ws->link, i, &link_ops, ws);
 	ws->stream = mk_stream_over(ws->link, &framing, &conf);
+	if (!may_use_certificate)
+		mk_stream_ignore_certificate(ws->stream);
 	if (rest.n > 0)
 		on_data(ws->link, rest.p, rest.n);
 }

@@ -18,6 +18,7 @@ from cryptography.hazmat.primitives import hashes, serialization  # noqa: E402
 from cryptography.x509.oid import ExtendedKeyUsageOID  # noqa: E402
 
 from mk import oddcerts  # noqa: E402
+from mk.ws import WsClient  # noqa: E402
 
 DOMAIN = "meerkat.test"
 NS = "urn:xmpp:saslcert:1"
@@ -132,6 +133,30 @@ def test_over_bosh(make_server, authority):
         return post(headers, auth, rid=2, sid=sid)[0].tag.endswith("success")
     assert logs_in() and logs_in(Origin="https://ours.test")
     assert not logs_in(Origin="https://theirs.test")
+
+
+def test_other_sites_get_no_certificate_login_over_websocket(make_server, authority):
+    s = make_server({"host_types": {"people": {"plugins": {
+        "certificates": {"ca_file": authority.ca_file},
+        "websocket": {"origins": ["*", "https://ours.test"]}}}}}, start=False)
+    port = s.add_http(tls="direct", client_certificates=True)
+    folder = authority.sign(s.start().account().jid)
+    tls = ssl.create_default_context(cafile=s.cafile)
+    tls.load_cert_chain(folder + "/fullchain.pem", folder + "/privkey.pem")
+
+    class Browser(WsClient):
+        def raw(self, port=None):
+            super().raw(port)
+            self.sock = tls.wrap_socket(self.sock, server_hostname=DOMAIN)
+
+    def logs_in(origin):
+        with Browser(s) as c:
+            c.origin = origin
+            c.connect(port).open()
+            c.send("<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism='EXTERNAL'>=</auth>")
+            return c.recv().tag.endswith("success")
+    assert logs_in(None) and logs_in("https://ours.test") and logs_in("https://" + DOMAIN)
+    assert not logs_in("https://theirs.test")
 
 
 def test_several_addresses(serve, external, authority):

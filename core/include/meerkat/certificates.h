@@ -38,6 +38,13 @@ MK_API bool mk_certificate_name(const char *host, char name_out[MK_LINK_NAME]);
 /* Since 1.67. Once, right after mk_stream_apart: the client of st may log in with the certificate that it has
  * shown on like, if any. A browser may show its certificate for any site's script, so check the origin. */
 MK_API void mk_stream_copy_certificate(struct mk_stream *st, const struct mk_link *like);
+/* Since 1.67. Right after mk_stream_over: the client of st may not log in with its certificate. */
+MK_API void mk_stream_ignore_certificate(struct mk_stream *st);
+/* Since 1.67, on a worker: that check, for the header fields Origin and Host, which may be NULL. True for
+ * what is no browser, for the server's own pages, and for one of `sites` other than "*". */
+struct mk_conf_list;
+MK_API bool mk_origin_may_use_certificate(const char *origin, const char *host,
+	const struct mk_conf_list *sites);
 
 MK_END_DECLS
 #endif
