@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 #include <cmocka.h>
+#include <meerkat/compatibility.h>
 
 #include "base/cluster_ops.h"
 #include "base/log.h"
@@ -65,6 +66,7 @@ struct mk_domain *mk_domain_of(const struct mk_jid *j)
 	return is_disabled ? NULL : mk_domain_find_any(d.p, d.n);
 }
 
+bool mk_domain_emulates_mongooseim(const struct mk_jid *j) { (void)j; return false; }
 struct mk_arena *mk_store_arena(struct mk_store *st) { (void)st; return arena; }
 
 void mk_journal_forget_account(const struct mk_jid *user, int64_t until_ms) { (void)user, (void)until_ms; }

@@ -58,6 +58,7 @@ d push-why push-test
 da push-remove account-features
 d register-welcome register-welcome-set register-welcome-remove
 s inbox-empty-bins
+d inbox-settle
 s upload-remove upload-clean
 d bookmarks-convert blocking-reports antispam-lists antispam-read
 d pubsub-list pubsub-show pubsub-set pubsub-delete
