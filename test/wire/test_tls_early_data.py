@@ -21,9 +21,15 @@ def s_client(port, *options):
             "-groups", "X25519", *options]
 
 
-def talk(server, data, *options):
-    return subprocess.run(s_client(server.port_tls, *options), input=data + "</stream:stream>", text=True,
-                          capture_output=True, timeout=60).stdout
+def talk(server, data, *options, until=b"</stream:features>"):
+    """Ends the stream after the answer: a closed session gets none."""
+    out = b""
+    with subprocess.Popen(["timeout", "60", *s_client(server.port_tls, *options)], bufsize=0,
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE) as p:
+        p.stdin.write(data.encode())
+        while until not in out and (more := p.stdout.read(65536)):
+            out += more
+        return (out + p.communicate(b"</stream:stream>")[0]).decode()
 
 
 def resumption(server, device, tmp_path):
@@ -64,7 +70,7 @@ def test_early_data_counts_only_after_the_handshake(make_server, connect, tmp_pa
         assert replay.recv(1) == b"\x16"
         device.login()
 
-    out = talk(s, "<iq type='get' id='later'><ping xmlns='urn:xmpp:ping'/></iq>", *options)
+    out = talk(s, "<iq type='get' id='later'><ping xmlns='urn:xmpp:ping'/></iq>", *options, until=b"'later'")
     assert "Early data was accepted" in out
     assert out.index("<success") < out.index("id='later'")
     with pytest.raises(AuthFailed):

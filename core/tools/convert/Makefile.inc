@@ -44,7 +44,7 @@ endif
 
 fuzz_programs += core/tools/convert/lua_fuzz
 core_tools_convert_lua_fuzz_SOURCES = core/tools/convert/lua.c core/tools/convert/lua_fuzz.c \
-	core/tools/convert/lua_value.c core/tools/convert/out.c core/tools/convert/uploads.c \
+	core/tools/convert/lua_value.c core/tools/convert/out.c core/tools/convert/order.c core/tools/convert/uploads.c \
 	core/tools/convert/groups.c
 core_tools_convert_lua_fuzz_CPPFLAGS = $(CORE_CPPFLAGS) -I$(srcdir)
 core_tools_convert_lua_fuzz_CFLAGS = $(CORE_CFLAGS)
