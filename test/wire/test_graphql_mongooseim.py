@@ -528,9 +528,13 @@ def test_personal_data_at_rooms_and_the_pubsub_service(make_server, connect):
     assert not files("next-owner-of-the-name.zip")
 
 
-def test_light_rooms_that_are_not_logged(lean):
+def test_light_rooms_that_are_not_logged(lean, connect):
     lean.ask("domain.addDomain", "status", domain="quiet.test", hostType="staff")
     owner, room = "anna@quiet.test", "tea@muclight.quiet.test"
     lean.command("account register", jid=owner, password="secret")
     lean.ask("muc_light.createRoom", "jid", mucDomain="muclight.quiet.test", owner=owner, id="tea")
+    ben = connect(lean.account(), server=lean, presence="")
+    lean.ask("muc_light.inviteUser", room=room, sender=owner, recipient=ben.bare)
+    lean.ask("muc_light.sendMessageToRoom", room=room, from_=owner, body="hi")
+    ben.until(lambda e: mk.text(e, "body") == "hi")
     assert lean.ask("muc_light.getRoomMessages", "stanzas { sender }", room=room) == {"stanzas": []}
