@@ -4,7 +4,6 @@
 #include "tls/export.h"
 
 #include <gnutls/crypto.h>
-#include "conf/node.h"
 #include "tls/files.h"
 #include "tls/issue.h"
 #include "base/ban.h"
@@ -46,13 +45,11 @@ int mk_tls_export(const struct mk_tls_cert_conf *conf, struct mk_tls_export *out
 {
 	struct mk_tls_export e = { .not_after_s = INT64_MAX }, keys = { 0 };
 	struct mk_tls_cert_conf quiet = *conf;
-	struct mk_diag ignored = { 0 };
 	struct mk_tls_files files;
 	int r;
 
 	quiet.may_fail = false;
-	r = mk_tls_files_read(&quiet, &ignored, &files);
-	mk_diag_fini(&ignored);
+	r = mk_tls_files_read(&quiet, NULL, &files);
 	if (r < 0)
 		return r;
 	mk_buf_need(&keys.pem, (size_t)files.n * KEY_BYTES);

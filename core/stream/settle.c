@@ -1,5 +1,5 @@
 /*
- * route/settle.c - brings an account that moves to rest, and forgets it (meerkat/move.h)
+ * stream/settle.c - brings an account that moves to rest, and forgets it (meerkat/move.h)
  *
  * Runs in jobs, while nothing new is routed to the account.
  */
