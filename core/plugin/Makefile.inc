@@ -1,4 +1,4 @@
-libcore_a_SOURCES += core/plugin/start.c
+libcore_a_SOURCES += core/plugin/start.c core/plugin/debugger.c core/plugin/debugger.h
 pkginclude_HEADERS += core/include/meerkat/start.h
 libcore_a_SOURCES += core/plugin/async.c core/plugin/async.h
 pkginclude_HEADERS += core/include/meerkat/async.h core/include/meerkat/gauge.h core/include/meerkat/pool.h

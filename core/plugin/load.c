@@ -20,6 +20,7 @@
 
 #include "base/crash.h"
 #include "conf/node.h"
+#include "plugin/debugger.h"
 #include "base/ban.h"
 
 static bool name_is_fine(const char *name)
@@ -203,6 +204,7 @@ static const struct mk_plugin *load_fd(int fd, const char *name, const char *pat
 		mk_diag_add(d, "%s: can't be loaded%s%s", path, *why == ':' ? "" : ": ", why);
 		return NULL;
 	}
+	mk_debugger_add_file(h, fd);
 	*(void **)&entry = dlsym(h, "mk_plugin_entry");
 	if (entry == NULL) {
 		mk_diag_add(d, "%s: not a plugin: it has no symbol 'mk_plugin_entry'", path);

@@ -263,11 +263,21 @@ void mk_segment_drop(struct mk_segments *s, struct mk_segment *g)
 	g->is_dropped = true;
 }
 
+/* Address space without memory, at that address unless it is NULL. gcore would write all its gigabytes. */
+static void *reserve(void *at, size_t bytes)
+{
+	void *p = mmap(at, bytes, PROT_NONE,
+	               (at != NULL ? MAP_FIXED : 0) | MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+
+	if (p != MAP_FAILED)
+		madvise(p, bytes, MADV_DONTDUMP);
+	return p;
+}
+
 void mk_segment_free(struct mk_segments *s, struct mk_segment *g)
 {
 	mk_segment_drop(s, g);
-	mmap(g->base, (size_t)1 << s->shift, PROT_NONE,
-	     MAP_FIXED | MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+	reserve(g->base, (size_t)1 << s->shift);
 	mk_free(atomic_load(&g->forwards));
 	atomic_store(&g->forwards, NULL);
 	mk_free((void *)(uintptr_t)g->replaced);
@@ -488,8 +498,7 @@ int mk_segments_open(struct mk_segments *s, const char *dir, uint32_t segment_by
 	 * many more than files can be: addresses cost nothing. */
 	s->slots = (unsigned)(max_bytes / segment_bytes) * SLOTS_PER_FILE + workers * 4 + files;
 	do {
-		s->area = mmap(NULL, (size_t)s->slots << s->shift, PROT_NONE,
-		               MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+		s->area = reserve(NULL, (size_t)s->slots << s->shift);
 	} while (s->area == MAP_FAILED && (s->slots /= 2) > workers * 4 + files);
 	if (s->area == MAP_FAILED) {
 		mk_diag_add(d, "there is no address space for the journal: %s", strerror(errno));
