@@ -1,5 +1,6 @@
 """Stands between a client and a server, and does to their connections what networks do."""
 
+import contextlib
 import socket
 import threading
 import time
@@ -22,7 +23,8 @@ class Relay:
         self.pairs = set()
         self.lock = threading.Lock()
         self.listener.listen(64)
-        threading.Thread(target=self.accept, daemon=True).start()
+        self.acceptor = threading.Thread(target=self.accept, daemon=True)
+        self.acceptor.start()
 
     def accept(self):
         while True:
@@ -42,8 +44,18 @@ class Relay:
             pair = (client, server)
             with self.lock:
                 self.pairs.add(pair)
-            for a, b, sends in ((client, server, True), (server, client, False)):
-                threading.Thread(target=self.pump, args=(pair, a, b, sends), daemon=True).start()
+            threading.Thread(target=self.serve, args=pair, name="relay", daemon=True).start()
+
+    def serve(self, client, server):
+        """Closes the sockets only after both pumps have ended, since a new connection reuses descriptors."""
+        pair = (client, server)
+        answers = threading.Thread(target=self.pump, args=(pair, server, client, False), daemon=True)
+        answers.start()
+        self.pump(pair, client, server, True)
+        answers.join()
+        with self.lock:
+            client.close()
+            server.close()
 
     def pump(self, pair, a, b, sends):
         try:
@@ -70,17 +82,17 @@ class Relay:
     def end(self, pair):
         with self.lock:
             self.pairs.discard(pair)
-        for s in pair:
-            try:
-                s.shutdown(socket.SHUT_RDWR)
-            except OSError:
-                pass
-            s.close()
+            for s in pair:
+                with contextlib.suppress(OSError):
+                    s.shutdown(socket.SHUT_RDWR)
 
     def cut(self):
         for pair in list(self.pairs):
             self.end(pair)
 
     def close(self):
+        with contextlib.suppress(OSError):
+            self.listener.shutdown(socket.SHUT_RDWR)       # ends accept()
+        self.acceptor.join(5)
         self.listener.close()
         self.cut()
