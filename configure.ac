@@ -123,6 +123,12 @@ AC_SUBST([PAM_LIBS])
 AM_CONDITIONAL([HAVE_PAM], [test "$have_pam" = yes])
 PKG_CHECK_MODULES([CMOCKA], [cmocka], [have_cmocka=yes], [have_cmocka=no])
 AM_CONDITIONAL([HAVE_CMOCKA], [test "$have_cmocka" = yes])
+AC_MSG_CHECKING([whether the simulator of the tests can be built])
+AC_COMPILE_IFELSE([AC_LANG_PROGRAM([[#include <sys/prctl.h>
+#include <sys/syscall.h>]], [[return __x86_64__ + __LP64__ + __GLIBC__ + PR_SYS_DISPATCH_ON + SYS_epoll_pwait2;]])],
+	[have_sim=yes], [have_sim=no])
+AC_MSG_RESULT([$have_sim])
+AM_CONDITIONAL([HAVE_SIM], [test "$have_sim" = yes])
 
 WHOLE_CORE="-Wl,--whole-archive libcore.a -Wl,--no-whole-archive"
 AC_SUBST([WHOLE_CORE])

@@ -2,6 +2,7 @@ include test/bench/Makefile.inc
 include test/plugins/Makefile.inc
 include test/compat/Makefile.inc
 include test/model/Makefile.inc
+include test/sim/Makefile.inc
 
 EXTRA_DIST += test/README.md test/lint.sh test/tsan.supp test/pytest.ini \
 	test/allowed-skips.txt test/line_coverage.py test/conftest.py test/docs test/lib test/wire test/security

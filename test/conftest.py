@@ -23,7 +23,7 @@ import mk  # noqa: E402
 import mk.coven  # noqa: E402
 import mk.federation  # noqa: E402
 
-pytest_plugins = ["mk.fixtures"]
+pytest_plugins = ["mk.fixtures", "sim.plugin"]
 
 
 @pytest.hookimpl(hookwrapper=True)

@@ -5,3 +5,4 @@ EXTRA_DIST += test/model/README.md test/model/run test/model/__init__.py test/mo
 	test/model/known_faults.py test/model/model.py test/model/outside.py \
 	test/model/runner.py test/model/seen.py test/model/shrink.py test/model/steps.py \
 	test/model/story.py test/model/test_harness.py test/model/test_model.py
+EXTRA_DIST += test/model/player.py

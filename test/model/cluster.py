@@ -9,7 +9,7 @@ import shutil
 import socket
 import time
 
-from mk import database
+from mk import database, sim
 from mk.client import TIMEOUT
 from mk.nodes import CA, SLOW_DETECTOR, Nodes, states, where
 from mk.process import freeze, thaw
@@ -60,8 +60,8 @@ def node_certificates():
 class ThreeNodes(OneServer):
     """network: the model's Network, which says what is broken. Nodes are named as in cast.NODES.
 
-    The failure detector is slowed down except while until_faults_are_noticed() waits for it. So a node that
-    stalls on a loaded machine is not declared unreachable."""
+    In real time, the failure detector is slowed down except while until_faults_are_noticed() waits for it.
+    So a node that stalls on a loaded machine is not declared unreachable."""
 
     DOMAINS = []
 
@@ -84,8 +84,10 @@ class ThreeNodes(OneServer):
         ca, certificates = node_certificates()
         server.config["cluster"] = {
             "name": name, "address": addresses.pop(k), "seeds": addresses, "secret": Nodes.secret, "ca": ca,
-            "certificate": certificates[name], "failover_delay": SLOW_DETECTOR,
-            "session_copies": session_copies}
+            "certificate": certificates[name], "session_copies": session_copies}
+        if sim.is_active():            # its machines share 127.0.0.1, where the event sink listens
+            return
+        server.config["cluster"]["failover_delay"] = SLOW_DETECTOR
         sink = self.sink.socket.getsockname()
         with server.inside():
             listener = socket.create_server(sink)
@@ -136,7 +138,8 @@ class ThreeNodes(OneServer):
 
     def until_faults_are_noticed(self):
         """Until each running node counts exactly the nodes of its side as members."""
-        needs_detector = (self.network.cuts or self.network.paused) and not self._views_are_right()
+        needs_detector = (not sim.is_active() and (self.network.cuts or self.network.paused) and
+                          not self._views_are_right())
         if needs_detector:
             self._set_failover_delay("0")
         wait_for("each node sees the nodes of its side", self._views_are_right)

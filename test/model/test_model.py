@@ -1,11 +1,11 @@
 """The seeds that every test run plays. `test/model/run` plays any others."""
 
+import textwrap
+
 import pytest
 
-from model import known_faults, runner, steps
+from model import runner, steps
 from model.cluster import why_not_possible
-
-SHRINKING_SECONDS = 60
 
 
 def seeds(always, heavy):
@@ -15,10 +15,11 @@ def seeds(always, heavy):
 
 def play(seed, federated=False, cluster=False, regions=False):
     plot = steps.generate(seed, federated=federated, cluster=cluster, regions=regions)
-    failure = runner.failure_of(plot)
-    if failure:
-        pytest.fail(runner.report("seed_%d" % seed, plot, failure, known_faults.of(federated, cluster),
-                                  SHRINKING_SECONDS), pytrace=False)
+    outcome = runner.outcome_of(plot, seed)
+    if outcome.failure:
+        where = ["--federated"] * federated + ["--cluster"] * cluster + ["--regions"] * regions
+        text = "%s\n%s" % (outcome.failure, outcome.how_to_replay(seed, *where))
+        pytest.fail(textwrap.indent(text, "E   "), pytrace=False)
 
 
 @pytest.mark.parametrize("seed", seeds(range(1, 16), range(16, 41)))
@@ -33,7 +34,7 @@ def test_federated_seed(seed):
 
 @pytest.mark.parametrize("seed", seeds([8, 13], [3, 4, 5, 6, 7, 9, 10, 11, 12]))
 def test_cluster_seed(seed):
-    if why_not_possible():
+    if not runner.starts_simulations() and why_not_possible():
         pytest.skip(why_not_possible())
     play(seed, cluster=True)
 

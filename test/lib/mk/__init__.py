@@ -25,6 +25,7 @@ light.py    rooms of MUC Light
 disk.py     records writes and syncs, and computes what a power cut leaves of them
 regions.py  servers that are regions of one domain, and the network between them
 relay.py    spoils connections that go through it
+sim.py      faults of disks, clocks and the network, inside a simulation
 terminal.py programs in a terminal, and what a person types there
 database.py what tests do to a database server; postgres.py, mariadb.py and redis.py start one
 backends.py  what the tests of storage backends share, such as a ledger of messages

@@ -12,6 +12,7 @@ import subprocess
 import tempfile
 import time
 
+from .process import descendants
 from .relay import Relay
 
 # Which database the tests of databases use.
@@ -116,16 +117,7 @@ class Database:
         shutil.rmtree(self.folder, ignore_errors=True)
 
     def processes(self):
-        found = [self.process.pid]
-        for stat in glob.glob("/proc/[0-9]*/stat"):
-            try:
-                with open(stat) as f:
-                    fields = f.read().rsplit(")", 1)[1].split()
-            except OSError:
-                continue
-            if int(fields[1]) == self.process.pid:
-                found.append(int(stat.split("/")[2]))
-        return found
+        return [self.process.pid, *descendants(self.process.pid)]
 
     def _signal(self, number):
         for pid in self.processes():

@@ -31,7 +31,7 @@ class Postgres(Database):
     """
     sync: with fsync, for tests that count on what a crash leaves.
     tls: (certificate, key) to listen with TLS on 127.0.0.1, port `port`.
-    wal_segment: MB of the files of the write-ahead log.
+    wal_segment: MB of the files of the write-ahead log; in a simulation always 1.
     """
 
     kind, user, ends, crashes = "pgsql", "postgres", signal.SIGINT, signal.SIGQUIT
@@ -58,9 +58,13 @@ class Postgres(Database):
                               "ssl_key_file=" + self.path("server.key")]
         else:
             self.settings += ["listen_addresses="]
+        template = os.environ.get("MEERKAT_POSTGRES_TEMPLATE")
+        if template:
+            subprocess.run(["cp", "-r", template, self.path("data")], check=True)
         self.own(self.folder)
-        self.command(os.path.join(self.bin, "initdb"), "-D", self.path("data"), "-U", "test",
-                     "-A", "trust", "-E", "UTF8", "--locale=C", "-N", "--wal-segsize=%d" % wal_segment)
+        if not template:
+            self.command(os.path.join(self.bin, "initdb"), "-D", self.path("data"), "-U", "test",
+                         "-A", "trust", "-E", "UTF8", "--locale=C", "-N", "--wal-segsize=%d" % wal_segment)
         self.start()
 
     def run(self):
@@ -160,6 +164,13 @@ class Postgres(Database):
         """For new connections of that user."""
         self.psql("ALTER ROLE %s SET default_transaction_read_only = on" % name)
         return lambda: self.psql("ALTER ROLE %s RESET default_transaction_read_only" % name)
+
+
+def make_template() -> None:
+    """Leaves a data folder in TMPDIR, which simulations copy instead of running initdb."""
+    server = Postgres(wal_segment=1)
+    server.stop()
+    os.rename(server.path("data"), os.path.join(os.environ["TMPDIR"], "template"))
 
 
 def shared():

@@ -16,7 +16,7 @@ import tempfile
 import time
 import weakref
 
-from . import certs, database, plugins, results
+from . import certs, database, plugins, results, sim
 from .client import Client
 from .process import kill_and_wait, named
 
@@ -304,7 +304,8 @@ class Server:
             for lock in self.locks:
                 lock.close()
             if self.own_folder and not os.environ.get("MEERKAT_TEST_KEEP"):
-                shutil.rmtree(self.folder, ignore_errors=True)
+                # A simulation keeps the logs for --keep, and its files end with it.
+                shutil.rmtree(self.path("data") if sim.is_active() else self.folder, ignore_errors=True)
 
     def _daemons(self):
         """Its meerkatd processes, as (pid, whether it has ended). The last one serves.

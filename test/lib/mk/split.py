@@ -2,8 +2,13 @@
 
 import contextlib
 import ctypes
+import itertools
 import os
 import subprocess
+from collections.abc import Iterable
+from typing import Any
+
+from . import sim
 
 CLONE_NEWNET = 0x40000000
 
@@ -14,7 +19,7 @@ def _run(holder, *words):
                    capture_output=True, timeout=30)
 
 
-class Machines:
+class Namespaces:
     """
     Machines(3): so many namespaces on one switch, which lies in a namespace of its own. Nothing
     leaves them. OSError: this user, or this machine, may not make any.
@@ -104,3 +109,42 @@ class Machines:
             p.wait()
             p.stdout.close()
         self.holders = []
+
+
+class SimulatedMachines(Namespaces):
+    """Machines of a simulation, where namespaces cannot serve: their TCP would retransmit in real time."""
+
+    def __init__(self, count: int) -> None:
+        self.count = count
+        self.down: set[int] = set()
+        self.apart: set[int] = set()
+        self.lost: set[tuple[int, int]] = set()
+
+    @staticmethod
+    def address(k: int) -> str:
+        return sim.address(k + 1)
+
+    def _change(self, faults: set[Any], members: Iterable[Any], is_broken: bool) -> None:
+        (faults.update if is_broken else faults.difference_update)(members)
+        for a, b in itertools.permutations(range(self.count), 2):
+            is_cut = (a, b) in self.lost or bool({a, b} & self.down) or len({a, b} & self.apart) == 1
+            sim.set_cut(a + 1, b + 1, is_cut)
+
+    def link(self, k: int, up: bool) -> None:
+        self._change(self.down, [k], not up)
+
+    def part(self, machines: Iterable[int], apart: bool) -> None:
+        self._change(self.apart, machines, apart)
+
+    def way(self, k: int, to: int, up: bool) -> None:
+        self._change(self.lost, [(k, to)], not up)
+
+    def inside(self, k: int) -> contextlib.AbstractContextManager[None]:
+        return sim.machine(k + 1)
+
+    def close(self) -> None:
+        for faults in self.down, self.apart, self.lost:
+            self._change(faults, list(faults), False)
+
+
+Machines = SimulatedMachines if sim.is_active() else Namespaces

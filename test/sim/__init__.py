@@ -1,0 +1,1 @@
+"""Runs tests in a deterministic simulation (README.md). Tests cause faults through mk.sim."""

@@ -1,0 +1,114 @@
+"""The pytest plugin for the marker `simulated`.
+
+The marked tests of one file run in one simulation, under a second pytest. In the first pytest, a
+SimulatedTest stands for each of them and reports its result."""
+
+from __future__ import annotations
+
+import functools
+import json
+import os
+import re
+import zlib
+from collections.abc import Generator, Sequence
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import mk.sim
+
+from . import launch
+
+# The second pytest writes each result between two ASCII record separators.
+RESULT = re.compile("\x1e(.*?)\x1e")
+_is_notice_due = False
+
+
+def command_for(arguments: Sequence[str]) -> list[str]:
+    return [*launch.PYTHON, "-m", "pytest", "-c", "test/pytest.ini", "--rootdir", "test", "-q",
+            "-p", "no:cacheprovider", "-o", "faulthandler_timeout=0", *arguments]
+
+
+class Simulation:
+    """Runs when the first of its tests needs a result."""
+
+    def __init__(self, seed: int) -> None:
+        self.seed = seed
+        self.tests: list[str] = []
+
+    @functools.cached_property
+    def run(self) -> launch.Run:
+        return launch.simulate(self.seed, command_for(self.tests))
+
+    def results_of(self, nodeid: str) -> list[dict[str, Any]]:
+        return [r for r in map(json.loads, RESULT.findall(self.run.output)) if r["test"] == nodeid]
+
+    def how_to_replay(self, started_at: float) -> str:
+        tests = "\n".join(self.tests)
+        if len(self.tests) > 1:
+            listing = Path(launch.CACHE, "tests-%08x" % zlib.crc32(tests.encode()))
+            listing.write_text(tests + "\n")
+            tests = "@%s" % listing
+        return "E   replay: %s\nE   under gdb, add: --gdb %.3f (trace %s)" % (
+            launch.command_line("test/sim/run", "--seed", self.seed, tests), started_at, self.run.trace)
+
+
+class SimulatedTest(pytest.Item):
+    def __init__(self, *, simulation: Simulation, **arguments: Any) -> None:
+        super().__init__(**arguments)
+        self.simulation = simulation
+        simulation.tests.append("test/" + self.nodeid)
+
+    def reportinfo(self) -> tuple[Path, int, str]:
+        return self.path, 0, self.name
+
+    def runtest(self) -> None:
+        results = self.simulation.results_of(self.nodeid)
+        problems = [r["text"] for r in results if r["outcome"] == "failed"]
+        if not any(r["when"] == "teardown" for r in results):
+            problems.append("E   the simulation ended before this test did:\n" +
+                            RESULT.sub("", self.simulation.run.output)[-4000:])
+        if problems:
+            replay = self.simulation.how_to_replay(results[0]["time"] if results else 0)
+            pytest.fail("\n".join([*problems, replay]), pytrace=False)
+        for result in results:
+            if result["outcome"] == "skipped":
+                pytest.skip(result["text"])
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> Generator[None, None, None]:
+    yield                              # other plugins select tests first
+    if mk.sim.is_active():
+        mk.sim.begin()
+        return
+    simulations: dict[tuple[Path, int], Simulation] = {}
+    for k, item in enumerate(items):
+        if not (mark := item.get_closest_marker("simulated")):
+            continue
+        if not launch.why_not_possible():
+            seed = mark.kwargs.get("seed", 0)
+            simulation = simulations.setdefault((item.path, seed), Simulation(seed))
+            items[k] = SimulatedTest.from_parent(item.parent, name=item.name, simulation=simulation)
+        elif mark.kwargs.get("only"):
+            item.add_marker(pytest.mark.skip(reason="no simulation: %s" % launch.why_not_possible()))
+
+
+def pytest_runtest_logreport(report: pytest.TestReport) -> None:
+    global _is_notice_due
+    _is_notice_due |= "simulated" in report.keywords or report.nodeid.startswith("model/")
+    if not mk.sim.is_active():
+        return
+    if isinstance(report.longrepr, tuple):
+        text = report.longrepr[2].removeprefix("Skipped: ")
+    else:
+        text = "\n".join([report.longreprtext, report.capstdout, report.capstderr]) if report.failed else ""
+    result = {"test": report.nodeid, "when": report.when, "outcome": report.outcome, "text": text.rstrip(),
+              "time": mk.sim.now()}
+    os.write(1, b"\x1e%s\x1e" % json.dumps(result).encode())
+
+
+def pytest_terminal_summary(terminalreporter: Any) -> None:
+    if _is_notice_due and not mk.sim.is_active() and launch.why_not_possible():
+        terminalreporter.write_line(launch.real_time_notice())
