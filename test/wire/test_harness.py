@@ -101,3 +101,14 @@ def test_a_skip_fails_unless_it_is_listed(tmp_path, source, passes):
                        capture_output=True, text=True, timeout=120)
     assert (p.returncode == 0) == passes, p.stdout
     assert ("allowed-skips.txt does not allow" in p.stdout) != passes
+
+
+@pytest.mark.parametrize("length,piece", [(40000, 16384), (40000, 1000), (100, 1)])
+def test_an_element_is_read_as_soon_as_its_last_byte_has_come(length, piece):
+    """Newer versions of expat would wait for more input, if a tag came in several pieces."""
+    reader = mk.xml.StreamReader()
+    reader.feed(b"<stream>")
+    data = b"<iq><response body='%s'/></iq>" % (b"x" * length)
+    for at in range(0, len(data), piece):
+        reader.feed(data[at:at + piece])
+    assert [kind for kind, _ in reader.events] == ["open", "element"]

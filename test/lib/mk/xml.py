@@ -1,6 +1,8 @@
 """An incremental reader of XMPP streams, on expat: a parser that shares
 nothing with the server's, so that what both accept is really XML."""
 
+import ctypes
+import pyexpat
 import xml.etree.ElementTree as ET
 from xml.parsers import expat
 from xml.sax.saxutils import escape, quoteattr
@@ -82,6 +84,22 @@ def esc(s):
     return escape(s, {'"': "&quot;", "'": "&apos;"})
 
 
+# Debian 12 added this function to its expat 2.5, but its Python can't call it.
+_set_deferral = getattr(ctypes.PyDLL(getattr(pyexpat, "__file__", None)),
+                        "XML_SetReparseDeferralEnabled", None)
+
+
+def _disable_reparse_deferral(parser: expat.XMLParserType) -> None:
+    """After an incomplete tag, expat would not parse again until its input has doubled. A stream may
+    send nothing more, so a complete stanza would stay unread."""
+    if _set_deferral:
+        # CPython keeps the XML_Parser in the first field after the object's header.
+        is_set = _set_deferral(ctypes.c_void_p.from_address(id(parser) + object.__basicsize__), 0) & 0xff
+        assert is_set, "expat refuses to disable reparse deferral"
+    elif hasattr(parser, "SetReparseDeferralEnabled"):
+        parser.SetReparseDeferralEnabled(False)
+
+
 class StreamReader:
     """feed() bytes; events are ('open', attributes), ('element', Element),
     ('close', None), in order. Anything that isn't XML raises expat.ExpatError."""
@@ -92,6 +110,7 @@ class StreamReader:
         self._builder = None
         # A character that no namespace can hold: expat refuses one that does.
         self._p = expat.ParserCreate(namespace_separator="\x01")
+        _disable_reparse_deferral(self._p)
         self._p.buffer_text = True
         self._p.StartElementHandler = self._start
         self._p.EndElementHandler = self._end
