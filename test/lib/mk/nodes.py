@@ -1,5 +1,6 @@
-"""Servers that are one cluster, on one PostgreSQL (with MEERKAT_TEST_STORAGE=mysql on one MariaDB),
-each at a loopback address of its own."""
+"""Servers that are one cluster, each at a loopback address of its own. They share one PostgreSQL; with
+MEERKAT_TEST_STORAGE=mysql one MariaDB. With MEERKAT_TEST_STORAGE=dqlite they need no database server, and
+`db` is None unless the test brings one."""
 
 import contextlib
 import itertools
@@ -67,13 +68,16 @@ class Nodes:
     def __init__(self, count=3, changes=None, db=None, detector=False):
         self.failover_delay = "0" if detector else SLOW_DETECTOR
         self.ca = CA()
-        self.db = db or database.shared(KIND)
+        on_dqlite = os.environ.get("MEERKAT_TEST_STORAGE") == "dqlite"
+        self.db = db or (None if on_dqlite else database.shared(KIND))
         self.schema = "nodes-%d-%d" % (os.getpid(), next(_schemas))
         self.servers = []
         for _ in range(count):
             self.add(changes=changes)
 
     def storage(self):
+        if self.db is None:
+            return {"default": "dqlite", "backends": {"dqlite": {"max_size": "1GB"}}}
         return {"default": KIND, "backends": {
             KIND: {"threads": 2, **self.db.settings_for(self.schema)}}}
 
@@ -82,6 +86,10 @@ class Nodes:
         k = len(self.servers)
         name = name or "abcdefghijklmnopqrstuvwxyz"[k]
         s = Server({"storage": self.storage()})
+        if self.db is not None:
+            s.config["storage"]["backends"].pop("dqlite", None)
+        elif k == 0:
+            s.start().stop()           # only a single server creates the database; nodes join one
         s.name = name
         s.config["cluster"] = {
             "name": name, "address": "127.0.0.%d:%d" % (k + 2, s.new_port()), "secret": self.secret,
@@ -108,10 +116,13 @@ class Nodes:
         return self
 
     def meet(self):
-        """Until each sees all others."""
+        """Until each sees all others, and dqlite has its voters."""
         names = {s.name for s in self.servers}
         for s in self.servers:
             until_sees(s, **{n: "alive" for n in names - {s.name}})
+        if self.db is None:
+            from .dqlite import eventually, roles      # it imports this module
+            eventually(lambda: len(roles(self[0])["voters"]) == min(3, len(names)))
 
     def set_failover_delay(self, delay):
         self.failover_delay = delay
