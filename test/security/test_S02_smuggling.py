@@ -124,9 +124,8 @@ def test_odd_namespaces(pair, connect, account, uri):
     a.send("<message to='%s' type='chat' id='u'><x xmlns='%s'/></message>" % (b.jid, uri))
     try:
         a.ping()
-        got, _ = fence(a, b)
-        for m in got:
-            assert m[0].tag in ("{%s}x" % uri, "x"), to_str(m)
+        (m,), _ = fence(a, b)
+        assert m[0].tag in ("{%s}x" % uri, "x"), to_str(m)
     except StreamError as e:
         assert e.condition in ("not-well-formed", "bad-namespace-prefix", "invalid-namespace",
                                "bad-format", "restricted-xml")

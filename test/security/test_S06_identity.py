@@ -78,8 +78,7 @@ def test_answers_of_somebody_else(pair, account, connect):
     b.expect("iq", id="secret")
     c.send("<iq type='result' id='secret' to='%s'><q xmlns='mk:q'>forged</q></iq>" % a.jid)
     got, _ = fence(c, a)
-    for g in got:
-        assert g.get("from") == c.jid
+    assert [g.get("from") for g in got] == [c.jid]
 
 
 # ---- resumption (XEP-0198) ---------------------------------------------------------
@@ -135,10 +134,7 @@ def test_resumption_before_login(connect, account):
     stranger = connect()
     stranger.start()
     stranger.send("<resume xmlns='%s' previd='%s' h='0'/>" % (NS.SM, id_))
-    try:
-        assert name(stranger.recv()) == "failed"
-    except StreamClosed:
-        pass
+    stranger.expect("failed", NS.SM)
     c.ping()
 
 

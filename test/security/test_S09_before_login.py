@@ -143,7 +143,7 @@ def test_connections_of_one_address(make_server, connect):
         try:
             extra.connect()
             extra.open()
-        except (StreamClosed, AssertionError, OSError):
+        except (StreamClosed, ConnectionError):
             refused_ += 1
     assert refused_ == 3
     for u in users:
@@ -163,7 +163,7 @@ def test_connections_of_one_address(make_server, connect):
             c = connect(server=s).connect()
             c.open()
             break
-        except (StreamClosed, AssertionError, OSError):
+        except (StreamClosed, ConnectionError):
             assert time.monotonic() < deadline
 
 

@@ -126,7 +126,7 @@ def test_4_1_to_4_5_accounts(s, connect, boss):
         c.until(lambda e: False)
     done(Run(boss, "disable-user").fills(accountjids=new.jid))
     assert done(Run(boss, "get-disabled-users-list")).values("disableduserjids") == [new.jid]
-    with pytest.raises(Exception, match="account-disabled"):
+    with pytest.raises(mk.AuthFailed, match="account-disabled"):
         connect(new, server=s)
     done(Run(boss, "reenable-user").fills(accountjids=new.jid))
     done(Run(boss, "change-user-password").fills(accountjid=new.jid, password="M3rcut10"))

@@ -10,7 +10,7 @@ import ssl
 
 import pytest
 
-from mk import AuthFailed, Server, StreamError, bosh, certs, child, children, text
+from mk import AuthFailed, Server, StreamClosed, StreamError, bosh, certs, child, children, text
 from mk.http import Http
 
 x509 = pytest.importorskip("cryptography.x509")
@@ -347,7 +347,7 @@ def test_a_listener_with_client_ca(authority, tmp_path):
         lax = s.add_http(tls="direct", client_ca=str(file), unsafe_self_signed_clients=True)
         s.config["listeners"][0]["client_ca"] = str(file)
         s.start()
-        with s.client(s.account()) as c, pytest.raises((OSError, AssertionError)):
+        with s.client(s.account()) as c, pytest.raises((ssl.SSLError, ConnectionError, StreamClosed)):
             c.login()
         with s.client(s.account()) as c:
             c.certificate = good

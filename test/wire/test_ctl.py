@@ -569,7 +569,7 @@ def test_check_config_needs_no_server(s, tmp_path):
     assert re.search(r"bad\.yml:2:3: .*workerz.*workers", p.stderr), p.stderr
     p = run(s, "check-config", s.path("meerkat.yml"))
     assert p.returncode == 0 and p.stdout == "the configuration is valid, but has warnings\n", p.stderr
-    assert all(": warning: " in line for line in p.stderr.splitlines())
+    assert p.stderr and all(": warning: " in line for line in p.stderr.splitlines())
 
 
 @pytest.mark.parametrize("right,wrong,complaint", [

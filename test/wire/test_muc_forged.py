@@ -81,11 +81,9 @@ def test_from(muc):
     room, x, y = muc.populated("x", "y")
     x.send("<message type='groupchat' to='%s' from='%s'><body>I am y</body></message>" % (
         room.jid, room.at("y")))
-    try:
-        got = room.settled(x, y)
-    except Exception:
-        return                                  # the stream was ended: invalid-from
-    assert [m for m in messages(got[1]) if nick(m) == "y"] == []
+    x.expect_stream_error("invalid-from")
+    y.until(lambda e: e.get("type") == "unavailable" and nick(e) == "x", keeps=lambda e: True)
+    assert messages(room.settled(y)[0]) == []
 
 
 def test_invitation_from_a_client(muc):

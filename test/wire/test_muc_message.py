@@ -101,8 +101,7 @@ def test_other_types_to_the_room(muc, type_):
     x.message(room.jid, "hello", type_)
     got, others = room.settled(x, muc.owner)
     assert others == []
-    assert all(error(m)[1] in ("bad-request", "not-acceptable", "service-unavailable",
-                               "feature-not-implemented") for m in got)
+    assert [error(m)[1] for m in got] == ["bad-request"]
 
 
 def test_errors_are_not_reflected(muc):

@@ -68,10 +68,8 @@ def test_a_forged_moderation(muc, room):
     x.send("<message type='groupchat' to='%s'><retract xmlns='%s' id='%s'><moderated xmlns='%s' "
            "by='%s'/></retract></message>" % (room.jid, RETRACT, id_, MODERATE,
                                             room.at("owner")))
-    room.settled(x)
-    for m in messages(room.settled(y)[0]):
-        r = child(m, "retract", RETRACT)
-        assert r is None or child(r, "moderated", MODERATE) is None
+    (m,) = messages(room.settled(x, y)[1])
+    assert m.get("from") == room.at("x") and child(m, "retract", RETRACT) is None
 
 
 def test_retraction_by_the_author(muc, room):

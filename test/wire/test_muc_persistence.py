@@ -9,7 +9,7 @@ import time
 import pytest
 
 from mk import Client, child, children, element, name, text, to_str
-from mk.muc import MUC, Room, Stage, admin_item, codes, delay, error, nick, status, submit, user
+from mk.muc import MUC, Room, Stage, admin_item, codes, delay, error, status, submit, user
 
 pytestmark = pytest.mark.skipif(
     __import__("os").environ.get("MEERKAT_TEST_STORAGE") == "memory",
@@ -124,19 +124,21 @@ def test_a_room_that_becomes_persistent(stage):
 
 
 def test_occupants_are_told_of_the_end(stage):
-    """15.2: 332 when the service shuts down... as far as it still may."""
+    """15.2: 332 when the service shuts down."""
     muc = stage()
     room, x = muc.populated("x")
+    muc.server.ctl("plugin", "stop", "muc", "people")
+    for c in x, muc.owner:
+        assert codes(c.expect("presence", type="unavailable", from_=room.at(c.nick))) == {110, 332}
+
+
+def test_a_server_that_stops_ends_the_streams_of_occupants(stage):
+    """RFC 6120 4.9.3.20. Sessions end before rooms, so only occupants from other servers get 332 then
+    (test_s2s_drain.py)."""
+    muc = stage()
+    _, x = muc.populated("x")
     muc.server.stop()
-    got = []
-    try:
-        while True:
-            got.append(x.recv())
-    except Exception:
-        pass
-    for p in got:
-        if name(p) == "presence" and p.get("type") == "unavailable" and nick(p) == "x":
-            assert 332 in codes(p)
+    x.expect_stream_error("system-shutdown")
 
 
 def test_domain_removal_takes_rooms(stage):

@@ -132,7 +132,7 @@ def test_no_descriptors_left(make_server, connect):
         try:
             c.connect().open()
             break
-        except (StreamClosed, AssertionError, OSError):
+        except (StreamClosed, ConnectionError):
             assert time.monotonic() < deadline
             time.sleep(0.05)
     a.ping()
@@ -145,7 +145,7 @@ def test_limit_of_connections_per_address(make_server, connect):
     a = s.account()
     there = [connect(a, server=s) for _ in range(5)]
     c = connect(server=s)
-    with pytest.raises((StreamClosed, AssertionError, OSError)):
+    with pytest.raises((StreamClosed, ConnectionError)):
         c.connect().open()
     there[0].close()
     deadline = time.monotonic() + 30
@@ -153,7 +153,7 @@ def test_limit_of_connections_per_address(make_server, connect):
         try:
             connect(server=s).connect().open()
             break
-        except (StreamClosed, AssertionError, OSError):
+        except (StreamClosed, ConnectionError):
             assert time.monotonic() < deadline
 
 

@@ -402,10 +402,10 @@ def test_a_stopped_credential_source_lets_nobody_in(s, connect):
     connect(a, server=s).close()
     connect(a, server=s, mechanism="PLAIN").close()
     s.ctl("plugin", "stop", "internal", "people")
-    with pytest.raises((mk.AuthFailed, mk.StreamClosed, AssertionError)):
-        c = connect(server=s)
-        c.account = a
-        c.start()
+    c = connect(server=s)
+    c.account = a
+    c.start()
+    with pytest.raises(mk.AuthFailed):
         c.plain()
     s.ctl("plugin", "start", "internal", "people")
     connect(a, server=s, mechanism="PLAIN")

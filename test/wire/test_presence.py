@@ -457,7 +457,7 @@ def test_types_that_do_not_exist(friends, connect, type_):
     settled(y)
     x.send("<presence type='%s' id='t'/>" % type_)
     got = settled(x, y)
-    assert all(t == "error" for f, t in presences(got[0]) if f != b.jid), got[0]
+    assert [t for f, t in presences(got[0]) if f != b.jid] == ["error"], got[0]
     y.expect_nothing()
 
 
@@ -520,7 +520,7 @@ def test_reloading_the_roster_keeps_presence_going(make_server, connect):
     assert y.until(lambda e: e.get("type") == "unavailable").get("from") == x.jid
 
 
-def test_many_contacts(make_server, connect):
+def test_many_contacts_get_each_change(make_server, connect):
     s = make_server()
     a = s.account()
     hub = connect(a, server=s)

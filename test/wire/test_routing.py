@@ -256,8 +256,7 @@ def test_iq_without_to_is_for_the_account(account, connect):
 def test_message_to_the_server(account, connect, type_):
     c = connect(account())
     c.send("<message type='%s' id='s' to='meerkat.test'><body>x</body></message>" % type_)
-    for el in c.barrier():
-        assert el.get("type") == "error" and el.get("id") == "s", to_str(el)
+    assert [(el.get("type"), el.get("id")) for el in c.settle(c.domain)] == [("error", "s")]
 
 
 def test_message_to_a_resource_of_the_server(account, connect):
@@ -315,8 +314,7 @@ def test_priority_that_is_none(account, connect, priority):
     """RFC 6121 4.7.2.3: bad-request, or as 0; no harm in either."""
     c = connect(account())
     c.send("<presence id='p'><priority>%s</priority></presence>" % priority)
-    for el in c.barrier():
-        assert name(el) == "presence"
+    c.expect("presence", id="p")
     c.ping()
 
 

@@ -5,7 +5,7 @@ import base64
 import pytest
 
 import mk
-from mk import AuthFailed, NS, StreamClosed, StreamError, child, name, ns, to_str
+from mk import AuthFailed, NS, StreamError, child, name, ns, to_str
 from mk.xml import StreamReader
 from mk.scram import Scram, attributes, downgrade_hash
 
@@ -195,23 +195,18 @@ def test_abort(c):
 def test_out_of_turn(c, data):
     """No exchange goes on: a failure or the end of the stream, but no success."""
     c.send(data)
-    try:
-        el = c.recv()
-        assert name(el) == "failure", to_str(el)
+    if data.startswith(("<response", "<abort")):
+        c.expect("failure", NS.SASL)
         c.plain()
-    except StreamClosed:
-        pass
+    else:
+        c.expect_stream_error("policy-violation")
 
 
 def test_second_auth_within_an_exchange(c):
     c.auth("SCRAM-SHA-1", Scram("SCRAM-SHA-1", c.account.user, "x").first())
     c.expect("challenge", NS.SASL)
     c.auth("PLAIN", b"\0a\0b")
-    try:
-        el = c.recv()
-        assert name(el) == "failure", to_str(el)
-    except StreamClosed:
-        pass
+    c.expect("failure", NS.SASL)
 
 
 def test_stanza_within_an_exchange(c):

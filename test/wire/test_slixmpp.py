@@ -382,8 +382,11 @@ def test_wrong_password(play, account):
 
     async def story(server):
         c = Client(server, a)
-        with pytest.raises(AssertionError):
-            await c.go()
+        conditions = set()
+        c.add_event_handler("failed_auth", lambda failure: conditions.add(failure["condition"]))
+        c.connect(address=c.where, disable_starttls=False)
+        await asyncio.wait_for(c.started.wait(), TIMEOUT)
+        assert c.failure is not None and "not-authorized" in conditions
         c.abort()
     play(story)
 

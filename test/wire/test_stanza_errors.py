@@ -161,9 +161,7 @@ def test_unknown_message_type_is_normal(pair):
 def test_unknown_presence_type(c, type_):
     """RFC 6121 4.7.1: other values are not for us to guess at."""
     c.send("<presence type='%s' to='nobody-here@meerkat.test' id='p'/>" % type_)
-    for el in c.barrier():
-        assert el.get("type") == "error", to_str(el)
-        assert condition(el) == "bad-request"
+    assert condition(c.expect("presence", type="error", id="p")) == "bad-request"
 
 
 def test_extended_content_is_kept(pair):

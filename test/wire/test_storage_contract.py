@@ -353,7 +353,7 @@ def test_a_full_backend_keeps_messages_waiting_and_still_deletes(mapped, connect
         talk(a, b, 1, "later")
         s.wait_log("a storage backend is nearly full.*backend=weak bytes=1000 limit=1000")
         s.wait_log("a storage backend is full")
-        assert all(r["healthy"] for r in s.ctl_json("storage", "status"))
+        assert {r["healthy"] for r in s.ctl_json("storage", "status")} == {True}
     until(lambda: queued(s) == 0)
     assert query(b).bodies == ["later0"]
 

@@ -177,9 +177,9 @@ def test_to_oneself_and_to_nobody(ready, type_):
     for to in (c.bare, c.jid):
         send(c, type_, to, id_="self")
     c.send("<presence type='%s' id='none'/>" % type_)
-    for el in c.barrier():
-        assert name(el) == "presence" and el.get("type") == "error", to_str(el)
-        assert el.get("id") in ("self", "none")
+    got = [(name(el), el.get("type"), el.get("id")) for el in c.barrier()]
+    refused = () if type_.startswith("un") else ("self", "self", "none")
+    assert got == [("presence", "error", id_) for id_ in refused]
     assert c.roster() == {}
 
 

@@ -612,7 +612,7 @@ def test_a_stream_that_waits_counts_for_its_address(make_server):
             with mk.Client(s) as c:
                 c.connect().open()
             return False
-        except (StreamClosed, AssertionError, OSError):
+        except (StreamClosed, ConnectionError):
             return True
     waiting = [WsClient(s, account).start() for _ in range(3)]
     assert refused()

@@ -12,6 +12,7 @@ import subprocess
 import tempfile
 import threading
 import time
+import warnings
 
 from . import npm
 from .client import TIMEOUT
@@ -90,8 +91,8 @@ class Browser:
         try:
             if hasattr(self, "session"):
                 self.call("DELETE", self.session)
-        except (OSError, AssertionError):
-            pass
+        except (OSError, AssertionError) as e:
+            warnings.warn("the browser did not close its session: %s" % e)
         self.driver.terminate()
         try:
             self.driver.wait(20)

@@ -31,6 +31,10 @@ class StreamClosed(Exception):
     """The server ended the stream or the connection."""
 
 
+class NoStream(StreamClosed, AssertionError):
+    """The server ended the connection instead of opening a stream."""
+
+
 class StreamError(StreamClosed):
     def __init__(self, el):
         conditions = [c for c in children(el, xmlns=NS.STREAMS) if name(c) != "text"]
@@ -285,6 +289,8 @@ class Client:
 
     def opened(self):
         kind, self.header = self.event()
+        if kind == "end":
+            raise NoStream("no stream header but end")
         assert kind == "open", "no stream header but %s" % kind
         el = self.recv()
         self.is_(el, "features", NS.STREAM)

@@ -38,6 +38,7 @@ class Traffic:
         self.arrived = {}           # number: time and stanza-id of its first arrival, in their order
         self.twice = 0
         self.last_error = None
+        self.last_failure = None    # why a client last had to connect again
         self.repeated = 0           # with the same stanza-id, as a crash of the recipient's server may do
         self.is_sending, self.is_over = True, False
         self.is_receiving = threading.Event()
@@ -46,7 +47,7 @@ class Traffic:
 
     def start(self):
         self.threads[0].start()
-        assert self.is_receiving.wait(60), "the recipient could not log in"
+        assert self.is_receiving.wait(60), "the recipient could not log in: %r" % self.last_failure
         self.threads[1].start()
         return self
 
@@ -54,10 +55,12 @@ class Traffic:
         servers, account = who
         while not self.is_over:
             for server in servers:
-                with contextlib.suppress(OSError, StreamClosed, AuthFailed, AssertionError):
+                try:
                     client = Client(server, account).connect(server.port_plain)
                     with contextlib.closing(client.sock):
                         talk(self.log_in(client))
+                except (OSError, StreamClosed, AuthFailed, AssertionError) as e:
+                    self.last_failure = e
                 if not self.is_sending and talk == self.send:
                     return
             time.sleep(0.1)
