@@ -4,7 +4,7 @@ include test/compat/Makefile.inc
 include test/model/Makefile.inc
 include test/sim/Makefile.inc
 
-EXTRA_DIST += test/README.md test/lint.sh test/tsan.supp test/pytest.ini \
+EXTRA_DIST += test/README.md test/lint.sh test/lint test/tsan.supp test/pytest.ini \
 	test/allowed-skips.txt test/line_coverage.py test/conftest.py test/docs test/lib test/wire test/security
 # The autopkgtests of debian/tests run it.
 EXTRA_DIST += test/packages/chat.py

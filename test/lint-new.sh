@@ -3,11 +3,15 @@
 # lint-new.sh - clang-tidy, flake8 and mypy on files that are younger than these checks
 #
 #     test/lint-new.sh [FILE...]
+#     test/lint-new.sh --samples
 #
 # Without FILE it checks all files that git did not have at the commit `since`, and follows fewer
 # paths through each function: that takes a third of the time. The folder
 # build/ must be configured, and what is generated must be built. Ends with 1 if there is a
 # finding. .clang-tidy and test/flake8 tell what is asked for; mypy reads no tests.
+#
+# --samples checks the tools themselves: each file of test/lint/refused must be refused, with every
+# finding that it names after "expect:".
 #
 # If MEERKAT_CACHE names a folder, clang-tidy skips a file that it has passed before with the same text,
 # headers, checks and version.
@@ -16,12 +20,28 @@ set -uo pipefail
 cd "$(dirname "$0")/.." || exit 2
 since=a179b0e
 
+if [ "${1-}" = --samples ]; then
+	bad=0
+	for sample in test/lint/refused/*.{c,py}; do
+		output=$(test/lint-new.sh "$sample" 2>&1)
+		[ $? = 1 ] || { echo "$sample: not refused" && bad=1; }
+		expected=$(grep -oP 'expect: \K\S+' "$sample") || { echo "$sample: expects nothing" && bad=1; }
+		for finding in $expected; do
+			# clang-tidy quotes the source, comments included.
+			grep -v 'expect: ' <<<"$output" | grep -F -- "$finding" >/dev/null ||
+				{ echo "$sample: no finding $finding" && bad=1; }
+		done
+	done
+	[ $bad = 1 ] || echo 'all samples are refused'
+	exit $bad
+fi
+
 paths=()
 if [ $# = 0 ]; then
 	paths=(--extra-arg={-Xclang,-analyzer-config,-Xclang,max-nodes=75000})
 	# Old plugins in test/compat/abi stay as they were.
 	mapfile -t found < <(git diff -M --diff-filter=A --name-only "$since" -- \
-		'*.c' '*.py' ':!test/compat/abi')
+		'*.c' '*.py' ':!test/compat/abi' ':!test/lint/refused')
 	[ ${#found[@]} -gt 0 ] || { echo "no file is newer than $since, or git lacks that commit"; exit 2; }
 	set -- "${found[@]}"
 fi
@@ -39,7 +59,9 @@ for f; do
 	case $f in
 	*.c) c+=("$f") ;;
 	*.py) python+=("$f") ;;&
-	test/*.py | */test_*.py) ;;
+	*/test_*.py) ;;
+	test/lint/*.py) sources+=("$f") ;;
+	test/*.py) ;;
 	*.py) sources+=("$f") ;;
 	esac
 done

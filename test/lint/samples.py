@@ -1,0 +1,109 @@
+"""What each rule of test/lint.sh must refuse: {the beginning of the rule's text: {path: content}}."""
+
+import itertools
+
+_numbers = itertools.count()
+
+
+def each(pattern: str, *texts: str) -> dict[str, str]:
+    """A file for each text; its number replaces the * of the pattern."""
+    return {pattern.replace("*", "sample%d" % next(_numbers)): text + "\n" for text in texts}
+
+
+def code(*texts: str) -> dict[str, str]:
+    return each("core/route/*.c", *texts) | each("plugins/ping/*.h", *texts)
+
+
+def calls(names: str) -> dict[str, str]:
+    spellings = ("%s(a);", "x = %s\n\t(a);", "(%s)(a);", "f('\"', %s(a), '\"');", 'f("//", %s (a));')
+    return code(*(spelling % name for name in names.split() for spelling in spellings))
+
+
+def includes(pattern: str, *paths: str) -> dict[str, str]:
+    spellings = ('#include "%s"', "#include <%s>", ' # include"%s" /* why */')
+    return each(pattern, *(spelling % path for path in paths for spelling in spellings))
+
+
+def bodies(*texts: str) -> dict[str, str]:
+    return each("test/wire/test_*.py", *("def test_it():\n " + t.replace("\n", "\n ") for t in texts))
+
+
+# A small tree that breaks no rule, although some of it looks as if it did. The samples are added to it.
+ACCEPTED = {
+    **dict.fromkeys((
+        "core/base/buf.h", "core/route/route.h", "core/route/test_mock.h", "core/include/meerkat/plugin.h",
+        "cluster/env.h", "cluster/wire/wire.h", "plugins/muc/room.h", "plugins/lib/sse/sse.h",
+        "storage/sql/sql.h"), ""),
+    **{folder + "/README.md": "Text.\n" for folder in ("core/route", "core/xml", "plugins/ping")},
+    "core/stream/stream.h": '#include "route/route.h"\n#include "base/buf.h"\n#include <meerkat/plugin.h>\n',
+    "core/route/route_test.c": '#include "stream/stream.h"\n',
+    "core/route/route.c": '/* strcpy(a, b) */ f("rand()", system, mk_random(a));\n\t' + "x" * 102 + "\n",
+    "core/xml/parse.c": "xmlCreatePushParserCtxt(a);\n",
+    "cluster/node/node.h": '#include "cluster/wire/wire.h"\n#include "cluster/env.h"\n',
+    "plugins/ping/ping.c": '#include <meerkat/plugin.h>\n#include <zlib.h>\n#include "../lib/sse/sse.h"\n',
+    "test/wire/test_good.py": "def test_it():\n with raises(AssertionError, match='x'): assert f() == f()\n",
+}
+
+# The samples of these rules disturb other rules, so each gets a tree of its own.
+ALONE = ("a table of folders", "a check could not run")
+
+REFUSED = {
+    "banned: unbounded": calls(
+        "strcpy strcat sprintf vsprintf gets strtok alloca strdupa system popen scanf __builtin_strcpy")
+    | each("cluster/wire/*.c", "#define COPY strcpy"),
+    "banned: random": calls("rand srand random srandom drand48 lrand48 mrand48 nrand48 rand_r random_r"),
+    "the wall clock": code("f(CLOCK_REALTIME);", "f(CLOCK_REALTIME_COARSE);", "gettimeofday(&t, NULL);",
+                           "timespec_get(&t, TIME_UTC);"),
+    "banned: queries": calls("PQescapeLiteral mysql_real_escape_string mysql_escape_string sqlite3_mprintf "
+                             "sqlite3_vmprintf sqlite3_snprintf"),
+    "FNV": code("h *= 16777619u;", "h = 0x811C9DC5;", "h *= 0x00000100000001b3ULL;", "h = 2166136261U;",
+                "h = UINT64_C(14695981039346656037);"),
+    "libevent: evhttp": calls("evhttp_new evdns_base_new evtag_init bufferevent_openssl_socket_new"),
+    "only core/xml/parse.c": calls("xmlCreatePushParserCtxt xmlNewParserCtxt xmlReadMemory xmlCtxtReadDoc "
+                                   "xmlParseDoc xmlSAXUserParseMemory xmlSAXParseDoc xmlReaderForMemory"),
+    "XML parser options": code("xmlSubstituteEntitiesDefault(1);", *(
+        "f(a|XML_PARSE_%s);" % o for o in ("NOENT", "DTDLOAD", "DTDATTR", "DTDVALID", "XINCLUDE", "HUGE"))),
+    "a plugin includes": includes(
+        "plugins/ping/*.c", "base/buf.h", "../../core/base/buf.h", "meerkat/../../base/buf.h",
+        "../muc/room.h", "../lib/../muc/room.h", "plugins/muc/room.h", "../../storage/sql/sql.h")
+    | includes("auth/plain/*.h", "base/buf.h") | includes("storage/sql/*.c", "cluster/env.h"),
+    "libcurl": includes("plugins/ping/*.c", "curl/curl.h") | includes("core/route/*.h", "curl/multi.h"),
+    "libevent is used": includes("core/route/*.c", "event2/event.h", "event.h")
+    | includes("plugins/ping/*.c", "event2/buffer.h"),
+    "public headers": includes("core/include/meerkat/*.h", "base/buf.h", "gnutls/gnutls.h", "zlib.h")
+    | includes("core/include/meerkat/svc/*.h", "libxml/tree.h"),
+    "a folder of core/": includes(
+        "core/route/*.c", "stream/stream.h", "../stream/stream.h", "core/stream/stream.h",
+        "base/../stream/stream.h", "cluster/env.h", "plugins/muc/room.h", "route/test_mock.h")
+    | includes("core/base/*.h", "route/route.h") | includes("core/route/deep/*.c", "stream/stream.h")
+    | includes("core/unlisted/*.c", "route/route.h") | includes("core/main/*.c", "storage/sql/sql.h"),
+    "a folder of cluster/": includes("cluster/wire/*.c", "cluster/node/node.h", "../node/node.h",
+                                     "plugins/muc/room.h") | includes("cluster/*.h", "cluster/wire/wire.h"),
+    "a table of folders": {
+        "core/README.md": "| `base/` | a | libc |\n| `route/` | b | stream |\n| `stream/` | c | route |\n",
+        "cluster/README.md": "| `wire/` | a | libc |\n| `node/` | b | wire |\n| `wire/` | c | node |\n"},
+    "a test expects any": bodies(*("with %s: f()" % call for call in (
+        "pytest.raises(Exception)", "raises(BaseException)", "pytest.raises(Exception) as e",
+        "pytest.raises((OSError, AssertionError))", "pytest.raises(expected_exception=Exception)"))),
+    "a test ignores any": bodies("with contextlib.suppress(OSError, Exception): f()", *(
+        "try: f()\nexcept" + rest for rest in (
+            ": pass", " Exception: return", " (OSError, AssertionError): ...", " Exception as e: print(e)"))),
+    "an assertion has": bodies(*("assert " + condition for condition in (
+        "True", "a == b or True", "a and (b or 1)", "a == 'x' or 'y'", "(a == b, 'why')", "a.b == a.b",
+        "len(a) >= 0", "0 <= len(a)", "(x.ok for x in a)", "all(x or True for x in a)", "'' in a",
+        "not False"))),
+    "a comparison lacks": bodies("f()\na == b", "f()\na in b, 'why'"),
+    "a test is empty": bodies("pass", "'Only a docstring.'", "return\nassert f()")
+    | each("plugins/ping/test_*.py", "def test_it(): f()\ndef test_it(): g()"),
+    "a unit test asserts": each("core/route/*_test.c", "assert_true(1);", "assert_false(false);",
+                                "assert_true(f(a) == 0 ||\n\ttrue);"),
+    "a mutant": {"cluster/home/home.c": ""},
+    "promises": code("/* TODO: x */", "// FIXME", "/* XXX */", "/* todo */", 'f("Not yet implemented");',
+                     'f("feature-not-implemented"); /* TODO */'),
+    "lines longer": code("x" * 111, "\t" + "x" * 103, "x\t" * 14),
+    "a folder named": dict.fromkeys((
+        "core/util/a.c", "plugins/ping/common/a.h", "misc/a.c", "core/utils/a.c", "test/helpers/a.py"), ""),
+    "a folder without": {root + "/new/a.c": "" for root in (
+        "core", "core/tools", "cluster", "plugins", "plugins/lib", "auth", "storage")},
+    "a check could not run": bodies("("),
+}
