@@ -14,9 +14,9 @@
  * segment gets a table of where they went, for those who are tied to the old
  * ones. It saves what a failed fdatasync has made doubtful, and the rest of a
  * segment that only a few long-lived stanzas hold. The old file goes after the
- * copies have been synced. Who is first to retire a moved record, the mover
- * (which finds it retired meanwhile) or the stanza's last holder, is settled by
- * mk_forward.is_retired.
+ * copies have been synced. A copy is written as retired, and becomes live only
+ * if its record still is. Otherwise a crash during the move would replay a
+ * record that was retired meanwhile.
  *
  * Locks: round (what the sync thread does; freeze and close do it as well),
  * then lock (waking, posting), or the lock of the segments, or that of one segment.
@@ -101,8 +101,11 @@ void mk_journal_retire_record(mk_mark *r)
 		atomic_exchange(r, MK_MARK_RETIRED);
 		fs = atomic_load(&g->forwards);
 		f = fs != NULL ? forward_find(fs, r) : NULL;
-		if (f != NULL && !atomic_exchange(&f->is_retired, true))
-			copy = f->to;
+		if (f != NULL) {
+			pthread_mutex_lock(&g->lock);
+			copy = f->is_handed_over ? f->to : NULL;
+			pthread_mutex_unlock(&g->lock);
+		}
 		let_go(g);
 		r = copy;
 	}
@@ -629,7 +632,7 @@ static bool copy_records(struct mk_segment *g, struct mk_segment_reader *reader,
 	uint32_t n = 0;
 
 	while (n < fs->n && mk_segment_read_at(reader, mk_segment_offset(g, fs->of[n].from), &d) == 0 &&
-	       (fs->of[n].to = mk_segment_put(to, &d, MK_MARK_LIVE)) != NULL) {
+	       (fs->of[n].to = mk_segment_put(to, &d, MK_MARK_RETIRED)) != NULL) {
 		atomic_fetch_add(&to->live, 1);
 		n++;
 	}
@@ -640,21 +643,25 @@ static bool copy_records(struct mk_segment *g, struct mk_segment_reader *reader,
 	return false;
 }
 
-/* The copy gets the stage, and the record is marked as moved. false: the record has been retired. */
-static bool hand_over(struct mk_forward *f)
+/*
+ * The copy gets the stage, and the record is marked as moved, unless it has been retired. A thread that
+ * retires the record meanwhile waits for the lock, so it never returns while the copy is live.
+ */
+static void hand_over(struct mk_segment *g, struct mk_forward *f)
 {
-	uint8_t mark = atomic_load(f->from), copied = MK_MARK_LIVE;
+	uint8_t mark;
 
-	while (is_live(mark)) {
-		/* This fails if the copy has just been retired. */
-		if (atomic_compare_exchange_strong(f->to, &copied, mark))
-			copied = mark;
-		else
-			return false;
-		if (atomic_compare_exchange_strong(f->from, &mark, MK_MARK_MOVED))
-			return true;
+	pthread_mutex_lock(&g->lock);
+	mark = atomic_load(f->from);
+	while (is_live(mark) && !f->is_handed_over) {
+		atomic_store(f->to, mark);
+		f->is_handed_over = atomic_compare_exchange_strong(f->from, &mark, MK_MARK_MOVED);
 	}
-	return false;
+	if (!f->is_handed_over)
+		atomic_store(f->to, MK_MARK_RETIRED);
+	pthread_mutex_unlock(&g->lock);
+	if (!f->is_handed_over)
+		mk_journal_retire_record(f->to);
 }
 
 /*
@@ -690,11 +697,8 @@ int mk_journal_move(struct log *l, struct mk_segment *g)
 		goto done;
 	}
 	atomic_store(&g->forwards, fs);
-	for (uint32_t i = 0; i < fs->n; i++) {
-		/* Retired while we copied it? */
-		if (!hand_over(&fs->of[i]) && !atomic_exchange(&fs->of[i].is_retired, true))
-			mk_journal_retire_record(fs->of[i].to);
-	}
+	for (uint32_t i = 0; i < fs->n; i++)
+		hand_over(g, &fs->of[i]);
 	atomic_store(&l->current->is_dirty, true);
 	g->moved_at = next_position(l);
 	atomic_store(&g->is_moved, true);

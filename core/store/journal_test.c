@@ -1123,6 +1123,55 @@ static ssize_t counted_pwrite(int fd, const void *p, size_t n, off_t offset)
 	return -1;
 }
 
+static _Atomic bool is_copy_written;
+
+static ssize_t hanging_pwrite(int fd, const void *p, size_t n, off_t offset)
+{
+	ssize_t written = pwrite(fd, p, n, offset);
+
+	if (atomic_load(&failed) == 0 || memmem(p, n, "juliet", 6) == NULL)
+		return written;
+	atomic_store(&is_copy_written, true);
+	for (;;)
+		pause();
+}
+
+static void retire_during_a_move_and_die(void)
+{
+	struct range r = { 0, 30, 0, 0 };
+	struct task t;
+
+	alarm(60);
+	fail_reset();
+	mk_journal_pwrite = hanging_pwrite;
+	mk_workers_start(1, NULL, NULL);
+	if (try_open(1, 1 << 17, 1 << 20, 0) < 0)
+		_exit(1);
+	on_worker(0, write_range, &r);
+	atomic_store(&fail_next, 1);
+	t = task_for(r.last);
+	on_worker(0, task_wait, &t);
+	while (!atomic_load(&is_copy_written))
+		usleep(1000);
+	drop_range(0, 30, 3);
+	raise(SIGKILL);
+}
+
+static void test_a_record_retired_during_its_move_stays_retired(void **state)
+{
+	pid_t child = fork();
+	int status;
+
+	(void)state;
+	if (child == 0)
+		retire_during_a_move_and_die();
+	assert_int_equal(waitpid(child, &status, 0), child);
+	assert_true(WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL);
+	assert_int_equal(look(1), 20);
+	for (unsigned i = 0; i < 30; i++)
+		assert_int_equal(seen[i], i % 3 != 0);
+}
+
 static void test_records_of_a_failed_write_go_to_another_file(void **state)
 {
 	struct range r = { 0, 30, 0, 0 };
@@ -1859,6 +1908,7 @@ int main(void)
 		T(test_a_mark_without_a_place_on_disk),
 		cmocka_unit_test_setup_teardown(test_a_full_btrfs, setup, teardown_btrfs),
 		T(test_letting_go_and_moving_at_once),
+		T(test_a_record_retired_during_its_move_stays_retired),
 		T(test_a_torn_tail_is_left_out),
 		T(test_a_flipped_bit_is_reported_and_costs_one_record_at_most),
 		T(test_a_lost_sector_costs_only_its_records),

@@ -31,7 +31,7 @@ enum mk_segment_state { MK_SEGMENT_FREE, MK_SEGMENT_MAKING, MK_SEGMENT_SPARE,
 /* Where the records went that were live when a segment was given up. */
 struct mk_forward {
 	mk_mark *from, *to;
-	_Atomic bool is_retired;       /* whoever sets it retires `to`          */
+	bool is_handed_over;           /* `to` is live; under the segment's lock */
 };
 struct mk_forwards { uint32_t n; struct mk_forward of[]; };
 
