@@ -4,8 +4,7 @@ network      servers that talk with each other (mk/federation.py)
 play         examples of XEP-0045 and its relatives, played by their people (mk/coven.py)
 
 With MEERKAT_TEST_NODES=3 the shared server is three nodes of a cluster, and each client comes
-to the next one. With MEERKAT_TEST_PART=1/2 only every other test runs, the same ones each time.
-Tests marked `heavy` run only with CI_FULL=1.
+to the next one. selection.py chooses the tests that run.
 """
 
 import fnmatch
@@ -13,7 +12,6 @@ import functools
 import gc
 import os
 import sys
-import zlib
 
 import pytest
 
@@ -23,7 +21,7 @@ import mk  # noqa: E402
 import mk.coven  # noqa: E402
 import mk.federation  # noqa: E402
 
-pytest_plugins = ["mk.fixtures", "sim.plugin"]
+pytest_plugins = ["mk.fixtures", "selection", "sim.plugin"]
 
 
 @pytest.hookimpl(hookwrapper=True)
@@ -33,17 +31,6 @@ def pytest_collection():
     yield
     gc.freeze()
     gc.enable()
-
-
-def pytest_collection_modifyitems(config, items):
-    k, n = map(int, os.environ.get("MEERKAT_TEST_PART", "1/1").split("/"))
-    with_heavy = os.environ.get("CI_FULL") == "1"
-    keep, drop = [], []
-    for item in items:
-        is_ours = zlib.crc32(item.nodeid.encode()) % n == k - 1
-        (keep if is_ours and (with_heavy or not item.get_closest_marker("heavy")) else drop).append(item)
-    config.hook.pytest_deselected(items=drop)
-    items[:] = keep
 
 
 @functools.cache
