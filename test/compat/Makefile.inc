@@ -3,7 +3,8 @@ EXTRA_DIST += test/compat/README.md test/compat/data test/compat/story.py \
 	test/compat/write.py test/compat/test_data.py test/compat/test_abi.py \
 	test/compat/releases test/compat/all_plugins.py test/compat/write_release.py \
 	test/compat/test_release.py test/compat/test_abi_1_59.py \
-	test/compat/backup-2 test/compat/test_backup_2.py
+	test/compat/backup-2 test/compat/test_backup_2.py test/compat/test_abi_1_67.py \
+	test/compat/faults.py test/compat/newer_plugins.py test/compat/two_regions.py
 
 ABI_1_1 = test/compat/abi/1.1
 ABI_1_1_CPPFLAGS = -I$(srcdir)/$(ABI_1_1)
@@ -61,3 +62,19 @@ modules_test_old_stamps_so_SOURCES = test/compat/abi/1.59/stamps.c
 modules_test_old_stamps_so_CPPFLAGS = -I$(srcdir)/$(ABI_1_59)
 modules_test_old_stamps_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_test_old_stamps_so_LDFLAGS = $(PLUGIN_LINK)
+
+ABI_1_67 = test/compat/abi/1.67
+# Nothing is built in this folder.
+EXTRA_DIST += $(ABI_1_67)/meerkat
+
+TEST_MODULES += modules-test/old-memos.so
+modules_test_old_memos_so_SOURCES = test/compat/abi/1.67/memos.c
+modules_test_old_memos_so_CPPFLAGS = -I$(srcdir)/$(ABI_1_67)
+modules_test_old_memos_so_CFLAGS = $(PLUGIN_CFLAGS)
+modules_test_old_memos_so_LDFLAGS = $(PLUGIN_LINK)
+
+TEST_MODULES += modules-test/old-moderate.so
+modules_test_old_moderate_so_SOURCES = test/compat/abi/1.67/moderate.c
+modules_test_old_moderate_so_CPPFLAGS = -I$(srcdir)/$(ABI_1_67)
+modules_test_old_moderate_so_CFLAGS = $(PLUGIN_CFLAGS)
+modules_test_old_moderate_so_LDFLAGS = $(PLUGIN_LINK)

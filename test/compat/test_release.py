@@ -15,20 +15,40 @@ from mk.hook import Hook
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, HERE)
 import all_plugins  # noqa: E402
+import newer_plugins  # noqa: E402
+import two_regions  # noqa: E402
 
-# How many tables the core and all shipped plugins of a release declare, without those of a cluster.
-TABLES = {"d453a44": 64}
+# How many tables the core and all shipped plugins of a release declare, without those of regions, and for
+# d453a44 without those of a cluster.
+TABLES = {"d453a44": 64, "819628ff": 97}
+# The module that has written a release's data, and checks it.
+CONTENT = {"d453a44": all_plugins, "819628ff": newer_plugins}
 # The journal holds a few unacknowledged messages. When it is replayed, antispam notes their senders again.
-REWRITTEN = {"antispam_known": ("since", "_version")}
+# acme asks the CA every few hours when to renew.
+REWRITTEN = {"antispam_known": ("since", "_version"), "acme_certificate": ("ask_at", "_version")}
+# A server finishes the work in these rows, or lets them expire. The checks of the content cover them.
+TRANSIENT = {"archive_retracting", "http_session", "sm_spool", "unified_push_message"}
+# The rows that the unfinished retraction changes.
+RETRACTED = {("archive_box", "rita"), ("archive_text", "rita"), ("archive_text", "ralf")}
 SQLITE = {"storage": {"default": "sqlite", "backends": None}}
 
-pytestmark = pytest.mark.parametrize("release", sorted(os.listdir(os.path.join(HERE, "releases"))))
+RELEASES = sorted(os.listdir(os.path.join(HERE, "releases")))
+with_regions = pytest.mark.parametrize("release", [r for r in RELEASES if r != "d453a44"])
+
+
+@pytest.fixture(params=RELEASES)
+def release(request):
+    return request.param
+
+
+def extract(release, name, folder):
+    with tarfile.open(os.path.join(HERE, "releases", release, name + ".tar.xz")) as tar:
+        tar.extractall(folder)
 
 
 def unpack(release, name, folder):
-    """Returns the notes that all_plugins.check() needs."""
-    with tarfile.open(os.path.join(HERE, "releases", release, name + ".tar.xz")) as tar:
-        tar.extractall(folder)
+    """Returns the notes that check() needs."""
+    extract(release, name, folder)
     with open(os.path.join(folder, "notes.json")) as f:
         return json.load(f)
 
@@ -42,8 +62,8 @@ def read_tables(folder):
 
 
 @pytest.fixture
-def unstarted(make_server):
-    return lambda changes=None, **kw: all_plugins.configure(make_server(changes, start=False), **kw)
+def unstarted(release, make_server):
+    return lambda changes=None, **kw: CONTENT[release].configure(make_server(changes, start=False), **kw)
 
 
 def test_no_table_is_empty(release, tmp_path):
@@ -53,13 +73,34 @@ def test_no_table_is_empty(release, tmp_path):
     assert [name for name, rows in tables.items() if not rows] == []
 
 
+@with_regions
+def test_every_table_in_the_sources_has_rows(release, tmp_path):
+    extract(release, "stopped", tmp_path)
+    extract(release, "regions", tmp_path)
+    filled = {name for folder in (tmp_path, tmp_path / "eu")
+              for name, rows in read_tables(folder).items() if rows}
+    with open(os.path.join(HERE, "releases", release, "tables.txt")) as f:
+        assert filled == set(f.read().split())
+
+
+@with_regions
+def test_regions_link_again_and_finish_their_work(release, make_server, tmp_path):
+    extract(release, "regions", tmp_path)
+    eu, us = (two_regions.configure(make_server(SQLITE, start=False), name) for name in two_regions.PORTS)
+    for server in eu, us:
+        shutil.copytree(tmp_path / server.region, server.folder, dirs_exist_ok=True)
+        server.start()
+    two_regions.check(eu, us)
+
+
 def test_opening_keeps_every_row(release, unstarted):
     server = unstarted(SQLITE)
     unpack(release, "stopped", server.folder)
     before = read_tables(server.folder)
     server.start().stop()
     after = read_tables(server.folder)
-    for table, rows in before.items():
+    for table in sorted(before.keys() - TRANSIENT):
+        rows = [row for row in before[table] if (table, row.get("user")) not in RETRACTED]
         columns = [c for c in rows[0] if c not in REWRITTEN.get(table, ())]
         kept = [[row[c] for c in columns] for row in after[table]]
         assert [row for row in rows if [row[c] for c in columns] not in kept] == [], table
@@ -72,14 +113,14 @@ def test_a_restored_backup_has_rows_in_every_table(release, unstarted, tmp_path)
     server.start().ctl("restore", server.path("backup"))
     server.stop()
     restored = read_tables(server.folder)
-    assert [table for table in read_tables(tmp_path) if not restored[table]] == []
+    assert [table for table in read_tables(tmp_path).keys() - TRANSIENT if not restored[table]] == []
 
 
 @pytest.mark.parametrize("left", ["stopped", "killed"])
 def test_a_data_folder_is_served(release, unstarted, left):
     server = unstarted(SQLITE)
     notes = unpack(release, left, server.folder)
-    all_plugins.check(server.start(), notes)
+    CONTENT[release].check(server.start(), notes)
 
 
 def test_a_backup_is_served(release, unstarted, tmp_path):
@@ -90,7 +131,7 @@ def test_a_backup_is_served(release, unstarted, tmp_path):
     # Uploaded files are not in a backup.
     unpack(release, "stopped", tmp_path)
     shutil.copytree(tmp_path / "data" / "upload", server.path("data", "upload"), dirs_exist_ok=True)
-    all_plugins.check(server, notes)
+    CONTENT[release].check(server, notes)
 
 
 def test_waiting_events_are_sent(release, unstarted):

@@ -1,0 +1,31 @@
+/*
+ * meerkat/svc/inbox.h - "svc:inbox/1": what is unread in a user's conversations; since 1.43
+ */
+#ifndef MK_SVC_INBOX_H
+#define MK_SVC_INBOX_H
+
+#include <meerkat/plugin.h>
+
+MK_BEGIN_DECLS
+
+struct mk_inbox_state {
+	uint32_t size;
+	int64_t unread;
+	int64_t muted;                 /* until (ms since 1970); 0: it is not   */
+	int64_t latest;                /* since 1.67: mk_stanza_uid of the newest message that counts */
+};
+
+struct mk_inbox_svc {
+	uint32_t size;
+	/* In a job, of the conversation of account with an address; all 0 if there is none. What came
+	 * until now counts. 0, -MK_EAGAIN or -MK_EIO. i: as mk_service_get gave it. */
+	int (*state)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+		const struct mk_jid *with, struct mk_inbox_state *out);
+	/* Since 1.60, in a job: whether the account has muted the conversation that an incoming message
+	 * belongs to. Cheaper than state(): it writes nothing. 1, 0, -MK_EAGAIN or -MK_EIO. */
+	int (*is_muted)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *account,
+		const struct mk_stanza *message);
+};
+
+MK_END_DECLS
+#endif

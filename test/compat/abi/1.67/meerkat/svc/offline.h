@@ -1,0 +1,29 @@
+/*
+ * meerkat/svc/offline.h - "svc:offline/1": messages for users who are not here
+ *
+ * Whatever no session takes comes to offline by itself (stanza_failed). This service is for
+ * who has many messages of one account to give back at once. Functions take the instance that
+ * mk_service_get gave.
+ */
+#ifndef MK_SVC_OFFLINE_H
+#define MK_SVC_OFFLINE_H
+
+#include <meerkat/plugin.h>
+
+MK_BEGIN_DECLS
+
+struct mk_offline_item { struct mk_stanza *stanza; const struct mk_jid *to; };
+
+struct mk_offline_svc {
+	uint32_t size;
+	/*
+	 * Since 1.15. Stores n messages that went to a session of e and were not acknowledged, oldest
+	 * first, in one job. Meanwhile e is held. What can't be stored goes back to routing
+	 * (mk_redeliver). Only when no session of e could take them. e's worker; borrows.
+	 */
+	void (*store)(struct mk_inst *i, struct mk_entity *e, const struct mk_offline_item *items,
+		uint32_t n);
+};
+
+MK_END_DECLS
+#endif

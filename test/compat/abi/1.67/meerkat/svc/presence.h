@@ -1,0 +1,34 @@
+/*
+ * meerkat/svc/presence.h - "svc:presence/1": what clients have told all their contacts, for other
+ * plugins; since 1.30
+ */
+#ifndef MK_SVC_PRESENCE_H
+#define MK_SVC_PRESENCE_H
+
+#include <meerkat/plugin.h>
+
+MK_BEGIN_DECLS
+
+struct mk_presence_svc {
+	uint32_t size;
+	/* The presence that s has now, from its full JID and without 'to': a reference; NULL if it has
+	 * none. At the home of s. */
+	struct mk_stanza *(*last)(struct mk_inst *i, const struct mk_session *s);
+	/* Since 1.37: tells all contacts another presence of s, as if its client had sent it: from its full
+	 * JID, and without 'to'. It keeps its priority. Not if s is not available. Borrows st. At the home
+	 * of s. */
+	void (*tell)(struct mk_inst *i, struct mk_session *s, struct mk_stanza *st);
+	/* Since 1.38. Of the addresses that s has told by directed presence (RFC 6121 4.6), such as rooms,
+	 * those that is() says yes to hear that s is gone. */
+	void (*leave)(struct mk_inst *i, struct mk_session *s,
+		bool (*is)(const struct mk_jid *to, void *arg), void *arg);
+	/* Since 1.61: whether the client of s has sent initial presence with at least this priority, which
+	 * failed because storage was away and will be repeated. At the home of s. */
+	bool (*is_pending)(struct mk_inst *i, const struct mk_session *s, int min_priority);
+	/* Since 1.62: address number k, from 0, of those that have the directed presence of s; borrowed. NULL
+	 * after the last one. At the home of s. */
+	const struct mk_jid *(*directed)(struct mk_inst *i, const struct mk_session *s, uint32_t k);
+};
+
+MK_END_DECLS
+#endif
