@@ -15,6 +15,8 @@ from mk.process import freeze, thaw
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from test_certificates import append, named  # noqa: E402
 
+pytestmark = pytest.mark.simulated
+
 
 @pytest.fixture(scope="module")
 def nodes():

@@ -123,6 +123,7 @@ def test_a_node_is_killed_and_messages_are_not_lost(connect):
         n.close()
 
 
+@pytest.mark.simulated
 def test_an_account_that_two_nodes_have_gets_one_home_again(connect):
     """A node that stands still is taken for lost, and comes back: who had the account first
     keeps it, and all clients of the other one are sent there."""

@@ -9,6 +9,8 @@ from mk.nodes import Nodes, until_sees
 from mk.otlp import Collector, spans
 from mk.process import freeze, thaw
 
+pytestmark = pytest.mark.simulated
+
 
 @pytest.fixture(scope="module")
 def collector():

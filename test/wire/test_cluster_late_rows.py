@@ -15,6 +15,8 @@ from mk.nodes import Nodes, until_home, where
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from test_mam import MAM, SID, ask, form, query, rsm  # noqa: E402
 
+pytestmark = pytest.mark.simulated
+
 
 @pytest.fixture(scope="module")
 def nodes():

@@ -12,6 +12,8 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from test_cluster_chat import body  # noqa: E402
 from test_cluster_plugins import ask, nodes_with_plugin, tell  # noqa: E402
 
+pytestmark = pytest.mark.simulated
+
 
 @pytest.fixture(scope="module")
 def nodes():

@@ -11,6 +11,8 @@ from mk.nodes import Nodes, until_sees, where
 from mk.process import freeze, thaw
 from mk.xml import children
 
+pytestmark = pytest.mark.simulated
+
 CHANGES = {"host_types": {"people": {"plugins": {"nodes": {}}}}, "server": {"workers": 2}}
 
 

@@ -8,6 +8,8 @@ from mk.contacts import befriend
 from mk.nodes import Nodes, until_sees
 from mk.process import freeze, thaw
 
+pytestmark = pytest.mark.simulated
+
 
 @pytest.fixture(scope="module")
 def nodes():

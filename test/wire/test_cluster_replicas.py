@@ -120,6 +120,7 @@ def resume(sm, old, server, h):
     return back
 
 
+@pytest.mark.simulated
 @pytest.mark.usefixtures("detector")
 def test_a_node_that_only_stood_still_keeps_its_sessions(nodes, third, phone, connect):
     """Nobody sees the client leave, and it gets what its copy got meanwhile."""

@@ -207,6 +207,7 @@ def test_who_is_back_before_the_room_was_never_away(nodes, third, person, connec
     assert [p.get("type") for p in presences(got, "back")] == [None]
 
 
+@pytest.mark.simulated
 def test_a_room_that_two_nodes_had_is_one_again(nodes, third, person):
     """Its home stands still for so long that another node goes on with it, and comes back: everybody
     has everything that was said, and sees who is there."""
@@ -228,6 +229,7 @@ def test_a_room_that_two_nodes_had_is_one_again(nodes, third, person):
         room.said(c, "Here is " + c.nick, *[x for x in everybody if x is not c])
 
 
+@pytest.mark.simulated
 def test_who_entered_meanwhile_gets_what_the_old_home_says_as_it_wakes(nodes, third, person):
     """The old home does not know him, and still adds to the copy from which the other node goes on."""
     room = room_at(third)
@@ -259,6 +261,7 @@ def is_removal(room, el):
     return room.is_mine(el) and el.get("type") == "unavailable" and 110 in codes(el)
 
 
+@pytest.mark.simulated
 @pytest.mark.parametrize("stalls", ["the occupant's node", "the room's home"])
 def test_a_client_catches_up_on_more_than_the_history(nodes, third, person, connect, stalls):
     """Also if another client of the user enters meanwhile. A ban on the other side counts, too."""
@@ -373,6 +376,7 @@ def test_a_temporary_room_keeps_the_changes_of_both_sides_of_a_split(connect):
         db.close()
 
 
+@pytest.mark.simulated
 def test_a_temporary_room_forgets_an_account_that_was_removed_while_its_home_stalled(nodes, third, person):
     room = room_at(third)
     witch, stays, removed = person("witch", 2), nodes[0].account(), nodes[0].account()
@@ -449,6 +453,7 @@ def test_occupants_are_told_if_a_room_is_lost_with_its_replica(nodes, third, per
     assert 201 in told.pop().join(witch).codes
 
 
+@pytest.mark.simulated
 def test_a_light_room_learns_what_changed_while_its_home_stalled(nodes, third, connect):
     stage = light.Light(nodes[0], nodes[0].account, connect)
     owner, before, after = stage.people(3)

@@ -10,6 +10,8 @@ from mk.muc import Room, bodies
 from mk.nodes import Nodes, until_sees, where
 from mk.split import Machines
 
+pytestmark = pytest.mark.simulated
+
 
 @pytest.fixture
 def world():

@@ -290,6 +290,7 @@ def test_fault(db, proxy, served, fault):
     load.end(db)
 
 
+@pytest.mark.simulated
 def test_antispam_lets_strangers_write_while_the_database_is_away(db, served, connect):
     """Its default policy is `allow`: it only asks the database in order to count strangers."""
     alice, bob = (connect(served.account(), server=served, presence="") for _ in range(2))
