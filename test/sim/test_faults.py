@@ -8,6 +8,7 @@ import signal
 import socket
 import struct
 import subprocess
+import threading
 import time
 
 import pytest
@@ -85,6 +86,18 @@ def test_a_stopped_process_does_not_run():
         assert child.poll() is None
         process.thaw(child.pid)
     assert child.returncode == 0
+
+
+def test_a_futex_wakes_its_oldest_waiter():
+    semaphore, woken = threading.Lock(), []
+    semaphore.acquire()
+    for k in range(8):
+        threading.Thread(target=lambda k=k: semaphore.acquire() and woken.append(k)).start()
+        time.sleep(1)
+    for _ in range(8):
+        semaphore.release()
+        time.sleep(1)
+    assert woken == list(range(8))
 
 
 def test_the_simulation_survives_a_crash():

@@ -94,9 +94,9 @@ def repair_disk(folder: str | os.PathLike[str]) -> int:
 
 @functools.cache
 def _router() -> subprocess.Popen[bytes]:
-    """The router closes its output when it is ready, and ends with the simulation."""
+    """Starts the router once. It ends with the simulation."""
     process = subprocess.Popen([FOLDER + "/router"], stdout=subprocess.PIPE)
     assert process.stdout
     with process.stdout:
-        process.stdout.read()
+        assert process.stdout.read() == b"ready\n", "the router has not started"
     return process
