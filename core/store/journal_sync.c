@@ -235,11 +235,14 @@ static bool keep_house(void)
 
 /* ---- the sync thread ---------------------------------------------------------------- */
 
+/* Under round. Not by has_suspects, which is false while a worker tries to copy them and may still fail. */
 static bool has_trouble(void)
 {
-	for (unsigned i = 0; i < j->workers; i++)
-		if (atomic_load(&j->logs[i].has_suspects))
+	MK_SEGMENTS_EACH(g, &j->segments) {
+		if (atomic_load(&g->state) == MK_SEGMENT_USED && atomic_load(&g->is_suspect) &&
+		    !atomic_load(&g->is_moved) && !atomic_load(&j->logs[g->worker].is_lost))
 			return true;
+	}
 	return needy() != NULL;
 }
 

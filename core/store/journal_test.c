@@ -27,7 +27,7 @@
 #include "base/uid.h"
 #include "conf/node.h"
 #include "store/crc32c.h"
-#include "store/journal.h"
+#include "store/journal_inner.h"
 #include "store/segment.h"
 
 #define WAIT_FOR(c)                                                           \
@@ -1202,6 +1202,43 @@ static void test_records_of_a_failed_write_go_to_another_file(void **state)
 	assert_int_equal(look(1), 45);
 }
 
+/* The worker's next write fails, after the sync thread has looked for work in the middle of it. */
+static ssize_t slowly_failing_pwrite(int fd, const void *p, size_t n, off_t offset)
+{
+	if (mk_self == NULL || atomic_load(&failed) == 0 || atomic_exchange(&writes_to_fail, 0) == 0)
+		return pwrite(fd, p, n, offset);
+	mk_journal_wake(&mk_journal.wants_house);
+	WAIT_FOR(!atomic_load(&mk_journal.wants_house));
+	pthread_mutex_lock(&mk_journal.round);
+	pthread_mutex_unlock(&mk_journal.round);
+	errno = EIO;
+	return -1;
+}
+
+static void test_a_failed_copy_is_tried_again(void **state)
+{
+	struct range r = { 0, 30, 0, 0 };
+	struct task t;
+
+	(void)state;
+	fail_reset();
+	mk_journal_pwrite = slowly_failing_pwrite;
+	atomic_store(&writes_to_fail, 1);
+	assert_int_equal(mk_workers_start(1, NULL, NULL), 0);
+	open_with(1, 1 << 17, 1 << 20, 0);
+	on_worker(0, write_range, &r);
+	atomic_store(&fail_next, 1);
+	t = task_for(r.last);
+	on_worker(0, task_wait, &t);
+	WAIT_FOR(atomic_load(&t.done));
+	assert_int_equal(atomic_load(&writes_to_fail), 0);
+	mk_journal_freeze();
+	drop_range(0, 30, 1);
+	mk_workers_stop();
+	mk_journal_close();
+	assert_int_equal(look(1), 30);
+}
+
 static void write_then_output(void *arg)
 {
 	struct range r = { 1, 21, 0, 0 };
@@ -1905,6 +1942,7 @@ int main(void)
 		T(test_a_failed_sync_is_not_tried_again_elsewhere_it_is),
 		T(test_nothing_is_durable_while_the_disk_fails),
 		T(test_records_of_a_failed_write_go_to_another_file),
+		T(test_a_failed_copy_is_tried_again),
 		T(test_a_mark_without_a_place_on_disk),
 		cmocka_unit_test_setup_teardown(test_a_full_btrfs, setup, teardown_btrfs),
 		T(test_letting_go_and_moving_at_once),
