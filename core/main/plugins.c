@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "domain/domain.h"
 #include "plugin/async.h"
+#include "store/store.h"
 #include "base/ban.h"
 
 struct mk_list mk_all_running = { &mk_all_running, &mk_all_running };
@@ -138,6 +139,8 @@ void mk_running_stop(struct mk_running *x)
 	mk_list_remove(&x->node);
 	mk_app_point_listeners(x->module, NULL);
 	mk_inst_stop(&x->inst, 5000);
+	if (mk_app.serves)
+		mk_append_plugin_stopped();
 	mk_free(x);
 	/* Nobody logs in by what a source that is gone once said. */
 	if (is_source)

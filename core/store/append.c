@@ -503,8 +503,23 @@ enum mk_store_status mk_append_wait(struct mk_store *st, const struct mk_table *
 	const struct mk_table_info *info = mk_table_find(t);
 
 	MK_CHECK(st, MK_STORE_MAGIC);
-	mk_reads_ahead_wait(st, mark);
-	return info != NULL ? backend_wait(info->backend, mark, false) : MK_STORE_INVALID;
+	if (info == NULL)
+		return MK_STORE_INVALID;
+	uint64_t inherited = atomic_load(&info->backend->append_inherited);
+	mk_reads_ahead_wait(st, mark > inherited ? mark : inherited);
+	/* Deferred rows too: they name the tables of the old file, so no read would ask for them. */
+	enum mk_store_status s = backend_wait(info->backend, inherited, true);
+	return s != MK_STORE_OK ? s : backend_wait(info->backend, mark, false);
+}
+
+void mk_append_plugin_stopped(void)
+{
+	for (unsigned k = 0; k < mk_store_backend_count(); k++) {
+		struct mk_store_backend *b = mk_store_backend_at(k);
+
+		atomic_store(&b->append_inherited, atomic_load(&b->append_last));
+	}
+	mk_append_hurry();
 }
 
 bool mk_append_defers(const struct mk_table_info *i)

@@ -68,6 +68,7 @@ struct mk_store_backend {
 	/* write-behind: under append_lock */
 	pthread_mutex_t append_lock;
 	pthread_cond_t append_wake;
+	_Atomic uint64_t append_inherited;     /* append_last when a plugin last stopped */
 	struct mk_list append_rows;    /* of mk_append_row, oldest first        */
 	_Atomic uint64_t append_last;  /* rows ever queued                      */
 	uint64_t append_taken;         /* ... and taken to be written           */

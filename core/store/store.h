@@ -83,6 +83,9 @@ enum mk_store_status mk_append_flush(void);
 enum mk_store_status mk_append_flush_all(const struct mk_jid *about);
 /* What is queued now is written without waiting for more. Any thread. */
 void mk_append_hurry(void);
+/* A plugin's marks end with it, so every later mk_append_wait also waits for the rows that are queued now.
+ * They are written at once, because a replay without the plugin could not make them again. */
+void mk_append_plugin_stopped(void);
 /* The backlog is what is queued and not deferred: the rows that a reader of any partition may wait for. */
 void mk_append_backlog(int64_t *rows_out, int64_t *bytes_out);
 /* mk_append_hurry, but rows that may be deferred are. */

@@ -206,7 +206,7 @@ enum mk_store_status see_appended_to(struct mk_store *st, struct owner o, const 
 {
 	uint64_t mark = atomic_load_explicit(mark_of(t, owner_hash(o)), memory_order_acquire);
 
-	return mark == 0 ? MK_STORE_OK : mk_append_wait(st, t, mark);
+	return mk_append_wait(st, t, mark);
 }
 
 enum mk_store_status see_appended(struct mk_store *st, struct owner o)
