@@ -185,6 +185,21 @@ int mk_folder_make(const char *path, mode_t mode)
 	return mk_file_sync_name(path);
 }
 
+int mk_file_fill(int fd, const void *p, size_t n)
+{
+	for (size_t at = 0; at < n;) {
+		ssize_t done = pwrite(fd, (const char *)p + at, n - at, (off_t)at);
+
+		if (done == 0)
+			errno = ENOSPC;
+		if (done > 0)
+			at += (size_t)done;
+		else if (errno != EINTR)
+			return -1;
+	}
+	return 0;
+}
+
 int mk_file_replace(const char *path, const void *p, size_t n)
 {
 	size_t room = strlen(path) + sizeof ".new";
@@ -196,7 +211,7 @@ int mk_file_replace(const char *path, const void *p, size_t n)
 		unlink(part);
 		fd = open(part, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0600);
 	}
-	if (fd >= 0 && write(fd, p, n) == (ssize_t)n && fsync(fd) == 0 && rename(part, path) == 0)
+	if (fd >= 0 && mk_file_fill(fd, p, n) == 0 && fsync(fd) == 0 && rename(part, path) == 0)
 		r = mk_file_sync_name(path);
 	error = errno;
 	if (fd >= 0)

@@ -20,6 +20,8 @@
 char *mk_file_text(int fd, size_t max, size_t *n_out);
 /* A text for errno after a failed open() or mk_file_text. */
 const char *mk_file_error(int error);
+/* Writes all n bytes at the start of the file, also after a short write. 0, or -1 with errno. */
+int mk_file_fill(int fd, const void *p, size_t n);
 /* The file at path holds these n bytes, and only its owner may read it; or it stays as it was, and
  * the answer is -1 with errno. It is on the disk, its name, too. */
 int mk_file_replace(const char *path, const void *p, size_t n);

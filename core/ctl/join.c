@@ -16,6 +16,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/file.h"
 #include "ctl/tool.h"
 
 struct settings_file { char folder[PATH_MAX], temporary[PATH_MAX + 32], path[PATH_MAX + 32]; int fd; };
@@ -42,8 +43,7 @@ static bool commit(const struct settings_file *f, const char *text)
 	size_t n = strlen(text);
 	int folder;
 
-	errno = ENOSPC;                /* a short write sets none */
-	if (write(f->fd, text, n) != (ssize_t)n || fsync(f->fd) < 0 || rename(f->temporary, f->path) < 0)
+	if (mk_file_fill(f->fd, text, n) < 0 || fsync(f->fd) < 0 || rename(f->temporary, f->path) < 0)
 		return false;
 	if ((folder = open(f->folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC)) >= 0) {
 		fsync(folder);

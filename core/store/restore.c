@@ -13,6 +13,7 @@
 #include "store/backup_row.h"
 #include "store/backup_tree.h"
 #include "store/inner.h"
+#include "base/file.h"
 #include "base/uid.h"
 #include "base/ban.h"
 
@@ -321,20 +322,12 @@ static int restore_file(struct restoring *x)
 		f++;
 	if (*f == NULL)                /* of a newer server                     */
 		return 0;
-	struct mk_buf next = { 0 };
 	char *path = mk_backup_path(x->conf->data_dir, name);
-	mk_buf_printf(&next, "%s.new", path);
-	const char *temporary = mk_buf_z(&next);
-	unlink(temporary);
-	int fd = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0600), e = 0;
-	if (fd < 0 || write(fd, name + n, x->r.in.piece.n - n) != (ssize_t)(x->r.in.piece.n - n) ||
-	    fsync(fd) < 0 || rename(temporary, path) < 0) {
+	int e = 0;
+	if (mk_file_replace(path, name + n, x->r.in.piece.n - n) < 0) {
 		mk_diag_add(x->r.diag, "%s: %s", path, strerror(errno));
 		e = -MK_EIO;
 	}
-	if (fd >= 0)
-		close(fd);
-	mk_buf_free(&next);
 	mk_free(path);
 	return e;
 }

@@ -51,7 +51,7 @@ void last_serial_write(int64_t serial)
 		/* Always of one length, so that it can be overwritten in place. */
 		snprintf(text, sizeof text, "%0*lld\n", DIGITS, (long long)serial);
 		fd = open_file(O_WRONLY | O_CREAT);
-		if (fd < 0 || write(fd, text, DIGITS + 1) != DIGITS + 1)
+		if (fd < 0 || dprintf(fd, "%s", text) != DIGITS + 1)
 			mk_log(region_inst, MK_WARN, "the file region-serial can't be written", "errno=%d",
 				errno);
 		if (fd >= 0)
