@@ -208,6 +208,14 @@ static int on_revoke(struct mk_inst *i, struct mk_store *st, const struct mk_rig
 	return r;
 }
 
+/* With --keep-logins, on_revoke is not called. */
+static void on_password(struct mk_inst *i, const struct mk_ev_account *ev, struct mk_store *st)
+{
+	if (invite_delete_resets(st, ev->jid) < 0)
+		mk_log(i, MK_ERROR, "a reset link could not be ended after a change of the password: "
+			"use meerkatctl invite revoke-resets", "user=%s", mk_jid_full(ev->jid));
+}
+
 static int delete_if_orphan(void *arg, struct mk_store *st, const struct mk_row *row)
 {
 	struct mk_row invitation;
@@ -223,6 +231,7 @@ void terms_expire(struct mk_store *st) { mk_removal_each_row(st, &terms_table, d
 int terms_start(struct mk_inst *i)
 {
 	static const struct mk_rights_watcher watcher = { sizeof watcher, NULL, on_revoke };
+	int r = mk_on_password_changed_stored(i, MK_PRIO_ROUTE, on_password);
 
-	return mk_rights_watch(i, &watcher);
+	return r < 0 ? r : mk_rights_watch(i, &watcher);
 }

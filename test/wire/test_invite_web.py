@@ -262,6 +262,7 @@ def test_a_reset_in_band(s, connect):
 
 @pytest.mark.parametrize("command, args", [
     ("account unregister", {}), ("account suspend", {}), ("account password", {"password": GOOD}),
+    ("account password", {"password": GOOD, "keep-logins": True}),
     ("invite reset", {}), ("admin grant", {})])
 def test_what_voids_a_reset_link(s, connect, command, args):
     user = s.account()
