@@ -2,6 +2,6 @@
 
 from .cluster_story import ClusterStory
 from .failure import Failure
-from .story import Story
+from .full_story import Story
 
 __all__ = ["ClusterStory", "Failure", "Story"]

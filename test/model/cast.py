@@ -17,6 +17,10 @@ NODES = ["a", "b", "c"]
 # Of regions: the number of each account's home. Region 0 has the rooms.
 HOMES = {"ann": 0, "bob": 1, "cat": 2, "dan": 1}
 
+# Of the first domain. The persistent room belongs to the first group.
+GROUPS = ["family", "friends"]
+
+SECRET = "secret"
 PUSH_SERVICE = "push.client.example"
 
 ADDRESS = {a: "%s@%s" % (a, domain) for a, domain in ACCOUNTS.items()}

@@ -30,6 +30,8 @@ def nothing_forbidden(story):
             # Events and pushes for the former owner of a name may be late.
             if s.account in m.forbidden or (s.account in m.gone and s.where not in ("event", "push")):
                 yield Failure("forbidden", "%s reached %s: %s" % (describe(m), s.account, s.where))
+            if s.where == "push" and s.device not in m.may_wake:
+                yield Failure("forbidden", "%s woke %s, which is not registered" % (describe(m), s.device))
     for device, session in connected(story):
         for publisher, item in device.pep.items():
             if publisher in session.muted or (device.account, publisher, item) in story.model.hidden_items:
@@ -85,7 +87,8 @@ def presence(story):
 
 def rosters(story):
     for device, _ in connected(story):
-        for other, c in story.model.accounts[device.account].roster.items():
+        for other in ACCOUNTS:
+            c = story.model.contact(device.account, other)
             wanted = " ".join([("none", "to", "from", "both")[c.to + 2 * c.from_]]
                               + ["ask"] * c.asked + ["approved"] * c.approved)
             got = device.roster.get(other, "none").replace("remove", "none")
@@ -93,12 +96,16 @@ def rosters(story):
                 yield Failure("roster", "%s has %s as '%s', not '%s'" % (device.name, other, got, wanted))
 
 
+def block_list(story, device):
+    wanted = story.model.accounts[device.account].blocks
+    if device.blocked != wanted:
+        yield Failure("block list", "%s has %s, not %s" % (
+            device.name, sorted(device.blocked), sorted(wanted)))
+
+
 def block_lists(story):
     for device, _ in connected(story):
-        wanted = story.model.accounts[device.account].blocks
-        if device.blocked != wanted:
-            yield Failure("block list", "%s has %s, not %s" % (
-                device.name, sorted(device.blocked), sorted(wanted)))
+        yield from block_list(story, device)
 
 
 def pep(story):
@@ -141,6 +148,8 @@ def unread_range(history, seen):
 
 
 def inboxes(story):
+    if "inbox" in story.model.stopped:
+        return
     for account, device in {d.account: d for d, _ in connected(story)}.items():
         device.read_inbox()
         for peer in [*ACCOUNTS, PERSISTENT, *LIGHT_ROOMS]:
@@ -175,7 +184,7 @@ def archives(story):
     for account, device in {d.account: d for d, _ in connected(story)}.items():
         texts = device.read_archive(account, from_start=True)
         for m in promised(story):
-            if m.kind == "chat" and account in m.recipients and m.text not in texts:
+            if m.kind == "chat" and m.is_archived and account in m.recipients and m.text not in texts:
                 yield Failure("not archived", "%s is not in the archive of %s" % (describe(m), account))
 
 

@@ -178,9 +178,10 @@ class ClusterModel(Model):
         self.sessions[device].connected, self.node_of[device] = True, node
 
     def presence(self, device, status):
-        super().presence(device, status)
+        was_available = super().presence(device, status)
         for m in self.in_flight() if self.faults and not status else ():
             m.live.discard(device)
+        return was_available
 
     # ---- messages -----------------------------------------------------------
 

@@ -23,7 +23,7 @@ from .cluster_model import ClusterModel
 from .failure import Failure
 from .model import NotNow
 from .outside import NodeProbe
-from .story import Story, overlapping
+from .story import BaseStory, overlapping
 
 
 def if_possible(step):
@@ -50,10 +50,10 @@ def if_possible(step):
     return wrapper
 
 
-class ClusterStory(Story):
+class ClusterStory(BaseStory):
     def __init__(self, session_copies=False, plugins=None, patience=TIMEOUT):
         model = ClusterModel()
-        self._set_up(model, ThreeNodes(model.network, plugins or {}, session_copies), patience)
+        super().__init__(model, ThreeNodes(model.network, plugins or {}, session_copies), patience)
         self.push_services += map(NodeProbe, self.deployment.nodes())
         self.session_copies, self.left_out = session_copies, []
         self.is_noticed = True   # the nodes have noticed all faults so far
@@ -278,6 +278,10 @@ class ClusterStory(Story):
         if name not in self.model.sessions and name not in self.dropped:
             raise NotNow
         self._come_back(name, node)
+
+    def _check_block_list(self, name):
+        if not self.model.faults:
+            super()._check_block_list(name)
 
     def _is_new_room(self, device, room):
         """Users of a lost node stay occupants for a while, and a side of a split may not know the room."""

@@ -13,15 +13,13 @@ import time
 
 import mk
 import mk.plugins
-from mk import certs, component, database
+from mk import certs, component, database, sim
 from mk.client import TIMEOUT
 from mk.hook import Hook
 from mk.server import DOMAIN, OTHER
 
-from .cast import ACCOUNTS, ADDRESS, MEMBERS, PERSISTENT, owner
+from .cast import ACCOUNTS, ADDRESS, MEMBERS, PERSISTENT, SECRET, owner
 from .failure import Failure
-
-SECRET = "secret"
 
 # What differs from the plugins of the default test server.
 PLUGINS = {
@@ -40,6 +38,21 @@ def certificate():
     folder = tempfile.mkdtemp(prefix="mk-model-")
     atexit.register(shutil.rmtree, folder, ignore_errors=True)
     return certs.make(folder, DOMAIN, OTHER, "*." + DOMAIN, "*." + OTHER)
+
+
+def request(server, command, /, **args):
+    try:
+        return server.request(command, **args)
+    except json.JSONDecodeError:
+        return {"ok": False, "error": "no answer"}
+
+
+def ctl(server, command, /, **args):
+    """The rows of a command that must succeed."""
+    answer = request(server, command, **args)
+    if not answer["ok"]:
+        raise Failure("command", "%s %s: %s" % (command, args, answer["error"]))
+    return answer.get("rows", [])
 
 
 def plugins_of(server):
@@ -91,9 +104,17 @@ class OneServer:
     def nodes(self, domain=None):
         return [self.servers[domain]] if domain else list(dict.fromkeys(self.servers.values()))
 
+    def machine_of(self, server):
+        """Its number in a simulation."""
+        return self.nodes().index(server) + 1
+
+    def _start_server(self, server):
+        with sim.machine(self.machine_of(server)) if sim.is_active() else contextlib.nullcontext():
+            server.start()
+
     def _start_servers(self):
         for server in self.nodes():
-            server.start()
+            self._start_server(server)
 
     def start(self):
         self._start_servers()
@@ -112,6 +133,10 @@ class OneServer:
         """The mk.Server that takes commands about a domain, or about an account there."""
         return self.servers[domain]
 
+    def home_server(self, name):
+        """The mk.Server that stores an account or a room."""
+        return self.server_for(ACCOUNTS.get(name, DOMAIN), ADDRESS[name])
+
     def addresses_at(self, server):
         """The accounts and rooms of a server."""
         return [a for name, a in ADDRESS.items() if self.servers[ACCOUNTS.get(name, DOMAIN)] is server]
@@ -120,19 +145,10 @@ class OneServer:
         """Returns when what the servers have sent to each other has arrived."""
 
     def request(self, command, domain=DOMAIN, **args):
-        """Speaks meerkatctl's protocol, which saves a process for each command."""
-        with socket.socket(socket.AF_UNIX) as s:
-            s.settimeout(2 * TIMEOUT)
-            s.connect(self.server_for(domain, args.get("jid")).path("ctl"))
-            s.sendall(json.dumps({"command": command, "args": args}).encode() + b"\n")
-            with s.makefile() as f:
-                return json.loads(f.readline() or '{"ok": false, "error": "no answer"}')
+        return request(self.server_for(domain, args.get("jid")), command, **args)
 
     def ctl(self, command, domain=DOMAIN, **args):
-        answer = self.request(command, domain, **args)
-        if not answer["ok"]:
-            raise Failure("command", "%s %s: %s" % (command, args, answer["error"]))
-        return answer.get("rows", [])
+        return ctl(self.server_for(domain, args.get("jid")), command, **args)
 
     def reload(self, domain):
         for server in self.nodes(domain):
@@ -147,16 +163,17 @@ class OneServer:
 
     def restart(self, domain):
         for server in self.nodes(domain):
-            server.restart()
+            server.stop()
+            self._start_server(server)
 
     def kill(self):
-        """kill -9, and a new start."""
         for server in self.nodes():
             server.kill()
+
+    def start_after_kill(self):
         if self.proxy:
             self.proxy.refuse = False
-        for server in self.nodes():
-            server.start()
+        self._start_servers()
 
     def database_away(self):
         self.proxy.refuse = True

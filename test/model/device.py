@@ -9,9 +9,8 @@ from mk import NS, Account, AuthFailed, Client, StreamClosed, child, element, na
 from mk.blocking import BLOCKING, condition
 from mk.client import TIMEOUT
 
-from .cast import ACCOUNTS, ADDRESS, LIGHT_ROOMS, MUC_ROOMS, name_of, owner
+from .cast import ACCOUNTS, ADDRESS, LIGHT_ROOMS, MUC_ROOMS, SECRET, name_of, owner
 from .connection import Connection
-from .deployment import SECRET
 from .failure import Failure
 
 MAM, RSM = "urn:xmpp:mam:2", "http://jabber.org/protocol/rsm"
@@ -36,12 +35,15 @@ class Device(Connection):
         super().__init__()
         self.name, self.account, self.seen = device, owner(device), seen
         self.jid = self.protocol = None
+        self.password, self.uses_tls = SECRET, device.endswith("phone")
         self.last_id = {}        # archive (account or room) -> the last id that the device knows
+        self.results = 0         # of all archive queries
         self.abandoned = []      # connections that the server still takes for alive
         self._new_session()
 
     def _new_session(self):
         self.sm_id, self.sm = None, False
+        self.is_inactive = False
         self.received = self.sent = self.acked = 0
         self.unacked = {}        # number of the stanza -> text
         self.unfenced = []       # (address, text) of the messages since the last fence
@@ -55,9 +57,9 @@ class Device(Connection):
     # ---- logging in and out ---------------------------------------------------
 
     def _connect(self, node):
-        self.client = Client(node, Account(self.account, ACCOUNTS[self.account], SECRET))
+        self.client = Client(node, Account(self.account, ACCOUNTS[self.account], self.password))
         with node.inside():
-            if self.name.endswith("phone"):
+            if self.uses_tls:
                 self.client.connect_tls()
             else:
                 self.client.connect(node.port_plain)
@@ -208,9 +210,18 @@ class Device(Connection):
             self.synced.clear()
         self.fence([ADDRESS[self.account]])
 
+    def indicate(self, state):
+        """XEP-0352: "active" or "inactive"."""
+        self.is_inactive = state == "inactive"
+        self.write("<%s xmlns='urn:xmpp:csi:0'/>" % state)
+
+    def fetch_block_list(self):
+        self.blocked = set()
+        self.result("get", "<blocklist xmlns='%s'/>" % BLOCKING)
+
     def fetch_lists(self):
         """The roster and the block list. Pushes keep them up to date."""
-        self.result("get", "<blocklist xmlns='%s'/>" % BLOCKING)
+        self.fetch_block_list()
         self.result("get", "<query xmlns='%s'/>" % NS.ROSTER)
 
     def read_archive(self, archive, from_start=False):
@@ -233,6 +244,16 @@ class Device(Connection):
             self.last_id[archive] = after
         self.synced.add(archive)
         return self.page
+
+    def finds(self, body):
+        """XEP-0431. Whether a search finds that message, or a tombstone. Longer words may match, too."""
+        self.page = []
+        form = "<x xmlns='jabber:x:data' type='submit'>%s</x>" % "".join(
+            element("field", None, element("value", None, value), var=var)
+            for var, value in (("FORM_TYPE", MAM), ("{urn:xmpp:fulltext:0}fulltext", body)))
+        before = self.results
+        self.result("set", element("query", MAM, form))
+        return body in self.page or self.results - before > len(self.page)
 
     def read_inbox(self):
         self.inbox = {}
@@ -294,6 +315,7 @@ class Device(Connection):
                 self.seen.bounced[el.get("id")] = condition(el)
         elif child(el, "result", MAM) is not None:
             archive, body = peer or self.account, inner is not None and text(inner, "body")
+            self.results += 1
             if body:
                 self.page.append(body)
                 self.seen.add(body, self.account, self.name, "archive" if archive == self.account

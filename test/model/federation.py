@@ -7,8 +7,9 @@ from mk import NS, Account, Client
 from mk.client import TIMEOUT
 from mk.server import DOMAIN, OTHER
 
+from .cast import SECRET
 from .connection import Connection
-from .deployment import SECRET, OneServer, certificate, plugins_of
+from .deployment import OneServer, certificate, plugins_of
 from .failure import Failure
 
 
@@ -78,8 +79,8 @@ class TwoServers(OneServer):
         super().restart(domain)
         self._link()
 
-    def kill(self):
-        super().kill()
+    def start_after_kill(self):
+        super().start_after_kill()
         self._link()
 
     def close(self):

@@ -1,24 +1,151 @@
 """Faults of the server that are known and not fixed yet. The generator leaves out the steps that meet them.
 
 Each entry is a function of the model before the step, the step's name and its arguments. It returns whether
-the step would meet the fault. Its scope is "server" (a single server has the fault), "federation"
-or "cluster".
-Whoever fixes a fault deletes its entry. `--meet NAME` runs seeds without an entry.
+the step would meet the fault. test_known_faults.py plays the entry's story, and expects it to fail.
+So whoever fixes a fault deletes its entry, and moves the story to test/wire/test_stories.py.
+`--meet NAME` runs seeds without an entry.
 """
 
 import collections
 
-Fault = collections.namedtuple("Fault", "name scope is_met_by")
+from .cast import ACCOUNTS, HOMES, devices_of, owner
+from .cluster_model import ClusterModel
+from .credential_kinds import KINDS, REVOCABLE, TOKENS
+from .credentials import ENDED_BY, ENDS_SESSIONS, UNKNOWN, VALID
+
+# failure: a pattern for the story's Failure. properties: of its Plot.
+Fault = collections.namedtuple("Fault", "name is_met_by failure story properties")
 FAULTS = []
 
+ANN, BOB = ("login", "ann/phone"), ("login", "bob/phone")
+CHAT = ("chat", "ann/phone", "bob", "ack")
 
-def fault(scope):
+
+def fault(failure, *story, **properties):
     def add(function):
-        FAULTS.append(Fault(function.__name__, scope, function))
+        FAULTS.append(Fault(function.__name__, function, failure, list(story), properties))
     return add
 
 
 def of(federated, cluster=False):
-    """Federated servers and clusters have the faults of a single server, too."""
-    wanted = {"server": True, "federation": federated, "cluster": cluster}
-    return [f for f in FAULTS if wanted[f.scope]]
+    """README.md lists the further faults of a cluster, which no choice of steps avoids."""
+    if cluster:
+        return [f for f in FAULTS if all(hasattr(ClusterModel, step[0]) for step in f.story)]
+    return [f for f in FAULTS if federated or not f.properties.get("federated")]
+
+
+def ended_kinds(model, step, args):
+    """The kinds of the credentials that the step ends."""
+    if step == "reset_password":
+        kinds = ENDED_BY[args[1]]
+    else:
+        kinds = {"change_password": TOKENS, "remove": REVOCABLE}.get(step)
+    return {c.kind for c in model.held(owner(args[0]), kinds, (VALID, UNKNOWN))} if kinds else set()
+
+
+# ---- credentials --------------------------------------------------------------
+
+
+@fault("let in: ann by certificate", ANN, ("issue", "ann/phone", "certificate"),
+       ("reset_password", "ann", "command"))
+def certificate_survives_reset(model, step, args):
+    return step == "reset_password" and "certificate" in ended_kinds(model, step, args)
+
+
+@fault("let in: ann by api", ANN, ("issue", "ann/phone", "api"), ("logout", "ann/phone"),
+       ("reset_password", "ann", "import-keys"))
+def import_ends_no_token(model, step, args):
+    return step == "reset_password" and args[1] == "import-keys" and ended_kinds(model, step, args)
+
+
+@fault("let in: ann by fast", ANN, ("issue", "ann/phone", "fast"), ("stop_plugin", "fast", "command"),
+       ("reset_password", "ann", "command"))
+def stopped_plugin_keeps_credentials(model, step, args):
+    if step == "reset_password" and args[1] in ENDS_SESSIONS and model.accounts[args[0]].push:
+        if "push" in model.stopped:
+            return True
+    return model.stopped & {KINDS[kind].plugin for kind in ended_kinds(model, step, args)}
+
+
+@fault("let in: ann by link", ANN, ("issue", "ann/phone", "link"), ("suspend", "ann"), ("unsuspend", "ann"))
+def reset_link_returns_after_suspension(model, step, args):
+    return step == "suspend" and model.held(args[0], ["link"], (VALID, UNKNOWN))
+
+
+@fault("let in: cat", ("suspend", "cat"), ("erase", "cat"), ("kill",), ("reset_password", "cat", "command"))
+def erase_lifts_suspension(model, step, args):
+    return step == "erase" and model.accounts[args[0]].suspended
+
+
+# ---- erasure ------------------------------------------------------------------
+
+
+@fault("forbidden|not erased", ANN, CHAT, ("stop_plugin", "mam", "restart"), ("remove", "ann"))
+def stopped_plugin_keeps_data(model, step, args):
+    if step == "retract":
+        return model.stopped & {"mam", "inbox"}
+    if step == "leave":
+        return "inbox" in model.stopped and args[1] in model.light
+    if step not in ("remove", "erase"):
+        return False
+    name = args[0]
+    data = {"mam": model.messages, "inbox": any(model.accounts[name].inbox.values()),
+            "push": model.accounts[name].push, "invite": model.invitations_with(name)}
+    return any(data.get(plugin) for plugin in model.stopped)
+
+
+@fault("forbidden: msg-1", ANN, ("add_members", "ann/phone", "team", "cat"), ("erase", "cat"),
+       ("say", "ann/phone", "team"))
+def open_room_keeps_erased_member(model, step, args):
+    return step == "erase" and (model.accounts[args[0]].is_member
+                                or any(args[0] in members for members in model.light.values()))
+
+
+@fault("not erased: msg-1", ("login", "cat/phone"), BOB, ("lose_connection", "bob/phone"),
+       ("chat", "cat/phone", "bob", "ack"), ("erase", "cat"), ("kill",))
+def erase_misses_unacknowledged_messages(model, step, args):
+    """The journal or an ending session stores them again. Connected devices acknowledge before the step."""
+    if step != "erase":
+        return False
+    detached = {owner(device) for device in model.sessions if not model.is_connected(device)}
+    parties = ({m.to, owner(m.sender)} if m.to in ACCOUNTS else set(ACCOUNTS) for m in model.messages)
+    return any(args[0] in accounts and accounts & detached for accounts in parties)
+
+
+@fault("not erased: msg-2", ANN, CHAT, ("correct", "ann/phone", "bob"), ("retract", "ann/phone", "bob"))
+def correction_survives_retraction(model, step, args):
+    return step == "retract" and len(model.last_versions(*args)) > 1
+
+
+@fault("forbidden|not erased", ANN, BOB, ("lose_connection", "bob/phone"), CHAT, ("remove", "ann"),
+       ("register", "ann"), ("backup",), ("restore",))
+def backup_forgets_progress_of_messages(model, step, args):
+    """A backup lacks the marks of journal records. So a restore archives a removed sender's message again,
+    and an overtaken one twice. Connected devices acknowledge before the step."""
+    return step == "backup" and model.messages and not all(map(model.is_connected, model.sessions))
+
+
+# ---- delivery -----------------------------------------------------------------
+
+
+@fault("twice: msg-1", ANN, BOB, ("presence", "bob/phone", None), CHAT)
+def carbon_copy_of_a_waiting_message(model, step, args):
+    """An unavailable session gets a carbon copy, and after its next presence the message itself."""
+    if step not in ("chat", "correct", "retract", "chat_on_broken_disk", "backup") or not args:
+        return False
+    to = owner(args[1])
+    return not model.mongooseim and model.sessions.keys() & devices_of(to) and not model.available(to)
+
+
+# ---- groups -------------------------------------------------------------------
+
+
+@fault("pep: bob/phone", ANN, BOB, ("publish", "ann/phone"), ("add_to_group", "ann", "friends"),
+       ("add_to_group", "bob", "friends"), ("check",))
+def group_contact_gets_no_last_item(model, step, args):
+    return step == "add_to_group" and model.items_for_new_contacts(*args)
+
+
+@fault("command: group add", ("add_to_group", "bob", "friends"), regions="home")
+def group_exists_in_one_region(model, step, args):
+    return model.regions and (step == "add_to_group" or step == "invite" and args[2]) and HOMES[args[0]] != 0

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 
 from mk.server import DOMAIN
 
-from .cast import ACCOUNTS, HOMES, LIGHT_ROOMS, MEMBERS, MUC_ROOMS, PERSISTENT, devices_of, owner
+from .cast import ACCOUNTS, HOMES, LIGHT_ROOMS, MEMBERS, MUC_ROOMS, PERSISTENT, SECRET, devices_of, owner
 
 
 class NotNow(Exception):
@@ -32,8 +32,10 @@ class Message:
     devices: set = field(default_factory=set)     # devices that must get it, live or from an archive
     live: set = field(default_factory=set)        # devices whose current session must get it live
     pushes: set = field(default_factory=set)      # devices that must be woken for it
+    may_wake: set = field(default_factory=set)    # devices with push, when it was sent or later
     forbidden: set = field(default_factory=set)   # accounts that must never see it
     gone: set = field(default_factory=set)        # removed accounts: their next owner must never see it
+    is_archived: bool = True
     has_event: bool = True       # the event stream must report it as sent
     to_nobody: bool = False      # no account had the address
     may_bounce: bool = False
@@ -71,6 +73,7 @@ class Contact:
 @dataclass
 class Account:
     exists: bool = True
+    password: str = SECRET
     suspended: bool = False
     is_member: bool = False      # of the persistent room
     pep: str = None
@@ -82,9 +85,10 @@ class Account:
 
 
 class Model:
-    def __init__(self, database="sqlite", federated=False, regions=None):
+    def __init__(self, database="sqlite", federated=False, regions=None, mongooseim=False):
         self.database, self.database_up, self.federated = database, True, federated
-        self.regions = regions
+        self.regions, self.mongooseim = regions, mongooseim
+        self.stopped = set()     # plugins
         self.accounts = {a: Account(is_member=a in MEMBERS) for a in ACCOUNTS}
         self.sessions = {}       # device -> Session
         self.protocol = {}       # device -> "legacy" or "bind2"; a device keeps to one
@@ -109,9 +113,13 @@ class Model:
     def either_blocks(self, a, b):
         return self.blocks(a, b) or self.blocks(b, a)
 
+    def contact(self, account, other):
+        """What the account's roster shows."""
+        return self.accounts[account].roster[other]
+
     def sees(self, account, other):
         """Whether the account gets the presence and the PEP items of the other."""
-        return account == other or (self.accounts[account].roster[other].to
+        return account == other or (self.contact(account, other).to
                                     and not self.either_blocks(account, other))
 
     def gets_items(self, account, other):
@@ -147,6 +155,9 @@ class Model:
     def _need_storage(self, device):
         need(self.is_connected(device) and self.database_up)
         return owner(device), self.accounts[owner(device)]
+
+    def _need_plugin(self, name):
+        need(name not in self.stopped and self.database_up)
 
     def _end_session(self, device, clean=False):
         session = self.sessions.pop(device, None)
@@ -186,6 +197,8 @@ class Model:
         self._send_last_items(device)
         for m in self.in_flight():
             m.pushes.discard(device)
+            # Between its bind and its presence: see carbon_copy_of_a_waiting_message in known_faults.py.
+            m.may_repeat |= m.to == owner(device) and self.available(m.to) == {device}
         self.database_up = True
 
     def logout(self, device):
@@ -210,22 +223,28 @@ class Model:
         self._need_storage(device)
         session = self.sessions[device]
         need(status != session.status)
-        if status and not session.status:
+        was_available = bool(session.status)
+        if status and not was_available:
             self._send_last_items(device)
         session.status = status
         if not status:
             session.rooms.clear()
         self._update_pep()
+        return was_available
 
     def enable_push(self, device):
         _, account = self._need_storage(device)
         need(device not in account.push)
+        self._need_plugin("push")
         account.push.add(device)
+        for m in self.messages:
+            m.may_wake.add(device)
 
     # ---- messages -----------------------------------------------------------
 
     def _message(self, kind, device, to):
         m = Message(self._new_text("msg"), kind, device, to, self.epoch, may_bounce=not self.database_up)
+        m.may_wake = {d for account in self.accounts.values() for d in account.push}
         self.messages.append(m)
         return m
 
@@ -289,6 +308,7 @@ class Model:
     def read(self, device, peer, how):
         """Returns the last message of the conversation, which a marker names."""
         me, account = self._need_storage(device)
+        self._need_plugin("inbox")
         history = [m for _, m, _ in account.inbox[peer] if m]
         need(history and not self.blocks(me, peer) and (how == "reset" or peer in ACCOUNTS))
         last = history[-1]
@@ -469,7 +489,8 @@ class Model:
         for room, members in self.light.items():
             if name in members:
                 self._leave_light_room(name, room)
-        self.accounts[name] = Account(exists=False)
+        self._data_erased(name)
+        self.accounts[name] = Account(exists=False, password=self.accounts[name].password)
         self.hidden_items = {h for h in self.hidden_items if h[0] != name}
         for other in ACCOUNTS:
             self._note(other, name, "maybe read")
@@ -484,9 +505,13 @@ class Model:
                 m.may_vanish |= m.kind == "light"
         self._update_pep()
 
+    def _data_erased(self, name):
+        """For subclasses: `storage erase` or a removal has erased what is stored about the account."""
+
     def register(self, name):
         need(not self.accounts[name].exists and self.database_up)
         self.accounts[name].exists = True
+        self.accounts[name].password = self._new_text("password")
 
     def reload(self, domain=None):
         need(self.database_up)
@@ -533,6 +558,9 @@ class Model:
 
     def database_away(self):
         need(self.database != "sqlite" and self.database_up)
+        self._storage_fails()
+
+    def _storage_fails(self):
         self.database_up = False
         for m in self.in_flight():
             m.may_bounce = True

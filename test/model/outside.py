@@ -8,9 +8,8 @@ from mk import element, name, text
 from mk.client import TIMEOUT
 from mk.component import Component
 
-from .cast import PUSH_SERVICE, name_of, owner
+from .cast import PUSH_SERVICE, SECRET, name_of, owner
 from .connection import Connection
-from .deployment import SECRET
 from .failure import Failure
 
 ASK_AGAIN = 2    # seconds

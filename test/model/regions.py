@@ -11,8 +11,8 @@ from mk.hook import Hook
 from mk.regions import Regions
 from mk.server import DOMAIN
 
-from .cast import ADDRESS, HOMES, PERSISTENT, name_of, owner
-from .deployment import PLUGINS, SECRET, OneServer, change_a_setting, plugins_of
+from .cast import ADDRESS, HOMES, PERSISTENT, SECRET, name_of, owner
+from .deployment import PLUGINS, OneServer, change_a_setting, plugins_of
 from .failure import Failure
 from .federation import Probe
 
@@ -41,7 +41,10 @@ class ThreeRegions(OneServer):
         return self.regions.servers
 
     def start(self):
-        self.regions.start()
+        self._start_servers()
+        for server in self.nodes()[1:]:
+            self.regions.join([server])
+        self.regions.until_linked()
         for probe in self.probes:
             probe.server.command("account register", jid=probe.account.jid, password=SECRET)
             probe.connect()
@@ -93,8 +96,8 @@ class ThreeRegions(OneServer):
         super().restart(domain)
         self._link()
 
-    def kill(self):
-        super().kill()
+    def start_after_kill(self):
+        super().start_after_kill()
         self._link()
 
     def close(self):

@@ -3,12 +3,13 @@
 import collections
 
 # where: live, archive, room archive, inbox, push or event. id: the id that `by` gave the message, or None.
-Sighting = collections.namedtuple("Sighting", "account device where by id")
+Sighting = collections.namedtuple("Sighting", "account device where by id time")
 
 
 class Seen:
     def __init__(self):
         self.sightings = collections.defaultdict(list)   # text of a message or PEP item -> [Sighting]
+        self.time = 0            # counts the sightings
         self.acked = set()       # texts that the server acknowledged (XEP-0198)
         self.handled = set()     # texts after which the server answered a request of the same session
         self.unhandled = set()   # texts that <resumed/> did not cover
@@ -16,12 +17,13 @@ class Seen:
         self.sent_events = set()
 
     def add(self, text, account, device, where, by=None, id_=None):
-        self.sightings[text].append(Sighting(account, device, where, by, id_))
+        self.time += 1
+        self.sightings[text].append(Sighting(account, device, where, by, id_, self.time))
 
     def forget(self, account):
         """The account was removed: what is seen under its name from now on is seen by its next owner."""
         for sightings in self.sightings.values():
-            sightings[:] = [s for s in sightings if s.account != account]
+            sightings[:] = [s for s in sightings if s.account != account or s.where == "event"]
 
     def is_promised(self, message):
         """Whether the server has taken responsibility for the message, and has not returned it."""

@@ -10,14 +10,18 @@ import random
 from mk.server import DOMAIN, OTHER
 
 from . import known_faults
-from .cast import ACCOUNTS, DEVICES, LIGHT_ROOMS, MUC_ROOMS, NODES, PERSISTENT, devices_of
+from .cast import ACCOUNTS, DEVICES, GROUPS, LIGHT_ROOMS, MUC_ROOMS, NODES, PERSISTENT, devices_of, owner
 from .cluster_model import ClusterModel
 from .cluster_story import ClusterStory
-from .model import Model, NotNow
-from .story import Story
+from .credential_kinds import REVOCABLE, TOKENS
+from .credentials import ENDED_BY
+from .full_story import FullModel, Story
+from .model import NotNow
+from .plugins import BESIDE_MESSAGES, RELOADABLE, RESTARTABLE, STOPPABLE
 
-Plot = collections.namedtuple("Plot", "database steps federated cluster session_copies regions",
-                              defaults=[False, False, False, None])
+Plot = collections.namedtuple(
+    "Plot", "database steps federated cluster session_copies regions mongooseim short_writes delay",
+    defaults=[False, False, False, None, False, False, 0])
 
 LENGTH = 70
 PEOPLE = list(ACCOUNTS)
@@ -61,6 +65,41 @@ STEPS = [
     ("database_back", 8),
     ("check", 2),
 ]
+# A cluster does not take these.
+OPERATIONS = [
+    ("reload_plugin", 2, RELOADABLE),
+    ("reload_plugin_at_once", 0.7, BESIDE_MESSAGES),
+    ("restart_plugin", 1, RESTARTABLE),
+    ("stop_plugin", 1.5, STOPPABLE, ["command", "command", "reload", "restart"]),
+    ("start_plugin", 8, STOPPABLE, ["command", "reload"]),
+    ("issue", 1.8, DEVICES, *([kind] for kind in TOKENS)),
+    ("issue", 0.8, DEVICES, *([kind] for kind in TOKENS if kind != "link")),
+    ("issue", 1, DEVICES, TOKENS + 6 * ["certificate"]),
+    ("revoke", 1.5, DEVICES, REVOCABLE),
+    ("reset_password", 2, PEOPLE, ["command", "command", "link", "link", *ENDED_BY]),
+    ("change_password", 0.7, DEVICES),
+    ("correct", 2, DEVICES, PEOPLE + ROOMS, WAIT),
+    ("retract", 4, DEVICES, PEOPLE + ROOMS),
+    ("purge", 1.5, PEOPLE + [PERSISTENT] + LIGHT_ROOMS),
+    ("purge", 0.7, PEOPLE, PEOPLE),
+    ("purge_offline", 0.7, PEOPLE),
+    ("erase", 1.2, PEOPLE),
+    ("set_profile", 1.5, DEVICES),
+    ("add_to_group", 3.5, PEOPLE, GROUPS + GROUPS[:1]),
+    ("remove_from_group", 1, PEOPLE, GROUPS),
+    ("delete_group", 0.4, GROUPS),
+    ("invite", 1.5, PEOPLE, PEOPLE + [None], [None, GROUPS[1]]),
+    ("accept_invitation", 12, PEOPLE),
+    ("revoke_invitation", 0.5, PEOPLE),
+    ("backup", 1.5, DEVICES, PEOPLE),
+    ("restore", 1.5),
+    ("chat_on_broken_disk", 1.2, DEVICES, PEOPLE, ["ERRORS", "ERRORS", "FULL", "READ_ERRORS"], [1, 1, 3],
+     ["repair", "repair", "kill"]),
+    ("set_clock", 1, PEOPLE, [0, 0, 2, 90, 600]),
+]
+# These mostly pick one account of each seed, so that they meet each other's results.
+ON_ONE_ACCOUNT = {"issue", "reset_password", "change_password", "set_profile", "erase", "invite", "suspend",
+                  "remove"}
 # With two servers, these steps also say which one acts.
 ON_ONE_SERVER = {"reload", "upgrade", "restart"}
 SERVERS = [DOMAIN, OTHER, None]
@@ -68,7 +107,8 @@ SERVERS = [DOMAIN, OTHER, None]
 REMOTE = {tuple(DEVICES): DEVICES + 2 * devices_of("dan"), tuple(PEOPLE): PEOPLE + 2 * ["dan"]}
 MESSAGES = {"chat", "say", "whisper"}
 # A message that is left in flight is often followed by one of these.
-FAULTS = {"lose_connection", "login", "resume", "suspend", "remove", "upgrade", "kill", "database_away"}
+FAULTS = {"lose_connection", "login", "resume", "suspend", "remove", "upgrade", "kill", "database_away",
+          "reload_plugin", "reload_plugin_at_once", "reset_password", "retract"}
 
 # In a cluster, these rows replace those of the same name. `restart` and `kill` are left out.
 IN_A_CLUSTER = [
@@ -96,7 +136,9 @@ MOST_FAULTS_AT_ONCE = 2
 
 
 def model_for(plot):
-    return ClusterModel() if plot.cluster else Model(plot.database, plot.federated, plot.regions)
+    if plot.cluster:
+        return ClusterModel()
+    return FullModel(plot.database, plot.federated, plot.regions, plot.mongooseim)
 
 
 def take(model, step, avoided):
@@ -126,11 +168,19 @@ def across_servers(row):
     return (name, weight, *(REMOTE.get(tuple(c), c) for c in choices))
 
 
-def rows_for(plot):
+def preferring(account, row):
+    name, weight, *choices = row
+    if name in ON_ONE_ACCOUNT:
+        choices[0] = choices[0] + 5 * [c for c in choices[0] if owner(c) == account]
+    return (name, weight, *choices)
+
+
+def rows_for(plot, rng):
     if plot.cluster:
         replaced = {row[0] for row in IN_A_CLUSTER} | {"restart", "kill"}
         return IN_A_CLUSTER + [row for row in STEPS if row[0] not in replaced]
-    return map(across_servers, STEPS) if plot.federated else STEPS
+    account, rows = rng.choice(PEOPLE), STEPS + OPERATIONS
+    return [preferring(account, across_servers(row) if plot.federated else row) for row in rows]
 
 
 def has_room_for_a_fault(plot):
@@ -148,10 +198,13 @@ def generate(seed, length=LENGTH, avoided=None, federated=False, cluster=False, 
         plot = Plot("pgsql", [], cluster=True, session_copies=seed % 2 == 0)
     if regions:
         plot = Plot("sqlite", [], regions="home" if seed % 2 else "carried")
+    if not cluster:
+        plot = plot._replace(mongooseim=rng.random() < 0.2, short_writes=rng.random() < 0.15,
+                             delay=rng.choice([0.002, 0.03]) if rng.random() < 0.15 else 0)
     model = model_for(plot)
     # Each seed stresses some kinds of steps and neglects others, which finds more than an even mix.
     table = [(row, row[1] * (1 if row[0] == "login" else rng.choice([0.3, 1, 1, 2])))
-             for row in rows_for(plot)]
+             for row in rows_for(plot, rng)]
     while len(plot.steps) < length:
         last = plot.steps[-1] if plot.steps else ("",)
         rows = table
@@ -173,12 +226,18 @@ def generate(seed, length=LENGTH, avoided=None, federated=False, cluster=False, 
     return plot
 
 
+def properties(plot):
+    """The keyword arguments of its story."""
+    return {key: value for key, value in plot._asdict().items()
+            if value and key not in ("database", "steps", "cluster")}
+
+
 def play(plot, trace=None, **options):
     """trace: a function that is called with each step before it is taken."""
     if plot.cluster:
         story = ClusterStory(plot.session_copies, **options)
     else:
-        story = Story(plot.database, federated=plot.federated, regions=plot.regions, **options)
+        story = Story(plot.database, **properties(plot), **options)
     with story:
         for name, *args in plot.steps:
             if trace:
@@ -192,7 +251,7 @@ def as_test(plot, name, **options):
         return repr(value).replace("'", '"')
 
     arguments = [source(plot.database)] * (plot.database != "sqlite" and not plot.cluster)
-    options.update(federated=plot.federated, session_copies=plot.session_copies, regions=plot.regions)
+    options.update(properties(plot))
     arguments += ["%s=%s" % (key, source(value)) for key, value in options.items() if value]
     story = "ClusterStory" if plot.cluster else "Story"
     lines = ["from model import " + story, "", "", "def test_%s():" % name,

@@ -13,22 +13,22 @@ import time
 
 from mk import NS, AuthFailed, StreamClosed, element
 from mk.blocking import BLOCKING
-from mk.client import TIMEOUT
 from mk.light import LIGHT
 
 from . import checks
 from .cast import ACCOUNTS, ADDRESS, DEVICES, LIGHT_ROOMS, PERSISTENT, PUSH_SERVICE, devices_of, owner
-from .deployment import SECRET, OneServer
 from .device import INBOX, PEP_NODE, Device
 from .failure import Failure
-from .federation import TwoServers
-from .model import Model
 from .outside import PushService, read_events
-from .regions import ThreeRegions
 from .seen import Seen
 
 MUC = "http://jabber.org/protocol/muc"
 PUBSUB = "http://jabber.org/protocol/pubsub"
+
+
+def _act(story, action, args, kw):
+    story.expected = getattr(story.model, action.__name__)(*args, **kw)
+    action(story, *args, **kw)
 
 
 def overlapping(action):
@@ -36,8 +36,8 @@ def overlapping(action):
     Model runs first, and its result is in self.expected."""
     @functools.wraps(action)
     def step(self, *args, **kw):
-        self.expected = getattr(self.model, action.__name__)(*args, **kw)
-        action(self, *args, **kw)
+        _act(self, action, args, kw)
+        self._after_step()
     return step
 
 
@@ -47,26 +47,18 @@ def settling(action):
     @functools.wraps(action)
     def step(self, *args, **kw):
         self.settle()
-        overlapping(action)(self, *args, **kw)
+        _act(self, action, args, kw)
         self.is_settled = False
         self.settle()
+        self._after_step()
     step.settles = True
     return step
 
 
-class Story:
-    """database: sqlite or pgsql. plugins: see OneServer. patience: the deadline of checks, in seconds.
-    federated: each domain has a server of its own. regions: three regions; "home", clients connect to
-    their own, or "carried", laptops connect to another one."""
+class BaseStory:
+    """The steps that all deployments have. Story (full_story.py) and ClusterStory add theirs."""
 
-    def __init__(self, database="sqlite", plugins=None, patience=TIMEOUT, federated=False, regions=None):
-        if regions:
-            deployment = ThreeRegions(plugins or {}, regions == "carried")
-        else:
-            deployment = (TwoServers if federated else OneServer)(database, plugins or {})
-        self._set_up(Model(database, federated, regions), deployment, patience)
-
-    def _set_up(self, model, deployment, patience):
+    def __init__(self, model, deployment, patience):
         self.model, self.deployment, self.seen, self.patience = model, deployment, Seen(), patience
         self.devices = {d: Device(d, self.seen) for d in DEVICES}
         self.push_services = [PushService(node, self.seen) for node in self.deployment.nodes()]
@@ -76,7 +68,7 @@ class Story:
         try:
             self.deployment.start()
             for name in ACCOUNTS:
-                self._command("account register", name, password=SECRET)
+                self._register(name)
             self.deployment.add_members()
             self._connect_push_services(None)
         except BaseException:
@@ -97,7 +89,10 @@ class Story:
         self.deployment.close()
 
     def _command(self, command, account, **args):
-        self.deployment.ctl(command, ACCOUNTS[account], jid=ADDRESS[account], **args)
+        return self.deployment.ctl(command, ACCOUNTS[account], jid=ADDRESS[account], **args)
+
+    def _register(self, account):
+        self._command("account register", account, password=self.model.accounts[account].password)
 
     def _connect_push_services(self, domain):
         for service in self.push_services:
@@ -128,6 +123,13 @@ class Story:
         self.model.settled()
         self.is_settled = True
 
+    def _after_step(self):
+        """For subclasses: checks what the step has changed."""
+
+    def _last_checks(self):
+        """All accounts exist, and all devices are connected."""
+        self.verify(checks.AT_THE_END)
+
     def _observe(self):
         read_events(self.deployment.sink, self.seen)
 
@@ -135,8 +137,21 @@ class Story:
         """Called when a check of progress has failed before its deadline."""
         time.sleep(0.1)
 
+    def _release_held_messages(self):
+        """With `compatibility: mongooseim`, messages wait for an inactive client."""
+        for device in self.connected():
+            if device.is_inactive and self.model.mongooseim:
+                device.indicate("active")
+
+    def _acknowledge_everything(self):
+        self._release_held_messages()
+        for device in self.connected():
+            device.catch_up()
+            device.catch_up()        # the server has read the first one's acknowledgement
+
     def verify(self, progress):
         deadline = time.monotonic() + self.patience
+        self._release_held_messages()
         while True:
             self._fence_everything()
             for device in self.connected():
@@ -152,14 +167,25 @@ class Story:
                 raise behind
             self._try_again()
 
+    def wait_for(self, check):
+        """Until check() yields no Failure. Unlike verify(), this makes no device read or acknowledge."""
+        deadline = time.monotonic() + self.patience
+        while failure := next(check(), None):
+            if time.monotonic() > deadline:
+                raise failure
+            time.sleep(0.2)
+
     @settling
     def check(self):
         self.verify(checks.PROGRESS)
 
+    def _end_outages(self):
+        if not self.model.database_up:
+            self.database_back()
+
     def finish(self):
         model = self.model
-        if not model.database_up:
-            self.database_back()
+        self._end_outages()
         for name, account in model.accounts.items():
             if account.suspended:
                 self.unsuspend(name)
@@ -175,14 +201,14 @@ class Story:
             if PERSISTENT not in self.devices[name].synced and not model.blocks(owner(name), PERSISTENT):
                 self.devices[name].read_archive(PERSISTENT)
         self.check()
-        self.verify(checks.AT_THE_END)
+        self._last_checks()
 
     # ---- sessions -----------------------------------------------------------
 
     def _sync(self, name):
         """Pages through the archives that the device has not followed."""
         device, me = self.devices[name], owner(name)
-        if not self.model.sessions[name].status:
+        if not self.model.sessions[name].status or "mam" in self.model.stopped:
             return
         for archive in [me, *self.model.readable_rooms(name)]:
             if archive not in device.synced:
@@ -203,6 +229,8 @@ class Story:
 
     def _log_in(self, name, protocol, sm):
         device, node, is_in = self.devices[name], self.deployment.node_for(name), False
+        device.password = self.model.accounts[device.account].password
+        device.uses_tls |= self.model.mongooseim and protocol == "bind2"     # SASL2 needs TLS then
         if self.database_is_cut:
             try:
                 device.login(node, protocol, sm)
@@ -231,19 +259,20 @@ class Story:
 
     @overlapping
     def resume(self, name):
+        self.devices[name].password = self.model.accounts[owner(name)].password
         self.devices[name].resume(self.deployment.node_for(name))
         self._sync(name)
         self.is_settled = False
 
     @overlapping
     def csi(self, name, state):
-        self.devices[name].write("<%s xmlns='urn:xmpp:csi:0'/>" % state)
+        self.devices[name].indicate(state)
 
     @settling
     def presence(self, name, status):
         """None: unavailable."""
         device = self.devices[name]
-        if not device.synced:
+        if not self.expected:
             device.presence.clear()
         device.send_presence(status)
         self._sync(name)
@@ -309,9 +338,9 @@ class Story:
         device.occupants[room].clear()
         device.send(element("presence", None, "<x xmlns='%s'><history maxstanzas='0'/></x>" % MUC,
                             to="%s/%s" % (ADDRESS[room], device.account)))
-        if room == PERSISTENT:
+        if room == PERSISTENT and "mam" not in self.model.stopped:
             device.read_archive(room)
-        elif self._is_new_room(device, room):
+        elif room != PERSISTENT and self._is_new_room(device, room):
             device.result("set", "<query xmlns='%s#owner'><x xmlns='jabber:x:data' type='submit'/></query>"
                           % MUC, ADDRESS[room])
         device.fence([ADDRESS[room]])
@@ -340,15 +369,25 @@ class Story:
 
     # ---- contacts -----------------------------------------------------------
 
+    def _check_block_list(self, name):
+        """As pushes have changed it, and as the server returns it."""
+        device = self.devices[name]
+        for update in functools.partial(device.fence, [ADDRESS[device.account]]), device.fetch_block_list:
+            update()
+            for failure in checks.block_list(self, device):
+                raise failure
+
     @settling
     def block(self, name, other):
         self.devices[name].result("set", element("block", BLOCKING, element("item", jid=ADDRESS[other])))
+        self._check_block_list(name)
         if other not in ACCOUNTS:
             self._stop_following(owner(name), other)
 
     @settling
     def unblock(self, name, other):
         self.devices[name].result("set", element("unblock", BLOCKING, element("item", jid=ADDRESS[other])))
+        self._check_block_list(name)
         self._sync_all()
 
     def _subscription(self, name, other, type_):
@@ -390,7 +429,9 @@ class Story:
         self._command(command, account)
         self._sessions_ended(devices_of(account))
         name = devices_of(account)[0]
-        if not Device(name, self.seen).is_refused(self.deployment.node_for(name)):
+        device = Device(name, self.seen)
+        device.password = self.model.accounts[account].password
+        if not device.is_refused(self.deployment.node_for(name)):
             raise Failure("let in", "%s can log in after %s" % (name, command))
 
     @overlapping
@@ -410,7 +451,7 @@ class Story:
 
     @settling
     def register(self, account):
-        self._command("account register", account, password=SECRET)
+        self._register(account)
 
     @overlapping
     def reload(self, domain=None):
@@ -430,9 +471,10 @@ class Story:
 
     @settling
     def restart(self, domain=None):
-        for device in self.connected():
-            device.catch_up()
-            device.catch_up()        # the server has read the first one's acknowledgement
+        self._restart(domain)
+
+    def _restart(self, domain):
+        self._acknowledge_everything()
         self.deployment.restart(domain)
         self._started_again(domain)
 
@@ -440,6 +482,7 @@ class Story:
     def kill(self):
         """All servers. If the database is away, it comes back before the new start."""
         self.deployment.kill()
+        self.deployment.start_after_kill()
         self.database_is_cut = False
         self._started_again(None)
 

@@ -1,12 +1,15 @@
 """Tests of the model-based test itself: its checks can fail, and a failure becomes a story that runs."""
 
+import contextlib
 import os
 import subprocess
 import sys
 
 import pytest
 
-from model import Failure, Story, known_faults, runner, steps
+from model import Failure, Story, profiles, runner, steps, stored
+from model.credential_kinds import KINDS, REVOCABLE
+from model.credentials import ENDED
 from model.shrink import shrink
 from model.steps import Plot
 
@@ -73,6 +76,77 @@ def test_a_lost_connection_fails():
         s.deployment.ctl("session kick", jid="ann@meerkat.test")
 
 
+def ignore(story, *commands):
+    """From now on the server seems to carry out these commands, and does nothing."""
+    server, = story.deployment.nodes()
+    request = server.request
+    server.request = lambda name, /, **args: {"ok": True} if name in commands else request(name, **args)
+
+
+def test_each_kind_of_credential_fails_if_it_outlives_its_end():
+    with contextlib.closing(Story().__enter__()) as s:
+        s.reset_password("ann")
+        s.login("ann/phone")
+        s.issue("ann/phone", *REVOCABLE)
+        s.invite("ann")
+        s.lose_connection("ann/phone")
+        valid = s.model.held("ann", KINDS)
+        assert {c.kind for c in valid} == set(KINDS) - {"resumption"}
+        for c in valid:
+            s.model.credentials[c] = ENDED
+            with pytest.raises(Failure, match="let in: ann by " + c.label):
+                s.reload()
+            del s.model.credentials[c]
+        s.model._end_sessions("ann")
+        with pytest.raises(Failure, match="let in: ann by resumption"):
+            s.reload()
+
+
+@pytest.mark.parametrize("failure, command, story", [
+    ("msg-1 is in the archive of bob", "mam purge", [CHAT, ("purge", "bob")]),
+    ("msg-1 is in the room archive of club", "mam purge",
+     [("join", "ann/phone", "club"), ("say", "ann/phone", "club"), ("purge", "club")]),
+    ("msg-1 reached bob/phone .* live", "offline purge", [CHAT, ("purge_offline", "bob"), BOB, ("check",)]),
+    ("profile-1 is in the export of ann", "storage erase",
+     [("set_profile", "ann/phone"), ("logout", "ann/phone"), ("erase", "ann")]),
+    ("members: family", "group remove",
+     [("add_to_group", "cat", "family"), ("remove_from_group", "cat", "family")]),
+], ids=["archive", "room", "offline", "export", "group"])
+def test_a_command_without_effect_fails(failure, command, story):
+    with pytest.raises(Failure, match=failure), Story(patience=0) as s:
+        ignore(s, command)
+        for name, *args in [ANN, *story]:
+            getattr(s, name)(*args)
+
+
+def test_a_text_is_found_in_every_place():
+    with contextlib.closing(Story().__enter__()) as s:
+        s.login("ann/phone")
+        s.join("ann/phone", "club")
+        s.chat("ann/phone", "bob")
+        s.say("ann/phone", "club", "settle")
+        assert stored.of(s, "bob") == {("msg-1", "archive"), ("msg-1", "inbox"), ("msg-2", "inbox")}
+        assert stored.of(s, "club") == {("msg-2", "room archive"), ("msg-2", "room history")}
+        assert s.devices["ann/phone"].finds("msg-1") and not s.devices["ann/phone"].finds("msg-3")
+
+
+def test_a_new_owner_who_gets_data_of_the_old_one_fails():
+    with pytest.raises(Failure, match="profile-1 is in the export of ann"), Story() as s:
+        s.login("ann/phone")
+        s.set_profile("ann/phone")
+        s.remove("ann")
+        s.register("ann")
+        s.deployment.ctl("vcard set", user="ann@meerkat.test", vcard=profiles.vcard("profile-1"))
+
+
+def test_a_wrong_block_list_fails_at_once():
+    with contextlib.closing(Story().__enter__()) as s:
+        s.login("ann/phone")
+        s.model.accounts["ann"].blocks.add("cat")
+        with pytest.raises(Failure, match="block list"):
+            s.block("ann/phone", "bob")
+
+
 def test_a_seed_gives_the_same_plot_in_every_process():
     def printed(hash_seed):
         command = [sys.executable, os.path.join(os.path.dirname(__file__), "run"), "--print", "1-5"]
@@ -82,21 +156,7 @@ def test_a_seed_gives_the_same_plot_in_every_process():
 
 def test_the_seeds_of_the_test_run_take_every_kind_of_step():
     taken = {step[0] for seed in range(1, 41) for step in steps.generate(seed).steps}
-    assert taken == {row[0] for row in steps.STEPS}
-
-
-# The list may be empty, and the mechanism must go on working.
-EXAMPLE_FAULT = known_faults.Fault("example", "server", lambda model, step, args: step == "upgrade")
-
-
-@pytest.mark.parametrize("fault", known_faults.FAULTS + [EXAMPLE_FAULT], ids=lambda f: f.name)
-def test_a_known_fault_is_avoided_and_would_be_met(fault):
-    def meets(avoided):
-        where = {"federated": fault.scope == "federation", "cluster": fault.scope == "cluster"}
-        seeds = range(0, 2000 if not avoided else 50, 5)
-        plots = (steps.generate(seed, 150, avoided, **where) for seed in seeds)
-        return any(steps.possible(plot, [fault]) != plot for plot in plots)
-    assert meets([]) and not meets([fault])
+    assert taken == {row[0] for row in steps.STEPS + steps.OPERATIONS}
 
 
 def test_shrinking_keeps_what_the_failure_needs_and_its_preconditions():

@@ -157,3 +157,24 @@ def test_messages_under_way_at_a_removal_do_not_keep_the_archive_open(attempt):
         s.chat("ann/laptop", "dan")
         s.remove("dan")
         s.chat("ann/phone", "dan", "settle")
+
+
+@pytest.mark.simulated
+@pytest.mark.parametrize("step", ["check", "retract"])
+def test_a_reloaded_archive_has_the_rows_that_were_queued(step):
+    with Story() as s:
+        s.login("ann/phone")
+        s.chat("ann/phone", "bob", "ack")
+        s.reload_plugin("mam")
+        getattr(s, step)(*["ann/phone", "bob"] * (step == "retract"))
+
+
+@pytest.mark.simulated
+def test_a_start_and_a_restore_continue_after_short_writes():
+    with Story(short_writes=True) as s:
+        s.login("ann/phone")
+        s.issue("ann/phone", "fast")     # it depends on the restored secret
+        for _ in range(3):
+            s.backup()
+            s.restore()
+        assert "can't be stored" not in s.deployment.nodes()[0].log()

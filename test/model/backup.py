@@ -1,0 +1,66 @@
+"""Steps that back up one server and restore it. It then has all that it had, and nothing newer."""
+
+import copy
+import time
+
+from .cast import ACCOUNTS, ADDRESS, DEVICES
+from .credentials import ENDED, UNKNOWN, CredentialModel
+from .device import Device
+from .erasure import OF_A_ROOM, OF_AN_ACCOUNT, ErasureModel, ErasureSteps
+from .model import need
+from .story import settling
+
+
+class BackupModel(CredentialModel, ErasureModel):
+    saved = None                 # the model's attributes at the last backup
+
+    def backup(self, device=None, to=None):
+        """Another server or region would keep its newer half of each relation."""
+        need(self.database_up and not self.stopped and not self.federated and not self.regions)
+        m = device and self.chat(device, to)
+        self.saved = copy.deepcopy({key: value for key, value in vars(self).items()
+                                    if key not in ("saved", "epoch", "counter", "protocol")})
+        return m
+
+    def restore(self):
+        need(self.saved and self.database_up and not self.stopped)
+        newer, credentials = self.messages[len(self.saved["messages"]):], self.credentials
+        vars(self).update(self.saved)
+        self.saved = None
+        self.kill()              # the backup has the journal, which is replayed
+        for m in newer:
+            for account in ACCOUNTS:
+                self._erase(m.text, account, OF_AN_ACCOUNT, "restore")
+            if m.to not in ACCOUNTS:
+                self._erase(m.text, m.to, OF_A_ROOM, "restore")
+        for c in credentials:
+            if c.label != self.accounts[c.account].password:
+                # OAuth tokens are signed, and not stored.
+                self.credentials.setdefault(c, UNKNOWN if c.kind == "oauth" else ENDED)
+
+
+class BackupSteps(ErasureSteps):
+    def _empty_journal(self):
+        """See backup_forgets_progress_of_messages in known_faults.py."""
+        self._acknowledge_everything()
+        self._command("storage export", "ann")       # writes all queued rows
+        time.sleep(0.3)          # a replaced record stays for two syncs
+
+    @settling
+    def backup(self, name=None, to=None):
+        """name, to: of a chat message whose rows are still queued when the backup begins."""
+        server, = self.deployment.nodes()
+        self._empty_journal()
+        if name:
+            self._send(name, ADDRESS[to], "chat", "settle")
+        server.ctl("backup", server.path("backup"))
+
+    @settling
+    def restore(self):
+        """The devices start afresh, so they must find every message in the archives again."""
+        server, = self.deployment.nodes()
+        server.ctl("restore", "--force", server.path("backup"))
+        self._started_again(None)
+        for account in ACCOUNTS:
+            self.seen.forget(account)
+        self.devices = {name: Device(name, self.seen) for name in DEVICES}

@@ -1,0 +1,222 @@
+"""Steps that correct, retract, purge and erase. Erased text goes away, and never reappears."""
+
+import collections
+
+from mk import element
+
+from . import checks, stored
+from .cast import ACCOUNTS, ADDRESS, LIGHT_ROOMS, PERSISTENT, TEMPORARY, devices_of, owner
+from .deployment import ctl
+from .failure import Failure
+from .model import Contact, Model, need
+from .story import BaseStory, overlapping, settling
+
+# holder: an account or a room. place: as in Sighting.where, or "room history".
+Copy = collections.namedtuple("Copy", "text holder place")
+OF_AN_ACCOUNT = ["archive", "inbox", "export", "live"]
+OF_A_ROOM = ["room archive", "room history"]
+BY_STANZA_ID = "urn:esl:message-retract-by-stanza-id:0"
+
+
+class ErasureModel(Model):
+    def __init__(self, *args):
+        super().__init__(*args)
+        self.erased = {}         # Copy -> the step that erased it
+        self.editable = collections.defaultdict(list)    # (account, peer) -> [[message, its corrections...]]
+        self.waiting = collections.defaultdict(set)      # account -> texts that no session has been sent
+
+    def _erase(self, text, holder, places, step):
+        self.erased.update({Copy(text, holder, place): step for place in places})
+
+    def _erase_from_archive(self, m, holder, step):
+        if holder in ACCOUNTS:
+            self._erase(m.text, holder, ["archive"] + ["live"] * (m.text in self.waiting[holder]), step)
+            m.excuse(holder)
+        else:
+            self._erase(m.text, holder, ["room archive"] if step == "purge" else OF_A_ROOM, step)
+            m.devices.clear()
+
+    def _data_erased(self, name):
+        super()._data_erased(name)
+        for pair in [pair for pair in self.editable if name in pair]:
+            del self.editable[pair]
+        for m in self.messages:
+            if not m.to_nobody or m.to != name:
+                self._erase(m.text, name, OF_AN_ACCOUNT, "erase")
+        if self.accounts[name].pep:
+            self._erase(self.accounts[name].pep, name, ["export"], "erase")
+
+    def _leave_light_room(self, account, room):
+        super()._leave_light_room(account, room)
+        self.editable.pop((account, room), None)
+
+    def login(self, device, *args, **kw):
+        super().login(device, *args, **kw)
+        self.waiting.pop(owner(device), None)
+
+    def _sent(self, m):
+        if m.is_archived and not m.may_bounce and m.to != TEMPORARY:
+            self.editable[owner(m.sender), m.to].append([m])
+            if m.kind == "chat" and not self.sessions.keys() & devices_of(m.to):
+                self.waiting[m.to].add(m.text)
+        return m
+
+    def chat(self, device, to, wait=None):
+        return self._sent(super().chat(device, to, wait))
+
+    def say(self, device, room, wait=None):
+        return self._sent(super().say(device, room, wait))
+
+    def kill(self):
+        """A crash can bring back a purged room's latest messages (docs/messages.md)."""
+        super().kill()
+        resent = {m.text for m in self.messages if m.may_be_resent}
+        self.erased = {copy: step for copy, step in self.erased.items()
+                       if copy.text not in resent and (step != "purge" or copy.holder in ACCOUNTS)}
+
+    def last_versions(self, device, peer):
+        """The account's last message to the peer that is not retracted, and its corrections."""
+        return (self.editable[owner(device), peer] or [[]])[-1]
+
+    def _edit(self, device, peer):
+        me, versions = owner(device), self.last_versions(device, peer)
+        need(versions and not versions[0].may_be_resent and self.database_up)
+        need(peer not in ACCOUNTS or not self.either_blocks(me, peer))
+        return (super().chat if peer in ACCOUNTS else super().say)(device, peer), versions
+
+    def correct(self, device, peer, wait=None):
+        """Returns the new message and the original, as does retract()."""
+        m, versions = self._edit(device, peer)
+        versions.append(m)
+        return m, versions[0]
+
+    def retract(self, device, peer):
+        m, versions = self._edit(device, peer)
+        self.editable[owner(device), peer].pop()
+        for version in versions:
+            for holder in [owner(device), peer] if peer in ACCOUNTS else [peer]:
+                self._erase_from_archive(version, holder, "retract")
+            for account in {owner(device)} | m.recipients if peer != PERSISTENT else ():
+                self._erase(version.text, account, ["inbox"], "retract")
+        return m, versions[0]
+
+    def purge(self, holder, peer=None):
+        self._need_plugin("mam")
+        if holder in ACCOUNTS:
+            need(self.accounts[holder].exists and peer != holder)
+            kinds = ["chat"] if peer else ["chat", "private"]
+            purged = [m for m in self.messages
+                      if m.kind in kinds and {holder, peer or holder} <= {m.to, owner(m.sender)}]
+        else:
+            need(holder not in LIGHT_ROOMS or self.light[holder])
+            purged = [m for m in self.messages if m.to == holder]
+        need(purged)
+        for m in purged:
+            if m.is_archived and not (m.to_nobody and m.to == holder):
+                self._erase_from_archive(m, holder, "purge")
+
+    def purge_offline(self, name):
+        self._need_plugin("mam")
+        need(self.accounts[name].exists and self.waiting[name])
+        for text in self.waiting[name]:
+            self._erase(text, name, ["live"], "purge_offline")
+
+    def erase(self, name):
+        """The contacts' side of a subscription would stay, which the model can't express."""
+        account = self.accounts[name]
+        need(account.exists and self.database_up)
+        need(all(self.contact(name, other) == Contact() for other in ACCOUNTS))
+        self._end_sessions(name)
+        self._data_erased(name)
+        for room in (room for room, members in self.light.items() if name in members):
+            self._leave_light_room(name, room)
+        account.pep, account.is_member = None, False
+        for data in account.blocks, account.push, account.inbox:
+            data.clear()
+        self.hidden_items = {h for h in self.hidden_items if h[0] != name}
+        for m in self.messages:
+            m.excuse(name)
+            m.has_event &= owner(m.sender) != name
+
+
+class ErasureSteps(BaseStory):
+    def __init__(self, *args):
+        super().__init__(*args)
+        self.erased_at = {}      # Copy -> the time of Seen at which it was gone
+
+    def _stored_copies(self, holders):
+        for holder in sorted(holders):
+            for text, place in sorted(stored.of(self, holder)):
+                if step := self.model.erased.get(Copy(text, holder, place)):
+                    yield Failure("not erased", "%s is in the %s of %s after %s" % (
+                        text, place, holder, step))
+
+    def _seen_copies(self):
+        for copy, since in self.erased_at.items():
+            for s in self.seen.sightings[copy.text]:
+                if s.time > since and s.where == copy.place and copy.holder in (s.account, s.by):
+                    yield Failure("not erased", "%s reached %s after %s: %s" % (
+                        copy.text, s.device, self.model.erased[copy], s.where))
+
+    def _wrong_search_results(self):
+        """Searches each archive for the messages that it has lost, and for one that it must have."""
+        for account in ACCOUNTS:
+            device = self.devices[devices_of(account)[0]]
+            for m in self.model.messages:
+                if (Copy(m.text, account, "archive") in self.model.erased
+                        and account in (m.to, owner(m.sender)) and device.finds(m.text)):
+                    yield Failure("not erased", "a search of %s finds %s" % (account, m.text))
+            for m in [m for m in checks.promised(self) if m.is_archived and m.recipients == {account}
+                      and m.kind == "chat"][:1]:
+                if not device.finds(m.text):
+                    yield Failure("not archived", "a search of %s does not find %s" % (account, m.text))
+
+    def _after_step(self):
+        super()._after_step()
+        if new := self.model.erased.keys() - self.erased_at.keys():
+            self.wait_for(lambda: self._stored_copies({copy.holder for copy in new}))
+        self.erased_at = {copy: self.erased_at.get(copy, self.seen.time) for copy in self.model.erased}
+        for failure in self._seen_copies():
+            raise failure
+
+    def _last_checks(self):
+        super()._last_checks()
+        holders = {copy.holder for copy in self.model.erased}
+        for failure in *self._stored_copies(holders), *self._wrong_search_results(), *self._seen_copies():
+            raise failure
+
+    def _send_edit(self, name, peer, wait, payload):
+        self.expected = self.expected[0]
+        self._send(name, ADDRESS[peer], "chat" if peer in ACCOUNTS else "groupchat", wait, payload)
+
+    @overlapping
+    def correct(self, name, peer, wait=None):
+        """XEP-0308"""
+        replace = element("replace", "urn:xmpp:message-correct:0", id=self.expected[1].text)
+        self._send_edit(name, peer, wait, replace)
+
+    @settling
+    def retract(self, name, peer):
+        """XEP-0424. In a room, it names the id that the room gave the message."""
+        text = self.expected[1].text
+        rows = [] if peer in ACCOUNTS else stored.archive_rows(self, peer)
+        id_ = next((row["id"] for row in rows if text in stored.texts_in(row)), text)
+        payload = element("retract", "urn:xmpp:message-retract:1", id=id_)
+        if peer in LIGHT_ROOMS:      # these know only the older forms
+            payload = element("apply-to", "urn:xmpp:fasten:0", element("retract", BY_STANZA_ID), id=id_)
+        self._send_edit(name, peer, None, payload)
+
+    @settling
+    def purge(self, holder, peer=None):
+        ctl(self.deployment.home_server(holder), "mam purge", address=ADDRESS[holder], days=0,
+            **{"with": ADDRESS[peer]} if peer else {})
+
+    @settling
+    def purge_offline(self, account):
+        ctl(self.deployment.home_server(account), "offline purge", user=ADDRESS[account])
+
+    @settling
+    def erase(self, account):
+        self._acknowledge_everything()       # see erase_misses_unacknowledged_messages in known_faults.py
+        self._command("storage erase", account)
+        self._sessions_ended(devices_of(account))
