@@ -41,7 +41,7 @@ if [ $# = 0 ]; then
 	paths=(--extra-arg={-Xclang,-analyzer-config,-Xclang,max-nodes=75000})
 	# Old plugins in test/compat/abi stay as they were.
 	mapfile -t found < <(git diff -M --diff-filter=A --name-only "$since" -- \
-		'*.c' '*.py' ':!test/compat/abi' ':!test/lint/refused')
+		'*.c' '*.py' 'test/*/run' ':!test/compat/abi' ':!test/lint/refused')
 	[ ${#found[@]} -gt 0 ] || { echo "no file is newer than $since, or git lacks that commit"; exit 2; }
 	set -- "${found[@]}"
 fi
@@ -54,13 +54,15 @@ fi
 	sed -n 's/^[A-Z]*_CFLAGS = //p' build/Makefile | tr ' ' '\n' | grep '^-I/' | sort -u
 } >build/compile_flags.txt
 
-c=() python=() sources=()
+c=() python=() sources=() tools=()
 for f; do
 	case $f in
 	*.c) c+=("$f") ;;
 	*.py) python+=("$f") ;;&
-	*/test_*.py) ;;
+	*/test_*.py | test/sim/sample.py) ;;
 	test/lint/*.py) sources+=("$f") ;;
+	test/sim/*.py | test/mutation/*.py | test/selection.py | test/lib/mk/sim.py) tools+=("$f") ;;
+	test/*/run) python+=("$f") ;;
 	test/*.py) ;;
 	*.py) sources+=("$f") ;;
 	esac
@@ -91,5 +93,8 @@ bad=0
 [ ${#python[@]} = 0 ] || flake8 --config test/flake8 "${python[@]}" || bad=1
 [ ${#sources[@]} = 0 ] || mypy --strict --ignore-missing-imports --cache-dir=/dev/null \
 	"${sources[@]}" || bad=1
+# These use the harness, whose older parts have no annotations.
+[ ${#tools[@]} = 0 ] || mypy --strict --ignore-missing-imports --cache-dir=/dev/null --follow-imports=skip \
+	--allow-untyped-decorators --allow-subclassing-any "${tools[@]}" || bad=1
 [ $bad = 1 ] || echo "$# files, no finding"
 exit $bad

@@ -133,7 +133,7 @@ def seeds(text: str) -> range:
 
 def add_tools(parser: argparse.ArgumentParser) -> None:
     group = parser.add_argument_group("looking into one simulation, without changing it")
-    path = os.path.abspath
+    path: Callable[[str], str] = os.path.abspath
     group.add_argument("--keep", type=path, metavar="DIR", help="copy the servers' logs and settings there")
     group.add_argument("--syscalls", type=path, metavar="FILE", help="write a line for each system call")
     group.add_argument("--gdb", type=float, nargs="?", const=0, metavar="SECONDS",
