@@ -74,9 +74,8 @@ static bool rule_make(struct mk_arena *a, const struct mk_elem *item, struct rul
 {
 	const char *type = mk_elem_attr(item, "type"), *value = mk_elem_attr(item, "value");
 
-	r->denies = mk_streq(mk_elem_attr(item, "action"), "deny");
-	r->what = what_of(item);
-	r->blocks = item_blocks(item) != NULL;
+	*r = (struct rule){ .type = RULE_EVERYBODY, .denies = mk_streq(mk_elem_attr(item, "action"), "deny"),
+		.what = what_of(item), .blocks = item_blocks(item) != NULL };
 	if (mk_streq(type, "jid")) {
 		r->type = RULE_ADDRESS;
 		if (value == NULL || mk_jid_parsez(value, &r->jid) < 0)

@@ -153,10 +153,39 @@ static void test_lists_that_make_no_sense_are_refused(void **state)
 	}
 }
 
+static void test_a_list_needs_a_name(void **state)
+{
+	struct mk_elem *d = document_new(a);
+	struct mk_elem *list = read_xml("<list xmlns='jabber:iq:privacy'><item action='deny' order='1'/></list>");
+
+	(void)state;
+	assert_int_equal(document_put(a, d, list), MK_ERR_BAD_REQUEST);
+	mk_elem_set(list, "name", "");
+	assert_int_equal(document_put(a, d, list), MK_ERR_BAD_REQUEST);
+	assert_null(mk_elem_first(d));
+}
+
 static void count(const char *jid, void *arg)
 {
 	(void)jid;
 	++*(int *)arg;
+}
+
+static void test_a_stored_rule_with_a_bad_address_is_left_out(void **state)
+{
+	struct mk_elem *d = document_new(a);
+	struct lists *l;
+	int n = 0;
+
+	(void)state;
+	assert_int_equal(put(d, "<item type='jid' value='a@x.lit' action='deny' order='1'/>"
+		"<item action='deny' order='2'/>"), 0);
+	mk_elem_set(mk_elem_first(document_list(d, "l")), "value", "@x");
+	l = lists_new(d);
+	lists_each_blocked(l, count, &n);
+	assert_int_equal(n, 0);
+	assert_false(allows(l, "b@x.lit", MK_BLOCKING_MESSAGE_IN));
+	lists_free(&l);
 }
 
 static int blocked(const struct mk_elem *d)
@@ -214,6 +243,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(test_the_first_rule_that_fits_decides, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_groups_and_subscriptions, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_lists_that_make_no_sense_are_refused, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_a_list_needs_a_name, setup, teardown),
+		cmocka_unit_test_setup_teardown(test_a_stored_rule_with_a_bad_address_is_left_out, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_the_block_list_is_a_part_of_the_default_list, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(test_without_lists_there_is_nothing, setup, teardown),
