@@ -253,8 +253,7 @@ int mk_store_each_row(struct mk_store *st, const struct mk_table *t,
 		after = key;
 		mk_store_job_end(st);
 	}
-	if (keys != NULL)
-		mk_arena_free(&keys);
+	mk_arena_free(&keys);
 	mk_pages_end(st, callers);
 	return r < 0 || s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? r : -MK_EIO;
 }

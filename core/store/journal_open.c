@@ -102,8 +102,6 @@ static int by_message(const void *a, const void *b) { return compare(a, b); }
 static void sync_loaded(void)
 {
 	MK_SEGMENTS_EACH(g, &j->segments) {
-		if (atomic_load(&g->state) != MK_SEGMENT_USED)
-			continue;
 		atomic_store(&g->is_dirty, true);
 		atomic_store(&j->segments.dir_is_dirty, true);
 	}

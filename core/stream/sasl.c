@@ -846,8 +846,7 @@ static bool finished(struct mk_stream *st, enum mk_sasl_result r)
 		    (mk_stream_emulates_mongooseim(st) && strchr(st->login->from, '@') != NULL))) {
 			struct mk_jid *j = NULL;
 			bool ok = mk_jid_parsez(st->login->from, &j) == 0 && mk_jid_bare_eq(j, x->user);
-			if (j != NULL)
-				mk_jid_unref(&j);
+			mk_jid_unref(&j);
 			if (!ok && x->sasl2)
 				fail(st, xmlns, "invalid-authzid");
 			else if (!ok)
