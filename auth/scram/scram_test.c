@@ -325,6 +325,7 @@ static const char *const bad_first[] = {
 	"n,,n=user,r=nonce,=x", "n,,n=user,r=nonce,xx=y", "n,,n=user,r=nonce,r=other",
 	"n,,n=user,r=nonce,p=AAAA", "n,,n=\xff,r=nonce", "n,,n=user,r=nonce,x=\xc0\xaf",
 	"n,,n=user,r=nonce,x=y,,z=w", " n,,n=user,r=nonce", "n,,,n=user,r=nonce",
+	"n,xn=user,r=nonce", "nx,n=user,r=nonce",
 };
 
 static void test_a_malformed_first_message_is_refused(void **state)

@@ -81,9 +81,14 @@ int mk_removal_notify(struct mk_store *st, const struct mk_jid *user)
 void mk_removal_notify_end(struct mk_store *st, const struct mk_jid *user) { (void)st, (void)user; }
 int mk_region_reserve(struct mk_store *st, const struct mk_jid *user) { (void)st, (void)user; return 0; }
 int mk_removal_mark(struct mk_store *st, const struct mk_jid *user) { (void)st, (void)user; return 0; }
-int mk_removal_begin(struct mk_store *st, const struct mk_jid *user) { (void)st, (void)user; return 0; }
+static int begin_result, unfinished;
+int mk_removal_begin(struct mk_store *st, const struct mk_jid *u) { (void)st, (void)u; return begin_result; }
 int mk_removal_end(struct mk_store *st, const struct mk_jid *user) { (void)st, (void)user; return 0; }
-int mk_removal_is_unfinished(struct mk_store *st, const struct mk_jid *u) { (void)st, (void)u; return 0; }
+int mk_removal_is_unfinished(struct mk_store *st, const struct mk_jid *user)
+{
+	(void)st, (void)user;
+	return unfinished;
+}
 void mk_store_job_end(struct mk_store *st) { (void)st; }
 void mk_rights_changed(const struct mk_jid *who, enum mk_change_reason reason) { (void)who, (void)reason; }
 int mk_rights_revoke(struct mk_store *st, const struct mk_jid *who, enum mk_change_reason reason)
@@ -613,6 +618,19 @@ static void test_returning_users_need_no_source(void **state)
 	assert_int_equal(mk_account_plain_cached(romeo, MK_STR("day")), 0);
 }
 
+/* The first call leaves the right verifier on the stack, where the second must not find it. */
+static void test_an_empty_password_fails_directly_after_the_right_one(void **state)
+{
+	int right, empty;
+
+	(void)state;
+	assert_int_equal(log_in(romeo, "night"), MK_AUTH_YES);
+	right = mk_account_plain_cached(romeo, MK_STR("night"));
+	empty = mk_account_plain_cached(romeo, MK_STR(""));
+	assert_int_equal(right, 1);
+	assert_int_equal(empty, 0);
+}
+
 static void test_keys_are_cached_as_they_are(void **state)
 {
 	struct mk_scram_keys asked, cached;
@@ -888,6 +906,20 @@ static void test_setting_passwords(void **state)
 	assert_int_equal(mk_account_set_password(STORE, juliet, MK_STR("x"), false), -MK_EPERM);
 }
 
+/* Without the note, a failed erasure would leave data to the name's next owner. */
+static void test_a_removal_that_can_not_be_noted_does_not_begin(void **state)
+{
+	(void)state;
+	unfinished = -MK_EAGAIN;
+	assert_int_equal(mk_account_remove(STORE, romeo), -MK_EAGAIN);
+	unfinished = 0;
+	begin_result = -MK_EAGAIN;
+	assert_int_equal(mk_account_remove(STORE, romeo), -MK_EAGAIN);
+	begin_result = 0;
+	assert_string_equal(trail, "");
+	assert_int_equal(log_in(romeo, "night"), MK_AUTH_YES);
+}
+
 static void test_removal_goes_in_order(void **state)
 {
 	struct mk_scram_keys k;
@@ -1098,6 +1130,7 @@ int main(void)
 		TEST(test_a_source_that_is_away_ends_the_question),
 		TEST(test_nobody_is_known_where_no_domain_is),
 		TEST(test_returning_users_need_no_source),
+		TEST(test_an_empty_password_fails_directly_after_the_right_one),
 		TEST(test_keys_are_cached_as_they_are),
 		TEST(test_keys_are_kept_for_who_comes_back),
 		TEST(test_entries_end_after_ten_minutes),
@@ -1112,6 +1145,7 @@ int main(void)
 		TEST(test_others_are_guests_a_few_at_a_time),
 		TEST(test_a_right_password_forgets_the_keys_of_another),
 		TEST(test_setting_passwords),
+		TEST(test_a_removal_that_can_not_be_noted_does_not_begin),
 		TEST(test_removal_goes_in_order),
 		TEST(test_suspended_accounts_are_remembered),
 		TEST(test_only_sessions_that_began_before_end_later),

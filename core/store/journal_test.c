@@ -515,6 +515,86 @@ static void test_copies_to_others_are_kept_for_each(void **state)
 	assert_int_equal(n[2], 1);
 }
 
+/* Joined, the first pair of addresses is a prefix of the second. */
+static void write_with_similar_addresses(void *arg)
+{
+	static const char *const pairs[][2] = { { "room@example.com/a", "aa@example.co" },
+		{ "room@example.com/aa", "a@example.com" } };
+	int64_t uid = mk_uid();
+
+	(void)arg;
+	for (unsigned i = 0; i < 2; i++) {
+		struct mk_jid *from, *to;
+
+		assert_int_equal(mk_jid_parsez(pairs[i][0], &from), 0);
+		assert_int_equal(mk_jid_parsez(pairs[i][1], &to), 0);
+		held[i] = mk_stanza_new(MK_MESSAGE, NULL, from, to);
+		mk_stanza_set_uid(held[i], uid);
+		mk_stanza_seal(held[i]);
+		assert_true(mk_journal_write(held[i]) > 0);
+		mk_jid_unref(&from);
+		mk_jid_unref(&to);
+	}
+}
+
+static void test_records_with_similar_addresses_are_no_duplicates(void **state)
+{
+	struct mk_journal_stats st;
+
+	(void)state;
+	assert_int_equal(mk_workers_start(1, NULL, NULL), 0);
+	open_with(1, 16384, 1 << 20, 0);
+	on_worker(0, write_with_similar_addresses, NULL);
+	mk_journal_freeze();
+	drop_range(0, 2, 1);
+	mk_workers_stop();
+	mk_journal_close();
+	open_with(1, 16384, 1 << 20, 0);
+	mk_journal_stats(&st);
+	mk_journal_close();
+	assert_int_equal(st.live, 2);
+}
+
+static struct mk_journal_release release;
+static _Atomic bool is_released;
+
+static void on_release(struct mk_task *t)
+{
+	(void)t;
+	is_released = true;
+}
+
+static void write_and_hold(void *range)
+{
+	struct range *r = range;
+
+	release.task.run = on_release;
+	write_range(r);
+	assert_false(mk_journal_wait_for_release(&release));
+	mk_journal_hold(r->last);
+	assert_true(mk_journal_wait_for_release(&release));
+}
+
+static void hold_from(void *position) { mk_journal_hold(*(int64_t *)position); }
+
+static void test_a_task_waits_for_release_only_while_records_are_held(void **state)
+{
+	struct range r = { .to = 1 };
+
+	(void)state;
+	assert_int_equal(mk_workers_start(1, NULL, NULL), 0);
+	open_with(1, 16384, 1 << 20, 0);
+	on_worker(0, write_and_hold, &r);
+	on_worker(0, hold_from, &r.last);
+	assert_false(is_released);
+	on_worker(0, hold_from, &(int64_t){ r.last + 1 });
+	WAIT_FOR(is_released);
+	mk_journal_freeze();
+	drop_range(0, 1, 1);
+	mk_workers_stop();
+	mk_journal_close();
+}
+
 static void test_another_number_of_workers_reads_all(void **state)
 {
 	unsigned total = 0;
@@ -857,6 +937,40 @@ static void test_a_removed_account_gets_nothing_after_a_crash(void **state)
 	/* This may have been a refusal whose error message is lost. */
 	mk_journal_set_stage(held[1], MK_STAGE_FINISHED);
 	crash_and_expect(false, MK_STAGE_FINISHED, MK_STAGE_UNKNOWN);
+}
+
+static void test_the_marks_of_a_removed_account_are_synced(void **state)
+{
+	struct mk_journal_stats before, after;
+	struct task synced = task_for(0);
+
+	(void)state;
+	assert_int_equal(mk_workers_start(1, NULL, NULL), 0);
+	open_with(1, 16384, 1 << 20, 0);
+	on_worker(0, write_range, &(struct range){ .to = 1 });
+	on_worker(0, task_wait_newest, &synced);
+	WAIT_FOR(atomic_load(&synced.done));
+	mk_journal_stats(&before);
+	forget_account("romeo@example.net", 0);
+	mk_journal_freeze();
+	mk_journal_stats(&after);
+	drop_range(0, 1, 1);
+	mk_workers_stop();
+	mk_journal_close();
+	assert_true(after.syncs > before.syncs);
+}
+
+/* Stanza 0 was accepted by no account. Stanza 1 may have a copy that has not reached the disk. */
+static void test_settling_keeps_a_replay_that_is_still_needed(void **state)
+{
+	(void)state;
+	assert_int_equal(mk_workers_start(1, NULL, NULL), 0);
+	open_with(1, 16384, 1 << 20, 0);
+	on_worker(0, write_range, &(struct range){ .to = 2 });
+	mk_stanza_settle(&(struct mk_stanza_record){ .journal = held[0]->journal }, true);
+	mk_journal_set_stage(held[1], MK_STAGE_FINISHED);
+	mk_stanza_settle(&(struct mk_stanza_record){ .journal = held[1]->journal }, false);
+	crash_and_expect(false, MK_STAGE_UNKNOWN, MK_STAGE_UNKNOWN);
 }
 
 /* ---- segments come and go ------------------------------------------------------------ */
@@ -1604,6 +1718,66 @@ static unsigned start_from(const char *bytes, size_t n)
 	return count;
 }
 
+static void test_only_a_damaged_mark_counts_as_an_error(void **state)
+{
+	(void)state;
+	image_make();
+	assert_int_equal(start_from(image, IMAGE), IN_IMAGE);
+	assert_int_equal(errors_at_start, 0);
+	image[mk_mark_offset(image_at[0])] ^= 1;
+	assert_int_equal(start_from(image, IMAGE), IN_IMAGE);
+	assert_int_equal(errors_at_start, 1);
+}
+
+static void test_a_file_shorter_than_a_header_counts_as_unused(void **state)
+{
+	(void)state;
+	image_make();
+	assert_int_equal(start_from(image, 20), 0);
+	assert_int_equal(errors_at_start, 0);
+	assert_int_equal(dir_files(""), 0);
+}
+
+static int image_open(int flags)
+{
+	char path[128];
+	int fd;
+
+	file_put(image, IMAGE);
+	snprintf(path, sizeof(path), "%s/w0-000000000001.mkj", dir);
+	fd = open(path, flags);
+	assert_true(fd >= 0);
+	return fd;
+}
+
+/* A start skips a damaged record, but must fail if it can't read one. */
+static void test_a_read_error_is_not_taken_for_damage(void **state)
+{
+	struct mk_segment_reader reader = { .end = mk_records_end(IMAGE) };
+	struct mk_record_data d;
+
+	(void)state;
+	image_make();
+	reader.fd = image_open(O_WRONLY);
+	assert_int_equal(mk_segment_read_at(&reader, image_at[0], &d), -MK_EIO);
+	mk_buf_free(&reader.window);
+	close(reader.fd);
+}
+
+static void test_a_file_whose_marks_can_not_be_mapped_is_refused(void **state)
+{
+	static struct mk_segments all;
+	int fd;
+
+	(void)state;
+	image_make();
+	fd = image_open(O_RDONLY);
+	assert_int_equal(mk_segments_open(&all, dir, IMAGE, 1 << 20, 1, NULL), 0);
+	assert_null(mk_segment_adopt(&all, "w0-000000000001.mkj", fd, IMAGE));
+	mk_segments_close(&all);
+	assert_int_equal(dir_files(".mkj"), 1);
+}
+
 static void test_a_torn_tail_is_left_out(void **state)
 {
 	static char torn[IMAGE];
@@ -1924,6 +2098,8 @@ int main(void)
 		T(test_a_wait_can_be_taken_back),
 		T(test_a_stanza_has_one_record),
 		T(test_copies_to_others_are_kept_for_each),
+		T(test_records_with_similar_addresses_are_no_duplicates),
+		T(test_a_task_waits_for_release_only_while_records_are_held),
 		T(test_another_number_of_workers_reads_all),
 		T(test_a_directory_is_one_process_s),
 		T(test_a_lent_journal_can_be_taken_back),
@@ -1935,6 +2111,12 @@ int main(void)
 		T(test_a_stage_stays_unknown_after_a_crash_and_a_kill),
 		T(test_a_start_syncs_the_files_that_it_finds),
 		T(test_a_removed_account_gets_nothing_after_a_crash),
+		T(test_the_marks_of_a_removed_account_are_synced),
+		T(test_settling_keeps_a_replay_that_is_still_needed),
+		T(test_only_a_damaged_mark_counts_as_an_error),
+		T(test_a_file_shorter_than_a_header_counts_as_unused),
+		T(test_a_read_error_is_not_taken_for_damage),
+		T(test_a_file_whose_marks_can_not_be_mapped_is_refused),
 		T(test_empty_segments_are_used_again),
 		T(test_a_full_journal_refuses_and_recovers),
 		T(test_what_no_segment_can_hold_is_refused),

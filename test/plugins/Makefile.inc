@@ -160,6 +160,12 @@ modules_test_pieces_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS)
 modules_test_pieces_so_CFLAGS = $(PLUGIN_CFLAGS)
 modules_test_pieces_so_LDFLAGS = $(PLUGIN_LINK)
 
+TEST_MODULES += modules-test/bearer.so
+modules_test_bearer_so_SOURCES = test/plugins/bearer.c
+modules_test_bearer_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS)
+modules_test_bearer_so_CFLAGS = $(PLUGIN_CFLAGS)
+modules_test_bearer_so_LDFLAGS = $(PLUGIN_LINK)
+
 TEST_MODULES += modules-test/desk.so
 modules_test_desk_so_SOURCES = test/plugins/desk.c
 modules_test_desk_so_CPPFLAGS = $(TEST_MODULE_CPPFLAGS)

@@ -6,6 +6,7 @@ import sqlite3
 import sys
 import time
 
+import mk
 from mk import child
 from mk.light import Light
 from mk.pubsub import Node, Stage, ok, options
@@ -82,3 +83,15 @@ def test_nothing_is_left(connect):
         assert tables_with(s, "ephemeral") == set() and files_of(s) == []
     finally:
         s.close()
+
+
+def test_a_privacy_rule_goes_if_only_one_host_type_has_the_plugin(make_server, connect):
+    """Each instance of the plugin searches the rows of its own domains."""
+    without = {"plugins": {"blocking": mk.off("no other instance may do the work")}}
+    s = make_server({"host_types": {"strangers": without, "anonymous": without}})
+    host, leaver = connect(s.account(), server=s), s.account()
+    query = "<query xmlns='jabber:iq:privacy'><list name='l'>%s</list></query>"
+    rules = "<item type='jid' value='%s' action='allow' order='1'/><item action='deny' order='2'/>"
+    assert host.iq("set", query % rules % leaver.jid).get("type") == "result"
+    s.command("account unregister", jid=leaver.jid)
+    assert [item.get("action") for item in host.iq("get", query % "")[0][0]] == ["deny"]

@@ -75,6 +75,13 @@ def test_what_is_wrong_tells_nothing(device, account):
     refused(device, user=account().user)
 
 
+def test_the_log_tells_that_the_token_is_unknown(make_server, connect):
+    s = make_server()
+    d = Device(connect, s.account(), server=s)
+    refused(d, token="x" * 40)
+    assert s.wait_log('authentication failed.* reason="(.*?)"')[1] == "no such token"
+
+
 def test_a_new_token_in_time(make_server, connect):
     """3.5, example 5: unasked. The one before works until the new one is used."""
     s = make_server({"host_types": {"people": {"plugins": {"fast": {"rotation": "0s"}}}}})

@@ -164,6 +164,15 @@ def test_sasl2_with_bind2_and_fast(eu, us, connect, names_itself):
     assert refusal(device.login, token="x" * 40) == "not-authorized"
 
 
+def test_without_sasl2_the_header_does_not_choose_the_region(eu, us, connect):
+    here, there = eu.account(), us.account()
+    c = started(connect, eu, here, tls="direct", from_=there.jid)
+    c.auth("PLAIN")
+    c.expect("challenge", NS.SASL)
+    c.respond(("\0%s\0%s" % (here.user, here.password)).encode())
+    c.expect("success", NS.SASL)
+
+
 def test_a_reset_link_by_another_regions_token_can_be_ended_from_there(eu, us):
     token = eu.request("api-token create", name="desk")["rows"][0]["token"]
     with Api(eu.http, "Bearer " + token) as api:

@@ -410,6 +410,11 @@ def test_no_command_reaches_a_higher_account(s):
     assert run(s, limited, "account check", jid=s.ops.jid)[0] == 200
 
 
+def test_an_administrator_does_not_outrank_the_token_of_his_own_account(s):
+    own, _ = token(s, user=s.ops.jid)
+    assert [run(s, own, "roster list", user=a.jid)[0] for a in (s.ops, s.boss)] == [200, 403]
+
+
 def test_nor_do_menus_and_graphql(s, connect):
     boss = connect(s.boss, server=s)
     answer = adhoc.Run(boss, "change-user-password").fills(accountjid=s.ops.jid, password="mine")

@@ -276,3 +276,14 @@ def test_unknown_inline_requests_are_passed_over(c):
     assert [name(x) for x in children(success, xmlns="mk:x")] == []
     c.recv()
     c.ping()
+
+
+def test_it_is_not_offered_without_tls(make_server, connect):
+    """XEP-0388 needs TLS, also where SCRAM is allowed without it."""
+    s = make_server(start=False)
+    del s.config["listeners"][2]["unsafe_plain_without_tls"]
+    c = connect(server=s.start())
+    c.connect(s.port_plain)
+    c.open()
+    assert "SCRAM-SHA-1" in c.mechanisms
+    assert child(c.features, "authentication", NS.SASL2) is None

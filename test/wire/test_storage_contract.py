@@ -17,6 +17,7 @@ import pytest
 
 import mk
 from mk import name, text
+from mk.api import Api
 from mk.nodes import KIND, Nodes
 from mk.server import BUILD, WEAK
 
@@ -396,6 +397,38 @@ def test_the_next_owner_of_a_name_inherits_no_archive(mapped, connect, tmp_path,
     successor.message("bob@" + s.domain, "mine")
     assert s.ctl("account", "register", a.bare, "other", check=False).returncode == 1
     assert query(successor).bodies == ["mine"]
+
+
+def test_a_removal_finds_all_domains_without_key_order(mapped):
+    s = mapped(default="weak")
+    owner, leaver = s.account(), s.account()
+    rooms = []
+    for k in range(8):
+        s.command("domain add", domain="d%d.test" % k, type="people")
+        rooms.append("room@conference.d%d.test" % k)
+        s.command("muc create", room=rooms[-1], owner=owner.jid)
+        s.command("muc affiliation", room=rooms[-1], jid=leaver.jid, affiliation="member")
+    s.command("account unregister", jid=leaver.jid)
+    for room in rooms:
+        assert [r["jid"] for r in s.ctl_json("muc", "affiliation", room)] == [owner.jid]
+
+
+def test_tokens_do_not_seem_to_be_gone_during_an_outage(mapped):
+    s = mapped(tables={"api_token": "weak"})
+    made = s.request("api-token create", name="t")["rows"][0]["id"]
+    with weak_is(s, "away"):
+        for words in ["list"], ["revoke", made]:
+            assert "storage does not answer" in s.ctl("api-token", *words, check=False).stderr
+
+
+def test_tokens_of_another_plugin_do_not_need_the_table_of_api_token(mapped):
+    s = mapped(start=False, tables={"api_token": "weak"})
+    s.config["host_types"]["people"]["plugins"]["bearer"] = {}
+    port = s.add_http()
+    with weak_is(s.start(), "away"):
+        for token, status in ("sesame", 200), ("barley", 401):
+            with Api(port, "Bearer " + token) as api:
+                assert api("POST", "/api/commands", {})[0] == status
 
 
 def test_logins_go_on_while_the_backend_of_archives_is_silent(mapped, connect):
