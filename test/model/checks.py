@@ -92,7 +92,7 @@ def rosters(story):
             wanted = " ".join([("none", "to", "from", "both")[c.to + 2 * c.from_]]
                               + ["ask"] * c.asked + ["approved"] * c.approved)
             got = device.roster.get(other, "none").replace("remove", "none")
-            if got != wanted:
+            if got not in (wanted, wanted + " approved" * c.may_show_approved):
                 yield Failure("roster", "%s has %s as '%s', not '%s'" % (device.name, other, got, wanted))
 
 

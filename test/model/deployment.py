@@ -141,8 +141,8 @@ class OneServer:
         """The accounts and rooms of a server."""
         return [a for name, a in ADDRESS.items() if self.servers[ACCOUNTS.get(name, DOMAIN)] is server]
 
-    def fence_links(self):
-        """Returns when what the servers have sent to each other has arrived."""
+    def fence_links(self, addresses):
+        """Returns when what the servers have sent to each other has arrived at these addresses."""
 
     def request(self, command, domain=DOMAIN, **args):
         return request(self.server_for(domain, args.get("jid")), command, **args)

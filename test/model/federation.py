@@ -71,9 +71,9 @@ class TwoServers(OneServer):
                     raise Failure("no link", "%s does not reach %s" % (probe.name, other))
                 time.sleep(0.05)
 
-    def fence_links(self):
+    def fence_links(self, addresses):
         for probe, other in zip(self.probes, reversed(self.nodes())):
-            probe.fence(self.addresses_at(other))
+            probe.fence(sorted(addresses.intersection(self.addresses_at(other))))
 
     def restart(self, domain):
         super().restart(domain)

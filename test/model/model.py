@@ -68,6 +68,8 @@ class Contact:
     asked: bool = False
     pending: bool = False
     approved: bool = False
+    # A pre-approval for the name's former owner is void, but the roster may show it until the next change.
+    may_show_approved: bool = field(default=False, compare=False)
 
 
 @dataclass
@@ -486,6 +488,10 @@ class Model:
                 self._revoke(mine, theirs)
             if mine.from_ or mine.pending:
                 self._revoke(theirs, mine)
+        for other, account in self.accounts.items():
+            theirs = account.roster[name]
+            if theirs.approved and not self.are_apart(name, other):
+                theirs.approved, theirs.may_show_approved = False, True
         for room, members in self.light.items():
             if name in members:
                 self._leave_light_room(name, room)

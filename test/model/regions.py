@@ -73,9 +73,9 @@ class ThreeRegions(OneServer):
     def addresses_at(self, server):
         return [a for name, a in ADDRESS.items() if self.regions[HOMES.get(name, 0)] is server]
 
-    def fence_links(self):
+    def fence_links(self, addresses):
         for probe in self.probes:
-            probe.fence([a for a in ADDRESS.values() if a not in self.addresses_at(probe.server)])
+            probe.fence(sorted(addresses.difference(self.addresses_at(probe.server))))
 
     def _link(self):
         self.regions.until_linked()

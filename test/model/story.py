@@ -62,6 +62,7 @@ class BaseStory:
         self.model, self.deployment, self.seen, self.patience = model, deployment, Seen(), patience
         self.devices = {d: Device(d, self.seen) for d in DEVICES}
         self.push_services = [PushService(node, self.seen) for node in self.deployment.nodes()]
+        self.in_use = {ADDRESS[name] for name in (*ACCOUNTS, PERSISTENT)}    # only these are fenced
         self.is_settled, self.database_is_cut = True, False
 
     def __enter__(self):
@@ -107,9 +108,9 @@ class BaseStory:
     def _fence_everything(self):
         """Each round covers one hop of what is under way, such as account, room, account."""
         for _ in range(3):
-            self.deployment.fence_links()
+            self.deployment.fence_links(self.in_use)
             for service in self.push_services:
-                service.fence(self.deployment.addresses_at(service.node))
+                service.fence([a for a in self.deployment.addresses_at(service.node) if a in self.in_use])
 
     def settle(self):
         if self.is_settled and not self.model.in_flight():
@@ -333,6 +334,7 @@ class BaseStory:
     def join(self, name, room):
         device = self.devices[name]
         device.catch_up()
+        self.in_use.add(ADDRESS[room])
         device.created.discard(room)
         device.removed_from.discard(room)
         device.occupants[room].clear()
@@ -359,6 +361,7 @@ class BaseStory:
 
     @settling
     def add_members(self, name, room, *others):
+        self.in_use.add(ADDRESS[room])
         users = "".join(element("user", None, ADDRESS[a], affiliation="member") for a in others)
         if self.expected:
             query = element("query", LIGHT + "#create", element("occupants", None, users))
