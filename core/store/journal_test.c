@@ -35,7 +35,7 @@
 		mk_usec until_ = mk_now_usec() + 30000000;                    \
 		bool is_so_;                                                  \
 		while (!(is_so_ = (c)) && mk_now_usec() < until_)             \
-			sched_yield();                                        \
+			usleep(50);                                           \
 		assert_true(is_so_);                                          \
 	} while (0)
 
