@@ -137,6 +137,7 @@ def test_a_line_is_one_question(serve, attempt):
     assert attempt(server, BOB) is None
 
 
+@pytest.mark.simulated
 @pytest.mark.parametrize("user,why", [("deadly", "it has ended"), ("chatty", "something else than an answer"),
                                       ("sleepy", "it does not answer in time")])
 def test_one_that_fails_harms_nobody_else(serve, attempt, user, why):

@@ -12,6 +12,7 @@ import time
 import pytest
 
 import mk
+import selection
 from mk import peers, plugins
 from mk.client import TIMEOUT
 from mk.process import freeze, thaw
@@ -94,7 +95,8 @@ def test_the_serving_process_is_measured_after_an_upgrade(make_server):
 def test_a_skip_fails_unless_it_is_listed(tmp_path, source, passes):
     for file in "conftest.py", "allowed-skips.txt", "pytest.ini":
         shutil.copy(os.path.join(ROOT, "test", file), tmp_path)
-    (tmp_path / "lib").symlink_to(os.path.join(ROOT, "test", "lib"))
+    for name in "lib", "sim", "selection.py", "extended.txt":
+        (tmp_path / name).symlink_to(os.path.join(ROOT, "test", name))
     (tmp_path / "test_one.py").write_text("import pytest\n%s\n" % source)
     env = dict(os.environ, MEERKAT_BUILD=BUILD, MEERKAT_TEST_PART="1/1")
     p = subprocess.run([sys.executable, "-m", "pytest", "test_one.py"], cwd=tmp_path, env=env,
@@ -112,3 +114,24 @@ def test_an_element_is_read_as_soon_as_its_last_byte_has_come(length, piece):
     for at in range(0, len(data), piece):
         reader.feed(data[at:at + piece])
     assert [kind for kind, _ in reader.events] == ["open", "element"]
+
+
+@pytest.mark.parametrize("suite,chosen", [("quick", "b"), ("rest", "aac"), ("all", "aabc")])
+def test_the_quick_tests_and_the_rest_are_all_tests(tmp_path, suite, chosen):
+    shutil.copy(selection.__file__, tmp_path / "conftest.py")
+    (tmp_path / "extended.txt").write_text("# A comment\ntest_1.py::test_a\ntest_2*.py\n")
+    (tmp_path / "test_1.py").write_text(
+        "import pytest\n@pytest.mark.parametrize('x', [1, 2])\ndef test_a(x): pass\ndef test_b(): pass\n")
+    (tmp_path / "test_2.py").write_text("def test_c(): pass\n")
+    listed = subprocess.check_output([sys.executable, "-m", "pytest", "--co", "-q", "--suite=" + suite],
+                                     cwd=tmp_path, env=dict(os.environ, MEERKAT_TEST_PART="1/1"), text=True)
+    assert "".join(part[0] for part in listed.split("::test_")[1:]) == chosen
+
+
+def test_extended_txt_names_only_tests_that_exist():
+    def exists(line):
+        pattern, _, function = line.partition("::")
+        texts = [file.read_text() for file in selection.TEST.glob(pattern)]
+        return any(function.rstrip("*") in text or "import *" in text for text in texts)
+
+    assert [line for line in selection.EXTENDED if not exists(line)] == []

@@ -25,6 +25,8 @@ import test_admin as adhoc  # noqa: E402
 import test_muc_hats as hats  # noqa: E402
 import test_upload as upload  # noqa: E402
 
+pytestmark = pytest.mark.simulated
+
 DOMAIN, OTHER = mk.server.DOMAIN, mk.server.OTHER
 OPS, BOSS = basic("ops@" + DOMAIN, "secret-ops"), basic("boss@" + DOMAIN, "secret-boss")
 ROOT = basic("root", "geheim")

@@ -96,6 +96,7 @@ def test_a_message_reaches_the_phone(s, phone):
     assert waiting(s, phone) == 0
 
 
+@pytest.mark.simulated
 def test_messages_wait_for_their_phone(s, phone, connect):
     path = register(phone)
     phone.close()
@@ -164,6 +165,7 @@ def test_suspension_and_removal(s, phone):
     assert post(s, path).status == 404 and waiting(s, phone) == 0
 
 
+@pytest.mark.simulated
 def test_an_endpoint_expires(make_server, connect):
     s = with_http(make_server(config(lifetime="1s", max_endpoints=1), start=False)).start()
     c = connect(s.account(), server=s)
