@@ -6,6 +6,7 @@ import pytest
 
 from model import runner, steps
 from model.cluster import why_not_possible
+from sim import launch
 
 
 def seeds(always, heavy):
@@ -42,3 +43,14 @@ def test_cluster_seed(seed):
 @pytest.mark.parametrize("seed", seeds([1, 2], range(3, 13)))
 def test_regions_seed(seed):
     play(seed, regions=True)
+
+
+@pytest.mark.parametrize("seed,cluster", [(45, False), (13, True)])
+def test_a_seed_has_the_same_trace_twice(seed, cluster, tmp_path):
+    """On a difference, `cmp` of the two files names the first call that differs."""
+    if launch.why_not_possible():
+        pytest.skip("no simulation: " + launch.why_not_possible())
+    plot = steps.generate(seed, cluster=cluster)
+    first, second = (runner.outcome_of(plot, seed, ["--syscalls", str(tmp_path / name)]) for name in "ab")
+    assert first.trace == second.trace != "", "compare the files in %s" % tmp_path
+    assert (tmp_path / "a").read_bytes().count(b"\n") > 10000

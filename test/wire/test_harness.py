@@ -130,8 +130,8 @@ def test_the_quick_tests_and_the_rest_are_all_tests(tmp_path, suite, chosen):
 
 def test_extended_txt_names_only_tests_that_exist():
     def exists(line):
-        pattern, _, function = line.partition("::")
+        pattern, *names = line.split("::")
         texts = [file.read_text() for file in selection.TEST.glob(pattern)]
-        return any(function.rstrip("*") in text or "import *" in text for text in texts)
+        return any(all(name.rstrip("*") in text for name in names) or "import *" in text for text in texts)
 
     assert [line for line in selection.EXTENDED if not exists(line)] == []
