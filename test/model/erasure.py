@@ -93,6 +93,7 @@ class ErasureModel(Model):
     def retract(self, device, peer):
         m, versions = self._edit(device, peer)
         self.editable[owner(device), peer].pop()
+        m.pushes.clear()         # a retraction wakes nobody
         for version in versions:
             for holder in [owner(device), peer] if peer in ACCOUNTS else [peer]:
                 self._erase_from_archive(version, holder, "retract")

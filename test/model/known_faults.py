@@ -125,6 +125,17 @@ def backup_forgets_progress_of_messages(model, step, args):
     return step == "backup" and model.messages and not all(map(model.is_connected, model.sessions))
 
 
+@fault("not erased: msg-. reached bob", ANN, CHAT, ("kill",), ANN, CHAT, ("kill",), ("purge_offline", "bob"),
+       ("upgrade",), ("kill",), regions="home")
+def region_repeats_erased_message(model, step, args):
+    """After an upgrade and a crash, a message from another region is delivered again."""
+    if not model.regions or "kill" not in (step, *args):
+        return False
+    erased = {(copy.text, copy.holder) for copy in model.erased}
+    return any(m.upgraded and (m.text, m.to) in erased and HOMES.get(m.to, 0) != HOMES[owner(m.sender)]
+               for m in model.messages)
+
+
 # ---- delivery -----------------------------------------------------------------
 
 

@@ -42,6 +42,7 @@ class Message:
     may_vanish: bool = False     # it may have bounced to a session that ended before it read the error
     may_repeat: bool = False     # a session ended without acknowledging it, or the server crashed
     may_be_resent: bool = False  # it went to another server, and its own was killed: it may get a second id
+    upgraded: bool = False       # a server was upgraded later
     crashed: bool = False        # the server was killed later, so only an XEP-0198 ack is a promise
 
     def excuse(self, account):
@@ -481,6 +482,10 @@ class Model:
         for other, account in self.accounts.items() if self.regions else ():
             theirs = account.roster[name]
             need(not theirs.approved and theirs.asked == self.accounts[name].roster[other].pending)
+        # What its sessions have not acknowledged goes back to the senders.
+        if any(session.sm for device, session in self.sessions.items() if owner(device) == name):
+            for m in self.messages:
+                m.may_bounce |= m.to == name
         self._end_sessions(name)
         for other, mine in self.accounts[name].roster.items():
             theirs = self.accounts[other].roster[name]
@@ -528,6 +533,8 @@ class Model:
 
     def upgrade(self, domain=None):
         need(self.database_up and self.regions != "carried")
+        for m in self.messages:
+            m.upgraded = True
         self._push_service_reconnects()
 
     def restart(self, domain=None, clean=True):
