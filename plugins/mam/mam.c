@@ -16,6 +16,7 @@
 #include <meerkat/delivery.h>
 #include <meerkat/reads.h>
 #include <meerkat/reconcile.h>
+#include <meerkat/rights.h>
 #include <meerkat/svc/roster.h>
 
 #include "moved.h"
@@ -367,6 +368,17 @@ static void on_removed(struct mk_inst *i, const struct mk_ev_account *ev)
 	waits_pass(ev->jid, mk_uid());
 }
 
+/* `storage erase` deletes rows without a removal. */
+static void on_rights_changed(struct mk_inst *i, const struct mk_rights_change *c)
+{
+	(void)i;
+	if (c->reason != MK_CHANGE_OTHER)
+		return;
+	days_forget();
+	count_forget();
+}
+static const struct mk_rights_watcher watcher = { sizeof watcher, on_rights_changed, NULL };
+
 /* Another node may have changed the preferences while it acted as the account's home. */
 static int reconcile(struct mk_inst *i, struct mk_reconcile *r)
 {
@@ -471,6 +483,7 @@ static int start(struct mk_inst *i)
 	    (r = mk_on_stanza_deliver(i, MK_PRIO_REWRITE - 1, MK_M_MESSAGE, on_accept)) < 0 ||
 	    (r = mk_on_stanza_deliver(i, MK_PRIO_COPY, MK_M_MESSAGE, on_deliver)) < 0 ||
 	    (r = mk_on_account_removed(i, MK_PRIO_COPY, on_removed)) < 0 ||
+	    (r = mk_rights_watch(i, &watcher)) < 0 ||
 	    (r = start_requests(i)) < 0 || (r = start_features(i)) < 0 ||
 	    (r = mk_reconcile_register(i, &reconcile_ops)) < 0 ||
 	    (r = bound_start(i)) < 0 || (r = prefs_start(i)) < 0 || (r = portable_start(i)) < 0 ||

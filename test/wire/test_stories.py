@@ -178,3 +178,13 @@ def test_a_start_and_a_restore_continue_after_short_writes():
             s.backup()
             s.restore()
         assert "can't be stored" not in s.deployment.nodes()[0].log()
+
+
+def test_messages_after_an_erasure_are_found_by_their_peer():
+    """The archive remembered that it had indexed this day for Bob, but that row was erased."""
+    with Story() as s:
+        s.login("bob/phone")
+        s.chat("bob/phone", "cat")
+        s.erase("cat")
+        s.chat("bob/phone", "cat")
+        s.purge("cat", "bob")
