@@ -73,6 +73,8 @@ class ErasureModel(Model):
         resent = {m.text for m in self.messages if m.may_be_resent}
         self.erased = {copy: step for copy, step in self.erased.items()
                        if copy.text not in resent and (step != "purge" or copy.holder in ACCOUNTS)}
+        if self.regions:         # a message from another region can arrive twice (docs/regions.md)
+            self.erased = {copy: step for copy, step in self.erased.items() if step != "purge_offline"}
 
     def last_versions(self, device, peer):
         """The account's last message to the peer that is not retracted, and its corrections."""

@@ -13,7 +13,8 @@ from .cluster_model import ClusterModel
 from .credential_kinds import KINDS, REVOCABLE, TOKENS
 from .credentials import ENDED_BY, ENDS_SESSIONS, UNKNOWN, VALID
 
-# failure: a pattern for the story's Failure. properties: of its Plot.
+# failure: a pattern for the story's Failure, or None if no short story is known to fail.
+# properties: of its Plot.
 Fault = collections.namedtuple("Fault", "name is_met_by failure story properties")
 FAULTS = []
 
@@ -125,17 +126,6 @@ def backup_forgets_progress_of_messages(model, step, args):
     return step == "backup" and model.messages and not all(map(model.is_connected, model.sessions))
 
 
-@fault("not erased: msg-. reached bob", ANN, CHAT, ("kill",), ANN, CHAT, ("kill",), ("purge_offline", "bob"),
-       ("upgrade",), ("kill",), regions="home")
-def region_repeats_erased_message(model, step, args):
-    """After an upgrade and a crash, a message from another region is delivered again."""
-    if not model.regions or "kill" not in (step, *args):
-        return False
-    erased = {(copy.text, copy.holder) for copy in model.erased}
-    return any(m.upgraded and (m.text, m.to) in erased and HOMES.get(m.to, 0) != HOMES[owner(m.sender)]
-               for m in model.messages)
-
-
 # ---- delivery -----------------------------------------------------------------
 
 
@@ -146,6 +136,13 @@ def carbon_copy_of_a_waiting_message(model, step, args):
         return False
     to = owner(args[1])
     return not model.mongooseim and model.sessions.keys() & devices_of(to) and not model.available(to)
+
+
+@fault(None, ANN, ("chat_on_broken_disk", "ann/phone", "bob", "READ_ERRORS"), ("purge", "ann", "bob"))
+def read_error_counts_as_damage(model, step, args):
+    """SQLite reports some failed reads as a damaged page. New rows are then set aside until the next start,
+    and queries and purges miss them. The story meets that only if the page is not cached."""
+    return step == "chat_on_broken_disk" and args[2] == "READ_ERRORS" and model.database == "sqlite"
 
 
 # ---- groups -------------------------------------------------------------------

@@ -42,7 +42,6 @@ class Message:
     may_vanish: bool = False     # it may have bounced to a session that ended before it read the error
     may_repeat: bool = False     # a session ended without acknowledging it, or the server crashed
     may_be_resent: bool = False  # it went to another server, and its own was killed: it may get a second id
-    upgraded: bool = False       # a server was upgraded later
     crashed: bool = False        # the server was killed later, so only an XEP-0198 ack is a promise
 
     def excuse(self, account):
@@ -533,8 +532,6 @@ class Model:
 
     def upgrade(self, domain=None):
         need(self.database_up and self.regions != "carried")
-        for m in self.messages:
-            m.upgraded = True
         self._push_service_reconnects()
 
     def restart(self, domain=None, clean=True):

@@ -6,7 +6,9 @@ import pytest
 
 from model import known_faults, runner, steps
 
-each_fault = pytest.mark.parametrize("fault", known_faults.FAULTS, ids=lambda fault: fault.name)
+
+def each(faults):
+    return pytest.mark.parametrize("fault", faults, ids=lambda fault: fault.name)
 
 
 def plot_of(fault):
@@ -14,14 +16,14 @@ def plot_of(fault):
 
 
 @pytest.mark.heavy
-@each_fault
+@each([fault for fault in known_faults.FAULTS if fault.failure])
 def test_the_story_of_a_known_fault_fails(fault):
     failure = runner.failure_of(plot_of(fault), patience=2)
     assert failure, "this fault is fixed: delete its entry, and move its story to test/wire/test_stories.py"
     assert re.match(fault.failure, str(failure))
 
 
-@each_fault
+@each(known_faults.FAULTS)
 def test_only_its_own_entry_avoids_the_story(fault):
     plot = plot_of(fault)
     assert steps.possible(plot, [fault]) != plot
