@@ -97,6 +97,9 @@ OPERATIONS = [
     ("chat_on_broken_disk", 1.2, DEVICES, PEOPLE, ["ERRORS", "ERRORS", "FULL", "READ_ERRORS"], [1, 1, 3],
      ["repair", "repair", "kill"]),
     ("set_clock", 1, PEOPLE, [0, 0, 2, 90, 600]),
+    # More weight for steps whose preconditions the rows above make rare.
+    ("whisper", 10, DEVICES, MUC_ROOMS, PEOPLE, WAIT),
+    ("unblock", 3, DEVICES, BLOCKABLE),
 ]
 # These mostly pick one account of each seed, so that they meet each other's results.
 ON_ONE_ACCOUNT = {"issue", "reset_password", "change_password", "set_profile", "erase", "invite", "suspend",
