@@ -33,6 +33,7 @@ def test_a_server_that_is_set_up_wrongly_fails(kind, plugins, story):
     assert runner.failure_of(Plot("sqlite", story), plugins=plugins, patience=1).kind == kind
 
 
+@pytest.mark.simulated
 @pytest.mark.parametrize("kind, command, args", [
     ("roster", "roster subscription", {"contact": "bob@meerkat.test", "subscription": "both"}),
     ("presence", "presence set", {"client": "phone", "show": "away", "status": "not by the model"}),
@@ -44,6 +45,7 @@ def test_a_change_behind_the_back_of_the_model_fails(kind, command, args):
     assert e.value.kind == kind
 
 
+@pytest.mark.simulated
 @pytest.mark.parametrize("kind, speaks", [("occupants", False), ("not live", True)])
 def test_an_occupant_that_is_thrown_out_fails(kind, speaks):
     with pytest.raises(Failure) as e, Story(patience=1) as s:
@@ -56,6 +58,7 @@ def test_an_occupant_that_is_thrown_out_fails(kind, speaks):
     assert e.value.kind == kind
 
 
+@pytest.mark.simulated
 def test_a_message_that_passes_a_block_fails():
     with pytest.raises(Failure, match="forbidden: msg-1 .* reached bob"), Story() as s:
         s.login("ann/phone")
@@ -63,6 +66,7 @@ def test_a_message_that_passes_a_block_fails():
         s.chat("ann/phone", "bob")
 
 
+@pytest.mark.simulated
 def test_a_message_under_two_ids_fails():
     with pytest.raises(Failure, match="two ids: msg-1"), Story() as s:
         s.login("ann/phone")
@@ -70,6 +74,7 @@ def test_a_message_under_two_ids_fails():
         s.devices["ann/phone"].message("bob@meerkat.test", "chat", "msg-1")
 
 
+@pytest.mark.simulated
 def test_a_lost_connection_fails():
     with pytest.raises(Failure, match="disconnected: ann/phone"), Story() as s:
         s.login("ann/phone")
@@ -83,6 +88,7 @@ def ignore(story, *commands):
     server.request = lambda name, /, **args: {"ok": True} if name in commands else request(name, **args)
 
 
+@pytest.mark.simulated
 def test_each_kind_of_credential_fails_if_it_outlives_its_end():
     with contextlib.closing(Story().__enter__()) as s:
         s.reset_password("ann")
@@ -102,6 +108,7 @@ def test_each_kind_of_credential_fails_if_it_outlives_its_end():
             s.reload()
 
 
+@pytest.mark.simulated
 @pytest.mark.parametrize("failure, command, story", [
     ("msg-1 is in the archive of bob", "mam purge", [CHAT, ("purge", "bob")]),
     ("msg-1 is in the room archive of club", "mam purge",
@@ -119,6 +126,7 @@ def test_a_command_without_effect_fails(failure, command, story):
             getattr(s, name)(*args)
 
 
+@pytest.mark.simulated
 def test_a_text_is_found_in_every_place():
     with contextlib.closing(Story().__enter__()) as s:
         s.login("ann/phone")
@@ -130,6 +138,7 @@ def test_a_text_is_found_in_every_place():
         assert s.devices["ann/phone"].finds("msg-1") and not s.devices["ann/phone"].finds("msg-3")
 
 
+@pytest.mark.simulated
 def test_a_new_owner_who_gets_data_of_the_old_one_fails():
     with pytest.raises(Failure, match="profile-1 is in the export of ann"), Story() as s:
         s.login("ann/phone")
@@ -139,6 +148,7 @@ def test_a_new_owner_who_gets_data_of_the_old_one_fails():
         s.deployment.ctl("vcard set", user="ann@meerkat.test", vcard=profiles.vcard("profile-1"))
 
 
+@pytest.mark.simulated
 def test_a_wrong_block_list_fails_at_once():
     with contextlib.closing(Story().__enter__()) as s:
         s.login("ann/phone")

@@ -15,7 +15,6 @@ def plot_of(fault):
     return steps.Plot("sqlite", fault.story)._replace(**fault.properties)
 
 
-@pytest.mark.heavy
 @each([fault for fault in known_faults.FAULTS if fault.failure])
 def test_the_story_of_a_known_fault_fails(fault):
     failure = runner.failure_of(plot_of(fault), patience=2)

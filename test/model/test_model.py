@@ -8,6 +8,9 @@ from model import runner, steps
 from model.cluster import why_not_possible
 from sim import launch
 
+# Together they take every kind of step (test_harness.py).
+SEEDS = [*range(1, 16), 20, 22, 31]
+
 
 def seeds(always, heavy):
     """The heavy ones run only with CI_FULL=1."""
@@ -23,7 +26,7 @@ def play(seed, federated=False, cluster=False, regions=False):
         pytest.fail(textwrap.indent(text, "E   "), pytrace=False)
 
 
-@pytest.mark.parametrize("seed", seeds(range(1, 16), range(16, 41)))
+@pytest.mark.parametrize("seed", seeds(SEEDS, sorted(set(range(1, 41)) - set(SEEDS))))
 def test_seed(seed):
     play(seed)
 

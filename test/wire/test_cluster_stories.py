@@ -5,7 +5,8 @@ import pytest
 from model import ClusterStory
 from model.cluster import why_not_possible
 
-pytestmark = pytest.mark.skipif(bool(why_not_possible()), reason=why_not_possible() or "")
+pytestmark = [pytest.mark.simulated,
+              pytest.mark.skipif(bool(why_not_possible()), reason=why_not_possible() or "")]
 
 
 def test_a_message_that_a_failover_replays_is_unread_once():

@@ -4,6 +4,8 @@ import pytest
 
 from model import Story
 
+pytestmark = pytest.mark.simulated
+
 
 def test_a_blocked_contact_that_is_removed_loses_its_subscriptions():
     """Otherwise the next owner of the name would get the user's presence after an unblock."""
