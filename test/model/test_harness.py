@@ -12,6 +12,7 @@ from model.credential_kinds import KINDS, REVOCABLE
 from model.credentials import ENDED
 from model.shrink import shrink
 from model.steps import Plot
+from model.test_model import SEEDS
 
 ANN, BOB = ("login", "ann/phone"), ("login", "bob/phone")
 FRIENDS = [ANN, BOB, ("befriend", "ann/phone", "bob/phone")]
@@ -165,7 +166,7 @@ def test_a_seed_gives_the_same_plot_in_every_process():
 
 
 def test_the_seeds_of_the_test_run_take_every_kind_of_step():
-    taken = {step[0] for seed in range(1, 41) for step in steps.generate(seed).steps}
+    taken = {step[0] for seed in SEEDS for step in steps.generate(seed).steps}
     assert taken == {row[0] for row in steps.STEPS + steps.OPERATIONS}
 
 

@@ -161,7 +161,6 @@ def test_messages_under_way_at_a_removal_do_not_keep_the_archive_open(attempt):
         s.chat("ann/phone", "dan", "settle")
 
 
-@pytest.mark.simulated
 @pytest.mark.parametrize("step", ["check", "retract"])
 def test_a_reloaded_archive_has_the_rows_that_were_queued(step):
     with Story() as s:
@@ -171,7 +170,6 @@ def test_a_reloaded_archive_has_the_rows_that_were_queued(step):
         getattr(s, step)(*["ann/phone", "bob"] * (step == "retract"))
 
 
-@pytest.mark.simulated
 def test_a_start_and_a_restore_continue_after_short_writes():
     with Story(short_writes=True) as s:
         s.login("ann/phone")
