@@ -13,6 +13,7 @@ from .story import BaseStory, overlapping, settling
 MESSAGES_ON_A_BROKEN_DISK = 3
 # Seconds: after each of them, so that queued rows meet the fault; the longest pause between two retries.
 WRITE_BEHIND, BACKOFF = 0.7, 11
+S2S_RESUMPTION = 2
 
 
 class MachineModel(Model):
@@ -76,6 +77,9 @@ class MachineSteps(BaseStory):
     def chat_on_broken_disk(self, name, to, fault, one_in=1, then="repair"):
         """fault: a member of mk.sim.Disk, for all servers. then: "kill" kills them before the repair."""
         device, pause = self.devices[name], time.sleep if sim.is_active() else lambda seconds: None
+        if self.model.federated:
+            # After an upgrade, a stream that cannot resume in time is sent again (plugins/s2s/README.md).
+            pause(S2S_RESUMPTION)
         for server in self._simulated_servers():
             sim.break_disk(server.path("data"), sim.Disk[fault], one_in)
         for m in self.expected:
