@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import dataclasses
 import datetime
+import functools
 import json
 import re
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 import mk.sim
@@ -16,7 +17,7 @@ from sim import launch
 from . import player
 from .failure import Failure
 from .shrink import shrink
-from .steps import Plot, as_test
+from .steps import Plot, as_test, model_for, take
 
 # Seconds that checks wait while a plot is shrunk.
 SHRINKING_PATIENCE = 2
@@ -47,8 +48,19 @@ def _print_step(step: tuple[Any, ...]) -> None:
     print(datetime.datetime.now().strftime("%H:%M:%S.%f")[:-3], *step, flush=True)
 
 
-def _print_line(line: str) -> None:
-    if not line.startswith(player.FAILURE):
+def _messages_of_steps(plot: Plot) -> Iterator[str]:
+    """Failures name messages by these texts."""
+    model = model_for(plot)
+    for step in plot.steps:
+        before = len(model.messages)
+        take(model, step, ())
+        yield "".join(" (%s)" % m.text for m in model.messages[before:])
+
+
+def _print_line(messages: Iterator[str], line: str) -> None:
+    if line.startswith(player.STEP):
+        print(line.rstrip() + next(messages), flush=True)
+    elif not line.startswith(player.FAILURE):
         print(line, end="", flush=True)
 
 
@@ -57,8 +69,9 @@ def outcome_of(plot: Plot, schedule: int = 0, tools: Sequence[str] = (), show_st
     """schedule: the seed of the simulation. The options go to the Story."""
     if not starts_simulations():
         return Outcome(player.failure_of(plot, trace=_print_step if show_steps else None, **options))
+    show = functools.partial(_print_line, _messages_of_steps(plot))
     run = launch.simulate(schedule, [*launch.PYTHON, "-m", "model.player", repr((plot._asdict(), options))],
-                          tools, _print_line if show_steps else None)
+                          tools, show if show_steps else None)
     failure = None
     if found := re.search("^%s(.*)" % player.FAILURE, run.output, re.M):
         failure = Failure(*json.loads(found[1]))

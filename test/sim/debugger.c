@@ -61,9 +61,9 @@ static _Noreturn void run_gdb(int pid, const char *script, int attached)
 	dup2(STDERR_FILENO, STDOUT_FILENO);
 	signal(SIGINT, SIG_DFL);
 	execlp("gdb", "gdb", "-q", "-iex", "set pagination off", "-iex", "set print thread-events off",
-		"-iex", "set debuginfod enabled off", "-p", number,
+		"-iex", "set debuginfod enabled off", "-iex", "set breakpoint pending on", "-p", number,
 		"-ex", "handle SIGSYS SIGTERM SIGHUP SIGPIPE SIGCONT SIGUSR1 SIGUSR2 nostop noprint pass",
-		"-x", script != NULL ? script : "/dev/null", "-ex", "shell echo >&3",
+		script != NULL ? "-x" : "-ex", script != NULL ? script : "echo", "-ex", "shell echo >&3",
 		script != NULL ? "-batch" : NULL, "-ex", "continue", NULL);
 	err(GAVE_UP, "cannot start gdb");
 }

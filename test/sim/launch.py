@@ -74,7 +74,7 @@ def _supervise(seed: int, command: Sequence[str], environment: dict[str, str], t
 @functools.cache
 def why_not_possible() -> str | None:
     if os.environ.get("MEERKAT_SIM") == "off":
-        return "MEERKAT_SIM is off"
+        return "it is turned off (MEERKAT_SIM or --real-time)"
     if not os.path.exists(SUPERVISOR):
         return "%s is not built; it needs x86-64 and glibc" % SUPERVISOR
     if os.environ.get("MEERKAT_TEST_STORAGE", "sqlite") not in BACKENDS:
@@ -162,5 +162,6 @@ def tools_of(parser: argparse.ArgumentParser, args: argparse.Namespace, runs: in
     if args.gdb is not None and not args.gdb_script:
         signal.signal(signal.SIGINT, signal.SIG_IGN)
     elif not why_not_possible():
-        signal.signal(signal.SIGINT, signal.SIG_DFL)       # a simulation leaves nothing to clean up
+        for number in signal.SIGINT, signal.SIGPIPE:       # a simulation leaves nothing to clean up
+            signal.signal(number, signal.SIG_DFL)
     return words

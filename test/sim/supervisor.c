@@ -166,9 +166,10 @@ static void pause_for_debugger(void)
 /* Waits a short real time for the running process to end. An exit is announced, and a crash is not. */
 static bool take_baton_from_ended_process(void)
 {
+	struct timespec wait = { .tv_nsec = world->limit < END_OF_TIME ? 100 * US : 50 * MS };
 	int exiting, pid;
 
-	SYS(futex, &world->exiting_pid, FUTEX_WAIT, 0, &(struct timespec){ .tv_nsec = 50 * MS });
+	SYS(futex, &world->exiting_pid, FUTEX_WAIT, 0, &wait);
 	exiting = world->exiting_pid;
 	pid = exiting != 0 ? exiting : ME->pid;
 	if (!process_has_ended(pid, exiting != 0 ? -1 : 0) || pid != ME->pid || world->is_at_limit)

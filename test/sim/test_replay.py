@@ -55,7 +55,7 @@ def test_a_test_fails_if_its_simulation_ends_early(simulation):
 def test_without_a_simulation_tests_run_in_real_time():
     output = output_of(pytest_for("fails"), 1, MEERKAT_SIM="off")
     assert "simulated: False" in output
-    assert output.count("no simulation, so the tests run in real time: MEERKAT_SIM is off") == 1
+    assert output.count("no simulation, so the tests run in real time: it is turned off") == 1
 
 
 def test_a_failed_seed_is_replayed(simulation):
