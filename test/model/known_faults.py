@@ -8,10 +8,11 @@ So whoever fixes a fault deletes its entry, and moves the story to test/wire/tes
 
 import collections
 
-from .cast import ACCOUNTS, HOMES, devices_of, owner
+from .cast import ACCOUNTS, HOMES, PERSISTENT, devices_of, owner
 from .cluster_model import ClusterModel
 from .credential_kinds import KINDS, REVOCABLE, TOKENS
 from .credentials import ENDED_BY, ENDS_SESSIONS, UNKNOWN, VALID
+from .erasure import Copy
 
 # failure: a pattern for the story's Failure, or None if no short story is known to fail.
 # properties: of its Plot.
@@ -20,6 +21,7 @@ FAULTS = []
 
 ANN, BOB = ("login", "ann/phone"), ("login", "bob/phone")
 CHAT = ("chat", "ann/phone", "bob", "ack")
+IN_A_ROOM = ANN, ("join", "ann/phone", PERSISTENT), ("say", "ann/phone", PERSISTENT, "ack")
 
 
 def fault(failure, *story, **properties):
@@ -42,6 +44,10 @@ def ended_kinds(model, step, args):
     else:
         kinds = {"change_password": TOKENS, "remove": REVOCABLE}.get(step)
     return {c.kind for c in model.held(owner(args[0]), kinds, (VALID, UNKNOWN))} if kinds else set()
+
+
+def crashes(step, args):
+    return step == "kill" or step == "chat_on_broken_disk" and args[-1] == "kill"
 
 
 # ---- credentials --------------------------------------------------------------
@@ -126,6 +132,20 @@ def backup_forgets_progress_of_messages(model, step, args):
     return step == "backup" and model.messages and not all(map(model.is_connected, model.sessions))
 
 
+@fault("not erased: msg-1", *IN_A_ROOM, ("purge", PERSISTENT), ("retract", "ann/phone", PERSISTENT))
+def purge_leaves_room_history(model, step, args):
+    """The history keeps a text whose id the archive no longer tells."""
+    return step == "retract" and args[1] == PERSISTENT and any(
+        Copy(m.text, PERSISTENT, "room archive") in model.erased for m in model.last_versions(*args))
+
+
+@fault("not erased: msg-1", ANN, ("login", "cat/phone"), ("lose_connection", "cat/phone"),
+       ("chat", "ann/phone", "cat", "ack"), ("kill",), ("erase", "cat"), ("kill",), regions="home")
+def second_crash_of_a_region_revives_erased_text(model, step, args):
+    return model.regions and crashes(step, args) and any(
+        m.crashed and Copy(m.text, m.to, "archive") in model.erased for m in model.messages)
+
+
 # ---- delivery -----------------------------------------------------------------
 
 
@@ -145,6 +165,11 @@ def read_error_counts_as_damage(model, step, args):
     return step == "chat_on_broken_disk" and args[2] == "READ_ERRORS" and model.database == "sqlite"
 
 
+@fault("inbox: bob has 2 unread", *IN_A_ROOM, ("kill",), regions="home")
+def replayed_room_message_is_unread_twice_in_another_region(model, step, args):
+    return model.regions and crashes(step, args) and any(m.to == PERSISTENT for m in model.messages)
+
+
 # ---- groups -------------------------------------------------------------------
 
 
@@ -157,3 +182,13 @@ def group_contact_gets_no_last_item(model, step, args):
 @fault("command: group add", ("add_to_group", "bob", "friends"), regions="home")
 def group_exists_in_one_region(model, step, args):
     return model.regions and (step == "add_to_group" or step == "invite" and args[2]) and HOMES[args[0]] != 0
+
+
+@fault("roster: ann/laptop", ANN, ("lose_connection", "ann/phone"), ("add_to_group", "ann", "family"),
+       ("add_to_group", "cat", "family"), ("login", "ann/laptop"), ("delete_group", "family"))
+def roster_keeps_a_contact_of_a_short_membership(model, step, args):
+    """A roster in memory follows a group 50 ms late, so a contact that a client has fetched meanwhile is
+    never removed. With a connected device, the step waits for that."""
+    members = model.groups.get(args[1]) if step == "add_to_group" else None
+    return members and any(model.sessions.keys() & devices and not any(map(model.is_connected, devices))
+                           for devices in map(devices_of, {args[0], *members}))

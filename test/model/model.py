@@ -201,6 +201,8 @@ class Model:
             m.pushes.discard(device)
             # Between its bind and its presence: see carbon_copy_of_a_waiting_message in known_faults.py.
             m.may_repeat |= m.to == owner(device) and self.available(m.to) == {device}
+        if not self.database_up:
+            self.sessions[device].pep.clear()    # README.md, "Known faults"
         self.database_up = True
 
     def logout(self, device):
@@ -547,6 +549,8 @@ class Model:
     def kill(self):
         self.database_up = True
         for m in self.in_flight():
+            # The server that dies last may find the other one down.
+            m.may_bounce |= self.are_apart(owner(m.sender), PERSISTENT if m.kind == "private" else m.to)
             m.may_vanish |= m.kind in ("muc", "private") and (
                 self.are_apart(owner(m.sender), PERSISTENT) or bool(self.regions and HOMES[owner(m.sender)]))
         self.restart(clean=False)
@@ -559,8 +563,10 @@ class Model:
         """A restarted server can't resume its streams, so it sends again what it has no ack for on disk."""
         parties = {owner(m.sender), m.to} | ({PERSISTENT} if m.kind == "private" else set())
         parties |= set(ACCOUNTS) if m.kind == "muc" else set()
-        if not any(self.are_apart(a, b) for a in parties for b in parties):
-            return
+        if any(self.are_apart(a, b) for a in parties for b in parties):
+            self._allow_second_id(m)
+
+    def _allow_second_id(self, m):
         m.may_be_resent = True
         for account in self.accounts.values():
             for history in account.inbox.values():

@@ -5,6 +5,7 @@ import re
 import pytest
 
 from model import known_faults, runner, steps
+from sim import launch
 
 
 def each(faults):
@@ -17,6 +18,8 @@ def plot_of(fault):
 
 @each([fault for fault in known_faults.FAULTS if fault.failure])
 def test_the_story_of_a_known_fault_fails(fault):
+    if launch.why_not_possible():      # some stories need their timing
+        pytest.skip("no simulation: " + launch.why_not_possible())
     failure = runner.failure_of(plot_of(fault), patience=2)
     assert failure, "this fault is fixed: delete its entry, and move its story to test/wire/test_stories.py"
     assert re.match(fault.failure, str(failure))
