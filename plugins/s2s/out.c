@@ -761,6 +761,9 @@ bool out_drain(struct out *o)
 
 	if (o->phase == ENDS)
 		return false;
+	/* The peer may already write by it, and only a stream that is ready can be resumed or drained. */
+	if (is_upgrade && !o->is_ready && o->is_both && o->x != NULL && !can_resume(o))
+		return false;
 	if (!o->is_ready || (is_upgrade && can_resume(o)))
 		return true;
 	acks_flush(&o->acks);
@@ -1111,6 +1114,9 @@ static void go_by_dialback(struct out *o)
 static void offer_both_ways(struct out *o)
 {
 	if (o->is_both || !o->has_both)
+		return;
+	/* The drain may be over, and then nobody would read what the peer writes. */
+	if (o->remote->all->stage == MK_DRAIN_UPGRADE && !can_resume(o))
 		return;
 	write_word(o, "bidi", NS_BIDI);
 	o->is_both = true;

@@ -4,16 +4,18 @@ is lost, and nothing comes twice. The same holds for a server that reads slowly.
 import concurrent.futures
 import select
 import ssl
+import time
 
 import pytest
 
 from mk import NS, child, name, text
 from mk.client import Client
-from mk.federation import NOBODY
+from mk.federation import DIALBACK, NOBODY
 
 HERE, THERE = "capulet.example", "montague.example"
 ROMEO = "romeo@" + THERE
 MUC = "http://jabber.org/protocol/muc"
+BIDIRECTIONAL = "<dialback xmlns='urn:xmpp:features:dialback'/><bidi xmlns='urn:xmpp:features:bidi'/>"
 ENDINGS = pytest.mark.parametrize("command", [("upgrade",), ("plugin", "reload", "s2s")], ids=" ".join)
 # A stop waits 2/5 of server.shutdown for acknowledgements, and 1/3 for its last stanzas to leave.
 PATIENT = "30s"
@@ -96,6 +98,41 @@ def test_what_comes_behind_our_end_of_the_stream(stage, later, command, counts):
     write(c, juliet.jid, "late")
     assert bodies(juliet, 1) == ["late"]
     close(c)
+    done.result()
+
+
+@pytest.mark.simulated
+def test_an_upgrade_waits_for_a_bidirectional_stream_that_logs_in(stage, later):
+    """XEP-0288: the peer may write as soon as it has accepted the login, before we know of that."""
+    s, juliet, there = stage
+    juliet.message(ROMEO, "0")
+    c = there.accept(features=BIDIRECTIONAL)
+    c.expect("bidi", "urn:xmpp:bidi")
+    c.expect("result", DIALBACK)
+    done = later(s.ctl, "upgrade")
+    s.wait_log("msg=\"?streams to other servers are being closed")
+    time.sleep(0.5)
+    c.send("<db:result from='%s' to='%s' type='valid'/>" % (THERE, HERE))
+    write(c, juliet.jid, "late")
+    assert bodies(juliet, 1) == ["late"]
+    read_end(c)
+    close(c)
+    done.result()
+    assert bodies(there.accept_dialback(), 1) == ["0"]
+
+
+@pytest.mark.simulated
+def test_a_stream_that_opens_during_an_upgrade_is_not_bidirectional(stage, later):
+    """The old process would not read what the peer writes."""
+    s, juliet, there = stage
+    old = there.log_in(s)
+    juliet.message(ROMEO, "0")
+    assert select.select([there.listener], [], [], 30)[0]
+    done = later(s.ctl, "upgrade")
+    read_end(old)
+    c = there.accept(features=BIDIRECTIONAL)
+    assert name(c.recv()) == "result"
+    close(old)
     done.result()
 
 
