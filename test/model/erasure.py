@@ -46,6 +46,14 @@ class ErasureModel(Model):
         if self.accounts[name].pep:
             self._erase(self.accounts[name].pep, name, ["export"], "erase")
 
+    def remove(self, name):
+        """README.md, "Known faults": an ending session may store its messages after the erasure."""
+        managed = {d for d in devices_of(name) if d in self.sessions and self.sessions[d].sm}
+        unacknowledged = [m for m in self.messages if m.live & managed]
+        super().remove(name)
+        for m in unacknowledged:
+            self.erased.pop(Copy(m.text, name, "export"), None)
+
     def _leave_light_room(self, account, room):
         super()._leave_light_room(account, room)
         self.editable.pop((account, room), None)
