@@ -1,14 +1,15 @@
 /*
- * route/hold.c - stanzas wait for an account that moves to another region
+ * route/hold.c - stanzas wait for an account that moves to another region, or for a room that is placed
  *
  * They wait where they are first routed, before their destination is known. So each sender's stanzas take one
  * way before the move, and one afterwards. What a session gives back is not held.
  *
- * A job sends most of them on, a part at a time. Each worker then sends the rest of its own and stops holding
- * in the same step, so that none of its later stanzas overtakes them.
+ * A job sends most of an account's stanzas on, a part at a time. Each worker then sends the rest of its own
+ * and stops holding in the same step, so that none of its later stanzas overtakes them.
  */
 #include "route/hold.h"
 
+#include <meerkat/placement.h>
 #include <pthread.h>
 
 #include "base/cluster_ops.h"
@@ -23,15 +24,68 @@
 #define PART 500                       /* far fewer than may wait for an entity */
 #define AWAIT_USEC 30000000
 
-_Atomic uint64_t mk_held_hash;
+struct hold {
+	struct hold *next;
+	struct mk_jid *address;
+	struct mk_list parcels;        /* dest.worker: the worker that it belongs to, or NULL */
+	mk_usec since;
+	unsigned released;             /* workers below this index hold no longer */
+	bool is_ending;                /* of a room: a job is releasing it      */
+};
+
+_Atomic uint64_t mk_held_bits;
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct {
-	struct mk_jid *account;
-	struct mk_list parcels;        /* dest.worker: the worker that it belongs to, or NULL */
-	uint32_t n;
+	struct hold *first;
+	struct hold *account;          /* one of them, or NULL; the others are for rooms */
+	uint32_t n;                    /* parcels of all holds                  */
 	size_t bytes;
-	unsigned released;             /* workers below this index hold no longer */
 } held;
+
+/* Under the lock, as are the next three. */
+static struct hold *hold_of(const struct mk_jid *j)
+{
+	struct hold *h = held.first;
+
+	while (h != NULL && !mk_jid_bare_eq(h->address, j))
+		h = h->next;
+	return h;
+}
+
+static void publish_bits(void)
+{
+	uint64_t bits = 0;
+
+	for (const struct hold *h = held.first; h != NULL; h = h->next)
+		bits |= UINT64_C(1) << h->address->bare_hash % 64;
+	atomic_store(&mk_held_bits, bits);
+}
+
+static struct hold *hold_new(const struct mk_jid *j)
+{
+	struct hold *h = mk_alloc(sizeof *h);
+
+	*h = (struct hold){ .next = held.first, .address = mk_jid_to_bare(j), .since = mk_now_usec() };
+	mk_list_init(&h->parcels);
+	held.first = h;
+	publish_bits();
+	return h;
+}
+
+/* h has no parcels left. */
+static void hold_free(struct hold *h)
+{
+	struct hold **link = &held.first;
+
+	while (*link != h)
+		link = &(*link)->next;
+	*link = h->next;
+	if (held.account == h)
+		held.account = NULL;
+	publish_bits();
+	mk_jid_unref(&h->address);
+	mk_free(h);
+}
 
 bool mk_account_is_moving(const struct mk_jid *j)
 {
@@ -40,7 +94,7 @@ bool mk_account_is_moving(const struct mk_jid *j)
 	if (!mk_may_be_held(j))
 		return false;
 	pthread_mutex_lock(&lock);
-	is = held.account != NULL && mk_jid_bare_eq(held.account, j);
+	is = held.account != NULL && mk_jid_bare_eq(held.account->address, j);
 	pthread_mutex_unlock(&lock);
 	return is;
 }
@@ -50,7 +104,7 @@ struct mk_jid *mk_move_held(void)
 	struct mk_jid *account;
 
 	pthread_mutex_lock(&lock);
-	account = held.account != NULL ? mk_jid_ref(held.account) : NULL;
+	account = held.account != NULL ? mk_jid_ref(held.account->address) : NULL;
 	pthread_mutex_unlock(&lock);
 	return account;
 }
@@ -65,7 +119,7 @@ static unsigned worker_of(const struct mk_parcel *p)
 }
 
 /* Under the lock. */
-static void add(struct mk_parcel *p)
+static void add(struct hold *h, struct mk_parcel *p)
 {
 	struct mk_stanza *s = p->stanza;
 
@@ -74,7 +128,7 @@ static void add(struct mk_parcel *p)
 		mk_stanza_keep(s);
 	if (s->awaited != MK_AWAITED_NOT)
 		p->ticket = mk_stanza_ref(mk_stanza_ticket(s));
-	mk_list_push(&held.parcels, &p->task.node);
+	mk_list_push(&h->parcels, &p->task.node);
 	held.n++;
 	held.bytes += bytes_of(p);
 }
@@ -82,6 +136,7 @@ static void add(struct mk_parcel *p)
 bool mk_hold_takes(const struct mk_parcel_kind *kind, struct mk_stanza *s, const struct mk_jid *to)
 {
 	struct mk_parcel *p = mk_parcel_new(kind);
+	struct hold *h;
 	bool is_held, is_full;
 
 	p->stanza = s;
@@ -89,10 +144,11 @@ bool mk_hold_takes(const struct mk_parcel_kind *kind, struct mk_stanza *s, const
 	p->dest.worker = mk_self;
 	p->data = (void *)(uintptr_t)mk_stanza_bytes(s);
 	pthread_mutex_lock(&lock);
-	is_held = held.account != NULL && mk_jid_bare_eq(held.account, to) && worker_of(p) >= held.released;
+	h = hold_of(to);
+	is_held = h != NULL && worker_of(p) >= h->released;
 	is_full = (held.n >= STANZAS_MAX || held.bytes >= BYTES_MAX) && kind->refuse != NULL;
 	if (is_held && !is_full)
-		add(p);
+		add(h, p);
 	pthread_mutex_unlock(&lock);
 	if (!is_held) {
 		p->stanza = NULL;
@@ -104,13 +160,13 @@ bool mk_hold_takes(const struct mk_parcel_kind *kind, struct mk_stanza *s, const
 }
 
 /* Under the lock: moves up to `most` parcels to out, in their order. is_wanted may be NULL. */
-static uint32_t take(struct mk_list *out, uint32_t most,
+static uint32_t take(struct hold *h, struct mk_list *out, uint32_t most,
 	bool (*is_wanted)(const struct mk_parcel *p, int64_t arg), int64_t arg)
 {
 	uint32_t n = 0;
 
 	mk_list_init(out);
-	MK_LIST_EACH(node, &held.parcels) {
+	MK_LIST_EACH(node, &h->parcels) {
 		struct mk_parcel *p = MK_CONTAINER(node, struct mk_parcel, task.node);
 
 		if (n == most)
@@ -144,14 +200,10 @@ int mk_move_hold(const struct mk_jid *user)
 	bool is_same;
 
 	pthread_mutex_lock(&lock);
-	if (held.account == NULL) {
-		held.account = mk_jid_to_bare(user);
-		held.released = 0;
-		mk_list_init(&held.parcels);
-		atomic_store(&mk_held_hash, user->bare_hash | 1);
-	}
-	is_same = mk_jid_bare_eq(held.account, user);
-	take(&expired, UINT32_MAX, is_request_before, mk_wall_ms() - REQUEST_MS);
+	if (held.account == NULL)
+		held.account = hold_new(user);
+	is_same = mk_jid_bare_eq(held.account->address, user);
+	take(held.account, &expired, UINT32_MAX, is_request_before, mk_wall_ms() - REQUEST_MS);
 	pthread_mutex_unlock(&lock);
 	for (struct mk_parcel *p; (p = pop(&expired)) != NULL; mk_parcel_free(p))
 		mk_bounce_from(p->stanza, p->to, MK_ERR_RECIPIENT_UNAVAILABLE, NULL);
@@ -213,14 +265,14 @@ static struct mk_jid *send_all(struct mk_list *parcels)
 	return entity;
 }
 
-static uint32_t release_part(void)
+static uint32_t release_part(struct hold *h)
 {
 	struct mk_list part;
 	struct mk_jid *entity;
 	uint32_t n;
 
 	pthread_mutex_lock(&lock);
-	n = take(&part, PART, NULL, 0);
+	n = take(h, &part, PART, NULL, 0);
 	pthread_mutex_unlock(&lock);
 	entity = send_all(&part);
 	if (entity != NULL)
@@ -234,50 +286,123 @@ static uint32_t release_part(void)
 
 static bool is_of_worker(const struct mk_parcel *p, int64_t index) { return worker_of(p) <= index; }
 
-static void release_on_worker(struct mk_worker *w, void *count)
+struct release { struct hold *hold; uint32_t count; };
+
+static void release_on_worker(struct mk_worker *w, void *release)
 {
+	struct release *r = release;
 	struct mk_list own;
 	struct mk_jid *entity;
 
 	pthread_mutex_lock(&lock);
-	held.released = w->index + 1;
-	*(uint32_t *)count += take(&own, UINT32_MAX, is_of_worker, w->index);
+	r->hold->released = w->index + 1;
+	r->count += take(r->hold, &own, UINT32_MAX, is_of_worker, w->index);
 	pthread_mutex_unlock(&lock);
 	entity = send_all(&own);
 	mk_jid_unref(&entity);
 }
 
-static void end_hold(struct mk_list *rest_out)
+/* Frees h, and returns the number of stanzas that it still had. */
+static uint32_t release_rest(struct hold *h)
 {
-	mk_list_init(rest_out);
+	struct release r = { h, 0 };
+
+	mk_workers_call(release_on_worker, &r);
 	pthread_mutex_lock(&lock);
-	if (held.account != NULL)
-		take(rest_out, UINT32_MAX, NULL, 0);
-	mk_jid_unref(&held.account);
-	atomic_store(&mk_held_hash, 0);
+	hold_free(h);
 	pthread_mutex_unlock(&lock);
+	return r.count;
 }
 
 uint32_t mk_move_release(void)
 {
 	uint32_t count = 0, n = PART;
-	struct mk_list none;
+	struct hold *h;
 
-	if (atomic_load(&mk_held_hash) == 0)
+	pthread_mutex_lock(&lock);
+	h = held.account;
+	pthread_mutex_unlock(&lock);
+	if (h == NULL)
 		return 0;
 	/* The bound is for senders that are faster than this. */
 	for (; n == PART && count < 2 * STANZAS_MAX; count += n)
-		n = release_part();
-	mk_workers_call(release_on_worker, &count);
-	end_hold(&none);
-	return count;
+		n = release_part(h);
+	return count + release_rest(h);
 }
 
 void mk_hold_fini(void)
 {
 	struct mk_list rest;
 
-	end_hold(&rest);
-	for (struct mk_parcel *p; (p = pop(&rest)) != NULL; )
-		mk_parcel_free(p);
+	pthread_mutex_lock(&lock);
+	while (held.first != NULL) {
+		take(held.first, &rest, UINT32_MAX, NULL, 0);
+		hold_free(held.first);
+		pthread_mutex_unlock(&lock);
+		for (struct mk_parcel *p; (p = pop(&rest)) != NULL; )
+			mk_parcel_free(p);
+		pthread_mutex_lock(&lock);
+	}
+	pthread_mutex_unlock(&lock);
+}
+
+/* ---- rooms ----------------------------------------------------------------------------- */
+
+void mk_placement_hold(const struct mk_jid *room)
+{
+	pthread_mutex_lock(&lock);
+	if (hold_of(room) == NULL)
+		hold_new(room);
+	pthread_mutex_unlock(&lock);
+}
+
+/* Releases one room that has been held since `before`. room NULL: any. False if there is none. */
+static bool release_room(const struct mk_jid *room, mk_usec before)
+{
+	struct hold *h;
+
+	pthread_mutex_lock(&lock);
+	for (h = held.first; h != NULL; h = h->next)
+		if (h != held.account && !h->is_ending && h->since <= before &&
+		    (room == NULL || mk_jid_bare_eq(h->address, room))) {
+			h->is_ending = true;
+			break;
+		}
+	pthread_mutex_unlock(&lock);
+	if (h == NULL)
+		return false;
+	release_rest(h);
+	return true;
+}
+
+void mk_placement_release(const struct mk_jid *room) { release_room(room, INT64_MAX); }
+
+void mk_placement_expire(int64_t age_ms)
+{
+	while (release_room(NULL, mk_now_usec() - age_ms * 1000))
+		;
+}
+
+static bool is_held_room(const struct mk_jid *j)
+{
+	const struct hold *h;
+	bool is;
+
+	if (!mk_may_be_held(j))
+		return false;
+	pthread_mutex_lock(&lock);
+	h = hold_of(j);
+	is = h != NULL && h != held.account;
+	pthread_mutex_unlock(&lock);
+	return is;
+}
+
+void mk_placement_send(struct mk_stanza **s)
+{
+	if (is_held_room((*s)->to)) {
+		mk_stanza_seal(*s);
+		mk_route_arrived(s, (*s)->to, MK_ERRAND_DELIVER, 0);
+	} else {
+		mk_send(s);
+	}
 }

@@ -1,5 +1,5 @@
 /*
- * route/hold.h - stanzas wait for an account that moves to another region (public half: meerkat/move.h)
+ * route/hold.h - stanzas wait for an address that changes its region (meerkat/move.h, meerkat/placement.h)
  */
 #ifndef MK_ROUTE_HOLD_H
 #define MK_ROUTE_HOLD_H
@@ -8,14 +8,14 @@
 
 #include "session/parcel.h"
 
-/* The hash of the held account's bare address, with the lowest bit set; 0: there is none. */
-extern _Atomic uint64_t mk_held_hash;
-/* False for nearly all addresses that are not held. Any thread. */
+/* Each held address sets the bit that its hash selects. */
+extern _Atomic uint64_t mk_held_bits;
+/* False for most addresses that are not held. Any thread. */
 static inline bool mk_may_be_held(const struct mk_jid *to)
 {
-	uint64_t hash = atomic_load_explicit(&mk_held_hash, memory_order_acquire);
+	uint64_t bits = atomic_load_explicit(&mk_held_bits, memory_order_acquire);
 
-	return MK_UNLIKELY(hash != 0) && hash == (to->bare_hash | 1);
+	return MK_UNLIKELY(bits != 0) && (bits >> to->bare_hash % 64 & 1);
 }
 /* True: s waits or was refused, and this has taken it. Any thread. */
 bool mk_hold_takes(const struct mk_parcel_kind *kind, struct mk_stanza *s, const struct mk_jid *to);

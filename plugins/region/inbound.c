@@ -6,6 +6,8 @@
  */
 #include "transit.h"
 
+#include <meerkat/placement.h>
+
 #include "conf.h"
 #include "directory.h"
 
@@ -208,7 +210,7 @@ static void route(struct peer *p, struct frame *f)
 			continue;
 		if (a->is_late && f->head.kind == BATCH_DURABLE)
 			a->paced = mk_jid_ref(mk_stanza_to(a->stanza));
-		mk_send(&a->stanza);
+		mk_placement_send(&a->stanza);
 		mk_metric_add(region_inst, METRIC_RECEIVED, 1);
 	}
 }

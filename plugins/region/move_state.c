@@ -4,12 +4,15 @@
 #include "move_state.h"
 
 #include <meerkat/move.h>
+#include <meerkat/placement.h>
 #include <meerkat/start.h>
 #include <meerkat/table_home.h>
 #include <pthread.h>
 
 #include "codec.h"
 #include "directory.h"
+#include "locate.h"
+#include "members.h"
 #include "move.h"
 
 #define NODES_MS 60000
@@ -151,6 +154,31 @@ int move_follow(struct mk_store *st)
 	return r;
 }
 
+static int run_step(struct mk_store *st, uint8_t step, const struct mk_jid *address, int64_t serial)
+{
+	int r;
+
+	switch (step) {
+	case NODE_FOLLOW:
+		return move_follow(st);
+	case NODE_SETTLE:
+		return mk_move_settle(address);
+	case NODE_FORGET:
+		return mk_move_forget(st, address);
+	case NODE_CATCH_UP:
+		return directory_catch_up(st, serial);
+	case NODE_HOLD_ROOM:
+		mk_placement_hold(address);
+		return 0;
+	case NODE_RELEASE_ROOM:
+		r = directory_catch_up(st, serial);
+		mk_placement_release(address);
+		return r;
+	default:
+		return -MK_EVERSION;
+	}
+}
+
 static int take_step(struct mk_store *st, struct mk_str message)
 {
 	struct reader in = reader_of(message);
@@ -161,11 +189,9 @@ static int take_step(struct mk_store *st, struct mk_str message)
 
 	if (mk_jid_parse(get_bytes(&in, in.n), &user) < 0)
 		return -MK_EINVAL;
-	if (newest_id > 0 && step != NODE_CATCH_UP)
+	if (newest_id > 0 && step < NODE_CATCH_UP)
 		mk_uid_seen(newest_id);
-	r = step == NODE_FOLLOW ? move_follow(st) : step == NODE_SETTLE ? mk_move_settle(user)
-		: step == NODE_FORGET ? mk_move_forget(st, user)
-		: step == NODE_CATCH_UP ? directory_catch_up(st, newest_id) : -MK_EVERSION;
+	r = run_step(st, step, user, newest_id);
 	mk_jid_unref(&user);
 	return r;
 }
@@ -282,8 +308,9 @@ int move_on_nodes(struct mk_store *st, enum node_step step, const struct mk_jid 
 	put_bytes(&w, mk_jid_bare(user));
 	r = take_step(st, writer_str(&w));
 	mk_cluster_each(note_node, &has_others);
+	/* The request waits for an entity, and the caller may be holding that of a room. */
 	if (r == 0 && has_others)
-		r = ask_others(user, writer_str(&w));
+		r = ask_others(step < NODE_HOLD_ROOM ? user : locate_entity(region_self()), writer_str(&w));
 	mk_buf_free(&w);
 	return r;
 }

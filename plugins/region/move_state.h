@@ -39,6 +39,8 @@ enum node_step {
 	NODE_SETTLE,                   /* mk_move_settle                        */
 	NODE_FORGET,                   /* mk_move_forget                        */
 	NODE_CATCH_UP,                 /* directory_catch_up; newest_id is the serial */
+	NODE_HOLD_ROOM,                /* mk_placement_hold; user is the room   */
+	NODE_RELEASE_ROOM,             /* NODE_CATCH_UP, then mk_placement_release */
 };
 /* On all nodes that are up. New ids there are above newest_id afterwards. Returns the first error. */
 int move_on_nodes(struct mk_store *st, enum node_step step, const struct mk_jid *user, int64_t newest_id);

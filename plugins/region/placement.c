@@ -4,6 +4,10 @@
  * A room without an entry belongs to the primary, so its first stanza arrives there. The primary holds the
  * room's entity while it gives the address away, so no two regions can create the same room. The entry
  * outlasts the room: a tombstone stays in force, and a temporary room can be opened again during a cut.
+ *
+ * Stanzas take a shorter way once the entry is known, and could overtake those that wait in the primary. So
+ * each region first holds its own senders' stanzas for the room, and flushes its queue. It releases them when
+ * the primary has passed the earlier ones on.
  */
 #include "placement.h"
 
@@ -18,10 +22,14 @@
 #include "locate.h"
 #include "members.h"
 #include "move_state.h"
+#include "queue.h"
 #include "removal.h"
 #include "rpc.h"
 
 #define ASK_MS 3000
+/* A hold ends by itself if the primary is lost. */
+#define HOLD_MS 10000
+#define EXPIRE_MS 2000
 /* The directory is never shortened, so these bound what users can add to it. */
 #define ROOMS_MAX 1000000
 #define ROOMS_PER_DAY 100
@@ -59,12 +67,44 @@ int placement_check_region(struct mk_store *st, region_id r)
 	return rpc_call(st, r, "placement-check", writer_finish(&w, mk_store_arena(st)), &reply, ASK_MS);
 }
 
-/* An older node would look for the room in the primary. One in a third region that is away does no harm,
- * because the primary forwards its stanzas. */
-static bool can_all_locate(struct mk_store *st, region_id to)
+static int serve_step(struct mk_store *st, region_id from, struct mk_str request, struct mk_str *reply_out)
 {
-	for (region_id k = 1; k <= REGION_MAX; k++) {
-		int r = region_members() >> k & 1 ? placement_check_region(st, k) : 0;
+	struct reader in = reader_of(request);
+	uint8_t step = get_u8(&in);
+	int64_t serial = (int64_t)get_u64(&in);
+	struct mk_jid *room = NULL;
+	int r;
+
+	(void)reply_out;
+	if (in.is_bad || from != REGION_PRIMARY || (step != NODE_HOLD_ROOM && step != NODE_RELEASE_ROOM) ||
+	    mk_jid_parse(get_bytes(&in, in.n), &room) < 0)
+		return -MK_EINVAL;
+	r = move_on_nodes(st, step, room, serial);
+	if (r == 0 && step == NODE_HOLD_ROOM && region_self() != REGION_PRIMARY)
+		r = queue_flush(REGION_PRIMARY, ASK_MS);
+	mk_jid_unref(&room);
+	return r;
+}
+
+static int step_in_region(struct mk_store *st, region_id r, enum node_step step, const struct mk_jid *room)
+{
+	struct mk_buf w = { 0 };
+	struct mk_str reply;
+
+	if (!(region_members() >> r & 1))
+		return 0;
+	put_u8(&w, step);
+	put_u64(&w, (uint64_t)directory_serial());
+	put_bytes(&w, mk_jid_bare(room));
+	return rpc_call(st, r, "placement-step", writer_finish(&w, mk_store_arena(st)), &reply, ASK_MS);
+}
+
+/* An older node would look for the room in the primary. One in a third region that is away does no harm,
+ * because the primary forwards its stanzas. The primary comes last, when the others' stanzas are there. */
+static bool hold_everywhere(struct mk_store *st, const struct mk_jid *room, region_id to)
+{
+	for (region_id k = REGION_MAX; k >= REGION_PRIMARY; k--) {
+		int r = step_in_region(st, k, NODE_HOLD_ROOM, room);
 
 		if (r == -MK_EVERSION || (r < 0 && (k == to || k == REGION_PRIMARY)))
 			return false;
@@ -72,14 +112,47 @@ static bool can_all_locate(struct mk_store *st, region_id to)
 	return true;
 }
 
+static void release_everywhere(struct mk_inst *i, struct mk_store *st, void *room)
+{
+	const region_id home = directory_locate(room, MK_REGION_STATEFUL);
+
+	(void)i;
+	if (home != REGION_PRIMARY)
+		queue_flush(home, ASK_MS);
+	step_in_region(st, home, NODE_RELEASE_ROOM, room);
+	for (region_id k = 1; k <= REGION_MAX; k++)
+		if (k != home)
+			step_in_region(st, k, NODE_RELEASE_ROOM, room);
+}
+
+static void release_done(struct mk_inst *i, void *room)
+{
+	(void)i;
+	mk_jid_unref(&(struct mk_jid *){ room });
+}
+
+/* Runs behind the stanzas that have waited for the room's entity. */
+static void start_release(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *room, void *data)
+{
+	(void)e, (void)data;
+	mk_job(i, release_everywhere, release_done, mk_jid_ref(room));
+}
+
+static void expire_holds(struct mk_inst *i, struct mk_store *st)
+{
+	(void)i, (void)st;
+	mk_placement_expire(HOLD_MS);
+}
+
 /* Why the room has to live in the primary, or NULL. */
-static const char *obstacle(struct mk_store *st, const struct mk_jid *creator, region_id to)
+static const char *obstacle(struct mk_store *st, const struct mk_jid *room, const struct mk_jid *creator,
+	region_id to)
 {
 	const struct mk_str name = mk_jid_bare(creator);
 
 	if (homes_room_count() >= ROOMS_MAX)
 		return "the directory has its largest number of rooms";
-	if (!can_all_locate(st, to))
+	if (!hold_everywhere(st, room, to))
 		return "a region does not answer, or has an older version";
 	if (!mk_rate_take(room_rate, mk_arena_strndup(mk_store_arena(st), name.p, name.n), ROOMS_PER_DAY,
 	                  DAY_MS, mk_now_usec() / 1000))
@@ -87,10 +160,29 @@ static const char *obstacle(struct mk_store *st, const struct mk_jid *creator, r
 	return NULL;
 }
 
+/* As mk_region_place_room. It may leave the room held in any region. */
+static int give_away(struct mk_store *st, const struct mk_jid *room, const struct mk_jid *creator,
+	region_id to)
+{
+	const char *why = obstacle(st, room, creator, to);
+
+	if (why != NULL) {
+		mk_log(region_inst, MK_NOTICE, "a new room lives in the primary region, not in its creator's",
+			"room=%s why=%s", mk_jid_full(room), why);
+		return 0;
+	}
+	if (decide_room(st, room, to) < 0)
+		return -MK_EAGAIN;
+	/* The first stanza may reach any node of the two. Those that miss this read the change soon. */
+	placement_check_region(st, REGION_PRIMARY);
+	placement_check_region(st, to);
+	return directory_locate(room, MK_REGION_STATEFUL) != REGION_PRIMARY;
+}
+
 static int place_room(struct mk_store *st, const struct mk_jid *room, const struct mk_jid *creator)
 {
-	const char *why;
 	region_id to;
+	int r;
 
 	if (region_self() != REGION_PRIMARY)
 		return 0;
@@ -103,18 +195,9 @@ static int place_room(struct mk_store *st, const struct mk_jid *room, const stru
 	if (to == REGION_PRIMARY || directory_placed(mk_jid_domain(room)) != REGION_NONE ||
 	    directory_placed(mk_claim_domain(room)) != REGION_NONE)
 		return 0;
-	why = obstacle(st, creator, to);
-	if (why != NULL) {
-		mk_log(region_inst, MK_NOTICE, "a new room lives in the primary region, not in its creator's",
-			"room=%s why=%s", mk_jid_full(room), why);
-		return 0;
-	}
-	if (decide_room(st, room, to) < 0)
-		return -MK_EAGAIN;
-	/* The first stanza may reach any node of the two. Those that miss this read the change soon. */
-	placement_check_region(st, REGION_PRIMARY);
-	placement_check_region(st, to);
-	return directory_locate(room, MK_REGION_STATEFUL) != REGION_PRIMARY;
+	r = give_away(st, room, creator, to);
+	mk_entity_post(region_inst, room, start_release, NULL, NULL);
+	return r;
 }
 
 /* ---- names ----------------------------------------------------------------------------- */
@@ -170,12 +253,14 @@ static int check_name(struct mk_store *st, const struct mk_jid *user)
 int placement_start(struct mk_inst *i)
 {
 	static const struct mk_placement placement = { sizeof placement, of_domain, place_room, check_name };
+	int r = mk_every(i, EXPIRE_MS, expire_holds);
 
 	memset(attempts, 0, sizeof attempts);
 	mk_random(attempts_key, sizeof attempts_key);
 	room_rate = mk_rate_new();
 	rpc_serve("placement-check", serve_check);
-	return mk_service_offer(i, MK_PLACEMENT, 1, &placement);
+	rpc_serve("placement-step", serve_step);
+	return r < 0 ? r : mk_service_offer(i, MK_PLACEMENT, 1, &placement);
 }
 
 void placement_stop(void) { mk_rate_free(&room_rate); }

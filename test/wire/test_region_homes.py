@@ -4,6 +4,7 @@ import concurrent.futures
 import json
 import os
 import subprocess
+import time
 
 import pytest
 
@@ -12,10 +13,11 @@ from mk.blocking import condition
 from mk.contacts import befriend
 from mk.dqlite import eventually
 from mk.http import Http
-from mk.muc import Room, submit
+from mk.muc import Room, bodies, submit
 from mk.regions import Regions
 from mk.server import DOMAIN, OTHER
 from support.auth_token import SECRET, login, provision
+from support.cluster_rooms import heard
 
 SERVICE = "conference." + DOMAIN
 RSM, CHANNELS = "http://jabber.org/protocol/rsm", "urn:xmpp:channel-search:0:search"
@@ -123,6 +125,35 @@ def test_a_room_is_created_once_if_two_regions_try_at_the_same_moment(regions, p
             created = list(pool.map(creates, [room] * 2, people))
             assert created.count(True) == 1 and where(regions, room.jid) == ("eu", "us")[created.index(True)]
     regions.delay(0)
+
+
+@pytest.mark.simulated
+@pytest.mark.parametrize("nodes", [1, pytest.param(2, marks=pytest.mark.heavy)])
+def test_stanzas_keep_their_order_while_a_new_room_is_placed(connect, nodes):
+    """Nobody waits for the answer to a join. The messages are spread over all round trips of a placement."""
+    muc = {"host_types": {"people": {"plugins": {"muc": {"message_rate": 0, "old_join": True}}}}}
+    with Regions(2, muc, {"eu": nodes, "us": nodes}) as regions:
+        eve, ann = (connect(regions[r].account(), server=regions[r], presence="") for r in ("eu", "us"))
+        room, sent = Room("hasty@" + SERVICE), {ann: [], eve: []}
+        ann.settle(eve.bare)
+        regions.delay(0.05)
+        for k in range(50):
+            for c, first in (ann, 0), (eve, 8):
+                if k == first:
+                    room.send_join(c, c.account.user, x=False)
+                if k >= first:
+                    sent[c].append("%s %d" % (c.account.user, k))
+                    room.say(c, sent[c][-1])
+            time.sleep(0.02)
+        for c, texts in sent.items():
+            assert [b for b in bodies(heard(room, c, texts[-1])) if b in texts] == texts
+        assert where(regions, room.jid) == "us"
+
+        # The request that ends the wait is lost.
+        room = Room("stranded@" + SERVICE)
+        room.join(ann, "ann", x=False)
+        cut(regions)
+        room.said(ann, "at home")
 
 
 def test_existing_rooms_stay_and_a_placed_service_decides(regions, person):

@@ -7,6 +7,7 @@
 #define MK_PLACEMENT_H
 
 #include <meerkat/command.h>
+#include <meerkat/stanza.h>
 #include <meerkat/store.h>
 
 MK_BEGIN_DECLS
@@ -42,7 +43,18 @@ struct mk_move_prepare_svc {
 /* For the plugin that connects regions: calls that service of all instances. 0, or the first error. */
 MK_API int mk_move_prepare(struct mk_store *st, const struct mk_jid *user);
 
-/* The plugin that connects regions offers this in start(), version 1. As the functions above. */
+/*
+ * For the plugin that connects regions, in jobs. While a room is placed, the stanzas that this node routes to
+ * it wait, as with mk_move_hold. Any number of rooms can be held. mk_placement_expire releases those that
+ * have been held for age_ms.
+ */
+MK_API void mk_placement_hold(const struct mk_jid *room);
+MK_API void mk_placement_release(const struct mk_jid *room);
+MK_API void mk_placement_expire(int64_t age_ms);
+/* mk_send for a stanza from another region. It passes a room's hold, as it may precede those that wait. */
+MK_API void mk_placement_send(struct mk_stanza **s);
+
+/* The plugin that connects regions offers this in start(), version 1. As the mk_region_ functions. */
 #define MK_PLACEMENT "region-placement"
 struct mk_placement {
 	uint32_t size;
