@@ -4,11 +4,15 @@
  * The home notes the removal with the regions that have yet to confirm it, and asks them until they have.
  * Each region keeps its note for a while afterwards. So a request that comes twice does nothing, and a region
  * that was restored can find the removals that it has forgotten.
+ *
+ * Each region dates the removal by its own clock, and takes older grants for the removed account's. So
+ * request and reply end with a new id, which lets all regions date the next owner's grants later.
  */
 #include "removal.h"
 
 #include <meerkat/async.h>
 #include <meerkat/removal.h>
+#include <meerkat/rights.h>
 #include <meerkat/table_home.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -99,6 +103,16 @@ static struct mk_jid *get_removal(struct reader *in, struct removal *out)
 	return user;
 }
 
+/* Continues above the id that ends a message; older versions send none. True if it was ahead of this node. */
+static bool follow_id(struct reader *in)
+{
+	int64_t id = in->n != 0 ? (int64_t)get_u64(in) : 0;
+	bool is_ahead = id > mk_uid();
+
+	mk_uid_seen(id);
+	return is_ahead;
+}
+
 /* ---- the other regions ----------------------------------------------------------------- */
 
 /* What this region has queued for the account must not reach the next owner of the name. */
@@ -122,9 +136,15 @@ static int serve_erase(struct mk_store *st, region_id from, struct mk_str reques
 	int64_t serial = (int64_t)get_u64(&in);
 	struct removal x;
 	struct mk_jid *user = get_removal(&in, &x);
-	int r = user != NULL && from != region_self() ? erase_here(st, from, &x, serial) : -MK_EINVAL;
+	struct mk_buf w = { 0 };
+	int r = -MK_EINVAL;
 
-	(void)reply_out;
+	if (user != NULL && from != region_self()) {
+		follow_id(&in);
+		r = erase_here(st, from, &x, serial);
+	}
+	put_u64(&w, (uint64_t)mk_uid());
+	*reply_out = writer_finish(&w, mk_store_arena(st));
 	mk_jid_unref(&user);
 	return r;
 }
@@ -157,17 +177,47 @@ static int on_removed(struct mk_inst *i, struct mk_store *st, const struct mk_ji
 	return put(st, &x);
 }
 
-/* The account's own stanzas arrive first, so that none of them gives the name a right afterwards. */
+/* The account's own stanzas arrive first, so that none of them gives the name a right afterwards. Returns 1
+ * if that region's ids were ahead, otherwise 0 or an error. */
 static int ask_to_erase(struct mk_store *st, region_id to, const struct removal *x)
 {
 	struct mk_buf w = { 0 };
 	struct mk_str reply;
+	struct reader in;
+	int r;
 
-	if (!region_is_reachable(to) || queue_flush(to, FLUSH_MS) < 0)
+	/* Reading the removal makes the next mk_uid newer than it, on any node. */
+	if (!region_is_reachable(to) || queue_flush(to, FLUSH_MS) < 0 ||
+	    mk_account_removed_since(st, x->user, 0) < 0)
 		return -MK_EAGAIN;
 	put_u64(&w, (uint64_t)directory_serial());
 	put_removal(&w, mk_jid_bare(x->user), x->id, x->regions);
-	return rpc_call(st, to, "removal", writer_finish(&w, mk_store_arena(st)), &reply, ERASE_MS);
+	put_u64(&w, (uint64_t)mk_uid());
+	r = rpc_call(st, to, "removal", writer_finish(&w, mk_store_arena(st)), &reply, ERASE_MS);
+	if (r < 0)
+		return r;
+	in = reader_of(reply);
+	return follow_id(&in);
+}
+
+/* Clears the regions that confirm from x->waiting. After one whose ids are ahead, those that have confirmed
+ * before are asked once more, only to pass that id on. */
+static void ask_regions(struct mk_store *st, struct removal *x)
+{
+	uint64_t behind = 0;
+
+	x->waiting &= region_members();
+	for (region_id to = 1; to <= REGION_MAX; to++) {
+		int r = x->waiting & bit(to) ? ask_to_erase(st, to, x) : -MK_ENOENT;
+
+		if (r > 0)
+			behind = x->regions & region_members() & ~x->waiting & ~bit(region_self());
+		if (r >= 0)
+			x->waiting &= ~bit(to);
+	}
+	for (region_id to = 1; to <= REGION_MAX; to++)
+		if ((behind & bit(to)) && ask_to_erase(st, to, x) < 0)
+			x->waiting |= bit(to);
 }
 
 static int free_name(struct mk_store *st, const struct mk_jid *user)
@@ -204,9 +254,7 @@ static int advance(struct mk_store *st, const struct mk_jid *user)
 	if (r < 0 || !x.is_pending)
 		return r;
 	waiting = x.waiting;
-	for (region_id to = 1; to <= REGION_MAX; to++)
-		if ((x.waiting & bit(to)) && (!(region_members() & bit(to)) || ask_to_erase(st, to, &x) == 0))
-			x.waiting &= ~bit(to);
+	ask_regions(st, &x);
 	if (x.waiting != waiting)
 		put(st, &x);           /* or another job has got as far */
 	return free_name(st, user) < 0 ? -MK_EAGAIN : 0;

@@ -3,7 +3,7 @@
 import pytest
 
 from model import Story
-from model.cast import PERSISTENT
+from model.cast import ADDRESS, PERSISTENT
 
 pytestmark = pytest.mark.simulated
 
@@ -337,6 +337,19 @@ def test_a_group_takes_a_member_of_another_region():
         s.login("bob/phone")
         s.add_to_group("bob", "friends")
         s.add_to_group("ann", "friends")
+
+
+def test_a_group_takes_the_next_owner_of_a_name_that_a_fast_clock_has_removed():
+    """First the account's own region is ahead of the group's home, then the third one."""
+    with Story(regions="home") as s:
+        for account, seconds in ("bob", 90), ("cat", 600):
+            s.set_clock(account, seconds)
+            s.remove("bob")
+            s.register("bob")
+            s.add_to_group("bob", "family")
+            for server in s.deployment.nodes():
+                rows = server.command("group show", domain=server.domain, group="family")["rows"]
+                assert ADDRESS["bob"] in {row["jid"] for row in rows}
 
 
 def test_a_new_contact_of_a_group_brings_its_last_pep_item():
