@@ -17,6 +17,7 @@
 #include "cluster/node/inner.h"
 #include "cluster/wire/field.h"
 #include "loop/job.h"
+#include "route/nodes.h"
 #include "store/store.h"
 #include "base/ban.h"
 
@@ -153,6 +154,7 @@ static void stop_polling(struct mk_adapter_later *l)
 {
 	mk_list_remove(&l->node);
 	mk_wtimer_stop(&here.timer);
+	mk_nodes_count_repairs(-1);
 }
 
 static void poll_nodes(struct mk_wtimer *t)
@@ -178,8 +180,10 @@ static void note_missed(uint32_t causes, int64_t since_ms)
 	note_change();
 	if (here.deadline_ms == 0 || now_ms() >= here.deadline_ms)
 		here.deadline_ms = now_ms() + SETTLE_MAX_MS * here.patience;
-	if (!mk_list_linked(&here.cleanup.node))
+	if (!mk_list_linked(&here.cleanup.node)) {
 		mk_adapter_later(&here.cleanup, stop_polling);
+		mk_nodes_count_repairs(1);
+	}
 	if (!mk_wtimer_is_running(&here.timer))
 		mk_wtimer_start(&here.timer, POLL_MS, poll_nodes);
 }

@@ -145,7 +145,8 @@ static void mk_adapter_worker_fini(void)
 static bool mk_adapter_is_at_rest(void)
 {
 	mk_replicas_pause();
-	return !mk_withheld_flush_all() && mk_proxies_are_at_rest() && mk_channels_are_at_rest();
+	return !mk_withheld_flush_all() && mk_proxies_are_at_rest() && mk_channels_are_at_rest() &&
+	       !mk_replicas_are_failing_over();
 }
 
 static const struct mk_table *const tables[] = { &mk_node_id_table, &mk_ended_table, NULL };

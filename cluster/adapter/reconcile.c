@@ -12,6 +12,7 @@
 #include "cluster/adapter/adapter.h"
 #include "cluster/wire/field.h"
 #include "plugin/dispatch.h"
+#include "route/nodes.h"
 #include "base/ban.h"
 
 #define SERVICE "reconcile"            /* handlers are registered as services   */
@@ -54,6 +55,7 @@ struct visit {
 
 static void count_pending(int64_t change)
 {
+	mk_nodes_count_repairs(change);
 	mk_metric_bump(mk_metric_id("meerkat_cluster_reconcile_pending",
 		"Open accounts and rooms that are still to be reconciled after a fault.", MK_GAUGE, NULL),
 		change);

@@ -384,6 +384,14 @@ void mk_backup_fail_over(int peer)
 	}
 }
 
+bool mk_replicas_are_failing_over(void)
+{
+	for (int peer = 0; peer < MK_NODES_MAX; peer++)
+		if (atomic_load(&peers[peer].failovers) != 0)
+			return true;
+	return false;
+}
+
 /* ---- life cycle -------------------------------------------------------------------------- */
 
 void mk_backup_discard_set(const struct mk_replica_set *set)

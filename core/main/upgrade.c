@@ -41,6 +41,7 @@
 #define HUSH_MS  200                   /* clients wait so long in the first attempt, */
 #define HUSH_MAX 1000                  /* and so long in later ones             */
 #define REST_MS  10000                 /* for all attempts to pause             */
+#define REPAIR_MS 10000                /* for the repairs after a fault of another node */
 #define PACKINGS 5                     /* attempts to find no account busy      */
 #define ASK_MS   1000                  /* for answers of other nodes, and to them */
 #define TAKE_MS  10000                 /* for the new one to take over,         */
@@ -52,6 +53,7 @@ static struct {
 	int fd;                        /* the socket to the new process         */
 	int answer_to;                 /* the requesting control connection, or -1 */
 	mk_usec until;                 /* the new one has to be ready           */
+	mk_usec repairs_until;         /* the handover waits no longer for those */
 	bool has_begun;                /* the handover has begun; work is paused */
 	bool is_over;                  /* the new one serves                    */
 	bool goes_on_as_node;          /* the new process continues as this node */
@@ -326,6 +328,8 @@ static bool is_at_rest(void)
 	       mk_append_queued() == 0;
 }
 
+static bool awaits_repairs(void) { return mk_nodes_have_repairs() && mk_now_usec() < upgrade.repairs_until; }
+
 static uint32_t questions(void) { return mk_nodes_pending() + mk_iq_pending(); }
 
 /* Paused workers can't receive answers from nodes, clients and components, so first wait briefly for
@@ -377,6 +381,20 @@ static bool come_to_rest(void)
 	return false;
 }
 
+/* Clients are served while the repairs run. A node may also be declared lost while the workers are paused. */
+static bool rest_after_repairs(void)
+{
+	for (;;) {
+		while (awaits_repairs())
+			poll(NULL, 0, 10);
+		if (!come_to_rest())
+			return false;
+		if (!awaits_repairs())
+			return true;
+		mk_workers_hush(false);
+	}
+}
+
 static void give_listener(void *arg, const char *address, uint16_t port, const int *fd, unsigned n)
 {
 	(void)arg;
@@ -396,7 +414,7 @@ static bool pack(void)
 	bool with_far = is_node && upgrade.workers == mk_worker_count;
 	mk_usec end = mk_now_usec() + REST_MS * INT64_C(1000);
 
-	for (int attempt = 1; come_to_rest(); attempt++) {
+	for (int attempt = 1; rest_after_repairs(); attempt++) {
 		int64_t busy;
 
 		mk_drain_sessions();
@@ -432,6 +450,7 @@ static const char *hand_over(struct mk_buf *text)
 	int64_t n;
 
 	upgrade.has_begun = true;
+	upgrade.repairs_until = mk_now_usec() + REPAIR_MS * INT64_C(1000);
 	mk_notify_reloading();
 	mk_calls_refuse();
 	mk_monitor_interrupt();
@@ -483,6 +502,9 @@ static void on_ready(void)
 				"disconnected=%lld can_resume=%lld rooms_lost=%lld reasons=%s",
 				(long long)l.disconnected, (long long)l.can_resume, (long long)l.rooms,
 				l.reasons);
+		if (mk_nodes_have_repairs())
+			mk_log(NULL, MK_WARN, "the upgrade has ended the reconciliation after a fault early; "
+				"some clients may be out of date until they log in again", NULL);
 		mk_follow_announce(upgrade.child);
 		answer(version, &l, NULL);
 	}

@@ -47,6 +47,12 @@ int mk_cluster_heir(const struct mk_jid *bare)
 bool mk_cluster_is_open(const struct mk_jid *bare) { return mk_cluster == NULL ||
 	mk_cluster->is_open_anywhere(bare); }
 
+static _Atomic int64_t repairs;
+
+void mk_nodes_count_repairs(int64_t change) { atomic_fetch_add(&repairs, change); }
+
+bool mk_nodes_have_repairs(void) { return atomic_load(&repairs) != 0; }
+
 bool mk_cluster_was_at(const struct mk_jid *bare, int node)
 {
 	return mk_cluster != NULL && (node >= 0 || node == MK_CLUSTER_ALL) && mk_cluster->node_was_at(bare,

@@ -55,6 +55,10 @@ int mk_nodes_cache(struct mk_inst *i, const char *name, mk_nodes_drop_fn *drop);
 uint32_t mk_nodes_pending(void);
 /* For an upgrade: fails all those requests with -MK_ECLOSED. Main thread. */
 void mk_nodes_give_up(void);
+/* Counts the work that is left after a fault (meerkat/reconcile.h). An upgrade can't hand that on, so it
+ * waits for it. Any thread. */
+void mk_nodes_count_repairs(int64_t change);
+bool mk_nodes_have_repairs(void);
 
 void mk_nodes_worker_init(void);
 void mk_nodes_worker_fini(void);
