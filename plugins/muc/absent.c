@@ -15,7 +15,7 @@
 #include <meerkat/region.h>
 
 enum { LOOK_MS = 1000, MAX_LOOK_MS = 8000, ANSWER_MS = 10 * 1000 };
-/* The grace period of a client that its home node does not know when absent_verify asks. */
+/* The grace period of a client that its home node does not know when the room verifies it. */
 enum { VERIFY_MS = 4000 };
 /* For so long after a node failure, a stanza may bounce because it went to the wrong node. */
 enum { BOUNCES_MS = 60 * 1000 };
@@ -153,7 +153,7 @@ static void note_received(struct seat *s)
 		s->since = settled;
 }
 
-void absent_look_at(struct room *r, struct seat *s, int node)
+static void look_at(struct room *r, struct seat *s, int node)
 {
 	/* The user may have logged in elsewhere already. */
 	if (s->is_absent || !(is_closed(s->jid) || mk_cluster_was_at(s->jid, node)))
@@ -165,7 +165,7 @@ void absent_look_at(struct room *r, struct seat *s, int node)
 void absent_look(struct room *r, int node)
 {
 	for (uint32_t k = 0; k < r->seats_n; k++)
-		absent_look_at(r, r->seats[k], node);
+		look_at(r, r->seats[k], node);
 }
 
 bool absent_bounced(struct room *r, struct seat *s)
@@ -255,6 +255,13 @@ void absent_look_soon(struct room *r)
 		return;
 	mk_timer_stop(&r->absence->look);
 	r->absence->look = mk_timer_start(r->inst, LOOK_MS, look, r);
+}
+
+void absent_restored(struct room *r, struct seat *s)
+{
+	look_at(r, s, MK_CLUSTER_ALL);
+	if (!s->is_absent && is_local(s->jid))
+		ask(r, s, true);
 }
 
 void absent_verify(struct room *r)

@@ -122,7 +122,9 @@ void reload_stop(struct room *r);
 
 /* Marks the clients of a lost node as absent. MK_CLUSTER_ALL: of any lost node. */
 void absent_look(struct room *r, int node);
-void absent_look_at(struct room *r, struct seat *s, int node);
+/* s comes from a copy of the room, which may have missed its leaving. Marks it if its node is lost, and
+ * otherwise asks there, as absent_verify does. */
+void absent_restored(struct room *r, struct seat *s);
 /* Marks s as absent for the time `grace`. It has all messages up to s->since. */
 void absent_mark(struct room *r, struct seat *s);
 /* Asks soon whether absent clients are back. */

@@ -313,7 +313,8 @@ void failover_restore(struct room *r, struct copy **copy)
 	r->cluster->since = recent_settled_id();
 	r->cluster->previous = c;
 	r->cluster->previous_timer = mk_timer_start(r->inst, WRITTEN_MS, forget_previous, r->cluster);
-	absent_look(r, MK_CLUSTER_ALL);
+	for (uint32_t k = 0; k < r->seats_n; k++)
+		absent_restored(r, r->seats[k]);
 	for (const struct copied_message *m = c->is_replica ? c->kept.oldest : NULL; m != NULL; m = m->next)
 		if (m->time_ms > c->kept.newest->time_ms - IN_FLIGHT_MS)
 			send_again(r, m->id);
@@ -395,7 +396,7 @@ static void restore_late(struct room *r, const struct copy *late)
 			continue;
 		s = copied_seat(r, x, (enum affil)x->affil, (enum role)x->role);
 		if (s != NULL)
-			absent_look_at(r, s, MK_CLUSTER_ALL);
+			absent_restored(r, s);
 	}
 	for (const struct copied_message *m = late->kept.oldest; m != NULL; m = m->next) {
 		bool is_new = recent_message(r, m->id) == NULL;

@@ -108,6 +108,41 @@ def test_a_client_is_told_of_messages_that_the_room_could_not_keep(nodes, person
     assert numbers == list(range(numbers[0], 150)) and numbers[0] > 0
 
 
+def outrun_replica(nodes, rooms):
+    """Restarts the rooms' home while the second node is stalled. Returns a room whose replica is there."""
+    nodes[2].kill()
+    until_sees(nodes[0], c="unreachable")
+    room = next(r for r in rooms if where(nodes[0], r.jid) == "b")
+    nodes[2].start()
+    while where(nodes[0], room.jid) != "c":
+        nodes.meet()
+    return room
+
+
+@pytest.mark.parametrize("how", ["leaves", pytest.param("is lost with the room", marks=pytest.mark.heavy)])
+def test_a_late_replica_seats_no_client_that_is_gone(nodes, person, connect, stall, how):  # noqa: F811
+    """The account is online in both cases, and the lost node is back."""
+    witch = person("witch", 0)
+    account = next(a for a in iter(nodes[0].account, None) if where(nodes[0], a.jid) == "a")
+    leaver = connect(account, server=nodes[0 if how == "leaves" else 2], presence="")
+    leaver.nick = "leaver"
+    rooms = [room_at(nodes[2]) for _ in range(12)]
+    for room in rooms:
+        room.create(witch)
+        room.enter(leaver)
+        room.said(witch, "replicated", leaver)
+    go_on = stall(nodes[1])
+    room = outrun_replica(nodes, rooms)
+    if how == "leaves":
+        room.presence(leaver, type_="unavailable")
+        leaver.settle(room.jid)
+    else:
+        connect(account, server=nodes[0])
+    go_on()
+    assert nick(witch.until(lambda e: room.is_mine(e) and e.get("type") == "unavailable")) == "leaver"
+    assert room.join(person("late", 0)).nicks == ["witch"]
+
+
 def test_a_room_that_is_open_again_takes_in_the_occupants_of_its_replica(nodes, person, stall):  # noqa: F811
     """The backup node's worker is busy until the room's home has restarted, and others have entered."""
     witch, loser = person("witch", 0), person("taken", 0)
@@ -118,12 +153,7 @@ def test_a_room_that_is_open_again_takes_in_the_occupants_of_its_replica(nodes, 
         room.said(witch, "replicated", loser)
     early, rival = person("early", 0), person("taken", 0)
     go_on = stall(nodes[1])
-    nodes[2].kill()
-    until_sees(nodes[0], c="unreachable")
-    room = next(r for r in rooms if where(nodes[0], r.jid) == "b")
-    nodes[2].start()
-    while where(nodes[0], room.jid) != "c":
-        nodes.meet()
+    room = outrun_replica(nodes, rooms)
     assert room.join(early).nicks == []
     room.join(rival)
     room.said(early, "Is anybody there?", rival)
@@ -133,3 +163,20 @@ def test_a_room_that_is_open_again_takes_in_the_occupants_of_its_replica(nodes, 
     assert {(nick(p), p.get("type")) for p in presences(got)} == {("early", None), ("taken", None)}
     room.say(witch, "I am.")
     assert [nick(p) for p in presences(heard(room, early, "I am."))][-1] == "witch"
+
+
+def test_an_upgrade_finishes_the_failover_first(nodes, person):
+    """The new program gets no replicas, and does not know that a node was lost."""
+    witch = person("witch", 0)
+    rooms = [room_at(nodes[2]) for _ in range(12)]
+    for room in rooms:
+        room.create(witch)
+        room.said(witch, "replicated")
+    with nodes.detector():
+        nodes[2].kill()
+        until_sees(nodes[0], c="unreachable")
+        nodes[0].ctl("upgrade")
+        for room in rooms:
+            room.said(witch, "still here")
+    assert "reconciliation after a fault early" not in nodes[0].log()
+    nodes[2].start()
