@@ -6,7 +6,7 @@
  *
  * On the worker of each replica's account.
  */
-#include "presence.h"
+#include "seen.h"
 
 #include <meerkat/map.h>
 
@@ -69,13 +69,23 @@ static void pending_free(struct kept *k)
 	mk_free(k);
 }
 
+static void send_due(struct mk_inst *i, const struct mk_jid *client, struct mk_str lines)
+{
+	mk_cluster_tell(i, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg),
+		.version = VERSION, .name = DUE, .node = MK_CLUSTER_HOME, .about = client, .bytes = lines });
+}
+
+void failover_verify(struct mk_inst *i, const struct mk_jid *client, const struct mk_jid *contact)
+{
+	send_due(i, client, mk_strz(mk_arena_printf(mk_turn_arena(), " %s\n%c%s\n", mk_jid_full(client),
+		REPLICA_CONTACT, mk_jid_full(contact))));
+}
+
 static void send_to_home(struct mk_inst *i, void *kept)
 {
 	struct kept *k = kept;
 
-	mk_cluster_tell(i, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg),
-		.version = VERSION, .name = DUE, .node = MK_CLUSTER_HOME, .about = k->client,
-		.bytes = { k->text, k->n } });
+	send_due(i, k->client, (struct mk_str){ k->text, k->n });
 	k->timer = NULL;
 	pending_free(k);
 }
@@ -151,10 +161,10 @@ static void on_due(struct mk_inst *i, const struct mk_cluster_msg *m, struct mk_
 	const struct mk_session *s = e != NULL && client != NULL
 		? mk_entity_session(e, mk_jid_resource(client)) : NULL;
 	const struct presence *p = s != NULL && mk_session_is_open(s) ? presence_peek(s) : NULL;
+	const struct veil veil = veil_of(i, s, MK_BLOCKING_PRESENCE_OUT);
 
-	(void)i;
 	while (client != NULL && (to = next_line(&rest, &kind)) != NULL) {
-		if (p == NULL ||
+		if (p == NULL || !veil_lets(&veil, to) ||
 		    (!(kind == REPLICA_CONTACT && mk_session_is_available(s)) && !names_has(p->directed, to)))
 			presence_send(client, "unavailable", to);
 		mk_jid_unref(&to);

@@ -2,8 +2,8 @@
  * presence/lost.c - contacts whose node of the cluster is lost
  *
  * A node that crashes says nothing of its sessions. So each account remembers which clients of its contacts
- * it has seen (seen.h). Those that went with a node have some time to come back. Then the contact is probed,
- * and the user is told that a client is unavailable unless it answers.
+ * it has seen (seen.h). Those that went with a node have some time to come back. Then the contact is probed.
+ * A probe also stays unanswered while storage is away, so the contact's home node has the last word.
  *
  * On the user's home worker. It also ends the wait for the answers to seen_probe.
  */
@@ -66,6 +66,28 @@ static bool is_held(const struct seen *s)
 	return e != NULL && mk_entity_is_held(e);
 }
 
+struct question { const struct mk_jid *client, *user; bool is_sent; };
+
+static bool ask_instance(struct mk_inst *theirs, const void *fns, void *question)
+{
+	struct question *q = question;
+
+	(void)fns;
+	failover_verify(theirs, q->client, q->user);
+	q->is_sent = true;
+	return false;
+}
+
+/* True if the client's home node will send unavailable presence, should that be due. */
+static bool leave_to_home(const struct seen *s, const struct mk_jid *client)
+{
+	struct question q = { client, s->user, false };
+
+	if (mk_cluster_is_open(client) && has_flag(s->inst, mk_entity_find(s->user), client, MK_ROSTER_TO))
+		mk_service_each(s->inst, mk_jid_domain(client), "presence", 1, ask_instance, &q);
+	return q.is_sent;
+}
+
 /* Returns false if the client can be forgotten. */
 static bool look_at(const struct seen *s, struct seen_client *c, bool is_after_loss)
 {
@@ -85,6 +107,10 @@ static bool look_at(const struct seen *s, struct seen_client *c, bool is_after_l
 		    (!mk_cluster_is_open(c->jid) || mk_cluster_was_at(c->jid, MK_CLUSTER_ALL)))
 			seen_become(c, DOUBTED);
 	} else if (seen_now_ms() - c->since_ms >= (c->state == DOUBTED ? conf->grace : ANSWER_MS)) {
+		if (c->state == PROBED && leave_to_home(s, c->jid)) {
+			seen_become(c, THERE);
+			return true;
+		}
 		if (c->state == PROBED || !mk_cluster_is_open(c->jid)) {
 			presence_send(c->jid, "unavailable", s->user);
 			return false;

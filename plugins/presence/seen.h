@@ -63,4 +63,9 @@ void lost_remove(struct seen *s);
 /* s has clients that are DOUBTED or PROBED. */
 void lost_watch(struct seen *s);
 
+/* ---- failover.c -------------------------------------------------------------------- */
+
+/* Has the home of client send unavailable presence to contact, unless contact can see that session. */
+void failover_verify(struct mk_inst *i, const struct mk_jid *client, const struct mk_jid *contact);
+
 #endif
