@@ -46,7 +46,7 @@ struct mk_account_change {
 	const struct mk_jid *user;
 	const char *condition, *text;  /* with ENDS: of the stream error; SUSPENDED: text is the reason */
 	struct mk_stanza *last;        /* ENDS: a last stanza for one of its sessions */
-	int64_t since_ms;              /* SUSPENDED                             */
+	union { int64_t since_ms, id; };       /* SUSPENDED; ENDS: above that of mk_ended_note, or 0 */
 };
 /* Whether this node has ended the account's sessions since then. It remembers only the latest accounts, which
  * is enough for a login that is under way. Any thread. */

@@ -76,14 +76,17 @@ int mk_ended_note(struct mk_store *st, const struct mk_jid *who, const char *con
 
 struct ended {
 	struct mk_jid *who;
+	int64_t id;
 	int64_t until_ms;              /* by this node's clock                  */
 	char *condition, *why;
 };
 struct page { struct ended *v; size_t n; };
 
+/* An id can be seconds ahead of all clocks, so the time of the notification counts if it is earlier. */
 static bool covers(const struct ended *x, const struct mk_session *s)
 {
-	return s->since_ms <= x->until_ms && (mk_jid_is_bare(x->who) || mk_jid_eq(s->jid, x->who));
+	return s->since_ms <= x->until_ms && s->since_ms <= mk_account_end_heard_ms(x->who, x->id) &&
+	       (mk_jid_is_bare(x->who) || mk_jid_eq(s->jid, x->who));
 }
 
 /* Stanzas may wait although their session has closed. */
@@ -153,6 +156,7 @@ static void take(struct mk_store *st, const struct mk_rows *rows, int64_t ahead_
 
 		if (mk_jid_parse(mk_value_str(&v[WHO]), &x->who) < 0)
 			continue;
+		x->id = v[ID].as.i;
 		x->until_ms = mk_uid_wall_ms(v[ID].as.i) - ahead_ms;
 		x->condition = text_of(st, &v[CONDITION]);
 		x->why = text_of(st, &v[WHY]);

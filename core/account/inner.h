@@ -86,6 +86,8 @@ void mk_account_end_here(struct mk_jid *const *user, size_t n, const char *condi
 void mk_account_removed(const struct mk_jid *user);
 /* suspend.c: lifts a suspension in the memory of all nodes. */
 void mk_suspended_end(const struct mk_jid *user);
+/* On the account's worker: a time by which the ending with this id had happened, or INT64_MAX. */
+int64_t mk_account_end_heard_ms(const struct mk_jid *user, int64_t id);
 /* Add and lift a suspension in this node's memory. The first returns true if the account was not
  * suspended before. */
 bool mk_suspended_add(const struct mk_jid *user, int64_t since_ms, struct mk_str reason);

@@ -21,6 +21,20 @@ bool mk_account_ended_since(const struct mk_jid *user, mk_usec since)
 		recently_ended[user->bare_hash % RECENT].time > since;
 }
 
+/* The last ending that came with an id (mk_account_end_all), for the accounts of this worker. */
+#define HEARD 64
+static _Thread_local struct heard { uint64_t hash; int64_t id, wall_ms; } heard[HEARD];
+
+int64_t mk_account_end_heard_ms(const struct mk_jid *user, int64_t id)
+{
+	const int64_t node_bits = INT64_C(1023) << 12;
+	const struct heard *h = &heard[(user->bare_hash >> 32) % HEARD];
+
+	/* Only the ids of one node are in order. */
+	return h->hash == user->bare_hash && id <= h->id && ((id ^ h->id) & node_bits) == 0 ? h->wall_ms
+		: INT64_MAX;
+}
+
 static void end_session(struct mk_session *s, const struct mk_account_change *n)
 {
 	if (n->last != NULL && mk_jid_eq(n->last->to, s->jid) && mk_session_is_open(s))
@@ -36,6 +50,9 @@ static void end_sessions(const struct mk_account_change *n)
 
 	recently_ended[n->user->bare_hash % RECENT].hash = n->user->bare_hash;
 	recently_ended[n->user->bare_hash % RECENT].time = mk_now_usec();
+	if (n->id != 0)
+		heard[(n->user->bare_hash >> 32) % HEARD] =
+			(struct heard){ n->user->bare_hash, n->id, mk_wall_ms() };
 	if (mk_account_ends != NULL)
 		mk_account_ends(n->user);
 	if (e == NULL)
@@ -81,11 +98,13 @@ void mk_account_end_all(const struct mk_jid *user, const char *condition, const 
 	struct mk_stanza *last)
 {
 	struct mk_jid *one = mk_jid_ref(user);
+	struct ending x = { { .kind = MK_ACCOUNT_ENDS, .user = user, .condition = condition, .text = text,
+		.last = last, .id = mk_uid() }, &one, 1 };
 
-	mk_account_end_here(&one, 1, condition, text, last);
+	if (mk_worker_count != 0)
+		mk_workers_call(at_home, &x);
+	broadcast(&x.change);
 	mk_jid_unref(&one);
-	broadcast(&(struct mk_account_change){ .kind = MK_ACCOUNT_ENDS, .user = user, .condition = condition,
-		.text = text, .last = last });
 }
 
 void mk_account_changed(const struct mk_jid *user)

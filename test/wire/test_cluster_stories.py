@@ -207,6 +207,34 @@ def test_a_light_message_that_a_session_replica_took_reaches_newer_sessions():
 
 
 @pytest.mark.heavy
+def test_a_lifted_suspension_ends_no_later_session():
+    """b has not heard the clock of a, so it dates the suspension up to a heartbeat ahead."""
+    with ClusterStory() as s:
+        s.upgrade("a")
+        s.upgrade("b")
+        s.kill_node("a")
+        s.suspend("bob")
+        s.unsuspend("bob")
+        time.sleep(0.01)
+        s.login("bob/laptop", "bind2", True, "b")
+        s.start_node("a")
+        time.sleep(3)            # b reads the stored endings again
+        s.devices["bob/laptop"].catch_up()
+
+
+def test_a_restored_session_stays_online_while_its_roster_is_unreadable():
+    """Its node can't answer the probes of its contacts then."""
+    with ClusterStory(session_copies=True) as s:
+        s.login("bob/phone", "bind2", True, "c")
+        s.login("cat/phone", "legacy", False, "a")
+        s.befriend("bob/phone", "cat/phone")
+        s.check()
+        s.database_away()
+        s.kill_node("c")
+        time.sleep(12)           # for the takeover, `grace`, and the wait for an answer
+        s.heal()
+
+
 def test_a_restored_session_learns_that_its_users_other_client_is_gone():
     with ClusterStory(session_copies=True) as s:
         s.login("cat/phone", "legacy", False, "b")
