@@ -25,6 +25,8 @@ from .model import NotNow, need
 from .outside import NodeProbe
 from .story import BaseStory, overlapping
 
+FAILOVER_SECONDS = 0.5           # from a takeover until the lost journal is replayed and replicated
+
 
 def if_possible(step):
     """A step that is left out if a fault has made it impossible, such as speaking in a room after the session
@@ -58,6 +60,7 @@ class ClusterStory(BaseStory):
         self.push_services += map(NodeProbe, self.deployment.nodes())
         self.session_copies, self.left_out = session_copies, []
         self.is_noticed = True   # the nodes have noticed all faults so far
+        self.noticed_at = 0
         self.dropped = set()     # devices that a fault has disconnected, and that have not connected since
         self.stranded = []       # (device, its former connection to a node that was taken over)
         self._new_disturbance()
@@ -209,6 +212,7 @@ class ClusterStory(BaseStory):
         if not self.is_noticed:
             self.is_noticed = True
             self._take_over(self.deployment.until_faults_are_noticed())
+            self.noticed_at = time.monotonic()
             if self.model.network.has_leases:
                 self._find_disconnected()
 
@@ -310,6 +314,9 @@ class ClusterStory(BaseStory):
         self.deployment.kill_node(node)
 
     def lose_disk(self, node):
+        # Until the last failover has ended, settled messages may exist only as this node's replicas.
+        if self.model.lost_nodes:
+            time.sleep(max(0, self.noticed_at + FAILOVER_SECONDS - time.monotonic()))
         self._break("lose_disk", node)
         self.deployment.lose_disk(node)
 

@@ -202,7 +202,10 @@ class ErasureSteps(BaseStory):
 
     @overlapping
     def correct(self, name, peer, wait=None):
-        """XEP-0308"""
+        """XEP-0308. Another device can know the original only after the server has handled it."""
+        author = self.devices[self.expected[1].sender]
+        if author is not self.devices[name] and author in self.connected():
+            author.fence_messages()
         replace = element("replace", "urn:xmpp:message-correct:0", id=self.expected[1].text)
         self._send_edit(name, peer, wait, replace)
 
