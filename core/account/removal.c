@@ -5,6 +5,7 @@
  */
 #include <meerkat/removal.h>
 #include <meerkat/rights.h>
+#include <meerkat/row_filter.h>
 #include <meerkat/slot.h>
 #include <meerkat/table_home.h>
 
@@ -321,11 +322,25 @@ static int search_row(void *arg, struct mk_store *st, const struct mk_row *row)
 	return s->fn(s->inst, st, s->change, row);
 }
 
-int mk_rights_search(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c,
-	const struct mk_table *t, uint32_t column, mk_rights_row_fn *fn)
+static int search_table(struct mk_store *st, const struct mk_table *t, const struct mk_row_filter *f,
+	struct search s)
 {
+	const struct mk_rights_change *c = s.change;
+
 	/* When a domain is removed, one search serves all its accounts. */
 	if (c->reason != MK_CHANGE_REMOVED || (mk_jid_local(c->who).n != 0 && mk_domain_of(c->who) == NULL))
 		return 0;
-	return mk_store_each_row(st, t, search_row, &(struct search){ i, c, column, fn });
+	return mk_each_row_where(st, t, MK_STR_NONE, f, search_row, &s);
+}
+
+int mk_rights_search(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c,
+	const struct mk_table *t, uint32_t column, mk_rights_row_fn *fn)
+{
+	return search_table(st, t, NULL, (struct search){ i, c, column, fn });
+}
+
+int mk_rights_search_where(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c,
+	const struct mk_table *t, const struct mk_row_filter *f, mk_rights_row_fn *fn)
+{
+	return search_table(st, t, f, (struct search){ i, c, f->column, fn });
 }

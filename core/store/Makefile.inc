@@ -14,6 +14,8 @@ EXTRA_DIST += core/store/README.md \
 
 libcore_a_SOURCES += core/store/reserve.c core/store/reserve.h
 libcore_a_SOURCES += core/store/page.c core/store/page.h
+libcore_a_SOURCES += core/store/filter.c core/store/filter.h
+pkginclude_HEADERS += core/include/meerkat/row_filter.h
 pkginclude_HEADERS += core/include/meerkat/full.h
 libcore_a_SOURCES += core/store/copy.h core/store/copy_finish.c core/store/copy_table.c core/store/notes.c \
 	core/store/notes.h

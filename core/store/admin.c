@@ -13,6 +13,7 @@
 #include <meerkat/jid.h>
 
 #include "store/erase.h"
+#include "store/filter.h"
 #include "store/notes.h"
 #include "store/page.h"
 #include "store/reserve.h"
@@ -240,6 +241,16 @@ int mk_store_each_domain(struct mk_store *st, const struct mk_table *t,
 int mk_store_each_row(struct mk_store *st, const struct mk_table *t,
 	int (*fn)(void *arg, struct mk_store *st, const struct mk_row *row), void *arg)
 {
+	return mk_each_row_where(st, t, MK_STR_NONE, NULL, fn, arg);
+}
+
+int mk_each_row_where(struct mk_store *st, const struct mk_table *t, struct mk_str domain,
+	const struct mk_row_filter *f, int (*fn)(void *arg, struct mk_store *st, const struct mk_row *row),
+	void *arg)
+{
+	if (!mk_filter_is_valid(f, t))
+		return -MK_EINVAL;
+	struct mk_filter_walk walk = { .table = t, .domain = domain, .filter = f };
 	struct mk_arena callers = mk_pages_begin(st), *keys = NULL;
 	struct mk_value key[MK_COLUMNS_MAX], *after = NULL;
 	struct mk_rows rows = { .more = true };
@@ -249,10 +260,11 @@ int mk_store_each_row(struct mk_store *st, const struct mk_table *t,
 	int r = 0;
 
 	mk_table_measure(t, &info);
-	while (r == 0 && rows.more && (s = mk_scan(st, t, MK_STR_NONE, after, limit, &rows)) == MK_STORE_OK &&
+	while (r == 0 && rows.more && (s = mk_filter_page(st, &walk, after, limit, &rows)) == MK_STORE_OK &&
 	       rows.n != 0) {
 		for (uint32_t k = 0; k < rows.n && r == 0; k++)
-			r = fn(arg, st, &rows.row[k]);
+			if (mk_filter_selects(f, &rows.row[k]))
+				r = fn(arg, st, &rows.row[k]);
 		limit = mk_page_after(&rows);
 		key_keep(&info, rows.row[rows.n - 1].v, key, &keys);
 		after = key;

@@ -39,6 +39,7 @@ bool antispam_is_exempt(const struct mk_jid *who);
 /* ---- known.c --------------------------------------------------------------------------- */
 
 extern const struct mk_table known_table;
+enum { KNOWN_OTHER = 2 };              /* the column of the known address       */
 
 int known_load(struct mk_module *m);
 /* At the user's home: whether he has written to other since he logged in. */
@@ -49,14 +50,14 @@ void known_forget(struct mk_entity *e);                /* e may be NULL         
 int known_read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	const struct mk_jid *other);
 int known_write(struct mk_store *st, const struct mk_jid *user, const struct mk_jid *other);
-/* In a job: the user of partition (domain, user) no longer knows other, in storage and in memory. */
-int known_erase(struct mk_inst *i, struct mk_store *st, const struct mk_value *partition,
-	const struct mk_jid *other);
+/* known_forget, from any node or job. */
+void known_forget_at_home(struct mk_inst *i, const struct mk_jid *user);
 int known_start(struct mk_inst *i);
 
 /* ---- held.c: in jobs; 0 or -MK_E... -------------------------------------------------------- */
 
 extern const struct mk_table held_table;
+enum { HELD_SENDER = 3 };              /* the column of the sender's address    */
 
 struct waiting { uint32_t n; int64_t answer; };        /* answer 0: no question */
 /* Counts the stanzas from sender that are held for user. */
@@ -73,9 +74,6 @@ int held_release(struct mk_inst *i, struct mk_store *st, const struct mk_jid *us
 int held_release_known(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user);
 /* At the user's home: logs that storage failed, and lets the user's next message try again. */
 void held_release_failed(struct mk_inst *i, const struct mk_jid *user);
-/* Deletes the stanzas from sender that are held for the user of partition (domain, user). */
-int held_erase(struct mk_inst *i, struct mk_store *st, const struct mk_value *partition,
-	const struct mk_jid *sender);
 int held_start(struct mk_inst *i);
 
 /* ---- contacts.c ------------------------------------------------------------------------------ */

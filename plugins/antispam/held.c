@@ -18,7 +18,7 @@ static const struct mk_column columns[] = {
 	{ "domain", MK_TEXT, MK_COL_PARTITION },
 	{ "user", MK_TEXT, MK_COL_PARTITION },
 	{ "uid", MK_INT, MK_COL_SORT },
-	{ "sender", MK_TEXT, MK_COL_INDEX },
+	[HELD_SENDER] = { "sender", MK_TEXT, MK_COL_INDEX },
 	{ "answer", MK_INT, 0 },       /* to the question that was asked; 0: none */
 	{ "stanza", MK_TEXT, 0 },
 	{ 0 }
@@ -118,21 +118,6 @@ int held_put(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	if (r == MK_STORE_OK)
 		mk_metric_add(i, HELD, 1);
 	return r == MK_STORE_OK ? 0 : failure(r);
-}
-
-int held_erase(struct mk_inst *i, struct mk_store *st, const struct mk_value *partition,
-	const struct mk_jid *sender)
-{
-	struct mk_value equals[C_COUNT] = { [C_SENDER] = mk_text(mk_jid_bare(sender)) };
-	struct mk_range r = { .size = sizeof r, .equals = equals };
-	uint64_t n = 0;
-	/* Few users have such rows, and a read costs less than a write. */
-	enum mk_store_status s = mk_count_rows(st, &held_table, partition, &r, &n);
-
-	(void)i;
-	if (s == MK_STORE_OK && n != 0)
-		s = mk_delete_range(st, &held_table, partition, &r, &n);
-	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : failure(s);
 }
 
 /* ---- release ------------------------------------------------------------------------------------ */

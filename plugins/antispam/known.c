@@ -15,7 +15,7 @@
 static const struct mk_column columns[] = {
 	{ "domain", MK_TEXT, MK_COL_PARTITION },
 	{ "user", MK_TEXT, MK_COL_PARTITION },
-	{ "other", MK_TEXT, MK_COL_SORT },
+	[KNOWN_OTHER] = { "other", MK_TEXT, MK_COL_SORT },
 	{ "since", MK_INT, 0 },
 	{ 0 }
 };
@@ -113,25 +113,10 @@ static void on_forget(struct mk_inst *i, const struct mk_cluster_msg *m, struct 
 		mk_cluster_answer(&q, 0, MK_STR_NONE);
 }
 
-int known_erase(struct mk_inst *i, struct mk_store *st, const struct mk_value *partition,
-	const struct mk_jid *other)
+void known_forget_at_home(struct mk_inst *i, const struct mk_jid *user)
 {
-	struct mk_value key[] = { partition[0], partition[1], mk_text(mk_jid_bare(other)) };
-	struct mk_jid *user;
-	struct mk_row row;
-	/* Few users have the row, and a read costs less than a write. */
-	enum mk_store_status s = mk_get(st, &known_table, key, &row);
-
-	if (s != MK_STORE_OK)
-		return s == MK_STORE_NOTFOUND ? 0 : failure(s);
-	s = mk_delete(st, &known_table, key);
-	/* Also after a failure: the row may be gone, and a second removal would not find this user. */
-	if (mk_jid_make(mk_value_str(&key[1]), mk_value_str(&key[0]), MK_STR_NONE, &user) == 0) {
-		mk_cluster_tell(i, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg),
-			.version = 1, .name = FORGET, .node = MK_CLUSTER_HOME, .about = user });
-		mk_jid_unref(&user);
-	}
-	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? 0 : failure(s);
+	mk_cluster_tell(i, &(struct mk_cluster_msg){ .size = sizeof(struct mk_cluster_msg), .version = 1,
+		.name = FORGET, .node = MK_CLUSTER_HOME, .about = user });
 }
 
 static int reconcile(struct mk_inst *i, struct mk_reconcile *r)

@@ -1,49 +1,60 @@
 /*
  * antispam/removal.c - deletes the rows of other users that name a removed account
- *
- * Both tables are partitioned by user, and nothing leads from an address to the users who have it. So
- * the removal visits each user who has rows. It reads one row to find the next user, not all rows,
- * because what a job reads stays in memory until the domain is done.
  */
 #include <meerkat/removal.h>
+#include <meerkat/row_filter.h>
 
 #include "antispam.h"
 
-typedef int erase_fn(struct mk_inst *i, struct mk_store *st, const struct mk_value *partition,
-	const struct mk_jid *removed);
+struct erasing { struct mk_inst *inst; const struct mk_table *table; };
 
-static int each_user(struct mk_inst *i, struct mk_store *st, const struct mk_table *t, struct mk_str domain,
-	erase_fn *erase, const struct mk_jid *removed)
+static int erase_row(void *erasing, struct mk_store *st, const struct mk_row *row)
 {
-	struct mk_row row = { 0 };
-	enum mk_store_status s;
+	const struct erasing *e = erasing;
+	enum mk_store_status s = MK_STORE_OK;
+	struct mk_jid *user = NULL;
 
-	while ((s = mk_scan_partition(st, t, domain, row.v, &row)) == MK_STORE_OK) {
-		int err = erase(i, st, row.v, removed);
-
-		if (err < 0)
-			return err;
+	if (mk_jid_make(mk_value_str(&row->v[1]), mk_value_str(&row->v[0]), MK_STR_NONE, &user) == 0 &&
+	    mk_streq(mk_domain_type(user), mk_inst_type(e->inst))) {
+		s = mk_delete(st, e->table, row->v);
+		/* Also after a failure: the row may be gone, and a second removal would not find it. */
+		if (e->table == &known_table)
+			known_forget_at_home(e->inst, user);
 	}
-	return s == MK_STORE_NOTFOUND ? 0 : -MK_EIO;
+	mk_jid_unref(&user);
+	return s <= MK_STORE_NOTFOUND ? 0 : s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
 }
 
 static int erase_known(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	struct mk_str domain)
 {
-	return each_user(i, st, &known_table, domain, known_erase, user);
+	const struct mk_row_filter f = { .column = KNOWN_OTHER, .equals = mk_jid_bare(user) };
+
+	return mk_each_row_where(st, &known_table, domain, &f, erase_row,
+		&(struct erasing){ i, &known_table });
 }
 
 static int erase_held(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	struct mk_str domain)
 {
-	return each_user(i, st, &held_table, domain, held_erase, user);
+	const struct mk_row_filter f = { .column = HELD_SENDER, .equals = mk_jid_bare(user) };
+
+	return mk_each_row_where(st, &held_table, domain, &f, erase_row, &(struct erasing){ i, &held_table });
+}
+
+/* The rows of a domain that is being removed go with it, and must not be read for each of its accounts. */
+static int erase_everywhere(struct mk_inst *i, struct mk_store *st, const struct mk_table *t,
+	const struct mk_jid *user, mk_removal_fn *erase)
+{
+	return mk_domain_type(user) != NULL ? erase(i, st, user, MK_STR_NONE)
+		: mk_removal_each_domain(i, st, t, user, erase);
 }
 
 /* The core erases the account's own rows. */
 static int account_removed(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user)
 {
-	int held = mk_removal_each_domain(i, st, &held_table, user, erase_held);
-	int known = mk_removal_each_domain(i, st, &known_table, user, erase_known);
+	int held = erase_everywhere(i, st, &held_table, user, erase_held);
+	int known = erase_everywhere(i, st, &known_table, user, erase_known);
 
 	return held < 0 ? held : known;
 }

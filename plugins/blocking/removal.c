@@ -7,6 +7,7 @@
 #include <meerkat/region.h>
 #include <meerkat/removal.h>
 #include <meerkat/rights.h>
+#include <meerkat/row_filter.h>
 #include <meerkat/svc/roster.h>
 
 #include "blocking.h"
@@ -78,7 +79,9 @@ static int on_row(struct mk_inst *i, struct mk_store *st, const struct mk_rights
 
 static int on_revoke(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c)
 {
-	return mk_rights_search(i, st, c, &blocking_table, LISTS, on_row);
+	static const struct mk_row_filter allowing = { .column = LISTS, .contains = "allow" };
+
+	return mk_rights_search_where(i, st, c, &blocking_table, &allowing, on_row);
 }
 
 /* ---- rules that allow a roster group --------------------------------------------------------- */

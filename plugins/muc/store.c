@@ -11,6 +11,7 @@
 #include <meerkat/removal.h>
 #include <meerkat/svc/rooms.h>
 #include <meerkat/rights.h>
+#include <meerkat/row_filter.h>
 #include <meerkat/table_home.h>
 
 enum { R_DOMAIN, R_ROOM, R_NAME, R_DESC, R_LANG, R_PUBSUB, R_PASSWORD, R_MAX_USERS, R_HISTORY,
@@ -832,7 +833,10 @@ static int erase_hats_of_room(struct mk_inst *i, struct mk_store *st, const stru
 
 static int erase_hats(struct mk_inst *i, struct mk_store *st, const struct mk_rights_change *c)
 {
-	return mk_rights_search(i, st, c, &room_table, R_HATS, erase_hats_of_room);
+	/* hats_write puts each wearer into a <user/>. */
+	static const struct mk_row_filter worn = { .column = R_HATS, .contains = "user" };
+
+	return mk_rights_search_where(i, st, c, &room_table, &worn, erase_hats_of_room);
 }
 
 int removal_start(struct mk_inst *i)

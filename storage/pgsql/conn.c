@@ -527,9 +527,10 @@ static void sent(struct mk_backend_conn *c, int ok, size_t bytes)
 		flush(c);
 }
 
+static const int binary[PARAMS_MAX] = { [0 ... PARAMS_MAX - 1] = 1 };
+
 void trip_send(struct mk_backend_conn *c, const struct stmt *s, const struct params *p)
 {
-	static const int binary[PARAMS_MAX] = { [0 ... PARAMS_MAX - 1] = 1 };
 	char name[16];
 	size_t bytes = 0;
 
@@ -547,6 +548,13 @@ void trip_send(struct mk_backend_conn *c, const struct stmt *s, const struct par
 	}
 	snprintf(name, sizeof name, "m%u", s->name);
 	sent(c, PQsendQueryPrepared(c->h, name, p->n, p->v, p->length, binary, 1), bytes);
+}
+
+void trip_generated(struct mk_backend_conn *c, const struct params *p)
+{
+	transaction_set_up(c);
+	if (!c->lost)
+		sent(c, PQsendQueryParams(c->h, c->gen.text.p, p->n, NULL, p->v, p->length, binary, 1), 0);
 }
 
 void trip_text(struct mk_backend_conn *c, const char *sql, int n, const char *const *v)

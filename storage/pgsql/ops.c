@@ -246,6 +246,31 @@ enum mk_store_status op_scan(struct mk_backend_conn *c, const struct mk_table *t
 	return status;
 }
 
+enum mk_store_status op_scan_where(struct mk_backend_conn *c, const struct mk_table *t,
+	struct mk_str domain, const struct mk_row_filter *f, const struct mk_value *after, uint32_t limit,
+	struct mk_arena *a, struct mk_rows *out)
+{
+	struct reading x = { .table = t, .arena = a, .columns = sql_measure(t).columns, .limit = limit };
+	const struct mk_value value = mk_text(f->equals);
+	struct params p = { 0 };
+	struct sql_call q;
+
+	if (!call_scan(&q, t, domain, after, (int64_t)limit + 1) || !schema_index_filter(c, t, f))
+		return MK_STORE_NOTFOUND;
+	if (!trip_begin(c, TRIP_SCAN, 1))
+		return trip_refused(c);
+	if (f->contains == NULL)
+		params_add(&p, &value, 1);
+	params_add(&p, q.v, q.n);
+	sql_begin(&c->gen, &pgsql_dialect);
+	sql_scan_where(&c->gen, t, f, domain.n != 0, after != NULL);
+	trip_generated(c, &p);
+	enum mk_store_status status = trip_end(c, END_READS, rows_read, &x);
+	if (status == MK_STORE_OK)
+		*out = x.rows;
+	return status;
+}
+
 enum mk_store_status op_ping(struct mk_backend_conn *c)
 {
 	if (!trip_begin(c, TRIP_OTHER, 1))

@@ -103,7 +103,7 @@ static const struct mk_backend backend = {
 	.append = op_append, .scan = op_scan, .drop_domain = op_drop_domain, .ping = op_ping,
 	.get_many = op_get_many, .expire = op_expire,
 	.snapshot_begin = op_snapshot_begin, .snapshot_end = op_snapshot_end,
-	.tables = op_tables, .read_many = op_read_many,
+	.tables = op_tables, .read_many = op_read_many, .scan_where = op_scan_where,
 };
 
 #define C struct pgsql_conf

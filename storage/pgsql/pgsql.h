@@ -126,6 +126,8 @@ struct stmt *stmt_get(struct mk_backend_conn *c, const struct mk_table *t,
 	enum sql_stmt kind, uint32_t bits, uint32_t columns);
 /* Sends a statement; failures are told by trip_end. */
 void trip_send(struct mk_backend_conn *c, const struct stmt *s, const struct params *p);
+/* The same for the statement in c->gen, which is not prepared. */
+void trip_generated(struct mk_backend_conn *c, const struct params *p);
 /* The same for text that is run once; parameters are TEXT. */
 void trip_text(struct mk_backend_conn *c, const char *sql, int n, const char *const *v);
 
@@ -172,6 +174,8 @@ int schema_run(struct mk_backend_conn *c, const char *what, const char *sql, int
  * or after r < 0 closes the connection, which undoes all. r, or what went wrong. */
 int schema_begin(struct mk_backend_conn *c, struct mk_diag *d);
 int schema_end(struct mk_backend_conn *c, int r, struct mk_diag *d);
+/* Creates the index for f unless it exists. False, after a line in the log, if that fails. */
+bool schema_index_filter(struct mk_backend_conn *c, const struct mk_table *t, const struct mk_row_filter *f);
 
 /* ---- parts.c --------------------------------------------------------------- */
 

@@ -30,6 +30,9 @@ enum mk_store_status op_append(struct mk_backend_conn *c, const struct mk_write 
 enum mk_store_status op_scan(struct mk_backend_conn *c, const struct mk_table *t,
 	struct mk_str domain, const struct mk_value *after, uint32_t limit, struct mk_arena *a,
 	struct mk_rows *out);
+enum mk_store_status op_scan_where(struct mk_backend_conn *c, const struct mk_table *t,
+	struct mk_str domain, const struct mk_row_filter *f, const struct mk_value *after, uint32_t limit,
+	struct mk_arena *a, struct mk_rows *out);
 enum mk_store_status op_drop_domain(struct mk_backend_conn *c, const struct mk_table *t,
 	struct mk_str domain, uint64_t *out);
 enum mk_store_status op_ping(struct mk_backend_conn *c);

@@ -245,7 +245,7 @@ void sql_get_many(struct sql_gen *g, const struct mk_table *t)
 	asked(g, t, s.keys, true);
 }
 
-static void index_name(struct sql_gen *g, const struct mk_table *t, uint32_t column)
+static void index_name_with(struct sql_gen *g, const struct mk_table *t, uint32_t column, const char *suffix)
 {
 	size_t max = g->d->name_max;
 
@@ -255,6 +255,8 @@ static void index_name(struct sql_gen *g, const struct mk_table *t, uint32_t col
 	sql_add(g, t->name);
 	sql_add(g, ".");
 	sql_add(g, t->columns[column].name);
+	if (suffix != NULL)
+		mk_buf_printf(&g->text, ".%s", suffix);
 	if (max != 0 && g->text.n - at > max) {
 		/* The database would cut it, and two names might become one. */
 		uint64_t hash = mk_fnv64(MK_FNV64_INIT, (struct mk_str){ g->text.p + at, g->text.n - at });
@@ -262,6 +264,16 @@ static void index_name(struct sql_gen *g, const struct mk_table *t, uint32_t col
 		mk_buf_printf(&g->text, "%016llx", (unsigned long long)hash);
 	}
 	sql_bytes(g, &g->d->quote, 1);
+}
+
+static void index_name(struct sql_gen *g, const struct mk_table *t, uint32_t column)
+{
+	index_name_with(g, t, column, NULL);
+}
+
+void sql_filter_index_name(struct sql_gen *g, const struct mk_table *t, const struct mk_row_filter *f)
+{
+	index_name_with(g, t, f->column, f->contains != NULL ? f->contains : "_equals");
 }
 
 /* The index of the first column that has one. MySQL would rather read a whole partition of the
@@ -375,7 +387,29 @@ void sql_range(struct sql_gen *g, const struct mk_table *t, enum sql_what what,
 	}
 }
 
+/* A partial index is used only by a statement that has the same literal. The core has checked the word. */
+static void filter_where(struct sql_gen *g, const struct mk_table *t, const struct mk_row_filter *f)
+{
+	sql_add(g, " WHERE ");
+	if (f->contains == NULL) {
+		equal(g, t, f->column, f->column + 1);
+		return;
+	}
+	sql_add(g, g->d->position);
+	sql_add(g, "(");
+	sql_name(g, t->columns[f->column].name, NULL);
+	sql_add(g, ", '");
+	sql_add(g, f->contains);
+	sql_add(g, "') > 0");
+}
+
 void sql_scan(struct sql_gen *g, const struct mk_table *t, bool has_domain, bool has_after)
+{
+	sql_scan_where(g, t, NULL, has_domain, has_after);
+}
+
+void sql_scan_where(struct sql_gen *g, const struct mk_table *t, const struct mk_row_filter *f,
+	bool has_domain, bool has_after)
 {
 	struct sql_shape s = sql_measure(t);
 	/* With the domain fixed, a key without it keeps the index usable. */
@@ -384,12 +418,18 @@ void sql_scan(struct sql_gen *g, const struct mk_table *t, bool has_domain, bool
 	select_row(g, t, s.columns);
 	sql_add(g, " FROM ");
 	sql_name(g, t->name, NULL);
+	if (f != NULL && g->d->names_index) {
+		sql_add(g, " INDEXED BY ");
+		sql_filter_index_name(g, t, f);
+	}
+	if (f != NULL)
+		filter_where(g, t, f);
 	if (has_domain) {
-		sql_add(g, " WHERE ");
+		sql_add(g, f != NULL ? " AND " : " WHERE ");
 		equal(g, t, 0, 1);
 	}
 	if (has_after && first < s.keys) {
-		sql_add(g, has_domain ? " AND " : " WHERE ");
+		sql_add(g, has_domain || f != NULL ? " AND " : " WHERE ");
 		beyond(g, t, first, s.keys, ">");
 	}
 	order(g, t, first, s.keys, false);
@@ -800,6 +840,26 @@ void sql_create_index(struct sql_gen *g, const struct mk_table *t, uint32_t colu
 	sql_add(g, " ON ");
 	sql_name(g, t->name, NULL);
 	index_columns(g, t, &s, column);
+}
+
+void sql_create_filter_index(struct sql_gen *g, const struct mk_table *t, const struct mk_row_filter *f)
+{
+	const uint32_t keys = sql_measure(t).keys, first = f->contains == NULL ? f->column : 0;
+
+	sql_add(g, "CREATE INDEX IF NOT EXISTS ");
+	sql_filter_index_name(g, t, f);
+	sql_add(g, " ON ");
+	sql_name(g, t->name, NULL);
+	sql_add(g, " (");
+	sql_name(g, t->columns[first].name, NULL);
+	for (uint32_t i = 0; i < keys; i++)
+		if (i != first) {
+			sql_add(g, ", ");
+			sql_name(g, t->columns[i].name, NULL);
+		}
+	sql_add(g, ")");
+	if (f->contains != NULL)
+		filter_where(g, t, f);
 }
 
 void sql_drop_index(struct sql_gen *g, const struct mk_table *t, uint32_t column)

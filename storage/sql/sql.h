@@ -14,6 +14,7 @@
 #include <meerkat/buf.h>
 #include <meerkat/store.h>
 #include <meerkat/conf.h>
+#include <meerkat/row_filter.h>
 
 struct sql_gen;
 /* What differs between databases. */
@@ -56,6 +57,8 @@ struct sql_dialect {
 	void (*column)(struct sql_gen *g, const struct mk_table *t, uint32_t column);
 	/* How many bytes of a column an index of another column has; 0: all. */
 	uint32_t (*indexed)(const struct mk_table *t, uint32_t column);
+	/* The function (text, part) that gives the position of a part, or 0. Filters need it. */
+	const char *position;
 };
 struct sql_gen {
 	const struct sql_dialect *d;
@@ -86,6 +89,9 @@ void sql_create_table(struct sql_gen *g, const struct mk_table *t);
 /* Of an INDEX (partition, column, sort) or a UNIQUE (domain, column) column. */
 void sql_create_index(struct sql_gen *g, const struct mk_table *t, uint32_t column);
 void sql_drop_index(struct sql_gen *g, const struct mk_table *t, uint32_t column);
+/* The index that sql_scan_where uses, if it does not exist; and its name, in quotes. */
+void sql_create_filter_index(struct sql_gen *g, const struct mk_table *t, const struct mk_row_filter *f);
+void sql_filter_index_name(struct sql_gen *g, const struct mk_table *t, const struct mk_row_filter *f);
 void sql_add_column(struct sql_gen *g, const struct mk_table *t, uint32_t column);
 /* "domain TEXT PARTITION, user TEXT PARTITION, n INT NULL": how a declaration
  * is recorded in the table meerkat_tables (name, version, columns). */
@@ -124,6 +130,9 @@ void sql_range(struct sql_gen *g, const struct mk_table *t, enum sql_what what,
 /* All rows in key order. Parameters: domain (if has_domain), after (if
  * has_after: the key, without its domain if has_domain), limit. */
 void sql_scan(struct sql_gen *g, const struct mk_table *t, bool has_domain, bool has_after);
+/* The same for the rows that f selects. Without f->contains, f->equals is a parameter before the others. */
+void sql_scan_where(struct sql_gen *g, const struct mk_table *t, const struct mk_row_filter *f,
+	bool has_domain, bool has_after);
 /* Parameters: the row, the version. */
 void sql_insert(struct sql_gen *g, const struct mk_table *t);
 /* Parameters: an array of each column and of versions; with append_from: none.

@@ -180,6 +180,27 @@ enum mk_store_status op_scan(struct mk_backend_conn *c, const struct mk_table *t
 	return rows_read(c, stmt, t, limit, a, out);
 }
 
+enum mk_store_status op_scan_where(struct mk_backend_conn *c, const struct mk_table *t,
+	struct mk_str domain, const struct mk_row_filter *f, const struct mk_value *after, uint32_t limit,
+	struct mk_arena *a, struct mk_rows *out)
+{
+	const struct mk_value value = mk_text(f->equals);
+	sqlite3_stmt *stmt = NULL;
+	struct sql_call q;
+
+	if (!call_scan(&q, t, domain, after, (int64_t)limit + 1) || !schema_index_filter(c, t, f))
+		return MK_STORE_NOTFOUND;
+	sql_begin(&c->gen, &sqlite_dialect);
+	sql_scan_where(&c->gen, t, f, domain.n != 0, after != NULL);
+	int rc = sqlite3_prepare_v2(c->h, c->gen.text.p, -1, &stmt, NULL);
+	if (rc != SQLITE_OK)
+		return status_of(c, rc);
+	stmt_bind(stmt, f->contains == NULL ? stmt_bind(stmt, 1, &value, 1) : 1, q.v, q.n);
+	enum mk_store_status status = rows_read(c, stmt, t, limit, a, out);
+	sqlite3_finalize(stmt);
+	return status;
+}
+
 enum mk_store_status op_ping(struct mk_backend_conn *c)
 {
 	return status_of(c, conn_exec(c, "SELECT COUNT(*) FROM meerkat_tables"));

@@ -217,6 +217,7 @@ static const struct mk_backend backend = {
 	.get_many = op_get_many,
 	.snapshot_begin = op_snapshot_begin, .snapshot_end = op_snapshot_end,
 	.tables = op_tables, .dump = op_dump, .add_checksums = admin_add_checksums,
+	.scan_where = op_scan_where,
 };
 
 static const struct mk_conf_item items[] = {

@@ -140,6 +140,8 @@ int schema_apply(struct mk_backend_conn *c, const struct mk_table *const *tables
 	bool dry_run, struct mk_diag *d);
 /* Whether the database has a table of that name. */
 bool schema_has(struct mk_backend_conn *c, const char *name);
+/* Creates the index for f unless it exists. False, after a line in the log, if that fails. */
+bool schema_index_filter(struct mk_backend_conn *c, const struct mk_table *t, const struct mk_row_filter *f);
 
 /* ---- sweep.c --------------------------------------------------------------- */
 

@@ -99,6 +99,7 @@ MK_API const char *mk_data_dir(void);
 
 struct mk_backend_db;          /* the backend's own: one database           */
 struct mk_backend_conn;        /* the backend's own: one connection         */
+struct mk_row_filter;          /* meerkat/row_filter.h                      */
 
 /* Since 1.68, for mk_backend.dump. The row is borrowed. NULL is no row, and only lets the core cancel a long
  * call. False: stop, and return RETRY. */
@@ -208,6 +209,11 @@ struct mk_backend {
 	/* Since 1.68, may be NULL. For `storage add-checksums`, in a job while others use the database.
 	 * 1: they were added; 0: it has them; -MK_E... after a line in d. */
 	int  (*add_checksums)(struct mk_backend_db *db, struct mk_diag *d);
+	/* Since 1.68, may be NULL. As scan, and in its order, but only the rows that the filter selects. It
+	 * creates an index for that if there is none. NOTFOUND: it could not, and the core uses scan. */
+	enum mk_store_status (*scan_where)(struct mk_backend_conn *, const struct mk_table *,
+		struct mk_str domain, const struct mk_row_filter *, const struct mk_value *after,
+		uint32_t limit, struct mk_arena *, struct mk_rows *out);
 };
 
 MK_END_DECLS
