@@ -27,18 +27,33 @@ static const struct mk_conf_schema schema = MK_CONF_SCHEMA(struct groups_conf, i
 enum { PUSH_DELAY_MS = 50 };           /* a series of changes renews each roster only a few times */
 static _Atomic(struct mk_inst *) pusher;       /* the instance that has a push pending, or NULL */
 
-static bool renew_with(struct mk_inst *giver, const void *fns, void *entity)
+struct renewing { struct mk_entity *entity; const struct addresses *only; /* NULL: all contacts */ };
+
+static bool renew_with(struct mk_inst *giver, const void *fns, void *renewing)
 {
-	((const struct mk_roster_svc *)fns)->renew(giver, entity);
+	const struct mk_roster_svc *roster = fns;
+	const struct renewing *x = renewing;
+
+	if (x->only != NULL && roster->size > offsetof(struct mk_roster_svc, renew_contacts))
+		roster->renew_contacts(giver, x->entity, x->only->v, x->only->n);
+	else
+		roster->renew(giver, x->entity);
 	return false;
 }
 
 /*
- * One change renews the rosters of all members. All at once would fill the job queue, and take memory by the
- * square of their number. So a few chains share the list, and each waits for one roster at a time.
+ * One change renews the rosters of all members. All at once would fill the job queue, and can take memory by
+ * the square of their number. So a few chains share the list, and each waits for one roster at a time.
  */
 enum { CHAINS = 8 };
-struct round { struct mk_arena *arena; struct addresses users; _Atomic uint32_t next, chains; };
+struct round { struct mk_arena *arena; struct changed changed; uint32_t n; _Atomic uint32_t next, chains; };
+
+static const char *user_at(const struct round *r, uint32_t k)
+{
+	const struct addresses first = r->changed.accounts;
+
+	return k < first.n ? first.v[k] : r->changed.others.v[k - first.n];
+}
 
 static void end_chain(void *round)
 {
@@ -48,12 +63,12 @@ static void end_chain(void *round)
 	if (--r->chains != 0)
 		return;
 	/* If the instance has stopped, the next one does the rest. */
-	for (uint32_t k = r->next; k < r->users.n; k++)
-		index_mark_changed(r->users.v[k]);
+	for (uint32_t k = r->next; k < r->n; k++)
+		index_mark_changed(user_at(r, k));
 	mk_arena_free(&a);
 }
 
-static mk_post_fn renew;
+static mk_post_fn renew_all, renew_changed;
 
 static void renew_next(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *previous, void *round)
 {
@@ -62,25 +77,37 @@ static void renew_next(struct mk_inst *i, struct mk_entity *e, const struct mk_j
 	uint32_t k = r->next++;
 
 	(void)e, (void)previous;
-	while (k < r->users.n && mk_jid_parsez(r->users.v[k], &user) < 0)
+	while (k < r->n && mk_jid_parsez(user_at(r, k), &user) < 0)
 		k = r->next++;
-	if (k == r->users.n) {
+	if (k == r->n) {
 		pusher = NULL;
 		groups_push_soon(i);
 	}
 	if (user != NULL)
-		mk_entity_post(i, user, renew, r, end_chain);
+		mk_entity_post(i, user, k < r->changed.accounts.n ? renew_all : renew_changed, r, end_chain);
 	else
 		end_chain(r);
 	mk_jid_unref(&user);
 }
 
 /* The roster holds the account meanwhile, so what is posted here runs after the renewal. */
-static void renew(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user, void *round)
+static void renew(struct mk_inst *i, struct renewing x, const struct mk_jid *user, struct round *round)
 {
-	if (e != NULL)
-		mk_service_each(i, mk_jid_domain(user), "roster", 1, renew_with, e);
+	if (x.entity != NULL)
+		mk_service_each(i, mk_jid_domain(user), "roster", 1, renew_with, &x);
 	mk_entity_post(i, user, renew_next, round, end_chain);
+}
+
+static void renew_all(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user, void *round)
+{
+	renew(i, (struct renewing){ e, NULL }, user, round);
+}
+
+static void renew_changed(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *user, void *round)
+{
+	struct round *r = round;
+
+	renew(i, (struct renewing){ e, &r->changed.accounts }, user, r);
 }
 
 static void push(struct mk_inst *i, void *data)
@@ -90,7 +117,8 @@ static void push(struct mk_inst *i, void *data)
 
 	(void)data;
 	r->arena = a;
-	r->users = index_take_changed(a);
+	r->changed = index_take_changed(a);
+	r->n = r->changed.accounts.n + r->changed.others.n;
 	r->chains = CHAINS;
 	for (int k = 0; k < CHAINS; k++)
 		renew_next(i, NULL, NULL, r);

@@ -48,7 +48,11 @@ int index_contacts(struct mk_inst *i, struct mk_store *st, const struct mk_jid *
 void index_put(struct group_id id, const struct group *g);
 void index_put_member(struct group_id id, const char *address, bool is_member);
 /* The accounts whose contacts may have changed since the last call. */
-struct addresses index_take_changed(struct mk_arena *a);
+struct changed {
+	struct addresses accounts;     /* their own groups have changed, and so any contact may have */
+	struct addresses others;       /* only their contacts among `accounts` have */
+};
+struct changed index_take_changed(struct mk_arena *a);
 void index_mark_changed(const char *address);
 bool index_has_changed(void);
 void index_clear(void);

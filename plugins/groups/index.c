@@ -20,6 +20,7 @@ struct entry {
 	uint32_t flags;
 	int64_t created;
 	struct mk_map members, rooms;  /* sets                                  */
+	bool members_changed;          /* since index_take_changed              */
 };
 struct domain { struct mk_map_item item; char *name; struct mk_map groups; };
 
@@ -48,14 +49,6 @@ static void set_clear(struct mk_map *set)
 	MK_MAP_EACH(n, set)
 		mk_free(n);
 	mk_map_fini(set);
-}
-
-static bool set_equals(const struct mk_map *set, struct addresses list)
-{
-	for (uint32_t k = 0; k < list.n; k++)
-		if (mk_map_get(set, mk_strz(list.v[k])) == NULL)
-			return false;
-	return set->count == list.n;
 }
 
 static int by_text(const void *a, const void *b)
@@ -291,6 +284,32 @@ static struct entry *add_entry(struct group_id id)
 	return e;
 }
 
+/* Notes that the account has joined or left. */
+static void mark_member(struct entry *e, struct mk_str address)
+{
+	set_add(&changed, address);
+	e->members_changed = true;
+}
+
+static void mark_difference(struct entry *e, const struct mk_map *set, const struct mk_map *without)
+{
+	MK_MAP_EACH(n, set)
+		if (mk_map_get(without, key_of(n)) == NULL)
+			mark_member(e, key_of(n));
+}
+
+static void replace_members(struct entry *e, struct addresses list)
+{
+	struct mk_map members = { 0 };
+
+	for (uint32_t k = 0; k < list.n; k++)
+		set_add(&members, mk_strz(list.v[k]));
+	mark_difference(e, &members, &e->members);
+	mark_difference(e, &e->members, &members);
+	set_clear(&e->members);
+	e->members = members;
+}
+
 static void update_entry(struct entry *e, const struct group *g)
 {
 	if (!mk_streq(e->title, g->title))
@@ -302,13 +321,7 @@ static void update_entry(struct entry *e, const struct group *g)
 	set_clear(&e->rooms);
 	for (uint32_t k = 0; k < g->rooms.n; k++)
 		set_add(&e->rooms, mk_strz(g->rooms.v[k]));
-	if (set_equals(&e->members, g->members))
-		return;
-	mark_members(e);
-	set_clear(&e->members);
-	for (uint32_t k = 0; k < g->members.n; k++)
-		set_add(&e->members, mk_strz(g->members.v[k]));
-	mark_members(e);
+	replace_members(e, g->members);
 }
 
 void index_put(struct group_id id, const struct group *g)
@@ -336,9 +349,9 @@ void index_put_member(struct group_id id, const char *address, bool is_member)
 	old = e != NULL ? mk_map_get(&e->members, mk_strz(address)) : NULL;
 	if (e != NULL && old == NULL && is_member) {
 		set_add(&e->members, mk_strz(address));
-		mark_members(e);
+		mark_member(e, mk_strz(address));
 	} else if (old != NULL && !is_member) {
-		mark_members(e);
+		mark_member(e, mk_strz(address));
 		mk_map_remove(&e->members, &old->node);
 		mk_free(old);
 	}
@@ -362,15 +375,34 @@ bool index_has_changed(void)
 	return has;
 }
 
-struct addresses index_take_changed(struct mk_arena *a)
+static void take_others(const struct domain *d, struct mk_map *others)
 {
-	struct addresses list;
+	MK_MAP_EACH(n, &d->groups) {
+		struct entry *e = (struct entry *)n;
+
+		if (!e->members_changed)
+			continue;
+		e->members_changed = false;
+		MK_MAP_EACH(m, &e->members)
+			if (mk_map_get(&changed, key_of(m)) == NULL)
+				set_add(others, key_of(m));
+	}
+}
+
+struct changed index_take_changed(struct mk_arena *a)
+{
+	struct mk_map others = { 0 };
+	struct changed taken;
 
 	pthread_rwlock_wrlock(&lock);
-	list = set_copy(a, &changed);
+	MK_MAP_EACH(n, &domains)
+		take_others((const struct domain *)n, &others);
+	taken.accounts = set_copy(a, &changed);
 	set_clear(&changed);
 	pthread_rwlock_unlock(&lock);
-	return list;
+	taken.others = set_copy(a, &others);
+	set_clear(&others);
+	return taken;
 }
 
 void index_clear(void)

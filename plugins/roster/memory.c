@@ -462,6 +462,16 @@ void roster_replace(struct mk_entity *e, struct mk_roster **r)
 	roster_attach(NULL, e, r);
 }
 
+void roster_replace_item(struct mk_entity *e, const struct mk_roster_item *item)
+{
+	roster_set_item(mk_entity_slot_peek(e, entity_slot), item);
+}
+
+bool roster_is_at(const struct mk_roster *r, const struct roster_state *s)
+{
+	return r->seq == s->seq && r->version == s->version;
+}
+
 /* ---- changes ---------------------------------------------------------------------------- */
 
 struct mk_roster_change *roster_change_new(const struct mk_jid *user, const struct mk_jid *contact)

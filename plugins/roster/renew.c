@@ -18,6 +18,9 @@ struct renewal {
 	struct mk_jid *user;           /* ref                                   */
 	struct mk_roster *roster;      /* NULL: it could not be read            */
 	struct line *first;
+	const char **only;             /* of a partial renewal: roster has no other contacts */
+	uint32_t only_n;
+	struct roster_state state;     /* of a partial renewal                  */
 };
 
 static void keep(const struct mk_roster_item *item, void *arg)
@@ -104,27 +107,37 @@ static void tell_gone(const struct mk_jid *contact, uint32_t had, void *arg)
 		tell(c, contact, had, NULL);
 }
 
+/* Tells of the items that are new or have changed. */
+static void tell_lines(struct comparing *c)
+{
+	const struct mk_roster *old = roster_of(c->entity);
+	/* The groups that other plugins give change without a new version. */
+	const bool has_given = roster_more(c->inst, c->r->user) != ROSTER_MORE_NONE;
+
+	for (const struct line *l = c->r->first; l != NULL; l = l->next) {
+		uint32_t had = roster_find(old, mk_strz(l->item->contact)), has = l->item->flags;
+		bool is_changed = ((had ^ has) & ~(uint32_t)MK_ROSTER_PENDING) ||
+			l->item->version > roster_version(old) ||
+			(has_given && roster_groups_differ(old, l->item));
+		struct mk_jid *contact = NULL;
+
+		mk_metric_add(c->inst, RENEWED, 1);
+		if (has & ~had & MK_ROSTER_PENDING)
+			show_request(c->entity, l->request);
+		if (is_changed && (has & MK_ROSTER_LISTED) && mk_jid_parsez(l->item->contact, &contact) == 0)
+			tell(c, contact, had, l->item);
+		mk_jid_unref(&contact);
+	}
+	tell_held(c, true);
+}
+
 static void compare(struct mk_inst *i, struct mk_entity *e, struct renewal *r)
 {
 	int64_t old = roster_version(roster_of(e));
 	struct comparing c = { i, e, r, old != roster_version(r->roster) ? old : -1, NULL };
-	/* The groups that other plugins give change without a new version. */
-	const bool has_given = roster_more(i, r->user) != ROSTER_MORE_NONE;
 
 	roster_each(i, e, UINT32_MAX, tell_gone, &c);
-	for (const struct line *l = r->first; l != NULL; l = l->next) {
-		uint32_t had = roster_find(roster_of(e), mk_strz(l->item->contact)), has = l->item->flags;
-		bool is_changed = ((had ^ has) & ~(uint32_t)MK_ROSTER_PENDING) || l->item->version > old ||
-			(has_given && roster_groups_differ(roster_of(e), l->item));
-		struct mk_jid *contact = NULL;
-
-		if (has & ~had & MK_ROSTER_PENDING)
-			show_request(e, l->request);
-		if (is_changed && (has & MK_ROSTER_LISTED) && mk_jid_parsez(l->item->contact, &contact) == 0)
-			tell(&c, contact, had, l->item);
-		mk_jid_unref(&contact);
-	}
-	tell_held(&c, true);
+	tell_lines(&c);
 	roster_replace(e, &r->roster);
 }
 
@@ -140,10 +153,18 @@ static struct renewal *renewal_new(const struct mk_entity *e)
 	return r;
 }
 
+static void renewal_free(struct renewal *r)
+{
+	struct mk_arena *a = r->arena;
+
+	roster_free(&r->roster);
+	mk_jid_unref(&r->user);
+	mk_arena_free(&a);
+}
+
 /* Takes r. -MK_EAGAIN: the roster could not be read. */
 static int finish(struct mk_inst *i, struct mk_entity *e, struct renewal *r)
 {
-	struct mk_arena *a = r->arena;
 	int err = r->roster != NULL ? 0 : -MK_EAGAIN;
 
 	/* Without a roster in memory there is nothing to compare with. A node keeps this one for later. */
@@ -151,9 +172,7 @@ static int finish(struct mk_inst *i, struct mk_entity *e, struct renewal *r)
 		compare(i, e, r);
 	else if (mk_reconcile_is_active())
 		roster_attach(i, e, &r->roster);
-	roster_free(&r->roster);
-	mk_jid_unref(&r->user);
-	mk_arena_free(&a);
+	renewal_free(r);
 	return err;
 }
 
@@ -223,6 +242,80 @@ void roster_renew(struct mk_inst *i, struct mk_entity *e)
 	mk_entity_hold(e);
 	mk_job(i, work, done, renewal_new(e));
 }
+
+/* ---- renewing a few contacts --------------------------------------------------------------- */
+
+enum { PARTIAL_MAX = 32 };             /* contacts; each costs a read           */
+
+static void partial_work(struct mk_inst *i, struct mk_store *st, void *data)
+{
+	struct renewal *r = data;
+	int err = 0;
+
+	r->roster = roster_new(&r->state);
+	for (uint32_t k = 0; k < r->only_n && (err == 0 || err == -MK_ENOENT); k++) {
+		struct mk_jid *contact = NULL;
+		struct mk_roster_item item;
+
+		if ((err = mk_jid_parsez(r->only[k], &contact)) == 0 &&
+		    (err = roster_get_all(i, st, r->user, contact, &item)) == 0)
+			keep(&item, r);
+		mk_jid_unref(&contact);
+	}
+	/* The state is read last, so it counts each write that the items show. */
+	if ((err < 0 && err != -MK_ENOENT) || roster_state_get(st, r->user, &r->state) < 0)
+		roster_free(&r->roster);
+}
+
+static void partial_compare(struct mk_inst *i, struct mk_entity *e, const struct renewal *r)
+{
+	struct comparing c = { i, e, r, -1, NULL };
+
+	for (uint32_t k = 0; k < r->only_n; k++) {
+		struct mk_jid *contact = NULL;
+
+		if (mk_jid_parsez(r->only[k], &contact) == 0)
+			tell_gone(contact, roster_find(roster_of(e), mk_jid_bare(contact)), &c);
+		if (roster_find(r->roster, mk_strz(r->only[k])) == 0)
+			roster_replace_item(e, &(struct mk_roster_item){ .contact = r->only[k] });
+		mk_jid_unref(&contact);
+	}
+	tell_lines(&c);
+	for (const struct line *l = r->first; l != NULL; l = l->next)
+		roster_replace_item(e, l->item);
+}
+
+/* A full renewal takes over after a failure, and if memory has missed a write. */
+static void partial_done(struct mk_inst *i, void *data)
+{
+	struct renewal *r = data;
+	struct mk_entity *e = mk_entity_find(r->user);
+
+	if (r->roster != NULL && roster_of(e) != NULL && roster_is_at(roster_of(e), &r->state))
+		partial_compare(i, e, r);
+	else
+		mk_entity_post(i, r->user, renew_again, NULL, NULL);
+	renewal_free(r);
+	mk_entity_release(e);
+}
+
+void roster_renew_contacts(struct mk_inst *i, struct mk_entity *e, const char *const *contacts, uint32_t n)
+{
+	struct renewal *r;
+
+	if (n > PARTIAL_MAX || roster_of(e) == NULL) {
+		roster_renew(i, e);
+		return;
+	}
+	r = renewal_new(e);
+	r->only = mk_arena_alloc(r->arena, (n + 1) * sizeof *r->only);
+	for (; r->only_n < n; r->only_n++)
+		r->only[r->only_n] = mk_arena_strdup(r->arena, contacts[r->only_n]);
+	mk_entity_hold(e);
+	mk_job(i, partial_work, partial_done, r);
+}
+
+/* ---- after a node was cut off -------------------------------------------------------------- */
 
 static int reconciled(struct mk_inst *i, struct mk_reconcile *r, void *data)
 {

@@ -41,8 +41,10 @@ static const struct mk_metric m_pushes = { sizeof m_pushes, MK_COUNTER, "pushes_
 static const struct mk_metric m_forged = { sizeof m_forged, MK_COUNTER, "forged_total",
 	"Refused changes of another user's roster, and refused pushes that did not come from the "
 	"server." };
+static const struct mk_metric m_renewed = { sizeof m_renewed, MK_COUNTER, "renewed_total",
+	"Contacts that were read again and compared, as after a change of a group." };
 static const struct mk_metric *const metrics[] = { &m_gets, &m_unchanged, &m_delta, &m_sets,
-	&m_pushes, &m_forged, NULL };
+	&m_pushes, &m_forged, &m_renewed, NULL };
 static const struct mk_table *const tables[] = { &roster_table, &roster_version_table, NULL };
 
 /* ---- get (2.1.3, 2.2, 2.6.2) ---------------------------------------------------------- */
@@ -426,7 +428,7 @@ static const struct mk_roster_svc service = {
 	.size = sizeof service, .flags = roster_flags, .each = roster_each,
 	.is_interested = roster_is_interested, .attach = roster_attach, .apply = roster_apply,
 	.load = roster_load, .get = roster_get_all, .items = service_items, .change = roster_change,
-	.renew = roster_renew, .cancel = roster_cancel,
+	.renew = roster_renew, .cancel = roster_cancel, .renew_contacts = roster_renew_contacts,
 };
 
 static void features(struct mk_inst *i, struct mk_stream *st, struct mk_elem *e)

@@ -23,7 +23,7 @@ struct roster_conf {
 	int64_t max_items, max_requests, max_groups, max_name;
 };
 
-enum roster_metric { GETS, GETS_UNCHANGED, GETS_DELTA, SETS, PUSHES, FORGED };
+enum roster_metric { GETS, GETS_UNCHANGED, GETS_DELTA, SETS, PUSHES, FORGED, RENEWED };
 
 /* ---- table.c -------------------------------------------------------------------- */
 
@@ -147,6 +147,10 @@ void roster_apply(struct mk_inst *i, struct mk_entity *e, struct mk_roster_chang
 
 /* Of entity e, in the place of what memory has. Takes *r. */
 void roster_replace(struct mk_entity *e, struct mk_roster **r);
+/* The same for one item, which is gone if it has no flags. e has a roster in memory. */
+void roster_replace_item(struct mk_entity *e, const struct mk_roster_item *item);
+/* Whether r has all the writes that s counts, and no others. */
+bool roster_is_at(const struct mk_roster *r, const struct roster_state *s);
 /* Clients, and plugins that watch, see c. */
 void roster_tell(struct mk_inst *i, const struct mk_entity *e, struct mk_roster_change *c);
 
@@ -185,6 +189,7 @@ void roster_renew(struct mk_inst *i, struct mk_entity *e);
 struct roster_line { struct roster_line *next; const struct mk_roster_item *i; };
 void roster_renew_from(struct mk_inst *i, struct mk_entity *e, struct mk_roster **fresh,
 	const struct roster_line *items);
+void roster_renew_contacts(struct mk_inst *i, struct mk_entity *e, const char *const *contacts, uint32_t n);
 int roster_reconcile_start(struct mk_inst *i);
 
 /* ---- portable.c ----------------------------------------------------------------- */

@@ -8,6 +8,7 @@ import pytest
 import mk
 from mk import NS, child, database, name
 from mk.api import Api, basic
+from mk.backends import metric
 from mk.muc import Room
 from mk.nodes import Nodes
 from mk.pubsub import Node, ok
@@ -352,6 +353,24 @@ def test_a_change_reaches_more_members_than_are_renewed_at_once(make_server, con
     group.do("delete")
     for c in others:
         sees(c, first, False)
+
+
+def test_a_member_who_joins_or_leaves_costs_each_other_one_contact(make_server, connect):
+    s = make_server()
+    accounts = [s.account() for _ in range(12)]
+    group = Group(s, *(a.jid for a in accounts))
+    members = [online(connect, s, a) for a in accounts]
+    newcomer = online(connect, s)
+
+    def join_and_leave():
+        for verb in "add", "remove":
+            group.do(verb, jid=newcomer.bare)
+            for c in members:
+                sees(c, newcomer, verb == "add")
+        return metric(s, "roster_renewed_total")
+
+    before = join_and_leave()                  # the renewals for the first members are over by then
+    assert len(members) <= join_and_leave() - before <= 3 * len(members)
 
 
 def test_groups_survive_reloads_and_an_upgrade(make_server, connect):

@@ -101,6 +101,10 @@ struct mk_roster_svc {
 	 * removed, even if another plugin still gives that contact. */
 	int (*cancel)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 		const struct mk_jid *contact);
+	/* Since 1.68: as renew, if only these contacts (bare addresses, borrowed) can have changed. For a
+	 * few of them, the rest of the roster is not read. */
+	void (*renew_contacts)(struct mk_inst *i, struct mk_entity *e, const char *const *contacts,
+		uint32_t n);
 };
 
 /*
