@@ -32,6 +32,8 @@
 #define SKEW_MS (10 * 60 * 1000)
 /* So many rows that don't wait are looked through again and again, not more. */
 #define PASS 1000
+/* When they are passed, the cursors of other nodes follow at this distance. */
+#define FOLLOW_MS (24 * 60 * 60 * 1000)
 
 static const struct mk_column columns[] = {
 	{ "domain", MK_TEXT, MK_COL_PARTITION },
@@ -281,8 +283,7 @@ static enum mk_store_status list_add(struct mk_store *st, struct owner o, const 
 	if (s == MK_STORE_OK && page.n != 0)
 		s = cursors_read(st, o, &c);
 	for (uint32_t k = 0; s == MK_STORE_OK && k < page.n; k++)
-		if (!(page.e[k].flags & BOX_WAITS) ||
-		    page.e[k].id <= cursor_of(&c, node_of(page.e[k].id)))
+		if (!(page.e[k].flags & BOX_WAITS) || cursors_have_passed(&c, page.e[k].id))
 			list_write(st, o, MK_WRITE_PUT, page.e[k].id, &w[m++]);
 	return s == MK_STORE_OK && m != 0 ? mk_batch(st, w, m, NULL) : s;
 }
@@ -622,16 +623,23 @@ static void pass(struct mk_store *st, struct owner o, const struct mk_jid *accou
 	const struct cursors *c)
 {
 	struct box_range r = { .after = lowest(c), .before = INT64_MAX, .limit = PASS };
-	int64_t now = mk_uid();
-	struct mk_write w;
+	int64_t now = mk_uid(), settled = mk_uid_at(mk_uid_wall_ms(now) - FOLLOW_MS);
+	struct mk_write *w;
 	uint64_t n;
+	uint32_t m;
 
 	if (box_count(st, o, &r, &n) != MK_STORE_OK || n < PASS)
 		return;
 	/* What is on its way with a lower id does not wait by itself then. */
 	is_newest(account_hash(account), now);
-	if (cursor_write(st, o, c, now, &w) != 0)
-		mk_batch(st, &w, 1, NULL);
+	w = mk_arena_alloc(mk_store_arena(st), (c->rows.n + 1) * sizeof *w);
+	m = cursor_write(st, o, c, now, w);
+	/* A search begins at the lowest cursor, and that of a node that has left would stay for ever. */
+	for (uint32_t k = 0; k < c->rows.n; k++)
+		if (c->rows.row[k].v[2].as.i != node_of(now))
+			m += cursor_write(st, o, c, settled | c->rows.row[k].v[2].as.i << 12, &w[m]);
+	if (m != 0)
+		mk_batch(st, w, m, NULL);
 }
 
 static int entry_order(const void *pa, const void *pb)

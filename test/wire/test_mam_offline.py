@@ -3,7 +3,9 @@
 Messages are not stored a second time; what waits is marked in the archive.
 """
 
+import contextlib
 import os
+import sqlite3
 import sys
 import time
 
@@ -15,7 +17,7 @@ from mk.sm import SmClient
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from test_offline import *  # noqa: E402,F401,F403
-from support.mam import bodies_of, prefs, query  # noqa: E402
+from support.mam import bodies_of, old_messages, prefs, query  # noqa: E402
 from support.offline import BIG, fetch, ids, leave, leave_many, rest, settle, slow  # noqa: E402
 
 MAM = {"host_types": {"people": {"plugins": {"mam": {}}}}}
@@ -34,7 +36,6 @@ def make_server(make_server):
 
 
 def rows_of(server, table):
-    import sqlite3
     if server.backend_of("archive") != "sqlite":
         pytest.skip("looks into the SQLite file")
     db = sqlite3.connect(server.path("data", "meerkat.db"))
@@ -198,6 +199,22 @@ def test_a_long_archive_is_not_searched_at_each_login(make_server, connect):
         assert ids(got) == ["new"]
         c.close()
     assert rows_of(s, "archive_waiting") == 0
+
+
+def test_the_cursor_of_a_former_node_does_not_make_each_login_search(make_server, connect):
+    s = make_server()
+    juliet, romeo = connect(s.account(), server=s), connect(s.account(), server=s, presence="")
+    juliet.message(romeo.jid, "old")
+    assert query(juliet).bodies == ["old"] and rows_of(s, "archive_cursor") == 0
+    s.stop(hang_up=True)
+    with contextlib.closing(sqlite3.connect(s.path("data", "meerkat.db"))) as db, db:
+        old_messages(db.execute, juliet.account, 1100, 17)
+        db.execute("INSERT INTO archive_cursor SELECT domain, user, 7, min(id) - 1, 1 FROM archive_box")
+    s.start()
+    searched = "archive_box WHERE id > (SELECT min(delivered) FROM archive_cursor)"
+    assert rows_of(s, searched) == 1102
+    assert fetch(connect, juliet.account, server=s)[1] == []
+    assert rows_of(s, searched) == 2           # a node may still write rows of the last day
 
 
 @pytest.mark.parametrize("acknowledges", [True, False])
