@@ -19,20 +19,21 @@ import mk  # noqa: E402
 from mk import Account, child, name  # noqa: E402
 from mk.pubsub import ENTRY, OWNER, PUBSUB, ok  # noqa: E402
 
-mk.plugins.basic_only()
-
 CONTACTS, SUBSCRIBERS, ITEMS = 10_000, 100_000, 1_000_000
 DOMAIN = mk.server.DOMAIN
 NODE = "large"
 
 
 def copy(db, table, n, where, **changes):
-    """n copies of the one row that fits where; changes: SQL in which k is the number of the copy."""
+    """n copies of the rows that fit where; changes: SQL in which k is the number of the copy."""
     columns = [row[1] for row in db.execute("PRAGMA table_info(%s)" % table)]
     assert set(changes) <= set(columns), columns
+    # If a statement reads the table that it fills, SQLite writes all its rows to a temporary file first.
+    db.execute("CREATE TEMP TABLE originals AS SELECT * FROM %s WHERE %s" % (table, where))
     db.execute("WITH RECURSIVE n(k) AS (SELECT 1 UNION ALL SELECT k + 1 FROM n WHERE k < %d) "
-               "INSERT INTO %s SELECT %s FROM (SELECT * FROM %s WHERE %s LIMIT 1), n" % (
-                   n, table, ", ".join(changes.get(c, '"%s"' % c) for c in columns), table, where))
+               "INSERT INTO %s SELECT %s FROM n CROSS JOIN originals" % (
+                   n, table, ", ".join(changes.get(c, '"%s"' % c) for c in columns)))
+    db.execute("DROP TABLE originals")
 
 
 class Bystanders:
@@ -190,6 +191,7 @@ def items(server):
 
 
 def main():
+    mk.plugins.basic_only()
     wanted = sys.argv[1:] or ["roster", "subscribers", "items"]
     for part in (roster, subscribers, items):
         if part.__name__ not in wanted:
