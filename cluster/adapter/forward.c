@@ -142,7 +142,7 @@ static bool on_frame(int peer, const struct mk_frame *f)
 		return mk_adapter_receive_change(f);
 	if (f->type == MK_FRAME_MESSAGE)
 		return mk_adapter_receive_message(peer, f);
-	if (f->type == MK_FRAME_REPLICA)
+	if (f->type == MK_FRAME_REPLICA || f->type == MK_FRAME_REPLICA_BATCH)
 		return mk_replicas_receive(peer, f);
 	return !(f->flags & MK_FRAME_CRITICAL);
 }

@@ -9,6 +9,7 @@
  */
 #include "cluster/adapter/replicas.h"
 
+#include "domain/domain.h"
 #include "store/journal.h"
 #include "base/ban.h"
 
@@ -24,7 +25,7 @@ struct message {
 	struct mk_replica *replica;    /* NULL before it is opened, and after it has ended */
 	int64_t position;
 	uint8_t sent_stage;
-	bool has_ended;
+	bool is_copy, has_ended;
 	size_t n;
 	char bytes[];                  /* n bytes, and room for the stage       */
 };
@@ -113,6 +114,8 @@ static void open_message(struct message *m)
 	atomic_fetch_add(&m->refs, 1);
 	mk_list_push(&here.all, &m->node);
 	m->replica = mk_replicas_open(set, NULL, (struct mk_str){ (const char *)&key, sizeof key }, m);
+	if (m->is_copy)
+		mk_replicas_set_batched(m->replica);
 	if (m->position == 0)
 		return;
 	mk_list_push(&here.unsent, &m->unconfirmed);
@@ -177,6 +180,13 @@ static void notify_owner(struct message *m)
 
 /* ---- what the journal reports ------------------------------------------------------------ */
 
+/* MUC Light journals a copy of a message for each member. */
+static bool is_copy_for_member(const struct mk_stanza *s)
+{
+	return s->type == MK_TYPE_GROUPCHAT && s->from != NULL && s->to != NULL && mk_jid_is_bare(s->to) &&
+	       !mk_jid_bare_eq(s->from, s->to) && mk_domain_of(s->from) == NULL;
+}
+
 void mk_adapter_message_journaled(struct mk_stanza *s, int64_t position)
 {
 	struct mk_buf own = { 0 }, *b = mk_self != NULL ? &mk_self->scratch : &own;
@@ -191,6 +201,7 @@ void mk_adapter_message_journaled(struct mk_stanza *s, int64_t position)
 	atomic_init(&m->stage, mk_stanza_stage(s));
 	m->owner = mk_self != NULL ? mk_self : mk_worker(0);
 	m->position = position;
+	m->is_copy = is_copy_for_member(s);
 	m->n = b->n;
 	memcpy(m->bytes, b->p, b->n);
 	mk_buf_free(&own);

@@ -27,6 +27,7 @@
 #define LINK_WAIT 10000                /* ms that frames wait for a link */
 #define JOURNAL_RETRY 100              /* ms until a failed journal write is retried */
 #define PART_COST 256                  /* bytes that a part of an extended frame counts in the queue */
+#define BATCH_MAX (1u << 20)           /* bytes at which a batch is closed */
 #define SEQ_GAP   (1u << 24)           /* the old process may still send frames after it packed its state */
 
 enum { TAG_CONFIRMED = 1 };            /* of an ACK */
@@ -61,6 +62,7 @@ struct sender {
 	uint64_t seq;
 	struct mk_buf open;            /* the body of frame seq while it can be extended */
 	uint8_t open_type;             /* 0: no frame is open */
+	bool is_batch;                 /* the open frame has no parts and no context */
 	struct mk_task close;
 	struct mk_wtimer timeout;
 	bool is_lost;                  /* the peer is lost, but link may hold its last acks */
@@ -338,7 +340,8 @@ static void close_frame(struct sender *tx)
 		return;
 	tx->open_type = 0;
 	mk_list_remove(&tx->close.node);
-	send_frame(tx, type, (struct mk_str){ tx->open.p, tx->open.n })->has_parts = true;
+	send_frame(tx, type, (struct mk_str){ tx->open.p, tx->open.n })->has_parts = !tx->is_batch;
+	tx->is_batch = false;
 	mk_buf_free(&tx->open);
 }
 
@@ -387,12 +390,30 @@ void *mk_channel_open_context(int peer)
 {
 	struct sender *tx = senders[peer];
 
-	return tx != NULL && tx->open_type != 0 ? last_unacked(tx)->context : NULL;
+	return tx != NULL && tx->open_type != 0 && !tx->is_batch ? last_unacked(tx)->context : NULL;
 }
 
 void mk_channel_extend(int peer, uint8_t type, struct mk_str bytes, void *context)
 {
 	add_part(senders[peer], type, bytes, context, last_unacked(senders[peer])->is_awaited);
+}
+
+struct mk_buf *mk_channel_batch(int peer, uint8_t type, uint64_t *seq_out)
+{
+	struct sender *tx = sender_of(peer);
+
+	if (tx->link == NULL)
+		return NULL;
+	if (tx->open_type != type || tx->open.n >= BATCH_MAX) {
+		close_frame(tx);
+		tx->seq++;
+		tx->open_type = type;
+		tx->is_batch = true;
+		tx->close.run = close_at_turn_end;
+		mk_worker_at_turn_end(&tx->close);
+	}
+	*seq_out = tx->seq;
+	return &tx->open;
 }
 
 void mk_channel_track(int peer, const struct mk_parcel *p)
@@ -451,7 +472,7 @@ static void read_acks(struct mk_worker *w, void *arg)
 	for (int k = 0; k < MK_NODES_MAX; k++) {
 		const struct sender *tx = senders[k];
 
-		if (tx == NULL || (mk_list_empty(&tx->unacked) && !holds))
+		if (tx == NULL || (mk_list_empty(&tx->unacked) && !tx->is_batch && !holds))
 			continue;
 		close_frame(senders[k]);
 		/* A lost peer acknowledges nothing, and LINK_WAIT is longer than an upgrade waits. */
@@ -983,6 +1004,8 @@ void mk_channels_pack(struct mk_pack *p)
 	for (int k = 0; k < MK_NODES_MAX; k++) {
 		if (senders[k] == NULL)
 			continue;
+		if (senders[k]->is_batch)
+			close_frame(senders[k]);
 		mk_pack_int(p, SENDER);
 		ops.pack_peer(k, p);
 		sender_pack(senders[k], p);

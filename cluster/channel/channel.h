@@ -78,6 +78,12 @@ void mk_channel_send_open(int peer, uint8_t type, struct mk_str body, void *cont
 /* The context of the open frame's last part, or NULL if no frame is open. */
 void *mk_channel_open_context(int peer);
 void mk_channel_extend(int peer, uint8_t type, struct mk_str bytes, void *context);
+/*
+ * Returns the body of an open frame of this type that has no context, for the caller to append to at once.
+ * The body is empty if the frame is new. Returns NULL while there is no link, since the peer's version is not
+ * known then.
+ */
+struct mk_buf *mk_channel_batch(int peer, uint8_t type, uint64_t *seq_out);
 /* In received: the sender hears at once that this frame was read, even if its acknowledgement has to wait for
  * earlier frames. Those may wait for a replica of their own, so two nodes would wait for each other. */
 void mk_channel_confirm(void);

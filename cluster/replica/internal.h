@@ -44,6 +44,7 @@ struct mk_replica_change {
 	struct mk_replica_set *set;
 	const struct mk_jid *about;    /* or NULL                               */
 	struct mk_str key, bytes;
+	bool is_batched;               /* set only in a change that is sent     */
 };
 /* Workers. Does nothing if the peer is down. */
 void mk_replica_send(const struct mk_replica_change *c);

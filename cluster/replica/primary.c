@@ -17,7 +17,8 @@ struct mk_replica {
 	void *data;
 	int backup;                    /* the peer that has a replica, or MK_NODE_NONE */
 	uint32_t epoch;                /* here.epoch[backup] at the last put    */
-	size_t key_n;
+	uint32_t key_n;
+	bool is_batched;
 	char key[];
 };
 
@@ -87,7 +88,8 @@ static void init_worker(void)
 static void send_change(const struct mk_replica *r, enum mk_replica_op op, struct mk_str bytes)
 {
 	mk_replica_send(&(struct mk_replica_change){ .op = op, .peer = r->backup, .set = r->set,
-		.about = r->about, .key = { r->key, r->key_n }, .bytes = bytes });
+		.about = r->about, .key = { r->key, r->key_n }, .bytes = bytes,
+		.is_batched = r->is_batched });
 }
 
 int mk_replicas_backup(const struct mk_replica *r)
@@ -233,7 +235,7 @@ struct mk_replica *mk_replicas_open(struct mk_replica_set *set, const struct mk_
 	r->about = about != NULL ? mk_jid_to_bare(about) : NULL;
 	r->data = data;
 	r->backup = MK_NODE_NONE;
-	r->key_n = key.n;
+	r->key_n = (uint32_t)key.n;
 	if (key.n != 0)
 		memcpy(r->key, key.p, key.n);
 	mk_list_push(&here.checked, &r->node);
@@ -241,6 +243,8 @@ struct mk_replica *mk_replicas_open(struct mk_replica_set *set, const struct mk_
 	mk_replicas_changed(r);
 	return r;
 }
+
+void mk_replicas_set_batched(struct mk_replica *r) { r->is_batched = true; }
 
 void mk_replicas_release(struct mk_replica *r)
 {

@@ -2,7 +2,7 @@
  * replica/protocol.c - the frames of the service, and what it does when peers come and go
  *
  * A frame has an operation and the sender's generation for that peer. PUT, APPEND and DROP go on with the
- * set's id, the address, the key and the bytes.
+ * set's id, the address, the key and the bytes. A batch has several such bodies (wire/delta.h).
  *
  * A node starts a new generation when it meets the peer, and when frames were lost. The peer then discards
  * the replicas of earlier generations, because it may have missed their DROP.
@@ -11,14 +11,19 @@
 
 #include "base/metric.h"
 #include "cluster/channel/channel.h"
-#include "cluster/wire/field.h"
+#include "cluster/wire/delta.h"
 #include "base/ban.h"
 
 #define JID_MAX 3071
 #define PAUSE_EVERY (1000 * INT64_C(1000))
 
 static struct { _Atomic bool is_up; _Atomic uint64_t generation; } peers[MK_NODES_MAX];
-static _Thread_local struct { struct mk_buf body; bool has_ended; } here;
+static _Thread_local struct {
+	struct mk_buf body;
+	struct mk_buf batched;         /* the last body that went into a batch; may be empty */
+	int batched_peer;
+	bool has_ended;
+} here;
 
 bool mk_replica_peer_is_up(int peer) { return atomic_load(&peers[peer].is_up); }
 
@@ -47,6 +52,26 @@ void mk_replica_post(void (*fn)(int peer), int peer)
 
 /* ---- sending ------------------------------------------------------------------------- */
 
+static struct mk_str text_of(const struct mk_buf *b) { return (struct mk_str){ b->p, b->n }; }
+
+/* Sends here.body, and returns the number of its frame. */
+static uint64_t send_body(int peer, bool is_batched)
+{
+	uint64_t seq = 0;
+	struct mk_buf *batch = is_batched && mk_node_knows(peer, MK_REPLICA_BATCHES_SINCE)
+		? mk_channel_batch(peer, MK_FRAME_REPLICA_BATCH, &seq) : NULL;
+	struct mk_buf last = here.batched;
+
+	if (batch == NULL)
+		return mk_channel_send(peer, MK_FRAME_REPLICA, text_of(&here.body), NULL, false);
+	mk_field_add_delta(batch, batch->n != 0 && here.batched_peer == peer ? text_of(&last) : MK_STR_NONE,
+		text_of(&here.body));
+	here.batched = here.body;
+	here.batched_peer = peer;
+	here.body = last;
+	return seq;
+}
+
 void mk_replica_send(const struct mk_replica_change *c)
 {
 	struct mk_buf *b = &here.body;
@@ -62,8 +87,7 @@ void mk_replica_send(const struct mk_replica_change *c)
 		mk_field_add_str(b, c->key);
 		mk_field_add_str(b, c->bytes);
 	}
-	mk_confirm_sent(c->peer,
-		mk_channel_send(c->peer, MK_FRAME_REPLICA, (struct mk_str){ b->p, b->n }, NULL, false));
+	mk_confirm_sent(c->peer, send_body(c->peer, c->is_batched));
 	if (b->n > MK_READ_BUF)
 		mk_buf_free(b);
 }
@@ -190,9 +214,9 @@ static bool receive_change(struct mk_replica_change c, struct mk_fields *f)
 	return true;
 }
 
-bool mk_replicas_receive(int peer, const struct mk_frame *frame)
+static bool receive_body(int peer, struct mk_str body)
 {
-	struct mk_fields f = mk_fields_of(frame->body);
+	struct mk_fields f = mk_fields_of(body);
 	struct mk_replica_change c = { .op = (enum mk_replica_op)mk_field_int(&f, UINT8_MAX), .peer = peer };
 
 	c.generation = mk_field_u64(&f);
@@ -210,8 +234,28 @@ bool mk_replicas_receive(int peer, const struct mk_frame *frame)
 	return true;
 }
 
+static bool receive_batch(int peer, struct mk_str batch)
+{
+	struct mk_fields f = mk_fields_of(batch);
+	struct mk_buf bodies[2] = { { 0 }, { 0 } };
+	bool is_valid = true;
+
+	for (int k = 0; is_valid && f.p < f.end; k = !k)
+		is_valid = mk_field_delta(&f, text_of(&bodies[!k]), &bodies[k]) && bodies[k].n != 0 &&
+			receive_body(peer, text_of(&bodies[k]));
+	mk_buf_free(&bodies[0]);
+	mk_buf_free(&bodies[1]);
+	return is_valid;
+}
+
+bool mk_replicas_receive(int peer, const struct mk_frame *f)
+{
+	return f->type == MK_FRAME_REPLICA_BATCH ? receive_batch(peer, f->body) : receive_body(peer, f->body);
+}
+
 void mk_replica_protocol_end(void)
 {
 	here.has_ended = true;
 	mk_buf_free(&here.body);
+	mk_buf_free(&here.batched);
 }

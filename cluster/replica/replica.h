@@ -31,7 +31,7 @@ void mk_replicas_peer_down(int peer);  /* control thread, after mk_channel_down 
 void mk_replicas_rebalance(void);
 /* Frames to or from the peer were lost. Any thread. */
 void mk_replicas_resynchronize(int peer);
-/* Handles a frame of type MK_FRAME_REPLICA. False: it is malformed. */
+/* Handles a frame of type MK_FRAME_REPLICA or MK_FRAME_REPLICA_BATCH. False: it is malformed. */
 bool mk_replicas_receive(int peer, const struct mk_frame *f);
 /* The peer has received this worker's frames up to that sequence number. */
 void mk_replicas_confirmed(int peer, uint64_t seq);
@@ -52,6 +52,8 @@ struct mk_replica_set *mk_replicas_register_core(const struct mk_replica_ops *op
 /* about may be NULL: the item belongs to this node, and its backup is the next node by name. */
 struct mk_replica *mk_replicas_open(struct mk_replica_set *set, const struct mk_jid *about, struct mk_str key,
 	void *data);
+/* The item is one of many that are nearly equal and change together, so their changes share a frame. */
+void mk_replicas_set_batched(struct mk_replica *r);
 void mk_replicas_changed(struct mk_replica *r);
 void mk_replicas_flush(struct mk_replica *r);
 void mk_replicas_put(struct mk_replica *r, struct mk_str bytes);

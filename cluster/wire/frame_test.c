@@ -6,6 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <cmocka.h>
+#include "cluster/wire/delta.h"
 #include "cluster/wire/field.h"
 #include "cluster/wire/frame.h"
 
@@ -121,6 +122,46 @@ static void test_the_header_layout_is_fixed(void **state)
 	mk_buf_free(&b);
 }
 
+static void test_a_delta_restores_the_bytes(void **state)
+{
+	static const struct mk_str texts[] = { BYTES(""), BYTES("a"), BYTES("aaaa"), BYTES("aaaaaaaa"),
+		BYTES("1 to ann: hello"), BYTES("2 to bob: hello"), BYTES("3 to carol: hello"),
+		BYTES("3 to carol"), BYTES("hello") };
+	const size_t n = sizeof texts / sizeof texts[0];
+	struct mk_buf b = { 0 }, out = { 0 };
+
+	(void)state;
+	for (size_t k = 0; k < n * n; k++) {
+		const struct mk_str before = texts[k / n], now = texts[k % n];
+
+		mk_buf_clear(&b);
+		mk_field_add_delta(&b, before, now);
+		for (size_t length = 0; length <= b.n; length++) {
+			struct mk_fields f = mk_fields_of((struct mk_str){ b.p, length });
+
+			assert_int_equal(mk_field_delta(&f, before, &out), length == b.n);
+		}
+		assert_string_equal(mk_buf_z(&out), now.p);
+	}
+	mk_buf_free(&b);
+	mk_buf_free(&out);
+}
+
+static void test_a_delta_stays_within_its_lengths(void **state)
+{
+	static const struct mk_str bad[] = { BYTES("\0\4"), BYTES("\4\0\4\0"), BYTES("\2\2\2\0"),
+		BYTES("\2\0\1\2xy"), BYTES("\5\0\0\4wxyz\1\0") };
+	struct mk_buf out = { 0 };
+
+	(void)state;
+	for (size_t k = 0; k < sizeof bad / sizeof bad[0]; k++) {
+		struct mk_fields f = mk_fields_of(bad[k]);
+
+		assert_false(mk_field_delta(&f, MK_STR("abc"), &out));
+	}
+	mk_buf_free(&out);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -129,6 +170,8 @@ int main(void)
 		cmocka_unit_test(test_fields_of_newer_nodes_are_skipped),
 		cmocka_unit_test(test_a_field_that_older_nodes_do_not_send),
 		cmocka_unit_test(test_the_header_layout_is_fixed),
+		cmocka_unit_test(test_a_delta_restores_the_bytes),
+		cmocka_unit_test(test_a_delta_stays_within_its_lengths),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

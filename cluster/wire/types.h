@@ -15,10 +15,11 @@
 
 /* Both nodes need the same major version. They use the highest minor version that both know. */
 #define MK_WIRE_MAJOR 1
-#define MK_WIRE_MINOR 4
+#define MK_WIRE_MINOR 5
 #define MK_WIRE_MINOR_MIN 1            /* the oldest that is still understood */
 #define MK_REPLICAS_SINCE 3            /* the first with the replica service */
 #define MK_LEASES_SINCE 4
+#define MK_REPLICA_BATCHES_SINCE 5
 
 enum mk_frame_type {
 	/* The first frames of every connection (control.h). */
@@ -55,6 +56,7 @@ enum mk_frame_type {
 	MK_FRAME_COPY_REPLAYED = 53,   /* out   1  replicas that the sender delivered in a failover      */
 	MK_FRAME_COPY = 54,            /* out   2  as 51, by id and addresses                            */
 	MK_FRAME_REPLICA = 55,         /* out   3  the replica service (meerkat/replica.h)               */
+	MK_FRAME_REPLICA_BATCH = 56,   /* out   5  bodies of 55, each as its difference from the last    */
 	MK_FRAME_FANOUT = 60,          /* out   3  as 32, followed by more recipients of the stanza      */
 };
 

@@ -8,6 +8,8 @@ import time
 import pytest
 
 from mk import StreamClosed, database, name, text
+from mk.backends import metric
+from mk.light import Light
 from mk.muc import Room
 from mk.nodes import Nodes, count_starts, until_rejoined, until_sees, where
 from mk.server import BUILD
@@ -154,3 +156,24 @@ def test_a_split_before_leases_bind_loses_no_acknowledged_message(cluster, old, 
     for client in again:
         got[client.bare].update(read_bodies(client))
     assert {jid: said - bodies for jid, bodies in got.items() if said - bodies} == {}
+
+
+@pytest.mark.parametrize("old", ["a", "c"])
+def test_the_copies_of_a_light_message_have_replicas_across_versions(cluster, old):
+    """Node a backs up the journal of c. An older node would skip a batch of replicas."""
+    w = cluster(old)
+    owner, *members = (w.login(k, w.nodes[0].account()) for k in (1, 2, 2, 2))
+    room = Light(w.nodes[0], w.nodes[0].account, None).room(owner, *members)
+    for c in members:
+        c.ack()
+        c.answers = False
+    room.say(owner, "to all")
+    for c in members:
+        c.until(lambda e: text(e, "body") == "to all")
+    time.sleep(5)
+    assert metric(w.nodes[0], "cluster_copies") >= len(members)
+    w.nodes[2].kill()
+    until_sees(w.nodes[0], c="unreachable")
+    time.sleep(10)
+    for c in members:
+        w.login(1, c.account).until(lambda e: text(e, "body") == "to all")

@@ -9,8 +9,8 @@ import pytest
 from mk import name, text
 from mk.database import KIND
 from mk.member import (ACK, BEGIN, COPY, COPY_BY_UID, COPY_ENDS, COPY_REPLAYED, CRITICAL, FANOUT, HELLO,
-                       INVALIDATE, MESSAGE, PROXY, REPLICA, STANZA, Channel, frame, node_hash, number, string,
-                       u64)
+                       INVALIDATE, MESSAGE, PROXY, REPLICA, REPLICA_BATCH, STANZA, Channel, frame, node_hash,
+                       number, string, u64)
 from mk.nodes import Nodes, states
 
 pytestmark = pytest.mark.skipif(KIND != "pgsql", reason="reads the cluster's id with psql")
@@ -113,6 +113,8 @@ BAD = {
     "for nobody's home": BEGUN + frame(MESSAGE, message(is_for_home=1), 1),
     "a replica of nobody": BEGUN + frame(REPLICA, replica(about="@"), 1),
     "a replica without a generation": BEGUN + frame(REPLICA, number(RESEND), 1),
+    "an empty replica in a batch": BEGUN + frame(REPLICA_BATCH, number(0) + number(0), 1),
+    "a batch that begins with a difference": BEGUN + frame(REPLICA_BATCH, number(0) + number(9), 1),
     "news of nobody": BEGUN + frame(INVALIDATE, news(user="@"), 1),
 }
 

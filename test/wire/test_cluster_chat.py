@@ -1,5 +1,6 @@
 """Three nodes are one server to their users, wherever they are connected."""
 
+import shutil
 import time
 
 import pytest
@@ -8,6 +9,7 @@ from mk.light import Light
 from mk.nodes import Nodes, until_home, until_sees, where
 from mk.xml import name
 from support.cluster_chat import body
+from support.cluster_traffic import bytes_sent
 
 
 @pytest.fixture(scope="module")
@@ -210,6 +212,19 @@ def test_what_a_killed_node_had_not_delivered_comes_at_once(sm, connect):
         back.expect_nothing()
     finally:
         n.close()
+
+
+@pytest.mark.skipif(not shutil.which("ss"), reason="no iproute2")
+def test_the_text_of_a_light_message_is_not_replicated_for_each_member(nodes, connect):
+    owner = connect(nodes[0].account(), server=nodes[0], presence="")
+    members = [nodes[0].account() for _ in range(40)]
+    room = Light(nodes[0], nodes[0].account, connect).room(owner, *members)
+    words, before = "x" * 20000, bytes_sent(nodes)
+    room.say(owner, words)
+    assert body(owner) == words
+    for member in members:
+        owner.settle(member.jid)
+    assert 2 < (bytes_sent(nodes) - before) / len(words) < len(members) / 2
 
 
 @pytest.mark.parametrize("count", [2, 3])
