@@ -1,5 +1,6 @@
 libcore_a_SOURCES += core/store/segment_space.c
 libcore_a_SOURCES += core/store/move.c
+libcore_a_SOURCES += core/store/append_queue.c core/store/append_queue.h
 libcore_a_SOURCES += core/store/crc32c.c core/store/crc32c.h core/store/journal.c \
 	core/store/journal_inner.h core/store/journal_open.c core/store/journal_sync.c \
 	core/store/journal.h core/store/segment.c core/store/segment.h core/store/segment_file.c \

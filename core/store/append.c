@@ -92,8 +92,9 @@ static struct mk_append_late *late_of(const struct mk_append_row *row)
 	return row->is_watched ? NULL : row->late;
 }
 
-static _Atomic int64_t queued, queued_bytes;
-static _Atomic int64_t deferred, deferred_bytes;       /* a part of them */
+/* Each stanza reads this, which seldom changes, and the queues' counters only while it is set. */
+static _Atomic bool may_be_crowded;
+static _Atomic int64_t deferred, deferred_bytes;       /* a part of the queued rows */
 static int64_t queue_limit = 200000, bytes_limit = INT64_MAX, gather_ms;
 static int64_t defer_ms, defer_rows, defer_bytes;      /* a sweep begins at any of these */
 static _Atomic bool has_watched_rows;  /* ever; spares other servers a pass over each batch */
@@ -102,7 +103,7 @@ static uint32_t metric_bytes, metric_held_back;
 static void metrics_read(void *arg)
 {
 	(void)arg;
-	mk_metric_set(metric_bytes, atomic_load(&queued_bytes));
+	mk_metric_set(metric_bytes, mk_append_queued_bytes());
 }
 
 static int64_t least(int64_t a, int64_t b) { return a < b ? a : b; }
@@ -121,8 +122,6 @@ void mk_append_open(const struct mk_config *c)
 	defer_bytes = least(DEFERRED_BYTES, bytes_limit / 8);
 	if (c->journal_max > 0)
 		defer_bytes = least(defer_bytes, c->journal_max / 8);
-	atomic_store(&queued, 0);
-	atomic_store(&queued_bytes, 0);
 	metric_bytes = mk_metric_id("meerkat_storage_append_bytes",
 		"Memory of rows that wait for write-behind", MK_GAUGE, NULL);
 	metric_held_back = mk_metric_id("meerkat_storage_append_held_back_total",
@@ -132,21 +131,35 @@ void mk_append_open(const struct mk_config *c)
 	is_made = true;
 }
 
+static bool has_reached(int64_t bytes)
+{
+	struct mk_append_load load = mk_append_queues_load();
+
+	return load.rows >= queue_limit || load.bytes >= bytes;
+}
+
+/* After each change of a queue. The second test also covers rows that come during the first. */
+static void note_crowding(void)
+{
+	if (may_be_crowded && !has_reached(bytes_limit / 2))
+		may_be_crowded = false;
+	if (!may_be_crowded && has_reached(bytes_limit / 2))
+		may_be_crowded = true;
+}
+
 bool mk_append_full(void)
 {
-	return atomic_load_explicit(&queued, memory_order_relaxed) >= queue_limit ||
-	       atomic_load_explicit(&queued_bytes, memory_order_relaxed) >= bytes_limit;
+	return may_be_crowded && has_reached(bytes_limit);
 }
 
 bool mk_append_is_crowded(void)
 {
-	return atomic_load_explicit(&queued_bytes, memory_order_relaxed) >= bytes_limit / 2 ||
-	       atomic_load_explicit(&queued, memory_order_relaxed) >= queue_limit;
+	return may_be_crowded && has_reached(bytes_limit / 2);
 }
 
 bool mk_append_has_room(size_t bytes)
 {
-	int64_t left = bytes_limit - atomic_load_explicit(&queued_bytes, memory_order_relaxed);
+	int64_t left = bytes_limit - mk_append_queued_bytes();
 	bool has_room = !mk_append_full() &&
 		(left > bytes_limit / 2 || left / ROOM_FOR > (int64_t)bytes);
 
@@ -157,18 +170,18 @@ bool mk_append_has_room(size_t bytes)
 
 int64_t mk_append_queued_bytes(void)
 {
-	return atomic_load(&queued_bytes);
+	return mk_append_queues_load().bytes;
 }
 
 unsigned mk_append_queued(void)
 {
-	return (unsigned)atomic_load(&queued);
+	return (unsigned)mk_append_queues_load().rows;
 }
 
 void mk_append_backlog(int64_t *rows_out, int64_t *bytes_out)
 {
-	*rows_out = atomic_load(&queued) - atomic_load(&deferred);
-	*bytes_out = atomic_load(&queued_bytes) - atomic_load(&deferred_bytes);
+	*rows_out = mk_append_queued() - atomic_load(&deferred);
+	*bytes_out = mk_append_queued_bytes() - atomic_load(&deferred_bytes);
 }
 
 /* Adds the deferred ones of n rows to the counters, or with sign -1 subtracts them. */
@@ -339,42 +352,41 @@ static void deadline(struct timespec *until, int64_t ms)
 /* Under the lock. */
 static void wake_writer(struct mk_store_backend *b)
 {
-	if (b->append_waiting) {
-		b->append_waiting = false;
+	if (atomic_exchange(&b->queue->is_watched, false))
 		pthread_cond_signal(&b->append_wake);
-	}
 }
 
-/* Under the lock: whether the writer need not wait for more. */
+/* Whether the writer need not wait for more. */
 static bool is_enough(const struct mk_store_backend *b)
 {
-	uint64_t waiting = b->append_last - b->append_taken;
+	uint64_t taken = b->queue->taken, waiting = b->queue->last - taken;
 
-	return waiting >= APPEND_BATCH || b->append_wanted > b->append_taken ||
+	return waiting >= APPEND_BATCH || b->queue->wanted > taken ||
 		(int64_t)waiting * 4 >= queue_limit ||
-		atomic_load_explicit(&queued_bytes, memory_order_relaxed) >= bytes_limit / 4;
+		mk_append_queued_bytes() >= bytes_limit / 4;
 }
 
 static void enqueue(struct mk_store_backend *b, struct mk_append_row *row)
 {
+	struct mk_append_queue *q = b->queue;
+	bool is_awaited = row->ticket != NULL, is_first;
+
 	if (MK_UNLIKELY(mk_cluster != NULL)) {
 		row->queued_ms = (uint32_t)((mk_self != NULL ? mk_self->now : mk_now_usec()) / 1000);
 		if (row->since == 0)
 			row->since = mk_uid();
 	}
-	atomic_fetch_add(&queued, 1);
-	atomic_fetch_add_explicit(&queued_bytes, (int64_t)row->bytes, memory_order_relaxed);
-	atomic_fetch_add(&b->append_queued, 1);
 	mk_metric_bump(b->metric_queued, 1);
 	mk_budget_charge_rows(mk_cause, 1, row->bytes);
-	pthread_mutex_lock(&b->append_lock);
-	mk_list_push(&b->append_rows, &row->node);
-	b->append_last++;
-	if (row->ticket != NULL)
-		b->append_wanted = b->append_last;     /* its sender waits for it       */
-	if (b->append_waiting && (b->append_idle || is_enough(b)))
+	is_first = mk_append_queue_add(q, &row->node, row->bytes);
+	if (is_awaited)
+		mk_append_queue_want(q, q->last);
+	note_crowding();
+	if (q->is_watched && (is_first || is_enough(b))) {
+		pthread_mutex_lock(&b->append_lock);
 		wake_writer(b);
-	pthread_mutex_unlock(&b->append_lock);
+		pthread_mutex_unlock(&b->append_lock);
+	}
 }
 
 /* fn may be NULL. */
@@ -472,7 +484,7 @@ uint64_t mk_append_mark(const struct mk_table *t)
 	const struct mk_table_info *info = mk_table_find(t);
 	if (info == NULL)
 		return 0;
-	return atomic_load_explicit(&info->backend->append_last, memory_order_acquire);
+	return atomic_load_explicit(&info->backend->queue->last, memory_order_acquire);
 }
 
 /* ---- waiting for rows ------------------------------------------------------------ */
@@ -480,8 +492,7 @@ uint64_t mk_append_mark(const struct mk_table *t)
 /* Under the lock: the writer does not wait for more rows than these. is_flush: nor does it defer them. */
 static void want(struct mk_store_backend *b, uint64_t mark, bool is_flush)
 {
-	if (b->append_wanted < mark)
-		b->append_wanted = mark;
+	mk_append_queue_want(b->queue, mark);
 	if (is_flush && b->append_flush_wanted < mark)
 		b->append_flush_wanted = mark;
 	wake_writer(b);
@@ -497,7 +508,7 @@ static bool may_use_reserve(const struct mk_store_backend *b)
 static uint64_t want_reserve(struct mk_store_backend *b)
 {
 	pthread_mutex_lock(&b->append_lock);
-	uint64_t mark = b->append_reserve_wanted = b->append_last;
+	uint64_t mark = b->append_reserve_wanted = b->queue->last;
 	if (may_use_reserve(b) && atomic_load(&b->is_full))
 		pthread_cond_signal(&b->append_wake);  /* ends the pause after a refusal */
 	pthread_mutex_unlock(&b->append_lock);
@@ -565,7 +576,7 @@ void mk_append_plugin_stopped(void)
 	for (unsigned k = 0; k < mk_store_backend_count(); k++) {
 		struct mk_store_backend *b = mk_store_backend_at(k);
 
-		atomic_store(&b->append_inherited, atomic_load(&b->append_last));
+		atomic_store(&b->append_inherited, atomic_load(&b->queue->last));
 	}
 	mk_append_hurry();
 }
@@ -618,7 +629,7 @@ static unsigned backends_seen(void)
 void mk_append_point(struct mk_append_point *out)
 {
 	for (unsigned k = 0; k < backends_seen(); k++)
-		out->last[k] = atomic_load(&mk_store_backend_at(k)->append_last);
+		out->last[k] = atomic_load(&mk_store_backend_at(k)->queue->last);
 }
 
 bool mk_append_is_past(const struct mk_append_point *p)
@@ -637,8 +648,8 @@ static void hurry(bool is_flush)
 		if (is_flush)
 			want_reserve(b);
 		pthread_mutex_lock(&b->append_lock);
-		if (b->append_last > b->append_stored)
-			want(b, b->append_last, is_flush);
+		if (b->queue->last > b->append_stored)
+			want(b, b->queue->last, is_flush);
 		pthread_mutex_unlock(&b->append_lock);
 	}
 }
@@ -720,9 +731,8 @@ static void rows_free(struct mk_store_backend *b, struct mk_append_row **rows, u
 		bytes += (int64_t)rows[i]->bytes;
 		row_free(rows[i]);
 	}
-	atomic_fetch_sub(&queued_bytes, bytes);
-	atomic_fetch_sub(&queued, n);
-	atomic_fetch_sub(&b->append_queued, n);
+	mk_append_queue_release(b->queue, n, bytes);
+	note_crowding();
 	mk_metric_bump(b->metric_queued, -(int64_t)n);
 }
 
@@ -805,7 +815,7 @@ static bool batch_attempt(struct mk_store *st, struct mk_store_backend *b, struc
 
 	/* On a single server an erasure waits for the queue, unless the backend is full. */
 	if (b->append_was_full)
-		b->append_stuck = atomic_load(&b->append_last);
+		b->append_stuck = atomic_load(&b->queue->last);
 	bool may_be_overdue = mk_cluster != NULL || atomic_load(&b->append_stored) < b->append_stuck;
 	for (unsigned k = 0; !may_be_overdue && k < n; k++)
 		may_be_overdue = rows[k]->is_overdue;
@@ -825,7 +835,7 @@ struct peak { int64_t bytes; mk_usec at; };
 
 static void peak_see(struct peak *p)
 {
-	int64_t now = atomic_load_explicit(&queued_bytes, memory_order_relaxed);
+	int64_t now = mk_append_queued_bytes();
 
 	if (now < p->bytes / 4 * 3)
 		return;
@@ -847,7 +857,7 @@ static void peak_end(struct peak *p)
 /* The state of a backend's writing thread. */
 struct writer {
 	struct mk_store_backend *b;
-	struct mk_list taken;          /* out of the queue all at once, as its lock is the workers' */
+	struct mk_list taken;          /* out of the queue all at once          */
 	struct mk_append_batch arrived, batch;
 	uint64_t handled;              /* rows ever put into a batch or deferred */
 	uint64_t flush_wanted;         /* copy of the backend's                 */
@@ -897,18 +907,20 @@ static void await_work(struct writer *w, mk_usec *gather_until)
 
 	pthread_mutex_lock(&b->append_lock);
 	for (;; now = mk_now_usec()) {
-		b->append_idle = mk_list_empty(&b->append_rows);
-		if (!b->append_idle && *gather_until == NEVER)
+		/* Set before the queue is read, so a thread that adds a row afterwards sees it. */
+		b->queue->is_watched = true;
+		bool has_rows = b->queue->newest != NULL;
+
+		if (has_rows && *gather_until == NEVER)
 			*gather_until = now + gather_ms * 1000;
-		if (!b->append_idle && mk_list_empty(&w->taken) &&
+		if (has_rows && mk_list_empty(&w->taken) &&
 		    (is_enough(b) || b->append_stop || now >= *gather_until)) {
-			mk_list_move(&w->taken, &b->append_rows);
-			b->append_taken = b->append_last;
+			b->queue->is_watched = false;  /* or workers would wait for the lock meanwhile */
+			mk_append_queue_take(b->queue, &w->taken);
 			*gather_until = NEVER;
 		}
 		if (has_work(w) || now >= check)
 			break;
-		b->append_waiting = true;
 		if (least(check, *gather_until) == NEVER) {
 			pthread_cond_wait(&b->append_wake, &b->append_lock);
 		} else {
@@ -916,7 +928,7 @@ static void await_work(struct writer *w, mk_usec *gather_until)
 			pthread_cond_timedwait(&b->append_wake, &b->append_lock, &until);
 		}
 	}
-	b->append_waiting = b->append_has_reader = false;
+	b->queue->is_watched = b->append_has_reader = false;
 	w->flush_wanted = b->append_flush_wanted;
 	w->stop = b->append_stop;
 	pthread_mutex_unlock(&b->append_lock);
@@ -1084,7 +1096,6 @@ int mk_append_start(struct mk_store_backend *b)
 {
 	pthread_condattr_t attr;
 
-	mk_list_init(&b->append_rows);
 	pthread_mutex_init(&b->append_lock, NULL);
 	pthread_condattr_init(&attr);
 	pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);

@@ -168,7 +168,7 @@ int mk_store_copy(const struct mk_copy *what, struct mk_diag *d)
 		return c.result;
 	/* Rows that still wait for write-behind belong to the copy, too. If they have no room, their
 	 * messages stay in the journal, which is replayed into the new backend. */
-	if (mk_append_flush() != MK_STORE_OK && atomic_load(&c.from->append_queued) != 0 &&
+	if (mk_append_flush() != MK_STORE_OK && atomic_load(&c.from->queue->rows) != 0 &&
 	    !mk_storage_is_full()) {
 		mk_diag_add(d, "'%s' does not accept the rows that wait to be written", what->from);
 		return -MK_EIO;

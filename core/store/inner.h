@@ -12,6 +12,7 @@
 
 #include <meerkat/append.h>
 
+#include "store/append_queue.h"
 #include "store/store.h"
 #include "base/arena.h"
 #include "base/list.h"
@@ -52,6 +53,7 @@ struct mk_store_backend {
 	struct mk_conns *conns;        /* NULL: each thread has its own connection */
 	struct mk_backend_db *db;
 	struct mk_pool *pool;
+	struct mk_append_queue *queue; /* of write-behind                       */
 	uint32_t metric_ops[MK_OP_COUNT_], metric_usec, metric_failures,
 		metric_open, metric_queued, metric_bytes, metric_limit;
 	/* size limit: any thread */
@@ -68,11 +70,7 @@ struct mk_store_backend {
 	/* write-behind: under append_lock */
 	pthread_mutex_t append_lock;
 	pthread_cond_t append_wake;
-	_Atomic uint64_t append_inherited;     /* append_last when a plugin last stopped */
-	struct mk_list append_rows;    /* of mk_append_row, oldest first        */
-	_Atomic uint64_t append_last;  /* rows ever queued                      */
-	uint64_t append_taken;         /* ... and taken to be written           */
-	uint64_t append_wanted;        /* somebody waits for it                 */
+	_Atomic uint64_t append_inherited;     /* queue->last when a plugin last stopped */
 	uint64_t append_flush_wanted;  /* somebody waits for append_stored to get there */
 	uint64_t append_reserve_wanted;        /* rows up to here may use the reserve */
 	_Atomic uint64_t append_durable;       /* rows ever written or deferred: any thread */
@@ -80,14 +78,12 @@ struct mk_store_backend {
 	struct mk_deferred *deferred;  /* NULL: this backend defers no rows     */
 	bool append_has_reader;        /* who waits for a deferred partition    */
 	pthread_cond_t append_written;
-	bool append_waiting, append_stop;
-	bool append_idle;              /* waits for a first row                 */
+	bool append_stop;
 	pthread_t append_thread;
 	bool append_started;
 	bool append_was_full;          /* at the writer's last attempt          */
 	uint64_t append_stuck;         /* rows up to this one have waited for space */
 	bool append_may_be_written;    /* the writer's: of its current batch    */
-	_Atomic unsigned append_queued;/* with those being written              */
 };
 
 struct mk_store {

@@ -329,6 +329,7 @@ static int backend_add(const struct mk_store_backend_conf *c, struct mk_diag *d)
 		return -MK_EEXIST;
 	}
 	b->index = set.count;
+	b->queue = mk_append_queue_open(b->index);
 	b->name = mk_arena_strdup(set.arena, c->name);
 	b->be = be;
 	b->caps = mk_backend_caps(be);
@@ -541,7 +542,7 @@ void mk_stores_each(void (*fn)(void *arg, const char *name, const char *plugin,
 		fn(arg, b->name, b->inst != NULL ? mk_inst_plugin(b->inst) : b->name,
 			atomic_load(&b->open_until) == 0,
 			(b->pool != NULL ? mk_pool_queued(b->pool) : 0) +
-			atomic_load(&b->append_queued), b->threads);
+			(unsigned)atomic_load(&b->queue->rows), b->threads);
 	}
 }
 
