@@ -46,10 +46,10 @@ static struct log *self_log(void)
 	return &j->logs[mk_self->index];
 }
 
-/* The sync thread is to look at *flag. */
+/* The sync thread is to look at *flag. All workers share it, so it is written only when it changes. */
 void mk_journal_wake(_Atomic bool *flag)
 {
-	if (atomic_exchange(flag, true))
+	if (atomic_load(flag) || atomic_exchange(flag, true))
 		return;
 	pthread_mutex_lock(&j->lock);
 	pthread_cond_signal(&j->wake);

@@ -64,7 +64,8 @@ struct mk_journal {
 	_Atomic int starved_logs;      /* those with is_starved                 */
 	_Atomic bool is_given_away;    /* another process may use the files     */
 
-	pthread_t thread;
+	/* Workers read the fields above for each message, and each round writes those below. */
+	_Alignas(64) pthread_t thread;
 	pthread_mutex_t round, lock;
 	pthread_cond_t wake;
 	bool is_stopping, is_mute;     /* under lock                            */

@@ -50,8 +50,7 @@ void mk_journal_sync_round(void)
 			j->logs[g->worker].round_ok = false;
 	}
 	for (unsigned i = 0; i < j->workers; i++)
-		j->logs[i].round_position =
-			atomic_load_explicit(&j->logs[i].written, memory_order_acquire);
+		j->logs[i].round_position = atomic_load(&j->logs[i].written);
 	if (atomic_exchange(&j->segments.dir_is_dirty, false) && fsync(j->segments.dir_fd) < 0) {
 		mk_log(NULL, MK_ERROR, "the journal's directory can't be synced", "dir=%s error=%s",
 		       j->segments.dir, strerror(errno));
