@@ -180,10 +180,15 @@ void mk_wtimer_start_exact(struct mk_wtimer *t, int32_t delay_ms, void (*fn)(str
 
 void mk_wtimer_stop(struct mk_wtimer *t)
 {
+	struct mk_wheel *w;
+
 	if (!mk_wtimer_is_running(t))
 		return;
 	mk_assert(mk_self != NULL && mk_self->wheel.count > 0);
 	mk_list_remove(&t->node);
-	/* wake stays: one wake-up for nothing is cheaper than a search. */
-	mk_self->wheel.count--;
+	w = &mk_self->wheel;
+	w->count--;
+	/* Most timers are stopped early, and waking for nothing costs far more than this search. */
+	if (tick_after(t->due) == w->wake && mk_list_empty(&w->slot[0][w->wake & (SLOTS - 1)]))
+		w->wake = next_tick(w);
 }

@@ -623,6 +623,29 @@ static void test_hushed_workers_only_end_what_they_do(void **state)
 	close(fd);
 }
 
+static void stop_the_next_timer(struct mk_worker *w, void *wait_ms)
+{
+	struct mk_wtimer first = { 0 }, second = { 0 };
+
+	w->now = (mk_usec)64 * MK_TICK_USEC;   /* the wheel has just come round     */
+	mk_wtimer_start(&first, 200, on_soon);
+	mk_wtimer_start(&second, 900, on_soon);
+	mk_wtimer_stop(&first);
+	*(int *)wait_ms = mk_wheel_wait(&w->wheel, w->now);
+	mk_wtimer_stop(&second);
+}
+
+static void test_a_stopped_timer_wakes_nobody(void **state)
+{
+	int wait_ms = 0;
+
+	(void)state;
+	assert_int_equal(mk_workers_start(1, NULL, NULL), 0);
+	mk_workers_call(stop_the_next_timer, &wait_ms);
+	mk_workers_stop();
+	assert_int_equal(wait_ms, 900);
+}
+
 static struct mk_watch parting;
 static _Atomic int parted;
 
@@ -764,6 +787,7 @@ int main(void)
 		cmocka_unit_test(test_turn_memory_ends_with_the_turn),
 		cmocka_unit_test(test_what_was_posted_before_the_stop_is_run),
 		cmocka_unit_test(test_what_is_stopped_is_not_called),
+		cmocka_unit_test(test_a_stopped_timer_wakes_nobody),
 		cmocka_unit_test(test_now_is_fresh_in_an_event),
 		cmocka_unit_test(test_a_timer_may_stop_what_is_about_to_be_called),
 		cmocka_unit_test(test_the_watchdog_names_who_is_stuck_once),
