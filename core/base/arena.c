@@ -47,6 +47,7 @@ static struct mk_chunk *chunk_new(size_t size)
 		c = cache.first;
 		cache.first = c->next;
 		cache.count--;
+		__builtin_prefetch(cache.first);
 	} else {
 		if (size > UINT32_MAX || (c = malloc(size)) == NULL)
 			mk_assert_failed("out of memory", __FILE__, __LINE__);

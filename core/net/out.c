@@ -93,6 +93,7 @@ static struct mk_out_block *block_new(int kind)
 		o = b->free[kind];
 		b->free[kind] = o->next;
 		b->count[kind]--;
+		mk_prefetch(o->next, sizeof *o);       /* a room takes many in a row */
 	} else {
 		o = raw_alloc(kinds[kind].bytes);
 	}
