@@ -402,6 +402,40 @@ static void test_appended_rows_wait_for_the_backend_in_order(void **state)
 	assert_false(mk_append_full());
 }
 
+enum { APPENDERS = 4, APPENDS = 5000 };
+static _Atomic unsigned appended, missed;
+
+static void *append_and_wait(void *arg)
+{
+	struct mk_store *st = mk_store_new();
+
+	for (unsigned k = 1; k <= APPENDS; k++) {
+		append(1);
+		unsigned before = ++appended;
+
+		if (k % 50 == 0)
+			missed += mk_append_wait(st, &row_table, mk_append_mark(&row_table)) != MK_STORE_OK ||
+				fake.rows < before;
+	}
+	mk_store_free(&st);
+	mk_arena_thread_end();
+	return arg;
+}
+
+static void test_a_mark_covers_the_rows_of_all_threads(void **state)
+{
+	pthread_t threads[APPENDERS];
+
+	(void)state;
+	for (unsigned k = 0; k < APPENDERS; k++)
+		assert_int_equal(pthread_create(&threads[k], NULL, append_and_wait, NULL), 0);
+	for (unsigned k = 0; k < APPENDERS; k++)
+		pthread_join(threads[k], NULL);
+	assert_int_equal(missed, 0);
+	assert_int_equal(fake.rows, APPENDERS * APPENDS);
+	assert_int_equal(mk_append_queued_bytes(), 0);
+}
+
 static void test_memory_of_rows_is_bounded(void **state)
 {
 	struct mk_value row[] = { mk_textz("d"), mk_int(0) };
@@ -901,6 +935,7 @@ int main(void)
 		TEST(test_failures_of_one_user_count_once),
 		TEST(test_conflicts_do_not_trip_the_breaker),
 		TEST(test_appended_rows_wait_for_the_backend_in_order),
+		TEST(test_a_mark_covers_the_rows_of_all_threads),
 		TEST(test_who_waits_for_rows_ends_their_wait),
 		TEST(test_a_reader_has_only_its_partition_written),
 		TEST(test_a_row_that_must_not_wait_takes_its_partition_along),
