@@ -667,6 +667,8 @@ static void test_keys_are_kept_for_who_comes_back(void **state)
 	snprintf(two.users[1].user, 32, "paris");
 	snprintf(two.users[1].password, 32, "count");
 	assert_int_equal(mk_jid_parsez("paris@example.org", &paris), 0);
+	/* This entry occupies his bucket. */
+	assert_int_equal(log_in(paris, "count"), MK_AUTH_YES);
 	assert_int_equal(mk_account_scram(STORE, paris, MK_SHA1, &k), MK_AUTH_YES);
 	assert_false(mk_account_scram_cached(paris, MK_SHA1, &k));
 	assert_int_equal(mk_account_scram(STORE, paris, MK_SHA1, &k), MK_AUTH_YES);

@@ -1,12 +1,13 @@
 /*
  * account/cache.c - the cache of login credentials
  *
- * Any thread may read it: buckets of a few entries, a mutex for each 64th of them. An entry holds
+ * Any thread may read it: buckets are short lists, with a mutex for each 64th of them. An entry holds
  * what one user needs for one kind of login, in about 100 bytes, and is wiped on eviction. Users
  * who do not exist have entries, too: otherwise their answers would take longer than others'
- * (S-08). Those entries have separate slots, so that they never evict real users.
+ * (S-08). Those entries have their own limit, so that they never evict real users.
  *
- * SCRAM keys are cached from the second login on. A single login leaves only a two-byte marker.
+ * The SCRAM keys of a first login are cached only in an empty bucket, so that a crowd of clients who
+ * stay connected takes little memory. Otherwise that login leaves a two-byte marker for the second.
  */
 #include "account/inner.h"
 
@@ -16,20 +17,21 @@
 #include "jid/jid.h"
 #include "base/ban.h"
 
-#define BUCKETS  16384u
-#define WAYS     8u            /* 131,072 entries in all, then the oldest goes */
-#define FAKES    2u            /* ways reserved for nonexistent users */
+#define BUCKETS  4096u
+#define WAYS     32u           /* 131,072 entries in all, then the oldest goes */
+#define FAKES    8u            /* ways reserved for nonexistent users */
 #define LOCKS    64u
 
 struct entry {
-	uint64_t hash;                 /* of the bare JID                       */
+	struct entry *older;
 	uint32_t until;                /* seconds, monotonic                    */
-	uint16_t jid_n;
+	uint16_t tag : 15;             /* a part of the bare JID's hash         */
+	uint16_t is_fake : 1;
 	uint8_t data_n, kind;
-	char bytes[];                  /* the bare JID, then the data           */
+	char bytes[];                  /* the data, then the bare JID and a NUL */
 };
 _Static_assert(sizeof(struct entry) <= 16, "an idle session needs more memory");
-static struct entry *cache[BUCKETS][WAYS];
+static struct entry *cache[BUCKETS];
 static uint16_t seen[BUCKETS][WAYS];   /* parts of hashes, under the bucket's lock */
 static struct {
 	pthread_mutex_t m;
@@ -41,47 +43,55 @@ static struct {
 
 static inline unsigned bucket_of(const struct mk_jid *u) { return u->bare_hash % BUCKETS; }
 static inline uint32_t seconds(void) { return (uint32_t)(mk_now_usec() / 1000000); }
-
-static void entry_free(struct entry **e)
-{
-	if (*e == NULL)
-		return;
-	explicit_bzero(*e, sizeof **e + (*e)->jid_n + (*e)->data_n);
-	mk_free(*e);
-	*e = NULL;
-}
+static inline unsigned tag_of(const struct mk_jid *u) { return (unsigned)(u->bare_hash >> 49); }
 
 /* A verifier is derived from the address too, so its entry need not store that. */
-static uint16_t jid_bytes(const struct mk_jid *u, unsigned kind)
+static bool has_jid(unsigned kind) { return kind != MK_CACHED_VERIFIER; }
+
+/* The next older entry takes its place. */
+static void entry_free(struct entry **at)
 {
-	return kind == MK_CACHED_VERIFIER ? 0 : u->bare_n;
+	struct entry *e = *at;
+
+	*at = e->older;
+	explicit_bzero(e, sizeof *e + e->data_n + (has_jid(e->kind) ? strlen(e->bytes + e->data_n) : 0));
+	mk_free(e);
 }
 
 static bool entry_is(const struct entry *e, const struct mk_jid *u, unsigned kind)
 {
-	return e != NULL && e->hash == u->bare_hash && e->kind == kind &&
-		e->jid_n == jid_bytes(u, kind) && memcmp(e->bytes, u->text, e->jid_n) == 0;
+	return e->tag == tag_of(u) && e->kind == kind &&
+		(!has_jid(kind) || mk_str_eqz(mk_jid_bare(u), e->bytes + e->data_n));
+}
+
+/* Under the lock: the place of u's entry, or else the end of its bucket. Frees expired entries on the way. */
+static struct entry **find(const struct mk_jid *u, unsigned kind)
+{
+	struct entry **at = &cache[bucket_of(u)];
+	uint32_t now = seconds();
+
+	while (*at != NULL)
+		if ((int32_t)((*at)->until - now) <= 0)
+			entry_free(at);
+		else if (entry_is(*at, u, kind))
+			break;
+		else
+			at = &(*at)->older;
+	return at;
 }
 
 /* Copies at most `room` bytes of the entry to out. Returns their number, or 0 on a miss. */
 size_t mk_login_cache_get(const struct mk_jid *u, unsigned kind, void *out, size_t room)
 {
 	unsigned b = bucket_of(u);
+	const struct entry *e;
 	size_t n = 0;
 
 	pthread_mutex_lock(&lock[b % LOCKS].m);
-	for (unsigned i = 0; i < WAYS; i++) {
-		struct entry *e = cache[b][i];
-		if (!entry_is(e, u, kind))
-			continue;
-		if ((int32_t)(e->until - seconds()) <= 0) {
-			entry_free(&cache[b][i]);
-		} else {
-			mk_assert(e->data_n <= room);
-			memcpy(out, e->bytes + e->jid_n, e->data_n);
-			n = e->data_n;
-		}
-		break;
+	if ((e = *find(u, kind)) != NULL) {
+		mk_assert(e->data_n <= room);
+		memcpy(out, e->bytes, e->data_n);
+		n = e->data_n;
 	}
 	pthread_mutex_unlock(&lock[b % LOCKS].m);
 	return n;
@@ -99,61 +109,66 @@ uint64_t mk_login_cache_ticket(const struct mk_jid *u)
 	return t;
 }
 
-/* Whether u was seen before. Hash collisions give false positives. */
-static bool comes_back(const struct mk_jid *u, unsigned kind, bool fake)
+/* Whether u was seen before, or its bucket is empty. Hash collisions give false positives. */
+static bool admits_keys(const struct mk_jid *u, unsigned kind, bool fake)
 {
 	unsigned b = bucket_of(u), first = fake ? 0 : FAKES, places = fake ? FAKES : WAYS - FAKES;
 	uint16_t *at = &seen[b][first + ((u->bare_hash >> 32) + kind) % places];
 	uint16_t mark = (uint16_t)((u->bare_hash >> 48) + kind);
-	bool is_known;
+	bool admits;
 
 	pthread_mutex_lock(&lock[b % LOCKS].m);
-	is_known = *at == mark;
+	admits = *at == mark || find(u, kind) == &cache[b];
 	*at = mark;
 	pthread_mutex_unlock(&lock[b % LOCKS].m);
-	return is_known;
+	return admits;
 }
 
 void mk_login_cache_put_keys(const struct mk_jid *u, unsigned kind, bool fake, const void *data,
 	size_t n, uint64_t ticket)
 {
-	if (comes_back(u, kind, fake))
+	if (admits_keys(u, kind, fake))
 		mk_login_cache_put(u, kind, fake, data, n, ticket);
+}
+
+/* Under the lock: evicts the oldest entry of a real user, or of a nonexistent one, if there are too many. */
+static void trim(struct entry **at, bool fake)
+{
+	unsigned left = fake ? FAKES : WAYS - FAKES;
+
+	for (; *at != NULL; at = &(*at)->older)
+		if ((*at)->is_fake == fake && left-- == 0) {
+			entry_free(at);
+			return;
+		}
 }
 
 static void put(const struct mk_jid *u, unsigned kind, bool fake, const void *data, size_t n,
 	uint64_t ticket, uint32_t seconds_left)
 {
-	unsigned b = bucket_of(u), at = fake ? 0 : FAKES, end = fake ? FAKES : WAYS;
-	uint16_t jid_n = jid_bytes(u, kind);
-	struct entry **way = cache[b];
+	unsigned b = bucket_of(u);
 
 	if (n > UINT8_MAX)             /* keys of SHA-512 with a long salt are read each time */
 		return;
-	struct entry *e = mk_alloc(sizeof *e + jid_n + n);
-	e->hash = u->bare_hash;
-	e->until = seconds() + seconds_left;
-	e->jid_n = jid_n;
-	e->data_n = (uint8_t)n;
-	e->kind = (uint8_t)kind;
-	memcpy(e->bytes, u->text, jid_n);
-	memcpy(e->bytes + jid_n, data, n);
+	struct entry *e = mk_alloc(sizeof *e + n + (has_jid(kind) ? u->bare_n + 1u : 0));
+	*e = (struct entry){ .until = seconds() + seconds_left, .tag = tag_of(u) & 0x7fff, .is_fake = fake,
+		.data_n = (uint8_t)n, .kind = (uint8_t)kind };
+	memcpy(e->bytes, data, n);
+	if (has_jid(kind))
+		memcpy(e->bytes + n, u->text, u->bare_n);
 	pthread_mutex_lock(&lock[b % LOCKS].m);
 	if (lock[b % LOCKS].forgets == ticket) {
-		for (unsigned i = 0; i < WAYS; i++)
-			if (entry_is(way[i], u, kind))
-				entry_free(&way[i]);
-		/* Use a free slot, or else evict the oldest entry. */
-		for (unsigned i = at; i < end; i++)
-			if (way[at] != NULL && (way[i] == NULL ||
-			    (int32_t)(way[i]->until - way[at]->until) < 0))
-				at = i;
-		entry_free(&way[at]);
-		way[at] = e;
-		e = NULL;
+		struct entry **former = find(u, kind);
+
+		if (*former != NULL)
+			entry_free(former);
+		e->older = cache[b];
+		cache[b] = e;
+		trim(&cache[b], fake);
+	} else {
+		entry_free(&e);
 	}
 	pthread_mutex_unlock(&lock[b % LOCKS].m);
-	entry_free(&e);
 }
 
 void mk_login_cache_put(const struct mk_jid *u, unsigned kind, bool fake, const void *data,
@@ -168,15 +183,23 @@ void mk_login_cache_put_for(const struct mk_jid *u, unsigned kind, const void *d
 	put(u, kind, false, data, n, ticket, seconds_left);
 }
 
+/* Under the lock. */
+static void free_entries_of(const struct mk_jid *u, bool keeps_verifier)
+{
+	for (struct entry **at = &cache[bucket_of(u)]; *at != NULL;)
+		if (entry_is(*at, u, (*at)->kind) && !(keeps_verifier && (*at)->kind == MK_CACHED_VERIFIER))
+			entry_free(at);
+		else
+			at = &(*at)->older;
+}
+
 void mk_account_forget(const struct mk_jid *u)
 {
 	unsigned b = bucket_of(u);
 
 	pthread_mutex_lock(&lock[b % LOCKS].m);
 	lock[b % LOCKS].forgets++;
-	for (unsigned i = 0; i < WAYS; i++)
-		if (cache[b][i] != NULL && entry_is(cache[b][i], u, cache[b][i]->kind))
-			entry_free(&cache[b][i]);
+	free_entries_of(u, false);
 	pthread_mutex_unlock(&lock[b % LOCKS].m);
 }
 
@@ -186,8 +209,8 @@ void mk_account_forget_all(void)
 		pthread_mutex_lock(&lock[l].m);
 		lock[l].forgets++;
 		for (unsigned b = l; b < BUCKETS; b += LOCKS)
-			for (unsigned i = 0; i < WAYS; i++)
-				entry_free(&cache[b][i]);
+			while (cache[b] != NULL)
+				entry_free(&cache[b]);
 		pthread_mutex_unlock(&lock[l].m);
 	}
 }
@@ -201,10 +224,7 @@ void mk_login_cache_forget_keys(const struct mk_jid *u, uint64_t *ticket)
 	pthread_mutex_lock(&lock[b % LOCKS].m);
 	if (lock[b % LOCKS].forgets++ == *ticket)
 		++*ticket;
-	for (unsigned i = 0; i < WAYS; i++)
-		if (cache[b][i] != NULL && cache[b][i]->kind != MK_CACHED_VERIFIER &&
-		    entry_is(cache[b][i], u, cache[b][i]->kind))
-			entry_free(&cache[b][i]);
+	free_entries_of(u, true);
 	pthread_mutex_unlock(&lock[b % LOCKS].m);
 }
 
