@@ -3,6 +3,9 @@
  *
  * Threads are started one by one, whenever a job comes and none is idle, up to
  * the pool's bound; they stay until the pool is freed. Any thread submits.
+ *
+ * A job wakes the thread that has slept for the shortest time. That one has warm caches, in the processor
+ * and in its database connection, and under a light load the others need no memory for theirs.
  */
 #include <meerkat/log.h>
 #include "base/assert.h"
@@ -16,6 +19,13 @@
 #include "loop/job.h"
 #include "loop/quiesce.h"
 
+struct thread {
+	struct mk_pool *pool;
+	pthread_t id;
+	pthread_cond_t wake;
+	struct mk_list node;           /* in sleepers, until it is woken        */
+};
+
 struct mk_pool {
 	/* fixed */
 	char *name;
@@ -24,13 +34,14 @@ struct mk_pool {
 	void *arg;
 	unsigned max;
 	uint32_t wait_metric;
-	pthread_t *thread;             /* max of them                           */
+	struct thread *thread;         /* max of them                           */
 	/* under the lock */
 	pthread_mutex_t lock;
-	pthread_cond_t cond;
+	struct mk_list sleepers;       /* of thread, the latest first           */
 	struct mk_list queue;          /* of mk_job, FIFO                       */
 	struct mk_map flows;
 	unsigned queued, deferred, started, idle;
+	unsigned waking;               /* idle, but no longer in sleepers       */
 	bool is_closing;
 };
 
@@ -135,13 +146,41 @@ static bool enqueue(struct mk_pool *p, struct mk_list *job)
 	p->queued++;
 	if (p->queued <= p->idle || p->started == p->max || p->is_closing)
 		return true;
-	if (mk_thread_start(&p->thread[p->started], p->name, job_thread, p) != 0) {
+	if (mk_thread_start(&p->thread[p->started].id, p->name, job_thread, &p->thread[p->started]) != 0) {
 		/* Without a first one nothing would ever be done. */
 		mk_assert(p->started > 0);
 		return false;
 	}
 	p->started++;
 	return true;
+}
+
+/* The thread to wake for a new job, or NULL if none sleeps or enough are waking. */
+static struct thread *take_sleeper(struct mk_pool *p)
+{
+	if (p->queued <= p->waking || mk_list_empty(&p->sleepers))
+		return NULL;
+	p->waking++;
+	return MK_CONTAINER(mk_list_pop(&p->sleepers), struct thread, node);
+}
+
+static void wake(struct thread *t)
+{
+	if (t != NULL)
+		pthread_cond_signal(&t->wake);
+}
+
+static void sleep_until_woken(struct thread *t)
+{
+	struct mk_pool *p = t->pool;
+
+	mk_list_unshift(&p->sleepers, &t->node);
+	while (mk_list_linked(&t->node) && !p->is_closing)
+		pthread_cond_wait(&t->wake, &p->lock);
+	if (mk_list_linked(&t->node))
+		mk_list_remove(&t->node);
+	else
+		p->waking--;
 }
 
 /* NULL: the job is not subject to a share. */
@@ -194,7 +233,7 @@ static void flow_go_on(struct mk_pool *p, struct flow *f)
 	}
 	while ((n = admit(p, f)) != NULL) {    /* its rivals have gone      */
 		enqueue(p, n);
-		pthread_cond_signal(&p->cond);
+		wake(take_sleeper(p));
 	}
 	if (f->admitted == 0) {
 		mk_map_remove(&p->flows, &f->node);
@@ -206,7 +245,8 @@ static void flow_go_on(struct mk_pool *p, struct flow *f)
 
 static void *job_thread(void *arg)
 {
-	struct mk_pool *p = arg;
+	struct thread *self = arg;
+	struct mk_pool *p = self->pool;
 	struct mk_quiet quiet;
 	struct mk_list *n;
 	struct flow *f;
@@ -221,7 +261,7 @@ static void *job_thread(void *arg)
 			p->idle++;
 			mk_quiet_idle(&quiet);
 			while (mk_list_empty(&p->queue) && !p->is_closing)
-				pthread_cond_wait(&p->cond, &p->lock);
+				sleep_until_woken(self);
 			mk_quiet_busy(&quiet);
 			p->idle--;
 		}
@@ -258,7 +298,11 @@ struct mk_pool *mk_pool_new(const char *name, unsigned threads,
 	p->max = threads;
 	p->thread = mk_alloc(threads * sizeof(*p->thread));
 	pthread_mutex_init(&p->lock, NULL);
-	pthread_cond_init(&p->cond, NULL);
+	for (unsigned i = 0; i < threads; i++) {
+		p->thread[i].pool = p;
+		pthread_cond_init(&p->thread[i].wake, NULL);
+	}
+	mk_list_init(&p->sleepers);
 	mk_list_init(&p->queue);
 	mk_metric_label(&label, "pool", mk_strz(name));
 	p->wait_metric = mk_metric_id("meerkat_job_wait_usec",
@@ -277,13 +321,15 @@ void mk_pool_free(struct mk_pool **p)
 	*p = NULL;
 	pthread_mutex_lock(&gone->lock);
 	gone->is_closing = true;
-	pthread_cond_broadcast(&gone->cond);
+	for (unsigned i = 0; i < gone->started; i++)
+		wake(&gone->thread[i]);
 	pthread_mutex_unlock(&gone->lock);
 	for (unsigned i = 0; i < gone->started; i++)
-		pthread_join(gone->thread[i], NULL);
+		pthread_join(gone->thread[i].id, NULL);
 	mk_assert(mk_list_empty(&gone->queue));
 	mk_map_fini(&gone->flows);
-	pthread_cond_destroy(&gone->cond);
+	for (unsigned i = 0; i < gone->max; i++)
+		pthread_cond_destroy(&gone->thread[i].wake);
 	pthread_mutex_destroy(&gone->lock);
 	mk_free(gone->thread);
 	mk_free(gone->name);
@@ -294,6 +340,7 @@ void mk_pool_submit(struct mk_pool *p, struct mk_job *j)
 {
 	bool is_short = false, has_done = j->done != NULL;
 	struct mk_list *next = &j->node;
+	struct thread *sleeper;
 	struct flow *f;
 
 	mk_assert(!has_done || mk_self != NULL);
@@ -316,13 +363,14 @@ void mk_pool_submit(struct mk_pool *p, struct mk_job *j)
 	}
 	if (next != NULL)
 		is_short = !enqueue(p, next);
+	sleeper = take_sleeper(p);
 	/* Who wakes while the lock is held sleeps again at once. But a job without a done may
 	 * be the pool's last, which ends behind it. */
 	if (!has_done)
-		pthread_cond_signal(&p->cond);
+		wake(sleeper);
 	pthread_mutex_unlock(&p->lock);
-	if (has_done && next != NULL)
-		pthread_cond_signal(&p->cond);
+	if (has_done)
+		wake(sleeper);
 	if (is_short)
 		mk_log(NULL, MK_WARN, "a job thread could not be started", "pool=%s", p->name);
 }
