@@ -25,8 +25,9 @@ int64_t mk_first_copy(const struct mk_stanza *s, const struct mk_jid *to)
 	uint64_t message, resource;
 	mk_usec now;
 
+	/* A compact stanza is a broadcast, and looking into it would parse it. */
 	if (mk_jid_is_bare(to) || s->type == MK_TYPE_GROUPCHAT || s->from == NULL ||
-	    mk_elem_child(mk_stanza_elem(s), "x", NS_MUC_USER) == NULL)
+	    mk_stanza_is_compact(s) || mk_elem_child(mk_stanza_elem(s), "x", NS_MUC_USER) == NULL)
 		return 0;
 	const uint64_t parts[] = { mk_jid_hash(to), mk_hash_bytes(s->from->text, s->from->full_n),
 		mk_hash_str(mk_strz(s->id != NULL ? s->id : "")),

@@ -105,7 +105,8 @@ static void test_guards_do_not_parse_a_last_item(void **state)
 {
 	static const char *const wanted[] = { "urn:xmpp:sid:0", "urn:xmpp:hints", "urn:xmpp:carbons:2",
 		"urn:meerkat:pubsub", "http://jabber.org/protocol/muc#user", MK_NS_ROOM_NOTICE,
-		"http://jabber.org/protocol/pubsub", "http://jabber.org/protocol/amp" };
+		"http://jabber.org/protocol/pubsub", "http://jabber.org/protocol/amp",
+		"urn:xmpp:message-retract:1", "urn:xmpp:fasten:0", "urn:xmpp:jingle-message:0" };
 	struct mk_stanza *c = compact("<message xmlns='jabber:client' type='headline'>"
 		"<event xmlns='http://jabber.org/protocol/pubsub#event'/><delay xmlns='urn:xmpp:delay'/>"
 		"</message>");

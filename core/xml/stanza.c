@@ -674,6 +674,7 @@ static struct mk_shared *wire_of(struct mk_stanza *s)
 
 	if (wire != NULL)
 		return wire;
+	mk_buf_need(&b, 1000);         /* nearly all fit                        */
 	mk_elem_render_rest(&b, s->root, true);
 	wire = mk_shared_new(b.p, b.n);
 	mk_buf_free(&b);

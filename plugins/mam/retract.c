@@ -8,6 +8,7 @@
  * A retraction that storage can't carry out is appended to a table of its own, like a message, and
  * carried out from there later.
  */
+#include <meerkat/compact.h>
 #include <stdatomic.h>
 
 #include "moved.h"
@@ -41,7 +42,15 @@ static struct wish wish_of(const struct mk_stanza *s)
 	return w;
 }
 
-bool is_retraction(const struct mk_stanza *s) { return wish_of(s).xmlns != NULL; }
+bool is_retraction(const struct mk_stanza *s)
+{
+	/* A login gets its contacts' last PEP items as compact headlines, which wish_of would parse. */
+	if (mk_stanza_type(s) == MK_TYPE_HEADLINE &&
+	    mk_stanza_child(s, "retract", "urn:xmpp:message-retract:1") == NULL &&
+	    mk_stanza_child(s, "apply-to", "urn:xmpp:fasten:0") == NULL)
+		return false;
+	return wish_of(s).xmlns != NULL;
+}
 
 /* True if xml can't contain id: an id that needs no escaping would appear literally. */
 static bool can_skip(struct mk_str xml, const char *id)

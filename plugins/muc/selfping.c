@@ -201,11 +201,14 @@ static enum mk_verdict on_presence(struct mk_inst *i, struct mk_ev_stanza *ev)
 	struct mk_session *s;
 	struct visit *v;
 
-	if (ev->entity == NULL || ev->from == NULL || mk_jid_is_bare(ev->to) ||
-	    !has_status(ev->stanza, "110"))
+	if (ev->entity == NULL || ev->from == NULL || mk_jid_is_bare(ev->to))
 		return MK_NEXT;
 	s = mk_entity_session(ev->entity, mk_jid_resource(ev->to));
-	if (s == NULL || !is_occupant_address(i, ev->from))
+	/* Available presence matters only to an existing entry. Its status codes would have to be parsed. */
+	if (s == NULL ||
+	    (mk_stanza_type(ev->stanza) != MK_TYPE_UNAVAILABLE && visit_find(s, ev->from) == NULL))
+		return MK_NEXT;
+	if (!has_status(ev->stanza, "110") || !is_occupant_address(i, ev->from))
 		return MK_NEXT;
 	if (mk_stanza_type(ev->stanza) != MK_TYPE_UNAVAILABLE) {
 		v = visit_find(s, ev->from);

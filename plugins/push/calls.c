@@ -4,6 +4,7 @@
 #include "calls.h"
 
 #include <meerkat/cache.h>
+#include <meerkat/compact.h>
 #include <meerkat/hash.h>
 
 #include "peers.h"
@@ -31,7 +32,7 @@ static void call_free(void *value)
 
 const struct mk_elem *call_element(const struct mk_stanza *s)
 {
-	const struct mk_elem *e = mk_elem_child(mk_stanza_elem(s), NULL, NS_CALL);
+	const struct mk_elem *e = mk_stanza_child(s, NULL, NS_CALL);
 	const char *id = e != NULL ? mk_elem_attr(e, "id") : NULL;
 
 	return id != NULL && strlen(id) <= ID_MAX && mk_stanza_type(s) != MK_TYPE_GROUPCHAT ? e : NULL;

@@ -93,15 +93,18 @@ static bool is_room_status(const struct mk_stanza *s)
 
 bool push_is_notable(const struct mk_stanza *s)
 {
-	const struct mk_elem *e = mk_stanza_elem(s);
 	enum mk_stanza_type type = mk_stanza_type(s);
+	const struct mk_elem *e;
 
 	if (type == MK_TYPE_ERROR)
 		return false;
-	if (mk_elem_child(e, "propose", "urn:xmpp:jingle-message:0") != NULL)
+	if (mk_stanza_child(s, "propose", "urn:xmpp:jingle-message:0") != NULL)
 		return true;
-	if (type == MK_TYPE_HEADLINE || mk_elem_child(e, "no-store", NS_HINTS) != NULL || is_retraction(e) ||
-	    is_history(s) || is_room_status(s))
+	if (type == MK_TYPE_HEADLINE)
+		return false;
+	e = mk_stanza_elem(s);
+	if (mk_elem_child(e, "no-store", NS_HINTS) != NULL || is_retraction(e) || is_history(s) ||
+	    is_room_status(s))
 		return false;
 	return mk_elem_child_text(e, "body", NULL).n != 0 || is_invitation(e) ||
 	       (push_is_encrypted(e) && !is_key_transport(e));

@@ -167,7 +167,8 @@ static bool is_call_data(const struct mk_inst *i, const struct mk_stanza *s)
 {
 	const struct push_conf *c = mk_inst_conf(i);
 
-	return c->calls == CALLS_HINTS && call_element(s) != NULL && mk_stanza_child(s, "body", NULL) == NULL;
+	return c->calls == CALLS_HINTS && call_element(s) != NULL &&
+	       mk_elem_child(mk_stanza_elem(s), "body", NULL) == NULL;
 }
 
 /* Which devices are told. A client's own device is the one that it has enabled last. */
