@@ -44,23 +44,40 @@ static void add_blocked(const char *jid, void *arg)
 	mk_elem_set(mk_elem_add(arg, "item", NULL), "jid", jid);
 }
 
+struct get { struct mk_elem *answer; uint64_t mark, version; };
+
 static int get_work(struct mk_inst *i, struct mk_iq_req *r, struct mk_store *st)
 {
-	struct mk_elem *d, *answer = mk_elem_new(mk_iq_arena(r), "blocklist", NS_BLOCKING);
-	uint64_t version;
+	struct get *g = *mk_iq_data(r);
+	struct mk_elem *d;
 
-	(void)i;
-	if (document_read(st, mk_iq_to(r), &d, &version) != MK_STORE_OK)
+	g->mark = memory_mark(i, mk_iq_to(r));
+	if (document_read(st, mk_iq_to(r), &d, &g->version) != MK_STORE_OK)
 		return -MK_EIO;
-	document_each_blocked(d, add_blocked, answer);
-	mk_iq_result(r, answer);
+	g->answer = mk_elem_new(mk_iq_arena(r), "blocklist", NS_BLOCKING);
+	document_each_blocked(d, add_blocked, g->answer);
 	return 0;
+}
+
+/* Clients ask before their first presence, which then need not find out again that there are no lists. */
+static void get_done(struct mk_inst *i, struct mk_iq_req *r, int err)
+{
+	const struct get *g = *mk_iq_data(r);
+	struct mk_entity *e = mk_entity_find(mk_iq_to(r));
+	struct lists *none = NULL;
+
+	if (err < 0)
+		return;
+	if (g->version == MK_NEW && e != NULL && !memory_has_last(e))
+		memory_put(i, e, mk_iq_to(r), &none, g->mark);
+	mk_iq_result(r, g->answer);
 }
 
 static enum mk_verdict on_get(struct mk_inst *i, struct mk_iq_req *r)
 {
 	(void)i;
-	return mk_iq_job(r, get_work);
+	*mk_iq_data(r) = mk_arena_alloc(mk_iq_arena(r), sizeof(struct get));
+	return mk_iq_job_then(r, get_work, get_done);
 }
 
 /* ---- blocking and unblocking (3.3 to 3.5) ------------------------------------------------------- */
