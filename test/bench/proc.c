@@ -7,30 +7,17 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 static int64_t cpu_us(pid_t pid)
 {
-	char path[64], line[1024];
-	unsigned long long user, system;
-	const char *p;
-	size_t n;
-	FILE *f;
+	struct timespec used;
+	clockid_t clock;
 
-	snprintf(path, sizeof(path), "/proc/%d/stat", (int)pid);
-	f = fopen(path, "re");
-	if (!f)
+	if (clock_getcpuclockid(pid, &clock) != 0 || clock_gettime(clock, &used) != 0)
 		return -1;
-	n = fread(line, 1, sizeof(line) - 1, f);
-	fclose(f);
-	line[n] = '\0';
-	/* the name, in parentheses, can hold anything: count from the last ')' */
-	p = strrchr(line, ')');
-	if (!p || sscanf(p + 1, " %*c %*d %*d %*d %*d %*d %*u %*u %*u %*u %*u %llu %llu",
-	                 &user, &system) != 2)
-		return -1;
-	return (int64_t)((user + system) * 1000000 /
-	                 (unsigned long long)sysconf(_SC_CLK_TCK));
+	return (int64_t)used.tv_sec * 1000000 + used.tv_nsec / 1000;
 }
 
 /* The number after key, in a file of /proc/PID whose lines are "key value". */

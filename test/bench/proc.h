@@ -10,7 +10,7 @@
 
 /*
  * CPU time (user and system, all threads, ended ones too) of the processes,
- * in microseconds; -1 when one can't be read. Its grain is one clock tick.
+ * in microseconds; -1 when one can't be read.
  */
 int64_t proc_cpu_us(const pid_t *pids, size_t n);
 
