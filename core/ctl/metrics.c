@@ -6,16 +6,15 @@
  */
 #include "ctl/ctl.h"
 
-#include <dirent.h>
 #include <stdio.h>
 #include <sys/resource.h>
-#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "base/metric.h"
 #include "base/version.h"
 #include "ctl/server.h"
+#include "net/descriptors.h"
 #include "base/ban.h"
 
 /* With more domains than this, only certificates that expire soon are reported. */
@@ -36,23 +35,6 @@ static void memory_bytes(int64_t *virtual_out, int64_t *resident_out)
 	}
 	*virtual_out = (int64_t)pages * sysconf(_SC_PAGESIZE);
 	*resident_out = (int64_t)resident * sysconf(_SC_PAGESIZE);
-}
-
-/* Newer kernels tell the number by the folder's size; else its entries are counted. */
-static int64_t open_files(void)
-{
-	struct stat st;
-	int64_t n = 0;
-	DIR *d;
-
-	if (stat("/proc/self/fd", &st) == 0 && st.st_size > 0)
-		return st.st_size;
-	d = opendir("/proc/self/fd");
-	while (d != NULL && readdir(d) != NULL)
-		n++;
-	if (d != NULL)
-		closedir(d);
-	return n > 3 ? n - 3 : 0;      /* ".", "..", and the folder itself      */
 }
 
 int64_t mk_resident_bytes(void)
@@ -89,7 +71,7 @@ static void write_process(struct mk_metrics *out)
 	one(out, "process_max_fds", "Files and connections that the server may have open.", MK_GAUGE,
 		"", (int64_t)files.rlim_cur);
 	one(out, "process_open_fds", "Files and connections that the server has open.", MK_GAUGE, "",
-		open_files());
+		mk_descriptors_open());
 	one(out, "process_resident_memory_bytes", "Memory that the server holds in RAM.", MK_GAUGE, "",
 		resident);
 	one(out, "process_virtual_memory_bytes", "Address space of the server.", MK_GAUGE, "", all);

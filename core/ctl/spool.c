@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 #include <meerkat/backend.h>
+#include <meerkat/descriptors.h>
 #include <meerkat/jid.h>
 #include "base/list.h"
 #include "base/ban.h"
@@ -86,7 +87,7 @@ static void move_to_spool(struct mk_cmd *c, struct mk_cmd_output *o)
 		return;
 	}
 	if (o->spool->fd < 0)
-		o->spool->fd = open_file();
+		o->spool->fd = o->owner != NULL ? mk_descriptor_admit(open_file()) : open_file();
 	if (o->spool->fd < 0 || !append(o->spool, &o->rows))
 		mk_cmd_fail(c, -MK_EIO, "the answer can't be written to a temporary file: %s",
 			strerror(errno));

@@ -36,6 +36,7 @@
 #include "main/requirements.h"
 #include "main/slow_replay.h"
 #include "net/handshake.h"
+#include "net/reclaim.h"
 #include "net/ring.h"
 #include "route/route.h"
 #include "route/unarchived.h"
@@ -48,6 +49,7 @@
 #include "account/rights.h"
 #include "store/journal.h"
 #include "store/store.h"
+#include "stream/consumer.h"
 #include "stream/stream.h"
 #include "base/ban.h"
 
@@ -442,6 +444,8 @@ static int start_all(struct mk_patience *p, struct mk_diag *d)
 	for (size_t i = 0; i < c->type_count; i++)
 		mk_type_settings(mk_host_type_add(c->types[i].name), &c->types[i]);
 	mk_app_set_limits(c);
+	mk_conn_consumer = mk_stream_consumer;
+	mk_reclaim_init();
 	wants_rings = c->io_uring && mk_ring_is_safe();
 	if ((r = mk_app_start_workers(mk_app_workers(c), d)) < 0)
 		return r;

@@ -3,6 +3,9 @@ libcore_a_SOURCES += core/net/address.h core/net/conn.h core/net/connect.h core/
 	core/net/shaper.h \
 	core/net/address.c core/net/conn.c core/net/connect.c core/net/handshake.c core/net/limit.c \
 	core/net/listen.c core/net/out.c core/net/proxy.c core/net/ring.c core/net/shaper.c
+libcore_a_SOURCES += core/net/consumers.c core/net/consumers.h core/net/descriptors.c core/net/descriptors.h \
+	core/net/reclaim.c core/net/reclaim.h
+pkginclude_HEADERS += core/include/meerkat/descriptors.h
 EXTRA_DIST += core/net/README.md core/net/proxy_fuzz.c core/net/proxy_fuzz.seeds
 
 if HAVE_CMOCKA

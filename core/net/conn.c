@@ -20,6 +20,7 @@
 #include "base/metric.h"
 #include "loop/defer.h"
 #include "net/conn.h"
+#include "net/consumers.h"
 #include "net/handshake.h"
 #include "net/ring.h"
 #include "tls/tls.h"
@@ -657,6 +658,7 @@ void mk_conn_hear_out(struct mk_conn *c)
 static void destroy(struct mk_conn *c)
 {
 	mk_watch_set(&c->watch, 0);
+	mk_socket_untrack(&c->watch);
 	if (is_aside(c)) {
 		mk_handshake_forsake(c->extra->aside);
 		c->watch.fd = -1;
@@ -761,6 +763,7 @@ static void arrive(struct mk_msg *m)
 
 	c->worker = (uint16_t)mk_self->index;
 	c->flags &= ~MOVING;
+	mk_socket_track(&c->watch);
 	if (t->unread_n > 0) {
 		c->flags |= KEPT;
 	} else {
@@ -785,6 +788,7 @@ static void depart(struct mk_conn *c)
 	mk_wtimer_stop(&c->extra->timer);
 	mk_defer_cancel(&c->extra->read);      /* the other worker's watch reports it again */
 	mk_list_remove(&c->flush.node);
+	mk_socket_untrack(&c->watch);
 	mk_worker_post(t->to, &t->msg);
 }
 
@@ -824,6 +828,7 @@ bool mk_conn_can_hand_over(const struct mk_conn *c)
 void mk_conn_hand_over(struct mk_conn *c, struct mk_conn *to)
 {
 	mk_assert(mk_conn_can_hand_over(c) && c->watch.wants == 0 && to->watch.fd < 0 && to->flags == 0);
+	mk_socket_untrack(&c->watch);
 	to->watch.fd = c->watch.fd;
 	to->tls = c->tls;
 	to->flags = c->flags & KEPT;
@@ -1107,8 +1112,28 @@ static bool is_last(const struct mk_watch *w)
 {
 	return MK_CONTAINER((struct mk_watch *)w, struct mk_conn, watch)->flags & CLOSING;
 }
-static const struct mk_watch_ops watch_ops = { .event = on_event, .soon = on_soon, .is_last = is_last,
-	.reads_all = true };
+
+static struct mk_consumer consumer(struct mk_watch *w)
+{
+	const struct mk_conn *c = MK_CONTAINER(w, struct mk_conn, watch);
+
+	if (c->flags & (CLOSING | BROKEN))
+		return (struct mk_consumer){ .kind = MK_CONSUMER_CLOSING };
+	if (mk_conn_consumer == NULL)
+		return (struct mk_consumer){ .kind = MK_CONSUMER_SERVER };
+	return mk_conn_consumer(c);
+}
+
+static void evict(struct mk_watch *w)
+{
+	struct mk_conn *c = MK_CONTAINER(w, struct mk_conn, watch);
+
+	fail_by(c, EMFILE);
+	tend_in_this_turn(c);
+}
+
+static const struct mk_socket_ops socket_ops = { .consumer = consumer, .evict = evict,
+	.watch = { .event = on_event, .soon = on_soon, .is_last = is_last, .reads_all = true } };
 
 static void on_timer(struct mk_wtimer *t)
 {
@@ -1135,13 +1160,14 @@ void mk_conn_init(struct mk_conn *c, int fd, const struct mk_conn_ops *ops,
 	c->worker = (uint16_t)mk_self->index;
 	c->out.limit = out_limit;
 	c->flush.run = at_turn_end;
-	mk_watch_init(&c->watch, fd, &watch_ops);
+	mk_watch_init(&c->watch, fd, &socket_ops.watch);
 }
 
 void mk_conn_start(struct mk_conn *c)
 {
 	mk_assert(c->worker == mk_self->index);
 	c->flags |= STARTED;
+	mk_socket_track(&c->watch);
 	settle(c);
 }
 

@@ -10,6 +10,8 @@
 #include <unistd.h>
 #include "net/address.h"
 #include "net/connect.h"
+#include "net/consumers.h"
+#include "net/descriptors.h"
 #include "base/ban.h"
 
 #define HEAD_START_MS 250
@@ -36,6 +38,7 @@ static void give_up(struct attempt *a)
 	if (a->watch.fd < 0)
 		return;
 	mk_watch_set(&a->watch, 0);
+	mk_socket_untrack(&a->watch);
 	close(a->watch.fd);
 	a->watch.fd = -1;
 	a->reach->open--;
@@ -58,11 +61,12 @@ static bool begin(struct attempt *a)
 {
 	int fd = socket(a->to.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0), on = 1;
 
-	if (fd < 0) {
+	if ((fd = mk_descriptor_admit(fd)) < 0) {
 		a->reach->error = errno;
 		return false;
 	}
 	a->watch.fd = fd;
+	mk_socket_track(&a->watch);
 	a->reach->open++;
 	if (setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on) == 0 &&
 	    (connect(fd, (const struct sockaddr *)&a->to, a->to_n) == 0 || errno == EINPROGRESS) &&
@@ -114,6 +118,7 @@ static void on_event(struct mk_watch *w, unsigned what)
 	(void)what;
 	if (getsockopt(fd, SOL_SOCKET, SO_ERROR, &r->error, &n) == 0 && r->error == 0) {
 		mk_watch_set(w, 0);
+		mk_socket_untrack(w);
 		w->fd = -1;            /* the callback owns it now              */
 		r->open--;
 		tell(r, fd, (unsigned)(a - r->attempt));
@@ -126,7 +131,15 @@ static void on_event(struct mk_watch *w, unsigned what)
 			tell(r, -r->error, 0);
 }
 
-static const struct mk_watch_ops watch_ops = { .event = on_event };
+static struct mk_consumer consumer(struct mk_watch *w)
+{
+	(void)w;
+	return (struct mk_consumer){ .kind = MK_CONSUMER_CONNECTING };
+}
+
+static void evict(struct mk_watch *w) { tell(MK_CONTAINER(w, struct attempt, watch)->reach, -EMFILE, 0); }
+
+static const struct mk_socket_ops socket_ops = { { .event = on_event }, consumer, evict };
 
 int mk_reach(const struct mk_link_at *to, unsigned n, int64_t last_ms, mk_reached_fn *fn, void *data,
 	struct mk_reach **out)
@@ -140,7 +153,7 @@ int mk_reach(const struct mk_link_at *to, unsigned n, int64_t last_ms, mk_reache
 	for (unsigned k = 0; k < n; k++) {
 		struct attempt *a = &r->attempt[r->n];
 		a->reach = r;
-		mk_watch_init(&a->watch, -1, &watch_ops);
+		mk_watch_init(&a->watch, -1, &socket_ops.watch);
 		a->to_n = mk_addr_make(to[k].address, to[k].port, &a->to);
 		if (a->to_n == 0 || to[k].address[0] == '\0' || to[k].port == 0)
 			error = -MK_EINVAL;

@@ -17,15 +17,18 @@
 #include "base/log.h"
 #include "base/metric.h"
 #include "net/address.h"
+#include "net/descriptors.h"
 #include "net/limit.h"
 #include "net/listen.h"
 #include "net/proxy.h"
+#include "net/reclaim.h"
 #include "base/ban.h"
 
 static _Atomic unsigned accepted_by_all;
 
 #define ACCEPTS_PER_TURN 64
 #define PAUSE_MS 100                   /* without descriptors, memory or room */
+#define RECLAIM_MS 2                   /* while descriptors are being freed */
 #define PROXY_MS 5000                  /* for a whole header                */
 #define SHED_LOG_USEC 10000000         /* between two log lines             */
 
@@ -52,7 +55,7 @@ struct mk_listener {
 	unsigned trusted_n;
 	uint32_t per_address, accepts_per_second;
 	uint16_t port;
-	bool proxy;
+	bool proxy, is_for_own_servers;
 	uint32_t m_accepted, m_many, m_fast, m_proxy, m_descriptors;   /* metrics */
 	unsigned lane_n;
 	struct lane *lanes;
@@ -198,16 +201,17 @@ static void newcomer_add(struct lane *lane, int fd, const struct mk_addr *peer)
 
 static void on_pause_end(struct mk_wtimer *t);
 
-static void lane_pause(struct lane *lane)
+static void lane_pause(struct lane *lane, int32_t ms)
 {
 	mk_watch_set(&lane->watch, 0);
-	mk_wtimer_start(&lane->pause, PAUSE_MS, on_pause_end);
+	mk_wtimer_stop_exact(&lane->pause);
+	mk_wtimer_start_exact(&lane->pause, ms, on_pause_end);
 }
 
 static void lane_go(struct lane *lane)
 {
 	if (mk_watch_set(&lane->watch, MK_WATCH_IN) < 0)
-		lane_pause(lane);
+		lane_pause(lane, PAUSE_MS);
 }
 
 static void on_pause_end(struct mk_wtimer *t)
@@ -250,6 +254,18 @@ static void lane_shed(struct lane *lane)
 	}
 }
 
+static void take(struct lane *lane, int fd, const struct mk_addr *peer)
+{
+	struct mk_listener *l = lane->l;
+
+	if ((l->is_for_own_servers ? mk_descriptor_admit(fd) : mk_descriptor_admit_client(fd)) < 0)
+		mk_metric_bump(l->m_descriptors, 1);
+	else if (l->proxy && is_trusted(l, peer))
+		newcomer_add(lane, fd, peer);
+	else
+		admit(l, fd, peer);
+}
+
 static void on_accept(struct mk_watch *w, unsigned events)
 {
 	struct lane *lane = MK_CONTAINER(w, struct lane, watch);
@@ -270,15 +286,17 @@ static void on_accept(struct mk_watch *w, unsigned events)
 		int fd;
 
 		if (lane->l->is_full != NULL && lane->l->is_full()) {
-			lane_pause(lane);
+			lane_pause(lane, PAUSE_MS);
+			return;
+		}
+		/* A paused node runs no timers, and must still accept health checks. */
+		if (mk_is_reclaiming() && !mk_self->poll.is_paused) {
+			lane_pause(lane, RECLAIM_MS);
 			return;
 		}
 		fd = accept_one(lane, &peer);
 		if (fd >= 0) {
-			if (lane->l->proxy && is_trusted(lane->l, &peer))
-				newcomer_add(lane, fd, &peer);
-			else
-				admit(lane->l, fd, &peer);
+			take(lane, fd, &peer);
 			continue;
 		}
 		switch (errno) {
@@ -286,8 +304,9 @@ static void on_accept(struct mk_watch *w, unsigned events)
 			return;
 		case EMFILE:
 		case ENFILE:
+			mk_reclaim(ACCEPTS_PER_TURN);
 			lane_shed(lane);
-			lane_pause(lane);
+			lane_pause(lane, PAUSE_MS);
 			return;
 		/* Errors of the connection, which is gone (accept(2)). */
 		case EINTR: case ECONNABORTED: case EPROTO: case ENETDOWN:
@@ -297,7 +316,7 @@ static void on_accept(struct mk_watch *w, unsigned events)
 		default:
 			mk_log(NULL, MK_ERROR, "accept failed", "listener=%s reason=%s",
 				lane->l->name, strerror(errno));
-			lane_pause(lane);
+			lane_pause(lane, PAUSE_MS);
 			return;
 		}
 	}
@@ -318,7 +337,7 @@ static void lane_close(struct lane *lane)
 	struct mk_list *n;
 
 	mk_watch_set(&lane->watch, 0);
-	mk_wtimer_stop(&lane->pause);
+	mk_wtimer_stop_exact(&lane->pause);
 	while ((n = mk_list_first(&lane->waiting)) != NULL) {
 		struct newcomer *c = MK_CONTAINER(n, struct newcomer, node);
 		newcomer_drop(c);
@@ -571,6 +590,7 @@ int mk_listener_start(const struct mk_listener_conf *conf, struct mk_diag *d,
 	l->accepts_per_second = conf->accepts_per_second;
 	l->port = conf->port;
 	l->proxy = conf->proxy;
+	l->is_for_own_servers = conf->is_for_own_servers;
 	if (read_trusted(l, conf->proxy_from, d) < 0)
 		goto fail;
 	l->lanes = mk_alloc(lanes * sizeof *l->lanes);

@@ -32,6 +32,7 @@ struct mk_listener_conf {
 	void (*accepted)(struct mk_listener *l, int fd, const struct mk_addr *peer);
 	void *arg;                     /* mk_listener_arg                       */
 	bool accepts_in_pause;         /* of the node (loop/pause.h)            */
+	bool is_for_own_servers;       /* may have descriptors that clients can't */
 };
 /* Before the first start: whether the port is free. A second server of the same user would
  * otherwise share it, and get half of the connections. -MK_EIO with a line in d. */

@@ -358,6 +358,7 @@ int mk_acceptor_start(const struct mk_config_listener *l, const struct mk_config
 		.is_exempt = is_exempt, .accepted = accepted, .arg = s,
 		.is_full = m == NULL ? mk_admission_is_full : NULL,
 		.accepts_in_pause = accepts_in_pause(s->transport),
+		.is_for_own_servers = has_own_certificate(s->transport),
 	};
 	r = l->is_sibling ? 0 : mk_listener_start(&lc, d, &s->listener);
 	mk_free(from);

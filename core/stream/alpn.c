@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "net/consumers.h"
 #include "net/limit.h"
 #include "tls/hello.h"
 #include "base/ban.h"
@@ -36,6 +37,7 @@ static _Thread_local uint32_t count;
 static void finish(struct pending *p, struct mk_acceptor *to)
 {
 	mk_watch_set(&p->watch, 0);
+	mk_socket_untrack(&p->watch);
 	mk_wtimer_stop(&p->timeout);
 	mk_wtimer_stop(&p->pause);
 	mk_list_remove(&p->node);
@@ -113,10 +115,19 @@ static void on_input(struct mk_watch *w, unsigned events)
 	mk_acceptor_unref(&to);
 }
 
+static struct mk_consumer consumer(struct mk_watch *w)
+{
+	const struct pending *p = MK_CONTAINER(w, struct pending, watch);
+
+	return (struct mk_consumer){ .kind = MK_CONSUMER_ADDRESS, .address = &p->peer };
+}
+
+static void evict(struct mk_watch *w) { finish(MK_CONTAINER(w, struct pending, watch), NULL); }
+
 void mk_alpn_dispatch(struct mk_acceptor *c, int fd, const struct mk_addr *peer)
 {
 	/* Edge-triggered, or the unread part of a ClientHello would keep the worker spinning. */
-	static const struct mk_watch_ops ops = { .event = on_input, .reads_all = true };
+	static const struct mk_socket_ops ops = { { .event = on_input, .reads_all = true }, consumer, evict };
 	struct pending *p = mk_alloc(sizeof *p);
 
 	if (count > 0 && mk_preauth_exceeds_limit(count + 1))
@@ -128,7 +139,8 @@ void mk_alpn_dispatch(struct mk_acceptor *c, int fd, const struct mk_addr *peer)
 	p->acceptor = c;
 	p->peer = *peer;
 	mk_wtimer_start(&p->timeout, mk_limits()->auth_timeout_ms, on_timeout);
-	mk_watch_init(&p->watch, fd, &ops);
+	mk_watch_init(&p->watch, fd, &ops.watch);
+	mk_socket_track(&p->watch);
 	if (mk_watch_set(&p->watch, MK_WATCH_IN) < 0)
 		finish(p, NULL);
 }

@@ -11,6 +11,7 @@
 
 #include "loop/worker.h"
 #include "net/limit.h"
+#include "net/descriptors.h"
 #include "base/ban.h"
 
 #define FRAME_MAX (1 << 20)
@@ -153,6 +154,10 @@ static int connect_to(struct mk_acceptor *c, const struct mk_addr *peer, const c
 
 	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, fds) < 0)
 		return -1;
+	if (mk_descriptor_admit_client(fds[1]) < 0) {
+		close(fds[0]);
+		return -1;
+	}
 	/* The entry has applied the limits for one address. Here the client is only counted. */
 	mk_limit_enter(peer, 0, 0, mk_self->now);
 	mk_limit_wait(peer, 0);

@@ -65,6 +65,7 @@ void mk_link_free(struct mk_link *l)
 	mk_acceptor_unref(&l->acceptor);
 	mk_free(l->see_other_uri);
 	mk_free(l->own);
+	mk_jid_unref(&l->consumer);
 	mk_free(l->carried_note);
 	l->magic = 0;
 	mk_free(l);

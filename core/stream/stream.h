@@ -187,6 +187,8 @@ struct mk_link {
 	struct reaching *reaching;     /* until one of its addresses answers    */
 	int reached;                   /* which one did; -1: none yet           */
 	bool is_undecided;             /* mk_link_accept_undecided, until its first byte */
+	bool is_essential;             /* this and the next: meerkat/descriptors.h */
+	struct mk_jid *consumer;       /* ref, or NULL                          */
 	uint64_t sent;                 /* bytes                                 */
 };
 #define MK_LINK_MAGIC 0x6c696e6bu

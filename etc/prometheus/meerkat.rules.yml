@@ -104,7 +104,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of the open files that it may have."
-          description: "Each client needs one. Raise LimitNOFILE in the systemd unit."
+          description: "`meerkatctl descriptors` shows who has them. Raise LimitNOFILE in the systemd unit."
 
       - alert: MeerkatTurnsSlow
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(meerkat_turn_seconds_bucket[5m]))) > 0.1

@@ -59,7 +59,7 @@ static void *unpack(struct mk_inst *i, struct mk_link *l, struct mk_stream *st, 
 	struct mk_str text;
 
 	s->stream = st;
-	s->is_known = s->has_begun = true;
+	s->has_begun = true;
 	unpack_text(u, s->sid, sizeof s->sid);
 	text = mk_unpack_str(u);
 	s->type = mk_strndup(text.p, text.n);

@@ -32,6 +32,7 @@ void session_free(struct session *s)
 	for (int k = 0; k <= HOLD_MAX; k++)
 		if (s->kept[k].answer != NULL)
 			answer_unref(&s->kept[k].answer);
+	mk_jid_unref(&s->account);
 	mk_free(s->type);
 	mk_free(s->from);
 	mk_buf_free(&s->out);
@@ -219,7 +220,7 @@ static void on_flush(struct mk_link *l)
 {
 	struct session *s = mk_link_data(l);
 
-	if (!s->is_known && mk_stream_jid(s->stream) != NULL)
+	if (s->account == NULL && mk_stream_jid(s->stream) != NULL)
 		session_set_known(s);
 	s->busy++;
 	while (s->stream != NULL && !s->moves && must_respond(s))

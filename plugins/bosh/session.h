@@ -25,7 +25,7 @@ struct session {
 	bool is_left;                  /* over, and its worker is through with it */
 	bool is_woken;                 /* one of those calls will wake it       */
 	bool moves;
-	bool is_known;                 /* its client has logged in              */
+	struct mk_jid *account;        /* ref, once its client has logged in    */
 	bool is_over;                  /* not in the table any more             */
 	/* fixed */
 	struct mk_inst *inst;

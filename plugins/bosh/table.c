@@ -7,6 +7,7 @@
 #include "session.h"
 
 #include <meerkat/cluster.h>
+#include <meerkat/descriptors.h>
 #include <pthread.h>
 
 /* For the way to the session's node and back, beyond the longest time that a request waits there. */
@@ -141,7 +142,7 @@ static bool must_wake(struct session *s)
 void session_set_known(struct session *s)
 {
 	pthread_mutex_lock(lock_of(s));
-	s->is_known = true;
+	s->account = mk_jid_ref(mk_stream_jid(s->stream));
 	pthread_mutex_unlock(lock_of(s));
 }
 
@@ -213,7 +214,9 @@ void session_continue(struct mk_inst *i, struct request *r)
 		s->came_end = &r->next;
 		wakes = must_wake(s);
 		worker = s->worker;
-		is_known = s->is_known;
+		is_known = s->account != NULL;
+		if (is_known && l != NULL)
+			mk_link_set_consumer(l, s->account);
 		is_at_home = is_known && !s->moves;
 	}
 	pthread_mutex_unlock(lock);

@@ -7,6 +7,7 @@
  */
 #include "component.h"
 
+#include <meerkat/descriptors.h>
 #include <meerkat/login.h>
 
 #include <string.h>
@@ -455,6 +456,7 @@ bool conn_may_prove(struct conn *c, const char *mechanism, bool is_right)
 	c->is_proved = true;
 	mk_timer_stop(&c->late);
 	mk_link_authenticated(l);
+	mk_link_set_consumer(l, c->host);
 	mk_metric_add(c->inst, M_OPEN, 1);
 	mk_metric_add(c->inst, M_ACCEPTED, 1);
 	return true;

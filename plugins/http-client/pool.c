@@ -15,6 +15,7 @@
 
 #include <meerkat/async.h>
 #include <meerkat/backoff.h>
+#include <meerkat/descriptors.h>
 
 #include "origin.h"
 #include "share.h"
@@ -311,8 +312,10 @@ static struct pool *pool_of(const struct request *r)
 	mk_list_init(&p->requests);
 	shares_init(&p->shares);
 	origins_init(&p->origins);
-	if (p->multi != NULL)
+	if (p->multi != NULL) {
 		curl_multi_setopt(p->multi, CURLMOPT_MAXCONNECTS, (long)IDLE_CONNECTIONS);
+		curl_multi_setopt(p->multi, CURLMOPT_MAX_TOTAL_CONNECTIONS, (long)mk_descriptors_per_pool());
+	}
 	if (p->multi == NULL || p->wake_fd < 0 || !thread_start(p)) {
 		pool_free(p);
 		return NULL;

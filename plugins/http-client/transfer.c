@@ -15,6 +15,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include <meerkat/descriptors.h>
 #include <meerkat/server.h>
 
 #include "address.h"
@@ -150,7 +151,7 @@ static curl_socket_t open_socket(void *data, curlsocktype purpose, struct curl_s
 		return CURL_SOCKET_BAD;
 	}
 	r->transfer->has_opened = *r->has_connected = true;
-	fd = socket(a->family, a->socktype | SOCK_CLOEXEC, a->protocol);
+	fd = mk_descriptor_admit(socket(a->family, a->socktype | SOCK_CLOEXEC, a->protocol));
 	/* A timeout ends only a stream of HTTP/2, so a dead connection would be reused for a long time. */
 	if (fd >= 0)
 		setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &limit, sizeof limit);

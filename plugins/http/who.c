@@ -8,6 +8,7 @@
  */
 #include "http.h"
 
+#include <meerkat/descriptors.h>
 #include <meerkat/login.h>
 #include <meerkat/server.h>
 #include <meerkat/svc/logins.h>
@@ -486,6 +487,7 @@ int http_authorize(struct mk_inst *i, const struct settings *s, struct mk_http_r
 		r->asker.address = mk_arena_strdup(r->arena, mk_link_remote(l));
 		find_rights(i, r);
 		mk_link_authenticated(l);
+		mk_link_set_consumer(l, r->account);
 		mk_login_succeeded(r->asker.address, scheme_of(r), r->name);
 	}
 	return !is_for_admin || is_whole_admin(r) ? 0 : 403;

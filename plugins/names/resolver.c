@@ -5,6 +5,7 @@
  */
 #include "names.h"
 
+#include <meerkat/descriptors.h>
 #include <stdio.h>
 #include <string.h>
 #include <unbound.h>
@@ -94,6 +95,17 @@ static void exempt_private_zones(const struct resolver *r, const struct settings
 		ub_ctx_set_option(r->ub, "domain-insecure:", s->unsigned_zones.v[k]);
 }
 
+/* The library opens a socket for each query, past mk_descriptor_admit. So it gets less than a pool may have,
+ * and can't use up the reserve. */
+static void limit_sockets(struct resolver *r)
+{
+	unsigned most = mk_descriptors_per_pool() / 8 + 16;
+	char text[16];
+
+	snprintf(text, sizeof text, "%u", most < 256 ? most : 256);
+	ub_ctx_set_option(r->ub, "outgoing-range:", text);
+}
+
 /* Returns an error of libunbound's. That would ask the root servers if it were told of no others. */
 static int configure(struct resolver *r, const struct settings *s)
 {
@@ -102,7 +114,7 @@ static int configure(struct resolver *r, const struct settings *s)
 	/* aggressive-nsec would deny names in private zones by the root's records. That a record is missing
 	 * is kept only for seconds: an operator may be creating it, and the resolver has a cache, too. */
 	static const char *const options[][2] = { { "do-not-query-localhost:", "no" },
-		{ "infra-keep-probing:", "yes" }, { "outgoing-range:", "256" }, { "rrset-cache-size:", "8m" },
+		{ "infra-keep-probing:", "yes" }, { "rrset-cache-size:", "8m" },
 		{ "msg-cache-size:", "4m" }, { "aggressive-nsec:", "no" },
 		{ "cache-max-negative-ttl:", "5" } };
 	const char *anchor = anchor_of(s);
@@ -111,6 +123,7 @@ static int configure(struct resolver *r, const struct settings *s)
 	ub_ctx_debugout(r->ub, NULL);
 	for (size_t k = 0; k < COUNT(options); k++)
 		ub_ctx_set_option(r->ub, options[k][0], options[k][1]);
+	limit_sockets(r);
 	exempt_private_zones(r, s);
 	for (uint32_t k = 0; k < s->resolver.n && error == 0; k++)
 		error = add_server(r, s->resolver.v[k]);

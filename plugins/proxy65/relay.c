@@ -7,6 +7,7 @@
  */
 #include "transfer.h"
 
+#include <meerkat/descriptors.h>
 #include <pthread.h>
 
 /* A link holds at most one read of its peer, or a few from another node, so this limit is never reached. */
@@ -365,6 +366,7 @@ static int activate(struct mk_inst *i, const struct activation *a)
 	for (int k = 0; k < 2 && t->conn[k] != NULL; k++) {
 		mk_timer_stop(&t->conn[k]->deadline);
 		mk_link_authenticated(t->conn[k]->link);
+		mk_link_set_consumer(t->conn[k]->link, a->requester);
 		mk_link_set_limits(t->conn[k]->link, OUTPUT_BYTES);
 		t->taken += mk_link_sent(t->conn[k]->link);
 	}

@@ -6,6 +6,7 @@
  */
 #include "conn.h"
 
+#include <meerkat/descriptors.h>
 #include <stdatomic.h>
 #include <stdio.h>
 
@@ -221,6 +222,7 @@ static void on_secured(struct mk_link *l)
 	}
 	c->has_heard = true;
 	mk_link_authenticated(l);
+	mk_link_set_essential(l);
 	mk_link_set_limits(l, OUTPUT_MAX);
 	if (!c->is_outgoing)
 		return;

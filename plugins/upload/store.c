@@ -13,6 +13,7 @@
 #include <meerkat/auth.h>
 #include <meerkat/backend.h>
 #include <meerkat/buf.h>
+#include <meerkat/descriptors.h>
 #include <meerkat/removal.h>
 #include <meerkat/svc/files.h>
 #include <meerkat/table_home.h>
@@ -387,7 +388,7 @@ static int create(struct mk_inst *i, struct mk_store *st, const struct upload_sl
 	/* upload_clean may have removed the empty folder meanwhile. */
 	if (r == 0 && fd < 0 && errno == ENOENT && make_folders(i, a, s->domain, s->user))
 		fd = open(part, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0640);
-	if (r == 0 && fd < 0)
+	if (r == 0 && mk_descriptor_admit(fd) < 0)
 		r = cannot_store(i, s, "an upload can't be written", part);
 	if (r < 0)
 		delete_row(st, s->domain, s->id);
@@ -507,7 +508,7 @@ int upload_open(struct mk_inst *i, struct mk_arena *a, const char *domain, const
 	struct upload_bytes *out)
 {
 	const char *path = path_of(i, a, domain, user, id);
-	int fd = open(path, O_RDONLY | O_CLOEXEC);
+	int fd = mk_descriptor_admit(open(path, O_RDONLY | O_CLOEXEC));
 	struct mk_inst *giver;
 
 	*out = (struct upload_bytes){ fd, NULL };

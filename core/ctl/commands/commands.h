@@ -32,7 +32,7 @@
 /* The commands of each file; NULL-terminated. */
 extern const struct mk_command *const mk_commands_server[], *const mk_commands_log[],
 	*const mk_commands_certificate[], *const mk_commands_account[],
-	*const mk_commands_session[], *const mk_commands_domain[],
+	*const mk_commands_session[], *const mk_commands_domain[], *const mk_commands_descriptors[],
 	*const mk_commands_plugin[], *const mk_commands_storage[], *const mk_commands_backup[],
 	*const mk_commands_scram_keys[], *const mk_commands_top[],
 	*const mk_commands_quarantine[];

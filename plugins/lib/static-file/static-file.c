@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <meerkat/descriptors.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
@@ -128,6 +129,8 @@ static void open_file(struct mk_inst *i, struct mk_store *st, void *data)
 		t->fd = open_below(mk_store_arena(st), f->folder, f->name);
 	else if ((t->fd = open(f->name, READ_FLAGS)) < 0)
 		t->fd = -errno;
+	if (t->fd >= 0 && mk_descriptor_admit(t->fd) < 0)
+		t->fd = -EMFILE;
 	if (t->fd >= 0 && fstat(t->fd, &t->stat) == 0) {
 		bool needs_slash = S_ISDIR(t->stat.st_mode) && f->index != NULL && !t->is_index;
 
