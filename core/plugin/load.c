@@ -221,19 +221,6 @@ static const struct mk_plugin *load_fd(int fd, const char *name, const char *pat
 	return p;
 }
 
-/* A shared object's address space name must differ for each load: the same
- * descriptor number, closed and opened again, would be "already loaded". */
-static int own_number(int fd)
-{
-	static int next = 500;
-	int n = fcntl(fd, F_DUPFD_CLOEXEC, next++);
-
-	if (n < 0)
-		return fd;
-	close(fd);
-	return n;
-}
-
 static struct mk_file_id file_id(const struct stat *s)
 {
 	return (struct mk_file_id){ s->st_dev, s->st_ino,
@@ -298,7 +285,6 @@ static int find_and_load(const char *name, const struct mk_conf_list *dirs, stru
 		}
 		return fd;
 	}
-	fd = own_number(fd);
 	if (fstat(fd, &s) == 0)
 		out->file = file_id(&s);
 	out->plugin = load_fd(fd, name, *path, d, &out->handle);
