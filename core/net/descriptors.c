@@ -5,6 +5,7 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -41,17 +42,35 @@ struct mk_descriptor_bounds mk_descriptor_bounds(void)
 
 unsigned mk_descriptors_per_pool(void) { return (unsigned)limit_now() / 8 + 1; }
 
+bool mk_descriptors_make_room(int fd)
+{
+	struct mk_descriptor_bounds b = mk_descriptor_bounds();
+
+	if (fd < b.reclaim)
+		return false;
+	mk_reclaim((unsigned)(fd + 1 - b.reclaim + b.limit - b.reserve));
+	return true;
+}
+
+int mk_descriptor_lower(int fd)
+{
+	int copy = fcntl(fd, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
+
+	if (copy < 0)
+		return fd;
+	close(copy < fd ? fd : copy);
+	return least(copy, fd);
+}
+
 static int admit(int fd, bool is_client)
 {
 	static const char msg[] = "a connection or file is refused for lack of file descriptors";
 	static _Thread_local struct mk_log_crowd crowd;
 	struct mk_descriptor_bounds b;
 
-	if (fd < 0)
+	if (fd < 0 || !mk_descriptors_make_room(fd))
 		return fd;
 	b = mk_descriptor_bounds();
-	if (fd >= b.reclaim)
-		mk_reclaim((unsigned)(fd + 1 - b.reclaim + b.limit - b.reserve));
 	if (fd < (is_client ? b.accept : b.reserve))
 		return fd;
 	close(fd);

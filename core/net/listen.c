@@ -40,6 +40,8 @@ struct lane {
 	int fd;
 	int reserve;                   /* given up to accept and close when no
 	                                * descriptor is left; -1 = none         */
+	int parked;                    /* a connection that waits for room, or -1 */
+	struct mk_addr parked_peer;
 	mk_usec shed_logged;
 	uint64_t turn;                 /* in which somebody came last           */
 	int most;                      /* accepted in it at most                */
@@ -214,9 +216,48 @@ static void lane_go(struct lane *lane)
 		lane_pause(lane, PAUSE_MS);
 }
 
+static void take(struct lane *lane, int fd, const struct mk_addr *peer)
+{
+	if (lane->l->proxy && is_trusted(lane->l, peer))
+		newcomer_add(lane, fd, peer);
+	else
+		admit(lane->l, fd, peer);
+}
+
+static void unpark(struct lane *lane)
+{
+	int fd = mk_descriptor_lower(lane->parked);
+
+	lane->parked = -1;
+	if ((lane->l->is_for_own_servers ? mk_descriptor_admit(fd) : mk_descriptor_admit_client(fd)) < 0)
+		mk_metric_bump(lane->l->m_descriptors, 1);
+	else
+		take(lane, fd, &lane->parked_peer);
+}
+
+/* The connection is judged when the largest consumers have given way. A paused node runs no timers, and must
+ * still accept health checks. */
+static void park(struct lane *lane, int fd, const struct mk_addr *peer)
+{
+	lane->parked = fd;
+	lane->parked_peer = *peer;
+	if (mk_self->poll.is_paused)
+		unpark(lane);
+	else
+		lane_pause(lane, RECLAIM_MS);
+}
+
 static void on_pause_end(struct mk_wtimer *t)
 {
-	lane_go(MK_CONTAINER(t, struct lane, pause));
+	struct lane *lane = MK_CONTAINER(t, struct lane, pause);
+
+	if (lane->parked >= 0 && mk_is_reclaiming()) {
+		lane_pause(lane, RECLAIM_MS);
+		return;
+	}
+	if (lane->parked >= 0)
+		unpark(lane);
+	lane_go(lane);
 }
 
 static int accept_one(struct lane *lane, struct mk_addr *peer)
@@ -254,18 +295,6 @@ static void lane_shed(struct lane *lane)
 	}
 }
 
-static void take(struct lane *lane, int fd, const struct mk_addr *peer)
-{
-	struct mk_listener *l = lane->l;
-
-	if ((l->is_for_own_servers ? mk_descriptor_admit(fd) : mk_descriptor_admit_client(fd)) < 0)
-		mk_metric_bump(l->m_descriptors, 1);
-	else if (l->proxy && is_trusted(l, peer))
-		newcomer_add(lane, fd, peer);
-	else
-		admit(l, fd, peer);
-}
-
 static void on_accept(struct mk_watch *w, unsigned events)
 {
 	struct lane *lane = MK_CONTAINER(w, struct lane, watch);
@@ -289,12 +318,11 @@ static void on_accept(struct mk_watch *w, unsigned events)
 			lane_pause(lane, PAUSE_MS);
 			return;
 		}
-		/* A paused node runs no timers, and must still accept health checks. */
-		if (mk_is_reclaiming() && !mk_self->poll.is_paused) {
-			lane_pause(lane, RECLAIM_MS);
+		fd = accept_one(lane, &peer);
+		if (fd >= 0 && mk_descriptors_make_room(fd)) {
+			park(lane, fd, &peer);
 			return;
 		}
-		fd = accept_one(lane, &peer);
 		if (fd >= 0) {
 			take(lane, fd, &peer);
 			continue;
@@ -329,7 +357,8 @@ static void lanes_open(struct mk_worker *w, void *arg)
 	struct mk_listener *l = arg;
 
 	for (unsigned i = w->index; i < l->lane_n; i += mk_worker_count)
-		lane_go(&l->lanes[i]);
+		if (l->lanes[i].parked < 0)
+			lane_go(&l->lanes[i]);
 }
 
 static void lane_close(struct lane *lane)
@@ -338,6 +367,8 @@ static void lane_close(struct lane *lane)
 
 	mk_watch_set(&lane->watch, 0);
 	mk_wtimer_stop_exact(&lane->pause);
+	if (lane->parked >= 0)
+		unpark(lane);
 	while ((n = mk_list_first(&lane->waiting)) != NULL) {
 		struct newcomer *c = MK_CONTAINER(n, struct newcomer, node);
 		newcomer_drop(c);
@@ -598,7 +629,7 @@ int mk_listener_start(const struct mk_listener_conf *conf, struct mk_diag *d,
 		struct lane *lane = &l->lanes[l->lane_n];
 
 		lane->l = l;
-		lane->reserve = -1;
+		lane->reserve = lane->parked = -1;
 		mk_list_init(&lane->waiting);
 		mk_watch_init(&lane->watch, h != NULL ? adopt_socket(h, l->lane_n)
 			: open_socket(address, l->port, backlog), &lane_ops);

@@ -112,10 +112,11 @@ static void visit(unsigned worker, void (*fn)(struct mk_msg *m))
 }
 
 /* A node that is full of ordinary users must not count them again for each new client. */
-static void finish(void)
+static void finish(struct mk_wtimer *t)
 {
 	mk_usec rest = state.evicted < state.wanted / 4 ? REST_FACTOR * state.counting_usec : 0;
 
+	(void)t;
 	mk_metric_bump(metric_evicted, state.evicted);
 	mk_consumers_free(&state.counts);
 	atomic_store(&rest_until, mk_self->now + (rest < REST_MAX_USEC ? rest : REST_MAX_USEC));
@@ -126,12 +127,11 @@ static void evict_soon(struct mk_msg *m);
 
 static void evict(struct mk_wtimer *t)
 {
-	(void)t;
 	state.evicted += mk_consumers_evict(&state.counts);
 	if (mk_self->index > 0)
 		visit(mk_self->index - 1, evict_soon);
 	else
-		finish();
+		mk_wtimer_start_exact(t, 1, finish);   /* when they are closed */
 }
 
 /* By a timer, because none runs while an upgrade hands the sockets over. */
@@ -152,7 +152,7 @@ static void count(struct mk_msg *m)
 	else if (plan())
 		evict_soon(m);
 	else
-		finish();
+		finish(NULL);
 }
 
 void mk_reclaim(unsigned wanted)
