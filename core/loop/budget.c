@@ -15,6 +15,7 @@
 #define PLACES 4096
 #define CHECK_MS 100                   /* whether others still wait             */
 #define PENDING_USEC 100000            /* pending work may depend on the next stanza */
+#define REST_MS 20
 
 #define LOAD(x) atomic_load_explicit(&(x), memory_order_relaxed)
 #define STORE(x, value) atomic_store_explicit(&(x), value, memory_order_relaxed)
@@ -38,11 +39,18 @@ struct queue {
 	mk_usec released;              /* the last task; at first, when it began */
 };
 
+struct rest {
+	struct mk_list node;
+	struct mk_wtimer timer;
+	struct mk_task *task;
+};
+
 static struct balance balances[PLACES];
 static struct latest late_job, any_job;        /* of accounts that are not busy */
 static _Atomic int64_t share;
 static _Atomic bool suspended;
 static _Thread_local struct mk_map queues;
+static _Thread_local struct mk_list rests;     /* zeroed until the first one */
 
 void mk_budgets_set_share(int64_t percent) { STORE(share, percent); }
 
@@ -194,9 +202,35 @@ bool mk_budget_wait(uint64_t cause, struct mk_task *t)
 	return true;
 }
 
+static void end_rest(struct mk_wtimer *t)
+{
+	struct rest *r = MK_CONTAINER(t, struct rest, timer);
+
+	mk_wtimer_stop_exact(t);
+	mk_list_remove(&r->node);
+	mk_worker_run(r->task);
+	mk_free(r);
+}
+
+void mk_budget_rest(uint64_t cause, struct mk_task *t)
+{
+	mk_usec ms = (unpaid(cause, mk_self->now) - MK_BUDGET_SAVED_USEC / 2) / 1000;
+	struct rest *r = mk_alloc(sizeof *r);
+
+	if (rests.next == NULL)
+		mk_list_init(&rests);
+	r->task = t;
+	mk_list_push(&rests, &r->node);
+	mk_wtimer_start_exact(&r->timer, ms < 1 ? 1 : ms < REST_MS ? (int32_t)ms : REST_MS, end_rest);
+	count_pause();
+}
+
 static void release_worker(struct mk_worker *w, void *arg)
 {
 	(void)w, (void)arg;
+	if (rests.next != NULL)
+		MK_LIST_EACH(n, &rests)
+			end_rest(&MK_CONTAINER(n, struct rest, node)->timer);
 	while (queues.count > 0)
 		release_all(MK_CONTAINER(mk_map_next(&queues, NULL), struct queue, node));
 }

@@ -6,7 +6,7 @@
  * debt when all of it is. This matters only while others wait: a job of an account that is not busy was
  * late within the last 10 s, and such an account has had a job within the last second. Then a busy
  * account is paced: its work begins one piece at a time, and not at all during a debt. Work that has
- * begun goes on, because it may hold what others need.
+ * begun goes on, with short rests at most, because it may hold what others need.
  *
  * Any thread may call these functions, unless they say otherwise.
  */
@@ -62,6 +62,9 @@ mk_usec mk_budget_delay(uint64_t cause, mk_usec now);
  * run in order. While it is paced, each also waits up to 100 ms for its pending work, whose cost is not
  * known before it ends. Workers only. */
 bool mk_budget_wait(uint64_t cause, struct mk_task *t);
+
+/* For the next piece of a paced account's work that has begun: t runs within 20 ms. Workers only. */
+void mk_budget_rest(uint64_t cause, struct mk_task *t);
 
 /* While workers hear no timers, nothing may wait here: the waiting tasks run at once. Main thread. */
 void mk_budgets_suspend(bool is_suspended);

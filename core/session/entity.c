@@ -7,6 +7,7 @@
 #include "base/bytes.h"
 #include "base/cluster_ops.h"
 #include "domain/claim.h"
+#include "loop/budget.h"
 #include "loop/cause.h"
 #include "session/backlog.h"
 #include "session/commit.h"
@@ -212,13 +213,27 @@ void mk_entity_sort(struct mk_entity *e)
 /* The rest of a release. */
 struct later { struct mk_task task; struct mk_entity *entity; };
 
+static void release(struct mk_entity *e, bool has_waited);
+
+/*
+ * An account's stanzas are read before their cost is known, and dozens may wait here that each take
+ * milliseconds. In consecutive turns they would delay every round trip of other users by that much.
+ */
+static bool needs_rest(const struct mk_entity *e)
+{
+	const struct mk_parcel *p = MK_CONTAINER(e->queue->next, struct mk_parcel, task.node);
+
+	return p->session != NULL && p->cause == e->jid->bare_hash &&
+	       mk_budget_is_paced(p->cause, mk_self->now);
+}
+
 static void release_now(struct mk_task *t)
 {
 	struct later *l = MK_CONTAINER(t, struct later, task);
 	struct mk_entity *e = l->entity;
 
 	mk_free(l);
-	mk_entity_release(e);
+	release(e, true);
 }
 
 static void release_later(struct mk_entity *e)
@@ -227,10 +242,13 @@ static void release_later(struct mk_entity *e)
 
 	l->task.run = release_now;
 	l->entity = e;
-	mk_worker_at_turn_end(&l->task);
+	if (needs_rest(e))
+		mk_budget_rest(e->jid->bare_hash, &l->task);
+	else
+		mk_worker_at_turn_end(&l->task);
 }
 
-void mk_entity_release(struct mk_entity *e)
+static void release(struct mk_entity *e, bool has_waited)
 {
 	unsigned done = 0, made = mk_fan_out;
 
@@ -241,10 +259,11 @@ void mk_entity_release(struct mk_entity *e)
 	while (e->held == 1 && e->queue != NULL) {
 		struct mk_list *n;
 		unsigned fan_out = (mk_fan_out - made) / FAN_OUT_PER_PARCEL;
-		if (done++ + fan_out >= TURN_PARCELS && e->queue_n != 0) {
+		if (e->queue_n != 0 && (done++ + fan_out >= TURN_PARCELS || (!has_waited && needs_rest(e)))) {
 			release_later(e);
 			return;
 		}
+		has_waited = false;
 		if ((n = mk_list_pop(e->queue)) == NULL)
 			break;
 		struct mk_parcel *p = MK_CONTAINER(n, struct mk_parcel, task.node);
@@ -268,6 +287,8 @@ void mk_entity_release(struct mk_entity *e)
 	}
 	mk_entity_check(e);
 }
+
+void mk_entity_release(struct mk_entity *e) { release(e, false); }
 
 static __attribute__((noinline)) void end(struct mk_entity *e)
 {

@@ -85,6 +85,18 @@ def test_an_account_beyond_its_share_is_delayed_and_loses_nothing(make_server, c
     r.until_delayed(lambda: connect(r.busy.account, server=r.server).ping())
 
 
+@pytest.mark.simulated(only=True)
+def test_stanzas_that_were_read_before_the_debt_run_with_rests(make_server, connect):
+    """All are read at once, and wait for the account. Without rests they take no virtual time."""
+    r = Rivals(make_server, connect, 2)
+    r.make_other_wait()
+    began = time.monotonic()
+    r.busy.send("".join("<iq type='set' id='%d'><query xmlns='jabber:iq:roster'>"
+                        "<item jid='u%d@meerkat.test'/></query></iq>" % (k, k) for k in range(10)))
+    assert [r.busy.answer(str(k)).get("type") for k in range(10)] == ["result"] * 10
+    assert 0.1 < time.monotonic() - began < 0.3
+
+
 def test_without_a_share_nobody_is_delayed(make_server, connect):
     r = Rivals(make_server, connect, 0)
     r.make_other_wait()
