@@ -54,4 +54,5 @@ include core/domain/Makefile.inc
 include core/ctl/Makefile.inc
 include core/check/Makefile.inc
 include core/main/Makefile.inc
+libcore_a_SOURCES += core/net/stalled.c core/net/stalled.h core/stream/crowd.c core/stream/crowd.h
 EXTRA_DIST += core/README.md

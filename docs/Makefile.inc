@@ -30,6 +30,7 @@ dist_manual_DATA += docs/http.md
 dist_manual_DATA += docs/install.md
 dist_manual_DATA += docs/internals.md
 dist_manual_DATA += docs/load-balancers.md
+dist_manual_DATA += docs/memory.md
 dist_manual_DATA += docs/messages.md
 dist_manual_DATA += docs/mongooseim.md
 dist_manual_DATA += docs/moving.md

@@ -8,16 +8,18 @@ libcore_a_SOURCES += \
 	core/base/thread.h core/base/time.c core/base/uid.c core/base/uid.h
 libcore_a_SOURCES += core/base/cluster_ops.c core/base/cluster_ops.h core/base/intern.c core/base/rate.h
 libcore_a_SOURCES += core/base/cpus.c core/base/cpus.h core/base/version.c core/base/version.h
+libcore_a_SOURCES += core/base/cgroup.c core/base/cgroup.h core/base/memory.c core/base/memory.h
+pkginclude_HEADERS += core/include/meerkat/memory.h
 EXTRA_DIST += core/base/README.md
 
 if HAVE_CMOCKA
 check_PROGRAMS += core/base/arena_test core/base/file_test core/base/log_test core/base/map_test \
 	core/base/metric_test core/base/rate_test core/base/recent_test core/base/text_test core/base/uid_test \
-	core/base/backoff_test core/base/cpus_test core/base/list_test
-core_base_cpus_test_SOURCES = core/base/cpus_test.c
-core_base_cpus_test_CPPFLAGS = $(TEST_CPPFLAGS)
-core_base_cpus_test_CFLAGS = $(TEST_CFLAGS)
-core_base_cpus_test_LDADD = $(TEST_LIBS)
+	core/base/backoff_test core/base/cgroup_test core/base/list_test
+core_base_cgroup_test_SOURCES = core/base/cgroup_test.c
+core_base_cgroup_test_CPPFLAGS = $(TEST_CPPFLAGS)
+core_base_cgroup_test_CFLAGS = $(TEST_CFLAGS)
+core_base_cgroup_test_LDADD = $(TEST_LIBS)
 core_base_arena_test_SOURCES = core/base/arena_test.c
 core_base_arena_test_CPPFLAGS = $(TEST_CPPFLAGS)
 core_base_arena_test_CFLAGS = $(TEST_CFLAGS)

@@ -15,6 +15,7 @@
 
 #include <meerkat/cache.h>
 #include "base/map.h"
+#include "base/memory.h"
 #include "base/metric.h"
 #include "loop/worker.h"
 #include "plugin/dispatch.h"
@@ -24,6 +25,8 @@
 
 #define STRIPES 1024
 #define NEVER   INT64_MAX
+#define KEPT_BYTES (256 << 10)         /* of a part, however short memory is    */
+#define SHRINK_ENTRIES 2048            /* evicted from a part at once           */
 
 struct entry {
 	struct mk_map_node by_key;
@@ -53,6 +56,7 @@ static const struct mk_metric metrics[METRICS] = {
 
 struct cache {
 	struct mk_reg_cache reg;
+	struct mk_list node;           /* in all_caches                         */
 	struct mk_cache_spec spec;
 	uint32_t metric[METRICS];
 	unsigned parts;
@@ -61,6 +65,9 @@ struct cache {
 	pthread_mutex_t lock;          /* MK_CACHE_SHARED: for the part         */
 	struct part part[];
 };
+
+static pthread_rwlock_t all_caches_lock = PTHREAD_RWLOCK_INITIALIZER;
+static struct mk_list all_caches = { &all_caches, &all_caches };
 
 static struct cache *cache_of(const struct mk_inst *i, const char *name)
 {
@@ -115,6 +122,7 @@ static void entry_remove(struct cache *c, struct part *p, struct entry *e)
 	mk_map_remove(&p->by_key, &e->by_key);
 	mk_list_remove(&e->by_use);
 	p->bytes -= e->bytes;
+	mk_memory_count(MK_MEMORY_CACHES, -(int64_t)e->bytes);
 	mk_metric_bump(c->metric[BYTES], -(int64_t)e->bytes);
 	mk_metric_bump(c->metric[ENTRIES], -1);
 	if (e->value != NULL && c->spec.free != NULL)
@@ -134,6 +142,8 @@ static void make_room(struct cache *c, struct part *p, size_t bytes, mk_usec now
 {
 	size_t max_bytes = c->max_bytes, max_entries = c->max_entries;
 
+	if (p->bytes > KEPT_BYTES && p->bytes < max_bytes && mk_memory_caches_must_shrink())
+		max_bytes = p->bytes;
 	MK_LIST_EACH(n, &p->by_use) {
 		struct entry *e = MK_CONTAINER(n, struct entry, by_use);
 		bool has_expired = e->expires <= now, has_room = p->bytes + bytes <= max_bytes &&
@@ -144,6 +154,37 @@ static void make_room(struct cache *c, struct part *p, size_t bytes, mk_usec now
 		mk_metric_bump(c->metric[EVICTIONS], !has_expired);
 		entry_remove(c, p, e);
 	}
+}
+
+/* Each cache loses a quarter, so the largest gives most. */
+static void shrink(struct cache *c)
+{
+	struct part *p = part_enter(c);
+	size_t goal = p->bytes / 4 * 3;
+	int evicted = 0;
+
+	MK_LIST_EACH(n, &p->by_use) {
+		if (p->bytes <= goal || p->bytes <= KEPT_BYTES || evicted == SHRINK_ENTRIES)
+			break;
+		entry_remove(c, p, MK_CONTAINER(n, struct entry, by_use));
+		evicted++;
+	}
+	part_leave(c);
+	mk_metric_bump(c->metric[EVICTIONS], evicted);
+}
+
+void mk_caches_shrink(void)
+{
+	if (!mk_memory_caches_must_shrink())
+		return;
+	pthread_rwlock_rdlock(&all_caches_lock);
+	MK_LIST_EACH(n, &all_caches) {
+		struct cache *c = MK_CONTAINER(n, struct cache, node);
+
+		if (!is_shared(c) || mk_self->index == 0)
+			shrink(c);
+	}
+	pthread_rwlock_unlock(&all_caches_lock);
 }
 
 /* ---- MK_CACHE_AT_HOME -------------------------------------------------------------- */
@@ -287,6 +328,7 @@ bool mk_cache_put_for(struct mk_inst *i, const char *name, struct mk_str key, vo
 	mk_list_push(&p->by_use, &e->by_use);
 	p->bytes += total;
 	part_leave(c);
+	mk_memory_count(MK_MEMORY_CACHES, (int64_t)total);
 	mk_metric_bump(c->metric[BYTES], (int64_t)total);
 	mk_metric_bump(c->metric[ENTRIES], 1);
 	return true;
@@ -379,6 +421,9 @@ static void cache_fini(struct mk_reg_cache *reg)
 {
 	struct cache *c = MK_CONTAINER(reg, struct cache, reg);
 
+	pthread_rwlock_wrlock(&all_caches_lock);
+	mk_list_remove(&c->node);
+	pthread_rwlock_unlock(&all_caches_lock);
 	for (unsigned k = 0; k < c->parts; k++)
 		part_clear(c, &c->part[k]);
 	pthread_mutex_destroy(&c->lock);
@@ -436,6 +481,9 @@ int mk_cache_add(struct mk_inst *i, const struct mk_cache_spec *spec)
 	}
 	add_metrics(c, i);
 	mk_list_push(&i->caches, &c->reg.node);
+	pthread_rwlock_wrlock(&all_caches_lock);
+	mk_list_push(&all_caches, &c->node);
+	pthread_rwlock_unlock(&all_caches_lock);
 	return 0;
 }
 

@@ -9,5 +9,7 @@
 /* The account's rows were deleted without its plugins. All caches of its host type forget its bare
  * address. In a job. */
 void mk_caches_forget_account(const struct mk_jid *account);
+/* If the memory budget demands it, evicts some of the oldest entries of each cache. On each worker. */
+void mk_caches_shrink(void);
 
 #endif

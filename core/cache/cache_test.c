@@ -5,7 +5,9 @@
 
 #include <meerkat/cache.h>
 
+#include "base/memory.h"
 #include "base/metric.h"
+#include "cache/cache.h"
 #include "route/nodes.h"
 
 #define BIG 10000                      /* so that bookkeeping does not decide what fits */
@@ -313,6 +315,55 @@ static void test_a_wrong_spec_is_refused(void **state)
 	stop(inst);
 }
 
+static void shrink(struct mk_worker *w, void *arg)
+{
+	(void)w, (void)arg;
+	mk_caches_shrink();
+}
+
+static void test_a_cache_shrinks_only_while_memory_is_short(void **state)
+{
+	char key[16];
+
+	(void)state;
+	mk_memory_set_limits(INT64_MAX, INT64_MAX);
+	begin("budget", MK_CACHE_SHARED, 0);
+	mk_cache_resize(inst, spec.name, SIZE_MAX, 0);
+	for (int k = 100; k < 200; k++) {
+		snprintf(key, sizeof key, "%d", k);
+		put(key, "x");
+	}
+	mk_workers_call(shrink, NULL);
+	assert_int_equal(alive, 100);
+	assert_int_equal(mk_memory_charged(MK_MEMORY_CACHES), metric("meerkat_cache_bytes", MK_GAUGE));
+	mk_memory_set_limits(BIG, INT64_MAX);
+	mk_workers_call(shrink, NULL);
+	put("new", "y");
+	assert_int_equal(alive, 75);
+	assert_string_equal(get("100"), "-");
+	assert_string_equal(get("199"), "x");
+	mk_memory_set_limits(INT64_MAX, INT64_MAX);
+	end();
+}
+
+static void charge(struct mk_worker *w, void *arg)
+{
+	(void)w, (void)arg;
+	mk_memory_charge(inst, MK_MEMORY_CACHES, BIG);
+}
+
+static void test_the_charges_of_a_plugin_end_with_it(void **state)
+{
+	(void)state;
+	mk_memory_set_limits(INT64_MAX, INT64_MAX);
+	begin("charges", 0, 0);
+	mk_workers_call(charge, NULL);
+	mk_memory_charge(inst, MK_MEMORY_CACHES, -1);
+	assert_int_equal(mk_memory_charged(MK_MEMORY_CACHES), mk_worker_count * BIG - 1);
+	end();
+	until(mk_memory_charged(MK_MEMORY_CACHES) == 0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -325,6 +376,8 @@ int main(void)
 		cmocka_unit_test(test_each_worker_has_its_own_part),
 		cmocka_unit_test(test_a_reader_never_puts_back_an_old_row),
 		cmocka_unit_test(test_a_wrong_spec_is_refused),
+		cmocka_unit_test(test_a_cache_shrinks_only_while_memory_is_short),
+		cmocka_unit_test(test_the_charges_of_a_plugin_end_with_it),
 	};
 
 	return cmocka_run_group_tests(tests, house_open, house_close_all);

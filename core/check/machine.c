@@ -13,6 +13,7 @@
 #include <sys/timex.h>
 #include <unistd.h>
 #include "backup/paths.h"
+#include "base/memory.h"
 #include "base/ban.h"
 
 #define FULL_BYTES   (UINT64_C(32) << 20)
@@ -154,11 +155,22 @@ static void check_file_limit(struct mk_check *c)
 			"are limited to %u, and each connection takes one", (unsigned)files.rlim_cur);
 }
 
+static void check_memory(struct mk_check *c)
+{
+	mk_memory_measure();
+	if (mk_memory_is_short())
+		mk_check_report(c, MK_CHECK_WARNING, "server", "memory",
+			"see 'meerkatctl memory'; give the server more memory, or raise limits.memory",
+			"is near the limit of %lld MB, so logins are slower",
+			(long long)(mk_memory_limit() >> 20));
+}
+
 void mk_check_machine(struct mk_check *c)
 {
 	mk_check_disk(c, mk_data_dir());
 	check_clock(c);
 	check_file_limit(c);
+	check_memory(c);
 	mk_check_boot(c);
 	if (c->config->check.backup_age_ms != 0)
 		check_backup(c);

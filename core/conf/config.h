@@ -89,6 +89,7 @@ struct mk_config_limits {              /* limits: (reliability.md S-09)     */
 	int64_t out_bytes;             /* waiting for one client                */
 	int64_t backlog_bytes;         /* stanzas that wait behind those        */
 	int64_t backlog_total_bytes;   /* the same for all clients together     */
+	int64_t memory_bytes;          /* 0 = from the cgroup or the machine    */
 	int64_t write_timeout_ms;
 	int64_t keepalive_ms;          /* whitespace to an idle client; 0 = off */
 	int64_t idle_timeout_ms;       /* no byte from it; 0 = off              */

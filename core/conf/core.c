@@ -117,7 +117,8 @@ static const struct mk_conf_item limits_items[] = {
 		"limit."),
 	INT(C, "preauth_total", limits.preauth_total, LIVE, "0", "0..10000000",
 		"Unauthenticated connections in all. 0: a fifth of the open files that the "
-		"process may have. Half as many more may wait, unread, while the server is busy."),
+		"process may have, and at most 8 for each MB of limits.memory. "
+		"Half as many more may wait, unread, while the server is busy."),
 	INT(C, "connections_per_address", limits.connections_per_address, LIVE, "0",
 		"0..10000000", "Connections from one IP address. 0: no limit."),
 	INT(C, "accepts_per_second", limits.accepts_per_second, LIVE, "0", "0..1000000",
@@ -133,8 +134,12 @@ static const struct mk_conf_item limits_items[] = {
 		"Memory of stanzas from others that wait for one slow client. Beyond it, messages go to "
 		"offline storage, requests get an error, and other stanzas are dropped."),
 	SIZE(C, "backlog_total", limits.backlog_total_bytes, LIVE, "512MB", "1MB..",
-		"Memory of all backlogs of this node together. While it is used up, limits.backlog counts "
-		"as 1MB, so only short backlogs take more stanzas."),
+		"Memory of all that waits for slow clients on this node: backlogs, unacknowledged stanzas "
+		"and unread answers. While it is used up, each of them may have 1MB. At most an eighth of "
+		"limits.memory applies."),
+	SIZE(C, "memory", limits.memory_bytes, LIVE, "0", "0|8MB..",
+		"Memory of this node. Near it, caches shrink, long queues go to storage, and logins slow "
+		"down. 0: the limit of the cgroup, or nine tenths of the machine's memory."),
 	TIME(C, "write_timeout", limits.write_timeout_ms, LIVE, "30s", "100ms..1h",
 		"A client is disconnected if it reads nothing for this long while output waits for it."),
 	TIME(C, "keepalive", limits.keepalive_ms, LIVE, "0", "0|1s..1d",
@@ -179,7 +184,7 @@ static const struct mk_conf_item storage_items[] = {
 	INT(C, "append_queue", append_queue, RESTART, "200000", "64..10000000",
 		"Rows that may wait for write-behind. With more, senders wait."),
 	SIZE(C, "append_memory", append_memory, RESTART, "256MB", "1MB..",
-		"Memory that these rows may take. With more, senders wait."),
+		"Memory that these rows may take, up to an eighth of limits.memory. With more, senders wait."),
 	TIME(C, "append_wait", append_wait_ms, RESTART, "500ms", "0..1s",
 		"How long write-behind waits for more rows before it writes."),
 	TIME(C, "archive_wait", archive_wait_ms, RESTART, "1m", "0..10m",

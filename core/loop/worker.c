@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <meerkat/log.h>
 #include "base/assert.h"
+#include "base/memory.h"
 #include "base/metric.h"
 #include "base/thread.h"
 #include "loop/budget.h"
@@ -20,6 +21,7 @@
 #define LAST_ROUNDS 4                  /* while stopping: each may have so many turns */
 #define LAST_TURNS 2000
 #define LONG_TURN_USEC 4000            /* the next turn then does less deferred work */
+#define MEMORY_TURNS 8                 /* between looks at the memory, so timers alone cause few */
 
 struct own {
 	struct mk_worker w;            /* first                                 */
@@ -169,6 +171,8 @@ static bool turn(struct own *o, bool may_wait)
 		if (hears == ALL && mk_deferred_any())
 			mk_deferred_run(mk_worker_is_behind() || o->last_turn_usec > LONG_TURN_USEC);
 	}
+	if (hears == ALL && atomic_load_explicit(&w->turns, memory_order_relaxed) % MEMORY_TURNS == 0)
+		mk_memory_poll(w->now);
 	messages = run_mailbox(w);
 	if (MK_UNLIKELY(hears == NOTHING))
 		o->hushed_steps += messages + has_tasks(w);
@@ -194,6 +198,7 @@ static void *worker_main(void *arg)
 	struct mk_worker *w = &o->w;
 
 	mk_self = w;
+	mk_memory_count_in_batches();
 	w->now = mk_now_usec();
 	mk_watch_set(&o->kick, MK_WATCH_IN);
 	mk_quiet_join(&o->quiet, wake);

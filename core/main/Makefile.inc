@@ -60,4 +60,5 @@ core_main_notify_test_CPPFLAGS = $(TEST_CPPFLAGS)
 core_main_notify_test_CFLAGS = $(TEST_CFLAGS)
 core_main_notify_test_LDADD = $(TEST_LIBS)
 endif
+libcore_a_SOURCES += core/main/reclaim.c core/main/reclaim.h
 libcore_a_SOURCES += core/main/slow_replay.c core/main/slow_replay.h

@@ -20,6 +20,7 @@
 #include "main/inside.h"
 #include "main/notify.h"
 #include "main/outline.h"
+#include "main/reclaim.h"
 #include "main/rejoin.h"
 #include "main/restore.h"
 #include "base/ban.h"
@@ -190,6 +191,7 @@ int main(int argc, char **argv)
 	mk_crash_watch();
 	if (check)
 		mk_log_set_level(MK_WARN);     /* what is fine needs no lines           */
+	mk_reclaim_start();
 	r = check ? mk_app_check(path, &d) : mk_app_start(path, &d);
 	if (!check && r < 0)
 		save_start_error(path, mk_diag_text(&d));

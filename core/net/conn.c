@@ -17,12 +17,14 @@
 #include <sys/uio.h>
 #include <unistd.h>
 #include <meerkat/pack.h>
+#include "base/memory.h"
 #include "base/metric.h"
 #include "loop/defer.h"
 #include "net/conn.h"
 #include "net/consumers.h"
 #include "net/handshake.h"
 #include "net/ring.h"
+#include "net/stalled.h"
 #include "tls/tls.h"
 #include "base/ban.h"
 
@@ -117,6 +119,7 @@ static void extra_free(struct mk_conn *c)
 		return;
 	mk_wtimer_stop(&c->extra->timer);
 	mk_defer_cancel(&c->extra->read);
+	mk_stalled_release(c->extra);
 	mk_free(c->extra->trip);
 	mk_free(c->extra);
 	c->extra = NULL;
@@ -151,6 +154,11 @@ static void tend_extra(struct mk_conn *c)
 	struct mk_conn_extra *x = c->extra;
 	int32_t wait = INT32_MAX;
 
+	/* Without a limit of output, the owner has a budget of its own. */
+	if ((c->flags & STALLED) && c->out.limit != 0)
+		mk_stalled_charge(x);
+	else
+		mk_stalled_release(x);
 	if (c->flags & SHAPED)
 		wait = until_ms(x->resume_ms);
 	if (c->flags & (STALLED | LINGERS) && until_ms(x->stall_ms) < wait)
@@ -671,6 +679,8 @@ static void destroy(struct mk_conn *c)
 	if (c->watch.fd >= 0)
 		close(c->watch.fd);
 	c->watch.fd = -1;
+	if (c->is_charged)
+		mk_memory_count(MK_MEMORY_SOCKETS, -MK_SOCKET_BYTES);
 	c->done(c);
 }
 
@@ -789,6 +799,7 @@ static void depart(struct mk_conn *c)
 	mk_defer_cancel(&c->extra->read);      /* the other worker's watch reports it again */
 	mk_list_remove(&c->flush.node);
 	mk_socket_untrack(&c->watch);
+	mk_stalled_release(c->extra);
 	mk_worker_post(t->to, &t->msg);
 }
 
@@ -1168,6 +1179,11 @@ void mk_conn_start(struct mk_conn *c)
 	mk_assert(c->worker == mk_self->index);
 	c->flags |= STARTED;
 	mk_socket_track(&c->watch);
+	if (!c->is_charged)
+		mk_memory_count(MK_MEMORY_SOCKETS, MK_SOCKET_BYTES);
+	c->is_charged = true;
+	if (c->out.limit != 0)
+		mk_stalled_limit_socket(c->watch.fd);
 	settle(c);
 }
 

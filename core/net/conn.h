@@ -65,6 +65,7 @@ struct mk_conn_extra {
 	struct mk_shaper in;           /* bytes; rate 0: no limit               */
 	struct mk_conn_trip *trip;     /* on the way to another worker          */
 	struct mk_aside *aside;        /* has its TLS session (net/handshake.h) */
+	struct mk_stalled *stalled;    /* net/stalled.h, or NULL                */
 	struct mk_task read;           /* in the worker's deferred queue, or not */
 	uint8_t events;                /* for which read was deferred           */
 };
@@ -86,6 +87,8 @@ struct mk_conn {
 	bool is_in_backlog : 1;        /* flush is (loop/worker.h)              */
 	bool is_newcomer : 1;          /* the owner's; see ops->may_defer       */
 	bool has_read_all : 1;         /* the last recv left nothing            */
+	bool is_retryable : 1;         /* the owner's: a reset loses no output for good */
+	bool is_charged : 1;           /* for its socket (base/memory.h)        */
 	struct mk_conn_extra *extra;   /* NULL mostly                           */
 };
 

@@ -461,6 +461,7 @@ static void inst_free(struct mk_inst *i)
 	struct mk_arena *a = i->conf_arena;
 	if (a != NULL)
 		mk_arena_free(&a);
+	mk_charges_release(i);
 	mk_free(i->metric_ids);
 	i->magic = 0;
 	mk_free(i);

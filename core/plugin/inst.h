@@ -75,6 +75,7 @@ struct mk_inst {
 	_Atomic mk_usec deadline;      /* set when it stops: mk_inst_deadline   */
 	_Atomic uint32_t refs;         /* dispatches that name it, and 1 until it has stopped */
 	uint32_t *metric_ids;          /* by index                              */
+	_Atomic(struct mk_charges *) charges;  /* plugin/charges.c, or NULL     */
 	struct mk_list module_node, type_node;
 	struct mk_list hooks, iqs, diverts, nonzas, features, inlines, discos, services,
 		steps, claims, mechs, sources, caches, everies;
@@ -166,6 +167,8 @@ void  mk_worker_slots_drop(struct mk_inst *i);
 /* m registers its slots anew: they get the places they had. */
 void  mk_slots_orphan(struct mk_module *m);
 
+/* plugin/charges.c: i is about to be freed. */
+void mk_charges_release(struct mk_inst *i);
 /* plugin/timer.c: stops the timers of i on this worker. */
 void mk_timers_drop(struct mk_inst *i);
 /* plugin/wait.c: tells those who wait on this worker for i that nothing will come. */

@@ -6,13 +6,15 @@
  *
  * Limits, with L for limits.backlog: other senders may fill L together. When that is used up, each of them
  * still has a share of L / SHARES, so a flood does not displace the stanzas of others. The server's own
- * stanzas may take L, and errors in place of answers L / 4. While all backlogs together hold
- * limits.backlog_total or more, L is SMALL_LIMIT: long backlogs stop growing, and short ones go on.
+ * stanzas may take L, and errors in place of answers L / 4. The memory budget lowers L, down to SMALL_LIMIT,
+ * and further for other senders: long backlogs stop growing, and short ones go on.
  */
 #include "session/backlog.h"
 
+#include <sys/param.h>
 #include <meerkat/hash.h>
 #include "base/log.h"
+#include "base/memory.h"
 #include "base/metric.h"
 #include "loop/worker.h"
 #include "session/event.h"
@@ -50,10 +52,11 @@ struct sending { const struct mk_stanza *stanza; struct mk_session *other; };
 
 static _Thread_local struct mk_map backlogs;
 static _Thread_local struct sending sending;
-static _Atomic int64_t limit_bytes = 32 << 20, total_limit_bytes = 512 << 20, total_bytes;
+static _Thread_local bool skips_presence;
+static _Atomic int64_t limit_bytes = 32 << 20;
 static uint32_t metric_bytes, metric_refused;
 
-void mk_backlog_limit(int64_t bytes, int64_t total)
+void mk_backlog_limit(int64_t bytes)
 {
 	if (metric_bytes == 0) {
 		metric_bytes = mk_metric_id("meerkat_backlog_bytes",
@@ -63,20 +66,20 @@ void mk_backlog_limit(int64_t bytes, int64_t total)
 			MK_COUNTER, "");
 	}
 	atomic_store_explicit(&limit_bytes, bytes, memory_order_relaxed);
-	atomic_store_explicit(&total_limit_bytes, total, memory_order_relaxed);
-}
-
-static bool is_node_full(void)
-{
-	return atomic_load_explicit(&total_bytes, memory_order_relaxed) >=
-	       atomic_load_explicit(&total_limit_bytes, memory_order_relaxed);
 }
 
 static size_t limit(void)
 {
-	if (is_node_full())
-		return SMALL_LIMIT;
-	return (size_t)atomic_load_explicit(&limit_bytes, memory_order_relaxed);
+	size_t allowed = mk_memory_allowance(0), set = (size_t)limit_bytes;
+
+	return MIN(set, MAX(allowed, SMALL_LIMIT));
+}
+
+static const char *limit_name(void)
+{
+	if (mk_memory_exceeds_backlog_total())
+		return "limits.backlog_total";
+	return mk_memory_allowance(SIZE_MAX) < (size_t)limit_bytes ? "limits.memory" : "limits.backlog";
 }
 
 /* ---- the table ---------------------------------------------------------------------- */
@@ -169,7 +172,6 @@ static void count(struct backlog *b, const struct entry *e, int64_t sign)
 
 	b->bytes += (size_t)bytes;
 	b->share_bytes[e->share] += (uint32_t)bytes;
-	atomic_fetch_add_explicit(&total_bytes, bytes, memory_order_relaxed);
 	mk_metric_bump(metric_bytes, bytes);
 }
 
@@ -179,7 +181,7 @@ static void push(struct backlog *b, struct mk_stanza *st, const struct mk_jid *t
 	struct entry *e = mk_alloc(sizeof *e);
 
 	mk_stanza_keep(st);
-	e->stanza = mk_stanza_ref(st);
+	e->stanza = mk_stanza_ref_queued(st);
 	e->to = mk_jid_ref(to);
 	e->other = other != NULL ? mk_session_ref(other) : NULL;
 	e->bytes = bytes_of(st);
@@ -196,7 +198,7 @@ static void entry_remove(struct backlog *b, struct entry *e)
 
 static void entry_free(struct entry *e)
 {
-	mk_stanza_unref(&e->stanza);
+	mk_stanza_unref_queued(&e->stanza);
 	mk_jid_unref(&e->to);
 	mk_session_unref(&e->other);
 	mk_free(e);
@@ -233,21 +235,28 @@ static bool fits(const struct backlog *b, uint16_t share, size_t bytes)
 		return b->share_bytes[share] < limit();
 	if (share == SHARE_ERRORS)
 		return b->share_bytes[share] < limit() / 4;
-	return others < limit() || b->share_bytes[share] + bytes <= limit() / SHARES;
+	return (others < limit() && others < mk_memory_allowance(bytes)) ||
+	       b->share_bytes[share] + bytes <= limit() / SHARES;
 }
+
+void mk_backlogs_skip_presence(bool skips) { skips_presence = skips; }
 
 bool mk_backlog_admits(struct mk_session *s, const struct mk_stanza *st, const struct mk_jid *origin)
 {
-	struct backlog *b = get(s);
 	uint16_t share = share_of(s, origin);
 	const struct entry *old;
+	struct backlog *b;
 
+	if (skips_presence && st->kind == MK_PRESENCE)
+		return true;           /* mk_backlog_add drops it               */
+	b = get(s);
 	/* The result may end a page of an archive, and the client must not take that for complete. */
 	if (st->type == MK_TYPE_RESULT && b->has_dropped[share]) {
 		b->has_dropped[share] = false;
 		return false;
 	}
-	if (fits(b, share, bytes_of(st)))
+	/* A message of mk_session_send_only comes from storage in a short burst, and must not be lost. */
+	if (fits(b, share, bytes_of(st)) || (st == sending.stanza && b->bytes < SMALL_LIMIT))
 		return true;
 	old = obsolete_presence(b, st);
 	return old != NULL && bytes_of(st) <= old->bytes + limit() / SHARES / 16;
@@ -291,8 +300,7 @@ bool mk_backlog_refuse(struct mk_session *s, struct mk_stanza *st, const struct 
 	mk_metric_bump(metric_refused, 1);
 	if (!b->has_logged)
 		mk_log(NULL, MK_INFO, "the backlog of a slow client is full", "user=%s sender=%s limit=%s",
-			mk_jid_full(s->jid), origin != NULL ? mk_jid_full(origin) : "",
-			is_node_full() ? "limits.backlog_total" : "limits.backlog");
+			mk_jid_full(s->jid), origin != NULL ? mk_jid_full(origin) : "", limit_name());
 	b->has_logged = true;
 	if (can_return && is_returnable(st))
 		return true;
@@ -348,8 +356,8 @@ static void add_then(struct mk_event *e, enum mk_verdict v)
 	} else {
 		if ((old = obsolete_presence(b, st)) != NULL) {
 			count(b, old, -1);
-			mk_stanza_unref(&old->stanza);
-			old->stanza = mk_stanza_ref(st);
+			mk_stanza_unref_queued(&old->stanza);
+			old->stanza = mk_stanza_ref_queued(st);
 			old->bytes = bytes_of(st);
 			count(b, old, 1);
 		} else {
@@ -366,6 +374,8 @@ void mk_backlog_add(struct mk_session *s, struct mk_stanza *st, const struct mk_
 	uint16_t share = share_of(s, origin);
 	struct mk_event ev;
 
+	if (skips_presence && st->kind == MK_PRESENCE)
+		return;
 	get(s);
 	mk_event_init(&ev, MK_HOOK_stanza_out, add_then, &share);
 	ev.ev = (struct mk_ev_stanza){ .stanza = mk_stanza_ref(st), .session = s, .entity = s->entity,

@@ -10,8 +10,8 @@
 #include <meerkat/backlog.h>
 #include "session/session.h"
 
-/* Sets limits.backlog and backlog_total. Main thread; the first call comes before there are workers. */
-void mk_backlog_limit(int64_t bytes, int64_t total);
+/* Sets limits.backlog. Main thread; the first call comes before there are workers. */
+void mk_backlog_limit(int64_t bytes);
 
 /* Whether stanzas for s have to go through its backlog now. */
 static inline bool mk_backlog_is_needed(const struct mk_session *s)
@@ -34,6 +34,8 @@ void mk_backlog_add(struct mk_session *s, struct mk_stanza *st, const struct mk_
 	const struct mk_jid *origin);
 size_t mk_backlog_bytes(const struct mk_session *s);
 
+/* While this is on, the backlogs of this worker take no presence, because all its sessions are ending. */
+void mk_backlogs_skip_presence(bool skips);
 /* s has no stream: gives the whole backlog to the last handlers of stanza_out, which keep it. */
 void mk_backlog_flush(struct mk_session *s);
 /* s has ended. If reroutes, messages and requests go back to routing. */

@@ -8,6 +8,7 @@
  *
  * Clients also wait while limits.preauth_total is reached by logins that make progress. If each new client
  * closed the oldest login at once, a crowd that tries again could keep all of its members out for ever.
+ * They wait for room in the memory budget, too (crowd.h).
  *
  * Each worker has its own list.
  */
@@ -16,9 +17,11 @@
 #include <poll.h>
 #include <unistd.h>
 
+#include "base/memory.h"
 #include "base/metric.h"
 #include "loop/defer.h"
 #include "net/limit.h"
+#include "stream/crowd.h"
 #include "base/ban.h"
 
 #define ADMITTED_AT_ONCE 8
@@ -55,12 +58,15 @@ static bool has_given_up(const struct arrival *a)
 	return mk_self->now - a->since > PATIENCE_USEC && poll(&p, 1, 0) > 0;
 }
 
+static bool has_room(void) { return !mk_preauth_is_busy() && mk_crowd_has_room(); }
+
 static void take_first(bool may_admit)
 {
 	struct arrival *a = MK_CONTAINER(mk_list_pop(&waiting.list), struct arrival, node);
 
 	waiting.count--;
 	mk_metric_bump(mk_stream_metrics.waiting, -1);
+	mk_memory_count(MK_MEMORY_SOCKETS, -MK_SOCKET_BYTES);
 	if (may_admit && !has_given_up(a)) {
 		mk_stream_new(a->acceptor, a->fd, &a->peer);
 	} else {
@@ -87,7 +93,7 @@ void mk_admission_has_room(void)
 static void admit_some(struct mk_task *t)
 {
 	for (int i = 0; i < ADMITTED_AT_ONCE && waiting.count > 0; i++) {
-		if (mk_preauth_is_busy()) {
+		if (!has_room()) {
 			mk_wtimer_start(&waiting.timer, RECHECK_MS, recheck);
 			return;
 		}
@@ -101,7 +107,7 @@ void mk_admit(struct mk_acceptor *c, int fd, const struct mk_addr *peer)
 {
 	struct arrival *a;
 
-	if (!mk_deferred_any() && waiting.count == 0 && !mk_preauth_is_busy()) {
+	if (!mk_deferred_any() && waiting.count == 0 && has_room()) {
 		mk_stream_new(c, fd, peer);
 		return;
 	}
@@ -112,6 +118,7 @@ void mk_admit(struct mk_acceptor *c, int fd, const struct mk_addr *peer)
 		mk_list_init(&waiting.list);
 	mk_list_push(&waiting.list, &a->node);
 	mk_metric_bump(mk_stream_metrics.waiting, 1);
+	mk_memory_count(MK_MEMORY_SOCKETS, MK_SOCKET_BYTES);
 	mk_defer(&waiting.task);
 }
 

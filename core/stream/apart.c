@@ -9,6 +9,7 @@
 
 #include <meerkat/certificates.h>
 
+#include "base/memory.h"
 #include "loop/worker.h"
 #include "net/limit.h"
 #include "stream/carry.h"
@@ -21,6 +22,7 @@ struct apart {
 	struct mk_wtimer stall;        /* runs while its client leaves it congested */
 	struct mk_tls_chain *chain;    /* the client's certificates, or NULL    */
 	uint32_t fresh;                /* bytes written in this turn            */
+	uint32_t charged;              /* bytes that its client has not fetched */
 	bool is_encrypted;
 	bool moves;
 };
@@ -35,6 +37,13 @@ static void stalled(struct mk_wtimer *t)
 	mk_conn_fail(&MK_CONTAINER(t, struct apart, stall)->link.conn, MK_CONN_TIMEOUT);
 }
 
+static void set_charge(struct apart *a, uint32_t bytes)
+{
+	if (bytes != a->charged)
+		mk_memory_count(MK_MEMORY_OUTPUT, (int64_t)bytes - a->charged);
+	a->charged = bytes;
+}
+
 static void flush(struct mk_task *t)
 {
 	struct apart *a = MK_CONTAINER(t, struct apart, flush);
@@ -45,7 +54,8 @@ static void flush(struct mk_task *t)
 	l->framing->flush(l);
 	if (st->phase == MK_PHASE_CLOSED || a->moves)
 		return;
-	if (l->framing->unsent(l) <= mk_stream_mark_bytes(st)) {
+	set_charge(a, l->framing->unsent(l));
+	if (a->charged <= mk_stream_mark_bytes(st)) {
 		mk_wtimer_stop(&a->stall);
 		mk_stream_drained(st);
 	} else if (!mk_stream_is_guest(st) && !mk_stream_is_carried(st) && !mk_wtimer_is_running(&a->stall)) {
@@ -101,6 +111,7 @@ void mk_apart_arrived(struct mk_link *l)
 void mk_apart_ended(struct mk_link *l)
 {
 	mk_list_remove(&apart_of(l)->flush.node);
+	set_charge(apart_of(l), 0);
 	mk_tls_chain_free(&apart_of(l)->chain);
 	mk_wtimer_stop(&apart_of(l)->stall);
 }

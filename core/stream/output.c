@@ -6,6 +6,7 @@
  */
 #include "stream/stream.h"
 
+#include <meerkat/memory.h>
 #include "base/cluster_ops.h"
 #include "base/metric.h"
 #include "domain/traffic.h"
@@ -82,8 +83,15 @@ void mk_stream_drained(struct mk_stream *st)
 		mk_relayed_conn_drained(st);
 }
 
+void mk_link_set_retryable(struct mk_link *l, bool is_retryable)
+{
+	MK_CHECK(l, MK_LINK_MAGIC);
+	l->conn.is_retryable = is_retryable;
+}
+
 static __attribute__((noinline)) void check_congestion(struct mk_stream *st)
 {
+	st->conn->is_retryable = st->session != NULL && (st->session->flags & MK_SES_ACKS);
 	if (st->session != NULL && !(st->session->flags & MK_SES_BACKLOG) && mk_stream_is_congested(st))
 		mk_backlog_begin(st->session);
 }

@@ -8,6 +8,7 @@
 
 #include "base/cluster_ops.h"
 #include "base/log.h"
+#include "base/memory.h"
 #include "base/metric.h"
 #include "loop/budget.h"
 #include "loop/defer.h"
@@ -22,6 +23,7 @@
 #include "store/store.h"
 #include "stream/carry.h"
 #include "stream/alpn.h"
+#include "stream/crowd.h"
 #include "base/ban.h"
 
 #define NEWCOMER_MS 5000               /* of a session that began among other logins */
@@ -29,6 +31,7 @@
 /* A login need not make room for a new client until it has taken no step for so long, or is so old. */
 #define STALLED_USEC 2000000
 #define LOGIN_USEC 10000000
+#define CLOSED_AT_ONCE 256             /* sessions, at a stop                   */
 
 static _Thread_local struct mk_list preauth;   /* oldest first              */
 static _Thread_local uint32_t preauth_n;
@@ -93,7 +96,8 @@ void mk_limits_set(const struct mk_config_limits *l)
 		mk_quiesce(mk_free, (void *)old);
 	mk_account_set_hash_rate(l->hash_rate);
 	mk_budgets_set_share(l->account_share);
-	mk_backlog_limit(l->backlog_bytes, l->backlog_total_bytes);
+	mk_memory_set_limits(l->memory_bytes, l->backlog_total_bytes);
+	mk_backlog_limit(l->backlog_bytes);
 	mk_stanza_limits_set(l->stanza_bytes, l->elements, l->depth, l->attrs);
 	if (mk_stream_metrics.open == 0) {                /* before there are workers      */
 		mk_account_ends = account_ends;
@@ -139,17 +143,28 @@ static struct mk_stream *oldest_preauth(void)
 	return MK_CONTAINER(mk_list_first(&preauth), struct mk_login, list)->stream;
 }
 
-bool mk_preauth_is_busy(void)
+static bool makes_progress(const struct mk_stream *st)
 {
-	const struct mk_stream *st;
-
-	if (preauth_n == 0 || !mk_preauth_exceeds_limit(preauth_n + 1))
-		return false;
-	st = oldest_preauth();
 	if (mk_self->now - st->login->began >= LOGIN_USEC)
 		return false;
 	return mk_self->now - st->login->stepped < STALLED_USEC || (st->flags & MK_ST_BLOCKED) ||
 	       mk_conn_is_deferred(st->conn);
+}
+
+bool mk_preauth_is_busy(void)
+{
+	return preauth_n != 0 && mk_preauth_exceeds_limit(preauth_n + 1) && makes_progress(oldest_preauth());
+}
+
+uint32_t mk_logins_stalled(void)
+{
+	uint32_t count = 0;
+
+	MK_LIST_EACH(n, &preauth)
+		count += !makes_progress(MK_CONTAINER(n, struct mk_login, list)->stream);
+	MK_LIST_EACH(n, &loose)
+		count += !makes_progress(MK_CONTAINER(n, struct mk_login, list)->stream);
+	return count;
 }
 
 uint32_t mk_streams_logging_in(void)
@@ -300,6 +315,7 @@ static void login_free(struct mk_stream *st)
 		mk_cluster->login_ended(st->jid);
 	}
 	st->login = NULL;
+	mk_memory_count(MK_MEMORY_LOGINS, -MK_LOGIN_BYTES);
 	mk_list_remove(&l->list);
 	mk_list_remove(&l->at_home.node);
 	mk_wtimer_stop(&l->timer);
@@ -558,6 +574,7 @@ void mk_stream_bound(struct mk_stream *st)
 	static const char msg[] = "client connected";
 
 	st->phase = MK_PHASE_BOUND;
+	mk_crowd_session_began(st->session);
 	if (!mk_deferred_any())
 		st->conn->is_newcomer = false;
 	mk_list_remove(&st->login->list);
@@ -722,6 +739,7 @@ static void begin(struct mk_stream *st, struct mk_acceptor *c, const struct mk_a
 	st->magic = MK_STREAM_MAGIC;
 	st->login = mk_alloc(sizeof *st->login);
 	st->login->stream = st;
+	mk_memory_count(MK_MEMORY_LOGINS, MK_LOGIN_BYTES);
 	atomic_fetch_add(&c->refs, 1);
 	st->acceptor = c;
 	st->peer = *peer;
@@ -773,6 +791,7 @@ struct mk_stream *mk_stream_new(struct mk_acceptor *c, int fd, const struct mk_a
 {
 	struct mk_stream *st = tcp_stream_new(c, fd, peer);
 
+	mk_crowd_login_began();
 	if (c->tls_mode == MK_TLS_DIRECT && mk_conn_start_tls(st->conn, c->tls) < 0) {
 		mk_stream_shut(st, MK_CLOSE_LOST);
 		return NULL;
@@ -944,6 +963,8 @@ static bool close_session(struct mk_session *s, void *arg)
 
 	if (st != NULL) {
 		mk_stream_send_error(st, arg, NULL, NULL, NULL);
+		if (st->link == NULL && mk_memory_is_short())
+			mk_conn_flush(st->conn);
 		mk_stream_shut(st, MK_CLOSE_SHUTDOWN);
 	} else {
 		mk_session_close(s, MK_CLOSE_SHUTDOWN, NULL, NULL);
@@ -958,6 +979,7 @@ static void close_logins(const char *condition)
 
 	mk_alpn_close_all();
 	mk_admission_close_all();
+	mk_crowd_forget_all();
 	while ((n = mk_list_first(&preauth)) != NULL)
 		mk_stream_fail(MK_CONTAINER(n, struct mk_login, list)->stream, condition, NULL);
 	is_ending = true;
@@ -968,9 +990,52 @@ static void close_logins(const char *condition)
 		mk_cluster->proxies_close_all(condition);
 }
 
+static bool collect_session(struct mk_session *s, void *all)
+{
+	mk_buf_add(all, &(struct mk_session *){ mk_session_ref(s) }, sizeof(struct mk_session *));
+	return true;
+}
+
+static void run_queued_tasks(void)
+{
+	struct mk_list *n;
+
+	for (int k = 0; k < CLOSED_AT_ONCE * MK_TURN_TASKS && (n = mk_list_pop(&mk_self->run)) != NULL; k++) {
+		struct mk_task *t = MK_CONTAINER(n, struct mk_task, node);
+
+		t->run(t);
+	}
+}
+
+/* Each end fans out to contacts and rooms. If all of that were queued at once, it would take several times
+ * the memory of the sessions. This leaves the last batch to the caller. */
+static void close_in_batches(const char *condition)
+{
+	struct mk_buf all = { 0 };
+	struct mk_session **sessions;
+	size_t count;
+
+	mk_sessions_each(mk_self, collect_session, &all);
+	sessions = (struct mk_session **)all.p;
+	count = all.n / sizeof(struct mk_session *);
+	for (size_t k = 0; k < count && count >= CLOSED_AT_ONCE; k++)
+		mk_session_pause(sessions[k], true);
+	mk_backlogs_skip_presence(true);
+	for (size_t k = 0; k < count; k++) {
+		if (k < count - count % CLOSED_AT_ONCE && mk_session_is_open(sessions[k]))
+			close_session(sessions[k], (void *)condition);
+		mk_session_unref(&sessions[k]);
+		if ((k + 1) % CLOSED_AT_ONCE == 0)
+			run_queued_tasks();
+	}
+	mk_backlogs_skip_presence(false);
+	mk_buf_free(&all);
+}
+
 void mk_streams_close_all(const char *condition)
 {
 	close_logins(condition);
+	close_in_batches(condition);
 	mk_sessions_each(mk_self, close_session, (void *)condition);
 }
 

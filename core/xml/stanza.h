@@ -55,6 +55,7 @@ struct mk_stanza {
 	_Atomic(struct mk_shared *) wire; /* rendering without name and 'to'    */
 	_Atomic(struct mk_pin *) pin;  /* ref, or NULL                          */
 	_Atomic(struct mk_stanza *) compact; /* ref: its compact form, or NULL; never without wire */
+	_Atomic uint32_t queues;       /* mk_stanza_ref_queued                  */
 };
 
 /* The arena of all compact stanzas. It stays empty. */

@@ -15,12 +15,15 @@
 #include "workarounds.h"
 
 #include <meerkat/check.h>
+#include <meerkat/rate.h>
 #include <strings.h>
 
 #define PATH "/api/graphql"
 #define SSE  PATH "/sse"
 
-enum { BODY = 1 << 20, WORDS = 20000, GUESTS_ANSWER = 8 << 20 };
+enum { BODY = 1 << 20, WORDS = 20000, GUESTS_ANSWER = 2 << 20, GUESTS_PER_MINUTE = 30 };
+
+static struct mk_rate *introspections; /* of guests, by address                 */
 
 static const struct mk_conf_item type_items[] = {
 	MK_CONF_LST(struct type_settings, not_loaded, "", "blocklist|roster",
@@ -138,7 +141,7 @@ static void written(struct mk_inst *i, void *data)
 	if (x->answer.n != 0)
 		say(x, 200, x->answer);
 	else if (x->r.problem.code != NULL)
-		say(x, 400, error_text(x->r.arena, &x->r.problem, true));
+		say(x, x->is_short ? 503 : 400, error_text(x->r.arena, &x->r.problem, true));
 	else
 		refuse(x, 503, "internal_server_error", "The server is stopping");
 }
@@ -224,6 +227,31 @@ bool run_disables(const struct run *x, const char *category)
 	return x->allowed.n != 0;
 }
 
+/* Introspection is the only costly thing that needs no login. False: the request has been refused. */
+static bool admit_guest(struct run *x)
+{
+	const struct gql_definition *root = x->r.schema->root[x->r.operation->kind];
+	const struct mk_link *link = x->http != NULL ? x->http->link(x->req) : NULL;
+	unsigned schemas = 0, types = 0;
+	char key[MK_RATE_KEY];
+
+	for (const struct chosen *c = request_choose(&x->r, root, NULL); c != NULL; c = c->next) {
+		schemas += mk_streq(c->field->name, "__schema");
+		types += mk_streq(c->field->name, "__type");
+	}
+	if (schemas > 1) {
+		refuse(x, 400, "too_complex", "Without a login, a document may ask for __schema only once");
+		return false;
+	}
+	if (schemas + types == 0 || link == NULL)
+		return true;
+	mk_rate_key_of_address(key, mk_link_remote(link));
+	if (mk_rate_take(introspections, key, GUESTS_PER_MINUTE, 60000, mk_now_usec() / 1000))
+		return true;
+	refuse(x, 429, "try_again", "There was too much introspection without a login");
+	return false;
+}
+
 void run_document(struct run *x, const char *query, const char *name, const struct gql_value *variables)
 {
 	const struct settings *s = mk_inst_conf(x->inst);
@@ -243,6 +271,8 @@ void run_document(struct run *x, const char *query, const char *name, const stru
 			mk_arena_printf(x->r.arena, "Syntax error in line %u: %s", e.line, e.why), NULL };
 	else if (request_check(&x->r, name, variables != NULL ? variables->first : NULL))
 		check_kind(x);
+	if (x->r.problem.code == NULL && !x->is_known && !admit_guest(x))
+		return;
 	if (x->r.problem.code == NULL && run_plan(x) && (!x->is_stream || events_check(x)))
 		run_start(x);
 	else
@@ -397,7 +427,11 @@ static int start(struct mk_inst *i)
 		r = sse_start(i);
 	if (r == 0 && ((const struct settings *)mk_inst_conf(i))->traffic)
 		r = traffic_start(i);
-	return r < 0 ? r : mk_service_offer(i, "http-routes", 1, &routes);
+	if (r == 0)
+		r = mk_service_offer(i, "http-routes", 1, &routes);
+	if (r == 0)
+		introspections = mk_rate_new();
+	return r;
 }
 
 static void stop(struct mk_inst *i)
@@ -405,6 +439,7 @@ static void stop(struct mk_inst *i)
 	(void)i;
 	watch_stop();
 	table_stop();
+	mk_rate_free(&introspections);
 }
 
 static void worker_stop(struct mk_inst *i)

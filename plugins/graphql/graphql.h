@@ -77,6 +77,8 @@ struct run {
 	struct mk_json *errors;
 	/* Bytes. `size` bounds the rows that are held at a time, and also the answer. */
 	uint64_t size, held, read, written;
+	uint64_t charged;              /* to the memory budget                  */
+	bool is_short;                 /* that has refused it; see r.problem    */
 	bool is_written;               /* the job has run                       */
 	struct mk_str answer;
 	bool may_change;               /* mutations are allowed                 */
@@ -223,5 +225,7 @@ struct mk_json *meta_schema(struct run *x, struct chosen *c);
 struct mk_json *meta_type(struct run *x, struct chosen *c);
 /* Counts one more value, with so many bytes of name and text; false: the answer is too long. */
 bool write_one(struct run *x, size_t bytes);
+/* Charges the rows and values that x holds to the memory budget. Sets r.problem if that has no room. */
+void write_charge(struct run *x);
 
 #endif

@@ -323,6 +323,7 @@ void run_keep_rows(struct run *x, struct told *t, struct mk_str rows)
 	x->read += rows.n;
 	if (x->held > x->size + SMALL || x->read > READS * x->size)
 		x->r.problem = (struct problem){ "too_complex", "The document reads too much at once", NULL };
+	write_charge(x);
 }
 
 void run_clear_scratch(struct run *x)

@@ -8,16 +8,42 @@
 #include "json.h"
 #include "workarounds.h"
 
+#include <meerkat/memory.h>
+
 static struct mk_json *text(const char *z) { return mk_json_new_text(mk_strz(z)); }
 
 /* About what a value takes in memory beside its text. */
 enum { VALUE_BYTES = 64 };
+enum { CHARGE_STEP = 32 << 10 };
+
+/* A mutation has had its effect, and an administrator may be looking for the cause of the shortage. */
+static bool can_try_again(const struct run *x)
+{
+	return x->r.operation->kind == GQL_QUERY &&
+	       (!x->is_known || x->asker.account != NULL || x->asker.domain != NULL);
+}
+
+void write_charge(struct run *x)
+{
+	uint64_t bytes = x->held > x->written ? x->held : x->written;
+
+	if (bytes < x->charged + CHARGE_STEP)
+		return;
+	if (x->r.problem.code == NULL && can_try_again(x) && bytes > mk_memory_allowance(bytes)) {
+		x->r.problem = (struct problem){ "try_again",
+			"The server has no memory for so long an answer now", NULL };
+		x->is_short = true;
+	}
+	mk_memory_charge(x->inst, MK_MEMORY_OUTPUT, (int64_t)(bytes - x->charged));
+	x->charged = bytes;
+}
 
 bool write_one(struct run *x, size_t bytes)
 {
 	x->written += VALUE_BYTES + bytes;
 	if (x->written > x->size && x->r.problem.code == NULL)
 		x->r.problem = (struct problem){ "too_complex", "The answer would be too long", NULL };
+	write_charge(x);
 	return x->r.problem.code == NULL;
 }
 
@@ -335,6 +361,8 @@ void write_end(struct run *x)
 		mk_json_free(&c->value);
 	}
 	mk_json_free(&x->errors);
+	mk_memory_charge(x->inst, MK_MEMORY_OUTPUT, -(int64_t)x->charged);
+	x->charged = 0;
 	if (x->scratch != NULL)
 		mk_arena_free(&x->scratch);
 }

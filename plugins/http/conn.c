@@ -10,6 +10,7 @@
 
 #include <meerkat/fair.h>
 #include <meerkat/lease.h>
+#include <meerkat/memory.h>
 #include <stdio.h>
 
 #define MOVES_MAX 4                    /* of a connection                       */
@@ -214,12 +215,24 @@ void http_next_on(struct mk_http_req *r, unsigned worker)
 	c->next_worker = worker;
 }
 
+/* Only a GET can be refused after its handler has run, because it has changed nothing. */
+static void refuse_if_too_large(struct mk_http_req *r)
+{
+	if (r->method != MK_HTTP_GET || r->asker.account == NULL ||
+	    r->content.n <= mk_memory_allowance(r->content.n))
+		return;
+	r->out.n = 0;
+	r->has_cors = false;
+	http_req_plain(r, 503);
+}
+
 /* What is left to say: the whole answer, or the end of one that was sent in pieces. */
 static void say_rest(struct conn *c, struct mk_http_req *r)
 {
 	struct mk_str bytes;
 
 	if (!r->has_begun) {
+		refuse_if_too_large(r);
 		http_listener_fields(r, c->conf);
 		bytes = http_req_render(r);
 		mk_link_send(c->link, bytes.p, bytes.n);
@@ -284,6 +297,7 @@ struct mk_link *http_upgrade(struct mk_http_req *r, const char *protocol, struct
 	struct mk_link *l = c->link;
 	struct mk_str bytes;
 
+	mk_link_set_retryable(l, false);
 	r->status = 101;
 	http_functions.set(r, "Upgrade", protocol);
 	http_functions.set(r, "Connection", "Upgrade");
@@ -696,5 +710,6 @@ void http_accepted(struct mk_inst *i, struct mk_link *l)
 	c->inst = i;
 	c->conf = mk_link_conf(l);
 	mk_link_give(l, i, &link_ops, c);
+	mk_link_set_retryable(l, true);
 	clock_for(c, c->conf->header_timeout);
 }

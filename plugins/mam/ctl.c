@@ -8,6 +8,7 @@
 
 #include "moved.h"
 
+#include <meerkat/memory.h>
 #include <meerkat/svc/rooms.h>
 
 enum {
@@ -16,6 +17,7 @@ enum {
 	SAMPLE = 5000,                 /* whose sizes are added up              */
 	SHOWN_STEP = 50,
 	SHOWN_BYTES = 32 << 20,        /* of the messages in one answer         */
+	SHOWN_ALWAYS = 2 << 20,        /* whatever the memory budget says       */
 	SHOWN_OVERHEAD = 500,          /* what a row takes beside its message   */
 };
 
@@ -197,6 +199,10 @@ static int show_messages(struct mk_cmd *c, struct mk_store *st, const struct mk_
 		if (bytes > SHOWN_BYTES)
 			return mk_cmd_fail(c, -MK_ELIMIT,
 				"these messages have more than %d MB; ask for fewer", SHOWN_BYTES >> 20);
+		/* They are copied into rows and into the caller's answer. */
+		if (bytes > SHOWN_ALWAYS && bytes > mk_memory_allowance(bytes) / 2)
+			return mk_cmd_fail(c, -MK_EAGAIN,
+				"the server has no memory for so many messages now; ask for fewer");
 	}
 	for (s = oldest; s != NULL; s = s->next)
 		show_message(c, owner_of(owner), s->entry, hides);

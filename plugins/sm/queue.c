@@ -4,6 +4,7 @@
 #include "queue.h"
 
 #include <meerkat/compact.h>
+#include <meerkat/memory.h>
 
 #define FIRST_SIZE 4
 #define SHRINK_TO  16
@@ -27,7 +28,7 @@ static void resize(struct sm_queue *q, uint32_t size)
 static void put(struct sm_queue *q, uint32_t n, struct mk_stanza *s, const struct mk_jid *to,
 	struct mk_session *other)
 {
-	*slot(q, n) = (struct sm_out){ mk_stanza_ref(s), mk_jid_ref(to),
+	*slot(q, n) = (struct sm_out){ mk_stanza_ref_queued(s), mk_jid_ref(to),
 		other != NULL ? mk_session_ref(other) : NULL, mk_stanza_bytes(s) };
 	q->bytes += slot(q, n)->bytes;
 }
@@ -83,9 +84,18 @@ bool sm_queue_pop(struct sm_queue *q, struct sm_out *out)
 
 void sm_out_free(struct sm_out *o)
 {
-	mk_stanza_unref(&o->stanza);
+	mk_stanza_unref_queued(&o->stanza);
 	mk_jid_unref(&o->to);
 	mk_session_unref(&o->other);
+}
+
+void sm_out_set_compact(struct sm_out *o, struct mk_stanza *s)
+{
+	struct mk_stanza *compact = mk_stanza_compact(s);
+
+	mk_stanza_unref_queued(&o->stanza);
+	o->stanza = mk_stanza_ref_queued(compact);
+	mk_stanza_unref(&compact);
 }
 
 bool sm_queue_can_be(const struct sm_queue *q, uint32_t h)
@@ -112,10 +122,6 @@ int sm_queue_ack(struct sm_queue *q, uint32_t h)
 
 void sm_queue_compact(struct sm_queue *q, uint32_t first)
 {
-	for (uint32_t n = first; n != q->total + 1; n++) {
-		struct mk_stanza *compact = mk_stanza_compact(slot(q, n)->stanza);
-
-		mk_stanza_unref(&slot(q, n)->stanza);
-		slot(q, n)->stanza = compact;
-	}
+	for (uint32_t n = first; n != q->total + 1; n++)
+		sm_out_set_compact(slot(q, n), slot(q, n)->stanza);
 }

@@ -40,6 +40,8 @@ struct sm_out *sm_queue_at(const struct sm_queue *q, uint32_t n);
 /* The oldest is moved to *out, whose references are the caller's; false: none. */
 bool sm_queue_pop(struct sm_queue *q, struct sm_out *out);
 void sm_out_free(struct sm_out *o);
+/* Replaces its stanza by the compact form of s, which is borrowed. */
+void sm_out_set_compact(struct sm_out *o, struct mk_stanza *s);
 /* Whether h is a number of stanzas that the other side can have handled. */
 bool sm_queue_can_be(const struct sm_queue *q, uint32_t h);
 /*

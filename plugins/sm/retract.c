@@ -48,8 +48,7 @@ static void strip(struct mk_arena *a, struct sm_out *o, const struct mk_retracti
 		return;
 	mk_stanza_set_uid(s, mk_stanza_uid(o->stanza));
 	mk_stanza_set_stored(s, true);
-	mk_stanza_unref(&o->stanza);
-	o->stanza = mk_stanza_compact(s);
+	sm_out_set_compact(o, s);
 	mk_stanza_unref(&s);
 }
 

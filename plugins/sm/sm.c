@@ -12,6 +12,7 @@
  */
 #include <meerkat/compatibility.h>
 #include <meerkat/map.h>
+#include <meerkat/memory.h>
 #include <meerkat/move.h>
 #include <meerkat/backlog.h>
 #include <meerkat/compact.h>
@@ -333,7 +334,7 @@ static void ask_later(struct sm *sm, struct mk_session *s)
 
 	if (ms > c->ack_timeout)
 		ms = c->ack_timeout;
-	if (sm->wants_ack_soon || ms < c->request_delay || is_inactive(sm->inst, s))
+	if (sm->wants_ack_soon || ms < c->request_delay || is_inactive(sm->inst, s) || mk_memory_is_short())
 		ms = c->request_delay;
 	timer(sm, s, ms);
 }
@@ -422,12 +423,18 @@ static void drop_session(void *data)
 	mk_session_unref(&s);
 }
 
+static bool exceeds_allowance(const struct sm *sm)
+{
+	return sm->out.bytes > SLOW_BYTES &&
+	       sm->out.bytes > mk_memory_allowance(sm->out.bytes / sm_queue_n(&sm->out));
+}
+
 static bool is_full(const struct sm *sm)
 {
 	const struct sm_conf *c = mk_inst_conf(sm->inst);
 
 	return sm_queue_n(&sm->out) > (uint32_t)c->max_unacked ||
-	       sm->out.bytes > (size_t)c->max_unacked_bytes;
+	       sm->out.bytes > (size_t)c->max_unacked_bytes || exceeds_allowance(sm);
 }
 
 /* MongooseIM goes on sending above max_unacked until the grace time is over. The limit in bytes holds. */
@@ -435,7 +442,8 @@ static bool may_grow(const struct sm *sm)
 {
 	const struct sm_conf *c = mk_inst_conf(sm->inst);
 
-	return mk_workaround(sm->inst, &wa_long_queue) && sm->out.bytes <= (size_t)c->max_unacked_bytes;
+	return mk_workaround(sm->inst, &wa_long_queue) && sm->out.bytes <= (size_t)c->max_unacked_bytes &&
+	       !exceeds_allowance(sm);
 }
 
 static void on_grace(struct mk_inst *i, void *session)
@@ -444,8 +452,12 @@ static void on_grace(struct mk_inst *i, void *session)
 	struct sm *sm = sm_of(s);
 
 	sm->grace = NULL;
-	if (!mk_session_is_open(s) || !is_full(sm))
+	if (!mk_session_is_open(s))
 		return;
+	if (!is_full(sm)) {            /* the limit has risen                   */
+		mk_session_pause(s, false);
+		return;
+	}
 	/* The acknowledgement may wait behind stanzas that the server is late in reading. */
 	if (mk_session_has_unread_input(s)) {
 		sm->grace = mk_timer_start(i, GRACE_MS, on_grace, s);
@@ -1077,7 +1089,7 @@ static enum mk_verdict on_lost(struct mk_inst *i, struct mk_ev_session *ev)
 	mk_metric_add(i, DETACHED_NOW, 1);
 	timer(sm, ev->session, ms);
 	/* Each loss adds a backlog to the queue, so a queue that stays full must not be resumed again. */
-	if (sm->flags & RESUMED_FULL)
+	if ((sm->flags & RESUMED_FULL) || exceeds_allowance(sm))
 		check_limits(sm, ev->session);
 	return MK_DONE;
 }

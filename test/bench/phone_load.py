@@ -14,7 +14,7 @@ import subprocess
 import sys
 import tempfile
 import threading
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 from mk.server import BUILD, DOMAIN
@@ -190,7 +190,8 @@ def find_prepared(folder: str, people: int) -> str | None:
 
 
 @contextlib.contextmanager
-def prepared_server(options: argparse.Namespace, people: int) -> Iterator[Meerkat]:
+def prepared_server(options: argparse.Namespace, people: int,
+                    start: Callable[[Meerkat], object] = Meerkat.start) -> Iterator[Meerkat]:
     """A server that has just started on a copy of the prepared data."""
     files = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     if files < people + SPARE_FILES:
@@ -201,4 +202,5 @@ def prepared_server(options: argparse.Namespace, people: int) -> Iterator[Meerka
         while not (data := find_prepared(folder, people)):
             prepare(options.build, folder, people)
         shutil.copytree(data, server.path("data"))
-        yield server.start()
+        start(server)
+        yield server

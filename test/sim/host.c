@@ -49,6 +49,8 @@ static long open_file(struct call *c, const char *path)
 		return file_of(bytes, get_random(bytes, sizeof bytes));
 	if (starts_with(path, "/proc/sys/kernel/random/boot_id"))
 		return file_of_text("00000000-0000-4000-8000-000000000001\n");
+	if (starts_with(path, "/proc/self/cgroup"))
+		return file_of_text("1:name=simulation:/\n");
 	if (starts_with(path, "/proc/self/statm"))
 		return file_of_text("9000 5000 2000 500 0 4000 0\n");
 	if (starts_with(path, "/proc/") && ends_with(path + sizeof "/proc", "/stat"))

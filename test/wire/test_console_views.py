@@ -265,6 +265,7 @@ def test_a_cluster(window, connect):
         assert window.texts("tbody tr")[0].split()[:2] == ["far@" + DOMAIN, "online"]
         window.visit("nodes")
         window.says("alive")
+        window.says("Queued stanzas")
         window.visit("backups")
         window.dialog("Remove")
         window.says("No backup was made from here.")

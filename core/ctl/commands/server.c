@@ -5,6 +5,7 @@
 
 #include <unistd.h>
 
+#include "base/memory.h"
 #include "base/metric.h"
 #include "base/version.h"
 #include "ctl/ctl.h"
@@ -81,6 +82,32 @@ COMMAND(stats, "stats", "GET /stats",
 	mk_cmd_int(c, "backends_healthy", b.healthy);
 	mk_cmd_int(c, "rows_to_be_written", mk_append_queued());
 	mk_cmd_int(c, "bytes_to_be_written", mk_append_queued_bytes());
+	return 0;
+}
+
+static int64_t memory_row(struct mk_cmd *c, const char *use, int64_t bytes)
+{
+	bytes = bytes > 0 ? bytes : 0;
+	mk_cmd_row(c);
+	mk_cmd_str(c, "use", use);
+	mk_cmd_int(c, "bytes", bytes);
+	mk_cmd_int(c, "percent", bytes / (mk_memory_limit() / 100));
+	return bytes;
+}
+
+COMMAND_AT(MK_CMD_ALL, memory, "memory", "GET /memory",
+	"Shows what the memory is used for, in bytes and in per cent of limits.memory.", NULL, NULL,
+	.result = "[use, bytes:int, percent:int]")
+{
+	int64_t total = mk_memory_measure(), known = 0;
+
+	UNUSED;
+	for (unsigned use = 0; use < MK_MEMORY_USES; use++)
+		known += memory_row(c, mk_memory_use_name(use), mk_memory_charged(use));
+	known += memory_row(c, "writes", mk_append_queued_bytes());
+	memory_row(c, "other", total - known);
+	memory_row(c, "total", total);
+	memory_row(c, "limit", mk_memory_limit());
 	return 0;
 }
 
@@ -299,6 +326,6 @@ COMMAND_FOR(MK_CMD_FOR_ALL, MK_CMD_HERE, commands, "commands", "GET /commands",
 
 const struct mk_command *const mk_commands_server[] = {
 	&command_status, &command_stats, &command_metrics, &command_cluster_metrics, &command_stop,
-	&command_reload,
+	&command_reload, &command_memory,
 	&command_upgrade, &command_commands, NULL
 };

@@ -6,7 +6,7 @@
  * backlog, in order. They reach the other handlers and the connection when the client has made room.
  * mk_session_unsent counts them.
  *
- * limits.backlog and limits.backlog_total bound the backlog. A stanza that does not fit is refused:
+ * limits.backlog and the budget of memory.h bound the backlog. A stanza that does not fit is refused:
  * mk_ev_deliver leaves a message to stanza_failed, a request gets an error, and other stanzas are dropped and
  * counted. A plugin that can leave its data in storage should therefore wait until mk_session_unsent is low.
  *

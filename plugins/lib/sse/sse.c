@@ -11,6 +11,7 @@
 
 #include <meerkat/buf.h>
 #include <meerkat/map.h>
+#include <meerkat/memory.h>
 #include <meerkat/rights.h>
 #include <pthread.h>
 
@@ -130,6 +131,7 @@ struct reading {
 	uint32_t live_n;
 	int64_t told[2 * STEP + LATE];
 	uint32_t told_n;
+	bool has_more;                 /* the memory budget has cut it short    */
 	int err;                       /* or how many were read behind last     */
 };
 
@@ -200,6 +202,15 @@ static void add_event(void *arg, const struct mk_archive_entry *e)
 		add_message(x, e->message, e->id, true);
 }
 
+static void add_next(void *arg, const struct mk_archive_entry *e)
+{
+	struct reading *x = arg;
+
+	x->has_more |= x->events.n > mk_memory_allowance(x->events.n) / 4;
+	if (!x->has_more)
+		add_event(x, e);
+}
+
 static void read_news(struct mk_inst *i, struct mk_store *st, void *data)
 {
 	struct reading *x = data;
@@ -228,7 +239,7 @@ static void read_news(struct mk_inst *i, struct mk_store *st, void *data)
 	if (x->err == 0)
 		x->err = svc->range(giver, st, x->me, &(struct mk_archive_range){
 			.size = sizeof(struct mk_archive_range), .after = after, .limit = STEP,
-			.is_forward = true }, add_event, x);
+			.is_forward = true }, add_next, x);
 	add_live(x, INT64_MAX);
 }
 
@@ -240,6 +251,7 @@ static struct live *take_live(struct stream *s)
 
 	mk_list_remove(&l->node);
 	s->live_bytes -= l->n;
+	mk_memory_charge(s->inst, MK_MEMORY_QUEUES, -(int64_t)l->n);
 	return l;
 }
 
@@ -295,7 +307,7 @@ static void on_read(struct mk_inst *i, void *data)
 		for (uint32_t k = 0; k < x->told_n; k++)
 			note_told(s, x->told[k]);
 		/* After a failure the next beat tries again. */
-		s->has_news |= x->err == STEP || !mk_list_empty(&s->live);
+		s->has_news |= x->err == STEP || x->has_more || !mk_list_empty(&s->live);
 		if (x->events.n != 0 && !s->is_lost)
 			s->is_full = !s->http->send(s->req, (struct mk_str){ x->events.p, x->events.n });
 		go_on(s);
@@ -425,7 +437,7 @@ static void note_live(struct stream *s, const struct notice *n)
 	size_t bytes = strlen(n->text);
 	struct live *l;
 
-	s->is_lost |= s->live_bytes > WAITING;
+	s->is_lost |= s->live_bytes > WAITING || (s->is_full && s->live_bytes > mk_memory_allowance(bytes));
 	if (s->is_lost || tells(s, n->id))
 		return;
 	l = mk_alloc(sizeof *l + bytes);
@@ -434,6 +446,7 @@ static void note_live(struct stream *s, const struct notice *n)
 	memcpy(l->text, n->text, bytes);
 	mk_list_push(&s->live, &l->node);
 	s->live_bytes += bytes;
+	mk_memory_charge(s->inst, MK_MEMORY_QUEUES, (int64_t)bytes);
 }
 
 static void note_late(struct stream *s, int64_t id)

@@ -1,8 +1,8 @@
-// The nodes of the cluster, the links to other regions, and the storage backends.
+// The nodes of the cluster, the links to other regions, the storage backends, and the memory.
 
 import { bytes, duration, el, number, t, table } from "../lib/parts.js";
 import { list, maybe } from "../lib/server.js";
-import { mark } from "../common.js";
+import { mark, nodeColumn } from "../common.js";
 
 const KINDS = { here: "good", alive: "good", left: "weak" };
 
@@ -23,12 +23,16 @@ const backendTable = (backends) => table(t("storage"), [[t("name"), (b) => b.bac
 	[t("state"), (b) => b.healthy ? mark("good", t("check_ok")) : mark("bad", t("unavailable"))],
 	[t("queued"), (b) => number(b.queued), "number"]], backends);
 
+const memoryTable = (uses) => table(t("memory"), [...nodeColumn(uses), [t("memory_use"), (u) => t("memory_" + u.use)],
+	[t("size"), (u) => bytes(u.bytes), "number"], [t("memory_share"), (u) => number(u.percent) + " %", "number"]], uses);
+
 export async function draw(ctx) {
 	const place = el("div");
 	const update = async () => {
-		const [nodes, regions, backends] = await Promise.all([maybe(list("/cluster"), []),
-			ctx.me.plugins.has("region") ? maybe(list("/regions"), []) : [], list("/storage")]);
-		place.replaceChildren(nodeTable(nodes), linkTable(regions.filter((r) => r.state !== "here")), backendTable(backends));
+		const [nodes, regions, backends, memory] = await Promise.all([maybe(list("/cluster"), []),
+			ctx.me.plugins.has("region") ? maybe(list("/regions"), []) : [], list("/storage"), list("/memory")]);
+		place.replaceChildren(nodeTable(nodes), linkTable(regions.filter((r) => r.state !== "here")), backendTable(backends),
+			memoryTable(memory));
 	};
 	await update();
 	ctx.every(5000, update);

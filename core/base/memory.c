@@ -1,0 +1,212 @@
+/*
+ * base/memory.c - see memory.h
+ *
+ * The pressure comes from a measurement: the process's anonymous pages, plus the charges for sockets. So it
+ * includes libraries, the allocator's waste, and plugins that charge nothing. The cgroup's own figure is not
+ * used, because it includes other processes, and page cache that the kernel can take back.
+ *
+ * Charges decide who has to give way. Queues and output together get an eighth of the limit, and half as much
+ * for each step of pressure. Nothing waits for the pressure to end, because idle sessions may keep it up.
+ */
+#include "base/memory.h"
+
+#include <fcntl.h>
+#include <malloc.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "base/assert.h"
+#include "base/cgroup.h"
+#include "base/metric.h"
+#include "base/ban.h"
+
+#define SHORT_PERCENT    70
+#define CRITICAL_PERCENT 85            /* the rest is for code, dirty pages and bursts */
+#define BATCH_BYTES      (256 << 10)
+#define BURST_BYTES      (1 << 20)     /* the stanzas of a login or a join fit  */
+#define LEAST_BYTES      (64 << 10)
+#define LARGE_ITEM_BYTES (16 << 10)
+#define MAPPED_MIN       (256 << 10)
+#define MAPPED_MAX       (4 << 20)     /* with more memory, glibc's own thresholds will do */
+/* The next measurement is due when the headroom could be used up at this rate. */
+#define BYTES_PER_USEC   500
+#define POLL_MIN_USEC    20000
+#define POLL_MAX_USEC    1000000
+
+void (*mk_memory_measured)(void);
+
+/* Read for each stanza and seldom written, so it has its cache lines to itself. */
+static struct {
+	_Alignas(64) _Atomic int64_t limit;
+	_Atomic int64_t backlog_total, used, charged[MK_MEMORY_USES];
+	_Atomic mk_usec next_poll;
+	_Atomic(enum mk_memory_pressure) pressure;
+} node = { .limit = INT64_MAX, .backlog_total = INT64_MAX };
+
+static _Thread_local int64_t unpublished[MK_MEMORY_USES], batch_bytes;
+static uint32_t metrics[MK_MEMORY_USES];
+static int statm_fd = -1;              /* stays open, as descriptors may run out */
+
+const char *mk_memory_use_name(unsigned use)
+{
+	static const char *const names[MK_MEMORY_USES] = { [MK_MEMORY_QUEUES] = "queues",
+		[MK_MEMORY_OUTPUT] = "output", [MK_MEMORY_CACHES] = "caches", [MK_MEMORY_LOGINS] = "logins",
+		[MK_MEMORY_SOCKETS] = "sockets" };
+
+	return names[use];
+}
+
+/* ---- the limit ---------------------------------------------------------------------- */
+
+static void write_metrics(struct mk_metrics *out)
+{
+	mk_metrics_family(out, "meerkat_memory_limit_bytes", "The value of limits.memory that is in force.",
+		MK_GAUGE);
+	mk_metrics_sample(out, "", node.limit);
+	mk_metrics_family(out, "meerkat_memory_used_bytes", "Memory that counts against limits.memory.",
+		MK_GAUGE);
+	mk_metrics_sample(out, "", mk_memory_measure());
+}
+
+static void start(void)
+{
+	mk_metrics_on_write(write_metrics);
+	statm_fd = open("/proc/self/statm", O_RDONLY | O_CLOEXEC);
+	for (unsigned use = 0; use < MK_MEMORY_USES; use++) {
+		char label[32];
+
+		snprintf(label, sizeof label, "use=\"%s\"", mk_memory_use_name(use));
+		metrics[use] = mk_metric_id("meerkat_memory_charged_bytes",
+			"Estimated memory of queues, output, caches, logins and sockets.", MK_GAUGE, label);
+	}
+}
+
+static int64_t default_limit(void)
+{
+	int64_t machine = (int64_t)sysconf(_SC_PHYS_PAGES) * sysconf(_SC_PAGESIZE) / 10 * 9;
+	int64_t cgroup = mk_cgroup_memory("/proc/self/cgroup", "/sys/fs/cgroup");
+
+	return machine > 0 ? MIN(machine, cgroup) : cgroup;
+}
+
+/* After a large block is freed, glibc lets each thread's arena keep up to 64 MB at its end, which even
+ * malloc_trim does not release. Fixed thresholds prevent that, at the price of more page faults. */
+static void limit_allocator(void)
+{
+#ifdef __GLIBC__
+	int64_t bytes = MAX(node.limit / 1024, MAPPED_MIN);
+
+	if (bytes > MAPPED_MAX)
+		return;
+	mallopt(M_MMAP_THRESHOLD, (int)bytes);
+	mallopt(M_TRIM_THRESHOLD, (int)bytes * 2);
+#endif
+}
+
+void mk_memory_set_limits(int64_t bytes, int64_t backlog_total_bytes)
+{
+	if (metrics[0] == 0)
+		start();
+	node.limit = bytes != 0 ? bytes : default_limit();
+	node.backlog_total = backlog_total_bytes;
+	limit_allocator();
+	mk_memory_measure();
+	node.next_poll = 0;
+}
+
+int64_t mk_memory_limit(void) { return node.limit; }
+
+/* ---- charges ------------------------------------------------------------------------ */
+
+void mk_memory_count_in_batches(void) { batch_bytes = BATCH_BYTES; }
+
+void mk_memory_count(unsigned use, int64_t bytes)
+{
+	unpublished[use] += bytes;
+	if (MK_UNLIKELY(llabs(unpublished[use]) > batch_bytes)) {
+		node.charged[use] += unpublished[use];
+		unpublished[use] = 0;
+	}
+	mk_metric_bump(metrics[use], bytes);
+}
+
+int64_t mk_memory_charged(unsigned use) { return mk_metric_value(metrics[use]); }
+
+int64_t mk_memory_logins(void) { return node.charged[MK_MEMORY_LOGINS] / MK_LOGIN_BYTES; }
+
+static int64_t waiting_bytes(void) { return node.charged[MK_MEMORY_QUEUES] + node.charged[MK_MEMORY_OUTPUT]; }
+
+/* ---- measuring ---------------------------------------------------------------------- */
+
+/* Without /proc, only the charges are known. */
+static int64_t process_bytes(void)
+{
+	enum { RESIDENT = 1, OF_FILES, COLUMNS };
+	char text[128] = "", *rest = text;
+	int64_t pages[COLUMNS];
+
+	if (statm_fd < 0 || pread(statm_fd, text, sizeof text - 1, 0) <= 0)
+		return waiting_bytes() + node.charged[MK_MEMORY_CACHES] + node.charged[MK_MEMORY_LOGINS];
+	for (int k = 0; k < COLUMNS; k++)
+		pages[k] = strtoll(rest, &rest, 10);
+	return (pages[RESIDENT] - pages[OF_FILES]) * sysconf(_SC_PAGESIZE);
+}
+
+int64_t mk_memory_measure(void)
+{
+	int64_t used = process_bytes() + node.charged[MK_MEMORY_SOCKETS], percent = used * 100 / node.limit;
+
+	node.used = used;
+	node.pressure = percent >= CRITICAL_PERCENT ? MK_MEMORY_CRITICAL
+		: percent >= SHORT_PERCENT ? MK_MEMORY_SHORT : MK_MEMORY_AMPLE;
+	return used;
+}
+
+void mk_memory_poll(mk_usec now)
+{
+	mk_usec due = node.next_poll, wait;
+
+	if (now < due || !atomic_compare_exchange_strong(&node.next_poll, &due, now + POLL_MAX_USEC))
+		return;
+	mk_memory_measure();
+	wait = mk_memory_headroom() / BYTES_PER_USEC;
+	node.next_poll = now + MAX(POLL_MIN_USEC, MIN(wait, POLL_MAX_USEC));
+	if (mk_memory_measured != NULL)
+		mk_memory_measured();
+}
+
+/* ---- decisions ---------------------------------------------------------------------- */
+
+enum mk_memory_pressure mk_memory_pressure(void) { return node.pressure; }
+
+bool mk_memory_is_short(void) { return node.pressure != MK_MEMORY_AMPLE; }
+
+int64_t mk_memory_headroom(void) { return node.limit / 100 * CRITICAL_PERCENT - node.used; }
+
+/* For queues and output together. Under pressure, caches get as much. */
+static int64_t share(void) { return node.limit >> (3 + node.pressure); }
+
+bool mk_memory_exceeds_backlog_total(void) { return waiting_bytes() >= node.backlog_total; }
+
+bool mk_memory_caches_must_shrink(void)
+{
+	return mk_memory_is_short() && node.charged[MK_MEMORY_CACHES] > share();
+}
+
+bool mk_memory_output_must_shrink(void) { return mk_memory_is_short() && waiting_bytes() > share(); }
+
+size_t mk_memory_allowance(size_t item_bytes)
+{
+	int64_t waiting = waiting_bytes(), total = share();
+
+	if (MK_LIKELY(waiting < total))
+		return waiting < node.backlog_total ? (size_t)MAX(BURST_BYTES, MIN(total / 2, INT32_MAX))
+			: BURST_BYTES;
+	/* Small stanzas are held back last, because ordinary clients get them in bursts. */
+	if (item_bytes > LARGE_ITEM_BYTES || (waiting > node.limit / 4 && node.pressure == MK_MEMORY_CRITICAL))
+		return LEAST_BYTES;
+	return BURST_BYTES;
+}

@@ -1,0 +1,47 @@
+/*
+ * base/memory.h - the core's side of meerkat/memory.h: charges, measurements, and what follows from them
+ *
+ * Any thread, unless stated. Before mk_memory_set_limits there is no limit.
+ */
+#ifndef MK_BASE_MEMORY_H
+#define MK_BASE_MEMORY_H
+
+#include <meerkat/memory.h>
+
+/* After enum mk_memory_use. Sockets are the kernel's memory, which a cgroup counts, too. */
+enum { MK_MEMORY_SOCKETS = MK_MEMORY_LOGINS + 1, MK_MEMORY_USES };
+
+#define MK_SOCKET_BYTES 4096           /* of an idle connection in the kernel   */
+#define MK_LOGIN_BYTES (32 << 10)      /* of a TLS handshake and a SASL exchange */
+
+enum mk_memory_pressure { MK_MEMORY_AMPLE, MK_MEMORY_SHORT, MK_MEMORY_CRITICAL };
+
+/* Sets limits.memory (0: from the cgroup or the machine) and limits.backlog_total. Main thread; the first
+ * call comes before there are workers. */
+void mk_memory_set_limits(int64_t bytes, int64_t backlog_total_bytes);
+int64_t mk_memory_limit(void);
+
+void mk_memory_count(unsigned use, int64_t bytes);
+/* For workers: from now on, this thread publishes its charges in batches. */
+void mk_memory_count_in_batches(void);
+/* The exact sum, for reports. It takes a lock. */
+int64_t mk_memory_charged(unsigned use);
+const char *mk_memory_use_name(unsigned use);
+
+/* Returns the memory in use, and updates the pressure. It costs a system call. */
+int64_t mk_memory_measure(void);
+/* For a worker that has work: measures if that is due, and then calls mk_memory_measured. */
+void mk_memory_poll(mk_usec now);
+/* NULL, or set before there are workers. */
+extern void (*mk_memory_measured)(void);
+
+enum mk_memory_pressure mk_memory_pressure(void);
+/* What is left until the pressure is critical; negative beyond that. */
+int64_t mk_memory_headroom(void);
+/* About how many streams of the node have no session yet. */
+int64_t mk_memory_logins(void);
+bool mk_memory_exceeds_backlog_total(void);
+bool mk_memory_caches_must_shrink(void);
+bool mk_memory_output_must_shrink(void);
+
+#endif

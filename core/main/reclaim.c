@@ -1,0 +1,97 @@
+/*
+ * main/reclaim.c - see reclaim.h
+ *
+ * A worker that has measured a shortage asks all workers to free what they can. They do that in a timer,
+ * because timers stand still during an upgrade and a pause. Only work leads to measurements, so an idle
+ * server does none of this.
+ */
+#include "main/reclaim.h"
+
+#include <malloc.h>
+
+#include "base/memory.h"
+#include "base/metric.h"
+#include "cache/cache.h"
+#include "ctl/cmd.h"
+#include "main/inside.h"
+#include "net/stalled.h"
+#include "base/ban.h"
+
+#define WORKERS_MAX   256
+#define ROUND_USEC    500000
+#define WARN_USEC     (INT64_C(600) * 1000000)
+#define TRIM_USEC     1000000
+#define TRIM_REST     20               /* times as long as the last trim took   */
+
+static struct request {
+	struct mk_msg msg;
+	struct mk_wtimer timer;
+	_Atomic bool is_pending;
+} requests[WORKERS_MAX];
+static _Atomic mk_usec next_round, next_warning, next_trim;
+static uint32_t metric_resets;
+
+/* True for one caller when the time has come, which then moves to `later`. */
+static bool take_turn(_Atomic mk_usec *next, mk_usec later)
+{
+	mk_usec due = *next;
+
+	return mk_self->now >= due && atomic_compare_exchange_strong(next, &due, later);
+}
+
+/* Freed memory counts as used until the allocator gives it back. That locks each of its arenas in turn. */
+static void trim(struct mk_job *j, void *thread_data)
+{
+	mk_usec began = mk_now_usec();
+
+	(void)j, (void)thread_data;
+#ifdef __GLIBC__
+	malloc_trim(0);
+#endif
+	mk_memory_measure();
+	next_trim = began + TRIM_USEC + TRIM_REST * (mk_now_usec() - began);
+}
+
+static void trimmed(struct mk_job *j) { mk_free(j); }
+
+static void reclaim(struct mk_wtimer *t)
+{
+	mk_caches_shrink();
+	if (mk_memory_output_must_shrink())
+		mk_metric_bump(metric_resets, mk_stalled_reset_largest());
+	if (mk_app.serves && take_turn(&next_trim, INT64_MAX)) {
+		struct mk_job *j = mk_alloc(sizeof *j);
+
+		*j = (struct mk_job){ .run = trim, .done = trimmed };
+		mk_pool_submit(mk_cmd_pool, j);
+	}
+	MK_CONTAINER(t, struct request, timer)->is_pending = false;
+}
+
+static void on_request(struct mk_msg *m)
+{
+	mk_wtimer_start(&MK_CONTAINER(m, struct request, msg)->timer, 0, reclaim);
+}
+
+static void on_measured(void)
+{
+	if (!mk_memory_is_short() || !mk_app.serves || !take_turn(&next_round, mk_self->now + ROUND_USEC))
+		return;
+	if (take_turn(&next_warning, mk_self->now + WARN_USEC))
+		mk_log(NULL, MK_WARN, "memory is short; 'meerkatctl memory' shows what uses it",
+			"used=%lld limit=%lld", (long long)mk_memory_measure(), (long long)mk_memory_limit());
+	mk_assert(mk_worker_count <= WORKERS_MAX);
+	for (unsigned k = 0; k < mk_worker_count; k++)
+		if (!atomic_exchange(&requests[k].is_pending, true)) {
+			requests[k].msg.fn = on_request;
+			mk_worker_post(mk_worker(k), &requests[k].msg);
+		}
+}
+
+void mk_reclaim_start(void)
+{
+	metric_resets = mk_metric_id("meerkat_memory_resets_total",
+		"Connections that were reset because they did not read while memory was short.",
+		MK_COUNTER, "");
+	mk_memory_measured = on_measured;
+}

@@ -1,0 +1,71 @@
+"""What `reconnect` runs beside a storm: slow readers of each kind, and a record of the server's memory."""
+
+import socket
+import threading
+from collections import Counter
+
+from memory_limit import MemoryGroup
+from mk import Server
+from support import slow_readers
+
+BODY, MESSAGES = "x" * 50_000, 80
+
+
+def prepare(server: Server) -> None:
+    slow_readers.prepare(server)
+    server.config["listeners"].append({"kind": "c2s", "address": "127.0.0.1", "port": server.port_plain,
+                                       "tls": "none", "unsafe_plain_without_tls": True})
+
+
+class SlowReaders:
+    """So many of each kind. Each is sent 4 MB, while visitors and accounts leave GraphQL's answers unread."""
+
+    def __init__(self, server: Server, count: int) -> None:
+        self.server = server
+        self.readers = [slow_readers.SlowReader(server, kind) for kind in slow_readers.KINDS * count]
+        self.senders = [slow_readers.log_in(server, server.account()) for _ in self.readers]
+        self.sent: list[list[str]] = [[] for _ in self.readers]
+        self.answers: list[tuple[int, socket.socket]] = []
+
+    def flood(self) -> None:
+        for k in range(MESSAGES):
+            for reader, sender, ids in zip(self.readers, self.senders, self.sent):
+                ids.append(sender.message(reader.account.jid, BODY))
+            account = self.readers[k % len(self.readers)].account
+            self.answers += [slow_readers.ask_graphql(self.server, "{ %s }" % slow_readers.TYPES),
+                             slow_readers.ask_graphql(self.server, slow_readers.ARCHIVE, account)]
+
+    def checks(self) -> dict[str, bool]:
+        complete = [reader.catch_up(len(ids)) == ids for reader, ids in zip(self.readers, self.sent)
+                    if reader.kind != "events"]
+        statuses = dict(Counter(status for status, _ in self.answers))
+        return {f"slow readers: {sum(complete)} of {len(complete)} XMPP clients then got all their messages "
+                f"in order; GraphQL's statuses were {statuses}":
+                all(complete) and statuses.keys() <= {200, 429, 503}}
+
+
+class MemoryRecord:
+    """The peak of the cgroup, and the server's own report at that time. Use it in `with`."""
+
+    def __init__(self, server: Server, group: MemoryGroup) -> None:
+        self.server, self.group, self.peak = server, group, 0
+        self.uses: dict[str, int] = {}
+        self.is_over, self.thread = threading.Event(), threading.Thread(target=self.sample)
+
+    def __enter__(self) -> "MemoryRecord":
+        self.thread.start()
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.is_over.set()
+        self.thread.join()
+
+    def sample(self) -> None:
+        while not self.is_over.wait(0.2):
+            if (now := self.group.unreclaimable()) > self.peak:
+                self.peak, self.uses = now, slow_readers.memory_uses(self.server)
+
+    def checks(self) -> dict[str, bool]:
+        uses = ", ".join(f"{use} {size >> 20}" for use, size in self.uses.items())
+        return {f"memory: at most {self.peak >> 20} MiB without page cache; the server reported {uses}":
+                self.server.alive() and self.peak < self.group.limit}
