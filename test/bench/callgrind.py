@@ -16,28 +16,38 @@ def enable(server: Server) -> None:
     """From its next start on, the server runs under callgrind."""
     folder = pathlib.Path(server.path("counted"))
     folder.mkdir()
-    (folder / "meerkatctl").symlink_to(os.path.join(server.build, "meerkatctl"))
+    for program in "meerkatctl", "meerkat-bench":
+        (folder / program).symlink_to(os.path.join(server.build, program))
     (folder / "meerkatd").touch(0o755)
     (folder / "meerkatd").write_text(
-        '#!/bin/sh\nexec valgrind -q --tool=callgrind --callgrind-out-file=%s/out %s/meerkatd "$@"\n'
-        % (folder, server.build))
+        '#!/bin/sh\nexec valgrind -q --tool=callgrind --collect-systime=yes --compress-strings=no '
+        '--callgrind-out-file=%s/out %s/meerkatd "$@"\n' % (folder, server.build))
     server.build = str(folder)
 
 
-def _dump(server: Server) -> int:
-    """The instructions since the last dump."""
+def _clock_calls(profile: str) -> int:
+    """Reading the clock is a system call only under valgrind, which hides the vDSO."""
+    functions = re.findall(r"(?ms)^fn=_*(?:clock_gettime|gettimeofday|time)(?:_syscall)?\b.*?\n\n", profile)
+    own_costs = re.sub(r"(?m)^calls=.*\n.*", "", "".join(functions))
+    return sum(map(int, re.findall(r"(?m)^[-+*\d]+ \d+ (\d+)", own_costs)))
+
+
+def dump(server: Server) -> tuple[int, int]:
+    """The instructions and the system calls since the last dump."""
     subprocess.run(["vgdb", "--pid=%d" % server.pid, "dump"], check=True, capture_output=True)
     newest = max(pathlib.Path(server.build).glob("out.*"), key=lambda file: int(file.suffix[1:]))
-    return int(re.findall(r"^summary: (\d+)", newest.read_text(), re.M)[0])
+    profile = newest.read_text()
+    instructions, calls = re.findall(r"^summary: (\d+) ?(\d*)", profile, re.M)[0]
+    return int(instructions), int(calls or 0) - _clock_calls(profile)
 
 
 def per_operation(servers: Sequence[Server], work: Callable[[int], None], count: int) -> float:
     """work(n) does n operations. A tenth of the count comes first, to fill the caches."""
     work(count // 10)
     for server in servers:
-        _dump(server)
+        dump(server)
     work(count)
-    return sum(map(_dump, servers)) / count
+    return sum(dump(server)[0] for server in servers) / count
 
 
 def per_message(servers: Sequence[Server], sender: Client, recipient: Client, count: int) -> float:

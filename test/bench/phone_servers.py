@@ -2,7 +2,8 @@
 
 Each serves DOMAIN by direct TLS on loopback, with one worker or scheduler, and has stream management,
 carbons, block lists, PEP, archives and archived rooms. Anybody may register, and no rate limit applies: all
-phones come from one machine. Each class has start(), restart(), close(), pid and port_tls.
+phones come from one machine. Each class has start(), stop(), close(), pid and port_tls, and keeps its data
+in path("data").
 """
 
 import json
@@ -53,6 +54,7 @@ class Peer(others.Other):
             certs.make(made, DOMAIN, "*." + DOMAIN)
             super().__init__(DOMAIN, "127.0.0.1", made, os.path.join(made, "fullchain.pem"))
         self.port_tls = self.port
+        os.mkdir(self.path("data"))
 
     @property
     def pid(self) -> int:
@@ -61,10 +63,9 @@ class Peer(others.Other):
     def start(self) -> None:
         raise NotImplementedError
 
-    def restart(self) -> None:
+    def stop(self) -> None:
         self.process.terminate()
         self.process.wait()
-        self.start()
 
 
 class Prosody(Peer):
@@ -75,7 +76,7 @@ class Prosody(Peer):
         tls = f'{{ certificate = "{self.pem}", key = "{self.pem}" }}'
         config = self.write("prosody.cfg.lua", f"""
 run_as_root = true
-data_path = "{self.folder}"
+data_path = "{self.path("data")}"
 certificates = "{self.folder}"
 log = {{ warn = "*console" }}
 network_backend = "epoll"
@@ -120,7 +121,7 @@ class Ejabberd(Peer):
                         "shaper": "none", "backlog": 4096}],
             "modules": {"mod_" + name: settings for name, settings in self.MODULES.items()}}, indent=1))
         self.write("log", "")
-        self.run("erl", "-noinput", "+S", "1", *self.NO_BUSY_WAIT, "-mnesia", "dir", f'"{self.path("db")}"',
+        self.run("erl", "-noinput", "+S", "1", *self.NO_BUSY_WAIT, "-mnesia", "dir", f'"{self.path("data")}"',
                  "-s", "ejabberd", "-eval", 'io:format("ejabberd is ready~n").', HOME=self.folder,
                  ERL_LIBS=others.EJABBERD, ERL_CRASH_DUMP="/dev/null", EJABBERD_CONFIG_PATH=config,
                  EJABBERD_LOG_PATH=self.path("ejabberd.log"))
