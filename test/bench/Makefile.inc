@@ -80,6 +80,7 @@ EXTRA_DIST += test/bench/README.md test/bench/capacity test/bench/crowds.py test
 	test/bench/push.py test/bench/tokens.py test/bench/web.py
 EXTRA_DIST += test/bench/scenario/README.md
 EXTRA_DIST += test/bench/region-costs test/bench/regions test/bench/callgrind.py test/bench/instructions
+EXTRA_DIST += test/bench/counts test/bench/counts.json test/bench/modern_phone.py test/bench/phone_figures.py
 EXTRA_DIST += test/bench/power-cuts test/bench/cut_ledger.py
 EXTRA_DIST += test/bench/phone_costs.py test/bench/phone_servers.py test/bench/soak test/bench/soak_faults.py
 

@@ -1,13 +1,14 @@
 #!/usr/bin/env python3
 """Measures Meerkat, Prosody and ejabberd in one run, and prints a Markdown table.
 
-    test/bench/peers.py --phones [--set users=2000] [--set rate=50] [meerkat prosody ejabberd]
+    test/bench/peers.py --phones [--set users=2000] [--rounds 3] [--write] [meerkat prosody ejabberd]
     test/bench/peers.py [--tls] [meerkat prosody ejabberd]
 
 With --phones, the load is the phone scenario of meerkat-bench. The server is restarted after the set-up, so
 that the memory of the set-up hides none of the people's. A message's bytes count until the server has
-stopped. The exit status is 1 if a server breaks a limit of the scenario. The other servers need Debian's
-prosody, lua-unbound and ejabberd.
+stopped. The servers take turns in each round, so that a change of the machine's speed affects them all. The
+table has the median and the range of the rounds. If a server breaks a limit of the scenario, the exit status
+is 1, and --write writes nothing. The other servers need Debian's prosody, lua-unbound and ejabberd.
 
 Without it, the load comes from a generator that is not ours: Tsung. Each server has the first core and no
 archive; Tsung has the second core. Clients log in by PLAIN. The last column is the same chat by
@@ -24,6 +25,7 @@ import importlib.machinery
 import importlib.util
 import json
 import os
+import pathlib
 import re
 import resource
 import subprocess
@@ -38,6 +40,7 @@ ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.realpath(__file__
 sys.dont_write_bytecode = True
 sys.path.insert(0, os.path.join(ROOT, "test", "lib"))
 import phone_costs  # noqa: E402
+import phone_figures  # noqa: E402
 from mk import certs, dns  # noqa: E402
 
 DOMAIN, PASSWORD = "localhost", "secret"
@@ -221,6 +224,8 @@ if __name__ == "__main__":
     parser.add_argument("--set", action="append", default=[], metavar="NAME=VALUE",
                         help="phones: a variable of scenarios/phones.yml; here rate is 100 unless set")
     parser.add_argument("--reports", metavar="FOLDER", help="phones: write SERVER.html there")
+    parser.add_argument("--rounds", type=int, default=1, help="phones: how often each server is measured")
+    parser.add_argument("--write", action="store_true", help="phones: put table and plot into the manual")
     parser.add_argument("--tls", action="store_true", help="Tsung: clients use STARTTLS")
     parser.add_argument("--users", type=int, default=4000, help="Tsung: who log in, and who stay")
     parser.add_argument("--rate", type=int, default=250, help="Tsung: logins per second")
@@ -230,7 +235,9 @@ if __name__ == "__main__":
     options.build = os.path.realpath(options.build)
     if set(options.servers) - set(SERVERS):
         parser.error("servers are " + ", ".join(SERVERS))
-    for option in ("tls", "users", "rate", "messages") if options.phones else ("set", "reports"):
+    if options.rounds < 1:
+        parser.error("--rounds must be at least 1")
+    for option in ("tls users rate messages" if options.phones else "set reports rounds write").split():
         if getattr(options, option) != parser.get_default(option):
             parser.error(f"--{option} " + ("is for Tsung" if options.phones else "needs --phones"))
     if not all("=" in setting for setting in options.set):
@@ -238,8 +245,12 @@ if __name__ == "__main__":
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     if options.phones:
         variables = {"rate": "100", **dict(setting.split("=", 1) for setting in options.set)}
-        sys.exit(not phone_costs.compare(options.servers or list(SERVERS), options.build, variables,
-                                         options.reports))
+        rounds, have_passed = phone_costs.compare(options.servers or list(SERVERS), options.build, variables,
+                                                  options.reports, options.rounds)
+        print(phone_figures.table(rounds, with_ranges=True))
+        if options.write and have_passed:
+            phone_figures.write_manual(pathlib.Path(ROOT), rounds)
+        sys.exit(not have_passed)
     elif options.inside:
         main()
     else:

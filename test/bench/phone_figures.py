@@ -1,0 +1,67 @@
+"""Turns the rounds of `peers.py --phones` into a table and a plot, and writes them into the manual."""
+
+import html
+import pathlib
+import re
+from collections.abc import Mapping, Sequence
+from statistics import median
+
+# For each server, the figures of each round.
+Rounds = Mapping[str, Sequence[Mapping[str, float]]]
+
+# heading and unit
+FIGURES = {"memory": ("memory per person", "KiB"), "message": ("CPU per message", "ms"),
+           "login": ("CPU per login", "ms"), "resume": ("CPU per resumption", "ms"),
+           "disk": ("disk writes per message", "KB"), "latency": ("delivery time, p99", "ms")}
+PLOT = "docs/images/peers.svg"
+BEGIN, END = "<!-- written by test/bench/peers.py -->", "<!-- end of the table -->"
+# in pixels
+PANEL_WIDTH, LABEL_WIDTH, LONGEST_BAR, LINE = 400, 125, 200, 22
+
+
+def number(value: float) -> str:
+    """Two significant digits, or all before the decimal point."""
+    return f"{value:,.{0 if value >= 10 else 1 if value >= 1 else 2}f}"
+
+
+def table(rounds: Rounds, with_ranges: bool) -> str:
+    def cell(values: list[float], unit: str) -> str:
+        low, high = number(min(values)), number(max(values))
+        spread = f" ({low} to {high})" if with_ranges and low != high else ""
+        return f"{number(median(values))} {unit}{spread}"
+    lines = ["| | " + " | ".join(rounds) + " |", "|---" * (len(rounds) + 1) + "|"]
+    for key, (heading, unit) in FIGURES.items():
+        cells = [cell([run[key] for run in runs], unit) for runs in rounds.values()]
+        lines.append("| " + " | ".join([heading, *cells]) + " |")
+    return "\n".join(lines)
+
+
+def plot(rounds: Rounds) -> str:
+    """A bar chart of the medians for each figure, on linear scales from zero."""
+    panel_height = (len(rounds) + 2) * LINE
+    lines = [f'<svg xmlns="http://www.w3.org/2000/svg" width="{2 * PANEL_WIDTH}" '
+             f'height="{(len(FIGURES) + 1) // 2 * panel_height}" font-family="sans-serif" font-size="13">',
+             '<rect width="100%" height="100%" fill="white"/>']
+    for k, (key, (heading, unit)) in enumerate(FIGURES.items()):
+        x, y = k % 2 * PANEL_WIDTH + 10, k // 2 * panel_height + LINE
+        lines.append(f'<text x="{x}" y="{y}" font-weight="bold">{heading}</text>')
+        medians = {name: median(run[key] for run in runs) for name, runs in rounds.items()}
+        for row, (name, value) in enumerate(medians.items()):
+            y += LINE
+            length = round(LONGEST_BAR * value / max(medians.values())) if value > 0 else 0
+            lines += [f'<text x="{x}" y="{y}">{html.escape(name)}</text>',
+                      f'<rect x="{x + LABEL_WIDTH}" y="{y - 12}" width="{length}" height="15" '
+                      f'fill="{"#999" if row else "#b5651d"}"/>',
+                      f'<text x="{x + LABEL_WIDTH + length + 6}" y="{y}">{number(value)} {unit}</text>']
+    return "\n".join([*lines, "</svg>\n"])
+
+
+def write_manual(root: pathlib.Path, rounds: Rounds) -> None:
+    texts = {PLOT: plot(rounds)}
+    for page, with_ranges in ("README.md", False), ("docs/performance.md", True):
+        parts = re.split(f"(?s){BEGIN}.*?{END}", (root / page).read_text())
+        if len(parts) != 2:
+            raise ValueError(f"{page} must have one table between {BEGIN} and {END}")
+        texts[page] = f"{BEGIN}\n\n{table(rounds, with_ranges)}\n\n{END}".join(parts)
+    for path, text in texts.items():
+        (root / path).write_text(text)

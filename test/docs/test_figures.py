@@ -1,0 +1,23 @@
+"""The benchmark's table and plot find their place in the manual."""
+
+import shutil
+import xml.etree.ElementTree as ET
+
+from bench import phone_figures
+from docs import manual
+
+
+def test_new_figures_replace_only_the_old_ones(tmp_path):
+    (tmp_path / "docs/images").mkdir(parents=True)
+    rows = {"README.md": "| CPU per login | 2.0 ms | 40 ms |",
+            "docs/performance.md": "| CPU per login | 2.0 ms (0.50 to 9.0) | 40 ms |"}
+    for page in rows:
+        shutil.copy(manual.ROOT / page, tmp_path / page)
+    phone_figures.write_manual(tmp_path, {
+        name: [dict.fromkeys(phone_figures.FIGURES, value) for value in values]
+        for name, values in {"Meerkat": (9, 0.5, 2), "<other>": (40, 40, 40)}.items()})
+    for page, row in rows.items():
+        changed = set((tmp_path / page).read_text().splitlines()) ^ set(manual.text(page).splitlines())
+        assert row in changed and all(line.startswith("|") for line in changed)
+    bars = ET.parse(tmp_path / phone_figures.PLOT).findall("{*}rect[@x]")
+    assert [int(bar.get("width")) for bar in bars] == [10, 200] * len(phone_figures.FIGURES)
