@@ -131,7 +131,7 @@ void mk_backlog_begin(struct mk_session *s) { get(s); }
 
 void mk_backlogs_worker_fini(void) { mk_map_fini(&backlogs); }
 
-size_t mk_backlog_bytes(const struct mk_session *s)
+size_t mk_session_backlog_bytes(const struct mk_session *s)
 {
 	const struct backlog *b = find(s);
 

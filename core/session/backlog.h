@@ -32,7 +32,6 @@ bool mk_backlog_refuse(struct mk_session *s, struct mk_stanza *st, const struct 
 /* Runs the first handlers of stanza_out and queues st, whatever the limit says. Borrows. */
 void mk_backlog_add(struct mk_session *s, struct mk_stanza *st, const struct mk_jid *to,
 	const struct mk_jid *origin);
-size_t mk_backlog_bytes(const struct mk_session *s);
 
 /* While this is on, the backlogs of this worker take no presence, because all its sessions are ending. */
 void mk_backlogs_skip_presence(bool skips);

@@ -507,7 +507,7 @@ uint32_t mk_session_unsent(const struct mk_session *s)
 	n = s->stream != NULL ? mk_transport->unsent(s->stream) : 0;
 	if (MK_LIKELY(!(s->flags & MK_SES_BACKLOG)) || n == UINT32_MAX)
 		return (uint32_t)n;
-	n += mk_backlog_bytes(s);
+	n += mk_session_backlog_bytes(s);
 	return n < UINT32_MAX ? (uint32_t)n : UINT32_MAX - 1;
 }
 

@@ -446,6 +446,8 @@ struct batch {
 	struct mk_entity *entity;      /* held                                  */
 	struct mk_jid *account;        /* ref                                   */
 	uint64_t mark;
+	bool had_room;                 /* before its first row                  */
+	bool ignores_count;            /* max_messages does not apply           */
 	uint32_t n;
 	struct batch_one one[];        /* refs; the journal has them meanwhile  */
 };
@@ -513,7 +515,7 @@ static bool step_tombstones(struct mk_store *st, const struct batch *b, struct b
 
 /* Job: the others are stored here, as far as there is room. */
 static void step_rows(struct mk_inst *i, struct mk_store *st, struct batch_one *one, uint32_t n,
-	struct used *have)
+	bool ignores_count, struct used *have)
 {
 	struct used then = *have;
 	struct mk_arena *a = mk_store_arena(st);
@@ -528,7 +530,7 @@ static void step_rows(struct mk_inst *i, struct mk_store *st, struct batch_one *
 		size_t bytes = mk_value_str(&row[m][COL_STANZA]).n;
 		if (!limit_has_room(i, then, bytes))
 			continue;
-		then = (struct used){ then.messages + 1, then.bytes + bytes };
+		then = (struct used){ then.messages + !ignores_count, then.bytes + bytes };
 		w[m] = (struct mk_write){ MK_WRITE_PUT, &offline_message, row[m], MK_ANY };
 		m++;
 	}
@@ -565,24 +567,49 @@ static void batch_store(struct mk_inst *i, struct mk_store *st, void *data)
 			return;
 		if (!checks_first && !step_tombstones(st, b, &b->one[at], n))
 			return;
-		step_rows(i, st, &b->one[at], n, &have);
+		if (b->ignores_count)
+			have.messages = 0;
+		b->had_room |= limit_has_room(i, have, 0);
+		step_rows(i, st, &b->one[at], n, b->ignores_count, &have);
 	}
+}
+
+static bool is_connected(const struct mk_entity *e)
+{
+	struct mk_session *s = mk_entity_sessions(e);
+
+	while (s != NULL && mk_session_stream(s) == NULL)
+		s = mk_session_next(s);
+	return s != NULL;
 }
 
 static void batch_stored(struct mk_inst *i, void *data)
 {
 	struct batch *b = data;
 	struct mk_entity *e = b->entity;
+	/* The user is back, and about to fetch them. Storage exceeds max_messages by one queue at most. */
+	bool tries_again = b->had_room && !b->ignores_count && is_connected(e);
+	uint32_t left = 0;
 
 	keep_fewer(b->account);                /* the cached counts are stale           */
 	for (uint32_t k = 0; k < b->n; k++) {
 		struct batch_one *o = &b->one[k];
+		if (!o->is_kept && tries_again) {
+			b->one[left++] = *o;
+			continue;
+		}
 		if (o->is_kept)
 			mk_metric_add(i, STORED, o->stanza != NULL);
 		else
 			mk_redeliver(o->stanza, o->to);
 		mk_stanza_unref(&o->stanza);
 		mk_jid_unref(&o->to);
+	}
+	if (left != 0) {
+		b->n = left;
+		b->ignores_count = true;
+		mk_job(i, batch_store, batch_stored, b);
+		return;
 	}
 	mk_jid_unref(&b->account);
 	mk_free(b);

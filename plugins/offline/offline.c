@@ -84,6 +84,7 @@ struct delivery {
 	bool is_held;
 	bool is_new;                   /* begin() did not run                   */
 	bool is_in_job;                /* page_turned will come                 */
+	bool awaits_batch;             /* it has to deliver that, too           */
 	bool is_loose;                 /* the slot ended, the job did not       */
 	/* the page: of the job while that runs, of the worker else */
 	struct page *page;             /* NULL while nothing was found          */
@@ -444,6 +445,11 @@ static void go_on(struct delivery *d)
 		mk_session_unref(&d->session);
 		d->session = mk_session_ref(other);
 	}
+	if (d->awaits_batch) {
+		page_cut(d);           /* the batch may be older than the rest  */
+		wait(d, POLL_MS);
+		return;
+	}
 	page_send(d);
 	if (d->is_in_job)
 		return;
@@ -471,7 +477,7 @@ static void page_turned(struct mk_inst *i, void *data)
 	} else if (d->status != MK_STORE_OK) {
 		mk_metric_add(i, FAILED, 1);
 		wait(d, RETRY_MS);
-	} else if (d->is_over) {
+	} else if (d->is_over && !d->awaits_batch) {
 		report_done(d);
 		end(d);
 	} else {
@@ -595,6 +601,16 @@ static bool has_only_unavailable_sessions(const struct mk_entity *e)
 	return s != NULL && !may_get(s) && somebody(e) == NULL;
 }
 
+static bool takes_new_messages(const struct delivery *d)
+{
+	/* Another session must get a message or its carbon copy, and storing it would end the chain. */
+	for (struct mk_session *s = mk_entity_sessions(d->entity); s != NULL; s = mk_session_next(s))
+		if (s != d->session && (may_get(s) || mk_presence_is_pending(d->inst, s, 0)))
+			return false;
+	/* Storage that fails or is full could hold it for long, so it overtakes the stored ones. */
+	return may_get(d->session) && !mk_storage_is_full() && (d->is_in_job || d->status == MK_STORE_OK);
+}
+
 /* For nobody else than the session that is being given what is stored. */
 static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
@@ -606,17 +622,28 @@ static enum mk_verdict on_message(struct mk_inst *i, struct mk_ev_stanza *ev)
 		return MK_NEXT;
 	if (!mk_jid_is_bare(ev->to) && !mk_jid_eq(ev->to, mk_session_jid(d->session)))
 		return MK_NEXT;
-	/* Another session must get the message or its carbon copy, and storing it would end the chain. */
-	for (struct mk_session *s = mk_entity_sessions(ev->entity); s != NULL; s = mk_session_next(s))
-		if (s != d->session && (may_get(s) || mk_presence_is_pending(i, s, 0)))
-			return MK_NEXT;
-	/* Storage that fails or is full could hold it for long, so it overtakes the stored ones. */
-	if (!may_get(d->session) || mk_storage_is_full() || (!d->is_in_job && d->status != MK_STORE_OK))
-		return MK_NEXT;
-	return keep_behind(i, ev);
+	return takes_new_messages(d) ? keep_behind(i, ev) : MK_NEXT;
 }
 
 /* ---- what a session did not acknowledge ------------------------------------------- */
+
+static bool svc_is_delivering(struct mk_inst *i, const struct mk_entity *e)
+{
+	const struct delivery *d = delivery_of(e);
+
+	(void)i;
+	return d != NULL && mk_session_stream(d->session) != NULL && takes_new_messages(d);
+}
+
+/* Runs when nothing holds the entity, so all batches are stored. */
+static void after_batch(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *bare, void *data)
+{
+	struct delivery *d = delivery_of(e);
+
+	(void)i, (void)bare, (void)data;
+	if (d != NULL)
+		d->awaits_batch = false;
+}
 
 static void svc_store(struct mk_inst *i, struct mk_entity *e, const struct mk_offline_item *items,
 	uint32_t n)
@@ -629,6 +656,10 @@ static void svc_store(struct mk_inst *i, struct mk_entity *e, const struct mk_of
 		d->batch = b;
 	else
 		batch_start(b);
+	if (d != NULL && svc_is_delivering(i, e)) {
+		d->awaits_batch = true;
+		mk_entity_post(i, mk_entity_jid(e), after_batch, NULL, NULL);
+	}
 }
 
 struct leftovers { struct mk_offline_item *items; uint32_t n, size; bool takes_full; };
@@ -659,7 +690,7 @@ static void store_backlog(struct mk_inst *i, const struct mk_ev_session *ev)
 		return;
 	for (struct mk_session *s = mk_entity_sessions(ev->entity); s != NULL; s = mk_session_next(s))
 		if (mk_session_is_open(s) && mk_session_is_reachable(s) && mk_session_priority(s) >= 0 &&
-		    !mk_session_is_dormant(s))
+		    !mk_session_is_dormant(s) && !svc_is_delivering(i, ev->entity))
 			return;
 	mk_session_backlog_take(ev->session, take_leftover, &l);
 	if (l.n != 0)
@@ -759,7 +790,7 @@ static int load(struct mk_module *m)
 
 static const struct mk_offline_svc offline_svc = { .size = sizeof offline_svc,
 	.store = svc_store,
-	.put = keep_put };
+	.put = keep_put, .is_delivering = svc_is_delivering };
 
 static int start(struct mk_inst *i)
 {

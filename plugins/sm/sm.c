@@ -10,6 +10,7 @@
  * What the other side may take as handled: h in <a/> and <resumed/> is what
  * is as durable as the host type demands, never more.
  */
+#include <sys/param.h>
 #include <meerkat/compatibility.h>
 #include <meerkat/map.h>
 #include <meerkat/memory.h>
@@ -30,10 +31,11 @@
 #define NS_ERRORS "urn:ietf:params:xml:ns:xmpp-stanzas"
 #define NS_DELAY  "urn:xmpp:delay"
 
-/* Resending goes on when so much is acknowledged: a queue may be longer than
- * what a connection takes at once. */
+/* So much is resent in one turn: a queue may be longer than what a connection takes at once. */
 #define WINDOW       100
 #define WINDOW_BYTES (128 << 10)
+#define POLL_MS      50                /* until the connection has taken that   */
+#define ANSWERS_BYTES (64 << 10)       /* for the first requests after a resumption */
 #define GONE_MAX     1024              /* ended sessions kept in mind, per worker */
 /* What can wait is not given to who has so much unacknowledged, or half of what ends
  * the session. */
@@ -276,6 +278,7 @@ static bool is_true(const char *boolean)
 /* ---- asking for acknowledgements --------------------------------------------------------- */
 
 static void on_timer(struct mk_inst *i, void *session);
+static void resend(struct sm *sm, struct mk_session *s);
 
 static void timer(struct sm *sm, struct mk_session *s, int64_t delay_ms)
 {
@@ -383,6 +386,8 @@ static void on_timer(struct mk_inst *i, void *session)
 	} else if (sm->flags & DETACHED) {
 		if (!hibernate_try(sm, s))
 			sm_expire(i, s);
+	} else if (sm->resuming == NOT_RESUMING && sm->out.sent != sm->out.total) {
+		resend(sm, s);
 	} else if (st != NULL && sm->resuming == NOT_RESUMING && sm_queue_n(&sm->out) != 0) {
 		/* Busy with something long, it may be late: it lives as long as it
 		 * says anything. */
@@ -488,7 +493,7 @@ static void check_limits(struct sm *sm, struct mk_session *s)
 	/* The backlog of a lost connection comes before session_lost has decided. */
 	if (mk_session_stream(s) != NULL || (sm->flags & (RESUMABLE | DETACHED)) == RESUMABLE ||
 	    may_grow(sm)) {
-		if (!may_grow(sm))
+		if (!may_grow(sm) && sm->spare_bytes == 0)
 			mk_session_pause(s, true);
 		/* The client is asked now, because request_delay may be longer than its time to answer. */
 		if (sm->resuming == NOT_RESUMING && sm->asked_at == 0 && mk_session_stream(s) != NULL)
@@ -617,6 +622,8 @@ static enum mk_verdict on_out(struct mk_inst *i, struct mk_ev_stanza *ev)
 		ask(sm, s);
 	mk_stanza_keep(ev->stanza);
 	sm_queue_push(&sm->out, ev->stanza, ev->to, other_of(ev));
+	if (sm->spare_bytes != 0)
+		sm->spare_bytes -= (uint32_t)MIN(sm->spare_bytes, mk_stanza_bytes(ev->stanza));
 	if (sm->flags & DETACHED)
 		sm_queue_compact(&sm->out, sm->out.total);
 	if (is_next && !sm->wants_ack_soon && (!is_broadcast(ev) || room_in_queue(sm, c) == 0)) {
@@ -671,30 +678,35 @@ static void write_late(struct mk_stream *st, const struct sm_out *o)
 	mk_arena_free(&a);
 }
 
-/* Sends what waits behind what was sent, as far as the window goes. */
+/* Sends a part of what waits behind what was sent. The connection sets the pace: a round trip for each part
+ * would hold up the answers behind a long queue until the client gives up. */
 static void resend(struct sm *sm, struct mk_session *s)
 {
+	const struct sm_conf *c = mk_inst_conf(sm->inst);
 	struct mk_stream *st = mk_session_stream(s);
 	size_t bytes = 0;
 	int64_t n = 0;
 
-	if (sm->flags & LOADING)
+	if (st == NULL || sm->out.sent == sm->out.total || (sm->flags & LOADING))
 		return;
-	/* The client has yet to acknowledge what was sent, and that brings us here again. */
-	if (sm->out.sent != sm->out.total && sm->out.sent != sm->out.acked && mk_session_unsent(s) != 0)
+	if (sm->out.sent != sm->out.acked && mk_session_unsent(s) > mk_session_backlog_bytes(s)) {
+		timer(sm, s, POLL_MS);
 		return;
-	while (st != NULL && sm->out.sent != sm->out.total && bytes < WINDOW_BYTES &&
-	       sm->out.sent - sm->out.acked < WINDOW) {
+	}
+	while (sm->out.sent != sm->out.total && bytes < WINDOW_BYTES && n < WINDOW) {
 		const struct sm_out *o = sm_queue_at(&sm->out, sm->out.sent + 1);
 		bytes += o->bytes;
 		sm->out.sent++;
 		n++;
 		write_late(st, o);
 	}
-	if (n == 0)
-		return;
 	mk_metric_add(sm->inst, RESENT, n);
 	ask(sm, s);
+	mk_timer_stop(&sm->timer);
+	if (sm->out.sent != sm->out.total)
+		sm->timer = mk_timer_start_exact(sm->inst, 1, on_timer, s);
+	else
+		timer(sm, s, c->ack_timeout);
 }
 
 /* ---- enable --------------------------------------------------------------------------- */
@@ -907,6 +919,15 @@ void sm_send_queue(struct sm *sm, struct mk_session *s)
 		go_on(sm, s);
 }
 
+/* The backlog of the old connection, and the first answers behind it, need not wait for acknowledgements. */
+static void grant_spare(struct sm *sm, const struct mk_session *s)
+{
+	size_t backlog = mk_session_backlog_bytes(s);
+
+	if (!(sm->flags & RESUMED_FULL) && (backlog != 0 || is_full(sm)))
+		sm->spare_bytes = (uint32_t)backlog + ANSWERS_BYTES;
+}
+
 static void resume(struct mk_inst *i, struct mk_stream *st, const struct mk_elem *e,
 	struct mk_elem *reply)
 {
@@ -979,6 +1000,7 @@ static void resume(struct mk_inst *i, struct mk_stream *st, const struct mk_elem
 	if (sm->flags & HIBERNATING)
 		hibernate_wake(sm, s, h);
 	sm_queue_ack(&sm->out, h);
+	grant_spare(sm, s);
 	sm->flags |= RESUMED_FULL;
 	made_progress(sm, s);
 	sm->out.sent = sm->requested = sm->out.acked;
@@ -1169,6 +1191,12 @@ static void redeliver_to_successor(struct sm *sm, struct mk_session *s, struct s
 	redeliver(sm, s, &o);
 }
 
+static bool is_delivering(const struct mk_offline_svc *svc, struct mk_inst *inst, const struct mk_session *s)
+{
+	return svc->size > offsetof(struct mk_offline_svc, is_delivering) && svc->is_delivering != NULL &&
+	       svc->is_delivering(inst, mk_session_entity(s));
+}
+
 /* All that is queued, when s ends. There may be thousands of messages: those that only
  * storage can take go there at once, not one by one while the account waits. A session that
  * replaces s has its full address, and gets what was sent to that. */
@@ -1177,7 +1205,7 @@ void sm_give_back(struct sm *sm, struct mk_session *s, bool is_replaced)
 	struct mk_inst *inst;
 	const struct mk_offline_svc *svc = mk_service_get(sm->inst, "offline", 1, &inst);
 	/* With MongooseIM's rules, the new session needs no presence to get what is for the bare address. */
-	bool to_storage = svc != NULL && sm_is_alone(s) &&
+	bool to_storage = svc != NULL && (sm_is_alone(s) || is_delivering(svc, inst, s)) &&
 		!(is_replaced && mk_workaround(sm->inst, &wa_before_presence)) &&
 		svc->size >= offsetof(struct mk_offline_svc, store) + sizeof svc->store;
 	struct mk_offline_item *items;

@@ -35,10 +35,11 @@ struct sm {
 	struct sm_queue out;
 	char id[ID_SIZE];              /* zeros behind it                       */
 	uint8_t flags, resuming;
-	bool owes_ack;                 /* <a/> with answer_h, once durable      */
-	bool may_be_stale;             /* unpacked on a node of a cluster, and not resumed since */
-	bool wants_ack_soon;           /* a stanza since the last <r/> has only request_delay */
+	bool owes_ack : 1;             /* <a/> with answer_h, once durable      */
+	bool may_be_stale : 1;         /* unpacked on a node of a cluster, and not resumed since */
+	bool wants_ack_soon : 1;       /* a stanza since the last <r/> has only request_delay */
 	uint8_t more_requests;         /* <r/> that wait with the one of `answer` */
+	uint32_t spare_bytes;          /* a full queue still takes these        */
 	uint32_t answer_h, resumed_h;
 	uint32_t requested;            /* out.sent at the last <r/>             */
 	uint32_t requested_ms;         /* when that was sent; wraps             */

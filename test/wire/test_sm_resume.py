@@ -124,7 +124,7 @@ def test_old_stream_gets_conflict(c, b, sm):
 
 
 def test_long_queue(c, b, sm):
-    """More than the window: the rest follows as the client acknowledges."""
+    """More than is resent in one turn."""
     c.reset()
     for i in range(450):
         b.message(c.jid, str(i))

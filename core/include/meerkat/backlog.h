@@ -61,6 +61,8 @@ MK_API void mk_session_send_held(struct mk_session *s, struct mk_stanza *message
 /* Memory of the stanzas in the backlog that are from the server or from the account's bare address. Other
  * senders can't raise it, so it tells whether a client asks for more than it reads. */
 MK_API size_t mk_session_backlog_own(const struct mk_session *s);
+/* Memory of all its stanzas. The rest of mk_session_unsent waits in the connection. Since 1.68. */
+MK_API size_t mk_session_backlog_bytes(const struct mk_session *s);
 
 /*
  * In a handler of session_close: offers each message of the backlog that the core would route again
