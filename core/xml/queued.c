@@ -16,6 +16,7 @@ static int64_t own_bytes(const struct mk_stanza *s)
 
 struct mk_stanza *mk_stanza_ref_queued(struct mk_stanza *s)
 {
+	mk_stanza_seal(s);
 	for (struct mk_stanza *part = s; part != NULL && part->queues++ == 0; part = part->original)
 		mk_memory_count(MK_MEMORY_QUEUES, own_bytes(part));
 	return mk_stanza_ref(s);

@@ -9,6 +9,7 @@
 
 #include <meerkat/descriptors.h>
 #include <meerkat/login.h>
+#include <meerkat/memory.h>
 
 #include <string.h>
 
@@ -43,7 +44,7 @@ void conn_unref(struct conn **cp)
 static void parcel_free(struct parcel *p)
 {
 	conn_unref(&p->conn);
-	mk_stanza_unref(&p->stanza);
+	mk_stanza_unref_queued(&p->stanza);
 	mk_jid_unref(&p->to);
 	mk_free(p);
 }
@@ -123,7 +124,7 @@ void conn_deliver(struct mk_inst *i, void *parcel)
 	struct parcel *p = parcel;
 	struct conn *c = p->conn;
 	size_t n = mk_stanza_bytes(p->stanza);
-	bool fits = c->waiting_bytes + n <= (size_t)s->queue;
+	bool fits = c->waiting_bytes + n <= (size_t)s->queue && c->waiting_bytes <= mk_memory_allowance(n);
 
 	if (c->stream == NULL) {
 		redirect(i, p);
@@ -185,9 +186,9 @@ void conn_tell(struct conn *c, struct mk_stanza **s)
 	struct parcel *p = mk_alloc(sizeof *p);
 
 	p->conn = conn_ref(c);
-	p->stanza = *s;
+	p->stanza = mk_stanza_ref_queued(*s);
 	p->to = mk_jid_ref(mk_stanza_to(*s));
-	*s = NULL;
+	mk_stanza_unref(s);
 	post(p);
 }
 

@@ -7,6 +7,7 @@
 #include "component.h"
 
 #include <meerkat/hash.h>
+#include <meerkat/memory.h>
 #include <pthread.h>
 #include <string.h>
 
@@ -94,7 +95,7 @@ void hosts_send(struct mk_inst *i, struct mk_stanza *s, const struct mk_jid *fro
 	}
 	p = mk_alloc(sizeof *p);
 	p->conn = c;
-	p->stanza = mk_stanza_ref(s);
+	p->stanza = mk_stanza_ref_queued(s);
 	p->to = mk_jid_ref(to);
 	conn_send(p);
 }

@@ -10,6 +10,7 @@
  */
 #include <meerkat/backlog.h>
 #include <meerkat/compact.h>
+#include <meerkat/memory.h>
 #include <meerkat/svc/csi.h>
 #include <meerkat/workaround.h>
 
@@ -71,7 +72,7 @@ static struct csi *csi_of(const struct mk_session *s)
 
 static void held_free(struct held *h)
 {
-	mk_stanza_unref(&h->stanza);
+	mk_stanza_unref_queued(&h->stanza);
 	mk_jid_unref(&h->to);
 	mk_session_unref(&h->other);
 }
@@ -82,8 +83,18 @@ static void hold(struct csi *c, struct mk_stanza *s, const struct mk_jid *to, en
 		c->cap = c->cap != 0 ? 2 * c->cap : 8;
 		c->held = mk_realloc(c->held, c->cap * sizeof *c->held);
 	}
+	s = kind != CSI_NOW && kind != CSI_MESSAGE ? mk_stanza_compact(s) : mk_stanza_ref(s);
 	c->held[c->n++] = (struct held){ .to = mk_jid_ref(to), .kind = kind,
-		.stanza = kind != CSI_NOW && kind != CSI_MESSAGE ? mk_stanza_compact(s) : mk_stanza_ref(s) };
+		.stanza = mk_stanza_ref_queued(s) };
+	mk_stanza_unref(&s);
+}
+
+/* It assumes that all are as large as the newest. */
+static bool exceeds_allowance(const struct csi *c)
+{
+	size_t bytes = mk_stanza_bytes_now(c->held[c->n - 1].stanza);
+
+	return c->n * bytes > mk_memory_allowance(bytes);
 }
 
 static void hold_message(struct csi *c, const struct mk_session *s, struct mk_stanza *message,
@@ -182,7 +193,7 @@ static enum mk_verdict on_out(struct mk_inst *i, struct mk_ev_stanza *ev)
 	else
 		hold(c, ev->stanza, ev->to, kind);
 	mk_metric_add(i, HELD, 1);
-	if (c->n > conf->max || c->message_bytes > MESSAGE_BYTES_MAX)
+	if (c->n > conf->max || c->message_bytes > MESSAGE_BYTES_MAX || exceeds_allowance(c))
 		send_all(c, ev->session);
 	return MK_DONE;
 }

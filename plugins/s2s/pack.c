@@ -6,6 +6,8 @@
  */
 #include "remote.h"
 
+#include <meerkat/memory.h>
+
 /* ---- writing ------------------------------------------------------------------------- */
 
 /* A filter by sender and recipient domain; NULL matches all. */
@@ -155,14 +157,16 @@ int remote_pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_se
 static struct waiting *unpack_one(struct mk_unpack *u)
 {
 	struct waiting *w = mk_alloc(sizeof *w);
+	struct mk_stanza *s = mk_unpack_stanza(u);
 
-	w->stanza = mk_unpack_stanza(u);
+	w->stanza = s != NULL ? mk_stanza_ref_queued(s) : NULL;
+	mk_stanza_unref(&s);
 	w->to = mk_unpack_jid(u);
 	if (w->stanza != NULL && w->to != NULL && mk_stanza_from(w->stanza) != NULL)
 		return w;
 	mk_unpack_fail(u);
 	if (w->stanza != NULL)
-		mk_stanza_unref(&w->stanza);
+		mk_stanza_unref_queued(&w->stanza);
 	if (w->to != NULL)
 		mk_jid_unref(&w->to);
 	mk_free(w);

@@ -7,6 +7,7 @@
 #include "remote.h"
 
 #include <meerkat/backoff.h>
+#include <meerkat/memory.h>
 #include <search.h>
 
 #define PAUSE_MS 1000                  /* after the first failure           */
@@ -141,7 +142,7 @@ static struct waiting *take_first(struct route *t)
 
 void waiting_free(struct waiting *w)
 {
-	mk_stanza_unref(&w->stanza);
+	mk_stanza_unref_queued(&w->stanza);
 	mk_jid_unref(&w->to);
 	mk_free(w);
 }
@@ -535,6 +536,11 @@ static struct remote *find_for(struct mk_inst *i, const struct mk_ev_stanza *ev)
 	return r;
 }
 
+static bool has_room(const struct route *t, const struct settings *c, size_t bytes)
+{
+	return t->bytes + bytes <= (size_t)c->queue && t->bytes <= mk_memory_allowance(bytes);
+}
+
 enum mk_verdict remote_stanza(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	const struct settings *c = mk_inst_conf(i);
@@ -555,12 +561,12 @@ enum mk_verdict remote_stanza(struct mk_inst *i, struct mk_ev_stanza *ev)
 		return mk_ev_refuse(ev, r->error, r->why);
 	}
 	t = route_of(r, ev->from);
-	if (t->first != NULL && t->bytes + mk_stanza_bytes(ev->stanza) > (size_t)c->queue) {
+	if (t->first != NULL && !has_room(t, c, mk_stanza_bytes(ev->stanza))) {
 		mk_metric_add(i, M_RETURNED, 1);
 		return mk_ev_refuse(ev, MK_ERR_RESOURCE_CONSTRAINT, "too much waits for that server");
 	}
 	w = mk_alloc(sizeof *w);
-	w->stanza = mk_stanza_ref(ev->stanza);
+	w->stanza = mk_stanza_ref_queued(ev->stanza);
 	w->to = mk_jid_ref(ev->to);
 	if (t->is_open && t->first == NULL && out_send(t->out, w))
 		return MK_DONE;

@@ -212,6 +212,18 @@ def test_the_queue_is_full(romeo):
         assert e.get("id") == "big%d" % int(e.get("id")[3:]) != "big0"
 
 
+def test_the_queue_counts_for_the_memory_budget(romeo):
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        c = romeo({"b.test": "127.0.0.1:%d" % silent.getsockname()[1]})
+        c.server.config.setdefault("limits", {})["backlog_total"] = "1MB"
+        c.server.write_config()
+        c.server.ctl("reload")
+        for k in range(25):
+            c.message("juliet@b.test", "x" * 100000, id_=str(k))
+        e = c.until(lambda e: child(child(e, "error"), "resource-constraint") is not None)
+        assert int(e.get("id")) > 3
+
+
 @pytest.mark.parametrize("settings", [
     {"deny": ["*.test"]}, {"allow": ["c.test"]}, {"host_types": {"people": {"federate": False}}},
     {"host_types": {"people": {"deny": ["B.test"]}}}])

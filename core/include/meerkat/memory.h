@@ -32,8 +32,8 @@ enum mk_memory_use {
 MK_API void mk_memory_charge(struct mk_inst *i, enum mk_memory_use use, int64_t bytes);
 
 /*
- * mk_stanza_ref and mk_stanza_unref for a sealed stanza in a queue. It is charged to MK_MEMORY_QUEUES once,
- * however many queues hold it.
+ * mk_stanza_ref and mk_stanza_unref for a stanza in a queue. It is sealed, and charged to MK_MEMORY_QUEUES
+ * once, however many queues hold it. To edit it or to give it away, take an ordinary reference first.
  */
 MK_API struct mk_stanza *mk_stanza_ref_queued(struct mk_stanza *s);
 MK_API void mk_stanza_unref_queued(struct mk_stanza **s);
