@@ -24,7 +24,8 @@
 #include "base/ban.h"
 
 #define SHORT_PERCENT    70
-#define CRITICAL_PERCENT 85            /* the rest is for code, dirty pages and bursts */
+#define CRITICAL_PERCENT 85
+#define FULL_PERCENT     92            /* the rest is for code, dirty pages and bursts */
 #define BATCH_BYTES      (256 << 10)
 #define BURST_BYTES      (1 << 20)     /* the stanzas of a login or a join fit  */
 #define LEAST_BYTES      (64 << 10)
@@ -38,14 +39,19 @@
 
 void (*mk_memory_measured)(void);
 
-/* Read for each stanza and seldom written, so it has its cache lines to itself. */
+/* Workers write this after a batch of charges, and after a measurement. */
 static struct {
 	_Alignas(64) _Atomic int64_t limit;
 	_Atomic int64_t backlog_total, used, charged[MK_MEMORY_USES];
-	_Atomic mk_usec next_poll;
-	_Atomic(enum mk_memory_pressure) pressure;
 } node = { .limit = INT64_MAX, .backlog_total = INT64_MAX };
 
+/* Stanzas read only this cache line. It is written only when a threshold is crossed. */
+static struct {
+	_Alignas(64) _Atomic(enum mk_memory_pressure) pressure;
+	_Atomic size_t small_allowance, large_allowance;
+} state = { .small_allowance = INT32_MAX, .large_allowance = INT32_MAX };
+
+static _Atomic mk_usec next_poll;
 static _Thread_local int64_t unpublished[MK_MEMORY_USES], batch_bytes;
 static uint32_t metrics[MK_MEMORY_USES];
 static int statm_fd = -1;              /* stays open, as descriptors may run out */
@@ -114,12 +120,37 @@ void mk_memory_set_limits(int64_t bytes, int64_t backlog_total_bytes)
 	node.backlog_total = backlog_total_bytes;
 	limit_allocator();
 	mk_memory_measure();
-	node.next_poll = 0;
+	next_poll = 0;
 }
 
 int64_t mk_memory_limit(void) { return node.limit; }
 
 /* ---- charges ------------------------------------------------------------------------ */
+
+static int64_t waiting_bytes(void) { return node.charged[MK_MEMORY_QUEUES] + node.charged[MK_MEMORY_OUTPUT]; }
+
+/* For queues and output together. Under pressure, caches get as much. */
+static int64_t share(void) { return node.limit >> (3 + state.pressure); }
+
+/* If two threads race here, the next batch or measurement corrects the result. */
+static void update_allowances(void)
+{
+	int64_t waiting = waiting_bytes(), total = share();
+	size_t small = BURST_BYTES, large = BURST_BYTES;
+
+	if (waiting >= total) {
+		large = LEAST_BYTES;
+		/* Small stanzas are held back last, because ordinary clients get them in bursts. */
+		if (state.pressure >= MK_MEMORY_CRITICAL && waiting >= 4 * total)
+			small = LEAST_BYTES;
+	} else if (waiting < node.backlog_total) {
+		small = large = (size_t)MAX(BURST_BYTES, MIN(total / 2, INT32_MAX));
+	}
+	if (state.small_allowance != small || state.large_allowance != large) {
+		state.small_allowance = small;
+		state.large_allowance = large;
+	}
+}
 
 void mk_memory_count_in_batches(void) { batch_bytes = BATCH_BYTES; }
 
@@ -129,6 +160,7 @@ void mk_memory_count(unsigned use, int64_t bytes)
 	if (MK_UNLIKELY(llabs(unpublished[use]) > batch_bytes)) {
 		node.charged[use] += unpublished[use];
 		unpublished[use] = 0;
+		update_allowances();
 	}
 	mk_metric_bump(metrics[use], bytes);
 }
@@ -136,8 +168,6 @@ void mk_memory_count(unsigned use, int64_t bytes)
 int64_t mk_memory_charged(unsigned use) { return mk_metric_value(metrics[use]); }
 
 int64_t mk_memory_logins(void) { return node.charged[MK_MEMORY_LOGINS] / MK_LOGIN_BYTES; }
-
-static int64_t waiting_bytes(void) { return node.charged[MK_MEMORY_QUEUES] + node.charged[MK_MEMORY_OUTPUT]; }
 
 /* ---- measuring ---------------------------------------------------------------------- */
 
@@ -158,36 +188,37 @@ static int64_t process_bytes(void)
 int64_t mk_memory_measure(void)
 {
 	int64_t used = process_bytes() + node.charged[MK_MEMORY_SOCKETS], percent = used * 100 / node.limit;
+	enum mk_memory_pressure pressure = percent >= FULL_PERCENT ? MK_MEMORY_FULL
+		: percent >= CRITICAL_PERCENT ? MK_MEMORY_CRITICAL
+		: percent >= SHORT_PERCENT ? MK_MEMORY_SHORT : MK_MEMORY_AMPLE;
 
 	node.used = used;
-	node.pressure = percent >= CRITICAL_PERCENT ? MK_MEMORY_CRITICAL
-		: percent >= SHORT_PERCENT ? MK_MEMORY_SHORT : MK_MEMORY_AMPLE;
+	if (state.pressure != pressure)
+		state.pressure = pressure;
+	update_allowances();
 	return used;
 }
 
 void mk_memory_poll(mk_usec now)
 {
-	mk_usec due = node.next_poll, wait;
+	mk_usec due = next_poll, wait;
 
-	if (now < due || !atomic_compare_exchange_strong(&node.next_poll, &due, now + POLL_MAX_USEC))
+	if (now < due || !atomic_compare_exchange_strong(&next_poll, &due, now + POLL_MAX_USEC))
 		return;
 	mk_memory_measure();
 	wait = mk_memory_headroom() / BYTES_PER_USEC;
-	node.next_poll = now + MAX(POLL_MIN_USEC, MIN(wait, POLL_MAX_USEC));
+	next_poll = now + MAX(POLL_MIN_USEC, MIN(wait, POLL_MAX_USEC));
 	if (mk_memory_measured != NULL)
 		mk_memory_measured();
 }
 
 /* ---- decisions ---------------------------------------------------------------------- */
 
-enum mk_memory_pressure mk_memory_pressure(void) { return node.pressure; }
+enum mk_memory_pressure mk_memory_pressure(void) { return state.pressure; }
 
-bool mk_memory_is_short(void) { return node.pressure != MK_MEMORY_AMPLE; }
+bool mk_memory_is_short(void) { return state.pressure != MK_MEMORY_AMPLE; }
 
 int64_t mk_memory_headroom(void) { return node.limit / 100 * CRITICAL_PERCENT - node.used; }
-
-/* For queues and output together. Under pressure, caches get as much. */
-static int64_t share(void) { return node.limit >> (3 + node.pressure); }
 
 bool mk_memory_exceeds_backlog_total(void) { return waiting_bytes() >= node.backlog_total; }
 
@@ -200,13 +231,5 @@ bool mk_memory_output_must_shrink(void) { return mk_memory_is_short() && waiting
 
 size_t mk_memory_allowance(size_t item_bytes)
 {
-	int64_t waiting = waiting_bytes(), total = share();
-
-	if (MK_LIKELY(waiting < total))
-		return waiting < node.backlog_total ? (size_t)MAX(BURST_BYTES, MIN(total / 2, INT32_MAX))
-			: BURST_BYTES;
-	/* Small stanzas are held back last, because ordinary clients get them in bursts. */
-	if (item_bytes > LARGE_ITEM_BYTES || (waiting > node.limit / 4 && node.pressure == MK_MEMORY_CRITICAL))
-		return LEAST_BYTES;
-	return BURST_BYTES;
+	return item_bytes > LARGE_ITEM_BYTES ? state.large_allowance : state.small_allowance;
 }

@@ -14,7 +14,7 @@ enum { MK_MEMORY_SOCKETS = MK_MEMORY_LOGINS + 1, MK_MEMORY_USES };
 #define MK_SOCKET_BYTES 4096           /* of an idle connection in the kernel   */
 #define MK_LOGIN_BYTES (32 << 10)      /* of a TLS handshake and a SASL exchange */
 
-enum mk_memory_pressure { MK_MEMORY_AMPLE, MK_MEMORY_SHORT, MK_MEMORY_CRITICAL };
+enum mk_memory_pressure { MK_MEMORY_AMPLE, MK_MEMORY_SHORT, MK_MEMORY_CRITICAL, MK_MEMORY_FULL };
 
 /* Sets limits.memory (0: from the cgroup or the machine) and limits.backlog_total. Main thread; the first
  * call comes before there are workers. */

@@ -161,8 +161,9 @@ static void check_memory(struct mk_check *c)
 	if (mk_memory_is_short())
 		mk_check_report(c, MK_CHECK_WARNING, "server", "memory",
 			"see 'meerkatctl memory'; give the server more memory, or raise limits.memory",
-			"is near the limit of %lld MB, so logins are slower",
-			(long long)(mk_memory_limit() >> 20));
+			"is near the limit of %lld MB, so %s", (long long)(mk_memory_limit() >> 20),
+			mk_memory_pressure() == MK_MEMORY_FULL ? "further sessions are refused"
+				: "logins are slower");
 }
 
 void mk_check_machine(struct mk_check *c)

@@ -11,6 +11,7 @@
 #include <errno.h>
 #include <poll.h>
 #include <signal.h>
+#include <sys/param.h>
 #include <sys/resource.h>
 #include <sys/signalfd.h>
 #include <sys/stat.h>
@@ -21,6 +22,7 @@
 #include "base/cpus.h"
 #include "base/file.h"
 #include "base/log.h"
+#include "base/memory.h"
 #include "base/uid.h"
 #include "base/version.h"
 #include "check/monitor.h"
@@ -121,8 +123,9 @@ void mk_app_set_limits(const struct mk_config *c)
 	struct mk_config_limits l = c->limits;
 	struct rlimit r;
 
+	mk_memory_set_limits(l.memory_bytes, l.backlog_total_bytes);
 	if (l.preauth_total == 0 && getrlimit(RLIMIT_NOFILE, &r) == 0)
-		l.preauth_total = (int64_t)r.rlim_cur / 5;
+		l.preauth_total = MIN((int64_t)r.rlim_cur / 5, mk_memory_limit() / 4 / MK_LOGIN_BYTES);
 	mk_limits_set(&l);
 	mk_net_limits(l.write_timeout_ms, l.turn_bytes, l.handshakes);
 	mk_steps_measure(c->measure);
@@ -626,7 +629,7 @@ void mk_app_run(void)
 static void close_streams(struct mk_worker *w, void *arg)
 {
 	(void)w;
-	mk_streams_close_all(arg);
+	*(bool *)arg |= mk_streams_close_some();
 }
 
 static void close_links(struct mk_worker *w, void *arg)
@@ -658,7 +661,10 @@ void mk_app_wait_for_streams(int64_t limit_ms)
 /* Streams get system-shutdown; what is written to slow ones may take a while. */
 static void end_streams(bool drains, mk_usec until)
 {
-	mk_workers_call(close_streams, "system-shutdown");
+	for (bool has_more = true; has_more;) {
+		has_more = false;
+		mk_workers_call(close_streams, &has_more);
+	}
 	if (drains)
 		mk_drain_close(mk_app.config->shutdown_ms / 2);
 	mk_app_stop_listeners(false);

@@ -127,15 +127,11 @@ static bool has_peers(void)
 	return false;
 }
 
-static bool stop_reading(struct mk_session *s, void *arg)
+static void stop_reading_clients(struct mk_worker *w, void *arg)
 {
-	(void)arg;
-	if (s->stream != NULL)
-		mk_stream_block(s->stream);
-	return true;
+	(void)w, (void)arg;
+	mk_streams_stop_reading();
 }
-
-static void stop_reading_clients(struct mk_worker *w, void *arg) { mk_sessions_each(w, stop_reading, arg); }
 
 /* A message that a peer acknowledges after the journal is frozen would be sent again at the next start. */
 void mk_drain_flush(int64_t limit_ms)

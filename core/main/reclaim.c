@@ -21,6 +21,7 @@
 #define ROUND_USEC    500000
 #define WARN_USEC     (INT64_C(600) * 1000000)
 #define TRIM_USEC     1000000
+#define IN_VAIN_USEC  5000000          /* after a trim that freed little        */
 #define TRIM_REST     20               /* times as long as the last trim took   */
 
 static struct request {
@@ -42,14 +43,15 @@ static bool take_turn(_Atomic mk_usec *next, mk_usec later)
 /* Freed memory counts as used until the allocator gives it back. That locks each of its arenas in turn. */
 static void trim(struct mk_job *j, void *thread_data)
 {
-	mk_usec began = mk_now_usec();
+	int64_t before = mk_memory_measure();
+	mk_usec began = mk_now_usec(), rest;
 
 	(void)j, (void)thread_data;
 #ifdef __GLIBC__
 	malloc_trim(0);
 #endif
-	mk_memory_measure();
-	next_trim = began + TRIM_USEC + TRIM_REST * (mk_now_usec() - began);
+	rest = before - mk_memory_measure() > mk_memory_limit() / 100 ? TRIM_USEC : IN_VAIN_USEC;
+	next_trim = began + rest + TRIM_REST * (mk_now_usec() - began);
 }
 
 static void trimmed(struct mk_job *j) { mk_free(j); }

@@ -3,7 +3,9 @@
  */
 #include "net/stalled.h"
 
+#include <linux/sockios.h>
 #include <netinet/tcp.h>
+#include <sys/ioctl.h>
 #include <sys/param.h>
 #include <sys/socket.h>
 
@@ -19,6 +21,7 @@ struct mk_stalled {
 	struct mk_list node;
 	struct mk_conn *conn;
 	int64_t output_bytes, socket_bytes;    /* as charged                    */
+	int64_t seen_bytes;            /* in the socket, at its last progress   */
 	mk_usec progressed;
 };
 
@@ -43,8 +46,10 @@ void mk_stalled_charge(struct mk_conn_extra *x)
 		*s = (struct mk_stalled){ .conn = x->conn, .progressed = mk_self->now };
 		mk_list_push(&all, &s->node);
 	}
-	if (x->conn->out.bytes < s->output_bytes || x->in_kernel != s->socket_bytes)
+	if (x->conn->out.bytes < s->output_bytes || x->in_kernel != s->socket_bytes) {
+		s->seen_bytes = x->in_kernel;
 		s->progressed = mk_self->now;
+	}
 	set_charges(s, x->conn->out.bytes, x->in_kernel);
 }
 
@@ -67,6 +72,17 @@ static int64_t gain_of(const struct mk_stalled *s)
 	return s->output_bytes + s->socket_bytes;
 }
 
+/* A peer on a slow line may read for many seconds before the socket becomes writable. */
+static void look_for_progress(struct mk_stalled *s)
+{
+	int bytes;
+
+	if (ioctl(s->conn->watch.fd, SIOCOUTQ, &bytes) == 0 && bytes != s->seen_bytes) {
+		s->seen_bytes = bytes;
+		s->progressed = mk_self->now;
+	}
+}
+
 unsigned mk_stalled_reset_largest(void)
 {
 	/* After an ordinary close, the kernel would keep the unsent bytes. */
@@ -76,8 +92,13 @@ unsigned mk_stalled_reset_largest(void)
 
 	if (all.next == NULL)
 		return 0;
-	MK_LIST_EACH(n, &all)
-		largest = MAX(largest, gain_of(MK_CONTAINER(n, struct mk_stalled, node)));
+	MK_LIST_EACH(n, &all) {
+		struct mk_stalled *s = MK_CONTAINER(n, struct mk_stalled, node);
+
+		if (gain_of(s) > largest / 2)
+			look_for_progress(s);
+		largest = MAX(largest, gain_of(s));
+	}
 	MK_LIST_EACH(n, &all) {
 		const struct mk_stalled *s = MK_CONTAINER(n, struct mk_stalled, node);
 

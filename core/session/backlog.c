@@ -52,7 +52,6 @@ struct sending { const struct mk_stanza *stanza; struct mk_session *other; };
 
 static _Thread_local struct mk_map backlogs;
 static _Thread_local struct sending sending;
-static _Thread_local bool skips_presence;
 static _Atomic int64_t limit_bytes = 32 << 20;
 static uint32_t metric_bytes, metric_refused;
 
@@ -239,17 +238,12 @@ static bool fits(const struct backlog *b, uint16_t share, size_t bytes)
 	       b->share_bytes[share] + bytes <= limit() / SHARES;
 }
 
-void mk_backlogs_skip_presence(bool skips) { skips_presence = skips; }
-
 bool mk_backlog_admits(struct mk_session *s, const struct mk_stanza *st, const struct mk_jid *origin)
 {
+	struct backlog *b = get(s);
 	uint16_t share = share_of(s, origin);
 	const struct entry *old;
-	struct backlog *b;
 
-	if (skips_presence && st->kind == MK_PRESENCE)
-		return true;           /* mk_backlog_add drops it               */
-	b = get(s);
 	/* The result may end a page of an archive, and the client must not take that for complete. */
 	if (st->type == MK_TYPE_RESULT && b->has_dropped[share]) {
 		b->has_dropped[share] = false;
@@ -374,8 +368,6 @@ void mk_backlog_add(struct mk_session *s, struct mk_stanza *st, const struct mk_
 	uint16_t share = share_of(s, origin);
 	struct mk_event ev;
 
-	if (skips_presence && st->kind == MK_PRESENCE)
-		return;
 	get(s);
 	mk_event_init(&ev, MK_HOOK_stanza_out, add_then, &share);
 	ev.ev = (struct mk_ev_stanza){ .stanza = mk_stanza_ref(st), .session = s, .entity = s->entity,

@@ -33,8 +33,6 @@ bool mk_backlog_refuse(struct mk_session *s, struct mk_stanza *st, const struct 
 void mk_backlog_add(struct mk_session *s, struct mk_stanza *st, const struct mk_jid *to,
 	const struct mk_jid *origin);
 
-/* While this is on, the backlogs of this worker take no presence, because all its sessions are ending. */
-void mk_backlogs_skip_presence(bool skips);
 /* s has no stream: gives the whole backlog to the last handlers of stanza_out, which keep it. */
 void mk_backlog_flush(struct mk_session *s);
 /* s has ended. If reroutes, messages and requests go back to routing. */

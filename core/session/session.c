@@ -11,6 +11,7 @@
 #include <meerkat/delivery.h>
 
 #include "base/cluster_ops.h"
+#include "base/memory.h"
 #include "base/metric.h"
 #include "base/probe.h"
 #include "loop/cause.h"
@@ -30,6 +31,8 @@
 #include "store/store.h"
 #include "xml/refusal.h"
 #include "base/ban.h"
+
+#define SESSIONS_ALWAYS 16             /* of a worker, however full the memory is */
 
 const struct mk_transport_ops *mk_transport;
 
@@ -171,8 +174,18 @@ struct mk_session *mk_session_add(struct mk_entity *e, struct mk_jid *full, stru
 	s->next = e->sessions;
 	e->sessions = s;
 	e->sessions_n++;
-	mk_tables()->sessions++;
+	if (++mk_tables()->sessions > mk_tables()->peak_sessions)
+		mk_tables()->peak_sessions = mk_tables()->sessions;
 	return s;
+}
+
+/* The allocator keeps the memory of ended sessions, so it still counts as used, but new ones can have it. */
+static bool has_memory_for_session(void)
+{
+	const struct mk_tables *t = mk_tables();
+
+	return t->sessions < t->peak_sessions || t->sessions < SESSIONS_ALWAYS ||
+	       mk_memory_pressure() != MK_MEMORY_FULL;
 }
 
 /* Ends the oldest dormant session of e, if it has one. */
@@ -220,6 +233,9 @@ void mk_session_bind(struct mk_stream *st, const struct mk_jid *bare, struct mk_
 		if (mk_entity_session(e, mk_jid_resource(full)) != NULL)
 			goto fail;
 	}
+	err = -MK_EAGAIN;
+	if (old == NULL && !has_memory_for_session())
+		goto fail;
 	err = -MK_ELIMIT;
 	if (e->sessions_n >= atomic_load(&e->domain->type->max_resources))
 		evict_dormant(e);
@@ -440,6 +456,8 @@ static bool deliver(struct mk_session *s, struct mk_stanza *st, const struct mk_
 	MK_PROBE(stanza_delivered, st->kind, MK_PROBE_JID(st->from), MK_PROBE_JID(s->jid));
 	mk_fan_out++;
 	mk_stanza_seal(st);
+	if (st->kind == MK_PRESENCE && MK_UNLIKELY(mk_tables()->is_closing))
+		return true;
 	if (to == NULL)
 		to = st->to != NULL ? st->to : s->jid;
 	if (is_recorded && mk_delivered_has(s, st, filter == FILTER_AGAIN))

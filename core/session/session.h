@@ -122,8 +122,8 @@ struct mk_session *mk_session_add(struct mk_entity *e, struct mk_jid *full, stru
 /*
  * Binds (RFC 6120 7). resource n 0: one of our making. Then done(st, s, err)
  * runs, at once or when a stored session_open is through: 0, -MK_ECONFLICT,
- * -MK_ELIMIT, -MK_EJID, or -MK_ECLOSED (the stream went away meanwhile; s is
- * NULL, st must not be touched).
+ * -MK_ELIMIT, -MK_EJID, -MK_EAGAIN (memory is full), or -MK_ECLOSED (the stream
+ * went away meanwhile; s is NULL, st must not be touched).
  */
 void mk_session_bind(struct mk_stream *st, const struct mk_jid *bare, struct mk_str resource,
 	void (*done)(struct mk_stream *st, struct mk_session *s, int err));

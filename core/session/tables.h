@@ -10,13 +10,14 @@
 struct mk_entity;
 struct mk_tables {
 	struct mk_map entities;        /* by bare JID                           */
-	uint32_t sessions;
+	uint32_t sessions, peak_sessions;
 	struct mk_list committing;     /* session/commit.c: sessions that wait  */
 	struct mk_msg commit_msg;
 	_Atomic bool commit_posted;    /* any thread                            */
 	struct mk_list keeping;        /* session/commit.c: in the journal, not on disk */
 	struct mk_task keeping_task;
 	bool is_keeping;               /* keeping_task waits for the journal    */
+	bool is_closing;               /* all sessions are about to end, and need no presence */
 	uint64_t soon[4];              /* session/entity.c: hashes, the last one first */
 };
 static inline struct mk_tables *mk_tables(void) { return mk_self->core; }

@@ -34,6 +34,7 @@
 #include "xml/stanza.h"
 #include "base/assert.h"
 #include "base/log.h"
+#include "base/memory.h"
 #include "base/metric.h"
 #include "loop/budget.h"
 #include "loop/cause.h"
@@ -113,7 +114,7 @@ void mk_append_open(const struct mk_config *c)
 	static bool is_made;
 
 	queue_limit = c->append_queue > 0 ? c->append_queue : 200000;
-	bytes_limit = c->append_memory > 0 ? c->append_memory : INT64_MAX;
+	bytes_limit = least(c->append_memory > 0 ? c->append_memory : INT64_MAX, mk_memory_limit() / 8);
 	gather_ms = c->append_wait_ms;
 	/* Other nodes read the database, and can't ask for the rows that wait here. */
 	defer_ms = c->cluster.name == NULL && c->archive_wait_ms > gather_ms ? c->archive_wait_ms : 0;

@@ -13,6 +13,7 @@
 #include "plugin/workaround.h"
 #include "route/route.h"
 #include "session/backlog.h"
+#include "stream/crowd.h"
 #include "stream/mongooseim.h"
 #include "base/ban.h"
 
@@ -104,7 +105,9 @@ static void bound(struct mk_stream *st, struct mk_session *s, int err)
 	request = st->login->bind_request;
 	st->login->bind_request = NULL;
 	st->busy++;
-	if (err < 0) {
+	if (err == -MK_EAGAIN) {
+		mk_crowd_refuse(st);
+	} else if (err < 0) {
 		st->flags &= (uint16_t)~MK_ST_AWAITS_SESSION;
 		write_error(st, request, bind_error(err), err == -MK_ELIMIT ? TOO_MANY_SESSIONS : NULL);
 	} else {
@@ -296,7 +299,9 @@ static void bound2(struct mk_stream *st, struct mk_session *s, int err)
 	if (err == -MK_ECLOSED)
 		return;
 	st->busy++;
-	if (err < 0) {
+	if (err == -MK_EAGAIN) {
+		mk_crowd_refuse(st);
+	} else if (err < 0) {
 		/* Authenticated, but there is no place for it. */
 		mk_stream_fail(st, err == -MK_ECONFLICT ? "conflict" : err == -MK_ELIMIT
 			? "resource-constraint" : "undefined-condition",

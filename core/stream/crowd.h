@@ -10,10 +10,17 @@
 
 #include "stream/stream.h"
 
-/* It is true at least once in 100 ms, because idle sessions or the database may hold the memory for good. */
+/* For a new TCP client. It is true at least once in 100 ms. */
 bool mk_crowd_has_room(void);
 void mk_crowd_login_began(void);
+/*
+ * For a login that has authenticated. It may have had no reservation: it came over HTTP, or had stalled.
+ * False: it may go on. True: t runs when it may, unless it is removed from its list.
+ */
+bool mk_crowd_wait(struct mk_task *t);
 void mk_crowd_session_began(struct mk_session *s);
+/* Ends a stream for which mk_session_bind had no memory (-MK_EAGAIN). */
+void mk_crowd_refuse(struct mk_stream *st);
 /* The worker's streams end. */
 void mk_crowd_forget_all(void);
 

@@ -20,6 +20,7 @@
 #include "account/account.h"
 #include "session/backlog.h"
 #include "session/tables.h"
+#include "session/tables.h"
 #include "store/store.h"
 #include "stream/carry.h"
 #include "stream/alpn.h"
@@ -36,7 +37,7 @@
 static _Thread_local struct mk_list preauth;   /* oldest first              */
 static _Thread_local uint32_t preauth_n;
 static _Thread_local struct mk_list loose;     /* authenticated, at home, not bound */
-static _Thread_local bool is_ending;           /* mk_streams_close_all ran  */
+static _Thread_local bool is_ending;           /* mk_streams_close_some ran */
 static _Thread_local uint32_t closing_n;
 static _Atomic(const struct mk_config_limits *) limits;
 struct mk_stream_metrics mk_stream_metrics;
@@ -96,7 +97,6 @@ void mk_limits_set(const struct mk_config_limits *l)
 		mk_quiesce(mk_free, (void *)old);
 	mk_account_set_hash_rate(l->hash_rate);
 	mk_budgets_set_share(l->account_share);
-	mk_memory_set_limits(l->memory_bytes, l->backlog_total_bytes);
 	mk_backlog_limit(l->backlog_bytes);
 	mk_stanza_limits_set(l->stanza_bytes, l->elements, l->depth, l->attrs);
 	if (mk_stream_metrics.open == 0) {                /* before there are workers      */
@@ -826,12 +826,26 @@ struct mk_stream *mk_stream_new_guest(struct mk_link *l, struct mk_acceptor *c,
 	return st;
 }
 
+static void go_on_with_memory(struct mk_task *t)
+{
+	struct mk_login *l = MK_CONTAINER(t, struct mk_login, at_home);
+
+	mk_wtimer_start(&l->timer, mk_limits()->auth_timeout_ms, auth_timeout);
+	l->arrived(l->stream);
+}
+
 static void go_on_at_home(struct mk_task *t)
 {
-	const struct mk_login *l = MK_CONTAINER(t, struct mk_login, at_home);
+	struct mk_login *l = MK_CONTAINER(t, struct mk_login, at_home);
 
 	mk_budget_charge(l->stream->jid->bare_hash, MK_COST_LOGIN);
-	l->arrived(l->stream);
+	t->run = go_on_with_memory;
+	if (mk_crowd_wait(t)) {
+		mk_wtimer_stop(&l->timer);
+		mk_stream_block(l->stream);
+	} else {
+		l->arrived(l->stream);
+	}
 }
 
 static void at_home(struct mk_stream *st, void (*fn)(struct mk_stream *st))
@@ -963,8 +977,6 @@ static bool close_session(struct mk_session *s, void *arg)
 
 	if (st != NULL) {
 		mk_stream_send_error(st, arg, NULL, NULL, NULL);
-		if (st->link == NULL && mk_memory_is_short())
-			mk_conn_flush(st->conn);
 		mk_stream_shut(st, MK_CLOSE_SHUTDOWN);
 	} else {
 		mk_session_close(s, MK_CLOSE_SHUTDOWN, NULL, NULL);
@@ -979,64 +991,59 @@ static void close_logins(const char *condition)
 
 	mk_alpn_close_all();
 	mk_admission_close_all();
-	mk_crowd_forget_all();
 	while ((n = mk_list_first(&preauth)) != NULL)
 		mk_stream_fail(MK_CONTAINER(n, struct mk_login, list)->stream, condition, NULL);
 	is_ending = true;
 	while ((n = mk_list_first(&loose)) != NULL)
 		mk_stream_fail(MK_CONTAINER(n, struct mk_login, list)->stream, condition, NULL);
+	mk_crowd_forget_all();
 	mk_entries_close_all(condition);
 	if (mk_cluster != NULL)
 		mk_cluster->proxies_close_all(condition);
 }
 
-static bool collect_session(struct mk_session *s, void *all)
+static bool close_counted(struct mk_session *s, void *arg)
 {
-	mk_buf_add(all, &(struct mk_session *){ mk_session_ref(s) }, sizeof(struct mk_session *));
+	unsigned *count = arg;
+
+	if (s->flags & MK_SES_CLOSING)
+		return true;
+	close_session(s, "system-shutdown");
+	return ++*count < CLOSED_AT_ONCE;
+}
+
+static bool stop_reading(struct mk_session *s, void *arg)
+{
+	(void)arg;
+	if (s->stream != NULL)
+		mk_stream_block(s->stream);
 	return true;
 }
 
-static void run_queued_tasks(void)
-{
-	struct mk_list *n;
+void mk_streams_stop_reading(void) { mk_sessions_each(mk_self, stop_reading, NULL); }
 
-	for (int k = 0; k < CLOSED_AT_ONCE * MK_TURN_TASKS && (n = mk_list_pop(&mk_self->run)) != NULL; k++) {
-		struct mk_task *t = MK_CONTAINER(n, struct mk_task, node);
-
-		t->run(t);
-	}
-}
+static void do_nothing(struct mk_task *t) { (void)t; }
 
 /* Each end fans out to contacts and rooms. If all of that were queued at once, it would take several times
- * the memory of the sessions. This leaves the last batch to the caller. */
-static void close_in_batches(const char *condition)
+ * the memory of the sessions. So a batch waits until the tasks of the previous one have run. */
+bool mk_streams_close_some(void)
 {
-	struct mk_buf all = { 0 };
-	struct mk_session **sessions;
-	size_t count;
+	static _Thread_local struct mk_task barrier = { .run = do_nothing };
+	unsigned count = 0;
 
-	mk_sessions_each(mk_self, collect_session, &all);
-	sessions = (struct mk_session **)all.p;
-	count = all.n / sizeof(struct mk_session *);
-	for (size_t k = 0; k < count && count >= CLOSED_AT_ONCE; k++)
-		mk_session_pause(sessions[k], true);
-	mk_backlogs_skip_presence(true);
-	for (size_t k = 0; k < count; k++) {
-		if (k < count - count % CLOSED_AT_ONCE && mk_session_is_open(sessions[k]))
-			close_session(sessions[k], (void *)condition);
-		mk_session_unref(&sessions[k]);
-		if ((k + 1) % CLOSED_AT_ONCE == 0)
-			run_queued_tasks();
+	if (mk_list_linked(&barrier.node))
+		return true;
+	if (!is_ending)
+		close_logins("system-shutdown");
+	if (mk_tables()->sessions > CLOSED_AT_ONCE && !mk_tables()->is_closing) {
+		mk_tables()->is_closing = true;
+		mk_streams_stop_reading();
 	}
-	mk_backlogs_skip_presence(false);
-	mk_buf_free(&all);
-}
-
-void mk_streams_close_all(const char *condition)
-{
-	close_logins(condition);
-	close_in_batches(condition);
-	mk_sessions_each(mk_self, close_session, (void *)condition);
+	mk_sessions_each(mk_self, close_counted, &count);
+	if (count < CLOSED_AT_ONCE)
+		return false;
+	mk_worker_run(&barrier);
+	return true;
 }
 
 static bool let_go(struct mk_session *s, void *arg)

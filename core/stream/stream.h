@@ -245,9 +245,11 @@ uint32_t mk_streams_logging_in(void);
 /* Another process serves all streams that were packed: they are not touched any more. All others get
  * <system-shutdown/>. No handler hears of it. After mk_workers_hear_last. */
 void mk_streams_handed_over(void);
-/* For the worker's end, and for an orderly stop: every stream of this worker. */
-void mk_streams_close_all(const char *condition);
-/* That has happened on this worker. */
+/* Blocks the streams of this worker's sessions. */
+void mk_streams_stop_reading(void);
+/* For an orderly stop: ends this worker's logins, and some of its sessions. True: call it again later. */
+bool mk_streams_close_some(void);
+/* That has begun on this worker. */
 bool mk_streams_are_ending(void);
 uint32_t mk_streams_preauth(void);
 /* Whether so many connections that have not logged in exceed this worker's part of limits.preauth_total. */

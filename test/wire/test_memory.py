@@ -1,5 +1,6 @@
 """The node's memory budget: limits.memory and limits.backlog_total (docs/memory.md)."""
 
+import contextlib
 import re
 import time
 
@@ -7,7 +8,11 @@ import pytest
 
 import mk
 from mk.api import Api, basic
+from mk.client import StreamError
+from mk.component import Component, listen
 from mk.graphql import GraphQL
+from mk.sm import SmClient
+from mk.ws import WsClient
 from support import slow_readers
 from support.slow_readers import ARCHIVE, TYPES, SlowReader, ask_graphql, log_in, memory_uses
 
@@ -19,7 +24,9 @@ LARGE = "x" * 100000
 
 @pytest.fixture(scope="module")
 def shared():
-    server = mk.Server({"limits": {"account_share": 0}})
+    server = mk.Server({"limits": {"account_share": 0, "preauth_per_address": 0},
+                        "host_types": {"people": {"plugins": {"component": {"secret": "shared"}}}}})
+    listen(server)
     slow_readers.prepare(server)
     yield server.start()
     server.close()
@@ -29,7 +36,7 @@ def shared():
 def limited(shared):
     """Sets limits by a reload. After the test, all that was charged for its clients must be released."""
     def set_limits(**limits):
-        shared.config["limits"].update({"memory": "1GB", "backlog_total": "512MB", **limits})
+        shared.config["limits"] |= {"memory": "1GB", "backlog_total": "512MB", "preauth_total": 0, **limits}
         shared.write_config()
         shared.command("reload")
         return shared
@@ -41,13 +48,16 @@ def until(condition):
     deadline = time.monotonic() + 30
     while not condition():
         assert time.monotonic() < deadline
-        time.sleep(0.1)
+        time.sleep(0.25)
 
 
 def flood(server, to, count, **kw):
-    with log_in(server, server.account()) as sender:
+    """Sends large messages, which the server has acknowledged on return."""
+    with log_in(server, server.account(), "tcp+sm") as sender:
         ids = [sender.message(to.jid, LARGE, **kw) for _ in range(count)]
+        assert sender.h(at_least=count) == count
         assert [e for e in sender.settle(to.jid) if e.get("type") == "error"] == []
+        sender.close()
     return ids
 
 
@@ -70,7 +80,7 @@ def test_the_command_and_the_metrics_tell_the_uses(limited):
     assert uses.pop("total") == sum(uses.values())
 
 
-@pytest.mark.parametrize("kind", ["tcp", "tcp+sm", "websocket", "bosh"])
+@pytest.mark.parametrize("kind", ["tcp", "tcp+sm", "unacknowledging", "websocket", "bosh"])
 def test_messages_beyond_the_total_wait_in_storage(limited, kind):
     s = limited(backlog_total="1MB")
     reader = SlowReader(s, kind)
@@ -80,13 +90,42 @@ def test_messages_beyond_the_total_wait_in_storage(limited, kind):
     reader.close()
 
 
-def test_unacknowledged_stanzas_count_for_the_total(limited):
+def test_acknowledged_messages_survive_a_crash_while_memory_is_full():
+    s = mk.Server({"limits": {"account_share": 0, "memory": "8MB"}})
+    slow_readers.prepare(s)
+    with contextlib.closing(s.start()):
+        connected, detached = readers = [SlowReader(s, "tcp+sm") for _ in range(2)]
+        detached.close()
+        sent = [flood(s, reader.account, 20) for reader in readers]
+        s.kill()
+        s.start()
+        for reader, ids in zip(readers, sent):
+            assert reader.catch_up(len(ids)) == ids
+        connected.close()
+
+
+def test_the_queue_of_a_component_counts_for_the_total(limited):
     s = limited(backlog_total="1MB")
-    reader = SlowReader(s, "unacknowledging")
-    ids = flood(s, reader.account, 45)
-    assert MB < waiting(s) < 3 * MB
-    assert reader.catch_up(len(ids)) == ids
-    reader.close()
+    gateway = Component(s, s.component_port, "gateway." + s.domain).login("shared", rcvbuf=65536)
+    with log_in(s, s.account()) as sender:
+        for _ in range(45):
+            sender.message(gateway.domain, LARGE)
+        assert "resource-constraint" in mk.to_str(sender.expect("message", type="error"))
+        assert MB < waiting(s) < 4 * MB
+    gateway.kill()
+
+
+def test_an_inactive_client_gets_what_exceeds_the_total(limited):
+    s = limited(backlog_total="1MB")
+    with log_in(s, s.account()) as phone, log_in(s, s.account()) as sender:
+        phone.send("<inactive xmlns='urn:xmpp:csi:0'/>")
+        phone.ping()
+        for k in range(30):
+            sender.send(f"<message to='{phone.jid}' id='{k}' type='headline'><event "
+                        f"xmlns='http://jabber.org/protocol/pubsub#event'>{LARGE}</event></message>")
+            if k == 0:
+                until(lambda: waiting(s) > len(LARGE))
+        phone.expect("message", id="0")
 
 
 def test_a_stanza_in_several_queues_is_charged_once(limited):
@@ -157,3 +196,81 @@ def test_logins_go_on_slowly_if_nothing_can_be_freed(limited):
         c.bind()
         c.close()
     assert [f["status"] for f in s.ctl_json("check", "status") if f["subject"] == "memory"] == ["warning"]
+
+
+def test_a_crowd_over_websocket_waits_after_its_authentication(limited):
+    s = limited(memory="8MB", preauth_total=200)
+    account = s.account()
+    crowd = [WsClient(s, account) for _ in range(50)]
+    for c in crowd:
+        c.start()
+    began = time.monotonic()
+    for c in crowd[:10]:
+        c.auth("PLAIN", f"\0{account.user}\0{account.password}".encode())
+    crowd[0].kill()
+    for c in crowd[1:10]:
+        c.sasl_result()
+        c.bind()
+    assert time.monotonic() - began >= 0.8
+    for c in crowd:
+        c.kill()
+
+
+def test_the_limit_bounds_connections_that_have_not_logged_in(limited):
+    s = limited(memory="8MB")
+    crowd = [WsClient(s) for _ in range(80)]
+    for c in crowd:
+        c.start()
+    assert memory_uses(s)["logins"] <= 2 * MB
+    for c in crowd:
+        c.kill()
+
+
+def test_a_full_server_refuses_only_additional_sessions(make_server):
+    s = make_server({"server": {"workers": 1}, "limits": {"memory": "8MB"},
+                     "host_types": {"people": {"max_resources": 100}}})
+    account = s.account()
+    first, second, third, *rest = [SmClient(s, account).login() for _ in range(16)]
+    with s.client(account) as c, pytest.raises(StreamError, match="resource-constraint"):
+        c.login()
+    with s.client(account) as c, pytest.raises(StreamError, match="resource-constraint"):
+        c.start().sasl2(inline="<bind xmlns='urn:xmpp:bind:0'/>")
+    s.wait_log("memory is full")
+    assert "further sessions are refused" in str(s.ctl_json("check", "status"))
+
+    first.enable()
+    first.kill()
+    resumed = SmClient(s, account).authenticate()
+    assert mk.name(resumed.resume_of(first)) == "resumed"
+    replacing = s.client(account).login(second.resource)
+    third.close()
+    for c in (resumed, replacing, s.client(account).login(), *rest):
+        c.ping()
+        c.close()
+    second.kill()
+
+
+def test_a_stop_ends_more_sessions_than_one_batch_and_keeps_their_messages():
+    s = mk.Server({"limits": {"account_share": 0}, "host_types": {"people": {"max_resources": 300}}})
+    slow_readers.prepare(s)
+    with contextlib.closing(s.start()):
+        reader = SlowReader(s, "tcp+sm")
+        ids = flood(s, reader.account, 10)
+        crowd = [log_in(s, reader.account) for _ in range(270)]
+        s.stop()
+        for c in crowd:
+            c.expect_stream_error("system-shutdown")
+            c.kill()
+        s.start()
+        assert reader.catch_up(len(ids)) == ids
+        reader.close()
+
+
+def test_a_plugin_that_stops_releases_its_queues(limited):
+    s = limited()
+    with log_in(s, s.account(), "tcp+sm").available() as c:
+        flood(s, c.account, 2, type_="headline")
+        assert waiting(s) > 2 * len(LARGE)
+        s.ctl("plugin", "stop", "sm")
+        until(lambda: waiting(s) == 0)
+    s.ctl("plugin", "start", "sm")
