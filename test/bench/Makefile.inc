@@ -75,6 +75,7 @@ test_bench_relay_CPPFLAGS = -D_GNU_SOURCE
 dist_man_MANS += man/meerkat-bench.1 man/meerkat-bench-scenario.5
 EXTRA_DIST += test/bench/abuse test/bench/overload test/bench/reconnect test/bench/growth
 EXTRA_DIST += test/bench/phone_load.py test/bench/cpu_limit.py
+EXTRA_DIST += test/bench/memory_limit.py test/bench/memory_load.py
 EXTRA_DIST += test/bench/README.md test/bench/capacity test/bench/crowds.py test/bench/far test/bench/fanout test/bench/levels \
 	test/bench/faults test/bench/million test/bench/family.py test/bench/moving.py test/bench/nodes test/bench/peers.py test/bench/room-traffic \
 	test/bench/push.py test/bench/tokens.py test/bench/web.py

@@ -2,6 +2,7 @@
 
 import socket
 import threading
+import time
 from collections import Counter
 
 from memory_limit import MemoryGroup
@@ -50,6 +51,7 @@ class MemoryRecord:
     def __init__(self, server: Server, group: MemoryGroup) -> None:
         self.server, self.group, self.peak = server, group, 0
         self.uses: dict[str, int] = {}
+        self.lock, self.is_stopping = threading.Lock(), False
         self.is_over, self.thread = threading.Event(), threading.Thread(target=self.sample)
 
     def __enter__(self) -> "MemoryRecord":
@@ -61,11 +63,22 @@ class MemoryRecord:
         self.thread.join()
 
     def sample(self) -> None:
-        while not self.is_over.wait(0.2):
-            if (now := self.group.unreclaimable()) > self.peak:
-                self.peak, self.uses = now, slow_readers.memory_uses(self.server)
+        while not self.is_over.wait(0.05):
+            with self.lock:
+                if (now := self.group.unreclaimable()) > self.peak:
+                    self.peak = now
+                    self.uses = {} if self.is_stopping else slow_readers.memory_uses(self.server)
 
-    def checks(self) -> dict[str, bool]:
-        uses = ", ".join(f"{use} {size >> 20}" for use, size in self.uses.items())
-        return {f"memory: at most {self.peak >> 20} MiB without page cache; the server reported {uses}":
-                self.server.alive() and self.peak < self.group.limit}
+    def check(self, when: str) -> dict[str, bool]:
+        uses = "".join(f", {use} {size >> 20}" for use, size in self.uses.items())
+        return {f"memory {when}: at most {self.peak >> 20} MiB without page cache{uses}":
+                self.peak < self.group.limit}
+
+    def check_stop(self) -> dict[str, bool]:
+        """It raises if the server was killed."""
+        with self.lock:
+            self.is_stopping, self.uses = True, {}
+            before = self.peak = self.group.unreclaimable()
+        began = time.monotonic()
+        self.server.stop()
+        return self.check(f"in a stop of {time.monotonic() - began:.1f} s, from {before >> 20} MiB")

@@ -141,6 +141,16 @@ class Generator:
         self.reader.join()
         if self.process.wait() not in (0, 1) or self.lines[-1].get("aborted", True):
             self.fail()
+        return self.merge()
+
+    def abort(self) -> Json:
+        """The summary so far. After a second signal, the generator no longer waits for the server."""
+        self.process.send_signal(signal.SIGINT)
+        self.process.terminate()
+        self.reader.join()
+        return self.merge()
+
+    def merge(self) -> Json:
         merged = subprocess.run([self.program, "merge", "--json", self.series], stdout=subprocess.PIPE)
         return dict(json.loads(merged.stdout))
 
