@@ -43,7 +43,8 @@ static int64_t cpus_of(const char *folder, bool is_v2)
 
 static int64_t memory_of(const char *folder, bool is_v2)
 {
-	int64_t max = lower(INT64_MAX, read_number(folder, is_v2 ? "memory.max" : "memory.limit_in_bytes", 0));
+	const char *name = is_v2 ? "memory.max" : "memory.limit_in_bytes";
+	int64_t max = lower(INT64_MAX, read_number(folder, name, 0));
 
 	return is_v2 ? lower(max, read_number(folder, "memory.high", 0)) : max;
 }

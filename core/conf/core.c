@@ -184,7 +184,7 @@ static const struct mk_conf_item storage_items[] = {
 	INT(C, "append_queue", append_queue, RESTART, "200000", "64..10000000",
 		"Rows that may wait for write-behind. With more, senders wait."),
 	SIZE(C, "append_memory", append_memory, RESTART, "256MB", "1MB..",
-		"Memory that these rows may take, up to an eighth of limits.memory. With more, senders wait."),
+		"Memory for these rows, up to an eighth of limits.memory. With more, senders wait."),
 	TIME(C, "append_wait", append_wait_ms, RESTART, "500ms", "0..1s",
 		"How long write-behind waits for more rows before it writes."),
 	TIME(C, "archive_wait", archive_wait_ms, RESTART, "1m", "0..10m",

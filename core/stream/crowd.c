@@ -28,7 +28,7 @@ static _Thread_local struct {
 	struct mk_wtimer timer;
 } crowd;
 
-/* How many logins this worker may have. Idle sessions may use up the headroom for good, so some room stays. */
+/* How many logins this worker may have. Idle sessions may use up the headroom for good, so some is kept. */
 static int64_t capacity(void)
 {
 	int64_t limit = mk_memory_limit(), headroom = mk_memory_headroom();

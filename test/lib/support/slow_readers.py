@@ -72,7 +72,8 @@ class SlowReader:
             client.kill()
 
 
-def ask_graphql(server: mk.Server, query: str, account: mk.Account | None = None) -> tuple[int, socket.socket]:
+def ask_graphql(server: mk.Server, query: str,
+                account: mk.Account | None = None) -> tuple[int, socket.socket]:
     """The status of the answer, and a connection that has read nothing else."""
     body = json.dumps({"query": query})
     login = f"Authorization: {basic(account.jid, account.password)}\r\n" if account else ""
