@@ -287,7 +287,8 @@ static enum mk_verdict on_deliver(struct mk_inst *i, struct mk_ev_stanza *ev)
 	if (ev->match == MK_M_PRESENCE && ev->entity == NULL)
 		return MK_NEXT;
 	/* Each login probes its offline contacts, and few of them have lists. */
-	if (ev->match == MK_M_PROBE && ev->entity == NULL && owners_exclude(i, ev->to))
+	if (ev->match == MK_M_PROBE && (ev->entity == NULL || mk_entity_sessions(ev->entity) == NULL) &&
+	    owners_exclude(i, ev->to))
 		return MK_NEXT;
 	is_known = memory_find(i, ev->entity, ev->to, &l);
 	if (is_known && l == NULL)

@@ -509,6 +509,18 @@ static enum mk_verdict probe_done(struct mk_inst *i, struct mk_ev_stanza *ev, vo
 	return MK_DONE;
 }
 
+static enum mk_verdict probe_checked(struct mk_inst *i, struct mk_ev_stanza *ev, int result)
+{
+	if (result == 0) {
+		struct probe *p = mk_alloc(sizeof *p);
+		p->err = -MK_ECLOSED;
+		return mk_ev_job_then(ev, probe_work, probe_done, p);
+	}
+	if (result > 0)
+		answer(i, ev, MK_ROSTER_FROM);
+	return MK_DONE;
+}
+
 static enum mk_verdict on_probe(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
 	struct mk_inst *ri;
@@ -517,11 +529,8 @@ static enum mk_verdict on_probe(struct mk_inst *i, struct mk_ev_stanza *ev)
 
 	if (ev->from == NULL)
 		return MK_DROP;
-	if (flags < 0) {
-		struct probe *p = mk_alloc(sizeof *p);
-		p->err = -MK_ECLOSED;
-		return mk_ev_job_then(ev, probe_work, probe_done, p);
-	}
+	if (flags < 0)
+		return batch_check(i, ev, probe_checked);
 	answer(i, ev, flags);
 	return MK_DONE;
 }

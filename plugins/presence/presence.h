@@ -112,6 +112,13 @@ int  ask_load_slots(struct mk_module *m);
 /* Those whose presence s may see. */
 void ask_contacts(struct mk_inst *i, struct mk_session *s);
 
+/* ---- batch.c ----------------------------------------------------------------------- */
+
+/* Return it for a probe whose recipient has no roster in memory. then gives the verdict, and gets 1 if the
+ * sender is subscribed, 0 if that is still unknown, or the error of storage. */
+typedef enum mk_verdict batch_fn(struct mk_inst *i, struct mk_ev_stanza *ev, int result);
+enum mk_verdict batch_check(struct mk_inst *i, struct mk_ev_stanza *ev, batch_fn *then);
+
 /* ---- seen.c, lost.c, regions.c ------------------------------------------------------ */
 
 int  seen_load_slots(struct mk_module *m);

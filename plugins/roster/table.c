@@ -188,6 +188,29 @@ int roster_get(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user
 	return 0;
 }
 
+int roster_have_subscriber(struct mk_inst *i, struct mk_store *st, const struct mk_jid *const *users,
+	uint32_t n, const struct mk_jid *contact, bool *out)
+{
+	struct mk_arena *a = mk_store_arena(st);
+	const struct mk_value **keys = mk_arena_alloc(a, (n + 1) * sizeof *keys);
+	struct mk_row *rows = mk_arena_alloc(a, (n + 1) * sizeof *rows);
+	enum mk_store_status s;
+
+	(void)i;
+	for (uint32_t k = 0; k < n; k++) {
+		struct mk_value *key = mk_arena_alloc(a, (C_CONTACT + 1) * sizeof *key);
+
+		row_key(key, users[k], contact);
+		keys[k] = key;
+	}
+	s = mk_get_many(st, &roster_table, keys, n, rows);
+	if (s != MK_STORE_OK)
+		return failure(s);
+	for (uint32_t k = 0; k < n; k++)
+		out[k] = rows[k].v != NULL && (rows[k].v[C_SUBSCRIPTION].as.i & MK_ROSTER_FROM);
+	return 0;
+}
+
 int roster_items(struct mk_inst *i, struct mk_store *st, const struct mk_jid *user,
 	uint32_t flags, void (*fn)(const struct mk_roster_item *item, void *arg), void *arg)
 {

@@ -105,6 +105,10 @@ struct mk_roster_svc {
 	 * few of them, the rest of the roster is not read. */
 	void (*renew_contacts)(struct mk_inst *i, struct mk_entity *e, const char *const *contacts,
 		uint32_t n);
+	/* Since 1.68, in a job, with one read: whether the stored roster of each of n users (at most 1000)
+	 * has contact with MK_ROSTER_FROM. After false, get() may still find it given by another plugin. */
+	int (*have_subscriber)(struct mk_inst *i, struct mk_store *st, const struct mk_jid *const *users,
+		uint32_t n, const struct mk_jid *contact, bool *out);
 };
 
 /*
