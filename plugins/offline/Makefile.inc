@@ -1,5 +1,5 @@
 plugin_PROGRAMS += modules/offline.so
-modules_offline_so_SOURCES = plugins/offline/commands.c plugins/offline/keep.c \
+modules_offline_so_SOURCES = plugins/offline/commands.c plugins/offline/empty.c plugins/offline/keep.c \
 	plugins/offline/offline.c plugins/offline/offline.h plugins/offline/portable.c \
 	plugins/offline/limit.c plugins/offline/markers.c plugins/offline/retract.c
 modules_offline_so_SOURCES += plugins/offline/workarounds.c plugins/offline/workarounds.h

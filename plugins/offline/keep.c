@@ -182,9 +182,11 @@ int keep_put(struct mk_inst *i, struct mk_store *st, const struct mk_jid *accoun
 	const struct mk_value row[COLUMNS] = { mk_text(mk_jid_domain(account)),
 		mk_text(mk_jid_local(account)), mk_int(uid), mk_int(mk_uid_time(uid)),
 		mk_text(mk_elem_write(mk_store_arena(st), message)) };
+	enum mk_store_status s = mk_put(st, &offline_message, row, MK_ANY);
 
 	(void)i;
-	return mk_put(st, &offline_message, row, MK_ANY) == MK_STORE_OK ? 0 : -MK_EAGAIN;
+	empty_forget_all();
+	return s == MK_STORE_OK ? 0 : -MK_EAGAIN;
 }
 
 /* Job: what is stored, counted up to the limit. */
@@ -315,6 +317,7 @@ static enum mk_verdict looked(struct mk_inst *i, struct mk_ev_stanza *ev, void *
 	struct known_one *o;
 
 	mk_free(data);
+	empty_forget(ev->to);                  /* a delivery may have read meanwhile    */
 	switch (q.answer) {
 	case NOT_ASKED:                        /* the plugin stops                      */
 		return MK_NEXT;
@@ -398,6 +401,7 @@ static enum mk_verdict keep(struct mk_inst *i, struct mk_ev_stanza *ev, bool is_
 
 enum mk_verdict keep_behind(struct mk_inst *i, struct mk_ev_stanza *ev)
 {
+	empty_forget(ev->to);
 	return keep(i, ev, true);
 }
 
@@ -426,6 +430,7 @@ enum mk_verdict keep_failed(struct mk_inst *i, struct mk_ev_stanza *ev)
 	if (mk_ev_is_taken(ev))
 		return MK_NEXT;
 	if (is_for_later(ev->stanza)) {
+		empty_forget(ev->to);
 		deliver_later(i, ev);
 		svc = mk_service_get(i, "archive", 1, &inst);
 		if (svc == NULL || !svc->is_waiting(inst, ev->to, mk_stanza_uid(ev->stanza)))
@@ -592,6 +597,7 @@ static void batch_stored(struct mk_inst *i, void *data)
 	uint32_t left = 0;
 
 	keep_fewer(b->account);                /* the cached counts are stale           */
+	empty_forget(b->account);              /* a delivery may have read meanwhile    */
 	for (uint32_t k = 0; k < b->n; k++) {
 		struct batch_one *o = &b->one[k];
 		if (!o->is_kept && tries_again) {
@@ -619,6 +625,7 @@ static void batch_stored(struct mk_inst *i, void *data)
 void batch_start(struct batch *b)
 {
 	b->mark = keep_mark(b->account);
+	empty_forget(b->account);
 	mk_entity_hold(b->entity);
 	mk_job(b->inst, batch_store, batch_stored, b);
 }

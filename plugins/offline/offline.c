@@ -354,6 +354,8 @@ static void next_page(struct delivery *d)
 	d->is_held = d->is_in_job = true;
 	d->status = MK_STORE_RETRY;            /* if the job does not run           */
 	d->mark = keep_mark(mk_session_jid(d->session));
+	if (room(d) >= 0)                      /* other sessions never resume       */
+		empty_note(d->entity);
 	if (d->n != 0)
 		mk_job_kept(d->inst, d->session, turn_page, page_turned, d);
 	else
@@ -437,6 +439,7 @@ static void go_on(struct delivery *d)
 		}
 		other = somebody(d->entity);
 		if (other == NULL) {
+			empty_forget(mk_entity_jid(d->entity));
 			end(d);
 			return;
 		}
@@ -572,7 +575,14 @@ static enum mk_verdict on_presence(struct mk_inst *i, struct mk_ev_stanza *ev)
 
 static void on_resumed(struct mk_inst *i, const struct mk_ev_session *ev)
 {
-	if (may_get(ev->session))
+	const struct delivery d = { .inst = i, .entity = ev->entity, .session = ev->session };
+
+	if (!may_get(ev->session))
+		return;
+	/* A session whose queue is still in storage has no room, and needs the report after that is read. */
+	if (delivery_of(ev->entity) == NULL && empty_is_noted(ev->entity) && room(&d) > 0)
+		report_done(&d);
+	else
 		prepare(i, ev->session);
 }
 
@@ -785,6 +795,8 @@ static int load(struct mk_module *m)
 
 	if (r == 0)
 		r = limit_load(m);
+	if (r == 0)
+		r = empty_load(m);
 	return r < 0 ? r : mk_slot_register(m, &slot, &place_slot);
 }
 

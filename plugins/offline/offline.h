@@ -64,6 +64,14 @@ int  keep_load(struct mk_module *m);
 const struct mk_archive_svc *archive_of(struct mk_inst *i, struct mk_inst **giver);
 int  portable_start(struct mk_inst *i);
 
+/* empty.c */
+void empty_note(struct mk_entity *e);
+bool empty_is_noted(const struct mk_entity *e);
+void empty_forget(const struct mk_jid *account);
+/* Any thread, after a write that the account's worker knows nothing of. */
+void empty_forget_all(void);
+int  empty_load(struct mk_module *m);
+
 /* limit.c: the messages of one user in offline_message. Their bytes are 0 unless they are limited. */
 struct used { uint64_t messages, bytes; };
 /* Any thread: max_size, or the backend's limit if that is lower; 0: none. */

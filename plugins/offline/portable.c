@@ -153,6 +153,7 @@ static int read(struct mk_inst *i, struct mk_store *st, const struct mk_jid *use
 	}
 	if ((s == MK_STORE_OK || s == MK_STORE_NOTFOUND) && !mk_portable_is_trial(p))
 		s = mk_write_each(st, w, took, NULL);
+	empty_forget_all();
 	if (s != MK_STORE_OK && s != MK_STORE_NOTFOUND)
 		return s == MK_STORE_RETRY ? -MK_EAGAIN : -MK_EIO;
 	mk_portable_took(p, took);
