@@ -344,6 +344,11 @@ static void ask_later(struct sm *sm, struct mk_session *s)
 
 static uint32_t wrapping_ms(mk_usec t) { return (uint32_t)(t / 1000); }
 
+static bool has_just_asked(const struct sm *sm, const struct sm_conf *c)
+{
+	return wrapping_ms(mk_now_usec()) - sm->requested_ms < c->request_delay;
+}
+
 static void ask(struct sm *sm, struct mk_session *s)
 {
 	const struct sm_conf *c = mk_inst_conf(sm->inst);
@@ -367,8 +372,7 @@ static void ask_early(struct sm *sm, struct mk_session *s)
 {
 	const struct sm_conf *c = mk_inst_conf(sm->inst);
 
-	if (sm->wants_ack_soon && sm->asked_at == 0 && sm->out.sent != sm->out.acked &&
-	    wrapping_ms(mk_now_usec()) - sm->requested_ms >= c->request_delay)
+	if (sm->wants_ack_soon && sm->asked_at == 0 && sm->out.sent != sm->out.acked && !has_just_asked(sm, c))
 		ask(sm, s);
 }
 
@@ -539,15 +543,21 @@ static void ask_soon(struct mk_inst *i, struct mk_entity *e, const struct mk_jid
 	mk_session_unref(&s);
 }
 
+/* Whether n stanzas of the queue's mean size do. */
+static bool fill_a_window(const struct sm_queue *q, uint32_t n)
+{
+	return q->bytes > WINDOW_BYTES && q->bytes / sm_queue_n(q) * n > WINDOW_BYTES;
+}
+
 /* Whether to ask before the next stanza. A slow client must meet requests often enough to answer in time. */
 static bool is_request_due(struct sm *sm, const struct sm_conf *c)
 {
 	uint32_t unasked = sm->out.sent - sm->requested;
 
-	/* In a short burst of broadcasts, as at a login, one <r/> at a time is enough. */
+	/* A burst of broadcasts, as at a login, needs only one <r/> for each request_delay or window. */
 	if (unasked >= (uint32_t)c->request_every &&
-	    (sm->asked_at == 0 || sm->wants_ack_soon || sm->out.bytes > WINDOW_BYTES ||
-	     is_count_complete(sm, c)))
+	    (sm->wants_ack_soon || (sm->asked_at == 0 && !has_just_asked(sm, c)) ||
+	     fill_a_window(&sm->out, unasked) || is_count_complete(sm, c)))
 		return true;
 	return unasked != 0 && (sm_queue_n(&sm->out) >= (uint32_t)c->max_unacked ||
 		(sm->out.bytes > SLOW_BYTES && sm_queue_at(&sm->out, sm->out.sent)->bytes > SLOW_BYTES));
@@ -639,6 +649,10 @@ static enum mk_verdict on_out(struct mk_inst *i, struct mk_ev_stanza *ev)
 		mk_entity_post(i, mk_entity_jid(ev->entity), ask_soon, mk_session_ref(s), drop_session);
 	if (sm->timer == NULL)
 		ask_later(sm, s);
+	/* The count is exceeded, so the request must not wait for broadcast_request_delay. */
+	if (sm->asked_at == 0 && sm->out.sent - sm->requested == c->request_every + 1 &&
+	    mk_timer_left(sm->timer) > c->request_delay)
+		timer(sm, s, c->request_delay);
 	return MK_NEXT;
 }
 

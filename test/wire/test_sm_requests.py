@@ -66,6 +66,17 @@ def test_an_inactive_client_is_asked_while_its_radio_is_on(pair: Callable[..., P
     client.expect("r", NS.SM)
 
 
+@pytest.mark.simulated
+def test_a_burst_right_after_a_request_waits_for_request_delay(pair: Callable[..., Pair]) -> None:
+    client, sender = pair(request_every=3, request_delay="2s")
+    sender.message(client.jid, "x")
+    client.until(lambda e: name(e) == "r")
+    client.ack()
+    client.h()
+    sender.send(BROADCASTS[0] % client.jid * 12)
+    assert [name(client.recv()) for _ in range(13)] == ["presence"] * 12 + ["r"]
+
+
 def test_a_burst_of_broadcasts_has_one_request_at_a_time(pair: Callable[..., Pair]) -> None:
     client, sender = pair(request_every=3)
     sender.send(BROADCASTS[0] % client.jid * 12)
