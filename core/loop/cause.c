@@ -12,6 +12,7 @@
 #define RIVALRY_USEC 1000000
 #define JOBS_MAX 1024                  /* of one account, however wide its window has become */
 #define BUCKETS 1024
+#define SHARDS 64
 #define USUAL_FAN_OUT 16               /* of a job; the window is in inverse proportion to more */
 #define WINDOW_MIN 2
 
@@ -27,26 +28,39 @@ struct record {
 _Thread_local uint64_t mk_cause;
 _Thread_local unsigned mk_fan_out;
 
-static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static struct mk_map records;
-/* Written under the lock, and read without it. */
-static _Atomic unsigned pending_in_bucket[BUCKETS];
+static struct shard {
+	_Alignas(64) pthread_mutex_t lock;
+	struct mk_map records;
+} shards[SHARDS] = { [0 ... SHARDS - 1] = { .lock = PTHREAD_MUTEX_INITIALIZER } };
+/* Written under a shard's lock, and read without it. */
+static _Atomic unsigned records_in_bucket[BUCKETS];
+/* Read for each stanza. A race between its writers can only make up or hide a rival for a moment. */
 static struct {
-	_Atomic uint64_t cause;
+	_Alignas(64) _Atomic uint64_t cause;
 	_Atomic mk_usec at, other_at;  /* when it had work, and when another cause did */
 } latest;
 /* A decaying maximum. It outlives the records; accounts that share a bucket only get a narrower window. */
 static _Atomic unsigned fan_out_in_bucket[BUCKETS];
 
+/* The low bits of a cause choose its place in the map. */
+static struct shard *shard_of(uint64_t cause) { return &shards[(cause >> 32) % SHARDS]; }
+static void lock(uint64_t cause) { pthread_mutex_lock(&shard_of(cause)->lock); }
+static void unlock(uint64_t cause) { pthread_mutex_unlock(&shard_of(cause)->lock); }
+
 static struct record *find(uint64_t cause)
 {
-	struct mk_map_node *n = mk_map_find_hash(&records, cause);
+	struct mk_map_node *n = mk_map_find_hash(&shard_of(cause)->records, cause);
 
 	return n != NULL ? MK_CONTAINER(n, struct record, node) : NULL;
 }
 
 static void note_activity(uint64_t cause)
 {
+	/* A note this recent already gives the same answers, and a write would slow all other workers. */
+	mk_usec noted = latest.cause == cause ? latest.at : latest.other_at;
+
+	if (noted != 0 && mk_self->now - noted < RIVALRY_USEC / 100)
+		return;
 	if (latest.cause != cause) {
 		latest.other_at = latest.at;
 		latest.cause = cause;
@@ -108,16 +122,16 @@ void mk_cause_add(uint64_t cause, enum mk_pending kind)
 
 	if (cause == 0)
 		return;
-	pthread_mutex_lock(&lock);
+	lock(cause);
 	note_activity(cause);
 	if ((r = find(cause)) == NULL) {
 		r = mk_alloc(sizeof *r);
-		mk_map_insert(&records, &r->node, cause);
+		mk_map_insert(&shard_of(cause)->records, &r->node, cause);
+		records_in_bucket[cause % BUCKETS]++;
 	}
 	r->pending++;
 	r->jobs += kind == MK_PENDING_JOB;
-	pending_in_bucket[cause % BUCKETS]++;
-	pthread_mutex_unlock(&lock);
+	unlock(cause);
 }
 
 void mk_cause_remove(uint64_t cause, enum mk_pending kind)
@@ -126,30 +140,30 @@ void mk_cause_remove(uint64_t cause, enum mk_pending kind)
 
 	if (cause == 0)
 		return;
-	pthread_mutex_lock(&lock);
+	lock(cause);
 	r = find(cause);
 	mk_assert(r != NULL);
 	r->pending--;
 	r->jobs -= kind == MK_PENDING_JOB;
-	pending_in_bucket[cause % BUCKETS]--;
 	/* By 2, so that an account can't keep the wide window by refilling it. */
 	r->widened = r->widened > 2 ? r->widened - 2 : 0;
 	r->has_progressed = true;
 	wake_if_due(r);
 	if (r->pending == 0) {
-		mk_map_remove(&records, &r->node);
+		mk_map_remove(&shard_of(cause)->records, &r->node);
 		mk_free(r);
+		records_in_bucket[cause % BUCKETS]--;
 	}
-	pthread_mutex_unlock(&lock);
+	unlock(cause);
 }
 
 bool mk_cause_has_pending(uint64_t cause)
 {
 	bool has;
 
-	pthread_mutex_lock(&lock);
+	lock(cause);
 	has = find(cause) != NULL;
-	pthread_mutex_unlock(&lock);
+	unlock(cause);
 	return has;
 }
 
@@ -158,12 +172,12 @@ unsigned mk_cause_room(uint64_t cause)
 	unsigned room = usual_window(cause);
 	const struct record *r;
 
-	if (MK_LIKELY(pending_in_bucket[cause % BUCKETS] == 0))
+	if (MK_LIKELY(records_in_bucket[cause % BUCKETS] == 0))
 		return room;
-	pthread_mutex_lock(&lock);
+	lock(cause);
 	if ((r = find(cause)) != NULL)
 		room = room_of(r);
-	pthread_mutex_unlock(&lock);
+	unlock(cause);
 	return room;
 }
 
@@ -172,7 +186,7 @@ bool mk_cause_wait(uint64_t cause, struct mk_msg *m)
 	struct record *r;
 	bool waits;
 
-	pthread_mutex_lock(&lock);
+	lock(cause);
 	r = find(cause);
 	waits = r != NULL && room_of(r) == 0;
 	if (waits) {
@@ -181,7 +195,7 @@ bool mk_cause_wait(uint64_t cause, struct mk_msg *m)
 		r->msg = m;
 		r->has_progressed = false;
 	}
-	pthread_mutex_unlock(&lock);
+	unlock(cause);
 	return waits;
 }
 
@@ -189,22 +203,22 @@ void mk_cause_cancel(uint64_t cause)
 {
 	struct record *r;
 
-	pthread_mutex_lock(&lock);
+	lock(cause);
 	if ((r = find(cause)) != NULL)
 		r->worker = NULL;
-	pthread_mutex_unlock(&lock);
+	unlock(cause);
 }
 
 void mk_cause_check_progress(uint64_t cause)
 {
 	struct record *r;
 
-	pthread_mutex_lock(&lock);
+	lock(cause);
 	if ((r = find(cause)) != NULL) {
 		if (!r->has_progressed)
 			r->widened = 2 * r->pending;
 		r->has_progressed = false;
 		wake_if_due(r);
 	}
-	pthread_mutex_unlock(&lock);
+	unlock(cause);
 }

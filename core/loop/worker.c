@@ -50,18 +50,17 @@ static unsigned ready;
 static _Atomic unsigned jobs_away;
 static uint32_t turn_metric;
 
+/* The mailbox is emptied after the events, kick or no kick. Each kick is an edge, so none has to be read. */
 static void on_kick(struct mk_watch *kick, unsigned events)
 {
-	(void)events;
-	/* The mailbox is emptied after the events, kick or no kick. */
-	mk_mailbox_unkick(&MK_CONTAINER(kick, struct own, kick)->w.mailbox);
+	(void)kick, (void)events;
 }
 static bool always(const struct mk_watch *kick)
 {
 	(void)kick;
 	return true;
 }
-static const struct mk_watch_ops kick_ops = { .event = on_kick, .is_last = always };
+static const struct mk_watch_ops kick_ops = { .event = on_kick, .is_last = always, .reads_all = true };
 
 static void wake(struct mk_quiet *q)
 {
@@ -218,9 +217,9 @@ static void *worker_main(void *arg)
 			;
 	}
 	pthread_barrier_wait(&in_step);
+	atomic_store_explicit(&w->busy_since, 0, memory_order_relaxed);
 	if (worker_fini != NULL)
 		worker_fini(w);
-	atomic_store_explicit(&w->busy_since, 0, memory_order_relaxed);
 	mk_quiet_leave(&o->quiet);
 	mk_self = NULL;
 	return NULL;

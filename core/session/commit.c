@@ -100,16 +100,26 @@ static void look_again(struct mk_msg *m)
 static pthread_mutex_t workers_lock = PTHREAD_MUTEX_INITIALIZER;
 static bool has_workers;               /* under workers_lock                */
 
+static void tell_sender(const struct mk_stanza *original)
+{
+	struct mk_worker *w = original->awaiter != 0 ? mk_worker(original->awaiter - 1u)
+	                                             : mk_home_of(original->from);
+	struct mk_tables *t = w->core;
+
+	if (!atomic_exchange(&t->commit_posted, true))
+		mk_worker_post(w, &t->commit_msg);
+}
+
 static void committed(struct mk_stanza *original)
 {
-	pthread_mutex_lock(&workers_lock);
-	if (has_workers) {
-		struct mk_worker *w = original->awaiter != 0 ? mk_worker(original->awaiter - 1u)
-		                                             : mk_home_of(original->from);
-		struct mk_tables *t = w->core;
-		if (!atomic_exchange(&t->commit_posted, true))
-			mk_worker_post(w, &t->commit_msg);
+	/* No worker ends while another is in a turn, so they need not share the lock. */
+	if (mk_self != NULL && atomic_load_explicit(&mk_self->busy_since, memory_order_relaxed) != 0) {
+		tell_sender(original);
+		return;
 	}
+	pthread_mutex_lock(&workers_lock);
+	if (has_workers)
+		tell_sender(original);
 	pthread_mutex_unlock(&workers_lock);
 }
 
