@@ -145,9 +145,9 @@ class Generator:
 
     def abort(self) -> Json:
         """The summary so far. After a second signal, the generator no longer waits for the server."""
-        self.process.send_signal(signal.SIGINT)
-        self.process.terminate()
-        self.reader.join()
+        while self.reader.is_alive():
+            self.process.terminate()
+            self.reader.join(0.5)
         return self.merge()
 
     def merge(self) -> Json:
