@@ -205,8 +205,9 @@ static const struct mk_conf_item journal_items[] = {
 		"Size of all journal files. When they are full, senders wait."),
 	TIME(C, "sync", journal_sync_ms, RESTART, "2ms", "0..1s",
 		"How long the journal waits for more stanzas before it syncs."),
-	TIME(C, "ack_delay", journal_ack_delay_ms, RESTART, "50ms", "0..1s",
+	TIME(C, "ack_delay", journal_ack_delay_ms, RESTART, "200ms", "0..1s",
 		"How long a client's acknowledgement may wait, so that more messages share a sync. "
+		"While few clients send, a quarter of it applies, but it is not shortened below 50 ms. "
 		"Delivery does not wait, nor does a client that sends as soon as it is acknowledged."),
 	{ 0 }
 };

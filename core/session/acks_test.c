@@ -46,8 +46,8 @@ void __wrap_mk_journal_wait_for_ack(int64_t position, struct mk_task *t)
 {
 	__wrap_mk_journal_wait(position, t);
 }
-void __wrap_mk_journal_ack_wanted(mk_usec previous_ack, bool *was_prompt);
-void __wrap_mk_journal_ack_wanted(mk_usec previous_ack, bool *was_prompt)
+void __wrap_mk_journal_ack_wanted(mk_usec previous_ack, uint8_t *was_prompt);
+void __wrap_mk_journal_ack_wanted(mk_usec previous_ack, uint8_t *was_prompt)
 {
 	(void)previous_ack;
 	*was_prompt = false;

@@ -41,7 +41,7 @@ struct mk_ack_state {
 	uint32_t in_count;             /* handled since acks_on                 */
 	uint32_t in_skip;              /* the first of those pending: before acks_on */
 	uint32_t in_early;             /* answered at once, behind those pending */
-	bool was_prompt;               /* for mk_journal_ack_wanted             */
+	uint8_t prompt_requests;       /* for mk_journal_ack_wanted             */
 	struct mk_task task;
 	struct mk_commits commits;     /* that wait for more than the journal   */
 	int64_t last_pos;              /* journal position of the last stanza   */
@@ -605,7 +605,7 @@ void mk_session_want_durable(struct mk_session *s, uint32_t count)
 		return;
 	}
 	if (!(s->flags & MK_SES_WANT_DURABLE))
-		mk_journal_ack_wanted(a->answered_at, &a->was_prompt);
+		mk_journal_ack_wanted(a->answered_at, &a->prompt_requests);
 	a->want = count;
 	s->flags |= MK_SES_WANT_DURABLE;
 	mk_commits_wait(&a->commits);

@@ -35,6 +35,8 @@
 #define SPARE_AT(bytes)  ((bytes) / 4) /* used so far: ask for the next     */
 #define READ_MANY (64 * 1024)          /* and for records in their order    */
 
+enum { PROMPT = 2, PROMPT_IF_BUSY = 4 };       /* see mk_journal_ack_wanted */
+
 struct mk_journal mk_journal;
 static struct mk_journal *const j = &mk_journal;
 
@@ -851,6 +853,8 @@ void mk_journal_wait_for_ack(int64_t position, struct mk_task *t)
 {
 	bool may_delay = mk_self->now >= atomic_load_explicit(&j->hurry_until, memory_order_relaxed);
 
+	if (may_delay && mk_journal_is_open() && position > durable(self_log()))
+		atomic_fetch_add_explicit(&self_log()->acks, 1, memory_order_relaxed);
 	wait_for(position, t, may_delay ? &j->wants_late_round : &j->wants_round);
 }
 
@@ -859,19 +863,19 @@ void mk_journal_hurry(void)
 	mk_usec now = mk_self->now;
 
 	/* All workers read this, so it is not written more often than necessary. */
-	if (atomic_load_explicit(&j->hurry_until, memory_order_relaxed) < now + j->ack_delay_usec / 2)
-		atomic_store(&j->hurry_until, now + j->ack_delay_usec);
+	if (atomic_load_explicit(&j->hurry_until, memory_order_relaxed) < now + j->short_delay_usec / 2)
+		atomic_store(&j->hurry_until, now + j->short_delay_usec);
 	if (atomic_load(&j->wants_late_round))
 		mk_journal_wake(&j->wants_round);
 }
 
-void mk_journal_ack_wanted(mk_usec previous_ack, bool *was_prompt)
+void mk_journal_ack_wanted(mk_usec previous_ack, uint8_t *in_a_row)
 {
-	bool is_prompt = mk_journal_is_open() && mk_self->now - previous_ack < j->ack_delay_usec;
-
-	if (is_prompt && *was_prompt)
+	if (!mk_journal_is_open() || mk_self->now - previous_ack >= j->short_delay_usec)
+		*in_a_row = 0;
+	else if (*in_a_row == PROMPT_IF_BUSY ||
+	         ++*in_a_row >= (mk_journal_is_busy(mk_self->now) ? PROMPT_IF_BUSY : PROMPT))
 		mk_journal_hurry();
-	*was_prompt = is_prompt;
 }
 
 void mk_journal_unwait(struct mk_task *t)

@@ -113,14 +113,14 @@ void mk_journal_wait(int64_t position, struct mk_task *t);
  * later, so that more messages share it: each sync costs a block on the disk, and more CPU than a message.
  */
 void mk_journal_wait_for_ack(int64_t position, struct mk_task *t);
-/* No acknowledgement is delayed now, or for the next ack_delay_ms. Worker threads. */
+/* No acknowledgement is delayed now, or for a short while. Worker threads. */
 void mk_journal_hurry(void);
 /*
  * A client wants an acknowledgement, and got its previous one at this time. If that was just now, twice in a
- * row, it probably sends only when it has one, so the journal hurries. Once is not enough: among many clients
- * that happens by chance all the time. The caller keeps *was_prompt for the client. Worker threads.
+ * row, it probably sends only when it has one, so the journal hurries. Among many senders that happens by
+ * chance, so then it takes four times. The caller keeps the count in *in_a_row. Worker threads.
  */
-void mk_journal_ack_wanted(mk_usec previous_ack, bool *was_prompt);
+void mk_journal_ack_wanted(mk_usec previous_ack, uint8_t *in_a_row);
 /* On this worker, positions from this one on do not count as durable, until the next call; 0: all count. A
  * node of a cluster holds back the records that its backup node has not confirmed yet. */
 void mk_journal_hold(int64_t position);

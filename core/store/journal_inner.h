@@ -6,6 +6,7 @@
 #include "store/journal.h"
 #include "store/segment.h"
 
+#define SHORT_DELAY_USEC 50000
 #define RETRY_USEC     1000000         /* after a file couldn't be made     */
 
 /* With MK_STAGE_FINISHED, in marks only: nothing that a crash of the machine can undo has caused it. */
@@ -46,6 +47,7 @@ struct log {
 	_Atomic bool is_stuck;         /* can't save what is suspect            */
 	_Atomic bool is_lost;          /* or has found it damaged: for good     */
 	_Atomic bool has_waits;
+	_Atomic unsigned acks;         /* waits for one since the last round    */
 	_Atomic bool has_suspects;     /* segments to be saved                  */
 	/* sync thread's */
 	_Alignas(64) _Atomic int64_t synced;
@@ -60,6 +62,7 @@ struct mk_journal {
 	struct log *logs;
 	unsigned workers;
 	int64_t sync_usec, ack_delay_usec;
+	int64_t short_delay_usec;      /* while few clients share a sync        */
 	_Atomic bool is_open, is_frozen, is_lent;
 	_Atomic int starved_logs;      /* those with is_starved                 */
 	_Atomic bool is_given_away;    /* another process may use the files     */
@@ -80,6 +83,7 @@ struct mk_journal {
 	uint64_t copies_in_round;
 	_Atomic uint64_t copies_synced;
 	_Atomic mk_usec round_end, retry_at;
+	_Atomic unsigned round_acks;   /* that shared the last round            */
 
 	struct live *live;             /* between open and replay               */
 	size_t live_n, live_cap;
@@ -111,6 +115,8 @@ void mk_journal_check_mark(mk_mark *r, const struct mk_record_data *d);
 
 /* journal_sync.c */
 void mk_journal_set_starved(struct log *l, bool is_starved);
+/* Whether many clients are sending. Only then does the whole ack_delay save syncs. Any thread. */
+bool mk_journal_is_busy(mk_usec now);
 void mk_journal_sync_round(void);
 void *mk_journal_sync_main(void *arg);
 

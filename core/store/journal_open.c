@@ -199,6 +199,13 @@ static int first_segment(struct log *l)
 	return r;
 }
 
+static int64_t short_delay(int64_t ack_delay_usec)
+{
+	if (ack_delay_usec < SHORT_DELAY_USEC)
+		return ack_delay_usec;
+	return ack_delay_usec / 4 > SHORT_DELAY_USEC ? ack_delay_usec / 4 : SHORT_DELAY_USEC;
+}
+
 int mk_journal_open(const struct mk_journal_conf *c, struct mk_diag *d)
 {
 	pthread_condattr_t attr;
@@ -220,6 +227,7 @@ int mk_journal_open(const struct mk_journal_conf *c, struct mk_diag *d)
 	atomic_store(&j->is_lent, c->is_lent);
 	j->sync_usec = c->sync_ms * 1000;
 	j->ack_delay_usec = c->ack_delay_ms * 1000;
+	j->short_delay_usec = short_delay(j->ack_delay_usec);
 	j->logs = aligned_alloc(64, c->workers * sizeof(*j->logs));
 	mk_assert(j->logs != NULL);
 	memset(j->logs, 0, c->workers * sizeof(*j->logs));
@@ -354,8 +362,11 @@ bool mk_journal_is_frozen(void)
 
 /* ---- another process has it for a while --------------------------------------------- */
 
+/* All clients are paused while the caller waits, so a delayed sync is made now. */
 bool mk_journal_is_waited_for(void)
 {
+	if (mk_journal_is_open() && atomic_load(&j->wants_late_round))
+		mk_journal_wake(&j->wants_round);
 	for (unsigned i = 0; mk_journal_is_open() && i < j->workers; i++)
 		if (atomic_load(&j->logs[i].has_waits))
 			return true;

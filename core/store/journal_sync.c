@@ -11,6 +11,7 @@
 
 #define BACKOFF_FIRST  100000          /* after a second failure in a row   */
 #define BACKOFF_MAX    10000000
+#define MANY_ACKS      4               /* more than a message and its receipts cause */
 #define SPARSE(bytes)    ((bytes) / 4) /* live: worth moving                */
 #define CROWDED(bytes)   ((bytes) / 4 * 3)     /* and when there is no room */
 
@@ -35,10 +36,14 @@ void mk_journal_sync_round(void)
 {
 	bool ok = true, any_moved = false, any_suspect = false, any_synced = false, all_ok = true;
 	mk_usec began = mk_now_usec();
+	unsigned acks = 0;
 	int error;
 
 	atomic_store(&j->wants_round, false);
 	atomic_store(&j->wants_late_round, false);
+	for (unsigned i = 0; i < j->workers; i++)
+		acks += atomic_exchange(&j->logs[i].acks, 0);
+	atomic_store(&j->round_acks, acks);
 	mk_journal_replaced_take();
 	/* Who has something to save, then positions, then what is dirty, then the
 	 * news: a position may stand for a record in another worker's log. */
@@ -51,7 +56,8 @@ void mk_journal_sync_round(void)
 	}
 	for (unsigned i = 0; i < j->workers; i++)
 		j->logs[i].round_position = atomic_load(&j->logs[i].written);
-	if (atomic_exchange(&j->segments.dir_is_dirty, false) && fsync(j->segments.dir_fd) < 0) {
+	if (atomic_load(&j->segments.dir_is_dirty) && atomic_exchange(&j->segments.dir_is_dirty, false) &&
+	    fsync(j->segments.dir_fd) < 0) {
 		mk_log(NULL, MK_ERROR, "the journal's directory can't be synced", "dir=%s error=%s",
 		       j->segments.dir, strerror(errno));
 		mk_journal_count_error();
@@ -269,6 +275,12 @@ static void sleep_until(mk_usec until)
 		pthread_cond_timedwait(&j->wake, &j->lock, &ts);
 }
 
+bool mk_journal_is_busy(mk_usec now)
+{
+	return atomic_load(&j->round_acks) >= MANY_ACKS &&
+		now - atomic_load(&j->round_end) < j->ack_delay_usec;
+}
+
 void *mk_journal_sync_main(void *arg)
 {
 	mk_usec now, due, house_at = 0, late_at = 0;
@@ -286,7 +298,7 @@ void *mk_journal_sync_main(void *arg)
 		if (!atomic_load(&j->wants_late_round))
 			late_at = 0;
 		else if (late_at == 0)
-			late_at = now + j->ack_delay_usec;
+			late_at = now + (mk_journal_is_busy(now) ? j->ack_delay_usec : j->short_delay_usec);
 		is_wanted = atomic_load(&j->wants_round);
 		if (!is_wanted && due < late_at)
 			due = late_at;

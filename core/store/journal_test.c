@@ -1405,7 +1405,7 @@ static void ack_wait(void *arg)
 	struct task *x = arg;
 
 	x->t.run = task_run;
-	mk_journal_ack_wanted(mk_self->now - INT64_C(7200000000), &(bool){ true });
+	mk_journal_ack_wanted(mk_self->now - INT64_C(7200000000), &(uint8_t){ 1 });
 	mk_journal_wait_for_ack(x->position, &x->t);
 }
 static void ask_again_at_once(void *was_prompt) { mk_journal_ack_wanted(mk_self->now, was_prompt); }
@@ -1416,7 +1416,7 @@ static void test_acknowledgements_share_a_sync(void **state)
 	struct mk_journal_conf c = { dir, 1 << 17, 1 << 20, 0, 1, false, 3600000, false };
 	struct mk_journal_stats st;
 	struct task t[10];
-	bool was_prompt = false;
+	uint8_t was_prompt = 0;
 
 	(void)state;
 	assert_int_equal(mk_workers_start(1, NULL, NULL), 0);
@@ -1437,6 +1437,25 @@ static void test_acknowledgements_share_a_sync(void **state)
 	assert_int_equal(st.syncs, 1);
 	mk_journal_freeze();
 	drop_range(0, 10, 1);
+	mk_workers_stop();
+	mk_journal_close();
+}
+
+static void test_an_upgrade_does_not_wait_for_the_delay(void **state)
+{
+	struct mk_journal_conf c = { dir, 1 << 17, 1 << 20, 0, 1, false, 3600000, false };
+	struct range r = { 0, 1, 0, 0 };
+	struct task t;
+
+	(void)state;
+	assert_int_equal(mk_workers_start(1, NULL, NULL), 0);
+	assert_int_equal(mk_journal_open(&c, NULL), 0);
+	on_worker(0, write_range, &r);
+	t = task_for(r.last);
+	on_worker(0, ack_wait, &t);
+	WAIT_FOR(!mk_journal_is_waited_for() && atomic_load(&t.done));
+	mk_journal_freeze();
+	drop_range(0, 1, 1);
 	mk_workers_stop();
 	mk_journal_close();
 }
@@ -2103,6 +2122,7 @@ int main(void)
 		T(test_a_wait_ends_when_it_is_durable),
 		T(test_a_turn_takes_one_write),
 		T(test_acknowledgements_share_a_sync),
+		T(test_an_upgrade_does_not_wait_for_the_delay),
 		T(test_a_wait_can_be_taken_back),
 		T(test_a_stanza_has_one_record),
 		T(test_copies_to_others_are_kept_for_each),

@@ -41,7 +41,7 @@
  * the session. */
 #define ROOM         500
 #define ROOM_BYTES   (1 << 20)
-#define ANSWER_MS    100               /* <a/> waits for the disk so long at most */
+#define ANSWER_MS    300               /* <a/> waits for the disk so long at most */
 #define GRACE_MS     2000              /* to acknowledge, with too many stanzas */
 #define MONGOOSEIM_GRACE_MS 5000
 #define SLOW_BYTES   (16 << 10)        /* a slow line takes a second for these  */
@@ -372,7 +372,8 @@ static void ask_early(struct sm *sm, struct mk_session *s)
 {
 	const struct sm_conf *c = mk_inst_conf(sm->inst);
 
-	if (sm->wants_ack_soon && sm->asked_at == 0 && sm->out.sent != sm->out.acked && !has_just_asked(sm, c))
+	if (sm->wants_ack_soon && sm->asked_at == 0 && sm->out.sent != sm->out.acked &&
+	    !has_just_asked(sm, c))
 		ask(sm, s);
 }
 

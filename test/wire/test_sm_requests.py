@@ -1,5 +1,6 @@
 """XEP-0198 4: when the server asks for an acknowledgement, by the kind of stanza and the client's state."""
 
+import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -91,3 +92,26 @@ def test_each_of_many_requests_is_answered(pair: Callable[..., Pair]) -> None:
     client.send("<message to='%s'><body>x</body></message>" % sender.jid + "<r xmlns='%s'/>" % NS.SM * 600)
     for _ in range(600):
         client.expect("a", NS.SM)
+
+
+@pytest.mark.simulated(only=True)
+def test_only_many_senders_wait_for_the_whole_ack_delay(make_server: Callable[..., Server], sm: Any) -> None:
+    """And only until it is clear that they send nothing before they have an answer."""
+    server = make_server({"storage": {"journal": {"ack_delay": "200ms"}}})
+    clients = [sm(server.account(), server).login() for _ in range(6)]
+    for client in clients:
+        client.enable()
+
+    def seconds_for(senders: list[SmClient], count: int = 1) -> float:
+        began = time.monotonic()
+        for sender in senders:
+            sender.message(sender.jid, "x")
+            sender.request()
+        for sender in senders:
+            assert sender.until(lambda e: name(e) == "a").get("h") == str(count)
+        return time.monotonic() - began
+
+    assert seconds_for(clients[:4]) < 0.2
+    assert seconds_for(clients[4:5]) >= 0.2
+    assert seconds_for(clients[5:]) < 0.2
+    assert [seconds_for(clients[:4], n) >= 0.2 for n in range(2, 7)] == [False, True, True, True, False]
