@@ -532,10 +532,10 @@ int64_t mk_journal_replace(struct mk_stanza *old, struct mk_stanza *copy)
 		p = mk_alloc(sizeof(*p));
 		*p = (struct replaced){ .record = r, .pin = mk_stanza_pin(old),
 			.copy_pin = mk_stanza_pin(copy) };
-		pthread_mutex_lock(&j->lock);
-		mk_list_push(&j->newly_replaced, &p->node);
+		pthread_mutex_lock(&self_log()->lock);
+		mk_list_push(&self_log()->newly_replaced, &p->node);
+		pthread_mutex_unlock(&self_log()->lock);
 		atomic_fetch_add(&j->copies, 1);
-		pthread_mutex_unlock(&j->lock);
 	}
 	mk_journal_wake(&j->wants_late_round);
 	return position;
@@ -564,11 +564,14 @@ void mk_journal_replaced_take(void)
 {
 	struct mk_list *n;
 
-	pthread_mutex_lock(&j->lock);
-	while ((n = mk_list_pop(&j->newly_replaced)) != NULL)
-		mk_list_push(&j->replaced, n);
+	/* First, because an entry is counted after it is listed. */
 	j->copies_in_round = atomic_load(&j->copies);
-	pthread_mutex_unlock(&j->lock);
+	for (struct log *l = j->logs; l < j->logs + j->workers; l++) {
+		pthread_mutex_lock(&l->lock);
+		while ((n = mk_list_pop(&l->newly_replaced)) != NULL)
+			mk_list_push(&j->replaced, n);
+		pthread_mutex_unlock(&l->lock);
+	}
 }
 
 void mk_journal_replaced_free(struct replaced *p)

@@ -49,6 +49,8 @@ struct log {
 	_Atomic bool has_waits;
 	_Atomic unsigned acks;         /* waits for one since the last round    */
 	_Atomic bool has_suspects;     /* segments to be saved                  */
+	pthread_mutex_t lock;
+	struct mk_list newly_replaced; /* of struct replaced, under lock        */
 	/* sync thread's */
 	_Alignas(64) _Atomic int64_t synced;
 	struct mk_msg msg;
@@ -72,8 +74,7 @@ struct mk_journal {
 	pthread_mutex_t round, lock;
 	pthread_cond_t wake;
 	bool is_stopping, is_mute;     /* under lock                            */
-	struct mk_list newly_replaced; /* of struct replaced, under lock        */
-	_Atomic uint64_t copies;       /* count of all entries it has ever had  */
+	_Atomic uint64_t copies;       /* entries ever in a newly_replaced      */
 	_Atomic bool wants_round, wants_house;
 	_Atomic bool wants_late_round; /* within ack_delay_usec                 */
 	_Atomic mk_usec hurry_until;   /* no acknowledgement is delayed before  */

@@ -234,7 +234,6 @@ int mk_journal_open(const struct mk_journal_conf *c, struct mk_diag *d)
 	metrics_make();
 	pthread_mutex_init(&j->round, NULL);
 	pthread_mutex_init(&j->lock, NULL);
-	mk_list_init(&j->newly_replaced);
 	mk_list_init(&j->replaced);
 	pthread_condattr_init(&attr);
 	pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
@@ -244,6 +243,8 @@ int mk_journal_open(const struct mk_journal_conf *c, struct mk_diag *d)
 		j->logs[i].index = i;
 		j->logs[i].msg.fn = mk_journal_on_message;
 		mk_list_init(&j->logs[i].waits);
+		mk_list_init(&j->logs[i].newly_replaced);
+		pthread_mutex_init(&j->logs[i].lock, NULL);
 	}
 	r = mk_segments_load(&j->segments, on_loaded, NULL, &bad, d);
 	if (r < 0)
