@@ -17,6 +17,7 @@
 
 #define RESERVE_MIN 128
 #define RESERVE_MAX 4096
+#define WAIT_MS     100
 
 static int least(int a, int b) { return a < b ? a : b; }
 
@@ -52,7 +53,7 @@ bool mk_descriptors_make_room(int fd)
 	return true;
 }
 
-int mk_descriptor_lower(int fd)
+static int lower(int fd)
 {
 	int copy = fcntl(fd, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
 
@@ -60,6 +61,16 @@ int mk_descriptor_lower(int fd)
 		return fd;
 	close(copy < fd ? fd : copy);
 	return least(copy, fd);
+}
+
+bool mk_descriptor_awaits_room(int *fd)
+{
+	if (mk_is_reclaiming())
+		return true;
+	*fd = lower(*fd);
+	/* Others may have taken all that the last round has freed. */
+	return *fd >= mk_descriptor_bounds().accept && mk_reclaim_has_helped() &&
+	       mk_descriptors_make_room(*fd);
 }
 
 static int admit(int fd, bool is_client)
@@ -71,6 +82,9 @@ static int admit(int fd, bool is_client)
 	if (fd < 0 || !mk_descriptors_make_room(fd))
 		return fd;
 	b = mk_descriptor_bounds();
+	if (fd >= b.reserve && mk_self == NULL)
+		for (int ms = 0; ms < WAIT_MS && mk_descriptor_awaits_room(&fd); ms++)
+			usleep(1000);
 	if (fd < (is_client ? b.accept : b.reserve))
 		return fd;
 	close(fd);

@@ -20,8 +20,8 @@ struct mk_descriptor_bounds {
 struct mk_descriptor_bounds mk_descriptor_bounds(void);
 /* True if the new descriptor fd shows that few are left. Then some are being freed (net/reclaim.h). */
 bool mk_descriptors_make_room(int fd);
-/* Moves fd to the lowest free number, if that is lower, and returns it. */
-int mk_descriptor_lower(int fd);
+/* After that, true while waiting may bring room. Moves *fd to a lower number if one has become free. */
+bool mk_descriptor_awaits_room(int *fd);
 /* mk_descriptor_admit for a new client, which must leave room for the files and outgoing connections of
  * those who are here. */
 int mk_descriptor_admit_client(int fd);

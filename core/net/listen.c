@@ -226,7 +226,7 @@ static void take(struct lane *lane, int fd, const struct mk_addr *peer)
 
 static void unpark(struct lane *lane)
 {
-	int fd = mk_descriptor_lower(lane->parked);
+	int fd = lane->parked;
 
 	lane->parked = -1;
 	if ((lane->l->is_for_own_servers ? mk_descriptor_admit(fd) : mk_descriptor_admit_client(fd)) < 0)
@@ -251,7 +251,7 @@ static void on_pause_end(struct mk_wtimer *t)
 {
 	struct lane *lane = MK_CONTAINER(t, struct lane, pause);
 
-	if (lane->parked >= 0 && mk_is_reclaiming()) {
+	if (lane->parked >= 0 && mk_descriptor_awaits_room(&lane->parked)) {
 		lane_pause(lane, RECLAIM_MS);
 		return;
 	}

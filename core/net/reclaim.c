@@ -25,7 +25,7 @@ static struct {
 	unsigned wanted, evicted;
 	mk_usec counting_usec;
 } state;
-static _Atomic bool is_running;
+static _Atomic bool is_running, has_helped;
 static _Atomic mk_usec rest_until;
 static uint32_t metric_evicted;
 
@@ -114,12 +114,14 @@ static void visit(unsigned worker, void (*fn)(struct mk_msg *m))
 /* A node that is full of ordinary users must not count them again for each new client. */
 static void finish(struct mk_wtimer *t)
 {
-	mk_usec rest = state.evicted < state.wanted / 4 ? REST_FACTOR * state.counting_usec : 0;
+	bool helped = state.evicted > state.wanted / 4;
+	mk_usec rest = helped ? 0 : REST_FACTOR * state.counting_usec;
 
 	(void)t;
 	mk_metric_bump(metric_evicted, state.evicted);
 	mk_consumers_free(&state.counts);
 	atomic_store(&rest_until, mk_self->now + (rest < REST_MAX_USEC ? rest : REST_MAX_USEC));
+	atomic_store(&has_helped, helped);
 	atomic_store(&is_running, false);
 }
 
@@ -166,4 +168,5 @@ void mk_reclaim(unsigned wanted)
 	visit(0, count);
 }
 
-bool mk_is_reclaiming(void) { return atomic_load_explicit(&is_running, memory_order_relaxed); }
+bool mk_is_reclaiming(void) { return atomic_load(&is_running); }
+bool mk_reclaim_has_helped(void) { return atomic_load(&has_helped); }

@@ -12,5 +12,7 @@ void mk_reclaim_init(void);
 void mk_reclaim(unsigned wanted);
 /* Whether that is under way. It takes a few milliseconds. Any thread. */
 bool mk_is_reclaiming(void);
+/* Whether the last round found enough to close that another one is worth a try. Any thread. */
+bool mk_reclaim_has_helped(void);
 
 #endif

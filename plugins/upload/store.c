@@ -388,7 +388,7 @@ static int create(struct mk_inst *i, struct mk_store *st, const struct upload_sl
 	/* upload_clean may have removed the empty folder meanwhile. */
 	if (r == 0 && fd < 0 && errno == ENOENT && make_folders(i, a, s->domain, s->user))
 		fd = open(part, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0640);
-	if (r == 0 && mk_descriptor_admit(fd) < 0)
+	if (r == 0 && (fd = mk_descriptor_admit(fd)) < 0)
 		r = cannot_store(i, s, "an upload can't be written", part);
 	if (r < 0)
 		delete_row(st, s->domain, s->id);

@@ -20,8 +20,9 @@ MK_API void mk_link_set_consumer(struct mk_link *l, const struct mk_jid *consume
 MK_API void mk_link_set_essential(struct mk_link *l);
 
 /*
- * For a file or socket that stays open on a user's behalf: pass the result of open() or socket(). Returns fd,
- * unless that is part of the reserve. Then it closes fd, and returns -1 with errno EMFILE. Any thread.
+ * For a file or socket that stays open on a user's behalf: pass the result of open() or socket(). Takes fd,
+ * and returns the descriptor to use, or -1 with errno EMFILE if only the reserve is left. Any thread; one
+ * that is no worker may wait up to 0.1 s for room.
  */
 MK_API int mk_descriptor_admit(int fd);
 /* How many descriptors a pool that serves all users, such as a library's, may keep open. Any thread. */

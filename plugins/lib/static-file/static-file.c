@@ -129,7 +129,7 @@ static void open_file(struct mk_inst *i, struct mk_store *st, void *data)
 		t->fd = open_below(mk_store_arena(st), f->folder, f->name);
 	else if ((t->fd = open(f->name, READ_FLAGS)) < 0)
 		t->fd = -errno;
-	if (t->fd >= 0 && mk_descriptor_admit(t->fd) < 0)
+	if (t->fd >= 0 && (t->fd = mk_descriptor_admit(t->fd)) < 0)
 		t->fd = -EMFILE;
 	if (t->fd >= 0 && fstat(t->fd, &t->stat) == 0) {
 		bool needs_slash = S_ISDIR(t->stat.st_mode) && f->index != NULL && !t->is_index;
