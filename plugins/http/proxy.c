@@ -7,6 +7,8 @@
  */
 #include "http.h"
 
+#include <meerkat/descriptors.h>
+
 #include <strings.h>
 
 #include "forwarded.h"
@@ -100,8 +102,10 @@ int http_proxy_enter(const struct settings *s, struct mk_http_req *r)
 
 void http_proxy_leave(struct mk_http_req *r)
 {
-	if (r->proxy != NULL)
-		mk_link_set_remote(http_conn_link(r->conn), r->proxy, r->proxy_port);
+	if (r->proxy == NULL)
+		return;
+	mk_link_set_remote(http_conn_link(r->conn), r->proxy, r->proxy_port);
+	mk_link_set_consumer(http_conn_link(r->conn), NULL);
 }
 
 const struct mk_conf_list *http_proxies(const void *conf)

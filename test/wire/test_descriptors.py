@@ -16,7 +16,7 @@ from support.upload import get, slot, upload, with_upload
 
 pytestmark = pytest.mark.simulated
 
-ROOM = 64                              # descriptors beyond those of the idle server
+ROOM = 96                              # descriptors beyond those of the idle server
 FLOOD = ROOM + 16
 
 
@@ -31,6 +31,7 @@ def tight():
     s.config["host_types"]["people"]["plugins"]["bosh"] = {}
     s.bosh_port = s.add_http(unsafe_plain_without_tls=True)
     s.shared_port = s.add_http(tls="direct", xmpp=True)
+    s.proxied_port = s.add_http(trusted_proxies=["127.0.0.1"], trusted=["127.0.0.0/8"])
     component.listen(s)
     with contextlib.closing(s.start()):
         limit(s)
@@ -49,10 +50,11 @@ def usage(s):
     return {(r["kind"], r["name"]): r["descriptors"] for r in s.ctl_json("descriptors")}
 
 
-def ask(h, who):
+def ask(h, who, headers=""):
     body = '{"query": "{ __typename }"}'
     h.send("POST /api/graphql HTTP/1.1\r\nHost: meerkat.test\r\nAuthorization: %s\r\nContent-Length: %d\r\n"
-           "Content-Type: application/json\r\n\r\n%s" % (basic(who.jid, who.password), len(body), body))
+           "Content-Type: application/json\r\n%s\r\n%s"
+           % (basic(who.jid, who.password), len(body), headers, body))
 
 
 def authenticated(s, who, keep):
@@ -128,11 +130,18 @@ def test_bosh_connections_count_for_their_account(tight):
         assert usage(tight)["account", c.account.jid] > 0
 
 
+def test_a_pooled_connection_of_a_proxy_does_not_stay_with_its_last_user(tight, keep):
+    h = keep(Http(tight.proxied_port))
+    ask(h, tight.account(), "X-Forwarded-For: 127.0.0.7\r\nX-Forwarded-Proto: https\r\n")
+    assert h.answer().status == 200
+    assert [k for k in usage(tight) if k[0] != "total"] == [("address", "127.0.0.1")]
+
+
 def test_a_node_full_of_sessions_refuses_clients_and_keeps_its_reserve(tight, keep):
-    accounts, clients = [tight.account() for _ in range(8)], []
+    accounts, clients = [tight.account() for _ in range(12)], []
     with pytest.raises((StreamClosed, ConnectionError)):
         for k in range(FLOOD):
-            clients.append(session(tight, accounts[k % 8], keep))
+            clients.append(session(tight, accounts[k % 12], keep))
     now = usage(tight)
     assert now["sessions", ""] == len(clients) and now["total", "free"] == 0 < now["total", "reserved"]
     tight.account()
