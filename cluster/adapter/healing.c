@@ -77,15 +77,9 @@ struct check { struct mk_job job; struct mk_cluster_question *question; };
 static void check_directory(struct mk_job *job, void *thread_data)
 {
 	struct check *c = MK_CONTAINER(job, struct check, job);
-	struct mk_node_view view = { 0 };
-	int result = mk_node_look(&view);
 
 	(void)thread_data;
-	for (size_t k = 0; result == 0 && k < view.n; k++)
-		if (view.node[k].state <= MK_MEMBER_SUSPECT && !view.node[k].is_complete)
-			result = -MK_EAGAIN;
-	mk_free(view.node);
-	mk_cluster_answer(&c->question, result, MK_STR_NONE);
+	mk_cluster_answer(&c->question, mk_node_check_directory(), MK_STR_NONE);
 }
 
 static void check_free(struct mk_job *job) { mk_free(MK_CONTAINER(job, struct check, job)); }

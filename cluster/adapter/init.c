@@ -3,6 +3,8 @@
  */
 #include "cluster/adapter/adapter.h"
 
+#include <poll.h>
+
 #include "account/account.h"
 #include "cluster/adapter/counts.h"
 #include "cluster/adapter/isolation.h"
@@ -15,12 +17,15 @@
 #include "cluster/node/health.h"
 #include "cluster/node/heartbeat.h"
 #include "cluster/node/id.h"
+#include "cluster/node/inner.h"
 #include "cluster/node/tunnels.h"
 #include "cluster/proxy/proxy.h"
 #include "ctl/cmd.h"
 #include "route/nodes.h"
 #include "session/session.h"
 #include "base/ban.h"
+
+#define DIRECTORY_WAIT_USEC (5 * INT64_C(1000000))
 
 static void on_up(int peer, const char *name, uint64_t epoch)
 {
@@ -107,6 +112,16 @@ static int mk_adapter_start(struct mk_diag *d)
 	mk_counts_start();
 	mk_workers_call(mk_isolation_start, NULL);
 	return mk_node_start(&events, d);
+}
+
+/* Routing begins with the replay, even an empty one. Without the directory, every account seems offline. */
+static void prepare_replay(void)
+{
+	mk_usec until = mk_now_usec() + DIRECTORY_WAIT_USEC;
+
+	while (mk_node_check_directory() == -MK_EAGAIN && mk_now_usec() < until)
+		poll(NULL, 0, 5);
+	mk_replayed_load();
 }
 
 static int mk_adapter_renew(const struct mk_config *c, struct mk_diag *d)
@@ -214,7 +229,7 @@ static const struct mk_cluster_ops ops = {
 	.message_journaled = mk_adapter_message_journaled,
 	.message_advanced = mk_adapter_message_advanced,
 	.message_retired = mk_adapter_message_retired,
-	.replayed_load = mk_replayed_load,
+	.replayed_load = prepare_replay,
 	.was_replayed = mk_replayed_has,
 	.replayed_free = mk_replayed_free,
 	.replicates_sessions = mk_adapter_replicates_sessions,

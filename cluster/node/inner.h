@@ -25,6 +25,8 @@ struct mk_node_view {
 };
 /* Returns -MK_ECLOSED if there is no cluster. Any thread that may block. */
 int mk_node_look(struct mk_node_view *out);
+/* Likewise; -MK_EAGAIN while this node lacks the directory entries of a peer that is up. */
+int mk_node_check_directory(void);
 /* Takes over from the members that this node can't reach, and appends their names. As mk_node_look. */
 int mk_node_declare_off(struct mk_buf *names);
 /* If a pause of this node has just ended, the time since it began; otherwise 0. A peer that is taken over now

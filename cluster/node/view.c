@@ -82,6 +82,18 @@ static void look(void *view)
 
 int mk_node_look(struct mk_node_view *out) { return call_control_thread(look, out); }
 
+int mk_node_check_directory(void)
+{
+	struct mk_node_view v = { 0 };
+	int r = mk_node_look(&v);
+
+	for (size_t k = 0; r == 0 && k < v.n; k++)
+		if (v.node[k].state <= MK_MEMBER_SUSPECT && !v.node[k].is_joining && !v.node[k].is_complete)
+			r = -MK_EAGAIN;
+	mk_free(v.node);
+	return r;
+}
+
 static void declare_off(void *names) { mk_lease_declare_off(mk_local.lease, names); }
 
 int mk_node_declare_off(struct mk_buf *names) { return call_control_thread(declare_off, names); }
