@@ -15,6 +15,7 @@
 #define FRAMES_MAX  16                 /* to one node in a flush            */
 #define PARTS_SWEPT 16                 /* in a flush                        */
 #define SUM_INTERVAL        1000000    /* us; the checksum also shows that the link works */
+#define LOST_KEPT   60000000           /* us for which the entries of a lost process stay, hidden */
 #define PRESENT       (UINT64_C(1) << 63)      /* in mk_cell.b: a put, not a removal */
 
 /* The entries of one process. */
@@ -27,6 +28,7 @@ struct remote {
 	char name[MK_NODE_NAME_MAX + 1];       /* "": free                    */
 	uint64_t epoch;
 	bool is_linked, is_visible;
+	mk_usec hidden_since;
 	struct set shown, incoming;
 	bool must_ask;                 /* FOLLOW has yet to be sent */
 	/* The remote as a follower of this node. */
@@ -39,12 +41,17 @@ struct remote {
 	bool is_first, is_last;        /* frame of the snapshot */
 };
 
+/* A node is often back before the plugins have asked what was open there (mk_cluster_was_at). */
+struct lost { struct set set; mk_usec until; };
+
 enum use { FREE, USED, OLD, SWEPT };
 
 struct mk_share {
 	struct mk_share_conf conf;
 	struct mk_share_watch watch;           /* all NULL: no watcher */
 	struct remote remote[MK_NODES_MAX];
+	struct lost lost[MK_NODES_MAX];        /* a ring; the next one replaces the oldest */
+	unsigned losses;
 	struct mk_cell *log;           /* change n is at n % conf.log_size    */
 	uint64_t seq, sum;
 	uint8_t use[MK_OWNERS];        /* enum use                              */
@@ -172,11 +179,25 @@ static void forget(struct mk_share *s, struct remote *r)
 	*r = (struct remote){ 0 };
 }
 
+static void keep_as_lost(struct mk_share *s, struct remote *r)
+{
+	struct lost *l = &s->lost[s->losses++ % MK_NODES_MAX];
+
+	set_drop(s, &l->set);
+	show(s, r, false);
+	*l = (struct lost){ r->shown, r->hidden_since + LOST_KEPT };
+	r->shown = (struct set){ 0 };
+}
+
 void mk_share_changed(struct mk_share *s, const struct mk_member *m)
 {
 	struct remote *r = remote_of(s, m->name);
 	bool was;
 
+	if (r != NULL && r->is_visible && !mk_member_is_visible(m))
+		r->hidden_since = m->since;
+	if (r != NULL && r->shown.owner != 0 && m->state == MK_MEMBER_DEAD)
+		keep_as_lost(s, r);
 	if (m->state >= MK_MEMBER_DEAD) {
 		if (r != NULL)
 			forget(s, r);
@@ -379,6 +400,9 @@ void mk_share_flush(struct mk_share *s, mk_usec now)
 				break;
 		}
 	}
+	for (unsigned k = 0; k < s->losses && k < MK_NODES_MAX; k++)
+		if (now >= s->lost[k].until)
+			set_drop(s, &s->lost[k].set);
 	sweep(s);
 }
 

@@ -120,7 +120,7 @@ static void pass(mk_usec time)
 
 static void meet(int a, int b, enum mk_member_state state)
 {
-	struct mk_member m = { .name = { (char)('a' + b) }, .epoch = 1, .state = state };
+	struct mk_member m = { .name = { (char)('a' + b) }, .epoch = 1, .state = state, .since = now };
 
 	mk_share_changed(node[a].share, &m);
 	mk_homes_changed(node[a].homes, b, &m);
@@ -268,6 +268,28 @@ static void test_all_nodes_agree_on_the_successor(void **state)
 	}
 	meet(1, 0, MK_MEMBER_DEAD);
 	assert_int_equal(mk_homes_successor(node[1].homes, account_of(0)), MK_HOME_NONE);
+	end();
+}
+
+static void test_the_accounts_of_a_lost_node_are_known_after_its_return(void **state)
+{
+	int home = NOT_ANSWERED;
+	uint64_t account;
+
+	(void)state;
+	begin(false);
+	account = account_with(2);
+	mk_homes_acquire(node[2].homes, account, &home);
+	pass(100 * MS);
+	meet(1, 2, MK_MEMBER_UNREACHABLE);
+	meet(1, 2, MK_MEMBER_DEAD);
+	mk_homes_release(node[2].homes, account);
+	meet(1, 2, MK_MEMBER_ALIVE);
+	pass(1000 * MS);
+	assert_true(mk_homes_was_at(node[1].homes, account, 2));
+	now += 59000 * MS;
+	pass(1000 * MS);
+	assert_false(mk_homes_was_at(node[1].homes, account, 2));
 	end();
 }
 
@@ -472,6 +494,7 @@ int main(void)
 		cmocka_unit_test(test_each_node_is_default_owner_of_its_share),
 		cmocka_unit_test(test_default_owners_are_the_same_in_every_version),
 		cmocka_unit_test(test_all_nodes_agree_on_the_successor),
+		cmocka_unit_test(test_the_accounts_of_a_lost_node_are_known_after_its_return),
 		cmocka_unit_test(test_the_default_owner_settles_before_another_node_opens),
 		cmocka_unit_test(test_the_first_owner_wins_a_conflict),
 		cmocka_unit_test(test_requests_of_one_node_share_an_answer),
