@@ -9,7 +9,7 @@ import time
 import pytest
 
 from mk import NS, AuthFailed, child, children, text
-from mk.blocking import condition
+from mk.blocking import block, condition, unblock
 from mk.contacts import befriend
 from mk.dqlite import eventually
 from mk.http import Http
@@ -230,6 +230,25 @@ def test_a_removal_ends_the_subscriptions_that_a_group_had_covered(regions, pers
         group(eu, "add", "friends", jid=c.bare)
     us.ctl("account", "unregister", bob.bare)
     eventually(lambda: ann.roster()[bob.bare].get("subscription") == "none", 10)
+
+
+@pytest.mark.parametrize("hers, his", [("eu", "us"), ("us", "eu")])
+def test_a_removal_ends_the_subscriptions_of_a_contact_who_blocks_the_account(regions, person, hers, his):
+    """Her block list drops the stanzas that cancel them."""
+    ann, bob = person(hers), person(his)
+    befriend(ann, bob)
+    block(ann, bob.bare)
+    assert ann.roster()[bob.bare].get("subscription") == "both"
+    regions[his].ctl("account", "unregister", bob.bare)
+    eventually(lambda: regions[his].request("account register", jid=bob.bare,
+                                            password=bob.account.password)["ok"], 10)
+    assert ann.roster()[bob.bare].get("subscription") == "none"
+    next_owner = person(his, bob.account)
+    unblock(ann, bob.bare)
+    ann.send("<presence><status>for friends</status></presence>")
+    ann.message(next_owner.jid, "Who are you?")
+    assert next_owner.until(lambda e: e.get("from") == ann.jid).get("type") == "chat"
+    assert next_owner.roster() == {}
 
 
 def test_regions_catch_up_on_a_groups_changes_after_a_cut(regions):
