@@ -4,6 +4,7 @@
  * A node that crashes says nothing of its sessions. So each account remembers which clients of its contacts
  * it has seen (seen.h). Those that went with a node have some time to come back. Then the contact is probed.
  * A probe also stays unanswered while storage is away, so the contact's home node has the last word.
+ * Both are repeated until the client's presence arrives, available or not.
  *
  * On the user's home worker. It also ends the wait for the answers to seen_probe.
  */
@@ -81,9 +82,11 @@ static bool ask_instance(struct mk_inst *theirs, const void *fns, void *question
 /* True if the client's home node will send unavailable presence, should that be due. */
 static bool leave_to_home(const struct seen *s, const struct mk_jid *client)
 {
+	const struct mk_entity *e = mk_entity_find(s->user);
 	struct question q = { client, s->user, false };
 
-	if (mk_cluster_is_open(client) && has_flag(s->inst, mk_entity_find(s->user), client, MK_ROSTER_TO))
+	if (mk_cluster_is_open(client) && has_flag(s->inst, e, client, MK_ROSTER_TO) &&
+	    seen_may_probe(s->inst, e, client))
 		mk_service_each(s->inst, mk_jid_domain(client), "presence", 1, ask_instance, &q);
 	return q.is_sent;
 }
@@ -108,7 +111,7 @@ static bool look_at(const struct seen *s, struct seen_client *c, bool is_after_l
 			seen_become(c, DOUBTED);
 	} else if (seen_now_ms() - c->since_ms >= (c->state == DOUBTED ? conf->grace : ANSWER_MS)) {
 		if (c->state == PROBED && leave_to_home(s, c->jid)) {
-			seen_become(c, THERE);
+			seen_become(c, DOUBTED);
 			return true;
 		}
 		if (c->state == PROBED || !mk_cluster_is_open(c->jid)) {

@@ -100,18 +100,23 @@ void seen_become(struct seen_client *c, enum seen_state state)
 	c->since_ms = seen_now_ms();
 }
 
+bool seen_may_probe(struct mk_inst *i, const struct mk_entity *e, const struct mk_jid *contact)
+{
+	for (struct mk_session *s = mk_entity_sessions(e); s != NULL; s = mk_session_next(s)) {
+		struct veil in = veil_of(i, s, MK_BLOCKING_PRESENCE_IN);
+
+		if (mk_session_is_available(s) && veil_lets(&in, contact))
+			return true;
+	}
+	return false;
+}
+
 void seen_probe(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *contact)
 {
 	struct seen_client *c;
 	struct seen *seen;
-	bool may_probe = false;
 
-	for (struct mk_session *s = mk_entity_sessions(e); s != NULL; s = mk_session_next(s)) {
-		struct veil in = veil_of(i, s, MK_BLOCKING_PRESENCE_IN);
-
-		may_probe |= mk_session_is_available(s) && veil_lets(&in, contact);
-	}
-	if (!may_probe)
+	if (!seen_may_probe(i, e, contact))
 		return;
 	seen = seen_of(i, e);
 	presence_send(seen->user, "probe", contact);

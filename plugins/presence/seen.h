@@ -53,6 +53,8 @@ struct seen *seen_peek(const struct mk_entity *e);
 struct seen_client *seen_next(const struct seen *s, const struct mk_jid *account, uint32_t *at);
 void seen_become(struct seen_client *c, enum seen_state state);
 void seen_forget(struct seen *s, uint32_t at);
+/* Whether a session of e would be shown the contact's answer. */
+bool seen_may_probe(struct mk_inst *i, const struct mk_entity *e, const struct mk_jid *contact);
 /* Probes a contact in another region. Clients that don't answer become unavailable. */
 void seen_probe(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *contact);
 

@@ -4,6 +4,7 @@ import time
 
 import pytest
 
+from mk import sim
 from model import ClusterStory
 from model.cast import MUC_ROOMS
 from model.cluster import why_not_possible
@@ -206,6 +207,19 @@ def test_a_light_message_that_a_session_replica_took_reaches_newer_sessions():
         s.heal()
 
 
+def test_a_node_that_starts_knows_who_is_online_before_it_serves():
+    """Otherwise it takes itself for the home of every account."""
+    with ClusterStory() as s:
+        s.login("bob/phone", "legacy", True, "c")
+        s.drain("a")
+        if sim.is_active():
+            sim.set_delay(5290, 0.02)
+        s.start_node("a")
+        assert s.deployment.home_of("bob", "a") == "c"
+        if sim.is_active():
+            sim.set_delay(5290, 0)
+
+
 @pytest.mark.heavy
 def test_a_lifted_suspension_ends_no_later_session():
     """b has not heard the clock of a, so it dates the suspension up to a heartbeat ahead."""
@@ -222,9 +236,12 @@ def test_a_lifted_suspension_ends_no_later_session():
         s.devices["bob/laptop"].catch_up()
 
 
-def test_a_restored_session_stays_online_while_its_roster_is_unreadable():
-    """Its node can't answer the probes of its contacts then."""
-    with ClusterStory(session_copies=True) as s:
+@pytest.mark.heavy
+@pytest.mark.parametrize("ends", [False, True])
+def test_contacts_follow_a_restored_session_whose_roster_is_unreadable(ends):
+    """Its node can't answer their probes then, nor tell them of its end."""
+    plugins = {"sm": {"resume_timeout": "12s" if ends else "1h", "hibernate_timeout": 0}}
+    with ClusterStory(session_copies=True, plugins=plugins, patience=10) as s:
         s.login("bob/phone", "bind2", True, "c")
         s.login("cat/phone", "legacy", False, "a")
         s.befriend("bob/phone", "cat/phone")
@@ -232,9 +249,14 @@ def test_a_restored_session_stays_online_while_its_roster_is_unreadable():
         s.database_away()
         s.kill_node("c")
         time.sleep(12)           # for the takeover, `grace`, and the wait for an answer
+        if ends:
+            time.sleep(10)
+            s.notice_faults()
+            s.model.session_lost("bob/phone")
         s.heal()
 
 
+@pytest.mark.heavy
 def test_a_restored_session_learns_that_its_users_other_client_is_gone():
     with ClusterStory(session_copies=True) as s:
         s.login("cat/phone", "legacy", False, "b")
