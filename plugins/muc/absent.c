@@ -153,13 +153,17 @@ static void note_received(struct seat *s)
 		s->since = settled;
 }
 
+static void ask(struct room *r, const struct seat *s, bool is_verifying);
+
 static void look_at(struct room *r, struct seat *s, int node)
 {
-	/* The user may have logged in elsewhere already. */
 	if (s->is_absent || !(is_closed(s->jid) || mk_cluster_was_at(s->jid, node)))
 		return;
 	note_received(s);
 	absent_mark(r, s);
+	/* The user is on another node already, perhaps since an earlier fault. */
+	if (!is_closed(s->jid))
+		ask(r, s, false);
 }
 
 void absent_look(struct room *r, int node)

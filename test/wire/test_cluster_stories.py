@@ -221,6 +221,22 @@ def test_a_node_that_starts_knows_who_is_online_before_it_serves():
 
 
 @pytest.mark.heavy
+def test_an_earlier_loss_does_not_make_occupants_absent_in_a_drain():
+    """An absent client would be removed when its user's other client leaves."""
+    with ClusterStory(session_copies=True) as s:
+        s.login("ann/laptop", "bind2", True, "b")
+        s.check()
+        s.kill_node("b")
+        s.heal()
+        s.login("ann/phone", "legacy", True, "a")
+        for device in "ann/laptop", "ann/phone":
+            s.join(device, "club")
+        s.drain("b")
+        s.leave("ann/phone", "club")
+        s.say("ann/laptop", "club", "settle")
+
+
+@pytest.mark.heavy
 def test_a_lifted_suspension_ends_no_later_session():
     """b has not heard the clock of a, so it dates the suspension up to a heartbeat ahead."""
     with ClusterStory() as s:
