@@ -9,12 +9,12 @@
  * On the user's home worker. It also ends the wait for the answers to seen_probe.
  */
 #include <meerkat/reconcile.h>
+#include <meerkat/region.h>
 
 #include "seen.h"
 
 enum {
 	LOOK_MS = 1000,                /* from one round to the next            */
-	ANSWER_MS = 3000,              /* for a probe                           */
 	AT_A_TIME = 1000,              /* clients that are looked at in a turn  */
 };
 
@@ -37,6 +37,41 @@ void lost_remove(struct seen *s)
 {
 	mk_list_remove(&s->node);
 	ring.n--;
+}
+
+/* ---- presence that was on its way ------------------------------------------------------ */
+
+/* The replica of either account may be older than the last presence between them. */
+static bool is_affected(const struct mk_jid *user, const struct mk_jid *contact)
+{
+	return mk_cluster_was_at(contact, MK_CLUSTER_ALL) || mk_cluster_was_at(user, MK_CLUSTER_ALL);
+}
+
+struct account { struct mk_inst *inst; struct mk_entity *entity; };
+
+static void ask_again(const struct mk_jid *contact, uint32_t flags, void *account)
+{
+	const struct account *a = account;
+
+	(void)flags;
+	if (mk_cluster_is_open(contact) && is_affected(mk_entity_jid(a->entity), contact) &&
+	    mk_domain_type(contact) != NULL && !mk_region_is_remote(contact) &&
+	    seen_may_probe(a->inst, a->entity, contact))
+		seen_send_probe(seen_of(a->inst, a->entity), contact);
+}
+
+static int ask_affected(struct mk_inst *i, const struct mk_reconcile *r)
+{
+	const struct mk_jid *user = mk_entity_jid(r->entity);
+	struct account a = { i, r->entity };
+	struct mk_inst *ri;
+	const struct mk_roster_svc *roster = rosters(i, &ri);
+
+	if (roster == NULL || !seen_may_probe(i, r->entity, user) ||
+	    roster->each(ri, r->entity, MK_ROSTER_TO, ask_again, &a))
+		return 0;
+	/* The roster of a restored account is still to be read. */
+	return mk_cluster_was_at(user, MK_CLUSTER_ALL) ? -MK_EAGAIN : 0;
 }
 
 /* ---- looking who is still there ------------------------------------------------------- */
@@ -106,8 +141,7 @@ static bool look_at(const struct seen *s, struct seen_client *c, bool is_after_l
 		return false;
 	}
 	if (c->state == THERE) {
-		if (is_after_loss &&
-		    (!mk_cluster_is_open(c->jid) || mk_cluster_was_at(c->jid, MK_CLUSTER_ALL)))
+		if (is_after_loss && (!mk_cluster_is_open(c->jid) || is_affected(s->user, c->jid)))
 			seen_become(c, DOUBTED);
 	} else if (seen_now_ms() - c->since_ms >= (c->state == DOUBTED ? conf->grace : ANSWER_MS)) {
 		if (c->state == PROBED && leave_to_home(s, c->jid)) {
@@ -204,4 +238,18 @@ static void on_node(struct mk_inst *i, enum mk_cluster_event what, int node)
 	}
 }
 
-int lost_start(struct mk_inst *i) { return mk_reconcile_is_active() ? mk_cluster_watch(i, on_node) : 0; }
+static int reconcile(struct mk_inst *i, struct mk_reconcile *r)
+{
+	if (r->causes & MK_RECONCILE_REGIONS)
+		regions_reconcile(i, r);
+	return r->causes & MK_RECONCILE_NODE_LOST ? ask_affected(i, r) : 0;
+}
+
+int lost_start(struct mk_inst *i)
+{
+	static const struct mk_reconcile_ops ops = { sizeof ops,
+		MK_RECONCILE_NODE_LOST | MK_RECONCILE_REGIONS, MK_RECONCILE_STATE, reconcile };
+	int r = mk_reconcile_register(i, &ops);
+
+	return r >= 0 && mk_reconcile_is_active() ? mk_cluster_watch(i, on_node) : r;
+}

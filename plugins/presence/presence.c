@@ -702,8 +702,6 @@ static int start(struct mk_inst *i)
 	if (r >= 0)
 		r = lost_start(i);
 	if (r >= 0)
-		r = regions_start(i);
-	if (r >= 0)
 		r = retry_start(i);
 	return r < 0 ? r : replica_start(i);
 }

@@ -128,7 +128,8 @@ bool seen_note(struct mk_inst *i, const struct mk_ev_stanza *ev);
 /* A session of e has become available. */
 void seen_new_session(const struct mk_entity *e);
 int  lost_start(struct mk_inst *i);
-int  regions_start(struct mk_inst *i);
+struct mk_reconcile;
+void regions_reconcile(struct mk_inst *i, const struct mk_reconcile *r);
 
 /* ---- replica.c --------------------------------------------------------------------- */
 

@@ -55,7 +55,7 @@ static void send_again(const struct mk_session *s, const struct mk_jid *to)
 	mk_stanza_unref(&st);
 }
 
-static int reconcile(struct mk_inst *i, struct mk_reconcile *r)
+void regions_reconcile(struct mk_inst *i, const struct mk_reconcile *r)
 {
 	struct seen *seen = seen_peek(r->entity);
 	struct mk_inst *ri;
@@ -65,7 +65,7 @@ static int reconcile(struct mk_inst *i, struct mk_reconcile *r)
 		if (seen->v[k].kind == OTHER_REGION)
 			look_at(seen, &seen->v[k], r);
 	if (!(r->causes & MK_RECONCILE_REGION_BACK) || mk_entity_sessions(r->entity) == NULL)
-		return 0;
+		return;
 	if (roster != NULL)
 		roster->each(ri, r->entity, MK_ROSTER_TO, probe, &(struct account){ i, r });
 	for (struct mk_session *s = mk_entity_sessions(r->entity); s != NULL; s = mk_session_next(s)) {
@@ -75,13 +75,4 @@ static int reconcile(struct mk_inst *i, struct mk_reconcile *r)
 			if (has_healed(r, p->directed->v[k]))
 				send_again(s, p->directed->v[k]);
 	}
-	return 0;
-}
-
-int regions_start(struct mk_inst *i)
-{
-	static const struct mk_reconcile_ops ops = { sizeof ops, MK_RECONCILE_REGIONS, MK_RECONCILE_STATE,
-		reconcile };
-
-	return mk_reconcile_register(i, &ops);
 }

@@ -7,6 +7,8 @@
 #include <meerkat/reconcile.h>
 #include <meerkat/region.h>
 
+#define HASH_MASK 0x7ffffff
+
 static uint32_t slot;
 
 struct seen *seen_peek(const struct mk_entity *e) { return mk_entity_slot_peek(e, slot); }
@@ -111,6 +113,12 @@ bool seen_may_probe(struct mk_inst *i, const struct mk_entity *e, const struct m
 	return false;
 }
 
+void seen_send_probe(struct seen *s, const struct mk_jid *contact)
+{
+	presence_send(s->user, "probe", contact);
+	s->probed_ms = (seen_now_ms() - 1) | 1;
+}
+
 void seen_probe(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *contact)
 {
 	struct seen_client *c;
@@ -119,8 +127,7 @@ void seen_probe(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *con
 	if (!seen_may_probe(i, e, contact))
 		return;
 	seen = seen_of(i, e);
-	presence_send(seen->user, "probe", contact);
-	seen->probed_ms = (seen_now_ms() - 1) | 1;
+	seen_send_probe(seen, contact);
 	for (uint32_t at = 0; (c = seen_next(seen, contact, &at)) != NULL;)
 		seen_become(c, PROBED);
 	lost_watch(seen);
@@ -164,6 +171,12 @@ static int kind_of(struct mk_inst *i, const struct mk_ev_stanza *ev, const struc
 	return is_subscribed ? LOCAL_CONTACT : -1;
 }
 
+static bool may_be_local_answer(const struct seen *s, const struct mk_ev_stanza *ev)
+{
+	return s != NULL && s->probed_ms != 0 && seen_now_ms() - s->probed_ms <= ANSWER_MS &&
+	       mk_jid_is_bare(ev->to) && mk_domain_type(ev->from) != NULL && !mk_region_is_remote(ev->from);
+}
+
 static bool note_available(struct mk_inst *i, const struct mk_ev_stanza *ev)
 {
 	struct seen *s = seen_peek(ev->entity);
@@ -177,22 +190,28 @@ static bool note_available(struct mk_inst *i, const struct mk_ev_stanza *ev)
 	if (c == NULL)
 		c = add(seen_of(i, ev->entity), ev->from);
 	hash = seen_hash(ev->stanza);
-	is_repeated = c->state == PROBED && is_for_all && c->hash == hash && !c->is_unconfirmed;
+	is_repeated = (c->state == PROBED || may_be_local_answer(s, ev)) && is_for_all && c->hash == hash &&
+		!c->is_unconfirmed;
 	if (!is_for_all && c->hash != hash && has_several_available(ev->entity))
 		hash = 0;
-	c->hash = hash & 0x7ffffff;
+	c->hash = hash & HASH_MASK;
 	c->kind = (unsigned)kind & 1;
 	c->is_unconfirmed = false;
 	seen_become(c, THERE);
 	return is_repeated;
 }
 
-/* The answer to a probe for a contact who is offline. That of another region to seen_probe is not shown. */
+/* The answer to a probe for a contact who is offline. That to seen_send_probe is not shown. */
 static bool note_offline(const struct mk_ev_stanza *ev)
 {
 	const struct seen *s = seen_peek(ev->entity);
 	struct seen_client *c;
+	bool is_grace_over = false;
 
+	for (uint32_t at = 0; (c = seen_next(s, ev->from, &at)) != NULL;)
+		is_grace_over |= c->state == PROBED;
+	if (!is_grace_over && may_be_local_answer(s, ev))
+		return true;
 	/* Clients take it for all of the contact's clients, so the next presence of those is no repeat. */
 	for (uint32_t at = 0; (c = seen_next(s, ev->from, &at)) != NULL;)
 		c->is_unconfirmed = true;
@@ -245,6 +264,9 @@ static int pack(struct mk_inst *i, const struct mk_entity *e, const struct mk_se
 		mk_pack_jid(p, s->v[k].jid);
 		mk_pack_int(p, s->v[k].state);
 	}
+	/* Since version 2. These come last, where older releases ignore them. */
+	for (uint32_t k = 0; k < s->n; k++)
+		mk_pack_int(p, s->v[k].is_unconfirmed ? 0 : s->v[k].hash);
 	return 0;
 }
 
@@ -253,10 +275,12 @@ static int unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *ses
 	struct mk_unpack *u, uint32_t version)
 {
 	struct seen *s = seen_of(i, e);
+	const uint32_t n = mk_unpack_count(u);
+	struct mk_jid **clients = mk_alloc(((size_t)n + 1) * sizeof(struct mk_jid *));
 
-	(void)session, (void)data, (void)version;
-	for (uint32_t n = mk_unpack_count(u); n > 0; n--) {
-		struct mk_jid *jid = mk_unpack_jid(u);
+	(void)session, (void)data;
+	for (uint32_t k = 0; k < n; k++) {
+		struct mk_jid *jid = clients[k] = mk_unpack_jid(u);
 		enum seen_state state = (enum seen_state)mk_unpack_int(u, THERE, HIDDEN);
 
 		if (jid != NULL && state != HIDDEN && find(s, jid) == NULL) {
@@ -265,8 +289,16 @@ static int unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *ses
 			seen_become(c, state);
 			c->kind = mk_region_is_remote(jid) ? OTHER_REGION : LOCAL_CONTACT;
 		}
-		mk_jid_unref(&jid);
 	}
+	for (uint32_t k = 0; k < n; k++) {
+		struct seen_client *c = clients[k] != NULL ? find(s, clients[k]) : NULL;
+		const uint32_t hash = version >= 2 ? (uint32_t)mk_unpack_int(u, 0, HASH_MASK) : 0;
+
+		if (c != NULL)
+			c->hash = hash & HASH_MASK;
+		mk_jid_unref(&clients[k]);
+	}
+	mk_free(clients);
 	s->losses--;
 	lost_watch(s);
 	return 0;
@@ -275,7 +307,7 @@ static int unpack(struct mk_inst *i, struct mk_entity *e, struct mk_session *ses
 int seen_load_slots(struct mk_module *m)
 {
 	static const struct mk_slot of_entity = { .size = sizeof of_entity, .scope = MK_SLOT_ENTITY,
-		.bytes = sizeof(struct seen), .fini = fini, .name = "seen", .version = 1, .pack = pack,
+		.bytes = sizeof(struct seen), .fini = fini, .name = "seen", .version = 2, .pack = pack,
 		.unpack = unpack };
 
 	return mk_slot_register(m, &of_entity, &slot);

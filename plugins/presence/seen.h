@@ -36,11 +36,12 @@ struct seen {
 	const struct mk_jid *user;     /* the entity's                          */
 	uint32_t losses;               /* lost.c: the worker's, at the last look */
 	bool has_doubts;
-	uint32_t probed_ms;            /* when seen_probe was last called; 0: never */
+	uint32_t probed_ms;            /* of the last seen_send_probe; 0: never */
 	uint32_t n, size;
 	struct seen_client *v;         /* sorted by mk_jid_hash, which ignores the resource */
 };
 
+enum { ANSWER_MS = 3000 };             /* for a probe                           */
 enum { REGION_ANSWER_MS = 10000 };     /* for a probe to another region         */
 
 static inline uint32_t seen_now_ms(void) { return (uint32_t)(mk_now_usec() / 1000); }
@@ -55,6 +56,8 @@ void seen_become(struct seen_client *c, enum seen_state state);
 void seen_forget(struct seen *s, uint32_t at);
 /* Whether a session of e would be shown the contact's answer. */
 bool seen_may_probe(struct mk_inst *i, const struct mk_entity *e, const struct mk_jid *contact);
+/* Of the answer, clients are shown only what is new to them. */
+void seen_send_probe(struct seen *s, const struct mk_jid *contact);
 /* Probes a contact in another region. Clients that don't answer become unavailable. */
 void seen_probe(struct mk_inst *i, struct mk_entity *e, const struct mk_jid *contact);
 

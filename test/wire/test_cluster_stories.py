@@ -313,6 +313,23 @@ def test_a_drained_session_knows_the_copies_that_it_got():
         s.presence("bob/phone", "online")
 
 
+def test_presence_that_is_lost_with_a_node_is_asked_for_again():
+    """Bob's node has acknowledged it, but has not replicated it."""
+    with ClusterStory(session_copies=True, patience=10) as s:
+        s.login("ann/phone", "legacy", True, "a")
+        s.login("bob/phone", "legacy", True, "b")
+        s.befriend("ann/phone", "bob/phone")
+        s.check()
+        s.deployment.set_way("b", "c", False)
+        for status in "away", "busy":
+            s.model.presence("ann/phone", status)
+            s.devices["ann/phone"].send("<presence><status>%s</status></presence>" % status)
+            time.sleep(0.05)
+        s.kill_node("b")
+        s.deployment.set_way("b", "c", True)
+        s.check()
+
+
 def test_a_pep_event_that_is_lost_with_a_node_is_sent_again():
     """The first change of Bob's session is not confirmed in time, so his replica lacks the second event."""
     with ClusterStory(session_copies=True, patience=10) as s:
