@@ -135,7 +135,9 @@ static int may_hear(struct call *c, const struct source *from, const struct node
 	err = who_asks(c, n, &w);
 	if (err < 0 || who_may_read(&n->config, &w) != NULL)
 		return err;
-	return mk_blocking_check(c->inst, c->st, from->owner, c->by, MK_BLOCKING_PRESENCE_OUT);
+	err = mk_blocking_check(c->inst, c->st, from->owner, c->by, MK_BLOCKING_PRESENCE_OUT);
+	/* These events are not routed, and a restored account has not loaded its own block list yet. */
+	return err <= 0 ? err : mk_blocking_check(c->inst, c->st, c->by, from->owner, MK_BLOCKING_MESSAGE_IN);
 }
 
 static int look_at(struct catch_up *u, const struct source *from, const struct mk_elem *removed)

@@ -313,6 +313,19 @@ def test_a_drained_session_knows_the_copies_that_it_got():
         s.presence("bob/phone", "online")
 
 
+def test_a_failover_brings_no_pep_event_of_a_blocked_contact():
+    with ClusterStory(session_copies=True) as s:
+        s.login("ann/phone", "legacy", True, "a")
+        s.login("bob/phone", "legacy", True, "b")
+        s.befriend("ann/phone", "bob/phone")
+        s.block("ann/phone", "bob")
+        s.publish("bob/phone")
+        s.check()
+        s.kill_node("a")
+        time.sleep(5)            # until the restored account is reconciled
+
+
+@pytest.mark.heavy
 def test_presence_that_is_lost_with_a_node_is_asked_for_again():
     """Bob's node has acknowledged it, but has not replicated it."""
     with ClusterStory(session_copies=True, patience=10) as s:
