@@ -144,9 +144,11 @@ static int store_reset(struct mk_store *st, const struct mk_jid *account, int64_
 	struct mk_generations g;
 	int r = read_cached(st, account, &g);
 
-	/* Storage may have a later reset, which must stay. */
-	if (r == 0 && lacks_reset(&g, id))
+	/* Storage may have a later reset, which must stay, or another node has just stored this one. */
+	if (r == 0 && lacks_reset(&g, id)) {
 		r = read_stored(st, account, &g);
+		mk_record_forget(account);
+	}
 	return r == 0 && lacks_reset(&g, id) ? store(st, account, MK_RECORD_RESET, id) : r;
 }
 

@@ -280,3 +280,14 @@ def test_a_password_reset_ends_an_endpoint_on_all_nodes(connect):
         run_sql("DELETE FROM account_generation", schema=cluster.schema)
         two.restart()
         assert post(two, url).status == 404
+
+        # Another node turns that row into a generation first, after this one has cached that there is none.
+        run_sql("UPDATE account_generation SET kind = -kind; UPDATE session_ended SET id = -id",
+                schema=cluster.schema)
+        two.restart()
+        time.sleep(5)                  # for the refresh that follows a return
+        assert post(two, url).status == 201
+        run_sql("UPDATE account_generation SET kind = -kind; UPDATE session_ended SET id = -id",
+                schema=cluster.schema)
+        one.ctl("account", "password", one.account().jid, "another one")
+        until(lambda: post(two, url).status == 404, 5)
