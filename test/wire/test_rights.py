@@ -11,7 +11,7 @@ from mk.api import Api, basic
 
 COMMANDS = """
 s status stats metrics stop restart reload upgrade hooks trace restore backup account-export account-import
-s workarounds
+s workarounds memory descriptors
 s top log-level log-show log-reopen certificate-list certificate-reload backup-check
 * commands
 s check check-status dns-records
