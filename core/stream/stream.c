@@ -20,7 +20,6 @@
 #include "account/account.h"
 #include "session/backlog.h"
 #include "session/tables.h"
-#include "session/tables.h"
 #include "store/store.h"
 #include "stream/carry.h"
 #include "stream/alpn.h"
