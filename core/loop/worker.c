@@ -21,6 +21,7 @@
 #define LAST_ROUNDS 4                  /* while stopping: each may have so many turns */
 #define LAST_TURNS 2000
 #define LONG_TURN_USEC 4000            /* the next turn then does less deferred work */
+#define INPUT_REST_USEC 100000         /* input waits for lagging workers for so long at most */
 #define MEMORY_TURNS 8                 /* between looks at the memory, so timers alone cause few */
 
 struct own {
@@ -110,6 +111,8 @@ static void run_backlog(struct mk_worker *w)
 {
 	unsigned n = w->backlog_n / 16 > MK_TURN_BACKLOG ? w->backlog_n / 16 : MK_TURN_BACKLOG;
 
+	if (mk_memory_is_short())
+		n = w->backlog_n;
 	for (; n > 0 && w->backlog_n > 0; n--) {
 		struct mk_task *t = MK_CONTAINER(mk_list_pop(&w->backlog), struct mk_task, node);
 
@@ -128,12 +131,38 @@ bool mk_worker_is_behind(void)
 	return mk_self->poll.is_full || mk_self->backlog_n > MK_TURN_BACKLOG;
 }
 
+/*
+ * Input can cause tasks faster than a worker runs them, as when thousands log out at once. While memory is
+ * short, all workers therefore read little until each has caught up.
+ */
+static struct { _Alignas(64) _Atomic int workers; } lagging;
+
+static void note_lag(const struct mk_worker *w)
+{
+	static _Thread_local bool was_lagging;
+	bool is_lagging = !mk_list_empty(&w->run) && mk_memory_is_short();
+
+	if (is_lagging != was_lagging)
+		lagging.workers += is_lagging ? 1 : -1;
+	was_lagging = is_lagging;
+}
+
+static bool should_delay_input(const struct mk_worker *w)
+{
+	static _Thread_local mk_usec last_input;
+
+	if (MK_UNLIKELY(lagging.workers != 0) && w->now - last_input < INPUT_REST_USEC)
+		return true;
+	last_input = w->now;
+	return false;
+}
+
 /* Only for messages. */
-static void wait_for_kick(struct mk_worker *w, bool may_wait)
+static void wait_for_kick(struct mk_worker *w, int ms)
 {
 	struct pollfd p = { w->mailbox.kick_fd, POLLIN, 0 };
 
-	if (poll(&p, 1, may_wait ? -1 : 0) > 0)
+	if (poll(&p, 1, ms) > 0)
 		mk_mailbox_unkick(&w->mailbox);
 }
 
@@ -143,15 +172,19 @@ static bool turn(struct own *o, bool may_wait)
 	struct mk_worker *w = &o->w;
 	enum hearing hears = atomic_load_explicit(&hearing, memory_order_relaxed);
 	unsigned messages;
+	bool delays_input = hears == ALL && should_delay_input(w);
+	bool runs_deferred = hears == ALL && !delays_input;
 	bool any;
 
-	may_wait = may_wait && !has_tasks(w) && !(hears == ALL && mk_deferred_any() && !w->poll.is_paused) &&
+	may_wait = may_wait && !has_tasks(w) && !(runs_deferred && mk_deferred_any() && !w->poll.is_paused) &&
 		mk_mailbox_watch(&w->mailbox);
 	atomic_store_explicit(&w->busy_since, 0, memory_order_relaxed);
 	if (MK_UNLIKELY(hears == NOTHING))
-		wait_for_kick(w, may_wait);
+		wait_for_kick(w, may_wait ? -1 : 0);
 	else if (MK_UNLIKELY(w->poll.is_paused))
 		mk_poll_wait(&w->poll, may_wait && mk_server_is_paused() ? -1 : 0);
+	else if (MK_UNLIKELY(delays_input))
+		wait_for_kick(w, may_wait ? 1 : 0);
 	else
 		mk_poll_wait(&w->poll, may_wait ? mk_wheel_wait(&w->wheel, w->now) : 0);
 	mk_mailbox_unwatch(&w->mailbox);
@@ -167,7 +200,7 @@ static bool turn(struct own *o, bool may_wait)
 			mk_poll_keep_last(&w->poll);
 		mk_wheel_run(&w->wheel, w->now);
 		mk_poll_run(&w->poll);
-		if (hears == ALL && mk_deferred_any())
+		if (runs_deferred && mk_deferred_any())
 			mk_deferred_run(mk_worker_is_behind() || o->last_turn_usec > LONG_TURN_USEC);
 	}
 	if (hears == ALL && atomic_load_explicit(&w->turns, memory_order_relaxed) % MEMORY_TURNS == 0)
@@ -176,6 +209,7 @@ static bool turn(struct own *o, bool may_wait)
 	if (MK_UNLIKELY(hears == NOTHING))
 		o->hushed_steps += messages + has_tasks(w);
 	any = run_tasks(w) || messages != 0 || has_tasks(w);
+	note_lag(w);
 	run_turn_end(w);
 	run_backlog(w);
 	if (w->last != NULL)

@@ -635,7 +635,7 @@ static enum mk_verdict on_out(struct mk_inst *i, struct mk_ev_stanza *ev)
 	sm_queue_push(&sm->out, ev->stanza, ev->to, other_of(ev));
 	if (sm->spare_bytes != 0)
 		sm->spare_bytes -= (uint32_t)MIN(sm->spare_bytes, mk_stanza_bytes(ev->stanza));
-	if (sm->flags & DETACHED)
+	if ((sm->flags & DETACHED) || (mk_memory_is_short() && mk_stanza_kind(ev->stanza) == MK_PRESENCE))
 		sm_queue_compact(&sm->out, sm->out.total);
 	if (is_next && !sm->wants_ack_soon && (!is_broadcast(ev) || room_in_queue(sm, c) == 0)) {
 		sm->wants_ack_soon = true;
