@@ -382,6 +382,10 @@ class BaseStory:
 
     @settling
     def block(self, name, other):
+        """A block also stops messages that are held for an inactive client, so those are read first."""
+        for device in self.connected() if self.model.mongooseim else ():
+            if device.is_inactive and device.account == owner(name):
+                device.catch_up()
         self.devices[name].result("set", element("block", BLOCKING, element("item", jid=ADDRESS[other])))
         self._check_block_list(name)
         if other not in ACCOUNTS:

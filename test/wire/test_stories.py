@@ -352,6 +352,15 @@ def test_a_group_takes_the_next_owner_of_a_name_that_a_fast_clock_has_removed():
                 assert ADDRESS["bob"] in {row["jid"] for row in rows}
 
 
+def test_an_inactive_client_reads_its_held_messages_before_a_block():
+    with Story(mongooseim=True) as s:
+        s.login("ann/laptop", "legacy", False)
+        s.login("dan/phone")
+        s.csi("ann/laptop", "inactive")
+        s.chat("dan/phone", "ann/laptop", "settle")
+        s.block("ann/laptop", "dan")
+
+
 def test_a_new_contact_of_a_group_brings_its_last_pep_item():
     with Story() as s:
         s.login("ann/phone")
