@@ -259,7 +259,7 @@ def test_the_half_that_has_the_database_goes_on(world, count):
     w.machines.part(first, True)
     w.until_serving("", within=3)
     w.set_database(True, *second)
-    w.until_serving("abcd"[count // 2:count], within=6)
+    w.until_serving("abcd"[count // 2:count], within=9)       # it reconnects, and waits 4.5 s for the links
     client.ping()
 
 
