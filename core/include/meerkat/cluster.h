@@ -48,7 +48,7 @@ MK_API bool mk_cluster_is_open(const struct mk_jid *bare);
 /*
  * True if the entity was open on that node when the node was lost; MK_CLUSTER_ALL asks for any lost
  * node. It may be open elsewhere by now, since clients can be back before a plugin hears of the
- * loss. This is known for a minute, or until the node is back. Workers and jobs. Since 1.53.
+ * loss. This is known for a minute, even if the node is back. Workers and jobs. Since 1.53.
  */
 MK_API bool mk_cluster_was_at(const struct mk_jid *bare, int node);
 
