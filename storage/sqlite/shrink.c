@@ -13,6 +13,7 @@
 #define SMALL_STEP "PRAGMA incremental_vacuum(16)"     /* on a full disk */
 #define FREE_BYTES (1 << 20)           /* less than this is not worth it        */
 #define FREE_SHARE 8                   /* nor less than this part of the file   */
+#define BUSY_BYTES (64 << 20)          /* for less, no writer is made to wait   */
 #define INCREMENTAL 2
 
 /* The file gets shorter when the log is copied back. A reader may prevent that; nobody waits for it. */
@@ -73,9 +74,14 @@ static enum mk_store_status shrink(struct mk_backend_conn *c)
 	int64_t unused = conn_ask(c, "PRAGMA freelist_count"), all = conn_ask(c, "PRAGMA page_count"),
 		size = conn_ask(c, "PRAGMA page_size");
 	bool is_incremental = conn_ask(c, "PRAGMA auto_vacuum") == INCREMENTAL;
+	bool is_busy = w->changes != sqlite3_total_changes(c->h);
 
+	w->changes = sqlite3_total_changes(c->h);
 	if (!w->is_shrinking && (unused * size < FREE_BYTES || unused < all / FREE_SHARE))
 		return MK_STORE_NOTFOUND;
+	/* A queue that has drained leaves such pages, and soon needs them again. */
+	if (!w->is_shrinking && is_busy && unused * size < BUSY_BYTES && space_has_room(c->db, BUSY_BYTES))
+		return MK_STORE_CONFLICT;
 	if (!is_incremental)
 		return rewrite(c, (all - unused) * size, unused * size);
 	w->is_shrinking = true;

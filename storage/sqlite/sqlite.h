@@ -76,6 +76,7 @@ struct sweeper {
 	bool is_started, is_due, is_stopped;
 	_Atomic bool was_written;      /* since shrink.c has looked             */
 	bool is_shrinking, keeps_file; /* of shrink.c; keeps_file: no rewrite is tried */
+	int changes;                   /* of the writer, when shrink.c last looked */
 };
 
 struct mk_backend_db {

@@ -2,6 +2,7 @@
 
 import os
 import sqlite3
+import time
 
 import pytest
 
@@ -172,3 +173,15 @@ def test_the_sqlite_file_gives_space_back(make_server, connect, was_rewritten):
     assert ("the file was rewritten" in s.log()) != was_rewritten
     kept = stays.iq("get", "<query xmlns='jabber:iq:private'><e0 xmlns='urn:x'/></query>")
     assert len(child(kept, "query")[0].text) == 200000
+
+
+@pytest.mark.simulated(only=True)
+def test_a_few_free_megabytes_interrupt_no_writer(make_server, connect):
+    s = make_server({"storage": {"default": "sqlite"}})
+    c = connect(s.account(), server=s)
+    for text in "x" * 200000, "x", "y", "z":
+        for k in range(10):
+            c.iq("set", f"<query xmlns='jabber:iq:private'><e{k} xmlns='urn:x'>{text}</e{k}></query>")
+            time.sleep(0.2)
+    assert "the file was rewritten" not in s.log()
+    until(lambda: "the file was rewritten" in s.log())
