@@ -1214,7 +1214,8 @@ static bool is_delivering(const struct mk_offline_svc *svc, struct mk_inst *inst
 
 /* All that is queued, when s ends. There may be thousands of messages: those that only
  * storage can take go there at once, not one by one while the account waits. A session that
- * replaces s has its full address, and gets what was sent to that. */
+ * replaces s has its full address, and gets what was sent to that. It can't acknowledge
+ * yet, so if this client fetches stored messages, those wait in storage too. */
 void sm_give_back(struct sm *sm, struct mk_session *s, bool is_replaced)
 {
 	struct mk_inst *inst;
@@ -1235,7 +1236,7 @@ void sm_give_back(struct sm *sm, struct mk_session *s, bool is_replaced)
 		if (mk_workaround(sm->inst, &wa_before_presence) && is_of_use(s, o) &&
 		    is_repeat(&given, o->stanza))
 			continue;
-		if (to_storage && (!is_replaced || mk_jid_is_bare(o->to)) &&
+		if (to_storage && (!is_replaced || sm->took_stored || mk_jid_is_bare(o->to)) &&
 		    mk_stanza_kind(o->stanza) == MK_MESSAGE && mk_stanza_is_durable(o->stanza) &&
 		    is_of_use(s, o))
 			items[n++] = (struct mk_offline_item){ o->stanza, o->to };
@@ -1250,6 +1251,17 @@ void sm_give_back(struct sm *sm, struct mk_session *s, bool is_replaced)
 	mk_metric_add(sm->inst, REDELIVERED, n);
 	mk_map_fini(&given);
 	mk_free(items);
+}
+
+/* Runs before the session becomes unavailable. */
+static void note_presence(struct mk_inst *i, const struct mk_ev_session *ev)
+{
+	struct mk_session *s = ev->session;
+	struct sm *sm = sm_of(s);
+
+	(void)i;
+	if (sm != NULL)
+		sm->took_stored = mk_session_is_available(s) && mk_session_priority(s) >= 0;
 }
 
 static void on_close(struct mk_inst *i, const struct mk_ev_session *ev)
@@ -1497,6 +1509,7 @@ static int start(struct mk_inst *i)
 	    (r = mk_on_session_resumed(i, MK_PRIO_LAST, on_resumed)) < 0 ||
 	    (r = mk_on_session_leaving(i, MK_PRIO_LAST, on_leaving)) < 0 ||
 	    (r = mk_on_session_lost(i, MK_PRIO_LAST, MK_M_ALL, on_lost)) < 0 ||
+	    (r = mk_on_session_close(i, MK_PRIO_GUARD, note_presence)) < 0 ||
 	    (r = mk_on_session_close(i, MK_PRIO_LAST, on_close)) < 0 ||
 	    (r = hibernate_start(i)) < 0)
 		return r;

@@ -86,3 +86,17 @@ def test_a_resumption_does_not_wait_for_acknowledgements(make_server, sm, connec
     new.ping()
     assert_gets(new, ids)
     new.expect_stream_error("resource-constraint", timeout=70)
+
+
+def test_a_login_that_breaks_after_binding_takes_no_messages_along(make_server, sm, connect):
+    """XEP-0198 3: a client can enable acknowledgements only after it has bound, here the same resource."""
+    s = make_server()
+    old, ids = stop_reading(1, s, sm, connect)
+    sender = connect(s.account(), server=s)
+    ids += [sender.message(to, "Hello") for to in (old.jid, old.bare, old.jid)]
+    sender.settle(old.bare)
+    lose_connection(old)
+    broken = connect(old.account, "old", server=s)
+    broken.settle(old.bare)
+    broken.kill()
+    assert_gets(connect(old.account, "old", server=s, presence=""), ids)
