@@ -157,11 +157,13 @@ static void check_file_limit(struct mk_check *c)
 
 static void check_memory(struct mk_check *c)
 {
-	mk_memory_measure();
+	int64_t used = mk_memory_measure();
+
 	if (mk_memory_is_short())
 		mk_check_report(c, MK_CHECK_WARNING, "server", "memory",
 			"see 'meerkatctl memory'; give the server more memory, or raise limits.memory",
-			"is near the limit of %lld MB, so %s", (long long)(mk_memory_limit() >> 20),
+			"is at %lld %% of the limit of %lld MB, so %s",
+			(long long)(used * 100 / mk_memory_limit()), (long long)(mk_memory_limit() >> 20),
 			mk_memory_pressure() == MK_MEMORY_FULL ? "further sessions are refused"
 				: "logins are slower");
 }

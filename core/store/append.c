@@ -211,7 +211,7 @@ static void block_release(void *block)
 	if (atomic_fetch_sub_explicit(&b->users, 1, memory_order_acq_rel) != 1)
 		return;
 	pthread_mutex_lock(&spares.lock);
-	bool is_kept = b->size == BLOCK_SIZE && spares.n < SPARES_MAX;
+	bool is_kept = b->size == BLOCK_SIZE && spares.n < least(SPARES_MAX, bytes_limit / 8 / BLOCK_SIZE);
 	if (is_kept) {
 		*next_spare(b) = spares.first;
 		spares.first = b;
