@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <meerkat/cache.h>             /* exports mk_arena_bytes            */
 #include "base/arena.h"
+#include "base/arena_cache.h"
 #include "base/assert.h"
 #include "base/thread.h"
 
@@ -29,7 +30,8 @@
 struct mk_chunk {
 	struct mk_chunk *next;
 	uint32_t size;                 /* header included                       */
-	uint32_t resident;             /* bytes of the arena itself, + its extra */
+	uint32_t resident : 31;        /* bytes of the arena itself, + its extra */
+	uint32_t is_from_job : 1;
 	_Alignas(16) char data[];
 };
 #define HEAD sizeof(struct mk_chunk)
@@ -37,7 +39,10 @@ struct mk_chunk {
 static _Thread_local struct {
 	struct mk_chunk *first;
 	uint32_t count;
+	bool is_job_thread;
 } cache;
+
+void mk_arena_mark_job_thread(void) { cache.is_job_thread = true; }
 
 static struct mk_chunk *chunk_new(size_t size)
 {
@@ -55,12 +60,14 @@ static struct mk_chunk *chunk_new(size_t size)
 	c->next = NULL;
 	c->size = (uint32_t)size;
 	c->resident = 0;
+	c->is_from_job = cache.is_job_thread;
 	return c;
 }
 
 static void chunk_free(struct mk_chunk *c)
 {
-	if (!EXACT && c->size == MK_ARENA_CHUNK && cache.count < CACHE_MAX) {
+	if (!EXACT && c->size == MK_ARENA_CHUNK && cache.count < CACHE_MAX &&
+	    (!c->is_from_job || cache.is_job_thread)) {
 		mk_thread_mark();
 		c->next = cache.first;
 		cache.first = c;
@@ -173,7 +180,7 @@ struct mk_arena *mk_arena_new_with(size_t extra, void **extra_out)
 	struct mk_chunk *c;
 	struct mk_arena *a;
 
-	mk_assert(n >= extra);
+	mk_assert(n >= extra && n <= INT32_MAX);
 	if (!EXACT && size < MK_ARENA_CHUNK)
 		size = MK_ARENA_CHUNK;
 	c = chunk_new(size);

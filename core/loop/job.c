@@ -8,6 +8,7 @@
  * and in its database connection, and under a light load the others need no memory for theirs.
  */
 #include <meerkat/log.h>
+#include "base/arena_cache.h"
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/map.h"
@@ -253,6 +254,7 @@ static void *job_thread(void *arg)
 	void *data;
 
 	pool_of_thread = p;
+	mk_arena_mark_job_thread();
 	mk_quiet_join(&quiet, NULL);
 	data = p->thread_init != NULL ? p->thread_init(p->arg) : NULL;
 	pthread_mutex_lock(&p->lock);
