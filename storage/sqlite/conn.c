@@ -98,6 +98,9 @@ static void stmts_drop(struct mk_backend_conn *c)
 void conn_fini(struct mk_backend_conn *c)
 {
 	stmts_drop(c);
+	sqlite3_finalize(c->begin);
+	sqlite3_finalize(c->commit);
+	c->begin = c->commit = NULL;
 	sql_fini(&c->gen);
 	sqlite3_close_v2(c->h);
 	c->h = NULL;

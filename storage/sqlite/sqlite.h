@@ -46,6 +46,7 @@ struct mk_backend_conn {
 	struct sql_gen gen;
 	unsigned stmts;
 	struct stmt stmt[STMT_SLOTS];
+	sqlite3_stmt *begin, *commit;  /* of op_get_many, or NULL               */
 	pthread_cond_t wake;           /* of its request, under db->lock        */
 	const struct place *appended, *appended_end;   /* what ROWS_TABLE has   */
 	bool met_damage, met_full;     /* set by status_of                      */
