@@ -8,6 +8,8 @@
 
 #define FIRST_SIZE 4
 #define SHRINK_TO  16
+#define PREFETCH_AHEAD 8               /* entries                               */
+#define PREFETCH_BYTES 192             /* a stanza's counters lie within them   */
 
 static struct sm_out *slot(const struct sm_queue *q, uint32_t n)
 {
@@ -105,6 +107,13 @@ bool sm_queue_can_be(const struct sm_queue *q, uint32_t h)
 	       (q->is_round ? !sm_after(h, q->sent) : h < q->acked);
 }
 
+/* By the time of its acknowledgement, a stanza has left the processor's cache. */
+static void prefetch(const struct sm_out *o)
+{
+	for (size_t at = 0; at < PREFETCH_BYTES; at += 64)
+		__builtin_prefetch((const char *)o->stanza + at);
+}
+
 int sm_queue_ack(struct sm_queue *q, uint32_t h)
 {
 	struct sm_out o;
@@ -112,8 +121,11 @@ int sm_queue_ack(struct sm_queue *q, uint32_t h)
 
 	if (!sm_queue_can_be(q, h))
 		return -MK_EINVAL;
-	for (; sm_after(h, q->acked) && sm_queue_pop(q, &o); n++)
+	for (; sm_after(h, q->acked) && sm_queue_pop(q, &o); n++) {
+		if (sm_queue_n(q) >= PREFETCH_AHEAD)
+			prefetch(slot(q, q->acked + PREFETCH_AHEAD));
 		sm_out_free(&o);
+	}
 	/* The last few stanzas of a burst may wait long for their acknowledgement. */
 	if (q->size > SHRINK_TO && sm_queue_n(q) <= SHRINK_TO)
 		resize(q, SHRINK_TO);
