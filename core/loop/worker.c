@@ -14,6 +14,7 @@
 #include "base/thread.h"
 #include "loop/budget.h"
 #include "loop/defer.h"
+#include "loop/gather.h"
 #include "loop/pause.h"
 #include "loop/quiesce.h"
 #include "loop/worker.h"
@@ -211,6 +212,8 @@ static bool turn(struct own *o, bool may_wait)
 	any = run_tasks(w) || messages != 0 || has_tasks(w);
 	note_lag(w);
 	run_turn_end(w);
+	if (MK_UNLIKELY(hears != ALL || w->poll.is_paused))
+		mk_gather_flush();
 	run_backlog(w);
 	if (w->last != NULL)
 		w->last();

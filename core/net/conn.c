@@ -20,6 +20,7 @@
 #include "base/memory.h"
 #include "base/metric.h"
 #include "loop/defer.h"
+#include "loop/gather.h"
 #include "net/conn.h"
 #include "net/consumers.h"
 #include "net/handshake.h"
@@ -27,6 +28,8 @@
 #include "net/stalled.h"
 #include "tls/tls.h"
 #include "base/ban.h"
+
+#define GATHER_BYTES 3072              /* one more presence still fits a block of 4 KB */
 
 enum {
 	STARTED   = 1 << 0,
@@ -130,9 +133,33 @@ static struct mk_conn_trip *trip_of(const struct mk_conn *c)
 	return c->extra != NULL ? c->extra->trip : NULL;
 }
 
+static void at_turn_end(struct mk_task *task);
+
+static void join_backlog(struct mk_task *flush)
+{
+	MK_CONTAINER(flush, struct mk_conn, flush)->is_in_backlog = true;
+	flush->run = at_turn_end;
+	mk_worker_backlog_add(flush);
+}
+
+static void start_gathering(struct mk_conn *c)
+{
+	c->flush.run = join_backlog;
+	mk_gather(&c->flush);
+}
+
+static void stop_gathering(struct mk_conn *c)
+{
+	if (c->flush.run != join_backlog)
+		return;
+	mk_list_remove(&c->flush.node);
+	c->flush.run = at_turn_end;
+}
+
 /* Has at_turn_end called for it, and not only when the backlog gets to it. */
 static void tend_in_this_turn(struct mk_conn *c)
 {
+	stop_gathering(c);
 	if (c->is_in_backlog)
 		mk_worker_backlog_remove(&c->flush);
 	c->is_in_backlog = false;
@@ -370,9 +397,13 @@ static void write_soon(struct mk_conn *c)
 	if (!c->may_wait || c->has_spoken) {
 		c->has_spoken = false;
 		tend_in_this_turn(c);
-	} else if (!mk_list_linked(&c->flush.node)) {
-		c->is_in_backlog = true;
-		mk_worker_backlog_add(&c->flush);
+	} else if (mk_may_gather && c->out.bytes < GATHER_BYTES && !mk_memory_is_short()) {
+		if (!mk_list_linked(&c->flush.node))
+			start_gathering(c);
+	} else {
+		stop_gathering(c);
+		if (!mk_list_linked(&c->flush.node))
+			join_backlog(&c->flush);
 	}
 }
 

@@ -10,6 +10,7 @@
 #include "base/cluster_ops.h"
 #include "base/metric.h"
 #include "domain/traffic.h"
+#include "loop/gather.h"
 #include "loop/worker.h"
 #include "plugin/workaround.h"
 #include "session/backlog.h"
@@ -135,7 +136,9 @@ void mk_stream_send_stanza(struct mk_stream *st, struct mk_stanza *s, const stru
 		mk_stream_put(st, b->p, b->n);
 	} else {
 		mk_conn_may_wait(st->conn, true);
+		mk_may_gather = s->kind == MK_PRESENCE && mk_gather_count();
 		mk_stream_put(st, b->p, b->n);
+		mk_may_gather = false;
 		mk_conn_may_wait(st->conn, false);
 	}
 	if (MK_UNLIKELY(st->conn->out.bytes > mk_stream_mark_bytes(st) || st->link != NULL ||
