@@ -179,9 +179,9 @@ def test_the_sqlite_file_gives_space_back(make_server, connect, was_rewritten):
 def test_a_few_free_megabytes_interrupt_no_writer(make_server, connect):
     s = make_server({"storage": {"default": "sqlite"}})
     c = connect(s.account(), server=s)
-    for text in "x" * 200000, "x", "y", "z":
+    for value in "x" * 200000, "x", "y", "z":
         for k in range(10):
-            c.iq("set", f"<query xmlns='jabber:iq:private'><e{k} xmlns='urn:x'>{text}</e{k}></query>")
+            c.iq("set", f"<query xmlns='jabber:iq:private'><e{k} xmlns='urn:x'>{value}</e{k}></query>")
             time.sleep(0.2)
     assert "the file was rewritten" not in s.log()
     until(lambda: "the file was rewritten" in s.log())
