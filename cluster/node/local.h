@@ -17,6 +17,7 @@ struct peer {
 	bool is_up;
 	bool is_relayed;               /* a channel to it has gone through a third node */
 	bool is_older;                 /* its release has no leases             */
+	bool missed_in_minority;       /* while it was away, this node has been on the smaller side */
 	struct mk_member shown;        /* what was last reported of it; epoch 0: nothing */
 	_Atomic uint64_t epoch;
 };

@@ -54,6 +54,7 @@ static void report(int k, uint64_t epoch, enum mk_member_state state)
 	if (is_up == was_up)
 		return;
 	p->is_up = is_up;
+	p->missed_in_minority = false;
 	mk_local.others_up += is_up ? 1 : -1;
 	/* When this node joins, each peer dials a data link and a channel per worker. Assume equal nodes. */
 	mk_sockets_expect(mk_local.sockets, (unsigned)mk_local.others_up * (1 + mk_worker_count));
@@ -88,8 +89,8 @@ static bool is_on_larger_side(void)
 	return mk_local.others_up + 1 > lost;
 }
 
-/* Both sides of a split have served, and the smaller one gives way. That is decided when the first peer is
- * back, whatever its release, because that peer counts for this side afterwards. */
+/* Both sides of a split have served, and the smaller one gives way when a process that it knows is back.
+ * A peer that has restarted may come first, and counts for this side afterwards, so the others are marked. */
 static void show_detected(int k)
 {
 	const struct peer *p = &mk_local.peer[k];
@@ -99,7 +100,12 @@ static void show_detected(int k)
 		show(k, p->shown.epoch, MK_MEMBER_DEAD);
 		return;
 	}
-	if (!p->is_up && mk_member_is_visible(m) && m->epoch == p->shown.epoch && !is_on_larger_side())
+	bool is_back = !p->is_up && mk_member_is_visible(m);
+
+	if (is_back && !is_on_larger_side())
+		for (struct peer *other = mk_local.peer; other < mk_local.peer + MK_NODES_MAX; other++)
+			other->missed_in_minority = !other->is_up;
+	if (is_back && m->epoch == p->shown.epoch && p->missed_in_minority)
 		mk_node_restart("it was cut off from nodes of a release without leases");
 	else
 		show(k, m->epoch, m->state);
