@@ -127,8 +127,11 @@ def test_a_split_before_leases_bind_loses_no_acknowledged_message(cluster, old, 
 
     def write(when):
         for k, writer in enumerate(writers):
-            send_acknowledged(writer, [x.jid for x in accounts], "%d %s" % (k, when))
-            said.add("%d %s" % (k, when))
+            try:
+                send_acknowledged(writer, [x.jid for x in accounts], "%d %s" % (k, when))
+                said.add("%d %s" % (k, when))
+            except StreamClosed:
+                assert old == "b" and "have taken over from it" in w.nodes[k].log()
 
     write("before")
     w.machines.link(0, False)
