@@ -52,7 +52,7 @@ dist_manual_DATA += docs/web.md
 
 # test/docs/screenshots.py makes these.
 imagesdir = $(manualdir)/images
-dist_images_DATA = docs/images/chat.png docs/images/console.png
+dist_images_DATA = docs/images/chat.png docs/images/console.png docs/images/peers.svg
 
 # Generated, but kept in git: so the pages can be read there, and a build needs no Python.
 referencedir = $(manualdir)/reference
