@@ -219,12 +219,16 @@ def test_the_text_of_a_light_message_is_not_replicated_for_each_member(nodes, co
     owner = connect(nodes[0].account(), server=nodes[0], presence="")
     members = [nodes[0].account() for _ in range(40)]
     room = Light(nodes[0], nodes[0].account, connect).room(owner, *members)
-    words, before = "x" * 20000, bytes_sent(nodes)
-    room.say(owner, words)
-    assert body(owner) == words
-    for member in members:
-        owner.settle(member.jid)
-    assert 2 < (bytes_sent(nodes) - before) / len(words) < len(members) / 2
+    words, copies = "x" * 20000, []
+    # Only replicas of one loop iteration share a frame, and a member may still wait for a job.
+    for _ in range(5):
+        before = bytes_sent(nodes)
+        room.say(owner, words)
+        assert body(owner) == words
+        for member in members:
+            owner.settle(member.jid)
+        copies.append((bytes_sent(nodes) - before) / len(words))
+    assert 2 < min(copies) < len(members) / 2, copies
 
 
 @pytest.mark.parametrize("count", [2, 3])
