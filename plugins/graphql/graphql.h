@@ -78,7 +78,7 @@ struct run {
 	/* Bytes. `size` bounds the rows that are held at a time, and also the answer. */
 	uint64_t size, held, read, written;
 	uint64_t charged;              /* to the memory budget                  */
-	bool is_short;                 /* that has refused it; see r.problem    */
+	bool is_short;                 /* the budget had no room; see r.problem */
 	bool is_written;               /* the job has run                       */
 	struct mk_str answer;
 	bool may_change;               /* mutations are allowed                 */

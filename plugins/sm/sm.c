@@ -34,7 +34,7 @@
 /* So much is resent in one turn: a queue may be longer than what a connection takes at once. */
 #define WINDOW       100
 #define WINDOW_BYTES (128 << 10)
-#define POLL_MS      50                /* until the connection has taken that   */
+#define POLL_MS      50                /* between checks for a drained socket   */
 #define ANSWERS_BYTES (64 << 10)       /* for the first requests after a resumption */
 #define GONE_MAX     1024              /* ended sessions kept in mind, per worker */
 /* What can wait is not given to who has so much unacknowledged, or half of what ends
@@ -544,7 +544,7 @@ static void ask_soon(struct mk_inst *i, struct mk_entity *e, const struct mk_jid
 	mk_session_unref(&s);
 }
 
-/* Whether n stanzas of the queue's mean size do. */
+/* Whether n stanzas of the queue's mean size exceed WINDOW_BYTES. */
 static bool fill_a_window(const struct sm_queue *q, uint32_t n)
 {
 	return q->bytes > WINDOW_BYTES && q->bytes / sm_queue_n(q) * n > WINDOW_BYTES;
@@ -1236,7 +1236,7 @@ void sm_give_back(struct sm *sm, struct mk_session *s, bool is_replaced)
 		if (mk_workaround(sm->inst, &wa_before_presence) && is_of_use(s, o) &&
 		    is_repeat(&given, o->stanza))
 			continue;
-		if (to_storage && (!is_replaced || sm->took_stored || mk_jid_is_bare(o->to)) &&
+		if (to_storage && (!is_replaced || sm->was_available || mk_jid_is_bare(o->to)) &&
 		    mk_stanza_kind(o->stanza) == MK_MESSAGE && mk_stanza_is_durable(o->stanza) &&
 		    is_of_use(s, o))
 			items[n++] = (struct mk_offline_item){ o->stanza, o->to };
@@ -1261,7 +1261,7 @@ static void note_presence(struct mk_inst *i, const struct mk_ev_session *ev)
 
 	(void)i;
 	if (sm != NULL)
-		sm->took_stored = mk_session_is_available(s) && mk_session_priority(s) >= 0;
+		sm->was_available = mk_session_is_available(s) && mk_session_priority(s) >= 0;
 }
 
 static void on_close(struct mk_inst *i, const struct mk_ev_session *ev)

@@ -38,7 +38,7 @@ struct sm {
 	bool owes_ack : 1;             /* <a/> with answer_h, once durable      */
 	bool may_be_stale : 1;         /* unpacked on a node of a cluster, and not resumed since */
 	bool wants_ack_soon : 1;       /* a stanza since the last <r/> has only request_delay */
-	bool took_stored : 1;          /* at its end: its presence let it get offline messages */
+	bool was_available : 1;        /* before it closed, with a priority of 0 or more */
 	uint8_t more_requests;         /* <r/> that wait with the one of `answer` */
 	uint32_t spare_bytes;          /* a full queue still takes these        */
 	uint32_t answer_h, resumed_h;
