@@ -19,7 +19,6 @@ enum mk_memory_pressure { MK_MEMORY_AMPLE, MK_MEMORY_SHORT, MK_MEMORY_CRITICAL, 
 /* Sets limits.memory (0: from the cgroup or the machine) and limits.backlog_total. Main thread; the first
  * call comes before there are workers. */
 void mk_memory_set_limits(int64_t bytes, int64_t backlog_total_bytes);
-int64_t mk_memory_limit(void);
 
 void mk_memory_count(unsigned use, int64_t bytes);
 /* For workers: from now on, this thread publishes its charges in batches. */

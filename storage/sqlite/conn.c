@@ -6,6 +6,7 @@
 #include "damage.h"
 #include "vfs.h"
 
+#include <meerkat/memory.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -47,9 +48,16 @@ static int64_t checkpoint_pages(struct mk_backend_conn *c)
 	return 16000 * 4096 / (page_size > 0 ? page_size : 4096);
 }
 
+static int64_t writer_cache(void)
+{
+	int64_t share = mk_memory_limit() / 32;
+
+	return share < WRITER_CACHE ? share : WRITER_CACHE;
+}
+
 int conn_init(struct mk_backend_conn *c, struct mk_backend_db *db, bool writes)
 {
-	int64_t cache = db->cache != 0 ? db->cache : writes ? WRITER_CACHE : READER_CACHE;
+	int64_t cache = db->cache != 0 ? db->cache : writes ? writer_cache() : READER_CACHE;
 
 	c->db = db;
 	int rc = vfs_open(c, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE);

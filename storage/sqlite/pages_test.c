@@ -16,6 +16,7 @@
 #include "damage.h"
 #include "vfs.h"
 #include "base/log.h"
+#include "base/memory.h"
 #include "store/store.h"
 
 mk_plugin_entry_fn mk_plugin_entry_sqlite;
@@ -452,6 +453,17 @@ static void no_log(const char *line, size_t n)
 
 static char old_file[] = "PRAGMA page_size = 1024; CREATE TABLE other (x)";
 
+static void test_the_writers_cache_follows_a_small_memory_limit(void **state)
+{
+	(void)state;
+	assert_int_equal(conn_ask(&db->writer, "PRAGMA cache_size"), -8192);
+	db_close();
+	mk_memory_set_limits(64 << 20, INT64_MAX);
+	assert_true(db_open(0));
+	mk_memory_set_limits(INT64_MAX, INT64_MAX);
+	assert_int_equal(conn_ask(&db->writer, "PRAGMA cache_size"), -2048);
+}
+
 #define TEST(name)     cmocka_unit_test_setup_teardown(name, setup, teardown)
 #define TEST_OLD(name) cmocka_unit_test_prestate_setup_teardown(name, setup, teardown, old_file)
 
@@ -471,6 +483,7 @@ int main(void)
 		TEST(test_a_dump_has_the_wal_up_to_its_snapshot),
 		TEST(test_a_failing_disk_is_no_damage),
 		TEST(test_rows_that_a_bad_sector_sets_aside_are_saved_and_deleted),
+		TEST(test_the_writers_cache_follows_a_small_memory_limit),
 	};
 	sqlite3_vfs *unix_vfs = sqlite3_vfs_find(NULL);
 

@@ -230,7 +230,7 @@ static const struct mk_conf_item items[] = {
 		"0..1m", "How long a write waits for another program that uses the file."),
 	MK_CONF_FIELD(struct sqlite_conf, cache, int64_t, MK_CONF_SIZE, 0, "0", "0|64KB..16GB",
 		"Page cache of each connection. Each job thread has one, and the writer has one. 0: 8MB for "
-		"the writer, 256KB for the others."),
+		"the writer, or 1/32 of limits.memory at the start if that is less; 256KB for the others."),
 	MK_CONF_FIELD(struct sqlite_conf, page_size, int64_t, MK_CONF_SIZE, 0, "8KB",
 		"1KB|2KB|4KB|8KB|16KB|32KB|64KB",
 		"Size of the pages of a new file. An existing file keeps its own."),

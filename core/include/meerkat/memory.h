@@ -46,6 +46,9 @@ MK_API void mk_stanza_unref_queued(struct mk_stanza **s);
  */
 MK_API size_t mk_memory_allowance(size_t item_bytes);
 
+/* The limit in force, in bytes, to size a library's cache by. A reload may change it. */
+MK_API int64_t mk_memory_limit(void);
+
 /* Whether the node is near its limit. Then keep nothing that only saves time. */
 MK_API bool mk_memory_is_short(void);
 
