@@ -26,6 +26,8 @@
 #define TURN_STANZAS 256               /* sent in one turn of the worker        */
 #define LOOK_BACK    1024              /* entries searched for an older presence */
 #define SMALL_LIMIT  (1 << 20)         /* the least that limits.backlog can be  */
+#define LOGIN_USEC   (10 * 1000000)    /* so long, requests may precede <enable/> */
+#define SILENCE_MS   2000              /* the wait for a client that may only listen */
 enum { SHARE_SERVER = SHARES, SHARE_ERRORS, SHARE_N };
 
 struct entry {
@@ -41,6 +43,8 @@ struct backlog {
 	struct mk_session *session;
 	struct mk_list entries;        /* oldest first                          */
 	struct mk_task task;
+	struct mk_wtimer silence;
+	mk_usec awaits_acks_since;     /* 0: it does not                        */
 	size_t bytes;
 	uint32_t share_bytes[SHARE_N];
 	bool has_dropped[SHARE_N];     /* a message, since that sender's last answer */
@@ -122,6 +126,7 @@ static void backlog_free(struct backlog *b)
 {
 	b->session->flags &= (uint16_t)~MK_SES_BACKLOG;
 	mk_list_remove(&b->task.node);
+	mk_wtimer_stop(&b->silence);
 	mk_map_remove(&backlogs, &b->node);
 	mk_free(b);
 }
@@ -415,7 +420,7 @@ static void drain(struct mk_task *t)
 	struct backlog *b = MK_CONTAINER(t, struct backlog, task);
 	struct mk_session *s = mk_session_ref(b->session);
 
-	for (int k = 0; (b = find(s)) != NULL && has_room(s); k++) {
+	for (int k = 0; (b = find(s)) != NULL && b->awaits_acks_since == 0 && has_room(s); k++) {
 		if (k == TURN_STANZAS) {
 			mk_worker_at_turn_end(&b->task);
 			break;
@@ -442,6 +447,55 @@ void mk_session_pause(struct mk_session *s, bool is_paused)
 		s->flags &= (uint16_t)~MK_SES_PAUSED;
 		mk_backlog_wake(s);
 	}
+}
+
+/* ---- until acknowledgements are on -------------------------------------------------- */
+
+static void on_silence(struct mk_wtimer *t)
+{
+	mk_backlog_release(MK_CONTAINER(t, struct backlog, silence)->session);
+}
+
+void mk_backlog_await_acks(struct mk_session *s, bool may_stay_silent)
+{
+	struct backlog *b = get(s);
+
+	b->awaits_acks_since = mk_self->now;
+	if (may_stay_silent)
+		mk_wtimer_start(&b->silence, SILENCE_MS, on_silence);
+}
+
+bool mk_backlog_awaits_acks(const struct mk_session *s)
+{
+	const struct backlog *b = find(s);
+
+	return b != NULL && b->awaits_acks_since != 0;
+}
+
+void mk_backlog_release(struct mk_session *s)
+{
+	if (!mk_backlog_awaits_acks(s))
+		return;
+	get(s)->awaits_acks_since = 0;
+	mk_backlog_wake(s);
+}
+
+void mk_backlog_note_input(struct mk_session *s, const struct mk_stanza *st)
+{
+	const struct backlog *b = find(s);
+
+	if (b != NULL && (st->kind != MK_IQ || mk_self->now - b->awaits_acks_since > LOGIN_USEC))
+		mk_backlog_release(s);
+}
+
+bool mk_backlog_lets_pass(struct mk_session *s, const struct mk_stanza *st)
+{
+	if (!mk_backlog_awaits_acks(s) || st->type == MK_TYPE_CHAT || mk_stanza_is_durable(st))
+		return false;
+	if (has_room(s))
+		return true;
+	mk_backlog_release(s);         /* st has to queue, and must not be stuck */
+	return false;
 }
 
 /* ---- the end ------------------------------------------------------------------------ */

@@ -23,6 +23,21 @@ void mk_backlog_begin(struct mk_session *s);
 /* Sends what the session can take, later in this turn. */
 void mk_backlog_wake(struct mk_session *s);
 
+/*
+ * s has replaced a session with acknowledgements, and gets its messages. The client can enable them only
+ * after binding, so messages wait in the backlog until then, and are routed again if s ends before.
+ * may_stay_silent: the old session had no presence, so this client may only listen, and the wait is short.
+ * Otherwise silence does not end it, since the connection may be broken.
+ */
+void mk_backlog_await_acks(struct mk_session *s, bool may_stay_silent);
+bool mk_backlog_awaits_acks(const struct mk_session *s);
+/* Ends that wait, if there is one. */
+void mk_backlog_release(struct mk_session *s);
+/* The client has sent st. Ends the wait if that shows that it goes on without acknowledgements. */
+void mk_backlog_note_input(struct mk_session *s, const struct mk_stanza *st);
+/* Whether st overtakes the messages that wait so. The client may need an answer before it goes on. */
+bool mk_backlog_lets_pass(struct mk_session *s, const struct mk_stanza *st);
+
 /* Whether the backlog has room for st, which counts against origin (NULL: the server). */
 bool mk_backlog_admits(struct mk_session *s, const struct mk_stanza *st, const struct mk_jid *origin);
 /* st was not admitted. True: st is a message that the caller must store or return, which is only

@@ -200,12 +200,20 @@ static void evict_dormant(struct mk_entity *e)
 		mk_session_close(oldest, MK_CLOSE_LOST, NULL, NULL);
 }
 
+/* With MongooseIM's rules, a session that replaces s gets its messages at once. */
+static bool successor_awaits_acks(const struct mk_session *s)
+{
+	return ((s->flags & MK_SES_ACKS) || mk_backlog_awaits_acks(s)) &&
+	       !mk_type_workaround(s->entity->domain->type, MK_WA_BEFORE_PRESENCE);
+}
+
 void mk_session_bind(struct mk_stream *st, const struct mk_jid *bare, struct mk_str resource,
 	void (*done)(struct mk_stream *st, struct mk_session *s, int err))
 {
 	struct mk_entity *e = mk_entity_get(bare);
 	struct mk_jid *full = NULL;
 	struct mk_session *s, *old;
+	bool awaits_acks = false, may_stay_silent = false;
 	char made[32];
 	int err;
 
@@ -228,6 +236,8 @@ void mk_session_bind(struct mk_stream *st, const struct mk_jid *bare, struct mk_
 		err = -MK_ECONFLICT;
 		if (atomic_load(&e->domain->type->resource_conflict) != 0 && !mk_session_is_dormant(old))
 			goto fail;
+		awaits_acks = successor_awaits_acks(old);
+		may_stay_silent = !mk_session_is_available(old) && !mk_backlog_awaits_acks(old);
 		mk_session_close(old, MK_CLOSE_REPLACED, "conflict", NULL);
 		/* Not closed yet only if its session_open is still running. */
 		if (mk_entity_session(e, mk_jid_resource(full)) != NULL)
@@ -244,6 +254,8 @@ void mk_session_bind(struct mk_stream *st, const struct mk_jid *bare, struct mk_
 	if (e->sessions_n == 0)
 		mk_login_reads_begin(e->jid);
 	s = mk_session_add(e, full, st);
+	if (awaits_acks && mk_entity_has_given_back(e))
+		mk_backlog_await_acks(s, may_stay_silent);
 	e->kept--;
 	mk_transport->carry(st, s);
 	struct mk_event ev;
@@ -462,7 +474,8 @@ static bool deliver(struct mk_session *s, struct mk_stanza *st, const struct mk_
 		to = st->to != NULL ? st->to : s->jid;
 	if (is_recorded && mk_delivered_has(s, st, filter == FILTER_AGAIN))
 		return true;
-	waits = MK_UNLIKELY(s->flags & (MK_SES_BACKLOG | MK_SES_PAUSED)) && mk_backlog_is_needed(s);
+	waits = MK_UNLIKELY(s->flags & (MK_SES_BACKLOG | MK_SES_PAUSED)) && mk_backlog_is_needed(s) &&
+		!mk_backlog_lets_pass(s, st);
 	if (waits && when_full != FULL_ADMIT && !mk_backlog_admits(s, st, origin))
 		return !mk_backlog_refuse(s, st, to, origin, when_full == FULL_RETURN);
 	if (is_recorded)
@@ -541,6 +554,7 @@ void mk_session_acks_on(struct mk_session *s)
 	s->acks->in_skip = s->in_pending;
 	s->acks->session = s;
 	s->acks->commits.session = s;
+	mk_backlog_release(s);
 }
 
 void mk_session_may_resume(struct mk_session *s)
@@ -789,6 +803,8 @@ bool mk_session_in(struct mk_session *ses, struct mk_stanza *s)
 	mk_session_ref(ses);
 	e->kept++;
 	ses->in_pending++;
+	if (MK_UNLIKELY(ses->flags & MK_SES_BACKLOG))
+		mk_backlog_note_input(ses, s);
 	if (MK_UNLIKELY(ses->flags & MK_SES_COPIED))
 		mk_cluster->session_received(ses, s);
 	if (MK_LIKELY(e->held == 0)) {
