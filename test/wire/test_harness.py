@@ -135,3 +135,16 @@ def test_extended_txt_names_only_tests_that_exist():
         return any(all(name.rstrip("*") in text for name in names) or "import *" in text for text in texts)
 
     assert [line for line in selection.EXTENDED if not exists(line)] == []
+
+
+def test_the_cpu_time_of_a_child_that_ends_during_the_reading_counts(monkeypatch):
+    before = mk.process.cpu_of_tree(os.getpid())
+    child = subprocess.Popen([sys.executable, "-c", "import time\nwhile time.process_time() < 0.2: pass"])
+    ticks = mk.process._ticks
+
+    def ticks_after_its_end(pid):
+        if pid == child.pid:
+            child.wait()
+        return ticks(pid)
+    monkeypatch.setattr(mk.process, "_ticks", ticks_after_its_end)
+    assert mk.process.cpu_of_tree(os.getpid()) - before > 0.15

@@ -19,6 +19,22 @@ def descendants(pid):
     return found
 
 
+def _ticks(pid):
+    """Its CPU time, and that of the children that it has waited for."""
+    with open("/proc/%d/stat" % pid) as f:
+        return sum(map(int, f.read().rpartition(")")[2].split()[11:15]))
+
+
+def cpu_of_tree(root):
+    """The CPU seconds of root and its descendants, including those that have ended."""
+    # An ended process adds its time to its parent's. Parents are read first, so none counts twice.
+    while True:
+        pids = descendants(root)
+        ticks = _ticks(root)
+        with contextlib.suppress(*GONE):
+            return (ticks + sum(map(_ticks, pids))) / os.sysconf("SC_CLK_TCK")
+
+
 def named(program, root):
     """Root and its descendants that run the program, oldest first, as (pid, whether it has ended)."""
     # A process whose parent ends during a pass can be missed, so two passes must agree.
