@@ -5,6 +5,11 @@ AC_CONFIG_SRCDIR([core/include/meerkat/plugin.h])
 AC_CONFIG_AUX_DIR([build-aux])
 AC_CONFIG_HEADERS([config.h])
 AM_INIT_AUTOMAKE([1.16 foreign subdir-objects no-define dist-xz parallel-tests -Wall -Wno-portability])
+# Automake's step `depfiles` comes later, and would start several processes for each missing file.
+AC_CONFIG_COMMANDS([empty-depfiles], [[
+	mk_deps=$(sed -n 's|^include \(.*\)/.(DEPDIR)/\(.*\.Po\) .*|\1/.deps/\2|p' Makefile)
+	echo "$mk_deps" | sed 's|/[^/]*$||' | uniq | xargs -r mkdir -p
+	echo "$mk_deps" | xargs -r touch -a]])
 AM_SILENT_RULES([yes])
 # Names the tarball. Makefile.am computes it, so that a new commit needs no run of configure.
 VERSION='$(build_version)'
