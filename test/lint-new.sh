@@ -13,8 +13,8 @@
 # --samples checks the tools themselves: each file of test/lint/refused must be refused, with every
 # finding that it names after "expect:".
 #
-# If MEERKAT_CACHE names a folder, clang-tidy skips a file that it has passed before with the same text,
-# headers, checks and version.
+# If MEERKAT_CACHE names a folder, clang-tidy and flake8 skip a file that has passed before with the same
+# text, headers, checks and version.
 
 set -uo pipefail
 cd "$(dirname "$0")/.." || exit 2
@@ -72,10 +72,7 @@ done
 # shellcheck disable=SC2317 # called through xargs
 tidy() {
 	local file=${*: -1} sums=
-	if [ -n "$passed" ]; then
-		sums=$passed/$({ echo "$checks $*" && cat "$file"; } | sha256sum | cut -c 1-40)
-		! sha256sum --check --status "$sums" 2>/dev/null || { touch "$sums" && return 0; }
-	fi
+	[ -z "$passed" ] || sums=$passed/$({ echo "$checks $*" && cat "$file"; } | sha256sum | cut -c 1-40)
 	clang-tidy --quiet --warnings-as-errors='*' -p build "$@" 2>/dev/null || return 1
 	[ -n "$sums" ] || return 0
 	clang -M -MT '' @build/compile_flags.txt "$file" | tr ' ' '\n' | sed -n "s|^$PWD/||; /[.][a-z]/p" |
@@ -89,10 +86,28 @@ export passed checks
 export -f tidy
 [ -z "$passed" ] || { mkdir -p "$passed" && find "$passed" -type f -mtime +30 -delete; }
 
+unchecked() {
+	if [ -n "$passed" ]; then
+		python3 test/lint/unchecked.py "$passed" "$checks${paths[*]:+ ${paths[*]}}" "$@"
+	else
+		printf '%s\n' "$@"
+	fi
+}
+
+# style FILE...: flake8. The file $known has the checksums of those that have passed.
+style() {
+	local known sums
+	[ -n "$passed" ] || { flake8 --config test/flake8 "$@"; return; }
+	known=$MEERKAT_CACHE/flake8-$(flake8 --version | cat - test/flake8 | sha256sum | cut -c 1-40)
+	touch "$known" && sums=$(sha256sum "$@") || return
+	sums=$(grep -vxFf "$known" <<<"$sums") || return 0
+	cut -c 67- <<<"$sums" | xargs -d '\n' flake8 --config test/flake8 && echo "$sums" >>"$known"
+}
+
 bad=0
-[ ${#c[@]} = 0 ] || printf '%s\0' "${c[@]}" |
-	xargs -0 -n 1 -P "$(nproc)" bash -c 'tidy "$@"' tidy "${paths[@]}" || bad=1
-[ ${#python[@]} = 0 ] || flake8 --config test/flake8 "${python[@]}" || bad=1
+[ ${#c[@]} = 0 ] || unchecked "${c[@]}" |
+	xargs -r -d '\n' -n 1 -P "$(nproc)" bash -c 'tidy "$@"' tidy "${paths[@]}" || bad=1
+[ ${#python[@]} = 0 ] || style "${python[@]}" || bad=1
 [ ${#sources[@]} = 0 ] || mypy --strict --ignore-missing-imports --cache-dir=/dev/null \
 	"${sources[@]}" || bad=1
 # These use the harness, whose older parts have no annotations.
