@@ -17,6 +17,7 @@ import pytest
 
 TEST = Path(__file__).absolute().parent
 EXTENDED = [line for line in (TEST / "extended.txt").read_text().splitlines() if line and line[0] != "#"]
+EXTENDED_FILES = {line.partition("::")[0] for line in EXTENDED}
 _matches = functools.cache(re.compile("|".join(map(fnmatch.translate, EXTENDED))).match)
 
 
@@ -28,11 +29,24 @@ def is_extended(nodeid: str) -> bool:
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--suite", choices=("quick", "rest", "all"), default="all",
                      help="without the tests of test/extended.txt, only those, or all tests")
+    parser.addoption("--mentioning", metavar="REGEX",
+                     help="import only files with a match in their name or text, which speeds up -k")
+
+
+def may_have_chosen_tests(file: Path, config: pytest.Config) -> bool:
+    name = os.path.relpath(file, TEST)
+    if config.option.suite == "quick" and is_extended(name):
+        return False
+    if config.option.suite == "rest" and not any(fnmatch.fnmatchcase(name, p) for p in EXTENDED_FILES):
+        return False
+    pattern = config.option.mentioning
+    # `import *` brings the tests of another file.
+    return not pattern or bool(re.search(pattern + r"|import \*", name + file.read_text()))
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """A quick run does not import extended files, whose packages may be missing."""
-    return config.option.suite == "quick" and is_extended(os.path.relpath(collection_path, TEST)) or None
+    """Every worker imports each file, which takes time. A quick run may also lack the others' packages."""
+    return collection_path.match("test_*.py") and not may_have_chosen_tests(collection_path, config) or None
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
