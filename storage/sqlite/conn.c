@@ -40,14 +40,6 @@ static int pragma(struct mk_backend_conn *c, const char *text, int64_t value)
 	return conn_exec(c, sql);
 }
 
-/* A little less than the size to which the log is cut, so that it need not grow again each time. */
-static int64_t checkpoint_pages(struct mk_backend_conn *c)
-{
-	int64_t page_size = conn_ask(c, "PRAGMA page_size");
-
-	return 16000 * 4096 / (page_size > 0 ? page_size : 4096);
-}
-
 static int64_t writer_cache(void)
 {
 	int64_t share = mk_memory_limit() / 32;
@@ -77,12 +69,10 @@ int conn_init(struct mk_backend_conn *c, struct mk_backend_db *db, bool writes)
 		rc = pragma(c, "cache_size", -(cache / 1024));
 	if (rc == SQLITE_OK)
 		rc = pragma(c, "mmap_size", db->mmap);
-	/* The log is copied back in larger pieces than by default, and gives
-	 * its disk space back after a rush. */
 	if (rc == SQLITE_OK && writes)
-		rc = pragma(c, "wal_autocheckpoint", checkpoint_pages(c));
+		rc = pragma(c, "journal_size_limit", WAL_KEPT_BYTES);
 	if (rc == SQLITE_OK && writes)
-		rc = pragma(c, "journal_size_limit", 64 << 20);
+		checkpoint_init(c);
 	if (rc == SQLITE_OK && writes)
 		rc = rows_table_make(c);
 	if (rc == SQLITE_OK && !writes)

@@ -50,6 +50,7 @@ struct mk_backend_conn {
 	pthread_cond_t wake;           /* of its request, under db->lock        */
 	const struct place *appended, *appended_end;   /* what ROWS_TABLE has   */
 	bool met_damage, met_full;     /* set by status_of                      */
+	struct { int64_t page_size; unsigned commits; } wal;   /* of checkpoint.c */
 	struct dump *dump;             /* during a snapshot                     */
 };
 
@@ -133,6 +134,13 @@ enum mk_store_status status_of(struct mk_backend_conn *c, int rc);
 enum mk_store_status write_submit(struct mk_backend_conn *c, struct request *r);
 /* The same for a thread that has no connection. */
 enum mk_store_status write_submit_alone(struct mk_backend_db *db, struct request *r);
+
+/* ---- checkpoint.c ---------------------------------------------------------- */
+
+/* A larger WAL is cut to this size when it begins anew. */
+#define WAL_KEPT_BYTES (64 << 20)
+/* Replaces SQLite's automatic checkpoints on this connection. */
+void checkpoint_init(struct mk_backend_conn *writer);
 
 /* ---- schema.c -------------------------------------------------------------- */
 

@@ -367,6 +367,47 @@ static void test_a_million_rows_open_at_once(void **state)
 	assert_in_range(bytes_read() - before, 1, 1 << 20);    /* of 90 MB      */
 }
 
+static off_t wal_size(void)
+{
+	char path[128];
+	struct stat s;
+
+	snprintf(path, sizeof path, "%s-wal", file);
+	assert_int_equal(stat(path, &s), 0);
+	return s.st_size;
+}
+
+static void put_accounts(int n, size_t bytes)
+{
+	char *key = mk_alloc(bytes), user[16];
+
+	for (int k = 0; k < n; k++) {
+		snprintf(user, sizeof user, "u%d", k);
+		struct mk_value row[] = { mk_textz("d"), mk_textz(user), mk_blob(key, bytes) };
+		assert_int_equal(mk_put(st, &accounts, row, MK_ANY), MK_STORE_OK);
+		mk_store_job_end(st);
+	}
+	mk_free(key);
+}
+
+static void test_many_small_commits_get_short_checkpoints(void **state)
+{
+	(void)state;
+	conf.synchronous = 1;
+	open_or_fail();
+	put_accounts(1000, 10000);
+	assert_in_range(wal_size(), 1 << 20, 8 << 20);
+}
+
+static void test_few_large_commits_share_a_checkpoint(void **state)
+{
+	(void)state;
+	conf.synchronous = 1;
+	open_or_fail();
+	put_accounts(90, 900000);
+	assert_in_range(wal_size(), 60 << 20, 65 << 20);
+}
+
 static void no_log(const char *line, size_t n)
 {
 	(void)line, (void)n;
@@ -388,6 +429,8 @@ int main(void)
 		TEST(test_erased_words_leave_the_search_index),
 		TEST(test_a_sweep_goes_on_after_a_restart),
 		TEST(test_a_million_rows_open_at_once),
+		TEST(test_many_small_commits_get_short_checkpoints),
+		TEST(test_few_large_commits_share_a_checkpoint),
 	};
 
 	if (getenv("MK_TEST_LOG") == NULL)
