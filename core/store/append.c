@@ -41,7 +41,7 @@
 #include "base/ban.h"
 
 #define APPEND_BATCH   32000
-#define SWEEP_BATCH    4000            /* other writes wait for the database meanwhile */
+#define SWEEP_BATCH    1000            /* other writes wait for the database meanwhile */
 #define LIMITED_BATCH  (2 << 20)       /* bytes; a size limit is checked between batches */
 #define DEFERRED_BYTES (32 << 20)      /* at most                           */
 #define JOURNAL_USEC   (500 * 1000)    /* between checks whether deferred rows fill the journal */
