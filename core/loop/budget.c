@@ -15,7 +15,7 @@
 #define PLACES 4096
 #define CHECK_MS 100                   /* whether others still wait             */
 #define PENDING_USEC 100000            /* pending work may depend on the next stanza */
-#define REST_MS 20
+#define REST_MS 50                     /* it includes the last piece's fan-out, which may take 20 ms */
 
 #define LOAD(x) atomic_load_explicit(&(x), memory_order_relaxed)
 #define STORE(x, value) atomic_store_explicit(&(x), value, memory_order_relaxed)

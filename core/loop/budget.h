@@ -63,7 +63,7 @@ mk_usec mk_budget_delay(uint64_t cause, mk_usec now);
  * known before it ends. Workers only. */
 bool mk_budget_wait(uint64_t cause, struct mk_task *t);
 
-/* For the next piece of a paced account's work that has begun: t runs within 20 ms. Workers only. */
+/* For the next piece of a paced account's work that has begun: t runs within 50 ms. Workers only. */
 void mk_budget_rest(uint64_t cause, struct mk_task *t);
 
 /* While workers hear no timers, nothing may wait here: the waiting tasks run at once. Main thread. */
