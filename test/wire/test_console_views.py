@@ -253,6 +253,7 @@ def test_a_cluster(window, connect):
     nodes = Nodes(2)
     for node in nodes.servers:
         node.http = node.add_http(admin_user="root", admin_password="geheim")
+        node.config["limits"]["memory"] = "900MB"
     try:
         nodes.start()
         connect(nodes[1].account("far"), server=nodes[1])
@@ -266,6 +267,7 @@ def test_a_cluster(window, connect):
         window.visit("nodes")
         window.says("alive")
         window.says("Queued stanzas")
+        window.says("900 MB")
         window.visit("backups")
         window.dialog("Remove")
         window.says("No backup was made from here.")

@@ -38,11 +38,12 @@ export const number = (n) => new Intl.NumberFormat(language).format(n);
 export const when = (time) => new Intl.DateTimeFormat(language, { dateStyle: "medium", timeStyle: "short" })
 	.format(new Date(time));
 
+// As in the configuration, a KB has 1024 bytes.
 export function bytes(n) {
 	const units = ["B", "KB", "MB", "GB", "TB"];
 	let k = 0;
 	for (; n >= 1000 && k < units.length - 1; k++)
-		n /= 1000;
+		n /= 1024;
 	return number(Number(n.toPrecision(3))) + " " + units[k];
 }
 
