@@ -13,6 +13,7 @@
 #include <unistd.h>
 #include "base/assert.h"
 #include "base/log.h"
+#include "base/memory.h"
 #include "loop/worker.h"
 
 /* Waits for a condition that another thread makes true. */
@@ -775,6 +776,74 @@ static void test_posts_wait_for_what_precedes_output(void **state)
 	assert_int_equal(posts_early, 0);
 }
 
+static _Atomic bool is_behind;
+
+static void stay_behind(struct mk_task *t)
+{
+	if (is_behind)
+		mk_worker_run(t);
+}
+
+static void on_endless_input(struct mk_watch *w, unsigned events)
+{
+	(void)w, (void)events;
+	heard++;
+}
+
+static void read_or_fall_behind(struct mk_worker *w, void *fd)
+{
+	static const struct mk_watch_ops ops = { .event = on_endless_input };
+	static struct mk_task task = { .run = stay_behind };
+
+	if (w->index == 0) {
+		mk_watch_init(&outside, *(int *)fd, &ops);
+		mk_watch_set(&outside, MK_WATCH_IN);
+	} else {
+		mk_worker_run(&task);
+	}
+}
+
+static void await_turns(unsigned worker, unsigned n)
+{
+	uint64_t goal = mk_worker(worker)->turns + n;
+
+	WAIT_FOR(mk_worker(worker)->turns >= goal);
+}
+
+/* A worker that reads less does so ten times a second, so WAIT_FOR would give up before UNLIMITED. */
+static void test_all_read_less_while_memory_is_short_and_one_is_behind(void **state)
+{
+	enum { UNLIMITED = 1000, REST_USEC = 100000 };
+	int fd = eventfd(1, EFD_NONBLOCK);
+	mk_usec began;
+
+	(void)state;
+	is_behind = true;
+	mk_memory_set_limits(INT64_MAX, INT64_MAX);
+	assert_int_equal(mk_workers_start(2, NULL, NULL), 0);
+	mk_workers_call(read_or_fall_behind, &fd);
+	await_turns(1, 2);
+	heard = 0;
+	WAIT_FOR(heard >= UNLIMITED);
+
+	mk_workers_hush(true);         /* so that none measures with the old limit */
+	mk_memory_set_limits(4096, INT64_MAX);
+	mk_workers_hush(false);
+	await_turns(1, 2);
+	await_turns(0, 2);
+	began = mk_now_usec();
+	heard = 0;
+	WAIT_FOR(heard >= 4);
+	assert_true(mk_now_usec() - began >= REST_USEC);       /* on a slow machine, too */
+
+	is_behind = false;
+	WAIT_FOR(heard >= UNLIMITED);
+	mk_workers_call(listen_no_more, NULL);
+	mk_workers_stop();
+	mk_memory_set_limits(INT64_MAX, INT64_MAX);
+	close(fd);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -795,6 +864,7 @@ int main(void)
 		cmocka_unit_test(test_the_last_workers_hear_only_what_is_being_closed),
 		cmocka_unit_test(test_workers_can_be_called_together),
 		cmocka_unit_test(test_posts_wait_for_what_precedes_output),
+		cmocka_unit_test(test_all_read_less_while_memory_is_short_and_one_is_behind),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
