@@ -15,14 +15,27 @@
 /* The limit of one group; 0 or less if it has none. */
 typedef int64_t limit_fn(const char *folder, bool is_v2);
 
+struct group {
+	int64_t limit;
+	bool is_v2;
+	char folder[PATH_MAX];
+};
+
+static FILE *open_in(const char *folder, const char *name)
+{
+	char path[PATH_MAX];
+
+	return snprintf(path, sizeof path, "%s/%s", folder, name) < PATH_MAX ? fopen(path, "re") : NULL;
+}
+
 /* The number in this column of a file. 0 if there is none, as with "max". */
 static long long read_number(const char *folder, const char *name, int column)
 {
-	char path[PATH_MAX], line[64], *rest = line;
+	FILE *f = open_in(folder, name);
+	char line[64], *rest = line;
 	long long n = 0;
-	FILE *f;
 
-	if (snprintf(path, sizeof path, "%s/%s", folder, name) >= PATH_MAX || (f = fopen(path, "re")) == NULL)
+	if (f == NULL)
 		return 0;
 	if (fgets(line, sizeof line, f) != NULL)
 		for (int k = 0; k <= column; k++)
@@ -50,26 +63,28 @@ static int64_t memory_of(const char *folder, bool is_v2)
 }
 
 /* In a container the group's folder may be missing, because the group is mounted as the root. */
-static int64_t lowest_of_group(const char *mount, const char *controller, const char *group, limit_fn *fn)
+static void search_upwards(const char *mount, const char *controller, const char *name, limit_fn *fn,
+	struct group *lowest)
 {
-	char folder[PATH_MAX], *slash;
-	int64_t lowest = INT64_MAX;
-	bool is_v2 = *controller == '\0';
+	struct group g = { .is_v2 = *controller == '\0' };
+	char *slash;
 
-	if (snprintf(folder, sizeof folder, "%s%s%s%s/", mount, is_v2 ? "" : "/", controller, group) >=
+	if (snprintf(g.folder, PATH_MAX, "%s%s%s%s/", mount, g.is_v2 ? "" : "/", controller, name) >=
 	    PATH_MAX)
-		return lowest;
-	while ((slash = strrchr(folder + strlen(mount), '/')) != NULL) {
+		return;
+	while ((slash = strrchr(g.folder + strlen(mount), '/')) != NULL) {
 		*slash = '\0';
-		lowest = lower(lowest, fn(folder, is_v2));
+		g.limit = fn(g.folder, g.is_v2);
+		if (g.limit > 0 && g.limit < lowest->limit)
+			*lowest = g;
 	}
-	return lowest;
 }
 
-static int64_t lowest_limit(const char *membership, const char *mount, const char *controller, limit_fn *fn)
+static struct group find_lowest(const char *membership, const char *mount, const char *controller,
+	limit_fn *fn)
 {
 	FILE *f = fopen(membership, "re");
-	int64_t lowest = INT64_MAX;
+	struct group lowest = { .limit = INT64_MAX };
 	char line[PATH_MAX];
 
 	if (f == NULL)
@@ -84,7 +99,7 @@ static int64_t lowest_limit(const char *membership, const char *mount, const cha
 
 		while (group != NULL && (name = strsep(&controllers, ",")) != NULL)
 			if (*name == '\0' || strcmp(name, controller) == 0)
-				lowest = lower(lowest, lowest_of_group(mount, name, group, fn));
+				search_upwards(mount, name, group, fn, &lowest);
 	}
 	fclose(f);
 	return lowest;
@@ -92,10 +107,37 @@ static int64_t lowest_limit(const char *membership, const char *mount, const cha
 
 int64_t mk_cgroup_cpus(const char *membership, const char *mount)
 {
-	return lowest_limit(membership, mount, "cpu", cpus_of);
+	return find_lowest(membership, mount, "cpu", cpus_of).limit;
 }
 
 int64_t mk_cgroup_memory(const char *membership, const char *mount)
 {
-	return lowest_limit(membership, mount, "memory", memory_of);
+	return find_lowest(membership, mount, "memory", memory_of).limit;
+}
+
+/* memory.current and memory.kmem.usage_in_bytes would include the kernel's caches of inodes and names. */
+struct mk_cgroup_use mk_cgroup_memory_use(const char *membership, const char *mount)
+{
+	struct group g = find_lowest(membership, mount, "memory", memory_of);
+	FILE *f = g.limit != INT64_MAX ? open_in(g.folder, "memory.stat") : NULL;
+	struct mk_cgroup_use use = { 0 };
+	char line[128];
+
+	if (f == NULL)
+		return use;
+	while (fgets(line, sizeof line, f) != NULL) {
+		char *value = line;
+		const char *key = strsep(&value, " ");
+		int64_t bytes = value != NULL ? strtoll(value, NULL, 10) : 0;
+
+		if (strcmp(key, g.is_v2 ? "anon" : "total_rss") == 0 ||
+		    strcmp(key, g.is_v2 ? "shmem" : "total_shmem") == 0)
+			use.process_bytes += bytes;
+		else if (strcmp(key, "sock") == 0)
+			use.buffer_bytes = bytes;
+	}
+	fclose(f);
+	if (!g.is_v2)
+		use.buffer_bytes = read_number(g.folder, "memory.kmem.tcp.usage_in_bytes", 0);
+	return use;
 }

@@ -1,5 +1,5 @@
 /*
- * base/cgroup_test.c - limits, in folders that are laid out like /sys/fs/cgroup
+ * base/cgroup_test.c - limits and use, in folders that are laid out like /sys/fs/cgroup
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "base/cgroup.h"
+#include "base/memory.h"
 
 static char folder[] = "/tmp/mk-cpus-XXXXXX";
 
@@ -84,6 +85,82 @@ static void test_v1_finds_a_group_that_is_mounted_as_the_root(void **state)
 	assert_int_equal(mk_cgroup_cpus("missing", folder), INT64_MAX);
 }
 
+static void assert_use(const char *membership, int64_t process_bytes, int64_t buffer_bytes)
+{
+	put("membership", membership);
+	struct mk_cgroup_use use = mk_cgroup_memory_use("membership", folder);
+
+	assert_int_equal(use.process_bytes, process_bytes);
+	assert_int_equal(use.buffer_bytes, buffer_bytes);
+}
+
+static void test_v2_tells_the_use_of_the_group_with_the_lowest_limit(void **state)
+{
+	(void)state;
+	assert_int_equal(mkdir("outer", 0700), 0);
+	assert_int_equal(mkdir("outer/inner", 0700), 0);
+	put("outer/memory.stat", "anon 5000000000\nfile 900\nsock 70\nshmem 3\nanon_thp 40\nmalformed\n");
+	assert_use("0::/outer/inner\n", 0, 0);
+	put("outer/memory.max", "8000000000\n");
+	assert_use("0::/outer/inner\n", INT64_C(5000000003), 70);
+	put("outer/inner/memory.high", "5000\n");
+	assert_use("0::/outer/inner\n", 0, 0);
+	put("outer/inner/memory.stat", "sock 7\ninactive_anon 20\nanon 100\n");
+	assert_use("0::/outer/inner\n", 100, 7);
+}
+
+static void test_v1_tells_the_use_including_the_groups_below(void **state)
+{
+	(void)state;
+	mkdir("memory", 0700);
+	put("memory/memory.limit_in_bytes", "7000\n");
+	put("memory/memory.stat", "rss 10\nshmem 1\ntotal_cache 900\ntotal_rss 500\ntotal_shmem 3\n");
+	assert_use("4:memory:/docker/1f\n0::/\n", 503, 0);
+	put("memory/memory.kmem.tcp.usage_in_bytes", "70\n");
+	assert_use("4:memory:/docker/1f\n0::/\n", 503, 70);
+}
+
+static void enter_group(const char *max)
+{
+	mkdir("node", 0700);
+	put("node/memory.max", max);
+	put("membership", "0::/node\n");
+	mk_memory_set_cgroup_paths("membership", folder);
+	mk_memory_set_limits(0, INT64_MAX);
+}
+
+static enum mk_memory_pressure pressure_with(const char *stat)
+{
+	put("node/memory.stat", stat);
+	mk_memory_read_cgroup();
+	mk_memory_measure();
+	return mk_memory_pressure();
+}
+
+static void test_the_use_counts_only_while_the_limit_is_the_groups(void **state)
+{
+	(void)state;
+	enter_group("200000000\n");
+	mk_memory_count_unsent(20000000);
+	assert_int_equal(pressure_with("anon 100000000\nfile 99000000\nsock 0\n"), MK_MEMORY_AMPLE);
+	assert_int_equal(pressure_with("anon 100000000\nsock 55000000\n"), MK_MEMORY_SHORT);
+	assert_int_equal(mk_memory_charged(MK_MEMORY_SOCKETS), 55000000);
+	assert_int_equal(pressure_with("anon 140000000\nsock 55000000\n"), MK_MEMORY_FULL);
+
+	mk_memory_set_limits(300000000, INT64_MAX);
+	assert_int_equal(mk_memory_charged(MK_MEMORY_SOCKETS), 20000000);
+	assert_int_equal(pressure_with("anon 290000000\n"), MK_MEMORY_AMPLE);
+	assert_int_equal(mk_memory_ceiling(), 200000000);
+	mk_memory_count_unsent(-20000000);
+}
+
+static void test_a_small_server_is_full_while_8_mb_are_left(void **state)
+{
+	(void)state;
+	enter_group("50000000\n");
+	assert_int_equal(pressure_with("anon 42500000\n"), MK_MEMORY_FULL);
+}
+
 static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *walk)
 {
 	(void)st, (void)type, (void)walk;
@@ -96,6 +173,10 @@ int main(void)
 		cmocka_unit_test(test_v2_takes_the_lowest_quota_of_all_ancestors),
 		cmocka_unit_test(test_memory_is_the_lowest_limit_of_all_ancestors),
 		cmocka_unit_test(test_v1_finds_a_group_that_is_mounted_as_the_root),
+		cmocka_unit_test(test_v2_tells_the_use_of_the_group_with_the_lowest_limit),
+		cmocka_unit_test(test_v1_tells_the_use_including_the_groups_below),
+		cmocka_unit_test(test_the_use_counts_only_while_the_limit_is_the_groups),
+		cmocka_unit_test(test_a_small_server_is_full_while_8_mb_are_left),
 	};
 
 	if (mkdtemp(folder) == NULL || chdir(folder) < 0)

@@ -2,8 +2,8 @@
  * base/memory.c - see memory.h
  *
  * The pressure comes from a measurement: the process's anonymous pages, plus the charges for sockets. So it
- * includes libraries, the allocator's waste, and plugins that charge nothing. The cgroup's own figure is not
- * used, because it includes other processes, and page cache that the kernel can take back.
+ * includes libraries, the allocator's waste, and plugins that charge nothing. If the limit comes from a
+ * cgroup, its socket buffers and its other processes count, too, as they were at the last reading.
  *
  * Charges decide who has to give way. Queues and output together get an eighth of the limit, and half as much
  * for each step of pressure. Nothing waits for the pressure to end, because idle sessions may keep it up.
@@ -12,6 +12,7 @@
 
 #include <fcntl.h>
 #include <malloc.h>
+#include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -26,12 +27,15 @@
 #define SHORT_PERCENT    70
 #define CRITICAL_PERCENT 85
 #define FULL_PERCENT     92            /* the rest is for code, dirty pages and bursts */
+#define RESERVE_BYTES    (8 << 20)     /* and is at least this, for a mass logout */
 #define BATCH_BYTES      (256 << 10)
 #define BURST_BYTES      (1 << 20)     /* the stanzas of a login or a join fit  */
 #define LEAST_BYTES      (64 << 10)
 #define LARGE_ITEM_BYTES (16 << 10)
 #define MAPPED_MIN       (256 << 10)
 #define MAPPED_MAX       (4 << 20)     /* with more memory, glibc's own thresholds will do */
+#define FEW_ARENAS_BYTES (128 << 20)
+#define NO_HEAP_BYTES    (4 << 20)     /* stacks, and the data of libraries     */
 /* The next measurement is due when the headroom could be used up at this rate. */
 #define BYTES_PER_USEC   500
 #define POLL_MIN_USEC    20000
@@ -42,7 +46,7 @@ void (*mk_memory_measured)(void);
 /* Workers write this after a batch of charges, and after a measurement. */
 static struct {
 	_Alignas(64) _Atomic int64_t limit;
-	_Atomic int64_t backlog_total, used, charged[MK_MEMORY_USES];
+	_Atomic int64_t backlog_total, used, unsent, charged[MK_MEMORY_USES];
 } node = { .limit = INT64_MAX, .backlog_total = INT64_MAX };
 
 /* Stanzas read only this cache line. It is written only when a threshold is crossed. */
@@ -50,6 +54,13 @@ static struct {
 	_Alignas(64) _Atomic(enum mk_memory_pressure) pressure;
 	_Atomic size_t small_allowance, large_allowance;
 } state = { .small_allowance = INT32_MAX, .large_allowance = INT32_MAX };
+
+static struct {
+	const char *membership, *mount;
+	_Atomic bool sets_limit;
+	_Atomic int64_t other_processes;
+	int64_t other_buffers;         /* beyond node.unsent                    */
+} cgroup = { .membership = "/proc/self/cgroup", .mount = "/sys/fs/cgroup" };
 
 static _Atomic mk_usec next_poll;
 static _Thread_local int64_t unpublished[MK_MEMORY_USES], batch_bytes;
@@ -90,12 +101,24 @@ static void start(void)
 	}
 }
 
-static int64_t default_limit(void)
+static int64_t machine_bytes(void)
 {
-	int64_t machine = (int64_t)sysconf(_SC_PHYS_PAGES) * sysconf(_SC_PAGESIZE) / 10 * 9;
-	int64_t cgroup = mk_cgroup_memory("/proc/self/cgroup", "/sys/fs/cgroup");
+	int64_t pages = sysconf(_SC_PHYS_PAGES);
 
-	return machine > 0 ? MIN(machine, cgroup) : cgroup;
+	return pages > 0 ? pages * sysconf(_SC_PAGESIZE) : INT64_MAX;
+}
+
+int64_t mk_memory_ceiling(void)
+{
+	int64_t machine = machine_bytes(), group = mk_cgroup_memory(cgroup.membership, cgroup.mount);
+
+	return MIN(machine, group);
+}
+
+void mk_memory_set_cgroup_paths(const char *membership, const char *mount)
+{
+	cgroup.membership = membership;
+	cgroup.mount = mount;
 }
 
 /* After a large block is freed, glibc lets each thread's arena keep up to 64 MB at its end, which even
@@ -109,14 +132,22 @@ static void limit_allocator(void)
 		return;
 	mallopt(M_MMAP_THRESHOLD, (int)bytes);
 	mallopt(M_TRIM_THRESHOLD, (int)bytes * 2);
+	/* Each arena keeps gaps that the threads of other arenas can't use. */
+	if (node.limit < FEW_ARENAS_BYTES)
+		mallopt(M_ARENA_MAX, 2);
 #endif
 }
 
 void mk_memory_set_limits(int64_t bytes, int64_t backlog_total_bytes)
 {
+	int64_t of_machine = machine_bytes() / 10 * 9, ceiling = mk_memory_ceiling();
+
 	if (metrics[0] == 0)
 		start();
-	node.limit = bytes != 0 ? bytes : default_limit();
+	node.limit = bytes != 0 ? bytes : MIN(of_machine, ceiling);
+	cgroup.sets_limit = bytes == 0 && ceiling < of_machine;
+	if (!cgroup.sets_limit)
+		mk_memory_read_cgroup();       /* to forget the last reading    */
 	node.backlog_total = backlog_total_bytes;
 	limit_allocator();
 	mk_memory_measure();
@@ -124,6 +155,18 @@ void mk_memory_set_limits(int64_t bytes, int64_t backlog_total_bytes)
 }
 
 int64_t mk_memory_limit(void) { return node.limit; }
+
+/* What the percentages refer to. It is less than the limit only below 100 MB. */
+static int64_t usable_limit(void)
+{
+	int64_t limit = node.limit;
+
+	if (limit / 100 * (100 - FULL_PERCENT) >= RESERVE_BYTES)
+		return limit;
+	return MAX((limit - RESERVE_BYTES) * 100 / FULL_PERCENT, limit / 2);
+}
+
+bool mk_memory_limit_is_from_cgroup(void) { return cgroup.sets_limit; }
 
 /* ---- charges ------------------------------------------------------------------------ */
 
@@ -165,6 +208,14 @@ void mk_memory_count(unsigned use, int64_t bytes)
 	mk_metric_bump(metrics[use], bytes);
 }
 
+void mk_memory_count_unsent(int64_t bytes)
+{
+	if (bytes == 0)
+		return;
+	node.unsent += bytes;
+	mk_memory_count(MK_MEMORY_SOCKETS, bytes);
+}
+
 int64_t mk_memory_charged(unsigned use) { return mk_metric_value(metrics[use]); }
 
 int64_t mk_memory_logins(void) { return node.charged[MK_MEMORY_LOGINS] / MK_LOGIN_BYTES; }
@@ -185,9 +236,41 @@ static int64_t process_bytes(void)
 	return (pages[RESIDENT] - pages[OF_FILES]) * sysconf(_SC_PAGESIZE);
 }
 
+/* After a peak, much of the heap consists of gaps, which a new process does not have. */
+int64_t mk_memory_of_copy(void)
+{
+#if defined(__GLIBC__) && __GLIBC_MINOR__ >= 33
+	malloc_trim(0);
+	struct mallinfo2 heap = mallinfo2();
+
+	if (heap.uordblks != 0)        /* or else another allocator is in use   */
+		return (int64_t)(heap.uordblks + heap.hblkhd) + NO_HEAP_BYTES;
+#endif
+	return process_bytes();
+}
+
+static int64_t excess(int64_t bytes, int64_t known) { return MAX(bytes - known, 0); }
+
+void mk_memory_read_cgroup(void)
+{
+	static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+	struct mk_cgroup_use use = { 0 };
+	int64_t buffers;
+
+	pthread_mutex_lock(&lock);
+	if (cgroup.sets_limit)
+		use = mk_cgroup_memory_use(cgroup.membership, cgroup.mount);
+	cgroup.other_processes = excess(use.process_bytes, process_bytes());
+	buffers = excess(use.buffer_bytes, node.unsent);
+	mk_memory_count(MK_MEMORY_SOCKETS, buffers - cgroup.other_buffers);
+	cgroup.other_buffers = buffers;
+	pthread_mutex_unlock(&lock);
+}
+
 int64_t mk_memory_measure(void)
 {
-	int64_t used = process_bytes() + node.charged[MK_MEMORY_SOCKETS], percent = used * 100 / node.limit;
+	int64_t used = process_bytes() + node.charged[MK_MEMORY_SOCKETS] + cgroup.other_processes;
+	int64_t percent = used * 100 / usable_limit();
 	enum mk_memory_pressure pressure = percent >= FULL_PERCENT ? MK_MEMORY_FULL
 		: percent >= CRITICAL_PERCENT ? MK_MEMORY_CRITICAL
 		: percent >= SHORT_PERCENT ? MK_MEMORY_SHORT : MK_MEMORY_AMPLE;
@@ -218,7 +301,7 @@ enum mk_memory_pressure mk_memory_pressure(void) { return state.pressure; }
 
 bool mk_memory_is_short(void) { return state.pressure != MK_MEMORY_AMPLE; }
 
-int64_t mk_memory_headroom(void) { return node.limit / 100 * CRITICAL_PERCENT - node.used; }
+int64_t mk_memory_headroom(void) { return usable_limit() / 100 * CRITICAL_PERCENT - node.used; }
 
 bool mk_memory_exceeds_backlog_total(void) { return waiting_bytes() >= node.backlog_total; }
 

@@ -19,14 +19,27 @@ enum mk_memory_pressure { MK_MEMORY_AMPLE, MK_MEMORY_SHORT, MK_MEMORY_CRITICAL, 
 /* Sets limits.memory (0: from the cgroup or the machine) and limits.backlog_total. Main thread; the first
  * call comes before there are workers. */
 void mk_memory_set_limits(int64_t bytes, int64_t backlog_total_bytes);
+/* The lower of the cgroup's limit and the machine's memory. Not for workers. */
+int64_t mk_memory_ceiling(void);
 
 void mk_memory_count(unsigned use, int64_t bytes);
+/* Charges MK_MEMORY_SOCKETS for bytes in a socket's buffer, which the cgroup may report, too. */
+void mk_memory_count_unsent(int64_t bytes);
 /* For workers: from now on, this thread publishes its charges in batches. */
 void mk_memory_count_in_batches(void);
 /* The exact sum, for reports. It takes a lock. */
 int64_t mk_memory_charged(unsigned use);
 const char *mk_memory_use_name(unsigned use);
 
+bool mk_memory_limit_is_from_cgroup(void);
+/* If so, this updates the cgroup's part of later measurements. It may block. */
+void mk_memory_read_cgroup(void);
+/* For tests: replaces /proc/self/cgroup and /sys/fs/cgroup. Both are borrowed. */
+void mk_memory_set_cgroup_paths(const char *membership, const char *mount);
+
+/* Returns free pages to the kernel, and then estimates what a new process would take for the same data. It
+ * locks each arena of the allocator in turn. */
+int64_t mk_memory_of_copy(void);
 /* Returns the memory in use, and updates the pressure. It costs a system call. */
 int64_t mk_memory_measure(void);
 /* For a worker that has work: measures if that is due, and then calls mk_memory_measured. */

@@ -157,13 +157,21 @@ static void check_file_limit(struct mk_check *c)
 
 static void check_memory(struct mk_check *c)
 {
-	int64_t used = mk_memory_measure();
+	int64_t limit = mk_memory_limit(), ceiling = mk_memory_ceiling();
+	const char *advice;
 
+	if (limit > ceiling)
+		mk_check_report(c, MK_CHECK_WARNING, "server", "limits.memory",
+			"lower or remove limits.memory, and reload",
+			"is %lld MB, but the cgroup or the machine has only %lld MB, so the kernel may kill "
+			"the server", (long long)(limit >> 20), (long long)(ceiling >> 20));
+	mk_memory_read_cgroup();
+	/* The figure is in the advice, because a finding is logged again whenever its text changes. */
+	advice = mk_arena_printf(c->arena, "'meerkatctl memory' shows what uses %lld %% of it; give the "
+		"server more memory, or raise limits.memory", (long long)(mk_memory_measure() * 100 / limit));
 	if (mk_memory_is_short())
-		mk_check_report(c, MK_CHECK_WARNING, "server", "memory",
-			"see 'meerkatctl memory'; give the server more memory, or raise limits.memory",
-			"is at %lld %% of the limit of %lld MB, so %s",
-			(long long)(used * 100 / mk_memory_limit()), (long long)(mk_memory_limit() >> 20),
+		mk_check_report(c, MK_CHECK_WARNING, "server", "memory", advice,
+			"is near the limit of %lld MB, so %s", (long long)(limit >> 20),
 			mk_memory_pressure() == MK_MEMORY_FULL ? "further sessions are refused"
 				: "logins are slower");
 }

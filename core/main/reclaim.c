@@ -19,7 +19,8 @@
 
 #define WORKERS_MAX   256
 #define ROUND_USEC    500000
-#define WARN_USEC     (INT64_C(600) * 1000000)
+#define CGROUP_USEC   100000
+#define CALM_USEC     (INT64_C(600) * 1000000)     /* without a shortage, until the next one is logged */
 #define TRIM_USEC     1000000
 #define IN_VAIN_USEC  5000000          /* after a trim that freed little        */
 #define TRIM_REST     20               /* times as long as the last trim took   */
@@ -29,7 +30,7 @@ static struct request {
 	struct mk_wtimer timer;
 	_Atomic bool is_pending;
 } requests[WORKERS_MAX];
-static _Atomic mk_usec next_round, next_warning, next_trim;
+static _Atomic mk_usec next_round, next_warning, next_trim, next_cgroup;
 static uint32_t metric_resets;
 
 /* True for one caller when the time has come, which then moves to `later`. */
@@ -54,19 +55,34 @@ static void trim(struct mk_job *j, void *thread_data)
 	next_trim = began + rest + TRIM_REST * (mk_now_usec() - began);
 }
 
-static void trimmed(struct mk_job *j) { mk_free(j); }
+static void read_cgroup(struct mk_job *j, void *thread_data)
+{
+	(void)j, (void)thread_data;
+	mk_memory_read_cgroup();
+	mk_memory_measure();
+	next_cgroup = mk_now_usec() + CGROUP_USEC;
+}
+
+static void free_job(struct mk_job *j) { mk_free(j); }
+
+/* run has to set *next again. */
+static void submit_if_due(_Atomic mk_usec *next, void (*run)(struct mk_job *j, void *thread_data))
+{
+	struct mk_job *j;
+
+	if (!mk_app.serves || !take_turn(next, INT64_MAX))
+		return;
+	j = mk_alloc(sizeof *j);
+	*j = (struct mk_job){ .run = run, .done = free_job };
+	mk_pool_submit(mk_cmd_pool, j);
+}
 
 static void reclaim(struct mk_wtimer *t)
 {
 	mk_caches_shrink();
 	if (mk_memory_output_must_shrink())
 		mk_metric_bump(metric_resets, mk_stalled_reset_largest());
-	if (mk_app.serves && take_turn(&next_trim, INT64_MAX)) {
-		struct mk_job *j = mk_alloc(sizeof *j);
-
-		*j = (struct mk_job){ .run = trim, .done = trimmed };
-		mk_pool_submit(mk_cmd_pool, j);
-	}
+	submit_if_due(&next_trim, trim);
 	MK_CONTAINER(t, struct request, timer)->is_pending = false;
 }
 
@@ -77,9 +93,11 @@ static void on_request(struct mk_msg *m)
 
 static void on_measured(void)
 {
+	if (mk_memory_limit_is_from_cgroup())
+		submit_if_due(&next_cgroup, read_cgroup);
 	if (!mk_memory_is_short() || !mk_app.serves || !take_turn(&next_round, mk_self->now + ROUND_USEC))
 		return;
-	if (take_turn(&next_warning, mk_self->now + WARN_USEC))
+	if (mk_self->now >= atomic_exchange(&next_warning, mk_self->now + CALM_USEC))
 		mk_log(NULL, MK_WARN, "memory is short; 'meerkatctl memory' shows what uses it",
 			"used=%lld limit=%lld", (long long)mk_memory_measure(), (long long)mk_memory_limit());
 	mk_assert(mk_worker_count <= WORKERS_MAX);

@@ -30,7 +30,7 @@ static _Thread_local struct mk_list all;
 static void set_charges(struct mk_stalled *s, int64_t output_bytes, int64_t socket_bytes)
 {
 	mk_memory_count(MK_MEMORY_OUTPUT, output_bytes - s->output_bytes);
-	mk_memory_count(MK_MEMORY_SOCKETS, socket_bytes - s->socket_bytes);
+	mk_memory_count_unsent(socket_bytes - s->socket_bytes);
 	s->output_bytes = output_bytes;
 	s->socket_bytes = socket_bytes;
 }

@@ -99,9 +99,11 @@ COMMAND_AT(MK_CMD_ALL, memory, "memory", "GET /memory",
 	"Shows what the memory is used for, in bytes and in per cent of limits.memory.", NULL, NULL,
 	.result = "[use, bytes:int, percent:int]")
 {
-	int64_t total = mk_memory_measure(), known = 0;
+	int64_t total, known = 0;
 
 	UNUSED;
+	mk_memory_read_cgroup();
+	total = mk_memory_measure();
 	for (unsigned use = 0; use < MK_MEMORY_USES; use++)
 		known += memory_row(c, mk_memory_use_name(use), mk_memory_charged(use));
 	known += memory_row(c, "writes", mk_append_queued_bytes());
