@@ -111,8 +111,8 @@ int  mk_takeover_first_fd(void);       /* readable: it has ended; -1: it is this
 struct mk_said;
 /* In the old process, when no work is in progress: serialises all entities without changing them.
  * with_far: also clients who are shared with other nodes (cluster/proxy). Returns how many entities
- * were busy, and so are not packed as a whole. */
-int64_t mk_moving_pack(bool with_far);
+ * were busy, and so are not packed as a whole; or -MK_ELIMIT if the state exceeds max_bytes. */
+int64_t mk_moving_pack(bool with_far, int64_t max_bytes);
 /* Sends the packed state to the new process. Returns the number of entities, or -MK_E... if it did not
  * get them. */
 int64_t mk_moving_give(int to);

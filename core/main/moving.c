@@ -45,13 +45,16 @@ struct load {
 	size_t fds_n, fds_size;
 };
 
+/* For all files. They can outgrow the process, because each queue gets a copy of a shared stanza. */
+static _Atomic int64_t bytes_left;
+
 static bool write_record(struct load *l)
 {
 	struct head h = { (uint32_t)l->pack->n, l->word != MK_WORD_SLOTS ? l->pack->fds_n : 0 };
 	const struct iovec v[2] = { { &h, sizeof h }, { l->pack->p, l->pack->n } };
 	ssize_t n = (ssize_t)(sizeof h + l->pack->n);
 
-	if (pwritev(l->file, v, 2, l->end) != n)
+	if (atomic_fetch_sub(&bytes_left, n) < n || pwritev(l->file, v, 2, l->end) != n)
 		return false;
 	l->end += n;
 	return true;
@@ -86,7 +89,7 @@ static bool pack_one(struct mk_entity *e, void *arg)
 		mk_entity_stays_here(e);
 		l->left_out++;
 	}
-	return true;
+	return bytes_left >= 0;
 }
 
 static void pack_mine(struct mk_worker *w, void *arg)
@@ -136,17 +139,18 @@ static int give(const struct load *l, int to)
 enum { FAR, ENTITIES, SLOTS, KINDS };
 static struct load *packed[KINDS];
 
-int64_t mk_moving_pack(bool with_far)
+int64_t mk_moving_pack(bool with_far, int64_t max_bytes)
 {
 	int64_t busy = 0;
 
+	bytes_left = max_bytes;
 	packed[ENTITIES] = pack_all(MK_WORD_ENTITIES, with_far);
 	packed[SLOTS] = pack_all(MK_WORD_SLOTS, false);
 	/* This is packed last, since packing a proxied stream may still send frames. */
 	packed[FAR] = with_far ? pack_all(MK_WORD_FAR, true) : NULL;
 	for (unsigned i = 0; i < mk_worker_count; i++)
 		busy += packed[ENTITIES][i].busy;
-	return busy;
+	return bytes_left < 0 ? -MK_ELIMIT : busy;
 }
 
 static void free_packed(void)

@@ -22,6 +22,7 @@
 #include "base/cluster_ops.h"
 #include "base/log.h"
 #include "base/map.h"
+#include "base/memory.h"
 #include "check/monitor.h"
 #include "ctl/ctl.h"
 #include "loop/worker.h"
@@ -47,6 +48,8 @@
 #define TAKE_MS  10000                 /* for the new one to take over,         */
 #define PER_MS   10                    /* and a ms more for so many accounts    */
 #define END_MS   1000                  /* for the last output to clients */
+#define MEMORY_PERCENT 95              /* of the limit, for both processes      */
+#define MEMORY_ADVICE "give the server more memory, raise limits.memory, or restart it instead"
 
 static struct {
 	pid_t child;                   /* 0: no upgrade is under way            */
@@ -58,6 +61,7 @@ static struct {
 	bool is_over;                  /* the new one serves                    */
 	bool goes_on_as_node;          /* the new process continues as this node */
 	int64_t workers;               /* the new process's count, if it sent one */
+	int64_t spare_bytes;           /* of the memory limit, for the packed state */
 	bool is_strict;                /* it must lose no client and no room    */
 	struct mk_losses losses;
 } upgrade = { .fd = -1, .answer_to = -1 };
@@ -106,6 +110,23 @@ static int spawn(int fd, struct mk_diag *d)
 	return -MK_EIO;
 }
 
+static int check_memory(struct mk_diag *d)
+{
+	int64_t limit = mk_memory_limit(), new_process = mk_memory_measure(), needed;
+
+	/* The closer estimate can hold up the workers, so it is made only where it matters. */
+	if (new_process > limit / 4)
+		new_process = mk_memory_of_copy();
+	mk_memory_read_cgroup();
+	upgrade.spare_bytes = limit / 100 * MEMORY_PERCENT - mk_memory_measure() - new_process;
+	if (upgrade.spare_bytes >= 0)
+		return 0;
+	needed = limit - upgrade.spare_bytes / MEMORY_PERCENT * 100;
+	mk_diag_add(d, "an upgrade runs two processes, which need at least %lld MB, but the memory limit is "
+		"%lld MB; " MEMORY_ADVICE, (long long)(needed >> 20) + 1, (long long)(limit >> 20));
+	return -MK_ELIMIT;
+}
+
 static int may_begin(struct mk_diag *d)
 {
 	if (upgrade.child != 0) {
@@ -120,7 +141,7 @@ static int may_begin(struct mk_diag *d)
 			mk_app.config->backends[i].name);
 		return -MK_EINVAL;
 	}
-	return 0;
+	return check_memory(d);
 }
 
 static void say_key(int fd)
@@ -405,29 +426,32 @@ static void give_listener(void *arg, const char *address, uint16_t port, const i
 
 /*
  * Work that waits for a client or a timer does not finish while the workers are paused. So if an account is
- * busy, or a strict upgrade meets a login, the server runs for a moment and tries again. False: it does
- * not come to rest.
+ * busy, or a strict upgrade meets a login, the server runs for a moment and tries again. Returns why
+ * it has failed, or NULL.
  */
-static bool pack(void)
+static const char *pack(void)
 {
 	bool is_node = mk_app.config->cluster.name != NULL;
 	bool with_far = is_node && upgrade.workers == mk_worker_count;
 	mk_usec end = mk_now_usec() + REST_MS * INT64_C(1000);
 
 	for (int attempt = 1; rest_after_repairs(); attempt++) {
-		int64_t busy;
+		int64_t busy = 0;
 
 		mk_drain_sessions();
 		mk_journal_lend();
-		busy = !is_node || upgrade.goes_on_as_node ? mk_moving_pack(with_far) : 0;
+		if (!is_node || upgrade.goes_on_as_node)
+			busy = mk_moving_pack(with_far, upgrade.spare_bytes);
+		if (busy < 0)
+			return "the memory limit leaves no room for a copy of the sessions; " MEMORY_ADVICE;
 		mk_losses_count(true, with_far, &upgrade.losses);
 		if (attempt == PACKINGS || mk_now_usec() >= end ||
 		    (busy == 0 && !(upgrade.is_strict && has_any(&upgrade.losses))))
-			return true;
+			return NULL;
 		serve_again();
 		poll(NULL, 0, HUSH_MS);
 	}
-	return false;
+	return "storage, or a plugin, did not end in time what it was doing";
 }
 
 /* Peers must not look for this node's accounts elsewhere while it is replaced. */
@@ -447,6 +471,7 @@ static int64_t give_accounts(void)
 /* Why it could not be done, which may be in text; or NULL. */
 static const char *hand_over(struct mk_buf *text)
 {
+	const char *why;
 	int64_t n;
 
 	upgrade.has_begun = true;
@@ -458,8 +483,8 @@ static const char *hand_over(struct mk_buf *text)
 		mk_ctl_stop();
 	mk_app.ctl = false;
 	mk_drain_for_upgrade();
-	if (!pack())
-		return "storage, or a plugin, did not end in time what it was doing";
+	if ((why = pack()) != NULL)
+		return why;
 	if (upgrade.is_strict && has_any(&upgrade.losses)) {
 		say_refusal(&upgrade.losses, text);
 		return mk_buf_z(text);
