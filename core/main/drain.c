@@ -9,6 +9,7 @@
 #include <poll.h>
 
 #include "base/log.h"
+#include "base/memory.h"
 #include "loop/worker.h"
 #include "stream/stream.h"
 #include "base/ban.h"
@@ -136,7 +137,8 @@ static void stop_reading_clients(struct mk_worker *w, void *arg)
 /* A message that a peer acknowledges after the journal is frozen would be sent again at the next start. */
 void mk_drain_flush(int64_t limit_ms)
 {
-	if (has_peers()) {
+	/* Clients that log out meanwhile would take more memory than the stop's own batches. */
+	if (has_peers() || mk_memory_is_short()) {
 		mk_workers_call_together(stop_reading_clients, NULL);
 		settle();
 		/* A stream that was waiting for a job has been unblocked meanwhile. */

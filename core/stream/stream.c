@@ -31,7 +31,9 @@
 /* A login need not make room for a new client until it has taken no step for so long, or is so old. */
 #define STALLED_USEC 2000000
 #define LOGIN_USEC 10000000
-#define CLOSED_AT_ONCE 256             /* sessions, at a stop                   */
+#define CLOSED_MIN 4                   /* sessions in a batch, at a stop        */
+#define CLOSED_MAX 256
+#define CLOSE_BYTES (64 << 10)         /* for the presence that a session's end causes */
 
 static _Thread_local struct mk_list preauth;   /* oldest first              */
 static _Thread_local uint32_t preauth_n;
@@ -1003,12 +1005,12 @@ static void close_logins(const char *condition)
 
 static bool close_counted(struct mk_session *s, void *arg)
 {
-	unsigned *count = arg;
+	unsigned *left = arg;
 
 	if (s->flags & MK_SES_CLOSING)
 		return true;
 	close_session(s, "system-shutdown");
-	return ++*count < CLOSED_AT_ONCE;
+	return --*left > 0;
 }
 
 static bool stop_reading(struct mk_session *s, void *arg)
@@ -1023,23 +1025,31 @@ void mk_streams_stop_reading(void) { mk_sessions_each(mk_self, stop_reading, NUL
 
 static void do_nothing(struct mk_task *t) { (void)t; }
 
+/* The batches of all workers may take 2 % of the limit, which even a full server has left. */
+static unsigned closed_at_once(void)
+{
+	int64_t n = mk_memory_limit() / 50 / CLOSE_BYTES / mk_worker_count;
+
+	return n < CLOSED_MIN ? CLOSED_MIN : n > CLOSED_MAX ? CLOSED_MAX : (unsigned)n;
+}
+
 /* Each end fans out to contacts and rooms. If all of that were queued at once, it would take several times
  * the memory of the sessions. So a batch waits until the tasks of the previous one have run. */
 bool mk_streams_close_some(void)
 {
 	static _Thread_local struct mk_task barrier = { .run = do_nothing };
-	unsigned count = 0;
+	unsigned left = closed_at_once();
 
 	if (mk_list_linked(&barrier.node))
 		return true;
 	if (!is_ending)
 		close_logins("system-shutdown");
-	if (mk_tables()->sessions > CLOSED_AT_ONCE && !mk_tables()->is_closing) {
+	if (mk_tables()->sessions > left && !mk_tables()->is_closing) {
 		mk_tables()->is_closing = true;
 		mk_streams_stop_reading();
 	}
-	mk_sessions_each(mk_self, close_counted, &count);
-	if (count < CLOSED_AT_ONCE)
+	mk_sessions_each(mk_self, close_counted, &left);
+	if (left > 0)
 		return false;
 	mk_worker_run(&barrier);
 	return true;
