@@ -54,5 +54,6 @@ class MemoryGroup:
         """Bytes of the process, of the kernel's objects and of TCP buffers, without page cache."""
         stat = {name: int(value) for name, value in map(str.split, self.read("stat").splitlines())}
         if not self.is_v1:
-            return int(self.read("current")) - stat["file"]
-        return stat["rss"] + int(self.read("kmem.usage_in_bytes")) + int(self.read("kmem.tcp.usage_in_bytes"))
+            return int(self.read("current")) - stat["file"] + stat["shmem"]
+        kernel = int(self.read("kmem.usage_in_bytes")) + int(self.read("kmem.tcp.usage_in_bytes"))
+        return stat["rss"] + stat["shmem"] + kernel

@@ -49,9 +49,9 @@ class MemoryRecord:
     """The peak of the cgroup, and the server's own report at that time. Use it in `with`."""
 
     def __init__(self, server: Server, group: MemoryGroup) -> None:
-        self.server, self.group, self.peak = server, group, 0
+        self.server, self.group, self.before, self.peak = server, group, 0, 0
         self.uses: dict[str, int] = {}
-        self.lock, self.is_stopping = threading.Lock(), False
+        self.lock, self.asks_server = threading.Lock(), True
         self.is_over, self.thread = threading.Event(), threading.Thread(target=self.sample)
 
     def __enter__(self) -> "MemoryRecord":
@@ -63,22 +63,31 @@ class MemoryRecord:
         self.thread.join()
 
     def sample(self) -> None:
-        while not self.is_over.wait(0.05):
+        while not self.is_over.wait(0.05 if self.asks_server else 0.005):
             with self.lock:
                 if (now := self.group.unreclaimable()) > self.peak:
                     self.peak = now
-                    self.uses = {} if self.is_stopping else slow_readers.memory_uses(self.server)
+                    self.uses = slow_readers.memory_uses(self.server) if self.asks_server else {}
 
     def check(self, when: str) -> dict[str, bool]:
         uses = "".join(f", {use} {size >> 20}" for use, size in self.uses.items())
         return {f"memory {when}: at most {self.peak >> 20} MiB without page cache{uses}":
                 self.peak < self.group.limit}
 
-    def check_stop(self) -> dict[str, bool]:
-        """It raises if the server was killed."""
+    def reset(self) -> None:
+        """Starts a new peak. From now on, the server may be unable to answer."""
         with self.lock:
-            self.is_stopping, self.uses = True, {}
-            before = self.peak = self.group.unreclaimable()
+            self.asks_server, self.uses = False, {}
+            self.before = self.peak = self.group.unreclaimable()
+
+    def check_upgrade(self) -> dict[str, bool]:
+        self.reset()
+        run = self.server.ctl("upgrade", "--strict", check=False)
+        return self.check(f"in an upgrade, from {self.before >> 20} MiB") | {
+            f"upgrade: {run.stderr.strip() or 'done'}": run.returncode == 0 or "limits.memory" in run.stderr}
+
+    def check_stop(self) -> dict[str, bool]:
+        """Call reset() first. It raises if the server was killed."""
         began = time.monotonic()
         self.server.stop()
-        return self.check(f"in a stop of {time.monotonic() - began:.1f} s, from {before >> 20} MiB")
+        return self.check(f"in a stop of {time.monotonic() - began:.1f} s, from {self.before >> 20} MiB")

@@ -266,6 +266,20 @@ def test_a_stop_ends_more_sessions_than_one_batch_and_keeps_their_messages():
         reader.close()
 
 
+def test_a_small_server_stops_in_small_batches(make_server):
+    """Only sessions that end in batches are spared the presence of those that end before them."""
+    s = make_server({"limits": {"memory": "20MB"}})
+    account = s.account()
+    crowd = [log_in(s, account).available() for _ in range(8)]
+    for c in crowd:
+        c.settle(account.jid)
+    s.stop()
+    for c in crowd:
+        with pytest.raises(StreamError, match="system-shutdown"):
+            c.recv()
+        c.kill()
+
+
 def test_a_plugin_that_stops_releases_its_queues(limited):
     s = limited()
     with log_in(s, s.account(), "tcp+sm").available() as c:
@@ -274,3 +288,53 @@ def test_a_plugin_that_stops_releases_its_queues(limited):
         s.ctl("plugin", "stop", "sm")
         until(lambda: waiting(s) == 0)
     s.ctl("plugin", "start", "sm")
+
+
+@pytest.mark.simulated(only=True)
+def test_a_limit_above_the_machines_memory_is_reported(limited):
+    def findings(s):
+        return [f["status"] for f in s.ctl_json("check", "status") if f["subject"] == "limits.memory"]
+    assert findings(limited(memory="128MB")) == []
+    s = limited(memory="1000TB")
+    assert findings(s) == ["warning"]
+    s.wait_log("limits.memory is more than the cgroup or the machine has")
+
+
+@pytest.mark.simulated(only=True)
+def test_a_lasting_shortage_is_logged_once(make_server):
+    s = make_server({"limits": {"memory": "8MB"}})
+    with log_in(s, s.account()) as c:
+        for limit in ("8200KB", "8600KB", "9000KB"):        # so that the percentage changes
+            s.config["limits"]["memory"] = limit
+            s.write_config()
+            s.command("reload")
+            s.ctl_json("check", "status")
+            time.sleep(400)
+            for _ in range(8):
+                c.ping()
+    assert s.log().count("memory is short") == s.log().count("subject=memory") == 1
+
+
+@pytest.mark.simulated(only=True)
+def test_an_upgrade_is_refused_if_two_processes_do_not_fit(limited):
+    s = limited(memory="16MB")
+    with log_in(s, s.account()) as c:
+        for words in (["--dry-run"], []):
+            assert "the memory limit is 16 MB" in s.ctl("upgrade", *words, check=False).stderr
+        c.ping()
+
+
+@pytest.mark.simulated(only=True)
+def test_an_upgrade_is_given_up_if_the_copies_of_shared_stanzas_do_not_fit(limited):
+    s = limited()
+    account = s.account()
+    clients = [log_in(s, account, "tcp+sm").available() for _ in range(8)]
+    ids = flood(s, account, 5, type_="headline")
+    refusal = limited(memory="18MB").ctl("upgrade", "--dry-run", check=False).stderr
+    limited(memory=(int(re.search(r"at least (\d+) MB", refusal)[1]) + 1) * MB)
+    assert "no room for a copy of the sessions" in s.ctl("upgrade", check=False).stderr
+    limited().ctl("upgrade", "--strict")
+    for c in clients:
+        c.until(lambda e: e.get("id") == ids[-1])
+        c.ping()
+        c.close()
