@@ -157,14 +157,9 @@ static void check_file_limit(struct mk_check *c)
 
 static void check_memory(struct mk_check *c)
 {
-	int64_t limit = mk_memory_limit(), ceiling = mk_memory_ceiling();
+	int64_t limit = mk_memory_limit();
 	const char *advice;
 
-	if (limit > ceiling)
-		mk_check_report(c, MK_CHECK_WARNING, "server", "limits.memory",
-			"lower or remove limits.memory, and reload",
-			"is %lld MB, but the cgroup or the machine has only %lld MB, so the kernel may kill "
-			"the server", (long long)(limit >> 20), (long long)(ceiling >> 20));
 	mk_memory_read_cgroup();
 	/* The figure is in the advice, because a finding is logged again whenever its text changes. */
 	advice = mk_arena_printf(c->arena, "'meerkatctl memory' shows what uses %lld %% of it; give the "

@@ -124,10 +124,6 @@ void mk_app_set_limits(const struct mk_config *c)
 	struct rlimit r;
 
 	mk_memory_set_limits(l.memory_bytes, l.backlog_total_bytes);
-	if (l.memory_bytes > mk_memory_ceiling())
-		mk_log(NULL, MK_WARN, "limits.memory is more than the cgroup or the machine has; lower it, "
-			"or the kernel may kill the server", "limit=%lld available=%lld",
-			(long long)l.memory_bytes, (long long)mk_memory_ceiling());
 	if (l.preauth_total == 0 && getrlimit(RLIMIT_NOFILE, &r) == 0)
 		l.preauth_total = MIN((int64_t)r.rlim_cur / 5, mk_memory_limit() / 4 / MK_LOGIN_BYTES);
 	mk_limits_set(&l);

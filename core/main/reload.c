@@ -8,6 +8,7 @@
 #include "account/rights.h"
 #include "base/cluster_ops.h"
 #include "base/log.h"
+#include "base/memory.h"
 #include "check/monitor.h"
 #include "ctl/server.h"
 #include "domain/domain.h"
@@ -182,6 +183,9 @@ int mk_app_reload(unsigned how, struct mk_diag *d,
 	mk_app_share_certificates();
 	mk_app_warn_of_names(c, mk_app.tls);
 	mk_app_set_limits(c);
+	if (c->limits.memory_bytes != old->limits.memory_bytes && mk_memory_is_short())
+		mk_diag_add(d, "limits.memory: warning: the server uses %lld MB, so memory is short already",
+			(long long)(mk_memory_measure() >> 20));
 	if (c->watchdog_ms != old->watchdog_ms) {
 		mk_watchdog_stop();
 		if (c->watchdog_ms != 0)

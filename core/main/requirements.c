@@ -3,6 +3,7 @@
  */
 #include "main/requirements.h"
 
+#include "base/memory.h"
 #include "check/address.h"
 #include "conf/fill.h"
 #include "conf/ignored.h"
@@ -229,8 +230,19 @@ static void check_plugins(const struct mk_config *c, struct mk_check *report)
 	}
 }
 
+static void check_memory_limit(const struct mk_config *c, struct mk_check *report)
+{
+	int64_t limit = c->limits.memory_bytes, ceiling = limit != 0 ? mk_memory_ceiling() : 0;
+
+	if (limit > ceiling)
+		mk_check_report(report, MK_CHECK_WARNING, "config", "limits.memory", "lower or remove it",
+			"is %lld MB, but the cgroup or the machine has only %lld MB, so the kernel may kill "
+			"the server", (long long)(limit >> 20), (long long)(ceiling >> 20));
+}
+
 void mk_requirements_report(const struct mk_config *c, struct mk_check *report)
 {
+	check_memory_limit(c, report);
 	check_always_on(c, report);
 	check_plugins(c, report);
 	mk_config_each_ignored(c, report_ignored, report);

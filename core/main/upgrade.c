@@ -49,7 +49,6 @@
 #define PER_MS   10                    /* and a ms more for so many accounts    */
 #define END_MS   1000                  /* for the last output to clients */
 #define MEMORY_PERCENT 95              /* of the limit, for both processes      */
-#define MEMORY_ADVICE "give the server more memory, raise limits.memory, or restart it instead"
 
 static struct {
 	pid_t child;                   /* 0: no upgrade is under way            */
@@ -112,7 +111,8 @@ static int spawn(int fd, struct mk_diag *d)
 
 static int check_memory(struct mk_diag *d)
 {
-	int64_t limit = mk_memory_limit(), new_process = mk_memory_measure(), needed;
+	int64_t limit = mk_memory_limit(), new_process = mk_memory_measure();
+	long long needed_mb;
 
 	/* The closer estimate can hold up the workers, so it is made only where it matters. */
 	if (new_process > limit / 4)
@@ -121,9 +121,11 @@ static int check_memory(struct mk_diag *d)
 	upgrade.spare_bytes = limit / 100 * MEMORY_PERCENT - mk_memory_measure() - new_process;
 	if (upgrade.spare_bytes >= 0)
 		return 0;
-	needed = limit - upgrade.spare_bytes / MEMORY_PERCENT * 100;
+	needed_mb = ((limit - upgrade.spare_bytes / MEMORY_PERCENT * 100) >> 20) + 1;
+	/* The advice leaves room for the packed sessions, and for caches that grow with the limit. */
 	mk_diag_add(d, "an upgrade runs two processes, which need at least %lld MB, but the memory limit is "
-		"%lld MB; " MEMORY_ADVICE, (long long)(needed >> 20) + 1, (long long)(limit >> 20));
+		"%lld MB; raise it to %lld MB and reload, or restart the server instead", needed_mb,
+		(long long)(limit >> 20), needed_mb * 3 / 2);
 	return -MK_ELIMIT;
 }
 
@@ -443,7 +445,8 @@ static const char *pack(void)
 		if (!is_node || upgrade.goes_on_as_node)
 			busy = mk_moving_pack(with_far, upgrade.spare_bytes);
 		if (busy < 0)
-			return "the memory limit leaves no room for a copy of the sessions; " MEMORY_ADVICE;
+			return "the memory limit leaves no room for a copy of the sessions; "
+				"raise it and reload, or restart the server instead";
 		mk_losses_count(true, with_far, &upgrade.losses);
 		if (attempt == PACKINGS || mk_now_usec() >= end ||
 		    (busy == 0 && !(upgrade.is_strict && has_any(&upgrade.losses))))

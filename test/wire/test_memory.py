@@ -291,13 +291,17 @@ def test_a_plugin_that_stops_releases_its_queues(limited):
 
 
 @pytest.mark.simulated(only=True)
-def test_a_limit_above_the_machines_memory_is_reported(limited):
-    def findings(s):
-        return [f["status"] for f in s.ctl_json("check", "status") if f["subject"] == "limits.memory"]
-    assert findings(limited(memory="128MB")) == []
-    s = limited(memory="1000TB")
-    assert findings(s) == ["warning"]
-    s.wait_log("limits.memory is more than the cgroup or the machine has")
+def test_a_reload_warns_of_an_unsuitable_limit(limited):
+    def warning(limit):
+        s.config["limits"]["memory"] = limit
+        s.write_config()
+        return s.ctl("reload").stderr
+    s = limited()
+    assert warning("128MB") == ""
+    assert "memory is short already" in warning("8MB")
+    assert "the kernel may kill the server" in warning("1000TB")
+    assert "the kernel may kill the server" in s.ctl("check", "--local", check=False).stdout
+    s.wait_log("the kernel may kill the server")
 
 
 @pytest.mark.simulated(only=True)
@@ -320,7 +324,9 @@ def test_an_upgrade_is_refused_if_two_processes_do_not_fit(limited):
     s = limited(memory="16MB")
     with log_in(s, s.account()) as c:
         for words in (["--dry-run"], []):
-            assert "the memory limit is 16 MB" in s.ctl("upgrade", *words, check=False).stderr
+            refusal = s.ctl("upgrade", *words, check=False).stderr
+            assert "the memory limit is 16 MB" in refusal
+        limited(memory=int(re.search(r"to (\d+) MB", refusal)[1]) * MB).ctl("upgrade", "--strict")
         c.ping()
 
 
