@@ -214,16 +214,20 @@ void mk_entity_sort(struct mk_entity *e)
 struct later { struct mk_task task; struct mk_entity *entity; };
 
 static void release(struct mk_entity *e, bool has_waited);
+static void post_run(struct mk_parcel *p, struct mk_entity *e);
+
+static const struct mk_parcel_kind posts = { .run = post_run };
 
 /*
  * An account's stanzas are read before their cost is known, and dozens may wait here that each take
  * milliseconds. In consecutive turns they would delay every round trip of other users by that much.
+ * The same holds for the calls that those stanzas have posted to the account, such as a PEP item's fan-out.
  */
 static bool needs_rest(const struct mk_entity *e)
 {
 	const struct mk_parcel *p = MK_CONTAINER(e->queue->next, struct mk_parcel, task.node);
 
-	return p->session != NULL && p->cause == e->jid->bare_hash &&
+	return (p->session != NULL || p->kind == &posts) && p->cause == e->jid->bare_hash &&
 	       mk_budget_is_paced(p->cause, mk_self->now);
 }
 
@@ -336,8 +340,6 @@ static void post_run(struct mk_parcel *p, struct mk_entity *e)
 	mk_inst_leave(p->inst);
 	mk_parcel_free(p);
 }
-
-static const struct mk_parcel_kind posts = { .run = post_run };
 
 void mk_entity_post(struct mk_inst *i, const struct mk_jid *bare, mk_post_fn *fn,
 	void *data, void (*drop)(void *data))

@@ -94,7 +94,25 @@ def test_stanzas_that_were_read_before_the_debt_run_with_rests(make_server, conn
     r.busy.send("".join("<iq type='set' id='%d'><query xmlns='jabber:iq:roster'>"
                         "<item jid='u%d@meerkat.test'/></query></iq>" % (k, k) for k in range(10)))
     assert [r.busy.answer(str(k)).get("type") for k in range(10)] == ["result"] * 10
-    assert 0.1 < time.monotonic() - began < 0.3
+    assert 0.1 < time.monotonic() - began < 0.6
+
+
+@pytest.mark.simulated(only=True)
+def test_the_events_of_those_stanzas_are_sent_with_rests_too(make_server, connect):
+    """The events wait behind all the requests, and sending them is most of the work."""
+    r = Rivals(make_server, connect, 2)
+    pubsub = "<pubsub xmlns='http://jabber.org/protocol/pubsub'>%s</pubsub>"
+    for request in "<create node='n'/>", "<subscribe node='n' jid='%s'/>" % r.busy.jid:
+        assert r.busy.iq("set", pubsub % request).get("type") == "result"
+    time.sleep(1)
+    r.make_other_wait()
+    publish = pubsub % "<publish node='n'><item><x xmlns='urn:example'/></item></publish>"
+    r.busy.send("".join("<iq type='set' id='%d'>%s</iq>" % (k, publish) for k in range(10)))
+    times = []
+    for _ in range(10):
+        r.busy.until(lambda e: name(e) == "message")
+        times.append(time.monotonic())
+    assert 0.05 < times[-1] - times[0] < 0.6
 
 
 def test_without_a_share_nobody_is_delayed(make_server, connect):
