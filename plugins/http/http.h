@@ -81,9 +81,9 @@ extern const struct mk_http http_functions;
  * refused already (NULL then). */
 struct mk_http_req *http_req_new(struct conn *c, const char *head, size_t n, int *status_out);
 void http_req_free(struct mk_http_req **r);
-/* The whole answer as bytes in r->arena; or its head, for a body of length bytes (-1: in
- * chunks, -2: until the connection ends). */
+/* The whole answer, which lives as long as r. It overwrites the bytes of r->content. */
 struct mk_str http_req_render(struct mk_http_req *r);
+/* Its head, in r->arena, for a body of length bytes (-1: in chunks, -2: until the connection ends). */
 struct mk_str http_req_render_head(struct mk_http_req *r, int64_t length);
 /* The request's head for another node or region, in r->arena, with more fields at its end. Wipe it. */
 struct mk_str http_req_head_to_pass_on(const struct mk_http_req *r, const char *more);

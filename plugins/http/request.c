@@ -377,8 +377,9 @@ struct mk_str http_req_render(struct mk_http_req *r)
 
 	if (r->is_head || n == 0)
 		return head;
-	all = mk_arena_alloc(r->arena, head.n + n + 1);
+	/* In place, because the page faults of a copy of megabytes would hold up the worker. */
+	all = mk_buf_need(&r->content, head.n) - n;
+	memmove(all + head.n, all, n);
 	memcpy(all, head.p, head.n);
-	memcpy(all + head.n, r->content.p, n);
 	return (struct mk_str){ all, head.n + n };
 }
