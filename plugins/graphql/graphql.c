@@ -15,6 +15,7 @@
 #include "workarounds.h"
 
 #include <meerkat/check.h>
+#include <meerkat/fair.h>
 #include <meerkat/rate.h>
 #include <strings.h>
 
@@ -161,7 +162,7 @@ void run_done(struct run *x, bool is_stopping)
 	else if (x->is_stream && x->r.problem.code == NULL && !has_failed(x))
 		events_begin(x);
 	else
-		mk_job(x->inst, write_job, written, x);
+		mk_job_for(x->inst, x->asker.account, write_job, written, x);
 }
 
 /* ---- requests --------------------------------------------------------------------------- */
