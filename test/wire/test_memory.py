@@ -20,6 +20,8 @@ pytestmark = pytest.mark.simulated
 
 MB = 1 << 20
 LARGE = "x" * 100000
+needs_real_sizes = pytest.mark.skipif(mk.server.is_sanitized(mk.server.BUILD),
+                                      reason="a sanitizer changes the size of the process")
 
 
 @pytest.fixture(scope="module")
@@ -290,6 +292,7 @@ def test_a_plugin_that_stops_releases_its_queues(limited):
     s.ctl("plugin", "start", "sm")
 
 
+@needs_real_sizes
 @pytest.mark.simulated(only=True)
 def test_a_reload_warns_of_an_unsuitable_limit(limited):
     def warning(limit):
@@ -319,6 +322,7 @@ def test_a_lasting_shortage_is_logged_once(make_server):
     assert s.log().count("memory is short") == s.log().count("subject=memory") == 1
 
 
+@needs_real_sizes
 @pytest.mark.simulated(only=True)
 def test_an_upgrade_is_refused_if_two_processes_do_not_fit(limited):
     s = limited(memory="16MB")
@@ -330,6 +334,7 @@ def test_an_upgrade_is_refused_if_two_processes_do_not_fit(limited):
         c.ping()
 
 
+@needs_real_sizes
 @pytest.mark.simulated(only=True)
 def test_an_upgrade_is_given_up_if_the_copies_of_shared_stanzas_do_not_fit(limited):
     s = limited()
