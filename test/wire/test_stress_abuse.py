@@ -102,15 +102,17 @@ def test_the_events_of_those_stanzas_are_sent_with_rests_too(make_server, connec
     """The events wait behind all the requests, and sending them is most of the work."""
     r = Rivals(make_server, connect, 2)
     pubsub = "<pubsub xmlns='http://jabber.org/protocol/pubsub'>%s</pubsub>"
-    for request in "<create node='n'/>", "<subscribe node='n' jid='%s'/>" % r.busy.jid:
-        assert r.busy.iq("set", pubsub % request).get("type") == "result"
+    r.server.command("roster subscription", user=r.busy.bare, contact=r.other.bare, subscription="both")
+    create = "<create node='n'/>"
+    for c, request in (r.busy, create), (r.other, "<subscribe node='n' jid='%s'/>" % r.other.jid):
+        assert c.iq("set", pubsub % request, r.busy.bare).get("type") == "result"
     time.sleep(1)
     r.make_other_wait()
     publish = pubsub % "<publish node='n'><item><x xmlns='urn:example'/></item></publish>"
     r.busy.send("".join("<iq type='set' id='%d'>%s</iq>" % (k, publish) for k in range(10)))
     times = []
     for _ in range(10):
-        r.busy.until(lambda e: name(e) == "message")
+        r.other.until(lambda e: name(e) == "message")
         times.append(time.monotonic())
     assert 0.05 < times[-1] - times[0] < 0.6
 
