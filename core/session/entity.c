@@ -9,6 +9,7 @@
 #include "domain/claim.h"
 #include "loop/budget.h"
 #include "loop/cause.h"
+#include "loop/job.h"
 #include "session/backlog.h"
 #include "session/commit.h"
 #include "session/delivered.h"
@@ -341,6 +342,45 @@ static void post_run(struct mk_parcel *p, struct mk_entity *e)
 	mk_parcel_free(p);
 }
 
+/*
+ * A post from a job waits in the run queue, where the end of that job may pass it and close the entity. The
+ * post could not hold it then, and later requests would overtake its work. This keeps it open until the post
+ * has had its turn.
+ */
+struct keeper {
+	struct mk_msg msg;
+	struct mk_task task;
+	struct mk_jid *bare;
+	struct mk_entity *entity;
+};
+
+static void keeper_end(struct mk_task *t)
+{
+	struct keeper *k = MK_CONTAINER(t, struct keeper, task);
+
+	if (k->entity != NULL)
+		mk_entity_unkeep(k->entity);
+	mk_jid_unref(&k->bare);
+	mk_free(k);
+}
+
+static void keeper_begin(struct mk_msg *m)
+{
+	struct keeper *k = MK_CONTAINER(m, struct keeper, msg);
+
+	if ((k->entity = mk_entity_find(k->bare)) != NULL)
+		mk_entity_keep(k->entity);
+	mk_worker_run(&k->task);
+}
+
+static struct keeper *keeper_new(const struct mk_jid *bare)
+{
+	struct keeper *k = mk_alloc(sizeof *k);
+
+	*k = (struct keeper){ .msg.fn = keeper_begin, .task.run = keeper_end, .bare = mk_jid_ref(bare) };
+	return k;
+}
+
 void mk_entity_post(struct mk_inst *i, const struct mk_jid *bare, mk_post_fn *fn,
 	void *data, void (*drop)(void *data))
 {
@@ -357,8 +397,11 @@ void mk_entity_post(struct mk_inst *i, const struct mk_jid *bare, mk_post_fn *fn
 	p->post = fn;
 	p->data = data;
 	p->drop = drop;
-	p->dest.worker = mk_home_of(bare);
+	struct mk_worker *home = p->dest.worker = mk_home_of(bare);
+	struct keeper *keeper = mk_in_job() ? keeper_new(p->to) : NULL;
 	mk_parcel_send(p);
+	if (keeper != NULL)
+		mk_worker_post(home, &keeper->msg);
 }
 
 struct each_e { bool (*fn)(struct mk_entity *, void *); void *arg; };

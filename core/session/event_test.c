@@ -4,6 +4,7 @@
  * Three plugins of this file on real workers and a real pool (test_house.h). What a
  * handler does is in the stanza's id: "b:drop" makes plugin b drop it.
  */
+#include <unistd.h>
 #include "session/test_house.h"
 #include "base/ban.h"
 
@@ -221,6 +222,43 @@ static void test_what_comes_while_one_is_parked_waits_in_order(void **state)
 	stop(ia);
 	stop(ib);
 	stop(ic);
+}
+
+static enum mk_verdict posts_from_job(struct mk_inst *i, struct mk_ev_stanza *ev, struct mk_store *st)
+{
+	(void)st;
+	gate_pass();
+	mk_entity_post(i, ev->to, posted, "ed", NULL);
+	return MK_DONE;
+}
+static int posting_deliver(struct mk_inst *i)
+{
+	return mk_on_stanza_deliver_stored(i, 300, MK_M_MESSAGE, posts_from_job);
+}
+
+/* The worker then finds the post and the end of the job in its mailbox together. */
+static void let_the_job_end(void *arg)
+{
+	(void)arg;
+	gate_set(false);
+	usleep(100000);
+}
+
+static void test_a_post_from_a_job_finds_the_entity_that_the_job_held(void **state)
+{
+	struct mk_inst *ia = a(posting_deliver);
+	struct mk_stanza *s = stanza("<message to='offline@example.org' id='x'/>");
+	struct mk_jid *offline;
+
+	(void)state;
+	assert_int_equal(mk_jid_parsez("offline@example.org", &offline), 0);
+	gate_set(true);
+	mk_send(&s);
+	until(gate_waiting() == 1);
+	at_home(offline, let_the_job_end, NULL);
+	expect_trail("posted");
+	mk_jid_unref(&offline);
+	stop(ia);
 }
 
 /* Of many, each parked for as long as the scheduler likes. */
@@ -596,6 +634,7 @@ int main(void)
 		cmocka_unit_test(test_handlers_run_in_order_until_one_says_enough),
 		cmocka_unit_test(test_skipped_accounts_cost_no_call),
 		cmocka_unit_test(test_what_comes_while_one_is_parked_waits_in_order),
+		cmocka_unit_test(test_a_post_from_a_job_finds_the_entity_that_the_job_held),
 		cmocka_unit_test(test_jobs_do_not_change_the_order),
 		cmocka_unit_test(test_a_verdict_from_a_job_counts),
 		cmocka_unit_test(test_the_second_half_runs_at_home_and_decides),
