@@ -425,7 +425,9 @@ def test_contacts_whose_server_cannot_be_reached(make_server, connect):
     s.start()
     x = connect(a, server=s)
     x.send("<presence/>")
-    assert sorted(presences(settled(x)[0]), key=str) == sorted(
+    # The error comes when the attempt to connect has failed, which `settled` does not wait for.
+    got = [x.until(lambda e: name(e) == "presence") for _ in range(2)] + settled(x)[0]
+    assert sorted(presences(got), key=str) == sorted(
         [(x.jid, None), ("romeo@unreachable.example", "error")], key=str)
     x.send("<presence><show>away</show></presence>")
     assert presences(settled(x)[0]) == [(x.jid, None)]
