@@ -61,7 +61,8 @@ def test_a_session_that_resumes_beyond_a_split_misses_no_acknowledged_message(pa
         for _ in range(5):
             s.chat("cat/phone", "bob", None)
         s.resume("bob/phone", "a")
-        assert parts == 3 or s.devices["bob/phone"].sm_id == session
+        # In real time the device may have to log in instead. It must miss no message either way.
+        assert parts == 3 or not sim.is_active() or s.devices["bob/phone"].sm_id == session
         s.chat("ann/phone", "bob", "ack")
         s.heal()
         assert "msg-6" in s.seen.acked and s.seen.acked <= texts_at(s, "bob/phone")
