@@ -519,9 +519,10 @@ static uint64_t want_reserve(struct mk_store_backend *b)
 /* The result of a wait, for a call. Work that frees space goes ahead of rows that need this space. */
 static enum mk_store_status unless_freeing(const struct mk_store_backend *b, enum mk_store_status s)
 {
-	if (s != MK_STORE_OK && mk_reserve_allowed() == MK_RESERVE_ALL && mk_usage_is_full(b))
-		return MK_STORE_OK;
-	return s;
+	if (s == MK_STORE_OK || mk_reserve_allowed() != MK_RESERVE_ALL || !mk_usage_is_full(b))
+		return s;
+	mk_reserve_flush_for_command();
+	return MK_STORE_OK;
 }
 
 /* Under the lock: waits for the end of a batch, or a short while. False: the caller has to give up. */

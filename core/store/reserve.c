@@ -9,6 +9,8 @@
 #include "base/ban.h"
 
 static _Thread_local unsigned depth;
+/* The name of the running command, until the queued rows are flushed for it. */
+static _Thread_local const char *unflushed_command;
 static _Thread_local struct { bool is_writer, is_allowed; } batch;
 /* Of all threads. A command's work may go on in other jobs, for example at a room's home. */
 static _Atomic unsigned total_depth;
@@ -22,15 +24,26 @@ void mk_reserve_begin(void)
 void mk_reserve_end(void)
 {
 	mk_assert(depth > 0);
-	depth--;
+	if (--depth == 0)
+		unflushed_command = NULL;
 	total_depth--;
+}
+
+void mk_reserve_flush_for_command(void)
+{
+	const char *name = unflushed_command;
+
+	unflushed_command = NULL;
+	if (name != NULL && mk_append_flush_all(NULL) != MK_STORE_OK)
+		mk_log(NULL, MK_WARN, "storage is full, so a command does not see the rows that wait for "
+			"room; repeat it when they are written", "command=%s", name);
 }
 
 void mk_reserve_begin_command(const char *name)
 {
-	if (mk_storage_is_full() && mk_append_flush_all(NULL) != MK_STORE_OK)
-		mk_log(NULL, MK_WARN, "storage is full, so a command does not see the rows that wait for "
-			"room; repeat it when they are written", "command=%s", name);
+	unflushed_command = name;
+	if (mk_storage_is_full())
+		mk_reserve_flush_for_command();
 	mk_reserve_begin();
 }
 

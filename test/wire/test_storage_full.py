@@ -66,6 +66,18 @@ def test_users_chat_and_operators_make_room(full, connect):
     assert query(dora).bodies == ["first", "second", "third"]
 
 
+def test_a_purge_includes_the_queued_rows_that_fill_the_backend_during_the_command(make_server, connect):
+    s = make_server(start=False)
+    s.config["storage"] = {**storage(max_size="1MB"), "append_wait": "1s"}
+    s.start()
+    anna, bert = (connect(s.account(), server=s, presence="") for _ in range(2))
+    sent = 60                                  # more than one batch of 2 MB
+    for _ in range(sent):
+        talk(anna, bert, 1, os.urandom(20000).hex())
+    assert s.ctl_json("mam", "purge", anna.bare, 0)[0]["removed"] == sent
+    assert "a command does not see" not in s.log()
+
+
 def test_backup_copy_upgrade_and_stop_include_the_rows_that_wait(full, connect):
     s = full
     cleo, dora = (connect(account, server=s, presence="") for account in (s.cleo, s.dora))
