@@ -85,7 +85,7 @@ static int mk_adapter_open(const struct mk_config *c, struct mk_diag *d)
 	mk_exchange_start(c);
 	is_open = true;
 	mk_adapter_drain_begin(c->cluster.public_address);
-	mk_replicas_init();
+	mk_replicas_init(c->cluster.patience);
 	mk_message_replicas_init(c->cluster.copies);
 	mk_session_replicas_init(c->cluster.session_copies);
 	return 0;

@@ -15,7 +15,7 @@
 /* ---- life cycle -------------------------------------------------------------------- */
 
 /* Main thread, before the first set is registered. */
-void mk_replicas_init(void);
+void mk_replicas_init(int64_t patience);
 /* This worker stops: it frees its replicas, and sends nothing more. */
 void mk_replicas_worker_end(void);
 /* The workers are paused for an upgrade, so the peers must not wait for confirmations. Main thread. */
@@ -66,7 +66,7 @@ void mk_replicas_release(struct mk_replica *r);
 
 /*
  * task runs when the peer has confirmed all that this worker has sent to it so far, or is lost, or has been
- * silent for two seconds. Returns false, and runs nothing, if there is nothing to wait for: that includes a
+ * silent for too long. Returns false, and runs nothing, if there is nothing to wait for: that includes a
  * peer below 0, and one that is known to be silent. mk_list_remove(&w->task.node) cancels the wait.
  */
 struct mk_replica_wait { struct mk_task task; uint64_t seq; };

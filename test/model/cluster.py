@@ -61,19 +61,20 @@ def node_certificates():
 
 
 class ThreeNodes(OneServer):
-    """network: the model's Network, which says what is broken. Nodes are named as in cast.NODES."""
+    """network: the model's Network, which says what is broken. Nodes are named as in cast.NODES.
+    cluster: further settings of that section."""
 
     DOMAINS = []
 
-    def __init__(self, network, plugins, session_copies):
+    def __init__(self, network, plugins, cluster):
         self.network, self.machines = network, Machines(len(NODES))
         super().__init__("pgsql", plugins)
         self.members, self.proxies, self.sink_relays, self.via = {}, {}, [], {}
         self.restarts = dict.fromkeys(NODES, 0)      # how often each node must have restarted itself
         for name in NODES:
-            self._add_node(name, {**CLUSTER_PLUGINS, **plugins}, session_copies)
+            self._add_node(name, {**CLUSTER_PLUGINS, **plugins}, cluster)
 
-    def _add_node(self, name, plugins, session_copies):
+    def _add_node(self, name, plugins, cluster):
         k, db = NODES.index(name), database.shared("pgsql")
         server = self.members[name] = self._configure((DOMAIN, OTHER), "sqlite", plugins)
         server.name, server.inside = name, functools.partial(self.machines.inside, k)
@@ -85,7 +86,7 @@ class ThreeNodes(OneServer):
         ca, certificates = node_certificates()
         server.config["cluster"] = {
             "name": name, "address": addresses.pop(k), "seeds": addresses, "secret": Nodes.secret, "ca": ca,
-            "certificate": certificates[name], "session_copies": session_copies}
+            "certificate": certificates[name], **cluster}
         if sim.is_active():            # its machines share 127.0.0.1, where the event sink listens
             return
         server.config["cluster"]["patience"] = REAL_TIME_PATIENCE

@@ -54,9 +54,9 @@ def if_possible(step):
 
 
 class ClusterStory(BaseStory):
-    def __init__(self, session_copies=False, plugins=None, patience=TIMEOUT):
-        model = ClusterModel()
-        super().__init__(model, ThreeNodes(model.network, plugins or {}, session_copies), patience)
+    def __init__(self, session_copies=False, plugins=None, patience=TIMEOUT, cluster=None):
+        model, cluster = ClusterModel(), {"session_copies": session_copies, **(cluster or {})}
+        super().__init__(model, ThreeNodes(model.network, plugins or {}, cluster), patience)
         self.push_services += map(NodeProbe, self.deployment.nodes())
         self.session_copies, self.left_out = session_copies, []
         self.is_noticed = True   # the nodes have noticed all faults so far

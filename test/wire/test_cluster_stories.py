@@ -51,8 +51,10 @@ def test_a_subscription_that_is_made_during_a_split_stays(parts):
 
 
 @splits(2)
-def test_a_session_that_resumes_beyond_a_split_misses_no_acknowledged_message(parts):
-    with ClusterStory(session_copies=True) as s:
+@pytest.mark.parametrize("patience", [1, 3])
+def test_a_session_that_resumes_beyond_a_split_misses_no_acknowledged_message(parts, patience):
+    """Until its lease ends, b must send the device nothing that the replica lacks."""
+    with ClusterStory(session_copies=True, cluster={"patience": patience}) as s:
         for device, node in ("bob/phone", "b"), ("cat/phone", "b"), ("ann/phone", "a"):
             s.login(device, "legacy", True, node)
         s.check()
@@ -61,8 +63,7 @@ def test_a_session_that_resumes_beyond_a_split_misses_no_acknowledged_message(pa
         for _ in range(5):
             s.chat("cat/phone", "bob", None)
         s.resume("bob/phone", "a")
-        # In real time the device may have to log in instead. It must miss no message either way.
-        assert parts == 3 or not sim.is_active() or s.devices["bob/phone"].sm_id == session
+        assert parts == 3 or s.devices["bob/phone"].sm_id == session
         s.chat("ann/phone", "bob", "ack")
         s.heal()
         assert "msg-6" in s.seen.acked and s.seen.acked <= texts_at(s, "bob/phone")
