@@ -145,13 +145,17 @@ static const struct mistake mistakes[] = {
 	{ "server: { watchdog: 5 }\n", "m.yml:1:21: setting 'server.watchdog': expected a duration "
 	  "(such as 250ms, 10s, 5m, 2h, 90d), found '5'\n" },
 	{ "server: { watchdog: 5ms }\n", "m.yml:1:21: setting 'server.watchdog': 5ms is out of range "
-	  "(0|10ms..10m)\n" },
+	  "(0, or 10ms..10m)\n" },
 	{ "server: { shutdown: 5 minutes }\n", "m.yml:1:21: setting 'server.shutdown': expected a duration "
 	  "(such as 250ms, 10s, 5m, 2h, 90d), found '5 minutes'\n" },
 	{ "server: { shutdown: 99999999999999999999s }\n", "m.yml:1:21: setting 'server.shutdown': "
 	  "'99999999999999999999s' is too large\n" },
 	{ "limits: { stanza: 12XB }\n", "m.yml:1:19: setting 'limits.stanza': expected a size "
 	  "(such as 512, 64KB, 1MB, 2GB), found '12XB'\n" },
+	{ "limits: { memory: 1.5GB }\n", "m.yml:1:19: setting 'limits.memory': '1.5GB' is not a whole "
+	  "number; use a smaller unit\n" },
+	{ "limits: { memory: 1MB }\n", "m.yml:1:19: setting 'limits.memory': 1MB is out of range "
+	  "(0, or 8MB or more)\n" },
 	{ "limits: { stanza: 1023 }\n", "m.yml:1:19: setting 'limits.stanza': 1023 is out of range "
 	  "(1KB..16MB)\n" },
 	{ "limits: { stanza: 9999999999TB }\n", "m.yml:1:19: setting 'limits.stanza': '9999999999TB' "
@@ -268,7 +272,7 @@ static const struct mistake mistakes[] = {
 	  "m.yml:1:32: setting 'cluster.address': expected HOST:PORT, found 'here'\n"
 	  "m.yml:1:54: setting 'cluster.seeds': expected HOST:PORT, found 'h:0'\n" },
 	{ "shapers: { slow: { byte_rate: 10 } }\n", "m.yml:1:31: setting 'shapers.slow.byte_rate': "
-	  "10 is out of range (0|256..2GB)\n" },
+	  "10 is out of range (0, or 256..2GB)\n" },
 	/* all of them, not the first */
 	{ "log: { level: x, format: y }\nlimits: { depth: 1 }\n", "m.yml:1:15: setting 'log.level': "
 	  "expected one of error, warn, notice, info, debug, found 'x'\nm.yml:1:26: setting 'log.format': "
@@ -791,7 +795,7 @@ static void test_a_plugins_mistakes(void **state)
 		  "there is no 'fast' in section 'storage.backends'; did you mean 'fats'?\n" },
 		{ "x: { backend: fast }", "dir/p.yml:1:15: " P ".backend': there is no 'fast' in section "
 		  "'storage.backends'\n" },
-		{ "x: { retention: 1h }", "dir/p.yml:1:17: " P ".retention': 1h is out of range (1d..)\n" },
+		{ "x: { retention: 1h }", "dir/p.yml:1:17: " P ".retention': 1h is out of range (1d or more)\n" },
 	};
 	struct mk_arena *a = mk_arena_new();
 

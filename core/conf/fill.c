@@ -170,6 +170,33 @@ static int not_a_word(struct fill *f, const struct mk_conf_item *it,
 	              near != NULL ? "'?" : "");
 }
 
+static int out_of_range(struct fill *f, const struct mk_conf_item *it, const struct mk_node *n,
+	const char *shown)
+{
+	struct mk_buf range = { 0 };
+
+	for (const char *p = it->range; *p != '\0'; p++) {
+		if (strcmp(p, "..") == 0) {
+			mk_buf_addz(&range, " or more");
+			break;
+		}
+		if (*p == '|')
+			mk_buf_addz(&range, ", or ");
+		else
+			mk_buf_addc(&range, *p);
+	}
+	int r = refuse(f, it, n, "%s is out of range (%s)", shown, mk_buf_z(&range));
+	mk_buf_free(&range);
+	return r;
+}
+
+static bool has_fraction(const char *text)
+{
+	const char *point = text + strspn(text, "0123456789");
+
+	return point[0] == '.' && isdigit((unsigned char)point[1]);
+}
+
 static int set_number(struct fill *f, const struct mk_conf_item *it,
 	const struct mk_node *n, const char *text, void *field)
 {
@@ -180,6 +207,9 @@ static int set_number(struct fill *f, const struct mk_conf_item *it,
 	if (r == -MK_ELIMIT)
 		return refuse(f, it, n, "'%s' is too large",
 		              n != NULL ? mk_conf_shown(n, shown) : text);
+	if (r < 0 && n != NULL && it->type != MK_CONF_INT && has_fraction(text))
+		return refuse(f, it, n, "'%s' is not a whole number; use a smaller unit",
+		              mk_conf_shown(n, shown));
 	if (r < 0)
 		return wrong(f, it, n);
 	r = mk_conf_in_range(it->type, it->range, v);
@@ -187,8 +217,7 @@ static int set_number(struct fill *f, const struct mk_conf_item *it,
 		return refuse(f, it, n, "its range '%s' is wrong (a mistake in the plugin)",
 		              it->range);
 	if (r == 0)
-		return refuse(f, it, n, "%s is out of range (%s)",
-		              n != NULL ? mk_conf_shown(n, shown) : text, it->range);
+		return out_of_range(f, it, n, n != NULL ? mk_conf_shown(n, shown) : text);
 	memcpy(field, &v, sizeof v);
 	return 0;
 }
