@@ -139,11 +139,14 @@ void mk_tables_each(void (*fn)(void *arg, const struct mk_table_info *t), void *
 		return;
 	all = mk_alloc(((size_t)m->mask + 1) * sizeof *all);
 	for (uint32_t i = 0; i <= m->mask; i++)
-		if (m->slot[i] != NULL && map_named(m, m->slot[i]->table->name) == m->slot[i])
+		if (m->slot[i] != NULL)
 			all[n++] = m->slot[i];
 	qsort(all, n, sizeof *all, by_name);
-	for (uint32_t i = 0; i < n; i++)
-		fn(arg, all[i]);
+	for (uint32_t i = 0, next = 0; i < n; i = next) {
+		while (next < n && by_name(&all[i], &all[next]) == 0)
+			next++;
+		fn(arg, next == i + 1 ? all[i] : map_named(m, all[i]->table->name));
+	}
 	mk_free(all);
 }
 
