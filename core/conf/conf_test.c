@@ -795,7 +795,8 @@ static void test_a_plugins_mistakes(void **state)
 		  "there is no 'fast' in section 'storage.backends'; did you mean 'fats'?\n" },
 		{ "x: { backend: fast }", "dir/p.yml:1:15: " P ".backend': there is no 'fast' in section "
 		  "'storage.backends'\n" },
-		{ "x: { retention: 1h }", "dir/p.yml:1:17: " P ".retention': 1h is out of range (1d or more)\n" },
+		{ "x: { retention: 1h }",
+		  "dir/p.yml:1:17: " P ".retention': 1h is out of range (1d or more)\n" },
 	};
 	struct mk_arena *a = mk_arena_new();
 
