@@ -185,6 +185,7 @@
  *       mk_arena_wipe; mk_elem_each_attr, _remove_if, _render; mk_entity_is_held; mk_store_job_end;
  *       mk_service_each_stored; mk_cmd_goes_on, _progress, _warn, _none, _read_text.
  *       The compiler warns of the mk_on_* functions that are always refused.
+ *  1.69 cursor.h. Other headers mark their additions with "1.69".
  */
 #ifndef MK_ABI_H
 #define MK_ABI_H
@@ -194,7 +195,7 @@
 #include <stdint.h>
 
 #define MK_ABI_MAJOR     1u    /* changes when an old plugin can't run    */
-#define MK_ABI_MINOR     68u   /* grows with every addition               */
+#define MK_ABI_MINOR     69u   /* grows with every addition               */
 #ifndef MK_ABI_TARGET          /* oldest core minor the author needs      */
 #define MK_ABI_TARGET MK_ABI_MINOR
 #endif
