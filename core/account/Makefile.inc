@@ -1,6 +1,6 @@
 libcore_a_SOURCES += core/account/account.c core/account/account.h core/account/admin.c core/account/cache.c core/account/ended.c core/account/inner.h \
 	core/account/login.c core/account/quota.c core/account/quota.h \
-	core/account/move.c core/account/invalidate.c core/account/secret.c core/account/source.c core/account/suspend.c
+	core/account/export.c core/account/invalidate.c core/account/secret.c core/account/source.c core/account/suspend.c
 libcore_a_SOURCES += core/account/deadline.c core/account/removal.c core/account/removal.h
 libcore_a_SOURCES += core/account/each.c
 libcore_a_SOURCES += core/account/maker.c core/account/maker.h

@@ -5,7 +5,7 @@ libcore_a_SOURCES += core/main/app.c core/main/app.h core/main/by_hand.c core/ma
 	core/main/follow.c core/main/handover.c core/main/handover.h core/main/inside.h core/main/later.c \
 	core/main/listeners.c core/main/losses.c core/main/losses.h \
 	core/main/moving.c core/main/notify.c core/main/notify.h core/main/plugins.c \
-	core/main/offline.c core/main/program.c core/main/reload.c core/main/restart.c core/main/setup.c core/main/storage.c \
+	core/main/setup_storage.c core/main/program.c core/main/reload.c core/main/restart.c core/main/setup.c core/main/storage.c \
 	core/main/rejoin.c core/main/rejoin.h \
 	core/main/takeover.c core/main/restore.c core/main/restore.h core/main/restore_job.c \
 	core/main/upgrade.c core/main/wanted.c

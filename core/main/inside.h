@@ -184,7 +184,7 @@ char *mk_app_become_user(const struct mk_config *c);
  * types that are installed. */
 int mk_app_open_plugins(const struct mk_config *c, struct mk_diag *d);
 
-/* ---- offline.c ---------------------------------------------------------------------- */
+/* ---- setup_storage.c ---------------------------------------------------------------- */
 
 /* Reads the configuration and opens storage, unless that is done. 0, or -MK_E... with a line in d. */
 int  mk_offline_open(const char *conf_path, struct mk_diag *d);

@@ -2,7 +2,7 @@ libcore_a_SOURCES += core/stream/accept.c core/stream/admit.c core/stream/apart.
 	core/stream/busy.c core/stream/client.c core/stream/failure.c \
 	core/stream/input.c core/stream/link.c core/stream/output.c core/stream/pack.c core/stream/sasl.c \
 	core/stream/mongooseim.c core/stream/mongooseim.h core/stream/share.c core/stream/share.h \
-	core/stream/stream.c core/stream/stream.h core/stream/upgrade.c core/stream/xmlstream.c
+	core/stream/stream.c core/stream/stream.h core/stream/scram_keys.c core/stream/xmlstream.c
 libcore_a_SOURCES += core/stream/carry.c core/stream/carry.h core/stream/carry_entry.c core/stream/carry_home.c \
 	core/stream/carry_link.c core/stream/carry_login.c core/stream/relayed.c core/stream/relayed.h core/stream/sasl.h
 libcore_a_SOURCES += core/stream/alpn.c core/stream/alpn.h core/stream/settle.c

@@ -96,7 +96,7 @@ struct mk_login {
 	struct mk_sasl *sasl;          /* exchange going on                     */
 	struct mk_elem *sasl2;         /* <authenticate/>, in sasl's arena      */
 	struct mk_elem *success;       /* SASL2's, likewise, while a bind waits */
-	struct mk_upgrade *upgrade;    /* tasks before it, or NULL: upgrade.c   */
+	struct mk_upgrade *upgrade;    /* tasks before it, or NULL: scram_keys.c */
 	struct mk_stanza *bind_request;/* while a bind waits                    */
 	struct mk_str resource;        /* of a Bind 2 that waits; in sasl's arena */
 	char *from;                    /* of the header, or NULL                */
@@ -429,7 +429,7 @@ void mk_sasl_said(struct mk_stream *st);
 /* What mk_sasl_answer was asked for. */
 void mk_sasl_add_answers(struct mk_stream *st, struct mk_elem *success);
 
-/* upgrade.c */
+/* scram_keys.c */
 void mk_upgrade_features(const struct mk_stream *st, struct mk_buf *b);
 /* At home, of who has proved to know the password. true: mk_sasl2_finish follows once the tasks are
  * done that the client asked for. */

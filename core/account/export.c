@@ -1,5 +1,5 @@
 /*
- * account/move.c - export and import of accounts with their keys
+ * account/export.c - export and import of accounts with their keys
  */
 #include "account/inner.h"
 

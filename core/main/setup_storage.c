@@ -1,5 +1,5 @@
 /*
- * main/offline.c - storage for the commands that set up a cluster while the server is stopped
+ * main/setup_storage.c - storage for the commands that set up a cluster while the server is stopped
  *
  * `meerkatd --describe` runs them (describe.c), and a restore opens storage in the same way.
  * The process becomes the server's user first, so that the server can read the files that it writes, and the

@@ -1,5 +1,5 @@
 /*
- * stream/upgrade.c - SASL upgrade tasks (XEP-0480): SCRAM keys that an account does not have yet
+ * stream/scram_keys.c - SASL upgrade tasks (XEP-0480): SCRAM keys that an account does not have yet
  *
  * An account that is older than a hash function has no keys for it, and only the password could
  * make some. So a client that has proved to know it makes them, between the mechanism's last step
