@@ -2,7 +2,7 @@
 
 Each entry is a function of the model before the step, the step's name and its arguments. It returns whether
 the step would meet the fault. test_known_faults.py plays the entry's story, and expects it to fail.
-So whoever fixes a fault deletes its entry, and moves the story to test/wire/test_stories.py.
+So whoever fixes a fault deletes its entry, and moves the story to test/wire/messages/test_stories.py.
 `--meet NAME` runs seeds without an entry.
 """
 

@@ -25,7 +25,7 @@ def test_the_story_of_each_known_fault_fails(fault):
         pytest.skip("no simulation: " + launch.why_not_possible())
     failure = runner.failure_of(plot_of(fault), plugins={"offline": None} if fault is SAMPLE else None,
                                 patience=2)
-    assert failure, "it is fixed: delete it, and move its story to test/wire/test_stories.py"
+    assert failure, "it is fixed: delete it, and move its story to test/wire/messages/test_stories.py"
     assert re.match(fault.failure, str(failure))
 
 

@@ -28,7 +28,9 @@ class Part:
 
 
 def wire(*names: str, only: str = "") -> list[str]:
-    return [f"test/wire/test_{name}.py::{only}" for name in names]
+    root = Path(__file__).parents[2]
+    files = [next(root.glob(f"test/wire/**/test_{name}.py")) for name in names]
+    return [f"{file.relative_to(root)}::{only}" for file in files]
 
 
 PARTS = {

@@ -1,7 +1,7 @@
 """XMPP Compliance Suites (XEP-0479, those of 2023) at the level "advanced server": for each row what a
 client, a component or a server sees of it. How well each works is proved in the files of its name.
 
-    pytest -v test/wire/test_compliance.py      prints the matrix
+    pytest -v test/wire/clients/test_compliance.py      prints the matrix
 
 Core and Web need listeners of their own. IM, Mobile and A/V Calling are tried with the plugins that the
 default configuration enables, and `extdisco`, which needs the address of a TURN server."""

@@ -13,13 +13,13 @@ import mk.workarounds
 from mk import name
 from mk.server import BUILD, DOMAIN, STRANGE
 
-TEST = pathlib.Path(__file__).absolute().parent.parent
+TEST = pathlib.Path(__file__).absolute().parents[2]
 
 
 def marked_tests():
     """{workaround: a test that has its name in the mark `workaround`}"""
     found = {}
-    for path in sorted(TEST.glob("wire/test_*.py")):
+    for path in sorted(TEST.glob("wire/**/test_*.py")):
         for names, test in re.findall(r"(?s)\n@pytest\.mark\.workaround\((.*?)\).*?\ndef (\w+)",
                                       path.read_text()):
             found |= dict.fromkeys(re.findall(r'"(.*?)"', names), "%s::%s" % (path, test))

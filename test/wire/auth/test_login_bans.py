@@ -18,9 +18,10 @@ from mk.component import Component, listen
 from mk.fast import Device
 from mk.http import Http
 from mk.nodes import Nodes
+from mk.server import ROOT
 from mk.ws import WsClient
 
-FAIL2BAN = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", "etc", "fail2ban"))
+FAIL2BAN = os.path.join(ROOT, "etc", "fail2ban")
 OK, WRONG, BANNED = "ok", "not-authorized", "temporary-auth-failure"
 numbers = itertools.count(1)
 

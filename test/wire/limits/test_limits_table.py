@@ -4,7 +4,9 @@ import os
 import re
 import subprocess
 
-PAGE = os.path.join(os.path.dirname(__file__), "..", "..", "plugins", "LIMITS.md")
+from mk.server import ROOT
+
+PAGE = os.path.join(ROOT, "plugins", "LIMITS.md")
 
 
 def documented():

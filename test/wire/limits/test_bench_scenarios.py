@@ -12,7 +12,7 @@ import pytest
 
 import mk
 
-SCENARIOS = pathlib.Path(__file__).parent.parent / "bench" / "scenarios"
+SCENARIOS = pathlib.Path(__file__).parents[2] / "bench" / "scenarios"
 OPEN_REGISTRATION = {"host_types": {"people": {"plugins": {"register": {
     "registration": True, "password_min": 1, "per_address": 1000, "total": 1000}}}}}
 TINY = {"users": 4, "circle": 2, "arrival_rate": 1000, "domains": 2, "wait": 0, "repeats": 2,

@@ -17,12 +17,13 @@ from mk.backends import until
 from mk.console import Console
 from mk.nodes import Nodes
 from mk.pebble import Pebble
+from mk.server import ROOT
 
 DOMAIN = mk.server.DOMAIN
 ADA, PASSWORD = "ada@" + DOMAIN, "a long passphrase"
 MARKUP = "<img src=x onerror=alert(1)>"
 PROBLEMS = "warning", "error"
-PLUGINS = os.path.join(os.path.dirname(__file__), "..", "..", "plugins")
+PLUGINS = os.path.join(ROOT, "plugins")
 
 
 @pytest.fixture(scope="module")
