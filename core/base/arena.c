@@ -219,6 +219,23 @@ size_t mk_arena_bytes(const struct mk_arena *a)
 	return sum;
 }
 
+/* New chunks come before the first one or right behind it, so the rest of the list never changes. */
+size_t mk_arena_measure(const struct mk_arena *a, struct mk_arena_meter *m)
+{
+	if (a->chunks == NULL)
+		return 0;
+	for (const struct mk_chunk *c = a->chunks->next; c != m->counted; c = c->next)
+		m->bytes += c->size;
+	m->counted = a->chunks->next;
+	return m->bytes + a->chunks->size;
+}
+
+void mk_arena_poison(struct mk_arena *a)
+{
+	for (struct mk_chunk *c = a->chunks; c != NULL; c = c->next)
+		memset(c->data, 0xdb, c->size - HEAD);
+}
+
 void *mk_arena_alloc(struct mk_arena *a, size_t bytes)
 {
 	return memset(mk_arena_raw(a, bytes), 0, bytes);

@@ -71,7 +71,7 @@ const char *mk_memory_use_name(unsigned use)
 {
 	static const char *const names[MK_MEMORY_USES] = { [MK_MEMORY_QUEUES] = "queues",
 		[MK_MEMORY_OUTPUT] = "output", [MK_MEMORY_CACHES] = "caches", [MK_MEMORY_LOGINS] = "logins",
-		[MK_MEMORY_SOCKETS] = "sockets" };
+		[MK_MEMORY_SOCKETS] = "sockets", [MK_MEMORY_JOBS] = "jobs" };
 
 	return names[use];
 }
@@ -97,7 +97,8 @@ static void start(void)
 
 		snprintf(label, sizeof label, "use=\"%s\"", mk_memory_use_name(use));
 		metrics[use] = mk_metric_id("meerkat_memory_charged_bytes",
-			"Estimated memory of queues, output, caches, logins and sockets.", MK_GAUGE, label);
+			"Estimated memory of queues, output, caches, logins, sockets and jobs.", MK_GAUGE,
+			label);
 	}
 }
 
@@ -230,7 +231,8 @@ static int64_t process_bytes(void)
 	int64_t pages[COLUMNS];
 
 	if (statm_fd < 0 || pread(statm_fd, text, sizeof text - 1, 0) <= 0)
-		return waiting_bytes() + node.charged[MK_MEMORY_CACHES] + node.charged[MK_MEMORY_LOGINS];
+		return waiting_bytes() + node.charged[MK_MEMORY_CACHES] + node.charged[MK_MEMORY_LOGINS] +
+		       node.charged[MK_MEMORY_JOBS];
 	for (int k = 0; k < COLUMNS; k++)
 		pages[k] = strtoll(rest, &rest, 10);
 	return (pages[RESIDENT] - pages[OF_FILES]) * sysconf(_SC_PAGESIZE);

@@ -9,7 +9,7 @@
 #include <meerkat/memory.h>
 
 /* After enum mk_memory_use. Sockets are the kernel's memory, which a cgroup counts, too. */
-enum { MK_MEMORY_SOCKETS = MK_MEMORY_LOGINS + 1, MK_MEMORY_USES };
+enum { MK_MEMORY_SOCKETS = MK_MEMORY_LOGINS + 1, MK_MEMORY_JOBS, MK_MEMORY_USES };
 
 #define MK_SOCKET_BYTES 4096           /* of an idle connection in the kernel   */
 #define MK_LOGIN_BYTES (32 << 10)      /* of a TLS handshake and a SASL exchange */

@@ -51,7 +51,7 @@ static struct {
 	struct mk_list peers;
 	unsigned peer_n;
 	int listen_fd, wake_fd;
-	bool stop;
+	_Atomic bool stop;
 	_Atomic bool is_paused;        /* connections wait in the backlog       */
 	bool no_files;                 /* accepting failed: not again at once   */
 	char *path;
@@ -449,6 +449,8 @@ void mk_ctl_pause(bool is_paused)
 	if (ctl.wake_fd >= 0)
 		wake();
 }
+
+bool mk_ctl_is_stopping(void) { return ctl.stop; }
 
 void mk_ctl_stop(void)
 {

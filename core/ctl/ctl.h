@@ -35,6 +35,8 @@ void mk_ctl_pause(bool is_paused);
 /* What was asked for is finished and answered. Main thread, which then serves no
  * mk_main_call; before mk_commands_stop. */
 void mk_ctl_stop(void);
+/* Whether mk_ctl_stop waits for the running commands, or has returned. Any thread. */
+bool mk_ctl_is_stopping(void);
 
 /* Adds the process and the certificates to the metrics. Once, as mk_server is set. */
 void mk_ctl_metrics(void);

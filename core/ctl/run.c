@@ -6,6 +6,7 @@
  */
 #include "ctl/ctl.h"
 
+#include <poll.h>
 #include <stdlib.h>
 #include <meerkat/carry.h>
 #include <meerkat/move.h>
@@ -21,6 +22,7 @@
 #include "domain/domain.h"
 #include "loop/cause.h"
 #include "loop/job.h"
+#include "plugin/async.h"
 #include "route/nodes.h"
 #include "store/reserve.h"
 #include "route/limits.h"
@@ -210,6 +212,16 @@ static int run_command(const struct search *s, struct mk_cmd *c, struct mk_store
 	return r;
 }
 
+/* A change is not left half done merely because its caller has hung up. */
+static bool is_cancelled(const void *cmd)
+{
+	const struct mk_cmd *c = cmd;
+	struct pollfd caller = { .fd = c->connection };
+
+	return mk_ctl_is_stopping() || mk_inst_is_overdue(c->inst) ||
+	       (caller.fd >= 0 && mk_cmd_only_reads(c->command, c->args) && poll(&caller, 1, 0) > 0);
+}
+
 static json_t *run_here(const struct search *s, const struct mk_caller *from, struct mk_store *st)
 {
 	struct mk_cmd c;
@@ -224,8 +236,11 @@ static json_t *run_here(const struct search *s, const struct mk_caller *from, st
 	c.into = from->output != NULL ? &from->output->rows : NULL;
 	if (r == 0 && refuse_if_moving(&c) == 0) {
 		unsigned broadcasts = mk_rights_broadcast_count();
+		const struct mk_cancel outer = mk_cancel;
 
+		mk_cancel = (struct mk_cancel){ is_cancelled, &c };
 		r = run_command(s, &c, st);
+		mk_cancel = outer;
 		if (r < 0 && c.err == 0)
 			c.err = r;
 		/* When the caller has the answer, no node may still use the old password or right. */

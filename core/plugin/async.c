@@ -80,3 +80,10 @@ mk_usec mk_inst_deadline(const struct mk_inst *i)
 
 	return own != 0 && (all == 0 || own < all) ? own : all;
 }
+
+bool mk_inst_is_overdue(const void *inst)
+{
+	mk_usec deadline = inst != NULL ? mk_inst_deadline(inst) : atomic_load(&all_deadline);
+
+	return deadline != 0 && mk_now_usec() >= deadline;
+}

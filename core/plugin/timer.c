@@ -4,6 +4,7 @@
  * A timer lives on the worker that started it, in a list per worker, so that
  * those of an instance that stops are found. Periodic jobs tick on worker 0.
  */
+#include "plugin/async.h"
 #include "plugin/inst.h"
 
 #include <meerkat/fair.h>
@@ -136,7 +137,9 @@ static void own_run(struct mk_job *j, void *thread_data)
 {
 	struct own_job *o = MK_CONTAINER(j, struct own_job, job);
 
+	mk_cancel = (struct mk_cancel){ mk_inst_is_overdue, o->inst };
 	o->fn(o->inst, thread_data, o->data);
+	mk_cancel.is_due = NULL;
 	mk_store_job_end(thread_data);
 }
 static void own_done(struct mk_job *j)
@@ -292,7 +295,9 @@ static void every_run(struct mk_job *j, void *thread_data)
 {
 	struct mk_reg_every *e = MK_CONTAINER(j, struct mk_reg_every, job);
 
+	mk_cancel = (struct mk_cancel){ mk_inst_is_overdue, e->inst };
 	e->fn(e->inst, thread_data);
+	mk_cancel.is_due = NULL;
 	mk_store_job_end(thread_data);
 }
 static void every_done(struct mk_job *j)

@@ -285,7 +285,9 @@ static void job_run(struct mk_job *j, void *thread_data)
 
 	if (w != NULL)
 		mk_meter_begin(&meter, w);
+	mk_cancel = (struct mk_cancel){ mk_inst_is_overdue, r->inst };
 	r->err = r->stored_fn(r->inst, r, thread_data);
+	mk_cancel.is_due = NULL;
 	if (w != NULL)
 		mk_meter_end(&meter, w);
 	mk_store_job_end(thread_data);

@@ -237,9 +237,7 @@ static int catch_up_row(void *arg, struct mk_store *st, const struct mk_row *row
 
 	if (!mk_str_eqz(mk_value_str(&row->v[SERVICE]), c->service->name))
 		return 0;
-	struct mk_arena callers = mk_pages_begin(st);
 	enum mk_store_status s = carry_out(st, row->v, c->fn);
-	mk_pages_end(st, callers);
 	return s <= MK_STORE_NOTFOUND ? 0 : -MK_EAGAIN;
 }
 

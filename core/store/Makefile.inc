@@ -15,6 +15,8 @@ EXTRA_DIST += core/store/README.md \
 
 libcore_a_SOURCES += core/store/reserve.c core/store/reserve.h
 libcore_a_SOURCES += core/store/page.c core/store/page.h
+libcore_a_SOURCES += core/store/cursor.c core/store/cursor.h core/store/scratch.c core/store/scratch.h
+pkginclude_HEADERS += core/include/meerkat/cursor.h core/include/meerkat/status.h
 libcore_a_SOURCES += core/store/filter.c core/store/filter.h
 pkginclude_HEADERS += core/include/meerkat/row_filter.h
 pkginclude_HEADERS += core/include/meerkat/full.h

@@ -9,20 +9,18 @@
 
 #include <search.h>
 
+#include <meerkat/cursor.h>
 #include <meerkat/export.h>
 #include <meerkat/jid.h>
 
 #include "store/erase.h"
 #include "store/filter.h"
 #include "store/notes.h"
-#include "store/page.h"
 #include "store/reserve.h"
 #include "base/ban.h"
 
-#define PAGE 500
 #define HAND_OVER_BYTES (128 << 10)    /* that exist twice while linked rows are erased */
 #define EXPORT_FIRST 4                 /* rows of an export's first page        */
-#define EXPORT_MAX   64
 
 struct work {
 	struct mk_store *st;
@@ -32,22 +30,7 @@ struct work {
 	uint64_t rows;
 	int64_t until;                 /* erasure: newer rows of TIME tables stay; 0: none */
 	int result;
-	size_t page_bytes;             /* export: of the page so far            */
 };
-
-struct mk_arena mk_pages_begin(struct mk_store *st)
-{
-	MK_CHECK(st, MK_STORE_MAGIC);
-	struct mk_arena callers = st->arena;
-	mk_arena_init(&st->arena);
-	return callers;
-}
-
-void mk_pages_end(struct mk_store *st, struct mk_arena callers)
-{
-	mk_arena_fini(&st->arena);
-	st->arena = callers;
-}
 
 /* The lowest key of a user: it begins the walk over partitions (domain, user,
  * ...), whose other values nobody knows. */
@@ -61,48 +44,12 @@ static void lowest_key(const struct work *w, const struct mk_table_info *t, stru
 	}
 }
 
-static void key_copy(const struct mk_table_info *t, const struct mk_value *from,
-	struct mk_value *to, struct mk_arena *a)
-{
-	for (uint32_t i = 0; i < t->keys; i++) {
-		to[i] = from[i];
-		if (from[i].type != MK_INT)
-			to[i].as.b.p = mk_arena_strndup(a, from[i].as.b.p, from[i].as.b.n);
-	}
-}
-
-/* The same where a walk stands: outlives the job's arena, and what *keys had before. */
-static void key_keep(const struct mk_table_info *t, const struct mk_value *from,
-	struct mk_value *to, struct mk_arena **keys)
-{
-	struct mk_arena *next = mk_arena_new();
-
-	key_copy(t, from, to, next);
-	if (*keys != NULL)
-		mk_arena_free(keys);
-	*keys = next;
-}
+static int walked(const struct mk_cursor *c) { return c->status == MK_STORE_OK ? 0 : -MK_EIO; }
 
 static bool is_users(const struct work *w, const struct mk_row *row)
 {
 	return mk_str_eq(mk_value_str(&row->v[0]), w->domain) &&
 		mk_str_eq(mk_value_str(&row->v[1]), w->user);
-}
-
-static void export_whole(struct work *w, const struct mk_table_info *t, const struct mk_row *row)
-{
-	for (uint32_t i = 0; i < row->n; i++)
-		w->page_bytes += mk_value_str(&row->v[i]).n;
-	w->result = w->fn(w->arg, t->table, row);
-}
-
-/* The number of rows for the page after one of n rows: few if they are large. */
-static uint32_t next_page(struct work *w, uint32_t n)
-{
-	uint32_t limit = mk_page_limit(n, w->page_bytes);
-
-	w->page_bytes = 0;
-	return limit < EXPORT_MAX ? limit : EXPORT_MAX;
 }
 
 /* One row, with what it leads to. */
@@ -119,9 +66,9 @@ static void export_row(struct work *w, const struct mk_table_info *t, const stru
 		memcpy(whole, row->v, row->n * sizeof *whole);
 		l->take(whole, led.v);
 		led = (struct mk_row){ whole, row->n, row->version };
-		export_whole(w, t, &led);
+		w->result = w->fn(w->arg, t->table, &led);
 	} else if (s == MK_STORE_NOTFOUND) {
-		export_whole(w, t, row);
+		w->result = w->fn(w->arg, t->table, row);
 	} else {
 		w->result = -MK_EIO;
 	}
@@ -138,36 +85,21 @@ static bool range_of_user(const struct work *w, const struct mk_table_info *t,
 		return false;
 	for (uint32_t i = 0; t->table->columns[i].name != NULL; i++)
 		values[i] = strcmp(t->table->columns[i].name, name) == 0 ? mk_text(w->bare) : mk_absent();
-	*r = (struct mk_range){ .size = sizeof *r, .equals = values, .limit = PAGE };
+	*r = (struct mk_range){ .size = sizeof *r, .equals = values };
 	return true;
 }
 
 static void export_named(struct work *w, const struct mk_table_info *t)
 {
-	struct mk_value values[MK_COLUMNS_MAX], after[MK_COLUMNS_MAX], domain = mk_text(w->domain);
-	struct mk_rows rows = { .more = true };
-	struct mk_arena *keys = NULL;
-	struct mk_range r;
+	struct mk_value values[MK_COLUMNS_MAX], domain = mk_text(w->domain);
+	struct mk_cursor c = { .table = t->table, .partition = &domain, .equals = values };
 
-	if (!range_of_user(w, t, values, &r))
+	if (!range_of_user(w, t, values, &(struct mk_range){ 0 }))
 		return;
-	while (w->result == 0 && rows.more) {
-		enum mk_store_status s = mk_query(w->st, t->table, &domain, &r, &rows);
-		if (s == MK_STORE_NOTFOUND)
-			break;
-		if (s != MK_STORE_OK)
-			w->result = -MK_EIO;
-		for (uint32_t i = 0; w->result == 0 && i < rows.n; i++)
-			w->result = w->fn(w->arg, t->table, &rows.row[i]);
-		if (w->result != 0 || rows.n == 0 || t->keys == t->parts)
-			break;
-		key_keep(t, rows.row[rows.n - 1].v, after, &keys);
-		r.after = after + t->parts;
-		mk_store_job_end(w->st);
-	}
-	if (keys != NULL)
-		mk_arena_free(&keys);
-	mk_store_job_end(w->st);
+	MK_EACH_ROW(row, w->st, &c)
+		if ((w->result = w->fn(w->arg, t->table, row)) != 0)
+			return;
+	w->result = walked(&c);
 }
 
 static int compare_texts(const void *a, const void *b) { return strcmp(a, b); }
@@ -176,34 +108,23 @@ static int compare_texts(const void *a, const void *b) { return strcmp(a, b); }
 static int each_mixed_domain(struct mk_store *st, const struct mk_table_info *t,
 	int (*fn)(void *arg, struct mk_store *st, struct mk_str domain), void *arg)
 {
-	struct mk_arena callers = mk_pages_begin(st), *keys = NULL;
-	struct mk_value key[MK_COLUMNS_MAX], *after = NULL;
-	struct mk_rows rows = { .more = true };
-	enum mk_store_status s = MK_STORE_OK;
+	/* If the partition is the domain, its other rows can be skipped. */
+	struct mk_cursor c = { .table = t->table, .first_of_partitions = t->parts == 1, .must_finish = true };
 	void *seen = NULL;
 	int result = 0;
 
-	while (rows.more &&
-	       (s = mk_scan_after_partition(st, t, MK_STR_NONE, after, PAGE, &rows)) == MK_STORE_OK &&
-	       rows.n != 0) {
-		for (uint32_t k = 0; k < rows.n; k++) {
-			struct mk_str domain = mk_value_str(&rows.row[k].v[0]);
-			char *name = mk_strndup(domain.p, domain.n);
-			char **kept = tsearch(name, &seen, compare_texts);
-			mk_assert(kept != NULL);
-			int r = *kept == name ? fn(arg, st, domain) : 0;
-			result = result < 0 ? result : r;
-			if (*kept != name)
-				mk_free(name);
-		}
-		key_keep(t, rows.row[rows.n - 1].v, key, &keys);
-		after = key;
-		mk_store_job_end(st);
+	MK_EACH_ROW(row, st, &c) {
+		struct mk_str domain = mk_value_str(&row->v[0]);
+		char *name = mk_strndup(domain.p, domain.n);
+		char **kept = tsearch(name, &seen, compare_texts);
+		mk_assert(kept != NULL);
+		int r = *kept == name ? fn(arg, st, domain) : 0;
+		result = result < 0 ? result : r;
+		if (*kept != name)
+			mk_free(name);
 	}
 	tdestroy(seen, mk_free);
-	mk_arena_free(&keys);
-	mk_pages_end(st, callers);
-	return result < 0 || s == MK_STORE_OK ? result : -MK_EIO;
+	return result < 0 ? result : walked(&c);
 }
 
 int mk_store_each_domain(struct mk_store *st, const struct mk_table *t,
@@ -213,7 +134,7 @@ int mk_store_each_domain(struct mk_store *st, const struct mk_table *t,
 
 	if (found != NULL && !(found->backend->caps & MK_CAP_KEY_ORDER))
 		return each_mixed_domain(st, found, fn, arg);
-	struct mk_arena callers = mk_pages_begin(st);
+	struct mk_scratch scratch;
 	struct mk_value key[MK_COLUMNS_MAX], *after = NULL;
 	struct mk_buf domain = { 0 };
 	struct mk_table_info info;
@@ -222,6 +143,7 @@ int mk_store_each_domain(struct mk_store *st, const struct mk_table *t,
 	int result = 0, r;
 
 	mk_table_measure(t, &info);
+	mk_scratch_begin(st, &scratch);
 	while ((s = mk_scan(st, t, MK_STR_NONE, after, 1, &rows)) == MK_STORE_OK && rows.n != 0) {
 		domain.n = 0;
 		mk_buf_add(&domain, rows.row[0].v[0].as.b.p, rows.row[0].v[0].as.b.n);
@@ -234,7 +156,7 @@ int mk_store_each_domain(struct mk_store *st, const struct mk_table *t,
 		after = key;
 	}
 	mk_buf_free(&domain);
-	mk_pages_end(st, callers);
+	mk_scratch_end(st, &scratch);
 	return result < 0 || s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? result : -MK_EIO;
 }
 
@@ -242,37 +164,6 @@ int mk_store_each_row(struct mk_store *st, const struct mk_table *t,
 	int (*fn)(void *arg, struct mk_store *st, const struct mk_row *row), void *arg)
 {
 	return mk_each_row_where(st, t, MK_STR_NONE, NULL, fn, arg);
-}
-
-int mk_each_row_where(struct mk_store *st, const struct mk_table *t, struct mk_str domain,
-	const struct mk_row_filter *f, int (*fn)(void *arg, struct mk_store *st, const struct mk_row *row),
-	void *arg)
-{
-	if (!mk_filter_is_valid(f, t))
-		return -MK_EINVAL;
-	struct mk_filter_walk walk = { .table = t, .domain = domain, .filter = f };
-	struct mk_arena callers = mk_pages_begin(st), *keys = NULL;
-	struct mk_value key[MK_COLUMNS_MAX], *after = NULL;
-	struct mk_rows rows = { .more = true };
-	enum mk_store_status s = MK_STORE_OK;
-	struct mk_table_info info;
-	uint32_t limit = MK_PAGE_FIRST;
-	int r = 0;
-
-	mk_table_measure(t, &info);
-	while (r == 0 && rows.more && (s = mk_filter_page(st, &walk, after, limit, &rows)) == MK_STORE_OK &&
-	       rows.n != 0) {
-		for (uint32_t k = 0; k < rows.n && r == 0; k++)
-			if (mk_filter_selects(f, &rows.row[k]))
-				r = fn(arg, st, &rows.row[k]);
-		limit = mk_page_after(&rows);
-		key_keep(&info, rows.row[rows.n - 1].v, key, &keys);
-		after = key;
-		mk_store_job_end(st);
-	}
-	mk_arena_free(&keys);
-	mk_pages_end(st, callers);
-	return r < 0 || s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? r : -MK_EIO;
 }
 
 struct erasing { struct work *w; const struct mk_table *table; struct mk_range range; };
@@ -303,52 +194,35 @@ static void erase_named(struct work *w, const struct mk_table_info *t)
 	     ? erase_in_domain(&e, w->st, w->domain)
 	     : mk_store_each_domain(w->st, t->table, erase_in_domain, &e)) < 0)
 		w->result = -MK_EIO;
-	mk_store_job_end(w->st);
 }
 
 static void export_owned(void *arg, const struct mk_table_info *t)
 {
 	struct work *w = arg;
 	struct mk_value key[MK_COLUMNS_MAX];
-	struct mk_arena *keys = NULL;
-	struct mk_row row;
-	struct mk_rows rows = { .more = true };
-	uint32_t limit = EXPORT_FIRST;
-	enum mk_store_status s;
+	struct mk_cursor c = { .table = t->table, .partition = key, .first_page = EXPORT_FIRST };
+	struct mk_row lowest;
 
 	if (w->result != 0 || !(t->table->flags & MK_TABLE_OWNED))
 		return;
 	lowest_key(w, t, key);
-	/* A scan goes on after a key: the very first may be a row itself. */
-	s = mk_get(w->st, t->table, key, &row);
-	if (s == MK_STORE_OK)
-		export_row(w, t, &row);
-	else if (s != MK_STORE_NOTFOUND)
-		w->result = -MK_EIO;
-	rows.more = t->keys > 2;
-	while (w->result == 0 && rows.more) {
-		struct mk_range rest = { .size = sizeof rest, .after = key + 2, .limit = limit };
-		mk_store_job_end(w->st);
-		/* Only a table with several partitions for a user is sure to have key order. */
-		if ((t->parts == 2 ? mk_query(w->st, t->table, key, &rest, &rows)
-		     : mk_scan(w->st, t->table, w->domain, key, limit, &rows)) != MK_STORE_OK) {
+	/* Only a table with several partitions for a user is sure to have key order. */
+	if (t->parts > 2) {
+		/* A scan goes on after a key: the very first may be a row itself. */
+		enum mk_store_status s = mk_get(w->st, t->table, key, &lowest);
+		if (s == MK_STORE_OK)
+			export_row(w, t, &lowest);
+		else if (s != MK_STORE_NOTFOUND)
 			w->result = -MK_EIO;
-			break;
-		}
-		for (uint32_t i = 0; i < rows.n && w->result == 0; i++) {
-			if (!is_users(w, &rows.row[i])) {
-				rows.more = false;
-				break;
-			}
-			export_row(w, t, &rows.row[i]);
-		}
-		limit = next_page(w, rows.n);
-		if (rows.more && rows.n > 0)
-			key_keep(t, rows.row[rows.n - 1].v, key, &keys);
+		c = (struct mk_cursor){ .table = t->table, .domain = w->domain, .after = key };
 	}
-	if (keys != NULL)
-		mk_arena_free(&keys);
-	mk_store_job_end(w->st);
+	MK_EACH_ROW(row, w->st, &c) {
+		if (w->result != 0 || !is_users(w, row))
+			break;
+		export_row(w, t, row);
+	}
+	if (w->result == 0)
+		w->result = walked(&c);
 }
 
 static void export_table(void *arg, const struct mk_table_info *t)
@@ -368,10 +242,8 @@ int mk_store_read_owned(struct mk_store *st, const struct mk_jid *user,
 {
 	struct work w = { .st = st, .domain = mk_jid_domain(user), .user = mk_jid_local(user),
 		.fn = fn, .arg = arg };
-	struct mk_arena callers = mk_pages_begin(st);
 
 	mk_tables_each(export_owned, &w);
-	mk_pages_end(st, callers);
 	return w.result;
 }
 
@@ -384,60 +256,31 @@ int mk_store_export(struct mk_store *st, const struct mk_jid *user,
 	/* What was said a moment ago is the user's, too. */
 	if (mk_append_flush_all(user) != MK_STORE_OK)
 		return -MK_EAGAIN;
-	struct mk_arena callers = mk_pages_begin(st);
 	mk_tables_each(export_table, &w);
-	mk_pages_end(st, callers);
 	return w.result;
+}
+
+static int export_each(const struct mk_export *e, struct mk_cursor c, mk_export_fn *fn)
+{
+	int r;
+
+	MK_EACH_ROW(row, e->st, &c)
+		if ((r = fn(e, row)) != 0)
+			return r;
+	return walked(&c);
 }
 
 int mk_export_each_partition(const struct mk_export *e, const struct mk_table *t, mk_export_fn *fn)
 {
-	struct mk_arena callers = mk_pages_begin(e->st), *keys = NULL;
-	struct mk_value key[MK_COLUMNS_MAX], *after = NULL;
-	const struct mk_str domain = mk_jid_domain(e->user);
-	enum mk_store_status s = MK_STORE_OK;
-	struct mk_table_info info;
-	struct mk_row row;
-	int r = 0;
-
-	mk_table_measure(t, &info);
-	while (r == 0 && (s = mk_scan_partition(e->st, t, domain, after, &row)) == MK_STORE_OK) {
-		r = fn(e, &row);
-		key_keep(&info, row.v, key, &keys);
-		after = key;
-		mk_store_job_end(e->st);
-	}
-	if (keys != NULL)
-		mk_arena_free(&keys);
-	mk_pages_end(e->st, callers);
-	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? r : -MK_EIO;
+	return export_each(e, (struct mk_cursor){ .table = t, .domain = mk_jid_domain(e->user),
+		.first_of_partitions = true }, fn);
 }
 
 int mk_export_each_row(const struct mk_export *e, const struct mk_table *t, const struct mk_value *partition,
 	const struct mk_range *r, mk_export_fn *fn)
 {
-	struct mk_arena callers = mk_pages_begin(e->st), *keys = NULL;
-	struct mk_range page = { .size = sizeof page, .after = r->after, .before = r->before,
-		.equals = r->equals, .limit = EXPORT_MAX };
-	struct mk_value key[MK_COLUMNS_MAX];
-	struct mk_rows rows = { .more = true };
-	enum mk_store_status s = MK_STORE_OK;
-	struct mk_table_info info;
-	int err = 0;
-
-	mk_table_measure(t, &info);
-	while (err == 0 && rows.more && (s = mk_query(e->st, t, partition, &page, &rows)) == MK_STORE_OK &&
-	       rows.n != 0) {
-		for (uint32_t k = 0; k < rows.n && err == 0; k++)
-			err = fn(e, &rows.row[k]);
-		key_keep(&info, rows.row[rows.n - 1].v, key, &keys);
-		page.after = key + info.parts;
-		mk_store_job_end(e->st);
-	}
-	if (keys != NULL)
-		mk_arena_free(&keys);
-	mk_pages_end(e->st, callers);
-	return s == MK_STORE_OK || s == MK_STORE_NOTFOUND ? err : -MK_EIO;
+	return export_each(e, (struct mk_cursor){ .table = t, .partition = partition, .after = r->after,
+		.before = r->before, .equals = r->equals }, fn);
 }
 
 /* The row that leads to this one, if there is one, from now on stands alone. */
@@ -464,31 +307,6 @@ static enum mk_store_status hand_over(struct work *w, const struct mk_table_info
 	return s;
 }
 
-/* hand_over for a page. A full backend has no room for all copies, so rows are deleted along the way. */
-static enum mk_store_status hand_over_page(struct work *w, const struct mk_table_info *t,
-	const struct mk_rows *rows, size_t *copied)
-{
-	enum mk_store_status s = MK_STORE_OK;
-
-	for (uint32_t i = 0; s == MK_STORE_OK && i < rows->n; i++) {
-		const struct mk_value *v = rows->row[i].v;
-
-		if (*copied >= HAND_OVER_BYTES) {
-			struct mk_range earlier = { .size = sizeof earlier, .before = v + t->parts };
-			uint64_t n = 0;
-
-			s = mk_delete_range(w->st, t->table, v, &earlier, &n);
-			w->rows += n;
-			*copied = 0;
-		}
-		if (s == MK_STORE_OK)
-			s = hand_over(w, t, mk_table_link(t->table), &rows->row[i]);
-		for (uint32_t c = t->keys; c < t->columns; c++)
-			*copied += mk_value_str(&v[c]).n;
-	}
-	return s;
-}
-
 enum mk_store_status mk_store_hand_over(struct mk_store *st, const struct mk_table_info *t,
 	const struct mk_value *row)
 {
@@ -498,32 +316,30 @@ enum mk_store_status mk_store_hand_over(struct mk_store *st, const struct mk_tab
 		: MK_STORE_OK;
 }
 
-/* Before its rows are erased. */
+/* Before its rows are erased. A full backend has no room for all copies, so rows go along the way. */
 static enum mk_store_status erase_links(struct work *w, const struct mk_table_info *t,
 	const struct mk_value *partition, const struct mk_value *before)
 {
-	struct mk_range r = { .size = sizeof r, .before = before, .limit = MK_PAGE_FIRST };
-	struct mk_rows rows = { .more = true };
+	struct mk_cursor c = { .table = t->table, .partition = partition, .before = before,
+		.must_finish = true };
 	enum mk_store_status s = MK_STORE_OK;
-	struct mk_value after[MK_COLUMNS_MAX];
-	struct mk_arena *keys = NULL;
 	size_t copied = 0;
 
-	while (s == MK_STORE_OK && rows.more) {
-		s = mk_query(w->st, t->table, partition, &r, &rows);
-		if (s == MK_STORE_OK)
-			s = hand_over_page(w, t, &rows, &copied);
-		if (s != MK_STORE_OK || rows.n == 0 || t->keys == t->parts)
-			break;
-		key_keep(t, rows.row[rows.n - 1].v, after, &keys);
-		r.after = after + t->parts;
-		r.limit = mk_page_after(&rows);
-		if (t->parts == 2)             /* of more, partition is of the arena */
-			mk_store_job_end(w->st);
+	MK_EACH_ROW(row, w->st, &c) {
+		if (copied >= HAND_OVER_BYTES) {
+			struct mk_range earlier = { .size = sizeof earlier, .before = row->v + t->parts };
+			uint64_t n = 0;
+
+			s = mk_delete_range(w->st, t->table, row->v, &earlier, &n);
+			w->rows += n;
+			copied = 0;
+		}
+		if (s != MK_STORE_OK || (s = hand_over(w, t, mk_table_link(t->table), row)) != MK_STORE_OK)
+			return s;
+		for (uint32_t k = t->keys; k < t->columns; k++)
+			copied += mk_value_str(&row->v[k]).n;
 	}
-	if (keys != NULL)
-		mk_arena_free(&keys);
-	return s;
+	return c.status;
 }
 
 static void erase_partition(struct work *w, const struct mk_table_info *t,
@@ -545,29 +361,24 @@ static void erase_table(void *arg, const struct mk_table_info *t)
 {
 	struct work *w = arg;
 	struct mk_value key[MK_COLUMNS_MAX];
-	struct mk_rows rows;
+	struct mk_cursor others = { .table = t->table, .domain = w->domain, .after = key,
+		.first_of_partitions = true, .must_finish = true };
 
 	if (!(t->table->flags & MK_TABLE_OWNED)) {
 		erase_named(w, t);
 		return;
 	}
 	lowest_key(w, t, key);
-	int before = w->result;        /* one table's failure stops no other   */
-	w->result = 0;
 	erase_partition(w, t, key);
-	while (w->result == 0 && t->parts > 2) {
-		if (mk_scan(w->st, t->table, w->domain, key, 1, &rows) != MK_STORE_OK) {
-			w->result = -MK_EIO;
+	if (t->parts == 2)
+		return;
+	MK_EACH_ROW(row, w->st, &others) {
+		if (!is_users(w, row))
 			break;
-		}
-		if (rows.n == 0 || !is_users(w, &rows.row[0]))
-			break;
-		erase_partition(w, t, rows.row[0].v);
-		mk_store_job_end(w->st);
+		erase_partition(w, t, row->v);
 	}
-	if (w->result == 0)
-		w->result = before;
-	mk_store_job_end(w->st);
+	if (others.status != MK_STORE_OK)
+		w->result = -MK_EIO;
 }
 
 static void erase_owned(void *arg, const struct mk_table_info *t)
@@ -579,10 +390,8 @@ static void erase_owned(void *arg, const struct mk_table_info *t)
 int mk_store_erase_owned(struct mk_store *st, const struct mk_jid *user)
 {
 	struct work w = { .st = st, .domain = mk_jid_domain(user), .user = mk_jid_local(user) };
-	struct mk_arena callers = mk_pages_begin(st);
 
 	mk_tables_each(erase_owned, &w);
-	mk_pages_end(st, callers);
 	return w.result;
 }
 
@@ -614,9 +423,7 @@ static int erase_user(struct mk_store *st, const struct mk_jid *user,
 	struct work w = { .st = st, .domain = mk_jid_domain(user), .user = mk_jid_local(user),
 		.bare = mk_jid_bare(user) };
 
-	struct mk_arena callers = mk_pages_begin(st);
 	flush_and_erase(&w, user, erase);
-	mk_pages_end(st, callers);
 	if (rows_out != NULL)
 		*rows_out = w.rows;
 	return w.result;
@@ -644,37 +451,24 @@ static void look_into_table(void *arg, const struct mk_table_info *t)
 	case MK_STORE_NOTFOUND: break;
 	default:                w->result = -MK_EIO; break;
 	}
-	mk_store_job_end(w->st);
 }
 
 int mk_store_has_domain(struct mk_store *st, struct mk_str domain)
 {
 	struct work w = { .st = st, .domain = domain };
-	struct mk_arena callers = mk_pages_begin(st);
 
 	mk_tables_each(look_into_table, &w);
-	mk_pages_end(st, callers);
 	return w.result;
 }
 
 /* For a backend that does not count what it deletes. */
 static uint64_t count_domain(struct work *w, const struct mk_table_info *t)
 {
-	struct mk_value key[MK_COLUMNS_MAX], *after = NULL;
-	struct mk_rows rows = { .more = true };
-	struct mk_arena *keys = NULL;
+	struct mk_cursor c = { .table = t->table, .domain = w->domain, .must_finish = true };
 	uint64_t n = 0;
-	uint32_t limit = MK_PAGE_FIRST;
 
-	while (rows.more && mk_scan(w->st, t->table, w->domain, after, limit, &rows) == MK_STORE_OK &&
-	       rows.n != 0) {
-		n += rows.n;
-		limit = mk_page_after(&rows);
-		key_keep(t, rows.row[rows.n - 1].v, key, &keys);
-		after = key;
-		mk_store_job_end(w->st);
-	}
-	mk_arena_free(&keys);
+	MK_EACH_PAGE(page, w->st, &c)
+		n += page->n;
 	return n;
 }
 
@@ -691,7 +485,6 @@ static void drop_table(void *arg, const struct mk_table_info *t)
 		w->result = -MK_EIO;
 	else
 		w->rows += counts ? n : counted;
-	mk_store_job_end(w->st);
 }
 
 int mk_store_drop_domain(struct mk_store *st, struct mk_str domain, uint64_t *rows_out)
@@ -701,9 +494,7 @@ int mk_store_drop_domain(struct mk_store *st, struct mk_str domain, uint64_t *ro
 	if (domain.n == 0 || !mk_utf8_valid(domain.p, domain.n) ||
 	    memchr(domain.p, '\0', domain.n) != NULL)
 		return -MK_EINVAL;
-	struct mk_arena callers = mk_pages_begin(st);
 	flush_and_erase(&w, NULL, drop_table);
-	mk_pages_end(st, callers);
 	if (rows_out != NULL)
 		*rows_out = w.rows;
 	return w.result;
@@ -731,14 +522,12 @@ int mk_store_erase_in(struct mk_store *st, const char *table, const struct mk_ji
 	mk_tables_each(find_named, &t);
 	if (t.found == NULL)
 		return -MK_ENOENT;
-	struct mk_arena callers = mk_pages_begin(st);
 	if (kind == MK_ERASURE_DOMAIN)
 		drop_table(&w, t.found);
 	else if (kind == MK_ERASURE_DATA)
 		erase_users_data(&w, t.found);
 	else
 		erase_table(&w, t.found);
-	mk_pages_end(st, callers);
 	return w.result;
 }
 

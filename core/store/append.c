@@ -597,7 +597,7 @@ enum mk_store_status mk_append_wait_partitions(struct mk_store *st, const struct
 
 	if (!mk_append_defers(i) || st->is_writer)
 		return MK_STORE_OK;
-	struct mk_deferred_wait *waits = mk_arena_alloc(&st->arena, n * sizeof *waits + 1);
+	struct mk_deferred_wait *waits = mk_arena_alloc(st->arena, n * sizeof *waits + 1);
 	for (uint32_t k = 0; k < n; k++)
 		wanted += mk_deferred_want(b->deferred, i, keys[k], &waits[wanted]);
 	if (wanted == 0)

@@ -30,7 +30,7 @@ static enum mk_store_status read_page(struct copying *c, struct mk_store_backend
 	if (conn == NULL)
 		return MK_STORE_RETRY;
 	return mk_store_leave(c->st, b, MK_OP_SCAN, began,
-		b->be->scan(conn, c->t->table, MK_STR_NONE, after, limit, &c->st->arena, rows));
+		b->be->scan(conn, c->t->table, MK_STR_NONE, after, limit, c->st->arena, rows));
 }
 
 /* How many of the writes the target takes in one call. */
@@ -95,9 +95,9 @@ static bool take_row(struct copying *c, enum pass pass, const struct mk_value *r
 static enum mk_store_status take_page(struct copying *c, enum pass pass, const struct mk_rows *page,
 	struct mk_store_backend *other_side)
 {
-	const struct mk_value **keys = mk_arena_alloc(&c->st->arena, page->n * sizeof *keys);
-	struct mk_row *others = mk_arena_alloc(&c->st->arena, page->n * sizeof *others);
-	struct mk_write *w = mk_arena_alloc(&c->st->arena, page->n * sizeof *w);
+	const struct mk_value **keys = mk_arena_alloc(c->st->arena, page->n * sizeof *keys);
+	struct mk_row *others = mk_arena_alloc(c->st->arena, page->n * sizeof *others);
+	struct mk_write *w = mk_arena_alloc(c->st->arena, page->n * sizeof *w);
 	uint32_t n = 0;
 
 	for (uint32_t k = 0; k < page->n; k++)

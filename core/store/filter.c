@@ -56,7 +56,7 @@ static enum mk_store_status page_by_index(struct mk_store *st, const struct mk_f
 	if (conn == NULL)
 		return MK_STORE_RETRY;
 	return mk_store_leave(st, i->backend, MK_OP_SCAN, began,
-		be->scan_where(conn, w->table, w->domain, w->filter, after, limit, &st->arena, rows_out));
+		be->scan_where(conn, w->table, w->domain, w->filter, after, limit, st->arena, rows_out));
 }
 
 enum mk_store_status mk_filter_page(struct mk_store *st, struct mk_filter_walk *w,
@@ -64,11 +64,11 @@ enum mk_store_status mk_filter_page(struct mk_store *st, struct mk_filter_walk *
 {
 	enum mk_store_status s;
 
-	if (w->filter != NULL && w->scanned >= INDEX_FROM) {
+	if (w->filter != NULL && !w->has_no_index && w->scanned >= INDEX_FROM) {
 		s = page_by_index(st, w, after, limit, rows_out);
 		if (s != MK_STORE_NOTFOUND)
 			return s;
-		w->filter = NULL;
+		w->has_no_index = true;
 	}
 	s = mk_scan(st, w->table, w->domain, after, limit, rows_out);
 	if (s == MK_STORE_OK)

@@ -13,7 +13,8 @@ bool mk_filter_selects(const struct mk_row_filter *f, const struct mk_row *row);
 struct mk_filter_walk {
 	const struct mk_table *table;
 	struct mk_str domain;
-	const struct mk_row_filter *filter;    /* NULL once it is known that no index helps */
+	const struct mk_row_filter *filter;    /* or NULL                       */
+	bool has_no_index;
 	uint64_t scanned;                      /* rows that were read without an index */
 };
 /* As mk_scan. The page may include rows that the filter does not select. */

@@ -13,6 +13,7 @@
 #include <meerkat/append.h>
 
 #include "store/append_queue.h"
+#include "store/scratch.h"
 #include "store/store.h"
 #include "base/arena.h"
 #include "base/list.h"
@@ -88,7 +89,10 @@ struct mk_store_backend {
 
 struct mk_store {
 	uint32_t magic;
-	struct mk_arena arena;
+	struct mk_arena *arena;        /* of the innermost scratch              */
+	struct mk_scratch scratch;     /* the outermost                         */
+	size_t charged;                /* to MK_MEMORY_JOBS                     */
+	struct mk_walk *walk;          /* the innermost, or NULL                */
 	struct mk_backend_conn **conn; /* by backend index; NULL = none is held */
 	bool is_writer;                /* of write-behind or the lease: it may use the reserved connection */
 	bool ignores_pause;
@@ -210,9 +214,6 @@ enum mk_store_status mk_read_check(struct mk_store *st, const struct mk_read *r,
 
 /* ---- admin.c --------------------------------------------------------------- */
 
-/* The caller's rows stay: between these two, pages come and go in an arena of their own. */
-struct mk_arena mk_pages_begin(struct mk_store *st);
-void mk_pages_end(struct mk_store *st, struct mk_arena callers);
 /* mk_store_export and mk_store_erase_user for OWNED tables alone, secret ones too, and without a flush. */
 int mk_store_read_owned(struct mk_store *st, const struct mk_jid *user,
 	int (*fn)(void *arg, const struct mk_table *t, const struct mk_row *row), void *arg);

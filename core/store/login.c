@@ -249,10 +249,10 @@ static bool answer(struct mk_store *st, const struct login *l, struct mk_read *r
 	if (kept == NULL || (kept->more && limit > kept->n))
 		return false;
 	n = kept->n < limit ? kept->n : limit;
-	row = mk_arena_alloc(&st->arena, n * sizeof *row + 1);
+	row = mk_arena_alloc(st->arena, n * sizeof *row + 1);
 	for (uint32_t k = 0; k < n; k++) {
 		row[k] = kept->row[k];
-		row[k].v = mk_values_copy(&st->arena, row[k].v, row[k].n);
+		row[k].v = mk_values_copy(st->arena, row[k].v, row[k].n);
 	}
 	r->rows = (struct mk_rows){ row, n, kept->more || n < kept->n };
 	return true;

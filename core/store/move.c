@@ -3,6 +3,7 @@
  *
  * Runs in jobs, a page at a time.
  */
+#include <meerkat/cursor.h>
 #include <meerkat/move.h>
 
 #include <meerkat/jid.h>
@@ -13,7 +14,6 @@
 #include "base/ban.h"
 
 #define TABLES_MAX 64
-#define PAGE 100
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static _Atomic(const struct mk_move_table *) added[TABLES_MAX];
@@ -130,29 +130,17 @@ static int walk_by_column(struct walk *w, const struct mk_table_info *i)
 	const bool is_sorted = column == 1 && i->keys > 1;
 	struct mk_value key[MK_COLUMNS_MAX] = { mk_text(mk_jid_domain(w->user)) };
 	struct mk_value equals[MK_COLUMNS_MAX] = { 0 };
-	struct mk_range range = { .size = sizeof range, .limit = PAGE, .after = is_sorted ? key + 1 : NULL,
-		.equals = is_sorted ? NULL : equals };
-	struct mk_rows rows = { .more = !is_sorted || i->keys > 2 };
-	struct mk_arena *keys = NULL;
+	struct mk_cursor c = { .table = i->table, .partition = key, .after = is_sorted ? key + 1 : NULL,
+		.equals = is_sorted ? NULL : equals, .must_finish = true };
 	int r = is_sorted ? visit_lowest(w, i, key) : 0;
 
+	if (r != 0 || (is_sorted && i->keys == 2))
+		return r;
 	equals[column] = mk_text(name);
-	while (r == 0 && rows.more) {
-		uint32_t k = 0;
-
-		if (mk_query(w->st, i->table, key, &range, &rows) != MK_STORE_OK)
-			r = -MK_EIO;
-		for (; r == 0 && k < rows.n && mk_str_eq(mk_value_str(&rows.row[k].v[column]), name); k++)
-			r = visit(w, w->st, &rows.row[k]);
-		if (r != 0 || k == 0 || k < rows.n)
+	MK_EACH_ROW(row, w->st, &c)
+		if (!mk_str_eq(mk_value_str(&row->v[column]), name) || (r = visit(w, w->st, row)) != 0)
 			break;
-		mk_arena_free(&keys);
-		keys = mk_arena_new();
-		range.after = mk_values_copy(keys, rows.row[k - 1].v, i->keys) + 1;
-		mk_store_job_end(w->st);
-	}
-	mk_arena_free(&keys);
-	return r;
+	return c.status == MK_STORE_OK ? r : -MK_EIO;
 }
 
 static void walk_declared(void *walk, const struct mk_table_info *i)
@@ -169,7 +157,6 @@ static void walk_declared(void *walk, const struct mk_table_info *i)
 
 static int walk_added(struct walk *w)
 {
-	struct mk_arena callers = mk_pages_begin(w->st);
 	int r = 0;
 
 	for (int k = 0; r == 0 && k < TABLES_MAX && (w->table = added[k]) != NULL; k++) {
@@ -181,7 +168,6 @@ static int walk_added(struct walk *w)
 	}
 	w->result = r;
 	mk_tables_each(walk_declared, w);
-	mk_pages_end(w->st, callers);
 	return w->result;
 }
 

@@ -2,6 +2,7 @@
  * store/page.h - how many rows a walk over a table reads at a time
  *
  * Backends bound a page only by rows. So a walk begins with few, and sizes each page by the one before it.
+ * Only for cursor.c, and for backups and copies, which read from a backend or a snapshot of their choice.
  */
 #ifndef MK_STORE_PAGE_H
 #define MK_STORE_PAGE_H

@@ -77,7 +77,7 @@ enum mk_store_status mk_reads_send(struct mk_store *st, struct mk_store_backend 
 /* A checked copy of r with a whole range, which is in the job's arena. */
 static enum mk_store_status read_check(struct mk_store *st, const struct mk_read *r, struct mk_read *out)
 {
-	struct mk_range *range = mk_arena_alloc(&st->arena, sizeof *range);
+	struct mk_range *range = mk_arena_alloc(st->arena, sizeof *range);
 
 	*out = (struct mk_read){ .op = r->op, .table = r->table, .key = r->key, .range = range };
 	return mk_read_check(st, r, range);
@@ -85,7 +85,7 @@ static enum mk_store_status read_check(struct mk_store *st, const struct mk_read
 
 enum mk_store_status mk_read_many(struct mk_store *st, struct mk_read *reads, uint32_t n)
 {
-	struct mk_read *checked = mk_arena_alloc(&st->arena, n * sizeof *checked + 1);
+	struct mk_read *checked = mk_arena_alloc(st->arena, n * sizeof *checked + 1);
 	enum mk_store_status s = MK_STORE_OK;
 
 	for (uint32_t k = 0; k < n && s == MK_STORE_OK; k++)
@@ -96,7 +96,7 @@ enum mk_store_status mk_read_many(struct mk_store *st, struct mk_read *reads, ui
 		for (end = at + 1; end < n && end - at < TRIP_MAX; end++)
 			if (mk_table_find(checked[end].table)->backend != b)
 				break;
-		s = mk_reads_send(st, b, checked + at, end - at, &st->arena);
+		s = mk_reads_send(st, b, checked + at, end - at, st->arena);
 	}
 	for (uint32_t k = 0; k < n && s == MK_STORE_OK; k++) {
 		reads[k].rows = checked[k].rows;
@@ -122,16 +122,16 @@ bool mk_read_ahead(struct mk_store *st, const struct mk_read *read)
 	if (i == NULL || !mk_backend_reads_many(i->backend->be) ||
 	    (ahead != NULL && (ahead->n == AHEAD_MAX || ahead->backend != i->backend)))
 		return false;
-	range = mk_arena_alloc(&st->arena, sizeof *range);
+	range = mk_arena_alloc(st->arena, sizeof *range);
 	if (mk_read_check(st, read, range) != MK_STORE_OK)
 		return false;
-	range->after = mk_values_copy(&st->arena, range->after, i->keys - i->parts);
-	range->before = mk_values_copy(&st->arena, range->before, i->keys - i->parts);
-	range->equals = mk_values_copy(&st->arena, range->equals, i->columns);
+	range->after = mk_values_copy(st->arena, range->after, i->keys - i->parts);
+	range->before = mk_values_copy(st->arena, range->before, i->keys - i->parts);
+	range->equals = mk_values_copy(st->arena, range->equals, i->columns);
 	r = (struct mk_read){ .op = read->op, .table = read->table, .range = range,
-		.key = mk_values_copy(&st->arena, read->key, key_columns(i, read->op)) };
+		.key = mk_values_copy(st->arena, read->key, key_columns(i, read->op)) };
 	if (ahead == NULL) {
-		st->ahead = ahead = mk_arena_alloc(&st->arena, sizeof *ahead);
+		st->ahead = ahead = mk_arena_alloc(st->arena, sizeof *ahead);
 		ahead->backend = i->backend;
 	}
 	ahead->read[ahead->n++] = r;
@@ -168,7 +168,7 @@ static enum mk_store_status send_announced(struct mk_store *st)
 
 	if (ahead->done == 0)
 		ahead->durable = atomic_load(&ahead->backend->append_durable);
-	s = mk_reads_send(st, ahead->backend, ahead->read + ahead->done, ahead->n - ahead->done, &st->arena);
+	s = mk_reads_send(st, ahead->backend, ahead->read + ahead->done, ahead->n - ahead->done, st->arena);
 	ahead->done = ahead->n;
 	if (s != MK_STORE_OK)
 		st->ahead = NULL;

@@ -556,7 +556,7 @@ struct mk_store *mk_store_new(void)
 	struct mk_store *st = mk_alloc(sizeof *st);
 
 	st->magic = MK_STORE_MAGIC;
-	mk_arena_init(&st->arena);
+	st->arena = &st->scratch.arena;
 	return st;
 }
 
@@ -571,7 +571,8 @@ void mk_store_free(struct mk_store **stp)
 		if (st->conn[i] != NULL)
 			set.backends[i].be->conn_close(st->conn[i]);
 	mk_free(st->conn);
-	mk_arena_fini(&st->arena);
+	mk_store_job_end(st);
+	mk_arena_fini(st->arena);
 	st->magic = 0;
 	mk_free(st);
 	*stp = NULL;
@@ -580,19 +581,6 @@ void mk_store_free(struct mk_store **stp)
 void mk_store_ignore_pause(struct mk_store *st)
 {
 	st->ignores_pause = st->is_writer = true;
-}
-
-void mk_store_job_end(struct mk_store *st)
-{
-	MK_CHECK(st, MK_STORE_MAGIC);
-	st->ahead = NULL;
-	mk_arena_reset(&st->arena);
-}
-
-struct mk_arena *mk_store_arena(struct mk_store *st)
-{
-	MK_CHECK(st, MK_STORE_MAGIC);
-	return &st->arena;
 }
 
 uint16_t mk_store_error(enum mk_store_status s)
@@ -898,7 +886,7 @@ static enum mk_store_status range_check(struct mk_store *st, const struct mk_tab
 	if (out->search != NULL) {
 		if (!i->has_search)
 			return mk_store_invalid(t, "a search without SEARCH columns");
-		out->search = mk_search_words(out->search, &st->arena);
+		out->search = mk_search_words(out->search, st->arena);
 		if (out->search == NULL)     /* a person's input: not our mistake */
 			return MK_STORE_INVALID;
 	}
@@ -962,7 +950,7 @@ enum mk_store_status mk_get(struct mk_store *st, const struct mk_table *t,
 		*row_out = read.rows.row[0];
 		return s;
 	}
-	CALL(st, i, MK_OP_GET, owner_of(i, key), be->get(conn, t, key, &st->arena, row_out));
+	CALL(st, i, MK_OP_GET, owner_of(i, key), be->get(conn, t, key, st->arena, row_out));
 }
 
 static enum mk_store_status get_each(struct mk_backend_conn *conn, const struct mk_backend *be,
@@ -996,7 +984,7 @@ enum mk_store_status mk_store_get_stored(struct mk_store *st, const struct mk_ta
 
 	if (conn == NULL)
 		return MK_STORE_RETRY;
-	enum mk_store_status s = mk_backend_get_many(conn, b->be, i->table, keys, n, &st->arena, rows_out);
+	enum mk_store_status s = mk_backend_get_many(conn, b->be, i->table, keys, n, st->arena, rows_out);
 	return leave(st, b, MK_OP_GET, began, s, is_failure(s) ? owner_of(i, keys[0]) : OWNER_NONE);
 }
 
@@ -1004,7 +992,7 @@ enum mk_store_status mk_store_get_stored(struct mk_store *st, const struct mk_ta
 static enum mk_store_status get_deferred(struct mk_store *st, const struct mk_table_info *i,
 	const struct mk_value *const *keys, uint32_t n, struct mk_row *rows)
 {
-	const struct mk_value **missing = mk_arena_alloc(&st->arena, n * sizeof *missing);
+	const struct mk_value **missing = mk_arena_alloc(st->arena, n * sizeof *missing);
 	uint32_t m = 0;
 
 	for (uint32_t x = 0; x < n; x++)
@@ -1012,7 +1000,7 @@ static enum mk_store_status get_deferred(struct mk_store *st, const struct mk_ta
 			missing[m++] = keys[x];
 	if (m == 0)
 		return MK_STORE_OK;
-	struct mk_row *found = mk_arena_alloc(&st->arena, m * sizeof *found);
+	struct mk_row *found = mk_arena_alloc(st->arena, m * sizeof *found);
 	enum mk_store_status s = mk_append_wait_partitions(st, i, missing, m);
 	if (s == MK_STORE_OK)
 		s = mk_store_get_stored(st, i, i->backend, missing, m, found);
@@ -1065,8 +1053,10 @@ enum mk_store_status mk_query(struct mk_store *st, const struct mk_table *t,
 			*rows_out = read.rows;
 		return s;
 	}
+	if (!mk_scratch_admits(st, t))
+		return MK_STORE_RETRY;
 	CALL(st, i, MK_OP_QUERY, range_owner(i, partition, &range), rows_seen(i,
-		be->query(conn, t, partition, &range, &st->arena, rows_out), rows_out));
+		be->query(conn, t, partition, &range, st->arena, rows_out), rows_out));
 }
 
 enum mk_store_status mk_count_rows(struct mk_store *st, const struct mk_table *t,
@@ -1108,7 +1098,7 @@ enum mk_store_status mk_take(struct mk_store *st, const struct mk_table *t,
 	if (range.limit == 0)
 		range.limit = 100;
 	CALL(st, i, MK_OP_TAKE, range_owner(i, partition, &range),
-		written(i, partition, i->parts, be->take(conn, t, partition, &range, &st->arena, rows_out)));
+		written(i, partition, i->parts, be->take(conn, t, partition, &range, st->arena, rows_out)));
 }
 
 static enum mk_store_status delete_range(struct mk_store *st, const struct mk_table_info *i,
@@ -1163,8 +1153,10 @@ enum mk_store_status mk_scan(struct mk_store *st, const struct mk_table *t,
 	if ((s = mk_append_wait_table(st, i)) != MK_STORE_OK)
 		return s;
 	limit = limit == 0 ? 100 : limit > MK_LIMIT_MAX ? MK_LIMIT_MAX : limit;
+	if (!mk_scratch_admits(st, t))
+		return MK_STORE_RETRY;
 	CALL(st, i, MK_OP_SCAN, OWNER_NONE,
-		be->scan(conn, t, domain, after, limit, &st->arena, rows_out));
+		be->scan(conn, t, domain, after, limit, st->arena, rows_out));
 }
 
 /* Fills in the SORT columns of a key that no row of its partition follows. */
@@ -1275,7 +1267,7 @@ static enum mk_store_status expire(struct mk_store *st, const struct mk_table *t
 	enum mk_store_status s = mk_append_wait_table(st, i);
 	if (s != MK_STORE_OK)
 		return s;
-	CALL(st, i, MK_OP_EXPIRE, OWNER_NONE, be->expire(conn, t, e, &st->arena));
+	CALL(st, i, MK_OP_EXPIRE, OWNER_NONE, be->expire(conn, t, e, st->arena));
 }
 
 enum mk_store_status mk_expire(struct mk_store *st, const struct mk_table *t, struct mk_expiry *e)

@@ -361,7 +361,7 @@ enum mk_store_status mk_insert_many(struct mk_store *st, const struct mk_table *
 	if (n == 0)
 		return MK_STORE_OK;
 	MK_FIND_TABLE(i, t);
-	struct mk_write *w = mk_arena_alloc(&st->arena, n * sizeof *w);
+	struct mk_write *w = mk_arena_alloc(st->arena, n * sizeof *w);
 	for (uint32_t x = 0; x < n; x++) {
 		w[x] = (struct mk_write){ .op = MK_WRITE_PUT, .table = t, .row = rows[x], .expect = MK_NEW };
 		if (check_row(i, &w[x]) != MK_STORE_OK)

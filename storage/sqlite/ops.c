@@ -9,6 +9,8 @@
 
 #include <stdlib.h>
 
+#include <meerkat/cursor.h>
+
 #include "../sql/fts5.h"
 
 #define RUN 4                          /* keys for which walking is tried       */
@@ -116,7 +118,7 @@ static enum mk_store_status rows_read(struct mk_backend_conn *c, sqlite3_stmt *s
 	uint32_t n = 0, cap = 0;
 	int rc;
 
-	while ((rc = sqlite3_step(stmt)) == SQLITE_ROW && n < limit) {
+	while ((rc = sqlite3_step(stmt)) == SQLITE_ROW && n < limit && (n == 0 || !mk_page_is_full(a))) {
 		if (n == cap) {
 			struct mk_row *more = mk_arena_alloc(a, (cap * 2 + 8) * sizeof *row);
 			if (n > 0)

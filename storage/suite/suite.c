@@ -25,6 +25,7 @@
 
 #include "backup/backup.h"
 #include "store/copy.h"
+#include "store/cursor.h"
 #include "store/inner.h"
 #include "base/log.h"
 
@@ -923,6 +924,100 @@ static void test_each_partition_is_visited_once(void **state)
 			OK(mk_delete_range(st, &things, after, NULL, NULL));
 	}
 	IS(mk_scan_partition(st, &things, MK_STR(D), after, &row), NOTFOUND);
+}
+
+/* ---- cursors -------------------------------------------------------------------- */
+
+static void test_cursors_nest_and_may_delete_what_they_have_seen(void **state)
+{
+	struct mk_cursor users = { .table = &things, .domain = MK_STR(D), .first_of_partitions = true };
+	struct mk_cursor all = { .table = &things };
+	struct mk_arena *jobs = mk_store_arena(st);
+	struct mk_row held;
+	int n = 0;
+
+	(void)state;
+	partitions_make();
+	OK(mk_get(st, &things, V(T(D), T("u01"), T("b")), &held));
+	MK_EACH_ROW(first, st, &users) {
+		struct mk_cursor own = { .table = &things, .partition = first->v, .backward = true, .first_page = 1 };
+		int64_t expected = first->v[4].as.i + 3;
+
+		MK_EACH_ROW(row, st, &own) {
+			assert_int_equal(row->v[4].as.i, --expected);
+			OK(mk_delete(st, &things, row->v));
+		}
+		OK(own.status);
+		assert_int_equal(expected, first->v[4].as.i);
+	}
+	OK(users.status);
+	MK_EACH_PAGE(page, st, &all)
+		n += (int)page->n;
+	assert_int_equal(n, SCAN_USERS);
+	MK_EACH_ROW(row, st, &all)
+		break;
+	OK(all.status);
+	assert_ptr_equal(mk_store_arena(st), jobs);
+	assert_true(mk_str_eqz(mk_value_str(&held.v[1]), "u01"));
+}
+
+static void test_a_cursor_frees_its_pages_and_what_the_body_reads(void **state)
+{
+	static const char data[30000];
+	struct mk_cursor c = { .table = &things };
+	struct mk_row again;
+	char user[16];
+	int n = 0;
+
+	(void)state;
+	for (int i = 0; i < 100; i++) {
+		snprintf(user, sizeof user, "u%02d", i);
+		OK(mk_put(st, &things, V(T(D), T(user), T("a"), NONE, I(i), mk_blob(data, sizeof data)), MK_ANY));
+	}
+	mk_store_job_end(st);
+	MK_EACH_ROW(row, st, &c) {
+		assert_in_range(mk_arena_bytes(mk_store_arena(st)), 0, MK_ARENA_CHUNK);
+		OK(mk_get(st, &things, row->v, &again));
+		assert_in_range(st->charged, n++ == 0, 2500000);
+	}
+	assert_int_equal(n, 100);
+	mk_store_job_end(st);
+	assert_int_equal(st->charged, 0);
+}
+
+static bool always(const void *arg) { return arg == NULL; }
+
+static int count_slowly(struct mk_cursor *c, useconds_t pause)
+{
+	int n = 0;
+
+	MK_EACH_ROW(row, st, c)
+		if (n++ == 0)
+			usleep(pause);
+	return n;
+}
+
+static void test_a_walk_that_is_cut_short_has_failed(void **state)
+{
+	struct mk_cursor c = { .table = &things, .first_page = 5, .until = 1 };
+
+	(void)state;
+	partitions_make();
+	assert_int_equal(count_slowly(&c, 0), 5);
+	IS(c.status, RETRY);
+	assert_true(c.has_timed_out);
+	c.until = 0;
+	mk_cancel.is_due = always;
+	assert_int_equal(count_slowly(&c, 210000), 5);
+	IS(c.status, RETRY);
+	assert_false(c.has_timed_out);
+	c.must_finish = true;
+	assert_int_equal(count_slowly(&c, 210000), 3 * SCAN_USERS);
+	OK(c.status);
+	mk_cancel.is_due = NULL;
+	c.backward = true;
+	assert_int_equal(count_slowly(&c, 0), 0);
+	IS(c.status, INVALID);
 }
 
 /* ---- add ------------------------------------------------------------------------ */
@@ -2489,6 +2584,9 @@ static const struct { struct CMUnitTest test; uint32_t claims; } cases[] = {
 	CASE(test_count_ends_at_its_limit, 0),
 	CASE(test_scan_walks_a_domain_in_key_order, KEY_ORDER),
 	CASE(test_scan_keeps_a_partition_together_in_a_stable_order, 0),
+	CASE(test_cursors_nest_and_may_delete_what_they_have_seen, 0),
+	CASE(test_a_cursor_frees_its_pages_and_what_the_body_reads, 0),
+	CASE(test_a_walk_that_is_cut_short_has_failed, 0),
 	CASE(test_each_partition_is_visited_once, 0),
 	CASE(test_add_sums_and_makes_rows, CONDITIONS),
 	CASE(test_add_that_overflows_changes_nothing, CONDITIONS),
